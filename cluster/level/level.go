@@ -65,7 +65,7 @@ const (
 	// Rewrap and AdmitWithKey.
 	Wrapping uint32 = 16
 
-	// Packs adds the op PackSmall: small files share replicated extents.
+	// Packs adds the op PackSmallFiles: small files share replicated extents.
 	Packs uint32 = 17
 
 	// Safety adds rules that keep data and times true after a fault, and ways back to earlier files.
@@ -79,21 +79,21 @@ const (
 	//   - The op Lose of the control plane ends one attempt of a task.
 	//   - A resting peer asks for the log in batches (lease.HolderReport.Batches).
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
-	//   - The trash: the ops SetTrash, Restore, DropTrash and WantRoom, Unlink.Unflushed, and their keys and fields.
+	//   - The trash: the ops SetTrash, Restore, DropTrash and RequestRoom, Unlink.Unflushed, and their keys and fields.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
 	//   - Inodes have backlinks to their names, and the op AddBacklinks adds those of older names.
 	//   - Snapshots: the ops TakeSnapshot, DropSnapshot and Prune, their history, and the ages of records.
 	//   - Replace refuses a peer that has, or had, another part of the extent.
-	//   - The op Schedule makes the leader take snapshots, and mounts flush on request (message.Flush).
-	//   - Directories can have quotas: the ops SetQuota and WalkTrees, and tree numbers in inodes.
+	//   - The op Schedule makes the leader take snapshots, and mounts flush on request (message.FlushRequest).
+	//   - Directories can have quotas: the ops SetQuota and CountQuotaTrees, and tree numbers in inodes.
 	//   - A commit can carry the bytes of a small extent, which the state keeps until the op Stored of its peers.
 	//   - A peer can have several disks, and tells others of them on request (inspect.KindDisks).
 	Safety uint32 = 18
 
 	// Homes adds rules that keep data safe on few machines, slow links and disks that come and go.
 	//   - The state keeps the chapters of its history (state.HistoryRange).
-	//   - The op NameRemains, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports a debt until
-	//     the remaining copies of its data are verified.
+	//   - The op AddRemainsHolder, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports a debt
+	//     until the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.
 	//   - Snapshots of ordinary users name their owner, and peers exchange their logins (inspect.KindLogins).
 	//   - Holders forward the bytes of puts (remote.Chain), and answer probes of their links.
@@ -109,7 +109,8 @@ const (
 	Homes uint32 = 19
 
 	// Programs adds rules that keep files whole which programs change in place, such as databases.
-	//   - The state knows the unsynced ends of files: Commit.Grows, and the ops Fsynced, ReportEnd, CutEnd, PunchEnd.
+	//   - The state knows the unsynced ends of files: Commit.Grows, and the ops Fsynced, ReportMissingEnd, CutLostEnd,
+	//     PunchLostEnd.
 	//   - The locks of different machines on a mapped database conflict.
 	//   - Far peers keep a whole earlier state (meta.FarState), and the data shards of stripes.
 	//   - Inodes carry the identities to which shared links bind, and Rename names its user.
@@ -121,7 +122,7 @@ const (
 	//   - A sole voter passes acknowledgements on, and its logged extents await a second log.
 	//   - Peers go on standby: lease.HolderReport.Standby and Eager, check-ins and notices of loss.
 	//   - Members say that they lack AES instructions: NoAES in members and in SetMember.
-	//   - Shared folders: meta.SetSharing, FollowSharing and Inode.Shared.
+	//   - Shared folders: meta.SetSharing, ConvertSharedFiles and Inode.Shared.
 	//   - Tasks of the members of a task group (plane.MemberOwner), and the op CancelAll.
 	//   - Peers tell each other which files they write (inspect.KindWriters), or none (state.SetNoWriters).
 	//   - The trash keeps files that are written just before they would go: DropTrash.Seen.
@@ -129,8 +130,8 @@ const (
 
 	// OnlyCopy adds rules with which the drive can hold the only copy of a file.
 	//   - Late bytes yield only to writes of the same bytes: Commit.Written, Over and Races.
-	//   - Schedules say whether their snapshots give way: meta.Schedule.Yields.
-	//   - The state lists the files that have lost their ends: meta.NoteCuts.
+	//   - Schedules say whether their snapshots give way: meta.SnapshotSchedule.Yields.
+	//   - The state lists the files that have lost their ends: meta.NoteLostEnds.
 	//   - Peers tell which of their disks have some extents: upkeep.KindLocate.
 	//   - Peers gather a trickle of logged extents, and upkeep.Hurry ends that.
 	//   - A recall can ask a mount only to finish its closes, or to end only the delegations of files in use.
@@ -141,35 +142,35 @@ const (
 	//   - A script gets its language when it is submitted. Tasks can have the runtime python3, and WhyStarlark.
 	//   - Admins tell each other which alerts they have sent: inspect.KindReceipts.
 	//   - Members record which programs they can run: the op SetAbilities of the control plane.
-	//   - Queued changes of names and sizes say when the log must refuse them: meta.Tried.
-	//   - Scheduled snapshots can leave directories out, and record them: meta.Exclude.
-	//   - A question about an extent can accept an earlier read of it: upkeep.Examine.Once.
+	//   - Queued changes of names and sizes say when the log must refuse them: meta.ConditionalOp.
+	//   - Scheduled snapshots can leave directories out, and record them: meta.ExcludeFromSnapshots.
+	//   - A question about an extent can accept an earlier read of it: upkeep.ExamineRequest.Once.
 	//   - A truncation can leave the old contents in the trash (meta.KeepOld). Inodes and entries of the trash have
 	//     marks of saves, and a document that was just saved stays for the trash's full time.
 	NoSurprises uint32 = 22
 
 	// Everyday adds rules for ordinary days, on which drives fill up and machines differ.
-	//   - The old contents of a file outlast shortages during its save: meta.Fallback, Saving and the op EndSaves.
+	//   - The old contents of a file outlast shortages during its save: meta.SaveFallback, Saving and the op EndSaves.
 	//   - One request can ask a peer about many extents: upkeep.KindExamineMany.
-	//   - Saves borrow from an allowance of full stores: blockstore.Borrows, and meta.WantRoom.Loan.
+	//   - Saves borrow from an allowance of full stores: blockstore.Borrows, and meta.RequestRoom.Loan.
 	//   - Tasks can be meant for the peers of `dfsd dev` that lack a sandbox: plane.ForTrusting.
 	//   - Tasks wait for a chosen peer (plane.RunOptions.Peer), and root's avoid squashed peers. Both have their own
 	//     lists of ready tasks. A planned absence costs no attempt: plane.Excuse. Take notes each member's turn.
 	//   - Versions of all saves have an index with their sizes. One of each minute and the last before a pause get the
-	//     full time (meta.Prolong), and their bytes get no far copy (meta.KeepNear).
+	//     full time (meta.ProlongTrash), and their bytes get no far copy (meta.KeepVersionsNear).
 	//   - Young files that are removed with an old directory get the trash's full time. The trash's losses record the
-	//     oldest birth among their files: meta.Loss.Born.
+	//     oldest birth among their files: meta.DroppedNames.Born.
 	//   - The state counts how often data was given up: state.CountLoss.
 	//   - The leader's gossip report names a mount for which changes keep waiting.
 	Everyday uint32 = 23
 
 	// WayBack adds rules that keep the earlier contents that people want back.
-	//   - A file that was moved aside for a successor records its former name, and the time: meta.Aside.
+	//   - A file that was moved aside for a successor records its former name, and the time: meta.MovedAsideMarks.
 	//     A successor that comes by a rename records that time too.
 	//   - A file records the time of its last write, which outlasts its removal: meta.Inode.DataTime.
-	//   - A restore replaces a file in one op, so a quota counts only the difference: meta.Supplant.
-	//   - The trash holds the old text of a save with a refused write: meta.SaveRefused, and meta.Fallback.Held.
-	//   - The index of versions says how long their contents have lasted: meta.Version.Lasted.
+	//   - A restore replaces a file in one op, so a quota counts only the difference: meta.LinkAndReplace.
+	//   - The trash holds the old text of a save with a refused write: meta.SaveRefused, and meta.SaveFallback.Held.
+	//   - The index of versions says how long their contents have lasted: meta.TrashVersion.Lasted.
 	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindGain, meta.DenyRoom.
 	//   - Peers tell each other their times: inspect.KindClock. Only the two peers need this level.
 	WayBack uint32 = 24

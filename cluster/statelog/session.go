@@ -21,7 +21,7 @@ const (
 
 // Session is the session in which this daemon proposes ops. Usually it lasts as long as the process. But the leader
 // ends the session if the process is silent for long, for example because it is frozen or cut off. A session
-// with locks ends sooner; drive.Leader decides. The session's locks are then freed, and its pending
+// with locks ends sooner; drive.LeaderDuties decides. The session's locks are then freed, and its pending
 // proposals are refused. The daemon begins a new session, and keeps its mount and its open files.
 type Session struct {
 	ID atomic.Uint64

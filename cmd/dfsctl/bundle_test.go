@@ -109,7 +109,8 @@ func TestBundleNamesNoFiles(t *testing.T) {
 	details := map[string]string{"file": "/diary", "files": "/diary", "names": "/diary", "original": "/diary",
 		"extent": "c0ffee"}
 	folder := keeper.Report{Folder: keeper.Folder{Local: "/diary", Drive: "/diary"},
-		Report: synced.Report{State: synced.Waiting, Reason: "diary", Stuck: []synced.Stuck{{Path: "diary"}}}}
+		PairReport: synced.PairReport{State: synced.Waiting, Reason: "diary",
+			Stuck: []synced.StuckPath{{Path: "diary"}}}}
 	for kept, doc := range map[string]any{
 		"waiting": synccmd.Overview{Folders: []keeper.Report{folder}, Problem: "/diary"},
 		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths},

@@ -27,7 +27,7 @@ type Daemon interface {
 	// unmounted, and lease and leadership are given up. It returns an error if the peer cannot continue.
 	Run(ctx context.Context) error
 	// Remainder describes the changes that the stop has not sent so far.
-	Remainder() drive.Remainder
+	Remainder() drive.UnsentAtStop
 }
 
 // readTuning reads the variables without a flag.

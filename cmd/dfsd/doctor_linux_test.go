@@ -17,7 +17,7 @@ func TestOnlyDeadMountsWereLeftBehind(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	m := mounttab.Mount{Point: t.TempDir(), Data: t.TempDir()} // no lock
 	subtype := strings.TrimPrefix(mounttab.FSType, "fuse.")
-	fd, err := mount.Attach(m.Point, mount.Options{Source: m.Data, Subtype: subtype, MaxRead: 1 << 20})
+	fd, err := mount.Attach(m.Point, mount.AttachOptions{Source: m.Data, Subtype: subtype, MaxRead: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}

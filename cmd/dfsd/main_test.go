@@ -150,7 +150,7 @@ func (d *waitingDaemon) Status(ctx context.Context) (admin.Status, error) {
 	return d.fakeDaemon.Status(ctx)
 }
 
-func (fakeDaemon) Remainder() drive.Remainder    { return drive.Remainder{Sealed: true} }
+func (fakeDaemon) Remainder() drive.UnsentAtStop { return drive.UnsentAtStop{Sealed: true} }
 func (fakeDaemon) Run(ctx context.Context) error { <-ctx.Done(); return nil }
 
 // programs returns a directory with dfsd and dfsplane.

@@ -187,7 +187,7 @@ func TestUnit(t *testing.T) {
 func TestDeadMountIsNotServed(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	point, data := t.TempDir(), t.TempDir()
-	fd, err := mount.Attach(point, mount.Options{Source: data, Subtype: "dfs", MaxRead: 1 << 20})
+	fd, err := mount.Attach(point, mount.AttachOptions{Source: data, Subtype: "dfs", MaxRead: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}

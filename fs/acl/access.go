@@ -12,14 +12,14 @@ type Subject struct {
 	In  func(gid uint32) bool // reports whether the user is in a group
 }
 
-// File has what decides about the access to a file. List is its access list, or nil if the mode says it all.
-type File struct {
+// FilePerms has what decides about the access to a file. List is its access list, or nil if the mode says it all.
+type FilePerms struct {
 	UID, GID, Mode uint32
 	List           ACL
 }
 
 // May reports whether u has all rights of want: 4 to read, 2 to write, 1 to execute or search.
-func (f *File) May(u Subject, want uint32) bool {
+func (f *FilePerms) May(u Subject, want uint32) bool {
 	has := func(perm uint32) bool { return perm&want == want }
 	if u.UID == f.UID {
 		return has(f.Mode >> 6)

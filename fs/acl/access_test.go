@@ -8,10 +8,10 @@ import (
 func TestAccessWithoutCapabilities(t *testing.T) {
 	list := ACL{{UserObj, 7, NoID}, {User, 7, 5}, {GroupObj, 4, NoID}, {Group, 2, 30}, {Mask, 6, NoID},
 		{Other, 1, NoID}}
-	plain := File{UID: 1, GID: 10, Mode: 0o641}
-	listed := File{UID: 1, GID: 10, Mode: 0o761, List: list}
+	plain := FilePerms{UID: 1, GID: 10, Mode: 0o641}
+	listed := FilePerms{UID: 1, GID: 10, Mode: 0o761, List: list}
 	for _, x := range []struct {
-		file   File
+		file   FilePerms
 		uid    uint32
 		groups []uint32
 		want   string // the rights that the user has, one by one

@@ -2,37 +2,38 @@ package acl
 
 import "slices"
 
-// Barrier is a right that people need on their way to some contents: to read a file, or to search a directory above it.
-type Barrier struct {
-	File
+// RequiredRight is a right that people need on their way to some contents: to read a file, or to search a directory
+// above it.
+type RequiredRight struct {
+	FilePerms
 	Right uint32
 }
 
 // Equal reports whether two barriers have the same owner and rights.
-func (b Barrier) Equal(other Barrier) bool {
-	return b.Right == other.Right && b.UID == other.UID && b.GID == other.GID && b.Mode == other.Mode &&
-		slices.Equal(b.List, other.List)
+func (r RequiredRight) Equal(other RequiredRight) bool {
+	return r.Right == other.Right && r.UID == other.UID && r.GID == other.GID && r.Mode == other.Mode &&
+		slices.Equal(r.List, other.List)
 }
 
-// AsTightAs reports whether all who pass b would pass old, apart from the exempt users. Owners always pass, because
-// they can change the mode. The owner of b is taken for a member of its group.
-func (b Barrier) AsTightAs(old Barrier, exempt ...uint32) bool {
+// AsTightAs reports whether all who pass r would pass old, apart from the exempt users. Owners always pass, because
+// they can change the mode. The owner of r is taken for a member of its group.
+func (r RequiredRight) AsTightAs(old RequiredRight, exempt ...uint32) bool {
 	exempt = append(slices.Clip(exempt), old.UID)
-	owner := Subject{UID: b.UID, In: func(group uint32) bool { return group == b.GID }}
-	if !slices.Contains(exempt, b.UID) && !old.May(owner, old.Right) {
+	owner := Subject{UID: r.UID, In: func(group uint32) bool { return group == r.GID }}
+	if !slices.Contains(exempt, r.UID) && !old.May(owner, old.Right) {
 		return false
 	}
-	return b.audience(b.Right).within(old.audience(old.Right), exempt...)
+	return r.audience(r.Right).within(old.audience(old.Right), exempt...)
 }
 
-// audience is the users who have one right to a file, apart from its owner. Nothing is assumed about their groups.
-type audience struct {
+// rightHolders is the users who have one right to a file, apart from its owner. Nothing is assumed about their groups.
+type rightHolders struct {
 	users, groups map[uint32]bool // whether the entries for them give the right
 	others        bool
 }
 
-func (f *File) audience(right uint32) audience {
-	a := audience{users: map[uint32]bool{}, groups: map[uint32]bool{}, others: f.Mode&right != 0}
+func (f *FilePerms) audience(right uint32) rightHolders {
+	a := rightHolders{users: map[uint32]bool{}, groups: map[uint32]bool{}, others: f.Mode&right != 0}
 	inMask := f.Mode>>3&right != 0
 	if len(f.List) == 0 {
 		a.groups[f.GID] = inMask
@@ -56,35 +57,35 @@ func (f *File) audience(right uint32) audience {
 }
 
 // within reports whether b has every user of a, whatever groups they are in. The exempt users do not count.
-func (a audience) within(b audience, exempt ...uint32) bool {
+func (h rightHolders) within(b rightHolders, exempt ...uint32) bool {
 	anyGroupWillDo := b.others
 	for gid, has := range b.groups {
-		_, named := a.groups[gid]
-		if !has && !named && a.others {
+		_, named := h.groups[gid]
+		if !has && !named && h.others {
 			return false
 		}
 		anyGroupWillDo = anyGroupWillDo && has
 	}
-	if a.others && !b.others {
+	if h.others && !b.others {
 		return false
 	}
 
-	admitsUnnamed := a.others
-	for gid, has := range a.groups {
+	admitsUnnamed := h.others
+	for gid, has := range h.groups {
 		if has && !b.groups[gid] && !anyGroupWillDo {
 			return false
 		}
 		admitsUnnamed = admitsUnnamed || has
 	}
 
-	for uid, has := range a.users {
+	for uid, has := range h.users {
 		_, named := b.users[uid]
 		if has && !named && !anyGroupWillDo && !slices.Contains(exempt, uid) {
 			return false
 		}
 	}
 	for uid, has := range b.users {
-		admitted, named := a.users[uid]
+		admitted, named := h.users[uid]
 		if !named {
 			admitted = admitsUnnamed
 		}

@@ -6,10 +6,10 @@ import (
 )
 
 // smallFiles returns all files whose rights to read concern only the user 5 and the groups 0 and 1.
-func smallFiles() (files []File) {
+func smallFiles() (files []FilePerms) {
 	for _, mode := range []uint32{0o600, 0o604, 0o640, 0o644} {
 		for gid := range uint32(2) {
-			files = append(files, File{UID: 1, GID: gid, Mode: mode})
+			files = append(files, FilePerms{UID: 1, GID: gid, Mode: mode})
 			for bits := range uint16(32) {
 				list := ACL{{UserObj, 6, NoID}}
 				if bits&1 != 0 {
@@ -20,7 +20,7 @@ func smallFiles() (files []File) {
 					list = append(list, Entry{Group, bits >> 2 & 4, 1})
 				}
 				list = append(list, Entry{Mask, 0, NoID}, Entry{Other, 0, NoID})
-				files = append(files, File{UID: 1, GID: gid, Mode: mode, List: list.Chmod(mode)})
+				files = append(files, FilePerms{UID: 1, GID: gid, Mode: mode, List: list.Chmod(mode)})
 			}
 		}
 	}
@@ -28,7 +28,7 @@ func smallFiles() (files []File) {
 }
 
 // readersOf has a bit for each combination of groups of each user.
-func readersOf(f File, users []uint32) (bits int) {
+func readersOf(f FilePerms, users []uint32) (bits int) {
 	for i, uid := range users {
 		for groups := range 4 {
 			if f.May(Subject{UID: uid, In: func(gid uint32) bool { return groups>>gid&1 != 0 }}, MayRead) {
@@ -43,7 +43,7 @@ func TestAudiencesAgreeWithAccessChecks(t *testing.T) {
 	files := smallFiles()
 	for _, exempt := range []uint32{1, 5} {
 		users := slices.DeleteFunc([]uint32{5, 6}, func(uid uint32) bool { return uid == exempt })
-		var audiences []audience
+		var audiences []rightHolders
 		var readers []int
 		for _, f := range files {
 			audiences = append(audiences, f.audience(MayRead))

@@ -16,12 +16,12 @@ import (
 	"dfs/net/fault"
 )
 
-// Drive is the part of a peer that the checks need.
-type Drive struct {
-	Store   *drive.Store
+// Checker is the part of a peer that the checks need.
+type Checker struct {
+	Store   *drive.MetaStore
 	Roster  *roster.Roster
-	Upkeep  *upkeep.Upkeep
-	Logs    *drive.LogCopies
+	Upkeep  *upkeep.StoreMaintainer
+	Logs    *drive.LogReplicaWaiter
 	CatchUp func(context.Context) // waits until the state has the changes that have returned on other machines
 }
 

@@ -15,8 +15,8 @@ import (
 	"dfs/net/wire"
 )
 
-// Mounts tells which changes a view of the state may lack.
-type Mounts struct {
+// PendingChanges tells which changes a view of the state may lack.
+type PendingChanges struct {
 	Unflushed func(meta.Ino) bool   // this peer's mount has newer bytes of the file
 	Current   func(meta.Inode) bool // the mount with the inode's delegation has logged its changes
 	// RecallBelow asks the other mounts to end their delegations of an inode and below it.
@@ -24,21 +24,21 @@ type Mounts struct {
 }
 
 // Durable reports whether a file, or everything below a directory, is as safe as its layout asks.
-func (c Drive) Durable(ctx context.Context, v *meta.Image, top meta.Inode, m Mounts) (bool, error) {
+func (c Checker) Durable(ctx context.Context, v *meta.FullView, top meta.Inode, m PendingChanges) (bool, error) {
 	if top.Ino == meta.Root {
-		return c.durableBy(ctx, v, top, m, (*durability).wholeDrive)
+		return c.durableBy(ctx, v, top, m, (*durabilityCheck).wholeDrive)
 	}
 	return c.DurableByWalk(ctx, v, top, m)
 }
 
 // DurableByWalk is Durable by a walk through the directories, which is slower for the root.
-func (c Drive) DurableByWalk(ctx context.Context, v *meta.Image, top meta.Inode, m Mounts) (bool, error) {
-	return c.durableBy(ctx, v, top, m, (*durability).tree)
+func (c Checker) DurableByWalk(ctx context.Context, v *meta.FullView, top meta.Inode, m PendingChanges) (bool, error) {
+	return c.durableBy(ctx, v, top, m, (*durabilityCheck).tree)
 }
 
-func (c Drive) durableBy(
-	ctx context.Context, v *meta.Image, top meta.Inode, m Mounts,
-	judge func(*durability, context.Context, meta.Inode) (bool, error),
+func (c Checker) durableBy(
+	ctx context.Context, v *meta.FullView, top meta.Inode, m PendingChanges,
+	judge func(*durabilityCheck, context.Context, meta.Inode) (bool, error),
 ) (bool, error) {
 	if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
 		return false, err // the files in a moved directory do not have its new layout yet
@@ -49,7 +49,7 @@ func (c Drive) durableBy(
 }
 
 // tree is below with the far states, the snapshots and the trash.
-func (d *durability) tree(ctx context.Context, top meta.Inode) (ok bool, err error) {
+func (d *durabilityCheck) tree(ctx context.Context, top meta.Inode) (ok bool, err error) {
 	if ok, err = d.below(ctx, top); err != nil || !ok {
 		return false, err
 	}
@@ -69,20 +69,20 @@ func (d *durability) tree(ctx context.Context, top meta.Inode) (ok bool, err err
 	return ok, err
 }
 
-// durability is one answer to Durable.
-type durability struct {
-	Drive
-	v       *meta.Image
+// durabilityCheck is one answer to Durable.
+type durabilityCheck struct {
+	Checker
+	v       *meta.FullView
 	members cluster.View
 	judge   *placement.SafetyJudge
 	hints   map[cluster.PeerID]roster.PeerHints
-	known   verified
-	mounts  Mounts
+	known   verifiedCache
+	mounts  PendingChanges
 	hurried []cluster.PeerID
 
-	unsynced inoList
-	missed   map[cluster.PeerID]*inoList // files with commits that became stable while a member was away
-	safe     map[placing]bool            // at most placingsMax
+	unsynced inoListCursor
+	missed   map[cluster.PeerID]*inoListCursor // files with commits that became stable while a member was away
+	safe     map[placementKey]bool             // at most placingsMax
 
 	named   bool                              // two storing members are known to have the log up to v
 	sent    bool                              // so are the far members
@@ -91,8 +91,8 @@ type durability struct {
 	changed uint64                            // index of the last change of the inodes seen that far peers get
 }
 
-// placing is all that the verdict on an extent depends on.
-type placing struct {
+// placementKey is all that the verdict on an extent depends on.
+type placementKey struct {
 	layout       placement.Layout
 	data, parity uint8
 	peers        string // each followed by whether it has its replica or shard
@@ -100,26 +100,29 @@ type placing struct {
 
 const placingsMax = 1 << 12
 
-func (c Drive) durability(v *meta.Image) *durability {
+func (c Checker) durability(v *meta.FullView) *durabilityCheck {
 	members := c.Roster.View()
-	missed := map[cluster.PeerID]*inoList{}
+	missed := map[cluster.PeerID]*inoListCursor{}
 	for _, p := range members.Peers {
-		missed[p.ID] = &inoList{after: func(i meta.Ino, n int) ([]meta.Ino, error) { return v.Missed(p.ID, i, n) }}
+		missed[p.ID] = &inoListCursor{after: func(i meta.Ino, n int) ([]meta.Ino, error) {
+			return v.Missed(p.ID, i, n)
+		}}
 	}
-	return &durability{Drive: c, v: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
+	return &durabilityCheck{Checker: c, v: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
 		hints: c.Roster.AllHints(), inlined: map[placement.RedundancyGoal]bool{}, hasLog: map[cluster.PeerID]bool{},
-		unsynced: inoList{after: v.UnsyncedInos}, missed: missed, safe: map[placing]bool{}, known: verified{once: true}}
+		unsynced: inoListCursor{after: v.UnsyncedInos}, missed: missed, safe: map[placementKey]bool{},
+		known: verifiedCache{once: true}}
 }
 
 // logged reports whether enough peers have the log up to d.v. It waits for those that are present. If that wait fails,
 // the answer is no, and the caller may ask again.
-func (d *durability) logged(ctx context.Context, enough func([]cluster.PeerID) bool) bool {
+func (d *durabilityCheck) logged(ctx context.Context, enough func([]cluster.PeerID) bool) bool {
 	ok, _ := d.Logs.Await(ctx, d.v.Index(), enough)
 	return ok
 }
 
 // namesSafe reports whether the names and maps of files with a layout are on enough peers.
-func (d *durability) namesSafe(ctx context.Context, w placement.Layout) bool {
+func (d *durabilityCheck) namesSafe(ctx context.Context, w placement.Layout) bool {
 	if g := w.Goal(); !d.sent && len(d.judge.FarFor(g)) > 0 {
 		d.sent = d.logged(ctx, func(logs []cluster.PeerID) bool { return d.judge.Verdict(g, logs).Late == 0 })
 		if !d.sent {
@@ -134,7 +137,7 @@ func (d *durability) namesSafe(ctx context.Context, w placement.Layout) bool {
 }
 
 // inlineSafe reports whether bytes in the metadata are as safe as a layout asks. Each log is a copy of them.
-func (d *durability) inlineSafe(ctx context.Context, w placement.Layout) bool {
+func (d *durabilityCheck) inlineSafe(ctx context.Context, w placement.Layout) bool {
 	g := w.Goal()
 	if !d.inlined[g] {
 		d.inlined[g] = d.logged(ctx, func(logs []cluster.PeerID) bool { return d.judge.Verdict(g, logs).Durable() })
@@ -143,8 +146,8 @@ func (d *durability) inlineSafe(ctx context.Context, w placement.Layout) bool {
 }
 
 // below reports whether a file, or everything below a directory, is durable.
-func (d *durability) below(ctx context.Context, top meta.Inode) (bool, error) {
-	walk := descent.Walk{List: d.v.List}
+func (d *durabilityCheck) below(ctx context.Context, top meta.Inode) (bool, error) {
+	walk := descent.Walker{List: d.v.List}
 	return walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
 		d.noteChange(&e.Inode)
 		if ok, err := d.inode(ctx, &top, &e.Inode); err != nil || !ok {
@@ -154,14 +157,14 @@ func (d *durability) below(ctx context.Context, top meta.Inode) (bool, error) {
 	})
 }
 
-func (d *durability) noteChange(i *meta.Inode) {
+func (d *durabilityCheck) noteChange(i *meta.Inode) {
 	if len(d.judge.FarFor(i.Layout.Goal())) > 0 {
 		d.changed = max(d.changed, i.Changed)
 	}
 }
 
 // inode reports whether i, which is top or below it, is durable apart from its extents.
-func (d *durability) inode(ctx context.Context, top, i *meta.Inode) (bool, error) {
+func (d *durabilityCheck) inode(ctx context.Context, top, i *meta.Inode) (bool, error) {
 	switch {
 	case ctx.Err() != nil:
 		return false, fault.Because("durable", fault.Timeout, ctx.Err())
@@ -174,7 +177,7 @@ func (d *durability) inode(ctx context.Context, top, i *meta.Inode) (bool, error
 }
 
 // shadows reports whether the bytes that only snapshots hold are durable, of the files that were below a directory.
-func (d *durability) shadows(ctx context.Context, dir meta.Inode) (bool, error) {
+func (d *durabilityCheck) shadows(ctx context.Context, dir meta.Inode) (bool, error) {
 	if dir.Type != meta.Dir || dir.Ino.InSnapshot() {
 		return true, nil
 	}
@@ -197,7 +200,7 @@ func (d *durability) shadows(ctx context.Context, dir meta.Inode) (bool, error) 
 }
 
 // flushed reports whether all changes of a file are synced, and its name and map are safe.
-func (d *durability) flushed(ctx context.Context, i *meta.Inode) (bool, error) {
+func (d *durabilityCheck) flushed(ctx context.Context, i *meta.Inode) (bool, error) {
 	if d.mounts.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
 		return false, nil
 	}
@@ -209,7 +212,7 @@ func (d *durability) flushed(ctx context.Context, i *meta.Inode) (bool, error) {
 }
 
 // pieces reports whether all extents of an inode are durable.
-func (d *durability) pieces(ctx context.Context, i *meta.Inode) (bool, error) {
+func (d *durabilityCheck) pieces(ctx context.Context, i *meta.Inode) (bool, error) {
 	if i.Type == meta.Dir || i.Size == 0 {
 		return true, nil
 	}
@@ -222,7 +225,7 @@ func (d *durability) pieces(ctx context.Context, i *meta.Inode) (bool, error) {
 }
 
 // piece reports whether an extent of a file is durable.
-func (d *durability) piece(ctx context.Context, i *meta.Inode, e extent.Extent) (_ bool, err error) {
+func (d *durabilityCheck) piece(ctx context.Context, i *meta.Inode, e extent.Extent) (_ bool, err error) {
 	if e.Inline != "" {
 		return d.inlineSafe(ctx, i.Layout), nil
 	}
@@ -240,7 +243,7 @@ func (d *durability) piece(ctx context.Context, i *meta.Inode, e extent.Extent) 
 		peers = wire.AppendBool(append(peers, id[:]...), has[k])
 	}
 
-	if !d.safe[placing{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] {
+	if !d.safe[placementKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] {
 		answers := func(k int) bool {
 			p := d.members.Find(e.Location.Peers[k])
 			return p != nil && p.Seen != cluster.Dead
@@ -255,7 +258,7 @@ func (d *durability) piece(ctx context.Context, i *meta.Inode, e extent.Extent) 
 			return false, nil
 		}
 		if len(d.safe) < placingsMax {
-			d.safe[placing{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] = true
+			d.safe[placementKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] = true
 		}
 	}
 
@@ -269,7 +272,7 @@ func matters(j *placement.SafetyJudge, id cluster.PeerID) bool {
 
 // confirms reports whether the peer at place k of e's location has its replica or shard. It asks only peers that have
 // bad or unverified replicas, or that have not checked their stores since they started.
-func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool {
+func (d *durabilityCheck) confirms(ctx context.Context, e extent.Extent, k int) bool {
 	id := e.Location.Peers[k]
 	span := e.Span
 	h := d.hints[id]

@@ -14,7 +14,7 @@ const notFarYet = "has not reached a peer with --copy-later yet"
 
 // inFarState reports whether all far peers have a whole state with the changes that d has seen. If none is on its way,
 // it asks for one.
-func (d *durability) inFarState(ctx context.Context) (bool, error) {
+func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 	if d.changed == 0 || d.Store.Machine.Level() < level.Programs {
 		return true, nil
 	}
@@ -34,13 +34,13 @@ func (d *durability) inFarState(ctx context.Context) (bool, error) {
 		return len(s.Holders) > 0 && f.On(id) == nil && d.Store.Safety().Late[id].Extents == 0
 	}
 	if !f.Wanted && !f.Current && (!covers(s) || len(s.Gapped) > 0 || slices.ContainsFunc(d.judge.Far(), joinedLater)) {
-		_, _ = d.Store.Apply(ctx, meta.WantFarState{}) // the caller asks again
+		_, _ = d.Store.Apply(ctx, meta.RequestFarState{}) // the caller asks again
 	}
 	return false, nil
 }
 
 // lateShard reports whether e is in a stripe, and a far peer lacks its copy.
-func (d *durability) lateShard(ctx context.Context, e extent.Extent) bool {
+func (d *durabilityCheck) lateShard(ctx context.Context, e extent.Extent) bool {
 	lacks := func(id cluster.PeerID) bool {
 		far := extent.Extent{Span: e.Span, Location: e.Location.At(id)}
 		return !slices.Contains(e.Location.Far, id) || !d.confirms(ctx, far, 0)

@@ -19,12 +19,14 @@ import (
 // recallPause lets the end of a delegation reach this peer's state.
 const recallPause = 10 * time.Millisecond
 
-// Resolver runs fn on the newest state, with the inode at the end of path.
-type Resolver func(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error
+// PathResolver runs fn on the newest state, with the inode at the end of path.
+type PathResolver func(ctx context.Context, path string, fn func(*meta.FullView, meta.Inode) error) error
 
 // DurableAt is Durable for a path, after the reachable mounts have sent their changes. It returns fault.Busy with the
 // reason if one of them cannot do that yet, or if the whole drive waits for a scrub.
-func (c Drive) DurableAt(ctx context.Context, f *drive.Flushes, path string, at Resolver) (ok bool, err error) {
+func (c Checker) DurableAt(
+	ctx context.Context, f *drive.ClusterFlusher, path string, at PathResolver,
+) (ok bool, err error) {
 	if err := c.checkReports(ctx, f); err != nil {
 		return false, err
 	}
@@ -49,7 +51,7 @@ func (c Drive) DurableAt(ctx context.Context, f *drive.Flushes, path string, at 
 		return false, err
 	}
 
-	mounts := Mounts{
+	mounts := PendingChanges{
 		Unflushed:   func(meta.Ino) bool { return false },
 		Current:     func(i meta.Inode) bool { return c.ours(i) || slices.Contains(logged, i.DelegatedTo) },
 		RecallBelow: func(ctx context.Context, top meta.Inode) error { return c.recallBelow(ctx, here, top) },
@@ -59,7 +61,7 @@ func (c Drive) DurableAt(ctx context.Context, f *drive.Flushes, path string, at 
 		mounts.Unflushed = func(ino meta.Ino) bool { return before[ino] || here.FS.Unflushed(ino) }
 	}
 
-	err = at(ctx, path, func(v *meta.Image, i meta.Inode) error {
+	err = at(ctx, path, func(v *meta.FullView, i meta.Inode) error {
 		ok, err = c.Durable(ctx, v, i, mounts)
 		return err
 	})
@@ -75,7 +77,7 @@ func (c Drive) DurableAt(ctx context.Context, f *drive.Flushes, path string, at 
 
 // checkReports returns fault.Busy while a member has an unverified disk that its hints do not show yet. It asks the
 // members whose disks may just have come back. For one that does not answer, the hints hold.
-func (c Drive) checkReports(ctx context.Context, f *drive.Flushes) error {
+func (c Checker) checkReports(ctx context.Context, f *drive.ClusterFlusher) error {
 	var doubtful []cluster.PeerID
 	hints := c.Roster.AllHints()
 	for _, p := range c.Roster.View().Peers {
@@ -91,18 +93,18 @@ func (c Drive) checkReports(ctx context.Context, f *drive.Flushes) error {
 	})...)
 }
 
-func (c Drive) ours(i meta.Inode) bool { return i.DelegatedTo == c.Store.Session.ID.Load() }
+func (c Checker) ours(i meta.Inode) bool { return i.DelegatedTo == c.Store.Session.ID.Load() }
 
 // recallBelow asks other mounts to end their delegations of top and below it. With one recall for each question, a wait
 // would walk the tree once for each delegation. It reads the newest state, since a recall brings new files to light and
 // ends the delegations of neighbours.
-func (c Drive) recallBelow(ctx context.Context, here *drive.Mount, top meta.Inode) error {
+func (c Checker) recallBelow(ctx context.Context, here *drive.Mount, top meta.Inode) error {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	var silent sync.Map // sessions that are not asked again; the delegations of a dead mount end with its lease
 	turns := make(chan struct{}, drive.RecallsAtOnce)
 
-	walk := descent.Walk{List: func(dir meta.Ino, after meta.Cursor, most int) ([]meta.Dentry, error) {
+	walk := descent.Walker{List: func(dir meta.Ino, after meta.DirCursor, most int) ([]meta.Dentry, error) {
 		requests.Wait()
 		v, err := c.Store.NewestImage()
 		if err != nil {

@@ -14,7 +14,7 @@ var errNotDurable = errors.New("not durable")
 
 // wholeDrive is tree for the root. It judges the same inodes by the same rules, but reads them in the order in which
 // they are stored. The histogram would answer sooner, but it does not know the present layouts of the files.
-func (d *durability) wholeDrive(ctx context.Context, root meta.Inode) (bool, error) {
+func (d *durabilityCheck) wholeDrive(ctx context.Context, root meta.Inode) (bool, error) {
 	trash, err := d.v.Trash()
 	if err != nil {
 		return false, err
@@ -67,14 +67,14 @@ func (d *durability) wholeDrive(ctx context.Context, root meta.Inode) (bool, err
 	return ok && history, err
 }
 
-// inoList tells whether a sorted list in the state has an inode. Such lists are mostly empty, so it remembers the gap
-// that it has seen last.
-type inoList struct {
+// inoListCursor tells whether a sorted list in the state has an inode. Such lists are mostly empty, so it remembers the
+// gap that it has seen last.
+type inoListCursor struct {
 	after    func(after meta.Ino, limit int) ([]meta.Ino, error)
 	from, to meta.Ino // the first listed inode after from is to
 }
 
-func (l *inoList) has(ino meta.Ino) (bool, error) {
+func (l *inoListCursor) has(ino meta.Ino) (bool, error) {
 	if ino <= l.from || ino > l.to {
 		next, err := l.after(ino-1, 1)
 		if err != nil {

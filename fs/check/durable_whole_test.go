@@ -38,8 +38,8 @@ func TestDurableCoversSnapshotsAndTrash(t *testing.T) {
 			v := meta.NewView(d.Meta.Machine().At(0))
 			defer v.Close()
 			root, err := v.Stat(meta.Root)
-			c := Drive{Roster: &roster.Roster{}}
-			idle := Mounts{Unflushed: func(meta.Ino) bool { return false },
+			c := Checker{Roster: &roster.Roster{}}
+			idle := PendingChanges{Unflushed: func(meta.Ino) bool { return false },
 				Current: func(meta.Inode) bool { return true }}
 			scanned, scanErr := c.Durable(t.Context(), v, root, idle)
 			walked, walkErr := c.DurableByWalk(t.Context(), v, root, idle)

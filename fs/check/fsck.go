@@ -28,8 +28,8 @@ var (
 	reportBytes = caps.New("fsck report", 256<<10, 100) // of paths and ranges, from which a report is sent early
 )
 
-// Report has the counts of Fsck so far, and the damage that it has found since the previous Report.
-type Report struct {
+// FsckReport has the counts of Fsck so far, and the damage that it has found since the previous FsckReport.
+type FsckReport struct {
 	Files, Extents uint64
 	Bytes          int64
 	Bad            uint64 // replicas; their peers heal them
@@ -54,45 +54,46 @@ type DamagedRange struct {
 	State         string // Unreachable if a peer that may have them does not answer, otherwise "damaged"
 }
 
-// fsck is one walk over files.
-type fsck struct {
-	Drive
-	asker
-	pieces []piece // the batch
-	index  uint64  // of the view from which its first piece was read
+// fsckRun is one walk over files.
+type fsckRun struct {
+	Checker
+	replicaReader
+	pieces []filePiece // the batch
+	index  uint64      // of the view from which its first piece was read
 
-	send     func(Report)
+	send     func(FsckReport)
 	tick     <-chan time.Time
 	total    atomic.Int64
-	out      Report
+	out      FsckReport
 	outBytes int
-	last     *file // the newest damaged one
+	last     *checkedFile // the newest damaged one
 }
 
-// file is a file with pieces in a batch.
-type file struct {
-	name    name
+// checkedFile is a file with pieces in a batch.
+type checkedFile struct {
+	name    pathNode
 	ino     meta.Ino
 	layout  placement.Layout
 	inTrash bool
 }
 
-// piece is an entry of a file's map.
-type piece struct {
-	*file
+// filePiece is an entry of a file's map.
+type filePiece struct {
+	*checkedFile
 	extent.Extent
 }
 
 // Fsck checks the files below top, whose path is given. With quick, the peers only look into their indexes. It sends a
-// Report about every second, and one at the end. Its memory does not grow with the files or with the damage.
-func (c Drive) Fsck(ctx context.Context, path string, top meta.Inode, quick bool, send func(Report) error) error {
+// FsckReport about every second, and one at the end. Its memory does not grow with the files or with the damage.
+func (c Checker) Fsck(ctx context.Context, path string, top meta.Inode, quick bool, send func(FsckReport) error) error {
 	var counting sync.WaitGroup
 	defer counting.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	f := &fsck{Drive: c, asker: asker{stores: c.Upkeep, quick: quick}, tick: time.Tick(reportEvery)}
-	f.send = func(r Report) {
+	f := &fsckRun{Checker: c, replicaReader: replicaReader{stores: c.Upkeep, quick: quick},
+		tick: time.Tick(reportEvery)}
+	f.send = func(r FsckReport) {
 		if ctx.Err() != nil { // all peers seem to be away then
 			return
 		}
@@ -103,8 +104,8 @@ func (c Drive) Fsck(ctx context.Context, path string, top meta.Inode, quick bool
 
 	f.skipDead()
 	counting.Go(func() { f.total.Store(int64(c.blocksBelow(ctx, top)) * blockstore.Size) })
-	err := c.eachFile(ctx, path, top, func(n name, i meta.Inode, inTrash bool) error {
-		return f.add(ctx, &file{n, i.Ino, i.Layout, inTrash})
+	err := c.eachFile(ctx, path, top, func(n pathNode, i meta.Inode, inTrash bool) error {
+		return f.add(ctx, &checkedFile{n, i.Ino, i.Layout, inTrash})
 	})
 
 	if err == nil {
@@ -116,7 +117,7 @@ func (c Drive) Fsck(ctx context.Context, path string, top meta.Inode, quick bool
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-func (f *fsck) skipDead() {
+func (f *fsckRun) skipDead() {
 	for _, p := range f.Roster.View().Peers {
 		if p.Seen == cluster.Dead {
 			f.away.Store(p.ID, true)
@@ -124,7 +125,7 @@ func (f *fsck) skipDead() {
 	}
 }
 
-func (f *fsck) report() {
+func (f *fsckRun) report() {
 	f.out.Checked = f.done.Load()
 	f.out.Total = f.total.Load()
 	f.send(f.out)
@@ -134,7 +135,7 @@ func (f *fsck) report() {
 }
 
 // add adds the pieces of a file to the batch, and checks the batch whenever it is full.
-func (f *fsck) add(ctx context.Context, x *file) error {
+func (f *fsckRun) add(ctx context.Context, x *checkedFile) error {
 	f.out.Files++
 	select {
 	case <-f.tick:
@@ -155,7 +156,7 @@ func (f *fsck) add(ctx context.Context, x *file) error {
 			if e.Inline != "" { // its bytes came with the map
 				f.done.Add(e.Span.Bytes())
 			} else {
-				f.pieces = append(f.pieces, piece{x, e})
+				f.pieces = append(f.pieces, filePiece{x, e})
 			}
 		}
 
@@ -169,7 +170,7 @@ func (f *fsck) add(ctx context.Context, x *file) error {
 }
 
 // mapFrom returns as many pieces of a file after an offset as fit into the batch.
-func (f *fsck) mapFrom(ino meta.Ino, off int64) (m extent.Map, next int64, more bool, err error) {
+func (f *fsckRun) mapFrom(ino meta.Ino, off int64) (m extent.Map, next int64, more bool, err error) {
 	v := f.Store.Image(0)
 	defer v.Close()
 	if len(f.pieces) == 0 {
@@ -188,7 +189,7 @@ func (f *fsck) mapFrom(ino meta.Ino, off int64) (m extent.Map, next int64, more 
 }
 
 // checkBatch reads the pieces of the batch, notes their damage, and empties the batch.
-func (f *fsck) checkBatch(ctx context.Context) error {
+func (f *fsckRun) checkBatch(ctx context.Context) error {
 	members := f.Roster.View()
 	for _, p := range f.pieces {
 		holders := f.whole(WithoutReplaced(p.Extent, p.layout, &members)).Location.Peers
@@ -225,7 +226,7 @@ func (f *fsck) checkBatch(ctx context.Context) error {
 }
 
 // awaitAnswers asks the planned questions, and reports the progress meanwhile.
-func (f *fsck) awaitAnswers(ctx context.Context) {
+func (f *fsckRun) awaitAnswers(ctx context.Context) {
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
@@ -243,7 +244,7 @@ func (f *fsck) awaitAnswers(ctx context.Context) {
 
 // judge notes the lost ranges of p that its file still has. Blocks that have left the map during the check were
 // deleted, not lost, so their replicas do not count as bad. Blocks that have other peers now are judged there.
-func (f *fsck) judge(ctx context.Context, p piece, members *cluster.View, catchUp func(), moves int) error {
+func (f *fsckRun) judge(ctx context.Context, p filePiece, members *cluster.View, catchUp func(), moves int) error {
 	var bad uint64
 	lost, state := f.extent(ctx, WithoutReplaced(p.Extent, p.layout, members), &bad)
 	if len(lost) == 0 && bad == 0 {
@@ -274,18 +275,18 @@ func (f *fsck) judge(ctx context.Context, p piece, members *cluster.View, catchU
 		f.out.Bad += bad
 	}
 	for _, r := range lost {
-		f.note(p.file, DamagedRange{State: state, Bytes: int64(r.End-r.First) * blockstore.Size,
+		f.note(p.checkedFile, DamagedRange{State: state, Bytes: int64(r.End-r.First) * blockstore.Size,
 			Offset: p.Off + int64(r.First-p.Span.First)*blockstore.Size})
 	}
 
 	for i := 0; i < len(moved) && err == nil; i++ {
-		err = f.judge(ctx, piece{p.file, moved[i]}, members, catchUp, moves-1)
+		err = f.judge(ctx, filePiece{p.checkedFile, moved[i]}, members, catchUp, moves-1)
 	}
 	return err
 }
 
 // note adds a range to the next report.
-func (f *fsck) note(x *file, r DamagedRange) {
+func (f *fsckRun) note(x *checkedFile, r DamagedRange) {
 	if x != f.last {
 		f.out.DamagedFiles++
 	}
@@ -306,7 +307,7 @@ func (f *fsck) note(x *file, r DamagedRange) {
 }
 
 // extent returns the blocks of e that no answering peer has, and counts the bad replicas.
-func (f *fsck) extent(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
+func (f *fsckRun) extent(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
 	if e.Location.Striped() {
 		return f.shard(ctx, e, bad)
 	}
@@ -326,7 +327,7 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent, bad *uint64) (lost b
 
 // shard returns the blocks of e, a shard of a stripe, that can neither be read nor rebuilt from the peers that answer.
 // It asks the other shards only if e lacks blocks.
-func (f *fsck) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
+func (f *fsckRun) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
 	own := f.whole(e)
 	if lost, state = f.extent(ctx, own, bad); len(lost) == 0 {
 		return nil, state
@@ -359,7 +360,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost bl
 }
 
 // whole returns e with the peers that have its own blocks, as if they were replicas.
-func (f *fsck) whole(e extent.Extent) extent.Extent {
+func (f *fsckRun) whole(e extent.Extent) extent.Extent {
 	if !e.Location.Striped() {
 		return e
 	}
@@ -374,7 +375,7 @@ func (f *fsck) whole(e extent.Extent) extent.Extent {
 }
 
 // planRebuild plans the questions about the other shards, if e is a shard that lacks blocks.
-func (f *fsck) planRebuild(ctx context.Context, e extent.Extent) {
+func (f *fsckRun) planRebuild(ctx context.Context, e extent.Extent) {
 	if !e.Location.Striped() {
 		return
 	}

@@ -20,7 +20,7 @@ type threeDisks struct {
 	crowded, reported atomic.Int64
 }
 
-func (s *threeDisks) Holds(_ context.Context, p cluster.PeerID, m upkeep.Examine) (*upkeep.Examined, error) {
+func (s *threeDisks) Holds(_ context.Context, p cluster.PeerID, m upkeep.ExamineRequest) (*upkeep.ExamineReply, error) {
 	disk := [2]byte{p[0], m.Extent[0] % 3}
 	if _, busy := s.busy.Swap(disk, true); busy {
 		s.crowded.Add(1)
@@ -28,9 +28,9 @@ func (s *threeDisks) Holds(_ context.Context, p cluster.PeerID, m upkeep.Examine
 	defer s.busy.Delete(disk)
 	time.Sleep(time.Second)
 	if m.Extent[0] == 7 {
-		return &upkeep.Examined{}, nil
+		return &upkeep.ExamineReply{}, nil
 	}
-	return &upkeep.Examined{Live: blockset.Of(0, 1)}, nil
+	return &upkeep.ExamineReply{Live: blockset.Of(0, 1)}, nil
 }
 
 func (s *threeDisks) DisksOf(_ context.Context, _ cluster.PeerID, ids []blockstore.ID) (disks []byte) {
@@ -46,7 +46,7 @@ func TestEachDiskReadsOneStream(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		s := &threeDisks{}
 		began := time.Now()
-		a := asker{stores: s}
+		a := replicaReader{stores: s}
 		span := func(i byte) blockstore.Span { return blockstore.Span{Extent: blockstore.ID{i / 2}, Count: 1} }
 		for i := range byte(60) {
 			a.plan(pid(i%2), span(i), 1)

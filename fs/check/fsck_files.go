@@ -9,13 +9,13 @@ import (
 	"dfs/fs/meta"
 )
 
-// name is the last part of a path. Trees may have any depth, so only the paths of damaged files are built.
-type name struct {
-	dir  *name
+// pathNode is the last part of a path. Trees may have any depth, so only the paths of damaged files are built.
+type pathNode struct {
+	dir  *pathNode
 	base string
 }
 
-func (n *name) path() string {
+func (n *pathNode) path() string {
 	var parts []string
 	for ; n != nil; n = n.dir {
 		parts = append(parts, n.base)
@@ -24,21 +24,21 @@ func (n *name) path() string {
 	return path.Join(parts...)
 }
 
-// visitor is called for a file, while no view is open.
-type visitor func(n name, i meta.Inode, inTrash bool) error
+// fileVisitor is called for a file, while no view is open.
+type fileVisitor func(n pathNode, i meta.Inode, inTrash bool) error
 
 // eachFile visits the files below top, whose path is given, and those that were there.
-func (c Drive) eachFile(ctx context.Context, path string, top meta.Inode, visit visitor) error {
-	walk := descent.Walk{List: func(dir meta.Ino, after meta.Cursor, limit int) ([]meta.Dentry, error) {
+func (c Checker) eachFile(ctx context.Context, path string, top meta.Inode, visit fileVisitor) error {
+	walk := descent.Walker{List: func(dir meta.Ino, after meta.DirCursor, limit int) ([]meta.Dentry, error) {
 		v := c.Store.Image(0)
 		defer v.Close()
 		list, err := v.List(dir, after, limit)
 		return list, ignoreNotExist(err)
 	}}
 
-	dirs := []*name{nil}
+	dirs := []*pathNode{nil}
 	_, err := walk.Run(meta.Dentry{Name: path, Inode: top}, func(e meta.Dentry) (bool, error) {
-		n := name{dirs[walk.Depth()], e.Name}
+		n := pathNode{dirs[walk.Depth()], e.Name}
 		if e.Inode.Type == meta.File {
 			return true, visit(n, e.Inode, false)
 		}
@@ -56,14 +56,14 @@ func (c Drive) eachFile(ctx context.Context, path string, top meta.Inode, visit 
 }
 
 // blocksBelow estimates the blocks of the files that eachFile visits. It returns 0 after an error.
-func (c Drive) blocksBelow(ctx context.Context, top meta.Inode) (blocks uint64) {
+func (c Checker) blocksBelow(ctx context.Context, top meta.Inode) (blocks uint64) {
 	if top.Ino == meta.Root {
 		v := c.Store.Image(0)
 		defer v.Close()
 		all, _ := v.Usage()
 		return all.Blocks
 	}
-	err := c.eachFile(ctx, "", top, func(_ name, i meta.Inode, _ bool) error {
+	err := c.eachFile(ctx, "", top, func(_ pathNode, i meta.Inode, _ bool) error {
 		blocks += i.Blocks
 		return ctx.Err()
 	})

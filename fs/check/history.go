@@ -15,7 +15,7 @@ var trashPart = caps.New("fsck trash", 1<<17, 2)
 
 // eachShadow visits the bytes that only snapshots hold, of the files that were below a directory. The other bytes of
 // snapshots are in live files. It names a file by the newest snapshot that has the bytes.
-func (c Drive) eachShadow(dir meta.Inode, visit visitor) error {
+func (c Checker) eachShadow(dir meta.Inode, visit fileVisitor) error {
 	if dir.Type != meta.Dir || dir.Ino.InSnapshot() {
 		return nil
 	}
@@ -24,7 +24,7 @@ func (c Drive) eachShadow(dir meta.Inode, visit visitor) error {
 		files, paths, last, err := nextShadows(v, dir.Ino, after)
 		v.Close()
 		for i := 0; i < len(files) && err == nil; i++ {
-			err = visit(name{base: paths[i]}, files[i], false)
+			err = visit(pathNode{base: paths[i]}, files[i], false)
 		}
 		if err != nil || last == after {
 			return err
@@ -34,7 +34,7 @@ func (c Drive) eachShadow(dir meta.Inode, visit visitor) error {
 }
 
 // nextShadows returns some shadows of the files below dir, and the last one that it has looked at.
-func nextShadows(v *meta.Image, dir, after meta.Ino) (files []meta.Inode, paths []string, last meta.Ino, err error) {
+func nextShadows(v *meta.FullView, dir, after meta.Ino) (files []meta.Inode, paths []string, last meta.Ino, err error) {
 	top, err := v.Path(dir)
 	if err != nil {
 		return nil, nil, after, err
@@ -70,7 +70,7 @@ func wasBelow(path, top string) bool {
 
 // eachInTrash visits the files that were removed below a directory, and that only the trash keeps. It divides a large
 // trash into parts by the numbers of the inodes.
-func (c Drive) eachInTrash(ctx context.Context, dir meta.Inode, visit visitor) error {
+func (c Checker) eachInTrash(ctx context.Context, dir meta.Inode, visit fileVisitor) error {
 	v := c.Store.Image(0)
 	t, err := v.Trash()
 	v.Close()
@@ -84,7 +84,7 @@ func (c Drive) eachInTrash(ctx context.Context, dir meta.Inode, visit visitor) e
 	return err
 }
 
-func (c Drive) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(meta.Ino) bool, visit visitor) error {
+func (c Checker) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(meta.Ino) bool, visit fileVisitor) error {
 	var paths []string
 	var inos []meta.Ino
 	v := c.Store.Image(0)
@@ -101,7 +101,7 @@ func (c Drive) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(meta
 		v.Close()
 		err = ignoreNotExist(gone)
 		if gone == nil {
-			err = visit(name{base: paths[i]}, st, true)
+			err = visit(pathNode{base: paths[i]}, st, true)
 		}
 	}
 	return err
@@ -110,7 +110,7 @@ func (c Drive) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(meta
 // filesInTrash calls fn for the files that only the trash keeps and that were removed below a directory, once for each.
 // If only is not nil, it selects among them.
 func filesInTrash(
-	ctx context.Context, v *meta.Image, dir meta.Inode, only func(meta.Ino) bool,
+	ctx context.Context, v *meta.FullView, dir meta.Inode, only func(meta.Ino) bool,
 	fn func(path string, st meta.Inode) error,
 ) error {
 	t, err := v.Trash()
@@ -128,7 +128,7 @@ func filesInTrash(
 	}
 
 	seen := map[meta.Ino]bool{}
-	return b.Each(ctx, top, func(it trash.Item) error {
+	return b.Each(ctx, top, func(it trash.PathEntry) error {
 		if it.Type != meta.File || seen[it.Ino] || (only != nil && !only(it.Ino)) {
 			return nil
 		}

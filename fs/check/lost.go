@@ -9,13 +9,13 @@ import (
 
 // Lost returns those of the files that have blocks which no member has, not even an absent one. It asks the members'
 // indexes, but only if data was ever given up and some copies may be missing now.
-func (c Drive) Lost(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, error) {
+func (c Checker) Lost(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, error) {
 	if losses, err := c.Store.Losses(); err != nil || losses == 0 || !c.mayLackCopies() {
 		return nil, err
 	}
 	lost := map[meta.Ino]bool{}
-	f := &fsck{Drive: c, asker: asker{stores: c.Upkeep, quick: true}}
-	f.send = func(r Report) {
+	f := &fsckRun{Checker: c, replicaReader: replicaReader{stores: c.Upkeep, quick: true}}
+	f.send = func(r FsckReport) {
 		for _, d := range r.Damaged {
 			if slices.ContainsFunc(d.Ranges, func(r DamagedRange) bool { return r.State != Unreachable }) {
 				lost[d.Ino] = true
@@ -25,7 +25,7 @@ func (c Drive) Lost(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, e
 
 	f.skipDead()
 	for _, ino := range files {
-		if err := f.add(ctx, &file{ino: ino}); err != nil {
+		if err := f.add(ctx, &checkedFile{ino: ino}); err != nil {
 			return nil, err
 		}
 	}
@@ -35,7 +35,7 @@ func (c Drive) Lost(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, e
 	return lost, err
 }
 
-func (c Drive) mayLackCopies() bool {
+func (c Checker) mayLackCopies() bool {
 	for _, h := range c.Roster.AllHints() {
 		if h.Surveying || h.Bad > 0 || h.Damaged > 0 {
 			return true

@@ -15,36 +15,36 @@ const (
 	runBytes      = 8
 )
 
-// replica identifies an extent on one peer.
-type replica struct {
+// replicaKey identifies an extent on one peer.
+type replicaKey struct {
 	peer   cluster.PeerID
 	extent blockstore.ID
 }
 
-// holder is upkeep.Upkeep.
-type holder interface {
-	Holds(context.Context, cluster.PeerID, upkeep.Examine) (*upkeep.Examined, error)
+// extentExaminer is upkeep.StoreMaintainer.
+type extentExaminer interface {
+	Holds(context.Context, cluster.PeerID, upkeep.ExamineRequest) (*upkeep.ExamineReply, error)
 }
 
-// verified remembers the good blocks of replicas during one walk. A peer examines an extent as a whole, and hundreds of
-// small files or pieces of a file may share that extent.
-type verified struct {
-	young, old map[replica]blockset.Set // old is dropped when young is full
-	bytes      int                      // of young
-	once       bool                     // see upkeep.Examine
+// verifiedCache remembers the good blocks of replicas during one walk. A peer examines an extent as a whole, and
+// hundreds of small files or pieces of a file may share that extent.
+type verifiedCache struct {
+	young, old map[replicaKey]blockset.Set // old is dropped when young is full
+	bytes      int                         // of young
+	once       bool                        // see upkeep.ExamineRequest
 }
 
 // lacking returns the blocks of s that are missing or rotten on a peer. Such a result always comes from a new answer,
 // because the peer may have got the blocks since an earlier one.
-func (v *verified) lacking(
-	ctx context.Context, h holder, p cluster.PeerID, s blockstore.Span, quick bool,
+func (v *verifiedCache) lacking(
+	ctx context.Context, h extentExaminer, p cluster.PeerID, s blockstore.Span, quick bool,
 ) (blockset.Set, error) {
 	if v.covers(p, s) {
 		return nil, nil
 	}
-	r := replica{p, s.Extent}
+	r := replicaKey{p, s.Extent}
 	v.forget(r)
-	has, err := h.Holds(ctx, p, upkeep.Examine{Extent: s.Extent, Quick: quick, Once: v.once})
+	has, err := h.Holds(ctx, p, upkeep.ExamineRequest{Extent: s.Extent, Quick: quick, Once: v.once})
 	if err != nil {
 		return nil, err
 	}
@@ -57,21 +57,21 @@ func (v *verified) lacking(
 }
 
 // covers reports whether a peer is known to have all blocks of s.
-func (v *verified) covers(p cluster.PeerID, s blockstore.Span) bool {
-	r := replica{p, s.Extent}
+func (v *verifiedCache) covers(p cluster.PeerID, s blockstore.Span) bool {
+	r := replicaKey{p, s.Extent}
 	want := blockset.Run{First: s.First, End: s.First + s.Count}
 	return v.young[r].Covers(want) || v.old[r].Covers(want)
 }
 
-func (v *verified) forget(r replica) {
+func (v *verifiedCache) forget(r replicaKey) {
 	delete(v.young, r)
 	delete(v.old, r)
 }
 
-func (v *verified) remember(r replica, good blockset.Set) {
+func (v *verifiedCache) remember(r replicaKey, good blockset.Set) {
 	if v.young == nil || v.bytes >= verifiedBytes {
 		v.old = v.young
-		v.young = map[replica]blockset.Set{}
+		v.young = map[replicaKey]blockset.Set{}
 		v.bytes = 0
 	}
 	v.young[r] = good

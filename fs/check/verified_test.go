@@ -11,14 +11,14 @@ import (
 )
 
 // uniformPeers give the same answer about every extent.
-type uniformPeers upkeep.Examined
+type uniformPeers upkeep.ExamineReply
 
-func (u uniformPeers) Holds(context.Context, cluster.PeerID, upkeep.Examine) (*upkeep.Examined, error) {
-	return new(upkeep.Examined(u)), nil
+func (u uniformPeers) Holds(context.Context, cluster.PeerID, upkeep.ExamineRequest) (*upkeep.ExamineReply, error) {
+	return new(upkeep.ExamineReply(u)), nil
 }
 
 func TestVerifiedKeepsPeersApartAndAsksAgainAboutDamage(t *testing.T) {
-	var v verified
+	var v verifiedCache
 	whole := uniformPeers{Live: blockset.Of(0, 16)}
 	rotten := uniformPeers{Live: whole.Live, Bad: blockset.Of(8, 2)}
 	for i, c := range []struct {
@@ -35,10 +35,10 @@ func TestVerifiedKeepsPeersApartAndAsksAgainAboutDamage(t *testing.T) {
 }
 
 func TestVerifiedIsBounded(t *testing.T) {
-	var v verified
+	var v verifiedCache
 	large := make(blockset.Set, 0, verifiedBytes/runBytes/10)
 	for i := range byte(100) {
-		v.remember(replica{extent: blockstore.ID{i}}, large)
+		v.remember(replicaKey{extent: blockstore.ID{i}}, large)
 	}
 	if n := len(v.young) + len(v.old); n > 20 {
 		t.Errorf("%d answers are kept", n)

@@ -24,8 +24,8 @@ const (
 
 // Unsafe says for each extent of m why it is less safe than the layout asks, or has "" for it. state gives the state of
 // extent n at place k of its location, which Unsafe may change from OK to Writing.
-func (c Drive) Unsafe(
-	ctx context.Context, v *meta.Image, layout placement.Layout, m extent.Map, state func(n, k int) *string,
+func (c Checker) Unsafe(
+	ctx context.Context, v *meta.FullView, layout placement.Layout, m extent.Map, state func(n, k int) *string,
 ) (reasons []string) {
 	d := c.durability(v)
 	for n, e := range m {
@@ -55,7 +55,7 @@ func (c Drive) Unsafe(
 }
 
 // onItsWay reports whether e is a logged extent that the peer at place k is not known to have, even in its log.
-func (d *durability) onItsWay(ctx context.Context, e extent.Extent, k int) bool {
+func (d *durabilityCheck) onItsWay(ctx context.Context, e extent.Extent, k int) bool {
 	id := e.Location.Peers[k]
 	if !d.Upkeep.Pool.Awaits(e.Span.Extent, id) {
 		return false
@@ -67,7 +67,7 @@ func (d *durability) onItsWay(ctx context.Context, e extent.Extent, k int) bool 
 }
 
 // StateOf describes some blocks of a replica, given its peer's answer or nil.
-func StateOf(has *upkeep.Examined, span blockstore.Span) string {
+func StateOf(has *upkeep.ExamineReply, span blockstore.Span) string {
 	want := blockset.Of(span.First, span.Count)
 	switch {
 	case has == nil:

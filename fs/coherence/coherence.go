@@ -1,6 +1,6 @@
 // Package coherence keeps the mounts consistent. Once a program on one mount has seen a change, no mount shows the old
-// state, not even from its kernel's cache. The unit of this promise is an Object: the attributes of an inode, one name,
-// the listing of a directory, or the bytes of a file.
+// state, not even from its kernel's cache. The unit of this promise is a CachedObject: the attributes of an inode, one
+// name, the listing of a directory, or the bytes of a file.
 //
 // On each mount, a change passes through three stages:
 //   - Applied: the local replica of the metadata contains the change.
@@ -23,7 +23,7 @@
 //
 // If an object changes all the time, it always has an unreleased change, and a request could wait for ever. So a
 // request for attributes or a listing waits only for the changes that this mount knew when the request arrived. It then
-// gets the state after these changes, without any later ones. The type Question remembers that limit.
+// gets the state after these changes, without any later ones. The type ReadQuery remembers that limit.
 //
 // To save a round trip, a mount may acknowledge a change whose log entry is not committed yet. Such a change is called
 // prepared. After the acknowledgement, a request about the changed objects waits until the change is applied and

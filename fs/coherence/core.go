@@ -41,8 +41,8 @@ type Notify struct {
 	replaces uint64      // for Evict: the ID of the blocked InvalEntry
 }
 
-// Decision says how to answer about one object now.
-type Decision struct {
+// ReadDecision says how to answer about one object now.
+type ReadDecision struct {
 	At    uint64 // answer from the view at this log index
 	Wait  bool   // no answer now: ask again after the next release
 	Cache bool   // the kernel may cache the answer
@@ -62,26 +62,26 @@ type Core struct {
 	// barrier becomes 0.
 	barrier uint64
 
-	prepared *op // the prepared log entry, whose index is applied+1; nil if there is none
+	prepared *pendingChange // the prepared log entry, whose index is applied+1; nil if there is none
 
-	ops         map[uint64]*op      // changes that are prepared, not acknowledged, or not known to be released
-	order       []uint64            // their indexes, ascending
-	objects     map[Object][]uint64 // per object, the indexes of the ops that changed it, ascending
-	showEarlier []uint64            // unacknowledged ops that have showsEarlier set, by ascending index
-	waiting     map[uint64]*notify  // notifies that are not done
-	dirs        map[meta.Ino]*dir
+	ops         map[uint64]*pendingChange // changes that are prepared, not acknowledged, or not known to be released
+	order       []uint64                  // their indexes, ascending
+	objects     map[CachedObject][]uint64 // per object, the indexes of the ops that changed it, ascending
+	showEarlier []uint64                  // unacknowledged ops that have showsEarlier set, by ascending index
+	waiting     map[uint64]*pendingNotify // notifies that are not done
+	dirs        map[meta.Ino]*dirState
 	lastID      uint64
 	out         []Notify
 
-	marks       *Marks
-	requested   map[meta.Ino][]meta.Name // by directory, with the marked file of each name; see Request
+	marks       *LongNameMarks
+	requested   map[meta.Ino][]meta.NameChange // by directory, with the marked file of each name; see Request
 	nameChanges atomic.Uint64
 }
 
-// op is a log entry whose changes are not released yet, or not acknowledged yet.
-type op struct {
+// pendingChange is a log entry whose changes are not released yet, or not acknowledged yet.
+type pendingChange struct {
 	index        uint64
-	objects      []Object
+	objects      []CachedObject
 	open         int        // number of notifies that must be done before the op is acknowledged
 	bytes        []meta.Ino // files whose pages the kernel must drop
 	shown        []meta.Ino // inodes whose change this mount shows without a release, as their holder
@@ -91,10 +91,10 @@ type op struct {
 	prepared     bool // it is prepared, and perhaps will never be applied
 }
 
-// notify is the state of a Notify that is not done yet.
-type notify struct {
+// pendingNotify is the state of a Notify that is not done yet.
+type pendingNotify struct {
 	Notify
-	op       *op
+	op       *pendingChange
 	begun    bool
 	again    bool          // a request has read old bytes since the notify was sent, so it must be sent again
 	waits    bool          // Core.Tick has seen it unfinished at least once
@@ -103,8 +103,9 @@ type notify struct {
 	returned bool          // InvalNames only: the kernel has handled it, but the names must still time out
 }
 
-// dir is a directory that the kernel has locked for a request in progress, or whose names the kernel may have cached.
-type dir struct {
+// dirState is a directory that the kernel has locked for a request in progress, or whose names the kernel may have
+// cached.
+type dirState struct {
 	held    int           // number of requests in the daemon for which the kernel locks it exclusively
 	until   time.Duration // latest end of a validity given for one of its names
 	pending int           // number of name notifies that are neither done nor obsolete
@@ -112,13 +113,14 @@ type dir struct {
 	conflict bool          // since the last Sweep, a name notify was blocked here (core_contended.go)
 	calmAt   time.Duration // the directory is contended until this time; 0 if it is not
 
-	gate
+	dirBarrier
 }
 
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
 // the mount's own changes.
 func NewCore(session, applied uint64) *Core {
-	m := &Core{session: session, cacheEmpty: true, marks: new(Marks), requested: map[meta.Ino][]meta.Name{}}
+	m := &Core{session: session, cacheEmpty: true, marks: new(LongNameMarks),
+		requested: map[meta.Ino][]meta.NameChange{}}
 	m.Reset(applied)
 	return m
 }
@@ -128,14 +130,14 @@ func (m *Core) Reset(index uint64) {
 	m.applied = index
 	m.barrier = index
 	m.acked = lease.NewSeen(index, nil)
-	m.ops = map[uint64]*op{}
+	m.ops = map[uint64]*pendingChange{}
 	m.order = nil
 	m.showEarlier = nil
 	m.prepared = nil
-	m.objects = map[Object][]uint64{}
-	m.waiting = map[uint64]*notify{}
+	m.objects = map[CachedObject][]uint64{}
+	m.waiting = map[uint64]*pendingNotify{}
 	if m.dirs == nil {
-		m.dirs = map[meta.Ino]*dir{}
+		m.dirs = map[meta.Ino]*dirState{}
 	}
 	for ino, d := range m.dirs {
 		d.pending = 0
@@ -165,7 +167,7 @@ func (m *Core) Apply(cs ...meta.Change) {
 		m.settle(o)
 		return
 	}
-	m.begin(&op{index: index}, cs)
+	m.begin(&pendingChange{index: index}, cs)
 }
 
 // Prepare records the changes of the next log entry before that entry is committed. Apply must follow, or Unprepare if
@@ -176,7 +178,7 @@ func (m *Core) Prepare(cs ...meta.Change) {
 	if cs[0].Index != m.applied+1 {
 		return
 	}
-	m.prepared = &op{index: cs[0].Index, prepared: true}
+	m.prepared = &pendingChange{index: cs[0].Index, prepared: true}
 	m.begin(m.prepared, cs)
 }
 
@@ -209,7 +211,7 @@ func (m *Core) Unprepare() {
 }
 
 // begin records the changes of a log entry and queues their notifies.
-func (m *Core) begin(o *op, cs []meta.Change) {
+func (m *Core) begin(o *pendingChange, cs []meta.Change) {
 	for _, c := range cs {
 		m.add(o, c)
 	}
@@ -234,7 +236,7 @@ func (m *Core) begin(o *op, cs []meta.Change) {
 }
 
 // add records one change and queues its notifies.
-func (m *Core) add(o *op, c meta.Change) {
+func (m *Core) add(o *pendingChange, c meta.Change) {
 	o.showsEarlier = o.showsEarlier || c.ShowsEarlier
 	own := c.Session == m.session
 	if own && (c.Local || c.Batched) {
@@ -301,7 +303,7 @@ func (m *Core) add(o *op, c meta.Change) {
 // addLocal records a change that this mount made under a delegation. No other kernel has cached its objects, and this
 // mount's kernel already knows the new names and bytes. But this kernel may have old attributes of inodes that changed
 // as a side effect, such as the parent directory.
-func (m *Core) addLocal(o *op, c meta.Change) {
+func (m *Core) addLocal(o *pendingChange, c meta.Change) {
 	m.carryValidity(c.Names)
 	told := make(map[meta.Ino]bool, len(c.Delegated))
 	for _, ino := range c.Delegated {
@@ -322,7 +324,7 @@ func (m *Core) addLocal(o *op, c meta.Change) {
 // carryValidity handles a rename by this mount. The kernel moves the cached name to the new directory, where it stays
 // valid as long as it would have in the old one. So carryValidity copies what Core knows about cached names from each
 // of the two directories to the other.
-func (m *Core) carryValidity(names []meta.Name) {
+func (m *Core) carryValidity(names []meta.NameChange) {
 	var until, late time.Duration
 	for _, n := range names {
 		if d := m.dirs[n.Dir]; d != nil {

@@ -17,11 +17,11 @@ import "dfs/fs/meta"
 
 // names is the object that stands for all names of a directory. It changes when another mount acquires the directory.
 // Only Clean uses it.
-func names(dir meta.Ino) Object { return Object{kind: every, ino: dir} }
+func names(dir meta.Ino) CachedObject { return CachedObject{kind: every, ino: dir} }
 
-// addAcquired records that a mount has got the delegation of existing inodes (meta.Acquire). It marks the inodes as
-// changed, so that the delegation is released only after all earlier changes of them.
-func (m *Core) addAcquired(o *op, acquired []meta.Acquired, own bool) {
+// addAcquired records that a mount has got the delegation of existing inodes (meta.AcquireDelegations). It marks the
+// inodes as changed, so that the delegation is released only after all earlier changes of them.
+func (m *Core) addAcquired(o *pendingChange, acquired []meta.AcquiredInode, own bool) {
 	o.acquires = true
 	for _, t := range acquired {
 		o.objects = append(o.objects, Attr(t.Ino))
@@ -58,7 +58,7 @@ func (m *Core) beingAcquired(inos []meta.Ino) bool {
 
 // waited handles an InvalNames notify that has returned. It returns true if the kernel has no cached name of the
 // directory. Otherwise n is done when Tick finds that the names have timed out.
-func (m *Core) waited(n *notify) (done bool) {
+func (m *Core) waited(n *pendingNotify) (done bool) {
 	d := m.dirs[n.Ino]
 	n.returned = !n.obsolete && (d.until != 0 || d.late != 0)
 	return !n.returned

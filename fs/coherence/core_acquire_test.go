@@ -10,7 +10,8 @@ import (
 )
 
 func acquire(index, session uint64) meta.Change {
-	return meta.Change{Index: index, Session: session, Acquired: []meta.Acquired{{Ino: dirD, Dir: true}, {Ino: fileF}}}
+	return meta.Change{Index: index, Session: session,
+		Acquired: []meta.AcquiredInode{{Ino: dirD, Dir: true}, {Ino: fileF}}}
 }
 
 // step completes the notifies that are due now, and returns them.
@@ -62,7 +63,7 @@ func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
 	change := func(index uint64) {
 		m.Apply(meta.Change{
 			Index: index, Session: other, Local: true,
-			Attrs: []meta.Ino{dirD}, Names: []meta.Name{{Dir: dirD, Name: "a"}},
+			Attrs: []meta.Ino{dirD}, Names: []meta.NameChange{{Dir: dirD, Name: "a"}},
 		})
 	}
 	m.Apply(acquire(1, other))

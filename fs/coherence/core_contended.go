@@ -18,10 +18,10 @@ import (
 // validity.
 const contendedFor = 5 * time.Second
 
-func (d *dir) contended() bool { return d.conflict || d.calmAt != 0 }
+func (d *dirState) contended() bool { return d.conflict || d.calmAt != 0 }
 
 // cool counts the time since the last conflict.
-func (d *dir) cool(now time.Duration) {
+func (d *dirState) cool(now time.Duration) {
 	switch {
 	case d.conflict:
 		d.conflict = false
@@ -48,7 +48,7 @@ func (m *Core) uncached(ino meta.Ino) bool {
 // skipUncached marks the directories in which notifies are blocked (see Hold) as contended, and stops waiting for the
 // notifies that have nothing to drop. They are still sent, so that the kernel lets go of removed files.
 func (m *Core) skipUncached() (skipped bool) {
-	var needless []*notify
+	var needless []*pendingNotify
 	for _, n := range m.waiting {
 		if d := m.dirs[n.Ino]; n.Kind.locks() && !n.obsolete && d.held > 0 {
 			d.conflict = true

@@ -21,8 +21,8 @@ import (
 // enough: after a freeze, Sweep may run before the daemon has read the look-up.
 const quietSweeps = 2
 
-// gate tracks the late names of one directory.
-type gate struct {
+// dirBarrier tracks the late names of one directory.
+type dirBarrier struct {
 	lookups int           // in the daemon
 	sweeps  int           // quiet sweeps that are missing until the last listing counts as entered
 	sweptAt time.Duration // the next quiet sweep counts DeliverySlack after this time
@@ -30,20 +30,20 @@ type gate struct {
 	closed  bool
 }
 
-func (g *gate) hasLateNames() bool { return g.sweeps > 0 || g.late != 0 }
+func (b *dirBarrier) hasLateNames() bool { return b.sweeps > 0 || b.late != 0 }
 
-func (g *gate) sweep(now time.Duration) {
-	if g.sweeps > 0 && g.lookups > 0 {
-		g.sweeps = quietSweeps
-		g.sweptAt = now
-	} else if g.sweeps > 0 && now >= g.sweptAt+DeliverySlack {
-		g.sweeps = g.sweeps - 1
-		g.sweptAt = now
+func (b *dirBarrier) sweep(now time.Duration) {
+	if b.sweeps > 0 && b.lookups > 0 {
+		b.sweeps = quietSweeps
+		b.sweptAt = now
+	} else if b.sweeps > 0 && now >= b.sweptAt+DeliverySlack {
+		b.sweeps = b.sweeps - 1
+		b.sweptAt = now
 	}
-	if now > g.late+DeliverySlack {
-		g.late = 0
+	if now > b.late+DeliverySlack {
+		b.late = 0
 	}
-	g.closed = g.closed && g.hasLateNames()
+	b.closed = b.closed && b.hasLateNames()
 }
 
 // Listed records that a listing has allowed the kernel to cache names in dir.
@@ -67,10 +67,10 @@ func (m *Core) EndLookup(dir meta.Ino, now func() time.Duration) {
 }
 
 // closeGate must precede the acknowledgement of a change whose names the kernel has not dropped.
-func (d *dir) closeGate() { d.closed = d.hasLateNames() }
+func (d *dirState) closeGate() { d.closed = d.hasLateNames() }
 
 // Closed reports whether obj is the attributes of a directory whose gate is closed.
-func (m *Core) Closed(obj Object) bool {
+func (m *Core) Closed(obj CachedObject) bool {
 	d := m.dirs[obj.ino]
 	return obj.kind == attr && d != nil && d.closed
 }

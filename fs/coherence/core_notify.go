@@ -10,7 +10,7 @@ import (
 // notify queues n for the kernel; o is acknowledged only after n is done. Without a lease, the kernel's cache is empty,
 // so nothing needs to be dropped. A notify could even block then, behind a request that waits for the lease. So without
 // a lease, notifies are skipped. The kind Moved is an exception, because it stays inside the daemon.
-func (m *Core) notify(o *op, n Notify) {
+func (m *Core) notify(o *pendingChange, n Notify) {
 	if m.cacheEmpty && n.Kind != Moved {
 		return
 	}
@@ -18,7 +18,7 @@ func (m *Core) notify(o *op, n Notify) {
 	m.lastID++
 	n.ID = m.lastID
 	o.open++
-	m.waiting[n.ID] = &notify{Notify: n, op: o}
+	m.waiting[n.ID] = &pendingNotify{Notify: n, op: o}
 	if n.Kind.locks() {
 		m.dirOf(n.Ino).pending++
 	}
@@ -62,7 +62,7 @@ func (m *Core) Done(id uint64) {
 }
 
 // complete counts a notify as done for its op.
-func (m *Core) complete(n *notify) {
+func (m *Core) complete(n *pendingNotify) {
 	if n.obsolete {
 		return
 	}
@@ -99,7 +99,7 @@ func (m *Core) Dropped() {
 	}
 
 	for _, d := range m.dirs {
-		*d = dir{held: d.held, gate: d.gate}
+		*d = dirState{held: d.held, dirBarrier: d.dirBarrier}
 		d.closeGate()
 	}
 	m.out = slices.DeleteFunc(m.out, func(n Notify) bool { return n.Kind != Moved })
@@ -131,7 +131,7 @@ func (m *Core) Free(dirs ...meta.Ino) {
 // be a deadlock. The daemon may not even know of that lock: a rename locks one directory while it waits for a second
 // one. So Tick stops waiting for the notify once the cached names of the directory have timed out.
 func (m *Core) Tick(now time.Duration) {
-	var over []*notify
+	var over []*pendingNotify
 	for _, n := range m.waiting {
 		switch {
 		case !n.Kind.locks() || n.obsolete:
@@ -151,7 +151,7 @@ func (m *Core) Tick(now time.Duration) {
 	}
 }
 
-func inOrder(ns []*notify) []*notify {
-	slices.SortFunc(ns, func(a, b *notify) int { return int(int64(a.ID - b.ID)) })
+func inOrder(ns []*pendingNotify) []*pendingNotify {
+	slices.SortFunc(ns, func(a, b *pendingNotify) int { return int(int64(a.ID - b.ID)) })
 	return ns
 }

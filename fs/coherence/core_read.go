@@ -8,10 +8,10 @@ import (
 	"dfs/fs/meta"
 )
 
-// Question is one request about an object. While Core.Answer tells the request to wait, the request asks again with the
-// same Question.
-type Question struct {
-	about Object
+// ReadQuery is one request about an object. While Core.Answer tells the request to wait, the request asks again with
+// the same ReadQuery.
+type ReadQuery struct {
+	about CachedObject
 	rest  bool   // it continues a listing
 	asked bool   // the fields below have been set, and do not change any more
 	since uint64 // the answer waits only for the release of changes up to this log index
@@ -19,8 +19,8 @@ type Question struct {
 }
 
 // Ask returns a question about obj.
-func Ask(obj Object) *Question {
-	return &Question{about: obj.changed(), rest: obj.kind == rest, seen: obj.seen}
+func Ask(obj CachedObject) *ReadQuery {
+	return &ReadQuery{about: obj.changed(), rest: obj.kind == rest, seen: obj.seen}
 }
 
 // fixSince decides for which changes a question may have to wait, and stores the index of the last one in q.since. They
@@ -31,7 +31,7 @@ func Ask(obj Object) *Question {
 // Questions about a file's bytes or a single name have no such limit. They wait for the release of every change that
 // this mount has acknowledged. For bytes that is necessary: old bytes would stay in the kernel's cache, because an
 // acknowledged change causes no further invalidation. For a name it costs little, because one name seldom changes.
-func (m *Core) fixSince(q *Question) {
+func (m *Core) fixSince(q *ReadQuery) {
 	if q.asked {
 		return
 	}
@@ -59,7 +59,7 @@ func (m *Core) lastShown(ino meta.Ino) uint64 {
 }
 
 // Read answers a new question about one object.
-func (m *Core) Read(obj Object) Decision { return m.Answer(Ask(obj)) }
+func (m *Core) Read(obj CachedObject) ReadDecision { return m.Answer(Ask(obj)) }
 
 // Answer decides how to answer a question. Call it only under a lease, because without a lease this replica may lack
 // released changes.
@@ -67,11 +67,11 @@ func (m *Core) Read(obj Object) Decision { return m.Answer(Ask(obj)) }
 // While a change of a file's bytes is not acknowledged, a read gets the old bytes. The kernel caches them, perhaps
 // after it has already dropped the file's pages for that change. So in this case Answer makes the kernel drop the pages
 // again.
-func (m *Core) Answer(q *Question) Decision {
+func (m *Core) Answer(q *ReadQuery) ReadDecision {
 	m.fixSince(q)
 	obj := q.about
 	if m.released.Prefix < m.barrier || m.applied < q.seen {
-		return Decision{Wait: true}
+		return ReadDecision{Wait: true}
 	}
 
 	for n, i := range m.objects[obj] {
@@ -83,26 +83,26 @@ func (m *Core) Answer(q *Question) Decision {
 					m.dropAgain(m.ops[later], obj.ino)
 				}
 			}
-			return Decision{At: at}
+			return ReadDecision{At: at}
 		}
 
 		if !o.acked && i > q.seen {
-			return Decision{At: i - 1}
+			return ReadDecision{At: i - 1}
 		}
 		if !o.acked || o.prepared || !m.released.Has(i) {
 			if i > q.since {
-				return Decision{At: i - 1}
+				return ReadDecision{At: i - 1}
 			}
-			return Decision{Wait: true}
+			return ReadDecision{Wait: true}
 		}
 	}
 
-	return Decision{At: m.applied, Cache: true}
+	return ReadDecision{At: m.applied, Cache: true}
 }
 
 // dropAgain makes sure that a notify which drops the pages of ino starts after this call. The op o is not acknowledged
 // until that notify is done.
-func (m *Core) dropAgain(o *op, ino meta.Ino) {
+func (m *Core) dropAgain(o *pendingChange, ino meta.Ino) {
 	for _, n := range m.waiting {
 		if n.op == o && n.Kind == InvalBytes && n.Ino == ino {
 			n.again = n.begun
@@ -115,7 +115,7 @@ func (m *Core) dropAgain(o *op, ino meta.Ino) {
 }
 
 // Clean reports whether every change of obj is acknowledged and released.
-func (m *Core) Clean(obj Object) bool {
+func (m *Core) Clean(obj CachedObject) bool {
 	return len(m.objects[obj]) == 0 && (obj.kind != entry || len(m.objects[names(obj.ino)]) == 0)
 }
 
@@ -125,10 +125,10 @@ func (m *Core) Named(dir meta.Ino, until time.Duration) {
 	d.until = max(d.until, until)
 }
 
-func (m *Core) dirOf(ino meta.Ino) *dir {
+func (m *Core) dirOf(ino meta.Ino) *dirState {
 	d := m.dirs[ino]
 	if d == nil {
-		d = &dir{}
+		d = &dirState{}
 		m.dirs[ino] = d
 	}
 	return d

@@ -11,7 +11,7 @@ import (
 func writeAndCreate(index, session uint64) meta.Change {
 	c := create(index, session, "a")
 	c.Attrs = append(c.Attrs, fileF)
-	c.Data = []meta.Data{{Ino: fileF}}
+	c.Data = []meta.DataChange{{Ino: fileF}}
 	return c
 }
 
@@ -31,26 +31,26 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 		if tc.acquires { // of an unrelated directory, in one entry with the holder's previous change
 			first := writeAndCreate(1, me)
 			first.Local = true
-			m.Apply(first, meta.Change{Index: 1, Session: other, Acquired: []meta.Acquired{{Ino: 99, Dir: true}}})
+			m.Apply(first, meta.Change{Index: 1, Session: other, Acquired: []meta.AcquiredInode{{Ino: 99, Dir: true}}})
 		}
 		own := writeAndCreate(2, me)
 		own.Local = tc.local
 		own.Batched = tc.batched
 		m.Apply(own, meta.Change{Index: 2, Session: other, Attrs: []meta.Ino{dirE},
-			Names: []meta.Name{{Dir: dirE, Name: "b"}}})
-		objects := []Object{Attr(fileF), Bytes(fileF), Entry(dirD, "a"), List(dirD), Rest(dirD, 0)}
+			Names: []meta.NameChange{{Dir: dirE, Name: "b"}}})
+		objects := []CachedObject{Attr(fileF), Bytes(fileF), Entry(dirD, "a"), List(dirD), Rest(dirD, 0)}
 		for _, obj := range objects {
 			if d := m.Read(obj); d.At != 2 && (!d.Wait || obj == Bytes(fileF)) {
 				t.Errorf("%s: %v: %+v", name, obj, d)
 			}
 		}
-		if d := m.Read(Entry(dirE, "b")); d != (Decision{At: 1}) {
+		if d := m.Read(Entry(dirE, "b")); d != (ReadDecision{At: 1}) {
 			t.Errorf("%s: the other mount's name: %+v, want the old state", name, d)
 		}
 		finish(m)
 		m.Release(lease.NewSeen(2, nil))
 		for _, obj := range objects {
-			if d := m.Read(obj); d != (Decision{At: 2, Cache: true}) {
+			if d := m.Read(obj); d != (ReadDecision{At: 2, Cache: true}) {
 				t.Errorf("%s: %v after the release: %+v", name, obj, d)
 			}
 		}
@@ -63,8 +63,8 @@ func TestBatchStaysHiddenIfItIsForeignOrOnlyPrepared(t *testing.T) {
 		c := writeAndCreate(1, session)
 		c.Batched = true
 		record(m, c)
-		for _, obj := range []Object{Attr(fileF), Bytes(fileF), Entry(dirD, "a")} {
-			if d := m.Read(obj); d != (Decision{At: 0}) {
+		for _, obj := range []CachedObject{Attr(fileF), Bytes(fileF), Entry(dirD, "a")} {
+			if d := m.Read(obj); d != (ReadDecision{At: 0}) {
 				t.Errorf("session %d, %v: %+v, want the old state", session, obj, d)
 			}
 		}

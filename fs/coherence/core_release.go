@@ -8,7 +8,7 @@ import (
 
 // settle marks an op as acknowledged when its notifies are done and every earlier op on its objects is acknowledged.
 // Then it checks the ops that waited for this one.
-func (m *Core) settle(o *op) {
+func (m *Core) settle(o *pendingChange) {
 	if !o.acked {
 		if o.open > 0 || !m.earlierAcked(o) {
 			return
@@ -47,7 +47,7 @@ func (m *Core) settle(o *op) {
 
 // earlierAcked reports whether every earlier op on o's objects is acknowledged. If o failed, was repeated or changed
 // nothing (showsEarlier), the earlier ops on all other objects must be acknowledged, too.
-func (m *Core) earlierAcked(o *op) bool {
+func (m *Core) earlierAcked(o *pendingChange) bool {
 	if o.showsEarlier && m.acked.Prefix+1 < o.index {
 		return false
 	}
@@ -65,14 +65,14 @@ func (m *Core) earlierAcked(o *op) bool {
 }
 
 // forget removes an op that is acknowledged and released.
-func (m *Core) forget(o *op) {
+func (m *Core) forget(o *pendingChange) {
 	if o.acked && !o.prepared && m.released.Has(o.index) {
 		m.remove(o)
 	}
 }
 
 // remove removes an op.
-func (m *Core) remove(o *op) {
+func (m *Core) remove(o *pendingChange) {
 	if m.ops[o.index] != o {
 		return
 	}
@@ -110,7 +110,7 @@ func (m *Core) Acked() lease.IndexSet { return m.acked }
 // Applied returns the index of the last applied change.
 func (m *Core) Applied() uint64 { return m.applied }
 
-// Floor returns the lowest index that a Decision may still name.
+// Floor returns the lowest index that a ReadDecision may still name.
 func (m *Core) Floor() uint64 {
 	if len(m.order) == 0 {
 		return m.applied

@@ -18,7 +18,7 @@ const (
 
 func create(index, session uint64, name string) meta.Change {
 	return meta.Change{Index: index, Session: session,
-		Attrs: []meta.Ino{dirD}, Names: []meta.Name{{Dir: dirD, Name: name}}}
+		Attrs: []meta.Ino{dirD}, Names: []meta.NameChange{{Dir: dirD, Name: name}}}
 }
 
 // leased returns a mount that has a lease.
@@ -50,22 +50,22 @@ func TestAnswersBeforeAndAfterRelease(t *testing.T) {
 	m := leased(me, 4)
 	m.Release(lease.NewSeen(4, nil))
 	obj := Entry(dirD, "a")
-	if d := m.Read(obj); d != (Decision{At: 4, Cache: true}) {
+	if d := m.Read(obj); d != (ReadDecision{At: 4, Cache: true}) {
 		t.Fatalf("quiet: %+v", d)
 	}
 	m.Apply(create(5, other, "a"))
-	if d := m.Read(obj); d != (Decision{At: 4}) {
+	if d := m.Read(obj); d != (ReadDecision{At: 4}) {
 		t.Fatalf("applied, not acknowledged: %+v, want the old state, not to be cached", d)
 	}
 	finish(m)
-	if d := m.Read(obj); d != (Decision{Wait: true}) {
+	if d := m.Read(obj); d != (ReadDecision{Wait: true}) {
 		t.Fatalf("acknowledged, not released: %+v, want a wait", d)
 	}
-	if d := m.Read(Entry(dirD, "b")); d != (Decision{At: 5, Cache: true}) {
+	if d := m.Read(Entry(dirD, "b")); d != (ReadDecision{At: 5, Cache: true}) {
 		t.Fatalf("another name: %+v", d)
 	}
 	m.Release(lease.NewSeen(5, nil))
-	if d := m.Read(obj); d != (Decision{At: 5, Cache: true}) {
+	if d := m.Read(obj); d != (ReadDecision{At: 5, Cache: true}) {
 		t.Fatalf("released: %+v", d)
 	}
 }
@@ -116,8 +116,9 @@ func TestRenameMovesTheValidity(t *testing.T) {
 	m := leased(me, 0)
 	m.Named(dirD, 250*time.Millisecond)
 	m.Hold(dirD, dirE)
-	m.Apply(meta.Change{Index: 1, Session: me, Names: []meta.Name{{Dir: dirD, Name: "a"}, {Dir: dirE, Name: "a"}}})
-	m.Apply(meta.Change{Index: 2, Session: other, Names: []meta.Name{{Dir: dirE, Name: "a"}}})
+	m.Apply(meta.Change{Index: 1, Session: me,
+		Names: []meta.NameChange{{Dir: dirD, Name: "a"}, {Dir: dirE, Name: "a"}}})
+	m.Apply(meta.Change{Index: 2, Session: other, Names: []meta.NameChange{{Dir: dirE, Name: "a"}}})
 	finish(m, dirE)
 	m.Tick(0)
 	m.Tick(250 * time.Millisecond)
@@ -166,7 +167,7 @@ func TestChangesOfAnObjectAreTakenInInOrder(t *testing.T) {
 
 func TestOldBytesReadDuringInvalidationAreDroppedAgain(t *testing.T) {
 	m := leased(me, 0)
-	m.Apply(meta.Change{Index: 1, Session: other, Data: []meta.Data{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
+	m.Apply(meta.Change{Index: 1, Session: other, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
 	n := m.Notifies()[0]
 	m.Begun(n.ID)
 	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
@@ -186,7 +187,8 @@ func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
 	m := leased(me, 0)
 	m.Apply(create(1, other, "a"))
 	held := m.Notifies()
-	m.Apply(meta.Change{Index: 2, Session: other, Data: []meta.Data{{Ino: fileF}}, Attrs: []meta.Ino{fileF, dirD}})
+	m.Apply(meta.Change{Index: 2, Session: other, Data: []meta.DataChange{{Ino: fileF}},
+		Attrs: []meta.Ino{fileF, dirD}})
 	finish(m)
 	if d := m.Read(Bytes(fileF)); d.At != 1 || d.Wait {
 		t.Fatalf("%+v", d)
@@ -206,10 +208,10 @@ func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
 // An answer is older than every change from the first one on that is not acknowledged.
 func TestOldBytesBehindAnOwnChangeAreDroppedAgain(t *testing.T) {
 	m := leased(me, 0)
-	m.Apply(meta.Change{Index: 1, Session: me, Data: []meta.Data{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
+	m.Apply(meta.Change{Index: 1, Session: me, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
 	own := m.Notifies()[0]
 	m.Apply(meta.Change{
-		Index: 2, Session: other, Data: []meta.Data{{Ino: fileF, Merged: true}}, Attrs: []meta.Ino{fileF},
+		Index: 2, Session: other, Data: []meta.DataChange{{Ino: fileF, Merged: true}}, Attrs: []meta.Ino{fileF},
 	})
 	finish(m)
 	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
@@ -229,7 +231,7 @@ func TestOwnChangesDropNoNamesOrPages(t *testing.T) {
 	m := leased(me, 0)
 	m.Hold(dirD)
 	m.Apply(create(1, me, "a"))
-	m.Apply(meta.Change{Index: 2, Session: me, Data: []meta.Data{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
+	m.Apply(meta.Change{Index: 2, Session: me, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
 	for _, n := range m.Notifies() {
 		if n.Kind != InvalAttr {
 			t.Fatalf("notify %+v for our own change", n)
@@ -287,7 +289,7 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 	m.Release(lease.NewSeen(4, nil))
 	obj := Entry(dirD, "a")
 	m.Prepare(create(5, other, "a"))
-	if d := m.Read(obj); d != (Decision{At: 4}) || m.AckedPrepared() {
+	if d := m.Read(obj); d != (ReadDecision{At: 4}) || m.AckedPrepared() {
 		t.Fatalf("prepared, not acknowledged: %+v, want the old state, not to be cached", d)
 	}
 	finish(m)
@@ -297,7 +299,7 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 	if d := m.Read(obj); !d.Wait {
 		t.Fatalf("acknowledged, fate unknown: %+v", d)
 	}
-	if d := m.Read(Attr(fileF)); d != (Decision{At: 4, Cache: true}) {
+	if d := m.Read(Attr(fileF)); d != (ReadDecision{At: 4, Cache: true}) {
 		t.Fatalf("another object: %+v", d)
 	}
 	m.Release(lease.NewSeen(5, nil)) // the leader's report comes before the entry is applied here
@@ -305,7 +307,7 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 		t.Fatalf("released, not applied: %+v", d)
 	}
 	m.Apply(create(5, other, "a"))
-	if d := m.Read(obj); d != (Decision{At: 5, Cache: true}) ||
+	if d := m.Read(obj); d != (ReadDecision{At: 5, Cache: true}) ||
 		m.Acked().Prefix != 5 || m.AckedPrepared() || len(m.Notifies()) > 0 {
 		t.Fatalf("applied: %+v, acknowledged %+v", d, m.Acked())
 	}
@@ -318,15 +320,15 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 	m := leased(me, 4)
 	m.Release(lease.NewSeen(4, nil))
 	m.Prepare(meta.Change{
-		Index: 5, Session: other, Attrs: []meta.Ino{fileF}, Names: []meta.Name{{Dir: dirD, Name: "a"}},
+		Index: 5, Session: other, Attrs: []meta.Ino{fileF}, Names: []meta.NameChange{{Dir: dirD, Name: "a"}},
 	}, meta.Change{Index: 5, ShowsEarlier: true})
 	late := finish(m, dirD)
 	m.Unprepare()
 	for _, n := range late {
 		m.Done(n.ID)
 	}
-	for _, obj := range []Object{Entry(dirD, "a"), Attr(fileF), List(dirD)} {
-		if d := m.Read(obj); d != (Decision{At: 4, Cache: true}) || !m.Clean(obj) {
+	for _, obj := range []CachedObject{Entry(dirD, "a"), Attr(fileF), List(dirD)} {
+		if d := m.Read(obj); d != (ReadDecision{At: 4, Cache: true}) || !m.Clean(obj) {
 			t.Fatalf("%v: %+v", obj, d)
 		}
 	}
@@ -358,7 +360,7 @@ func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
 	finish(m)
 	m.Apply(create(5, me, "b"))
 	m.Release(lease.NewSeen(5, nil))
-	if d := m.Read(Entry(dirD, "a")); d != (Decision{At: 5, Cache: true}) {
+	if d := m.Read(Entry(dirD, "a")); d != (ReadDecision{At: 5, Cache: true}) {
 		t.Fatalf("%+v", d)
 	}
 }
@@ -366,7 +368,7 @@ func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
 func TestMoveOutlivesTheDropOfTheCaches(t *testing.T) {
 	m := leased(me, 4)
 	m.Apply(meta.Change{Index: 5, Session: other, Attrs: []meta.Ino{dirD},
-		Names: []meta.Name{{Dir: dirD, Name: "job", Child: fileF}, {Dir: dirD, Name: "taken", Child: fileF}}})
+		Names: []meta.NameChange{{Dir: dirD, Name: "job", Child: fileF}, {Dir: dirD, Name: "taken", Child: fileF}}})
 	m.Dropped()
 	ns := m.Notifies()
 	if len(ns) != 1 || ns[0].Kind != Moved || ns[0].Ino != fileF || m.Acked().Has(5) {

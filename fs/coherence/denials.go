@@ -11,18 +11,18 @@ import (
 // has no lease.
 const denialsWait = 10 * time.Second
 
-// Denials ends a recall that can never succeed: this peer's state has a delegation, and the holder's state does not.
-// The zero value is ready for use.
-type Denials struct {
+// DenialTracker ends a recall that can never succeed: this peer's state has a delegation, and the holder's state does
+// not. The zero value is ready for use.
+type DenialTracker struct {
 	ino    meta.Ino
 	paused time.Duration // not read from a clock, because the holder may be slow, or this machine asleep
 }
 
 // Add notes a holder's answer that ino is not delegated, and the pause before the next recall. Call it only if this
 // mount has seen the delegation under a lease. It returns an error once the pauses add up to the stretched denialsWait.
-func (d *Denials) Add(ino meta.Ino, pause time.Duration, stretch func(time.Duration) time.Duration) error {
+func (d *DenialTracker) Add(ino meta.Ino, pause time.Duration, stretch func(time.Duration) time.Duration) error {
 	if ino != d.ino {
-		*d = Denials{ino: ino}
+		*d = DenialTracker{ino: ino}
 	}
 	d.paused += pause
 	if d.paused < stretch(denialsWait) {

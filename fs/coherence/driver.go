@@ -38,13 +38,13 @@ type Kernel interface {
 	Remembered() []meta.Ino // the inodes that the kernel knows
 }
 
-// CutOff says what a mount does once it has been without a lease for the time Options.CutOffAfter.
-type CutOff uint8
+// CutOffPolicy says what a mount does once it has been without a lease for the time Options.CutOffAfter.
+type CutOffPolicy uint8
 
 const (
-	Fail CutOff = iota // operations fail with fault.CutOff
-	Wait               // operations wait
-	Read               // reads answer from the last known state; writes fail
+	Fail CutOffPolicy = iota // operations fail with fault.CutOff
+	Wait                     // operations wait
+	Read                     // reads answer from the last known state; writes fail
 )
 
 // Options of a Driver.
@@ -59,7 +59,7 @@ type Options struct {
 	Rejoin        func()               // called when the kernel's caches are empty, to ask for a new lease
 	Open          func() []meta.Ino    // the inodes that programs have open; may be nil
 	Now           func() time.Duration // CLOCK_BOOTTIME
-	WhenCutOff    CutOff
+	WhenCutOff    CutOffPolicy
 	CutOffAfter   time.Duration // default 15 s
 	Early         bool          // the peer is not ready yet: ignore leases until Driver.Serve is called
 	Log           *slog.Logger
@@ -98,15 +98,15 @@ type Driver struct {
 	shortening atomic.Bool   // a round of shortenNames runs
 
 	mu           sync.Mutex
-	kernel       Kernel // nil: there is no cache to invalidate
-	pruner       Pruner // the kernel, if it can have long names
-	canExpire    bool   // the kernel can expire all names without a lock
-	guard        Guard  // nil: the mount has no guard process
-	guarded      bool   // the guard was working when Run last checked
+	kernel       Kernel        // nil: there is no cache to invalidate
+	pruner       PruningKernel // the kernel, if it can have long names
+	canExpire    bool          // the kernel can expire all names without a lock
+	guard        Guard         // nil: the mount has no guard process
+	guarded      bool          // the guard was working when Run last checked
 	core         *Core
-	pushes       pushes
-	oldPages     []*oldPages
-	rest         restState
+	pushes       pushTable
+	oldPages     []*oldPageSet
+	rest         idleState
 	early        bool          // Options.Early is set, and Serve has not been called yet
 	newest       time.Duration // end of the newest granted lease, even if it is still ignored; 0 none
 	until        time.Duration // end of the lease under which the mount answers; 0 none
@@ -147,8 +147,8 @@ func NewDriver(applied uint64, o Options) *Driver {
 		o:      o,
 		early:  o.Early,
 		core:   NewCore(o.Session, applied),
-		pushes: pushes{},
-		rest:   restState{since: o.Now()},
+		pushes: pushTable{},
+		rest:   idleState{since: o.Now()},
 		lostAt: o.Now(),
 		work:   make(chan struct{}, 1),
 	}
@@ -157,12 +157,12 @@ func NewDriver(applied uint64, o Options) *Driver {
 // Attach sets the kernel. Call it before the first reply to that kernel. canExpire says that the kernel can expire all
 // names without a lock. Only such a kernel can have a guard; g is nil if there is none.
 func (d *Driver) Attach(k Kernel, canExpire bool, g Guard) {
-	if gated, ok := k.(Gated); ok {
+	if gated, ok := k.(BarrierKernel); ok {
 		gated.UseGates(d)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if pruner, ok := k.(Pruner); ok {
+	if pruner, ok := k.(PruningKernel); ok {
 		d.pruner = pruner
 		d.core.UseMarks(pruner.UseLongNames(d))
 	}

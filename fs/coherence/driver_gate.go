@@ -6,11 +6,11 @@ import (
 	"dfs/fs/meta"
 )
 
-// Gated is a Kernel that checks the mode of a directory before it uses a name in it. Attach calls UseGates.
-type Gated interface{ UseGates(Gates) }
+// BarrierKernel is a Kernel that checks the mode of a directory before it uses a name in it. Attach calls UseGates.
+type BarrierKernel interface{ UseGates(DirBarriers) }
 
-// Gates is the driver, as far as a Gated kernel uses it.
-type Gates interface {
+// DirBarriers is the driver, as far as a BarrierKernel kernel uses it.
+type DirBarriers interface {
 	// DirsUntil limits the validity of the attributes of directories. They end with the lease, so that no program
 	// passes a gate while a frozen daemon cannot close it.
 	DirsUntil() time.Duration
@@ -19,13 +19,13 @@ type Gates interface {
 	InheritListings(dirs []meta.Ino)
 }
 
-// DirsUntil implements Gates.
+// DirsUntil implements DirBarriers.
 func (d *Driver) DirsUntil() time.Duration {
 	until, _ := d.LeaseUntil()
 	return max(0, until-DeliverySlack)
 }
 
-// InheritListings implements Gates.
+// InheritListings implements DirBarriers.
 func (d *Driver) InheritListings(dirs []meta.Ino) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -11,24 +11,25 @@ import (
 	"dfs/net/fault"
 )
 
-// Pruner is a Kernel that can have long names. Attach calls UseLongNames.
-type Pruner interface {
-	// UseLongNames returns the table of marks, to which the Pruner reports renames and forgotten files.
-	UseLongNames(LongNames) *Marks
-	// Prune drops the names of a file that no program uses. It locks no directory. Only Marks.Forget proves success.
+// PruningKernel is a Kernel that can have long names. Attach calls UseLongNames.
+type PruningKernel interface {
+	// UseLongNames returns the table of marks, to which the PruningKernel reports renames and forgotten files.
+	UseLongNames(LongNameGranter) *LongNameMarks
+	// Prune drops the names of a file that no program uses. It locks no directory. Only LongNameMarks.Forget proves
+	// success.
 	Prune(ino meta.Ino)
 	// Shorten ends the validity of a name and of its file's attributes, also if the file is in use. It waits for the
 	// lock of the directory.
-	Shorten(name meta.Name) (done bool)
+	Shorten(name meta.NameChange) (done bool)
 }
 
-// LongNames is the driver, as far as a Pruner uses it.
-type LongNames interface {
+// LongNameGranter is the driver, as far as a PruningKernel uses it.
+type LongNameGranter interface {
 	// NameChanges, Lengthen, Request and Replied are like the methods of Core. Lengthen also needs MayLengthen.
 	NameChanges() uint64
-	Lengthen(ino meta.Ino, name meta.Entry, changes uint64) bool
-	Request(names ...meta.Entry)
-	Replied(names ...meta.Entry)
+	Lengthen(ino meta.Ino, name meta.NameInDir, changes uint64) bool
+	Request(names ...meta.NameInDir)
+	Replied(names ...meta.NameInDir)
 	// MayLengthen reports whether a guard would end a long validity that is given now, when the lease ends.
 	MayLengthen() bool
 }
@@ -36,11 +37,11 @@ type LongNames interface {
 // EvictWithin is how long the kernel may take to forget a pruned file. After that the file counts as in use.
 const EvictWithin = 60 * time.Millisecond
 
-// NameChanges implements LongNames.
+// NameChanges implements LongNameGranter.
 func (d *Driver) NameChanges() uint64 { return d.core.NameChanges() }
 
-// Lengthen implements LongNames.
-func (d *Driver) Lengthen(ino meta.Ino, name meta.Entry, changes uint64) bool {
+// Lengthen implements LongNameGranter.
+func (d *Driver) Lengthen(ino meta.Ino, name meta.NameInDir, changes uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.use()
@@ -48,7 +49,7 @@ func (d *Driver) Lengthen(ino meta.Ino, name meta.Entry, changes uint64) bool {
 	return d.mayLengthen(now) && d.core.Lengthen(ino, name, changes, now)
 }
 
-// MayLengthen implements LongNames.
+// MayLengthen implements LongNameGranter.
 func (d *Driver) MayLengthen() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -59,15 +60,15 @@ func (d *Driver) mayLengthen(now time.Duration) bool {
 	return d.guarded && d.canExpire && d.held && d.until-now > GuardMargin
 }
 
-// Request implements LongNames.
-func (d *Driver) Request(names ...meta.Entry) {
+// Request implements LongNameGranter.
+func (d *Driver) Request(names ...meta.NameInDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.core.Request(names...)
 }
 
-// Replied implements LongNames.
-func (d *Driver) Replied(names ...meta.Entry) {
+// Replied implements LongNameGranter.
+func (d *Driver) Replied(names ...meta.NameInDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.core.Replied(names...)
@@ -148,7 +149,7 @@ func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 }
 
 // shortenEach ends long names. They wait together for the locks of their directories.
-func (d *Driver) shortenEach(names []meta.Name) {
+func (d *Driver) shortenEach(names []meta.NameChange) {
 	for some := range slices.Chunk(names, notifyMax) {
 		var ending sync.WaitGroup
 		for _, name := range some {

@@ -15,15 +15,15 @@ import (
 // So until a file's pages are gone, the kernel may not cache its attributes. Then each open drops the pages (fs/vfs),
 // and each read asks for the attributes first. If the file was open already, that request waits.
 
-// oldPages has the inodes whose pages must still be dropped after one lost lease. The value is true for open files.
-type oldPages struct {
+// oldPageSet has the inodes whose pages must still be dropped after one lost lease. The value is true for open files.
+type oldPageSet struct {
 	left map[meta.Ino]bool
 	open int // true values in left
 }
 
 // dropPages starts to drop the pages of inos. Open files do not wait for one another.
 func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
-	old := &oldPages{left: make(map[meta.Ino]bool, len(inos))}
+	old := &oldPageSet{left: make(map[meta.Ino]bool, len(inos))}
 	var open, others []meta.Ino
 	if d.o.Open != nil {
 		open = d.o.Open()
@@ -73,28 +73,30 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 		dropping.Wait()
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.oldPages = slices.DeleteFunc(d.oldPages, func(o *oldPages) bool { return o == old })
+		d.oldPages = slices.DeleteFunc(d.oldPages, func(o *oldPageSet) bool { return o == old })
 	})
 }
 
 // hasOldPages reports whether obj is the attributes or bytes of an inode that may have pages of an earlier lease. The
 // caller holds mu.
-func (d *Driver) hasOldPages(obj Object) bool {
-	return (obj.kind == attr || obj.kind == content) && slices.ContainsFunc(d.oldPages, func(o *oldPages) bool {
+func (d *Driver) hasOldPages(obj CachedObject) bool {
+	return (obj.kind == attr || obj.kind == content) && slices.ContainsFunc(d.oldPages, func(o *oldPageSet) bool {
 		_, left := o.left[obj.ino]
 		return left
 	})
 }
 
-// awaitCache makes a PageCheck wait until the old pages of its open file are gone, or the gate of its directory is
-// open. Other requests must not wait: the drop and the gate may wait for them.
-func (d *Driver) awaitCache(ctx context.Context, obj Object) error {
-	if request, ok := ctx.(PageCheck); !ok || !request.ChecksPages() {
+// awaitCache makes a PageCheckRequest wait until the old pages of its open file are gone, or the gate of its directory
+// is open. Other requests must not wait: the drop and the gate may wait for them.
+func (d *Driver) awaitCache(ctx context.Context, obj CachedObject) error {
+	if request, ok := ctx.(PageCheckRequest); !ok || !request.ChecksPages() {
 		return nil
 	}
 	for {
 		d.mu.Lock()
-		if !d.core.Closed(obj) && !slices.ContainsFunc(d.oldPages, func(o *oldPages) bool { return o.left[obj.ino] }) {
+		if !d.core.Closed(obj) && !slices.ContainsFunc(d.oldPages, func(o *oldPageSet) bool {
+			return o.left[obj.ino]
+		}) {
 			d.mu.Unlock()
 			return nil
 		}
@@ -114,7 +116,7 @@ func (d *Driver) AwaitFresh(ctx context.Context) error {
 			return err
 		}
 		d.mu.Lock()
-		if d.held && !slices.ContainsFunc(d.oldPages, func(o *oldPages) bool { return o.open > 0 }) {
+		if d.held && !slices.ContainsFunc(d.oldPages, func(o *oldPageSet) bool { return o.open > 0 }) {
 			d.mu.Unlock()
 			return nil
 		}

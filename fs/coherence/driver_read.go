@@ -15,7 +15,9 @@ import (
 // Read returns the error of fn, or fault.Timeout when ctx ends. If the mount is cut off, Options.WhenCutOff decides. By
 // default Read returns fault.CutOff. If the option allows reads without a lease, Read uses the newest state of this
 // peer, and forbids caching.
-func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error) (valid time.Duration, err error) {
+func (d *Driver) Read(
+	ctx context.Context, obj CachedObject, fn func(meta.View) error,
+) (valid time.Duration, err error) {
 	q := Ask(obj)
 	for {
 		view, cache, stale, err := d.view(ctx, q)
@@ -38,7 +40,9 @@ func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error)
 
 // ReadDelegated is like Read, for an object that is delegated to this mount. No other mount can change obj, so
 // ReadDelegated waits only for the lease.
-func (d *Driver) ReadDelegated(ctx context.Context, obj Object, fn func() error) (valid time.Duration, err error) {
+func (d *Driver) ReadDelegated(
+	ctx context.Context, obj CachedObject, fn func() error,
+) (valid time.Duration, err error) {
 	d.mu.Lock()
 	// The lease may have run out although d.held is true. That is checked only after fn, to save one reading of the
 	// clock.
@@ -157,7 +161,7 @@ func (d *Driver) cutOff() error {
 // view waits until q may be answered, and opens the view for the answer. The result "cache" says that the kernel may
 // cache the answer. The result "stale" says that the mount has no lease and answers anyway, so the view may be out of
 // date.
-func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, stale bool, err error) {
+func (d *Driver) view(ctx context.Context, q *ReadQuery) (v meta.View, cache, stale bool, err error) {
 	for {
 		d.mu.Lock()
 		d.use()
@@ -224,7 +228,7 @@ func await(ctx context.Context, changed <-chan struct{}, left time.Duration) err
 
 // validity returns how long the kernel may cache an answer about obj that was just read. It returns false if the lease
 // has ended since the read. Then the answer must not be given at all.
-func (d *Driver) validity(obj Object, cache bool) (time.Duration, bool) {
+func (d *Driver) validity(obj CachedObject, cache bool) (time.Duration, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.o.Now()
@@ -239,7 +243,7 @@ func (d *Driver) validity(obj Object, cache bool) (time.Duration, bool) {
 
 // grantValidity returns how long the kernel may cache an answer about obj that is given now, under the lease. The
 // caller holds mu.
-func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
+func (d *Driver) grantValidity(obj CachedObject, now time.Duration) time.Duration {
 	d.use()
 	if d.hasOldPages(obj) || d.core.Closed(obj) {
 		return 0
@@ -260,7 +264,7 @@ func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
 }
 
 // Clean reports whether every change of obj is acknowledged and released.
-func (d *Driver) Clean(obj Object) bool {
+func (d *Driver) Clean(obj CachedObject) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.core.Clean(obj) && !d.stalePages(obj) && !d.hasOldPages(obj) && !d.core.Closed(obj)

@@ -21,11 +21,11 @@ const RestAfter = 5 * time.Minute
 // RestSoon is the shortest Options.RestAfter by which all answers have timed out.
 const RestSoon = max(GuardedValidity, lease.Longest) + deliveredAfter
 
-// restPhase is a step on a mount's way to a rest and back.
-type restPhase uint8
+// idlePhase is a step on a mount's way to a rest and back.
+type idlePhase uint8
 
 const (
-	awake    restPhase = iota
+	awake    idlePhase = iota
 	emptying           // the kernel's cache is being emptied
 	emptied            // that is done; Run gives up the lease unless the mount was used meanwhile
 	asleep
@@ -33,9 +33,9 @@ const (
 	waking // Run has asked for a lease
 )
 
-// restState is the part of a Driver that lets an unused mount rest. The driver's mu guards it.
-type restState struct {
-	phase restPhase
+// idleState is the part of a Driver that lets an unused mount rest. The driver's mu guards it.
+type idleState struct {
+	phase idlePhase
 	used  bool          // there was a request after the time "since"
 	since time.Duration // the mount has been unused since about then
 
@@ -45,7 +45,7 @@ type restState struct {
 	doubled int           // only Run uses it
 }
 
-const doubledMax = 5 // see restState.doubled
+const doubledMax = 5 // see idleState.doubled
 
 // use notes a request. It ends a rest. The caller holds mu.
 func (d *Driver) use() {
@@ -75,7 +75,7 @@ func (d *Driver) Wake(ctx context.Context) {
 }
 
 // endRest starts the wait for a lease, if the mount rests. The caller holds mu.
-func (d *Driver) endRest(next restPhase) {
+func (d *Driver) endRest(next idlePhase) {
 	if d.rest.phase == asleep {
 		d.lostAt = d.o.Now()
 		d.lastTick = d.lostAt
@@ -221,13 +221,13 @@ func (d *Driver) followRest() (rests bool) {
 	return rests
 }
 
-// restTicker is the ticker of Run. It stands still while the mount rests.
-type restTicker struct {
+// pausableTicker is the ticker of Run. It stands still while the mount rests.
+type pausableTicker struct {
 	*clock.Ticker
 	stopped bool
 }
 
-func (t *restTicker) pause(ctx context.Context, on bool) {
+func (t *pausableTicker) pause(ctx context.Context, on bool) {
 	if on {
 		t.Stop()
 	} else if t.stopped {

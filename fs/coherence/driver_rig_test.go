@@ -135,7 +135,7 @@ type answer struct {
 }
 
 // ask reads obj in the background. Each run of the read function takes the given time.
-func (b *bench) ask(obj Object, takes time.Duration) <-chan answer {
+func (b *bench) ask(obj CachedObject, takes time.Duration) <-chan answer {
 	ch := make(chan answer, 1)
 	go func() {
 		var a answer

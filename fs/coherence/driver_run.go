@@ -35,7 +35,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	defer senders.Wait()
 	slots := make(chan struct{}, notifyMax)
 	quicks := make(chan struct{}, notifyMax)
-	tick := &restTicker{Ticker: clock.NewTicker(ctx, poll)}
+	tick := &pausableTicker{Ticker: clock.NewTicker(ctx, poll)}
 	defer tick.pause(ctx, true)
 
 	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.
@@ -156,7 +156,7 @@ func (d *Driver) notify(k Kernel, n Notify) error {
 	case Evict:
 		return d.evict(k, n)
 	case InvalEntry:
-		if nester, ok := k.(Nester); ok && n.Own {
+		if nester, ok := k.(NestingKernel); ok && n.Own {
 			return nester.InvalOwnEntry(n.Ino, n.Name)
 		}
 		return k.InvalEntry(n.Ino, n.Name)

@@ -70,7 +70,7 @@ func TestRenamesOfUnknownInodesAreReported(t *testing.T) {
 	drive(t, Options{}, true, func(b *bench) {
 		b.lease(time.Minute)
 		b.k.bare = true
-		names := []meta.Name{{Dir: 7, Name: "a", Child: 9}, {Dir: 7, Name: "b", Child: 9}}
+		names := []meta.NameChange{{Dir: 7, Name: "a", Child: 9}, {Dir: 7, Name: "b", Child: 9}}
 		b.Applied(meta.Change{Index: 5, Names: names})
 		synctest.Wait()
 		if !slices.Equal(b.k.moved, []meta.Ino{9}) {
@@ -139,7 +139,7 @@ func TestListingOfABusyDirectoryEnds(t *testing.T) {
 // Without a lease, other mounts are told of changes before this mount has them. So a request from that time waits for
 // every change that is there when the lease begins.
 func TestRequestWithoutLeaseWaitsForLaterChanges(t *testing.T) {
-	for _, obj := range []Object{List(dirD), Attr(dirD)} {
+	for _, obj := range []CachedObject{List(dirD), Attr(dirD)} {
 		drive(t, Options{}, true, func(b *bench) {
 			ch := b.ask(obj, 0)
 			b.Applied(create(5, other, "a"))
@@ -192,7 +192,7 @@ func TestNamesAreCachedBriefly(t *testing.T) {
 	drive(t, Options{}, false, func(b *bench) {
 		b.lease(2 * time.Second)
 		for _, c := range []struct {
-			obj  Object
+			obj  CachedObject
 			want time.Duration
 		}{
 			{Entry(dirD, "a"), NameValidity},
@@ -220,7 +220,7 @@ func TestStuckNotifiesDelayNoOthers(t *testing.T) {
 		for i := range notifyMax + 50 {
 			index++
 			name := fmt.Sprint(i)
-			b.Applied(meta.Change{Index: index, Session: other, Names: []meta.Name{{Dir: dirE, Name: name}}})
+			b.Applied(meta.Change{Index: index, Session: other, Names: []meta.NameChange{{Dir: dirE, Name: name}}})
 		}
 		b.ask(Entry(dirE, "x"), 0) // the kernel must not cache names of this directory meanwhile
 		index++
@@ -244,7 +244,7 @@ func TestFailedNotifyIsNotTakenIn(t *testing.T) {
 	drive(t, Options{}, true, func(b *bench) {
 		b.lease(time.Second)
 		b.k.fails["bytes 11"] = true
-		b.Applied(meta.Change{Index: 5, Session: other, Data: []meta.Data{{Ino: fileF}}})
+		b.Applied(meta.Change{Index: 5, Session: other, Data: []meta.DataChange{{Ino: fileF}}})
 		synctest.Wait()
 		if b.Acked().Has(5) {
 			t.Fatal("acknowledged after a failed notify")
@@ -261,7 +261,7 @@ func TestRunReturnsAfterTheLastNotify(t *testing.T) {
 	drive(t, Options{}, true, func(b *bench) {
 		b.lease(time.Second)
 		b.k.stuck["bytes 11"] = make(chan struct{})
-		b.Applied(meta.Change{Index: 5, Session: other, Data: []meta.Data{{Ino: fileF}}})
+		b.Applied(meta.Change{Index: 5, Session: other, Data: []meta.DataChange{{Ino: fileF}}})
 		synctest.Wait()
 		ended := make(chan struct{})
 		go func() { b.stop(); close(ended) }()

@@ -15,11 +15,11 @@ import (
 // lease ends. Programs then need the daemon for every path, and the daemon gives no answer without a lease.
 //
 // Expiring names does not help for inodes that programs reach without a look-up. The attributes of directories
-// are therefore never cached beyond the lease (Gates). For open files, and for files that are mounted somewhere
+// are therefore never cached beyond the lease (DirBarriers). For open files, and for files that are mounted somewhere
 // else, the daemon itself drops the attributes just before the lease ends. A frozen daemon cannot do that, so
 // their attributes can then be stale (docs/limits.md). The guard drops the attributes of the open directories that use
-// a cached listing (Listings), so a new listing waits for the daemon. It also drops those of marked files, which would
-// last for minutes.
+// a cached listing (ListingCache), so a new listing waits for the daemon. It also drops those of marked files, which
+// would last for minutes.
 
 const (
 	// GuardedValidity is how long a kernel may cache the attributes of files under a guard. Up to release 0.4.0 it also
@@ -72,7 +72,7 @@ func MarksDue(now, leaseEnd time.Duration) bool {
 
 // Validity returns how long a kernel may cache an answer about obj that is given now, under a lease that ends at
 // leaseEnd. Names are also limited to NameValidity.
-func Validity(obj Object, now, leaseEnd time.Duration, guarded bool) time.Duration {
+func Validity(obj CachedObject, now, leaseEnd time.Duration, guarded bool) time.Duration {
 	left := leaseEnd - now
 	if guarded && left > GuardMargin && (obj.kind == entry || (obj.kind == attr && obj.ino != meta.Root)) {
 		return GuardedValidity

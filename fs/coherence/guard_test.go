@@ -86,7 +86,7 @@ func TestValidityOutlastsTheLeaseUnderAGuard(t *testing.T) {
 		if g.lease() != b.now()+time.Second {
 			t.Fatalf("the guard watches %v", g.lease())
 		}
-		for obj, want := range map[Object]time.Duration{
+		for obj, want := range map[CachedObject]time.Duration{
 			Attr(fileF):      GuardedValidity,
 			Entry(dirD, "a"): NameValidity,
 			List(dirD):       NameValidity,

@@ -11,7 +11,7 @@ import (
 // uses the pages once an empty reply has ended the listing. If the first page is missing, it starts again.
 //
 // The kernel's own check, a comparison of mtimes, is too weak: programs set mtimes back, and the kernel ignores
-// attributes that a notify has overtaken. Two handles can also fill the pages from different states. So Listings
+// attributes that a notify has overtaken. Two handles can also fill the pages from different states. So ListingCache
 // decides, by these rules:
 //
 //   - At most one open handle of a directory uses the pages. The others ask the daemon.
@@ -31,56 +31,58 @@ const keptFor = NameValidity / 2
 // keptMax limits the listings that are kept for their long names.
 const keptMax = 1 << 15
 
-// DirState identifies the listing of a directory. Unlike meta.Inode.Changed, it stays the same when a listing updates
+// DirVersion identifies the listing of a directory. Unlike meta.Inode.Changed, it stays the same when a listing updates
 // the access time.
-type DirState struct {
+type DirVersion struct {
 	Mtime, Ctime meta.Time
 	Entries      int64
 	Parent       meta.Ino
 	Lease        uint64 // without a lease, the log may refuse changes that this mount has shown
 }
 
-// Listings decides when the kernel may use its cached listings. The zero value works. It is safe for concurrent use.
-type Listings struct {
+// ListingCache decides when the kernel may use its cached listings. The zero value works. It is safe for concurrent
+// use.
+type ListingCache struct {
 	mu          sync.Mutex
-	open        map[meta.Ino]*Listing
-	now, before map[meta.Ino]filling // begun in the current and in the previous period
+	open        map[meta.Ino]*ListingHandle
+	now, before map[meta.Ino]cachedPages // begun in the current and in the previous period
 	rotated     time.Duration
-	kept        map[meta.Ino]filling // see Listing.Keep
+	kept        map[meta.Ino]cachedPages // see ListingHandle.Keep
 }
 
-// filling describes the pages of a directory.
-type filling struct {
-	state DirState
+// cachedPages describes the pages of a directory.
+type cachedPages struct {
+	state DirVersion
 	until time.Duration
 }
 
-// Listing is the handle that may use the pages of a directory.
-type Listing struct {
-	all     *Listings
+// ListingHandle is the handle that may use the pages of a directory.
+type ListingHandle struct {
+	all     *ListingCache
 	dir     meta.Ino
-	state   DirState // at Open
-	whole   bool     // the kernel may answer from the pages
-	spoiled bool     // a notify has come since Claim
+	state   DirVersion // at Open
+	whole   bool       // the kernel may answer from the pages
+	spoiled bool       // a notify has come since Claim
 }
 
-// Claim returns the Listing for a new handle of dir, or nil if another handle has it. Call it before the directory's
-// attributes are read, so that a notify in between is noticed.
-func (l *Listings) Claim(dir meta.Ino) *Listing {
+// Claim returns the ListingHandle for a new handle of dir, or nil if another handle has it. Call it before the
+// directory's attributes are read, so that a notify in between is noticed.
+func (l *ListingCache) Claim(dir meta.Ino) *ListingHandle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.open[dir] != nil {
 		return nil
 	}
 	if l.open == nil {
-		l.open = map[meta.Ino]*Listing{}
+		l.open = map[meta.Ino]*ListingHandle{}
 	}
-	l.open[dir] = &Listing{all: l, dir: dir}
+	l.open[dir] = &ListingHandle{all: l, dir: dir}
 	return l.open[dir]
 }
 
-// Inherit returns the Listing for a handle that an earlier daemon has let use the pages. Call it before any Claim.
-func (l *Listings) Inherit(dir meta.Ino) *Listing {
+// Inherit returns the ListingHandle for a handle that an earlier daemon has let use the pages. Call it before any
+// Claim.
+func (l *ListingCache) Inherit(dir meta.Ino) *ListingHandle {
 	h := l.Claim(dir)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -91,7 +93,7 @@ func (l *Listings) Inherit(dir meta.Ino) *Listing {
 
 // Open decides whether the handle uses the pages, and whether the kernel keeps those that it has. The directory is in
 // the given state, and its attributes are valid until the given time. If use is false, the caller must call Close.
-func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool) {
+func (h *ListingHandle) Open(state DirVersion, now, until time.Duration) (use, keep bool) {
 	l := h.all
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,7 +103,7 @@ func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool
 
 	if l.now == nil || now-l.rotated > keptFor {
 		l.before = l.now
-		l.now = map[meta.Ino]filling{}
+		l.now = map[meta.Ino]cachedPages{}
 		l.rotated = now
 	}
 
@@ -117,13 +119,13 @@ func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool
 	h.whole = f.state == state && now < f.until
 	if !h.whole {
 		delete(l.kept, h.dir)
-		l.now[h.dir] = filling{state, min(until, now+keptFor)}
+		l.now[h.dir] = cachedPages{state, min(until, now+keptFor)}
 	}
 	return true, h.whole
 }
 
 // End must precede each reply that ends the listing. If it returns true, the pages must be dropped before that reply.
-func (h *Listing) End() (drop bool) {
+func (h *ListingHandle) End() (drop bool) {
 	h.all.mu.Lock()
 	defer h.all.mu.Unlock()
 	h.whole = h.whole || !h.spoiled
@@ -132,18 +134,18 @@ func (h *Listing) End() (drop bool) {
 
 // Keep lets opens keep the pages until the given time, before which no name of a file in them times out. It may follow
 // an End that has returned false.
-func (h *Listing) Keep(until time.Duration) {
+func (h *ListingHandle) Keep(until time.Duration) {
 	l := h.all
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.kept == nil || len(l.kept) >= keptMax {
-		l.kept = map[meta.Ino]filling{}
+		l.kept = map[meta.Ino]cachedPages{}
 	}
-	l.kept[h.dir] = filling{h.state, until}
+	l.kept[h.dir] = cachedPages{h.state, until}
 }
 
 // Close lets another handle use the pages.
-func (h *Listing) Close() {
+func (h *ListingHandle) Close() {
 	h.all.mu.Lock()
 	defer h.all.mu.Unlock()
 	delete(h.all.open, h.dir)
@@ -151,7 +153,7 @@ func (h *Listing) Close() {
 
 // Changed must precede each notify about the attributes of an inode. If the result is not nil, the notify must drop the
 // pages, too, and Dropped should follow.
-func (l *Listings) Changed(ino meta.Ino) *Listing {
+func (l *ListingCache) Changed(ino meta.Ino) *ListingHandle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.open[ino]
@@ -166,7 +168,7 @@ func (l *Listings) Changed(ino meta.Ino) *Listing {
 }
 
 // Dropped reports that the pages were dropped after Changed. Further notifies need not drop them.
-func (h *Listing) Dropped() {
+func (h *ListingHandle) Dropped() {
 	h.all.mu.Lock()
 	defer h.all.mu.Unlock()
 	h.whole = false

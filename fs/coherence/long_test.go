@@ -10,7 +10,7 @@ import (
 	"dfs/fs/meta"
 )
 
-var nameA, nameB = meta.Entry{Dir: dirD, Name: "a"}, meta.Entry{Dir: dirD, Name: "b"}
+var nameA, nameB = meta.NameInDir{Dir: dirD, Name: "a"}, meta.NameInDir{Dir: dirD, Name: "b"}
 
 // removal is the change that removes nameA of fileF.
 func removal(session uint64) meta.Change {
@@ -42,7 +42,7 @@ func TestWhichChangesOfALongNameNeedANotify(t *testing.T) {
 		what           string
 		session        uint64
 		local, batched bool
-		requested      meta.Entry
+		requested      meta.NameInDir
 		notified       bool
 	}{
 		{"another holder's change", other, true, true, nameA, true},
@@ -95,16 +95,16 @@ func TestChangeEvictsTheFileOfAnUnansweredRequest(t *testing.T) {
 	}
 }
 
-// pruner is a fake Pruner whose files are all in use.
+// pruner is a fake PruningKernel whose files are all in use.
 type pruner struct {
 	*kernel
-	marks  Marks
+	marks  LongNameMarks
 	locked atomic.Bool // Shorten fails
 }
 
-func (p *pruner) UseLongNames(LongNames) *Marks { return &p.marks }
-func (p *pruner) Prune(meta.Ino)                {}
-func (p *pruner) Shorten(meta.Name) bool        { return !p.locked.Load() }
+func (p *pruner) UseLongNames(LongNameGranter) *LongNameMarks { return &p.marks }
+func (p *pruner) Prune(meta.Ino)                              {}
+func (p *pruner) Shorten(meta.NameChange) bool                { return !p.locked.Load() }
 
 // withLongName runs test with a guarded driver whose kernel has the long name nameA of fileF.
 func withLongName(t *testing.T, test func(*bench, *pruner, *guard)) {
@@ -200,12 +200,12 @@ func TestMarkOutlastsItsNameAndASuspension(t *testing.T) {
 }
 
 func TestMarkStaysIfItsNameEscapesTheExpiry(t *testing.T) {
-	for what, escape := range map[string]func(*Marks){
-		"a rename":    func(m *Marks) { m.Renamed(nameA, nameB, false) },
-		"an exchange": func(m *Marks) { m.Renamed(nameB, nameA, true) },
-		"a new grant": func(m *Marks) { m.set(fileF, nameB, 0) },
+	for what, escape := range map[string]func(*LongNameMarks){
+		"a rename":    func(m *LongNameMarks) { m.Renamed(nameA, nameB, false) },
+		"an exchange": func(m *LongNameMarks) { m.Renamed(nameB, nameA, true) },
+		"a new grant": func(m *LongNameMarks) { m.set(fileF, nameB, 0) },
 	} {
-		var m Marks
+		var m LongNameMarks
 		m.set(fileF, nameA, 0)
 		m.beginEnds(m.All())
 		escape(&m)

@@ -23,23 +23,23 @@ const (
 	marksSweep = 10 * time.Second // between two searches for marks that have timed out
 )
 
-// Marks has the files of which the kernel may have a long name. The zero value works. It is safe for concurrent use.
-// Its lock comes after all others, except those of Record.
-type Marks struct {
+// LongNameMarks has the files of which the kernel may have a long name. The zero value works. It is safe for concurrent
+// use. Its lock comes after all others, except those of Record.
+type LongNameMarks struct {
 	// Record notes a new mark for other processes, and returns the function that erases the note. If it returns nil,
 	// there is no room for the mark. Record may be nil.
 	Record func(meta.Ino) (erase func())
 
 	mu      sync.Mutex
-	files   map[meta.Ino]*mark
+	files   map[meta.Ino]*longNameMark
 	names   map[meta.Ino]map[string]meta.Ino // the marked files by directory and name
 	revoked map[meta.Ino]bool                // see Revoke
 	swept   time.Duration
 }
 
-// mark describes the long name of one file.
-type mark struct {
-	name    meta.Entry
+// longNameMark describes the long name of one file.
+type longNameMark struct {
+	name    meta.NameInDir
 	granted time.Duration
 	sweeps  int  // since then
 	ending  bool // the name is about to be expired; a new grant or a rename calls that off
@@ -47,11 +47,11 @@ type mark struct {
 }
 
 // set marks a file, and reports whether there was room.
-func (m *Marks) set(ino meta.Ino, name meta.Entry, now time.Duration) bool {
+func (m *LongNameMarks) set(ino meta.Ino, name meta.NameInDir, now time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.files == nil {
-		m.files = map[meta.Ino]*mark{}
+		m.files = map[meta.Ino]*longNameMark{}
 		m.names = map[meta.Ino]map[string]meta.Ino{}
 		m.revoked = map[meta.Ino]bool{}
 	}
@@ -64,7 +64,7 @@ func (m *Marks) set(ino meta.Ino, name meta.Entry, now time.Duration) bool {
 		if erase == nil {
 			return false
 		}
-		m.files[ino] = &mark{erase: erase}
+		m.files[ino] = &longNameMark{erase: erase}
 	}
 
 	m.files[ino].granted = now
@@ -74,7 +74,7 @@ func (m *Marks) set(ino meta.Ino, name meta.Entry, now time.Duration) bool {
 }
 
 // place sets the name of a marked file. The caller holds mu.
-func (m *Marks) place(ino meta.Ino, name meta.Entry) {
+func (m *LongNameMarks) place(ino meta.Ino, name meta.NameInDir) {
 	m.unplace(ino)
 	m.files[ino].name = name
 	m.files[ino].ending = false
@@ -85,7 +85,7 @@ func (m *Marks) place(ino meta.Ino, name meta.Entry) {
 }
 
 // unplace removes a marked file from m.names, unless another file has taken its place. The caller holds mu.
-func (m *Marks) unplace(ino meta.Ino) {
+func (m *LongNameMarks) unplace(ino meta.Ino) {
 	name := m.files[ino].name
 	in := m.names[name.Dir]
 	if in[name.Name] == ino {
@@ -97,7 +97,7 @@ func (m *Marks) unplace(ino meta.Ino) {
 }
 
 // remove removes the mark of a file, if it has one. The caller holds mu.
-func (m *Marks) remove(ino meta.Ino) {
+func (m *LongNameMarks) remove(ino meta.Ino) {
 	if k := m.files[ino]; k != nil {
 		m.unplace(ino)
 		k.erase()
@@ -107,14 +107,14 @@ func (m *Marks) remove(ino meta.Ino) {
 }
 
 // Forget reports that the kernel has no name of a file any more, and that no reply with one is on its way.
-func (m *Marks) Forget(ino meta.Ino) {
+func (m *LongNameMarks) Forget(ino meta.Ino) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.remove(ino)
 }
 
 // Renamed must precede the reply to a successful rename, after which the kernel moves a name with its validity.
-func (m *Marks) Renamed(from, to meta.Entry, exchange bool) {
+func (m *LongNameMarks) Renamed(from, to meta.NameInDir, exchange bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	source := m.names[from.Dir][from.Name]
@@ -128,35 +128,35 @@ func (m *Marks) Renamed(from, to meta.Entry, exchange bool) {
 }
 
 // Has reports whether a file is marked.
-func (m *Marks) Has(ino meta.Ino) bool {
+func (m *LongNameMarks) Has(ino meta.Ino) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.files[ino] != nil
 }
 
 // at returns the marked file that last had this long name, or 0. The kernel may have dropped the name since.
-func (m *Marks) at(name meta.Entry) meta.Ino {
+func (m *LongNameMarks) at(name meta.NameInDir) meta.Ino {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.names[name.Dir][name.Name]
 }
 
 // Any reports whether any file is marked.
-func (m *Marks) Any() bool {
+func (m *LongNameMarks) Any() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.files) > 0
 }
 
 // All returns the marked files.
-func (m *Marks) All() []meta.Ino {
+func (m *LongNameMarks) All() []meta.Ino {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Collect(maps.Keys(m.files))
 }
 
 // Until returns the end of the validity of a file's long name. It returns 0 if there is none, or if it is ending.
-func (m *Marks) Until(ino meta.Ino) time.Duration {
+func (m *LongNameMarks) Until(ino meta.Ino) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if k := m.files[ino]; k != nil && !k.ending {
@@ -166,7 +166,7 @@ func (m *Marks) Until(ino meta.Ino) time.Duration {
 }
 
 // Revoke makes the driver end the long names in a directory, as it ends those of open files. It returns their files.
-func (m *Marks) Revoke(dir meta.Ino) (files []meta.Ino) {
+func (m *LongNameMarks) Revoke(dir meta.Ino) (files []meta.Ino) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, ino := range m.names[dir] {
@@ -177,20 +177,20 @@ func (m *Marks) Revoke(dir meta.Ino) (files []meta.Ino) {
 }
 
 // beginEnds returns the long names of the given files and of the revoked ones, and notes that they are ending.
-func (m *Marks) beginEnds(inos []meta.Ino) (names []meta.Name) {
+func (m *LongNameMarks) beginEnds(inos []meta.Ino) (names []meta.NameChange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, ino := range slices.AppendSeq(slices.Clip(inos), maps.Keys(m.revoked)) {
 		if k := m.files[ino]; k != nil {
 			k.ending = true
-			names = append(names, meta.Name{Dir: k.name.Dir, Name: k.name.Name, Child: ino})
+			names = append(names, meta.NameChange{Dir: k.name.Dir, Name: k.name.Name, Child: ino})
 		}
 	}
 	return names
 }
 
 // ended reports that the kernel has expired a name that the last call of beginEnds has returned.
-func (m *Marks) ended(ino meta.Ino) {
+func (m *LongNameMarks) ended(ino meta.Ino) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if k := m.files[ino]; k != nil && k.ending {
@@ -200,7 +200,7 @@ func (m *Marks) ended(ino meta.Ino) {
 
 // sweep removes the marks that have timed out. It counts its own runs, because the kernel's validities stand still
 // while the machine is suspended.
-func (m *Marks) sweep(now time.Duration) {
+func (m *LongNameMarks) sweep(now time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now-m.swept < marksSweep {

@@ -6,19 +6,19 @@ import (
 	"dfs/fs/meta"
 )
 
-// Object is the smallest unit of coherence. Each object is linearizable by itself, and every answer of a mount is about
-// one object.
-type Object struct {
-	kind kind
+// CachedObject is the smallest unit of coherence. Each object is linearizable by itself, and every answer of a mount is
+// about one object.
+type CachedObject struct {
+	kind objectKind
 	ino  meta.Ino
 	name string
 	seen uint64 // for Rest: the index at which the first part of the listing was read
 }
 
-type kind uint8
+type objectKind uint8
 
 const (
-	attr kind = iota
+	attr objectKind = iota
 	entry
 	list
 	content
@@ -27,27 +27,31 @@ const (
 )
 
 // Attr is the attributes of an inode.
-func Attr(ino meta.Ino) Object { return Object{kind: attr, ino: ino} }
+func Attr(ino meta.Ino) CachedObject { return CachedObject{kind: attr, ino: ino} }
 
 // Entry is the inode under a name in a directory, or its absence.
-func Entry(dir meta.Ino, name string) Object { return Object{kind: entry, ino: dir, name: name} }
+func Entry(dir meta.Ino, name string) CachedObject {
+	return CachedObject{kind: entry, ino: dir, name: name}
+}
 
 // List is the set of names in a directory.
-func List(dir meta.Ino) Object { return Object{kind: list, ino: dir} }
+func List(dir meta.Ino) CachedObject { return CachedObject{kind: list, ino: dir} }
 
 // Rest is the remainder of a listing whose first part was read at the index seen. The remainder may lack later changes,
 // so it does not wait for their release. But it is never read from a state before seen. Otherwise a renamed file could
 // be missing under both names.
-func Rest(dir meta.Ino, seen uint64) Object { return Object{kind: rest, ino: dir, seen: seen} }
+func Rest(dir meta.Ino, seen uint64) CachedObject {
+	return CachedObject{kind: rest, ino: dir, seen: seen}
+}
 
 // Bytes is the content of a file.
-func Bytes(ino meta.Ino) Object { return Object{kind: content, ino: ino} }
+func Bytes(ino meta.Ino) CachedObject { return CachedObject{kind: content, ino: ino} }
 
 // Ino returns the inode of the object; for a name, the directory.
-func (o Object) Ino() meta.Ino { return o.ino }
+func (o CachedObject) Ino() meta.Ino { return o.ino }
 
 // changed returns the object under which changes are recorded.
-func (o Object) changed() Object {
+func (o CachedObject) changed() CachedObject {
 	if o.kind == rest {
 		o.kind = list
 		o.seen = 0
@@ -56,9 +60,9 @@ func (o Object) changed() Object {
 }
 
 // IsAttr reports whether the object is the attributes of an inode.
-func (o Object) IsAttr() bool { return o.kind == attr }
+func (o CachedObject) IsAttr() bool { return o.kind == attr }
 
-func (o Object) String() string {
+func (o CachedObject) String() string {
 	switch o.kind {
 	case attr:
 		return fmt.Sprintf("attr(%d)", o.ino)

@@ -16,8 +16,8 @@ import (
 // read waits for the next lease. So Push itself makes the kernel drop the file's pages afterwards. Until then, requests
 // for the file's attributes wait. That keeps the kernel from using the pages, because it checks the attributes first.
 
-// Storer is implemented by kernels that accept bytes without asking for them.
-type Storer interface {
+// StoringKernel is implemented by kernels that accept bytes without asking for them.
+type StoringKernel interface {
 	Kernel
 	// Store gives the kernel whole pages of a file, none beyond its end. It waits for pages that a read has locked. A
 	// file that the kernel does not know is no error. If p is empty, the kernel learns that the file has at least off
@@ -25,57 +25,57 @@ type Storer interface {
 	Store(ino meta.Ino, off int64, p []byte) error
 }
 
-// Pusher is the part of a Driver that pushes bytes to the kernel.
-type Pusher interface {
+// PagePusher is the part of a Driver that pushes bytes to the kernel.
+type PagePusher interface {
 	Push(ino meta.Ino, read func() (off int64, p []byte, err error)) error
 }
 
-var _ Pusher = (*Driver)(nil)
+var _ PagePusher = (*Driver)(nil)
 
-// push is a recorded push. The driver's mu guards it.
-type push struct {
+// pagePush is a recorded push. The driver's mu guards it.
+type pagePush struct {
 	stale     bool          // its bytes may be old: they must not be given to the kernel
 	delivered chan struct{} // closed when the kernel has the bytes; nil until they are sent
 	late      bool          // the lease was lost while the bytes were in flight
 }
 
-// pushes holds the recorded pushes by file.
-type pushes map[meta.Ino][]*push
+// pushTable holds the recorded pushes by file.
+type pushTable map[meta.Ino][]*pagePush
 
-func (ps pushes) begin(ino meta.Ino) *push {
-	p := &push{}
-	ps[ino] = append(ps[ino], p)
+func (t pushTable) begin(ino meta.Ino) *pagePush {
+	p := &pagePush{}
+	t[ino] = append(t[ino], p)
 	return p
 }
 
-func (ps pushes) end(ino meta.Ino, p *push) {
-	ps[ino] = slices.DeleteFunc(ps[ino], func(q *push) bool { return q == p })
-	if len(ps[ino]) == 0 {
-		delete(ps, ino)
+func (t pushTable) end(ino meta.Ino, p *pagePush) {
+	t[ino] = slices.DeleteFunc(t[ino], func(q *pagePush) bool { return q == p })
+	if len(t[ino]) == 0 {
+		delete(t, ino)
 	}
 }
 
 // changed marks the pushes of files whose bytes have changed as stale.
-func (ps pushes) changed(cs []meta.Change) {
-	if len(ps) == 0 {
+func (t pushTable) changed(cs []meta.Change) {
+	if len(t) == 0 {
 		return
 	}
 	for _, c := range cs {
 		for _, d := range c.Data {
-			ps.markStale(d.Ino)
+			t.markStale(d.Ino)
 		}
 	}
 }
 
-func (ps pushes) markStale(ino meta.Ino) {
-	for _, p := range ps[ino] {
+func (t pushTable) markStale(ino meta.Ino) {
+	for _, p := range t[ino] {
 		p.stale = true
 	}
 }
 
 // lose marks all pushes as stale when the lease is lost.
-func (ps pushes) lose() {
-	for _, on := range ps {
+func (t pushTable) lose() {
+	for _, on := range t {
 		for _, p := range on {
 			p.stale = true
 			p.late = p.delivered != nil
@@ -85,8 +85,8 @@ func (ps pushes) lose() {
 
 // stalePages reports whether obj is the attributes of a file for which the kernel is still getting pages that were read
 // under a lost lease. The caller holds mu.
-func (d *Driver) stalePages(obj Object) bool {
-	return obj.kind == attr && slices.ContainsFunc(d.pushes[obj.ino], func(p *push) bool { return p.late })
+func (d *Driver) stalePages(obj CachedObject) bool {
+	return obj.kind == attr && slices.ContainsFunc(d.pushes[obj.ino], func(p *pagePush) bool { return p.late })
 }
 
 // Push gives the kernel the bytes that read returns, which are whole pages of ino at off. If the file has changed since
@@ -97,7 +97,7 @@ func (d *Driver) stalePages(obj Object) bool {
 // If read returns no bytes, off must be the size of the file. Programs may then write to it, but not shorten it.
 func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)) error {
 	d.mu.Lock()
-	k, ok := d.kernel.(Storer)
+	k, ok := d.kernel.(StoringKernel)
 	if !ok {
 		d.mu.Unlock()
 		return fault.New("push", fault.Unsupported, "")

@@ -29,7 +29,7 @@ func pushing(t *testing.T, test func(*bench)) {
 func page() (int64, []byte, error) { return 4096, []byte("page"), nil }
 
 func changed(index uint64) meta.Change {
-	return meta.Change{Index: index, Session: other, Data: []meta.Data{{Ino: fileF}}, Attrs: []meta.Ino{fileF}}
+	return meta.Change{Index: index, Session: other, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}}
 }
 
 func TestPushStoresPagesInTheKernel(t *testing.T) {

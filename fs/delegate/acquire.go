@@ -38,7 +38,7 @@ type acquireState struct {
 	lastSize    int           // inodes in the last op
 	last        time.Duration // its time
 	changes     map[meta.Ino]changeCount
-	backoff     map[meta.Ino]backoff
+	backoff     map[meta.Ino]recallBackoff
 	dirOf       map[meta.Ino]meta.Ino // directories of the inodes in the op under way
 	failed      bool                  // an Acquire has failed, but may still have delegated its inodes
 }
@@ -49,11 +49,11 @@ type changeCount struct {
 	changes int
 }
 
-// backoff says how long a directory is not acquired, because another mount has recalled it.
-type backoff struct{ until, pause time.Duration }
+// recallBackoff says how long a directory is not acquired, because another mount has recalled it.
+type recallBackoff struct{ until, pause time.Duration }
 
 // delegation returns the state of an inode that was just acquired. The kernel may have cached its attributes.
-func (t *acquireState) delegation(x meta.Acquired, now time.Duration) *delegation {
+func (t *acquireState) delegation(x meta.AcquiredInode, now time.Duration) *delegation {
 	return &delegation{
 		oldDir: true, unreleased: true, confirmed: true, cached: true, lastUsed: now, dir: t.dirOf[x.Ino],
 	}
@@ -95,7 +95,7 @@ func (t *acquireState) noteRecall(now time.Duration, ino meta.Ino, h *delegation
 		a.pause = min(max(backoffFirst, 4*a.pause), backoffMax)
 		a.until = now + a.pause
 		if t.backoff == nil || len(t.backoff) >= trackedMax {
-			t.backoff = map[meta.Ino]backoff{}
+			t.backoff = map[meta.Ino]recallBackoff{}
 		}
 		t.backoff[dir] = a
 	}
@@ -113,7 +113,7 @@ func (t *acquireState) size(now time.Duration) int {
 
 // proposeUninspected proposes an op without inspecting its inodes, because this mount has no delegations. The caller
 // holds mu, which proposeUninspected unlocks.
-func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
+func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
 	m.noteChange(op)
 	m.acquiring.uninspected++
 	m.mu.Unlock()
@@ -145,7 +145,7 @@ func (m *Manager) noteChange(op meta.Op) {
 
 // mustLog reports whether the caller of a local op must wait until the op is in the log. That is the case in acquired
 // directories, except for removals and changes of the atime.
-func (m *Manager) mustLog(op meta.Op, t touches) bool {
+func (m *Manager) mustLog(op meta.Op, t touchedInodes) bool {
 	if e := meta.TraitsOf(op).Effect; e == meta.Removal || e == meta.AccessTime {
 		return false
 	}
@@ -222,11 +222,11 @@ func (m *Manager) endFailed(ctx context.Context) {
 }
 
 // acquireAll acquires inodes. It returns when they can be changed here.
-func (m *Manager) acquireAll(ctx context.Context, all []candidate) error {
+func (m *Manager) acquireAll(ctx context.Context, all []acquireCandidate) error {
 	ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(acquireWait))
 	defer cancel()
 
-	var op meta.Acquire
+	var op meta.AcquireDelegations
 	in := make(map[meta.Ino]meta.Ino, len(all))
 	for _, c := range all {
 		op.Inos = append(op.Inos, c.ino)
@@ -258,7 +258,7 @@ func (m *Manager) acquireAll(ctx context.Context, all []candidate) error {
 }
 
 // recentlyRecalled reports whether another mount has lately recalled a directory or one above it.
-func (m *Manager) recentlyRecalled(v *meta.Image, dir meta.Ino, now time.Duration) bool {
+func (m *Manager) recentlyRecalled(v *meta.FullView, dir meta.Ino, now time.Duration) bool {
 	for range depthMax {
 		if dir == meta.Root || dir == 0 {
 			return false
@@ -278,13 +278,13 @@ func (m *Manager) recentlyRecalled(v *meta.Image, dir meta.Ino, now time.Duratio
 	return false
 }
 
-// candidate is an inode to acquire, and its directory.
-type candidate struct{ ino, dir meta.Ino }
+// acquireCandidate is an inode to acquire, and its directory.
+type acquireCandidate struct{ ino, dir meta.Ino }
 
 // worthAcquiring returns the inodes to acquire after changes in dir. That is dir itself and, if files is true,
 // everything below it. If a program seems to be walking through a tree, worthAcquiring adds the parent and the siblings
 // of dir.
-func (m *Manager) worthAcquiring(dir meta.Ino, files bool, now time.Duration) (all []candidate) {
+func (m *Manager) worthAcquiring(dir meta.Ino, files bool, now time.Duration) (all []acquireCandidate) {
 	m.lock()
 	v := m.view()
 	m.mu.Unlock()
@@ -337,7 +337,7 @@ func (m *Manager) worthAcquiring(dir meta.Ino, files bool, now time.Duration) (a
 // directory. It appends their subdirectories to dirs, for the caller to search next. It skips subdirectories that were
 // recalled recently, or that are delegated to another mount.
 func (m *Manager) addCandidates(
-	dirs []meta.Ino, all *[]candidate, now time.Duration, limit int, dir meta.Ino, in ...meta.Inode,
+	dirs []meta.Ino, all *[]acquireCandidate, now time.Duration, limit int, dir meta.Ino, in ...meta.Inode,
 ) []meta.Ino {
 	for _, st := range in {
 		if st.Type == meta.Dir {
@@ -349,7 +349,7 @@ func (m *Manager) addCandidates(
 		}
 		// A new delegation would hide from the log that queued ops are late.
 		if st.DelegatedTo == 0 && m.touched[st.Ino] == 0 && len(*all) < limit {
-			*all = append(*all, candidate{st.Ino, dir})
+			*all = append(*all, acquireCandidate{st.Ino, dir})
 		}
 	}
 	return dirs

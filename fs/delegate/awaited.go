@@ -13,11 +13,11 @@ import (
 )
 
 // A caller that waits for the log may get an error, while its op stays queued. If that op changes a name or a size, it
-// is marked as awaited (meta.Tried), and the log refuses it once its delegations have ended. Until the log's verdict it
-// is undecided: the overlay lacks its writes, and later ops on its inodes wait.
+// is marked as awaited (meta.ConditionalOp), and the log refuses it once its delegations have ended. Until the log's
+// verdict it is undecided: the overlay lacks its writes, and later ops on its inodes wait.
 
-// undecided is an awaited op in the queue.
-type undecided struct {
+// undecidedOp is an awaited op in the queue.
+type undecidedOp struct {
 	n      uint64
 	inos   []meta.Ino // that it changes
 	keys   []string   // that it writes
@@ -43,12 +43,12 @@ func (m *Manager) besideLock(op meta.Op) bool {
 	if s, truncates := op.(meta.SetAttr); truncates {
 		entries = m.namesIfShortened(s)
 	}
-	return slices.ContainsFunc(entries, func(e meta.Entry) bool { return e.Dir != 0 && m.o.LockedIn(e.Dir) })
+	return slices.ContainsFunc(entries, func(e meta.NameInDir) bool { return e.Dir != 0 && m.o.LockedIn(e.Dir) })
 }
 
 // namesIfShortened returns the names of a delegated file that op shortens. SQLite sets the size at each checkpoint of
 // its WAL, usually without changing it.
-func (m *Manager) namesIfShortened(op meta.SetAttr) []meta.Entry {
+func (m *Manager) namesIfShortened(op meta.SetAttr) []meta.NameInDir {
 	m.lock()
 	defer m.mu.Unlock()
 	if m.delegations[op.Ino] == nil {
@@ -65,7 +65,7 @@ func (m *Manager) namesIfShortened(op meta.SetAttr) []meta.Entry {
 
 // record gives q its conditions, and writes it to the journal. index is that of its try. Without a lease the log may
 // refuse q, so its caller must wait. The caller holds mu.
-func (m *Manager) record(q *queued, index uint64) error {
+func (m *Manager) record(q *queuedOp, index uint64) error {
 	q.sent = m.withConditions(q, index)
 	if err := m.appendToJournal(q); err != nil {
 		return err
@@ -84,19 +84,19 @@ func (m *Manager) record(q *queued, index uint64) error {
 	return nil
 }
 
-func (m *Manager) withConditions(q *queued, index uint64) meta.Op {
+func (m *Manager) withConditions(q *queuedOp, index uint64) meta.Op {
 	switch {
 	case !changesNameOrSize(q.op) || m.Level() < level.NoSurprises:
 		return q.op
 	case q.waits:
-		return meta.Tried{Op: q.op, Holder: m.session}
+		return meta.ConditionalOp{Op: q.op, Holder: m.session}
 	case len(meta.Targets(q.op)) > 0:
-		return meta.Tried{Op: q.op, Index: index}
+		return meta.ConditionalOp{Op: q.op, Index: index}
 	}
 	return q.op
 }
 
-func (m *Manager) appendToJournal(q *queued) (err error) {
+func (m *Manager) appendToJournal(q *queuedOp) (err error) {
 	enc := meta.Encode(q.sent)
 	q.bytes = len(enc)
 	if m.o.Journal != nil {
@@ -107,11 +107,11 @@ func (m *Manager) appendToJournal(q *queued) (err error) {
 
 // inspectDecided is inspect, but first awaits the verdicts on op's inodes. The caller holds mu, which is unlocked
 // during the wait.
-func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touches, error) {
+func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touchedInodes, error) {
 	for {
 		t, err := m.inspect(op)
 		_, fills := m.numberOf(op) // then it comes before the undecided op, which waits for it
-		i := slices.IndexFunc(m.undecided, func(u undecided) bool { return slices.ContainsFunc(t.inos, u.changes) })
+		i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool { return slices.ContainsFunc(t.inos, u.changes) })
 		if err != nil || fills || i < 0 {
 			return t, err
 		}
@@ -125,7 +125,7 @@ func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touches, erro
 	}
 }
 
-func (u undecided) changes(ino meta.Ino) bool { return slices.Contains(u.inos, ino) }
+func (u undecidedOp) changes(ino meta.Ino) bool { return slices.Contains(u.inos, ino) }
 
 // conclude is called when the caller of an awaited op has stopped waiting, with the given error.
 func (m *Manager) conclude(ctx context.Context, l *localOp, err error) {
@@ -133,10 +133,10 @@ func (m *Manager) conclude(ctx context.Context, l *localOp, err error) {
 	if err == nil {
 		m.relabelAfter(l)
 	}
-	if i := slices.IndexFunc(m.undecided, func(u undecided) bool { return u.n == l.n }); i >= 0 {
+	if i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool { return u.n == l.n }); i >= 0 {
 		m.undecided[i].failed = true
 	}
-	stale := m.staleAttrs(&l.queued)
+	stale := m.staleAttrs(&l.queuedOp)
 	m.mu.Unlock()
 	m.invalidate(ctx, l.op, stale, err == nil)
 }

@@ -173,7 +173,7 @@ func (l endingLease) LeaseUntil() (time.Duration, bool) {
 func TestLeaseEndsWhileTheJournalIsWritten(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var over atomic.Pointer[func() bool]
-		coherence := func(l leased) delegate.Coherence { return endingLease{l, &over} }
+		coherence := func(l leased) delegate.CoherenceDriver { return endingLease{l, &over} }
 		l, m, fs, j, tree := built(t, coherence, delegate.Options{}, 0)
 		raise(t, l.Local, level.Newest)
 		_, doc := makeDoc(t, tree)
@@ -198,7 +198,7 @@ func TestOpsHaveNoConditionsBelowTheirLevel(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRigAt(t, "", level.NoSurprises-1)
 		r.log.refuse = func(op meta.Op) bool {
-			_, tried := op.(meta.Tried)
+			_, tried := op.(meta.ConditionalOp)
 			return tried
 		}
 		tree := r.begun(t)
@@ -223,7 +223,7 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 					locked = mkdir(t, tree, "other") + "/db"
 				}
 				write(t, tree, locked, "")
-				db, err := r.fs.Open(ctx, inoOf(t, tree, locked), vfs.Mode{Read: true, Write: true})
+				db, err := r.fs.Open(ctx, inoOf(t, tree, locked), vfs.OpenMode{Read: true, Write: true})
 				must(t, err)
 				defer r.fs.Release(db.Handle)
 				l := lock.Lock{Owner: lock.Owner{ID: 1}, Write: state != "shared", End: 1}
@@ -255,12 +255,12 @@ func TestCloseBesideALockReachesTheLog(t *testing.T) {
 				write(t, tree, name, "41")
 			}
 			r.fs.FlushAll(ctx)
-			holder, err := r.fs.Open(ctx, inoOf(t, tree, locked), vfs.Mode{Read: true})
+			holder, err := r.fs.Open(ctx, inoOf(t, tree, locked), vfs.OpenMode{Read: true})
 			must(t, err)
 			defer r.fs.Release(holder.Handle)
 			l := lock.Lock{Owner: lock.Owner{ID: 1}, Write: true, End: 1}
 			must(t, r.fs.Locks().Lock(ctx, holder.Handle, l, false, nil))
-			counter, err := r.fs.Open(ctx, inoOf(t, tree, "counter"), vfs.Mode{Write: true, Trunc: true})
+			counter, err := r.fs.Open(ctx, inoOf(t, tree, "counter"), vfs.OpenMode{Write: true, Trunc: true})
 			must(t, err)
 			defer r.fs.Release(counter.Handle)
 			_, err = r.fs.Write(ctx, counter.Handle, 0, []byte("42"), false)

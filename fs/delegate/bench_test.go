@@ -26,7 +26,7 @@ func smallFiles(b *testing.B, limit int64) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
-		_, o, err := r.fs.Create(bg, vfs.Caller{}, dir.Inode.Ino, fmt.Sprint(i), 0o644, vfs.Mode{Write: true}, nil)
+		_, o, err := r.fs.Create(bg, vfs.Caller{}, dir.Inode.Ino, fmt.Sprint(i), 0o644, vfs.OpenMode{Write: true}, nil)
 		if err == nil {
 			_, err = r.fs.Write(bg, o.Handle, 0, data, false)
 		}

@@ -30,7 +30,7 @@ func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
 	d := &invalidationRecorder{leased: leased{coherencetest.SingleMount{Store: l}}}
 	m := delegate.New(l, d, delegate.Options{Session: l.Session()})
 	l.Machine().Subscribe(follow{m})
-	create := func(dir meta.Ino, name string, kind meta.Type) meta.Inode {
+	create := func(dir meta.Ino, name string, kind meta.InodeType) meta.Inode {
 		t.Helper()
 		r, err := m.Apply(t.Context(), meta.Create{
 			Dir: dir, Name: name, Type: kind, Mode: 0o755, Time: 1, Delegate: true,

@@ -89,7 +89,7 @@ func TestLateChangesOfAcquiredFiles(t *testing.T) {
 		return res
 	}
 	ino := do(two, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1}).Inode.Ino
-	acquire := meta.Acquire{Inos: []meta.Ino{ino}}
+	acquire := meta.AcquireDelegations{Inos: []meta.Ino{ino}}
 	chmod := meta.SetAttr{Ino: ino, Mask: meta.SetMode, Time: 1}
 	late := func(n uint64, refused int) {
 		t.Helper()
@@ -117,7 +117,7 @@ func TestCrashAfterTheCommitOfARecord(t *testing.T) {
 		later := strings.Repeat("later", 200)
 		write(t, tree, "f", "closed")
 		ino := inoOf(t, tree, "f")
-		o, err := fs.Open(ctx, ino, vfs.Mode{Write: true})
+		o, err := fs.Open(ctx, ino, vfs.OpenMode{Write: true})
 		must(t, err)
 		_, err = fs.Write(ctx, o.Handle, 0, []byte(later), false)
 		must(t, err)

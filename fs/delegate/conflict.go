@@ -11,7 +11,7 @@ import (
 
 // withRemoved returns the failures of a batch of n ops, and among them the commits that went into a file which others
 // had removed. The log accepts these while the file is in the trash or open.
-func (m *Manager) withRemoved(failures []meta.Failure, n int, op func(int) meta.Op) (all []meta.Failure) {
+func (m *Manager) withRemoved(failures []meta.BatchFailure, n int, op func(int) meta.Op) (all []meta.BatchFailure) {
 	m.lock()
 	defer m.mu.Unlock()
 	if len(m.lost) == 0 {
@@ -21,7 +21,8 @@ func (m *Manager) withRemoved(failures []meta.Failure, n int, op func(int) meta.
 		if len(failures) > 0 && failures[0].At == i {
 			all, failures = append(all, failures[0]), failures[1:]
 		} else if c, is := op(i).(meta.Commit); is && m.lost[c.Ino].Name != "" && m.namelessInLog(c.Ino) {
-			all = append(all, meta.Failure{At: i, Err: fault.New("batch", fault.Stale, "inode %d was removed", c.Ino)})
+			all = append(all, meta.BatchFailure{At: i,
+				Err: fault.New("batch", fault.Stale, "inode %d was removed", c.Ino)})
 		}
 	}
 	return all
@@ -31,16 +32,16 @@ func (m *Manager) namelessInLog(ino meta.Ino) bool {
 	return nameless(meta.NewView(m.metadata.Newest()), ino)
 }
 
-// rescued has the inodes that were created after all. Their later ops may come in further batches. Only the sender of
-// batches uses it.
-type rescued struct {
-	names map[meta.Ino]meta.Entry // where they are
-	asked map[meta.Ino]meta.Entry // where programs have put them
+// rescuedNames has the inodes that were created after all. Their later ops may come in further batches. Only the sender
+// of batches uses it.
+type rescuedNames struct {
+	names map[meta.Ino]meta.NameInDir // where they are
+	asked map[meta.Ino]meta.NameInDir // where programs have put them
 }
 
-// rescue keeps the files of one late batch.
-type rescue struct {
-	rescued
+// batchRescue keeps the files of one late batch.
+type batchRescue struct {
+	rescuedNames
 	m       *Manager
 	apply   func(meta.Op) (meta.Result, error)
 	commits map[meta.Ino][]meta.Commit
@@ -48,16 +49,16 @@ type rescue struct {
 
 // keepRefused keeps the files of a late batch, whatever other mounts have done to them or their directories. The
 // callers of these ops have been told of success. wait is passed to Options.Overtaken.
-func (m *Manager) keepRefused(ctx context.Context, refused []refusal, wait bool) {
+func (m *Manager) keepRefused(ctx context.Context, refused []refusedOp, wait bool) {
 	if m.o.Overtaken == nil || len(refused) == 0 {
 		return
 	}
 	if m.rescued.names == nil {
-		m.rescued = rescued{map[meta.Ino]meta.Entry{}, map[meta.Ino]meta.Entry{}}
+		m.rescued = rescuedNames{map[meta.Ino]meta.NameInDir{}, map[meta.Ino]meta.NameInDir{}}
 	}
 	apply := func(op meta.Op) (meta.Result, error) { return m.applyPatiently(ctx, op) }
-	k := rescue{m.rescued, m, apply, map[meta.Ino][]meta.Commit{}}
-	wanted := map[meta.Ino]meta.Entry{} // the last name of each inode that the log has refused
+	k := batchRescue{m.rescued, m, apply, map[meta.Ino][]meta.Commit{}}
+	wanted := map[meta.Ino]meta.NameInDir{} // the last name of each inode that the log has refused
 	for _, r := range refused {
 		if err := k.keep(r); err != nil {
 			m.o.Log.Error("a conflict copy lacks a change", "op", meta.Describe(r.op), "err", err)
@@ -79,7 +80,7 @@ func (m *Manager) keepRefused(ctx context.Context, refused []refusal, wait bool)
 }
 
 // keep carries out a refused op in another place, or notes it for a copy.
-func (k *rescue) keep(r refusal) (err error) {
+func (k *batchRescue) keep(r refusedOp) (err error) {
 	commit, writes := r.op.(meta.Commit)
 	if r.awaited && !(writes && placeIsGone(r.err) && k.has(commit.Ino)) {
 		return nil // the caller is told, unless the file of a commit seems gone
@@ -91,7 +92,7 @@ func (k *rescue) keep(r refusal) (err error) {
 	case meta.Rename:
 		return k.rename(o)
 	case meta.Unlink:
-		if k.has(o.Ino) && k.asked[o.Ino] == (meta.Entry{Dir: o.Dir, Name: o.Name}) {
+		if k.has(o.Ino) && k.asked[o.Ino] == (meta.NameInDir{Dir: o.Dir, Name: o.Name}) {
 			o.Dir = k.names[o.Ino].Dir
 			o.Name = k.names[o.Ino].Name
 			_, err = k.apply(o)
@@ -112,7 +113,7 @@ func (k *rescue) keep(r refusal) (err error) {
 	return err
 }
 
-func (k *rescue) has(ino meta.Ino) bool { return k.names[ino].Dir != 0 && !k.m.namelessInLog(ino) }
+func (k *batchRescue) has(ino meta.Ino) bool { return k.names[ino].Dir != 0 && !k.m.namelessInLog(ino) }
 
 // placeIsGone reports whether an op has failed because others have removed its inode, or closed it to this peer.
 func placeIsGone(err error) bool {
@@ -121,8 +122,8 @@ func placeIsGone(err error) bool {
 }
 
 // create creates an inode that the log has refused for the given reason.
-func (k *rescue) create(op meta.Create, why error) (err error) {
-	at := meta.Entry{Dir: op.Dir, Name: op.Name}
+func (k *batchRescue) create(op meta.Create, why error) (err error) {
+	at := meta.NameInDir{Dir: op.Dir, Name: op.Name}
 	k.asked[op.Ino] = at
 	op.Delegate = false
 	switch {
@@ -143,12 +144,12 @@ func (k *rescue) create(op meta.Create, why error) (err error) {
 }
 
 // rename renames an inode that was created after all. If the new directory is gone, it stays in its present one.
-func (k *rescue) rename(op meta.Rename) error {
+func (k *batchRescue) rename(op meta.Rename) error {
 	if !k.has(op.Ino) {
 		return nil
 	}
 
-	k.asked[op.Ino] = meta.Entry{Dir: op.NewDir, Name: op.NewName}
+	k.asked[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
 	op.OldDir = k.names[op.Ino].Dir
 	op.OldName = k.names[op.Ino].Name
 	if k.m.namelessInLog(op.NewDir) {
@@ -160,7 +161,7 @@ func (k *rescue) rename(op meta.Rename) error {
 
 	_, err := k.apply(op)
 	if err == nil {
-		k.names[op.Ino] = meta.Entry{Dir: op.NewDir, Name: op.NewName}
+		k.names[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
 	}
 	return err
 }

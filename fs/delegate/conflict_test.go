@@ -157,7 +157,7 @@ func TestCommitOfARemovedFileIsRescued(t *testing.T) {
 				ino := inoOf(t, other, "f")
 				must(t, other.Remove("f"))
 				if reaped {
-					_, err := log.Apply(t.Context(), meta.Reap{Inos: []meta.Ino{ino}})
+					_, err := log.Apply(t.Context(), meta.ReapOrphans{Inos: []meta.Ino{ino}})
 					must(t, err)
 				}
 			})

@@ -10,10 +10,11 @@
 // the log in order, one batch at a time.
 //
 // An existing directory can be delegated, too. If a mount changes the directory often and no other mount looks into it,
-// the mount takes the delegation with the op meta.Acquire (acquire.go). This package calls such a directory "acquired"
-// or "old". The mount uses the delegation only once the leader has released the Acquire op, because until then other
-// kernels may have the directory in their caches. In an acquired directory only removals are answered at once. Other
-// ops there wait for the log, but need no release. Beside a locked file, all changes of names wait (awaited.go).
+// the mount takes the delegation with the op meta.AcquireDelegations (acquire.go). This package calls such a directory
+// "acquired" or "old". The mount uses the delegation only once the leader has released the Acquire op, because until
+// then other kernels may have the directory in their caches. In an acquired directory only removals are answered at
+// once. Other ops there wait for the log, but need no release. Beside a locked file, all changes of names wait
+// (awaited.go).
 //
 // Before another mount reads a delegated inode, it recalls the delegation. The holder then sends its queued ops and
 // ends the delegation (end.go). So programs on other mounts see all changes, unless the holder's machine crashes.
@@ -89,17 +90,17 @@ type Metadata interface {
 	// Newest returns the newest applied state.
 	Newest() (kv.Reader, uint64)
 	// ApplyBatch is like ApplyUnreleased, for a batch. It retries until ctx ends.
-	ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Failure, error)
+	ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.BatchFailure, error)
 	// Admit returns an error if op must not be proposed, for example because the disks are nearly full.
 	Admit(op meta.Op) error
 	// Wait returns nil when the channel is closed. It returns an error when ctx ends or this mount is cut off.
 	Wait(ctx context.Context, done <-chan struct{}) error
 }
 
-// Coherence is the part of coherence.Driver that this package uses. The methods are documented there.
-type Coherence interface {
-	Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (valid time.Duration, err error)
-	ReadDelegated(ctx context.Context, obj coherence.Object, fn func() error) (valid time.Duration, err error)
+// CoherenceDriver is the part of coherence.Driver that this package uses. The methods are documented there.
+type CoherenceDriver interface {
+	Read(ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error) (valid time.Duration, err error)
+	ReadDelegated(ctx context.Context, obj coherence.CachedObject, fn func() error) (valid time.Duration, err error)
 	Ready(ctx context.Context) error
 	LeaseUntil() (until time.Duration, ok bool)
 	Lease() uint64
@@ -110,7 +111,7 @@ type Coherence interface {
 	// ForgetAll makes the kernel drop all names and attributes.
 	ForgetAll()
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
-	Clean(obj coherence.Object) bool
+	Clean(obj coherence.CachedObject) bool
 }
 
 // Options are the options of a Manager. Session is required.
@@ -133,7 +134,7 @@ type Options struct {
 	UID, GID uint32         // own a rescued file whose owner nobody knows any more
 	// Overtaken makes a copy from the late commits of a file that another mount has written to or removed. Unless wait
 	// is set, it must not block. It calls done when a later daemon need not try again. nil: there are no copies.
-	Overtaken func(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool, done func())
+	Overtaken func(ctx context.Context, file meta.LastKnownFile, commits []meta.Commit, wait bool, done func())
 	// Rescued is called for an inode that is kept under another name than programs have given it. It may be nil.
 	Rescued func(ino meta.Ino, partial bool)
 	// InUse reports whether a file is open, or has bytes that are not committed. nil means never.
@@ -157,10 +158,10 @@ type Manager struct {
 	level atomic.Uint32 // the last result of Level
 
 	metadata Metadata
-	coh      Coherence
+	coh      CoherenceDriver
 	o        Options
 	began    time.Time
-	rescued  rescued
+	rescued  rescuedNames
 	// unsettled says why the sender has left a rescue to the next daemon. It must not send that batch again.
 	unsettled error
 
@@ -168,23 +169,23 @@ type Manager struct {
 	session     uint64 // the current session; the journal and the batches always use the first one, Options.Session
 	replaying   bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
 	delegations map[meta.Ino]*delegation
-	lost        map[meta.Ino]meta.Label // of files whose delegations were taken away; see labels.go
-	busy        map[meta.Ino]int        // number of ops that go through the log, by inode
-	overlay     *meta.Overlay           // writes of the ops that the log has not applied yet
-	wrote       map[string]uint64       // for each key of the overlay: number of the newest op that wrote it
-	touched     map[meta.Ino]uint64     // for each inode with unapplied ops: number of the newest one
-	queue       []queued                // ops that must be sent, in order
-	undecided   []undecided             // awaited ops that are not applied yet, in order
-	bytes       int                     // size of the ops that are not applied yet
-	fileBytes   int64                   // that these ops commit
-	last        uint64                  // number of the newest op
-	applied     uint64                  // the log has applied all ops up to this number
-	outdated    uint64                  // the overlay is outdated until this op is applied; see retreed
-	oldest      time.Time               // time of the oldest op that is not applied yet
-	progress    clock.Signal            // sent when the field "applied" has grown
-	waits       map[*waiter]bool        // callers that wait for ops
-	ends        ends
-	slots       slots
+	lost        map[meta.Ino]meta.LastKnownFile // of files whose delegations were taken away; see labels.go
+	busy        map[meta.Ino]int                // number of ops that go through the log, by inode
+	overlay     *meta.Overlay                   // writes of the ops that the log has not applied yet
+	wrote       map[string]uint64               // for each key of the overlay: number of the newest op that wrote it
+	touched     map[meta.Ino]uint64             // for each inode with unapplied ops: number of the newest one
+	queue       []queuedOp                      // ops that must be sent, in order
+	undecided   []undecidedOp                   // awaited ops that are not applied yet, in order
+	bytes       int                             // size of the ops that are not applied yet
+	fileBytes   int64                           // that these ops commit
+	last        uint64                          // number of the newest op
+	applied     uint64                          // the log has applied all ops up to this number
+	outdated    uint64                          // the overlay is outdated until this op is applied; see retreed
+	oldest      time.Time                       // time of the oldest op that is not applied yet
+	progress    clock.Signal                    // sent when the field "applied" has grown
+	waits       map[*opWaiter]bool              // callers that wait for ops
+	ends        endTracker
+	slots       commitSlots
 	tries       uint64 // number of ops that were tried here
 	acquiring   acquireState
 	nextIno     meta.Ino // reserved inode numbers are [nextIno, endIno)
@@ -208,8 +209,8 @@ type Manager struct {
 
 // delegation is the state of one delegated inode.
 type delegation struct {
-	typ    meta.Type // 0 if it is not known yet
-	newDir bool      // created in a new directory of this mount: closing it need not commit
+	typ    meta.InodeType // 0 if it is not known yet
+	newDir bool           // created in a new directory of this mount: closing it need not commit
 	// oldDir is set for an inode that existed before it was delegated (by an Acquire op). It is also set for a file
 	// that was created in such a directory, or moved into one. Most ops on these inodes are answered only when they are
 	// in the log; removals and changes of the atime are answered at once.
@@ -221,12 +222,12 @@ type delegation struct {
 	harmless   uint64 // the queued ops on it up to this number only create it or set its atime
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
 	dir      meta.Ino
-	lastUsed time.Duration // time of the last op on it (see Manager.now)
-	label    meta.Label    // of a file in a new directory
+	lastUsed time.Duration      // time of the last op on it (see Manager.now)
+	label    meta.LastKnownFile // of a file in a new directory
 }
 
-// queued is a local op that the log has not applied yet.
-type queued struct {
+// queuedOp is a local op that the log has not applied yet.
+type queuedOp struct {
 	n        uint64
 	op       meta.Op
 	sent     meta.Op // op with its conditions, as the journal and the log get it
@@ -241,10 +242,10 @@ type queued struct {
 }
 
 // marked reports whether q is marked as awaited; see awaited.go.
-func (q *queued) marked() bool { return meta.AsTried(q.sent).Awaited() }
+func (q *queuedOp) marked() bool { return meta.AsTried(q.sent).Awaited() }
 
 // New returns the Manager of a mount.
-func New(below Metadata, coh Coherence, o Options) *Manager {
+func New(below Metadata, coh CoherenceDriver, o Options) *Manager {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -260,9 +261,9 @@ func New(below Metadata, coh Coherence, o Options) *Manager {
 		metadata: below, coh: coh, o: o, began: o.Now(),
 		work: make(chan struct{}, 1), urgent: make(chan struct{}, 1), nearLimit: make(chan struct{}, 1),
 		acquireWanted: make(chan struct{}, 1),
-		slots:         slots{of: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
-		ends:          ends{inFlight: map[meta.Ino]int{}, background: make(chan []meta.Ino, 1)},
-		session:       o.Session, waits: map[*waiter]bool{},
+		slots:         commitSlots{of: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
+		ends:          endTracker{inFlight: map[meta.Ino]int{}, background: make(chan []meta.Ino, 1)},
+		session:       o.Session, waits: map[*opWaiter]bool{},
 		last: beginOp, applied: beginOp,
 	}
 	m.ends.anyTrashed = make(chan struct{}, 1)
@@ -271,7 +272,7 @@ func New(below Metadata, coh Coherence, o Options) *Manager {
 }
 
 func (m *Manager) clear() {
-	m.lost = map[meta.Ino]meta.Label{}
+	m.lost = map[meta.Ino]meta.LastKnownFile{}
 	m.delegations = map[meta.Ino]*delegation{}
 	m.busy = map[meta.Ino]int{}
 	m.overlay = new(meta.Overlay)

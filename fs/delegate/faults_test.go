@@ -190,7 +190,7 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 	}
 	n := old[0]
 	n.Span = w[0].Span
-	if _, err := r.log.Local.Apply(t.Context(), meta.Replace{
+	if _, err := r.log.Local.Apply(t.Context(), meta.ReplaceExtents{
 		Ino: i, Old: []extent.Extent{old[0]}, New: []extent.Extent{n},
 	}); fault.KindOf(err) != fault.Conflict {
 		t.Errorf("replaced: %v", err)

@@ -30,7 +30,7 @@ func TestInterruptedCloseOfATinyFileKeepsItsBytes(t *testing.T) {
 		dir, err := fs.Lookup(t.Context(), meta.Root, "own", nil)
 		check(err)
 		r.log.hold(true)
-		_, f, err := fs.Create(t.Context(), vfs.Caller{}, dir.Inode.Ino, "tiny", 0o644, vfs.Mode{Write: true}, nil)
+		_, f, err := fs.Create(t.Context(), vfs.Caller{}, dir.Inode.Ino, "tiny", 0o644, vfs.OpenMode{Write: true}, nil)
 		check(err)
 		time.Sleep(2 * time.Second) // the queue is too old for further ops
 		_, err = fs.Write(t.Context(), f.Handle, 0, []byte("kept"), false)

@@ -40,16 +40,16 @@ func (m *Manager) relabelAfter(l *localOp) {
 }
 
 // nameGivenBy returns the name that op gives to an inode, if any. Only a tried op always says which inode that is.
-func nameGivenBy(op meta.Op) (meta.Ino, meta.Entry) {
+func nameGivenBy(op meta.Op) (meta.Ino, meta.NameInDir) {
 	switch o := op.(type) {
 	case meta.Create:
-		return o.Ino, meta.Entry{Dir: o.Dir, Name: o.Name}
+		return o.Ino, meta.NameInDir{Dir: o.Dir, Name: o.Name}
 	case meta.Link:
-		return o.Ino, meta.Entry{Dir: o.Dir, Name: o.Name}
+		return o.Ino, meta.NameInDir{Dir: o.Dir, Name: o.Name}
 	case meta.Rename:
-		return o.Ino, meta.Entry{Dir: o.NewDir, Name: o.NewName}
+		return o.Ino, meta.NameInDir{Dir: o.NewDir, Name: o.NewName}
 	}
-	return 0, meta.Entry{}
+	return 0, meta.NameInDir{}
 }
 
 // keepLabel keeps the label of a delegation that is taken from this mount. The caller holds mu.
@@ -78,8 +78,8 @@ func (m *Manager) forgetLabels() {
 	}
 }
 
-// Label implements vfs.Labels.
-func (m *Manager) Label(ino meta.Ino) meta.Label {
+// Label implements vfs.LastKnownFiles.
+func (m *Manager) Label(ino meta.Ino) meta.LastKnownFile {
 	m.lock()
 	defer m.mu.Unlock()
 	if h := m.delegations[ino]; h != nil && h.newDir {
@@ -88,7 +88,7 @@ func (m *Manager) Label(ino meta.Ino) meta.Label {
 	return m.lost[ino]
 }
 
-// RemovedByOthers implements vfs.Labels.
+// RemovedByOthers implements vfs.LastKnownFiles.
 func (m *Manager) RemovedByOthers(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
@@ -96,7 +96,7 @@ func (m *Manager) RemovedByOthers(ino meta.Ino) bool {
 }
 
 // nameless reports whether ino is gone in v or has no name there. It closes v.
-func nameless(v *meta.Image, ino meta.Ino) bool {
+func nameless(v *meta.FullView, ino meta.Ino) bool {
 	defer v.Close()
 	st, err := v.Stat(ino)
 	return v.Index() > 0 && (errors.Is(err, fault.NotExist) || (err == nil && st.Nlink == 0))
@@ -104,22 +104,22 @@ func nameless(v *meta.Image, ino meta.Ino) bool {
 
 // readLabels restores the labels of the files that a journal writes to. It may no longer have the creation of a file.
 // Such a file gets a name by its number, and the owner in the Options.
-func (m *Manager) readLabels(left journal.Leftover, files Files, logged func(op uint64) bool) {
+func (m *Manager) readLabels(left journal.Leftover, files FileReplayer, logged func(op uint64) bool) {
 	m.lock()
 	defer m.mu.Unlock()
 	m.updateLabels(m.lost, left, files, logged)
 }
 
-func (m *Manager) unknownLabel(ino meta.Ino) meta.Label {
-	return meta.Label{Name: fmt.Sprint("file-", ino), UID: m.o.UID, GID: m.o.GID, Size: meta.SizeMax}
+func (m *Manager) unknownLabel(ino meta.Ino) meta.LastKnownFile {
+	return meta.LastKnownFile{Name: fmt.Sprint("file-", ino), UID: m.o.UID, GID: m.o.GID, Size: meta.SizeMax}
 }
 
 // updateLabels applies the ops of a journal to labels, and deletes those of the files that they remove.
 func (m *Manager) updateLabels(
-	labels map[meta.Ino]meta.Label, left journal.Leftover, files Files, logged func(op uint64) bool,
+	labels map[meta.Ino]meta.LastKnownFile, left journal.Leftover, files FileReplayer, logged func(op uint64) bool,
 ) {
 	links := map[meta.Ino]int{} // beyond the first name
-	change := func(ino meta.Ino, fn func(*meta.Label)) {
+	change := func(ino meta.Ino, fn func(*meta.LastKnownFile)) {
 		l, known := labels[ino]
 		if !known {
 			l = m.unknownLabel(ino)
@@ -133,7 +133,7 @@ func (m *Manager) updateLabels(
 			rec = readOutdated(rec)
 		}
 		if ino, kept := files.FileOf(rec); kept {
-			change(ino, func(*meta.Label) {})
+			change(ino, func(*meta.LastKnownFile) {})
 		}
 		if rec.Kind != KindOp {
 			continue
@@ -142,11 +142,11 @@ func (m *Manager) updateLabels(
 		_, op := readDone(rec, logged)
 		switch o := op.(type) {
 		case meta.Create:
-			labels[o.Ino] = meta.Label{UID: o.UID, GID: o.GID}
+			labels[o.Ino] = meta.LastKnownFile{UID: o.UID, GID: o.GID}
 		case meta.Commit:
-			change(o.Ino, func(l *meta.Label) { l.Set(o.Attrs); l.Size = max(l.Size, o.End) })
+			change(o.Ino, func(l *meta.LastKnownFile) { l.Set(o.Attrs); l.Size = max(l.Size, o.End) })
 		case meta.SetAttr:
-			change(o.Ino, func(l *meta.Label) { l.Set(o) })
+			change(o.Ino, func(l *meta.LastKnownFile) { l.Set(o) })
 		case meta.Link:
 			links[o.Ino]++
 		case meta.Unlink:
@@ -158,8 +158,8 @@ func (m *Manager) updateLabels(
 		}
 
 		if ino, e := nameGivenBy(op); ino != 0 {
-			change(ino, func(l *meta.Label) { l.Name = e.Name })
+			change(ino, func(l *meta.LastKnownFile) { l.Name = e.Name })
 		}
 	}
-	maps.DeleteFunc(labels, func(ino meta.Ino, _ meta.Label) bool { return links[ino] < 0 })
+	maps.DeleteFunc(labels, func(ino meta.Ino, _ meta.LastKnownFile) bool { return links[ino] < 0 })
 }

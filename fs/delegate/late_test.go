@@ -238,7 +238,7 @@ func TestLateRemovalOfOldFiles(t *testing.T) {
 		other := s.sleep(t, func(_ fstest.Tree, log meta.Store) {
 			author = log
 			apply(meta.SetAttr{Ino: files[5], Mask: meta.SetMode, Mode: 0o600})
-			apply(meta.Acquire{Inos: files[6:7]})
+			apply(meta.AcquireDelegations{Inos: files[6:7]})
 			apply(meta.EndDelegation{Session: 77})
 			apply(meta.Unlink{Dir: dir, Name: "7"})
 			apply(truncation(files[8]))

@@ -30,7 +30,7 @@ func on(b disk.MountID) func(string) disk.MountID { return func(string) disk.Mou
 
 // built returns the parts of a rig with another coherence and other options.
 func built(
-	t *testing.T, c func(leased) delegate.Coherence, o delegate.Options, max int64,
+	t *testing.T, c func(leased) delegate.CoherenceDriver, o delegate.Options, max int64,
 ) (*log, *delegate.Manager, *vfs.FS, *journal.Journal, fstest.Tree) {
 	t.Helper()
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
@@ -65,7 +65,7 @@ func built(
 	return l, m, fs, j, below{top, "own"}
 }
 
-func plainly(l leased) delegate.Coherence { return l }
+func plainly(l leased) delegate.CoherenceDriver { return l }
 
 // losableLease is a coherence whose lease can be lost.
 type losableLease struct {
@@ -85,7 +85,7 @@ func (f losableLease) LeaseUntil() (time.Duration, bool) { return time.Hour, !f.
 // Without a lease, other mounts may already have the delegated inodes. So a close is not delayed.
 func TestCloseWithoutALeaseCommits(t *testing.T) {
 	var lost atomic.Bool
-	wrap := func(c leased) delegate.Coherence { return losableLease{c, &lost} }
+	wrap := func(c leased) delegate.CoherenceDriver { return losableLease{c, &lost} }
 	l, m, _, _, tree := built(t, wrap, delegate.Options{}, 0)
 	f, err := tree.Open("f", fstest.Flags{Write: true, Create: true})
 	if err != nil {
@@ -165,7 +165,7 @@ func (b between) LeaseUntil() (time.Duration, bool) { return time.Hour, !b.gone.
 func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var gone atomic.Bool
-		l, m, fs, _, tree := built(t, func(c leased) delegate.Coherence { return between{c, &gone} },
+		l, m, fs, _, tree := built(t, func(c leased) delegate.CoherenceDriver { return between{c, &gone} },
 			delegate.Options{}, 0)
 		write(t, tree, "log", "a")
 		fs.FlushAll(t.Context())
@@ -199,7 +199,7 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 		var gone atomic.Bool
 		var fs *vfs.FS
 		refused := func(ino meta.Ino, err error) { fs.Refused(ino, err) }
-		l, m, own, _, tree := built(t, func(c leased) delegate.Coherence { return between{c, &gone} },
+		l, m, own, _, tree := built(t, func(c leased) delegate.CoherenceDriver { return between{c, &gone} },
 			delegate.Options{Refused: refused}, 0)
 		fs = own
 		write(t, tree, "log", "a")
@@ -272,7 +272,7 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 	}
 }
 
-func fs2blocks(*vfs.FS) vfs.Blocks { return fstest.NewBlocks() } // the test only looks at sizes
+func fs2blocks(*vfs.FS) vfs.BlockPool { return fstest.NewBlocks() } // the test only looks at sizes
 
 // What a program has closed stays, although another one of this mount loses its lock on the file.
 func TestClosedBytesAndLostLocks(t *testing.T) {
@@ -290,7 +290,7 @@ func closedBesideALock(t *testing.T, first bool) {
 		overwrite(t, tree, "f", "closed", 0)
 	}
 	st, _ := tree.Stat("f")
-	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.Mode{Read: true, Write: true})
+	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
 	must(t, err)
 	l := lock.Lock{Owner: lock.Owner{ID: 1}, Whole: true, Write: true, End: lock.EndOfAll}
 	must(t, r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil))
@@ -318,7 +318,7 @@ func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
 	closed := strings.Repeat("closed", 1000)
 	write(t, tree, "f", closed)
 	st, _ := tree.Stat("f")
-	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.Mode{Read: true, Write: true})
+	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
 	must(t, err)
 	l := lock.Lock{Owner: lock.Owner{ID: 1}, Whole: true, Write: true, End: lock.EndOfAll}
 	if err := r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil); !errors.Is(err, fault.NoSpace) {

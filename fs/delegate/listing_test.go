@@ -104,7 +104,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	}
 	defer fs.Release(h)
 	seen := map[string]int{}
-	list := func(after meta.Cursor, n int) (last meta.Cursor) {
+	list := func(after meta.DirCursor, n int) (last meta.DirCursor) {
 		ls, err := fs.Readdir(t.Context(), h, after, n, false, nil)
 		if err != nil {
 			t.Fatal(err)

@@ -18,7 +18,7 @@ var _ meta.Store = (*Manager)(nil)
 
 // Apply carries out op. If op touches only delegated inodes, Apply carries it out locally, and Result.Index is 0
 // because there is no release to wait for. Otherwise op goes through the log, and Apply returns when it is released.
-// Errors come from the op, from Metadata or from Coherence.Ready.
+// Errors come from the op, from Metadata or from CoherenceDriver.Ready.
 func (m *Manager) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return m.do(ctx, op, m.metadata.Apply)
 }
@@ -41,10 +41,10 @@ func (m *Manager) Released(ctx context.Context, index uint64) error {
 	return m.metadata.Released(ctx, index)
 }
 
-type apply func(ctx context.Context, op meta.Op) (meta.Result, error)
+type applyFunc func(ctx context.Context, op meta.Op) (meta.Result, error)
 
-func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
-	var ask recaller
+func (m *Manager) do(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
+	var ask recallAttempts
 	below = m.afterRemovals(m.withRecalls(below))
 
 	if l, ok := op.(meta.Lock); ok { // the file's creation may still be queued, and must reach the log first
@@ -112,8 +112,8 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 // applyLocally tries and queues op. Usually it returns at once. It waits for the log beside a lock, in a directory that
 // existed before it was delegated (see mustLog), during WriteThrough, and without a lease (see record). The caller
 // holds mu, which applyLocally unlocks.
-func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touches, besideLock bool) (meta.Result, error) {
-	l := localOp{queued: queued{op: op}}
+func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touchedInodes, besideLock bool) (meta.Result, error) {
+	l := localOp{queuedOp: queuedOp{op: op}}
 	l.n, l.fills = m.numberOf(op)
 	l.waits = besideLock || m.mustLog(op, t) || (m.through.Load() > 0 && !l.fills)
 	if err := m.tryLocally(&l, t); err != nil {
@@ -121,7 +121,7 @@ func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touches, besid
 		return meta.Result{}, err
 	}
 
-	var w *waiter
+	var w *opWaiter
 	if l.waits {
 		w = m.waitLocked(l.n, l.n)
 	}
@@ -129,7 +129,7 @@ func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touches, besid
 	var stale []meta.Ino
 	if !l.marked() {
 		m.relabelAfter(&l)
-		stale = m.staleAttrs(&l.queued)
+		stale = m.staleAttrs(&l.queuedOp)
 	}
 	m.mu.Unlock()
 
@@ -164,7 +164,7 @@ func overtaken(op meta.Op, err error) bool {
 }
 
 // proposeAsItIs sends op through the log, even if all its inodes are delegated.
-func (m *Manager) proposeAsItIs(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
+func (m *Manager) proposeAsItIs(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
 	m.lock()
 	t, err := m.inspectDecided(ctx, op)
 	t.local = false
@@ -174,7 +174,7 @@ func (m *Manager) proposeAsItIs(ctx context.Context, op meta.Op, below apply) (m
 // invalidate makes the kernel drop the attributes that a local op has changed. certain says that the op's request will
 // succeed. The reply to such a change of a name may do that for the parent directory.
 func (m *Manager) invalidate(ctx context.Context, op meta.Op, inos []meta.Ino, certain bool) {
-	request, ok := ctx.(coherence.NameChange)
+	request, ok := ctx.(coherence.NameChangeRequest)
 	ok = ok && certain && meta.TraitsOf(op).Effect.OfNames()
 	for _, ino := range inos {
 		if !ok || !request.ReplyInvalidates(ino) {
@@ -192,7 +192,7 @@ func (m *Manager) WriteThrough() (end func()) {
 
 // awaitOutcome waits until the log has accepted or refused a queued op. If ctx ends while the outcome of a commit is
 // unknown, the error is a *meta.UnknownOutcome.
-func (m *Manager) awaitOutcome(ctx context.Context, op meta.Op, w *waiter) error {
+func (m *Manager) awaitOutcome(ctx context.Context, op meta.Op, w *opWaiter) error {
 	err := m.waitApplied(ctx, w.upto)
 	if _, ok := op.(meta.Commit); err != nil && ok {
 		outcome := func(ctx context.Context) (happened bool, index uint64, err error) {
@@ -206,8 +206,8 @@ func (m *Manager) awaitOutcome(ctx context.Context, op meta.Op, w *waiter) error
 	return cmp.Or(err, m.endWait(w))
 }
 
-// touches lists the inodes that an op touches.
-type touches struct {
+// touchedInodes lists the inodes that an op touches.
+type touchedInodes struct {
 	local  bool       // all inodes are delegated to this mount
 	inos   []meta.Ino // all inodes, directories included
 	want   meta.Ino   // the inode whose name the op removes or renames; 0 none
@@ -217,7 +217,7 @@ type touches struct {
 
 // inspect returns the inodes that op touches. The caller holds mu. If a name does not exist, the op itself will report
 // that.
-func (m *Manager) inspect(op meta.Op) (t touches, err error) {
+func (m *Manager) inspect(op meta.Op) (t touchedInodes, err error) {
 	uses := meta.Touches(op)
 	t.inos = uses.Inos
 	t.ending = uses.Ending
@@ -272,7 +272,7 @@ func (m *Manager) hasLevel(want uint32) bool {
 }
 
 // lookUp returns the inodes of up to two names, or 0 for a name that does not exist.
-func (m *Manager) lookUp(names []meta.Entry) (found [2]meta.Ino, err error) {
+func (m *Manager) lookUp(names []meta.NameInDir) (found [2]meta.Ino, err error) {
 	if len(names) == 0 {
 		return found, nil
 	}
@@ -298,7 +298,7 @@ func (m *Manager) isDir(ino meta.Ino) bool {
 }
 
 // view returns the newest state with the overlay. The caller holds mu.
-func (m *Manager) view() *meta.Image {
+func (m *Manager) view() *meta.FullView {
 	r, index := m.metadata.Newest()
 	m.uncoverAccepted(r)
 	return m.overlay.View(r, index)
@@ -314,14 +314,14 @@ var (
 
 // localOp is an op during its call.
 type localOp struct {
-	queued
+	queuedOp
 	fills    bool // it is the commit of a closed file, and replaces the placeholder (slot) that has kept its place
 	result   meta.Result
 	orphaned []meta.Ino // inodes that lose their last name
 }
 
 // tryLocally tries l, completes its fields, and queues it. The caller holds mu.
-func (m *Manager) tryLocally(l *localOp, t touches) error {
+func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 	op := l.op
 	// A commit that fills a slot is accepted even if the queue is full, because the ops behind the slot are not sent
 	// until that commit arrives.
@@ -383,15 +383,15 @@ func (m *Manager) tryLocally(l *localOp, t touches) error {
 	l.result = res
 	l.inos = slices.Clone(ch.Attrs)
 	l.orphaned = slices.Clone(ch.Orphaned)
-	if m.record(&l.queued, index) != nil {
+	if m.record(&l.queuedOp, index) != nil {
 		return errNotJournaled
 	}
-	m.enqueue(l.queued, ch, l.fills)
+	m.enqueue(l.queuedOp, ch, l.fills)
 	return nil
 }
 
 // enqueue queues the op of the last try, and adds its writes to the overlay unless it is awaited.
-func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) {
+func (m *Manager) enqueue(q queuedOp, ch *meta.Change, fills bool) {
 	now := m.now()
 	m.last = max(m.last, q.n)
 	q.at = m.o.Now()
@@ -401,7 +401,7 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) {
 	q.keys = keys
 	q.bytes = max(q.bytes, wrote)
 	if q.marked() {
-		m.undecided = append(m.undecided, undecided{n: q.n, inos: q.inos, keys: keys})
+		m.undecided = append(m.undecided, undecidedOp{n: q.n, inos: q.inos, keys: keys})
 	} else {
 		m.overlay.Keep()
 		for _, key := range keys {
@@ -421,7 +421,7 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) {
 				typ: o.Type, newDir: !old, oldDir: old, lastUsed: now, harmless: q.n, dir: o.Dir,
 			})
 		}
-	case meta.Accessed:
+	case meta.SetAccessTimes:
 		for _, ino := range ch.Attrs {
 			if h := m.delegations[ino]; h != nil && m.touched[ino] <= h.harmless {
 				h.harmless = q.n
@@ -457,7 +457,7 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) {
 }
 
 // staleAttrs returns the inodes whose attributes the kernel must drop because of q. The caller holds mu.
-func (m *Manager) staleAttrs(q *queued) (stale []meta.Ino) {
+func (m *Manager) staleAttrs(q *queuedOp) (stale []meta.Ino) {
 	for _, ino := range q.inos {
 		switch h := m.delegations[ino]; {
 		case h == nil && q.marked(): // the delegation has ended during the wait
@@ -471,7 +471,7 @@ func (m *Manager) staleAttrs(q *queued) (stale []meta.Ino) {
 }
 
 // queueUp appends the newest op to the queue. The caller holds mu.
-func (m *Manager) queueUp(q queued) {
+func (m *Manager) queueUp(q queuedOp) {
 	if len(m.queue) == 0 && m.last == m.applied+1 {
 		m.oldest = q.at
 	}
@@ -485,7 +485,9 @@ func knownToKernel(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Co
 
 // throughLog proposes op, once the log has applied the queued ops on the same inodes. t and err are the results of
 // Manager.inspect. The caller holds mu, which throughLog unlocks.
-func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err error, below apply) (meta.Result, error) {
+func (m *Manager) throughLog(
+	ctx context.Context, op meta.Op, t touchedInodes, err error, below applyFunc,
+) (meta.Result, error) {
 	if err != nil {
 		m.mu.Unlock()
 		return meta.Result{}, err
@@ -535,7 +537,9 @@ const directExtents = 256
 // empty, or the commit would overtake earlier ops. If the inode is still delegated afterwards, no other kernel has
 // cached it. Result.Index is then 0, so that the caller does not wait for a release. The caller holds mu, which
 // commitDirectly unlocks.
-func (m *Manager) commitDirectly(ctx context.Context, op meta.Commit, t touches, below apply) (meta.Result, error) {
+func (m *Manager) commitDirectly(
+	ctx context.Context, op meta.Commit, t touchedInodes, below applyFunc,
+) (meta.Result, error) {
 	r, err := m.throughLog(ctx, op, t, nil, below)
 	m.lock() // this also updates m.delegations, in case the delegation has ended meanwhile
 	defer m.mu.Unlock()
@@ -588,7 +592,7 @@ func (m *Manager) full() bool {
 
 // reserve reserves inode numbers. Two concurrent calls reserve two ranges, and the numbers of one range are wasted.
 func (m *Manager) reserve(ctx context.Context) error {
-	r, err := m.metadata.ApplyUnreleased(ctx, meta.Reserve{Count: reserveCount})
+	r, err := m.metadata.ApplyUnreleased(ctx, meta.ReserveInos{Count: reserveCount})
 	if err != nil {
 		return err
 	}

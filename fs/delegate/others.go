@@ -18,20 +18,20 @@ import (
 // For a read of attributes, fs/vfs makes the recall instead of this package. The reason is a deadlock that only fs/vfs
 // can avoid; vfs.FS.stat explains it.
 
-// delegatedElsewhere is the error of a read that met a delegation of another session.
-type delegatedElsewhere struct {
+// otherHolderError is the error of a read that met a delegation of another session.
+type otherHolderError struct {
 	session uint64
 	ino     meta.Ino
 }
 
-func (h *delegatedElsewhere) Error() string {
+func (h *otherHolderError) Error() string {
 	return fmt.Sprintf("inode %d is delegated to session %x", h.ino, h.session)
 }
 
-// checkOtherHolder returns a *delegatedElsewhere if obj belongs to an inode that is delegated to another session in v.
+// checkOtherHolder returns a *otherHolderError if obj belongs to an inode that is delegated to another session in v.
 // It returns nil for attributes, whose recall is left to fs/vfs. It also returns nil if this mount has no lease: the
 // holder then cannot be reached, and the answer comes from an old state anyway.
-func (m *Manager) checkOtherHolder(v meta.View, obj coherence.Object) error {
+func (m *Manager) checkOtherHolder(v meta.View, obj coherence.CachedObject) error {
 	if m.o.Recall == nil || obj.IsAttr() {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (m *Manager) checkOtherHolder(v meta.View, obj coherence.Object) error {
 	if err != nil || st.DelegatedTo == 0 || !m.foreign(st.DelegatedTo) || !m.leased() {
 		return nil // if Stat has failed, the caller's own read fails too
 	}
-	return &delegatedElsewhere{st.DelegatedTo, st.Ino}
+	return &otherHolderError{st.DelegatedTo, st.Ino}
 }
 
 func (m *Manager) foreign(session uint64) bool {
@@ -53,16 +53,17 @@ const (
 	recallPoll = 20 * time.Millisecond  // longest pause between two requests
 )
 
-// recaller recalls inodes for one request.
-type recaller struct {
+// recallAttempts recalls inodes for one request.
+type recallAttempts struct {
 	tries   int
-	denials coherence.Denials
+	denials coherence.DenialTracker
 }
 
 // recall asks the holder once to give up an inode. A nil result does not mean that the delegation has ended, so the
 // caller must check again. The leader ends the delegations of a mount that stays without a lease, so a dead holder
-// does not block for long. If ctx has ended, the error is fault.Timeout. Other errors come from coherence.Denials.
-func (a *recaller) recall(ctx context.Context, m *Manager, session uint64, ino meta.Ino) error {
+// does not block for long. If ctx has ended, the error is fault.Timeout. Other errors come from
+// coherence.DenialTracker.
+func (a *recallAttempts) recall(ctx context.Context, m *Manager, session uint64, ino meta.Ino) error {
 	if ctx.Err() == nil {
 		one, cancel := context.WithTimeout(ctx, recallTry)
 		err := m.o.Recall(one, session, ino)
@@ -74,7 +75,7 @@ func (a *recaller) recall(ctx context.Context, m *Manager, session uint64, ino m
 		case a.tries > 0:
 			pause := min(recallPoll, time.Millisecond<<min(a.tries-1, 5))
 			if !m.leased() {
-				a.denials = coherence.Denials{}
+				a.denials = coherence.DenialTracker{}
 			} else if err := a.denials.Add(ino, pause, m.o.Stretch); err != nil {
 				m.o.Log.Error("cannot recall a delegation", "err", err)
 				return err
@@ -92,9 +93,9 @@ func (a *recaller) recall(ctx context.Context, m *Manager, session uint64, ino m
 
 // withRecalls wraps a function that proposes ops. If the log refuses an op because one of its inodes is delegated to
 // another mount, the wrapper recalls the inode and proposes the op again.
-func (m *Manager) withRecalls(below apply) apply {
+func (m *Manager) withRecalls(below applyFunc) applyFunc {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
-		var ask recaller
+		var ask recallAttempts
 		for {
 			r, err := below(ctx, op)
 			if !errors.Is(err, fault.Delegated) || m.o.Recall == nil {
@@ -108,7 +109,7 @@ func (m *Manager) withRecalls(below apply) apply {
 }
 
 // recallFor recalls the inodes of op that are delegated to other sessions.
-func (m *Manager) recallFor(ctx context.Context, ask *recaller, op meta.Op) error {
+func (m *Manager) recallFor(ctx context.Context, ask *recallAttempts, op meta.Op) error {
 	m.lock()
 	t, err := m.inspect(op)
 	m.mu.Unlock()
@@ -119,7 +120,7 @@ func (m *Manager) recallFor(ctx context.Context, ask *recaller, op meta.Op) erro
 }
 
 // recallAll returns when none of inos is delegated to another session.
-func (m *Manager) recallAll(ctx context.Context, ask *recaller, inos []meta.Ino) error {
+func (m *Manager) recallAll(ctx context.Context, ask *recallAttempts, inos []meta.Ino) error {
 	for _, ino := range inos {
 		for {
 			r, index := m.metadata.Newest()
@@ -144,7 +145,7 @@ const recallLostWait = 10 * time.Second
 // recallLost runs before a batch is sent. If this mount has lost its lease since it queued the ops, it may have lost
 // their delegations, too. Another mount may then have taken the inodes, and the log would refuse the ops. So recallLost
 // recalls each inode of the batch that is now delegated to another mount.
-func (m *Manager) recallLost(ctx context.Context, b []queued) {
+func (m *Manager) recallLost(ctx context.Context, b []queuedOp) {
 	if m.o.Recall == nil {
 		return
 	}
@@ -163,7 +164,7 @@ func (m *Manager) recallLost(ctx context.Context, b []queued) {
 	if len(lost) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(recallLostWait))
 		defer cancel()
-		_ = m.recallAll(ctx, &recaller{}, lost) // after an error, the log may refuse the ops
+		_ = m.recallAll(ctx, &recallAttempts{}, lost) // after an error, the log may refuse the ops
 	}
 }
 
@@ -175,6 +176,6 @@ func (m *Manager) recallLostFor(ctx context.Context, ops []meta.Op) {
 	ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(recallLostWait))
 	defer cancel()
 	for _, op := range ops {
-		_ = m.recallFor(ctx, &recaller{}, op) // after an error, the log may refuse the op
+		_ = m.recallFor(ctx, &recallAttempts{}, op) // after an error, the log may refuse the op
 	}
 }

@@ -19,11 +19,12 @@ import (
 const (
 	kindOvertaken = 2 // a random number, then ops: the label of a file as a Create (level.Programs), and its commits
 	kindCopied    = 3 // the number of a record of the other two kinds that is no longer needed
-	kindOutdated  = 4 // a random number, then a record for which Files.Redo has reported a conflict (level.Programs)
+	// a random number, then a record for which FileReplayer.Redo has reported a conflict (level.Programs)
+	kindOutdated = 4
 )
 
-// Copier is implemented by Files that can make conflict copies.
-type Copier interface {
+// ConflictCopier is implemented by Files that can make conflict copies.
+type ConflictCopier interface {
 	// CopyRecord copies the bytes of a record, if necessary in the background, and then calls done. With rights, the
 	// original gets the rights in the record. An error says that the record cannot be read.
 	CopyRecord(ctx context.Context, body []byte, rights bool, done func()) error
@@ -55,7 +56,7 @@ func (m *Manager) owe(kind byte, since uint32, body []byte) (done func()) {
 func (m *Manager) OwesCopies() bool { return m.copies.Load() > 0 }
 
 // copyOvertaken journals the refused commits of one file, and passes them to Options.Overtaken.
-func (m *Manager) copyOvertaken(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool) {
+func (m *Manager) copyOvertaken(ctx context.Context, file meta.LastKnownFile, commits []meta.Commit, wait bool) {
 	done := m.owe(kindOvertaken, level.Homes, m.encodeOvertaken(file, commits))
 	end := m.offerCarried(commits)
 	m.o.Overtaken(ctx, file, commits, wait, func() {
@@ -65,8 +66,8 @@ func (m *Manager) copyOvertaken(ctx context.Context, file meta.Label, commits []
 }
 
 // copyOutdated journals a record of an earlier daemon anew, because its copy may take longer than the replay.
-func (m *Manager) copyOutdated(ctx context.Context, files Files, body []byte, rights bool) {
-	if c, ok := files.(Copier); ok {
+func (m *Manager) copyOutdated(ctx context.Context, files FileReplayer, body []byte, rights bool) {
+	if c, ok := files.(ConflictCopier); ok {
 		done := m.owe(kindOutdated, level.Programs, body)
 		if err := c.CopyRecord(ctx, body, rights, done); err != nil {
 			m.o.Log.Error("bytes dropped: the record of a conflict copy cannot be read", "err", err)
@@ -82,7 +83,7 @@ func readOutdated(rec journal.Record) journal.Record {
 	return journal.Record{Kind: writeback.KindChanges, Body: d.Rest()}
 }
 
-func (m *Manager) encodeOvertaken(file meta.Label, commits []meta.Commit) []byte {
+func (m *Manager) encodeOvertaken(file meta.LastKnownFile, commits []meta.Commit) []byte {
 	var ops []meta.Op
 	if m.Level() >= level.Programs {
 		ops = append(ops, meta.Create{Name: file.Name, Type: meta.File, UID: file.UID, GID: file.GID})
@@ -99,7 +100,7 @@ func (m *Manager) encodeOvertaken(file meta.Label, commits []meta.Commit) []byte
 	return b
 }
 
-func readOvertaken(rec journal.Record) (file meta.Label, commits []meta.Commit, err error) {
+func readOvertaken(rec journal.Record) (file meta.LastKnownFile, commits []meta.Commit, err error) {
 	d := wire.NewReader(rec.Body)
 	d.Uint()
 	for range d.Count(meta.BatchMax + 1) {
@@ -109,7 +110,7 @@ func readOvertaken(rec journal.Record) (file meta.Label, commits []meta.Commit, 
 		}
 		switch o := op.(type) {
 		case meta.Create:
-			file = meta.Label{Name: o.Name, UID: o.UID, GID: o.GID, Size: meta.SizeMax}
+			file = meta.LastKnownFile{Name: o.Name, UID: o.UID, GID: o.GID, Size: meta.SizeMax}
 		case meta.Commit:
 			commits = append(commits, o)
 		}
@@ -136,7 +137,7 @@ func owedCopies(left journal.Leftover) (owed []journal.Record) {
 }
 
 // redoCopies makes the conflict copies that an earlier daemon has not finished.
-func (m *Manager) redoCopies(ctx context.Context, left journal.Leftover, files Files) {
+func (m *Manager) redoCopies(ctx context.Context, left journal.Leftover, files FileReplayer) {
 	for _, rec := range owedCopies(left) {
 		if rec.Kind == kindOutdated {
 			m.copyOutdated(ctx, files, readOutdated(rec).Body, false) // this mount may have set other rights since

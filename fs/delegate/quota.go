@@ -31,7 +31,7 @@ func (m *Manager) waitQueue(ctx context.Context) error {
 }
 
 // afterRemovals proposes an op again that a quota has refused, once the log has the queued removals.
-func (m *Manager) afterRemovals(below apply) apply {
+func (m *Manager) afterRemovals(below applyFunc) applyFunc {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		r, err := below(ctx, op)
 		if !errors.Is(err, fault.Quota) || m.waitQueue(ctx) != nil {

@@ -113,7 +113,7 @@ func TestOneMountKeepsTheLimitOnBytes(t *testing.T) {
 				t.Fatalf("%+v %v", s, err)
 			}
 			st, _ := own.Stat("f0")
-			o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.Mode{Write: true})
+			o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Write: true})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -28,8 +28,10 @@ func (m *Manager) At(index uint64) (meta.View, error) {
 // delegation must be recalled first. Read does that for names and bytes, and fs/vfs does it for attributes (others.go
 // says why). The returned duration is how long the kernel may cache the answer. The errors are those of
 // coherence.Driver.Read.
-func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
-	var ask recaller
+func (m *Manager) Read(
+	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
+	var ask recallAttempts
 	for {
 		m.lock()
 		alone := m.delegated(obj.Ino())
@@ -50,7 +52,7 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 				return fn(v)
 			})
 
-			var held *delegatedElsewhere
+			var held *otherHolderError
 			if !errors.As(err, &held) {
 				return valid, err
 			}
@@ -108,10 +110,10 @@ func (m *Manager) AwaitFresh(ctx context.Context) error { return m.coh.AwaitFres
 func (m *Manager) InvalidateAttrs(ino meta.Ino) { m.coh.InvalidateAttrs(ino) }
 
 // Push puts bytes of a file into the kernel's cache before the kernel asks for them; see coherence.Driver.Push. It
-// returns fault.Unsupported if the Coherence has no such method. A delegated file needs no special care. Only this
-// mount's own programs can change it, and the caller keeps them from writing during the push.
+// returns fault.Unsupported if the CoherenceDriver has no such method. A delegated file needs no special care. Only
+// this mount's own programs can change it, and the caller keeps them from writing during the push.
 func (m *Manager) Push(ino meta.Ino, read func() (off int64, p []byte, err error)) error {
-	if c, ok := m.coh.(coherence.Pusher); ok {
+	if c, ok := m.coh.(coherence.PagePusher); ok {
 		return c.Push(ino, read)
 	}
 	return fault.New("push", fault.Unsupported, "")
@@ -120,7 +122,7 @@ func (m *Manager) Push(ino meta.Ino, read func() (off int64, p []byte, err error
 // Clean reports whether every change of obj is acknowledged and released. Changes of an inode that is delegated to this
 // mount need no release. So its names and bytes are always clean, and its attributes are clean if the kernel may cache
 // them.
-func (m *Manager) Clean(obj coherence.Object) bool {
+func (m *Manager) Clean(obj coherence.CachedObject) bool {
 	m.lock()
 	defer m.mu.Unlock()
 	switch {

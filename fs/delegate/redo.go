@@ -19,9 +19,9 @@ import (
 // KindOp is the kind of a journal record with an op: its number, then the op.
 const KindOp = 1
 
-// Files handles the journal records of files that were closed before they were flushed. fs/vfs writes these records,
-// and implements Files.
-type Files interface {
+// FileReplayer handles the journal records of files that were closed before they were flushed. fs/vfs writes these
+// records, and implements FileReplayer.
+type FileReplayer interface {
 	// FileOf returns the file of a record that has all of its uncommitted bytes. It returns false for other records.
 	FileOf(rec journal.Record) (meta.Ino, bool)
 	// Redo replays a record that was written in one of the given sessions. If changed is true, another mount has set
@@ -49,7 +49,7 @@ func (m *Manager) Forget(ctx context.Context, session uint64) error {
 // skip reports whether a record of a file was revoked. A later commit, or a later record, of the same file also revokes
 // it.
 func (m *Manager) Redo(
-	ctx context.Context, lefts []journal.Leftover, files Files, skip func(journal.Record) bool,
+	ctx context.Context, lefts []journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
 ) error {
 	m.setReplaying(true)
 	defer m.setReplaying(false)
@@ -84,7 +84,9 @@ func (m *Manager) setReplaying(on bool) {
 	m.replaying = on
 }
 
-func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, skip func(journal.Record) bool) error {
+func (m *Manager) redo(
+	ctx context.Context, left journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
+) error {
 	upto, sessions, err := m.journalProgress(left.Session)
 	for errors.Is(err, fault.Busy) && ctx.Err() == nil { // the state is being fetched
 		pause(ctx)
@@ -116,7 +118,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		return ctx.Err()
 	}
 
-	again := redo{m: m, sessions: sessions, b: meta.Batch{For: left.Session, Upto: upto}}
+	again := redoBatch{m: m, sessions: sessions, b: meta.Batch{For: left.Session, Upto: upto}}
 	if err := again.copySetbacks(ctx, left); err != nil {
 		return err
 	}
@@ -224,7 +226,7 @@ const otherChangeAfter = 100 * time.Millisecond
 // changedSince returns the inodes of a journal that another mount has changed since. For a journal from before
 // level.Homes it must also compare the clocks of the machines. Call it before anything is redone.
 func (m *Manager) changedSince(
-	left journal.Leftover, sessions []uint64, files Files,
+	left journal.Leftover, sessions []uint64, files FileReplayer,
 ) (changed map[meta.Ino]bool, marked bool, err error) {
 	ended := meta.Time(left.Ended.Add(otherChangeAfter).UnixNano())
 	r, index := m.metadata.Newest()
@@ -235,7 +237,7 @@ func (m *Manager) changedSince(
 	if err != nil {
 		return nil, false, err
 	}
-	marked = slices.ContainsFunc(all, func(j meta.Journal) bool { return j.Session == left.Session && j.Marked })
+	marked = slices.ContainsFunc(all, func(j meta.JournalInfo) bool { return j.Session == left.Session && j.Marked })
 	marks := m.Level() >= level.Homes
 	changed = map[meta.Ino]bool{}
 
@@ -314,7 +316,7 @@ func (m *Manager) continueJournal(ctx context.Context, journal uint64) error {
 
 // sendUntilDone sends a batch to the log and retries for as long as necessary. An error is permanent, or says that
 // ctx or the log has ended.
-func (m *Manager) sendUntilDone(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
+func (m *Manager) sendUntilDone(ctx context.Context, b meta.Batch) (failures []meta.BatchFailure, err error) {
 	for told := false; ; told = true {
 		failures, err = m.sendBatch(ctx, b)
 		switch {
@@ -329,7 +331,7 @@ func (m *Manager) sendUntilDone(ctx context.Context, b meta.Batch) (failures []m
 
 func pause(ctx context.Context) { clock.Sleep(ctx, retryAfter) }
 
-// readOp returns the op of a record as the log gets it, so perhaps as a meta.Tried.
+// readOp returns the op of a record as the log gets it, so perhaps as a meta.ConditionalOp.
 func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
 	d := wire.NewReader(rec.Body)
 	n = d.Uint()
@@ -351,7 +353,7 @@ func readDone(rec journal.Record, logged func(op uint64) bool) (uint64, meta.Op)
 // newestRecords returns an index for each file, before which its records of Files are obsolete: a later one has all
 // uncommitted bytes, or a commit in the journal completes them. Commits from before level.Homes name no record. Of
 // these, only the last of a series sets an mtime, or attributes other than KillPriv.
-func newestRecords(left journal.Leftover, files Files) map[meta.Ino]int {
+func newestRecords(left journal.Leftover, files FileReplayer) map[meta.Ino]int {
 	last := map[meta.Ino]int{}
 	completed := map[uint64]bool{}
 	for at, rec := range left.Records {
@@ -379,8 +381,8 @@ func newestRecords(left journal.Leftover, files Files) map[meta.Ino]int {
 	return last
 }
 
-// redo is a batch of ops that is being filled and sent.
-type redo struct {
+// redoBatch is a batch of ops that is being filled and sent.
+type redoBatch struct {
 	m        *Manager
 	sessions []uint64 // of the journal
 	b        meta.Batch
@@ -389,7 +391,7 @@ type redo struct {
 	files    int
 }
 
-func (a *redo) add(ctx context.Context, n uint64, op meta.Op, bytes int) error {
+func (a *redoBatch) add(ctx context.Context, n uint64, op meta.Op, bytes int) error {
 	a.bytes += bytes
 	if a.bytes > batchBytes || len(a.b.Ops) >= batchKeys/16 {
 		if err := a.send(ctx); err != nil {
@@ -403,7 +405,7 @@ func (a *redo) add(ctx context.Context, n uint64, op meta.Op, bytes int) error {
 }
 
 // leaveOut skips an op that cannot be read or must not be done any more.
-func (a *redo) leaveOut(ctx context.Context, n uint64, why error) error {
+func (a *redoBatch) leaveOut(ctx context.Context, n uint64, why error) error {
 	a.m.o.Log.Error("skipped a change from before a crash", "err", why)
 	a.m.notRedone(0)
 	if err := a.send(ctx); err != nil {
@@ -413,7 +415,7 @@ func (a *redo) leaveOut(ctx context.Context, n uint64, why error) error {
 	return nil
 }
 
-func (a *redo) send(ctx context.Context) error {
+func (a *redoBatch) send(ctx context.Context) error {
 	if len(a.b.Ops) == 0 {
 		return nil
 	}
@@ -425,7 +427,7 @@ func (a *redo) send(ctx context.Context) error {
 }
 
 // sendAndRescue splits a batch that exceeds one log entry. An op that the log can never accept counts as refused.
-func (a *redo) sendAndRescue(ctx context.Context, b meta.Batch) error {
+func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
 	failures, err := a.m.sendUntilDone(ctx, b)
 	switch k := len(b.Ops) / 2; {
 	case permanent(err) && k > 0:
@@ -435,12 +437,12 @@ func (a *redo) sendAndRescue(ctx context.Context, b meta.Batch) error {
 		}
 		return a.sendAndRescue(ctx, meta.Batch{For: b.For, Upto: b.Upto, Ops: b.Ops[k:]})
 	case permanent(err):
-		failures = []meta.Failure{{Err: err}}
+		failures = []meta.BatchFailure{{Err: err}}
 	case err != nil:
 		return err
 	}
 
-	var refused []refusal
+	var refused []refusedOp
 	for _, f := range a.m.withRemoved(failures, len(b.Ops), func(i int) meta.Op { return b.Ops[i] }) {
 		refused = append(refused, a.refusalOf(b.Ops[f.At], f.Err))
 		t := meta.AsTried(b.Ops[f.At])
@@ -463,17 +465,17 @@ func (a *redo) sendAndRescue(ctx context.Context, b meta.Batch) error {
 }
 
 // refusalOf describes an op of the journal that the log has refused.
-func (a *redo) refusalOf(sent meta.Op, err error) refusal {
-	t, knows := sent.(meta.Tried)
+func (a *redoBatch) refusalOf(sent meta.Op, err error) refusedOp {
+	t, knows := sent.(meta.ConditionalOp)
 	if !knows {
-		return refusal{queued{op: sent}, err, a.wasAwaited(sent)}
+		return refusedOp{queuedOp{op: sent}, err, a.wasAwaited(sent)}
 	}
-	return refusal{queued{op: t.Op}, err, t.Awaited()}
+	return refusedOp{queuedOp{op: t.Op}, err, t.Awaited()}
 }
 
 // wasAwaited reports whether op creates or writes a file in an old directory. Its caller was still waiting at the
 // crash, so it needs no conflict copy.
-func (a *redo) wasAwaited(op meta.Op) bool {
+func (a *redoBatch) wasAwaited(op meta.Op) bool {
 	t := meta.Touches(op)
 	v := meta.NewView(a.m.metadata.Newest())
 	defer v.Close()

@@ -374,7 +374,7 @@ func TestClosedBytesAfterACut(t *testing.T) {
 	must(t, r.m.Begin(t.Context(), r.log.Session()))
 	write(t, tree, "f", "closed")
 	st, _ := tree.Stat("f")
-	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.Mode{Read: true, Write: true})
+	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
 	must(t, err)
 	_, err = r.fs.Write(t.Context(), o.Handle, 1000, []byte(strings.Repeat("x", 600<<10)), false)
 	must(t, err)

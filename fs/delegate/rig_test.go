@@ -101,7 +101,7 @@ func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return r, err
 }
 
-func (l *log) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Failure, error) {
+func (l *log) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.BatchFailure, error) {
 	for {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -186,7 +186,7 @@ func (l *log) hold(closed bool) {
 // leased is the coherence of a mount that always has a lease.
 type leased struct{ coherencetest.SingleMount }
 
-func (leased) ReadDelegated(_ context.Context, _ coherence.Object, fn func() error) (time.Duration, error) {
+func (leased) ReadDelegated(_ context.Context, _ coherence.CachedObject, fn func() error) (time.Duration, error) {
 	return time.Second, fn()
 }
 func (leased) Ready(context.Context) error       { return nil }
@@ -280,7 +280,7 @@ func (r *rig) newFS() *vfs.FS {
 
 // bare returns a file system without delegated directories, in the session of l. It shows only what the log has: its
 // recalls end a delegation without a flush, as the leader does for a silent mount.
-func bare(l *metatest.Local, b vfs.Blocks, o vfs.Options) *vfs.FS {
+func bare(l *metatest.Local, b vfs.BlockPool, o vfs.Options) *vfs.FS {
 	o.Session = l.Session()
 	o.Recall = func(ctx context.Context, session uint64, ino meta.Ino) error {
 		_, err := l.Apply(ctx, meta.EndDelegation{Session: session, Inos: []meta.Ino{ino}})
@@ -303,7 +303,7 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 	var flushClosed func()
 	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},
 		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() },
-			Overtaken: func(ctx context.Context, file meta.Label, cs []meta.Commit, wait bool, done func()) {
+			Overtaken: func(ctx context.Context, file meta.LastKnownFile, cs []meta.Commit, wait bool, done func()) {
 				r.fs.Overtaken(ctx, file, cs, wait, done)
 			},
 			LockedIn: func(dir meta.Ino) bool { return r.fs.Locks().LockedIn(dir) },

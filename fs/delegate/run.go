@@ -147,7 +147,7 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 		began := time.Now()
 		failures, err := m.sendBatch(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
 		if permanent(err) && len(b) == 1 { // the log can never accept it
-			failures = []meta.Failure{{Err: err}}
+			failures = []meta.BatchFailure{{Err: err}}
 			err = nil
 		}
 		if err == nil {
@@ -183,14 +183,14 @@ func permanent(err error) bool {
 	return kind == fault.TooBig || kind == fault.Invalid
 }
 
-func (m *Manager) putBack(b []queued) {
+func (m *Manager) putBack(b []queuedOp) {
 	m.lock()
 	defer m.mu.Unlock()
 	m.queue = append(b, m.queue...)
 }
 
 // sendBatch sends a batch to the log. It retries if the batch did not fit into the current entry.
-func (m *Manager) sendBatch(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
+func (m *Manager) sendBatch(ctx context.Context, b meta.Batch) (failures []meta.BatchFailure, err error) {
 	for range sendTries {
 		if failures, err = m.metadata.ApplyBatch(ctx, b); !errors.Is(err, fault.Busy) {
 			break
@@ -201,7 +201,7 @@ func (m *Manager) sendBatch(ctx context.Context, b meta.Batch) (failures []meta.
 
 // nextBatch removes the next batch from the queue. The parameter most limits its ops. stopped says that an empty slot
 // is next.
-func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
+func (m *Manager) nextBatch(most int) (b []queuedOp, stopped bool) {
 	m.lock()
 	defer m.mu.Unlock()
 
@@ -232,7 +232,7 @@ func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 // finishBatch removes a batch from the overlay after the log has applied it. It first reports the refused ops, so that
 // a waiting fsync sees the error. An op whose own caller is still waiting is not reported here: that caller gets the
 // error, and may try again. An error says that ctx or the log has ended.
-func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.Failure) error {
+func (m *Manager) finishBatch(ctx context.Context, b []queuedOp, failures []meta.BatchFailure) error {
 	refused := m.refusals(b, failures)
 	late := m.refusals(b, m.withRemoved(failures, len(b), func(i int) meta.Op { return b[i].op }))
 	m.keepRefused(ctx, late, false) // a copy may wait for the queue, which only this goroutine sends
@@ -245,7 +245,7 @@ func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.F
 		}
 	}
 
-	refused = slices.DeleteFunc(refused, func(r refusal) bool {
+	refused = slices.DeleteFunc(refused, func(r refusedOp) bool {
 		_, commit := r.op.(meta.Commit)
 		return commit && errors.Is(r.err, fault.Stale) // the file is gone, so nobody can be told
 	})
@@ -270,14 +270,14 @@ func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.F
 	return nil
 }
 
-// refusal is an op that was carried out here and refused by the log.
-type refusal struct {
-	queued
+// refusedOp is an op that was carried out here and refused by the log.
+type refusedOp struct {
+	queuedOp
 	err     error
 	awaited bool // its own caller waits for it, or has got an error that stays true
 }
 
-func (m *Manager) refusals(b []queued, failures []meta.Failure) (refused []refusal) {
+func (m *Manager) refusals(b []queuedOp, failures []meta.BatchFailure) (refused []refusedOp) {
 	m.lock()
 	defer m.mu.Unlock()
 	awaited := map[uint64]bool{}
@@ -286,13 +286,13 @@ func (m *Manager) refusals(b []queued, failures []meta.Failure) (refused []refus
 	}
 	for _, f := range failures {
 		q := b[f.At]
-		refused = append(refused, refusal{q, f.Err, awaited[q.n] || q.marked()})
+		refused = append(refused, refusedOp{q, f.Err, awaited[q.n] || q.marked()})
 	}
 	return refused
 }
 
 // drop removes an applied batch from the overlay and the journal, and wakes the callers that wait for its ops.
-func (m *Manager) drop(b []queued, refused []refusal) {
+func (m *Manager) drop(b []queuedOp, refused []refusedOp) {
 	m.lock()
 	defer m.mu.Unlock()
 	last := b[len(b)-1].n
@@ -322,7 +322,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 	}
 
 	m.overlay.Drop(logged)
-	m.undecided = slices.DeleteFunc(m.undecided, func(u undecided) bool { return u.n <= last })
+	m.undecided = slices.DeleteFunc(m.undecided, func(u undecidedOp) bool { return u.n <= last })
 
 	for w := range m.waits {
 		for _, r := range refused {
@@ -344,7 +344,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 	if len(m.queue) > 0 {
 		m.oldest = m.queue[0].at
 	} else {
-		m.rescued = rescued{}
+		m.rescued = rescuedNames{}
 	}
 	m.progress.Send()
 }
@@ -370,21 +370,21 @@ func (m *Manager) waitApplied(ctx context.Context, n uint64) error {
 	}
 }
 
-// waiter is a caller that waits for a range of ops.
-type waiter struct {
+// opWaiter is a caller that waits for a range of ops.
+type opWaiter struct {
 	from, upto uint64
 	err        error // the error of a refused op in the range
 }
 
 // waitLocked registers a caller that waits for the ops from one number to another, until endWait. The caller holds mu.
-func (m *Manager) waitLocked(from, upto uint64) *waiter {
-	w := &waiter{from: from, upto: upto}
+func (m *Manager) waitLocked(from, upto uint64) *opWaiter {
+	w := &opWaiter{from: from, upto: upto}
 	m.waits[w] = true
 	return w
 }
 
 // endWait unregisters w. If the log has refused one of its ops so far, endWait returns that error.
-func (m *Manager) endWait(w *waiter) error {
+func (m *Manager) endWait(w *opWaiter) error {
 	m.lock()
 	defer m.mu.Unlock()
 	delete(m.waits, w)

@@ -40,7 +40,7 @@ func TestCrashInASeriesOfCommits(t *testing.T) {
 			own, err := fs.Lookup(ctx, meta.Root, "own", nil)
 			must(t, err)
 			r.log.freeze()
-			e, o, err := fs.Create(ctx, vfs.Caller{}, own.Inode.Ino, "f", 0o644, vfs.Mode{Write: true}, nil)
+			e, o, err := fs.Create(ctx, vfs.Caller{}, own.Inode.Ino, "f", 0o644, vfs.OpenMode{Write: true}, nil)
 			must(t, err)
 			set := func(s meta.SetAttr) {
 				s.Time = meta.Time(time.Now().UnixNano())
@@ -55,7 +55,7 @@ func TestCrashInASeriesOfCommits(t *testing.T) {
 			put(3<<20, "closed")
 			must(t, fs.Flush(ctx, o.Handle))
 			fs.Release(o.Handle)
-			o, err = fs.Open(ctx, e.Inode.Ino, vfs.Mode{Write: true})
+			o, err = fs.Open(ctx, e.Inode.Ino, vfs.OpenMode{Write: true})
 			must(t, err)
 			set(c.afterOpen)
 			for i := range int64(1500) {

@@ -18,7 +18,7 @@ func loggedIn(r kv.Reader, session uint64) (logged func(op uint64) bool, upto ui
 	}
 	setbacks, err := meta.SetbacksOf(r, session)
 	return func(n uint64) bool {
-		return n <= upto && !slices.ContainsFunc(setbacks, func(s meta.Setback) bool { return s.Op == n })
+		return n <= upto && !slices.ContainsFunc(setbacks, func(s meta.FailedOp) bool { return s.Op == n })
 	}, upto, err
 }
 
@@ -34,7 +34,7 @@ func (m *Manager) settle(ctx context.Context, session, upto uint64) error {
 
 // copySetbacks rescues the bytes of a batch that an earlier daemon has not settled. That daemon may have begun the
 // rescue, and no extent may be committed twice. So no op is carried out again, and all bytes are copied.
-func (a *redo) copySetbacks(ctx context.Context, left journal.Leftover) error {
+func (a *redoBatch) copySetbacks(ctx context.Context, left journal.Leftover) error {
 	r, _ := a.m.metadata.Newest()
 	setbacks, err := meta.SetbacksOf(r, left.Session)
 	r.Close()
@@ -42,13 +42,13 @@ func (a *redo) copySetbacks(ctx context.Context, left journal.Leftover) error {
 		return err
 	}
 
-	byNumber := map[uint64]meta.Setback{}
+	byNumber := map[uint64]meta.FailedOp{}
 	for _, s := range setbacks {
 		byNumber[s.Op] = s
 	}
 
 	commits := map[meta.Ino][]meta.Commit{}
-	var refused []refusal
+	var refused []refusedOp
 	for _, rec := range left.Records {
 		if rec.Kind != KindOp {
 			continue

@@ -68,7 +68,7 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 		ino := inoOf(t, top, "own/f")
 		must(t, top.Remove("own/f"))
 		if deed == "reaped" {
-			_, err := two.Apply(ctx, meta.Reap{Inos: []meta.Ino{ino}})
+			_, err := two.Apply(ctx, meta.ReapOrphans{Inos: []meta.Ino{ino}})
 			must(t, err)
 		}
 	}

@@ -21,14 +21,14 @@ import (
 // cost a batch.
 const slotWait = oldestMax * 7 / 8
 
-// slots are the empty slots in the queue. Manager.mu guards them.
-type slots struct {
+// commitSlots are the empty slots in the queue. Manager.mu guards them.
+type commitSlots struct {
 	of          map[meta.Ino]uint64 // the slot of a file's next commit: the number of its op
 	flushWanted chan struct{}       // capacity 1: the sender has stopped at a slot, and a caller waits for later ops
 }
 
 // placeholder is the op in an empty slot. It changes nothing, and remains if no commit comes.
-func placeholder() meta.Op { return meta.Accessed{} }
+func placeholder() meta.Op { return meta.SetAccessTimes{} }
 
 // ReserveSlot reserves a slot in the queue for the next commit of ino, before all later ops. FreeSlot must follow when
 // the flush has ended, whether it succeeded or not. The result is 0 if there is no new slot.
@@ -39,7 +39,7 @@ func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 		return 0
 	}
 
-	q := queued{n: m.last + 1, op: placeholder(), sent: placeholder(), slot: ino, at: m.o.Now()}
+	q := queuedOp{n: m.last + 1, op: placeholder(), sent: placeholder(), slot: ino, at: m.o.Now()}
 	if m.appendToJournal(&q) != nil {
 		return 0
 	}
@@ -84,8 +84,8 @@ func (m *Manager) numberOf(op meta.Op) (n uint64, fills bool) {
 }
 
 // fill puts the commit of a file into its slot. The caller holds mu.
-func (m *Manager) fill(ino meta.Ino, q queued) {
-	i, _ := slices.BinarySearchFunc(m.queue, q.n, func(q queued, n uint64) int { return cmp.Compare(q.n, n) })
+func (m *Manager) fill(ino meta.Ino, q queuedOp) {
+	i, _ := slices.BinarySearchFunc(m.queue, q.n, func(q queuedOp, n uint64) int { return cmp.Compare(q.n, n) })
 	was := m.queue[i]
 	q.at = was.at
 	q.bytes = q.bytes + was.bytes
@@ -96,7 +96,7 @@ func (m *Manager) fill(ino meta.Ino, q queued) {
 }
 
 // waitsForCommit reports whether the sender must wait for the commit in q. The caller holds mu.
-func (m *Manager) waitsForCommit(q queued) bool {
+func (m *Manager) waitsForCommit(q queuedOp) bool {
 	return q.slot != 0 && m.slots.of[q.slot] == q.n && m.delegated(q.slot) && m.o.Now().Sub(q.at) < slotWait
 }
 

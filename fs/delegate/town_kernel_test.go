@@ -158,7 +158,7 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 			return nil
 		}
 		epoch := k.era()
-		e, opened, err := k.fs.Create(ctx, vfs.Caller{}, dir, o.Name, 0o644, vfs.Mode{Write: true, Excl: true}, k)
+		e, opened, err := k.fs.Create(ctx, vfs.Caller{}, dir, o.Name, 0o644, vfs.OpenMode{Write: true, Excl: true}, k)
 		if errors.Is(err, fault.Exist) {
 			o.There = false
 			k.forget(p)

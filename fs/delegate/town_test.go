@@ -105,7 +105,7 @@ type townLog struct {
 
 func (l *townLog) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	r, err := l.ApplyEarly(ctx, op)
-	if _, take := op.(meta.Acquire); take && err == nil {
+	if _, take := op.(meta.AcquireDelegations); take && err == nil {
 		l.p.town.mu.Lock()
 		l.p.town.acquires++
 		l.p.town.mu.Unlock()
@@ -131,7 +131,7 @@ func (l *townLog) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Re
 	return l.ApplyEarly(ctx, op)
 }
 
-func (l *townLog) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Failure, error) {
+func (l *townLog) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.BatchFailure, error) {
 	if err := l.reach(ctx); err != nil {
 		return nil, err
 	}

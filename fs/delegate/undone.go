@@ -10,7 +10,7 @@ import (
 
 // reportUndone passes the paths of refused changes that programs saw succeed to Options.Undone. Refused bytes are
 // reported with their copies instead.
-func (m *Manager) reportUndone(refused []refusal) {
+func (m *Manager) reportUndone(refused []refusedOp) {
 	if m.o.Undone == nil || len(refused) == 0 {
 		return
 	}
@@ -29,7 +29,7 @@ func (m *Manager) reportUndone(refused []refusal) {
 }
 
 // undonePaths returns the paths that lack the effect of a refused op.
-func (m *Manager) undonePaths(v *meta.Image, op meta.Op) (paths []string) {
+func (m *Manager) undonePaths(v *meta.FullView, op meta.Op) (paths []string) {
 	uses := meta.Touches(op)
 	_, commit := op.(meta.Commit)
 	if (commit && !uses.AttrsOnly) || removedAnyway(v, op) {
@@ -47,7 +47,7 @@ func (m *Manager) undonePaths(v *meta.Image, op meta.Op) (paths []string) {
 }
 
 // removedAnyway reports whether op is a removal, and others have removed both its name and its file.
-func removedAnyway(v *meta.Image, op meta.Op) bool {
+func removedAnyway(v *meta.FullView, op meta.Op) bool {
 	if meta.TraitsOf(op).Effect != meta.Removal {
 		return false
 	}
@@ -60,7 +60,7 @@ func removedAnyway(v *meta.Image, op meta.Op) bool {
 }
 
 // pathOf names an inode for people, even if others have removed it.
-func (m *Manager) pathOf(v *meta.Image, ino meta.Ino) string {
+func (m *Manager) pathOf(v *meta.FullView, ino meta.Ino) string {
 	if p, err := v.Path(ino); err == nil && p != "" {
 		return p
 	}
@@ -79,6 +79,6 @@ func (m *Manager) writtenElsewhere(ino meta.Ino) bool {
 		return false
 	}
 	all, err := v.Journals()
-	ours := func(j meta.Journal) bool { return j.Session == st.Writer && j.Peer == m.o.Peer }
+	ours := func(j meta.JournalInfo) bool { return j.Session == st.Writer && j.Peer == m.o.Peer }
 	return err == nil && !slices.ContainsFunc(all, ours)
 }

@@ -11,16 +11,16 @@ import (
 	"dfs/net/fault"
 )
 
-// Stranded has the changes of one file that are in an unsealed journal of another boot, and perhaps nowhere else.
-type Stranded struct {
+// StrandedFile has the changes of one file that are in an unsealed journal of another boot, and perhaps nowhere else.
+type StrandedFile struct {
 	Key     int // the same each time that the journal is read
 	Ino     meta.Ino
-	Label   meta.Label
-	Changes []writeback.Journaled // in order
+	Label   meta.LastKnownFile
+	Changes []writeback.JournalEntry // in order
 }
 
 // StrandedIn returns the changes in left that are not known to be committed or revoked.
-func (m *Manager) StrandedIn(left journal.Leftover, files Files) ([]Stranded, error) {
+func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]StrandedFile, error) {
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
@@ -34,7 +34,7 @@ func (m *Manager) StrandedIn(left journal.Leftover, files Files) ([]Stranded, er
 	}
 
 	all := append(uncommitted(left, logged), uncopied(left)...)
-	labels := map[meta.Ino]meta.Label{}
+	labels := map[meta.Ino]meta.LastKnownFile{}
 	for _, s := range all {
 		if st, err := v.Stat(s.Ino); err == nil {
 			l := m.unknownLabel(s.Ino)
@@ -56,15 +56,16 @@ func (m *Manager) StrandedIn(left journal.Leftover, files Files) ([]Stranded, er
 			all[i].Label = cmp.Or(all[i].Label, inState[s.Ino])
 		}
 	}
-	return slices.DeleteFunc(all, func(s Stranded) bool { return s.Label.Name == "" }), nil // this mount removed them
+	// This mount removed them.
+	return slices.DeleteFunc(all, func(s StrandedFile) bool { return s.Label.Name == "" }), nil
 }
 
 // uncommitted collects the changes of each file. A record is revoked as soon as its commit is queued. So a commit that
 // is not logged keeps the record, whose bytes its peers may have lost.
-func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stranded) {
+func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []StrandedFile) {
 	type file struct {
-		Stranded
-		newest []writeback.Journaled // the record that is not revoked, if any
+		StrandedFile
+		newest []writeback.JournalEntry // the record that is not revoked, if any
 		number uint64
 	}
 
@@ -72,7 +73,7 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 	for at, rec := range left.Records {
 		of := func(ino meta.Ino) *file {
 			if files[ino] == nil {
-				files[ino] = &file{Stranded: Stranded{Key: at, Ino: ino}}
+				files[ino] = &file{StrandedFile: StrandedFile{Key: at, Ino: ino}}
 			}
 			return files[ino]
 		}
@@ -80,7 +81,7 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 		switch ino, number, _ := writeback.ReadNumbers(rec.Body); rec.Kind {
 		case writeback.KindChanges:
 			f := of(ino)
-			f.newest = []writeback.Journaled{{Record: rec.Body}}
+			f.newest = []writeback.JournalEntry{{Record: rec.Body}}
 			f.number = number
 		case writeback.KindRevoke:
 			if f := of(ino); f.number <= number {
@@ -91,14 +92,14 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 			switch o := op.(type) {
 			case meta.Commit:
 				if f := of(o.Ino); !logged(n) {
-					f.Changes = append(append(f.Changes, f.newest...), writeback.Journaled{Op: o})
+					f.Changes = append(append(f.Changes, f.newest...), writeback.JournalEntry{Op: o})
 					f.newest = nil
 				} else if o.Record == f.number && !o.Partial {
 					f.newest = nil
 				}
 			case meta.SetAttr:
 				if f := of(o.Ino); o.Mask&meta.SetSize != 0 && len(f.Changes) > 0 {
-					f.Changes = append(f.Changes, writeback.Journaled{Op: o})
+					f.Changes = append(f.Changes, writeback.JournalEntry{Op: o})
 				}
 			}
 		}
@@ -108,25 +109,25 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 		f := files[ino]
 		f.Changes = append(f.Changes, f.newest...)
 		if len(f.Changes) > 0 {
-			all = append(all, f.Stranded)
+			all = append(all, f.StrandedFile)
 		}
 	}
 	return all
 }
 
 // uncopied returns the conflict copies that were not finished.
-func uncopied(left journal.Leftover) (all []Stranded) {
+func uncopied(left journal.Leftover) (all []StrandedFile) {
 	for i, rec := range owedCopies(left) {
-		s := Stranded{Key: len(left.Records) + i}
+		s := StrandedFile{Key: len(left.Records) + i}
 		if rec.Kind == kindOutdated {
 			body := readOutdated(rec).Body
 			s.Ino, _, _ = writeback.ReadNumbers(body)
-			s.Changes = []writeback.Journaled{{Record: body}}
+			s.Changes = []writeback.JournalEntry{{Record: body}}
 		} else if label, commits, err := readOvertaken(rec); err == nil {
 			s.Ino = commits[0].Ino
 			s.Label = label
 			for _, c := range commits {
-				s.Changes = append(s.Changes, writeback.Journaled{Op: c})
+				s.Changes = append(s.Changes, writeback.JournalEntry{Op: c})
 			}
 		}
 		all = append(all, s)

@@ -6,8 +6,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// Unsent describes the records of journals that never reached the log.
-type Unsent struct {
+// UnsentCounts describes the records of journals that never reached the log.
+type UnsentCounts struct {
 	Ops     uint64 // changes in delegated directories
 	Files   uint64 // files that were closed before they were flushed
 	Bytes   int64  // of their records, and of the commits among Ops
@@ -15,12 +15,12 @@ type Unsent struct {
 }
 
 // Any reports whether there may be such records.
-func (u Unsent) Any() bool { return u.Ops+u.Files > 0 || u.Unknown }
+func (u UnsentCounts) Any() bool { return u.Ops+u.Files > 0 || u.Unknown }
 
 // UnsentIn counts the records in lefts that the state r lacks. The arguments files and skip are those of Redo.
 func UnsentIn(
-	r kv.Reader, lefts []journal.Leftover, files Files, skip func(journal.Record) bool,
-) (u Unsent, err error) {
+	r kv.Reader, lefts []journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
+) (u UnsentCounts, err error) {
 	owed := map[meta.Ino]bool{}
 	for _, left := range lefts {
 		upto, err := meta.UptoOf(r, left.Session)

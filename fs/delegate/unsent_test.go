@@ -11,7 +11,7 @@ import (
 )
 
 // unsent counts what the journal in dir has and the log lacks.
-func (r *rig) unsent(dir string, boot disk.MountID) delegate.Unsent {
+func (r *rig) unsent(dir string, boot disk.MountID) delegate.UnsentCounts {
 	r.t.Helper()
 	_, left, err := journal.Open(dir, 99, journal.Options{Boot: on(boot)})
 	if err != nil {
@@ -41,7 +41,7 @@ func TestUnsentRecordsAreCounted(t *testing.T) {
 	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if u := r.unsent(dir, "this"); u != (delegate.Unsent{}) {
+	if u := r.unsent(dir, "this"); u != (delegate.UnsentCounts{}) {
 		t.Errorf("everything was sent: %+v", u)
 	}
 	r.log.freeze()

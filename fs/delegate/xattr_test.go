@@ -61,7 +61,7 @@ func TestXattrsAreSetHere(t *testing.T) {
 		must(r.fs.Setxattr(ctx, vfs.Caller{}, ino, meta.SetXattr{Name: name, Value: value}))
 	}
 	set(own.Inode.Ino, meta.DefaultACL, defaults.Append(nil))
-	f, o, err := r.fs.Create(ctx, vfs.Caller{Umask: 0o77}, own.Inode.Ino, "f", 0o664, vfs.Mode{Write: true}, nil)
+	f, o, err := r.fs.Create(ctx, vfs.Caller{Umask: 0o77}, own.Inode.Ino, "f", 0o664, vfs.OpenMode{Write: true}, nil)
 	must(err)
 	if f.Inode.Mode != 0o660 {
 		t.Errorf("created with mode %o", f.Inode.Mode)

@@ -7,20 +7,20 @@ import (
 	"dfs/fs/meta"
 )
 
-// page is the number of entries that a Walk reads at once.
+// page is the number of entries that a Walker reads at once.
 const page = 256
 
-// Walk walks a tree, depth first. Users can build trees of any depth, so it does not recurse, and keeps only a name
+// Walker walks a tree, depth first. Users can build trees of any depth, so it does not recurse, and keeps only a name
 // and a cursor for each level.
-type Walk struct {
-	List   func(dir meta.Ino, after meta.Cursor, limit int) ([]meta.Dentry, error)
-	levels []level
+type Walker struct {
+	List   func(dir meta.Ino, after meta.DirCursor, limit int) ([]meta.Dentry, error)
+	levels []dirLevel
 }
 
-type level struct {
+type dirLevel struct {
 	name  string
 	dir   meta.Ino
-	after meta.Cursor
+	after meta.DirCursor
 	read  []meta.Dentry // the entries after that cursor that are read already
 }
 
@@ -28,7 +28,7 @@ type level struct {
 const kept = 16
 
 // Run calls fn for top and everything below it, until fn returns false or an error. It reports whether it got through.
-func (d *Walk) Run(top meta.Dentry, fn func(meta.Dentry) (bool, error)) (bool, error) {
+func (d *Walker) Run(top meta.Dentry, fn func(meta.Dentry) (bool, error)) (bool, error) {
 	for e := top; ; {
 		if more, err := fn(e); err != nil || !more {
 			return false, err
@@ -37,7 +37,7 @@ func (d *Walk) Run(top meta.Dentry, fn func(meta.Dentry) (bool, error)) (bool, e
 			if n := len(d.levels) - kept; n >= 0 {
 				d.levels[n].read = nil
 			}
-			d.levels = append(d.levels, level{name: e.Name, dir: e.Inode.Ino})
+			d.levels = append(d.levels, dirLevel{name: e.Name, dir: e.Inode.Ino})
 		}
 		var err error
 		if e, err = d.next(); err != nil || len(d.levels) == 0 {
@@ -47,7 +47,7 @@ func (d *Walk) Run(top meta.Dentry, fn func(meta.Dentry) (bool, error)) (bool, e
 }
 
 // next returns the next entry, and leaves the directories that have no more.
-func (d *Walk) next() (e meta.Dentry, err error) {
+func (d *Walker) next() (e meta.Dentry, err error) {
 	for ; len(d.levels) > 0; d.levels = d.levels[:len(d.levels)-1] {
 		l := &d.levels[len(d.levels)-1]
 		if len(l.read) == 0 {
@@ -68,7 +68,7 @@ func (d *Walk) next() (e meta.Dentry, err error) {
 }
 
 // Path returns the path of the entry with this name, while fn runs for it. It begins with the name of the top.
-func (d *Walk) Path(name string) string {
+func (d *Walker) Path(name string) string {
 	names := make([]string, 0, len(d.levels)+1)
 	for _, l := range d.levels {
 		names = append(names, l.name)
@@ -77,7 +77,7 @@ func (d *Walk) Path(name string) string {
 }
 
 // Depth returns the number of directories above an entry, while fn runs for it.
-func (d *Walk) Depth() int { return len(d.levels) }
+func (d *Walker) Depth() int { return len(d.levels) }
 
 // Dir returns the directory of an entry below the top, while fn runs for it.
-func (d *Walk) Dir() meta.Ino { return d.levels[len(d.levels)-1].dir }
+func (d *Walker) Dir() meta.Ino { return d.levels[len(d.levels)-1].dir }

@@ -38,7 +38,7 @@ func TestDescentOfADeepAndWideTree(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer v.Close()
-	walk := Walk{List: v.List}
+	walk := Walker{List: v.List}
 	got := map[string]meta.Ino{}
 	top := meta.Dentry{Name: "/top", Inode: meta.Inode{Ino: meta.Root, Type: meta.Dir}}
 	whole, err := walk.Run(top, func(e meta.Dentry) (bool, error) {

@@ -20,12 +20,12 @@ import (
 // Blocks adapts the pool for the file system. It turns spans into extents.
 type Blocks struct {
 	*pool.Pool
-	Store *Store
+	Store *MetaStore
 }
 
 var (
-	_ vfs.Blocks = Blocks{}
-	_ vfs.Room   = Blocks{}
+	_ vfs.BlockPool   = Blocks{}
+	_ vfs.RoomChecker = Blocks{}
 )
 
 const (
@@ -33,7 +33,7 @@ const (
 	reportPoll     = 100 * time.Millisecond
 )
 
-// AwaitReports implements vfs.Room.
+// AwaitReports implements vfs.RoomChecker.
 func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int64) {
 	for range reportedWithin / reportPoll {
 		if certainly, perhaps := d.Full(ctx, w, bytes); certainly == perhaps || !clock.Sleep(ctx, reportPoll) {
@@ -42,7 +42,7 @@ func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int6
 	}
 }
 
-// AwaitRoom implements vfs.Room.
+// AwaitRoom implements vfs.RoomChecker.
 func (d Blocks) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
 	bytes = min(bytes, blockstore.MaxBlocks*blockstore.Size)
 	full, _ := d.Full(ctx, w, bytes)
@@ -67,14 +67,14 @@ func (d Blocks) diskAway(l placement.Location) bool {
 	})
 }
 
-func (d Blocks) waiter(ctx context.Context, w placement.Layout, bytes int) *trash.Waiter {
+func (d Blocks) waiter(ctx context.Context, w placement.Layout, bytes int) *trash.RoomWaiter {
 	loan := blockstore.LoanOf(ctx)
 	coming := func() bool { return d.Store.roomIsComing(placement.Lending(d.View(), loan), w, int64(bytes)) }
-	return &trash.Waiter{View: d.Store.NewestImage, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
+	return &trash.RoomWaiter{View: d.Store.NewestImage, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
 		Layout: w, Bytes: bytes, Loan: loan, Coming: coming}
 }
 
-// Write implements vfs.Blocks. If the drive is full, it waits while the trash gives way.
+// Write implements vfs.BlockPool. If the drive is full, it waits while the trash gives way.
 func (d Blocks) Write(
 	ctx context.Context, p []byte, n blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent,
@@ -110,7 +110,7 @@ func (d Blocks) Write(
 	return extents(pieces), nil
 }
 
-// WriteAll implements vfs.Blocks.
+// WriteAll implements vfs.BlockPool.
 func (d Blocks) WriteAll(
 	ctx context.Context, p [][]byte, n []blockstore.ExtentOwner, w placement.Layout,
 ) ([][]extent.Extent, error) {
@@ -133,12 +133,12 @@ func extents(pieces []pool.WrittenExtent) []extent.Extent {
 	return out
 }
 
-// Read implements vfs.Blocks.
+// Read implements vfs.BlockPool.
 func (d Blocks) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
 	return d.Pool.Read(ctx, s, l, p)
 }
 
-// Sync implements vfs.Blocks.
+// Sync implements vfs.BlockPool.
 func (d Blocks) Sync(ctx context.Context, at []placement.Location, patient bool) (failed []cluster.PeerID, err error) {
 	if !patient {
 		return d.Pool.SyncAnswering(ctx, at)

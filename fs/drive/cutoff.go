@@ -160,7 +160,7 @@ func (d *Mount) label(readOnly bool) {
 }
 
 // WhenCutOff returns the policy for a value of --when-cut-off.
-func WhenCutOff(text string) coherence.CutOff {
+func WhenCutOff(text string) coherence.CutOffPolicy {
 	switch text {
 	case "wait":
 		return coherence.Wait

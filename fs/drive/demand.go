@@ -7,18 +7,18 @@ import (
 	"dfs/fs/meta"
 )
 
-// Demand counts the work of programs, for job.Yielder: the requests to this peer's mount, and the changes that all
-// mounts make. It does not see the reads of other mounts.
-type Demand struct {
+// DemandCounter counts the work of programs, for job.Yielder: the requests to this peer's mount, and the changes that
+// all mounts make. It does not see the reads of other mounts.
+type DemandCounter struct {
 	Mount *Mount
 
 	changes atomic.Uint64
 }
 
-var _ state.Subscriber = (*Demand)(nil)
+var _ state.Subscriber = (*DemandCounter)(nil)
 
 // Applied implements state.Subscriber.
-func (d *Demand) Applied(e state.AppliedEntry) {
+func (d *DemandCounter) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		// Background work changes neither names nor bytes.
 		if what, ok := c.What.(*meta.Change); ok && len(what.Names)+len(what.Data) > 0 {
@@ -28,10 +28,10 @@ func (d *Demand) Applied(e state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (*Demand) Reset(uint64) {}
+func (*DemandCounter) Reset(uint64) {}
 
 // Requests returns the count.
-func (d *Demand) Requests() uint64 {
+func (d *DemandCounter) Requests() uint64 {
 	n := d.changes.Load()
 	for _, kind := range d.Mount.Figures().Kinds {
 		n += kind.Count()

@@ -14,11 +14,11 @@ import (
 	"dfs/net/fault"
 )
 
-// Early limits what programs may do on a mount that is not served yet. The mount appears when the daemon starts, so
-// that no program writes into the directory below it while this peer waits for the others. The coherence driver handles
-// reads: no lease counts before Serve. Early refuses changes until the last daemon's journal is replayed. The zero
-// value refuses nothing. It is safe for concurrent use.
-type Early struct {
+// EarlyMount limits what programs may do on a mount that is not served yet. The mount appears when the daemon starts,
+// so that no program writes into the directory below it while this peer waits for the others. The coherence driver
+// handles reads: no lease counts before Serve. Early refuses changes until the last daemon's journal is replayed. The
+// zero value refuses nothing. It is safe for concurrent use.
+type EarlyMount struct {
 	phase      atomic.Int32
 	unreplayed atomic.Bool   // see Redone
 	server     Front         // from the mount until Run; nil: there is no early mount
@@ -33,8 +33,8 @@ const (
 )
 
 // Appear makes the drive appear, if c has a mount point. Requests wait until there is a Mount to answer them.
-func Appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (_ *Early, err error) {
-	e := &Early{served: make(chan struct{})}
+func Appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (_ *EarlyMount, err error) {
+	e := &EarlyMount{served: make(chan struct{})}
 	if c.Mount == "" {
 		return e, nil
 	}
@@ -48,13 +48,13 @@ func Appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 }
 
 // Redone reports whether the mount has no journal of the last daemon left to replay.
-func (e *Early) Redone() bool { return !e.unreplayed.Load() }
+func (e *EarlyMount) Redone() bool { return !e.unreplayed.Load() }
 
 var errEarly = fault.New("change", fault.ReadOnly,
 	"this peer is starting, and the drive is read-only here until it has reached the others")
 
 // Changes returns the reason why programs cannot change anything yet, or nil.
-func (e *Early) Changes() error {
+func (e *EarlyMount) Changes() error {
 	if e.phase.Load() == serving {
 		return nil
 	}
@@ -75,31 +75,31 @@ func (d *Mount) showsLastState() bool {
 }
 
 // RemoveMount removes the mount of a peer that never ran. If another daemon follows, the mount stays for it.
-func (e *Early) RemoveMount(keep bool) error {
+func (e *EarlyMount) RemoveMount(keep bool) error {
 	if e.server == nil || keep {
 		return nil
 	}
 	return e.server.Unmount()
 }
 
-// place is the drive's mount, from its early beginning until the unmount.
-type place struct {
+// mountStage is the drive's mount, from its early beginning until the unmount.
+type mountStage struct {
 	*stage.Stage
 	keep  bool // see Config.KeepMount
 	ended bool // guarded by Mount.beginning
 }
 
-// severable is a mount that can stay in place after its service has ended.
-type severable interface {
+// disconnecter is a mount that can stay in place after its service has ended.
+type disconnecter interface {
 	// Disconnect ends the service. Programs then get errors, and the mount stays in place.
 	Disconnect() error
 }
 
-var _ severable = (*fuse.Server)(nil)
+var _ disconnecter = (*fuse.Server)(nil)
 
 // BeginEarly answers requests as --when-cut-off says, until the drive can be served.
-func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*place, error) {
-	p := &place{Stage: stage.New(ctx, fail), keep: d.Config.KeepMount}
+func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*mountStage, error) {
+	p := &mountStage{Stage: stage.New(ctx, fail), keep: d.Config.KeepMount}
 	if d.FS == nil {
 		return p, nil
 	}
@@ -145,7 +145,7 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 // End unmounts the drive. If this peer fails and another daemon follows, the mount stays in place until that
 // daemon has its own, because programs must not see the directory below it. err is the result of the peer's run, and
 // ctx its context.
-func (d *Mount) End(ctx context.Context, p *place, err error) {
+func (d *Mount) End(ctx context.Context, p *mountStage, err error) {
 	d.beginning.Lock()
 	again := p.ended
 	p.ended = true
@@ -154,7 +154,7 @@ func (d *Mount) End(ctx context.Context, p *place, err error) {
 		return
 	}
 
-	if s, ok := d.front().(severable); ok && p.keep && failed(ctx, err) && !d.HandedOver.Load() {
+	if s, ok := d.front().(disconnecter); ok && p.keep && failed(ctx, err) && !d.HandedOver.Load() {
 		d.Unmounted.Store(true) // by this peer
 		d.succeeded.Store(true)
 		if err := s.Disconnect(); err != nil {

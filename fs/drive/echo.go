@@ -21,11 +21,11 @@ func (d *Mount) Echoes() bool { return d.echoes != nil }
 
 // RunEchoes does so until ctx ends. Call it after Serve: the kernel may know the names of earlier log entries from the
 // last daemon.
-func (d *Mount) RunEchoes(ctx context.Context, w echo.Writers) error {
+func (d *Mount) RunEchoes(ctx context.Context, w echo.CloseChecker) error {
 	if !d.Echoes() {
 		return nil
 	}
-	front := d.Early.server.(echo.Mount) // an inherited mount may not answer requests yet
+	front := d.Early.server.(echo.WatchedMount) // an inherited mount may not answer requests yet
 	r := echo.Replayer{Queue: d.echoes, Mount: front, State: d.Store, Writers: w, All: d.Config.Inotify == echo.All,
 		Inherited: d.Early.ledger().Inherited(), Counts: &d.Echoed, Log: d.Log}
 	return r.Run(ctx)

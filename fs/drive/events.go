@@ -20,27 +20,27 @@ import (
 // repeatAfter is the pause between two events about one file, because its programs try again and again.
 const repeatAfter = 10 * time.Minute
 
-// toldFiles has the times of recent events about files.
-type toldFiles struct {
+// fileEventLimiter has the times of recent events about files.
+type fileEventLimiter struct {
 	mu sync.Mutex
 	at map[meta.Ino]time.Time
 }
 
 // due reports whether an event about ino may be raised now, and records it.
-func (t *toldFiles) due(ino meta.Ino) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	maps.DeleteFunc(t.at, func(_ meta.Ino, at time.Time) bool { return time.Since(at) >= repeatAfter })
-	_, told := t.at[ino]
+func (l *fileEventLimiter) due(ino meta.Ino) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.at, func(_ meta.Ino, at time.Time) bool { return time.Since(at) >= repeatAfter })
+	_, told := l.at[ino]
 	if !told {
-		t.at[ino] = time.Now()
+		l.at[ino] = time.Now()
 	}
 	return !told
 }
 
 // databaseEvents returns a locking.Options.DatabaseInUse that raises events.
 func (d *Mount) databaseEvents() func(meta.Ino, lock.Lock) {
-	told := toldFiles{at: map[meta.Ino]time.Time{}}
+	told := fileEventLimiter{at: map[meta.Ino]time.Time{}}
 	return func(ino meta.Ino, holder lock.Lock) {
 		if told.due(ino) {
 			d.Events.Add("database in use", fmt.Sprintf("a database is open on %s (process %d), and works on one "+

@@ -26,12 +26,12 @@ const (
 	holdsMax     = 256              // holds of one mount at a time
 )
 
-// Flushes brings the changes that mounts have answered into the log, without ending their delegations. A recall would
-// do that too, but it suspends the delegations for minutes. Flushes needs level.Safety.
-type Flushes struct {
+// ClusterFlusher brings the changes that mounts have answered into the log, without ending their delegations. A recall
+// would do that too, but it suspends the delegations for minutes. Flushes needs level.Safety.
+type ClusterFlusher struct {
 	Self    cluster.PeerID
 	Net     *peer.Net
-	Store   *Store
+	Store   *MetaStore
 	Roster  *roster.Roster
 	Mounted *Mount
 
@@ -41,7 +41,7 @@ type Flushes struct {
 
 // All returns when the state of this peer has every change that a mount had answered before the call, apart from bytes
 // in open files. missed names the peers for which that is not certain.
-func (f *Flushes) All(ctx context.Context) (missed []string, err error) {
+func (f *ClusterFlusher) All(ctx context.Context) (missed []string, err error) {
 	peers, err := f.Running()
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func (f *Flushes) All(ctx context.Context) (missed []string, err error) {
 // Hold is All, and then calls fn. Until fn returns, the mounts answer each change only when it is in the log. So if the
 // log has a change at some moment of fn, it also has all that were answered before that change began, on any mount.
 // If fn outlasts the hold, all peers are missed. Only admins may hold.
-func (f *Flushes) Hold(ctx context.Context, fn func() error) (missed []string, err error) {
+func (f *ClusterFlusher) Hold(ctx context.Context, fn func() error) (missed []string, err error) {
 	peers, err := f.Running()
 	if err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func (f *Flushes) Hold(ctx context.Context, fn func() error) (missed []string, e
 	began := time.Now()
 	defer func() {
 		heard := slices.DeleteFunc(peers, f.Net.Silent)
-		f.askAll(context.WithoutCancel(ctx), heard, &message.Flush{Hold: hold, End: true})
+		f.askAll(context.WithoutCancel(ctx), heard, &message.FlushRequest{Hold: hold, End: true})
 	}()
 
 	if missed, err = f.flush(ctx, peers, hold); err != nil {
@@ -74,7 +74,7 @@ func (f *Flushes) Hold(ctx context.Context, fn func() error) (missed []string, e
 
 // missedAfter returns the names of the peers that may not have held for so long. Each peer stretches holdMax by its own
 // measure, so only the plain limit is certain.
-func (f *Flushes) missedAfter(held time.Duration, peers []cluster.PeerID, unflushed []string) (missed []string) {
+func (f *ClusterFlusher) missedAfter(held time.Duration, peers []cluster.PeerID, unflushed []string) (missed []string) {
 	if held < holdMax {
 		return unflushed
 	}
@@ -86,17 +86,17 @@ func (f *Flushes) missedAfter(held time.Duration, peers []cluster.PeerID, unflus
 }
 
 // Running returns the peers with a session. The others have flushed when they stopped, or have been away for long.
-func (f *Flushes) Running() ([]cluster.PeerID, error) {
+func (f *ClusterFlusher) Running() ([]cluster.PeerID, error) {
 	return f.peersWith(func(state.Session) bool { return true })
 }
 
 // MayWrite is Running without the peers that have promised to have no file open for writing. Only after a Barrier is it
 // certain that they have not taken that back.
-func (f *Flushes) MayWrite() ([]cluster.PeerID, error) {
+func (f *ClusterFlusher) MayWrite() ([]cluster.PeerID, error) {
 	return f.peersWith(func(s state.Session) bool { return !s.NoWriters })
 }
 
-func (f *Flushes) peersWith(counts func(state.Session) bool) (peers []cluster.PeerID, err error) {
+func (f *ClusterFlusher) peersWith(counts func(state.Session) bool) (peers []cluster.PeerID, err error) {
 	err = f.Store.Facts(func(v state.View) error {
 		sessions, err := v.Sessions()
 		for _, s := range sessions {
@@ -109,8 +109,8 @@ func (f *Flushes) peersWith(counts func(state.Session) bool) (peers []cluster.Pe
 	return peers, err
 }
 
-func (f *Flushes) flush(ctx context.Context, peers []cluster.PeerID, hold uint64) (missed []string, err error) {
-	for i, err := range f.askAll(ctx, peers, &message.Flush{Hold: hold}) {
+func (f *ClusterFlusher) flush(ctx context.Context, peers []cluster.PeerID, hold uint64) (missed []string, err error) {
+	for i, err := range f.askAll(ctx, peers, &message.FlushRequest{Hold: hold}) {
 		if err != nil && ctx.Err() == nil {
 			missed = append(missed, f.Roster.NameOf(peers[i]))
 			f.Store.Log.Info("a mount has not flushed", "peer", missed[len(missed)-1], "err", err)
@@ -120,18 +120,18 @@ func (f *Flushes) flush(ctx context.Context, peers []cluster.PeerID, hold uint64
 	return missed, f.Store.CatchUp(ctx)
 }
 
-func (f *Flushes) askAll(ctx context.Context, peers []cluster.PeerID, m *message.Flush) []error {
+func (f *ClusterFlusher) askAll(ctx context.Context, peers []cluster.PeerID, m *message.FlushRequest) []error {
 	return f.Each(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
 		if p == f.Self {
 			return f.flushHere(ctx, *m)
 		}
-		return f.Net.Call(ctx, p, m, &message.Flushed{})
+		return f.Net.Call(ctx, p, m, &message.FlushReply{})
 	})
 }
 
 // Each calls fn for all peers at once, and returns the results in their order. The context of a call ends when its peer
 // is silent, or after some seconds without progress.
-func (f *Flushes) Each(
+func (f *ClusterFlusher) Each(
 	ctx context.Context, peers []cluster.PeerID, fn func(context.Context, cluster.PeerID) error,
 ) []error {
 	errs := make([]error, len(peers))
@@ -152,7 +152,7 @@ func (f *Flushes) Each(
 }
 
 // awaitSilence returns when ctx ends, or p has been silent for a while, or is silent and taken for dead.
-func (f *Flushes) awaitSilence(ctx context.Context, p cluster.PeerID) {
+func (f *ClusterFlusher) awaitSilence(ctx context.Context, p cluster.PeerID) {
 	for heard := time.Now(); clock.Sleep(ctx, silentLook); {
 		if !f.Net.Silent(p) {
 			heard = time.Now()
@@ -166,8 +166,10 @@ func (f *Flushes) awaitSilence(ctx context.Context, p cluster.PeerID) {
 }
 
 // Serve answers another peer's Flush.
-func (f *Flushes) Serve(ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
-	var m message.Flush
+func (f *ClusterFlusher) Serve(
+	ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body,
+) (wire.Message, error) {
+	var m message.FlushRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
@@ -179,10 +181,10 @@ func (f *Flushes) Serve(ctx context.Context, from cluster.PeerID, _ wire.Kind, b
 
 	ctx, cancel := progress.WithPatience(ctx, f.Net.Stretch(answerWithin))
 	defer cancel()
-	return &message.Flushed{}, f.flushHere(ctx, m)
+	return &message.FlushReply{}, f.flushHere(ctx, m)
 }
 
-func (f *Flushes) flushHere(ctx context.Context, m message.Flush) error {
+func (f *ClusterFlusher) flushHere(ctx context.Context, m message.FlushRequest) error {
 	switch {
 	case f.Mounted.FS == nil && m.Owed:
 		return f.Mounted.CheckJournal()
@@ -212,7 +214,7 @@ func (f *Flushes) flushHere(ctx context.Context, m message.Flush) error {
 	return f.Mounted.CheckJournal()
 }
 
-func (f *Flushes) beginHold(hold uint64) error {
+func (f *ClusterFlusher) beginHold(hold uint64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.holds[hold] != nil {
@@ -237,7 +239,7 @@ func (f *Flushes) beginHold(hold uint64) error {
 	return nil
 }
 
-func (f *Flushes) endHold(hold uint64) {
+func (f *ClusterFlusher) endHold(hold uint64) {
 	f.mu.Lock()
 	end := f.holds[hold]
 	delete(f.holds, hold)

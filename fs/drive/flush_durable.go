@@ -13,7 +13,7 @@ import (
 
 // LogJournals brings the changes in the journals of other mounts into this peer's state. Delegations do not show these
 // changes after a crash or a long pause. It returns the errors of the flushes that have failed, by peer.
-func (f *Flushes) LogJournals(ctx context.Context) (failed map[cluster.PeerID]error, err error) {
+func (f *ClusterFlusher) LogJournals(ctx context.Context) (failed map[cluster.PeerID]error, err error) {
 	v, err := f.Store.NewestImage()
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (f *Flushes) LogJournals(ctx context.Context) (failed map[cluster.PeerID]er
 	}
 
 	failed = map[cluster.PeerID]error{}
-	for i, err := range f.askAll(ctx, peers, &message.Flush{Owed: f.Store.Machine.Level() >= level.OnlyCopy}) {
+	for i, err := range f.askAll(ctx, peers, &message.FlushRequest{Owed: f.Store.Machine.Level() >= level.OnlyCopy}) {
 		if err != nil {
 			failed[peers[i]] = err
 		}
@@ -47,7 +47,7 @@ func (f *Flushes) LogJournals(ctx context.Context) (failed map[cluster.PeerID]er
 }
 
 // CheckAbsent returns fault.Busy unless all peers in a result of LogJournals are silent now.
-func (f *Flushes) CheckAbsent(failed map[cluster.PeerID]error) error {
+func (f *ClusterFlusher) CheckAbsent(failed map[cluster.PeerID]error) error {
 	for p, err := range failed {
 		if !f.Net.Silent(p) {
 			return fault.New("flush", fault.Busy, "%s may have unsent changes: %s", f.Roster.NameOf(p), fault.Text(err))
@@ -59,7 +59,7 @@ func (f *Flushes) CheckAbsent(failed map[cluster.PeerID]error) error {
 // LogDelegated asks the other mounts for all changes of their delegated inodes, also for bytes in open files. It
 // returns the sessions whose changes from before the call are now in this peer's state. The caller must recall the
 // delegations of all other sessions.
-func (f *Flushes) LogDelegated(ctx context.Context) (logged []uint64) {
+func (f *ClusterFlusher) LogDelegated(ctx context.Context) (logged []uint64) {
 	v, err := f.Store.NewestImage()
 	if err != nil {
 		return nil
@@ -79,7 +79,7 @@ func (f *Flushes) LogDelegated(ctx context.Context) (logged []uint64) {
 
 	peers := slices.Collect(maps.Keys(sessions))
 	for i, err := range f.Each(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
-		return f.Net.Call(ctx, p, &message.Recall{Session: sessions[p], InUse: true}, &message.Recalled{})
+		return f.Net.Call(ctx, p, &message.RecallRequest{Session: sessions[p], InUse: true}, &message.RecallReply{})
 	}) {
 		if err == nil {
 			logged = append(logged, sessions[peers[i]])

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAHoldThatHasRunOutMissesAllPeers(t *testing.T) {
-	f := &Flushes{Roster: &roster.Roster{}}
+	f := &ClusterFlusher{Roster: &roster.Roster{}}
 	peers := []cluster.PeerID{{1}, {2}}
 	names := []string{peers[0].Short(), peers[1].Short()}
 	if got := f.missedAfter(holdMax-1, peers, names[1:]); !slices.Equal(got, names[1:]) {

@@ -21,19 +21,19 @@ type Front interface {
 	Run(ctx context.Context) error // until ctx ends or somebody unmounts it
 	Unmount() error                // ends Run
 	CanExpire() bool               // ExpireNames works
-	NestedLately() bool            // another file system builds on the drive, see coherence.Nester
+	NestedLately() bool            // another file system builds on the drive, see coherence.NestingKernel
 	Guard() coherence.Guard        // nil: there is none
-	Figures() driver.Figures       // what programs have asked
+	Figures() driver.Stats         // what programs have asked
 }
 
-// notifier is a Front that tells programs about the changes of other mounts.
-type notifier interface {
+// changeNotifier is a Front that tells programs about the changes of other mounts.
+type changeNotifier interface {
 	Changed(*meta.Change) // must not block
 }
 
 // notify passes on the changes of an applied log entry.
 func (d *Mount) notify(cs []meta.Change) {
-	n, ok := d.front().(notifier)
+	n, ok := d.front().(changeNotifier)
 	for i := range cs {
 		if ok && cs[i].Session != d.Store.Session.ID.Load() {
 			n.Changed(&cs[i])

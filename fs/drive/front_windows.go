@@ -12,7 +12,7 @@ import (
 	"dfs/net/cluster"
 )
 
-var _ notifier = (*winfsp.Server)(nil)
+var _ changeNotifier = (*winfsp.Server)(nil)
 
 // appear does nothing: cgofuse cannot mount before there is a file system.
 func appear(context.Context, Config, *roster.Roster, *slog.Logger) (Front, error) { return nil, nil }

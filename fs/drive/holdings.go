@@ -11,16 +11,16 @@ import (
 	"dfs/net/cluster"
 )
 
-// Holdings finds out from the replicated state which data depends on which member.
-type Holdings struct {
-	Store  *Store
+// DataHoldings finds out from the replicated state which data depends on which member.
+type DataHoldings struct {
+	Store  *MetaStore
 	Roster *roster.Roster
 }
 
-var _ member.DataLocator = (*Holdings)(nil)
+var _ member.DataLocator = (*DataHoldings)(nil)
 
 // Without implements member.DataLocator.
-func (h *Holdings) Without(id cluster.PeerID) (all, there member.RemovalEffect, err error) {
+func (h *DataHoldings) Without(id cluster.PeerID) (all, there member.RemovalEffect, err error) {
 	v, err := h.Store.NewestImage()
 	if err != nil {
 		return all, there, err
@@ -42,7 +42,7 @@ func (h *Holdings) Without(id cluster.PeerID) (all, there member.RemovalEffect, 
 }
 
 // LostWithout implements member.DataLocator.
-func (h *Holdings) LostWithout(gone, stay []cluster.PeerID, limit int) (member.DataAmount, []string, error) {
+func (h *DataHoldings) LostWithout(gone, stay []cluster.PeerID, limit int) (member.DataAmount, []string, error) {
 	v, err := h.Store.NewestImage()
 	if err != nil {
 		return member.DataAmount{}, nil, err
@@ -58,7 +58,7 @@ func (h *Holdings) LostWithout(gone, stay []cluster.PeerID, limit int) (member.D
 }
 
 // FarOffer implements member.DataLocator.
-func (h *Holdings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
+func (h *DataHoldings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
 	v, err := h.Store.NewestImage()
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (h *Holdings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
 }
 
 // FilesLostWith implements member.DataLocator.
-func (h *Holdings) FilesLostWith(id cluster.PeerID, limit int) (paths []string, err error) {
+func (h *DataHoldings) FilesLostWith(id cluster.PeerID, limit int) (paths []string, err error) {
 	v, err := h.Store.NewestImage()
 	if err != nil {
 		return nil, err
@@ -89,9 +89,9 @@ func (h *Holdings) FilesLostWith(id cluster.PeerID, limit int) (paths []string, 
 
 // filesWithoutReplica returns the paths of up to limit files with an extent that has no replica on any of the given
 // peers. For a file whose name it does not find, it returns the inode number.
-func filesWithoutReplica(v *meta.Image, there []cluster.PeerID, limit int) (paths []string, err error) {
+func filesWithoutReplica(v *meta.FullView, there []cluster.PeerID, limit int) (paths []string, err error) {
 	var inos []meta.Ino
-	for at, done := (meta.Place{}), false; !done && len(inos) < limit; {
+	for at, done := (meta.WalkPosition{}), false; !done && len(inos) < limit; {
 		var more []meta.Ino
 		if more, at, done, err = v.WithoutReplicaOn(there, at, 1<<16, limit-len(inos)); err != nil {
 			return nil, err
@@ -115,14 +115,14 @@ func filesWithoutReplica(v *meta.Image, there []cluster.PeerID, limit int) (path
 	return paths, err
 }
 
-var obstacles = map[meta.Obstacle]string{
+var obstacles = map[meta.RepairObstacle]string{
 	meta.NoRoom:     "the other peers lack the room to replace its copies",
 	meta.FewMembers: "too few peers are left to replace its copies",
 	meta.NoSource:   "some of its data cannot be read or copied without it",
 }
 
 // RepairProblem says why the present members cannot replace all copies of an absent one, or returns "".
-func (h *Holdings) RepairProblem(id cluster.PeerID) string {
+func (h *DataHoldings) RepairProblem(id cluster.PeerID) string {
 	members := h.Roster.View()
 	if members.Far(id) {
 		return "no other peer replaces its far copies"

@@ -23,16 +23,16 @@ import (
 // and the journal is replayed, so programs wait instead of meeting a read-only drive. If a change or a lock turns out
 // to be lost meanwhile, the daemon starts again, with a new mount.
 
-// heritable is a Front that can outlive its daemon.
-type heritable interface {
+// inheritableFront is a Front that can outlive its daemon.
+type inheritableFront interface {
 	Ledger() *ledger.Ledger
 	KeepWaiting()
 	HandOver(ctx context.Context, settle func(context.Context) error) error
 }
 
 // ledger returns the mount's ledger, or nil.
-func (e *Early) ledger() *ledger.Ledger {
-	if h, ok := e.server.(heritable); ok {
+func (e *EarlyMount) ledger() *ledger.Ledger {
+	if h, ok := e.server.(inheritableFront); ok {
 		return h.Ledger()
 	}
 	return nil
@@ -135,7 +135,7 @@ func (d *Mount) resume(ctx context.Context) error {
 	if err := d.Delegations.Replaying(func() error { return d.FS.Resume(ctx) }); err != nil {
 		return err
 	}
-	d.Early.server.(heritable).KeepWaiting() // first, because the refusal of mapped pages is a loss, too
+	d.Early.server.(inheritableFront).KeepWaiting() // first, because the refusal of mapped pages is a loss, too
 	if l.Inherited() && !l.Valid() {
 		return d.giveUp("changes were lost with that daemon")
 	}
@@ -155,7 +155,7 @@ func (d *Mount) resume(ctx context.Context) error {
 // the mount must end.
 func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Read { // reads will be answered in any case
-		d.Early.server.(heritable).KeepWaiting()
+		d.Early.server.(inheritableFront).KeepWaiting()
 	}
 
 	tick := clock.NewTicker(ctx, sleepPoll)
@@ -170,7 +170,7 @@ func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 		}
 	}
 
-	unsent := d.FS.HasSpools() || (d.continues() && d.Unsent() != (delegate.Unsent{}))
+	unsent := d.FS.HasSpools() || (d.continues() && d.Unsent() != (delegate.UnsentCounts{}))
 	if unsent || d.FS.Locks().Unrecoverable(nil) || !d.Early.ledger().Valid() {
 		return false, d.giveUp("its changes and locks cannot be restored while this peer is cut off")
 	}
@@ -217,7 +217,7 @@ func (d *Mount) settle(ctx context.Context) error {
 func (d *Mount) HandOver(ctx context.Context) error {
 	d.beginning.Lock()
 	defer d.beginning.Unlock()
-	if h, ok := d.front().(heritable); ok && !d.Unmounted.Load() {
+	if h, ok := d.front().(inheritableFront); ok && !d.Unmounted.Load() {
 		if err := h.HandOver(ctx, d.settle); err != nil {
 			return err
 		}

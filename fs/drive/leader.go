@@ -28,11 +28,11 @@ const (
 	settleLater = 2 * time.Second
 )
 
-// Leader is the leader's work for all mounts. It settles commits, and ends the sessions, delegations and locks of
+// LeaderDuties is the leader's work for all mounts. It settles commits, and ends the sessions, delegations and locks of
 // mounts that are gone.
-type Leader struct {
+type LeaderDuties struct {
 	Log           *slog.Logger
-	Store         *Store
+	Store         *MetaStore
 	Roster        *roster.Roster
 	SessionExpiry time.Duration                     // a session ends after this time of silence
 	Stretch       func(time.Duration) time.Duration // lengthens the shorter times on slow machines and links
@@ -42,11 +42,11 @@ type Leader struct {
 	mu          sync.Mutex
 	peerReports map[cluster.PeerID]repair.PeerReport // reports of the peers in this term
 	reportedAt  map[uint64]time.Time                 // see lastReport
-	lapses      map[uint64]lapse                     // of the sessions that have delegations and no lease
+	lapses      map[uint64]leaseLapse                // of the sessions that have delegations and no lease
 }
 
 // NewTerm forgets all reports. It is called when this peer becomes the leader or stops leading.
-func (l *Leader) NewTerm() {
+func (l *LeaderDuties) NewTerm() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.peerReports = map[cluster.PeerID]repair.PeerReport{}
@@ -55,7 +55,7 @@ func (l *Leader) NewTerm() {
 }
 
 // Reported processes a peer's report on the leader.
-func (l *Leader) Reported(from cluster.PeerID, w message.Note) {
+func (l *LeaderDuties) Reported(from cluster.PeerID, w message.PeerReport) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.reportedAt[w.Session] = time.Now()
@@ -70,7 +70,7 @@ func (l *Leader) Reported(from cluster.PeerID, w message.Note) {
 }
 
 // Round does the short tasks once, and passes their errors to warn.
-func (l *Leader) Round(ctx context.Context, repairer *repair.Repairer, warn func(what string, err error)) {
+func (l *LeaderDuties) Round(ctx context.Context, repairer *repair.Repairer, warn func(what string, err error)) {
 	reports := l.AllReports()
 	view := l.Roster.View()
 	var absent []cluster.PeerID
@@ -95,8 +95,8 @@ func (l *Leader) Round(ctx context.Context, repairer *repair.Repairer, warn func
 	warn("locks of ended sessions are not freed", repairer.EndLocks(ctx, over))
 }
 
-// Unseen implements repair.Cluster.Unseen.
-func (l *Leader) Unseen() map[cluster.PeerID]uint64 {
+// Unseen implements repair.ClusterHooks.Unseen.
+func (l *LeaderDuties) Unseen() map[cluster.PeerID]uint64 {
 	unseen := map[cluster.PeerID]uint64{}
 	for id, m := range l.Store.Group.Status().Match {
 		if !m.Rests { // a resting mount reports like any other
@@ -107,7 +107,7 @@ func (l *Leader) Unseen() map[cluster.PeerID]uint64 {
 }
 
 // HearAnew starts to measure each session's silence again.
-func (l *Leader) HearAnew() {
+func (l *LeaderDuties) HearAnew() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.reportedAt)
@@ -115,7 +115,7 @@ func (l *Leader) HearAnew() {
 }
 
 // lost returns the sessions whose leases have certainly ended, so that their mounts answer nothing any more.
-func (l *Leader) lost(all []state.Session) (ids []uint64) {
+func (l *LeaderDuties) lost(all []state.Session) (ids []uint64) {
 	st := l.Store.Group.Status()
 	if !st.HoldersKnown {
 		return nil
@@ -130,7 +130,7 @@ func (l *Leader) lost(all []state.Session) (ids []uint64) {
 
 // lockers returns the sessions that have locks or wait for some. It also returns those of them that have ended, and
 // that had too many locks for one entry.
-func (l *Leader) lockers() (all, over []uint64, err error) {
+func (l *LeaderDuties) lockers() (all, over []uint64, err error) {
 	r, at := l.Store.Machine.At(0) // both are read from one state, so a session that is missing in it never comes back
 	v := meta.NewView(r, at)
 	defer v.Close()
@@ -154,7 +154,7 @@ func (l *Leader) lockers() (all, over []uint64, err error) {
 
 // expire ends sessions that have been silent for long: earlier if they have or await locks, and earliest if others wait
 // for their locks.
-func (l *Leader) expire(ctx context.Context, all []state.Session, lockers []uint64) error {
+func (l *LeaderDuties) expire(ctx context.Context, all []state.Session, lockers []uint64) error {
 	over := l.lost(all)
 	for _, s := range all {
 		patience := l.SessionExpiry
@@ -182,7 +182,7 @@ func (l *Leader) expire(ctx context.Context, all []state.Session, lockers []uint
 }
 
 // waitedFor reports whether a live session waits for a lock of this one.
-func (l *Leader) waitedFor(session uint64, over []uint64) (bool, error) {
+func (l *LeaderDuties) waitedFor(session uint64, over []uint64) (bool, error) {
 	v := l.Store.Image(0)
 	defer v.Close()
 	waiters, err := v.WaitersFor(session)
@@ -191,7 +191,7 @@ func (l *Leader) waitedFor(session uint64, over []uint64) (bool, error) {
 
 // lastReport returns the time of a session's last report. The silence of a session that has not reported counts from
 // the first call, because a new session can take locks before its first report.
-func (l *Leader) lastReport(session uint64) time.Time {
+func (l *LeaderDuties) lastReport(session uint64) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, ok := l.reportedAt[session]; !ok {
@@ -203,7 +203,7 @@ func (l *Leader) lastReport(session uint64) time.Time {
 // ReportsOnOpenFiles is AllReports for the deletion of files without a name. The last report of a member that stores
 // nothing and is away counts as current. So only the files that it lists wait for that member. On standby, its
 // silence may have begun lease.StandbyReport before its absence.
-func (l *Leader) ReportsOnOpenFiles() []repair.PeerReport {
+func (l *LeaderDuties) ReportsOnOpenFiles() []repair.PeerReport {
 	members := l.Roster.View()
 	return withoutWaiting(l.AllReports(), &members, func(session uint64) bool {
 		return time.Since(l.lastReport(session)) >= l.Stretch(lockExpiry)+lease.StandbyReport
@@ -222,7 +222,7 @@ func withoutWaiting(
 }
 
 // AllReports returns the newest report of each peer in this term.
-func (l *Leader) AllReports() []repair.PeerReport {
+func (l *LeaderDuties) AllReports() []repair.PeerReport {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := slices.Collect(maps.Values(l.peerReports))

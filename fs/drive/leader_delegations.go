@@ -19,11 +19,11 @@ const (
 	aliveGrace  = 5 * time.Second // and by this time if it reports, but asks for no lease or is refused
 )
 
-// lapse is the leader's memory of a session that has delegations and no lease.
-type lapse struct{ began, silentSince time.Time }
+// leaseLapse is the leader's memory of a session that has delegations and no lease.
+type leaseLapse struct{ began, silentSince time.Time }
 
 // EndDelegations ends the delegations of mounts that stay without a lease.
-func (l *Leader) EndDelegations(ctx context.Context, repairer *repair.Repairer) {
+func (l *LeaderDuties) EndDelegations(ctx context.Context, repairer *repair.Repairer) {
 	over, files, err := l.overDelegations()
 	for _, op := range files {
 		if err == nil {
@@ -40,7 +40,7 @@ func (l *Leader) EndDelegations(ctx context.Context, repairer *repair.Repairer) 
 
 // overDelegations returns the sessions whose delegations must end: those whose grace is over, and ended sessions that
 // had too many delegations for one entry. It also returns the ops for the files that need no grace.
-func (l *Leader) overDelegations() (over []uint64, files []meta.EndDelegation, err error) {
+func (l *LeaderDuties) overDelegations() (over []uint64, files []meta.EndDelegation, err error) {
 	// Both are read from one state, so a session that is missing in it has no valid delegation.
 	r, at := l.Store.Machine.At(0)
 	v := meta.NewView(r, at)
@@ -79,14 +79,14 @@ func (l *Leader) overDelegations() (over []uint64, files []meta.EndDelegation, e
 }
 
 // noteLapses takes the sessions without a lease. It returns those whose grace begins, and those whose grace is over.
-func (l *Leader) noteLapses(lost []uint64) (begun, over []uint64) {
+func (l *LeaderDuties) noteLapses(lost []uint64) (begun, over []uint64) {
 	now := time.Now()
 	silent := l.Stretch(silentGrace)
 	alive := l.Stretch(aliveGrace)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	lapses := map[uint64]lapse{}
+	lapses := map[uint64]leaseLapse{}
 	for _, id := range lost {
 		x, known := l.lapses[id]
 		if !known {

@@ -29,7 +29,7 @@ func TestRemovedFilesDoNotWaitForAnAbsentPeerThatStoresNothing(t *testing.T) {
 // A restarted daemon's session can reach the log, and take a lock, before its first report reaches the leader.
 func TestSilenceOfANewSessionDoesNotCountFromTheElection(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var l Leader
+		var l LeaderDuties
 		l.NewTerm()
 		const session = 7
 		silent := func(want time.Duration) {
@@ -42,7 +42,7 @@ func TestSilenceOfANewSessionDoesNotCountFromTheElection(t *testing.T) {
 		silent(0)
 		time.Sleep(lockExpiry)
 		silent(lockExpiry)
-		l.Reported(cluster.PeerID{1}, message.Note{Session: session})
+		l.Reported(cluster.PeerID{1}, message.PeerReport{Session: session})
 		silent(0)
 		time.Sleep(time.Second)
 		l.HearAnew()

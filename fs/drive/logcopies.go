@@ -21,7 +21,7 @@ const (
 	logAskWithin  = time.Second / 2        // time limit of the first question to a peer; it doubles when it passes
 )
 
-// ReplicatedLog is the part of raft.Group that LogCopies needs.
+// ReplicatedLog is the part of raft.Group that LogReplicaWaiter needs.
 type ReplicatedLog interface {
 	Status() raft.Status
 	AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint64) (uint64, error)
@@ -29,9 +29,9 @@ type ReplicatedLog interface {
 
 var _ ReplicatedLog = (*raft.Group)(nil)
 
-// LogCopies waits until entries of the log are on the disks of enough peers. A commit does not promise that: with one
-// voter it needs one disk. All fields are required. It is safe for concurrent use.
-type LogCopies struct {
+// LogReplicaWaiter waits until entries of the log are on the disks of enough peers. A commit does not promise that:
+// with one voter it needs one disk. All fields are required. It is safe for concurrent use.
+type LogReplicaWaiter struct {
 	Log     ReplicatedLog
 	Members func() cluster.View
 	TailOf  func(context.Context, cluster.PeerID) (raft.LogTail, error) // asks a peer for the synced end of its log
@@ -53,7 +53,7 @@ type logLag struct {
 
 // SecureNames is the last step of an fsync. It returns when the entries up to index are in as many logs as the layout w
 // needs. Like the sync of the bytes, it does without peers that are away, stalled or far.
-func (l *LogCopies) SecureNames(ctx context.Context, index uint64, w placement.Layout) error {
+func (l *LogReplicaWaiter) SecureNames(ctx context.Context, index uint64, w placement.Layout) error {
 	j := placement.JudgeOf(l.Members()).WithAbsent()
 	_, err := l.await(ctx, index, j.Far(), func(logs []cluster.PeerID) bool { return j.NamesSafe(w, logs) })
 	return err
@@ -61,12 +61,12 @@ func (l *LogCopies) SecureNames(ctx context.Context, index uint64, w placement.L
 
 // Await waits until enough accepts the peers that have synced an entry which is applied here. It returns false if only
 // storing peers that are away or stalled could change that.
-func (l *LogCopies) Await(ctx context.Context, index uint64, enough func([]cluster.PeerID) bool) (bool, error) {
+func (l *LogReplicaWaiter) Await(ctx context.Context, index uint64, enough func([]cluster.PeerID) bool) (bool, error) {
 	return l.await(ctx, index, nil, enough)
 }
 
 // await is Await, but does not ask the peers in skip.
-func (l *LogCopies) await(
+func (l *LogReplicaWaiter) await(
 	ctx context.Context, index uint64, skip []cluster.PeerID, enough func([]cluster.PeerID) bool,
 ) (bool, error) {
 	s := l.Log.Status()
@@ -118,7 +118,9 @@ func (l *LogCopies) await(
 }
 
 // follow waits until a peer has synced the entry at index, or is away or stalled. s is from after that entry's commit.
-func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64, s raft.Status) (has bool, err error) {
+func (l *LogReplicaWaiter) follow(
+	ctx context.Context, id cluster.PeerID, index uint64, s raft.Status,
+) (has bool, err error) {
 	term := s.Term
 	within := l.Stretch(logAskWithin)
 	for pause := time.Millisecond; !l.away(id); pause = min(2*pause, logLook) {
@@ -164,7 +166,9 @@ func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64,
 
 // ask asks a peer whether it has synced the entry at index, which was committed in term or before. It does without the
 // answer if the leader passes on that peer's acknowledgement first.
-func (l *LogCopies) ask(ctx context.Context, id cluster.PeerID, index, term uint64) (last uint64, has bool, err error) {
+func (l *LogReplicaWaiter) ask(
+	ctx context.Context, id cluster.PeerID, index, term uint64,
+) (last uint64, has bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var listener sync.WaitGroup
 	listener.Go(func() {
@@ -184,14 +188,14 @@ func (l *LogCopies) ask(ctx context.Context, id cluster.PeerID, index, term uint
 }
 
 // skips reports whether an fsync would do without the log of a peer now.
-func (l *LogCopies) skips(id cluster.PeerID) bool {
+func (l *LogReplicaWaiter) skips(id cluster.PeerID) bool {
 	l.mu.Lock()
 	waited := l.lagging[id].waited
 	l.mu.Unlock()
 	return waited >= l.Stretch(logStuckAfter) || l.away(id)
 }
 
-func (l *LogCopies) away(id cluster.PeerID) bool {
+func (l *LogReplicaWaiter) away(id cluster.PeerID) bool {
 	members := l.Members()
 	p := members.Find(id)
 	return p == nil || p.Stalled || ((p.Seen == cluster.Dead || l.Silent(id)) && !l.Loaded(id))
@@ -199,7 +203,7 @@ func (l *LogCopies) away(id cluster.PeerID) bool {
 
 // stuck records the last entry of a log that lacks some, or 0 if that is unknown. It reports whether the log has
 // stalled. The record outlasts the call, so that only the first fsync waits for such a log.
-func (l *LogCopies) stuck(id cluster.PeerID, last uint64) bool {
+func (l *LogReplicaWaiter) stuck(id cluster.PeerID, last uint64) bool {
 	limit := l.Stretch(logStuckAfter)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -219,7 +223,7 @@ func (l *LogCopies) stuck(id cluster.PeerID, last uint64) bool {
 	return false
 }
 
-func (l *LogCopies) forget(id cluster.PeerID) {
+func (l *LogReplicaWaiter) forget(id cluster.PeerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.lagging, id)

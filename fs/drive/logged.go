@@ -27,17 +27,17 @@ const (
 // to eight members it excludes nothing.
 const broadcastMax = 256 << 10
 
-// Carrier decides which synced writes travel in the log.
-type Carrier struct {
+// LogCarrier decides which synced writes travel in the log.
+type LogCarrier struct {
 	Pool  *pool.Pool
-	Store *Store
-	Logs  *LogCopies
+	Store *MetaStore
+	Logs  *LogReplicaWaiter
 }
 
-var _ vfs.Carrier = Carrier{}
+var _ vfs.LogCarrier = LogCarrier{}
 
-// Seal implements vfs.Carrier.
-func (c Carrier) Seal(
+// Seal implements vfs.LogCarrier.
+func (c LogCarrier) Seal(
 	data []byte, note blockstore.ExtentOwner, w placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
 	if c.Store.Machine.Level() < level.Safety || c.Store.Cramped.Load() {
@@ -59,15 +59,15 @@ func (c Carrier) Seal(
 	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 
-func (c Carrier) logged() (blocks uint64, err error) {
+func (c LogCarrier) logged() (blocks uint64, err error) {
 	v := c.Store.Image(0)
 	defer v.Close()
 	return v.LoggedBlocks()
 }
 
 // logMeets reports whether the entries of an fsync are on enough disks for the layout w when it returns. awaited says
-// that this takes a log for which LogCopies.SecureNames waits; otherwise the commit is enough.
-func (c Carrier) logMeets(w placement.Layout) (meets, awaited bool) {
+// that this takes a log for which LogReplicaWaiter.SecureNames waits; otherwise the commit is enough.
+func (c LogCarrier) logMeets(w placement.Layout) (meets, awaited bool) {
 	s := c.Store.Group.Status()
 	members := c.Pool.View()
 	if s.Joint {
@@ -122,9 +122,9 @@ func everyMajority(self cluster.PeerID, voters []cluster.PeerID, enough func([]c
 	return true
 }
 
-// Secure implements vfs.Carrier. Like any fsync, it does without peers that are away or do not sync in time: this
+// Secure implements vfs.LogCarrier. Like any fsync, it does without peers that are away or do not sync in time: this
 // peer's own log has the bytes.
-func (c Carrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
+func (c LogCarrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
 	if meets, _ := c.logMeets(w); meets {
 		return nil
 	}
@@ -141,12 +141,12 @@ func (c Carrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) e
 }
 
 // awaited reports whether a peer that is present has yet to store a logged extent of a file.
-func (c Carrier) awaited(ino meta.Ino) (bool, error) {
+func (c LogCarrier) awaited(ino meta.Ino) (bool, error) {
 	v := c.Store.Image(0)
 	defer v.Close()
 	list, err := v.AllLogged()
 	members := c.Pool.View()
-	return slices.ContainsFunc(list, func(w meta.Awaited) bool {
+	return slices.ContainsFunc(list, func(w meta.LoggedExtentInfo) bool {
 		return w.Note.Ino == uint64(ino) && slices.ContainsFunc(w.Waiting, func(id cluster.PeerID) bool {
 			p := members.Find(id)
 			return p != nil && p.Available() && p.Trouble == ""

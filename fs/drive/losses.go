@@ -26,7 +26,7 @@ type riskMarks struct {
 
 // droppedEvents returns a vfs.Options.Dropped that raises events.
 func (d *Mount) droppedEvents() func(meta.Ino, string, string) {
-	told := toldFiles{at: map[meta.Ino]time.Time{}}
+	told := fileEventLimiter{at: map[meta.Ino]time.Time{}}
 	return func(ino meta.Ino, name, why string) {
 		if told.due(ino) {
 			d.writesLost(d.pathOr(ino, name), why)

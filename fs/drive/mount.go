@@ -2,12 +2,12 @@
 //
 //	Store       the metadata: views of the local state, and ops through the log
 //	Blocks      the data: the pool of all block stores
-//	Carrier     decides which synced writes travel in the log
-//	LogCopies   waits until synced changes are in the log of a second peer
+//	LogCarrier     decides which synced writes travel in the log
+//	LogReplicaWaiter   waits until synced changes are in the log of a second peer
 //	Mount       the mount from its early beginning to its end, with its session and journal
-//	Subscriber  passes each log entry to the mount and the roster
+//	LogSubscriber  passes each log entry to the mount and the roster
 //	Recalls     asks other mounts to end their delegations
-//	Leader      the leader's work: settles commits, ends the sessions of mounts that are gone
+//	LeaderDuties      the leader's work: settles commits, ends the sessions of mounts that are gone
 package drive
 
 import (
@@ -29,12 +29,12 @@ import (
 
 // Mount is this peer's mount, with its file system, delegations and journal.
 type Mount struct {
-	Parts
+	MountDeps
 	Driver *coherence.Driver
 	Blocks *MountBlocks
 	files  vfs.Options // see commonOptions
 
-	FindPerson func(ctx context.Context, name string) (*mount.Person, error) // for a name in Config.MountAs
+	FindPerson func(ctx context.Context, name string) (*mount.DriveUser, error) // for a name in Config.MountAs
 
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise
@@ -46,7 +46,7 @@ type Mount struct {
 	needsMount bool // there is no mount, and the journal may have unsent changes; set by countOnce
 
 	echoes *echo.Queue // nil unless Config.Inotify is on
-	Echoed echo.Counts
+	Echoed echo.ReplayCounts
 
 	Ending     atomic.Bool // the mount has served requests
 	Unmounted  atomic.Bool // the mount ended while this peer served
@@ -56,7 +56,7 @@ type Mount struct {
 	caughtUp     uint64 // likewise: see watchWaking
 	watchedIndex uint64 // likewise: the applied index at its last call
 
-	stop  stopping
+	stop  stopState
 	risks riskMarks
 
 	returnsBy atomic.Int64 // see latelyOffline
@@ -89,20 +89,20 @@ type Config struct {
 	Mount      string // mount point; "" none
 	AllowOther bool
 	IDs        people.IDs
-	MountUser  string        // on Windows, the account that may use the drive; see mount.Account
-	MountAs    string        // on Windows, the person whose rights apply; see mount.ParsePerson
-	WhenCutOff string        // wait, fail or read; "" fail
-	CutOff     time.Duration // how long operations wait for the cluster; 0: the default
-	RestAfter  time.Duration // see coherence.Options.RestAfter
-	KeepMount  bool          // after a failure the dead mount stays in place, because another daemon replaces it
-	Holder     *holder.Link  // keeps the mount for the next daemon; nil: it ends with this one
-	Identity   string        // see fuse.Options
-	Guard      []string      // command of the mount's guard; empty: there is none
-	Echo       []string      // command of dfs-echo; likewise
-	Inotify    string        // echo.Watched or echo.All; anything else is off
-	OldKernel  bool          // behave as on kernels before 6.16 (tests)
-	OldFiles   bool          // see fuse.Options
-	Kernel     Kernel        // nil: that of the operating system
+	MountUser  string             // on Windows, the account that may use the drive; see mount.Account
+	MountAs    string             // on Windows, the person whose rights apply; see mount.ParsePerson
+	WhenCutOff string             // wait, fail or read; "" fail
+	CutOff     time.Duration      // how long operations wait for the cluster; 0: the default
+	RestAfter  time.Duration      // see coherence.Options.RestAfter
+	KeepMount  bool               // after a failure the dead mount stays in place, because another daemon replaces it
+	Holder     *holder.DaemonLink // keeps the mount for the next daemon; nil: it ends with this one
+	Identity   string             // see fuse.Options
+	Guard      []string           // command of the mount's guard; empty: there is none
+	Echo       []string           // command of dfs-echo; likewise
+	Inotify    string             // echo.Watched or echo.All; anything else is off
+	OldKernel  bool               // behave as on kernels before 6.16 (tests)
+	OldFiles   bool               // see fuse.Options
+	Kernel     Kernel             // nil: that of the operating system
 }
 
 // watchMounts checks whether another file system is mounted inside the drive, or has it as a layer. Expiring the names
@@ -135,10 +135,10 @@ func (d *Mount) opened() []meta.Ino {
 }
 
 // Figures tells what programs have asked of this mount.
-func (d *Mount) Figures() mount.Figures {
+func (d *Mount) Figures() mount.Stats {
 	s := d.front()
 	if s == nil {
-		return mount.Figures{}
+		return mount.Stats{}
 	}
 	return s.Figures()
 }

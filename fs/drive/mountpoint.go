@@ -29,16 +29,16 @@ func CanMount(c Config) error {
 	return mount.CheckOver(c.Mount, datadir.HasMounted(c.Data, c.Mount))
 }
 
-// coverer is a mount that may hide local files.
-type coverer interface {
+// hiddenFileLister is a mount that may hide local files.
+type hiddenFileLister interface {
 	HiddenFiles() (problem string, names []string)
 }
 
-var _ coverer = (*fuse.Server)(nil)
+var _ hiddenFileLister = (*fuse.Server)(nil)
 
-// HiddenFiles is mount.Covered.Problem for the files that programs wrote below the mount.
+// HiddenFiles is mount.CoveredDir.Problem for the files that programs wrote below the mount.
 func (d *Mount) HiddenFiles() (problem string, names []string) {
-	c, ok := d.front().(coverer)
+	c, ok := d.front().(hiddenFileLister)
 	if !ok {
 		return "", nil
 	}

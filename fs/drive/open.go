@@ -28,10 +28,10 @@ import (
 	"dfs/net/peer"
 )
 
-// Parts are the parts and settings of a peer that its Mount uses.
-type Parts struct {
+// MountDeps are the parts and settings of a peer that its Mount uses.
+type MountDeps struct {
 	Config  Config
-	Early   *Early
+	Early   *EarlyMount
 	ID      *identity.Identity
 	Data    *datadir.Dir
 	Log     *slog.Logger
@@ -39,9 +39,9 @@ type Parts struct {
 	Net     *peer.Net
 	Roster  *roster.Roster
 	Members *member.Membership
-	Store   *Store
-	Logs    *LogCopies
-	Recalls *Recalls
+	Store   *MetaStore
+	Logs    *LogReplicaWaiter
+	Recalls *Recaller
 	Pool    *pool.Pool
 	Cache   *cache.Cache // nil: there is none
 	Started *atomic.Bool // set when this peer serves
@@ -49,8 +49,8 @@ type Parts struct {
 
 // OpenMount creates the coherence driver. With a mount point it also opens the journal, and creates the file system.
 // files has those of its options that do not follow from p.
-func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
-	d := &Mount{Parts: p}
+func OpenMount(p MountDeps, files vfs.Options) (_ *Mount, err error) {
+	d := &Mount{MountDeps: p}
 	d.Driver = d.newDriver()
 	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: p.Pool, Store: p.Store}, Self: p.ID.ID(), Cache: p.Cache,
 		Silent: p.Net.Silent, CutOff: d.outOfPatience, newest: d.newest, retry: d.acrossOutages}
@@ -132,7 +132,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		LockedIn: func(dir meta.Ino) bool { return d.FS.Locks().LockedIn(dir) },
 		InUse:    func(ino meta.Ino) bool { return d.FS.InUse(ino) },
 		Refused:  func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },
-		Overtaken: func(ctx context.Context, file meta.Label, cs []meta.Commit, wait bool, done func()) {
+		Overtaken: func(ctx context.Context, file meta.LastKnownFile, cs []meta.Commit, wait bool, done func()) {
 			d.FS.Overtaken(ctx, file, cs, wait, done)
 		},
 		FlushClosed: func() { d.FS.FlushClosed() },
@@ -181,10 +181,10 @@ func (d *Mount) newFS() *vfs.FS {
 
 	o.Locks = locking.Options{
 		History: d.Store, MayReserve: d.mayReserve, DrainCloses: d.Recalls.drainCloses,
-		Processes:     mount.Processes{Point: d.Config.Mount},
+		Processes:     mount.ProcessInspector{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(), FenceRefused: d.fenceEvents(),
 	}
-	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
+	o.Carrier = mountCarrier{LogCarrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Wait {
 		o.FlushTimeout = Forever
 	}

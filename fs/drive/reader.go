@@ -23,15 +23,15 @@ type MountBlocks struct {
 	Cache  *cache.Cache // nil: there is none
 	CutOff func() bool
 	Silent func(cluster.PeerID) bool
-	Pins   Pins // must be set before the first write, if there is a cache
+	Pins   PinSet // must be set before the first write, if there is a cache
 
 	newest func() (meta.View, error)
 	retry  func(context.Context, []cluster.PeerID, func() error) error // see Mount.acrossOutages
 }
 
-var _ vfs.Blocks = (*MountBlocks)(nil)
+var _ vfs.BlockPool = (*MountBlocks)(nil)
 
-// Read implements vfs.Blocks.
+// Read implements vfs.BlockPool.
 func (b *MountBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
 	if b.Cache != nil && b.Cache.Read(s, p) {
 		return nil

@@ -21,48 +21,48 @@ import (
 // RecallsAtOnce limits the concurrent recalls of one command.
 const RecallsAtOnce = 16
 
-// Recalls asks other mounts to end their delegations.
-type Recalls struct {
+// Recaller asks other mounts to end their delegations.
+type Recaller struct {
 	Self   cluster.PeerID
 	Net    *peer.Net
-	Store  *Store
+	Store  *MetaStore
 	Roster *roster.Roster
 }
 
 // Recall implements vfs.Options.Recall. It sends the request to the peer whose session has the delegation. If that peer
 // is silent, recall sends the request through a third peer, in case only the direct connection is broken.
-func (r *Recalls) Recall(ctx context.Context, session uint64, ino meta.Ino) error {
+func (r *Recaller) Recall(ctx context.Context, session uint64, ino meta.Ino) error {
 	to, err := r.holderOf(session)
 	if err != nil {
 		return err
 	}
 
-	m := &message.Recall{Session: session, Ino: ino}
+	m := &message.RecallRequest{Session: session, Ino: ino}
 	if r.Net.Silent(to) {
 		if bridge, ok := r.bridge(to); ok {
 			to = bridge
 			m.PassOn = true
 		}
 	}
-	return r.Net.Call(ctx, to, m, &message.Recalled{})
+	return r.Net.Call(ctx, to, m, &message.RecallReply{})
 }
 
 // drainCloses implements locking.Options.DrainCloses.
-func (r *Recalls) drainCloses(ctx context.Context, session uint64, ino meta.Ino) error {
+func (r *Recaller) drainCloses(ctx context.Context, session uint64, ino meta.Ino) error {
 	to, err := r.holderOf(session)
 	if err != nil || to == r.Self || r.Net.Silent(to) || r.Store.Machine.Level() < level.OnlyCopy {
 		return err
 	}
 
-	m := &message.Recall{Session: session, Ino: ino, Closes: true}
-	if err := r.Net.Call(ctx, to, m, &message.Recalled{}); err != nil {
+	m := &message.RecallRequest{Session: session, Ino: ino, Closes: true}
+	if err := r.Net.Call(ctx, to, m, &message.RecallReply{}); err != nil {
 		return err
 	}
 	return r.Store.Barrier(ctx)
 }
 
 // bridge returns a third peer through which the target may be reachable.
-func (r *Recalls) bridge(target cluster.PeerID) (cluster.PeerID, bool) {
+func (r *Recaller) bridge(target cluster.PeerID) (cluster.PeerID, bool) {
 	fit := func(id cluster.PeerID) bool { return id != target && id != r.Self && !r.Net.Silent(id) }
 	if lead := r.Store.Group.Status().Leader; !lead.IsZero() && fit(lead) {
 		return lead, true
@@ -76,7 +76,7 @@ func (r *Recalls) bridge(target cluster.PeerID) (cluster.PeerID, bool) {
 }
 
 // holderOf returns the peer of a session.
-func (r *Recalls) holderOf(session uint64) (who cluster.PeerID, err error) {
+func (r *Recaller) holderOf(session uint64) (who cluster.PeerID, err error) {
 	err = r.Store.Facts(func(v state.View) error {
 		s, err := v.Session(session)
 		who = s.Peer
@@ -87,7 +87,7 @@ func (r *Recalls) holderOf(session uint64) (who cluster.PeerID, err error) {
 
 // ServeRecall answers another mount's recall.
 func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
-	var m message.Recall
+	var m message.RecallRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 		}
 		if to != d.ID.ID() {
 			m.PassOn = false
-			return &message.Recalled{}, d.Net.Call(ctx, to, &m, &message.Recalled{})
+			return &message.RecallReply{}, d.Net.Call(ctx, to, &m, &message.RecallReply{})
 		}
 	}
 
@@ -109,14 +109,14 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 
 	if m.Closes {
 		d.FS.Locks().DrainCloses(ctx, m.Ino)
-		return &message.Recalled{}, nil
+		return &message.RecallReply{}, nil
 	}
 
 	defer progress.Follow(ctx, d.Net.Moves)() // the file's bytes may wait behind those of others
 	if m.InUse {
-		return &message.Recalled{}, d.logDelegated(ctx, m.Session)
+		return &message.RecallReply{}, d.logDelegated(ctx, m.Session)
 	}
-	return &message.Recalled{}, d.FS.AnswerRecall(ctx, m.Ino)
+	return &message.RecallReply{}, d.FS.AnswerRecall(ctx, m.Ino)
 }
 
 // logDelegated brings as much into the log as a recall of each delegation would, but keeps the idle ones.

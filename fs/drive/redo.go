@@ -17,8 +17,8 @@ func (d *Mount) beginJournal(ctx context.Context) error {
 	return d.Delegations.Begin(ctx, d.Store.Session.ID.Load())
 }
 
-// ofRedo marks the context of a replay. It may create conflict copies, although programs cannot change names yet.
-type ofRedo struct{}
+// replayCtxKey marks the context of a replay. It may create conflict copies, although programs cannot change names yet.
+type replayCtxKey struct{}
 
 // redo replays the changes that this peer's last daemon had journalled and not logged when it died. It waits for the
 // cluster. After an error the drive must not be served: the remaining changes would be replayed later, over newer ones.
@@ -34,7 +34,7 @@ func (d *Mount) redo(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := d.Delegations.Redo(context.WithValue(ctx, ofRedo{}, true), d.undone, d.FS, skip); err != nil {
+		if err := d.Delegations.Redo(context.WithValue(ctx, replayCtxKey{}, true), d.undone, d.FS, skip); err != nil {
 			return err
 		}
 		d.undone = nil
@@ -58,7 +58,7 @@ func (d *Mount) revoked(ctx context.Context) (func(journal.Record) bool, error) 
 }
 
 // fetched returns the newest state, as soon as there is one.
-func (d *Mount) fetched(ctx context.Context) (*meta.Image, error) {
+func (d *Mount) fetched(ctx context.Context) (*meta.FullView, error) {
 	for {
 		v, err := d.Store.NewestImage()
 		if !errors.Is(err, statelog.ErrFetching) || ctx.Err() != nil {

@@ -15,30 +15,30 @@ const (
 	attendWithin = 2 * time.Second // a resting peer that cannot catch up in this time counts as without a lease
 )
 
-// Rests implements raft.IdlePolicy.
-type Rests struct {
+// IdlePolicy implements raft.IdlePolicy.
+type IdlePolicy struct {
 	Levels level.Source
 	After  time.Duration            // see coherence.Options.RestAfter
 	May    func() (may, eager bool) // see Standby
 }
 
-var _ raft.IdlePolicy = Rests{}
+var _ raft.IdlePolicy = IdlePolicy{}
 
 // Batches implements raft.IdlePolicy.
-func (r Rests) Batches() bool { return r.Levels.Level() >= level.Safety }
+func (p IdlePolicy) Batches() bool { return p.Levels.Level() >= level.Safety }
 
 // Urgent implements raft.IdlePolicy. Only changes of files can wait: members, roles, keys and tasks concern every peer.
-func (Rests) Urgent(body []byte) bool { return len(body) == 0 || body[0] != state.TagMeta }
+func (IdlePolicy) Urgent(body []byte) bool { return len(body) == 0 || body[0] != state.TagMeta }
 
 // Unmounted implements raft.IdlePolicy.
-func (r Rests) Unmounted() time.Duration { return r.After }
+func (p IdlePolicy) Unmounted() time.Duration { return p.After }
 
 // Standby implements raft.IdlePolicy.
-func (r Rests) Standby() (may, eager bool) { return r.May() }
+func (p IdlePolicy) Standby() (may, eager bool) { return p.May() }
 
 // StandbyAfter implements raft.IdlePolicy. A standby's beginning and end cost some messages, so a peer that is polled
 // several times a minute does without.
-func (Rests) StandbyAfter() time.Duration { return 20 * time.Second }
+func (IdlePolicy) StandbyAfter() time.Duration { return 20 * time.Second }
 
 // unused implements coherence.Options.Unused. The mount ends its delegations itself. If the leader ended them, the
 // mount could wake just before that, and answer changes under a delegation that is about to end.

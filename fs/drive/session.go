@@ -134,7 +134,7 @@ func (d *Mount) lossOfLocks(while string) string {
 
 // fenceEvents returns locking.Options.FenceRefused.
 func (d *Mount) fenceEvents() func(origin.Process, meta.Ino) {
-	told := toldFiles{at: map[meta.Ino]time.Time{}}
+	told := fileEventLimiter{at: map[meta.Ino]time.Time{}}
 	return func(p origin.Process, locked meta.Ino) {
 		if told.due(locked) {
 			d.Events.Add("locks lost", fmt.Sprintf("%q (process %d) has lost a file lock, or bytes under it, and "+
@@ -149,10 +149,10 @@ func (d *Mount) mayReserve() bool {
 	return leased && d.Store.Machine.Level() >= level.Programs && d.Roster.Role() != cluster.Reader
 }
 
-var _ locking.History = (*Store)(nil)
+var _ locking.SessionHistory = (*MetaStore)(nil)
 
-// SessionEnd implements locking.History.
-func (s *Store) SessionEnd(session uint64) (index uint64, silent bool, err error) {
+// SessionEnd implements locking.SessionHistory.
+func (s *MetaStore) SessionEnd(session uint64) (index uint64, silent bool, err error) {
 	err = s.Facts(func(v state.View) (err error) {
 		index, silent, err = v.SessionEnd(session)
 		return err
@@ -160,13 +160,13 @@ func (s *Store) SessionEnd(session uint64) (index uint64, silent bool, err error
 	return index, silent, err
 }
 
-// CanReclaim implements locking.History.
-func (s *Store) CanReclaim() bool { return s.Machine.Level() >= level.Homes }
+// CanReclaim implements locking.SessionHistory.
+func (s *MetaStore) CanReclaim() bool { return s.Machine.Level() >= level.Homes }
 
 // Note returns this peer's report to the leader. It reads the mount's progress before the list of open files, so that
 // the list is complete as of that progress.
-func (d *Mount) Note(synced, dropped uint64, leaving bool) message.Note {
-	w := message.Note{Session: d.Store.Session.ID.Load(), Acked: d.Driver.Acked().Prefix,
+func (d *Mount) Note(synced, dropped uint64, leaving bool) message.PeerReport {
+	w := message.PeerReport{Session: d.Store.Session.ID.Load(), Acked: d.Driver.Acked().Prefix,
 		Synced: synced, Confirmed: dropped, Mounted: d.FS != nil}
 	if d.FS != nil {
 		w.Held = d.FS.OpenOrphans()

@@ -35,19 +35,19 @@ type waitEnder interface {
 	EndWaits(before time.Time) (waiting int)
 }
 
-// Sleeper prepares a mount for suspensions. It does not make the mount count as cut off, because that would also refuse
-// writes that need not wait. Call Wake at the end.
-type Sleeper struct {
+// SuspendHandler prepares a mount for suspensions. It does not make the mount count as cut off, because that would also
+// refuse writes that need not wait. Call Wake at the end.
+type SuspendHandler struct {
 	Mounted *Mount
 
 	stop   context.CancelFunc // ends endWaits; nil before the first Sleep
 	ending sync.WaitGroup
 }
 
-var _ suspend.Sleeper = (*Sleeper)(nil)
+var _ suspend.Sleeper = (*SuspendHandler)(nil)
 
 // Sleep implements suspend.Sleeper. It flushes, and makes waiting requests fail until the machine is suspended.
-func (s *Sleeper) Sleep(ctx context.Context) {
+func (s *SuspendHandler) Sleep(ctx context.Context) {
 	s.Wake()
 	d := s.Mounted
 	front := d.front()
@@ -79,7 +79,7 @@ func (s *Sleeper) Sleep(ctx context.Context) {
 }
 
 // Wake implements suspend.Sleeper.
-func (s *Sleeper) Wake() {
+func (s *SuspendHandler) Wake() {
 	if s.stop != nil {
 		s.stop()
 	}
@@ -116,7 +116,7 @@ func (d *Mount) promiseNoWriters(ctx context.Context) {
 }
 
 // setNoWriters implements vfs.Options.SetNoWriters.
-func (s *Store) setNoWriters(ctx context.Context, on bool) error {
+func (s *MetaStore) setNoWriters(ctx context.Context, on bool) error {
 	ctx, end, err := s.CutOff.Within(ctx)
 	if err != nil {
 		return err

@@ -18,23 +18,23 @@ import (
 // after five.
 const sealAfter = 2500 * time.Millisecond
 
-// Remainder describes the changes of a stopping mount that the other peers lack.
-type Remainder struct {
+// UnsentAtStop describes the changes of a stopping mount that the other peers lack.
+type UnsentAtStop struct {
 	Bytes   int64 // of closed files in the journal
 	Changes int   // records in the journal, also of names and attributes
 	Sealed  bool  // the next start sends both, also after a restart of the machine
 	Lost    int   // files with changes that no journal has
 }
 
-// stopping is the state of a mount after the request to stop.
-type stopping struct {
+// stopState is the state of a mount after the request to stop.
+type stopState struct {
 	refuses atomic.Bool
 
 	mu      sync.Mutex
 	counts  bool // the stop has begun, and the state is still open
 	ended   bool
 	dropped []uint64 // files that had lost bytes before the stop
-	last    Remainder
+	last    UnsentAtStop
 }
 
 var errStopping = fault.New("change", fault.ReadOnly, "this peer is stopping")
@@ -89,7 +89,7 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 
 // Remainder returns the outcome that the stop would have if the daemon ended now, and marks the files that would
 // lose bytes.
-func (d *Mount) Remainder() Remainder {
+func (d *Mount) Remainder() UnsentAtStop {
 	s := &d.stop
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,7 +97,7 @@ func (d *Mount) Remainder() Remainder {
 		bytes, atRisk := d.FS.Unsent()
 		queued := d.Delegations.Status()
 		bytes += queued.Bytes
-		s.last = Remainder{Bytes: bytes, Changes: max(d.Journal.Live(), queued.Queue)}
+		s.last = UnsentAtStop{Bytes: bytes, Changes: max(d.Journal.Live(), queued.Queue)}
 		if !d.Early.Redone() {
 			u := d.Unsent()
 			s.last.Bytes = max(bytes, u.Bytes)

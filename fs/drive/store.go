@@ -18,40 +18,41 @@ import (
 	"dfs/net/fault"
 )
 
-// Store is the metadata store of the file system: it returns views of the local replica, and sends ops through the log.
-type Store struct {
+// MetaStore is the metadata store of the file system: it returns views of the local replica, and sends ops through the
+// log.
+type MetaStore struct {
 	*statelog.Client
 	Leaving func() error
 	Log     *slog.Logger
-	Recent  watch.Ring    // the latest events of files
-	Touched watch.Touched // for the pins
-	Census  meta.Census
-	History meta.HistoryChanges
+	Recent  watch.EventRing     // the latest events of files
+	Touched watch.TouchedInodes // for the pins
+	Census  meta.HistogramCache
+	History meta.HistoryWatcher
 
-	TrashSize trash.Size
-	Forecast  trash.Forecast
-	refusal   trash.Refusal
+	TrashSize trash.SizeEstimator
+	Forecast  trash.UsageForecast
+	refusal   trash.RefusalCache
 }
 
 var (
-	_ meta.Store   = (*Store)(nil)
-	_ vfs.Proposer = (*Store)(nil)
+	_ meta.Store   = (*MetaStore)(nil)
+	_ vfs.Proposer = (*MetaStore)(nil)
 
-	_ delegate.Metadata = (*Store)(nil)
+	_ delegate.Metadata = (*MetaStore)(nil)
 )
 
 // At implements meta.Store.
-func (s *Store) At(index uint64) (meta.View, error) { return s.Image(index), nil }
+func (s *MetaStore) At(index uint64) (meta.View, error) { return s.Image(index), nil }
 
 // Image is At with the queries for background work. 0 is the newest state, even if it is empty.
-func (s *Store) Image(index uint64) *meta.Image {
+func (s *MetaStore) Image(index uint64) *meta.FullView {
 	r, at := s.Machine.At(index)
 	return meta.NewView(r, at)
 }
 
 // NewestImage returns the newest state. While this peer is still fetching the state from other peers, its own copy is
 // empty. newest then returns fault.Busy, so that callers do not conclude that everything was deleted.
-func (s *Store) NewestImage() (*meta.Image, error) {
+func (s *MetaStore) NewestImage() (*meta.FullView, error) {
 	v := s.Image(0)
 	if v.Index() == 0 {
 		v.Close()
@@ -61,7 +62,7 @@ func (s *Store) NewestImage() (*meta.Image, error) {
 }
 
 // Usage returns the drive's usage; zero while it cannot be read.
-func (s *Store) Usage() meta.Usage {
+func (s *MetaStore) Usage() meta.Usage {
 	v := s.Image(0)
 	defer v.Close()
 	u, err := v.Usage()
@@ -72,7 +73,7 @@ func (s *Store) Usage() meta.Usage {
 }
 
 // RootCopies returns how many copies the root's layout asks for with this number of members, at least 1.
-func (s *Store) RootCopies(members int) int {
+func (s *MetaStore) RootCopies(members int) int {
 	now := s.Image(0)
 	defer now.Close()
 	root, _ := now.Stat(meta.Root) // without a state, the layout is the default
@@ -80,7 +81,7 @@ func (s *Store) RootCopies(members int) int {
 }
 
 // Safety judges all data.
-func (s *Store) Safety() meta.Safety {
+func (s *MetaStore) Safety() meta.SafetySummary {
 	v := s.Image(0)
 	defer v.Close()
 	sum, err := s.Census.Safety(v)
@@ -91,7 +92,7 @@ func (s *Store) Safety() meta.Safety {
 }
 
 // Apply implements meta.Store.
-func (s *Store) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *MetaStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return s.apply(ctx, 0, op, func(ctx context.Context, body []byte) ([]byte, error) {
 		_, raw, err := s.Group.Propose(ctx, body)
 		return raw, err
@@ -99,12 +100,12 @@ func (s *Store) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 }
 
 // ApplyUnreleased implements vfs.Proposer.
-func (s *Store) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *MetaStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return s.ApplyUnder(ctx, 0, op)
 }
 
 // ApplyUnder implements vfs.Proposer.
-func (s *Store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
+func (s *MetaStore) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	propose := s.Group.ProposeApplied
 	// A flush may stop waiting for its commit, for example after a time-out, and the commit may still be applied. The
 	// flush must not simply propose it again: if another mount had written in between, the second commit would
@@ -130,10 +131,10 @@ func (s *Store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (met
 // apply proposes op and returns its result. If this daemon's session has ended, apply waits for the next session and
 // proposes op again. A caller that does not want this passes its session as onlySession; apply then returns
 // fault.Conflict when that session has ended. Other callers pass 0.
-func (s *Store) apply(ctx context.Context, onlySession uint64, op meta.Op,
+func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 	propose func(context.Context, []byte) ([]byte, error)) (meta.Result, error) {
 	admit := s.Admit
-	if ctx.Value(ofRedo{}) != nil {
+	if ctx.Value(replayCtxKey{}) != nil {
 		admit = s.grows
 	}
 	if err := admit(op); err != nil {
@@ -193,7 +194,7 @@ const nobodyKnows = "this peer was away for so long that nobody knows whether it
 // conclusion fails if this peer has installed a snapshot meanwhile, because the snapshot may contain the op. The
 // outcome then stays unknown. snapshotsBefore is the number of snapshots that were installed before the op was
 // proposed.
-func (s *Store) unknownOutcome(why error, on *raft.UnknownOutcomeError, snapshotsBefore uint64) error {
+func (s *MetaStore) unknownOutcome(why error, on *raft.UnknownOutcomeError, snapshotsBefore uint64) error {
 	return &meta.UnknownOutcome{Err: why, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
 		ctx, end, err := s.CutOff.Within(ctx)
 		if err != nil {
@@ -218,7 +219,7 @@ func (s *Store) unknownOutcome(why error, on *raft.UnknownOutcomeError, snapshot
 }
 
 // Released implements vfs.Proposer.
-func (s *Store) Released(ctx context.Context, index uint64) error {
+func (s *MetaStore) Released(ctx context.Context, index uint64) error {
 	if s.Releases.Has(index) {
 		return nil
 	}
@@ -234,7 +235,7 @@ func (s *Store) Released(ctx context.Context, index uint64) error {
 }
 
 // ReleasedUpTo returns when no mount reads a state older than index any more.
-func (s *Store) ReleasedUpTo(ctx context.Context, index uint64) error {
+func (s *MetaStore) ReleasedUpTo(ctx context.Context, index uint64) error {
 	ctx, end, err := s.CutOff.Within(ctx)
 	if err != nil {
 		return err
@@ -248,12 +249,12 @@ func (s *Store) ReleasedUpTo(ctx context.Context, index uint64) error {
 
 // CatchUp returns when everything that was committed before the call is applied here, and the last entry is released.
 // Earlier entries about other objects may still be unreleased.
-func (s *Store) CatchUp(ctx context.Context) error { return s.catchUp(ctx, true) }
+func (s *MetaStore) CatchUp(ctx context.Context) error { return s.catchUp(ctx, true) }
 
 // Barrier is CatchUp without the wait for the release.
-func (s *Store) Barrier(ctx context.Context) error { return s.catchUp(ctx, false) }
+func (s *MetaStore) Barrier(ctx context.Context) error { return s.catchUp(ctx, false) }
 
-func (s *Store) catchUp(ctx context.Context, released bool) error {
+func (s *MetaStore) catchUp(ctx context.Context, released bool) error {
 	ctx, end, err := s.CutOff.Within(ctx)
 	if err != nil {
 		return err
@@ -271,7 +272,7 @@ func (s *Store) catchUp(ctx context.Context, released bool) error {
 }
 
 // Admit implements delegate.Metadata.
-func (s *Store) Admit(op meta.Op) error {
+func (s *MetaStore) Admit(op meta.Op) error {
 	if s.Leaving != nil && renames(op) {
 		if err := s.Leaving(); err != nil {
 			return err
@@ -281,18 +282,18 @@ func (s *Store) Admit(op meta.Op) error {
 }
 
 // renames reports whether op changes names or extended attributes. While this peer is leaving the cluster, it must
-// refuse all changes. Store.Admit refuses these ops, and fs/vfs refuses the other kinds.
+// refuse all changes. MetaStore.Admit refuses these ops, and fs/vfs refuses the other kinds.
 func renames(op meta.Op) bool {
 	e := meta.TraitsOf(op).Effect
 	return e.OfNames() || e == meta.Xattrs
 }
 
 // Newest implements delegate.Metadata.
-func (s *Store) Newest() (kv.Reader, uint64) { return s.Machine.At(0) }
+func (s *MetaStore) Newest() (kv.Reader, uint64) { return s.Machine.At(0) }
 
 // ApplyBatch implements delegate.Metadata. A batch takes effect once, however often and in whatever session it is
 // proposed.
-func (s *Store) ApplyBatch(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
+func (s *MetaStore) ApplyBatch(ctx context.Context, b meta.Batch) (failures []meta.BatchFailure, err error) {
 	body := meta.Encode(b)
 	for {
 		_, raw, err := s.Group.ProposeApplied(ctx, 0, body)
@@ -309,7 +310,7 @@ func (s *Store) ApplyBatch(ctx context.Context, b meta.Batch) (failures []meta.F
 }
 
 // Wait implements delegate.Metadata.
-func (s *Store) Wait(ctx context.Context, done <-chan struct{}) error {
+func (s *MetaStore) Wait(ctx context.Context, done <-chan struct{}) error {
 	ctx, end, err := s.CutOff.Within(ctx)
 	if err != nil {
 		return err
@@ -324,11 +325,11 @@ func (s *Store) Wait(ctx context.Context, done <-chan struct{}) error {
 }
 
 // BelowBytes returns how many bytes lack copies.
-func (s *Store) BelowBytes() int64 { return s.Safety().Below.Bytes() }
+func (s *MetaStore) BelowBytes() int64 { return s.Safety().Below.Bytes() }
 
 // grows refuses an op that takes space permanently while the disks of log and state are nearly full. The rest of the
 // space is for deletes. The block stores refuse file data earlier.
-func (s *Store) grows(op meta.Op) error {
+func (s *MetaStore) grows(op meta.Op) error {
 	if take, is := op.(meta.TakeSnapshot); is && take.Scheduled {
 		return nil // a schedule drops an old snapshot only after it has taken the next
 	}

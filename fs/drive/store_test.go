@@ -16,10 +16,10 @@ import (
 // An op that did not fit into its entry is proposed again. A program that syncs while others write much does not notice
 // that.
 func TestOpIsRepeatedAfterAFullEntry(t *testing.T) {
-	s := &Store{Client: &statelog.Client{CutOff: statelog.NewCutOff(func() bool { return false }),
+	s := &MetaStore{Client: &statelog.Client{CutOff: statelog.NewCutOff(func() bool { return false }),
 		Session: &statelog.Session{}}}
 	tries := 0
-	_, err := s.apply(t.Context(), 0, meta.Trim{Ino: 5}, func(context.Context, []byte) ([]byte, error) {
+	_, err := s.apply(t.Context(), 0, meta.TrimTruncated{Ino: 5}, func(context.Context, []byte) ([]byte, error) {
 		tries++
 		if tries < 3 {
 			return state.EncodeResult(nil, fault.New("apply", fault.Busy, "full")), nil
@@ -33,7 +33,7 @@ func TestOpIsRepeatedAfterAFullEntry(t *testing.T) {
 
 // A caller that is cut off from a pending append learns its outcome as soon as it is known.
 func TestOutcomeOfAnAppend(t *testing.T) {
-	s := &Store{Client: &statelog.Client{CutOff: statelog.NewCutOff(func() bool { return false }),
+	s := &MetaStore{Client: &statelog.Client{CutOff: statelog.NewCutOff(func() bool { return false }),
 		Session: &statelog.Session{}}}
 	var raw []byte
 	var end error
@@ -82,13 +82,13 @@ func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
 // The last space on nearly full disks is for deletes, and for commits of bytes that are already placed.
 func TestNamesAreRefusedFirst(t *testing.T) {
-	s := Store{Client: &statelog.Client{}}
+	s := MetaStore{Client: &statelog.Client{}}
 	ops := []struct {
 		op   meta.Op
 		grow bool
 	}{
 		{meta.Create{}, true}, {meta.Link{}, true}, {meta.SetXattr{}, true}, {meta.RemoveXattr{},
-			false}, {meta.Unlink{}, false}, {meta.Commit{}, false}, {meta.Rename{}, false}, {meta.Reap{}, false},
+			false}, {meta.Unlink{}, false}, {meta.Commit{}, false}, {meta.Rename{}, false}, {meta.ReapOrphans{}, false},
 		{meta.TakeSnapshot{}, true}, {meta.TakeSnapshot{Scheduled: true}, false}, {meta.DropSnapshot{}, false},
 	}
 	for _, o := range ops {

@@ -14,24 +14,24 @@ import (
 	"dfs/net/fault"
 )
 
-// Subscriber passes the changes of each log entry to the mount, to repair and to the list of members. It runs on the
+// LogSubscriber passes the changes of each log entry to the mount, to repair and to the list of members. It runs on the
 // goroutine that applies the log.
-type Subscriber struct {
+type LogSubscriber struct {
 	Log     *slog.Logger
-	Store   *Store
+	Store   *MetaStore
 	Roster  *roster.Roster
 	Members *member.Membership
 	Keys    *crypt.KeyRing
-	Claims  *repair.Claims
+	Claims  *repair.HoldingChecker
 	Mounted *Mount
 
 	entry []meta.Change // the changes of the present entry
 }
 
-var _ state.PrepareSubscriber = (*Subscriber)(nil)
+var _ state.PrepareSubscriber = (*LogSubscriber)(nil)
 
 // Applied implements state.Subscriber.
-func (f *Subscriber) Applied(e state.AppliedEntry) {
+func (f *LogSubscriber) Applied(e state.AppliedEntry) {
 	f.Prepared(e)
 	f.Store.Forecast.Applied(e)
 
@@ -60,7 +60,7 @@ func (f *Subscriber) Applied(e state.AppliedEntry) {
 }
 
 // Prepared implements state.PrepareSubscriber.
-func (f *Subscriber) Prepared(e state.AppliedEntry) {
+func (f *LogSubscriber) Prepared(e state.AppliedEntry) {
 	f.entry = f.entry[:0]
 	if e.ShowsEarlier {
 		f.entry = append(f.entry, meta.Change{Index: e.Index, ShowsEarlier: true})
@@ -76,10 +76,10 @@ func (f *Subscriber) Prepared(e state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber. The group calls reset instead.
-func (*Subscriber) Reset(uint64) {}
+func (*LogSubscriber) Reset(uint64) {}
 
 // OnApplied is called after each entry, in order, also after entries without proposals.
-func (f *Subscriber) OnApplied(index uint64) {
+func (f *LogSubscriber) OnApplied(index uint64) {
 	cs := f.entry
 	f.entry = f.entry[:0]
 	if len(cs) == 0 {
@@ -96,13 +96,13 @@ func (f *Subscriber) OnApplied(index uint64) {
 }
 
 // OnPrepared is called after the next entry was prepared.
-func (f *Subscriber) OnPrepared(id uint64) {
+func (f *LogSubscriber) OnPrepared(id uint64) {
 	f.Mounted.Driver.Prepared(id, f.entry...)
 	f.entry = f.entry[:0]
 }
 
 // OnReset is called after a snapshot was installed.
-func (f *Subscriber) OnReset(index uint64) {
+func (f *LogSubscriber) OnReset(index uint64) {
 	f.entry = nil
 	f.Store.Session.Snapshots.Add(1)
 	f.Keys.Changed()

@@ -9,7 +9,7 @@ import (
 )
 
 // Trash returns the state of the trash; zero while it cannot be read.
-func (s *Store) Trash() meta.Trash {
+func (s *MetaStore) Trash() meta.TrashState {
 	v := s.Image(0)
 	defer v.Close()
 	t, err := v.Trash()
@@ -20,14 +20,14 @@ func (s *Store) Trash() meta.Trash {
 }
 
 // SpaceWithoutTrash returns the space of the members under a layout. The trash counts as free.
-func (s *Store) SpaceWithoutTrash(members cluster.View, w placement.Layout) placement.DriveSpace {
+func (s *MetaStore) SpaceWithoutTrash(members cluster.View, w placement.Layout) placement.DriveSpace {
 	v := s.Image(0)
 	defer v.Close()
 	return placement.SpaceOf(s.TrashSize.AsFree(members, v), w)
 }
 
 // shownSpace is like SpaceWithoutTrash, but shows a removal at once, before the peers report it.
-func (s *Store) shownSpace(ctx context.Context, members cluster.View, w placement.Layout) placement.DriveSpace {
+func (s *MetaStore) shownSpace(ctx context.Context, members cluster.View, w placement.Layout) placement.DriveSpace {
 	v := s.Image(0)
 	defer v.Close()
 	members, _ = s.Forecast.Members(members, v)
@@ -35,7 +35,7 @@ func (s *Store) shownSpace(ctx context.Context, members cluster.View, w placemen
 }
 
 // roomIsComing reports whether deletions are under way, after which the members have room for a write.
-func (s *Store) roomIsComing(members cluster.View, w placement.Layout, bytes int64) bool {
+func (s *MetaStore) roomIsComing(members cluster.View, w placement.Layout, bytes int64) bool {
 	v := s.Image(0)
 	defer v.Close()
 	members, freeing := s.Forecast.Members(members, v)
@@ -43,7 +43,7 @@ func (s *Store) roomIsComing(members cluster.View, w placement.Layout, bytes int
 }
 
 // BeginTrash gives a new drive its rule for the trash. With keep 0 it has none, like a drive that was updated.
-func (s *Store) BeginTrash(ctx context.Context, keep meta.Keep) (err error) {
+func (s *MetaStore) BeginTrash(ctx context.Context, keep meta.TrashRetention) (err error) {
 	if keep > 0 {
 		_, err = s.Apply(ctx, meta.SetTrash{Dir: meta.Root, Keep: keep})
 	}

@@ -91,7 +91,7 @@ func NameFiles(paths []string, all int) string {
 
 // Unsent counts the changes and closed files in this peer's journals that were never logged. If they cannot be counted,
 // the result is Unknown.
-func (d *Mount) Unsent() delegate.Unsent {
+func (d *Mount) Unsent() delegate.UnsentCounts {
 	u, err := d.countUnsent()
 	if err != nil {
 		d.Log.Warn("cannot count the unsent changes in the journal", "err", err)
@@ -109,7 +109,7 @@ func (d *Mount) UnsentInMemory() bool {
 	return bytes > 0 || len(atRisk) > 0 || d.Delegations.Status().Queue > 0 || len(d.FS.Uncopied()) > 0
 }
 
-func (d *Mount) countUnsent() (u delegate.Unsent, err error) {
+func (d *Mount) countUnsent() (u delegate.UnsentCounts, err error) {
 	dir := d.Data.At("journal")
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return u, nil // there was never a mount

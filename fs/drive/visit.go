@@ -29,14 +29,14 @@ func (d *Mount) Visit(ctx context.Context, fn func(context.Context, *vfs.FS) err
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(errVisitOver)
 
-	v := &visit{Store: d.Store, life: ctx, recalls: d.Recalls}
+	v := &visitStore{MetaStore: d.Store, life: ctx, recalls: d.Recalls}
 	o := d.files
 	o.Session = d.Store.Session.ID.Load()
 	o.Proposer = v
 	o.DirtyBytes = visitBytes
 	o.FileBytes = visitBytes
 	o.AheadBytes = visitBytes
-	o.Carrier = Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
+	o.Carrier = LogCarrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
 	o.CutOff = func() error { return context.Cause(ctx) }
 	files := vfs.New(v, &d.Blocks.Blocks, v, o)
 	running.Go(func() { end(files.Run(ctx)) })
@@ -72,19 +72,21 @@ func (d *Mount) watchVisit(ctx context.Context, session uint64) error {
 	return nil
 }
 
-// visit is the metadata of a Visit. No kernel caches its answers, so it reads the newest state.
-type visit struct {
-	*Store
+// visitStore is the metadata of a Visit. No kernel caches its answers, so it reads the newest state.
+type visitStore struct {
+	*MetaStore
 	life    context.Context
-	recalls *Recalls
+	recalls *Recaller
 }
 
 var (
-	_ vfs.Coherence = (*visit)(nil)
-	_ vfs.Proposer  = (*visit)(nil)
+	_ vfs.Coherence = (*visitStore)(nil)
+	_ vfs.Proposer  = (*visitStore)(nil)
 )
 
-func (v *visit) Read(_ context.Context, _ coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (v *visitStore) Read(
+	_ context.Context, _ coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	now, err := v.NewestImage()
 	if err != nil {
 		return 0, err
@@ -93,38 +95,38 @@ func (v *visit) Read(_ context.Context, _ coherence.Object, fn func(meta.View) e
 	return 0, fn(now)
 }
 
-func (*visit) Hold(bool, ...meta.Ino) (end func()) { return func() {} }
-func (*visit) Clean(coherence.Object) bool         { return true }
-func (*visit) InvalidateAttrs(meta.Ino)            {}
-func (*visit) Lease() uint64                       { return 0 }
-func (*visit) AwaitFresh(context.Context) error    { return nil }
-func (*visit) Wake(context.Context)                {}
+func (*visitStore) Hold(bool, ...meta.Ino) (end func()) { return func() {} }
+func (*visitStore) Clean(coherence.CachedObject) bool   { return true }
+func (*visitStore) InvalidateAttrs(meta.Ino)            {}
+func (*visitStore) Lease() uint64                       { return 0 }
+func (*visitStore) AwaitFresh(context.Context) error    { return nil }
+func (*visitStore) Wake(context.Context)                {}
 
 // Level implements level.Source.
-func (v *visit) Level() uint32 { return v.Machine.Level() }
+func (v *visitStore) Level() uint32 { return v.Machine.Level() }
 
-func (v *visit) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return v.propose(ctx, op, v.Store.Apply)
+func (v *visitStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return v.propose(ctx, op, v.MetaStore.Apply)
 }
 
-func (v *visit) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (v *visitStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return v.ApplyUnder(ctx, 0, op)
 }
 
-func (v *visit) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
+func (v *visitStore) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	return v.propose(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
-		return v.Store.ApplyUnder(ctx, session, op)
+		return v.MetaStore.ApplyUnder(ctx, session, op)
 	})
 }
 
-func (v *visit) Released(ctx context.Context, index uint64) error {
+func (v *visitStore) Released(ctx context.Context, index uint64) error {
 	ctx, cancel := v.within(ctx)
 	defer cancel()
-	return v.Store.Released(ctx, index)
+	return v.MetaStore.Released(ctx, index)
 }
 
 // within returns a context that also ends with the visit. Flushes in the background bring contexts of their own.
-func (v *visit) within(ctx context.Context) (context.Context, context.CancelFunc) {
+func (v *visitStore) within(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(v.life, cancel)
 	return ctx, func() {
@@ -134,7 +136,7 @@ func (v *visit) within(ctx context.Context) (context.Context, context.CancelFunc
 }
 
 // propose repeats op while a mount has the delegation of one of its inodes.
-func (v *visit) propose(
+func (v *visitStore) propose(
 	ctx context.Context, op meta.Op, apply func(context.Context, meta.Op) (meta.Result, error),
 ) (meta.Result, error) {
 	ctx, cancel := v.within(ctx)
@@ -156,7 +158,7 @@ func (v *visit) propose(
 }
 
 // delegated returns the inodes of op that are delegated.
-func (v *visit) delegated(op meta.Op) (all []meta.Inode) {
+func (v *visitStore) delegated(op meta.Op) (all []meta.Inode) {
 	now := v.Image(0)
 	defer now.Close()
 	note := func(st meta.Inode, err error) {

@@ -12,12 +12,12 @@ import (
 	"dfs/net/cluster"
 )
 
-// Pins tells which files are pinned. See pin.Set.
-type Pins interface {
+// PinSet tells which files are pinned. See pin.Set.
+type PinSet interface {
 	Covers(view func() (meta.View, error), ino meta.Ino) (covered, fits bool)
 }
 
-// Write implements vfs.Blocks.
+// Write implements vfs.BlockPool.
 func (b *MountBlocks) Write(
 	ctx context.Context, p []byte, n blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) (stored []extent.Extent, err error) {
@@ -29,7 +29,7 @@ func (b *MountBlocks) Write(
 	return stored, err
 }
 
-// WriteAll implements vfs.Blocks.
+// WriteAll implements vfs.BlockPool.
 func (b *MountBlocks) WriteAll(
 	ctx context.Context, p [][]byte, n []blockstore.ExtentOwner, w placement.Layout,
 ) (stored [][]extent.Extent, err error) {
@@ -43,7 +43,7 @@ func (b *MountBlocks) WriteAll(
 	return stored, err
 }
 
-// Sync implements vfs.Blocks.
+// Sync implements vfs.BlockPool.
 func (b *MountBlocks) Sync(
 	ctx context.Context, at []placement.Location, patient bool,
 ) (failed []cluster.PeerID, err error) {
@@ -75,17 +75,17 @@ func (b *MountBlocks) cachePinned(ctx context.Context, p []byte, n blockstore.Ex
 
 // mountCarrier caches logged extents too, because the state drops them as soon as their peers have stored them.
 type mountCarrier struct {
-	Carrier
+	LogCarrier
 	blocks *MountBlocks
 }
 
-var _ vfs.Carrier = mountCarrier{}
+var _ vfs.LogCarrier = mountCarrier{}
 
-// Seal implements vfs.Carrier.
+// Seal implements vfs.LogCarrier.
 func (c mountCarrier) Seal(
 	data []byte, note blockstore.ExtentOwner, w placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
-	x, e := c.Carrier.Seal(data, note, w)
+	x, e := c.LogCarrier.Seal(data, note, w)
 	if x != nil {
 		c.blocks.cachePinned(context.Background(), data, note, []extent.Extent{e})
 	}

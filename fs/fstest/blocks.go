@@ -33,14 +33,14 @@ type Blocks struct {
 	reads    int
 }
 
-var _ vfs.Blocks = (*Blocks)(nil)
+var _ vfs.BlockPool = (*Blocks)(nil)
 
 // NewBlocks returns an empty data plane. Its peer is the first member of a metatest.Local.
 func NewBlocks() *Blocks {
 	return &Blocks{Peer: statetest.Member(0).ID, extents: map[blockstore.ID][]byte{}}
 }
 
-// Write implements vfs.Blocks.
+// Write implements vfs.BlockPool.
 func (b *Blocks) Write(
 	ctx context.Context, data []byte, _ blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent, error) {
@@ -86,7 +86,7 @@ func (b *Blocks) Write(
 	return out, nil
 }
 
-// WriteAll implements vfs.Blocks.
+// WriteAll implements vfs.BlockPool.
 func (b *Blocks) WriteAll(
 	ctx context.Context, data [][]byte, notes []blockstore.ExtentOwner, w placement.Layout,
 ) (all [][]extent.Extent, err error) {
@@ -103,7 +103,7 @@ func (b *Blocks) WriteAll(
 	return all, nil
 }
 
-// Read implements vfs.Blocks.
+// Read implements vfs.BlockPool.
 func (b *Blocks) Read(_ context.Context, s blockstore.Span, _ placement.Location, p []byte) error {
 	if b.OnRead != nil {
 		if err := b.OnRead(s); err != nil {
@@ -123,14 +123,15 @@ func (b *Blocks) Read(_ context.Context, s blockstore.Span, _ placement.Location
 	return nil
 }
 
-// Discard implements vfs.Blocks. It deletes the extent at once, so that a test notices if the extent is still needed.
+// Discard implements vfs.BlockPool. It deletes the extent at once, so that a test notices if the extent is still
+// needed.
 func (b *Blocks) Discard(s blockstore.Span, _ blockstore.ExtentOwner, _ []cluster.PeerID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.extents, s.Extent)
 }
 
-// Sync implements vfs.Blocks.
+// Sync implements vfs.BlockPool.
 func (b *Blocks) Sync(_ context.Context, at []placement.Location, _ bool) ([]cluster.PeerID, error) {
 	if b.OnSync != nil {
 		b.OnSync(at)
@@ -159,14 +160,14 @@ func (b *Blocks) Restart() {
 	b.cuts++
 }
 
-// Moment implements vfs.Blocks.
+// Moment implements vfs.BlockPool.
 func (b *Blocks) Moment() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.cuts + 1
 }
 
-// StartedSince implements vfs.Blocks.
+// StartedSince implements vfs.BlockPool.
 func (b *Blocks) StartedSince(_ cluster.PeerID, moment uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

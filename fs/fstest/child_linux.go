@@ -46,8 +46,8 @@ func Child() {
 	os.Exit(0)
 }
 
-// verdict is the child's result of a case.
-type verdict struct{ Failed string }
+// caseResult is the child's result of a case.
+type caseResult struct{ Failed string }
 
 func serveCases(root string, in io.Reader, out io.Writer) error {
 	runtime.LockOSThread()
@@ -68,7 +68,7 @@ func serveCases(root string, in io.Reader, out io.Writer) error {
 		} else if err != nil {
 			return err
 		}
-		var v verdict
+		var v caseResult
 		if err := playIn(filepath.Join(root, fmt.Sprint("case", i)), all[i]); err != nil {
 			v.Failed = err.Error()
 		}
@@ -88,8 +88,8 @@ func playIn(dir string, s Script) error {
 		return err
 	}
 
-	p := &player{as: credentials, more: kernelVerbs}
-	p.calls = kernel{p}
+	p := &scriptRunner{as: credentials, more: kernelVerbs}
+	p.systemCalls = kernelCalls{p}
 	defer func() {
 		_ = unlimited()
 		for _, m := range p.maps {
@@ -104,7 +104,7 @@ func playIn(dir string, s Script) error {
 // omits cases with an exception for place, and cases for which a function of except returns a reason. Without root it
 // skips cases that need another user.
 func RunDir(t *testing.T, place, root string, except ...func(name string) (why string)) {
-	c := &child{root: root}
+	c := &childProcess{root: root}
 	defer c.end()
 	for i, s := range scripts(t) {
 		excepts := func(why func(string) string) bool { return why(s.Name) != "" }
@@ -130,8 +130,8 @@ func caseWait() time.Duration {
 	return 5 * time.Minute // the race detector on a busy machine needs more than one
 }
 
-// child is the process that runs the cases.
-type child struct {
+// childProcess is the process that runs the cases.
+type childProcess struct {
 	root  string
 	cmd   *exec.Cmd // nil if there is none
 	ask   io.WriteCloser
@@ -139,7 +139,7 @@ type child struct {
 }
 
 // play runs case i in the child.
-func (c *child) play(t *testing.T, i int) error {
+func (c *childProcess) play(t *testing.T, i int) error {
 	if c.cmd == nil {
 		if err := c.start(); err != nil {
 			return err
@@ -155,7 +155,7 @@ func (c *child) play(t *testing.T, i int) error {
 	defer wait.Stop()
 	select {
 	case line, there := <-c.lines:
-		var v verdict
+		var v caseResult
 		if !there {
 			c.end()
 			return fmt.Errorf("the child process died")
@@ -174,7 +174,7 @@ func (c *child) play(t *testing.T, i int) error {
 	}
 }
 
-func (c *child) start() error {
+func (c *childProcess) start() error {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), childVar+"="+c.root)
 	cmd.Stderr = os.Stderr
@@ -205,7 +205,7 @@ func (c *child) start() error {
 }
 
 // end ends the child. play starts another one if necessary.
-func (c *child) end() {
+func (c *childProcess) end() {
 	if c.cmd == nil {
 		return
 	}

@@ -9,9 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-// Copier is an open file of a Tree that can be copied without passing its bytes through the program.
-type Copier interface {
-	Sparse
+// CopyableFile is an open file of a Tree that can be copied without passing its bytes through the program.
+type CopyableFile interface {
+	SparseFile
 	// CopyTo is copy_file_range(2): it copies n bytes from the offset "off" to the offset "at" of dst. It may copy
 	// fewer, and copies none at the end.
 	CopyTo(dst File, off, at, n int64) (int64, error)
@@ -32,9 +32,9 @@ func RunCopies(t *testing.T, open func(t *testing.T) Tree) {
 	}
 }
 
-func copier(t *testing.T, fs Tree, path string, f Flags) Copier {
+func copier(t *testing.T, fs Tree, path string, f Flags) CopyableFile {
 	t.Helper()
-	x, can := sparse(t, fs, path, f).(Copier)
+	x, can := sparse(t, fs, path, f).(CopyableFile)
 	if !can {
 		t.Fatalf("%s cannot be copied from", path)
 	}
@@ -42,7 +42,7 @@ func copier(t *testing.T, fs Tree, path string, f Flags) Copier {
 }
 
 // copyAll copies a range with as many calls as necessary, as programs do. It returns the number of copied bytes.
-func copyAll(src Copier, dst File, off, at, n int64) (int64, error) {
+func copyAll(src CopyableFile, dst File, off, at, n int64) (int64, error) {
 	for done := int64(0); ; {
 		k, err := src.CopyTo(dst, off+done, at+done, n-done)
 		done += k
@@ -201,7 +201,7 @@ func testBadCopies(t *testing.T, fs Tree) {
 func testModelCopies(t *testing.T, fs Tree) {
 	r := newRand(t)
 	const files = 3
-	var f [files]Copier
+	var f [files]CopyableFile
 	var model [files][]byte
 	for i := range f {
 		f[i] = copier(t, fs, string(rune('a'+i)), Fresh)

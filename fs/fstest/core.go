@@ -18,13 +18,13 @@ import (
 func RunCore(t *testing.T, fs *vfs.FS) {
 	for i, s := range scripts(t) {
 		dir := fmt.Sprint("case", i)
-		p := &player{calls: core{paths{fs}, dir}}
+		p := &scriptRunner{systemCalls: vfsCalls{vfsTree{fs}, dir}}
 		if !s.holds("core") || p.lacks(s) != "" ||
-			slices.ContainsFunc(s.steps, func(st step) bool { return st.as != nil }) {
+			slices.ContainsFunc(s.steps, func(st scriptStep) bool { return st.as != nil }) {
 			continue
 		}
 		t.Run(s.Name, func(t *testing.T) {
-			ok(t, "mkdir", paths{fs}.Mkdir(dir))
+			ok(t, "mkdir", vfsTree{fs}.Mkdir(dir))
 			if err := p.play(s); err != nil {
 				t.Fatal(err)
 			}
@@ -32,26 +32,26 @@ func RunCore(t *testing.T, fs *vfs.FS) {
 	}
 }
 
-// core makes the calls on a vfs.FS. It behaves like a kernel that caches nothing and permits everything. It does not
-// follow symbolic links.
-type core struct {
-	paths
+// vfsCalls makes the calls on a vfs.FS. It behaves like a kernel that caches nothing and permits everything. It does
+// not follow symbolic links.
+type vfsCalls struct {
+	vfsTree
 	dir string // directory at which paths begin
 }
 
-var _ calls = core{}
+var _ systemCalls = vfsCalls{}
 
-func (c core) at(p string) string { return path.Join(c.dir, p) }
+func (c vfsCalls) at(p string) string { return path.Join(c.dir, p) }
 
 // typeNames are the names of types in scripts.
-var typeNames = map[meta.Type]string{
+var typeNames = map[meta.InodeType]string{
 	meta.File: "file", meta.Dir: "dir", meta.Symlink: "link", meta.Fifo: "fifo", meta.Socket: "socket",
 	meta.CharDev: "char", meta.BlockDev: "block",
 }
 
-func (c core) open(p string, flags []string, mode uint32) (file, error) {
+func (c vfsCalls) open(p string, flags []string, mode uint32) (openFile, error) {
 	has := func(f string) bool { return slices.Contains(flags, f) }
-	m := vfs.Mode{
+	m := vfs.OpenMode{
 		Read: !has("wronly"), Write: has("wronly") || has("rdwr"), Append: has("append"),
 		Trunc: has("trunc"), Excl: has("excl"),
 		Sync: has("sync") || has("dsync"),
@@ -82,11 +82,11 @@ func (c core) open(p string, flags []string, mode uint32) (file, error) {
 	return c.file(o, st.Ino, m), err
 }
 
-func (c core) file(o vfs.Opened, ino meta.Ino, m vfs.Mode) file {
+func (c vfsCalls) file(o vfs.OpenResult, ino meta.Ino, m vfs.OpenMode) openFile {
 	return &coreFile{pathFile: pathFile{c.fs, o.Handle, ino, m.Append}}
 }
 
-func (c core) mkdir(p string, mode uint32) error {
+func (c vfsCalls) mkdir(p string, mode uint32) error {
 	dir, name, err := c.parent(c.at(p))
 	if err == nil {
 		_, err = c.fs.Mkdir(ctx, vfs.Caller{}, dir, name, mode, nil)
@@ -94,7 +94,7 @@ func (c core) mkdir(p string, mode uint32) error {
 	return err
 }
 
-func (c core) mknod(p, kind string, mode, dev uint32) error {
+func (c vfsCalls) mknod(p, kind string, mode, dev uint32) error {
 	dir, name, err := c.parent(c.at(p))
 	if err != nil {
 		return err
@@ -108,24 +108,24 @@ func (c core) mknod(p, kind string, mode, dev uint32) error {
 	return errUsage("type %s", kind)
 }
 
-func (c core) link(old, p string) error          { return c.Link(c.at(old), c.at(p)) }
-func (c core) symlink(target, p string) error    { return c.Symlink(target, c.at(p)) }
-func (c core) readlink(p string) (string, error) { return c.Readlink(c.at(p)) }
-func (c core) unlink(p string) error             { return c.Remove(c.at(p)) }
-func (c core) rmdir(p string) error              { return c.Rmdir(c.at(p)) }
-func (c core) list(p string) ([]string, error)   { return c.List(c.at(p)) }
-func (c core) truncate(p string, size int64) error {
+func (c vfsCalls) link(old, p string) error          { return c.Link(c.at(old), c.at(p)) }
+func (c vfsCalls) symlink(target, p string) error    { return c.Symlink(target, c.at(p)) }
+func (c vfsCalls) readlink(p string) (string, error) { return c.Readlink(c.at(p)) }
+func (c vfsCalls) unlink(p string) error             { return c.Remove(c.at(p)) }
+func (c vfsCalls) rmdir(p string) error              { return c.Rmdir(c.at(p)) }
+func (c vfsCalls) list(p string) ([]string, error)   { return c.List(c.at(p)) }
+func (c vfsCalls) truncate(p string, size int64) error {
 	return c.setNow(p, meta.SetAttr{Mask: meta.SetSize, Size: size})
 }
-func (c core) chmod(p string, mode uint32) error {
+func (c vfsCalls) chmod(p string, mode uint32) error {
 	return c.setNow(p, meta.SetAttr{Mask: meta.SetMode, Mode: mode})
 }
-func (c core) setNow(p string, s meta.SetAttr) error {
+func (c vfsCalls) setNow(p string, s meta.SetAttr) error {
 	s.Time = meta.Time(time.Now().UnixNano())
 	return c.set(c.at(p), s)
 }
 
-func (c core) rename(old, p string, flags []string) error {
+func (c vfsCalls) rename(old, p string, flags []string) error {
 	from, oldName, err := c.parent(c.at(old))
 	if err != nil {
 		return err
@@ -144,7 +144,7 @@ func (c core) rename(old, p string, flags []string) error {
 	return c.fs.Rename(ctx, from, oldName, to, name, bits)
 }
 
-func (c core) chown(p string, uid, gid int64) error {
+func (c vfsCalls) chown(p string, uid, gid int64) error {
 	var s meta.SetAttr
 	if uid >= 0 {
 		s.Mask = s.Mask | meta.SetUID
@@ -157,10 +157,10 @@ func (c core) chown(p string, uid, gid int64) error {
 	return c.setNow(p, s)
 }
 
-func (c core) utimens(p string, atime, mtime stamp) error {
+func (c vfsCalls) utimens(p string, atime, mtime timeArg) error {
 	now := time.Now()
 	var s meta.SetAttr
-	set := func(x stamp, bit uint32, at *meta.Time) {
+	set := func(x timeArg, bit uint32, at *meta.Time) {
 		if x.now {
 			x.at = now
 		}
@@ -175,14 +175,14 @@ func (c core) utimens(p string, atime, mtime stamp) error {
 	return c.set(c.at(p), s)
 }
 
-func (c core) stat(p string, _ bool) (attrs, error) {
+func (c vfsCalls) stat(p string, _ bool) (statResult, error) {
 	st, err := c.walk(c.at(p))
 	return attrsOf(st), err
 }
 
-func attrsOf(st meta.Inode) attrs {
+func attrsOf(st meta.Inode) statResult {
 	at := func(t meta.Time) time.Time { return time.Unix(0, int64(t)) }
-	return attrs{
+	return statResult{
 		kind: typeNames[st.Type], mode: st.Mode, nlink: uint64(st.Nlink), uid: st.UID, gid: st.GID,
 		rdev: uint64(st.Rdev), size: st.Size,
 		blocks: st.Blocks, ino: uint64(st.Ino), atime: at(st.Atime), mtime: at(st.Mtime),
@@ -190,7 +190,7 @@ func attrsOf(st meta.Inode) attrs {
 	}
 }
 
-func (c core) tick(after time.Time) {
+func (c vfsCalls) tick(after time.Time) {
 	for !time.Now().After(after) {
 	}
 }
@@ -221,7 +221,7 @@ func (f *coreFile) truncate(size int64) error {
 	return err
 }
 
-func (f *coreFile) stat() (attrs, error) {
+func (f *coreFile) stat() (statResult, error) {
 	a, err := f.fs.Getattr(ctx, f.ino)
 	return attrsOf(a.Inode), err
 }

@@ -26,7 +26,7 @@ type Drive struct {
 	Blocks *Blocks
 
 	t      testing.TB
-	mounts mounts
+	mounts mountTable
 }
 
 // Me is the user who runs the tests; root on Windows. Me owns new drives and the files that Paths creates, so that a
@@ -40,7 +40,7 @@ var LostFound = fmt.Sprint("lost+found-", Me.UID)
 // o.CloneMin, so that copies of small files share blocks, too.
 func NewDrive(t testing.TB, o vfs.Options) *Drive {
 	t.Helper()
-	m, err := metatest.NewLocal(recent{mem.New()}, metatest.LocalOptions{Peers: 2, UID: Me.UID, GID: Me.GID})
+	m, err := metatest.NewLocal(pruningStore{mem.New()}, metatest.LocalOptions{Peers: 2, UID: Me.UID, GID: Me.GID})
 	d := &Drive{Meta: m, Blocks: NewBlocks(), t: t}
 	d.must(err)
 	_, err = m.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
@@ -61,16 +61,16 @@ func (d *Drive) Join(o vfs.Options) *vfs.FS {
 
 // Remount replaces FS, and returns the new one. It runs on a test's stand-ins, which wrap Meta and Blocks. The old one
 // must not be used any more.
-func (d *Drive) Remount(s meta.Store, b vfs.Blocks, c vfs.Coherence, o vfs.Options) *vfs.FS {
+func (d *Drive) Remount(s meta.Store, b vfs.BlockPool, c vfs.Coherence, o vfs.Options) *vfs.FS {
 	d.t.Helper()
 	ctx := context.Background()
 	session := d.Meta.Session()
 	d.FS.FlushAll(ctx)
 	old, _ := d.mounts.Load(session)
-	old.(*mounted).stop()
+	old.(*sessionMount).stop()
 	_, err := d.Meta.Apply(ctx, meta.EndDelegation{Session: session})
 	d.must(err)
-	d.must(old.(*mounted).delegations.End(ctx))
+	d.must(old.(*sessionMount).delegations.End(ctx))
 	d.FS = d.mount(localLog{Store: s, local: d.Meta}, b, c, o)
 	return d.FS
 }
@@ -82,7 +82,7 @@ func (d *Drive) Bare(o vfs.Options) *vfs.FS {
 }
 
 // BareOn is like Bare, but runs on a test's stand-ins, which see every op.
-func (d *Drive) BareOn(s meta.Store, b vfs.Blocks, c vfs.Coherence, o vfs.Options) *vfs.FS {
+func (d *Drive) BareOn(s meta.Store, b vfs.BlockPool, c vfs.Coherence, o vfs.Options) *vfs.FS {
 	o.Session = cmp.Or(o.Session, d.Meta.Session())
 	if o.Recall == nil {
 		o.Recall = d.mounts.recall
@@ -97,13 +97,13 @@ func (d *Drive) must(err error) {
 	}
 }
 
-// recent is a store that drops old versions, as a daemon does. Those of a million changes would take over 10 GB.
-type recent struct{ *mem.Store }
+// pruningStore is a store that drops old versions, as a daemon does. Those of a million changes would take over 10 GB.
+type pruningStore struct{ *mem.Store }
 
-func (r recent) Begin(version uint64) kv.Txn {
+func (s pruningStore) Begin(version uint64) kv.Txn {
 	const kept = 4096
 	if version > 0 && version%kept == 0 {
-		r.SetFloor(version - kept)
+		s.SetFloor(version - kept)
 	}
-	return r.Store.Begin(version)
+	return s.Store.Begin(version)
 }

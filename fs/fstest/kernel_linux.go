@@ -13,14 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kernel makes the calls in a directory of this machine. They are plain system calls, relative to the working
+// kernelCalls makes the calls in a directory of this machine. They are plain system calls, relative to the working
 // directory. Only one locked thread may use it, because it changes that thread's credentials and working directory.
-type kernel struct{ p *player }
+type kernelCalls struct{ p *scriptRunner }
 
-var _ calls = kernel{}
+var _ systemCalls = kernelCalls{}
 
 // at splits a path. For @NAME/rel it returns the open directory NAME and rel.
-func (k kernel) at(path string) (dir int, rel string) {
+func (k kernelCalls) at(path string) (dir int, rel string) {
 	if !strings.HasPrefix(path, "@") {
 		return unix.AT_FDCWD, path
 	}
@@ -30,7 +30,7 @@ func (k kernel) at(path string) (dir int, rel string) {
 
 // fd returns the descriptor with a name in the script. For a closed one it returns -1, and the kernel reports the
 // error.
-func (k kernel) fd(name string) int {
+func (k kernelCalls) fd(name string) int {
 	if f, ok := k.p.files[name].(*descriptor); ok {
 		return f.fd
 	}
@@ -68,7 +68,7 @@ func bits(of map[string]int, names []string) (sum int) {
 	return sum
 }
 
-func (k kernel) open(path string, flags []string, mode uint32) (file, error) {
+func (k kernelCalls) open(path string, flags []string, mode uint32) (openFile, error) {
 	dir, rel := k.at(path)
 	return opened(again(func() (int, error) {
 		return unix.Openat(dir, rel, bits(openFlags, flags)|unix.O_CLOEXEC, mode)
@@ -84,14 +84,14 @@ func again[T any](call func() (T, error)) (v T, err error) {
 	}
 }
 
-func opened(fd int, err error) (file, error) {
+func opened(fd int, err error) (openFile, error) {
 	if err != nil {
 		return nil, err
 	}
 	return &descriptor{fd: fd}, nil
 }
 
-func (k kernel) mkdir(path string, mode uint32) error {
+func (k kernelCalls) mkdir(path string, mode uint32) error {
 	dir, rel := k.at(path)
 	return unix.Mkdirat(dir, rel, mode)
 }
@@ -103,35 +103,35 @@ var formats = map[string]uint32{
 	"none": 0, "wrong": unix.S_IFMT,
 }
 
-func (k kernel) mknod(path, kind string, mode, dev uint32) error {
+func (k kernelCalls) mknod(path, kind string, mode, dev uint32) error {
 	dir, rel := k.at(path)
 	return unix.Mknodat(dir, rel, formats[kind]|mode, int(dev))
 }
 
-func (k kernel) link(old, path string) error {
+func (k kernelCalls) link(old, path string) error {
 	from, oldRel := k.at(old)
 	to, rel := k.at(path)
 	return unix.Linkat(from, oldRel, to, rel, empty(from, oldRel))
 }
 
-func (k kernel) symlink(target, path string) error {
+func (k kernelCalls) symlink(target, path string) error {
 	dir, rel := k.at(path)
 	return unix.Symlinkat(target, dir, rel)
 }
 
-func (k kernel) readlink(path string) (string, error) {
+func (k kernelCalls) readlink(path string) (string, error) {
 	dir, rel := k.at(path)
 	b := make([]byte, 8192)
 	n, err := unix.Readlinkat(dir, rel, b)
 	return string(b[:max(n, 0)]), err
 }
 
-func (k kernel) unlink(path string) error {
+func (k kernelCalls) unlink(path string) error {
 	dir, rel := k.at(path)
 	return unix.Unlinkat(dir, rel, 0)
 }
 
-func (k kernel) rmdir(path string) error {
+func (k kernelCalls) rmdir(path string) error {
 	dir, rel := k.at(path)
 	return unix.Unlinkat(dir, rel, unix.AT_REMOVEDIR)
 }
@@ -141,30 +141,30 @@ var renameFlags = map[string]int{
 	"unknown": 1 << 7,
 }
 
-func (k kernel) rename(old, path string, flags []string) error {
+func (k kernelCalls) rename(old, path string, flags []string) error {
 	from, oldRel := k.at(old)
 	to, rel := k.at(path)
 	return unix.Renameat2(from, oldRel, to, rel, uint(bits(renameFlags, flags)))
 }
 
-func (k kernel) truncate(path string, size int64) error {
+func (k kernelCalls) truncate(path string, size int64) error {
 	_, err := again(func() (int, error) { return 0, unix.Truncate(path, size) })
 	return err
 }
 
-func (k kernel) chmod(path string, mode uint32) error {
+func (k kernelCalls) chmod(path string, mode uint32) error {
 	dir, rel := k.at(path)
 	return unix.Fchmodat(dir, rel, mode, 0)
 }
 
-func (k kernel) chown(path string, uid, gid int64) error { return k.chownat(path, uid, gid, 0) }
+func (k kernelCalls) chown(path string, uid, gid int64) error { return k.chownat(path, uid, gid, 0) }
 
-func (k kernel) chownat(path string, uid, gid int64, flags int) error {
+func (k kernelCalls) chownat(path string, uid, gid int64, flags int) error {
 	dir, rel := k.at(path)
 	return unix.Fchownat(dir, rel, int(uid), int(gid), flags|empty(dir, rel))
 }
 
-func timespec(s stamp) unix.Timespec {
+func timespec(s timeArg) unix.Timespec {
 	switch {
 	case s.now:
 		return unix.Timespec{Nsec: unix.UTIME_NOW}
@@ -174,16 +174,16 @@ func timespec(s stamp) unix.Timespec {
 	return unix.Timespec{Sec: s.at.Unix(), Nsec: int64(s.at.Nanosecond())}
 }
 
-func (k kernel) utimens(path string, atime, mtime stamp) error {
+func (k kernelCalls) utimens(path string, atime, mtime timeArg) error {
 	return k.utimensat(path, atime, mtime, 0)
 }
 
-func (k kernel) utimensat(path string, atime, mtime stamp, flags int) error {
+func (k kernelCalls) utimensat(path string, atime, mtime timeArg, flags int) error {
 	dir, rel := k.at(path)
 	return unix.UtimesNanoAt(dir, rel, []unix.Timespec{timespec(atime), timespec(mtime)}, flags)
 }
 
-func (k kernel) stat(path string, follow bool) (attrs, error) {
+func (k kernelCalls) stat(path string, follow bool) (statResult, error) {
 	flags := 0
 	if !follow {
 		flags = unix.AT_SYMLINK_NOFOLLOW
@@ -192,16 +192,16 @@ func (k kernel) stat(path string, follow bool) (attrs, error) {
 	return statx(dir, rel, flags)
 }
 
-func statx(dir int, rel string, flags int) (attrs, error) {
+func statx(dir int, rel string, flags int) (statResult, error) {
 	var st unix.Statx_t
 	_, err := again(func() (int, error) {
 		return 0, unix.Statx(dir, rel, flags|empty(dir, rel), unix.STATX_BASIC_STATS|unix.STATX_BTIME, &st)
 	})
 	if err != nil {
-		return attrs{}, err
+		return statResult{}, err
 	}
 	at := func(t unix.StatxTimestamp) time.Time { return time.Unix(t.Sec, int64(t.Nsec)) }
-	a := attrs{
+	a := statResult{
 		mode: uint32(st.Mode) & 07777, nlink: uint64(st.Nlink), uid: st.Uid, gid: st.Gid,
 		rdev: unix.Mkdev(st.Rdev_major, st.Rdev_minor),
 		size: int64(st.Size), blocks: st.Blocks, ino: st.Ino, atime: at(st.Atime), mtime: at(st.Mtime),
@@ -215,7 +215,7 @@ func statx(dir int, rel string, flags int) (attrs, error) {
 	return a, nil
 }
 
-func (k kernel) list(path string) ([]string, error) {
+func (k kernelCalls) list(path string) ([]string, error) {
 	f, err := k.open(path, []string{"rdonly", "directory"}, 0)
 	if err != nil {
 		return nil, err
@@ -235,8 +235,8 @@ func (k kernel) list(path string) ([]string, error) {
 	}
 }
 
-// entry is an entry from getdents64(2).
-type entry struct {
+// dirent is an entry from getdents64(2).
+type dirent struct {
 	name string
 	ino  uint64
 	next int64 // offset of the next entry
@@ -244,7 +244,7 @@ type entry struct {
 }
 
 // entries calls getdents64(2) once, with a buffer of size bytes.
-func entries(fd, size int) (list []entry, err error) {
+func entries(fd, size int) (list []dirent, err error) {
 	buf := make([]byte, size)
 	n, err := again(func() (int, error) { return unix.Getdents(fd, buf) })
 	for buf = buf[:max(n, 0)]; len(buf) > 0; {
@@ -252,7 +252,7 @@ func entries(fd, size int) (list []entry, err error) {
 		word := binary.NativeEndian.Uint64
 		size := binary.NativeEndian.Uint16(buf[unsafe.Offsetof(unix.Dirent{}.Reclen):])
 		name := buf[unsafe.Offsetof(unix.Dirent{}.Name):size]
-		list = append(list, entry{
+		list = append(list, dirent{
 			name: unix.ByteSliceToString(name), ino: word(buf), next: int64(word(buf[8:])),
 			kind: buf[unsafe.Offsetof(unix.Dirent{}.Type)],
 		})
@@ -263,7 +263,7 @@ func entries(fd, size int) (list []entry, err error) {
 
 // tick waits until the kernel's clock for timestamps is later than the given time. That clock advances every few
 // milliseconds.
-func (k kernel) tick(after time.Time) {
+func (k kernelCalls) tick(after time.Time) {
 	var now unix.Timespec
 	for {
 		if err := unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now); err != nil ||
@@ -276,7 +276,7 @@ func (k kernel) tick(after time.Time) {
 // descriptor is an open file.
 type descriptor struct{ fd int }
 
-var _ file = (*descriptor)(nil)
+var _ openFile = (*descriptor)(nil)
 
 // aligned returns n bytes with the alignment that O_DIRECT needs.
 func aligned(n int) []byte {
@@ -317,7 +317,7 @@ func (d *descriptor) truncate(size int64) error {
 	return err
 }
 
-func (d *descriptor) stat() (attrs, error) { return statx(d.fd, "", 0) }
+func (d *descriptor) stat() (statResult, error) { return statx(d.fd, "", 0) }
 
 func (d *descriptor) sync() error {
 	_, err := again(func() (int, error) { return 0, unix.Fsync(d.fd) })

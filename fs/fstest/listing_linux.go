@@ -11,7 +11,7 @@ import (
 
 // callListing is listing DIR N, for an even N. It lists a directory with files 0 to N-1 (see fill) in small steps, and
 // changes other names between them. It returns "whole" if each file that existed all the time was listed exactly once.
-func callListing(p *player, a []string) (any, error) {
+func callListing(p *scriptRunner, a []string) (any, error) {
 	dir := a[0]
 	n := int(num(a, 1))
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -47,7 +47,7 @@ func callListing(p *player, a []string) (any, error) {
 }
 
 // churn removes files with odd numbers, creates others, and renames some.
-func churn(p *player, dir string, n, step int) error {
+func churn(p *scriptRunner, dir string, n, step int) error {
 	for i := range 3 {
 		at := func(what string) string { return fmt.Sprintf("%s/%s%d.%d", dir, what, step, i) }
 		if err := p.unlink(fmt.Sprintf("%s/%d", dir, (step*6+2*i+1)%n)); err != nil && err != unix.ENOENT {
@@ -65,7 +65,7 @@ func churn(p *player, dir string, n, step int) error {
 }
 
 // rest calls getdents64(2) with a buffer of size bytes until the end of the directory.
-func rest(fd, size int) (all []entry, err error) {
+func rest(fd, size int) (all []dirent, err error) {
 	for {
 		list, err := entries(fd, size)
 		if err != nil || len(list) == 0 {
@@ -75,7 +75,7 @@ func rest(fd, size int) (all []entry, err error) {
 	}
 }
 
-func namesOf(list []entry) []string {
+func namesOf(list []dirent) []string {
 	var names []string
 	for _, e := range list {
 		names = append(names, e.name)
@@ -84,8 +84,8 @@ func namesOf(list []entry) []string {
 }
 
 // callSteps is steps NAME SIZE. It lists an open directory with a buffer of SIZE bytes.
-func callSteps(p *player, a []string) (any, error) {
-	list, err := rest(kernel{p}.fd(a[0]), int(num(a, 1)))
+func callSteps(p *scriptRunner, a []string) (any, error) {
+	list, err := rest(kernelCalls{p}.fd(a[0]), int(num(a, 1)))
 	names := namesOf(list)
 	slices.Sort(names)
 	return strings.Join(names, " "), err
@@ -103,7 +103,7 @@ func onDir(path string, call func(fd int) (any, error)) (any, error) {
 
 // callSeekdir seeks back to offsets of a listing, beginning with the last. It returns "same" if the same entries follow
 // as before.
-func callSeekdir(_ *player, a []string) (any, error) {
+func callSeekdir(_ *scriptRunner, a []string) (any, error) {
 	return onDir(a[0], func(fd int) (any, error) {
 		all, err := rest(fd, 1024)
 		if err != nil {
@@ -133,7 +133,7 @@ var dirTypes = map[byte]string{
 
 // callTypes compares the types and inode numbers of a listing with stat, including "." and "..". It returns "right" if
 // they are equal.
-func callTypes(p *player, a []string) (any, error) {
+func callTypes(p *scriptRunner, a []string) (any, error) {
 	return onDir(a[0], func(fd int) (any, error) {
 		all, err := rest(fd, 1024)
 		if err != nil {
@@ -154,7 +154,7 @@ func callTypes(p *player, a []string) (any, error) {
 }
 
 // callEmpty removes the files of a directory while it lists them, and returns their number.
-func callEmpty(p *player, a []string) (any, error) {
+func callEmpty(p *scriptRunner, a []string) (any, error) {
 	return onDir(a[0], func(fd int) (any, error) {
 		n := 0
 		for {

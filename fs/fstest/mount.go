@@ -20,15 +20,15 @@ import (
 // ledgerBytes has room for spools.
 const ledgerBytes = 2 << 20
 
-// mounted is the file system of one session.
-type mounted struct {
+// sessionMount is the file system of one session.
+type sessionMount struct {
 	fs          *vfs.FS
 	delegations *delegate.Manager
 	stop        func() // sends the queued ops, and closes the journal
 }
 
 // mount wires a file system as drive.OpenMount does. Parts that o names take the place of the real ones.
-func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) *vfs.FS {
+func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, o vfs.Options) *vfs.FS {
 	d.t.Helper()
 	o.Session = l.local.Session()
 	l.Proposer = o.Proposer
@@ -37,8 +37,8 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 	}
 	d.setDefaults(&o)
 
-	m := &mounted{}
-	m.delegations = delegate.New(l, leased{c}, delegate.Options{
+	m := &sessionMount{}
+	m.delegations = delegate.New(l, alwaysLeased{c}, delegate.Options{
 		Session: o.Session, Journal: o.Journal, Peer: d.Blocks.Peer, Recall: o.Recall, Log: o.Log, Rescued: o.Rescued,
 		UID: Me.UID, GID: Me.GID,
 
@@ -46,7 +46,7 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 		InUse:       func(ino meta.Ino) bool { return m.fs.InUse(ino) },
 		Refused:     func(ino meta.Ino, err error) { m.fs.Refused(ino, err) },
 		FlushClosed: func() { m.fs.FlushClosed() },
-		Overtaken: func(ctx context.Context, file meta.Label, cs []meta.Commit, wait bool, done func()) {
+		Overtaken: func(ctx context.Context, file meta.LastKnownFile, cs []meta.Commit, wait bool, done func()) {
 			m.fs.Overtaken(ctx, file, cs, wait, done)
 		},
 	})
@@ -84,7 +84,7 @@ func (d *Drive) setDefaults(o *vfs.Options) {
 		o.Recall = d.mounts.recall
 	}
 	if o.Ledger == nil {
-		o.Ledger = ledger.New(make([]byte, ledgerBytes), ledger.Terms{})
+		o.Ledger = ledger.New(make([]byte, ledgerBytes), ledger.MountTerms{})
 	}
 	if o.Journal == nil {
 		var err error
@@ -93,30 +93,30 @@ func (d *Drive) setDefaults(o *vfs.Options) {
 	}
 }
 
-// mounts has the *mounted of each session.
-type mounts struct{ sync.Map }
+// mountTable has the *sessionMount of each session.
+type mountTable struct{ sync.Map }
 
-var _ state.Subscriber = (*mounts)(nil)
+var _ state.Subscriber = (*mountTable)(nil)
 
-func (all *mounts) Applied(e state.AppliedEntry) {
+func (all *mountTable) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if change, ok := c.What.(*meta.Change); ok {
 			for _, m := range all.Range {
-				m.(*mounted).delegations.Applied(*change)
-				m.(*mounted).fs.Applied(*change)
+				m.(*sessionMount).delegations.Applied(*change)
+				m.(*sessionMount).fs.Applied(*change)
 			}
 		}
 	}
 }
 
-func (*mounts) Reset(uint64) {}
+func (*mountTable) Reset(uint64) {}
 
-func (all *mounts) recall(ctx context.Context, session uint64, ino meta.Ino) error {
+func (all *mountTable) recall(ctx context.Context, session uint64, ino meta.Ino) error {
 	m, ok := all.Load(session)
 	if !ok {
 		return fault.New("recall", fault.NotExist, "session %d has no mount", session)
 	}
-	return m.(*mounted).fs.AnswerRecall(ctx, ino)
+	return m.(*sessionMount).fs.AnswerRecall(ctx, ino)
 }
 
 // localLog is the log below the delegations. Batches go straight to local, and all else through a test's stand-ins.
@@ -128,7 +128,7 @@ type localLog struct {
 
 var _ delegate.Metadata = localLog{}
 
-func (l localLog) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.Failure, error) {
+func (l localLog) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.BatchFailure, error) {
 	return l.local.ApplyBatch(b)
 }
 
@@ -144,14 +144,16 @@ func (localLog) Wait(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// leased is the coherence of a mount that always has a lease.
-type leased struct{ vfs.Coherence }
+// alwaysLeased is the coherence of a mount that always has a lease.
+type alwaysLeased struct{ vfs.Coherence }
 
-var _ delegate.Coherence = leased{}
+var _ delegate.CoherenceDriver = alwaysLeased{}
 
-func (l leased) ReadDelegated(ctx context.Context, obj coherence.Object, fn func() error) (time.Duration, error) {
+func (l alwaysLeased) ReadDelegated(
+	ctx context.Context, obj coherence.CachedObject, fn func() error,
+) (time.Duration, error) {
 	return l.Read(ctx, obj, func(meta.View) error { return fn() })
 }
-func (leased) Ready(context.Context) error       { return nil }
-func (leased) LeaseUntil() (time.Duration, bool) { return time.Hour, true }
-func (leased) ForgetAll()                        {}
+func (alwaysLeased) Ready(context.Context) error       { return nil }
+func (alwaysLeased) LeaseUntil() (time.Duration, bool) { return time.Hour, true }
+func (alwaysLeased) ForgetAll()                        {}

@@ -20,7 +20,7 @@ import (
 // NewFS returns a file system for a test that has its own metadata s, with the state m. The log index and the level
 // come from m. Other required parts that o lacks behave as on a healthy peer that is alone, so nobody answers a recall.
 // NewFS adds none of the parts that only a mount has: NewDrive does.
-func NewFS(m *state.Machine, s meta.Store, b vfs.Blocks, c vfs.Coherence, o vfs.Options) *vfs.FS {
+func NewFS(m *state.Machine, s meta.Store, b vfs.BlockPool, c vfs.Coherence, o vfs.Options) *vfs.FS {
 	o.Applied = m.Applied
 	o.Origins = func() bool { return m.Level() >= level.Homes }
 	if o.Cramped == nil {
@@ -30,14 +30,14 @@ func NewFS(m *state.Machine, s meta.Store, b vfs.Blocks, c vfs.Coherence, o vfs.
 	addPeers(&o)
 	addSpace(&o)
 	addListeners(&o)
-	store, ok := s.(vfs.Store)
+	store, ok := s.(vfs.MetaStore)
 	if !ok {
-		store = withLevel{s, m}
+		store = leveledStore{s, m}
 	}
 	return vfs.New(store, b, c, o)
 }
 
-type withLevel struct {
+type leveledStore struct {
 	meta.Store
 	level.Source
 }
@@ -67,7 +67,7 @@ func addLog(o *vfs.Options, s meta.Store) {
 // addPeers completes o with peers that are near and healthy.
 func addPeers(o *vfs.Options) {
 	if o.Recall == nil {
-		o.Recall = new(mounts).recall
+		o.Recall = new(mountTable).recall
 	}
 	if o.CutOff == nil {
 		o.CutOff = func() error { return nil }
@@ -133,7 +133,7 @@ func (waitingProposer) Released(context.Context, uint64) error { return nil }
 // decliningCarrier leaves all bytes to the peers, as the daemon's carrier does when the log is full.
 type decliningCarrier struct{}
 
-var _ vfs.Carrier = decliningCarrier{}
+var _ vfs.LogCarrier = decliningCarrier{}
 
 func (decliningCarrier) Seal([]byte, blockstore.ExtentOwner, placement.Layout) (*blockstore.Extent, extent.Extent) {
 	return nil, extent.Extent{}
@@ -144,7 +144,7 @@ func (decliningCarrier) Secure(context.Context, meta.Ino, placement.Layout) erro
 // ampleRoom stands for peers that never report a full disk.
 type ampleRoom struct{}
 
-var _ vfs.Room = ampleRoom{}
+var _ vfs.RoomChecker = ampleRoom{}
 
 func (ampleRoom) Scarce(context.Context, placement.Layout, int64) bool     { return false }
 func (ampleRoom) AwaitReports(context.Context, placement.Layout, int64)    {}

@@ -14,14 +14,14 @@ import (
 )
 
 // Paths returns a vfs.FS as a Tree. It resolves paths like a kernel without a cache.
-func Paths(fs *vfs.FS) Tree { return paths{fs} }
+func Paths(fs *vfs.FS) Tree { return vfsTree{fs} }
 
-type paths struct{ fs *vfs.FS }
+type vfsTree struct{ fs *vfs.FS }
 
 var ctx = context.Background()
 
 // walk returns the inode of p. It does not follow a symbolic link at the end, and refuses one before that.
-func (t paths) walk(p string) (meta.Inode, error) {
+func (t vfsTree) walk(p string) (meta.Inode, error) {
 	a, err := t.fs.Getattr(ctx, meta.Root)
 	at := a.Inode
 	for _, name := range strings.Split(strings.Trim(p, "/"), "/") {
@@ -42,7 +42,7 @@ func (t paths) walk(p string) (meta.Inode, error) {
 }
 
 // parent returns the directory of p and its last name.
-func (t paths) parent(p string) (meta.Ino, string, error) {
+func (t vfsTree) parent(p string) (meta.Ino, string, error) {
 	dir, name := path.Split(strings.Trim(p, "/"))
 	st, err := t.walk(dir)
 	if err == nil && st.Type != meta.Dir {
@@ -51,8 +51,8 @@ func (t paths) parent(p string) (meta.Ino, string, error) {
 	return st.Ino, name, err
 }
 
-func (t paths) Open(p string, f Flags) (File, error) {
-	m := vfs.Mode{Read: f.Read, Write: f.Write, Append: f.Append, Trunc: f.Trunc, Excl: f.Excl}
+func (t vfsTree) Open(p string, f Flags) (File, error) {
+	m := vfs.OpenMode{Read: f.Read, Write: f.Write, Append: f.Append, Trunc: f.Trunc, Excl: f.Excl}
 	st, err := t.walk(p)
 	if errors.Is(err, fault.NotExist) && f.Create {
 		dir, name, err := t.parent(p)
@@ -74,7 +74,7 @@ func (t paths) Open(p string, f Flags) (File, error) {
 	return &pathFile{t.fs, o.Handle, st.Ino, f.Append}, err
 }
 
-func (t paths) Mkdir(p string) error {
+func (t vfsTree) Mkdir(p string) error {
 	dir, name, err := t.parent(p)
 	if err == nil {
 		_, err = t.fs.Mkdir(ctx, Me, dir, name, 0o755, nil)
@@ -82,7 +82,7 @@ func (t paths) Mkdir(p string) error {
 	return err
 }
 
-func (t paths) Symlink(target, p string) error {
+func (t vfsTree) Symlink(target, p string) error {
 	dir, name, err := t.parent(p)
 	if err == nil {
 		_, err = t.fs.Symlink(ctx, Me, dir, name, target, nil)
@@ -90,7 +90,7 @@ func (t paths) Symlink(target, p string) error {
 	return err
 }
 
-func (t paths) Readlink(p string) (string, error) {
+func (t vfsTree) Readlink(p string) (string, error) {
 	st, err := t.walk(p)
 	if err != nil {
 		return "", err
@@ -98,7 +98,7 @@ func (t paths) Readlink(p string) (string, error) {
 	return t.fs.Readlink(ctx, st.Ino)
 }
 
-func (t paths) Link(old, p string) error {
+func (t vfsTree) Link(old, p string) error {
 	st, err := t.walk(old)
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (t paths) Link(old, p string) error {
 	return err
 }
 
-func (t paths) Remove(p string) error {
+func (t vfsTree) Remove(p string) error {
 	dir, name, err := t.parent(p)
 	if err == nil {
 		err = t.fs.Unlink(ctx, dir, name)
@@ -118,7 +118,7 @@ func (t paths) Remove(p string) error {
 	return err
 }
 
-func (t paths) Rmdir(p string) error {
+func (t vfsTree) Rmdir(p string) error {
 	dir, name, err := t.parent(p)
 	if err == nil {
 		err = t.fs.Rmdir(ctx, dir, name)
@@ -126,7 +126,7 @@ func (t paths) Rmdir(p string) error {
 	return err
 }
 
-func (t paths) Rename(old, p string) error {
+func (t vfsTree) Rename(old, p string) error {
 	from, oldName, err := t.parent(old)
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ func (t paths) Rename(old, p string) error {
 	return err
 }
 
-func (t paths) set(p string, s meta.SetAttr) error {
+func (t vfsTree) set(p string, s meta.SetAttr) error {
 	st, err := t.walk(p)
 	if err != nil {
 		return err
@@ -150,20 +150,20 @@ func (t paths) set(p string, s meta.SetAttr) error {
 	return err
 }
 
-func (t paths) Truncate(p string, size int64) error {
+func (t vfsTree) Truncate(p string, size int64) error {
 	return t.set(p, meta.SetAttr{Mask: meta.SetSize, Size: size, Time: 1})
 }
 
-func (t paths) Chmod(p string, perm uint32) error {
+func (t vfsTree) Chmod(p string, perm uint32) error {
 	return t.set(p, meta.SetAttr{Mask: meta.SetMode, Mode: perm, Time: meta.Time(time.Now().UnixNano())})
 }
 
-func (t paths) Chtimes(p string, mtime int64) error {
+func (t vfsTree) Chtimes(p string, mtime int64) error {
 	return t.set(p, meta.SetAttr{Mask: meta.SetMtime | meta.SetAtime, Mtime: meta.Time(mtime), Atime: meta.Time(mtime),
 		Time: meta.Time(time.Now().UnixNano())})
 }
 
-func (t paths) Stat(p string) (Stat, error) {
+func (t vfsTree) Stat(p string) (Stat, error) {
 	st, err := t.walk(p)
 	return statOf(st), err
 }
@@ -175,7 +175,7 @@ func statOf(st meta.Inode) Stat {
 	}
 }
 
-func (t paths) List(p string) ([]string, error) {
+func (t vfsTree) List(p string) ([]string, error) {
 	st, err := t.walk(p)
 	if err != nil {
 		return nil, err
@@ -186,7 +186,7 @@ func (t paths) List(p string) ([]string, error) {
 	}
 	defer t.fs.Release(h)
 	var names []string
-	for at := meta.Cursor(0); ; {
+	for at := meta.DirCursor(0); ; {
 		ls, err := t.fs.Readdir(ctx, h, at, 100, true, nil)
 		for _, l := range ls {
 			names = append(names, l.Name)

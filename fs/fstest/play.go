@@ -14,9 +14,9 @@ import (
 	"dfs/net/fault"
 )
 
-// calls are the system calls that the file system itself decides. Paths have the form of the scripts.
-type calls interface {
-	open(path string, flags []string, mode uint32) (file, error)
+// systemCalls are the system calls that the file system itself decides. Paths have the form of the scripts.
+type systemCalls interface {
+	open(path string, flags []string, mode uint32) (openFile, error)
 	mkdir(path string, mode uint32) error
 	mknod(path, kind string, mode, dev uint32) error
 	link(old, path string) error
@@ -28,26 +28,26 @@ type calls interface {
 	truncate(path string, size int64) error
 	chmod(path string, mode uint32) error
 	chown(path string, uid, gid int64) error // -1 changes nothing
-	utimens(path string, atime, mtime stamp) error
-	stat(path string, follow bool) (attrs, error)
+	utimens(path string, atime, mtime timeArg) error
+	stat(path string, follow bool) (statResult, error)
 	list(path string) ([]string, error)
 	tick(after time.Time) // returns when later changes get later timestamps
 }
 
-// file is one open file.
-type file interface {
+// openFile is one open file.
+type openFile interface {
 	pread(n int, off int64) ([]byte, error)
 	pwrite(p []byte, off int64) (int, error)
 	write(p []byte) (int, error)
 	truncate(size int64) error
-	stat() (attrs, error)
+	stat() (statResult, error)
 	sync() error
 	seek(off int64, whence string) (int64, error)
 	close() error
 }
 
-// attrs is the result of a stat.
-type attrs struct {
+// statResult is the result of a stat.
+type statResult struct {
 	kind                    string // file dir link fifo socket char block
 	mode                    uint32
 	nlink                   uint64
@@ -59,76 +59,76 @@ type attrs struct {
 	atime, mtime, ctime, bt time.Time
 }
 
-// stamp is a time to set.
-type stamp struct {
+// timeArg is a time to set.
+type timeArg struct {
 	at        time.Time
 	now, omit bool
 }
 
-func (a attrs) fields() map[string]string {
+func (r statResult) fields() map[string]string {
 	return map[string]string{
-		"type": a.kind, "mode": fmt.Sprintf("%04o", a.mode), "nlink": fmt.Sprint(a.nlink), "uid": fmt.Sprint(a.uid),
-		"gid": fmt.Sprint(a.gid), "rdev": fmt.Sprint(a.rdev), "size": fmt.Sprint(a.size),
-		"blocks": fmt.Sprint(a.blocks),
-		"ino":    fmt.Sprint(a.ino), "atime": stampText(a.atime), "mtime": stampText(a.mtime),
-		"ctime": stampText(a.ctime), "btime": stampText(a.bt),
+		"type": r.kind, "mode": fmt.Sprintf("%04o", r.mode), "nlink": fmt.Sprint(r.nlink), "uid": fmt.Sprint(r.uid),
+		"gid": fmt.Sprint(r.gid), "rdev": fmt.Sprint(r.rdev), "size": fmt.Sprint(r.size),
+		"blocks": fmt.Sprint(r.blocks),
+		"ino":    fmt.Sprint(r.ino), "atime": stampText(r.atime), "mtime": stampText(r.mtime),
+		"ctime": stampText(r.ctime), "btime": stampText(r.bt),
 	}
 }
 
 func stampText(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond()) }
 
-// player runs scripts on one system.
-type player struct {
-	calls
+// scriptRunner runs scripts on one system.
+type scriptRunner struct {
+	systemCalls
 	as    func(ids []uint32) (back func(), err error) // changes the user; nil if that is not supported
-	more  map[string]verb                             // verbs of this system, in addition to the common ones
-	files map[string]file
+	more  map[string]scriptVerb                       // verbs of this system, in addition to the common ones
+	files map[string]openFile
 	notes map[string]string
 	maps  map[string][]byte // memory mappings
 }
 
-// verb is a call of a script. It returns nothing, a string, bytes, or named values.
-type verb struct {
+// scriptVerb is a call of a script. It returns nothing, a string, bytes, or named values.
+type scriptVerb struct {
 	args int // minimum number of arguments
-	call func(p *player, a []string) (any, error)
+	call func(p *scriptRunner, a []string) (any, error)
 }
 
 // verbs are the calls that every system has. verbs_linux.go has those that need a kernel.
-var verbs = map[string]verb{
+var verbs = map[string]scriptVerb{
 	// Names.
-	"mkdir": {1, func(p *player, a []string) (any, error) { return nil, p.mkdir(a[0], octal(a, 1, 0o755)) }},
-	"mknod": {2, func(p *player, a []string) (any, error) {
+	"mkdir": {1, func(p *scriptRunner, a []string) (any, error) { return nil, p.mkdir(a[0], octal(a, 1, 0o755)) }},
+	"mknod": {2, func(p *scriptRunner, a []string) (any, error) {
 		return nil, p.mknod(a[0], a[1], octal(a, 2, 0o644), num32(a, 3))
 	}},
-	"link":     {2, func(p *player, a []string) (any, error) { return nil, p.link(a[0], a[1]) }},
+	"link":     {2, func(p *scriptRunner, a []string) (any, error) { return nil, p.link(a[0], a[1]) }},
 	"linkmany": {3, callLinkmany},
-	"symlink":  {2, func(p *player, a []string) (any, error) { return nil, p.symlink(a[0], a[1]) }},
-	"readlink": {1, func(p *player, a []string) (any, error) { return p.readlink(a[0]) }},
-	"unlink":   {1, func(p *player, a []string) (any, error) { return nil, p.unlink(a[0]) }},
-	"rmdir":    {1, func(p *player, a []string) (any, error) { return nil, p.rmdir(a[0]) }},
+	"symlink":  {2, func(p *scriptRunner, a []string) (any, error) { return nil, p.symlink(a[0], a[1]) }},
+	"readlink": {1, func(p *scriptRunner, a []string) (any, error) { return p.readlink(a[0]) }},
+	"unlink":   {1, func(p *scriptRunner, a []string) (any, error) { return nil, p.unlink(a[0]) }},
+	"rmdir":    {1, func(p *scriptRunner, a []string) (any, error) { return nil, p.rmdir(a[0]) }},
 	"rename":   {2, callRename},
-	"list": {1, func(p *player, a []string) (any, error) {
+	"list": {1, func(p *scriptRunner, a []string) (any, error) {
 		names, err := p.list(a[0])
 		slices.Sort(names)
 		return strings.Join(names, " "), err
 	}},
 	// Attributes.
-	"stat": {1, func(p *player, a []string) (any, error) {
+	"stat": {1, func(p *scriptRunner, a []string) (any, error) {
 		st, err := p.stat(a[0], true)
 		return st.fields(), err
 	}},
-	"lstat": {1, func(p *player, a []string) (any, error) {
+	"lstat": {1, func(p *scriptRunner, a []string) (any, error) {
 		st, err := p.stat(a[0], false)
 		return st.fields(), err
 	}},
 	"same":     {2, callSame},
-	"chmod":    {2, func(p *player, a []string) (any, error) { return nil, p.chmod(a[0], octal(a, 1, 0)) }},
-	"chown":    {3, func(p *player, a []string) (any, error) { return nil, p.chown(a[0], num(a, 1), num(a, 2)) }},
-	"truncate": {2, func(p *player, a []string) (any, error) { return nil, p.truncate(a[0], num(a, 1)) }},
-	"utimens": {3, func(p *player, a []string) (any, error) {
+	"chmod":    {2, func(p *scriptRunner, a []string) (any, error) { return nil, p.chmod(a[0], octal(a, 1, 0)) }},
+	"chown":    {3, func(p *scriptRunner, a []string) (any, error) { return nil, p.chown(a[0], num(a, 1), num(a, 2)) }},
+	"truncate": {2, func(p *scriptRunner, a []string) (any, error) { return nil, p.truncate(a[0], num(a, 1)) }},
+	"utimens": {3, func(p *scriptRunner, a []string) (any, error) {
 		return nil, p.utimens(a[0], stampOf(a[1]), stampOf(a[2]))
 	}},
-	"tick":  {0, func(p *player, _ []string) (any, error) { p.tick(time.Now()); return nil, nil }},
+	"tick":  {0, func(p *scriptRunner, _ []string) (any, error) { p.tick(time.Now()); return nil, nil }},
 	"note":  {3, callNote},
 	"noted": {3, callNoted},
 	// Whole files.
@@ -137,7 +137,7 @@ var verbs = map[string]verb{
 	"part":  {3, callPart},
 	// Open files: open NAME PATH FLAGS [MODE].
 	"open": {3, callOpen},
-	"close": {1, func(p *player, a []string) (any, error) {
+	"close": {1, func(p *scriptRunner, a []string) (any, error) {
 		f, err := p.file(a[0])
 		if err != nil {
 			return nil, err
@@ -145,22 +145,22 @@ var verbs = map[string]verb{
 		delete(p.files, a[0])
 		return nil, f.close()
 	}},
-	"pread": {3, onFile(func(f file, a []string) (any, error) { return f.pread(int(num(a, 1)), num(a, 2)) })},
-	"pwrite": {3, onFile(func(f file, a []string) (any, error) {
+	"pread": {3, onFile(func(f openFile, a []string) (any, error) { return f.pread(int(num(a, 1)), num(a, 2)) })},
+	"pwrite": {3, onFile(func(f openFile, a []string) (any, error) {
 		n, err := f.pwrite(data(a[1]), num(a, 2))
 		return wrote(n, len(data(a[1])), err)
 	})},
-	"put": {2, onFile(func(f file, a []string) (any, error) { // write(2)
+	"put": {2, onFile(func(f openFile, a []string) (any, error) { // write(2)
 		n, err := f.write(data(a[1]))
 		return wrote(n, len(data(a[1])), err)
 	})},
-	"ftruncate": {2, onFile(func(f file, a []string) (any, error) { return nil, f.truncate(num(a, 1)) })},
-	"fsync":     {1, onFile(func(f file, a []string) (any, error) { return nil, f.sync() })},
-	"fstat": {1, onFile(func(f file, a []string) (any, error) {
+	"ftruncate": {2, onFile(func(f openFile, a []string) (any, error) { return nil, f.truncate(num(a, 1)) })},
+	"fsync":     {1, onFile(func(f openFile, a []string) (any, error) { return nil, f.sync() })},
+	"fstat": {1, onFile(func(f openFile, a []string) (any, error) {
 		st, err := f.stat()
 		return st.fields(), err
 	})},
-	"lseek": {3, onFile(func(f file, a []string) (any, error) {
+	"lseek": {3, onFile(func(f openFile, a []string) (any, error) {
 		at, err := f.seek(num(a, 1), a[2])
 		return fmt.Sprint(at), err
 	})},
@@ -194,9 +194,9 @@ func octal(a []string, i int, otherwise uint32) uint32 {
 }
 
 // stampOf parses "now", "omit", or seconds.nanoseconds.
-func stampOf(w string) stamp {
+func stampOf(w string) timeArg {
 	if w == "now" || w == "omit" {
-		return stamp{now: w == "now", omit: w == "omit"}
+		return timeArg{now: w == "now", omit: w == "omit"}
 	}
 	sec, frac, _ := strings.Cut(w, ".")
 	s, err := strconv.ParseInt(sec, 10, 64)
@@ -204,7 +204,7 @@ func stampOf(w string) stamp {
 	if err = errors.Join(err, err2); err != nil {
 		panic(errUsage("%v", err))
 	}
-	return stamp{at: time.Unix(s, ns)}
+	return timeArg{at: time.Unix(s, ns)}
 }
 
 func wrote(n, of int, err error) (any, error) {
@@ -214,16 +214,16 @@ func wrote(n, of int, err error) (any, error) {
 	return nil, err
 }
 
-func (p *player) file(name string) (file, error) {
-	f := p.files[name]
+func (sr *scriptRunner) file(name string) (openFile, error) {
+	f := sr.files[name]
 	if f == nil {
 		return nil, errUsage("%s is not open", name)
 	}
 	return f, nil
 }
 
-func onFile(fn func(f file, a []string) (any, error)) func(*player, []string) (any, error) {
-	return func(p *player, a []string) (any, error) {
+func onFile(fn func(f openFile, a []string) (any, error)) func(*scriptRunner, []string) (any, error) {
+	return func(p *scriptRunner, a []string) (any, error) {
 		f, err := p.file(a[0])
 		if err != nil {
 			return nil, err
@@ -232,7 +232,7 @@ func onFile(fn func(f file, a []string) (any, error)) func(*player, []string) (a
 	}
 }
 
-func callOpen(p *player, a []string) (any, error) {
+func callOpen(p *scriptRunner, a []string) (any, error) {
 	f, err := p.open(a[1], strings.Split(a[2], ","), octal(a, 3, 0o644))
 	if err == nil {
 		p.files[a[0]] = f
@@ -240,7 +240,7 @@ func callOpen(p *player, a []string) (any, error) {
 	return nil, err
 }
 
-func callWrite(p *player, a []string) (any, error) {
+func callWrite(p *scriptRunner, a []string) (any, error) {
 	f, err := p.open(a[0], []string{"wronly", "creat", "trunc"}, 0o644)
 	if err != nil {
 		return nil, err
@@ -251,13 +251,15 @@ func callWrite(p *player, a []string) (any, error) {
 	return nil, errors.Join(err, f.close())
 }
 
-func callRead(p *player, a []string) (any, error) { return p.part(a[0], 1<<24, 0) }
+func callRead(p *scriptRunner, a []string) (any, error) { return p.part(a[0], 1<<24, 0) }
 
 // callPart is part PATH N OFF. It reads from a new open of the file.
-func callPart(p *player, a []string) (any, error) { return p.part(a[0], int(num(a, 1)), num(a, 2)) }
+func callPart(p *scriptRunner, a []string) (any, error) {
+	return p.part(a[0], int(num(a, 1)), num(a, 2))
+}
 
-func (p *player) part(path string, n int, off int64) ([]byte, error) {
-	f, err := p.open(path, []string{"rdonly"}, 0)
+func (sr *scriptRunner) part(path string, n int, off int64) ([]byte, error) {
+	f, err := sr.open(path, []string{"rdonly"}, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -265,7 +267,7 @@ func (p *player) part(path string, n int, off int64) ([]byte, error) {
 	return b, errors.Join(err, f.close())
 }
 
-func callRename(p *player, a []string) (any, error) {
+func callRename(p *scriptRunner, a []string) (any, error) {
 	var flags []string
 	if len(a) > 2 {
 		flags = strings.Split(a[2], ",")
@@ -273,7 +275,7 @@ func callRename(p *player, a []string) (any, error) {
 	return nil, p.rename(a[0], a[1], flags)
 }
 
-func callSame(p *player, a []string) (any, error) {
+func callSame(p *scriptRunner, a []string) (any, error) {
 	x, err := p.stat(a[0], false)
 	if err != nil {
 		return nil, err
@@ -286,14 +288,14 @@ func callSame(p *player, a []string) (any, error) {
 }
 
 // callNote is note NAME PATH KEY. It remembers a value of a stat.
-func callNote(p *player, a []string) (any, error) {
+func callNote(p *scriptRunner, a []string) (any, error) {
 	st, err := p.stat(a[1], false)
 	p.notes[a[0]] = st.fields()[a[2]]
 	return nil, err
 }
 
 // callNoted is noted NAME PATH KEY. It compares a value with the remembered one, and returns less, equal or greater.
-func callNoted(p *player, a []string) (any, error) {
+func callNoted(p *scriptRunner, a []string) (any, error) {
 	st, err := p.stat(a[1], false)
 	if err != nil {
 		return nil, err
@@ -313,19 +315,19 @@ func number(v string) [2]int64 {
 func compare(a, b [2]int64) int { return slices.Compare(a[:], b[:]) }
 
 // lacks returns the first call of s that this player does not support, or "".
-func (p *player) lacks(s Script) string {
+func (sr *scriptRunner) lacks(s Script) string {
 	for _, st := range s.steps {
-		if _, ok := p.verb(st.verb); !ok {
+		if _, ok := sr.verb(st.verb); !ok {
 			return st.verb
 		}
 	}
 	return ""
 }
 
-func (p *player) verb(name string) (verb, bool) {
+func (sr *scriptRunner) verb(name string) (scriptVerb, bool) {
 	v, ok := verbs[name]
 	if !ok {
-		v, ok = p.more[name]
+		v, ok = sr.more[name]
 	}
 	return v, ok
 }
@@ -335,31 +337,31 @@ func (s Script) needsRoot() bool {
 	if strings.Contains(s.Name, " by root ") || strings.Contains(s.Name, "/root ") { // its privileges are the subject
 		return true
 	}
-	return slices.ContainsFunc(s.steps, func(st step) bool {
+	return slices.ContainsFunc(s.steps, func(st scriptStep) bool {
 		return st.as != nil || st.verb == "chown" || st.verb == "fchown" || (st.verb == "mknod" &&
 			slices.ContainsFunc(st.args, func(a string) bool { return a == "char" || a == "block" }))
 	})
 }
 
 // play runs s and returns the first failed step. Then it closes all files.
-func (p *player) play(s Script) (err error) {
-	p.files = map[string]file{}
-	p.notes = map[string]string{}
-	p.maps = map[string][]byte{}
+func (sr *scriptRunner) play(s Script) (err error) {
+	sr.files = map[string]openFile{}
+	sr.notes = map[string]string{}
+	sr.maps = map[string][]byte{}
 	defer func() {
-		for _, f := range p.files {
+		for _, f := range sr.files {
 			f.close()
 		}
 	}()
 	for i, st := range s.steps {
-		if err := p.step(st); err != nil {
+		if err := sr.step(st); err != nil {
 			return fmt.Errorf("step %d, %s: %w", i+1, shorten(st.text), err)
 		}
 	}
 	return nil
 }
 
-func (p *player) step(st step) (err error) {
+func (sr *scriptRunner) step(st scriptStep) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			e, ok := r.(error)
@@ -370,34 +372,34 @@ func (p *player) step(st step) (err error) {
 		}
 	}()
 
-	v, ok := p.verb(st.verb)
+	v, ok := sr.verb(st.verb)
 	if !ok || len(st.args) < v.args {
 		return errUsage("unknown call, or too few arguments")
 	}
-	before, err := p.snap(st.marks, func(m mark) string { return m.before })
+	before, err := sr.snap(st.marks, func(m timestampMark) string { return m.before })
 	if err != nil {
 		return err
 	}
 	if st.as != nil {
-		back, err := p.as(st.as)
+		back, err := sr.as(st.as)
 		if err != nil {
 			return err
 		}
 		defer back()
 	}
 
-	got, err := v.call(p, st.args)
+	got, err := v.call(sr, st.args)
 	if err := judge(got, err, st.wants); err != nil {
 		return err
 	}
-	return p.marked(st.marks, before)
+	return sr.marked(st.marks, before)
 }
 
 // snap returns the attributes of the marked files, and waits until later changes get later timestamps.
-func (p *player) snap(marks []mark, name func(mark) string) (list []attrs, err error) {
+func (sr *scriptRunner) snap(marks []timestampMark, name func(timestampMark) string) (list []statResult, err error) {
 	var last time.Time
 	for _, m := range marks {
-		a, err := p.stat(name(m), false)
+		a, err := sr.stat(name(m), false)
 		if err != nil {
 			return nil, fmt.Errorf("stat of %s for its timestamps: %w", name(m), err)
 		}
@@ -409,14 +411,14 @@ func (p *player) snap(marks []mark, name func(mark) string) (list []attrs, err e
 		}
 	}
 	if len(marks) > 0 {
-		p.tick(last)
+		sr.tick(last)
 	}
 	return list, nil
 }
 
-func (p *player) marked(marks []mark, before []attrs) error {
+func (sr *scriptRunner) marked(marks []timestampMark, before []statResult) error {
 	for i, m := range marks {
-		a, err := p.stat(m.after, false)
+		a, err := sr.stat(m.after, false)
 		if err != nil {
 			return fmt.Errorf("stat of %s for its timestamps: %w", m.after, err)
 		}
@@ -546,7 +548,7 @@ var kindNames = map[fault.Kind][]string{
 }
 
 // callLinkmany is linkmany PATH DIR N. It gives a file the additional names 0 to N-1 in a directory.
-func callLinkmany(p *player, a []string) (any, error) {
+func callLinkmany(p *scriptRunner, a []string) (any, error) {
 	for i := range num(a, 2) {
 		if err := p.link(a[0], fmt.Sprint(a[1], "/", i)); err != nil {
 			return nil, err

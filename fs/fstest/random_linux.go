@@ -23,8 +23,9 @@ import (
 
 var opsFlag = flag.Int("fstest.ops", 0, "operations of RunRandom; 0 leaves it to the test")
 
-// Random is a history for RunRandom: Ops operations derived from Seed, on one file system that is visible in all Dirs.
-type Random struct {
+// RandomHistory is a history for RunRandom: Ops operations derived from Seed, on one file system that is visible in all
+// Dirs.
+type RandomHistory struct {
 	Seed uint64
 	Ops  int
 	Dirs []string
@@ -37,7 +38,7 @@ const randomVar = "FSTEST_RANDOM"
 // a time. All dirs must show the same file system, in which close makes written bytes visible. The caller's TestMain
 // must call Child.
 func RunRandom(t *testing.T, ops int, dirs ...string) {
-	r := Random{Seed: testenv.Seed(t), Ops: ops, Dirs: dirs}
+	r := RandomHistory{Seed: testenv.Seed(t), Ops: ops, Dirs: dirs}
 	if *opsFlag > 0 {
 		r.Ops = *opsFlag
 	}
@@ -47,7 +48,7 @@ func RunRandom(t *testing.T, ops int, dirs ...string) {
 	ended := make(chan error)
 	histories := (r.Ops + historyOps - 1) / historyOps // independent and concurrent, because they mostly wait
 	for n := range histories {
-		h := Random{Seed: r.Seed + uint64(n), Ops: r.Ops / histories}
+		h := RandomHistory{Seed: r.Seed + uint64(n), Ops: r.Ops / histories}
 		sub := fmt.Sprintf("history-%d", n)
 		ok(t, "mkdir", os.Mkdir(filepath.Join(dirs[0], sub), 0o755))
 		for _, dir := range dirs {
@@ -71,7 +72,7 @@ func RunRandom(t *testing.T, ops int, dirs ...string) {
 const historyOps = 100_000
 
 // play runs the history in a child process.
-func (r Random) play() error {
+func (r RandomHistory) play() error {
 	arg, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -86,11 +87,11 @@ func (r Random) play() error {
 
 // randomChild runs the history for which this process was started.
 func randomChild(arg string) error {
-	var r Random
+	var r RandomHistory
 	if err := json.Unmarshal([]byte(arg), &r); err != nil {
 		return err
 	}
-	w := &world{Random: r, r: rand.New(rand.NewPCG(r.Seed, 1)), files: map[string]*modelled{}}
+	w := &randomRun{RandomHistory: r, r: rand.New(rand.NewPCG(r.Seed, 1)), files: map[string]*modelFile{}}
 	return w.run()
 }
 
@@ -100,71 +101,71 @@ const (
 	turnMax     = 200     // maximum operations in a row in one directory
 )
 
-// world is a file system and its expected content.
-type world struct {
-	Random
+// randomRun is a file system and its expected content.
+type randomRun struct {
+	RandomHistory
 	r     *rand.Rand
 	at    int // index of the current directory
-	files map[string]*modelled
+	files map[string]*modelFile
 }
 
-// modelled is a file: its expected content and its open handles.
-type modelled struct {
+// modelFile is a file: its expected content and its open handles.
+type modelFile struct {
 	data []byte
 	open []*os.File // by directory; nil if it is not open there
 	kept []*os.File // read-only handles by directory, which stay open after a turn
 	past []string   // the last operations on it
 }
 
-func (w *world) run() error {
+func (r *randomRun) run() error {
 	defer func() {
-		for _, m := range w.files {
+		for _, m := range r.files {
 			_ = m.closeAll()
 		}
 	}()
 	left := 0
-	for n := range w.Ops {
+	for n := range r.Ops {
 		left--
 		if left < 0 {
-			left = w.r.IntN(turnMax)
-			if err := w.turn(); err != nil {
-				return fmt.Errorf("seed %d, turn before operation %d: %w", w.Seed, n, err)
+			left = r.r.IntN(turnMax)
+			if err := r.turn(); err != nil {
+				return fmt.Errorf("seed %d, turn before operation %d: %w", r.Seed, n, err)
 			}
 		}
-		if err := w.step(n); err != nil {
-			return fmt.Errorf("seed %d, operation %d: %w", w.Seed, n, err)
+		if err := r.step(n); err != nil {
+			return fmt.Errorf("seed %d, operation %d: %w", r.Seed, n, err)
 		}
 	}
-	return w.turn()
+	return r.turn()
 }
 
 // turn makes written bytes visible, switches to another directory, and checks some of the files there.
-func (w *world) turn() error {
-	if err := w.leave(); err != nil {
+func (r *randomRun) turn() error {
+	if err := r.leave(); err != nil {
 		return err
 	}
 
-	w.at = w.r.IntN(len(w.Dirs))
-	entries, err := os.ReadDir(w.Dirs[w.at])
+	r.at = r.r.IntN(len(r.Dirs))
+	entries, err := os.ReadDir(r.Dirs[r.at])
 	if err != nil {
 		return err
 	}
-	if len(entries) != len(w.files) {
-		return fmt.Errorf("%d files in directory %d, want %d", len(entries), w.at, len(w.files))
+	if len(entries) != len(r.files) {
+		return fmt.Errorf("%d files in directory %d, want %d", len(entries), r.at, len(r.files))
 	}
 
-	for name, m := range w.files {
-		if w.r.IntN(3) > 0 {
+	for name, m := range r.files {
+		if r.r.IntN(3) > 0 {
 			continue
 		}
-		fi, err := os.Stat(w.path(name))
+		fi, err := os.Stat(r.path(name))
 		if err != nil {
 			return m.fail("stat", err)
 		}
 		if fi.Size() != int64(len(m.data)) {
-			return m.fail("stat", fmt.Errorf("size %d in directory %d, want %d", fi.Size(), w.at, len(m.data)))
+			return m.fail("stat", fmt.Errorf("size %d in directory %d, want %d", fi.Size(), r.at, len(m.data)))
 		}
-		if err := w.read(m, name, 0, len(m.data)+1); err != nil {
+		if err := r.read(m, name, 0, len(m.data)+1); err != nil {
 			return err
 		}
 	}
@@ -172,14 +173,14 @@ func (w *world) turn() error {
 }
 
 // leave closes all files that are open for writing in the current directory, concurrently.
-func (w *world) leave() error {
+func (r *randomRun) leave() error {
 	var closes sync.WaitGroup
 	errs := make([]error, 0, randomFiles)
-	for _, m := range w.files {
+	for _, m := range r.files {
 		errs = append(errs, nil)
 		failed := &errs[len(errs)-1]
 		closes.Go(func() {
-			if err := m.close(w.at); err != nil {
+			if err := m.close(r.at); err != nil {
 				*failed = m.fail("close", err)
 			}
 		})
@@ -188,13 +189,13 @@ func (w *world) leave() error {
 	return errors.Join(errs...)
 }
 
-func (w *world) path(name string) string { return filepath.Join(w.Dirs[w.at], name) }
+func (r *randomRun) path(name string) string { return filepath.Join(r.Dirs[r.at], name) }
 
-func (m *modelled) fail(what string, err error) error {
+func (m *modelFile) fail(what string, err error) error {
 	return fmt.Errorf("%s: %w\n%s", what, err, fmt.Sprintf("%q", m.past))
 }
 
-func (m *modelled) close(dir int) error {
+func (m *modelFile) close(dir int) error {
 	f := m.open[dir]
 	m.open[dir] = nil
 	if f == nil {
@@ -204,33 +205,33 @@ func (m *modelled) close(dir int) error {
 }
 
 // handle returns the file, opened in the current directory.
-func (w *world) handle(m *modelled, name string) (*os.File, error) {
-	if f := m.open[w.at]; f != nil {
+func (r *randomRun) handle(m *modelFile, name string) (*os.File, error) {
+	if f := m.open[r.at]; f != nil {
 		return f, nil
 	}
-	f, err := os.OpenFile(w.path(name), os.O_RDWR, 0)
+	f, err := os.OpenFile(r.path(name), os.O_RDWR, 0)
 	if err == nil {
-		m.open[w.at] = f
+		m.open[r.at] = f
 	}
 	return f, err
 }
 
 // reader returns a handle for reading in the current directory. It may have been opened before others wrote to the
 // file.
-func (w *world) reader(m *modelled, name string) (f *os.File, err error) {
-	if w.r.IntN(2) == 0 {
-		return w.handle(m, name)
+func (r *randomRun) reader(m *modelFile, name string) (f *os.File, err error) {
+	if r.r.IntN(2) == 0 {
+		return r.handle(m, name)
 	}
-	if m.kept[w.at] == nil {
-		m.kept[w.at], err = os.Open(w.path(name))
+	if m.kept[r.at] == nil {
+		m.kept[r.at], err = os.Open(r.path(name))
 	}
-	return m.kept[w.at], err
+	return m.kept[r.at], err
 }
 
-func (w *world) offset(max int) int {
-	off := offset(w.r)
-	if w.r.IntN(50) == 0 {
-		off = w.r.IntN(randomMax)
+func (r *randomRun) offset(max int) int {
+	off := offset(r.r)
+	if r.r.IntN(50) == 0 {
+		off = r.r.IntN(randomMax)
 	}
 	if max > 0 {
 		off %= max
@@ -239,74 +240,74 @@ func (w *world) offset(max int) int {
 }
 
 // length returns the random length of one operation.
-func (w *world) length() int {
-	if w.r.IntN(20) == 0 {
-		return 1 + w.r.IntN(200_000)
+func (r *randomRun) length() int {
+	if r.r.IntN(20) == 0 {
+		return 1 + r.r.IntN(200_000)
 	}
-	return 1 + w.r.IntN(6000)
+	return 1 + r.r.IntN(6000)
 }
 
 // step runs one operation.
-func (w *world) step(n int) error {
-	name := fmt.Sprint("f", w.r.IntN(randomFiles))
-	m := w.files[name]
+func (r *randomRun) step(n int) error {
+	name := fmt.Sprint("f", r.r.IntN(randomFiles))
+	m := r.files[name]
 	if m == nil {
-		return w.create(name)
+		return r.create(name)
 	}
-	f, err := w.handle(m, name)
+	f, err := r.handle(m, name)
 	if err != nil {
 		return m.fail("open", err)
 	}
 
-	off, size := w.offset(0), w.length()
+	off, size := r.offset(0), r.length()
 	note := func(what string, args ...any) {
 		if len(m.past) > 30 {
 			m.past = m.past[10:]
 		}
-		m.past = append(m.past, fmt.Sprintf("%d@%d ", n, w.at)+fmt.Sprintf(what, args...))
+		m.past = append(m.past, fmt.Sprintf("%d@%d ", n, r.at)+fmt.Sprintf(what, args...))
 	}
 
-	switch k := w.r.IntN(100); {
+	switch k := r.r.IntN(100); {
 	case k < 32:
 		note("write %d at %d", size, off)
-		_, err = f.WriteAt(m.put(w.r.Uint64(), off, size), int64(off))
+		_, err = f.WriteAt(m.put(r.r.Uint64(), off, size), int64(off))
 	case k < 64:
 		note("read %d at %d", size, off)
-		return w.read(m, name, off, size)
+		return r.read(m, name, off, size)
 	case k < 68:
-		off = w.offset(len(m.data) + 1000)
+		off = r.offset(len(m.data) + 1000)
 		note("truncate %d", off)
 		m.truncate(off)
 		err = f.Truncate(int64(off))
 	case k < 72:
 		note("append %d", size)
-		err = w.append(m, name, size)
+		err = r.append(m, name, size)
 	case k < 82 && len(m.data) > 0:
-		off = w.r.IntN(len(m.data))
+		off = r.r.IntN(len(m.data))
 		size = min(size, len(m.data)-off)
 		note("map and write %d at %d", size, off)
-		p := m.put(w.r.Uint64(), off, size)
-		err = viaMap(f, off, size, unix.PROT_READ|unix.PROT_WRITE, w.r.IntN(8) == 0, func(at []byte) { copy(at, p) })
+		p := m.put(r.r.Uint64(), off, size)
+		err = viaMap(f, off, size, unix.PROT_READ|unix.PROT_WRITE, r.r.IntN(8) == 0, func(at []byte) { copy(at, p) })
 	case k < 85:
 		note("punch %d at %d", size, off)
 		err = m.punch(f, off, size)
 	case k < 88:
-		return w.copy(m, f, note)
+		return r.copy(m, f, note)
 	case k < 89:
 		note("fsync")
 		err = f.Sync()
 	case k < 92:
 		note("reopen")
-		err = m.close(w.at)
+		err = m.close(r.at)
 	case k < 93:
-		return w.rename(m, name, note)
+		return r.rename(m, name, note)
 	case k < 94:
 		note("unlink")
-		delete(w.files, name)
-		err = errors.Join(os.Remove(w.path(name)), m.closeAll())
+		delete(r.files, name)
+		err = errors.Join(os.Remove(r.path(name)), m.closeAll())
 	default:
 		note("stat")
-		fi, serr := os.Stat(w.path(name))
+		fi, serr := os.Stat(r.path(name))
 		if err = serr; err == nil && fi.Size() != int64(len(m.data)) {
 			err = fmt.Errorf("size %d, want %d", fi.Size(), len(m.data))
 		}
@@ -318,18 +319,18 @@ func (w *world) step(n int) error {
 	return nil
 }
 
-func (w *world) create(name string) error {
-	f, err := os.OpenFile(w.path(name), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
+func (r *randomRun) create(name string) error {
+	f, err := os.OpenFile(r.path(name), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err
 	}
-	m := &modelled{open: make([]*os.File, len(w.Dirs)), kept: make([]*os.File, len(w.Dirs))}
-	m.open[w.at] = f
-	w.files[name] = m
+	m := &modelFile{open: make([]*os.File, len(r.Dirs)), kept: make([]*os.File, len(r.Dirs))}
+	m.open[r.at] = f
+	r.files[name] = m
 	return nil
 }
 
-func (m *modelled) closeAll() (err error) {
+func (m *modelFile) closeAll() (err error) {
 	for i := range m.open {
 		err = errors.Join(err, m.close(i))
 		if f := m.kept[i]; f != nil {
@@ -341,7 +342,7 @@ func (m *modelled) closeAll() (err error) {
 }
 
 // put writes random bytes to the model and returns them.
-func (m *modelled) put(seed uint64, off, size int) []byte {
+func (m *modelFile) put(seed uint64, off, size int) []byte {
 	p := Bytes(seed, size)
 	if grow := off + size - len(m.data); grow > 0 {
 		m.data = append(m.data, make([]byte, grow)...)
@@ -350,7 +351,7 @@ func (m *modelled) put(seed uint64, off, size int) []byte {
 	return p
 }
 
-func (m *modelled) truncate(size int) {
+func (m *modelFile) truncate(size int) {
 	if size <= len(m.data) {
 		m.data = slices.Clone(m.data[:size])
 	} else {
@@ -359,8 +360,8 @@ func (m *modelled) truncate(size int) {
 }
 
 // read compares a range, read with read(2) or through a mapping.
-func (w *world) read(m *modelled, name string, off, size int) error {
-	f, err := w.reader(m, name)
+func (r *randomRun) read(m *modelFile, name string, off, size int) error {
+	f, err := r.reader(m, name)
 	if err != nil {
 		return m.fail("open", err)
 	}
@@ -373,7 +374,7 @@ func (w *world) read(m *modelled, name string, off, size int) error {
 		got = got[:k]
 	}
 
-	if len(want) > 0 && w.r.IntN(4) == 0 {
+	if len(want) > 0 && r.r.IntN(4) == 0 {
 		if err := viaMap(f, off, len(want), unix.PROT_READ, false,
 			func(p []byte) { got = bytes.Clone(p) }); err != nil {
 			return m.fail("map", err)
@@ -386,20 +387,20 @@ func (w *world) read(m *modelled, name string, off, size int) error {
 			at++
 		}
 		return m.fail("read", fmt.Errorf("%d bytes of %d at %d in directory %d, want %d; they differ at %d",
-			len(got), size, off, w.at, len(want), off+at))
+			len(got), size, off, r.at, len(want), off+at))
 	}
 	return nil
 }
 
-func (w *world) append(m *modelled, name string, size int) error {
+func (r *randomRun) append(m *modelFile, name string, size int) error {
 	if len(m.data) > 2*randomMax {
 		return nil
 	}
-	f, err := os.OpenFile(w.path(name), os.O_WRONLY|os.O_APPEND, 0)
+	f, err := os.OpenFile(r.path(name), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(m.put(w.r.Uint64(), len(m.data), size))
+	_, err = f.Write(m.put(r.r.Uint64(), len(m.data), size))
 	return errors.Join(err, f.Close())
 }
 
@@ -419,7 +420,7 @@ func viaMap(f *os.File, off, size, prot int, sync bool, call func(p []byte)) err
 }
 
 // punch makes a hole, if the file system supports it.
-func (m *modelled) punch(f *os.File, off, size int) error {
+func (m *modelFile) punch(f *os.File, off, size int) error {
 	err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(off), int64(size))
 	if err == nil && off < len(m.data) {
 		clear(m.data[off:min(off+size, len(m.data))])
@@ -428,19 +429,19 @@ func (m *modelled) punch(f *os.File, off, size int) error {
 }
 
 // copy copies a range from one file to another.
-func (w *world) copy(m *modelled, f *os.File, note func(string, ...any)) error {
-	to := fmt.Sprint("f", w.r.IntN(randomFiles))
-	t := w.files[to]
+func (r *randomRun) copy(m *modelFile, f *os.File, note func(string, ...any)) error {
+	to := fmt.Sprint("f", r.r.IntN(randomFiles))
+	t := r.files[to]
 	if t == nil || t == m || len(m.data) == 0 {
 		return nil
 	}
-	g, err := w.handle(t, to)
+	g, err := r.handle(t, to)
 	if err != nil {
 		return t.fail("open", err)
 	}
 
-	from, off := int64(w.r.IntN(len(m.data))), int64(w.offset(0))
-	size := min(w.length(), len(m.data)-int(from))
+	from, off := int64(r.r.IntN(len(m.data))), int64(r.offset(0))
+	size := min(r.length(), len(m.data)-int(from))
 	note("copy %d at %d to %s at %d", size, from, to, off)
 	t.past = append(t.past, m.past[len(m.past)-1])
 	p := slices.Clone(m.data[from:][:size])
@@ -460,21 +461,21 @@ func (w *world) copy(m *modelled, f *os.File, note func(string, ...any)) error {
 }
 
 // rename renames a file to a new name or over another file.
-func (w *world) rename(m *modelled, name string, note func(string, ...any)) error {
-	to := fmt.Sprint("f", w.r.IntN(randomFiles))
+func (r *randomRun) rename(m *modelFile, name string, note func(string, ...any)) error {
+	to := fmt.Sprint("f", r.r.IntN(randomFiles))
 	note("rename %s to %s", name, to)
-	if err := os.Rename(w.path(name), w.path(to)); err != nil {
+	if err := os.Rename(r.path(name), r.path(to)); err != nil {
 		return m.fail("rename", err)
 	}
 	if to == name {
 		return nil
 	}
-	delete(w.files, name)
-	if old := w.files[to]; old != nil {
+	delete(r.files, name)
+	if old := r.files[to]; old != nil {
 		if err := old.closeAll(); err != nil {
 			return old.fail("close", err)
 		}
 	}
-	w.files[to] = m
+	r.files[to] = m
 	return nil
 }

@@ -44,21 +44,21 @@ import (
 type Script struct {
 	Name  string            // "rename/a file replaces a file"
 	Not   map[string]string // by place, why the case does not hold there
-	steps []step
+	steps []scriptStep
 }
 
-// step is one step of a script.
-type step struct {
+// scriptStep is one step of a script.
+type scriptStep struct {
 	text  string
 	as    []uint32 // uid, gid, supplementary groups; nil for the current user
 	verb  string
 	args  []string
 	wants []string // nil: success with any result
-	marks []mark
+	marks []timestampMark
 }
 
-// mark lists the timestamps of a file that a step changes.
-type mark struct{ before, after, moved string }
+// timestampMark lists the timestamps of a file that a step changes.
+type timestampMark struct{ before, after, moved string }
 
 //go:embed cases/*.txt
 var caseFiles embed.FS
@@ -138,7 +138,7 @@ func parse(group, text string) (list []Script, err error) {
 	return list, nil
 }
 
-func parseSteps(line string) (steps []step, err error) {
+func parseSteps(line string) (steps []scriptStep, err error) {
 	words, err := split(line)
 	if err != nil {
 		return nil, err
@@ -159,7 +159,7 @@ func parseSteps(line string) (steps []step, err error) {
 	return steps, nil
 }
 
-func parseStep(words []string) (s step, err error) {
+func parseStep(words []string) (s scriptStep, err error) {
 	s.text = strings.Join(words, " ")
 	if i := slices.Index(words, "marks"); i >= 0 {
 		for _, w := range words[i+1:] {
@@ -171,7 +171,7 @@ func parseStep(words []string) (s step, err error) {
 			if !two {
 				after = before
 			}
-			s.marks = append(s.marks, mark{before, after, strings.Trim(moved, "-")})
+			s.marks = append(s.marks, timestampMark{before, after, strings.Trim(moved, "-")})
 		}
 		words = words[:i]
 	}

@@ -11,20 +11,20 @@ import (
 	"dfs/net/testenv"
 )
 
-// Sparse is an open file of a Tree that supports holes.
-type Sparse interface {
+// SparseFile is an open file of a Tree that supports holes.
+type SparseFile interface {
 	File
 	// Fallocate is fallocate(2). It returns fault.Unsupported if the file system does not support the mode.
-	Fallocate(what Alloc, off, n int64) error
+	Fallocate(what AllocMode, off, n int64) error
 	// Find is lseek(2) with SEEK_DATA or SEEK_HOLE. If there is no data or hole, it returns fault.NotExist.
 	Find(off int64, hole bool) (int64, error)
 }
 
-// Alloc is a mode of Fallocate.
-type Alloc uint8
+// AllocMode is a mode of Fallocate.
+type AllocMode uint8
 
 const (
-	Allocate Alloc = iota
+	Allocate AllocMode = iota
 	AllocateKeep
 	PunchKeep
 	Zero
@@ -62,12 +62,12 @@ func sparseCases(grain int64, allocates bool) []Case {
 	return cases
 }
 
-// sparse opens a file as Sparse.
-func sparse(t *testing.T, fs Tree, path string, f Flags) Sparse {
+// sparse opens a file as SparseFile.
+func sparse(t *testing.T, fs Tree, path string, f Flags) SparseFile {
 	t.Helper()
 	x, err := fs.Open(path, f)
 	ok(t, "open "+path, err)
-	s, can := x.(Sparse)
+	s, can := x.(SparseFile)
 	if !can {
 		t.Fatalf("%T does not support holes", x)
 	}
@@ -84,19 +84,19 @@ var cuts = [][2]int64{
 // states prepare a file with different parts of its bytes flushed.
 var states = []struct {
 	name string
-	make func(t *testing.T, fs Tree, data []byte) Sparse
+	make func(t *testing.T, fs Tree, data []byte) SparseFile
 }{
-	{"flushed", func(t *testing.T, fs Tree, data []byte) Sparse {
+	{"flushed", func(t *testing.T, fs Tree, data []byte) SparseFile {
 		write(t, fs, "f", data)
 		return sparse(t, fs, "f", Update)
 	}},
-	{"dirty", func(t *testing.T, fs Tree, data []byte) Sparse {
+	{"dirty", func(t *testing.T, fs Tree, data []byte) SparseFile {
 		f := sparse(t, fs, "f", Fresh)
 		_, err := f.WriteAt(data, 0)
 		ok(t, "write", err)
 		return f
 	}},
-	{"partly dirty", func(t *testing.T, fs Tree, data []byte) Sparse {
+	{"partly dirty", func(t *testing.T, fs Tree, data []byte) SparseFile {
 		write(t, fs, "f", data)
 		f := sparse(t, fs, "f", Update)
 		for at := int64(300); at < int64(len(data)); at += 1700 {
@@ -114,7 +114,7 @@ var states = []struct {
 // eachCut changes ranges of a file in every state and compares its bytes with model: at once, after closing it, and
 // through another open. In the short tier, the states take turns.
 func eachCut(
-	t *testing.T, fs Tree, do func(f Sparse, off, n int64) error, model func(data []byte, off, n int64) []byte,
+	t *testing.T, fs Tree, do func(f SparseFile, off, n int64) error, model func(data []byte, off, n int64) []byte,
 ) {
 	t.Helper()
 	stride := testenv.ByTier(len(states), 1, 1)
@@ -156,19 +156,19 @@ func reaching(data []byte, end int64) []byte {
 }
 
 func testPunch(t *testing.T, fs Tree) {
-	eachCut(t, fs, func(f Sparse, off, n int64) error { return f.Fallocate(PunchKeep, off, n) }, zeroed)
+	eachCut(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(PunchKeep, off, n) }, zeroed)
 }
 
 func testZero(t *testing.T, fs Tree) {
-	eachCut(t, fs, func(f Sparse, off, n int64) error { return f.Fallocate(ZeroKeep, off, n) }, zeroed)
-	eachCut(t, fs, func(f Sparse, off, n int64) error { return f.Fallocate(Zero, off, n) },
+	eachCut(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(ZeroKeep, off, n) }, zeroed)
+	eachCut(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(Zero, off, n) },
 		func(data []byte, off, n int64) []byte { return reaching(zeroed(data, off, n), off+n) })
 }
 
 func testAllocate(t *testing.T, fs Tree) {
-	eachCut(t, fs, func(f Sparse, off, n int64) error { return f.Fallocate(AllocateKeep, off, n) },
+	eachCut(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(AllocateKeep, off, n) },
 		func(data []byte, _, _ int64) []byte { return data })
-	eachCut(t, fs, func(f Sparse, off, n int64) error { return f.Fallocate(Allocate, off, n) },
+	eachCut(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(Allocate, off, n) },
 		func(data []byte, off, n int64) []byte { return reaching(data, off+n) })
 }
 
@@ -327,7 +327,7 @@ func testTebibyte(t *testing.T, fs Tree, grain int64) {
 
 func testDates(t *testing.T, fs Tree) {
 	write(t, fs, "f", Bytes(1, 10000))
-	for _, what := range []Alloc{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
+	for _, what := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
 		for _, c := range [][2]int64{{0, 4096}, {0, 4096}, {100, 50}, {9000, 5000}} {
 			ok(t, "utimes", fs.Chtimes("f", 1e9))
 			f := sparse(t, fs, "f", Update)
@@ -344,7 +344,7 @@ func testDates(t *testing.T, fs Tree) {
 
 func testBadRanges(t *testing.T, fs Tree) {
 	f := sparse(t, fs, "f", Fresh)
-	for _, what := range []Alloc{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
+	for _, what := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
 		want(t, "an empty range", f.Fallocate(what, 0, 0), fault.Invalid)
 		want(t, "before the start", f.Fallocate(what, -1, 10), fault.Invalid)
 		want(t, "less than nothing", f.Fallocate(what, 0, -1), fault.Invalid)
@@ -421,19 +421,19 @@ func testModelSparse(t *testing.T, fs Tree) {
 	same(t, "at the end", read(t, fs, "f"), model)
 }
 
-// Fallocate implements Sparse.
-func (f *pathFile) Fallocate(what Alloc, off, n int64) error {
-	how := map[Alloc]vfs.Alloc{
+// Fallocate implements SparseFile.
+func (f *pathFile) Fallocate(what AllocMode, off, n int64) error {
+	how := map[AllocMode]vfs.FallocateMode{
 		Allocate: vfs.Allocate, AllocateKeep: vfs.Allocate, PunchKeep: vfs.Punch, Zero: vfs.Zero, ZeroKeep: vfs.Zero,
 	}
 	keep := what == AllocateKeep || what == PunchKeep || what == ZeroKeep
 	return f.fs.Fallocate(ctx, f.h, how[what], off, n, keep, false)
 }
 
-// Find implements Sparse.
+// Find implements SparseFile.
 func (f *pathFile) Find(off int64, hole bool) (int64, error) { return f.fs.Seek(ctx, f.h, off, hole) }
 
-// CopyTo implements Copier.
+// CopyTo implements CopyableFile.
 func (f *pathFile) CopyTo(dst File, off, at, n int64) (int64, error) {
 	return f.fs.CopyRange(ctx, f.h, off, dst.(*pathFile).h, at, n, false)
 }

@@ -8,11 +8,11 @@ import (
 	"dfs/net/fault"
 )
 
-var _ Sparse = osFile{}
+var _ SparseFile = osFile{}
 
-// Fallocate implements Sparse.
-func (f osFile) Fallocate(what Alloc, off, n int64) error {
-	mode := map[Alloc]uint32{
+// Fallocate implements SparseFile.
+func (f osFile) Fallocate(what AllocMode, off, n int64) error {
+	mode := map[AllocMode]uint32{
 		AllocateKeep: unix.FALLOC_FL_KEEP_SIZE,
 		PunchKeep:    unix.FALLOC_FL_KEEP_SIZE | unix.FALLOC_FL_PUNCH_HOLE,
 		Zero:         unix.FALLOC_FL_ZERO_RANGE,
@@ -30,7 +30,7 @@ func (f osFile) Fallocate(what Alloc, off, n int64) error {
 	}
 }
 
-// Find implements Sparse.
+// Find implements SparseFile.
 func (f osFile) Find(off int64, hole bool) (int64, error) {
 	whence := unix.SEEK_DATA
 	if hole {
@@ -43,7 +43,7 @@ func (f osFile) Find(off int64, hole bool) (int64, error) {
 	return at, err
 }
 
-// CopyTo implements Copier.
+// CopyTo implements CopyableFile.
 func (f osFile) CopyTo(dst File, off, at, n int64) (int64, error) {
 	for {
 		k, err := unix.CopyFileRange(int(f.Fd()), &off, int(dst.(osFile).Fd()), &at, int(n), 0)

@@ -15,18 +15,18 @@ import (
 )
 
 // kernelVerbs are the calls that need a kernel: descriptors, mappings, programs, other users.
-var kernelVerbs = map[string]verb{
+var kernelVerbs = map[string]scriptVerb{
 	// Names.
-	"chdir":  {1, func(_ *player, a []string) (any, error) { return nil, unix.Chdir(a[0]) }},
+	"chdir":  {1, func(_ *scriptRunner, a []string) (any, error) { return nil, unix.Chdir(a[0]) }},
 	"fchdir": {1, onFD(func(fd int, _ []string) (any, error) { return nil, unix.Fchdir(fd) })},
 	"getcwd": {0, callGetcwd},
-	"umask":  {1, func(_ *player, a []string) (any, error) { unix.Umask(int(octal(a, 0, 0))); return nil, nil }},
+	"umask":  {1, func(_ *scriptRunner, a []string) (any, error) { unix.Umask(int(octal(a, 0, 0))); return nil, nil }},
 	"bind":   {1, callBind},
 	"linkfd": {2, onFD(func(fd int, a []string) (any, error) {
 		return nil, unix.Linkat(
 			unix.AT_FDCWD, fmt.Sprint("/proc/self/fd/", fd), unix.AT_FDCWD, a[1], unix.AT_SYMLINK_FOLLOW)
 	})},
-	"linkfollow": {2, func(_ *player, a []string) (any, error) {
+	"linkfollow": {2, func(_ *scriptRunner, a []string) (any, error) {
 		return nil, unix.Linkat(unix.AT_FDCWD, a[0], unix.AT_FDCWD, a[1], unix.AT_SYMLINK_FOLLOW)
 	}},
 	"getdents": {2, callGetdents},
@@ -36,11 +36,11 @@ var kernelVerbs = map[string]verb{
 	"empty":    {1, callEmpty},
 	"listing":  {2, callListing},
 	// Attributes.
-	"lchown": {3, func(p *player, a []string) (any, error) {
-		return nil, kernel{p}.chownat(a[0], num(a, 1), num(a, 2), unix.AT_SYMLINK_NOFOLLOW)
+	"lchown": {3, func(p *scriptRunner, a []string) (any, error) {
+		return nil, kernelCalls{p}.chownat(a[0], num(a, 1), num(a, 2), unix.AT_SYMLINK_NOFOLLOW)
 	}},
-	"lutimens": {3, func(p *player, a []string) (any, error) {
-		return nil, kernel{p}.utimensat(a[0], stampOf(a[1]), stampOf(a[2]), unix.AT_SYMLINK_NOFOLLOW)
+	"lutimens": {3, func(p *scriptRunner, a []string) (any, error) {
+		return nil, kernelCalls{p}.utimensat(a[0], stampOf(a[1]), stampOf(a[2]), unix.AT_SYMLINK_NOFOLLOW)
 	}},
 	"fchmod": {2, onFD(func(fd int, a []string) (any, error) { return nil, unix.Fchmod(fd, octal(a, 1, 0)) })},
 	"fchown": {3, onFD(func(fd int, a []string) (any, error) {
@@ -49,26 +49,26 @@ var kernelVerbs = map[string]verb{
 	"futimens": {3, onFD(func(fd int, a []string) (any, error) {
 		return nil, futimens(fd, timespec(stampOf(a[1])), timespec(stampOf(a[2])))
 	})},
-	"badtimes": {1, func(_ *player, a []string) (any, error) {
+	"badtimes": {1, func(_ *scriptRunner, a []string) (any, error) {
 		return nil, unix.UtimesNanoAt(unix.AT_FDCWD, a[0], []unix.Timespec{{Nsec: 1e9}, {Nsec: -1}}, 0)
 	}},
-	"fsyncpath": {1, func(p *player, a []string) (any, error) {
+	"fsyncpath": {1, func(p *scriptRunner, a []string) (any, error) {
 		f, err := p.open(a[0], []string{"rdonly"}, 0)
 		if err != nil {
 			return nil, err
 		}
 		return nil, errors.Join(f.sync(), f.close())
 	}},
-	"access": {2, func(p *player, a []string) (any, error) {
-		dir, rel := kernel{p}.at(a[0])
+	"access": {2, func(p *scriptRunner, a []string) (any, error) {
+		dir, rel := kernelCalls{p}.at(a[0])
 		return nil, unix.Faccessat2(dir, rel, uint32(bits(accessBits, strings.Split(a[1], ","))),
 			unix.AT_EACCESS|empty(dir, rel))
 	}},
 	"statfs": {1, callStatfs},
 	// Open files.
 	"openat2": {4, callOpenat2},
-	"dup": {2, func(p *player, a []string) (any, error) {
-		f, err := opened(unix.Dup(kernel{p}.fd(a[1])))
+	"dup": {2, func(p *scriptRunner, a []string) (any, error) {
+		f, err := opened(unix.Dup(kernelCalls{p}.fd(a[1])))
 		p.files[a[0]] = f
 		return nil, err
 	}},
@@ -96,7 +96,7 @@ var kernelVerbs = map[string]verb{
 	"peek":  {3, onMap(func(m []byte, a []string) (any, error) { return bytes.Clone(m[num(a, 1):][:num(a, 2)]), nil })},
 	"poke":  {3, onMap(func(m []byte, a []string) (any, error) { copy(m[num(a, 1):], data(a[2])); return nil, nil })},
 	"msync": {1, onMap(func(m []byte, _ []string) (any, error) { return nil, unix.Msync(m, unix.MS_SYNC) })},
-	"munmap": {1, func(p *player, a []string) (any, error) {
+	"munmap": {1, func(p *scriptRunner, a []string) (any, error) {
 		m := p.maps[a[0]]
 		delete(p.maps, a[0])
 		return nil, unix.Munmap(m)
@@ -105,7 +105,7 @@ var kernelVerbs = map[string]verb{
 	"setlk": {5, onFD(callSetlk)},
 	"ofdlk": {5, onFD(callOfdlk)},
 	"flock": {2, onFD(callFlock)},
-	"fsize": {1, func(_ *player, a []string) (any, error) { return nil, limitSize(uint64(num(a, 0))) }},
+	"fsize": {1, func(_ *scriptRunner, a []string) (any, error) { return nil, limitSize(uint64(num(a, 0))) }},
 	// Other calls.
 	"exec":    {1, callExec},
 	"program": {1, callProgram},
@@ -114,21 +114,21 @@ var kernelVerbs = map[string]verb{
 	"fill":    {2, callFill},
 }
 
-func onFD(call func(fd int, a []string) (any, error)) func(*player, []string) (any, error) {
-	return func(p *player, a []string) (any, error) {
-		return again(func() (any, error) { return call(kernel{p}.fd(a[0]), a) })
+func onFD(call func(fd int, a []string) (any, error)) func(*scriptRunner, []string) (any, error) {
+	return func(p *scriptRunner, a []string) (any, error) {
+		return again(func() (any, error) { return call(kernelCalls{p}.fd(a[0]), a) })
 	}
 }
 
 var accessBits = map[string]int{"f": unix.F_OK, "r": unix.R_OK, "w": unix.W_OK, "x": unix.X_OK}
 
-func callGetcwd(*player, []string) (any, error) {
+func callGetcwd(*scriptRunner, []string) (any, error) {
 	b := make([]byte, 8192)
 	n, err := unix.Getcwd(b)
 	return string(b[max(0, bytes.LastIndexByte(b[:max(n-1, 0)], '/')+1):max(n-1, 0)]), err
 }
 
-func callBind(_ *player, a []string) (any, error) {
+func callBind(_ *scriptRunner, a []string) (any, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -138,8 +138,8 @@ func callBind(_ *player, a []string) (any, error) {
 }
 
 // callGetdents is getdents NAME SIZE. It calls getdents64(2) once.
-func callGetdents(p *player, a []string) (any, error) {
-	list, err := entries(kernel{p}.fd(a[0]), int(num(a, 1)))
+func callGetdents(p *scriptRunner, a []string) (any, error) {
+	list, err := entries(kernelCalls{p}.fd(a[0]), int(num(a, 1)))
 	var names []string
 	for _, e := range list {
 		names = append(names, e.name)
@@ -148,7 +148,7 @@ func callGetdents(p *player, a []string) (any, error) {
 	return strings.Join(names, " "), err
 }
 
-func callStatfs(_ *player, a []string) (any, error) {
+func callStatfs(_ *scriptRunner, a []string) (any, error) {
 	var st unix.Statfs_t
 	_, err := again(func() (int, error) { return 0, unix.Statfs(a[0], &st) })
 	return map[string]string{
@@ -165,8 +165,8 @@ var resolveBits = map[string]int{
 }
 
 // callOpenat2 is openat2 NAME PATH FLAGS RESOLVE [MODE].
-func callOpenat2(p *player, a []string) (any, error) {
-	dir, rel := kernel{p}.at(a[1])
+func callOpenat2(p *scriptRunner, a []string) (any, error) {
+	dir, rel := kernelCalls{p}.at(a[1])
 	how := &unix.OpenHow{
 		Flags: uint64(bits(openFlags, strings.Split(a[2], ","))) | unix.O_CLOEXEC, Mode: uint64(octal(a, 4, 0)),
 		Resolve: uint64(bits(resolveBits, strings.Split(a[3], ","))),
@@ -238,14 +238,14 @@ func callMisaligned(fd int, a []string) (any, error) {
 }
 
 // callSendfile is sendfile OUT IN OFF N.
-func callSendfile(p *player, a []string) (any, error) {
+func callSendfile(p *scriptRunner, a []string) (any, error) {
 	off := num(a, 2)
-	n, err := unix.Sendfile(kernel{p}.fd(a[0]), kernel{p}.fd(a[1]), &off, int(num(a, 3)))
+	n, err := unix.Sendfile(kernelCalls{p}.fd(a[0]), kernelCalls{p}.fd(a[1]), &off, int(num(a, 3)))
 	return fmt.Sprint(n), err
 }
 
 // callSplice is splice OUT IN OFF N. It moves N bytes of IN from OFF on through a pipe to the end of OUT.
-func callSplice(p *player, a []string) (any, error) {
+func callSplice(p *scriptRunner, a []string) (any, error) {
 	var pipe [2]int
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC); err != nil {
 		return nil, err
@@ -253,21 +253,21 @@ func callSplice(p *player, a []string) (any, error) {
 	defer unix.Close(pipe[0])
 	defer unix.Close(pipe[1])
 	off, n := num(a, 2), int(num(a, 3))
-	got, err := unix.Splice(kernel{p}.fd(a[1]), &off, pipe[1], nil, n, 0)
+	got, err := unix.Splice(kernelCalls{p}.fd(a[1]), &off, pipe[1], nil, n, 0)
 	if err != nil {
 		return nil, err
 	}
-	put, err := unix.Splice(pipe[0], nil, kernel{p}.fd(a[0]), nil, int(got), 0)
+	put, err := unix.Splice(pipe[0], nil, kernelCalls{p}.fd(a[0]), nil, int(got), 0)
 	return fmt.Sprint(put), err
 }
 
 var mapBits = map[string]int{"r": unix.PROT_READ, "w": unix.PROT_WRITE, "x": unix.PROT_EXEC, "none": 0}
 
 // callMmap is mmap NAME FILE OFF LEN shared|private,r,w,x.
-func callMmap(p *player, a []string) (any, error) {
+func callMmap(p *scriptRunner, a []string) (any, error) {
 	how := strings.Split(a[4], ",")
 	flags := map[string]int{"shared": unix.MAP_SHARED, "private": unix.MAP_PRIVATE}[how[0]]
-	m, err := unix.Mmap(kernel{p}.fd(a[1]), num(a, 2), int(num(a, 3)), bits(mapBits, how[1:]), flags)
+	m, err := unix.Mmap(kernelCalls{p}.fd(a[1]), num(a, 2), int(num(a, 3)), bits(mapBits, how[1:]), flags)
 	if err == nil {
 		p.maps[a[0]] = m
 	}
@@ -277,8 +277,8 @@ func callMmap(p *player, a []string) (any, error) {
 // errBus is the error of an access beyond the end of a mapped file.
 var errBus = errors.New("SIGBUS")
 
-func onMap(call func(m []byte, a []string) (any, error)) func(*player, []string) (any, error) {
-	return func(p *player, a []string) (got any, err error) {
+func onMap(call func(m []byte, a []string) (any, error)) func(*scriptRunner, []string) (any, error) {
+	return func(p *scriptRunner, a []string) (got any, err error) {
 		m, ok := p.maps[a[0]]
 		if !ok {
 			return nil, errUsage("%s is not mapped", a[0])
@@ -297,7 +297,7 @@ func onMap(call func(m []byte, a []string) (any, error)) func(*player, []string)
 }
 
 // callExec runs a program in the directory and returns its output.
-func callExec(_ *player, a []string) (any, error) {
+func callExec(_ *scriptRunner, a []string) (any, error) {
 	cmd := exec.Cmd{Path: a[0], Args: a}
 	out, err := cmd.CombinedOutput()
 	if p, ok := errors.AsType[*os.PathError](err); ok {
@@ -307,7 +307,7 @@ func callExec(_ *player, a []string) (any, error) {
 }
 
 // callProgram copies a program, a shell, to the directory.
-func callProgram(_ *player, a []string) (any, error) {
+func callProgram(_ *scriptRunner, a []string) (any, error) {
 	b, err := os.ReadFile("/bin/sh")
 	if err != nil {
 		return nil, err
@@ -316,7 +316,7 @@ func callProgram(_ *player, a []string) (any, error) {
 }
 
 // callBusy starts a shell from the directory and opens its file for writing while it runs.
-func callBusy(p *player, a []string) (any, error) {
+func callBusy(p *scriptRunner, a []string) (any, error) {
 	cmd := exec.Cmd{Path: a[0], Args: []string{a[0], "-c", "read x"}}
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -342,7 +342,7 @@ var eventBits = map[string]int{
 }
 
 // callWatch is watch NAME PATH EVENTS.
-func callWatch(p *player, a []string) (any, error) {
+func callWatch(p *scriptRunner, a []string) (any, error) {
 	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	if err != nil {
 		return nil, err
@@ -374,7 +374,7 @@ func callEvents(fd int, _ []string) (any, error) {
 }
 
 // callFill is fill DIR N. It creates the names 0 to N-1 in a directory, for few files.
-func callFill(p *player, a []string) (any, error) {
+func callFill(p *scriptRunner, a []string) (any, error) {
 	const each = 1000 // names of one file, because creating files takes most of the time
 	for i := range num(a, 1) {
 		name := fmt.Sprint(a[0], "/", i)

@@ -97,7 +97,7 @@ func Decode(b []byte) (t Table, err error) {
 		if err != nil {
 			return Table{}, err
 		}
-		t.Waits = append(t.Waits, Wait{Lock: l, Polite: flag&flagPolite != 0, ID: d.Uint()})
+		t.Waits = append(t.Waits, Waiter{Lock: l, Polite: flag&flagPolite != 0, ID: d.Uint()})
 	}
 
 	if err := d.Done(); err != nil {

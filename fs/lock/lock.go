@@ -6,7 +6,7 @@
 // mode merge. Whole locks (flock) cover the file.
 //
 // Waiting requests stand in one queue. A request is granted when it conflicts with no held lock. Normally it also waits
-// for conflicting requests ahead of it, so that readers do not starve writers (Wait.Polite). That could cause
+// for conflicting requests ahead of it, so that readers do not starve writers (Waiter.Polite). That could cause
 // deadlocks, so there are two exceptions:
 //   - An owner that holds a lock does not wait behind other requests, because one of them may wait for that lock.
 //   - A request does not wait behind others while one of those waits for a lock of the request's own session. The
@@ -65,8 +65,8 @@ func (l Lock) compare(o Lock) int {
 	return cmp.Or(whole, cmp.Compare(l.From, o.From), cmp.Compare(l.End, o.End), l.Owner.compare(o.Owner))
 }
 
-// Wait is a waiting request.
-type Wait struct {
+// Waiter is a waiting request.
+type Waiter struct {
 	Lock
 	ID     uint64 // number of the request in the session of its owner
 	Polite bool   // the owner held no lock when it asked
@@ -74,8 +74,8 @@ type Wait struct {
 
 // Table is the locks of one inode. The zero value is empty.
 type Table struct {
-	Held  []Lock // sorted; locks of one owner and kind do not overlap, and adjacent ones differ in mode
-	Waits []Wait // in order of arrival
+	Held  []Lock   // sorted; locks of one owner and kind do not overlap, and adjacent ones differ in mode
+	Waits []Waiter // in order of arrival
 }
 
 // Empty reports whether the table has no locks and no waiting requests.
@@ -101,7 +101,7 @@ func (t *Table) Holds(o Owner, whole bool) bool {
 
 // Take grants l at once if no held lock conflicts with it, and reports whether it did. Replacing the owner's older
 // locks may free bytes for waiting requests; Take returns those that it granted.
-func (t *Table) Take(l Lock) (ok bool, woken []Wait) {
+func (t *Table) Take(l Lock) (ok bool, woken []Waiter) {
 	if slices.ContainsFunc(t.Held, l.ConflictsWith) {
 		return false, nil
 	}
@@ -110,7 +110,7 @@ func (t *Table) Take(l Lock) (ok bool, woken []Wait) {
 }
 
 // Ask grants w like Take, or queues it. A whole lock that the owner holds already is released first, as flock(2) says.
-func (t *Table) Ask(w Wait) (ok bool, woken []Wait) {
+func (t *Table) Ask(w Waiter) (ok bool, woken []Waiter) {
 	if w.Whole {
 		t.clear(w.Owner, true, 0, EndOfAll)
 	}
@@ -127,22 +127,22 @@ func (t *Table) Ask(w Wait) (ok bool, woken []Wait) {
 
 // Release releases the owner's locks on the bytes [from, end). Bytes without a lock are no error. It returns the
 // waiting requests that are now granted.
-func (t *Table) Release(o Owner, whole bool, from, end uint64) (woken []Wait) {
+func (t *Table) Release(o Owner, whole bool, from, end uint64) (woken []Waiter) {
 	t.clear(o, whole, from, end)
 	return t.wake()
 }
 
 // Cancel removes a request from the queue. It returns waited == false if the request was not queued.
-func (t *Table) Cancel(session, id uint64) (waited bool, woken []Wait) {
+func (t *Table) Cancel(session, id uint64) (waited bool, woken []Waiter) {
 	n := len(t.Waits)
-	t.Waits = slices.DeleteFunc(t.Waits, func(w Wait) bool { return w.Owner.Session == session && w.ID == id })
+	t.Waits = slices.DeleteFunc(t.Waits, func(w Waiter) bool { return w.Owner.Session == session && w.ID == id })
 	return len(t.Waits) < n, t.wake()
 }
 
 // Drop removes all locks and requests of a session.
-func (t *Table) Drop(session uint64) (woken []Wait) {
+func (t *Table) Drop(session uint64) (woken []Waiter) {
 	t.Held = slices.DeleteFunc(t.Held, func(h Lock) bool { return h.Owner.Session == session })
-	t.Waits = slices.DeleteFunc(t.Waits, func(w Wait) bool { return w.Owner.Session == session })
+	t.Waits = slices.DeleteFunc(t.Waits, func(w Waiter) bool { return w.Owner.Session == session })
 	return t.wake()
 }
 
@@ -165,7 +165,7 @@ func (t *Table) Reserve(session uint64, pid uint32) bool {
 
 // Exchange replaces an exclusive reservation of a session by those of the given locks that have its kind, so that no
 // waiting request gets in between. It does nothing if there is no such reservation.
-func (t *Table) Exchange(session uint64, whole bool, locks []Lock) (woken []Wait) {
+func (t *Table) Exchange(session uint64, whole bool, locks []Lock) (woken []Waiter) {
 	i := slices.IndexFunc(t.Held, func(h Lock) bool {
 		return h.Owner == Owner{session, Reservation} && h.Whole == whole && h.Write && h.From == 0 && h.End == EndOfAll
 	})
@@ -196,7 +196,7 @@ func (t *Table) Pass(from, to uint64) (n int) {
 }
 
 // wake grants every waiting request that can be granted, in queue order.
-func (t *Table) wake() (woken []Wait) {
+func (t *Table) wake() (woken []Waiter) {
 	for i := 0; i < len(t.Waits); {
 		w := t.Waits[i]
 		if t.waits(w, t.Waits[:i]) {
@@ -206,7 +206,7 @@ func (t *Table) wake() (woken []Wait) {
 		// Requests ahead of w may be grantable now. Either the older lock of its owner has made room, or its session
 		// now holds a lock that another request waits for.
 		again := t.Holds(w.Owner, w.Whole) ||
-			slices.ContainsFunc(t.Waits[:i], func(a Wait) bool { return a.Owner.Session == w.Owner.Session })
+			slices.ContainsFunc(t.Waits[:i], func(a Waiter) bool { return a.Owner.Session == w.Owner.Session })
 
 		t.Waits = slices.Delete(t.Waits, i, i+1)
 		t.put(w.Lock)
@@ -219,20 +219,20 @@ func (t *Table) wake() (woken []Wait) {
 }
 
 // waits reports whether w must wait, given the requests ahead of it.
-func (t *Table) waits(w Wait, ahead []Wait) bool {
+func (t *Table) waits(w Waiter, ahead []Waiter) bool {
 	if slices.ContainsFunc(t.Held, w.ConflictsWith) {
 		return true
 	}
 	return w.Polite && !t.Holds(w.Owner, w.Whole) &&
-		slices.ContainsFunc(ahead, func(a Wait) bool { return a.ConflictsWith(w.Lock) }) &&
+		slices.ContainsFunc(ahead, func(a Waiter) bool { return a.ConflictsWith(w.Lock) }) &&
 		!t.awaited(w.Owner.Session, ahead)
 }
 
 // awaited reports whether one of the requests waits for a lock that the session holds.
-func (t *Table) awaited(session uint64, waits []Wait) bool {
+func (t *Table) awaited(session uint64, waits []Waiter) bool {
 	return slices.ContainsFunc(t.Held, func(h Lock) bool {
 		return h.Owner.Session == session &&
-			slices.ContainsFunc(waits, func(w Wait) bool { return h.ConflictsWith(w.Lock) })
+			slices.ContainsFunc(waits, func(w Waiter) bool { return h.ConflictsWith(w.Lock) })
 	})
 }
 

@@ -22,7 +22,7 @@ func ownerOf(id int) Owner { return Owner{1 + uint64(id)%2, uint64(id)} }
 // model is the expected state of a table, byte by byte: the lock of each owner on each byte, and the queue.
 type model struct {
 	bytes [2][owners][size]byte // by kind; 0, 'r' or 'w'
-	waits []Wait
+	waits []Waiter
 }
 
 func kindOf(whole bool) int {
@@ -61,8 +61,8 @@ func (m *model) holds(l Lock) bool {
 }
 
 // awaited reports whether one of the requests waits for a lock that the session holds.
-func (m *model) awaited(session uint64, waits []Wait) bool {
-	return slices.ContainsFunc(waits, func(w Wait) bool {
+func (m *model) awaited(session uint64, waits []Waiter) bool {
+	return slices.ContainsFunc(waits, func(w Waiter) bool {
 		return slices.ContainsFunc(m.runs(), func(h Lock) bool {
 			return h.Owner.Session == session && h.ConflictsWith(w.Lock)
 		})
@@ -77,7 +77,7 @@ next:
 			continue
 		}
 		if w.Polite && !m.holds(w.Lock) && !m.awaited(w.Owner.Session, m.waits[:i]) &&
-			slices.ContainsFunc(m.waits[:i], func(a Wait) bool { return a.ConflictsWith(w.Lock) }) {
+			slices.ContainsFunc(m.waits[:i], func(a Waiter) bool { return a.ConflictsWith(w.Lock) }) {
 			continue
 		}
 		m.set(w.Lock, modeOf(w.Lock))
@@ -125,7 +125,7 @@ func randomLock(r *rand.Rand) Lock {
 	return l
 }
 
-func idsOf(ws []Wait) (ids []uint64) {
+func idsOf(ws []Waiter) (ids []uint64) {
 	for _, w := range ws {
 		ids = append(ids, w.ID)
 	}
@@ -141,7 +141,7 @@ func TestTableMatchesByteModel(t *testing.T) {
 		m := &model{}
 		for n := range uint64(150) {
 			l := randomLock(r)
-			var woken []Wait
+			var woken []Waiter
 			var want []uint64
 			switch r.IntN(6) {
 			case 0, 1: // at once
@@ -155,7 +155,7 @@ func TestTableMatchesByteModel(t *testing.T) {
 					t.Fatalf("take %+v: %v", l, got)
 				}
 			case 2: // waiting
-				w := Wait{Lock: l, ID: n, Polite: !m.holds(l)}
+				w := Waiter{Lock: l, ID: n, Polite: !m.holds(l)}
 				if l.Whole {
 					m.set(l, 0)
 				}
@@ -169,7 +169,7 @@ func TestTableMatchesByteModel(t *testing.T) {
 				want = slices.DeleteFunc(want, func(id uint64) bool { return id == n })
 			case 3:
 				id := r.Uint64N(n + 1)
-				it := func(w Wait) bool { return w.ID == id && w.Owner.Session == l.Owner.Session }
+				it := func(w Waiter) bool { return w.ID == id && w.Owner.Session == l.Owner.Session }
 				was := slices.ContainsFunc(m.waits, it)
 				m.waits = slices.DeleteFunc(m.waits, it)
 				want = m.wake()
@@ -189,7 +189,7 @@ func TestTableMatchesByteModel(t *testing.T) {
 			if want := m.runs(); !slices.Equal(tab.Held, want) {
 				t.Fatalf("held\n%v, want\n%v", tab.Held, want)
 			}
-			if !slices.EqualFunc(tab.Waits, m.waits, func(a, b Wait) bool { return a == b }) {
+			if !slices.EqualFunc(tab.Waits, m.waits, func(a, b Waiter) bool { return a == b }) {
 				t.Fatalf("waits\n%v, want\n%v", tab.Waits, m.waits)
 			}
 			again, err := Decode(tab.Append(nil))
@@ -221,13 +221,13 @@ func elsewhere(l Lock) Lock {
 func TestWritersDoNotStarve(t *testing.T) {
 	var tab Table
 	tab.Take(shared(1, 0, 10))
-	if ok, _ := tab.Ask(Wait{Lock: write(2, 0, 10), ID: 2, Polite: true}); ok {
+	if ok, _ := tab.Ask(Waiter{Lock: write(2, 0, 10), ID: 2, Polite: true}); ok {
 		t.Fatal("granted beside a reader")
 	}
-	if ok, _ := tab.Ask(Wait{Lock: elsewhere(shared(3, 5, 6)), ID: 3, Polite: true}); ok {
+	if ok, _ := tab.Ask(Waiter{Lock: elsewhere(shared(3, 5, 6)), ID: 3, Polite: true}); ok {
 		t.Fatal("a reader went ahead of the writer")
 	}
-	if ok, _ := tab.Ask(Wait{Lock: shared(4, 20, 30), ID: 4, Polite: true}); !ok {
+	if ok, _ := tab.Ask(Waiter{Lock: shared(4, 20, 30), ID: 4, Polite: true}); !ok {
 		t.Fatal("a lock on other bytes had to wait")
 	}
 	if got := idsOf(tab.Release(Owner{1, 1}, false, 0, EndOfAll)); !slices.Equal(got, []uint64{2}) {
@@ -242,8 +242,8 @@ func TestWritersDoNotStarve(t *testing.T) {
 func TestHolderDoesNotWaitBehindItsWaiters(t *testing.T) {
 	var tab Table
 	tab.Take(shared(1, 0, 10))
-	tab.Ask(Wait{Lock: write(2, 0, 20), ID: 2, Polite: true})
-	if ok, _ := tab.Ask(Wait{Lock: write(1, 10, 20), ID: 3}); !ok {
+	tab.Ask(Waiter{Lock: write(2, 0, 20), ID: 2, Polite: true})
+	if ok, _ := tab.Ask(Waiter{Lock: write(1, 10, 20), ID: 3}); !ok {
 		t.Fatal("the holder waits for a request that waits for it")
 	}
 }
@@ -253,12 +253,12 @@ func TestHolderDoesNotWaitBehindItsWaiters(t *testing.T) {
 func TestChildDoesNotWaitBehindWaitersOfItsParent(t *testing.T) {
 	var tab Table
 	tab.Take(shared(1, 0, 10))
-	tab.Ask(Wait{Lock: elsewhere(write(2, 5, 15)), ID: 2, Polite: true})
-	if ok, _ := tab.Ask(Wait{Lock: elsewhere(write(3, 12, 20)), ID: 3, Polite: true}); ok {
+	tab.Ask(Waiter{Lock: elsewhere(write(2, 5, 15)), ID: 2, Polite: true})
+	if ok, _ := tab.Ask(Waiter{Lock: elsewhere(write(3, 12, 20)), ID: 3, Polite: true}); ok {
 		t.Fatal("a request overtook an earlier one")
 	}
 	for id, l := range []Lock{shared(4, 0, 10), shared(5, 16, 18)} {
-		if ok, _ := tab.Ask(Wait{Lock: l, ID: 4 + uint64(id), Polite: true}); !ok {
+		if ok, _ := tab.Ask(Waiter{Lock: l, ID: 4 + uint64(id), Polite: true}); !ok {
 			t.Fatalf("%+v waits for a request that waits for its parent", l)
 		}
 	}
@@ -272,8 +272,8 @@ func TestConvertedFlockQueuesBehindWaiters(t *testing.T) {
 	var tab Table
 	tab.Take(whole(1, false))
 	tab.Take(whole(2, false))
-	tab.Ask(Wait{Lock: whole(3, true), ID: 3, Polite: true})
-	if ok, _ := tab.Ask(Wait{Lock: whole(1, true), ID: 4}); ok {
+	tab.Ask(Waiter{Lock: whole(3, true), ID: 3, Polite: true})
+	if ok, _ := tab.Ask(Waiter{Lock: whole(1, true), ID: 4}); ok {
 		t.Fatal("exclusive lock granted beside the lock of owner 2")
 	}
 	if got := idsOf(tab.Release(Owner{1, 2}, true, 0, EndOfAll)); !slices.Equal(got, []uint64{3}) {
@@ -290,7 +290,7 @@ func TestDropFreesTheSession(t *testing.T) {
 	a, b := write(1, 0, 10), write(1, 0, 10)
 	b.Owner.Session = 2
 	tab.Take(a)
-	tab.Ask(Wait{Lock: b, ID: 7, Polite: true})
+	tab.Ask(Waiter{Lock: b, ID: 7, Polite: true})
 	if got := tab.Drop(1); len(got) != 1 || got[0].ID != 7 || !slices.Equal(tab.Held, []Lock{b}) {
 		t.Fatalf("%v, then %+v", got, tab)
 	}
@@ -308,7 +308,7 @@ func TestInvalidTablesAreRefused(t *testing.T) {
 		{Held: []Lock{write(1, 7, 8), write(1, 5, 6)}},
 		{Held: []Lock{{Whole: true, From: 1, End: EndOfAll}}},
 		{Held: []Lock{write(1, 0, EndOfAll+1)}},
-		{Waits: []Wait{{Lock: write(1, 9, 3)}}},
+		{Waits: []Waiter{{Lock: write(1, 9, 3)}}},
 	}
 	for _, tab := range bad {
 		if got, err := Decode(tab.Append(nil)); !errors.Is(err, fault.Invalid) {
@@ -322,7 +322,7 @@ func FuzzDecode(f *testing.F) {
 	var tab Table
 	tab.Take(write(1, 3, 9))
 	tab.Take(shared(2, 11, EndOfAll))
-	tab.Ask(Wait{Lock: write(3, 0, 100), ID: 9, Polite: true})
+	tab.Ask(Waiter{Lock: write(3, 0, 100), ID: 9, Polite: true})
 	f.Add(tab.Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		tab, err := Decode(b)

@@ -6,16 +6,16 @@ import (
 	"dfs/net/fault"
 )
 
-// Acquire delegates existing inodes to the session that proposes it. Other mounts must drop what their kernels have
-// cached of them (Change.Acquired). So the session may change them alone from the release of the entry on. Until the
-// delegation ends, changes by other sessions have the error fault.Delegated.
+// AcquireDelegations delegates existing inodes to the session that proposes it. Other mounts must drop what their
+// kernels have cached of them (Change.Acquired). So the session may change them alone from the release of the entry on.
+// Until the delegation ends, changes by other sessions have the error fault.Delegated.
 //
 // The op skips inodes that are gone, delegated or without a name, the root, and directories with the layout option
 // commit=close. It also skips the rest once it has written as much as one op may. Change.Acquired lists the others.
-type Acquire struct{ Inos []Ino }
+type AcquireDelegations struct{ Inos []Ino }
 
-// Acquired is an inode of an Acquire.
-type Acquired struct {
+// AcquiredInode is an inode of an AcquireDelegations.
+type AcquiredInode struct {
 	Ino Ino
 	Dir bool
 }
@@ -23,7 +23,7 @@ type Acquired struct {
 // acquiredMark is the value of a delegation whose inode existed before.
 var acquiredMark = []byte{1}
 
-func (a *apply) acquire(op Acquire) error {
+func (a *opApplier) acquire(op AcquireDelegations) error {
 	if a.c.Session == 0 {
 		return fault.New("acquire", fault.Invalid, "no session")
 	}
@@ -57,7 +57,7 @@ func (a *apply) acquire(op Acquire) error {
 			n.replay.rights = a.c.Session
 		}
 
-		a.ch.Acquired = append(a.ch.Acquired, Acquired{n.Ino, n.Type == Dir})
+		a.ch.Acquired = append(a.ch.Acquired, AcquiredInode{n.Ino, n.Type == Dir})
 		if err := a.tx.Set(delegationKey(n.DelegatedTo, n.Ino), acquiredMark); err != nil {
 			return err
 		}
@@ -68,7 +68,7 @@ func (a *apply) acquire(op Acquire) error {
 // checkNotAcquired returns fault.Delegated if op uses an inode that another session has acquired. Ops that change
 // neither names nor bytes nor attributes for programs are always possible. For inodes that another session has created
 // there is no such check: no mount knows them before it has recalled them.
-func (a *apply) checkNotAcquired(op Op) error {
+func (a *opApplier) checkNotAcquired(op Op) error {
 	if e := op.kind().Effect; e == Bookkeeping || e == AccessTime {
 		return nil
 	}

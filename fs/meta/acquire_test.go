@@ -20,8 +20,9 @@ func TestAcquiredInodesAreChangedByOneSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := &drive{Local: other, t: t, kv: a.kv}
-	a.do(Acquire{Inos: []Ino{Root, d, f, strict, 999}})
-	if got := a.last().Acquired; len(got) != 2 || got[0] != (Acquired{d, true}) || got[1] != (Acquired{f, false}) {
+	a.do(AcquireDelegations{Inos: []Ino{Root, d, f, strict, 999}})
+	if got := a.last().Acquired; len(got) != 2 || got[0] != (AcquiredInode{d, true}) ||
+		got[1] != (AcquiredInode{f, false}) {
 		t.Errorf("acquired: %v", got)
 	}
 	for _, op := range []Op{
@@ -32,13 +33,13 @@ func TestAcquiredInodesAreChangedByOneSession(t *testing.T) {
 	} {
 		b.refuse(fault.Delegated, op)
 	}
-	b.do(Acquire{Inos: []Ino{d, f}})
+	b.do(AcquireDelegations{Inos: []Ino{d, f}})
 	a.do(Create{Dir: d, Name: "g", Type: File})
 	a.do(Unlink{Dir: d, Name: "f"})
 	a.do(EndDelegation{Session: a.Session(), Inos: []Ino{d, f}})
 	b.do(Unlink{Dir: d, Name: "g"})
 	b.do(Unlink{Dir: Root, Name: "other"})
-	b.do(Acquire{Inos: []Ino{d, f}}) // f has no name any more
+	b.do(AcquireDelegations{Inos: []Ino{d, f}}) // f has no name any more
 	if got := a.last().Acquired; len(got) != 1 || got[0].Ino != d {
 		t.Errorf("acquired: %v", got)
 	}

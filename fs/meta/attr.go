@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (a *apply) setAttr(op SetAttr) error {
+func (a *opApplier) setAttr(op SetAttr) error {
 	n, err := a.file(op.Ino)
 	if err != nil {
 		return err
@@ -24,7 +24,7 @@ func (a *apply) setAttr(op SetAttr) error {
 }
 
 // attrs sets the attributes in op's mask, except the size, and everything that follows from them.
-func (a *apply) attrs(n *node, op SetAttr) error {
+func (a *opApplier) attrs(n *loadedInode, op SetAttr) error {
 	if op.Mask&^ofWrites != 0 {
 		if err := a.markSetter(n, op.Mask&SetRights != 0); err != nil {
 			return err
@@ -151,7 +151,7 @@ func WithoutPriv(mode uint32) uint32 {
 	return mode
 }
 
-func (a *apply) accessed(op Accessed) error {
+func (a *opApplier) accessed(op SetAccessTimes) error {
 	if len(op.Inos) > ListMax || len(op.Times) != len(op.Inos) {
 		return fault.New("accessed", fault.Invalid, "%d inodes, %d times", len(op.Inos), len(op.Times))
 	}
@@ -176,8 +176,8 @@ func (a *apply) accessed(op Accessed) error {
 
 // wrote notes that n's bytes changed at the time "at". The flag "past" says that the write bypassed the page cache of
 // the writer's kernel.
-func (a *apply) wrote(n *node, at Time, past bool) {
-	a.ch.Data = append(a.ch.Data, Data{Ino: n.Ino, Merged: past || (n.Writer != 0 && n.Writer != a.c.Session)})
+func (a *opApplier) wrote(n *loadedInode, at Time, past bool) {
+	a.ch.Data = append(a.ch.Data, DataChange{Ino: n.Ino, Merged: past || (n.Writer != 0 && n.Writer != a.c.Session)})
 	n.DataGen = a.c.Index
 	n.Writer = a.c.Session
 	a.setDataTime(n, at)
@@ -188,7 +188,7 @@ func (a *apply) wrote(n *node, at Time, past bool) {
 // setDataTime records the time of a write. That is the time in the op, and neither that of the log entry nor the new
 // ctime: a delayed flush or a batch arrives later, perhaps after a rename. Flushes can overtake each other, so the
 // latest time stays.
-func (a *apply) setDataTime(n *node, at Time) {
+func (a *opApplier) setDataTime(n *loadedInode, at Time) {
 	now, _ := a.form.levelIn(a.tx) // an error of the store stops the replica anyway
 	if now < level.WayBack || at == 0 {
 		n.DataTime = 0
@@ -198,7 +198,7 @@ func (a *apply) setDataTime(n *node, at Time) {
 }
 
 // setWriteTimes sets the times of n after its bytes changed.
-func (a *apply) setWriteTimes(n *node, mtime, now Time) {
+func (a *opApplier) setWriteTimes(n *loadedInode, mtime, now Time) {
 	if mtime != 0 {
 		// The mtime must change, because a kernel that has missed a notify compares it to find out that its pages are
 		// old.
@@ -212,7 +212,7 @@ func (a *apply) setWriteTimes(n *node, mtime, now Time) {
 const clockSkewMax = Time(clock.SkewMax)
 
 // newer returns the ctime for a change made at the time "at". It is not before "least", unless that is ahead.
-func (a *apply) newer(least, at Time) Time {
+func (a *opApplier) newer(least, at Time) Time {
 	if a.ahead(least, at) {
 		return at
 	}
@@ -221,7 +221,7 @@ func (a *apply) newer(least, at Time) Time {
 
 // ahead reports whether a stored time is from a wrong clock, judged by a change made at the time "at". The change may
 // have waited long, so the time of its proposal counts, too. Before level.Safety no time is ahead.
-func (a *apply) ahead(stored, at Time) bool {
+func (a *opApplier) ahead(stored, at Time) bool {
 	if at == 0 || stored-max(at, Time(a.c.Time)) <= clockSkewMax {
 		return false
 	}

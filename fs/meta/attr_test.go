@@ -16,7 +16,7 @@ func TestJoinedChangesDoWhatBothDo(t *testing.T) {
 			Mask: rng.Uint32N(KillPriv<<1) &^ (SetSize | SetCtime),
 			Mode: rng.Uint32N(modeBits + 1), UID: rng.Uint32N(9), GID: rng.Uint32N(9),
 			Atime: time(), Mtime: time(), Btime: time(), Time: time(),
-			Layout: placement.Layout{Copies: uint8(rng.UintN(4))}, Flags: Flags(rng.UintN(16)),
+			Layout: placement.Layout{Copies: uint8(rng.UintN(4))}, Flags: WindowsFlags(rng.UintN(16)),
 		}
 	}
 	for range 10_000 {

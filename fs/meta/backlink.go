@@ -16,7 +16,7 @@ import (
 // backlink is the place of a dentry. The zero value is no place.
 type backlink struct {
 	dir Ino
-	at  Cursor
+	at  DirCursor
 }
 
 func backlinksOf(i Ino) []byte { return be(prefix('b'), uint64(i)) }
@@ -29,8 +29,8 @@ func backlinkKey(i Ino, l backlink) []byte {
 // its inode. Such a backlink is rough: it leads to a short range of dentries, and has roughMark in place of the other
 // bits. No real cursor has that mark, because the bit is beyond their range.
 const (
-	roughShift        = 46
-	roughMark  Cursor = 1 << 63
+	roughShift           = 46
+	roughMark  DirCursor = 1 << 63
 )
 
 func (l backlink) rough() bool { return l.at&roughMark != 0 }
@@ -58,20 +58,20 @@ func (l backlink) appendCursor(b []byte) []byte {
 func (l *backlink) readDir(d *wire.Reader) {
 	head := d.Uint()
 	l.dir = Ino(head >> 1)
-	l.at = Cursor(head) << 63
+	l.at = DirCursor(head) << 63
 }
 
 func (l *backlink) readCursor(d *wire.Reader) {
 	if l.rough() {
-		l.at |= Cursor(binary.BigEndian.Uint16(d.Fixed(2))) << roughShift
+		l.at |= DirCursor(binary.BigEndian.Uint16(d.Fixed(2))) << roughShift
 	} else {
-		l.at = Cursor(binary.BigEndian.Uint64(d.Fixed(8))) &^ roughMark
+		l.at = DirCursor(binary.BigEndian.Uint64(d.Fixed(8))) &^ roughMark
 	}
 }
 
 // follow returns the dentry of ino to which l leads, or one without an inode. all has the backlinks of ino, because
 // further names may be in the range of a rough one.
-func (l backlink) follow(r reader, ino Ino, all []backlink) (found dent, err error) {
+func (l backlink) follow(r stateReader, ino Ino, all []backlink) (found storedDentry, err error) {
 	key := dentKey(l.dir, l.at&^roughMark)
 	if !l.rough() {
 		b, _, err := r.Get(key)
@@ -82,7 +82,7 @@ func (l backlink) follow(r reader, ino Ino, all []backlink) (found dent, err err
 	}
 
 	err = scan(r, key[:12:12], key, func(k, b []byte) (more bool, err error) {
-		e, err := decodeDent(Cursor(number(k, 10)), b)
+		e, err := decodeDent(DirCursor(number(k, 10)), b)
 		if e.ino == ino && !slices.Contains(all, backlink{Live(l.dir), e.at}) {
 			found = e
 		}
@@ -104,34 +104,34 @@ func (n *Inode) nameCount() int {
 
 // backlinks returns the recorded places of n's names, without reading any dentry. They are complete if they are as many
 // as n has names.
-func backlinks(r reader, n *Inode) (list []backlink, complete bool, err error) {
+func backlinks(r stateReader, n *Inode) (list []backlink, complete bool, err error) {
 	if n.back != (backlink{}) {
 		list = append(list, n.back)
 	}
 	if len(list) < n.nameCount() {
 		err = r.Scan(backlinksOf(n.Ino), nil, func(k, _ []byte) bool {
-			list = append(list, backlink{Ino(number(k, 10)), Cursor(number(k, 18))})
+			list = append(list, backlink{Ino(number(k, 10)), DirCursor(number(k, 18))})
 			return true
 		})
 	}
 	return list, err == nil && len(list) == n.nameCount(), err
 }
 
-// firstName returns one of n's names, or the zero Entry if none is known.
-func firstName(r reader, n *Inode) (Entry, error) {
+// firstName returns one of n's names, or the zero NameInDir if none is known.
+func firstName(r stateReader, n *Inode) (NameInDir, error) {
 	list, _, err := backlinks(r, n)
 	if err != nil || len(list) == 0 {
-		return Entry{}, err
+		return NameInDir{}, err
 	}
 	e, err := list[0].follow(r, n.Ino, list)
 	if err != nil || e.ino != n.Ino {
-		return Entry{}, err
+		return NameInDir{}, err
 	}
-	return Entry{list[0].dir, e.name}, nil
+	return NameInDir{list[0].dir, e.name}, nil
 }
 
 // addBacklink records a name of n that has no backlink yet. It is no change for programs.
-func (a *apply) addBacklink(n *node, l backlink) error {
+func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
 	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Safety {
 		return err
 	}
@@ -147,7 +147,7 @@ func (a *apply) addBacklink(n *node, l backlink) error {
 }
 
 // dropBacklink removes the backlink of a name of n, if it has one. n.Nlink must still count that name.
-func (a *apply) dropBacklink(n *node, l backlink) error {
+func (a *opApplier) dropBacklink(n *loadedInode, l backlink) error {
 	if n.back != l && !(n.back.rough() && n.Nlink == 1) {
 		switch _, there, err := a.tx.Get(backlinkKey(n.Ino, l)); {
 		case err != nil:

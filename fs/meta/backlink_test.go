@@ -11,12 +11,12 @@ import (
 )
 
 // compareNames compares the names and paths of all inodes with the model.
-func (w *world) compareNames(v *Image) {
+func (w *world) compareNames(v *FullView) {
 	w.t.Helper()
-	want := map[Ino][]Entry{}
+	want := map[Ino][]NameInDir{}
 	for dir, f := range w.m.files {
 		for name, ino := range f.names {
-			want[ino] = append(want[ino], Entry{dir, name})
+			want[ino] = append(want[ino], NameInDir{dir, name})
 		}
 	}
 	all, err := v.AllBacklinked()
@@ -136,7 +136,7 @@ func TestHardLinksInTheRangeOfARoughBacklink(t *testing.T) {
 			got, complete, err := v.Names(ino)
 			v.Close()
 			if err != nil || !complete || slices.ContainsFunc(left, func(name string) bool {
-				return !slices.Contains(got, Entry{Root, name})
+				return !slices.Contains(got, NameInDir{Root, name})
 			}) {
 				t.Fatalf("the names are %v (complete: %v, %v), want %v", got, complete, err, left)
 			}

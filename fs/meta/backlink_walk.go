@@ -11,35 +11,35 @@ import (
 // before level.Safety lack. It changes no timestamps. Repeat it while Result.More is true.
 type AddBacklinks struct{}
 
-func (AddBacklinks) kind() *kind { return addBacklinksOp }
+func (AddBacklinks) kind() *opKind { return addBacklinksOp }
 
-var addBacklinksOp = describe(spec[AddBacklinks]{
-	number: 65, name: "add backlinks", level: level.Safety, Traits: Traits{Bookkeeping, NeedsRoom, Proposed},
+var addBacklinksOp = describe(opSpec[AddBacklinks]{
+	number: 65, name: "add backlinks", level: level.Safety, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender: admins,
 	fields: func(*wire.FieldCodec, *AddBacklinks) {},
-	apply:  (*apply).addBacklinks,
+	apply:  (*opApplier).addBacklinks,
 })
 
 // The value of backlinkWalkKey is the key of the dentry at which the walk continues. It is empty after the walk.
 var backlinkWalkKey = []byte{tag, 'B'}
 
 // AllBacklinked reports whether Names is complete for every inode that has names.
-func (v *Image) AllBacklinked() (bool, error) { return allBacklinked(v.r) }
+func (v *FullView) AllBacklinked() (bool, error) { return allBacklinked(v.r) }
 
-func allBacklinked(r reader) (bool, error) {
+func allBacklinked(r stateReader) (bool, error) {
 	next, begun, err := r.Get(backlinkWalkKey)
 	return begun && len(next) == 0, err
 }
 
 // skipBacklinkWalk notes that a new drive has no older names.
-func (a *apply) skipBacklinkWalk() error {
+func (a *opApplier) skipBacklinkWalk() error {
 	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Safety {
 		return err
 	}
 	return a.tx.Set(backlinkWalkKey, nil)
 }
 
-func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
+func (a *opApplier) addBacklinks(AddBacklinks) (Result, error) {
 	from, begun, err := a.tx.Get(backlinkWalkKey)
 	if err != nil || (begun && len(from) == 0) {
 		return Result{}, err
@@ -70,7 +70,7 @@ func (a *apply) addBacklinks(AddBacklinks) (Result, error) {
 			return Result{}, err
 		}
 
-		l := backlink{Ino(number(k, 2)), Cursor(number(k, 10))}
+		l := backlink{Ino(number(k, 2)), DirCursor(number(k, 10))}
 		if n == nil || n.back == l || n.back == l.roughly() {
 			continue
 		}

@@ -19,13 +19,13 @@ const batchedMax = 512 << 10
 // a commit that is too big.
 const triedWritesMax = state.OpWrites * 3 / 4
 
-// Try carries out op on l like Part, for session and without a log. n must differ for each op whose writes are in l.
-// The result and the writes equal those of applying op later, as long as nobody else changes the inodes that it
+// Try carries out op on l like StatePart, for session and without a log. n must differ for each op whose writes are in
+// l. The result and the writes equal those of applying op later, as long as nobody else changes the inodes that it
 // touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen; Result.Index is 0).
 // After an error l is unchanged.
-func Try(l *Layer, session, n uint64, op Op) (Result, *Change, error) {
-	a := apply{form: &form{}}
-	w := opWrites{below: l}
+func Try(l *WriteLayer, session, n uint64, op Op) (Result, *Change, error) {
+	a := opApplier{form: &inodeEncoder{}}
+	w := opWriteBuffer{below: l}
 	r, ch, err := a.try(&w, session, n, op)
 	if err == nil {
 		err = w.flush()
@@ -34,7 +34,7 @@ func Try(l *Layer, session, n uint64, op Op) (Result, *Change, error) {
 }
 
 // try carries out op, and leaves only its writes in w.
-func (a *apply) try(w *opWrites, session, n uint64, op Op) (Result, *Change, error) {
+func (a *opApplier) try(w *opWriteBuffer, session, n uint64, op Op) (Result, *Change, error) {
 	w.reset()
 	a.begin(w, state.ProposalContext{Index: 1<<62 + n, Session: session})
 	a.history.known = true // as if there were no snapshots: only the log saves history
@@ -53,8 +53,8 @@ func (a *apply) try(w *opWrites, session, n uint64, op Op) (Result, *Change, err
 	return r, ch, nil
 }
 
-// Journal is a session that has sent batches and may send more, perhaps only from its journal after a crash.
-type Journal struct {
+// JournalInfo is a session that has sent batches and may send more, perhaps only from its journal after a crash.
+type JournalInfo struct {
 	Session uint64
 	Peer    cluster.PeerID // the peer of the session
 	In      uint64         // the session whose journal it writes to: itself, or one that was ended before it
@@ -63,7 +63,7 @@ type Journal struct {
 }
 
 // Journals returns all of them. Extents that their sessions have placed must not be swept.
-func (v *Image) Journals() (js []Journal, err error) {
+func (v *FullView) Journals() (js []JournalInfo, err error) {
 	err = v.r.Scan(prefix('q'), nil, func(k, b []byte) bool {
 		js = append(js, readJournal(number(k, 2), b))
 		return true
@@ -73,8 +73,8 @@ func (v *Image) Journals() (js []Journal, err error) {
 
 const uptoLen = 8 // followed by the peer, by In if that is another session, or by In and a byte if Marked
 
-func readJournal(session uint64, b []byte) Journal {
-	j := Journal{Session: session, In: session}
+func readJournal(session uint64, b []byte) JournalInfo {
+	j := JournalInfo{Session: session, In: session}
 	if named := uptoLen + len(j.Peer); len(b) >= named {
 		j.Peer = cluster.PeerID(b[uptoLen:named])
 		if len(b) > named {
@@ -94,22 +94,22 @@ func UptoOf(r kv.Reader, session uint64) (uint64, error) {
 	return number(b, 0), nil
 }
 
-// Failure is a refused op of a Batch.
-type Failure struct {
+// BatchFailure is a refused op of a Batch.
+type BatchFailure struct {
 	At  int // index in the batch
 	Err error
 }
 
 // FailuresOf decodes the result of a Batch. It returns an error if the whole batch was refused, else the refused ops.
-func FailuresOf(raw []byte) ([]Failure, error) {
+func FailuresOf(raw []byte) ([]BatchFailure, error) {
 	b, err := state.DecodeResult(raw)
 	if err != nil {
 		return nil, err
 	}
 	d := wire.NewReader(b)
-	var out []Failure
+	var out []BatchFailure
 	for range d.Count(BatchMax) {
-		f := Failure{At: int(d.Uint())}
+		f := BatchFailure{At: int(d.Uint())}
 		if _, f.Err = state.DecodeResult(d.Bytes(2048)); f.Err == nil {
 			return nil, fault.New("batch result", fault.Invalid, "a failure without an error")
 		}
@@ -148,14 +148,15 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	first := b.Upto - uint64(len(b.Ops))
 	sum := Change{
 		Index: c.Index, Session: c.Session, Local: true, Batched: true,
-		Attrs: make([]Ino, 0, 2*len(b.Ops)), Names: make([]Name, 0, len(b.Ops)), Events: make([]Event, 0, len(b.Ops)),
+		Attrs: make([]Ino, 0, 2*len(b.Ops)), Names: make([]NameChange, 0, len(b.Ops)),
+		Events: make([]Event, 0, len(b.Ops)),
 	}
 
 	if tx, err = aheadOfInodes(tx, b.subjects()); err != nil {
 		return nil, nil, err
 	}
 	a := newApply(tx, c)
-	l := &opWrites{below: tx}
+	l := &opWriteBuffer{below: tx}
 	snapshots, err := readEra(tx) // no op of a batch changes it
 	if err != nil {
 		return nil, nil, err
@@ -166,7 +167,8 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return nil, nil, err
 	}
 
-	late := lateness{journal: b.For, proposer: c.Session, marks: marks, clocks: !readJournal(b.For, known).Marked}
+	late := conflictChecker{journal: b.For, proposer: c.Session, marks: marks,
+		clocks: !readJournal(b.For, known).Marked}
 	if marks && b.For == c.Session {
 		j := readJournal(b.For, append(be(nil, b.Upto), whose...))
 		whose = append(be(j.Peer[:], j.In), 1)
@@ -197,8 +199,8 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 			r, ch, err = applyOne(a, op)
 		}
 		if err != nil { // also for an error of the store: then the replica stops, whatever the answer is
-			failed = append(failed, Failure{i, err})
-			setbacks = append(setbacks, Setback{n, true, fault.KindOf(err)})
+			failed = append(failed, BatchFailure{i, err})
+			setbacks = append(setbacks, FailedOp{n, true, fault.KindOf(err)})
 			sum.ShowsEarlier = true
 			continue
 		}
@@ -207,7 +209,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 			return nil, nil, err
 		}
 		if c, is := op.(Commit); is && r.Inode.Ino == c.Ino && r.Inode.Nlink == 0 && r.Inode.DelegatedTo == 0 {
-			setbacks = append(setbacks, Setback{Op: n})
+			setbacks = append(setbacks, FailedOp{Op: n})
 		}
 		sum.Local = sum.Local && ch.Local
 		sum.add(ch)
@@ -235,7 +237,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	return encodeFailures(failed), sum.orNil(), nil
 }
 
-func encodeFailures(failed []Failure) []byte {
+func encodeFailures(failed []BatchFailure) []byte {
 	out := wire.AppendUint(nil, uint64(len(failed)))
 	for _, f := range failed {
 		out = wire.AppendBytes(wire.AppendUint(out, uint64(f.At)), state.EncodeResult(nil, f.Err))
@@ -243,8 +245,8 @@ func encodeFailures(failed []Failure) []byte {
 	return out
 }
 
-// lateness says how the ops of a batch are checked against the changes of other mounts.
-type lateness struct {
+// conflictChecker says how the ops of a batch are checked against the changes of other mounts.
+type conflictChecker struct {
 	journal  uint64 // the session that has carried out the ops
 	proposer uint64 // that session or, after a crash, a later one of the same mount
 	marks    bool   // inodes have replayMarks
@@ -255,7 +257,7 @@ type lateness struct {
 // writes or removes a file is refused if others have written to the file. An op on attributes is refused if others have
 // changed the inode, but rights yield only to other rights. A write loses its attributes if others have set rights. A
 // later session compares clocks itself, because the ops that it repeats have other times.
-func (l lateness) fence(r reader, op Op) (Op, error) {
+func (c conflictChecker) fence(r stateReader, op Op) (Op, error) {
 	t := Touches(op)
 	ino := t.Overwrites
 	at := t.At
@@ -264,17 +266,17 @@ func (l lateness) fence(r reader, op Op) (Op, error) {
 	}
 
 	n, ok, err := getInode(r, ino)
-	if err != nil || !ok || n.DelegatedTo == l.journal || n.DelegatedTo == l.proposer {
+	if err != nil || !ok || n.DelegatedTo == c.journal || n.DelegatedTo == c.proposer {
 		return op, err
 	}
-	ours, err := l.ownSessions(r, &n)
+	ours, err := c.ownSessions(r, &n)
 	if err != nil {
 		return op, err
 	}
 
-	changed := l.marks && n.ChangedByOthers(ours)
+	changed := c.marks && n.ChangedByOthers(ours)
 	written := n.writtenByOthers(ours)
-	if t.AttrsOnly && changed && !l.clocks && !n.RightsSetByOthers(ours...) {
+	if t.AttrsOnly && changed && !c.clocks && !n.RightsSetByOthers(ours...) {
 		if rights, has := onlyRights(op, written); has {
 			return rights, nil
 		}
@@ -282,7 +284,7 @@ func (l lateness) fence(r reader, op Op) (Op, error) {
 
 	switch {
 	case t.AttrsOnly && (changed || n.RightsSetByOthers(ours...)),
-		at != 0 && l.clocks && l.journal == l.proposer && n.Ctime > at:
+		at != 0 && c.clocks && c.journal == c.proposer && n.Ctime > at:
 		return op, fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
 	case at == 0 && written:
 		return op, errWrittenSince(ino)
@@ -293,8 +295,8 @@ func (l lateness) fence(r reader, op Op) (Op, error) {
 }
 
 // ownSessions returns sessions of the batch's mount, among them all that have left their marks on n.
-func (l lateness) ownSessions(r reader, n *Inode) ([]uint64, error) {
-	ours := []uint64{l.journal, l.proposer}
+func (c conflictChecker) ownSessions(r stateReader, n *Inode) ([]uint64, error) {
+	ours := []uint64{c.journal, c.proposer}
 	for _, s := range [...]uint64{n.Writer, n.replay.setter, n.replay.holder, n.replay.rights} {
 		if s == 0 || slices.Contains(ours, s) {
 			continue
@@ -303,7 +305,7 @@ func (l lateness) ownSessions(r reader, n *Inode) ([]uint64, error) {
 		if err != nil {
 			return nil, err
 		}
-		if readJournal(s, b).In == l.journal {
+		if readJournal(s, b).In == c.journal {
 			ours = append(ours, s)
 		}
 	}

@@ -7,10 +7,10 @@ import (
 	"dfs/net/wire"
 )
 
-// Setback is an op of a Batch that was refused, or a commit that went into a file without a name. Its mount must rescue
-// the bytes, but may die first or miss the answer. So from level.Programs on, the record of a journal ends with the
-// setbacks of its last batch. The next batch replaces them, and an empty one with the same Upto removes them.
-type Setback struct {
+// FailedOp is an op of a Batch that was refused, or a commit that went into a file without a name. Its mount must
+// rescue the bytes, but may die first or miss the answer. So from level.Programs on, the record of a journal ends with
+// the setbacks of its last batch. The next batch replaces them, and an empty one with the same Upto removes them.
+type FailedOp struct {
 	Op      uint64 // its number in the journal
 	Refused bool
 	Why     fault.Kind
@@ -20,28 +20,28 @@ type Setback struct {
 const setbacksAt = uptoLen + len(cluster.PeerID{}) + 8 + 1
 
 // Err returns the error of a refused op.
-func (s Setback) Err() error { return fault.New("batch", s.Why, "op %d was refused earlier", s.Op) }
+func (o FailedOp) Err() error { return fault.New("batch", o.Why, "op %d was refused earlier", o.Op) }
 
 // SetbacksOf returns the setbacks that the state r has for the journal of session, in order.
-func SetbacksOf(r kv.Reader, session uint64) ([]Setback, error) {
+func SetbacksOf(r kv.Reader, session uint64) ([]FailedOp, error) {
 	b, _, err := r.Get(uptoKey(session))
 	_, all := cutSetbacks(b)
 	return all, err
 }
 
 // cutSetbacks divides the record of a journal.
-func cutSetbacks(record []byte) (head []byte, all []Setback) {
+func cutSetbacks(record []byte) (head []byte, all []FailedOp) {
 	if len(record) <= setbacksAt {
 		return record, nil
 	}
 	d := wire.NewReader(record[setbacksAt:])
 	for range d.Count(BatchMax) {
-		all = append(all, Setback{d.Uint(), d.Bool(), fault.Kind(d.Uint())})
+		all = append(all, FailedOp{d.Uint(), d.Bool(), fault.Kind(d.Uint())})
 	}
 	return record[:setbacksAt:setbacksAt], all
 }
 
-func appendSetbacks(head []byte, all []Setback) []byte {
+func appendSetbacks(head []byte, all []FailedOp) []byte {
 	b := wire.AppendUint(head, uint64(len(all)))
 	for _, s := range all {
 		b = wire.AppendUint(wire.AppendBool(wire.AppendUint(b, s.Op), s.Refused), uint64(s.Why))
@@ -50,7 +50,7 @@ func appendSetbacks(head []byte, all []Setback) []byte {
 }
 
 // repeated returns the setbacks of ops that b repeats, and the failures among them.
-func (b Batch) repeated(all []Setback) (some []Setback, failed []Failure) {
+func (b Batch) repeated(all []FailedOp) (some []FailedOp, failed []BatchFailure) {
 	first := b.Upto - uint64(len(b.Ops)) + 1
 	for _, s := range all {
 		if s.Op < first || s.Op > b.Upto {
@@ -58,7 +58,7 @@ func (b Batch) repeated(all []Setback) (some []Setback, failed []Failure) {
 		}
 		some = append(some, s)
 		if s.Refused {
-			failed = append(failed, Failure{int(s.Op - first), s.Err()})
+			failed = append(failed, BatchFailure{int(s.Op - first), s.Err()})
 		}
 	}
 	return some, failed

@@ -6,9 +6,9 @@ import (
 	"dfs/net/wire"
 )
 
-// Tried is an op of a Batch or a journal, with the conditions under which the log may apply it late. Otherwise the
-// error is fault.Conflict.
-type Tried struct {
+// ConditionalOp is an op of a Batch or a journal, with the conditions under which the log may apply it late. Otherwise
+// the error is fault.Conflict.
+type ConditionalOp struct {
 	Op Op
 	// Index is that of the state on which the mount has tried Op. Other mounts must not have written since to a file
 	// that Op removes, truncates, moves or replaces.
@@ -18,20 +18,22 @@ type Tried struct {
 	Holder uint64
 }
 
-func (Tried) kind() *kind { return triedOp }
+func (ConditionalOp) kind() *opKind { return triedOp }
 
-var triedOp = describe(spec[Tried]{
-	number: 151, name: "tried op", Traits: Traits{Bookkeeping, FitsAlways, Batched}, sender: admins,
-	level: level.NoSurprises, levelOf: func(o Tried) uint32 { return levelOf(o.Op) },
-	touches: func(o Tried) Touched { return Touches(o.Op) },
-	fields: func(f *wire.FieldCodec, o *Tried) {
+var triedOp = describe(opSpec[ConditionalOp]{
+	number: 151, name: "tried op", OpTraits: OpTraits{Bookkeeping, FitsAlways, Batched}, sender: admins,
+	level: level.NoSurprises, levelOf: func(o ConditionalOp) uint32 { return levelOf(o.Op) },
+	touches: func(o ConditionalOp) TouchedInodes { return Touches(o.Op) },
+	fields: func(f *wire.FieldCodec, o *ConditionalOp) {
 		wire.Uints(f, &o.Index, &o.Holder)
 		wire.Checked(f, &o.Op, appendBatched, readTried)
 	},
-	apply: plain(func(*apply, Tried) error { return fault.New("apply", fault.Invalid, "a tried op needs a batch") }),
+	apply: plain(func(*opApplier, ConditionalOp) error {
+		return fault.New("apply", fault.Invalid, "a tried op needs a batch")
+	}),
 })
 
-// readTried reads Tried.Op. It looks at the op's number first, so that ops cannot nest without limit.
+// readTried reads ConditionalOp.Op. It looks at the op's number first, so that ops cannot nest without limit.
 func readTried(d *wire.Reader) (Op, error) {
 	b := d.Bytes(batchedMax)
 	if len(b) > 0 && kinds[b[0]] != nil && kinds[b[0]].Effect == Bookkeeping {
@@ -41,15 +43,15 @@ func readTried(d *wire.Reader) (Op, error) {
 }
 
 // AsTried returns an op of a Batch with its conditions, which are zero if it has none.
-func AsTried(op Op) Tried {
-	if t, is := op.(Tried); is {
+func AsTried(op Op) ConditionalOp {
+	if t, is := op.(ConditionalOp); is {
 		return t
 	}
-	return Tried{Op: op}
+	return ConditionalOp{Op: op}
 }
 
 // Awaited reports whether the op's caller has waited for the log.
-func (t Tried) Awaited() bool { return t.Holder != 0 }
+func (o ConditionalOp) Awaited() bool { return o.Holder != 0 }
 
 // Targets returns the inodes that a queued op removes, truncates, moves or replaces.
 func Targets(op Op) []Ino {
@@ -72,9 +74,9 @@ func Targets(op Op) []Ino {
 }
 
 // Inodes returns the existing inodes that the op uses.
-func (t Tried) Inodes() []Ino {
-	uses := Touches(t.Op)
-	inos := append(Targets(t.Op), uses.Inos...)
+func (o ConditionalOp) Inodes() []Ino {
+	uses := Touches(o.Op)
+	inos := append(Targets(o.Op), uses.Inos...)
 	for _, e := range append(uses.Old, uses.New) {
 		if e.Dir != 0 {
 			inos = append(inos, e.Dir)
@@ -84,13 +86,13 @@ func (t Tried) Inodes() []Ino {
 }
 
 // checkHolder refuses an awaited op if one of its delegations has ended. Other mounts may have gone on without it.
-func (t Tried) checkHolder(r reader) error {
-	for _, ino := range t.Inodes() {
+func (o ConditionalOp) checkHolder(r stateReader) error {
+	for _, ino := range o.Inodes() {
 		n, there, err := getInode(r, ino)
 		if err != nil {
 			return err
 		}
-		if !there || n.DelegatedTo != t.Holder {
+		if !there || n.DelegatedTo != o.Holder {
 			return fault.New("batch", fault.Conflict, "the delegation of inode %d has ended", ino)
 		}
 	}
@@ -98,10 +100,10 @@ func (t Tried) checkHolder(r reader) error {
 }
 
 // admit returns the op that the log applies for an op of a batch, or the reason to refuse it.
-func (l lateness) admit(r reader, op Op) (Op, error) {
-	t, is := op.(Tried)
+func (c conflictChecker) admit(r stateReader, op Op) (Op, error) {
+	t, is := op.(ConditionalOp)
 	if !is {
-		return l.fence(r, op)
+		return c.fence(r, op)
 	}
 	if t.Awaited() {
 		return t.Op, t.checkHolder(r)
@@ -117,7 +119,7 @@ func (l lateness) admit(r reader, op Op) (Op, error) {
 			continue
 		}
 
-		ours, err := l.ownSessions(r, &n)
+		ours, err := c.ownSessions(r, &n)
 		if err != nil {
 			return op, err
 		}

@@ -7,33 +7,33 @@ import (
 	"dfs/cluster/state"
 )
 
-// fewWrites is the number of writes up to which a list is faster than a Layer.
+// fewWrites is the number of writes up to which a list is faster than a WriteLayer.
 const fewWrites = 16
 
-// opWrites collects the writes of one op, so that they can be dropped if the op fails. Most ops write a few keys and
-// scan nothing, so it keeps them in a list whose memory serves all ops. For the others it turns into a Layer.
-type opWrites struct {
+// opWriteBuffer collects the writes of one op, so that they can be dropped if the op fails. Most ops write a few keys
+// and scan nothing, so it keeps them in a list whose memory serves all ops. For the others it turns into a WriteLayer.
+type opWriteBuffer struct {
 	below state.Tx
-	list  []opWrite // each key once
-	bytes []byte    // the memory of list
-	layer *Layer    // if it is not nil, it has all writes
+	list  []keyWrite  // each key once
+	bytes []byte      // the memory of list
+	layer *WriteLayer // if it is not nil, it has all writes
 }
 
-var _ state.Tx = (*opWrites)(nil)
+var _ state.Tx = (*opWriteBuffer)(nil)
 
-type opWrite struct {
+type keyWrite struct {
 	key, value []byte
 	set        bool // else deleted
 }
 
 // reset drops all writes.
-func (w *opWrites) reset() {
+func (w *opWriteBuffer) reset() {
 	w.list = w.list[:0]
 	w.bytes = w.bytes[:0]
 	w.layer = nil
 }
 
-func (w *opWrites) find(key []byte) *opWrite {
+func (w *opWriteBuffer) find(key []byte) *keyWrite {
 	for i := range w.list {
 		if bytes.Equal(w.list[i].key, key) {
 			return &w.list[i]
@@ -42,7 +42,7 @@ func (w *opWrites) find(key []byte) *opWrite {
 	return nil
 }
 
-func (w *opWrites) Get(key []byte) ([]byte, bool, error) {
+func (w *opWriteBuffer) Get(key []byte) ([]byte, bool, error) {
 	if w.layer != nil {
 		return w.layer.Get(key)
 	}
@@ -55,10 +55,10 @@ func (w *opWrites) Get(key []byte) ([]byte, bool, error) {
 	return nil, false, nil
 }
 
-func (w *opWrites) Set(key, value []byte) error { return w.put(opWrite{key, value, true}) }
-func (w *opWrites) Delete(key []byte) error     { return w.put(opWrite{key: key}) }
+func (w *opWriteBuffer) Set(key, value []byte) error { return w.put(keyWrite{key, value, true}) }
+func (w *opWriteBuffer) Delete(key []byte) error     { return w.put(keyWrite{key: key}) }
 
-func (w *opWrites) put(x opWrite) error {
+func (w *opWriteBuffer) put(x keyWrite) error {
 	if w.layer != nil || len(w.list) == fewWrites {
 		return x.to(w.asLayer())
 	}
@@ -74,52 +74,52 @@ func (w *opWrites) put(x opWrite) error {
 	return nil
 }
 
-func (x opWrite) to(tx state.Tx) error {
+func (x keyWrite) to(tx state.Tx) error {
 	if x.set {
 		return tx.Set(x.key, x.value)
 	}
 	return tx.Delete(x.key)
 }
 
-func (w *opWrites) asLayer() *Layer {
+func (w *opWriteBuffer) asLayer() *WriteLayer {
 	if w.layer == nil {
-		w.layer = &Layer{below: w.below}
+		w.layer = &WriteLayer{below: w.below}
 		for _, x := range w.list {
-			_ = x.to(w.layer) // a Layer takes every write
+			_ = x.to(w.layer) // a WriteLayer takes every write
 		}
 	}
 	return w.layer
 }
 
-func (w *opWrites) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (w *opWriteBuffer) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	return w.asLayer().Scan(prefix, from, fn)
 }
 
 // len returns the number of written keys.
-func (w *opWrites) len() int {
+func (w *opWriteBuffer) len() int {
 	if w.layer != nil {
 		return w.layer.Writes().Len()
 	}
 	return len(w.list)
 }
 
-// each is like Writes.Each.
-func (w *opWrites) each(fn func(key, value []byte, set bool)) {
+// each is like WriteSet.Each.
+func (w *opWriteBuffer) each(fn func(key, value []byte, set bool)) {
 	if w.layer != nil {
 		w.layer.Writes().Each(fn)
 		return
 	}
-	slices.SortFunc(w.list, func(a, b opWrite) int { return bytes.Compare(a.key, b.key) })
+	slices.SortFunc(w.list, func(a, b keyWrite) int { return bytes.Compare(a.key, b.key) })
 	for _, x := range w.list {
 		fn(x.key, x.value, x.set)
 	}
 }
 
 // flush passes the writes to the transaction below.
-func (w *opWrites) flush() (err error) {
+func (w *opWriteBuffer) flush() (err error) {
 	w.each(func(key, value []byte, set bool) {
 		if err == nil {
-			err = opWrite{key, value, set}.to(w.below)
+			err = keyWrite{key, value, set}.to(w.below)
 		}
 	})
 	return err

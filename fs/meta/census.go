@@ -9,18 +9,19 @@ import (
 	"dfs/net/cluster"
 )
 
-// censusMax limits the changed buckets that a Census remembers. After more changes it reads the histogram again.
+// censusMax limits the changed buckets that a HistogramCache remembers. After more changes it reads the histogram
+// again.
 const censusMax = 1 << 12
 
-// Census answers the questions that are asked all the time about the histogram, which has a bucket for each set of
-// peers. It gives the answers of the view, but reads the histogram again only if a change may have altered them. It
+// HistogramCache answers the questions that are asked all the time about the histogram, which has a bucket for each set
+// of peers. It gives the answers of the view, but reads the histogram again only if a change may have altered them. It
 // must be subscribed to the state to save anything. The zero value is ready, and safe for concurrent use.
-type Census struct {
+type HistogramCache struct {
 	asking sync.Mutex // held while a view is read; guards the next group; locked before mu
 
-	safety      Safety
+	safety      SafetySummary
 	judged      uint64 // index of the state that safety describes; 0: none
-	exposure    Exposure
+	exposure    DataExposure
 	exposed     uint64 // the same for exposure
 	sure, maybe []cluster.PeerID
 
@@ -31,10 +32,10 @@ type Census struct {
 	changed map[string]uint64 // by the key of a bucket, the index of its last change
 }
 
-var _ state.Subscriber = (*Census)(nil)
+var _ state.Subscriber = (*HistogramCache)(nil)
 
 // Applied implements state.Subscriber.
-func (c *Census) Applied(a state.AppliedEntry) {
+func (c *HistogramCache) Applied(a state.AppliedEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, k := range a.Keys {
@@ -54,7 +55,7 @@ func (c *Census) Applied(a state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (c *Census) Reset(index uint64) {
+func (c *HistogramCache) Reset(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.heard = index
@@ -63,12 +64,12 @@ func (c *Census) Reset(index uint64) {
 }
 
 // followsLocked reports whether c knows all changes from one state to another.
-func (c *Census) followsLocked(from, to uint64) bool {
+func (c *HistogramCache) followsLocked(from, to uint64) bool {
 	return from != 0 && from <= to && c.upset <= from && to <= c.heard
 }
 
 // Safety is v.Safety.
-func (c *Census) Safety(v *Image) (s Safety, err error) {
+func (c *HistogramCache) Safety(v *FullView) (s SafetySummary, err error) {
 	c.asking.Lock()
 	defer c.asking.Unlock()
 	if v.index == 0 || v.index < c.judged { // another caller has overtaken this one
@@ -96,7 +97,7 @@ func (c *Census) Safety(v *Image) (s Safety, err error) {
 }
 
 // sameSafety reports whether only buckets that add nothing to a Safety have changed since it was judged.
-func (c *Census) sameSafety(v *Image) (bool, error) {
+func (c *HistogramCache) sameSafety(v *FullView) (bool, error) {
 	if v.index == c.judged {
 		return true, nil
 	}
@@ -126,15 +127,15 @@ func (c *Census) sameSafety(v *Image) (bool, error) {
 	}), err
 }
 
-// Exposure tells which data depends on the peers that serve now.
-type Exposure struct {
-	Stranded Amount                    // Unreadable from the peers that surely serve
-	Gone     Amount                    // Unreadable from those that may serve
-	Sole     map[cluster.PeerID]Amount // of those that surely serve; it must not be changed
+// DataExposure tells which data depends on the peers that serve now.
+type DataExposure struct {
+	Stranded DataAmount                    // Unreadable from the peers that surely serve
+	Gone     DataAmount                    // Unreadable from those that may serve
+	Sole     map[cluster.PeerID]DataAmount // of those that surely serve; it must not be changed
 }
 
 // Exposure returns the Exposure in v.
-func (c *Census) Exposure(v *Image, sure, maybe []cluster.PeerID) (e Exposure, err error) {
+func (c *HistogramCache) Exposure(v *FullView, sure, maybe []cluster.PeerID) (e DataExposure, err error) {
 	c.asking.Lock()
 	defer c.asking.Unlock()
 

@@ -11,27 +11,27 @@ import (
 // the snapshot.
 type Change struct {
 	Index     uint64
-	Session   uint64     // the proposer; 0 if the entry has ops of several sessions
-	Attrs     []Ino      // inodes with changed attributes, parents included
-	Data      []Data     // files with changed bytes
-	Writes    []Write    // the bytes that programs have replaced
-	Names     []Name     // names that were created or removed, or now refer to another inode
-	Events    []Event    // what programs have done, in order
-	Orphaned  []Ino      // inodes that lost their last name
-	Trashed   []Ino      // those of them that the trash keeps
-	Gone      []Ino      // deleted inodes
-	Delegated []Ino      // new inodes that are delegated to Session
-	Acquired  []Acquired // existing inodes that are delegated to Session from now on
-	Ended     []Ino      // inodes whose delegation ended
-	Freed     []Freed    // blocks that no map names any more
-	Added     []MapEntry // new records of maps, and records with changed peers
-	Remapped  []Ino      // files whose maps got records, also by rewriting that programs do not see
-	Locked    []Ino      // inodes with changed locks or waiting requests
-	Woken     []Woken    // waiting requests for locks that were granted
-	Members   bool       // the list of members, or the data about a member, changed
-	NewLayout bool       // an inode may have got another layout
-	Local     bool       // it touched only inodes delegated to Session
-	Batched   bool       // it is a Batch, whose mount has already shown its ops to programs
+	Session   uint64            // the proposer; 0 if the entry has ops of several sessions
+	Attrs     []Ino             // inodes with changed attributes, parents included
+	Data      []DataChange      // files with changed bytes
+	Writes    []WrittenRanges   // the bytes that programs have replaced
+	Names     []NameChange      // names that were created or removed, or now refer to another inode
+	Events    []Event           // what programs have done, in order
+	Orphaned  []Ino             // inodes that lost their last name
+	Trashed   []Ino             // those of them that the trash keeps
+	Gone      []Ino             // deleted inodes
+	Delegated []Ino             // new inodes that are delegated to Session
+	Acquired  []AcquiredInode   // existing inodes that are delegated to Session from now on
+	Ended     []Ino             // inodes whose delegation ended
+	Freed     []FreedSpan       // blocks that no map names any more
+	Added     []MapEntry        // new records of maps, and records with changed peers
+	Remapped  []Ino             // files whose maps got records, also by rewriting that programs do not see
+	Locked    []Ino             // inodes with changed locks or waiting requests
+	Woken     []GrantedLockWait // waiting requests for locks that were granted
+	Members   bool              // the list of members, or the data about a member, changed
+	NewLayout bool              // an inode may have got another layout
+	Local     bool              // it touched only inodes delegated to Session
+	Batched   bool              // it is a Batch, whose mount has already shown its ops to programs
 	// ShowsEarlier is set if an op of the entry failed, was repeated or changed nothing. The reply to such an op may
 	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
 	ShowsEarlier bool
@@ -43,25 +43,25 @@ type Change struct {
 	Fits    int64
 }
 
-// Data says that the bytes of a file changed. Normally the writer's kernel may keep its cached pages, because they
-// contain the write. If the field Merged is set, that kernel must drop its pages like all others. This has two causes:
-// another session has written to the file since the writer's previous write, or an append has put the bytes at an
-// offset that the writer's kernel did not expect.
-type Data struct {
+// DataChange says that the bytes of a file changed. Normally the writer's kernel may keep its cached pages, because
+// they contain the write. If the field Merged is set, that kernel must drop its pages like all others. This has two
+// causes: another session has written to the file since the writer's previous write, or an append has put the bytes at
+// an offset that the writer's kernel did not expect.
+type DataChange struct {
 	Ino    Ino
 	Merged bool
 }
 
-// Name is a changed name. Child is the inode to which the name referred before the change. For a new name, Child is the
-// new inode.
-type Name struct {
+// NameChange is a changed name. Child is the inode to which the name referred before the change. For a new name, Child
+// is the new inode.
+type NameChange struct {
 	Dir   Ino
 	Name  string
 	Child Ino
 }
 
-// Freed is a run of blocks that no file uses any more. The listed peers must delete their replicas of it.
-type Freed struct {
+// FreedSpan is a run of blocks that no file uses any more. The listed peers must delete their replicas of it.
+type FreedSpan struct {
 	Span  blockstore.Span
 	Peers []cluster.PeerID
 

@@ -31,7 +31,7 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 			"setxattr": func(i Ino) Op { return SetXattr{Ino: i, Name: "user.b", Time: now} },
 			"rmxattr":  func(i Ino) Op { return RemoveXattr{Ino: i, Name: "user.a", Time: now} },
 			"create":   func(i Ino) Op { return Create{Dir: i, Name: "f", Type: File, Time: now} },
-			"read":     func(i Ino) Op { return Accessed{Inos: []Ino{i}, Times: []Time{now}} },
+			"read":     func(i Ino) Op { return SetAccessTimes{Inos: []Ino{i}, Times: []Time{now}} },
 		} {
 			made := Create{Dir: Root, Name: name, Type: File, Time: wrong}
 			if name == "create" {
@@ -59,7 +59,7 @@ func TestLateChangesKeepLaterTimes(t *testing.T) {
 	d.clock = int64(now)
 	ino := d.do(Create{Dir: Root, Name: "f", Type: File, Time: now}).Inode.Ino
 	d.do(SetAttr{Ino: ino, Mask: SetAtime, Atime: 2 * now, Time: now - Time(time.Hour)})
-	d.do(Accessed{Inos: []Ino{ino}, Times: []Time{now}})
+	d.do(SetAccessTimes{Inos: []Ino{ino}, Times: []Time{now}})
 	if st := d.stat(ino); st.Ctime != now || st.Atime != 2*now {
 		t.Errorf("%+v", st)
 	}
@@ -84,7 +84,7 @@ func TestAFileRecordsTheTimeOfItsLastWrite(t *testing.T) {
 			"empty flush":     {func(i Ino) Op { return Commit{Ino: i, Mtime: now, Time: now} }, written},
 			"undated write":   {func(i Ino) Op { return Commit{Ino: i, End: 9} }, 0},
 			"truncate":        {func(i Ino) Op { return SetAttr{Ino: i, Mask: SetSize, Size: 1, Time: now} }, now},
-			"clone":           {func(i Ino) Op { return Clone{Src: source, Dst: i, N: 512, Time: now} }, now},
+			"clone":           {func(i Ino) Op { return CloneRange{Src: source, Dst: i, N: 512, Time: now} }, now},
 			"touch":           {func(i Ino) Op { return SetAttr{Ino: i, Mask: SetMtime, Time: now} }, written},
 		} {
 			ino := d.do(Create{Dir: Root, Name: "new", Type: File, Time: born}).Inode.Ino

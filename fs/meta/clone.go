@@ -9,8 +9,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Clone makes [DstOff, DstOff+N) of Dst equal to [SrcOff, SrcOff+N) of Src by naming the same blocks, so no bytes are
-// copied. Offsets are at block boundaries. N may end inside a block if Dst does not extend beyond it. Holes become
+// CloneRange makes [DstOff, DstOff+N) of Dst equal to [SrcOff, SrcOff+N) of Src by naming the same blocks, so no bytes
+// are copied. Offsets are at block boundaries. N may end inside a block if Dst does not extend beyond it. Holes become
 // holes. Dst grows to the end of the range if it is shorter. Src and Dst may be the same file if the ranges do not
 // overlap. Src may be in a snapshot.
 //
@@ -20,7 +20,7 @@ import (
 // Errors: fault.Stale and IsDir. Invalid: not files, or invalid ranges. Conflict: Src ends before the range does, or
 // the range ends inside a block and Dst continues after it. TooBig: the range contains more than CloneMax records of
 // Src or of Dst; clone it in parts. TooManyLinks: a block has as many records as can be counted.
-type Clone struct {
+type CloneRange struct {
 	Src, Dst       Ino
 	SrcOff, DstOff int64
 	N              int64
@@ -28,10 +28,10 @@ type Clone struct {
 	Time           Time
 }
 
-// CloneMax is the most records of either file that one Clone touches. It is part of the format.
+// CloneMax is the most records of either file that one CloneRange touches. It is part of the format.
 const CloneMax = DropMax
 
-func (a *apply) clone(op Clone) error {
+func (a *opApplier) clone(op CloneRange) error {
 	src, err := a.source(op.Src)
 	if err != nil {
 		return err
@@ -72,12 +72,12 @@ func (a *apply) clone(op Clone) error {
 
 	dst.Size = max(dst.Size, op.DstOff+op.N)
 	a.wrote(dst, op.Time, false)
-	a.replaced(dst, Range{op.DstOff, op.DstOff + op.N})
+	a.replaced(dst, ByteRange{op.DstOff, op.DstOff + op.N})
 	a.setWriteTimes(dst, op.Mtime, op.Time)
 	return nil
 }
 
-func checkClone(src, dst *node, op Clone) error {
+func checkClone(src, dst *loadedInode, op CloneRange) error {
 	if err := checkRange("clone", src, op.SrcOff, op.N); err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func SameLayout(a, b Inode) bool {
 }
 
 // pieces marks the source's records in the range as shared, and returns the records for dst.
-func (a *apply) pieces(list []mapped, dst *node, op Clone) (copies []record, err error) {
+func (a *opApplier) pieces(list []locatedRecord, dst *loadedInode, op CloneRange) (copies []mapRecord, err error) {
 	next, err := a.newRecord(dst)
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (a *apply) pieces(list []mapped, dst *node, op Clone) (copies []record, err
 			return nil, fault.New("clone", fault.Unsupported, "no peer has the bytes of inode %d", op.Src)
 		}
 
-		if err = a.markShared(rec.in, &rec.record); err != nil {
+		if err = a.markShared(rec.in, &rec.mapRecord); err != nil {
 			return nil, err
 		}
 
@@ -141,7 +141,7 @@ func (a *apply) pieces(list []mapped, dst *node, op Clone) (copies []record, err
 }
 
 // addCopies adds the result of pieces to the map of dst.
-func (a *apply) addCopies(dst *node, copies []record) error {
+func (a *opApplier) addCopies(dst *loadedInode, copies []mapRecord) error {
 	for _, rec := range copies {
 		if rec.Inline == "" {
 			if err := a.hold(rec.Span, rec.holders()); err != nil {
@@ -157,23 +157,23 @@ func (a *apply) addCopies(dst *node, copies []record) error {
 }
 
 // sourceRecords returns the records of src in [from, to) that are not doomed.
-func (a *apply) sourceRecords(src *node, from, to int64) (list []mapped, err error) {
+func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []locatedRecord, err error) {
 	more := false
 	if src.Ino.InSnapshot() {
 		w := newWithSnapshots(a.tx)
-		err = w.records(&src.Inode, from, to, func(rec mapped) bool {
+		err = w.records(&src.Inode, from, to, func(rec locatedRecord) bool {
 			list = append(list, rec)
 			more = len(list) > CloneMax
 			return !more
 		})
 	} else {
-		var all []record
-		var cs cuts
+		var all []mapRecord
+		var cs pendingTruncations
 		if cs, err = loadCuts(a.tx, &src.Inode); err == nil {
 			all, more, err = a.firstOverlapping(src, from, to, CloneMax)
 		}
 		for _, rec := range slices.DeleteFunc(all, cs.doomed) {
-			list = append(list, mapped{src.Ino, rec})
+			list = append(list, locatedRecord{src.Ino, rec})
 		}
 	}
 	if err == nil && more {
@@ -183,7 +183,7 @@ func (a *apply) sourceRecords(src *node, from, to int64) (list []mapped, err err
 }
 
 // markShared counts rec, which is in the map of ino, as shared from now on.
-func (a *apply) markShared(ino Ino, rec *record) error {
+func (a *opApplier) markShared(ino Ino, rec *mapRecord) error {
 	if rec.shared || rec.Inline != "" {
 		return nil
 	}
@@ -195,7 +195,7 @@ func (a *apply) markShared(ino Ino, rec *record) error {
 }
 
 // makeRoom removes [from, to) from n's map and returns the removed pieces.
-func (a *apply) makeRoom(n *node, from, to int64) ([]Freed, error) {
+func (a *opApplier) makeRoom(n *loadedInode, from, to int64) ([]FreedSpan, error) {
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
 		return nil, err
@@ -212,7 +212,7 @@ func (a *apply) makeRoom(n *node, from, to int64) ([]Freed, error) {
 
 // retireClone frees the replaced pieces. If some data of src may not be on disk on all its peers, the clone is
 // unsynced, too, and the replaced pieces wait.
-func (a *apply) retireClone(src, dst *node, copies []record, replaced []Freed) error {
+func (a *opApplier) retireClone(src, dst *loadedInode, copies []mapRecord, replaced []FreedSpan) error {
 	var peers []cluster.PeerID
 	for _, rec := range copies {
 		for _, p := range rec.Location.Peers {
@@ -232,5 +232,5 @@ func (a *apply) retireClone(src, dst *node, copies []record, replaced []Freed) e
 	case !waits:
 		return a.freeAllBlocks(replaced)
 	}
-	return a.putUnsynced(dst.Ino, addition{peers: sortPeers(peers)}, replaced)
+	return a.putUnsynced(dst.Ino, unsyncedAppend{peers: sortPeers(peers)}, replaced)
 }

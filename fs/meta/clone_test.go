@@ -29,7 +29,7 @@ func (w *world) clone(i Ino) {
 	if to+n < len(dst.data) && w.r.IntN(10) > 0 {
 		n = n &^ 511
 	}
-	op := Clone{Src: i, Dst: j, SrcOff: int64(from), DstOff: int64(to), N: int64(n), Time: Time(w.clock)}
+	op := CloneRange{Src: i, Dst: j, SrcOff: int64(from), DstOff: int64(to), N: int64(n), Time: Time(w.clock)}
 	apart := max(from-to, to-from)
 	switch {
 	case n == 0 || (i == j && apart < int(extent.Ceil(int64(n)))):
@@ -77,8 +77,8 @@ func (w *world) replace() {
 	old := m[w.r.IntN(len(m))]
 	if old.Inline != "" {
 		next := w.extent(0, 1, 1)
-		w.refuse(fault.Conflict, Replace{Ino: i, Old: []extent.Extent{old}, New: []extent.Extent{next}})
-		w.refuse(fault.Unsupported, Replace{Ino: i, Old: []extent.Extent{next}, New: []extent.Extent{old}})
+		w.refuse(fault.Conflict, ReplaceExtents{Ino: i, Old: []extent.Extent{old}, New: []extent.Extent{next}})
+		w.refuse(fault.Unsupported, ReplaceExtents{Ino: i, Old: []extent.Extent{next}, New: []extent.Extent{old}})
 		return
 	}
 	next := old
@@ -108,7 +108,8 @@ func (w *world) replace() {
 		w.blocks[next.Span.Extent] = slices.Clone(w.blocks[old.Span.Extent][old.Span.First*512:][:old.Span.Bytes()])
 		w.notes[next.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(i), Off: next.Off}
 	}
-	_, err := w.Apply(context.Background(), Replace{Ino: i, Old: []extent.Extent{old}, New: []extent.Extent{next}})
+	_, err := w.Apply(context.Background(), ReplaceExtents{Ino: i, Old: []extent.Extent{old},
+		New: []extent.Extent{next}})
 	if err == nil {
 		each(next.Span, next.Location.Peers, func(h held) { w.held[h] = true })
 	} else if !errors.Is(err, fault.Conflict) || old.Span != next.Span ||
@@ -148,7 +149,7 @@ func (w *world) isNamed(key string) bool {
 func TestTallies(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 9))
 	for range 200 {
-		var ts tallies
+		var ts refCounts
 		var want [40]uint32
 		for range 30 {
 			first := uint32(r.IntN(40))
@@ -219,7 +220,7 @@ func TestClone(t *testing.T) {
 	d.write(a, e)
 	d.do(SetAttr{Ino: a, Mask: SetSize, Size: 7*512 + 100})
 	d.freedOn()
-	d.do(Clone{Src: a, Dst: b, N: 7*512 + 100, Time: 9})
+	d.do(CloneRange{Src: a, Dst: b, N: 7*512 + 100, Time: 9})
 	if c := d.last(); len(c.Data) != 1 || c.Data[0].Ino != b || slices.Contains(c.Attrs, a) {
 		t.Fatalf("the change is %+v", c)
 	}
@@ -235,7 +236,7 @@ func TestClone(t *testing.T) {
 	if f := d.freedOn(); len(f) != 0 {
 		t.Fatalf("freed %v while the other file has the blocks", f)
 	}
-	d.do(Punch{Ino: b, Off: 512, N: 512})
+	d.do(PunchHole{Ino: b, Off: 512, N: 512})
 	if f := d.freedOn(); f[e.Location.Peers[0]] != 1 || f[e.Location.Peers[1]] != 1 {
 		t.Fatalf("freed %v", f)
 	}
@@ -257,12 +258,13 @@ func TestReplicasOfSharedExtents(t *testing.T) {
 	a, b := d.file("a"), d.file("b")
 	e := d.extent(0, 8, 2)
 	d.write(a, e)
-	d.do(Clone{Src: a, Dst: b, N: 8 * 512})
+	d.do(CloneRange{Src: a, Dst: b, N: 8 * 512})
 	move := func(f Ino, peers ...cluster.PeerID) error {
 		old := d.extents(f)[0]
 		next := old
 		next.Location.Peers = peers
-		_, err := d.Apply(context.Background(), Replace{Ino: f, Old: []extent.Extent{old}, New: []extent.Extent{next}})
+		_, err := d.Apply(context.Background(),
+			ReplaceExtents{Ino: f, Old: []extent.Extent{old}, New: []extent.Extent{next}})
 		return err
 	}
 	p := e.Location.Peers[0]
@@ -308,18 +310,18 @@ func TestCloneOfUnsyncedData(t *testing.T) {
 	d.do(Commit{Ino: b, Extents: []extent.Extent{was}, End: 1024, Synced: true})
 	d.do(Commit{Ino: a, Extents: []extent.Extent{d.extent(0, 2, 2)}, End: 1024})
 	d.freedOn()
-	at := d.do(Clone{Src: a, Dst: b, N: 1024}).Index
+	at := d.do(CloneRange{Src: a, Dst: b, N: 1024}).Index
 	v := d.view()
 	on, err := v.Unsynced(b)
 	v.Close()
 	if err != nil || len(on) != 2 || len(d.freedOn()) != 0 {
 		t.Fatalf("unsynced on %v, %v", on, err)
 	}
-	d.do(Stable{Marks: d.markAll(at-1, d.peers...)})
+	d.do(MarkStable{Marks: d.markAll(at-1, d.peers...)})
 	if f := d.freedOn(); len(f) != 0 {
 		t.Fatalf("freed %v too early", f)
 	}
-	d.do(Stable{Marks: d.markAll(at, d.peers...)})
+	d.do(MarkStable{Marks: d.markAll(at, d.peers...)})
 	if f := d.freedOn(); f[was.Location.Peers[0]] != 2 {
 		t.Fatalf("freed %v", f)
 	}
@@ -334,24 +336,24 @@ func TestClonesThatAreRefused(t *testing.T) {
 	other := d.file("other")
 	d.do(SetAttr{Ino: other, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
 	for _, x := range []struct {
-		op   Clone
+		op   CloneRange
 		want fault.Kind
 	}{
-		{Clone{Src: 99, Dst: b, N: 512}, fault.Stale},
-		{Clone{Src: a, Dst: 99, N: 512}, fault.Stale},
-		{Clone{Src: Root, Dst: b, N: 512}, fault.IsDir},
-		{Clone{Src: a, Dst: Root, N: 512}, fault.IsDir},
-		{Clone{Src: b + 1, Dst: b, N: 512}, fault.Invalid},
-		{Clone{Src: a, Dst: b}, fault.Invalid},
-		{Clone{Src: a, Dst: b, SrcOff: 1, N: 512}, fault.Invalid},
-		{Clone{Src: a, Dst: b, DstOff: 1, N: 512}, fault.Invalid},
-		{Clone{Src: a, Dst: b, DstOff: SizeMax, N: 512}, fault.TooBig},
-		{Clone{Src: a, Dst: b, SrcOff: 1999 * 512, N: 1024}, fault.Conflict},
-		{Clone{Src: a, Dst: b, N: 100}, fault.Conflict},
-		{Clone{Src: a, Dst: a, N: 1024, DstOff: 512}, fault.Invalid},
-		{Clone{Src: a, Dst: b, N: 2000 * 512}, fault.TooBig},
-		{Clone{Src: b, Dst: a, N: 4096}, 0},
-		{Clone{Src: a, Dst: other, N: 512}, fault.Unsupported},
+		{CloneRange{Src: 99, Dst: b, N: 512}, fault.Stale},
+		{CloneRange{Src: a, Dst: 99, N: 512}, fault.Stale},
+		{CloneRange{Src: Root, Dst: b, N: 512}, fault.IsDir},
+		{CloneRange{Src: a, Dst: Root, N: 512}, fault.IsDir},
+		{CloneRange{Src: b + 1, Dst: b, N: 512}, fault.Invalid},
+		{CloneRange{Src: a, Dst: b}, fault.Invalid},
+		{CloneRange{Src: a, Dst: b, SrcOff: 1, N: 512}, fault.Invalid},
+		{CloneRange{Src: a, Dst: b, DstOff: 1, N: 512}, fault.Invalid},
+		{CloneRange{Src: a, Dst: b, DstOff: SizeMax, N: 512}, fault.TooBig},
+		{CloneRange{Src: a, Dst: b, SrcOff: 1999 * 512, N: 1024}, fault.Conflict},
+		{CloneRange{Src: a, Dst: b, N: 100}, fault.Conflict},
+		{CloneRange{Src: a, Dst: a, N: 1024, DstOff: 512}, fault.Invalid},
+		{CloneRange{Src: a, Dst: b, N: 2000 * 512}, fault.TooBig},
+		{CloneRange{Src: b, Dst: a, N: 4096}, 0},
+		{CloneRange{Src: a, Dst: other, N: 512}, fault.Unsupported},
 	} {
 		if x.want != 0 {
 			d.refuse(x.want, x.op)
@@ -374,12 +376,12 @@ func (d *drive) shareAndReplace(n, copies int) {
 	}
 	d.write(a, all()...)
 	for at := 0; at < n; at += CloneMax {
-		d.do(Clone{
+		d.do(CloneRange{
 			Src: a, Dst: b, SrcOff: int64(at) * 512, DstOff: int64(at) * 512, N: int64(min(CloneMax, n-at)) * 512,
 		})
 	}
 	d.do(SetAttr{Ino: a, Mask: SetSize}) // now only b has them
-	for d.do(Trim{Ino: a}).More {
+	for d.do(TrimTruncated{Ino: a}).More {
 	}
 	es := all()
 	for at := 0; at < n; at += 1024 {
@@ -391,7 +393,7 @@ func (d *drive) shareAndReplace(n, copies int) {
 // settleAll proposes that everything is stable until no work is left.
 func (d *drive) settleAll() {
 	d.t.Helper()
-	for d.do(Stable{Marks: d.markAll(d.Index(), d.peers...)}).More {
+	for d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...)}).More {
 	}
 }
 
@@ -423,9 +425,9 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 		if k[1] != 's' {
 			continue
 		}
-		ts := tallies{{0, 1, 1}}
+		ts := refCounts{{0, 1, 1}}
 		for at := uint32(2); at < 4000; at += 2 {
-			ts = append(ts, tally{at, at + 1, 1})
+			ts = append(ts, refCountRun{at, at + 1, 1})
 		}
 		if err := tx.Set([]byte(k), ts.encode()); err != nil {
 			t.Fatal(err)
@@ -445,7 +447,7 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 func TestOldStableSettlesWholeParts(t *testing.T) {
 	d := newDrive(t, 3)
 	d.shareAndReplace(1024, 3) // more than a new op does at once
-	if d.do(Stable{Marks: d.markAll(d.Index(), d.peers...), unmeasured: true}).More {
+	if d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...), unmeasured: true}).More {
 		t.Error("the old op left work to do")
 	}
 	if n := d.freedOn()[d.peers[0]]; n != 1024 {

@@ -57,7 +57,7 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.replay != (replayMarks{}) {
 		b = n.replay.append(append(b, fieldReplay))
 	}
-	if n.lineage != (lineage{}) {
+	if n.lineage != (fileLineage{}) {
 		b = n.lineage.append(append(b, fieldLineage))
 	}
 	if n.Loss != (EndLoss{}) {
@@ -69,7 +69,7 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.saves != (saveMarks{}) {
 		b = n.saves.append(append(b, fieldSaves))
 	}
-	if n.Aside != (Aside{}) {
+	if n.Aside != (MovedAsideMarks{}) {
 		b = n.Aside.append(append(b, fieldAside))
 	}
 	if n.DataTime != 0 {
@@ -110,11 +110,11 @@ func (n *Inode) readFields(d *wire.Reader) error {
 		case f <= last:
 			return fault.New("decode inode", fault.Invalid, "field %d after %d", f, last)
 		case f == fieldXattrs:
-			n.Special = Special(d.Byte())
+			n.Special = SpecialXattrs(d.Byte())
 			n.Xattrs = d.Uint32()
 			n.xbytes = d.Uint32()
 		case f == fieldFlags:
-			n.Flags = Flags(d.Byte())
+			n.Flags = WindowsFlags(d.Byte())
 		case f == fieldFolded:
 			n.folded = true
 		case f == fieldDoomed:
@@ -159,7 +159,7 @@ func readInode(d *wire.Reader) (Inode, error) {
 		return Inode{}, fault.New("decode inode", fault.Invalid, "format %d", f)
 	}
 
-	n := Inode{Type: Type(d.Byte()), Ino: Ino(d.Uint()), Mode: d.Uint32(), UID: d.Uint32(),
+	n := Inode{Type: InodeType(d.Byte()), Ino: Ino(d.Uint()), Mode: d.Uint32(), UID: d.Uint32(),
 		GID: d.Uint32(), Nlink: d.Uint32(),
 		Blocks: d.Uint(), Rdev: d.Uint32(), TruncGen: d.Uint(), Changed: d.Uint(), DataGen: d.Uint(), Writer: d.Uint(),
 		DelegatedTo: d.Uint(), Parent: Ino(d.Uint()), cuts: uint8(d.Uint())}

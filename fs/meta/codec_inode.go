@@ -186,7 +186,7 @@ func appendShort(to []byte, n *Inode) []byte {
 	if has(hasReplay, n.replay != replayMarks{}) {
 		b = n.replay.append(b)
 	}
-	if has(hasLineage, n.lineage != lineage{}) {
+	if has(hasLineage, n.lineage != fileLineage{}) {
 		b = n.lineage.append(b)
 	}
 	if has(hasLoss, n.Loss != EndLoss{}) {
@@ -196,7 +196,7 @@ func appendShort(to []byte, n *Inode) []byte {
 	if has(hasSaves, n.saves != saveMarks{}) {
 		b = n.saves.append(b)
 	}
-	if has(hasAside, n.Aside != Aside{}) {
+	if has(hasAside, n.Aside != MovedAsideMarks{}) {
 		b = n.Aside.append(b)
 	}
 	if has(hasDataTime, n.DataTime != n.impliedDataTime(format)) {
@@ -214,7 +214,7 @@ func appendShort(to []byte, n *Inode) []byte {
 func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	format := d.Byte()
 	kind := d.Uint32()
-	n = Inode{Ino: ino, Type: Type(kind & 7), Mode: kind >> 3, Changed: d.Uint()}
+	n = Inode{Ino: ino, Type: InodeType(kind & 7), Mode: kind >> 3, Changed: d.Uint()}
 	set := d.Uint()
 	if set > allFields {
 		return n, fault.New("decode inode", fault.Invalid, "fields %x", set)
@@ -283,12 +283,12 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.Target = d.String(TargetMax)
 	}
 	if set&hasXattrs != 0 {
-		n.Special = Special(d.Byte())
+		n.Special = SpecialXattrs(d.Byte())
 		n.Xattrs = d.Uint32()
 		n.xbytes = d.Uint32()
 	}
 	if set&hasFlags != 0 {
-		n.Flags = Flags(d.Byte())
+		n.Flags = WindowsFlags(d.Byte())
 	}
 
 	n.Tree = Ino(number(hasTree, 0))
@@ -332,25 +332,25 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	return n, d.Err()
 }
 
-// form selects the form in which an op stores inodes. The ops of a batch share one, because the level cannot change
-// between them.
-type form struct{ level uint32 } // 0: not read yet
+// inodeEncoder selects the form in which an op stores inodes. The ops of a batch share one, because the level cannot
+// change between them.
+type inodeEncoder struct{ level uint32 } // 0: not read yet
 
 // levelIn returns the format level of the state behind r.
-func (f *form) levelIn(r reader) (uint32, error) {
-	if f.level == 0 {
+func (e *inodeEncoder) levelIn(r stateReader) (uint32, error) {
+	if e.level == 0 {
 		now, err := state.NewView(r).Level()
 		if err != nil {
 			return 0, err
 		}
-		f.level = now
+		e.level = now
 	}
-	return f.level, nil
+	return e.level, nil
 }
 
 // append appends n as the state behind r stores it.
-func (f *form) append(b []byte, r reader, n *Inode) ([]byte, error) {
-	now, err := f.levelIn(r)
+func (e *inodeEncoder) append(b []byte, r stateReader, n *Inode) ([]byte, error) {
+	now, err := e.levelIn(r)
 	if now >= level.Inline {
 		return appendShort(b, n), nil
 	}

@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (a *apply) commit(op Commit) error {
+func (a *opApplier) commit(op Commit) error {
 	n, err := a.file(op.Ino)
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (a *apply) commit(op Commit) error {
 }
 
 // checkCommit makes the checks that need only the op and the inode, not the file's map.
-func checkCommit(n *node, op Commit) error {
+func checkCommit(n *loadedInode, op Commit) error {
 	switch {
 	case n.Type == Dir:
 		return fault.New("commit", fault.IsDir, "inode %d", n.Ino)
@@ -83,7 +83,9 @@ func checkCommit(n *node, op Commit) error {
 		return fault.New("commit", fault.Invalid, "the attributes of a commit set a size")
 	case op.End < 0:
 		return fault.New("commit", fault.Invalid, "end %d", op.End)
-	case slices.ContainsFunc(op.Written, func(r Range) bool { return r.Off < 0 || r.End <= r.Off || r.End > op.End }):
+	case slices.ContainsFunc(op.Written, func(r ByteRange) bool {
+		return r.Off < 0 || r.End <= r.Off || r.End > op.End
+	}):
 		return fault.New("commit", fault.Invalid, "a written range is empty or outside the file")
 	case op.End > SizeMax:
 		return fault.New("commit", fault.TooBig, "end %d", op.End)
@@ -110,13 +112,13 @@ func checkCommit(n *node, op Commit) error {
 // checkBase protects concurrent writes to one block. If a writer has changed only some bytes of a block, it has copied
 // the other bytes from the old block, which op.Edges names. checkBase returns fault.Conflict if the file has another
 // block at that offset by now. The writer then reads the block again, and retries.
-func (a *apply) checkBase(n *node, cs cuts, op Commit) error {
+func (a *opApplier) checkBase(n *loadedInode, cs pendingTruncations, op Commit) error {
 	for _, e := range op.Edges {
 		if e.Off < 0 || e.Off%blockstore.Size != 0 {
 			return fault.New("commit", fault.Invalid, "an edge at %d", e.Off)
 		}
 		var now blockstore.Span
-		err := scanRecords(a.tx, &n.Inode, e.Off, func(rec record) bool {
+		err := scanRecords(a.tx, &n.Inode, e.Off, func(rec mapRecord) bool {
 			if rec.Off <= e.Off && !cs.doomed(rec) {
 				now = rec.Block(e.Off)
 			}
@@ -135,9 +137,11 @@ func (a *apply) checkBase(n *node, cs cuts, op Commit) error {
 // insert enters a commit's extents in the file's map, and returns the pieces of old extents that they replace.
 //
 // The map may also have doomed records: entries that a truncation has cut off, and that the background clean-up (the op
-// Trim) has not removed yet. cs tells which records are doomed. If a new extent overlaps a doomed record, insert
-// removes the record and frees its blocks at once, instead of returning it.
-func (a *apply) insert(n *node, cs cuts, list []extent.Extent) (replaced []Freed, err error) {
+// TrimTruncated) has not removed yet. cs tells which records are doomed. If a new extent overlaps a doomed record,
+// insert removes the record and frees its blocks at once, instead of returning it.
+func (a *opApplier) insert(
+	n *loadedInode, cs pendingTruncations, list []extent.Extent,
+) (replaced []FreedSpan, err error) {
 	old, err := recordsUnder(a.tx, &n.Inode, list)
 	if err != nil {
 		return nil, err
@@ -193,7 +197,7 @@ const passMax = 12
 
 // recordsUnder returns the records of n's map that overlap the sorted extents, doomed ones included. One scan serves
 // many extents. It ends where the next extent seems to be more than passMax records away.
-func recordsUnder(r reader, n *Inode, list []extent.Extent) (under []record, err error) {
+func recordsUnder(r stateReader, n *Inode, list []extent.Extent) (under []mapRecord, err error) {
 	var seen, size int64 // records, and their bytes
 	skipTo := func(off int64) {
 		for len(list) > 0 && list[0].End() <= off {
@@ -201,11 +205,11 @@ func recordsUnder(r reader, n *Inode, list []extent.Extent) (under []record, err
 		}
 	}
 
-	under = make([]record, 0, len(list))
+	under = make([]mapRecord, 0, len(list))
 	for far := len(list) > 0; far && err == nil; {
 		far = false
 		passed := 0
-		err = scanRecords(r, n, list[0].Off, func(rec record) bool {
+		err = scanRecords(r, n, list[0].Off, func(rec mapRecord) bool {
 			seen = seen + 1
 			size = size + rec.Span.Bytes()
 			passed = passed + 1
@@ -230,7 +234,9 @@ func recordsUnder(r reader, n *Inode, list []extent.Extent) (under []record, err
 // carve removes the byte range [from, to) from the given records of the file's map. It returns the removed pieces,
 // whose blocks the caller must free, except those that it has moved to a shadow. A record that a truncation has already
 // cut off (a doomed record) is not returned: carve removes it whole, and discards it.
-func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (replaced []Freed, err error) {
+func (a *opApplier) carve(
+	n *loadedInode, cs pendingTruncations, under []mapRecord, from, to int64,
+) (replaced []FreedSpan, err error) {
 	for _, rec := range under {
 		if cs.doomed(rec) {
 			if err := a.dropDoomed(n, rec); err != nil {
@@ -270,8 +276,10 @@ func (a *apply) carve(n *node, cs cuts, under []record, from, to int64) (replace
 
 // firstOverlapping returns the records of the file's map that overlap [from, to), up to the given limit, and reports
 // whether there are more. It includes records that a truncation has cut off.
-func (a *apply) firstOverlapping(n *node, from, to int64, limit int) (list []record, more bool, err error) {
-	err = scanRecords(a.tx, &n.Inode, from, func(rec record) bool {
+func (a *opApplier) firstOverlapping(
+	n *loadedInode, from, to int64, limit int,
+) (list []mapRecord, more bool, err error) {
+	err = scanRecords(a.tx, &n.Inode, from, func(rec mapRecord) bool {
 		if rec.Off >= to {
 			return false
 		}
@@ -285,10 +293,10 @@ func (a *apply) firstOverlapping(n *node, from, to int64, limit int) (list []rec
 }
 
 // retire frees the pieces that a commit replaced, if the new bytes are synced. Otherwise a power cut could still lose
-// the new bytes, so the old pieces are kept. The leader later makes the peers sync, and then proposes an op (Stable)
-// that frees the old pieces. A commit whose bytes are all in the inode counts as synced, because the log has these
-// bytes on disk.
-func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
+// the new bytes, so the old pieces are kept. The leader later makes the peers sync, and then proposes an op
+// (MarkStable) that frees the old pieces. A commit whose bytes are all in the inode counts as synced, because the log
+// has these bytes on disk.
+func (a *opApplier) retire(n *loadedInode, op Commit, replaced []FreedSpan) error {
 	if _, placed := splitInline(op.Extents); op.Synced || len(placed) == 0 {
 		return a.freeAllBlocks(replaced)
 	}
@@ -303,7 +311,7 @@ func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 		}
 	}
 
-	g := addition{peers: sortPeers(peers)}
+	g := unsyncedAppend{peers: sortPeers(peers)}
 	if op.Grows {
 		g.from = n.Size
 		g.to = op.End
@@ -314,7 +322,7 @@ func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 // withoutReused returns the replaced pieces, minus the blocks that the commit's new extents still use. In rare cases a
 // mount cannot learn the outcome of a commit, and proposes it again. If the first proposal had succeeded, the second
 // one replaces its own extents, and must not free them.
-func withoutReused(replaced []Freed, newExtents []extent.Extent) []Freed {
+func withoutReused(replaced []FreedSpan, newExtents []extent.Extent) []FreedSpan {
 	if len(replaced) == 0 {
 		return nil
 	}
@@ -323,7 +331,7 @@ func withoutReused(replaced []Freed, newExtents []extent.Extent) []Freed {
 		again[e.Span.Extent] = append(again[e.Span.Extent], e)
 	}
 
-	var rest []Freed
+	var rest []FreedSpan
 	for _, f := range replaced {
 		if f.shared { // freeing a shared block only drops a reference, and the new extent has added its own
 			rest = append(rest, f)
@@ -337,7 +345,7 @@ func withoutReused(replaced []Freed, newExtents []extent.Extent) []Freed {
 // unusedParts returns the parts of the replaced piece f that may be freed. The given new records refer to the same
 // extent as f. A block that none of them uses may be freed on all peers. A block that one of them uses must stay on the
 // peers of that record, and may be freed on the others.
-func unusedParts(f Freed, list []extent.Extent) []Freed {
+func unusedParts(f FreedSpan, list []extent.Extent) []FreedSpan {
 	for i, e := range list {
 		from := max(f.Span.First, e.Span.First)
 		to := min(f.Span.First+f.Span.Count, e.Span.First+e.Span.Count)
@@ -345,19 +353,19 @@ func unusedParts(f Freed, list []extent.Extent) []Freed {
 			continue
 		}
 
-		var rest []Freed
+		var rest []FreedSpan
 		for _, side := range [][2]uint32{{f.Span.First, from}, {to, f.Span.First + f.Span.Count}} {
 			if side[0] < side[1] {
 				s := blockstore.Span{Extent: f.Span.Extent, First: side[0], Count: side[1] - side[0]}
-				rest = append(rest, unusedParts(Freed{Span: s, Peers: f.Peers}, list[i+1:])...)
+				rest = append(rest, unusedParts(FreedSpan{Span: s, Peers: f.Peers}, list[i+1:])...)
 			}
 		}
 		if ps := without(f.Peers, e.Location.Peers); len(ps) > 0 {
-			rest = append(rest, Freed{
+			rest = append(rest, FreedSpan{
 				Span: blockstore.Span{Extent: f.Span.Extent, First: from, Count: to - from}, Peers: ps,
 			})
 		}
 		return rest
 	}
-	return []Freed{f}
+	return []FreedSpan{f}
 }

@@ -35,7 +35,7 @@ func TestScatteredCommitReadsLittle(t *testing.T) {
 			op.Extents = append(op.Extents, d.extent(int64(i*c.step), 1, 1))
 		}
 		v := d.view()
-		tx := &countedScans{Tx: &Layer{below: v.r}}
+		tx := &countedScans{Tx: &WriteLayer{below: v.r}}
 		_, _, err := applyOne(newApply(tx, state.ProposalContext{Index: 1 << 40}), op)
 		v.Close()
 		if err != nil || tx.scans > c.scans || tx.keys > c.keys {

@@ -90,7 +90,7 @@ func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 		t.Fatal(err)
 	}
 	ctx := context.Background()
-	first, err := l.Apply(ctx, Reserve{Count: uint64(n)})
+	first, err := l.Apply(ctx, ReserveInos{Count: uint64(n)})
 	if err != nil {
 		t.Fatal(err)
 	}

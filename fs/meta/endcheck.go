@@ -11,10 +11,10 @@ import (
 	"dfs/net/wire"
 )
 
-// EndCheck collects the holders' reports on the pieces that were the unsynced end of a file (unsyncedend.go) at a power
-// cut. A holder may stay off for days. So the check outlasts the unsynced commits, later writes, and the file itself,
-// whose pieces a snapshot may keep.
-type EndCheck struct {
+// UnsyncedEndCheck collects the holders' reports on the pieces that were the unsynced end of a file (unsyncedend.go) at
+// a power cut. A holder may stay off for days. So the check outlasts the unsynced commits, later writes, and the file
+// itself, whose pieces a snapshot may keep.
+type UnsyncedEndCheck struct {
 	DataGen uint64           // of the file with that end; it names the check
 	Writer  uint64           // the session that wrote the end
 	Lost    int64            // offset of the first piece that all its holders lack; SizeMax: none
@@ -27,42 +27,43 @@ type EndCheck struct {
 }
 
 // covers reports whether rec, from the map of the file or shadow "in", is one of the checked pieces.
-func (c EndCheck) covers(in Ino, rec record) bool {
+func (c UnsyncedEndCheck) covers(in Ino, rec mapRecord) bool {
 	return (in.IsShadow() || !c.fsynced) && c.spans(rec) && rec.born >= c.born &&
 		bytes.Compare(rec.Span.Extent[:], c.newest[:]) <= 0
 }
 
-func (c EndCheck) spans(rec record) bool {
+func (c UnsyncedEndCheck) spans(rec mapRecord) bool {
 	return c.from <= rec.Off && rec.Off < c.to && rec.Inline == "" && !rec.striped() && !rec.farOnly()
 }
 
 // Cuts reports whether the file st has a lost end, and has not changed since.
-func (c EndCheck) Cuts(st Inode) bool {
+func (c UnsyncedEndCheck) Cuts(st Inode) bool {
 	return c.DataGen == st.DataGen && c.Lost < st.Size && !c.fsynced
 }
 
-func (c EndCheck) append(b []byte) []byte {
+func (c UnsyncedEndCheck) append(b []byte) []byte {
 	b = appendUints(b, c.DataGen, c.Writer, c.born)
 	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, c.Lost), c.from), c.to)
 	return append(appendPeers(wire.AppendBool(b, c.fsynced), c.Waiting), c.newest[:]...)
 }
 
-func readEndCheck(d *wire.Reader) EndCheck {
-	c := EndCheck{DataGen: d.Uint(), Writer: d.Uint(), born: d.Uint(), Lost: d.Int(), from: d.Int(), to: d.Int(),
+func readEndCheck(d *wire.Reader) UnsyncedEndCheck {
+	c := UnsyncedEndCheck{DataGen: d.Uint(), Writer: d.Uint(), born: d.Uint(), Lost: d.Int(), from: d.Int(),
+		to:      d.Int(),
 		fsynced: d.Bool(), Waiting: readPeers(d, peersMax)}
 	wire.Fixed(d.Fields(), c.newest[:])
 	return c
 }
 
-// EndChecks are the checks of one file, newest first. The power may fail again while a holder is off.
-type EndChecks []EndCheck
+// EndCheckList are the checks of one file, newest first. The power may fail again while a holder is off.
+type EndCheckList []UnsyncedEndCheck
 
 // endChecksMax limits the checks of a file. It is part of the format.
 const endChecksMax = 16
 
 func endChecksKey(i Ino) []byte { return be(prefix('U'), uint64(i)) }
 
-func getEndChecks(r reader, ino Ino) (EndChecks, error) {
+func getEndChecks(r stateReader, ino Ino) (EndCheckList, error) {
 	b, there, err := r.Get(endChecksKey(ino))
 	if err != nil || !there {
 		return nil, err
@@ -74,7 +75,7 @@ func getEndChecks(r reader, ino Ino) (EndChecks, error) {
 	}
 
 	d := wire.NewReader(b)
-	all := make(EndChecks, d.Count(endChecksMax))
+	all := make(EndCheckList, d.Count(endChecksMax))
 	for i := range all {
 		c := readEndCheck(d)
 		c.Waiting = slices.DeleteFunc(c.Waiting, func(p cluster.PeerID) bool { return !isMember(members, p) })
@@ -84,8 +85,8 @@ func getEndChecks(r reader, ino Ino) (EndChecks, error) {
 }
 
 // putEndChecks stores the checks that wait for a peer.
-func (a *apply) putEndChecks(ino Ino, all EndChecks) error {
-	if all = slices.DeleteFunc(all, func(c EndCheck) bool { return len(c.Waiting) == 0 }); len(all) == 0 {
+func (a *opApplier) putEndChecks(ino Ino, all EndCheckList) error {
+	if all = slices.DeleteFunc(all, func(c UnsyncedEndCheck) bool { return len(c.Waiting) == 0 }); len(all) == 0 {
 		return a.tx.Delete(endChecksKey(ino))
 	}
 	b := wire.AppendUint(nil, uint64(len(all)))
@@ -96,8 +97,8 @@ func (a *apply) putEndChecks(ino Ino, all EndChecks) error {
 }
 
 // named returns the check with the given DataGen, or nil.
-func (all EndChecks) named(dataGen uint64) *EndCheck {
-	if i := slices.IndexFunc(all, func(c EndCheck) bool { return c.DataGen == dataGen }); i >= 0 {
+func (all EndCheckList) named(dataGen uint64) *UnsyncedEndCheck {
+	if i := slices.IndexFunc(all, func(c UnsyncedEndCheck) bool { return c.DataGen == dataGen }); i >= 0 {
 		return &all[i]
 	}
 	return nil
@@ -105,8 +106,9 @@ func (all EndChecks) named(dataGen uint64) *EndCheck {
 
 // next returns the check for the unsynced end that n has got since its other checks began. Without such an end, it
 // waits for no peer.
-func (all EndChecks) next(r reader, n *Inode) (EndCheck, error) {
-	c := EndCheck{DataGen: n.DataGen, Writer: n.Writer, Lost: SizeMax, from: n.Size, to: n.Size, born: math.MaxUint64}
+func (all EndCheckList) next(r stateReader, n *Inode) (UnsyncedEndCheck, error) {
+	c := UnsyncedEndCheck{DataGen: n.DataGen, Writer: n.Writer, Lost: SizeMax, from: n.Size, to: n.Size,
+		born: math.MaxUint64}
 	end, err := unsyncedEnd(r, n, DropMax)
 	if err != nil || len(all) == endChecksMax {
 		return c, err
@@ -120,8 +122,8 @@ func (all EndChecks) next(r reader, n *Inode) (EndCheck, error) {
 	}
 
 	w := newWithSnapshots(r)
-	err = w.records(n, c.from, c.to, func(rec mapped) bool {
-		if id := rec.Span.Extent; c.spans(rec.record) {
+	err = w.records(n, c.from, c.to, func(rec locatedRecord) bool {
+		if id := rec.Span.Extent; c.spans(rec.mapRecord) {
 			c.born = min(c.born, rec.born)
 			if bytes.Compare(id[:], c.newest[:]) > 0 {
 				c.newest = id
@@ -133,25 +135,27 @@ func (all EndChecks) next(r reader, n *Inode) (EndCheck, error) {
 }
 
 // EndChecks returns the checks of a file, which may be gone.
-func (v *Image) EndChecks(ino Ino) (EndChecks, error) { return getEndChecks(v.r, ino) }
+func (v *FullView) EndChecks(ino Ino) (EndCheckList, error) { return getEndChecks(v.r, ino) }
 
-// NextEndCheck returns the check that a ReportEnd would add to those of a file.
-func (v *Image) NextEndCheck(st Inode, all EndChecks) (EndCheck, error) { return all.next(v.r, &st) }
-
-// endChecked reports whether the peers are checking an end of st that no fsync has covered.
-func (v *Image) endChecked(st Inode) (bool, error) {
-	all, err := getEndChecks(v.r, st.Ino)
-	return slices.ContainsFunc(all, func(c EndCheck) bool { return !c.fsynced && c.from < st.Size }), err
+// NextEndCheck returns the check that a ReportMissingEnd would add to those of a file.
+func (v *FullView) NextEndCheck(st Inode, all EndCheckList) (UnsyncedEndCheck, error) {
+	return all.next(v.r, &st)
 }
 
-// CheckedEnds returns, in order, up to limit inodes after the given one that have an EndCheck.
-func (v *Image) CheckedEnds(after Ino, limit int) ([]Ino, error) {
+// endChecked reports whether the peers are checking an end of st that no fsync has covered.
+func (v *FullView) endChecked(st Inode) (bool, error) {
+	all, err := getEndChecks(v.r, st.Ino)
+	return slices.ContainsFunc(all, func(c UnsyncedEndCheck) bool { return !c.fsynced && c.from < st.Size }), err
+}
+
+// CheckedEnds returns, in order, up to limit inodes after the given one that have an UnsyncedEndCheck.
+func (v *FullView) CheckedEnds(after Ino, limit int) ([]Ino, error) {
 	return v.inos(prefix('U'), endChecksKey(after+1), 2, limit)
 }
 
 // CheckedPieces returns the pieces of a check that a file and its shadows still have. more says that a truncation has
-// doomed further pieces, which Trim may move to a shadow.
-func (v *Image) CheckedPieces(ino Ino, c EndCheck) (list []MapEntry, more bool, _ error) {
+// doomed further pieces, which TrimTruncated may move to a shadow.
+func (v *FullView) CheckedPieces(ino Ino, c UnsyncedEndCheck) (list []MapEntry, more bool, _ error) {
 	shadows, err := shadowsFrom(v.r, ino, c.born)
 	if err != nil {
 		return nil, false, err
@@ -166,7 +170,7 @@ func (v *Image) CheckedPieces(ino Ino, c EndCheck) (list []MapEntry, more bool, 
 		}
 
 		cs, err := loadCuts(v.r, &n)
-		err = cmp.Or(err, scanRecords(v.r, &n, c.from, func(rec record) bool {
+		err = cmp.Or(err, scanRecords(v.r, &n, c.from, func(rec mapRecord) bool {
 			if cs.doomed(rec) {
 				more = true
 			} else if c.covers(in, rec) {

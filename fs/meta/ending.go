@@ -14,7 +14,7 @@ const (
 )
 
 // endDelegation ends delegations: the named ones, or as many of a session as one op may.
-func (a *apply) endDelegation(op EndDelegation) (r Result, err error) {
+func (a *opApplier) endDelegation(op EndDelegation) (r Result, err error) {
 	inos := op.Inos
 	all := len(op.Inos) == 0
 	if all {
@@ -50,7 +50,7 @@ func (a *apply) endDelegation(op EndDelegation) (r Result, err error) {
 	return r, nil
 }
 
-func (a *apply) undelegate(n *node) error {
+func (a *opApplier) undelegate(n *loadedInode) error {
 	a.ch.Ended = append(a.ch.Ended, n.Ino)
 	holder := n.DelegatedTo
 	n.DelegatedTo = 0
@@ -65,7 +65,7 @@ func (n *Inode) NewNameless() bool {
 }
 
 // reap drops as many orphans as one op may.
-func (a *apply) reap(op Reap) (r Result, err error) {
+func (a *opApplier) reap(op ReapOrphans) (r Result, err error) {
 	left, err := a.history.dropLimit()
 	if err != nil {
 		return Result{}, err
@@ -109,7 +109,7 @@ func (a *apply) reap(op Reap) (r Result, err error) {
 }
 
 // empty drops up to limit records of an orphan and returns their number. The others are doomed.
-func (a *apply) empty(n *node, limit int) (int, error) {
+func (a *opApplier) empty(n *loadedInode, limit int) (int, error) {
 	if n.Blocks+n.doomed == 0 {
 		return 0, nil
 	}
@@ -121,7 +121,7 @@ func (a *apply) empty(n *node, limit int) (int, error) {
 }
 
 // remove deletes an inode without data.
-func (a *apply) remove(n *node) error {
+func (a *opApplier) remove(n *loadedInode) error {
 	keys, _, err := a.some(cutsOf(n.Ino), nil, func([]byte) bool { return true })
 	if err := a.deleteAll(append(keys, orphanKey(n.Ino)), err); err != nil {
 		return err
@@ -156,7 +156,7 @@ func (a *apply) remove(n *node) error {
 }
 
 // membersChanged stores the members that count, and deletes the records of blocks freed on removed members.
-func (a *apply) membersChanged(all []cluster.Member) error {
+func (a *opApplier) membersChanged(all []cluster.Member) error {
 	a.ch.Members = true
 	var ids, dead []cluster.PeerID
 	for _, m := range all {
@@ -181,7 +181,7 @@ func (a *apply) membersChanged(all []cluster.Member) error {
 }
 
 // setDead records the peers that are away for long or are being drained. Most states have no such key.
-func (a *apply) setDead(ids []cluster.PeerID) error {
+func (a *opApplier) setDead(ids []cluster.PeerID) error {
 	_, some, err := a.tx.Get(deadKey)
 	switch {
 	case err != nil:
@@ -196,7 +196,7 @@ func (a *apply) setDead(ids []cluster.PeerID) error {
 
 // peersThatFree returns the members that must delete their freed blocks: those that count, and dead ones, which may
 // come back.
-func (a *apply) peersThatFree() ([]cluster.PeerID, error) {
+func (a *opApplier) peersThatFree() ([]cluster.PeerID, error) {
 	members, err := a.membership()
 	if err != nil {
 		return nil, err
@@ -204,7 +204,7 @@ func (a *apply) peersThatFree() ([]cluster.PeerID, error) {
 	return withDead(a.tx, members)
 }
 
-func withDead(r reader, members []cluster.PeerID) ([]cluster.PeerID, error) {
+func withDead(r stateReader, members []cluster.PeerID) ([]cluster.PeerID, error) {
 	b, some, err := r.Get(deadKey)
 	if err != nil || !some {
 		return members, err
@@ -216,7 +216,7 @@ func withDead(r reader, members []cluster.PeerID) ([]cluster.PeerID, error) {
 
 // dropFreedOfNonMembers deletes the lists of freed blocks of peers that are no members. It deletes up to DropMax keys,
 // and the rest at the next change.
-func (a *apply) dropFreedOfNonMembers() error {
+func (a *opApplier) dropFreedOfNonMembers() error {
 	droppers, err := a.peersThatFree()
 	if err != nil {
 		return err

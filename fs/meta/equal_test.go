@@ -105,7 +105,8 @@ func (h *history) op() Op {
 	now := Time(h.index)
 	switch h.r.IntN(23) {
 	case 0, 1, 2, 3:
-		return Create{Dir: h.ino(), Name: h.name(), Type: Type(1 + h.r.IntN(2)), Mode: 0o644, Time: now, Delegate: true}
+		return Create{Dir: h.ino(), Name: h.name(), Type: InodeType(1 + h.r.IntN(2)), Mode: 0o644, Time: now,
+			Delegate: true}
 	case 4:
 		return Link{Ino: h.ino(), Dir: h.ino(), Name: h.name(), Time: now}
 	case 5:
@@ -116,11 +117,11 @@ func (h *history) op() Op {
 	case 7:
 		return SetAttr{Ino: h.ino(), Mask: uint32(h.r.IntN(128)), Size: h.r.Int64N(9000), Mode: 0o755, Time: now}
 	case 8:
-		return Reap{Inos: []Ino{h.ino(), h.ino()}}
+		return ReapOrphans{Inos: []Ino{h.ino(), h.ino()}}
 	case 9:
-		return Stable{Marks: []Mark{{h.peers[0], h.index}, {h.peers[1], h.index}, {h.peers[2], h.index}}}
+		return MarkStable{Marks: []SyncMark{{h.peers[0], h.index}, {h.peers[1], h.index}, {h.peers[2], h.index}}}
 	case 10:
-		return Format{Mode: 0o755}
+		return FormatDrive{Mode: 0o755}
 	case 11:
 		return EndDelegation{Session: 1 + h.r.Uint64N(3)}
 	case 12:
@@ -137,9 +138,9 @@ func (h *history) op() Op {
 		return EndLocks{Session: 1 + h.r.Uint64N(3)}
 	case 18:
 		if h.r.IntN(3) == 0 {
-			return Punch{Ino: h.ino(), Off: 512 * h.r.Int64N(12), N: 512 * (1 + h.r.Int64N(4)), Time: now}
+			return PunchHole{Ino: h.ino(), Off: 512 * h.r.Int64N(12), N: 512 * (1 + h.r.Int64N(4)), Time: now}
 		}
-		return Clone{Src: h.ino(), Dst: h.ino(), SrcOff: 512 * h.r.Int64N(4),
+		return CloneRange{Src: h.ino(), Dst: h.ino(), SrcOff: 512 * h.r.Int64N(4),
 			DstOff: 512 * h.r.Int64N(12), N: 1 + h.r.Int64N(1500), Time: now}
 	}
 	op := Commit{Ino: h.ino(), Time: now, TruncGen: h.r.Uint64N(3), Synced: h.r.IntN(4) == 0}
@@ -172,7 +173,7 @@ func dumpOf(t *testing.T, s kv.Store) []byte {
 
 func machine(t *testing.T, s kv.Store) *state.Machine {
 	t.Helper()
-	m, err := state.New(s, state.Options{Parts: map[byte]state.Part{state.TagMeta: Part{}}})
+	m, err := state.New(s, state.Options{Parts: map[byte]state.Part{state.TagMeta: StatePart{}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,13 +10,13 @@ import (
 // stored.
 type Event struct {
 	Kind EventKind
-	Type Type
+	Type InodeType
 	Ino  Ino
-	From Entry // the name that it lost; Dir is 0 if there is none
-	To   Entry // the name that it got
-	Time Time  // by the clock of the peer that proposed the op
+	From NameInDir // the name that it lost; Dir is 0 if there is none
+	To   NameInDir // the name that it got
+	Time Time      // by the clock of the peer that proposed the op
 	// Was is set if a directory was changed or lost its name. It has the owner, mode and ACL before the event.
-	Was *acl.File
+	Was *acl.FilePerms
 }
 
 // EventKind says what has happened to the inode of an Event.
@@ -32,7 +32,7 @@ const (
 )
 
 // event lists an event of n.
-func (a *apply) event(kind EventKind, n *node, from, to Entry) {
+func (a *opApplier) event(kind EventKind, n *loadedInode, from, to NameInDir) {
 	e := Event{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.c.Time)}
 	if to.Dir == 0 && from.Dir != 0 {
 		e.Was = a.dirAccess(n)
@@ -42,25 +42,25 @@ func (a *apply) event(kind EventKind, n *node, from, to Entry) {
 
 // dirAccess returns the present rights to n, or nil if it is no directory. Events must not make an op fail, so only
 // root has rights to a directory whose ACL cannot be read.
-func (a *apply) dirAccess(n *node) *acl.File {
+func (a *opApplier) dirAccess(n *loadedInode) *acl.FilePerms {
 	if n == nil || n.Type != Dir {
 		return nil
 	}
 	f, err := accessOf(a.tx, &n.Inode)
 	if err != nil {
-		f = acl.File{}
+		f = acl.FilePerms{}
 	}
 	return &f
 }
 
 // applyAndTell applies op, and lists the events of changed bytes and attributes. The ops on names list their own.
-func (a *apply) applyAndTell(op Op) (Result, error) {
+func (a *opApplier) applyAndTell(op Op) (Result, error) {
 	k := op.kind()
 	if k.Effect != Contents && k.Effect != Xattrs {
 		return k.apply(a, op)
 	}
 
-	var was *acl.File
+	var was *acl.FilePerms
 	target := k.touches(op).Overwrites
 	if target != 0 {
 		n, _ := a.node(target) // the op meets the same error
@@ -74,7 +74,7 @@ func (a *apply) applyAndTell(op Op) (Result, error) {
 
 	for _, n := range a.nodes {
 		if slices.Contains(a.ch.Attrs, n.Ino) && n.Nlink > 0 {
-			a.event(EventChange, n, Entry{}, Entry{})
+			a.event(EventChange, n, NameInDir{}, NameInDir{})
 			if n.Ino == target {
 				a.ch.Events[len(a.ch.Events)-1].Was = was
 			}

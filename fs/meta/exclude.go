@@ -16,28 +16,28 @@ import (
 // ExclusionsMax is the most excluded directories of a drive. It is part of the format.
 const ExclusionsMax = 256
 
-// Exclude leaves Dir out of the later scheduled snapshots of all directories above it. Undo ends that.
+// ExcludeFromSnapshots leaves Dir out of the later scheduled snapshots of all directories above it. Undo ends that.
 //
 // Errors: those of TakeSnapshot for Dir, Invalid (Dir is the root), TooBig (the drive has ExclusionsMax).
-type Exclude struct {
+type ExcludeFromSnapshots struct {
 	Dir  Ino
 	Undo bool
 }
 
-func (Exclude) kind() *kind { return excludeOp }
+func (ExcludeFromSnapshots) kind() *opKind { return excludeOp }
 
-var excludeOp = describe(spec[Exclude]{
-	number: 76, name: "exclude from schedules", level: level.NoSurprises, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Exclude) {
+var excludeOp = describe(opSpec[ExcludeFromSnapshots]{
+	number: 76, name: "exclude from schedules", level: level.NoSurprises, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *ExcludeFromSnapshots) {
 		wire.Uints(f, &o.Dir)
 		wire.Bools(f, &o.Undo)
 	},
-	apply: plain((*apply).exclude),
+	apply: plain((*opApplier).exclude),
 })
 
 func exclusionKey(dir Ino) []byte { return be(prefix('X'), uint64(dir)) }
 
-func (a *apply) exclude(op Exclude) error {
+func (a *opApplier) exclude(op ExcludeFromSnapshots) error {
 	if op.Undo {
 		return a.tx.Delete(exclusionKey(op.Dir))
 	}
@@ -64,7 +64,7 @@ func (a *apply) exclude(op Exclude) error {
 
 // readExclusions returns the excluded directories, in order. A removed one may return from the trash, so it keeps its
 // key until another needs the place.
-func readExclusions(r reader) (present, removed []Ino, err error) {
+func readExclusions(r stateReader) (present, removed []Ino, err error) {
 	var all []Ino
 	err = r.Scan(prefix('X'), nil, func(k, _ []byte) bool {
 		all = append(all, Ino(number(k, 2)))
@@ -86,41 +86,41 @@ func readExclusions(r reader) (present, removed []Ino, err error) {
 }
 
 // Exclusions returns the directories that are excluded now.
-func (v *Image) Exclusions() ([]Ino, error) {
+func (v *FullView) Exclusions() ([]Ino, error) {
 	present, _, err := readExclusions(v.r)
 	return present, err
 }
 
-// omission is a directory that a snapshot leaves out, and the place of its entry at that moment.
-type omission struct {
+// excludedDir is a directory that a snapshot leaves out, and the place of its entry at that moment.
+type excludedDir struct {
 	dir   Ino
 	entry backlink
 }
 
-// omissions is a list of them in its stored form, which keeps a Snapshot comparable.
-type omissions string
+// excludedDirList is a list of them in its stored form, which keeps a Snapshot comparable.
+type excludedDirList string
 
 const omissionBytes = 3 * 8
 
-func (list omissions) with(o omission) omissions {
+func (list excludedDirList) with(o excludedDir) excludedDirList {
 	b := be(nil, uint64(o.dir))
 	b = be(b, uint64(o.entry.dir))
 	b = be(b, uint64(o.entry.at))
-	return list + omissions(b)
+	return list + excludedDirList(b)
 }
 
-func (list omissions) all(yield func(omission) bool) {
+func (list excludedDirList) all(yield func(excludedDir) bool) {
 	for ; len(list) >= omissionBytes; list = list[omissionBytes:] {
 		b := []byte(list[:omissionBytes])
-		entry := backlink{Ino(number(b, 8)), Cursor(number(b, 16))}
-		if !yield(omission{Ino(number(b, 0)), entry}) {
+		entry := backlink{Ino(number(b, 8)), DirCursor(number(b, 16))}
+		if !yield(excludedDir{Ino(number(b, 0)), entry}) {
 			return
 		}
 	}
 }
 
 // omissionsBelow returns the outermost excluded directories below top.
-func omissionsBelow(r reader, top Ino) (list omissions, err error) {
+func omissionsBelow(r stateReader, top Ino) (list excludedDirList, err error) {
 	excluded, _, err := readExclusions(r)
 	inExcluded := func(l backlink) bool { return l.dir != top && slices.Contains(excluded, l.dir) }
 	for _, dir := range excluded {
@@ -129,7 +129,7 @@ func omissionsBelow(r reader, top Ino) (list omissions, err error) {
 			return "", err
 		}
 		if len(way) > 0 && !slices.ContainsFunc(way, inExcluded) {
-			list = list.with(omission{dir, way[0]})
+			list = list.with(excludedDir{dir, way[0]})
 		}
 	}
 	return list, err
@@ -137,7 +137,7 @@ func omissionsBelow(r reader, top Ino) (list omissions, err error) {
 
 // wayUp returns the places of the entries of dir and of the directories between it and top. It returns none if dir is
 // not below top, or if one of them has no backlink yet.
-func wayUp(r reader, dir, top Ino) (way []backlink, err error) {
+func wayUp(r stateReader, dir, top Ino) (way []backlink, err error) {
 	for dir != top {
 		n, there, err := getInode(r, dir)
 		if err != nil || !there || len(way) == depthMax {
@@ -182,8 +182,8 @@ func (s Snapshot) uncount(dir *Inode) {
 }
 
 // ExcludedPaths returns the paths that s.Excluded had when s was taken, relative to its top.
-func (v *Image) ExcludedPaths(s Snapshot) (paths []string, err error) {
-	then := past{v.r.logged, s.Number}
+func (v *FullView) ExcludedPaths(s Snapshot) (paths []string, err error) {
+	then := snapshotReader{v.r.logged, s.Number}
 	for o := range s.omitted.all {
 		way, err := wayUp(then, o.entry.dir, s.Dir)
 		if err != nil {

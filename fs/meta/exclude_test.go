@@ -24,7 +24,7 @@ func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
 	for way := range 1 << steps {
 		d := newDriveForSnapshots(t)
 		sides := []Ino{d.dir(Root, "photos"), d.dir(Root, "camera")}
-		d.do(Exclude{Dir: sides[1]})
+		d.do(ExcludeFromSnapshots{Dir: sides[1]})
 		at := Root
 		f := d.do(Create{Dir: d.dir(at, "day"), Name: "f", Type: File}).Inode.Ino
 		d.write(f, d.extent(0, steps, 2))
@@ -71,12 +71,12 @@ func TestOnlySchedulesAboveLeaveADirectoryOut(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	camera := d.dir(Root, "camera")
 	d.scheduled(Root, "earlier")
-	d.do(Exclude{Dir: camera})
+	d.do(ExcludeFromSnapshots{Dir: camera})
 	d.snapshot(Root, "by hand")
 	d.scheduled(camera, "own")
 	d.do(TakeFarState{})
 	without := d.scheduled(Root, "without")
-	d.do(Exclude{Dir: camera, Undo: true})
+	d.do(ExcludeFromSnapshots{Dir: camera, Undo: true})
 	d.scheduled(Root, "later")
 	v := d.view()
 	defer v.Close()
@@ -97,12 +97,12 @@ func TestOnlySchedulesAboveLeaveADirectoryOut(t *testing.T) {
 
 func TestLimitsOfExclusions(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	d.refuse(fault.Invalid, Exclude{Dir: Root})
-	d.refuse(fault.NotDir, Exclude{Dir: d.do(Create{Dir: Root, Name: "f", Type: File}).Inode.Ino})
+	d.refuse(fault.Invalid, ExcludeFromSnapshots{Dir: Root})
+	d.refuse(fault.NotDir, ExcludeFromSnapshots{Dir: d.do(Create{Dir: Root, Name: "f", Type: File}).Inode.Ino})
 	for i := range ExclusionsMax {
-		d.do(Exclude{Dir: d.dir(Root, fmt.Sprint(i))})
+		d.do(ExcludeFromSnapshots{Dir: d.dir(Root, fmt.Sprint(i))})
 	}
-	more := Exclude{Dir: d.dir(Root, "more")}
+	more := ExcludeFromSnapshots{Dir: d.dir(Root, "more")}
 	d.refuse(fault.TooBig, more)
 	d.do(Rmdir{Dir: Root, Name: "7"})
 	d.do(more)

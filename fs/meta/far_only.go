@@ -20,42 +20,42 @@ import (
 // farOnlyGoal marks such a record. No layout asks for so many copies.
 var farOnlyGoal = placement.RedundancyGoal{Copies: math.MaxUint8}
 
-func (rec record) farOnly() bool { return rec.goal == farOnlyGoal }
-func (rec record) nowhere() bool { return rec.farOnly() && len(rec.Location.Peers) == 0 }
+func (rec mapRecord) farOnly() bool { return rec.goal == farOnlyGoal }
+func (rec mapRecord) nowhere() bool { return rec.farOnly() && len(rec.Location.Peers) == 0 }
 
 // KeepFarOnly makes the records of shadows at Leave far-only, and those at Return ordinary again. It skips records that
 // a far peer lacks. Errors: fault.Conflict if the far states are no longer those in States, because one of them may
 // have been published.
 type KeepFarOnly struct {
 	States        []uint64
-	Leave, Return []Place
+	Leave, Return []WalkPosition
 }
 
 // FarOnlyMax is the most places in each list of a KeepFarOnly.
 const FarOnlyMax = DropMax / 4
 
-func (KeepFarOnly) kind() *kind { return keepFarOnlyOp }
+func (KeepFarOnly) kind() *opKind { return keepFarOnlyOp }
 
-var keepFarOnlyOp = describe(spec[KeepFarOnly]{
-	number: 118, name: "leave old bytes to far peers", level: level.Programs, Traits: upkeep, sender: admins,
+var keepFarOnlyOp = describe(opSpec[KeepFarOnly]{
+	number: 118, name: "leave old bytes to far peers", level: level.Programs, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *KeepFarOnly) {
 		wire.List(f, &o.States, farStatesMax, func(n *uint64) { wire.Uints(f, n) })
-		for _, list := range []*[]Place{&o.Leave, &o.Return} {
-			wire.List(f, list, FarOnlyMax, func(p *Place) {
+		for _, list := range []*[]WalkPosition{&o.Leave, &o.Return} {
+			wire.List(f, list, FarOnlyMax, func(p *WalkPosition) {
 				wire.Uints(f, &p.Ino)
 				wire.Ints(f, &p.End)
 			})
 		}
 	},
-	apply: plain((*apply).keepFarOnly),
+	apply: plain((*opApplier).keepFarOnly),
 })
 
-func (a *apply) judge() (*placement.SafetyJudge, error) {
+func (a *opApplier) judge() (*placement.SafetyJudge, error) {
 	members, err := state.NewView(a.tx).Members()
 	return placement.NewJudge(members), err
 }
 
-func (a *apply) keepFarOnly(op KeepFarOnly) error {
+func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 	f, err := readFarStates(a.tx)
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func (a *apply) keepFarOnly(op KeepFarOnly) error {
 }
 
 // leaveToFar makes rec far-only. A piece of a stripe then names the far copy of its shard as a replica.
-func (a *apply) leaveToFar(n *node, rec record, j *placement.SafetyJudge) error {
+func (a *opApplier) leaveToFar(n *loadedInode, rec mapRecord, j *placement.SafetyJudge) error {
 	have, err := a.wholeCopies(rec)
 	far := rec.farFor(j)
 	if err != nil || len(j.Far()) == 0 || len(without(far, have)) > 0 {
@@ -116,7 +116,7 @@ func (a *apply) leaveToFar(n *node, rec record, j *placement.SafetyJudge) error 
 
 // OnlyInFarStates returns a function that reports whether nothing but far states needs a piece: it has no near holder,
 // although the near peers have all other data. That also decides for shared blocks, whose records are unknown.
-func (v *Image) OnlyInFarStates() (func(MapEntry) bool, error) {
+func (v *FullView) OnlyInFarStates() (func(MapEntry) bool, error) {
 	members, err := state.NewView(v.r).Members()
 	far := placement.NewJudge(members).Far()
 	var near []cluster.PeerID
@@ -126,7 +126,7 @@ func (v *Image) OnlyInFarStates() (func(MapEntry) bool, error) {
 		}
 	}
 
-	var lacking Amount
+	var lacking DataAmount
 	if err == nil && len(far) > 0 {
 		lacking, err = v.Unreadable(near)
 	}
@@ -137,17 +137,17 @@ func (v *Image) OnlyInFarStates() (func(MapEntry) bool, error) {
 }
 
 // ShadowPlaces returns the places of the next FarOnlyMax records of shadows.
-func (v *Image) ShadowPlaces(after Place) (list []Place, err error) {
+func (v *FullView) ShadowPlaces(after WalkPosition) (list []WalkPosition, err error) {
 	from := extentKey(max(after.Ino, shadows.of(0)), after.End+1)
 	err = v.r.Scan(prefix('x'), from, func(k, _ []byte) bool {
-		list = append(list, Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))})
+		list = append(list, WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))})
 		return len(list) < FarOnlyMax
 	})
 	return list, err
 }
 
 // FarOnlyAmong returns the op for up to FarOnlyMax places in shadows, which are in order.
-func (v *Image) FarOnlyAmong(places []Place) (op KeepFarOnly, err error) {
+func (v *FullView) FarOnlyAmong(places []WalkPosition) (op KeepFarOnly, err error) {
 	f, farErr := v.FarStates()
 	j, judgeErr := v.Judge()
 	listed, err := v.reachWithout(nil)

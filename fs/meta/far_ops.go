@@ -14,62 +14,62 @@ import (
 // TakeFarState takes a far state. Errors: fault.Conflict if there are two.
 type TakeFarState struct{ Time Time }
 
-// WantFarState asks the leader for a far state before its time.
-type WantFarState struct{}
+// RequestFarState asks the leader for a far state before its time.
+type RequestFarState struct{}
 
-// SettleFarState takes one step in the life of a far state. Errors: fault.NotExist; Conflict (see FarYields).
-type SettleFarState struct {
+// AdvanceFarState takes one step in the life of a far state. Errors: fault.NotExist; Conflict (see FarYields).
+type AdvanceFarState struct {
 	Number uint64
-	Step   FarStep
+	Step   FarStateStep
 	Peer   cluster.PeerID // for FarStored and FarArrived
 }
 
-// FarStep is such a step.
-type FarStep uint8
+// FarStateStep is such a step.
+type FarStateStep uint8
 
 const (
-	FarArrived   FarStep = iota + 1 // the peer knows of FarStored; the older state goes with its last holder
-	FarObsolete                     // it is dropped
-	FarYields                       // it is dropped if it is still FarStates.Unfinished
-	FarPublished                    // it becomes an ordinary snapshot of the root, under its PublicName
-	FarStored                       // the peer has all its bytes
-	FarCommitted                    // changes nothing: only a later entry tells a peer that FarStored is committed
+	FarArrived   FarStateStep = iota + 1 // the peer knows of FarStored; the older state goes with its last holder
+	FarObsolete                          // it is dropped
+	FarYields                            // it is dropped if it is still FarStates.Unfinished
+	FarPublished                         // it becomes an ordinary snapshot of the root, under its PublicName
+	FarStored                            // the peer has all its bytes
+	FarCommitted                         // changes nothing: only a later entry tells a peer that FarStored is committed
 )
 
-func (TakeFarState) kind() *kind   { return takeFarStateOp }
-func (WantFarState) kind() *kind   { return wantFarStateOp }
-func (SettleFarState) kind() *kind { return settleFarStateOp }
+func (TakeFarState) kind() *opKind    { return takeFarStateOp }
+func (RequestFarState) kind() *opKind { return wantFarStateOp }
+func (AdvanceFarState) kind() *opKind { return settleFarStateOp }
 
-var takeFarStateOp = describe(spec[TakeFarState]{
-	number: 115, name: "take a far state", level: level.Programs, Traits: Traits{Bookkeeping, NeedsRoom, Proposed},
+var takeFarStateOp = describe(opSpec[TakeFarState]{
+	number: 115, name: "take a far state", level: level.Programs, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender: admins,
 	fields: func(f *wire.FieldCodec, o *TakeFarState) { wire.Ints(f, &o.Time) },
-	apply:  onFarStates((*apply).takeFarState),
+	apply:  onFarStates((*opApplier).takeFarState),
 })
 
-var wantFarStateOp = describe(spec[WantFarState]{
-	number: 116, name: "ask for a far state", level: level.Programs, Traits: upkeep, sender: users,
-	readerMay: func(WantFarState, state.ProposalContext) bool { return true },
-	fields:    func(*wire.FieldCodec, *WantFarState) {},
-	apply: onFarStates(func(_ *apply, f *FarStates, _ WantFarState) error {
+var wantFarStateOp = describe(opSpec[RequestFarState]{
+	number: 116, name: "ask for a far state", level: level.Programs, OpTraits: upkeep, sender: users,
+	readerMay: func(RequestFarState, state.ProposalContext) bool { return true },
+	fields:    func(*wire.FieldCodec, *RequestFarState) {},
+	apply: onFarStates(func(_ *opApplier, f *FarStates, _ RequestFarState) error {
 		f.Wanted = !f.Current
 		return nil
 	}),
 })
 
-var settleFarStateOp = describe(spec[SettleFarState]{
-	number: 117, name: "settle a far state", level: level.Programs, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *SettleFarState) {
+var settleFarStateOp = describe(opSpec[AdvanceFarState]{
+	number: 117, name: "settle a far state", level: level.Programs, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *AdvanceFarState) {
 		wire.Uints(f, &o.Number)
 		wire.Byte(f, &o.Step)
 		wire.Fixed(f, o.Peer[:])
 	},
-	apply: onFarStates((*apply).settleFarState),
+	apply: onFarStates((*opApplier).settleFarState),
 })
 
 // onFarStates adapts the function of an op that changes the far states.
-func onFarStates[T Op](fn func(*apply, *FarStates, T) error) func(*apply, T) (Result, error) {
-	return plain(func(a *apply, op T) error {
+func onFarStates[T Op](fn func(*opApplier, *FarStates, T) error) func(*opApplier, T) (Result, error) {
+	return plain(func(a *opApplier, op T) error {
 		f, err := readFarStates(a.tx)
 		if err == nil {
 			err = fn(a, &f, op)
@@ -84,7 +84,7 @@ func onFarStates[T Op](fn func(*apply, *FarStates, T) error) func(*apply, T) (Re
 	})
 }
 
-func (a *apply) takeFarState(f *FarStates, op TakeFarState) error {
+func (a *opApplier) takeFarState(f *FarStates, op TakeFarState) error {
 	if len(f.List) == farStatesMax {
 		return fault.New("far state", fault.Conflict, "the drive has %d", farStatesMax)
 	}
@@ -101,7 +101,7 @@ func (a *apply) takeFarState(f *FarStates, op TakeFarState) error {
 	return cmp.Or(err, a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
-func (a *apply) settleFarState(f *FarStates, op SettleFarState) error {
+func (a *opApplier) settleFarState(f *FarStates, op AdvanceFarState) error {
 	i := slices.IndexFunc(f.List, func(s FarState) bool { return s.Number == op.Number })
 	if i < 0 {
 		return fault.New("far state", fault.NotExist, "number %d", op.Number)
@@ -122,7 +122,7 @@ func (a *apply) settleFarState(f *FarStates, op SettleFarState) error {
 		s.Holders = sortPeers(append(s.Holders, op.Peer))
 		s.Gapped = without(s.Gapped, []cluster.PeerID{op.Peer})
 		if older := f.List[0]; i > 0 && len(without(older.Holders, without(s.Holders, s.Gapped))) == 0 {
-			return a.settleFarState(f, SettleFarState{Number: older.Number, Step: FarObsolete})
+			return a.settleFarState(f, AdvanceFarState{Number: older.Number, Step: FarObsolete})
 		}
 		return nil
 	case op.Step == FarYields && s != f.Unfinished():
@@ -140,7 +140,7 @@ func (a *apply) settleFarState(f *FarStates, op SettleFarState) error {
 	return err
 }
 
-func (a *apply) publish(s *FarState, all []Snapshot) error {
+func (a *opApplier) publish(s *FarState, all []Snapshot) error {
 	root, err := a.snapshotTop(Root)
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func (a *apply) publish(s *FarState, all []Snapshot) error {
 }
 
 // outdateFarState notes that a program has changed the drive since the newest far state.
-func (a *apply) outdateFarState(by Effect) error {
+func (a *opApplier) outdateFarState(by OpEffect) error {
 	if by == Bookkeeping || by == AccessTime {
 		return nil
 	}
@@ -169,7 +169,7 @@ func (a *apply) outdateFarState(by Effect) error {
 
 // noteFarGaps marks the far states that may contain rec as gapped on the holders for which lacks is true. The leader
 // then checks them again.
-func (a *apply) noteFarGaps(rec record, lacks func(cluster.PeerID) bool) error {
+func (a *opApplier) noteFarGaps(rec mapRecord, lacks func(cluster.PeerID) bool) error {
 	if seen, err := a.seen(rec); err != nil || !seen {
 		return err
 	}
@@ -196,7 +196,7 @@ func (a *apply) noteFarGaps(rec record, lacks func(cluster.PeerID) bool) error {
 }
 
 // noteReplaced is noteFarGaps for the peers that have rec, but not all of the extents that replace it.
-func (a *apply) noteReplaced(rec record, by Replace) error {
+func (a *opApplier) noteReplaced(rec mapRecord, by ReplaceExtents) error {
 	had, err := a.wholeCopies(rec)
 	var lost []cluster.PeerID
 	for _, e := range by.New {

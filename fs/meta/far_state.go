@@ -66,7 +66,7 @@ func (f *FarStates) encode() []byte {
 	return b
 }
 
-func readFarStates(r reader) (f FarStates, err error) {
+func readFarStates(r stateReader) (f FarStates, err error) {
 	b, there, err := r.Get(farKey)
 	if err != nil || !there {
 		return f, err
@@ -76,7 +76,7 @@ func readFarStates(r reader) (f FarStates, err error) {
 	f.Last = Time(d.Int())
 	f.Wanted = d.Bool()
 	for range d.Count(farStatesMax) {
-		f.List = append(f.List, FarState{Snapshot: Snapshot{slot: slot(d.Uint())}, Index: d.Uint(),
+		f.List = append(f.List, FarState{Snapshot: Snapshot{slot: inoSlot(d.Uint())}, Index: d.Uint(),
 			Holders: readPeers(d, peersMax), Gapped: readPeers(d, peersMax), Stored: readPeers(d, peersMax)})
 	}
 
@@ -95,7 +95,7 @@ func readFarStates(r reader) (f FarStates, err error) {
 }
 
 // FarStates returns the far states.
-func (v *Image) FarStates() (FarStates, error) { return readFarStates(v.r) }
+func (v *FullView) FarStates() (FarStates, error) { return readFarStates(v.r) }
 
 // Newest returns the newest state, or nil.
 func (f *FarStates) Newest() *FarState {
@@ -133,7 +133,7 @@ func (f *FarStates) Unfinished() *FarState {
 // HasFarState reports whether a far peer has synced all bytes that are older than s, and that it should get. It walks
 // over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
 // maps.
-func (v *Image) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
+func (v *FullView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 	if lowest, any, err := v.UnsyncedCommits(); err != nil || (any && lowest <= s.Index) {
 		return false, err
 	}
@@ -177,7 +177,7 @@ func (v *Image) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 
 // FarOffers returns the states that people need if only the given peers are left, the older first. They need them if
 // the home is gone, or if bytes were lost before they reached a far peer.
-func (v *Image) FarOffers(left []cluster.PeerID) ([]FarState, error) {
+func (v *FullView) FarOffers(left []cluster.PeerID) ([]FarState, error) {
 	f, err := v.FarStates()
 	left = sortPeers(slices.Clone(left))
 	held := slices.DeleteFunc(f.List, func(s FarState) bool { return !anyMember(left, s.Reached()) })
@@ -198,17 +198,17 @@ func (v *Image) FarOffers(left []cluster.PeerID) ([]FarState, error) {
 }
 
 // LostForFar reports whether the given peers, which are sorted, lack some data that far peers should get.
-func (v *Image) LostForFar(left []cluster.PeerID) (lost bool, err error) {
+func (v *FullView) LostForFar(left []cluster.PeerID) (lost bool, err error) {
 	err = cmp.Or(
-		eachBucket(v.r, func(b bucket) {
+		eachBucket(v.r, func(b replicaBucket) {
 			lost = lost || (!b.goal.MayStayNear() && !b.goal.Version && !anyMember(left, b.peers))
 		}),
-		eachStripes(v.r, func(b stripes) { lost = lost || !b.readable(left) }))
+		eachStripes(v.r, func(b stripeBucket) { lost = lost || !b.readable(left) }))
 	return lost, err
 }
 
 // InFarStates returns a function that reports whether far peers keep a file for a far state. In doubt they do.
-func (v *Image) InFarStates() func(Inode) bool {
+func (v *FullView) InFarStates() func(Inode) bool {
 	all, listErr := readSnapshots(v.r)
 	j, judgeErr := v.Judge()
 	r := newReach(v.r, slices.DeleteFunc(all, func(s Snapshot) bool { return !s.internal() }))

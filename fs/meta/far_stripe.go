@@ -22,15 +22,15 @@ type AddFarShards struct {
 	Peer   cluster.PeerID
 }
 
-func (AddFarShards) kind() *kind { return addFarShardsOp }
+func (AddFarShards) kind() *opKind { return addFarShardsOp }
 
-var addFarShardsOp = describe(spec[AddFarShards]{
-	number: 119, name: "add the far copy of a stripe", level: level.Programs, Traits: upkeep, sender: admins,
+var addFarShardsOp = describe(opSpec[AddFarShards]{
+	number: 119, name: "add the far copy of a stripe", level: level.Programs, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AddFarShards) {
 		wire.Fixed(f, o.Stripe[:])
 		wire.Fixed(f, o.Peer[:])
 	},
-	apply: plain(func(a *apply, o AddFarShards) error {
+	apply: plain(func(a *opApplier, o AddFarShards) error {
 		s, err := a.stripe(o.Stripe)
 		if err != nil {
 			return err
@@ -39,7 +39,7 @@ var addFarShardsOp = describe(spec[AddFarShards]{
 	}),
 })
 
-func (a *apply) addFarShards(s *stripe, id cluster.PeerID) error {
+func (a *opApplier) addFarShards(s *loadedStripe, id cluster.PeerID) error {
 	if s == nil || slices.Contains(s.Peers, id) || slices.Contains(s.Far, id) {
 		return fault.New("far copy", fault.Conflict, "the stripe has changed")
 	}
@@ -75,13 +75,13 @@ func (s *Stripe) needsFarCopy(j *placement.SafetyJudge) bool {
 }
 
 // readable reports whether the given peers, which are sorted, have all data of the stripes.
-func (b stripes) readable(there []cluster.PeerID) bool {
+func (b stripeBucket) readable(there []cluster.PeerID) bool {
 	have, _ := b.state(there)
 	return have >= int(b.data) || anyMember(there, b.far)
 }
 
 // wholeCopies returns the peers of rec's replicas, or those with the far copy of its stripe.
-func (v *Image) wholeCopies(rec record) ([]cluster.PeerID, error) {
+func (v *FullView) wholeCopies(rec mapRecord) ([]cluster.PeerID, error) {
 	if !rec.striped() {
 		return rec.Location.Peers, nil
 	}
@@ -89,8 +89,8 @@ func (v *Image) wholeCopies(rec record) ([]cluster.PeerID, error) {
 	return s.Far, err
 }
 
-// wholeCopies is Image.wholeCopies within an op.
-func (a *apply) wholeCopies(rec record) ([]cluster.PeerID, error) {
+// wholeCopies is FullView.wholeCopies within an op.
+func (a *opApplier) wholeCopies(rec mapRecord) ([]cluster.PeerID, error) {
 	if !rec.striped() {
 		return rec.Location.Peers, nil
 	}
@@ -102,7 +102,7 @@ func (a *apply) wholeCopies(rec record) ([]cluster.PeerID, error) {
 }
 
 // farWithout returns the far members that get no copy of a new stripe. It must not take a piece that they have.
-func (a *apply) farWithout(s Stripe) ([]cluster.PeerID, error) {
+func (a *opApplier) farWithout(s Stripe) ([]cluster.PeerID, error) {
 	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Programs {
 		return nil, err
 	}

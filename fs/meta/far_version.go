@@ -13,8 +13,8 @@ import (
 // Bytes that only versions hold get no new far copy. The leader marks their records (placement.RedundancyGoal.Version).
 // No snapshot ever sees a marked record, because a file loses its marks before it gets a name.
 
-// KeepNear marks records of versions. It skips those that are gone.
-type KeepNear struct {
+// KeepVersionsNear marks records of versions. It skips those that are gone.
+type KeepVersionsNear struct {
 	Records []VersionRecord // at most KeepNearMax
 }
 
@@ -27,17 +27,17 @@ type VersionRecord struct {
 // KeepNearMax is part of the format.
 const KeepNearMax = DropMax / 4
 
-func (KeepNear) kind() *kind { return keepNearOp }
+func (KeepVersionsNear) kind() *opKind { return keepNearOp }
 
-var keepNearOp = describe(spec[KeepNear]{
-	number: 166, name: "keep versions near", level: level.Everyday, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *KeepNear) {
+var keepNearOp = describe(opSpec[KeepVersionsNear]{
+	number: 166, name: "keep versions near", level: level.Everyday, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *KeepVersionsNear) {
 		wire.List(f, &o.Records, KeepNearMax, func(r *VersionRecord) {
 			trashKeyFields(f, &r.Key)
 			wire.Ints(f, &r.End)
 		})
 	},
-	apply: plain(func(a *apply, o KeepNear) error {
+	apply: plain(func(a *opApplier, o KeepVersionsNear) error {
 		for _, r := range o.Records {
 			if err := a.keepNear(r); err != nil {
 				return err
@@ -48,11 +48,11 @@ var keepNearOp = describe(spec[KeepNear]{
 })
 
 // onlyVersion reports whether nothing but the version e keeps its inode n.
-func (e *Trashed) onlyVersion(n *Inode) bool {
+func (e *TrashEntry) onlyVersion(n *Inode) bool {
 	return e.IsVersion() && n.InTrash() && n.trash.entries == 1
 }
 
-func (a *apply) keepNear(r VersionRecord) error {
+func (a *opApplier) keepNear(r VersionRecord) error {
 	e, n, err := a.trashed(r.Key)
 	if err != nil || n == nil || !e.onlyVersion(&n.Inode) {
 		return err
@@ -64,7 +64,7 @@ func (a *apply) keepNear(r VersionRecord) error {
 	return a.markAsVersion(n, rec, true)
 }
 
-func (a *apply) markAsVersion(n *node, rec record, mark bool) error {
+func (a *opApplier) markAsVersion(n *loadedInode, rec mapRecord, mark bool) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}
@@ -73,13 +73,13 @@ func (a *apply) markAsVersion(n *node, rec record, mark bool) error {
 }
 
 // unmark takes the marks from as many records of an entry's file as are left, and reports whether some remain.
-func (a *apply) unmark(e Trashed, n *node, left *int) (more bool, err error) {
+func (a *opApplier) unmark(e TrashEntry, n *loadedInode, left *int) (more bool, err error) {
 	if !e.IsVersion() {
 		return false, nil
 	}
 
-	var marked []record
-	err = scanRecords(a.tx, &n.Inode, 0, func(rec record) bool {
+	var marked []mapRecord
+	err = scanRecords(a.tx, &n.Inode, 0, func(rec mapRecord) bool {
 		if rec.goal.Version {
 			marked = append(marked, rec)
 		}
@@ -95,17 +95,17 @@ func (a *apply) unmark(e Trashed, n *node, left *int) (more bool, err error) {
 
 // ToKeepNear returns a function that lists the records of an entry which wait for a far member, although only a version
 // needs them. Stripes are left out, because they travel as a whole.
-func (v *Image) ToKeepNear() (func(Trashed) ([]VersionRecord, error), error) {
+func (v *FullView) ToKeepNear() (func(TrashEntry) ([]VersionRecord, error), error) {
 	all, listErr := readSnapshots(v.r)
 	j, err := v.Judge()
-	f := &Freeing{v: v, staying: newReach(v.r, all)} // with the far states
-	return func(e Trashed) (list []VersionRecord, err error) {
+	f := &FreeingForecast{v: v, staying: newReach(v.r, all)} // with the far states
+	return func(e TrashEntry) (list []VersionRecord, err error) {
 		n, there, err := getInode(v.r, e.Ino)
 		if err != nil || !there || !e.onlyVersion(&n) {
 			return nil, err
 		}
 
-		err = f.unseen(&n, func(rec record) error {
+		err = f.unseen(&n, func(rec mapRecord) error {
 			if !rec.striped() && j.Verdict(rec.goal, rec.Location.Peers).Late > 0 {
 				list = append(list, VersionRecord{e.Key, rec.End()})
 			}
@@ -116,14 +116,14 @@ func (v *Image) ToKeepNear() (func(Trashed) ([]VersionRecord, error), error) {
 }
 
 // StaysNear reports whether the record that ends at an offset of a file has the mark.
-func (v *Image) StaysNear(file Ino, end int64) (bool, error) {
+func (v *FullView) StaysNear(file Ino, end int64) (bool, error) {
 	rec, _, err := getRecord(v.r, file, end)
 	return rec.goal.Version, err
 }
 
 // LostVersions returns the versions with marked records whose peers were all removed, as after the loss of the home.
 // If there are none, it reads only the histogram.
-func (v *Image) LostVersions() (list []Trashed, err error) {
+func (v *FullView) LostVersions() (list []TrashEntry, err error) {
 	members, err := state.NewView(v.r).Members()
 	if err != nil {
 		return nil, err
@@ -134,20 +134,20 @@ func (v *Image) LostVersions() (list []Trashed, err error) {
 	}
 
 	some := false
-	err = eachBucket(v.r, func(b bucket) { some = some || (b.goal.Version && removed(b.peers)) })
+	err = eachBucket(v.r, func(b replicaBucket) { some = some || (b.goal.Version && removed(b.peers)) })
 	if err != nil || !some {
 		return nil, err
 	}
 
-	err = v.EachVersion(func(version Version) (bool, error) {
+	err = v.EachVersion(func(version TrashVersion) (bool, error) {
 		n, err := v.Stat(version.Ino)
 		if err != nil {
 			return false, err
 		}
-		return true, scanRecords(v.r, &n, 0, func(rec record) bool {
+		return true, scanRecords(v.r, &n, 0, func(rec mapRecord) bool {
 			lost := rec.goal.Version && removed(rec.Location.Peers)
 			if lost {
-				list = append(list, Trashed{Key: version.Key})
+				list = append(list, TrashEntry{Key: version.Key})
 			}
 			return !lost
 		})

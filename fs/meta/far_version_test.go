@@ -21,7 +21,7 @@ func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
 	key := d.trashed()[0].Key
 	mark := func() {
 		for some := range slices.Chunk(list, KeepNearMax) {
-			var op KeepNear
+			var op KeepVersionsNear
 			for _, e := range some {
 				op.Records = append(op.Records, VersionRecord{key, e.End()})
 			}
@@ -29,7 +29,7 @@ func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
 		}
 	}
 	mark()
-	restore := Restore{Names: []Restored{{key, Entry{Root, "old"}}}}
+	restore := RestoreFromTrash{Names: []RestoreTarget{{key, NameInDir{Root, "old"}}}}
 	if !d.do(restore).More || d.stat(ino).Nlink > 0 || d.do(restore).More || d.stat(ino).Nlink != 1 {
 		t.Fatal("the restore has not taken two ops")
 	}

@@ -64,7 +64,7 @@ func TestTruncationIsImmediate(t *testing.T) {
 	}
 	v.Close()
 	rounds := 1
-	for d.do(Trim{Ino: f}).More {
+	for d.do(TrimTruncated{Ino: f}).More {
 		rounds++
 	}
 	if m := d.extents(f); !slices.EqualFunc(m, want, extent.Extent.Same) || rounds < 3 {
@@ -112,13 +112,13 @@ func TestBlocksOfATruncatedFile(t *testing.T) {
 		t.Fatal("the truncation has counted the pieces, so the test proves nothing")
 	}
 	exact(size)
-	d.write(f, d.extent(size+5, 3, 1)) // overwrites a part that is left to Trim
+	d.write(f, d.extent(size+5, 3, 1)) // overwrites a part that is left to TrimTruncated
 	exact(size + 3)
-	d.do(Trim{Ino: f})
+	d.do(TrimTruncated{Ino: f})
 	exact(size + 3)
 	cut(size - 10)
 	exact(size - 10)
-	for d.do(Trim{Ino: f}).More {
+	for d.do(TrimTruncated{Ino: f}).More {
 		exact(size - 10)
 	}
 	if st := d.stat(f); st.rough || st.Blocks != uint64(size-10) {
@@ -139,12 +139,12 @@ func TestTrimAfterEveryKindOfCut(t *testing.T) {
 		if b := d.stat(f).Blocks; b*512 != uint64(d.extents(f).Bytes()) {
 			t.Fatalf("truncated to %d, the inode has %d blocks", size, b)
 		}
-		d.do(Trim{Ino: f})
+		d.do(TrimTruncated{Ino: f})
 		d.do(SetAttr{Ino: f, Mask: SetSize, Size: 4000 * 512})
 		d.write(f, d.extent(3000+size/10, 5, 1))
 	}
 	want := d.extents(f)
-	for d.do(Trim{Ino: f}).More {
+	for d.do(TrimTruncated{Ino: f}).More {
 	}
 	if got := d.extents(f); !slices.EqualFunc(got, want, extent.Extent.Same) ||
 		uint64(got.Bytes()) != d.stat(f).Blocks*512 {
@@ -158,7 +158,7 @@ func TestReapingAHugeFileTakesManyOps(t *testing.T) {
 	d.fill(f, 3000)
 	d.do(Unlink{Dir: Root, Name: "f"})
 	rounds := 1
-	for d.do(Reap{Inos: []Ino{f}}).More {
+	for d.do(ReapOrphans{Inos: []Ino{f}}).More {
 		rounds++
 	}
 	if rounds != 3 || d.usage() != (Usage{Inodes: 1}) {
@@ -216,12 +216,13 @@ func TestCommitsMerge(t *testing.T) {
 	if want := (extent.Map{left, c, right}); !slices.EqualFunc(m[:3], want, extent.Extent.Same) {
 		t.Fatalf("%v", m)
 	}
-	edge := Edge{Off: 512, Span: left.Block(512)}
-	d.do(Commit{Ino: f, Edges: []Edge{edge}, Extents: []extent.Extent{d.extent(1, 1, 1)}, End: 1})
-	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []Edge{edge}, Extents: []extent.Extent{d.extent(1, 1, 1)}, End: 1})
-	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []Edge{{Off: 0}},
+	edge := PartialBlock{Off: 512, Span: left.Block(512)}
+	d.do(Commit{Ino: f, Edges: []PartialBlock{edge}, Extents: []extent.Extent{d.extent(1, 1, 1)}, End: 1})
+	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []PartialBlock{edge}, Extents: []extent.Extent{d.extent(1, 1, 1)},
+		End: 1})
+	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []PartialBlock{{Off: 0}},
 		Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 1})
-	d.do(Commit{Ino: f, Edges: []Edge{{Off: 15 * 512}}, Extents: []extent.Extent{d.extent(15, 1, 1)}, End: 1})
+	d.do(Commit{Ino: f, Edges: []PartialBlock{{Off: 15 * 512}}, Extents: []extent.Extent{d.extent(15, 1, 1)}, End: 1})
 	d.refuse(fault.Conflict, Commit{Ino: f, TruncGen: 3, End: 1})
 	d.refuse(fault.Conflict, Commit{Ino: f, Append: true, AppendAt: 5, End: 9})
 	d.refuse(fault.Conflict, Commit{Ino: f, AppendAt: 5, End: 9})
@@ -255,7 +256,7 @@ func TestTheLargestCommit(t *testing.T) {
 	if n := d.stat(f); n.Blocks != CommitExtents {
 		t.Fatalf("%d blocks", n.Blocks)
 	}
-	for d.do(Stable{Marks: d.markAll(d.Index(), d.peers...)}).More {
+	for d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...)}).More {
 	}
 	v := d.view()
 	defer v.Close()
@@ -279,7 +280,7 @@ func TestStable(t *testing.T) {
 	d.write(f, d.extent(0, 4, 2))
 	at := d.write(f, d.extent(1, 1, 2)).Index
 	p := d.peers
-	free := func(op Stable) int {
+	free := func(op MarkStable) int {
 		t.Helper()
 		before := len(d.changes)
 		d.do(op)
@@ -297,7 +298,7 @@ func TestStable(t *testing.T) {
 		t.Fatal(low, any, err)
 	}
 	v.Close()
-	for what, op := range map[string]Stable{
+	for what, op := range map[string]MarkStable{
 		"nobody":                   {},
 		"one of two":               {Marks: d.markAll(at, p[0])},
 		"an earlier commit's sync": {Marks: d.markAll(at-1, p[:2]...)},
@@ -308,7 +309,7 @@ func TestStable(t *testing.T) {
 			t.Fatalf("freed after %s", what)
 		}
 	}
-	if n := free(Stable{Marks: d.markAll(at, p[0]), Absent: p[1:2]}); n != 1 {
+	if n := free(MarkStable{Marks: d.markAll(at, p[0]), Absent: p[1:2]}); n != 1 {
 		t.Fatalf("%d freed", n)
 	}
 	if got := d.last().Freed[0]; got.Span.First != 1 || got.Span.Count != 1 || !slices.Equal(got.Peers, p[:2]) {
@@ -323,8 +324,8 @@ func TestStable(t *testing.T) {
 	if err != nil || len(list) != 1 || list[0].Index != d.last().Index {
 		t.Fatalf("%+v %v", list, err)
 	}
-	d.do(Confirm{Peer: p[1], Index: list[0].Index - 1})
-	d.do(Confirm{Peer: p[0], Index: list[0].Index})
+	d.do(ConfirmFreed{Peer: p[1], Index: list[0].Index - 1})
+	d.do(ConfirmFreed{Peer: p[0], Index: list[0].Index})
 	v = d.view()
 	defer v.Close()
 	if list, _ := v.FreedFor(p[1], 0, 10); len(list) != 1 {
@@ -409,7 +410,7 @@ func TestDelegations(t *testing.T) {
 	if ch := d.last(); !slices.Equal(ch.Ended, []Ino{c, e}) {
 		t.Fatalf("%+v", ch)
 	}
-	if _, err := d.Apply(context.Background(), Trim{Ino: a}); !errors.Is(err, fault.Ended) {
+	if _, err := d.Apply(context.Background(), TrimTruncated{Ino: a}); !errors.Is(err, fault.Ended) {
 		t.Fatal("an ended session still proposes:", err)
 	}
 }
@@ -425,7 +426,7 @@ func TestMerged(t *testing.T) {
 		body := Encode(Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 512})
 		d.entry(raft.Proposal{Session: session, Seq: seq, Low: seq, Body: body})
 		c := d.last()
-		if len(c.Data) != 1 || c.Data[0] != (Data{f, merged}) || c.Session != session {
+		if len(c.Data) != 1 || c.Data[0] != (DataChange{f, merged}) || c.Session != session {
 			t.Fatalf("%+v", c)
 		}
 	}
@@ -453,7 +454,7 @@ func TestReplace(t *testing.T) {
 	more := e
 	more.Location.Peers = d.peers[:2]
 	before := d.stat(f)
-	d.do(Replace{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{more}})
+	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{more}})
 	if c := d.last(); len(c.Freed) != 0 || len(c.Added) != 1 || len(c.Data) != 0 || d.stat(f) != before {
 		t.Fatalf("%+v", c)
 	}
@@ -462,25 +463,27 @@ func TestReplace(t *testing.T) {
 	}
 	moved := e
 	moved.Location.Peers = d.peers[1:]
-	d.do(Replace{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{moved}})
+	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{moved}})
 	if c := d.last(); len(c.Freed) != 1 || !slices.Equal(c.Freed[0].Peers, d.peers[:1]) || c.Freed[0].Span != e.Span {
 		t.Fatalf("%+v", c)
 	}
-	d.refuse(fault.Conflict, Replace{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{e}})
+	d.refuse(fault.Conflict, ReplaceExtents{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{e}})
 	parts := []extent.Extent{d.extent(0, 1, 2), d.extent(1, 3, 2)}
-	d.do(Replace{Ino: f, Old: []extent.Extent{moved}, New: parts})
+	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{moved}, New: parts})
 	whole := d.extent(0, 4, 2)
-	d.do(Replace{Ino: f, Old: parts, New: []extent.Extent{whole}})
-	d.refuse(fault.Invalid, Replace{Ino: f, Old: []extent.Extent{whole}, New: []extent.Extent{d.extent(0, 3, 1)}})
-	d.refuse(fault.Invalid, Replace{Ino: f, Old: []extent.Extent{whole}})
+	d.do(ReplaceExtents{Ino: f, Old: parts, New: []extent.Extent{whole}})
+	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole},
+		New: []extent.Extent{d.extent(0, 3, 1)}})
+	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole}})
 	half, _ := whole.Clip(0, 1024)
-	d.refuse(fault.Invalid, Replace{Ino: f, Old: []extent.Extent{whole}, New: []extent.Extent{half, d.extent(2, 2, 1)}})
+	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole},
+		New: []extent.Extent{half, d.extent(2, 2, 1)}})
 	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1300})
 	cut := d.extents(f)[0]
 	tailless := d.extent(0, 3, 1)
-	d.refuse(fault.Invalid, Replace{Ino: f, Old: []extent.Extent{cut}, New: []extent.Extent{tailless}})
+	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{cut}, New: []extent.Extent{tailless}})
 	tailless.Tail = cut.Tail
-	d.do(Replace{Ino: f, Old: []extent.Extent{cut}, New: []extent.Extent{tailless}})
+	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{cut}, New: []extent.Extent{tailless}})
 }
 
 // The number of extents below their target follows the current members.
@@ -503,7 +506,7 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 		t.Fatalf("two peers, one copy: %+v", u)
 	}
 	v := d.view()
-	short, _, done, err := v.Repairs(Place{}, 100)
+	short, _, done, err := v.Repairs(WalkPosition{}, 100)
 	if err != nil || !done || len(short) != 1 || short[0].Want != 2 || short[0].Have != 1 || short[0].Ino != f {
 		t.Fatalf("%+v %v", short, err)
 	}
@@ -515,7 +518,7 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	e := d.extents(f)[0]
 	two := e
 	two.Location.Peers = []cluster.PeerID{e.Location.Peers[0], second.ID}
-	d.do(Replace{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{two}})
+	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{two}})
 	if u := d.below(); u.Extents != 0 {
 		t.Fatalf("%+v", u)
 	}

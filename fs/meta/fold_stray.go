@@ -7,9 +7,9 @@ import "dfs/net/frozen"
 // removed. DESIGN.md has the reasons.
 
 // findStray returns the stray with a name, if there is one. For most names it reads nothing.
-func findStray(r reader, dir *Inode, name string) (e dent, ok bool, err error) {
+func findStray(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
 	if !dir.folded || !frozen.FoldsDiffer(name) {
-		return dent{}, false, nil
+		return storedDentry{}, false, nil
 	}
 	return probe(r, dir.Ino, cursorOf(hashFolded(strayFold(name), name)), name)
 }
@@ -17,7 +17,7 @@ func findStray(r reader, dir *Inode, name string) (e dent, ok bool, err error) {
 func strayFold(name string) string { return foldBy(frozen.Fold17, name) }
 
 // reachableEntries is Entries without those that no look-up reaches, because a stray has the same name.
-func (v *Image) reachableEntries(dir *Inode, after Cursor, limit int) ([]Dentry, error) {
+func (v *FullView) reachableEntries(dir *Inode, after DirCursor, limit int) ([]Dentry, error) {
 	list, err := v.Entries(dir.Ino, after, limit)
 	if err != nil {
 		return nil, err

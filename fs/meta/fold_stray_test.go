@@ -31,7 +31,7 @@ func (d *drive) shows(dir Ino, name string, want Ino) {
 		d.t.Fatalf("%s is inode %d (%v), and %d without case; want %d", name, exact, err, folded, want)
 	}
 	var listed []Ino
-	for after := Cursor(0); ; {
+	for after := DirCursor(0); ; {
 		page, err := v.ListBare(dir, after, 1)
 		if err != nil {
 			d.t.Fatal(err)
@@ -56,7 +56,7 @@ func TestNamesOfBothCompilersStayReachable(t *testing.T) {
 		"remove and restore": func(d *drive, dir, file Ino) {
 			d.do(Unlink{Dir: dir, Name: strayName})
 			d.shows(dir, strayName, 0)
-			d.do(Restore{Names: []Restored{{d.trashed()[0].Key, Entry{dir, strayName}}}})
+			d.do(RestoreFromTrash{Names: []RestoreTarget{{d.trashed()[0].Key, NameInDir{dir, strayName}}}})
 			d.shows(dir, strayName, file)
 		},
 		"rename": func(d *drive, dir, file Ino) {

@@ -23,9 +23,9 @@ type FragmentedWindow struct {
 // FragmentedWindows checks up to examine extents after a place. It returns the windows with more than limit pieces, and
 // the place to continue; done says that there are no more. A window that is not complete is checked again in the next
 // call, so examine must be larger than blockstore.MaxBlocks.
-func (v *Image) FragmentedWindows(
-	after Place, examine, limit int,
-) (list []FragmentedWindow, next Place, done bool, err error) {
+func (v *FullView) FragmentedWindows(
+	after WalkPosition, examine, limit int,
+) (list []FragmentedWindow, next WalkPosition, done bool, err error) {
 	next = after
 	done = true
 
@@ -33,8 +33,8 @@ func (v *Image) FragmentedWindows(
 	before := after
 	last := after
 	var at FragmentedWindow
-	var previous record
-	g := ages{r: v.r}
+	var previous mapRecord
+	g := recordAgeComparer{r: v.r}
 	end := func() {
 		if at.Pieces > limit {
 			list = append(list, at)
@@ -48,7 +48,7 @@ func (v *Image) FragmentedWindows(
 			return false, nil
 		}
 
-		here := Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
+		here := WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		if off := (here.End - 1) / WindowBytes * WindowBytes; at.Pieces == 0 || at.Ino != here.Ino || at.Off != off {
 			end()
 			at = FragmentedWindow{Ino: here.Ino, Off: off}

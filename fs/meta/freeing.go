@@ -10,10 +10,10 @@ import (
 	"dfs/net/cluster"
 )
 
-// Freeing predicts what the deletion of files and snapshots would free on each peer. A block counts once, with the last
-// record that names it, and a stripe with its last block. It changes nothing in the state. Its memory grows with the
-// shared extents that it has met.
-type Freeing struct {
+// FreeingForecast predicts what the deletion of files and snapshots would free on each peer. A block counts once, with
+// the last record that names it, and a stripe with its last block. It changes nothing in the state. Its memory grows
+// with the shared extents that it has met.
+type FreeingForecast struct {
 	Bytes map[cluster.PeerID]int64
 	Size  int64 // of the freed blocks, without copies and parity
 	// Missing has the data that repair would still have to copy, after a call of CountMissing.
@@ -21,10 +21,10 @@ type Freeing struct {
 	// Spans has the freed blocks of each peer, if the caller has made the map. A list ends after FreedSpansMax+1.
 	Spans map[cluster.PeerID][]blockstore.Span
 
-	idle    map[extentOn]bool // see MarkIdle
-	v       *Image
-	staying *reach
-	left    map[extentOn]tallies     // references that remain
+	idle    map[peerExtent]bool // see MarkIdle
+	v       *FullView
+	staying *snapshotMembership
+	left    map[peerExtent]refCounts // references that remain
 	live    map[blockstore.ID]uint32 // blocks of stripes that remain
 	missing map[string]int           // places in Missing, by the keys of the histogram
 }
@@ -32,32 +32,32 @@ type Freeing struct {
 // FreedSpansMax is the most spans about which a peer can be asked.
 const FreedSpansMax = 16 << 10
 
-func (f *Freeing) noteSpan(p cluster.PeerID, span blockstore.Span) {
+func (f *FreeingForecast) noteSpan(p cluster.PeerID, span blockstore.Span) {
 	if f.Spans != nil && len(f.Spans[p]) <= FreedSpansMax {
 		f.Spans[p] = append(f.Spans[p], span)
 	}
 }
 
 // MarkIdle says whether the deletion of an extent's blocks brings no room on a peer. Helps takes that into account.
-func (f *Freeing) MarkIdle(id blockstore.ID, p cluster.PeerID, idle bool) {
-	f.idle[extentOn{id, p}] = idle
+func (f *FreeingForecast) MarkIdle(id blockstore.ID, p cluster.PeerID, idle bool) {
+	f.idle[peerExtent{id, p}] = idle
 }
 
-// extentOn is an extent on one peer.
-type extentOn struct {
+// peerExtent is an extent on one peer.
+type peerExtent struct {
 	id   blockstore.ID
 	peer cluster.PeerID
 }
 
 // Freeing begins a prediction in which the given snapshots are deleted.
-func (v *Image) Freeing(without []Snapshot) (*Freeing, error) {
+func (v *FullView) Freeing(without []Snapshot) (*FreeingForecast, error) {
 	r, err := v.reachWithout(without)
-	return &Freeing{v: v, staying: r, Bytes: map[cluster.PeerID]int64{}, left: map[extentOn]tallies{},
-		live: map[blockstore.ID]uint32{}, missing: map[string]int{}, idle: map[extentOn]bool{}}, err
+	return &FreeingForecast{v: v, staying: r, Bytes: map[cluster.PeerID]int64{}, left: map[peerExtent]refCounts{},
+		live: map[blockstore.ID]uint32{}, missing: map[string]int{}, idle: map[peerExtent]bool{}}, err
 }
 
 // reachWithout leaves out the far states too, because they keep no room on the near peers that is needed.
-func (v *Image) reachWithout(gone []Snapshot) (*reach, error) {
+func (v *FullView) reachWithout(gone []Snapshot) (*snapshotMembership, error) {
 	all, err := v.Snapshots()
 	return newReach(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
 		return slices.ContainsFunc(gone, func(x Snapshot) bool { return x.Number == s.Number })
@@ -65,7 +65,7 @@ func (v *Image) reachWithout(gone []Snapshot) (*reach, error) {
 }
 
 // CountMissing fills Missing. It must come before all deletions.
-func (f *Freeing) CountMissing(j *placement.SafetyJudge) error {
+func (f *FreeingForecast) CountMissing(j *placement.SafetyJudge) error {
 	byPeers := map[string][]int{}
 	add := func(key []byte, g placement.RedundancyGoal, peers []cluster.PeerID, blocks uint64) {
 		if !j.Verdict(g, peers).Repairable {
@@ -77,9 +77,9 @@ func (f *Freeing) CountMissing(j *placement.SafetyJudge) error {
 		f.missing[string(key)] = len(f.Missing)
 		f.Missing = append(f.Missing, j.Missing(g, peers, int64(blocks)*blockstore.Size))
 	}
-	err := eachBucket(f.v.r, func(b bucket) { add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks) })
+	err := eachBucket(f.v.r, func(b replicaBucket) { add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks) })
 	if err == nil {
-		err = eachStripes(f.v.r, func(b stripes) {
+		err = eachStripes(f.v.r, func(b stripeBucket) {
 			key := stripesKey(&Stripe{Data: b.data, Parity: b.parity, Peers: b.peers, Far: b.far})
 			add(key, placement.RedundancyGoal{Data: b.data, Parity: b.parity}, b.peers, b.blocks)
 		})
@@ -99,7 +99,7 @@ func (f *Freeing) CountMissing(j *placement.SafetyJudge) error {
 
 // eachRepeated calls fn for each extent with blocks that several records name. bytes is the size of all but the first
 // reference to each block.
-func eachRepeated(r reader, fn func(peers []cluster.PeerID, bytes int64)) error {
+func eachRepeated(r stateReader, fn func(peers []cluster.PeerID, bytes int64)) error {
 	var id blockstore.ID
 	var peers []cluster.PeerID
 	var most int64
@@ -132,12 +132,12 @@ func eachRepeated(r reader, fn func(peers []cluster.PeerID, bytes int64)) error 
 }
 
 // Shadows deletes the old bytes of files that no remaining snapshot needs. Call it at most once.
-func (f *Freeing) Shadows() error { return f.shadowsUnder(prefix('Y')) }
+func (f *FreeingForecast) Shadows() error { return f.shadowsUnder(prefix('Y')) }
 
 // ShadowsOf is Shadows for one file, which may be gone.
-func (f *Freeing) ShadowsOf(file Ino) error { return f.shadowsUnder(shadowsOf(file)) }
+func (f *FreeingForecast) ShadowsOf(file Ino) error { return f.shadowsUnder(shadowsOf(file)) }
 
-func (f *Freeing) shadowsUnder(keys []byte) error {
+func (f *FreeingForecast) shadowsUnder(keys []byte) error {
 	return scan(f.v.r, keys, nil, func(k, b []byte) (bool, error) {
 		s, err := decodeShadow(k, b)
 		if err != nil {
@@ -158,10 +158,10 @@ func (f *Freeing) shadowsUnder(keys []byte) error {
 }
 
 // File deletes a file. Call it at most once for each.
-func (f *Freeing) File(n Inode) error { return f.unseen(&n, f.release) }
+func (f *FreeingForecast) File(n Inode) error { return f.unseen(&n, f.release) }
 
 // HeldWith is like Held, if some files are deleted too. It always includes the bytes that no snapshot needs any more.
-func (v *Image) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
+func (v *FullView) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
 	size, err := v.Held(append([]Snapshot{{}}, of...)) // no snapshot has the number 0
 	if err != nil {
 		return 0, err
@@ -175,7 +175,7 @@ func (v *Image) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
 	for ino := range files {
 		n, there, err := getInode(v.r, ino)
 		if err == nil && there {
-			err = f.unseen(&n, func(rec record) error { size += rec.Span.Bytes(); return nil })
+			err = f.unseen(&n, func(rec mapRecord) error { size += rec.Span.Bytes(); return nil })
 		}
 		if err != nil {
 			return 0, err
@@ -185,7 +185,7 @@ func (v *Image) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
 }
 
 // unseen calls fn for the records of a file that no remaining snapshot needs.
-func (f *Freeing) unseen(n *Inode, fn func(record) error) error {
+func (f *FreeingForecast) unseen(n *Inode, fn func(mapRecord) error) error {
 	if n.Type != File || n.allInline() {
 		return nil
 	}
@@ -196,8 +196,8 @@ func (f *Freeing) unseen(n *Inode, fn func(record) error) error {
 	return f.bornSince(n, seenBy, fn)
 }
 
-func (f *Freeing) bornSince(n *Inode, snapshot uint64, fn func(record) error) (failed error) {
-	if err := scanRecords(f.v.r, n, 0, func(rec record) bool {
+func (f *FreeingForecast) bornSince(n *Inode, snapshot uint64, fn func(mapRecord) error) (failed error) {
+	if err := scanRecords(f.v.r, n, 0, func(rec mapRecord) bool {
 		if rec.Inline == "" && !rec.farOnly() && rec.born >= snapshot {
 			failed = fn(rec)
 		}
@@ -208,7 +208,7 @@ func (f *Freeing) bornSince(n *Inode, snapshot uint64, fn func(record) error) (f
 	return failed
 }
 
-func (f *Freeing) release(rec record) error {
+func (f *FreeingForecast) release(rec mapRecord) error {
 	var most int64
 	for _, p := range rec.holders() {
 		gone, err := f.take(rec, p)
@@ -235,12 +235,12 @@ func (f *Freeing) release(rec record) error {
 }
 
 // take removes rec's references on a peer, and returns the blocks that have none left.
-func (f *Freeing) take(rec record, p cluster.PeerID) (blockset.Set, error) {
+func (f *FreeingForecast) take(rec mapRecord, p cluster.PeerID) (blockset.Set, error) {
 	if !rec.shared {
 		return blockset.Set{rec.run()}, nil
 	}
 
-	at := extentOn{rec.Span.Extent, p}
+	at := peerExtent{rec.Span.Extent, p}
 	ts, known := f.left[at]
 	if !known {
 		b, _, err := f.v.r.Get(shareKey(at.id, p))
@@ -257,7 +257,7 @@ func (f *Freeing) take(rec record, p cluster.PeerID) (blockset.Set, error) {
 	return gone, nil
 }
 
-func (f *Freeing) leaveShard(shard blockstore.ID, blocks uint32) error {
+func (f *FreeingForecast) leaveShard(shard blockstore.ID, blocks uint32) error {
 	s, there, err := f.v.Stripe(shard)
 	if err != nil || !there {
 		return err
@@ -280,7 +280,7 @@ func (f *Freeing) leaveShard(shard blockstore.ID, blocks uint32) error {
 }
 
 // spare notes that repair need not copy some bytes of a bucket.
-func (f *Freeing) spare(bucket []byte, bytes int64) {
+func (f *FreeingForecast) spare(bucket []byte, bytes int64) {
 	if i, is := f.missing[string(bucket)]; is {
 		f.Missing[i].Bytes = max(0, f.Missing[i].Bytes-bytes)
 	}
@@ -288,13 +288,13 @@ func (f *Freeing) spare(bucket []byte, bytes int64) {
 
 // Helps reports whether a file that was given to File has a part in the bytes that are freed on one of the peers, or,
 // if missing is set, in the decrease of Missing.
-func (f *Freeing) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bool, err error) {
+func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bool, err error) {
 	freed := func(bucket []byte, id blockstore.ID, p cluster.PeerID) {
 		_, lacks := f.missing[string(bucket)]
-		helps = helps || (missing && lacks) || (slices.Contains(peers, p) && !f.idle[extentOn{id, p}])
+		helps = helps || (missing && lacks) || (slices.Contains(peers, p) && !f.idle[peerExtent{id, p}])
 	}
 
-	err = f.unseen(&n, func(rec record) error {
+	err = f.unseen(&n, func(rec mapRecord) error {
 		if helps {
 			return nil
 		}
@@ -307,7 +307,7 @@ func (f *Freeing) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bo
 		}
 
 		for _, p := range rec.Location.Peers {
-			if !rec.shared || !f.left[extentOn{rec.Span.Extent, p}].blocks().Covers(rec.run()) {
+			if !rec.shared || !f.left[peerExtent{rec.Span.Extent, p}].blocks().Covers(rec.run()) {
 				freed(bucketKey(rec.goal, rec.Location.Peers), rec.Span.Extent, p)
 			}
 		}
@@ -316,7 +316,7 @@ func (f *Freeing) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bo
 	return helps, err
 }
 
-func (rec record) run() blockset.Run {
+func (rec mapRecord) run() blockset.Run {
 	return blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
 }
 
@@ -324,8 +324,8 @@ func (rec record) run() blockset.Run {
 type SharedBlocks map[blockstore.ID]blockset.Set
 
 // Add adds those of another file, and returns the bytes that were there already.
-func (s SharedBlocks) Add(v *Image, n Inode) (again int64, err error) {
-	err = scanRecords(v.r, &n, 0, func(rec record) bool {
+func (s SharedBlocks) Add(v *FullView, n Inode) (again int64, err error) {
+	err = scanRecords(v.r, &n, 0, func(rec mapRecord) bool {
 		if id := rec.Span.Extent; rec.shared {
 			had := s[id].Len()
 			s[id] = s[id].Add(rec.run())

@@ -15,7 +15,7 @@ import (
 // checkHasMember returns fault.Stale if none of the peers with a replica is a member. It accepts the ops of a Batch
 // anyway. Their writer has already been told of success and no longer has the bytes, so it could not store them
 // elsewhere. Reads of such an extent fail.
-func (a *apply) checkHasMember(peers []cluster.PeerID) error {
+func (a *opApplier) checkHasMember(peers []cluster.PeerID) error {
 	if a.late || (len(peers) > 0 && slices.Equal(peers, a.house)) {
 		return nil
 	}

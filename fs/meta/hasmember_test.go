@@ -36,7 +36,7 @@ func TestCommitOnlyOnARemovedPeerFails(t *testing.T) {
 	}
 	moved := at(0, gone)
 	if _, err := d.Apply(context.Background(),
-		Replace{Ino: f, Old: d.extents(f), New: []extent.Extent{moved}}); !errors.Is(err, fault.Stale) {
+		ReplaceExtents{Ino: f, Old: d.extents(f), New: []extent.Extent{moved}}); !errors.Is(err, fault.Stale) {
 		t.Errorf("%v, want fault.Stale for a move to a removed peer", err)
 	}
 	late := Batch{For: 1, Upto: 1, Ops: []Op{commit(at(2, gone))}}

@@ -14,23 +14,23 @@ import (
 // peersMax is the longest list of peers.
 const peersMax = 1024
 
-// counters are the drive's totals and the next inode number.
-type counters struct {
+// driveCounters are the drive's totals and the next inode number.
+type driveCounters struct {
 	next    Ino
 	inodes  uint64
 	extents uint64
 	blocks  uint64
 	shared  blockstore.ID // the youngest extent that was ever shared; zero if there is none
-	logged  uint64        // see Image.LoggedBlocks
+	logged  uint64        // see FullView.LoggedBlocks
 }
 
-func readCounters(r reader) (c counters, err error) {
+func readCounters(r stateReader) (c driveCounters, err error) {
 	b, ok, err := r.Get(countersKey)
 	if err != nil || !ok {
-		return counters{next: Root + 1}, err
+		return driveCounters{next: Root + 1}, err
 	}
 	d := wire.NewReader(b)
-	c = counters{next: Ino(d.Uint()), inodes: d.Uint(), extents: d.Uint(), blocks: d.Uint()}
+	c = driveCounters{next: Ino(d.Uint()), inodes: d.Uint(), extents: d.Uint(), blocks: d.Uint()}
 	if d.Err() == nil && d.Len() > 0 {
 		c.shared = blockstore.ID(d.Fixed(len(c.shared)))
 	}
@@ -40,7 +40,7 @@ func readCounters(r reader) (c counters, err error) {
 	return c, corrupt("counters", d.Done())
 }
 
-func (c counters) encode() []byte {
+func (c driveCounters) encode() []byte {
 	b := appendUints(make([]byte, 0, 16), uint64(c.next), c.inodes, c.extents, c.blocks)
 	if c.shared != (blockstore.ID{}) || c.logged > 0 {
 		b = append(b, c.shared[:]...)
@@ -51,9 +51,9 @@ func (c counters) encode() []byte {
 	return b
 }
 
-// bucket counts the extents, and their blocks, with one goal on one set of peers. The buckets tell
+// replicaBucket counts the extents, and their blocks, with one goal on one set of peers. The buckets tell
 // how many extents are not safe, whatever members join or leave.
-type bucket struct {
+type replicaBucket struct {
 	goal    placement.RedundancyGoal
 	peers   []cluster.PeerID // sorted
 	extents uint64
@@ -61,7 +61,7 @@ type bucket struct {
 }
 
 // state returns the number of replicas on members, and the number that there should be.
-func (b bucket) state(members []cluster.PeerID) (have, want int) {
+func (b replicaBucket) state(members []cluster.PeerID) (have, want int) {
 	for _, p := range b.peers {
 		if isMember(members, p) {
 			have++
@@ -105,17 +105,17 @@ func splitBucketKey(k []byte) (g placement.RedundancyGoal, peers []cluster.PeerI
 	return g, peers
 }
 
-func eachBucket(r reader, fn func(bucket)) error {
+func eachBucket(r stateReader, fn func(replicaBucket)) error {
 	return scan(r, prefix('h'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
 		goal, peers := splitBucketKey(k)
-		fn(bucket{goal: goal, peers: peers, extents: d.Uint(), blocks: d.Uint()})
+		fn(replicaBucket{goal: goal, peers: peers, extents: d.Uint(), blocks: d.Uint()})
 		return true, corrupt("histogram", d.Done())
 	})
 }
 
 // readMembers returns the members that count, sorted: see cluster.Member.Counts.
-func readMembers(r reader) ([]cluster.PeerID, error) {
+func readMembers(r stateReader) ([]cluster.PeerID, error) {
 	b, ok, err := r.Get(membersKey)
 	if err != nil || !ok {
 		return nil, err
@@ -140,25 +140,25 @@ func sortPeers(ps []cluster.PeerID) []cluster.PeerID {
 	return slices.Compact(ps)
 }
 
-// counting collects the changes of an op to the counters and buckets, and writes them once.
-type counting struct {
-	now     counters
+// counterDelta collects the changes of an op to the counters and buckets, and writes them once.
+type counterDelta struct {
+	now     driveCounters
 	loaded  bool
 	changed bool
-	buckets map[string]bucket // differences, modulo 1<<64
+	buckets map[string]replicaBucket // differences, modulo 1<<64
 }
 
 // add counts n extents (1, or -1 as an unsigned number) like rec.
-func (c *counting) add(rec record, n uint64) {
+func (c *counterDelta) add(rec mapRecord, n uint64) {
 	if !rec.striped() && rec.Inline == "" { // stripes are counted separately, and every peer has the inodes
 		c.addTo(bucketKey(rec.goal, rec.Location.Peers), n, rec.Span.Count)
 	}
 }
 
 // addTo counts n times so many blocks in the bucket with that key.
-func (c *counting) addTo(key []byte, n uint64, blocks uint32) {
+func (c *counterDelta) addTo(key []byte, n uint64, blocks uint32) {
 	if c.buckets == nil {
-		c.buckets = map[string]bucket{}
+		c.buckets = map[string]replicaBucket{}
 	}
 	b := c.buckets[string(key)]
 	b.extents += n
@@ -166,7 +166,7 @@ func (c *counting) addTo(key []byte, n uint64, blocks uint32) {
 	c.buckets[string(key)] = b
 }
 
-func (c *counting) write(tx state.Tx) error {
+func (c *counterDelta) write(tx state.Tx) error {
 	for k, diff := range c.buckets {
 		if diff.extents == 0 && diff.blocks == 0 {
 			continue

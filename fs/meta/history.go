@@ -46,21 +46,21 @@ func splitVersionKey(k []byte) (key []byte, n uint64) {
 // restKey returns the key with the end of a version that does not fit into one value.
 func restKey(versionKey []byte) []byte { return append(append(prefix('H'), '+'), versionKey[2:]...) }
 
-// version is an old value of a key.
-type version struct {
+// keyVersion is an old value of a key.
+type keyVersion struct {
 	index uint64 // of the log entry that saved it
 	there bool
 	value []byte
 }
 
-func (v version) encode() []byte {
+func (v keyVersion) encode() []byte {
 	return append(wire.AppendBool(wire.AppendUint(make([]byte, 0, 10+len(v.value)), v.index), v.there), v.value...)
 }
 
 // decodeVersion decodes the version b, which r has under k. The value is a copy.
-func decodeVersion(r reader, k, b []byte) (version, error) {
+func decodeVersion(r stateReader, k, b []byte) (keyVersion, error) {
 	d := wire.NewReader(b)
-	v := version{index: d.Uint(), there: d.Bool(), value: bytes.Clone(d.Rest())}
+	v := keyVersion{index: d.Uint(), there: d.Bool(), value: bytes.Clone(d.Rest())}
 	if d.Err() != nil || len(b) < kv.MaxValue {
 		return v, corrupt("history", d.Err())
 	}
@@ -72,52 +72,52 @@ func decodeVersion(r reader, k, b []byte) (version, error) {
 	return v, err
 }
 
-// recorder is a transaction that saves history. Without snapshots it costs one read for each op or batch.
-type recorder struct {
+// historyTx is a transaction that saves history. Without snapshots it costs one read for each op or batch.
+type historyTx struct {
 	state.Tx
 	index uint64 // of the log entry
 	known bool   // era is loaded
-	era   era
+	era   snapshotEra
 	load  int // approximate number of bytes that the op has written for snapshots
 }
 
-var _ state.Tx = (*recorder)(nil)
+var _ state.Tx = (*historyTx)(nil)
 
 // now returns the era in which the op began.
-func (r *recorder) now() (_ era, err error) {
-	if !r.known {
-		r.era, err = readEra(r.Tx)
-		r.known = err == nil
+func (t *historyTx) now() (_ snapshotEra, err error) {
+	if !t.known {
+		t.era, err = readEra(t.Tx)
+		t.known = err == nil
 	}
-	return r.era, err
+	return t.era, err
 }
 
-func (r *recorder) Set(key, value []byte) error {
-	if err := r.save(key, false); err != nil {
+func (t *historyTx) Set(key, value []byte) error {
+	if err := t.save(key, false); err != nil {
 		return err
 	}
-	return r.Tx.Set(key, value)
+	return t.Tx.Set(key, value)
 }
 
-func (r *recorder) Delete(key []byte) error {
-	if err := r.save(key, true); err != nil {
+func (t *historyTx) Delete(key []byte) error {
+	if err := t.save(key, true); err != nil {
 		return err
 	}
-	return r.Tx.Delete(key)
+	return t.Tx.Delete(key)
 }
 
 // save saves the value of a key that is about to change, unless that has happened since the last snapshot.
-func (r *recorder) save(key []byte, deleting bool) error {
+func (t *historyTx) save(key []byte, deleting bool) error {
 	if !hasHistory(key) {
 		return nil
 	}
 
-	e, err := r.now()
+	e, err := t.now()
 	if err != nil || e.newest == 0 {
 		return err
 	}
 
-	value, there, err := r.Tx.Get(key)
+	value, there, err := t.Tx.Get(key)
 	if err != nil || (!there && deleting) {
 		return err
 	}
@@ -133,66 +133,66 @@ func (r *recorder) save(key []byte, deleting bool) error {
 
 	// Only the first change after a snapshot saves a version.
 	k := versionKey(key, e.last)
-	b, saved, err := r.Tx.Get(k)
+	b, saved, err := t.Tx.Get(k)
 	switch {
 	case err != nil:
 		return err
 	case !saved:
-		return r.put(k, version{r.index, there, value}.encode())
+		return t.put(k, keyVersion{t.index, there, value}.encode())
 	case !deleting:
 		return nil
 	}
 
-	v, err := decodeVersion(r.Tx, k, b)
+	v, err := decodeVersion(t.Tx, k, b)
 	if err != nil || v.there {
 		return err
 	}
-	return r.Tx.Delete(k) // the key is absent again, so temporary files leave no history
+	return t.Tx.Delete(k) // the key is absent again, so temporary files leave no history
 }
 
 // put stores an encoded version.
-func (r *recorder) put(k, b []byte) error {
-	r.load += keyBytes + len(k) + len(b)
+func (t *historyTx) put(k, b []byte) error {
+	t.load += keyBytes + len(k) + len(b)
 	if len(b) >= kv.MaxValue {
-		if err := r.Tx.Set(restKey(k), b[kv.MaxValue:]); err != nil {
+		if err := t.Tx.Set(restKey(k), b[kv.MaxValue:]); err != nil {
 			return err
 		}
 		b = b[:kv.MaxValue]
 	}
-	return r.Tx.Set(k, b)
+	return t.Tx.Set(k, b)
 }
 
 // expect counts the version of an inode, which is saved only when the op finishes.
-func (r *recorder) expect(n *node) {
-	if r.era.newest != 0 {
-		r.load += n.storedBytes()
+func (t *historyTx) expect(n *loadedInode) {
+	if t.era.newest != 0 {
+		t.load += n.storedBytes()
 	}
 }
 
 // heavy reports whether a bounded op has written so much for snapshots that it should stop.
-func (r *recorder) heavy() bool { return r.load >= 256<<10 }
+func (t *historyTx) heavy() bool { return t.load >= 256<<10 }
 
 // dropLimit returns how many records a bounded op may drop. Moving a record to a shadow writes more than dropping it.
-func (r *recorder) dropLimit() (int, error) {
-	e, err := r.now()
+func (t *historyTx) dropLimit() (int, error) {
+	e, err := t.now()
 	if e.newest != 0 {
 		return DropMax / 4, err
 	}
 	return DropMax, err
 }
 
-// past reads the keys with history as they were in the snapshot with the given number.
-type past struct {
-	r      reader
+// snapshotReader reads the keys with history as they were in the snapshot with the given number.
+type snapshotReader struct {
+	r      stateReader
 	number uint64
 }
 
-var _ reader = past{}
+var _ stateReader = snapshotReader{}
 
-func (p past) Get(key []byte) (value []byte, there bool, err error) {
+func (r snapshotReader) Get(key []byte) (value []byte, there bool, err error) {
 	saved := false
-	err = scan(p.r, versionsOf(key), versionKey(key, p.number), func(k, b []byte) (more bool, err error) {
-		v, err := decodeVersion(p.r, k, b)
+	err = scan(r.r, versionsOf(key), versionKey(key, r.number), func(k, b []byte) (more bool, err error) {
+		v, err := decodeVersion(r.r, k, b)
 		value = v.value
 		there = v.there
 		saved = true
@@ -201,19 +201,19 @@ func (p past) Get(key []byte) (value []byte, there bool, err error) {
 	if err != nil || saved {
 		return value, there, err
 	}
-	return p.r.Get(key)
+	return r.r.Get(key)
 }
 
 // pastStep is the number of versions that a scan of the past reads at once.
 const pastStep = 256
 
 // Scan reads the history in steps, and lays each step over the live keys of the same range.
-func (p past) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
 	for going := true; going && from != nil; {
-		l, next, err := p.step(prefix, from)
+		l, next, err := r.step(prefix, from)
 		if err != nil {
 			return err
 		}
@@ -233,13 +233,13 @@ func (p past) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 }
 
 // step returns the state with the old values of the keys in [from, next). If next is nil, that is all keys from there.
-func (p past) step(prefix, from []byte) (l *Layer, next []byte, err error) {
-	l = &Layer{below: p.r}
+func (r snapshotReader) step(prefix, from []byte) (l *WriteLayer, next []byte, err error) {
+	l = &WriteLayer{below: r.r}
 	var key []byte
 	looked := 0
 	found := false
 
-	err = scan(p.r, inHistory(prefix), inHistory(from), func(k, b []byte) (more bool, err error) {
+	err = scan(r.r, inHistory(prefix), inHistory(from), func(k, b []byte) (more bool, err error) {
 		of, n := splitVersionKey(k)
 		if key == nil || !bytes.Equal(of, key[1:]) {
 			key = slices.Concat([]byte{tag}, of)
@@ -251,12 +251,12 @@ func (p past) step(prefix, from []byte) (l *Layer, next []byte, err error) {
 		}
 
 		looked++
-		if found || n < p.number {
+		if found || n < r.number {
 			return true, nil
 		}
 
 		found = true
-		v, err := decodeVersion(p.r, k, b)
+		v, err := decodeVersion(r.r, k, b)
 		if err != nil || !v.there {
 			return true, cmp.Or(err, l.Delete(key))
 		}

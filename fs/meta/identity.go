@@ -20,49 +20,51 @@ const (
 	vacanciesMax = 4               // in one directory
 )
 
-// identity is an inode, and the number of moves after which it had the name.
-type identity struct {
+// fileIdentity is an inode, and the number of moves after which it had the name.
+type fileIdentity struct {
 	ino   Ino
 	moves uint32
 	// It has had several names, and may have ended at one of them. So a file inherits it only for a single name.
 	linked bool
 }
 
-func (id identity) append(b []byte) []byte {
+func (id fileIdentity) append(b []byte) []byte {
 	return wire.AppendBool(appendUints(b, uint64(id.ino), uint64(id.moves)), id.linked)
 }
 
-func readIdentity(d *wire.Reader) identity { return identity{Ino(d.Uint()), d.Uint32(), d.Bool()} }
-
-// lineage is the part of an inode from which identities follow.
-type lineage struct {
-	moves     uint32   // of a file: its renames and restores
-	inherited identity // of a file that has replaced another one
-	vacancies string   // of a directory, the oldest first; encoded, so that inodes can be compared
-	unlinked  bool     // of a file that has lost one of several names
+func readIdentity(d *wire.Reader) fileIdentity {
+	return fileIdentity{Ino(d.Uint()), d.Uint32(), d.Bool()}
 }
 
-// vacancy is a name from which a file has just moved away.
-type vacancy struct {
+// fileLineage is the part of an inode from which identities follow.
+type fileLineage struct {
+	moves     uint32       // of a file: its renames and restores
+	inherited fileIdentity // of a file that has replaced another one
+	vacancies string       // of a directory, the oldest first; encoded, so that inodes can be compared
+	unlinked  bool         // of a file that has lost one of several names
+}
+
+// vacatedName is a name from which a file has just moved away.
+type vacatedName struct {
 	key   uint64 // see vacancyKey
 	at    Time
-	was   identity
+	was   fileIdentity
 	moved Ino
 }
 
-func (l *lineage) append(b []byte) []byte {
+func (l *fileLineage) append(b []byte) []byte {
 	b = l.inherited.append(wire.AppendUint(b, uint64(l.moves)))
 	return wire.AppendBool(wire.AppendString(b, l.vacancies), l.unlinked)
 }
 
-func readLineage(d *wire.Reader) lineage {
-	return lineage{d.Uint32(), readIdentity(d), d.String(64 * vacanciesMax), d.Bool()}
+func readLineage(d *wire.Reader) fileLineage {
+	return fileLineage{d.Uint32(), readIdentity(d), d.String(64 * vacanciesMax), d.Bool()}
 }
 
 // recent returns the vacancies that can still be filled.
-func (l *lineage) recent(now Time) (list []vacancy) {
+func (l *fileLineage) recent(now Time) (list []vacatedName) {
 	for d := wire.NewReader([]byte(l.vacancies)); d.Len() > 0 && d.Err() == nil; {
-		v := vacancy{d.Uint(), Time(d.Int()), readIdentity(d), Ino(d.Uint())}
+		v := vacatedName{d.Uint(), Time(d.Int()), readIdentity(d), Ino(d.Uint())}
 		if time.Duration(now-v.at).Abs() <= refillWithin {
 			list = append(list, v)
 		}
@@ -70,7 +72,7 @@ func (l *lineage) recent(now Time) (list []vacancy) {
 	return list
 }
 
-func (l *lineage) setVacancies(list []vacancy) {
+func (l *fileLineage) setVacancies(list []vacatedName) {
 	b := make([]byte, 0, 64*vacanciesMax)
 	for _, v := range list[max(0, len(list)-vacanciesMax):] {
 		b = wire.AppendInt(wire.AppendUint(b, v.key), int64(v.at))
@@ -79,17 +81,17 @@ func (l *lineage) setVacancies(list []vacancy) {
 	l.vacancies = string(b)
 }
 
-func (n *Inode) identity() identity {
+func (n *Inode) identity() fileIdentity {
 	id := n.lineage.inherited
 	if id.ino == 0 {
-		id = identity{ino: n.Ino, moves: n.lineage.moves + n.trash.restores}
+		id = fileIdentity{ino: n.Ino, moves: n.lineage.moves + n.trash.restores}
 	}
 	id.linked = id.linked || n.lineage.unlinked || n.Nlink > 1
 	return id
 }
 
 // takeIdentity gives n the identity of a file that it replaces, unless that could revive it at another name of n.
-func (n *Inode) takeIdentity(id identity) {
+func (n *Inode) takeIdentity(id fileIdentity) {
 	if !id.linked || n.Nlink == 1 {
 		n.lineage.inherited = id
 	}
@@ -108,22 +110,22 @@ func (n *Inode) WasMoved() bool { return n.lineage.moves > 0 }
 func (n *Inode) HasReplaced() bool { return n.lineage.inherited.ino != 0 }
 
 // hasLineage reports whether ops maintain the identity of n.
-func (a *apply) hasLineage(n *node) (bool, error) {
+func (a *opApplier) hasLineage(n *loadedInode) (bool, error) {
 	now, err := a.form.levelIn(a.tx)
 	return n.Type == File && now >= level.Programs, err
 }
 
-func (e dent) nameHash() uint64 { return uint64(e.at >> 8) }
+func (d storedDentry) nameHash() uint64 { return uint64(d.at >> 8) }
 
 // vacancyKey mixes the hash of a name with its mover, which is a user on one mount.
-func (a *apply) vacancyKey(e dent, uid uint32) uint64 {
+func (a *opApplier) vacancyKey(e storedDentry, uid uint32) uint64 {
 	const odd = 0x9e3779b97f4a7c15
 	return (e.nameHash()*odd+a.c.Session)*odd + uint64(uid)
 }
 
 // refill gives n the identity of the file that the same mover has just moved away from its new name, unless that file
 // has been removed since. An editor keeps it until the new one is written. After a removal, n gets only a mark.
-func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) error {
+func (a *opApplier) refill(dir, n *loadedInode, e storedDentry, uid uint32, at Time) error {
 	if n.Type == File && dir.saves.justRemoved(e, at) {
 		n.saves.replaces = true
 	}
@@ -132,8 +134,8 @@ func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) error {
 		return nil
 	}
 
-	var filled vacancy
-	dir.lineage.setVacancies(slices.DeleteFunc(dir.lineage.recent(at), func(v vacancy) bool {
+	var filled vacatedName
+	dir.lineage.setVacancies(slices.DeleteFunc(dir.lineage.recent(at), func(v vacatedName) bool {
 		fills := v.key == a.vacancyKey(e, uid)
 		if fills {
 			filled = v
@@ -149,24 +151,26 @@ func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) error {
 		return err
 	}
 	n.takeIdentity(filled.was)
-	return a.setAside(&moved, n, Entry{dir.Ino, e.name}, at)
+	return a.setAside(&moved, n, NameInDir{dir.Ino, e.name}, at)
 }
 
 // renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs,
 // unless it has inherited that for a single name.
-func (a *apply) renewIdentity(n *node) error {
+func (a *opApplier) renewIdentity(n *loadedInode) error {
 	has, err := a.hasLineage(n)
 	if has && (n.Nlink == 1 || n.lineage.inherited.linked) {
-		n.lineage = lineage{moves: n.lineage.moves + 1}
+		n.lineage = fileLineage{moves: n.lineage.moves + 1}
 	}
 	return err
 }
 
 // passIdentities leaves the identities of files with their names, before a rename. target may be nil.
-func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent, n, target *node) error {
+func (a *opApplier) passIdentities(
+	op Rename, oldDir, newDir *loadedInode, old, place storedDentry, n, target *loadedInode,
+) error {
 	if has, err := a.hasLineage(n); !has {
 		if err == nil && op.Flags == RenameExchange {
-			target.Aside = Aside{}
+			target.Aside = MovedAsideMarks{}
 			err = a.renewIdentity(target)
 		}
 		return err
@@ -174,8 +178,8 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 
 	was := n.identity()
 	n.saves.successor = 0
-	from := Entry{oldDir.Ino, old.name}
-	to := Entry{newDir.Ino, place.name}
+	from := NameInDir{oldDir.Ino, old.name}
+	to := NameInDir{newDir.Ino, place.name}
 	n.Aside.followRename(from, to)
 
 	if err := a.renewIdentity(n); err != nil {
@@ -189,7 +193,7 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 		n.takeIdentity(target.identity())
 		if op.Flags == RenameExchange {
 			target.takeIdentity(was)
-			target.Aside = Aside{}
+			target.Aside = MovedAsideMarks{}
 			if err := a.releaseExchanged(target.Ino); err != nil {
 				return err
 			}
@@ -198,7 +202,7 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 	}
 
 	if op.Flags != RenameExchange {
-		left := vacancy{a.vacancyKey(old, op.UID), op.Time, was, n.Ino}
+		left := vacatedName{a.vacancyKey(old, op.UID), op.Time, was, n.Ino}
 		oldDir.lineage.setVacancies(append(oldDir.lineage.recent(op.Time), left))
 	}
 	return nil

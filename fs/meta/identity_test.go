@@ -76,7 +76,7 @@ func TestIdentitiesWaitForTheirLevel(t *testing.T) {
 	d, dirs := driveOfCopies(t, level.Homes)
 	f := d.fileIn(dirs[1], "f")
 	d.move(dirs[1], dirs[2], "f")
-	if d.stat(f).lineage != (lineage{}) || d.stat(dirs[1]).lineage != (lineage{}) {
+	if d.stat(f).lineage != (fileLineage{}) || d.stat(dirs[1]).lineage != (fileLineage{}) {
 		t.Error("older peers cannot read the inodes")
 	}
 }

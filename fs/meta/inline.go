@@ -13,8 +13,8 @@ import (
 
 // inlineRecord returns the record that n has instead of one under 'x'. It is never doomed: every truncation drops it at
 // once if it must go, because it comes first.
-func (n *Inode) inlineRecord() record {
-	return record{Extent: extent.InInode(n.salt, n.inline), gen: n.TruncGen - n.older}
+func (n *Inode) inlineRecord() mapRecord {
+	return mapRecord{Extent: extent.InInode(n.salt, n.inline), gen: n.TruncGen - n.older}
 }
 
 // allInline reports whether n has no record under 'x'.
@@ -23,7 +23,7 @@ func (n *Inode) allInline() bool {
 }
 
 // setInline stores rec in n, without the bytes that a truncation has removed.
-func (n *Inode) setInline(rec record) {
+func (n *Inode) setInline(rec mapRecord) {
 	n.salt = rec.Salt()
 	n.inline = rec.Inline
 	n.older = n.TruncGen - rec.gen

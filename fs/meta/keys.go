@@ -21,7 +21,7 @@ import (
 //	'x' ino end                  extent that ends at byte end
 //	'a' ino name                 extended attribute: its value
 //	't' ino gen                  a truncation with records that are not dropped yet: its offset
-//	't' ino 0                    where Trim continues
+//	't' ino 0                    where TrimTruncated continues
 //	'o' ino                      orphan: log index at which it became one; after the trash, also NamelessSince
 //	'T' keep index op            entry of the trash: a removed name
 //	'V' keep index op            the inode, document and blocks of such an entry, if it is a version (trash_index.go)
@@ -91,10 +91,10 @@ func number(k []byte, at int) uint64 {
 
 func prefix(kind byte) []byte { return append(make([]byte, 0, 24), tag, kind) }
 
-func inodeKey(i Ino) []byte            { return be(prefix('i'), uint64(i)) }
-func dirPrefix(dir Ino) []byte         { return be(prefix('d'), uint64(dir)) }
-func dentKey(dir Ino, c Cursor) []byte { return be(dirPrefix(dir), uint64(c)) }
-func extentsOf(i Ino) []byte           { return be(prefix('x'), uint64(i)) }
+func inodeKey(i Ino) []byte               { return be(prefix('i'), uint64(i)) }
+func dirPrefix(dir Ino) []byte            { return be(prefix('d'), uint64(dir)) }
+func dentKey(dir Ino, c DirCursor) []byte { return be(dirPrefix(dir), uint64(c)) }
+func extentsOf(i Ino) []byte              { return be(prefix('x'), uint64(i)) }
 func extentKey(i Ino, end int64) []byte {
 	return be(extentsOf(i), uint64(end))
 }
@@ -139,15 +139,15 @@ func sharesOf(id blockstore.ID) []byte { return append(prefix('s'), id[:]...) }
 func shareKey(id blockstore.ID, p cluster.PeerID) []byte { return append(sharesOf(id), p[:]...) }
 
 // firstCursor returns the first cursor that name may have in a directory. folded says how the directory makes its keys.
-func firstCursor(folded bool, name string) Cursor { return cursorOf(hashName(folded, name)) }
+func firstCursor(folded bool, name string) DirCursor { return cursorOf(hashName(folded, name)) }
 
-func cursorOf(hash uint64) Cursor { return Cursor(hash>>10+1) << 8 }
+func cursorOf(hash uint64) DirCursor { return DirCursor(hash>>10+1) << 8 }
 
 // variants returns the range of cursors of all names with the given fold.
-func variants(fold string) (from, to Cursor) {
+func variants(fold string) (from, to DirCursor) {
 	const step = 1 << (64 - foldBits - 10)
 	first := hashName(false, fold) >> 10 &^ (step - 1)
-	return Cursor(first+1) << 8, Cursor(first+step+1) << 8
+	return DirCursor(first+1) << 8, DirCursor(first+step+1) << 8
 }
 
 // foldBits is the number of bits of a hash that ignore case.

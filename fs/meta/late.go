@@ -11,13 +11,13 @@ import (
 )
 
 // StripesGoFar reports whether the format level allows far copies of stripes.
-func (v *Image) StripesGoFar() (bool, error) {
+func (v *FullView) StripesGoFar() (bool, error) {
 	now, err := state.NewView(v.r).Level()
 	return now >= level.Programs, err
 }
 
 // farFor returns the far members that should have the bytes of rec.
-func (rec record) farFor(j *placement.SafetyJudge) []cluster.PeerID {
+func (rec mapRecord) farFor(j *placement.SafetyJudge) []cluster.PeerID {
 	if rec.striped() {
 		return j.Far()
 	}
@@ -25,7 +25,7 @@ func (rec record) farFor(j *placement.SafetyJudge) []cluster.PeerID {
 }
 
 // waitsFor reports whether a far member has yet to get the bytes of rec.
-func (v *Image) waitsFor(far cluster.PeerID, rec record) (bool, error) {
+func (v *FullView) waitsFor(far cluster.PeerID, rec mapRecord) (bool, error) {
 	have, err := v.wholeCopies(rec)
 	if err != nil || rec.farOnly() || rec.goal.Version || slices.Contains(have, far) {
 		return false, err
@@ -40,7 +40,7 @@ func (v *Image) waitsFor(far cluster.PeerID, rec record) (bool, error) {
 }
 
 // addFar counts data that the members in far should have, and that the given peers have.
-func (s *Safety) addFar(j *placement.SafetyJudge, far, peers []cluster.PeerID, a Amount) {
+func (s *SafetySummary) addFar(j *placement.SafetyJudge, far, peers []cluster.PeerID, a DataAmount) {
 	if len(far) < len(j.Far()) {
 		s.KeptNear.plus(a)
 	}
@@ -49,7 +49,7 @@ func (s *Safety) addFar(j *placement.SafetyJudge, far, peers []cluster.PeerID, a
 			continue
 		}
 		if s.Late == nil {
-			s.Late = map[cluster.PeerID]Amount{}
+			s.Late = map[cluster.PeerID]DataAmount{}
 		}
 		sum := s.Late[id]
 		sum.plus(a)
@@ -58,29 +58,31 @@ func (s *Safety) addFar(j *placement.SafetyJudge, far, peers []cluster.PeerID, a
 }
 
 // PlaceOfKey returns the place of a record of a map, if k is the key of one.
-func PlaceOfKey(k string) (Place, bool) {
+func PlaceOfKey(k string) (WalkPosition, bool) {
 	if kindOfKey(k) != 'x' {
-		return Place{}, false
+		return WalkPosition{}, false
 	}
-	return Place{Ino: Ino(number([]byte(k), 2)), End: int64(number([]byte(k), 10))}, true
+	return WalkPosition{Ino: Ino(number([]byte(k), 2)), End: int64(number([]byte(k), 10))}, true
 }
 
 // LateFor checks up to examine extents after a place. It returns those that wait for a far member, and the place to
 // continue; done says that there are no more.
-func (v *Image) LateFor(far cluster.PeerID, after Place, examine int) (late []Short, next Place, done bool, err error) {
+func (v *FullView) LateFor(
+	far cluster.PeerID, after WalkPosition, examine int,
+) (late []UnderReplicated, next WalkPosition, done bool, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return nil, after, false, err
 	}
 
-	var found []short
+	var found []repairCandidate
 	var failed error
-	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
+	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
 		waits, err := v.waitsFor(far, rec)
 		failed = cmp.Or(failed, err)
 		if waits {
 			verdict := j.Verdict(rec.goal, rec.Location.Peers)
-			found = append(found, short{Short{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
+			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
 		}
 	})
 

@@ -8,9 +8,9 @@ import (
 	treap "dfs/blockstore/kv/tree"
 )
 
-// Writes is a set of changed and deleted keys over some state. It is a value: copies share memory, and a change of one
-// does not affect the others.
-type Writes struct{ t treap.Tree }
+// WriteSet is a set of changed and deleted keys over some state. It is a value: copies share memory, and a change of
+// one does not affect the others.
+type WriteSet struct{ t treap.Tree }
 
 // The first byte of a value in the tree.
 const (
@@ -19,34 +19,36 @@ const (
 )
 
 // Len returns the number of changed and deleted keys.
-func (w Writes) Len() int { return w.t.Len() }
+func (w WriteSet) Len() int { return w.t.Len() }
 
 // Each calls fn for every key in order. set is false for a deleted key.
-func (w Writes) Each(fn func(key, value []byte, set bool)) {
+func (w WriteSet) Each(fn func(key, value []byte, set bool)) {
 	w.t.Ascend(nil, func(k, v []byte) bool {
 		fn(k, v[1:], v[0] == present)
 		return true
 	})
 }
 
-// Layer is a state with Writes over it. It is a state.Tx that collects its writes, and a kv.Reader. It is not safe for
-// concurrent use.
-type Layer struct {
-	below  reader
+// WriteLayer is a state with Writes over it. It is a state.Tx that collects its writes, and a kv.Reader. It is not safe
+// for concurrent use.
+type WriteLayer struct {
+	below  stateReader
 	writes treap.Editor
 	open   *atomic.Int32 // counts the layer until it is closed; may be nil
 }
 
-var _ kv.Reader = (*Layer)(nil)
+var _ kv.Reader = (*WriteLayer)(nil)
 
 // Over returns a layer that shows w on top of the given reader. Close of the layer closes that reader, too.
-func Over(below kv.Reader, w Writes) *Layer { return &Layer{below: below, writes: w.t.Edit()} }
+func Over(below kv.Reader, w WriteSet) *WriteLayer {
+	return &WriteLayer{below: below, writes: w.t.Edit()}
+}
 
 // Writes returns all writes so far. Later ones do not change it.
-func (l *Layer) Writes() Writes { return Writes{l.writes.Tree()} }
+func (l *WriteLayer) Writes() WriteSet { return WriteSet{l.writes.Tree()} }
 
 // Get returns a copy of the value of key.
-func (l *Layer) Get(key []byte) ([]byte, bool, error) {
+func (l *WriteLayer) Get(key []byte) ([]byte, bool, error) {
 	if v, ok := l.writes.Get(key); ok {
 		if v[0] == absent {
 			return nil, false, nil
@@ -57,12 +59,12 @@ func (l *Layer) Get(key []byte) ([]byte, bool, error) {
 }
 
 // Set copies key and value.
-func (l *Layer) Set(key, value []byte) error {
+func (l *WriteLayer) Set(key, value []byte) error {
 	l.writes.Set(layerPair(key, value, true))
 	return nil
 }
 
-func (l *Layer) Delete(key []byte) error {
+func (l *WriteLayer) Delete(key []byte) error {
 	l.writes.Set(layerPair(key, nil, false))
 	return nil
 }
@@ -77,7 +79,7 @@ func layerPair(key, value []byte, set bool) (k, v []byte) {
 }
 
 // Scan merges the writes with the state below, in order.
-func (l *Layer) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (l *WriteLayer) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
@@ -113,7 +115,7 @@ func (l *Layer) Scan(prefix, from []byte, fn func(key, value []byte) bool) error
 }
 
 // Close closes the state below.
-func (l *Layer) Close() {
+func (l *WriteLayer) Close() {
 	if l.open != nil {
 		l.open.Add(-1)
 		l.open = nil

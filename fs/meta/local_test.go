@@ -87,12 +87,12 @@ func (d *drive) dump() map[string]string {
 	return m
 }
 
-func (d *drive) view() *Image {
+func (d *drive) view() *FullView {
 	v, err := d.At(0)
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	return v.(*Image)
+	return v.(*FullView)
 }
 
 func (d *drive) stat(ino Ino) Inode {
@@ -133,7 +133,7 @@ func (d *drive) write(ino Ino, es ...extent.Extent) Result {
 }
 
 // below returns the data that is not where its layout wants it.
-func (d *drive) below() Amount {
+func (d *drive) below() DataAmount {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
@@ -178,9 +178,9 @@ func (d *drive) fact(f state.Fact) []byte {
 	return raw
 }
 
-func (d *drive) markAll(index uint64, peers ...cluster.PeerID) (ms []Mark) {
+func (d *drive) markAll(index uint64, peers ...cluster.PeerID) (ms []SyncMark) {
 	for _, p := range peers {
-		ms = append(ms, Mark{p, index})
+		ms = append(ms, SyncMark{p, index})
 	}
 	return ms
 }

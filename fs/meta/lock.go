@@ -48,11 +48,11 @@ type Unlock struct {
 // EndLocks removes the remaining locks of an ended session, a bounded number per op (Result.More).
 type EndLocks struct{ Session uint64 }
 
-// Woken is a request that waited and was granted.
-type Woken struct{ Session, ID uint64 }
+// GrantedLockWait is a request that waited and was granted.
+type GrantedLockWait struct{ Session, ID uint64 }
 
 // lock applies a Lock.
-func (a *apply) lock(op Lock) (Result, error) {
+func (a *opApplier) lock(op Lock) (Result, error) {
 	l := op.Lock
 	l.Owner.Session = a.c.Session
 	if !l.Valid() || op.ID == 0 {
@@ -80,7 +80,7 @@ func (a *apply) lock(op Lock) (Result, error) {
 		return Result{}, t.save(woken)
 	}
 
-	w := lock.Wait{Lock: l, ID: op.ID}
+	w := lock.Waiter{Lock: l, ID: op.ID}
 	w.Polite, err = a.holdsNothing(l.Owner)
 	if err != nil {
 		return Result{}, err
@@ -100,14 +100,14 @@ func (a *apply) lock(op Lock) (Result, error) {
 }
 
 // unlock applies an Unlock.
-func (a *apply) unlock(op Unlock) (r Result, err error) {
+func (a *opApplier) unlock(op Unlock) (r Result, err error) {
 	o := lock.Owner{Session: a.c.Session, ID: op.Owner}
 	t, err := a.lockTable(op.Ino)
 	if err != nil {
 		return Result{}, err
 	}
 
-	var woken []lock.Wait
+	var woken []lock.Waiter
 	switch {
 	case op.Cancel != 0:
 		r.More, woken = t.Cancel(o.Session, op.Cancel)
@@ -120,7 +120,7 @@ func (a *apply) unlock(op Unlock) (r Result, err error) {
 }
 
 // endLocks removes as many locks of a session as one op may.
-func (a *apply) endLocks(op EndLocks) (Result, error) {
+func (a *opApplier) endLocks(op EndLocks) (Result, error) {
 	inos, err := lockedBy(a.tx, op.Session)
 	if err != nil {
 		return Result{}, err
@@ -144,7 +144,7 @@ func (a *apply) endLocks(op EndLocks) (Result, error) {
 }
 
 // noLocks removes the locks of a deleted inode.
-func (a *apply) noLocks(ino Ino) error {
+func (a *opApplier) noLocks(ino Ino) error {
 	if err := a.forgetLocker(ino); err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (a *apply) noLocks(ino Ino) error {
 }
 
 // holdsNothing reports whether an owner holds no lock at all.
-func (a *apply) holdsNothing(o lock.Owner) (bool, error) {
+func (a *opApplier) holdsNothing(o lock.Owner) (bool, error) {
 	held := false
 	err := scan(a.tx, ownerPrefix(o), nil, func(_, v []byte) (more bool, err error) {
 		n, err := decodeOwned(v)
@@ -170,7 +170,7 @@ func (a *apply) holdsNothing(o lock.Owner) (bool, error) {
 // deadlocks reports whether l would finally wait for its own owner, if it waited for the locks that block it in t. Open
 // file description locks take part in this search, unlike on other systems, because a FUSE daemon cannot distinguish
 // them.
-func (a *apply) deadlocks(t *lock.Table, l lock.Lock) (bool, error) {
+func (a *opApplier) deadlocks(t *lock.Table, l lock.Lock) (bool, error) {
 	if l.Whole {
 		return false, nil
 	}
@@ -208,7 +208,7 @@ func (a *apply) deadlocks(t *lock.Table, l lock.Lock) (bool, error) {
 }
 
 // waitsOf returns the inodes for whose locks an owner waits.
-func waitsOf(r reader, o lock.Owner) (inos []Ino, err error) {
+func waitsOf(r stateReader, o lock.Owner) (inos []Ino, err error) {
 	err = scan(r, ownerPrefix(o), nil, func(k, v []byte) (more bool, err error) {
 		n, err := decodeOwned(v)
 		if n.waits > 0 {
@@ -219,29 +219,29 @@ func waitsOf(r reader, o lock.Owner) (inos []Ino, err error) {
 	return inos, err
 }
 
-// owned is the number of locks and waiting requests of an owner in one table.
-type owned struct{ held, waits uint64 }
+// ownerLockCount is the number of locks and waiting requests of an owner in one table.
+type ownerLockCount struct{ held, waits uint64 }
 
-func (n owned) encode() []byte { return appendUints(nil, n.held, n.waits) }
+func (c ownerLockCount) encode() []byte { return appendUints(nil, c.held, c.waits) }
 
-func decodeOwned(b []byte) (owned, error) {
+func decodeOwned(b []byte) (ownerLockCount, error) {
 	d := wire.NewReader(b)
-	n := owned{held: d.Uint(), waits: d.Uint()}
+	n := ownerLockCount{held: d.Uint(), waits: d.Uint()}
 	return n, corrupt("locks of an owner", d.Done())
 }
 
 // lockTable is the locks of an inode while an op changes them.
 type lockTable struct {
 	lock.Table
-	a      *apply
+	a      *opApplier
 	ino    Ino
-	before map[lock.Owner]owned
+	before map[lock.Owner]ownerLockCount
 	len    int
 	bytes  int    // stored size
 	locker uint64 // the session that has last got a lock in this op; 0: none
 }
 
-func (a *apply) lockTable(ino Ino) (*lockTable, error) {
+func (a *opApplier) lockTable(ino Ino) (*lockTable, error) {
 	b, ok, err := a.tx.Get(locksKey(ino))
 	if err != nil {
 		return nil, err
@@ -258,7 +258,7 @@ func (a *apply) lockTable(ino Ino) (*lockTable, error) {
 	return t, nil
 }
 
-func readLocks(r reader, ino Ino) (t lock.Table, err error) {
+func readLocks(r stateReader, ino Ino) (t lock.Table, err error) {
 	b, ok, err := r.Get(locksKey(ino))
 	if err == nil && ok {
 		t, err = lock.Decode(b)
@@ -267,8 +267,8 @@ func readLocks(r reader, ino Ino) (t lock.Table, err error) {
 	return t, err
 }
 
-func countOwned(t *lock.Table) map[lock.Owner]owned {
-	m := map[lock.Owner]owned{}
+func countOwned(t *lock.Table) map[lock.Owner]ownerLockCount {
+	m := map[lock.Owner]ownerLockCount{}
 	for _, l := range t.Held {
 		n := m[l.Owner]
 		n.held++
@@ -283,7 +283,7 @@ func countOwned(t *lock.Table) map[lock.Owner]owned {
 }
 
 // save writes the table, and the counts of its owners and their sessions. It adds woken to the Change.
-func (t *lockTable) save(woken []lock.Wait) error {
+func (t *lockTable) save(woken []lock.Waiter) error {
 	a := t.a
 	if t.Len() > LocksOfFile && t.Len() > t.len {
 		return fault.New("lock", fault.TooManyLocks, "%d of inode %d", t.Len(), t.ino)
@@ -291,7 +291,7 @@ func (t *lockTable) save(woken []lock.Wait) error {
 
 	a.ch.Locked = append(a.ch.Locked, t.ino)
 	for _, w := range woken {
-		a.ch.Woken = append(a.ch.Woken, Woken{w.Owner.Session, w.ID})
+		a.ch.Woken = append(a.ch.Woken, GrantedLockWait{w.Owner.Session, w.ID})
 		t.locker = w.Owner.Session
 	}
 	if err := a.noteLocker(t.ino, t.locker); err != nil {
@@ -311,7 +311,7 @@ func (t *lockTable) save(woken []lock.Wait) error {
 		}
 		more[o.Session] += int64(is.held+is.waits) - int64(was.held+was.waits)
 		var err error
-		if is == (owned{}) {
+		if is == (ownerLockCount{}) {
 			err = a.tx.Delete(ownerKey(o, t.ino))
 		} else {
 			err = a.tx.Set(ownerKey(o, t.ino), is.encode())
@@ -334,7 +334,7 @@ func (t *lockTable) save(woken []lock.Wait) error {
 }
 
 // countOf returns the number of locks of a session.
-func countOf(r reader, session uint64) (n uint64, err error) {
+func countOf(r stateReader, session uint64) (n uint64, err error) {
 	b, ok, err := r.Get(locksOf(session))
 	if err != nil || !ok {
 		return 0, err
@@ -345,7 +345,7 @@ func countOf(r reader, session uint64) (n uint64, err error) {
 }
 
 // countLocks changes the number of locks of a session.
-func (a *apply) countLocks(session uint64, more int64) error {
+func (a *opApplier) countLocks(session uint64, more int64) error {
 	if more == 0 {
 		return nil
 	}
@@ -367,21 +367,21 @@ func (a *apply) countLocks(session uint64, more int64) error {
 }
 
 // Locks implements View.
-func (v *Image) Locks(ino Ino) (lock.Table, error) { return readLocks(v.r, ino) }
+func (v *FullView) Locks(ino Ino) (lock.Table, error) { return readLocks(v.r, ino) }
 
 // Locked returns up to limit inodes after the given one that have locks or waiting requests, in order.
-func (v *Image) Locked(after Ino, limit int) ([]Ino, error) {
+func (v *FullView) Locked(after Ino, limit int) ([]Ino, error) {
 	return v.inos(prefix('k'), locksKey(after+1), 2, limit)
 }
 
 // Lockers returns the sessions that have locks or wait for them.
-func (v *Image) Lockers() ([]uint64, error) { return v.sessionsUnder(prefix('l'), locksOf) }
+func (v *FullView) Lockers() ([]uint64, error) { return v.sessionsUnder(prefix('l'), locksOf) }
 
 // LocksOf returns the number of locks that a session has or waits for.
-func (v *Image) LocksOf(session uint64) (uint64, error) { return countOf(v.r, session) }
+func (v *FullView) LocksOf(session uint64) (uint64, error) { return countOf(v.r, session) }
 
 // WaitersFor returns the other sessions that wait for locks of this one. It may return a session more than once.
-func (v *Image) WaitersFor(session uint64) (waiters []uint64, err error) {
+func (v *FullView) WaitersFor(session uint64) (waiters []uint64, err error) {
 	inos, err := lockedBy(v.r, session)
 	for _, ino := range inos {
 		if err != nil {
@@ -400,7 +400,7 @@ func (v *Image) WaitersFor(session uint64) (waiters []uint64, err error) {
 }
 
 // lockedBy returns the inodes on which a session has locks or waits for them, in order.
-func lockedBy(r reader, session uint64) (inos []Ino, err error) {
+func lockedBy(r stateReader, session uint64) (inos []Ino, err error) {
 	err = r.Scan(locksOf(session), ownerKey(lock.Owner{Session: session}, 0), func(k, _ []byte) bool {
 		if len(k) == ownerKeyLen {
 			inos = append(inos, Ino(number(k, 18)))

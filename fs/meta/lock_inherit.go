@@ -8,7 +8,7 @@ const InheritMax = 1024
 
 // inheritLocks gives the locks of an ended session to the proposal's session, as far as one op can. Waiting requests of
 // others stay in their queues.
-func (a *apply) inheritLocks(ended uint64) error {
+func (a *opApplier) inheritLocks(ended uint64) error {
 	inos, err := lockedBy(a.tx, ended)
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (a *apply) inheritLocks(ended uint64) error {
 }
 
 // HeldBy returns the locks that a session holds.
-func (v *Image) HeldBy(session uint64) (map[Ino][]lock.Lock, error) {
+func (v *FullView) HeldBy(session uint64) (map[Ino][]lock.Lock, error) {
 	inos, err := lockedBy(v.r, session)
 	if err != nil {
 		return nil, err

@@ -16,8 +16,8 @@ import (
 // between two kernels. Each of them holds a shared lock that ends with a certain byte of this file: its presence lock.
 // Since level.Programs, a presence lock conflicts with all locks of other sessions on that byte.
 
-// mapFile describes the map file of one kind of database.
-type mapFile struct {
+// mappedDBKind describes the map file of one kind of database.
+type mappedDBKind struct {
 	suffix string
 	end    uint64 // of the presence lock
 	data   string // replaces suffix in the name of the data file, which programs write without locking it
@@ -25,7 +25,7 @@ type mapFile struct {
 }
 
 // mapFiles are part of the format.
-var mapFiles = []mapFile{
+var mapFiles = []mappedDBKind{
 	{suffix: "-shm", end: 129, data: "-wal"},       // SQLite in WAL mode
 	{suffix: "lock.mdb", end: 1, data: "data.mdb"}, // LMDB
 	{suffix: "-lock", end: 1, common: true},        // LMDB with MDB_NOSUBDIR
@@ -33,12 +33,12 @@ var mapFiles = []mapFile{
 
 // MayBePresence reports whether l would be a presence lock on some kind of map file.
 func MayBePresence(l lock.Lock) bool {
-	return slices.ContainsFunc(mapFiles, func(m mapFile) bool { return l.End == m.end })
+	return slices.ContainsFunc(mapFiles, func(m mappedDBKind) bool { return l.End == m.end })
 }
 
 // rivals reports whether two locks on such a file conflict, whatever their modes are. If b is a reservation, it
 // stands for a presence lock.
-func (m mapFile) rivals(a, b lock.Lock) bool {
+func (m mappedDBKind) rivals(a, b lock.Lock) bool {
 	if b.Owner.ID == lock.Reservation {
 		b.End = m.end
 	}
@@ -47,23 +47,23 @@ func (m mapFile) rivals(a, b lock.Lock) bool {
 }
 
 // dataName returns the name of the data file, or the zero value if ino is no such map file.
-func (m mapFile) dataName(v *Image, ino Ino) (Entry, error) {
+func (m mappedDBKind) dataName(v *FullView, ino Ino) (NameInDir, error) {
 	st, there, err := getInode(v.r, ino)
 	if err != nil || !there || (m.common && st.Size == 0) {
-		return Entry{}, err
+		return NameInDir{}, err
 	}
 
 	names, _, err := v.Names(ino)
 	for _, e := range names {
 		if stem, is := strings.CutSuffix(e.Name, m.suffix); is && stem+m.data != "" {
-			return Entry{e.Dir, stem + m.data}, nil
+			return NameInDir{e.Dir, stem + m.data}, nil
 		}
 	}
-	return Entry{}, err
+	return NameInDir{}, err
 }
 
 // Rival implements View.
-func (v *Image) Rival(ino Ino, l lock.Lock) (lock.Lock, bool, error) {
+func (v *FullView) Rival(ino Ino, l lock.Lock) (lock.Lock, bool, error) {
 	t, err := v.Locks(ino)
 	if err != nil {
 		return lock.Lock{}, false, err
@@ -72,7 +72,7 @@ func (v *Image) Rival(ino Ino, l lock.Lock) (lock.Lock, bool, error) {
 }
 
 // rivalIn is Rival for the table t. It reads names only if the ranges fit, so ordinary locks cost nothing more.
-func rivalIn(r reader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Lock, found bool, err error) {
+func rivalIn(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Lock, found bool, err error) {
 	others := slices.Clip(t.Held)
 	for _, w := range t.Waits {
 		if !w.Write { // the queue would grant it beside l
@@ -109,7 +109,7 @@ func (t *lockTable) checkRivals(l lock.Lock) error {
 }
 
 // MappedData implements View.
-func (v *Image) MappedData(ino Ino, written bool) (files []Ino, err error) {
+func (v *FullView) MappedData(ino Ino, written bool) (files []Ino, err error) {
 	for _, m := range mapFiles {
 		m.common = m.common && !written
 		data, err := m.dataName(v, ino)

@@ -49,7 +49,7 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 			for _, op := range []Op{
 				Lock{Ino: f, ID: 1, Lock: tc.wanted},
 				Lock{Ino: f, ID: 1, Lock: tc.wanted, Wait: true},
-				Regain{Since: math.MaxUint64, Files: []FileLocks{{f, []lock.Lock{tc.wanted}}}},
+				RegainLocks{Since: math.MaxUint64, Files: []FileLocks{{f, []lock.Lock{tc.wanted}}}},
 			} {
 				if _, err := b.op(op); !errors.Is(err, want) {
 					t.Errorf("level %d, %s, %+v: %v, want %v", now, tc.name, op, err, want)

@@ -11,16 +11,16 @@ import (
 	"dfs/net/wire"
 )
 
-// RegainMax limits the files of a Regain.
+// RegainMax limits the files of a RegainLocks.
 const RegainMax = 1024
 
-// Regain gives the proposal's session all of these locks, or none. Its programs count on them although the log does not
-// have them, because their session has ended or their mount was cut off. That has done no harm if no other session has
-// locked or changed any of the files after the index Since. Repeating the op changes nothing. The locks replace
-// an exclusive reservation of the session that has the kind of the first one.
+// RegainLocks gives the proposal's session all of these locks, or none. Its programs count on them although the log
+// does not have them, because their session has ended or their mount was cut off. That has done no harm if no other
+// session has locked or changed any of the files after the index Since. Repeating the op changes nothing. The locks
+// replace an exclusive reservation of the session that has the kind of the first one.
 //
 // Errors: fault.Locked if another session has used a file, fault.TooManyLocks, fault.Invalid.
-type Regain struct {
+type RegainLocks struct {
 	Since uint64
 	Files []FileLocks
 }
@@ -31,16 +31,16 @@ type FileLocks struct {
 	Held []lock.Lock
 }
 
-func (Regain) kind() *kind { return regainOp }
+func (RegainLocks) kind() *opKind { return regainOp }
 
-var regainOp = describe(spec[Regain]{
-	number: 92, name: "regain locks", level: level.Homes, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
-	sender: users, readerMay: func(o Regain, _ state.ProposalContext) bool {
+var regainOp = describe(opSpec[RegainLocks]{
+	number: 92, name: "regain locks", level: level.Homes, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
+	sender: users, readerMay: func(o RegainLocks, _ state.ProposalContext) bool {
 		return !slices.ContainsFunc(o.Files, func(f FileLocks) bool {
 			return slices.ContainsFunc(f.Held, func(l lock.Lock) bool { return l.Write })
 		})
 	},
-	fields: func(f *wire.FieldCodec, o *Regain) {
+	fields: func(f *wire.FieldCodec, o *RegainLocks) {
 		wire.Uints(f, &o.Since)
 		wire.List(f, &o.Files, RegainMax, func(file *FileLocks) {
 			wire.Uints(f, &file.Ino)
@@ -49,10 +49,10 @@ var regainOp = describe(spec[Regain]{
 			})
 		})
 	},
-	apply: plain((*apply).regain),
+	apply: plain((*opApplier).regain),
 })
 
-func (a *apply) regain(op Regain) error {
+func (a *opApplier) regain(op RegainLocks) error {
 	bytes := 0
 	for _, file := range op.Files {
 		if err := a.checkUnused(file, op.Since); err != nil {
@@ -101,7 +101,7 @@ func (t *lockTable) takeAll(locks []lock.Lock) error {
 }
 
 // checkUnused returns fault.Locked if another session has locked, written or removed a file after the index since.
-func (a *apply) checkUnused(file FileLocks, since uint64) error {
+func (a *opApplier) checkUnused(file FileLocks, since uint64) error {
 	n, err := a.source(file.Ino)
 	switch {
 	case errors.Is(err, fault.Stale) && len(file.Held) == 0:
@@ -130,7 +130,7 @@ func usedByOther(ino Ino, how string) error {
 }
 
 // noteLocker records that a session has got a lock on a file. The record lasts as long as the file.
-func (a *apply) noteLocker(ino Ino, session uint64) error {
+func (a *opApplier) noteLocker(ino Ino, session uint64) error {
 	if session == 0 || ino.InSnapshot() {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (a *apply) noteLocker(ino Ino, session uint64) error {
 }
 
 // forgetLocker removes that record of a deleted file.
-func (a *apply) forgetLocker(ino Ino) error {
+func (a *opApplier) forgetLocker(ino Ino) error {
 	if _, there, err := a.tx.Get(lastLockKey(ino)); err != nil || !there {
 		return err
 	}

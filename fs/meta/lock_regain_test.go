@@ -17,12 +17,12 @@ func TestRegainIsAtomicAndCanBeRepeated(t *testing.T) {
 	a, b := d.join(10, 1), d.join(20, 2)
 	held := []lock.Lock{{Owner: lock.Owner{ID: 1}, Write: true, End: 10}}
 	b.must(false)(b.lock(g, 1, 5, 6, false))
-	op := Regain{Since: d.last().Index, Files: []FileLocks{{f, held}, {g, held}}}
+	op := RegainLocks{Since: d.last().Index, Files: []FileLocks{{f, held}, {g, held}}}
 	if _, err := a.op(op); !errors.Is(err, fault.Locked) || len(d.locks(f).Held) > 0 {
 		t.Fatalf("beside an older lock: %v, %+v", err, d.locks(f))
 	}
 	b.unlock(g, 1, 5, 6)
-	if _, err := a.op(Regain{Since: op.Since - 1, Files: op.Files}); !errors.Is(err, fault.Locked) {
+	if _, err := a.op(RegainLocks{Since: op.Since - 1, Files: op.Files}); !errors.Is(err, fault.Locked) {
 		t.Fatalf("after a newer lock: %v", err)
 	}
 	for range 2 {
@@ -43,7 +43,7 @@ func TestRegainReplacesAReservationBeforeItsWaiters(t *testing.T) {
 	_, reserved := a.op(Lock{Ino: f, ID: 1, Lock: part(lock.Reservation, 0, lock.EndOfAll)})
 	_, queued := b.op(Lock{Ino: f, ID: 1, Lock: part(1, 25, 26), Wait: true})
 	held := []lock.Lock{part(1, 0, 10), part(2, 20, 30)}
-	_, err := a.op(Regain{Since: d.last().Index, Files: []FileLocks{{f, held}}})
+	_, err := a.op(RegainLocks{Since: d.last().Index, Files: []FileLocks{{f, held}}})
 	if now := d.locks(f); errors.Join(reserved, queued, err) != nil || len(now.Held) != 2 || len(now.Waits) != 1 {
 		t.Fatalf("%v, %+v", errors.Join(reserved, queued, err), now)
 	}

@@ -20,20 +20,20 @@ type ReserveLocks struct {
 	Held []lock.Lock
 }
 
-func (ReserveLocks) kind() *kind { return reserveLocksOp }
+func (ReserveLocks) kind() *opKind { return reserveLocksOp }
 
-var reserveLocksOp = describe(spec[ReserveLocks]{
-	number: 124, name: "reserve locks", level: level.Programs, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
+var reserveLocksOp = describe(opSpec[ReserveLocks]{
+	number: 124, name: "reserve locks", level: level.Programs, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender: users,
 	fields: func(f *wire.FieldCodec, o *ReserveLocks) {
 		wire.Uints(f, &o.Ino)
 		wire.Uint32s(f, &o.PID)
 		wire.List(f, &o.Held, LocksOfFile, func(l *lock.Lock) { wire.Checked(f, l, lock.Lock.Append, lock.ReadLock) })
 	},
-	apply: plain((*apply).reserveLocks),
+	apply: plain((*opApplier).reserveLocks),
 })
 
-func (a *apply) reserveLocks(op ReserveLocks) error {
+func (a *opApplier) reserveLocks(op ReserveLocks) error {
 	t, err := a.lockTable(op.Ino)
 	if err != nil {
 		return err

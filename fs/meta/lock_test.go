@@ -98,7 +98,7 @@ func TestLocksAcrossSessions(t *testing.T) {
 		t.Fatalf("%+v", tab)
 	}
 	a.unlock(f, 1, 5, 10)
-	if c := d.last(); !slices.Equal(c.Woken, []Woken{{20, 6}}) {
+	if c := d.last(); !slices.Equal(c.Woken, []GrantedLockWait{{20, 6}}) {
 		t.Fatalf("%+v", c)
 	}
 	b.unlock(f, 1, 0, lock.EndOfAll)
@@ -168,7 +168,7 @@ func TestLocksEndWithTheirSession(t *testing.T) {
 	}
 	v.Close()
 	again := d.join(11, 1) // the next incarnation of a
-	if c := d.last(); !slices.Equal(c.Woken, []Woken{{20, 1}, {20, 1}, {20, 1}}) {
+	if c := d.last(); !slices.Equal(c.Woken, []GrantedLockWait{{20, 1}, {20, 1}, {20, 1}}) {
 		t.Fatalf("%+v", c)
 	}
 	v = d.view()
@@ -235,7 +235,7 @@ func TestLocksOfAReapedFile(t *testing.T) {
 	a.must(false)(a.lock(f, 1, 0, 10, false))
 	d.do(Unlink{Dir: Root, Name: "f"})
 	a.must(false)(a.lock(f, 1, 10, 20, false)) // the file is still open
-	d.do(Reap{Inos: []Ino{f}})
+	d.do(ReapOrphans{Inos: []Ino{f}})
 	d.lockless()
 	a.unlock(f, 1, 0, lock.EndOfAll)
 	d.lockless()

@@ -19,40 +19,40 @@ import (
 const (
 	// LoggedBlocks is the size of the largest logged extent: 32 KiB. It is part of the format.
 	LoggedBlocks = 64
-	// LoggedMax is the value of Image.LoggedBlocks from which mounts log no further extents: 32 MiB.
+	// LoggedMax is the value of FullView.LoggedBlocks from which mounts log no further extents: 32 MiB.
 	LoggedMax = 1 << 16
 	// StoredMax is the most extents in one Stored op.
 	StoredMax = 256
 )
 
-// Awaited describes a logged extent without its bytes.
-type Awaited struct {
+// LoggedExtentInfo describes a logged extent without its bytes.
+type LoggedExtentInfo struct {
 	Span    blockstore.Span // the whole extent
 	Note    blockstore.ExtentOwner
 	Waiting []cluster.PeerID // the peers that have not stored it yet
 	Stored  bool             // another peer has
 }
 
-// weight returns the blocks that w counts for LoggedMax. Its minimum limits the number of logged extents.
-func (w *Awaited) weight() uint64 { return uint64(max(w.Span.Count, blockstore.RunBlocks)) }
+// weight returns the blocks that l counts for LoggedMax. Its minimum limits the number of logged extents.
+func (l *LoggedExtentInfo) weight() uint64 { return uint64(max(l.Span.Count, blockstore.RunBlocks)) }
 
-// Stored says that a peer has synced logged extents to its store. The leader also proposes it for a former member that
-// need not be waited for.
-type Stored struct {
+// ConfirmStored says that a peer has synced logged extents to its store. The leader also proposes it for a former
+// member that need not be waited for.
+type ConfirmStored struct {
 	Peer    cluster.PeerID
 	Extents []blockstore.ID
 }
 
-func (Stored) kind() *kind { return storedOp }
+func (ConfirmStored) kind() *opKind { return storedOp }
 
-var storedOp = describe(spec[Stored]{
-	number: 90, name: "confirm logged extents", level: level.Safety, Traits: upkeep,
-	sender: admins, readerMay: func(o Stored, c state.ProposalContext) bool { return o.Peer == c.Peer },
-	fields: func(f *wire.FieldCodec, o *Stored) {
+var storedOp = describe(opSpec[ConfirmStored]{
+	number: 90, name: "confirm logged extents", level: level.Safety, OpTraits: upkeep,
+	sender: admins, readerMay: func(o ConfirmStored, c state.ProposalContext) bool { return o.Peer == c.Peer },
+	fields: func(f *wire.FieldCodec, o *ConfirmStored) {
 		wire.Fixed(f, o.Peer[:])
 		wire.List(f, &o.Extents, StoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
 	},
-	apply: plain((*apply).stored),
+	apply: plain((*opApplier).stored),
 })
 
 func loggedFields(f *wire.FieldCodec, x *blockstore.Extent) {
@@ -68,23 +68,23 @@ func noteFields(f *wire.FieldCodec, n *blockstore.ExtentOwner) {
 	wire.Ints(f, &n.Off, &n.Time)
 }
 
-func (w *Awaited) fields(f *wire.FieldCodec) {
-	wire.Uint32s(f, &w.Span.Count)
-	noteFields(f, &w.Note)
-	wire.List(f, &w.Waiting, peersMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
-	wire.Bools(f, &w.Stored)
+func (l *LoggedExtentInfo) fields(f *wire.FieldCodec) {
+	wire.Uint32s(f, &l.Span.Count)
+	noteFields(f, &l.Note)
+	wire.List(f, &l.Waiting, peersMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
+	wire.Bools(f, &l.Stored)
 }
 
 func loggedKey(id blockstore.ID) []byte  { return append(prefix('L'), id[:]...) }
 func awaitedKey(id blockstore.ID) []byte { return append(prefix('W'), id[:]...) }
 
-func decodeAwaited(id blockstore.ID, b []byte) (Awaited, error) {
-	w := Awaited{Span: blockstore.Span{Extent: id}}
+func decodeAwaited(id blockstore.ID, b []byte) (LoggedExtentInfo, error) {
+	w := LoggedExtentInfo{Span: blockstore.Span{Extent: id}}
 	err := wire.ReadFields(b, w.fields)
 	return w, corrupt("logged extent", err)
 }
 
-func getAwaited(r reader, id blockstore.ID) (w Awaited, found bool, err error) {
+func getAwaited(r stateReader, id blockstore.ID) (w LoggedExtentInfo, found bool, err error) {
 	b, found, err := r.Get(awaitedKey(id))
 	if err != nil || !found {
 		return w, false, err
@@ -94,7 +94,7 @@ func getAwaited(r reader, id blockstore.ID) (w Awaited, found bool, err error) {
 }
 
 // keepLogged saves the bytes of a commit's logged extent.
-func (a *apply) keepLogged(op Commit) error {
+func (a *opApplier) keepLogged(op Commit) error {
 	x := op.Logged
 	if x == nil {
 		return nil
@@ -116,7 +116,7 @@ func (a *apply) keepLogged(op Commit) error {
 		return err
 	}
 
-	w := Awaited{Span: blockstore.Span{Extent: x.ID, Count: at.Blocks}, Note: x.Note, Waiting: at.Peers}
+	w := LoggedExtentInfo{Span: blockstore.Span{Extent: x.ID, Count: at.Blocks}, Note: x.Note, Waiting: at.Peers}
 	c, err := a.counters()
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func (a *apply) keepLogged(op Commit) error {
 	return a.tx.Set(loggedKey(x.ID), wire.AppendFields(nil, func(f *wire.FieldCodec) { loggedFields(f, x) }))
 }
 
-func (a *apply) stored(op Stored) error {
+func (a *opApplier) stored(op ConfirmStored) error {
 	for _, id := range op.Extents {
 		w, _, err := getAwaited(a.tx, id)
 		if err != nil {
@@ -154,7 +154,7 @@ func (a *apply) stored(op Stored) error {
 	return nil
 }
 
-func (a *apply) dropLogged(w Awaited) error {
+func (a *opApplier) dropLogged(w LoggedExtentInfo) error {
 	c, err := a.counters()
 	if err != nil {
 		return err
@@ -164,7 +164,7 @@ func (a *apply) dropLogged(w Awaited) error {
 }
 
 // Logged returns an extent if the state has its bytes, or else nil.
-func (v *Image) Logged(id blockstore.ID) (*blockstore.Extent, error) {
+func (v *FullView) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 	b, found, err := v.r.Get(loggedKey(id))
 	if err != nil || !found {
 		return nil, err
@@ -180,19 +180,19 @@ func (v *Image) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 }
 
 // Awaits reports whether an extent is logged, and a peer has yet to store it.
-func (v *Image) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+func (v *FullView) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	w, _, err := getAwaited(v.r, id)
 	return slices.Contains(w.Waiting, p), err
 }
 
 // LoggedBlocks returns the size of all logged extents. Each counts as at least 4 KiB.
-func (v *Image) LoggedBlocks() (uint64, error) {
+func (v *FullView) LoggedBlocks() (uint64, error) {
 	c, err := readCounters(v.r)
 	return c.logged, err
 }
 
 // PeersThatFree returns the members that still follow the log for their stores: all but the lost ones.
-func (v *Image) PeersThatFree() ([]cluster.PeerID, error) {
+func (v *FullView) PeersThatFree() ([]cluster.PeerID, error) {
 	members, err := readMembers(v.r)
 	if err != nil {
 		return nil, err
@@ -201,7 +201,7 @@ func (v *Image) PeersThatFree() ([]cluster.PeerID, error) {
 }
 
 // AllLogged returns the logged extents, oldest first.
-func (v *Image) AllLogged() (list []Awaited, err error) {
+func (v *FullView) AllLogged() (list []LoggedExtentInfo, err error) {
 	if n, err := v.LoggedBlocks(); err != nil || n == 0 {
 		return nil, err
 	}

@@ -14,12 +14,12 @@ import (
 	"dfs/net/wire"
 )
 
-// ReportEnd says which pieces of an EndCheck a peer lacks, and begins the check if necessary. The peer leaves the
-// locations of the pieces. If it is the last holder of one, that piece is lost. In a shadow it becomes a hole at once,
-// and in the file it waits for a CutEnd or a PunchEnd.
+// ReportMissingEnd says which pieces of an UnsyncedEndCheck a peer lacks, and begins the check if necessary. The peer
+// leaves the locations of the pieces. If it is the last holder of one, that piece is lost. In a shadow it becomes a
+// hole at once, and in the file it waits for a CutLostEnd or a PunchLostEnd.
 //
 // fault.Conflict: the file has changed since the peer has looked.
-type ReportEnd struct {
+type ReportMissingEnd struct {
 	Ino     Ino
 	DataGen uint64 // of the check
 	Peer    cluster.PeerID
@@ -28,25 +28,25 @@ type ReportEnd struct {
 	Final   bool            // the peer has nothing more to report
 }
 
-// ReportMax limits the writes of a ReportEnd. It is part of the format.
+// ReportMax limits the writes of a ReportMissingEnd. It is part of the format.
 const ReportMax = 128
 
-func (ReportEnd) kind() *kind { return reportEndOp }
+func (ReportMissingEnd) kind() *opKind { return reportEndOp }
 
-var reportEndOp = describe(spec[ReportEnd]{
-	number: 106, name: "report on an unsynced end", level: level.Programs, Traits: upkeep,
-	sender: admins, readerMay: func(o ReportEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
-	fields: func(f *wire.FieldCodec, o *ReportEnd) {
+var reportEndOp = describe(opSpec[ReportMissingEnd]{
+	number: 106, name: "report on an unsynced end", level: level.Programs, OpTraits: upkeep,
+	sender: admins, readerMay: func(o ReportMissingEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
+	fields: func(f *wire.FieldCodec, o *ReportMissingEnd) {
 		wire.Uints(f, &o.Ino, &o.In)
 		wire.Uints(f, &o.DataGen)
 		wire.Fixed(f, o.Peer[:])
 		wire.Field(f, &o.Missing, appendExtents, readExtents)
 		wire.Bools(f, &o.Final)
 	},
-	apply: plain((*apply).reportEnd),
+	apply: plain((*opApplier).reportEnd),
 })
 
-func (a *apply) reportEnd(op ReportEnd) error {
+func (a *opApplier) reportEnd(op ReportMissingEnd) error {
 	if len(op.Missing) > ReportMax {
 		return fault.New("report", fault.TooBig, "%d pieces", len(op.Missing))
 	}
@@ -68,7 +68,8 @@ func (a *apply) reportEnd(op ReportEnd) error {
 		rest.Location.Peers = without(rest.Location.Peers, reporter)
 		switch {
 		case len(rest.Location.Peers) > 0:
-			err = a.replace(Replace{Ino: n.Ino, Old: extent.Map{rec.Extent}, New: extent.Map{rest}}, a.addNew, false)
+			err = a.replace(ReplaceExtents{Ino: n.Ino, Old: extent.Map{rec.Extent}, New: extent.Map{rest}}, a.addNew,
+				false)
 		case n.Ino.IsShadow():
 			err = a.dropLost(n, rec)
 		default:
@@ -87,7 +88,7 @@ func (a *apply) reportEnd(op ReportEnd) error {
 }
 
 // endChecksWith returns the checks of a file. It adds the one with the given DataGen, if that has not begun.
-func (a *apply) endChecksWith(ino Ino, dataGen uint64) (EndChecks, error) {
+func (a *opApplier) endChecksWith(ino Ino, dataGen uint64) (EndCheckList, error) {
 	all, err := getEndChecks(a.tx, ino)
 	if err != nil || all.named(dataGen) != nil {
 		return all, err
@@ -101,46 +102,48 @@ func (a *apply) endChecksWith(ino Ino, dataGen uint64) (EndChecks, error) {
 }
 
 // checkedPiece returns the record of m and the inode that has it, if a check of the file covers it and names the peer.
-func (a *apply) checkedPiece(file Ino, c *EndCheck, m MapEntry, holder cluster.PeerID) (*node, record, error) {
+func (a *opApplier) checkedPiece(
+	file Ino, c *UnsyncedEndCheck, m MapEntry, holder cluster.PeerID,
+) (*loadedInode, mapRecord, error) {
 	changed := fault.New("report", fault.Conflict, "inode %d changed at %d", m.Ino, m.Extent.Off)
 	n, err := a.node(m.Ino)
 	if err != nil || n == nil || (n.Ino != file && !(n.Ino.IsShadow() && n.Parent == file)) {
-		return nil, record{}, cmp.Or[error](err, changed)
+		return nil, mapRecord{}, cmp.Or[error](err, changed)
 	}
 
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
-		return nil, record{}, err
+		return nil, mapRecord{}, err
 	}
 	rec, there, err := a.record(n.Ino, m.Extent.End())
 	if !there || rec.Span != m.Extent.Span || cs.doomed(rec) || !c.covers(n.Ino, rec) ||
 		!slices.Contains(rec.Location.Peers, holder) {
-		return nil, record{}, cmp.Or[error](err, changed)
+		return nil, mapRecord{}, cmp.Or[error](err, changed)
 	}
 	return n, rec, nil
 }
 
 // dropLost makes a hole of a lost piece, also in the snapshots that see it.
-func (a *apply) dropLost(n *node, rec record) error {
+func (a *opApplier) dropLost(n *loadedInode, rec mapRecord) error {
 	return cmp.Or(a.dropRecord(n, rec), a.freeBlocks(rec.freed()))
 }
 
-// CutEnd truncates a file at EndCheck.Lost. The state has all the proof, so every peer may propose it.
+// CutLostEnd truncates a file at UnsyncedEndCheck.Lost. The state has all the proof, so every peer may propose it.
 //
 // fault.Conflict: nothing is lost, the file is delegated, or its writer has not ended.
-type CutEnd struct{ Ino Ino }
+type CutLostEnd struct{ Ino Ino }
 
-func (CutEnd) kind() *kind { return cutEndOp }
+func (CutLostEnd) kind() *opKind { return cutEndOp }
 
-var cutEndOp = describe(spec[CutEnd]{
-	number: 107, name: "cut off a lost end", level: level.Programs, Traits: Traits{Contents, FitsAlways, Proposed},
-	sender: admins, readerMay: func(CutEnd, state.ProposalContext) bool { return true },
-	touches: func(o CutEnd) Touched { return Touched{Inos: []Ino{o.Ino}} },
-	fields:  func(f *wire.FieldCodec, o *CutEnd) { wire.Uints(f, &o.Ino) },
-	apply:   plain((*apply).cutEnd),
+var cutEndOp = describe(opSpec[CutLostEnd]{
+	number: 107, name: "cut off a lost end", level: level.Programs, OpTraits: OpTraits{Contents, FitsAlways, Proposed},
+	sender: admins, readerMay: func(CutLostEnd, state.ProposalContext) bool { return true },
+	touches: func(o CutLostEnd) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	fields:  func(f *wire.FieldCodec, o *CutLostEnd) { wire.Uints(f, &o.Ino) },
+	apply:   plain((*opApplier).cutEnd),
 })
 
-func (a *apply) cutEnd(op CutEnd) error {
+func (a *opApplier) cutEnd(op CutLostEnd) error {
 	n, all, err := a.checkedFile(op.Ino)
 	if err != nil {
 		return err
@@ -165,33 +168,34 @@ func (a *apply) cutEnd(op CutEnd) error {
 	return a.putEndChecks(n.Ino, all)
 }
 
-// PunchEnd makes holes of pieces of an EndCheck that Peer, their last holder, lacks. It takes the place of CutEnd if a
-// program has written to the file since the power cut.
+// PunchLostEnd makes holes of pieces of an UnsyncedEndCheck that Peer, their last holder, lacks. It takes the place of
+// CutLostEnd if a program has written to the file since the power cut.
 //
 // fault.Conflict: the pieces have changed, the file is delegated, or the writer of the pieces has not ended.
-type PunchEnd struct {
+type PunchLostEnd struct {
 	Ino     Ino
 	DataGen uint64 // of the check
 	Peer    cluster.PeerID
 	Missing []extent.Extent // at most ReportMax
 }
 
-func (PunchEnd) kind() *kind { return punchEndOp }
+func (PunchLostEnd) kind() *opKind { return punchEndOp }
 
-var punchEndOp = describe(spec[PunchEnd]{
-	number: 108, name: "punch out a lost end", level: level.Programs, Traits: Traits{Contents, FitsAlways, Proposed},
-	sender: admins, readerMay: func(o PunchEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
-	touches: func(o PunchEnd) Touched { return Touched{Inos: []Ino{o.Ino}} },
-	fields: func(f *wire.FieldCodec, o *PunchEnd) {
+var punchEndOp = describe(opSpec[PunchLostEnd]{
+	number: 108, name: "punch out a lost end", level: level.Programs,
+	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
+	sender:   admins, readerMay: func(o PunchLostEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
+	touches: func(o PunchLostEnd) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	fields: func(f *wire.FieldCodec, o *PunchLostEnd) {
 		wire.Uints(f, &o.Ino)
 		wire.Uints(f, &o.DataGen)
 		wire.Fixed(f, o.Peer[:])
 		wire.Field(f, &o.Missing, appendExtents, readExtents)
 	},
-	apply: plain((*apply).punchEnd),
+	apply: plain((*opApplier).punchEnd),
 })
 
-func (a *apply) punchEnd(op PunchEnd) error {
+func (a *opApplier) punchEnd(op PunchLostEnd) error {
 	if len(op.Missing) == 0 || len(op.Missing) > ReportMax {
 		return fault.New("punch", fault.Invalid, "%d pieces", len(op.Missing))
 	}
@@ -219,7 +223,7 @@ func (a *apply) punchEnd(op PunchEnd) error {
 }
 
 // checkedFile returns the file that the op is about, and its checks.
-func (a *apply) checkedFile(ino Ino) (*node, EndChecks, error) {
+func (a *opApplier) checkedFile(ino Ino) (*loadedInode, EndCheckList, error) {
 	n, err := a.file(ino)
 	if err != nil {
 		return nil, nil, err
@@ -230,7 +234,7 @@ func (a *apply) checkedFile(ino Ino) (*node, EndChecks, error) {
 }
 
 // checkAbandoned returns fault.Conflict if c is nil, or a program may count on its pieces.
-func (a *apply) checkAbandoned(n *node, c *EndCheck) error {
+func (a *opApplier) checkAbandoned(n *loadedInode, c *UnsyncedEndCheck) error {
 	if c != nil && n.DelegatedTo == 0 {
 		if ended, err := writerEnded(a.tx, *c); err != nil || ended {
 			return err
@@ -240,7 +244,7 @@ func (a *apply) checkAbandoned(n *node, c *EndCheck) error {
 }
 
 // markLoss shows to people and to the writer of c's pieces that n has lost some.
-func (a *apply) markLoss(n *node, c *EndCheck) error {
+func (a *opApplier) markLoss(n *loadedInode, c *UnsyncedEndCheck) error {
 	a.setWriteTimes(n, n.Mtime, Time(a.c.Time))
 	a.setDataTime(n, Time(a.c.Time))
 	n.Writer = CutWriter(c.Writer)
@@ -249,25 +253,25 @@ func (a *apply) markLoss(n *node, c *EndCheck) error {
 	return a.setCut(&n.Inode, cutOpen)
 }
 
-// EndLoss has the fields of a file just after a CutEnd or a PunchEnd.
+// EndLoss has the fields of a file just after a CutLostEnd or a PunchLostEnd.
 type EndLoss struct{ Writer, DataGen uint64 }
 
 func (l EndLoss) append(b []byte) []byte { return appendUints(b, l.Writer, l.DataGen) }
 
 func readEndLoss(d *wire.Reader) EndLoss { return EndLoss{d.Uint(), d.Uint()} }
 
-// CutWriter returns the Writer that CutEnd gives to a file of this session. Every mount takes it for another session,
-// but the writer can recognize its loss.
+// CutWriter returns the Writer that CutLostEnd gives to a file of this session. Every mount takes it for another
+// session, but the writer can recognize its loss.
 func CutWriter(session uint64) uint64 { return math.MaxUint32<<32 | session }
 
-// LostEnd reports whether the last change of the file's bytes was a CutEnd or a PunchEnd.
+// LostEnd reports whether the last change of the file's bytes was a CutLostEnd or a PunchLostEnd.
 func (n *Inode) LostEnd() bool { return n.Writer == CutWriter(n.Writer) }
 
 // WriterEnded reports whether the session that wrote the pieces of c has ended. Until then its programs may count on
 // the bytes, and must get an error instead of a shorter file.
-func (v *Image) WriterEnded(c EndCheck) (bool, error) { return writerEnded(v.r, c) }
+func (v *FullView) WriterEnded(c UnsyncedEndCheck) (bool, error) { return writerEnded(v.r, c) }
 
-func writerEnded(r reader, c EndCheck) (bool, error) {
+func writerEnded(r stateReader, c UnsyncedEndCheck) (bool, error) {
 	_, err := state.NewView(r).Session(c.Writer)
 	if errors.Is(err, fault.NotExist) {
 		return true, nil

@@ -11,7 +11,7 @@ import (
 )
 
 // A file that has lost its end looks sound. So since level.OnlyCopy it has a key, which says whether people have dealt
-// with the loss. An older loss shows only in Inode.LostEnd, until a NoteCuts gives it a key.
+// with the loss. An older loss shows only in Inode.LostEnd, until a NoteLostEnds gives it a key.
 
 // The values of the key.
 const (
@@ -21,25 +21,25 @@ const (
 
 func cutFileKey(i Ino) []byte { return be(prefix('c'), uint64(i)) }
 
-// NoteCuts lists files that have lost their ends before level.OnlyCopy, or accepts losses. It skips other files.
-type NoteCuts struct {
+// NoteLostEnds lists files that have lost their ends before level.OnlyCopy, or accepts losses. It skips other files.
+type NoteLostEnds struct {
 	Inos   []Ino  // at most ReportMax
 	Accept uint64 // losses up to this log index are accepted
 }
 
-func (NoteCuts) kind() *kind { return noteCutsOp }
+func (NoteLostEnds) kind() *opKind { return noteCutsOp }
 
-var noteCutsOp = describe(spec[NoteCuts]{
-	number: 150, name: "note lost ends", level: level.OnlyCopy, Traits: upkeep,
-	sender: admins, readerMay: func(o NoteCuts, _ state.ProposalContext) bool { return o.Accept == 0 },
-	fields: func(f *wire.FieldCodec, o *NoteCuts) {
+var noteCutsOp = describe(opSpec[NoteLostEnds]{
+	number: 150, name: "note lost ends", level: level.OnlyCopy, OpTraits: upkeep,
+	sender: admins, readerMay: func(o NoteLostEnds, _ state.ProposalContext) bool { return o.Accept == 0 },
+	fields: func(f *wire.FieldCodec, o *NoteLostEnds) {
 		wire.List(f, &o.Inos, ReportMax, func(i *Ino) { wire.Uints(f, i) })
 		wire.Uints(f, &o.Accept)
 	},
-	apply: plain((*apply).noteCuts),
+	apply: plain((*opApplier).noteCuts),
 })
 
-func (a *apply) noteCuts(op NoteCuts) error {
+func (a *opApplier) noteCuts(op NoteLostEnds) error {
 	for _, ino := range op.Inos {
 		n, open, err := openCut(a.tx, ino)
 		switch {
@@ -57,7 +57,7 @@ func (a *apply) noteCuts(op NoteCuts) error {
 }
 
 // openCut returns a file, and whether it has a loss that nobody has dealt with.
-func openCut(r reader, ino Ino) (Inode, bool, error) {
+func openCut(r stateReader, ino Ino) (Inode, bool, error) {
 	n, there, err := getInode(r, ino)
 	if err != nil || !there {
 		return n, false, err
@@ -67,7 +67,7 @@ func openCut(r reader, ino Ino) (Inode, bool, error) {
 }
 
 // setCut sets the key of a file that has ever lost its end. The value "" deletes it.
-func (a *apply) setCut(n *Inode, value string) error {
+func (a *opApplier) setCut(n *Inode, value string) error {
 	if n.Loss == (EndLoss{}) {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (a *apply) setCut(n *Inode, value string) error {
 }
 
 // settleCutIf settles the loss of a file if all its bytes are replaced. Appends and patches bring nothing back.
-func (a *apply) settleCutIf(rewritten bool, n *node) error {
+func (a *opApplier) settleCutIf(rewritten bool, n *loadedInode) error {
 	if !rewritten {
 		return nil
 	}
@@ -99,7 +99,7 @@ func coverAll(list []extent.Extent, size int64) bool {
 
 // CutFiles returns the files that have a name, and a lost end that nobody has dealt with. Of those without a key it
 // finds only the given ones.
-func (v *Image) CutFiles(unlisted []Ino) (files []Inode, _ error) {
+func (v *FullView) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 	inos := slices.Clone(unlisted)
 	err := v.r.Scan(prefix('c'), cutFileKey(0), func(k, value []byte) bool {
 		if string(value) == cutOpen {
@@ -121,7 +121,7 @@ func (v *Image) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 
 // UnlistedCuts returns the files with a lost end and without a key, among so many inodes after the given one. next is 0
 // at the end.
-func (v *Image) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, err error) {
+func (v *FullView) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, err error) {
 	err = scan(v.r, prefix('i'), inodeKey(after+1), func(k, b []byte) (bool, error) {
 		ino := Ino(number(k, 2))
 		if ino.slot() != live {

@@ -20,15 +20,15 @@ func IsLostFound(name string) bool {
 	return is && numbers != "" && strings.Trim(numbers, "0123456789-") == ""
 }
 
-// Label is what a mount remembers of a file, in case others remove it.
-type Label struct {
+// LastKnownFile is what a mount remembers of a file, in case others remove it.
+type LastKnownFile struct {
 	Name     string
 	UID, GID uint32
 	Size     int64 // committed by that mount; SizeMax if it is unknown
 }
 
 // Set applies a change of the owner or the size.
-func (l *Label) Set(s SetAttr) {
+func (l *LastKnownFile) Set(s SetAttr) {
 	if s.Mask&SetUID != 0 {
 		l.UID = s.UID
 	}
@@ -42,21 +42,23 @@ func (l *Label) Set(s SetAttr) {
 
 // CreateInLostFound applies op in the lost+found directory of its owner, and returns its place there. It reads the
 // newest state of s.
-func CreateInLostFound(op Create, s Store, apply func(Op) (Result, error)) (Entry, Result, error) {
+func CreateInLostFound(op Create, s Store, apply func(Op) (Result, error)) (NameInDir, Result, error) {
 	return CreateInLostFoundOf(Root, op, s, apply)
 }
 
 // CreateInLostFoundOf is CreateInLostFound with another parent than the root.
-func CreateInLostFoundOf(top Ino, op Create, s Store, apply func(Op) (Result, error)) (_ Entry, r Result, err error) {
+func CreateInLostFoundOf(
+	top Ino, op Create, s Store, apply func(Op) (Result, error),
+) (_ NameInDir, r Result, err error) {
 	op.Dir, err = lostFoundOf(top, op, s, apply)
 	if err != nil {
-		return Entry{}, r, err
+		return NameInDir{}, r, err
 	}
 	op.Delegate = false
 	if r, err = apply(op); errors.Is(err, fault.Exist) {
 		op.Name, r, err = CreateConflictCopy(op, apply)
 	}
-	return Entry{op.Dir, op.Name}, r, err
+	return NameInDir{op.Dir, op.Name}, r, err
 }
 
 // lostFoundOf finds or creates the directory for a file. It passes over names that others could open.
@@ -84,7 +86,7 @@ func lostFoundOf(top Ino, file Create, s Store, apply func(Op) (Result, error)) 
 }
 
 // makesLostFound reports whether op creates such a directory. A peer with the role User may do that in any root.
-func (a *apply) makesLostFound(op Create) (bool, error) {
+func (a *opApplier) makesLostFound(op Create) (bool, error) {
 	if op.Dir != Root || op.Type != Dir || op.Mode != 0o700 || op.GID == 0 || !IsLostFound(op.Name) {
 		return false, nil
 	}

@@ -1,8 +1,8 @@
-// Package meta holds the drive's metadata: inodes, names and maps of files. Every change is an Op. The type Part is the
-// state machine that cluster/state runs behind the log. It applies ops deterministically, so that the same ops in the
-// same order produce the same state on every peer.
+// Package meta holds the drive's metadata: inodes, names and maps of files. Every change is an Op. The type StatePart
+// is the state machine that cluster/state runs behind the log. It applies ops deterministically, so that the same ops
+// in the same order produce the same state on every peer.
 //
-// Reads never change anything. They use a View, which is a snapshot of the state at one log index. The type Image
+// Reads never change anything. They use a View, which is a snapshot of the state at one log index. The type FullView
 // implements View, and has further queries for the background work, such as repair and the deletion of unused blocks.
 // Each applied log entry produces a Change that lists what the entry has changed. Kernel caches, the freeing of blocks,
 // repair and events all react to these Changes.
@@ -13,9 +13,9 @@
 // Estimated costs in the key-value store: a create writes 4 keys (the inode, its directory, the name, and the drive's
 // counters). A commit of one extent writes 6 (the inode, the record, two keys with counters, and two keys that exist
 // until the extent is synced). A lookup reads 3 keys, and reading a file's map is one short scan. A record of a file's
-// map takes some 26 bytes, and 20 more for each replica. A Clone op, which copies a file without copying its bytes,
-// writes one record for each copied record, and a reference count for each replica of their extents. DESIGN.md has the
-// decisions.
+// map takes some 26 bytes, and 20 more for each replica. A CloneRange op, which copies a file without copying its
+// bytes, writes one record for each copied record, and a reference count for each replica of their extents. DESIGN.md
+// has the decisions.
 package meta
 
 import (
@@ -49,11 +49,11 @@ const (
 	XattrSumMax   = 1 << 20 // bytes of all values of one inode; limited because every peer stores them
 )
 
-// Type is the type of an inode. The numbers are stored and sent.
-type Type uint8
+// InodeType is the type of an inode. The numbers are stored and sent.
+type InodeType uint8
 
 const (
-	File Type = 1 + iota
+	File InodeType = 1 + iota
 	Dir
 	Symlink
 	Fifo
@@ -81,7 +81,7 @@ func TimeAt(sec, nsec int64) Time {
 // Inode is the attributes of a file.
 type Inode struct {
 	Ino         Ino
-	Type        Type
+	Type        InodeType
 	Mode        uint32 // permission bits, setuid, setgid, sticky: 07777
 	UID, GID    uint32
 	Nlink       uint32
@@ -103,39 +103,39 @@ type Inode struct {
 	Target      string           // of a symlink
 	Layout      placement.Layout // layout for new extents of this file, or for new entries of this directory
 	Xattrs      uint32           // length of the list of its extended attributes' names; 0 if it has none
-	Special     Special          // marks its extended attributes that dfs itself interprets, such as ACLs
-	Flags       Flags
+	Special     SpecialXattrs    // marks its extended attributes that dfs itself interprets, such as ACLs
+	Flags       WindowsFlags
 	Tree        Ino // the nearest directory with a quota, for which it counts; 0: none
 	Shared      Ino // the shared folder whose rules hold for it; 0: none
 
-	Aside Aside // of a file that was renamed to make way for another one
+	Aside MovedAsideMarks // of a file that was renamed to make way for another one
 
 	back backlink // leads to one of its names
 
 	trash   trashMarks
 	replay  replayMarks
-	lineage lineage
+	lineage fileLineage
 	saves   saveMarks
 
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
-	// reads skip them, and later Trim ops delete them. This field counts their blocks.
+	// reads skip them, and later TrimTruncated ops delete them. This field counts their blocks.
 	doomed uint64
-	cuts   uint8  // number of truncations that still have doomed records
-	rough  bool   // the field Blocks is too high, because it includes some doomed blocks
-	xbytes uint32 // bytes of the values of its extended attributes
-	folded bool   // of a directory: its keys support look-ups without regard to case (see Fold)
-	inline string // the file's first bytes, if they are stored in the inode; the rest of that block is zeros
-	salt   uint32 // part of the extent ID of the inline bytes (see extent.InInode)
-	older  uint64 // number of truncations since the inline bytes were written
-	shown  slot   // in a snapshot: see Shown; it is not stored
+	cuts   uint8   // number of truncations that still have doomed records
+	rough  bool    // the field Blocks is too high, because it includes some doomed blocks
+	xbytes uint32  // bytes of the values of its extended attributes
+	folded bool    // of a directory: its keys support look-ups without regard to case (see Fold)
+	inline string  // the file's first bytes, if they are stored in the inode; the rest of that block is zeros
+	salt   uint32  // part of the extent ID of the inline bytes (see extent.InInode)
+	older  uint64  // number of truncations since the inline bytes were written
+	shown  inoSlot // in a snapshot: see Shown; it is not stored
 }
 
-// Flags are attributes that Windows programs set and read. The drive does not obey them. The numbers are stored and
-// sent.
-type Flags uint8
+// WindowsFlags are attributes that Windows programs set and read. The drive does not obey them. The numbers are stored
+// and sent.
+type WindowsFlags uint8
 
 const (
-	Hidden Flags = 1 << iota
+	Hidden WindowsFlags = 1 << iota
 	System
 	Archive
 	ReadOnly
@@ -145,13 +145,13 @@ const (
 type Dentry struct {
 	Name   string
 	Inode  Inode
-	Cursor Cursor // continues a listing after this entry
+	Cursor DirCursor // continues a listing after this entry
 }
 
-// Cursor is a position in a listing. The zero value is the start. A cursor stays valid while the directory changes: an
-// entry that exists throughout is listed exactly once. Cursors of entries are at least 256 and below 1<<62. So a mount
-// can use lower numbers for "." and "..", and a signed 64-bit offset can hold a cursor.
-type Cursor uint64
+// DirCursor is a position in a listing. The zero value is the start. A cursor stays valid while the directory changes:
+// an entry that exists throughout is listed exactly once. Cursors of entries are at least 256 and below 1<<62. So a
+// mount can use lower numbers for "." and "..", and a signed 64-bit offset can hold a cursor.
+type DirCursor uint64
 
 // View is a snapshot of the state after one log index. It is not safe for concurrent use. The caller must close it.
 type View interface {
@@ -163,11 +163,12 @@ type View interface {
 	// than Lookup, whatever the size of the directory. Only in a directory that an older version of dfs has created
 	// must it read all names.
 	LookupFold(dir Ino, name string) (Inode, string, error)
-	List(dir Ino, after Cursor, max int) ([]Dentry, error) // fewer than max entries mean the end; without "." and ".."
+	// fewer than max entries mean the end; without "." and ".."
+	List(dir Ino, after DirCursor, max int) ([]Dentry, error)
 	// ListBare is List, but of each inode it may return no more than Inode.Bare. That saves a read for each entry.
 	// It lists a name only once, even if an earlier release has stored it twice (fold_stray.go).
-	ListBare(dir Ino, after Cursor, max int) ([]Dentry, error)
-	StatEach(inos []Ino, fn func(i int, n Inode)) error // see Image.StatEach
+	ListBare(dir Ino, after DirCursor, max int) ([]Dentry, error)
+	StatEach(inos []Ino, fn func(i int, n Inode)) error // see FullView.StatEach
 	// Extents returns the pieces of the file's map that overlap [off, off+n), without clipping them to that range. If a
 	// truncation has cut through the last block of a piece, the piece's field Tail says how many bytes of that block
 	// are valid. No piece is beyond the file's last block. In that block, the bytes beyond the file's size read as
@@ -185,7 +186,7 @@ type View interface {
 	// Unsynced returns the peers with extents of the file that may not be synced.
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
 	// EndState says whether a power cut could shorten the file.
-	EndState(st Inode) (EndState, error)
+	EndState(st Inode) (FileEndState, error)
 	// Logged returns the bytes of an extent while the state has them, or else nil. Awaits reports whether a peer has
 	// yet to store them.
 	Logged(id blockstore.ID) (*blockstore.Extent, error)
@@ -198,11 +199,11 @@ type View interface {
 	MappedData(ino Ino, written bool) ([]Ino, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
-	FallbackOf(file Ino) (*Fallback, error) // see Image.FallbackOf
-	EachFallback(func(*Fallback)) error     // see Image.EachFallback
-	KeepOf(file Inode) (Keep, error)        // see Image.KeepOf
-	Paths(inos ...Ino) ([]string, error)    // see Image.Paths
-	Names(ino Ino) ([]Entry, bool, error)   // see Image.Names
+	FallbackOf(file Ino) (*SaveFallback, error) // see FullView.FallbackOf
+	EachFallback(func(*SaveFallback)) error     // see FullView.EachFallback
+	KeepOf(file Inode) (TrashRetention, error)  // see FullView.KeepOf
+	Paths(inos ...Ino) ([]string, error)        // see FullView.Paths
+	Names(ino Ino) ([]NameInDir, bool, error)   // see FullView.Names
 	Usage() (Usage, error)
 	Close()
 }
@@ -241,35 +242,36 @@ func (u *UnknownOutcome) Unwrap() error { return u.Err }
 type Result struct {
 	Index uint64
 	Inode Inode
-	// Some ops are bounded: one op does only a limited amount of work (EndDelegation, Reap, Trim, Stable, Confirm,
-	// Punch, EndLocks). The field More is true if such an op has work left, and must be repeated. The ops Lock, Unlock
-	// and PackSmall use the field differently; see their comments.
+	// Some ops are bounded: one op does only a limited amount of work (EndDelegation, ReapOrphans, TrimTruncated,
+	// MarkStable, ConfirmFreed, PunchHole, EndLocks). The field More is true if such an op has work left, and must be
+	// repeated. The ops Lock, Unlock and PackSmallFiles use the field differently; see their comments.
 	More bool
 }
 
-// Format creates the root directory of a new drive. If there is one, the error is fault.Exist.
-type Format struct {
+// FormatDrive creates the root directory of a new drive. If there is one, the error is fault.Exist.
+type FormatDrive struct {
 	Mode     uint32
 	UID, GID uint32
 	Time     Time
 }
 
-// Create creates an inode and its name. Ino is the new inode's number, which an earlier Reserve op has set aside. If
-// Ino is 0, the op takes the next free number.
+// Create creates an inode and its name. Ino is the new inode's number, which an earlier ReserveInos op has set aside.
+// If Ino is 0, the op takes the next free number.
 //
 // If the field Delegate is set, the new inode is delegated to the creator's session: only that session may change its
 // attributes, bytes or names. The delegation lasts until an EndDelegation op, or a Commit with EndDelegation. With the
 // layout option commit=close, directories are not delegated.
 //
 // If Name is the constant Nameless, the new file gets no name, as with O_TMPFILE. It is an orphan from the start. A
-// Link op can give it a name. Otherwise a Reap op deletes it when its delegation has ended and no mount has it open.
+// Link op can give it a name. Otherwise a ReapOrphans op deletes it when its delegation has ended and no mount has it
+// open.
 //
 // Errors: fault.Exist, NotExist (the directory does not exist, or has been removed), NotDir, NameTooLong, Invalid ("",
 // ".", "..", "/").
 type Create struct {
 	Dir      Ino
 	Name     string
-	Type     Type
+	Type     InodeType
 	Mode     uint32 // in setgid directories, the op adjusts GID and Mode
 	UID, GID uint32
 	Rdev     uint32
@@ -323,8 +325,8 @@ type Link struct {
 }
 
 // Unlink removes the name of a file. An inode that loses its last name goes into the trash, or else becomes an orphan,
-// which exists until a Reap op deletes it. If Ino is not 0, the name must refer to that inode. Errors: fault.NotExist,
-// IsDir.
+// which exists until a ReapOrphans op deletes it. If Ino is not 0, the name must refer to that inode. Errors:
+// fault.NotExist, IsDir.
 type Unlink struct {
 	Dir  Ino
 	Name string
@@ -333,7 +335,7 @@ type Unlink struct {
 	// Unflushed says that the mount has not flushed the file since its close. If no bytes of it were ever committed, it
 	// bypasses the trash, so that the mount may drop them. Since level.Safety.
 	Unflushed bool
-	Origin    Origin
+	Origin    RemovalOrigin
 	// NotLast makes the op fail with fault.Conflict if the file has no other name. The log may have refused the Link
 	// that came before it in a late batch. Since level.Programs.
 	NotLast bool
@@ -346,7 +348,7 @@ type Rmdir struct {
 	Time Time
 	Ino  Ino
 
-	Origin Origin
+	Origin RemovalOrigin
 }
 
 // Rename flags, as in renameat2(2).
@@ -399,14 +401,14 @@ const (
 	KillPriv
 	KeepOld // since level.NoSurprises: with the size 0, the trash keeps the contents if it can (trash_version.go)
 
-	Saving      // since level.Everyday: with the size 0, the file has a Fallback until EndSaves
-	SavingAgain // with Saving: the sender's last save of the file has failed, so its Fallback stays
+	Saving      // since level.Everyday: with the size 0, the file has a SaveFallback until EndSaves
+	SavingAgain // with Saving: the sender's last save of the file has failed, so its SaveFallback stays
 )
 
 // SetAttr changes attributes. A new Size truncates or extends the file (with a hole). Truncation raises TruncGen. One
 // op drops a bounded number of the extents beyond the new end. The remaining extents there are invisible at once, and
-// later Trim ops drop them. If the new end is inside a block, the last extent records how many bytes of that block are
-// valid (extent.Extent.Tail).
+// later TrimTruncated ops drop them. If the new end is inside a block, the last extent records how many bytes of that
+// block are valid (extent.Extent.Tail).
 //
 // If Mask does not select the ctime, the op advances the ctime to the field Time. A change of the size sets the mtime,
 // too.
@@ -417,7 +419,7 @@ const (
 // the access ACL to match.
 //
 // Errors: fault.Stale (the inode is gone), IsDir or Invalid (a size for an inode that is not a regular file), TooBig,
-// Busy (too many truncations wait for Trim).
+// Busy (too many truncations wait for TrimTruncated).
 type SetAttr struct {
 	Ino          Ino
 	Mask         uint32
@@ -428,13 +430,13 @@ type SetAttr struct {
 	Ctime        Time
 	Layout       placement.Layout
 	Time         Time
-	Flags        Flags
+	Flags        WindowsFlags
 	Btime        Time
 }
 
-// Accessed reports when inodes were last read. The atime of Inos[i] becomes Times[i] if that is later. Nothing else
-// changes. Inodes that are gone or delegated to another session are skipped. There may be at most ListMax inodes.
-type Accessed struct {
+// SetAccessTimes reports when inodes were last read. The atime of Inos[i] becomes Times[i] if that is later. Nothing
+// else changes. Inodes that are gone or delegated to another session are skipped. There may be at most ListMax inodes.
+type SetAccessTimes struct {
 	Inos  []Ino
 	Times []Time
 }
@@ -459,14 +461,14 @@ type Accessed struct {
 // extents; commit them in several ops. A commit to an orphan works like any other.
 //
 // Peers may not have synced the new extents to disk yet. A power cut could still destroy them. So the replaced extents
-// are freed only later, when the leader has learned of the sync and records it in the log (a Stable op). If the writer
-// has already had all replicas synced, it sets the field Synced, and the replaced extents are freed at once.
+// are freed only later, when the leader has learned of the sync and records it in the log (a MarkStable op). If the
+// writer has already had all replicas synced, it sets the field Synced, and the replaced extents are freed at once.
 //
 // Extents must not extend beyond the last block of the file. A commit needs no delegation, so it also works after the
 // writer's delegation has ended.
 type Commit struct {
 	Ino      Ino
-	Edges    []Edge
+	Edges    []PartialBlock
 	TruncGen uint64
 	Extents  []extent.Extent // disjoint, sorted; for a tiny file, the first carries the bytes (extent.InInode)
 	End      int64           // offset after the last written byte; 0 does not change the size
@@ -503,16 +505,16 @@ type Commit struct {
 	// Races is 0, or a Ctime that the file has had. Then YieldsFrom ignores the writes of the next RaceWindow.
 	Races Time
 	// Written lists the bytes that the program has written, if the other fields do not show them; see Ranges.
-	Written []Range
+	Written []ByteRange
 }
 
 // Appends reports whether c requires that the file ends at AppendAt.
 func (c Commit) Appends() bool { return c.Append || c.AppendAt > 0 }
 
-// Edge describes a block that a write has covered only in part. The writer has copied the rest of the block from the
-// file's old block at the offset Off. Span identifies that old block (its Count is 1), or is zero if the file had a
-// hole there.
-type Edge struct {
+// PartialBlock describes a block that a write has covered only in part. The writer has copied the rest of the block
+// from the file's old block at the offset Off. Span identifies that old block (its Count is 1), or is zero if the file
+// had a hole there.
+type PartialBlock struct {
 	Off  int64
 	Span blockstore.Span
 }
@@ -525,53 +527,53 @@ type EndDelegation struct {
 	Inos    []Ino
 }
 
-// Reap deletes the listed orphans; the leader lists those that no mount has open. It skips inodes that have a name, and
-// files that were created without a name and are still delegated. One op drops a limited number of extents, so the
-// leader repeats it while Result.More is true.
-type Reap struct{ Inos []Ino }
+// ReapOrphans deletes the listed orphans; the leader lists those that no mount has open. It skips inodes that have a
+// name, and files that were created without a name and are still delegated. One op drops a limited number of extents,
+// so the leader repeats it while Result.More is true.
+type ReapOrphans struct{ Inos []Ino }
 
-// Trim drops extents that a truncation has left beyond the end of the file. One op drops a limited number of them;
-// repeat it while Result.More is true.
-type Trim struct{ Ino Ino }
+// TrimTruncated drops extents that a truncation has left beyond the end of the file. One op drops a limited number of
+// them; repeat it while Result.More is true.
+type TrimTruncated struct{ Ino Ino }
 
-// Stable reports how far peers have synced their extents. The peer Marks[i].Peer has synced everything that it received
-// for commits up to Marks[i].Index. A commit becomes stable when all its peers have synced it. The peers listed in
-// Absent need not sync it, but at least one peer must have done so. A stable commit survives a power cut, so the
-// extents that it replaced are freed. One op does limited work; repeat it while Result.More is true.
-type Stable struct {
-	Marks  []Mark
+// MarkStable reports how far peers have synced their extents. The peer Marks[i].Peer has synced everything that it
+// received for commits up to Marks[i].Index. A commit becomes stable when all its peers have synced it. The peers
+// listed in Absent need not sync it, but at least one peer must have done so. A stable commit survives a power cut, so
+// the extents that it replaced are freed. One op does limited work; repeat it while Result.More is true.
+type MarkStable struct {
+	Marks  []SyncMark
 	Absent []cluster.PeerID
 
 	unmeasured bool // the op is from an older version, which limited the keys that it reads but not those it writes
 }
 
-// Mark is the report of a peer that all commits up to Index are on its disk.
-type Mark struct {
+// SyncMark is the report of a peer that all commits up to Index are on its disk.
+type SyncMark struct {
 	Peer  cluster.PeerID
 	Index uint64
 }
 
-// Replace replaces records of a file's map by other records with the same bytes: with one replica more or fewer
+// ReplaceExtents replaces records of a file's map by other records with the same bytes: with one replica more or fewer
 // (repair), or as fewer, larger extents (defragmentation). Timestamps do not change. If the map no longer contains
 // exactly the records in the field Old, the error is fault.Conflict. The records in the field New must cover the same
 // bytes of the file, and their extents must be synced. Old blocks that the new records do not use are freed at once.
 // fault.Stale means that the inode is gone, or that the peers with new extents are no longer members.
-type Replace struct {
+type ReplaceExtents struct {
 	Ino Ino
 	Old []extent.Extent
 	New []extent.Extent
 }
 
-// Confirm says that a peer's store has deleted the blocks freed up to an index. The state then drops its list of these
-// blocks. One op does limited work; repeat it while Result.More is true.
-type Confirm struct {
+// ConfirmFreed says that a peer's store has deleted the blocks freed up to an index. The state then drops its list of
+// these blocks. One op does limited work; repeat it while Result.More is true.
+type ConfirmFreed struct {
 	Peer  cluster.PeerID
 	Index uint64
 }
 
-// Reserve reserves inode numbers for Create ops that set Ino. Result.Inode.Ino is the first of Count numbers. The
+// ReserveInos reserves inode numbers for Create ops that set Ino. Result.Inode.Ino is the first of Count numbers. The
 // numbers are never handed out again, even if they stay unused.
-type Reserve struct{ Count uint64 }
+type ReserveInos struct{ Count uint64 }
 
 // Batch contains ops that a mount has already carried out, on inodes delegated to it (see fs/delegate). Each op is
 // applied separately, in order. A failed op does not affect the other ops; FailuresOf returns the failures. If the
@@ -601,7 +603,7 @@ const (
 	BatchMax      = 1024 // ops in a Batch
 	ReserveMax    = 1 << 20
 	CommitExtents = 8192 // extents in a Commit or Replace
-	ListMax       = 1024 // inodes in an EndDelegation or Reap, peers in a Stable
+	ListMax       = 1024 // inodes in an EndDelegation or ReapOrphans, peers in a MarkStable
 	DropMax       = 1024 // extents, lists of spans, or delegations that one bounded op drops
-	CutsMax       = 16   // truncations of one file that may wait for Trim
+	CutsMax       = 16   // truncations of one file that may wait for TrimTruncated
 )

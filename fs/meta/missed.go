@@ -20,7 +20,7 @@ func syncedUpTo(p cluster.PeerID, marks map[cluster.PeerID]uint64, members []clu
 }
 
 // miss records w's file for the peers that had not synced when w became stable.
-func (a *apply) miss(w unsyncedPart, marks map[cluster.PeerID]uint64, members []cluster.PeerID) error {
+func (a *opApplier) miss(w unsyncedCommitPart, marks map[cluster.PeerID]uint64, members []cluster.PeerID) error {
 	for _, p := range w.peers {
 		if syncedUpTo(p, marks, members) >= w.index {
 			continue
@@ -33,7 +33,7 @@ func (a *apply) miss(w unsyncedPart, marks map[cluster.PeerID]uint64, members []
 }
 
 // missed reports whether any of ps may lack parts of a file.
-func (a *apply) missed(ino Ino, ps []cluster.PeerID) (bool, error) {
+func (a *opApplier) missed(ino Ino, ps []cluster.PeerID) (bool, error) {
 	for _, p := range ps {
 		if _, found, err := a.tx.Get(missedKey(p, ino)); found || err != nil {
 			return found, err
@@ -43,7 +43,7 @@ func (a *apply) missed(ino Ino, ps []cluster.PeerID) (bool, error) {
 }
 
 // caughtUp returns up to limit keys of recorded files that their peers have synced by now.
-func caughtUp(r reader, marks map[cluster.PeerID]uint64, members []cluster.PeerID, limit int) (
+func caughtUp(r stateReader, marks map[cluster.PeerID]uint64, members []cluster.PeerID, limit int) (
 	keys [][]byte, err error,
 ) {
 	err = r.Scan(prefix('u'), nil, func(k, v []byte) bool {
@@ -57,7 +57,7 @@ func caughtUp(r reader, marks map[cluster.PeerID]uint64, members []cluster.PeerI
 
 // Missed returns, in order, up to limit inodes after the given one that a peer may lack extents of, because commits to
 // them became stable while it was away.
-func (v *Image) Missed(by cluster.PeerID, after Ino, limit int) (list []Ino, err error) {
+func (v *FullView) Missed(by cluster.PeerID, after Ino, limit int) (list []Ino, err error) {
 	err = v.r.Scan(missedBy(by), missedKey(by, after+1), func(k, _ []byte) bool {
 		list = append(list, Ino(number(k, 22)))
 		return len(list) < limit

@@ -18,7 +18,8 @@ func (m *model) overwrite(ino Ino, at Time) {
 	for dir, d := range m.files {
 		for name, child := range d.names {
 			if child == ino {
-				m.enter(Entry{dir, name}, m.next, at, young && !f.rested && !m.sampled(cmp.Or(f.emptied, f.born), at))
+				m.enter(NameInDir{dir, name}, m.next, at,
+					young && !f.rested && !m.sampled(cmp.Or(f.emptied, f.born), at))
 			}
 		}
 	}
@@ -38,17 +39,17 @@ func (f *mfile) succeed(old *mfile, at Time) {
 }
 
 // refill follows the new name e of an inode.
-func (m *model) refill(e Entry, ino Ino, at Time) {
+func (m *model) refill(e NameInDir, ino Ino, at Time) {
 	d, f := m.files[e.Dir], m.files[ino]
-	if f.typ == File && d.lastOld.Entry == e && at-d.lastOld.time < Time(time.Minute) {
+	if f.typ == File && d.lastOld.NameInDir == e && at-d.lastOld.time < Time(time.Minute) {
 		f.replaces = true
 	}
 	var moved *mfile
 	d.vacated = slices.DeleteFunc(d.vacated, func(v removal) bool {
-		if v.Entry == e && at-v.time <= Time(5*time.Second) {
+		if v.NameInDir == e && at-v.time <= Time(5*time.Second) {
 			moved = m.files[v.ino]
 		}
-		return v.Entry == e
+		return v.NameInDir == e
 	})
 	if moved != nil && moved != f && moved.links > 0 && f.typ == File {
 		f.succeed(moved, at)
@@ -61,13 +62,13 @@ func (m *model) markRename(op Rename, ino, target Ino) {
 	if !m.marksSaves || f.typ != File {
 		return
 	}
-	m.refill(Entry{op.NewDir, op.NewName}, ino, op.Time)
+	m.refill(NameInDir{op.NewDir, op.NewName}, ino, op.Time)
 	if t := m.files[target]; t != nil && t.typ == File {
 		f.succeed(t, op.Time)
 		t.replaces = t.replaces || op.Flags == RenameExchange
 	}
 	if d := m.files[op.OldDir]; op.Flags != RenameExchange {
-		d.vacated = append(d.vacated, removal{Entry: Entry{op.OldDir, op.OldName}, ino: ino, time: op.Time})
+		d.vacated = append(d.vacated, removal{NameInDir: NameInDir{op.OldDir, op.OldName}, ino: ino, time: op.Time})
 		d.vacated = d.vacated[max(0, len(d.vacated)-4):]
 	}
 }

@@ -20,14 +20,14 @@ type model struct {
 
 // removal is an entry of the model's trash.
 type removal struct {
-	Entry
+	NameInDir
 	ino  Ino
-	keep Keep
+	keep TrashRetention
 	time Time
 }
 
 type mfile struct {
-	typ    Type
+	typ    InodeType
 	names  map[string]Ino // of a directory
 	data   []byte         // of a file
 	links  int            // number of names
@@ -36,8 +36,8 @@ type mfile struct {
 	xattrs map[string]string
 
 	born    Time
-	rule    *Keep // of a directory, for the trash; nil: that of its parent
-	longest Keep  // of the names that were removed from a directory
+	rule    *TrashRetention // of a directory, for the trash; nil: that of its parent
+	longest TrashRetention  // of the names that were removed from a directory
 
 	emptied          Time
 	replaces, rested bool
@@ -86,7 +86,7 @@ func (m *model) apply(op Op) fault.Kind {
 		}
 		d.names[op.Name] = m.next
 		m.files[m.next] = &mfile{typ: op.Type, names: map[string]Ino{}, links: 1, parent: op.Dir, born: op.Time}
-		m.refill(Entry{op.Dir, op.Name}, m.next, op.Time)
+		m.refill(NameInDir{op.Dir, op.Name}, m.next, op.Time)
 		m.next++
 	case Link:
 		f := m.files[op.Ino]
@@ -105,7 +105,7 @@ func (m *model) apply(op Op) fault.Kind {
 		}
 		d.names[op.Name] = op.Ino
 		f.links++
-		m.refill(Entry{op.Dir, op.Name}, op.Ino, op.Time)
+		m.refill(NameInDir{op.Dir, op.Name}, op.Ino, op.Time)
 	case Unlink:
 		return m.remove(op.Dir, op.Name, false, op.Time)
 	case Rmdir:
@@ -158,7 +158,7 @@ func (m *model) apply(op Op) fault.Kind {
 			return fault.NotExist
 		}
 		delete(f.xattrs, op.Name)
-	case Reap:
+	case ReapOrphans:
 		for _, i := range op.Inos {
 			if f := m.files[i]; f != nil && m.orphan(i) {
 				delete(m.files, i)
@@ -203,29 +203,29 @@ func (m *model) remove(dir Ino, name string, rmdir bool, at Time) fault.Kind {
 		return fault.IsDir
 	}
 	if m.marksSaves && f.typ == File && at-f.born >= Time(time.Minute) {
-		d.lastOld = removal{Entry: Entry{dir, name}, time: at}
+		d.lastOld = removal{NameInDir: NameInDir{dir, name}, time: at}
 	}
-	m.unname(Entry{dir, name}, at, m.endsSave)
+	m.unname(NameInDir{dir, name}, at, m.endsSave)
 	return 0
 }
 
 // unname removes a name, and puts it into the trash if a rule asks for that.
-func (m *model) unname(e Entry, at Time, bySave bool) {
+func (m *model) unname(e NameInDir, at Time, bySave bool) {
 	d := m.files[e.Dir]
 	ino := d.names[e.Name]
 	f := m.files[ino]
 	delete(d.names, e.Name)
 	f.links--
 	exempt := (bySave && f.rested) || (!bySave && f.replaces)
-	exempt = exempt || (f.typ == File && (bySave || d.lastOld.Entry == e) && m.sampled(f.born, at))
+	exempt = exempt || (f.typ == File && (bySave || d.lastOld.NameInDir == e) && m.sampled(f.born, at))
 	m.enter(e, ino, at, at-f.born < Time(time.Minute) && !exempt)
 }
 
 // enter adds an entry to the trash if a rule asks for that.
-func (m *model) enter(e Entry, ino Ino, at Time, brief bool) {
+func (m *model) enter(e NameInDir, ino Ino, at Time, brief bool) {
 	d, f := m.files[e.Dir], m.files[ino]
 	ruling := d
-	keep := Keep(0)
+	keep := TrashRetention(0)
 	for ruling.rule == nil && ruling != m.files[Root] {
 		ruling = m.files[ruling.parent]
 	}
@@ -242,7 +242,7 @@ func (m *model) enter(e Entry, ino Ino, at Time, brief bool) {
 }
 
 // restore gives the inode of the trash's entry i a name, if the directory is in the tree and the name is free.
-func (m *model) restore(i int, to Entry) (done bool) {
+func (m *model) restore(i int, to NameInDir) (done bool) {
 	d, k := m.dir(to.Dir)
 	if k != 0 || d.names[to.Name] != 0 {
 		return false
@@ -315,7 +315,7 @@ func (m *model) rename(op Rename) fault.Kind {
 	}
 	m.markRename(op, i, j)
 	if there {
-		m.unname(Entry{op.NewDir, op.NewName}, op.Time, f.typ == File)
+		m.unname(NameInDir{op.NewDir, op.NewName}, op.Time, f.typ == File)
 	}
 	delete(od.names, op.OldName)
 	nd.names[op.NewName] = i

@@ -12,7 +12,7 @@ import (
 
 // Since level.Safety, a file or directory that gets a name in a safer directory takes that directory's redundancy (see
 // placement.Layout.MovedTo). The op that names it changes only its inode, and lists it in a MoveStage. Ops of the type
-// Relayout do the rest in bounded steps.
+// PropagateLayout do the rest in bounded steps.
 
 // MoveStage is a list of inodes with work left after a move.
 type MoveStage byte
@@ -20,7 +20,7 @@ type MoveStage byte
 const (
 	MovedDirs    MoveStage = iota // their entries have yet to follow
 	MovedFiles                    // their extents have yet to want more replicas
-	MovedStripes                  // files in stripes with too little parity: convert them before their Relayout
+	MovedStripes                  // files in stripes with too little parity: convert them before their PropagateLayout
 )
 
 func movedIn(s MoveStage) []byte         { return append(prefix('r'), byte(s)) }
@@ -29,25 +29,25 @@ func arrivalsOf(dir Ino) []byte          { return be(prefix('n'), uint64(dir)) }
 func arrivalKey(dir, i Ino) []byte       { return be(arrivalsOf(dir), uint64(i)) }
 
 // Moved returns, in order, up to limit inodes of a stage after the given one.
-func (v *Image) Moved(s MoveStage, after Ino, limit int) ([]Ino, error) {
+func (v *FullView) Moved(s MoveStage, after Ino, limit int) ([]Ino, error) {
 	return v.inos(movedIn(s), movedKey(s, after+1), 3, limit)
 }
 
 // Moving reports whether any stage has inodes. The histogram does not know what their data asks for yet.
-func (v *Image) Moving() (bool, error) {
+func (v *FullView) Moving() (bool, error) {
 	list, err := v.inos(prefix('r'), nil, 3, 1)
 	return len(list) > 0, err
 }
 
 // followsMoves reports whether the cluster has reached the level for these rules.
-func (a *apply) followsMoves() (bool, error) {
+func (a *opApplier) followsMoves() (bool, error) {
 	now, err := state.NewView(a.tx).Level()
 	return now >= level.Safety, err
 }
 
 // arrive adapts the layout of n, which has got a name in the directory "to". from is the directory that it has left,
 // or nil. A directory whose layout was set separately keeps it.
-func (a *apply) arrive(n, from, to *node) error {
+func (a *opApplier) arrive(n, from, to *loadedInode) error {
 	own := n.Layout.Redundancy()
 	if (n.Type != File && n.Type != Dir) || (own == to.Layout.Redundancy() && n.Layout.Zones == to.Layout.Zones) {
 		return nil
@@ -78,20 +78,20 @@ func (a *apply) arrive(n, from, to *node) error {
 	return a.tx.Set(arrivalKey(to.Ino, n.Ino), nil)
 }
 
-// afterMove returns the layout that n gets if it, or a directory above it, is moved to a directory with the layout dir.
-// inherits says that n had the layout of its directory.
-func (n *node) afterMove(dir placement.Layout, inherits bool) placement.Layout {
-	if n.Type == Dir && !inherits {
-		return n.Layout
+// afterMove returns the layout that l gets if it, or a directory above it, is moved to a directory with the layout dir.
+// inherits says that l had the layout of its directory.
+func (l *loadedInode) afterMove(dir placement.Layout, inherits bool) placement.Layout {
+	if l.Type == Dir && !inherits {
+		return l.Layout
 	}
-	return n.Layout.MovedTo(dir, inherits && !n.linked())
+	return l.Layout.MovedTo(dir, inherits && !l.linked())
 }
 
-// linked reports whether n is a file with several names.
-func (n *node) linked() bool { return n.Type == File && n.Nlink > 1 }
+// linked reports whether l is a file with several names.
+func (l *loadedInode) linked() bool { return l.Type == File && l.Nlink > 1 }
 
 // adopt gives n the layout that it has after a move. If left is not nil, it may change so many extents at once.
-func (a *apply) adopt(n *node, next placement.Layout, left *int) error {
+func (a *opApplier) adopt(n *loadedInode, next placement.Layout, left *int) error {
 	was := n.Layout
 	if next == was {
 		return nil
@@ -115,8 +115,8 @@ func (a *apply) adopt(n *node, next placement.Layout, left *int) error {
 	return a.tx.Set(movedKey(MovedFiles, n.Ino), wire.AppendInt(nil, 0))
 }
 
-// relayoutFile is a Relayout of a file, or of an inode that is gone, whose node is nil.
-func (a *apply) relayoutFile(ino Ino, n *node) (Result, error) {
+// relayoutFile is a PropagateLayout of a file, or of an inode that is gone, whose node is nil.
+func (a *opApplier) relayoutFile(ino Ino, n *loadedInode) (Result, error) {
 	b, listed, err := a.tx.Get(movedKey(MovedFiles, ino))
 	switch {
 	case err != nil:
@@ -136,7 +136,7 @@ func (a *apply) relayoutFile(ino Ino, n *node) (Result, error) {
 
 // raiseGoals makes the extents of n after off want what its layout asks for, unless they want more. It looks at so
 // many extents as are left, and lists n in the stages that remain.
-func (a *apply) raiseGoals(n *node, off int64, left *int) (more bool, err error) {
+func (a *opApplier) raiseGoals(n *loadedInode, off int64, left *int) (more bool, err error) {
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
 		return false, err
@@ -173,7 +173,7 @@ func (a *apply) raiseGoals(n *node, off int64, left *int) (more bool, err error)
 
 // spared reports whether an entry keeps its layout although its directory has got another one. A file with several
 // names may be in a safer directory, too, and an entry that has arrived or was set since the change was not meant.
-func (a *apply) spared(n, dir *node) (bool, error) {
+func (a *opApplier) spared(n, dir *loadedInode) (bool, error) {
 	if dir.Layout.Failures() >= n.Layout.Failures() {
 		return false, nil
 	}
@@ -185,7 +185,7 @@ func (a *apply) spared(n, dir *node) (bool, error) {
 }
 
 // endRelayout removes the notes of a directory whose entries have followed, or that is gone.
-func (a *apply) endRelayout(dir Ino) (Result, error) {
+func (a *opApplier) endRelayout(dir Ino) (Result, error) {
 	var keys [][]byte
 	err := a.tx.Scan(arrivalsOf(dir), nil, func(k, _ []byte) bool {
 		keys = append(keys, slices.Clone(k))

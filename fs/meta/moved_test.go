@@ -42,7 +42,7 @@ func (d *drive) followMoves() {
 				d.t.Fatal(err)
 			}
 			for _, ino := range list {
-				d.do(Relayout{Dir: ino})
+				d.do(PropagateLayout{Dir: ino})
 				again = true
 			}
 		}
@@ -100,7 +100,7 @@ func TestMovedDirectoryTakesItsEntriesAlong(t *testing.T) {
 	d.wantCopies(1, "set separately", apart...)
 	v := d.view()
 	defer v.Close()
-	err := eachBucket(v.r, func(b bucket) {
+	err := eachBucket(v.r, func(b replicaBucket) {
 		if b.goal.Copies != 3 {
 			t.Errorf("%d extents want %d copies", b.extents, b.goal.Copies)
 		}

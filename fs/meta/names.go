@@ -12,13 +12,13 @@ const (
 	groupX   = 00010
 )
 
-func (a *apply) format(op Format) error {
+func (a *opApplier) format(op FormatDrive) error {
 	if n, err := a.node(Root); err != nil {
 		return err
 	} else if n != nil {
 		return fault.New("format", fault.Exist, "the drive has a root")
 	}
-	n := &node{Inode: Inode{Ino: Root, Type: Dir, Mode: op.Mode & modeBits, UID: op.UID,
+	n := &loadedInode{Inode: Inode{Ino: Root, Type: Dir, Mode: op.Mode & modeBits, UID: op.UID,
 		GID: op.GID, Nlink: 2, Parent: Root, folded: true,
 		Atime: op.Time, Mtime: op.Time, Ctime: op.Time, Btime: op.Time}}
 	if err := a.skipBacklinkWalk(); err != nil {
@@ -28,7 +28,7 @@ func (a *apply) format(op Format) error {
 }
 
 // addInode adds a new inode to the state.
-func (a *apply) addInode(n *node) error {
+func (a *opApplier) addInode(n *loadedInode) error {
 	c, err := a.counters()
 	if err != nil {
 		return err
@@ -40,14 +40,14 @@ func (a *apply) addInode(n *node) error {
 	return nil
 }
 
-func (a *apply) create(op Create) error {
+func (a *opApplier) create(op Create) error {
 	dir, err := a.dir(op.Dir)
 	if err != nil {
 		return err
 	}
 
 	nameless := op.Name == Nameless && op.Type == File
-	var e dent
+	var e storedDentry
 	if !nameless {
 		if e, err = a.vacant(dir, op.Name); err != nil {
 			return err
@@ -132,7 +132,7 @@ func (a *apply) create(op Create) error {
 }
 
 // checkReserved returns fault.Invalid unless ino was reserved and is unused.
-func (a *apply) checkReserved(ino, next Ino) error {
+func (a *opApplier) checkReserved(ino, next Ino) error {
 	if ino <= Root || ino >= next {
 		return fault.New("create", fault.Invalid, "inode %d is not reserved", ino)
 	}
@@ -142,7 +142,7 @@ func (a *apply) checkReserved(ino, next Ino) error {
 	return fault.New("create", fault.Invalid, "inode %d exists already", ino)
 }
 
-func (a *apply) reserve(op Reserve) (Result, error) {
+func (a *opApplier) reserve(op ReserveInos) (Result, error) {
 	if op.Count == 0 || op.Count > ReserveMax {
 		return Result{}, fault.New("reserve", fault.Invalid, "%d inodes", op.Count)
 	}
@@ -155,7 +155,7 @@ func (a *apply) reserve(op Reserve) (Result, error) {
 	return Result{Inode: Inode{Ino: first, Type: File}}, nil
 }
 
-func (a *apply) link(op Link) error {
+func (a *opApplier) link(op Link) error {
 	n, err := a.node(op.Ino)
 	switch {
 	case err != nil:
@@ -212,7 +212,7 @@ func (a *apply) link(op Link) error {
 	return a.enter(dir, e, op.Time)
 }
 
-func (a *apply) unlink(op Unlink) error {
+func (a *opApplier) unlink(op Unlink) error {
 	dir, e, n, err := a.named(op.Dir, op.Name, op.Ino)
 	if err != nil {
 		return err
@@ -225,7 +225,7 @@ func (a *apply) unlink(op Unlink) error {
 	}
 
 	a.subject = n
-	a.event(EventRemove, n, Entry{dir.Ino, e.name}, Entry{})
+	a.event(EventRemove, n, NameInDir{dir.Ino, e.name}, NameInDir{})
 	if err := a.leave(dir, e, op.Time); err != nil {
 		return err
 	}
@@ -241,10 +241,11 @@ func (a *apply) unlink(op Unlink) error {
 	if err != nil {
 		return err
 	}
-	return a.unnameToTrash(n, dir, Trashed{Entry: Entry{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin, Save: save})
+	return a.unnameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin,
+		SaveLink: save})
 }
 
-func (a *apply) rmdir(op Rmdir) error {
+func (a *opApplier) rmdir(op Rmdir) error {
 	dir, e, n, err := a.named(op.Dir, op.Name, op.Ino)
 	if err != nil {
 		return err
@@ -254,16 +255,16 @@ func (a *apply) rmdir(op Rmdir) error {
 	}
 
 	a.subject = n
-	a.event(EventRemove, n, Entry{dir.Ino, e.name}, Entry{})
+	a.event(EventRemove, n, NameInDir{dir.Ino, e.name}, NameInDir{})
 	dir.Nlink--
 	if err := a.leave(dir, e, op.Time); err != nil {
 		return err
 	}
-	return a.unnameToTrash(n, dir, Trashed{Entry: Entry{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin})
+	return a.unnameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin})
 }
 
 // emptyDir returns fault.NotDir or NotEmpty if rmdir and rename must not remove n.
-func (a *apply) emptyDir(n *node) error {
+func (a *opApplier) emptyDir(n *loadedInode) error {
 	if n.Type != Dir {
 		return fault.New("directory", fault.NotDir, "inode %d", n.Ino)
 	}
@@ -274,9 +275,9 @@ func (a *apply) emptyDir(n *node) error {
 }
 
 // vacant returns the entry for a new name, or fault.Exist.
-func (a *apply) vacant(dir *node, name string) (dent, error) {
+func (a *opApplier) vacant(dir *loadedInode, name string) (storedDentry, error) {
 	if err := checkName(name); err != nil {
-		return dent{}, err
+		return storedDentry{}, err
 	}
 	e, ok, err := findDent(a.tx, &dir.Inode, name)
 	if err == nil && ok {
@@ -287,21 +288,21 @@ func (a *apply) vacant(dir *node, name string) (dent, error) {
 
 // named returns a directory, one of its entries, and the entry's inode. If the number "want" is not 0, the inode must
 // have that number. Otherwise the error is fault.NotExist.
-func (a *apply) named(dir Ino, name string, want Ino) (*node, dent, *node, error) {
+func (a *opApplier) named(dir Ino, name string, want Ino) (*loadedInode, storedDentry, *loadedInode, error) {
 	d, err := a.dir(dir)
 	if err != nil {
-		return nil, dent{}, nil, err
+		return nil, storedDentry{}, nil, err
 	}
 
 	if err := checkName(name); err != nil {
-		return nil, dent{}, nil, err
+		return nil, storedDentry{}, nil, err
 	}
 	e, ok, err := findDent(a.tx, &d.Inode, name)
 	if err != nil {
-		return nil, dent{}, nil, err
+		return nil, storedDentry{}, nil, err
 	}
 	if !ok || (want != 0 && e.ino != want) {
-		return nil, dent{}, nil, fault.New("name", fault.NotExist, "%q", name)
+		return nil, storedDentry{}, nil, fault.New("name", fault.NotExist, "%q", name)
 	}
 
 	n, err := a.node(e.ino)
@@ -312,21 +313,21 @@ func (a *apply) named(dir Ino, name string, want Ino) (*node, dent, *node, error
 }
 
 // enter adds an entry to dir.
-func (a *apply) enter(dir *node, e dent, at Time) error {
+func (a *opApplier) enter(dir *loadedInode, e storedDentry, at Time) error {
 	n, err := a.file(e.ino)
 	if err != nil {
 		return err
 	}
-	a.event(EventCreate, n, Entry{}, Entry{dir.Ino, e.name})
+	a.event(EventCreate, n, NameInDir{}, NameInDir{dir.Ino, e.name})
 	dir.Size++
 	return a.setDent(dir, e, e.ino, at)
 }
 
 // setDent writes an entry. The parameter "was" is the previous inode of the name, or the new one if the name is new.
 // The caller has dropped the backlink of the previous inode.
-func (a *apply) setDent(dir *node, e dent, was Ino, at Time) error {
+func (a *opApplier) setDent(dir *loadedInode, e storedDentry, was Ino, at Time) error {
 	a.stamp(dir, at)
-	a.ch.Names = append(a.ch.Names, Name{Dir: dir.Ino, Name: e.name, Child: was})
+	a.ch.Names = append(a.ch.Names, NameChange{Dir: dir.Ino, Name: e.name, Child: was})
 
 	n, err := a.file(e.ino)
 	if err == nil {
@@ -342,10 +343,10 @@ func (a *apply) setDent(dir *node, e dent, was Ino, at Time) error {
 }
 
 // leave removes an entry from dir.
-func (a *apply) leave(dir *node, e dent, at Time) error {
+func (a *opApplier) leave(dir *loadedInode, e storedDentry, at Time) error {
 	dir.Size--
 	a.stamp(dir, at)
-	a.ch.Names = append(a.ch.Names, Name{Dir: dir.Ino, Name: e.name, Child: e.ino})
+	a.ch.Names = append(a.ch.Names, NameChange{Dir: dir.Ino, Name: e.name, Child: e.ino})
 
 	n, err := a.file(e.ino)
 	if err == nil {
@@ -358,7 +359,7 @@ func (a *apply) leave(dir *node, e dent, at Time) error {
 }
 
 // deleteDent deletes the key of an entry, and the empty values before it that are no longer needed.
-func (a *apply) deleteDent(dir *node, e dent) error {
+func (a *opApplier) deleteDent(dir *loadedInode, e storedDentry) error {
 	if e.at&0xff != 0xff {
 		if _, more, err := a.tx.Get(dentKey(dir.Ino, e.at+1)); err != nil {
 			return err
@@ -379,14 +380,14 @@ func (a *apply) deleteDent(dir *node, e dent) error {
 }
 
 // stamp updates a directory's times. mtime strictly increases.
-func (a *apply) stamp(dir *node, at Time) {
+func (a *opApplier) stamp(dir *loadedInode, at Time) {
 	dir.Mtime = Newer(dir.Mtime+1, at)
 	dir.Ctime = a.newer(dir.Ctime+1, at)
 	a.touch(dir)
 }
 
 // unnameToTrash is unname for a name that the trash may keep.
-func (a *apply) unnameToTrash(n, dir *node, e Trashed) error {
+func (a *opApplier) unnameToTrash(n, dir *loadedInode, e TrashEntry) error {
 	if err := a.putInTrash(n, dir, e); err != nil {
 		return err
 	}
@@ -395,7 +396,7 @@ func (a *apply) unnameToTrash(n, dir *node, e Trashed) error {
 
 // unname removes one name from n. Without names, n becomes an orphan unless the trash keeps it; a directory has only
 // one name.
-func (a *apply) unname(n *node, at Time) error {
+func (a *opApplier) unname(n *loadedInode, at Time) error {
 	n.Ctime = at
 	n.Nlink--
 	if n.Type == Dir {
@@ -412,7 +413,7 @@ func (a *apply) unname(n *node, at Time) error {
 }
 
 // orphan records that n has no name.
-func (a *apply) orphan(n *node) error {
+func (a *opApplier) orphan(n *loadedInode) error {
 	a.ch.Orphaned = append(a.ch.Orphaned, n.Ino)
 	if n.InTrash() {
 		a.ch.Trashed = append(a.ch.Trashed, n.Ino)

@@ -141,7 +141,7 @@ func TestNamesThatAreRefused(t *testing.T) {
 	d.refuse(fault.NotDir, Rmdir{Dir: Root, Name: "f"})
 	d.do(Rmdir{Dir: Root, Name: "e"})
 	d.refuse(fault.NotExist, Create{Dir: e, Name: "a", Type: File})
-	d.refuse(fault.Exist, Format{})
+	d.refuse(fault.Exist, FormatDrive{})
 }
 
 func TestNewFilesInheritFromTheirDirectory(t *testing.T) {
@@ -206,7 +206,7 @@ func TestListingSurvivesChange(t *testing.T) {
 				d.do(Create{Dir: dir, Name: name, Type: File})
 			}
 			seen := map[string]int{}
-			var after Cursor
+			var after DirCursor
 			for n := 0; ; n++ {
 				v := d.view()
 				list, err := v.List(dir, after, 7)
@@ -295,7 +295,7 @@ func TestLinksAreCounted(t *testing.T) {
 		t.Fatal(o, err)
 	}
 	v.Close()
-	d.do(Reap{Inos: []Ino{f, Root, 99}})
+	d.do(ReapOrphans{Inos: []Ino{f, Root, 99}})
 	if c := d.last(); !slices.Equal(c.Gone, []Ino{f}) {
 		t.Fatalf("%+v", c)
 	}
@@ -311,10 +311,10 @@ func TestNamelessFiles(t *testing.T) {
 	if f.Nlink != 0 || f.DelegatedTo == 0 || d.stat(Root).Size != 0 || !slices.Equal(d.last().Orphaned, []Ino{f.Ino}) {
 		t.Fatalf("%+v", f)
 	}
-	d.do(Reap{Inos: []Ino{f.Ino}})
+	d.do(ReapOrphans{Inos: []Ino{f.Ino}})
 	d.do(Link{Ino: f.Ino, Dir: Root, Name: "f", Time: 6})
 	d.do(EndDelegation{Session: f.DelegatedTo, Inos: []Ino{f.Ino}})
-	d.do(Reap{Inos: []Ino{f.Ino}})
+	d.do(ReapOrphans{Inos: []Ino{f.Ino}})
 	if n, err := d.walk("f"); err != nil || n.Ino != f.Ino || n.Nlink != 1 {
 		t.Fatalf("%+v, %v", n, err)
 	}
@@ -327,7 +327,7 @@ func TestNamelessFiles(t *testing.T) {
 	d.refuse(fault.NotExist, Link{Ino: f.Ino, Dir: Root, Name: "again"})
 	g := d.do(Create{Dir: Root, Name: Nameless, Type: File, Delegate: true}).Inode
 	d.do(EndDelegation{Session: g.DelegatedTo, Inos: []Ino{g.Ino}})
-	d.do(Reap{Inos: []Ino{f.Ino, g.Ino}})
+	d.do(ReapOrphans{Inos: []Ino{f.Ino, g.Ino}})
 	if c := d.last(); !slices.Equal(c.Gone, []Ino{f.Ino, g.Ino}) {
 		t.Fatalf("%+v", c)
 	}

@@ -11,84 +11,84 @@ import (
 
 // Op is one change. Its effect depends only on its fields and on the state. ops_programs.go and ops_upkeep.go describe
 // each type of op once, and everything else asks that description.
-type Op interface{ kind() *kind }
+type Op interface{ kind() *opKind }
 
-// spec describes the ops of type T. TestOpsAreComplete fails if a required field is missing.
-type spec[T Op] struct {
-	Traits
+// opSpec describes the ops of type T. TestOpsAreComplete fails if a required field is missing.
+type opSpec[T Op] struct {
+	OpTraits
 	number byte   // in logs, and so never changed or used again
 	name   string // in messages for people
 
 	level   uint32         // the format level that added it
 	levelOf func(T) uint32 // optional: the level that its fields need
 
-	sender    sender
-	userMay   func(*apply, T) (bool, error)       // optional: limits the sender users, see rights.go
+	sender    senderRole
+	userMay   func(*opApplier, T) (bool, error)   // optional: limits the sender users, see rights.go
 	readerMay func(T, state.ProposalContext) bool // optional: exceptions for every mount and disk, whatever its role
 
-	touches func(T) Touched // required unless the effect is Bookkeeping
+	touches func(T) TouchedInodes // required unless the effect is Bookkeeping
 	fields  func(*wire.FieldCodec, *T)
-	apply   func(*apply, T) (Result, error)
+	apply   func(*opApplier, T) (Result, error)
 }
 
-// Traits are the properties that all ops of a type share. No zero value is valid.
-type Traits struct {
-	Effect Effect
-	Room   Room
-	Route  Route
+// OpTraits are the properties that all ops of a type share. No zero value is valid.
+type OpTraits struct {
+	Effect OpEffect
+	Room   RoomNeed
+	Route  OpRoute
 }
 
-// Effect says what programs see of an op.
-type Effect uint8
+// OpEffect says what programs see of an op.
+type OpEffect uint8
 
 const (
-	Bookkeeping Effect = iota + 1 // nothing: it moves data, or concerns locks, delegations and space
-	AccessTime                    // only atimes
-	Naming                        // a new name, or one that moved
-	Removal                       // a name is gone
-	Xattrs                        // extended attributes
-	Contents                      // a file's bytes or attributes
+	Bookkeeping OpEffect = iota + 1 // nothing: it moves data, or concerns locks, delegations and space
+	AccessTime                      // only atimes
+	Naming                          // a new name, or one that moved
+	Removal                         // a name is gone
+	Xattrs                          // extended attributes
+	Contents                        // a file's bytes or attributes
 )
 
 // OfNames reports whether the op changes directories.
-func (e Effect) OfNames() bool { return e == Naming || e == Removal }
+func (e OpEffect) OfNames() bool { return e == Naming || e == Removal }
 
-// Room says whether an op is accepted while the disks of log and state are nearly full.
-type Room uint8
+// RoomNeed says whether an op is accepted while the disks of log and state are nearly full.
+type RoomNeed uint8
 
 const (
-	NeedsRoom  Room = iota + 1 // it takes space for good
-	FitsAlways                 // it takes little, or frees some, or the block stores refuse its data earlier
+	NeedsRoom  RoomNeed = iota + 1 // it takes space for good
+	FitsAlways                     // it takes little, or frees some, or the block stores refuse its data earlier
 )
 
-// Route says how an op reaches the log.
-type Route uint8
+// OpRoute says how an op reaches the log.
+type OpRoute uint8
 
 const (
-	Proposed Route = iota + 1 // by itself, while its caller waits
-	Batched                   // also in a Batch: a mount with the delegations may carry it out, and send it later
+	Proposed OpRoute = iota + 1 // by itself, while its caller waits
+	Batched                     // also in a Batch: a mount with the delegations may carry it out, and send it later
 )
 
-// sender is the lowest role that may propose an op.
-type sender uint8
+// senderRole is the lowest role that may propose an op.
+type senderRole uint8
 
 const (
-	admins sender = iota + 1
+	admins senderRole = iota + 1
 	users
 )
 
-// Entry is a name in a directory.
-type Entry struct {
+// NameInDir is a name in a directory.
+type NameInDir struct {
 	Dir  Ino
 	Name string
 }
 
-// Touched lists the inodes that an op uses, for delegations.
-type Touched struct {
-	New    Entry   // the name that it creates; Dir is 0 if there is none
-	Inos   []Ino   // further inodes that it names by number
-	Old    []Entry // the names that it removes or moves, and then the one that it replaces
-	Ending []Ino   // inodes whose delegation it ends
+// TouchedInodes lists the inodes that an op uses, for delegations.
+type TouchedInodes struct {
+	New    NameInDir   // the name that it creates; Dir is 0 if there is none
+	Inos   []Ino       // further inodes that it names by number
+	Old    []NameInDir // the names that it removes or moves, and then the one that it replaces
+	Ending []Ino       // inodes whose delegation it ends
 
 	// A late op must not undo what other mounts have done to this inode since, see fence.
 	Overwrites Ino
@@ -96,33 +96,33 @@ type Touched struct {
 	At         Time // when that was requested
 }
 
-// kind is a spec without its type.
-type kind struct {
-	Traits
+// opKind is a spec without its type.
+type opKind struct {
+	OpTraits
 	number byte
 	name   string
-	sender sender
+	sender senderRole
 	spec   any
 
 	level     func(Op) uint32
-	userMay   func(*apply, Op) (bool, error)
+	userMay   func(*opApplier, Op) (bool, error)
 	readerMay func(Op, state.ProposalContext) bool
-	touches   func(Op) Touched
+	touches   func(Op) TouchedInodes
 	append    func([]byte, Op) []byte
 	read      func(*wire.Reader) Op
-	apply     func(*apply, Op) (Result, error)
+	apply     func(*opApplier, Op) (Result, error)
 }
 
 // kinds has the ops by their numbers.
-var kinds [256]*kind
+var kinds [256]*opKind
 
 // describe registers a type of op.
-func describe[T Op](s spec[T]) *kind {
+func describe[T Op](s opSpec[T]) *opKind {
 	if other := kinds[s.number]; other != nil {
 		panic(fmt.Sprintf("meta: the ops %+q and %+q both have the number %d", other.name, s.name, s.number))
 	}
 
-	k := &kind{Traits: s.Traits, number: s.number, name: s.name, sender: s.sender, spec: s}
+	k := &opKind{OpTraits: s.OpTraits, number: s.number, name: s.name, sender: s.sender, spec: s}
 	k.level = func(op Op) uint32 {
 		if s.levelOf == nil {
 			return s.level
@@ -130,14 +130,14 @@ func describe[T Op](s spec[T]) *kind {
 		return max(s.level, s.levelOf(op.(T)))
 	}
 
-	k.userMay = func(a *apply, op Op) (bool, error) {
+	k.userMay = func(a *opApplier, op Op) (bool, error) {
 		if s.sender != users || s.userMay == nil {
 			return s.sender == users, nil
 		}
 		return s.userMay(a, op.(T))
 	}
 	k.readerMay = func(op Op, c state.ProposalContext) bool { return s.readerMay != nil && s.readerMay(op.(T), c) }
-	k.touches = func(op Op) (t Touched) {
+	k.touches = func(op Op) (t TouchedInodes) {
 		if s.touches != nil {
 			t = s.touches(op.(T))
 		}
@@ -153,21 +153,21 @@ func describe[T Op](s spec[T]) *kind {
 		s.fields(d.Fields(), &o)
 		return o
 	}
-	k.apply = func(a *apply, op Op) (Result, error) { return s.apply(a, op.(T)) }
+	k.apply = func(a *opApplier, op Op) (Result, error) { return s.apply(a, op.(T)) }
 	kinds[s.number] = k
 	return k
 }
 
 // plain adapts the function of an op that has no result of its own.
-func plain[T Op](fn func(*apply, T) error) func(*apply, T) (Result, error) {
-	return func(a *apply, op T) (Result, error) { return Result{}, fn(a, op) }
+func plain[T Op](fn func(*opApplier, T) error) func(*opApplier, T) (Result, error) {
+	return func(a *opApplier, op T) (Result, error) { return Result{}, fn(a, op) }
 }
 
 // TraitsOf returns the traits of op's type.
-func TraitsOf(op Op) Traits { return op.kind().Traits }
+func TraitsOf(op Op) OpTraits { return op.kind().OpTraits }
 
 // Touches returns the inodes that op uses.
-func Touches(op Op) Touched { return op.kind().touches(op) }
+func Touches(op Op) TouchedInodes { return op.kind().touches(op) }
 
 // Describe returns op for people, such as "rename a to b".
 func Describe(op Op) string {

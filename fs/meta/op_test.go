@@ -41,32 +41,32 @@ func every() []Op {
 		Rmdir{Dir: 1, Name: "n", Time: 2},
 		Rename{OldDir: 1, OldName: "a", NewDir: 2, NewName: "b", Flags: 2, Time: 3},
 		set,
-		Commit{Ino: 1, Edges: []Edge{{Off: 512, Span: es[0].Span}, {Off: 9}}, TruncGen: 2,
+		Commit{Ino: 1, Edges: []PartialBlock{{Off: 512, Span: es[0].Span}, {Off: 9}}, TruncGen: 2,
 			Extents: es, End: 3, Append: true, AppendAt: 4, Attrs: set,
 			Mtime: 5, EndDelegation: true, Synced: true, Time: 6},
 		Commit{},
-		Stored{Peer: q, Extents: []blockstore.ID{{6}, {7}}},
+		ConfirmStored{Peer: q, Extents: []blockstore.ID{{6}, {7}}},
 		EndDelegation{Session: 5, Inos: []Ino{1, 2, 3}},
-		Reap{Inos: []Ino{7}},
-		Trim{Ino: 9},
-		Stable{Marks: []Mark{{p, 4}, {q, 5}}, Absent: []cluster.PeerID{q}},
-		Replace{Ino: 4, Old: es, New: es[:1]},
-		Confirm{Peer: q, Index: 6},
-		Format{Mode: 0o755, UID: 1, GID: 2, Time: 3},
-		Punch{Ino: 4, Off: 512, N: 1024, Mtime: 5, Time: 6},
+		ReapOrphans{Inos: []Ino{7}},
+		TrimTruncated{Ino: 9},
+		MarkStable{Marks: []SyncMark{{p, 4}, {q, 5}}, Absent: []cluster.PeerID{q}},
+		ReplaceExtents{Ino: 4, Old: es, New: es[:1]},
+		ConfirmFreed{Peer: q, Index: 6},
+		FormatDrive{Mode: 0o755, UID: 1, GID: 2, Time: 3},
+		PunchHole{Ino: 4, Off: 512, N: 1024, Mtime: 5, Time: 6},
 		SetXattr{Ino: 4, Name: "user.n", Value: []byte("v"), Flags: XattrCreate, KillSetgid: true, Time: 5},
 		RemoveXattr{Ino: 4, Name: "user.n", Time: 5},
 		Lock{Ino: 5, Lock: lock.Lock{Owner: lock.Owner{ID: 1 << 63}, PID: 7, Write: true, From: 1, End: lock.EndOfAll},
 			Wait: true, ID: 9},
 		Unlock{Ino: 5, Owner: 1 << 63, Whole: true, From: 1, End: lock.EndOfAll, Cancel: 3},
 		EndLocks{Session: 1 << 62},
-		Clone{Src: 4, Dst: 5, SrcOff: 512, DstOff: 1024, N: 99, Mtime: 6, Time: 7},
+		CloneRange{Src: 4, Dst: 5, SrcOff: 512, DstOff: 1024, N: 99, Mtime: 6, Time: 7},
 		MakeStripe{Stripe: Stripe{ID: blockstore.ID{9}, Data: 2, Parity: 1, Blocks: 8,
 			Peers: []cluster.PeerID{p, q, {4}}},
-			Pieces: []Packed{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
-		PackSmall{Span: blockstore.Span{Extent: blockstore.ID{8}, Count: 9},
+			Pieces: []PackedPiece{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
+		PackSmallFiles{Span: blockstore.Span{Extent: blockstore.ID{8}, Count: 9},
 			Location: placement.Location{Data: 1, Peers: []cluster.PeerID{p, q}, Key: 2, Blocks: 9},
-			Pieces:   []Packed{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
+			Pieces:   []PackedPiece{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
 		MoveShard{Shard: blockstore.ID{9, 15: 2}, From: p, To: q},
 	}
 }
@@ -94,8 +94,8 @@ func TestOpsEncodeEveryField(t *testing.T) {
 		if _, is := op.(Batch); is {
 			op = Batch{Peer: cluster.PeerID{1}}
 		}
-		if _, is := op.(Tried); is {
-			op = Tried{Op: Unlink{}}
+		if _, is := op.(ConditionalOp); is {
+			op = ConditionalOp{Op: Unlink{}}
 		}
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(op)) {
 			changed := reflect.New(reflect.TypeOf(op)).Elem()
@@ -185,11 +185,11 @@ func TestLaterOpsAreUnknown(t *testing.T) {
 	later := bytes.Clone(batch)
 	later[bytes.IndexByte(later, linkOp.number)] = 99
 	for want, bodies := range map[bool][][]byte{
-		true:  {nil, {trimOp.number}, Encode(Trim{Ino: 4})[1:], batch},
-		false: {{99}, append(Encode(Trim{Ino: 4})[1:], 1), later},
+		true:  {nil, {trimOp.number}, Encode(TrimTruncated{Ino: 4})[1:], batch},
+		false: {{99}, append(Encode(TrimTruncated{Ino: 4})[1:], 1), later},
 	} {
 		for _, b := range bodies {
-			if (Part{}).Knows(b) != want {
+			if (StatePart{}).Knows(b) != want {
 				t.Errorf("%x: known is not %v", b, want)
 			}
 		}
@@ -197,8 +197,8 @@ func TestLaterOpsAreUnknown(t *testing.T) {
 }
 
 func TestTriedOpsDoNotNest(t *testing.T) {
-	for _, inner := range []Op{Tried{Op: Unlink{}}, Batch{}} {
-		if _, err := Decode(Encode(Tried{Op: inner})); !errors.Is(err, fault.Invalid) {
+	for _, inner := range []Op{ConditionalOp{Op: Unlink{}}, Batch{}} {
+		if _, err := Decode(Encode(ConditionalOp{Op: inner})); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%T: %v", inner, err)
 		}
 	}
@@ -210,8 +210,8 @@ func TestLateFieldsReadBack(t *testing.T) {
 		Create{Dir: 1, Name: "n", Type: File, Ino: 7},
 		Create{Dir: 1, Name: "n", Type: File, Umask: 0o22},
 		Create{Dir: 1, Name: "n", Type: File, Ino: 7, Umask: 0o77},
-		Unlink{Dir: 1, Name: "n", Origin: Origin{7, OwnFile}},
-		Rmdir{Dir: 1, Name: "n", Origin: Origin{7, Deliberate}},
+		Unlink{Dir: 1, Name: "n", Origin: RemovalOrigin{7, OwnFile}},
+		Rmdir{Dir: 1, Name: "n", Origin: RemovalOrigin{7, Deliberate}},
 		loggedCommit(),
 		Commit{Ino: 1, Extents: []extent.Extent{extent.InInode(7, "tiny")}, End: 4, Time: 5},
 		Commit{Ino: 1, Extents: []extent.Extent{extent.InInode(7, strings.Repeat("x", extent.InlineMax))},
@@ -230,9 +230,9 @@ func TestInodesReadBack(t *testing.T) {
 		Layout: placement.Layout{Copies: 2}, cuts: 3,
 		Xattrs: 20, Special: HasCapability, xbytes: 21, Flags: Archive, folded: true, doomed: 22, rough: true,
 		inline: "y", salt: 23, older: 24, Tree: 28, trash: trashMarks{31, 32, 33}, back: backlink{25, 1<<61 | 26},
-		replay: replayMarks{34, 35, 36, true, 4}, lineage: lineage{37, identity{38, 39, true}, "z", true},
+		replay: replayMarks{34, 35, 36, true, 4}, lineage: fileLineage{37, fileIdentity{38, 39, true}, "z", true},
 		Loss: EndLoss{40, 41}, Shared: 42, saves: saveMarks{43, 44, 45, true, true, 46, 47},
-		Aside: Aside{48, Entry{49, "f"}, 50, 52}, DataTime: 51}
+		Aside: MovedAsideMarks{48, NameInDir{49, "f"}, 50, 52}, DataTime: 51}
 	v := reflect.ValueOf(n)
 	for i := range v.NumField() {
 		if v.Field(i).IsZero() && v.Type().Field(i).Name != "shown" { // only views set that one

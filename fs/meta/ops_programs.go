@@ -23,12 +23,12 @@ func entryFields(f *wire.FieldCodec, dir *Ino, name *string) {
 	wire.String(f, name, nameLimit)
 }
 
-func (Create) kind() *kind { return createOp }
+func (Create) kind() *opKind { return createOp }
 
-var createOp = describe(spec[Create]{
-	number: 1, name: "create", level: level.First, Traits: Traits{Naming, NeedsRoom, Batched},
-	sender: users, userMay: (*apply).mayCreate,
-	touches: func(o Create) Touched { return Touched{New: Entry{o.Dir, o.Name}} },
+var createOp = describe(opSpec[Create]{
+	number: 1, name: "create", level: level.First, OpTraits: OpTraits{Naming, NeedsRoom, Batched},
+	sender: users, userMay: (*opApplier).mayCreate,
+	touches: func(o Create) TouchedInodes { return TouchedInodes{New: NameInDir{o.Dir, o.Name}} },
 	fields: func(f *wire.FieldCodec, o *Create) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Byte(f, &o.Type)
@@ -43,30 +43,34 @@ var createOp = describe(spec[Create]{
 			truncated(f, &o.Umask)
 		}
 	},
-	apply: plain((*apply).create),
+	apply: plain((*opApplier).create),
 })
 
-func (Link) kind() *kind { return linkOp }
+func (Link) kind() *opKind { return linkOp }
 
-var linkOp = describe(spec[Link]{
-	number: 2, name: "link", level: level.First, Traits: Traits{Naming, NeedsRoom, Batched},
-	sender: users, userMay: func(a *apply, o Link) (bool, error) { return a.open(o.Dir, acl.MayWrite|acl.MaySearch) },
-	touches: func(o Link) Touched { return Touched{New: Entry{o.Dir, o.Name}, Inos: []Ino{o.Ino}} },
+var linkOp = describe(opSpec[Link]{
+	number: 2, name: "link", level: level.First, OpTraits: OpTraits{Naming, NeedsRoom, Batched},
+	sender: users, userMay: func(a *opApplier, o Link) (bool, error) {
+		return a.open(o.Dir, acl.MayWrite|acl.MaySearch)
+	},
+	touches: func(o Link) TouchedInodes { return TouchedInodes{New: NameInDir{o.Dir, o.Name}, Inos: []Ino{o.Ino}} },
 	fields: func(f *wire.FieldCodec, o *Link) {
 		wire.Uints(f, &o.Ino)
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain((*apply).link),
+	apply: plain((*opApplier).link),
 })
 
-func (Unlink) kind() *kind { return unlinkOp }
+func (Unlink) kind() *opKind { return unlinkOp }
 
-var unlinkOp = describe(spec[Unlink]{
-	number: 3, name: "unlink", Traits: Traits{Removal, FitsAlways, Batched},
+var unlinkOp = describe(opSpec[Unlink]{
+	number: 3, name: "unlink", OpTraits: OpTraits{Removal, FitsAlways, Batched},
 	level: level.First, levelOf: levelOfUnlink,
-	sender: users, userMay: func(a *apply, o Unlink) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
-	touches: func(o Unlink) Touched { return Touched{Old: []Entry{{o.Dir, o.Name}}, Overwrites: o.Ino} },
+	sender: users, userMay: func(a *opApplier, o Unlink) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
+	touches: func(o Unlink) TouchedInodes {
+		return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}, Overwrites: o.Ino}
+	},
 	fields: func(f *wire.FieldCodec, o *Unlink) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
@@ -84,16 +88,16 @@ var unlinkOp = describe(spec[Unlink]{
 			wire.Bools(f, &o.NotLast)
 		}
 	},
-	apply: plain((*apply).unlink),
+	apply: plain((*opApplier).unlink),
 })
 
-func (Rmdir) kind() *kind { return rmdirOp }
+func (Rmdir) kind() *opKind { return rmdirOp }
 
-var rmdirOp = describe(spec[Rmdir]{
-	number: 4, name: "rmdir", Traits: Traits{Removal, FitsAlways, Batched},
+var rmdirOp = describe(opSpec[Rmdir]{
+	number: 4, name: "rmdir", OpTraits: OpTraits{Removal, FitsAlways, Batched},
 	level: level.First, levelOf: func(o Rmdir) uint32 { return o.Origin.level() },
-	sender: users, userMay: func(a *apply, o Rmdir) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
-	touches: func(o Rmdir) Touched { return Touched{Old: []Entry{{o.Dir, o.Name}}} },
+	sender: users, userMay: func(a *opApplier, o Rmdir) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
+	touches: func(o Rmdir) TouchedInodes { return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}} },
 	fields: func(f *wire.FieldCodec, o *Rmdir) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
@@ -104,17 +108,17 @@ var rmdirOp = describe(spec[Rmdir]{
 			o.Origin.fields(f)
 		}
 	},
-	apply: plain((*apply).rmdir),
+	apply: plain((*opApplier).rmdir),
 })
 
-func (Rename) kind() *kind { return renameOp }
+func (Rename) kind() *opKind { return renameOp }
 
-var renameOp = describe(spec[Rename]{
-	number: 5, name: "rename", Traits: Traits{Naming, FitsAlways, Batched},
+var renameOp = describe(opSpec[Rename]{
+	number: 5, name: "rename", OpTraits: OpTraits{Naming, FitsAlways, Batched},
 	level: level.First, levelOf: levelOfRename,
-	sender: users, userMay: (*apply).mayRename,
-	touches: func(o Rename) Touched {
-		t := Touched{Old: []Entry{{o.OldDir, o.OldName}, {o.NewDir, o.NewName}}}
+	sender: users, userMay: (*opApplier).mayRename,
+	touches: func(o Rename) TouchedInodes {
+		t := TouchedInodes{Old: []NameInDir{{o.OldDir, o.OldName}, {o.NewDir, o.NewName}}}
 		if o.Flags&RenameExchange == 0 {
 			t.Overwrites = o.Over
 		}
@@ -136,27 +140,27 @@ var renameOp = describe(spec[Rename]{
 			wire.Uint32s(f, &o.UID, &o.GID)
 		}
 	},
-	apply: plain((*apply).rename),
+	apply: plain((*opApplier).rename),
 })
 
 // setsAttrs returns what an op touches that sets attributes of one inode.
-func setsAttrs(ino Ino, only bool, at Time) Touched {
-	t := Touched{Inos: []Ino{ino}, Overwrites: ino, AttrsOnly: only}
+func setsAttrs(ino Ino, only bool, at Time) TouchedInodes {
+	t := TouchedInodes{Inos: []Ino{ino}, Overwrites: ino, AttrsOnly: only}
 	if only {
 		t.At = at
 	}
 	return t
 }
 
-func (SetAttr) kind() *kind { return setAttrOp }
+func (SetAttr) kind() *opKind { return setAttrOp }
 
-var setAttrOp = describe(spec[SetAttr]{
-	number: 6, name: "set attributes", Traits: Traits{Contents, FitsAlways, Batched},
+var setAttrOp = describe(opSpec[SetAttr]{
+	number: 6, name: "set attributes", OpTraits: OpTraits{Contents, FitsAlways, Batched},
 	level: level.First, levelOf: levelOfAttrs,
-	sender: users, userMay: func(a *apply, o SetAttr) (bool, error) { return a.maySet(o.Ino, o) },
-	touches: func(o SetAttr) Touched { return setsAttrs(o.Ino, o.Mask&SetSize == 0, o.Time) },
+	sender: users, userMay: func(a *opApplier, o SetAttr) (bool, error) { return a.maySet(o.Ino, o) },
+	touches: func(o SetAttr) TouchedInodes { return setsAttrs(o.Ino, o.Mask&SetSize == 0, o.Time) },
 	fields:  setAttrFields,
-	apply:   plain((*apply).setAttr),
+	apply:   plain((*opApplier).setAttr),
 })
 
 func setAttrFields(f *wire.FieldCodec, o *SetAttr) {
@@ -187,13 +191,13 @@ func levelOfAttrs(o SetAttr) uint32 {
 	return level.First
 }
 
-func (Commit) kind() *kind { return commitOp }
+func (Commit) kind() *opKind { return commitOp }
 
-var commitOp = describe(spec[Commit]{
-	number: 7, name: "write", Traits: Traits{Contents, FitsAlways, Batched},
+var commitOp = describe(opSpec[Commit]{
+	number: 7, name: "write", OpTraits: OpTraits{Contents, FitsAlways, Batched},
 	level: level.First, levelOf: levelOfCommit,
-	sender: users, userMay: (*apply).mayCommit,
-	touches: func(o Commit) Touched {
+	sender: users, userMay: (*opApplier).mayCommit,
+	touches: func(o Commit) TouchedInodes {
 		t := setsAttrs(o.Ino, o.Attrs.Mask != 0 && len(o.Extents) == 0 && o.End == 0, o.Attrs.Time)
 		if o.EndDelegation {
 			t.Ending = t.Inos
@@ -201,7 +205,7 @@ var commitOp = describe(spec[Commit]{
 		return t
 	},
 	fields: commitFields,
-	apply:  plain((*apply).commit),
+	apply:  plain((*opApplier).commit),
 })
 
 func levelOfCommit(o Commit) uint32 {
@@ -223,7 +227,7 @@ func levelOfCommit(o Commit) uint32 {
 func commitFields(f *wire.FieldCodec, o *Commit) {
 	wire.Uints(f, &o.Ino)
 	wire.Uints(f, &o.TruncGen)
-	wire.List(f, &o.Edges, 2*CommitExtents, func(e *Edge) {
+	wire.List(f, &o.Edges, 2*CommitExtents, func(e *PartialBlock) {
 		wire.Ints(f, &e.Off)
 		wire.Field(f, &e.Span, appendSpan, readSpan)
 	})
@@ -273,10 +277,10 @@ func levelOfExtents(list []extent.Extent) uint32 {
 	return lowest
 }
 
-func (Lock) kind() *kind { return lockOp }
+func (Lock) kind() *opKind { return lockOp }
 
-var lockOp = describe(spec[Lock]{
-	number: 17, name: "lock", level: level.First, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
+var lockOp = describe(opSpec[Lock]{
+	number: 17, name: "lock", level: level.First, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender: users, readerMay: func(o Lock, _ state.ProposalContext) bool { return !o.Lock.Write },
 	fields: func(f *wire.FieldCodec, o *Lock) {
 		wire.Uints(f, &o.Ino)
@@ -284,13 +288,13 @@ var lockOp = describe(spec[Lock]{
 		wire.Bools(f, &o.Wait)
 		wire.Uints(f, &o.ID)
 	},
-	apply: (*apply).lock,
+	apply: (*opApplier).lock,
 })
 
-func (Unlock) kind() *kind { return unlockOp }
+func (Unlock) kind() *opKind { return unlockOp }
 
-var unlockOp = describe(spec[Unlock]{
-	number: 18, name: "unlock", level: level.First, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
+var unlockOp = describe(opSpec[Unlock]{
+	number: 18, name: "unlock", level: level.First, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender: users, readerMay: func(Unlock, state.ProposalContext) bool { return true },
 	fields: func(f *wire.FieldCodec, o *Unlock) {
 		wire.Uints(f, &o.Ino)
@@ -298,15 +302,15 @@ var unlockOp = describe(spec[Unlock]{
 		wire.Bools(f, &o.Whole)
 		wire.Uints(f, &o.From, &o.End, &o.Cancel)
 	},
-	apply: (*apply).unlock,
+	apply: (*opApplier).unlock,
 })
 
-func (SetXattr) kind() *kind { return setXattrOp }
+func (SetXattr) kind() *opKind { return setXattrOp }
 
-var setXattrOp = describe(spec[SetXattr]{
-	number: 20, name: "set an extended attribute", level: level.First, Traits: Traits{Xattrs, NeedsRoom, Batched},
-	sender: users, userMay: func(a *apply, o SetXattr) (bool, error) { return a.mayName(o.Ino, o.Name) },
-	touches: func(o SetXattr) Touched { return setsAttrs(o.Ino, true, o.Time) },
+var setXattrOp = describe(opSpec[SetXattr]{
+	number: 20, name: "set an extended attribute", level: level.First, OpTraits: OpTraits{Xattrs, NeedsRoom, Batched},
+	sender: users, userMay: func(a *opApplier, o SetXattr) (bool, error) { return a.mayName(o.Ino, o.Name) },
+	touches: func(o SetXattr) TouchedInodes { return setsAttrs(o.Ino, true, o.Time) },
 	fields: func(f *wire.FieldCodec, o *SetXattr) {
 		entryFields(f, &o.Ino, &o.Name)
 		wire.Bytes(f, &o.Value, 2*XattrValueMax)
@@ -314,57 +318,58 @@ var setXattrOp = describe(spec[SetXattr]{
 		wire.Bools(f, &o.KillSetgid)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain((*apply).setXattr),
+	apply: plain((*opApplier).setXattr),
 })
 
-func (RemoveXattr) kind() *kind { return removeXattrOp }
+func (RemoveXattr) kind() *opKind { return removeXattrOp }
 
-var removeXattrOp = describe(spec[RemoveXattr]{
-	number: 21, name: "remove an extended attribute", level: level.First, Traits: Traits{Xattrs, FitsAlways, Batched},
-	sender: users, userMay: (*apply).mayRemoveXattr,
-	touches: func(o RemoveXattr) Touched { return setsAttrs(o.Ino, true, o.Time) },
+var removeXattrOp = describe(opSpec[RemoveXattr]{
+	number: 21, name: "remove an extended attribute", level: level.First,
+	OpTraits: OpTraits{Xattrs, FitsAlways, Batched},
+	sender:   users, userMay: (*opApplier).mayRemoveXattr,
+	touches: func(o RemoveXattr) TouchedInodes { return setsAttrs(o.Ino, true, o.Time) },
 	fields: func(f *wire.FieldCodec, o *RemoveXattr) {
 		entryFields(f, &o.Ino, &o.Name)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain((*apply).removeXattr),
+	apply: plain((*opApplier).removeXattr),
 })
 
-func (Punch) kind() *kind { return punchOp }
+func (PunchHole) kind() *opKind { return punchOp }
 
-var punchOp = describe(spec[Punch]{
-	number: 22, name: "punch a hole", level: level.First, Traits: Traits{Contents, FitsAlways, Proposed},
-	sender: users, userMay: func(a *apply, o Punch) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
-	touches: func(o Punch) Touched { return Touched{Inos: []Ino{o.Ino}} },
-	fields: func(f *wire.FieldCodec, o *Punch) {
+var punchOp = describe(opSpec[PunchHole]{
+	number: 22, name: "punch a hole", level: level.First, OpTraits: OpTraits{Contents, FitsAlways, Proposed},
+	sender: users, userMay: func(a *opApplier, o PunchHole) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
+	touches: func(o PunchHole) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	fields: func(f *wire.FieldCodec, o *PunchHole) {
 		wire.Uints(f, &o.Ino)
 		wire.Ints(f, &o.Off, &o.N)
 		wire.Ints(f, &o.Mtime, &o.Time)
 	},
-	apply: (*apply).punch,
+	apply: (*opApplier).punch,
 })
 
-func (Clone) kind() *kind { return cloneOp }
+func (CloneRange) kind() *opKind { return cloneOp }
 
-var cloneOp = describe(spec[Clone]{
-	number: 23, name: "clone", level: level.First, Traits: Traits{Contents, NeedsRoom, Proposed},
-	sender: users, userMay: func(a *apply, o Clone) (bool, error) { return a.open(o.Dst, acl.MayWrite) },
-	touches: func(o Clone) Touched { return Touched{Inos: []Ino{o.Src, o.Dst}} },
-	fields: func(f *wire.FieldCodec, o *Clone) {
+var cloneOp = describe(opSpec[CloneRange]{
+	number: 23, name: "clone", level: level.First, OpTraits: OpTraits{Contents, NeedsRoom, Proposed},
+	sender: users, userMay: func(a *opApplier, o CloneRange) (bool, error) { return a.open(o.Dst, acl.MayWrite) },
+	touches: func(o CloneRange) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Src, o.Dst}} },
+	fields: func(f *wire.FieldCodec, o *CloneRange) {
 		wire.Uints(f, &o.Src, &o.Dst)
 		wire.Ints(f, &o.SrcOff, &o.DstOff, &o.N)
 		wire.Ints(f, &o.Mtime, &o.Time)
 	},
-	apply: plain((*apply).clone),
+	apply: plain((*opApplier).clone),
 })
 
-func (Accessed) kind() *kind { return accessedOp }
+func (SetAccessTimes) kind() *opKind { return accessedOp }
 
-var accessedOp = describe(spec[Accessed]{
-	number: 24, name: "set access times", level: level.First, Traits: Traits{AccessTime, FitsAlways, Batched},
+var accessedOp = describe(opSpec[SetAccessTimes]{
+	number: 24, name: "set access times", level: level.First, OpTraits: OpTraits{AccessTime, FitsAlways, Batched},
 	sender:  users,
-	touches: func(o Accessed) Touched { return Touched{Inos: o.Inos} },
-	fields: func(f *wire.FieldCodec, o *Accessed) {
+	touches: func(o SetAccessTimes) TouchedInodes { return TouchedInodes{Inos: o.Inos} },
+	fields: func(f *wire.FieldCodec, o *SetAccessTimes) {
 		inosFields(f, &o.Inos)
 		if f.Reading() && len(o.Inos) > 0 {
 			o.Times = make([]Time, len(o.Inos))
@@ -373,7 +378,7 @@ var accessedOp = describe(spec[Accessed]{
 			wire.Ints(f, &o.Times[i])
 		}
 	},
-	apply: plain((*apply).accessed),
+	apply: plain((*opApplier).accessed),
 })
 
 func inosFields(f *wire.FieldCodec, inos *[]Ino) {

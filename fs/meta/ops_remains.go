@@ -6,21 +6,21 @@ import (
 	"dfs/net/wire"
 )
 
-// NameRemains is a Replace that adds a holder to damaged pieces. They cannot be written anew, so the holder may be one
-// that has, or had, other parts of their extent. It has mended what was readable into its store.
-type NameRemains struct{ Replace }
+// AddRemainsHolder is a Replace that adds a holder to damaged pieces. They cannot be written anew, so the holder may be
+// one that has, or had, other parts of their extent. It has mended what was readable into its store.
+type AddRemainsHolder struct{ ReplaceExtents }
 
-func (NameRemains) kind() *kind { return nameRemainsOp }
+func (AddRemainsHolder) kind() *opKind { return nameRemainsOp }
 
-var nameRemainsOp = describe(spec[NameRemains]{
-	number: 97, name: "name the remains of extents", level: level.Homes, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *NameRemains) { replaceFields(f, &o.Replace) },
-	apply:  plain((*apply).nameRemains),
+var nameRemainsOp = describe(opSpec[AddRemainsHolder]{
+	number: 97, name: "name the remains of extents", level: level.Homes, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *AddRemainsHolder) { replaceFields(f, &o.ReplaceExtents) },
+	apply:  plain((*opApplier).nameRemains),
 })
 
-// nameRemains refuses pieces on which an EndCheck awaits reports, because a new holder would hide their loss.
-func (a *apply) nameRemains(op NameRemains) error {
-	if err := a.replace(op.Replace, a.addNew, true); err != nil {
+// nameRemains refuses pieces on which an UnsyncedEndCheck awaits reports, because a new holder would hide their loss.
+func (a *opApplier) nameRemains(op AddRemainsHolder) error {
+	if err := a.replace(op.ReplaceExtents, a.addNew, true); err != nil {
 		return err
 	}
 

@@ -17,99 +17,99 @@ import (
 // Errors: fault.NotExist, NotDir.
 type SetTrash struct {
 	Dir     Ino
-	Keep    Keep
+	Keep    TrashRetention
 	Inherit bool
 }
 
-// Restore gives names to the inodes of entries of the trash, in order. It skips an entry that is gone, whose new name
-// is taken, or whose new directory is not in the tree. The op is bounded: repeat it while Result.More is true.
+// RestoreFromTrash gives names to the inodes of entries of the trash, in order. It skips an entry that is gone, whose
+// new name is taken, or whose new directory is not in the tree. The op is bounded: repeat it while Result.More is true.
 // An inode becomes shared like its new directory. It is skipped if it has a name in another shared folder.
 //
 // Errors: fault.Delegated (one of the inodes is delegated to any session), NameTooLong, Invalid (a name).
-type Restore struct {
-	Names []Restored // at most RestoreMax
+type RestoreFromTrash struct {
+	Names []RestoreTarget // at most RestoreMax
 	Time  Time
 }
 
-// Restored is an entry of the trash, and its new name.
-type Restored struct {
+// RestoreTarget is an entry of the trash, and its new name.
+type RestoreTarget struct {
 	Key TrashKey
-	To  Entry
+	To  NameInDir
 }
 
-// Restored returns how many names a Restore gave, and the sum of the sizes of those that are no directories.
+// Restored returns how many names a RestoreFromTrash gave, and the sum of the sizes of those that are no directories.
 func (r Result) Restored() (names int, size int64) { return int(r.Inode.Nlink), r.Inode.Size }
 
-// RestoreMax is the most names in a Restore. It is part of the format.
+// RestoreMax is the most names in a RestoreFromTrash. It is part of the format.
 const RestoreMax = 512
 
 // DropTrash drops entries of the trash. An inode that has neither a name nor an entry left becomes an orphan. The op
 // skips entries that are gone. It is bounded: repeat it while Result.More is true.
 type DropTrash struct {
 	Keys   []TrashKey // at most ListMax
-	Cause  DropCause
+	Cause  TrashDropCause
 	Time   Time
-	Uptime time.Duration // raises Trash.Uptime; only from the leader
+	Uptime time.Duration // raises TrashState.Uptime; only from the leader
 	Seen   uint64        // unless it is 0, the op skips files that were written after this log index
 }
 
-// DropCause says why entries leave the trash. The numbers are sent.
-type DropCause uint8
+// TrashDropCause says why entries leave the trash. The numbers are sent.
+type TrashDropCause uint8
 
 const (
-	Emptied DropCause = iota // by a user
+	Emptied TrashDropCause = iota // by a user
 	Expired
 	OverLimit
 	GaveWay
 )
 
-// WantRoom tells the leader that a write with this layout waits for the trash to give way.
-type WantRoom struct {
+// RequestRoom tells the leader that a write with this layout waits for the trash to give way.
+type RequestRoom struct {
 	Layout placement.Layout
 	Time   Time
 	Loan   int64 // since level.Everyday: see placement.Lending
 }
 
-func (SetTrash) kind() *kind { return setTrashOp }
+func (SetTrash) kind() *opKind { return setTrashOp }
 
-var setTrashOp = describe(spec[SetTrash]{
-	number: 60, name: "set the trash", level: level.Safety, Traits: upkeep,
-	sender: users, userMay: func(a *apply, o SetTrash) (bool, error) { return a.owned(o.Dir) },
-	touches: func(o SetTrash) Touched { return Touched{Inos: []Ino{o.Dir}} },
+var setTrashOp = describe(opSpec[SetTrash]{
+	number: 60, name: "set the trash", level: level.Safety, OpTraits: upkeep,
+	sender: users, userMay: func(a *opApplier, o SetTrash) (bool, error) { return a.owned(o.Dir) },
+	touches: func(o SetTrash) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Dir}} },
 	fields: func(f *wire.FieldCodec, o *SetTrash) {
 		wire.Uints(f, &o.Dir)
 		wire.Uint32s(f, (*uint32)(&o.Keep))
 		wire.Bools(f, &o.Inherit)
 	},
-	apply: plain((*apply).setTrash),
+	apply: plain((*opApplier).setTrash),
 })
 
-func (Restore) kind() *kind { return restoreOp }
+func (RestoreFromTrash) kind() *opKind { return restoreOp }
 
-var restoreOp = describe(spec[Restore]{
-	number: 61, name: "restore", level: level.Safety, Traits: Traits{Naming, FitsAlways, Proposed},
-	sender: users, userMay: (*apply).mayRestore,
-	touches: func(o Restore) (t Touched) {
+var restoreOp = describe(opSpec[RestoreFromTrash]{
+	number: 61, name: "restore", level: level.Safety, OpTraits: OpTraits{Naming, FitsAlways, Proposed},
+	sender: users, userMay: (*opApplier).mayRestore,
+	touches: func(o RestoreFromTrash) (t TouchedInodes) {
 		for _, r := range o.Names {
 			t.Inos = append(t.Inos, r.To.Dir)
 		}
 		return t
 	},
-	fields: func(f *wire.FieldCodec, o *Restore) {
-		wire.List(f, &o.Names, RestoreMax, func(r *Restored) {
+	fields: func(f *wire.FieldCodec, o *RestoreFromTrash) {
+		wire.List(f, &o.Names, RestoreMax, func(r *RestoreTarget) {
 			trashKeyFields(f, &r.Key)
 			entryFields(f, &r.To.Dir, &r.To.Name)
 		})
 		wire.Ints(f, &o.Time)
 	},
-	apply: (*apply).restore,
+	apply: (*opApplier).restore,
 })
 
-func (DropTrash) kind() *kind { return dropTrashOp }
+func (DropTrash) kind() *opKind { return dropTrashOp }
 
-var dropTrashOp = describe(spec[DropTrash]{
-	number: 62, name: "drop trash", level: level.Safety, levelOf: levelOfDropTrash, Traits: upkeep,
-	sender: users, userMay: (*apply).mayDropTrash,
+var dropTrashOp = describe(opSpec[DropTrash]{
+	number: 62, name: "drop trash", level: level.Safety, levelOf: levelOfDropTrash, OpTraits: upkeep,
+	sender: users, userMay: (*opApplier).mayDropTrash,
 	fields: func(f *wire.FieldCodec, o *DropTrash) {
 		wire.List(f, &o.Keys, ListMax, func(k *TrashKey) { trashKeyFields(f, k) })
 		wire.Byte(f, &o.Cause)
@@ -119,11 +119,11 @@ var dropTrashOp = describe(spec[DropTrash]{
 			wire.Uints(f, &o.Seen)
 		}
 	},
-	apply: (*apply).dropTrash,
+	apply: (*opApplier).dropTrash,
 })
 
 // DropsKnowSeen reports whether the format level allows DropTrash.Seen.
-func (v *Image) DropsKnowSeen() (bool, error) {
+func (v *FullView) DropsKnowSeen() (bool, error) {
 	now, err := state.NewView(v.r).Level()
 	return now >= level.Programs, err
 }
@@ -135,18 +135,18 @@ func levelOfDropTrash(o DropTrash) uint32 {
 	return level.Safety
 }
 
-func (WantRoom) kind() *kind { return wantRoomOp }
+func (RequestRoom) kind() *opKind { return wantRoomOp }
 
-var wantRoomOp = describe(spec[WantRoom]{
-	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfWantRoom, Traits: upkeep, sender: users,
-	fields: func(f *wire.FieldCodec, o *WantRoom) {
+var wantRoomOp = describe(opSpec[RequestRoom]{
+	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfWantRoom, OpTraits: upkeep, sender: users,
+	fields: func(f *wire.FieldCodec, o *RequestRoom) {
 		wire.Checked(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
 		wire.Ints(f, &o.Time)
 		if f.More(o.Loan != 0) {
 			wire.Ints(f, &o.Loan)
 		}
 	},
-	apply: plain(func(a *apply, o WantRoom) error {
+	apply: plain(func(a *opApplier, o RequestRoom) error {
 		t, err := a.trashState()
 		t.Wanted = o.Layout
 		t.WantedAt = o.Time
@@ -155,7 +155,7 @@ var wantRoomOp = describe(spec[WantRoom]{
 	}),
 })
 
-func levelOfWantRoom(o WantRoom) uint32 {
+func levelOfWantRoom(o RequestRoom) uint32 {
 	if o.Loan != 0 {
 		return level.Everyday
 	}
@@ -177,18 +177,18 @@ func levelOfUnlink(op Unlink) uint32 {
 	return op.Origin.level()
 }
 
-func (a *apply) setTrash(op SetTrash) error {
+func (a *opApplier) setTrash(op SetTrash) error {
 	if _, err := a.dir(op.Dir); err != nil {
 		return err
 	}
 	if op.Inherit {
 		return a.setRule(op.Dir, 0)
 	}
-	return a.setRule(op.Dir, rule(op.Keep)+1)
+	return a.setRule(op.Dir, trashRule(op.Keep)+1)
 }
 
 // trashed returns an entry of the trash and its inode. The inode is nil if the entry is gone.
-func (a *apply) trashed(key TrashKey) (Trashed, *node, error) {
+func (a *opApplier) trashed(key TrashKey) (TrashEntry, *loadedInode, error) {
 	e, ok, err := getTrashed(a.tx, key)
 	if err == nil && !ok {
 		e, ok, err = a.prolonged(key)
@@ -205,7 +205,7 @@ func (n *Inode) storedBytes() int {
 	return inodeBytes + len(n.Target) + len(n.inline) + len(n.Aside.Former.Name)
 }
 
-func (a *apply) restore(op Restore) (Result, error) {
+func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
 	a.ch.Session = 0 // no kernel has asked for these names, so that of the proposer must be told like all others
 	if err := a.readRestoredAhead(op.Names); err != nil {
 		return Result{}, err
@@ -251,7 +251,7 @@ func (a *apply) restore(op Restore) (Result, error) {
 }
 
 // readTrashedAhead reads entries of the trash ahead, and their inodes.
-func (a *apply) readTrashedAhead(entries []TrashKey) error {
+func (a *opApplier) readTrashedAhead(entries []TrashKey) error {
 	keys := make([][]byte, len(entries))
 	for i, key := range entries {
 		keys[i] = key.encode()
@@ -260,7 +260,7 @@ func (a *apply) readTrashedAhead(entries []TrashKey) error {
 
 	keys = keys[:0]
 	for i := 0; i < len(entries) && err == nil; i++ {
-		var e Trashed
+		var e TrashEntry
 		var there bool
 		if e, there, err = getTrashed(a.tx, entries[i]); there {
 			keys = append(keys, inodeKey(e.Ino))
@@ -273,7 +273,7 @@ func (a *apply) readTrashedAhead(entries []TrashKey) error {
 }
 
 // readRestoredAhead also reads the places of the new names ahead, in directories that are still small.
-func (a *apply) readRestoredAhead(names []Restored) error {
+func (a *opApplier) readRestoredAhead(names []RestoreTarget) error {
 	entries := make([]TrashKey, len(names))
 	byDir := map[Ino][]string{}
 	for i, r := range names {
@@ -300,9 +300,9 @@ func (a *apply) readRestoredAhead(names []Restored) error {
 	return a.readTrashedAhead(entries)
 }
 
-func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
+func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Time) error {
 	dir, err := a.dir(to.Dir)
-	var place dent
+	var place storedDentry
 	if err == nil {
 		place, err = a.vacant(dir, to.Name)
 	}
@@ -348,9 +348,9 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 		return err
 	}
 
-	var from *node // the directory as it was: no Relayout has reached n since
+	var from *loadedInode // the directory as it was: no PropagateLayout has reached n since
 	if e.inherited {
-		from = &node{Inode: Inode{Ino: e.Dir, Layout: n.Layout}}
+		from = &loadedInode{Inode: Inode{Ino: e.Dir, Layout: n.Layout}}
 	}
 	if err := a.arrive(n, from, dir); err != nil {
 		return err
@@ -361,7 +361,7 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	return a.enter(dir, place, at)
 }
 
-func (a *apply) dropTrash(op DropTrash) (Result, error) {
+func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 	t, err := a.trashState()
 	if err != nil {
 		return Result{}, err
@@ -373,7 +373,7 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 	}
 
 	bytes := 0
-	lost := changedLosses{}
+	lost := droppedNamesByDir{}
 	for _, key := range op.Keys {
 		e, n, err := a.trashed(key)
 		if err != nil {
@@ -429,7 +429,7 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 
 // mayRestore permits what a rename from the old name to the new one would be permitted. Into a shared folder it
 // permits only what could be copied.
-func (a *apply) mayRestore(op Restore) (bool, error) {
+func (a *opApplier) mayRestore(op RestoreFromTrash) (bool, error) {
 	intoShared := false
 	for _, r := range op.Names {
 		e, n, err := a.trashed(r.Key)
@@ -468,7 +468,7 @@ func (a *apply) mayRestore(op Restore) (bool, error) {
 }
 
 // mayDropTrash permits the emptying of entries, unless both the file and its directory belong to root.
-func (a *apply) mayDropTrash(op DropTrash) (bool, error) {
+func (a *opApplier) mayDropTrash(op DropTrash) (bool, error) {
 	for _, key := range op.Keys {
 		if e, n, err := a.trashed(key); err != nil || (n != nil && n.UID == 0 && e.DirUID == 0) {
 			return false, err

@@ -12,38 +12,38 @@ import (
 
 // The ops of delegations and of background work, which programs do not see.
 
-var upkeep = Traits{Bookkeeping, FitsAlways, Proposed}
+var upkeep = OpTraits{Bookkeeping, FitsAlways, Proposed}
 
-func (EndDelegation) kind() *kind { return endDelegationOp }
+func (EndDelegation) kind() *opKind { return endDelegationOp }
 
-var endDelegationOp = describe(spec[EndDelegation]{
-	number: 8, name: "end delegations", level: level.First, Traits: upkeep,
+var endDelegationOp = describe(opSpec[EndDelegation]{
+	number: 8, name: "end delegations", level: level.First, OpTraits: upkeep,
 	sender: admins, readerMay: func(o EndDelegation, c state.ProposalContext) bool { return o.Session == c.Session },
-	touches: func(o EndDelegation) Touched { return Touched{Inos: o.Inos, Ending: o.Inos} },
+	touches: func(o EndDelegation) TouchedInodes { return TouchedInodes{Inos: o.Inos, Ending: o.Inos} },
 	fields: func(f *wire.FieldCodec, o *EndDelegation) {
 		wire.Uints(f, &o.Session)
 		inosFields(f, &o.Inos)
 	},
-	apply: (*apply).endDelegation,
+	apply: (*opApplier).endDelegation,
 })
 
-func (Reap) kind() *kind { return reapOp }
+func (ReapOrphans) kind() *opKind { return reapOp }
 
-var reapOp = describe(spec[Reap]{
-	number: 9, name: "reap", level: level.First, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Reap) { inosFields(f, &o.Inos) },
-	apply:  (*apply).reap,
+var reapOp = describe(opSpec[ReapOrphans]{
+	number: 9, name: "reap", level: level.First, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *ReapOrphans) { inosFields(f, &o.Inos) },
+	apply:  (*opApplier).reap,
 })
 
-func (Trim) kind() *kind { return trimOp }
+func (TrimTruncated) kind() *opKind { return trimOp }
 
-var trimOp = describe(spec[Trim]{
-	number: 10, name: "trim", level: level.First, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Trim) { wire.Uints(f, &o.Ino) },
-	apply:  (*apply).trim,
+var trimOp = describe(opSpec[TrimTruncated]{
+	number: 10, name: "trim", level: level.First, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *TrimTruncated) { wire.Uints(f, &o.Ino) },
+	apply:  (*opApplier).trim,
 })
 
-func (o Stable) kind() *kind {
+func (o MarkStable) kind() *opKind {
 	if o.unmeasured {
 		return unmeasuredStableOp
 	}
@@ -53,74 +53,76 @@ func (o Stable) kind() *kind {
 // Stable had another number while only its reads were bounded.
 var unmeasuredStableOp, stableOp = describe(stableSpec(11, true)), describe(stableSpec(25, false))
 
-func stableSpec(number byte, unmeasured bool) spec[Stable] {
-	return spec[Stable]{
-		number: number, name: "settle commits", level: level.First, Traits: upkeep, sender: admins,
-		fields: func(f *wire.FieldCodec, o *Stable) {
+func stableSpec(number byte, unmeasured bool) opSpec[MarkStable] {
+	return opSpec[MarkStable]{
+		number: number, name: "settle commits", level: level.First, OpTraits: upkeep, sender: admins,
+		fields: func(f *wire.FieldCodec, o *MarkStable) {
 			o.unmeasured = unmeasured
-			wire.List(f, &o.Marks, ListMax, func(m *Mark) {
+			wire.List(f, &o.Marks, ListMax, func(m *SyncMark) {
 				wire.Fixed(f, m.Peer[:])
 				wire.Uints(f, &m.Index)
 			})
 			wire.List(f, &o.Absent, ListMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
 		},
-		apply: (*apply).stable,
+		apply: (*opApplier).stable,
 	}
 }
 
-func (Replace) kind() *kind { return replaceOp }
+func (ReplaceExtents) kind() *opKind { return replaceOp }
 
-var replaceOp = describe(spec[Replace]{
-	number: 12, name: "replace extents", level: level.First, levelOf: levelOfReplace, Traits: upkeep,
-	sender: users, userMay: func(a *apply, o Replace) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
-	readerMay: func(o Replace, c state.ProposalContext) bool { return reportsLostReplica(o, c.Peer) },
+var replaceOp = describe(opSpec[ReplaceExtents]{
+	number: 12, name: "replace extents", level: level.First, levelOf: levelOfReplace, OpTraits: upkeep,
+	sender: users, userMay: func(a *opApplier, o ReplaceExtents) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
+	readerMay: func(o ReplaceExtents, c state.ProposalContext) bool { return reportsLostReplica(o, c.Peer) },
 	fields:    replaceFields,
-	apply:     plain(func(a *apply, o Replace) error { return a.replace(o, a.addNew, false) }),
+	apply:     plain(func(a *opApplier, o ReplaceExtents) error { return a.replace(o, a.addNew, false) }),
 })
 
-func levelOfReplace(o Replace) uint32 { return max(levelOfExtents(o.Old), levelOfExtents(o.New)) }
+func levelOfReplace(o ReplaceExtents) uint32 {
+	return max(levelOfExtents(o.Old), levelOfExtents(o.New))
+}
 
-func replaceFields(f *wire.FieldCodec, o *Replace) {
+func replaceFields(f *wire.FieldCodec, o *ReplaceExtents) {
 	wire.Uints(f, &o.Ino)
 	wire.Field(f, &o.Old, appendExtents, readExtents)
 	wire.Field(f, &o.New, appendExtents, readExtents)
 }
 
-func (Confirm) kind() *kind { return confirmOp }
+func (ConfirmFreed) kind() *opKind { return confirmOp }
 
-var confirmOp = describe(spec[Confirm]{
-	number: 13, name: "confirm deletions", level: level.First, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Confirm) {
+var confirmOp = describe(opSpec[ConfirmFreed]{
+	number: 13, name: "confirm deletions", level: level.First, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *ConfirmFreed) {
 		wire.Fixed(f, o.Peer[:])
 		wire.Uints(f, &o.Index)
 	},
-	apply: (*apply).confirm,
+	apply: (*opApplier).confirm,
 })
 
-func (Format) kind() *kind { return formatOp }
+func (FormatDrive) kind() *opKind { return formatOp }
 
-var formatOp = describe(spec[Format]{
-	number: 14, name: "format", level: level.First, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Format) {
+var formatOp = describe(opSpec[FormatDrive]{
+	number: 14, name: "format", level: level.First, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *FormatDrive) {
 		wire.Uint32s(f, &o.Mode, &o.UID, &o.GID)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain((*apply).format),
+	apply: plain((*opApplier).format),
 })
 
-func (Reserve) kind() *kind { return reserveOp }
+func (ReserveInos) kind() *opKind { return reserveOp }
 
-var reserveOp = describe(spec[Reserve]{
-	number: 15, name: "reserve inode numbers", level: level.First, Traits: upkeep, sender: users,
-	fields: func(f *wire.FieldCodec, o *Reserve) { wire.Uints(f, &o.Count) },
-	apply:  (*apply).reserve,
+var reserveOp = describe(opSpec[ReserveInos]{
+	number: 15, name: "reserve inode numbers", level: level.First, OpTraits: upkeep, sender: users,
+	fields: func(f *wire.FieldCodec, o *ReserveInos) { wire.Uints(f, &o.Count) },
+	apply:  (*opApplier).reserve,
 })
 
-func (Batch) kind() *kind { return batchOp }
+func (Batch) kind() *opKind { return batchOp }
 
-// Part.Apply carries out the ops of a batch one by one, each by its own description.
-var batchOp = describe(spec[Batch]{
-	number: 16, name: "batch", Traits: upkeep, sender: admins,
+// StatePart.Apply carries out the ops of a batch one by one, each by its own description.
+var batchOp = describe(opSpec[Batch]{
+	number: 16, name: "batch", OpTraits: upkeep, sender: admins,
 	level: level.First, levelOf: func(o Batch) (lowest uint32) {
 		for _, op := range o.Ops {
 			lowest = max(lowest, levelOf(op))
@@ -138,7 +140,7 @@ var batchOp = describe(spec[Batch]{
 			wire.Uints(f, &o.In)
 		}
 	},
-	apply: plain(func(*apply, Batch) error { return fault.New("apply", fault.Invalid, "a batch is no single op") }),
+	apply: plain(func(*opApplier, Batch) error { return fault.New("apply", fault.Invalid, "a batch is no single op") }),
 })
 
 func appendBatched(op Op, b []byte) []byte { return wire.AppendBytes(b, op.kind().append(nil, op)) }
@@ -153,18 +155,18 @@ func decodeBatched(b []byte) (Op, error) {
 	return op, err
 }
 
-func (EndLocks) kind() *kind { return endLocksOp }
+func (EndLocks) kind() *opKind { return endLocksOp }
 
-var endLocksOp = describe(spec[EndLocks]{
-	number: 19, name: "end locks", level: level.First, Traits: upkeep, sender: admins,
+var endLocksOp = describe(opSpec[EndLocks]{
+	number: 19, name: "end locks", level: level.First, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *EndLocks) { wire.Uints(f, &o.Session) },
-	apply:  (*apply).endLocks,
+	apply:  (*opApplier).endLocks,
 })
 
-func (MakeStripe) kind() *kind { return makeStripeOp }
+func (MakeStripe) kind() *opKind { return makeStripeOp }
 
-var makeStripeOp = describe(spec[MakeStripe]{
-	number: 26, name: "make a stripe", Traits: upkeep, sender: admins,
+var makeStripeOp = describe(opSpec[MakeStripe]{
+	number: 26, name: "make a stripe", OpTraits: upkeep, sender: admins,
 	level: level.Stripes, levelOf: func(o MakeStripe) uint32 {
 		if len(o.Stripe.Far) > 0 {
 			return level.Programs
@@ -181,11 +183,11 @@ var makeStripeOp = describe(spec[MakeStripe]{
 		o.Stripe.ID = id
 		packedFields(f, &o.Pieces)
 	},
-	apply: plain((*apply).makeStripe),
+	apply: plain((*opApplier).makeStripe),
 })
 
-func packedFields(f *wire.FieldCodec, pieces *[]Packed) {
-	wire.List(f, pieces, PackMax, func(p *Packed) {
+func packedFields(f *wire.FieldCodec, pieces *[]PackedPiece) {
+	wire.List(f, pieces, PackMax, func(p *PackedPiece) {
 		wire.Uints(f, &p.Ino)
 		wire.Ints(f, &p.Off)
 		wire.Field(f, &p.Span, appendSpan, readSpan)
@@ -194,69 +196,71 @@ func packedFields(f *wire.FieldCodec, pieces *[]Packed) {
 	})
 }
 
-func (MoveShard) kind() *kind { return moveShardOp }
+func (MoveShard) kind() *opKind { return moveShardOp }
 
-var moveShardOp = describe(spec[MoveShard]{
-	number: 27, name: "move a shard", level: level.Stripes, Traits: upkeep, sender: admins,
+var moveShardOp = describe(opSpec[MoveShard]{
+	number: 27, name: "move a shard", level: level.Stripes, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *MoveShard) {
 		wire.Fixed(f, o.Shard[:])
 		wire.Fixed(f, o.From[:])
 		wire.Fixed(f, o.To[:])
 	},
-	apply: plain((*apply).moveShard),
+	apply: plain((*opApplier).moveShard),
 })
 
-func (Relayout) kind() *kind { return relayoutOp }
+func (PropagateLayout) kind() *opKind { return relayoutOp }
 
-var relayoutOp = describe(spec[Relayout]{
-	number: 28, name: "pass on a layout", level: level.Relayouts, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Relayout) { wire.Uints(f, &o.Dir) },
-	apply:  (*apply).relayout,
+var relayoutOp = describe(opSpec[PropagateLayout]{
+	number: 28, name: "pass on a layout", level: level.Relayouts, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *PropagateLayout) { wire.Uints(f, &o.Dir) },
+	apply:  (*opApplier).relayout,
 })
 
-func (Recount) kind() *kind { return recountOp }
+func (UpdateReplicaGoals) kind() *opKind { return recountOp }
 
-var recountOp = describe(spec[Recount]{
-	number: 29, name: "recount replicas", level: level.Relayouts, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Recount) {
+var recountOp = describe(opSpec[UpdateReplicaGoals]{
+	number: 29, name: "recount replicas", level: level.Relayouts, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *UpdateReplicaGoals) {
 		wire.List(f, &o.Spots, ListMax, func(s *FileOffset) {
 			wire.Uints(f, &s.Ino)
 			wire.Ints(f, &s.Off)
 		})
 	},
-	apply: plain((*apply).recount),
+	apply: plain((*opApplier).recount),
 })
 
-func (Acquire) kind() *kind { return acquireOp }
+func (AcquireDelegations) kind() *opKind { return acquireOp }
 
-var acquireOp = describe(spec[Acquire]{
-	number: 30, name: "delegate", level: level.Acquisitions, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Acquire) { inosFields(f, &o.Inos) },
-	apply:  plain((*apply).acquire),
+var acquireOp = describe(opSpec[AcquireDelegations]{
+	number: 30, name: "delegate", level: level.Acquisitions, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *AcquireDelegations) { inosFields(f, &o.Inos) },
+	apply:  plain((*opApplier).acquire),
 })
 
-func (Renew) kind() *kind { return renewOp }
+func (ReplaceShared) kind() *opKind { return renewOp }
 
-var renewOp = describe(spec[Renew]{
-	number: 31, name: "encrypt shared extents", level: level.Encryption, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Renew) {
+var renewOp = describe(opSpec[ReplaceShared]{
+	number: 31, name: "encrypt shared extents", level: level.Encryption, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *ReplaceShared) {
 		wire.Bools(f, &o.Again)
-		replaceFields(f, &o.Replace)
+		replaceFields(f, &o.ReplaceExtents)
 	},
-	apply: plain(func(a *apply, o Renew) error {
-		return a.replace(o.Replace, func(n *node, rec record) error { return a.addShared(n, rec, o.Again) }, false)
+	apply: plain(func(a *opApplier, o ReplaceShared) error {
+		return a.replace(o.ReplaceExtents, func(n *loadedInode, rec mapRecord) error {
+			return a.addShared(n, rec, o.Again)
+		}, false)
 	}),
 })
 
-func (PackSmall) kind() *kind { return packSmallOp }
+func (PackSmallFiles) kind() *opKind { return packSmallOp }
 
-var packSmallOp = describe(spec[PackSmall]{
-	number: 32, name: "pack small files", level: level.Packs, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *PackSmall) {
+var packSmallOp = describe(opSpec[PackSmallFiles]{
+	number: 32, name: "pack small files", level: level.Packs, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *PackSmallFiles) {
 		wire.Field(f, &o.Span, appendSpan, readSpan)
 		wire.Field(f, &o.Location, func(b []byte, l placement.Location) []byte { return l.Append(b) },
 			placement.ReadLocation)
 		packedFields(f, &o.Pieces)
 	},
-	apply: (*apply).packSmall,
+	apply: (*opApplier).packSmall,
 })

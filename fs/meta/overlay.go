@@ -14,19 +14,19 @@ type Overlay struct {
 	views  atomic.Int32 // open ones
 
 	// All tries use the same memory.
-	under Layer
-	tried opWrites
-	apply apply
-	form  form
+	under WriteLayer
+	tried opWriteBuffer
+	apply opApplier
+	form  inodeEncoder
 }
 
 // Len returns the number of changed and deleted keys.
 func (o *Overlay) Len() int { return o.writes.Peek().Len() }
 
 // View returns a view of r, the state after index, with the writes so far. Closing the view closes r.
-func (o *Overlay) View(r kv.Reader, index uint64) *Image {
+func (o *Overlay) View(r kv.Reader, index uint64) *FullView {
 	o.views.Add(1)
-	return NewView(&Layer{below: r, writes: o.writes.Peek().Edit(), open: &o.views}, index)
+	return NewView(&WriteLayer{below: r, writes: o.writes.Peek().Edit(), open: &o.views}, index)
 }
 
 // edit returns the writes for a change. Usually no view is open, and the change need not copy any node of the tree.
@@ -40,11 +40,11 @@ func (o *Overlay) edit() *treap.Editor {
 // Try is the function Try on r with the overlay, but only Keep adds the op's writes. The Change is valid until the
 // next try.
 func (o *Overlay) Try(r kv.Reader, session, n uint64, op Op) (Result, *Change, error) {
-	o.under = Layer{below: r, writes: o.writes.Peek().Edit()}
+	o.under = WriteLayer{below: r, writes: o.writes.Peek().Edit()}
 	o.tried.below = &o.under
-	o.form, o.apply.form = form{}, &o.form // the level may have risen
+	o.form, o.apply.form = inodeEncoder{}, &o.form // the level may have risen
 	res, ch, err := o.apply.try(&o.tried, session, n, op)
-	o.under = Layer{}
+	o.under = WriteLayer{}
 	return res, ch, err
 }
 

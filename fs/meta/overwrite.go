@@ -13,8 +13,8 @@ import (
 // A mount that returns must not overwrite newer bytes (fs/writeback/late.go). So each op says which bytes it has
 // changed, and a commit can require that the blocks under it are unchanged.
 
-// Range is the bytes [Off, End) of a file.
-type Range struct{ Off, End int64 }
+// ByteRange is the bytes [Off, End) of a file.
+type ByteRange struct{ Off, End int64 }
 
 // WrittenMax limits Commit.Written.
 const WrittenMax = 2 * CommitExtents
@@ -22,24 +22,24 @@ const WrittenMax = 2 * CommitExtents
 // RaceWindow is the time within which two writes count as simultaneous; see Commit.Races. It is part of the format.
 const RaceWindow = Time(2 * time.Second)
 
-// Write says which bytes of a file an op has replaced.
-type Write struct {
+// WrittenRanges says which bytes of a file an op has replaced.
+type WrittenRanges struct {
 	Ino      Ino
-	Ranges   []Range
+	Ranges   []ByteRange
 	TruncGen uint64 // the file's new Inode.TruncGen if the op has made it shorter; otherwise 0
 }
 
-func (a *apply) replaced(n *node, ranges ...Range) {
-	a.ch.Writes = append(a.ch.Writes, Write{Ino: n.Ino, Ranges: ranges})
+func (a *opApplier) replaced(n *loadedInode, ranges ...ByteRange) {
+	a.ch.Writes = append(a.ch.Writes, WrittenRanges{Ino: n.Ino, Ranges: ranges})
 }
 
 // Ranges returns the bytes that c writes. Without c.Written, they may include the rest of their blocks.
-func (c Commit) Ranges() (list []Range) {
+func (c Commit) Ranges() (list []ByteRange) {
 	if len(c.Written) > 0 {
 		return c.Written
 	}
 	for _, e := range c.Extents {
-		r := Range{e.Off, e.End()}
+		r := ByteRange{e.Off, e.End()}
 		if c.Append {
 			r.Off = max(r.Off, c.AppendAt)
 		}
@@ -75,7 +75,7 @@ func Fingerprint(old extent.Map, extents []extent.Extent) uint64 {
 }
 
 // checkYield checks Commit.YieldsFrom, Over and Races.
-func (a *apply) checkYield(n *node, cs cuts, op Commit) error {
+func (a *opApplier) checkYield(n *loadedInode, cs pendingTruncations, op Commit) error {
 	if op.YieldsFrom == 0 || n.DataGen < op.YieldsFrom || (op.Over == 0 && n.Writer == a.c.Session) {
 		return nil
 	}

@@ -21,19 +21,19 @@ const (
 // InPack stands for the file in the note of a pack, which belongs to no single file.
 const InPack = ^Ino(2)
 
-// PackSmall makes files name the blocks of a new pack instead of their current ones. The pack is already on the disks
-// of its peers. A piece stays as it is if it has changed, if its file is delegated, or if its replicas are on other
-// peers than the pack's. So no file loses or moves a replica. The place of such a piece is freed, and Result.More is
-// set.
+// PackSmallFiles makes files name the blocks of a new pack instead of their current ones. The pack is already on the
+// disks of its peers. A piece stays as it is if it has changed, if its file is delegated, or if its replicas are on
+// other peers than the pack's. So no file loses or moves a replica. The place of such a piece is freed, and Result.More
+// is set.
 //
 // Errors: fault.Conflict if every piece stays. Exist if the pack was proposed before; then it must not be deleted.
-type PackSmall struct {
+type PackSmallFiles struct {
 	Span     blockstore.Span // the whole pack
 	Location placement.Location
-	Pieces   []Packed
+	Pieces   []PackedPiece
 }
 
-func (a *apply) packSmall(op PackSmall) (r Result, err error) {
+func (a *opApplier) packSmall(op PackSmallFiles) (r Result, err error) {
 	if err := checkExtents([]extent.Extent{{Span: op.Span, Location: op.Location}}); err != nil {
 		return r, err
 	}
@@ -73,7 +73,7 @@ func (a *apply) packSmall(op PackSmall) (r Result, err error) {
 }
 
 // packSmallOne makes a file name the pack for one of its pieces, unless the piece must stay.
-func (a *apply) packSmallOne(op PackSmall, p Packed) (packed bool, err error) {
+func (a *opApplier) packSmallOne(op PackSmallFiles, p PackedPiece) (packed bool, err error) {
 	n, rec, err := a.packable(p)
 	if err != nil || n == nil {
 		return false, err
@@ -99,15 +99,15 @@ func (a *apply) packSmallOne(op PackSmall, p Packed) (packed bool, err error) {
 	return true, a.addShared(n, rec, false)
 }
 
-// Small is a piece that would take less room in a new pack.
-type Small struct {
-	Convertible
+// PackCandidate is a piece that would take less room in a new pack.
+type PackCandidate struct {
+	ConvertiblePiece
 	Sparse bool // it is in a pack of which less than half is live
 }
 
 // small notes rec if it is alone in its extent and its file is small, or if it is in a sparse pack. Only encrypted
 // packs count as sparse, because a store frees the blocks of a plain one singly.
-func (u *convertibles) small(rec record) error {
+func (u *conversionFinder) small(rec mapRecord) error {
 	if rec.Span.Count > SmallBlocks || u.file.Layout.Striped() || u.file.Layout.Unit() < packBlocks {
 		return nil
 	}
@@ -129,13 +129,13 @@ func (u *convertibles) small(rec record) error {
 	piece, young, err := u.rewritable(rec)
 	u.found.Unripe = u.found.Unripe || young
 	if piece != nil {
-		u.found.Small = append(u.found.Small, Small{*piece, sparse})
+		u.found.Small = append(u.found.Small, PackCandidate{*piece, sparse})
 	}
 	return err
 }
 
 // liveOf returns the number of blocks of a shared extent that any record names.
-func (u *convertibles) liveOf(id blockstore.ID) (uint32, error) {
+func (u *conversionFinder) liveOf(id blockstore.ID) (uint32, error) {
 	if n, known := u.live[id]; known {
 		return n, nil
 	}
@@ -154,10 +154,10 @@ func (u *convertibles) liveOf(id blockstore.ID) (uint32, error) {
 
 // AloneInPack reports whether e is a small part of a shared extent that no other record names. Such a part can be
 // written anew without taking more room.
-func (v *Image) AloneInPack(e extent.Extent) (bool, error) {
+func (v *FullView) AloneInPack(e extent.Extent) (bool, error) {
 	if e.Span.Count > SmallBlocks || e.Location.Striped() {
 		return false, nil
 	}
-	names, err := v.names(record{Extent: e, shared: true})
+	names, err := v.names(mapRecord{Extent: e, shared: true})
 	return names == 1, err
 }

@@ -10,24 +10,24 @@ import (
 	"dfs/net/fault"
 )
 
-// Part is the metadata of the file system behind the log: a state.Part under state.TagMeta. Its changes have the type
-// *Change.
-type Part struct{}
+// StatePart is the metadata of the file system behind the log: a state.Part under state.TagMeta. Its changes have the
+// type *Change.
+type StatePart struct{}
 
 var (
-	_ state.Part            = Part{}
-	_ state.RecognizingPart = Part{}
-	_ state.LeveledPart     = Part{}
+	_ state.Part            = StatePart{}
+	_ state.RecognizingPart = StatePart{}
+	_ state.LeveledPart     = StatePart{}
 )
 
 // Knows implements state.RecognizingPart.
-func (Part) Knows(body []byte) bool {
+func (StatePart) Knows(body []byte) bool {
 	_, err := decodeOp(body)
 	return state.Known(err)
 }
 
 // LevelOf implements state.LeveledPart.
-func (Part) LevelOf(body []byte) uint32 {
+func (StatePart) LevelOf(body []byte) uint32 {
 	op, err := decodeOp(body)
 	if err != nil {
 		return level.First // every version refuses it, or Knows does
@@ -36,7 +36,7 @@ func (Part) LevelOf(body []byte) uint32 {
 }
 
 // Apply applies one op.
-func (Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, any, error) {
+func (StatePart) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, any, error) {
 	op, err := decodeOp(body)
 	if err != nil {
 		return nil, nil, err
@@ -58,7 +58,7 @@ func (Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, an
 }
 
 // applyOne applies one op. After an error the caller must discard its writes.
-func applyOne(a *apply, op Op) (Result, *Change, error) {
+func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 	a.upkeep = op.kind().Effect == Bookkeeping
 	if err := a.permit(op); err != nil {
 		return Result{}, nil, err
@@ -92,7 +92,7 @@ func applyOne(a *apply, op Op) (Result, *Change, error) {
 
 // Event follows the facts. Delegations and locks end with their session, and the members determine which extents have
 // too few copies.
-func (Part) Event(tx state.Tx, c state.ProposalContext, e state.FactEvent) (any, error) {
+func (StatePart) Event(tx state.Tx, c state.ProposalContext, e state.FactEvent) (any, error) {
 	a := newApply(tx, c)
 	var err error
 	switch e := e.(type) {
@@ -119,66 +119,66 @@ func (Part) Event(tx state.Tx, c state.ProposalContext, e state.FactEvent) (any,
 	return a.ch.orNil(), nil
 }
 
-// apply is the application of one op. Each inode is loaded once and written once at the end, so that an op that uses an
-// inode in two roles changes the same one.
-type apply struct {
+// opApplier is the application of one op. Each inode is loaded once and written once at the end, so that an op that
+// uses an inode in two roles changes the same one.
+type opApplier struct {
 	tx      state.Tx // history
-	history recorder
+	history historyTx
 	c       state.ProposalContext
 	ch      Change
-	nodes   []*node
-	memory  *applyMemory
-	used    int   // of memory.nodes
-	subject *node // the inode in the result
-	count   counting
-	trash   trashing
+	nodes   []*loadedInode
+	memory  *applierScratch
+	used    int          // of memory.nodes
+	subject *loadedInode // the inode in the result
+	count   counterDelta
+	trash   loadedTrashState
 	freed   map[cluster.PeerID][]blockstore.Span
-	shares  map[blockstore.ID][]*share
-	stripes map[blockstore.ID]*stripe // by the ID of shard 0
-	load    int                       // approximate number of bytes that freed and shares will write
+	shares  map[blockstore.ID][]*peerRefCounts
+	stripes map[blockstore.ID]*loadedStripe // by the ID of shard 0
+	load    int                             // approximate number of bytes that freed and shares will write
 	members []cluster.PeerID
 	known   bool             // members is loaded
 	foreign int              // number of loaded inodes that are not delegated to the session
 	late    bool             // the op belongs to a Batch: it was answered before
 	house   []cluster.PeerID // peers that checkHasMember has already accepted
-	form    *form
+	form    *inodeEncoder
 	upkeep  bool // the op may change shadows
 	mayMove int  // further keys that the op would write if snapshots saw all pieces that it has removed
-	trees   []*loadedTree
+	trees   []*loadedQuotaTree
 	tried   bool // by Try: only the private keys of its writes are used
 }
 
-// applyMemory serves one op after the other.
-type applyMemory struct {
-	nodes [2]node // most ops use a directory and a file
-	pair  []byte  // the key and the value of the inode that is being written
+// applierScratch serves one op after the other.
+type applierScratch struct {
+	nodes [2]loadedInode // most ops use a directory and a file
+	pair  []byte         // the key and the value of the inode that is being written
 }
 
-// node is an inode that an op uses.
-type node struct {
+// loadedInode is an inode that an op uses.
+type loadedInode struct {
 	Inode
 	dirty bool
 	gone  bool
 
-	counted        portion // before the op
-	links          uint32  // likewise
-	nameless       bool    // likewise: it was a file without a name, below a quota
-	trashBlocksWas uint64  // before the op
+	counted        quotaUsage // before the op
+	links          uint32     // likewise
+	nameless       bool       // likewise: it was a file without a name, below a quota
+	trashBlocksWas uint64     // before the op
 }
 
-func newApply(tx state.Tx, c state.ProposalContext) *apply {
-	a := &apply{form: &form{}}
+func newApply(tx state.Tx, c state.ProposalContext) *opApplier {
+	a := &opApplier{form: &inodeEncoder{}}
 	a.begin(tx, c)
 	return a
 }
 
 // begin prepares a for the next op of the same log entry. The result of the previous op must no longer be used.
-func (a *apply) begin(tx state.Tx, c state.ProposalContext) {
+func (a *opApplier) begin(tx state.Tx, c state.ProposalContext) {
 	if a.memory == nil {
-		a.memory = new(applyMemory)
+		a.memory = new(applierScratch)
 	}
-	*a = apply{
-		history: recorder{Tx: tx, index: c.Index}, c: c, form: a.form, nodes: a.nodes[:0], memory: a.memory,
+	*a = opApplier{
+		history: historyTx{Tx: tx, index: c.Index}, c: c, form: a.form, nodes: a.nodes[:0], memory: a.memory,
 		ch: Change{
 			Index: c.Index, Session: c.Session, Attrs: a.ch.Attrs[:0], Names: a.ch.Names[:0], Events: a.ch.Events[:0],
 			Delegated: a.ch.Delegated[:0], Orphaned: a.ch.Orphaned[:0], Trashed: a.ch.Trashed[:0], Data: a.ch.Data[:0],
@@ -188,7 +188,7 @@ func (a *apply) begin(tx state.Tx, c state.ProposalContext) {
 }
 
 // finish writes the collected changes: inodes, counters and freed spans.
-func (a *apply) finish() error {
+func (a *opApplier) finish() error {
 	if err := a.countTrees(); err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (a *apply) finish() error {
 	return a.writeFreed()
 }
 
-func (a *apply) writeInode(n *Inode) error {
+func (a *opApplier) writeInode(n *Inode) error {
 	key := append(a.memory.pair[:0], inodeKey(n.Ino)...)
 	pair, err := a.form.append(key, a.tx, n)
 	if err != nil {
@@ -234,25 +234,25 @@ func (a *apply) writeInode(n *Inode) error {
 }
 
 // newNode returns a node that is valid until the next op begins.
-func (a *apply) newNode(in Inode) *node {
+func (a *opApplier) newNode(in Inode) *loadedInode {
 	if a.used == len(a.memory.nodes) {
-		return &node{Inode: in}
+		return &loadedInode{Inode: in}
 	}
 	n := &a.memory.nodes[a.used]
-	*n = node{Inode: in}
+	*n = loadedInode{Inode: in}
 	a.used++
 	return n
 }
 
 // node returns an inode, or nil if there is none. If it belongs to a snapshot, the error is fault.ReadOnly.
-func (a *apply) node(ino Ino) (*node, error) {
+func (a *opApplier) node(ino Ino) (*loadedInode, error) {
 	if ino.InSnapshot() || (ino.IsShadow() && !a.upkeep) {
 		return nil, errInSnapshot(ino)
 	}
 	return a.loadNode(ino)
 }
 
-func (a *apply) loadNode(ino Ino) (*node, error) {
+func (a *opApplier) loadNode(ino Ino) (*loadedInode, error) {
 	for _, n := range a.nodes {
 		if n.Ino == ino {
 			if n.gone {
@@ -280,7 +280,7 @@ func (a *apply) loadNode(ino Ino) (*node, error) {
 }
 
 // file returns the inode that an op names by number, or fault.Stale if it is gone.
-func (a *apply) file(ino Ino) (*node, error) {
+func (a *opApplier) file(ino Ino) (*loadedInode, error) {
 	n, err := a.node(ino)
 	if err == nil && n == nil {
 		err = fault.New("inode", fault.Stale, "%d is gone", ino)
@@ -289,7 +289,7 @@ func (a *apply) file(ino Ino) (*node, error) {
 }
 
 // dir returns a directory that may have entries. Otherwise the error is fault.NotExist or NotDir.
-func (a *apply) dir(ino Ino) (*node, error) {
+func (a *opApplier) dir(ino Ino) (*loadedInode, error) {
 	n, err := a.node(ino)
 	switch {
 	case err != nil:
@@ -305,7 +305,7 @@ func (a *apply) dir(ino Ino) (*node, error) {
 }
 
 // touch marks the attributes as changed by this op.
-func (a *apply) touch(n *node) {
+func (a *opApplier) touch(n *loadedInode) {
 	n.dirty = true
 	n.Changed = a.c.Index
 	if !slices.Contains(a.ch.Attrs, n.Ino) {
@@ -313,7 +313,7 @@ func (a *apply) touch(n *node) {
 	}
 }
 
-func (a *apply) counters() (*counters, error) {
+func (a *opApplier) counters() (*driveCounters, error) {
 	if !a.count.loaded {
 		c, err := readCounters(a.tx)
 		if err != nil {
@@ -327,7 +327,7 @@ func (a *apply) counters() (*counters, error) {
 }
 
 // nextNumber uses up the number of an inode.
-func (a *apply) nextNumber() (Ino, error) {
+func (a *opApplier) nextNumber() (Ino, error) {
 	c, err := a.counters()
 	if err != nil {
 		return 0, err
@@ -336,7 +336,7 @@ func (a *apply) nextNumber() (Ino, error) {
 	return c.next - 1, nil
 }
 
-func (a *apply) membership() ([]cluster.PeerID, error) {
+func (a *opApplier) membership() ([]cluster.PeerID, error) {
 	if !a.known {
 		m, err := readMembers(a.tx)
 		if err != nil {

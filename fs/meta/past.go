@@ -11,50 +11,50 @@ import (
 	"dfs/net/fault"
 )
 
-// withSnapshots is a reader that also has the keys of the inodes in snapshots. So all queries of an Image work for
-// them. Only the maps of files need their own code (records).
-type withSnapshots struct {
-	reader
+// snapshotAwareReader is a reader that also has the keys of the inodes in snapshots. So all queries of a FullView work
+// for them. Only the maps of files need their own code (records).
+type snapshotAwareReader struct {
+	stateReader
 	// logged is the state without a mount's own changes on top. Those have saved no history, and would show in
 	// snapshots.
-	logged reader
+	logged stateReader
 	last   Snapshot // the snapshot read last, cached
 }
 
-var _ kv.Reader = (*withSnapshots)(nil)
+var _ kv.Reader = (*snapshotAwareReader)(nil)
 
-func newWithSnapshots(r reader) withSnapshots {
+func newWithSnapshots(r stateReader) snapshotAwareReader {
 	logged := r
-	for l, ok := logged.(*Layer); ok; l, ok = logged.(*Layer) {
+	for l, ok := logged.(*WriteLayer); ok; l, ok = logged.(*WriteLayer) {
 		logged = l.below
 	}
-	return withSnapshots{reader: r, logged: logged}
+	return snapshotAwareReader{stateReader: r, logged: logged}
 }
 
-func (w *withSnapshots) Close() {
-	if r, ok := w.reader.(kv.Reader); ok {
+func (sar *snapshotAwareReader) Close() {
+	if r, ok := sar.stateReader.(kv.Reader); ok {
 		r.Close()
 	}
 }
 
 // snapshot returns the snapshot in a slot, and whether there is one.
-func (w *withSnapshots) snapshot(at slot) (_ Snapshot, there bool, err error) {
-	if w.last.slot == at {
-		return w.last, true, nil
+func (sar *snapshotAwareReader) snapshot(at inoSlot) (_ Snapshot, there bool, err error) {
+	if sar.last.slot == at {
+		return sar.last, true, nil
 	}
-	b, there, err := w.logged.Get(snapshotKey(at))
+	b, there, err := sar.logged.Get(snapshotKey(at))
 	if err != nil || !there {
 		return Snapshot{}, false, err
 	}
 	s, err := decodeSnapshot(at, b)
 	if err == nil {
-		w.last = s
+		sar.last = s
 	}
 	return s, err == nil, err
 }
 
 // slotOfKey returns the slot of the inode that a key, or a prefix of keys, describes.
-func slotOfKey(key []byte) slot {
+func slotOfKey(key []byte) inoSlot {
 	if len(key) < 10 || key[0] != tag || !isOfInode(key[1]) {
 		return live
 	}
@@ -62,7 +62,7 @@ func slotOfKey(key []byte) slot {
 }
 
 // inSlot returns a copy of a key, in which its inode is in the given slot.
-func inSlot(key []byte, s slot) []byte {
+func inSlot(key []byte, s inoSlot) []byte {
 	if len(key) < 10 {
 		return nil
 	}
@@ -85,48 +85,49 @@ func (s Snapshot) shownValue(key, value []byte) ([]byte, error) {
 	return e.encode(), err
 }
 
-func (w *withSnapshots) Get(key []byte) ([]byte, bool, error) {
+func (sar *snapshotAwareReader) Get(key []byte) ([]byte, bool, error) {
 	at := slotOfKey(key)
 	if !at.isSnapshot() {
-		return w.reader.Get(key)
+		return sar.stateReader.Get(key)
 	}
-	s, there, err := w.snapshot(at)
+	s, there, err := sar.snapshot(at)
 	if err != nil || !there {
 		return nil, false, err
 	}
-	value, there, err := past{w.logged, s.Number}.Get(inSlot(key, live))
+	value, there, err := snapshotReader{sar.logged, s.Number}.Get(inSlot(key, live))
 	if err == nil {
 		value, err = s.shownValue(key, value)
 	}
 	return value, there, err
 }
 
-func (w *withSnapshots) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (sar *snapshotAwareReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	at := slotOfKey(prefix)
 	if !at.isSnapshot() {
-		return w.reader.Scan(prefix, from, fn)
+		return sar.stateReader.Scan(prefix, from, fn)
 	}
-	s, there, err := w.snapshot(at)
+	s, there, err := sar.snapshot(at)
 	if err != nil || !there {
 		return err
 	}
-	return scan(past{w.logged, s.Number}, inSlot(prefix, live), inSlot(from, live), func(k, v []byte) (bool, error) {
-		v, err := s.shownValue(k, v)
-		return err == nil && fn(inSlot(k, at), v), err
-	})
+	return scan(snapshotReader{sar.logged, s.Number}, inSlot(prefix, live), inSlot(from, live),
+		func(k, v []byte) (bool, error) {
+			v, err := s.shownValue(k, v)
+			return err == nil && fn(inSlot(k, at), v), err
+		})
 }
 
 // inode is getInode, also for an inode in a snapshot.
-func (w *withSnapshots) inode(ino Ino) (Inode, bool, error) {
-	n, there, err := getInode(w, ino)
+func (sar *snapshotAwareReader) inode(ino Ino) (Inode, bool, error) {
+	n, there, err := getInode(sar, ino)
 	if err == nil && there && ino.slot() == shelves {
-		err = closeIfRemoved(w, &n)
+		err = closeIfRemoved(sar, &n)
 	}
 	if err != nil || !there || !ino.slot().isSnapshot() {
 		return n, there, err
 	}
 
-	s := w.last
+	s := sar.last
 	if n.Type == Dir {
 		if s.Omits(Live(ino)) {
 			return Inode{}, false, nil
@@ -148,8 +149,8 @@ func (w *withSnapshots) inode(ino Ino) (Inode, bool, error) {
 	return n, true, nil
 }
 
-// source is apply.file for an inode that the op does not change, and that may be in a snapshot.
-func (a *apply) source(ino Ino) (*node, error) {
+// source is opApplier.file for an inode that the op does not change, and that may be in a snapshot.
+func (a *opApplier) source(ino Ino) (*loadedInode, error) {
 	if !ino.InSnapshot() {
 		return a.file(ino)
 	}
@@ -158,42 +159,42 @@ func (a *apply) source(ino Ino) (*node, error) {
 	if err == nil && !there {
 		err = fault.New("inode", fault.Stale, "%d is gone", ino)
 	}
-	return &node{Inode: n}, err
+	return &loadedInode{Inode: n}, err
 }
 
-// mapped is a record, and the inode whose map has it.
-type mapped struct {
+// locatedRecord is a record, and the inode whose map has it.
+type locatedRecord struct {
 	in Ino
-	record
+	mapRecord
 }
 
 // records calls fn, in order, for the records of n that overlap [off, end) and are not doomed, until fn returns false.
-func (w *withSnapshots) records(n *Inode, off, end int64, fn func(mapped) bool) error {
-	cs, err := loadCuts(w, n)
+func (sar *snapshotAwareReader) records(n *Inode, off, end int64, fn func(locatedRecord) bool) error {
+	cs, err := loadCuts(sar, n)
 	if err != nil {
 		return err
 	}
 
 	going := true
-	each := func(rec mapped) bool {
-		going = rec.Off < end && (cs.doomed(rec.record) || fn(rec))
+	each := func(rec locatedRecord) bool {
+		going = rec.Off < end && (cs.doomed(rec.mapRecord) || fn(rec))
 		return going
 	}
 	// In a snapshot this finds only inline bytes.
-	err = scanRecords(w, n, off, func(rec record) bool { return each(mapped{n.Ino, rec}) })
+	err = scanRecords(sar, n, off, func(rec mapRecord) bool { return each(locatedRecord{n.Ino, rec}) })
 	if err != nil || !going || !n.Ino.slot().isSnapshot() || n.allInline() {
 		return err
 	}
 
-	s, there, err := w.snapshot(n.Ino.slot())
+	s, there, err := sar.snapshot(n.Ino.slot())
 	if err != nil || !there {
 		return cmp.Or[error](err, fault.New("snapshot", fault.NotExist, "inode %d", n.Ino))
 	}
-	maps, err := shadowsFrom(w.logged, Live(n.Ino), s.Number)
+	maps, err := shadowsFrom(sar.logged, Live(n.Ino), s.Number)
 	if err != nil {
 		return err
 	}
-	return mergeMaps(w.logged, append(maps, Live(n.Ino)), s.Number, off, min(end, extent.Ceil(n.Size)), each)
+	return mergeMaps(sar.logged, append(maps, Live(n.Ino)), s.Number, off, min(end, extent.Ceil(n.Size)), each)
 }
 
 // mergeStep is the number of records that mergeMaps reads from one map at once.
@@ -201,9 +202,9 @@ const mergeStep = 128
 
 // mergeMaps calls fn for the records of several maps that overlap [off, end) and were born before a snapshot, in the
 // order of their ends, until fn returns false.
-func mergeMaps(r reader, maps []Ino, snapshot uint64, off, end int64, fn func(mapped) bool) error {
+func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn func(locatedRecord) bool) error {
 	for off < end {
-		var list []mapped
+		var list []locatedRecord
 		upto := SizeMax // every map has been read up to here
 		for _, in := range maps {
 			looked := 0
@@ -213,7 +214,7 @@ func mergeMaps(r reader, maps []Ino, snapshot uint64, off, end int64, fn func(ma
 					return false, err
 				}
 				if rec.born < snapshot {
-					list = append(list, mapped{in, rec})
+					list = append(list, locatedRecord{in, rec})
 				}
 				looked++
 				if looked == mergeStep {
@@ -225,7 +226,7 @@ func mergeMaps(r reader, maps []Ino, snapshot uint64, off, end int64, fn func(ma
 				return err
 			}
 		}
-		slices.SortFunc(list, func(x, y mapped) int { return cmp.Compare(x.End(), y.End()) })
+		slices.SortFunc(list, func(x, y locatedRecord) int { return cmp.Compare(x.End(), y.End()) })
 		for _, o := range list {
 			if o.End() <= upto && !fn(o) {
 				return nil
@@ -237,7 +238,7 @@ func mergeMaps(r reader, maps []Ino, snapshot uint64, off, end int64, fn func(ma
 }
 
 // shelfOf returns the directory with the snapshots of dir, if name asks for it. It returns fault.NotExist otherwise.
-func (v *Image) shelfOf(dir Ino, name string) (Inode, error) {
+func (v *FullView) shelfOf(dir Ino, name string) (Inode, error) {
 	if IsShelfName(dir, name) {
 		return v.shelfOfRemoved(name)
 	}

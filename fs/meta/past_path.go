@@ -7,7 +7,7 @@ import (
 
 // snapshotPath is Path for an inode that is not in the live drive. For a shadow it returns the path of its file in the
 // newest snapshot that reads it. The path begins with the one that the top directory had when that snapshot was taken.
-func (v *Image) snapshotPath(ino Ino) (string, error) {
+func (v *FullView) snapshotPath(ino Ino) (string, error) {
 	all, err := v.Snapshots()
 	if err != nil {
 		return "", err
@@ -36,20 +36,20 @@ func (v *Image) snapshotPath(ino Ino) (string, error) {
 }
 
 // PathIn returns the path that a live inode has below the top of s, if s contains it.
-func (v *Image) PathIn(s Snapshot, ino Ino) (below string, there bool, err error) {
+func (v *FullView) PathIn(s Snapshot, ino Ino) (below string, there bool, err error) {
 	if s.Omits(ino) {
 		return "", false, nil
 	}
 	return newReach(v.r, nil).pathIn(s, ino)
 }
 
-func (r *reach) pathIn(s Snapshot, ino Ino) (below string, there bool, _ error) {
+func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (below string, there bool, _ error) {
 	for depth := 0; ino != s.Dir; depth++ {
-		n, there, err := getInode(past{r.r, s.Number}, ino)
+		n, there, err := getInode(snapshotReader{sm.r, s.Number}, ino)
 		if err != nil || !there {
 			return "", false, err
 		}
-		name, _, err := r.nameIn(s, &n)
+		name, _, err := sm.nameIn(s, &n)
 		if err != nil || name.Dir == 0 || depth == depthMax {
 			return "", false, err
 		}
@@ -60,7 +60,7 @@ func (r *reach) pathIn(s Snapshot, ino Ino) (below string, there bool, _ error) 
 }
 
 // fileOf returns the file of a shadow, and the number of its snapshot. Both are 0 if the shadow is gone.
-func (v *Image) fileOf(ino Ino) (file Ino, snapshot uint64, err error) {
+func (v *FullView) fileOf(ino Ino) (file Ino, snapshot uint64, err error) {
 	n, _, err := getInode(v.r, ino)
 	if err != nil {
 		return 0, 0, err

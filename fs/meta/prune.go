@@ -11,47 +11,47 @@ import (
 	"dfs/net/wire"
 )
 
-// Prune drops history that no snapshot needs; a Pruner finds it. One op does limited work: repeat it while Result.More
-// is true. It skips versions and shadows that are gone.
-type Prune struct {
+// PruneHistory drops history that no snapshot needs; a HistoryPruner finds it. One op does limited work: repeat it
+// while Result.More is true. It skips versions and shadows that are gone.
+type PruneHistory struct {
 	Versions [][]byte // their keys, without the prefix of the history
-	Shadows  []Merge
+	Shadows  []ShadowMerge
 }
 
-// Merge is the future of the shadow of File for the snapshot Number. Into is the newest snapshot that needs it, or
-// 0 if there is none. The records that this snapshot sees move to its shadow, and the others are freed. The remaining
-// shadow gets the given Layout.
-type Merge struct {
+// ShadowMerge is the future of the shadow of File for the snapshot Number. Into is the newest snapshot that needs it,
+// or 0 if there is none. The records that this snapshot sees move to its shadow, and the others are freed. The
+// remaining shadow gets the given Layout.
+type ShadowMerge struct {
 	File         Ino
 	Number, Into uint64
 	Layout       placement.Layout
 }
 
 // Empty reports whether p has no work.
-func (p Prune) Empty() bool { return len(p.Versions)+len(p.Shadows) == 0 }
+func (p PruneHistory) Empty() bool { return len(p.Versions)+len(p.Shadows) == 0 }
 
-// The most versions and shadows in one Prune.
+// The most versions and shadows in one PruneHistory.
 const (
 	pruneVersions = ListMax
 	pruneShadows  = DropMax / 4
 )
 
-func (Prune) kind() *kind { return pruneOp }
+func (PruneHistory) kind() *opKind { return pruneOp }
 
-var pruneOp = describe(spec[Prune]{
-	number: 72, name: "prune history", level: level.Safety, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Prune) {
+var pruneOp = describe(opSpec[PruneHistory]{
+	number: 72, name: "prune history", level: level.Safety, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *PruneHistory) {
 		wire.List(f, &o.Versions, pruneVersions, func(k *[]byte) { wire.Bytes(f, k, kv.MaxKey/2) })
-		wire.List(f, &o.Shadows, pruneShadows, func(m *Merge) {
+		wire.List(f, &o.Shadows, pruneShadows, func(m *ShadowMerge) {
 			wire.Uints(f, &m.File)
 			wire.Uints(f, &m.Number, &m.Into)
 			wire.Checked(f, &m.Layout, placement.Layout.Append, placement.ReadLayout)
 		})
 	},
-	apply: (*apply).prune,
+	apply: (*opApplier).prune,
 })
 
-func (a *apply) prune(op Prune) (Result, error) {
+func (a *opApplier) prune(op PruneHistory) (Result, error) {
 	for _, k := range op.Versions {
 		k = append(prefix('H'), k...)
 		b, there, err := a.tx.Get(k)
@@ -82,20 +82,20 @@ func (a *apply) prune(op Prune) (Result, error) {
 
 // stillValid leaves out the merges into a snapshot that was deleted since they were found. Records of different ages
 // may have been joined then, and would displace those in its shadow. The pass after the deletion judges them again.
-func (a *apply) stillValid(merges []Merge) ([]Merge, error) {
+func (a *opApplier) stillValid(merges []ShadowMerge) ([]ShadowMerge, error) {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil || now < level.Homes || len(merges) == 0 {
 		return merges, err
 	}
 	all, err := readSnapshots(a.tx)
-	return slices.DeleteFunc(slices.Clone(merges), func(m Merge) bool {
+	return slices.DeleteFunc(slices.Clone(merges), func(m ShadowMerge) bool {
 		isTarget := func(s Snapshot) bool { return s.Number == m.Into }
 		return 0 < m.Into && m.Into < m.Number && !slices.ContainsFunc(all, isTarget)
 	}), err
 }
 
 // merge carries out m for so many records as are left.
-func (a *apply) merge(m Merge, left *int) (more bool, err error) {
+func (a *opApplier) merge(m ShadowMerge, left *int) (more bool, err error) {
 	if m.Into > m.Number {
 		return false, fault.New("prune", fault.Invalid, "snapshot %d is after %d", m.Into, m.Number)
 	}

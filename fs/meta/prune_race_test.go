@@ -6,8 +6,8 @@ import (
 	"dfs/fs/extent"
 )
 
-// Between the search for a Prune and its entry, the snapshot into which it merges is deleted, and two pieces that only
-// this snapshot told apart are joined. The joined piece must not displace one that an older snapshot needs.
+// Between the search for a PruneHistory and its entry, the snapshot into which it merges is deleted, and two pieces
+// that only this snapshot told apart are joined. The joined piece must not displace one that an older snapshot needs.
 func TestMergeIntoADeletedSnapshotKeepsOlderOnes(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	f := d.file("f")
@@ -24,14 +24,14 @@ func TestMergeIntoADeletedSnapshotKeepsOlderOnes(t *testing.T) {
 	write(d.extent(0, 2, 2))
 	d.do(DropSnapshot{Dir: Root, Name: "newest"})
 	v := d.view()
-	late, _, err := new(Pruner).Next(v)
+	late, _, err := new(HistoryPruner).Next(v)
 	shadow := must(v.Shadows(f))[1]
 	v.Close()
 	if err != nil || len(late.Shadows) == 0 {
 		t.Fatal(late, err)
 	}
 	d.do(DropSnapshot{Dir: Root, Name: "middle"})
-	d.do(Replace{Ino: shadow, Old: d.extents(shadow), New: []extent.Extent{d.extent(0, 2, 2)}})
+	d.do(ReplaceExtents{Ino: shadow, Old: d.extents(shadow), New: []extent.Extent{d.extent(0, 2, 2)}})
 	d.do(late)
 	d.prune()
 	if got := d.extents(oldest.slot.of(f)); len(got) != 1 || got[0].Span != kept.Span {

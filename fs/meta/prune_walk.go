@@ -9,15 +9,16 @@ import (
 	"dfs/blockstore/placement"
 )
 
-// Pruner walks over the history, and finds the parts that no snapshot needs. Ops save history for the whole drive, so
-// these are the parts outside of the snapshots' trees, and those of deleted snapshots. The zero value is ready.
+// HistoryPruner walks over the history, and finds the parts that no snapshot needs. Ops save history for the whole
+// drive, so these are the parts outside of the snapshots' trees, and those of deleted snapshots. The zero value is
+// ready.
 //
 // A verdict holds until a snapshot is deleted. So a pass only judges the history that is newer than the previous pass,
 // or that a deleted snapshot has needed. Only for the latter must it read all history; see Follow.
-type Pruner struct {
-	judged pass   // the last complete pass
-	now    pass   // the one in progress
-	from   []byte // where it goes on; nil before its first step
+type HistoryPruner struct {
+	judged prunePass // the last complete pass
+	now    prunePass // the one in progress
+	from   []byte    // where it goes on; nil before its first step
 
 	listed bool     // the pass needs only these keys:
 	todo   []string // the history that is newer than the previous pass
@@ -26,7 +27,7 @@ type Pruner struct {
 
 // Follow lets the next pass read only the history that has changed, if no snapshot has been deleted. Call it before
 // each pass or before none, and open the view for the first step afterwards.
-func (p *Pruner) Follow(h *HistoryChanges) {
+func (p *HistoryPruner) Follow(h *HistoryWatcher) {
 	p.upto = h.index.Load()
 	todo, everything := h.keys.Take(func(a, b string) int { // shadows first
 		return cmp.Or(cmp.Compare(b[1], a[1]), cmp.Compare(a, b))
@@ -34,8 +35,8 @@ func (p *Pruner) Follow(h *HistoryChanges) {
 	p.todo, p.listed = todo, !everything && p.judged.index > 0
 }
 
-// pass is the state in which a pass began.
-type pass struct {
+// prunePass is the state in which a pass began.
+type prunePass struct {
 	index     uint64
 	snapshots []uint64
 }
@@ -43,8 +44,8 @@ type pass struct {
 // pruneLook is the number of versions or shadows that one step reads.
 const pruneLook = 4 * DropMax
 
-// Next takes one step. The caller must apply op completely, or else go on with a new Pruner. done ends a pass.
-func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
+// Next takes one step. The caller must apply op completely, or else go on with a new HistoryPruner. done ends a pass.
+func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error) {
 	all, err := readSnapshots(v.r)
 	if err != nil {
 		return op, false, err
@@ -52,7 +53,7 @@ func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
 
 	if p.from == nil {
 		// shadows come first, because they hold the space
-		p.now = pass{index: v.index}
+		p.now = prunePass{index: v.index}
 		p.from = prefix('Y')
 		for _, s := range all {
 			p.now.snapshots = append(p.now.snapshots, s.Number)
@@ -79,24 +80,24 @@ func (p *Pruner) Next(v *Image) (op Prune, done bool, err error) {
 	}
 
 	if done = err == nil && p.from == nil; done {
-		*p = Pruner{judged: p.now}
+		*p = HistoryPruner{judged: p.now}
 	}
 	return op, done, err
 }
 
 // Outdated reports whether a snapshot has been deleted since the last pass began.
-func (p *Pruner) Outdated(v *Image) (bool, error) {
+func (p *HistoryPruner) Outdated(v *FullView) (bool, error) {
 	all, err := readSnapshots(v.r)
 	had := p.judged.snapshots
 	return len(had) > 0 && (len(all) < len(had) || all[len(had)-1].Number != had[len(had)-1]), err
 }
 
-// staleness reports whether a part of the history must be judged. It was saved at a log index, for the snapshots with
-// numbers in (after, upto].
-type staleness func(index, after, upto uint64) bool
+// needsJudgingFunc reports whether a part of the history must be judged. It was saved at a log index, for the snapshots
+// with numbers in (after, upto].
+type needsJudgingFunc func(index, after, upto uint64) bool
 
 // changes judges the next of the listed keys.
-func (p *Pruner) changes(r *reach) (op Prune, err error) {
+func (p *HistoryPruner) changes(r *snapshotMembership) (op PruneHistory, err error) {
 	for n := 0; len(p.todo) > 0 && n < pruneLook && err == nil; n++ {
 		if len(op.Versions) == pruneVersions || len(op.Shadows) == pruneShadows {
 			break
@@ -111,8 +112,8 @@ func (p *Pruner) changes(r *reach) (op Prune, err error) {
 }
 
 // judge adds the version or shadow under a key to op, if it is still there and needs an op.
-func (r *reach) judge(k []byte, op *Prune) error {
-	b, there, err := r.r.Get(k)
+func (sm *snapshotMembership) judge(k []byte, op *PruneHistory) error {
+	b, there, err := sm.r.Get(k)
 	if err != nil || !there || bytes.HasPrefix(k, restKey(prefix('H'))) {
 		return err
 	}
@@ -122,7 +123,7 @@ func (r *reach) judge(k []byte, op *Prune) error {
 		if err != nil {
 			return err
 		}
-		m, needed, err := r.merge(s)
+		m, needed, err := sm.merge(s)
 		if needed {
 			op.Shadows = append(op.Shadows, m)
 		}
@@ -130,12 +131,12 @@ func (r *reach) judge(k []byte, op *Prune) error {
 	}
 
 	of, n := splitVersionKey(k)
-	after, err := r.changedBefore(slices.Concat([]byte{tag}, of), n)
+	after, err := sm.changedBefore(slices.Concat([]byte{tag}, of), n)
 	if err != nil {
 		return err
 	}
 
-	needed, err := r.newest(Ino(number(k, 3)), after, n)
+	needed, err := sm.newest(Ino(number(k, 3)), after, n)
 	if needed == 0 {
 		op.Versions = append(op.Versions, k[2:])
 	}
@@ -143,7 +144,7 @@ func (r *reach) judge(k []byte, op *Prune) error {
 }
 
 // shadows judges the next shadows.
-func (p *Pruner) shadows(r *reach, stale staleness) (list []Merge, err error) {
+func (p *HistoryPruner) shadows(r *snapshotMembership, stale needsJudgingFunc) (list []ShadowMerge, err error) {
 	// The first kind of versions.
 	next := append(prefix('H'), 'a')
 	looked := 0
@@ -169,7 +170,7 @@ func (p *Pruner) shadows(r *reach, stale staleness) (list []Merge, err error) {
 
 // versions judges the next versions. It stops only between two keys, because the snapshots that read a version follow
 // from the version before it.
-func (p *Pruner) versions(r *reach, stale staleness) (list [][]byte, err error) {
+func (p *HistoryPruner) versions(r *snapshotMembership, stale needsJudgingFunc) (list [][]byte, err error) {
 	var next, key []byte
 	looked := 0
 	before := uint64(0)
@@ -205,7 +206,7 @@ func (p *Pruner) versions(r *reach, stale staleness) (list [][]byte, err error) 
 
 // Held returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots frees them,
 // except for those that a copy within the drive shares.
-func (v *Image) Held(of []Snapshot) (size int64, err error) {
+func (v *FullView) Held(of []Snapshot) (size int64, err error) {
 	r, err := v.reachWithout(of)
 	if err != nil || len(of) == 0 {
 		return 0, err
@@ -227,7 +228,7 @@ func (v *Image) Held(of []Snapshot) (size int64, err error) {
 			size += int64(n.Blocks) * blockstore.Size
 			return true, err
 		}
-		return true, scanRecords(v.r, &n, 0, func(rec record) bool {
+		return true, scanRecords(v.r, &n, 0, func(rec mapRecord) bool {
 			if rec.born >= into && !rec.farOnly() {
 				size += rec.Span.Bytes()
 			}
@@ -238,29 +239,29 @@ func (v *Image) Held(of []Snapshot) (size int64, err error) {
 }
 
 // merge returns the future of a shadow, and whether that needs an op.
-func (r *reach) merge(s shadow) (m Merge, needed bool, err error) {
-	m = Merge{File: s.file, Number: s.number}
-	m.Into, err = r.newest(s.file, 0, s.number)
+func (sm *snapshotMembership) merge(s shadowEntry) (m ShadowMerge, needed bool, err error) {
+	m = ShadowMerge{File: s.file, Number: s.number}
+	m.Into, err = sm.newest(s.file, 0, s.number)
 	if err != nil || m.Into == 0 {
 		return m, true, err
 	}
-	n, _, err := getInode(r.r, s.ino)
+	n, _, err := getInode(sm.r, s.ino)
 	if err == nil {
-		m.Layout, err = r.layout(m.Into, s.file, n.Layout)
+		m.Layout, err = sm.layout(m.Into, s.file, n.Layout)
 	}
 	return m, m.Into != m.Number || m.Layout != n.Layout, err
 }
 
 // layout returns the layout that a file's shadow should have instead of its present one. That is the file's. If the
 // file is gone, and had the redundancy of its directory, it is the one that this directory, or the next above, has now.
-func (r *reach) layout(snapshot uint64, file Ino, now placement.Layout) (placement.Layout, error) {
+func (sm *snapshotMembership) layout(snapshot uint64, file Ino, now placement.Layout) (placement.Layout, error) {
 	var was placement.Redundancy
 	for ino, depth := file, 0; ino != 0 && depth < depthMax; depth++ {
-		then, there, err := getInode(past{r.r, snapshot}, ino)
+		then, there, err := getInode(snapshotReader{sm.r, snapshot}, ino)
 		if err != nil || !there || (ino != file && then.Layout.Redundancy() != was) {
 			return now, err
 		}
-		n, _, err := getInode(r.r, ino)
+		n, _, err := getInode(sm.r, ino)
 		switch {
 		case err != nil:
 			return now, err

@@ -7,20 +7,20 @@ import (
 	"dfs/net/fault"
 )
 
-// Punch makes a hole of the whole blocks in [Off, Off+N). They read as zeros, and are no longer part of the file. The
-// size does not change. One op removes at most DropMax records, from the beginning on: repeat it while Result.More. The
-// blocks are freed at once, as with a truncation, because there is no new version that could be lost. A hole beyond the
-// end is no error.
+// PunchHole makes a hole of the whole blocks in [Off, Off+N). They read as zeros, and are no longer part of the file.
+// The size does not change. One op removes at most DropMax records, from the beginning on: repeat it while Result.More.
+// The blocks are freed at once, as with a truncation, because there is no new version that could be lost. A hole beyond
+// the end is no error.
 //
 // Errors: fault.Stale, IsDir; Invalid: not a file, or not whole blocks; TooBig.
-type Punch struct {
+type PunchHole struct {
 	Ino    Ino
 	Off, N int64
 	Mtime  Time // strictly increases, as with a Commit; 0 does not change it
 	Time   Time
 }
 
-func (a *apply) punch(op Punch) (Result, error) {
+func (a *opApplier) punch(op PunchHole) (Result, error) {
 	n, err := a.file(op.Ino)
 	if err != nil {
 		return Result{}, err
@@ -54,16 +54,16 @@ func (a *apply) punch(op Punch) (Result, error) {
 	if err := a.freeAllBlocks(gone); err != nil {
 		return Result{}, err
 	}
-	if slices.ContainsFunc(under, func(rec record) bool { return !cs.doomed(rec) }) {
+	if slices.ContainsFunc(under, func(rec mapRecord) bool { return !cs.doomed(rec) }) {
 		a.wrote(n, op.Time, false)
 	}
-	a.replaced(n, Range{op.Off, op.Off + op.N})
+	a.replaced(n, ByteRange{op.Off, op.Off + op.N})
 	a.setWriteTimes(n, op.Mtime, op.Time)
 	return Result{More: more}, nil
 }
 
 // checkRange refuses ranges that are not blocks of a file.
-func checkRange(what string, n *node, off, size int64) error {
+func checkRange(what string, n *loadedInode, off, size int64) error {
 	switch {
 	case n.Type == Dir:
 		return fault.New(what, fault.IsDir, "inode %d", n.Ino)

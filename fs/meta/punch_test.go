@@ -18,7 +18,7 @@ func (w *world) punch() {
 		return
 	}
 	off, n := w.r.Int64N(36), 1+w.r.Int64N(8)
-	w.do(Punch{Ino: i, Off: off * 512, N: n * 512, Time: Time(w.clock)})
+	w.do(PunchHole{Ino: i, Off: off * 512, N: n * 512, Time: Time(w.clock)})
 	clear(f.data[min(len(f.data), int(off)*512):min(len(f.data), int(off+n)*512)])
 }
 
@@ -31,7 +31,7 @@ func TestPunch(t *testing.T) {
 	d.write(f, a, b, c)
 	before := d.stat(f)
 	d.changes = nil
-	r := d.do(Punch{Ino: f, Off: 4 * 512, N: 14 * 512, Mtime: 1, Time: 2})
+	r := d.do(PunchHole{Ino: f, Off: 4 * 512, N: 14 * 512, Mtime: 1, Time: 2})
 	left, _ := a.Clip(0, 4*512)
 	right, _ := c.Clip(18*512, 22*512)
 	if m := d.extents(f); !slices.EqualFunc(m, extent.Map{left, right}, extent.Extent.Same) {
@@ -53,8 +53,8 @@ func TestPunch(t *testing.T) {
 		t.Fatalf("%d blocks freed", freed)
 	}
 	d.changes = nil
-	d.do(Punch{Ino: f, Off: 4 * 512, N: 14 * 512, Time: 3}) // a hole in a hole changes no bytes
-	d.do(Punch{Ino: f, Off: 1 << 40, N: 512, Time: 3})
+	d.do(PunchHole{Ino: f, Off: 4 * 512, N: 14 * 512, Time: 3}) // a hole in a hole changes no bytes
+	d.do(PunchHole{Ino: f, Off: 1 << 40, N: 512, Time: 3})
 	for _, ch := range d.changes {
 		if len(ch.Data)+len(ch.Freed) > 0 {
 			t.Fatalf("%+v", ch)
@@ -74,7 +74,7 @@ func TestHugeHoleTakesManyOps(t *testing.T) {
 		t.Fatalf("%d blocks", n.Blocks)
 	}
 	rounds := 1
-	for d.do(Punch{Ino: f, Off: 100 * 512, N: 4900 * 512}).More {
+	for d.do(PunchHole{Ino: f, Off: 100 * 512, N: 4900 * 512}).More {
 		rounds++
 		if m := d.extents(f); len(m) < 100 || (len(m) > 100 && m[100].Off == 100*512) {
 			t.Fatalf("%d extents after %d rounds", len(m), rounds)
@@ -83,7 +83,7 @@ func TestHugeHoleTakesManyOps(t *testing.T) {
 	if m := d.extents(f); len(m) != 100 || rounds < 4 || d.stat(f).Blocks != 100 {
 		t.Fatalf("%d extents, %d blocks after %d rounds", len(m), d.stat(f).Blocks, rounds)
 	}
-	for d.do(Trim{Ino: f}).More {
+	for d.do(TrimTruncated{Ino: f}).More {
 	}
 	if u := d.usage(); u.Blocks != 100 || u.Extents != 100 {
 		t.Fatalf("%+v", u)
@@ -95,18 +95,18 @@ func TestPunchesThatAreRefused(t *testing.T) {
 	f := d.file("f")
 	d.do(Create{Dir: Root, Name: "l", Type: Symlink, Target: "t"})
 	for _, x := range []struct {
-		op   Punch
+		op   PunchHole
 		want fault.Kind
 	}{
-		{Punch{Ino: 99, N: 512}, fault.Stale},
-		{Punch{Ino: Root, N: 512}, fault.IsDir},
-		{Punch{Ino: f + 1, N: 512}, fault.Invalid},
-		{Punch{Ino: f}, fault.Invalid},
-		{Punch{Ino: f, Off: 1, N: 512}, fault.Invalid},
-		{Punch{Ino: f, N: 511}, fault.Invalid},
-		{Punch{Ino: f, Off: -512, N: 512}, fault.Invalid},
-		{Punch{Ino: f, Off: 512, N: -512}, fault.Invalid},
-		{Punch{Ino: f, Off: SizeMax, N: 512}, fault.TooBig},
+		{PunchHole{Ino: 99, N: 512}, fault.Stale},
+		{PunchHole{Ino: Root, N: 512}, fault.IsDir},
+		{PunchHole{Ino: f + 1, N: 512}, fault.Invalid},
+		{PunchHole{Ino: f}, fault.Invalid},
+		{PunchHole{Ino: f, Off: 1, N: 512}, fault.Invalid},
+		{PunchHole{Ino: f, N: 511}, fault.Invalid},
+		{PunchHole{Ino: f, Off: -512, N: 512}, fault.Invalid},
+		{PunchHole{Ino: f, Off: 512, N: -512}, fault.Invalid},
+		{PunchHole{Ino: f, Off: SizeMax, N: 512}, fault.TooBig},
 	} {
 		if _, err := d.Apply(context.Background(), x.op); !errors.Is(err, x.want) {
 			t.Errorf("%+v: %v, want %v", x.op, err, x.want)

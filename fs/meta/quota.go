@@ -9,7 +9,7 @@ import (
 
 // A directory with a quota is the top of a tree, whose number is the directory's inode number. Inode.Tree says for
 // which tree an inode counts. Each tree has one key with its limits, its usage and the tree around it. The usage
-// includes the trees inside. No op counts for itself: apply.countTrees compares each inode before and after the op.
+// includes the trees inside. No op counts for itself: opApplier.countTrees compares each inode before and after the op.
 // quota_walk.go keeps the tree numbers right.
 
 // Values of a limit besides numbers.
@@ -26,17 +26,17 @@ type Quota struct {
 	MaxBytes, MaxFiles int64 // or NoLimit
 }
 
-// portion is the part of a tree's usage that one inode or inner tree has.
-type portion struct {
+// quotaUsage is the part of a tree's usage that one inode or inner tree has.
+type quotaUsage struct {
 	tree          Ino
 	blocks, files int64
 }
 
-func (n *node) portion() portion {
-	if n.gone || n.Nlink == 0 || n.Tree == 0 {
-		return portion{}
+func (l *loadedInode) portion() quotaUsage {
+	if l.gone || l.Nlink == 0 || l.Tree == 0 {
+		return quotaUsage{}
 	}
-	return portion{n.Tree, int64(n.Blocks), 1}
+	return quotaUsage{l.Tree, int64(l.Blocks), 1}
 }
 
 // quotaTree is the stored state of a tree. After the removal of its quota, it stays until no inode counts for it.
@@ -70,7 +70,7 @@ func decodeTree(b []byte) (quotaTree, error) {
 	return t, corrupt("quota", d.Done())
 }
 
-func readTree(r reader, dir Ino) (quotaTree, error) {
+func readTree(r stateReader, dir Ino) (quotaTree, error) {
 	b, ok, err := r.Get(treeKey(dir))
 	if err != nil || !ok {
 		return noTree, err
@@ -80,25 +80,25 @@ func readTree(r reader, dir Ino) (quotaTree, error) {
 
 var errTreeLoop = fault.New("quota", fault.Corrupt, "a tree lies inside itself")
 
-// loadedTree is a tree that an op uses.
-type loadedTree struct {
+// loadedQuotaTree is a tree that an op uses.
+type loadedQuotaTree struct {
 	quotaTree
 	dir Ino
 	was quotaTree
 }
 
-func (a *apply) tree(dir Ino) (*loadedTree, error) {
-	if i := slices.IndexFunc(a.trees, func(t *loadedTree) bool { return t.dir == dir }); i >= 0 {
+func (a *opApplier) tree(dir Ino) (*loadedQuotaTree, error) {
+	if i := slices.IndexFunc(a.trees, func(t *loadedQuotaTree) bool { return t.dir == dir }); i >= 0 {
 		return a.trees[i], nil
 	}
 	stored, err := readTree(a.tx, dir)
-	t := &loadedTree{quotaTree: stored, dir: dir, was: stored}
+	t := &loadedQuotaTree{quotaTree: stored, dir: dir, was: stored}
 	a.trees = append(a.trees, t)
 	return t, err
 }
 
 // outwards calls fn for a tree and all trees around it.
-func (a *apply) outwards(dir Ino, fn func(*loadedTree)) error {
+func (a *opApplier) outwards(dir Ino, fn func(*loadedQuotaTree)) error {
 	for depth := 0; dir != 0; depth++ {
 		if depth == depthMax {
 			return errTreeLoop
@@ -114,19 +114,21 @@ func (a *apply) outwards(dir Ino, fn func(*loadedTree)) error {
 }
 
 // movePortion replaces one portion by another.
-func (a *apply) movePortion(from, to portion) error {
+func (a *opApplier) movePortion(from, to quotaUsage) error {
 	if from == to {
 		return nil
 	}
-	err := a.outwards(from.tree, func(t *loadedTree) { t.blocks, t.files = t.blocks-from.blocks, t.files-from.files })
+	err := a.outwards(from.tree, func(t *loadedQuotaTree) {
+		t.blocks, t.files = t.blocks-from.blocks, t.files-from.files
+	})
 	if err != nil {
 		return err
 	}
-	return a.outwards(to.tree, func(t *loadedTree) { t.blocks, t.files = t.blocks+to.blocks, t.files+to.files })
+	return a.outwards(to.tree, func(t *loadedQuotaTree) { t.blocks, t.files = t.blocks+to.blocks, t.files+to.files })
 }
 
 // countTrees updates the usage of the trees for all inodes that the op has changed. It runs before they are written.
-func (a *apply) countTrees() error {
+func (a *opApplier) countTrees() error {
 	for _, n := range a.nodes {
 		if n.nameless {
 			if err := a.followNameless(n); err != nil {
@@ -174,7 +176,7 @@ func (a *apply) countTrees() error {
 
 // checkQuotas returns fault.Quota if op has taken a tree over a limit. It follows countTrees. Ops that were answered
 // before the log saw them are never refused; that includes each Commit, for which fs/vfs checks the limit.
-func (a *apply) checkQuotas(op Op) error {
+func (a *opApplier) checkQuotas(op Op) error {
 	_, commit := op.(Commit)
 	if e := op.kind().Effect; a.late || commit || e == Bookkeeping || e == Removal {
 		return nil
@@ -206,7 +208,7 @@ func (a *apply) checkQuotas(op Op) error {
 }
 
 // QuotasOf implements View.
-func (v *Image) QuotasOf(st Inode) (list []Quota, err error) {
+func (v *FullView) QuotasOf(st Inode) (list []Quota, err error) {
 	for dir, depth := st.Tree, 0; dir != 0; depth++ {
 		if depth == depthMax {
 			return nil, errTreeLoop
@@ -224,7 +226,7 @@ func (v *Image) QuotasOf(st Inode) (list []Quota, err error) {
 }
 
 // Quotas returns the quotas of all directories that have a name.
-func (v *Image) Quotas() (list []Quota, err error) {
+func (v *FullView) Quotas() (list []Quota, err error) {
 	err = scan(v.r, prefix('Q'), nil, func(k, b []byte) (bool, error) {
 		t, err := decodeTree(b)
 		if err != nil || !t.limited() || t.files == 0 {

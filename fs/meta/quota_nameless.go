@@ -10,12 +10,12 @@ import (
 // written after its removal, and when it is closed. A file counts until then, or until it gets a name, or the session
 // ends. The op skips files that have a name or are gone.
 type CountNameless struct {
-	Open   []Growing // at most NamelessMax
-	Closed []Ino     // likewise
+	Open   []NamelessFile // at most NamelessMax
+	Closed []Ino          // likewise
 }
 
-// Growing is a file without a name that a program writes to.
-type Growing struct {
+// NamelessFile is a file without a name that a program writes to.
+type NamelessFile struct {
 	Ino    Ino
 	Exempt uint64 // the blocks that it had when it lost its name
 }
@@ -23,40 +23,40 @@ type Growing struct {
 // NamelessMax is the longest list in a CountNameless. It is part of the format.
 const NamelessMax = 256
 
-func (CountNameless) kind() *kind { return countNamelessOp }
+func (CountNameless) kind() *opKind { return countNamelessOp }
 
-var countNamelessOp = describe(spec[CountNameless]{
-	number: 91, name: "count files without a name", level: level.Homes, Traits: upkeep,
-	sender: users, userMay: (*apply).mayCountNameless,
+var countNamelessOp = describe(opSpec[CountNameless]{
+	number: 91, name: "count files without a name", level: level.Homes, OpTraits: upkeep,
+	sender: users, userMay: (*opApplier).mayCountNameless,
 	fields: func(f *wire.FieldCodec, o *CountNameless) {
-		wire.List(f, &o.Open, NamelessMax, func(g *Growing) {
+		wire.List(f, &o.Open, NamelessMax, func(g *NamelessFile) {
 			wire.Uints(f, &g.Ino)
 			wire.Uints(f, &g.Exempt)
 		})
 		wire.List(f, &o.Closed, NamelessMax, func(ino *Ino) { wire.Uints(f, ino) })
 	},
-	apply: plain((*apply).countNameless),
+	apply: plain((*opApplier).countNameless),
 })
 
-// growth is the stored record of a Growing file.
-type growth struct {
+// namelessUsage is the stored record of a NamelessFile file.
+type namelessUsage struct {
 	session, exempt uint64
-	counted         portion
+	counted         quotaUsage
 }
 
 func growthKey(ino Ino) []byte { return be(prefix('G'), uint64(ino)) }
 
-func readGrowth(r reader, ino Ino) (g growth, there bool, err error) {
+func readGrowth(r stateReader, ino Ino) (g namelessUsage, there bool, err error) {
 	b, there, err := r.Get(growthKey(ino))
 	if err != nil || !there {
 		return g, false, err
 	}
 	d := wire.NewReader(b)
-	g = growth{d.Uint(), d.Uint(), portion{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
+	g = namelessUsage{d.Uint(), d.Uint(), quotaUsage{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
 	return g, true, corrupt("file without a name", d.Done())
 }
 
-func (a *apply) countNameless(op CountNameless) error {
+func (a *opApplier) countNameless(op CountNameless) error {
 	for _, file := range op.Open {
 		n, err := a.peek(file.Ino)
 		if err != nil {
@@ -64,7 +64,7 @@ func (a *apply) countNameless(op CountNameless) error {
 		}
 		_, there, err := readGrowth(a.tx, file.Ino)
 		if err == nil && !there && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
-			err = a.countGrowth(&n, growth{session: a.c.Session, exempt: file.Exempt})
+			err = a.countGrowth(&n, namelessUsage{session: a.c.Session, exempt: file.Exempt})
 		}
 		if err != nil {
 			return err
@@ -74,7 +74,7 @@ func (a *apply) countNameless(op CountNameless) error {
 }
 
 // closeNameless ends the counting of those files for which a session has begun it.
-func (a *apply) closeNameless(session uint64, files []Ino) error {
+func (a *opApplier) closeNameless(session uint64, files []Ino) error {
 	for _, ino := range files {
 		g, there, err := readGrowth(a.tx, ino)
 		if err == nil && there && g.session == session {
@@ -88,7 +88,7 @@ func (a *apply) closeNameless(session uint64, files []Ino) error {
 }
 
 // endNameless follows the end of a session. Files beyond NamelessMax count until they are reaped.
-func (a *apply) endNameless(session uint64) error {
+func (a *opApplier) endNameless(session uint64) error {
 	var files []Ino
 	err := a.tx.Scan(prefix('G'), nil, func(k, b []byte) bool {
 		if wire.NewReader(b).Uint() == session {
@@ -103,7 +103,7 @@ func (a *apply) endNameless(session uint64) error {
 }
 
 // followNameless updates the count of a file that had no name before the op.
-func (a *apply) followNameless(n *node) error {
+func (a *opApplier) followNameless(n *loadedInode) error {
 	g, there, err := readGrowth(a.tx, n.Ino)
 	switch {
 	case err != nil || !there:
@@ -114,23 +114,23 @@ func (a *apply) followNameless(n *node) error {
 	return a.countGrowth(&n.Inode, g)
 }
 
-func (a *apply) countGrowth(n *Inode, g growth) error {
-	now := portion{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, g.exempt))}
+func (a *opApplier) countGrowth(n *Inode, g namelessUsage) error {
+	now := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, g.exempt))}
 	if err := a.movePortion(g.counted, now); err != nil || now == g.counted {
 		return err
 	}
 	return a.tx.Set(growthKey(n.Ino), appendUints(nil, g.session, g.exempt, uint64(now.tree), uint64(now.blocks)))
 }
 
-func (a *apply) endGrowth(ino Ino, g growth) error {
-	if err := a.movePortion(g.counted, portion{}); err != nil {
+func (a *opApplier) endGrowth(ino Ino, g namelessUsage) error {
+	if err := a.movePortion(g.counted, quotaUsage{}); err != nil {
 		return err
 	}
 	return a.tx.Delete(growthKey(ino))
 }
 
 // mayCountNameless permits the counting of the files that the sender may write to.
-func (a *apply) mayCountNameless(op CountNameless) (bool, error) {
+func (a *opApplier) mayCountNameless(op CountNameless) (bool, error) {
 	for _, file := range op.Open {
 		if ok, err := a.open(file.Ino, acl.MayWrite); err != nil || !ok {
 			return false, err

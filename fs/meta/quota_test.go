@@ -51,7 +51,7 @@ func (d *drive) endWalks() {
 		if len(list) == 0 {
 			return
 		}
-		d.do(WalkTrees{Dirs: list})
+		d.do(CountQuotaTrees{Dirs: list})
 	}
 	d.t.Fatal("the walk does not end")
 }
@@ -97,16 +97,16 @@ func TestQuotaRefusesGrowth(t *testing.T) {
 	small := d.filled(Root, "small", 6)
 	d.do(SetQuota{Dir: top, MaxBytes: 10 * 512, MaxFiles: 2})
 	d.refuse(fault.Quota, Rename{OldDir: Root, OldName: "big", NewDir: top, NewName: "big"})
-	d.refuse(fault.Quota, Clone{Src: big, Dst: in, DstOff: 4 * 512, N: 7 * 512})
+	d.refuse(fault.Quota, CloneRange{Src: big, Dst: in, DstOff: 4 * 512, N: 7 * 512})
 	d.do(Rename{OldDir: Root, OldName: "small", NewDir: top, NewName: "small"})
 	d.uses(top, 10, 2)
-	for _, typ := range []Type{File, Dir, Fifo} {
+	for _, typ := range []InodeType{File, Dir, Fifo} {
 		d.refuse(fault.Quota, Create{Dir: top, Name: "more", Type: typ})
 	}
 	d.refuse(fault.Quota, Rename{OldDir: top, OldName: "in", NewDir: top, NewName: "x", Flags: RenameWhiteout})
 	d.refuse(fault.Quota, Link{Ino: d.filled(top, Nameless, 0), Dir: top, Name: "more"})
 	d.do(Link{Ino: in, Dir: top, Name: "again"})
-	d.do(Clone{Src: big, Dst: in, N: 4 * 512})
+	d.do(CloneRange{Src: big, Dst: in, N: 4 * 512})
 
 	d.write(small, d.extent(6, 5, 1))
 	if err := d.late(Create{Dir: top, Name: "answered", Type: File}); err != nil {
@@ -204,7 +204,7 @@ func TestTreeWalkIsBounded(t *testing.T) {
 // survey is the drive as a walk over all names finds it.
 type survey struct {
 	dirs    []Ino
-	entries []Entry
+	entries []NameInDir
 	inos    []Ino
 	inodes  map[Ino]Inode
 	in      map[Ino][]Ino // for each inode, the directories of its names
@@ -221,7 +221,7 @@ func (d *drive) survey() survey {
 		}
 		for _, e := range list {
 			ino := e.Inode.Ino
-			s.entries = append(s.entries, Entry{s.dirs[i], e.Name})
+			s.entries = append(s.entries, NameInDir{s.dirs[i], e.Name})
 			s.inos = append(s.inos, ino)
 			s.inodes[ino] = e.Inode
 			s.in[ino] = append(s.in[ino], s.dirs[i])
@@ -284,7 +284,7 @@ func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
 	name := string(rune('a' + r.IntN(5)))
 	n := r.IntN(100)
 	if n < 25 || len(s.entries) == 0 {
-		return Create{Dir: dir, Name: name, Type: []Type{File, Dir}[r.IntN(2)]}
+		return Create{Dir: dir, Name: name, Type: []InodeType{File, Dir}[r.IntN(2)]}
 	}
 	i := r.IntN(len(s.entries))
 	e := s.entries[i]
@@ -306,14 +306,14 @@ func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
 	case n < 79:
 		return SetAttr{Ino: ino, Mask: SetSize, Size: r.Int64N(20 * blockstore.Size)}
 	case n < 81:
-		return Punch{Ino: ino, Off: r.Int64N(20) * 512, N: 2048}
+		return PunchHole{Ino: ino, Off: r.Int64N(20) * 512, N: 2048}
 	case n < 84:
-		return Clone{Src: other, Dst: ino, N: extent.Floor(s.inodes[other].Size)}
+		return CloneRange{Src: other, Dst: ino, N: extent.Floor(s.inodes[other].Size)}
 	case n < 86:
 		v := d.view()
 		defer v.Close()
 		orphans, _ := v.Orphans(0, 10)
-		return Reap{Inos: orphans}
+		return ReapOrphans{Inos: orphans}
 	case n < 90:
 		return SetQuota{Dir: dir, MaxBytes: 512 * r.Int64N(200), MaxFiles: r.Int64N(100)}
 	case n < 94:
@@ -322,7 +322,7 @@ func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
 	if list := d.uncounted(); len(list) > 0 {
 		dir = list[r.IntN(len(list))]
 	}
-	return WalkTrees{Dirs: []Ino{dir}}
+	return CountQuotaTrees{Dirs: []Ino{dir}}
 }
 
 // Random histories change the drive during unfinished walks, also with ops that the log may not refuse. When the walks
@@ -362,7 +362,7 @@ func TestQuotasAgreeWithARecount(t *testing.T) {
 			v := d.view()
 			defer v.Close()
 			orphans, _ := v.Orphans(0, ListMax)
-			for d.do(Reap{Inos: orphans}).More {
+			for d.do(ReapOrphans{Inos: orphans}).More {
 			}
 			for k := range d.dump() {
 				if k[1] == 'Q' || k[1] == 'y' {

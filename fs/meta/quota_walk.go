@@ -13,32 +13,32 @@ import (
 // number of its directory, so programs may change anything during a walk.
 
 // SetQuota changes the limits of a directory; with NoLimit for both, the directory has no quota. The op counts a small
-// directory at once, and leaves the rest to WalkTrees. Errors: fault.NotExist, NotDir, Invalid.
+// directory at once, and leaves the rest to CountQuotaTrees. Errors: fault.NotExist, NotDir, Invalid.
 type SetQuota struct {
 	Dir                Ino
 	MaxBytes, MaxFiles int64 // or NoLimit, or SameLimit
 }
 
-// WalkTrees takes the next step for directories that Image.Uncounted lists. Its work is bounded.
-type WalkTrees struct{ Dirs []Ino }
+// CountQuotaTrees takes the next step for directories that FullView.Uncounted lists. Its work is bounded.
+type CountQuotaTrees struct{ Dirs []Ino }
 
-func (SetQuota) kind() *kind { return setQuotaOp }
+func (SetQuota) kind() *opKind { return setQuotaOp }
 
-var setQuotaOp = describe(spec[SetQuota]{
-	number: 80, name: "set a quota", level: level.Safety, Traits: upkeep, sender: admins,
+var setQuotaOp = describe(opSpec[SetQuota]{
+	number: 80, name: "set a quota", level: level.Safety, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *SetQuota) {
 		wire.Uints(f, &o.Dir)
 		wire.Ints(f, &o.MaxBytes, &o.MaxFiles)
 	},
-	apply: plain((*apply).setQuota),
+	apply: plain((*opApplier).setQuota),
 })
 
-func (WalkTrees) kind() *kind { return walkTreesOp }
+func (CountQuotaTrees) kind() *opKind { return walkTreesOp }
 
-var walkTreesOp = describe(spec[WalkTrees]{
-	number: 81, name: "count for quotas", level: level.Safety, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *WalkTrees) { inosFields(f, &o.Dirs) },
-	apply:  plain((*apply).walkTrees),
+var walkTreesOp = describe(opSpec[CountQuotaTrees]{
+	number: 81, name: "count for quotas", level: level.Safety, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *CountQuotaTrees) { inosFields(f, &o.Dirs) },
+	apply:  plain((*opApplier).walkTrees),
 })
 
 // Limits of the walk. They are part of the format.
@@ -49,12 +49,12 @@ const (
 
 func treeWalkKey(dir Ino) []byte { return be(prefix('y'), uint64(dir)) }
 
-// Uncounted returns, in order, up to limit directories after the given one that wait for WalkTrees.
-func (v *Image) Uncounted(after Ino, limit int) ([]Ino, error) {
+// Uncounted returns, in order, up to limit directories after the given one that wait for CountQuotaTrees.
+func (v *FullView) Uncounted(after Ino, limit int) ([]Ino, error) {
 	return v.inos(prefix('y'), treeWalkKey(after+1), 2, limit)
 }
 
-func (a *apply) setQuota(op SetQuota) error {
+func (a *opApplier) setQuota(op SetQuota) error {
 	if op.MaxBytes < SameLimit || op.MaxFiles < SameLimit {
 		return fault.New("set a quota", fault.Invalid, "%d bytes and %d files", op.MaxBytes, op.MaxFiles)
 	}
@@ -93,12 +93,12 @@ func (a *apply) setQuota(op SetQuota) error {
 		return err
 	}
 
-	return a.walkTrees(WalkTrees{Dirs: []Ino{dir.Ino}})
+	return a.walkTrees(CountQuotaTrees{Dirs: []Ino{dir.Ino}})
 }
 
 // peek returns an inode as the op has left it so far, without making the op use it. A missing inode is empty.
-func (a *apply) peek(ino Ino) (Inode, error) {
-	if i := slices.IndexFunc(a.nodes, func(n *node) bool { return n.Ino == ino }); i >= 0 {
+func (a *opApplier) peek(ino Ino) (Inode, error) {
+	if i := slices.IndexFunc(a.nodes, func(n *loadedInode) bool { return n.Ino == ino }); i >= 0 {
 		return a.nodes[i].Inode, nil
 	}
 	n, _, err := getInode(a.tx, ino)
@@ -106,7 +106,7 @@ func (a *apply) peek(ino Ino) (Inode, error) {
 }
 
 // treeAbove returns the tree number of dir's parent.
-func (a *apply) treeAbove(dir *node) (Ino, error) {
+func (a *opApplier) treeAbove(dir *loadedInode) (Ino, error) {
 	if dir.Ino == Root {
 		return 0, nil
 	}
@@ -115,7 +115,7 @@ func (a *apply) treeAbove(dir *node) (Ino, error) {
 }
 
 // hasQuota reports whether n is the top of a tree.
-func (a *apply) hasQuota(n *Inode) (bool, error) {
+func (a *opApplier) hasQuota(n *Inode) (bool, error) {
 	if n.Tree != n.Ino {
 		return false, nil
 	}
@@ -124,7 +124,7 @@ func (a *apply) hasQuota(n *Inode) (bool, error) {
 }
 
 // joinTree makes n count for the tree of dir, in which it has a name.
-func (a *apply) joinTree(n, dir *node) error {
+func (a *opApplier) joinTree(n, dir *loadedInode) error {
 	if top, err := a.hasQuota(&n.Inode); err != nil {
 		return err
 	} else if top {
@@ -137,7 +137,7 @@ func (a *apply) joinTree(n, dir *node) error {
 }
 
 // retree gives n a tree number.
-func (a *apply) retree(n *node, next Ino) error {
+func (a *opApplier) retree(n *loadedInode, next Ino) error {
 	if n.Tree == next {
 		return nil
 	}
@@ -155,7 +155,7 @@ func (a *apply) retree(n *node, next Ino) error {
 // retreeLinked chooses the tree of a file that has, or has just had, several names. The file stays in its tree while
 // it has a name there. Otherwise it takes the first tree in which it has one. found is a directory with a name of the
 // file, or 0 if the file has just lost a name.
-func (a *apply) retreeLinked(n *node, found Ino) error {
+func (a *opApplier) retreeLinked(n *loadedInode, found Ino) error {
 	var dirs []Ino
 	if n.back.dir != 0 {
 		dirs = append(dirs, n.back.dir)
@@ -191,14 +191,14 @@ func (a *apply) retreeLinked(n *node, found Ino) error {
 
 // nest puts the tree of the directory top inside another one. While walks are unfinished, the numbers may say that
 // this outer tree lies inside top's. Then top is listed, and the end of its walk tries again.
-func (a *apply) nest(top *node, outer Ino) error {
+func (a *opApplier) nest(top *loadedInode, outer Ino) error {
 	t, err := a.tree(top.Ino)
 	if err != nil || t.outer == outer {
 		return err
 	}
 
 	loop := false
-	if err := a.outwards(outer, func(o *loadedTree) { loop = loop || o == t }); err != nil {
+	if err := a.outwards(outer, func(o *loadedQuotaTree) { loop = loop || o == t }); err != nil {
 		return err
 	}
 	if loop {
@@ -208,12 +208,12 @@ func (a *apply) nest(top *node, outer Ino) error {
 		return a.tx.Set(treeWalkKey(top.Ino), wire.AppendUint(nil, 1<<62))
 	}
 
-	from := portion{t.outer, t.blocks, t.files}
+	from := quotaUsage{t.outer, t.blocks, t.files}
 	t.outer = outer
-	return a.movePortion(from, portion{outer, t.blocks, t.files})
+	return a.movePortion(from, quotaUsage{outer, t.blocks, t.files})
 }
 
-func (a *apply) nestAtParent(top *node) error {
+func (a *opApplier) nestAtParent(top *loadedInode) error {
 	outer, err := a.treeAbove(top)
 	if err != nil {
 		return err
@@ -221,14 +221,14 @@ func (a *apply) nestAtParent(top *node) error {
 	return a.nest(top, outer)
 }
 
-func (a *apply) walkTrees(op WalkTrees) error {
+func (a *opApplier) walkTrees(op CountQuotaTrees) error {
 	left := treeWalkBytes
 	for _, ino := range op.Dirs {
 		b, listed, err := a.tx.Get(treeWalkKey(ino))
 		if err == nil && listed {
-			after := Cursor(0)
+			after := DirCursor(0)
 			if len(b) > 0 {
-				after = Cursor(wire.NewReader(b).Uint())
+				after = DirCursor(wire.NewReader(b).Uint())
 			}
 			err = a.walkTree(ino, after, &left)
 		}
@@ -240,7 +240,7 @@ func (a *apply) walkTrees(op WalkTrees) error {
 }
 
 // walkTree passes a directory's number on to its entries after a cursor, as far as the bytes that are left allow.
-func (a *apply) walkTree(ino Ino, after Cursor, left *int) error {
+func (a *opApplier) walkTree(ino Ino, after DirCursor, left *int) error {
 	dir, err := a.node(ino)
 	if err != nil {
 		return err
@@ -249,13 +249,13 @@ func (a *apply) walkTree(ino Ino, after Cursor, left *int) error {
 		return a.tx.Delete(treeWalkKey(ino))
 	}
 
-	var list []dent
+	var list []storedDentry
 	more := false
 	err = scan(a.tx, dirPrefix(ino), dentKey(ino, after+1), func(k, b []byte) (bool, error) {
 		if more = len(list)*inodeBytes >= *left; more {
 			return false, nil
 		}
-		e, err := decodeDent(Cursor(number(k, 10)), b)
+		e, err := decodeDent(DirCursor(number(k, 10)), b)
 		if e.ino != 0 {
 			list = append(list, e)
 		}
@@ -296,7 +296,7 @@ func (a *apply) walkTree(ino Ino, after Cursor, left *int) error {
 
 // checkBorder returns fault.Cross if a rename would take a directory, or one of a file's several names, to another
 // tree. A move that a mount has answered already is accepted, and a walk counts it.
-func (a *apply) checkBorder(n, from, to *node) error {
+func (a *opApplier) checkBorder(n, from, to *loadedInode) error {
 	if a.late || from.Tree == to.Tree || (n.Type != Dir && n.Nlink < 2) {
 		return nil
 	}
@@ -311,7 +311,7 @@ func (a *apply) checkBorder(n, from, to *node) error {
 }
 
 // finalTree returns the number that dir will have when all walks have ended.
-func (a *apply) finalTree(dir Inode) (Ino, error) {
+func (a *opApplier) finalTree(dir Inode) (Ino, error) {
 	for range depthMax {
 		if top, err := a.hasQuota(&dir); err != nil || top {
 			return dir.Ino, err
@@ -329,7 +329,7 @@ func (a *apply) finalTree(dir Inode) (Ino, error) {
 
 // checkLinkBorder returns fault.Cross if a further name of n would be in another tree. During a walk the numbers cannot
 // tell that, and the link is accepted.
-func (a *apply) checkLinkBorder(n, dir *node) error {
+func (a *opApplier) checkLinkBorder(n, dir *loadedInode) error {
 	if a.late || n.Nlink == 0 || n.Tree == dir.Tree {
 		return nil
 	}

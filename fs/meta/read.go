@@ -8,14 +8,14 @@ import (
 	"dfs/net/wire"
 )
 
-// reader is the part of the map that reads need. Views and ops use the same reads.
-type reader interface {
+// stateReader is the part of the map that reads need. Views and ops use the same reads.
+type stateReader interface {
 	Get(key []byte) ([]byte, bool, error)
 	Scan(prefix, from []byte, fn func(key, value []byte) bool) error
 }
 
 // scan is r.Scan with an fn that may fail. Its error ends the scan and is returned.
-func scan(r reader, prefix, from []byte, fn func(key, value []byte) (more bool, err error)) error {
+func scan(r stateReader, prefix, from []byte, fn func(key, value []byte) (more bool, err error)) error {
 	var failed error
 	err := r.Scan(prefix, from, func(k, v []byte) (more bool) {
 		more, failed = fn(k, v)
@@ -27,7 +27,7 @@ func scan(r reader, prefix, from []byte, fn func(key, value []byte) (more bool, 
 	return failed
 }
 
-func getInode(r reader, ino Ino) (Inode, bool, error) {
+func getInode(r stateReader, ino Ino) (Inode, bool, error) {
 	b, ok, err := r.Get(inodeKey(ino))
 	if err != nil || !ok {
 		return Inode{}, false, err
@@ -49,34 +49,35 @@ func checkName(name string) error {
 	return nil
 }
 
-// dent is a stored directory entry. ino 0 marks a removed one that keeps its place for others with the same hash.
-type dent struct {
-	at   Cursor
+// storedDentry is a stored directory entry. ino 0 marks a removed one that keeps its place for others with the same
+// hash.
+type storedDentry struct {
+	at   DirCursor
 	name string
 	ino  Ino
-	typ  Type
+	typ  InodeType
 }
 
-func (e dent) encode() []byte {
-	if e.ino == 0 {
+func (d storedDentry) encode() []byte {
+	if d.ino == 0 {
 		return nil
 	}
-	b := append(make([]byte, 0, 8+len(e.name)), byte(e.typ))
-	return append(wire.AppendUint(b, uint64(e.ino)), e.name...)
+	b := append(make([]byte, 0, 8+len(d.name)), byte(d.typ))
+	return append(wire.AppendUint(b, uint64(d.ino)), d.name...)
 }
 
-func decodeDent(at Cursor, b []byte) (dent, error) {
+func decodeDent(at DirCursor, b []byte) (storedDentry, error) {
 	if len(b) == 0 {
-		return dent{at: at}, nil
+		return storedDentry{at: at}, nil
 	}
 	d := wire.NewReader(b)
-	e := dent{at: at, typ: Type(d.Byte()), ino: Ino(d.Uint()), name: string(d.Rest())}
+	e := storedDentry{at: at, typ: InodeType(d.Byte()), ino: Ino(d.Uint()), name: string(d.Rest())}
 	return e, corrupt("dentry", d.Err())
 }
 
 // findDent returns the entry of a directory with a name. If there is none, it returns the place for a new one, which
 // may be after the last one.
-func findDent(r reader, dir *Inode, name string) (e dent, ok bool, err error) {
+func findDent(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
 	if e, ok, err = findStray(r, dir, name); ok || err != nil {
 		return e, ok, err
 	}
@@ -84,23 +85,23 @@ func findDent(r reader, dir *Inode, name string) (e dent, ok bool, err error) {
 }
 
 // probe is findDent among the entries with one hash, which begin at first.
-func probe(r reader, dir Ino, first Cursor, name string) (e dent, ok bool, err error) {
-	free := Cursor(0)
+func probe(r stateReader, dir Ino, first DirCursor, name string) (e storedDentry, ok bool, err error) {
+	free := DirCursor(0)
 	for at := first; ; at++ {
 		b, there, err := r.Get(dentKey(dir, at))
 		if err != nil {
-			return dent{}, false, err
+			return storedDentry{}, false, err
 		}
 
 		if !there {
 			if free == 0 {
 				free = at
 			}
-			return dent{at: free, name: name}, false, nil
+			return storedDentry{at: free, name: name}, false, nil
 		}
 
 		if e, err = decodeDent(at, b); err != nil {
-			return dent{}, false, err
+			return storedDentry{}, false, err
 		}
 		if e.ino == 0 && free == 0 {
 			free = at
@@ -111,16 +112,16 @@ func probe(r reader, dir Ino, first Cursor, name string) (e dent, ok bool, err e
 
 		if at&0xff == 0xff { // 256 names with one 54-bit hash are no accident
 			if free != 0 {
-				return dent{at: free, name: name}, false, nil
+				return storedDentry{at: free, name: name}, false, nil
 			}
-			return dent{}, false, fault.New("name", fault.NoSpace, "%q: its hash is taken", name)
+			return storedDentry{}, false, fault.New("name", fault.NoSpace, "%q: its hash is taken", name)
 		}
 	}
 }
 
 // findFolded returns the entry of a directory whose name equals name without regard to case. It prefers name itself,
 // then the first match.
-func findFolded(r reader, dir *Inode, name string) (e dent, ok bool, err error) {
+func findFolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
 	if e, ok, err = findDent(r, dir, name); ok || err != nil {
 		return e, ok, err
 	}
@@ -134,14 +135,14 @@ func findFolded(r reader, dir *Inode, name string) (e dent, ok bool, err error) 
 }
 
 // findVariant returns the first entry whose name has the given fold, among those whose keys were made from keyFold.
-func findVariant(r reader, dir *Inode, keyFold, fold string) (e dent, ok bool, err error) {
+func findVariant(r stateReader, dir *Inode, keyFold, fold string) (e storedDentry, ok bool, err error) {
 	from, to := variants(keyFold)
 	if !dir.folded { // older than folds: the names may be anywhere
 		from = 0
-		to = Cursor(1) << 62
+		to = DirCursor(1) << 62
 	}
 	err = scan(r, dirPrefix(dir.Ino), dentKey(dir.Ino, from), func(k, b []byte) (more bool, err error) {
-		at := Cursor(number(k, 10))
+		at := DirCursor(number(k, 10))
 		if at >= to {
 			return false, nil
 		}

@@ -15,20 +15,20 @@ const (
 	aheadWalk = 8  // other keys that a scan may pass for each wanted key that it has decided
 )
 
-// readAhead is a transaction that remembers the values of some keys, until they are written.
-type readAhead struct {
+// prefetchTx is a transaction that remembers the values of some keys, until they are written.
+type prefetchTx struct {
 	state.Tx
 	values map[string][]byte // nil: the key does not exist
 }
 
 // readAhead makes the op's later reads of the keys cheap. The keys have the same prefix. It sorts them.
-func (a *apply) readAhead(prefix []byte, keys [][]byte) error {
+func (a *opApplier) readAhead(prefix []byte, keys [][]byte) error {
 	if len(keys) < aheadMin {
 		return nil
 	}
-	r, ok := a.history.Tx.(*readAhead)
+	r, ok := a.history.Tx.(*prefetchTx)
 	if !ok {
-		r = &readAhead{a.history.Tx, make(map[string][]byte, 3*len(keys))}
+		r = &prefetchTx{a.history.Tx, make(map[string][]byte, 3*len(keys))}
 		a.history.Tx = r
 	}
 	slices.SortFunc(keys, bytes.Compare)
@@ -43,7 +43,7 @@ func aheadOfInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 	}
 
 	inos = slices.Compact(slices.Sorted(slices.Values(inos)))
-	r := &readAhead{tx, make(map[string][]byte, len(inos))}
+	r := &prefetchTx{tx, make(map[string][]byte, len(inos))}
 	var run [][]byte
 	for i, ino := range inos {
 		run = append(run, inodeKey(ino))
@@ -79,16 +79,16 @@ func (b Batch) subjects() []Ino {
 }
 
 // load reads the keys, which are sorted and have the prefix. It gives up if they are too far apart.
-func (r *readAhead) load(prefix []byte, keys [][]byte) error {
+func (t *prefetchTx) load(prefix []byte, keys [][]byte) error {
 	credit := aheadMin
 	stopped := false
-	err := r.Tx.Scan(prefix, keys[0], func(k, v []byte) bool {
+	err := t.Tx.Scan(prefix, keys[0], func(k, v []byte) bool {
 		for ; len(keys) > 0 && bytes.Compare(keys[0], k) <= 0; keys = keys[1:] {
 			var value []byte
 			if bytes.Equal(keys[0], k) {
 				value = append([]byte{}, v...)
 			}
-			r.values[string(keys[0])] = value
+			t.values[string(keys[0])] = value
 			credit += aheadWalk
 		}
 		credit--
@@ -98,25 +98,25 @@ func (r *readAhead) load(prefix []byte, keys [][]byte) error {
 
 	if err == nil && !stopped {
 		for _, k := range keys { // they are behind the last key
-			r.values[string(k)] = nil
+			t.values[string(k)] = nil
 		}
 	}
 	return err
 }
 
-func (r *readAhead) Get(key []byte) ([]byte, bool, error) {
-	if v, known := r.values[string(key)]; known {
+func (t *prefetchTx) Get(key []byte) ([]byte, bool, error) {
+	if v, known := t.values[string(key)]; known {
 		return bytes.Clone(v), v != nil, nil
 	}
-	return r.Tx.Get(key)
+	return t.Tx.Get(key)
 }
 
-func (r *readAhead) Set(key, value []byte) error {
-	delete(r.values, string(key))
-	return r.Tx.Set(key, value)
+func (t *prefetchTx) Set(key, value []byte) error {
+	delete(t.values, string(key))
+	return t.Tx.Set(key, value)
 }
 
-func (r *readAhead) Delete(key []byte) error {
-	delete(r.values, string(key))
-	return r.Tx.Delete(key)
+func (t *prefetchTx) Delete(key []byte) error {
+	delete(t.values, string(key))
+	return t.Tx.Delete(key)
 }

@@ -77,9 +77,9 @@ func TestRestoreOfManyNames(t *testing.T) {
 		d.write(d.file(fmt.Sprint(i)), d.extent(0, 1, 2))
 		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
 	}
-	var op Restore
+	var op RestoreFromTrash
 	for _, e := range d.trashed() {
-		op.Names = append(op.Names, Restored{e.Key, e.Entry})
+		op.Names = append(op.Names, RestoreTarget{e.Key, e.NameInDir})
 	}
 	taken := d.file("7")
 	op.Names[9].To.Name = "8"

@@ -13,8 +13,8 @@ import (
 	"dfs/net/wire"
 )
 
-// record is a stored extent of a file.
-type record struct {
+// mapRecord is a stored extent of a file.
+type mapRecord struct {
 	extent.Extent
 	gen    uint64                   // the file's TruncGen when it was written
 	goal   placement.RedundancyGoal // of replicas, as the file's layout was then; see goalOf
@@ -34,7 +34,7 @@ const versionBit = 1 << 16
 
 // goalOf returns the goal that new records of a file get. Zones are stored since level.Safety; without them a record
 // asks for as many as possible.
-func goalOf(r reader, file *Inode) (placement.RedundancyGoal, error) {
+func goalOf(r stateReader, file *Inode) (placement.RedundancyGoal, error) {
 	g := file.Layout.Goal()
 	if g.Zones == 0 {
 		return g, nil
@@ -47,16 +47,16 @@ func goalOf(r reader, file *Inode) (placement.RedundancyGoal, error) {
 }
 
 // newRecord returns the record, without its extent, for bytes that a program writes to n now.
-func (a *apply) newRecord(n *node) (record, error) {
+func (a *opApplier) newRecord(n *loadedInode) (mapRecord, error) {
 	goal, err := goalOf(a.tx, &n.Inode)
 	if err != nil {
-		return record{}, err
+		return mapRecord{}, err
 	}
 	e, err := a.history.now()
-	return record{gen: n.TruncGen, goal: goal, born: e.newest}, err
+	return mapRecord{gen: n.TruncGen, goal: goal, born: e.newest}, err
 }
 
-func (rec record) encode() []byte {
+func (rec mapRecord) encode() []byte {
 	copies := uint64(rec.goal.Copies) | uint64(rec.goal.Zones)<<zonesShift | rec.born<<bornShift
 	if rec.shared {
 		copies |= sharedBit
@@ -69,9 +69,9 @@ func (rec record) encode() []byte {
 	return rec.Location.Append(appendSpan(b, rec.Span))
 }
 
-func decodeRecord(end int64, b []byte) (record, error) {
+func decodeRecord(end int64, b []byte) (mapRecord, error) {
 	d := wire.NewReader(b)
-	rec := record{gen: d.Uint()}
+	rec := mapRecord{gen: d.Uint()}
 	copies := d.Uint()
 	rec.goal = placement.RedundancyGoal{Copies: uint8(copies), Zones: uint8(copies >> zonesShift)}
 	rec.shared = copies&sharedBit != 0
@@ -87,7 +87,7 @@ func decodeRecord(end int64, b []byte) (record, error) {
 
 // scanRecords calls fn for the records of n that end after off, in order, until fn returns false. It includes records
 // that a truncation has doomed.
-func scanRecords(r reader, n *Inode, off int64, fn func(record) bool) error {
+func scanRecords(r stateReader, n *Inode, off int64, fn func(mapRecord) bool) error {
 	if (n.inline != "" && off < blockstore.Size && !fn(n.inlineRecord())) || n.allInline() {
 		return nil
 	}
@@ -102,7 +102,7 @@ func scanRecords(r reader, n *Inode, off int64, fn func(record) bool) error {
 }
 
 // addRecord adds rec to n's map. Its place must be empty.
-func (a *apply) addRecord(n *node, rec record) error {
+func (a *opApplier) addRecord(n *loadedInode, rec mapRecord) error {
 	if all := a.ch.Remapped; len(all) == 0 || all[len(all)-1] != n.Ino {
 		a.ch.Remapped = append(all, n.Ino)
 	}
@@ -114,7 +114,7 @@ func (a *apply) addRecord(n *node, rec record) error {
 }
 
 // dropRecord removes rec from n's map. The caller must free its blocks.
-func (a *apply) dropRecord(n *node, rec record) error {
+func (a *opApplier) dropRecord(n *loadedInode, rec mapRecord) error {
 	if rec.Inline != "" {
 		n.inline = ""
 		n.salt = 0
@@ -125,14 +125,14 @@ func (a *apply) dropRecord(n *node, rec record) error {
 }
 
 // dropDoomed is dropRecord for a doomed record, which no longer counts for the file.
-func (a *apply) dropDoomed(n *node, rec record) error {
+func (a *opApplier) dropDoomed(n *loadedInode, rec mapRecord) error {
 	counted := min(n.doomed, uint64(rec.Span.Count))
 	n.doomed -= counted
 	n.Blocks += counted
 	return a.dropRecord(n, rec)
 }
 
-func (a *apply) putRecord(n *node, rec record, count uint64, err error) error {
+func (a *opApplier) putRecord(n *loadedInode, rec mapRecord, count uint64, err error) error {
 	n.dirty = true
 	if err != nil || rec.farOnly() {
 		return err
@@ -179,7 +179,7 @@ func checkExtents(list []extent.Extent) error {
 }
 
 // free records that nothing names these blocks on these peers any more.
-func (a *apply) free(s blockstore.Span, peers []cluster.PeerID) {
+func (a *opApplier) free(s blockstore.Span, peers []cluster.PeerID) {
 	if len(peers) == 0 {
 		return
 	}
@@ -187,7 +187,7 @@ func (a *apply) free(s blockstore.Span, peers []cluster.PeerID) {
 		a.freed = map[cluster.PeerID][]blockstore.Span{}
 	}
 
-	a.ch.Freed = append(a.ch.Freed, Freed{Span: s, Peers: peers})
+	a.ch.Freed = append(a.ch.Freed, FreedSpan{Span: s, Peers: peers})
 	a.load += len(peers) * spanBytes
 	for _, p := range peers {
 		list := a.freed[p]
@@ -203,7 +203,7 @@ func (a *apply) free(s blockstore.Span, peers []cluster.PeerID) {
 const spansMax = 1024
 
 // writeFreed records the blocks that each member's store must delete, until the member confirms that.
-func (a *apply) writeFreed() error {
+func (a *opApplier) writeFreed() error {
 	if len(a.freed) == 0 {
 		return nil
 	}

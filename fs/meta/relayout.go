@@ -11,15 +11,16 @@ import (
 	"dfs/net/wire"
 )
 
-// Relayout gives the entries of a directory its redundancy, if they have one that the directory had before. Others were
-// set separately, and stay. Directories among the entries are then listed in Relayouts, too. The op is bounded: repeat
-// it while the directory is listed there. It changes no timestamps, and moves no data. Since level.Safety it also takes
-// the next step for a directory or file that is listed in a MoveStage.
-type Relayout struct{ Dir Ino }
+// PropagateLayout gives the entries of a directory its redundancy, if they have one that the directory had before.
+// Others were set separately, and stay. Directories among the entries are then listed in Relayouts, too. The op is
+// bounded: repeat it while the directory is listed there. It changes no timestamps, and moves no data. Since
+// level.Safety it also takes the next step for a directory or file that is listed in a MoveStage.
+type PropagateLayout struct{ Dir Ino }
 
-// Recount makes the extents of files want the replicas and zones that the files' layouts ask for. Repair then makes or
-// removes replicas. Each op changes at most DropMax extents. There may be at most ListMax spots, in ascending order.
-type Recount struct{ Spots []FileOffset }
+// UpdateReplicaGoals makes the extents of files want the replicas and zones that the files' layouts ask for. Repair
+// then makes or removes replicas. Each op changes at most DropMax extents. There may be at most ListMax spots, in
+// ascending order.
+type UpdateReplicaGoals struct{ Spots []FileOffset }
 
 // FileOffset is a place in a file. Recount looks at extents that end after Off.
 type FileOffset struct {
@@ -27,15 +28,15 @@ type FileOffset struct {
 	Off int64
 }
 
-// relayoutState is the stored state of a Relayout.
-type relayoutState struct {
-	after Cursor // entries up to here have followed
+// relayoutProgress is the stored state of a PropagateLayout.
+type relayoutProgress struct {
+	after DirCursor // entries up to here have followed
 	was   []placement.Redundancy
 }
 
 func relayoutKey(dir Ino) []byte { return be(prefix('p'), uint64(dir)) }
 
-func (f relayoutState) encode() []byte {
+func (f relayoutProgress) encode() []byte {
 	b := wire.AppendUint(nil, uint64(f.after))
 	for _, r := range f.was {
 		b = append(b, r.Copies, r.Data, r.Parity)
@@ -43,13 +44,13 @@ func (f relayoutState) encode() []byte {
 	return b
 }
 
-func readFollowing(r reader, dir Ino) (f relayoutState, ok bool, err error) {
+func readFollowing(r stateReader, dir Ino) (f relayoutProgress, ok bool, err error) {
 	b, ok, err := r.Get(relayoutKey(dir))
 	if err != nil || !ok {
 		return f, false, err
 	}
 	d := wire.NewReader(b)
-	f.after = Cursor(d.Uint())
+	f.after = DirCursor(d.Uint())
 	for d.Err() == nil && d.Len() > 0 {
 		f.was = append(f.was, placement.Redundancy{Copies: d.Byte(), Data: d.Byte(), Parity: d.Byte()})
 	}
@@ -58,7 +59,7 @@ func readFollowing(r reader, dir Ino) (f relayoutState, ok bool, err error) {
 
 // spread notes that a directory had another redundancy, so that its entries follow. Before level.Relayouts no member
 // may store that, and the entries keep theirs.
-func (a *apply) spread(dir Ino, was placement.Redundancy) error {
+func (a *opApplier) spread(dir Ino, was placement.Redundancy) error {
 	if now, err := state.NewView(a.tx).Level(); err != nil || now < level.Relayouts {
 		return err
 	}
@@ -75,7 +76,7 @@ func (a *apply) spread(dir Ino, was placement.Redundancy) error {
 	return a.tx.Set(relayoutKey(dir), f.encode())
 }
 
-func (a *apply) relayout(op Relayout) (Result, error) {
+func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
 	f, ok, err := readFollowing(a.tx, op.Dir)
 	if err != nil {
 		return Result{}, err
@@ -101,7 +102,7 @@ func (a *apply) relayout(op Relayout) (Result, error) {
 		if more = len(inos) == DropMax; more {
 			return false, nil
 		}
-		e, err := decodeDent(Cursor(number(k, 10)), b)
+		e, err := decodeDent(DirCursor(number(k, 10)), b)
 		f.after = e.at
 		if e.ino != 0 && (e.typ == File || e.typ == Dir) {
 			inos = append(inos, e.ino)
@@ -111,7 +112,7 @@ func (a *apply) relayout(op Relayout) (Result, error) {
 
 	left := DropMax
 	for _, ino := range inos {
-		var n *node
+		var n *loadedInode
 		if err == nil {
 			n, err = a.node(ino)
 		}
@@ -131,7 +132,7 @@ func (a *apply) relayout(op Relayout) (Result, error) {
 
 // follow gives an entry of dir that directory's redundancy, if its present one is in the list "was". If dir was moved,
 // the rules for moves apply first; see adopt for left.
-func (a *apply) follow(n, dir *node, was []placement.Redundancy, moved bool, left *int) error {
+func (a *opApplier) follow(n, dir *loadedInode, was []placement.Redundancy, moved bool, left *int) error {
 	next := dir.Layout.Redundancy()
 	inherits := slices.Contains(was, n.Layout.Redundancy())
 	if moved {
@@ -158,7 +159,7 @@ func (a *apply) follow(n, dir *node, was []placement.Redundancy, moved bool, lef
 }
 
 // keepChosen protects the layout that a directory was just given from weaker ones that are still spreading above it.
-func (a *apply) keepChosen(n *node) error {
+func (a *opApplier) keepChosen(n *loadedInode) error {
 	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Homes {
 		return err
 	}
@@ -178,15 +179,15 @@ func (a *apply) keepChosen(n *node) error {
 }
 
 // spreadToParent passes pending layouts down the path to a directory's parent. It returns that parent, or nil. The
-// directories stay out of a.nodes, because their delegations do not hinder a Relayout either.
-func (a *apply) spreadToParent(n *node) (*node, error) {
-	var above []*node
+// directories stay out of a.nodes, because their delegations do not hinder a PropagateLayout either.
+func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
+	var above []*loadedInode
 	for at := n; at.Ino != Root && at.Nlink > 0 && len(above) < depthMax; {
 		up, ok, err := getInode(a.tx, at.Parent)
 		if err != nil || !ok {
 			return nil, err
 		}
-		at = &node{Inode: up}
+		at = &loadedInode{Inode: up}
 		above = append(above, at)
 	}
 	if len(above) == 0 {
@@ -217,7 +218,7 @@ func (a *apply) spreadToParent(n *node) (*node, error) {
 	return above[0], nil
 }
 
-func (a *apply) recount(op Recount) error {
+func (a *opApplier) recount(op UpdateReplicaGoals) error {
 	left := DropMax
 	for _, s := range op.Spots {
 		n, err := a.node(s.Ino)
@@ -258,7 +259,7 @@ func (a *apply) recount(op Recount) error {
 	return nil
 }
 
-func (a *apply) setGoal(n *node, rec record, goal placement.RedundancyGoal) error {
+func (a *opApplier) setGoal(n *loadedInode, rec mapRecord, goal placement.RedundancyGoal) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}
@@ -272,7 +273,7 @@ func (a *apply) setGoal(n *node, rec record, goal placement.RedundancyGoal) erro
 	return a.addRecord(n, rec)
 }
 
-// Relayouts returns up to limit directories after a number whose entries must follow a new layout: see Relayout.
-func (v *Image) Relayouts(after Ino, limit int) ([]Ino, error) {
+// Relayouts returns up to limit directories after a number whose entries must follow a new layout: see PropagateLayout.
+func (v *FullView) Relayouts(after Ino, limit int) ([]Ino, error) {
 	return v.inos(prefix('p'), relayoutKey(after+1), 2, limit)
 }

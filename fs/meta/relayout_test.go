@@ -27,7 +27,7 @@ func (d *drive) relayout() (ops int) {
 		if len(list) == 0 {
 			return ops
 		}
-		d.do(Relayout{Dir: list[0]})
+		d.do(PropagateLayout{Dir: list[0]})
 		ops++
 	}
 }
@@ -51,11 +51,11 @@ func TestEntriesFollowTheirDirectory(t *testing.T) {
 	d.relayout()
 
 	d.setLayout(dir, placement.Layout{Copies: 1}) // replaced before anything has followed
-	d.do(Relayout{Dir: dir})
+	d.do(PropagateLayout{Dir: dir})
 	d.setLayout(dir, placement.Layout{Data: 4, Parity: 2, UnitBlocks: 8})
 	d.setLayout(gone, three)
 	d.do(Rmdir{Dir: dir, Name: "gone"})
-	d.do(Reap{Inos: []Ino{gone}})
+	d.do(ReapOrphans{Inos: []Ino{gone}})
 	if ops := d.relayout(); ops < 4 {
 		t.Errorf("%d ops for a directory of %d files", ops, len(files))
 	}
@@ -75,7 +75,7 @@ func TestEntriesFollowTheirDirectory(t *testing.T) {
 	}
 }
 
-// Before all members know Relayout, a new layout is for new entries only, and nothing of it is stored.
+// Before all members know PropagateLayout, a new layout is for new entries only, and nothing of it is stored.
 func TestNothingFollowsAtAnEarlierLevel(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.file("f")
@@ -96,12 +96,12 @@ func TestRecount(t *testing.T) {
 		d.setLayout(ino, placement.Layout{Copies: 1}) // each extent has one replica, and two are wanted so far
 	}
 	below := func() uint64 { return d.below().Extents }
-	d.do(Recount{Spots: []FileOffset{{Ino: f, Off: 90 * 512}, {Ino: g}}})
+	d.do(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f, Off: 90 * 512}, {Ino: g}}})
 	if n := below(); n != 105 {
 		t.Fatalf("%d extents are below their target after one op", n)
 	}
-	d.do(Recount{Spots: []FileOffset{{Ino: f}, {Ino: g}}})
-	d.do(Recount{Spots: []FileOffset{{Ino: f, Off: DropMax * 512}, {Ino: g}, {Ino: 4711}}})
+	d.do(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f}, {Ino: g}}})
+	d.do(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f, Off: DropMax * 512}, {Ino: g}, {Ino: 4711}}})
 	if n := below(); n != 0 {
 		t.Fatalf("%d extents are below their target", n)
 	}
@@ -129,7 +129,7 @@ func TestPendingLayoutDoesNotWeakenALaterChoice(t *testing.T) {
 
 			d.setLayout(Root, one)
 			for _, dir := range way[:steps] {
-				d.do(Relayout{Dir: dir})
+				d.do(PropagateLayout{Dir: dir})
 			}
 			d.setLayout(chosen, three)
 			d.relayout()

@@ -5,7 +5,7 @@ import "dfs/net/fault"
 // depthMax limits the walk from a directory to the root.
 const depthMax = 1 << 16
 
-func (a *apply) rename(op Rename) error {
+func (a *opApplier) rename(op Rename) error {
 	if op.Flags&^(RenameNoReplace|RenameWhiteout) != 0 && op.Flags != RenameExchange {
 		return fault.New("rename", fault.Invalid, "flags %#x", op.Flags)
 	}
@@ -37,7 +37,7 @@ func (a *apply) rename(op Rename) error {
 		return fault.New("rename", fault.NotExist, "%q", op.NewName)
 	}
 
-	var target *node
+	var target *loadedInode
 	if there {
 		if target, err = a.node(place.ino); err != nil {
 			return err
@@ -76,7 +76,7 @@ func (a *apply) rename(op Rename) error {
 }
 
 // replaceable checks whether a rename may replace target.
-func (a *apply) replaceable(n, target *node) error {
+func (a *opApplier) replaceable(n, target *loadedInode) error {
 	if n.Type == Dir {
 		return a.emptyDir(target)
 	}
@@ -86,7 +86,9 @@ func (a *apply) replaceable(n, target *node) error {
 	return nil
 }
 
-func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target *node) error {
+func (a *opApplier) move(
+	op Rename, oldDir, newDir *loadedInode, old, place storedDentry, n, target *loadedInode,
+) error {
 	if err := a.passIdentities(op, oldDir, newDir, old, place, n, target); err != nil {
 		return err
 	}
@@ -107,7 +109,7 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 	place.typ = n.Type
 	if target != nil {
 		was = target.Ino
-		a.event(EventReplace, target, Entry{newDir.Ino, place.name}, Entry{})
+		a.event(EventReplace, target, NameInDir{newDir.Ino, place.name}, NameInDir{})
 		if target.Type == Dir {
 			newDir.Nlink--
 		}
@@ -124,11 +126,13 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 	if err := a.moved(n, oldDir, newDir, op.Time); err != nil {
 		return err
 	}
-	a.event(EventRename, n, Entry{oldDir.Ino, old.name}, Entry{newDir.Ino, place.name})
+	a.event(EventRename, n, NameInDir{oldDir.Ino, old.name}, NameInDir{newDir.Ino, place.name})
 	return a.setDent(newDir, place, was, op.Time)
 }
 
-func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, target *node) error {
+func (a *opApplier) exchange(
+	op Rename, oldDir, newDir *loadedInode, old, place storedDentry, n, target *loadedInode,
+) error {
 	if err := a.passIdentities(op, oldDir, newDir, old, place, n, target); err != nil {
 		return err
 	}
@@ -140,8 +144,8 @@ func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, ta
 		return err
 	}
 
-	from := Entry{oldDir.Ino, old.name}
-	to := Entry{newDir.Ino, place.name}
+	from := NameInDir{oldDir.Ino, old.name}
+	to := NameInDir{newDir.Ino, place.name}
 	a.event(EventExchange, n, from, to)
 	a.event(EventExchange, target, to, from)
 
@@ -163,7 +167,7 @@ func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, ta
 }
 
 // moved updates the parents and link counts of directories, and the layout of n.
-func (a *apply) moved(n, from, to *node, at Time) error {
+func (a *opApplier) moved(n, from, to *loadedInode, at Time) error {
 	if err := a.checkBorder(n, from, to); err != nil {
 		return err
 	}
@@ -182,7 +186,7 @@ func (a *apply) moved(n, from, to *node, at Time) error {
 }
 
 // noLoop returns fault.Loop if n is dir or an ancestor of dir.
-func (a *apply) noLoop(n, dir *node) error {
+func (a *opApplier) noLoop(n, dir *loadedInode) error {
 	if n.Type != Dir {
 		return nil
 	}

@@ -5,16 +5,16 @@ import (
 	"dfs/net/fault"
 )
 
-// Renew is Replace for an extent that several records name. The first one of them gets a new extent, which is counted
-// as shared from then on. The others follow with Again, and name the same one. If it has been freed meanwhile, the
-// error is fault.Conflict.
-type Renew struct {
-	Replace
+// ReplaceShared is Replace for an extent that several records name. The first one of them gets a new extent, which is
+// counted as shared from then on. The others follow with Again, and name the same one. If it has been freed meanwhile,
+// the error is fault.Conflict.
+type ReplaceShared struct {
+	ReplaceExtents
 	Again bool
 }
 
 // addShared adds an extent to n's map, and counts it. If the flag "again" is set, another record must name all of it.
-func (a *apply) addShared(n *node, rec record, again bool) error {
+func (a *opApplier) addShared(n *loadedInode, rec mapRecord, again bool) error {
 	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err
 	}

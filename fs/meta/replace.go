@@ -14,8 +14,8 @@ import (
 )
 
 // replace replaces records by others with the same bytes. add adds new extents to the file's map. remains is set
-// for NameRemains.
-func (a *apply) replace(op Replace, add func(*node, record) error, remains bool) error {
+// for AddRemainsHolder.
+func (a *opApplier) replace(op ReplaceExtents, add func(*loadedInode, mapRecord) error, remains bool) error {
 	n, err := a.file(op.Ino)
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 	}
 
 	// The map must still have exactly the records that the proposer has read.
-	old := make([]record, len(op.Old))
+	old := make([]mapRecord, len(op.Old))
 	for i, e := range op.Old {
 		rec, ok, err := a.record(n.Ino, e.End())
 		if err != nil {
@@ -73,9 +73,9 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 		}
 	}
 
-	g := ages{r: a.tx, shadow: n.Ino.IsShadow()}
+	g := recordAgeComparer{r: a.tx, shadow: n.Ino.IsShadow()}
 	for _, e := range op.New {
-		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec record, off int64) int {
+		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec mapRecord, off int64) int {
 			if rec.End() < off {
 				return -1
 			}
@@ -102,7 +102,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 // keep adds next to n's map. It has the same span as old, and may name other peers. If the extent is shared, the new
 // replicas are counted. A peer that has, or had, only a part of the extent for other files is refused, because freed
 // blocks are about to be deleted there.
-func (a *apply) keep(n *node, next, old record, remains bool) error {
+func (a *opApplier) keep(n *loadedInode, next, old mapRecord, remains bool) error {
 	if len(without(next.Location.Peers, old.Location.Peers)) > 0 {
 		if err := a.checkHasMember(next.Location.Peers); err != nil {
 			return err
@@ -135,7 +135,7 @@ func (a *apply) keep(n *node, next, old record, remains bool) error {
 
 // checkNoOtherPart refuses a new peer for a record that is not shared, if the peer has, or had, another part of the
 // extent for other files. Its store cannot have taken this part, too.
-func (a *apply) checkNoOtherPart(next, old record) error {
+func (a *opApplier) checkNoOtherPart(next, old mapRecord) error {
 	for _, p := range without(next.Location.Peers, old.Location.Peers) {
 		now, err := a.form.levelIn(a.tx)
 		if err != nil || now < level.Safety {
@@ -151,19 +151,21 @@ func (a *apply) checkNoOtherPart(next, old record) error {
 
 // is reports whether rec is the record that a view returned as e. Views add the peers and the key of a stripe, records
 // do not have them.
-func (rec record) is(e extent.Extent) bool {
+func (rec mapRecord) is(e extent.Extent) bool {
 	if rec.striped() {
 		e.Location = placement.Location{Data: e.Location.Data, Parity: e.Location.Parity}
 	}
 	return rec.Same(e)
 }
 
-func (a *apply) record(ino Ino, end int64) (record, bool, error) { return getRecord(a.tx, ino, end) }
+func (a *opApplier) record(ino Ino, end int64) (mapRecord, bool, error) {
+	return getRecord(a.tx, ino, end)
+}
 
-func getRecord(r reader, ino Ino, end int64) (record, bool, error) {
+func getRecord(r stateReader, ino Ino, end int64) (mapRecord, bool, error) {
 	b, ok, err := r.Get(extentKey(ino, end))
 	if err != nil || !ok {
-		return record{}, false, err
+		return mapRecord{}, false, err
 	}
 	rec, err := decodeRecord(end, b)
 	return rec, err == nil, err
@@ -172,20 +174,20 @@ func getRecord(r reader, ino Ino, end int64) (record, bool, error) {
 // sameCover reports whether two maps cover the same bytes, with tails in the same places.
 func sameCover(x, y extent.Map) bool { return slices.Equal(cover(x), cover(y)) }
 
-// stretch is a range of bytes without a gap or tail inside.
-type stretch struct {
+// coveredRange is a range of bytes without a gap or tail inside.
+type coveredRange struct {
 	off, end int64
 	tail     uint16
 }
 
-func cover(m extent.Map) (list []stretch) {
+func cover(m extent.Map) (list []coveredRange) {
 	for _, e := range m {
 		if k := len(list) - 1; k >= 0 && list[k].end == e.Off && list[k].tail == 0 {
 			list[k].end = e.End()
 			list[k].tail = e.Tail
 			continue
 		}
-		list = append(list, stretch{e.Off, e.End(), e.Tail})
+		list = append(list, coveredRange{e.Off, e.End(), e.Tail})
 	}
 	return list
 }
@@ -196,7 +198,7 @@ func find(list []extent.Extent, e extent.Extent) int {
 }
 
 // checkKept refuses new records that keep a part of an old extent, or move it.
-func checkKept(list []extent.Extent, old []record) error {
+func checkKept(list []extent.Extent, old []mapRecord) error {
 	spans := map[blockstore.ID][]extent.Extent{}
 	for _, rec := range old {
 		spans[rec.Span.Extent] = append(spans[rec.Span.Extent], rec.Extent)

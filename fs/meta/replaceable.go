@@ -7,19 +7,19 @@ import (
 	"dfs/net/cluster"
 )
 
-// Obstacle is a reason why repair cannot replace all copies of a member. A higher one is worse.
-type Obstacle uint8
+// RepairObstacle is a reason why repair cannot replace all copies of a member. A higher one is worse.
+type RepairObstacle uint8
 
 const (
-	NoObstacle Obstacle = iota
-	NoRoom              // the members that could take a copy are full
-	FewMembers          // a layout asks for more copies than members remain
-	NoSource            // some data cannot be read without the member
+	NoObstacle RepairObstacle = iota
+	NoRoom                    // the members that could take a copy are full
+	FewMembers                // a layout asks for more copies than members remain
+	NoSource                  // some data cannot be read without the member
 )
 
 // ObstacleWithout returns the worst obstacle to replacing the copies of an absent member. The members in stay remain,
 // and those of them in full take no data. It reads the histogram, not the extents.
-func (v *Image) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerID) (worst Obstacle, err error) {
+func (v *FullView) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerID) (worst RepairObstacle, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return worst, err
@@ -59,13 +59,13 @@ func (v *Image) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerID) 
 		}
 	}
 
-	if err := eachBucket(v.r, func(b bucket) {
+	if err := eachBucket(v.r, func(b replicaBucket) {
 		judge(b.peers, 1, j.Target(placement.Layout{Copies: b.goal.Copies}))
 	}); err != nil {
 		return worst, err
 	}
 
-	err = eachStripes(v.r, func(b stripes) {
+	err = eachStripes(v.r, func(b stripeBucket) {
 		want := int(b.data) + int(b.parity)
 		if want > len(stay) { // the stripe becomes replicas
 			want = int(b.parity) + 1

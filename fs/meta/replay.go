@@ -100,7 +100,7 @@ func commitOptions(f *wire.FieldCodec, o *Commit) {
 		wire.Uints(f, &o.Over)
 	}
 	if set&hasWritten != 0 {
-		wire.List(f, &o.Written, WrittenMax, func(r *Range) { wire.Ints(f, &r.Off, &r.End) })
+		wire.List(f, &o.Written, WrittenMax, func(r *ByteRange) { wire.Ints(f, &r.Off, &r.End) })
 	}
 	if set&races != 0 {
 		wire.Ints(f, &o.Races)
@@ -108,7 +108,7 @@ func commitOptions(f *wire.FieldCodec, o *Commit) {
 }
 
 // marksReplay reports whether inodes get replayMarks.
-func (a *apply) marksReplay() (bool, error) {
+func (a *opApplier) marksReplay() (bool, error) {
 	now, err := a.form.levelIn(a.tx)
 	return now >= level.Homes, err
 }
@@ -121,7 +121,7 @@ func (m *replayMarks) changedBy(session uint64) {
 }
 
 // markSetter notes that the op sets attributes of n.
-func (a *apply) markSetter(n *node, rights bool) error {
+func (a *opApplier) markSetter(n *loadedInode, rights bool) error {
 	marks, err := a.marksReplay()
 	if creator := n.DelegatedTo == a.c.Session && n.replay.holder == 0; marks && !creator {
 		if rights {
@@ -137,7 +137,7 @@ func (a *apply) markSetter(n *node, rights bool) error {
 }
 
 // markRecord notes the journal record that a commit names.
-func (a *apply) markRecord(n *node, op Commit) {
+func (a *opApplier) markRecord(n *loadedInode, op Commit) {
 	batched := a.late || a.tried
 	if op.Record != 0 && ((op.Partial && n.replay.record != op.Record) || (!op.Partial && !batched)) {
 		n.replay.record = op.Record
@@ -149,7 +149,7 @@ func (a *apply) markRecord(n *node, op Commit) {
 // commitAttrs sets the attributes of a commit. The delayed commit of a closed file may come long after its delegation,
 // as when its machine has slept. It leaves alone the rights that another peer has set since.
 // It never makes the bytes of another peer setuid.
-func (a *apply) commitAttrs(n *node, op Commit) error {
+func (a *opApplier) commitAttrs(n *loadedInode, op Commit) error {
 	if !op.Numbered() {
 		return a.attrs(n, op.Attrs)
 	}
@@ -175,7 +175,7 @@ func (a *apply) commitAttrs(n *node, op Commit) error {
 }
 
 // ofOtherPeer reports whether a session, which may be 0 for none, is not known to be of the proposer's peer.
-func (a *apply) ofOtherPeer(session uint64) (bool, error) {
+func (a *opApplier) ofOtherPeer(session uint64) (bool, error) {
 	if session == 0 || session == a.c.Session {
 		return false, nil
 	}

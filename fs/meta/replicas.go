@@ -18,13 +18,13 @@ type MapEntry struct {
 // Replicas checks up to examine extents after a place. It returns those that a peer should have a replica of, and the
 // place to continue; done says that there are no more. A zero peer means all extents. Whole shards come last, as parts
 // of the file Striped.
-func (v *Image) Replicas(
-	of cluster.PeerID, after Place, examine int,
-) (list []MapEntry, next Place, done bool, err error) {
-	var found []short
-	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
+func (v *FullView) Replicas(
+	of cluster.PeerID, after WalkPosition, examine int,
+) (list []MapEntry, next WalkPosition, done bool, err error) {
+	var found []repairCandidate
+	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
 		if !rec.striped() && !rec.nowhere() && (of.IsZero() || slices.Contains(rec.Location.Peers, of)) {
-			found = append(found, short{Short{Ino: ino, Extent: rec.Extent}, rec})
+			found = append(found, repairCandidate{UnderReplicated{Ino: ino, Extent: rec.Extent}, rec})
 		}
 	})
 	if err != nil {
@@ -50,16 +50,16 @@ func (v *Image) Replicas(
 }
 
 // Place returns the place after k in the walk over all extents.
-func (k MapEntry) Place() Place {
+func (k MapEntry) Place() WalkPosition {
 	if k.Ino == Striped {
-		return Place{Stripe: placement.ShardOf(k.Extent.Span.Extent, 0)}
+		return WalkPosition{Stripe: placement.ShardOf(k.Extent.Span.Extent, 0)}
 	}
-	return Place{Ino: k.Ino, End: k.Extent.End()}
+	return WalkPosition{Ino: k.Ino, End: k.Extent.End()}
 }
 
 // Pieces returns the pieces of an extent in a file's map within [off, off+n). A deleted file has none. For the file
 // Striped it returns the whole shard for each peer that has it, while its stripe exists.
-func (v *Image) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []MapEntry, err error) {
+func (v *FullView) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []MapEntry, err error) {
 	if ino == Striped {
 		s, ok, err := v.Stripe(id)
 		if i := placement.ShardNumber(id); ok && err == nil && i < len(s.Peers) {

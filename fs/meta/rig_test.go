@@ -28,12 +28,13 @@ func NewLocal(kvs kv.Store, o LocalOptions) (*Local, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	log, err := statetest.New(kvs, map[byte]state.Part{tag: Part{}}, max(o.Peers, 1), max(o.Session, 1), o.Now)
+	log, err := statetest.New(kvs, map[byte]state.Part{tag: StatePart{}}, max(o.Peers, 1), max(o.Session, 1), o.Now)
 	if err != nil {
 		return nil, err
 	}
 	l := &Local{log, log.Machine(), log.Peers()}
-	_, err = l.Apply(context.Background(), Format{Mode: 0o755, UID: o.UID, GID: o.GID, Time: Time(o.Now().UnixNano())})
+	_, err = l.Apply(context.Background(), FormatDrive{Mode: 0o755, UID: o.UID, GID: o.GID,
+		Time: Time(o.Now().UnixNano())})
 	return l, err
 }
 
@@ -52,7 +53,7 @@ func (l *Local) Apply(_ context.Context, op Op) (Result, error) {
 
 func (l *Local) At(index uint64) (View, error) { return NewView(l.machine.At(index)), nil }
 
-func (l *Local) ApplyBatch(b Batch) ([]Failure, error) {
+func (l *Local) ApplyBatch(b Batch) ([]BatchFailure, error) {
 	raw, err := l.Propose(Encode(b))
 	if err != nil {
 		return nil, err

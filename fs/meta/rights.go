@@ -15,7 +15,7 @@ import (
 // names something that is gone, it is permitted, and fails by itself.
 
 // permit returns fault.Permission, or fault.ReadOnly for a reader, unless the proposer's role permits op.
-func (a *apply) permit(op Op) error {
+func (a *opApplier) permit(op Op) error {
 	switch {
 	case a.c.Role == cluster.Admin || op.kind().readerMay(op, a.c):
 		return nil
@@ -30,7 +30,7 @@ func (a *apply) permit(op Op) error {
 }
 
 // reportsLostReplica reports whether op only says that a peer has lost its replica.
-func reportsLostReplica(op Replace, peer cluster.PeerID) bool {
+func reportsLostReplica(op ReplaceExtents, peer cluster.PeerID) bool {
 	if len(op.Old) != 1 || len(op.New) != 1 {
 		return false
 	}
@@ -40,7 +40,7 @@ func reportsLostReplica(op Replace, peer cluster.PeerID) bool {
 	return was.Same(op.New[0])
 }
 
-func (a *apply) mayCreate(op Create) (bool, error) {
+func (a *opApplier) mayCreate(op Create) (bool, error) {
 	if ok, err := a.mayCreateType(op); err != nil || !ok || op.UID == 0 {
 		return false, err
 	}
@@ -54,7 +54,7 @@ func (a *apply) mayCreate(op Create) (bool, error) {
 	return dir == nil || dir.Mode&setgid != 0 || dir.Shared != 0, err // then the directory decides the group
 }
 
-func (a *apply) mayRename(op Rename) (bool, error) {
+func (a *opApplier) mayRename(op Rename) (bool, error) {
 	if ok, err := a.mayUnname(op.OldDir, op.OldName); err != nil || !ok {
 		return ok, err
 	}
@@ -66,7 +66,7 @@ func (a *apply) mayRename(op Rename) (bool, error) {
 	return a.mayUnname(op.NewDir, op.NewName)
 }
 
-func (a *apply) mayCommit(op Commit) (bool, error) {
+func (a *opApplier) mayCommit(op Commit) (bool, error) {
 	if op.Attrs.Mask != 0 {
 		if ok, err := a.maySet(op.Ino, op.Attrs); err != nil || !ok {
 			return ok, err
@@ -75,7 +75,7 @@ func (a *apply) mayCommit(op Commit) (bool, error) {
 	return a.open(op.Ino, acl.MayWrite)
 }
 
-func (a *apply) mayRemoveXattr(op RemoveXattr) (bool, error) {
+func (a *opApplier) mayRemoveXattr(op RemoveXattr) (bool, error) {
 	if op.Name == Capability { // kernels remove them before a program is changed
 		return a.open(op.Ino, acl.MayWrite)
 	}
@@ -83,7 +83,7 @@ func (a *apply) mayRemoveXattr(op RemoveXattr) (bool, error) {
 }
 
 // open reports whether someone other than root has all rights of want. An owner can always get them.
-func (a *apply) open(ino Ino, want uint32) (bool, error) {
+func (a *opApplier) open(ino Ino, want uint32) (bool, error) {
 	n, err := a.node(ino)
 	if err != nil || n == nil || n.UID != 0 {
 		return err == nil, err
@@ -113,13 +113,13 @@ func (a *apply) open(ino Ino, want uint32) (bool, error) {
 }
 
 // owned reports whether an inode belongs to someone other than root.
-func (a *apply) owned(ino Ino) (bool, error) {
+func (a *opApplier) owned(ino Ino) (bool, error) {
 	n, err := a.node(ino)
 	return n == nil || n.UID != 0, err
 }
 
 // mayUnname reports whether a name may be removed, or given to another inode.
-func (a *apply) mayUnname(dir Ino, name string) (bool, error) {
+func (a *opApplier) mayUnname(dir Ino, name string) (bool, error) {
 	if ok, err := a.open(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
 		return ok, err
 	}
@@ -134,7 +134,7 @@ func (a *apply) mayUnname(dir Ino, name string) (bool, error) {
 	return a.owned(e.ino)
 }
 
-func (a *apply) maySet(ino Ino, s SetAttr) (bool, error) {
+func (a *opApplier) maySet(ino Ino, s SetAttr) (bool, error) {
 	n, err := a.node(ino)
 	if err != nil || n == nil {
 		return err == nil, err
@@ -149,7 +149,7 @@ func (a *apply) maySet(ino Ino, s SetAttr) (bool, error) {
 }
 
 // mayName reports whether an extended attribute of this name may be changed.
-func (a *apply) mayName(ino Ino, name string) (bool, error) {
+func (a *opApplier) mayName(ino Ino, name string) (bool, error) {
 	switch {
 	case IsACL(name):
 		return a.owned(ino)

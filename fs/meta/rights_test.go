@@ -48,7 +48,7 @@ func newGuarded(t *testing.T) *guarded {
 		path      string
 		in        string
 		mode, uid uint32
-		typ       Type
+		typ       InodeType
 	}{
 		{"root", "", 0o755, 0, Dir}, {"tmp", "", 0o1777, 0, Dir}, {"home", "", 0o700, 7, Dir},
 		{"root/f", "root", 0o644, 0, File}, {"root/open", "root", 0o666, 0, File}, {"root/acl", "root", 0o600, 0, File},
@@ -119,7 +119,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 		{"ACL", RemoveXattr{Ino: i["home/f"], Name: AccessACL}, ok},
 		{"write lock", held(true), ok},
 		{"read lock", held(false), ok},
-		{"the leader's work", Reap{}, no},
+		{"the leader's work", ReapOrphans{}, no},
 		{"another mount's delegations", EndDelegation{Session: 1}, no},
 		{"own delegations", EndDelegation{Session: 2}, ok},
 	} {
@@ -172,7 +172,7 @@ func TestReplicasThatRolesMayWithdraw(t *testing.T) {
 	}{
 		{[]extent.Extent{less}, true}, {[]extent.Extent{none}, false}, {[]extent.Extent{other}, false}, {nil, false},
 	} {
-		op := Replace{Old: []extent.Extent{was}, New: x.next}
+		op := ReplaceExtents{Old: []extent.Extent{was}, New: x.next}
 		got := reportsLostReplica(op, b)
 		if got != x.want || !slices.Equal(was.Location.Peers, []cluster.PeerID{a, b}) {
 			t.Errorf("%+v: %v", x.next, got)

@@ -9,7 +9,7 @@ import (
 )
 
 // Judge returns the judge of the members in this state.
-func (v *Image) Judge() (*placement.SafetyJudge, error) {
+func (v *FullView) Judge() (*placement.SafetyJudge, error) {
 	if v.judge == nil {
 		members, err := state.NewView(v.r).Members()
 		if err != nil {
@@ -20,11 +20,11 @@ func (v *Image) Judge() (*placement.SafetyJudge, error) {
 	return v.judge, nil
 }
 
-// Safety is the sum of the verdicts on all data. Of a stripe it counts the shards that are missing or crowded.
-type Safety struct {
-	Below      Amount // not where its layout wants it
-	Crowded    Amount // the part of Below that has all copies, but too close together
-	Repairable Amount // the part of Below that the members could make safer
+// SafetySummary is the sum of the verdicts on all data. Of a stripe it counts the shards that are missing or crowded.
+type SafetySummary struct {
+	Below      DataAmount // not where its layout wants it
+	Crowded    DataAmount // the part of Below that has all copies, but too close together
+	Repairable DataAmount // the part of Below that the members could make safer
 	// Spares has the different values of placement.Verdict.Spare in Repairable, the most endangered first. Lost extents
 	// are left out.
 	Spares []int
@@ -33,23 +33,23 @@ type Safety struct {
 	Leftover bool
 
 	// The amounts above are about the near members.
-	Late     map[cluster.PeerID]Amount // data that waits for each far member; the map must not be changed
-	KeptNear Amount                    // data that its layout keeps from the far members, if there are any
+	Late     map[cluster.PeerID]DataAmount // data that waits for each far member; the map must not be changed
+	KeptNear DataAmount                    // data that its layout keeps from the far members, if there are any
 
 	stripesStayNear bool // there are far members, but the format level is too low
 }
 
 // Safety judges all data. It reads the histogram, not the extents.
-func (v *Image) Safety() (s Safety, err error) {
+func (v *FullView) Safety() (s SafetySummary, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return s, err
 	}
 
-	err = eachBucket(v.r, func(b bucket) {
-		s.add(j.Verdict(b.goal, b.peers), b.peers, Amount{b.extents, b.blocks})
+	err = eachBucket(v.r, func(b replicaBucket) {
+		s.add(j.Verdict(b.goal, b.peers), b.peers, DataAmount{b.extents, b.blocks})
 		if !b.goal.Version {
-			s.addFar(j, j.FarFor(b.goal), b.peers, Amount{b.extents, b.blocks})
+			s.addFar(j, j.FarFor(b.goal), b.peers, DataAmount{b.extents, b.blocks})
 		}
 	})
 	if err != nil {
@@ -63,7 +63,7 @@ func (v *Image) Safety() (s Safety, err error) {
 		far, s.stripesStayNear = nil, len(far) > 0
 	}
 
-	err = eachStripes(v.r, func(b stripes) {
+	err = eachStripes(v.r, func(b stripeBucket) {
 		goal := placement.RedundancyGoal{Data: b.data, Parity: b.parity}
 		verdict := j.Verdict(goal, b.peers)
 		s.addFar(j, far, b.far, b.lacking(int(b.data)))
@@ -81,7 +81,7 @@ func leftover(v placement.Verdict, peers []cluster.PeerID) bool {
 	return len(peers) > min(v.Have, v.Want)+v.Far
 }
 
-func (s *Safety) add(v placement.Verdict, peers []cluster.PeerID, a Amount) {
+func (s *SafetySummary) add(v placement.Verdict, peers []cluster.PeerID, a DataAmount) {
 	s.Leftover = s.Leftover || leftover(v, peers)
 	if v.Safe() {
 		return

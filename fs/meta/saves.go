@@ -52,15 +52,15 @@ func (n *Inode) FirstBirth() Time {
 	return n.Btime
 }
 
-// Save links an entry of the trash to the file that has replaced its contents. It is zero for other entries.
-type Save struct {
+// SaveLink links an entry of the trash to the file that has replaced its contents. It is zero for other entries.
+type SaveLink struct {
 	Successor Ino    // after a truncation, the truncated file
 	Document  Ino    // of the successor
 	SavedAs   string // the successor's name, if the entry has the name to which an editor had moved the file
 }
 
 // VersionOf reports whether the entry has earlier contents of a file, whatever its name is now.
-func (s Save) VersionOf(file Inode) bool {
+func (s SaveLink) VersionOf(file Inode) bool {
 	return s.Successor != 0 && (s.Successor == file.Ino || s.Document == file.Document())
 }
 
@@ -68,7 +68,7 @@ func (s Save) VersionOf(file Inode) bool {
 func briefly(from, to Time) bool { return -clockSkewMax < to-from && to-from < BriefLife }
 
 // marksSaves reports whether ops maintain the saveMarks of n.
-func (a *apply) marksSaves(n *Inode) (bool, error) {
+func (a *opApplier) marksSaves(n *Inode) (bool, error) {
 	now, err := a.form.levelIn(a.tx)
 	return n.Type == File && now >= level.NoSurprises, err
 }
@@ -81,18 +81,18 @@ func (n *Inode) succeed(old *Inode, at Time) {
 
 // passDocument returns the link to next for the entry of n, which is about to lose a name. A file with further names
 // remains a document of its own.
-func (n *Inode) passDocument(next *Inode) Save {
+func (n *Inode) passDocument(next *Inode) SaveLink {
 	if n.Nlink == 1 {
 		next.saves.document = n.Document()
 		n.saves.document = Nothing
 	}
-	return Save{Successor: next.Ino, Document: next.Document()}
+	return SaveLink{Successor: next.Ino, Document: next.Document()}
 }
 
 // renewDocument makes a restored file a document of its own, if a successor has taken its number.
-func (a *apply) renewDocument(n *node) (err error) {
+func (a *opApplier) renewDocument(n *loadedInode) (err error) {
 	n.saves.successor = 0
-	n.Aside = Aside{}
+	n.Aside = MovedAsideMarks{}
 	if n.saves.document == Nothing {
 		n.saves.document, err = a.nextNumber()
 	}
@@ -100,7 +100,7 @@ func (a *apply) renewDocument(n *node) (err error) {
 }
 
 // setAside notes that n has taken the name from which a file was just moved.
-func (a *apply) setAside(moved *Inode, n *node, name Entry, at Time) error {
+func (a *opApplier) setAside(moved *Inode, n *loadedInode, name NameInDir, at Time) error {
 	marks, err := a.marksSaves(moved)
 	if !marks || moved.Ino == n.Ino {
 		return err
@@ -113,7 +113,7 @@ func (a *apply) setAside(moved *Inode, n *node, name Entry, at Time) error {
 }
 
 // noteRemoval remembers the name of an old file, because install, tar and git begin a save by removing it.
-func (a *apply) noteRemoval(dir, n *node, e dent, op Unlink) error {
+func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) error {
 	marks, err := a.marksSaves(&n.Inode)
 	if marks && !briefly(n.Btime, op.Time) && !op.Origin.Temporary() {
 		dir.saves.removed = e.nameHash()
@@ -123,13 +123,13 @@ func (a *apply) noteRemoval(dir, n *node, e dent, op Unlink) error {
 }
 
 // justRemoved reports whether a directory has lost an old file of this name within BriefLife.
-func (m saveMarks) justRemoved(e dent, at Time) bool {
+func (m saveMarks) justRemoved(e storedDentry, at Time) bool {
 	return m.removedAt != 0 && m.removed == e.nameHash() && briefly(m.removedAt, at)
 }
 
 // exchangeSaves notes that two files have exchanged their names. Programs usually name the new contents first.
 // name is the one that the second file has lost.
-func (a *apply) exchangeSaves(first, second *node, name Entry, at Time) (err error) {
+func (a *opApplier) exchangeSaves(first, second *loadedInode, name NameInDir, at Time) (err error) {
 	second.saves.replaces, err = a.marksSaves(&second.Inode)
 	if err != nil {
 		return err
@@ -138,19 +138,19 @@ func (a *apply) exchangeSaves(first, second *node, name Entry, at Time) (err err
 }
 
 // endSave returns the link for the entry of n, if its removal from dir ends the save that has moved it aside.
-func (a *apply) endSave(n, dir *node, at Time) (Save, error) {
+func (a *opApplier) endSave(n, dir *loadedInode, at Time) (SaveLink, error) {
 	movedAt := cmp.Or(n.Aside.Succeeded, n.Ctime) // a write or a chmod also moves the ctime
 	if n.saves.successor == 0 || !briefly(movedAt, at) {
-		return Save{}, nil
+		return SaveLink{}, nil
 	}
 
 	next, err := a.peek(n.saves.successor)
 	if err != nil {
-		return Save{}, err
+		return SaveLink{}, err
 	}
 	name, err := firstName(a.tx, &next)
 	if err != nil || name.Dir != dir.Ino || next.Nlink > 1 {
-		return Save{}, err
+		return SaveLink{}, err
 	}
 
 	save := n.passDocument(&next)
@@ -159,13 +159,13 @@ func (a *apply) endSave(n, dir *node, at Time) (Save, error) {
 }
 
 // sampled reports whether contents have lasted over the turn of a minute. Of rapid saves, these get the full time.
-func (a *apply) sampled(from, to Time) (bool, error) {
+func (a *opApplier) sampled(from, to Time) (bool, error) {
 	now, err := a.form.levelIn(a.tx)
 	return now >= level.Everyday && from/BriefLife < to/BriefLife, err
 }
 
 // fleeting reports whether the entry e of n in dir is kept for BriefKeep at most.
-func (a *apply) fleeting(n, dir *node, e *Trashed) (bool, error) {
+func (a *opApplier) fleeting(n, dir *loadedInode, e *TrashEntry) (bool, error) {
 	marks, err := a.marksSaves(&n.Inode)
 	young := briefly(n.Btime, e.Time)
 	if !marks || !young {
@@ -177,13 +177,13 @@ func (a *apply) fleeting(n, dir *node, e *Trashed) (bool, error) {
 		return !n.saves.rested && !sampled && !e.byRestore, err
 	}
 	// A file under the name of a removed old one is probably a save of it.
-	sampled = sampled && dir.saves.removed == dent{at: firstCursor(dir.folded, e.Name)}.nameHash()
+	sampled = sampled && dir.saves.removed == storedDentry{at: firstCursor(dir.folded, e.Name)}.nameHash()
 	return !n.saves.replaces && !sampled, err
 }
 
 // amend changes marks that programs cannot see, in an inode that the op need not have loaded. That inode may be
 // delegated to another mount or to none, so it must neither count as touched nor get into an overlay.
-func (a *apply) amend(ino Ino, change func(*Inode)) error {
+func (a *opApplier) amend(ino Ino, change func(*Inode)) error {
 	for _, n := range a.nodes {
 		if n.Ino == ino {
 			change(&n.Inode)

@@ -11,20 +11,20 @@ import (
 // or never. Since level.WayBack the moved file remembers the name that it has lost, and the time. These marks do not
 // change its entry in the trash. They are in the inode, because a program can still write to a removed file.
 
-// Aside has these marks.
-type Aside struct {
+// MovedAsideMarks has these marks.
+type MovedAsideMarks struct {
 	Succeeded Time // when a successor took the name that the file has left by its last rename
 
-	Former Entry // a name that the file had with its present contents
-	Until  Time  // when a successor took that name
+	Former NameInDir // a name that the file had with its present contents
+	Until  Time      // when a successor took that name
 
 	Arrived Time // when the file was last renamed into the place of one that was moved aside
 }
 
 // HasSuccessor reports whether the marks tell of a file that took a name from this one.
-func (m Aside) HasSuccessor() bool { return m.Succeeded != 0 || m.Until != 0 }
+func (m MovedAsideMarks) HasSuccessor() bool { return m.Succeeded != 0 || m.Until != 0 }
 
-func (m Aside) append(b []byte) []byte {
+func (m MovedAsideMarks) append(b []byte) []byte {
 	b = wire.AppendInt(b, int64(m.Succeeded))
 	b = wire.AppendUint(b, uint64(m.Former.Dir))
 	b = wire.AppendString(b, m.Former.Name)
@@ -32,12 +32,12 @@ func (m Aside) append(b []byte) []byte {
 	return wire.AppendInt(b, int64(m.Arrived))
 }
 
-func readAside(d *wire.Reader) Aside {
-	return Aside{Time(d.Int()), Entry{Ino(d.Uint()), d.String(NameMax)}, Time(d.Int()), Time(d.Int())}
+func readAside(d *wire.Reader) MovedAsideMarks {
+	return MovedAsideMarks{Time(d.Int()), NameInDir{Ino(d.Uint()), d.String(NameMax)}, Time(d.Int()), Time(d.Int())}
 }
 
 // noteSuccessor records that next has just taken a name from which n was moved.
-func (a *apply) noteSuccessor(n, next *Inode, name Entry, at Time) error {
+func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time) error {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil || now < level.WayBack {
 		return err
@@ -58,10 +58,12 @@ func (a *apply) noteSuccessor(n, next *Inode, name Entry, at Time) error {
 }
 
 // forgetFormerName is for a file whose contents change.
-func (m *Aside) forgetFormerName() { *m = Aside{Succeeded: m.Succeeded, Arrived: m.Arrived} }
+func (m *MovedAsideMarks) forgetFormerName() {
+	*m = MovedAsideMarks{Succeeded: m.Succeeded, Arrived: m.Arrived}
+}
 
 // followRename ends the marks, unless the rename only rotates a numbered backup, as from x.blend1 to x.blend2.
-func (m *Aside) followRename(from, to Entry) {
+func (m *MovedAsideMarks) followRename(from, to NameInDir) {
 	m.Succeeded = 0
 
 	isBackupName := to.Dir == m.Former.Dir && to.Name != m.Former.Name && strings.HasPrefix(to.Name, m.Former.Name)

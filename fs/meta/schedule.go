@@ -12,11 +12,11 @@ import (
 	"dfs/net/wire"
 )
 
-// Period is a length of time in a schedule. The numbers are stored.
-type Period int
+// SchedulePeriod is a length of time in a schedule. The numbers are stored.
+type SchedulePeriod int
 
 const (
-	Hourly Period = iota
+	Hourly SchedulePeriod = iota
 	Daily
 	Weekly
 	Monthly
@@ -27,15 +27,16 @@ var periodNames = [periods]string{"hourly", "daily", "weekly", "monthly"}
 
 // Limits of schedules. They are part of the format.
 const (
-	RetentionMax = 1000 // snapshots of one Period
+	RetentionMax = 1000 // snapshots of one SchedulePeriod
 	SchedulesMax = 1024 // of a drive
 )
 
-// Retention says, for each Period, of how many of them a snapshot is kept. The zero value is no schedule.
-type Retention [periods]uint32
+// SnapshotRetention says, for each SchedulePeriod, of how many of them a snapshot is kept. The zero value is no
+// schedule.
+type SnapshotRetention [periods]uint32
 
 // String returns r as ParseRetention reads it.
-func (r Retention) String() string {
+func (r SnapshotRetention) String() string {
 	var parts []string
 	for p, n := range r {
 		if n > 0 {
@@ -49,7 +50,7 @@ func (r Retention) String() string {
 }
 
 // ParseRetention reads "hourly=24,daily=7" or "off". Case and spaces do not matter. The error is fault.Invalid.
-func ParseRetention(text string) (r Retention, err error) {
+func ParseRetention(text string) (r SnapshotRetention, err error) {
 	words := strings.Fields(strings.NewReplacer(",", " ", "=", " = ").Replace(strings.ToLower(text)))
 	if slices.Equal(words, []string{"off"}) {
 		return r, nil
@@ -58,7 +59,7 @@ func ParseRetention(text string) (r Retention, err error) {
 	var seen [periods]bool
 	for first := true; first || len(words) > 0; first, words = false, words[3:] {
 		if len(words) < 3 || words[1] != "=" {
-			return Retention{}, fault.New("schedule", fault.Invalid,
+			return SnapshotRetention{}, fault.New("schedule", fault.Invalid,
 				"%q does not say how many snapshots to keep, as in hourly=24,daily=7", text)
 		}
 
@@ -66,13 +67,13 @@ func ParseRetention(text string) (r Retention, err error) {
 		n, err := strconv.ParseUint(words[2], 10, 32)
 		switch {
 		case p < 0:
-			return Retention{}, fault.New("schedule", fault.Invalid, "%q is none of %s", words[0],
+			return SnapshotRetention{}, fault.New("schedule", fault.Invalid, "%q is none of %s", words[0],
 				strings.Join(periodNames[:], ", "))
 		case err != nil || n > RetentionMax:
-			return Retention{}, fault.New("schedule", fault.Invalid, "%q is no number from 0 to %d", words[2],
+			return SnapshotRetention{}, fault.New("schedule", fault.Invalid, "%q is no number from 0 to %d", words[2],
 				RetentionMax)
 		case seen[p]:
-			return Retention{}, fault.New("schedule", fault.Invalid, "%s is given twice", words[0])
+			return SnapshotRetention{}, fault.New("schedule", fault.Invalid, "%s is given twice", words[0])
 		}
 		r[p] = uint32(n)
 		seen[p] = true
@@ -80,28 +81,29 @@ func ParseRetention(text string) (r Retention, err error) {
 	return r, nil
 }
 
-// Schedule says that the leader takes snapshots of a directory, and how many it keeps. As an op it replaces the
+// SnapshotSchedule says that the leader takes snapshots of a directory, and how many it keeps. As an op it replaces the
 // schedule of Dir, or with a zero Keep removes it; then Dir may be gone.
 //
 // Errors: those of TakeSnapshot for Dir, Invalid (more than RetentionMax), TooBig (the drive has SchedulesMax).
-type Schedule struct {
+type SnapshotSchedule struct {
 	Dir  Ino
 	Path string // of Dir when the schedule was set
 	Time Time   // and that moment; or the end of a period whose snapshot a person has removed
-	Keep Retention
+	Keep SnapshotRetention
 	// Yields lets a full drive delete the scheduled snapshots of Dir, except the newest. Since level.OnlyCopy.
 	Yields bool `json:",omitempty"`
 }
 
 var whenFull = regexp.MustCompile(`(?:^|[\s,])when-full\s*=\s*([^\s,]*)`)
 
-// ParseSchedule reads a Retention, and an optional "when-full=delete" or "when-full=keep". The error is fault.Invalid.
-func ParseSchedule(text string) (s Schedule, err error) {
+// ParseSchedule reads a SnapshotRetention, and an optional "when-full=delete" or "when-full=keep". The error is
+// fault.Invalid.
+func ParseSchedule(text string) (s SnapshotSchedule, err error) {
 	lower := strings.ToLower(text)
 	if found := whenFull.FindAllStringSubmatch(lower, 2); found != nil {
 		s.Yields = found[0][1] == "delete"
 		if len(found) > 1 || (!s.Yields && found[0][1] != "keep") {
-			return Schedule{}, fault.New("schedule", fault.Invalid, "when-full is either keep or delete")
+			return SnapshotSchedule{}, fault.New("schedule", fault.Invalid, "when-full is either keep or delete")
 		}
 		text = whenFull.ReplaceAllString(lower, "")
 	}
@@ -109,37 +111,37 @@ func ParseSchedule(text string) (s Schedule, err error) {
 	s.Keep, err = ParseRetention(text)
 	switch {
 	case err != nil:
-		return Schedule{}, err
-	case s.Yields && s.Keep == Retention{}:
-		return Schedule{}, fault.New("schedule", fault.Invalid,
+		return SnapshotSchedule{}, err
+	case s.Yields && s.Keep == SnapshotRetention{}:
+		return SnapshotSchedule{}, fault.New("schedule", fault.Invalid,
 			"when-full needs snapshots to keep, as in hourly=24,when-full=delete")
 	}
 	return s, nil
 }
 
 // Text returns s as ParseSchedule reads it.
-func (s Schedule) Text() string {
+func (s SnapshotSchedule) Text() string {
 	if s.Yields {
 		return s.Keep.String() + ",when-full=delete"
 	}
 	return s.Keep.String()
 }
 
-func (Schedule) kind() *kind { return scheduleOp }
+func (SnapshotSchedule) kind() *opKind { return scheduleOp }
 
-var scheduleOp = describe(spec[Schedule]{
-	number: 75, name: "schedule snapshots", level: level.Safety, Traits: upkeep, sender: admins,
-	levelOf: func(o Schedule) uint32 {
+var scheduleOp = describe(opSpec[SnapshotSchedule]{
+	number: 75, name: "schedule snapshots", level: level.Safety, OpTraits: upkeep, sender: admins,
+	levelOf: func(o SnapshotSchedule) uint32 {
 		if o.Yields {
 			return level.OnlyCopy
 		}
 		return level.Safety
 	},
-	fields: func(f *wire.FieldCodec, o *Schedule) { o.fields(f) },
-	apply:  plain((*apply).schedule),
+	fields: func(f *wire.FieldCodec, o *SnapshotSchedule) { o.fields(f) },
+	apply:  plain((*opApplier).schedule),
 })
 
-func (s *Schedule) fields(f *wire.FieldCodec) {
+func (s *SnapshotSchedule) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.Dir)
 	wire.String(f, &s.Path, pathMax)
 	wire.Ints(f, &s.Time)
@@ -153,8 +155,8 @@ func (s *Schedule) fields(f *wire.FieldCodec) {
 
 func scheduleKey(dir Ino) []byte { return be(prefix('N'), uint64(dir)) }
 
-func (a *apply) schedule(op Schedule) error {
-	if op.Keep == (Retention{}) {
+func (a *opApplier) schedule(op SnapshotSchedule) error {
+	if op.Keep == (SnapshotRetention{}) {
 		return a.tx.Delete(scheduleKey(op.Dir))
 	}
 	if _, err := a.snapshotTop(op.Dir); err != nil {
@@ -167,15 +169,17 @@ func (a *apply) schedule(op Schedule) error {
 		return err
 	case slices.Max(op.Keep[:]) > RetentionMax:
 		return fault.New("schedule", fault.Invalid, "%v keeps too many", op.Keep)
-	case len(all) >= SchedulesMax && !slices.ContainsFunc(all, func(s Schedule) bool { return s.Dir == op.Dir }):
+	case len(all) >= SchedulesMax && !slices.ContainsFunc(all, func(s SnapshotSchedule) bool {
+		return s.Dir == op.Dir
+	}):
 		return fault.New("schedule", fault.TooBig, "the drive has %d schedules", len(all))
 	}
 	return a.tx.Set(scheduleKey(op.Dir), wire.AppendFields(nil, op.fields))
 }
 
-func readSchedules(r reader) (all []Schedule, err error) {
+func readSchedules(r stateReader) (all []SnapshotSchedule, err error) {
 	err = scan(r, prefix('N'), nil, func(_, b []byte) (more bool, err error) {
-		var s Schedule
+		var s SnapshotSchedule
 		err = corrupt("schedule", wire.ReadFields(b, s.fields))
 		all = append(all, s)
 		return true, err
@@ -184,4 +188,4 @@ func readSchedules(r reader) (all []Schedule, err error) {
 }
 
 // Schedules returns the schedules of the drive, also those of directories that are gone.
-func (v *Image) Schedules() ([]Schedule, error) { return readSchedules(v.r) }
+func (v *FullView) Schedules() ([]SnapshotSchedule, error) { return readSchedules(v.r) }

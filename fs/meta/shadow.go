@@ -11,14 +11,14 @@ import (
 	"dfs/net/wire"
 )
 
-// Each record has the number of the newest snapshot at the time when a program wrote its bytes (record.born). Later
+// Each record has the number of the newest snapshot at the time when a program wrote its bytes (mapRecord.born). Later
 // snapshots see the record. When a program overwrites or deletes such a piece, its record moves to a shadow: a hidden
 // file with the pieces that one file had in one snapshot. So the map of a file in snapshot s consists of the records
 // born before s, in the live file and in its shadows from s on. Shadows have ordinary maps, and all background work
 // covers them.
 
-// shadow is an entry of the index of shadows.
-type shadow struct {
+// shadowEntry is an entry of the index of shadows.
+type shadowEntry struct {
 	file   Ino
 	number uint64 // of the newest snapshot that sees its records
 	ino    Ino
@@ -28,14 +28,14 @@ type shadow struct {
 func shadowsOf(file Ino) []byte           { return be(prefix('Y'), uint64(file)) }
 func shadowKey(file Ino, n uint64) []byte { return be(shadowsOf(file), n) }
 
-func decodeShadow(k, b []byte) (shadow, error) {
+func decodeShadow(k, b []byte) (shadowEntry, error) {
 	d := wire.NewReader(b)
-	s := shadow{file: Ino(number(k, 2)), number: number(k, 10), ino: shadows.of(Ino(d.Uint())), index: d.Uint()}
+	s := shadowEntry{file: Ino(number(k, 2)), number: number(k, 10), ino: shadows.of(Ino(d.Uint())), index: d.Uint()}
 	return s, corrupt("shadow", d.Done())
 }
 
 // shadowsFrom returns the shadows of a file from a snapshot's number on.
-func shadowsFrom(r reader, file Ino, n uint64) (list []Ino, err error) {
+func shadowsFrom(r stateReader, file Ino, n uint64) (list []Ino, err error) {
 	err = scan(r, shadowsOf(file), shadowKey(file, n), func(k, b []byte) (more bool, err error) {
 		s, err := decodeShadow(k, b)
 		list = append(list, s.ino)
@@ -45,16 +45,16 @@ func shadowsFrom(r reader, file Ino, n uint64) (list []Ino, err error) {
 }
 
 // Shadows returns the hidden files with the bytes that a file, which may be gone, had in snapshots.
-func (v *Image) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, file, 0) }
+func (v *FullView) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, file, 0) }
 
 // AllShadows returns, in order, up to limit shadows after the given inode.
-func (v *Image) AllShadows(after Ino, limit int) ([]Ino, error) {
+func (v *FullView) AllShadows(after Ino, limit int) ([]Ino, error) {
 	list, err := v.inos(prefix('i'), inodeKey(max(after, shadows.of(0))+1), 2, limit)
 	return slices.DeleteFunc(list, func(i Ino) bool { return !i.IsShadow() }), err
 }
 
 // EachShadow calls fn for the shadows with numbers in [from, to), in order.
-func (v *Image) EachShadow(from, to Ino, fn func(Inode)) error {
+func (v *FullView) EachShadow(from, to Ino, fn func(Inode)) error {
 	return scan(v.r, prefix('i'), inodeKey(max(from, shadows.of(0))), func(k, b []byte) (more bool, err error) {
 		ino := Ino(number(k, 2))
 		if ino >= to || !ino.IsShadow() {
@@ -69,7 +69,7 @@ func (v *Image) EachShadow(from, to Ino, fn func(Inode)) error {
 }
 
 // shadow returns the shadow of a file for the snapshot with the number n, or nil if there is none.
-func (a *apply) shadow(file Ino, n uint64) (*node, error) {
+func (a *opApplier) shadow(file Ino, n uint64) (*loadedInode, error) {
 	k := shadowKey(file, n)
 	b, there, err := a.tx.Get(k)
 	if err != nil || !there {
@@ -87,12 +87,13 @@ func (a *apply) shadow(file Ino, n uint64) (*node, error) {
 }
 
 // newShadow creates such a shadow.
-func (a *apply) newShadow(file Ino, n uint64, layout placement.Layout) (*node, error) {
+func (a *opApplier) newShadow(file Ino, n uint64, layout placement.Layout) (*loadedInode, error) {
 	low, err := a.nextNumber()
 	if err != nil {
 		return nil, err
 	}
-	s := &node{Inode: Inode{Ino: shadows.of(low), Type: File, Nlink: 1, Parent: file, Layout: layout}, dirty: true}
+	s := &loadedInode{Inode: Inode{Ino: shadows.of(low), Type: File, Nlink: 1, Parent: file, Layout: layout},
+		dirty: true}
 	a.nodes = append(a.nodes, s)
 	a.history.load += 2 * keyBytes
 	return s, a.tx.Set(shadowKey(file, n), appendUints(nil, uint64(low), a.c.Index))
@@ -100,7 +101,7 @@ func (a *apply) newShadow(file Ino, n uint64, layout placement.Layout) (*node, e
 
 // toShadow adds rec, which was just dropped from a map, to a file's shadow for the snapshot n. The record counts as
 // shared from now on, because its extent is no longer in the file that it was written for, where a sweep would seek it.
-func (a *apply) toShadow(file Ino, n uint64, layout placement.Layout, rec record) error {
+func (a *opApplier) toShadow(file Ino, n uint64, layout placement.Layout, rec mapRecord) error {
 	s, err := a.shadow(file, n)
 	if err == nil && s == nil {
 		s, err = a.newShadow(file, n, layout)
@@ -119,14 +120,14 @@ func (a *apply) toShadow(file Ino, n uint64, layout placement.Layout, rec record
 }
 
 // seen reports whether a snapshot sees rec. Inline bytes are in the history of their inode instead.
-func (a *apply) seen(rec record) (bool, error) {
+func (a *opApplier) seen(rec mapRecord) (bool, error) {
 	e, err := a.history.now()
 	return rec.Inline == "" && rec.born < e.newest, err
 }
 
 // shelter moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. Otherwise the
 // caller must free its blocks.
-func (a *apply) shelter(n *node, rec record) (moved bool, err error) {
+func (a *opApplier) shelter(n *loadedInode, rec mapRecord) (moved bool, err error) {
 	a.mayMove += 1 + len(rec.holders())
 	if moved, err = a.seen(rec); err != nil || !moved {
 		return false, err
@@ -135,7 +136,7 @@ func (a *apply) shelter(n *node, rec record) (moved bool, err error) {
 }
 
 // discard is shelter, and frees the blocks of a piece that no snapshot sees.
-func (a *apply) discard(n *node, rec record) error {
+func (a *opApplier) discard(n *loadedInode, rec mapRecord) error {
 	if moved, err := a.shelter(n, rec); err != nil || moved {
 		return err
 	}
@@ -144,7 +145,7 @@ func (a *apply) discard(n *node, rec record) error {
 
 // addShortened adds rec to n's map with a lower Tail. If a snapshot sees rec, it needs the bytes that the new Tail
 // hides. Then the last block gets a record of its own, which is both in the shadow and in the live map.
-func (a *apply) addShortened(n *node, rec record, tail uint16) error {
+func (a *opApplier) addShortened(n *loadedInode, rec mapRecord, tail uint16) error {
 	seen, err := a.seen(rec)
 	if err != nil {
 		return err
@@ -170,9 +171,9 @@ func (a *apply) addShortened(n *node, rec record, tail uint16) error {
 	return a.addRecord(n, rec)
 }
 
-// ages tells which records of a file the same snapshots see. Only those may be joined.
-type ages struct {
-	r      reader
+// recordAgeComparer tells which records of a file the same snapshots see. Only those may be joined.
+type recordAgeComparer struct {
+	r      stateReader
 	shadow bool
 	all    []Snapshot
 	known  bool
@@ -180,39 +181,39 @@ type ages struct {
 
 // seam reports whether two records are of different ages. A shadow may have records that a truncation had doomed in
 // some snapshots, so their generations count, too.
-func (g *ages) seam(x, y record) (_ bool, err error) {
-	if g.shadow && x.gen != y.gen {
+func (c *recordAgeComparer) seam(x, y mapRecord) (_ bool, err error) {
+	if c.shadow && x.gen != y.gen {
 		return true, nil
 	}
 	if x.born == y.born {
 		return false, nil
 	}
-	if !g.known {
-		g.all, err = readSnapshots(g.r)
-		g.known = true
+	if !c.known {
+		c.all, err = readSnapshots(c.r)
+		c.known = true
 	}
-	return slices.ContainsFunc(g.all, func(s Snapshot) bool {
+	return slices.ContainsFunc(c.all, func(s Snapshot) bool {
 		return (x.born < s.Number) != (y.born < s.Number)
 	}), err
 }
 
 // Seams returns the offsets in [off, off+n) at which a file's piece is of another age than the piece before it. A
 // Replace divides the records of its new extents there.
-func (v *Image) Seams(ino Ino, off, n int64) ([]int64, error) {
-	return v.seams(ages{r: v.r, shadow: ino.IsShadow()}, ino, off, n)
+func (v *FullView) Seams(ino Ino, off, n int64) ([]int64, error) {
+	return v.seams(recordAgeComparer{r: v.r, shadow: ino.IsShadow()}, ino, off, n)
 }
 
 // FarSeams returns those of the Seams that far states cause.
-func (v *Image) FarSeams(ino Ino, off, n int64) ([]int64, error) {
+func (v *FullView) FarSeams(ino Ino, off, n int64) ([]int64, error) {
 	all, err := readSnapshots(v.r)
 	if all = slices.DeleteFunc(all, func(s Snapshot) bool { return !s.internal() }); err != nil || len(all) == 0 {
 		return nil, err
 	}
-	return v.seams(ages{all: all, known: true}, ino, off, n)
+	return v.seams(recordAgeComparer{all: all, known: true}, ino, off, n)
 }
 
-func (v *Image) seams(g ages, ino Ino, off, n int64) (seams []int64, err error) {
-	var last *record
+func (v *FullView) seams(g recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
+	var last *mapRecord
 	err = scan(v.r, extentsOf(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(number(k, 10)), b)
 		seam := false
@@ -230,12 +231,12 @@ func (v *Image) seams(g ages, ino Ino, off, n int64) (seams []int64, err error) 
 
 // heirs returns the records for e, a new extent of a Replace. old begins with the first record that e replaces. The
 // records keep the goal and the age of the old ones, so there are several if these differ in age.
-func (g *ages) heirs(n *node, e extent.Extent, old []record) (list []record, err error) {
+func (c *recordAgeComparer) heirs(n *loadedInode, e extent.Extent, old []mapRecord) (list []mapRecord, err error) {
 	first := old[0]
 	add := func(from, to int64) {
 		part, _ := e.Clip(from, to)
-		rec := record{Extent: part, gen: n.TruncGen, goal: first.goal, born: first.born}
-		if g.shadow {
+		rec := mapRecord{Extent: part, gen: n.TruncGen, goal: first.goal, born: first.born}
+		if c.shadow {
 			rec.gen = first.gen
 		}
 		list = append(list, rec)
@@ -245,7 +246,7 @@ func (g *ages) heirs(n *node, e extent.Extent, old []record) (list []record, err
 		if rec.Off >= e.End() {
 			break
 		}
-		if seam, err := g.seam(first, rec); err != nil {
+		if seam, err := c.seam(first, rec); err != nil {
 			return nil, err
 		} else if seam {
 			add(first.Off, rec.Off)

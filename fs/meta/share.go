@@ -12,80 +12,80 @@ import (
 	"dfs/net/wire"
 )
 
-// Shared extents. An extent is shared when a Clone has made further records of it. The state counts, for each peer, the
-// records that place each of its blocks there. Replaced pieces that wait for a Stable op count, too. A block is freed
-// on a peer when its count becomes zero. Counted records are marked (record.shared), so an extent that was never shared
-// costs nothing. DESIGN.md has the rules.
+// Shared extents. An extent is shared when a CloneRange has made further records of it. The state counts, for each
+// peer, the records that place each of its blocks there. Replaced pieces that wait for a MarkStable op count, too. A
+// block is freed on a peer when its count becomes zero. Counted records are marked (mapRecord.shared), so an extent
+// that was never shared costs nothing. DESIGN.md has the rules.
 
-// tally says that refs records name the blocks [first, end).
-type tally struct{ first, end, refs uint32 }
+// refCountRun says that refs records name the blocks [first, end).
+type refCountRun struct{ first, end, refs uint32 }
 
-// tallies is the counts of an extent's blocks on one peer. They are sorted, disjoint and not empty, refs is above 0,
+// refCounts is the counts of an extent's blocks on one peer. They are sorted, disjoint and not empty, refs is above 0,
 // and adjacent ones differ. It is a value.
-type tallies []tally
+type refCounts []refCountRun
 
 // refsMax is the most records that may name one block.
 const refsMax = 1 << 20
 
 // push appends t, or merges it with an equal last tally.
-func (ts tallies) push(t tally) tallies {
+func (c refCounts) push(t refCountRun) refCounts {
 	if t.first >= t.end || t.refs == 0 {
-		return ts
+		return c
 	}
-	if k := len(ts) - 1; k >= 0 && ts[k].end == t.first && ts[k].refs == t.refs {
-		ts[k].end = t.end
-		return ts
+	if k := len(c) - 1; k >= 0 && c[k].end == t.first && c[k].refs == t.refs {
+		c[k].end = t.end
+		return c
 	}
-	return append(ts, t)
+	return append(c, t)
 }
 
-// add returns ts with one more reference to [first, end), and the highest count in that range.
-func (ts tallies) add(first, end uint32) (next tallies, most uint32) {
+// add returns c with one more reference to [first, end), and the highest count in that range.
+func (c refCounts) add(first, end uint32) (next refCounts, most uint32) {
 	at := first
-	for _, t := range ts {
+	for _, t := range c {
 		if t.first >= end {
-			next = next.push(tally{at, end, 1})
+			next = next.push(refCountRun{at, end, 1})
 			at = end
 		}
-		next = next.push(tally{t.first, min(t.end, first), t.refs})
+		next = next.push(refCountRun{t.first, min(t.end, first), t.refs})
 		if from, to := max(t.first, first), min(t.end, end); from < to {
-			next = next.push(tally{at, from, 1})
-			next = next.push(tally{from, to, t.refs + 1})
+			next = next.push(refCountRun{at, from, 1})
+			next = next.push(refCountRun{from, to, t.refs + 1})
 			at = to
 			most = max(most, t.refs+1)
 		}
-		next = next.push(tally{max(t.first, end), t.end, t.refs})
+		next = next.push(refCountRun{max(t.first, end), t.end, t.refs})
 	}
-	return next.push(tally{at, end, 1}), max(most, 1)
+	return next.push(refCountRun{at, end, 1}), max(most, 1)
 }
 
-// take returns ts with one reference less to [first, end), and the blocks without any reference left. It does not
+// take returns c with one reference less to [first, end), and the blocks without any reference left. It does not
 // return blocks that were never counted, because they may be in use.
-func (ts tallies) take(first, end uint32) (next tallies, gone blockset.Set) {
-	for _, t := range ts {
-		next = next.push(tally{t.first, min(t.end, first), t.refs})
+func (c refCounts) take(first, end uint32) (next refCounts, gone blockset.Set) {
+	for _, t := range c {
+		next = next.push(refCountRun{t.first, min(t.end, first), t.refs})
 		if from, to := max(t.first, first), min(t.end, end); from < to {
-			next = next.push(tally{from, to, t.refs - 1})
+			next = next.push(refCountRun{from, to, t.refs - 1})
 			if t.refs == 1 {
 				gone = gone.Add(blockset.Run{First: from, End: to})
 			}
 		}
-		next = next.push(tally{max(t.first, end), t.end, t.refs})
+		next = next.push(refCountRun{max(t.first, end), t.end, t.refs})
 	}
 	return next, gone
 }
 
 // blocks returns the blocks with references.
-func (ts tallies) blocks() (s blockset.Set) {
-	for _, t := range ts {
+func (c refCounts) blocks() (s blockset.Set) {
+	for _, t := range c {
 		s = s.Add(blockset.Run{First: t.first, End: t.end})
 	}
 	return s
 }
 
 // repeated returns the number of blocks in [first, end) that have several references.
-func (ts tallies) repeated(first, end uint32) (n uint32) {
-	for _, t := range ts {
+func (c refCounts) repeated(first, end uint32) (n uint32) {
+	for _, t := range c {
 		if from, to := max(t.first, first), min(t.end, end); from < to && t.refs > 1 {
 			n += to - from
 		}
@@ -93,20 +93,20 @@ func (ts tallies) repeated(first, end uint32) (n uint32) {
 	return n
 }
 
-func (ts tallies) encode() (b []byte) {
+func (c refCounts) encode() (b []byte) {
 	at := uint32(0)
-	for _, t := range ts {
+	for _, t := range c {
 		b = appendUints(b, uint64(t.first-at), uint64(t.end-t.first), uint64(t.refs))
 		at = t.end
 	}
 	return b
 }
 
-func decodeTallies(b []byte) (ts tallies, err error) {
+func decodeTallies(b []byte) (ts refCounts, err error) {
 	d := wire.NewReader(b)
 	at := uint32(0)
 	for d.Err() == nil && d.Len() > 0 {
-		t := tally{first: at + d.Uint32()}
+		t := refCountRun{first: at + d.Uint32()}
 		t.end = t.first + d.Uint32()
 		t.refs = d.Uint32()
 		if d.Err() == nil && (t.first < at || t.end <= t.first || t.end > blockstore.MaxBlocks || t.refs == 0) {
@@ -118,24 +118,24 @@ func decodeTallies(b []byte) (ts tallies, err error) {
 	return ts, corrupt("shares", d.Err())
 }
 
-// share is the counts of one shared extent on one peer. An empty one stays while the extent is shared on any peer. It
-// says that blocks were freed there, so that nobody uses them again.
-type share struct {
+// peerRefCounts is the counts of one shared extent on one peer. An empty one stays while the extent is shared on any
+// peer. It says that blocks were freed there, so that nobody uses them again.
+type peerRefCounts struct {
 	id      blockstore.ID
 	peer    cluster.PeerID
-	ts      tallies
+	ts      refCounts
 	stored  bool
 	changed bool
 }
 
-func (a *apply) share(id blockstore.ID, peer cluster.PeerID) (*share, error) {
+func (a *opApplier) share(id blockstore.ID, peer cluster.PeerID) (*peerRefCounts, error) {
 	for _, s := range a.shares[id] {
 		if s.peer == peer {
 			return s, nil
 		}
 	}
 
-	s := &share{id: id, peer: peer}
+	s := &peerRefCounts{id: id, peer: peer}
 	b, ok, err := a.tx.Get(shareKey(id, peer))
 	if err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (a *apply) share(id blockstore.ID, peer cluster.PeerID) (*share, error) {
 	}
 
 	if a.shares == nil {
-		a.shares = map[blockstore.ID][]*share{}
+		a.shares = map[blockstore.ID][]*peerRefCounts{}
 	}
 	a.shares[id] = append(a.shares[id], s)
 	a.load += keyBytes + len(b)
@@ -158,7 +158,7 @@ func (a *apply) share(id blockstore.ID, peer cluster.PeerID) (*share, error) {
 
 // isShared reports whether any part of an extent is counted. An extent that is younger than every shared one, as most
 // are, costs no read.
-func (a *apply) isShared(id blockstore.ID) (bool, error) {
+func (a *opApplier) isShared(id blockstore.ID) (bool, error) {
 	c, err := a.counters()
 	if err != nil || bytes.Compare(id[:], c.shared[:]) > 0 {
 		return false, err
@@ -177,7 +177,7 @@ func (a *apply) isShared(id blockstore.ID) (bool, error) {
 
 // hold counts one more record that places s on peers. If a block has more than refsMax, the error is
 // fault.TooManyLinks.
-func (a *apply) hold(s blockstore.Span, peers []cluster.PeerID) error {
+func (a *opApplier) hold(s blockstore.Span, peers []cluster.PeerID) error {
 	c, err := a.counters()
 	if err != nil {
 		return err
@@ -202,7 +202,7 @@ func (a *apply) hold(s blockstore.Span, peers []cluster.PeerID) error {
 }
 
 // release undoes hold. It frees the blocks on each peer that no record places there any more.
-func (a *apply) release(s blockstore.Span, peers []cluster.PeerID) error {
+func (a *opApplier) release(s blockstore.Span, peers []cluster.PeerID) error {
 	var last blockset.Set
 	var at []cluster.PeerID // the peers on which last is free
 	free := func() error {
@@ -241,7 +241,7 @@ func equalRuns(x, y blockset.Set) bool { return len(x.Minus(y)) == 0 && len(y.Mi
 
 // freeBlocks frees the blocks of a record, or of a piece of one. If it is shared, it frees only the blocks that no
 // other record names.
-func (a *apply) freeBlocks(f Freed) error {
+func (a *opApplier) freeBlocks(f FreedSpan) error {
 	if f.shared {
 		return a.release(f.Span, f.Peers)
 	}
@@ -249,7 +249,7 @@ func (a *apply) freeBlocks(f Freed) error {
 	return nil
 }
 
-func (a *apply) freeAllBlocks(list []Freed) error {
+func (a *opApplier) freeAllBlocks(list []FreedSpan) error {
 	for _, f := range list {
 		if err := a.freeBlocks(f); err != nil {
 			return err
@@ -259,18 +259,18 @@ func (a *apply) freeAllBlocks(list []Freed) error {
 }
 
 // freed returns rec as an argument for freeBlocks.
-func (rec record) freed() Freed {
-	return Freed{Span: rec.Span, Peers: rec.holders(), shared: rec.shared}
+func (rec mapRecord) freed() FreedSpan {
+	return FreedSpan{Span: rec.Span, Peers: rec.holders(), shared: rec.shared}
 }
 
 // piece returns a part of rec as a record.
-func (rec record) piece(part extent.Extent) record {
+func (rec mapRecord) piece(part extent.Extent) mapRecord {
 	rec.Extent = part
 	return rec
 }
 
 // addNew adds an extent named by an op to n's map. The extent is counted if it is shared.
-func (a *apply) addNew(n *node, rec record) error {
+func (a *opApplier) addNew(n *loadedInode, rec mapRecord) error {
 	if rec.Inline != "" {
 		return a.addRecord(n, rec)
 	}
@@ -294,7 +294,7 @@ func (a *apply) addNew(n *node, rec record) error {
 }
 
 // writeShares writes the changed counts, and deletes those of extents without any reference on any peer.
-func (a *apply) writeShares() error {
+func (a *opApplier) writeShares() error {
 	for id, list := range a.shares {
 		over, err := a.unshared(id, list)
 		if err != nil {
@@ -324,7 +324,7 @@ func (a *apply) writeShares() error {
 }
 
 // unshared reports whether an op has removed the last count of an extent on all peers.
-func (a *apply) unshared(id blockstore.ID, list []*share) (bool, error) {
+func (a *opApplier) unshared(id blockstore.ID, list []*peerRefCounts) (bool, error) {
 	emptied := false
 	for _, s := range list {
 		if len(s.ts) > 0 {
@@ -349,36 +349,36 @@ func (a *apply) unshared(id blockstore.ID, list []*share) (bool, error) {
 }
 
 // EverShared reports whether any replicated extent was ever shared.
-func (v *Image) EverShared() (bool, error) {
+func (v *FullView) EverShared() (bool, error) {
 	c, err := readCounters(v.r)
 	return c.shared != blockstore.ID{}, err
 }
 
-// Holding is the blocks of a shared extent that one peer should have.
-type Holding struct {
+// PeerBlocks is the blocks of a shared extent that one peer should have.
+type PeerBlocks struct {
 	Peer   cluster.PeerID
 	Blocks blockset.Set // empty if the peer had some, and they were freed
 }
 
 // Shared returns the blocks of an extent that each peer should have for records that share it. It does not include the
 // blocks of unshared records.
-func (v *Image) Shared(id blockstore.ID) (list []Holding, err error) {
+func (v *FullView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
 	err = scan(v.r, sharesOf(id), nil, func(k, b []byte) (more bool, err error) {
 		ts, err := decodeTallies(b)
-		list = append(list, Holding{Peer: cluster.PeerID(k[18:]), Blocks: ts.blocks()})
+		list = append(list, PeerBlocks{Peer: cluster.PeerID(k[18:]), Blocks: ts.blocks()})
 		return true, err
 	})
 	return list, err
 }
 
 // Cloned returns how many bytes of m, which has no stripes, other records name too. A Replace of m does not free them.
-func (v *Image) Cloned(m extent.Map) (int64, error) {
+func (v *FullView) Cloned(m extent.Map) (int64, error) {
 	var blocks int64
-	known := map[extentOn]tallies{}
+	known := map[peerExtent]refCounts{}
 	for _, e := range m {
 		var most uint32
 		for _, p := range e.Location.Peers {
-			at := extentOn{e.Span.Extent, p}
+			at := peerExtent{e.Span.Extent, p}
 			if _, is := known[at]; !is {
 				b, _, err := v.r.Get(shareKey(at.id, p))
 				if err == nil {

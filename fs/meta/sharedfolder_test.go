@@ -35,7 +35,7 @@ func TestAnUnfinishedSharedFolderHasItsBorder(t *testing.T) {
 		d.refuse(fault.Invalid, SetSharing{Folder: SharedFolder{sub, family, SharingBegins}})
 		d.move(sub, top, "f")
 		d.move(top, sub, "f")
-		d.do(FollowSharing{Entries: []Name{{top, "gone", f}, {top, "sub", sub}, {sub, "f", f}}})
+		d.do(ConvertSharedFiles{Entries: []NameChange{{top, "gone", f}, {top, "sub", sub}, {sub, "f", f}}})
 		d.hasRights(f, d.stat(top).Shared, family, 0o664)
 	}
 	d.refuse(fault.Conflict, SetSharing{Folder: SharedFolder{top, family, FullyShared}})
@@ -50,7 +50,7 @@ func TestChangesFromBeforeAFolderWasShared(t *testing.T) {
 	inside, outside := draft(top), draft(Root)
 	held := d.do(Create{Dir: top, Name: "held", Type: File, Delegate: true}).Inode.Ino
 	d.sharing(top, SharingBegins)
-	d.refuse(fault.Delegated, FollowSharing{Entries: []Name{{top, "held", held}}})
+	d.refuse(fault.Delegated, ConvertSharedFiles{Entries: []NameChange{{top, "held", held}}})
 	d.refuse(fault.Cross, Link{Ino: outside, Dir: top, Name: "draft"})
 	d.do(Link{Ino: inside, Dir: top, Name: "draft"})
 	d.hasRights(inside, top, family, 0o660)
@@ -74,7 +74,7 @@ func TestSharingSkipsAFileWithANameOutside(t *testing.T) {
 	linked, single := d.filled(top, "linked", 0), d.filled(top, "single", 0)
 	d.do(Link{Ino: linked, Dir: Root, Name: "outside"})
 	d.sharing(top, SharingBegins)
-	d.do(FollowSharing{Entries: []Name{{top, "linked", linked}, {top, "single", single}}})
+	d.do(ConvertSharedFiles{Entries: []NameChange{{top, "linked", linked}, {top, "single", single}}})
 	d.hasRights(linked, 0, 0, 0o644)
 	d.hasRights(single, top, family, 0o664)
 }

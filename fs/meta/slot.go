@@ -2,35 +2,35 @@ package meta
 
 import "dfs/net/fault"
 
-// slot is bits 40 to 55 of an inode's number. It says where the inode belongs: to the live drive, to one snapshot, or
-// to the two kinds of inodes that snapshots need for themselves.
-type slot uint16
+// inoSlot is bits 40 to 55 of an inode's number. It says where the inode belongs: to the live drive, to one snapshot,
+// or to the two kinds of inodes that snapshots need for themselves.
+type inoSlot uint16
 
 const (
 	slotShift = 40
 
-	live    slot = 0
-	shadows slot = 0xfffe // hidden files with the bytes that only snapshots hold
-	shelves slot = 0xffff // the directories with the name SnapshotsName; the low bits are those of the parent
+	live    inoSlot = 0
+	shadows inoSlot = 0xfffe // hidden files with the bytes that only snapshots hold
+	shelves inoSlot = 0xffff // the directories with the name SnapshotsName; the low bits are those of the parent
 )
 
-func (i Ino) slot() slot {
+func (i Ino) slot() inoSlot {
 	if i>>56 != 0 { // no inode, but a mark such as Striped
 		return live
 	}
-	return slot(i >> slotShift)
+	return inoSlot(i >> slotShift)
 }
 
 // of returns the number that the live inode i has in the slot.
-func (s slot) of(i Ino) Ino { return i | Ino(s)<<slotShift }
+func (s inoSlot) of(i Ino) Ino { return i | Ino(s)<<slotShift }
 
 // isSnapshot reports whether s may belong to a snapshot.
-func (s slot) isSnapshot() bool { return s != live && s < shadows }
+func (s inoSlot) isSnapshot() bool { return s != live && s < shadows }
 
 // nextFree returns the first slot after s that none of the snapshots uses. Slots are used in turn, so that kernels have
 // long forgotten a slot's inodes when it is used again.
-func (s slot) nextFree(all []Snapshot) slot {
-	used := make(map[slot]bool, len(all))
+func (s inoSlot) nextFree(all []Snapshot) inoSlot {
+	used := make(map[inoSlot]bool, len(all))
 	for _, x := range all {
 		used[x.slot] = true
 		used[x.shown] = true

@@ -33,11 +33,11 @@ type Snapshot struct {
 	Scheduled bool   // a schedule has taken it, and may drop it
 	Owner     uint32 // the ordinary user who has taken it; 0: an administrator
 
-	slot  slot // in the numbers of its inodes
-	shown slot // in the numbers that programs see; it stays when the snapshot is replaced
+	slot  inoSlot // in the numbers of its inodes
+	shown inoSlot // in the numbers that programs see; it stays when the snapshot is replaced
 
-	backlinked bool      // all its names have backlinks
-	omitted    omissions // see Exclude
+	backlinked bool            // all its names have backlinks
+	omitted    excludedDirList // see ExcludeFromSnapshots
 }
 
 // Root returns the top directory of s. Every View reads it, and all below it, like live inodes.
@@ -60,17 +60,18 @@ type TakeSnapshot struct {
 	Owner     uint32 `json:",omitempty"` // since level.Homes
 }
 
-// DropSnapshot deletes a snapshot of Dir, which may be gone. Later Prune ops free its space. Errors: fault.NotExist.
+// DropSnapshot deletes a snapshot of Dir, which may be gone. Later PruneHistory ops free its space. Errors:
+// fault.NotExist.
 type DropSnapshot struct {
 	Dir    Ino
 	Name   string
 	Number uint64 // spares a snapshot that has taken the name since; 0: any
 }
 
-func (TakeSnapshot) kind() *kind { return takeSnapshotOp }
+func (TakeSnapshot) kind() *opKind { return takeSnapshotOp }
 
-var takeSnapshotOp = describe(spec[TakeSnapshot]{
-	number: 70, name: "take a snapshot", level: level.Safety, Traits: Traits{Bookkeeping, NeedsRoom, Proposed},
+var takeSnapshotOp = describe(opSpec[TakeSnapshot]{
+	number: 70, name: "take a snapshot", level: level.Safety, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender: admins, levelOf: levelOfTakeSnapshot,
 	fields: func(f *wire.FieldCodec, o *TakeSnapshot) {
 		wire.Uints(f, &o.Dir)
@@ -82,47 +83,47 @@ var takeSnapshotOp = describe(spec[TakeSnapshot]{
 			wire.Uint32s(f, &o.Owner)
 		}
 	},
-	apply: plain((*apply).takeSnapshot),
+	apply: plain((*opApplier).takeSnapshot),
 })
 
-func (DropSnapshot) kind() *kind { return dropSnapshotOp }
+func (DropSnapshot) kind() *opKind { return dropSnapshotOp }
 
-var dropSnapshotOp = describe(spec[DropSnapshot]{
-	number: 71, name: "delete a snapshot", level: level.Safety, Traits: upkeep, sender: admins,
+var dropSnapshotOp = describe(opSpec[DropSnapshot]{
+	number: 71, name: "delete a snapshot", level: level.Safety, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *DropSnapshot) {
 		wire.Uints(f, &o.Dir)
 		wire.String(f, &o.Name, pathMax)
 		wire.Uints(f, &o.Number)
 	},
-	apply: plain((*apply).dropSnapshot),
+	apply: plain((*opApplier).dropSnapshot),
 })
 
-// era is the stored state that all ops need to know about snapshots.
-type era struct {
-	last   uint64 // number of the last snapshot that was taken; it may be gone
-	index  uint64 // log index at which that happened
-	slot   slot   // and its slot
-	newest uint64 // number of the newest snapshot that exists; 0: there is none
+// snapshotEra is the stored state that all ops need to know about snapshots.
+type snapshotEra struct {
+	last   uint64  // number of the last snapshot that was taken; it may be gone
+	index  uint64  // log index at which that happened
+	slot   inoSlot // and its slot
+	newest uint64  // number of the newest snapshot that exists; 0: there is none
 
 	farCurrent bool // see FarStates.Current
 }
 
 var eraKey = []byte{tag, 'S'}
 
-func snapshotKey(s slot) []byte { return append(prefix('S'), byte(s>>8), byte(s)) }
+func snapshotKey(s inoSlot) []byte { return append(prefix('S'), byte(s>>8), byte(s)) }
 
-func readEra(r reader) (era, error) {
+func readEra(r stateReader) (snapshotEra, error) {
 	b, ok, err := r.Get(eraKey)
 	if err != nil || !ok {
-		return era{}, err
+		return snapshotEra{}, err
 	}
 	d := wire.NewReader(b)
-	e := era{last: d.Uint(), index: d.Uint(), slot: slot(d.Uint()), newest: d.Uint()}
+	e := snapshotEra{last: d.Uint(), index: d.Uint(), slot: inoSlot(d.Uint()), newest: d.Uint()}
 	e.farCurrent = d.Len() > 0 && d.Bool()
 	return e, corrupt("snapshots", d.Done())
 }
 
-func (e era) encode() []byte {
+func (e snapshotEra) encode() []byte {
 	b := appendUints(nil, e.last, e.index, uint64(e.slot), e.newest)
 	if e.farCurrent {
 		b = wire.AppendBool(b, true)
@@ -143,23 +144,23 @@ func (s Snapshot) encode() []byte {
 	return b
 }
 
-func decodeSnapshot(at slot, b []byte) (Snapshot, error) {
+func decodeSnapshot(at inoSlot, b []byte) (Snapshot, error) {
 	d := wire.NewReader(b)
-	s := Snapshot{slot: at, Number: d.Uint(), Dir: Ino(d.Uint()), shown: slot(d.Uint()), Time: Time(d.Int()),
+	s := Snapshot{slot: at, Number: d.Uint(), Dir: Ino(d.Uint()), shown: inoSlot(d.Uint()), Time: Time(d.Int()),
 		Scheduled: d.Bool(), backlinked: d.Bool(), Name: d.String(NameMax), Path: d.String(pathMax)}
 	if d.Len() > 0 {
 		s.Owner = d.Uint32()
 	}
 	if d.Len() > 0 {
-		s.omitted = omissions(d.String(ExclusionsMax * omissionBytes))
+		s.omitted = excludedDirList(d.String(ExclusionsMax * omissionBytes))
 	}
 	return s, corrupt("snapshot", d.Done())
 }
 
 // readSnapshots returns all snapshots, the oldest first.
-func readSnapshots(r reader) (all []Snapshot, err error) {
+func readSnapshots(r stateReader) (all []Snapshot, err error) {
 	err = scan(r, prefix('S'), snapshotKey(0), func(k, b []byte) (more bool, err error) {
-		s, err := decodeSnapshot(slot(k[2])<<8|slot(k[3]), b)
+		s, err := decodeSnapshot(inoSlot(k[2])<<8|inoSlot(k[3]), b)
 		all = append(all, s)
 		return true, err
 	})
@@ -168,12 +169,12 @@ func readSnapshots(r reader) (all []Snapshot, err error) {
 }
 
 // Snapshots returns all snapshots of the drive but the far states, the oldest first.
-func (v *Image) Snapshots() ([]Snapshot, error) {
+func (v *FullView) Snapshots() ([]Snapshot, error) {
 	all, err := readSnapshots(v.r)
 	return slices.DeleteFunc(all, Snapshot.internal), err
 }
 
-func (a *apply) takeSnapshot(op TakeSnapshot) error {
+func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 	if err := checkName(op.Name); err != nil {
 		return err
 	}
@@ -220,7 +221,7 @@ func (a *apply) takeSnapshot(op TakeSnapshot) error {
 }
 
 // beginEra gives a new snapshot its number and its slot. Later ops save history for it.
-func (a *apply) beginEra(s Snapshot, all []Snapshot) (Snapshot, error) {
+func (a *opApplier) beginEra(s Snapshot, all []Snapshot) (Snapshot, error) {
 	e, err := readEra(a.tx)
 	if err != nil {
 		return s, err
@@ -237,7 +238,7 @@ func (a *apply) beginEra(s Snapshot, all []Snapshot) (Snapshot, error) {
 }
 
 // shelve stores the record and the name of s.
-func (a *apply) shelve(shelf *node, s Snapshot, now Time) error {
+func (a *opApplier) shelve(shelf *loadedInode, s Snapshot, now Time) error {
 	name, err := a.vacant(shelf, s.Name)
 	if err != nil {
 		return err
@@ -252,7 +253,7 @@ func (a *apply) shelve(shelf *node, s Snapshot, now Time) error {
 
 // snapshotTop returns a directory of which a snapshot may be taken. It is not loaded as a node, because the op does not
 // change it, and must not end its delegation.
-func (a *apply) snapshotTop(ino Ino) (Inode, error) {
+func (a *opApplier) snapshotTop(ino Ino) (Inode, error) {
 	c, err := readCounters(a.tx)
 	if err != nil {
 		return Inode{}, err
@@ -278,7 +279,7 @@ func findSnapshot(all []Snapshot, dir Ino, name string) int {
 
 // shelf returns the directory that lists the snapshots of dir, and creates it if there is none. It is stored like any
 // directory, but has no entry in dir.
-func (a *apply) shelf(dir Inode, now Time) (*node, error) {
+func (a *opApplier) shelf(dir Inode, now Time) (*loadedInode, error) {
 	a.ch.Session = 0 // no request of a kernel has caused the op, so the proposer's kernel must be told, too
 	in, there, err := getInode(a.tx, shelves.of(dir.Ino))
 	if err != nil {
@@ -287,17 +288,17 @@ func (a *apply) shelf(dir Inode, now Time) (*node, error) {
 	if !there {
 		in = Inode{Ino: shelves.of(dir.Ino), Type: Dir, Mode: 0o555, UID: dir.UID, GID: dir.GID, Nlink: 2,
 			Parent: dir.Ino, folded: true, Atime: now, Mtime: now, Ctime: now, Btime: now}
-		a.ch.Names = append(a.ch.Names, Name{Dir: dir.Ino, Name: SnapshotsName, Child: in.Ino})
+		a.ch.Names = append(a.ch.Names, NameChange{Dir: dir.Ino, Name: SnapshotsName, Child: in.Ino})
 	}
 
-	n := &node{Inode: in}
+	n := &loadedInode{Inode: in}
 	a.nodes = append(a.nodes, n)
 	a.foreign++
 	return n, nil
 }
 
 // unshelve deletes the record and the name of s.
-func (a *apply) unshelve(shelf *node, s Snapshot, now Time) error {
+func (a *opApplier) unshelve(shelf *loadedInode, s Snapshot, now Time) error {
 	name, there, err := findDent(a.tx, &shelf.Inode, s.Name)
 	if err == nil && !there {
 		err = corrupt("snapshot", fault.New("snapshot", fault.NotExist, "the name %q", s.Name))
@@ -310,14 +311,14 @@ func (a *apply) unshelve(shelf *node, s Snapshot, now Time) error {
 }
 
 // countOnShelf updates the attributes of a shelf for an entry more (n is 1) or less (-1).
-func (a *apply) countOnShelf(shelf *node, e dent, n int64, now Time) {
+func (a *opApplier) countOnShelf(shelf *loadedInode, e storedDentry, n int64, now Time) {
 	shelf.Size += n
 	shelf.Nlink = uint32(2 + shelf.Size)
 	a.stamp(shelf, now)
-	a.ch.Names = append(a.ch.Names, Name{Dir: shelf.Ino, Name: e.name, Child: e.ino})
+	a.ch.Names = append(a.ch.Names, NameChange{Dir: shelf.Ino, Name: e.name, Child: e.ino})
 }
 
-func (a *apply) dropSnapshot(op DropSnapshot) error {
+func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 	all, err := readSnapshots(a.tx)
 	if err != nil {
 		return err
@@ -338,13 +339,13 @@ func (a *apply) dropSnapshot(op DropSnapshot) error {
 
 	shelf.gone = shelf.Size == 0
 	if shelf.gone {
-		a.ch.Names = append(a.ch.Names, Name{Dir: op.Dir, Name: SnapshotsName, Child: shelf.Ino})
+		a.ch.Names = append(a.ch.Names, NameChange{Dir: op.Dir, Name: SnapshotsName, Child: shelf.Ino})
 	}
 	return a.leaveEra(all[i], all)
 }
 
 // leaveEra stops the saving of history for a dropped snapshot.
-func (a *apply) leaveEra(dropped Snapshot, all []Snapshot) error {
+func (a *opApplier) leaveEra(dropped Snapshot, all []Snapshot) error {
 	e, err := readEra(a.tx)
 	if err != nil {
 		return err

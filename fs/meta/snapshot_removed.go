@@ -22,7 +22,7 @@ func IsShelfName(dir Ino, name string) bool {
 }
 
 // closeIfRemoved closes a shelf to other users if its directory is removed, and moves it into the root.
-func closeIfRemoved(r reader, shelf *Inode) error {
+func closeIfRemoved(r stateReader, shelf *Inode) error {
 	dir, _, err := getInode(r, shelf.Parent)
 	if err == nil && dir.Nlink == 0 {
 		shelf.Mode = 0o500
@@ -32,7 +32,7 @@ func closeIfRemoved(r reader, shelf *Inode) error {
 }
 
 // shelfOfRemoved returns the shelf with a ShelfName, or fault.NotExist.
-func (v *Image) shelfOfRemoved(name string) (Inode, error) {
+func (v *FullView) shelfOfRemoved(name string) (Inode, error) {
 	dir, _ := strconv.ParseUint(strings.TrimPrefix(name, shelfPrefix), 10, slotShift)
 	if ShelfName(Ino(dir)) == name {
 		if n, there, err := v.r.inode(shelves.of(Ino(dir))); err != nil || (there && n.Parent != Ino(dir)) {

@@ -30,10 +30,10 @@ func (d *drive) snapshot(dir Ino, name string) Snapshot {
 	return all[len(all)-1]
 }
 
-// prune takes a new Pruner through one pass.
+// prune takes a new HistoryPruner through one pass.
 func (d *drive) prune() {
 	d.t.Helper()
-	var p Pruner
+	var p HistoryPruner
 	for done := false; !done; {
 		v := d.view()
 		op, last, err := p.Next(v)
@@ -86,8 +86,9 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 		Unlink{Dir: s.Root(), Name: "f"}, Rmdir{Dir: shelf, Name: "s"}, Link{Ino: old, Dir: dir, Name: "n"},
 		Rename{OldDir: s.Root(), OldName: "f", NewDir: dir, NewName: "n"},
 		Rename{OldDir: dir, OldName: "f", NewDir: s.Root(), NewName: "n"},
-		SetAttr{Ino: old, Mask: SetSize}, Commit{Ino: old, End: 9999}, Punch{Ino: old, N: 512},
-		SetXattr{Ino: old, Name: "user.a"}, Clone{Src: f, Dst: old, N: 512}, TakeSnapshot{Dir: s.Root(), Name: "n"},
+		SetAttr{Ino: old, Mask: SetSize}, Commit{Ino: old, End: 9999}, PunchHole{Ino: old, N: 512},
+		SetXattr{Ino: old, Name: "user.a"}, CloneRange{Src: f, Dst: old, N: 512},
+		TakeSnapshot{Dir: s.Root(), Name: "n"},
 		SetAttr{Ino: shadow, Mask: SetSize}, Link{Ino: shadow, Dir: dir, Name: "n"},
 	} {
 		d.refuse(fault.ReadOnly, op)
@@ -127,14 +128,14 @@ func TestAReplacedSnapshotShowsTheSameNumbers(t *testing.T) {
 
 func TestSlotsAreUsedInTurn(t *testing.T) {
 	used := []Snapshot{{slot: 1, shown: 2}, {slot: 4, shown: 4}}
-	for last, want := range map[slot]slot{0: 3, 3: 5, 9: 10, shadows - 1: 3} {
+	for last, want := range map[inoSlot]inoSlot{0: 3, 3: 5, 9: 10, shadows - 1: 3} {
 		if got := last.nextFree(used); got != want {
 			t.Errorf("after %d comes %d, want %d", last, got, want)
 		}
 	}
 }
 
-// A long truncation leaves records to Trim. Snapshots before it see them, and those after it do not.
+// A long truncation leaves records to TrimTruncated. Snapshots before it see them, and those after it do not.
 func TestSnapshotsAroundALongTruncation(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	f := d.file("f")
@@ -154,11 +155,11 @@ func TestSnapshotsAroundALongTruncation(t *testing.T) {
 		}
 	}
 	check("before Trim")
-	for d.do(Trim{Ino: f}).More {
+	for d.do(TrimTruncated{Ino: f}).More {
 	}
 	check("after Trim")
 	d.do(Unlink{Dir: Root, Name: "f"})
-	d.do(Reap{Inos: []Ino{f}})
+	d.do(ReapOrphans{Inos: []Ino{f}})
 	d.prune()
 	check("after pruning")
 	for _, c := range d.changes {
@@ -173,7 +174,7 @@ func TestSnapshotsAroundALongTruncation(t *testing.T) {
 	}
 }
 
-// The history makes ops write more. The leader repeats a refused Reap for ever, so it must still fit.
+// The history makes ops write more. The leader repeats a refused ReapOrphans for ever, so it must still fit.
 func TestReapingFitsWithASnapshot(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	var inos []Ino
@@ -191,7 +192,7 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 	for i := range inos {
 		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
 	}
-	for d.do(Reap{Inos: inos}).More {
+	for d.do(ReapOrphans{Inos: inos}).More {
 	}
 	d.prune()
 	v := d.view()
@@ -225,7 +226,7 @@ func TestReapingLongSymlinksFitsWithASnapshot(t *testing.T) {
 		d.do(Unlink{Dir: Root, Name: "l"})
 	}
 	d.snapshot(Root, "s")
-	for d.do(Reap{Inos: inos}).More {
+	for d.do(ReapOrphans{Inos: inos}).More {
 	}
 	if n := d.usage().Inodes; n != 1 {
 		t.Errorf("%d inodes are left", n)
@@ -239,7 +240,7 @@ func TestTemporaryFilesLeaveNoHistory(t *testing.T) {
 		f := d.file(fmt.Sprint(i))
 		d.write(f, d.extent(0, 1, 2))
 		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
-		d.do(Reap{Inos: []Ino{f}})
+		d.do(ReapOrphans{Inos: []Ino{f}})
 	}
 	if versions, shadows := d.keysUnder('H'), d.keysUnder('Y'); versions != 1 || shadows != 0 {
 		t.Errorf("%d versions and %d shadows, want only the version of the root", versions, shadows)
@@ -252,7 +253,7 @@ func TestAnOverlayDoesNotShowInSnapshots(t *testing.T) {
 	f := d.file("f")
 	all := d.fragments(f, 3*DropMax)
 	s := d.snapshot(Root, "s")
-	l := Over(d.kv.At(d.kv.Newest()), Writes{})
+	l := Over(d.kv.At(d.kv.Newest()), WriteSet{})
 	v := NewView(l, 1)
 	defer v.Close()
 	over := Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 3*DropMax, 2)}, Synced: true}
@@ -282,10 +283,10 @@ func TestShadowsFollowLayouts(t *testing.T) {
 	d.write(kept, d.extent(0, 1, 2))
 	d.do(Unlink{Dir: sub, Name: "gone"})
 	d.do(Rmdir{Dir: top, Name: "sub"})
-	d.do(Reap{Inos: []Ino{gone, sub}})
+	d.do(ReapOrphans{Inos: []Ino{gone, sub}})
 	want := placement.Layout{Data: 2, Parity: 1}
 	d.do(SetAttr{Ino: top, Mask: SetLayout, Layout: want})
-	d.do(Relayout{Dir: top})
+	d.do(PropagateLayout{Dir: top})
 	d.prune()
 	v := d.view()
 	defer v.Close()

@@ -10,26 +10,26 @@ import (
 	"dfs/net/wire"
 )
 
-// unsyncedPart is a stored record of an unsynced commit. If the commit replaced many pieces, it has several records,
-// numbered by n.
-type unsyncedPart struct {
+// unsyncedCommitPart is a stored record of an unsynced commit. If the commit replaced many pieces, it has several
+// records, numbered by n.
+type unsyncedCommitPart struct {
 	index    uint64
 	op       uint32
 	n        uint16
 	ino      Ino
 	peers    []cluster.PeerID // peers with replicas of the committed extents
-	replaced []Freed
+	replaced []FreedSpan
 }
 
 // replacedMax is the most replaced pieces in one part: 64 KiB per value.
 const replacedMax = 512
 
-func (a *apply) putUnsynced(ino Ino, g addition, replaced []Freed) error {
+func (a *opApplier) putUnsynced(ino Ino, g unsyncedAppend, replaced []FreedSpan) error {
 	if len(g.peers) > peersMax {
 		return fault.New("commit", fault.TooBig, "%d peers", len(g.peers))
 	}
-	replaced = slices.DeleteFunc(replaced, func(f Freed) bool { return len(f.Peers) == 0 }) // it was in the inode
-	w := unsyncedPart{index: a.c.Index, op: a.c.Op, ino: ino, peers: g.peers}
+	replaced = slices.DeleteFunc(replaced, func(f FreedSpan) bool { return len(f.Peers) == 0 }) // it was in the inode
+	w := unsyncedCommitPart{index: a.c.Index, op: a.c.Op, ino: ino, peers: g.peers}
 	if err := a.tx.Set(unsyncedByIno(ino, w.index, w.op), g.encode()); err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ const (
 	sharedPiece             // its blocks are counted
 )
 
-func (w unsyncedPart) encode() []byte {
+func (w unsyncedCommitPart) encode() []byte {
 	b := appendPeers(wire.AppendUint(nil, uint64(w.ino)), w.peers)
 	b = wire.AppendUint(b, uint64(len(w.replaced)))
 	var last []cluster.PeerID
@@ -81,13 +81,14 @@ func (w unsyncedPart) encode() []byte {
 	return b
 }
 
-func decodeUnsynced(k, v []byte) (unsyncedPart, error) {
+func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
 	if len(k) != 16 {
-		return unsyncedPart{}, corrupt("unsynced commit", fault.New("key", fault.Invalid, "%x", k))
+		return unsyncedCommitPart{}, corrupt("unsynced commit", fault.New("key", fault.Invalid, "%x", k))
 	}
 
 	d := wire.NewReader(v)
-	w := unsyncedPart{index: number(k, 2), op: binary.BigEndian.Uint32(k[10:]), n: binary.BigEndian.Uint16(k[14:])}
+	w := unsyncedCommitPart{index: number(k, 2), op: binary.BigEndian.Uint32(k[10:]),
+		n: binary.BigEndian.Uint16(k[14:])}
 	w.ino = Ino(d.Uint())
 	w.peers = readPeers(d, peersMax)
 	var last []cluster.PeerID
@@ -96,7 +97,7 @@ func decodeUnsynced(k, v []byte) (unsyncedPart, error) {
 		if d.Err() == nil && how > samePeers|sharedPiece {
 			return w, corrupt("unsynced commit", fault.New("replaced piece", fault.Invalid, "%d", how))
 		}
-		f := Freed{Span: readSpan(d), Peers: last, shared: how&sharedPiece != 0}
+		f := FreedSpan{Span: readSpan(d), Peers: last, shared: how&sharedPiece != 0}
 		if how&samePeers == 0 {
 			f.Peers = readPeers(d, peersMax)
 		}
@@ -106,8 +107,8 @@ func decodeUnsynced(k, v []byte) (unsyncedPart, error) {
 	return w, corrupt("unsynced commit", d.Done())
 }
 
-// Limits of one Stable op: the parts that it reads, the pieces and missed peers in them, and the approximate number of
-// bytes that it writes. They are part of the format.
+// Limits of one MarkStable op: the parts that it reads, the pieces and missed peers in them, and the approximate number
+// of bytes that it writes. They are part of the format.
 const (
 	stableLook  = 4 * DropMax
 	stableFree  = 4 * DropMax
@@ -121,14 +122,14 @@ const (
 	spanBytes = 26
 )
 
-func (a *apply) stable(op Stable) (Result, error) {
+func (a *opApplier) stable(op MarkStable) (Result, error) {
 	members, err := a.membership()
 	if err != nil {
 		return Result{}, err
 	}
 
 	marks := op.marks()
-	var synced []unsyncedPart
+	var synced []unsyncedCommitPart
 	looked := 0
 	freed := 0
 	more := false
@@ -174,7 +175,7 @@ func (a *apply) stable(op Stable) (Result, error) {
 
 // Settles reports whether op, applied to this state, would find commits that are synced now, or a peer that has synced
 // the data that it had missed.
-func (v *Image) Settles(op Stable) (ripe bool, err error) {
+func (v *FullView) Settles(op MarkStable) (ripe bool, err error) {
 	members, err := readMembers(v.r)
 	if err != nil {
 		return false, err
@@ -200,7 +201,7 @@ func (v *Image) Settles(op Stable) (ripe bool, err error) {
 }
 
 // marks returns the highest mark of each peer.
-func (o Stable) marks() map[cluster.PeerID]uint64 {
+func (o MarkStable) marks() map[cluster.PeerID]uint64 {
 	marks := map[cluster.PeerID]uint64{}
 	for _, m := range o.Marks {
 		marks[m.Peer] = max(marks[m.Peer], m.Index)
@@ -210,7 +211,7 @@ func (o Stable) marks() map[cluster.PeerID]uint64 {
 
 // isSynced reports whether the data of w survives a power cut. Every peer with a replica must have synced it, or not be
 // waited for, and at least one must have synced. If no peer is a member any more, there is nothing to wait for.
-func isSynced(w unsyncedPart, marks map[cluster.PeerID]uint64, absent, members []cluster.PeerID) bool {
+func isSynced(w unsyncedCommitPart, marks map[cluster.PeerID]uint64, absent, members []cluster.PeerID) bool {
 	synced := false
 	alive := false
 	for _, p := range w.peers {
@@ -229,7 +230,7 @@ func isSynced(w unsyncedPart, marks map[cluster.PeerID]uint64, absent, members [
 
 // retirePart frees the pieces that a commit has replaced, because it is synced now, and deletes its record. If there is
 // not enough room for all of them, whole is false, and the rest waits for the next op.
-func (a *apply) retirePart(w unsyncedPart, room int) (whole bool, err error) {
+func (a *opApplier) retirePart(w unsyncedCommitPart, room int) (whole bool, err error) {
 	a.load += (2 + len(w.peers)) * keyBytes
 	for len(w.replaced) > 0 && a.load < room {
 		if err := a.freeBlocks(w.replaced[0]); err != nil {
@@ -251,13 +252,13 @@ func (a *apply) retirePart(w unsyncedPart, room int) (whole bool, err error) {
 }
 
 // confirm deletes the records of blocks that a peer has deleted.
-func (a *apply) confirm(op Confirm) (Result, error) {
+func (a *opApplier) confirm(op ConfirmFreed) (Result, error) {
 	keys, more, err := a.some(freedOf(op.Peer), nil, func(k []byte) bool { return number(k, 22) <= op.Index })
 	return Result{More: more}, a.deleteAll(keys, err)
 }
 
 // some returns up to DropMax keys with a prefix while they satisfy ok, and whether there are more.
-func (a *apply) some(prefix, from []byte, ok func(k []byte) bool) (keys [][]byte, more bool, err error) {
+func (a *opApplier) some(prefix, from []byte, ok func(k []byte) bool) (keys [][]byte, more bool, err error) {
 	err = a.tx.Scan(prefix, from, func(k, _ []byte) bool {
 		if !ok(k) {
 			return false
@@ -271,7 +272,7 @@ func (a *apply) some(prefix, from []byte, ok func(k []byte) bool) (keys [][]byte
 	return keys, more, err
 }
 
-func (a *apply) deleteAll(keys [][]byte, err error) error {
+func (a *opApplier) deleteAll(keys [][]byte, err error) error {
 	for _, k := range keys {
 		if err == nil {
 			err = a.tx.Delete(k)

@@ -52,12 +52,12 @@ const Striped = ^Ino(1)
 // the stripe was proposed before; then its shards must not be deleted.
 type MakeStripe struct {
 	Stripe Stripe // without Live
-	Pieces []Packed
+	Pieces []PackedPiece
 }
 
-// Packed is a piece of a file and its place in a stripe or a pack: the number of its first block, counted over all
+// PackedPiece is a piece of a file and its place in a stripe or a pack: the number of its first block, counted over all
 // data shards. The places must be ascending. Pieces with the same span may have the same place.
-type Packed struct {
+type PackedPiece struct {
 	Ino  Ino
 	Off  int64
 	Span blockstore.Span
@@ -130,7 +130,7 @@ func (s *Stripe) check() error {
 }
 
 // getStripe returns the stripe that contains a shard.
-func getStripe(r reader, shard blockstore.ID) (s Stripe, ok bool, err error) {
+func getStripe(r stateReader, shard blockstore.ID) (s Stripe, ok bool, err error) {
 	b, ok, err := r.Get(stripeKey(shard))
 	if err != nil || !ok {
 		return s, false, err
@@ -150,27 +150,27 @@ func decodeStripe(id blockstore.ID, b []byte) (Stripe, error) {
 }
 
 // striped reports whether rec names a span of a shard.
-func (rec record) striped() bool { return rec.Location.Striped() }
+func (rec mapRecord) striped() bool { return rec.Location.Striped() }
 
 // noPeer is the peer under which the named blocks of a stripe are counted: once, wherever the shards are.
 var noPeer = []cluster.PeerID{{}}
 
 // holders returns the peers under which rec's blocks are counted and freed.
-func (rec record) holders() []cluster.PeerID {
+func (rec mapRecord) holders() []cluster.PeerID {
 	if rec.striped() {
 		return noPeer
 	}
 	return rec.Location.Peers
 }
 
-// stripe is a stripe that an op uses.
-type stripe struct {
+// loadedStripe is a stripe that an op uses.
+type loadedStripe struct {
 	Stripe
 	was *Stripe // its stored state; nil if it is new
 }
 
 // stripe returns the stripe that contains a shard, or nil.
-func (a *apply) stripe(shard blockstore.ID) (*stripe, error) {
+func (a *opApplier) stripe(shard blockstore.ID) (*loadedStripe, error) {
 	id := placement.ShardOf(shard, 0)
 	if s := a.stripes[id]; s != nil {
 		return s, nil
@@ -180,15 +180,15 @@ func (a *apply) stripe(shard blockstore.ID) (*stripe, error) {
 		return nil, err
 	}
 
-	s := &stripe{Stripe: old, was: &old}
+	s := &loadedStripe{Stripe: old, was: &old}
 	s.Peers = slices.Clone(old.Peers)
 	a.keepStripe(s)
 	return s, nil
 }
 
-func (a *apply) keepStripe(s *stripe) {
+func (a *opApplier) keepStripe(s *loadedStripe) {
 	if a.stripes == nil {
-		a.stripes = map[blockstore.ID]*stripe{}
+		a.stripes = map[blockstore.ID]*loadedStripe{}
 	}
 	a.stripes[s.ID] = s
 	a.load += keyBytes + 20*len(s.Peers)
@@ -196,7 +196,7 @@ func (a *apply) keepStripe(s *stripe) {
 
 // leaveShard records that no file names some blocks of a shard any more. The blocks stay until nothing of the stripe is
 // named, because other shards are rebuilt from them.
-func (a *apply) leaveShard(gone blockstore.Span) error {
+func (a *opApplier) leaveShard(gone blockstore.Span) error {
 	s, err := a.stripe(gone.Extent)
 	if err != nil {
 		return err
@@ -219,7 +219,7 @@ func (a *apply) leaveShard(gone blockstore.Span) error {
 }
 
 // writeStripes writes the changed stripes, and deletes those that nothing names.
-func (a *apply) writeStripes() error {
+func (a *opApplier) writeStripes() error {
 	for _, s := range a.stripes {
 		if s.was != nil && s.was.Live == s.Live && slices.Equal(s.was.Peers, s.Peers) && len(s.was.Far) == len(s.Far) {
 			continue
@@ -242,8 +242,8 @@ func (a *apply) writeStripes() error {
 	return nil
 }
 
-func (a *apply) makeStripe(op MakeStripe) error {
-	s := &stripe{Stripe: op.Stripe}
+func (a *opApplier) makeStripe(op MakeStripe) error {
+	s := &loadedStripe{Stripe: op.Stripe}
 	s.Live = 0
 	s.Far = nil
 	if err := s.check(); err != nil {
@@ -301,7 +301,7 @@ func (a *apply) makeStripe(op MakeStripe) error {
 func (s *Stripe) Sparse() bool { return striping.Sparse(s.Live, s.Data, s.Blocks) }
 
 // member refuses a peer that is no member, or whose replicas do not count any more.
-func (a *apply) member(p cluster.PeerID) error {
+func (a *opApplier) member(p cluster.PeerID) error {
 	members, err := a.membership()
 	if err == nil && !isMember(members, p) {
 		err = fault.New("stripe", fault.Stale, "%s is no member any more", p.Short())
@@ -310,7 +310,7 @@ func (a *apply) member(p cluster.PeerID) error {
 }
 
 // checkPacked refuses invalid pieces, and pieces that would share blocks by mistake. room is in blocks.
-func checkPacked(pieces []Packed, room uint64) error {
+func checkPacked(pieces []PackedPiece, room uint64) error {
 	end := uint64(0)
 	for i, p := range pieces {
 		m := extent.Map{{Off: p.Off, Span: p.Span, Tail: p.Tail}}
@@ -327,14 +327,14 @@ func checkPacked(pieces []Packed, room uint64) error {
 }
 
 // packable returns the file and the record of a piece. The file is nil if the piece has changed, or may be about to.
-func (a *apply) packable(p Packed) (*node, record, error) {
+func (a *opApplier) packable(p PackedPiece) (*loadedInode, mapRecord, error) {
 	n, err := a.node(p.Ino)
 	if err != nil || n == nil || n.Type != File || n.DelegatedTo != 0 {
-		return nil, record{}, err
+		return nil, mapRecord{}, err
 	}
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
-		return nil, record{}, err
+		return nil, mapRecord{}, err
 	}
 
 	old := extent.Extent{Off: p.Off, Span: p.Span, Tail: p.Tail}
@@ -351,7 +351,7 @@ func (a *apply) packable(p Packed) (*node, record, error) {
 }
 
 // stripeOne makes a file name s for one of its pieces, if it has not changed and no peer in leftOut has it.
-func (a *apply) stripeOne(s *stripe, p Packed, leftOut []cluster.PeerID) error {
+func (a *opApplier) stripeOne(s *loadedStripe, p PackedPiece, leftOut []cluster.PeerID) error {
 	n, rec, err := a.packable(p)
 	if err != nil || n == nil {
 		return err
@@ -367,7 +367,7 @@ func (a *apply) stripeOne(s *stripe, p Packed, leftOut []cluster.PeerID) error {
 		return err
 	}
 
-	next := record{gen: rec.gen, born: rec.born, goal: placement.RedundancyGoal{Copies: n.Layout.Replicas()},
+	next := mapRecord{gen: rec.gen, born: rec.born, goal: placement.RedundancyGoal{Copies: n.Layout.Replicas()},
 		shared: true}
 	next.Location = placement.Location{Data: s.Data, Parity: s.Parity}
 
@@ -395,7 +395,7 @@ func (a *apply) stripeOne(s *stripe, p Packed, leftOut []cluster.PeerID) error {
 }
 
 // isUnsynced reports whether a file has unsynced commits.
-func isUnsynced(r reader, ino Ino) (waits bool, err error) {
+func isUnsynced(r stateReader, ino Ino) (waits bool, err error) {
 	err = r.Scan(unsyncedOf(ino), nil, func(_, _ []byte) bool {
 		waits = true
 		return false
@@ -403,7 +403,7 @@ func isUnsynced(r reader, ino Ino) (waits bool, err error) {
 	return waits, err
 }
 
-func (a *apply) moveShard(op MoveShard) error {
+func (a *opApplier) moveShard(op MoveShard) error {
 	if err := a.member(op.To); err != nil {
 		return err
 	}
@@ -424,8 +424,8 @@ func (a *apply) moveShard(op MoveShard) error {
 	return nil
 }
 
-// stripes counts the stripes of one shape on one set of peers, like bucket for replicas.
-type stripes struct {
+// stripeBucket counts the stripes of one shape on one set of peers, like bucket for replicas.
+type stripeBucket struct {
 	data, parity uint8
 	peers, far   []cluster.PeerID // sorted
 	n            uint64
@@ -433,7 +433,7 @@ type stripes struct {
 }
 
 // state returns the number of shards on members, and the number that there should be.
-func (b stripes) state(members []cluster.PeerID) (have, want int) {
+func (b stripeBucket) state(members []cluster.PeerID) (have, want int) {
 	for _, p := range b.peers {
 		if isMember(members, p) {
 			have++
@@ -443,8 +443,8 @@ func (b stripes) state(members []cluster.PeerID) (have, want int) {
 }
 
 // lacking returns the size of n shards of each stripe.
-func (b stripes) lacking(n int) Amount {
-	return Amount{Extents: b.n * uint64(n), Blocks: b.blocks * uint64(n)}
+func (b stripeBucket) lacking(n int) DataAmount {
+	return DataAmount{Extents: b.n * uint64(n), Blocks: b.blocks * uint64(n)}
 }
 
 func stripesKey(s *Stripe) []byte {
@@ -455,21 +455,22 @@ func stripesKey(s *Stripe) []byte {
 	return b
 }
 
-func eachStripes(r reader, fn func(stripes)) error {
+func eachStripes(r stateReader, fn func(stripeBucket)) error {
 	return scan(r, prefix('j'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
 		g, peers := splitBucketKey(k)
 		n := min(len(peers), int(g.Data)+int(g.Parity))
-		fn(stripes{data: g.Data, parity: g.Parity, peers: peers[:n:n], far: peers[n:], n: d.Uint(), blocks: d.Uint()})
+		fn(stripeBucket{data: g.Data, parity: g.Parity, peers: peers[:n:n], far: peers[n:], n: d.Uint(),
+			blocks: d.Uint()})
 		return true, corrupt("stripes", d.Done())
 	})
 }
 
 // addStripe counts n stripes (1, or -1 as an unsigned number) like s.
-func (c *counting) addStripe(s *Stripe, n uint64) { c.addTo(stripesKey(s), n, s.Blocks) }
+func (c *counterDelta) addStripe(s *Stripe, n uint64) { c.addTo(stripesKey(s), n, s.Blocks) }
 
 // Stripe returns the stripe that contains a shard, and whether there is one.
-func (v *Image) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
+func (v *FullView) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
 	if id := placement.ShardOf(shard, 0); v.stripe.ID != id || v.stripe.Data == 0 {
 		if s, ok, err = getStripe(v.r, id); err != nil || !ok {
 			return s, false, err
@@ -480,7 +481,7 @@ func (v *Image) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
 }
 
 // locate adds the peers of the stripes to the striped extents of m, because the records of files do not have them.
-func (v *Image) locate(m extent.Map) error {
+func (v *FullView) locate(m extent.Map) error {
 	for i := range m {
 		if !m[i].Location.Striped() {
 			continue
@@ -499,7 +500,9 @@ func (v *Image) locate(m extent.Map) error {
 
 // eachStripe continues a walk over all extents after the files' maps. It calls fn for the stripes after a place, at
 // most examine of them.
-func (v *Image) eachStripe(after Place, examine int, fn func(Stripe)) (next Place, done bool, err error) {
+func (v *FullView) eachStripe(
+	after WalkPosition, examine int, fn func(Stripe),
+) (next WalkPosition, done bool, err error) {
 	next = after
 	done = true
 	from := stripeKey(after.Stripe)
@@ -520,7 +523,7 @@ func (v *Image) eachStripe(after Place, examine int, fn func(Stripe)) (next Plac
 		if err != nil {
 			return false, err
 		}
-		next = Place{Stripe: id}
+		next = WalkPosition{Stripe: id}
 		fn(s)
 		return true, nil
 	})

@@ -26,11 +26,11 @@ func (w *world) pack() {
 		}
 		for _, e := range w.extents(i) {
 			if e.Inline != "" || w.r.IntN(3) == 0 ||
-				slices.ContainsFunc(op.Pieces, func(p Packed) bool { return p.Ino == i && p.Off == e.Off }) {
+				slices.ContainsFunc(op.Pieces, func(p PackedPiece) bool { return p.Ino == i && p.Off == e.Off }) {
 				continue
 			}
 			op.Pieces = append(op.Pieces,
-				Packed{Ino: i, Off: e.Off, Span: e.Span, Tail: e.Tail, At: uint32(len(data) / 512)})
+				PackedPiece{Ino: i, Off: e.Off, Span: e.Span, Tail: e.Tail, At: uint32(len(data) / 512)})
 			data = append(data, w.blocks[e.Span.Extent][e.Span.First*512:][:e.Span.Bytes()]...)
 		}
 	}
@@ -61,7 +61,7 @@ func (w *world) pack() {
 func (w *world) stripes() (list []Stripe) {
 	v := w.view()
 	defer v.Close()
-	if _, _, err := v.eachStripe(Place{}, 1<<20, func(s Stripe) { list = append(list, s) }); err != nil {
+	if _, _, err := v.eachStripe(WalkPosition{}, 1<<20, func(s Stripe) { list = append(list, s) }); err != nil {
 		w.t.Fatal(err)
 	}
 	return list
@@ -132,7 +132,7 @@ func striped(t *testing.T) (d *drive, a, b Ino, s Stripe) {
 		d.do(Commit{
 			Ino: i, Extents: []extent.Extent{e}, End: int64(n) * 512, Synced: true, EndDelegation: true, Time: 5,
 		})
-		op.Pieces = append(op.Pieces, Packed{Ino: i, Span: e.Span, At: at})
+		op.Pieces = append(op.Pieces, PackedPiece{Ino: i, Span: e.Span, At: at})
 		at += n
 	}
 	d.do(op)
@@ -190,7 +190,7 @@ func TestPackRefuses(t *testing.T) {
 	e := d.extent(0, 4, 2)
 	d.do(Commit{Ino: i, Extents: []extent.Extent{e}, End: 2048, Synced: true, Time: 5})
 	good := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]},
-		Pieces: []Packed{{Ino: i, Span: e.Span}}}
+		Pieces: []PackedPiece{{Ino: i, Span: e.Span}}}
 	change := func(fn func(*MakeStripe)) MakeStripe {
 		op := good
 		op.Stripe.Peers, op.Pieces = slices.Clone(op.Stripe.Peers), slices.Clone(op.Pieces)
@@ -204,7 +204,7 @@ func TestPackRefuses(t *testing.T) {
 	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Pieces = nil }))
 	d.refuse(fault.Invalid, change(func(o *MakeStripe) {
 		o.Pieces = append(o.Pieces,
-			Packed{Ino: 9, Span: e.Span, At: 1})
+			PackedPiece{Ino: 9, Span: e.Span, At: 1})
 	}))
 	d.refuse(fault.Stale, change(func(o *MakeStripe) { o.Stripe.Peers[1] = cluster.PeerID{77} }))
 	d.refuse(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Off = 512 }))
@@ -229,9 +229,9 @@ func TestPackLeavesBusyFilesAlone(t *testing.T) {
 		last.Time = 5
 		d.do(last)
 		op := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers}}
-		op.Pieces = []Packed{{Ino: i, Span: e.Span}}
+		op.Pieces = []PackedPiece{{Ino: i, Span: e.Span}}
 		d.refuse(fault.Conflict, op)
-		d.do(Stable{Marks: d.markAll(d.Index(), d.peers...)})
+		d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...)})
 		d.do(EndDelegation{Session: d.Session()})
 		d.do(op)
 	}
@@ -258,7 +258,7 @@ func TestFailuresThatAStripeSurvives(t *testing.T) {
 		if c.less > 0 != (p.Less.Extents > 0) && c.only == 0 {
 			t.Errorf("without %v: %+v", c.gone, p)
 		}
-		inos, _, _, err := v.WithoutReplicaOn(stay, Place{}, 1<<20, 10)
+		inos, _, _, err := v.WithoutReplicaOn(stay, WalkPosition{}, 1<<20, 10)
 		if err != nil || len(inos) < c.homeless || (c.homeless == 0 && len(inos) > 0) {
 			t.Errorf("without %v: %v (%v) of %d and %d are lost", c.gone, inos, err, a, b)
 		}

@@ -6,9 +6,10 @@ import (
 	"dfs/net/wire"
 )
 
-// Supplant puts a file without a name in the place of another file. It is a Link to the free name Via and a Rename from
-// there, but in one op. So quotas count only the difference between the files, and a failure leaves no name behind.
-type Supplant struct {
+// LinkAndReplace puts a file without a name in the place of another file. It is a Link to the free name Via and a
+// Rename from there, but in one op. So quotas count only the difference between the files, and a failure leaves no name
+// behind.
+type LinkAndReplace struct {
 	Ino       Ino
 	Dir       Ino
 	Name, Via string
@@ -16,24 +17,24 @@ type Supplant struct {
 	Time      Time
 }
 
-func (Supplant) kind() *kind { return supplantOp }
+func (LinkAndReplace) kind() *opKind { return supplantOp }
 
-var supplantOp = describe(spec[Supplant]{
-	number: 180, name: "supplant", level: level.WayBack, Traits: Traits{Naming, NeedsRoom, Proposed},
-	sender: users, userMay: func(a *apply, o Supplant) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
-	touches: func(o Supplant) Touched {
-		return Touched{Inos: []Ino{o.Ino}, Old: []Entry{{o.Dir, o.Name}}, Overwrites: o.Over}
+var supplantOp = describe(opSpec[LinkAndReplace]{
+	number: 180, name: "supplant", level: level.WayBack, OpTraits: OpTraits{Naming, NeedsRoom, Proposed},
+	sender: users, userMay: func(a *opApplier, o LinkAndReplace) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
+	touches: func(o LinkAndReplace) TouchedInodes {
+		return TouchedInodes{Inos: []Ino{o.Ino}, Old: []NameInDir{{o.Dir, o.Name}}, Overwrites: o.Over}
 	},
-	fields: func(f *wire.FieldCodec, o *Supplant) {
+	fields: func(f *wire.FieldCodec, o *LinkAndReplace) {
 		wire.Uints(f, &o.Ino, &o.Over)
 		entryFields(f, &o.Dir, &o.Name)
 		wire.String(f, &o.Via, nameLimit)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain((*apply).supplant),
+	apply: plain((*opApplier).supplant),
 })
 
-func (a *apply) supplant(op Supplant) error {
+func (a *opApplier) supplant(op LinkAndReplace) error {
 	n, err := a.file(op.Ino)
 	if err != nil {
 		return err

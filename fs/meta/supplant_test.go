@@ -15,9 +15,9 @@ func TestSupplantNeedsOnlyTheDifference(t *testing.T) {
 	fitting := d.filled(Root, Nameless, 7)
 	tooLarge := d.filled(Root, Nameless, 11)
 
-	d.refuse(fault.Quota, Supplant{Ino: tooLarge, Dir: top, Name: "doc", Via: "draft", Over: old})
-	d.refuse(fault.Invalid, Supplant{Ino: fitting, Dir: Root, Name: "free", Via: "free"})
-	d.do(Supplant{Ino: fitting, Dir: top, Name: "doc", Via: "draft", Over: old})
+	d.refuse(fault.Quota, LinkAndReplace{Ino: tooLarge, Dir: top, Name: "doc", Via: "draft", Over: old})
+	d.refuse(fault.Invalid, LinkAndReplace{Ino: fitting, Dir: Root, Name: "free", Via: "free"})
+	d.do(LinkAndReplace{Ino: fitting, Dir: top, Name: "doc", Via: "draft", Over: old})
 	d.shows(top, "doc", fitting)
 	d.uses(top, 7, 1)
 }

@@ -10,14 +10,14 @@ import (
 
 // Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leave where the
 // others are enough. It reads the histogram.
-func (v *Image) Surplus(leave []cluster.PeerID) (a Amount, err error) {
+func (v *FullView) Surplus(leave []cluster.PeerID) (a DataAmount, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return a, err
 	}
-	err = eachBucket(v.r, func(b bucket) {
+	err = eachBucket(v.r, func(b replicaBucket) {
 		if n := uint64(surplus(j, b.goal, j.Verdict(b.goal, b.peers), b.peers, leave)); n > 0 {
-			a.plus(Amount{b.extents * n, b.blocks * n})
+			a.plus(DataAmount{b.extents * n, b.blocks * n})
 		}
 	})
 	return a, err
@@ -40,19 +40,19 @@ func surplus(
 
 // SurplusIn looks at up to examine extents after place and returns those with a surplus, and where to go on; done says
 // that there are no more. Shards have none.
-func (v *Image) SurplusIn(
-	leave []cluster.PeerID, after Place, examine int,
-) (list []Short, next Place, done bool, err error) {
+func (v *FullView) SurplusIn(
+	leave []cluster.PeerID, after WalkPosition, examine int,
+) (list []UnderReplicated, next WalkPosition, done bool, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return nil, after, false, err
 	}
 
-	var found []short
-	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
+	var found []repairCandidate
+	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
 		verdict := j.Verdict(rec.goal, rec.Location.Peers)
 		if !rec.farOnly() && surplus(j, rec.goal, verdict, rec.Location.Peers, leave) > 0 {
-			found = append(found, short{Short{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
+			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
 		}
 	})
 	if err != nil {
@@ -64,7 +64,7 @@ func (v *Image) SurplusIn(
 
 // CountsOf returns the extents of a file with more replicas than wanted, and the number of those that repair has yet to
 // make safe.
-func (v *Image) CountsOf(ino Ino) (extra []Short, lacking int, err error) {
+func (v *FullView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return nil, 0, err
@@ -80,7 +80,7 @@ func (v *Image) CountsOf(ino Ino) (extra []Short, lacking int, err error) {
 	}
 
 	var shards extent.Map
-	err = scanRecords(v.r, &file, 0, func(rec record) bool {
+	err = scanRecords(v.r, &file, 0, func(rec mapRecord) bool {
 		switch verdict := j.Verdict(rec.goal, rec.Location.Peers); {
 		case rec.Inline != "" || cs.doomed(rec) || rec.farOnly():
 		case rec.striped():
@@ -88,7 +88,7 @@ func (v *Image) CountsOf(ino Ino) (extra []Short, lacking int, err error) {
 		case verdict.Repairable:
 			lacking++
 		case verdict.Have > verdict.Want:
-			extra = append(extra, Short{ino, rec.Extent, rec.goal, rec.born, verdict})
+			extra = append(extra, UnderReplicated{ino, rec.Extent, rec.goal, rec.born, verdict})
 		}
 		return true
 	})
@@ -106,15 +106,17 @@ func (v *Image) CountsOf(ino Ino) (extra []Short, lacking int, err error) {
 
 // SharedIn checks up to examine extents after a place. It returns the replicated ones that several records may name,
 // and the place to continue; done says that there are no more. If nothing was ever shared, it reads no record.
-func (v *Image) SharedIn(after Place, examine int) (list []MapEntry, next Place, done bool, err error) {
+func (v *FullView) SharedIn(
+	after WalkPosition, examine int,
+) (list []MapEntry, next WalkPosition, done bool, err error) {
 	if ever, err := v.EverShared(); err != nil || !ever {
 		return nil, after, true, err
 	}
 
-	var found []short
-	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
+	var found []repairCandidate
+	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
 		if rec.shared && !rec.striped() && !rec.farOnly() {
-			found = append(found, short{Short{Ino: ino, Extent: rec.Extent}, rec})
+			found = append(found, repairCandidate{UnderReplicated{Ino: ino, Extent: rec.Extent}, rec})
 		}
 	})
 	if err != nil {

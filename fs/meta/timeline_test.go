@@ -23,9 +23,9 @@ import (
 type timeline struct {
 	*world
 	copies  []copied
-	pruner  Pruner
-	history *HistoryChanges
-	stale   Prune // found a while ago, and not applied yet
+	pruner  HistoryPruner
+	history *HistoryWatcher
+	stale   PruneHistory // found a while ago, and not applied yet
 
 	excluded map[Ino]bool
 
@@ -138,7 +138,7 @@ func (w *timeline) quotaStep() {
 	dir := w.pick(func(f *mfile) bool { return f.typ == Dir && f.links > 0 })
 	switch w.r.IntN(3) {
 	case 0:
-		w.do(WalkTrees{Dirs: w.uncounted()})
+		w.do(CountQuotaTrees{Dirs: w.uncounted()})
 	case 1:
 		w.do(SetQuota{Dir: dir, MaxBytes: 512 * w.r.Int64N(400), MaxFiles: w.r.Int64N(40)})
 		w.limited[dir] = true
@@ -171,7 +171,7 @@ func must[T any](v T, err error) T {
 func (w *timeline) toggleExclusion() {
 	dir := w.pick(func(f *mfile) bool { return f.typ == Dir && f.links > 0 && len(f.names) > 0 })
 	if dir != Root {
-		w.do(Exclude{Dir: dir, Undo: w.excluded[dir]})
+		w.do(ExcludeFromSnapshots{Dir: dir, Undo: w.excluded[dir]})
 		w.excluded[dir] = !w.excluded[dir]
 	}
 }
@@ -222,7 +222,7 @@ func (w *timeline) drop() {
 }
 
 func (w *timeline) followHistory() {
-	w.history = &HistoryChanges{}
+	w.history = &HistoryWatcher{}
 	w.Machine().Subscribe(w.history)
 }
 
@@ -262,7 +262,7 @@ func (w *timeline) restore() {
 	src := inos[w.r.IntN(len(inos))]
 	if data := c.files[src].data; len(data) > 0 {
 		w.both(SetAttr{Ino: dst, Mask: SetSize})
-		if w.allowed(Clone{Src: c.slot.of(src), Dst: dst, N: int64(len(data))}) {
+		if w.allowed(CloneRange{Src: c.slot.of(src), Dst: dst, N: int64(len(data))}) {
 			w.m.files[dst].data = slices.Clone(data)
 		}
 	}
@@ -288,19 +288,19 @@ func (w *timeline) rewrite() {
 	}
 	m = m[w.r.IntN(len(m)):]
 	var data []byte
-	var pieces []Packed
+	var pieces []PackedPiece
 	for k, e := range m {
 		if k > 0 && (m[k-1].End() != e.Off || m[k-1].Tail != 0) {
 			m = m[:k]
 			break
 		}
-		pieces = append(pieces, Packed{ino, e.Off, e.Span, e.Tail, uint32(len(data) / 512)})
+		pieces = append(pieces, PackedPiece{ino, e.Off, e.Span, e.Tail, uint32(len(data) / 512)})
 		data = append(data, w.blocks[e.Span.Extent][e.Span.First*512:][:e.Span.Bytes()]...)
 	}
 	next := w.extent(m[0].Off/512, uint32(len(data)/512), 2)
 	next.Tail = m[len(m)-1].Tail
 	if w.r.IntN(3) > 0 {
-		w.do(Replace{Ino: ino, Old: m, New: []extent.Extent{next}})
+		w.do(ReplaceExtents{Ino: ino, Old: m, New: []extent.Extent{next}})
 		w.store(ino, next, data)
 		return
 	}
@@ -325,14 +325,14 @@ func (w *timeline) packSmall() {
 	copies := 1 + w.r.IntN(3)
 	w.r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	var data []byte
-	var pieces []Packed
+	var pieces []PackedPiece
 	for _, ino := range all[:min(len(all), 5)] {
 		m := w.extents(ino)
 		if len(m) == 0 { // all its records are doomed
 			continue
 		}
 		if e := m[w.r.IntN(len(m))]; e.Inline == "" {
-			pieces = append(pieces, Packed{ino, e.Off, e.Span, e.Tail, uint32(len(data) / 512)})
+			pieces = append(pieces, PackedPiece{ino, e.Off, e.Span, e.Tail, uint32(len(data) / 512)})
 			data = append(data, w.blocks[e.Span.Extent][e.Span.First*512:][:e.Span.Bytes()]...)
 		}
 	}
@@ -340,7 +340,7 @@ func (w *timeline) packSmall() {
 		return
 	}
 	pack := w.extent(0, uint32(len(data)/512), copies)
-	if _, err := w.Apply(context.Background(), PackSmall{pack.Span, pack.Location, pieces}); err == nil {
+	if _, err := w.Apply(context.Background(), PackSmallFiles{pack.Span, pack.Location, pieces}); err == nil {
 		w.store(InPack, pack, data)
 	} else if !errors.Is(err, fault.Conflict) {
 		w.t.Fatal(err)
@@ -380,7 +380,7 @@ func (w *timeline) compareSnapshots() {
 	}
 }
 
-func (w *timeline) compareExcluded(v *Image, c copied) {
+func (w *timeline) compareExcluded(v *FullView, c copied) {
 	got := map[Ino]string{}
 	paths := must(v.ExcludedPaths(c.Snapshot))
 	for i, dir := range c.Excluded() {
@@ -391,7 +391,7 @@ func (w *timeline) compareExcluded(v *Image, c copied) {
 	}
 }
 
-func (w *timeline) comparePath(v *Image, c copied, i Ino) {
+func (w *timeline) comparePath(v *FullView, c copied, i Ino) {
 	var want []string
 	var find func(Ino, string)
 	find = func(at Ino, where string) {

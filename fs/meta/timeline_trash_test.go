@@ -20,14 +20,14 @@ func (w *timeline) trashStep() {
 	case n < 8:
 		dir := w.pick(func(f *mfile) bool { return len(f.names) > 0 })
 		if names := slices.Sorted(maps.Keys(w.m.files[dir].names)); len(names) > 0 {
-			w.removeAll(Entry{dir, names[w.r.IntN(len(names))]})
+			w.removeAll(NameInDir{dir, names[w.r.IntN(len(names))]})
 		}
 	case n < 10:
 		dir := w.aDir()
-		w.both(SetTrash{Dir: dir, Keep: []Keep{0, 60, 3600, 30 * 24 * 3600}[w.r.IntN(4)],
+		w.both(SetTrash{Dir: dir, Keep: []TrashRetention{0, 60, 3600, 30 * 24 * 3600}[w.r.IntN(4)],
 			Inherit: dir != Root && w.r.IntN(2) == 0})
 	case n < 13: // only the orphans may go
-		w.both(Reap{Inos: slices.Sorted(maps.Keys(w.m.files))})
+		w.both(ReapOrphans{Inos: slices.Sorted(maps.Keys(w.m.files))})
 	case len(w.m.trash) == 0:
 	case n < 25:
 		w.restoreTrash()
@@ -42,10 +42,10 @@ func (w *timeline) trashStep() {
 	}
 }
 
-func (w *timeline) removeAll(e Entry) {
+func (w *timeline) removeAll(e NameInDir) {
 	ino := w.m.files[e.Dir].names[e.Name]
 	for _, name := range slices.Sorted(maps.Keys(w.m.files[ino].names)) {
-		w.removeAll(Entry{ino, name})
+		w.removeAll(NameInDir{ino, name})
 	}
 	if w.m.files[ino].typ == Dir {
 		w.both(Rmdir{Dir: e.Dir, Name: e.Name, Time: Time(w.clock)})
@@ -62,7 +62,7 @@ func (w *timeline) restoreTrash() {
 	}
 	all := w.trashed()
 	top := w.r.IntN(len(w.m.trash))
-	op := Restore{Time: Time(w.clock)}
+	op := RestoreFromTrash{Time: Time(w.clock)}
 	var places []int // in the trash, the newest first
 	dirs := map[Ino]bool{}
 	delegated := false
@@ -71,9 +71,9 @@ func (w *timeline) restoreTrash() {
 			continue
 		}
 		if i == top && w.r.IntN(2) == 0 {
-			e.Entry = Entry{w.pick(func(f *mfile) bool { return f.typ == Dir && f.links > 0 }), w.name()}
+			e.NameInDir = NameInDir{w.pick(func(f *mfile) bool { return f.typ == Dir && f.links > 0 }), w.name()}
 		}
-		op.Names = append(op.Names, Restored{e.Key, e.Entry})
+		op.Names = append(op.Names, RestoreTarget{e.Key, e.NameInDir})
 		places = append(places, i)
 		dirs[e.Ino] = true
 		delegated = delegated || w.stat(e.Ino).DelegatedTo != 0 || w.stat(e.Dir).DelegatedTo != 0
@@ -95,7 +95,7 @@ func (w *timeline) dropTrash(i int) {
 }
 
 // compareTrash compares the entries and the size of the trash, and the orphans, with the model.
-func (w *world) compareTrash(v *Image) {
+func (w *world) compareTrash(v *FullView) {
 	w.t.Helper()
 	var orphans []Ino
 	blocks := uint64(0)
@@ -114,7 +114,7 @@ func (w *world) compareTrash(v *Image) {
 	}
 	var entries []removal
 	for _, e := range w.trashed() {
-		entries = append(entries, removal{e.Entry, e.Ino, e.Key.Keep, e.Time})
+		entries = append(entries, removal{e.NameInDir, e.Ino, e.Key.Keep, e.Time})
 		if w.m.files[e.Dir] == nil || w.m.orphan(e.Dir) {
 			w.t.Fatalf("%+v has outlived its directory", e)
 		}

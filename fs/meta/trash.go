@@ -11,28 +11,28 @@ import (
 	"dfs/net/wire"
 )
 
-// The trash delays the Reap of removed files. Where a rule asks for it (SetTrash), the removal of a name writes an
-// entry of the trash, and no orphan's key. An inode without a name stays as long as it has such an entry. Rules exist
-// only since level.Safety, so the state of an older cluster has none of these keys and fields.
+// The trash delays the ReapOrphans of removed files. Where a rule asks for it (SetTrash), the removal of a name writes
+// an entry of the trash, and no orphan's key. An inode without a name stays as long as it has such an entry. Rules
+// exist only since level.Safety, so the state of an older cluster has none of these keys and fields.
 
-// Keep is a number of seconds for which the trash keeps a removed name.
-type Keep uint32
+// TrashRetention is a number of seconds for which the trash keeps a removed name.
+type TrashRetention uint32
 
 // Duration returns k as a duration.
-func (k Keep) Duration() time.Duration { return time.Duration(k) * time.Second }
+func (r TrashRetention) Duration() time.Duration { return time.Duration(r) * time.Second }
 
 // A file that has lived less than BriefLife is kept for BriefKeep at most, unless it is part of an older document
-// (saves.go) or tree (Prolong). Both are part of the format.
+// (saves.go) or tree (ProlongTrash). Both are part of the format.
 const (
-	BriefLife      = Time(time.Minute)
-	BriefKeep Keep = 600
+	BriefLife                = Time(time.Minute)
+	BriefKeep TrashRetention = 600
 )
 
 // trashMarks are the fields of an inode that concern the trash.
 type trashMarks struct {
-	entries  uint32 // of the trash that name the inode
-	longest  Keep   // of a directory: the longest Keep of a name that was removed from it; see also prolongKey
-	restores uint32 // of a directory: how often it was restored
+	entries  uint32         // of the trash that name the inode
+	longest  TrashRetention // of a directory: the longest Keep of a name that was removed from it; see also prolongKey
+	restores uint32         // of a directory: how often it was restored
 }
 
 func (m trashMarks) append(b []byte) []byte {
@@ -40,7 +40,7 @@ func (m trashMarks) append(b []byte) []byte {
 }
 
 func readTrashMarks(d *wire.Reader) trashMarks {
-	return trashMarks{d.Uint32(), Keep(d.Uint32()), d.Uint32()}
+	return trashMarks{d.Uint32(), TrashRetention(d.Uint32()), d.Uint32()}
 }
 
 // InTrash reports whether only the trash keeps n.
@@ -66,7 +66,7 @@ func (n *Inode) trashBlocks() uint64 {
 // TrashKey identifies an entry of the trash. Entries with the same Keep are stored in the order of their removal, which
 // is also the order in which they expire.
 type TrashKey struct {
-	Keep  Keep
+	Keep  TrashRetention
 	Index uint64 // of the log entry that removed the name
 	Op    uint32 // number of the op in that entry
 }
@@ -82,20 +82,20 @@ func (k TrashKey) encode() []byte {
 }
 
 func readTrashKey(k []byte) TrashKey {
-	return TrashKey{Keep(binary.BigEndian.Uint32(k[2:])), number(k, 6), binary.BigEndian.Uint32(k[14:])}
+	return TrashKey{TrashRetention(binary.BigEndian.Uint32(k[2:])), number(k, 6), binary.BigEndian.Uint32(k[14:])}
 }
 
-// Trashed is an entry of the trash: a removed name. Its directory is in the tree, or stays in the trash at least as
+// TrashEntry is an entry of the trash: a removed name. Its directory is in the tree, or stays in the trash at least as
 // long.
-type Trashed struct {
+type TrashEntry struct {
 	Key TrashKey
-	Entry
+	NameInDir
 	Ino    Ino
-	Type   Type
+	Type   InodeType
 	Time   Time          // of the removal
-	Uptime time.Duration // Trash.Uptime at the removal
-	Origin Origin
-	Save
+	Uptime time.Duration // TrashState.Uptime at the removal
+	Origin RemovalOrigin
+	SaveLink
 
 	DirUID, DirGID, DirMode uint32 // of the directory, at that time
 
@@ -105,7 +105,7 @@ type Trashed struct {
 }
 
 // Expires returns the time from which the entry may be dropped.
-func (e *Trashed) Expires() Time { return e.Time + Time(e.Key.Keep.Duration()) }
+func (e *TrashEntry) Expires() Time { return e.Time + Time(e.Key.Keep.Duration()) }
 
 // These bits in the type of a stored entry say which fields come before the name, and whether it is indexed.
 const (
@@ -114,7 +114,7 @@ const (
 	isIndexed = 0x20 // since level.Everyday
 )
 
-func (e *Trashed) encode() []byte {
+func (e *TrashEntry) encode() []byte {
 	b := appendUints(append(make([]byte, 0, 48+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
 		uint64(e.DirUID), uint64(e.DirGID), uint64(e.DirMode))
 	b = wire.AppendInt(wire.AppendInt(b, int64(e.Time)), int64(e.Uptime))
@@ -133,35 +133,35 @@ func (e *Trashed) encode() []byte {
 	return append(b, e.Name...)
 }
 
-func decodeTrashed(key TrashKey, b []byte) (Trashed, error) {
+func decodeTrashed(key TrashKey, b []byte) (TrashEntry, error) {
 	d := wire.NewReader(b)
-	e := Trashed{Key: key, Type: Type(d.Byte()), Ino: Ino(d.Uint()), Entry: Entry{Dir: Ino(d.Uint())},
+	e := TrashEntry{Key: key, Type: InodeType(d.Byte()), Ino: Ino(d.Uint()), NameInDir: NameInDir{Dir: Ino(d.Uint())},
 		DirUID: d.Uint32(), DirGID: d.Uint32(), DirMode: d.Uint32(), Time: Time(d.Int()),
 		Uptime: time.Duration(d.Int()), inherited: d.Bool()}
 	if e.Type&hasOrigin != 0 {
 		e.Type = e.Type &^ hasOrigin
-		e.Origin = Origin{d.Uint32(), OriginKind(d.Byte())}
+		e.Origin = RemovalOrigin{d.Uint32(), OriginKind(d.Byte())}
 	}
 	if e.Type&hasSave != 0 {
 		e.Type = e.Type &^ hasSave
-		e.Save = Save{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
+		e.SaveLink = SaveLink{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
 	}
 	e.Type, e.indexed = e.Type&^isIndexed, e.Type&isIndexed != 0
 	e.Name = string(d.Rest())
 	return e, corrupt("trash entry", d.Err())
 }
 
-func getTrashed(r reader, key TrashKey) (Trashed, bool, error) {
+func getTrashed(r stateReader, key TrashKey) (TrashEntry, bool, error) {
 	b, ok, err := r.Get(key.encode())
 	if err != nil || !ok {
-		return Trashed{}, false, err
+		return TrashEntry{}, false, err
 	}
 	e, err := decodeTrashed(key, b)
 	return e, err == nil, err
 }
 
-// Trash is the size and the recent history of the trash.
-type Trash struct {
+// TrashState is the size and the recent history of the trash.
+type TrashState struct {
 	Entries uint64
 	Blocks  uint64 // of the inodes that only the trash keeps
 
@@ -172,27 +172,27 @@ type Trash struct {
 	OverLimitAt Time // when entries last went early because the trash was too large
 	GaveWayAt   Time // when entries last went early because space was short
 
-	Wanted     placement.Layout // the layout of the last WantRoom
+	Wanted     placement.Layout // the layout of the last RequestRoom
 	WantedAt   Time
 	WantedLoan int64
 
-	root  rule   // the rule of the root is here, so that most removals read no other
-	rules uint64 // of other directories
+	root  trashRule // the rule of the root is here, so that most removals read no other
+	rules uint64    // of other directories
 }
 
 // Bytes returns the size of the blocks.
-func (t *Trash) Bytes() int64 { return int64(t.Blocks) * blockstore.Size }
+func (t *TrashState) Bytes() int64 { return int64(t.Blocks) * blockstore.Size }
 
-// rule is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
-type rule uint64
+// trashRule is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
+type trashRule uint64
 
-func (r rule) keep() Keep { return Keep(max(r, 1) - 1) }
+func (r trashRule) keep() TrashRetention { return TrashRetention(max(r, 1) - 1) }
 
 var trashStateKey = []byte{tag, 'z'}
 
 func ruleKey(dir Ino) []byte { return be(prefix('R'), uint64(dir)) }
 
-func (t *Trash) encode() []byte {
+func (t *TrashState) encode() []byte {
 	b := appendUints(make([]byte, 0, 64), t.Entries, t.Blocks, uint64(t.root), t.rules)
 	for _, at := range [...]Time{t.DroppedAt, t.OverLimitAt, t.GaveWayAt, t.WantedAt} {
 		b = wire.AppendInt(b, int64(at))
@@ -204,14 +204,14 @@ func (t *Trash) encode() []byte {
 	return b
 }
 
-func readTrash(r reader) (t Trash, err error) {
+func readTrash(r stateReader) (t TrashState, err error) {
 	b, ok, err := r.Get(trashStateKey)
 	if err != nil || !ok {
 		return t, err
 	}
 
 	d := wire.NewReader(b)
-	t = Trash{Entries: d.Uint(), Blocks: d.Uint(), root: rule(d.Uint()), rules: d.Uint(),
+	t = TrashState{Entries: d.Uint(), Blocks: d.Uint(), root: trashRule(d.Uint()), rules: d.Uint(),
 		DroppedAt: Time(d.Int()), OverLimitAt: Time(d.Int()), GaveWayAt: Time(d.Int()), WantedAt: Time(d.Int()),
 		Uptime: time.Duration(d.Int())}
 	t.Wanted, err = placement.ReadLayout(d)
@@ -221,14 +221,14 @@ func readTrash(r reader) (t Trash, err error) {
 	return t, corrupt("trash", cmp.Or(err, d.Done()))
 }
 
-func readRule(r reader, dir Ino) (rule, error) {
+func readRule(r stateReader, dir Ino) (trashRule, error) {
 	b, _, err := r.Get(ruleKey(dir))
-	return rule(number(b, 0)), err
+	return trashRule(number(b, 0)), err
 }
 
 // ruleFor returns the rule of dir or of the nearest directory above it, and that directory. It loads no inode into an
 // op, because the op would then count as a change of inodes that are not delegated.
-func (t *Trash) ruleFor(r reader, dir Inode) (rule, Ino, error) {
+func (t *TrashState) ruleFor(r stateReader, dir Inode) (trashRule, Ino, error) {
 	for depth := 0; t.rules > 0 && dir.Ino > Root && depth < depthMax; depth++ {
 		own, err := readRule(r, dir.Ino)
 		if err != nil || own != 0 {
@@ -241,15 +241,15 @@ func (t *Trash) ruleFor(r reader, dir Inode) (rule, Ino, error) {
 	return t.root, Root, nil
 }
 
-// trashing is the state of the trash during one op.
-type trashing struct {
-	was, now Trash
+// loadedTrashState is the state of the trash during one op.
+type loadedTrashState struct {
+	was, now TrashState
 	loaded   bool
-	keeps    []Keep // see prolonged
+	keeps    []TrashRetention // see prolonged
 }
 
 // trashState returns the state of the trash. finish writes it if the caller has changed it.
-func (a *apply) trashState() (_ *Trash, err error) {
+func (a *opApplier) trashState() (_ *TrashState, err error) {
 	if t := &a.trash; !t.loaded {
 		t.was, err = readTrash(a.tx)
 		t.now = t.was
@@ -260,7 +260,7 @@ func (a *apply) trashState() (_ *Trash, err error) {
 
 // writeTrash stores the state of the trash. Its size follows the inodes of the op, so that it is also right when a
 // program goes on writing to a removed file.
-func (a *apply) writeTrash() error {
+func (a *opApplier) writeTrash() error {
 	for _, n := range a.nodes {
 		if now := n.trashBlocks(); now != n.trashBlocksWas {
 			t, err := a.trashState()
@@ -278,7 +278,7 @@ func (a *apply) writeTrash() error {
 }
 
 // putInTrash gives a name of n that has just left dir an entry of the trash, if a rule asks for that.
-func (a *apply) putInTrash(n, dir *node, e Trashed) error {
+func (a *opApplier) putInTrash(n, dir *loadedInode, e TrashEntry) error {
 	fleeting, err := a.fleeting(n, dir, &e)
 	if err != nil {
 		return err
@@ -293,7 +293,7 @@ func (a *apply) putInTrash(n, dir *node, e Trashed) error {
 }
 
 // keepIn returns the time for which the rules keep a new entry of dir.
-func (a *apply) keepIn(dir *Inode, fleeting bool) (Keep, error) {
+func (a *opApplier) keepIn(dir *Inode, fleeting bool) (TrashRetention, error) {
 	t, err := a.trashState()
 	if err != nil {
 		return 0, err
@@ -306,7 +306,7 @@ func (a *apply) keepIn(dir *Inode, fleeting bool) (Keep, error) {
 }
 
 // addEntry stores an entry for n. It fills in the fields of e that follow from n, dir and the op.
-func (a *apply) addEntry(n *node, dir *Inode, e Trashed, keep Keep) error {
+func (a *opApplier) addEntry(n *loadedInode, dir *Inode, e TrashEntry, keep TrashRetention) error {
 	t, err := a.trashState()
 	if err != nil {
 		return err
@@ -332,7 +332,7 @@ func (a *apply) addEntry(n *node, dir *Inode, e Trashed, keep Keep) error {
 }
 
 // storeEntry writes the keys of an entry of dir, whose inode has so many blocks.
-func (a *apply) storeEntry(dir *Inode, e Trashed, blocks uint64) error {
+func (a *opApplier) storeEntry(dir *Inode, e TrashEntry, blocks uint64) error {
 	if dir.trash.longest < e.Key.Keep {
 		if err := a.amend(dir.Ino, func(d *Inode) { d.trash.longest = e.Key.Keep }); err != nil {
 			return err
@@ -347,7 +347,7 @@ func (a *apply) storeEntry(dir *Inode, e Trashed, blocks uint64) error {
 }
 
 // takeFromTrash deletes an entry of n.
-func (a *apply) takeFromTrash(n *node, e Trashed) error {
+func (a *opApplier) takeFromTrash(n *loadedInode, e TrashEntry) error {
 	t, err := a.trashState()
 	if err != nil {
 		return err
@@ -359,7 +359,7 @@ func (a *apply) takeFromTrash(n *node, e Trashed) error {
 }
 
 // deleteEntry deletes the keys of an entry.
-func (a *apply) deleteEntry(e Trashed) error {
+func (a *opApplier) deleteEntry(e TrashEntry) error {
 	f, err := a.asFallback(e)
 	if f != nil {
 		err = a.loseFallback(f)
@@ -376,7 +376,7 @@ func (a *apply) deleteEntry(e Trashed) error {
 }
 
 // setRule replaces the rule of a directory.
-func (a *apply) setRule(dir Ino, r rule) error {
+func (a *opApplier) setRule(dir Ino, r trashRule) error {
 	t, err := a.trashState()
 	switch {
 	case err != nil || (r == 0 && t.rules == 0 && dir != Root):

@@ -25,8 +25,8 @@ const (
 	SaveRefused            // since level.WayBack, and only in EndSaves: a write was refused, but the save may go on
 )
 
-// Fallback is the version that a file had before a save that is not known to be complete.
-type Fallback struct {
+// SaveFallback is the version that a file had before a save that is not known to be complete.
+type SaveFallback struct {
 	File  Ino
 	Key   TrashKey
 	Bytes int64 // the size of the version
@@ -45,19 +45,21 @@ type Fallback struct {
 
 // Doubts reports whether the present contents of f's file may be the fragment of a killed program, so that the next
 // save must keep both. A large fragment would leave that save too little to borrow.
-func (f *Fallback) Doubts(file *Inode) bool { return file.Size < f.Bytes && file.Size <= FallbackMax/2 }
+func (f *SaveFallback) Doubts(file *Inode) bool {
+	return file.Size < f.Bytes && file.Size <= FallbackMax/2
+}
 
 // Outlasts reports whether f also serves the next save of its file, whose present contents are not worth a fallback.
-func (f *Fallback) Outlasts(file *Inode) bool {
+func (f *SaveFallback) Outlasts(file *Inode) bool {
 	return file.Size == 0 || (f.State == SaveFailed && file.DataGen <= f.Index)
 }
 
 // OldSize returns the size of the longest text that f keeps.
-func (f *Fallback) OldSize() int64 { return max(f.Bytes, f.EarlierBytes) }
+func (f *SaveFallback) OldSize() int64 { return max(f.Bytes, f.EarlierBytes) }
 
 func fallbackKey(file Ino) []byte { return be(prefix('O'), uint64(file)) }
 
-func (f *Fallback) fields(w *wire.FieldCodec) {
+func (f *SaveFallback) fields(w *wire.FieldCodec) {
 	trashKeyFields(w, &f.Key)
 	wire.Ints(w, &f.Bytes)
 	for i := range f.Peer {
@@ -73,14 +75,14 @@ func (f *Fallback) fields(w *wire.FieldCodec) {
 	}
 }
 
-func decodeFallback(file Ino, b []byte) (*Fallback, error) {
-	f := &Fallback{File: file}
+func decodeFallback(file Ino, b []byte) (*SaveFallback, error) {
+	f := &SaveFallback{File: file}
 	d := wire.NewReader(b)
 	f.fields(d.Fields())
 	return f, corrupt("fallback", d.Done())
 }
 
-func getFallback(r reader, file Ino) (*Fallback, error) {
+func getFallback(r stateReader, file Ino) (*SaveFallback, error) {
 	b, there, err := r.Get(fallbackKey(file))
 	if err != nil || !there {
 		return nil, err
@@ -88,11 +90,11 @@ func getFallback(r reader, file Ino) (*Fallback, error) {
 	return decodeFallback(file, b)
 }
 
-func (a *apply) putFallback(f *Fallback) error {
+func (a *opApplier) putFallback(f *SaveFallback) error {
 	return a.tx.Set(fallbackKey(f.File), wire.AppendFields(nil, f.fields))
 }
 
-func (a *apply) deleteFallback(f *Fallback) error {
+func (a *opApplier) deleteFallback(f *SaveFallback) error {
 	if err := a.releaseTexts(f); err != nil {
 		return err
 	}
@@ -100,10 +102,10 @@ func (a *apply) deleteFallback(f *Fallback) error {
 }
 
 // FallbackOf returns the fallback of a file, or nil.
-func (v *Image) FallbackOf(file Ino) (*Fallback, error) { return getFallback(v.r, file) }
+func (v *FullView) FallbackOf(file Ino) (*SaveFallback, error) { return getFallback(v.r, file) }
 
 // EachFallback calls fn for the fallbacks of all files.
-func (v *Image) EachFallback(fn func(*Fallback)) error {
+func (v *FullView) EachFallback(fn func(*SaveFallback)) error {
 	return scan(v.r, prefix('O'), nil, func(k, b []byte) (bool, error) {
 		f, err := decodeFallback(Ino(number(k, 2)), b)
 		if err == nil {
@@ -114,7 +116,7 @@ func (v *Image) EachFallback(fn func(*Fallback)) error {
 }
 
 // beginSave gives n, which is about to be emptied, a fallback. version is zero if its contents are not kept.
-func (a *apply) beginSave(n *node, op SetAttr, version TrashKey) error {
+func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) error {
 	if op.Mask&Saving == 0 || a.tried {
 		return nil
 	}
@@ -133,7 +135,7 @@ func (a *apply) beginSave(n *node, op SetAttr, version TrashKey) error {
 		}
 	default:
 		last := f
-		f = &Fallback{File: n.Ino, Key: version, Bytes: n.Size}
+		f = &SaveFallback{File: n.Ino, Key: version, Bytes: n.Size}
 		if last != nil && last.Doubts(&n.Inode) {
 			f.Earlier = last.Key
 			f.EarlierBytes = last.Bytes
@@ -170,10 +172,10 @@ const fallbackBytes = 4 * inodeBytes
 // EndSavesMax is part of the format.
 const EndSavesMax = 256
 
-func (EndSaves) kind() *kind { return endSavesOp }
+func (EndSaves) kind() *opKind { return endSavesOp }
 
-var endSavesOp = describe(spec[EndSaves]{
-	number: 160, name: "end saves", level: level.Everyday, levelOf: levelOfEndSaves, Traits: upkeep,
+var endSavesOp = describe(opSpec[EndSaves]{
+	number: 160, name: "end saves", level: level.Everyday, levelOf: levelOfEndSaves, OpTraits: upkeep,
 	sender: users,
 	fields: func(f *wire.FieldCodec, o *EndSaves) {
 		wire.List(f, &o.Saves, EndSavesMax, func(s *EndedSave) {
@@ -183,7 +185,7 @@ var endSavesOp = describe(spec[EndSaves]{
 		wire.Uints(f, &o.Seen)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain(func(a *apply, o EndSaves) error {
+	apply: plain(func(a *opApplier, o EndSaves) error {
 		for _, s := range o.Saves {
 			if err := a.settleFallback(s, o); err != nil {
 				return err
@@ -200,7 +202,7 @@ func levelOfEndSaves(o EndSaves) uint32 {
 	return level.Everyday
 }
 
-func (a *apply) settleFallback(s EndedSave, op EndSaves) error {
+func (a *opApplier) settleFallback(s EndedSave, op EndSaves) error {
 	f, err := getFallback(a.tx, s.File)
 	if err != nil || f == nil || f.State != SaveRuns || f.Peer != a.c.Peer || f.Index > op.Seen {
 		return err
@@ -232,7 +234,7 @@ func (a *apply) settleFallback(s EndedSave, op EndSaves) error {
 }
 
 // asFallback returns the fallback that an entry is, or nil.
-func (a *apply) asFallback(e Trashed) (*Fallback, error) {
+func (a *opApplier) asFallback(e TrashEntry) (*SaveFallback, error) {
 	if !e.overwritten() {
 		return nil, nil
 	}
@@ -244,7 +246,7 @@ func (a *apply) asFallback(e Trashed) (*Fallback, error) {
 }
 
 // sparesFallback reports whether a DropTrash leaves e in the trash, and the bytes that a fallback adds to that op.
-func (a *apply) sparesFallback(e Trashed, cause DropCause) (stays bool, bytes int, err error) {
+func (a *opApplier) sparesFallback(e TrashEntry, cause TrashDropCause) (stays bool, bytes int, err error) {
 	if !e.overwritten() {
 		return false, 0, nil
 	}
@@ -262,7 +264,7 @@ func (a *apply) sparesFallback(e Trashed, cause DropCause) (stays bool, bytes in
 }
 
 // moveFallback lets the fallback of a file follow one of its versions to another Keep.
-func (a *apply) moveFallback(e Trashed, keep Keep) error {
+func (a *opApplier) moveFallback(e TrashEntry, keep TrashRetention) error {
 	f, err := getFallback(a.tx, e.Successor)
 	if err != nil || f == nil {
 		return err

@@ -7,8 +7,8 @@ import (
 )
 
 // After a save with a refused write, the file is a fragment, and its old text is the user's only copy. Since
-// level.WayBack the file's Fallback holds that text until a later save has no error. Such files have an index, because
-// each answer of df needs them, and every file that has become shorter has a Fallback too.
+// level.WayBack the file's SaveFallback holds that text until a later save has no error. Such files have an index,
+// because each answer of df needs them, and every file that has become shorter has a SaveFallback too.
 
 // heldMax is the most texts that one file holds. It is part of the format.
 const heldMax = 4
@@ -16,7 +16,7 @@ const heldMax = 4
 func heldKey(file Ino) []byte { return be(prefix('P'), uint64(file)) }
 
 // holdTexts notes that the save of f had a refused write. If saves keep failing, the first texts stay, and the last.
-func (a *apply) holdTexts(f *Fallback) error {
+func (a *opApplier) holdTexts(f *SaveFallback) error {
 	keys := []TrashKey{f.Key}
 	if f.EarlierBytes > 0 && len(f.Held) == 0 {
 		keys = []TrashKey{f.Earlier, f.Key} // f.Key may be the fragment of a killed program
@@ -34,7 +34,7 @@ func (a *apply) holdTexts(f *Fallback) error {
 }
 
 // releaseTexts ends the hold of f. The caller stores or deletes f.
-func (a *apply) releaseTexts(f *Fallback) error {
+func (a *opApplier) releaseTexts(f *SaveFallback) error {
 	if len(f.Held) == 0 {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (a *apply) releaseTexts(f *Fallback) error {
 }
 
 // loseFallback is called when the entry f.Key leaves the trash. Another held text takes its place, if there is one.
-func (a *apply) loseFallback(f *Fallback) error {
+func (a *opApplier) loseFallback(f *SaveFallback) error {
 	for _, key := range f.Held {
 		text, there, err := getHeldText(a.tx, key)
 		if err != nil {
@@ -62,7 +62,7 @@ func (a *apply) loseFallback(f *Fallback) error {
 
 // releaseExchanged ends the hold of a file whose name another one has taken by an exchange. A restore on a full drive
 // replaces a file in that way.
-func (a *apply) releaseExchanged(file Ino) error {
+func (a *opApplier) releaseExchanged(file Ino) error {
 	if a.tried {
 		return nil
 	}
@@ -76,31 +76,31 @@ func (a *apply) releaseExchanged(file Ino) error {
 // FailedSave is a present file whose save had a refused write.
 type FailedSave struct {
 	File  Inode
-	Texts []HeldText // at least one, the oldest first; that one is from before all incomplete saves
+	Texts []HeldVersion // at least one, the oldest first; that one is from before all incomplete saves
 }
 
-// HeldText is a version that is no spare room.
-type HeldText struct {
-	Trashed
+// HeldVersion is a version that is no spare room.
+type HeldVersion struct {
+	TrashEntry
 	Blocks uint64
 	size   int64
 }
 
-func getHeldText(r reader, key TrashKey) (HeldText, bool, error) {
+func getHeldText(r stateReader, key TrashKey) (HeldVersion, bool, error) {
 	e, there, err := getTrashed(r, key)
 	if err != nil || !there {
-		return HeldText{}, false, err
+		return HeldVersion{}, false, err
 	}
 	text, _, err := getInode(r, e.Ino)
-	return HeldText{e, text.Blocks, text.Size}, err == nil, err
+	return HeldVersion{e, text.Blocks, text.Size}, err == nil, err
 }
 
-// HeldText returns the text that a Fallback names, and whether the trash still has it.
-func (v *Image) HeldText(key TrashKey) (HeldText, bool, error) { return getHeldText(v.r, key) }
+// HeldText returns the text that a SaveFallback names, and whether the trash still has it.
+func (v *FullView) HeldText(key TrashKey) (HeldVersion, bool, error) { return getHeldText(v.r, key) }
 
 // FailedSaves returns the present files whose old texts the trash holds, in the order of their inodes. Texts count for
 // no quota, and could fill everybody's drive. So once the texts below a quota exceed it, further files there hold none.
-func (v *Image) FailedSaves() (list []FailedSave, err error) {
+func (v *FullView) FailedSaves() (list []FailedSave, err error) {
 	held := map[Ino]int64{} // bytes, by the directory of a quota
 	err = scan(v.r, prefix('P'), nil, func(k, _ []byte) (bool, error) {
 		s, err := v.failedSave(Ino(number(k, 2)))
@@ -125,7 +125,7 @@ func (v *Image) FailedSaves() (list []FailedSave, err error) {
 	return list, err
 }
 
-func (v *Image) failedSave(ino Ino) (FailedSave, error) {
+func (v *FullView) failedSave(ino Ino) (FailedSave, error) {
 	file, _, err := getInode(v.r, ino)
 	if err != nil || file.Nlink == 0 {
 		return FailedSave{}, err

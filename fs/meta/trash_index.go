@@ -14,16 +14,16 @@ import (
 
 // IsVersion reports whether a save has replaced the contents of e, and the rules for versions apply. A file that a
 // restore has replaced counts as removed, and so does one with further names.
-func (e *Trashed) IsVersion() bool { return e.indexed || e.overwritten() }
+func (e *TrashEntry) IsVersion() bool { return e.indexed || e.overwritten() }
 
-// ThinsVersions reports whether the format level has the ops Prolong and KeepNear.
-func (v *Image) ThinsVersions() (bool, error) {
+// ThinsVersions reports whether the format level has the ops ProlongTrash and KeepVersionsNear.
+func (v *FullView) ThinsVersions() (bool, error) {
 	now, err := state.NewView(v.r).Level()
 	return now >= level.Everyday, err
 }
 
-// Version is an entry of that index.
-type Version struct {
+// TrashVersion is an entry of that index.
+type TrashVersion struct {
 	Key           TrashKey
 	Ino, Document Ino
 	Bytes         int64 // of its blocks, also the shared ones
@@ -32,7 +32,7 @@ type Version struct {
 
 func overwrittenKey(k TrashKey) []byte { return append(prefix('V'), k.encode()[2:]...) }
 
-func (a *apply) indexVersion(e Trashed, blocks uint64) error {
+func (a *opApplier) indexVersion(e TrashEntry, blocks uint64) error {
 	b := be(nil, uint64(e.Ino))
 	if e.indexed {
 		b = be(be(b, uint64(e.Document)), blocks)
@@ -56,17 +56,17 @@ func (a *apply) indexVersion(e Trashed, blocks uint64) error {
 const wholeVersionBytes = 32
 
 // lasted returns for how long a file had the contents n, which e has put into the trash.
-func lasted(e Trashed, n *Inode) Time { return max(0, e.Time-n.ContentsBegan()) }
+func lasted(e TrashEntry, n *Inode) Time { return max(0, e.Time-n.ContentsBegan()) }
 
 // EachVersion calls fn for the versions, until it returns false. Those with the shortest Keep come first, and among
 // them the oldest.
-func (v *Image) EachVersion(fn func(Version) (more bool, err error)) error {
+func (v *FullView) EachVersion(fn func(TrashVersion) (more bool, err error)) error {
 	return scan(v.r, prefix('V'), nil, func(k, b []byte) (bool, error) {
 		key := readTrashKey(k)
 		ino := Ino(number(b, 0))
 		if len(b) >= wholeVersionBytes {
 			bytes := int64(number(b, 16)) * blockstore.Size
-			return fn(Version{key, ino, Ino(number(b, 8)), bytes, Time(number(b, 24))})
+			return fn(TrashVersion{key, ino, Ino(number(b, 8)), bytes, Time(number(b, 24))})
 		}
 
 		e, _, entryErr := getTrashed(v.r, key)
@@ -74,6 +74,6 @@ func (v *Image) EachVersion(fn func(Version) (more bool, err error)) error {
 		if err = cmp.Or(err, entryErr); err != nil {
 			return false, err
 		}
-		return fn(Version{key, ino, e.Document, int64(n.Blocks) * blockstore.Size, lasted(e, &n)})
+		return fn(TrashVersion{key, ino, e.Document, int64(n.Blocks) * blockstore.Size, lasted(e, &n)})
 	})
 }

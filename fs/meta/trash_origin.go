@@ -11,8 +11,8 @@ import (
 	"dfs/net/wire"
 )
 
-// Origin says how a name came into the trash. It is zero below level.Homes.
-type Origin struct {
+// RemovalOrigin says how a name came into the trash. It is zero below level.Homes.
+type RemovalOrigin struct {
 	// Removal is a random number that the names of one act share, such as those of one rm -r. The mount chooses it.
 	Removal uint32
 	Kind    OriginKind
@@ -31,40 +31,40 @@ const (
 )
 
 // Replaced reports whether the entry has contents that a save has replaced.
-func (o Origin) Replaced() bool { return o.Kind == Superseded || o.Kind == Overwritten }
+func (o RemovalOrigin) Replaced() bool { return o.Kind == Superseded || o.Kind == Overwritten }
 
 // Temporary reports whether a program has removed a file that it had just written.
-func (o Origin) Temporary() bool { return o.Kind == OwnFile || o.Kind == SideFile }
+func (o RemovalOrigin) Temporary() bool { return o.Kind == OwnFile || o.Kind == SideFile }
 
-func (o Origin) recorded() bool { return o != Origin{} }
+func (o RemovalOrigin) recorded() bool { return o != RemovalOrigin{} }
 
-func (o Origin) level() uint32 {
+func (o RemovalOrigin) level() uint32 {
 	if o.recorded() {
 		return level.Homes
 	}
 	return level.First
 }
 
-func (o *Origin) fields(f *wire.FieldCodec) {
+func (o *RemovalOrigin) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &o.Removal)
 	wire.Byte(f, &o.Kind)
 }
 
 // supersede is unnameToTrash for the target of the rename of next.
-func (a *apply) supersede(n, next, dir *node, name string, op Rename) error {
+func (a *opApplier) supersede(n, next, dir *loadedInode, name string, op Rename) error {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil {
 		return err
 	}
 
-	e := Trashed{Entry: Entry{dir.Ino, name}, Time: op.Time}
+	e := TrashEntry{NameInDir: NameInDir{dir.Ino, name}, Time: op.Time}
 	e.byRestore = now >= level.Everyday && strings.HasPrefix(op.OldName, cluster.RestorePrefix)
 	if now >= level.Homes {
 		e.Origin.Kind = Superseded
 	}
 	if now >= level.NoSurprises && n.Type == File && next.Type == File {
 		next.succeed(&n.Inode, op.Time)
-		e.Save = n.passDocument(&next.Inode)
+		e.SaveLink = n.passDocument(&next.Inode)
 	}
 
 	return a.unnameToTrash(n, dir, e)
@@ -73,9 +73,9 @@ func (a *apply) supersede(n, next, dir *node, name string, op Rename) error {
 // FirstDir returns the directory of one of n's names, or 0 if none is known.
 func (n *Inode) FirstDir() Ino { return n.back.dir }
 
-// Loss counts the names of one removal that the trash has dropped from a directory, and from the dropped directories
-// below it.
-type Loss struct {
+// DroppedNames counts the names of one removal that the trash has dropped from a directory, and from the dropped
+// directories below it.
+type DroppedNames struct {
 	Removal uint32
 	Names   uint64
 	Last    TrashKey // of the name that was removed last
@@ -92,24 +92,24 @@ const (
 
 func lossKey(dir Ino) []byte { return be(prefix('Z'), uint64(dir)) }
 
-type losses []Loss // the oldest first
+type droppedNamesList []DroppedNames // the oldest first
 
-func (l *losses) fields(f *wire.FieldCodec) {
-	wire.List(f, (*[]Loss)(l), lossesMax, func(x *Loss) {
+func (l *droppedNamesList) fields(f *wire.FieldCodec) {
+	wire.List(f, (*[]DroppedNames)(l), lossesMax, func(x *DroppedNames) {
 		wire.Uint32s(f, &x.Removal)
 		wire.Uints(f, &x.Names)
 		trashKeyFields(f, &x.Last)
 		wire.Ints(f, &x.Time)
 	})
-	if f.More(slices.ContainsFunc(*l, func(x Loss) bool { return x.Born != 0 })) {
+	if f.More(slices.ContainsFunc(*l, func(x DroppedNames) bool { return x.Born != 0 })) {
 		for i := range *l {
 			wire.Ints(f, &(*l)[i].Born)
 		}
 	}
 }
 
-func (l losses) with(x Loss) losses {
-	if i := slices.IndexFunc(l, func(y Loss) bool { return y.Removal == x.Removal }); i >= 0 {
+func (l droppedNamesList) with(x DroppedNames) droppedNamesList {
+	if i := slices.IndexFunc(l, func(y DroppedNames) bool { return y.Removal == x.Removal }); i >= 0 {
 		x.Names = x.Names + l[i].Names
 		x.Born = min(x.Born, l[i].Born)
 		if l[i].Last.Compare(x.Last) > 0 {
@@ -120,14 +120,14 @@ func (l losses) with(x Loss) losses {
 	} else if len(l) == lossesMax {
 		l = l[1:]
 	}
-	i, _ := slices.BinarySearchFunc(l, x, func(a, b Loss) int { return a.Last.Compare(b.Last) })
+	i, _ := slices.BinarySearchFunc(l, x, func(a, b DroppedNames) int { return a.Last.Compare(b.Last) })
 	return slices.Insert(l, i, x)
 }
 
 // EachLoss calls fn for the losses of all directories.
-func (v *Image) EachLoss(fn func(dir Ino, l Loss)) error {
+func (v *FullView) EachLoss(fn func(dir Ino, l DroppedNames)) error {
 	return scan(v.r, prefix('Z'), nil, func(k, b []byte) (bool, error) {
-		var list losses
+		var list droppedNamesList
 		err := corrupt("losses", wire.ReadFields(b, list.fields))
 		for _, l := range list {
 			fn(Ino(number(k, 2)), l)
@@ -136,11 +136,11 @@ func (v *Image) EachLoss(fn func(dir Ino, l Loss)) error {
 	})
 }
 
-// changedLosses has the losses that one op changes, by directory.
-type changedLosses map[Ino]losses
+// droppedNamesByDir has the losses that one op changes, by directory.
+type droppedNamesByDir map[Ino]droppedNamesList
 
-func (c changedLosses) of(r reader, dir Ino) (losses, error) {
-	list, changed := c[dir]
+func (d droppedNamesByDir) of(r stateReader, dir Ino) (droppedNamesList, error) {
+	list, changed := d[dir]
 	if changed {
 		return list, nil
 	}
@@ -153,23 +153,23 @@ func (c changedLosses) of(r reader, dir Ino) (losses, error) {
 
 // add counts a dropped entry, and returns about how many more bytes the op will write. A directory passes its own
 // losses on. That is also the end of their key, because a directory that had entries in the trash goes there itself.
-func (c changedLosses) add(a *apply, e Trashed, n *Inode) (bytes int, err error) {
+func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int, err error) {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil {
 		return 0, err
 	}
 
-	own := Loss{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
+	own := DroppedNames{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
 	size := lossBytes
 	if now >= level.Everyday {
 		own.Born = n.FirstBirth()
 		size = lossBytes + bornBytes
 	}
 
-	var more losses
+	var more droppedNamesList
 	if e.Type == Dir {
-		if more, err = c.of(a.tx, e.Ino); len(more) > 0 {
-			c[e.Ino] = nil
+		if more, err = d.of(a.tx, e.Ino); len(more) > 0 {
+			d[e.Ino] = nil
 		}
 	}
 	if e.Origin.Kind == Deliberate {
@@ -179,24 +179,24 @@ func (c changedLosses) add(a *apply, e Trashed, n *Inode) (bytes int, err error)
 		return 0, err
 	}
 
-	before := len(c[e.Dir])
+	before := len(d[e.Dir])
 	if before == 0 {
 		if dir, err := a.peek(e.Dir); err != nil || dir.Orphan() {
 			return 0, err
 		}
 	}
 
-	list, err := c.of(a.tx, e.Dir)
+	list, err := d.of(a.tx, e.Dir)
 	for _, l := range more {
 		list = list.with(l)
 	}
-	c[e.Dir] = list
+	d[e.Dir] = list
 	return (len(list) - before) * size, err
 }
 
-func (c changedLosses) write(a *apply) (err error) {
-	for _, dir := range slices.Sorted(maps.Keys(c)) {
-		if list := c[dir]; list == nil {
+func (d droppedNamesByDir) write(a *opApplier) (err error) {
+	for _, dir := range slices.Sorted(maps.Keys(d)) {
+		if list := d[dir]; list == nil {
 			err = cmp.Or(err, a.tx.Delete(lossKey(dir)))
 		} else {
 			err = cmp.Or(err, a.tx.Set(lossKey(dir), wire.AppendFields(nil, list.fields)))

@@ -8,23 +8,23 @@ import (
 // Only later events show that a briefly kept entry matters: its save fails, no further save follows, or its removal
 // goes on to an old directory. The entry then moves to the queue with the full time.
 
-// Prolong gives briefly kept entries the full time, in order. It skips entries that are gone. No entry outlives its
-// directory, so the key of a removed directory must come first, even if that has the full time already.
-type Prolong struct {
+// ProlongTrash gives briefly kept entries the full time, in order. It skips entries that are gone. No entry outlives
+// its directory, so the key of a removed directory must come first, even if that has the full time already.
+type ProlongTrash struct {
 	Keys []TrashKey // at most ProlongMax
 }
 
 // ProlongMax is part of the format.
 const ProlongMax = 128
 
-func (Prolong) kind() *kind { return prolongOp }
+func (ProlongTrash) kind() *opKind { return prolongOp }
 
-var prolongOp = describe(spec[Prolong]{
-	number: 165, name: "prolong entries", level: level.Everyday, Traits: upkeep, sender: admins,
-	fields: func(f *wire.FieldCodec, o *Prolong) {
+var prolongOp = describe(opSpec[ProlongTrash]{
+	number: 165, name: "prolong entries", level: level.Everyday, OpTraits: upkeep, sender: admins,
+	fields: func(f *wire.FieldCodec, o *ProlongTrash) {
 		wire.List(f, &o.Keys, ProlongMax, func(k *TrashKey) { trashKeyFields(f, k) })
 	},
-	apply: plain(func(a *apply, o Prolong) error {
+	apply: plain(func(a *opApplier, o ProlongTrash) error {
 		for _, key := range o.Keys {
 			if err := a.prolongKey(key); err != nil {
 				return err
@@ -34,7 +34,7 @@ var prolongOp = describe(spec[Prolong]{
 	}),
 })
 
-func (a *apply) prolongKey(key TrashKey) error {
+func (a *opApplier) prolongKey(key TrashKey) error {
 	e, there, err := getTrashed(a.tx, key)
 	if there && key.Keep == BriefKeep {
 		_, err = a.prolong(&e)
@@ -47,7 +47,7 @@ func (a *apply) prolongKey(key TrashKey) error {
 }
 
 // prolong gives e the full time, and reports whether that is longer.
-func (a *apply) prolong(e *Trashed) (bool, error) {
+func (a *opApplier) prolong(e *TrashEntry) (bool, error) {
 	dir, err := a.peek(e.Dir)
 	if err != nil || dir.Orphan() {
 		return false, err
@@ -77,7 +77,7 @@ func (a *apply) prolong(e *Trashed) (bool, error) {
 }
 
 // prolonged returns the entry that had a key before it was prolonged. An op may have been planned before that.
-func (a *apply) prolonged(key TrashKey) (e Trashed, there bool, err error) {
+func (a *opApplier) prolonged(key TrashKey) (e TrashEntry, there bool, err error) {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil || now < level.Everyday || key.Keep != BriefKeep {
 		return e, false, err

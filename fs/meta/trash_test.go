@@ -23,12 +23,12 @@ func newTrashDrive(t *testing.T) *drive {
 }
 
 // trashed returns all entries of the trash, the oldest first.
-func (d *drive) trashed() []Trashed {
+func (d *drive) trashed() []TrashEntry {
 	d.t.Helper()
 	return allTrashed(d.t, d.Local)
 }
 
-func allTrashed(t *testing.T, l *Local) (all []Trashed) {
+func allTrashed(t *testing.T, l *Local) (all []TrashEntry) {
 	t.Helper()
 	v := NewView(l.machine.At(0))
 	defer v.Close()
@@ -41,16 +41,16 @@ func allTrashed(t *testing.T, l *Local) (all []Trashed) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	slices.SortFunc(all, func(a, b Trashed) int { return a.Key.Compare(b.Key) })
+	slices.SortFunc(all, func(a, b TrashEntry) int { return a.Key.Compare(b.Key) })
 	return all
 }
 
 func TestTrashOpsWaitForTheLevel(t *testing.T) {
 	for _, op := range []Op{
 		SetTrash{Dir: 2, Keep: 3, Inherit: true},
-		Restore{Names: []Restored{{TrashKey{1, 2, 1 << 31}, Entry{4, "n"}}}, Time: 5},
+		RestoreFromTrash{Names: []RestoreTarget{{TrashKey{1, 2, 1 << 31}, NameInDir{4, "n"}}}, Time: 5},
 		DropTrash{Keys: []TrashKey{{1, 2, 3}}, Cause: GaveWay, Time: 4},
-		WantRoom{Layout: placement.Layout{Copies: 3}, Time: 4},
+		RequestRoom{Layout: placement.Layout{Copies: 3}, Time: 4},
 		Unlink{Dir: 1, Name: "n", Unflushed: true},
 	} {
 		if got, err := Decode(Encode(op)); err != nil || !reflect.DeepEqual(got, op) || levelOf(op) != level.Safety {
@@ -62,7 +62,7 @@ func TestTrashOpsWaitForTheLevel(t *testing.T) {
 // An entry of the trash takes the place of an orphan's key. A whole batch adds one key, the size of the trash.
 func TestRemovalsWriteNoFurtherKeys(t *testing.T) {
 	const files = 200
-	changed := func(keep Keep) (n int) {
+	changed := func(keep TrashRetention) (n int) {
 		d := newTrashDrive(t)
 		d.do(SetTrash{Dir: Root, Keep: keep})
 		b := Batch{For: d.Session()}
@@ -112,7 +112,7 @@ func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
 	if !c.Local || !slices.Equal(c.Trashed, inos[:2]) || len(entries) != 2 || entries[0].Key.Keep != 300 {
 		t.Fatalf("%+v, with the entries %+v", c, entries)
 	}
-	back := Restore{Names: []Restored{{entries[0].Key, entries[0].Entry}}}
+	back := RestoreFromTrash{Names: []RestoreTarget{{entries[0].Key, entries[0].NameInDir}}}
 	d.refuse(fault.Delegated, back)
 	d.do(EndDelegation{Session: d.Session()})
 	d.do(back)
@@ -132,9 +132,9 @@ func TestLargeInodesAreRestoredAndDroppedInSteps(t *testing.T) {
 		d.do(Create{Dir: Root, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)})
 	}
 	removeAll()
-	var back Restore
+	var back RestoreFromTrash
 	for _, e := range d.trashed() {
-		back.Names = append(back.Names, Restored{e.Key, e.Entry})
+		back.Names = append(back.Names, RestoreTarget{e.Key, e.NameInDir})
 	}
 	for d.do(back).More {
 	}
@@ -158,7 +158,7 @@ func TestRestoredTreeTakesASaferLayout(t *testing.T) {
 	d.do(Rmdir{Dir: Root, Name: "d"})
 	d.do(SetAttr{Ino: Root, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
 	e := d.trashed()
-	d.do(Restore{Names: []Restored{{e[1].Key, e[1].Entry}, {e[0].Key, e[0].Entry}}})
+	d.do(RestoreFromTrash{Names: []RestoreTarget{{e[1].Key, e[1].NameInDir}, {e[0].Key, e[0].NameInDir}}})
 	if a, b := d.stat(dir).Layout, d.stat(file).Layout; a.Copies != 3 || b.Copies != 3 {
 		t.Errorf("the layouts are %v and %v", a, b)
 	}
@@ -188,7 +188,7 @@ func TestTrashAndQuotas(t *testing.T) {
 		t.Errorf("%+v after the removal", got)
 	}
 	e := d.trashed()
-	back := Restore{Names: []Restored{{e[1].Key, e[1].Entry}, {e[0].Key, e[0].Entry}}}
+	back := RestoreFromTrash{Names: []RestoreTarget{{e[1].Key, e[1].NameInDir}, {e[0].Key, e[0].NameInDir}}}
 	d.write(d.do(Create{Dir: top, Name: "other", Type: File}).Inode.Ino, d.extent(0, 1, 2))
 	d.refuse(fault.Quota, back)
 	d.do(Unlink{Dir: top, Name: "other"})
@@ -207,7 +207,7 @@ func TestRolesHoldForTheTrash(t *testing.T) {
 	g.must(Unlink{Dir: g.inos["tmp"], Name: "own"})
 	e := allTrashed(t, g.roles[cluster.Admin])
 	back := func(i int, dir string) Op {
-		return Restore{Names: []Restored{{e[i].Key, Entry{g.inos[dir], fmt.Sprint(i)}}}}
+		return RestoreFromTrash{Names: []RestoreTarget{{e[i].Key, NameInDir{g.inos[dir], fmt.Sprint(i)}}}}
 	}
 	for _, c := range []struct {
 		op  Op

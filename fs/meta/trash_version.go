@@ -20,10 +20,10 @@ const (
 )
 
 // overwritten reports whether e is such an entry. The kind alone is not enough, because an Unlink can name any.
-func (e *Trashed) overwritten() bool { return e.Origin.Kind == Overwritten && e.Successor != 0 }
+func (e *TrashEntry) overwritten() bool { return e.Origin.Kind == Overwritten && e.Successor != 0 }
 
 // beforeEmptying keeps the contents of n as op asks.
-func (a *apply) beforeEmptying(n *node, op SetAttr) (err error) {
+func (a *opApplier) beforeEmptying(n *loadedInode, op SetAttr) (err error) {
 	var version TrashKey
 	if op.Mask&KeepOld != 0 {
 		if version, err = a.keepOverwritten(n, op.Time); err != nil {
@@ -34,7 +34,7 @@ func (a *apply) beforeEmptying(n *node, op SetAttr) (err error) {
 }
 
 // keepOverwritten keeps the contents of n, which is about to be emptied. It returns their entry, if they get one.
-func (a *apply) keepOverwritten(n *node, at Time) (TrashKey, error) {
+func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 	if n.Size == 0 {
 		n.saves.emptied = at
 		return TrashKey{}, nil
@@ -70,14 +70,14 @@ func (a *apply) keepOverwritten(n *node, at Time) (TrashKey, error) {
 	}
 
 	old.saves.emptied = began
-	e := Trashed{Entry: name, Time: at, Origin: Origin{Kind: Overwritten},
-		Save: Save{Successor: n.Ino, Document: n.Document()}}
+	e := TrashEntry{NameInDir: name, Time: at, Origin: RemovalOrigin{Kind: Overwritten},
+		SaveLink: SaveLink{Successor: n.Ino, Document: n.Document()}}
 	return TrashKey{keep, a.c.Index, a.c.Op}, a.addEntry(old, &dir, e, keep)
 }
 
 // cloneWhole returns a new inode with the bytes, the times and the rights of n, or nil if it cannot be cloned. The
 // clone belongs to no quota, and never runs with the rights of its owner.
-func (a *apply) cloneWhole(n *node) (*node, error) {
+func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 	list, ok, err := a.clonableRecords(n)
 	if err != nil || !ok {
 		return nil, err
@@ -104,7 +104,7 @@ func (a *apply) cloneWhole(n *node) (*node, error) {
 		return nil, err
 	}
 
-	copies, err := a.pieces(list, old, Clone{Src: n.Ino, N: n.Size})
+	copies, err := a.pieces(list, old, CloneRange{Src: n.Ino, N: n.Size})
 	if err == nil {
 		err = a.addCopies(old, copies)
 	}
@@ -115,14 +115,14 @@ func (a *apply) cloneWhole(n *node) (*node, error) {
 }
 
 // clonableRecords returns all records of n, and whether a clone of them is sure to succeed.
-func (a *apply) clonableRecords(n *node) (list []mapped, ok bool, err error) {
+func (a *opApplier) clonableRecords(n *loadedInode) (list []locatedRecord, ok bool, err error) {
 	list, err = a.sourceRecords(n, 0, n.Size)
 	if errors.Is(err, fault.TooBig) {
 		return nil, false, nil
 	}
 
 	keys := 0
-	nearLimit := func(t tally) bool { return t.refs > refsMax-CloneMax }
+	nearLimit := func(t refCountRun) bool { return t.refs > refsMax-CloneMax }
 	for _, rec := range list {
 		if rec.nowhere() {
 			return nil, false, err
@@ -140,7 +140,7 @@ func (a *apply) clonableRecords(n *node) (list []mapped, ok bool, err error) {
 
 // closeToOthers leaves n, the restored contents of an overwritten file, only to its owner, unless that file still has
 // the same rights. Somebody may have made it private since.
-func (a *apply) closeToOthers(n *node, e Trashed, at Time) error {
+func (a *opApplier) closeToOthers(n *loadedInode, e TrashEntry, at Time) error {
 	file, err := a.peek(e.Successor)
 	if err != nil {
 		return err

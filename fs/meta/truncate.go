@@ -7,7 +7,7 @@ import (
 	"dfs/net/wire"
 )
 
-func (a *apply) setSize(n *node, op SetAttr) error {
+func (a *opApplier) setSize(n *loadedInode, op SetAttr) error {
 	switch {
 	case n.Type == Dir:
 		return fault.New("set size", fault.IsDir, "inode %d", n.Ino)
@@ -27,7 +27,7 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 	}
 
 	n.Mtime = op.Time
-	a.replaced(n, Range{op.Size, SizeMax}) // another mount may have uncommitted bytes there
+	a.replaced(n, ByteRange{op.Size, SizeMax}) // another mount may have uncommitted bytes there
 	if op.Size == n.Size {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 		if err != nil {
 			return err
 		}
-		a.ch.Writes = append(a.ch.Writes, Write{Ino: n.Ino, TruncGen: n.TruncGen})
+		a.ch.Writes = append(a.ch.Writes, WrittenRanges{Ino: n.Ino, TruncGen: n.TruncGen})
 	}
 
 	n.Size = op.Size
@@ -48,17 +48,17 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 	return nil
 }
 
-// cut is a truncation with records that are not dropped yet. Records at or after from that are older than gen are
-// doomed: they are no longer part of the file.
-type cut struct {
+// pendingTruncation is a truncation with records that are not dropped yet. Records at or after from that are older than
+// gen are doomed: they are no longer part of the file.
+type pendingTruncation struct {
 	gen  uint64
 	from int64
 }
 
-type cuts []cut
+type pendingTruncations []pendingTruncation
 
-func (cs cuts) doomed(rec record) bool {
-	for _, c := range cs {
+func (t pendingTruncations) doomed(rec mapRecord) bool {
+	for _, c := range t {
 		if rec.gen < c.gen && rec.Off >= c.from {
 			return true
 		}
@@ -67,20 +67,20 @@ func (cs cuts) doomed(rec record) bool {
 }
 
 // loadCuts returns the file's unfinished truncations, oldest first.
-func loadCuts(r reader, n *Inode) (cs cuts, err error) {
+func loadCuts(r stateReader, n *Inode) (cs pendingTruncations, err error) {
 	if n.cuts == 0 {
 		return nil, nil
 	}
 	err = scan(r, cutsOf(n.Ino), cutKey(n.Ino, 1), func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
-		cs = append(cs, cut{gen: number(k, 10), from: d.Int()})
+		cs = append(cs, pendingTruncation{gen: number(k, 10), from: d.Int()})
 		return true, corrupt("truncation", d.Done())
 	})
 	return cs, err
 }
 
-// cut drops the records of n from size on, at most limit of them. The others are doomed, and left to Trim.
-func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
+// cut drops the records of n from size on, at most limit of them. The others are doomed, and left to TrimTruncated.
+func (a *opApplier) cut(n *loadedInode, size int64, limit int) (dropped int, err error) {
 	old, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
 		return 0, err
@@ -92,9 +92,9 @@ func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
 	}
 	n.dirty = true
 
-	var drop []record
+	var drop []mapRecord
 	more := false
-	err = scanRecords(a.tx, &n.Inode, size, func(rec record) bool {
+	err = scanRecords(a.tx, &n.Inode, size, func(rec mapRecord) bool {
 		if more = len(drop) >= limit; more {
 			return false
 		}
@@ -138,7 +138,7 @@ func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
 	}
 
 	// The remaining records beyond the end are hidden now, and dropped by later ops.
-	c := cut{gen: n.TruncGen, from: extent.Ceil(size)}
+	c := pendingTruncation{gen: n.TruncGen, from: extent.Ceil(size)}
 	if more {
 		if err := a.doom(n, old, c); err != nil {
 			return 0, err
@@ -151,16 +151,16 @@ func (a *apply) cut(n *node, size int64, limit int) (dropped int, err error) {
 const doomLook = 8 * DropMax
 
 // doom subtracts the blocks doomed by c from n's count. It counts the remaining records or, if there are too many, the
-// doomed ones. If both are too many, in a large fragmented file truncated in the middle, the count is rough until Trim
-// is done.
-func (a *apply) doom(n *node, old cuts, c cut) error {
+// doomed ones. If both are too many, in a large fragmented file truncated in the middle, the count is rough until
+// TrimTruncated is done.
+func (a *opApplier) doom(n *loadedInode, old pendingTruncations, c pendingTruncation) error {
 	all := n.Blocks + n.doomed
-	sum := func(from, to int64, ok func(record) bool) (blocks uint64, whole bool, err error) {
+	sum := func(from, to int64, ok func(mapRecord) bool) (blocks uint64, whole bool, err error) {
 		if from >= to { // a scan would step over all the records that were just dropped
 			return 0, true, nil
 		}
 		look := doomLook
-		err = scanRecords(a.tx, &n.Inode, from, func(rec record) bool {
+		err = scanRecords(a.tx, &n.Inode, from, func(rec mapRecord) bool {
 			if rec.Off >= to {
 				return false
 			}
@@ -172,7 +172,7 @@ func (a *apply) doom(n *node, old cuts, c cut) error {
 		})
 		return blocks, look >= 0, err
 	}
-	stay, whole, err := sum(0, c.from, func(rec record) bool { return !old.doomed(rec) })
+	stay, whole, err := sum(0, c.from, func(rec mapRecord) bool { return !old.doomed(rec) })
 	if err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func (a *apply) doom(n *node, old cuts, c cut) error {
 		n.rough = false
 		return nil
 	}
-	gone, whole, err := sum(c.from, SizeMax, func(rec record) bool { return !old.doomed(rec) })
+	gone, whole, err := sum(c.from, SizeMax, func(rec mapRecord) bool { return !old.doomed(rec) })
 	if err == nil && whole {
 		n.Blocks = n.Blocks - gone
 		n.doomed = n.doomed + gone
@@ -191,8 +191,8 @@ func (a *apply) doom(n *node, old cuts, c cut) error {
 	return err
 }
 
-// putCuts deletes the cuts that c covers. It stores c if Trim must drop more records.
-func (a *apply) putCuts(n *node, old cuts, c cut, more bool) error {
+// putCuts deletes the cuts that c covers. It stores c if TrimTruncated must drop more records.
+func (a *opApplier) putCuts(n *loadedInode, old pendingTruncations, c pendingTruncation, more bool) error {
 	for _, o := range old {
 		if o.from < c.from {
 			continue
@@ -220,8 +220,8 @@ func (a *apply) putCuts(n *node, old cuts, c cut, more bool) error {
 	return a.tx.Set(cutKey(n.Ino, c.gen), wire.AppendInt(nil, c.from))
 }
 
-// trim applies a Trim.
-func (a *apply) trim(op Trim) (Result, error) {
+// trim applies a TrimTruncated.
+func (a *opApplier) trim(op TrimTruncated) (Result, error) {
 	n, err := a.node(op.Ino)
 	if err != nil || n == nil || n.cuts == 0 {
 		return Result{}, err
@@ -234,11 +234,11 @@ func (a *apply) trim(op Trim) (Result, error) {
 	return Result{More: n.cuts > 0}, nil
 }
 
-// trimLook is the most records that one Trim reads.
+// trimLook is the most records that one TrimTruncated reads.
 const trimLook = 4 * DropMax
 
-// trimmed drops up to DropMax doomed records, from the position of the last Trim on.
-func (a *apply) trimmed(n *node) error {
+// trimmed drops up to DropMax doomed records, from the position of the last TrimTruncated on.
+func (a *opApplier) trimmed(n *loadedInode) error {
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil || len(cs) == 0 {
 		return err
@@ -264,10 +264,10 @@ func (a *apply) trimmed(n *node) error {
 		return err
 	}
 
-	var drop []record
+	var drop []mapRecord
 	looked := 0
 	more := false
-	err = scanRecords(a.tx, &n.Inode, at, func(rec record) bool {
+	err = scanRecords(a.tx, &n.Inode, at, func(rec mapRecord) bool {
 		if more = len(drop) >= limit || looked >= trimLook; more {
 			return false
 		}

@@ -6,10 +6,12 @@ import (
 
 // Unencrypted checks up to examine extents after a place, and returns those that are not encrypted. It also returns the
 // place to continue.
-func (v *Image) Unencrypted(after Place, examine int) (list []Convertible, next Place, done bool, err error) {
+func (v *FullView) Unencrypted(
+	after WalkPosition, examine int,
+) (list []ConvertiblePiece, next WalkPosition, done bool, err error) {
 	next = after
 	done = true
-	at := convertibles{v: v}
+	at := conversionFinder{v: v}
 	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 {
@@ -17,7 +19,7 @@ func (v *Image) Unencrypted(after Place, examine int) (list []Convertible, next 
 			return false, nil
 		}
 
-		next = Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
+		next = WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err != nil || rec.Location.Sealed() {
 			return err == nil, err
@@ -36,16 +38,16 @@ func (v *Image) Unencrypted(after Place, examine int) (list []Convertible, next 
 }
 
 // plain returns rec if its blocks are not encrypted. The records of a stripe do not tell that.
-func (u *convertibles) plain(rec record) (Convertible, bool, error) {
+func (u *conversionFinder) plain(rec mapRecord) (ConvertiblePiece, bool, error) {
 	if u.file.Orphan() || u.cs.doomed(rec) || rec.farOnly() { // they are deleted soon
-		return Convertible{}, false, nil
+		return ConvertiblePiece{}, false, nil
 	}
 	m := extent.Map{rec.Extent}
 	if err := u.v.locate(m); err != nil || m[0].Location.Sealed() {
-		return Convertible{}, false, err
+		return ConvertiblePiece{}, false, err
 	}
 	names, err := u.v.names(rec)
-	found := Convertible{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
+	found := ConvertiblePiece{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
 		Names: names}
 	return found, err == nil, err
 }

@@ -14,18 +14,18 @@ import (
 // Mounts of 0.5.0 commit bytes beyond the end of a file before they are synced (Commit.Grows). A power cut can take
 // that end, and a truncation makes the file whole again (lostend.go). This file keeps track of where the end begins.
 
-// addition is the entry of an unsynced commit by inode. The commit has added [from, to) to the file, and no fsync has
-// covered that range. It is empty for other commits.
-type addition struct {
+// unsyncedAppend is the entry of an unsynced commit by inode. The commit has added [from, to) to the file, and no fsync
+// has covered that range. It is empty for other commits.
+type unsyncedAppend struct {
 	key      []byte
 	peers    []cluster.PeerID
 	from, to int64
 }
 
 // index returns the log index of the commit.
-func (g addition) index() uint64 { return number(g.key, 10) }
+func (g unsyncedAppend) index() uint64 { return number(g.key, 10) }
 
-func (g addition) encode() []byte {
+func (g unsyncedAppend) encode() []byte {
 	b := appendPeers(nil, g.peers)
 	if g.from < g.to { // since level.Programs
 		b = wire.AppendInt(wire.AppendInt(b, g.from), g.to)
@@ -33,9 +33,9 @@ func (g addition) encode() []byte {
 	return b
 }
 
-func decodeAddition(b []byte) (addition, error) {
+func decodeAddition(b []byte) (unsyncedAppend, error) {
 	d := wire.NewReader(b)
-	g := addition{peers: readPeers(d, peersMax)}
+	g := unsyncedAppend{peers: readPeers(d, peersMax)}
 	if d.Fields().More(false) {
 		g.from = d.Int()
 		g.to = d.Int()
@@ -44,7 +44,7 @@ func decodeAddition(b []byte) (addition, error) {
 }
 
 // additionsOf returns the entries of a file that have a range, oldest first.
-func additionsOf(r reader, ino Ino) (list []addition, err error) {
+func additionsOf(r stateReader, ino Ino) (list []unsyncedAppend, err error) {
 	err = scan(r, unsyncedOf(ino), nil, func(k, b []byte) (more bool, err error) {
 		g, err := decodeAddition(b)
 		if g.from < g.to {
@@ -58,7 +58,7 @@ func additionsOf(r reader, ino Ino) (list []addition, err error) {
 
 // unsyncedEnd returns up to limit entries, newest first, that together have added all pieces from some offset on. Bytes
 // that a stable commit has added, and all before them, are never part of the unsynced end.
-func unsyncedEnd(r reader, n *Inode, limit int) (end []addition, err error) {
+func unsyncedEnd(r stateReader, n *Inode, limit int) (end []unsyncedAppend, err error) {
 	all, err := additionsOf(r, n.Ino)
 	if err != nil || len(all) == 0 {
 		return nil, err
@@ -69,7 +69,7 @@ func unsyncedEnd(r reader, n *Inode, limit int) (end []addition, err error) {
 	other := false
 	for _, g := range slices.Backward(all) {
 		if gap := extent.Ceil(g.to); err == nil && gap < from {
-			err = scanRecords(r, n, gap, func(rec record) bool {
+			err = scanRecords(r, n, gap, func(rec mapRecord) bool {
 				other = rec.Off < from && !cs.doomed(rec)
 				return rec.Off < from && !other
 			})
@@ -88,7 +88,7 @@ const extendMax = 32
 
 // extendEnd lets the unsynced end of n include the bytes that op is about to put behind it, or into its holes. The
 // mount has synced them, for example because they begin inside a block. But they go if earlier bytes are lost.
-func (a *apply) extendEnd(n *node, op Commit) error {
+func (a *opApplier) extendEnd(n *loadedInode, op Commit) error {
 	onlyReplaces := op.End <= n.Size && int64(n.Blocks)*blockstore.Size >= n.Size
 	if op.Grows || onlyReplaces || n.Size == 0 || len(op.Extents) == 0 {
 		return nil
@@ -103,32 +103,33 @@ func (a *apply) extendEnd(n *node, op Commit) error {
 	return err
 }
 
-// Fsynced records that an fsync is about to succeed for the first Size bytes of a file. If they are missing later,
+// RecordFsync records that an fsync is about to succeed for the first Size bytes of a file. If they are missing later,
 // reads fail, and the file is not shortened. Repeat the op while Result.More.
-type Fsynced struct {
+type RecordFsync struct {
 	Ino  Ino
 	Size int64
 }
 
-func (Fsynced) kind() *kind { return fsyncedOp }
+func (RecordFsync) kind() *opKind { return fsyncedOp }
 
-var fsyncedOp = describe(spec[Fsynced]{
-	number: 105, name: "record an fsync", level: level.Programs, Traits: upkeep,
-	sender: users, readerMay: func(Fsynced, state.ProposalContext) bool { return true },
-	touches: func(o Fsynced) Touched { return Touched{Inos: []Ino{o.Ino}} }, // it must follow the file's queued commits
-	fields: func(f *wire.FieldCodec, o *Fsynced) {
+var fsyncedOp = describe(opSpec[RecordFsync]{
+	number: 105, name: "record an fsync", level: level.Programs, OpTraits: upkeep,
+	sender: users, readerMay: func(RecordFsync, state.ProposalContext) bool { return true },
+	// it must follow the file's queued commits
+	touches: func(o RecordFsync) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	fields: func(f *wire.FieldCodec, o *RecordFsync) {
 		wire.Uints(f, &o.Ino)
 		wire.Ints(f, &o.Size)
 	},
-	apply: (*apply).fsynced,
+	apply: (*opApplier).fsynced,
 })
 
-func (a *apply) fsynced(op Fsynced) (Result, error) {
+func (a *opApplier) fsynced(op RecordFsync) (Result, error) {
 	all, err := additionsOf(a.tx, op.Ino)
 	if err != nil {
 		return Result{}, err
 	}
-	all = slices.DeleteFunc(all, func(g addition) bool { return g.from >= op.Size })
+	all = slices.DeleteFunc(all, func(g unsyncedAppend) bool { return g.from >= op.Size })
 	for _, g := range all[:min(len(all), DropMax)] {
 		g.from = op.Size
 		if err := a.tx.Set(g.key, g.encode()); err != nil {
@@ -146,22 +147,22 @@ func (a *apply) fsynced(op Fsynced) (Result, error) {
 	return Result{More: len(all) > DropMax}, err
 }
 
-// EndState says whether a file could still be shortened after a power cut.
-type EndState uint8
+// FileEndState says whether a file could still be shortened after a power cut.
+type FileEndState uint8
 
 const (
-	EndFirm     EndState = iota // no
-	EndUnsynced                 // yes, until an Fsynced
-	EndSuspect                  // likewise, and some bytes may be lost already: there is an EndCheck
+	EndFirm     FileEndState = iota // no
+	EndUnsynced                     // yes, until a RecordFsync
+	EndSuspect                      // likewise, and some bytes may be lost already: there is an UnsyncedEndCheck
 )
 
 // EndState implements View.
-func (v *Image) EndState(st Inode) (EndState, error) {
+func (v *FullView) EndState(st Inode) (FileEndState, error) {
 	if checked, err := v.endChecked(st); err != nil || checked {
 		return EndSuspect, err
 	}
 	all, err := additionsOf(v.r, st.Ino)
-	if slices.ContainsFunc(all, func(g addition) bool { return g.from < st.Size }) {
+	if slices.ContainsFunc(all, func(g unsyncedAppend) bool { return g.from < st.Size }) {
 		return EndUnsynced, err
 	}
 	return EndFirm, err

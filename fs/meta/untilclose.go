@@ -7,7 +7,7 @@ import "bytes"
 var untilCloseMark = []byte{2}
 
 // delegateNew records the delegation of the inode that op has created.
-func (a *apply) delegateNew(ino Ino, op Create) error {
+func (a *opApplier) delegateNew(ino Ino, op Create) error {
 	var mark []byte
 	if op.Type == File && op.Ino == 0 {
 		marks, err := a.marksReplay()
@@ -22,7 +22,7 @@ func (a *apply) delegateNew(ino Ino, op Create) error {
 }
 
 // DelegatedUntilClose returns up to limit files of a session whose delegations cannot hide a close.
-func (v *Image) DelegatedUntilClose(session uint64, limit int) (inos []Ino, err error) {
+func (v *FullView) DelegatedUntilClose(session uint64, limit int) (inos []Ino, err error) {
 	err = v.r.Scan(delegationsOf(session), nil, func(k, mark []byte) bool {
 		if bytes.Equal(mark, untilCloseMark) {
 			inos = append(inos, Ino(number(k, 10)))

@@ -9,33 +9,33 @@ import (
 	"dfs/net/fault"
 )
 
-// Image is the state after one log index. It implements View, and has further queries for background work such as
+// FullView is the state after one log index. It implements View, and has further queries for background work such as
 // repair.
-type Image struct {
-	r     *withSnapshots
+type FullView struct {
+	r     *snapshotAwareReader
 	index uint64
 	last  Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
 
 	stripe Stripe                 // the stripe read last, cached; empty if its field Data is 0
 	judge  *placement.SafetyJudge // cached; nil before its first use
-	state  withSnapshots          // r points here, which saves an allocation
+	state  snapshotAwareReader    // r points here, which saves an allocation
 }
 
-var _ View = (*Image)(nil)
+var _ View = (*FullView)(nil)
 
 // NewView returns a view of r, the state after index. Closing the view closes r.
-func NewView(r kv.Reader, index uint64) *Image { return imageOf(r, index) }
+func NewView(r kv.Reader, index uint64) *FullView { return imageOf(r, index) }
 
-func imageOf(r reader, index uint64) *Image {
-	v := &Image{state: newWithSnapshots(r), index: index}
+func imageOf(r stateReader, index uint64) *FullView {
+	v := &FullView{state: newWithSnapshots(r), index: index}
 	v.r = &v.state
 	return v
 }
 
-func (v *Image) Index() uint64 { return v.index }
-func (v *Image) Close()        { v.r.Close() }
+func (v *FullView) Index() uint64 { return v.index }
+func (v *FullView) Close()        { v.r.Close() }
 
-func (v *Image) Stat(ino Ino) (Inode, error) {
+func (v *FullView) Stat(ino Ino) (Inode, error) {
 	if ino != 0 && v.last.Ino == ino {
 		return v.last, nil
 	}
@@ -50,37 +50,37 @@ func (v *Image) Stat(ino Ino) (Inode, error) {
 	return n, err
 }
 
-func (v *Image) Lookup(dir Ino, name string) (Inode, error) {
+func (v *FullView) Lookup(dir Ino, name string) (Inode, error) {
 	n, _, err := v.lookup(dir, name, findDent)
 	return n, err
 }
 
-func (v *Image) LookupFold(dir Ino, name string) (Inode, string, error) {
+func (v *FullView) LookupFold(dir Ino, name string) (Inode, string, error) {
 	return v.lookup(dir, name, findFolded)
 }
 
 // Child returns the inode number in an entry of a directory, or 0 if there is none. It does not read that inode.
-func (v *Image) Child(dir Ino, name string) (Ino, error) {
+func (v *FullView) Child(dir Ino, name string) (Ino, error) {
 	e, _, err := v.entry(dir, name, findDent)
 	return e.ino, err
 }
 
-// finder is findDent or findFolded.
-type finder func(reader, *Inode, string) (dent, bool, error)
+// dentryFinder is findDent or findFolded.
+type dentryFinder func(stateReader, *Inode, string) (storedDentry, bool, error)
 
-func (v *Image) entry(dir Ino, name string, find finder) (_ dent, ok bool, err error) {
+func (v *FullView) entry(dir Ino, name string, find dentryFinder) (_ storedDentry, ok bool, err error) {
 	d, err := v.directory(dir)
 	if err != nil {
-		return dent{}, false, err
+		return storedDentry{}, false, err
 	}
 	if len(name) > NameMax {
-		return dent{}, false, checkName(name)
+		return storedDentry{}, false, checkName(name)
 	}
 	v.last = d // a pointer to d would cost an allocation
 	return find(v.r, &v.last, name)
 }
 
-func (v *Image) lookup(dir Ino, name string, find finder) (Inode, string, error) {
+func (v *FullView) lookup(dir Ino, name string, find dentryFinder) (Inode, string, error) {
 	e, ok, err := v.entry(dir, name, find)
 	if err != nil {
 		return Inode{}, "", err
@@ -96,7 +96,7 @@ func (v *Image) lookup(dir Ino, name string, find finder) (Inode, string, error)
 	return n, e.name, err
 }
 
-func (v *Image) List(dir Ino, after Cursor, limit int) ([]Dentry, error) {
+func (v *FullView) List(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
 	if _, err := v.directory(dir); err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (v *Image) List(dir Ino, after Cursor, limit int) ([]Dentry, error) {
 	return v.withInodes(list)
 }
 
-func (v *Image) withInodes(list []Dentry) (_ []Dentry, err error) {
+func (v *FullView) withInodes(list []Dentry) (_ []Dentry, err error) {
 	for i := range list {
 		list[i].Inode, err = v.Stat(list[i].Inode.Ino)
 		if err != nil {
@@ -117,7 +117,7 @@ func (v *Image) withInodes(list []Dentry) (_ []Dentry, err error) {
 	return list, nil
 }
 
-func (v *Image) ListBare(dir Ino, after Cursor, limit int) ([]Dentry, error) {
+func (v *FullView) ListBare(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
 	d, err := v.directory(dir)
 	if err != nil {
 		return nil, err
@@ -130,9 +130,9 @@ func (v *Image) ListBare(dir Ino, after Cursor, limit int) ([]Dentry, error) {
 }
 
 // Entries is List without reading any inode. Of each Dentry.Inode it sets only the number and the type.
-func (v *Image) Entries(dir Ino, after Cursor, limit int) (list []Dentry, err error) {
+func (v *FullView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, err error) {
 	err = scan(v.r, dirPrefix(dir), dentKey(dir, after+1), func(k, b []byte) (more bool, err error) {
-		e, err := decodeDent(Cursor(number(k, 10)), b)
+		e, err := decodeDent(DirCursor(number(k, 10)), b)
 		if err != nil || len(list) >= limit {
 			return false, err
 		}
@@ -145,12 +145,12 @@ func (v *Image) Entries(dir Ino, after Cursor, limit int) (list []Dentry, err er
 }
 
 // Inodes returns, in order, up to limit inodes of the live drive after the given one.
-func (v *Image) Inodes(after Ino, limit int) ([]Ino, error) {
+func (v *FullView) Inodes(after Ino, limit int) ([]Ino, error) {
 	list, err := v.inos(prefix('i'), inodeKey(after+1), 2, limit)
 	return slices.DeleteFunc(list, func(i Ino) bool { return i.slot() != live }), err
 }
 
-func (v *Image) directory(dir Ino) (Inode, error) {
+func (v *FullView) directory(dir Ino) (Inode, error) {
 	n, err := v.Stat(dir)
 	if err == nil && n.Type != Dir {
 		err = fault.New("directory", fault.NotDir, "inode %d", dir)
@@ -159,11 +159,11 @@ func (v *Image) directory(dir Ino) (Inode, error) {
 }
 
 // Extents implements View. Of a shadow it leaves out the far-only records, which no layout concerns.
-func (v *Image) Extents(ino Ino, off, n int64) (extent.Map, error) {
+func (v *FullView) Extents(ino Ino, off, n int64) (extent.Map, error) {
 	return v.extents(ino, off, n, !ino.IsShadow())
 }
 
-func (v *Image) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, error) {
+func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, error) {
 	node, err := v.Stat(ino)
 	if err != nil || n <= 0 {
 		return nil, err
@@ -175,7 +175,7 @@ func (v *Image) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, er
 	}
 
 	var m extent.Map
-	err = v.r.records(&node, max(off, 0), end, func(rec mapped) bool {
+	err = v.r.records(&node, max(off, 0), end, func(rec locatedRecord) bool {
 		if withFarOnly || !rec.farOnly() {
 			m = append(m, rec.Extent)
 		}
@@ -187,11 +187,11 @@ func (v *Image) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, er
 	return m, v.locate(m)
 }
 
-// blocksLook limits the records that Image.Blocks reads. So many records take 0.2 s, and describe a tebibyte if the
-// extents have full size. For a file with more records, Image.Blocks returns Inode.Blocks, which may be too high.
+// blocksLook limits the records that FullView.Blocks reads. So many records take 0.2 s, and describe a tebibyte if the
+// extents have full size. For a file with more records, FullView.Blocks returns Inode.Blocks, which may be too high.
 const blocksLook = 1 << 18
 
-func (v *Image) Blocks(st Inode) (uint64, error) {
+func (v *FullView) Blocks(st Inode) (uint64, error) {
 	if !st.rough {
 		return st.Blocks, nil
 	}
@@ -202,7 +202,7 @@ func (v *Image) Blocks(st Inode) (uint64, error) {
 
 	blocks := uint64(0)
 	look := blocksLook
-	err = scanRecords(v.r, &st, 0, func(rec record) bool {
+	err = scanRecords(v.r, &st, 0, func(rec mapRecord) bool {
 		look--
 		if look >= 0 && !cs.doomed(rec) {
 			blocks += uint64(rec.Span.Count)
@@ -216,12 +216,12 @@ func (v *Image) Blocks(st Inode) (uint64, error) {
 }
 
 // ExtentsFrom returns, in order, up to limit extents of a file that end after off.
-func (v *Image) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err error) {
+func (v *FullView) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err error) {
 	node, err := v.Stat(ino)
 	if err != nil {
 		return nil, err
 	}
-	err = v.r.records(&node, max(off, 0), SizeMax, func(rec mapped) bool {
+	err = v.r.records(&node, max(off, 0), SizeMax, func(rec locatedRecord) bool {
 		m = append(m, rec.Extent)
 		return len(m) < limit
 	})
@@ -232,19 +232,19 @@ func (v *Image) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err er
 }
 
 // CountOf returns the number of extents of a file.
-func (v *Image) CountOf(ino Ino) (n uint64, err error) {
+func (v *FullView) CountOf(ino Ino) (n uint64, err error) {
 	node, err := v.Stat(ino)
 	if err != nil {
 		return 0, err
 	}
-	err = v.r.records(&node, 0, SizeMax, func(mapped) bool {
+	err = v.r.records(&node, 0, SizeMax, func(locatedRecord) bool {
 		n++
 		return true
 	})
 	return n, err
 }
 
-func (v *Image) Usage() (Usage, error) {
+func (v *FullView) Usage() (Usage, error) {
 	t, err := readCounters(v.r)
 	return Usage{Inodes: t.inodes, Blocks: t.blocks, Extents: t.extents}, err
 }

@@ -10,7 +10,7 @@ const inodePage = 256
 // The inode is valid until the next call of inode.
 //
 // It reads the keys in their order, which is many times faster than a walk through the directories.
-func (v *Image) EachMap(inode func(*Inode) error, piece func(extent.Extent) error) error {
+func (v *FullView) EachMap(inode func(*Inode) error, piece func(extent.Extent) error) error {
 	page := make([]Inode, 0, inodePage)
 	for from := Ino(0); ; from, page = page[len(page)-1].Ino+1, page[:0] {
 		err := scan(v.r, prefix('i'), inodeKey(from), func(k, b []byte) (bool, error) {
@@ -28,11 +28,11 @@ func (v *Image) EachMap(inode func(*Inode) error, piece func(extent.Extent) erro
 }
 
 // eachMapOf is EachMap for some consecutive inodes.
-func (v *Image) eachMapOf(page []Inode, inode func(*Inode) error, piece func(extent.Extent) error) error {
+func (v *FullView) eachMapOf(page []Inode, inode func(*Inode) error, piece func(extent.Extent) error) error {
 	var n *Inode
-	var cs cuts
+	var cs pendingTruncations
 
-	visit := func(rec record) error {
+	visit := func(rec mapRecord) error {
 		if rec.Off >= n.Size || cs.doomed(rec) || (n.Ino.IsShadow() && rec.farOnly()) {
 			return nil
 		}

@@ -10,9 +10,10 @@ import (
 	"dfs/fs/extent"
 )
 
-// Convertible is a piece of a file that is not stored as the file's layout asks. It should be in a new stripe, because
-// it has replicas, or is in a sparse stripe or in one of another shape. Or it should have replicas, and is in a stripe.
-type Convertible struct {
+// ConvertiblePiece is a piece of a file that is not stored as the file's layout asks. It should be in a new stripe,
+// because it has replicas, or is in a sparse stripe or in one of another shape. Or it should have replicas, and is in a
+// stripe.
+type ConvertiblePiece struct {
 	Ino         Ino
 	Extent      extent.Extent
 	Layout      placement.Layout // of the file
@@ -20,15 +21,15 @@ type Convertible struct {
 	Names       uint32           // number of pieces, in this and other files, that name the same blocks
 }
 
-// Convertibles is the result of a walk over extents.
-type Convertibles struct {
-	Pieces  []Convertible
+// ConversionWork is the result of a walk over extents.
+type ConversionWork struct {
+	Pieces  []ConvertiblePiece
 	Recount []FileOffset // files with extents that have another goal than the file's layout
 	Young   bool         // some pieces were written too recently, or may not be on disk yet
 	Plain   bool         // some replicas are not encrypted
 
-	Small  []Small // pieces that fit, and are worth packing
-	Unripe bool    // Young for such pieces
+	Small  []PackCandidate // pieces that fit, and are worth packing
+	Unripe bool            // Young for such pieces
 
 	Files []Ino // those with any of the above, except Plain, or with pieces that only their sharing keeps out
 }
@@ -36,21 +37,25 @@ type Convertibles struct {
 // ToConvert checks up to examine extents after a place, and returns those that were written before a time and do not
 // fit. It also returns the place to continue. It leaves out files with unsynced commits, and blocks of which several
 // files name different parts, because each of them would get blocks of its own.
-func (v *Image) ToConvert(after Place, examine int, before time.Time) (found Convertibles, next Place, done bool,
+func (v *FullView) ToConvert(
+	after WalkPosition, examine int, before time.Time,
+) (found ConversionWork, next WalkPosition, done bool,
 	err error) {
-	at := convertibles{v: v, before: before}
+	at := conversionFinder{v: v, before: before}
 	next, done, err = at.scan(prefix('x'), after, &examine)
 	return at.found, next, done, err
 }
 
 // ToConvertIn is ToConvert for the given inodes, which are in order, and need not exist.
-func (v *Image) ToConvertIn(inos []Ino, after Place, examine int, before time.Time) (found Convertibles, next Place,
+func (v *FullView) ToConvertIn(
+	inos []Ino, after WalkPosition, examine int, before time.Time,
+) (found ConversionWork, next WalkPosition,
 	done bool, err error) {
-	at := convertibles{v: v, before: before}
+	at := conversionFinder{v: v, before: before}
 	first, _ := slices.BinarySearch(inos, after.Ino)
 	for _, ino := range inos[first:] {
 		if ino != after.Ino {
-			after = Place{Ino: ino}
+			after = WalkPosition{Ino: ino}
 			examine--
 			if examine <= 0 {
 				return at.found, after, false, nil
@@ -64,7 +69,9 @@ func (v *Image) ToConvertIn(inos []Ino, after Place, examine int, before time.Ti
 }
 
 // scan looks at the extents after a place whose keys have a prefix, and subtracts their number from examine.
-func (u *convertibles) scan(prefix []byte, after Place, examine *int) (next Place, done bool, err error) {
+func (u *conversionFinder) scan(
+	prefix []byte, after WalkPosition, examine *int,
+) (next WalkPosition, done bool, err error) {
 	next = after
 	done = true
 	err = scan(u.v.r, prefix, extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
@@ -74,7 +81,7 @@ func (u *convertibles) scan(prefix []byte, after Place, examine *int) (next Plac
 			return false, nil
 		}
 
-		next = Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
+		next = WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		if err = u.enter(next.Ino); err != nil {
 			return false, err
 		}
@@ -88,8 +95,8 @@ func (u *convertibles) scan(prefix []byte, after Place, examine *int) (next Plac
 }
 
 // ToConvertOf is ToConvert for all of one file.
-func (v *Image) ToConvertOf(ino Ino, before time.Time) (Convertibles, error) {
-	at := convertibles{v: v, before: before}
+func (v *FullView) ToConvertOf(ino Ino, before time.Time) (ConversionWork, error) {
+	at := conversionFinder{v: v, before: before}
 	if err := at.enter(ino); err != nil {
 		return at.found, err
 	}
@@ -103,21 +110,21 @@ func (v *Image) ToConvertOf(ino Ino, before time.Time) (Convertibles, error) {
 	return at.found, err
 }
 
-// convertibles collects pieces file by file.
-type convertibles struct {
-	v      *Image
+// conversionFinder collects pieces file by file.
+type conversionFinder struct {
+	v      *FullView
 	before time.Time
 
 	file  Inode
-	cs    cuts
+	cs    pendingTruncations
 	goal  placement.RedundancyGoal // of its new records
 	known bool                     // busy is known
 	busy  bool                     // the file has unsynced commits
-	found Convertibles
+	found ConversionWork
 	live  map[blockstore.ID]uint32 // see liveOf
 }
 
-func (u *convertibles) enter(ino Ino) (err error) {
+func (u *conversionFinder) enter(ino Ino) (err error) {
 	if u.file.Ino == ino {
 		return nil
 	}
@@ -134,7 +141,7 @@ func (u *convertibles) enter(ino Ino) (err error) {
 	return err
 }
 
-func (u *convertibles) look(rec record) error {
+func (u *conversionFinder) look(rec mapRecord) error {
 	if u.file.Orphan() || u.cs.doomed(rec) || rec.farOnly() {
 		return nil
 	}
@@ -171,7 +178,7 @@ func (u *convertibles) look(rec record) error {
 }
 
 // rewritable returns rec as a piece that may be written anew, or nil. young says that it may be later.
-func (u *convertibles) rewritable(rec record) (piece *Convertible, young bool, err error) {
+func (u *conversionFinder) rewritable(rec mapRecord) (piece *ConvertiblePiece, young bool, err error) {
 	u.noteFile()
 	if !u.known {
 		u.busy, err = isUnsynced(u.v.r, u.file.Ino)
@@ -193,13 +200,13 @@ func (u *convertibles) rewritable(rec record) (piece *Convertible, young bool, e
 	if err := u.v.locate(m); err != nil {
 		return nil, false, err
 	}
-	return &Convertible{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
+	return &ConvertiblePiece{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
 			Names: names},
 		false, nil
 }
 
 // fits reports whether rec is stored as the file's layout asks, apart from the number of replicas.
-func (u *convertibles) fits(rec record) (bool, error) {
+func (u *conversionFinder) fits(rec mapRecord) (bool, error) {
 	sparse := false
 	if u.file.Layout.Striped() && rec.striped() {
 		s, ok, err := u.v.Stripe(rec.Span.Extent)
@@ -217,21 +224,21 @@ func (u *convertibles) fits(rec record) (bool, error) {
 
 // recount notes that the file's extents from rec on are to be recounted. Recount looks at DropMax extents, so the next
 // ones that do not fit are found after it.
-func (u *convertibles) recount(rec record) {
+func (u *conversionFinder) recount(rec mapRecord) {
 	u.noteFile()
 	if k := len(u.found.Recount) - 1; k < 0 || u.found.Recount[k].Ino != u.file.Ino {
 		u.found.Recount = append(u.found.Recount, FileOffset{Ino: u.file.Ino, Off: rec.Off})
 	}
 }
 
-func (u *convertibles) noteFile() {
+func (u *conversionFinder) noteFile() {
 	if k := len(u.found.Files) - 1; k < 0 || u.found.Files[k] != u.file.Ino {
 		u.found.Files = append(u.found.Files, u.file.Ino)
 	}
 }
 
 // names returns how many records name rec's blocks, itself included; 0 if they name different parts of them.
-func (v *Image) names(rec record) (uint32, error) {
+func (v *FullView) names(rec mapRecord) (uint32, error) {
 	if !rec.shared {
 		return 1, nil
 	}

@@ -9,7 +9,7 @@ import (
 
 // Names returns the names of an inode. complete is true if they are as many as the inode has; see AllBacklinked. The
 // root and orphans have no names. The error is fault.NotExist if the inode is gone.
-func (v *Image) Names(ino Ino) (names []Entry, complete bool, err error) {
+func (v *FullView) Names(ino Ino) (names []NameInDir, complete bool, err error) {
 	n, err := v.Stat(ino)
 	if err != nil {
 		return nil, false, err
@@ -28,13 +28,13 @@ func (v *Image) Names(ino Ino) (names []Entry, complete bool, err error) {
 		if err != nil {
 			return nil, false, err
 		}
-		names = append(names, Entry{l.dir, name})
+		names = append(names, NameInDir{l.dir, name})
 	}
 	return names, complete, nil
 }
 
 // nameAt returns the name to which l, one of all the backlinks of ino, leads.
-func (v *Image) nameAt(ino Ino, l backlink, all []backlink) (string, error) {
+func (v *FullView) nameAt(ino Ino, l backlink, all []backlink) (string, error) {
 	e, err := l.follow(v.r, ino, all)
 	if err == nil && e.ino != ino {
 		err = fault.New("names", fault.Corrupt, "inode %d is not where it says in directory %d", ino, l.dir)
@@ -44,7 +44,7 @@ func (v *Image) nameAt(ino Ino, l backlink, all []backlink) (string, error) {
 
 // Path returns one path of an inode, such as "/docs/a.txt". It returns "" if the inode is gone, or if it or a directory
 // above it has no name that Names knows.
-func (v *Image) Path(ino Ino) (string, error) {
+func (v *FullView) Path(ino Ino) (string, error) {
 	if ino.slot() != live {
 		return v.snapshotPath(ino)
 	}
@@ -76,7 +76,7 @@ func (v *Image) Path(ino Ino) (string, error) {
 const pathsLook = 1 << 18
 
 // Paths is Path for several inodes. While older names lack backlinks, it also searches a limited part of the tree.
-func (v *Image) Paths(inos ...Ino) ([]string, error) {
+func (v *FullView) Paths(inos ...Ino) ([]string, error) {
 	paths := make([]string, len(inos))
 	for i, ino := range inos {
 		var err error

@@ -9,38 +9,38 @@ import (
 	"dfs/net/cluster"
 )
 
-// Amount is a number of extents and their blocks.
-type Amount struct{ Extents, Blocks uint64 }
+// DataAmount is a number of extents and their blocks.
+type DataAmount struct{ Extents, Blocks uint64 }
 
 // Bytes returns the size of the blocks.
-func (a Amount) Bytes() int64 { return int64(a.Blocks) * blockstore.Size }
+func (a DataAmount) Bytes() int64 { return int64(a.Blocks) * blockstore.Size }
 
-func (a *Amount) add(b bucket) { a.plus(Amount{b.extents, b.blocks}) }
+func (a *DataAmount) add(b replicaBucket) { a.plus(DataAmount{b.extents, b.blocks}) }
 
-func (a *Amount) plus(b Amount) {
+func (a *DataAmount) plus(b DataAmount) {
 	a.Extents += b.Extents
 	a.Blocks += b.Blocks
 }
 
 // RemovalEffect is the effect of removing some peers.
 type RemovalEffect struct {
-	Held Amount // data that the maps place on one of them
-	Only Amount // the part without a replica on the remaining peers, which would be lost; not versions kept near
-	Less Amount // the part with fewer replicas than wanted, although the remaining peers are enough for more
+	Held DataAmount // data that the maps place on one of them
+	Only DataAmount // the part without a replica on the remaining peers, which would be lost; not versions kept near
+	Less DataAmount // the part with fewer replicas than wanted, although the remaining peers are enough for more
 
 	TooFew bool // the members that count are too few for the copies of some of the held data
 }
 
 // Without returns the effect on the data of the peers in the list "gone" if only those in the list "stay" were left. It
 // reads the histogram, not the extents.
-func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error) {
+func (v *FullView) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error) {
 	stay = sortPeers(slices.Clone(stay))
 	j, err := v.Judge()
 	if err != nil {
 		return p, err
 	}
 	near := slices.DeleteFunc(slices.Clone(stay), func(id cluster.PeerID) bool { return slices.Contains(j.Far(), id) })
-	err = eachBucket(v.r, func(b bucket) {
+	err = eachBucket(v.r, func(b replicaBucket) {
 		if !slices.ContainsFunc(b.peers, func(id cluster.PeerID) bool { return slices.Contains(gone, id) }) {
 			return
 		}
@@ -63,7 +63,7 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error
 		return RemovalEffect{}, err
 	}
 
-	err = eachStripes(v.r, func(b stripes) {
+	err = eachStripes(v.r, func(b stripeBucket) {
 		going := 0
 		for _, id := range b.peers {
 			if slices.Contains(gone, id) {
@@ -92,10 +92,10 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error
 
 // Sole returns, for each of the given peers, the amount of data that would be unreachable if only that peer failed.
 // Like Without it reads the histogram.
-func (v *Image) Sole(there []cluster.PeerID) (map[cluster.PeerID]Amount, error) {
+func (v *FullView) Sole(there []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
 	there = sortPeers(slices.Clone(there))
-	sole := map[cluster.PeerID]Amount{}
-	need := func(peers []cluster.PeerID, a Amount) {
+	sole := map[cluster.PeerID]DataAmount{}
+	need := func(peers []cluster.PeerID, a DataAmount) {
 		for _, id := range peers {
 			if isMember(there, id) {
 				sum := sole[id]
@@ -105,17 +105,17 @@ func (v *Image) Sole(there []cluster.PeerID) (map[cluster.PeerID]Amount, error) 
 		}
 	}
 
-	err := eachBucket(v.r, func(b bucket) {
+	err := eachBucket(v.r, func(b replicaBucket) {
 		if have, _ := b.state(there); have == 1 {
-			need(b.peers, Amount{b.extents, b.blocks})
+			need(b.peers, DataAmount{b.extents, b.blocks})
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	err = eachStripes(v.r, func(b stripes) {
-		far, _ := stripes{peers: b.far}.state(there)
+	err = eachStripes(v.r, func(b stripeBucket) {
+		far, _ := stripeBucket{peers: b.far}.state(there)
 		if have, _ := b.state(there); have < int(b.data) && far == 1 {
 			need(b.far, b.lacking(int(b.data)))
 		} else if have == int(b.data) && far == 0 {
@@ -128,9 +128,9 @@ func (v *Image) Sole(there []cluster.PeerID) (map[cluster.PeerID]Amount, error) 
 
 // Unreadable returns the amount of data that cannot be read from the given peers. Of a stripe it counts the shards that
 // cannot be rebuilt, as if all of them were data shards. Like Without it reads the histogram.
-func (v *Image) Unreadable(there []cluster.PeerID) (a Amount, err error) {
+func (v *FullView) Unreadable(there []cluster.PeerID) (a DataAmount, err error) {
 	there = sortPeers(slices.Clone(there))
-	err = eachBucket(v.r, func(b bucket) {
+	err = eachBucket(v.r, func(b replicaBucket) {
 		if have, _ := b.state(there); have == 0 {
 			a.add(b)
 		}
@@ -138,7 +138,7 @@ func (v *Image) Unreadable(there []cluster.PeerID) (a Amount, err error) {
 	if err != nil {
 		return a, err
 	}
-	err = eachStripes(v.r, func(b stripes) {
+	err = eachStripes(v.r, func(b stripeBucket) {
 		if have, all := b.state(there); !b.readable(there) {
 			a.plus(b.lacking(min(all-have, int(b.data))))
 		}
@@ -148,7 +148,7 @@ func (v *Image) Unreadable(there []cluster.PeerID) (a Amount, err error) {
 
 // readable reports whether a peer in stay, which is sorted, has rec's blocks, or whether the shards in stay are enough
 // to rebuild them.
-func (v *Image) readable(rec record, stay []cluster.PeerID) (bool, error) {
+func (v *FullView) readable(rec mapRecord, stay []cluster.PeerID) (bool, error) {
 	if !rec.striped() {
 		return anyMember(stay, rec.Location.Peers), nil
 	}
@@ -157,13 +157,14 @@ func (v *Image) readable(rec record, stay []cluster.PeerID) (bool, error) {
 		return false, err
 	}
 	l := m[0].Location
-	return stripes{data: l.Data, peers: l.Peers, far: l.Far}.readable(stay) || isMember(stay, m[0].Holders()[0]), nil
+	return stripeBucket{data: l.Data, peers: l.Peers, far: l.Far}.readable(stay) || isMember(stay, m[0].Holders()[0]),
+		nil
 }
 
 // WithoutReplicaOn returns up to limit files with an extent that has no replica on any of the given peers. It checks up
 // to examine extents after a place, and returns the place to continue; done says that there are no more.
-func (v *Image) WithoutReplicaOn(stay []cluster.PeerID, after Place, examine, limit int) (
-	inos []Ino, next Place, done bool, err error,
+func (v *FullView) WithoutReplicaOn(stay []cluster.PeerID, after WalkPosition, examine, limit int) (
+	inos []Ino, next WalkPosition, done bool, err error,
 ) {
 	stay = sortPeers(slices.Clone(stay))
 	next = after
@@ -175,7 +176,7 @@ func (v *Image) WithoutReplicaOn(stay []cluster.PeerID, after Place, examine, li
 			return false, nil
 		}
 
-		next = Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
+		next = WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err != nil {
 			return false, err
@@ -191,18 +192,18 @@ func (v *Image) WithoutReplicaOn(stay []cluster.PeerID, after Place, examine, li
 
 // Distinct returns the size of all extents and the largest share that one peer can have of all stripes: no peer can
 // hold more than that. It reads the histogram.
-func (v *Image) Distinct() (a Amount, err error) {
-	if err = eachBucket(v.r, func(b bucket) { a.add(b) }); err != nil {
+func (v *FullView) Distinct() (a DataAmount, err error) {
+	if err = eachBucket(v.r, func(b replicaBucket) { a.add(b) }); err != nil {
 		return a, err
 	}
-	err = eachStripes(v.r, func(b stripes) { a.plus(b.lacking(1)) })
+	err = eachStripes(v.r, func(b stripeBucket) { a.plus(b.lacking(1)) })
 	return a, err
 }
 
 // BlocksByPeer returns the number of blocks that the maps place on each peer, including removed members.
-func (v *Image) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
+func (v *FullView) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
 	held := map[cluster.PeerID]uint64{}
-	err := eachBucket(v.r, func(b bucket) {
+	err := eachBucket(v.r, func(b replicaBucket) {
 		for _, p := range b.peers {
 			held[p] += b.blocks
 		}
@@ -210,7 +211,7 @@ func (v *Image) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = eachStripes(v.r, func(b stripes) {
+	err = eachStripes(v.r, func(b stripeBucket) {
 		for _, p := range b.peers {
 			held[p] += b.blocks
 		}

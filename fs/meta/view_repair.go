@@ -8,16 +8,16 @@ import (
 	"dfs/fs/extent"
 )
 
-// Place is a position in the walk over all extents. The zero value is the start.
-type Place struct {
+// WalkPosition is a position in the walk over all extents. The zero value is the start.
+type WalkPosition struct {
 	Ino Ino
 	End int64 // of the last extent seen
 	// Stripe is the last stripe seen. Stripes come after the files' maps.
 	Stripe blockstore.ID `json:",omitzero"`
 }
 
-// Short is an extent that is not where its layout wants it.
-type Short struct {
+// UnderReplicated is an extent that is not where its layout wants it.
+type UnderReplicated struct {
 	Ino    Ino
 	Extent extent.Extent
 	Goal   placement.RedundancyGoal
@@ -29,22 +29,24 @@ type Short struct {
 // done says that there are no more. A missing or crowded shard is returned whole, as a part of the file Striped. If
 // there are fewer members than a stripe has shards, the pieces of files in it are returned, because they must become
 // replicas again. Safety says whether a walk is worth the cost.
-func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, done bool, err error) {
+func (v *FullView) Repairs(
+	after WalkPosition, examine int,
+) (below []UnderReplicated, next WalkPosition, done bool, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return nil, after, false, err
 	}
 
-	var list []short
+	var list []repairCandidate
 	var failed error
-	needsFarCopy := func(rec record) bool {
+	needsFarCopy := func(rec mapRecord) bool {
 		s, _, err := v.Stripe(rec.Span.Extent)
 		failed = cmp.Or(failed, err)
 		return s.needsFarCopy(j)
 	}
 
-	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
-		s := Short{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.born}
+	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
+		s := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.born}
 		switch l := rec.Location; {
 		case rec.farOnly():
 		case !rec.striped():
@@ -54,7 +56,7 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 			s.Verdict = placement.Verdict{Have: want - 1, Want: want, Need: int(l.Data), Repairable: true}
 		}
 		if !s.Safe() {
-			list = append(list, short{s, rec})
+			list = append(list, repairCandidate{s, rec})
 		}
 	})
 
@@ -69,7 +71,7 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 }
 
 // repairs returns the missing shards of s, or else a crowded one. It returns none if s must become replicas.
-func (s *Stripe) repairs(j *placement.SafetyJudge) (list []Short) {
+func (s *Stripe) repairs(j *placement.SafetyJudge) (list []UnderReplicated) {
 	goal := placement.RedundancyGoal{Data: s.Data, Parity: s.Parity}
 	verdict := j.Verdict(goal, s.Peers)
 	if verdict.Safe() || len(s.Peers) > j.Members() || s.needsFarCopy(j) {
@@ -78,7 +80,7 @@ func (s *Stripe) repairs(j *placement.SafetyJudge) (list []Short) {
 	crowded, _ := j.Relief(goal, s.Peers)
 	for i, p := range s.Peers {
 		if !j.Counts(p) || p == crowded {
-			list = append(list, Short{Ino: Striped, Extent: s.Shard(i), Goal: goal, Verdict: verdict})
+			list = append(list, UnderReplicated{Ino: Striped, Extent: s.Shard(i), Goal: goal, Verdict: verdict})
 		}
 	}
 	return list
@@ -86,8 +88,8 @@ func (s *Stripe) repairs(j *placement.SafetyJudge) (list []Short) {
 
 // eachRecord calls fn for the records of all files after a place, at most examine of them. left is the unused part of
 // examine.
-func (v *Image) eachRecord(after Place, examine int, fn func(Ino, record)) (
-	left int, next Place, done bool, err error,
+func (v *FullView) eachRecord(after WalkPosition, examine int, fn func(Ino, mapRecord)) (
+	left int, next WalkPosition, done bool, err error,
 ) {
 	next = after
 	done = true
@@ -100,7 +102,7 @@ func (v *Image) eachRecord(after Place, examine int, fn func(Ino, record)) (
 			done = false
 			return false, nil
 		}
-		next = Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
+		next = WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err == nil {
 			fn(next.Ino, rec)
@@ -111,9 +113,9 @@ func (v *Image) eachRecord(after Place, examine int, fn func(Ino, record)) (
 }
 
 // withoutDoomed removes doomed records, which need no repair.
-func (v *Image) withoutDoomed(list []short) (kept []Short, err error) {
+func (v *FullView) withoutDoomed(list []repairCandidate) (kept []UnderReplicated, err error) {
 	var n Inode
-	var cs cuts
+	var cs pendingTruncations
 	for _, s := range list {
 		if s.Ino != n.Ino {
 			if n, err = v.Stat(s.Ino); err != nil {
@@ -132,13 +134,13 @@ func (v *Image) withoutDoomed(list []short) (kept []Short, err error) {
 			return nil, err
 		}
 		s.Extent = m[0]
-		kept = append(kept, s.Short)
+		kept = append(kept, s.UnderReplicated)
 	}
 	return kept, nil
 }
 
-// short is a Short with its whole record.
-type short struct {
-	Short
-	rec record
+// repairCandidate is an UnderReplicated with its whole record.
+type repairCandidate struct {
+	UnderReplicated
+	rec mapRecord
 }

@@ -3,11 +3,11 @@ package meta
 import "math"
 
 // Trash returns the size and the recent history of the trash.
-func (v *Image) Trash() (Trash, error) { return readTrash(v.r) }
+func (v *FullView) Trash() (TrashState, error) { return readTrash(v.r) }
 
 // TrashRule returns how long the trash keeps the names that are removed from dir. from is the directory that has this
 // rule, or 0 if no directory up to the root has one.
-func (v *Image) TrashRule(dir Inode) (keep Keep, from Ino, err error) {
+func (v *FullView) TrashRule(dir Inode) (keep TrashRetention, from Ino, err error) {
 	t, err := readTrash(v.r)
 	if err != nil {
 		return 0, 0, err
@@ -20,7 +20,7 @@ func (v *Image) TrashRule(dir Inode) (keep Keep, from Ino, err error) {
 }
 
 // KeepOf returns how long the trash keeps the overwritten contents of a file.
-func (v *Image) KeepOf(file Inode) (Keep, error) {
+func (v *FullView) KeepOf(file Inode) (TrashRetention, error) {
 	list, _, err := backlinks(v.r, &file)
 	if err != nil || len(list) == 0 {
 		return 0, err
@@ -34,10 +34,10 @@ func (v *Image) KeepOf(file Inode) (Keep, error) {
 }
 
 // TrashKeeps returns the values of Keep that entries have, in ascending order.
-func (v *Image) TrashKeeps() ([]Keep, error) { return trashKeeps(v.r) }
+func (v *FullView) TrashKeeps() ([]TrashRetention, error) { return trashKeeps(v.r) }
 
-func trashKeeps(r reader) (keeps []Keep, err error) {
-	for next, more := Keep(0), true; more && err == nil; {
+func trashKeeps(r stateReader) (keeps []TrashRetention, err error) {
+	for next, more := TrashRetention(0), true; more && err == nil; {
 		more = false
 		err = r.Scan(prefix('T'), TrashKey{Keep: next}.encode(), func(k, _ []byte) bool {
 			keep := readTrashKey(k).Keep
@@ -51,7 +51,7 @@ func trashKeeps(r reader) (keeps []Keep, err error) {
 }
 
 // TrashAfter returns up to limit entries with the Keep of the given key that were removed after it, the oldest first.
-func (v *Image) TrashAfter(after TrashKey, limit int) (list []Trashed, err error) {
+func (v *FullView) TrashAfter(after TrashKey, limit int) (list []TrashEntry, err error) {
 	from := after.encode()
 	err = scan(v.r, from[:6], append(from, 0), func(k, b []byte) (bool, error) {
 		e, err := decodeTrashed(readTrashKey(k), b)
@@ -63,7 +63,7 @@ func (v *Image) TrashAfter(after TrashKey, limit int) (list []Trashed, err error
 
 // NamelessSince returns a log index at which an orphan that has come from the trash already had no name. For other
 // inodes it returns 0.
-func (v *Image) NamelessSince(ino Ino) (uint64, error) {
+func (v *FullView) NamelessSince(ino Ino) (uint64, error) {
 	b, _, err := v.r.Get(orphanKey(ino))
 	return number(b, 8), err
 }

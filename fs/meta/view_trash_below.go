@@ -2,16 +2,16 @@ package meta
 
 // LeastKeepBelow returns the shortest time for which the trash keeps names that are removed from dir or from any
 // directory below it. It reads the rules, not the tree.
-func (v *Image) LeastKeepBelow(dir Inode) (Keep, error) {
+func (v *FullView) LeastKeepBelow(dir Inode) (TrashRetention, error) {
 	least, _, err := v.TrashRule(dir)
 	if err != nil {
 		return 0, err
 	}
 
 	var shorter []Ino
-	keeps := map[Ino]Keep{}
+	keeps := map[Ino]TrashRetention{}
 	err = scan(v.r, prefix('R'), prefix('R'), func(k, b []byte) (bool, error) {
-		if ino, keep := Ino(number(k, 2)), rule(number(b, 0)).keep(); keep < least {
+		if ino, keep := Ino(number(k, 2)), trashRule(number(b, 0)).keep(); keep < least {
 			shorter = append(shorter, ino)
 			keeps[ino] = keep
 		}

@@ -8,18 +8,18 @@ import (
 )
 
 // Orphans returns, in order, up to limit inodes after the given one that have no name.
-func (v *Image) Orphans(after Ino, limit int) ([]Ino, error) {
+func (v *FullView) Orphans(after Ino, limit int) ([]Ino, error) {
 	return v.inos(prefix('o'), orphanKey(after+1), 2, limit)
 }
 
 // IsOrphan reports whether Orphans lists an inode.
-func (v *Image) IsOrphan(ino Ino) (bool, error) {
+func (v *FullView) IsOrphan(ino Ino) (bool, error) {
 	_, is, err := v.r.Get(orphanKey(ino))
 	return is, err
 }
 
 // TrimPending returns, in order, up to limit inodes after the given one with records left by a truncation.
-func (v *Image) TrimPending(after Ino, limit int) (list []Ino, err error) {
+func (v *FullView) TrimPending(after Ino, limit int) (list []Ino, err error) {
 	last := Ino(0)
 	err = v.r.Scan(prefix('t'), cutsOf(after+1), func(k, _ []byte) bool {
 		if ino := Ino(number(k, 2)); ino != last {
@@ -35,17 +35,17 @@ func (v *Image) TrimPending(after Ino, limit int) (list []Ino, err error) {
 }
 
 // DelegatedTo returns, in order, up to limit inodes after the given one that are delegated to a session.
-func (v *Image) DelegatedTo(session uint64, after Ino, limit int) ([]Ino, error) {
+func (v *FullView) DelegatedTo(session uint64, after Ino, limit int) ([]Ino, error) {
 	return v.inos(delegationsOf(session), delegationKey(session, after+1), 10, limit)
 }
 
 // Holders returns the sessions with delegations.
-func (v *Image) Holders() ([]uint64, error) {
+func (v *FullView) Holders() ([]uint64, error) {
 	return v.sessionsUnder(prefix('g'), func(s uint64) []byte { return delegationKey(s, 0) })
 }
 
 // sessionsUnder returns the sessions that have keys with a prefix. first returns the lowest key of a session.
-func (v *Image) sessionsUnder(prefix []byte, first func(uint64) []byte) (sessions []uint64, err error) {
+func (v *FullView) sessionsUnder(prefix []byte, first func(uint64) []byte) (sessions []uint64, err error) {
 	for from, more := first(0), true; more && err == nil; {
 		more = false
 		err = v.r.Scan(prefix, from, func(k, _ []byte) bool {
@@ -59,7 +59,7 @@ func (v *Image) sessionsUnder(prefix []byte, first func(uint64) []byte) (session
 	return sessions, err
 }
 
-func (v *Image) inos(prefix, from []byte, at, limit int) (list []Ino, err error) {
+func (v *FullView) inos(prefix, from []byte, at, limit int) (list []Ino, err error) {
 	err = v.r.Scan(prefix, from, func(k, _ []byte) bool {
 		if len(list) >= limit {
 			return false
@@ -72,7 +72,7 @@ func (v *Image) inos(prefix, from []byte, at, limit int) (list []Ino, err error)
 
 // Unsynced returns the peers with extents of ino's unsynced commits, sorted and without duplicates. fsync must sync
 // them, too.
-func (v *Image) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
+func (v *FullView) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
 	err = scan(v.r, unsyncedOf(ino), nil, func(_, b []byte) (more bool, err error) {
 		g, err := decodeAddition(b)
 		peers = append(peers, g.peers...)
@@ -83,7 +83,7 @@ func (v *Image) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
 
 // Replaced returns the extents that unsynced commits to ino have replaced, completely or partly. They are freed when
 // those commits are stable.
-func (v *Image) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
+func (v *FullView) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
 	var commits [][]byte
 	err := v.r.Scan(unsyncedOf(ino), nil, func(k, _ []byte) bool {
 		if len(k) == 22 {
@@ -110,7 +110,7 @@ func (v *Image) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
 }
 
 // UnsyncedInos returns, in order, up to limit inodes after the given one with unsynced commits.
-func (v *Image) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
+func (v *FullView) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
 	err = v.r.Scan(prefix('w'), unsyncedOf(after+1), func(k, _ []byte) bool {
 		if ino := Ino(number(k, 2)); len(list) == 0 || list[len(list)-1] != ino {
 			if len(list) >= limit {
@@ -124,7 +124,7 @@ func (v *Image) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
 }
 
 // UnsyncedCommits reports whether there are unsynced commits, and the lowest index of one.
-func (v *Image) UnsyncedCommits() (lowest uint64, any bool, err error) {
+func (v *FullView) UnsyncedCommits() (lowest uint64, any bool, err error) {
 	err = v.r.Scan(prefix('v'), nil, func(k, _ []byte) bool {
 		lowest = number(k, 2)
 		any = true
@@ -133,8 +133,8 @@ func (v *Image) UnsyncedCommits() (lowest uint64, any bool, err error) {
 	return lowest, any, err
 }
 
-// FreedAt is the spans that one log entry freed on a peer.
-type FreedAt struct {
+// FreedSpansAtIndex is the spans that one log entry freed on a peer.
+type FreedSpansAtIndex struct {
 	Index uint64
 	Spans []blockstore.Span
 }
@@ -142,7 +142,7 @@ type FreedAt struct {
 // FreedFor returns the spans freed on a peer after an index that it has not confirmed yet, in ascending order of their
 // indexes. It returns whole entries, and stops when it has at least limit spans. Several elements may have the same
 // index.
-func (v *Image) FreedFor(peer cluster.PeerID, after uint64, limit int) (list []FreedAt, err error) {
+func (v *FullView) FreedFor(peer cluster.PeerID, after uint64, limit int) (list []FreedSpansAtIndex, err error) {
 	n := 0
 	err = scan(v.r, freedOf(peer), freedKey(peer, after+1, 0, 0), func(k, b []byte) (more bool, err error) {
 		index := number(k, 22)
@@ -150,7 +150,7 @@ func (v *Image) FreedFor(peer cluster.PeerID, after uint64, limit int) (list []F
 			return false, nil
 		}
 		spans, err := decodeSpans(b)
-		list = append(list, FreedAt{Index: index, Spans: spans})
+		list = append(list, FreedSpansAtIndex{Index: index, Spans: spans})
 		n += len(spans)
 		return true, err
 	})

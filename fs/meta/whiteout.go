@@ -9,7 +9,7 @@ import (
 // the file of the same name in a lower one. No driver has that number, so any user may create a whiteout.
 
 // IsWhiteout reports whether a file of this type and device number is a whiteout.
-func IsWhiteout(t Type, rdev uint32) bool { return t == CharDev && rdev == 0 }
+func IsWhiteout(t InodeType, rdev uint32) bool { return t == CharDev && rdev == 0 }
 
 // whiteout returns the creation that follows a rename with RenameWhiteout.
 func (op Rename) whiteout() Create {
@@ -24,7 +24,7 @@ func levelOfRename(op Rename) uint32 {
 }
 
 // leaveWhiteout creates a whiteout under the name that a rename has just freed.
-func (a *apply) leaveWhiteout(op Rename) error {
+func (a *opApplier) leaveWhiteout(op Rename) error {
 	moved := a.subject
 	names := len(a.ch.Names)
 	if err := a.create(op.whiteout()); err != nil {
@@ -35,7 +35,7 @@ func (a *apply) leaveWhiteout(op Rename) error {
 }
 
 // mayCreateType reports whether a user other than root may create this type of file.
-func (a *apply) mayCreateType(op Create) (bool, error) {
+func (a *opApplier) mayCreateType(op Create) (bool, error) {
 	if !IsWhiteout(op.Type, op.Rdev) {
 		return op.Type != CharDev && op.Type != BlockDev, nil
 	}

@@ -53,7 +53,7 @@ func TestRenameWithAWhiteoutListsTwoNames(t *testing.T) {
 	d, dirs := driveOfCopies(t, level.Safety)
 	f := d.fileIn(dirs[1], "f")
 	r := d.do(Rename{OldDir: dirs[1], OldName: "f", NewDir: dirs[2], NewName: "g", Flags: RenameWhiteout})
-	want := []Name{{Dir: dirs[1], Name: "f", Child: f}, {Dir: dirs[2], Name: "g", Child: f}}
+	want := []NameChange{{Dir: dirs[1], Name: "f", Child: f}, {Dir: dirs[2], Name: "g", Child: f}}
 	if got := d.last().Names; !slices.Equal(got, want) || r.Inode.Ino != f || d.stat(dirs[1]).Size != 1 {
 		t.Errorf("names %v, result %+v", got, r.Inode)
 	}

@@ -129,7 +129,7 @@ func (w *world) step() {
 	now := Time(w.clock)
 	switch n := w.r.IntN(100); {
 	case n < 20:
-		typ := []Type{File, File, Dir, Dir, Symlink}[w.r.IntN(5)]
+		typ := []InodeType{File, File, Dir, Dir, Symlink}[w.r.IntN(5)]
 		op := Create{Dir: w.aDir(), Name: w.name(), Type: typ, Mode: 0o644, Time: now, Delegate: w.r.IntN(2) == 0}
 		if typ == Symlink {
 			op.Target = "t"
@@ -161,13 +161,13 @@ func (w *world) step() {
 	case n < 90:
 		w.write()
 	case n < 93:
-		w.both(Reap{Inos: []Ino{w.ino()}})
+		w.both(ReapOrphans{Inos: []Ino{w.ino()}})
 	case n < 96:
-		w.do(Stable{Marks: w.markAll(w.Index()-min(w.Index(), w.r.Uint64N(20)), w.peers...)})
+		w.do(MarkStable{Marks: w.markAll(w.Index()-min(w.Index(), w.r.Uint64N(20)), w.peers...)})
 	case n < 97:
 		w.moveShard()
 	case n < 98:
-		w.do(Confirm{Peer: w.peers[w.r.IntN(3)], Index: w.Index()})
+		w.do(ConfirmFreed{Peer: w.peers[w.r.IntN(3)], Index: w.Index()})
 	default:
 		w.do(EndDelegation{Session: w.Session()})
 	}
@@ -249,9 +249,9 @@ func (w *world) write() {
 	v := w.view()
 	m, _ := v.Extents(i, first, end-first)
 	v.Close()
-	var edges []Edge
+	var edges []PartialBlock
 	for _, at := range []int64{first, end - 512} {
-		e := Edge{Off: at}
+		e := PartialBlock{Off: at}
 		if x, ok := m.Find(at); ok {
 			e.Span = x.Block(at)
 		}
@@ -395,18 +395,18 @@ func (w *world) compare() {
 	if err != nil || u.Inodes != uint64(len(w.m.files)) || u.Blocks != blocks || u.Extents != extents {
 		w.t.Fatalf("usage %+v %v, want %d inodes %d blocks %d extents", u, err, len(w.m.files), blocks, extents)
 	}
-	short, _, done, err := v.Repairs(Place{}, 1<<20)
+	short, _, done, err := v.Repairs(WalkPosition{}, 1<<20)
 	var below uint64
 	for _, s := range short {
 		below += uint64(s.Extent.Span.Count)
 	}
 	sum, serr := v.Safety()
-	if err != nil || serr != nil || !done || sum.Below != (Amount{uint64(len(short)), below}) {
+	if err != nil || serr != nil || !done || sum.Below != (DataAmount{uint64(len(short)), below}) {
 		w.t.Fatalf("%d extents of %d blocks below target, the sum is %+v (%v, %v)", len(short), below, sum, err, serr)
 	}
 }
 
-func (w *world) compareXattrs(v *Image, i Ino, f *mfile) {
+func (w *world) compareXattrs(v *FullView, i Ino, f *mfile) {
 	w.t.Helper()
 	names, err := v.Xattrs(i)
 	got := map[string]string{}
@@ -422,7 +422,7 @@ func (w *world) compareXattrs(v *Image, i Ino, f *mfile) {
 	}
 }
 
-func (w *world) compareDir(v *Image, i Ino, n Inode, f *mfile) {
+func (w *world) compareDir(v *FullView, i Ino, n Inode, f *mfile) {
 	w.t.Helper()
 	subdirs := 0
 	for _, c := range f.names {
@@ -440,7 +440,7 @@ func (w *world) compareDir(v *Image, i Ino, n Inode, f *mfile) {
 		w.t.Fatalf("directory %d: %d links, %d entries, want %d and %d", i, n.Nlink, n.Size, want, len(f.names))
 	}
 	got := map[string]Ino{}
-	var after Cursor
+	var after DirCursor
 	for {
 		list, err := v.List(i, after, 3)
 		if err != nil {
@@ -472,10 +472,10 @@ func (w *world) settle() {
 		if len(orphans) == 0 {
 			break
 		}
-		w.both(Reap{Inos: orphans})
+		w.both(ReapOrphans{Inos: orphans})
 		w.track()
 	}
-	w.do(Stable{Marks: w.markAll(w.Index(), w.peers...)})
+	w.do(MarkStable{Marks: w.markAll(w.Index(), w.peers...)})
 	w.track()
 	w.compare()
 	for _, p := range w.peers {
@@ -492,7 +492,7 @@ func (w *world) settle() {
 				}
 			}
 		}
-		for w.do(Confirm{Peer: p, Index: w.Index()}).More {
+		for w.do(ConfirmFreed{Peer: p, Index: w.Index()}).More {
 		}
 	}
 	w.do(EndDelegation{Session: w.Session()})

@@ -41,8 +41,8 @@ func IsSnapshotKey(k string) bool { return kindOfKey(k) == 'S' && len(k) > len(e
 // IsShareKey reports whether a key counts the names of the blocks of a pack, a stripe or a clone.
 func IsShareKey(k string) bool { return kindOfKey(k) == 's' }
 
-// HistoryChanges follows the changes of the snapshots and their history. It is safe for concurrent use.
-type HistoryChanges struct {
+// HistoryWatcher follows the changes of the snapshots and their history. It is safe for concurrent use.
+type HistoryWatcher struct {
 	Shadows job.DirtySet[Ino] // whose inodes were written
 
 	n       atomic.Uint64
@@ -51,17 +51,17 @@ type HistoryChanges struct {
 	index   atomic.Uint64        // of the last entry whose keys were added
 }
 
-var _ state.Subscriber = (*HistoryChanges)(nil)
+var _ state.Subscriber = (*HistoryWatcher)(nil)
 
 // Count returns a number that grows with each change, and is never 0. A view that is opened after the call has the
 // counted changes.
-func (h *HistoryChanges) Count() uint64 { return 1 + h.n.Load() }
+func (h *HistoryWatcher) Count() uint64 { return 1 + h.n.Load() }
 
 // Layouts returns a number that grows when a file or directory gets another layout, which shadows must follow.
-func (h *HistoryChanges) Layouts() uint64 { return h.layouts.Load() }
+func (h *HistoryWatcher) Layouts() uint64 { return h.layouts.Load() }
 
 // Applied implements state.Subscriber.
-func (h *HistoryChanges) Applied(a state.AppliedEntry) {
+func (h *HistoryWatcher) Applied(a state.AppliedEntry) {
 	changed := false
 	for _, k := range a.Keys {
 		switch kind := kindOfKey(k); kind {
@@ -70,7 +70,7 @@ func (h *HistoryChanges) Applied(a state.AppliedEntry) {
 		case 'H', 'Y':
 			changed = true
 			h.keys.Add(k)
-		case 'p': // a Relayout lists no Change
+		case 'p': // a PropagateLayout lists no Change
 			h.layouts.Add(1)
 		case 'i':
 			if ino, _ := InodeOfKey(k); ino.IsShadow() {
@@ -93,7 +93,7 @@ func (h *HistoryChanges) Applied(a state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (h *HistoryChanges) Reset(uint64) {
+func (h *HistoryWatcher) Reset(uint64) {
 	h.keys.Forget()
 	h.Shadows.Forget()
 	h.layouts.Add(1)

@@ -18,16 +18,17 @@ const (
 	PathXattr = ReservedXattrs + "path"
 )
 
-// Special is the set of extended attributes with a meaning that an inode has.
-type Special uint8
+// SpecialXattrs is the set of extended attributes with a meaning that an inode has.
+type SpecialXattrs uint8
 
 const (
-	HasAccessACL  Special = 1 << iota // a mode cannot express it
-	HasDefaultACL                     // new files in the directory inherit it
-	HasCapability                     // capabilities of a program, which end with a change of the owner or the bytes
+	HasAccessACL  SpecialXattrs = 1 << iota // a mode cannot express it
+	HasDefaultACL                           // new files in the directory inherit it
+	// capabilities of a program, which end with a change of the owner or the bytes
+	HasCapability
 )
 
-func specialOf(name string) Special {
+func specialOf(name string) SpecialXattrs {
 	switch name {
 	case AccessACL:
 		return HasAccessACL
@@ -62,7 +63,7 @@ func CheckXattr(name string) error {
 }
 
 // checkXattr refuses attributes that an inode of type t must not have.
-func checkXattr(t Type, name string) error {
+func checkXattr(t InodeType, name string) error {
 	err := CheckXattr(name)
 	switch {
 	case err != nil:
@@ -79,7 +80,7 @@ func badXattr(k fault.Kind, name string) error {
 	return fault.New("extended attribute", k, "%.300q", name)
 }
 
-func (a *apply) setXattr(op SetXattr) error {
+func (a *opApplier) setXattr(op SetXattr) error {
 	n, err := a.file(op.Ino)
 	if err != nil {
 		return err
@@ -122,7 +123,7 @@ func (a *apply) setXattr(op SetXattr) error {
 }
 
 // takeACL applies the other effects of setting an ACL. It returns the value to store, or nil for none.
-func (a *apply) takeACL(n *node, op SetXattr) ([]byte, error) {
+func (a *opApplier) takeACL(n *loadedInode, op SetXattr) ([]byte, error) {
 	list, err := acl.Parse(op.Value)
 	if err != nil {
 		return nil, err
@@ -148,7 +149,7 @@ func (a *apply) takeACL(n *node, op SetXattr) ([]byte, error) {
 	return list.Append(nil), nil
 }
 
-func (a *apply) removeXattr(op RemoveXattr) error {
+func (a *opApplier) removeXattr(op RemoveXattr) error {
 	n, err := a.file(op.Ino)
 	if err != nil {
 		return err
@@ -179,12 +180,12 @@ func (a *apply) removeXattr(op RemoveXattr) error {
 }
 
 // xattr returns an extended attribute of n.
-func (a *apply) xattr(n *node, name string) (value []byte, there bool, err error) {
+func (a *opApplier) xattr(n *loadedInode, name string) (value []byte, there bool, err error) {
 	return getXattr(a.tx, &n.Inode, name)
 }
 
 // getXattr returns an extended attribute of n. If it does not exist, n usually shows that without a read.
-func getXattr(r reader, n *Inode, name string) (value []byte, there bool, err error) {
+func getXattr(r stateReader, n *Inode, name string) (value []byte, there bool, err error) {
 	if n.Xattrs == 0 || specialOf(name)&^n.Special != 0 {
 		return nil, false, nil
 	}
@@ -192,7 +193,7 @@ func getXattr(r reader, n *Inode, name string) (value []byte, there bool, err er
 }
 
 // putXattr stores an extended attribute. If it exists, the parameter "was" is its old size.
-func (a *apply) putXattr(n *node, name string, value []byte, was int, there bool) error {
+func (a *opApplier) putXattr(n *loadedInode, name string, value []byte, was int, there bool) error {
 	if !there {
 		n.Xattrs += uint32(len(name) + 1)
 		was = 0
@@ -208,7 +209,7 @@ func (a *apply) putXattr(n *node, name string, value []byte, was int, there bool
 }
 
 // dropXattr removes an extended attribute of the given size, if it exists.
-func (a *apply) dropXattr(n *node, name string, was int, there bool) error {
+func (a *opApplier) dropXattr(n *loadedInode, name string, was int, there bool) error {
 	if !there {
 		return nil
 	}
@@ -220,14 +221,14 @@ func (a *apply) dropXattr(n *node, name string, was int, there bool) error {
 }
 
 // dropXattrs removes up to limit extended attributes and returns their number.
-func (a *apply) dropXattrs(n *node, limit int) (dropped int, err error) {
-	type one struct {
+func (a *opApplier) dropXattrs(n *loadedInode, limit int) (dropped int, err error) {
+	type xattrSize struct {
 		name string
 		size int
 	}
-	var all []one
+	var all []xattrSize
 	err = a.tx.Scan(xattrsOf(n.Ino), nil, func(k, v []byte) bool {
-		all = append(all, one{string(k[10:]), len(v)})
+		all = append(all, xattrSize{string(k[10:]), len(v)})
 		return len(all) < limit
 	})
 	for _, x := range all {
@@ -239,7 +240,7 @@ func (a *apply) dropXattrs(n *node, limit int) (dropped int, err error) {
 }
 
 // dropCapability removes a program's capabilities from n after a change of its owner or bytes.
-func (a *apply) dropCapability(n *node) error {
+func (a *opApplier) dropCapability(n *loadedInode) error {
 	if n.Special&HasCapability == 0 {
 		return nil
 	}
@@ -251,7 +252,7 @@ func (a *apply) dropCapability(n *node) error {
 }
 
 // followMode adapts n's access ACL, if it has one, to its mode.
-func (a *apply) followMode(n *node) error {
+func (a *opApplier) followMode(n *loadedInode) error {
 	if n.Special&HasAccessACL == 0 {
 		return nil
 	}
@@ -271,7 +272,7 @@ func (a *apply) followMode(n *node) error {
 }
 
 // inheritACL gives n, which is being created in dir with mode, the ACLs from dir's default ACL.
-func (a *apply) inheritACL(dir, n *node, mode uint32) error {
+func (a *opApplier) inheritACL(dir, n *loadedInode, mode uint32) error {
 	if dir.Special&HasDefaultACL == 0 || n.Type == Symlink {
 		return nil
 	}
@@ -306,7 +307,7 @@ func (a *apply) inheritACL(dir, n *node, mode uint32) error {
 var errNoXattr = fault.New("extended attribute", fault.NotExist, "no attribute has this name")
 
 // Xattr returns an extended attribute, or fault.NotExist.
-func (v *Image) Xattr(ino Ino, name string) ([]byte, error) {
+func (v *FullView) Xattr(ino Ino, name string) ([]byte, error) {
 	n, err := v.Stat(ino)
 	if err != nil {
 		return nil, err
@@ -319,7 +320,7 @@ func (v *Image) Xattr(ino Ino, name string) ([]byte, error) {
 }
 
 // Xattrs returns the sorted names of an inode's extended attributes.
-func (v *Image) Xattrs(ino Ino) (names []string, err error) {
+func (v *FullView) Xattrs(ino Ino) (names []string, err error) {
 	n, err := v.Stat(ino)
 	if err != nil || n.Xattrs == 0 {
 		return nil, err

@@ -53,8 +53,8 @@ func plainList(owner, group, other uint16) acl.ACL {
 // TestXattrTable checks setxattr(2) and removexattr(2) case by case.
 func TestXattrTable(t *testing.T) {
 	d := newDrive(t, 1)
-	ino := map[Type]Ino{File: d.file("f"), Dir: d.dir(Root, "d")}
-	for typ, op := range map[Type]Create{Symlink: {Target: "t"}, Fifo: {}, Socket: {}, CharDev: {}} {
+	ino := map[InodeType]Ino{File: d.file("f"), Dir: d.dir(Root, "d")}
+	for typ, op := range map[InodeType]Create{Symlink: {Target: "t"}, Fifo: {}, Socket: {}, CharDev: {}} {
 		op.Dir = Root
 		op.Name = fmt.Sprint(typ)
 		op.Type = typ
@@ -62,7 +62,7 @@ func TestXattrTable(t *testing.T) {
 	}
 	d.do(SetXattr{Ino: ino[File], Name: "user.there", Value: []byte("x")})
 	for _, c := range []struct {
-		typ   Type
+		typ   InodeType
 		name  string
 		value string
 		flags uint32
@@ -166,7 +166,7 @@ func TestXattrsGoWithTheInode(t *testing.T) {
 	d.do(Unlink{Dir: Root, Name: "f"})
 	d.do(SetXattr{Ino: f, Name: "user.late", Value: []byte("v")})
 	rounds := 1
-	for d.do(Reap{Inos: []Ino{f}}).More {
+	for d.do(ReapOrphans{Inos: []Ino{f}}).More {
 		rounds++
 	}
 	if rounds != 3 {
@@ -176,7 +176,7 @@ func TestXattrsGoWithTheInode(t *testing.T) {
 		t.Errorf("another file's: %q", got)
 	}
 	d.do(Unlink{Dir: Root, Name: "other"})
-	d.do(Reap{Inos: []Ino{other}})
+	d.do(ReapOrphans{Inos: []Ino{other}})
 	if after := len(d.dump()); after != before {
 		t.Errorf("%d keys, %d before", after, before)
 	}

@@ -10,25 +10,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Covered is the local directory below a mount, which programs reach between two mounts. It stays open, because they
-// may go on writing there. A nil Covered is empty. It is safe for concurrent use.
-type Covered struct {
+// CoveredDir is the local directory below a mount, which programs reach between two mounts. It stays open, because they
+// may go on writing there. A nil CoveredDir is empty. It is safe for concurrent use.
+type CoveredDir struct {
 	mu    sync.Mutex
 	dir   *os.File
 	point string
 }
 
 // CoveredFrom takes over the Descriptor of another process.
-func CoveredFrom(descriptor int, point string) *Covered {
+func CoveredFrom(descriptor int, point string) *CoveredDir {
 	if descriptor == 0 {
 		return nil
 	}
-	return &Covered{dir: os.NewFile(uintptr(descriptor), point), point: point}
+	return &CoveredDir{dir: os.NewFile(uintptr(descriptor), point), point: point}
 }
 
 // reachCovered opens the directory below the mounts at point, through a copy of its parent's mount, which lacks them.
 // That needs root. It returns nil if it fails, or if the directory is empty.
-func reachCovered(point string) *Covered {
+func reachCovered(point string) *CoveredDir {
 	parent, err := unix.OpenTree(unix.AT_FDCWD, filepath.Dir(point), unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
 		return nil
@@ -48,15 +48,15 @@ func reachCovered(point string) *Covered {
 }
 
 // Descriptor returns the directory's file descriptor, or 0 if c is nil.
-func (c *Covered) Descriptor() int {
+func (c *CoveredDir) Descriptor() int {
 	if c == nil {
 		return 0
 	}
 	return int(c.dir.Fd())
 }
 
-// clone returns a Covered that outlives c, or nil.
-func (c *Covered) clone() *Covered {
+// clone returns a CoveredDir that outlives c, or nil.
+func (c *CoveredDir) clone() *CoveredDir {
 	if c == nil {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (c *Covered) clone() *Covered {
 
 // Problem tells everybody how to get the files in the directory, or returns "" if there are none. Their first names
 // are separate, because they may be private.
-func (c *Covered) Problem() (text string, names []string) {
+func (c *CoveredDir) Problem() (text string, names []string) {
 	if c == nil {
 		return "", nil
 	}
@@ -88,7 +88,7 @@ func (c *Covered) Problem() (text string, names []string) {
 }
 
 // Close releases the directory.
-func (c *Covered) Close() {
+func (c *CoveredDir) Close() {
 	if c != nil {
 		c.dir.Close()
 	}

@@ -13,8 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Options are the options of Attach.
-type Options struct {
+// AttachOptions are the options of Attach.
+type AttachOptions struct {
 	Source     string // the source in the table of mounts: the data directory
 	Subtype    string // "dfs": the table's type is then fuse.dfs
 	AllowOther bool   // other users may use the mount, too; on other systems this is root's default
@@ -23,14 +23,14 @@ type Options struct {
 
 // Attach mounts a new FUSE device at point and returns its descriptor, which is close-on-exec. Root uses mount(2);
 // other users need the setuid helper fusermount3. The kernel has sent INIT and waits for the reply.
-func Attach(point string, o Options) (fd int, err error) {
+func Attach(point string, o AttachOptions) (fd int, err error) {
 	if os.Geteuid() == 0 {
 		return attachRoot(point, o)
 	}
 	return attachHelper(point, o)
 }
 
-func attachRoot(point string, o Options) (int, error) {
+func attachRoot(point string, o AttachOptions) (int, error) {
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, fault.Because("open /dev/fuse", fault.Unsupported, err)
@@ -49,7 +49,7 @@ func attachRoot(point string, o Options) (int, error) {
 
 // attachHelper follows the protocol of fusermount3. The helper opens the device, mounts it, and sends the descriptor
 // back over the socket that _FUSE_COMMFD names.
-func attachHelper(point string, o Options) (int, error) {
+func attachHelper(point string, o AttachOptions) (int, error) {
 	bin, err := exec.LookPath("fusermount3")
 	if err != nil {
 		return -1, fault.New("mount "+point, fault.Unsupported,

@@ -11,54 +11,57 @@ import (
 	"dfs/cluster/mountinfo"
 )
 
-// Inner finds the file systems that are mounted inside a drive, in the mount namespaces of all processes that it can
-// see. The kernel detaches such a file system when it drops a name on the way to it. Inner is safe for concurrent use.
-type Inner struct {
+// NestedMountFinder finds the file systems that are mounted inside a drive, in the mount namespaces of all processes
+// that it can see. The kernel detaches such a file system when it drops a name on the way to it. Inner is safe for
+// concurrent use.
+type NestedMountFinder struct {
 	point, device string
 
 	mu    sync.Mutex
-	found Nesting
+	found NestedMounts
 	at    time.Time     // end of the last search
 	took  time.Duration // about the shortest of the recent searches; longer ones have waited for a processor
 }
 
-// Nesting is the result of a search.
-type Nesting struct {
+// NestedMounts is the result of a search.
+type NestedMounts struct {
 	Any   bool            // a file system is mounted inside the drive, or is an overlay with a layer there
 	Names map[string]bool // the elements of the paths within the drive at which one is mounted
 	Bound map[string]bool // the names in the drive that are mounted elsewhere
 }
 
-// NewInner returns an Inner for the drive with this mount point and device.
-func NewInner(point, device string) *Inner { return &Inner{point: point, device: device} }
-
-// Now searches, unless calls are so frequent that searches would take more than a twentieth of the time.
-func (in *Inner) Now() Nesting { return in.result(20, 0, 250*time.Millisecond) }
-
-// Exactly always searches.
-func (in *Inner) Exactly() Nesting { return in.search() }
-
-// Lately is Now for regular checks. Its result may be a second old, and up to ten on a machine with many processes.
-func (in *Inner) Lately() Nesting { return in.result(500, time.Second, 10*time.Second) }
-
-func (in *Inner) result(searches, least, most time.Duration) Nesting {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if began := time.Now(); began.Sub(in.at) >= min(max(searches*in.took, least), most) {
-		in.found = in.search()
-		in.at = time.Now()
-		in.took = min(in.at.Sub(began), in.took+in.took/4+100*time.Microsecond)
-	}
-	return in.found
+// NewInner returns a NestedMountFinder for the drive with this mount point and device.
+func NewInner(point, device string) *NestedMountFinder {
+	return &NestedMountFinder{point: point, device: device}
 }
 
-func (in *Inner) search() Nesting {
+// Now searches, unless calls are so frequent that searches would take more than a twentieth of the time.
+func (f *NestedMountFinder) Now() NestedMounts { return f.result(20, 0, 250*time.Millisecond) }
+
+// Exactly always searches.
+func (f *NestedMountFinder) Exactly() NestedMounts { return f.search() }
+
+// Lately is Now for regular checks. Its result may be a second old, and up to ten on a machine with many processes.
+func (f *NestedMountFinder) Lately() NestedMounts { return f.result(500, time.Second, 10*time.Second) }
+
+func (f *NestedMountFinder) result(searches, least, most time.Duration) NestedMounts {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if began := time.Now(); began.Sub(f.at) >= min(max(searches*f.took, least), most) {
+		f.found = f.search()
+		f.at = time.Now()
+		f.took = min(f.at.Sub(began), f.took+f.took/4+100*time.Microsecond)
+	}
+	return f.found
+}
+
+func (f *NestedMountFinder) search() NestedMounts {
 	processes, err := os.ReadDir("/proc")
-	found := Nesting{Any: err != nil, Names: map[string]bool{}, Bound: map[string]bool{}}
+	found := NestedMounts{Any: err != nil, Names: map[string]bool{}, Bound: map[string]bool{}}
 	seen := map[string]bool{}
 	for _, p := range processes {
 		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' {
-			in.collect(&found, unseenTable(pid, seen))
+			f.collect(&found, unseenTable(pid, seen))
 		}
 	}
 	return found
@@ -83,10 +86,10 @@ func unseenTable(pid string, seen map[string]bool) []mountinfo.Mount {
 }
 
 // collect adds the mounts of one table that build on the drive.
-func (in *Inner) collect(found *Nesting, table []mountinfo.Mount) {
+func (f *NestedMountFinder) collect(found *NestedMounts, table []mountinfo.Mount) {
 	drives := map[string]mountinfo.Mount{}
 	for _, m := range table {
-		if m.Device == in.device {
+		if m.Device == f.device {
 			drives[m.ID] = m
 			found.Bound[filepath.Base(m.Root)] = true
 		}
@@ -101,7 +104,7 @@ func (in *Inner) collect(found *Nesting, table []mountinfo.Mount) {
 			}
 		}
 		if m.Type == "overlay" &&
-			(strings.Contains(m.FSOptions, "="+in.point+"/") || strings.Contains(m.FSOptions, ":"+in.point+"/")) {
+			(strings.Contains(m.FSOptions, "="+f.point+"/") || strings.Contains(m.FSOptions, ":"+f.point+"/")) {
 			found.Any = true
 		}
 	}

@@ -23,7 +23,7 @@ func TestMountsThatBuildOnTheDrive(t *testing.T) {
 		{"4 1 0:5 / /o rw - overlay o lowerdir=/l:/dfs/l", "", true},
 	} {
 		table, err := mountinfo.Parse(drives + c.line)
-		found := Nesting{Names: map[string]bool{}, Bound: map[string]bool{}}
+		found := NestedMounts{Names: map[string]bool{}, Bound: map[string]bool{}}
 		NewInner("/dfs", "0:9").collect(&found, table)
 		if err != nil || found.Any != c.any || strings.Join(slices.Sorted(maps.Keys(found.Names)), " ") != c.names {
 			t.Errorf("%s: %+v, %v", c.line, found, err)

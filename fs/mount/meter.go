@@ -10,8 +10,8 @@ import (
 	"dfs/net/latency"
 )
 
-// Meter counts what programs ask of a mount. Its methods cost some nanoseconds.
-type Meter struct {
+// RequestMeter counts what programs ask of a mount. Its methods cost some nanoseconds.
+type RequestMeter struct {
 	Names [64]string // of the kinds of requests, by number; kinds without a name are not counted
 
 	kinds  [64]latency.Histogram
@@ -24,51 +24,51 @@ type Meter struct {
 var Failures = [...]syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EROFS, syscall.ESTALE}
 
 // Took counts one request of the kind with this number.
-func (m *Meter) Took(number uint32, d time.Duration) {
+func (m *RequestMeter) Took(number uint32, d time.Duration) {
 	if int(number) < len(m.kinds) {
 		m.kinds[number].Took(d)
 	}
 }
 
 // Read counts bytes that programs read.
-func (m *Meter) Read(n int) { m.read.Add(uint64(n)) }
+func (m *RequestMeter) Read(n int) { m.read.Add(uint64(n)) }
 
 // Wrote counts bytes that programs wrote.
-func (m *Meter) Wrote(n int) { m.wrote.Add(uint64(n)) }
+func (m *RequestMeter) Wrote(n int) { m.wrote.Add(uint64(n)) }
 
 // Failed counts a request that ended with this error, if it is one of Failures.
-func (m *Meter) Failed(no syscall.Errno) {
+func (m *RequestMeter) Failed(no syscall.Errno) {
 	if i := slices.Index(Failures[:], no); i >= 0 {
 		m.failed[i].Add(1)
 	}
 }
 
-// Figures are the counts of a Meter.
-type Figures struct {
-	Kinds       []Kind // by name
-	Read, Wrote uint64 // bytes
+// Stats are the counts of a RequestMeter.
+type Stats struct {
+	Kinds       []RequestKindStats // by name
+	Read, Wrote uint64             // bytes
 	Failed      [len(Failures)]uint64
 }
 
-// Kind is one kind of request.
-type Kind struct {
+// RequestKindStats is one kind of request.
+type RequestKindStats struct {
 	Name string
 	latency.Stats
 }
 
 // Figures returns the counts until now. Kinds that never came are left out, and those of one name are added up.
-func (m *Meter) Figures() Figures {
-	f := Figures{Read: m.read.Load(), Wrote: m.wrote.Load()}
+func (m *RequestMeter) Figures() Stats {
+	f := Stats{Read: m.read.Load(), Wrote: m.wrote.Load()}
 	for i := range m.failed {
 		f.Failed[i] = m.failed[i].Load()
 	}
 
 	for i := range m.kinds {
-		one := Kind{m.Names[i], m.kinds[i].Figures()}
+		one := RequestKindStats{m.Names[i], m.kinds[i].Figures()}
 		if one.Name == "" || one.Count() == 0 {
 			continue
 		}
-		same := slices.IndexFunc(f.Kinds, func(k Kind) bool { return k.Name == one.Name })
+		same := slices.IndexFunc(f.Kinds, func(k RequestKindStats) bool { return k.Name == one.Name })
 		if same < 0 {
 			f.Kinds = append(f.Kinds, one)
 			continue
@@ -79,6 +79,6 @@ func (m *Meter) Figures() Figures {
 			f.Kinds[same].Slots[slot] += n
 		}
 	}
-	slices.SortFunc(f.Kinds, func(a, b Kind) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(f.Kinds, func(a, b RequestKindStats) int { return strings.Compare(a.Name, b.Name) })
 	return f
 }

@@ -7,7 +7,7 @@ import (
 
 // The kernel has two requests for renames. Prometheus refuses all metrics if a series appears twice.
 func TestKindsOfOneNameAreAddedUp(t *testing.T) {
-	m := Meter{Names: [64]string{1: "rename", 2: "read", 3: "rename"}}
+	m := RequestMeter{Names: [64]string{1: "rename", 2: "read", 3: "rename"}}
 	for number := range uint32(4) {
 		m.Took(number, time.Duration(number)*time.Second)
 	}

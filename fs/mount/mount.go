@@ -49,5 +49,5 @@ func At(point string) (*mountinfo.Mount, error) {
 	return at, nil
 }
 
-// Processes answers questions about the processes that use the mount at Point.
-type Processes struct{ Point string }
+// ProcessInspector answers questions about the processes that use the mount at Point.
+type ProcessInspector struct{ Point string }

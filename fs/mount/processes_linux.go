@@ -16,7 +16,7 @@ import (
 
 // HasOpen reports whether a thread has a descriptor of an inode of the mount. That is not known before Linux 5.14, for
 // threads that the daemon may not inspect, and for descriptors of mounts that the thread no longer sees.
-func (p Processes) HasOpen(thread uint32, ino uint64) (open, known bool) {
+func (p ProcessInspector) HasOpen(thread uint32, ino uint64) (open, known bool) {
 	dir := fmt.Sprintf("/proc/%d/", thread)
 	descriptors, err := os.ReadDir(dir + "fdinfo")
 	known = err == nil && len(descriptors) > 0
@@ -53,7 +53,7 @@ func infoField(text []byte, name string) string {
 
 // Started returns the time of CLOCK_BOOTTIME at which a process began, rounded down, or 0. The kernel does not answer
 // while that process is in execve, which may wait for this daemon. So Started gives up after a second.
-func (Processes) Started(process uint32) time.Duration {
+func (ProcessInspector) Started(process uint32) time.Duration {
 	answer := make(chan time.Duration, 1)
 	go func() { answer <- readStart(process) }()
 	select {

@@ -26,7 +26,7 @@ func TestProcessesKnowHeirsAndStarts(t *testing.T) {
 	defer child.Wait()
 	defer child.Process.Kill()
 	f.Close()
-	p := Processes{Point: "/proc"}
+	p := ProcessInspector{Point: "/proc"}
 	heir := uint32(child.Process.Pid)
 	if at := p.Started(heir); at < before-10*time.Millisecond || at > clock.Boot() {
 		t.Errorf("it began at %v, not just after %v", at, before)
@@ -36,7 +36,7 @@ func TestProcessesKnowHeirsAndStarts(t *testing.T) {
 	}
 	inherited, _ := p.HasOpen(heir, ino)
 	closed, known := p.HasOpen(uint32(os.Getpid()), ino)
-	elsewhere, _ := Processes{Point: "/"}.HasOpen(heir, ino)
+	elsewhere, _ := ProcessInspector{Point: "/"}.HasOpen(heir, ino)
 	if !inherited || closed || !known || elsewhere {
 		t.Errorf("inherited: %v, closed: %v (known: %v), on another mount: %v", inherited, closed, known, elsewhere)
 	}

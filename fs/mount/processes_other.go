@@ -5,7 +5,7 @@ package mount
 import "time"
 
 // HasOpen knows nothing on this system.
-func (Processes) HasOpen(uint32, uint64) (open, known bool) { return false, false }
+func (ProcessInspector) HasOpen(uint32, uint64) (open, known bool) { return false, false }
 
 // Started returns 0 on this system.
-func (Processes) Started(uint32) time.Duration { return 0 }
+func (ProcessInspector) Started(uint32) time.Duration { return 0 }

@@ -64,7 +64,7 @@ func Try(point string) error {
 	}
 	defer os.Remove(point)
 
-	fd, err := Attach(point, Options{Source: "dfs", Subtype: "trial", MaxRead: os.Getpagesize()})
+	fd, err := Attach(point, AttachOptions{Source: "dfs", Subtype: "trial", MaxRead: os.Getpagesize()})
 	if err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func disconnected(point string) bool {
 //
 // Users other than root have other means, see replaceHelper. covered is the directory below the dead mount, or nil. The
 // caller closes it, and the result below.
-func Replace(point string, covered *Covered, o Options) (fd int, below *Covered, err error) {
+func Replace(point string, covered *CoveredDir, o AttachOptions) (fd int, below *CoveredDir, err error) {
 	if os.Geteuid() != 0 {
 		return replaceHelper(point, covered, o)
 	}
@@ -83,7 +83,7 @@ func Replace(point string, covered *Covered, o Options) (fd int, below *Covered,
 	return fd, covered.clone(), nil
 }
 
-func replaceRoot(point string, o Options) (fd int, err error) {
+func replaceRoot(point string, o AttachOptions) (fd int, err error) {
 	dead, err := unix.Open(point, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, fault.Because("mount "+point, kindOf(err), err)
@@ -105,7 +105,7 @@ func replaceRoot(point string, o Options) (fd int, err error) {
 }
 
 // attachBeneath mounts a new FUSE device under the topmost mount at point.
-func attachBeneath(point string, o Options) (fd int, err error) {
+func attachBeneath(point string, o AttachOptions) (fd int, err error) {
 	if fd, err = unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0); err != nil {
 		return -1, err
 	}

@@ -19,7 +19,7 @@ func TestNewMountCoversADeadOne(t *testing.T) {
 	}
 
 	point := t.TempDir()
-	o := Options{Source: "dead", Subtype: "dfs", MaxRead: 1 << 20}
+	o := AttachOptions{Source: "dead", Subtype: "dfs", MaxRead: 1 << 20}
 	t.Cleanup(func() {
 		for range 2 {
 			if err := Detach(point, true); err != nil {

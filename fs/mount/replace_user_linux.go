@@ -14,8 +14,8 @@ import (
 
 // replaceHelper is Replace for users other than root. fusermount3 cannot mount over a dead mount, so that is removed
 // first. Meanwhile the directory below it has no permissions. If attachBeside is impossible, the directory is writable
-// while fusermount3 runs, and Covered finds the files that programs put there.
-func replaceHelper(point string, covered *Covered, o Options) (fd int, below *Covered, err error) {
+// while fusermount3 runs, and CoveredDir finds the files that programs put there.
+func replaceHelper(point string, covered *CoveredDir, o AttachOptions) (fd int, below *CoveredDir, err error) {
 	mode, barred := covered.bar()
 	if err = detachHelper(point, true); err == nil && covered == nil {
 		covered = openCovered(point)
@@ -40,7 +40,7 @@ func replaceHelper(point string, covered *Covered, o Options) (fd int, below *Co
 
 // Cover is Attach. For users other than root it also returns the directory below the mount, which Replace needs. For
 // root it does so unless it is empty: it has hidden files, or directories in which programs may go on working.
-func Cover(point string, o Options) (fd int, below *Covered, err error) {
+func Cover(point string, o AttachOptions) (fd int, below *CoveredDir, err error) {
 	if entries, _ := os.ReadDir(point); os.Geteuid() != 0 || len(entries) > 0 {
 		below = openCovered(point)
 	}
@@ -52,16 +52,16 @@ func Cover(point string, o Options) (fd int, below *Covered, err error) {
 }
 
 // openCovered opens a directory on which nothing is mounted yet, or returns nil.
-func openCovered(point string) *Covered {
+func openCovered(point string) *CoveredDir {
 	dir, err := os.Open(point)
 	if err != nil {
 		return nil
 	}
-	return &Covered{dir: dir, point: point}
+	return &CoveredDir{dir: dir, point: point}
 }
 
 // bar takes all permissions from the directory, and returns its former mode. It fails unless this user is the owner.
-func (c *Covered) bar() (mode fs.FileMode, ok bool) {
+func (c *CoveredDir) bar() (mode fs.FileMode, ok bool) {
 	if c == nil {
 		return 0, false
 	}
@@ -75,7 +75,7 @@ func (c *Covered) bar() (mode fs.FileMode, ok bool) {
 // attachBeside mounts at an empty directory that is not writable, which fusermount3 refuses. So it mounts on a new
 // directory, and renames that to point. The kernel lets a process rename a directory only if no mount of its own
 // namespace is on it. So a child does that, whose namespace is older than the mount.
-func attachBeside(point string, mode fs.FileMode, o Options) (fd int, below *Covered, err error) {
+func attachBeside(point string, mode fs.FileMode, o AttachOptions) (fd int, below *CoveredDir, err error) {
 	beside, err := os.MkdirTemp(filepath.Dir(point), ".dfs-mount-")
 	if err != nil {
 		return -1, nil, err

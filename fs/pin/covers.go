@@ -2,8 +2,8 @@ package pin
 
 import "dfs/fs/meta"
 
-// places says where the pins are. The values tell whether a pin there fits. It never changes.
-type places struct {
+// pinIndex says where the pins are. The values tell whether a pin there fits. It never changes.
+type pinIndex struct {
 	roots map[meta.Ino]bool
 	// beside has the directories of pinned files. Editors save a new file there, and rename it to the pinned name.
 	beside map[meta.Ino]bool
@@ -14,7 +14,7 @@ func (set *Set) publishPlaces() {
 		set.places.Store(nil)
 		return
 	}
-	p := &places{roots: map[meta.Ino]bool{}, beside: map[meta.Ino]bool{}}
+	p := &pinIndex{roots: map[meta.Ino]bool{}, beside: map[meta.Ino]bool{}}
 	for _, t := range set.trees {
 		p.roots[t.root] = p.roots[t.root] || t.fits
 		p.beside[t.beside] = p.beside[t.beside] || t.fits

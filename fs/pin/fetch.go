@@ -25,9 +25,9 @@ const (
 	retryPerFile = 200 * time.Microsecond // more for each failed file, so that many tries keep no processor busy
 )
 
-// try is one attempt to get all blocks of a file.
-type try struct {
-	tree *tree
+// fetchAttempt is one attempt to get all blocks of a file.
+type fetchAttempt struct {
+	tree *pinnedTree
 	ino  meta.Ino
 	err  error
 }
@@ -105,13 +105,13 @@ func (set *Set) forgetFailures() {
 
 // nextTries takes some wanted files of each tree. It takes none before the cache may evict, because room could be
 // missing only for that reason.
-func (set *Set) nextTries(ctx context.Context) (tries []*try) {
+func (set *Set) nextTries(ctx context.Context) (tries []*fetchAttempt) {
 	_ = set.inTurn(ctx, func() error {
 		for _, t := range set.trees {
 			for i := 0; set.known && i < batchFiles && len(t.wanted) > 0; i++ {
 				if n := t.nodes[t.wanted[0]]; n != nil {
 					n.wanted = false
-					tries = append(tries, &try{tree: t, ino: t.wanted[0]})
+					tries = append(tries, &fetchAttempt{tree: t, ino: t.wanted[0]})
 				}
 				t.wanted = t.wanted[1:]
 			}
@@ -122,7 +122,7 @@ func (set *Set) nextTries(ctx context.Context) (tries []*try) {
 }
 
 // fetch carries the tries out. It reads the maps again, because replicas move without a change of the spans.
-func (set *Set) fetch(ctx context.Context, tries []*try) {
+func (set *Set) fetch(ctx context.Context, tries []*fetchAttempt) {
 	var all errgroup.Group
 	all.SetLimit(fetchers)
 	var mu sync.Mutex // guards the errors of the tries
@@ -164,7 +164,7 @@ func (set *Set) extents(ino meta.Ino, from int64) (m extent.Map, next int64, err
 }
 
 // record notes the results of tries. It returns the number of files that still lack blocks, and one of their errors.
-func (set *Set) record(ctx context.Context, tries []*try) (failed int, why error) {
+func (set *Set) record(ctx context.Context, tries []*fetchAttempt) (failed int, why error) {
 	_ = set.inTurn(ctx, func() error {
 		for _, t := range tries {
 			switch n := t.tree.nodes[t.ino]; {

@@ -14,8 +14,8 @@ import (
 
 // The list of pins is encrypted JSON, because it has names of files.
 
-// stored is a Pin in the list. Its path need not be UTF-8.
-type stored struct {
+// pinRecord is a Pin in the list. Its path need not be UTF-8.
+type pinRecord struct {
 	Path   []byte   `json:"path"`
 	UID    uint32   `json:"uid"`
 	Groups []uint32 `json:"groups"`
@@ -33,7 +33,7 @@ func load(file string, cipher *crypt.LocalCipher) (pins []Pin, err error) {
 		return nil, fault.Wrap(what, err)
 	}
 
-	var list []stored
+	var list []pinRecord
 	text, err := cipher.Open(nil, sealed, []byte(place))
 	if err != nil || json.Unmarshal(text, &list) != nil {
 		return nil, fault.New(what, fault.Corrupt, "the file is damaged")
@@ -46,9 +46,9 @@ func load(file string, cipher *crypt.LocalCipher) (pins []Pin, err error) {
 }
 
 func store(file string, cipher *crypt.LocalCipher, pins []Pin) error {
-	list := []stored{}
+	list := []pinRecord{}
 	for _, p := range pins {
-		list = append(list, stored{Path: []byte(p.Path), UID: p.UID, Groups: p.Groups})
+		list = append(list, pinRecord{Path: []byte(p.Path), UID: p.UID, Groups: p.Groups})
 	}
 	text, err := json.Marshal(list)
 	if err != nil {

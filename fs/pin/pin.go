@@ -40,9 +40,9 @@ type Pin struct {
 // Rights are those of a pin's user.
 type Rights interface {
 	// Find returns the inode at a path, if the user may search the directories on the way.
-	Find(v *meta.Image, path string) (meta.Inode, error)
+	Find(v *meta.FullView, path string) (meta.Inode, error)
 	// MayRead reports whether the user may read a file, or list and search a directory.
-	MayRead(v *meta.Image, n meta.Inode) (bool, error)
+	MayRead(v *meta.FullView, n meta.Inode) (bool, error)
 }
 
 // Options are the parts that a Set uses. All are required.
@@ -50,8 +50,8 @@ type Options struct {
 	File     string // the list of pins
 	Cipher   *crypt.LocalCipher
 	Cache    *cache.Cache
-	Touched  *watch.Touched
-	View     func() (*meta.Image, error) // returns the newest state
+	Touched  *watch.TouchedInodes
+	View     func() (*meta.FullView, error) // returns the newest state
 	RightsOf func(Pin) Rights
 	Fetch    func(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error
 	// SaveState makes sure that a start without other peers shows a state that is at least as new as the present one.
@@ -69,10 +69,10 @@ type Set struct {
 	wanted  chan struct{} // wakes fetchAll
 
 	pins, pending atomic.Int64
-	places        atomic.Pointer[places] // nil without pins
+	places        atomic.Pointer[pinIndex] // nil without pins
 
 	turn   chan struct{}
-	trees  []*tree
+	trees  []*pinnedTree
 	unread error // why the list of pins could not be read
 	known  bool  // every tree has been walked once, so the cache may evict
 	inodes int   // in all trees
@@ -129,7 +129,7 @@ func (set *Set) Counts() (pins, pending int64) { return set.pins.Load(), set.pen
 func (set *Set) Add(ctx context.Context, p Pin) error {
 	return set.inTurn(ctx, func() error {
 		same := func(q Pin) bool { return q.Path == p.Path && q.UID == p.UID }
-		i := slices.IndexFunc(set.trees, func(t *tree) bool { return same(t.Pin) })
+		i := slices.IndexFunc(set.trees, func(t *pinnedTree) bool { return same(t.Pin) })
 		if i < 0 && len(set.trees) >= pinsMax {
 			return fault.Advise(fault.New("pin", fault.Quota, "this machine has %d pins already", pinsMax),
 				"pin a directory instead of its files")
@@ -162,7 +162,7 @@ func (set *Set) Remove(ctx context.Context, match func(Pin) bool) (removed int, 
 			return err
 		}
 
-		set.trees = slices.DeleteFunc(set.trees, func(t *tree) bool {
+		set.trees = slices.DeleteFunc(set.trees, func(t *pinnedTree) bool {
 			if match(t.Pin) {
 				t.clear()
 			}
@@ -196,7 +196,7 @@ func (set *Set) save(pins []Pin) error {
 }
 
 func (set *Set) listChanged() {
-	slices.SortFunc(set.trees, func(a, b *tree) int {
+	slices.SortFunc(set.trees, func(a, b *pinnedTree) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.UID, b.UID))
 	})
 	set.pins.Store(int64(len(set.trees)))

@@ -38,7 +38,7 @@ type rig struct {
 	*Set
 	t       *testing.T
 	dir     string
-	touched watch.Touched
+	touched watch.TouchedInodes
 	stop    func()
 	extents uint16
 	offline atomic.Bool
@@ -65,7 +65,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func (r *rig) view() (*meta.Image, error) { return meta.NewView(r.Machine().At(0)), nil }
+func (r *rig) view() (*meta.FullView, error) { return meta.NewView(r.Machine().At(0)), nil }
 
 func (r *rig) saveState(context.Context) error {
 	r.saving.Lock()
@@ -100,7 +100,7 @@ func (r *rig) start() {
 // others has the rights of a user who owns nothing.
 type others struct{}
 
-func (others) Find(v *meta.Image, path string) (n meta.Inode, err error) {
+func (others) Find(v *meta.FullView, path string) (n meta.Inode, err error) {
 	n, err = v.Stat(meta.Root)
 	for _, name := range strings.FieldsFunc(path, func(r rune) bool { return r == '/' }) {
 		if err == nil {
@@ -110,7 +110,7 @@ func (others) Find(v *meta.Image, path string) (n meta.Inode, err error) {
 	return n, err
 }
 
-func (others) MayRead(_ *meta.Image, n meta.Inode) (bool, error) { return n.Mode&4 != 0, nil }
+func (others) MayRead(_ *meta.FullView, n meta.Inode) (bool, error) { return n.Mode&4 != 0, nil }
 
 func (r *rig) do(op meta.Op) meta.Ino {
 	r.t.Helper()
@@ -271,13 +271,14 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 		must(t, err)
 		return m[0]
 	}
-	r.do(meta.Replace{Ino: ino, Old: []extent.Extent{old()}, New: []extent.Extent{r.extent(0)}})
+	r.do(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{old()}, New: []extent.Extent{r.extent(0)}})
 	r.expect("defragmented", Complete)
 	pack := r.extent(0)
-	r.do(meta.PackSmall{Span: pack.Span, Location: pack.Location, Pieces: []meta.Packed{{Ino: ino, Span: old().Span}}})
+	r.do(meta.PackSmallFiles{Span: pack.Span, Location: pack.Location,
+		Pieces: []meta.PackedPiece{{Ino: ino, Span: old().Span}}})
 	r.expect("packed", Complete)
 	r.do(meta.MakeStripe{Stripe: meta.Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 1, Peers: r.Peers()},
-		Pieces: []meta.Packed{{Ino: ino, Span: old().Span}}})
+		Pieces: []meta.PackedPiece{{Ino: ino, Span: old().Span}}})
 	r.expect("striped", Complete)
 	if r.o.Cache.Usage().Held != 2*page {
 		t.Errorf("%+v", r.o.Cache.Usage())

@@ -16,8 +16,8 @@ func (set *Set) shareRoom() {
 		return
 	}
 
-	var old, others, fitting []*tree
-	asks := map[*tree]int64{}
+	var old, others, fitting []*pinnedTree
+	asks := map[*pinnedTree]int64{}
 	for _, t := range set.trees {
 		switch {
 		case t.fits:
@@ -31,7 +31,7 @@ func (set *Set) shareRoom() {
 			asks[t] = t.need
 		}
 	}
-	modest := func(a, b *tree) int { return cmp.Or(cmp.Compare(asks[a], asks[b]), cmp.Compare(a.need, b.need)) }
+	modest := func(a, b *pinnedTree) int { return cmp.Or(cmp.Compare(asks[a], asks[b]), cmp.Compare(a.need, b.need)) }
 	slices.SortStableFunc(old, modest)
 	slices.SortStableFunc(others, modest)
 
@@ -53,16 +53,18 @@ func (set *Set) shareRoom() {
 		t.setFits(need <= left)
 		if t.fits {
 			left -= need
-			fitting = append(slices.DeleteFunc(fitting, func(inner *tree) bool { return inner.within(t) }), t)
+			fitting = append(slices.DeleteFunc(fitting, func(inner *pinnedTree) bool { return inner.within(t) }), t)
 		}
 	}
 }
 
 // within reports whether t is a part of outer, and so needs no room of its own.
-func (t *tree) within(outer *tree) bool { return t.need <= outer.need && outer.nodes[t.root] != nil }
+func (t *pinnedTree) within(outer *pinnedTree) bool {
+	return t.need <= outer.need && outer.nodes[t.root] != nil
+}
 
 // absent returns the bytes of t that are not in the cache.
-func (t *tree) absent() (bytes int64) {
+func (t *pinnedTree) absent() (bytes int64) {
 	for _, n := range t.nodes {
 		for _, s := range n.spans {
 			present, _ := t.set.o.Cache.Has(s)
@@ -73,7 +75,7 @@ func (t *tree) absent() (bytes int64) {
 }
 
 // setFits exchanges the holds of t if they are of the other kind.
-func (t *tree) setFits(fits bool) {
+func (t *pinnedTree) setFits(fits bool) {
 	if fits == t.fits {
 		return
 	}

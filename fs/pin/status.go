@@ -61,7 +61,7 @@ func (set *Set) List(ctx context.Context, match func(Pin) bool) (list []Status, 
 }
 
 // status counts the blocks of t in the cache. problem is the error of the last step.
-func (t *tree) status(problem error) Status {
+func (t *pinnedTree) status(problem error) Status {
 	s := Status{Pin: t.Pin, Problem: problem}
 	var untried, absent, unsound bool
 

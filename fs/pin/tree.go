@@ -16,15 +16,15 @@ import (
 // inodesMax limits the inodes in all trees, and so the memory.
 const inodesMax = 1 << 21
 
-// tree is the files and directories of one pin. An inode belongs to it while the pin's path or a directory of the tree
-// names it. So renames and hard links need no paths: it is enough to list each touched directory again.
-type tree struct {
+// pinnedTree is the files and directories of one pin. An inode belongs to it while the pin's path or a directory of the
+// tree names it. So renames and hard links need no paths: it is enough to list each touched directory again.
+type pinnedTree struct {
 	Pin
 	set    *Set
 	rights Rights
 	root   meta.Ino // 0: there is none
 	lost   error    // why there is no root
-	nodes  map[meta.Ino]*node
+	nodes  map[meta.Ino]*treeNode
 	beside meta.Ino // the directory of the path, unless the root is a directory
 
 	fits   bool  // otherwise its holds are loose
@@ -36,8 +36,8 @@ type tree struct {
 	wanted  []meta.Ino         // those of them that wait for a try
 }
 
-// node is an inode as it was read last.
-type node struct {
+// treeNode is an inode as it was read last.
+type treeNode struct {
 	names    int               // that the tree has for it
 	children []meta.Ino        // sorted, once for each name
 	spans    []blockstore.Span // each has a hold in the cache
@@ -45,17 +45,17 @@ type node struct {
 	file     bool
 	denied   bool // the user may not read it
 	crowded  bool // its entries are left out because of inodesMax
-	stale    bool // it is in tree.stale
-	wanted   bool // it is in tree.wanted
+	stale    bool // it is in pinnedTree.stale
+	wanted   bool // it is in pinnedTree.wanted
 }
 
-func (set *Set) newTree(p Pin) *tree {
-	return &tree{Pin: p, set: set, rights: set.o.RightsOf(p), nodes: map[meta.Ino]*node{},
+func (set *Set) newTree(p Pin) *pinnedTree {
+	return &pinnedTree{Pin: p, set: set, rights: set.o.RightsOf(p), nodes: map[meta.Ino]*treeNode{},
 		lacking: map[meta.Ino]error{}}
 }
 
 // touch notes that some inodes must be read again, or all.
-func (t *tree) touch(inos map[meta.Ino]struct{}, all bool) {
+func (t *pinnedTree) touch(inos map[meta.Ino]struct{}, all bool) {
 	for ino := range inos {
 		t.touchOne(ino)
 	}
@@ -66,7 +66,7 @@ func (t *tree) touch(inos map[meta.Ino]struct{}, all bool) {
 	}
 }
 
-func (t *tree) touchOne(ino meta.Ino) {
+func (t *pinnedTree) touchOne(ino meta.Ino) {
 	if n := t.nodes[ino]; n != nil && !n.stale {
 		n.stale = true
 		t.stale = append(t.stale, ino)
@@ -75,7 +75,7 @@ func (t *tree) touchOne(ino meta.Ino) {
 
 // update looks the path up, and reads up to limit stale inodes. Lost names count only at the end, so that an inode
 // which has moved within the tree stays.
-func (t *tree) update(v *meta.Image, limit int) error {
+func (t *pinnedTree) update(v *meta.FullView, limit int) error {
 	var unnamed []meta.Ino
 	defer func() { t.unname(unnamed) }()
 
@@ -106,7 +106,7 @@ func (t *tree) update(v *meta.Image, limit int) error {
 }
 
 // find returns the inode at the pin's path, or 0.
-func (t *tree) find(v *meta.Image) (meta.Ino, error) {
+func (t *pinnedTree) find(v *meta.FullView) (meta.Ino, error) {
 	n, err := Root(v, t.rights, t.Path)
 	t.beside = 0
 	if err != nil || n.Type != meta.Dir {
@@ -125,7 +125,7 @@ func (t *tree) find(v *meta.Image) (meta.Ino, error) {
 }
 
 // Root returns the inode at a path, if a user may pin it.
-func Root(v *meta.Image, r Rights, path string) (meta.Inode, error) {
+func Root(v *meta.FullView, r Rights, path string) (meta.Inode, error) {
 	n, err := r.Find(v, path)
 	switch {
 	case err != nil:
@@ -146,7 +146,7 @@ func Root(v *meta.Image, r Rights, path string) (meta.Inode, error) {
 }
 
 // read returns an inode as v has it. had is the number of its children so far.
-func (t *tree) read(v *meta.Image, ino meta.Ino, had int) (n node, err error) {
+func (t *pinnedTree) read(v *meta.FullView, ino meta.Ino, had int) (n treeNode, err error) {
 	st, err := v.Stat(ino)
 	if errors.Is(err, fault.NotExist) { // its directory is touched too
 		return n, nil
@@ -155,7 +155,7 @@ func (t *tree) read(v *meta.Image, ino meta.Ino, had int) (n node, err error) {
 	}
 
 	if may, err := t.rights.MayRead(v, st); err != nil || !may {
-		return node{denied: true}, err
+		return treeNode{denied: true}, err
 	}
 
 	if st.Type == meta.File {
@@ -190,7 +190,7 @@ const pageExtents = 1024
 
 // storedExtents returns some of the extents that peers store of a file, from an offset on. next is the offset at which
 // to continue, or -1.
-func storedExtents(v *meta.Image, ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
+func storedExtents(v *meta.FullView, ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
 	next = -1
 	if m, err = v.ExtentsFrom(ino, from, pageExtents); len(m) == pageExtents {
 		next = m[len(m)-1].End()
@@ -199,7 +199,7 @@ func storedExtents(v *meta.Image, ino meta.Ino, from int64) (m extent.Map, next 
 }
 
 // replace makes n equal to now, and adds the inodes that have lost a name to unnamed.
-func (t *tree) replace(ino meta.Ino, n *node, now node, unnamed []meta.Ino) []meta.Ino {
+func (t *pinnedTree) replace(ino meta.Ino, n *treeNode, now treeNode, unnamed []meta.Ino) []meta.Ino {
 	was := n.children
 	for _, child := range now.children {
 		for len(was) > 0 && was[0] < child {
@@ -228,12 +228,12 @@ func (t *tree) replace(ino meta.Ino, n *node, now node, unnamed []meta.Ino) []me
 }
 
 // name counts a name of an inode.
-func (t *tree) name(ino meta.Ino) {
+func (t *pinnedTree) name(ino meta.Ino) {
 	if ino == 0 {
 		return
 	}
 	if t.nodes[ino] == nil {
-		t.nodes[ino] = &node{}
+		t.nodes[ino] = &treeNode{}
 		t.set.inodes++
 		t.touchOne(ino)
 	}
@@ -241,7 +241,7 @@ func (t *tree) name(ino meta.Ino) {
 }
 
 // unname takes one name from each of the inodes, and drops those that have none left.
-func (t *tree) unname(inos []meta.Ino) {
+func (t *pinnedTree) unname(inos []meta.Ino) {
 	for ; len(inos) > 0; inos = inos[1:] {
 		n := t.nodes[inos[0]]
 		if n == nil {
@@ -259,7 +259,7 @@ func (t *tree) unname(inos []meta.Ino) {
 }
 
 // clear drops all inodes.
-func (t *tree) clear() {
+func (t *pinnedTree) clear() {
 	for _, n := range t.nodes {
 		t.release(n.spans)
 	}
@@ -268,7 +268,7 @@ func (t *tree) clear() {
 	t.lacking = nil
 }
 
-func (t *tree) hold(spans []blockstore.Span, fits bool) {
+func (t *pinnedTree) hold(spans []blockstore.Span, fits bool) {
 	for _, s := range spans {
 		t.need += cache.Room(s)
 		if fits {
@@ -279,7 +279,7 @@ func (t *tree) hold(spans []blockstore.Span, fits bool) {
 	}
 }
 
-func (t *tree) release(spans []blockstore.Span) {
+func (t *pinnedTree) release(spans []blockstore.Span) {
 	for _, s := range spans {
 		t.need -= cache.Room(s)
 		if t.fits {
@@ -292,7 +292,7 @@ func (t *tree) release(spans []blockstore.Span) {
 }
 
 // want queues a file for a try, unless all its blocks are sound.
-func (t *tree) want(ino meta.Ino) {
+func (t *pinnedTree) want(ino meta.Ino) {
 	n := t.nodes[ino]
 	if t.whole(n) {
 		delete(t.lacking, ino)
@@ -308,7 +308,7 @@ func (t *tree) want(ino meta.Ino) {
 	clock.Wake(t.set.wanted)
 }
 
-func (t *tree) whole(n *node) bool {
+func (t *pinnedTree) whole(n *treeNode) bool {
 	return !slices.ContainsFunc(n.spans, func(s blockstore.Span) bool {
 		_, sound := t.set.o.Cache.Has(s)
 		return sound < s.Count

@@ -30,14 +30,14 @@ func interrupted(t *testing.T) (r *rig, inos []meta.Ino, contents [][]byte, to c
 		twin := r.file(fmt.Sprint("b", i), two)
 		data := blocks(10, byte(i))
 		r.mustWrite(ino, 0, data)
-		r.do(meta.Clone{Src: ino, Dst: twin, N: int64(len(data))})
+		r.do(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(data))})
 		inos = append(inos, ino, twin)
 		contents = append(contents, data, data)
 	}
 	r.quiet()
 	to = r.join()
-	shared := rewrite.Shared{}
-	if err := r.Balance(ctx, rewrite.Balancing{
+	shared := rewrite.SharedMoves{}
+	if err := r.Balance(ctx, rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.loads(1000), 0),
 		Shared: &shared,
 		Go:     func(context.Context) error { return nil },
@@ -118,7 +118,7 @@ func TestAlignBesideOtherChanges(t *testing.T) {
 	spoiled := map[meta.Ino]bool{}
 	ends := map[meta.Ino][]cluster.PeerID{} // where a file must be afterwards; which way Align goes is open
 	r.before = oneAtATime(func(op meta.Op) {
-		o, ok := op.(meta.Replace)
+		o, ok := op.(meta.ReplaceExtents)
 		if !ok {
 			return
 		}
@@ -140,7 +140,7 @@ func TestAlignBesideOtherChanges(t *testing.T) {
 		e := r.extents(twin)[0]
 		next := e
 		next.Location.Peers = slices.Clone(o.Old[0].Location.Peers)
-		r.do(meta.Replace{Ino: twin, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+		r.do(meta.ReplaceExtents{Ino: twin, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	})
 	_, left, err := r.Align(ctx, always)
 	if err != nil || left != 4 || len(spoiled) != 4 {
@@ -174,7 +174,7 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 			r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
 		}
 	}
-	if _, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now().Add(time.Hour), Rate: 1 << 40}); err != nil {
+	if _, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40}); err != nil {
 		t.Fatal(err)
 	}
 	r.quiet()
@@ -187,7 +187,7 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 			t.Fatal(err)
 		}
 		next.Location.Peers = []cluster.PeerID{e.Location.Peers[0], to}
-		r.do(meta.Replace{Ino: inos[i], Old: []extent.Extent{e}, New: []extent.Extent{next}})
+		r.do(meta.ReplaceExtents{Ino: inos[i], Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	}
 	r.quiet()
 	if r.total() != 480 {

@@ -14,12 +14,12 @@ import (
 
 const auditAgain = 500 * time.Millisecond // least pause before copies that were refused are checked again
 
-// Audit takes all copies of a peer or a disk through the Gate, before they are given up at once.
-type Audit struct {
-	Gate *Gate
-	View func() (*meta.Image, error)
-	// Find returns the releases after a place of the walk over all extents, as meta.Image.Replicas does.
-	Find func(*meta.Image, meta.Place) (list []*Release, next meta.Place, done bool, err error)
+// CopyAudit takes all copies of a peer or a disk through the Gate, before they are given up at once.
+type CopyAudit struct {
+	Gate *DropCheck
+	View func() (*meta.FullView, error)
+	// Find returns the releases after a place of the walk over all extents, as meta.FullView.Replicas does.
+	Find func(*meta.FullView, meta.WalkPosition) (list []*DropRequest, next meta.WalkPosition, done bool, err error)
 	// Tries is how often a release may be refused before Run fails. 0 means no limit.
 	Tries int
 
@@ -27,7 +27,7 @@ type Audit struct {
 	progress AuditProgress
 }
 
-// AuditProgress says how far an Audit is.
+// AuditProgress says how far a CopyAudit is.
 type AuditProgress struct {
 	Bytes, Total int64
 	Waits        error // the last refusal, until it is overcome
@@ -35,13 +35,13 @@ type AuditProgress struct {
 }
 
 // Progress is safe for concurrent use.
-func (a *Audit) Progress() AuditProgress {
+func (a *CopyAudit) Progress() AuditProgress {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.progress
 }
 
-func (a *Audit) note(change func(*AuditProgress)) {
+func (a *CopyAudit) note(change func(*AuditProgress)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	change(&a.progress)
@@ -49,8 +49,8 @@ func (a *Audit) note(change func(*AuditProgress)) {
 }
 
 // Run returns nil once all releases have passed.
-func (a *Audit) Run(ctx context.Context) error {
-	err := a.walk(ctx, func(list []*Release) error {
+func (a *CopyAudit) Run(ctx context.Context) error {
+	err := a.walk(ctx, func(list []*DropRequest) error {
 		a.note(func(p *AuditProgress) {
 			for _, r := range list {
 				p.Total += r.Extent.Span.Bytes()
@@ -63,15 +63,15 @@ func (a *Audit) Run(ctx context.Context) error {
 	}
 
 	passed := map[string]bool{} // in the present part of the walk
-	err = a.walk(ctx, func(list []*Release) error { return a.check(ctx, list, passed) })
+	err = a.walk(ctx, func(list []*DropRequest) error { return a.check(ctx, list, passed) })
 	a.note(func(p *AuditProgress) { p.Done = err == nil })
 	return err
 }
 
 // walk passes the releases to work, part by part. After an error it finds the same part again in a new view, because
 // its files may have been deleted or repaired.
-func (a *Audit) walk(ctx context.Context, work func([]*Release) error) error {
-	var at meta.Place
+func (a *CopyAudit) walk(ctx context.Context, work func([]*DropRequest) error) error {
+	var at meta.WalkPosition
 	for tries := 1; ctx.Err() == nil; tries++ {
 		began := time.Now()
 		list, next, done, err := a.find(at)
@@ -94,7 +94,7 @@ func (a *Audit) walk(ctx context.Context, work func([]*Release) error) error {
 	return ctx.Err()
 }
 
-func (a *Audit) find(at meta.Place) ([]*Release, meta.Place, bool, error) {
+func (a *CopyAudit) find(at meta.WalkPosition) ([]*DropRequest, meta.WalkPosition, bool, error) {
 	v, err := a.View()
 	if err != nil {
 		return nil, at, false, err
@@ -104,9 +104,9 @@ func (a *Audit) find(at meta.Place) ([]*Release, meta.Place, bool, error) {
 }
 
 // check checks the releases that have not passed yet, and returns a refusal. If there is none, it clears passed.
-func (a *Audit) check(ctx context.Context, list []*Release, passed map[string]bool) (refusal error) {
-	key := func(r *Release) string { return fmt.Sprint(r.Extent.Span, r.Stay) }
-	list = slices.DeleteFunc(list, func(r *Release) bool { return passed[key(r)] })
+func (a *CopyAudit) check(ctx context.Context, list []*DropRequest, passed map[string]bool) (refusal error) {
+	key := func(r *DropRequest) string { return fmt.Sprint(r.Extent.Span, r.Stay) }
+	list = slices.DeleteFunc(list, func(r *DropRequest) bool { return passed[key(r)] })
 	for len(list) > 0 && ctx.Err() == nil {
 		n := releaseBatch(list)
 		a.Gate.Check(ctx, list[:n]...)

@@ -201,7 +201,7 @@ func TestObstaclesToReplacingAMember(t *testing.T) {
 		layout placement.Layout
 		peers  int
 		full   bool
-		want   meta.Obstacle
+		want   meta.RepairObstacle
 	}{
 		{two, 3, false, meta.NoObstacle},
 		{two, 3, true, meta.NoRoom},

@@ -35,9 +35,9 @@ func (r *rig) loads(capacity int64) cluster.View {
 // balanceOnce walks once and returns the number of moves.
 func (r *rig) balanceOnce(capacity int64) (moves int) {
 	r.t.Helper()
-	o := rewrite.Balancing{
+	o := rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.loads(capacity), 0),
-		Shared: &rewrite.Shared{},
+		Shared: &rewrite.SharedMoves{},
 		Go:     func(context.Context) error { return nil },
 		Moved:  func(_, _ cluster.PeerID, bytes int64) { moves++ },
 	}
@@ -139,8 +139,8 @@ func TestSharedExtentsMoveWithAllTheirNames(t *testing.T) {
 			r.file(fmt.Sprint("c", i), two)
 		data := blocks(10, byte(i))
 		r.mustWrite(ino, 0, data)
-		r.do(meta.Clone{Src: ino, Dst: twin, N: int64(len(data))})
-		r.do(meta.Clone{Src: ino, Dst: half, N: int64(len(data)) / 2})
+		r.do(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(data))})
+		r.do(meta.CloneRange{Src: ino, Dst: half, N: int64(len(data)) / 2})
 		inos = append(inos, ino, twin, half)
 		contents = append(contents, data, data, data[:len(data)/2])
 	}
@@ -188,7 +188,7 @@ func TestAMoveThatFailsLosesNothing(t *testing.T) {
 			to := r.join()
 			spoiled := false
 			r.before = oneAtATime(func(op meta.Op) {
-				if op, moves := op.(meta.Replace); moves && !spoiled {
+				if op, moves := op.(meta.ReplaceExtents); moves && !spoiled {
 					spoiled = true
 					file := r.stat(op.Ino)
 					if next := spoil(r, &file, to); next != nil {
@@ -221,9 +221,9 @@ func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 	r.settle()
 	to := r.join()
 	before := r.proposed()
-	err := r.Balance(ctx, rewrite.Balancing{
+	err := r.Balance(ctx, rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.loads(100), 0),
-		Shared: &rewrite.Shared{},
+		Shared: &rewrite.SharedMoves{},
 		Go: func(context.Context) error {
 			r.faults[slices.Index(r.ids, to)].Set(faulty.Rule{Method: faulty.Get, Err: errors.New("unreadable")})
 			return nil
@@ -246,9 +246,9 @@ func TestBalancingThatMayNotGoOn(t *testing.T) {
 	r.join()
 	before := r.proposed()
 	moves := 0
-	o := rewrite.Balancing{
+	o := rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.loads(1000), 0),
-		Shared: &rewrite.Shared{},
+		Shared: &rewrite.SharedMoves{},
 		Go:     func(context.Context) error { return errors.New("stopped") },
 		Moved:  func(_, _ cluster.PeerID, _ int64) { moves++ },
 	}

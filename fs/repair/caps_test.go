@@ -22,7 +22,7 @@ func TestLargeLossPassesTheGate(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.file("f", placement.Layout{Copies: 2, UnitBlocks: 8})
 	r.mustWrite(ino, 0, blocks(8*12, 1))
-	var left []*repair.Release
+	var left []*repair.DropRequest
 	for _, e := range r.extents(ino) {
 		r.stores[0].Lose(e.Span.Extent)
 		r.stores[1].Lose(e.Span.Extent)
@@ -32,7 +32,7 @@ func TestLargeLossPassesTheGate(t *testing.T) {
 	g.Confirm = time.Minute
 	clocktest.Run(t, func(t *testing.T) {
 		for pass := range 8 {
-			left = slices.DeleteFunc(left, func(x *repair.Release) bool { g.Check(ctx, x); return x.Err == nil })
+			left = slices.DeleteFunc(left, func(x *repair.DropRequest) bool { g.Check(ctx, x); return x.Err == nil })
 			if pass == 0 && len(left) != 12 {
 				t.Fatal("a single finding was believed")
 			}
@@ -75,7 +75,7 @@ func (r *rig) twins(n int, w placement.Layout, cloned int64) []meta.Ino {
 	}
 	for i, ino := range inos {
 		clones = append(clones, r.file(fmt.Sprint("b", r.now()), w))
-		r.do(meta.Clone{Src: ino, Dst: clones[i], N: cloned * 512})
+		r.do(meta.CloneRange{Src: ino, Dst: clones[i], N: cloned * 512})
 	}
 	return append(inos, clones...)
 }
@@ -85,7 +85,7 @@ func TestConversionReachesAllClones(t *testing.T) {
 	stay, inos := r.twins(6, twoAndOne, 5), r.twins(10, twoAndOne, 10)
 	r.quiet()
 	caps.Shrink(t)
-	o := rewrite.Conversion{Before: time.Now().Add(time.Hour), Rate: 1 << 40, Files: append(stay, inos...)}
+	o := rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40, Files: append(stay, inos...)}
 	for more := true; more; {
 		done, err := r.Convert(ctx, o)
 		if err != nil {
@@ -110,7 +110,7 @@ func testOneRunBalancesManyClones(t *testing.T) {
 	r.quiet()
 	r.join()
 	caps.Shrink(t)
-	o := rewrite.Balancing{Shared: &rewrite.Shared{}, Go: func(context.Context) error { return nil },
+	o := rewrite.BalanceOptions{Shared: &rewrite.SharedMoves{}, Go: func(context.Context) error { return nil },
 		Moved: func(_, _ cluster.PeerID, _ int64) {}}
 	for walks := 0; walks < 24 || o.Shared.Unfinished(); walks++ {
 		o.Plan = nil

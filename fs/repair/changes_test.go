@@ -23,13 +23,13 @@ var everywhere = placement.Layout{Copies: 3}
 func TestConversionFollowsTheChanges(t *testing.T) {
 	withPool(t, 3, func(r *rig) {
 		s := withSmall(r, 0, two)
-		var changes rewrite.Changes
+		var changes rewrite.ChangedPlaces
 		walk := func(calm time.Duration, want int) {
 			t.Helper()
 			s.settle()
 			time.Sleep(time.Second)
 			done, err := s.Convert(ctx,
-				rewrite.Conversion{Before: time.Now().Add(-calm), Rate: 1 << 40, Pack: true, Changes: &changes})
+				rewrite.ConvertOptions{Before: time.Now().Add(-calm), Rate: 1 << 40, Pack: true, Changes: &changes})
 			if err != nil || done.Packed != want {
 				t.Fatalf("%+v %v, want %d packed", done, err, want)
 			}
@@ -69,14 +69,14 @@ func (c scanCounter) Scan(prefix, from []byte, fn func(k, v []byte) bool) error 
 	return c.Reader.Scan(prefix, from, fn)
 }
 
-func (r *rig) counting(kind byte, scans *int) *meta.Image {
+func (r *rig) counting(kind byte, scans *int) *meta.FullView {
 	kvs, at := r.machine.At(0)
 	return meta.NewView(scanCounter{kvs, kind, scans}, at)
 }
 
 func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 	r := newRig(t, 3)
-	var c meta.Census
+	var c meta.HistogramCache
 	r.machine.Subscribe(&c)
 	there := r.ids
 	ask := func(what string, wantSafety, wantExposure bool) {
@@ -91,7 +91,7 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 			t.Errorf("%s: %d scans for the safety, %d for the exposure", what, bySafety, scans-bySafety)
 		}
 		want, _ := v.Safety()
-		fresh, _ := new(meta.Census).Exposure(v, there, r.ids)
+		fresh, _ := new(meta.HistogramCache).Exposure(v, there, r.ids)
 		if err != nil || eerr != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(e, fresh) {
 			t.Errorf("%s: %+v, %+v, want %+v, %+v (%v, %v)", what, got, e, want, fresh, err, eerr)
 		}
@@ -121,7 +121,7 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 
 func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 	r := newYesterday(newRig(t, 3))
-	var h meta.HistoryChanges
+	var h meta.HistoryWatcher
 	r.machine.Subscribe(&h)
 	after := func(what string, want bool, do func()) {
 		t.Helper()
@@ -142,7 +142,7 @@ func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 
 func TestHistoryCountsNewLayouts(t *testing.T) {
 	r := newYesterday(newRig(t, 3))
-	var h meta.HistoryChanges
+	var h meta.HistoryWatcher
 	r.machine.Subscribe(&h)
 	after := func(what string, want bool, op meta.Op) {
 		t.Helper()
@@ -157,7 +157,7 @@ func TestHistoryCountsNewLayouts(t *testing.T) {
 	after("a mode", false, meta.SetAttr{Ino: ino, Mask: meta.SetMode})
 	after("a file", true, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1}})
 	after("a directory", true, meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: everywhere})
-	after("its entries", true, meta.Relayout{Dir: dir})
+	after("its entries", true, meta.PropagateLayout{Dir: dir})
 	after("a further name in it", true, meta.Link{Ino: ino, Dir: dir, Name: "f"})
 }
 
@@ -173,7 +173,7 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	}
 	var reads int
 	o := r.Options()
-	o.View = func() (*meta.Image, error) { return metatest.Counting(r.machine, &reads), nil }
+	o.View = func() (*meta.FullView, error) { return metatest.Counting(r.machine, &reads), nil }
 	var failure error
 	o.Propose = func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		if failure != nil {
@@ -182,8 +182,8 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 		return r.propose(ctx, op)
 	}
 	k := repair.New(o)
-	r.machine.Subscribe(repair.NewFiles{Repairer: k, Leading: func() bool { return true }})
-	absent := []repair.Absent{{Session: 7, Unseen: unseen}}
+	r.machine.Subscribe(repair.OrphanSubscriber{Repairer: k, Leading: func() bool { return true }})
+	absent := []repair.AbsentSession{{Session: 7, Unseen: unseen}}
 	away := repair.PeerReport{Session: 7, Acked: unseen - 1}
 	passes := func(what string, left int, held ...meta.Ino) {
 		t.Helper()

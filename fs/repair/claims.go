@@ -22,18 +22,18 @@ var (
 	claimStep = caps.New("records in a step of a survey", 1<<14, 32)
 )
 
-// Claims checks the extents that log entries place on this peer. A writer first puts an extent and commits it later. If
-// this peer loses power in between, it comes back without the bytes, and its Verifier may run before the commit
-// arrives. So Claims checks each extent that an entry places on this peer, before the peer reports that it has synced
-// all commits up to that entry.
+// HoldingChecker checks the extents that log entries place on this peer. A writer first puts an extent and commits it
+// later. If this peer loses power in between, it comes back without the bytes, and its StartupVerifier may run before
+// the commit arrives. So HoldingChecker checks each extent that an entry places on this peer, before the peer reports
+// that it has synced all commits up to that entry.
 //
-// A disk may also lose files while the peer is off. So after each start, Claims surveys all extents that this peer
-// should hold.
+// A disk may also lose files while the peer is off. So after each start, HoldingChecker surveys all extents that this
+// peer should hold.
 //
 // A check costs a microsecond per extent, because the store's index is mostly in memory, and nobody waits for it.
-type Claims struct {
+type HoldingChecker struct {
 	Self    cluster.PeerID
-	View    func() (*meta.Image, error)
+	View    func() (*meta.FullView, error)
 	Live    func(context.Context, blockstore.ID) (blockset.Set, error) // asks the store
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	Damaged func(meta.MapEntry) // called for an extent that is missing here and has no other replica
@@ -46,14 +46,14 @@ type Claims struct {
 	// Refused reports whether the store refuses logged extents. They count as missing then, so that other peers get
 	// copies. It may be nil.
 	Refused func() bool
-	// Returning reports whether the Reclaimer has yet to finish with a disk. The survey counts as unfinished until
-	// then. It may be nil.
+	// Returning reports whether the ReplicaReclaimer has yet to finish with a disk. The survey counts as unfinished
+	// until then. It may be nil.
 	Returning func() bool
 
 	// Only Look uses these fields.
-	walking bool       // all extents that this peer should hold are being checked
-	urgent  bool       // that walk stands for skipped entries
-	at      meta.Place // position of that walk
+	walking bool              // all extents that this peer should hold are being checked
+	urgent  bool              // that walk stands for skipped entries
+	at      meta.WalkPosition // position of that walk
 
 	mu    sync.Mutex
 	news  []meta.MapEntry // extents that are not checked yet
@@ -65,7 +65,7 @@ type Claims struct {
 }
 
 // Applied takes the changes of an entry after its state can be read. It returns quickly.
-func (c *Claims) Applied(ch *meta.Change) {
+func (c *HoldingChecker) Applied(ch *meta.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, k := range ch.Added {
@@ -81,14 +81,14 @@ func (c *Claims) Applied(ch *meta.Change) {
 }
 
 // add keeps extents for the next Look. They do not count for the cap, or a walk could restart itself for ever.
-func (c *Claims) add(list ...meta.MapEntry) {
+func (c *HoldingChecker) add(list ...meta.MapEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.again = append(c.again, list...)
 }
 
 // Reset reports that entries were skipped, so that their extents are unknown.
-func (c *Claims) Reset() {
+func (c *HoldingChecker) Reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.news = nil
@@ -96,7 +96,7 @@ func (c *Claims) Reset() {
 }
 
 // Survey requests a check of all extents that this peer should hold. New commits do not wait for it.
-func (c *Claims) Survey() {
+func (c *HoldingChecker) Survey() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.survey = true
@@ -104,25 +104,25 @@ func (c *Claims) Survey() {
 }
 
 // Surveying reports whether the store may lack extents that nobody has been told of yet.
-func (c *Claims) Surveying() bool {
+func (c *HoldingChecker) Surveying() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.surveying || c.spared || (c.Returning != nil && c.Returning())
 }
 
 // Walking reports whether a survey may still find extents that no other peer has.
-func (c *Claims) Walking() bool {
+func (c *HoldingChecker) Walking() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.surveying
 }
 
-func (c *Claims) waits() bool { return c.Wait != nil && c.Wait() }
+func (c *HoldingChecker) waits() bool { return c.Wait != nil && c.Wait() }
 
 // Look checks the waiting extents, and the next part of a survey. It removes this peer from the locations of extents
 // that are missing here, so that they are copied again. It returns their number. done says that all extents applied
 // before the call have been checked. Two calls must not overlap.
-func (c *Claims) Look(ctx context.Context) (lost int, done bool, err error) {
+func (c *HoldingChecker) Look(ctx context.Context) (lost int, done bool, err error) {
 	list := c.take()
 	if len(list) == 0 && !c.walking {
 		c.endSurvey()
@@ -145,7 +145,7 @@ func (c *Claims) Look(ctx context.Context) (lost int, done bool, err error) {
 }
 
 // take returns the waiting extents, and begins a walk if one is due.
-func (c *Claims) take() (list []meta.MapEntry) {
+func (c *HoldingChecker) take() (list []meta.MapEntry) {
 	waits := c.waits()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -163,7 +163,7 @@ func (c *Claims) take() (list []meta.MapEntry) {
 		c.many = false
 		c.survey = false
 		c.walking = true
-		c.at = meta.Place{}
+		c.at = meta.WalkPosition{}
 	}
 
 	list = append(c.again, c.news...)
@@ -172,7 +172,7 @@ func (c *Claims) take() (list []meta.MapEntry) {
 	return list
 }
 
-func (c *Claims) endSurvey() {
+func (c *HoldingChecker) endSurvey() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.surveying = c.surveying && (c.survey || c.many)
@@ -180,7 +180,7 @@ func (c *Claims) endSurvey() {
 
 // findMissing returns the pieces that the maps place on this peer and that its store lacks. It checks the given
 // extents, and the next ones of the walk. listed says that some of the given ones are missing.
-func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
+func (c *HoldingChecker) findMissing(ctx context.Context, list []meta.MapEntry) (
 	missing []meta.MapEntry, listed bool, err error,
 ) {
 	v, err := c.View() // at least as new as the entries of the list
@@ -218,7 +218,7 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
 		if waits, err := v.Awaits(id, c.Self); err != nil {
 			return nil, false, err
 		} else if waits && (c.Refused == nil || !c.Refused() || len(k.Extent.Holders()) == 1) {
-			c.add(k) // the Storer will put it
+			c.add(k) // the LoggedExtentStorer will put it
 			continue
 		}
 
@@ -246,7 +246,7 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
 
 // giveUp removes this peer from the locations of missing pieces that another peer has, and returns their number. It
 // reports the others as damaged.
-func (c *Claims) giveUp(ctx context.Context, missing []meta.MapEntry) (lost int, err error) {
+func (c *HoldingChecker) giveUp(ctx context.Context, missing []meta.MapEntry) (lost int, err error) {
 	sole := make([]bool, len(missing))
 	waits := len(missing) > 0 && c.waits()
 	if waits {

@@ -24,7 +24,7 @@ func TestDataFromTheFutureIsConverted(t *testing.T) {
 	r.mustWrite(ino, 0, blocks(8, 1))
 	r.settle()
 	done, err := r.Convert(ctx,
-		rewrite.Conversion{Before: time.Now().Add(-time.Hour), Rate: 1 << 40, Files: []meta.Ino{ino}})
+		rewrite.ConvertOptions{Before: time.Now().Add(-time.Hour), Rate: 1 << 40, Files: []meta.Ino{ino}})
 	if err != nil || done.Stripes != 1 {
 		t.Errorf("%+v %v", done, err)
 	}

@@ -21,7 +21,7 @@ func TestRaisingSharedExtents(t *testing.T) {
 		a, b := r.file("a", placement.Layout{}), r.file("b", placement.Layout{})
 		data := blocks(16, 3)
 		r.mustWrite(a, 0, data)
-		r.do(meta.Clone{Src: a, Dst: b, N: int64(len(data))})
+		r.do(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
 		r.join()
 		if raised, left := r.raise(); raised != 2 || left != 0 {
 			t.Fatalf("%d raised, %d left", raised, left)
@@ -32,7 +32,7 @@ func TestRaisingSharedExtents(t *testing.T) {
 			t.Fatalf("%+v and %+v", x, y)
 		}
 		r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
-		r.do(meta.Reap{Inos: []meta.Ino{a}})
+		r.do(meta.ReapOrphans{Inos: []meta.Ino{a}})
 		r.same(b, data)
 		r.exact(b)
 	})
@@ -45,7 +45,7 @@ func TestRaisingPartOfASharedExtent(t *testing.T) {
 		a, b := r.file("a", placement.Layout{}), r.file("b", placement.Layout{})
 		data := blocks(16, 3)
 		r.mustWrite(a, 0, data)
-		r.do(meta.Clone{Src: a, Dst: b, N: 8 * blockstore.Size})
+		r.do(meta.CloneRange{Src: a, Dst: b, N: 8 * blockstore.Size})
 		r.join()
 		for r.below() > 0 {
 			if raised, _ := r.raise(); raised == 0 {
@@ -70,9 +70,9 @@ func TestSharedExtentsAreNoOrphans(t *testing.T) {
 		data := blocks(16, 5)
 		r.mustWrite(a, 0, data)
 		r.settle()
-		r.do(meta.Clone{Src: a, Dst: b, SrcOff: 4 * blockstore.Size, N: 4 * blockstore.Size})
+		r.do(meta.CloneRange{Src: a, Dst: b, SrcOff: 4 * blockstore.Size, N: 4 * blockstore.Size})
 		r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
-		r.do(meta.Reap{Inos: []meta.Ino{a}})
+		r.do(meta.ReapOrphans{Inos: []meta.Ino{a}})
 		r.settle()
 		r.endSession()
 		r.sweepAll()
@@ -81,7 +81,7 @@ func TestSharedExtentsAreNoOrphans(t *testing.T) {
 		defer v.Close()
 		id := r.extents(b)[0].Span.Extent
 		if list, err := v.Shared(id); err != nil || len(list) != 2 ||
-			!slices.ContainsFunc(list, func(h meta.Holding) bool { return h.Blocks.Len() == 4 }) {
+			!slices.ContainsFunc(list, func(h meta.PeerBlocks) bool { return h.Blocks.Len() == 4 }) {
 			t.Fatal(list, err)
 		}
 	})
@@ -96,10 +96,10 @@ func TestSharedReplicasAreHealed(t *testing.T) {
 	data := blocks(32, 1)
 	r.mustWrite(a, 0, data)
 	id := r.extents(a)[0].Span.Extent
-	r.do(meta.Clone{Src: a, Dst: b, SrcOff: 8 * blockstore.Size, N: 16 * blockstore.Size})
-	r.do(meta.Clone{Src: b, Dst: c, N: 4 * blockstore.Size})
+	r.do(meta.CloneRange{Src: a, Dst: b, SrcOff: 8 * blockstore.Size, N: 16 * blockstore.Size})
+	r.do(meta.CloneRange{Src: b, Dst: c, N: 4 * blockstore.Size})
 	r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
-	r.do(meta.Reap{Inos: []meta.Ino{a}})
+	r.do(meta.ReapOrphans{Inos: []meta.Ino{a}})
 	r.stores[0].Rot(id, 9)
 	r.stores[0].Rot(id, 20)
 	w := newWard(r, 0)

@@ -25,11 +25,11 @@ import (
 var twoAndOne = placement.Layout{Data: 2, Parity: 1}
 
 // convert converts all data of the files, and fails the test if any is left.
-func (r *rig) convert(inos ...meta.Ino) rewrite.Converted {
+func (r *rig) convert(inos ...meta.Ino) rewrite.ConvertResult {
 	r.t.Helper()
 	r.settle()
 	time.Sleep(2 * time.Millisecond) // IDs have a resolution of milliseconds
-	done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+	done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 	if err != nil || done.Left > 0 {
 		r.t.Fatalf("%+v %v", done, err)
 	}
@@ -100,12 +100,12 @@ func TestConversionLeavesAlone(t *testing.T) {
 	r.mustWrite(plain, 0, blocks(8, 1))
 	r.mustWrite(ec, 0, blocks(8, 2))
 	r.settle()
-	done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now().Add(-time.Hour), Rate: 1 << 40,
+	done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(-time.Hour), Rate: 1 << 40,
 		Files: []meta.Ino{plain, ec}})
 	if err != nil || done.Stripes != 0 || !done.Young {
 		t.Fatalf("%+v %v", done, err)
 	}
-	if done, err = r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40}); err != nil ||
+	if done, err = r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40}); err != nil ||
 		done.Stripes != 0 {
 		t.Fatalf("a stripe for 4 KiB: %+v %v", done, err)
 	}
@@ -143,7 +143,7 @@ func TestConversionThatFails(t *testing.T) {
 			r.settle()
 			time.Sleep(2 * time.Millisecond)
 			breaks(r)
-			done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+			done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 			if done.Stripes != 0 || done.Left == 0 {
 				t.Fatalf("%+v %v", done, err)
 			}
@@ -171,14 +171,14 @@ func TestRivalConversionsWasteNoRoom(t *testing.T) {
 	o := r.Options()
 	puts := r.faults[0].Calls(faulty.Put)
 	overtaken := false
-	o.View = func() (*meta.Image, error) {
+	o.View = func() (*meta.FullView, error) {
 		if !overtaken && r.faults[0].Calls(faulty.Put) > puts { // the shards are written
 			overtaken = true
 			r.convert(inos[:10]...)
 		}
 		return r.newest()
 	}
-	all := rewrite.Conversion{Before: time.Now().Add(time.Minute), Rate: 1 << 40, Files: inos}
+	all := rewrite.ConvertOptions{Before: time.Now().Add(time.Minute), Rate: 1 << 40, Files: inos}
 	done, err := rewrite.New(repair.New(o)).Convert(ctx, all)
 	if err != nil || done.Err != nil || done.Stripes != 0 || done.Left == 0 {
 		t.Fatalf("%+v %v", done, err)
@@ -233,7 +233,7 @@ func TestTooFewPeersForAStripe(t *testing.T) {
 	r := newRig(t, 3)
 	inos, want := r.tree(20)
 	r.convert(inos...)
-	r.do(meta.Clone{Src: inos[7], Dst: inos[8], DstOff: 64 * blockstore.Size, N: blockstore.Size})
+	r.do(meta.CloneRange{Src: inos[7], Dst: inos[8], DstOff: 64 * blockstore.Size, N: blockstore.Size})
 	want[inos[8]] = slices.Concat(want[inos[8]],
 		make([]byte, 64*blockstore.Size-len(want[inos[8]])), want[inos[7]][:blockstore.Size])
 	r.quiet()
@@ -326,7 +326,7 @@ func TestNoStripeWithoutEnoughPeers(t *testing.T) {
 	inos, want := r.tree(3)
 	r.settle()
 	time.Sleep(2 * time.Millisecond)
-	done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+	done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 	if !errors.Is(err, fault.NoSpace) || done.Stripes != 0 {
 		t.Fatalf("%+v %v", done, err)
 	}
@@ -387,7 +387,7 @@ func TestPeersFailAtEveryStep(t *testing.T) {
 			s.Set(faulty.Rule{Method: faulty.Get, First: die}, faulty.Rule{Method: faulty.Put, First: die},
 				faulty.Rule{Method: faulty.Sync, First: die})
 		}
-		done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+		done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 		for _, s := range r.faults {
 			s.Set()
 		}

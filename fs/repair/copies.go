@@ -39,7 +39,7 @@ func (rp *Repairer) Raise(ctx context.Context) (raised, left int, err error) {
 			return raised, 0, err
 		}
 
-		r := raising{Repairer: rp, known: spares}
+		r := repairRound{Repairer: rp, known: spares}
 		for i := 0; i < len(spares)-1 && !r.worse && err == nil; i++ {
 			_, err = r.walk(ctx, spares[i])
 		}
@@ -73,8 +73,8 @@ func (rp *Repairer) lossMargins() ([]int, error) {
 	return s.Spares, err
 }
 
-// raising is one round of Raise.
-type raising struct {
+// repairRound is one round of Raise.
+type repairRound struct {
 	*Repairer
 	known  []int // spares at its beginning
 	raised int
@@ -85,10 +85,10 @@ type raising struct {
 }
 
 // walk raises the extents that can lose at most so many replicas or shards. It ends early if it sets r.worse.
-func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
-	var at meta.Place
+func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error) {
+	var at meta.WalkPosition
 	for done := false; !done; {
-		var below []Plan
+		var below []CopyPlan
 		if below, at, done, err = r.look(at, spare); err != nil {
 			return left, err
 		}
@@ -124,14 +124,14 @@ func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 }
 
 // look returns the next extents with missing copies that survive the loss of at most so many replicas.
-func (rp *Repairer) look(at meta.Place, spare int) ([]Plan, meta.Place, bool, error) {
+func (rp *Repairer) look(at meta.WalkPosition, spare int) ([]CopyPlan, meta.WalkPosition, bool, error) {
 	v, err := rp.o.View()
 	if err != nil {
 		return nil, at, false, err
 	}
 	defer v.Close()
 	below, next, done, err := v.Repairs(at, WalkStep)
-	below = slices.DeleteFunc(below, func(s meta.Short) bool { return !s.Repairable || s.Spare() > spare })
+	below = slices.DeleteFunc(below, func(s meta.UnderReplicated) bool { return !s.Repairable || s.Spare() > spare })
 	if err != nil || len(below) == 0 {
 		return nil, next, done, err
 	}
@@ -140,12 +140,12 @@ func (rp *Repairer) look(at meta.Place, spare int) ([]Plan, meta.Place, bool, er
 }
 
 // plansFor returns the plans for extents of v, which are in the order of the maps.
-func (rp *Repairer) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err error) {
-	plans := make([]Plan, len(below))
-	byID := map[blockstore.ID][]*Plan{}
+func (rp *Repairer) plansFor(v *meta.FullView, below []meta.UnderReplicated) (_ []CopyPlan, err error) {
+	plans := make([]CopyPlan, len(below))
+	byID := map[blockstore.ID][]*CopyPlan{}
 	var around PieceCounts
 	for i, s := range below {
-		plans[i].Short = s
+		plans[i].UnderReplicated = s
 		if s.Ino != meta.Striped { // the map always has the whole shard
 			plans[i].Pieces, err = around.Count(v, s)
 			if err != nil {
@@ -177,11 +177,11 @@ func (rp *Repairer) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err e
 }
 
 // RaiseSome copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
-func (rp *Repairer) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
+func (rp *Repairer) RaiseSome(ctx context.Context, plans []CopyPlan) (raised int) {
 	since := rp.o.Pool.Moment()
 	width := int64(min(max(len(rp.o.Members().Peers)/peersPerCopyBytes, 1), widest))
 	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
-	var taken chosen
+	var taken shardTargets
 
 	EachCopy(len(plans), size, func(i int) {
 		p := &plans[i]
@@ -214,8 +214,8 @@ func (rp *Repairer) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 
 // checkReplacements asks the Gate about the plans whose commits free copies: shards that move, and pieces that were
 // written anew.
-func (rp *Repairer) checkReplacements(ctx context.Context, plans []Plan) {
-	rp.Check(ctx, len(plans), func(i int) (p *Plan, list []*Release) {
+func (rp *Repairer) checkReplacements(ctx context.Context, plans []CopyPlan) {
+	rp.Check(ctx, len(plans), func(i int) (p *CopyPlan, list []*DropRequest) {
 		if p = &plans[i]; p.Ino == meta.Striped {
 			list = append(list, ReleaseOf(p.Extent, p.New...))
 		}
@@ -224,7 +224,7 @@ func (rp *Repairer) checkReplacements(ctx context.Context, plans []Plan) {
 }
 
 // copy makes the missing replicas of p on peers that the file's layout selects. One new replica counts as a success.
-func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
+func (rp *Repairer) copy(ctx context.Context, p *CopyPlan, taken *shardTargets) error {
 	if p.Ino == meta.Striped {
 		return rp.copyShard(ctx, p, taken)
 	}
@@ -309,7 +309,7 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 }
 
 // nameNew sets p.Next to the old extent with its new replicas.
-func (rp *Repairer) nameNew(p *Plan) {
+func (rp *Repairer) nameNew(p *CopyPlan) {
 	e := p.Extent
 	members := rp.o.Members()
 	e.Location.Peers = slices.DeleteFunc(slices.Concat(e.Location.Peers, p.New),
@@ -319,13 +319,13 @@ func (rp *Repairer) nameNew(p *Plan) {
 
 // sharers returns peers that already hold the whole extent for another file. Their replicas only need to be added to
 // the layout.
-func (rp *Repairer) sharers(policy placement.Policy, p *Plan, shared []meta.Holding) []cluster.PeerID {
+func (rp *Repairer) sharers(policy placement.Policy, p *CopyPlan, shared []meta.PeerBlocks) []cluster.PeerID {
 	run := blockset.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
 	members := rp.room(p)
 	avoid := slices.Concat(p.Extent.Location.Peers, p.useless)
 	any := false
 	for _, m := range members.Peers {
-		i := slices.IndexFunc(shared, func(h meta.Holding) bool { return h.Peer == m.ID })
+		i := slices.IndexFunc(shared, func(h meta.PeerBlocks) bool { return h.Peer == m.ID })
 		if i < 0 || m.Seen != cluster.Alive || !shared[i].Blocks.Covers(run) {
 			avoid = append(slices.Clip(avoid), m.ID)
 		} else {
@@ -344,7 +344,7 @@ func (rp *Repairer) sharers(policy placement.Policy, p *Plan, shared []meta.Hold
 }
 
 // rewrite writes a piece of an extent as new extents.
-func (rp *Repairer) rewrite(ctx context.Context, p *Plan, note blockstore.ExtentOwner, file meta.Inode) error {
+func (rp *Repairer) rewrite(ctx context.Context, p *CopyPlan, note blockstore.ExtentOwner, file meta.Inode) error {
 	e := p.Extent
 	if placement.JudgeOf(rp.o.Members()).NeedsDrained(file.Layout, e.Location) {
 		return fault.New("raise", fault.Unreachable, "too few peers are left to replace the drained ones")
@@ -408,7 +408,7 @@ func (rp *Repairer) rewrite(ctx context.Context, p *Plan, note blockstore.Extent
 }
 
 // mayRewrite returns an error unless new extents could be safer than the replicated piece of p. It sets p.far.
-func (rp *Repairer) mayRewrite(p *Plan, w placement.Layout) error {
+func (rp *Repairer) mayRewrite(p *CopyPlan, w placement.Layout) error {
 	members := rp.room(p)
 	have := p.Extent.Location.Peers
 	blocks := p.Extent.Span.Count
@@ -428,7 +428,7 @@ func (rp *Repairer) mayRewrite(p *Plan, w placement.Layout) error {
 }
 
 // spareLine takes the peers out of p.far for which no repair waits. It returns an error if p must wait for the others.
-func (rp *Repairer) spareLine(p *Plan, members cluster.View) error {
+func (rp *Repairer) spareLine(p *CopyPlan, members cluster.View) error {
 	p.far = slices.DeleteFunc(p.far, func(id cluster.PeerID) bool {
 		far := members.Find(id) // a full one would keep the near peers from their replicas for ever
 		return !far.Counts() || (far.Available() && placement.Lacks(far, p.Extent.Span.Bytes()))
@@ -441,7 +441,7 @@ func (rp *Repairer) spareLine(p *Plan, members cluster.View) error {
 
 // writePart writes the bytes at note.Off as new extents, and adds these to p.
 func (rp *Repairer) writePart(
-	ctx context.Context, p *Plan, data []byte, tail uint16, note blockstore.ExtentOwner, file meta.Inode,
+	ctx context.Context, p *CopyPlan, data []byte, tail uint16, note blockstore.ExtentOwner, file meta.Inode,
 ) error {
 	write := rp.o.Pool.Write
 	if p.around {
@@ -466,7 +466,7 @@ func (rp *Repairer) writePart(
 }
 
 // room returns the members that may take p's missing copies. A repair around a dead member leaves a tenth of each free.
-func (rp *Repairer) room(p *Plan) cluster.View {
+func (rp *Repairer) room(p *CopyPlan) cluster.View {
 	if !p.around {
 		return rp.o.Members()
 	}

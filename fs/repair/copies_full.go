@@ -16,8 +16,8 @@ const (
 	fullRestMax = 6 * time.Hour
 )
 
-// noRoom is the result of a walk that made no copy, because all peers that could take one were full.
-type noRoom struct {
+// noRoomBackoff is the result of a walk that made no copy, because all peers that could take one were full.
+type noRoomBackoff struct {
 	room  int64 // see roomForCopies
 	until time.Time
 }
@@ -31,9 +31,9 @@ func (j *Jobs) raiseUnlessFull(ctx context.Context) (raised, left int, err error
 		return 0, 0, nil
 	}
 	raised, left, err = j.raise(ctx)
-	j.full = (noRoom{})
+	j.full = (noRoomBackoff{})
 	if raised == 0 && cmp.Or(roomErr, err) == nil && room < blockstore.MaxBlocks*blockstore.Size {
-		j.full = noRoom{room, time.Now().Add(min(fullRest*time.Since(began), fullRestMax))}
+		j.full = noRoomBackoff{room, time.Now().Add(min(fullRest*time.Since(began), fullRestMax))}
 	}
 	return raised, left, err
 }
@@ -52,7 +52,7 @@ func (rp *Repairer) roomForCopies() (most int64, err error) {
 		return 0, err
 	}
 	for _, m := range f.Missing {
-		for _, p := range rp.room(&Plan{around: anyDead(&members, m.From)}).Peers {
+		for _, p := range rp.room(&CopyPlan{around: anyDead(&members, m.From)}).Peers {
 			if p.Available() && slices.Contains(m.To, p.ID) {
 				most = max(most, placement.Room(&p))
 			}

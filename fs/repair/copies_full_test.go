@@ -15,11 +15,11 @@ func testRepairRestsUntilThereIsRoom(t *testing.T) {
 	r := newRig(t, 1)
 	r.mustWrite(r.file("f", two), 0, blocks(10, 1))
 	r.join()
-	slowView := func() (*meta.Image, error) { time.Sleep(time.Second); return r.newest() }
+	slowView := func() (*meta.FullView, error) { time.Sleep(time.Second); return r.newest() }
 	j := repair.NewJobs(repair.New(repair.Options{
 		Session: 1, View: slowView, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
 		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: r.gate(),
-	}), repair.Cluster{})
+	}), repair.ClusterHooks{})
 	for _, step := range []struct {
 		what         string
 		after        time.Duration

@@ -91,9 +91,10 @@ func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 	return job.Done, nil
 }
 
-// episode notices the end of a repair that was needed because a member died, is drained or was removed. Copies that
-// a short absence has left missing are not worth an event. Every peer keeps track, because any may lead at the end.
-type episode struct {
+// repairEpisode notices the end of a repair that was needed because a member died, is drained or was removed. Copies
+// that a short absence has left missing are not worth an event. Every peer keeps track, because any may lead at the
+// end.
+type repairEpisode struct {
 	counted map[cluster.PeerID]bool // members at the last look, and whether their replicas counted
 	running bool
 	copied  int // extents that this peer has raised since no copy was missing
@@ -104,7 +105,7 @@ type episode struct {
 const stuckAfter = 3
 
 // walked takes the result of a walk. It returns true once when a repair gets stuck.
-func (r *episode) walked(raised int) (stuck bool) {
+func (r *repairEpisode) walked(raised int) (stuck bool) {
 	r.copied += raised
 	r.idle++
 	if raised > 0 || !r.running {
@@ -115,7 +116,7 @@ func (r *episode) walked(raised int) (stuck bool) {
 
 // look takes the members, and a function that reports whether all copies exist. At the end of a repair it returns how
 // many extents this peer has copied for it, otherwise 0.
-func (r *episode) look(members []cluster.Peer, complete func() bool) (copied int) {
+func (r *repairEpisode) look(members []cluster.Peer, complete func() bool) (copied int) {
 	now := make(map[cluster.PeerID]bool, len(members))
 	for i := range members {
 		p := &members[i]

@@ -15,7 +15,7 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 		return all
 	}
 	const alive, dead, drained = cluster.Alive, cluster.Dead, cluster.Draining
-	var r episode
+	var r repairEpisode
 	for _, step := range []struct {
 		what     string
 		members  []cluster.Peer
@@ -41,7 +41,7 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 }
 
 func TestAStuckRepairIsReportedOnce(t *testing.T) {
-	r := episode{running: true}
+	r := repairEpisode{running: true}
 	for i, raised := range []int{0, 0, 5, 0, 0, 0, 0, 0} {
 		if got := r.walked(raised); got != (i == 5) {
 			t.Errorf("walk %d: %v", i, got)
@@ -51,12 +51,12 @@ func TestAStuckRepairIsReportedOnce(t *testing.T) {
 
 func TestARepairThatLeavesCopiesMissingIsNotDone(t *testing.T) {
 	var kinds []string
-	j := NewJobs(New(Options{}), Cluster{
+	j := NewJobs(New(Options{}), ClusterHooks{
 		Roster: func() cluster.View { return cluster.View{} },
-		Safety: func() meta.Safety { return meta.Safety{Below: meta.Amount{Extents: 1, Blocks: 1}} },
+		Safety: func() meta.SafetySummary { return meta.SafetySummary{Below: meta.DataAmount{Extents: 1, Blocks: 1}} },
 		Event:  func(kind, _ string, _ ...any) { kinds = append(kinds, kind) },
 	})
-	j.episode = episode{running: true, copied: 3}
+	j.episode = repairEpisode{running: true, copied: 3}
 	if _, err := j.reportEnd(t.Context()); err != nil || len(kinds) != 1 || kinds[0] != "repair stuck" {
 		t.Errorf("%q, %v", kinds, err)
 	}

@@ -98,13 +98,13 @@ func TestDefragmentationUnderSnapshotsLeavesRoom(t *testing.T) {
 			y, ino := newImage(t)
 			if c.clone {
 				twin := y.file("twin", two)
-				y.do(meta.Clone{Src: ino, Dst: twin, N: int64(len(y.want[ino]))})
+				y.do(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(y.want[ino]))})
 				y.want[twin] = y.want[ino]
 			}
 			y.take("s")
 			y.patch(40, c.blocks)
 			y.check()
-			var changes rewrite.Changes
+			var changes rewrite.ChangedPlaces
 			for _, percent := range []int64{c.waits, c.works} {
 				y.stored = y.members[0].Capacity * percent / 100
 				before := len(y.held(0))
@@ -125,7 +125,7 @@ func TestRemovedFilesAreNotDefragmented(t *testing.T) {
 	} {
 		y, ino := newImage(t)
 		y.startTrash()
-		var changes rewrite.Changes
+		var changes rewrite.ChangedPlaces
 		y.machine.Subscribe(&changes)
 		y.patch(40, 8)
 		y.unlink("image")

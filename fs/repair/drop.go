@@ -8,11 +8,11 @@ import (
 	"dfs/net/cluster"
 )
 
-// Dropper deletes freed blocks from a peer's own store. The state remembers freed blocks until this peer has confirmed
-// their deletion. So none are leaked, however often the peer is away.
-type Dropper struct {
+// FreedBlockDeleter deletes freed blocks from a peer's own store. The state remembers freed blocks until this peer has
+// confirmed their deletion. So none are leaked, however often the peer is away.
+type FreedBlockDeleter struct {
 	Self  cluster.PeerID
-	View  func() (*meta.Image, error)
+	View  func() (*meta.FullView, error)
 	Store blockstore.Store
 
 	deleted  uint64 // everything freed up to this index is deleted
@@ -24,7 +24,7 @@ const dropSpans = 4096 // spans read at once
 
 // Pass deletes the blocks freed up to the index released, which no reader on any mount needs any more. It returns the
 // index up to which the deletions are done and synced. Two passes must not overlap.
-func (d *Dropper) Pass(ctx context.Context, released uint64) (uint64, error) {
+func (d *FreedBlockDeleter) Pass(ctx context.Context, released uint64) (uint64, error) {
 	v, err := d.View()
 	if err != nil {
 		return d.dropped, err

@@ -20,7 +20,7 @@ import (
 func (r *rig) encrypt(may func() error) (walks int) {
 	r.t.Helper()
 	for walks = 1; walks < 10; walks++ {
-		done, err := r.Encrypt(ctx, rewrite.Encrypting{May: may, Done: func(int64) {}})
+		done, err := r.Encrypt(ctx, rewrite.EncryptOptions{May: may, Done: func(int64) {}})
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -71,7 +71,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	for i := range 3 {
 		ino := r.file(fmt.Sprint("clone", i), placement.Layout{Copies: 2})
 		n := int64(64*blockstore.Size) - int64(i)*100 // the last block is shared in part
-		r.do(meta.Clone{Src: whole, Dst: ino, N: n})
+		r.do(meta.CloneRange{Src: whole, Dst: ino, N: n})
 		inos = append(inos, ino)
 		want[ino] = want[whole][:n]
 	}
@@ -94,7 +94,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	}
 	stop := errors.New("on purpose")
 	calls := 0
-	if _, err := r.Encrypt(ctx, rewrite.Encrypting{Done: func(int64) {}, May: func() error {
+	if _, err := r.Encrypt(ctx, rewrite.EncryptOptions{Done: func(int64) {}, May: func() error {
 		calls++
 		if calls > 2 {
 			return stop
@@ -135,12 +135,12 @@ func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 	data := blocks(16, 3)
 	r.mustWrite(a, 0, data)
 	r.settle()
-	r.do(meta.Clone{Src: a, Dst: b, N: int64(len(data))})
+	r.do(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
 	sealed.Store(true)
 	ring.Changed()
 	var followed atomic.Bool
 	r.before = func(op meta.Op) {
-		if x, ok := op.(meta.Renew); ok && x.Again && !followed.Swap(true) {
+		if x, ok := op.(meta.ReplaceShared); ok && x.Again && !followed.Swap(true) {
 			first := a
 			if x.Ino == a {
 				first = b

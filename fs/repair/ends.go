@@ -13,21 +13,21 @@ import (
 	"dfs/net/fault"
 )
 
-// EndChecker does a peer's part in mending the files whose unsynced ends a power cut has taken; see meta.EndCheck.
-// All fields are required.
-type EndChecker struct {
+// FileEndChecker does a peer's part in mending the files whose unsynced ends a power cut has taken; see
+// meta.UnsyncedEndCheck. All fields are required.
+type FileEndChecker struct {
 	Self    cluster.PeerID
-	View    func() (*meta.Image, error)
-	Store   Indexed
+	View    func() (*meta.FullView, error)
+	Store   IndexedStore
 	Whole   func() bool // no disk is away or unreadable, so an extent that Store lacks will not come back
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	Recall  func(ctx context.Context, session uint64, ino meta.Ino) error
 }
 
-// Begin begins the checks after a start. It must succeed before the Verifier runs, and before this peer reports that it
-// has synced anything. Afterwards the state no longer knows which bytes were unsynced.
-func (c *EndChecker) Begin(ctx context.Context) error {
-	_, err := c.each((*meta.Image).UnsyncedInos, func(ino meta.Ino) (bool, error) {
+// Begin begins the checks after a start. It must succeed before the StartupVerifier runs, and before this peer reports
+// that it has synced anything. Afterwards the state no longer knows which bytes were unsynced.
+func (c *FileEndChecker) Begin(ctx context.Context) error {
+	_, err := c.each((*meta.FullView).UnsyncedInos, func(ino meta.Ino) (bool, error) {
 		_, err := c.step(ctx, ino, c.firstReports)
 		if errors.Is(err, fault.Conflict) {
 			err = nil // another peer has begun the check, or a program is writing to the file
@@ -43,8 +43,8 @@ const endSteps = 4
 
 // Continue answers the checks that wait for this peer, and removes lost pieces from their files. It returns those
 // files, also after an error.
-func (c *EndChecker) Continue(ctx context.Context) (shortened []meta.Ino, err error) {
-	return c.each((*meta.Image).CheckedEnds, func(ino meta.Ino) (changed bool, _ error) {
+func (c *FileEndChecker) Continue(ctx context.Context) (shortened []meta.Ino, err error) {
+	return c.each((*meta.FullView).CheckedEnds, func(ino meta.Ino) (changed bool, _ error) {
 		for range endSteps {
 			done, err := c.step(ctx, ino, c.nextOps)
 			changed = changed || slices.ContainsFunc(done, changesFile)
@@ -60,8 +60,8 @@ func changesFile(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Cont
 
 // each returns the listed files for which fn returns true. It makes many calls at once, so that their ops share the
 // syncs of the log.
-func (c *EndChecker) each(
-	list func(*meta.Image, meta.Ino, int) ([]meta.Ino, error), fn func(meta.Ino) (bool, error),
+func (c *FileEndChecker) each(
+	list func(*meta.FullView, meta.Ino, int) ([]meta.Ino, error), fn func(meta.Ino) (bool, error),
 ) (chosen []meta.Ino, failed error) {
 	for after := meta.Ino(0); ; {
 		v, err := c.View()
@@ -89,13 +89,13 @@ func (c *EndChecker) each(
 
 // checkedFile is a file in one view. If the file is gone, st has only its number.
 type checkedFile struct {
-	v      *meta.Image
+	v      *meta.FullView
 	st     meta.Inode
-	checks meta.EndChecks
+	checks meta.EndCheckList
 }
 
 // step proposes the ops that plan returns for a file, and returns those that have succeeded.
-func (c *EndChecker) step(
+func (c *FileEndChecker) step(
 	ctx context.Context, ino meta.Ino, plan func(context.Context, checkedFile) ([]meta.Op, error),
 ) (ops []meta.Op, err error) {
 	var f checkedFile
@@ -130,7 +130,7 @@ func (c *EndChecker) step(
 }
 
 // firstReports returns the ops that begin a check, if the file needs one.
-func (c *EndChecker) firstReports(ctx context.Context, f checkedFile) ([]meta.Op, error) {
+func (c *FileEndChecker) firstReports(ctx context.Context, f checkedFile) ([]meta.Op, error) {
 	check, err := f.v.NextEndCheck(f.st, f.checks)
 	if err != nil || !slices.Contains(check.Waiting, c.Self) {
 		return nil, err
@@ -147,11 +147,11 @@ func (c *EndChecker) firstReports(ctx context.Context, f checkedFile) ([]meta.Op
 }
 
 // nextOps returns the ops of the first check that this peer can advance.
-func (c *EndChecker) nextOps(ctx context.Context, f checkedFile) ([]meta.Op, error) {
+func (c *FileEndChecker) nextOps(ctx context.Context, f checkedFile) ([]meta.Op, error) {
 	for _, check := range f.checks {
 		if check.Cuts(f.st) {
 			if ended, err := f.v.WriterEnded(check); err != nil || ended {
-				return []meta.Op{meta.CutEnd{Ino: f.st.Ino}}, err
+				return []meta.Op{meta.CutLostEnd{Ino: f.st.Ino}}, err
 			}
 		}
 		if len(check.Waiting) == 0 { // its peers were removed, and any report drops it
@@ -167,8 +167,8 @@ func (c *EndChecker) nextOps(ctx context.Context, f checkedFile) ([]meta.Op, err
 	return nil, nil
 }
 
-func (c *EndChecker) emptyReport(f checkedFile, check meta.EndCheck) meta.ReportEnd {
-	return meta.ReportEnd{Ino: f.st.Ino, DataGen: check.DataGen, Peer: c.Self}
+func (c *FileEndChecker) emptyReport(f checkedFile, check meta.UnsyncedEndCheck) meta.ReportMissingEnd {
+	return meta.ReportMissingEnd{Ino: f.st.Ino, DataGen: check.DataGen, Peer: c.Self}
 }
 
 // endFindings are the result of looking for the pieces of a check in this peer's store.
@@ -176,11 +176,13 @@ type endFindings struct {
 	missing     []meta.MapEntry
 	certain     bool // the missing pieces will not come back with a disk
 	others      bool // there are pieces that only other peers hold
-	more        bool // see meta.Image.CheckedPieces
+	more        bool // see meta.FullView.CheckedPieces
 	writerEnded bool
 }
 
-func (c *EndChecker) look(ctx context.Context, f checkedFile, check meta.EndCheck) (found endFindings, _ error) {
+func (c *FileEndChecker) look(
+	ctx context.Context, f checkedFile, check meta.UnsyncedEndCheck,
+) (found endFindings, _ error) {
 	wasWhole := c.Whole()
 	pieces, more, err := f.v.CheckedPieces(f.st.Ino, check)
 	if err != nil {
@@ -203,7 +205,7 @@ func (c *EndChecker) look(ctx context.Context, f checkedFile, check meta.EndChec
 }
 
 // reports returns the ops that tell the state of the findings. It returns none while the check has to wait.
-func (c *EndChecker) reports(f checkedFile, check meta.EndCheck, found endFindings) (ops []meta.Op) {
+func (c *FileEndChecker) reports(f checkedFile, check meta.UnsyncedEndCheck, found endFindings) (ops []meta.Op) {
 	if !found.certain {
 		return nil
 	}
@@ -234,7 +236,7 @@ func (c *EndChecker) reports(f checkedFile, check meta.EndCheck, found endFindin
 		}
 	}
 	for part := range slices.Chunk(holes, meta.ReportMax) {
-		ops = append(ops, meta.PunchEnd{Ino: op.Ino, DataGen: op.DataGen, Peer: op.Peer, Missing: part})
+		ops = append(ops, meta.PunchLostEnd{Ino: op.Ino, DataGen: op.DataGen, Peer: op.Peer, Missing: part})
 	}
 	return ops
 }

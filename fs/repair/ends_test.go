@@ -56,7 +56,7 @@ func (r endRig) cutPower() {
 
 // start lets a peer check the ends.
 func (r endRig) start(i int, whole bool) {
-	c := repair.EndChecker{Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose, Recall: r.recall,
+	c := repair.FileEndChecker{Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose, Recall: r.recall,
 		Whole: func() bool { return whole }}
 	begun := c.Begin(ctx)
 	if _, err := c.Continue(ctx); begun != nil || err != nil {
@@ -81,8 +81,8 @@ func TestLostEndWaitsForEveryDisk(t *testing.T) {
 	r.cutPower()
 	r.start(0, true)
 	r.start(1, false)
-	r.do(meta.Stable{Marks: []meta.Mark{{Peer: r.ids[0], Index: r.now()}, {Peer: r.ids[1], Index: r.now()}}})
-	r.do(meta.Acquire{Inos: []meta.Ino{r.ino}})
+	r.do(meta.MarkStable{Marks: []meta.SyncMark{{Peer: r.ids[0], Index: r.now()}, {Peer: r.ids[1], Index: r.now()}}})
+	r.do(meta.AcquireDelegations{Inos: []meta.Ino{r.ino}})
 	r.expect(2, 1)
 	r.start(1, true)
 	r.expect(1, 0)
@@ -93,7 +93,7 @@ func TestLostEndWaitsForEveryDisk(t *testing.T) {
 func TestEndIsNotCutBelowAnFsync(t *testing.T) {
 	r := newEndRig(t, two)
 	r.do(r.growth())
-	fsync := meta.Fsynced{Ino: r.ino, Size: r.stat(r.ino).Size}
+	fsync := meta.RecordFsync{Ino: r.ino, Size: r.stat(r.ino).Size}
 	r.do(r.growth())
 	r.do(fsync)
 	r.cutPower()
@@ -107,7 +107,7 @@ func TestBytesWrittenAfterAPowerCutAreNotCutOff(t *testing.T) {
 	r.do(r.growth())
 	r.cutPower()
 	r.start(0, true)
-	r.do(meta.Stable{Marks: []meta.Mark{{Peer: r.ids[0], Index: r.now()}}, Absent: r.ids[1:]})
+	r.do(meta.MarkStable{Marks: []meta.SyncMark{{Peer: r.ids[0], Index: r.now()}}, Absent: r.ids[1:]})
 	later := r.growth()
 	later.Grows = false
 	later.Synced = true
@@ -165,7 +165,7 @@ func TestStableBytesShieldAnEarlierEnd(t *testing.T) {
 	later := r.growth()
 	later.Extents[0].Location.Peers = r.ids[:1]
 	r.do(later)
-	r.do(meta.Stable{Marks: []meta.Mark{{Peer: r.ids[0], Index: r.now()}}})
+	r.do(meta.MarkStable{Marks: []meta.SyncMark{{Peer: r.ids[0], Index: r.now()}}})
 	r.cutPower()
 	r.start(0, true)
 	r.start(1, true)

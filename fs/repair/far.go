@@ -24,32 +24,32 @@ import (
 
 var errOverLine = fault.New("raise", fault.Busy, "it must be sent to a far peer again")
 
-// line limits the copies for one far peer.
-type line struct {
+// farLink limits the copies for one far peer.
+type farLink struct {
 	rate job.RateLimiter
 	// The bytes on their way are limited too, so that no queue grows if the line is slower than the rate.
 	window  int64
 	sending *semaphore.Weighted
 }
 
-// lines has the line of each far peer. The zero value is ready, and safe for concurrent use.
-type lines struct {
+// farLinks has the line of each far peer. The zero value is ready, and safe for concurrent use.
+type farLinks struct {
 	mu sync.Mutex
-	by map[cluster.PeerID]*line
+	by map[cluster.PeerID]*farLink
 }
 
-func (s *lines) to(p *cluster.Peer) *line {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.by == nil {
-		s.by = map[cluster.PeerID]*line{}
+func (f *farLinks) to(p *cluster.Peer) *farLink {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.by == nil {
+		f.by = map[cluster.PeerID]*farLink{}
 	}
-	if l := s.by[p.ID]; l == nil || l.rate.Limit != p.CopyLater {
+	if l := f.by[p.ID]; l == nil || l.rate.Limit != p.CopyLater {
 		window := p.CopyLater / 4
-		s.by[p.ID] = &line{rate: job.RateLimiter{Limit: p.CopyLater}, window: window,
+		f.by[p.ID] = &farLink{rate: job.RateLimiter{Limit: p.CopyLater}, window: window,
 			sending: semaphore.NewWeighted(window)}
 	}
-	return s.by[p.ID]
+	return f.by[p.ID]
 }
 
 // send copies a whole extent to a far peer, at its rate.
@@ -127,7 +127,7 @@ func (rp *Repairer) CopyFar(
 
 // copyLate is copy for the replica of the far peer p.late.
 func (rp *Repairer) copyLate(
-	ctx context.Context, p *Plan, note blockstore.ExtentOwner, file meta.Inode, shared []meta.Holding,
+	ctx context.Context, p *CopyPlan, note blockstore.ExtentOwner, file meta.Inode, shared []meta.PeerBlocks,
 ) error {
 	e := p.Extent
 	switch i := slices.Index(PeersOf(shared), p.late); {
@@ -151,7 +151,7 @@ func (rp *Repairer) copyLate(
 
 // StripeHolders returns the far peers that must get the stripe which replaces some pieces. It fails if one cannot take
 // it now.
-func (rp *Repairer) StripeHolders(w placement.Layout, pieces []meta.Convertible) ([]cluster.PeerID, error) {
+func (rp *Repairer) StripeHolders(w placement.Layout, pieces []meta.ConvertiblePiece) ([]cluster.PeerID, error) {
 	v, err := rp.o.View()
 	if err != nil {
 		return nil, err
@@ -184,7 +184,7 @@ func (rp *Repairer) SendStripe(
 }
 
 func (rp *Repairer) syncFar(ctx context.Context, far []cluster.PeerID, since uint64) error {
-	for id, synced := range rp.Sync(ctx, []Plan{{New: far}}, since) {
+	for id, synced := range rp.Sync(ctx, []CopyPlan{{New: far}}, since) {
 		if !synced {
 			return fault.New("far copy", fault.Unreachable, "%s could not sync it", id.Short())
 		}
@@ -199,10 +199,10 @@ func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster
 		return err
 	}
 	s, there, err := v.Stripe(id)
-	p := new(Plan)
-	shards := map[blockstore.ID][]*Plan{}
+	p := new(CopyPlan)
+	shards := map[blockstore.ID][]*CopyPlan{}
 	for i := range int(s.Data) {
-		shards[placement.ShardOf(id, i)] = []*Plan{p}
+		shards[placement.ShardOf(id, i)] = []*CopyPlan{p}
 	}
 	err = errors.Join(err, FindDropping(v, to, shards))
 	v.Close()

@@ -24,16 +24,18 @@ func (j *Jobs) farOnlyJob() job.Job {
 		}}
 }
 
-func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.Place]) error {
+func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.WalkPosition]) error {
 	places, everything := changed.Take(comparePlaces)
 	for some := range slices.Chunk(places, meta.FarOnlyMax) {
-		if err := rp.judgeShadows(ctx, func(*meta.Image) ([]meta.Place, error) { return some, nil }); err != nil {
+		if err := rp.judgeShadows(ctx, func(*meta.FullView) ([]meta.WalkPosition, error) {
+			return some, nil
+		}); err != nil {
 			return err
 		}
 	}
-	for at := (meta.Place{}); everything; {
+	for at := (meta.WalkPosition{}); everything; {
 		everything = false
-		if err := rp.judgeShadows(ctx, func(v *meta.Image) ([]meta.Place, error) {
+		if err := rp.judgeShadows(ctx, func(v *meta.FullView) ([]meta.WalkPosition, error) {
 			some, err := v.ShadowPlaces(at)
 			if len(some) > 0 {
 				at = some[len(some)-1]
@@ -48,14 +50,14 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.
 }
 
 // judgeShadows proposes the op for the records that find returns, unless the drive has never had a far state.
-func (rp *Repairer) judgeShadows(ctx context.Context, find func(*meta.Image) ([]meta.Place, error)) error {
+func (rp *Repairer) judgeShadows(ctx context.Context, find func(*meta.FullView) ([]meta.WalkPosition, error)) error {
 	began := time.Now()
 	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
 
-	var places []meta.Place
+	var places []meta.WalkPosition
 	var op meta.KeepFarOnly
 	f, err := v.FarStates()
 	if err == nil && f.Last != 0 {

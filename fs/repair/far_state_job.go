@@ -109,8 +109,8 @@ func obsolete(f meta.FarStates, members cluster.View) *meta.FarState {
 	return nil
 }
 
-func (j *Jobs) settle(ctx context.Context, s *meta.FarState, step meta.FarStep) error {
-	_, err := j.rp.o.Propose(ctx, meta.SettleFarState{Number: s.Number, Step: step})
+func (j *Jobs) settle(ctx context.Context, s *meta.FarState, step meta.FarStateStep) error {
+	_, err := j.rp.o.Propose(ctx, meta.AdvanceFarState{Number: s.Number, Step: step})
 	return err
 }
 
@@ -161,7 +161,7 @@ func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
 		return err
 	}
 	// Each step waits until the peer's log has the one before.
-	for _, step := range []meta.FarStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
+	for _, step := range []meta.FarStateStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
 		has, err := j.c.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
 		if !has || err != nil {
 			return err
@@ -171,7 +171,7 @@ func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
 				return err
 			}
 		}
-		r, err := j.rp.o.Propose(ctx, meta.SettleFarState{Number: number, Step: step, Peer: id})
+		r, err := j.rp.o.Propose(ctx, meta.AdvanceFarState{Number: number, Step: step, Peer: id})
 		if err != nil {
 			return err
 		}

@@ -27,12 +27,13 @@ func TestFarStateDoesNotArriveWithAGap(t *testing.T) {
 			if waits == at {
 				near := r.extents(ino)
 				near[0].Location.Peers = r.ids[:1]
-				r.do(meta.Replace{Ino: ino, Old: r.extents(ino), New: near})
+				r.do(meta.ReplaceExtents{Ino: ino, Old: r.extents(ino), New: near})
 			}
 			waits++
 			return true, nil
 		}
-		if err := repair.NoteArrival(repair.NewJobs(r.Repairer, repair.Cluster{Logged: logged}), ctx, far); err != nil {
+		if err := repair.NoteArrival(repair.NewJobs(r.Repairer, repair.ClusterHooks{Logged: logged}), ctx,
+			far); err != nil {
 			t.Fatal(err)
 		}
 		if f, err := r.image().FarStates(); err != nil || f.Newest().WholeOn(far) != arrives {

@@ -13,8 +13,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// Finding is an event in the life of one bad replica.
-type Finding struct {
+// ReplicaFinding is an event in the life of one bad replica.
+type ReplicaFinding struct {
 	State  FindingState
 	Ino    meta.Ino
 	Extent blockstore.ID
@@ -33,8 +33,8 @@ const (
 	Damaged FindingState = "damaged" // some blocks have no good replica, here or elsewhere
 )
 
-// Health is the number of findings of a Healer since it began.
-type Health struct {
+// HealStats is the number of findings of a Healer since it began.
+type HealStats struct {
 	Rotten, Missing, Healed, Retired uint64 // replicas
 	Waiting                          int    // found and not healed yet
 	Damaged                          int    // of those, the ones without a good replica anywhere
@@ -42,7 +42,7 @@ type Health struct {
 }
 
 // noteRot records whether only a read can clear a suspect. Known rot stays so while its disk is away.
-func (s *suspect) noteRot(c blockstore.ExtentHealth) {
+func (s *suspectExtent) noteRot(c blockstore.ExtentHealth) {
 	s.rotten = len(c.Bad) > 0 || s.found == Rotten
 	if s.rotten && s.found == Missing {
 		s.found = Rotten
@@ -50,7 +50,7 @@ func (s *suspect) noteRot(c blockstore.ExtentHealth) {
 }
 
 // report reports a bad replica once.
-func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad blockset.Set, c blockstore.ExtentHealth) {
+func (h *Healer) report(s *suspectExtent, pieces []meta.MapEntry, bad blockset.Set, c blockstore.ExtentHealth) {
 	h.mu.Lock()
 	s.noteRot(c)
 	h.mu.Unlock()
@@ -75,7 +75,7 @@ func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad blockset.Set, c 
 
 // noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those that are gone, and
 // counts its share of them. The others are on peers that do not answer.
-func (h *Healer) noteUnreadable(s *suspect, e extent.Extent, bad, gone, away blockset.Set) {
+func (h *Healer) noteUnreadable(s *suspectExtent, e extent.Extent, bad, gone, away blockset.Set) {
 	if h.countedByOthers(e) {
 		gone = nil
 	}
@@ -96,11 +96,11 @@ func (h *Healer) countedByOthers(e extent.Extent) bool {
 }
 
 // reportDamage notes that blocks are lost everywhere, and reports that once.
-func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone blockset.Set) {
-	var list []Finding
+func (h *Healer) reportDamage(s *suspectExtent, pieces []meta.MapEntry, gone blockset.Set) {
+	var list []ReplicaFinding
 	for _, k := range pieces {
 		for _, r := range gone.And(blocksOf(k.Extent)) {
-			list = append(list, Finding{State: Damaged, Ino: k.Ino, Extent: s.id, Blocks: r.End - r.First,
+			list = append(list, ReplicaFinding{State: Damaged, Ino: k.Ino, Extent: s.id, Blocks: r.End - r.First,
 				Off: k.Extent.Off + int64(r.First-k.Extent.Span.First)*blockstore.Size})
 		}
 	}
@@ -119,12 +119,12 @@ func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone blockset.
 	}
 }
 
-func (h *Healer) tell(s *suspect, state FindingState, pieces []meta.MapEntry, bad blockset.Set) {
+func (h *Healer) tell(s *suspectExtent, state FindingState, pieces []meta.MapEntry, bad blockset.Set) {
 	if s.old || (s.recounted && s.found != Rotten) { // there may be millions
 		return
 	}
 
-	f := Finding{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
+	f := ReplicaFinding{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
 	for _, k := range pieces {
 		if here := bad.And(blocksOf(k.Extent)); len(here) > 0 {
 			f.Ino = k.Ino

@@ -16,8 +16,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Holders are the peers' stores, as a Gate uses them.
-type Holders interface {
+// PeerStores are the peers' stores, as a Gate uses them.
+type PeerStores interface {
 	// Intact makes a peer read an extent from its disk, and returns the good blocks.
 	Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error)
 	// SuspectAt asks a peer to heal its copy.
@@ -28,10 +28,10 @@ type Holders interface {
 	Adopt(ctx context.Context, p cluster.PeerID, k meta.MapEntry) error
 }
 
-// Gate decides whether copies may be given up. The maps cannot tell that, because rot is unknown until it is read. It
-// is safe for concurrent use.
-type Gate struct {
-	Holders Holders
+// DropCheck decides whether copies may be given up. The maps cannot tell that, because rot is unknown until it is read.
+// It is safe for concurrent use.
+type DropCheck struct {
+	Holders PeerStores
 	Pool    Pool
 	Members func() cluster.View
 	// Indexed returns the blocks of an extent in a peer's index, or none if it does not answer. It may be nil.
@@ -41,11 +41,11 @@ type Gate struct {
 	Confirm time.Duration
 
 	mu      sync.Mutex
-	doubted doubts
+	doubted suspectedLosses
 }
 
-// Release is the wish to give up some copies of a piece or a shard.
-type Release struct {
+// DropRequest is the wish to give up some copies of a piece or a shard.
+type DropRequest struct {
 	Extent extent.Extent
 	Going  []cluster.PeerID
 	Stay   []cluster.PeerID // of a shard: a peer with the same shard, or else peers with other shards of its stripe
@@ -53,8 +53,8 @@ type Release struct {
 }
 
 // ReleaseOf returns the release of all holders of e but those that stay.
-func ReleaseOf(e extent.Extent, stay ...cluster.PeerID) *Release {
-	return &Release{Extent: e, Going: Without(e.Holders(), stay), Stay: stay}
+func ReleaseOf(e extent.Extent, stay ...cluster.PeerID) *DropRequest {
+	return &DropRequest{Extent: e, Going: Without(e.Holders(), stay), Stay: stay}
 }
 
 // Present returns those of the peers that can be asked now, and do not leave.
@@ -66,7 +66,7 @@ func Present(members cluster.View, ids []cluster.PeerID) []cluster.PeerID {
 }
 
 // at returns what a peer holds for r: the extent itself, or another shard of its stripe.
-func (r *Release) at(p cluster.PeerID) extent.Extent {
+func (r *DropRequest) at(p cluster.PeerID) extent.Extent {
 	e := r.Extent
 	if i := slices.Index(e.Location.Peers, p); i >= 0 && e.Location.Striped() {
 		e.Span.Extent = placement.ShardOf(e.Span.Extent, i)
@@ -75,7 +75,7 @@ func (r *Release) at(p cluster.PeerID) extent.Extent {
 }
 
 // suffices reports whether the data can be read from the peers that stay, if their copies are good.
-func (r *Release) suffices() bool {
+func (r *DropRequest) suffices() bool {
 	same := func(p cluster.PeerID) bool { return r.at(p).Span == r.Extent.Span }
 	return slices.ContainsFunc(r.Stay, same) || len(r.Stay) >= max(1, int(r.Extent.Location.Data))
 }
@@ -83,9 +83,9 @@ func (r *Release) suffices() bool {
 // Check makes the holders that stay verify and sync their copies, and sets Err of each release. It is nil if each of
 // them has all blocks, apart from those that are bad everywhere. Bad copies are reported to their peers, which heal
 // them from the copies that are to go, or report the damage.
-func (g *Gate) Check(ctx context.Context, list ...*Release) {
-	since := g.Pool.Moment()
-	c := checking{Gate: g}
+func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
+	since := d.Pool.Moment()
+	c := dropCheckRound{DropCheck: d}
 	size := func(i int) int64 { // a peer reads the whole extent
 		return int64(max(list[i].Extent.Span.Count, list[i].Extent.Location.Blocks)) * blockstore.Size
 	}
@@ -99,11 +99,11 @@ func (g *Gate) Check(ctx context.Context, list ...*Release) {
 		}
 	}
 
-	for i, err := range g.Pool.SyncEach(ctx, peers) {
-		if err == nil && !g.Pool.StartedSince(peers[i], since) {
+	for i, err := range d.Pool.SyncEach(ctx, peers) {
+		if err == nil && !d.Pool.StartedSince(peers[i], since) {
 			continue
 		}
-		err = fault.New("verify", fault.Unreachable, "%s could not sync its copies", g.name(peers[i]))
+		err = fault.New("verify", fault.Unreachable, "%s could not sync its copies", d.name(peers[i]))
 		for _, r := range list {
 			if r.Err == nil && slices.Contains(r.Stay, peers[i]) {
 				r.Err = err
@@ -112,23 +112,23 @@ func (g *Gate) Check(ctx context.Context, list ...*Release) {
 	}
 }
 
-func (g *Gate) name(id cluster.PeerID) string {
-	members := g.Members()
+func (d *DropCheck) name(id cluster.PeerID) string {
+	members := d.Members()
 	if p := members.Find(id); p != nil && p.Name != "" {
 		return p.Name
 	}
 	return id.Short()
 }
 
-// checking is one call of Check.
-type checking struct {
-	*Gate
+// dropCheckRound is one call of Check.
+type dropCheckRound struct {
+	*DropCheck
 	answers sync.Map // by peer and extent: many pieces may be in one extent, which is read once
 	silent  sync.Map // the errors of peers that are not asked again
 }
 
-// intact is Holders.Intact, which it calls once for each peer and extent.
-func (c *checking) intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+// intact is PeerStores.Intact, which it calls once for each peer and extent.
+func (c *dropCheckRound) intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	type answer struct {
 		ready chan struct{}
 		good  blockset.Set
@@ -145,7 +145,7 @@ func (c *checking) intact(ctx context.Context, p cluster.PeerID, id blockstore.I
 }
 
 // lacking returns the blocks of e that a peer cannot read, and reports them to it.
-func (c *checking) lacking(ctx context.Context, p cluster.PeerID, e extent.Extent) (blockset.Set, error) {
+func (c *dropCheckRound) lacking(ctx context.Context, p cluster.PeerID, e extent.Extent) (blockset.Set, error) {
 	if err, is := c.silent.Load(p); is {
 		return nil, err.(error)
 	}
@@ -164,7 +164,7 @@ func (c *checking) lacking(ctx context.Context, p cluster.PeerID, e extent.Exten
 	return bad, nil
 }
 
-func (c *checking) check(ctx context.Context, r *Release) error {
+func (c *dropCheckRound) check(ctx context.Context, r *DropRequest) error {
 	if !r.suffices() {
 		return fault.New("verify", fault.Unreachable, "some data is on no other peer that is present")
 	}
@@ -197,7 +197,7 @@ func (c *checking) check(ctx context.Context, r *Release) error {
 }
 
 // badEverywhere reports whether the copies of r, even together, yield none of the given blocks.
-func (c *checking) badEverywhere(ctx context.Context, r *Release, bad blockset.Set) (bool, error) {
+func (c *dropCheckRound) badEverywhere(ctx context.Context, r *DropRequest, bad blockset.Set) (bool, error) {
 	members := c.Members()
 	e, _ := withoutRemoved(r.Extent, members)
 	peers := slices.DeleteFunc(slices.Concat(r.Going, r.Stay),
@@ -224,9 +224,9 @@ func (c *checking) badEverywhere(ctx context.Context, r *Release, bad blockset.S
 	return err == nil, err
 }
 
-func (g *Gate) allDisks(ctx context.Context, peers []cluster.PeerID) error {
+func (d *DropCheck) allDisks(ctx context.Context, peers []cluster.PeerID) error {
 	for _, p := range peers {
-		if err := g.Holders.AllDisks(ctx, p); err != nil {
+		if err := d.Holders.AllDisks(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -234,18 +234,18 @@ func (g *Gate) allDisks(ctx context.Context, peers []cluster.PeerID) error {
 }
 
 // confirmed records whether the bad blocks of a span seem lost, and reports whether they have seemed so for Confirm.
-func (g *Gate) confirmed(s blockstore.Span, bad blockset.Set, lost bool) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (d *DropCheck) confirmed(s blockstore.Span, bad blockset.Set, lost bool) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if !lost {
-		g.doubted.forget(s)
+		d.doubted.forget(s)
 		return false
 	}
-	return g.doubted.repeat(s, bad.Len(), g.Confirm)
+	return d.doubted.repeat(s, bad.Len(), d.Confirm)
 }
 
 // releaseBatch returns the number of releases for the next call of Check.
-func releaseBatch(list []*Release) (n int) {
+func releaseBatch(list []*DropRequest) (n int) {
 	for bytes := int64(0); n < min(Batch, len(list)) && bytes < BatchBytes; n++ {
 		bytes += list[n].Extent.Span.Bytes()
 	}

@@ -12,48 +12,48 @@ var doubtsMax = caps.New("unconfirmed losses", 1<<16, 2) // in each of two table
 // doubtsStale is the time after which nobody is expected to ask again for the spans of a full table.
 const doubtsStale = 24 * time.Hour
 
-// doubt is the finding that some blocks of a span are bad everywhere.
-type doubt struct {
+// suspectedLoss is the finding that some blocks of a span are bad everywhere.
+type suspectedLoss struct {
 	blocks uint32
 	since  time.Time
 }
 
-// doubts remembers findings until they are repeated. A walk over a large loss repeats them only in its next pass, so
-// the first ones stay until then. Other work repeats its findings soon, and needs only the latest ones.
-type doubts struct {
-	first, latest map[blockstore.Span]doubt
+// suspectedLosses remembers findings until they are repeated. A walk over a large loss repeats them only in its next
+// pass, so the first ones stay until then. Other work repeats its findings soon, and needs only the latest ones.
+type suspectedLosses struct {
+	first, latest map[blockstore.Span]suspectedLoss
 	admitted      time.Time // of the newest doubt in first
 }
 
-func (d *doubts) forget(s blockstore.Span) {
-	delete(d.first, s)
-	delete(d.latest, s)
+func (l *suspectedLosses) forget(s blockstore.Span) {
+	delete(l.first, s)
+	delete(l.latest, s)
 }
 
 // repeat records a finding, and reports whether the same one was made at least so long ago.
-func (d *doubts) repeat(s blockstore.Span, blocks uint32, ago time.Duration) bool {
-	found, known := d.first[s]
+func (l *suspectedLosses) repeat(s blockstore.Span, blocks uint32, ago time.Duration) bool {
+	found, known := l.first[s]
 	if !known {
-		found = d.latest[s]
+		found = l.latest[s]
 	}
 	if found.blocks != blocks {
-		found = doubt{blocks, time.Now()}
+		found = suspectedLoss{blocks, time.Now()}
 	}
 
-	d.forget(s)
-	if d.first == nil || (time.Since(d.admitted) > doubtsStale && doubtsMax.Full(len(d.first))) {
-		d.first = map[blockstore.Span]doubt{}
+	l.forget(s)
+	if l.first == nil || (time.Since(l.admitted) > doubtsStale && doubtsMax.Full(len(l.first))) {
+		l.first = map[blockstore.Span]suspectedLoss{}
 	}
 	confirmed := time.Since(found.since) >= ago
-	if !confirmed && !doubtsMax.Full(len(d.first)) {
-		d.first[s] = found
-		d.admitted = time.Now()
+	if !confirmed && !doubtsMax.Full(len(l.first)) {
+		l.first[s] = found
+		l.admitted = time.Now()
 		return false
 	}
 
-	if d.latest == nil || doubtsMax.Full(len(d.latest)) {
-		d.latest = map[blockstore.Span]doubt{}
+	if l.latest == nil || doubtsMax.Full(len(l.latest)) {
+		l.latest = map[blockstore.Span]suspectedLoss{}
 	}
-	d.latest[s] = found
+	l.latest[s] = found
 	return confirmed
 }

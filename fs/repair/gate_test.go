@@ -21,14 +21,14 @@ import (
 	"dfs/net/fault"
 )
 
-func (r *rig) gate() *repair.Gate {
-	return &repair.Gate{Holders: holders{r}, Pool: r.pool, Members: r.view}
+func (r *rig) gate() *repair.DropCheck {
+	return &repair.DropCheck{Holders: holders{r}, Pool: r.pool, Members: r.view}
 }
 
 // holders are the stores of a rig. Nobody heals them.
 type holders struct{ *rig }
 
-func (h holders) own(p cluster.PeerID) repair.HealedStore {
+func (h holders) own(p cluster.PeerID) repair.HealableStore {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.stores[slices.Index(h.ids, p)]
@@ -77,14 +77,14 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 	sealed := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
 	for name, c := range map[string]struct {
 		rotten uint32 // in the copy that is to go; the other has block 2 rotten
-		change func(*rig, *repair.Gate)
+		change func(*rig, *repair.DropCheck)
 		passes bool
 	}{
-		"the same block":          {2, func(*rig, *repair.Gate) {}, true},
-		"another in the same run": {3, func(*rig, *repair.Gate) {}, false},
-		"found only once":         {2, func(_ *rig, g *repair.Gate) { g.Confirm = time.Hour }, false},
-		"a disk is away":          {2, func(r *rig, g *repair.Gate) { g.Holders = diskAway{holders{r}} }, false},
-		"the holder is away":      {2, func(r *rig, _ *repair.Gate) { r.setAway(true, r.ids[1]) }, false},
+		"the same block":          {2, func(*rig, *repair.DropCheck) {}, true},
+		"another in the same run": {3, func(*rig, *repair.DropCheck) {}, false},
+		"found only once":         {2, func(_ *rig, g *repair.DropCheck) { g.Confirm = time.Hour }, false},
+		"a disk is away":          {2, func(r *rig, g *repair.DropCheck) { g.Holders = diskAway{holders{r}} }, false},
+		"the holder is away":      {2, func(r *rig, _ *repair.DropCheck) { r.setAway(true, r.ids[1]) }, false},
 	} {
 		r := newRigWith(t, 2, sealed)
 		ino := r.file("f", two)
@@ -108,7 +108,8 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 		r := newRigWith(t, 1, crypt.NewRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
 		s := withSmall(r, 64, placement.Layout{Copies: 1})
 		r.quiet()
-		done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now().Add(time.Hour), Rate: 1 << 40, Pack: true})
+		done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40,
+			Pack: true})
 		if err != nil || done.Packed != 64 {
 			t.Fatalf("%+v, %v", done, err)
 		}
@@ -170,7 +171,7 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 		e := r.extents(ino)[0]
 		next := e
 		next.Location.Peers = r.ids[:1]
-		r.do(meta.Replace{Ino: ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+		r.do(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 		r.drops[1].Store = blockmem.New() // the disk misses the delete
 		r.settle()
 		r.settle()
@@ -178,8 +179,10 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 		if c.rot {
 			r.stores[0].Rot(e.Span.Extent, 2)
 		}
-		o := repair.Outdated{Gate: r.gate(), Latest: func(context.Context) (*meta.Image, error) { return r.newest() },
-			Reclaimer: repair.Reclaimer{Self: r.ids[1], Members: r.view, Propose: r.propose,
+		o := repair.OutdatedCopyPruner{Gate: r.gate(), Latest: func(context.Context) (*meta.FullView, error) {
+			return r.newest()
+		},
+			ReplicaReclaimer: repair.ReplicaReclaimer{Self: r.ids[1], Members: r.view, Propose: r.propose,
 				Store: returned{indexed{Store: r.stores[1]}, r.stores[1]}}}
 		drops := 0
 		_, err := o.Pass(ctx, []blockstore.Span{e.Span}, c.needed, func(list []blockstore.Span) error {
@@ -203,7 +206,7 @@ func TestCleanCheckForgetsADoubt(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		g.Confirm = time.Minute
 		for i, stay := range []int{0, 2, 0} {
-			release := &repair.Release{Extent: e, Going: r.ids[1:2], Stay: r.ids[stay : stay+1]}
+			release := &repair.DropRequest{Extent: e, Going: r.ids[1:2], Stay: r.ids[stay : stay+1]}
 			g.Check(ctx, release)
 			if (release.Err == nil) != (stay == 2) {
 				t.Errorf("check %d: %v", i, release.Err)
@@ -246,10 +249,10 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 		}
 		before := r.unreadable(ino, data)
 		r.declare(r.ids[2], cluster.Draining)
-		for name, change := range map[string]func(*repair.Gate){
-			"found only once":  func(g *repair.Gate) { g.Confirm = time.Hour },
-			"a disk is away":   func(g *repair.Gate) { g.Holders = diskAway{holders{r}} },
-			"a holder is away": func(*repair.Gate) { r.setAway(true, r.ids[2]) },
+		for name, change := range map[string]func(*repair.DropCheck){
+			"found only once":  func(g *repair.DropCheck) { g.Confirm = time.Hour },
+			"a disk is away":   func(g *repair.DropCheck) { g.Holders = diskAway{holders{r}} },
+			"a holder is away": func(*repair.DropCheck) { r.setAway(true, r.ids[2]) },
 		} {
 			g := r.gate()
 			change(g)

@@ -32,8 +32,8 @@ const (
 	walkEvery   = 10 * time.Second // time between two walks over all extents for suspects with an unknown file
 )
 
-// HealedStore is the part of a peer's own store that a Healer uses.
-type HealedStore interface {
+// HealableStore is the part of a peer's own store that a Healer uses.
+type HealableStore interface {
 	blockstore.Store
 	blockstore.Mender
 	Live(context.Context, blockstore.ID) (blockset.Set, error)
@@ -51,20 +51,20 @@ type HealedStore interface {
 // replica made elsewhere. A shard is rebuilt on another peer instead.
 type Healer struct {
 	Self    cluster.PeerID
-	Store   HealedStore
+	Store   HealableStore
 	Members func() cluster.View
 
 	// Latest returns a view that is at least as new as the call.
-	Latest func(ctx context.Context) (*meta.Image, error)
+	Latest func(ctx context.Context) (*meta.FullView, error)
 	// Read reads blocks from other replicas as the stores have them, see pool.ReadStored.
 	Read    func(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
 	Propose func(context.Context, meta.Op) (meta.Result, error)
-	// Intact is Holders.Intact.
+	// Intact is PeerStores.Intact.
 	Intact func(context.Context, cluster.PeerID, blockstore.ID) (blockset.Set, error)
 	// MoveShard rebuilds a shard on another peer, see Repairer.MoveShard.
 	MoveShard func(context.Context, extent.Extent) error
-	// Elsewhere and Survey are those of Claims, which deals with a large loss if other peers have the extents. Both
-	// may be nil.
+	// Elsewhere and Survey are those of HoldingChecker, which deals with a large loss if other peers have the extents.
+	// Both may be nil.
 	Elsewhere func(context.Context, extent.Extent) bool
 	Survey    func()
 
@@ -73,21 +73,21 @@ type Healer struct {
 	After func(time.Duration) <-chan time.Time // nil: time.After
 	// Told is called once when a replica is found bad, once when it is healed, and once when some of its blocks have no
 	// good replica left. Of the overflow, it hears only of newly found rot. It may be nil.
-	Told func(Finding)
+	Told func(ReplicaFinding)
 
 	reading  sync.Mutex // held while a view is read; never together with mu
 	mu       sync.Mutex
-	suspects map[blockstore.ID]*suspect
-	overflow overflow
-	counts   Health
+	suspects map[blockstore.ID]*suspectExtent
+	overflow suspectOverflow
+	counts   HealStats
 	kick     chan struct{}
 	walked   time.Time // time of the last walk over all extents
 
 	fullUntil time.Time // see refusalLasts
 }
 
-// suspect is an extent that may be bad in this store.
-type suspect struct {
+// suspectExtent is an extent that may be bad in this store.
+type suspectExtent struct {
 	id                blockstore.ID
 	ino               meta.Ino        // 0 if it is unknown
 	sought            bool            // a walk over all maps has found ino
@@ -101,7 +101,7 @@ type suspect struct {
 	tries             int
 	missing           bool         // the store is known to lack it, even before the first check
 	found             FindingState // "" before the first finding
-	damaged           []Finding
+	damaged           []ReplicaFinding
 	gone              blockset.Set // the blocks of damaged
 	goneAt, goneSince time.Time    // the last and the first try that found exactly these
 	// Its bytes that no peer could supply at the last try. Peers that all lack the same bytes share them.
@@ -109,11 +109,11 @@ type suspect struct {
 	share      int64 // the estimate of unreadable for a missing replica, until its first try
 }
 
-// outcome is the result of one check of a suspect.
-type outcome int
+// healOutcome is the result of one check of a suspect.
+type healOutcome int
 
 const (
-	dismissed outcome = iota // the replica is good, or nobody needs it
+	dismissed healOutcome = iota // the replica is good, or nobody needs it
 	mended
 	retired
 	again   // it must be tried again later
@@ -122,7 +122,7 @@ const (
 )
 
 // Suspect requests a check of an extent. ino is its file, or 0 if that is unknown. It never blocks.
-func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) { h.add(&suspect{id: id, ino: ino}) }
+func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) { h.add(&suspectExtent{id: id, ino: ino}) }
 
 // Missing is Suspect for a piece that the store's index lacks, and that no other peer has offered. Health counts it at
 // once.
@@ -166,7 +166,7 @@ func (h *Healer) Lost(id blockstore.ID, apart time.Duration) blockset.Set {
 	return nil
 }
 
-func (h *Healer) add(s *suspect) {
+func (h *Healer) add(s *suspectExtent) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.initLocked()
@@ -204,7 +204,7 @@ func (h *Healer) Retry() {
 func (h *Healer) initLocked() {
 	if h.kick == nil {
 		h.kick = make(chan struct{}, 1)
-		h.suspects = map[blockstore.ID]*suspect{}
+		h.suspects = map[blockstore.ID]*suspectExtent{}
 	}
 }
 
@@ -216,7 +216,7 @@ func (h *Healer) now() time.Time {
 }
 
 // Health returns the current numbers.
-func (h *Healer) Health() Health {
+func (h *Healer) Health() HealStats {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.counts
@@ -285,12 +285,12 @@ func (h *Healer) Run(ctx context.Context) error {
 
 // due returns the suspects that are due, at most a batch, and otherwise how long until one is. New reports and rot get
 // half of the batch, because after a large loss thousands of others are due all the time.
-func (h *Healer) due() (list []*suspect, wait time.Duration) {
+func (h *Healer) due() (list []*suspectExtent, wait time.Duration) {
 	now := h.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	wait = time.Minute
-	var urgent []*suspect
+	var urgent []*suspectExtent
 	for _, s := range h.suspects {
 		if left := s.due.Sub(now); left > 0 {
 			wait = min(wait, left)
@@ -304,7 +304,9 @@ func (h *Healer) due() (list []*suspect, wait time.Duration) {
 }
 
 // healSome checks and heals a batch of suspects, and settles them unless it fails. Only Run works on suspects.
-func (h *Healer) healSome(ctx context.Context, list []*suspect, settle func(*suspect, outcome, error)) error {
+func (h *Healer) healSome(
+	ctx context.Context, list []*suspectExtent, settle func(*suspectExtent, healOutcome, error),
+) error {
 	conds := make([]blockstore.ExtentHealth, len(list))
 	errs := make([]error, len(list))
 	Each(len(list), func(i int) { conds[i], errs[i] = h.examine(ctx, list[i]) })
@@ -340,7 +342,7 @@ func (h *Healer) healSome(ctx context.Context, list []*suspect, settle func(*sus
 }
 
 // examine reads a suspect, unless it was only missing and has come back with its disk.
-func (h *Healer) examine(ctx context.Context, s *suspect) (blockstore.ExtentHealth, error) {
+func (h *Healer) examine(ctx context.Context, s *suspectExtent) (blockstore.ExtentHealth, error) {
 	h.mu.Lock()
 	lacked := s.lacked
 	h.mu.Unlock()
@@ -355,7 +357,7 @@ func (h *Healer) examine(ctx context.Context, s *suspect) (blockstore.ExtentHeal
 
 // noteCondition records a check. It lets the table forget a missing extent that the overflow has: each scrub reports
 // all of these again.
-func (h *Healer) noteCondition(s *suspect, c blockstore.ExtentHealth) {
+func (h *Healer) noteCondition(s *suspectExtent, c blockstore.ExtentHealth) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s.noteRot(c)
@@ -373,8 +375,8 @@ func (h *Healer) noteCondition(s *suspect, c blockstore.ExtentHealth) {
 
 // place finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over all
 // maps.
-func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.ExtentHealth) {
-	lost := map[blockstore.ID]*suspect{}
+func (h *Healer) place(v *meta.FullView, list []*suspectExtent, conds []blockstore.ExtentHealth) {
+	lost := map[blockstore.ID]*suspectExtent{}
 	for i, s := range list {
 		if s.ino == 0 && conds[i].Noted {
 			s.ino = meta.Ino(conds[i].Note.Ino)
@@ -397,7 +399,7 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Extent
 	}
 	h.mu.Unlock()
 
-	var at meta.Place
+	var at meta.WalkPosition
 	for done := false; !done; {
 		var found []meta.MapEntry
 		var err error
@@ -429,7 +431,7 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Extent
 const noFile = meta.Ino(1<<64 - 1)
 
 // settle records the result of a check.
-func (h *Healer) settle(s *suspect, o outcome, err error) {
+func (h *Healer) settle(s *suspectExtent, o healOutcome, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.endsLocked(o) {
@@ -455,7 +457,7 @@ func (h *Healer) settle(s *suspect, o outcome, err error) {
 }
 
 // endsLocked counts an outcome, and reports whether its suspect needs no further try.
-func (h *Healer) endsLocked(o outcome) bool {
+func (h *Healer) endsLocked(o healOutcome) bool {
 	switch o {
 	case mended:
 		h.counts.Healed++

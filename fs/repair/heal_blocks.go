@@ -16,7 +16,9 @@ import (
 )
 
 // heal heals one suspect as far as possible. c is its condition from before v.
-func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blockstore.ExtentHealth) (outcome, error) {
+func (h *Healer) heal(
+	ctx context.Context, v *meta.FullView, s *suspectExtent, c blockstore.ExtentHealth,
+) (healOutcome, error) {
 	switch s.ino {
 	case 0:
 		return unknown, nil
@@ -27,7 +29,7 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	if waits, err := h.awaits(v, s); err != nil {
 		return again, err
 	} else if waits && len(c.Bad) == 0 {
-		return dismissed, nil // the Storer will put it
+		return dismissed, nil // the LoggedExtentStorer will put it
 	}
 
 	pieces, own, err := h.pieces(v, s, c)
@@ -99,7 +101,7 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	return mended, nil
 }
 
-func (h *Healer) awaits(v *meta.Image, s *suspect) (bool, error) {
+func (h *Healer) awaits(v *meta.FullView, s *suspectExtent) (bool, error) {
 	h.reading.Lock()
 	defer h.reading.Unlock()
 	return v.Awaits(s.id, h.Self)
@@ -107,7 +109,9 @@ func (h *Healer) awaits(v *meta.Image, s *suspect) (bool, error) {
 
 // mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed
 // replica of a plain extent ends with the last known piece, and could not take that part later.
-func (h *Healer) mayBePartial(v *meta.Image, s *suspect, c blockstore.ExtentHealth, piece meta.MapEntry) (bool, error) {
+func (h *Healer) mayBePartial(
+	v *meta.FullView, s *suspectExtent, c blockstore.ExtentHealth, piece meta.MapEntry,
+) (bool, error) {
 	if l := piece.Extent.Location; c.Noted || s.sought || l.Sealed() || l.Striped() {
 		return false, nil
 	}
@@ -117,16 +121,16 @@ func (h *Healer) mayBePartial(v *meta.Image, s *suspect, c blockstore.ExtentHeal
 }
 
 // isCounted reports whether the blocks of a piece are shared.
-func isCounted(v *meta.Image, k meta.MapEntry) (bool, error) {
+func isCounted(v *meta.FullView, k meta.MapEntry) (bool, error) {
 	shared, err := v.Shared(k.Extent.Span.Extent)
-	return slices.ContainsFunc(shared, func(x meta.Holding) bool {
+	return slices.ContainsFunc(shared, func(x meta.PeerBlocks) bool {
 		return len(x.Blocks.And(blocksOf(k.Extent))) > 0
 	}), err
 }
 
 // whole returns the outcome for a suspect without missing blocks. It may have been overwritten or healed in another
 // way.
-func (h *Healer) whole(s *suspect) outcome {
+func (h *Healer) whole(s *suspectExtent) healOutcome {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s.damaged = nil
@@ -136,7 +140,7 @@ func (h *Healer) whole(s *suspect) outcome {
 // pieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that share
 // it. The second result is the number of parts for the suspect's file.
 func (h *Healer) pieces(
-	v *meta.Image, s *suspect, c blockstore.ExtentHealth,
+	v *meta.FullView, s *suspectExtent, c blockstore.ExtentHealth,
 ) (all []meta.MapEntry, own int, err error) {
 	h.reading.Lock() // several suspects are healed at once with one view
 	defer h.reading.Unlock()
@@ -151,7 +155,9 @@ func (h *Healer) pieces(
 // sharedPieces returns the parts of an extent that this peer should hold only for other files than the suspect's. list
 // has the parts for that file. The other files are unknown, so the pieces get the offset for which the extent was first
 // written.
-func (h *Healer) sharedPieces(s *suspect, c blockstore.ExtentHealth, shared []meta.Holding, list []meta.MapEntry) (
+func (h *Healer) sharedPieces(
+	s *suspectExtent, c blockstore.ExtentHealth, shared []meta.PeerBlocks, list []meta.MapEntry,
+) (
 	more []meta.MapEntry,
 ) {
 	var wanted blockset.Set
@@ -197,7 +203,7 @@ func (h *Healer) sharedPieces(s *suspect, c blockstore.ExtentHealth, shared []me
 
 // byHolders divides blocks into runs of which each peer holds all or nothing, so that one peer can answer a read of a
 // run. The files of a pack may have their other replicas on different peers.
-func byHolders(blocks blockset.Set, shared []meta.Holding) []blockset.Run {
+func byHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Run {
 	list := []blockset.Run(blocks)
 	for _, x := range shared {
 		var finer []blockset.Run
@@ -211,7 +217,7 @@ func byHolders(blocks blockset.Set, shared []meta.Holding) []blockset.Run {
 }
 
 // piecesOf returns this peer's parts of a suspect that was located in v.
-func (h *Healer) piecesOf(v *meta.Image, s *suspect) ([]meta.MapEntry, error) {
+func (h *Healer) piecesOf(v *meta.FullView, s *suspectExtent) ([]meta.MapEntry, error) {
 	shard, isShard, err := v.Stripe(s.id)
 	if err != nil {
 		return nil, err
@@ -270,7 +276,9 @@ func (g *fetchedBlocks) add(r blockset.Run, b []byte) {
 	g.set = g.set.Add(r)
 }
 
-func (g *fetchedBlocks) patch(s *suspect, pieces []meta.MapEntry, c blockstore.ExtentHealth) blockstore.RepairPatch {
+func (g *fetchedBlocks) patch(
+	s *suspectExtent, pieces []meta.MapEntry, c blockstore.ExtentHealth,
+) blockstore.RepairPatch {
 	l := pieces[0].Extent.Location
 	p := blockstore.RepairPatch{ID: s.id, Blocks: c.Blocks, Set: g.set, Key: l.Key}
 	p.Note = blockstore.ExtentOwner{
@@ -372,7 +380,7 @@ func gatherRun(
 }
 
 // recheck deletes blocks that were healed although they had been freed meanwhile. Nobody else would delete them again.
-func (h *Healer) recheck(ctx context.Context, s *suspect, set blockset.Set) error {
+func (h *Healer) recheck(ctx context.Context, s *suspectExtent, set blockset.Set) error {
 	v, err := h.Latest(ctx)
 	if err != nil {
 		return err
@@ -405,7 +413,9 @@ func (h *Healer) recheck(ctx context.Context, s *suspect, set blockset.Set) erro
 
 // retire removes this peer from the locations of the pieces, including those of other files. Before that it reads every
 // block from another peer. A shard moves to another peer.
-func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces []meta.MapEntry) (outcome, error) {
+func (h *Healer) retire(
+	ctx context.Context, v *meta.FullView, s *suspectExtent, pieces []meta.MapEntry,
+) (healOutcome, error) {
 	if pieces[0].Extent.Location.HasFarCopy(s.id, h.Self) {
 		return again, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
 	}
@@ -439,7 +449,7 @@ func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces [
 }
 
 // allPieces returns the parts of an extent that this peer should hold for all files. pieces has those for one file.
-func (h *Healer) allPieces(v *meta.Image, id blockstore.ID, pieces []meta.MapEntry) ([]meta.MapEntry, error) {
+func (h *Healer) allPieces(v *meta.FullView, id blockstore.ID, pieces []meta.MapEntry) ([]meta.MapEntry, error) {
 	h.reading.Lock()
 	defer h.reading.Unlock()
 	if shared, err := v.Shared(id); err != nil || len(shared) == 0 {
@@ -449,8 +459,8 @@ func (h *Healer) allPieces(v *meta.Image, id blockstore.ID, pieces []meta.MapEnt
 }
 
 // everywhere returns the same by a walk over all maps.
-func (h *Healer) everywhere(v *meta.Image, id blockstore.ID) (list []meta.MapEntry, err error) {
-	var at meta.Place
+func (h *Healer) everywhere(v *meta.FullView, id blockstore.ID) (list []meta.MapEntry, err error) {
+	var at meta.WalkPosition
 	for done := false; !done; {
 		var found []meta.MapEntry
 		if found, at, done, err = v.Replicas(h.Self, at, WalkStep); err != nil {

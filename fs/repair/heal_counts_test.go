@@ -15,7 +15,7 @@ import (
 
 // unplugged is a store whose disk can be away.
 type unplugged struct {
-	repair.HealedStore
+	repair.HealableStore
 	away atomic.Bool
 }
 
@@ -23,7 +23,7 @@ func (u *unplugged) Examine(ctx context.Context, id blockstore.ID) (blockstore.E
 	if u.away.Load() {
 		return blockstore.ExtentHealth{}, nil
 	}
-	return u.HealedStore.Examine(ctx, id)
+	return u.HealableStore.Examine(ctx, id)
 }
 
 func (u *unplugged) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
@@ -33,8 +33,8 @@ func (u *unplugged) Live(ctx context.Context, id blockstore.ID) (blockset.Set, e
 
 func TestRotIsRememberedWhileItsDiskIsAway(t *testing.T) {
 	w, film := wardWithFilm(t)
-	disk := &unplugged{HealedStore: w.store.HealedStore}
-	w.store.HealedStore = disk
+	disk := &unplugged{HealableStore: w.store.HealableStore}
+	w.store.HealableStore = disk
 	w.rig.setAway(true, w.rig.ids[1])
 	for _, e := range w.rig.extents(film) {
 		w.rig.stores[0].Rot(e.Span.Extent, 0)

@@ -9,7 +9,7 @@ import (
 func TestNewReportPassesALargeLoss(t *testing.T) {
 	var h Healer
 	for i := range 4000 {
-		h.add(&suspect{id: blockstore.ID{1, byte(i), byte(i >> 8)}, missing: true})
+		h.add(&suspectExtent{id: blockstore.ID{1, byte(i), byte(i >> 8)}, missing: true})
 	}
 	photo := blockstore.ID{2}
 	h.Suspect(photo, 0)

@@ -13,15 +13,15 @@ const renewAfter = 5 * time.Second
 
 // renewFarState asks for the next far state if a suspect has lost blocks that only the present one needs. Nothing else
 // ends that damage: no peer has the blocks, and no file is left that people could delete.
-func (h *Healer) renewFarState(ctx context.Context, v *meta.Image, s *suspect, pieces []meta.MapEntry) error {
+func (h *Healer) renewFarState(ctx context.Context, v *meta.FullView, s *suspectExtent, pieces []meta.MapEntry) error {
 	due, err := h.spoilsFarState(v, s, pieces)
 	if due && err == nil {
-		_, err = h.Propose(ctx, meta.WantFarState{})
+		_, err = h.Propose(ctx, meta.RequestFarState{})
 	}
 	return err
 }
 
-func (h *Healer) spoilsFarState(v *meta.Image, s *suspect, pieces []meta.MapEntry) (bool, error) {
+func (h *Healer) spoilsFarState(v *meta.FullView, s *suspectExtent, pieces []meta.MapEntry) (bool, error) {
 	lost := h.Lost(s.id, renewAfter)
 	if s.old && h.now().Sub(h.overflow.ended) >= renewAfter && h.overflow.tries > 0 { // the last recount had it too
 		lost = s.gone

@@ -11,8 +11,8 @@ import (
 )
 
 // suspectOf returns a suspect for the extent of a piece.
-func suspectOf(k meta.MapEntry) *suspect {
-	s := &suspect{id: k.Extent.Span.Extent, ino: k.Ino}
+func suspectOf(k meta.MapEntry) *suspectExtent {
+	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
 	if isWhole(k) {
 		s.located = k.Ino
 		s.own = []meta.MapEntry{k}
@@ -29,9 +29,9 @@ func isWhole(k meta.MapEntry) bool {
 //
 // It replaces a shadow by its live file, if that places the rest of the extent here. Only the live map tells of these
 // blocks, while those of the shadow are counted as shared.
-func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.ExtentHealth) error {
+func (h *Healer) locate(v *meta.FullView, list []*suspectExtent, conds []blockstore.ExtentHealth) error {
 	wanted := map[meta.Ino]map[blockstore.ID][]meta.MapEntry{}
-	live := map[*suspect]meta.Ino{}
+	live := map[*suspectExtent]meta.Ino{}
 	for i, s := range list {
 		if found, err := s.locateQuickly(v, conds[i]); err != nil {
 			return err
@@ -75,7 +75,7 @@ func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.Exten
 func (h *Healer) holds(k meta.MapEntry) bool { return slices.Contains(k.Extent.Location.Peers, h.Self) }
 
 // locateQuickly looks where the pieces were last, and where the extent was written. It reports whether that sufficed.
-func (s *suspect) locateQuickly(v *meta.Image, c blockstore.ExtentHealth) (found bool, err error) {
+func (s *suspectExtent) locateQuickly(v *meta.FullView, c blockstore.ExtentHealth) (found bool, err error) {
 	if s.ino == 0 || s.ino == noFile || s.ino == meta.Striped {
 		return true, nil
 	}
@@ -101,7 +101,7 @@ func (s *suspect) locateQuickly(v *meta.Image, c blockstore.ExtentHealth) (found
 }
 
 // refresh returns the parts of pieces that v still has in the same places.
-func refresh(v *meta.Image, pieces []meta.MapEntry) (list []meta.MapEntry, err error) {
+func refresh(v *meta.FullView, pieces []meta.MapEntry) (list []meta.MapEntry, err error) {
 	for _, k := range pieces {
 		now, err := v.Pieces(k.Extent.Span.Extent, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
 		if err != nil {
@@ -113,8 +113,8 @@ func refresh(v *meta.Image, pieces []meta.MapEntry) (list []meta.MapEntry, err e
 }
 
 // collectPieces appends the records of a file to the lists of their extents. It ignores extents without a list.
-func collectPieces(v *meta.Image, ino meta.Ino, pieces map[blockstore.ID][]meta.MapEntry) error {
-	for at, step := (meta.Place{Ino: ino}), 2; ; step = min(2*step, WalkStep) { // most files are small
+func collectPieces(v *meta.FullView, ino meta.Ino, pieces map[blockstore.ID][]meta.MapEntry) error {
+	for at, step := (meta.WalkPosition{Ino: ino}), 2; ; step = min(2*step, WalkStep) { // most files are small
 		found, next, done, err := v.Replicas(cluster.PeerID{}, at, step)
 		for _, k := range found {
 			if list, asked := pieces[k.Extent.Span.Extent]; asked && k.Ino == ino {

@@ -6,13 +6,13 @@ import (
 	"dfs/blockstore"
 )
 
-// A mark says why a Healer must look at an extent that is not in its table.
-type mark byte
+// A suspectMark says why a Healer must look at an extent that is not in its table.
+type suspectMark byte
 
 const (
-	markReported mark = iota + 1 // it is not checked yet
-	markMissing                  // it is counted as bad, and the store's index shows that
-	markRotten                   // it is counted as bad, and only a read shows that
+	markReported suspectMark = iota + 1 // it is not checked yet
+	markMissing                         // it is counted as bad, and the store's index shows that
+	markRotten                          // it is counted as bad, and only a read shows that
 )
 
 const (
@@ -22,13 +22,13 @@ const (
 
 var markSeed = maphash.MakeSeed()
 
-// marks is a Bloom filter of marked extents. The zero value is empty, and takes no memory.
-type marks []uint64
+// markFilter is a Bloom filter of marked extents. The zero value is empty, and takes no memory.
+type markFilter []uint64
 
-func markBits(id blockstore.ID, why mark) (bits [markHashes]uint32) {
+func markBits(id blockstore.ID, why suspectMark) (bits [markHashes]uint32) {
 	sum := maphash.Comparable(markSeed, struct {
 		blockstore.ID
-		mark
+		suspectMark
 	}{id, why})
 	for i := range bits {
 		bits[i] = (uint32(sum) + uint32(i)*uint32(sum>>32|1)) % (markWords * 64)
@@ -36,16 +36,16 @@ func markBits(id blockstore.ID, why mark) (bits [markHashes]uint32) {
 	return bits
 }
 
-func (m *marks) add(id blockstore.ID, why mark) {
+func (m *markFilter) add(id blockstore.ID, why suspectMark) {
 	if *m == nil {
-		*m = make(marks, markWords)
+		*m = make(markFilter, markWords)
 	}
 	for _, b := range markBits(id, why) {
 		(*m)[b/64] |= 1 << (b % 64)
 	}
 }
 
-func (m marks) has(id blockstore.ID, why mark) bool {
+func (m markFilter) has(id blockstore.ID, why suspectMark) bool {
 	if m == nil {
 		return false
 	}
@@ -58,15 +58,17 @@ func (m marks) has(id blockstore.ID, why mark) bool {
 }
 
 // counted reports whether an extent is counted as bad.
-func (m marks) counted(id blockstore.ID) bool { return m.has(id, markMissing) || m.has(id, markRotten) }
+func (m markFilter) counted(id blockstore.ID) bool {
+	return m.has(id, markMissing) || m.has(id, markRotten)
+}
 
 // needsRead reports whether the store's index may be wrong about an extent.
-func (m marks) needsRead(id blockstore.ID) bool {
+func (m markFilter) needsRead(id blockstore.ID) bool {
 	return m.has(id, markReported) || m.has(id, markRotten)
 }
 
 // absorb adds other marks, whose memory it may take over. It reports whether any of them was new.
-func (m *marks) absorb(other marks) (grown bool) {
+func (m *markFilter) absorb(other markFilter) (grown bool) {
 	if *m == nil {
 		*m = other
 		return other != nil

@@ -18,56 +18,56 @@ const (
 	recountRestMax = 6 * time.Hour // the longest such pause
 )
 
-// overflow stands for the suspects that have no room in a Healer's table. They are marked and counted, in memory of a
-// fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces marks and counts.
-type overflow struct {
-	marked marks
-	count  tally
+// suspectOverflow stands for the suspects that have no room in a Healer's table. They are marked and counted, in memory
+// of a fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces marks and counts.
+type suspectOverflow struct {
+	marked markFilter
+	count  badReplicaCounts
 	news   bool // a recount may find something that the last one has not found
 	tries  int  // recounts since the last news
 	ended  time.Time
 	took   time.Duration
-	walk   *recount // nil between two recounts; only Run changes it
+	walk   *recountWalk // nil between two recounts; only Run changes it
 }
 
-// recount is a walk over the marked extents.
-type recount struct {
-	bad   marks // extents that it could not heal
-	count tally // of those
-	late  marks // extents that were marked since it began
+// recountWalk is a walk over the marked extents.
+type recountWalk struct {
+	bad   markFilter       // extents that it could not heal
+	count badReplicaCounts // of those
+	late  markFilter       // extents that were marked since it began
 	news  bool
 
 	// Only Run uses these fields.
 	began, resume time.Time
-	at            meta.Place
-	done          bool       // at is the end
-	queue         []*suspect // the unchecked ones before at
-	survey        bool       // it has left extents to the survey
+	at            meta.WalkPosition
+	done          bool             // at is the end
+	queue         []*suspectExtent // the unchecked ones before at
+	survey        bool             // it has left extents to the survey
 }
 
-// tally is a sum of bad replicas, see Health.
-type tally struct {
+// badReplicaCounts is a sum of bad replicas, see Health.
+type badReplicaCounts struct {
 	waiting, damaged int
 	unreadable       int64
 }
 
-func (t *tally) add(s *suspect) {
+func (c *badReplicaCounts) add(s *suspectExtent) {
 	if s.bad() {
-		t.waiting++
+		c.waiting++
 	}
 	if len(s.damaged) > 0 {
-		t.damaged++
+		c.damaged++
 	}
-	t.unreadable += s.unreadable
+	c.unreadable += s.unreadable
 }
 
-func (t tally) atLeast(u tally) tally {
-	return tally{max(t.waiting, u.waiting), max(t.damaged, u.damaged), max(t.unreadable, u.unreadable)}
+func (c badReplicaCounts) atLeast(u badReplicaCounts) badReplicaCounts {
+	return badReplicaCounts{max(c.waiting, u.waiting), max(c.damaged, u.damaged), max(c.unreadable, u.unreadable)}
 }
 
-func (s *suspect) bad() bool { return s.found != "" || s.missing }
+func (s *suspectExtent) bad() bool { return s.found != "" || s.missing }
 
-func (s *suspect) mark() mark {
+func (s *suspectExtent) mark() suspectMark {
 	switch {
 	case !s.bad():
 		return markReported
@@ -78,7 +78,7 @@ func (s *suspect) mark() mark {
 }
 
 // spillLocked leaves a suspect to the recounts.
-func (h *Healer) spillLocked(s *suspect) {
+func (h *Healer) spillLocked(s *suspectExtent) {
 	o := &h.overflow
 	if o.walk != nil {
 		o.walk.late.add(s.id, s.mark())
@@ -103,7 +103,7 @@ func (h *Healer) spillLocked(s *suspect) {
 }
 
 // recountDue returns the recount that has work now, or else the time until there may be one.
-func (h *Healer) recountDue() (*recount, time.Duration) {
+func (h *Healer) recountDue() (*recountWalk, time.Duration) {
 	now := h.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -121,7 +121,7 @@ func (h *Healer) recountDue() (*recount, time.Duration) {
 		if left := o.ended.Add(pause).Sub(now); left > 0 {
 			return nil, left
 		}
-		o.walk = &recount{began: now, news: o.news}
+		o.walk = &recountWalk{began: now, news: o.news}
 		o.news = false
 	}
 
@@ -132,11 +132,11 @@ func (h *Healer) recountDue() (*recount, time.Duration) {
 }
 
 // recountSome does a small part of a recount, so that the table's suspects need not wait for its end.
-func (h *Healer) recountSome(ctx context.Context, w *recount) {
+func (h *Healer) recountSome(ctx context.Context, w *recountWalk) {
 	var err error
 	switch n := min(len(w.queue), healBatch); {
 	case n > 0:
-		err = h.healSome(ctx, w.queue[:n], func(s *suspect, o outcome, _ error) { h.settleMarked(w, s, o) })
+		err = h.healSome(ctx, w.queue[:n], func(s *suspectExtent, o healOutcome, _ error) { h.settleMarked(w, s, o) })
 		if err == nil {
 			w.queue = w.queue[n:]
 		}
@@ -155,7 +155,7 @@ func (h *Healer) recountSome(ctx context.Context, w *recount) {
 }
 
 // queueMarked makes suspects of the marked extents among the next records.
-func (h *Healer) queueMarked(ctx context.Context, w *recount) error {
+func (h *Healer) queueMarked(ctx context.Context, w *recountWalk) error {
 	v, err := h.Latest(ctx)
 	if err != nil {
 		return err
@@ -167,7 +167,7 @@ func (h *Healer) queueMarked(ctx context.Context, w *recount) error {
 	}
 	recountStep.Full(len(found))
 
-	var queue []*suspect
+	var queue []*suspectExtent
 	place := map[blockstore.ID]int{}
 	for i, s := range h.sift(ctx, v, w, found) {
 		if s == nil {
@@ -191,8 +191,8 @@ func (h *Healer) queueMarked(ctx context.Context, w *recount) error {
 
 // sift returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a disk that
 // has returned costs little. It leaves missing pieces that another peer has to the survey.
-func (h *Healer) sift(ctx context.Context, v *meta.Image, w *recount, pieces []meta.MapEntry) []*suspect {
-	list := make([]*suspect, len(pieces))
+func (h *Healer) sift(ctx context.Context, v *meta.FullView, w *recountWalk, pieces []meta.MapEntry) []*suspectExtent {
+	list := make([]*suspectExtent, len(pieces))
 	elsewhere := make([]bool, len(pieces))
 	var marked []int
 	for i, k := range pieces {
@@ -226,7 +226,7 @@ func (h *Healer) sift(ctx context.Context, v *meta.Image, w *recount, pieces []m
 }
 
 // recall returns a suspect for a marked extent, or nil. seen says that w may have counted it.
-func (h *Healer) recall(w *recount, k meta.MapEntry) (s *suspect, seen bool) {
+func (h *Healer) recall(w *recountWalk, k meta.MapEntry) (s *suspectExtent, seen bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	id := k.Extent.Span.Extent
@@ -253,7 +253,7 @@ func (h *Healer) recall(w *recount, k meta.MapEntry) (s *suspect, seen bool) {
 }
 
 // settleMarked is settle for a suspect of a recount.
-func (h *Healer) settleMarked(w *recount, s *suspect, o outcome) {
+func (h *Healer) settleMarked(w *recountWalk, s *suspectExtent, o healOutcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.endsLocked(o) {
@@ -263,7 +263,7 @@ func (h *Healer) settleMarked(w *recount, s *suspect, o outcome) {
 	}
 }
 
-func (h *Healer) endRecount(w *recount) {
+func (h *Healer) endRecount(w *recountWalk) {
 	if w.survey {
 		h.Survey() // before the counts fall
 	}

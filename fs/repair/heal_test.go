@@ -20,7 +20,7 @@ import (
 
 // full is a store that accepts no patches.
 type full struct {
-	repair.HealedStore
+	repair.HealableStore
 	mu   sync.Mutex
 	kind fault.Kind // the error; Other means that it accepts them
 }
@@ -32,7 +32,7 @@ func (f *full) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	if kind != fault.Other {
 		return fault.New("mend", kind, "full")
 	}
-	return f.HealedStore.Mend(ctx, p)
+	return f.HealableStore.Mend(ctx, p)
 }
 
 // ward is one peer of a rig with its Healer and its findings.
@@ -42,21 +42,21 @@ type ward struct {
 	store *full
 
 	mu   sync.Mutex
-	told []repair.Finding
+	told []repair.ReplicaFinding
 	time time.Time
 	turn chan chan time.Time // the healer waits here
 }
 
 func newWard(r *rig, peer int) *ward {
-	w := &ward{rig: r, store: &full{HealedStore: r.stores[peer], kind: fault.Other}, time: time.Unix(1, 0),
+	w := &ward{rig: r, store: &full{HealableStore: r.stores[peer], kind: fault.Other}, time: time.Unix(1, 0),
 		turn: make(chan chan time.Time)}
 	w.Healer = &repair.Healer{
 		Self: r.ids[peer], Store: w.store, Propose: r.propose, Read: r.pool.ReadStored, MoveShard: r.MoveShard,
 		Intact: holders{r}.Intact, Members: r.view,
-		Latest: func(context.Context) (*meta.Image, error) { return r.newest() },
+		Latest: func(context.Context) (*meta.FullView, error) { return r.newest() },
 		Now:    func() time.Time { w.mu.Lock(); defer w.mu.Unlock(); return w.time },
 		After:  func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); w.turn <- c; return c },
-		Told:   func(f repair.Finding) { w.mu.Lock(); defer w.mu.Unlock(); w.told = append(w.told, f) },
+		Told:   func(f repair.ReplicaFinding) { w.mu.Lock(); defer w.mu.Unlock(); w.told = append(w.told, f) },
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})

@@ -13,25 +13,25 @@ import (
 	"dfs/net/cluster"
 )
 
-// Cluster tells the jobs of this package and of package rewrite about the cluster.
-type Cluster struct {
-	Roster  func() cluster.View // the members, without what the pool has learned about them
-	Safety  func() meta.Safety  // zero while the state cannot be read
-	Cramped func() bool         // the disks of the metadata are so full that new names are refused
+// ClusterHooks tells the jobs of this package and of package rewrite about the cluster.
+type ClusterHooks struct {
+	Roster  func() cluster.View       // the members, without what the pool has learned about them
+	Safety  func() meta.SafetySummary // zero while the state cannot be read
+	Cramped func() bool               // the disks of the metadata are so full that new names are refused
 	Event   func(kind, text string, pairs ...any)
 	Record  func(context.Context, state.Fact) ([]byte, error)
 
-	TrashSize *trash.Size
-	Gain      trash.Gain
+	TrashSize *trash.SizeEstimator
+	Gain      trash.GainFunc
 
 	Sessions func() ([]state.Session, error)
 	Reports  func() []PeerReport              // the peers' latest reports in this term
-	Unseen   func() map[cluster.PeerID]uint64 // Absent.Unseen of each member; 0 if it is not absent
+	Unseen   func() map[cluster.PeerID]uint64 // AbsentSession.Unseen of each member; 0 if it is not absent
 
 	AskForReports func(index uint64) // raft.Group.AskForReports
 
-	Hold   func(context.Context, func() error) (missed []string, err error)         // drive.Flushes.Hold
-	Logged func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) // drive.LogCopies.Await
+	Hold   func(context.Context, func() error) (missed []string, err error)         // drive.ClusterFlusher.Hold
+	Logged func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) // drive.LogReplicaWaiter.Await
 }
 
 // Jobs is the background work of a Repairer.
@@ -39,21 +39,21 @@ type Jobs struct {
 	// Progress measures the bytes that lack copies. Every peer sees them in its own state, so each can report the
 	// progress of the repair, whoever leads.
 	Progress job.ProgressMeter
-	Trash    trash.Changes // must be subscribed to the state
-	Late     Backlogs      // likewise
+	Trash    trash.ChangedFiles // must be subscribed to the state
+	Late     FarBacklogs        // likewise
 
 	rp      *Repairer
-	c       Cluster
+	c       ClusterHooks
 	copying atomic.Bool
 	stuck   atomic.Bool
-	full    noRoom // used only by copiesJob
+	full    noRoomBackoff // used only by copiesJob
 
 	mu      sync.Mutex
-	episode episode
+	episode repairEpisode
 }
 
 // NewJobs returns the jobs of rp.
-func NewJobs(rp *Repairer, c Cluster) *Jobs { return &Jobs{rp: rp, c: c} }
+func NewJobs(rp *Repairer, c ClusterHooks) *Jobs { return &Jobs{rp: rp, c: c} }
 
 // Jobs lists the jobs for the runner.
 func (j *Jobs) Jobs() []job.Job {

@@ -30,24 +30,24 @@ const (
 	stallAfter  = time.Minute      // a far state of which nothing is copied for this time no longer comes first
 )
 
-// Backlogs is the leader's memory of the data that waits for each far peer. The zero value is ready, and safe for
+// FarBacklogs is the leader's memory of the data that waits for each far peer. The zero value is ready, and safe for
 // concurrent use.
-type Backlogs struct {
+type FarBacklogs struct {
 	mu sync.Mutex
-	by map[cluster.PeerID]*backlog
+	by map[cluster.PeerID]*farBacklog
 
-	shadows job.DirtySet[meta.Place] // records that farOnlyJob has yet to judge
+	shadows job.DirtySet[meta.WalkPosition] // records that farOnlyJob has yet to judge
 }
 
-var _ state.Subscriber = (*Backlogs)(nil)
+var _ state.Subscriber = (*FarBacklogs)(nil)
 
-type backlog struct {
-	records job.DirtySet[meta.Place] // that may lack the peer
-	cleared atomic.Int64             // when the last pass began that could copy all it found
-	awaited int                      // members at the last pass; their number decides about data with zones=1
-	pass    *latePass                // in progress, or nil
-	ended   time.Time                // of the last step
-	near    trash.Near
+type farBacklog struct {
+	records job.DirtySet[meta.WalkPosition] // that may lack the peer
+	cleared atomic.Int64                    // when the last pass began that could copy all it found
+	awaited int                             // members at the last pass; their number decides about data with zones=1
+	pass    *lateCopyPass                   // in progress, or nil
+	ended   time.Time                       // of the last step
+	near    trash.NearVersionMarker
 
 	// The bytes of a far state come first, so that it arrives however much is written meanwhile.
 	state   uint64        // number of the state that the peer has yet to get, or 0
@@ -57,18 +57,18 @@ type backlog struct {
 }
 
 // Applied implements state.Subscriber.
-func (s *Backlogs) Applied(e state.AppliedEntry) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (f *FarBacklogs) Applied(e state.AppliedEntry) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	for _, k := range e.Keys {
 		at, is := meta.PlaceOfKey(k)
 		if !is {
 			if meta.IsSnapshotKey(k) || state.IsMemberKey(k) {
-				s.shadows.Forget()
+				f.shadows.Forget()
 			}
 
 			if state.IsLevelKey(k) { // far peers may be owed the existing stripes now
-				for _, b := range s.by {
+				for _, b := range f.by {
 					b.records.Forget()
 				}
 			}
@@ -76,37 +76,37 @@ func (s *Backlogs) Applied(e state.AppliedEntry) {
 		}
 
 		if at.Ino.IsShadow() {
-			s.shadows.Add(at)
+			f.shadows.Add(at)
 		}
-		for _, b := range s.by {
+		for _, b := range f.by {
 			b.records.Add(at)
 		}
 	}
 }
 
 // Reset implements state.Subscriber.
-func (s *Backlogs) Reset(uint64) {
-	s.keep(nil)
-	s.shadows.Forget()
+func (f *FarBacklogs) Reset(uint64) {
+	f.keep(nil)
+	f.shadows.Forget()
 }
 
 // keep forgets all peers but the given ones.
-func (s *Backlogs) keep(far []cluster.PeerID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	maps.DeleteFunc(s.by, func(id cluster.PeerID, _ *backlog) bool { return !slices.Contains(far, id) })
+func (f *FarBacklogs) keep(far []cluster.PeerID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	maps.DeleteFunc(f.by, func(id cluster.PeerID, _ *farBacklog) bool { return !slices.Contains(far, id) })
 }
 
-func (s *Backlogs) of(id cluster.PeerID) *backlog {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.by == nil {
-		s.by = map[cluster.PeerID]*backlog{}
+func (f *FarBacklogs) of(id cluster.PeerID) *farBacklog {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.by == nil {
+		f.by = map[cluster.PeerID]*farBacklog{}
 	}
-	if s.by[id] == nil {
-		s.by[id] = &backlog{}
+	if f.by[id] == nil {
+		f.by[id] = &farBacklog{}
 	}
-	return s.by[id]
+	return f.by[id]
 }
 
 // lateJob gives far peers their replicas. No other job waits for it.
@@ -144,7 +144,7 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 		return err
 	}
 	j.c.Event("trash", "earlier versions of files are dropped, because only removed peers had them")
-	return trash.Propose(j.rp.o.Propose).Drop(ctx, lost, meta.Emptied, meta.Time(time.Now().UnixNano()))
+	return trash.ProposeFunc(j.rp.o.Propose).Drop(ctx, lost, meta.Emptied, meta.Time(time.Now().UnixNano()))
 }
 
 // lateRound sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
@@ -164,7 +164,7 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 		if b.awaited != awaited {
 			b.awaited = awaited
 			b.records.Forget()
-			b.near = trash.Near{}
+			b.near = trash.NearVersionMarker{}
 		}
 
 		err = cmp.Or(err, b.near.Mark(ctx, j.rp.o.View, j.rp.o.Propose))
@@ -179,7 +179,7 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 }
 
 // serve takes one step for a far peer, and reports whether its pass goes on.
-func (j *Jobs) serve(ctx context.Context, b *backlog, to *cluster.Peer) (more bool, err error) {
+func (j *Jobs) serve(ctx context.Context, b *farBacklog, to *cluster.Peer) (more bool, err error) {
 	awaited, err := j.rp.awaitedState(to.ID)
 	if awaited != b.state || !to.Available() {
 		b.state = awaited
@@ -210,19 +210,19 @@ func (j *Jobs) serve(ctx context.Context, b *backlog, to *cluster.Peer) (more bo
 	return false, err
 }
 
-func (b *backlog) noteProgress() {
+func (b *farBacklog) noteProgress() {
 	b.moved = time.Now()
 	b.stalled.Store(0)
 }
 
-func comparePlaces(x, y meta.Place) int {
+func comparePlaces(x, y meta.WalkPosition) int {
 	return cmp.Or(cmp.Compare(x.Ino, y.Ino), cmp.Compare(x.End, y.End))
 }
 
 // advance takes one step of the pass, which it begins if there is none.
-func (b *backlog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
+func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
 	if b.pass == nil {
-		b.pass = &latePass{Repairer: j.rp, backlog: b, shadows: &j.Late.shadows, began: time.Now()}
+		b.pass = &lateCopyPass{Repairer: j.rp, farBacklog: b, shadows: &j.Late.shadows, began: time.Now()}
 		b.pass.places, b.pass.everything = b.records.Take(comparePlaces)
 	}
 
@@ -244,27 +244,27 @@ func (b *backlog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error 
 	return l.failed
 }
 
-// latePass copies the data that waits for one far peer.
-type latePass struct {
+// lateCopyPass copies the data that waits for one far peer.
+type lateCopyPass struct {
 	*Repairer
-	*backlog // its records are those for the next pass
-	shadows  *job.DirtySet[meta.Place]
-	to       *cluster.Peer
-	began    time.Time
-	failed   error // of the first extent that could not be copied
-	deferred bool  // some extents were left for after the far state
+	*farBacklog // its records are those for the next pass
+	shadows     *job.DirtySet[meta.WalkPosition]
+	to          *cluster.Peer
+	began       time.Time
+	failed      error // of the first extent that could not be copied
+	deferred    bool  // some extents were left for after the far state
 
 	everything bool // all records after at are still to be checked
-	at         meta.Place
-	places     []meta.Place // further records to check
-	found      []meta.Short // records that wait for their batch
+	at         meta.WalkPosition
+	places     []meta.WalkPosition    // further records to check
+	found      []meta.UnderReplicated // records that wait for their batch
 }
 
-func (l *latePass) done() bool { return !l.everything && len(l.places)+len(l.found) == 0 }
+func (l *lateCopyPass) done() bool { return !l.everything && len(l.places)+len(l.found) == 0 }
 
 // step copies one batch. It leaves young extents for a later pass, and those that are newer than the far state.
-func (l *latePass) step(ctx context.Context) error {
-	var batch []meta.Place
+func (l *lateCopyPass) step(ctx context.Context) error {
+	var batch []meta.WalkPosition
 	for len(l.found) == 0 {
 		if l.done() {
 			return nil
@@ -290,7 +290,7 @@ func (l *latePass) step(ctx context.Context) error {
 }
 
 // find checks the next records, and sets l.found.
-func (l *latePass) find() error {
+func (l *lateCopyPass) find() error {
 	v, err := l.o.View()
 	if err != nil {
 		return err
@@ -312,12 +312,14 @@ func (l *latePass) find() error {
 	return err
 }
 
-func placeOf(s meta.Short) meta.Place { return meta.Place{Ino: s.Ino, End: s.Extent.End()} }
+func placeOf(s meta.UnderReplicated) meta.WalkPosition {
+	return meta.WalkPosition{Ino: s.Ino, End: s.Extent.End()}
+}
 
 // among returns the records at the given places that wait.
-func (l *latePass) among(v *meta.Image, places []meta.Place) (late []meta.Short, err error) {
+func (l *lateCopyPass) among(v *meta.FullView, places []meta.WalkPosition) (late []meta.UnderReplicated, err error) {
 	for _, at := range places {
-		found, next, _, err := v.LateFor(l.to.ID, meta.Place{Ino: at.Ino, End: at.End - 1}, 1)
+		found, next, _, err := v.LateFor(l.to.ID, meta.WalkPosition{Ino: at.Ino, End: at.End - 1}, 1)
 		if err != nil {
 			return nil, err
 		}
@@ -329,13 +331,13 @@ func (l *latePass) among(v *meta.Image, places []meta.Place) (late []meta.Short,
 }
 
 // copyBatch reads the records again, because the batches before may have taken hours.
-func (l *latePass) copyBatch(ctx context.Context, batch []meta.Place) error {
+func (l *lateCopyPass) copyBatch(ctx context.Context, batch []meta.WalkPosition) error {
 	v, err := l.o.View()
 	if err != nil {
 		return err
 	}
 
-	var plans []Plan
+	var plans []CopyPlan
 	late, err := l.among(v, batch)
 	if len(late) > 0 {
 		plans, err = l.plansFor(v, late)
@@ -348,8 +350,8 @@ func (l *latePass) copyBatch(ctx context.Context, batch []meta.Place) error {
 	for i := range plans {
 		plans[i].late = l.to.ID
 	}
-	striped := func(p Plan) bool { return p.Extent.Location.Striped() }
-	inStripes := slices.DeleteFunc(slices.Clone(plans), func(p Plan) bool { return !striped(p) })
+	striped := func(p CopyPlan) bool { return p.Extent.Location.Striped() }
+	inStripes := slices.DeleteFunc(slices.Clone(plans), func(p CopyPlan) bool { return !striped(p) })
 	plans = slices.DeleteFunc(plans, striped)
 	l.RaiseSome(ctx, plans)
 	l.copyStripes(ctx, inStripes)
@@ -359,7 +361,7 @@ func (l *latePass) copyBatch(ctx context.Context, batch []meta.Place) error {
 			l.noteProgress()
 		}
 		if p.Err != nil {
-			l.records.Add(placeOf(p.Short))
+			l.records.Add(placeOf(p.UnderReplicated))
 		}
 		if l.failed == nil && !errors.Is(p.Err, fault.Conflict) && !errors.Is(p.Err, fault.Stale) {
 			l.failed = p.Err
@@ -369,7 +371,7 @@ func (l *latePass) copyBatch(ctx context.Context, batch []meta.Place) error {
 }
 
 // copyStripes copies the stripes of some pieces, and sets the errors of their plans.
-func (l *latePass) copyStripes(ctx context.Context, plans []Plan) {
+func (l *lateCopyPass) copyStripes(ctx context.Context, plans []CopyPlan) {
 	errs := map[blockstore.ID]error{}
 	for i := range plans {
 		id := placement.ShardOf(plans[i].Extent.Span.Extent, 0)

@@ -16,13 +16,14 @@ import (
 	"dfs/net/fault"
 )
 
-// Storer puts logged extents into a peer's own store, and confirms them. The state keeps their bytes until then.
-type Storer struct {
+// LoggedExtentStorer puts logged extents into a peer's own store, and confirms them. The state keeps their bytes until
+// then.
+type LoggedExtentStorer struct {
 	Self  cluster.PeerID
-	View  func() (*meta.Image, error)
+	View  func() (*meta.FullView, error)
 	Store interface {
 		blockstore.Store
-		Indexed
+		IndexedStore
 	}
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 
@@ -31,12 +32,12 @@ type Storer struct {
 }
 
 // Refused reports whether the store has refused an extent in the last pass.
-func (s *Storer) Refused() bool { return s.refused.Load() }
+func (s *LoggedExtentStorer) Refused() bool { return s.refused.Load() }
 
 // Pass stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be deleted:
 // a block that is deleted before its extent is put would stay in the store. A store that refuses extents may need room,
 // so it does not hold deletions back. Two passes must not overlap.
-func (s *Storer) Pass(ctx context.Context) (deletable uint64, err error) {
+func (s *LoggedExtentStorer) Pass(ctx context.Context) (deletable uint64, err error) {
 	v, err := s.View()
 	if err != nil {
 		return s.done, err
@@ -66,7 +67,7 @@ func (s *Storer) Pass(ctx context.Context) (deletable uint64, err error) {
 }
 
 // put returns the extents that the store has accepted, also after an error.
-func (s *Storer) put(ctx context.Context, v *meta.Image) (ids []blockstore.ID, failure error) {
+func (s *LoggedExtentStorer) put(ctx context.Context, v *meta.FullView) (ids []blockstore.ID, failure error) {
 	list, err := v.AllLogged()
 	if err != nil {
 		return nil, err
@@ -97,7 +98,7 @@ func (s *Storer) put(ctx context.Context, v *meta.Image) (ids []blockstore.ID, f
 }
 
 // sync returns those of the extents that are on disk. A sync also succeeds if a disk was lost since the put.
-func (s *Storer) sync(ctx context.Context, ids []blockstore.ID) (safe []blockstore.ID, err error) {
+func (s *LoggedExtentStorer) sync(ctx context.Context, ids []blockstore.ID) (safe []blockstore.ID, err error) {
 	if err := s.Store.Sync(ctx); err != nil {
 		return nil, err
 	}
@@ -120,7 +121,7 @@ func confirm(
 	ids []blockstore.ID,
 ) error {
 	for some := range slices.Chunk(ids, meta.StoredMax) {
-		if _, err := propose(ctx, meta.Stored{Peer: p, Extents: some}); err != nil {
+		if _, err := propose(ctx, meta.ConfirmStored{Peer: p, Extents: some}); err != nil {
 			return err
 		}
 	}
@@ -159,7 +160,7 @@ func (rp *Repairer) excused() (map[cluster.PeerID][]blockstore.ID, error) {
 	if err != nil {
 		return nil, err
 	}
-	list = slices.DeleteFunc(list, func(w meta.Awaited) bool { return len(Without(w.Waiting, members)) == 0 })
+	list = slices.DeleteFunc(list, func(w meta.LoggedExtentInfo) bool { return len(Without(w.Waiting, members)) == 0 })
 	strays := make([]pool.OrphanReplica, len(list))
 	for i, w := range list {
 		strays[i] = pool.OrphanReplica{Span: w.Span, Note: w.Note}

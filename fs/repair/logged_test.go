@@ -61,7 +61,7 @@ func (r *rig) writeLogged(ino meta.Ino, off int64, data []byte) (meta.Result, er
 	return r.apply(op)
 }
 
-func (r *rig) logged() []meta.Awaited {
+func (r *rig) logged() []meta.LoggedExtentInfo {
 	r.t.Helper()
 	v := r.image()
 	defer v.Close()
@@ -91,8 +91,9 @@ func TestLoggedExtentWaitsForAnAbsentPeer(t *testing.T) {
 	r, ino, data, holders := withLogged(t)
 	i := slices.Index(r.ids, holders[0])
 	r.same(ino, data)
-	r.mustWrite(ino, int64(len(data)), blocks(1, 2)) // the Verifier looks at files with unsynced commits
-	v := repair.Verifier{Self: holders[0], View: r.newest, Store: indexed{Store: r.stores[i]}, Propose: r.propose}
+	r.mustWrite(ino, int64(len(data)), blocks(1, 2)) // the StartupVerifier looks at files with unsynced commits
+	v := repair.StartupVerifier{Self: holders[0], View: r.newest, Store: indexed{Store: r.stores[i]},
+		Propose: r.propose}
 	if lost, damaged, err := v.Run(ctx); lost+damaged+r.claimed(i) != 0 || err != nil {
 		t.Fatalf("%d lost, %d damaged, %v", lost, damaged, err)
 	}

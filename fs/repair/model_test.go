@@ -185,7 +185,9 @@ func (h *history) convert() {
 	}
 	slices.Sort(inos)
 	// It may fail for lack of peers.
-	h.disturbed(func() { _, _ = h.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos}) })
+	h.disturbed(func() {
+		_, _ = h.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
+	})
 }
 
 // leave removes a member for good when everything is in order. Others join if too few are left for all copies.
@@ -264,7 +266,8 @@ func (h *history) clone() {
 	have := len(h.files[src]) / block
 	from, to := h.rng.IntN(have), h.rng.IntN(24)
 	n := 1 + h.rng.IntN(have-from)
-	op := meta.Clone{Src: src, Dst: dst, SrcOff: int64(from * block), DstOff: int64(to * block), N: int64(n * block)}
+	op := meta.CloneRange{Src: src, Dst: dst, SrcOff: int64(from * block), DstOff: int64(to * block),
+		N: int64(n * block)}
 	if _, err := h.apply(op); err != nil {
 		return // the layouts differ, or the ranges overlap
 	}
@@ -283,7 +286,7 @@ func (h *history) punch() {
 		return
 	}
 	off, n := h.rng.IntN(24), 1+h.rng.IntN(8)
-	h.do(meta.Punch{Ino: ino, Off: int64(off * blockstore.Size), N: int64(n * blockstore.Size)})
+	h.do(meta.PunchHole{Ino: ino, Off: int64(off * blockstore.Size), N: int64(n * blockstore.Size)})
 	f := h.files[ino]
 	clear(f[min(len(f), off*blockstore.Size):min(len(f), (off+n)*blockstore.Size)])
 }

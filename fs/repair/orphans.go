@@ -19,8 +19,8 @@ var (
 	birthsMax = caps.New("remembered creations", 1<<19, 4)
 )
 
-// Absent is a session whose mount has no lease. The mount has shown no change from the index Unseen on.
-type Absent struct{ Session, Unseen uint64 }
+// AbsentSession is a session whose mount has no lease. The mount has shown no change from the index Unseen on.
+type AbsentSession struct{ Session, Unseen uint64 }
 
 // ReapOrphans deletes orphans (files without a name) that no mount has open, and trims truncated files. sessions are
 // those of all peers that may have files open. A mount may have opened a file just before its last name was removed,
@@ -29,8 +29,10 @@ type Absent struct{ Session, Unseen uint64 }
 //
 // An absent session need not report for files that it has never seen (Repairer.Applied), nor for files that
 // were already in the trash at its last report. The list of absent sessions must be newer than the previous pass.
-func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, sessions []uint64, absent ...Absent) error {
-	absent = slices.DeleteFunc(slices.Clone(absent), func(a Absent) bool { return !hasMount(words, a.Session) })
+func (rp *Repairer) ReapOrphans(
+	ctx context.Context, words []PeerReport, sessions []uint64, absent ...AbsentSession,
+) error {
+	absent = slices.DeleteFunc(slices.Clone(absent), func(a AbsentSession) bool { return !hasMount(words, a.Session) })
 	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(words, s) })
 	seen := seenByAll(words, sessions, absent)
 	rp.births.keep(seen, len(absent) > 0)
@@ -44,7 +46,7 @@ func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, session
 	defer func() { v.Close() }()
 
 	mayBeOpen := func(ino meta.Ino) bool {
-		return slices.ContainsFunc(silent, func(a Absent) bool {
+		return slices.ContainsFunc(silent, func(a AbsentSession) bool {
 			since, _ := v.NamelessSince(ino) // 0 after an error
 			w, _ := reportOf(words, a.Session)
 			return !rp.births.unknownTo(a, ino) && (since == 0 || w.Acked <= since)
@@ -59,7 +61,7 @@ func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, session
 		})
 		rp.orphans = nil
 		for some := range slices.Chunk(free, listMax) {
-			if err := rp.repeat(ctx, meta.Reap{Inos: some}); err != nil {
+			if err := rp.repeat(ctx, meta.ReapOrphans{Inos: some}); err != nil {
 				return err
 			}
 		}
@@ -92,7 +94,7 @@ func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, session
 	pending, err := v.TrimPending(0, listMax)
 	for _, ino := range pending {
 		if err == nil {
-			err = rp.repeat(ctx, meta.Trim{Ino: ino})
+			err = rp.repeat(ctx, meta.TrimTruncated{Ino: ino})
 		}
 	}
 	return err
@@ -100,13 +102,13 @@ func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, session
 
 // silentMount is an absent mount for which orphans may wait.
 type silentMount struct {
-	Absent
+	AbsentSession
 	acked uint64
 }
 
 // waitFor notes the mounts for which orphans wait. These orphans may be many, and are not read again until the mounts
 // change. Without such mounts each pass reads all orphans.
-func (rp *Repairer) waitFor(absent []Absent, words []PeerReport) {
+func (rp *Repairer) waitFor(absent []AbsentSession, words []PeerReport) {
 	var silent []silentMount
 	for _, a := range absent {
 		w, _ := reportOf(words, a.Session)
@@ -121,7 +123,7 @@ func (rp *Repairer) waitFor(absent []Absent, words []PeerReport) {
 // nextOrphans returns the next orphans to check, without those to skip. They are among the listed inodes, unless it
 // must read all.
 func (rp *Repairer) nextOrphans(
-	v *meta.Image, listed []meta.Ino, all bool, skip func(meta.Ino) bool,
+	v *meta.FullView, listed []meta.Ino, all bool, skip func(meta.Ino) bool,
 ) (list []meta.Ino, err error) {
 	if all {
 		list, err = rp.followingOrphans(v)
@@ -147,7 +149,7 @@ func (rp *Repairer) nextOrphans(
 }
 
 // followingOrphans continues after the last orphan and then starts again, so that open orphans do not block the others.
-func (rp *Repairer) followingOrphans(v *meta.Image) ([]meta.Ino, error) {
+func (rp *Repairer) followingOrphans(v *meta.FullView) ([]meta.Ino, error) {
 	list, err := v.Orphans(rp.lastOrphan, orphansMax.Max())
 	rp.lastOrphan = 0
 	if err == nil && orphansMax.Full(len(list)) {
@@ -157,7 +159,7 @@ func (rp *Repairer) followingOrphans(v *meta.Image) ([]meta.Ino, error) {
 }
 
 // listedOrphans returns those of the inodes that are orphans.
-func listedOrphans(v *meta.Image, inos []meta.Ino) (list []meta.Ino, err error) {
+func listedOrphans(v *meta.FullView, inos []meta.Ino) (list []meta.Ino, err error) {
 	for _, ino := range inos {
 		if is, err := v.IsOrphan(ino); err != nil {
 			return nil, err
@@ -183,13 +185,15 @@ func hasMount(words []PeerReport, session uint64) bool {
 }
 
 // unreported returns the absent sessions that have not reported after index, and whether all other sessions have.
-func unreported(words []PeerReport, sessions []uint64, absent []Absent, index uint64) (silent []Absent, ready bool) {
+func unreported(
+	words []PeerReport, sessions []uint64, absent []AbsentSession, index uint64,
+) (silent []AbsentSession, ready bool) {
 	ready = true
 	for _, s := range sessions {
 		if w, ok := reportOf(words, s); ok && w.Acked >= index {
 			continue
 		}
-		if i := slices.IndexFunc(absent, func(a Absent) bool { return a.Session == s }); i >= 0 {
+		if i := slices.IndexFunc(absent, func(a AbsentSession) bool { return a.Session == s }); i >= 0 {
 			silent = append(silent, absent[i])
 		} else {
 			ready = false
@@ -211,11 +215,11 @@ func heldIn(words []PeerReport, sessions []uint64) map[meta.Ino]bool {
 }
 
 // seenByAll returns an index up to which every session may have seen all changes.
-func seenByAll(words []PeerReport, sessions []uint64, absent []Absent) uint64 {
+func seenByAll(words []PeerReport, sessions []uint64, absent []AbsentSession) uint64 {
 	least := uint64(math.MaxUint64)
 	for _, s := range sessions {
 		w, _ := reportOf(words, s)
-		if i := slices.IndexFunc(absent, func(a Absent) bool { return a.Session == s }); i >= 0 {
+		if i := slices.IndexFunc(absent, func(a AbsentSession) bool { return a.Session == s }); i >= 0 {
 			w.Acked = absent[i].Unseen - 1
 		}
 		least = min(least, w.Acked)
@@ -223,16 +227,16 @@ func seenByAll(words []PeerReport, sessions []uint64, absent []Absent) uint64 {
 	return least
 }
 
-// births remembers when inodes were created, as long as some mount may not have seen them. The state does not record
-// that.
-type births struct {
+// creationLog remembers when inodes were created, as long as some mount may not have seen them. The state does not
+// record that.
+type creationLog struct {
 	mu     sync.Mutex
-	recent []birth // in the order of the log
+	recent []inodeCreation // in the order of the log
 
-	byIno map[meta.Ino]birth // used only by ReapOrphans, and filled only while a session is absent
+	byIno map[meta.Ino]inodeCreation // used only by ReapOrphans, and filled only while a session is absent
 }
 
-type birth struct {
+type inodeCreation struct {
 	ino            meta.Ino
 	index, session uint64
 }
@@ -249,31 +253,31 @@ func (rp *Repairer) Applied(c *meta.Change) {
 		if birthsMax.Full(len(b.recent)) {
 			break
 		}
-		b.recent = append(b.recent, birth{ino, c.Index, c.Session})
+		b.recent = append(b.recent, inodeCreation{ino, c.Index, c.Session})
 	}
 }
 
 // keep forgets the births up to the index seen. If lookups follow, it prepares the others for them.
-func (b *births) keep(seen uint64, lookups bool) {
-	b.mu.Lock()
-	b.recent = slices.DeleteFunc(b.recent, func(x birth) bool { return x.index <= seen })
-	var taken []birth
-	if lookups || len(b.recent) == 0 {
-		taken = b.recent
-		b.recent = nil
+func (l *creationLog) keep(seen uint64, lookups bool) {
+	l.mu.Lock()
+	l.recent = slices.DeleteFunc(l.recent, func(x inodeCreation) bool { return x.index <= seen })
+	var taken []inodeCreation
+	if lookups || len(l.recent) == 0 {
+		taken = l.recent
+		l.recent = nil
 	}
-	b.mu.Unlock()
+	l.mu.Unlock()
 
-	if !lookups || b.byIno == nil {
-		b.byIno = map[meta.Ino]birth{}
+	if !lookups || l.byIno == nil {
+		l.byIno = map[meta.Ino]inodeCreation{}
 	}
-	for _, x := range taken[:min(len(taken), birthsMax.Max()-len(b.byIno))] {
-		b.byIno[x.ino] = x
+	for _, x := range taken[:min(len(taken), birthsMax.Max()-len(l.byIno))] {
+		l.byIno[x.ino] = x
 	}
 }
 
 // unknownTo reports whether another session has created ino too late for the absent mount to see it.
-func (b *births) unknownTo(a Absent, ino meta.Ino) bool {
-	x, known := b.byIno[ino]
+func (l *creationLog) unknownTo(a AbsentSession, ino meta.Ino) bool {
+	x, known := l.byIno[ino]
 	return known && x.index >= a.Unseen && x.session != a.Session
 }

@@ -29,11 +29,11 @@ func (j *Jobs) reap(ctx context.Context) (job.StepResult, error) {
 
 	unseen := j.c.Unseen()
 	var ids []uint64
-	var absent []Absent
+	var absent []AbsentSession
 	for _, s := range sessions {
 		ids = append(ids, s.ID)
 		if unseen[s.Peer] > 0 {
-			absent = append(absent, Absent{Session: s.ID, Unseen: unseen[s.Peer]})
+			absent = append(absent, AbsentSession{Session: s.ID, Unseen: unseen[s.Peer]})
 		}
 	}
 
@@ -55,28 +55,28 @@ func (rp *Repairer) skipOpenOrphans() {
 	rp.orphans = nil
 }
 
-// NewFiles tells the Repairer of each change, so that it learns of new orphans, and which files an absent mount cannot
-// know.
-type NewFiles struct {
+// OrphanSubscriber tells the Repairer of each change, so that it learns of new orphans, and which files an absent mount
+// cannot know.
+type OrphanSubscriber struct {
 	Repairer *Repairer
 	Leading  func() bool
 }
 
-var _ state.Subscriber = NewFiles{}
+var _ state.Subscriber = OrphanSubscriber{}
 
 // Applied implements state.Subscriber.
-func (f NewFiles) Applied(e state.AppliedEntry) {
+func (s OrphanSubscriber) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
-		if what, ok := c.What.(*meta.Change); ok && f.Leading() {
-			f.Repairer.Applied(what)
+		if what, ok := c.What.(*meta.Change); ok && s.Leading() {
+			s.Repairer.Applied(what)
 		}
 	}
 	for _, k := range e.Keys {
 		if ino, is := meta.OrphanOfKey(k); is {
-			f.Repairer.unjudged.Add(ino)
+			s.Repairer.unjudged.Add(ino)
 		}
 	}
 }
 
 // Reset implements state.Subscriber.
-func (f NewFiles) Reset(uint64) { f.Repairer.unjudged.Forget() }
+func (s OrphanSubscriber) Reset(uint64) { s.Repairer.unjudged.Forget() }

@@ -29,16 +29,16 @@ func TestAbsentMountKeepsOnlyFilesItMayKnow(t *testing.T) {
 		return ino
 	}
 	older := orphan(1)
-	absent := repair.Absent{Session: 2, Unseen: r.now()}
+	absent := repair.AbsentSession{Session: 2, Unseen: r.now()}
 	itsOwn, open, newer := orphan(2), orphan(1), orphan(1)
 	for _, c := range []struct {
 		what   string
 		last   repair.PeerReport
-		absent []repair.Absent
+		absent []repair.AbsentSession
 		want   []meta.Ino
 	}{
 		{"it has a lease", repair.PeerReport{}, nil, []meta.Ino{older, itsOwn, open, newer}},
-		{"it is absent", repair.PeerReport{}, []repair.Absent{absent}, []meta.Ino{older, itsOwn, open}},
+		{"it is absent", repair.PeerReport{}, []repair.AbsentSession{absent}, []meta.Ino{older, itsOwn, open}},
 		{"it has no mount", repair.PeerReport{Session: 2, NoMount: true}, nil, []meta.Ino{open}},
 	} {
 		for range 2 {

@@ -16,13 +16,13 @@ import (
 	"dfs/net/fault"
 )
 
-// Outdated decides about the copies on a returned disk that its peer gave up or freed while the disk was away. Some of
-// them may be the last good ones by now, but repair may also need their room.
-type Outdated struct {
-	Reclaimer
-	Gate *Gate
+// OutdatedCopyPruner decides about the copies on a returned disk that its peer gave up or freed while the disk was
+// away. Some of them may be the last good ones by now, but repair may also need their room.
+type OutdatedCopyPruner struct {
+	ReplicaReclaimer
+	Gate *DropCheck
 	// Latest returns a view that is at least as new as the call, once nobody reads an older one.
-	Latest func(context.Context) (*meta.Image, error)
+	Latest func(context.Context) (*meta.FullView, error)
 }
 
 // outdatedStep is the number of spans that are decided with one walk over the maps. Each takes 800 bytes meanwhile.
@@ -31,7 +31,7 @@ var outdatedStep = caps.New("outdated copies in memory", 1<<14, 3)
 // Pass calls drop with those of the spans that can go, and reports whether the maps place all others on this peer.
 // Blocks that no map names go at once, and the others through the Gate. Data that still lacks copies stays, apart from
 // so many bytes as repair needs for its work. Pass overwrites spans.
-func (o *Outdated) Pass(
+func (o *OutdatedCopyPruner) Pass(
 	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
 	if spans, err = o.withoutOwn(ctx, spans); err != nil {
@@ -55,8 +55,8 @@ func (o *Outdated) Pass(
 	return done, nil
 }
 
-// withoutOwn removes the spans that a map places on this peer, which are nearly all after the Reclaimer's work.
-func (o *Outdated) withoutOwn(ctx context.Context, spans []blockstore.Span) ([]blockstore.Span, error) {
+// withoutOwn removes the spans that a map places on this peer, which are nearly all after the ReplicaReclaimer's work.
+func (o *OutdatedCopyPruner) withoutOwn(ctx context.Context, spans []blockstore.Span) ([]blockstore.Span, error) {
 	v, err := o.Latest(ctx)
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (o *Outdated) withoutOwn(ctx context.Context, spans []blockstore.Span) ([]b
 	}
 	slices.SortFunc(spans, order)
 
-	var at meta.Place
+	var at meta.WalkPosition
 	for done := len(spans) == 0; !done; {
 		var list []meta.MapEntry
 		list, at, done, err = v.Replicas(o.Self, at, WalkStep)
@@ -88,7 +88,7 @@ func (o *Outdated) withoutOwn(ctx context.Context, spans []blockstore.Span) ([]b
 }
 
 // decide is Pass for at most outdatedStep spans.
-func (o *Outdated) decide(
+func (o *OutdatedCopyPruner) decide(
 	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
 	v, err := o.Latest(ctx)
@@ -97,7 +97,7 @@ func (o *Outdated) decide(
 	}
 
 	unnamed, named, err := Unnamed(ctx, v, spans)
-	var plans []*Plan
+	var plans []*CopyPlan
 	if err == nil {
 		plans, err = o.judge(v, named)
 	}
@@ -115,13 +115,13 @@ func (o *Outdated) decide(
 
 	done = true
 	for len(plans) > 0 && ctx.Err() == nil {
-		var batch []*Plan
+		var batch []*CopyPlan
 		for size := int64(0); len(plans) > 0 && len(batch) < Batch && size < BatchBytes; {
 			n := 1 // clones may name the same blocks, so all pieces of an extent are decided together
 			for n < len(plans) && plans[n].Extent.Span.Extent == plans[0].Extent.Span.Extent {
 				n++
 			}
-			if size >= needed && slices.ContainsFunc(plans[:n], func(p *Plan) bool { return p.Have < p.Want }) {
+			if size >= needed && slices.ContainsFunc(plans[:n], func(p *CopyPlan) bool { return p.Have < p.Want }) {
 				done = false
 			} else {
 				for _, p := range plans[:n] {
@@ -145,11 +145,11 @@ func (o *Outdated) decide(
 }
 
 // judge returns the pieces with their verdicts, ordered by extent.
-func (o *Outdated) judge(v *meta.Image, named []meta.MapEntry) (plans []*Plan, err error) {
+func (o *OutdatedCopyPruner) judge(v *meta.FullView, named []meta.MapEntry) (plans []*CopyPlan, err error) {
 	judge := placement.JudgeOf(o.Gate.Members())
-	byID := map[blockstore.ID][]*Plan{}
+	byID := map[blockstore.ID][]*CopyPlan{}
 	for _, k := range named {
-		p := &Plan{Short: meta.Short{Ino: k.Ino, Extent: k.Extent}}
+		p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: k.Ino, Extent: k.Extent}}
 		if k.Ino != meta.Striped && !slices.Contains(k.Extent.Holders(), o.Self) {
 			file, err := v.Stat(k.Ino)
 			if err != nil {
@@ -167,11 +167,11 @@ func (o *Outdated) judge(v *meta.Image, named []meta.MapEntry) (plans []*Plan, e
 
 // release returns the blocks of plans that this peer may delete, and whether the maps place all others on it. If
 // another holder has a bad copy, this peer becomes a holder again, so that the other one can heal it.
-func (o *Outdated) release(ctx context.Context, plans []*Plan) (free []blockstore.Span, all bool) {
+func (o *OutdatedCopyPruner) release(ctx context.Context, plans []*CopyPlan) (free []blockstore.Span, all bool) {
 	members := o.Gate.Members()
 	kept := blocksByExtent{}
-	var asked []*Plan
-	var list []*Release
+	var asked []*CopyPlan
+	var list []*DropRequest
 	for _, p := range plans {
 		holders := p.Extent.Holders()
 		if slices.Contains(holders, o.Self) || p.Extent.Location.HasFarCopy(p.Extent.Span.Extent, o.Self) {
@@ -179,7 +179,7 @@ func (o *Outdated) release(ctx context.Context, plans []*Plan) (free []blockstor
 		} else {
 			asked = append(asked, p)
 			list = append(list,
-				&Release{Extent: p.Extent, Going: []cluster.PeerID{o.Self}, Stay: Present(members, holders)})
+				&DropRequest{Extent: p.Extent, Going: []cluster.PeerID{o.Self}, Stay: Present(members, holders)})
 		}
 	}
 
@@ -196,7 +196,7 @@ func (o *Outdated) release(ctx context.Context, plans []*Plan) (free []blockstor
 		if errors.Is(list[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.Dropping) == 0 {
 			c, err := o.Store.Examine(ctx, p.Extent.Span.Extent)
 			if err == nil && len(blocksOf(p.Extent).Minus(c.Live.Minus(c.Bad))) == 0 {
-				_ = o.reclaim(ctx, []*Plan{p}) // the copy stays in any case
+				_ = o.reclaim(ctx, []*CopyPlan{p}) // the copy stays in any case
 			}
 		}
 	}
@@ -223,7 +223,7 @@ func (b blocksByExtent) without(other blocksByExtent) (spans []blockstore.Span) 
 // rest. Blocks that were committed once and are unnamed now can never be named again. It returns fault.Busy while a
 // truncation hides records that a snapshot may still get.
 func Unnamed(
-	ctx context.Context, v *meta.Image, spans []blockstore.Span,
+	ctx context.Context, v *meta.FullView, spans []blockstore.Span,
 ) (unnamed []blockstore.Span, named []meta.MapEntry, err error) {
 	if pending, err := v.TrimPending(0, 1); err != nil || len(pending) > 0 {
 		return nil, nil, cmp.Or[error](err, fault.New("find unnamed blocks", fault.Busy, "a file is being truncated"))
@@ -235,7 +235,7 @@ func Unnamed(
 		asked.add(s)
 	}
 
-	var at meta.Place
+	var at meta.WalkPosition
 	for done := len(spans) == 0; !done; {
 		var list []meta.MapEntry
 		list, at, done, err = v.Replicas(cluster.PeerID{}, at, WalkStep)

@@ -66,7 +66,7 @@ func (s *small) truncate(ino meta.Ino, size int) {
 func (s *small) clone(ino meta.Ino) meta.Ino {
 	to := s.create(s.stat(ino).Layout)
 	if n := len(s.want[ino]); n > 0 {
-		s.do(meta.Clone{Src: ino, Dst: to, N: int64(n)})
+		s.do(meta.CloneRange{Src: ino, Dst: to, N: int64(n)})
 	}
 	s.want[to] = slices.Clone(s.want[ino])
 	return to
@@ -82,7 +82,7 @@ func (s *small) walk() int {
 	s.t.Helper()
 	s.settle()
 	time.Sleep(time.Second) // IDs have a resolution of milliseconds
-	done, err := s.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true})
+	done, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
 	if err != nil || done.Left > 0 {
 		s.t.Fatalf("%+v %v", done, err)
 	}
@@ -190,18 +190,18 @@ func TestFilesChangeWhileTheyArePacked(t *testing.T) {
 		s := withSmall(r, 24, two)
 		inos := s.inos()
 		s.before = func(op meta.Op) {
-			if _, is := op.(meta.PackSmall); !is {
+			if _, is := op.(meta.PackSmallFiles); !is {
 				return
 			}
 			s.put(inos[0], 0, blocks(1, 99))
 			s.truncate(inos[7], 700)
 			s.unlink(inos[3])
-			s.do(meta.Reap{Inos: inos[3:4]})
+			s.do(meta.ReapOrphans{Inos: inos[3:4]})
 			s.clone(inos[4])
 			old := s.extents(inos[5])
 			next := slices.Clone(old)
 			next[0].Location.Peers = next[0].Location.Peers[:1]
-			s.do(meta.Replace{Ino: inos[5], Old: old, New: next})
+			s.do(meta.ReplaceExtents{Ino: inos[5], Old: old, New: next})
 		}
 		if n := s.walk(); n != 20 {
 			t.Errorf("%d pieces were packed, want 20", n)
@@ -223,7 +223,7 @@ func TestFailedPacksChangeNothing(t *testing.T) {
 			time.Sleep(time.Hour) // the pool forgets the last failure
 			s.settle()
 			fail()
-			done, err := s.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true})
+			done, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
 			if err != nil || done.Packed != 0 || !done.Unripe {
 				t.Errorf("%s: %+v, %v", name, done, err)
 			}
@@ -235,7 +235,7 @@ func TestFailedPacksChangeNothing(t *testing.T) {
 }
 
 func (s *small) endSessionBefore(op meta.Op) {
-	if _, is := op.(meta.PackSmall); is {
+	if _, is := op.(meta.PackSmallFiles); is {
 		s.endSession()
 	}
 }
@@ -251,10 +251,10 @@ func TestPacksAreHealed(t *testing.T) {
 			old := s.extents(ino)
 			next := slices.Clone(old)
 			next[0].Location.Peers = append(s.ids[:1:1], s.ids[1+i/12])
-			s.do(meta.Replace{Ino: ino, Old: old, New: next})
+			s.do(meta.ReplaceExtents{Ino: ino, Old: old, New: next})
 		}
 		s.unlink(inos[0])
-		s.do(meta.Reap{Inos: inos[:1]})
+		s.do(meta.ReapOrphans{Inos: inos[:1]})
 		s.settle()
 		w := newWard(r, 0)
 		for _, harm := range []func(){func() { s.stores[0].Rot(pack, 20) }, func() { s.stores[0].Lose(pack) }} {
@@ -329,13 +329,14 @@ func playSmall(s *small, rng *rand.Rand) {
 		}
 		var once sync.Once
 		s.before = func(op meta.Op) {
-			if _, is := op.(meta.PackSmall); is {
+			if _, is := op.(meta.PackSmallFiles); is {
 				once.Do(func() { change(); change() })
 			}
 		}
 		s.settle()
 		time.Sleep(time.Second)
-		done, err := s.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true, Files: s.inos()})
+		done, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true,
+			Files: s.inos()})
 		packed += done.Packed
 		if err != nil {
 			s.t.Fatal(err)

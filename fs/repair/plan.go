@@ -16,10 +16,10 @@ import (
 	"dfs/net/fault"
 )
 
-// Plan is the change of one record of a map. It is copied or written, synced, and committed in that order. Package
+// CopyPlan is the change of one record of a map. It is copied or written, synced, and committed in that order. Package
 // rewrite uses the same steps.
-type Plan struct {
-	meta.Short
+type CopyPlan struct {
+	meta.UnderReplicated
 	Pieces int // number of pieces of the extent in the file's map
 	// Peers that must still delete parts of the extent, and would delete a new replica, too; and absent peers.
 	Dropping []cluster.PeerID
@@ -40,7 +40,7 @@ type Plan struct {
 }
 
 // BatchOf returns the number of plans in the next batch.
-func BatchOf(plans []Plan) (n int) {
+func BatchOf(plans []CopyPlan) (n int) {
 	bytes := int64(0)
 	for n < min(Batch, len(plans)) && bytes < BatchBytes {
 		bytes += plans[n].Extent.Span.Bytes()
@@ -50,7 +50,7 @@ func BatchOf(plans []Plan) (n int) {
 }
 
 // FindDropping notes in the plans which of their extents a peer must still delete parts of.
-func FindDropping(v *meta.Image, id cluster.PeerID, plans map[blockstore.ID][]*Plan) error {
+func FindDropping(v *meta.FullView, id cluster.PeerID, plans map[blockstore.ID][]*CopyPlan) error {
 	for after := uint64(0); ; {
 		freed, err := v.FreedFor(id, after, dropSpans)
 		if err != nil || len(freed) == 0 {
@@ -71,7 +71,7 @@ func FindDropping(v *meta.Image, id cluster.PeerID, plans map[blockstore.ID][]*P
 
 // Whole reports whether the record in the map covers the whole extent. Overwriting leaves pieces, and a copy of one
 // piece would pass for the extent itself.
-func (p *Plan) Whole(shared []meta.Holding) bool {
+func (p *CopyPlan) Whole(shared []meta.PeerBlocks) bool {
 	span := p.Extent.Span
 	if l := p.Extent.Location; l.Sealed() && span.Count != l.Blocks {
 		return false
@@ -89,7 +89,7 @@ func (p *Plan) Whole(shared []meta.Holding) bool {
 	return span.First == 0 && all.Len() == span.Count && all.Covers(blockset.Run{End: span.Count})
 }
 
-func PeersOf(shared []meta.Holding) (ids []cluster.PeerID) {
+func PeersOf(shared []meta.PeerBlocks) (ids []cluster.PeerID) {
 	for _, h := range shared {
 		ids = append(ids, h.Peer)
 	}
@@ -109,7 +109,7 @@ type PieceCounts struct {
 const reach = blockstore.MaxBlocks * blockstore.Size
 
 // Count returns the number of pieces of the extent of s in the map. Call it in the order of the map.
-func (w *PieceCounts) Count(v *meta.Image, s meta.Short) (int, error) {
+func (w *PieceCounts) Count(v *meta.FullView, s meta.UnderReplicated) (int, error) {
 	if off := s.Extent.Off; s.Ino != w.ino || off+reach > w.end {
 		*w = PieceCounts{ino: s.Ino, off: max(0, off-reach), end: off + 5*reach, count: map[blockstore.ID]int{}}
 		m, err := v.Extents(w.ino, w.off, w.end-w.off)
@@ -124,7 +124,7 @@ func (w *PieceCounts) Count(v *meta.Image, s meta.Short) (int, error) {
 }
 
 // Written notes the pieces that a session has written for the bytes from off on. The last one gets the tail.
-func (p *Plan) Written(session uint64, pieces []pool.WrittenExtent, off int64, tail uint16) {
+func (p *CopyPlan) Written(session uint64, pieces []pool.WrittenExtent, off int64, tail uint16) {
 	p.Session = session
 	for _, x := range pieces {
 		p.Next = append(p.Next, extent.Extent{Off: off + x.Off, Span: x.Span, Location: x.Location})
@@ -134,7 +134,7 @@ func (p *Plan) Written(session uint64, pieces []pool.WrittenExtent, off int64, t
 }
 
 // Discard deletes the extents that were written for p. Call it only if the commit has certainly failed.
-func (rp *Repairer) Discard(p *Plan) {
+func (rp *Repairer) Discard(p *CopyPlan) {
 	if p.Session == 0 {
 		return // the map may already name the extent with its new replica; if not, the sweep finds it
 	}
@@ -145,7 +145,7 @@ func (rp *Repairer) Discard(p *Plan) {
 
 // Sync syncs every peer that received a copy since the given moment, once. It returns the peers that have their copies
 // on disk.
-func (rp *Repairer) Sync(ctx context.Context, plans []Plan, since uint64) map[cluster.PeerID]bool {
+func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, since uint64) map[cluster.PeerID]bool {
 	var peers []cluster.PeerID
 	for _, p := range plans {
 		for _, id := range p.New {
@@ -164,9 +164,9 @@ func (rp *Repairer) Sync(ctx context.Context, plans []Plan, since uint64) map[cl
 
 // Check takes n plans through the Gate, except those that have failed. nth returns a plan and its releases. Extents
 // that were written for a plan are verified, too. A plan that is refused gets its Err, and is discarded.
-func (rp *Repairer) Check(ctx context.Context, n int, nth func(int) (*Plan, []*Release)) {
-	var all []*Release
-	var owners []*Plan
+func (rp *Repairer) Check(ctx context.Context, n int, nth func(int) (*CopyPlan, []*DropRequest)) {
+	var all []*DropRequest
+	var owners []*CopyPlan
 	for i := range n {
 		p, list := nth(i)
 		if p.Err != nil {
@@ -196,7 +196,7 @@ func (rp *Repairer) Check(ctx context.Context, n int, nth func(int) (*Plan, []*R
 }
 
 // Commit replaces the old record by the new ones if all new replicas are on disk.
-func (rp *Repairer) Commit(ctx context.Context, p *Plan, synced map[cluster.PeerID]bool) error {
+func (rp *Repairer) Commit(ctx context.Context, p *CopyPlan, synced map[cluster.PeerID]bool) error {
 	for _, id := range p.New {
 		if !synced[id] {
 			rp.Discard(p)
@@ -208,17 +208,17 @@ func (rp *Repairer) Commit(ctx context.Context, p *Plan, synced map[cluster.Peer
 		return rp.commitShard(ctx, p)
 	}
 
-	op := meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: slices.Concat(p.Next, p.lost)}
+	op := meta.ReplaceExtents{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: slices.Concat(p.Next, p.lost)}
 	slices.SortFunc(op.New, func(a, b extent.Extent) int { return cmp.Compare(a.Off, b.Off) })
 	if p.remains {
-		return rp.Replace(ctx, p, meta.NameRemains{Replace: op})
+		return rp.Replace(ctx, p, meta.AddRemainsHolder{ReplaceExtents: op})
 	}
 	return rp.Replace(ctx, p, op)
 }
 
 // Replace proposes that p.Next replaces the old extents. If the session in which they were written has ended, they may
 // have been swept, and no map may name them.
-func (rp *Repairer) Replace(ctx context.Context, p *Plan, op meta.Op) (err error) {
+func (rp *Repairer) Replace(ctx context.Context, p *CopyPlan, op meta.Op) (err error) {
 	if err := ctx.Err(); err != nil { // the sweep would spare the extents for as long as this peer's session lasts
 		rp.Discard(p)
 		return err

@@ -17,30 +17,30 @@ const (
 	pruneRest = 5
 )
 
-// pruning is the leader's work on the history of snapshots.
-type pruning struct {
+// historyPruner is the leader's work on the history of snapshots.
+type historyPruner struct {
 	rp      *Repairer
 	judged  uint64 // count of the history's changes before the last pass
 	index   uint64 // of the state when the pruner was new
 	layouts uint64 // count of changed layouts at that time
-	pruner  meta.Pruner
+	pruner  meta.HistoryPruner
 	since   time.Time // when the pruner was new
 	next    time.Time // end of the pause
 }
 
 // pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
 func (j *Jobs) pruneJob() job.Job {
-	p := &pruning{rp: j.rp}
+	p := &historyPruner{rp: j.rp}
 	return job.Job{Name: "history", Level: level.Safety, Every: time.Second, Begin: p.forget,
 		Step: p.step, Pause: time.Second, PauseMax: time.Minute, Failure: "the history of snapshots is not pruned"}
 }
 
-func (p *pruning) forget() {
-	*p = pruning{rp: p.rp, since: time.Now(), index: p.now(), layouts: p.rp.o.History.Layouts()}
+func (p *historyPruner) forget() {
+	*p = historyPruner{rp: p.rp, since: time.Now(), index: p.now(), layouts: p.rp.o.History.Layouts()}
 }
 
 // now returns the index of the newest state, or 0.
-func (p *pruning) now() uint64 {
+func (p *historyPruner) now() uint64 {
 	v, err := p.rp.o.View()
 	if err != nil {
 		return 0
@@ -49,7 +49,7 @@ func (p *pruning) now() uint64 {
 	return v.Index()
 }
 
-func (p *pruning) step(ctx context.Context) (job.StepResult, error) {
+func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	history := p.rp.o.History
 	if age := began.Sub(p.since); (age > rejudgeEvery && history.Layouts() != p.layouts) ||
@@ -75,7 +75,7 @@ func (p *pruning) step(ctx context.Context) (job.StepResult, error) {
 	return job.Done, nil
 }
 
-func (p *pruning) outdated() bool {
+func (p *historyPruner) outdated() bool {
 	v, err := p.rp.o.View()
 	if err != nil {
 		return true // the pass reports the error
@@ -86,7 +86,7 @@ func (p *pruning) outdated() bool {
 }
 
 // Prune takes p through one pass. After an error p is of no further use.
-func (rp *Repairer) Prune(ctx context.Context, p *meta.Pruner) error {
+func (rp *Repairer) Prune(ctx context.Context, p *meta.HistoryPruner) error {
 	for {
 		began := time.Now()
 		v, err := rp.o.View()

@@ -37,7 +37,7 @@ func (j *Jobs) countTrees(ctx context.Context) (job.StepResult, error) {
 			continue
 		}
 
-		if _, err := j.rp.o.Propose(ctx, meta.WalkTrees{Dirs: list}); err != nil {
+		if _, err := j.rp.o.Propose(ctx, meta.CountQuotaTrees{Dirs: list}); err != nil {
 			return job.Retry, err
 		}
 		after = list[len(list)-1]

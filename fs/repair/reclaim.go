@@ -13,22 +13,22 @@ import (
 	"dfs/net/fault"
 )
 
-// ReclaimedStore is the part of a peer's own store that a Reclaimer uses.
-type ReclaimedStore interface {
-	Indexed
+// ReclaimableStore is the part of a peer's own store that a ReplicaReclaimer uses.
+type ReclaimableStore interface {
+	IndexedStore
 	Examine(context.Context, blockstore.ID) (blockstore.ExtentHealth, error)
 	// Keep makes sure that no earlier delete or power cut removes the blocks that the store has of some extents now.
 	Keep(context.Context, ...blockstore.ID) error
 }
 
-// Reclaimer undoes the work of Claims for a disk that has come back. It enters this peer in the maps again wherever
-// repair has not replaced its copy, or the other holders are gone. It asks only the store's index, like the survey
-// after a start. The Gate reads such a copy before another one is given up.
-type Reclaimer struct {
+// ReplicaReclaimer undoes the work of HoldingChecker for a disk that has come back. It enters this peer in the maps
+// again wherever repair has not replaced its copy, or the other holders are gone. It asks only the store's index, like
+// the survey after a start. The Gate reads such a copy before another one is given up.
+type ReplicaReclaimer struct {
 	Self    cluster.PeerID
-	View    func() (*meta.Image, error)
+	View    func() (*meta.FullView, error)
 	Members func() cluster.View
-	Store   ReclaimedStore
+	Store   ReclaimableStore
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 }
 
@@ -44,16 +44,16 @@ func NotDead(members cluster.View) (ids []cluster.PeerID) {
 
 // Pass adds this peer to the locations of the pieces that its store has, and that need it. It returns their number, and
 // the number of pieces that need another pass.
-func (r *Reclaimer) Pass(ctx context.Context) (reclaimed, later int, err error) {
-	var at meta.Place
+func (r *ReplicaReclaimer) Pass(ctx context.Context) (reclaimed, later int, err error) {
+	var at meta.WalkPosition
 	for done := false; !done && err == nil; {
-		var plans []*Plan
+		var plans []*CopyPlan
 		if plans, at, done, err = r.look(ctx, at); err != nil {
 			break
 		}
 
 		later += len(plans)
-		plans = slices.DeleteFunc(plans, func(p *Plan) bool { return len(p.Dropping) > 0 })
+		plans = slices.DeleteFunc(plans, func(p *CopyPlan) bool { return len(p.Dropping) > 0 })
 		if err = r.reclaim(ctx, plans); err != nil {
 			break
 		}
@@ -74,7 +74,9 @@ func (r *Reclaimer) Pass(ctx context.Context) (reclaimed, later int, err error) 
 }
 
 // look returns the next pieces that the store's index has, and that need this peer as a further holder.
-func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, next meta.Place, done bool, err error) {
+func (r *ReplicaReclaimer) look(
+	ctx context.Context, at meta.WalkPosition,
+) (plans []*CopyPlan, next meta.WalkPosition, done bool, err error) {
 	v, err := r.View()
 	if err != nil {
 		return nil, at, false, err
@@ -90,7 +92,7 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 	judge := placement.JudgeOf(members)
 	there := NotDead(members)
 	isThere := func(id cluster.PeerID) bool { return slices.Contains(there, id) }
-	byID := map[blockstore.ID][]*Plan{}
+	byID := map[blockstore.ID][]*CopyPlan{}
 	var file meta.Inode
 	for _, k := range list {
 		id := k.Extent.Span.Extent
@@ -110,7 +112,7 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 			}
 		}
 		if !slices.ContainsFunc(holders, isThere) || r.helps(judge, file.Layout.Goal(), holders) {
-			p := &Plan{Short: meta.Short{Ino: k.Ino, Extent: k.Extent}}
+			p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: k.Ino, Extent: k.Extent}}
 			plans = append(plans, p)
 			byID[id] = append(byID[id], p)
 		}
@@ -123,14 +125,14 @@ func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, nex
 }
 
 // helps reports whether a copy on this peer brings data closer to its goal.
-func (r *Reclaimer) helps(j *placement.SafetyJudge, g placement.RedundancyGoal, holders []cluster.PeerID) bool {
+func (r *ReplicaReclaimer) helps(j *placement.SafetyJudge, g placement.RedundancyGoal, holders []cluster.PeerID) bool {
 	now := j.Verdict(g, holders)
 	then := j.Verdict(g, append(slices.Clip(holders), r.Self))
 	return now.Have < min(now.Want, then.Have) || then.Crowded < now.Crowded || then.Late < now.Late
 }
 
 // reclaim adds this peer to the locations of pieces, which are in the order of the maps. It sets Err of each.
-func (r *Reclaimer) reclaim(ctx context.Context, plans []*Plan) error {
+func (r *ReplicaReclaimer) reclaim(ctx context.Context, plans []*CopyPlan) error {
 	if len(plans) == 0 {
 		return nil
 	}
@@ -151,8 +153,8 @@ func (r *Reclaimer) reclaim(ctx context.Context, plans []*Plan) error {
 }
 
 // name proposes this peer as a further holder of some pieces of a file.
-func (r *Reclaimer) name(ctx context.Context, pieces []meta.MapEntry) error {
-	op := meta.Replace{Ino: pieces[0].Ino}
+func (r *ReplicaReclaimer) name(ctx context.Context, pieces []meta.MapEntry) error {
+	op := meta.ReplaceExtents{Ino: pieces[0].Ino}
 	members := r.Members() // newer than the pieces, or a holder that has just joined would seem removed
 	for _, p := range pieces {
 		next := p.Extent
@@ -167,7 +169,7 @@ func (r *Reclaimer) name(ctx context.Context, pieces []meta.MapEntry) error {
 
 	_, err := r.Propose(ctx, op)
 	if errors.Is(err, fault.Conflict) { // Replace refuses a peer that once had a part of a shared extent
-		if _, again := r.Propose(ctx, meta.NameRemains{Replace: op}); !errors.Is(again, fault.Unsupported) {
+		if _, again := r.Propose(ctx, meta.AddRemainsHolder{ReplaceExtents: op}); !errors.Is(again, fault.Unsupported) {
 			return again
 		}
 	}
@@ -176,9 +178,9 @@ func (r *Reclaimer) name(ctx context.Context, pieces []meta.MapEntry) error {
 
 // beingReclaimed reports whether a peer that is checking its store has a piece without being its holder. That peer is
 // about to enter it in the map, so a copy would be wasted.
-func (g *Gate) beingReclaimed(ctx context.Context, p *Plan) bool {
-	return g.Indexed != nil && slices.ContainsFunc(g.Members().Peers, func(m cluster.Peer) bool {
+func (d *DropCheck) beingReclaimed(ctx context.Context, p *CopyPlan) bool {
+	return d.Indexed != nil && slices.ContainsFunc(d.Members().Peers, func(m cluster.Peer) bool {
 		return m.Surveying && m.Available() && !slices.Contains(p.Extent.Holders(), m.ID) &&
-			len(blocksOf(p.Extent).Minus(g.Indexed(ctx, m.ID, p.Extent.Span.Extent))) == 0
+			len(blocksOf(p.Extent).Minus(d.Indexed(ctx, m.ID, p.Extent.Span.Extent))) == 0
 	})
 }

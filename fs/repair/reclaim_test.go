@@ -48,7 +48,7 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 			t.Fatalf("%d replicas were given up", n)
 		}
 		r.claims[0].Live = live
-		x := repair.Reclaimer{Self: r.ids[0], View: r.newest, Members: r.view, Store: store, Propose: r.propose}
+		x := repair.ReplicaReclaimer{Self: r.ids[0], View: r.newest, Members: r.view, Store: store, Propose: r.propose}
 		pass := func(when string, want, wantLater int) {
 			t.Helper()
 			n, later, err := x.Pass(ctx)
@@ -73,17 +73,17 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 }
 
 // giveUpOn takes a peer out of the locations of a file, while its store misses the deletes.
-func (r *rig) giveUpOn(i int, ino meta.Ino) *repair.Reclaimer {
+func (r *rig) giveUpOn(i int, ino meta.Ino) *repair.ReplicaReclaimer {
 	store := &returning{Store: r.stores[i]}
 	r.drops[i].Store = store
 	for _, e := range r.extents(ino) {
 		next := e
 		next.Location.Peers = repair.Without(e.Holders(), r.ids[i:i+1])
-		r.do(meta.Replace{Ino: ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+		r.do(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	}
 	r.settle()
 	r.settle()
-	return &repair.Reclaimer{Self: r.ids[i], View: r.newest, Members: r.view, Store: store, Propose: r.propose}
+	return &repair.ReplicaReclaimer{Self: r.ids[i], View: r.newest, Members: r.view, Store: store, Propose: r.propose}
 }
 
 func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
@@ -142,7 +142,7 @@ func TestReturnedCopyDoesNotDisplaceANewMember(t *testing.T) {
 	members := r.view()
 	members = cluster.NewView(r.ids[0], 1, []cluster.Peer{*members.Find(r.ids[0])})
 	x.Members = func() cluster.View { return members }
-	x.View = func() (*meta.Image, error) { // the other peer has joined since the pass began
+	x.View = func() (*meta.FullView, error) { // the other peer has joined since the pass began
 		members = r.view()
 		return r.newest()
 	}

@@ -94,7 +94,7 @@ func TestClonesShareAStripe(t *testing.T) {
 		if i == 2 {
 			n -= 100 // the last block is shared in part
 		}
-		r.do(meta.Clone{Src: a, Dst: ino, N: n})
+		r.do(meta.CloneRange{Src: a, Dst: ino, N: n})
 		inos = append(inos, ino)
 		want[ino] = data[:n]
 	}

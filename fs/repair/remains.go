@@ -40,7 +40,7 @@ func withoutRemoved(e extent.Extent, members cluster.View) (extent.Extent, []clu
 }
 
 // copyRemains makes a peer store the readable blocks of p. It refuses if the others may only be out of reach.
-func (rp *Repairer) copyRemains(ctx context.Context, p *Plan, to cluster.PeerID) error {
+func (rp *Repairer) copyRemains(ctx context.Context, p *CopyPlan, to cluster.PeerID) error {
 	e, peers := withoutRemoved(p.Extent, rp.o.Members())
 	held := slices.ContainsFunc(e.Holders(), func(id cluster.PeerID) bool { return !id.IsZero() })
 	if !held && len(peers) < max(1, int(e.Location.Data)) {
@@ -53,7 +53,7 @@ func (rp *Repairer) copyRemains(ctx context.Context, p *Plan, to cluster.PeerID)
 }
 
 // raiseRemains gives a damaged piece one more replica.
-func (rp *Repairer) raiseRemains(ctx context.Context, p *Plan) error {
+func (rp *Repairer) raiseRemains(ctx context.Context, p *CopyPlan) error {
 	v, err := rp.o.View()
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (rp *Repairer) raiseRemains(ctx context.Context, p *Plan) error {
 
 // Adopt stores and syncs the blocks of a piece that its holders can still supply. It fails if one does not answer.
 func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
-	s := &suspect{id: k.Extent.Span.Extent, ino: k.Ino}
+	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
 	pieces := []meta.MapEntry{k}
 	c, err := h.Store.Examine(ctx, s.id)
 	if err != nil {
@@ -113,7 +113,7 @@ func (h *Healer) atGaps(ctx context.Context, e extent.Extent, l placement.Locati
 		return whole
 	}
 
-	var gaps []meta.Holding
+	var gaps []meta.PeerBlocks
 	for i, p := range l.Peers {
 		if p.IsZero() {
 			continue
@@ -123,7 +123,7 @@ func (h *Healer) atGaps(ctx context.Context, e extent.Extent, l placement.Locati
 			id = placement.ShardOf(id, i)
 		}
 		if good, err := h.Intact(ctx, p, id); err == nil { // otherwise the next try asks again
-			gaps = append(gaps, meta.Holding{Peer: p, Blocks: within(whole.Minus(good), e)})
+			gaps = append(gaps, meta.PeerBlocks{Peer: p, Blocks: within(whole.Minus(good), e)})
 		}
 	}
 	return byHolders(whole, gaps)
@@ -150,17 +150,17 @@ func (h *Healer) gatherRemains(
 
 // readRemains fills data with the readable blocks of a piece of a stripe, and returns the others. It fails unless
 // their loss is certain.
-func (g *Gate) readRemains(ctx context.Context, e extent.Extent, data []byte) (lost blockset.Set, err error) {
-	e, peers := withoutRemoved(e, g.Members())
+func (d *DropCheck) readRemains(ctx context.Context, e extent.Extent, data []byte) (lost blockset.Set, err error) {
+	e, peers := withoutRemoved(e, d.Members())
 	peers = append(peers, e.Location.Far...)
-	if err = g.allDisks(ctx, peers); err == nil {
-		lost, err = g.readAround(ctx, e, data)
+	if err = d.allDisks(ctx, peers); err == nil {
+		lost, err = d.readAround(ctx, e, data)
 	}
 	if err == nil {
-		err = g.allDisks(ctx, peers)
+		err = d.allDisks(ctx, peers)
 	}
 
-	if seems := err == nil && len(lost) > 0; !g.confirmed(e.Span, lost, seems) && seems {
+	if seems := err == nil && len(lost) > 0; !d.confirmed(e.Span, lost, seems) && seems {
 		err = fault.New("raise", fault.Busy, "%d blocks of %v seem lost, and will be read again", lost.Len(),
 			e.Span.Extent)
 	}
@@ -169,8 +169,8 @@ func (g *Gate) readRemains(ctx context.Context, e extent.Extent, data []byte) (l
 
 // readAround reads e into data, in halves where it meets damage, and returns the unreadable blocks. Unlike gatherRun it
 // also tries each block if they are missing and not corrupt, because a shard may consist of remains.
-func (g *Gate) readAround(ctx context.Context, e extent.Extent, data []byte) (blockset.Set, error) {
-	if err := g.Pool.Read(ctx, e.Span, e.Location, data); err == nil || fault.KindOf(err) != fault.Damaged {
+func (d *DropCheck) readAround(ctx context.Context, e extent.Extent, data []byte) (blockset.Set, error) {
+	if err := d.Pool.Read(ctx, e.Span, e.Location, data); err == nil || fault.KindOf(err) != fault.Damaged {
 		return nil, err
 	}
 	if e.Span.Count == 1 {
@@ -180,11 +180,11 @@ func (g *Gate) readAround(ctx context.Context, e extent.Extent, data []byte) (bl
 	half := int64(e.Span.Count/2) * blockstore.Size
 	left, _ := e.Clip(e.Off, e.Off+half)
 	right, _ := e.Clip(e.Off+half, e.End())
-	lost, err := g.readAround(ctx, left, data[:half])
+	lost, err := d.readAround(ctx, left, data[:half])
 	if err != nil {
 		return nil, err
 	}
-	more, err := g.readAround(ctx, right, data[half:])
+	more, err := d.readAround(ctx, right, data[half:])
 	return lost.Union(more), err
 }
 

@@ -7,8 +7,9 @@
 // leader.
 //
 // Repairer does this for the whole drive, on the leader, and Jobs says when. The other types handle the peer's own
-// store, and package upkeep runs them. Verifier and Claims find extents that a power cut has removed, Dropper deletes
-// freed blocks, Sweeper deletes extents that were never committed, Scrubber finds rot, and Healer repairs it.
+// store, and package upkeep runs them. Verifier and HoldingChecker find extents that a power cut has removed,
+// FreedBlockDeleter deletes freed blocks, OrphanSweeper deletes extents that were never committed, Scrubber finds rot,
+// and Healer repairs it.
 //
 // Whoever gives up a copy of data that is still needed asks the Gate first.
 package repair
@@ -56,10 +57,10 @@ type Pool interface {
 
 // Options are the options of a Repairer.
 type Options struct {
-	Session uint64                      // session of this peer, recorded with everything that it writes
-	View    func() (*meta.Image, error) // the newest state
+	Session uint64                         // session of this peer, recorded with everything that it writes
+	View    func() (*meta.FullView, error) // the newest state
 	Propose func(context.Context, meta.Op) (meta.Result, error)
-	History *meta.HistoryChanges // subscribed to the state; only the jobs need it
+	History *meta.HistoryWatcher // subscribed to the state; only the jobs need it
 	// ProposeUnder is Propose of an op that names extents written in a session. If that session has ended, it returns
 	// fault.Conflict.
 	ProposeUnder func(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
@@ -67,7 +68,7 @@ type Options struct {
 	Recall  func(ctx context.Context, session uint64, ino meta.Ino) error
 	Members func() cluster.View
 	Pool    Pool
-	Gate    *Gate
+	Gate    *DropCheck
 	Pick    func(w placement.Layout, have []cluster.PeerID) placement.Policy // selects the peers for further replicas
 	// maximum bytes a second that Raise copies, and that balancing and encryption each write; 0: no limit
 	Rate int64
@@ -79,14 +80,14 @@ type Repairer struct {
 	o       Options
 	session atomic.Uint64
 	rate    job.RateLimiter // of Raise
-	lines   lines
+	lines   farLinks
 
 	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen
 	lastOrphan meta.Ino
 	silent     []silentMount          // in the last pass
 	unjudged   job.DirtySet[meta.Ino] // orphans that are not known to wait for these mounts
-	births     births
+	births     creationLog
 }
 
 // New returns a Repairer.

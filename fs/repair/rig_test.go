@@ -43,10 +43,10 @@ type rig struct {
 	members []cluster.Member
 	stores  []*blockmem.Store
 	faults  []*faulty.Store
-	storers []*repair.Storer
-	drops   []*repair.Dropper
-	claims  []*repair.Claims
-	damaged []meta.MapEntry // reported by Claims
+	storers []*repair.LoggedExtentStorer
+	drops   []*repair.FreedBlockDeleter
+	claims  []*repair.HoldingChecker
+	damaged []meta.MapEntry // reported by HoldingChecker
 	joined  int             // number of members that ever joined
 
 	mu      sync.Mutex
@@ -68,7 +68,7 @@ func newRig(t *testing.T, peers int) *rig {
 func newRigWith(t *testing.T, peers int, keys pool.KeySource) *rig {
 	t.Helper()
 	r := &rig{t: t, keys: keys, seqs: map[uint64]uint64{}, session: 1, away: map[cluster.PeerID]bool{}}
-	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.Part{}}})
+	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.StatePart{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func newRigWith(t *testing.T, peers int, keys pool.KeySource) *rig {
 	for range peers {
 		r.join()
 	}
-	r.do(meta.Format{Mode: 0o755})
+	r.do(meta.FormatDrive{Mode: 0o755})
 	return r
 }
 
@@ -98,7 +98,7 @@ func keys(t *testing.T) pool.KeySource {
 // elect replaces the leader. The new one knows nothing but the state.
 func (r *rig) elect() { r.electWith(r.gate()) }
 
-func (r *rig) electWith(g *repair.Gate) {
+func (r *rig) electWith(g *repair.DropCheck) {
 	r.Repairer = repair.New(repair.Options{
 		Session: 1, View: r.newest, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
 		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: g,
@@ -127,10 +127,10 @@ func (r *rig) join() cluster.PeerID {
 	r.members = append(r.members, m)
 	r.stores = append(r.stores, s)
 	r.faults = append(r.faults, faulty.New(s))
-	r.drops = append(r.drops, &repair.Dropper{Self: m.ID, View: r.newest, Store: s})
-	storer := &repair.Storer{Self: m.ID, View: r.newest, Store: indexed{Store: s}, Propose: r.propose}
+	r.drops = append(r.drops, &repair.FreedBlockDeleter{Self: m.ID, View: r.newest, Store: s})
+	storer := &repair.LoggedExtentStorer{Self: m.ID, View: r.newest, Store: indexed{Store: s}, Propose: r.propose}
 	r.storers = append(r.storers, storer)
-	r.claims = append(r.claims, &repair.Claims{
+	r.claims = append(r.claims, &repair.HoldingChecker{
 		Self: m.ID, View: r.newest, Propose: r.propose, Live: indexed{Store: s}.Live, Refused: storer.Refused,
 		Damaged: func(k meta.MapEntry) { r.damaged = append(r.damaged, k) },
 	})
@@ -160,7 +160,7 @@ func (r *rig) remove(id cluster.PeerID) {
 	r.storers = slices.Delete(r.storers, i, i+1)
 }
 
-// subscriber passes the changes of entries on to the Claims of every member. The caller holds the rig's mu.
+// subscriber passes the changes of entries on to the HoldingChecker of every member. The caller holds the rig's mu.
 type subscriber struct{ *rig }
 
 func (f subscriber) Applied(e state.AppliedEntry) {
@@ -199,12 +199,12 @@ func (r *rig) store(id cluster.PeerID) blockstore.Store {
 	return nil
 }
 
-func (r *rig) newest() (*meta.Image, error) {
+func (r *rig) newest() (*meta.FullView, error) {
 	kvs, at := r.machine.At(0)
 	return meta.NewView(kvs, at), nil
 }
 
-func (r *rig) image() *meta.Image {
+func (r *rig) image() *meta.FullView {
 	v, _ := r.newest()
 	return v
 }

@@ -38,8 +38,8 @@ type Scrubber struct {
 	Self    cluster.PeerID
 	Store   blockstore.Mender
 	Disks   ScrubDisks
-	Latest  func(ctx context.Context) (*meta.Image, error)
-	View    func() (*meta.Image, error) // this peer's newest state, which has all deletes that it has carried out
+	Latest  func(ctx context.Context) (*meta.FullView, error)
+	View    func() (*meta.FullView, error) // this peer's newest state, which has all deletes that it has carried out
 	Suspect func(id blockstore.ID, ino meta.Ino)
 	Stored  func() int64 // number of bytes in the store
 	Burst   *job.DailyBurst
@@ -70,18 +70,18 @@ type Scrubber struct {
 
 // ScrubState is the position of a scrub. It survives restarts.
 type ScrubState struct {
-	Running bool       `json:"running"`
-	Fast    bool       `json:"fast"`
-	Paused  bool       `json:"paused"`
-	At      meta.Place `json:"at"`
-	Began   time.Time  `json:"began"`          // beginning of this pass, or of the last one
-	Ended   time.Time  `json:"ended,omitzero"` // end of the last complete pass
-	Looked  int64      `json:"looked"`         // bytes read in this pass
-	Total   int64      `json:"total"`          // bytes in the store when the pass began
-	Extents uint64     `json:"extents"`        // extents read in this pass
-	Found   uint64     `json:"found"`          // bad replicas found in this pass
-	Passes  uint64     `json:"passes"`         // number of complete passes ever
-	Ever    uint64     `json:"ever"`           // bad replicas found ever
+	Running bool              `json:"running"`
+	Fast    bool              `json:"fast"`
+	Paused  bool              `json:"paused"`
+	At      meta.WalkPosition `json:"at"`
+	Began   time.Time         `json:"began"`          // beginning of this pass, or of the last one
+	Ended   time.Time         `json:"ended,omitzero"` // end of the last complete pass
+	Looked  int64             `json:"looked"`         // bytes read in this pass
+	Total   int64             `json:"total"`          // bytes in the store when the pass began
+	Extents uint64            `json:"extents"`        // extents read in this pass
+	Found   uint64            `json:"found"`          // bad replicas found in this pass
+	Passes  uint64            `json:"passes"`         // number of complete passes ever
+	Ever    uint64            `json:"ever"`           // bad replicas found ever
 
 	owed int64 // bytes that bursts have not read because the disks were in use
 }
@@ -145,7 +145,7 @@ func (s *Scrubber) beginLocked() {
 	st := &s.state
 	st.Running = true
 	st.Fast = false
-	st.At = meta.Place{}
+	st.At = meta.WalkPosition{}
 	st.Began = s.Now()
 	st.Looked = 0
 	st.Extents = 0
@@ -212,7 +212,7 @@ func (s *Scrubber) wait(ctx context.Context, d time.Duration) {
 
 // pass continues the current pass until it is done, has to wait, or fails.
 func (s *Scrubber) pass(ctx context.Context) error {
-	if s.State().At == (meta.Place{}) && s.Index != nil {
+	if s.State().At == (meta.WalkPosition{}) && s.Index != nil {
 		if err := s.Index(ctx); err != nil {
 			return err
 		}
@@ -249,7 +249,7 @@ func (s *Scrubber) end(st ScrubState) {
 	s.mu.Lock()
 	s.state.Running = false
 	s.state.Fast = false
-	s.state.At = meta.Place{}
+	s.state.At = meta.WalkPosition{}
 	s.state.Ended = s.Now()
 	s.state.owed = 0
 	s.state.Passes++
@@ -352,7 +352,7 @@ func (s *Scrubber) freed(k meta.MapEntry, found blockstore.ExtentHealth) bool {
 
 // sharedIn returns the extents of list that several files may name: those of packs, clones and snapshots. After an
 // error, an extent is only read more often.
-func sharedIn(v *meta.Image, list []meta.MapEntry) map[blockstore.ID]bool {
+func sharedIn(v *meta.FullView, list []meta.MapEntry) map[blockstore.ID]bool {
 	shared := map[blockstore.ID]bool{}
 	for _, k := range list {
 		id := k.Extent.Span.Extent

@@ -77,7 +77,7 @@ func TestScrubReadsClonesOnce(t *testing.T) {
 		first, between, clone := r.file("a", w), r.file("b", w), r.file("c", w)
 		r.mustWrite(first, 0, blocks(8, 1))
 		r.mustWrite(between, 0, blocks(600, 2)) // more than one view
-		r.do(meta.Clone{Src: first, Dst: clone, N: 8 * blockstore.Size})
+		r.do(meta.CloneRange{Src: first, Dst: clone, N: 8 * blockstore.Size})
 		x := newScrubbed(r, repair.ScrubState{})
 		c := counted{r.stores[0], map[blockstore.ID]int{}}
 		x.Store = c

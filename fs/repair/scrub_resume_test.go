@@ -37,7 +37,7 @@ func TestInterruptedScrubAwaitsNoLaterRead(t *testing.T) {
 		clone := r.file("c", w)
 		r.mustWrite(first, 0, blocks(64, 1))
 		r.mustWrite(between, 0, blocks(600, 2)) // more than one view
-		r.do(meta.Clone{Src: first, Dst: clone, N: 64 * blockstore.Size})
+		r.do(meta.CloneRange{Src: first, Dst: clone, N: 64 * blockstore.Size})
 		r.mustWrite(clone, 16*blockstore.Size, blocks(16, 3))
 		r.stores[0].Rot(r.extents(first)[0].Span.Extent, 63)
 		x := newScrubbed(r, repair.ScrubState{})

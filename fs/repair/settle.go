@@ -29,9 +29,9 @@ func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []clu
 	}
 	defer v.Close()
 
-	op := meta.Stable{Absent: absent}
+	op := meta.MarkStable{Absent: absent}
 	for _, w := range words {
-		op.Marks = append(op.Marks, meta.Mark{Peer: w.Peer, Index: w.Synced})
+		op.Marks = append(op.Marks, meta.SyncMark{Peer: w.Peer, Index: w.Synced})
 	}
 
 	// An op that settles nothing is still a log entry. After it every peer would have something to sync and to report
@@ -49,7 +49,7 @@ func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []clu
 			return err
 		}
 		if len(freed) > 0 && freed[0].Index <= w.Dropped {
-			ops = append(ops, meta.Confirm{Peer: w.Peer, Index: w.Dropped})
+			ops = append(ops, meta.ConfirmFreed{Peer: w.Peer, Index: w.Dropped})
 		}
 	}
 

@@ -155,9 +155,9 @@ func TestNothingIsDroppedBeforeItIsReleased(t *testing.T) {
 	}
 }
 
-// fresh returns the Dropper of a restarted peer.
-func (r *rig) fresh(i int) *repair.Dropper {
-	return &repair.Dropper{Self: r.ids[i], View: r.newest, Store: r.faults[i]}
+// fresh returns the FreedBlockDeleter of a restarted peer.
+func (r *rig) fresh(i int) *repair.FreedBlockDeleter {
+	return &repair.FreedBlockDeleter{Self: r.ids[i], View: r.newest, Store: r.faults[i]}
 }
 
 // Deletions that failed, or may not survive a power cut, are not reported as done. A restarted peer begins again.
@@ -170,7 +170,7 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
-		r.do(meta.Reap{Inos: []meta.Ino{ino}})
+		r.do(meta.ReapOrphans{Inos: []meta.Ino{ino}})
 		at := r.now()
 		d := r.fresh(0)
 		r.faults[0].Set(faulty.Rule{Method: m, Count: 1, Err: fault.New("no", fault.Other, "no")})

@@ -14,15 +14,15 @@ import (
 	"dfs/net/cluster"
 )
 
-// chosen remembers the peers selected for shards of a stripe, so that two shards that are rebuilt at once go to
+// shardTargets remembers the peers selected for shards of a stripe, so that two shards that are rebuilt at once go to
 // different peers. The zero value is empty.
-type chosen struct {
+type shardTargets struct {
 	mu sync.Mutex
 	by map[blockstore.ID][]cluster.PeerID
 }
 
 // pick selects a peer for a shard of a stripe with fn, which must avoid the peers selected before.
-func (t *chosen) pick(
+func (t *shardTargets) pick(
 	stripe blockstore.ID, fn func(avoid []cluster.PeerID) (cluster.PeerID, error),
 ) (cluster.PeerID, error) {
 	t.mu.Lock()
@@ -40,13 +40,13 @@ func (t *chosen) pick(
 // MoveShard rebuilds a whole shard on another peer, because its own can neither read nor heal it. It is safe for
 // concurrent use.
 func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
-	plans := []Plan{{Short: meta.Short{Ino: meta.Striped, Extent: shard}}}
+	plans := []CopyPlan{{UnderReplicated: meta.UnderReplicated{Ino: meta.Striped, Extent: shard}}}
 	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
 	for _, m := range rp.o.Members().Peers {
-		err = cmp.Or(err, FindDropping(v, m.ID, map[blockstore.ID][]*Plan{shard.Span.Extent: {&plans[0]}}))
+		err = cmp.Or(err, FindDropping(v, m.ID, map[blockstore.ID][]*CopyPlan{shard.Span.Extent: {&plans[0]}}))
 	}
 	v.Close()
 	if err != nil {
@@ -58,7 +58,7 @@ func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
 }
 
 // copyShard rebuilds a shard on a peer without another shard of the stripe.
-func (rp *Repairer) copyShard(ctx context.Context, p *Plan, taken *chosen) error {
+func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, taken *shardTargets) error {
 	e := p.Extent
 	if err := rp.findRelief(p); err != nil {
 		return err
@@ -98,7 +98,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *Plan, taken *chosen) error
 }
 
 // commitShard records the new peer of a shard. That frees the old copy.
-func (rp *Repairer) commitShard(ctx context.Context, p *Plan) error {
+func (rp *Repairer) commitShard(ctx context.Context, p *CopyPlan) error {
 	_, err := rp.o.Propose(ctx, meta.MoveShard{Shard: p.Extent.Span.Extent, From: p.Extent.Holders()[0], To: p.New[0]})
 	return err
 }

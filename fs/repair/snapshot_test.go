@@ -63,7 +63,7 @@ func (y *yesterday) emptyTrash() {
 func (y *yesterday) undelete() {
 	for _, e := range y.trashed() {
 		if y.files[e.Name] == 0 {
-			y.do(meta.Restore{Names: []meta.Restored{{Key: e.Key, To: e.Entry}}})
+			y.do(meta.RestoreFromTrash{Names: []meta.RestoreTarget{{Key: e.Key, To: e.NameInDir}}})
 			y.files[e.Name] = e.Ino
 			return
 		}
@@ -75,7 +75,7 @@ func (y *yesterday) pack() {
 	y.t.Helper()
 	y.quiet()
 	time.Sleep(2 * time.Millisecond) // IDs have a resolution of milliseconds
-	done, err := y.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Pack: true})
+	done, err := y.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
 	if err != nil || done.Left > 0 {
 		y.t.Fatalf("%+v %v", done, err)
 	}
@@ -130,7 +130,7 @@ func (y *yesterday) clone(src meta.Ino, name string) {
 	dst := y.files[name]
 	part := y.want[src][:min(len(y.want[src]), 5*blockstore.Size)]
 	if dst != 0 && len(part) > 0 && meta.SameLayout(y.stat(src), y.stat(dst)) {
-		y.do(meta.Clone{Src: src, Dst: dst, N: int64(len(part))})
+		y.do(meta.CloneRange{Src: src, Dst: dst, N: int64(len(part))})
 		y.want[dst] = slices.Concat(part, y.want[dst][min(len(part), len(y.want[dst])):])
 	}
 }
@@ -146,7 +146,7 @@ func (y *yesterday) loseAndHeal(i int) {
 	w.rest(time.Minute)
 	v := y.image()
 	defer v.Close()
-	list, _, _, err := v.Replicas(y.ids[i], meta.Place{}, 1<<20)
+	list, _, _, err := v.Replicas(y.ids[i], meta.WalkPosition{}, 1<<20)
 	if err != nil {
 		y.t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func (y *yesterday) check() {
 	y.endSession()
 	y.sweepAll()
 	y.quiet()
-	if err := y.Prune(ctx, &meta.Pruner{}); err != nil {
+	if err := y.Prune(ctx, &meta.HistoryPruner{}); err != nil {
 		y.t.Fatal(err)
 	}
 	y.quiet()

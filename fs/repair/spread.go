@@ -13,7 +13,7 @@ import (
 // moves. No other work may make data more crowded.
 
 // missing returns how many replicas p is to get now.
-func (p *Plan) missing() int {
+func (p *CopyPlan) missing() int {
 	if p.Crowded > 0 {
 		return 1
 	}
@@ -21,7 +21,7 @@ func (p *Plan) missing() int {
 }
 
 // findRelief notes the peers that would not help a crowded extent. It fails if no member would.
-func (rp *Repairer) findRelief(p *Plan) error {
+func (rp *Repairer) findRelief(p *CopyPlan) error {
 	if p.Crowded == 0 {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (rp *Repairer) findRelief(p *Plan) error {
 }
 
 // improves reports whether replicas on the given peers are safer than those that p has.
-func (rp *Repairer) improves(p *Plan, peers []cluster.PeerID) bool {
+func (rp *Repairer) improves(p *CopyPlan, peers []cluster.PeerID) bool {
 	if !p.late.IsZero() {
 		return !placement.JudgeOf(rp.o.Members()).Weakens(p.Goal, p.Extent.Location.Peers, peers)
 	}

@@ -40,7 +40,7 @@ func (r *rig) readableWithoutEachZone(want map[meta.Ino][]byte) {
 	r.setAway(false, r.ids...)
 }
 
-func (r *rig) safety() meta.Safety {
+func (r *rig) safety() meta.SafetySummary {
 	r.t.Helper()
 	v := r.image()
 	defer v.Close()

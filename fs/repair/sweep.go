@@ -16,14 +16,15 @@ import (
 	"dfs/net/fault"
 )
 
-// SweptStore is the part of a peer's own store that a Sweeper uses.
-type SweptStore interface {
+// SweepableStore is the part of a peer's own store that an OrphanSweeper uses.
+type SweepableStore interface {
 	blockstore.Store
 	blockstore.Lister
 	blockstore.OwnerReader
 }
 
-// Sweeper deletes orphaned extents from a peer's own store. Their writer died after writing them and before the commit.
+// OrphanSweeper deletes orphaned extents from a peer's own store. Their writer died after writing them and before the
+// commit.
 //
 // An extent is orphaned when the session that wrote it has ended and a later state names it nowhere. It can never be
 // named again, because ops of ended sessions are refused, and all other ops only name extents that a map names already.
@@ -34,11 +35,11 @@ type SweptStore interface {
 //
 // The session is in the extent's header, which costs a seek. So a pass first compares the store's index with the maps,
 // and reads only the headers of extents that it has not found there.
-type Sweeper struct {
-	Store SweptStore
+type OrphanSweeper struct {
+	Store SweepableStore
 
 	// Latest returns the living sessions and then a view. Neither is older than the call.
-	Latest func(ctx context.Context) (sessions []uint64, v *meta.Image, err error)
+	Latest func(ctx context.Context) (sessions []uint64, v *meta.FullView, err error)
 	// Released returns when an index and all earlier ones are released, so that nobody reads an older state any more.
 	Released func(ctx context.Context, index uint64) error
 	// Rest is called between steps with the time that the last one has worked. It returns an error to end the sweep.
@@ -47,7 +48,7 @@ type Sweeper struct {
 	State SweepState // only Pass changes it; Rest may read it
 }
 
-// SweepState is the progress of a Sweeper. Another Sweeper can continue from it.
+// SweepState is the progress of an OrphanSweeper. Another OrphanSweeper can continue from it.
 type SweepState struct {
 	Ended   time.Time       `json:"ended"`   // of the previous pass
 	Over    map[uint64]bool `json:"over"`    // sessions that were missing in the previous pass
@@ -67,7 +68,7 @@ type storedExtent struct {
 
 // Pass checks every extent of the store once, and returns the number of deleted orphans.
 // If ctx ends or the error is fault.Busy, the next call continues the pass.
-func (s *Sweeper) Pass(ctx context.Context) (swept int, err error) {
+func (s *OrphanSweeper) Pass(ctx context.Context) (swept int, err error) {
 	if s.State.Missing == nil {
 		s.State.Missing = map[uint64]bool{}
 	}
@@ -107,9 +108,9 @@ func (s *Sweeper) Pass(ctx context.Context) (swept int, err error) {
 
 // markMapped walks over all maps, and marks their extents in the sorted batch. The maps change meanwhile, so a missing
 // mark proves nothing.
-func (s *Sweeper) markMapped(ctx context.Context, batch []storedExtent) error {
+func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) error {
 	compare := func(x storedExtent, id blockstore.ID) int { return bytes.Compare(x.id[:], id[:]) }
-	for at := (meta.Place{}); ; {
+	for at := (meta.WalkPosition{}); ; {
 		_, v, err := s.Latest(ctx)
 		if err != nil {
 			return err
@@ -133,7 +134,7 @@ func (s *Sweeper) markMapped(ctx context.Context, batch []storedExtent) error {
 }
 
 // step deletes the orphans in a part of a batch, and rests.
-func (s *Sweeper) step(ctx context.Context, part []storedExtent) (swept int, err error) {
+func (s *OrphanSweeper) step(ctx context.Context, part []storedExtent) (swept int, err error) {
 	began := time.Now()
 	list, err := s.readNotes(ctx, part)
 	worked := time.Since(began)
@@ -148,7 +149,7 @@ func (s *Sweeper) step(ctx context.Context, part []storedExtent) (swept int, err
 }
 
 // readNotes returns the extents that were not seen in a map, with their notes.
-func (s *Sweeper) readNotes(ctx context.Context, part []storedExtent) (list []pool.OrphanReplica, err error) {
+func (s *OrphanSweeper) readNotes(ctx context.Context, part []storedExtent) (list []pool.OrphanReplica, err error) {
 	for _, stored := range part {
 		if stored.mapped {
 			continue
@@ -167,7 +168,7 @@ func (s *Sweeper) readNotes(ctx context.Context, part []storedExtent) (list []po
 }
 
 // sweep deletes the orphans of list, which was read from the store before.
-func (s *Sweeper) sweep(ctx context.Context, list []pool.OrphanReplica) (int, error) {
+func (s *OrphanSweeper) sweep(ctx context.Context, list []pool.OrphanReplica) (int, error) {
 	sessions, v, err := s.Latest(ctx)
 	if err != nil {
 		return 0, err
@@ -185,7 +186,7 @@ func (s *Sweeper) sweep(ctx context.Context, list []pool.OrphanReplica) (int, er
 }
 
 // orphansOf returns the orphans in list. v must be newer than list.
-func (s *Sweeper) orphansOf(v *meta.Image, sessions []uint64, list []pool.OrphanReplica) (
+func (s *OrphanSweeper) orphansOf(v *meta.FullView, sessions []uint64, list []pool.OrphanReplica) (
 	orphans []blockstore.Span, err error,
 ) {
 	var over []pool.OrphanReplica
@@ -224,9 +225,9 @@ func (s *Sweeper) orphansOf(v *meta.Image, sessions []uint64, list []pool.Orphan
 
 // findInAllMaps searches the whole drive for replicas that were copied or healed. Their notes may name a file that
 // shared only a part of the extent, and is gone. Few such replicas ever look like orphans.
-func findInAllMaps(v *meta.Image, shown map[blockstore.ID]bool) error {
+func findInAllMaps(v *meta.FullView, shown map[blockstore.ID]bool) error {
 	shared, err := v.EverShared()
-	var at meta.Place
+	var at meta.WalkPosition
 	for done := !shared || len(shown) == 0; !done && err == nil; {
 		var list []meta.MapEntry
 		list, at, done, err = v.Replicas(cluster.PeerID{}, at, WalkStep)
@@ -241,7 +242,7 @@ func findInAllMaps(v *meta.Image, shown map[blockstore.ID]bool) error {
 
 // Names reports for each extent whether v names it, in the file that it was written for or in another. It also counts
 // an extent that unsynced commits have replaced, because Stable will free it.
-func Names(v *meta.Image, list []pool.OrphanReplica) ([]bool, error) {
+func Names(v *meta.FullView, list []pool.OrphanReplica) ([]bool, error) {
 	named := make([]bool, len(list))
 	replaced := map[uint64]map[blockstore.ID]bool{} // by file, extents that unsynced commits have replaced
 	// By file, extents that were not found near their offset; true if found elsewhere.
@@ -287,7 +288,7 @@ func Names(v *meta.Image, list []pool.OrphanReplica) ([]bool, error) {
 
 // near reports whether x is shared, or named at the offset that it was written for, as it almost always is. This check
 // is fast.
-func near(v *meta.Image, x pool.OrphanReplica) (bool, error) {
+func near(v *meta.FullView, x pool.OrphanReplica) (bool, error) {
 	if shared, err := v.Shared(x.Span.Extent); err != nil || len(shared) > 0 {
 		return true, err // other files share it
 	}
@@ -311,7 +312,7 @@ func near(v *meta.Image, x pool.OrphanReplica) (bool, error) {
 const mapStep = 4096 // records of a file's map per read
 
 // findInMap searches a file's map once for the given extents.
-func findInMap(v *meta.Image, ino meta.Ino, shown map[blockstore.ID]bool) error {
+func findInMap(v *meta.FullView, ino meta.Ino, shown map[blockstore.ID]bool) error {
 	for off := int64(0); ; {
 		m, err := v.ExtentsFrom(ino, off, mapStep)
 		if errors.Is(err, fault.NotExist) {

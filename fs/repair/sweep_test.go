@@ -47,10 +47,12 @@ func (r *rig) endSession() {
 	r.Renew(r.session)
 }
 
-func (r *rig) sweeper(i int) *repair.Sweeper {
-	return &repair.Sweeper{
-		Store:    r.stores[i],
-		Latest:   func(context.Context) ([]uint64, *meta.Image, error) { return []uint64{r.session}, r.image(), nil },
+func (r *rig) sweeper(i int) *repair.OrphanSweeper {
+	return &repair.OrphanSweeper{
+		Store: r.stores[i],
+		Latest: func(context.Context) ([]uint64, *meta.FullView, error) {
+			return []uint64{r.session}, r.image(), nil
+		},
 		Released: func(context.Context, uint64) error { return nil },
 		Rest:     func(context.Context, time.Duration) error { return nil },
 	}
@@ -230,12 +232,12 @@ func TestSweepContinuesAfterARestart(t *testing.T) {
 
 // blind is a shelf that is partly unreadable.
 type blind struct {
-	repair.SweptStore
+	repair.SweepableStore
 	list, note error
 }
 
 func (b blind) List(ctx context.Context, after blockstore.ID, fn func(blockstore.ID, uint32) bool) error {
-	if err := b.SweptStore.List(ctx, after, fn); err != nil {
+	if err := b.SweepableStore.List(ctx, after, fn); err != nil {
 		return err
 	}
 	return b.list
@@ -245,7 +247,7 @@ func (b blind) NoteOf(ctx context.Context, id blockstore.ID) (blockstore.ExtentO
 	if b.note != nil {
 		return blockstore.ExtentOwner{}, 0, b.note
 	}
-	return b.SweptStore.NoteOf(ctx, id)
+	return b.SweepableStore.NoteOf(ctx, id)
 }
 
 // If a part of the store, or the state, cannot be read, the pass returns an error and deletes nothing.
@@ -263,10 +265,10 @@ func TestSweepDeletesNothingAfterAnError(t *testing.T) {
 	}
 	well := *s
 	for what, spoil := range map[string]func(){
-		"the listing ends early":   func() { s.Store = blind{SweptStore: well.Store, list: passes} },
-		"an extent cannot be read": func() { s.Store = blind{SweptStore: well.Store, note: passes} },
+		"the listing ends early":   func() { s.Store = blind{SweepableStore: well.Store, list: passes} },
+		"an extent cannot be read": func() { s.Store = blind{SweepableStore: well.Store, note: passes} },
 		"the state cannot be read": func() {
-			s.Latest = func(context.Context) ([]uint64, *meta.Image, error) { return nil, nil, passes }
+			s.Latest = func(context.Context) ([]uint64, *meta.FullView, error) { return nil, nil, passes }
 		},
 	} {
 		*s = well
@@ -291,7 +293,7 @@ func TestSweepReadsNoHeadersOfCommittedExtents(t *testing.T) {
 	}
 	r.endSession()
 	s := r.sweeper(0)
-	s.Store = blind{SweptStore: s.Store, note: errors.New("a header was read")}
+	s.Store = blind{SweepableStore: s.Store, note: errors.New("a header was read")}
 	if n, err := s.Pass(ctx); n != 0 || err != nil {
 		t.Errorf("%d swept, %v", n, err)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // neverSyncs is a store whose syncs fail.
-type neverSyncs struct{ repair.HealedStore }
+type neverSyncs struct{ repair.HealableStore }
 
 func (neverSyncs) Sync(context.Context) error { return fault.ReadOnly }
 

@@ -15,7 +15,7 @@ func (r *rig) startTrash() {
 	r.do(meta.SetTrash{Dir: meta.Root, Keep: 60})
 }
 
-func (r *rig) trashed() []meta.Trashed {
+func (r *rig) trashed() []meta.TrashEntry {
 	v := r.image()
 	defer v.Close()
 	list, err := v.TrashAfter(meta.TrashKey{Keep: 60}, 1000)
@@ -46,7 +46,7 @@ func TestAbsentMountDoesNotKeepOldTrash(t *testing.T) {
 	r.emptyTrash()
 	for range 2 {
 		words := []repair.PeerReport{{Session: 1, Acked: r.now()}, last}
-		absent := repair.Absent{Session: 2, Unseen: last.Acked + 1}
+		absent := repair.AbsentSession{Session: 2, Unseen: last.Acked + 1}
 		if err := r.ReapOrphans(ctx, words, []uint64{1, 2}, absent); err != nil {
 			t.Fatal(err)
 		}

@@ -13,13 +13,13 @@ import (
 	"dfs/net/fault"
 )
 
-// Verifier runs once after a start. It finds extents that a power cut has removed from the peer's own store, because
-// they were not synced yet. Until it is done, the peer must not report that it has synced anything. Otherwise those
-// commits would count as safe, and the extents that they replaced would be freed.
-type Verifier struct {
+// StartupVerifier runs once after a start. It finds extents that a power cut has removed from the peer's own store,
+// because they were not synced yet. Until it is done, the peer must not report that it has synced anything. Otherwise
+// those commits would count as safe, and the extents that they replaced would be freed.
+type StartupVerifier struct {
 	Self    cluster.PeerID
-	View    func() (*meta.Image, error)
-	Store   Indexed
+	View    func() (*meta.FullView, error)
+	Store   IndexedStore
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	Damaged func(meta.MapEntry) // called for extents that are missing here and have no other replica; may be nil
 
@@ -29,8 +29,8 @@ type Verifier struct {
 	Elsewhere func(context.Context, extent.Extent) bool
 }
 
-// Indexed is implemented by stores that know their content without reading it.
-type Indexed interface {
+// IndexedStore is implemented by stores that know their content without reading it.
+type IndexedStore interface {
 	// Live returns the blocks of an extent that a Get should find.
 	Live(ctx context.Context, id blockstore.ID) (blockset.Set, error)
 }
@@ -40,9 +40,9 @@ const verifyInos = 256 // files per view
 // Run removes this peer from the locations of extents that it has lost, so that they count as having too few copies.
 // damaged is the number of lost extents without another replica; reads of their files will fail. With Elsewhere,
 // damaged counts the extents that no other peer is known to have.
-func (r *Verifier) Run(ctx context.Context) (lost, damaged int, err error) {
+func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error) {
 	for after := meta.Ino(0); ; {
-		missing, last, err := r.look(ctx, after)
+		missing, last, err := s.look(ctx, after)
 		if err != nil {
 			return lost, damaged, err
 		}
@@ -50,11 +50,11 @@ func (r *Verifier) Run(ctx context.Context) (lost, damaged int, err error) {
 		var only []meta.MapEntry
 		changed := false
 		for _, m := range missing {
-			if len(m.Extent.Holders()) == 1 || (r.Elsewhere != nil && !r.Elsewhere(ctx, m.Extent)) {
+			if len(m.Extent.Holders()) == 1 || (s.Elsewhere != nil && !s.Elsewhere(ctx, m.Extent)) {
 				only = append(only, m)
 				continue
 			}
-			switch err := withdraw(ctx, r.Propose, r.Self, m); {
+			switch err := withdraw(ctx, s.Propose, s.Self, m); {
 			case err == nil:
 				lost++
 			case errors.Is(err, fault.Conflict):
@@ -69,8 +69,8 @@ func (r *Verifier) Run(ctx context.Context) (lost, damaged int, err error) {
 		}
 		damaged += len(only)
 		for _, m := range only {
-			if r.Damaged != nil {
-				r.Damaged(m)
+			if s.Damaged != nil {
+				s.Damaged(m)
 			}
 		}
 
@@ -83,8 +83,10 @@ func (r *Verifier) Run(ctx context.Context) (lost, damaged int, err error) {
 
 // look returns the extents that this peer should hold and does not, and the last file it has checked. It checks files
 // that have unsynced commits, or whose commits became stable without this peer.
-func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.MapEntry, last meta.Ino, err error) {
-	v, err := r.View()
+func (s *StartupVerifier) look(
+	ctx context.Context, after meta.Ino,
+) (missing []meta.MapEntry, last meta.Ino, err error) {
+	v, err := s.View()
 	if err != nil {
 		return nil, after, err
 	}
@@ -94,7 +96,7 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 	if err != nil {
 		return nil, after, err
 	}
-	missed, err := v.Missed(r.Self, after, verifyInos)
+	missed, err := v.Missed(s.Self, after, verifyInos)
 	if err != nil || len(inos)+len(missed) == 0 {
 		return nil, after, err
 	}
@@ -127,7 +129,7 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 			return nil, after, err
 		}
 		for _, e := range m {
-			if lost, err := hasLost(ctx, v, r.Store, r.Self, e); err != nil {
+			if lost, err := hasLost(ctx, v, s.Store, s.Self, e); err != nil {
 				return nil, after, err
 			} else if lost {
 				missing = append(missing, meta.MapEntry{Ino: ino, Extent: e})
@@ -139,7 +141,9 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 
 // hasLost reports whether the store of self should have a replica of e, and does not. A rotten block counts as present:
 // the scrub or a reader will have it healed, and the rest of the replica may be the only one.
-func hasLost(ctx context.Context, v *meta.Image, s Indexed, self cluster.PeerID, e extent.Extent) (bool, error) {
+func hasLost(
+	ctx context.Context, v *meta.FullView, s IndexedStore, self cluster.PeerID, e extent.Extent,
+) (bool, error) {
 	if !slices.Contains(e.Holders(), self) {
 		return false, nil
 	}
@@ -157,7 +161,7 @@ func withdraw(
 	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), self cluster.PeerID,
 	pieces ...meta.MapEntry,
 ) error {
-	op := meta.Replace{Ino: pieces[0].Ino}
+	op := meta.ReplaceExtents{Ino: pieces[0].Ino}
 	for _, k := range pieces {
 		next := k.Extent
 		next.Location.Peers = Without(next.Location.Peers, []cluster.PeerID{self})

@@ -16,7 +16,7 @@ import (
 func (r *rig) verify(i int) (lost, damaged int) {
 	r.t.Helper()
 	told := 0
-	v := repair.Verifier{
+	v := repair.StartupVerifier{
 		Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose, Damaged: func(meta.MapEntry) { told++ },
 	}
 	lost, damaged, err := v.Run(ctx)
@@ -88,7 +88,7 @@ func TestVerifyKeepsTheOnlyReadableReplica(t *testing.T) {
 	ino := r.file("f", two)
 	r.mustWrite(ino, 0, blocks(9, 1))
 	there := false
-	v := repair.Verifier{Self: r.ids[1], View: r.newest, Store: blockmem.New(), Propose: r.propose,
+	v := repair.StartupVerifier{Self: r.ids[1], View: r.newest, Store: blockmem.New(), Propose: r.propose,
 		Elsewhere: func(context.Context, extent.Extent) bool { return there }}
 	for _, there = range []bool{false, true} {
 		lost, only, err := v.Run(ctx)
@@ -147,7 +147,7 @@ func TestVerifyAfterAnAbsence(t *testing.T) {
 		}
 		r.setAway(true, r.ids[1])
 		r.settle()
-		r.do(meta.Clone{Src: ino, Dst: copied, N: 5 * blockstore.Size})
+		r.do(meta.CloneRange{Src: ino, Dst: copied, N: 5 * blockstore.Size})
 		r.settle()
 		r.setAway(false, r.ids[1])
 		if lost, damaged := r.verify(1); (lost == 2) != cut || damaged != 0 {

@@ -141,7 +141,7 @@ func TestPeersFailWhileStripesAreGivenUp(t *testing.T) {
 			s.Set(faulty.Rule{Method: faulty.Get, First: die}, faulty.Rule{Method: faulty.Put, First: die},
 				faulty.Rule{Method: faulty.Sync, First: die})
 		}
-		done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+		done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 		if err != nil && !errors.Is(err, fault.NoSpace) {
 			t.Fatalf("step %d: %+v %v", step, done, err)
 		}

@@ -27,7 +27,7 @@ import (
 // records it has changed, and how many it could not change.
 func (rw *Rewriter) Align(ctx context.Context, may func() error) (aligned, left int, err error) {
 	for {
-		models := map[blockstore.ID]model{}
+		models := map[blockstore.ID]targetReplicas{}
 		n, left, err := rw.alignSome(ctx, may, models)
 		aligned += n
 		if err != nil || n == 0 || !sharedMax.Full(len(models)) {
@@ -37,18 +37,18 @@ func (rw *Rewriter) Align(ctx context.Context, may func() error) (aligned, left 
 }
 
 // alignSome is Align for as many extents as models has room for.
-func (rw *Rewriter) alignSome(ctx context.Context, may func() error, models map[blockstore.ID]model) (
+func (rw *Rewriter) alignSome(ctx context.Context, may func() error, models map[blockstore.ID]targetReplicas) (
 	aligned, left int, err error,
 ) {
 	members := rw.o.Members()
-	if err := rw.eachShared(ctx, may, func(v *meta.Image, list []meta.MapEntry) error {
+	if err := rw.eachShared(ctx, may, func(v *meta.FullView, list []meta.MapEntry) error {
 		return findModels(v, members, list, models)
 	}); err != nil || len(models) == 0 {
 		return 0, 0, err
 	}
 
-	var plans []repair.Plan
-	err = rw.eachShared(ctx, may, func(v *meta.Image, list []meta.MapEntry) error {
+	var plans []repair.CopyPlan
+	err = rw.eachShared(ctx, may, func(v *meta.FullView, list []meta.MapEntry) error {
 		more, err := rw.alignments(v, members, list, models)
 		plans = append(plans, more...)
 		for err == nil && len(plans) > 0 {
@@ -69,9 +69,9 @@ func (rw *Rewriter) alignSome(ctx context.Context, may func() error, models map[
 
 // eachShared calls fn for all replicated extents that several records may name, some at a time.
 func (rw *Rewriter) eachShared(
-	ctx context.Context, may func() error, fn func(*meta.Image, []meta.MapEntry) error,
+	ctx context.Context, may func() error, fn func(*meta.FullView, []meta.MapEntry) error,
 ) error {
-	var at meta.Place
+	var at meta.WalkPosition
 	for done := false; !done; {
 		if err := may(); err != nil {
 			return err
@@ -99,8 +99,8 @@ func (rw *Rewriter) eachShared(
 	return ctx.Err()
 }
 
-// model is the replicas that all files of an extent are to name.
-type model struct {
+// targetReplicas is the replicas that all files of an extent are to name.
+type targetReplicas struct {
 	blocks uint32 // that they have at least
 	peers  []cluster.PeerID
 	fill   float64 // sum of the peers' fills
@@ -108,21 +108,23 @@ type model struct {
 
 // better reports whether m suits more files than o. If both suit as many, the emptier peers are better, because a move
 // that was interrupted went there.
-func (m model) better(o model) bool {
+func (r targetReplicas) better(o targetReplicas) bool {
 	switch {
-	case m.blocks != o.blocks:
-		return m.blocks > o.blocks
-	case len(m.peers) != len(o.peers):
-		return len(m.peers) > len(o.peers)
+	case r.blocks != o.blocks:
+		return r.blocks > o.blocks
+	case len(r.peers) != len(o.peers):
+		return len(r.peers) > len(o.peers)
 	}
-	return m.fill < o.fill
+	return r.fill < o.fill
 }
 
 // findModels adds the best replicas of those extents in list that have more replicas than a file of theirs names.
-func findModels(v *meta.Image, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]model) error {
+func findModels(
+	v *meta.FullView, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]targetReplicas,
+) error {
 	for _, kept := range list {
 		e := kept.Extent
-		m := model{blocks: e.Span.Count, peers: e.Location.Peers}
+		m := targetReplicas{blocks: e.Span.Count, peers: e.Location.Peers}
 		reliable := true
 		for _, id := range m.peers {
 			p := members.Find(id)
@@ -149,7 +151,7 @@ func findModels(v *meta.Image, members cluster.View, list []meta.MapEntry, model
 }
 
 // holdersOf returns the peers that should have all of a span.
-func holdersOf(shared []meta.Holding, s blockstore.Span) (ids []cluster.PeerID) {
+func holdersOf(shared []meta.PeerBlocks, s blockstore.Span) (ids []cluster.PeerID) {
 	for _, h := range shared {
 		if h.Blocks.Covers(blockset.Run{First: s.First, End: s.First + s.Count}) {
 			ids = append(ids, h.Peer)
@@ -160,8 +162,8 @@ func holdersOf(shared []meta.Holding, s blockstore.Span) (ids []cluster.PeerID) 
 
 // alignments returns the changes that make the records in list name the replicas of their models.
 func (rw *Rewriter) alignments(
-	v *meta.Image, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]model,
-) (plans []repair.Plan, err error) {
+	v *meta.FullView, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]targetReplicas,
+) (plans []repair.CopyPlan, err error) {
 	judge := placement.JudgeOf(members)
 	for _, kept := range list {
 		e := kept.Extent
@@ -190,7 +192,8 @@ func (rw *Rewriter) alignments(
 		if err != nil {
 			return nil, err
 		}
-		p := repair.Plan{Short: meta.Short{Ino: kept.Ino, Extent: e}, New: repair.Without(next, have)}
+		p := repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: kept.Ino, Extent: e},
+			New: repair.Without(next, have)}
 		if len(repair.Without(p.New, holdersOf(shared, e.Span))) > 0 {
 			continue // they have only a part of what this file needs
 		}

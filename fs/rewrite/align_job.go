@@ -9,10 +9,10 @@ import (
 	"dfs/net/fault"
 )
 
-// aligner frees the replicas that an interrupted move of a shared extent has left, see Rewriter.Align. That is a
+// replicaAligner frees the replicas that an interrupted move of a shared extent has left, see Rewriter.Align. That is a
 // walk over all extents, so there is one for each new leader, and one after each change that may leave such replicas:
 // a run of balancing, or the deletion of surplus copies.
-type aligner struct {
+type replicaAligner struct {
 	log   *slog.Logger
 	align func(ctx context.Context, may func() error) (aligned, left int, err error)
 	known func() (state.BalanceStatus, error)
@@ -25,13 +25,13 @@ type aligner struct {
 }
 
 // reset makes the next pass walk again.
-func (a *aligner) reset() {
+func (a *replicaAligner) reset() {
 	a.done = false
 	a.next = time.Time{}
 }
 
 // pass walks if there may be such replicas. It does nothing while balancing runs, because its moves are incomplete.
-func (a *aligner) pass(ctx context.Context, now time.Time) {
+func (a *replicaAligner) pass(ctx context.Context, now time.Time) {
 	run, err := a.known()
 	if err != nil || run.Runs() || (a.done && a.ended == run.Ended) || now.Before(a.next) {
 		return

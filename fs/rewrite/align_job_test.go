@@ -15,7 +15,7 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	found := 0
 	well := true
 	var during func()
-	a := aligner{
+	a := replicaAligner{
 		log: slog.New(slog.DiscardHandler), calm: time.Hour,
 		known: func() (state.BalanceStatus, error) { return run, nil },
 		well:  func() bool { return well },

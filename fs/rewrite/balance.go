@@ -22,12 +22,12 @@ import (
 // in a second. So this is also the most that a dying leader leaves unused on other peers.
 const moveBytes = 32 << 20
 
-// Balancing is one walk over all extents that evens out how full the peers are.
-type Balancing struct {
+// BalanceOptions is one walk over all extents that evens out how full the peers are.
+type BalanceOptions struct {
 	// Plan decides what moves, and follows the moves. Without one, only the names of shared extents follow.
 	Plan *balance.Plan
 	// Shared is the same for all walks of a run. If it says so, there must be another one.
-	Shared *Shared
+	Shared *SharedMoves
 	// Go is called before each batch of moves. It returns once moving may go on, and an error if it must stop.
 	Go func(context.Context) error
 	// Moved is called for each extent that has moved.
@@ -35,22 +35,22 @@ type Balancing struct {
 	Look  bool // decide only, and move nothing
 }
 
-// Shared remembers the extents that several files name, and that have moved in this run. The other names follow
+// SharedMoves remembers the extents that several files name, and that have moved in this run. The other names follow
 // without a copy, and only then the old peer deletes its own. The zero value remembers nothing.
-type Shared struct {
-	moved   map[blockstore.ID]*move // a nil one is about to move
-	more    bool                    // some were moved in the last walk, which may have passed other names before
-	emptied bool                    // the last walk has emptied a full table, so further extents can move
+type SharedMoves struct {
+	moved   map[blockstore.ID]*replicaMove // a nil one is about to move
+	more    bool                           // some were moved in the last walk, which may have passed other names before
+	emptied bool                           // the last walk has emptied a full table, so further extents can move
 }
 
 // Unfinished reports whether some names have yet to follow.
-func (s *Shared) Unfinished() bool { return s.more }
+func (s *SharedMoves) Unfinished() bool { return s.more }
 
 // begin notes that an extent is about to move. It returns false if it must stay: another name is about to move it
 // elsewhere, or too many have moved.
-func (s *Shared) begin(id blockstore.ID) bool {
+func (s *SharedMoves) begin(id blockstore.ID) bool {
 	if s.moved == nil {
-		s.moved = map[blockstore.ID]*move{}
+		s.moved = map[blockstore.ID]*replicaMove{}
 	}
 	if m, known := s.moved[id]; (known && m == nil) || (!known && sharedMax.Full(len(s.moved))) {
 		return false
@@ -60,7 +60,7 @@ func (s *Shared) begin(id blockstore.ID) bool {
 }
 
 // end notes whether m has moved its extent.
-func (s *Shared) end(m *move) {
+func (s *SharedMoves) end(m *replicaMove) {
 	if m.Err != nil {
 		delete(s.moved, m.Extent.Span.Extent)
 		return
@@ -73,7 +73,7 @@ func (s *Shared) end(m *move) {
 var sharedMax = caps.New("shared extents that move", 1<<18, 3)
 
 // follows returns the move that another name of an extent has made, if kept can do the same.
-func (s *Shared) follows(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) {
+func (s *SharedMoves) follows(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) {
 	m := s.moved[kept.Extent.Span.Extent]
 	if m == nil || kept.Ino == meta.Striped {
 		return from, to, false
@@ -88,9 +88,9 @@ func (s *Shared) follows(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) 
 	return m.from, m.to, slices.Contains(have, m.from) && !slices.Contains(have, m.to)
 }
 
-// move is an extent of which one replica or shard goes from one peer to another.
-type move struct {
-	repair.Plan
+// replicaMove is an extent of which one replica or shard goes from one peer to another.
+type replicaMove struct {
+	repair.CopyPlan
 	from, to cluster.PeerID
 	item     balance.Extent
 	shared   bool       // other records name it, too
@@ -100,7 +100,7 @@ type move struct {
 }
 
 // peers returns the peers of the replicas after the move.
-func (m *move) peers() []cluster.PeerID {
+func (m *replicaMove) peers() []cluster.PeerID {
 	peers := slices.Clone(m.Extent.Location.Peers)
 	peers[slices.Index(peers, m.from)] = m.to
 	return peers
@@ -109,8 +109,8 @@ func (m *move) peers() []cluster.PeerID {
 // Balance walks over all extents once and moves what o.Plan says. A replica or shard is copied, and then passes
 // the gate. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
 // So the number of copies never drops during a move.
-func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
-	var at meta.Place
+func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
+	var at meta.WalkPosition
 	o.Shared.more = false
 	o.Shared.emptied = false
 	for done := false; !done; {
@@ -155,13 +155,15 @@ func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 	}
 
 	if s := o.Shared; !s.more && sharedMax.Full(len(s.moved)) { // all names have followed
-		*s = Shared{emptied: true}
+		*s = SharedMoves{emptied: true}
 	}
 	return ctx.Err()
 }
 
 // chooseMoves shows the next extents to a plan and returns what moves.
-func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next meta.Place, done bool, err error) {
+func (rw *Rewriter) chooseMoves(
+	o BalanceOptions, at meta.WalkPosition,
+) (moves []*replicaMove, next meta.WalkPosition, done bool, err error) {
 	p := o.Plan
 	v, err := rw.o.View()
 	if err != nil {
@@ -177,7 +179,8 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 	var stripe blockstore.ID   // that was seen last, and
 	var taken []cluster.PeerID // peers that get a shard of it
 	for _, kept := range list {
-		m := &move{Plan: repair.Plan{Short: meta.Short{Ino: kept.Ino, Extent: kept.Extent}}}
+		m := &replicaMove{CopyPlan: repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: kept.Ino,
+			Extent: kept.Extent}}}
 		m.from, m.to, m.follows = o.Shared.follows(kept)
 		if m.follows {
 			moves = append(moves, m)
@@ -221,7 +224,7 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 		return nil, at, false, err
 	}
 
-	moves = slices.DeleteFunc(moves, func(m *move) bool {
+	moves = slices.DeleteFunc(moves, func(m *replicaMove) bool {
 		back := !m.follows && !m.packed && slices.Contains(m.Dropping, m.to)
 		if back {
 			p.Undo(m.item, m.from, m.to)
@@ -233,7 +236,7 @@ func (rw *Rewriter) chooseMoves(o Balancing, at meta.Place) (moves []*move, next
 }
 
 // movable returns an extent as a plan wants it.
-func movable(v *meta.Image, kept meta.MapEntry) (balance.Extent, error) {
+func movable(v *meta.FullView, kept meta.MapEntry) (balance.Extent, error) {
 	e := kept.Extent
 	item := balance.Extent{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if kept.Ino == meta.Striped {
@@ -251,18 +254,20 @@ func movable(v *meta.Image, kept meta.MapEntry) (balance.Extent, error) {
 // whole reports whether a record of the map can be moved. A store accepts only whole extents, and each extent only
 // once. So the record must cover its whole extent, and the new peer must never have had a part of that extent for other
 // records. A file in a pack that has no clones also counts as whole, because the move writes it as a new extent.
-func (rw *Rewriter) whole(v *meta.Image, around *repair.PieceCounts, o Balancing, m *move) (bool, error) {
+func (rw *Rewriter) whole(
+	v *meta.FullView, around *repair.PieceCounts, o BalanceOptions, m *replicaMove,
+) (bool, error) {
 	if m.Ino == meta.Striped {
 		return true, nil
 	}
 	var err error
-	m.Pieces, err = around.Count(v, m.Short)
+	m.Pieces, err = around.Count(v, m.UnderReplicated)
 	if err != nil {
 		return false, err
 	}
 
 	shared, err := v.Shared(m.Extent.Span.Extent)
-	if err == nil && len(shared) > 0 && !m.Plan.Whole(shared) {
+	if err == nil && len(shared) > 0 && !m.CopyPlan.Whole(shared) {
 		m.packed, err = v.AloneInPack(m.Extent)
 		if m.packed && err == nil {
 			m.file, err = v.Stat(m.Ino)
@@ -271,21 +276,21 @@ func (rw *Rewriter) whole(v *meta.Image, around *repair.PieceCounts, o Balancing
 	}
 
 	m.shared = len(shared) > 0
-	if err != nil || !m.Plan.Whole(shared) || slices.Contains(repair.PeersOf(shared), m.to) {
+	if err != nil || !m.CopyPlan.Whole(shared) || slices.Contains(repair.PeersOf(shared), m.to) {
 		return false, err
 	}
 	return !m.shared || o.Shared.begin(m.Extent.Span.Extent), nil
 }
 
 // noteDropping notes which of the peers that are to get an extent must still delete parts of it.
-func (rw *Rewriter) noteDropping(v *meta.Image, moves []*move) error {
-	byPeer := map[cluster.PeerID]map[blockstore.ID][]*repair.Plan{}
+func (rw *Rewriter) noteDropping(v *meta.FullView, moves []*replicaMove) error {
+	byPeer := map[cluster.PeerID]map[blockstore.ID][]*repair.CopyPlan{}
 	for _, m := range moves {
 		if byPeer[m.to] == nil {
-			byPeer[m.to] = map[blockstore.ID][]*repair.Plan{}
+			byPeer[m.to] = map[blockstore.ID][]*repair.CopyPlan{}
 		}
 		id := m.Extent.Span.Extent
-		byPeer[m.to][id] = append(byPeer[m.to][id], &m.Plan)
+		byPeer[m.to][id] = append(byPeer[m.to][id], &m.CopyPlan)
 	}
 	for id, plans := range byPeer {
 		if err := repair.FindDropping(v, id, plans); err != nil {
@@ -296,7 +301,7 @@ func (rw *Rewriter) noteDropping(v *meta.Image, moves []*move) error {
 }
 
 // moveSome carries out moves. An extent whose move fails stays where it is.
-func (rw *Rewriter) moveSome(ctx context.Context, o Balancing, moves []*move) {
+func (rw *Rewriter) moveSome(ctx context.Context, o BalanceOptions, moves []*replicaMove) {
 	size := func(i int) int64 { return moves[i].item.Bytes }
 	repair.EachCopy(len(moves), size, func(i int) {
 		if !moves[i].follows {
@@ -305,14 +310,14 @@ func (rw *Rewriter) moveSome(ctx context.Context, o Balancing, moves []*move) {
 	})
 
 	members := rw.o.Members()
-	rw.repairer.Check(ctx, len(moves), func(i int) (*repair.Plan, []*repair.Release) {
+	rw.repairer.Check(ctx, len(moves), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 		m := moves[i]
 		if m.packed {
-			return &m.Plan, nil
+			return &m.CopyPlan, nil
 		}
 		going := []cluster.PeerID{m.from}
 		stay := append(repair.Present(members, repair.Without(m.Extent.Holders(), going)), m.to)
-		return &m.Plan, []*repair.Release{{Extent: m.Extent, Going: going, Stay: stay}}
+		return &m.CopyPlan, []*repair.DropRequest{{Extent: m.Extent, Going: going, Stay: stay}}
 	})
 
 	repair.EachCopy(len(moves), size, func(i int) {
@@ -341,7 +346,7 @@ func (rw *Rewriter) moveSome(ctx context.Context, o Balancing, moves []*move) {
 }
 
 // copyOver copies the extent of m to its new peer.
-func (rw *Rewriter) copyOver(ctx context.Context, m *move) error {
+func (rw *Rewriter) copyOver(ctx context.Context, m *replicaMove) error {
 	if err := rw.moving.Wait(ctx, m.item.Bytes); err != nil {
 		return err
 	}
@@ -357,10 +362,11 @@ func (rw *Rewriter) copyOver(ctx context.Context, m *move) error {
 }
 
 // handOver names the new peer instead of the old one.
-func (rw *Rewriter) handOver(ctx context.Context, m *move) error {
+func (rw *Rewriter) handOver(ctx context.Context, m *replicaMove) error {
 	e := m.Extent
 	if m.packed {
-		return rw.repairer.Replace(ctx, &m.Plan, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
+		return rw.repairer.Replace(ctx, &m.CopyPlan,
+			meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
 	}
 	if m.Ino == meta.Striped {
 		_, err := rw.o.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})
@@ -368,6 +374,6 @@ func (rw *Rewriter) handOver(ctx context.Context, m *move) error {
 	}
 	next := e
 	next.Location.Peers = m.peers()
-	_, err := rw.o.Propose(ctx, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+	_, err := rw.o.Propose(ctx, meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	return err
 }

@@ -34,7 +34,7 @@ type balancer struct {
 	walks  int       // of this run, under this leader
 	moved  bool      // the last walk has moved data
 	walked time.Time // end of the last walk
-	shared Shared
+	shared SharedMoves
 	before cluster.View             // the peers before the last walk
 	gained map[cluster.PeerID]int64 // bytes in that walk; negative if a peer has given data away
 }
@@ -104,7 +104,7 @@ func (j *Jobs) BalancePlan() (*balance.Plan, error) {
 
 // Preview calls fn for each move that a walk would make, and moves nothing. The plan follows the moves.
 func (j *Jobs) Preview(ctx context.Context, plan *balance.Plan, fn func(from, to cluster.PeerID, bytes int64)) error {
-	return j.rw.Balance(ctx, Balancing{Plan: plan, Shared: &Shared{}, Look: true, Moved: fn})
+	return j.rw.Balance(ctx, BalanceOptions{Plan: plan, Shared: &SharedMoves{}, Look: true, Moved: fn})
 }
 
 // Peers returns the members with the amounts that they report. Data on its way to a peer is not added, because it would
@@ -173,10 +173,10 @@ func (b *balancer) goOn(ctx context.Context, run state.BalanceStatus) error {
 	}
 	apart := plan.Spread()
 	if b.walks == 0 {
-		b.shared = Shared{}
+		b.shared = SharedMoves{}
 	}
 
-	walk := Balancing{Plan: plan, Shared: &b.shared, Go: b.mayGoOn}
+	walk := BalanceOptions{Plan: plan, Shared: &b.shared, Go: b.mayGoOn}
 	switch {
 	case run.Held:
 		return b.end(ctx, run, apart, "somebody has stopped it")

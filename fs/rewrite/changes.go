@@ -13,17 +13,17 @@ import (
 // a walk is due when there are so few extents for each change of shared blocks.
 const extentsPerShare = 256
 
-// Changes remembers where Defragment and Convert may find work, so that they need not walk over the whole drive. These
-// are the places that have changed since the last walk began, and those where that walk has left work. The zero value
-// knows nothing, so the next walks cover everything. It is safe for concurrent use.
-type Changes struct {
+// ChangedPlaces remembers where Defragment and Convert may find work, so that they need not walk over the whole drive.
+// These are the places that have changed since the last walk began, and those where that walk has left work. The zero
+// value knows nothing, so the next walks cover everything. It is safe for concurrent use.
+type ChangedPlaces struct {
 	windows job.DirtySet[fileWindow] // that may be fragmented
 	files   job.DirtySet[meta.Ino]   // that may not be stored as their layouts ask
 	shares  atomic.Uint64            // changes of shared blocks since Convert has covered everything
 	aside   map[meta.Ino]bool        // removed files with fragmented windows; only Defragment uses it
 }
 
-var _ state.Subscriber = (*Changes)(nil)
+var _ state.Subscriber = (*ChangedPlaces)(nil)
 
 // fileWindow is the window of a file that begins at off.
 type fileWindow struct {
@@ -36,7 +36,7 @@ func (w fileWindow) compare(o fileWindow) int {
 }
 
 // Applied implements state.Subscriber.
-func (c *Changes) Applied(e state.AppliedEntry) {
+func (c *ChangedPlaces) Applied(e state.AppliedEntry) {
 	for _, k := range e.Keys {
 		if ino, is := meta.InodeOfKey(k); is {
 			c.files.Add(ino)
@@ -61,13 +61,13 @@ func (c *Changes) Applied(e state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (c *Changes) Reset(uint64) {
+func (c *ChangedPlaces) Reset(uint64) {
 	c.windows.Forget()
 	c.files.Forget()
 }
 
 // takeFiles begins a walk of Convert over a drive with so many extents. Its results are those of Take.
-func (c *Changes) takeFiles(extents uint64) (files []meta.Ino, everything bool) {
+func (c *ChangedPlaces) takeFiles(extents uint64) (files []meta.Ino, everything bool) {
 	if n := c.shares.Load(); n > 0 && n*extentsPerShare >= extents {
 		c.files.Forget()
 	}

@@ -26,7 +26,8 @@ import (
 // named; the sweep deletes the rest.
 //
 // Files whose layout has changed are converted, too: to stripes of another shape, or back to replicas, which are also
-// synced before the files name them. Another number of replicas is only noted (meta.Recount); repair does the rest.
+// synced before the files name them. Another number of replicas is only noted (meta.UpdateReplicaGoals); repair does
+// the rest.
 //
 // Package striping decides what shares a stripe, and when.
 const (
@@ -38,21 +39,21 @@ const (
 // sharedMost limits the spans of which some names are known, and others still looked for.
 var sharedMost = caps.New("shared pieces in a conversion", 1<<16, 4)
 
-// Conversion is the task of Convert.
-type Conversion struct {
+// ConvertOptions is the task of Convert.
+type ConvertOptions struct {
 	Before time.Time // data that was written later is not converted
 	Rate   int64     // highest rate of reading, in bytes a second
 	// Files, unless nil, lists the files to convert. They are converted completely, even if the last stripe is small.
 	Files []meta.Ino
 	Pack  bool // small files are packed, too (pack.go)
 	// Changes, unless nil, limits a walk without Files to the files that may have work left.
-	Changes *Changes
+	Changes *ChangedPlaces
 	// From is the Next of the previous walk. Shared pieces before it are left alone.
 	From blockstore.Span
 }
 
-// Converted is the result of Convert.
-type Converted struct {
+// ConvertResult is the result of Convert.
+type ConvertResult struct {
 	Bytes   int64 // bytes moved to stripes, or from stripes to replicas
 	Stripes int   // new ones
 	Recount int   // files for which another number of replicas was noted
@@ -69,11 +70,11 @@ type Converted struct {
 }
 
 // Partial reports whether another walk must continue at Next.
-func (c Converted) Partial() bool { return c.Next != blockstore.Span{} }
+func (c ConvertResult) Partial() bool { return c.Next != blockstore.Span{} }
 
 // Convert walks over all extents once and converts those that are not stored as their files' layouts ask.
-func (rw *Rewriter) Convert(ctx context.Context, o Conversion) (done Converted, err error) {
-	c := converting{Rewriter: rw, o: o, shared: map[blockstore.Span][]meta.Convertible{}}
+func (rw *Rewriter) Convert(ctx context.Context, o ConvertOptions) (done ConvertResult, err error) {
+	c := conversionRun{Rewriter: rw, o: o, shared: map[blockstore.Span][]meta.ConvertiblePiece{}}
 	c.rate.Limit = o.Rate
 	if o.Files != nil {
 		err = c.files(ctx)
@@ -87,21 +88,21 @@ func (rw *Rewriter) Convert(ctx context.Context, o Conversion) (done Converted, 
 	return c.done, err
 }
 
-// converting is one run of Convert.
-type converting struct {
+// conversionRun is one run of Convert.
+type conversionRun struct {
 	*Rewriter
-	o         Conversion
-	collector striping.Collector[meta.Convertible]
-	shared    map[blockstore.Span][]meta.Convertible // pieces with shared blocks, until all were seen
-	packs     map[string]*load                       // by their peers
+	o         ConvertOptions
+	collector striping.Collector[meta.ConvertiblePiece]
+	shared    map[blockstore.Span][]meta.ConvertiblePiece // pieces with shared blocks, until all were seen
+	packs     map[string]*pendingPack                     // by their peers
 	rate      job.RateLimiter
-	flights   []*flight // oldest first
-	flying    int64     // their bytes
-	done      Converted
+	flights   []*stripeInFlight // oldest first
+	flying    int64             // their bytes
+	done      ConvertResult
 }
 
-func (c *converting) all(ctx context.Context) error {
-	changes := cmp.Or(c.o.Changes, new(Changes))
+func (c *conversionRun) all(ctx context.Context) error {
+	changes := cmp.Or(c.o.Changes, new(ChangedPlaces))
 	v, err := c.Rewriter.o.View()
 	if err != nil {
 		return err
@@ -113,17 +114,18 @@ func (c *converting) all(ctx context.Context) error {
 	}
 
 	todo, everything := changes.takeFiles(usage.Extents)
-	err = walk(ctx, c.Rewriter, func(v *meta.Image, at meta.Place) (meta.Convertibles, meta.Place, bool, error) {
-		if everything {
-			return v.ToConvert(at, stripeLook, c.o.Before)
-		}
-		return v.ToConvertIn(todo, at, stripeLook, c.o.Before)
-	}, func(found meta.Convertibles) error {
-		for _, ino := range found.Files {
-			changes.files.Add(ino) // until a walk finds nothing left in it
-		}
-		return c.add(ctx, found)
-	})
+	err = walk(ctx, c.Rewriter,
+		func(v *meta.FullView, at meta.WalkPosition) (meta.ConversionWork, meta.WalkPosition, bool, error) {
+			if everything {
+				return v.ToConvert(at, stripeLook, c.o.Before)
+			}
+			return v.ToConvertIn(todo, at, stripeLook, c.o.Before)
+		}, func(found meta.ConversionWork) error {
+			for _, ino := range found.Files {
+				changes.files.Add(ino) // until a walk finds nothing left in it
+			}
+			return c.add(ctx, found)
+		})
 
 	if err != nil && everything {
 		changes.files.Forget()
@@ -135,7 +137,7 @@ func (c *converting) all(ctx context.Context) error {
 	return err
 }
 
-func (c *converting) files(ctx context.Context) error {
+func (c *conversionRun) files(ctx context.Context) error {
 	for _, ino := range c.o.Files {
 		v, err := c.Rewriter.o.View()
 		if err != nil {
@@ -160,7 +162,7 @@ func (c *converting) files(ctx context.Context) error {
 }
 
 // thinFile gives up the surplus replicas of a file, and counts the missing ones, which the leader makes.
-func (c *converting) thinFile(ctx context.Context, ino meta.Ino) error {
+func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
 	v, err := c.Rewriter.o.View()
 	if err != nil {
 		return err
@@ -174,7 +176,7 @@ func (c *converting) thinFile(ctx context.Context, ino meta.Ino) error {
 
 	c.done.Lacking += lacking
 	members := c.Rewriter.o.Members()
-	var plans []repair.Plan
+	var plans []repair.CopyPlan
 	for _, s := range surplus {
 		plans = append(plans, c.thinning(members, s, file))
 	}
@@ -183,12 +185,12 @@ func (c *converting) thinFile(ctx context.Context, ino meta.Ino) error {
 }
 
 // add converts pieces that were found in a view, except for those that wait for others of the same stripe.
-func (c *converting) add(ctx context.Context, found meta.Convertibles) error {
+func (c *conversionRun) add(ctx context.Context, found meta.ConversionWork) error {
 	c.done.Young = c.done.Young || found.Young
 	c.done.Plain = c.done.Plain || found.Plain
 
 	for spots := range slices.Chunk(found.Recount, meta.ListMax) {
-		_, err := c.Rewriter.o.Propose(ctx, meta.Recount{Spots: spots})
+		_, err := c.Rewriter.o.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots})
 		switch {
 		case err == nil:
 			c.done.Recount += len(spots)
@@ -198,7 +200,7 @@ func (c *converting) add(ctx context.Context, found meta.Convertibles) error {
 		}
 	}
 
-	var replicate []meta.Convertible
+	var replicate []meta.ConvertiblePiece
 	for _, u := range found.Pieces {
 		if !u.Layout.Striped() {
 			if u.Names == 1 {
@@ -206,7 +208,7 @@ func (c *converting) add(ctx context.Context, found meta.Convertibles) error {
 			}
 			continue
 		}
-		list := []meta.Convertible{u}
+		list := []meta.ConvertiblePiece{u}
 		if u.Names > 1 {
 			if list = c.sharing(u); list == nil {
 				continue
@@ -225,7 +227,7 @@ func (c *converting) add(ctx context.Context, found meta.Convertibles) error {
 
 // sharing returns u and all other pieces that name the same blocks, once all of them were seen. Then they can name the
 // same blocks of a stripe. If they have different layouts, they are not converted.
-func (c *converting) sharing(u meta.Convertible) []meta.Convertible {
+func (c *conversionRun) sharing(u meta.ConvertiblePiece) []meta.ConvertiblePiece {
 	if c.shared[u.Extent.Span] == nil && c.covers(u.Extent.Span) && sharedMost.Full(len(c.shared)) {
 		later := slices.SortedFunc(maps.Keys(c.shared), compareSpans)[len(c.shared)*3/4:]
 		for _, s := range later {
@@ -246,7 +248,7 @@ func (c *converting) sharing(u meta.Convertible) []meta.Convertible {
 	delete(c.shared, u.Extent.Span)
 	shape := striping.Shape(u.Layout)
 	if len(list) > striping.MaxPieces ||
-		slices.ContainsFunc(list, func(o meta.Convertible) bool { return striping.Shape(o.Layout) != shape }) {
+		slices.ContainsFunc(list, func(o meta.ConvertiblePiece) bool { return striping.Shape(o.Layout) != shape }) {
 		return nil
 	}
 	return list
@@ -254,7 +256,7 @@ func (c *converting) sharing(u meta.Convertible) []meta.Convertible {
 
 // covers reports whether this walk collects the names of a shared span. Walks take the spans in turns, because those
 // that can never be converted would fill the table each time.
-func (c *converting) covers(s blockstore.Span) bool {
+func (c *conversionRun) covers(s blockstore.Span) bool {
 	return compareSpans(s, c.o.From) >= 0 && (!c.done.Partial() || compareSpans(s, c.done.Next) < 0)
 }
 
@@ -263,7 +265,7 @@ func compareSpans(a, b blockstore.Span) int {
 }
 
 // put adds pieces with the same blocks to a stripe, and makes the one before if it is full.
-func (c *converting) put(ctx context.Context, list []meta.Convertible) error {
+func (c *conversionRun) put(ctx context.Context, list []meta.ConvertiblePiece) error {
 	full, any := c.collector.Put(list[0].Layout, list[0].Extent.Span.Count, list...)
 	if !any {
 		return nil
@@ -272,13 +274,13 @@ func (c *converting) put(ctx context.Context, list []meta.Convertible) error {
 }
 
 // replicate turns pieces of stripes into replicas.
-func (c *converting) replicate(ctx context.Context, list []meta.Convertible) error {
-	plans := make([]repair.Plan, len(list))
+func (c *conversionRun) replicate(ctx context.Context, list []meta.ConvertiblePiece) error {
+	plans := make([]repair.CopyPlan, len(list))
 	view := c.Rewriter.o.Members()
 	members := counted(&view)
 	for i, u := range list {
 		want := placement.Target(u.Layout, members)
-		plans[i].Short = meta.Short{Ino: u.Ino, Extent: u.Extent}
+		plans[i].UnderReplicated = meta.UnderReplicated{Ino: u.Ino, Extent: u.Extent}
 		plans[i].Want = want
 		plans[i].Have = min(want, members) - 1
 	}
@@ -302,7 +304,7 @@ func (c *converting) replicate(ctx context.Context, list []meta.Convertible) err
 }
 
 // rest makes the remaining packs and stripes that are worth it.
-func (c *converting) rest(ctx context.Context) error {
+func (c *conversionRun) rest(ctx context.Context) error {
 	if err := c.packRemainder(ctx); err != nil {
 		return err
 	}
@@ -316,7 +318,7 @@ func (c *converting) rest(ctx context.Context) error {
 
 // makeStripe makes one stripe and returns the number of bytes in it. relieved is the result of findRoom.
 func (rw *Rewriter) makeStripe(
-	ctx context.Context, load striping.PendingStripe[meta.Convertible], relieved []cluster.PeerID,
+	ctx context.Context, load striping.PendingStripe[meta.ConvertiblePiece], relieved []cluster.PeerID,
 ) (int64, error) {
 	w := load.Layout
 	pieces := load.Pieces
@@ -365,7 +367,7 @@ func (rw *Rewriter) makeStripe(
 
 // recallAll ends the delegations of the files of pieces. If a mount does not answer, the op leaves its files out of the
 // stripe.
-func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.Convertible) error {
+func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.ConvertiblePiece) error {
 	last := meta.Ino(0)
 	for _, u := range pieces {
 		if u.Ino == last || u.DelegatedTo == 0 {
@@ -382,7 +384,9 @@ func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.Convertible) er
 
 // readPieces reads pieces into data, one after the other. Neighbours with the same blocks have one place. It returns
 // the pieces that it could read, with their places.
-func (rw *Rewriter) readPieces(ctx context.Context, pieces []meta.Convertible, data []byte) (list []meta.Packed) {
+func (rw *Rewriter) readPieces(
+	ctx context.Context, pieces []meta.ConvertiblePiece, data []byte,
+) (list []meta.PackedPiece) {
 	var distinct []int // the first piece of each place
 	var places []uint32
 	at := uint32(0)
@@ -415,7 +419,7 @@ func (rw *Rewriter) readPieces(ctx context.Context, pieces []meta.Convertible, d
 		}
 		if errs[place] == nil {
 			e := u.Extent
-			list = append(list, meta.Packed{Ino: u.Ino, Off: e.Off, Span: e.Span, Tail: e.Tail, At: places[place]})
+			list = append(list, meta.PackedPiece{Ino: u.Ino, Off: e.Off, Span: e.Span, Tail: e.Tail, At: places[place]})
 		}
 	}
 	return list

@@ -18,18 +18,18 @@ const (
 	flightBytes   = 48 << 20 // of their shards; programs need the rest of the pool's memory
 )
 
-// flight is a stripe that is being made. done receives its error, after packed was set.
-type flight struct {
+// stripeInFlight is a stripe that is being made. done receives its error, after packed was set.
+type stripeInFlight struct {
 	pieces        int
 	bytes, packed int64
 	done          chan error
 }
 
 // beginStripe begins to make a stripe. It returns an error only if the conversion cannot continue.
-func (c *converting) beginStripe(ctx context.Context, load striping.PendingStripe[meta.Convertible]) error {
+func (c *conversionRun) beginStripe(ctx context.Context, load striping.PendingStripe[meta.ConvertiblePiece]) error {
 	w := load.Layout
 	shard := striping.Shard(load.Blocks, w)
-	f := &flight{pieces: len(load.Pieces), done: make(chan error, 1),
+	f := &stripeInFlight{pieces: len(load.Pieces), done: make(chan error, 1),
 		bytes: (int64(w.Data) + int64(w.Parity)) * int64(shard) * blockstore.Size}
 
 	// On a full drive, stripes could take the last room from each other, so that none succeeds.
@@ -71,7 +71,7 @@ func (c *converting) beginStripe(ctx context.Context, load striping.PendingStrip
 }
 
 // awaitStripes waits until another stripe may begin, and those in flight have at most so many bytes.
-func (c *converting) awaitStripes(ctx context.Context, bytes int64) (err error) {
+func (c *conversionRun) awaitStripes(ctx context.Context, bytes int64) (err error) {
 	for len(c.flights) == flightStripes || c.flying > max(0, bytes) {
 		f := c.flights[0]
 		c.flights = c.flights[1:]
@@ -82,7 +82,7 @@ func (c *converting) awaitStripes(ctx context.Context, bytes int64) (err error) 
 }
 
 // count adds the outcome of a stripe to the result. It returns err if the next stripe would fail, too.
-func (c *converting) count(f *flight, err error) error {
+func (c *conversionRun) count(f *stripeInFlight, err error) error {
 	if err == nil {
 		c.done.Bytes += f.packed
 		c.done.Stripes++
@@ -100,7 +100,7 @@ func (c *converting) count(f *flight, err error) error {
 
 // yield lets a walk pause for programs, after work that began at the given time. Listed files are awaited by somebody,
 // or lack parity.
-func (c *converting) yield(ctx context.Context, began time.Time) error {
+func (c *conversionRun) yield(ctx context.Context, began time.Time) error {
 	if c.o.Files != nil {
 		return ctx.Err()
 	}

@@ -39,7 +39,7 @@ func (j *Jobs) convertJob() job.Job {
 	}
 }
 
-// convertAll is one step of convertJob. It advances from, see Conversion.From.
+// convertAll is one step of convertJob. It advances from, see ConvertOptions.From.
 func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockstore.Span) (job.StepResult, error) {
 	began := time.Now()
 	if dirs, err := j.rw.Relayout(ctx); dirs > 0 || (err != nil && ctx.Err() == nil) {
@@ -47,12 +47,13 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 			"err", err)
 	}
 
-	var done Converted
+	var done ConvertResult
 	var err error
-	for room, again := (roomWait{}), true; again; {
+	for room, again := (roomBackoff{}), true; again; {
 		sum := done
 		done, err = j.rw.Convert(ctx,
-			Conversion{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs(), Changes: &j.Changes, From: *from})
+			ConvertOptions{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs(), Changes: &j.Changes,
+				From: *from})
 		again = room.again(ctx, done, errors.Join(err, done.Err))
 		done.Bytes = done.Bytes + sum.Bytes
 		done.Stripes = done.Stripes + sum.Stripes
@@ -84,8 +85,8 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 // packs reports whether all members know packs of small files.
 func (j *Jobs) packs() bool { return j.o.Levels.Level() >= level.Packs }
 
-// Request is the progress of a conversion that a user has asked for.
-type Request struct {
+// ConvertStatus is the progress of a conversion that a user has asked for.
+type ConvertStatus struct {
 	Path    string
 	Running bool
 	Files   int
@@ -96,19 +97,19 @@ type Request struct {
 	Note    string // why pieces are left
 }
 
-type request struct {
-	Request // guarded by Jobs.mu
-	files   []meta.Ino
+type convertRequest struct {
+	ConvertStatus // guarded by Jobs.mu
+	files         []meta.Ino
 }
 
 // Request begins to convert the files of a directory on this peer, unless too many requests wait.
-func (j *Jobs) Request(path string, files []meta.Ino) (Request, error) {
-	begun := Request{Path: path, Running: true, Files: len(files)}
-	r := &request{begun, files}
+func (j *Jobs) Request(path string, files []meta.Ino) (ConvertStatus, error) {
+	begun := ConvertStatus{Path: path, Running: true, Files: len(files)}
+	r := &convertRequest{begun, files}
 	select {
 	case j.requested <- r:
 	default:
-		return Request{}, fault.New("convert", fault.Busy, "%d conversions wait", requestQueue)
+		return ConvertStatus{}, fault.New("convert", fault.Busy, "%d conversions wait", requestQueue)
 	}
 
 	j.mu.Lock()
@@ -121,15 +122,15 @@ func (j *Jobs) Request(path string, files []meta.Ino) (Request, error) {
 }
 
 // Requested returns the progress of a directory's last request.
-func (j *Jobs) Requested(path string) (Request, error) {
+func (j *Jobs) Requested(path string) (ConvertStatus, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for i := len(j.requests) - 1; i >= 0; i-- {
 		if j.requests[i].Path == path {
-			return j.requests[i].Request, nil
+			return j.requests[i].ConvertStatus, nil
 		}
 	}
-	return Request{}, fault.New("convert", fault.NotExist, "%s was not converted since this peer started", path)
+	return ConvertStatus{}, fault.New("convert", fault.NotExist, "%s was not converted since this peer started", path)
 }
 
 // requestsJob carries out the requests, one after the other.
@@ -146,14 +147,14 @@ func (j *Jobs) requestsJob() job.Job {
 }
 
 // convertNow converts files until none are left, or no progress is possible.
-func (j *Jobs) convertNow(ctx context.Context, r *request) {
+func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 	before := time.Now().Add(clocksApart)
 	lacking := 0
-	var room roomWait
+	var room roomBackoff
 	var from blockstore.Span
 	for idle := 0; ; idle++ {
 		done, err := j.rw.Convert(ctx,
-			Conversion{Before: before, Rate: requestRate, Files: r.files, Pack: j.packs(), From: from})
+			ConvertOptions{Before: before, Rate: requestRate, Files: r.files, Pack: j.packs(), From: from})
 		err = errors.Join(err, done.Err)
 
 		more := done.Young || done.Left+done.Recount+done.Lacking > 0

@@ -24,7 +24,9 @@ func FreesRoom(n blockstore.ExtentOwner) bool {
 
 // findRoom checks that there are peers for the shards of a stripe. It returns those that may take one although they are
 // full, because they then lose replicas of at least that size.
-func (rw *Rewriter) findRoom(load striping.PendingStripe[meta.Convertible]) (relieved []cluster.PeerID, err error) {
+func (rw *Rewriter) findRoom(
+	load striping.PendingStripe[meta.ConvertiblePiece],
+) (relieved []cluster.PeerID, err error) {
 	w := load.Layout
 	members := rw.o.Members()
 	shard := striping.Shard(load.Blocks, w)
@@ -58,12 +60,12 @@ func (rw *Rewriter) findRoom(load striping.PendingStripe[meta.Convertible]) (rel
 // roomTries is how often a conversion that has freed replicas tries again in vain. Later it waits for the next walk.
 const roomTries = 7
 
-// roomWait lets a conversion wait for the room that it has freed. The peers must first delete the replicas, compact
+// roomBackoff lets a conversion wait for the room that it has freed. The peers must first delete the replicas, compact
 // their stores, and report that.
-type roomWait struct{ left int }
+type roomBackoff struct{ left int }
 
 // again takes the result of an attempt. If another one may find more room, it pauses and returns true.
-func (r *roomWait) again(ctx context.Context, done Converted, err error) bool {
+func (r *roomBackoff) again(ctx context.Context, done ConvertResult, err error) bool {
 	if done.Stripes > 0 {
 		r.left = roomTries
 	}

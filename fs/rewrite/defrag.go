@@ -41,17 +41,17 @@ const CrowdMax = crowdMax
 // that were quiet for calm, and the worst ones at once. It returns the number of rewritten bytes, and whether it has
 // seen windows that are still too young. It rewrites at most rate bytes a second, including failed attempts.
 func (rw *Rewriter) Defragment(
-	ctx context.Context, changes *Changes, calm time.Duration, rate int64,
+	ctx context.Context, changes *ChangedPlaces, calm time.Duration, rate int64,
 ) (bytes int64, young bool, err error) {
 	rw.noteRestored(changes)
 	todo, everything := changes.windows.Take(fileWindow.compare)
-	find := func(v *meta.Image, at meta.Place) ([]meta.FragmentedWindow, meta.Place, bool, error) {
+	find := func(v *meta.FullView, at meta.WalkPosition) ([]meta.FragmentedWindow, meta.WalkPosition, bool, error) {
 		if !everything {
 			passed, _ := slices.BinarySearchFunc(todo, fileWindow{at.Ino, at.End}, fileWindow.compare)
 			if todo = todo[passed:]; len(todo) == 0 {
 				return nil, at, true, nil
 			}
-			at = meta.Place{Ino: todo[0].ino, End: todo[0].off}
+			at = meta.WalkPosition{Ino: todo[0].ino, End: todo[0].off}
 		}
 		return v.FragmentedWindows(at, crowdLook, crowdMin)
 	}
@@ -89,7 +89,7 @@ func (rw *Rewriter) Defragment(
 }
 
 // setAside reports whether a file is removed, and then remembers it for noteRestored.
-func (rw *Rewriter) setAside(changes *Changes, ino meta.Ino) bool {
+func (rw *Rewriter) setAside(changes *ChangedPlaces, ino meta.Ino) bool {
 	if file, err := rw.stat(ino); err != nil || !removed(&file) {
 		return false
 	}
@@ -101,7 +101,7 @@ func (rw *Rewriter) setAside(changes *Changes, ino meta.Ino) bool {
 }
 
 // noteRestored makes the next walk cover everything if a file that was set aside has a name again.
-func (rw *Rewriter) noteRestored(changes *Changes) {
+func (rw *Rewriter) noteRestored(changes *ChangedPlaces) {
 	for ino := range changes.aside {
 		switch file, err := rw.stat(ino); {
 		case err == nil && file.Nlink > 0:
@@ -163,7 +163,7 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 			// Another writer is active here, but perhaps not in the whole stretch.
 			for part := range slices.Chunk(s.old, (len(s.old)+quarters-1)/quarters) {
 				for _, run := range w.stretches(part) {
-					todo = append(todo, stretch{run, s.price})
+					todo = append(todo, defragStretch{run, s.price})
 				}
 			}
 		default:
@@ -176,7 +176,7 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 
 // crowded returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for which
 // there are too few peers, or too little room.
-func (rw *Rewriter) crowded(ino meta.Ino, off int64) (w window, todo []stretch, err error) {
+func (rw *Rewriter) crowded(ino meta.Ino, off int64) (w defragWindow, todo []defragStretch, err error) {
 	v, err := rw.o.View()
 	if err != nil {
 		return w, nil, err
@@ -195,7 +195,7 @@ func (rw *Rewriter) crowded(ino meta.Ino, off int64) (w window, todo []stretch, 
 	policy := rw.o.Pick(layout, nil)
 	members := placement.SpareMaintenance(rw.o.Members())
 	for _, run := range w.stretchesBetween(cuts) {
-		s := stretch{old: run}
+		s := defragStretch{old: run}
 		s.price, err = w.priceOf(v, run)
 		if err != nil {
 			return w, nil, err
@@ -223,7 +223,7 @@ func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
 }
 
 // gather rewrites one stretch.
-func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s stretch) error {
+func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s defragStretch) error {
 	old := s.old
 	before := rw.o.Members()
 	data := make([]byte, old.Bytes())
@@ -239,7 +239,7 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s stretch) erro
 		return err
 	}
 
-	var p repair.Plan
+	var p repair.CopyPlan
 	p.Written(note.Session, pieces, old[0].Off, old[len(old)-1].Tail)
 	members := rw.o.Members()
 	for _, x := range pieces {
@@ -254,13 +254,13 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s stretch) erro
 	}
 
 	// The new extents must be on disk before the op frees the old ones.
-	for id, synced := range rw.repairer.Sync(ctx, []repair.Plan{p}, since) {
+	for id, synced := range rw.repairer.Sync(ctx, []repair.CopyPlan{p}, since) {
 		if !synced {
 			rw.repairer.Discard(&p)
 			return fault.New("defragment", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
-	return rw.repairer.Replace(ctx, &p, meta.Replace{Ino: file.Ino, Old: old, New: p.Next})
+	return rw.repairer.Replace(ctx, &p, meta.ReplaceExtents{Ino: file.Ino, Old: old, New: p.Next})
 }
 
 // writeInstead writes the extents that are to replace old, also to the far peers that have any of it.

@@ -17,15 +17,15 @@ const (
 	keptShare  = 64 // a rewrite is costly if more than this part of the old bytes stays on the disks
 )
 
-// window is a window of a file in one view.
-type window struct {
+// defragWindow is a window of a file in one view.
+type defragWindow struct {
 	file   meta.Inode
 	pieces extent.Map // that lie completely in it, and have replicas
-	seams  []int64    // see meta.Image.Seams
+	seams  []int64    // see meta.FullView.Seams
 }
 
 // readWindow returns the window at off. That of a removed file has no pieces.
-func readWindow(v *meta.Image, ino meta.Ino, off int64) (w window, err error) {
+func readWindow(v *meta.FullView, ino meta.Ino, off int64) (w defragWindow, err error) {
 	w.file, err = v.Stat(ino)
 	if err != nil || removed(&w.file) {
 		return w, err
@@ -44,7 +44,7 @@ func readWindow(v *meta.Image, ino meta.Ino, off int64) (w window, err error) {
 // removed reports whether a file has lost its last name, and has not been written since.
 func removed(file *meta.Inode) bool { return file.Nlink == 0 && file.DataGen < file.Changed }
 
-func (w *window) seamAt(off int64) bool {
+func (w *defragWindow) seamAt(off int64) bool {
 	_, is := slices.BinarySearch(w.seams, off)
 	return is
 }
@@ -52,7 +52,7 @@ func (w *window) seamAt(off int64) bool {
 // stretches returns the runs of adjacent records in m that are worth rewriting. A run has no gap or tail inside and at
 // most oldMax records, and its number of pieces must fall by the factor gain. Records that only a seam divides are one
 // piece, because a rewrite would leave them as they are.
-func (w *window) stretches(m extent.Map) (list []extent.Map) {
+func (w *defragWindow) stretches(m extent.Map) (list []extent.Map) {
 	unit := int64(w.file.Layout.Unit()) * blockstore.Size
 	for len(m) > 0 {
 		n := 1
@@ -71,7 +71,7 @@ func (w *window) stretches(m extent.Map) (list []extent.Map) {
 }
 
 // stretchesBetween returns the stretches of the window that cross none of the given offsets, which are sorted.
-func (w *window) stretchesBetween(cuts []int64) (list []extent.Map) {
+func (w *defragWindow) stretchesBetween(cuts []int64) (list []extent.Map) {
 	m := w.pieces
 	for _, cut := range cuts {
 		k, _ := slices.BinarySearchFunc(m, cut, func(e extent.Extent, at int64) int { return cmp.Compare(e.Off, at) })
@@ -81,18 +81,18 @@ func (w *window) stretchesBetween(cuts []int64) (list []extent.Map) {
 	return append(list, w.stretches(m)...)
 }
 
-// price says how much free space the rewrite of a stretch asks of its receivers.
-type price int
+// rewriteCost says how much free space the rewrite of a stretch asks of its receivers.
+type rewriteCost int
 
 const (
-	unlimited price = iota // the drive has no snapshots
-	cheap                  // compaction gives the space back
-	costly                 // the old blocks stay
+	unlimited rewriteCost = iota // the drive has no snapshots
+	cheap                        // compaction gives the space back
+	costly                       // the old blocks stay
 )
 
 // priceOf returns the price of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
 // with blocks of a snapshot.
-func (w *window) priceOf(v *meta.Image, m extent.Map) (price, error) {
+func (w *defragWindow) priceOf(v *meta.FullView, m extent.Map) (rewriteCost, error) {
 	if len(w.seams) == 0 {
 		if all, err := v.Snapshots(); err != nil || len(all) == 0 {
 			return unlimited, err
@@ -117,14 +117,14 @@ func (w *window) priceOf(v *meta.Image, m extent.Map) (price, error) {
 	return cheap, err
 }
 
-// stretch is a run of records that is to be rewritten.
-type stretch struct {
+// defragStretch is a run of records that is to be rewritten.
+type defragStretch struct {
 	old   extent.Map
-	price price
+	price rewriteCost
 }
 
 // fits reports whether all the given peers have enough free space for s.
-func (s stretch) fits(members cluster.View, peers []cluster.PeerID) bool {
+func (s defragStretch) fits(members cluster.View, peers []cluster.PeerID) bool {
 	return s.price == unlimited || !slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
 		p := members.Find(id)
 		bytes := s.old.Bytes()

@@ -21,15 +21,15 @@ import (
 // A walk keeps no state for the next one. So if it is interrupted between two files that share blocks, each of them
 // gets blocks of its own.
 
-// Encrypting is the task of Encrypt.
-type Encrypting struct {
+// EncryptOptions is the task of Encrypt.
+type EncryptOptions struct {
 	// May is called before each batch, and returns an error if Encrypt must end.
 	May  func() error
 	Done func(bytes int64) // called after each batch
 }
 
-// Encrypted is the result of Encrypt.
-type Encrypted struct {
+// EncryptResult is the result of Encrypt.
+type EncryptResult struct {
 	Found int   // plain pieces
 	Left  int   // those of them that are still plain
 	Err   error // the reason for one of them, unless it was a concurrent change
@@ -37,7 +37,7 @@ type Encrypted struct {
 
 // Plain returns the number of bytes of files that are not encrypted.
 func (rw *Rewriter) Plain(ctx context.Context) (bytes int64, err error) {
-	err = rw.eachPlain(ctx, func(list []meta.Convertible) error {
+	err = rw.eachPlain(ctx, func(list []meta.ConvertiblePiece) error {
 		for _, u := range list {
 			bytes += u.Extent.Span.Bytes()
 		}
@@ -46,18 +46,19 @@ func (rw *Rewriter) Plain(ctx context.Context) (bytes int64, err error) {
 	return bytes, err
 }
 
-func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.Convertible) error) error {
-	return walk(ctx, rw, func(v *meta.Image, at meta.Place) ([]meta.Convertible, meta.Place, bool, error) {
-		return v.Unencrypted(at, repair.WalkStep)
-	}, fn)
+func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.ConvertiblePiece) error) error {
+	return walk(ctx, rw,
+		func(v *meta.FullView, at meta.WalkPosition) ([]meta.ConvertiblePiece, meta.WalkPosition, bool, error) {
+			return v.Unencrypted(at, repair.WalkStep)
+		}, fn)
 }
 
 // Encrypt walks over all extents once and encrypts those that are plain. Two calls must not run at the same time.
-func (rw *Rewriter) Encrypt(ctx context.Context, o Encrypting) (done Encrypted, err error) {
-	e := encrypting{Rewriter: rw, o: o, shared: map[blockstore.Span][]extent.Extent{}}
-	e.stripes = converting{Rewriter: rw, o: Conversion{Files: []meta.Ino{}}}
+func (rw *Rewriter) Encrypt(ctx context.Context, o EncryptOptions) (done EncryptResult, err error) {
+	e := encryptionRun{Rewriter: rw, o: o, shared: map[blockstore.Span][]extent.Extent{}}
+	e.stripes = conversionRun{Rewriter: rw, o: ConvertOptions{Files: []meta.Ino{}}}
 	e.stripes.rate.Limit = rw.o.Rate
-	if err = rw.eachPlain(ctx, func(list []meta.Convertible) error { return e.add(ctx, list) }); err == nil {
+	if err = rw.eachPlain(ctx, func(list []meta.ConvertiblePiece) error { return e.add(ctx, list) }); err == nil {
 		err = e.pack(ctx, nil)
 	}
 
@@ -68,18 +69,18 @@ func (rw *Rewriter) Encrypt(ctx context.Context, o Encrypting) (done Encrypted, 
 	return e.done, err
 }
 
-// encrypting is one run of Encrypt.
-type encrypting struct {
+// encryptionRun is one run of Encrypt.
+type encryptionRun struct {
 	*Rewriter
-	o       Encrypting
-	stripes converting
+	o       EncryptOptions
+	stripes conversionRun
 	shared  map[blockstore.Span][]extent.Extent // new extents for shared ones, at offset 0 of a file
-	done    Encrypted
+	done    EncryptResult
 }
 
-func (e *encrypting) add(ctx context.Context, list []meta.Convertible) error {
+func (e *encryptionRun) add(ctx context.Context, list []meta.ConvertiblePiece) error {
 	e.done.Found += len(list)
-	var packed, single []meta.Convertible
+	var packed, single []meta.ConvertiblePiece
 	for _, u := range list {
 		if u.Layout.Striped() && u.Names == 1 {
 			packed = append(packed, u)
@@ -112,7 +113,7 @@ func (e *encrypting) add(ctx context.Context, list []meta.Convertible) error {
 }
 
 // pack makes stripes of pieces; nil: of those that wait for others.
-func (e *encrypting) pack(ctx context.Context, list []meta.Convertible) error {
+func (e *encryptionRun) pack(ctx context.Context, list []meta.ConvertiblePiece) error {
 	if err := e.o.May(); err != nil {
 		return err
 	}
@@ -121,27 +122,27 @@ func (e *encrypting) pack(ctx context.Context, list []meta.Convertible) error {
 	if list == nil {
 		err = e.stripes.rest(ctx)
 	} else {
-		err = e.stripes.add(ctx, meta.Convertibles{Pieces: list})
+		err = e.stripes.add(ctx, meta.ConversionWork{Pieces: list})
 	}
 	err = cmp.Or(err, e.stripes.awaitStripes(ctx, 0))
 	e.o.Done(e.stripes.done.Bytes - before)
 	return err
 }
 
-// renewal is the replacement of one plain piece.
-type renewal struct {
-	repair.Plan
+// pieceEncryption is the replacement of one plain piece.
+type pieceEncryption struct {
+	repair.CopyPlan
 	shared bool // other records name the same blocks
 	again  bool // next is already named by another record
 }
 
 // renewSome replaces plain pieces by encrypted ones. Pieces that share their blocks come one after the other, so it may
 // return some for the next call.
-func (e *encrypting) renewSome(ctx context.Context, list []meta.Convertible) (later []meta.Convertible) {
-	var all []*renewal
+func (e *encryptionRun) renewSome(ctx context.Context, list []meta.ConvertiblePiece) (later []meta.ConvertiblePiece) {
+	var all []*pieceEncryption
 	begun := map[blockstore.Span]bool{}
 	for _, u := range list {
-		r := &renewal{shared: u.Names != 1}
+		r := &pieceEncryption{shared: u.Names != 1}
 		span := u.Extent.Span
 		r.Ino = u.Ino
 		r.Extent = u.Extent
@@ -162,9 +163,9 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Convertible) (la
 	since := e.Rewriter.o.Pool.Moment()
 	size := func(i int) int64 { return all[i].Extent.Span.Bytes() }
 	repair.EachCopy(len(all), size, func(i int) { all[i].Err = e.write(ctx, all[i]) })
-	var plans []repair.Plan
+	var plans []repair.CopyPlan
 	for _, r := range all {
-		plans = append(plans, r.Plan)
+		plans = append(plans, r.CopyPlan)
 	}
 
 	synced := e.repairer.Sync(ctx, plans, since)
@@ -210,7 +211,7 @@ func placeAt(list []extent.Extent, old extent.Extent) []extent.Extent {
 }
 
 // write writes the new extents of a piece, unless another record has them already.
-func (e *encrypting) write(ctx context.Context, r *renewal) error {
+func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
 	v, err := e.Rewriter.o.View()
 	if err != nil {
 		return err
@@ -244,7 +245,7 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 	members := e.Rewriter.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.Sealed() {
-			e.repairer.Discard(&r.Plan)
+			e.repairer.Discard(&r.CopyPlan)
 			return fault.New("encrypt", fault.Unreachable, "fewer peers are available than it has now")
 		}
 	}
@@ -252,16 +253,16 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 }
 
 // commit makes the file name the new extents if they are on disk.
-func (e *encrypting) commit(ctx context.Context, r *renewal, synced map[cluster.PeerID]bool) error {
+func (e *encryptionRun) commit(ctx context.Context, r *pieceEncryption, synced map[cluster.PeerID]bool) error {
 	for _, id := range r.New {
 		if !synced[id] {
-			e.repairer.Discard(&r.Plan)
+			e.repairer.Discard(&r.CopyPlan)
 			return fault.New("encrypt", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
-	op := meta.Replace{Ino: r.Ino, Old: []extent.Extent{r.Extent}, New: r.Next}
+	op := meta.ReplaceExtents{Ino: r.Ino, Old: []extent.Extent{r.Extent}, New: r.Next}
 	if r.shared {
-		return e.repairer.Replace(ctx, &r.Plan, meta.Renew{Replace: op, Again: r.again})
+		return e.repairer.Replace(ctx, &r.CopyPlan, meta.ReplaceShared{ReplaceExtents: op, Again: r.again})
 	}
-	return e.repairer.Replace(ctx, &r.Plan, op)
+	return e.repairer.Replace(ctx, &r.CopyPlan, op)
 }

@@ -81,7 +81,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 	}
 
 	report := job.Reporter(encryptReport, note)
-	done, err := j.rw.Encrypt(ctx, Encrypting{May: ctx.Err, Done: func(bytes int64) {
+	done, err := j.rw.Encrypt(ctx, EncryptOptions{May: ctx.Err, Done: func(bytes int64) {
 		run.Done = run.Done + bytes
 		run.Left = max(0, run.Left-bytes)
 		report()

@@ -15,7 +15,7 @@ import (
 
 // Options are the options of the jobs. A zero duration selects the default.
 type Options struct {
-	repair.Cluster
+	repair.ClusterHooks
 	Repair   *repair.Jobs
 	Levels   level.Source
 	Facts    func(func(state.View) error) error // calls its argument with the newest facts
@@ -30,7 +30,7 @@ type Options struct {
 
 // Jobs is the background work of a Rewriter.
 type Jobs struct {
-	Changes Changes // must be subscribed to the state
+	Changes ChangedPlaces // must be subscribed to the state
 
 	rw  *Rewriter
 	o   Options
@@ -39,16 +39,16 @@ type Jobs struct {
 	fragmented   chan fileWindow
 	defragmented atomic.Int64 // bytes
 
-	requested chan *request
+	requested chan *convertRequest
 	mu        sync.Mutex
-	requests  []*request // the last ones, oldest first
+	requests  []*convertRequest // the last ones, oldest first
 }
 
 // NewJobs returns the jobs of rw.
 func NewJobs(rw *Rewriter, o Options) *Jobs {
 	rw.courtesy.Requests = o.Requests
 	return &Jobs{rw: rw, o: o, log: rw.o.Log, fragmented: make(chan fileWindow, fragmentedQueue),
-		requested: make(chan *request, requestQueue)}
+		requested: make(chan *convertRequest, requestQueue)}
 }
 
 // Jobs lists the jobs for the runner.

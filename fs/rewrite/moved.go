@@ -47,7 +47,7 @@ func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (failed error)
 			return errors.Join(failed, err)
 		}
 		after = list[len(list)-1]
-		done, err := rw.Convert(ctx, Conversion{Before: time.Now().Add(clock.SkewMax), Rate: rate, Files: list})
+		done, err := rw.Convert(ctx, ConvertOptions{Before: time.Now().Add(clock.SkewMax), Rate: rate, Files: list})
 		if errors.Is(err, fault.NoSpace) || (err == nil && done.Left == 0 && !done.Young) {
 			err = rw.relayoutAll(ctx, list)
 		}
@@ -75,7 +75,7 @@ func (rw *Rewriter) relayoutAll(ctx context.Context, list []meta.Ino) error {
 	all.SetLimit(movedAtOnce)
 	for _, ino := range list {
 		all.Go(func() error {
-			_, err := rw.o.Propose(ctx, meta.Relayout{Dir: ino})
+			_, err := rw.o.Propose(ctx, meta.PropagateLayout{Dir: ino})
 			return err
 		})
 	}

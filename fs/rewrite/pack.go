@@ -25,10 +25,10 @@ const (
 	loadsMost = 1024 // sets of peers for which pieces are collected at a time
 )
 
-// load is the data of one pack.
-type load struct {
+// pendingPack is the data of one pack.
+type pendingPack struct {
 	peers  []cluster.PeerID
-	pieces []meta.Convertible
+	pieces []meta.ConvertiblePiece
 	places int // pieces with different blocks
 	blocks uint32
 	sparse bool // some pieces come from a sparse pack
@@ -45,7 +45,7 @@ func peersKey(peers []cluster.PeerID) string {
 }
 
 // addSmall collects the small pieces that were found in a view, and makes the packs that are full.
-func (c *converting) addSmall(ctx context.Context, found meta.Convertibles) error {
+func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork) error {
 	c.done.Unripe = c.done.Unripe || found.Unripe
 	judge := placement.JudgeOf(c.Rewriter.o.Members())
 	for _, s := range found.Small {
@@ -54,12 +54,12 @@ func (c *converting) addSmall(ctx context.Context, found meta.Convertibles) erro
 			continue // repair is about to add or drop a replica
 		}
 
-		list := []meta.Convertible{s.Convertible}
+		list := []meta.ConvertiblePiece{s.ConvertiblePiece}
 		key := peersKey(peers)
 		if s.Names > 1 {
-			list = c.sharing(s.Convertible)
+			list = c.sharing(s.ConvertiblePiece)
 		}
-		elsewhere := func(u meta.Convertible) bool { return peersKey(u.Extent.Location.Peers) != key }
+		elsewhere := func(u meta.ConvertiblePiece) bool { return peersKey(u.Extent.Location.Peers) != key }
 		if list == nil || slices.ContainsFunc(list, elsewhere) {
 			continue
 		}
@@ -78,7 +78,7 @@ func (c *converting) addSmall(ctx context.Context, found meta.Convertibles) erro
 }
 
 // loadFor returns the load of some peers, with room for so many pieces in one place.
-func (c *converting) loadFor(ctx context.Context, key string, pieces int) (l *load, err error) {
+func (c *conversionRun) loadFor(ctx context.Context, key string, pieces int) (l *pendingPack, err error) {
 	l = c.packs[key]
 	switch {
 	case l == nil && len(c.packs) == loadsMost:
@@ -91,14 +91,14 @@ func (c *converting) loadFor(ctx context.Context, key string, pieces int) (l *lo
 	}
 
 	if c.packs == nil {
-		c.packs = map[string]*load{}
+		c.packs = map[string]*pendingPack{}
 	}
-	c.packs[key] = &load{}
+	c.packs[key] = &pendingPack{}
 	return c.packs[key], err
 }
 
 // packRemainder makes the packs that are not full.
-func (c *converting) packRemainder(ctx context.Context) error {
+func (c *conversionRun) packRemainder(ctx context.Context) error {
 	for key, l := range c.packs {
 		delete(c.packs, key)
 		if err := c.packSmall(ctx, l); err != nil {
@@ -110,7 +110,7 @@ func (c *converting) packRemainder(ctx context.Context) error {
 
 // packSmall makes a pack if it is worth it. After a failure the files stay as they are, which is as their layouts ask.
 // So it returns an error only if ctx has ended.
-func (c *converting) packSmall(ctx context.Context, l *load) error {
+func (c *conversionRun) packSmall(ctx context.Context, l *pendingPack) error {
 	if !l.sparse && (l.places < 2 || (l.places < packLeast && c.o.Files == nil)) {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (c *converting) packSmall(ctx context.Context, l *load) error {
 }
 
 // packSmall makes one pack, and returns the number of pieces that are in it now.
-func (rw *Rewriter) packSmall(ctx context.Context, l *load) (int, error) {
+func (rw *Rewriter) packSmall(ctx context.Context, l *pendingPack) (int, error) {
 	if err := rw.haveRoom(l.peers, l.blocks); err != nil {
 		return 0, err
 	}
@@ -150,7 +150,8 @@ func (rw *Rewriter) packSmall(ctx context.Context, l *load) (int, error) {
 		return 0, err
 	}
 
-	r, err := rw.o.ProposeUnder(ctx, note.Session, meta.PackSmall{Span: x.Span, Location: x.Location, Pieces: pieces})
+	r, err := rw.o.ProposeUnder(ctx, note.Session,
+		meta.PackSmallFiles{Span: x.Span, Location: x.Location, Pieces: pieces})
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
 		rw.o.Pool.Forget(x.Span, l.peers...) // after other errors the outcome is unknown, and the sweep decides
 	}
@@ -164,7 +165,7 @@ func (rw *Rewriter) packSmall(ctx context.Context, l *load) (int, error) {
 }
 
 // countPacked returns how many of the pieces are in a pack.
-func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.Packed) (n int, err error) {
+func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (n int, err error) {
 	v, err := rw.o.View()
 	if err != nil {
 		return 0, err
@@ -222,7 +223,7 @@ func (rw *Rewriter) writeTo(
 
 // unpack moves a piece of a pack by writing it as an extent of its own, because a store takes only whole extents. A
 // later walk packs it on its new peers.
-func (rw *Rewriter) unpack(ctx context.Context, m *move) error {
+func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 	e := m.Extent
 	if err := rw.repairer.Recall(ctx, m.file); err != nil {
 		return err

@@ -19,7 +19,7 @@ func (rw *Rewriter) Relayout(ctx context.Context) (dirs int, err error) {
 		if err != nil || len(list) == 0 {
 			return dirs, err
 		}
-		res, err := rw.o.Propose(ctx, meta.Relayout{Dir: list[0]})
+		res, err := rw.o.Propose(ctx, meta.PropagateLayout{Dir: list[0]})
 		if err != nil {
 			return dirs, err
 		}

@@ -49,9 +49,9 @@ func New(rp *repair.Repairer) *Rewriter {
 // end; the time for that is limited to a tenth of a core. Then work gets the result, while no view is open.
 func walk[T any](
 	ctx context.Context, rw *Rewriter,
-	find func(*meta.Image, meta.Place) (T, meta.Place, bool, error), work func(T) error,
+	find func(*meta.FullView, meta.WalkPosition) (T, meta.WalkPosition, bool, error), work func(T) error,
 ) error {
-	var at meta.Place
+	var at meta.WalkPosition
 	for done := false; !done; {
 		began := time.Now()
 		v, err := rw.o.View()

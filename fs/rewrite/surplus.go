@@ -19,7 +19,7 @@ import (
 // the layout asks for, all on members that are present, and have just verified them. It returns how many extents it
 // thinned.
 func (rw *Rewriter) Thin(ctx context.Context) (thinned int, err error) {
-	return rw.thinAll(ctx, rw.o.Members, func(*cluster.View, meta.Short, meta.Inode) bool { return true })
+	return rw.thinAll(ctx, rw.o.Members, func(*cluster.View, meta.UnderReplicated, meta.Inode) bool { return true })
 }
 
 // Empty is Thin for a cluster in which not all is well. It thins only extents with a replica on a drained member, and
@@ -35,7 +35,7 @@ func (rw *Rewriter) Empty(ctx context.Context) (thinned int, err error) {
 		}
 		return v
 	}
-	return rw.thinAll(ctx, reliable, func(v *cluster.View, s meta.Short, file meta.Inode) bool {
+	return rw.thinAll(ctx, reliable, func(v *cluster.View, s meta.UnderReplicated, file meta.Inode) bool {
 		drained := false
 		for _, p := range v.Peers {
 			drained = drained || (p.Drains() && slices.Contains(s.Extent.Location.Peers, p.ID))
@@ -46,9 +46,9 @@ func (rw *Rewriter) Empty(ctx context.Context) (thinned int, err error) {
 
 // thinAll thins the extents for which the given function returns true.
 func (rw *Rewriter) thinAll(
-	ctx context.Context, view func() cluster.View, may func(*cluster.View, meta.Short, meta.Inode) bool,
+	ctx context.Context, view func() cluster.View, may func(*cluster.View, meta.UnderReplicated, meta.Inode) bool,
 ) (thinned int, err error) {
-	var at meta.Place
+	var at meta.WalkPosition
 	for done := false; !done; {
 		v, err := rw.o.View()
 		if err != nil {
@@ -56,7 +56,7 @@ func (rw *Rewriter) thinAll(
 		}
 
 		members := view()
-		var list []meta.Short
+		var list []meta.UnderReplicated
 		list, at, done, err = v.SurplusIn(repair.Drained(members), at, repair.WalkStep)
 		var files []meta.Inode
 		for _, s := range list {
@@ -69,7 +69,7 @@ func (rw *Rewriter) thinAll(
 			return thinned, err
 		}
 
-		var plans []repair.Plan
+		var plans []repair.CopyPlan
 		for i, s := range list {
 			if may(&members, s, files[i]) {
 				plans = append(plans, rw.thinning(members, s, files[i]))
@@ -85,24 +85,24 @@ func (rw *Rewriter) thinAll(
 }
 
 // thinning returns the plan that drops the surplus replicas of s.
-func (rw *Rewriter) thinning(members cluster.View, s meta.Short, file meta.Inode) repair.Plan {
+func (rw *Rewriter) thinning(members cluster.View, s meta.UnderReplicated, file meta.Inode) repair.CopyPlan {
 	next := s.Extent
 	keep, err := placement.Keep(rw.o.Pick(file.Layout, nil), placement.Near(members), next.Location.Peers, s.Want)
 	if err == nil {
 		next.Location.Peers, err = stayApart(members, s.Goal, next.Location.Peers, keep)
 	}
-	return repair.Plan{Short: s, Next: []extent.Extent{next}, Err: err}
+	return repair.CopyPlan{UnderReplicated: s, Next: []extent.Extent{next}, Err: err}
 }
 
 // switchHolders commits plans that only change which of the existing replicas a record names, as far as the gate lets
 // them pass. It returns their number, and logs the others with the given text.
-func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.Plan, failure string) (switched int) {
+func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, failure string) (switched int) {
 	for len(plans) > 0 && ctx.Err() == nil {
 		batch := plans[:repair.BatchOf(plans)]
 		plans = plans[len(batch):]
 
 		judge := placement.JudgeOf(rw.o.Members())
-		rw.repairer.Check(ctx, len(batch), func(i int) (*repair.Plan, []*repair.Release) {
+		rw.repairer.Check(ctx, len(batch), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 			p := &batch[i]
 			if p.Err == nil {
 				p.Err = rw.moving.Wait(ctx, p.Extent.Span.Bytes())
@@ -111,11 +111,11 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.Plan, fail
 			if !judge.NeedsFar(p.Goal) { // the near replicas suffice, so only a far one that is newly named is verified
 				stay = repair.Without(stay, repair.Without(judge.Far(), p.New))
 			}
-			return p, []*repair.Release{repair.ReleaseOf(p.Extent, stay...)}
+			return p, []*repair.DropRequest{repair.ReleaseOf(p.Extent, stay...)}
 		})
 		repair.EachCopy(len(batch), func(int) int64 { return 0 }, func(i int) {
 			if p := &batch[i]; p.Err == nil {
-				p.Err = rw.repairer.Replace(ctx, p, meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent},
+				p.Err = rw.repairer.Replace(ctx, p, meta.ReplaceExtents{Ino: p.Ino, Old: []extent.Extent{p.Extent},
 					New: p.Next})
 			}
 		})

@@ -20,21 +20,21 @@ const (
 	eagerFor     = 20 * time.Second // so long at least, fruitless walks follow each other without a rest
 )
 
-// surplus is the memory of surplusJob.
-type surplus struct {
+// surplusRemover is the memory of surplusJob.
+type surplusRemover struct {
 	*Jobs
 	calm  time.Duration
 	since time.Time // since when everything has been well; zero: it is not
-	names aligner
+	names replicaAligner
 	every time.Duration // of the steps
 	idle  int           // walks in a row that have thinned nothing
 }
 
 // surplusJob deletes surplus copies, and aligns shared extents when there are none.
 func (j *Jobs) surplusJob() job.Job {
-	s := &surplus{Jobs: j, calm: cmp.Or(j.o.SurplusAfter, surplusAfter)}
+	s := &surplusRemover{Jobs: j, calm: cmp.Or(j.o.SurplusAfter, surplusAfter)}
 	s.every = min(max(s.calm/4, job.Often), surplusEvery)
-	s.names = aligner{
+	s.names = replicaAligner{
 		log: j.log, align: j.rw.Align, calm: s.calm,
 		known: func() (state.BalanceStatus, error) { return fact(j, state.View.Balancing) },
 		well: func() bool { // a drained peer must not wait for a long walk
@@ -52,7 +52,7 @@ func (j *Jobs) surplusJob() job.Job {
 	}
 }
 
-func (s *surplus) step(ctx context.Context) job.StepResult {
+func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 	view := s.o.Roster()
 	drained := s.draining(view)
 	if !s.well(view) {
@@ -85,7 +85,7 @@ func (s *surplus) step(ctx context.Context) job.StepResult {
 
 // draining returns the members that are being emptied. A member that stores nothing is one of them only while it has
 // replicas. Otherwise surplus copies would never get their time of calm.
-func (s *surplus) draining(members cluster.View) []cluster.PeerID {
+func (s *surplusRemover) draining(members cluster.View) []cluster.PeerID {
 	ids := repair.Drained(members)
 	if len(ids) == 0 {
 		return nil
@@ -123,7 +123,7 @@ func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
 
 // empty deletes the replicas of drained members while not all is well. Otherwise a dead member would hold up the
 // drain for ever, and so would the full or failing disk that is the reason for it.
-func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.StepResult {
+func (s *surplusRemover) empty(ctx context.Context, drained []cluster.PeerID) job.StepResult {
 	if len(drained) == 0 {
 		return job.More
 	}
@@ -147,7 +147,7 @@ func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.StepR
 
 // walked returns the result of a walk that has thinned so many extents. The first fruitless walks are repeated soon,
 // because the bad copies that the gate has found are being healed.
-func (s *surplus) walked(thinned int) job.StepResult {
+func (s *surplusRemover) walked(thinned int) job.StepResult {
 	s.idle++
 	if thinned > 0 {
 		s.idle = 0
@@ -159,7 +159,7 @@ func (s *surplus) walked(thinned int) job.StepResult {
 }
 
 // well reports whether all near members are there, and repair has nothing to do that it can do.
-func (s *surplus) well(v cluster.View) bool {
+func (s *surplusRemover) well(v cluster.View) bool {
 	if slices.ContainsFunc(placement.Near(v).Peers, func(p cluster.Peer) bool {
 		return !p.NoStore && (p.Seen != cluster.Alive || p.State == cluster.Dead || ails(&p))
 	}) {

@@ -21,8 +21,8 @@ import (
 	"dfs/net/fault"
 )
 
-// blocks reads extents from the segments of all sources.
-type blocks struct {
+// extentReader reads extents from the segments of all sources.
+type extentReader struct {
 	index  kv.Store
 	pool   *pool.Pool
 	stored int64 // bytes of all segments
@@ -32,7 +32,7 @@ type blocks struct {
 // self is the peer that the pool believes to be. Every peer has the same store.
 var self = cluster.PeerID{0xff}
 
-func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, error) {
+func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveView) (*extentReader, error) {
 	index, err := r.to.openStore(r.to.scratchPath(), r.to.storeOptions())
 	if err != nil {
 		return nil, err
@@ -69,7 +69,8 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 	}
 
 	keys := r.dataKeys(m)
-	return &blocks{index: index, stored: remains.Bytes(), buffer: make([]byte, blockstore.MaxBlocks*blockstore.Size),
+	return &extentReader{index: index, stored: remains.Bytes(),
+		buffer: make([]byte, blockstore.MaxBlocks*blockstore.Size),
 		pool: pool.New(pool.Options{
 			Self:       self,
 			View:       func() cluster.View { return cluster.View{} },
@@ -80,10 +81,10 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 		})}, nil
 }
 
-func (b *blocks) close() { b.index.Close() }
+func (r *extentReader) close() { r.index.Close() }
 
 // dataKeys returns the keys of the extents, or none if no identity unwraps them.
-func (r *run) dataKeys(m *metadata) map[uint32]crypt.Key {
+func (r *salvageRun) dataKeys(m *scratchState) map[uint32]crypt.Key {
 	reader, _ := m.machine.At(0)
 	defer reader.Close()
 	view := state.NewView(reader)
@@ -121,16 +122,16 @@ func anywhere(e extent.Extent) placement.Location {
 }
 
 // read passes all of e, in order, to one of two functions: good for bytes, and lost for ranges that cannot be read.
-func (b *blocks) read(
+func (r *extentReader) read(
 	ctx context.Context, e extent.Extent, good func(off int64, p []byte) error, lost func(off, n int64, cause string),
 ) error {
-	p := b.buffer[:e.Span.Bytes()]
+	p := r.buffer[:e.Span.Bytes()]
 	if e.Inline != "" {
 		e.CopyInline(0, p)
 		return good(e.Off, p)
 	}
 
-	err := b.pool.Read(ctx, e.Span, anywhere(e), p)
+	err := r.pool.Read(ctx, e.Span, anywhere(e), p)
 	unit := uint32(1)
 	if e.Location.Sealed() {
 		unit = blockstore.RunBlocks
@@ -152,10 +153,10 @@ func (b *blocks) read(
 		middle := e.Off + int64((first+last+1)/2*unit-e.Span.First)*blockstore.Size
 		left, _ := e.Clip(e.Off, middle)
 		right, _ := e.Clip(middle, e.End())
-		if err := b.read(ctx, left, good, lost); err != nil {
+		if err := r.read(ctx, left, good, lost); err != nil {
 			return err
 		}
-		return b.read(ctx, right, good, lost)
+		return r.read(ctx, right, good, lost)
 	}
 	return nil
 }

@@ -15,8 +15,8 @@ import (
 )
 
 // findCopies finds, for each peer, the newest whole checkpoint on its further disks.
-func (r *run) findCopies() {
-	var all []*source
+func (r *salvageRun) findCopies() {
+	var all []*sourceDir
 	for _, dir := range r.further {
 		if s, err := r.copyIn(dir); err == nil {
 			all = append(all, s)
@@ -28,12 +28,12 @@ func (r *run) findCopies() {
 		}
 	}
 
-	slices.SortStableFunc(all, func(a, b *source) int {
+	slices.SortStableFunc(all, func(a, b *sourceDir) int {
 		return cmp.Or(cmp.Compare(b.copy.Index, a.copy.Index), cmp.Compare(b.copy.Taken, a.copy.Taken))
 	})
 	for _, s := range all {
 		// A checkpoint that was taken later and has fewer entries may be of another history.
-		if slices.ContainsFunc(r.copies, func(o *source) bool {
+		if slices.ContainsFunc(r.copies, func(o *sourceDir) bool {
 			return o.copy.Owner == s.copy.Owner && o.copy.Taken >= s.copy.Taken
 		}) {
 			continue
@@ -47,7 +47,7 @@ func (r *run) findCopies() {
 }
 
 // copyIn returns the checkpoint in a folder of a further disk, with the keys of its peer.
-func (r *run) copyIn(dir string) (*source, error) {
+func (r *salvageRun) copyIn(dir string) (*sourceDir, error) {
 	file, err := checkpoint.Open(checkpoint.Path(dir), nil)
 	if err != nil {
 		return nil, err
@@ -56,18 +56,18 @@ func (r *run) copyIn(dir string) (*source, error) {
 
 	_, rest, _ := strings.Cut(file.Owner, "/")
 	peer, epoch, _ := strings.Cut(rest, "/")
-	i := slices.IndexFunc(r.peers, func(s *source) bool { return s.keys != nil && s.keys.ID().String() == peer })
+	i := slices.IndexFunc(r.peers, func(s *sourceDir) bool { return s.keys != nil && s.keys.ID().String() == peer })
 	if i < 0 {
 		return nil, fault.New("checkpoint", fault.Refused, "it needs the identity/ of peer %.7s", printable(peer))
 	}
 
 	keys := r.peers[i].keys
 	e, err := cluster.ParseEpoch(epoch) // a saved identity may be from before a recovery
-	return &source{path: dir, peer: keys.ID(), keys: keys, copy: &file.Header, epoch: e, knowsEpoch: err == nil}, nil
+	return &sourceDir{path: dir, peer: keys.ID(), keys: keys, copy: &file.Header, epoch: e, knowsEpoch: err == nil}, nil
 }
 
 // doubtAge tells that the metadata ends with the checkpoint on a further disk.
-func (r *run) doubtAge(s *source) {
+func (r *salvageRun) doubtAge(s *sourceDir) {
 	r.report.Checkpoint = time.Unix(0, s.copy.Taken).UTC()
 	r.report.doubt("the metadata is the checkpoint on %s, taken %s ago (%s): all later changes are missing",
 		filepath.Dir(s.path), max(0, time.Since(r.report.Checkpoint)).Round(time.Second),

@@ -13,40 +13,41 @@ import (
 	"dfs/fs/meta"
 )
 
-// copier copies the tree of a drive into the target.
-type copier struct {
-	*run
-	drive       *drive
-	blocks      *blocks
-	links       map[meta.Ino]*staged // files that have further names to come
+// treeCopier copies the tree of a drive into the target.
+type treeCopier struct {
+	*salvageRun
+	drive       *driveView
+	blocks      *extentReader
+	links       map[meta.Ino]*stagedFile // files that have further names to come
 	done, total int64
 }
 
-// staged is a finished file in the scratch directory.
-type staged struct {
-	path  string // "": nothing of it can be had
-	names uint32 // number of names that it has not got yet
-	loss  Loss   // without a Cause if it is whole
+// stagedFile is a finished file in the scratch directory.
+type stagedFile struct {
+	path  string   // "": nothing of it can be had
+	names uint32   // number of names that it has not got yet
+	loss  LostFile // without a Cause if it is whole
 }
 
 // directory copies the entries of dir. from is its path in the drive, and to its path in the target.
-func (c *copier) directory(ctx context.Context, dir meta.Ino, from, to string) error {
+func (c *treeCopier) directory(ctx context.Context, dir meta.Ino, from, to string) error {
 	taken := func(name string) bool {
 		_, _, err := c.drive.view.LookupFold(dir, name)
 		ino, _ := c.drive.view.Child(dir, name) // also finds a name whose inode is lost
 		return err == nil || ino != 0
 	}
 	whole, err := c.drive.each(ctx, dir, func(e meta.Dentry) error {
-		return c.entry(ctx, e.Inode, from+"/"+e.Name, place{dir: to, name: e.Name, ino: e.Inode.Ino, taken: taken})
+		return c.entry(ctx, e.Inode, from+"/"+e.Name,
+			targetEntry{dir: to, name: e.Name, ino: e.Inode.Ino, taken: taken})
 	})
 	if !whole {
 		c.report.Missing = append(c.report.Missing,
-			Loss{Path: c.shown(from), Cause: "names in this directory may be lost, because " + inGap})
+			LostFile{Path: c.shown(from), Cause: "names in this directory may be lost, because " + inGap})
 	}
 	return err
 }
 
-func (c *copier) entry(ctx context.Context, st meta.Inode, from string, at place) error {
+func (c *treeCopier) entry(ctx context.Context, st meta.Inode, from string, at targetEntry) error {
 	if changed := time.Unix(0, int64(st.Ctime)).UTC(); changed.After(c.report.Changed) {
 		c.report.Changed = changed
 	}
@@ -55,7 +56,7 @@ func (c *copier) entry(ctx context.Context, st meta.Inode, from string, at place
 	case err != nil:
 		return err
 	case st.Type == 0:
-		c.report.Missing = append(c.report.Missing, Loss{Path: c.shown(from), Cause: "its inode cannot be read"})
+		c.report.Missing = append(c.report.Missing, LostFile{Path: c.shown(from), Cause: "its inode cannot be read"})
 		return nil
 	case st.Type == meta.Dir:
 		return c.subdirectory(ctx, a, from, at)
@@ -64,19 +65,20 @@ func (c *copier) entry(ctx context.Context, st meta.Inode, from string, at place
 }
 
 // shown returns a path below Options.Only as a path of the drive, for people.
-func (c *copier) shown(from string) string { return printable(path.Join("/", c.o.Only, from)) }
+func (c *treeCopier) shown(from string) string { return printable(path.Join("/", c.o.Only, from)) }
 
-func (c *copier) subdirectory(ctx context.Context, a attributes, from string, at place) error {
+func (c *treeCopier) subdirectory(ctx context.Context, a fileAttributes, from string, at targetEntry) error {
 	to, err := c.to.put(at, c.to.mkdir)
 	if err != nil {
-		return c.failed(Loss{Path: c.shown(from)}, err)
+		return c.failed(LostFile{Path: c.shown(from)}, err)
 	}
 
 	c.noteName(from, at, to)
 	c.report.Directories++
 	if cause := c.drive.doubtful[a.Ino]; cause != "" {
 		c.report.Missing = append(c.report.Missing,
-			Loss{Path: c.shown(from), Cause: "the owner and rights of this directory may be wrong, because " + cause})
+			LostFile{Path: c.shown(from),
+				Cause: "the owner and rights of this directory may be wrong, because " + cause})
 	}
 	if err := c.directory(ctx, a.Ino, from, to); err != nil {
 		return err
@@ -84,14 +86,14 @@ func (c *copier) subdirectory(ctx context.Context, a attributes, from string, at
 	return c.to.setDirectory(to, a)
 }
 
-func (c *copier) noteName(from string, at place, to string) {
+func (c *treeCopier) noteName(from string, at targetEntry, to string) {
 	if filepath.Base(to) != at.name {
 		c.report.note("%s is saved as %s, because its name is not possible there", c.shown(from), printable(to))
 	}
 }
 
 // failed lists a file that the target does not take. It returns the error if the target will take no others either.
-func (c *copier) failed(l Loss, err error) error {
+func (c *treeCopier) failed(l LostFile, err error) error {
 	if isFatal(err) {
 		return err
 	}
@@ -105,11 +107,11 @@ func (c *copier) failed(l Loss, err error) error {
 }
 
 // file copies one name of anything but a directory.
-func (c *copier) file(ctx context.Context, a attributes, from string, at place) (err error) {
+func (c *treeCopier) file(ctx context.Context, a fileAttributes, from string, at targetEntry) (err error) {
 	s := c.links[a.Ino]
 	if s == nil {
 		if s, err = c.stage(ctx, a); err != nil {
-			return errors.Join(c.failed(Loss{Path: c.shown(from), Size: a.Size}, err), ctx.Err())
+			return errors.Join(c.failed(LostFile{Path: c.shown(from), Size: a.Size}, err), ctx.Err())
 		}
 	}
 
@@ -145,8 +147,8 @@ func (c *copier) file(ctx context.Context, a attributes, from string, at place) 
 }
 
 // stage makes a file in the scratch directory.
-func (c *copier) stage(ctx context.Context, a attributes) (s *staged, err error) {
-	s = &staged{path: c.to.scratchPath(), names: a.Nlink}
+func (c *treeCopier) stage(ctx context.Context, a fileAttributes) (s *stagedFile, err error) {
+	s = &stagedFile{path: c.to.scratchPath(), names: a.Nlink}
 	before := c.report.Bytes
 	switch a.Type {
 	case meta.File:
@@ -161,7 +163,7 @@ func (c *copier) stage(ctx context.Context, a attributes) (s *staged, err error)
 		s.loss.Cause = c.drive.doubtful[a.Ino]
 	}
 	if err == nil && (len(s.loss.Ranges) == 0 || c.report.Bytes > before) {
-		return s, c.to.set(object{path: s.path}, a)
+		return s, c.to.set(attrTarget{path: s.path}, a)
 	}
 
 	if gone := os.Remove(s.path); err == nil && !errors.Is(gone, fs.ErrNotExist) {
@@ -173,7 +175,7 @@ func (c *copier) stage(ctx context.Context, a attributes) (s *staged, err error)
 }
 
 // writeFile writes the bytes of st. Holes stay holes, and so do lost ranges.
-func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err error) {
+func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile) (err error) {
 	f, err := os.OpenFile(s.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ func hasAny(dir string, names ...string) bool {
 }
 
 // addDisk takes the directory of a further disk that the user has named.
-func (r *run) addDisk(path string) error {
+func (r *salvageRun) addDisk(path string) error {
 	l, err := dirlock.Share(filepath.Join(path, disks.Folder, "LOCK"))
 	if errors.Is(err, fault.Busy) {
 		return fault.Advise(fault.New(op, fault.Busy, "a peer still uses the disk %s", path), "dfsd stop")
@@ -31,7 +31,7 @@ func (r *run) addDisk(path string) error {
 }
 
 // stores returns the directories with segments.
-func (r *run) stores() (dirs []string) {
+func (r *salvageRun) stores() (dirs []string) {
 	for _, s := range r.peers {
 		dirs = append(dirs, s.at("blocks"))
 	}
@@ -40,7 +40,7 @@ func (r *run) stores() (dirs []string) {
 
 // furtherStores returns the folders of the disks in the lists of the data directories, and of the disks that the user
 // has named. It notes the listed disks that it does not find.
-func (r *run) furtherStores() (dirs []string) {
+func (r *salvageRun) furtherStores() (dirs []string) {
 	var seen []fs.FileInfo
 	found := map[string]bool{}
 	add := func(path string) {

@@ -14,20 +14,21 @@ import (
 	"dfs/net/fault"
 )
 
-// drive is the metadata of the files to copy.
-type drive struct {
-	view      *meta.Image
-	unflushed map[meta.Ino][]writeback.Replay // bytes that only a journal has, the oldest first
-	doubtful  map[meta.Ino]string             // files that may not be whole, with the reason
-	unread    map[uint64]bool                 // sessions whose journal is absent, damaged or cannot be decrypted
+// driveView is the metadata of the files to copy.
+type driveView struct {
+	view      *meta.FullView
+	unflushed map[meta.Ino][]writeback.RecordedChanges // bytes that only a journal has, the oldest first
+	doubtful  map[meta.Ino]string                      // files that may not be whole, with the reason
+	// sessions whose journal is absent, damaged or cannot be decrypted
+	unread map[uint64]bool
 
-	unsure bool                 // the cluster may have had later changes
-	later  map[meta.Ino]written // if so: the newest extent of each file that was written after its ctime
+	unsure bool                       // the cluster may have had later changes
+	later  map[meta.Ino]writtenExtent // if so: the newest extent of each file that was written after its ctime
 
 	taken   int64             // Report.Checkpoint, or 0
 	unnamed map[meta.Ino]bool // unknown files with extents from after that time
 
-	gaps *gapped           // nil: the state is whole
+	gaps *gappedStore      // nil: the state is whole
 	seen map[meta.Ino]bool // with gaps: the inodes that the present walk has reached
 }
 
@@ -35,7 +36,7 @@ type drive struct {
 const page = 256
 
 // directory returns the directory at a path of the drive.
-func (d *drive) directory(path string) (meta.Inode, error) {
+func (d *driveView) directory(path string) (meta.Inode, error) {
 	start, rest := d.startOf(path)
 	st := d.stat(start, meta.Dir)
 	err := error(nil)
@@ -52,7 +53,7 @@ func (d *drive) directory(path string) (meta.Inode, error) {
 }
 
 // stat returns an inode. If that is lost, the result has no type, or is a private directory if typ asks for one.
-func (d *drive) stat(ino meta.Ino, typ meta.Type) (st meta.Inode) {
+func (d *driveView) stat(ino meta.Ino, typ meta.InodeType) (st meta.Inode) {
 	var err error
 	if d.gaps.during(func() { st, err = d.view.Stat(ino) }) {
 		d.doubtful[ino] = inGap
@@ -67,16 +68,16 @@ func (d *drive) stat(ino meta.Ino, typ meta.Type) (st meta.Inode) {
 }
 
 // beginWalk must precede each walk of the tree. Old entries in a gap may form a cycle of directories.
-func (d *drive) beginWalk(top meta.Ino) {
+func (d *driveView) beginWalk(top meta.Ino) {
 	if d.gaps != nil {
 		d.seen = map[meta.Ino]bool{top: true}
 	}
 }
 
 // each calls fn for the entries of a directory. whole is false if some may be lost.
-func (d *drive) each(ctx context.Context, dir meta.Ino, fn func(meta.Dentry) error) (whole bool, err error) {
+func (d *driveView) each(ctx context.Context, dir meta.Ino, fn func(meta.Dentry) error) (whole bool, err error) {
 	whole = true
-	for after := meta.Cursor(0); ; {
+	for after := meta.DirCursor(0); ; {
 		var list []meta.Dentry
 		if d.gaps.during(func() { list, err = d.view.Entries(dir, after, page) }) {
 			whole = false
@@ -103,7 +104,7 @@ func (d *drive) each(ctx context.Context, dir meta.Ino, fn func(meta.Dentry) err
 }
 
 // measure returns the bytes of the files below dir, without holes. linked collects the files with several names.
-func (d *drive) measure(ctx context.Context, dir meta.Ino, linked map[meta.Ino]bool) (sum int64, err error) {
+func (d *driveView) measure(ctx context.Context, dir meta.Ino, linked map[meta.Ino]bool) (sum int64, err error) {
 	_, err = d.each(ctx, dir, func(e meta.Dentry) error {
 		st := e.Inode
 		if st.Type == meta.Dir {
@@ -125,17 +126,17 @@ func (d *drive) measure(ctx context.Context, dir meta.Ino, linked map[meta.Ino]b
 	return sum, err
 }
 
-// written is an extent on a disk.
-type written struct {
+// writtenExtent is an extent on a disk.
+type writtenExtent struct {
 	id   blockstore.ID
 	time int64
 }
 
 // sawExtent collects the extents that may belong to changes which the metadata lacks.
-func (d *drive) sawExtent(id blockstore.ID, n blockstore.ExtentOwner) {
+func (d *driveView) sawExtent(id blockstore.ID, n blockstore.ExtentOwner) {
 	ino := meta.Ino(n.Ino)
 	if st, err := d.view.Stat(ino); err == nil && n.Time > max(int64(st.Ctime), d.later[ino].time) {
-		d.later[ino] = written{id, n.Time}
+		d.later[ino] = writtenExtent{id, n.Time}
 	} else if errors.Is(err, fault.NotExist) && ino != 0 && d.taken != 0 && n.Time > d.taken {
 		d.unnamed[ino] = true
 	}
@@ -143,7 +144,7 @@ func (d *drive) sawExtent(id blockstore.ID, n blockstore.ExtentOwner) {
 
 // mapped records that the map of a file has e. So no extent up to the age of e is a later change, also if a stripe has
 // replaced it.
-func (d *drive) mapped(ino meta.Ino, e extent.Extent) {
+func (d *driveView) mapped(ino meta.Ino, e extent.Extent) {
 	const clock = 6 // bytes at the start of an ID
 	if w, ok := d.later[ino]; ok && e.Inline == "" && bytes.Compare(w.id[:clock], e.Span.Extent[:clock]) <= 0 {
 		delete(d.later, ino)
@@ -151,7 +152,7 @@ func (d *drive) mapped(ino meta.Ino, e extent.Extent) {
 }
 
 // doubt returns the reason why a file whose extents can all be read may still lack bytes, or "". Call it after mapped.
-func (d *drive) doubt(st meta.Inode) string {
+func (d *driveView) doubt(st meta.Inode) string {
 	if d.unflushed[st.Ino] == nil {
 		if _, changed := d.later[st.Ino]; changed {
 			return "by the clocks it was written after the metadata ends, so it may be an old or unfinished version"
@@ -163,8 +164,8 @@ func (d *drive) doubt(st meta.Inode) string {
 	return ""
 }
 
-// attributes is everything about a file except its names and bytes.
-type attributes struct {
+// fileAttributes is everything about a file except its names and bytes.
+type fileAttributes struct {
 	meta.Inode
 	xattrs []xattr
 }
@@ -175,7 +176,7 @@ type xattr struct {
 }
 
 // attributes returns those of st. ACLs come last, because they may take away the right to set other attributes.
-func (d *drive) attributes(st meta.Inode) (a attributes, err error) {
+func (d *driveView) attributes(st meta.Inode) (a fileAttributes, err error) {
 	a.Inode = st
 	if st.Xattrs == 0 {
 		return a, nil

@@ -22,23 +22,23 @@ const (
 
 var errGap = errors.New("the log cannot be applied beyond the damage")
 
-// gapped is a kv.Store with gaps. Its readers count the reads that touch one. Its transactions fail at such a read,
-// because a log entry that is applied to a wrong state could put bytes into the wrong file.
-type gapped struct {
+// gappedStore is a kv.Store with gaps. Its readers count the reads that touch one. Its transactions fail at such a
+// read, because a log entry that is applied to a wrong state could put bytes into the wrong file.
+type gappedStore struct {
 	kv.Store
 	gaps    []badger.LostKeyRange
 	touched int
 }
 
-func (g *gapped) At(version uint64) kv.Reader { return gappedReader{g.Store.At(version), g, nil} }
+func (g *gappedStore) At(version uint64) kv.Reader { return gappedReader{g.Store.At(version), g, nil} }
 
-func (g *gapped) Begin(version uint64) kv.Txn {
+func (g *gappedStore) Begin(version uint64) kv.Txn {
 	x := g.Store.Begin(version)
 	return gappedTxn{x, gappedReader{x, g, errGap}}
 }
 
 // during reports whether fn has touched a gap. g may be nil.
-func (g *gapped) during(fn func()) bool {
+func (g *gappedStore) during(fn func()) bool {
 	if g == nil {
 		fn()
 		return false
@@ -50,7 +50,7 @@ func (g *gapped) during(fn func()) bool {
 
 type gappedReader struct {
 	kv.Reader
-	of   *gapped
+	of   *gappedStore
 	fail error
 }
 
@@ -94,19 +94,19 @@ func (x gappedTxn) Scan(prefix, from []byte, fn func(key, value []byte) bool) er
 }
 
 // nameless copies the directories and files that the walk has not reached, under their inode numbers.
-func (c *copier) nameless(ctx context.Context) error {
+func (c *treeCopier) nameless(ctx context.Context) error {
 	d := c.drive
 	into := ""
 	rescue := func(st meta.Inode) (err error) {
 		if into == "" {
-			if into, err = c.to.put(place{dir: ".", name: namelessName}, c.to.mkdir); err != nil {
+			if into, err = c.to.put(targetEntry{dir: ".", name: namelessName}, c.to.mkdir); err != nil {
 				return err
 			}
 			c.report.doubt("files whose names are lost are in %s", into)
 		}
 		d.seen[st.Ino] = true
 		name := strconv.FormatUint(uint64(st.Ino), 10)
-		return c.entry(ctx, st, "/"+into+"/"+name, place{dir: into, name: name, ino: st.Ino})
+		return c.entry(ctx, st, "/"+into+"/"+name, targetEntry{dir: into, name: name, ino: st.Ino})
 	}
 
 	for _, dirs := range []bool{true, false} { // directories still have the names of their files
@@ -133,7 +133,7 @@ func (c *copier) nameless(ctx context.Context) error {
 }
 
 // topOf returns the highest directory above st that the walk has not reached, or else st.
-func (d *drive) topOf(st meta.Inode) meta.Inode {
+func (d *driveView) topOf(st meta.Inode) meta.Inode {
 	above := map[meta.Ino]bool{}
 	for st.Type == meta.Dir && st.Parent != 0 && !d.seen[st.Parent] && !above[st.Parent] {
 		above[st.Parent] = true

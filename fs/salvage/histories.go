@@ -12,25 +12,25 @@ import (
 	"dfs/cluster/state"
 )
 
-// side is a source while it is compared with the others.
-type side struct {
-	*source
+// comparedSource is a source while it is compared with the others.
+type comparedSource struct {
+	*sourceDir
 	log     *wal.ReadOnlyLog
 	loaded  bool
-	state   *metadata // its committed entries, without those of other sources; nil: it has no whole state
-	differs []*side
+	state   *scratchState // its committed entries, without those of other sources; nil: it has no whole state
+	differs []*comparedSource
 }
 
 // histories divides the sources of one epoch into groups that may fill each other's gaps. A source from before the
 // histories parted is in several groups.
-func (r *run) histories(ctx context.Context, sources []*source) (groups [][]*source, err error) {
+func (r *salvageRun) histories(ctx context.Context, sources []*sourceDir) (groups [][]*sourceDir, err error) {
 	if len(sources) == 1 {
-		return [][]*source{sources}, nil
+		return [][]*sourceDir{sources}, nil
 	}
 
-	var sides []*side
+	var sides []*comparedSource
 	for _, s := range sources {
-		b := &side{source: s}
+		b := &comparedSource{sourceDir: s}
 		b.log, _ = wal.OpenReadOnly(disk.ReadOnlyDir(s.at("log")), s.cipher()) // openLogs tells of damage
 		defer func() {
 			b.log.Close()
@@ -49,14 +49,14 @@ func (r *run) histories(ctx context.Context, sources []*source) (groups [][]*sou
 	}
 
 	for _, first := range sides {
-		if slices.Contains(slices.Concat(groups...), first.source) {
+		if slices.Contains(slices.Concat(groups...), first.sourceDir) {
 			continue
 		}
-		group := []*source{first.source}
+		group := []*sourceDir{first.sourceDir}
 		excluded := slices.Clone(first.differs)
 		for _, s := range sides {
 			if s != first && !slices.Contains(excluded, s) {
-				group = append(group, s.source)
+				group = append(group, s.sourceDir)
 				excluded = append(excluded, s.differs...)
 			}
 		}
@@ -67,12 +67,12 @@ func (r *run) histories(ctx context.Context, sources []*source) (groups [][]*sou
 
 // differ reports whether two sources provably have different histories. It loads their states only if their logs do
 // not tell.
-func (r *run) differ(ctx context.Context, a, b *side) (bool, error) {
+func (r *salvageRun) differ(ctx context.Context, a, b *comparedSource) (bool, error) {
 	if found := raft.Relate(a.log, b.log); found != raft.Unproven {
 		return found == raft.TwoHistories, ctx.Err()
 	}
 
-	for _, s := range []*side{a, b} {
+	for _, s := range []*comparedSource{a, b} {
 		if err := r.loadSide(ctx, s); err != nil || s.state == nil {
 			return false, err
 		}
@@ -97,13 +97,13 @@ func (r *run) differ(ctx context.Context, a, b *side) (bool, error) {
 }
 
 // loadSide sets s.state, once. metadataOf tells of damage.
-func (r *run) loadSide(ctx context.Context, s *side) error {
+func (r *salvageRun) loadSide(ctx context.Context, s *comparedSource) error {
 	if s.loaded {
 		return nil
 	}
 	s.loaded = true
 	own := raft.NewHistory([]*wal.ReadOnlyLog{s.log})
-	for _, b := range r.bases([]*source{s.source}) {
+	for _, b := range r.bases([]*sourceDir{s.sourceDir}) {
 		m, err := r.advance(ctx, b, own.Last(), own.ReplayCommitted)
 		if m != nil && m.gaps == nil && err == nil {
 			s.state = m
@@ -118,7 +118,7 @@ func (r *run) loadSide(ctx context.Context, s *side) error {
 }
 
 // oneHistory returns the newest state of the first history in sources that has any, or nil. It reports the others.
-func (r *run) oneHistory(ctx context.Context, sources []*source) (*metadata, error) {
+func (r *salvageRun) oneHistory(ctx context.Context, sources []*sourceDir) (*scratchState, error) {
 	groups, err := r.histories(ctx, sources)
 	if err != nil {
 		return nil, err
@@ -154,14 +154,14 @@ func (r *run) oneHistory(ctx context.Context, sources []*source) (*metadata, err
 	return nil, nil
 }
 
-func without(all, some []*source) []*source {
-	return slices.DeleteFunc(slices.Clone(all), func(s *source) bool { return slices.Contains(some, s) })
+func without(all, some []*sourceDir) []*sourceDir {
+	return slices.DeleteFunc(slices.Clone(all), func(s *sourceDir) bool { return slices.Contains(some, s) })
 }
 
 // foreignStore reports whether a folder with segments belongs to a peer of another history. The inode numbers in its
 // records mean other files.
-func (m *metadata) foreignStore(dir string) bool {
+func (ss *scratchState) foreignStore(dir string) bool {
 	id, _ := segment.ReadIdentity(disk.ReadOnlyDir(dir)) // without it, the store has no owner
-	return slices.ContainsFunc(m.foreign, func(s *source) bool { return s.peer.String() == id.Owner }) &&
-		!slices.ContainsFunc(m.sources, func(s *source) bool { return dir == s.path || dir == s.at("blocks") })
+	return slices.ContainsFunc(ss.foreign, func(s *sourceDir) bool { return s.peer.String() == id.Owner }) &&
+		!slices.ContainsFunc(ss.sources, func(s *sourceDir) bool { return dir == s.path || dir == s.at("blocks") })
 }

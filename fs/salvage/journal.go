@@ -20,11 +20,11 @@ import (
 
 // applyJournals returns the drive in m, with the changes that only the peers' journals have. It replays them as their
 // next daemons would. They stay in memory, which the size of a journal limits.
-func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
+func (r *salvageRun) applyJournals(ctx context.Context, m *scratchState) (*driveView, error) {
 	reader, index := m.machine.At(0)
-	layer := meta.Over(reader, meta.Writes{})
-	d := &drive{unflushed: map[meta.Ino][]writeback.Replay{}, doubtful: map[meta.Ino]string{},
-		unread: map[uint64]bool{}, gaps: m.gaps, unsure: m.unsure, later: map[meta.Ino]written{}}
+	layer := meta.Over(reader, meta.WriteSet{})
+	d := &driveView{unflushed: map[meta.Ino][]writeback.RecordedChanges{}, doubtful: map[meta.Ino]string{},
+		unread: map[uint64]bool{}, gaps: m.gaps, unsure: m.unsure, later: map[meta.Ino]writtenExtent{}}
 	if !r.report.Checkpoint.IsZero() {
 		d.taken = r.report.Checkpoint.UnixNano()
 		d.unnamed = map[meta.Ino]bool{}
@@ -48,7 +48,7 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 
 		waits := journal.AwaitsRescue(s.at("journal"))
 		read[s.peer] = read[s.peer] || (err == nil && !damaged && !waits)
-		p := &replay{drive: d, layer: layer, index: &index}
+		p := &journalReplay{drive: d, layer: layer, index: &index}
 		if err := p.run(ctx, lefts); err != nil {
 			layer.Close()
 			return nil, fault.Wrap("replay of "+s.at("journal"), err)
@@ -73,48 +73,48 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 	return d, nil
 }
 
-// replay stands in for the log and for the file system while a delegate.Manager replays one peer's journals.
-type replay struct {
+// journalReplay stands in for the log and for the file system while a delegate.Manager replays one peer's journals.
+type journalReplay struct {
 	delegate.Metadata // nil: Manager.Redo needs only the methods below
 
-	drive   *drive
-	layer   *meta.Layer
+	drive   *driveView
+	layer   *meta.WriteLayer
 	index   *uint64 // of the last op in layer
 	left    journal.Leftover
 	refused int
 }
 
-var _ delegate.Files = (*replay)(nil)
+var _ delegate.FileReplayer = (*journalReplay)(nil)
 
-func (p *replay) run(ctx context.Context, lefts []journal.Leftover) error {
-	skip, err := vfs.Revoked(lefts, meta.NewView(p.Newest()))
+func (r *journalReplay) run(ctx context.Context, lefts []journal.Leftover) error {
+	skip, err := vfs.Revoked(lefts, meta.NewView(r.Newest()))
 	if err != nil {
 		return err
 	}
-	m := delegate.New(p, nil, delegate.Options{Session: rand.Uint64() | 1})
-	for _, p.left = range lefts {
-		if err := m.Redo(ctx, []journal.Leftover{p.left}, p, skip); err != nil {
+	m := delegate.New(r, nil, delegate.Options{Session: rand.Uint64() | 1})
+	for _, r.left = range lefts {
+		if err := m.Redo(ctx, []journal.Leftover{r.left}, r, skip); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// staysOpen is a reader that its user cannot close.
-type staysOpen struct{ kv.Reader }
+// noCloseReader is a reader that its user cannot close.
+type noCloseReader struct{ kv.Reader }
 
-func (staysOpen) Close() {}
+func (noCloseReader) Close() {}
 
-func (p *replay) Newest() (kv.Reader, uint64) { return staysOpen{p.layer}, *p.index }
+func (r *journalReplay) Newest() (kv.Reader, uint64) { return noCloseReader{r.layer}, *r.index }
 
 // ApplyBatch applies b in the session that has made it, which may still have its delegations.
-func (p *replay) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.Failure, error) {
-	*p.index++
+func (r *journalReplay) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.BatchFailure, error) {
+	*r.index++
 	b.Ops = withoutFailedCalls(b.Ops)
-	result, _, err := meta.Part{}.Apply(p.layer, state.ProposalContext{Index: *p.index, Session: b.For},
+	result, _, err := meta.StatePart{}.Apply(r.layer, state.ProposalContext{Index: *r.index, Session: b.For},
 		meta.Encode(b)[1:])
 	failures, err := meta.FailuresOf(state.EncodeResult(result, err))
-	p.refused += len(failures)
+	r.refused += len(failures)
 	return failures, err
 }
 
@@ -127,7 +127,7 @@ func withoutFailedCalls(ops []meta.Op) []meta.Op {
 		t := meta.AsTried(op)
 		answered := slices.ContainsFunc(t.Inodes(), func(ino meta.Ino) bool { return usedLater[ino] })
 		if t.Awaited() && !answered && len(meta.Targets(t.Op)) > 0 {
-			ops[i] = meta.Accessed{}
+			ops[i] = meta.SetAccessTimes{}
 		}
 		for _, ino := range t.Inodes() {
 			usedLater[ino] = true
@@ -136,17 +136,19 @@ func withoutFailedCalls(ops []meta.Op) []meta.Op {
 	return ops
 }
 
-func (p *replay) FileOf(rec journal.Record) (meta.Ino, bool) { return (*vfs.FS).FileOf(nil, rec) }
+func (r *journalReplay) FileOf(rec journal.Record) (meta.Ino, bool) {
+	return (*vfs.FS).FileOf(nil, rec)
+}
 
 // Redo commits the size and the attributes of a closed file, and keeps its bytes for the copy.
-func (p *replay) Redo(_ context.Context, sessions []uint64, body []byte, changed bool) error {
+func (r *journalReplay) Redo(_ context.Context, sessions []uint64, body []byte, changed bool) error {
 	rec, err := writeback.ReadReplay(body)
 	if err != nil {
-		p.refused++
+		r.refused++
 		return fault.Because("journal", fault.Corrupt, err)
 	}
 
-	st, err := meta.NewView(p.Newest()).Stat(rec.Ino)
+	st, err := meta.NewView(r.Newest()).Stat(rec.Ino)
 	if errors.Is(err, fault.NotExist) {
 		return fault.Because("journal", fault.Stale, err)
 	} else if err != nil {
@@ -157,19 +159,19 @@ func (p *replay) Redo(_ context.Context, sessions []uint64, body []byte, changed
 	}
 
 	// A journal with gaps may have lost the record that revokes this one. Then the state has newer bytes.
-	if p.left.Gaps && st.Writer != 0 && st.Ctime > rec.Commit(st).Time {
-		p.drive.doubtful[st.Ino] = "a journal has other bytes for it, and it is unknown which are newer"
+	if r.left.Gaps && st.Writer != 0 && st.Ctime > rec.Commit(st).Time {
+		r.drive.doubtful[st.Ino] = "a journal has other bytes for it, and it is unknown which are newer"
 		return nil
 	}
 	if changed {
 		rec = rec.AfterOthers(st, sessions)
 	}
 
-	*p.index++
-	if _, _, err := meta.Try(p.layer, p.left.Session, *p.index, rec.Commit(st)); err != nil {
-		p.drive.doubtful[st.Ino] = "its last bytes are in a journal, and do not fit the metadata"
+	*r.index++
+	if _, _, err := meta.Try(r.layer, r.left.Session, *r.index, rec.Commit(st)); err != nil {
+		r.drive.doubtful[st.Ino] = "its last bytes are in a journal, and do not fit the metadata"
 		return nil
 	}
-	p.drive.unflushed[st.Ino] = append(p.drive.unflushed[st.Ino], rec)
+	r.drive.unflushed[st.Ino] = append(r.drive.unflushed[st.Ino], rec)
 	return nil
 }

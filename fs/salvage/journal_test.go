@@ -84,18 +84,18 @@ func file(name string, ino meta.Ino) meta.Create {
 // expect salvages the drive, and compares its files.
 func (c *crashed) expect(want map[string]string) Report {
 	c.Helper()
-	r := &run{o: Options{Progress: func(Progress) {}}}
+	r := &salvageRun{o: Options{Progress: func(Progress) {}}}
 	var err error
 	r.to, err = newTarget(c.TempDir(), nil)
 	must(c.T, err)
 	defer r.to.root.Close()
 	d, err := r.applyJournals(c.Context(),
-		&metadata{machine: c.log.Machine(), sources: []*source{{path: c.data, peer: c.log.Peers()[0]}}})
+		&scratchState{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(c.T, err)
 	for _, ino := range c.inGap {
 		d.doubtful[ino] = inGap
 	}
-	cp := &copier{run: r, drive: d, blocks: &blocks{buffer: make([]byte, 512)}}
+	cp := &treeCopier{salvageRun: r, drive: d, blocks: &extentReader{buffer: make([]byte, 512)}}
 	must(c.T, cp.directory(c.Context(), meta.Root, "", "."))
 	if entries, _ := os.ReadDir(r.to.path); len(entries) != len(want)+1 {
 		c.Errorf("the target has %v", entries)
@@ -110,7 +110,7 @@ func (c *crashed) expect(want map[string]string) Report {
 
 func TestFilesThatOnlyAJournalHas(t *testing.T) {
 	c := newCrashed(t)
-	ino := c.logged(meta.Reserve{Count: 8})
+	ino := c.logged(meta.ReserveInos{Count: 8})
 	c.journaled(file("temporary", ino))
 	c.closed(ino, 2, "new")
 	c.journaled(meta.Rename{OldDir: meta.Root, OldName: "temporary", NewDir: meta.Root, NewName: "renamed"})
@@ -128,7 +128,8 @@ func TestFailedTruncationIsLeftOut(t *testing.T) {
 	for _, name := range []string{"failed", "answered"} {
 		ino = c.logged(file(name, 0))
 		c.committed(ino, "whole", c.now)
-		c.journaled(meta.Tried{Op: meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3}, Holder: c.log.Session()})
+		c.journaled(meta.ConditionalOp{Op: meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3},
+			Holder: c.log.Session()})
 	}
 	c.journaled(meta.SetAttr{Ino: ino, Mask: meta.SetMode, Mode: 0o600})
 	c.expect(map[string]string{"failed": "whole", "answered": "who"})

@@ -23,45 +23,45 @@ import (
 	"dfs/net/fault"
 )
 
-// metadata is a state in the scratch directory.
-type metadata struct {
+// scratchState is a state in the scratch directory.
+type scratchState struct {
 	machine *state.Machine
 	store   kv.Store
-	gaps    *gapped // nil: it is whole
-	from    string  // its base
+	gaps    *gappedStore // nil: it is whole
+	from    string       // its base
 	dir     string
-	final   bool      // its peer has closed it cleanly, and the logs add nothing
-	unsure  bool      // a log is missing or damaged, or goes further
-	sources []*source // those of its epoch and history
-	foreign []*source // those that are known to have another history
+	final   bool         // its peer has closed it cleanly, and the logs add nothing
+	unsure  bool         // a log is missing or damaged, or goes further
+	sources []*sourceDir // those of its epoch and history
+	foreign []*sourceDir // those that are known to have another history
 }
 
-func (m *metadata) close() {
-	if m == nil {
+func (ss *scratchState) close() {
+	if ss == nil {
 		return
 	}
-	if m.store != nil {
-		m.store.Close() // the copy is not needed any more, whatever the result
+	if ss.store != nil {
+		ss.store.Close() // the copy is not needed any more, whatever the result
 	}
-	os.RemoveAll(m.dir) // target.removeScratch reports a failure
+	os.RemoveAll(ss.dir) // targetDir.removeScratch reports a failure
 }
 
 // better reports whether m is newer than o, or as new and less damaged.
-func (m *metadata) better(o *metadata) bool {
-	if a, b := m.machine.Applied(), o.machine.Applied(); a != b {
+func (ss *scratchState) better(o *scratchState) bool {
+	if a, b := ss.machine.Applied(), o.machine.Applied(); a != b {
 		return a > b
 	}
-	return o.gaps != nil && (m.gaps == nil || len(m.gaps.gaps) < len(o.gaps.gaps))
+	return o.gaps != nil && (ss.gaps == nil || len(ss.gaps.gaps) < len(o.gaps.gaps))
 }
 
-// base is a place from which the log can be replayed.
-type base struct {
+// replayBase is a place from which the log can be replayed.
+type replayBase struct {
 	name string
-	load func(*metadata) error
+	load func(*scratchState) error
 }
 
 // newestMetadata returns the newest state of the newest epoch that has any.
-func (r *run) newestMetadata(ctx context.Context) (*metadata, error) {
+func (r *salvageRun) newestMetadata(ctx context.Context) (*scratchState, error) {
 	groups, err := r.epochs()
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (r *run) newestMetadata(ctx context.Context) (*metadata, error) {
 	}
 
 	why := strings.Join(append([]string{"no usable metadata was found"}, r.report.Notes...), "\n  ")
-	if slices.ContainsFunc(r.peers, func(s *source) bool { return s.locked }) {
+	if slices.ContainsFunc(r.peers, func(s *sourceDir) bool { return s.locked }) {
 		return nil, fault.Advise(fault.New(op, fault.Refused, "%s", why), "add --unlock, or --unlock-file FILE")
 	}
 	return nil, fault.Advise(fault.New(op, fault.Damaged, "%s", why),
@@ -96,7 +96,7 @@ const otherMetadata = "%s is from another epoch, or was put aside. Files that on
 	"for them, run again with --metadata-from %[1]s"
 
 // noteOthers tells of metadata that was not used, and may have other files.
-func (r *run) noteOthers(m *metadata, older []*source) {
+func (r *salvageRun) noteOthers(m *scratchState, older []*sourceDir) {
 	if r.o.MetadataFrom != "" {
 		return
 	}
@@ -127,10 +127,12 @@ func (r *run) noteOthers(m *metadata, older []*source) {
 	}
 }
 
-func is(id cluster.PeerID) func(*source) bool { return func(s *source) bool { return s.peer == id } }
+func is(id cluster.PeerID) func(*sourceDir) bool {
+	return func(s *sourceDir) bool { return s.peer == id }
+}
 
 // metadataOf returns the newest state that can be made from the sources of one history, or nil.
-func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata, err error) {
+func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best *scratchState, err error) {
 	var logs []*wal.ReadOnlyLog
 	sound := true     // every peer's log is whole at its end, so no state can be newer than the logs
 	var copied uint64 // the newest entry in the checkpoint of a further disk
@@ -180,7 +182,7 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 			"--metadata-from another one may give the missing files", best.from)
 	}
 
-	onDisk := slices.IndexFunc(sources, func(s *source) bool {
+	onDisk := slices.IndexFunc(sources, func(s *sourceDir) bool {
 		return s.copy != nil && checkpoint.Path(s.path) == best.from && s.copy.Index == best.machine.Applied()
 	})
 	switch {
@@ -196,7 +198,7 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 }
 
 // openLogs opens the log of s, and those that were put aside in it.
-func (r *run) openLogs(s *source) (logs []*wal.ReadOnlyLog) {
+func (r *salvageRun) openLogs(s *sourceDir) (logs []*wal.ReadOnlyLog) {
 	for i, dir := range append([]string{s.at("log")}, disk.Asides(s.at("log"))...) {
 		l, err := wal.OpenReadOnly(disk.ReadOnlyDir(dir), s.cipher())
 		switch {
@@ -212,9 +214,9 @@ func (r *run) openLogs(s *source) (logs []*wal.ReadOnlyLog) {
 }
 
 // bases returns all places to start from, the most promising first.
-func (r *run) bases(sources []*source) (all []base) {
-	add := func(s *source, path string, load func(*metadata, *source, string) error) {
-		all = append(all, base{path, func(m *metadata) error { return load(m, s, path) }})
+func (r *salvageRun) bases(sources []*sourceDir) (all []replayBase) {
+	add := func(s *sourceDir, path string, load func(*scratchState, *sourceDir, string) error) {
+		all = append(all, replayBase{path, func(m *scratchState) error { return load(m, s, path) }})
 	}
 	for _, s := range sources {
 		if info, err := os.Stat(s.at("state")); err == nil && info.Mode().IsRegular() {
@@ -232,7 +234,7 @@ func (r *run) bases(sources []*source) (all []base) {
 			add(s, dir, r.copyState)
 		}
 	}
-	all = append(all, base{"the log", func(m *metadata) error { return r.openState(m, crypt.NewKey()) }})
+	all = append(all, replayBase{"the log", func(m *scratchState) error { return r.openState(m, crypt.NewKey()) }})
 	for _, s := range sources {
 		for _, dir := range append([]string{s.at("state")}, disk.Asides(s.at("state"))...) {
 			add(s, dir, r.patchState)
@@ -243,11 +245,11 @@ func (r *run) bases(sources []*source) (all []base) {
 
 // advance loads a base and replays a history that ends at last. The result is nil if it has no drive. If the replay
 // fails, both the state so far and the error are returned.
-func (r *run) advance(
-	ctx context.Context, b base, last uint64, replay func(context.Context, raft.Machine, func(uint64)) error,
-) (*metadata, error) {
+func (r *salvageRun) advance(
+	ctx context.Context, b replayBase, last uint64, replay func(context.Context, raft.Machine, func(uint64)) error,
+) (*scratchState, error) {
 	r.o.Progress(Progress{Step: Metadata})
-	m := &metadata{from: b.name, dir: r.to.scratchPath()}
+	m := &scratchState{from: b.name, dir: r.to.scratchPath()}
 	if err := b.load(m); err != nil {
 		m.close()
 		return nil, err
@@ -271,14 +273,14 @@ func (r *run) advance(
 }
 
 // stateKey returns the key of the peer's state. Any key opens a plain one.
-func (s *source) stateKey() [32]byte {
+func (s *sourceDir) stateKey() [32]byte {
 	if s.keys == nil {
 		return crypt.NewKey()
 	}
 	return crypt.DatabaseKey(s.keys.LocalKey())
 }
 
-func (r *run) copyState(m *metadata, s *source, dir string) error {
+func (r *salvageRun) copyState(m *scratchState, s *sourceDir, dir string) error {
 	closed, err := badger.Copy(dir, m.dir)
 	if err != nil {
 		return err
@@ -292,7 +294,7 @@ func (r *run) copyState(m *metadata, s *source, dir string) error {
 }
 
 // patchState is copyState for a state that has turned out to be damaged.
-func (r *run) patchState(m *metadata, s *source, dir string) error {
+func (r *salvageRun) patchState(m *scratchState, s *sourceDir, dir string) error {
 	if !s.damaged[dir] {
 		return fault.NotExist
 	}
@@ -309,7 +311,7 @@ func (r *run) patchState(m *metadata, s *source, dir string) error {
 
 	m.final = closed && dir == s.at("state")
 	if len(gaps) > 0 {
-		m.gaps = &gapped{gaps: gaps}
+		m.gaps = &gappedStore{gaps: gaps}
 	}
 	if err := r.openState(m, key); err != nil {
 		return err
@@ -318,7 +320,7 @@ func (r *run) patchState(m *metadata, s *source, dir string) error {
 }
 
 // checkCluster refuses a state of another cluster, because this cluster's log must not be applied to it.
-func (r *run) checkCluster(m *metadata) error {
+func (r *salvageRun) checkCluster(m *scratchState) error {
 	reader, _ := m.machine.At(0)
 	defer reader.Close()
 	if g, err := state.NewView(reader).Genesis(); err == nil && !r.cluster.IsZero() && g.ClusterID != r.cluster {
@@ -327,7 +329,7 @@ func (r *run) checkCluster(m *metadata) error {
 	return nil
 }
 
-func (r *run) restore(m *metadata, s *source, path string) error {
+func (r *salvageRun) restore(m *scratchState, s *sourceDir, path string) error {
 	file, err := checkpoint.Open(path, s.cipher())
 	if err != nil {
 		return err
@@ -343,7 +345,7 @@ func (r *run) restore(m *metadata, s *source, path string) error {
 }
 
 // openState opens the state in the scratch directory. It is always encrypted, because a kill leaves it behind.
-func (r *run) openState(m *metadata, key [32]byte) error {
+func (r *salvageRun) openState(m *scratchState, key [32]byte) error {
 	o := r.to.storeOptions()
 	o.Key = &key
 	o.Encrypt = func() bool { return true }

@@ -27,10 +27,10 @@ type Report struct {
 	Directories int64 `json:"directories"`
 	Bytes       int64 `json:"bytes"` // written, also into partial files
 
-	Missing []Loss   `json:"missing"`
-	Doubts  []string `json:"doubts"`         // reasons why changes may be missing that cannot be listed
-	Notes   []string `json:"notes"`          // things that have cost no bytes and no names
-	List    string   `json:"list,omitempty"` // a file in the target with Missing and Doubts
+	Missing []LostFile `json:"missing"`
+	Doubts  []string   `json:"doubts"`         // reasons why changes may be missing that cannot be listed
+	Notes   []string   `json:"notes"`          // things that have cost no bytes and no names
+	List    string     `json:"list,omitempty"` // a file in the target with Missing and Doubts
 }
 
 // FarState is an earlier state of which a peer with --copy-later has got all bytes.
@@ -39,8 +39,8 @@ type FarState struct {
 	Path string    `json:"path"` // for Options.Only
 }
 
-// Loss is a file that was not copied whole.
-type Loss struct {
+// LostFile is a file that was not copied whole.
+type LostFile struct {
 	Path    string  `json:"path"` // in the drive
 	Size    int64   `json:"size"`
 	Ranges  []Range `json:"ranges,omitempty"` // the lost bytes, if they are known
@@ -90,7 +90,7 @@ func oneLine(format string, args []any) string {
 }
 
 // lose adds n lost bytes, which come after all earlier ones.
-func (l *Loss) lose(off, n int64, cause string) {
+func (l *LostFile) lose(off, n int64, cause string) {
 	if l.Cause == "" {
 		l.Cause = cause
 	}

@@ -67,16 +67,16 @@ type Progress struct {
 	Done, Total int64
 }
 
-// run is one salvage.
-type run struct {
+// salvageRun is one salvage.
+type salvageRun struct {
 	o       Options
 	report  Report
-	peers   []*source
+	peers   []*sourceDir
 	disks   []string           // directories of further disks that the user has named
 	further []string           // the folders with the segments of all further disks
-	copies  []*source          // checkpoints in those folders
+	copies  []*sourceDir       // checkpoints in those folders
 	cluster identity.ClusterID // zero: unknown
-	to      *target
+	to      *targetDir
 }
 
 // Run salvages the files. A drive with losses is no error: the report lists them. After an error the target has only
@@ -88,7 +88,7 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 	if o.Progress == nil {
 		o.Progress = func(Progress) {}
 	}
-	r := &run{o: o, report: Report{Schema: 1, Missing: []Loss{}, Doubts: []string{}, Notes: []string{}}}
+	r := &salvageRun{o: o, report: Report{Schema: 1, Missing: []LostFile{}, Doubts: []string{}, Notes: []string{}}}
 	defer r.release()
 	if err := r.findSources(); err != nil {
 		return Report{}, err
@@ -110,14 +110,14 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 }
 
 // release lets the peers start again.
-func (r *run) release() {
+func (r *salvageRun) release() {
 	for _, p := range r.peers {
 		p.release()
 	}
 }
 
 // copyAll does everything that needs the scratch directory. It returns the attributes for the target itself.
-func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
+func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err error) {
 	if err := r.loadKeys(); err != nil {
 		return root, err
 	}
@@ -144,7 +144,7 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 	}
 	r.offerFarStates(d)
 
-	c := &copier{run: r, drive: d, links: map[meta.Ino]*staged{}}
+	c := &treeCopier{salvageRun: r, drive: d, links: map[meta.Ino]*stagedFile{}}
 	d.beginWalk(top.Ino)
 	c.total, err = d.measure(ctx, top.Ino, map[meta.Ino]bool{})
 	if err != nil {
@@ -186,7 +186,7 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 }
 
 // finish completes the target. Its files are on the disk before the mark of an unfinished run goes.
-func (r *run) finish(root attributes) (err error) {
+func (r *salvageRun) finish(root fileAttributes) (err error) {
 	if !r.report.Whole() {
 		r.report.List, err = r.to.writeList(r.report)
 		if err != nil {
@@ -199,7 +199,7 @@ func (r *run) finish(root attributes) (err error) {
 }
 
 // explain gives the next step for an error that has ended the run.
-func (r *run) explain(ctx context.Context, err error) error {
+func (r *salvageRun) explain(ctx context.Context, err error) error {
 	again := "run it again"
 	if r.to.begun {
 		again = "remove " + r.to.path + ", which has only some of the files, and " + again

@@ -15,7 +15,7 @@ func pathOf(s meta.Snapshot) string { return path.Join("/", s.Path, meta.Snapsho
 
 // startOf returns the inode from which a path is followed, and the rest of the path. A snapshot is found by the path
 // that its directory had, because the directory may be gone.
-func (d *drive) startOf(where string) (meta.Ino, string) {
+func (d *driveView) startOf(where string) (meta.Ino, string) {
 	all, _ := d.view.Snapshots() // if they are lost, the live tree may still have the path
 	far, _ := d.view.FarStates()
 	for _, s := range far.List {
@@ -30,7 +30,7 @@ func (d *drive) startOf(where string) (meta.Ino, string) {
 }
 
 // noteSnapshots tells of the snapshots, because a salvage of the live drive leaves them out.
-func (r *run) noteSnapshots(d *drive) {
+func (r *salvageRun) noteSnapshots(d *driveView) {
 	all, _ := d.view.Snapshots()
 	var paths []string
 	for _, s := range slices.Backward(all[max(0, len(all)-snapshotsNamed):]) {
@@ -49,7 +49,7 @@ func published(s meta.FarState) meta.Snapshot {
 }
 
 // offerFarStates tells of the earlier states that have reached far peers, and that have the wanted directory.
-func (r *run) offerFarStates(d *drive) {
+func (r *salvageRun) offerFarStates(d *driveView) {
 	far, _ := d.view.FarStates()
 	for _, s := range slices.Backward(far.List) {
 		at := path.Join(pathOf(published(s)), r.o.Only)

@@ -25,12 +25,12 @@ func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
 	c.journaled(meta.Rmdir{Dir: dir, Name: "sub"})
 	c.journaled(meta.Rmdir{Dir: meta.Root, Name: "work"})
 
-	r := &run{o: Options{Progress: func(Progress) {}}}
+	r := &salvageRun{o: Options{Progress: func(Progress) {}}}
 	r.to, err = newTarget(t.TempDir(), nil)
 	must(t, err)
 	defer r.to.root.Close()
 	d, err := r.applyJournals(t.Context(),
-		&metadata{machine: c.log.Machine(), sources: []*source{{path: c.data, peer: c.log.Peers()[0]}}})
+		&scratchState{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(t, err)
 	r.noteSnapshots(d)
 	if !strings.Contains(strings.Join(r.report.Notes, "\n"), "/work/.snapshots/s") {
@@ -38,7 +38,7 @@ func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
 	}
 	top, err := d.directory("work/.snapshots/s/sub/")
 	must(t, err)
-	cp := &copier{run: r, drive: d, blocks: &blocks{buffer: make([]byte, 512)}}
+	cp := &treeCopier{salvageRun: r, drive: d, blocks: &extentReader{buffer: make([]byte, 512)}}
 	must(t, cp.directory(t.Context(), top.Ino, "", "."))
 	if got, err := os.ReadFile(filepath.Join(r.to.path, "f")); err != nil || string(got) != "yesterday" {
 		t.Errorf("%q, %v", got, err)

@@ -22,8 +22,8 @@ import (
 	"dfs/net/fault"
 )
 
-// source is a data directory, or what is left of it.
-type source struct {
+// sourceDir is a data directory, or what is left of it.
+type sourceDir struct {
 	path    string
 	info    fs.FileInfo
 	locks   []*dirlock.Lock
@@ -45,9 +45,9 @@ var (
 	lockFiles = []string{"up.lock", "serve.lock", "log/LOCK", "blocks/LOCK", "state/LOCK"}
 )
 
-func (s *source) at(name ...string) string { return filepath.Join(s.path, filepath.Join(name...)) }
+func (s *sourceDir) at(name ...string) string { return filepath.Join(s.path, filepath.Join(name...)) }
 
-func (s *source) identity() identity.SalvageReader {
+func (s *sourceDir) identity() identity.SalvageReader {
 	dir := s.at("identity")
 	if s.keysOnly {
 		dir = s.path
@@ -56,21 +56,21 @@ func (s *source) identity() identity.SalvageReader {
 }
 
 // cipher returns the cipher of the log, the checkpoint and the journal, or nil.
-func (s *source) cipher() *crypt.LocalCipher {
+func (s *sourceDir) cipher() *crypt.LocalCipher {
 	if s.keys == nil {
 		return nil
 	}
 	return crypt.NewLocal(s.keys.LocalKey())
 }
 
-func (s *source) release() {
+func (s *sourceDir) release() {
 	for _, l := range s.locks {
 		l.Release()
 	}
 }
 
 // findSources checks that the directories are those of stopped peers of one cluster, and keeps the peers from starting.
-func (r *run) findSources() error {
+func (r *salvageRun) findSources() error {
 	var clusters []string
 	var id identity.ClusterID
 	mixed := false
@@ -91,7 +91,7 @@ func (r *run) findSources() error {
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(r.peers, func(o *source) bool { return os.SameFile(o.info, s.info) }) {
+		if slices.ContainsFunc(r.peers, func(o *sourceDir) bool { return os.SameFile(o.info, s.info) }) {
 			continue
 		}
 
@@ -123,17 +123,17 @@ func (r *run) findSources() error {
 }
 
 // localMember returns Options.LocalPeer if it belongs to the cluster of the first disk, or else "".
-func (r *run) localMember() string {
+func (r *salvageRun) localMember() string {
 	store, err := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(r.disks[0], disks.Folder)))
-	local := source{path: r.o.LocalPeer}
+	local := sourceDir{path: r.o.LocalPeer}
 	if err != nil || local.identity().Cluster() != store.Cluster {
 		return ""
 	}
 	return local.path
 }
 
-func newSource(path string) (*source, error) {
-	s := &source{path: path, damaged: map[string]bool{}}
+func newSource(path string) (*sourceDir, error) {
+	s := &sourceDir{path: path, damaged: map[string]bool{}}
 	entries, err := disk.ReadOnlyDir(path).Entries()
 	if err == nil {
 		s.info, err = os.Stat(path)
@@ -171,7 +171,7 @@ func newSource(path string) (*source, error) {
 }
 
 // hold refuses the directory of a running peer, whose files change while they are read.
-func (s *source) hold() error {
+func (s *sourceDir) hold() error {
 	for _, name := range lockFiles {
 		l, err := dirlock.Share(s.at(name))
 		if errors.Is(err, fault.Busy) {
@@ -186,9 +186,9 @@ func (s *source) hold() error {
 }
 
 // loadKeys reads the identities. A source whose log belongs to the identity in another source gets that one.
-func (r *run) loadKeys() error {
+func (r *salvageRun) loadKeys() error {
 	var all []*identity.Identity
-	failures := map[*source]error{}
+	failures := map[*sourceDir]error{}
 	for _, s := range r.peers {
 		var fatal error
 		s.keys, failures[s] = s.identity().Keys(r.cluster, func(slots keylock.Slots) (k keylock.Key, err error) {
@@ -229,10 +229,10 @@ func (r *run) loadKeys() error {
 
 // epochs returns the sources of the metadata, grouped by epoch, the newest first. A source of unknown epoch is in every
 // group. That does no harm, because the log indexes of two epochs are far apart.
-func (r *run) epochs() ([][]*source, error) {
+func (r *salvageRun) epochs() ([][]*sourceDir, error) {
 	if r.o.MetadataFrom != "" {
 		s, err := r.chosenSource()
-		return [][]*source{{s}}, err
+		return [][]*sourceDir{{s}}, err
 	}
 
 	r.findCopies()
@@ -244,7 +244,7 @@ func (r *run) epochs() ([][]*source, error) {
 		}
 	}
 	if len(known) == 0 {
-		return [][]*source{all}, nil
+		return [][]*sourceDir{all}, nil
 	}
 
 	slices.SortFunc(known, func(a, b cluster.Epoch) int {
@@ -254,9 +254,9 @@ func (r *run) epochs() ([][]*source, error) {
 		return b.Began.Compare(a.Began)
 	})
 
-	var groups [][]*source
+	var groups [][]*sourceDir
 	for _, e := range known {
-		groups = append(groups, slices.DeleteFunc(slices.Clone(all), func(s *source) bool {
+		groups = append(groups, slices.DeleteFunc(slices.Clone(all), func(s *sourceDir) bool {
 			return s.knowsEpoch && !s.epoch.Same(e)
 		}))
 	}
@@ -264,7 +264,7 @@ func (r *run) epochs() ([][]*source, error) {
 }
 
 // chosenSource returns Options.MetadataFrom, with the keys of the data directory that it is in.
-func (r *run) chosenSource() (*source, error) {
+func (r *salvageRun) chosenSource() (*sourceDir, error) {
 	for _, dir := range r.further {
 		info, err := os.Stat(dir)
 		switch from := r.o.MetadataFrom; {

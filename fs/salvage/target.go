@@ -31,9 +31,9 @@ const (
 	scratchSpare = 8 << 20
 )
 
-// target is the directory that gets the files. Paths in it are resolved by an os.Root, so they have no limit of length,
-// and no symbolic link leads out of it.
-type target struct {
+// targetDir is the directory that gets the files. Paths in it are resolved by an os.Root, so they have no limit of
+// length, and no symbolic link leads out of it.
+type targetDir struct {
 	path    string
 	root    *os.Root
 	created bool
@@ -45,7 +45,7 @@ type target struct {
 }
 
 // newTarget opens or creates the target. It must be empty, and outside of the sources.
-func newTarget(path string, sources []string) (*target, error) {
+func newTarget(path string, sources []string) (*targetDir, error) {
 	for _, dir := range sources {
 		if info, err := os.Stat(dir); err == nil && inside(path, info) {
 			return nil, fault.Advise(fault.New(op, fault.Invalid, "%s is inside the data directory %s, which must "+
@@ -58,7 +58,7 @@ func newTarget(path string, sources []string) (*target, error) {
 		return nil, unusable(err)
 	}
 
-	t := &target{path: path, unset: map[string]int{}}
+	t := &targetDir{path: path, unset: map[string]int{}}
 	entries, err := os.ReadDir(path)
 	t.created = errors.Is(err, fs.ErrNotExist)
 	if t.created {
@@ -93,17 +93,17 @@ func unusable(err error) error {
 }
 
 // scratchPath returns an unused path in the scratch directory.
-func (t *target) scratchPath() string {
+func (t *targetDir) scratchPath() string {
 	t.count++
 	return t.lastScratchPath()
 }
 
-func (t *target) lastScratchPath() string {
+func (t *targetDir) lastScratchPath() string {
 	return filepath.Join(t.path, scratchName, strconv.Itoa(t.count))
 }
 
 // needs returns fault.NoSpace if the target is known to lack so many bytes.
-func (t *target) needs(bytes int64, what string) error {
+func (t *targetDir) needs(bytes int64, what string) error {
 	if left, err := free(t.path); err == nil && left < bytes {
 		return fault.New(t.path, fault.NoSpace, "%d MB are free, and %s need at least %d MB", left/1e6, what,
 			(bytes+1e6-1)/1e6)
@@ -111,7 +111,7 @@ func (t *target) needs(bytes int64, what string) error {
 	return nil
 }
 
-func (t *target) storeOptions() badger.Options {
+func (t *targetDir) storeOptions() badger.Options {
 	return badger.Options{Spare: scratchSpare / 2, Free: func() (int64, error) {
 		if left, err := free(t.path); err == nil {
 			return left, nil
@@ -120,15 +120,15 @@ func (t *target) storeOptions() badger.Options {
 	}}
 }
 
-func (t *target) openStore(dir string, o badger.Options) (*badger.Store, error) {
+func (t *targetDir) openStore(dir string, o badger.Options) (*badger.Store, error) {
 	if err := t.needs(scratchSpare, "the scratch data"); err != nil {
 		return nil, err
 	}
 	return badger.Open(dir, o)
 }
 
-// place is the place of a name in the target.
-type place struct {
+// targetEntry is the place of a name in the target.
+type targetEntry struct {
 	dir     string
 	name    string
 	ino     meta.Ino
@@ -137,35 +137,35 @@ type place struct {
 }
 
 // names returns the names to try, the best first. The last one is possible on any file system.
-func (p place) names() []string {
+func (e targetEntry) names() []string {
 	const partial, plainMax = ".partial", 200
 	var plain []byte
-	for _, c := range []byte(p.name) {
+	for _, c := range []byte(e.name) {
 		if c != '.' && c != '-' && (c < '0' || c > '9') && (c|0x20 < 'a' || c|0x20 > 'z') {
 			c = '_'
 		}
 		plain = append(plain, c)
 	}
 
-	other := fmt.Sprintf("%d_%.*s", p.ino, plainMax, plain)
+	other := fmt.Sprintf("%d_%.*s", e.ino, plainMax, plain)
 	names := []string{other, other + "_2", other + "_3"}
-	if p.taken == nil {
-		p.taken = func(string) bool { return false }
+	if e.taken == nil {
+		e.taken = func(string) bool { return false }
 	}
-	if !p.partial {
-		return append([]string{p.name}, slices.DeleteFunc(names, p.taken)...)
+	if !e.partial {
+		return append([]string{e.name}, slices.DeleteFunc(names, e.taken)...)
 	}
 
-	names = append([]string{p.name}, names...)
+	names = append([]string{e.name}, names...)
 	for i := range names {
 		names[i] += partial
 	}
-	return slices.DeleteFunc(names, p.taken)
+	return slices.DeleteFunc(names, e.taken)
 }
 
 // put calls create with the first possible path for p, and returns that path. It replaces nothing, not even on a file
 // system that ignores case.
-func (t *target) put(p place, create func(to string) error) (to string, err error) {
+func (t *targetDir) put(p targetEntry, create func(to string) error) (to string, err error) {
 	try := func(name string) error {
 		to = filepath.Join(p.dir, name)
 		if !filepath.IsLocal(name) || filepath.Base(name) != name { // only on Windows
@@ -189,33 +189,33 @@ func (t *target) put(p place, create func(to string) error) (to string, err erro
 	return to, err
 }
 
-func (t *target) mkdir(to string) error { return t.root.Mkdir(to, 0o700) }
+func (t *targetDir) mkdir(to string) error { return t.root.Mkdir(to, 0o700) }
 
-func (t *target) move(staged, to string) error {
+func (t *targetDir) move(staged, to string) error {
 	return t.root.Rename(filepath.Join(scratchName, filepath.Base(staged)), to)
 }
 
-func (t *target) link(staged, to string) error {
+func (t *targetDir) link(staged, to string) error {
 	return t.root.Link(filepath.Join(scratchName, filepath.Base(staged)), to)
 }
 
-// object is something that gets attributes: an open directory, or else a path in the scratch directory.
-type object struct {
+// attrTarget is something that gets attributes: an open directory, or else a path in the scratch directory.
+type attrTarget struct {
 	dir  *os.File
 	path string
 }
 
-func (t *target) setDirectory(to string, a attributes) error {
+func (t *targetDir) setDirectory(to string, a fileAttributes) error {
 	dir, err := t.root.Open(to)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	return errors.Join(t.set(object{dir: dir, path: filepath.Join(t.path, to)}, a), t.syncDir(dir))
+	return errors.Join(t.set(attrTarget{dir: dir, path: filepath.Join(t.path, to)}, a), t.syncDir(dir))
 }
 
 // sync syncs a file, unless finish will do that, or the file system cannot.
-func (t *target) sync(f *os.File) error {
+func (t *targetDir) sync(f *os.File) error {
 	if !t.syncEach {
 		return nil
 	}
@@ -225,7 +225,7 @@ func (t *target) sync(f *os.File) error {
 	return nil
 }
 
-func (t *target) syncDir(dir *os.File) error {
+func (t *targetDir) syncDir(dir *os.File) error {
 	if runtime.GOOS == "windows" { // it syncs only files that are open for writing
 		return nil
 	}
@@ -233,7 +233,7 @@ func (t *target) syncDir(dir *os.File) error {
 }
 
 // set gives o the attributes as far as this user and the file system allow, and counts the failures.
-func (t *target) set(o object, a attributes) (fatal error) {
+func (t *targetDir) set(o attrTarget, a fileAttributes) (fatal error) {
 	ok := func(what string, err error) bool {
 		if isFatal(err) && !isFull(err) { // a file system is "full" for an attribute that exceeds its limit
 			fatal = err
@@ -257,7 +257,7 @@ func (t *target) set(o object, a attributes) (fatal error) {
 	return fatal
 }
 
-func (t *target) unsetNotes() (notes []string) {
+func (t *targetDir) unsetNotes() (notes []string) {
 	for _, what := range slices.Sorted(maps.Keys(t.unset)) {
 		notes = append(notes, fmt.Sprintf("%d %s could not be set", t.unset[what], what))
 	}
@@ -265,7 +265,7 @@ func (t *target) unsetNotes() (notes []string) {
 }
 
 // removeScratch empties the scratch directory.
-func (t *target) removeScratch() error {
+func (t *targetDir) removeScratch() error {
 	dir := filepath.Join(t.path, scratchName)
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -275,8 +275,8 @@ func (t *target) removeScratch() error {
 }
 
 // writeList saves the losses beside the files, and returns the path of that list.
-func (t *target) writeList(r Report) (string, error) {
-	to, err := t.put(place{dir: ".", name: listName}, func(to string) error {
+func (t *targetDir) writeList(r Report) (string, error) {
+	to, err := t.put(targetEntry{dir: ".", name: listName}, func(to string) error {
 		f, err := t.root.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {
 			return err
@@ -289,7 +289,7 @@ func (t *target) writeList(r Report) (string, error) {
 }
 
 // finish syncs the files, removes the mark of an unfinished run, and gives the target its attributes.
-func (t *target) finish(root attributes) error {
+func (t *targetDir) finish(root fileAttributes) error {
 	dir, err := t.root.Open(".")
 	if err != nil {
 		return err
@@ -302,13 +302,13 @@ func (t *target) finish(root attributes) error {
 		return err
 	}
 	if t.created { // an existing directory keeps its owner and mode, which may protect the files
-		err = t.set(object{dir: dir, path: t.path}, root)
+		err = t.set(attrTarget{dir: dir, path: t.path}, root)
 	}
 	return errors.Join(err, t.syncDir(dir), syncAll(dir))
 }
 
 // close removes a target that has got no files, as far as this run has made it.
-func (t *target) close() error {
+func (t *targetDir) close() error {
 	if t.begun {
 		return t.root.Close()
 	}

@@ -33,39 +33,39 @@ func reachedBySyncAll(dir string) bool {
 func syncAll(dir *os.File) error { return os.NewSyscallError("sync", unix.Syncfs(int(dir.Fd()))) }
 
 func makeNode(path string, st meta.Inode) error {
-	kind := map[meta.Type]uint32{meta.Fifo: unix.S_IFIFO, meta.Socket: unix.S_IFSOCK, meta.CharDev: unix.S_IFCHR,
+	kind := map[meta.InodeType]uint32{meta.Fifo: unix.S_IFIFO, meta.Socket: unix.S_IFSOCK, meta.CharDev: unix.S_IFCHR,
 		meta.BlockDev: unix.S_IFBLK}[st.Type]
 	return unix.Mknod(path, kind|0o600, int(st.Rdev))
 }
 
-func (o object) at() (dir int, name string) {
-	if o.dir != nil {
-		return int(o.dir.Fd()), "."
+func (t attrTarget) at() (dir int, name string) {
+	if t.dir != nil {
+		return int(t.dir.Fd()), "."
 	}
-	return unix.AT_FDCWD, o.path
+	return unix.AT_FDCWD, t.path
 }
 
-func (o object) chown(uid, gid uint32) error {
-	dir, name := o.at()
+func (t attrTarget) chown(uid, gid uint32) error {
+	dir, name := t.at()
 	return unix.Fchownat(dir, name, int(uid), int(gid), unix.AT_SYMLINK_NOFOLLOW)
 }
 
-func (o object) setTimes(a attributes) error {
-	dir, name := o.at()
+func (t attrTarget) setTimes(a fileAttributes) error {
+	dir, name := t.at()
 	times := []unix.Timespec{unix.NsecToTimespec(int64(a.Atime)), unix.NsecToTimespec(int64(a.Mtime))}
 	return unix.UtimesNanoAt(dir, name, times, unix.AT_SYMLINK_NOFOLLOW)
 }
 
-func (o object) setXattr(x xattr) error {
-	if o.dir != nil {
-		return unix.Fsetxattr(int(o.dir.Fd()), x.name, x.value, 0)
+func (t attrTarget) setXattr(x xattr) error {
+	if t.dir != nil {
+		return unix.Fsetxattr(int(t.dir.Fd()), x.name, x.value, 0)
 	}
-	return unix.Lsetxattr(o.path, x.name, x.value, 0)
+	return unix.Lsetxattr(t.path, x.name, x.value, 0)
 }
 
-func (o object) chmod(mode uint32) error {
-	if o.dir != nil {
-		return unix.Fchmod(int(o.dir.Fd()), mode)
+func (t attrTarget) chmod(mode uint32) error {
+	if t.dir != nil {
+		return unix.Fchmod(int(t.dir.Fd()), mode)
 	}
-	return unix.Chmod(o.path, mode)
+	return unix.Chmod(t.path, mode)
 }

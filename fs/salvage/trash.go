@@ -16,16 +16,18 @@ const trashName = "dfs-salvage.trash"
 
 // eachInTrash calls fn for everything but directories that was removed below Options.Only, and is not in the tree under
 // another name. The path is relative to that directory.
-func (c *copier) eachInTrash(ctx context.Context, fn func(it trash.Item, path string, st meta.Inode) error) error {
+func (c *treeCopier) eachInTrash(
+	ctx context.Context, fn func(it trash.PathEntry, path string, st meta.Inode) error,
+) error {
 	v := c.drive.view
 	top := path.Join("/", c.o.Only)
 	var err error
 	if c.drive.gaps.during(func() {
-		var b *trash.Bin
+		var b *trash.UserView
 		if b, err = trash.Open(ctx, v, acl.Subject{}); err != nil {
 			return
 		}
-		err = b.Each(ctx, top, func(it trash.Item) error {
+		err = b.Each(ctx, top, func(it trash.PathEntry) error {
 			st := c.drive.stat(it.Ino, 0)
 			if it.Type == meta.Dir || it.Path == top || st.Nlink > 0 {
 				return nil
@@ -39,10 +41,10 @@ func (c *copier) eachInTrash(ctx context.Context, fn func(it trash.Item, path st
 }
 
 // measureTrash adds the trash to the bytes to copy. If it is not wanted, the report says how to get it.
-func (c *copier) measureTrash(ctx context.Context) error {
+func (c *treeCopier) measureTrash(ctx context.Context) error {
 	files := 0
 	bytes := int64(0)
-	err := c.eachInTrash(ctx, func(_ trash.Item, _ string, st meta.Inode) error {
+	err := c.eachInTrash(ctx, func(_ trash.PathEntry, _ string, st meta.Inode) error {
 		files = files + 1
 		bytes = bytes + min(int64(st.Blocks)*blockstore.Size, st.Size)
 		return nil
@@ -59,14 +61,14 @@ func (c *copier) measureTrash(ctx context.Context) error {
 
 // trash copies the files of the trash under their old paths. Each name gets the ID of its entry, because a path may
 // have several. The directories are private, because those in the trash may have had other rights each time.
-func (c *copier) trash(ctx context.Context) error {
+func (c *treeCopier) trash(ctx context.Context) error {
 	made := map[string]string{} // directories in the target, by their paths in the trash
 	var directory func(rel string, ino meta.Ino) (string, error)
 	directory = func(rel string, ino meta.Ino) (to string, err error) {
 		if to = made[rel]; to != "" {
 			return to, nil
 		}
-		at := place{dir: ".", name: trashName, ino: ino}
+		at := targetEntry{dir: ".", name: trashName, ino: ino}
 		if rel != "." {
 			at.dir, err = directory(path.Dir(rel), ino)
 			if err != nil {
@@ -78,15 +80,15 @@ func (c *copier) trash(ctx context.Context) error {
 		return made[rel], err
 	}
 
-	return c.eachInTrash(ctx, func(it trash.Item, rel string, st meta.Inode) error {
+	return c.eachInTrash(ctx, func(it trash.PathEntry, rel string, st meta.Inode) error {
 		dir, err := directory(path.Dir(rel), it.Dir)
 		if err != nil {
-			return c.failed(Loss{Path: printable(it.Path) + " (in the trash)"}, err)
+			return c.failed(LostFile{Path: printable(it.Path) + " (in the trash)"}, err)
 		}
 
 		name := it.Name[:min(len(it.Name), meta.NameMax-32)] + "@" + trash.ID(it.Key)
 		changed := c.report.Changed // a removal is no change of the files that the report speaks of
 		defer func() { c.report.Changed = changed }()
-		return c.entry(ctx, st, "/"+rel+" (in the trash)", place{dir: dir, name: name, ino: it.Ino})
+		return c.entry(ctx, st, "/"+rel+" (in the trash)", targetEntry{dir: dir, name: name, ino: it.Ino})
 	})
 }

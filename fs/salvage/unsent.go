@@ -10,21 +10,21 @@ import (
 	"dfs/fs/meta"
 )
 
-// unsentMax is the number of paths in an Unsent.
+// unsentMax is the number of paths in an UnsentFiles.
 const unsentMax = 1000
 
-// Unsent lists the files whose newest bytes may be on one peer only: those in its journal, and those that it has
+// UnsentFiles lists the files whose newest bytes may be on one peer only: those in its journal, and those that it has
 // written apart from the drive that removed it.
-type Unsent struct {
+type UnsentFiles struct {
 	Paths  []string // the first ones
 	Files  int
 	Unsure bool // there may be others
 }
 
 // UnsentOfStopped examines the only data directory in o.Data. It uses o.To for scratch data, and leaves nothing there.
-func UnsentOfStopped(ctx context.Context, o Options) (u Unsent, err error) {
+func UnsentOfStopped(ctx context.Context, o Options) (u UnsentFiles, err error) {
 	o.Progress = func(Progress) {}
-	r := &run{o: o}
+	r := &salvageRun{o: o}
 	defer r.release()
 	if err := r.findSources(); err != nil {
 		return u, err
@@ -48,12 +48,14 @@ func UnsentOfStopped(ctx context.Context, o Options) (u Unsent, err error) {
 }
 
 // UnsentOfRunning examines the caller's own data directory, whose state is machine.
-func UnsentOfRunning(ctx context.Context, data string, id *identity.Identity, machine *state.Machine) (Unsent, error) {
-	own := &source{path: data, peer: id.ID(), keys: id}
-	return new(run).unsent(ctx, &metadata{machine: machine, sources: []*source{own}}, data)
+func UnsentOfRunning(
+	ctx context.Context, data string, id *identity.Identity, machine *state.Machine,
+) (UnsentFiles, error) {
+	own := &sourceDir{path: data, peer: id.ID(), keys: id}
+	return new(salvageRun).unsent(ctx, &scratchState{machine: machine, sources: []*sourceDir{own}}, data)
 }
 
-func (r *run) unsent(ctx context.Context, m *metadata, data string) (u Unsent, err error) {
+func (r *salvageRun) unsent(ctx context.Context, m *scratchState, data string) (u UnsentFiles, err error) {
 	sent := m.machine.Applied()
 	if removal := datadir.RemovalOf(data); removal != nil {
 		sent = min(sent, removal.Shared)
@@ -73,7 +75,7 @@ func (r *run) unsent(ctx context.Context, m *metadata, data string) (u Unsent, e
 }
 
 // collect adds the files below a directory that were written after the index sent.
-func (u *Unsent) collect(ctx context.Context, d *drive, dir meta.Ino, path string, sent uint64) error {
+func (u *UnsentFiles) collect(ctx context.Context, d *driveView, dir meta.Ino, path string, sent uint64) error {
 	whole, err := d.each(ctx, dir, func(e meta.Dentry) error {
 		st := e.Inode
 		if st.Type == meta.Dir {

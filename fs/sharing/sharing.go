@@ -12,63 +12,63 @@ import (
 	"dfs/net/fault"
 )
 
-// Conversion is one such change. Call Survey, and Run once the user has agreed to its findings.
-type Conversion struct {
+// FolderConversion is one such change. Call Survey, and Run once the user has agreed to its findings.
+type FolderConversion struct {
 	Top    meta.Inode // the directory, with the mark and the group that all inodes shall get
-	Newest func() (*meta.Image, error)
+	Newest func() (*meta.FullView, error)
 	Apply  func(context.Context, meta.Op) error // it must end the delegations of the op's inodes
 
 	listed map[meta.Ino]bool // the private inodes that the survey has found
 }
 
-// Findings is the result of a survey.
-type Findings struct {
+// SurveyResult is the result of a survey.
+type SurveyResult struct {
 	Changed int
-	Private Sample // changed inodes that the group cannot read yet
-	Linked  Sample // files that keep their rights, because they have several names
+	Private PathSample // changed inodes that the group cannot read yet
+	Linked  PathSample // files that keep their rights, because they have several names
 }
 
-// Sample is a number of files, and the paths of the first ones.
-type Sample struct {
+// PathSample is a number of files, and the paths of the first ones.
+type PathSample struct {
 	Count int
 	Paths []string
 }
 
-// Run converts the folder, and returns its new stage. After an error, a new Conversion completes the work.
-func (s *Conversion) Run(ctx context.Context) (meta.SharingStage, error) {
+// Run converts the folder, and returns its new stage. After an error, a new FolderConversion completes the work.
+func (c *FolderConversion) Run(ctx context.Context) (meta.SharingStage, error) {
 	begin := meta.SharingBegins
 	end := meta.FullyShared
-	if s.Top.Shared == 0 {
+	if c.Top.Shared == 0 {
 		begin = meta.SharingEnds
 		end = meta.NotShared
 	}
 
-	err := s.reach(ctx, begin)
+	err := c.reach(ctx, begin)
 	for found := true; found && err == nil; { // programs may create and move files during a pass
-		found, err = s.pass(ctx)
+		found, err = c.pass(ctx)
 	}
 	if err == nil {
-		err = s.reach(ctx, end)
+		err = c.reach(ctx, end)
 	}
 	return end, err
 }
 
 // Member returns a user who has only the rights of the group.
-func (s *Conversion) Member() acl.Subject {
-	return acl.Subject{UID: acl.NoID, In: func(gid uint32) bool { return gid == s.Top.GID }}
+func (c *FolderConversion) Member() acl.Subject {
+	return acl.Subject{UID: acl.NoID, In: func(gid uint32) bool { return gid == c.Top.GID }}
 }
 
 // eachUnconverted calls fn for the inodes that differ from the aim. A directory comes before its entries.
-func (s *Conversion) eachUnconverted(
-	ctx context.Context, v *meta.Image, fn func(*descent.Walk, meta.Dentry) error,
+func (c *FolderConversion) eachUnconverted(
+	ctx context.Context, v *meta.FullView, fn func(*descent.Walker, meta.Dentry) error,
 ) error {
-	top, err := v.Stat(s.Top.Ino)
+	top, err := v.Stat(c.Top.Ino)
 	if err != nil {
 		return err
 	}
-	d := descent.Walk{List: v.List}
+	d := descent.Walker{List: v.List}
 	_, err = d.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
-		if ctx.Err() != nil || e.Inode.Follows(&s.Top) || (s.Top.Shared == 0 && e.Inode.Shared != s.Top.Ino) {
+		if ctx.Err() != nil || e.Inode.Follows(&c.Top) || (c.Top.Shared == 0 && e.Inode.Shared != c.Top.Ino) {
 			return true, fault.Because("shared", fault.Canceled, ctx.Err())
 		}
 		return true, fn(&d, e)
@@ -76,18 +76,18 @@ func (s *Conversion) eachUnconverted(
 	return err
 }
 
-// Survey counts the inodes that Run would change or skip. Each Sample gets at most so many paths.
-func (s *Conversion) Survey(ctx context.Context, v *meta.Image, most int) (f Findings, err error) {
-	s.listed = map[meta.Ino]bool{}
-	err = s.eachUnconverted(ctx, v, func(d *descent.Walk, e meta.Dentry) error {
-		list := func(in *Sample) {
+// Survey counts the inodes that Run would change or skip. Each PathSample gets at most so many paths.
+func (c *FolderConversion) Survey(ctx context.Context, v *meta.FullView, most int) (f SurveyResult, err error) {
+	c.listed = map[meta.Ino]bool{}
+	err = c.eachUnconverted(ctx, v, func(d *descent.Walker, e meta.Dentry) error {
+		list := func(in *PathSample) {
 			in.Count++
 			if len(in.Paths) < most {
 				in.Paths = append(in.Paths, d.Path(e.Name))
 			}
 		}
 
-		if e.Inode.Ino != s.Top.Ino && !e.Inode.CanFollow(&s.Top) {
+		if e.Inode.Ino != c.Top.Ino && !e.Inode.CanFollow(&c.Top) {
 			if e.Inode.Type == meta.File {
 				list(&f.Linked)
 			}
@@ -95,9 +95,9 @@ func (s *Conversion) Survey(ctx context.Context, v *meta.Image, most int) (f Fin
 		}
 
 		f.Changed++
-		private, err := s.private(v, e.Inode)
+		private, err := c.private(v, e.Inode)
 		if private {
-			s.listed[e.Inode.Ino] = true
+			c.listed[e.Inode.Ino] = true
 			list(&f.Private)
 		}
 		return err
@@ -106,50 +106,50 @@ func (s *Conversion) Survey(ctx context.Context, v *meta.Image, most int) (f Fin
 }
 
 // private reports whether the group cannot read n yet. An empty directory hides nothing.
-func (s *Conversion) private(v *meta.Image, n meta.Inode) (bool, error) {
-	if s.Top.Shared == 0 || (n.Type == meta.Dir && n.Size == 0) {
+func (c *FolderConversion) private(v *meta.FullView, n meta.Inode) (bool, error) {
+	if c.Top.Shared == 0 || (n.Type == meta.Dir && n.Size == 0) {
 		return false, nil
 	}
 	want := uint32(acl.MayRead)
 	if n.Type == meta.Dir {
 		want |= acl.MaySearch
 	}
-	if n.GID == s.Top.GID && n.Mode == n.SharedMode() && n.Mode>>6&want != want {
+	if n.GID == c.Top.GID && n.Mode == n.SharedMode() && n.Mode>>6&want != want {
 		return false, nil // it is closed to its owner too, and keeps its rights
 	}
 	file, err := v.Access(n)
-	return err != nil || !file.May(s.Member(), want), err
+	return err != nil || !file.May(c.Member(), want), err
 }
 
 // pass converts the inodes of one view, and reports whether it has found any. It fails at its end if it had to leave
 // out a private one that the survey has not seen.
-func (s *Conversion) pass(ctx context.Context) (found bool, err error) {
-	v, err := s.Newest()
+func (c *FolderConversion) pass(ctx context.Context) (found bool, err error) {
+	v, err := c.Newest()
 	if err != nil {
 		return false, err
 	}
 	defer v.Close()
 
-	var entries []meta.Name
+	var entries []meta.NameChange
 	var unlisted error
 	send := func() error {
-		op := meta.FollowSharing{Entries: entries, Time: meta.Time(time.Now().UnixNano())}
+		op := meta.ConvertSharedFiles{Entries: entries, Time: meta.Time(time.Now().UnixNano())}
 		entries = nil
 		found = true
-		return s.Apply(ctx, op)
+		return c.Apply(ctx, op)
 	}
 
-	err = s.eachUnconverted(ctx, v, func(d *descent.Walk, e meta.Dentry) error {
-		switch private, err := s.private(v, e.Inode); {
-		case e.Inode.Ino == s.Top.Ino || e.Inode.Shared == e.Inode.Ino:
+	err = c.eachUnconverted(ctx, v, func(d *descent.Walker, e meta.Dentry) error {
+		switch private, err := c.private(v, e.Inode); {
+		case e.Inode.Ino == c.Top.Ino || e.Inode.Shared == e.Inode.Ino:
 			return fault.New("shared", fault.Conflict, "another command has changed the folder meanwhile")
-		case err != nil || !e.Inode.CanFollow(&s.Top):
+		case err != nil || !e.Inode.CanFollow(&c.Top):
 			return err
-		case private && !s.listed[e.Inode.Ino]:
+		case private && !c.listed[e.Inode.Ino]:
 			unlisted = fault.New("shared", fault.Conflict, "%q has appeared meanwhile, and is private", d.Path(e.Name))
 			return nil
 		}
-		entries = append(entries, meta.Name{Dir: d.Dir(), Name: e.Name, Child: e.Inode.Ino})
+		entries = append(entries, meta.NameChange{Dir: d.Dir(), Name: e.Name, Child: e.Inode.Ino})
 		if len(entries) < meta.FollowMax {
 			return nil
 		}
@@ -163,7 +163,7 @@ func (s *Conversion) pass(ctx context.Context) (found bool, err error) {
 }
 
 // reach takes the folder to a stage.
-func (s *Conversion) reach(ctx context.Context, stage meta.SharingStage) error {
-	folder := meta.SharedFolder{Dir: s.Top.Ino, GID: s.Top.GID, Stage: stage}
-	return s.Apply(ctx, meta.SetSharing{Folder: folder, Time: meta.Time(time.Now().UnixNano())})
+func (c *FolderConversion) reach(ctx context.Context, stage meta.SharingStage) error {
+	folder := meta.SharedFolder{Dir: c.Top.Ino, GID: c.Top.GID, Stage: stage}
+	return c.Apply(ctx, meta.SetSharing{Folder: folder, Time: meta.Time(time.Now().UnixNano())})
 }

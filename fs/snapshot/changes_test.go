@@ -11,9 +11,9 @@ import (
 )
 
 // withHistory returns a drive with a snapshot of so many files, and a function that overwrites one of them.
-func withHistory(t *testing.T, files int) (_ *rig, _ *meta.HistoryChanges, overwrite func()) {
+func withHistory(t *testing.T, files int) (_ *rig, _ *meta.HistoryWatcher, overwrite func()) {
 	r := newRig(t)
-	h := &meta.HistoryChanges{}
+	h := &meta.HistoryWatcher{}
 	r.log.Machine().Subscribe(h)
 	r.do(meta.AddBacklinks{})
 	var inos []meta.Ino
@@ -31,7 +31,7 @@ func withHistory(t *testing.T, files int) (_ *rig, _ *meta.HistoryChanges, overw
 func TestPruningReadsOnlyNewHistory(t *testing.T) {
 	files := testenv.ByTier(400, 1000, 1000)
 	r, h, overwrite := withHistory(t, files)
-	var p meta.Pruner
+	var p meta.HistoryPruner
 	pass := func() (reads int) {
 		p.Follow(h)
 		for done := false; !done; {
@@ -54,7 +54,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 	}
 	r.do(meta.DropSnapshot{Dir: meta.Root, Name: "s"})
 	pass()
-	r.must(r.Taker.read(func(v *meta.Image) error {
+	r.must(r.Taker.read(func(v *meta.FullView) error {
 		return v.EachShadow(0, 1<<63, func(n meta.Inode) { t.Errorf("shadow %d is left", n.Ino) })
 	}))
 }
@@ -64,8 +64,8 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 		const files = 1000
 		r, h, overwrite := withHistory(t, files)
 		var reads int
-		c := &Counter{Changes: h,
-			View: func() (*meta.Image, error) { return metatest.Counting(r.log.Machine(), &reads), nil }}
+		c := &SizeCounter{Changes: h,
+			View: func() (*meta.FullView, error) { return metatest.Counting(r.log.Machine(), &reads), nil }}
 		count := func(shadows int64) {
 			t.Helper()
 			reads = 0
@@ -84,7 +84,7 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 		if reads > groupSize+10 {
 			t.Errorf("%d keys were read", reads)
 		}
-		r.do(meta.Prune{Shadows: []meta.Merge{{File: meta.Root + 1, Number: 1}}})
+		r.do(meta.PruneHistory{Shadows: []meta.ShadowMerge{{File: meta.Root + 1, Number: 1}}})
 		count(files - 1)
 	})
 }

@@ -30,7 +30,7 @@ const pathMax = 8192
 type Difference struct {
 	Kind string
 	Path string // below the tops of the trees; "": the tops themselves
-	Type meta.Type
+	Type meta.InodeType
 }
 
 // SameBytes reports whether two inodes are one file with the same contents.
@@ -39,9 +39,9 @@ func SameBytes(a, b meta.Inode) bool {
 		a.TruncGen == b.TruncGen
 }
 
-// Comparison compares two trees by their metadata. It reads no bytes.
-type Comparison struct {
-	View     *meta.Image
+// TreeComparison compares two trees by their metadata. It reads no bytes.
+type TreeComparison struct {
+	View     *meta.FullView
 	MayList  func(meta.Inode) (bool, error)
 	Excluded []meta.Ino // live numbers of the directories that either tree leaves out
 	// Found gets the differences in the order of their paths, until it returns false. Of a directory that only one tree
@@ -53,7 +53,7 @@ type Comparison struct {
 var errEnough = errors.New("enough")
 
 // Run compares a with b. If after is set, it continues after the difference with that path.
-func (c *Comparison) Run(ctx context.Context, a, b meta.Inode, after *string) error {
+func (c *TreeComparison) Run(ctx context.Context, a, b meta.Inode, after *string) error {
 	var skip []string
 	if after != nil {
 		skip = append([]string{""}, strings.FieldsFunc(*after, func(r rune) bool { return r == '/' })...)
@@ -64,7 +64,7 @@ func (c *Comparison) Run(ctx context.Context, a, b meta.Inode, after *string) er
 	return nil
 }
 
-func (c *Comparison) report(kind, path string, t meta.Type) error {
+func (c *TreeComparison) report(kind, path string, t meta.InodeType) error {
 	if kind != "" && !c.Found(Difference{kind, path, t}) {
 		return errEnough
 	}
@@ -72,7 +72,7 @@ func (c *Comparison) report(kind, path string, t meta.Type) error {
 }
 
 // compare compares one path. skip is empty, or the rest of the path that was reported last, beginning with this name.
-func (c *Comparison) compare(ctx context.Context, path string, a, b meta.Inode, skip []string) error {
+func (c *TreeComparison) compare(ctx context.Context, path string, a, b meta.Inode, skip []string) error {
 	kind, err := c.kindOf(a, b)
 	if len(path) > pathMax && a.Type == meta.Dir && b.Type == meta.Dir {
 		kind = Unreadable
@@ -117,18 +117,18 @@ func (c *Comparison) compare(ctx context.Context, path string, a, b meta.Inode, 
 	return nil
 }
 
-// pair is a name in two directories. An inode is 0 where the name is missing.
-type pair struct {
+// entryPair is a name in two directories. An inode is 0 where the name is missing.
+type entryPair struct {
 	name string
 	inos [2]meta.Ino
 }
 
 // pairs returns the sorted names of two directories.
-func (c *Comparison) pairs(dirs ...meta.Ino) (all []pair, err error) {
+func (c *TreeComparison) pairs(dirs ...meta.Ino) (all []entryPair, err error) {
 	const page = 4096
 	at := map[string]int{}
 	for side, dir := range dirs {
-		for after, more := meta.Cursor(0), true; more; {
+		for after, more := meta.DirCursor(0), true; more; {
 			list, err := c.View.Entries(dir, after, page)
 			if err != nil {
 				return nil, err
@@ -138,7 +138,7 @@ func (c *Comparison) pairs(dirs ...meta.Ino) (all []pair, err error) {
 				if !known {
 					i = len(all)
 					at[e.Name] = len(all)
-					all = append(all, pair{name: e.Name})
+					all = append(all, entryPair{name: e.Name})
 				}
 				all[i].inos[side] = e.Inode.Ino
 				after = e.Cursor
@@ -146,12 +146,12 @@ func (c *Comparison) pairs(dirs ...meta.Ino) (all []pair, err error) {
 			more = len(list) == page
 		}
 	}
-	slices.SortFunc(all, func(x, y pair) int { return strings.Compare(x.name, y.name) })
+	slices.SortFunc(all, func(x, y entryPair) int { return strings.Compare(x.name, y.name) })
 	return all, nil
 }
 
 // kindOf returns how two inodes differ, or "". The time and the number of a directory do not count.
-func (c *Comparison) kindOf(a, b meta.Inode) (string, error) {
+func (c *TreeComparison) kindOf(a, b meta.Inode) (string, error) {
 	switch dirs := a.Type == meta.Dir && b.Type == meta.Dir; {
 	case (a.Ino == 0 || b.Ino == 0) && slices.Contains(c.Excluded, meta.Live(cmp.Or(a.Ino, b.Ino))):
 		return Excluded, nil

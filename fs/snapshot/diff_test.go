@@ -43,7 +43,7 @@ func TestDifferencesInPages(t *testing.T) {
 	r.must(err)
 	for page := 1; page <= len(want)+1; page++ {
 		var got []Difference
-		c := Comparison{View: v, MayList: func(n meta.Inode) (bool, error) { return n.Ino != closed, nil },
+		c := TreeComparison{View: v, MayList: func(n meta.Inode) (bool, error) { return n.Ino != closed, nil },
 			Found: func(d Difference) bool { got = append(got, d); return len(got)%page != 0 }}
 		var after *string
 		for had := -1; had < len(got) && len(got) <= len(want); after = &got[len(got)-1].Path {
@@ -72,7 +72,7 @@ func TestComparisonHasALimitedDepth(t *testing.T) {
 	now, err := v.Stat(meta.Root)
 	r.must(err)
 	var got []Difference
-	c := Comparison{View: v, MayList: func(meta.Inode) (bool, error) { return true, nil },
+	c := TreeComparison{View: v, MayList: func(meta.Inode) (bool, error) { return true, nil },
 		Found: func(d Difference) bool { got = append(got, d); return true }}
 	r.must(c.Run(t.Context(), then, now, nil))
 	if len(got) != 1 || got[0].Kind != Unreadable || len(got[0].Path) > pathMax+200 {

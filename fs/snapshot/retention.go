@@ -12,7 +12,7 @@ import (
 // off for a year, or whose clock says so, loses only one snapshot of each kind.
 
 // periodOf returns the number of the hour, day, week or month of a time, in UTC. Weeks begin on Monday.
-func periodOf(p meta.Period, at meta.Time) int64 {
+func periodOf(p meta.SchedulePeriod, at meta.Time) int64 {
 	t := time.Unix(0, int64(at)).UTC()
 	const hour, day = 3600, 24 * 3600
 	switch p {
@@ -31,12 +31,12 @@ func periodOf(p meta.Period, at meta.Time) int64 {
 const behindMax = 10 * time.Minute
 
 // due reports whether a snapshot should be taken now, if the last one has the given time.
-func due(keep meta.Retention, last, now meta.Time) bool {
+func due(keep meta.SnapshotRetention, last, now meta.Time) bool {
 	if now <= last && time.Duration(last-now) < behindMax {
 		return false
 	}
 	for p, n := range keep {
-		if n > 0 && periodOf(meta.Period(p), last) != periodOf(meta.Period(p), now) {
+		if n > 0 && periodOf(meta.SchedulePeriod(p), last) != periodOf(meta.SchedulePeriod(p), now) {
 			return true
 		}
 	}
@@ -44,7 +44,7 @@ func due(keep meta.Retention, last, now meta.Time) bool {
 }
 
 // nextPeriod returns the time at which the next snapshot is due after one that is taken now. keep is not zero.
-func nextPeriod(keep meta.Retention, now meta.Time) meta.Time {
+func nextPeriod(keep meta.SnapshotRetention, now meta.Time) meta.Time {
 	const hour = meta.Time(time.Hour) // every period begins with one
 	next := now - now%hour + hour
 	for !due(keep, now, next) {
@@ -56,10 +56,10 @@ func nextPeriod(keep meta.Retention, now meta.Time) meta.Time {
 // expired returns the snapshots that are not kept. Kept are the newest one, and the first one of each of the last
 // periods. A clock that has jumped may visit a period several times. Then two rules apply, and either keeps a snapshot:
 // one counts each visit as a period, the other only different periods.
-func expired(keep meta.Retention, taken []meta.Snapshot) (drop []meta.Snapshot) {
+func expired(keep meta.SnapshotRetention, taken []meta.Snapshot) (drop []meta.Snapshot) {
 	kept := make([]bool, len(taken))
 	for p, n := range keep {
-		of := func(i int) int64 { return periodOf(meta.Period(p), taken[i].Time) }
+		of := func(i int) int64 { return periodOf(meta.SchedulePeriod(p), taken[i].Time) }
 		visits := 0
 		firsts := map[int64]int{}
 		for i := range slices.Backward(taken) {

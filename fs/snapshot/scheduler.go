@@ -29,11 +29,11 @@ type Scheduler struct {
 	Event   func(kind, text string, pairs ...any)
 	Now     func() time.Time
 
-	failed map[meta.Ino]failure
+	failed map[meta.Ino]lastFailure
 }
 
-// failure says when the snapshot of a schedule has last failed, and when an event has said so.
-type failure struct{ at, told time.Time }
+// lastFailure says when the snapshot of a schedule has last failed, and when an event has said so.
+type lastFailure struct{ at, told time.Time }
 
 // Job returns the work of s for the runner.
 func (s *Scheduler) Job() job.Job {
@@ -41,11 +41,11 @@ func (s *Scheduler) Job() job.Job {
 		Pause: time.Second, PauseMax: time.Minute, Failure: "the schedules of snapshots are not kept"}
 }
 
-func (s *Scheduler) begin() { s.failed = map[meta.Ino]failure{} }
+func (s *Scheduler) begin() { s.failed = map[meta.Ino]lastFailure{} }
 
 func (s *Scheduler) step(ctx context.Context) (job.StepResult, error) {
-	var plans []plan
-	err := s.Taker.read(func(v *meta.Image) (err error) { plans, err = plansOf(v); return err })
+	var plans []scheduleState
+	err := s.Taker.read(func(v *meta.FullView) (err error) { plans, err = plansOf(v); return err })
 	for _, p := range plans {
 		if !p.gone {
 			err = errors.Join(err, s.follow(ctx, p))
@@ -57,14 +57,14 @@ func (s *Scheduler) step(ctx context.Context) (job.StepResult, error) {
 	return job.Done, nil
 }
 
-// plan is a schedule with its snapshots.
-type plan struct {
-	meta.Schedule
+// scheduleState is a schedule with its snapshots.
+type scheduleState struct {
+	meta.SnapshotSchedule
 	gone  bool // its directory
 	taken []meta.Snapshot
 }
 
-func plansOf(v *meta.Image) (plans []plan, err error) {
+func plansOf(v *meta.FullView) (plans []scheduleState, err error) {
 	schedules, err := v.Schedules()
 	if err != nil || len(schedules) == 0 {
 		return nil, err
@@ -83,7 +83,7 @@ func plansOf(v *meta.Image) (plans []plan, err error) {
 	}
 
 	for _, s := range schedules {
-		p := plan{Schedule: s, taken: taken[s.Dir]}
+		p := scheduleState{SnapshotSchedule: s, taken: taken[s.Dir]}
 		p.gone, err = Gone(v, s.Dir)
 		if err != nil {
 			return nil, err
@@ -94,7 +94,7 @@ func plansOf(v *meta.Image) (plans []plan, err error) {
 }
 
 // Gone reports whether a directory has been removed.
-func Gone(v *meta.Image, dir meta.Ino) (bool, error) {
+func Gone(v *meta.FullView, dir meta.Ino) (bool, error) {
 	n, err := v.Stat(dir)
 	if errors.Is(err, fault.NotExist) {
 		return true, nil
@@ -102,19 +102,19 @@ func Gone(v *meta.Image, dir meta.Ino) (bool, error) {
 	return n.Nlink == 0, err
 }
 
-func (p *plan) due(now time.Time) bool {
+func (s *scheduleState) due(now time.Time) bool {
 	at := meta.Time(now.UnixNano())
-	if p.Time > at && p.Time == nextPeriod(p.Keep, at) { // see Remove; any other future time comes from a wrong clock
+	if s.Time > at && s.Time == nextPeriod(s.Keep, at) { // see Remove; any other future time comes from a wrong clock
 		return false
 	}
-	return len(p.taken) == 0 || due(p.Keep, p.taken[len(p.taken)-1].Time, at)
+	return len(s.taken) == 0 || due(s.Keep, s.taken[len(s.taken)-1].Time, at)
 }
 
 // Remove is Drop for a person. If s is the snapshot of the present period, its schedule rests until the next one,
 // because a replacement would keep the files that the person is about to delete.
 func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) error {
-	var schedules []meta.Schedule
-	err := t.read(func(v *meta.Image) (err error) {
+	var schedules []meta.SnapshotSchedule
+	err := t.read(func(v *meta.FullView) (err error) {
 		schedules, err = v.Schedules()
 		return err
 	})
@@ -132,15 +132,15 @@ func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) erro
 	return t.Drop(ctx, s)
 }
 
-// overdue reports whether p should have taken a snapshot a while ago.
-func (p *plan) overdue(now time.Time) bool {
+// overdue reports whether s should have taken a snapshot a while ago.
+func (s *scheduleState) overdue(now time.Time) bool {
 	then := now.Add(-overdue)
-	return !p.gone && p.Time < meta.Time(then.UnixNano()) && p.due(now) && p.due(then)
+	return !s.gone && s.Time < meta.Time(then.UnixNano()) && s.due(now) && s.due(then)
 }
 
 // follow drops the snapshots that a schedule no longer keeps, and takes the one that is due. The next step drops the
 // one that it replaces.
-func (s *Scheduler) follow(ctx context.Context, p plan) error {
+func (s *Scheduler) follow(ctx context.Context, p scheduleState) error {
 	if err := s.drop(ctx, expired(p.Keep, p.taken)); err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (s *Scheduler) follow(ctx context.Context, p plan) error {
 	limited, cancel := context.WithTimeout(ctx, s.Taker.Stretch(takeWithin))
 	defer cancel()
 	path := p.Path
-	taken, err := s.Taker.take(limited, s.Now, func(v *meta.Image) (meta.TakeSnapshot, error) {
+	taken, err := s.Taker.take(limited, s.Now, func(v *meta.FullView) (meta.TakeSnapshot, error) {
 		present, err := v.Path(p.Dir)
 		if present != "" {
 			path = present

@@ -134,13 +134,13 @@ func TestDropSparesASnapshotThatHasTakenTheName(t *testing.T) {
 
 // prune frees what no snapshot needs, as the leader and the peer would.
 func (r *rig) prune() {
-	var p meta.Pruner
+	var p meta.HistoryPruner
 	for done := false; !done; {
-		var op meta.Prune
-		r.must(r.Taker.read(func(v *meta.Image) (err error) { op, done, err = p.Next(v); return err }))
+		var op meta.PruneHistory
+		r.must(r.Taker.read(func(v *meta.FullView) (err error) { op, done, err = p.Next(v); return err }))
 		r.do(op)
 	}
-	r.do(meta.Confirm{Peer: r.log.Peers()[0], Index: r.log.Index()})
+	r.do(meta.ConfirmFreed{Peer: r.log.Peers()[0], Index: r.log.Index()})
 }
 
 func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
@@ -164,7 +164,7 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 	r.waits = true
 	r.run(time.Hour, time.Minute)
 	r.want(all) // the trash goes first
-	r.do(meta.Reap{Inos: []meta.Ino{trashed}})
+	r.do(meta.ReapOrphans{Inos: []meta.Ino{trashed}})
 	r.prune()
 	r.free = needed + 1<<20
 	r.run(5*time.Second, time.Second)
@@ -256,7 +256,7 @@ func TestSnapshotsStayForSpaceThatIsAboutToBeFreed(t *testing.T) {
 	r.waits = true
 	r.run(time.Hour, time.Minute)
 	r.want("s0 s1 s2") // the orphan waits
-	r.do(meta.Reap{Inos: []meta.Ino{file}})
+	r.do(meta.ReapOrphans{Inos: []meta.Ino{file}})
 	r.run(time.Hour, time.Minute)
 	r.want("s0 s1 s2") // the peer has not confirmed its deletion
 	r.free = needed - 7<<20
@@ -280,9 +280,9 @@ func TestChoiceOfSnapshots(t *testing.T) {
 	}
 }
 
-func (r *rig) emptyTrash(keep meta.Keep) {
-	var entries []meta.Trashed
-	r.must(r.Taker.read(func(v *meta.Image) (err error) {
+func (r *rig) emptyTrash(keep meta.TrashRetention) {
+	var entries []meta.TrashEntry
+	r.must(r.Taker.read(func(v *meta.FullView) (err error) {
 		entries, err = v.TrashAfter(meta.TrashKey{Keep: keep}, 1)
 		return err
 	}))

@@ -24,16 +24,16 @@ const (
 	nameTries    = 3 // seconds that are tried for a default name
 )
 
-// Mounts reaches all peers. drive.Flushes implements it.
-type Mounts interface {
+// MountFlusher reaches all peers. drive.ClusterFlusher implements it.
+type MountFlusher interface {
 	Hold(ctx context.Context, fn func() error) (missed []string, err error)
 	Each(ctx context.Context, peers []cluster.PeerID, fn func(context.Context, cluster.PeerID) error) []error
 }
 
 // Taker takes snapshots.
 type Taker struct {
-	Mounts  Mounts
-	View    func() (*meta.Image, error)
+	Mounts  MountFlusher
+	View    func() (*meta.FullView, error)
 	Apply   func(context.Context, meta.Op) (meta.Result, error)
 	Members func() []cluster.PeerID
 	Sync    func(context.Context, []cluster.PeerID) error // syncs the block stores of peers
@@ -43,8 +43,8 @@ type Taker struct {
 // ID returns the short name that tells a snapshot from all others of the drive.
 func ID(s meta.Snapshot) string { return "@" + strconv.FormatUint(s.Number, 10) }
 
-// Taken is a new snapshot.
-type Taken struct {
+// TakeResult is a new snapshot.
+type TakeResult struct {
 	meta.Snapshot
 	Missed []string // peers whose newest changes it may lack
 	Stable bool     // its bytes survive a power cut
@@ -52,13 +52,13 @@ type Taken struct {
 
 // Take flushes all mounts, syncs their bytes, and takes the snapshot that decide describes. decide gets the state after
 // the flush. An empty name stands for the present time.
-func (t *Taker) Take(ctx context.Context, decide func(*meta.Image) (meta.TakeSnapshot, error)) (Taken, error) {
+func (t *Taker) Take(ctx context.Context, decide func(*meta.FullView) (meta.TakeSnapshot, error)) (TakeResult, error) {
 	return t.take(ctx, time.Now, decide)
 }
 
 func (t *Taker) take(
-	ctx context.Context, wall func() time.Time, decide func(*meta.Image) (meta.TakeSnapshot, error),
-) (s Taken, err error) {
+	ctx context.Context, wall func() time.Time, decide func(*meta.FullView) (meta.TakeSnapshot, error),
+) (s TakeResult, err error) {
 	var index uint64
 	for try := 1; ; try++ {
 		var op meta.TakeSnapshot
@@ -67,7 +67,7 @@ func (t *Taker) take(
 			soon, cancel := context.WithTimeout(ctx, t.Stretch(stableWithin))
 			defer cancel()
 			t.syncPeers(soon) // a snapshot cannot be shortened like a file, so a power cut must not take its bytes
-			if err := t.read(func(v *meta.Image) (err error) { op, err = decide(v); return err }); err != nil {
+			if err := t.read(func(v *meta.FullView) (err error) { op, err = decide(v); return err }); err != nil {
 				return err
 			}
 
@@ -106,7 +106,7 @@ func (t *Taker) Drop(ctx context.Context, s meta.Snapshot) error {
 	return err
 }
 
-func (t *Taker) read(fn func(*meta.Image) error) error {
+func (t *Taker) read(fn func(*meta.FullView) error) error {
 	v, err := t.View()
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (t *Taker) read(fn func(*meta.Image) error) error {
 
 // find returns the snapshot that op has taken, or one that has replaced it since.
 func (t *Taker) find(op meta.TakeSnapshot) (s meta.Snapshot, err error) {
-	err = t.read(func(v *meta.Image) error {
+	err = t.read(func(v *meta.FullView) error {
 		all, err := v.Snapshots()
 		i := slices.IndexFunc(all, func(s meta.Snapshot) bool { return s.Dir == op.Dir && s.Name == op.Name })
 		if err == nil && i < 0 {
@@ -141,7 +141,7 @@ func (t *Taker) syncPeers(ctx context.Context) bool {
 // second by themselves, but a request is faster.
 func (t *Taker) stabilize(ctx context.Context, index uint64) bool {
 	stable := func() (yes bool) {
-		err := t.read(func(v *meta.Image) error {
+		err := t.read(func(v *meta.FullView) error {
 			lowest, any, err := v.UnsyncedCommits()
 			yes = !any || lowest > index
 			return err

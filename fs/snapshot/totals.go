@@ -29,11 +29,11 @@ type Totals struct {
 	Schedules, Resting, Overdue int    // a schedule rests while its directory is gone
 }
 
-// Counter knows the Totals. It counts the bytes in the background: those of all shadows at first, and then those of
+// SizeCounter knows the Totals. It counts the bytes in the background: those of all shadows at first, and then those of
 // the groups in which one has changed.
-type Counter struct {
-	View    func() (*meta.Image, error)
-	Changes *meta.HistoryChanges // subscribed to the state
+type SizeCounter struct {
+	View    func() (*meta.FullView, error)
+	Changes *meta.HistoryWatcher // subscribed to the state
 
 	held atomic.Pointer[int64]
 
@@ -44,12 +44,12 @@ type Counter struct {
 }
 
 // Job returns the work of c for the runner.
-func (c *Counter) Job() job.Job {
+func (c *SizeCounter) Job() job.Job {
 	return job.Job{Name: "size of snapshots", Level: level.Safety, Every: countEvery, EveryPeer: true, Step: c.count,
 		Failure: "the size of the snapshots is not known"}
 }
 
-func (c *Counter) count(ctx context.Context) (job.StepResult, error) {
+func (c *SizeCounter) count(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	changes := c.Changes.Count()
 	if changes == c.counted {
@@ -83,7 +83,7 @@ func (c *Counter) count(ctx context.Context) (job.StepResult, error) {
 }
 
 // recount counts the groups of the changed shadows, which are in order, or else all.
-func (c *Counter) recount(v *meta.Image, changed []meta.Ino, everything bool) error {
+func (c *SizeCounter) recount(v *meta.FullView, changed []meta.Ino, everything bool) error {
 	add := func(n meta.Inode) {
 		bytes := int64(n.Blocks) * blockstore.Size
 		c.groups[n.Ino/groupSize] += bytes
@@ -106,7 +106,7 @@ func (c *Counter) recount(v *meta.Image, changed []meta.Ino, everything bool) er
 }
 
 // Totals returns the present numbers, and the bytes of the last count.
-func (c *Counter) Totals(now time.Time) (t Totals, err error) {
+func (c *SizeCounter) Totals(now time.Time) (t Totals, err error) {
 	v, err := c.View()
 	if err != nil {
 		return t, err

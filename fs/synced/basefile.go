@@ -36,17 +36,17 @@ type baseFile struct {
 	torn    bool // its end is unknown, so nothing can be appended
 }
 
-type record struct {
+type baseRecord struct {
 	format  byte
 	serial  uint64
 	era     string
-	changes []change
+	changes []baseChange
 }
 
-func (r *record) fields(f *wire.FieldCodec) {
+func (r *baseRecord) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.serial)
 	wire.String(f, &r.era, textMax)
-	wire.List(f, &r.changes, 1<<20, func(c *change) {
+	wire.List(f, &r.changes, 1<<20, func(c *baseChange) {
 		wire.String(f, &c.path, textMax)
 		wire.String(f, &c.from, textMax)
 		wire.Byte(f, &c.phase)
@@ -74,9 +74,9 @@ func (r *record) fields(f *wire.FieldCodec) {
 }
 
 // encode prefers the plain format, because a service of dfs 0.5.0 may still run when a newer command adds a folder.
-func (r record) encode() []byte {
+func (r baseRecord) encode() []byte {
 	r.format = plainFormat
-	if slices.ContainsFunc(r.changes, func(c change) bool { return c.version != 0 }) {
+	if slices.ContainsFunc(r.changes, func(c baseChange) bool { return c.version != 0 }) {
 		r.format = versionsFormat
 	}
 	return seal(wire.AppendFields(append(make([]byte, headBytes), r.format), r.fields))
@@ -104,7 +104,7 @@ func beginsWithRecord(b []byte) bool {
 		binary.BigEndian.Uint32(b[8:]) == crc32.ChecksumIEEE(b[headBytes:headBytes+n])
 }
 
-func (b *base) applyRecord(r record) {
+func (b *baseState) applyRecord(r baseRecord) {
 	b.serial = r.serial
 	b.era = r.era
 	b.file.changes += len(r.changes) + 1
@@ -114,8 +114,8 @@ func (b *base) applyRecord(r record) {
 }
 
 // readBase returns errDamaged only for bytes that it could read.
-func readBase(file io.Reader) (*base, error) {
-	b := newBase([2]Info{}, "")
+func readBase(file io.Reader) (*baseState, error) {
+	b := newBase([2]FileInfo{}, "")
 	in := bufio.NewReader(file)
 	var next bytes.Buffer
 	for {
@@ -131,7 +131,7 @@ func readBase(file io.Reader) (*base, error) {
 		}
 
 		body := next.Bytes()[headBytes:]
-		r := record{format: body[0]}
+		r := baseRecord{format: body[0]}
 		if r.format != plainFormat && r.format != versionsFormat {
 			return nil, errNewerBase
 		} else if wire.ReadFields(body[1:], r.fields) != nil {
@@ -159,14 +159,14 @@ func readBase(file io.Reader) (*base, error) {
 }
 
 // append makes changes durable, and then applies them.
-func (b *base) append(t Tree, serial uint64, changes []change) error {
+func (b *baseState) append(t Tree, serial uint64, changes []baseChange) error {
 	if b.file.torn || b.file.changes > 3*b.nodes+4*batchFiles {
 		if err := b.rewrite(t); err != nil && b.file.torn { // a full disk may still have room for one record
 			return err
 		}
 	}
 
-	r := record{serial: serial, era: b.era, changes: changes}
+	r := baseRecord{serial: serial, era: b.era, changes: changes}
 	data := r.encode()
 
 	// After a failed write the end of the file is unknown, so it counts as torn until the sync has succeeded.
@@ -185,7 +185,7 @@ func (b *base) append(t Tree, serial uint64, changes []change) error {
 }
 
 // rewrite replaces the file by one without history.
-func (b *base) rewrite(t Tree) error {
+func (b *baseState) rewrite(t Tree) error {
 	const draft = basePath + ".new"
 	if err := unlessAbsent(t.Unlink(draft)); err != nil {
 		return err
@@ -207,9 +207,9 @@ func (b *base) rewrite(t Tree) error {
 	return nil
 }
 
-func (b *base) writeTo(t Tree, name string) (Info, error) {
-	err := t.Create(name, Info{Kind: File, Perm: 0o600}, "", bytes.NewReader(nil))
-	r := record{serial: b.serial, era: b.era}
+func (b *baseState) writeTo(t Tree, name string) (FileInfo, error) {
+	err := t.Create(name, FileInfo{Kind: File, Perm: 0o600}, "", bytes.NewReader(nil))
+	r := baseRecord{serial: b.serial, era: b.era}
 	size := int64(0)
 	flush := func() {
 		if err == nil {
@@ -220,8 +220,8 @@ func (b *base) writeTo(t Tree, name string) (Info, error) {
 		r.changes = r.changes[:0]
 	}
 
-	b.top.walk(".", func(path string, n *node) {
-		r.changes = append(r.changes, change{path: path, entry: n.entry})
+	b.top.walk(".", func(path string, n *baseNode) {
+		r.changes = append(r.changes, baseChange{path: path, baseEntry: n.baseEntry})
 		if len(r.changes) == batchFiles {
 			flush()
 		}
@@ -235,7 +235,7 @@ func (b *base) writeTo(t Tree, name string) (Info, error) {
 		err = syncPaths(t, name)
 	}
 	if err != nil {
-		return Info{}, err
+		return FileInfo{}, err
 	}
 	return t.Stat(name)
 }

@@ -10,7 +10,7 @@ import (
 func TestOnlyTheLastRecordMayBeTorn(t *testing.T) {
 	w := worldWith(t, "f", "1")
 	sound := w.a.find(basePath).data
-	whole := sound + string(record{changes: []change{{path: "f"}}}.encode())
+	whole := sound + string(baseRecord{changes: []baseChange{{path: "f"}}}.encode())
 	for i := range len(whole) {
 		flipped := []byte(whole)
 		flipped[i] ^= 1
@@ -50,9 +50,9 @@ func TestCompactionSurvivesFaults(t *testing.T) {
 }
 
 func FuzzReadBase(f *testing.F) {
-	dir := entry{info: [2]Info{{Kind: Dir}, {Kind: Dir}}}
-	f.Add(record{changes: []change{{path: ".", entry: dir}, {path: "d", entry: dir},
-		{path: "e", from: "d", entry: dir}}}.encode()[headBytes:])
+	dir := baseEntry{info: [2]FileInfo{{Kind: Dir}, {Kind: Dir}}}
+	f.Add(baseRecord{changes: []baseChange{{path: ".", baseEntry: dir}, {path: "d", baseEntry: dir},
+		{path: "e", from: "d", baseEntry: dir}}}.encode()[headBytes:])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		readBase(bytes.NewReader(body))
 		b, err := readBase(bytes.NewReader(seal(append(make([]byte, headBytes), body...))))
@@ -60,7 +60,7 @@ func FuzzReadBase(f *testing.F) {
 			return
 		}
 		nodes := -1
-		b.top.walk(".", func(string, *node) { nodes++ })
+		b.top.walk(".", func(string, *baseNode) { nodes++ })
 		if nodes != b.nodes || nothing.kids != nil {
 			t.Errorf("%d nodes are counted as %d", nodes, b.nodes)
 		}

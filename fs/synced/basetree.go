@@ -7,68 +7,68 @@ import (
 	"strings"
 )
 
-// digest is the hash of a file. Its zero value means that the hash is unknown.
-type digest [sha256.Size]byte
+// fileHash is the hash of a file. Its zero value means that the hash is unknown.
+type fileHash [sha256.Size]byte
 
-func (d digest) equals(o digest) bool { return d == o && d != digest{} }
-func (d digest) tag() string          { return hex.EncodeToString(d[:tagBytes]) }
+func (h fileHash) equals(o fileHash) bool { return h == o && h != fileHash{} }
+func (h fileHash) tag() string            { return hex.EncodeToString(h[:tagBytes]) }
 
-// entry is the agreed state of a path. A Ctime of 0 makes the next scan hash that side again.
-type entry struct {
-	info    [2]Info
-	hash    digest
+// baseEntry is the agreed state of a path. A Ctime of 0 makes the next scan hash that side again.
+type baseEntry struct {
+	info    [2]FileInfo
+	hash    fileHash
 	version uint64 // at which the drive's file had that hash, or 0
 }
 
-func (e *entry) kind() Kind { return e.info[local].Kind }
+func (e *baseEntry) kind() FileKind { return e.info[local].Kind }
 
-// node is an entry in the tree of the base. Paths are not stored, so a rename changes one node.
-type node struct {
-	entry
-	kids map[string]*node
+// baseNode is an entry in the tree of the base. Paths are not stored, so a rename changes one node.
+type baseNode struct {
+	baseEntry
+	kids map[string]*baseNode
 }
 
 // nothing stands for every path that the base lacks. It is never changed.
-var nothing = &node{}
+var nothing = &baseNode{}
 
-func (n *node) kid(name string) *node {
+func (n *baseNode) kid(name string) *baseNode {
 	if kid := n.kids[name]; kid != nil {
 		return kid
 	}
 	return nothing
 }
 
-func (n *node) walk(path string, visit func(string, *node)) {
+func (n *baseNode) walk(path string, visit func(string, *baseNode)) {
 	visit(path, n)
 	for name, kid := range n.kids {
 		kid.walk(join(path, name), visit)
 	}
 }
 
-// change sets the entry of a path. An absent entry removes the path with all below it.
-type change struct {
+// baseChange sets the entry of a path. An absent entry removes the path with all below it.
+type baseChange struct {
 	path string
 	from string // if not "", this path moves to path first
-	entry
-	phase  phase
-	target side // on which an intended change will show
+	baseEntry
+	phase  changePhase
+	target pairSide // on which an intended change will show
 }
 
-// phase tells how far a change has come. Its numbers are stored.
-type phase uint8
+// changePhase tells how far a change has come. Its numbers are stored.
+type changePhase uint8
 
 const (
-	agreed    phase = iota
-	intended        // a step is about to make the change
-	abandoned       // there is no sign that it did
+	agreed    changePhase = iota
+	intended              // a step is about to make the change
+	abandoned             // there is no sign that it did
 )
 
-// base is the last state on which both sides agreed.
-type base struct {
-	top     *node
+// baseState is the last state on which both sides agreed.
+type baseState struct {
+	top     *baseNode
 	era     string // of the drive
 	serial  uint64
-	intents map[string]change // whose outcome is unknown
+	intents map[string]baseChange // whose outcome is unknown
 
 	files     int
 	nodes     int
@@ -79,12 +79,12 @@ type base struct {
 	file baseFile
 }
 
-func newBase(roots [2]Info, era string) *base {
-	return &base{top: &node{entry: entry{info: roots}}, era: era,
-		intents: map[string]change{}, conflicts: map[string]bool{}, closed: map[string]bool{}}
+func newBase(roots [2]FileInfo, era string) *baseState {
+	return &baseState{top: &baseNode{baseEntry: baseEntry{info: roots}}, era: era,
+		intents: map[string]baseChange{}, conflicts: map[string]bool{}, closed: map[string]bool{}}
 }
 
-func (b *base) find(path string) *node {
+func (b *baseState) find(path string) *baseNode {
 	n := b.top
 	if path != "." {
 		for name := range strings.SplitSeq(path, "/") {
@@ -94,7 +94,7 @@ func (b *base) find(path string) *node {
 	return n
 }
 
-func (b *base) apply(c change) {
+func (b *baseState) apply(c baseChange) {
 	if c.phase == intended {
 		b.intents[c.path] = c
 		return
@@ -106,12 +106,12 @@ func (b *base) apply(c change) {
 	}
 
 	if old := b.find(c.path); old == b.top || (c.from == "" && old.kind() == Dir && c.kind() == Dir) {
-		old.entry = c.entry
+		old.baseEntry = c.baseEntry
 		b.noteClosed(c.path, old != b.top && closedOnlyHere(c.info))
 		return
 	}
 
-	n := &node{entry: c.entry}
+	n := &baseNode{baseEntry: c.baseEntry}
 	if c.from != "" {
 		n.kids = b.detach(c.from).kids
 	}
@@ -119,14 +119,14 @@ func (b *base) apply(c change) {
 	b.detach(c.path)
 	if dir := b.find(path.Dir(c.path)); c.kind() != Absent && dir.kind() == Dir {
 		if dir.kids == nil {
-			dir.kids = map[string]*node{}
+			dir.kids = map[string]*baseNode{}
 		}
 		dir.kids[strings.Clone(path.Base(c.path))] = n
 		b.count(c.path, n, 1)
 	}
 }
 
-func (b *base) detach(p string) *node {
+func (b *baseState) detach(p string) *baseNode {
 	dir := b.find(path.Dir(p))
 	n := dir.kid(path.Base(p))
 	if n != nothing {
@@ -137,8 +137,8 @@ func (b *base) detach(p string) *node {
 }
 
 // count adds a subtree to the totals, or subtracts it.
-func (b *base) count(top string, n *node, sign int) {
-	n.walk(top, func(p string, n *node) {
+func (b *baseState) count(top string, n *baseNode, sign int) {
+	n.walk(top, func(p string, n *baseNode) {
 		b.nodes += sign
 		b.noteClosed(p, sign > 0 && closedOnlyHere(n.info))
 		if n.kind() != Dir {
@@ -152,7 +152,7 @@ func (b *base) count(top string, n *node, sign int) {
 	})
 }
 
-func (b *base) noteClosed(path string, closed bool) {
+func (b *baseState) noteClosed(path string, closed bool) {
 	delete(b.closed, path)
 	if closed {
 		b.closed[path] = true

@@ -14,8 +14,8 @@ const (
 	batchBytesMin = 1 << 20
 )
 
-func (r *round) execute(p *plan) error {
-	var total Amount
+func (r *syncRound) execute(p *syncPlan) error {
+	var total FileCount
 	for _, steps := range p {
 		for _, s := range steps {
 			total.add(s.amount())
@@ -24,13 +24,13 @@ func (r *round) execute(p *plan) error {
 	r.count(&r.counts.Total, total)
 
 	// Documents do not wait for the videos of the same round.
-	slices.SortStableFunc(p[copying], func(a, b step) int {
+	slices.SortStableFunc(p[copying], func(a, b planStep) int {
 		return cmp.Compare(a.amount().Bytes/(16*largeBytes), b.amount().Bytes/(16*largeBytes))
 	})
 
 	for st, steps := range p {
 		for len(steps) > 0 {
-			b := r.newBatch(stage(st), steps)
+			b := r.newBatch(planStage(st), steps)
 			clear(steps[:len(b.jobs)])
 			steps = steps[len(b.jobs):]
 			if err := b.finish(b.run()); err != nil {
@@ -44,16 +44,16 @@ func (r *round) execute(p *plan) error {
 	return nil
 }
 
-type batch struct {
-	*round
-	stage stage
-	jobs  []*job
+type stepBatch struct {
+	*syncRound
+	stage planStage
+	jobs  []*stepJob
 	bytes int64
 }
 
 // newBatch takes as many of the first steps as fit, and at least one.
-func (r *round) newBatch(st stage, steps []step) *batch {
-	b := &batch{round: r, stage: st}
+func (r *syncRound) newBatch(st planStage, steps []planStep) *stepBatch {
+	b := &stepBatch{syncRound: r, stage: st}
 	for _, s := range steps[:min(len(steps), batchFiles)] {
 		if len(b.jobs) > 0 && b.bytes+s.amount().Bytes > r.batchBytes {
 			break
@@ -69,43 +69,43 @@ func (r *round) newBatch(st stage, steps []step) *batch {
 
 // interleave lets the workers be in different directories, because the kernel changes one name of a directory at a
 // time. Git directories come first, so that their references change close together.
-func (b *batch) interleave() {
-	turns := map[*job]int{}
-	inDir := map[*item]int{}
+func (b *stepBatch) interleave() {
+	turns := map[*stepJob]int{}
+	inDir := map[*diffItem]int{}
 	for _, j := range b.jobs {
 		if !j.it.inGit {
 			inDir[j.it.parent]++
 			turns[j] = inDir[j.it.parent]
 		}
 	}
-	slices.SortStableFunc(b.jobs, func(x, y *job) int { return turns[x] - turns[y] })
+	slices.SortStableFunc(b.jobs, func(x, y *stepJob) int { return turns[x] - turns[y] })
 }
 
-// run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to round.settle.
-func (b *batch) run() error {
+// run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to syncRound.settle.
+func (b *stepBatch) run() error {
 	b.versionCopies(local)
-	b.each((*job).prepare)
-	b.each((*job).checkDocument)
+	b.each((*stepJob).prepare)
+	b.each((*stepJob).checkDocument)
 	if b.stage != makingDirs {
 		b.awaitQuiet()
 	}
 
-	b.ask((*job).syncBefore, Tree.Sync)
+	b.ask((*stepJob).syncBefore, Tree.Sync)
 	b.versionCopies(drive)
-	if err := b.record((*job).intent); err != nil {
+	if err := b.record((*stepJob).intent); err != nil {
 		return err
 	}
 
-	b.ask((*job).findWriters, Tree.Writers)
+	b.ask((*stepJob).findWriters, Tree.Writers)
 	b.checkRepositories()
-	b.each((*job).apply)
+	b.each((*stepJob).apply)
 	b.lookAtDisplaced()
-	b.ask((*job).syncAfter, Tree.Sync)
-	return b.record((*job).result)
+	b.ask((*stepJob).syncAfter, Tree.Sync)
+	return b.record((*stepJob).result)
 }
 
 // live yields the jobs that have not failed.
-func (b *batch) live(yield func(*job) bool) {
+func (b *stepBatch) live(yield func(*stepJob) bool) {
 	for _, j := range b.jobs {
 		if j.err == nil && !yield(j) {
 			return
@@ -113,7 +113,7 @@ func (b *batch) live(yield func(*job) bool) {
 	}
 }
 
-func (b *batch) each(work func(*job) error) {
+func (b *stepBatch) each(work func(*stepJob) error) {
 	b.noteFailures()
 	workers := b.o.Workers
 	ordered := b.stage.ordered()
@@ -133,26 +133,26 @@ func (b *batch) each(work func(*job) error) {
 	})
 }
 
-func (b *batch) noteFailures() {
+func (b *stepBatch) noteFailures() {
 	for _, j := range b.jobs {
 		j.noteFailure()
 	}
 }
 
-func (b *batch) ask(gather func(*job, *questions), call func(Tree, []string) []error) {
-	var q questions
+func (b *stepBatch) ask(gather func(*stepJob, *pathQueries), call func(Tree, []string) []error) {
+	var q pathQueries
 	for j := range b.live {
 		gather(j, &q)
 	}
-	q.ask(b.round, call)
+	q.ask(b.syncRound, call)
 }
 
-func (b *batch) record(changeOf func(*job) (c *change, newSerial bool)) error {
+func (b *stepBatch) record(changeOf func(*stepJob) (c *baseChange, newSerial bool)) error {
 	if err := context.Cause(b.ctx); err != nil {
 		return err
 	}
 
-	var changes []change
+	var changes []baseChange
 	newSerial := false
 	b.noteFailures()
 	for j := range b.live {
@@ -169,8 +169,8 @@ func (b *batch) record(changeOf func(*job) (c *change, newSerial bool)) error {
 }
 
 // checkRepositories stops the jobs in repositories that have changed. Further objects can do no harm.
-func (b *batch) checkRepositories() {
-	results := map[*repository]error{}
+func (b *stepBatch) checkRepositories() {
+	results := map[*gitRepo]error{}
 	for j := range b.live {
 		if j.repo == nil || b.stage < copying {
 			continue
@@ -183,8 +183,8 @@ func (b *batch) checkRepositories() {
 }
 
 // lookAtDisplaced finds the files that a program has reached between their last check and their displacement.
-func (b *batch) lookAtDisplaced() {
-	var displaced []*leftover
+func (b *stepBatch) lookAtDisplaced() {
+	var displaced []*tempFile
 	for j := range b.live {
 		if j.staged != nil {
 			displaced = append(displaced, j.staged)
@@ -199,12 +199,12 @@ func (b *batch) lookAtDisplaced() {
 }
 
 // finish clears up after run, notes the stuck files, and returns the error of the round.
-func (b *batch) finish(err error) error {
+func (b *stepBatch) finish(err error) error {
 	b.noteFailures()
-	var leftovers []*leftover
+	var leftovers []*tempFile
 	for _, j := range b.jobs {
 		if j.draft != "" {
-			leftovers = append(leftovers, &leftover{side: j.target, path: j.draft})
+			leftovers = append(leftovers, &tempFile{side: j.target, path: j.draft})
 		}
 		if j.staged != nil {
 			leftovers = append(leftovers, j.staged)
@@ -220,7 +220,7 @@ func (b *batch) finish(err error) error {
 		case j.op == move:
 			b.stuck[j.path] = j.err
 			b.stuck[j.change.from] = j.err
-		case !j.it.parent.within((*item).isHeld): // or else the directory is listed, and tried again as a whole
+		case !j.it.parent.within((*diffItem).isHeld): // or else the directory is listed, and tried again as a whole
 			b.stuck[j.path] = j.err
 		}
 	}

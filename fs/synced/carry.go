@@ -19,7 +19,7 @@ var (
 )
 
 // ignores reports whether a path is left alone. The report lists those that the user's patterns do not explain.
-func (s *scanner) ignores(path string) bool {
+func (s *diffScanner) ignores(path string) bool {
 	if s.r.ignore.match(path) {
 		return true
 	}
@@ -40,25 +40,25 @@ func (s *scanner) ignores(path string) bool {
 }
 
 // mayExist reports whether a side has a path, or cannot tell.
-func (r *round) mayExist(path string) bool {
-	return slices.ContainsFunc(sides[:], func(s side) bool {
+func (r *syncRound) mayExist(path string) bool {
+	return slices.ContainsFunc(sides[:], func(s pairSide) bool {
 		_, err := r.trees[s].Stat(path)
 		return !absent(err)
 	})
 }
 
 // rulesIn returns the rules that a directory owes to its path, as counted from that directory.
-func (r *round) rulesIn(dir string) (in patterns) {
+func (r *syncRound) rulesIn(dir string) (in ignoreRules) {
 	for _, u := range slices.Concat(r.ignore[len(editorFiles):], r.notes.Carried) {
 		if u.everywhere() {
 			continue
 		}
 		if between, is := strings.CutPrefix(string(u.Dir), dir+"/"); is && between != "" {
-			in = append(in, rule{Given: u.Given, Dir: []byte(between), Parts: u.Parts, Unsure: u.Unsure})
+			in = append(in, ignoreRule{Given: u.Given, Dir: []byte(between), Parts: u.Parts, Unsure: u.Unsure})
 		}
 		for _, used := range u.progress(dir) {
 			if used < len(u.Parts) {
-				in = append(in, rule{Given: u.Given, Parts: u.Parts[used:], Unsure: u.Unsure})
+				in = append(in, ignoreRule{Given: u.Given, Parts: u.Parts[used:], Unsure: u.Unsure})
 			}
 		}
 	}
@@ -66,7 +66,7 @@ func (r *round) rulesIn(dir string) (in patterns) {
 }
 
 // carry gives a directory the rules of its earlier path.
-func (r *round) carry(from, to string, sure bool) {
+func (r *syncRound) carry(from, to string, sure bool) {
 	has := r.rulesIn(to)
 	for _, u := range r.rulesIn(from) {
 		if slices.ContainsFunc(has, u.same) {
@@ -81,21 +81,21 @@ func (r *round) carry(from, to string, sure bool) {
 	}
 }
 
-func (u rule) same(o rule) bool {
-	return u.Given == o.Given && slices.Equal(u.Dir, o.Dir) && slices.Equal(u.Parts, o.Parts)
+func (r ignoreRule) same(o ignoreRule) bool {
+	return r.Given == o.Given && slices.Equal(r.Dir, o.Dir) && slices.Equal(r.Parts, o.Parts)
 }
 
-// sighting is a path at which a directory with rules was. The base may lose the old path of a renamed directory before
-// a scan finds the new one.
-type sighting struct {
-	Side side   `json:"side"`
-	Ino  uint64 `json:"ino"`
-	Path []byte `json:"path"`
+// dirSighting is a path at which a directory with rules was. The base may lose the old path of a renamed directory
+// before a scan finds the new one.
+type dirSighting struct {
+	Side pairSide `json:"side"`
+	Ino  uint64   `json:"ino"`
+	Path []byte   `json:"path"`
 }
 
 // carryInto recognises a directory that has come from another path, and notes those that have come or gone. It notes
 // both sides, because a change on one side may take the path out of the base.
-func (s *scanner) carryInto(it *item, dir string) {
+func (s *diffScanner) carryInto(it *diffItem, dir string) {
 	if it.now[local].same(it.base.info[local]) && it.now[drive].same(it.base.info[drive]) {
 		return
 	}
@@ -115,17 +115,17 @@ func (s *scanner) carryInto(it *item, dir string) {
 				s.r.carry(from, path, s.r.hasNameOf(side, path, s.base.find(from)))
 			}
 		}
-		for _, info := range []Info{was, now} {
+		for _, info := range []FileInfo{was, now} {
 			if info.Kind == Dir && len(s.r.rulesIn(path)) > 0 && !slices.ContainsFunc(s.r.notes.Seen,
-				func(o sighting) bool { return o.Ino == info.Ino && o.Side == side && string(o.Path) == path }) {
-				s.r.notes.Seen = append(s.r.notes.Seen, sighting{side, info.Ino, []byte(path)})
+				func(o dirSighting) bool { return o.Ino == info.Ino && o.Side == side && string(o.Path) == path }) {
+				s.r.notes.Seen = append(s.r.notes.Seen, dirSighting{side, info.Ino, []byte(path)})
 			}
 		}
 	}
 }
 
 // hasNameOf reports whether a directory has an entry of a node. An inode alone proves nothing, as it is used again.
-func (r *round) hasNameOf(s side, dir string, n *node) bool {
+func (r *syncRound) hasNameOf(s pairSide, dir string, n *baseNode) bool {
 	list, _ := r.trees[s].List(dir)
 	for name, info := range list {
 		if info.sameButRenamed(n.kid(name).info[s]) {
@@ -136,10 +136,10 @@ func (r *round) hasNameOf(s side, dir string, n *node) bool {
 }
 
 // findOrigins returns the last known paths of the directories that have rules, by inode.
-func (s *scanner) findOrigins(side side) map[uint64][]string {
+func (s *diffScanner) findOrigins(side pairSide) map[uint64][]string {
 	origins := map[uint64][]string{}
-	var visit func(string, *node)
-	visit = func(dir string, n *node) {
+	var visit func(string, *baseNode)
+	visit = func(dir string, n *baseNode) {
 		if n.kind() == Dir && (dir == "." || len(s.r.rulesIn(dir)) > 0) {
 			origins[n.info[side].Ino] = append(origins[n.info[side].Ino], dir)
 			for name, kid := range n.kids {
@@ -157,29 +157,29 @@ func (s *scanner) findOrigins(side side) map[uint64][]string {
 }
 
 // carryAside comes before a side of the item gets the name of a conflict copy.
-func (j *job) carryAside(s side, of, name string) error {
+func (j *stepJob) carryAside(s pairSide, of, name string) error {
 	if j.it.now[s].Kind != Dir {
 		return nil
 	}
 	j.r.noting.Lock()
 	defer j.r.noting.Unlock()
 	j.r.carry(of, name, true)
-	j.r.notes.Seen = append(j.r.notes.Seen, sighting{s, j.it.now[s].Ino, []byte(name)})
+	j.r.notes.Seen = append(j.r.notes.Seen, dirSighting{s, j.it.now[s].Ino, []byte(name)})
 	return j.r.saveNotes(j.r.trees[local])
 }
 
 // pruneCarried drops the rules of directories that are gone, unless a problem may hide their new names.
-func (r *round) pruneCarried() {
+func (r *syncRound) pruneCarried() {
 	for _, pr := range r.problems {
 		if hides(pr.err) && !skipped(pr.err) && !errors.Is(pr.err, errMaybeCarried) {
 			return
 		}
 	}
-	r.notes.Seen = slices.DeleteFunc(r.notes.Seen, func(s sighting) bool {
+	r.notes.Seen = slices.DeleteFunc(r.notes.Seen, func(s dirSighting) bool {
 		_, unsettled := r.base.intents[string(s.Path)] // after a rename, a failed rmdir looks as if it had succeeded
 		return !unsettled
 	})
-	r.notes.Carried = slices.DeleteFunc(r.notes.Carried, func(u rule) bool {
+	r.notes.Carried = slices.DeleteFunc(r.notes.Carried, func(u ignoreRule) bool {
 		dir := path.Clean(string(u.Dir))
 		return r.base.find(dir) == nothing && !r.mayExist(dir)
 	})

@@ -20,10 +20,10 @@ var sidecarMagic = map[string][]string{
 	"-shm":     {"\x18\xe2\x2d\x00", "\x00\x2d\xe2\x18"},
 }
 
-type sidecar uint8
+type sidecarState uint8
 
 const (
-	noSidecar sidecar = iota
+	noSidecar sidecarState = iota
 	coldSidecar
 	hotSidecar // the database is incomplete without it
 )
@@ -44,7 +44,7 @@ func journalsOf(database string) []string {
 }
 
 // sidecar examines a file whose name has one of the suffixes.
-func (r *round) sidecar(s side, name string, info Info) (sidecar, error) {
+func (r *syncRound) sidecar(s pairSide, name string, info FileInfo) (sidecarState, error) {
 	if info.Kind != File {
 		return noSidecar, nil
 	}
@@ -74,13 +74,13 @@ func (r *round) sidecar(s side, name string, info Info) (sidecar, error) {
 	return coldSidecar, nil
 }
 
-func (r *round) isDatabase(s side, name string) (bool, error) {
+func (r *syncRound) isDatabase(s pairSide, name string) (bool, error) {
 	head, err := readHead(r.trees[s], name, int64(len(sqliteMagic)))
 	return head == sqliteMagic, on(s, err)
 }
 
 // checkJournals fails if a name has a hot sidecar.
-func (r *round) checkJournals(s side, name string) error {
+func (r *syncRound) checkJournals(s pairSide, name string) error {
 	for _, journal := range journalsOf(name) {
 		info, err := r.stat(s, journal)
 		if err != nil {

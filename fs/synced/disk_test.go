@@ -33,7 +33,7 @@ type inode struct {
 }
 
 type contents struct {
-	Info
+	FileInfo
 	data    string
 	version uint64
 }
@@ -52,7 +52,7 @@ var _ Tree = (*disk)(nil)
 
 func newDisk(clock int64) *disk {
 	d := &disk{tick: clock, size: 1 << 40}
-	d.root = d.newInode(Info{Kind: Dir, Perm: 0o755})
+	d.root = d.newInode(FileInfo{Kind: Dir, Perm: 0o755})
 	return d
 }
 
@@ -61,8 +61,8 @@ func (d *disk) now() int64 {
 	return d.tick
 }
 
-func (d *disk) newInode(as Info) *inode {
-	n := &inode{contents: contents{Info: Info{Kind: as.Kind, Perm: as.Perm, Mtime: d.now(), Ctime: d.now()}}}
+func (d *disk) newInode(as FileInfo) *inode {
+	n := &inode{contents: contents{FileInfo: FileInfo{Kind: as.Kind, Perm: as.Perm, Mtime: d.now(), Ctime: d.now()}}}
 	if len(d.free) > 0 {
 		n.Ino, d.free = d.free[0], d.free[1:]
 	} else {
@@ -201,21 +201,21 @@ func (d *disk) with(p string, use func(*inode) error) error {
 	return fs.ErrNotExist
 }
 
-func (d *disk) Stat(p string) (Info, error) {
+func (d *disk) Stat(p string) (FileInfo, error) {
 	if n := d.find(p); n != nil {
-		return n.Info, nil
+		return n.FileInfo, nil
 	}
-	return Info{}, fs.ErrNotExist
+	return FileInfo{}, fs.ErrNotExist
 }
 
-func (d *disk) List(p string) (map[string]Info, error) {
+func (d *disk) List(p string) (map[string]FileInfo, error) {
 	dir := d.find(p)
-	entries := map[string]Info{}
+	entries := map[string]FileInfo{}
 	if dir == nil || dir.Kind != Dir {
 		return nil, fs.ErrNotExist
 	}
 	for name, n := range dir.kids {
-		entries[name] = n.Info
+		entries[name] = n.FileInfo
 	}
 	return entries, nil
 }
@@ -261,7 +261,7 @@ func (d *disk) sync(p string) error {
 func (d *disk) Writers(paths []string) []error { return forEach(paths, d.writer) }
 func (d *disk) Sync(paths []string) []error    { return forEach(paths, d.sync) }
 
-func (d *disk) Create(p string, as Info, replaces string, content io.Reader) error {
+func (d *disk) Create(p string, as FileInfo, replaces string, content io.Reader) error {
 	l, err := d.link(p)
 	if err != nil {
 		return err
@@ -307,7 +307,7 @@ func (d *disk) SetAttrs(p string, perm uint16, mtime int64) error {
 	})
 }
 
-func (d *disk) Rename(from, to string, how Renaming) error {
+func (d *disk) Rename(from, to string, how RenameMode) error {
 	a, _ := d.link(from)
 	b, err := d.link(to)
 	switch {

@@ -12,25 +12,25 @@ import (
 	"dfs/net/fault"
 )
 
-// leftover is a draft or a staged file of this pair. One that a crash has left is treated like any other.
-type leftover struct {
-	side  side
+// tempFile is a draft or a staged file of this pair. One that a crash has left is treated like any other.
+type tempFile struct {
+	side  pairSide
 	path  string
 	inGit bool
-	known Info   // a state in which it is known to have nothing new
-	tag   string // of its hash in that state, if it was read
-	err   error  // nil if it has nothing new; see needsName; after other errors that is unknown
+	known FileInfo // a state in which it is known to have nothing new
+	tag   string   // of its hash in that state, if it was read
+	err   error    // nil if it has nothing new; see needsName; after other errors that is unknown
 }
 
-func (l *leftover) needsName() bool {
-	return errors.Is(l.err, ErrWriter) || errors.Is(l.err, errChanged) || errors.Is(l.err, errStrayJournal)
+func (f *tempFile) needsName() bool {
+	return errors.Is(f.err, ErrWriter) || errors.Is(f.err, errChanged) || errors.Is(f.err, errStrayJournal)
 }
 
 // examine asks for the writers of staged files, and compares them only then. In the other order, a program could write
 // and close in between.
-func (r *round) examine(list []*leftover) {
-	var q questions
-	var staged []*leftover
+func (r *syncRound) examine(list []*tempFile) {
+	var q pathQueries
+	var staged []*tempFile
 	for _, l := range list {
 		l.err = context.Cause(r.ctx)
 		if _, tags := parseStaged(l.path); tags == nil || l.err != nil {
@@ -63,7 +63,7 @@ func unsure(err error) error {
 	return err
 }
 
-func (r *round) compare(l *leftover) error {
+func (r *syncRound) compare(l *tempFile) error {
 	now, err := r.trees[l.side].Stat(l.path)
 	if err != nil || now.sameButRenamed(l.known) {
 		return err
@@ -86,7 +86,7 @@ func (r *round) compare(l *leftover) error {
 }
 
 // clearAway removes leftovers, or makes them conflict copies. Those that it cannot judge stay, and are stuck.
-func (r *round) clearAway(list []*leftover) {
+func (r *syncRound) clearAway(list []*tempFile) {
 	for list := range slices.Chunk(list, batchFiles) {
 		r.examine(list)
 		for _, l := range list {
@@ -103,7 +103,7 @@ func (r *round) clearAway(list []*leftover) {
 	}
 }
 
-func (r *round) dispose(l *leftover) error {
+func (r *syncRound) dispose(l *tempFile) error {
 	switch of, tags := parseStaged(l.path); {
 	case r.ctx.Err() != nil:
 		return context.Cause(r.ctx)
@@ -120,12 +120,14 @@ func (r *round) dispose(l *leftover) error {
 }
 
 // makeConflictCopy renames a file to the first name for a conflict copy of "of" that is free on both sides.
-func (r *round) makeConflictCopy(s side, file, of string) error {
-	return r.makeConflictCopyAfter(s, file, of, func(side, string, string) error { return nil })
+func (r *syncRound) makeConflictCopy(s pairSide, file, of string) error {
+	return r.makeConflictCopyAfter(s, file, of, func(pairSide, string, string) error { return nil })
 }
 
 // makeConflictCopyAfter calls prepare for each name that it tries.
-func (r *round) makeConflictCopyAfter(s side, file, of string, prepare func(s side, of, name string) error) error {
+func (r *syncRound) makeConflictCopyAfter(
+	s pairSide, file, of string, prepare func(s pairSide, of, name string) error,
+) error {
 	_, _, err := meta.CreateConflictCopy(meta.Create{Name: path.Base(of)}, func(op meta.Op) (meta.Result, error) {
 		name := join(path.Dir(of), op.(meta.Create).Name)
 		other, err := r.stat(s.other(), name)

@@ -18,8 +18,8 @@ var documentName = regexp.MustCompile(`(?i)\.(o[dt][tspgfm]|(do[ct]|xl[st]|p[po]
 const unpackedMax = 2 << 30
 
 // admitDocuments releases the documents that are open on only one side.
-func (r *round) admitDocuments(top *item) {
-	var q questions
+func (r *syncRound) admitDocuments(top *diffItem) {
+	var q pathQueries
 	for it := range top.all() {
 		where, is := errors.AsType[*sideError](it.held)
 		if !is || !errors.Is(where, ErrWriter) || it.inGit || !documentName.MatchString(it.name) {
@@ -35,7 +35,7 @@ func (r *round) admitDocuments(top *item) {
 }
 
 // holdDocuments holds an open document again if the other side has changed it, or if it is incomplete.
-func (r *round) holdDocuments(top *item) {
+func (r *syncRound) holdDocuments(top *diffItem) {
 	for it := range top.all() {
 		for _, s := range sides {
 			if it.open[s] && it.held == nil && !it.equal() &&
@@ -47,13 +47,15 @@ func (r *round) holdDocuments(top *item) {
 }
 
 // inUse reports whether a program works with the item itself.
-func (it *item) inUse() bool { return inUse(it.held) || it.open[local] || it.open[drive] }
+func (it *diffItem) inUse() bool { return inUse(it.held) || it.open[local] || it.open[drive] }
 
 // toleratesWriter reports whether a side is an open document that the job does not change.
-func (j *job) toleratesWriter(s side) bool { return j.it.open[s] && (s != j.target || j.op == agree) }
+func (j *stepJob) toleratesWriter(s pairSide) bool {
+	return j.it.open[s] && (s != j.target || j.op == agree)
+}
 
 // checkDocument fails unless the draft of an open document is complete.
-func (j *job) checkDocument() error {
+func (j *stepJob) checkDocument() error {
 	if s := j.source(); j.draft != "" && j.it.open[s] && !j.r.isArchive(j.target, j.draft, j.it.now[s].Size) {
 		return on(s, ErrWriter)
 	}
@@ -61,7 +63,7 @@ func (j *job) checkDocument() error {
 }
 
 // isArchive reports whether a file is known to be a complete ZIP archive.
-func (r *round) isArchive(s side, name string, size int64) (is bool) {
+func (r *syncRound) isArchive(s pairSide, name string, size int64) (is bool) {
 	err := r.trees[s].Read(name, func(in io.Reader) error {
 		file, seeks := in.(io.ReaderAt)
 		is = seeks && unpacks(r.ctx, file, size)

@@ -21,22 +21,23 @@ func Era(cluster, epoch string, losses uint64) string {
 }
 
 // checkEra returns a *Pause unless the drive is in the era of the base.
-func (r *round) checkEra(t Tree) error {
+func (r *syncRound) checkEra(t Tree) error {
 	now, _, _ := strings.Cut(t.Era(), lossesMark)
 	was, _, _ := strings.Cut(r.base.era, lossesMark)
 	switch {
 	case now != was:
-		return &Pause{WentBack, "the drive was recovered or replaced, and may lack the latest changes", cureKeep}
+		return &PauseError{WentBack, "the drive was recovered or replaced, and may lack the latest changes", cureKeep}
 	case t.Era() != r.base.era:
-		return &Pause{WentBack, "the drive has given up lost data, and this folder may have the last copies", cureKeep}
+		return &PauseError{WentBack, "the drive has given up lost data, and this folder may have the last copies",
+			cureKeep}
 	}
 	return nil
 }
 
 // recheckEra follows a scan. A peer that was behind when the round began may have learned of a loss since, and of the
 // removal of the lost files.
-func (r *round) recheckEra(top *item) error {
-	if !top.has(func(it *item) bool { return it.now[local].hasBytes() && !it.untouchedOn(drive) }) {
+func (r *syncRound) recheckEra(top *diffItem) error {
+	if !top.has(func(it *diffItem) bool { return it.now[local].hasBytes() && !it.untouchedOn(drive) }) {
 		return nil
 	}
 	t, err := r.o.Drive(r.ctx)

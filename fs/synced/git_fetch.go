@@ -17,7 +17,7 @@ var (
 )
 
 // pathInGit returns the path of an item within its git directory, or "" if it is in none.
-func (it *item) pathInGit() string {
+func (it *diffItem) pathInGit() string {
 	if !it.inGit {
 		return ""
 	}
@@ -25,7 +25,7 @@ func (it *item) pathInGit() string {
 }
 
 // recordsRemote reports whether a file only describes another repository. If both sides change it, the drive's wins.
-func (it *item) recordsRemote() bool {
+func (it *diffItem) recordsRemote() bool {
 	path := it.pathInGit()
 	return remoteRecord.MatchString(path) && !strings.Contains(path, "refs/heads/") &&
 		it.now[local].Kind != Dir && it.now[drive].Kind != Dir
@@ -33,11 +33,11 @@ func (it *item) recordsRemote() bool {
 
 // hasOnlyFetched reports whether a fetch explains all changes of a side in a git directory, and these fit to the
 // changes of the other side.
-func (it *item) hasOnlyFetched(s side) bool {
-	pruned := it.hasPart(func(it *item) bool {
+func (it *diffItem) hasOnlyFetched(s pairSide) bool {
+	pruned := it.hasPart(func(it *diffItem) bool {
 		return it.isOwnFile(s.other()) && it.now[s.other()].Kind == Absent && gitObject.MatchString(it.pathInGit())
 	})
-	return !it.hasPart(func(it *item) bool {
+	return !it.hasPart(func(it *diffItem) bool {
 		if !it.isOwnFile(s) {
 			return false
 		}

@@ -14,8 +14,8 @@ import (
 // indexBytesMax is the size up to which git's index is parsed. Every change of a larger one counts.
 const indexBytesMax = 32 << 20
 
-// hasher hashes the bytes that are read through it.
-type hasher struct {
+// hashingReader hashes the bytes that are read through it.
+type hashingReader struct {
 	ctx      context.Context
 	in       io.Reader
 	sum      hash.Hash
@@ -26,15 +26,15 @@ type hasher struct {
 	progress func(bytes int) // may be nil
 }
 
-func newHasher(ctx context.Context, name string, in io.Reader) *hasher {
-	h := &hasher{ctx: ctx, in: in, sum: sha256.New(), headMax: len(sqliteMagic)}
+func newHasher(ctx context.Context, name string, in io.Reader) *hashingReader {
+	h := &hashingReader{ctx: ctx, in: in, sum: sha256.New(), headMax: len(sqliteMagic)}
 	if path.Base(name) == gitIndex && inGitDir(name) {
 		h.headMax = indexBytesMax
 	}
 	return h
 }
 
-func (h *hasher) Read(p []byte) (int, error) {
+func (h *hashingReader) Read(p []byte) (int, error) {
 	if err := context.Cause(h.ctx); err != nil {
 		return 0, err
 	}
@@ -51,17 +51,17 @@ func (h *hasher) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (h *hasher) digest() digest {
+func (h *hashingReader) digest() fileHash {
 	if h.size == int64(len(h.head)) {
 		if d, ok := hashIndex(h.head); ok {
 			return d
 		}
 	}
-	return digest(h.sum.Sum(nil))
+	return fileHash(h.sum.Sum(nil))
 }
 
 // hashFile returns the digest that a file has under the name as.
-func (r *round) hashFile(s side, name, as string) (d digest, err error) {
+func (r *syncRound) hashFile(s pairSide, name, as string) (d fileHash, err error) {
 	err = r.trees[s].Read(name, func(in io.Reader) error {
 		h := newHasher(r.ctx, as, in)
 		_, err := io.Copy(io.Discard, h)
@@ -73,14 +73,14 @@ func (r *round) hashFile(s side, name, as string) (d digest, err error) {
 
 // hashIndex hashes git's index without the parts that a mere "git status" rewrites: the cached results of stat, and the
 // optional extensions. See gitformat-index(5).
-func hashIndex(b []byte) (d digest, ok bool) {
+func hashIndex(b []byte) (d fileHash, ok bool) {
 	const headBytes, statBytes, modeAt = 12, 40, 24
 	if len(b) < headBytes+sha1.Size || string(b[:4]) != "DIRC" {
 		return d, false
 	}
 
 	idBytes := sha1.Size
-	if end := len(b) - sha256.Size; end >= headBytes && sha256.Sum256(b[:end]) == digest(b[end:]) {
+	if end := len(b) - sha256.Size; end >= headBytes && sha256.Sum256(b[:end]) == fileHash(b[end:]) {
 		idBytes = sha256.Size
 	}
 
@@ -113,7 +113,7 @@ func hashIndex(b []byte) (d digest, ok bool) {
 		}
 		b = b[n:]
 	}
-	return digest(sum.Sum(nil)), len(b) == 0
+	return fileHash(sum.Sum(nil)), len(b) == 0
 }
 
 // indexEntryBytes returns the length of the entry with which b begins, or 0.

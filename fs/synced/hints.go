@@ -5,22 +5,22 @@ import "strings"
 // hintsMax is the number of hinted names in one directory from which on the whole directory is scanned.
 const hintsMax = 4096
 
-// hints is a set of subtrees. A nil value has everything.
-type hints struct {
+// pathHints is a set of subtrees. A nil value has everything.
+type pathHints struct {
 	all  bool
-	kids map[string]*hints
+	kids map[string]*pathHints
 }
 
-func (h *hints) whole() bool { return h == nil || h.all }
-func (h *hints) empty() bool { return !h.all && len(h.kids) == 0 }
+func (h *pathHints) whole() bool { return h == nil || h.all }
+func (h *pathHints) empty() bool { return !h.all && len(h.kids) == 0 }
 
-func (h *hints) widen() {
+func (h *pathHints) widen() {
 	if h != nil {
-		*h = hints{all: true}
+		*h = pathHints{all: true}
 	}
 }
 
-func (h *hints) add(path string) {
+func (h *pathHints) add(path string) {
 	for name := range strings.SplitSeq(path, "/") {
 		if h.all || name == "." || len(h.kids) >= hintsMax {
 			break
@@ -31,20 +31,20 @@ func (h *hints) add(path string) {
 }
 
 // kid returns the hints below a name, and adds the name if it is missing.
-func (h *hints) kid(name string) *hints {
+func (h *pathHints) kid(name string) *pathHints {
 	if h.whole() {
 		return nil
 	}
 	if h.kids == nil {
-		h.kids = map[string]*hints{}
+		h.kids = map[string]*pathHints{}
 	}
 	if h.kids[name] == nil {
-		h.kids[name] = &hints{}
+		h.kids[name] = &pathHints{}
 	}
 	return h.kids[name]
 }
 
-func (h *hints) merge(o *hints) {
+func (h *pathHints) merge(o *pathHints) {
 	if o.all {
 		h.widen()
 	}
@@ -53,7 +53,7 @@ func (h *hints) merge(o *hints) {
 	}
 }
 
-func (h *hints) covers(path string) bool {
+func (h *pathHints) covers(path string) bool {
 	for name := range strings.SplitSeq(path, "/") {
 		if h.all {
 			break

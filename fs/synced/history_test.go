@@ -223,7 +223,7 @@ func (h *history) end() {
 			here := l.find(name)
 			there := h.drive.find(name)
 			h.require(here.Kind == there.Kind && (here.Kind != File || (here.executable() == there.executable() &&
-				here.Mtime == there.Mtime)), "%s differs on %s: %+v, %+v", name, l.name, here.Info, there.Info)
+				here.Mtime == there.Mtime)), "%s differs on %s: %+v, %+v", name, l.name, here.FileInfo, there.FileInfo)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 // This file has the change from one list of patterns to another.
 
 // DropPatterns must come before the pair is replaced by one with the next list. It needs only the local folder.
-func (p *Pair) DropPatterns(ctx context.Context, next []string) error {
+func (p *FolderPair) DropPatterns(ctx context.Context, next []string) error {
 	_, dropped := p.ignore.split(slices.Concat(editorFiles, next))
 	if len(dropped) == 0 {
 		return nil
@@ -26,7 +26,7 @@ func (p *Pair) DropPatterns(ctx context.Context, next []string) error {
 }
 
 // dropCarried ends the carried rules whose pattern has left the list.
-func (p *Pair) dropCarried() {
+func (p *FolderPair) dropCarried() {
 	kept, dropped := p.notes.Carried.split(p.o.Ignore)
 	p.notes.Carried = kept
 	p.notes.Dropped = append(p.notes.Dropped, dropped...)
@@ -34,7 +34,7 @@ func (p *Pair) dropCarried() {
 
 // spareUnignored returns the changes of the base by which a removal of an ignored file never travels. The other
 // entries stay, so an edit of that time makes no conflict.
-func (r *round) spareUnignored(top *item) []change {
+func (r *syncRound) spareUnignored(top *diffItem) []baseChange {
 	if len(r.notes.Dropped) == 0 {
 		return nil
 	}
@@ -42,11 +42,11 @@ func (r *round) spareUnignored(top *item) []change {
 }
 
 // endSparing forgets the dropped rules once a scan has seen all of their files.
-func (r *round) endSparing() {
+func (r *syncRound) endSparing() {
 	unseen := false
 	for path, pr := range r.problems {
 		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != nothing && hides(pr.err) {
-			n.walk(path, func(path string, _ *node) { unseen = unseen || r.notes.Dropped.cover(path) })
+			n.walk(path, func(path string, _ *baseNode) { unseen = unseen || r.notes.Dropped.cover(path) })
 		}
 	}
 	if !unseen {
@@ -54,19 +54,19 @@ func (r *round) endSparing() {
 	}
 }
 
-// Matches counts the files that a pattern leaves alone. A path that both sides have counts once.
-type Matches struct {
+// PatternMatches counts the files that a pattern leaves alone. A path that both sides have counts once.
+type PatternMatches struct {
 	Pattern string `json:"pattern"`
 	Files   int    `json:"files"`
 }
 
 // PreviewChange returns the work of the next round, if the pair has had another list so far. It changes nothing.
-func (p *Pair) PreviewChange(ctx context.Context, earlier []string) (v Preview, err error) {
+func (p *FolderPair) PreviewChange(ctx context.Context, earlier []string) (v SyncPreview, err error) {
 	before, err := parsePatterns(earlier, p.o.Paths...)
 	if err != nil {
 		return v, err
 	}
-	err = p.withTrees(ctx, func(r *round) error {
+	err = p.withTrees(ctx, func(r *syncRound) error {
 		if err := r.loadNotes(r.trees[local]); err != nil {
 			return err
 		}
@@ -85,10 +85,10 @@ func (p *Pair) PreviewChange(ctx context.Context, earlier []string) (v Preview, 
 }
 
 // countMatches walks through the paths that a scan has ignored. Unreadable directories count as empty.
-func (r *round) countMatches(ignored []string) (all []Matches) {
+func (r *syncRound) countMatches(ignored []string) (all []PatternMatches) {
 	files := map[string]bool{}
-	var visit func(side, string, Info)
-	visit = func(s side, path string, info Info) {
+	var visit func(pairSide, string, FileInfo)
+	visit = func(s pairSide, path string, info FileInfo) {
 		if info.hasBytes() {
 			files[path] = true
 		} else if info.Kind == Dir {
@@ -108,7 +108,7 @@ func (r *round) countMatches(ignored []string) (all []Matches) {
 
 	for _, given := range r.o.Ignore {
 		rules, _ := slices.Concat(r.ignore, r.notes.Carried).split([]string{given})
-		m := Matches{Pattern: given}
+		m := PatternMatches{Pattern: given}
 		for path := range files {
 			if rules.cover(path) {
 				m.Files++

@@ -14,36 +14,36 @@ const (
 	largeAtOnce = 4
 )
 
-// job is a step that is being run. Its methods follow in the order in which batch.run calls them.
-type job struct {
-	step
-	r        *round
+// stepJob is a step that is being run. Its methods follow in the order in which stepBatch.run calls them.
+type stepJob struct {
+	planStep
+	r        *syncRound
 	path     string
-	change   change // of the base, if the job succeeds
-	draft    string // while that name may exist
-	staged   *leftover
+	change   baseChange // of the base, if the job succeeds
+	draft    string     // while that name may exist
+	staged   *tempFile
 	database bool
 	err      error
 }
 
-func newJob(r *round, s step) *job {
-	j := &job{step: s, r: r, path: s.it.path()}
-	c := change{path: j.path, target: s.target}
+func newJob(r *syncRound, s planStep) *stepJob {
+	j := &stepJob{planStep: s, r: r, path: s.it.path()}
+	c := baseChange{path: j.path, target: s.target}
 	switch s.op {
 	case agree:
-		c.entry = s.it.entry(s.source())
+		c.baseEntry = s.it.entry(s.source())
 	case copyFile:
-		c.entry = entry{info: s.it.now, hash: s.it.hash(s.source())}
+		c.baseEntry = baseEntry{info: s.it.now, hash: s.it.hash(s.source())}
 	case makeDir:
 		c.info[s.source()] = s.it.now[s.source()]
-		c.info[s.target] = Info{Kind: Dir}
+		c.info[s.target] = FileInfo{Kind: Dir}
 	case setAttrs:
-		c.entry = s.it.entry(s.source())
+		c.baseEntry = s.it.entry(s.source())
 		c.info[s.target] = s.it.wantedAttrs(s.target)
 		c.info[s.target].Ctime = 0 // a write at the same moment would leave no other trace
 	case move:
 		c.from = s.from.path()
-		c.entry = s.from.base.entry
+		c.baseEntry = s.from.base.baseEntry
 	}
 	j.change = c
 	if s.op == remove {
@@ -52,17 +52,17 @@ func newJob(r *round, s step) *job {
 	return j
 }
 
-func (j *job) tree() Tree { return j.r.trees[j.target] }
+func (j *stepJob) tree() Tree { return j.r.trees[j.target] }
 
 // obstacle fails if a step on which this one depends has failed.
-func (j *job) obstacle() error {
-	if j.it.parent.within((*item).isHeld) || (j.it.inGit && j.repo.failed) {
+func (j *stepJob) obstacle() error {
+	if j.it.parent.within((*diffItem).isHeld) || (j.it.inGit && j.repo.failed) {
 		return errTurn
 	}
 	return nil
 }
 
-func (j *job) noteFailure() {
+func (j *stepJob) noteFailure() {
 	if j.err == nil {
 		return
 	}
@@ -73,7 +73,7 @@ func (j *job) noteFailure() {
 }
 
 // prepare writes the draft of a copy.
-func (j *job) prepare() error {
+func (j *stepJob) prepare() error {
 	source := j.it.now[j.source()]
 	if j.op == setAside || j.conflict {
 		if err := j.closeConflict(); err != nil {
@@ -104,7 +104,7 @@ func (j *job) prepare() error {
 	var written error
 	read := j.r.trees[j.source()].Read(j.path, func(in io.Reader) error {
 		h := newHasher(j.r.ctx, j.path, io.LimitReader(in, source.Size+1))
-		h.progress = func(n int) { j.r.count(&j.r.counts.Done, Amount{Bytes: int64(n)}) }
+		h.progress = func(n int) { j.r.count(&j.r.counts.Done, FileCount{Bytes: int64(n)}) }
 		j.draft = j.r.draftPath(j.path)
 		written = j.tree().Create(j.draft, as, replaces, h)
 		j.change.hash = h.digest()
@@ -121,13 +121,13 @@ func (j *job) prepare() error {
 	}
 	draft.Ctime = 0
 	j.change.info[j.target] = draft
-	j.r.count(&j.r.counts.Done, Amount{Files: 1})
+	j.r.count(&j.r.counts.Done, FileCount{Files: 1})
 	return on(j.target, err)
 }
 
 // syncBefore covers the draft, and the source. If a power cut undid a change that has travelled, the old state would
 // travel after it.
-func (j *job) syncBefore(q *questions) {
+func (j *stepJob) syncBefore(q *pathQueries) {
 	modeOfDir := j.op == agree && j.it.now[local].Kind == Dir
 	j.syncOn(j.source(), q, j.it.now[j.source()].Kind == File || modeOfDir)
 	if j.op == copyFile && j.it.now[j.source()].Kind == File {
@@ -137,7 +137,7 @@ func (j *job) syncBefore(q *questions) {
 	}
 }
 
-func (j *job) syncOn(s side, q *questions, withFile bool) {
+func (j *stepJob) syncOn(s pairSide, q *pathQueries, withFile bool) {
 	q.add(s, j.it.dirOn(s), &j.err)
 	if j.op == move {
 		q.add(s, j.from.dirOn(s), &j.err)
@@ -147,7 +147,7 @@ func (j *job) syncOn(s side, q *questions, withFile bool) {
 	}
 }
 
-func (j *job) intent() (c *change, newSerial bool) {
+func (j *stepJob) intent() (c *baseChange, newSerial bool) {
 	switch j.op {
 	case agree:
 		return nil, false
@@ -159,7 +159,7 @@ func (j *job) intent() (c *change, newSerial bool) {
 	return c, j.source() == drive
 }
 
-func (j *job) findWriters(q *questions) {
+func (j *stepJob) findWriters(q *pathQueries) {
 	for _, s := range sides {
 		if j.it.now[s].Kind == File && !j.toleratesWriter(s) {
 			q.add(s, j.path, &j.err)
@@ -171,9 +171,9 @@ func (j *job) findWriters(q *questions) {
 }
 
 // check fails unless both sides are as the scan saw them. The target comes last, right before its change.
-func (j *job) check() error {
-	for _, s := range [...]side{j.source(), j.target} {
-		for _, it := range [...]*item{j.from, j.it} {
+func (j *stepJob) check() error {
+	for _, s := range [...]pairSide{j.source(), j.target} {
+		for _, it := range [...]*diffItem{j.from, j.it} {
 			if it == nil {
 				continue
 			}
@@ -195,7 +195,7 @@ func (j *job) check() error {
 }
 
 // apply changes the target.
-func (j *job) apply() (err error) {
+func (j *stepJob) apply() (err error) {
 	if err := j.check(); err != nil {
 		return err
 	}
@@ -235,8 +235,8 @@ func (j *job) apply() (err error) {
 }
 
 // noteTarget completes the target's part of the new entry, which has lacked the ctime so far.
-func (j *job) noteTarget(want *Info) (err error) {
-	var now Info
+func (j *stepJob) noteTarget(want *FileInfo) (err error) {
+	var now FileInfo
 	if want.Kind != Absent {
 		now, err = j.tree().Stat(j.path)
 	}
@@ -258,9 +258,9 @@ func (j *job) noteTarget(want *Info) (err error) {
 	return nil
 }
 
-func (j *job) stageName() string {
-	j.staged = &leftover{side: j.target, inGit: j.it.inGit}
-	var old digest
+func (j *stepJob) stageName() string {
+	j.staged = &tempFile{side: j.target, inGit: j.it.inGit}
+	var old fileHash
 	if !j.conflict { // or else the displaced file counts as unknown, and so gets a name
 		old = j.it.hash(j.target)
 		j.staged.known = j.it.now[j.target]
@@ -270,7 +270,7 @@ func (j *job) stageName() string {
 }
 
 // publish gives the draft its name.
-func (j *job) publish() error {
+func (j *stepJob) publish() error {
 	// The drive shortens a closed file if all its holders lose power before the sync.
 	if draft, err := j.tree().Stat(j.draft); err != nil || draft.Size != j.change.info[j.target].Size {
 		return cmp.Or(err, errChanged)
@@ -300,7 +300,7 @@ func (j *job) publish() error {
 	return j.tree().Rename(name, j.path, Exchange)
 }
 
-func (j *job) removeDir() error {
+func (j *stepJob) removeDir() error {
 	err := j.tree().Rmdir(j.path)
 	switch {
 	case !errors.Is(err, fs.ErrExist):
@@ -311,13 +311,13 @@ func (j *job) removeDir() error {
 	return errNotEmpty
 }
 
-func (j *job) syncAfter(q *questions) {
+func (j *stepJob) syncAfter(q *pathQueries) {
 	if j.op != agree && j.op != forget {
 		j.syncOn(j.target, q, j.op == setAttrs)
 	}
 }
 
-func (j *job) result() (c *change, newSerial bool) {
+func (j *stepJob) result() (c *baseChange, newSerial bool) {
 	if j.op == forget || j.op == setAside {
 		return nil, false
 	}
@@ -325,7 +325,7 @@ func (j *job) result() (c *change, newSerial bool) {
 }
 
 // followUp hints the work that the step has left to the next pass.
-func (j *job) followUp() {
+func (j *stepJob) followUp() {
 	if j.op == move {
 		j.r.revisit(j.change.from)
 	}

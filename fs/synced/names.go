@@ -44,20 +44,20 @@ func NewID() string {
 	return hex.EncodeToString(id[:])
 }
 
-func (p *Pair) marker() string { return StateDir + "-" + cmp.Or(p.notes.ID, p.o.ID) }
+func (p *FolderPair) marker() string { return StateDir + "-" + cmp.Or(p.notes.ID, p.o.ID) }
 
 // draftPath returns a new name beside a file.
-func (p *Pair) draftPath(of string) string {
+func (p *FolderPair) draftPath(of string) string {
 	return join(path.Dir(of), fmt.Sprintf("%s%08x", p.marker(), p.nonce.Add(1)))
 }
 
 // stagedPath returns a new name beside a file, which tells the two contents that need no conflict copy.
-func (p *Pair) stagedPath(of string, old, next digest) string {
+func (p *FolderPair) stagedPath(of string, old, next fileHash) string {
 	return shortened(p.draftPath(of)+old.tag()+next.tag()+".", path.Base(of))
 }
 
 // owns reports whether a name is a draft or a staged file of this pair.
-func (p *Pair) owns(name string) bool {
+func (p *FolderPair) owns(name string) bool {
 	return strings.HasPrefix(name, p.marker()) && (leftoverName.MatchString(name) || rescuedDraft.MatchString(name))
 }
 

@@ -12,28 +12,28 @@ import (
 
 const notesPath = basePath + ".notes"
 
-// notes are the facts about a pair that outlast its base. Their file exists only once there is something to note.
-type notes struct {
-	Pair    string     `json:"pair"`              // Options.ID; the notes of an earlier pair do not count
-	ID      string     `json:"id,omitempty"`      // replaces Options.ID in the names of the pair's own files
-	Paused  bool       `json:"paused,omitempty"`  // removals wait for a decision
-	Uniting bool       `json:"uniting,omitempty"` // set by 0.6.0, and kept for it until both sides are united
-	Dropped patterns   `json:"dropped,omitempty"` // see spareUnignored
-	Carried patterns   `json:"carried,omitempty"` // see carry.go
-	Seen    []sighting `json:"seen,omitempty"`    // likewise
+// pairNotes are the facts about a pair that outlast its base. Their file exists only once there is something to note.
+type pairNotes struct {
+	Pair    string        `json:"pair"`              // Options.ID; the notes of an earlier pair do not count
+	ID      string        `json:"id,omitempty"`      // replaces Options.ID in the names of the pair's own files
+	Paused  bool          `json:"paused,omitempty"`  // removals wait for a decision
+	Uniting bool          `json:"uniting,omitempty"` // set by 0.6.0, and kept for it until both sides are united
+	Dropped ignoreRules   `json:"dropped,omitempty"` // see spareUnignored
+	Carried ignoreRules   `json:"carried,omitempty"` // see carry.go
+	Seen    []dirSighting `json:"seen,omitempty"`    // likewise
 
-	Precedence *precedence `json:"precedence,omitempty"` // until both sides are united again
+	Precedence *conflictPrecedence `json:"precedence,omitempty"` // until both sides are united again
 
 	stored string // the text of the file, or "" if that is unknown
 }
 
-func (n *notes) text() string {
+func (n *pairNotes) text() string {
 	text, _ := json.Marshal(n) // it has only plain values
 	return string(text) + "\n"
 }
 
-func (p *Pair) loadNotes(t Tree) error {
-	var n notes
+func (p *FolderPair) loadNotes(t Tree) error {
+	var n pairNotes
 	text, err := readHead(t, notesPath, math.MaxInt64)
 	if unlessAbsent(err) != nil {
 		return err
@@ -44,7 +44,7 @@ func (p *Pair) loadNotes(t Tree) error {
 	}
 
 	if n.Pair != p.o.ID {
-		n = notes{Pair: p.o.ID}
+		n = pairNotes{Pair: p.o.ID}
 	}
 	n.stored = n.text()
 	p.notes = n
@@ -53,7 +53,7 @@ func (p *Pair) loadNotes(t Tree) error {
 }
 
 // saveNotes makes the notes durable, if they have changed.
-func (p *Pair) saveNotes(t Tree) error {
+func (p *FolderPair) saveNotes(t Tree) error {
 	const draft = notesPath + ".new"
 	text := p.notes.text()
 	if text == p.notes.stored {
@@ -62,7 +62,7 @@ func (p *Pair) saveNotes(t Tree) error {
 
 	p.notes.stored = ""
 	err := cmp.Or(unlessAbsent(t.Unlink(draft)),
-		t.Create(draft, Info{Kind: File, Perm: 0o600, Mtime: p.o.Now().UnixNano()}, "", strings.NewReader(text)),
+		t.Create(draft, FileInfo{Kind: File, Perm: 0o600, Mtime: p.o.Now().UnixNano()}, "", strings.NewReader(text)),
 		syncPaths(t, draft))
 	if err == nil {
 		err = cmp.Or(t.Rename(draft, notesPath, Replace), syncPaths(t, StateDir))
@@ -74,7 +74,7 @@ func (p *Pair) saveNotes(t Tree) error {
 }
 
 // tidyNotes drops the notes that have done their work. It follows the last pass of a round.
-func (r *round) tidyNotes() error {
+func (r *syncRound) tidyNotes() error {
 	r.endSparing()
 	if !r.hinted() {
 		r.endPause()
@@ -88,7 +88,7 @@ func (r *round) tidyNotes() error {
 }
 
 // hinted reports whether hints have come since the pass began.
-func (r *round) hinted() bool {
+func (r *syncRound) hinted() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return !r.hints.empty()

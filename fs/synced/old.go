@@ -18,11 +18,11 @@ const keepOldFor = 7 * 24 * time.Hour
 
 var oldName = regexp.MustCompile(`(?s)^[0-9a-f]{8}-([0-9a-f]{8})(?:-([0-9a-f]{1,16})-([0-9a-f]{12}))?\.(.+)$`)
 
-func stampOf(i Info) string {
+func stampOf(i FileInfo) string {
 	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(fmt.Append(nil, i.Size, i.Mtime)))
 }
 
-func (r *round) keepOld(l *leftover, of, tag string) error {
+func (r *syncRound) keepOld(l *tempFile, of, tag string) error {
 	dir := path.Join(oldDir, r.today(), path.Dir(of))
 	if err := r.makeOldDir(dir); err != nil {
 		return err
@@ -32,31 +32,31 @@ func (r *round) keepOld(l *leftover, of, tag string) error {
 	return r.trees[local].Rename(l.path, shortened(prefix, path.Base(of)), NoReplace)
 }
 
-func (r *round) makeOldDir(dir string) error {
-	err := ensure(r.trees[local], dir, Info{Kind: Dir, Perm: 0o700})
+func (r *syncRound) makeOldDir(dir string) error {
+	err := ensure(r.trees[local], dir, FileInfo{Kind: Dir, Perm: 0o700})
 	if !absent(err) || dir == oldDir {
 		return err
 	}
-	return cmp.Or(r.makeOldDir(path.Dir(dir)), ensure(r.trees[local], dir, Info{Kind: Dir, Perm: 0o700}))
+	return cmp.Or(r.makeOldDir(path.Dir(dir)), ensure(r.trees[local], dir, FileInfo{Kind: Dir, Perm: 0o700}))
 }
 
 // oldVersion is a file in oldDir.
 type oldVersion struct {
 	file, of, day   string
 	stamp, ino, tag string // from its name
-	info            Info
+	info            FileInfo
 }
 
-// oldSweep is one look at all old versions.
-type oldSweep struct {
-	*round
-	Old
+// oldVersionSweep is one look at all old versions.
+type oldVersionSweep struct {
+	*syncRound
+	OldVersionsReport
 	kept []oldVersion // the unchanged ones that have not expired
 }
 
 // sweepOld deletes the old versions that have expired or exceed the bound, and rescues late writes.
-func (r *round) sweepOld() {
-	s := oldSweep{round: r}
+func (r *syncRound) sweepOld() {
+	s := oldVersionSweep{syncRound: r}
 	r.oldBytes.Store(0)
 	days, err := r.trees[local].List(oldDir)
 	for _, name := range sortedKeys(days) {
@@ -70,11 +70,11 @@ func (r *round) sweepOld() {
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.counts.Old = s.Old
+	r.counts.Old = s.OldVersionsReport
 }
 
 // sweepDir sweeps a day's versions of the directory "of".
-func (s *oldSweep) sweepDir(day, of string, expired bool) error {
+func (s *oldVersionSweep) sweepDir(day, of string, expired bool) error {
 	t := s.trees[local]
 	dir := path.Join(oldDir, day, of)
 	entries, err := t.List(dir)
@@ -100,7 +100,7 @@ func (s *oldSweep) sweepDir(day, of string, expired bool) error {
 	return err
 }
 
-func (s *oldSweep) sweepFile(v oldVersion, expired bool) (err error) {
+func (s *oldVersionSweep) sweepFile(v oldVersion, expired bool) (err error) {
 	changed := stampOf(v.info) != v.stamp
 	if changed && v.tag != "" {
 		hash, err := s.hashFile(local, v.file, v.of)
@@ -127,7 +127,7 @@ func (s *oldSweep) sweepFile(v oldVersion, expired bool) (err error) {
 }
 
 // drop deletes a version, unless it is open or has just changed.
-func (s *oldSweep) drop(v oldVersion) (gone bool, err error) {
+func (s *oldVersionSweep) drop(v oldVersion) (gone bool, err error) {
 	t := s.trees[local]
 	if v.info.Kind == File {
 		err = t.Writers([]string{v.file})[0]
@@ -145,7 +145,7 @@ func (s *oldSweep) drop(v oldVersion) (gone bool, err error) {
 }
 
 // rescue makes a version a conflict copy. That is private, because the directories that guarded it may be gone.
-func (s *oldSweep) rescue(v oldVersion) error {
+func (s *oldVersionSweep) rescue(v oldVersion) error {
 	if err := s.trees[local].SetAttrs(v.file, v.info.Perm&0o700, v.info.Mtime); err != nil {
 		return err
 	}

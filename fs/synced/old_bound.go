@@ -15,7 +15,7 @@ const (
 )
 
 // oldLimit returns the bytes that the old versions may take, and whether they take more.
-func (r *round) oldLimit() (limit int64, exceeded bool) {
+func (r *syncRound) oldLimit() (limit int64, exceeded bool) {
 	used := r.oldBytes.Load()
 	if used == 0 {
 		return 0, false
@@ -26,14 +26,14 @@ func (r *round) oldLimit() (limit int64, exceeded bool) {
 }
 
 // boundOld lists the old versions only if they have outgrown their bound.
-func (r *round) boundOld() {
+func (r *syncRound) boundOld() {
 	if _, exceeded := r.oldLimit(); exceeded {
 		r.sweepOld()
 	}
 }
 
 // trim drops versions if they exceed their bound. It frees a quarter more, so that not each save causes a sweep.
-func (s *oldSweep) trim() (err error) {
+func (s *oldVersionSweep) trim() (err error) {
 	limit, exceeded := s.oldLimit()
 	if !exceeded {
 		return nil
@@ -55,11 +55,11 @@ func (s *oldSweep) trim() (err error) {
 
 	s.TrimmedOn = s.today()
 	dir := path.Join(oldDir, s.TrimmedOn)
-	mark := Info{Kind: File, Perm: 0o600, Mtime: s.o.Now().UnixNano()}
+	mark := FileInfo{Kind: File, Perm: 0o600, Mtime: s.o.Now().UnixNano()}
 	return cmp.Or(err, s.makeOldDir(dir), ensure(s.trees[local], join(dir, trimmedName), mark))
 }
 
-func (r *round) today() string { return r.o.Now().UTC().Format(time.DateOnly) }
+func (r *syncRound) today() string { return r.o.Now().UTC().Format(time.DateOnly) }
 
 // byExpendability puts the versions between a file's first and last one first, by age. The others follow by size, so
 // that one video does not push out all documents.

@@ -48,7 +48,7 @@ func TestOldVersionsWithOnlyAStamp(t *testing.T) {
 	const dir = oldDir + "/2001-01-01/"
 	w.a.write(dir+"00000001-00000000.touched", "1")
 	w.a.write(dir+"f", "2")
-	w.a.move(dir+"f", dir+"00000002-"+stampOf(w.a.find(dir+"f").Info)+".f")
+	w.a.move(dir+"f", dir+"00000002-"+stampOf(w.a.find(dir+"f").FileInfo)+".f")
 	clear(w.saved)
 	w.a.start()
 	w.expect()

@@ -9,7 +9,7 @@ import "slices"
 const outlineFrom = 20_000
 
 // abridge drops the files of a scanned directory that cannot stop its rename, except for one by which to know it.
-func (s *scanner) abridge(dir *item) {
+func (s *diffScanner) abridge(dir *diffItem) {
 	has := local
 	if dir.now[local].Kind == Absent {
 		has = drive
@@ -20,12 +20,12 @@ func (s *scanner) abridge(dir *item) {
 		return
 	}
 
-	matters := func(it *item) bool {
+	matters := func(it *diffItem) bool {
 		return it.held != nil || !it.hasBytes() || (dir.base != nothing && !it.untouchedOn(has))
 	}
-	s.r.holdOpenFiles(&item{kids: slices.DeleteFunc(slices.Clone(dir.kids), matters)})
+	s.r.holdOpenFiles(&diffItem{kids: slices.DeleteFunc(slices.Clone(dir.kids), matters)})
 
-	var kept []*item
+	var kept []*diffItem
 	sampled := false
 	for _, it := range dir.kids {
 		if matters(it) || !sampled {
@@ -37,9 +37,9 @@ func (s *scanner) abridge(dir *item) {
 }
 
 // renamesOfDirs returns the part of a plan for which an outline is enough: these renames, and their new parents.
-func (p *plan) renamesOfDirs() *plan {
-	var part plan
-	parents := map[*item]bool{}
+func (p *syncPlan) renamesOfDirs() *syncPlan {
+	var part syncPlan
+	parents := map[*diffItem]bool{}
 	for _, s := range p[moving] {
 		if s.op == move && !s.it.hasBytes() {
 			part[moving] = append(part[moving], s)
@@ -48,12 +48,12 @@ func (p *plan) renamesOfDirs() *plan {
 			}
 		}
 	}
-	part[makingDirs] = slices.DeleteFunc(p[makingDirs], func(s step) bool { return !parents[s.it] })
+	part[makingDirs] = slices.DeleteFunc(p[makingDirs], func(s planStep) bool { return !parents[s.it] })
 	return &part
 }
 
 // passOverOutline renames directories, and leaves all hints to the next pass, which scans in full.
-func (r *round) passOverOutline(p *plan, h *hints) error {
+func (r *syncRound) passOverOutline(p *syncPlan, h *pathHints) error {
 	r.outlined = true
 	r.again.Store(true)
 	r.mu.Lock()

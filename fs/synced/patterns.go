@@ -12,8 +12,8 @@ import (
 
 const anyDirs = "**"
 
-// rule selects paths that are left alone.
-type rule struct {
+// ignoreRule selects paths that are left alone.
+type ignoreRule struct {
 	Given string   `json:"given"`         // the user's pattern, from which it stems
 	Dir   []byte   `json:"dir,omitempty"` // the path from which it counts, with a last slash; it need not be UTF-8
 	Parts []string `json:"parts"`         // a pattern for each name below Dir, or anyDirs
@@ -21,8 +21,8 @@ type rule struct {
 	Unsure bool `json:"unsure,omitempty"` // Dir may be a new directory with the number of a removed one
 }
 
-// patterns is a list of rules.
-type patterns []rule
+// ignoreRules is a list of rules.
+type ignoreRules []ignoreRule
 
 // editorFiles are the lock and swap files of Vim, Emacs, Kate, GNOME, LibreOffice and Microsoft Office.
 var editorFiles = []string{
@@ -32,7 +32,7 @@ var editorFiles = []string{
 var literal = strings.NewReplacer(`[`, `\[`, `\`, `\\`)
 
 // parsePatterns also reads a pattern that begins with one of tops as the rest of that path.
-func parsePatterns(list []string, tops ...string) (ps patterns, _ error) {
+func parsePatterns(list []string, tops ...string) (ps ignoreRules, _ error) {
 	for _, given := range slices.Concat(editorFiles, list) {
 		pattern := strings.TrimPrefix(path.Clean(given), "/")
 		_, err := path.Match(pattern, "")
@@ -48,12 +48,12 @@ func parsePatterns(list []string, tops ...string) (ps patterns, _ error) {
 			pattern = anyDirs + "/" + pattern
 		}
 
-		ps = append(ps, rule{Given: given, Parts: strings.Split(pattern, "/")})
+		ps = append(ps, ignoreRule{Given: given, Parts: strings.Split(pattern, "/")})
 		for _, top := range tops {
 			if rest, inside := strings.CutPrefix(path.Clean(given), top+"/"); inside {
-				ps = append(ps, rule{Given: given, Parts: strings.Split(rest, "/")})
+				ps = append(ps, ignoreRule{Given: given, Parts: strings.Split(rest, "/")})
 				if plain := literal.Replace(rest); plain != rest { // the shell completes a name like "tax [2020]"
-					ps = append(ps, rule{Given: given, Parts: strings.Split(plain, "/")})
+					ps = append(ps, ignoreRule{Given: given, Parts: strings.Split(plain, "/")})
 				}
 			}
 		}
@@ -62,11 +62,13 @@ func parsePatterns(list []string, tops ...string) (ps patterns, _ error) {
 }
 
 // everywhere reports whether the rule looks only at the last name.
-func (u rule) everywhere() bool { return len(u.Dir) == 0 && len(u.Parts) == 2 && u.Parts[0] == anyDirs }
+func (r ignoreRule) everywhere() bool {
+	return len(r.Dir) == 0 && len(r.Parts) == 2 && r.Parts[0] == anyDirs
+}
 
 // progress returns each number of parts that a path can use up.
-func (u rule) progress(p string) (used []int) {
-	below, inside := strings.CutPrefix(p+"/", string(u.Dir))
+func (r ignoreRule) progress(p string) (used []int) {
+	below, inside := strings.CutPrefix(p+"/", string(r.Dir))
 	if !inside {
 		return nil
 	}
@@ -74,10 +76,10 @@ func (u rule) progress(p string) (used []int) {
 	for name := range strings.FieldsFuncSeq(below, func(c rune) bool { return c == '/' }) {
 		var next []int
 		for _, i := range used {
-			for ; i < len(u.Parts)-1 && u.Parts[i] == anyDirs; i++ {
+			for ; i < len(r.Parts)-1 && r.Parts[i] == anyDirs; i++ {
 				next = append(next, i)
 			}
-			if i < len(u.Parts) && matches(u.Parts[i], name) {
+			if i < len(r.Parts) && matches(r.Parts[i], name) {
 				next = append(next, i+1)
 			}
 		}
@@ -87,14 +89,14 @@ func (u rule) progress(p string) (used []int) {
 	return used
 }
 
-func (u rule) match(p string) bool {
-	if u.everywhere() && matches(u.Parts[1], path.Base(p)) {
+func (r ignoreRule) match(p string) bool {
+	if r.everywhere() && matches(r.Parts[1], path.Base(p)) {
 		return true
 	}
-	if len(u.Dir) == 0 && strings.Contains(u.Given, "/") && matches(strings.Join(u.Parts, "/"), p) {
+	if len(r.Dir) == 0 && strings.Contains(r.Given, "/") && matches(strings.Join(r.Parts, "/"), p) {
 		return true // a class may match a slash, or have one
 	}
-	return !u.everywhere() && slices.Contains(u.progress(p), len(u.Parts))
+	return !r.everywhere() && slices.Contains(r.progress(p), len(r.Parts))
 }
 
 func matches(pattern, name string) bool {
@@ -103,14 +105,14 @@ func matches(pattern, name string) bool {
 }
 
 // match looks only at the path itself, not at its parents.
-func (ps patterns) match(p string) bool {
-	return slices.ContainsFunc(ps, func(u rule) bool { return u.match(p) })
+func (r ignoreRules) match(p string) bool {
+	return slices.ContainsFunc(r, func(u ignoreRule) bool { return u.match(p) })
 }
 
 // cover reports whether a path or one of its parents is left alone. Patterns take nothing out of a git directory.
-func (ps patterns) cover(p string) bool {
+func (r ignoreRules) cover(p string) bool {
 	for ; p != "." && p != "/"; p = path.Dir(p) {
-		if strings.HasPrefix(path.Base(p), StateDir) || (!inGitDir(p) && ps.match(p)) {
+		if strings.HasPrefix(path.Base(p), StateDir) || (!inGitDir(p) && r.match(p)) {
 			return true
 		}
 	}
@@ -118,8 +120,8 @@ func (ps patterns) cover(p string) bool {
 }
 
 // split returns the rules that stem from a pattern of the list, and the others.
-func (ps patterns) split(list []string) (listed, others patterns) {
-	for _, u := range ps {
+func (r ignoreRules) split(list []string) (listed, others ignoreRules) {
+	for _, u := range r {
 		if slices.Contains(list, u.Given) {
 			listed = append(listed, u)
 		} else {

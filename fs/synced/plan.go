@@ -1,25 +1,25 @@
 package synced
 
-// op is the action of a step.
-type op uint8
+// stepOp is the action of a step.
+type stepOp uint8
 
 const (
-	agree    op = iota // both sides are equal, and the base follows
-	forget             // the base drops the subtree, so that the next pass unites it
-	makeDir            // on the target, like the following ones
-	move               // renames step.from
-	copyFile           // creates or replaces a file or a symbolic link
+	agree    stepOp = iota // both sides are equal, and the base follows
+	forget                 // the base drops the subtree, so that the next pass unites it
+	makeDir                // on the target, like the following ones
+	move                   // renames planStep.from
+	copyFile               // creates or replaces a file or a symbolic link
 	setAttrs
 	remove
 	removeDir
 	setAside // the target, mostly the local side, becomes a conflict copy
 )
 
-// stage orders steps. The steps of one stage are durable before the next stage begins.
-type stage uint8
+// planStage orders steps. The steps of one stage are durable before the next stage begins.
+type planStage uint8
 
 const (
-	makingDirs stage = iota // parents first
+	makingDirs planStage = iota // parents first
 	moving
 	copyingObjects
 	copyingPackIndexes
@@ -31,20 +31,20 @@ const (
 	stages
 )
 
-func (s stage) ordered() bool { return s == makingDirs || s == removingDirs }
+func (s planStage) ordered() bool { return s == makingDirs || s == removingDirs }
 
-type step struct {
-	op       op
-	target   side
+type planStep struct {
+	op       stepOp
+	target   pairSide
 	conflict bool // the file that a copy replaces becomes a conflict copy
-	it       *item
-	from     *item
-	repo     *repository // to which the item belongs, or nil
+	it       *diffItem
+	from     *diffItem
+	repo     *gitRepo // to which the item belongs, or nil
 }
 
-func (s step) source() side { return s.target.other() }
+func (s planStep) source() pairSide { return s.target.other() }
 
-func (s step) stage() stage {
+func (s planStep) stage() planStage {
 	switch {
 	case s.op == makeDir, s.op == agree && !s.it.hasBytes():
 		return makingDirs
@@ -61,25 +61,25 @@ func (s step) stage() stage {
 }
 
 // amount returns what the step has to copy.
-func (s step) amount() Amount {
+func (s planStep) amount() FileCount {
 	if s.op != copyFile {
-		return Amount{}
+		return FileCount{}
 	}
-	return Amount{1, s.it.now[s.source()].Size}
+	return FileCount{1, s.it.now[s.source()].Size}
 }
 
-// plan has the steps of one pass. A rename, a conflict or a change of kind leaves the rest of its work to the next.
-type plan [stages][]step
+// syncPlan has the steps of one pass. A rename, a conflict or a change of kind leaves the rest of its work to the next.
+type syncPlan [stages][]planStep
 
 type planner struct {
-	plan
-	decided map[*item]step // items that get one step as a whole
-	leaving map[*item]bool // the old names of moves
+	syncPlan
+	decided map[*diffItem]planStep // items that get one step as a whole
+	leaving map[*diffItem]bool     // the old names of moves
 }
 
 // makePlan decides without looking at a folder or a clock. Items that must wait for others become held.
-func makePlan(top *item, unmovable map[string]bool) (*plan, error) {
-	p := planner{decided: map[*item]step{}, leaving: map[*item]bool{}}
+func makePlan(top *diffItem, unmovable map[string]bool) (*syncPlan, error) {
+	p := planner{decided: map[*diffItem]planStep{}, leaving: map[*diffItem]bool{}}
 	holdRepositories(top)
 	if err := p.judgeRepositories(top); err != nil {
 		return nil, err
@@ -87,19 +87,19 @@ func makePlan(top *item, unmovable map[string]bool) (*plan, error) {
 	p.findMoves(top, unmovable)
 	p.decide(top, nil)
 	p.holdStrandedMoves()
-	return new(p.plan), nil
+	return new(p.syncPlan), nil
 }
 
-func (p *planner) add(s step) {
-	if s.op == setAside && s.it.has((*item).inUse) {
+func (p *planner) add(s planStep) {
+	if s.op == setAside && s.it.has((*diffItem).inUse) {
 		s.it.held = errInUseBelow
 		return
 	}
 	stage := s.stage()
-	p.plan[stage] = append(p.plan[stage], s)
+	p.syncPlan[stage] = append(p.syncPlan[stage], s)
 }
 
-func (p *planner) decide(it *item, repo *repository) {
+func (p *planner) decide(it *diffItem, repo *gitRepo) {
 	if it.held != nil || p.leaving[it] {
 		return
 	}
@@ -110,9 +110,9 @@ func (p *planner) decide(it *item, repo *repository) {
 	}
 
 	if git := gitDirOf(it); git != nil && !p.leaving[git] && !p.isDecided(git) {
-		repo = &repository{git: git}
+		repo = &gitRepo{git: git}
 	}
-	s := step{it: it, repo: repo}
+	s := planStep{it: it, repo: repo}
 	s.op, s.target = p.choose(it)
 	if s.op == setAside && it.now[local].hasBytes() && it.now[drive].hasBytes() {
 		// so the name is never missing
@@ -129,18 +129,18 @@ func (p *planner) decide(it *item, repo *repository) {
 			p.decide(kid, repo)
 		}
 	}
-	if s.op == removeDir && !it.has((*item).isHeld) {
+	if s.op == removeDir && !it.has((*diffItem).isHeld) {
 		p.add(s)
 	}
 }
 
-func (p *planner) isDecided(it *item) bool {
+func (p *planner) isDecided(it *diffItem) bool {
 	_, is := p.decided[it]
 	return is
 }
 
 // choose returns the action for the item itself, and its target.
-func (p *planner) choose(it *item) (op, side) {
+func (p *planner) choose(it *diffItem) (stepOp, pairSide) {
 	if it.equal() {
 		return chooseAttrs(it)
 	}
@@ -163,15 +163,15 @@ func (p *planner) choose(it *item) (op, side) {
 }
 
 // hasNews reports whether a side has changed the item, or has anything below it that must stay.
-func (p *planner) hasNews(it *item, s side) bool {
-	return it.changed(s) || it.has(func(it *item) bool {
+func (p *planner) hasNews(it *diffItem, s pairSide) bool {
+	return it.changed(s) || it.has(func(it *diffItem) bool {
 		return it.now[s].Kind != Absent && (p.isDecided(it) || (!it.blocked() && it.changed(s)))
 	})
 }
 
 // chooseAttrs is choose for equal bytes.
-func chooseAttrs(it *item) (op, side) {
-	claim := func(s side) int { // without a base, the executable bit counts for more than the mtime
+func chooseAttrs(it *diffItem) (stepOp, pairSide) {
+	claim := func(s pairSide) int { // without a base, the executable bit counts for more than the mtime
 		switch now, was := it.now[s], it.base.info[s]; {
 		case was.Kind != File && now.executable():
 			return 2
@@ -193,7 +193,7 @@ func chooseAttrs(it *item) (op, side) {
 }
 
 // wantedAttrs returns the target's file with the attributes of the other side.
-func (it *item) wantedAttrs(target side) Info {
+func (it *diffItem) wantedAttrs(target pairSide) FileInfo {
 	want := it.now[target]
 	source := it.now[target.other()]
 	if it.base.kind() != File && want.executable() != source.executable() {

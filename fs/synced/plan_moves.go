@@ -6,21 +6,21 @@ import (
 )
 
 type sideIno struct {
-	side side
+	side pairSide
 	ino  uint64
 }
 
 // findMoves decides on the renames of one side at whose two names the other side has done nothing.
-func (p *planner) findMoves(top *item, unmovable map[string]bool) {
-	gone := map[sideIno]*item{}
-	p.movable(top, func(it *item, lacking side) {
+func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
+	gone := map[sideIno]*diffItem{}
+	p.movable(top, func(it *diffItem, lacking pairSide) {
 		if it.base != nothing {
 			gone[sideIno{lacking, it.base.info[lacking].Ino}] = it
 		}
 	})
 
-	var dirs, files []step
-	p.movable(top, func(it *item, target side) {
+	var dirs, files []planStep
+	p.movable(top, func(it *diffItem, target pairSide) {
 		source := target.other()
 		from := gone[sideIno{source, it.now[source].Ino}]
 		if from == nil || it.base != nothing {
@@ -37,7 +37,7 @@ func (p *planner) findMoves(top *item, unmovable map[string]bool) {
 		if unmovable[from.path()] {
 			return
 		}
-		if s := (step{op: move, target: target, it: it, from: from}); it.hasBytes() {
+		if s := (planStep{op: move, target: target, it: it, from: from}); it.hasBytes() {
 			files = append(files, s)
 		} else {
 			dirs = append(dirs, s)
@@ -51,7 +51,7 @@ func (p *planner) findMoves(top *item, unmovable map[string]bool) {
 }
 
 // movable visits the items that only one side has. A git directory moves only as a whole.
-func (p *planner) movable(it *item, visit func(it *item, lacking side)) {
+func (p *planner) movable(it *diffItem, visit func(it *diffItem, lacking pairSide)) {
 	if p.isDecided(it) {
 		return
 	}
@@ -69,27 +69,31 @@ func (p *planner) movable(it *item, visit func(it *item, lacking side)) {
 
 // resembles reports whether an item is the file or directory of a node. Numbers of inodes are used again, so they alone
 // prove nothing: a directory must still have one of its files.
-func resembles(it *item, n *node, s side) bool {
+func resembles(it *diffItem, n *baseNode, s pairSide) bool {
 	return n != nothing && it.now[s].sameButMode(n.info[s]) &&
-		(n.kind() != Dir || slices.ContainsFunc(it.kids, func(k *item) bool { return resembles(k, n.kid(k.name), s) }))
+		(n.kind() != Dir || slices.ContainsFunc(it.kids, func(k *diffItem) bool {
+			return resembles(k, n.kid(k.name), s)
+		}))
 }
 
 // considerMove accepts a move, leaves it to a later pass, or drops it. The moves of one pass do not overlap.
-func (p *planner) considerMove(s step) {
-	moves := func(it *item) bool { return p.leaving[it] || p.decided[it].op == move }
-	taken := func(it *item) bool { return moves(it) || it.held == errTurn }
+func (p *planner) considerMove(s planStep) {
+	moves := func(it *diffItem) bool { return p.leaving[it] || p.decided[it].op == move }
+	taken := func(it *diffItem) bool { return moves(it) || it.held == errTurn }
 	silence := cmp.Or(s.from.silence(), s.it.silence())
 	switch {
 	case p.leaving[s.from]: // a further hard link
-	case s.from.has(func(it *item) bool { return p.decided[it].op == move }): // each would wait for the other
+	case s.from.has(func(it *diffItem) bool { return p.decided[it].op == move }): // each would wait for the other
 	case silence != nil, inUse(s.from.held), inUse(s.it.held),
 		s.from.within(taken), s.it.within(taken), s.from.has(moves):
-		for _, end := range []*item{s.from, s.it} {
+		for _, end := range []*diffItem{s.from, s.it} {
 			if end.held == nil && !end.within(taken) {
 				end.held = cmp.Or(silence, errTurn)
 			}
 		}
-	case s.it.has((*item).blocked), s.from.has(func(it *item) bool { return it.held != nil || it.changed(s.target) }):
+	case s.it.has((*diffItem).blocked), s.from.has(func(it *diffItem) bool {
+		return it.held != nil || it.changed(s.target)
+	}):
 	default:
 		p.decided[s.it] = s
 		p.leaving[s.from] = true
@@ -99,7 +103,7 @@ func (p *planner) considerMove(s step) {
 // holdStrandedMoves holds the old name of each move that has got no step, because a directory above its new name must
 // wait. Otherwise only the next whole scan would look at the old name again.
 func (p *planner) holdStrandedMoves() {
-	for _, s := range p.plan[moving] {
+	for _, s := range p.syncPlan[moving] {
 		delete(p.leaving, s.from)
 	}
 	for from := range p.leaving {
@@ -108,7 +112,7 @@ func (p *planner) holdStrandedMoves() {
 }
 
 // silence returns the ErrMaybeWriter of an item at or below this one. It ends by itself, so a rename can wait for that.
-func (it *item) silence() error {
+func (it *diffItem) silence() error {
 	for it := range it.all() {
 		if silent(it.held) {
 			return it.held

@@ -11,14 +11,14 @@ import (
 // restoreGap is the longest time that a restore is believed to take from one file to the next.
 const restoreGap = int64(time.Minute)
 
-// precedence describes the files of a drive that went back. They yield their names to local versions.
-type precedence struct {
+// conflictPrecedence describes the files of a drive that went back. They yield their names to local versions.
+type conflictPrecedence struct {
 	Until  int64    `json:"until"`            // their latest ctime
 	Except []uint64 `json:"except,omitempty"` // the sorted inodes of the files that did not go back
 }
 
-// relapse has the facts that tell the drive's old files from its new ones.
-type relapse struct {
+// driveRollback has the facts that tell the drive's old files from its new ones.
+type driveRollback struct {
 	complete   bool  // the drive has all that the base knows
 	synced     int64 // the drive's latest ctime in the base
 	began, end int64 // of a restore, or 0. Unlike a recovery, it gives old files new ctimes
@@ -27,15 +27,15 @@ type relapse struct {
 
 // findPrecedence gets a scan of everything, and the serial number of the marker. The local folder must be the one that
 // was synced. It returns nil if nothing shows that the drive went back.
-func (r *round) findPrecedence(top *item, serial uint64) (*precedence, error) {
+func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*conflictPrecedence, error) {
 	marker, err := r.stat(drive, r.marker())
 	if err != nil || (marker.Kind == Absent && r.trees[drive].Era() == r.base.era) {
 		return nil, err
 	}
 
-	back := relapse{complete: serial >= r.base.serial}
-	r.base.top.walk(".", func(_ string, n *node) { back.synced = max(back.synced, n.info[drive].Ctime) })
-	var files []*item
+	back := driveRollback{complete: serial >= r.base.serial}
+	r.base.top.walk(".", func(_ string, n *baseNode) { back.synced = max(back.synced, n.info[drive].Ctime) })
+	var files []*diffItem
 	for it := range top.all() {
 		if it.now[drive].hasBytes() {
 			files = append(files, it)
@@ -45,7 +45,7 @@ func (r *round) findPrecedence(top *item, serial uint64) (*precedence, error) {
 		back.noteRestore(marker, files)
 	}
 
-	p := &precedence{Until: back.synced}
+	p := &conflictPrecedence{Until: back.synced}
 	for _, it := range files {
 		p.Until = max(p.Until, it.now[drive].Ctime)
 		if back.isNew(it.now[drive], it.base.info[drive]) {
@@ -57,11 +57,11 @@ func (r *round) findPrecedence(top *item, serial uint64) (*precedence, error) {
 }
 
 // noteRestore takes the row of ctimes that follows the marker's for the time of the restore.
-func (b *relapse) noteRestore(marker Info, files []*item) {
+func (b *driveRollback) noteRestore(marker FileInfo, files []*diffItem) {
 	b.began = marker.Ctime
 	b.end = marker.Ctime
 	b.keptMtimes = marker.Mtime <= b.synced
-	slices.SortFunc(files, func(x, y *item) int { return cmp.Compare(x.now[drive].Ctime, y.now[drive].Ctime) })
+	slices.SortFunc(files, func(x, y *diffItem) int { return cmp.Compare(x.now[drive].Ctime, y.now[drive].Ctime) })
 	for _, it := range files {
 		if ctime := it.now[drive].Ctime; ctime <= b.end+restoreGap {
 			b.end = max(b.end, ctime)
@@ -70,7 +70,7 @@ func (b *relapse) noteRestore(marker Info, files []*item) {
 }
 
 // isNew reports whether a file of the drive was written after the state that the base has of its path.
-func (b *relapse) isNew(now, was Info) bool {
+func (b *driveRollback) isNew(now, was FileInfo) bool {
 	switch {
 	case now.Size == was.Size && now.Mtime == was.Mtime:
 		return false
@@ -84,22 +84,22 @@ func (b *relapse) isNew(now, was Info) bool {
 }
 
 // spares reports whether the drive's side of an item keeps its name.
-func (p *precedence) spares(it *item) bool {
+func (p *conflictPrecedence) spares(it *diffItem) bool {
 	there := it.now[drive]
 	_, excepted := slices.BinarySearch(p.Except, there.Ino)
 	return there.Foreign || (there.hasBytes() && (excepted || there.Ctime > p.Until))
 }
 
 // apply turns the conflicts of a plan around, so that the drive's versions become the conflict copies.
-func (p *precedence) apply(plan *plan) {
+func (p *conflictPrecedence) apply(plan *syncPlan) {
 	for i, s := range plan[copying] {
 		if s.conflict && s.it.base == nothing && !p.spares(s.it) {
 			plan[copying][i].target = drive
 			s.it.withheld |= 0o077 &^ s.it.now[drive].Perm
 		}
 	}
-	stays := func(it *item) bool { return p.spares(it) || it.blocked() || closedOnlyOn(drive, it.now) != 0 }
-	exposed := func(it *item) bool { return closedOnlyOn(local, it.now) != 0 }
+	stays := func(it *diffItem) bool { return p.spares(it) || it.blocked() || closedOnlyOn(drive, it.now) != 0 }
+	exposed := func(it *diffItem) bool { return closedOnlyOn(local, it.now) != 0 }
 	for i, s := range plan[moving] {
 		if s.op == setAside && s.it.base == nothing && !s.it.has(stays) {
 			plan[moving][i].target = drive

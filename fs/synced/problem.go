@@ -48,7 +48,7 @@ func raced(err error) bool {
 
 // sideError is an error with the side on which it happened.
 type sideError struct {
-	side side
+	side pairSide
 	err  error
 }
 
@@ -64,7 +64,7 @@ func (e *sideError) Error() string {
 	return fmt.Sprintf("%v: %v", e.side, cause)
 }
 
-func on(s side, err error) error {
+func on(s pairSide, err error) error {
 	if _, has := err.(*sideError); has || err == nil {
 		return err
 	}
@@ -125,23 +125,23 @@ func patienceOfFile(err error) time.Duration {
 }
 
 func patienceOfRound(err error) time.Duration {
-	if p, is := errors.AsType[*Pause](err); is && p.Cause != RootMissing && p.Cause != RootReplaced {
+	if p, is := errors.AsType[*PauseError](err); is && p.Cause != RootMissing && p.Cause != RootReplaced {
 		return scanEvery // it needs a person
 	}
 	return waitPatience
 }
 
-// problem is the reason why a path or a round is stuck.
-type problem struct {
+// syncProblem is the reason why a path or a round is stuck.
+type syncProblem struct {
 	err             error
 	since, retry    time.Time
 	delay, patience time.Duration
 }
 
-func (p problem) due(now time.Time) bool { return p.delay != untilHinted && !now.Before(p.retry) }
+func (p syncProblem) due(now time.Time) bool { return p.delay != untilHinted && !now.Before(p.retry) }
 
 // repeated returns the problem after a further failure. Tries that hints have caused do not lengthen the delay.
-func (p problem) repeated(err error, now time.Time, patience time.Duration) problem {
+func (p syncProblem) repeated(err error, now time.Time, patience time.Duration) syncProblem {
 	if p.err == nil {
 		p.since = now
 	}
@@ -158,7 +158,7 @@ func (p problem) repeated(err error, now time.Time, patience time.Duration) prob
 	return p
 }
 
-func (p problem) describe(path string) Stuck {
-	return Stuck{Path: path, Reason: p.err.Error(), Since: p.since, Skipped: skipped(p.err),
+func (p syncProblem) describe(path string) StuckPath {
+	return StuckPath{Path: path, Reason: p.err.Error(), Since: p.since, Skipped: skipped(p.err),
 		Cure: cmp.Or(cureOf(p.err), "it is tried again; if it stays, check the disk and dfsctl status")}
 }

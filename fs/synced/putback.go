@@ -17,9 +17,9 @@ import (
 var errStrayJournal = fmt.Errorf("%w", errJournal)
 
 // findStrayJournal examines a staged file without a writer.
-func (r *round) findStrayJournal(l *leftover) error {
+func (r *syncRound) findStrayJournal(l *tempFile) error {
 	of, tags := parseStaged(l.path)
-	if written := l.err != nil && tags[0] != (digest{}).tag(); written || l.inGit || tags[0] == tags[1] {
+	if written := l.err != nil && tags[0] != (fileHash{}).tag(); written || l.inGit || tags[0] == tags[1] {
 		return nil
 	}
 	if err := r.checkJournals(l.side, of); !errors.Is(err, errJournal) {
@@ -32,9 +32,9 @@ func (r *round) findStrayJournal(l *leftover) error {
 }
 
 // successorUnused reports whether the old name of a staged file is as the displacement has left it.
-func (r *round) successorUnused(l *leftover) (bool, error) {
+func (r *syncRound) successorUnused(l *tempFile) (bool, error) {
 	of, tags := parseStaged(l.path)
-	var hash digest
+	var hash fileHash
 	now, err := r.stat(l.side, of)
 	if now.Kind == File {
 		if err = r.trees[l.side].Writers([]string{of})[0]; errors.Is(err, ErrWriter) {
@@ -47,12 +47,12 @@ func (r *round) successorUnused(l *leftover) (bool, error) {
 }
 
 // belongsBack reports whether an examined file is such a part.
-func (r *round) belongsBack(l *leftover) (bool, error) {
+func (r *syncRound) belongsBack(l *tempFile) (bool, error) {
 	if !l.needsName() {
 		return false, nil
 	}
 	of, tags := parseStaged(l.path)
-	if inConflict := tags[0] == (digest{}).tag(); inConflict && errors.Is(l.err, errChanged) {
+	if inConflict := tags[0] == (fileHash{}).tag(); inConflict && errors.Is(l.err, errChanged) {
 		return false, nil
 	}
 	if info, err := r.stat(l.side, l.path); info.Kind != File || l.inGit {
@@ -66,17 +66,17 @@ func (r *round) belongsBack(l *leftover) (bool, error) {
 	return r.isDatabase(l.side, l.path)
 }
 
-func (r *round) putBack(l *leftover) error {
+func (r *syncRound) putBack(l *tempFile) error {
 	of, tags := parseStaged(l.path)
 	how := Exchange
-	if tags[1] == (digest{}).tag() {
+	if tags[1] == (fileHash{}).tag() {
 		how = NoReplace
 	}
 	return on(l.side, r.trees[l.side].Rename(l.path, of, how))
 }
 
 // putBackIfNeeded fails if it undoes the step. So soon, a stray journal is taken for that of the displaced file.
-func (j *job) putBackIfNeeded() error {
+func (j *stepJob) putBackIfNeeded() error {
 	if back, err := j.r.belongsBack(j.staged); !back {
 		return err
 	}
@@ -85,7 +85,7 @@ func (j *job) putBackIfNeeded() error {
 
 // putBackLate does that after a crash or an error. The base may have advanced, so it first forgets the name: both sides
 // then count as changed. So the other side keeps its version, also if this file must become a conflict copy.
-func (r *round) putBackLate(l *leftover) error {
+func (r *syncRound) putBackLate(l *tempFile) error {
 	if back, err := r.belongsBack(l); !back {
 		return err
 	}
@@ -93,7 +93,7 @@ func (r *round) putBackLate(l *leftover) error {
 	of, _ := parseStaged(l.path)
 	r.revisit(of)
 	if _, intended := r.base.intents[of]; intended || r.base.find(of) != nothing {
-		if err := r.save([]change{{path: of}}, false); err != nil {
+		if err := r.save([]baseChange{{path: of}}, false); err != nil {
 			return err
 		}
 	}
@@ -104,13 +104,13 @@ func (r *round) putBackLate(l *leftover) error {
 	if err := r.putBack(l); err != nil {
 		return err
 	}
-	r.examine([]*leftover{l})
+	r.examine([]*tempFile{l})
 	return nil
 }
 
 // copyJournals gives a conflict copy the journals of the name "of". Long after a displacement nobody can tell whose a
 // stray journal is, so both databases get it.
-func (r *round) copyJournals(s side, of, conflict string) error {
+func (r *syncRound) copyJournals(s pairSide, of, conflict string) error {
 	t := r.trees[s]
 	if taken, err := r.stat(s, conflict); err != nil || taken.Kind != Absent {
 		return cmp.Or(err, fs.ErrExist)

@@ -16,8 +16,8 @@ const (
 
 var errWithheld = reason("it was removed or emptied on one side", "decide with dfsctl sync resume")
 
-// streak counts removals that follow each other closely. New files make up for removed ones.
-type streak struct {
+// removalStreak counts removals that follow each other closely. New files make up for removed ones.
+type removalStreak struct {
 	files       int // when it began
 	gone        map[string]bool
 	lost, added int
@@ -26,23 +26,23 @@ type streak struct {
 }
 
 // takes reports whether a step removes or empties a file.
-func (s step) takes() bool {
+func (s planStep) takes() bool {
 	return s.op == remove ||
 		(s.op == copyFile && !s.conflict && s.it.now[s.source()].Size == 0 && s.it.now[s.target].Size > 0)
 }
 
 // guardRemovals takes the removals out of a plan while more keep coming, and during a pause.
-func (r *round) guardRemovals(p *plan) {
+func (r *syncRound) guardRemovals(p *syncPlan) {
 	k := &r.streak
 	now := r.o.Now()
 	if r.mayRemove {
-		*k = streak{}
+		*k = removalStreak{}
 		r.notes.Paused = false
 		return
 	}
 
 	if !k.growing && now.Sub(k.last) > streakGap {
-		*k = streak{files: r.base.files, gone: map[string]bool{}}
+		*k = removalStreak{files: r.base.files, gone: map[string]bool{}}
 	}
 
 	lost := 0
@@ -76,8 +76,8 @@ func (r *round) guardRemovals(p *plan) {
 
 // withhold drops the steps that take files, and the removals of directories. A git directory waits as a whole or not at
 // all, because a reference that stayed would hide its packed successor.
-func (r *round) withhold(p *plan) {
-	waits := map[*repository]bool{}
+func (r *syncRound) withhold(p *syncPlan) {
+	waits := map[*gitRepo]bool{}
 	some := false
 	for _, steps := range p {
 		for _, s := range steps {
@@ -89,7 +89,7 @@ func (r *round) withhold(p *plan) {
 	}
 
 	for stage := range p {
-		p[stage] = slices.DeleteFunc(p[stage], func(s step) bool {
+		p[stage] = slices.DeleteFunc(p[stage], func(s planStep) bool {
 			switch {
 			case s.it.inGit && !waits[s.repo], !s.it.inGit && !s.takes() && !(s.op == removeDir && some):
 				return false
@@ -104,10 +104,10 @@ func (r *round) withhold(p *plan) {
 }
 
 // gutted reports whether a side has lost files that git itself would not have removed.
-func (r *repository) gutted() bool {
-	return slices.ContainsFunc(sides[:], func(s side) bool {
+func (r *gitRepo) gutted() bool {
+	return slices.ContainsFunc(sides[:], func(s pairSide) bool {
 		packed := r.hasPacks(s)
-		return r.git.has(func(it *item) bool {
+		return r.git.has(func(it *diffItem) bool {
 			return it.base.info[s].Size > 0 && it.base.kind() == File && it.now[s].Size == 0 &&
 				(it == r.git.kid(gitHead) || ((!packed || it.now[s].Kind == File) && gitObject.MatchString(it.path())))
 		})
@@ -115,7 +115,7 @@ func (r *repository) gutted() bool {
 }
 
 // pauseForRemovals returns nil unless files are withheld.
-func (p *Pair) pauseForRemovals() error {
+func (p *FolderPair) pauseForRemovals() error {
 	withheld := 0
 	for _, pr := range p.problems {
 		if errors.Is(pr.err, errWithheld) {
@@ -125,14 +125,14 @@ func (p *Pair) pauseForRemovals() error {
 	if withheld == 0 {
 		return nil
 	}
-	return &Pause{TooManyRemovals,
+	return &PauseError{TooManyRemovals,
 		fmt.Sprintf("%d of %d files were removed or emptied on one side; other changes still travel", withheld,
 			p.counts.Files),
 		"dfsctl sync resume DIR --delete does the same on the other side; --keep brings them back"}
 }
 
 // endPause lets removals travel again when none is left. One may hide behind another problem, until the user decides.
-func (r *round) endPause() {
+func (r *syncRound) endPause() {
 	if !r.notes.Paused {
 		return
 	}
@@ -144,6 +144,6 @@ func (r *round) endPause() {
 	}
 	r.notes.Paused = false
 	r.kept = false
-	r.streak = streak{}
+	r.streak = removalStreak{}
 	r.revisit(".") // for the directories that have waited
 }

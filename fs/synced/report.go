@@ -7,52 +7,52 @@ import (
 	"time"
 )
 
-// State sums up a pair in one word.
-type State string
+// PairState sums up a pair in one word.
+type PairState string
 
 // The states.
 const (
-	Equal   State = "equal"
-	Copying State = "copying" // or looking for changes
-	Offline State = "offline"
-	Waiting State = "waiting" // all is equal but the stuck files
-	Paused  State = "paused"
+	Equal   PairState = "equal"
+	Copying PairState = "copying" // or looking for changes
+	Offline PairState = "offline"
+	Waiting PairState = "waiting" // all is equal but the stuck files
+	Paused  PairState = "paused"
 )
 
-// Cause is the kind of a pause.
-type Cause string
+// PauseCause is the kind of a pause.
+type PauseCause string
 
 // The causes.
 const (
-	RootMissing        Cause = "root_missing"
-	RootReplaced       Cause = "root_replaced"
-	WentBack           Cause = "went_back"
-	TooManyRemovals    Cause = "too_many_removals"
-	RepositoryConflict Cause = "repository_conflict"
+	RootMissing        PauseCause = "root_missing"
+	RootReplaced       PauseCause = "root_replaced"
+	WentBack           PauseCause = "went_back"
+	TooManyRemovals    PauseCause = "too_many_removals"
+	RepositoryConflict PauseCause = "repository_conflict"
 )
 
-// Pause is the error of a round that would have had to guess. Each round finds it again, until its cause is gone.
+// PauseError is the error of a round that would have had to guess. Each round finds it again, until its cause is gone.
 // In the cure, DIR stands for the local folder.
-type Pause struct {
-	Cause        Cause
+type PauseError struct {
+	Cause        PauseCause
 	Reason, Cure string
 }
 
-func (p *Pause) Error() string { return p.Reason }
+func (p *PauseError) Error() string { return p.Reason }
 
-// Amount counts files and their bytes.
-type Amount struct {
+// FileCount counts files and their bytes.
+type FileCount struct {
 	Files int   `json:"files"`
 	Bytes int64 `json:"bytes"`
 }
 
-func (a *Amount) add(o Amount) {
-	a.Files = a.Files + o.Files
-	a.Bytes = a.Bytes + o.Bytes
+func (c *FileCount) add(o FileCount) {
+	c.Files = c.Files + o.Files
+	c.Bytes = c.Bytes + o.Bytes
 }
 
-// Stuck is a path that is left as it is, with all below it.
-type Stuck struct {
+// StuckPath is a path that is left as it is, with all below it.
+type StuckPath struct {
 	Path    string    `json:"path"`
 	Reason  string    `json:"reason"`
 	Cure    string    `json:"cure"`
@@ -60,59 +60,59 @@ type Stuck struct {
 	Skipped bool      `json:"skipped"` // it is not meant to travel
 }
 
-// Preview is the work of a first round.
-type Preview struct {
-	Upload    Amount   `json:"upload"`
-	Download  Amount   `json:"download"`
-	Equal     int      `json:"equal"`
-	Conflicts []string `json:"conflicts,omitempty"` // whose local side will become a conflict copy
-	Stuck     []Stuck  `json:"stuck,omitempty"`
+// SyncPreview is the work of a first round.
+type SyncPreview struct {
+	Upload    FileCount   `json:"upload"`
+	Download  FileCount   `json:"download"`
+	Equal     int         `json:"equal"`
+	Conflicts []string    `json:"conflicts,omitempty"` // whose local side will become a conflict copy
+	Stuck     []StuckPath `json:"stuck,omitempty"`
 
 	ClosedHere []string `json:"-"` // as in Report
 
-	Ignored   []Matches `json:"ignored,omitempty"`
-	Unignored []string  `json:"unignored,omitempty"` // files that begin to travel with a new list
+	Ignored   []PatternMatches `json:"ignored,omitempty"`
+	Unignored []string         `json:"unignored,omitempty"` // files that begin to travel with a new list
 }
 
-// Report describes a pair.
-type Report struct {
-	State  State  `json:"state"`
-	Cause  Cause  `json:"cause,omitempty"`  // of a pause
-	Reason string `json:"reason,omitempty"` // why it is offline or paused
-	Cure   string `json:"cure,omitempty"`
+// PairReport describes a pair.
+type PairReport struct {
+	State  PairState  `json:"state"`
+	Cause  PauseCause `json:"cause,omitempty"`  // of a pause
+	Reason string     `json:"reason,omitempty"` // why it is offline or paused
+	Cure   string     `json:"cure,omitempty"`
 
-	Files int    `json:"files"` // on which both sides agree
-	Done  Amount `json:"done"`  // of the copies of the latest round
-	Total Amount `json:"total"`
+	Files int       `json:"files"` // on which both sides agree
+	Done  FileCount `json:"done"`  // of the copies of the latest round
+	Total FileCount `json:"total"`
 
-	Stuck      []Stuck  `json:"stuck,omitempty"`     // up to 1000, the oldest first, skipped ones last
-	StuckCount int      `json:"stuck_count"`         // without the skipped ones
-	Conflicts  []string `json:"conflicts,omitempty"` // the conflict copies that both sides have
+	Stuck      []StuckPath `json:"stuck,omitempty"`     // up to 1000, the oldest first, skipped ones last
+	StuckCount int         `json:"stuck_count"`         // without the skipped ones
+	Conflicts  []string    `json:"conflicts,omitempty"` // the conflict copies that both sides have
 
 	// ClosedHere has up to 1000 inner directories of the user whose mode is private here, but not on the drive.
 	ClosedHere []string `json:"closed_here,omitempty"`
 	// PrivateFiles has up to 1000 files whose mode is private here, but lets others read on the drive.
 	PrivateFiles []string `json:"private_files,omitempty"`
 
-	Old Old `json:"old,omitzero"`
+	Old OldVersionsReport `json:"old,omitzero"`
 }
 
-// Old tells of earlier versions of local files that do not stay for just seven days.
-type Old struct {
+// OldVersionsReport tells of earlier versions of local files that do not stay for just seven days.
+type OldVersionsReport struct {
 	TrimmedOn string   `json:"trimmed_on,omitempty"` // the last day of the past week on which some made room
 	Changed   []string `json:"changed,omitempty"`    // up to 1000 that a program has changed, and which stay
 }
 
 const stuckListed = 1000
 
-func (p *Pair) count(sum *Amount, more Amount) {
+func (p *FolderPair) count(sum *FileCount, more FileCount) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	sum.add(more)
 }
 
 // Report touches no folder.
-func (p *Pair) Report() Report {
+func (p *FolderPair) Report() PairReport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.counts
@@ -120,7 +120,7 @@ func (p *Pair) Report() Report {
 	r.Conflicts = slices.Clone(r.Conflicts)
 	r.PrivateFiles = slices.Clone(r.PrivateFiles)
 
-	switch pause, paused := errors.AsType[*Pause](cmp.Or(p.failure.err, p.pause)); {
+	switch pause, paused := errors.AsType[*PauseError](cmp.Or(p.failure.err, p.pause)); {
 	case paused:
 		r.State = Paused
 		r.Cause = pause.Cause
@@ -141,7 +141,7 @@ func (p *Pair) Report() Report {
 }
 
 // listStuck prepares that part of the report, after a change of the problems. The caller holds p.mu.
-func (p *Pair) listStuck() {
+func (p *FolderPair) listStuck() {
 	var unsent, others []string
 	for _, path := range sortedKeys(p.problems) {
 		if skipped(p.problems[path].err) {

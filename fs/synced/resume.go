@@ -10,7 +10,7 @@ import (
 )
 
 // AllowRemovals lets the next round do the removals for which the last one has paused.
-func (p *Pair) AllowRemovals() error {
+func (p *FolderPair) AllowRemovals() error {
 	if p.Report().Cause != TooManyRemovals {
 		return fault.Advise(errors.New("no removals wait for a decision"), "dfsctl sync list shows the folder's state")
 	}
@@ -20,17 +20,17 @@ func (p *Pair) AllowRemovals() error {
 }
 
 // Keep ends a pause so that the next round gives each side the files that it lacks.
-func (p *Pair) Keep(ctx context.Context) error {
-	err := p.withTrees(ctx, (*round).keep)
+func (p *FolderPair) Keep(ctx context.Context) error {
+	err := p.withTrees(ctx, (*syncRound).keep)
 	if err == nil {
 		p.kept = p.notes.Paused
-		p.streak = streak{}
+		p.streak = removalStreak{}
 		p.decided()
 	}
 	return err
 }
 
-func (p *Pair) decided() {
+func (p *FolderPair) decided() {
 	p.Hint(".")
 	p.resume()
 	p.mu.Lock()
@@ -38,13 +38,13 @@ func (p *Pair) decided() {
 	p.pause = nil
 }
 
-func (r *round) keep() error {
+func (r *syncRound) keep() error {
 	err := r.load()
 	if err == nil {
 		err = r.checkRoots()
 	}
 
-	if _, paused := errors.AsType[*Pause](err); paused {
+	if _, paused := errors.AsType[*PauseError](err); paused {
 		return r.reunite()
 	}
 	if err != nil || !r.notes.Paused {
@@ -61,7 +61,7 @@ func (r *round) keep() error {
 	return r.saveInBatches(spare(top, func(string) bool { return true }, true))
 }
 
-func (r *round) saveInBatches(changes []change) error {
+func (r *syncRound) saveInBatches(changes []baseChange) error {
 	for batch := range slices.Chunk(changes, batchFiles) {
 		if err := r.save(batch, false); err != nil {
 			return err
@@ -75,7 +75,7 @@ func hides(err error) bool { return err != nil && !inUse(err) && !errors.Is(err,
 
 // spare returns the changes of the base after which the chosen files that one side has removed look new on the other.
 // With refill, a file that one side has emptied looks as if the other had filled it.
-func spare(it *item, chosen func(path string) bool, refill bool) (changes []change) {
+func spare(it *diffItem, chosen func(path string) bool, refill bool) (changes []baseChange) {
 	if it.base == nothing || hides(it.held) {
 		return nil
 	}
@@ -86,21 +86,21 @@ func spare(it *item, chosen func(path string) bool, refill bool) (changes []chan
 		case !chosen(it.path()):
 		case refill && now.Kind == Absent && it.needsModesOn(s):
 			if other.Kind == File { // it looks edited, which wins over the removal
-				edited := entry{info: it.base.info}
+				edited := baseEntry{info: it.base.info}
 				edited.info[s.other()].Ctime = 0
-				return []change{{path: it.path(), entry: edited}}
+				return []baseChange{{path: it.path(), baseEntry: edited}}
 			}
 		case now.Kind == Absent, (now.Kind == Dir) != (it.base.kind() == Dir):
-			return []change{{path: it.path()}}
+			return []baseChange{{path: it.path()}}
 		case refill && now.Kind == File && now.Size == 0 && it.base.info[s].Size > 0 && other.Size > 0:
-			empty := entry{info: it.base.info, hash: sha256.Sum256(nil)}
+			empty := baseEntry{info: it.base.info, hash: sha256.Sum256(nil)}
 			empty.info[local].Size = 0
 			empty.info[drive].Size = 0
-			return []change{{path: it.path(), entry: empty}}
+			return []baseChange{{path: it.path(), baseEntry: empty}}
 		}
 	}
 
-	if it.git && !(&repository{git: it}).gutted() {
+	if it.git && !(&gitRepo{git: it}).gutted() {
 		return nil
 	}
 	for _, kid := range it.kids {
@@ -111,27 +111,27 @@ func spare(it *item, chosen func(path string) bool, refill bool) (changes []chan
 
 // needsModesOn reports whether a removed item must stay in the base, because it would return to a side more open than
 // it was. A directory returns with its entries.
-func (it *item) needsModesOn(s side) bool {
+func (it *diffItem) needsModesOn(s pairSide) bool {
 	kind := it.now[s.other()].Kind
 	if kind != it.base.kind() || hides(it.held) || it.git || it.inGit || kind == Symlink {
 		return false
 	}
-	returns := func(kid *item) bool { return kid.held == nil && kid.now[s.other()].Kind != Absent }
+	returns := func(kid *diffItem) bool { return kid.held == nil && kid.now[s.other()].Kind != Absent }
 	return (closedOnlyOn(s, it.base.info) != 0 && (kind == File || slices.ContainsFunc(it.kids, returns))) ||
-		slices.ContainsFunc(it.kids, func(kid *item) bool { return kid.needsModesOn(s) })
+		slices.ContainsFunc(it.kids, func(kid *diffItem) bool { return kid.needsModesOn(s) })
 }
 
 // reunite gives up a base that no longer describes both sides. The local folder may be a copy of one that is still
 // synced. Then the pair takes another id, so that the two do not share a marker.
-func (r *round) reunite() error {
+func (r *syncRound) reunite() error {
 	serial, err := r.readMarker()
-	if _, missing := errors.AsType[*Pause](err); err != nil && !missing {
+	if _, missing := errors.AsType[*PauseError](err); err != nil && !missing {
 		return err
 	}
 
 	original := r.base != nil && r.roots[local].same(r.base.top.info[local]) && serial <= r.base.serial+1
 	copied := err == nil && !original
-	if err := ensure(r.trees[local], StateDir, Info{Kind: Dir, Perm: 0o700}); err != nil {
+	if err := ensure(r.trees[local], StateDir, FileInfo{Kind: Dir, Perm: 0o700}); err != nil {
 		return err
 	}
 

@@ -8,14 +8,14 @@ import (
 // This file keeps a pair from changing who may read or write.
 
 // chmodded reports whether a side has another mode than in the base. The top folders keep their own rights.
-func (it *item) chmodded(s side) bool {
+func (it *diffItem) chmodded(s pairSide) bool {
 	now := it.now[s]
 	was := it.base.info[s]
 	return it.parent != nil && now.Kind == was.Kind && now.Kind != Symlink && now.Perm != was.Perm
 }
 
 // removedRights returns the bits that a side has lost since the base, except those that the pair needs for its work.
-func (it *item) removedRights(s side) uint16 {
+func (it *diffItem) removedRights(s pairSide) uint16 {
 	removed := it.base.info[s].Perm &^ it.now[s].Perm
 	if it.now[s].Kind == Dir {
 		return removed & 0o077
@@ -24,14 +24,14 @@ func (it *item) removedRights(s side) uint16 {
 }
 
 // madeWritable reports whether a side has given a file's owner the right to write since the base.
-func (it *item) madeWritable(s side) bool {
+func (it *diffItem) madeWritable(s pairSide) bool {
 	now := it.now[s]
 	was := it.base.info[s]
 	return now.Kind == File && now.Perm&^was.Perm&0o200 != 0
 }
 
 // followingExecutable returns the target's mode after it has followed a change of the other side's executable bit.
-func (it *item) followingExecutable(target side) uint16 {
+func (it *diffItem) followingExecutable(target pairSide) uint16 {
 	now := it.now[target.other()]
 	was := it.base.info[target.other()]
 	if now.Kind == File && now.executable() != was.executable() {
@@ -42,8 +42,8 @@ func (it *item) followingExecutable(target side) uint16 {
 
 // passOnModes lets each side follow the other's chmod. It comes before the plan, so that no new bytes arrive under the
 // old rights. It needs no intent: the base keeps the old modes until the item's step, and a repetition changes nothing.
-func (r *round) passOnModes(top *item) {
-	var items []*item
+func (r *syncRound) passOnModes(top *diffItem) {
+	var items []*diffItem
 	for it := range top.all() {
 		if it.held == nil && it.now[local].Kind == it.now[drive].Kind && (it.chmodded(local) || it.chmodded(drive)) {
 			items = append(items, it)
@@ -62,7 +62,7 @@ func (r *round) passOnModes(top *item) {
 	}
 }
 
-func (r *round) passOnMode(it *item, target side) error {
+func (r *syncRound) passOnMode(it *diffItem, target pairSide) error {
 	name := it.path()
 	want := it.now[target]
 	want.Perm = it.followingExecutable(target)
@@ -83,9 +83,9 @@ func (r *round) passOnMode(it *item, target side) error {
 	return r.setMode(it, target, want)
 }
 
-func (r *round) setMode(it *item, target side, want Info) error {
+func (r *syncRound) setMode(it *diffItem, target pairSide, want FileInfo) error {
 	name := it.path()
-	for _, s := range [...]side{target.other(), target} {
+	for _, s := range [...]pairSide{target.other(), target} {
 		if now, err := r.stat(s, name); err != nil {
 			return err
 		} else if !now.same(it.now[s]) || now.Perm != it.now[s].Perm { // programs close a directory while they fill it
@@ -108,7 +108,7 @@ func (r *round) setMode(it *item, target side, want Info) error {
 	return nil
 }
 
-func (r *round) inSharedFolder(name string) (bool, error) {
+func (r *syncRound) inSharedFolder(name string) (bool, error) {
 	r.shared.Do(func() { r.shared.dirs, r.shared.err = r.trees[drive].SharedFolders() })
 	for name != "." && !slices.Contains(r.shared.dirs, name) {
 		name = path.Dir(name)
@@ -117,7 +117,7 @@ func (r *round) inSharedFolder(name string) (bool, error) {
 }
 
 // shutOut returns the bits of the users whom a directory between the top folder and the item keeps out on a side.
-func (it *item) shutOut(s side) (bits uint16) {
+func (it *diffItem) shutOut(s pairSide) (bits uint16) {
 	for dir := it.parent; dir.parent != nil; dir = dir.parent {
 		switch now := dir.now[s]; {
 		case now.Kind != Dir:
@@ -132,7 +132,7 @@ func (it *item) shutOut(s side) (bits uint16) {
 
 // arrival returns the arguments of Tree.Create. A new version inherits the rights of the file that it replaces. A new
 // name does not let in users whom only the source's directories or its ACL keep out.
-func (j *job) arrival() (as Info, replaces string, err error) {
+func (j *stepJob) arrival() (as FileInfo, replaces string, err error) {
 	it := j.it
 	if as = it.now[j.source()]; as.Kind == File && it.now[j.target].Kind == File && it.base.kind() == File {
 		as.Perm = it.followingExecutable(j.target)
@@ -152,7 +152,7 @@ func (j *job) arrival() (as Info, replaces string, err error) {
 }
 
 // closedOnlyOn returns the bits of the classes of users who may read on the other side, but not on this one.
-func closedOnlyOn(s side, info [2]Info) uint16 {
+func closedOnlyOn(s pairSide, info [2]FileInfo) uint16 {
 	if info[local].Kind != info[drive].Kind || info[s].Kind == Symlink {
 		return 0
 	}
@@ -162,7 +162,7 @@ func closedOnlyOn(s side, info [2]Info) uint16 {
 
 // closeConflict comes before the local version of a synced name becomes a conflict copy. That copy travels as a new
 // name, and would show much of the drive's version to users who cannot read it.
-func (j *job) closeConflict() error {
+func (j *stepJob) closeConflict() error {
 	if j.target == drive {
 		return j.closeOldVersion()
 	}
@@ -182,7 +182,7 @@ func (j *job) closeConflict() error {
 
 // closeOldVersion comes before the drive's side of an item becomes a conflict copy. The drive went back, and may have
 // lost a chmod. So that copy keeps no more readers than the local version has.
-func (j *job) closeOldVersion() error {
+func (j *stepJob) closeOldVersion() error {
 	it := j.it
 	want := it.now[drive]
 	if want.Kind != it.now[local].Kind || want.Kind == Symlink {
@@ -204,7 +204,7 @@ func (j *job) closeOldVersion() error {
 }
 
 // closedOnlyHere reports whether a file, or a directory of the user, is private on this machine but not on the drive.
-func closedOnlyHere(info [2]Info) bool {
+func closedOnlyHere(info [2]FileInfo) bool {
 	here := info[local]
 	there := info[drive]
 	if here.Kind == File {
@@ -213,8 +213,8 @@ func closedOnlyHere(info [2]Info) bool {
 	return here.Kind == Dir && there.Kind == Dir && here.private() && !there.private() && !there.Foreign
 }
 
-// listClosed returns the paths for Report.ClosedHere and Report.PrivateFiles.
-func (b *base) listClosed() (dirs, files []string) {
+// listClosed returns the paths for PairReport.ClosedHere and PairReport.PrivateFiles.
+func (b *baseState) listClosed() (dirs, files []string) {
 	for _, name := range sortedKeys(b.closed) {
 		if b.find(name).kind() == Dir {
 			dirs = append(dirs, name)
@@ -226,21 +226,21 @@ func (b *base) listClosed() (dirs, files []string) {
 }
 
 // guardedOnDrive reports whether an inner directory above a path is private on the drive.
-func (b *base) guardedOnDrive(name string) bool {
+func (b *baseState) guardedOnDrive(name string) bool {
 	dir := path.Dir(name)
 	return dir != "." && (b.find(dir).info[drive].private() || b.guardedOnDrive(dir))
 }
 
 // noteTopMode lets the base know whether the drive's folder is private.
-func (r *round) noteTopMode() error {
+func (r *syncRound) noteTopMode() error {
 	if r.roots[drive].private() == r.base.top.info[drive].private() {
 		return nil
 	}
-	return r.save([]change{{path: ".", entry: entry{info: r.roots}}}, false)
+	return r.save([]baseChange{{path: ".", baseEntry: baseEntry{info: r.roots}}}, false)
 }
 
 // closeNewTop closes an empty folder on the drive that has taken the place of a private one.
-func (r *round) closeNewTop() error {
+func (r *syncRound) closeNewTop() error {
 	t := r.trees[drive]
 	now := r.roots[drive]
 	was := r.base.top.info[drive]

@@ -155,7 +155,7 @@ func TestPrivateFolderThatIsMadeAnewIsPrivateAgain(t *testing.T) {
 		w := worldWith(t, "f", "1")
 		w.drive.chmod(".", perm)
 		w.a.round()
-		w.drive.restore(w.drive.newInode(Info{Kind: Dir, Perm: 0o755}))
+		w.drive.restore(w.drive.newInode(FileInfo{Kind: Dir, Perm: 0o755}))
 		w.a.start()
 		w.a.pauses(RootReplaced)
 		w.a.keep()

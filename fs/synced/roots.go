@@ -16,14 +16,15 @@ import (
 const cureKeep = "dfsctl sync resume DIR --keep unites both sides, and removes nothing"
 
 // withTrees opens both sides for the time of work.
-func (p *Pair) withTrees(ctx context.Context, work func(*round) error) error {
+func (p *FolderPair) withTrees(ctx context.Context, work func(*syncRound) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	r := &round{Pair: p, ctx: ctx, stop: stop, stuck: map[string]error{}, large: make(chan struct{}, largeAtOnce)}
-	for s, open := range [...]Side{p.o.Local, p.o.Drive} {
+	r := &syncRound{FolderPair: p, ctx: ctx, stop: stop, stuck: map[string]error{},
+		large: make(chan struct{}, largeAtOnce)}
+	for s, open := range [...]TreeOpener{p.o.Local, p.o.Drive} {
 		t, err := open(ctx)
 		if absent(err) {
-			return &Pause{RootMissing, fmt.Sprintf("the folder %v is missing", side(s)),
+			return &PauseError{RootMissing, fmt.Sprintf("the folder %v is missing", pairSide(s)),
 				"bring it back, or create an empty one; then " + cureKeep}
 		}
 		if err != nil {
@@ -39,13 +40,14 @@ func (p *Pair) withTrees(ctx context.Context, work func(*round) error) error {
 	return work(r)
 }
 
-func replaced(s side) error {
-	return &Pause{RootReplaced, fmt.Sprintf("the folder %v was replaced or emptied, or its disk is not mounted", s),
+func replaced(s pairSide) error {
+	return &PauseError{RootReplaced, fmt.Sprintf("the folder %v was replaced or emptied, or its disk is not mounted",
+		s),
 		"bring it back; or else " + cureKeep}
 }
 
 // load reads the base, unless it is in memory and its file is unchanged.
-func (r *round) load() error {
+func (r *syncRound) load() error {
 	t := r.trees[local]
 	info, err := t.Stat(basePath)
 	if absent(err) {
@@ -80,7 +82,7 @@ func (r *round) load() error {
 	return r.unite()
 }
 
-func (r *round) readBase() (b *base, err error) {
+func (r *syncRound) readBase() (b *baseState, err error) {
 	err = r.trees[local].Read(basePath, func(in io.Reader) (err error) {
 		b, err = readBase(in)
 		return err
@@ -88,7 +90,7 @@ func (r *round) readBase() (b *base, err error) {
 	return b, err
 }
 
-func (r *round) checkRoots() error {
+func (r *syncRound) checkRoots() error {
 	if err := r.checkEra(r.trees[drive]); err != nil {
 		return err
 	}
@@ -100,15 +102,15 @@ func (r *round) checkRoots() error {
 	return r.checkSerial()
 }
 
-func (r *round) checkSerial() error {
+func (r *syncRound) checkSerial() error {
 	serial, err := r.readMarker()
 	switch {
 	case err != nil || serial == r.base.serial:
 		return err
 	case serial < r.base.serial:
-		return &Pause{WentBack, "the folder on the drive went back to an earlier state", cureKeep}
+		return &PauseError{WentBack, "the folder on the drive went back to an earlier state", cureKeep}
 	case serial > r.base.serial+1:
-		return &Pause{WentBack, "the folder on this machine went back to an earlier state", cureKeep}
+		return &PauseError{WentBack, "the folder on this machine went back to an earlier state", cureKeep}
 	}
 
 	// A save was interrupted. Its number must not be used for a later state of the drive.
@@ -119,7 +121,7 @@ func (r *round) checkSerial() error {
 }
 
 // readMarker returns 0 if the marker has no number.
-func (r *round) readMarker() (serial uint64, err error) {
+func (r *syncRound) readMarker() (serial uint64, err error) {
 	head, err := readHead(r.trees[drive], r.marker(), 20)
 	if absent(err) {
 		return 0, replaced(drive)
@@ -131,7 +133,7 @@ func (r *round) readMarker() (serial uint64, err error) {
 }
 
 // writeMarker overwrites the number in place. That is atomic on the drive, and leaves nothing in its trash.
-func (r *round) writeMarker(serial uint64) error {
+func (r *syncRound) writeMarker(serial uint64) error {
 	if err := r.trees[drive].WriteAt(r.marker(), fmt.Appendf(nil, "%020d\n", serial), 0); err != nil {
 		return on(drive, err)
 	}
@@ -140,7 +142,7 @@ func (r *round) writeMarker(serial uint64) error {
 
 // save advances the base. It needs a new serial number if the changes rely on a state of the drive that is newer than
 // the marker.
-func (r *round) save(changes []change, newSerial bool) error {
+func (r *syncRound) save(changes []baseChange, newSerial bool) error {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -158,15 +160,15 @@ func (r *round) save(changes []change, newSerial bool) error {
 }
 
 // unite replaces the base by an empty one.
-func (r *round) unite() error {
+func (r *syncRound) unite() error {
 	r.base = nil
 	r.revisit(".")
 	now := r.o.Now()
-	if err := ensure(r.trees[local], StateDir, Info{Kind: Dir, Perm: 0o700}); err != nil {
+	if err := ensure(r.trees[local], StateDir, FileInfo{Kind: Dir, Perm: 0o700}); err != nil {
 		return err
 	}
 
-	file := Info{Kind: File, Perm: 0o644, Mtime: now.UnixNano()}
+	file := FileInfo{Kind: File, Perm: 0o644, Mtime: now.UnixNano()}
 	r.trees[local].Create(gitIgnorePath, file, "", strings.NewReader("*\n")) // a courtesy, and may exist
 	if err := ensure(r.trees[drive], r.marker(), file); err != nil {
 		return on(drive, err)
@@ -193,7 +195,7 @@ func (r *round) unite() error {
 }
 
 // ensure creates an empty file or directory, unless the name exists.
-func ensure(t Tree, path string, as Info) error {
+func ensure(t Tree, path string, as FileInfo) error {
 	if err := t.Create(path, as, "", strings.NewReader("")); !errors.Is(err, fs.ErrExist) {
 		return err
 	}

@@ -10,13 +10,13 @@ import (
 	"dfs/net/clock"
 )
 
-// round is a pair whose sides are open.
-type round struct {
-	*Pair
+// syncRound is a pair whose sides are open.
+type syncRound struct {
+	*FolderPair
 	ctx   context.Context
 	stop  context.CancelCauseFunc
 	trees [2]Tree
-	roots [2]Info
+	roots [2]FileInfo
 	large chan struct{} // has a value for each large file that is being copied
 
 	stuck map[string]error // the problems of this pass, by path
@@ -35,7 +35,7 @@ type round struct {
 	outlineOnly, outlined bool // this pass works on an outline; some pass has done so
 }
 
-func (r *round) run() error {
+func (r *syncRound) run() error {
 	if err := r.load(); err != nil {
 		return err
 	}
@@ -70,17 +70,17 @@ func (r *round) run() error {
 	return nil
 }
 
-func (r *round) takeHints() *hints {
+func (r *syncRound) takeHints() *pathHints {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hintSuccessors()
 	h := r.hints
-	r.hints = &hints{}
+	r.hints = &pathHints{}
 	return h
 }
 
 // revisit makes another pass look at a path.
-func (r *round) revisit(path string) {
+func (r *syncRound) revisit(path string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hints.add(path)
@@ -88,7 +88,7 @@ func (r *round) revisit(path string) {
 }
 
 // pass scans the hinted paths, plans, and runs the steps.
-func (r *round) pass(h *hints, unsettled map[string]error) error {
+func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
 	if h.all {
 		r.sweepOld()
 	}
@@ -115,7 +115,7 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 	r.holdOpenFiles(top)
 	r.admitDocuments(top)
 	holdRepositories(top)
-	if top.has(func(it *item) bool { return it.held == nil && !it.untouched() }) {
+	if top.has(func(it *diffItem) bool { return it.held == nil && !it.untouched() }) {
 		r.quietAt = scanned.Add(quietTime)
 		if r.mayDraftEarly(top) {
 			r.o.Sleep(r.ctx, stampTime)
@@ -146,7 +146,7 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 }
 
 // awaitQuiet comes before each step checks that its file is still as the scan saw it. So the file was quiet meanwhile.
-func (r *round) awaitQuiet() {
+func (r *syncRound) awaitQuiet() {
 	if left := r.quietAt.Sub(r.o.Now()); left > 0 {
 		r.o.Sleep(r.ctx, min(quietTime, left))
 	}
@@ -155,15 +155,15 @@ func (r *round) awaitQuiet() {
 
 // mayDraftEarly reports whether this is a first copy that only adds names. Its drafts are written during the quiet
 // time, unless a file system counts whole seconds, and so could hide a further write.
-func (r *round) mayDraftEarly(top *item) bool {
-	return r.base.files == 0 && !top.has(func(it *item) bool {
+func (r *syncRound) mayDraftEarly(top *diffItem) bool {
+	return r.base.files == 0 && !top.has(func(it *diffItem) bool {
 		return it != top && (it.base != nothing || (it.now[local].Kind != Absent && it.now[drive].Kind != Absent) ||
 			(it.now[local].Ctime+it.now[drive].Ctime)%int64(time.Second) == 0)
 	})
 }
 
 // endPass replaces the problems of the scanned paths. A pass that has failed gives its hints back instead.
-func (r *round) endPass(h *hints, err error) {
+func (r *syncRound) endPass(h *pathHints, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer clear(r.stuck)
@@ -186,15 +186,15 @@ func (r *round) endPass(h *hints, err error) {
 	r.listStuck()
 }
 
-func (r *round) holdOpenFiles(top *item) {
+func (r *syncRound) holdOpenFiles(top *diffItem) {
 	for _, s := range sides {
-		var files []*item
+		var files []*diffItem
 		for it := range top.all() {
 			if it.held == nil && it.now[s].Kind == File {
 				files = append(files, it)
 			}
 		}
-		var q questions
+		var q pathQueries
 		for batch := range slices.Chunk(files, batchFiles) {
 			for _, it := range batch {
 				q.add(s, it.path(), &it.held)
@@ -205,8 +205,8 @@ func (r *round) holdOpenFiles(top *item) {
 }
 
 // hashAndPlan reads the files whose hashes the plan needs, and notes the held items as stuck.
-func (r *round) hashAndPlan(top *item) (*plan, error) {
-	var files []*item
+func (r *syncRound) hashAndPlan(top *diffItem) (*syncPlan, error) {
+	var files []*diffItem
 	for it := range top.all() {
 		if it.held == nil && (it.needsHash(local) || it.needsHash(drive)) {
 			files = append(files, it)
@@ -229,8 +229,8 @@ func (r *round) hashAndPlan(top *item) (*plan, error) {
 	return plan, err
 }
 
-func (r *round) hashItem(it *item) error {
-	it.hashes = new([2]digest)
+func (r *syncRound) hashItem(it *diffItem) error {
+	it.hashes = new([2]fileHash)
 	path := it.path()
 	err := context.Cause(r.ctx)
 	for _, s := range sides {
@@ -248,7 +248,7 @@ func (r *round) hashItem(it *item) error {
 }
 
 // release lets the memory of each item go with its step. Git directories stay for checkRepository.
-func release(it *item) {
+func release(it *diffItem) {
 	if !it.git {
 		for _, kid := range it.kids {
 			release(kid)
@@ -257,7 +257,7 @@ func release(it *item) {
 	}
 }
 
-func (r *round) preview(b *base) (v Preview, err error) {
+func (r *syncRound) preview(b *baseState) (v SyncPreview, err error) {
 	scanner := r.scanner(b)
 	plan, err := r.hashAndPlan(scanner.scan(nil))
 	if err != nil {
@@ -284,22 +284,22 @@ func (r *round) preview(b *base) (v Preview, err error) {
 	}
 
 	for _, path := range sortedKeys(r.stuck) {
-		v.Stuck = append(v.Stuck, problem{err: r.stuck[path], since: r.o.Now()}.describe(path))
+		v.Stuck = append(v.Stuck, syncProblem{err: r.stuck[path], since: r.o.Now()}.describe(path))
 	}
 	return v, nil
 }
 
 // stat is Tree.Stat, for which an absent name is no error.
-func (r *round) stat(s side, path string) (Info, error) {
+func (r *syncRound) stat(s pairSide, path string) (FileInfo, error) {
 	info, err := r.trees[s].Stat(path)
 	if err != nil {
-		return Info{}, on(s, unlessAbsent(err))
+		return FileInfo{}, on(s, unlessAbsent(err))
 	}
 	return info, nil
 }
 
 // expect fails unless a path is as it was.
-func (r *round) expect(s side, path string, was Info) error {
+func (r *syncRound) expect(s pairSide, path string, was FileInfo) error {
 	now, err := r.stat(s, path)
 	if err == nil && !now.same(was) {
 		return on(s, errChanged)
@@ -309,7 +309,7 @@ func (r *round) expect(s side, path string, was Info) error {
 
 // noticed returns err, and ends the round if the drive has gone offline. Otherwise each further file would wait for
 // its own failure.
-func (r *round) noticed(err error) error {
+func (r *syncRound) noticed(err error) error {
 	if err != nil && r.ctx.Err() == nil && cureOf(err) == "" {
 		if t, offline := r.o.Drive(r.ctx); offline != nil {
 			r.stop(offline)
@@ -320,10 +320,10 @@ func (r *round) noticed(err error) error {
 	return err
 }
 
-// questions gathers paths for one call on each side, and the places for their errors.
-type questions [2]map[string][]*error
+// pathQueries gathers paths for one call on each side, and the places for their errors.
+type pathQueries [2]map[string][]*error
 
-func (q *questions) add(s side, path string, result *error) {
+func (q *pathQueries) add(s pairSide, path string, result *error) {
 	if q[s] == nil {
 		q[s] = map[string][]*error{}
 	}
@@ -331,7 +331,7 @@ func (q *questions) add(s side, path string, result *error) {
 }
 
 // ask makes the calls, and empties q. A result keeps its first error.
-func (q *questions) ask(r *round, call func(Tree, []string) []error) {
+func (q *pathQueries) ask(r *syncRound, call func(Tree, []string) []error) {
 	var answers [2][]error
 	paths := [2][]string{sortedKeys(q[local]), sortedKeys(q[drive])}
 	InParallel(r.o.Workers, len(sides), func(s int) {
@@ -354,7 +354,7 @@ func (q *questions) ask(r *round, call func(Tree, []string) []error) {
 		}
 	}
 	r.noticed(last)
-	*q = questions{}
+	*q = pathQueries{}
 }
 
 // InParallel calls work for each number below n, in up to so many goroutines. One worker keeps the order.

@@ -48,12 +48,12 @@ func renames(name string) func(*call) bool {
 
 func (l *laptop) isStuck(name, cure string) {
 	l.w.t.Helper()
-	l.w.require(slices.ContainsFunc(l.pair.Report().Stuck, func(s Stuck) bool {
+	l.w.require(slices.ContainsFunc(l.pair.Report().Stuck, func(s StuckPath) bool {
 		return s.Path == name && strings.Contains(s.Cure, cure)
 	}), "%s should be stuck, with the cure %q", name, cure)
 }
 
-func (l *laptop) pauses(cause Cause) {
+func (l *laptop) pauses(cause PauseCause) {
 	l.w.t.Helper()
 	for range 2 {
 		l.round()
@@ -139,7 +139,7 @@ func TestAttributesTravel(t *testing.T) {
 	}
 	w.converge()
 	for name, perm := range want {
-		w.require(w.b.find(name).Perm == perm && w.b.find(name).Mtime == 42, "%s is %+v", name, w.b.find(name).Info)
+		w.require(w.b.find(name).Perm == perm && w.b.find(name).Mtime == 42, "%s is %+v", name, w.b.find(name).FileInfo)
 	}
 }
 
@@ -359,7 +359,7 @@ func TestPauseBeforeMostFilesGo(t *testing.T) {
 
 func TestPauseIfASideIsNotTheSame(t *testing.T) {
 	for name, c := range map[string]struct {
-		cause  Cause
+		cause  PauseCause
 		change func(w *world, backups [2]*inode)
 	}{
 		"local disk absent": {RootReplaced, func(w *world, _ [2]*inode) { w.a.disk = newDisk(0) }},
@@ -386,7 +386,7 @@ func TestPauseIfASideIsNotTheSame(t *testing.T) {
 }
 
 func TestHintsOutlastAnAbsentDrive(t *testing.T) {
-	for err, state := range map[error]State{fs.ErrNotExist: Paused, context.DeadlineExceeded: Offline} {
+	for err, state := range map[error]PairState{fs.ErrNotExist: Paused, context.DeadlineExceeded: Offline} {
 		w := worldWith(t, "f", "1")
 		w.a.write("f", "2")
 		w.a.failure[drive] = err
@@ -447,7 +447,7 @@ func TestRenameWaitsForASilentPeer(t *testing.T) {
 func TestRenameOfALargeFolderNeedsFewItems(t *testing.T) {
 	w := worldWith(t, manyFiles("d", 30)...)
 	w.b.move("d", "e")
-	w.must(w.b.pair.withTrees(t.Context(), func(r *round) error {
+	w.must(w.b.pair.withTrees(t.Context(), func(r *syncRound) error {
 		s := r.scanner(r.base)
 		s.mayAbridge = true
 		top := s.scan(nil)

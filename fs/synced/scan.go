@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// scanner compares both sides with a base. It keeps only the differences in memory, and changes nothing.
-type scanner struct {
-	r         *round
-	base      *base
+// diffScanner compares both sides with a base. It keeps only the differences in memory, and changes nothing.
+type diffScanner struct {
+	r         *syncRound
+	base      *baseState
 	unsettled map[string]error // paths with an intent whose outcome could not be found out
-	leftovers []*leftover
+	leftovers []*tempFile
 	ignored   []string
 	origins   [2]map[uint64][]string // see findOrigins
 
@@ -21,20 +21,20 @@ type scanner struct {
 	mayAbridge, abridged bool
 }
 
-func (r *round) scanner(b *base) *scanner { return &scanner{r: r, base: b} }
+func (r *syncRound) scanner(b *baseState) *diffScanner { return &diffScanner{r: r, base: b} }
 
 // scan returns the item of the top folder. It widens the hints to all that it has looked at.
-func (s *scanner) scan(h *hints) *item {
-	top := &item{name: ".", base: s.base.top, now: s.r.roots}
+func (s *diffScanner) scan(h *pathHints) *diffItem {
+	top := &diffItem{name: ".", base: s.base.top, now: s.r.roots}
 	top.held = s.scanDir(top, ".", h)
 	return top
 }
 
-// listing has entries of a directory on both sides.
-type listing [2]map[string]Info
+// dirListing has entries of a directory on both sides.
+type dirListing [2]map[string]FileInfo
 
 // scanDir finds the kids of an item that is a directory on at least one side.
-func (s *scanner) scanDir(dir *item, path string, h *hints) error {
+func (s *diffScanner) scanDir(dir *diffItem, path string, h *pathHints) error {
 	if err := context.Cause(s.r.ctx); err != nil {
 		return err
 	}
@@ -52,8 +52,9 @@ func (s *scanner) scanDir(dir *item, path string, h *hints) error {
 	slices.Sort(names)
 
 	for _, name := range slices.Compact(names) {
-		it := &item{name: name, parent: dir, base: dir.base.kid(name), held: held[name], inGit: dir.git || dir.inGit,
-			now: [2]Info{list[local][name], list[drive][name]}}
+		it := &diffItem{name: name, parent: dir, base: dir.base.kid(name), held: held[name],
+			inGit: dir.git || dir.inGit,
+			now:   [2]FileInfo{list[local][name], list[drive][name]}}
 		s.carryInto(it, path)
 		if it.held == nil && (it.now[local].Kind == Dir || it.now[drive].Kind == Dir) {
 			it.held = s.scanDir(it, join(path, name), h.kid(name))
@@ -69,7 +70,7 @@ func (s *scanner) scanDir(dir *item, path string, h *hints) error {
 }
 
 // widen adds the paths without which the hinted ones cannot be judged.
-func (s *scanner) widen(dir *item, path string, h *hints) {
+func (s *diffScanner) widen(dir *diffItem, path string, h *pathHints) {
 	dir.git = !dir.inGit && (dir.name == gitDir || dir.base.isGitDir())
 	if h.whole() {
 		return
@@ -89,7 +90,7 @@ func (s *scanner) widen(dir *item, path string, h *hints) {
 }
 
 // list returns the entries of a directory, and the names to look at. Entries that are merely hinted are Unknown.
-func (s *scanner) list(dir *item, path string, h *hints) (list listing, names []string, err error) {
+func (s *diffScanner) list(dir *diffItem, path string, h *pathHints) (list dirListing, names []string, err error) {
 	if h.whole() {
 		names = slices.Collect(maps.Keys(dir.base.kids))
 		for _, side := range sides {
@@ -99,12 +100,12 @@ func (s *scanner) list(dir *item, path string, h *hints) (list listing, names []
 			}
 		}
 	} else {
-		list[local] = map[string]Info{}
+		list[local] = map[string]FileInfo{}
 		for name := range h.kids {
-			list[local][name] = Info{Kind: Unknown}
+			list[local][name] = FileInfo{Kind: Unknown}
 			if dir.base.kid(name).kind() != Dir {
 				for _, journal := range journalsOf(name) {
-					list[local][journal] = Info{Kind: Unknown}
+					list[local][journal] = FileInfo{Kind: Unknown}
 				}
 			}
 		}
@@ -118,13 +119,13 @@ func (s *scanner) list(dir *item, path string, h *hints) (list listing, names []
 
 // travels completes the listing for a name, and reports whether the name is one that is synced. It enters the names
 // that must be left alone for now in held.
-func (s *scanner) travels(dir *item, dirPath, name string, list listing, held map[string]error) bool {
+func (s *diffScanner) travels(dir *diffItem, dirPath, name string, list dirListing, held map[string]error) bool {
 	path := join(dirPath, name)
 	inGit := dir.git || dir.inGit
 	if strings.HasPrefix(name, StateDir) {
 		for _, side := range sides {
 			if list[side][name].Kind != Absent && s.r.owns(name) {
-				s.leftovers = append(s.leftovers, &leftover{side: side, path: path, inGit: inGit})
+				s.leftovers = append(s.leftovers, &tempFile{side: side, path: path, inGit: inGit})
 			}
 		}
 		return false
@@ -151,7 +152,7 @@ func (s *scanner) travels(dir *item, dirPath, name string, list listing, held ma
 			list[side][name] = info
 		}
 		if suffix != "" && !inGit {
-			var is sidecar
+			var is sidecarState
 			if err == nil {
 				is, err = s.r.sidecar(side, path, info)
 			}

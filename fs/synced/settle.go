@@ -4,12 +4,12 @@ import "path"
 
 // settle finds out which intended changes have happened, after a crash or an error. Otherwise the pair's own copy would
 // look like the work of a second writer. It returns the paths for which it could not tell.
-func (r *round) settle() (unsettled map[string]error, err error) {
+func (r *syncRound) settle() (unsettled map[string]error, err error) {
 	paths := sortedKeys(r.base.intents) // parents first
-	changes := make([]change, len(paths))
+	changes := make([]baseChange, len(paths))
 	errs := make([]error, len(paths))
 
-	var q questions
+	var q pathQueries
 	for i, name := range paths {
 		c := r.base.intents[name]
 		happened, err := r.happened(&c)
@@ -24,7 +24,7 @@ func (r *round) settle() (unsettled map[string]error, err error) {
 
 	q.ask(r, Tree.Sync)
 	unsettled = map[string]error{}
-	var settled []change
+	var settled []baseChange
 	anyAgreed := false
 	for i, c := range changes {
 		if errs[i] == nil {
@@ -44,7 +44,7 @@ func (r *round) settle() (unsettled map[string]error, err error) {
 	return unsettled, r.save(settled, anyAgreed)
 }
 
-func (c change) paths() []string {
+func (c baseChange) paths() []string {
 	if c.from == "" {
 		return []string{c.path}
 	}
@@ -53,7 +53,7 @@ func (c change) paths() []string {
 
 // happened reports whether the target shows an intended change, and completes the change. Only positive evidence
 // counts: a change that is wrongly taken as not done costs at most a conflict copy.
-func (r *round) happened(c *change) (bool, error) {
+func (r *syncRound) happened(c *baseChange) (bool, error) {
 	if err := r.ctx.Err(); err != nil {
 		return false, err
 	}
@@ -83,7 +83,7 @@ func (r *round) happened(c *change) (bool, error) {
 }
 
 // syncChange adds the syncs that the interrupted step may have missed.
-func (r *round) syncChange(c change, q *questions, result *error) error {
+func (r *syncRound) syncChange(c baseChange, q *pathQueries, result *error) error {
 	if c.kind() == File {
 		q.add(c.target, c.path, result)
 	}

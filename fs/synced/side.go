@@ -6,9 +6,9 @@ import (
 	"io"
 )
 
-// Side opens one of the two folders for a round. An error that is fs.ErrNotExist means that the folder is missing, and
-// pauses the pair. Any other error means that it is offline.
-type Side func(context.Context) (Tree, error)
+// TreeOpener opens one of the two folders for a round. An error that is fs.ErrNotExist means that the folder is
+// missing, and pauses the pair. Any other error means that it is offline.
+type TreeOpener func(context.Context) (Tree, error)
 
 // Tree is an open folder. Paths are relative to it, with slashes; the folder itself is ".". No method follows a
 // symbolic link or enters another mount. All may be called concurrently.
@@ -16,28 +16,28 @@ type Side func(context.Context) (Tree, error)
 // An error is fs.ErrNotExist only if the name is certainly absent, which includes that a parent is no directory. It is
 // fs.ErrExist if a new name is taken, or a directory is not empty. Other causes are told by syscall.Errno.
 type Tree interface {
-	Reader
-	Writer
-	Namer
-	Surveyor
+	TreeReader
+	TreeWriter
+	NameChanger
+	TreeInspector
 	// Era names the history of the file system: see the function Era. It is "" for a local disk.
 	Era() string
 	Close() error
 }
 
-// Reader is the part of a Tree that changes nothing.
-type Reader interface {
-	Stat(path string) (Info, error)
+// TreeReader is the part of a Tree that changes nothing.
+type TreeReader interface {
+	Stat(path string) (FileInfo, error)
 	// List returns all entries of a directory, or an error.
-	List(dir string) (map[string]Info, error)
+	List(dir string) (map[string]FileInfo, error)
 	// Read calls use with the bytes of a file, or the target of a symbolic link. The reader is an io.ReaderAt too.
 	Read(path string, use func(io.Reader) error) error
 	// Writers answers for each file: nil, ErrWriter, or the reason why that is unknown.
 	Writers(paths []string) []error
 }
 
-// Surveyor is the part of a Tree that knows more than Stat.
-type Surveyor interface {
+// TreeInspector is the part of a Tree that knows more than Stat.
+type TreeInspector interface {
 	// Versions answers for each file with a number that changes whenever its bytes do, or with 0. It may return nil.
 	Versions(paths []string) []uint64
 	// SharedFolders returns the drive's shared folders in this one, or "." if this one lies in a shared folder.
@@ -48,12 +48,12 @@ type Surveyor interface {
 	Free() (int64, error)
 }
 
-// Writer is the part of a Tree that changes files. Only Sync makes a change durable.
-type Writer interface {
+// TreeWriter is the part of a Tree that changes files. Only Sync makes a change durable.
+type TreeWriter interface {
 	// Create makes a file, a directory or a symbolic link under a free name. It uses the Kind, Perm, Group and Mtime
 	// of as, and may refuse its Size early. A directory has no content. If replaces is not "", a new file inherits the
 	// rights of that file, except for the executable bit. A failure may leave a part of the file.
-	Create(path string, as Info, replaces string, content io.Reader) error
+	Create(path string, as FileInfo, replaces string, content io.Reader) error
 	// WriteAt writes into a file that exists.
 	WriteAt(path string, data []byte, off int64) error
 	// SetAttrs sets the permissions and the mtime of a file or a directory. It adds no right to read, and the right to
@@ -63,19 +63,19 @@ type Writer interface {
 	Sync(paths []string) []error
 }
 
-// Namer is the part of a Tree that changes names.
-type Namer interface {
-	Rename(from, to string, how Renaming) error
+// NameChanger is the part of a Tree that changes names.
+type NameChanger interface {
+	Rename(from, to string, how RenameMode) error
 	Unlink(path string) error
 	Rmdir(path string) error
 }
 
-// Renaming has the values of the flags of renameat2(2).
-type Renaming uint32
+// RenameMode has the values of the flags of renameat2(2).
+type RenameMode uint32
 
 // The ways to treat the target of a rename.
 const (
-	Replace Renaming = iota
+	Replace RenameMode = iota
 	NoReplace
 	Exchange
 )
@@ -87,12 +87,12 @@ var ErrWriter = errors.New("a program has it open for writing")
 // does not become a conflict copy.
 var ErrMaybeWriter = errors.New("it may be open on a machine that does not answer")
 
-// Kind is the type of a file.
-type Kind uint8
+// FileKind is the type of a file.
+type FileKind uint8
 
 // The kinds. Their numbers are stored in the base.
 const (
-	Absent Kind = iota
+	Absent FileKind = iota
 	File
 	Dir
 	Symlink
@@ -101,41 +101,41 @@ const (
 	Unknown // List could not examine the entry
 )
 
-// Info is the result of lstat(2). Times are in nanoseconds.
-type Info struct {
+// FileInfo is the result of lstat(2). Times are in nanoseconds.
+type FileInfo struct {
 	Ino          uint64
 	Size         int64
 	Mtime, Ctime int64
 	Group        uint32 // it is not stored in the base, and not compared
 	Perm         uint16 // the nine bits
-	Kind         Kind
+	Kind         FileKind
 	Foreign      bool // another user owns it, so SetAttrs would fail
 }
 
-func (i Info) hasBytes() bool   { return i.Kind == File || i.Kind == Symlink }
-func (i Info) executable() bool { return i.Perm&0o100 != 0 }
-func (i Info) private() bool    { return i.Perm&0o077 == 0 }
+func (i FileInfo) hasBytes() bool   { return i.Kind == File || i.Kind == Symlink }
+func (i FileInfo) executable() bool { return i.Perm&0o100 != 0 }
+func (i FileInfo) private() bool    { return i.Perm&0o077 == 0 }
 
 // same reports whether nothing has happened between two looks at a name. The entries of a directory do not count.
-func (i Info) same(o Info) bool {
+func (i FileInfo) same(o FileInfo) bool {
 	i.Group = o.Group
 	return i == o || (i.Kind == Dir && o.Kind == Dir && i.Ino == o.Ino)
 }
 
 // sameButRenamed is like same, but allows for a rename, which moves the ctime.
-func (i Info) sameButRenamed(o Info) bool {
+func (i FileInfo) sameButRenamed(o FileInfo) bool {
 	i.Ctime = o.Ctime
 	return i.same(o)
 }
 
 // sameButMode is like sameButRenamed, but also allows for a chmod.
-func (i Info) sameButMode(o Info) bool {
+func (i FileInfo) sameButMode(o FileInfo) bool {
 	i.Perm = o.Perm
 	return i.sameButRenamed(o)
 }
 
 // WithExecutable returns perm with the executable bits of like, for those who may read.
-func WithExecutable(perm uint16, like Info) uint16 {
+func WithExecutable(perm uint16, like FileInfo) uint16 {
 	switch {
 	case !like.executable():
 		return perm &^ 0o111
@@ -145,16 +145,16 @@ func WithExecutable(perm uint16, like Info) uint16 {
 	return perm
 }
 
-// side is an index into the arrays that have a value for each folder.
-type side uint8
+// pairSide is an index into the arrays that have a value for each folder.
+type pairSide uint8
 
 const (
-	local side = iota
+	local pairSide = iota
 	drive
 )
 
-var sides = [...]side{local, drive}
+var sides = [...]pairSide{local, drive}
 
-func (s side) other() side { return 1 - s }
+func (s pairSide) other() pairSide { return 1 - s }
 
-func (s side) String() string { return [...]string{"on this machine", "on the drive"}[s] }
+func (s pairSide) String() string { return [...]string{"on this machine", "on the drive"}[s] }

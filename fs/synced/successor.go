@@ -5,15 +5,15 @@ import "errors"
 // A rename that cannot travel as such becomes a copy and a removal. If a program delays the copy, the removal waits
 // too. Otherwise the other side would have the file under neither name.
 
-// awaitedName is the errTurn of an old name. Its value is the new path.
-type awaitedName string
+// awaitedNameError is the errTurn of an old name. Its value is the new path.
+type awaitedNameError string
 
-func (awaitedName) Error() string { return errTurn.Error() }
-func (awaitedName) Unwrap() error { return errTurn }
+func (awaitedNameError) Error() string { return errTurn.Error() }
+func (awaitedNameError) Unwrap() error { return errTurn }
 
 // findSuccessors links the names that one side has lost to the new names of their inodes. An inode whose number was
 // used again merely delays a removal.
-func findSuccessors(it *item, gone map[sideIno]*item) {
+func findSuccessors(it *diffItem, gone map[sideIno]*diffItem) {
 	for _, s := range sides {
 		if from := gone[sideIno{s, it.now[s].Ino}]; from != nil && from.base.kind() == it.now[s].Kind {
 			from.passTo(it)
@@ -27,7 +27,7 @@ func findSuccessors(it *item, gone map[sideIno]*item) {
 }
 
 // passTo also links the files of a directory by their names, because a save may have given them new inodes.
-func (it *item) passTo(successor *item) {
+func (it *diffItem) passTo(successor *diffItem) {
 	if it.awaited() != nil {
 		return
 	}
@@ -44,9 +44,9 @@ func (it *item) passTo(successor *item) {
 
 // awaited fails if a program keeps the item's successor from travelling. Other failures do not count, because a full
 // disk may need the removal first.
-func (it *item) awaited() error {
-	if it.successor.within(func(it *item) bool { return inUse(it.held) || raced(it.held) || silent(it.held) }) {
-		return awaitedName(it.successor.path())
+func (it *diffItem) awaited() error {
+	if it.successor.within(func(it *diffItem) bool { return inUse(it.held) || raced(it.held) || silent(it.held) }) {
+		return awaitedNameError(it.successor.path())
 	}
 	return nil
 }
@@ -55,9 +55,9 @@ func silent(err error) bool { return errors.Is(err, ErrMaybeWriter) }
 
 // hintSuccessors adds both names of each waiting rename. Alone, the old name would look like a removal. The caller
 // holds p.mu.
-func (p *Pair) hintSuccessors() {
+func (p *FolderPair) hintSuccessors() {
 	for old, pr := range p.problems {
-		if next, is := errors.AsType[awaitedName](pr.err); is {
+		if next, is := errors.AsType[awaitedNameError](pr.err); is {
 			p.hints.add(old)
 			p.hints.add(string(next))
 		}

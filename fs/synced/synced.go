@@ -33,7 +33,7 @@ const (
 // Options describe a pair of folders.
 type Options struct {
 	ID           string // from NewID; it stays the same for the life of the pair
-	Local, Drive Side
+	Local, Drive TreeOpener
 	// Ignore has patterns of path.Match. One with a slash matches a path from the top, any other a name. "**" stands
 	// for any number of directories.
 	Ignore []string
@@ -44,34 +44,34 @@ type Options struct {
 	Workers int                                       // files that are copied at once; 16 by default
 }
 
-// Pair is a synced folder. Hint, Ignores, Due and Report may be called at any time, the other methods one at a time.
-// Only one process may use a pair.
-type Pair struct {
+// FolderPair is a synced folder. Hint, Ignores, Due and Report may be called at any time, the other methods one at a
+// time. Only one process may use a pair.
+type FolderPair struct {
 	o           Options
-	ignore      patterns
+	ignore      ignoreRules
 	nonce       atomic.Uint32
 	oldBytes    atomic.Int64    // of the old versions that may be dropped
-	base        *base           // nil until it is loaded
+	base        *baseState      // nil until it is loaded
 	unmovable   map[string]bool // paths whose rename has failed, and which are copied instead
 	mayRemove   bool            // see AllowRemovals
 	kept        bool            // Keep has answered the pause in the notes
-	streak      streak
-	notes       notes // loaded with the base
+	streak      removalStreak
+	notes       pairNotes // loaded with the base
 	batchBytes  int64
 	outlineFrom int
 
 	mu       sync.Mutex
-	hints    *hints
-	problems map[string]problem // by path; only a round changes it
+	hints    *pathHints
+	problems map[string]syncProblem // by path; only a round changes it
 	running  bool
-	failure  problem // of the last round as a whole
-	pause    error   // for removals, during which rounds go on
+	failure  syncProblem // of the last round as a whole
+	pause    error       // for removals, during which rounds go on
 	nextScan time.Time
-	counts   Report // without the state and its reason
+	counts   PairReport // without the state and its reason
 }
 
 // New returns a pair whose first round scans everything. It touches no folder.
-func New(o Options) (*Pair, error) {
+func New(o Options) (*FolderPair, error) {
 	if !validID.MatchString(o.ID) {
 		return nil, fault.New("sync", fault.Invalid, "%q is not the id of a synced folder", o.ID)
 	}
@@ -88,8 +88,9 @@ func New(o Options) (*Pair, error) {
 	}
 
 	o.Workers = cmp.Or(o.Workers, 16)
-	p := &Pair{o: o, ignore: ignore, batchBytes: batchBytesMax, outlineFrom: outlineFrom, hints: &hints{all: true},
-		unmovable: map[string]bool{}, problems: map[string]problem{}}
+	p := &FolderPair{o: o, ignore: ignore, batchBytes: batchBytesMax, outlineFrom: outlineFrom,
+		hints:     &pathHints{all: true},
+		unmovable: map[string]bool{}, problems: map[string]syncProblem{}}
 	p.notes.Pair = o.ID
 	p.notes.stored = p.notes.text()
 	p.nonce.Store(uint32(o.Now().UnixMicro()))
@@ -97,7 +98,7 @@ func New(o Options) (*Pair, error) {
 }
 
 // Hint makes the next round look at a path and all below it. It reports whether the path is of interest.
-func (p *Pair) Hint(name string) bool {
+func (p *FolderPair) Hint(name string) bool {
 	if name = path.Clean(name); outside(name) {
 		return false
 	}
@@ -121,10 +122,10 @@ func (p *Pair) Hint(name string) bool {
 }
 
 // Ignores reports whether a path is left alone, with all below it.
-func (p *Pair) Ignores(name string) bool { return p.ignore.cover(name) }
+func (p *FolderPair) Ignores(name string) bool { return p.ignore.cover(name) }
 
 // Due returns the time of the next round, unless a hint comes first.
-func (p *Pair) Due() time.Time {
+func (p *FolderPair) Due() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -145,17 +146,17 @@ func (p *Pair) Due() time.Time {
 
 // Round makes the hinted paths equal, and tries stuck files again if they are due. A stuck file is no error, nor is a
 // pause for removals. The error is another *Pause, or else the reason why the pair is offline.
-func (p *Pair) Round(ctx context.Context) error {
+func (p *FolderPair) Round(ctx context.Context) error {
 	if !p.beginRound() {
 		return nil
 	}
-	err := p.withTrees(ctx, (*round).run)
+	err := p.withTrees(ctx, (*syncRound).run)
 	p.endRound(err)
 	return err
 }
 
 // beginRound turns the work that is due into hints, and reports whether there is any work.
-func (p *Pair) beginRound() bool {
+func (p *FolderPair) beginRound() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.o.Now()
@@ -171,13 +172,13 @@ func (p *Pair) beginRound() bool {
 
 	p.running = !p.hints.empty() || p.failure.err != nil
 	if p.running {
-		p.counts.Done = Amount{}
-		p.counts.Total = Amount{}
+		p.counts.Done = FileCount{}
+		p.counts.Total = FileCount{}
 	}
 	return p.running
 }
 
-func (p *Pair) endRound(err error) {
+func (p *FolderPair) endRound(err error) {
 	p.mayRemove = false
 	if err == nil {
 		p.resume()
@@ -198,13 +199,13 @@ func (p *Pair) endRound(err error) {
 }
 
 // resume ends the state of being offline or paused. That time does not count for the age of stuck files.
-func (p *Pair) resume() {
+func (p *FolderPair) resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.failure.err == nil {
 		return
 	}
-	p.failure = problem{}
+	p.failure = syncProblem{}
 	for name, pr := range p.problems {
 		pr.since = p.o.Now()
 		p.problems[name] = pr
@@ -214,8 +215,8 @@ func (p *Pair) resume() {
 
 // Unite starts with an empty base, so that the next round gives each side the files of the other and removes nothing.
 // A new pair needs it once.
-func (p *Pair) Unite(ctx context.Context) error {
-	err := p.withTrees(ctx, (*round).unite)
+func (p *FolderPair) Unite(ctx context.Context) error {
+	err := p.withTrees(ctx, (*syncRound).unite)
 	if err == nil {
 		p.resume()
 	}
@@ -223,8 +224,8 @@ func (p *Pair) Unite(ctx context.Context) error {
 }
 
 // Preview returns the work that would follow Unite. It changes nothing.
-func (p *Pair) Preview(ctx context.Context) (v Preview, err error) {
-	err = p.withTrees(ctx, func(r *round) (err error) {
+func (p *FolderPair) Preview(ctx context.Context) (v SyncPreview, err error) {
+	err = p.withTrees(ctx, func(r *syncRound) (err error) {
 		v, err = r.preview(newBase(r.roots, ""))
 		return err
 	})
@@ -232,8 +233,8 @@ func (p *Pair) Preview(ctx context.Context) (v Preview, err error) {
 }
 
 // Detach removes the pair's own files from both folders, except for the old versions of local files.
-func (p *Pair) Detach(ctx context.Context) error {
-	return p.withTrees(ctx, func(r *round) error {
+func (p *FolderPair) Detach(ctx context.Context) error {
+	return p.withTrees(ctx, func(r *syncRound) error {
 		if err := r.loadNotes(r.trees[local]); err != nil {
 			return err
 		}

@@ -7,7 +7,7 @@ import "slices"
 // checked, so it may be too old for its hash, but never too new.
 
 // askVersions stores the drive's version of each path in its place.
-func (r *round) askVersions(places map[string]*uint64) {
+func (r *syncRound) askVersions(places map[string]*uint64) {
 	for paths := range slices.Chunk(sortedKeys(places), batchFiles) {
 		for i, version := range r.trees[drive].Versions(paths) {
 			*places[paths[i]] = version
@@ -16,7 +16,7 @@ func (r *round) askVersions(places map[string]*uint64) {
 }
 
 // findVersions gives a version to each item whose file on the drive is to be hashed.
-func (r *round) findVersions(items []*item) {
+func (r *syncRound) findVersions(items []*diffItem) {
 	places := map[string]*uint64{}
 	for _, it := range items {
 		if it.now[drive].Kind == File && it.needsHash(drive) {
@@ -27,15 +27,15 @@ func (r *round) findVersions(items []*item) {
 }
 
 // hasBaseVersion reports whether the drive's file still has the bytes of the base.
-func (it *item) hasBaseVersion() bool {
+func (it *diffItem) hasBaseVersion() bool {
 	now := it.now[drive]
 	was := it.base.info[drive]
 	return it.version != 0 && it.version == it.base.version && now.Ino == was.Ino && now.Size == was.Size
 }
 
 // entry returns the item's entry for the case that both sides have the bytes of the source.
-func (it *item) entry(source side) entry {
-	e := entry{info: it.now, hash: it.hash(source), version: it.version}
+func (it *diffItem) entry(source pairSide) baseEntry {
+	e := baseEntry{info: it.now, hash: it.hash(source), version: it.version}
 	if it.untouchedOn(drive) {
 		e.version = it.base.version
 	}
@@ -43,7 +43,7 @@ func (it *item) entry(source side) entry {
 }
 
 // versionCopies gives versions to the copies with a target: those of their sources, or of their synced drafts.
-func (b *batch) versionCopies(target side) {
+func (b *stepBatch) versionCopies(target pairSide) {
 	places := map[string]*uint64{}
 	for j := range b.live {
 		if j.op == copyFile && j.target == target && j.it.now[j.source()].Kind == File {
@@ -54,14 +54,14 @@ func (b *batch) versionCopies(target side) {
 }
 
 // addMissingVersions completes a base that an older dfs has written, once after it was loaded.
-func (r *round) addMissingVersions() error {
+func (r *syncRound) addMissingVersions() error {
 	if r.base.versioned {
 		return nil
 	}
 
 	r.base.versioned = true
 	var lacking []string
-	r.base.top.walk(".", func(path string, n *node) {
+	r.base.top.walk(".", func(path string, n *baseNode) {
 		_, intended := r.base.intents[path]
 		if n.kind() == File && n.info[drive].Size > 0 && n.version == 0 && !intended {
 			lacking = append(lacking, path)
@@ -70,9 +70,9 @@ func (r *round) addMissingVersions() error {
 
 	slices.Sort(lacking)
 	for paths := range slices.Chunk(lacking, batchFiles) {
-		var changes []change
+		var changes []baseChange
 		for i, version := range r.trees[drive].Versions(paths) {
-			c := change{path: paths[i], entry: r.base.find(paths[i]).entry}
+			c := baseChange{path: paths[i], baseEntry: r.base.find(paths[i]).baseEntry}
 			c.version = version
 			if version != 0 && r.expect(drive, c.path, c.info[drive]) == nil {
 				changes = append(changes, c)

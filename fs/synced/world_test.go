@@ -41,7 +41,7 @@ type place struct {
 
 type laptop struct {
 	*place
-	pair    *Pair
+	pair    *FolderPair
 	ignore  []string
 	failure [2]error // of every call to a side
 }
@@ -49,7 +49,7 @@ type laptop struct {
 // call is a call of a Tree that a hook may let fail.
 type call struct {
 	by       *laptop
-	side     side
+	side     pairSide
 	op, path string
 	to       string
 	err      error
@@ -101,7 +101,7 @@ func (w *world) must(err error) {
 
 func (l *laptop) start() {
 	w := l.w
-	open := func(s side, p *place) Side {
+	open := func(s pairSide, p *place) TreeOpener {
 		return func(context.Context) (Tree, error) {
 			t := watched{p, l, s}
 			return t, t.do("open", ".", "", func() error { return nil })
@@ -241,13 +241,13 @@ func (p *place) did(what string, paths ...string) {
 }
 
 // make returns the inode of a path. It removes whatever is in its way.
-func (p *place) make(name string, kind Kind) *inode {
+func (p *place) make(name string, kind FileKind) *inode {
 	if n := p.find(name); n != nil && n.Kind == kind && kind != Symlink {
 		return n
 	}
 	p.make(path.Dir(name), Dir)
 	p.remove(name)
-	p.w.must(p.Create(name, Info{Kind: kind, Perm: 0o644}, "", strings.NewReader("")))
+	p.w.must(p.Create(name, FileInfo{Kind: kind, Perm: 0o644}, "", strings.NewReader("")))
 	p.did("makes", name)
 	return p.find(name)
 }
@@ -290,7 +290,7 @@ func (p *place) setAttrs(name string, perm uint16, mtime int64) {
 type watched struct {
 	*place
 	by   *laptop
-	side side
+	side pairSide
 }
 
 func (c *call) changes() bool {
@@ -319,12 +319,12 @@ func (t watched) do(op, name, to string, act func() error) error {
 	return err
 }
 
-func (t watched) Stat(p string) (info Info, err error) {
+func (t watched) Stat(p string) (info FileInfo, err error) {
 	err = t.do("stat", p, "", func() error { info, err = t.disk.Stat(p); return err })
 	return info, err
 }
 
-func (t watched) List(p string) (list map[string]Info, err error) {
+func (t watched) List(p string) (list map[string]FileInfo, err error) {
 	err = t.do("list", p, "", func() error { list, err = t.disk.List(p); return err })
 	return list, err
 }
@@ -342,7 +342,7 @@ func (t watched) Sync(paths []string) []error    { return t.each("sync", paths, 
 func (t watched) Unlink(p string) error          { return t.each("unlink", []string{p}, t.disk.Unlink)[0] }
 func (t watched) Rmdir(p string) error           { return t.each("rmdir", []string{p}, t.disk.Rmdir)[0] }
 
-func (t watched) Create(p string, as Info, replaces string, content io.Reader) error {
+func (t watched) Create(p string, as FileInfo, replaces string, content io.Reader) error {
 	return t.do("create", p, "", func() error { return t.disk.Create(p, as, replaces, content) })
 }
 
@@ -354,7 +354,7 @@ func (t watched) SetAttrs(p string, perm uint16, mtime int64) error {
 	return t.do("setattrs", p, "", func() error { return t.disk.SetAttrs(p, perm, mtime) })
 }
 
-func (t watched) Rename(from, to string, how Renaming) error {
+func (t watched) Rename(from, to string, how RenameMode) error {
 	return t.do("rename", from, to, func() error { return t.disk.Rename(from, to, how) })
 }
 

@@ -31,12 +31,12 @@ var (
 	forNames   = shortage{"no room", "the disks of the metadata have no room for new names"}
 )
 
-// Alarm tells people when they must make room, and how. All exported fields are required.
-type Alarm struct {
-	View    func() (*meta.Image, error)
+// SpaceAlarm tells people when they must make room, and how. All exported fields are required.
+type SpaceAlarm struct {
+	View    func() (*meta.FullView, error)
 	Members func() cluster.View
 	Cramped func() bool // see Purger
-	Size    *Size
+	Size    *SizeEstimator
 	Event   func(kind, text string, pairs ...any)
 
 	last       []shortage // of the step before
@@ -47,7 +47,7 @@ type Alarm struct {
 }
 
 // Job returns the work of a for the runner.
-func (a *Alarm) Job() job.Job {
+func (a *SpaceAlarm) Job() job.Job {
 	a.seen = map[shortage]time.Time{}
 	a.told = map[shortage]time.Time{}
 	return job.Job{Name: "alerts about room", Level: level.Safety, Every: time.Second, PauseMax: time.Minute,
@@ -55,7 +55,7 @@ func (a *Alarm) Job() job.Job {
 }
 
 // step reports the shortages that it finds twice in a row, because the reports of the peers lag behind the state.
-func (a *Alarm) step(ctx context.Context) (job.StepResult, error) {
+func (a *SpaceAlarm) step(ctx context.Context) (job.StepResult, error) {
 	v, err := a.View()
 	if err != nil {
 		return job.Done, nil // the state is being fetched
@@ -87,7 +87,7 @@ func (a *Alarm) step(ctx context.Context) (job.StepResult, error) {
 }
 
 // tellOfFailedSaves counts the files with held texts, if there is a new one. Like advice, it names no path.
-func (a *Alarm) tellOfFailedSaves(v *meta.Image, now time.Time) error {
+func (a *SpaceAlarm) tellOfFailedSaves(v *meta.FullView, now time.Time) error {
 	if now.Sub(a.failedAt) < savesEvery {
 		return nil
 	}
@@ -118,14 +118,14 @@ func (a *Alarm) tellOfFailedSaves(v *meta.Image, now time.Time) error {
 }
 
 // Full reports whether new names or an extent with the root's layout have no room, even if the trash gives way.
-func (s *Size) Full(v *meta.Image, members cluster.View, cramped bool) bool {
+func (s *SizeEstimator) Full(v *meta.FullView, members cluster.View, cramped bool) bool {
 	root, err := v.Stat(meta.Root)
 	oneExtent := func(*cluster.Peer) int64 { return extentBytes }
 	return cramped || (err == nil && full(s.AsFree(members, v), root.Layout, oneExtent))
 }
 
 // Note describes the shortage that concerns writes now, and how to end it, or returns "".
-func (s *Size) Note(v *meta.Image, members cluster.View, cramped bool) string {
+func (s *SizeEstimator) Note(v *meta.FullView, members cluster.View, cramped bool) string {
 	if !cramped && s.Full(v, members, false) {
 		return shortage{text: "writes fail until there is room"}.advice(v)
 	}
@@ -136,14 +136,14 @@ func (s *Size) Note(v *meta.Image, members cluster.View, cramped bool) string {
 }
 
 // shortages returns those that concern writes, the worst first. The trash counts as free.
-func (s *Size) shortages(v *meta.Image, members cluster.View, cramped bool) (found []shortage) {
+func (s *SizeEstimator) shortages(v *meta.FullView, members cluster.View, cramped bool) (found []shortage) {
 	if cramped {
 		found = append(found, forNames)
 	}
 	low := func(p *cluster.Peer) int64 { return max((p.Capacity-p.Reserve)/lowShare, extentBytes) }
 	members = s.AsFree(members, v)
 	schedules, _ := v.Schedules() // their directories may need more copies than the root
-	for _, plan := range append(schedules, meta.Schedule{Dir: meta.Root}) {
+	for _, plan := range append(schedules, meta.SnapshotSchedule{Dir: meta.Root}) {
 		if dir, err := v.Stat(plan.Dir); err == nil && full(members, dir.Layout, low) {
 			return append(found, nearlyFull)
 		}
@@ -153,7 +153,7 @@ func (s *Size) shortages(v *meta.Image, members cluster.View, cramped bool) (fou
 
 // lacksRoomForCopies predicts whether missing copies will find their peers full. Repair itself may need hours to get
 // that far.
-func (s *Size) lacksRoomForCopies(v *meta.Image, members cluster.View) (bool, error) {
+func (s *SizeEstimator) lacksRoomForCopies(v *meta.FullView, members cluster.View) (bool, error) {
 	if sum, err := v.Safety(); err != nil || sum.Repairable.Extents == 0 {
 		return false, err
 	}
@@ -169,7 +169,7 @@ func (s *Size) lacksRoomForCopies(v *meta.Image, members cluster.View) (bool, er
 }
 
 // advice adds the ways to make room to the text. It names no path, because hooks send it to other services.
-func (s shortage) advice(v *meta.Image) string {
+func (s shortage) advice(v *meta.FullView) string {
 	text := s.text + "; next: delete files, then dfsctl trash empty"
 	if all, _ := v.Snapshots(); len(all) > 0 { // last, because a new snapshot would keep the files again
 		text += ", then dfsctl snapshot remove DIR NAME... for all that still keep them (dfsctl snapshot list)"

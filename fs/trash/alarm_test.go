@@ -17,9 +17,9 @@ func TestAlarmComesEarlyAndSeldom(t *testing.T) {
 		events := 0
 		p := cluster.Peer{Member: cluster.Member{ID: r.Peers()[0], State: cluster.Alive, Capacity: 100 << 20},
 			Seen: cluster.Alive}
-		alarm := (&Alarm{View: func() (*meta.Image, error) { return meta.NewView(r.Machine().At(0)), nil },
+		alarm := (&SpaceAlarm{View: func() (*meta.FullView, error) { return meta.NewView(r.Machine().At(0)), nil },
 			Members: func() cluster.View { return cluster.View{Peers: []cluster.Peer{p}} },
-			Cramped: func() bool { return false }, Size: &Size{},
+			Cramped: func() bool { return false }, Size: &SizeEstimator{},
 			Event: func(string, string, ...any) { events++ }}).Job()
 		expect := func(percent int64, minutes, want int) {
 			t.Helper()
@@ -59,9 +59,9 @@ func TestAlarmKnowsTheLayoutsOfSchedules(t *testing.T) {
 	dir := r.stat("/photos").Ino
 	r.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2}})
 	r.do(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
-	before := new(Size).Note(r.view(), members, false)
-	r.do(meta.Schedule{Dir: dir, Keep: meta.Retention{1}})
-	if after := new(Size).Note(r.view(), members, false); before != "" || after == "" {
+	before := new(SizeEstimator).Note(r.view(), members, false)
+	r.do(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{1}})
+	if after := new(SizeEstimator).Note(r.view(), members, false); before != "" || after == "" {
 		t.Errorf("the notes are %q and %q", before, after)
 	}
 }

@@ -16,8 +16,8 @@ import (
 // ceilingAfter is the time for which the versions must be too large. Reports and counts lag behind deletions.
 const ceilingAfter = 2 * reportedAfter
 
-// ceiling is the leader's memory of that limit.
-type ceiling struct {
+// versionCeiling is the leader's memory of that limit.
+type versionCeiling struct {
 	next     time.Duration // of the next look, by the clock Running
 	exceeded int64         // the limit at the last look, if versions were due
 
@@ -27,8 +27,8 @@ type ceiling struct {
 }
 
 // space returns the space of the drive under the root's layout, once some bytes are freed. The trash counts as free.
-func (s *Size) space(
-	v *meta.Image, members cluster.View, freed map[cluster.PeerID]int64,
+func (s *SizeEstimator) space(
+	v *meta.FullView, members cluster.View, freed map[cluster.PeerID]int64,
 ) (placement.DriveSpace, error) {
 	root, err := v.Stat(meta.Root)
 	members.Peers = slices.Clone(s.AsFree(members, v).Peers)
@@ -45,7 +45,7 @@ func shareOfVersions(s placement.DriveSpace) int64 { return s.Total / versionSha
 func limitOfVersions(s placement.DriveSpace) int64 { return max(s.Free/2, shareOfVersions(s)) }
 
 // holdCeiling drops the versions that two looks in a row find beyond their limit, and reports whether there were any.
-func (pg *Purger) holdCeiling(ctx context.Context, t meta.Trash, now time.Time) (dropped bool, err error) {
+func (pg *Purger) holdCeiling(ctx context.Context, t meta.TrashState, now time.Time) (dropped bool, err error) {
 	c := &pg.ceiling
 	if t.Blocks == 0 || pg.running < c.next {
 		return false, nil
@@ -71,8 +71,8 @@ func (pg *Purger) holdCeiling(ctx context.Context, t meta.Trash, now time.Time) 
 
 // beyondCeiling returns the versions that exceed the limit, and that limit. No favourite is among them.
 func (pg *Purger) beyondCeiling(
-	ctx context.Context, t meta.Trash, now time.Time,
-) (due []meta.Trashed, limit int64, err error) {
+	ctx context.Context, t meta.TrashState, now time.Time,
+) (due []meta.TrashEntry, limit int64, err error) {
 	members := pg.Members()
 	c := &pg.ceiling
 	if !settled(members) {
@@ -92,7 +92,7 @@ func (pg *Purger) beyondCeiling(
 		return nil, 0, err
 	}
 
-	among := &chooser{v: v, members: members, order: &order{v: v}, open: pg.inUse()}
+	among := &evictionChooser{v: v, members: members, order: &evictionOrder{v: v}, open: pg.inUse()}
 	coming, err := among.begin(nil)
 	if err == nil {
 		err = among.order.findFallbacks(now, t.WantedAt)
@@ -120,16 +120,17 @@ func (pg *Purger) beyondCeiling(
 
 // beyond returns the older versions that must go for a limit, as far as that frees anything. They keep their share even
 // if the favourites alone exceed the limit, or one overwritten film would cost all letters their history.
-func (c *chooser) beyond(ctx context.Context, limit, share int64) ([]meta.Trashed, error) {
+func (c *evictionChooser) beyond(ctx context.Context, limit, share int64) ([]meta.TrashEntry, error) {
 	// The limit excludes the room that deleted snapshots and files still keep, so the weights must exclude it too.
 	versions, err := c.order.rankedByBytes(ctx, limit, c.v.Freeing)
 	surplus := weightOf(versions) - limit
-	older := slices.DeleteFunc(versions, func(v version) bool { return v.place != ordinary })
+	older := slices.DeleteFunc(versions, func(v rankedVersion) bool { return v.place != ordinary })
 	c.order.excess = thin(older, max(weightOf(older)-surplus, share))
 	if err != nil || len(c.order.excess) == 0 {
 		return nil, err
 	}
-	all := func(outcome) bool { return false } // never reached, so it uses each version, and needs room on each peer
+	// never reached, so it uses each version, and needs room on each peer
+	all := func(deletionOutcome) bool { return false }
 	t, err := c.try(ctx, all, nil, onlyExcess)
 	if err != nil {
 		return nil, err

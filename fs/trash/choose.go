@@ -27,29 +27,30 @@ const (
 // askShare limits the questions about the Gain: a trial asks again when it has grown by this part.
 const askShare = 4
 
-// means is what a trial may delete: a number of snapshots, which are the surplus or all, and entries up to a depth.
-type means struct{ snapshots, depth int }
+// trialScope is what a trial may delete: a number of snapshots, which are the surplus or all, and entries up to a
+// depth.
+type trialScope struct{ snapshots, depth int }
 
-// chooser finds the entries and snapshots that must go for a need, in one view of the state.
-type chooser struct {
-	v       *meta.Image
+// evictionChooser finds the entries and snapshots that must go for a need, in one view of the state.
+type evictionChooser struct {
+	v       *meta.FullView
 	members cluster.View
-	order   *order
+	order   *evictionOrder
 	open    map[meta.Ino]bool       // files whose deletion would wait for a program
-	surplus []meta.Snapshot         // see order.surplus
+	surplus []meta.Snapshot         // see evictionOrder.surplus
 	barren  []cluster.PeerID        // deletions bring no room on them
-	gain    Gain                    // may be nil
+	gain    GainFunc                // may be nil
 	silent  map[cluster.PeerID]bool // gain has failed for them
 
 	// besides is room that no map shows: deletions that peers have not confirmed, or may not have reported.
 	besides map[cluster.PeerID]int64
-	anyway  outcome           // if nothing more goes
-	utmost  map[means]outcome // if all of the means are used
+	anyway  deletionOutcome                // if nothing more goes
+	utmost  map[trialScope]deletionOutcome // if all of the means are used
 }
 
-// choice is what goes early.
-type choice struct {
-	entries   []meta.Trashed
+// evictionChoice is what goes early.
+type evictionChoice struct {
+	entries   []meta.TrashEntry
 	snapshots []meta.Snapshot
 	farState  uint64                   // if set, only the far state with this number goes
 	freed     map[cluster.PeerID]int64 // with the bytes that are freed anyway
@@ -57,7 +58,7 @@ type choice struct {
 }
 
 // countFreed counts all deletions that a peer has not confirmed. With fewer, entries would go for room that is coming.
-func (c *chooser) countFreed(p cluster.PeerID) error {
+func (c *evictionChooser) countFreed(p cluster.PeerID) error {
 	for after := uint64(0); ; {
 		freed, err := c.v.FreedFor(p, after, freedStep.Max())
 		spans := 0
@@ -75,9 +76,9 @@ func (c *chooser) countFreed(p cluster.PeerID) error {
 }
 
 // begin counts the room that is being freed, and returns it. At least the room in earlier is assumed.
-func (c *chooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.PeerID]int64, err error) {
+func (c *evictionChooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.PeerID]int64, err error) {
 	c.besides = map[cluster.PeerID]int64{}
-	c.utmost = map[means]outcome{}
+	c.utmost = map[trialScope]deletionOutcome{}
 	c.silent = map[cluster.PeerID]bool{}
 	for _, p := range c.members.Peers {
 		if !placement.Known(&p) {
@@ -98,12 +99,12 @@ func (c *chooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.Pe
 		c.besides[id] += max(0, bytes-coming[id])
 		f.Bytes[id] = max(bytes, coming[id])
 	}
-	c.anyway = outcome{f.Bytes, f.Missing}
+	c.anyway = deletionOutcome{f.Bytes, f.Missing}
 	return coming, nil
 }
 
 // without predicts the deletion of snapshots, and of all that is being freed anyway.
-func (c *chooser) without(snapshots []meta.Snapshot) (*meta.Freeing, error) {
+func (c *evictionChooser) without(snapshots []meta.Snapshot) (*meta.FreeingForecast, error) {
 	f, err := c.v.Freeing(snapshots)
 	if err == nil {
 		maps.Copy(f.Bytes, c.besides)
@@ -121,15 +122,15 @@ func (c *chooser) without(snapshots []meta.Snapshot) (*meta.Freeing, error) {
 
 // choose returns what must go for a need. The trash goes before all snapshots but the surplus. ok is false if nothing
 // would be enough.
-func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err error) {
+func (c *evictionChooser) choose(ctx context.Context, n roomNeed) (_ evictionChoice, ok bool, err error) {
 	if n.goal(c.anyway) {
-		return choice{}, true, nil
+		return evictionChoice{}, true, nil
 	}
 
 	goals := append(n.ample, n.goal)
 	t, err := c.firstOf(ctx, goals, nil, onlyExcess) // a larger batch is not worth a removed file
 	if t != nil && n.metadata {
-		generous := func(o outcome) bool { return lackOfState(c.members, o.freed) <= -excessSlack }
+		generous := func(o deletionOutcome) bool { return lackOfState(c.members, o.freed) <= -excessSlack }
 		t, err = c.try(ctx, generous, nil, onlyExcess)
 	}
 
@@ -140,7 +141,7 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 	var snapshots []meta.Snapshot
 	if err == nil && t == nil {
 		if snapshots, err = expendable(c.v); err == nil && len(snapshots) > 0 {
-			t, err = c.firstOf(ctx, []goal{n.goal}, snapshots, wholeTrash)
+			t, err = c.firstOf(ctx, []roomGoal{n.goal}, snapshots, wholeTrash)
 		}
 	}
 	if err == nil && t == nil && n.copies && len(c.order.held) > 0 {
@@ -151,16 +152,16 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 		t, err = c.spareSnapshots(ctx, t)
 	}
 	if err != nil || t == nil {
-		return choice{}, false, err
+		return evictionChoice{}, false, err
 	}
 
 	entries, err := c.helpful(t)
-	return choice{entries: entries, snapshots: t.snapshots, freed: t.Bytes}, true, err
+	return evictionChoice{entries: entries, snapshots: t.snapshots, freed: t.Bytes}, true, err
 }
 
 // expendable returns the snapshots of ordinary users, and those of schedules that yield, except the newest of each
 // directory. The oldest comes first.
-func expendable(v *meta.Image) ([]meta.Snapshot, error) {
+func expendable(v *meta.FullView) ([]meta.Snapshot, error) {
 	all, err := v.Snapshots()
 	schedules, schedulesErr := v.Schedules()
 	yields := map[meta.Ino]bool{}
@@ -178,20 +179,22 @@ func expendable(v *meta.Image) ([]meta.Snapshot, error) {
 	}), cmp.Or(err, schedulesErr)
 }
 
-// trial is the prediction for some snapshots, and for as many files of the trash as a goal then needs.
-type trial struct {
-	*meta.Freeing
-	goal      goal
+// evictionTrial is the prediction for some snapshots, and for as many files of the trash as a goal then needs.
+type evictionTrial struct {
+	*meta.FreeingForecast
+	goal      roomGoal
 	reached   bool
-	outcome   outcome // at the last check
+	outcome   deletionOutcome // at the last check
 	snapshots []meta.Snapshot
-	entries   []entry // those of one file are adjacent
-	depth     int     // removed names that it has looked at
+	entries   []entryRef // those of one file are adjacent
+	depth     int        // removed names that it has looked at
 }
 
 // firstOf returns the trial of the first goal that can be reached, or nil.
-func (c *chooser) firstOf(ctx context.Context, goals []goal, snapshots []meta.Snapshot, depth int) (*trial, error) {
-	with := means{len(snapshots), depth}
+func (c *evictionChooser) firstOf(
+	ctx context.Context, goals []roomGoal, snapshots []meta.Snapshot, depth int,
+) (*evictionTrial, error) {
+	with := trialScope{len(snapshots), depth}
 	for _, g := range goals {
 		g = g.without(c.barren)
 		if o, known := c.utmost[with]; known && !g(o) {
@@ -209,13 +212,15 @@ func (c *chooser) firstOf(ctx context.Context, goals []goal, snapshots []meta.Sn
 	return nil, nil
 }
 
-func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, depth int) (*trial, error) {
+func (c *evictionChooser) try(
+	ctx context.Context, g roomGoal, snapshots []meta.Snapshot, depth int,
+) (*evictionTrial, error) {
 	f, err := c.without(snapshots)
-	t := &trial{Freeing: f, goal: g, snapshots: snapshots}
+	t := &evictionTrial{FreeingForecast: f, goal: g, snapshots: snapshots}
 	asked := int64(0) // f.Size when the peers last said that it is too little
 
 	check := func() bool {
-		t.outcome = outcome{f.Bytes, f.Missing}
+		t.outcome = deletionOutcome{f.Bytes, f.Missing}
 		if g(t.outcome) {
 			t.outcome = c.compacted(ctx, f)
 			t.reached = g(t.outcome)
@@ -228,9 +233,9 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, de
 		return t, err
 	}
 
-	some := map[meta.Ino][]entry{} // a file goes with the last of its entries
+	some := map[meta.Ino][]entryRef{} // a file goes with the last of its entries
 	unchecked := 0
-	t.depth, err = c.order.each(ctx, depth, func(e entry) (bool, error) {
+	t.depth, err = c.order.each(ctx, depth, func(e entryRef) (bool, error) {
 		st, kept, err := statKept(c.v, e.ino)
 		if err != nil || !kept || c.open[e.ino] {
 			return true, err
@@ -266,7 +271,7 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, de
 
 // spareSnapshots returns a trial with only those snapshots of t that its goal needs. It prefers to keep scheduled ones.
 // A surplus one is kept only at the cost of the entries that go first anyway.
-func (c *chooser) spareSnapshots(ctx context.Context, t *trial) (*trial, error) {
+func (c *evictionChooser) spareSnapshots(ctx context.Context, t *evictionTrial) (*evictionTrial, error) {
 	surplus := func(s meta.Snapshot) bool { return slices.Contains(c.surplus, s) }
 	t, err := c.spare(ctx, t, wholeTrash, func(s meta.Snapshot) bool { return s.Scheduled })
 	if err == nil {
@@ -280,7 +285,9 @@ func (c *chooser) spareSnapshots(ctx context.Context, t *trial) (*trial, error) 
 
 // spare takes snapshots of one kind out of a trial, if the first depth entries make up for them. It prefers to keep new
 // ones.
-func (c *chooser) spare(ctx context.Context, t *trial, depth int, among func(meta.Snapshot) bool) (*trial, error) {
+func (c *evictionChooser) spare(
+	ctx context.Context, t *evictionTrial, depth int, among func(meta.Snapshot) bool,
+) (*evictionTrial, error) {
 	var err error
 	those := func(kind bool) []meta.Snapshot {
 		return slices.DeleteFunc(slices.Clone(t.snapshots), func(s meta.Snapshot) bool { return among(s) != kind })
@@ -313,8 +320,8 @@ func (c *chooser) spare(ctx context.Context, t *trial, depth int, among func(met
 }
 
 // helpful returns the entries of t without the files that free nothing, or only on peers that need no room.
-func (c *chooser) helpful(t *trial) (due []meta.Trashed, err error) {
-	o := outcome{maps.Clone(t.Bytes), c.anyway.missing}
+func (c *evictionChooser) helpful(t *evictionTrial) (due []meta.TrashEntry, err error) {
+	o := deletionOutcome{maps.Clone(t.Bytes), c.anyway.missing}
 	forMissing := !t.goal(o)
 	if forMissing {
 		o.missing = t.Missing
@@ -341,14 +348,14 @@ func (c *chooser) helpful(t *trial) (due []meta.Trashed, err error) {
 			}
 		}
 		if helps {
-			due = append(due, meta.Trashed{Key: e.key})
+			due = append(due, meta.TrashEntry{Key: e.key})
 		}
 	}
 	return due, nil
 }
 
 // eachUnreaped calls fn for the orphans that no program uses. They may wait long for an absent mount.
-func eachUnreaped(v *meta.Image, open map[meta.Ino]bool, fn func(meta.Inode) error) error {
+func eachUnreaped(v *meta.FullView, open map[meta.Ino]bool, fn func(meta.Inode) error) error {
 	for after := meta.Ino(0); ; {
 		orphans, err := v.Orphans(after, page)
 		if err != nil || len(orphans) == 0 {

@@ -24,7 +24,7 @@ const (
 )
 
 // giveWay drops entries and expendable snapshots before their time if that is needed, and reports whether it has.
-func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dropped bool, err error) {
+func (pg *Purger) giveWay(ctx context.Context, t meta.TrashState, now time.Time) (dropped bool, err error) {
 	most := cmp.Or(pg.entriesMax, EntriesMax)
 	members := pg.Members()
 	needs := pg.needs(members)
@@ -43,7 +43,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 		return false, err
 	}
 
-	c := choice{}
+	c := evictionChoice{}
 	cause := meta.GaveWay
 	vain := false
 	if t, err = o.v.Trash(); err == nil {
@@ -54,7 +54,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 		excess := min(t.Entries-most+most/entriesSlack, 8*uint64(stepMax.Max()))
 		c.entries, err = o.take(ctx, int(t.Entries-most), int(excess), pg.late.protected())
 	} else if err == nil {
-		among := &chooser{v: o.v, members: members, order: o, open: pg.inUse(), barren: barren, gain: pg.Gain}
+		among := &evictionChooser{v: o.v, members: members, order: o, open: pg.inUse(), barren: barren, gain: pg.Gain}
 		c, vain, err = pg.look(ctx, among, needs, t)
 	}
 
@@ -94,7 +94,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 }
 
 // tellOfShortage reports that entries go early, unless some have done so within an hour.
-func (pg *Purger) tellOfShortage(t meta.Trash, now time.Time, text string) {
+func (pg *Purger) tellOfShortage(t meta.TrashState, now time.Time, text string) {
 	if now.Sub(time.Unix(0, int64(t.GaveWayAt))).Abs() > time.Hour {
 		pg.Event("trash", text)
 	}
@@ -102,37 +102,39 @@ func (pg *Purger) tellOfShortage(t meta.Trash, now time.Time, text string) {
 
 // look chooses for the first need that deletions can meet. The first look at a shortage only notes it, because the
 // reports of the peers may be outdated. vain says that another look will probably choose nothing either.
-func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Trash) (_ choice, vain bool, err error) {
+func (pg *Purger) look(
+	ctx context.Context, c *evictionChooser, needs []roomNeed, t meta.TrashState,
+) (_ evictionChoice, vain bool, err error) {
 	earlier := pg.coming
 	farState, err := costlyFarState(c.v)
 	if err != nil {
-		return choice{}, false, err
+		return evictionChoice{}, false, err
 	}
 
 	snapshots, err := expendable(c.v)
 	nothingToDrop := t.Entries == 0 && len(snapshots) == 0 && farState == 0
 	if err != nil || (nothingToDrop && len(pg.wanted) == 0) { // a write still needs its denial
 		pg.coming = nil
-		return choice{}, false, err
+		return evictionChoice{}, false, err
 	}
 
 	pg.coming, err = c.begin(earlier)
 	if err != nil || earlier == nil {
-		return choice{}, false, err
+		return evictionChoice{}, false, err
 	}
 
 	c.surplus, err = c.order.surplus(ctx)
 	if err != nil {
-		return choice{}, false, err
+		return evictionChoice{}, false, err
 	}
 
 	space, err := pg.Size.space(c.v, c.members, nil)
 	if err != nil {
-		return choice{}, false, err
+		return evictionChoice{}, false, err
 	}
 	versions, err := c.order.rankedByBytes(ctx, shareOfVersions(space), c.without)
 	if err != nil {
-		return choice{}, false, err
+		return evictionChoice{}, false, err
 	}
 	c.order.excess = thin(versions, shareOfVersions(space))
 
@@ -143,14 +145,14 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 			denial.Wants = append(denial.Wants, *n.write)
 		}
 		if ok && farState != 0 {
-			return choice{farState: farState}, false, err
+			return evictionChoice{farState: farState}, false, err
 		}
 
 		if err == nil && n.metadata && len(c.barren) == 0 {
 			chosen, err = pg.forMetadata(ctx, c, chosen, ok, t)
 		}
 		if err != nil {
-			return choice{}, false, err
+			return evictionChoice{}, false, err
 		}
 
 		if len(chosen.entries)+len(chosen.snapshots) == 0 {
@@ -171,24 +173,24 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 		if n.metadata {
 			all, err := c.v.Snapshots()
 			if err != nil {
-				return choice{}, false, err
+				return evictionChoice{}, false, err
 			}
-			pg.namesRest = namesRest{pg.running + crampedRest, len(all) - len(chosen.snapshots), t.Blocks}
+			pg.namesRest = metadataPause{pg.running + crampedRest, len(all) - len(chosen.snapshots), t.Blocks}
 		}
 		return chosen, false, nil
 	}
 
 	if can, err := c.v.DeniesRoom(); err != nil || !can || c.order.passing {
-		return choice{}, true, err
+		return evictionChoice{}, true, err
 	}
-	return choice{denial: denial}, true, nil
+	return evictionChoice{denial: denial}, true, nil
 }
 
 // forMetadata returns entries whose own metadata is enough for new names, or else byBlocks. If that choice is enough
 // too, only excess versions take its place.
 func (pg *Purger) forMetadata(
-	ctx context.Context, c *chooser, byBlocks choice, enough bool, t meta.Trash,
-) (choice, error) {
+	ctx context.Context, c *evictionChooser, byBlocks evictionChoice, enough bool, t meta.TrashState,
+) (evictionChoice, error) {
 	lack := lackOfState(c.members, c.anyway.freed)
 	n := int(lack/entryBytes + 1)
 	if (enough && lack <= 0) || n > int(t.Entries) {
@@ -203,7 +205,7 @@ func (pg *Purger) forMetadata(
 	if enough && len(entries) < n {
 		return byBlocks, err
 	}
-	return choice{entries: entries}, err
+	return evictionChoice{entries: entries}, err
 }
 
 func (pg *Purger) dropSnapshots(ctx context.Context, list []meta.Snapshot, held int64) error {

@@ -32,13 +32,13 @@ func (r *kept) discard(mibs int, paths ...string) {
 
 // waits says that a write of so many MiB waits.
 func (r *kept) waits(copies uint8, mibs uint32) {
-	r.do(meta.WantRoom{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs % 4 * 2048}, Time: r.time()})
+	r.do(meta.RequestRoom{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs % 4 * 2048}, Time: r.time()})
 }
 
 func (r *kept) clone(from string, to ...string) {
 	for _, p := range to {
 		r.make(0, 0o644, p)
-		r.do(meta.Clone{Src: r.stat(from).Ino, Dst: r.stat(p).Ino, N: r.stat(from).Size})
+		r.do(meta.CloneRange{Src: r.stat(from).Ino, Dst: r.stat(p).Ino, N: r.stat(from).Size})
 	}
 }
 
@@ -72,7 +72,7 @@ func TestAllUnconfirmedDeletionsCountAsRoom(t *testing.T) {
 	orphans, err := r.view().Orphans(0, 100)
 	r.must(err)
 	for _, ino := range orphans {
-		r.do(meta.Reap{Inos: []meta.Ino{ino}})
+		r.do(meta.ReapOrphans{Inos: []meta.Ino{ino}})
 	}
 	r.pg.Begin()
 	r.lack(14)
@@ -204,8 +204,8 @@ func TestOnlyFilesThatFreeBlocksGo(t *testing.T) {
 	r.remove("/dir", "/empty", "/seen", "/copy", "/open", "/a", "/a2", "/b", "/b2", "/c")
 	r.lack(15)
 
-	var size Size
-	r.must(size.recount(t.Context(), r.view(), meta.Amount{}))
+	var size SizeEstimator
+	r.must(size.recount(t.Context(), r.view(), meta.DataAmount{}))
 	state, _ := r.view().Trash()
 	then := size.AsFree(r.members, r.view())
 	if bytes, room := size.Bytes(state), placement.Room(then.Find(r.Peers()[0])); bytes != 60*mib || room != 29*mib {
@@ -217,7 +217,7 @@ func TestOnlyFilesThatFreeBlocksGo(t *testing.T) {
 func TestAFileGoesWithTheScheduledSnapshotThatHasIt(t *testing.T) {
 	r := newKept(t)
 	take := func(name string) { r.do(meta.TakeSnapshot{Dir: meta.Root, Name: name, Scheduled: true}) }
-	r.do(meta.Schedule{Dir: meta.Root, Keep: meta.Retention{9}, Yields: true})
+	r.do(meta.SnapshotSchedule{Dir: meta.Root, Keep: meta.SnapshotRetention{9}, Yields: true})
 	take("before")
 	r.fill("/f", 10)
 	take("with")
@@ -238,7 +238,7 @@ func TestAStripeIsFreedByItsLastFile(t *testing.T) {
 		Peers: r.Peers()}}
 	for i, p := range []string{"/a", "/b"} {
 		r.fill(p, 1)
-		op.Pieces = append(op.Pieces, meta.Packed{Ino: r.stat(p).Ino, At: uint32(i) * 2048,
+		op.Pieces = append(op.Pieces, meta.PackedPiece{Ino: r.stat(p).Ino, At: uint32(i) * 2048,
 			Span: blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048}})
 	}
 	r.do(op)
@@ -301,10 +301,10 @@ func TestTrashGivesWayToMetadata(t *testing.T) {
 func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := withFive(t)
-		refusal := &Refusal{}
+		refusal := &RefusalCache{}
 		waits := func(bytes int) bool {
 			began := time.Now()
-			w := Waiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
+			w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
 			for w.Await(t.Context()) {
 			}
 			return time.Since(began) >= awaitIdle
@@ -331,7 +331,7 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 		r.do(meta.SetTrash{Dir: meta.Root, Keep: off})
 		r.make(1000, 0o755, "/ann/")
 		dir := r.stat("/ann").Ino
-		r.do(meta.Schedule{Dir: dir, Keep: meta.Retention{9}, Yields: true})
+		r.do(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{9}, Yields: true})
 		for _, op := range []meta.TakeSnapshot{{Name: "a", Scheduled: true}, {Name: "b", Scheduled: true},
 			{Name: "user", Owner: 1000}, {Name: "named"}} {
 			r.fill("/ann/f", 10)
@@ -380,7 +380,7 @@ func TestNewNamesDoNotWaitForAnEarlierShortage(t *testing.T) {
 			r.leaveRoom(0)
 			r.leaves("/2 /3 /4 /5")
 			r.reap()
-			var pruner meta.Pruner
+			var pruner meta.HistoryPruner
 			for done := false; !done; {
 				op, last, err := pruner.Next(r.view())
 				r.must(err)

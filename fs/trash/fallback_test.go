@@ -32,11 +32,12 @@ func TestNoShortageDropsTheFallbackOfARunningSave(t *testing.T) {
 	r.discard(8, "/photo")
 	r.lack(4)
 	r.leaves("/doc")
-	r.must(Propose(r.Apply).Drop(t.Context(), []meta.Trashed{r.itemsAt("/doc")[0].Trashed}, meta.GaveWay, r.time()))
+	r.must(ProposeFunc(r.Apply).Drop(t.Context(), []meta.TrashEntry{r.itemsAt("/doc")[0].TrashEntry}, meta.GaveWay,
+		r.time()))
 	r.lists(root, "/", "/doc")
 	r.emptyAs(0, "/doc")
 	r.lists(root, "/", "")
-	r.must(r.view().EachFallback(func(f *meta.Fallback) { t.Errorf("%+v has no entry", f) }))
+	r.must(r.view().EachFallback(func(f *meta.SaveFallback) { t.Errorf("%+v has no entry", f) }))
 }
 
 func TestTheFallbackOfAnIncompleteSaveCountsAsARemovedFile(t *testing.T) {
@@ -110,8 +111,8 @@ func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
 		r.beginSave(p)
 		r.endSave(p, mib, state)
 	}
-	due := []meta.Trashed{r.itemsAt("/failed")[0].Trashed, r.itemsAt("/saved")[0].Trashed}
-	r.must(Propose(r.Apply).Drop(t.Context(), due, meta.Expired, r.time()))
+	due := []meta.TrashEntry{r.itemsAt("/failed")[0].TrashEntry, r.itemsAt("/saved")[0].TrashEntry}
+	r.must(ProposeFunc(r.Apply).Drop(t.Context(), due, meta.Expired, r.time()))
 	r.after(time.Hour, "/failed")
 	r.after(Default.Duration(), "")
 }
@@ -126,6 +127,6 @@ func TestVersionsGiveWayToASaveThatFindsTheAllowanceUsed(t *testing.T) {
 	r.leaveRoom(-32, -32, -32)
 	r.waits(2, 4)
 	r.leaves("/doc")
-	r.do(meta.WantRoom{Layout: placement.Layout{Copies: 2}, Time: r.time(), Loan: placement.WholeAllowance})
+	r.do(meta.RequestRoom{Layout: placement.Layout{Copies: 2}, Time: r.time(), Loan: placement.WholeAllowance})
 	r.leaves("")
 }

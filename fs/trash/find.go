@@ -8,32 +8,32 @@ import (
 	"dfs/fs/meta"
 )
 
-// Find returns the entry with an ID, or a zero Item if there is none that the user may see. Unless its directory was
-// removed, Find reads no other entries. So the Bin serves only questions about this one.
-func Find(ctx context.Context, v *meta.Image, who acl.Subject, id string) (*Bin, Item, error) {
-	b := &Bin{v: v, who: who, removed: map[meta.Ino]meta.Trashed{}, dirs: map[meta.Ino]*directory{}}
+// Find returns the entry with an ID, or a zero PathEntry if there is none that the user may see. Unless its directory
+// was removed, Find reads no other entries. So the UserView serves only questions about this one.
+func Find(ctx context.Context, v *meta.FullView, who acl.Subject, id string) (*UserView, PathEntry, error) {
+	b := &UserView{v: v, who: who, removed: map[meta.Ino]meta.TrashEntry{}, dirs: map[meta.Ino]*dirInfo{}}
 	e, err := entryWithID(v, id)
 	if err != nil || e.Ino == 0 {
-		return b, Item{}, err
+		return b, PathEntry{}, err
 	}
 
 	if dir, err := v.Stat(e.Dir); err != nil || dir.Nlink == 0 {
 		if b, err = Open(ctx, v, who); err != nil {
-			return b, Item{}, err
+			return b, PathEntry{}, err
 		}
 	}
 
 	it, err := b.item(e)
 	if err != nil {
-		return b, Item{}, err
+		return b, PathEntry{}, err
 	}
 	if visible, err := b.maySee(it); !visible {
-		return b, Item{}, err
+		return b, PathEntry{}, err
 	}
 	return b, it, nil
 }
 
-func entryWithID(v *meta.Image, id string) (none meta.Trashed, _ error) {
+func entryWithID(v *meta.FullView, id string) (none meta.TrashEntry, _ error) {
 	key, err := ParseID(id)
 	if err != nil {
 		return none, err
@@ -59,7 +59,7 @@ func entryWithID(v *meta.Image, id string) (none meta.Trashed, _ error) {
 }
 
 // DirAccess returns the rights to the entry's directory at the time of the removal.
-func (it Item) DirAccess() acl.File { return accessAtRemoval(it.Trashed, it.in) }
+func (e PathEntry) DirAccess() acl.FilePerms { return accessAtRemoval(e.TrashEntry, e.in) }
 
 // LastName returns the name that was removed. It differs from Name if an editor had moved the file aside.
-func (it Item) LastName() string { return it.asRemoved().Name }
+func (e PathEntry) LastName() string { return e.asRemoved().Name }

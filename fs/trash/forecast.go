@@ -14,33 +14,33 @@ import (
 	"dfs/net/fault"
 )
 
-// Forecast says what the peers will store once the deleted files are gone. Their reports show a deletion only after
-// seconds, and a program that deletes until df shows room would go on meanwhile. The zero value is ready, and it is
-// safe for concurrent use.
-type Forecast struct {
+// UsageForecast says what the peers will store once the deleted files are gone. Their reports show a deletion only
+// after seconds, and a program that deletes until df shows room would go on meanwhile. The zero value is ready, and it
+// is safe for concurrent use.
+type UsageForecast struct {
 	Open func() []meta.Ino // returns the files that this machine has open; may be nil
 
-	last atomic.Pointer[holdings]
+	last atomic.Pointer[peerHoldings]
 
 	mu      sync.Mutex
-	deleted []deletion     // the oldest first
+	deleted []fileDeletion // the oldest first
 	freed   [2]bytesByPeer // in the period that began at freedAt, and in the one before
 	freedAt time.Time
-	offsets map[cluster.PeerID]offset
+	offsets map[cluster.PeerID]usageOffset
 }
 
-var _ state.Subscriber = (*Forecast)(nil)
+var _ state.Subscriber = (*UsageForecast)(nil)
 
 type bytesByPeer = map[cluster.PeerID]int64
 
-// deletion says when a file has become an orphan, or was reaped.
-type deletion struct {
+// fileDeletion says when a file has become an orphan, or was reaped.
+type fileDeletion struct {
 	ino meta.Ino
 	at  time.Time
 }
 
-// holdings is what one state says about the peers.
-type holdings struct {
+// peerHoldings is what one state says about the peers.
+type peerHoldings struct {
 	index uint64
 	at    time.Time
 
@@ -49,8 +49,8 @@ type holdings struct {
 	dropping bytesByPeer               // freed, but the peer has not confirmed that
 }
 
-// offset is what a peer stores beyond its mapped bytes. Orphaned extents raise it, and shared blocks lower it.
-type offset struct {
+// usageOffset is what a peer stores beyond its mapped bytes. Orphaned extents raise it, and shared blocks lower it.
+type usageOffset struct {
 	bytes  int64
 	agreed time.Time // when it last fitted the peer's report
 }
@@ -66,13 +66,13 @@ const (
 )
 
 // Applied implements state.Subscriber.
-func (f *Forecast) Applied(e state.AppliedEntry) {
+func (f *UsageForecast) Applied(e state.AppliedEntry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
 	for _, k := range e.Keys {
 		if ino, is := meta.OrphanOfKey(k); is {
-			f.deleted = append(f.deleted, deletion{ino, now})
+			f.deleted = append(f.deleted, fileDeletion{ino, now})
 		}
 	}
 	f.deleted = f.deleted[max(0, len(f.deleted)-promptFiles):]
@@ -90,10 +90,10 @@ func (f *Forecast) Applied(e state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber. The reports correct the forecast.
-func (*Forecast) Reset(uint64) {}
+func (*UsageForecast) Reset(uint64) {}
 
 // turnPeriod forgets freed bytes that the reports show by now. The caller holds mu.
-func (f *Forecast) turnPeriod(now time.Time) {
+func (f *UsageForecast) turnPeriod(now time.Time) {
 	switch age := now.Sub(f.freedAt); {
 	case age >= 2*freedPeriod:
 		f.freed = [2]bytesByPeer{{}, nil}
@@ -106,7 +106,7 @@ func (f *Forecast) turnPeriod(now time.Time) {
 
 // Members returns the members as they will report once they have carried out all writes and deletions of v. freeing
 // says that some deletions may not be reported yet. If v cannot be read, the members stay as they are.
-func (f *Forecast) Members(members cluster.View, v *meta.Image) (_ cluster.View, freeing bool) {
+func (f *UsageForecast) Members(members cluster.View, v *meta.FullView) (_ cluster.View, freeing bool) {
 	h, err := f.holdings(members, v)
 	if err != nil || v.Index() == 0 {
 		return members, false
@@ -131,24 +131,24 @@ func (f *Forecast) Members(members cluster.View, v *meta.Image) (_ cluster.View,
 
 // stored estimates the bytes on p. Its report may or may not show the freed bytes and those in flight, so it gives
 // only bounds. Between them, the estimate follows the maps. The caller holds mu.
-func (f *Forecast) stored(p *cluster.Peer, mapped, freed int64) int64 {
+func (f *UsageForecast) stored(p *cluster.Peer, mapped, freed int64) int64 {
 	o := f.offsets[p.ID]
 	stored := min(max(mapped+o.bytes, p.Stored-freed), p.Stored+p.InFlight)
 	if stored == mapped+o.bytes || time.Since(o.agreed) > reportedAfter {
 		if f.offsets == nil {
-			f.offsets = map[cluster.PeerID]offset{}
+			f.offsets = map[cluster.PeerID]usageOffset{}
 		}
-		f.offsets[p.ID] = offset{stored - mapped, time.Now()}
+		f.offsets[p.ID] = usageOffset{stored - mapped, time.Now()}
 	}
 	return stored
 }
 
-func (f *Forecast) holdings(members cluster.View, v *meta.Image) (_ *holdings, err error) {
+func (f *UsageForecast) holdings(members cluster.View, v *meta.FullView) (_ *peerHoldings, err error) {
 	if h := f.last.Load(); h != nil && h.index == v.Index() && time.Since(h.at) < time.Second {
 		return h, nil
 	}
 
-	h := &holdings{index: v.Index(), at: time.Now(), dropping: bytesByPeer{}}
+	h := &peerHoldings{index: v.Index(), at: time.Now(), dropping: bytesByPeer{}}
 	h.mapped, err = v.BlocksByPeer()
 	if err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func (f *Forecast) holdings(members cluster.View, v *meta.Image) (_ *holdings, e
 }
 
 // closedAndDeleted returns the files that were deleted within some time, and are not open here.
-func (f *Forecast) closedAndDeleted(within time.Duration) []meta.Ino {
+func (f *UsageForecast) closedAndDeleted(within time.Duration) []meta.Ino {
 	files := map[meta.Ino]bool{}
 	f.mu.Lock()
 	for _, d := range f.deleted {
@@ -196,7 +196,7 @@ func (f *Forecast) closedAndDeleted(within time.Duration) []meta.Ino {
 
 // freedBy returns the bytes that deleted files will still free. While any snapshot exists, the bytes of a reaped file
 // pass through a shadow.
-func freedBy(v *meta.Image, files []meta.Ino) (bytesByPeer, error) {
+func freedBy(v *meta.FullView, files []meta.Ino) (bytesByPeer, error) {
 	if len(files) == 0 {
 		return nil, nil
 	}
@@ -221,7 +221,7 @@ func freedBy(v *meta.Image, files []meta.Ino) (bytesByPeer, error) {
 }
 
 // unconfirmed returns freed bytes whose deletion a peer has not confirmed. It reads only the first of them.
-func unconfirmed(v *meta.Image, id cluster.PeerID) (bytes int64, err error) {
+func unconfirmed(v *meta.FullView, id cluster.PeerID) (bytes int64, err error) {
 	list, err := v.FreedFor(id, 0, promptFiles)
 	for _, freed := range list {
 		for _, s := range freed.Spans {

@@ -11,7 +11,7 @@ import (
 // foreseen is a drive without a trash, whose first peer reports only when the test says so.
 type foreseen struct {
 	*kept
-	forecast Forecast
+	forecast UsageForecast
 }
 
 func runForecast(t *testing.T, play func(*foreseen)) {
@@ -50,7 +50,7 @@ func TestForecastCountsADeletionOnce(t *testing.T) {
 				r.expects("nothing", before)
 				r.remove("/film")
 				r.expects("the removal", before-10)
-				r.do(meta.Reap{Inos: []meta.Ino{film}})
+				r.do(meta.ReapOrphans{Inos: []meta.Ino{film}})
 				r.expects("the reaping", before-10)
 				r.peer(0).Stored -= 10 * mib
 				r.expects("the report", before-10)
@@ -70,7 +70,7 @@ func TestForecastBesideSnapshotsAndClones(t *testing.T) {
 			ino := r.stat(step.path).Ino
 			r.remove(step.path)
 			r.expects("the removal of "+step.path, step.left)
-			r.do(meta.Reap{Inos: []meta.Ino{ino}})
+			r.do(meta.ReapOrphans{Inos: []meta.Ino{ino}})
 			r.expects("the reaping of "+step.path, step.left)
 		}
 	})
@@ -89,7 +89,7 @@ func TestForecastOfOpenFiles(t *testing.T) {
 
 func TestSizeCountsTheNewestEntriesAtOnce(t *testing.T) {
 	r := newKept(t)
-	var size Size
+	var size SizeEstimator
 	r.fill("/photo", 20)
 	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "old"})
 	r.remove("/photo")
@@ -99,7 +99,7 @@ func TestSizeCountsTheNewestEntriesAtOnce(t *testing.T) {
 			t.Errorf("%d bytes after the removal of %s", room, path)
 		}
 		if i == 0 {
-			r.must(size.recount(t.Context(), r.view(), meta.Amount{}))
+			r.must(size.recount(t.Context(), r.view(), meta.DataAmount{}))
 		}
 	}
 }

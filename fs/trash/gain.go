@@ -13,13 +13,13 @@ import (
 // A store gets room only from segments that are worth a compaction, and the state does not know the segments. So the
 // leader asks the full peers before it counts on a deletion.
 
-// Gain returns the room that the deletion of spans would bring on a peer, and which of them have a part in it.
-type Gain func(context.Context, cluster.PeerID, []blockstore.Span) (bytes int64, useful []bool, err error)
+// GainFunc returns the room that the deletion of spans would bring on a peer, and which of them have a part in it.
+type GainFunc func(context.Context, cluster.PeerID, []blockstore.Span) (bytes int64, useful []bool, err error)
 
 // compacted returns the outcome of a trial with only the room that compaction would bring. All bytes count on a peer
 // that has ample room, that gives no answer, or that would lose too many spans for one question.
-func (c *chooser) compacted(ctx context.Context, f *meta.Freeing) outcome {
-	o := outcome{maps.Clone(f.Bytes), f.Missing}
+func (c *evictionChooser) compacted(ctx context.Context, f *meta.FreeingForecast) deletionOutcome {
+	o := deletionOutcome{maps.Clone(f.Bytes), f.Missing}
 	for _, p := range c.members.Peers {
 		spans := f.Spans[p.ID]
 		full := placement.Known(&p) && placement.Room(&p) < max(p.Capacity/lowShare, extentBytes)

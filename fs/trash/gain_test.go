@@ -52,10 +52,10 @@ func TestAHopelessWriteFailsSoon(t *testing.T) {
 		r := withFive(t)
 		r.scatter()
 		r.leaveRoom(0, 0, 0)
-		refusal := &Refusal{}
+		refusal := &RefusalCache{}
 		waits := func() time.Duration {
 			began := time.Now()
-			w := Waiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: mib}
+			w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: mib}
 			for w.Await(t.Context()) {
 				r.now = time.Now()
 				r.after(awaitPoll, five)
@@ -82,7 +82,7 @@ func TestAWriteFailsSoonAfterTheLastEntryHasGone(t *testing.T) {
 		r.leaveRoom(0, 0, 0) // other writes have taken the room
 
 		began := time.Now()
-		w := Waiter{View: r.pg.View, Propose: r.Apply, Refusal: &Refusal{}, Bytes: mib}
+		w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: &RefusalCache{}, Bytes: mib}
 		for w.Await(t.Context()) {
 			r.now = time.Now()
 			r.after(awaitPoll, "")

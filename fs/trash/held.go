@@ -12,12 +12,12 @@ import (
 // After a save with a refused write, the trash holds the old text (meta.FailedSave). That text is no spare room.
 
 // heldTexts returns those texts by their keys.
-func heldTexts(v *meta.Image) (map[meta.TrashKey]meta.HeldText, error) {
+func heldTexts(v *meta.FullView) (map[meta.TrashKey]meta.HeldVersion, error) {
 	saves, err := v.FailedSaves()
 	if err != nil {
 		return nil, err
 	}
-	texts := map[meta.TrashKey]meta.HeldText{}
+	texts := map[meta.TrashKey]meta.HeldVersion{}
 	for _, s := range saves {
 		for _, text := range s.Texts {
 			texts[text.Key] = text
@@ -27,7 +27,7 @@ func heldTexts(v *meta.Image) (map[meta.TrashKey]meta.HeldText, error) {
 }
 
 // Spare returns the state of the trash without the blocks of held texts.
-func Spare(v *meta.Image) (meta.Trash, error) {
+func Spare(v *meta.FullView) (meta.TrashState, error) {
 	t, err := v.Trash()
 	if err != nil || t.Blocks == 0 {
 		return t, err
@@ -41,9 +41,9 @@ func Spare(v *meta.Image) (meta.Trash, error) {
 
 // NameHeld returns the path of a held text in the trash, or false unless the user may read that text. Unlike Open, it
 // reads no other entries, so only root reaches a text in a removed directory.
-func NameHeld(ctx context.Context, v *meta.Image, who acl.Subject, text meta.HeldText) (path string, ok bool) {
-	b := &Bin{v: v, who: who, dirs: map[meta.Ino]*directory{}}
-	it, err := b.item(text.Trashed)
+func NameHeld(ctx context.Context, v *meta.FullView, who acl.Subject, text meta.HeldVersion) (path string, ok bool) {
+	b := &UserView{v: v, who: who, dirs: map[meta.Ino]*dirInfo{}}
+	it, err := b.item(text.TrashEntry)
 	if err != nil {
 		return "", false
 	}
@@ -55,7 +55,9 @@ func NameHeld(ctx context.Context, v *meta.Image, who acl.Subject, text meta.Hel
 
 // chooseWithHeld is the last choice for a repair. It makes room only for the missing copies of present files, and takes
 // held texts after all other entries.
-func (c *chooser) chooseWithHeld(ctx context.Context, n need, snapshots []meta.Snapshot) (*trial, error) {
+func (c *evictionChooser) chooseWithHeld(
+	ctx context.Context, n roomNeed, snapshots []meta.Snapshot,
+) (*evictionTrial, error) {
 	all, err := c.v.Snapshots()
 	if err != nil {
 		return nil, err
@@ -68,7 +70,7 @@ func (c *chooser) chooseWithHeld(ctx context.Context, n need, snapshots []meta.S
 		return nil, err
 	}
 
-	forPresent := goal(func(o outcome) bool { return n.goal(outcome{o.freed, present.Missing}) })
+	forPresent := roomGoal(func(o deletionOutcome) bool { return n.goal(deletionOutcome{o.freed, present.Missing}) })
 	t, err := c.try(ctx, forPresent.without(c.barren), snapshots, withHeld)
 	if err != nil || !t.reached {
 		return nil, err
@@ -77,9 +79,9 @@ func (c *chooser) chooseWithHeld(ctx context.Context, n need, snapshots []meta.S
 }
 
 // eachHeld calls fn for the held texts whose files are not being saved, the oldest first, until it returns false.
-func (o *order) eachHeld(fn func(entry) (more bool, err error)) error {
+func (o *evictionOrder) eachHeld(fn func(entryRef) (more bool, err error)) error {
 	for _, key := range slices.SortedFunc(maps.Keys(o.held), meta.TrashKey.Compare) {
-		if more, err := fn(entry{key, o.held[key].Ino}); err != nil || !more {
+		if more, err := fn(entryRef{key, o.held[key].Ino}); err != nil || !more {
 			return err
 		}
 	}

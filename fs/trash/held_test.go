@@ -49,7 +49,7 @@ func TestAHeldTextCountsAsUsed(t *testing.T) {
 	r.discard(4, "/film")
 	r.leaveRoom(0, 0, 0)
 	room := func() int64 {
-		r.must(r.pg.Size.recount(t.Context(), r.view(), meta.Amount{}))
+		r.must(r.pg.Size.recount(t.Context(), r.view(), meta.DataAmount{}))
 		then := r.pg.Size.AsFree(r.members, r.view())
 		return placement.Room(then.Find(r.Peers()[0]))
 	}
@@ -190,8 +190,8 @@ func TestTheFirstTextStaysHeldWhenALaterOneLeaves(t *testing.T) {
 	saves, err := r.view().FailedSaves()
 	r.must(err)
 
-	fragment := saves[0].Texts[1].Trashed
-	r.must(Propose(r.Apply).Drop(t.Context(), []meta.Trashed{fragment}, meta.Emptied, r.time()))
+	fragment := saves[0].Texts[1].TrashEntry
+	r.must(ProposeFunc(r.Apply).Drop(t.Context(), []meta.TrashEntry{fragment}, meta.Emptied, r.time()))
 	saves, err = r.view().FailedSaves()
 	if err != nil || len(saves) != 1 || len(saves[0].Texts) != 1 || saves[0].Texts[0].Key != first {
 		t.Errorf("%+v, %v", saves, err)
@@ -226,7 +226,7 @@ func TestAHeldTextDoesNotGoForItsOwnMissingCopy(t *testing.T) {
 func TestTheAlarmCountsFailedSavesWithoutPaths(t *testing.T) {
 	r := withHeldText(t)
 	var events []string
-	a := Alarm{Event: func(kind, text string, _ ...any) { events = append(events, kind+": "+text) }}
+	a := SpaceAlarm{Event: func(kind, text string, _ ...any) { events = append(events, kind+": "+text) }}
 	look := func() {
 		r.now = r.now.Add(savesEvery)
 		r.must(a.tellOfFailedSaves(r.view(), r.now))

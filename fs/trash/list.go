@@ -9,8 +9,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// Query selects one page of a list of the trash.
-type Query struct {
+// ListQuery selects one page of a list of the trash.
+type ListQuery struct {
 	Path    string        // clean and absolute
 	Shallow bool          // only the entries of the directory Path itself
 	Before  meta.TrashKey // unless it is zero, only older entries
@@ -20,66 +20,66 @@ type Query struct {
 	Brief bool
 }
 
-// Listing is the answer to a Query. Its counts cover all pages.
+// Listing is the answer to a ListQuery. Its counts cover all pages.
 type Listing struct {
-	Rows []Row // the newest first
-	More bool  // older rows follow
+	Rows []ListRow // the newest first
+	More bool      // older rows follow
 
 	Total     int // rows
 	Temporary int // files that Brief has left out
 	Older     int // versions that Brief has left out
 }
 
-// Row is a listed entry.
-type Row struct {
-	Item
+// ListRow is a listed entry.
+type ListRow struct {
+	PathEntry
 	Older int // versions of the same name that Brief has left out
 }
 
 // Replaced reports whether the entry is an earlier version of a file, and not a removed one.
-func (it Item) Replaced() bool { return it.Type == meta.File && it.Origin.Replaced() }
+func (e PathEntry) Replaced() bool { return e.Type == meta.File && e.Origin.Replaced() }
 
 // litterLife is the age from which a file may be a document, even if a program has removed it like a journal.
 const litterLife = meta.Time(time.Minute)
 
 // litter reports whether an entry is a temporary file that is surely nobody's work.
-func (b *Bin) litter(it Item) (bool, error) {
+func (v *UserView) litter(it PathEntry) (bool, error) {
 	if !it.Origin.Temporary() {
 		return false, nil
 	}
-	if st, err := b.v.Stat(it.Ino); err != nil || (st.Size > 0 && it.Time-st.Btime >= litterLife) {
+	if st, err := v.v.Stat(it.Ino); err != nil || (st.Size > 0 && it.Time-st.Btime >= litterLife) {
 		return false, err
 	}
-	doubtful, err := b.doubtful(it)
+	doubtful, err := v.doubtful(it)
 	return !doubtful, err
 }
 
 // List returns the newest entries that the user may see. For a brief list, its memory grows with the number of files
 // that have versions.
-func (b *Bin) List(ctx context.Context, q Query) (l Listing, err error) {
-	versions := map[meta.Entry]Row{}
-	err = b.Each(ctx, q.Path, func(it Item) error {
+func (v *UserView) List(ctx context.Context, q ListQuery) (l Listing, err error) {
+	versions := map[meta.NameInDir]ListRow{}
+	err = v.Each(ctx, q.Path, func(it PathEntry) error {
 		if q.Shallow && path.Dir(it.Path) != q.Path {
 			return nil
 		}
 		if !q.Brief || it.Path == q.Path {
-			l.add(Row{Item: it}, q)
+			l.add(ListRow{PathEntry: it}, q)
 			return nil
 		}
 
-		litter, err := b.litter(it)
+		litter, err := v.litter(it)
 		switch {
 		case litter:
 			l.Temporary++
 		case it.Replaced():
-			row, seen := versions[it.Entry]
+			row, seen := versions[it.NameInDir]
 			if seen {
 				row.Older++
 			}
-			row.Item = it
-			versions[it.Entry] = row
+			row.PathEntry = it
+			versions[it.NameInDir] = row
 		default:
-			l.add(Row{Item: it}, q)
+			l.add(ListRow{PathEntry: it}, q)
 		}
 		return err
 	})
@@ -95,7 +95,7 @@ func (b *Bin) List(ctx context.Context, q Query) (l Listing, err error) {
 }
 
 // add takes rows in any order.
-func (l *Listing) add(row Row, q Query) {
+func (l *Listing) add(row ListRow, q ListQuery) {
 	l.Total++
 	if q.Before == (meta.TrashKey{}) || row.Key.Compare(q.Before) < 0 {
 		l.Rows = append(l.Rows, row)
@@ -107,7 +107,7 @@ func (l *Listing) add(row Row, q Query) {
 
 // keepNewest leaves at most n rows, the oldest first.
 func (l *Listing) keepNewest(n int) {
-	slices.SortFunc(l.Rows, func(a, b Row) int { return a.Key.Compare(b.Key) }) // most are in order already
+	slices.SortFunc(l.Rows, func(a, b ListRow) int { return a.Key.Compare(b.Key) }) // most are in order already
 	if len(l.Rows) > n {
 		l.Rows = slices.Delete(l.Rows, 0, len(l.Rows)-n)
 		l.More = true

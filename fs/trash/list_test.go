@@ -11,7 +11,7 @@ import (
 )
 
 // pages reads all pages of a list. It returns the names with their older versions, and the counts.
-func (r *rig) pages(who acl.Subject, q Query) string {
+func (r *rig) pages(who acl.Subject, q ListQuery) string {
 	var text strings.Builder
 	for {
 		l, err := r.bin(who).List(r.t.Context(), q)
@@ -35,7 +35,7 @@ func TestBriefLists(t *testing.T) {
 	dir := r.stat("/d").Ino
 	remove := func(name string, mib int, kind meta.OriginKind) {
 		r.fill("/d/"+name, mib)
-		r.do(meta.Unlink{Dir: dir, Name: name, Time: r.time(), Origin: meta.Origin{Removal: 1, Kind: kind}})
+		r.do(meta.Unlink{Dir: dir, Name: name, Time: r.time(), Origin: meta.RemovalOrigin{Removal: 1, Kind: kind}})
 	}
 	save := func() {
 		r.fill("/d/new", 1)
@@ -53,15 +53,15 @@ func TestBriefLists(t *testing.T) {
 
 	for _, c := range []struct {
 		who  acl.Subject
-		q    Query
+		q    ListQuery
 		want string
 	}{
-		{root, Query{Path: "/"}, "journal draft busy lock busy photo busy photo (8 rows, 0 temporary, 0 older)"},
-		{root, Query{Path: "/", Brief: true}, "draft busy++ photo photo (4 rows, 2 temporary, 2 older)"},
-		{root, Query{Path: "/d/busy", Brief: true}, "busy busy busy (3 rows, 0 temporary, 0 older)"},
-		{root, Query{Path: "/d/journal", Brief: true}, "journal (1 rows, 0 temporary, 0 older)"},
-		{root, Query{Path: "/", Brief: true, Shallow: true}, "(0 rows, 0 temporary, 0 older)"},
-		{user(7), Query{Path: "/", Brief: true}, "(0 rows, 0 temporary, 0 older)"},
+		{root, ListQuery{Path: "/"}, "journal draft busy lock busy photo busy photo (8 rows, 0 temporary, 0 older)"},
+		{root, ListQuery{Path: "/", Brief: true}, "draft busy++ photo photo (4 rows, 2 temporary, 2 older)"},
+		{root, ListQuery{Path: "/d/busy", Brief: true}, "busy busy busy (3 rows, 0 temporary, 0 older)"},
+		{root, ListQuery{Path: "/d/journal", Brief: true}, "journal (1 rows, 0 temporary, 0 older)"},
+		{root, ListQuery{Path: "/", Brief: true, Shallow: true}, "(0 rows, 0 temporary, 0 older)"},
+		{user(7), ListQuery{Path: "/", Brief: true}, "(0 rows, 0 temporary, 0 older)"},
 	} {
 		for _, c.q.Limit = range []int{1, 3, 100} {
 			if got := r.pages(c.who, c.q); got != c.want {
@@ -75,8 +75,8 @@ func TestBriefListsShowAnOldFileThatWentLikeAJournal(t *testing.T) {
 	r := newRig(t)
 	r.fill("/doc", 1)
 	r.now = r.now.Add(time.Hour)
-	r.do(meta.Unlink{Dir: meta.Root, Name: "doc", Time: r.time(), Origin: meta.Origin{Kind: meta.SideFile}})
-	if got := r.pages(root, Query{Path: "/", Brief: true, Limit: 1}); got != "doc (1 rows, 0 temporary, 0 older)" {
+	r.do(meta.Unlink{Dir: meta.Root, Name: "doc", Time: r.time(), Origin: meta.RemovalOrigin{Kind: meta.SideFile}})
+	if got := r.pages(root, ListQuery{Path: "/", Brief: true, Limit: 1}); got != "doc (1 rows, 0 temporary, 0 older)" {
 		t.Error(got)
 	}
 }

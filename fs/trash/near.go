@@ -7,15 +7,15 @@ import (
 	"dfs/fs/meta"
 )
 
-// Near finds the bytes that only versions hold, so that these are not sent to far peers. It reads each entry of the
-// trash once. The zero value is ready.
-type Near struct {
-	next    uint64         // the first log index that was not read
-	waiting []meta.Trashed // versions that count as removed files for now
+// NearVersionMarker finds the bytes that only versions hold, so that these are not sent to far peers. It reads each
+// entry of the trash once. The zero value is ready.
+type NearVersionMarker struct {
+	next    uint64            // the first log index that was not read
+	waiting []meta.TrashEntry // versions that count as removed files for now
 }
 
 // Mark marks the records of the versions that are new since the last call.
-func (n *Near) Mark(ctx context.Context, view func() (*meta.Image, error), propose Propose) error {
+func (n *NearVersionMarker) Mark(ctx context.Context, view func() (*meta.FullView, error), propose ProposeFunc) error {
 	v, err := view()
 	if err != nil {
 		return err
@@ -26,7 +26,7 @@ func (n *Near) Mark(ctx context.Context, view func() (*meta.Image, error), propo
 		return err
 	}
 	for some := range slices.Chunk(records, meta.KeepNearMax) {
-		if _, err := propose(ctx, meta.KeepNear{Records: some}); err != nil {
+		if _, err := propose(ctx, meta.KeepVersionsNear{Records: some}); err != nil {
 			return err
 		}
 	}
@@ -34,7 +34,9 @@ func (n *Near) Mark(ctx context.Context, view func() (*meta.Image, error), propo
 	return nil
 }
 
-func (n *Near) find(ctx context.Context, v *meta.Image) (records []meta.VersionRecord, after Near, err error) {
+func (n *NearVersionMarker) find(
+	ctx context.Context, v *meta.FullView,
+) (records []meta.VersionRecord, after NearVersionMarker, err error) {
 	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < n.next {
 		return nil, *n, err
 	}
@@ -45,7 +47,7 @@ func (n *Near) find(ctx context.Context, v *meta.Image) (records []meta.VersionR
 	}
 
 	after.next = v.Index() + 1
-	judge := func(e meta.Trashed) (bool, error) {
+	judge := func(e meta.TrashEntry) (bool, error) {
 		if !e.IsVersion() {
 			return true, nil
 		}
@@ -72,7 +74,7 @@ func (n *Near) find(ctx context.Context, v *meta.Image) (records []meta.VersionR
 }
 
 // hasOnlyText reports whether a version may be the only whole text of f's file. Its Keep may have changed.
-func hasOnlyText(f *meta.Fallback, version meta.TrashKey) bool {
+func hasOnlyText(f *meta.SaveFallback, version meta.TrashKey) bool {
 	is := func(key meta.TrashKey) bool { return key.Compare(version) == 0 }
 	return (is(f.Key) && f.State != meta.SaveDoubtful) || slices.ContainsFunc(f.Held, is)
 }

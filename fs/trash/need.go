@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	wantedFor = 10 * time.Second // a WantRoom counts for this time
+	wantedFor = 10 * time.Second // a RequestRoom counts for this time
 	// crampedSlack is freed beyond the room that new names need. A disk gets that room only by a compaction, so
 	// nothing more goes for it during crampedRest, unless checkNamesRest ends that.
 	crampedSlack = 8 << 20
@@ -41,14 +41,14 @@ func batch(p *cluster.Peer, streak int) int64 {
 	return min(first<<streak, max(p.Capacity/batchShare, 4*extentBytes), batchMax)
 }
 
-// outcome is the drive after some deletions.
-type outcome struct {
+// deletionOutcome is the drive after some deletions.
+type deletionOutcome struct {
 	freed   map[cluster.PeerID]int64
 	missing []placement.RepairNeed
 }
 
 // repaired returns the members once repair has used the freed room, and the data for which it had none.
-func (o outcome) repaired(members cluster.View) (cluster.View, []placement.RepairNeed) {
+func (o deletionOutcome) repaired(members cluster.View) (cluster.View, []placement.RepairNeed) {
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
 		members.Peers[i].Stored -= o.freed[members.Peers[i].ID]
@@ -56,23 +56,23 @@ func (o outcome) repaired(members cluster.View) (cluster.View, []placement.Repai
 	return placement.Repaired(members, o.missing)
 }
 
-// goal reports whether an outcome is good enough.
-type goal func(outcome) bool
+// roomGoal reports whether an outcome is good enough.
+type roomGoal func(deletionOutcome) bool
 
-// need is something that waits for room. If its goal cannot be reached, nothing goes.
-type need struct {
-	goal     goal
-	ample    []goal // the first of these that can be reached is pursued instead, but none is worth a snapshot
+// roomNeed is something that waits for room. If its goal cannot be reached, nothing goes.
+type roomNeed struct {
+	goal     roomGoal
+	ample    []roomGoal // the first of these that can be reached is pursued instead, but none is worth a snapshot
 	metadata bool
-	copies   bool       // of a repair or a drain
-	write    *meta.Want // of a write
+	copies   bool              // of a repair or a drain
+	write    *meta.RoomRequest // of a write
 }
 
 // needs returns all that waits for room, the most urgent first. A full peer alone is no need.
-func (pg *Purger) needs(members cluster.View) (list []need) {
+func (pg *Purger) needs(members cluster.View) (list []roomNeed) {
 	refused := func(p cluster.Peer) bool { return p.Available() && p.Waits&cluster.MetadataWaits != 0 }
 	if pg.cramped() && slices.ContainsFunc(members.Peers, refused) {
-		list = append(list, need{metadata: true, goal: func(o outcome) bool {
+		list = append(list, roomNeed{metadata: true, goal: func(o deletionOutcome) bool {
 			return lackOfState(members, o.freed) <= 0
 		}})
 	}
@@ -81,11 +81,11 @@ func (pg *Purger) needs(members cluster.View) (list []need) {
 		pg.streak = 0
 	}
 
-	smallFirst := func(a, b meta.Want) int {
+	smallFirst := func(a, b meta.RoomRequest) int {
 		return cmp.Or(cmp.Compare(b.Loan, a.Loan), cmp.Compare(a.Layout.Unit(), b.Layout.Unit()))
 	}
 	for _, w := range slices.SortedFunc(maps.Keys(pg.wanted), smallFirst) {
-		if n := needOfWrite(placement.Lending(members, w.Loan), w.Layout, pg.streak); n.goal(outcome{}) {
+		if n := needOfWrite(placement.Lending(members, w.Loan), w.Layout, pg.streak); n.goal(deletionOutcome{}) {
 			delete(pg.wanted, w) // if another write takes the room, it asks again
 		} else {
 			n.write = &w
@@ -120,8 +120,8 @@ func full(members cluster.View, w placement.Layout, room func(*cluster.Peer) int
 }
 
 // roomFor is the goal that the drive is not full. Room that repair would take at once does not count.
-func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) goal {
-	return func(o outcome) bool {
+func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) roomGoal {
+	return func(o deletionOutcome) bool {
 		then, _ := o.repaired(members)
 		return !full(then, w, room)
 	}
@@ -129,9 +129,9 @@ func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) 
 
 // needOfWrite is that of a waiting write with the size of w's unit. It asks the peers that lack this room for a batch,
 // and then for ever less.
-func needOfWrite(members cluster.View, w placement.Layout, streak int) need {
+func needOfWrite(members cluster.View, w placement.Layout, streak int) roomNeed {
 	bytes := int64(w.Unit()) * blockstore.Size
-	upTo := func(most int64) goal {
+	upTo := func(most int64) roomGoal {
 		return roomFor(members, w, func(p *cluster.Peer) int64 {
 			if placement.Room(members.Find(p.ID)) >= bytes {
 				return bytes
@@ -140,7 +140,7 @@ func needOfWrite(members cluster.View, w placement.Layout, streak int) need {
 		})
 	}
 
-	n := need{goal: upTo(bytes)}
+	n := roomNeed{goal: upTo(bytes)}
 	for most := int64(batchMax); most > bytes; most /= 2 {
 		n.ample = append(n.ample, upTo(most))
 	}
@@ -148,30 +148,30 @@ func needOfWrite(members cluster.View, w placement.Layout, streak int) need {
 }
 
 // needOfRepair is that of a repair or a drain. All missing copies must fit. Moves that only spread copies can wait.
-func needOfRepair(members cluster.View) need {
-	return need{copies: true, goal: func(o outcome) bool {
+func needOfRepair(members cluster.View) roomNeed {
+	return roomNeed{copies: true, goal: func(o deletionOutcome) bool {
 		_, left := o.repaired(members)
 		return !slices.ContainsFunc(left, func(m placement.RepairNeed) bool { return !m.Crowded })
 	}}
 }
 
 // needOfDiskRemoval is that of a peer that empties a disk. Its report leaves that disk out, but counts the disk's data.
-func needOfDiskRemoval(p cluster.Peer) need {
-	room := func(bytes int64) goal {
-		return func(o outcome) bool { return placement.Room(&p)+o.freed[p.ID] >= bytes }
+func needOfDiskRemoval(p cluster.Peer) roomNeed {
+	room := func(bytes int64) roomGoal {
+		return func(o deletionOutcome) bool { return placement.Room(&p)+o.freed[p.ID] >= bytes }
 	}
-	return need{goal: room(0), ample: []goal{room(extentBytes)}}
+	return roomNeed{goal: room(0), ample: []roomGoal{room(extentBytes)}}
 }
 
-// namesRest is the pause after a deletion for new names, in which its room may still be coming.
-type namesRest struct {
+// metadataPause is the pause after a deletion for new names, in which its room may still be coming.
+type metadataPause struct {
 	until     time.Duration // by the clock Running
 	snapshots int           // the most that the drive has had since
 	blocks    uint64        // the fewest that the trash has had since
 }
 
 // checkNamesRest ends that pause if the room has come, or if somebody has made more by removing snapshots or files.
-func (pg *Purger) checkNamesRest(v *meta.Image, t meta.Trash) error {
+func (pg *Purger) checkNamesRest(v *meta.FullView, t meta.TrashState) error {
 	r := &pg.namesRest
 	if pg.running >= r.until {
 		return nil
@@ -212,16 +212,16 @@ func lackOfState(members cluster.View, freed map[cluster.PeerID]int64) int64 {
 	return append(lacks, 0)[len(lacks)/2]
 }
 
-// noteWants follows the WantRoom ops.
-func (pg *Purger) noteWants(t meta.Trash, now time.Time) {
+// noteWants follows the RequestRoom ops.
+func (pg *Purger) noteWants(t meta.TrashState, now time.Time) {
 	// A new leader cannot tell a recent op from an old one, except by the proposer's clock.
 	recent := pg.wanted != nil || now.Sub(time.Unix(0, int64(t.WantedAt))).Abs() < clock.SkewMax
 	if pg.wanted == nil {
-		pg.wanted = map[meta.Want]time.Duration{}
+		pg.wanted = map[meta.RoomRequest]time.Duration{}
 	}
 	if t.WantedAt != pg.wantedAt && recent {
-		pg.wanted[meta.Want{Layout: t.Wanted, Loan: t.WantedLoan}] = pg.running
+		pg.wanted[meta.RoomRequest{Layout: t.Wanted, Loan: t.WantedLoan}] = pg.running
 	}
 	pg.wantedAt = t.WantedAt
-	maps.DeleteFunc(pg.wanted, func(_ meta.Want, at time.Duration) bool { return pg.running-at >= wantedFor })
+	maps.DeleteFunc(pg.wanted, func(_ meta.RoomRequest, at time.Duration) bool { return pg.running-at >= wantedFor })
 }

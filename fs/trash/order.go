@@ -12,26 +12,27 @@ import (
 	"dfs/net/fault"
 )
 
-// entry is the part of a meta.Trashed that long lists need.
-type entry struct {
+// entryRef is the part of a meta.TrashEntry that long lists need.
+type entryRef struct {
 	key meta.TrashKey
 	ino meta.Ino
 }
 
-// order is the order in which entries go early: the versions beyond their share, then files that were written after
-// their removal, then those beyond a quota, then the oldest. The version that has lasted longest waits for the other
-// versions of its file. A fallback counts as a removed file. It is left out while its save runs, or if it is held.
-type order struct {
-	v      *meta.Image
-	excess []entry // the versions beyond their share of the bytes
-	first  []entry
+// evictionOrder is the order in which entries go early: the versions beyond their share, then files that were written
+// after their removal, then those beyond a quota, then the oldest. The version that has lasted longest waits for the
+// other versions of its file. A fallback counts as a removed file. It is left out while its save runs, or if it is
+// held.
+type evictionOrder struct {
+	v      *meta.FullView
+	excess []entryRef // the versions beyond their share of the bytes
+	first  []entryRef
 	early  map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
 
-	longest  map[meta.TrashKey]entry // by the key of its file's newest version, if that is another one
-	deferred map[meta.TrashKey]bool  // the keys of those entries
+	longest  map[meta.TrashKey]entryRef // by the key of its file's newest version, if that is another one
+	deferred map[meta.TrashKey]bool     // the keys of those entries
 
 	fallbacks map[meta.TrashKey]bool // true: it must stay
-	held      map[meta.TrashKey]meta.HeldText
+	held      map[meta.TrashKey]meta.HeldVersion
 	passing   bool // some fallback stays only until a write asks again
 }
 
@@ -40,7 +41,7 @@ type order struct {
 const killedFor = wantedFor + wantEvery
 
 // findFallbacks fills o.fallbacks and o.held. wantedAt is the time at which a write last asked for room.
-func (o *order) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
+func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
 	o.held, err = heldTexts(o.v)
 	if err != nil {
 		return err
@@ -48,7 +49,7 @@ func (o *order) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
 
 	o.fallbacks = map[meta.TrashKey]bool{}
 	var statErr error
-	err = o.v.EachFallback(func(f *meta.Fallback) {
+	err = o.v.EachFallback(func(f *meta.SaveFallback) {
 		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < killedFor
 		passing := f.State == meta.SaveDoubtful && wantedAt < f.Time && recent
 		o.passing = o.passing || passing
@@ -74,7 +75,7 @@ func (o *order) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
 }
 
 // holdUnmarked adds to o.held the text of a save that has failed below level.WayBack, and reports whether it did.
-func (o *order) holdUnmarked(f *meta.Fallback) (bool, error) {
+func (o *evictionOrder) holdUnmarked(f *meta.SaveFallback) (bool, error) {
 	file, err := orNone(o.v.Stat(f.File))
 	if err != nil || file.Nlink == 0 {
 		return false, err
@@ -88,7 +89,7 @@ func (o *order) holdUnmarked(f *meta.Fallback) (bool, error) {
 }
 
 // findFirst completes o.first, unless that was done.
-func (o *order) findFirst(ctx context.Context) error {
+func (o *evictionOrder) findFirst(ctx context.Context) error {
 	if o.early != nil {
 		return nil
 	}
@@ -104,7 +105,9 @@ func (o *order) findFirst(ctx context.Context) error {
 
 // each calls fn for the excess and up to depth further entries, until it returns false. It returns the number of those
 // further calls.
-func (o *order) each(ctx context.Context, depth int, fn func(entry) (more bool, err error)) (further int, err error) {
+func (o *evictionOrder) each(
+	ctx context.Context, depth int, fn func(entryRef) (more bool, err error),
+) (further int, err error) {
 	for _, e := range o.excess {
 		if more, err := fn(e); err != nil || !more || ctx.Err() != nil {
 			return 0, cmp.Or(err, ctx.Err())
@@ -115,7 +118,7 @@ func (o *order) each(ctx context.Context, depth int, fn func(entry) (more bool, 
 	}
 
 	going := true
-	count := func(e entry) (bool, error) {
+	count := func(e entryRef) (bool, error) {
 		further++
 		more, err := fn(e)
 		going = more && further < depth
@@ -129,7 +132,9 @@ func (o *order) each(ctx context.Context, depth int, fn func(entry) (more bool, 
 }
 
 // eachAfter calls fn for the entries that follow an excess of versions, until it returns false.
-func (o *order) eachAfter(ctx context.Context, excess []entry, fn func(entry) (more bool, err error)) error {
+func (o *evictionOrder) eachAfter(
+	ctx context.Context, excess []entryRef, fn func(entryRef) (more bool, err error),
+) error {
 	if err := o.findFirst(ctx); err != nil {
 		return err
 	}
@@ -148,17 +153,17 @@ func (o *order) eachAfter(ctx context.Context, excess []entry, fn func(entry) (m
 		}
 	}
 
-	offer := func(e entry) (bool, error) {
+	offer := func(e entryRef) (bool, error) {
 		if o.fallbacks[e.key] || o.early[e.key] || passed[e.key] {
 			return true, nil
 		}
 		return fn(e)
 	}
-	return oldestFirst(ctx, o.v, 0, func(e meta.Trashed) (bool, error) {
+	return oldestFirst(ctx, o.v, 0, func(e meta.TrashEntry) (bool, error) {
 		if o.deferred[e.Key] {
 			return true, nil
 		}
-		more, err := offer(entry{e.Key, e.Ino})
+		more, err := offer(entryRef{e.Key, e.Ino})
 		if longest, follows := o.longest[e.Key]; follows && more && err == nil {
 			return offer(longest)
 		}
@@ -168,10 +173,12 @@ func (o *order) eachAfter(ctx context.Context, excess []entry, fn func(entry) (m
 
 // take returns the first n entries for a shortage of metadata, except those of some files. It stops after the versions
 // beyond their share if it has the needed number by then.
-func (o *order) take(ctx context.Context, needed, n int, except map[meta.Ino]bool) (due []meta.Trashed, err error) {
-	add := func(e entry) (bool, error) {
+func (o *evictionOrder) take(
+	ctx context.Context, needed, n int, except map[meta.Ino]bool,
+) (due []meta.TrashEntry, err error) {
+	add := func(e entryRef) (bool, error) {
 		if !except[e.ino] {
-			due = append(due, meta.Trashed{Key: e.key})
+			due = append(due, meta.TrashEntry{Key: e.key})
 		}
 		return len(due) < n, nil
 	}
@@ -193,7 +200,7 @@ func fits(q meta.Quota, bytes, files int64) bool {
 
 // addBeyondQuotas adds the files for which their quota would have no room, if all were restored, the newest first. It
 // reads all entries, unless each quota has room for the whole trash.
-func (o *order) addBeyondQuotas(ctx context.Context) error {
+func (o *evictionOrder) addBeyondQuotas(ctx context.Context) error {
 	t, err := o.v.Trash()
 	all, quotasErr := o.v.Quotas()
 	if err = errors.Join(err, quotasErr); err != nil || !slices.ContainsFunc(all, func(q meta.Quota) bool {
@@ -203,13 +210,13 @@ func (o *order) addBeyondQuotas(ctx context.Context) error {
 	}
 
 	type file struct {
-		entry
+		entryRef
 		tree  meta.Ino
 		bytes int64 // this entry's part
 	}
 	var files []file
 	above := map[meta.Ino][]meta.Quota{}
-	err = oldestFirst(ctx, o.v, 0, func(e meta.Trashed) (bool, error) {
+	err = oldestFirst(ctx, o.v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir || o.early[e.Key] { // a directory must outlive its entries
 			return true, nil
 		}
@@ -220,7 +227,7 @@ func (o *order) addBeyondQuotas(ctx context.Context) error {
 		if _, known := above[st.Tree]; !known {
 			above[st.Tree], err = o.v.QuotasOf(st)
 		}
-		files = append(files, file{entry{e.Key, e.Ino}, st.Tree, bytesOf(st) / int64(st.TrashEntries())})
+		files = append(files, file{entryRef{e.Key, e.Ino}, st.Tree, bytesOf(st) / int64(st.TrashEntries())})
 		return true, err
 	})
 
@@ -242,7 +249,7 @@ func (o *order) addBeyondQuotas(ctx context.Context) error {
 
 	for _, f := range files {
 		if o.early[f.key] {
-			o.first = append(o.first, f.entry)
+			o.first = append(o.first, f.entryRef)
 		}
 	}
 	return err
@@ -251,7 +258,7 @@ func (o *order) addBeyondQuotas(ctx context.Context) error {
 func bytesOf(st meta.Inode) int64 { return int64(st.Blocks) * blockstore.Size }
 
 // statKept returns a file, and whether it has blocks that only the trash keeps.
-func statKept(v *meta.Image, ino meta.Ino) (st meta.Inode, kept bool, err error) {
+func statKept(v *meta.FullView, ino meta.Ino) (st meta.Inode, kept bool, err error) {
 	if st, err = v.Stat(ino); errors.Is(err, fault.NotExist) {
 		return st, false, nil
 	}

@@ -12,17 +12,17 @@ import (
 
 // A version is an entry whose contents a save has replaced. This file leads from versions to their files, and back.
 
-func overwritten(it Item) bool { return it.Origin.Kind == meta.Overwritten }
+func overwritten(it PathEntry) bool { return it.Origin.Kind == meta.Overwritten }
 
 // BackupSuffix ends the name to which vim and Emacs move a file before they write the new one.
 const BackupSuffix = "~"
 
 // IsBackup reports whether an entry was moved to such a name. It is then a version, even without the marks of a save.
-func (b *Bin) IsBackup(it Item) (bool, error) {
+func (v *UserView) IsBackup(it PathEntry) (bool, error) {
 	if !strings.HasSuffix(it.Name, BackupSuffix) || strings.Trim(it.Name, "."+BackupSuffix) == "" {
 		return false, nil
 	}
-	file, err := b.v.Stat(it.Ino)
+	file, err := v.v.Stat(it.Ino)
 	return file.WasMoved(), err
 }
 
@@ -35,81 +35,81 @@ func orNone(st meta.Inode, err error) (meta.Inode, error) {
 }
 
 // FileOf returns the file of which an entry is a version, or the zero inode. That file may be in the trash itself.
-func (b *Bin) FileOf(ctx context.Context, it Item) (meta.Inode, error) {
+func (v *UserView) FileOf(ctx context.Context, it PathEntry) (meta.Inode, error) {
 	if it.Successor == 0 {
 		return meta.Inode{}, nil
 	}
-	st, err := orNone(b.v.Stat(it.Successor))
+	st, err := orNone(v.v.Stat(it.Successor))
 	if err != nil || st.Document() == it.Document {
 		return st, err
 	}
 
-	if b.latest == nil {
+	if v.latest == nil {
 		latest := map[meta.Ino]meta.Ino{}
-		err := oldestFirst(ctx, b.v, 0, func(e meta.Trashed) (bool, error) {
+		err := oldestFirst(ctx, v.v, 0, func(e meta.TrashEntry) (bool, error) {
 			latest[e.Document] = e.Successor
 			return true, nil
 		})
 		if err != nil {
 			return meta.Inode{}, err
 		}
-		b.latest = latest
+		v.latest = latest
 	}
-	return orNone(b.v.Stat(b.latest[it.Document]))
+	return orNone(v.v.Stat(v.latest[it.Document]))
 }
 
 // MayRead reports whether the user may have the contents of an entry. The user must see it, own it or be able to take
 // it, and have the right to read both it and its file, if that still exists. If the file has no name, the one that has
 // the entry's name now counts too.
-func (b *Bin) MayRead(ctx context.Context, it Item) (bool, error) {
-	if b.who.UID == 0 {
+func (v *UserView) MayRead(ctx context.Context, it PathEntry) (bool, error) {
+	if v.who.UID == 0 {
 		return true, nil
 	}
-	if ok, err := b.maySee(it); err != nil || !ok {
+	if ok, err := v.maySee(it); err != nil || !ok {
 		return false, err
 	}
-	if ok, err := b.ownsOrMayTake(it); err != nil || !ok {
+	if ok, err := v.ownsOrMayTake(it); err != nil || !ok {
 		return false, err
 	}
 
-	version, err := b.v.Stat(it.Ino)
+	version, err := v.v.Stat(it.Ino)
 	if err != nil {
 		return false, err
 	}
-	file, err := b.FileOf(ctx, it)
+	file, err := v.FileOf(ctx, it)
 	if err != nil {
 		return false, err
 	}
 
 	if file.Nlink > 0 {
-		if ok, err := b.reaches(file); err != nil || !ok {
+		if ok, err := v.reaches(file); err != nil || !ok {
 			return false, err
 		}
-		return b.mayReadAll(version, file)
+		return v.mayReadAll(version, file)
 	}
 
-	namesake, err := orNone(b.v.Lookup(it.Dir, it.Name))
+	namesake, err := orNone(v.v.Lookup(it.Dir, it.Name))
 	if err != nil {
 		return false, err
 	}
-	return b.mayReadAll(version, file, namesake)
+	return v.mayReadAll(version, file, namesake)
 }
 
 // ownsOrMayTake keeps mere readers out: an entry may be from a time when they could not reach its directory.
-func (b *Bin) ownsOrMayTake(it Item) (bool, error) {
-	if ok, err := b.mayTake(it); err != nil || ok {
+func (v *UserView) ownsOrMayTake(it PathEntry) (bool, error) {
+	if ok, err := v.mayTake(it); err != nil || ok {
 		return ok, err
 	}
-	return b.owns(it)
+	return v.owns(it)
 }
 
 // mayReadAll reports whether the user may read those of the inodes that are files.
-func (b *Bin) mayReadAll(inodes ...meta.Inode) (bool, error) {
+func (v *UserView) mayReadAll(inodes ...meta.Inode) (bool, error) {
 	for _, st := range inodes {
 		if st.Type != meta.File {
 			continue
 		}
-		if f, err := b.v.Access(st); err != nil || !b.allowed(f, acl.MayRead) {
+		if f, err := v.v.Access(st); err != nil || !v.allowed(f, acl.MayRead) {
 			return false, err
 		}
 	}
@@ -117,11 +117,11 @@ func (b *Bin) mayReadAll(inodes ...meta.Inode) (bool, error) {
 }
 
 // reaches reports whether the user may search all directories above one of a file's names.
-func (b *Bin) reaches(file meta.Inode) (bool, error) {
-	names, _, err := b.v.Names(file.Ino)
+func (v *UserView) reaches(file meta.Inode) (bool, error) {
+	names, _, err := v.v.Names(file.Ino)
 	for _, name := range names {
-		d, err := b.directory(name.Dir)
-		if err != nil || (d.reached && b.allowed(d.access, acl.MaySearch)) {
+		d, err := v.directory(name.Dir)
+		if err != nil || (d.reached && v.allowed(d.access, acl.MaySearch)) {
 			return err == nil, err
 		}
 	}
@@ -129,10 +129,10 @@ func (b *Bin) reaches(file meta.Inode) (bool, error) {
 }
 
 // filesAt returns the file that has a path, and the removed ones that had it, as far as the user may see them.
-func (b *Bin) filesAt(ctx context.Context, path string) (files []meta.Inode, err error) {
+func (v *UserView) filesAt(ctx context.Context, path string) (files []meta.Inode, err error) {
 	st := meta.Inode{Ino: meta.Root, Type: meta.Dir}
 	for name := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' }) {
-		if st, err = orNone(b.v.Lookup(st.Ino, name)); err != nil {
+		if st, err = orNone(v.v.Lookup(st.Ino, name)); err != nil {
 			return nil, err
 		}
 	}
@@ -141,7 +141,7 @@ func (b *Bin) filesAt(ctx context.Context, path string) (files []meta.Inode, err
 	case meta.Dir:
 		return nil, nil
 	case meta.File:
-		reached, err := b.reaches(st)
+		reached, err := v.reaches(st)
 		if err != nil {
 			return nil, err
 		}
@@ -150,11 +150,11 @@ func (b *Bin) filesAt(ctx context.Context, path string) (files []meta.Inode, err
 		}
 	}
 
-	err = b.Each(ctx, path, func(it Item) error {
+	err = v.Each(ctx, path, func(it PathEntry) error {
 		if it.Path != path || it.Type != meta.File || it.Successor != 0 {
 			return nil
 		}
-		st, err := b.v.Stat(it.Ino)
+		st, err := v.v.Stat(it.Ino)
 		if st.InTrash() {
 			files = append(files, st)
 		}

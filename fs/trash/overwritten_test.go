@@ -57,8 +57,8 @@ func inEachStyle(t *testing.T, play func(r *rig, save func(string))) {
 	}
 }
 
-func (r *rig) itemsAt(p string) (items []Item) {
-	r.must(r.bin(root).Each(r.t.Context(), p, func(it Item) error {
+func (r *rig) itemsAt(p string) (items []PathEntry) {
+	r.must(r.bin(root).Each(r.t.Context(), p, func(it PathEntry) error {
 		items = append(items, it)
 		return nil
 	}))
@@ -68,7 +68,7 @@ func (r *rig) itemsAt(p string) (items []Item) {
 func (r *rig) emptyAs(uid uint32, p string) {
 	plan, err := r.bin(user(uid)).Empty(r.t.Context(), p)
 	r.must(err)
-	r.must(Propose(r.Apply).Drop(r.t.Context(), plan.Drop, meta.Emptied, r.time()))
+	r.must(ProposeFunc(r.Apply).Drop(r.t.Context(), plan.Drop, meta.Emptied, r.time()))
 }
 
 func TestOnlyBusyContentsGoAfterTenMinutes(t *testing.T) {
@@ -81,11 +81,11 @@ func TestOnlyBusyContentsGoAfterTenMinutes(t *testing.T) {
 			r.now = r.now.Add(time.Second)
 		}
 		r.remove("/doc")
-		var keeps []meta.Keep
+		var keeps []meta.TrashRetention
 		for _, it := range r.itemsAt("/doc") {
 			keeps = append(keeps, it.Key.Keep)
 		}
-		if want := []meta.Keep{Default, Default, 600, 600, Default}; !slices.Equal(keeps, want) {
+		if want := []meta.TrashRetention{Default, Default, 600, 600, Default}; !slices.Equal(keeps, want) {
 			r.t.Errorf("kept for %v, want %v", keeps, want)
 		}
 	})
@@ -115,7 +115,7 @@ func TestARestoredVersionIsAnotherDocument(t *testing.T) {
 	inEachStyle(t, func(r *rig, save func(string)) {
 		r.saveInPlace("/doc")
 		save("/doc")
-		_, err := r.restore(root, Ask{Path: "/doc", To: "/copy"})
+		_, err := r.restore(root, RestoreRequest{Path: "/doc", To: "/copy"})
 		r.must(err)
 		save("/doc")
 		save("/copy")
@@ -152,7 +152,7 @@ func TestReadingAVersionNeedsThreeRights(t *testing.T) {
 			r.make(1, c.mode, "/d/f")
 			r.saveInPlace("/d/f")
 			r.saveInPlace("/d/f")
-			ask := Ask{Path: "/d/f", ID: ID(r.itemsAt("/d/f")[0].Key), To: "/d/old"}
+			ask := RestoreRequest{Path: "/d/f", ID: ID(r.itemsAt("/d/f")[0].Key), To: "/d/old"}
 			c.then(r)
 			if _, err := r.restore(user(2), ask); fault.KindOf(err) != c.want {
 				t.Errorf("got %v, want %v", err, c.want)
@@ -168,10 +168,10 @@ func TestClosingAFileClosesItsVersions(t *testing.T) {
 		r.saveInPlace("/d/f")
 		save("/d/f")
 		r.move("/d/f", "/private/f")
-		if _, err := r.restore(user(2), Ask{Path: "/d/f"}); fault.KindOf(err) != fault.Permission {
+		if _, err := r.restore(user(2), RestoreRequest{Path: "/d/f"}); fault.KindOf(err) != fault.Permission {
 			r.t.Errorf("got %v", err)
 		}
-		if _, err := r.restore(user(2), Ask{Path: "/d", All: true}); len(r.itemsAt("/d/f")) != 1 {
+		if _, err := r.restore(user(2), RestoreRequest{Path: "/d", All: true}); len(r.itemsAt("/d/f")) != 1 {
 			r.t.Errorf("the version has come back with its directory: %v", err)
 		}
 	})
@@ -183,7 +183,7 @@ func TestOwnersGetTheirReplacedFilesBack(t *testing.T) {
 	r.make(2, 0o644, "/d/f")
 	r.make(1, 0o600, "/d/private")
 	r.move("/d/private", "/d/f")
-	_, err := r.restore(user(2), Ask{Path: "/d/f", To: "/d/mine"})
+	_, err := r.restore(user(2), RestoreRequest{Path: "/d/f", To: "/d/mine"})
 	r.must(err)
 }
 
@@ -193,7 +193,7 @@ func TestARestoredVersionHasNoNewReaders(t *testing.T) {
 		r.saveInPlace("/f")
 		r.saveInPlace("/f")
 		r.setMode("/f", mode)
-		_, err := r.restore(root, Ask{Path: "/f", To: "/old"})
+		_, err := r.restore(root, RestoreRequest{Path: "/f", To: "/old"})
 		r.must(err)
 		if got := r.stat("/old").Mode; got != mode {
 			t.Errorf("the version of a file with the mode %o has %o", mode, got)
@@ -210,7 +210,7 @@ func TestATreeComesBackWithItsCopiesButWithoutVersions(t *testing.T) {
 	r.saveInPlace("/d/f")
 	r.remove("/d/f.bak", "/d")
 	r.lists(root, "/d/f.bak", "/d/f.bak")
-	_, err := r.restore(root, Ask{Path: "/d"})
+	_, err := r.restore(root, RestoreRequest{Path: "/d"})
 	r.must(err)
 	r.lists(root, "/", "/d/f")
 	if r.stat("/d/f").Ino == 0 || r.stat("/d/f.bak").Ino == 0 {

@@ -16,8 +16,8 @@ import (
 
 const pause = time.Duration(meta.BriefLife)
 
-// pauses is the leader's place in these entries.
-type pauses struct {
+// prolongCursor is the leader's place in these entries.
+type prolongCursor struct {
 	judged  uint64        // log index
 	noted   uint64        // the log index at notedAt
 	notedAt time.Duration // by the clock Running
@@ -25,7 +25,7 @@ type pauses struct {
 }
 
 // prolong judges the entries that are old enough. That includes all in due, which are about to expire.
-func (pg *Purger) prolong(ctx context.Context, due []meta.Trashed) error {
+func (pg *Purger) prolong(ctx context.Context, due []meta.TrashEntry) error {
 	next := pg.pauses
 	ripe := pg.running-next.notedAt >= pause
 	for _, e := range due {
@@ -43,7 +43,7 @@ func (pg *Purger) prolong(ctx context.Context, due []meta.Trashed) error {
 		return err
 	}
 	if ripe {
-		next = pauses{judged: max(next.judged, next.noted), noted: v.Index(), notedAt: pg.running}
+		next = prolongCursor{judged: max(next.judged, next.noted), noted: v.Index(), notedAt: pg.running}
 	}
 
 	last, err := lastBeforePauses(ctx, v, pg.pauses.judged, next.judged)
@@ -55,7 +55,7 @@ func (pg *Purger) prolong(ctx context.Context, due []meta.Trashed) error {
 	}
 
 	for some := range slices.Chunk(append(young, last...), meta.ProlongMax) {
-		var op meta.Prolong
+		var op meta.ProlongTrash
 		for _, e := range some {
 			op.Keys = append(op.Keys, e.Key)
 			pg.Changes.files.Add(e.Ino) // intruders remember their keys
@@ -71,7 +71,7 @@ func (pg *Purger) prolong(ctx context.Context, due []meta.Trashed) error {
 
 // lastBeforePauses returns the briefly kept versions from the log indexes in (after, upto] that no other version of
 // their document has followed within a minute.
-func lastBeforePauses(ctx context.Context, v *meta.Image, after, upto uint64) (last []meta.Trashed, err error) {
+func lastBeforePauses(ctx context.Context, v *meta.FullView, after, upto uint64) (last []meta.TrashEntry, err error) {
 	if can, err := v.ThinsVersions(); err != nil || !can {
 		return nil, err
 	}
@@ -81,8 +81,8 @@ func lastBeforePauses(ctx context.Context, v *meta.Image, after, upto uint64) (l
 		return nil, err
 	}
 
-	open := map[meta.Ino]meta.Trashed{} // by document
-	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.Trashed) (bool, error) {
+	open := map[meta.Ino]meta.TrashEntry{} // by document
+	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.TrashEntry) (bool, error) {
 		if before, follows := open[e.Document]; follows && e.IsVersion() {
 			delete(open, e.Document)
 			if time.Duration(e.Time-before.Time).Abs() >= pause {
@@ -96,6 +96,6 @@ func lastBeforePauses(ctx context.Context, v *meta.Image, after, upto uint64) (l
 	})
 
 	last = slices.AppendSeq(last, maps.Values(open))
-	slices.SortFunc(last, func(a, b meta.Trashed) int { return a.Key.Compare(b.Key) })
+	slices.SortFunc(last, func(a, b meta.TrashEntry) int { return a.Key.Compare(b.Key) })
 	return last, err
 }

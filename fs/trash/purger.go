@@ -22,8 +22,8 @@ const (
 // Purger drops the entries whose time has come, and lets entries and expendable snapshots give way. It runs on the
 // leader.
 type Purger struct {
-	View    func() (*meta.Image, error)
-	Propose Propose
+	View    func() (*meta.FullView, error)
+	Propose ProposeFunc
 	Recall  func(context.Context, meta.Inode) error // ends a delegation
 	Members func() cluster.View
 	Stuck   func() bool              // repair cannot make missing copies
@@ -32,39 +32,39 @@ type Purger struct {
 	Event   func(kind, text string, pairs ...any)
 	Now     func() time.Time
 	Running func() time.Duration // a clock that cannot be set
-	Changes *Changes             // must be subscribed to the state
-	Size    *Size
-	Gain    Gain // may be nil
+	Changes *ChangedFiles        // must be subscribed to the state
+	Size    *SizeEstimator
+	Gain    GainFunc // may be nil
 
 	entriesMax uint64 // 0: EntriesMax
-	memory
+	purgerState
 }
 
-// memory is what a Purger knows in one term.
-type memory struct {
+// purgerState is what a Purger knows in one term.
+type purgerState struct {
 	running time.Duration // at the last step
-	uptime  time.Duration // meta.Trash.Uptime, with the part that is not logged yet
+	uptime  time.Duration // meta.TrashState.Uptime, with the part that is not logged yet
 
 	expired   time.Time
-	intruders intruders
-	late      lateWrites
+	intruders writtenFiles
+	late      lateWriteFinder
 	knowsSeen bool                     // the format level has meta.DropTrash.Seen
 	coming    map[cluster.PeerID]int64 // room that was being freed at the last look; nil: there was no shortage
-	wantedAt  meta.Time                // of the last WantRoom
+	wantedAt  meta.Time                // of the last RequestRoom
 	streak    int                      // batches that were freed in a row
-	yields    map[cluster.PeerID]*yield
-	lows      lows
-	pauses    pauses
-	ceiling   ceiling
-	namesRest namesRest
+	yields    map[cluster.PeerID]*deletionYield
+	lows      lowCapacities
+	pauses    prolongCursor
+	ceiling   versionCeiling
+	namesRest metadataPause
 
 	// by the clock Running
-	wanted                       map[meta.Want]time.Duration // when writes have asked for room
+	wanted                       map[meta.RoomRequest]time.Duration // when writes have asked for room
 	nextLook, restUntil, batchAt time.Duration
 }
 
 // Begin forgets earlier terms.
-func (pg *Purger) Begin() { pg.memory = memory{running: pg.Running()} }
+func (pg *Purger) Begin() { pg.purgerState = purgerState{running: pg.Running()} }
 
 // Step drops the entries that are due, and reports whether it has dropped any.
 func (pg *Purger) Step(ctx context.Context) (dropped bool, err error) {
@@ -94,7 +94,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 
 	pg.countUptime(t)
 	pg.noteWants(t, now)
-	var due []meta.Trashed
+	var due []meta.TrashEntry
 	if t.Entries > 0 && now.Sub(pg.expired).Abs() >= expireEvery {
 		if due, err = expired(v, now, pg.uptime); err == nil && !stepMax.Full(len(due)) {
 			pg.expired = now
@@ -124,7 +124,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 }
 
 // drop drops entries, except for displaced files that were written since the last rescue.
-func (pg *Purger) drop(ctx context.Context, entries []meta.Trashed, cause meta.DropCause, now time.Time) error {
+func (pg *Purger) drop(ctx context.Context, entries []meta.TrashEntry, cause meta.TrashDropCause, now time.Time) error {
 	op := meta.DropTrash{Cause: cause, Time: meta.Time(now.UnixNano())}
 	if pg.knowsSeen && slices.ContainsFunc(entries, displaced) {
 		op.Seen = pg.late.seen
@@ -133,7 +133,7 @@ func (pg *Purger) drop(ctx context.Context, entries []meta.Trashed, cause meta.D
 }
 
 // countUptime adds the time since the last step. An empty trash needs no uptime, and so causes no log entries.
-func (pg *Purger) countUptime(t meta.Trash) {
+func (pg *Purger) countUptime(t meta.TrashState) {
 	running := pg.Running()
 	pg.uptime = max(pg.uptime, t.Uptime) + running - pg.running
 	pg.running = running
@@ -144,13 +144,13 @@ func (pg *Purger) countUptime(t meta.Trash) {
 
 // expired returns entries whose time is over both by the wall clocks and by the uptime. It skips those that a clock has
 // put into the future.
-func expired(v *meta.Image, now time.Time, uptime time.Duration) (due []meta.Trashed, err error) {
+func expired(v *meta.FullView, now time.Time, uptime time.Duration) (due []meta.TrashEntry, err error) {
 	keeps, err := v.TrashKeeps()
 	for _, keep := range keeps {
 		after := meta.TrashKey{Keep: keep}
 		going := true
 		for n := 1; going && err == nil; n = page { // usually the first entry decides
-			var list []meta.Trashed
+			var list []meta.TrashEntry
 			list, err = v.TrashAfter(after, n)
 			going = len(list) == n
 			for _, e := range list {

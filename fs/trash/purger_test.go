@@ -37,8 +37,8 @@ func newKept(t *testing.T) *kept {
 			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib}})
 	}
 	r.members = cluster.NewView(cluster.PeerID{}, 0, r.members.Peers)
-	r.pg = &Purger{View: func() (*meta.Image, error) { return metatest.Counting(r.Machine(), &r.reads), nil },
-		Propose: r.Apply, Changes: &Changes{}, Size: &Size{},
+	r.pg = &Purger{View: func() (*meta.FullView, error) { return metatest.Counting(r.Machine(), &r.reads), nil },
+		Propose: r.Apply, Changes: &ChangedFiles{}, Size: &SizeEstimator{},
 		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },
 		Stuck: func() bool { return r.stuck }, Cramped: func() bool { return r.cramped },
 		Open:    func() map[meta.Ino]bool { return r.open },
@@ -94,9 +94,9 @@ func (r *kept) leaves(want string) {
 func (r *kept) reap() {
 	orphans, err := r.view().Orphans(0, 100)
 	r.must(err)
-	r.do(meta.Reap{Inos: orphans})
+	r.do(meta.ReapOrphans{Inos: orphans})
 	for _, id := range r.Peers() {
-		r.do(meta.Confirm{Peer: id, Index: r.Index()})
+		r.do(meta.ConfirmFreed{Peer: id, Index: r.Index()})
 	}
 }
 
@@ -104,7 +104,7 @@ func TestExpiry(t *testing.T) {
 	const day = 24 * time.Hour
 	r := newKept(t)
 	r.make(0, 0o755, "/old", "/ahead", "/a/", "/a/long/", "/a/long/f", "/off/", "/off/f")
-	r.do(meta.SetTrash{Dir: r.stat("/a/long").Ino, Keep: meta.Keep(30 * day / time.Second)})
+	r.do(meta.SetTrash{Dir: r.stat("/a/long").Ino, Keep: meta.TrashRetention(30 * day / time.Second)})
 	r.do(meta.SetTrash{Dir: r.stat("/off").Ino})
 	r.now = r.now.Add(400 * day)
 	r.remove("/ahead")
@@ -123,9 +123,9 @@ func TestTrashCountsAsFree(t *testing.T) {
 	r.fill("/stays", 30)
 	r.fill("/goes", 30)
 	r.leaveRoom(360, 360, 360)
-	before := placement.SpaceOf(new(Size).AsFree(r.members, r.view()), placement.Layout{})
+	before := placement.SpaceOf(new(SizeEstimator).AsFree(r.members, r.view()), placement.Layout{})
 	r.remove("/goes")
-	after := placement.SpaceOf(new(Size).AsFree(r.members, r.view()), placement.Layout{})
+	after := placement.SpaceOf(new(SizeEstimator).AsFree(r.members, r.view()), placement.Layout{})
 	if gain := after.Free - before.Free; gain < 29*mib || gain > 30*mib || after.Total-after.Free != 30*mib {
 		t.Errorf("%+v became %+v", before, after)
 	}
@@ -195,8 +195,8 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 			continue
 		}
 		ino := files[max(0, len(files)-1-rng.IntN(6))]
-		var entry *meta.Trashed
-		r.must(oldestFirst(t.Context(), r.view(), 0, func(e meta.Trashed) (bool, error) {
+		var entry *meta.TrashEntry
+		r.must(oldestFirst(t.Context(), r.view(), 0, func(e meta.TrashEntry) (bool, error) {
 			if e.Ino == ino && entry == nil {
 				entry = &e
 			}
@@ -212,8 +212,8 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 			r.remove(names[ino][0])
 			names[ino] = names[ino][1:]
 		case n == 12 && entry != nil:
-			to := meta.Entry{Dir: meta.Root, Name: fmt.Sprint(i)}
-			r.do(meta.Restore{Names: []meta.Restored{{Key: entry.Key, To: to}}})
+			to := meta.NameInDir{Dir: meta.Root, Name: fmt.Sprint(i)}
+			r.do(meta.RestoreFromTrash{Names: []meta.RestoreTarget{{Key: entry.Key, To: to}}})
 			names[ino] = append(names[ino], "/"+to.Name)
 		case n == 13 && entry != nil:
 			r.do(meta.DropTrash{Keys: []meta.TrashKey{entry.Key}})
@@ -227,7 +227,7 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 			o.v.Close()
 			return o.first
 		}
-		got, want := search(r.pg), search(&Purger{View: r.pg.View, Changes: &Changes{}})
+		got, want := search(r.pg), search(&Purger{View: r.pg.View, Changes: &ChangedFiles{}})
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("step %d: the intruders are %v, want %v", i, got, want)
 		}

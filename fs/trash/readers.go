@@ -8,7 +8,7 @@ import (
 
 // addNoReaders plans to close an entry that moves to another path, as far as that path is more open than its own. The
 // error is fault.Permission if no mode keeps it closed. A symbolic link opens nothing.
-func (p *planner) addNoReaders(it Item, into meta.Ino) error {
+func (p *restorePlanner) addNoReaders(it PathEntry, into meta.Ino) error {
 	if it.Type == meta.Symlink {
 		return nil
 	}
@@ -25,8 +25,8 @@ func (p *planner) addNoReaders(it Item, into meta.Ino) error {
 		return err
 	}
 
-	was := acl.Exposure{File: file, Way: append(p.accessOnWay(it.in), it.DirAccess())}
-	now := acl.Exposure{IsDir: it.Type == meta.Dir, Way: p.accessOnWay(p.dirs[into])}
+	was := acl.AccessPath{File: file, Way: append(p.accessOnWay(it.in), it.DirAccess())}
+	now := acl.AccessPath{IsDir: it.Type == meta.Dir, Way: p.accessOnWay(p.dirs[into])}
 	withdrawals := acl.Withdrawals[:]
 	if st.Nlink > 0 || (p.who.UID != 0 && p.who.UID != st.UID) { // the mode is also that of its other names
 		withdrawals = withdrawals[:1]
@@ -47,7 +47,7 @@ func (p *planner) addNoReaders(it Item, into meta.Ino) error {
 }
 
 // checkNotShared refuses a private entry of a tree that moves into a shared folder, because the group would get it.
-func (p *planner) checkNotShared(it Item) error {
+func (p *restorePlanner) checkNotShared(it PathEntry) error {
 	folder := p.shared[it.Dir]
 	if folder == 0 || it.Type == meta.Symlink {
 		return nil
@@ -65,8 +65,8 @@ func (p *planner) checkNotShared(it Item) error {
 		return err
 	}
 
-	now := acl.Exposure{File: top.AccessInside(file, st.Type), IsDir: st.Type == meta.Dir}
-	if now.WiderThan(acl.Exposure{File: file}, p.who.UID) {
+	now := acl.AccessPath{File: top.AccessInside(file, st.Type), IsDir: st.Type == meta.Dir}
+	if now.WiderThan(acl.AccessPath{File: file}, p.who.UID) {
 		return moreReaders(it.Path)
 	}
 	return nil
@@ -78,8 +78,8 @@ func moreReaders(at string) error {
 }
 
 // accessOnWay returns the rights to a directory and to those above it, also as they were when one of them was removed.
-func (b *Bin) accessOnWay(d *directory) []acl.File {
-	var way []acl.File
+func (v *UserView) accessOnWay(d *dirInfo) []acl.FilePerms {
+	var way []acl.FilePerms
 	for ; d != nil && len(way) < pathMax; d = d.up { // damage may have made a circle
 		way = append(way, d.access)
 		if d.removal != nil {

@@ -17,21 +17,21 @@ import (
 // sequelWithin is the longest time between the removal of a tree's files and that of its empty directories.
 const sequelWithin = meta.Time(time.Minute)
 
-// history is the past of one tree: the entries that could come back into it, and its losses. Both have the oldest
-// first. Entries without an origin form the removal 0.
-type history struct {
-	*Bin
-	items  []Item
-	losses []meta.Loss
+// removalHistory is the past of one tree: the entries that could come back into it, and its losses. Both have the
+// oldest first. Entries without an origin form the removal 0.
+type removalHistory struct {
+	*UserView
+	items  []PathEntry
+	losses []meta.DroppedNames
 
 	chosen map[uint32]bool // the removals to undo
-	first  meta.Trashed    // their oldest entry
+	first  meta.TrashEntry // their oldest entry
 }
 
 // historyOf returns the history of the removed directory top, or if top is empty that of the live one at ask.Path.
 // items are the entries below that path.
-func (b *Bin) historyOf(top Item, ask Ask, items []Item) (h *history, err error) {
-	h = &history{Bin: b, chosen: map[uint32]bool{}}
+func (v *UserView) historyOf(top PathEntry, ask RestoreRequest, items []PathEntry) (h *removalHistory, err error) {
+	h = &removalHistory{UserView: v, chosen: map[uint32]bool{}}
 
 	known := map[meta.Ino]bool{}
 	var inside func(meta.Ino) bool
@@ -41,17 +41,17 @@ func (b *Bin) historyOf(top Item, ask Ask, items []Item) (h *history, err error)
 			return is
 		}
 		known[dir] = false
-		if e, removed := b.removed[dir]; removed {
+		if e, removed := v.removed[dir]; removed {
 			is = dir == top.Ino || (!cluster.IsStaged(e.Name) && inside(e.Dir))
 		} else if top.Ino == 0 {
-			d, failed := b.directory(dir)
+			d, failed := v.directory(dir)
 			is = d.live && strings.HasPrefix(d.path+"/", strings.TrimSuffix(ask.Path, "/")+"/")
 			err = cmp.Or(err, failed)
 		}
 		known[dir] = is
 		return is
 	}
-	h.items = slices.DeleteFunc(items, func(it Item) bool { return !inside(it.Dir) })
+	h.items = slices.DeleteFunc(items, func(it PathEntry) bool { return !inside(it.Dir) })
 	if top.Ino != 0 && top.Type != meta.Dir {
 		return h, err
 	}
@@ -61,9 +61,9 @@ func (b *Bin) historyOf(top Item, ask Ask, items []Item) (h *history, err error)
 		left[it.Origin.Removal] = true
 	}
 
-	byDir := map[meta.Ino][]meta.Loss{}
-	err = cmp.Or(err, b.v.EachLoss(func(dir meta.Ino, l meta.Loss) {
-		_, removed := b.removed[dir]
+	byDir := map[meta.Ino][]meta.DroppedNames{}
+	err = cmp.Or(err, v.v.EachLoss(func(dir meta.Ino, l meta.DroppedNames) {
+		_, removed := v.removed[dir]
 		later := len(h.items) > 0 && l.Last.Compare(h.items[0].Key) > 0
 		if l.Time >= ask.Since && (removed || later || left[l.Removal] || ask.Since != 0) {
 			byDir[dir] = append(byDir[dir], l)
@@ -72,37 +72,37 @@ func (b *Bin) historyOf(top Item, ask Ask, items []Item) (h *history, err error)
 
 	for dir, list := range byDir {
 		if inside(dir) {
-			d, failed := b.directory(dir)
+			d, failed := v.directory(dir)
 			err = cmp.Or(err, failed)
-			if d.reached && b.allowed(d.access, acl.MayRead) {
+			if d.reached && v.allowed(d.access, acl.MayRead) {
 				h.losses = append(h.losses, list...)
 			}
 		}
 	}
-	slices.SortFunc(h.losses, func(a, b meta.Loss) int { return a.Last.Compare(b.Last) })
+	slices.SortFunc(h.losses, func(a, b meta.DroppedNames) int { return a.Last.Compare(b.Last) })
 	return h, err
 }
 
-func deliberate(it Item) bool {
+func deliberate(it PathEntry) bool {
 	return it.Origin.Kind == meta.Deliberate || it.Origin.Kind == meta.Unrecorded
 }
 
 // doubtful reports whether a program has removed a file of its own that may still be somebody's work: unlike most
 // locks, it has bytes and no other name.
-func (b *Bin) doubtful(it Item) (bool, error) {
+func (v *UserView) doubtful(it PathEntry) (bool, error) {
 	if it.Origin.Kind != meta.OwnFile {
 		return false, nil
 	}
-	st, err := b.v.Stat(it.Ino)
+	st, err := v.v.Stat(it.Ino)
 	return st.Size > 0 && st.Nlink == 0, err
 }
 
 // taken reports whether the name of an entry is in use.
-func (b *Bin) taken(it Item) (bool, error) {
+func (v *UserView) taken(it PathEntry) (bool, error) {
 	if !it.in.live {
 		return false, nil
 	}
-	_, err := b.v.Lookup(it.Dir, it.Name)
+	_, err := v.v.Lookup(it.Dir, it.Name)
 	if errors.Is(err, fault.NotExist) {
 		return false, nil
 	}
@@ -110,13 +110,13 @@ func (b *Bin) taken(it Item) (bool, error) {
 }
 
 // choose adds the removal of an entry, and all that were under way during it or came after it.
-func (h *history) choose(e meta.Trashed) {
+func (h *removalHistory) choose(e meta.TrashEntry) {
 	h.chosen[e.Origin.Removal] = true
 	h.first = e
-	began := map[uint32]*meta.Trashed{}
+	began := map[uint32]*meta.TrashEntry{}
 	for i, it := range slices.Backward(h.items) {
 		if deliberate(it) || (it.Origin == e.Origin && it.Origin.Kind == meta.OwnFile) {
-			began[it.Origin.Removal] = &h.items[i].Trashed
+			began[it.Origin.Removal] = &h.items[i].TrashEntry
 		}
 	}
 
@@ -137,7 +137,7 @@ func (h *history) choose(e meta.Trashed) {
 
 // newest returns the newest entry that meets a condition and whose name is free, or an empty one. It prefers deliberate
 // removals to doubtful ones.
-func (h *history) newest(meets func(Item) bool) (found meta.Trashed, err error) {
+func (h *removalHistory) newest(meets func(PathEntry) bool) (found meta.TrashEntry, err error) {
 	for _, it := range slices.Backward(h.items) {
 		if !meets(it) {
 			continue
@@ -151,7 +151,7 @@ func (h *history) newest(meets func(Item) bool) (found meta.Trashed, err error) 
 			taken, err = h.taken(it)
 		}
 		if ok && !taken {
-			found = it.Trashed
+			found = it.TrashEntry
 		}
 		if err != nil || (deliberate(it) && !taken) {
 			break
@@ -161,10 +161,10 @@ func (h *history) newest(meets func(Item) bool) (found meta.Trashed, err error) 
 }
 
 // chooseLast chooses the removal of top, or for a live directory the last one that can be undone.
-func (h *history) chooseLast(top Item) (err error) {
-	last := top.Trashed
+func (h *removalHistory) chooseLast(top PathEntry) (err error) {
+	last := top.TrashEntry
 	if last.Ino == 0 {
-		last, err = h.newest(func(it Item) bool { return it.in.live })
+		last, err = h.newest(func(it PathEntry) bool { return it.in.live })
 	}
 	if err != nil || last.Ino == 0 {
 		return err
@@ -185,9 +185,9 @@ func (h *history) chooseLast(top Item) (err error) {
 
 	// The removal took only directories, so another command has emptied them.
 	since := h.first.Time - sequelWithin
-	last, err = h.newest(func(it Item) bool { return it.Type != meta.Dir && it.Time >= since && emptied[it.Dir] })
+	last, err = h.newest(func(it PathEntry) bool { return it.Type != meta.Dir && it.Time >= since && emptied[it.Dir] })
 	if n := len(h.losses) - 1; n >= 0 && h.losses[n].Time >= since && h.losses[n].Last.Compare(last.Key) > 0 {
-		h.choose(meta.Trashed{Key: h.losses[n].Last, Origin: meta.Origin{Removal: h.losses[n].Removal}})
+		h.choose(meta.TrashEntry{Key: h.losses[n].Last, Origin: meta.RemovalOrigin{Removal: h.losses[n].Removal}})
 	} else if last.Ino != 0 {
 		h.choose(last)
 	}
@@ -195,9 +195,9 @@ func (h *history) chooseLast(top Item) (err error) {
 }
 
 // RemovalBegan returns when the removal began that Restore would undo for the entry of a directory.
-func (b *Bin) RemovalBegan(ctx context.Context, top Item) (meta.Time, error) {
-	var items []Item
-	err := b.Each(ctx, top.Path, func(it Item) error {
+func (v *UserView) RemovalBegan(ctx context.Context, top PathEntry) (meta.Time, error) {
+	var items []PathEntry
+	err := v.Each(ctx, top.Path, func(it PathEntry) error {
 		items = append(items, it)
 		return nil
 	})
@@ -205,7 +205,7 @@ func (b *Bin) RemovalBegan(ctx context.Context, top Item) (meta.Time, error) {
 		return 0, err
 	}
 
-	h, err := b.historyOf(top, Ask{Path: top.Path}, items)
+	h, err := v.historyOf(top, RestoreRequest{Path: top.Path}, items)
 	if err == nil {
 		err = h.chooseLast(top)
 	}
@@ -219,7 +219,7 @@ func (b *Bin) RemovalBegan(ctx context.Context, top Item) (meta.Time, error) {
 }
 
 // missing returns the number of names that the trash has dropped since the chosen removals began, or at all.
-func (h *history) missing(all bool) (names int) {
+func (h *removalHistory) missing(all bool) (names int) {
 	for _, l := range h.losses {
 		if all || h.chosen[l.Removal] || (len(h.chosen) > 0 && l.Last.Compare(h.first.Key) > 0) {
 			names += int(l.Names)
@@ -229,7 +229,7 @@ func (h *history) missing(all bool) (names int) {
 }
 
 // wanted reports whether a restore tries to bring an entry back.
-func (h *history) wanted(it Item, ask Ask) (bool, error) {
+func (h *removalHistory) wanted(it PathEntry, ask RestoreRequest) (bool, error) {
 	switch {
 	case ask.All:
 		return true, nil
@@ -244,7 +244,7 @@ func (h *history) wanted(it Item, ask Ask) (bool, error) {
 }
 
 // choose fills p.below with the entries that shall come back, and counts the others.
-func (p *planner) choose(top Item, ask Ask, items []Item) error {
+func (p *restorePlanner) choose(top PathEntry, ask RestoreRequest, items []PathEntry) error {
 	h, err := p.historyOf(top, ask, items)
 	if err == nil {
 		err = h.chooseLast(top)
@@ -253,15 +253,15 @@ func (p *planner) choose(top Item, ask Ask, items []Item) error {
 		return err
 	}
 
-	others := map[meta.Entry]Item{}
+	others := map[meta.NameInDir]PathEntry{}
 	for _, it := range h.items {
 		switch wanted, err := h.wanted(it, ask); {
 		case err != nil:
 			return err
 		case !wanted:
-			others[it.Entry] = it
+			others[it.NameInDir] = it
 		case p.below[it.Dir] == nil:
-			p.below[it.Dir] = map[string]Item{it.Name: it}
+			p.below[it.Dir] = map[string]PathEntry{it.Name: it}
 		default:
 			p.below[it.Dir][it.Name] = it
 		}

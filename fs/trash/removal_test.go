@@ -10,7 +10,7 @@ import (
 // removeAs removes single names as parts of a removal.
 func (r *rig) removeAs(removal uint32, paths ...string) {
 	r.t.Helper()
-	o := meta.Origin{Removal: removal, Kind: meta.Deliberate}
+	o := meta.RemovalOrigin{Removal: removal, Kind: meta.Deliberate}
 	for _, p := range paths {
 		if dir := r.stat(path.Dir(p)).Ino; r.stat(p).Type == meta.Dir {
 			r.do(meta.Rmdir{Dir: dir, Name: path.Base(p), Time: r.time(), Origin: o})
@@ -23,12 +23,12 @@ func (r *rig) removeAs(removal uint32, paths ...string) {
 func (r *rig) emptyAt(p string) {
 	plan, err := r.bin(root).Empty(r.t.Context(), p)
 	r.must(err)
-	r.must(Propose(r.Apply).Drop(r.t.Context(), plan.Drop, meta.GaveWay, r.time()))
+	r.must(ProposeFunc(r.Apply).Drop(r.t.Context(), plan.Drop, meta.GaveWay, r.time()))
 }
 
 func (r *rig) restores(p string, steps, earlier, missing int) {
 	r.t.Helper()
-	plan, err := r.restore(root, Ask{Path: p})
+	plan, err := r.restore(root, RestoreRequest{Path: p})
 	if err != nil || len(plan.Steps) != steps || plan.Earlier != earlier || plan.Missing != missing {
 		r.t.Errorf("%s: %d steps, %d earlier, %d missing: %v", p, len(plan.Steps), plan.Earlier, plan.Missing, err)
 	}
@@ -57,7 +57,7 @@ func TestLossesAreCountedForTheirTree(t *testing.T) {
 	r.restores("/d", 1, 0, 1)
 	r.removeAs(3, "/d")
 	r.emptyAt("/")
-	r.must(r.view().EachLoss(func(dir meta.Ino, l meta.Loss) {
+	r.must(r.view().EachLoss(func(dir meta.Ino, l meta.DroppedNames) {
 		if dir != meta.Root {
 			t.Errorf("the dropped directory %d has left %+v", dir, l)
 		}

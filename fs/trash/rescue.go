@@ -21,29 +21,29 @@ const (
 	quotaRetry  = time.Minute
 )
 
-// lateWrites finds the files in the trash that were written after their displacement.
-type lateWrites struct {
-	files    map[meta.Ino]meta.Trashed // that wait for a name; nil: unknown
-	ordinary map[meta.Ino]bool         // written files that were not displaced, and need no further search
-	index    uint64                    // of the state in which they were searched
-	seen     uint64                    // the last rescue knew the writes up to this log index
+// lateWriteFinder finds the files in the trash that were written after their displacement.
+type lateWriteFinder struct {
+	files    map[meta.Ino]meta.TrashEntry // that wait for a name; nil: unknown
+	ordinary map[meta.Ino]bool            // written files that were not displaced, and need no further search
+	index    uint64                       // of the state in which they were searched
+	seen     uint64                       // the last rescue knew the writes up to this log index
 
 	refused map[meta.Ino]time.Duration // when a full quota last refused a file, by Purger.Running
 }
 
-func displaced(e meta.Trashed) bool { return e.Type == meta.File && undisplaced(e).Name != e.Name }
+func displaced(e meta.TrashEntry) bool { return e.Type == meta.File && undisplaced(e).Name != e.Name }
 
 // writtenSince returns the file of an entry, and whether only the trash has bytes from after its displacement.
-func (s *stagedNames) writtenSince(v *meta.Image, e meta.Trashed) (meta.Inode, bool, error) {
+func (s *stagedNames) writtenSince(v *meta.FullView, e meta.TrashEntry) (meta.Inode, bool, error) {
 	st, kept, err := statKept(v, e.Ino)
 	return st, kept && st.DataGen > s.hiddenAt(e), err
 }
 
-func (l *lateWrites) readAll(ctx context.Context, v *meta.Image, staged *stagedNames) error {
-	l.files = map[meta.Ino]meta.Trashed{}
+func (l *lateWriteFinder) readAll(ctx context.Context, v *meta.FullView, staged *stagedNames) error {
+	l.files = map[meta.Ino]meta.TrashEntry{}
 	l.ordinary = map[meta.Ino]bool{}
 	l.refused = map[meta.Ino]time.Duration{}
-	return oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
+	return oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		delete(l.files, e.Ino) // the last name of a file decides
 		if !displaced(e) {
 			return true, nil
@@ -56,7 +56,9 @@ func (l *lateWrites) readAll(ctx context.Context, v *meta.Image, staged *stagedN
 	})
 }
 
-func (l *lateWrites) readWritten(ctx context.Context, v *meta.Image, staged *stagedNames, written []meta.Ino) error {
+func (l *lateWriteFinder) readWritten(
+	ctx context.Context, v *meta.FullView, staged *stagedNames, written []meta.Ino,
+) error {
 	sought := map[meta.Ino]meta.Inode{}
 	for _, ino := range written {
 		if st, kept, err := statKept(v, ino); err != nil {
@@ -66,7 +68,7 @@ func (l *lateWrites) readWritten(ctx context.Context, v *meta.Image, staged *sta
 		}
 	}
 
-	found := intruders{files: map[meta.Ino]intruder{}, index: l.index, staged: staged}
+	found := writtenFiles{files: map[meta.Ino]writtenFile{}, index: l.index, staged: staged}
 	err := found.seek(ctx, v, sought)
 	for ino, file := range found.files {
 		if e := file.entries[len(file.entries)-1]; displaced(e) {
@@ -104,7 +106,7 @@ func (pg *Purger) rescue(ctx context.Context) error {
 		l.files = nil
 	}
 
-	maps.DeleteFunc(l.files, func(_ meta.Ino, e meta.Trashed) bool {
+	maps.DeleteFunc(l.files, func(_ meta.Ino, e meta.TrashEntry) bool {
 		at, refused := l.refused[e.Ino]
 		if refused && pg.Running()-at < quotaRetry {
 			return false
@@ -127,7 +129,7 @@ func (pg *Purger) rescue(ctx context.Context) error {
 }
 
 // rescueFile uses the owner's lost+found directory if the old one is gone, or has other rights now.
-func (pg *Purger) rescueFile(ctx context.Context, v *meta.Image, e meta.Trashed) error {
+func (pg *Purger) rescueFile(ctx context.Context, v *meta.FullView, e meta.TrashEntry) error {
 	st, written, err := pg.Changes.staged.writtenSince(v, e)
 	if !written {
 		return err
@@ -138,7 +140,7 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.Image, e meta.Trashed)
 		return err
 	}
 
-	r := restorer{pg, e}
+	r := restoringStore{pg, e}
 	apply := func(op meta.Op) (meta.Result, error) { return r.Apply(ctx, op) }
 	file := meta.Create{Dir: e.Dir, Name: asKnown(e).Name, Type: meta.File, UID: st.UID, GID: st.GID,
 		Time: meta.Time(pg.Now().UnixNano())}
@@ -160,7 +162,7 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.Image, e meta.Trashed)
 
 // lostFoundParent keeps a file within its quota, because users could otherwise move any file out of it. It passes over
 // directories that would share the file with further people.
-func lostFoundParent(v *meta.Image, file meta.Inode) (meta.Ino, error) {
+func lostFoundParent(v *meta.FullView, file meta.Inode) (meta.Ino, error) {
 	quotas, err := v.QuotasOf(file)
 	for _, q := range quotas {
 		if dir, err := v.Stat(q.Dir); err != nil || dir.Shared == 0 || dir.Shared == file.Shared {
@@ -170,17 +172,17 @@ func lostFoundParent(v *meta.Image, file meta.Inode) (meta.Ino, error) {
 	return meta.Root, err
 }
 
-// restorer is a store that restores an entry when it is asked to create a file.
-type restorer struct {
+// restoringStore is a store that restores an entry when it is asked to create a file.
+type restoringStore struct {
 	pg    *Purger
-	entry meta.Trashed
+	entry meta.TrashEntry
 }
 
-var _ meta.Store = restorer{}
+var _ meta.Store = restoringStore{}
 
-func (r restorer) At(uint64) (meta.View, error) { return r.pg.View() }
+func (r restoringStore) At(uint64) (meta.View, error) { return r.pg.View() }
 
-func (r restorer) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ error) {
+func (r restoringStore) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ error) {
 	file, _ := op.(meta.Create)
 	if file.Type != meta.File {
 		return r.pg.Propose(ctx, op)
@@ -205,8 +207,8 @@ func (r restorer) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ er
 		}
 	}
 
-	done, err := r.pg.Propose(ctx, meta.Restore{Time: file.Time,
-		Names: []meta.Restored{{Key: r.entry.Key, To: meta.Entry{Dir: file.Dir, Name: file.Name}}}})
+	done, err := r.pg.Propose(ctx, meta.RestoreFromTrash{Time: file.Time,
+		Names: []meta.RestoreTarget{{Key: r.entry.Key, To: meta.NameInDir{Dir: file.Dir, Name: file.Name}}}})
 	if names, _ := done.Restored(); err == nil && names == 0 {
 		r.pg.Changes.written.Forget() // the file may have another entry now
 		err = fault.New("rescue", fault.Busy, "inode %d or its new name has just changed", r.entry.Ino)
@@ -222,7 +224,7 @@ func (pg *Purger) inUse() map[meta.Ino]bool {
 }
 
 // protected returns the files that must not give way. Those beyond a quota do, or one user could fill the drive.
-func (l *lateWrites) protected() map[meta.Ino]bool {
+func (l *lateWriteFinder) protected() map[meta.Ino]bool {
 	files := map[meta.Ino]bool{}
 	for ino := range l.files {
 		if _, refused := l.refused[ino]; !refused {
@@ -233,9 +235,9 @@ func (l *lateWrites) protected() map[meta.Ino]bool {
 }
 
 // withoutRescuable leaves out the displaced files that were written, or may still be.
-func (pg *Purger) withoutRescuable(v *meta.Image, due []meta.Trashed) []meta.Trashed {
+func (pg *Purger) withoutRescuable(v *meta.FullView, due []meta.TrashEntry) []meta.TrashEntry {
 	open := sync.OnceValue(pg.Open)
-	return slices.DeleteFunc(due, func(e meta.Trashed) bool {
+	return slices.DeleteFunc(due, func(e meta.TrashEntry) bool {
 		if !displaced(e) {
 			return false
 		}

@@ -12,8 +12,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Ask says what to restore. Paths are clean and absolute.
-type Ask struct {
+// RestoreRequest says what to restore. Paths are clean and absolute.
+type RestoreRequest struct {
 	Path  string
 	ID    string    // one of the entries with that path; "": the newest
 	To    string    // the new path, or a directory that takes it; "": the old path
@@ -21,36 +21,36 @@ type Ask struct {
 	All   bool      // every name that was ever removed comes back
 }
 
-// Plan is the way to restore a file or a tree.
-type Plan struct {
-	Path  string // that it will have
-	Steps []Step // a directory comes before its entries
-	Left  []Left
+// RestorePlan is the way to restore a file or a tree.
+type RestorePlan struct {
+	Path  string        // that it will have
+	Steps []RestoreStep // a directory comes before its entries
+	Left  []SkippedEntry
 
 	Narrowing *meta.SetAttr // if it is set, it must be applied before the steps, to keep the top entry closed
 
-	Earlier int // names that only Ask.All would bring back
+	Earlier int // names that only RestoreRequest.All would bring back
 	Missing int // names of the removal that the trash no longer has
 }
 
-// Step gives one entry a name.
-type Step struct {
-	Item
-	To meta.Entry
+// RestoreStep gives one entry a name.
+type RestoreStep struct {
+	PathEntry
+	To meta.NameInDir
 }
 
-// Left is an entry that stays in the trash, with everything below it.
-type Left struct {
+// SkippedEntry is an entry that stays in the trash, with everything below it.
+type SkippedEntry struct {
 	Path  string
 	Cause fault.Kind // fault.Exist or Permission
 }
 
-// planner makes one Plan.
-type planner struct {
-	*Bin
-	Plan
-	below  map[meta.Ino]map[string]Item // the chosen entry of each name in each directory
-	shared map[meta.Ino]meta.Ino        // the shared folder that each planned directory will be part of, or 0
+// restorePlanner makes one RestorePlan.
+type restorePlanner struct {
+	*UserView
+	RestorePlan
+	below  map[meta.Ino]map[string]PathEntry // the chosen entry of each name in each directory
+	shared map[meta.Ino]meta.Ino             // the shared folder that each planned directory will be part of, or 0
 
 	unreadable map[meta.TrashKey]bool // versions below the path
 }
@@ -59,13 +59,13 @@ type planner struct {
 // entry and is a directory in the tree, it plans to undo the last removal below. No step replaces anything.
 //
 // Errors: fault.NotExist (also for an entry that the user may not see), Exist, Permission, NotDir, Invalid.
-func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
-	p := planner{Bin: b, below: map[meta.Ino]map[string]Item{}, shared: map[meta.Ino]meta.Ino{}}
-	var top Item
-	var items []Item
+func (v *UserView) Restore(ctx context.Context, ask RestoreRequest) (RestorePlan, error) {
+	p := restorePlanner{UserView: v, below: map[meta.Ino]map[string]PathEntry{}, shared: map[meta.Ino]meta.Ino{}}
+	var top PathEntry
+	var items []PathEntry
 	fromLive := false // something was removed from a directory that is still in the tree
 
-	err := b.Each(ctx, ask.Path, func(it Item) error {
+	err := v.Each(ctx, ask.Path, func(it PathEntry) error {
 		switch {
 		case it.Time < ask.Since:
 		case it.Path != ask.Path && (Internal(it.asRemoved().Name) || overwritten(it)):
@@ -80,7 +80,7 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	})
 
 	if err == nil {
-		err = b.checkReadable(ctx, top)
+		err = v.checkReadable(ctx, top)
 	}
 	if err == nil {
 		err = p.findUnreadable(ctx, items)
@@ -109,11 +109,11 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 		err = fault.Advise(fault.New("restore", fault.NotExist, "%q is not in the trash", ask.Path),
 			"dfsctl trash list")
 	}
-	return p.Plan, err
+	return p.RestorePlan, err
 }
 
 // findUnreadable notes the versions that the user may not read.
-func (p *planner) findUnreadable(ctx context.Context, items []Item) error {
+func (p *restorePlanner) findUnreadable(ctx context.Context, items []PathEntry) error {
 	p.unreadable = map[meta.TrashKey]bool{}
 	for _, it := range items {
 		err := p.checkReadable(ctx, it)
@@ -128,14 +128,14 @@ func (p *planner) findUnreadable(ctx context.Context, items []Item) error {
 
 // checkReadable returns fault.Permission for a version that the user may not read. Owners always get their replaced
 // files back, because somebody else may have renamed a private file over them.
-func (b *Bin) checkReadable(ctx context.Context, it Item) error {
+func (v *UserView) checkReadable(ctx context.Context, it PathEntry) error {
 	if it.Successor == 0 {
 		return nil
 	}
-	if st, err := b.v.Stat(it.Ino); err != nil || (st.UID == b.who.UID && !overwritten(it)) {
+	if st, err := v.v.Stat(it.Ino); err != nil || (st.UID == v.who.UID && !overwritten(it)) {
 		return err
 	}
-	if ok, err := b.MayRead(ctx, it); err != nil || ok {
+	if ok, err := v.MayRead(ctx, it); err != nil || ok {
 		return err
 	}
 	return fault.Advise(fault.New("restore", fault.Permission, "you may not read this version of %q", it.Path),
@@ -143,7 +143,7 @@ func (b *Bin) checkReadable(ctx context.Context, it Item) error {
 }
 
 // planBelow plans the entries of all directories that are in the tree.
-func (p *planner) planBelow(at string) error {
+func (p *restorePlanner) planBelow(at string) error {
 	p.Path = at
 	if len(p.below) == 0 {
 		return fault.Advise(fault.New("restore", fault.NotExist,
@@ -162,9 +162,9 @@ func (p *planner) planBelow(at string) error {
 }
 
 // planEntry plans an entry and its tree.
-func (p *planner) planEntry(it Item, to string) (err error) {
+func (p *restorePlanner) planEntry(it PathEntry, to string) (err error) {
 	p.Path = it.Path
-	place := meta.Entry{Name: it.Name}
+	place := meta.NameInDir{Name: it.Name}
 	if to == "" {
 		place.Dir, err = p.wayTo(it.Dir)
 	} else {
@@ -185,7 +185,7 @@ func (p *planner) planEntry(it Item, to string) (err error) {
 	}
 
 	for _, s := range p.Steps[1:] {
-		if err := p.checkNotShared(s.Item); err != nil {
+		if err := p.checkNotShared(s.PathEntry); err != nil {
 			return err
 		}
 	}
@@ -194,7 +194,7 @@ func (p *planner) planEntry(it Item, to string) (err error) {
 
 // wayTo returns the directory that will have the path of dir. It plans the removed directories on the way, without
 // their other entries, unless new directories have their names and may stand in for them.
-func (p *planner) wayTo(dir meta.Ino) (meta.Ino, error) {
+func (p *restorePlanner) wayTo(dir meta.Ino) (meta.Ino, error) {
 	e, removed := p.removed[dir]
 	if !removed {
 		if !p.dirs[dir].live {
@@ -217,11 +217,11 @@ func (p *planner) wayTo(dir meta.Ino) (meta.Ino, error) {
 	if err != nil {
 		return 0, err
 	}
-	return dir, p.step(it, meta.Entry{Dir: up, Name: e.Name}, it.Path)
+	return dir, p.step(it, meta.NameInDir{Dir: up, Name: e.Name}, it.Path)
 }
 
 // mayStandIn reports whether a new directory has the owner of a removed one, and gives nobody else more rights.
-func (p *planner) mayStandIn(created, removed meta.Ino) (bool, error) {
+func (p *restorePlanner) mayStandIn(created, removed meta.Ino) (bool, error) {
 	a, err := p.directory(created)
 	if err != nil {
 		return false, err
@@ -238,8 +238,8 @@ func (p *planner) mayStandIn(created, removed meta.Ino) (bool, error) {
 }
 
 // target returns the new name for an entry that shall have the path "to", or go into that directory.
-func (p *planner) target(it Item, to string) (meta.Entry, error) {
-	place := meta.Entry{Dir: meta.Root, Name: it.Name}
+func (p *restorePlanner) target(it PathEntry, to string) (meta.NameInDir, error) {
+	place := meta.NameInDir{Dir: meta.Root, Name: it.Name}
 	names := strings.FieldsFunc(to, func(r rune) bool { return r == '/' })
 	p.Path = path.Join(to, it.Name)
 
@@ -267,7 +267,7 @@ func (p *planner) target(it Item, to string) (meta.Entry, error) {
 }
 
 // step plans one entry. at is the path of its new name.
-func (p *planner) step(it Item, to meta.Entry, at string) error {
+func (p *restorePlanner) step(it PathEntry, to meta.NameInDir, at string) error {
 	in, err := p.directory(to.Dir)
 	if err != nil {
 		return err
@@ -275,7 +275,7 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 
 	ok, err := p.mayTake(it)
 	if ok && it.Type == meta.Dir && to.Dir != it.Dir { // as in a rename, because its ".." changes
-		var own *directory
+		var own *dirInfo
 		own, err = p.directory(it.Ino)
 		ok = p.allowed(own.access, acl.MayWrite)
 	}
@@ -300,12 +300,12 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 	if err := p.checkBorder(it, to.Dir, at); err != nil {
 		return err
 	}
-	p.Steps = append(p.Steps, Step{it, to})
+	p.Steps = append(p.Steps, RestoreStep{it, to})
 	return nil
 }
 
 // checkBorder lets an entry into a shared folder only if the user could also copy it there.
-func (p *planner) checkBorder(it Item, dir meta.Ino, at string) error {
+func (p *restorePlanner) checkBorder(it PathEntry, dir meta.Ino, at string) error {
 	folder, planned := p.shared[dir]
 	if !planned {
 		folder = p.dirs[dir].shared
@@ -341,15 +341,15 @@ func (p *planner) checkBorder(it Item, dir meta.Ino, at string) error {
 }
 
 // entriesOf plans the chosen entries of a directory, under the old names.
-func (p *planner) entriesOf(dir meta.Ino) error {
+func (p *restorePlanner) entriesOf(dir meta.Ino) error {
 	for _, name := range slices.Sorted(maps.Keys(p.below[dir])) {
 		it := p.below[dir][name]
-		err := p.step(it, it.Entry, it.Path)
+		err := p.step(it, it.NameInDir, it.Path)
 		switch kind := fault.KindOf(err); {
 		case err == nil && it.Type == meta.Dir:
 			err = p.entriesOf(it.Ino)
 		case kind == fault.Exist || kind == fault.Permission:
-			p.Left = append(p.Left, Left{it.Path, kind})
+			p.Left = append(p.Left, SkippedEntry{it.Path, kind})
 			err = nil
 		}
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // taken checks that a restore is refused with the advice to give another path.
-func (r *rig) taken(ask Ask) {
+func (r *rig) taken(ask RestoreRequest) {
 	r.t.Helper()
 	_, err := r.restore(root, ask)
 	if fault.KindOf(err) != fault.Exist || !strings.Contains(fault.NextStep(err), "--to") {
@@ -26,9 +26,9 @@ func TestRestoreAvoidsAMoreOpenDirectory(t *testing.T) {
 	r.make(2, 0o750, "/stranger/")
 	r.make(1, 0o755, "/wider/")
 	r.make(1, 0o700, "/narrower/")
-	r.taken(Ask{Path: "/stranger/f"})
-	r.taken(Ask{Path: "/wider/f"})
-	_, err := r.restore(user(1), Ask{Path: "/narrower/f"})
+	r.taken(RestoreRequest{Path: "/stranger/f"})
+	r.taken(RestoreRequest{Path: "/wider/f"})
+	_, err := r.restore(user(1), RestoreRequest{Path: "/narrower/f"})
 	r.must(err)
 }
 
@@ -55,7 +55,7 @@ func TestAnotherPathAddsNoReaders(t *testing.T) {
 		{"/home/linked", "/pub/linked", 0},
 		{"/home/foreign", "/pub/foreign", 0},
 	} {
-		_, err := r.restore(user(1), Ask{Path: c.from, To: c.to})
+		_, err := r.restore(user(1), RestoreRequest{Path: c.from, To: c.to})
 		mode := r.stat(c.to).Mode
 		if mode != c.mode || (fault.KindOf(err) == fault.Permission) != (c.mode == 0) {
 			t.Errorf("%s has the mode %o, want %o: %v", c.to, mode, c.mode, err)
@@ -70,8 +70,8 @@ func TestRestoreOfARecreatedDirectoryIsRefused(t *testing.T) {
 	r.now = r.now.Add(time.Hour)
 	r.make(0, 0o755, "/p/", "/p/index.lock")
 	r.remove("/p/index.lock")
-	r.taken(Ask{Path: "/p"})
-	_, err := r.restore(root, Ask{Path: "/p", Since: r.time()})
+	r.taken(RestoreRequest{Path: "/p"})
+	_, err := r.restore(root, RestoreRequest{Path: "/p", Since: r.time()})
 	r.must(err)
 	r.lists(root, "/", "/p /p/work")
 }
@@ -105,7 +105,7 @@ func TestATreeComesBackWithoutStagedNames(t *testing.T) {
 	r := newRig(t)
 	r.make(0, 0o755, "/p/", "/p/work", "/p/.dfs-restore-X/", "/p/.dfs-restore-X/half")
 	r.remove("/p")
-	_, err := r.restore(root, Ask{Path: "/p"})
+	_, err := r.restore(root, RestoreRequest{Path: "/p"})
 	r.must(err)
 	r.lists(root, "/", "/p/.dfs-restore-X /p/.dfs-restore-X/half")
 }

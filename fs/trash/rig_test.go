@@ -59,7 +59,7 @@ func (r *rig) do(op meta.Op) meta.Inode {
 
 func (r *rig) time() meta.Time { return meta.Time(r.now.UnixNano()) }
 
-func (r *rig) view() *meta.Image {
+func (r *rig) view() *meta.FullView {
 	v := meta.NewView(r.Machine().At(0))
 	r.t.Cleanup(v.Close)
 	return v
@@ -124,7 +124,7 @@ func (r *rig) remove(paths ...string) {
 	}
 }
 
-func (r *rig) bin(who acl.Subject) *Bin {
+func (r *rig) bin(who acl.Subject) *UserView {
 	b, err := Open(r.t.Context(), r.view(), who)
 	r.must(err)
 	return b
@@ -134,7 +134,7 @@ func (r *rig) bin(who acl.Subject) *Bin {
 func (r *rig) lists(who acl.Subject, dir, want string) {
 	r.t.Helper()
 	var paths []string
-	r.must(r.bin(who).Each(r.t.Context(), dir, func(it Item) error {
+	r.must(r.bin(who).Each(r.t.Context(), dir, func(it PathEntry) error {
 		paths = append(paths, it.Path)
 		return nil
 	}))
@@ -145,13 +145,13 @@ func (r *rig) lists(who acl.Subject, dir, want string) {
 }
 
 // restore makes a plan and carries it out.
-func (r *rig) restore(who acl.Subject, ask Ask) (Plan, error) {
+func (r *rig) restore(who acl.Subject, ask RestoreRequest) (RestorePlan, error) {
 	p, err := r.bin(who).Restore(r.t.Context(), ask)
 	if err == nil && p.Narrowing != nil {
 		r.do(*p.Narrowing)
 	}
 	for i := 0; err == nil && i < len(p.Steps); i++ {
-		r.do(meta.Restore{Names: []meta.Restored{{Key: p.Steps[i].Key, To: p.Steps[i].To}}})
+		r.do(meta.RestoreFromTrash{Names: []meta.RestoreTarget{{Key: p.Steps[i].Key, To: p.Steps[i].To}}})
 	}
 	return p, err
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Default is the rule of a new drive.
-const Default meta.Keep = 7 * day
+const Default meta.TrashRetention = 7 * day
 
 const (
 	day     = 24 * 60 * 60
@@ -19,7 +19,7 @@ const (
 )
 
 // ParseKeep reads "off" or a duration. The error is fault.Invalid.
-func ParseKeep(text string) (meta.Keep, error) {
+func ParseKeep(text string) (meta.TrashRetention, error) {
 	if strings.EqualFold(strings.TrimSpace(text), "off") {
 		return 0, nil
 	}
@@ -28,11 +28,11 @@ func ParseKeep(text string) (meta.Keep, error) {
 		return 0, fault.New("trash", fault.Invalid,
 			"%q: want a time of up to 10 years, such as 12h, 30d, 6mo or 1y; off keeps nothing", text)
 	}
-	return meta.Keep((d + time.Second - 1) / time.Second), nil
+	return meta.TrashRetention((d + time.Second - 1) / time.Second), nil
 }
 
 // KeepText is the inverse of ParseKeep.
-func KeepText(k meta.Keep) string {
+func KeepText(k meta.TrashRetention) string {
 	switch {
 	case k == 0:
 		return "off"

@@ -8,7 +8,7 @@ import (
 
 // FreedBy returns the room that the removal of snapshots would give, without copies. The part inTrash belongs to files
 // in the trash, which can then give way.
-func FreedBy(ctx context.Context, v *meta.Image, snapshots []meta.Snapshot) (bytes, inTrash int64, err error) {
+func FreedBy(ctx context.Context, v *meta.FullView, snapshots []meta.Snapshot) (bytes, inTrash int64, err error) {
 	anyway, trashAnyway, err := freeWithout(ctx, v, nil)
 	if err != nil {
 		return 0, 0, err
@@ -18,7 +18,7 @@ func FreedBy(ctx context.Context, v *meta.Image, snapshots []meta.Snapshot) (byt
 }
 
 // freeWithout returns the bytes that neither a file nor one of the other snapshots needs, and their part in the trash.
-func freeWithout(ctx context.Context, v *meta.Image, gone []meta.Snapshot) (bytes, inTrash int64, err error) {
+func freeWithout(ctx context.Context, v *meta.FullView, gone []meta.Snapshot) (bytes, inTrash int64, err error) {
 	f, err := v.Freeing(gone)
 	if err == nil {
 		err = f.Shadows()

@@ -16,20 +16,20 @@ import (
 	"dfs/net/cluster"
 )
 
-// Size knows how much space the trash really takes. The state counts each file in full, also if it shares its blocks
-// with other files or with snapshots. So each peer counts the blocks in the background, and estimates the changes
-// since. The zero value is ready, and it is safe for concurrent use.
-type Size struct {
-	last   atomic.Pointer[count]
+// SizeEstimator knows how much space the trash really takes. The state counts each file in full, also if it shares its
+// blocks with other files or with snapshots. So each peer counts the blocks in the background, and estimates the
+// changes since. The zero value is ready, and it is safe for concurrent use.
+type SizeEstimator struct {
+	last   atomic.Pointer[trashCount]
 	prompt atomic.Pointer[promptCount]
 }
 
 // promptCount is a count with the entries that the job has not read yet.
-type promptCount struct{ base, extended *count }
+type promptCount struct{ base, extended *trashCount }
 
-// count is the result of reading the whole trash once, and its new entries since.
-type count struct {
-	of    totals
+// trashCount is the result of reading the whole trash once, and its new entries since.
+type trashCount struct {
+	of    trashTotals
 	freed map[cluster.PeerID]int64 // if the whole trash gives way
 	again int64                    // bytes that several of its files have, without the first one
 
@@ -42,11 +42,11 @@ type count struct {
 	took  time.Duration
 }
 
-// totals change when a count is outdated. Data that has moved is noticed only after recountAfter.
-type totals struct {
+// trashTotals change when a count is outdated. Data that has moved is noticed only after recountAfter.
+type trashTotals struct {
 	entries, trash, all uint64
 	snapshots           [2]uint64 // their count, and the number of the newest
-	below               meta.Amount
+	below               meta.DataAmount
 }
 
 const (
@@ -55,7 +55,7 @@ const (
 )
 
 // Job returns the counting for the runner.
-func (s *Size) Job(view func() (*meta.Image, error), safety func() meta.Safety) job.Job {
+func (s *SizeEstimator) Job(view func() (*meta.FullView, error), safety func() meta.SafetySummary) job.Job {
 	var index uint64
 	return job.Job{Name: "size of the trash", Level: level.Safety, Every: time.Second, EveryPeer: true,
 		Failure: "the size of the trash is not known", Step: func(ctx context.Context) (job.StepResult, error) {
@@ -75,7 +75,7 @@ func (s *Size) Job(view func() (*meta.Image, error), safety func() meta.Safety) 
 		}}
 }
 
-func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) error {
+func (s *SizeEstimator) recount(ctx context.Context, v *meta.FullView, below meta.DataAmount) error {
 	t, err := Spare(v)
 	if err != nil || t.Blocks == 0 {
 		s.last.Store(nil)
@@ -88,13 +88,13 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 		return err
 	}
 
-	now := totals{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}
+	now := trashTotals{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}
 	last := s.last.Load()
 	if n := len(snapshots); n > 0 {
 		now.snapshots = [2]uint64{uint64(n), snapshots[n-1].Number}
 	}
 
-	var c *count
+	var c *trashCount
 	if last != nil && last.of.snapshots == now.snapshots && time.Since(last.whole) < recountAfter {
 		if last.of == now {
 			return nil
@@ -112,21 +112,23 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 }
 
 // recounted returns a Size with the count that the job would make of v.
-func (s *Size) recounted(ctx context.Context, v *meta.Image) (*Size, error) {
-	now := &Size{}
+func (s *SizeEstimator) recounted(ctx context.Context, v *meta.FullView) (*SizeEstimator, error) {
+	now := &SizeEstimator{}
 	last := s.last.Load()
 	now.last.Store(last)
-	return now, now.recount(ctx, v, cmp.Or(last, &count{}).of.below)
+	return now, now.recount(ctx, v, cmp.Or(last, &trashCount{}).of.below)
 }
 
 // countFrom counts the files that were removed at a log index or later. It also returns their size.
-func countFrom(ctx context.Context, v *meta.Image, of totals, from uint64) (c *count, bytes int64, err error) {
+func countFrom(
+	ctx context.Context, v *meta.FullView, of trashTotals, from uint64,
+) (c *trashCount, bytes int64, err error) {
 	f, err := v.Freeing(nil)
 	if err != nil {
 		return nil, 0, err
 	}
 
-	c = &count{of: of, freed: f.Bytes, index: v.Index(), whole: time.Now(), began: time.Now()}
+	c = &trashCount{of: of, freed: f.Bytes, index: v.Index(), whole: time.Now(), began: time.Now()}
 	held, err := heldTexts(v)
 	if err != nil {
 		return nil, 0, err
@@ -150,10 +152,11 @@ func countFrom(ctx context.Context, v *meta.Image, of totals, from uint64) (c *c
 // eachKept calls fn once for each file with blocks that has entered the trash at a log index or later, except for
 // some texts.
 func eachKept(
-	ctx context.Context, v *meta.Image, from uint64, except map[meta.TrashKey]meta.HeldText, fn func(meta.Inode) error,
+	ctx context.Context, v *meta.FullView, from uint64, except map[meta.TrashKey]meta.HeldVersion,
+	fn func(meta.Inode) error,
 ) error {
 	linked := map[meta.Ino]bool{}
-	return oldestFirst(ctx, v, from, func(e meta.Trashed) (bool, error) {
+	return oldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
 		if _, is := except[e.Key]; is {
 			return true, nil
 		}
@@ -169,7 +172,7 @@ func eachKept(
 }
 
 // extended returns c with the entries that are new in v. Files that have left are assumed to be like all others.
-func (c *count) extended(ctx context.Context, v *meta.Image, of totals) (*count, error) {
+func (c *trashCount) extended(ctx context.Context, v *meta.FullView, of trashTotals) (*trashCount, error) {
 	next, added, err := countFrom(ctx, v, of, c.index+1)
 	if err != nil {
 		return nil, err
@@ -203,22 +206,22 @@ func (c *count) extended(ctx context.Context, v *meta.Image, of totals) (*count,
 func inBytes(blocks uint64) int64 { return int64(blocks) * blockstore.Size }
 
 // counted returns the last count, and the part of it that is left in t.
-func (s *Size) counted(t meta.Trash) (c *count, part float64) {
+func (s *SizeEstimator) counted(t meta.TrashState) (c *trashCount, part float64) {
 	if c = s.last.Load(); c == nil {
-		return &count{}, 0
+		return &trashCount{}, 0
 	}
 	return c, min(1, float64(t.Blocks)/float64(c.of.trash))
 }
 
 // Now returns a Size that has also counted the newest entries of v, unless they are many.
-func (s *Size) Now(ctx context.Context, v *meta.Image) *Size {
+func (s *SizeEstimator) Now(ctx context.Context, v *meta.FullView) *SizeEstimator {
 	t, err := Spare(v)
 	if err != nil || t.Blocks == 0 {
 		return s
 	}
 
 	base := s.last.Load()
-	c := cmp.Or(base, &count{})
+	c := cmp.Or(base, &trashCount{})
 	if p := s.prompt.Load(); p != nil && p.base == base {
 		c = p.extended
 	}
@@ -242,19 +245,19 @@ func (s *Size) Now(ctx context.Context, v *meta.Image) *Size {
 		s.prompt.Store(&promptCount{base, c})
 	}
 
-	now := &Size{}
+	now := &SizeEstimator{}
 	now.last.Store(c)
 	return now
 }
 
 // Bytes returns the size of the files in the trash. Blocks that they share count once.
-func (s *Size) Bytes(t meta.Trash) int64 {
+func (s *SizeEstimator) Bytes(t meta.TrashState) int64 {
 	c, part := s.counted(t)
 	return max(0, t.Bytes()-int64(part*float64(c.again)))
 }
 
 // RoomOn returns the room that the whole trash could give on a peer at the last count, after all missing copies.
-func (s *Size) RoomOn(id cluster.PeerID) int64 {
+func (s *SizeEstimator) RoomOn(id cluster.PeerID) int64 {
 	c := s.last.Load()
 	if c == nil {
 		return 0
@@ -264,7 +267,7 @@ func (s *Size) RoomOn(id cluster.PeerID) int64 {
 
 // AsFree returns the members as if the spare trash had given way. Files that are not counted yet are assumed to be
 // spread like all data.
-func (s *Size) AsFree(members cluster.View, v *meta.Image) cluster.View {
+func (s *SizeEstimator) AsFree(members cluster.View, v *meta.FullView) cluster.View {
 	t, err := Spare(v)
 	u, uerr := v.Usage()
 	if err != nil || uerr != nil || t.Blocks == 0 {
@@ -283,7 +286,7 @@ func (s *Size) AsFree(members cluster.View, v *meta.Image) cluster.View {
 
 // Limit returns the most bytes that removals can put into the trash: the size of the drive under the root's
 // layout. It returns 1 if files have filled the drive, and 0 while a member or a disk is away.
-func (s *Size) Limit(members cluster.View, v *meta.Image, root placement.Layout) int64 {
+func (s *SizeEstimator) Limit(members cluster.View, v *meta.FullView, root placement.Layout) int64 {
 	members = placement.Near(s.AsFree(members, v))
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {

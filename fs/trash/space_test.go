@@ -12,14 +12,14 @@ import (
 func TestSizeReadsOnlyNewEntries(t *testing.T) {
 	const files = 100
 	r := newKept(t)
-	var size Size
+	var size SizeEstimator
 	agrees := func(after string) (reads int) {
 		t.Helper()
 		v := metatest.Counting(r.Machine(), &reads)
 		defer v.Close()
-		var whole Size
-		r.must(size.recount(t.Context(), v, meta.Amount{}))
-		r.must(whole.recount(t.Context(), r.view(), meta.Amount{}))
+		var whole SizeEstimator
+		r.must(size.recount(t.Context(), v, meta.DataAmount{}))
+		r.must(whole.recount(t.Context(), r.view(), meta.DataAmount{}))
 		if got, want := size.last.Load(), whole.last.Load(); !maps.Equal(got.freed, want.freed) ||
 			got.again != want.again {
 			t.Fatalf("after %s: %+v, want %+v", after, got, want)
@@ -54,10 +54,10 @@ func TestSizeReadsOnlyNewEntries(t *testing.T) {
 
 func TestSizeFollowsTheRoomBesideSnapshots(t *testing.T) {
 	r := newKept(t)
-	var size Size
+	var size SizeEstimator
 	offers := func(after string, mibs int64) {
 		t.Helper()
-		r.must(size.recount(t.Context(), r.view(), meta.Amount{}))
+		r.must(size.recount(t.Context(), r.view(), meta.DataAmount{}))
 		if room := size.RoomOn(r.Peers()[0]); room != mibs<<20 {
 			t.Errorf("after %s the trash offers %d bytes, want %d MiB", after, room, mibs)
 		}

@@ -13,7 +13,7 @@ import (
 
 // surplus returns the snapshots of ordinary users whose bytes would not fit into their quota, beside its present files
 // and its newer such snapshots. The oldest comes first.
-func (o *order) surplus(ctx context.Context) ([]meta.Snapshot, error) {
+func (o *evictionOrder) surplus(ctx context.Context) ([]meta.Snapshot, error) {
 	all, err := o.v.Snapshots()
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func (o *order) surplus(ctx context.Context) ([]meta.Snapshot, error) {
 }
 
 // quotasOf returns the quotas that limit the directory of a snapshot, or did so before its removal.
-func quotasOf(v *meta.Image, s meta.Snapshot) ([]meta.Quota, error) {
+func quotasOf(v *meta.FullView, s meta.Snapshot) ([]meta.Quota, error) {
 	dir, err := v.Stat(s.Dir)
 	if errors.Is(err, fault.NotExist) {
 		dir, err = v.Stat(s.Root())
@@ -58,7 +58,7 @@ func quotasOf(v *meta.Image, s meta.Snapshot) ([]meta.Quota, error) {
 }
 
 // tooMany returns how many snapshots at the start of a list must go, so that the bytes of the others fit into room.
-func (o *order) tooMany(ctx context.Context, list []meta.Snapshot, room int64) (int, error) {
+func (o *evictionOrder) tooMany(ctx context.Context, list []meta.Snapshot, room int64) (int, error) {
 	whole, err := o.freedBy(ctx, list)
 	if err != nil || whole <= room {
 		return 0, err
@@ -72,7 +72,7 @@ func (o *order) tooMany(ctx context.Context, list []meta.Snapshot, room int64) (
 }
 
 // freedBy returns the bytes, without copies, that nothing needs once some snapshots and the first entries are deleted.
-func (o *order) freedBy(ctx context.Context, snapshots []meta.Snapshot) (int64, error) {
+func (o *evictionOrder) freedBy(ctx context.Context, snapshots []meta.Snapshot) (int64, error) {
 	if err := cmp.Or(ctx.Err(), o.findFirst(ctx)); err != nil {
 		return 0, err
 	}

@@ -17,7 +17,7 @@ const syncPrefix = ".dfs-sync-"
 var displacedName = regexp.MustCompile(`(?s)^\.dfs-sync-[0-9a-f]{28}([0-9a-f]{12})\.(.+)$`)
 
 // asKnown returns an entry under the name that the user knew, if an editor or a synced folder had moved its file aside.
-func asKnown(e meta.Trashed) meta.Trashed {
+func asKnown(e meta.TrashEntry) meta.TrashEntry {
 	if e.SavedAs == "" || displaced(e) {
 		return undisplaced(e)
 	}
@@ -27,7 +27,7 @@ func asKnown(e meta.Trashed) meta.Trashed {
 }
 
 // undisplaced returns an entry as it would be if the user had removed or replaced the file on the drive itself.
-func undisplaced(e meta.Trashed) meta.Trashed {
+func undisplaced(e meta.TrashEntry) meta.TrashEntry {
 	if e.Type == meta.Dir || !strings.HasPrefix(e.Name, syncPrefix) {
 		return e
 	}
@@ -51,11 +51,11 @@ const stagedMax = 1 << 13 // several batches of a synced folder
 // writes under such a name, and it cannot see a write that comes between its last look and the removal.
 type stagedNames struct {
 	mu           sync.Mutex
-	newer, older map[meta.Entry]uint64
+	newer, older map[meta.NameInDir]uint64
 }
 
 // note reports whether any of the changed names is such a name.
-func (s *stagedNames) note(names []meta.Name, index uint64) (found bool) {
+func (s *stagedNames) note(names []meta.NameChange, index uint64) (found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, n := range names {
@@ -63,9 +63,9 @@ func (s *stagedNames) note(names []meta.Name, index uint64) (found bool) {
 			continue
 		}
 		if s.newer == nil || len(s.newer) >= stagedMax {
-			s.newer, s.older = map[meta.Entry]uint64{}, s.newer
+			s.newer, s.older = map[meta.NameInDir]uint64{}, s.newer
 		}
-		e := meta.Entry{Dir: n.Dir, Name: n.Name}
+		e := meta.NameInDir{Dir: n.Dir, Name: n.Name}
 		s.newer[e] = cmp.Or(s.newer[e], s.older[e], index)
 		found = true
 	}
@@ -73,11 +73,11 @@ func (s *stagedNames) note(names []meta.Name, index uint64) (found bool) {
 }
 
 // hiddenAt returns the log index at which the file of an entry was displaced, or else that of the entry.
-func (s *stagedNames) hiddenAt(e meta.Trashed) uint64 {
+func (s *stagedNames) hiddenAt(e meta.TrashEntry) uint64 {
 	if s == nil {
 		return e.Key.Index
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return min(cmp.Or(s.newer[e.Entry], s.older[e.Entry], e.Key.Index), e.Key.Index)
+	return min(cmp.Or(s.newer[e.NameInDir], s.older[e.NameInDir], e.Key.Index), e.Key.Index)
 }

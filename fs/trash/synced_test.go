@@ -19,11 +19,12 @@ func TestDisplacedFilesHaveTheirOwnNames(t *testing.T) {
 	r.make(0, 0o755, append([]string{"/p/", "/p/b"}, names...)...)
 	r.removeAs(1, names...)
 	r.lists(root, "/p/a.txt", "/p/a.txt")
-	if plan, err := r.restore(root, Ask{Path: "/p"}); err != nil || len(plan.Steps) != 1 || len(plan.Left) != 0 {
+	if plan, err := r.restore(root, RestoreRequest{Path: "/p"}); err != nil || len(plan.Steps) != 1 ||
+		len(plan.Left) != 0 {
 		t.Errorf("only the removed file should come back: %+v, %v", plan, err)
 	}
 	r.stat("/p/a.txt")
-	_, err := r.restore(root, Ask{Path: "/p/b", To: "/earlier"})
+	_, err := r.restore(root, RestoreRequest{Path: "/p/b", To: "/earlier"})
 	r.must(err)
 }
 

@@ -13,31 +13,31 @@ const (
 	measuredMax  = 1 << 12 // so many of the largest versions are measured; the others count in full
 )
 
-// version is a version that may be thinned.
-type version struct {
-	entry
+// rankedVersion is a version that may be thinned.
+type rankedVersion struct {
+	entryRef
 	document meta.Ino
 	lasted   meta.Time
 	weight   int64 // its bytes, or 1 if the number of entries matters
-	place    place
+	place    versionRank
 	rest     int64 // the weight of its document's versions just before it goes
 }
 
-// place says when a version goes, among those of its document.
-type place int
+// versionRank says when a version goes, among those of its document.
+type versionRank int
 
 const (
-	ordinary place = iota
+	ordinary versionRank = iota
 	newest
 	longest // its contents have lasted longest; it may be the newest too
 )
 
-// favourites are the two versions of a document that people most likely want back. They may be the same.
-type favourites struct{ newest, longest *version }
+// favouriteVersions are the two versions of a document that people most likely want back. They may be the same.
+type favouriteVersions struct{ newest, longest *rankedVersion }
 
 // findFavourites returns them by document. They point into list.
-func findFavourites(list []version) map[meta.Ino]favourites {
-	all := map[meta.Ino]favourites{}
+func findFavourites(list []rankedVersion) map[meta.Ino]favouriteVersions {
+	all := map[meta.Ino]favouriteVersions{}
 	for i := range list {
 		v := &list[i]
 		f, known := all[v.document]
@@ -53,13 +53,13 @@ func findFavourites(list []version) map[meta.Ino]favourites {
 }
 
 // findLongest fills o.longest and o.deferred.
-func (o *order) findLongest(ctx context.Context) error {
+func (o *evictionOrder) findLongest(ctx context.Context) error {
 	list, err := o.readVersions(ctx)
-	o.longest = map[meta.TrashKey]entry{}
+	o.longest = map[meta.TrashKey]entryRef{}
 	o.deferred = map[meta.TrashKey]bool{}
 	for _, f := range findFavourites(list) {
 		if f.longest != f.newest {
-			o.longest[f.newest.key] = f.longest.entry
+			o.longest[f.newest.key] = f.longest.entryRef
 			o.deferred[f.longest.key] = true
 		}
 	}
@@ -67,34 +67,36 @@ func (o *order) findLongest(ctx context.Context) error {
 }
 
 // readVersions returns the versions in the order of their index, and without the fallbacks.
-func (o *order) readVersions(ctx context.Context) (list []version, err error) {
-	err = o.v.EachVersion(func(v meta.Version) (bool, error) {
+func (o *evictionOrder) readVersions(ctx context.Context) (list []rankedVersion, err error) {
+	err = o.v.EachVersion(func(v meta.TrashVersion) (bool, error) {
 		if _, fallback := o.fallbacks[v.Key]; !fallback {
 			list = append(list,
-				version{entry: entry{v.Key, v.Ino}, document: v.Document, lasted: v.Lasted, weight: v.Bytes})
+				rankedVersion{entryRef: entryRef{v.Key, v.Ino}, document: v.Document, lasted: v.Lasted,
+					weight: v.Bytes})
 		}
 		return true, ctx.Err()
 	})
 	return list, err
 }
 
-func weightOf(list []version) (sum int64) {
+func weightOf(list []rankedVersion) (sum int64) {
 	for i := range list {
 		sum += list[i].weight
 	}
 	return sum
 }
 
-// baseline begins a prediction of freed room. It decides whether deleted files and snapshots still keep their bytes.
-type baseline func(without []meta.Snapshot) (*meta.Freeing, error)
+// baselineFunc begins a prediction of freed room. It decides whether deleted files and snapshots still keep their
+// bytes.
+type baselineFunc func(without []meta.Snapshot) (*meta.FreeingForecast, error)
 
 // measure takes the bytes that files and snapshots need anyway out of the weights.
-func (o *order) measure(list []version, base baseline) error {
-	largest := make([]*version, len(list))
+func (o *evictionOrder) measure(list []rankedVersion, base baselineFunc) error {
+	largest := make([]*rankedVersion, len(list))
 	for i := range list {
 		largest[i] = &list[i]
 	}
-	slices.SortFunc(largest, func(a, b *version) int {
+	slices.SortFunc(largest, func(a, b *rankedVersion) int {
 		return cmp.Or(cmp.Compare(b.weight, a.weight), a.key.Compare(b.key))
 	})
 
@@ -119,7 +121,7 @@ func (o *order) measure(list []version, base baseline) error {
 
 // rank sorts versions for thinning. Each is from the document whose versions then weigh most: its first one in the
 // index, and its favourites last.
-func rank(list []version) {
+func rank(list []rankedVersion) {
 	for _, f := range findFavourites(list) {
 		f.newest.place = newest
 		f.longest.place = longest
@@ -129,7 +131,7 @@ func rank(list []version) {
 	for _, v := range list {
 		rests[v.document] += v.weight
 	}
-	for _, turn := range []place{ordinary, newest, longest} {
+	for _, turn := range []versionRank{ordinary, newest, longest} {
 		for i := range list {
 			if v := &list[i]; v.place == turn {
 				v.rest = rests[v.document]
@@ -138,23 +140,23 @@ func rank(list []version) {
 		}
 	}
 
-	slices.SortFunc(list, func(a, b version) int {
+	slices.SortFunc(list, func(a, b rankedVersion) int {
 		return cmp.Or(cmp.Compare(b.rest, a.rest), cmp.Compare(a.place, b.place), cmp.Compare(a.key.Keep, b.key.Keep),
 			a.key.Compare(b.key))
 	})
 }
 
 // thin returns as many of the ranked versions as must go, so that the others weigh no more than most.
-func thin(ranked []version, most int64) (due []entry) {
+func thin(ranked []rankedVersion, most int64) (due []entryRef) {
 	for total := weightOf(ranked); total > most; ranked = ranked[1:] {
-		due = append(due, ranked[0].entry)
+		due = append(due, ranked[0].entryRef)
 		total -= ranked[0].weight
 	}
 	return due
 }
 
 // rankedByBytes returns all versions. It may return none if they take at most so many bytes.
-func (o *order) rankedByBytes(ctx context.Context, most int64, base baseline) ([]version, error) {
+func (o *evictionOrder) rankedByBytes(ctx context.Context, most int64, base baselineFunc) ([]rankedVersion, error) {
 	list, err := o.readVersions(ctx)
 	if err != nil || weightOf(list) <= most {
 		return nil, err
@@ -167,7 +169,7 @@ func (o *order) rankedByBytes(ctx context.Context, most int64, base baseline) ([
 }
 
 // beyondEntries returns the versions that exceed their share of the trash's entries.
-func (o *order) beyondEntries(ctx context.Context) ([]entry, error) {
+func (o *evictionOrder) beyondEntries(ctx context.Context) ([]entryRef, error) {
 	t, trashErr := o.v.Trash()
 	list, err := o.readVersions(ctx)
 	for i := range list {

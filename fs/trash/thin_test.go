@@ -31,7 +31,7 @@ func (r *kept) overwrite(p string, mibs, times int) {
 // tightly leaves the first two peers so many MiB of room, and lets the trash be counted.
 func (r *kept) tightly(mibs int64) {
 	r.leaveRoom(mibs, mibs, 0)
-	r.must(r.pg.Size.recount(r.t.Context(), r.view(), meta.Amount{}))
+	r.must(r.pg.Size.recount(r.t.Context(), r.view(), meta.DataAmount{}))
 }
 
 func times(n int, p string) string { return strings.TrimSpace(strings.Repeat(p+" ", n)) }
@@ -83,9 +83,9 @@ func TestEmptyingFindsAVersionThatWasProlongedMeanwhile(t *testing.T) {
 	r := newKept(t)
 	r.saveInPlace("/doc")
 	r.saveInPlace("/doc")
-	planned := []meta.Trashed{r.itemsAt("/doc")[0].Trashed}
+	planned := []meta.TrashEntry{r.itemsAt("/doc")[0].TrashEntry}
 	r.after(time.Hour, "/doc")
-	r.must(Propose(r.Apply).Drop(t.Context(), planned, meta.Emptied, r.time()))
+	r.must(ProposeFunc(r.Apply).Drop(t.Context(), planned, meta.Emptied, r.time()))
 	r.lists(root, "/", "")
 }
 
@@ -183,7 +183,7 @@ func TestVersionsCountInFullOnceNothingElseKeepsThem(t *testing.T) {
 			r.clone("/film", "/copy")
 			r.overwrite("/film", 1, 1)
 			r.remove("/copy")
-			r.must(r.pg.drop(t.Context(), []meta.Trashed{{Key: r.itemsAt("/copy")[0].Key}}, meta.GaveWay, r.now))
+			r.must(r.pg.drop(t.Context(), []meta.TrashEntry{{Key: r.itemsAt("/copy")[0].Key}}, meta.GaveWay, r.now))
 		},
 	} {
 		t.Run(holder, func(t *testing.T) {
@@ -223,7 +223,7 @@ func TestTheCeilingTakesNothingBecauseSnapshotsWereDeleted(t *testing.T) {
 			if c.counted {
 				r.tightly(130)
 			}
-			var pruner meta.Pruner
+			var pruner meta.HistoryPruner
 			for more := c.pruned; more; {
 				op, done, err := pruner.Next(r.view())
 				r.must(err)
@@ -274,7 +274,7 @@ func (r *kept) keeps(entries int, keys []meta.TrashKey) {
 		r.t.Errorf("%d entries are left, want %d", len(left), entries)
 	}
 	for _, key := range keys {
-		if !slices.ContainsFunc(left, func(it Item) bool { return it.Key == key }) {
+		if !slices.ContainsFunc(left, func(it PathEntry) bool { return it.Key == key }) {
 			r.t.Errorf("the original %v is gone", key)
 		}
 	}

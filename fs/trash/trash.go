@@ -3,8 +3,8 @@
 //	Bin     the trash as one user sees it: paths, rights, and plans to restore or to empty
 //	Purger  the leader's work: expiry, and giving way when space is short, which scheduled snapshots do too
 //	Size    the space that the trash really takes
-//	Waiter  lets a write wait while the trash gives way
-//	Alarm   tells people when they must make room
+//	RoomWaiter  lets a write wait while the trash gives way
+//	SpaceAlarm   tells people when they must make room
 //
 // An entry names its directory by the inode number, so its path follows later renames of the directories above it.
 // DESIGN.md gives the reasons.
@@ -26,48 +26,48 @@ import (
 // page is the number of entries that are read at once.
 const page = 256
 
-// Bin is the trash in one view of the state, for one user. Its memory grows with the directories of the entries. It is
-// not safe for concurrent use.
-type Bin struct {
-	v       *meta.Image
+// UserView is the trash in one view of the state, for one user. Its memory grows with the directories of the entries.
+// It is not safe for concurrent use.
+type UserView struct {
+	v       *meta.FullView
 	who     acl.Subject
-	removed map[meta.Ino]meta.Trashed // the directories in the trash
-	dirs    map[meta.Ino]*directory
+	removed map[meta.Ino]meta.TrashEntry // the directories in the trash
+	dirs    map[meta.Ino]*dirInfo
 	latest  map[meta.Ino]meta.Ino // the newest successor of each document; nil until FileOf needs it
 }
 
-// directory is one that has entries in the trash, or is above such a one.
-type directory struct {
+// dirInfo is one that has entries in the trash, or is above such a one.
+type dirInfo struct {
 	path    string // without a slash at its end, so "" for the root
 	live    bool
-	access  acl.File
+	access  acl.FilePerms
 	shared  meta.Ino // its shared folder
 	reached bool     // the user may search all directories above it
 
-	up      *directory
-	removal *meta.Trashed // its entry, if it is in the trash
+	up      *dirInfo
+	removal *meta.TrashEntry // its entry, if it is in the trash
 }
 
-// Item is an entry of the trash with the path that it would get back.
-type Item struct {
-	meta.Trashed
+// PathEntry is an entry of the trash with the path that it would get back.
+type PathEntry struct {
+	meta.TrashEntry
 	Path string
 
-	in      *directory
-	removed *Item // if an editor had moved the file aside: the entry under the name that it had then
+	in      *dirInfo
+	removed *PathEntry // if an editor had moved the file aside: the entry under the name that it had then
 }
 
 // asRemoved returns the entry under its last name. Only a guess tells an editor's save from the removal of a copy.
-func (it Item) asRemoved() Item {
-	if it.removed != nil {
-		return *it.removed
+func (e PathEntry) asRemoved() PathEntry {
+	if e.removed != nil {
+		return *e.removed
 	}
-	return it
+	return e
 }
 
 // within reports whether the entry is at a path or below it.
-func (it Item) within(path string) bool {
-	rest, below := strings.CutPrefix(it.Path, path)
+func (e PathEntry) within(path string) bool {
+	rest, below := strings.CutPrefix(e.Path, path)
 	return below && (rest == "" || rest[0] == '/')
 }
 
@@ -88,9 +88,9 @@ func ParseID(id string) (meta.TrashKey, error) {
 }
 
 // Open reads the trash of v. The user with the UID 0 has all rights.
-func Open(ctx context.Context, v *meta.Image, who acl.Subject) (*Bin, error) {
-	b := &Bin{v: v, who: who, removed: map[meta.Ino]meta.Trashed{}, dirs: map[meta.Ino]*directory{}}
-	return b, oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
+func Open(ctx context.Context, v *meta.FullView, who acl.Subject) (*UserView, error) {
+	b := &UserView{v: v, who: who, removed: map[meta.Ino]meta.TrashEntry{}, dirs: map[meta.Ino]*dirInfo{}}
+	return b, oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir {
 			b.removed[e.Ino] = e
 		}
@@ -100,12 +100,14 @@ func Open(ctx context.Context, v *meta.Image, who acl.Subject) (*Bin, error) {
 
 // oldestFirst calls fn for the entries of the trash from a log index on, in the order of their removal, until it
 // returns false.
-func oldestFirst(ctx context.Context, v *meta.Image, from uint64, fn func(meta.Trashed) (more bool, err error)) error {
+func oldestFirst(
+	ctx context.Context, v *meta.FullView, from uint64, fn func(meta.TrashEntry) (more bool, err error),
+) error {
 	keeps, err := v.TrashKeeps()
-	var queues [][]meta.Trashed // for each Keep its next entries
+	var queues [][]meta.TrashEntry // for each Keep its next entries
 
 	read := func(after meta.TrashKey) {
-		var list []meta.Trashed
+		var list []meta.TrashEntry
 		if list, err = v.TrashAfter(after, page); len(list) > 0 {
 			queues = append(queues, list)
 		}
@@ -142,8 +144,8 @@ func oldestFirst(ctx context.Context, v *meta.Image, from uint64, fn func(meta.T
 
 // Each calls fn for the entries at a path and below it that the user may see, the oldest first. The path is clean and
 // absolute.
-func (b *Bin) Each(ctx context.Context, path string, fn func(Item) error) error {
-	return b.all(ctx, path, nil, func(it Item, visible bool) error {
+func (v *UserView) Each(ctx context.Context, path string, fn func(PathEntry) error) error {
+	return v.all(ctx, path, nil, func(it PathEntry, visible bool) error {
 		if !visible {
 			return nil
 		}
@@ -152,21 +154,23 @@ func (b *Bin) Each(ctx context.Context, path string, fn func(Item) error) error 
 }
 
 // all is Each with the entries that the user may not see, and with all versions of some files.
-func (b *Bin) all(ctx context.Context, path string, files []meta.Inode, fn func(it Item, visible bool) error) error {
+func (v *UserView) all(
+	ctx context.Context, path string, files []meta.Inode, fn func(it PathEntry, visible bool) error,
+) error {
 	path = strings.TrimSuffix(path, "/")
-	return oldestFirst(ctx, b.v, 0, func(e meta.Trashed) (bool, error) {
-		it, err := b.item(e)
+	return oldestFirst(ctx, v.v, 0, func(e meta.TrashEntry) (bool, error) {
+		it, err := v.item(e)
 		if !it.within(path) {
 			it = it.asRemoved()
 		}
 		wanted := it.within(path) || slices.ContainsFunc(files, e.VersionOf)
 		if err == nil && !wanted && len(files) > 0 && it.Path == path+BackupSuffix {
-			wanted, err = b.IsBackup(it)
+			wanted, err = v.IsBackup(it)
 		}
 		if err != nil || !wanted {
 			return true, err
 		}
-		visible, err := b.maySee(it)
+		visible, err := v.maySee(it)
 		if err == nil {
 			err = fn(it, visible)
 		}
@@ -174,12 +178,12 @@ func (b *Bin) all(ctx context.Context, path string, files []meta.Inode, fn func(
 	})
 }
 
-func (b *Bin) item(e meta.Trashed) (Item, error) {
+func (v *UserView) item(e meta.TrashEntry) (PathEntry, error) {
 	known := asKnown(e)
-	in, err := b.directory(e.Dir)
-	it := Item{Trashed: known, Path: in.path + "/" + known.Name, in: in}
+	in, err := v.directory(e.Dir)
+	it := PathEntry{TrashEntry: known, Path: in.path + "/" + known.Name, in: in}
 	if e.SavedAs != "" && !displaced(e) {
-		it.removed = &Item{Trashed: e, Path: in.path + "/" + e.Name, in: in}
+		it.removed = &PathEntry{TrashEntry: e, Path: in.path + "/" + e.Name, in: in}
 	}
 	return it, err
 }
@@ -189,19 +193,19 @@ const pathMax = 16 << 10
 
 // directory describes a directory. If it is gone, which takes a wrong clock or damage, or its path is beyond pathMax,
 // it has a path that only root reaches.
-func (b *Bin) directory(ino meta.Ino) (_ *directory, err error) {
+func (v *UserView) directory(ino meta.Ino) (_ *dirInfo, err error) {
 	type step struct {
-		*directory
-		meta.Trashed
+		*dirInfo
+		meta.TrashEntry
 		removed bool
 	}
 
 	var way []step // upwards, until a directory that is known or has no name
-	for at := ino; b.dirs[at] == nil && err == nil; {
-		s := step{directory: &directory{path: fmt.Sprintf("/(lost directory %d)", at), reached: b.who.UID == 0}}
-		b.dirs[at] = s.directory
-		s.Trashed, s.removed = b.removed[at]
-		s.Entry, err = b.read(at, s.directory)
+	for at := ino; v.dirs[at] == nil && err == nil; {
+		s := step{dirInfo: &dirInfo{path: fmt.Sprintf("/(lost directory %d)", at), reached: v.who.UID == 0}}
+		v.dirs[at] = s.dirInfo
+		s.TrashEntry, s.removed = v.removed[at]
+		s.NameInDir, err = v.read(at, s.dirInfo)
 		if err == nil && s.Name != "" {
 			way = append(way, s)
 			at = s.Dir
@@ -209,31 +213,31 @@ func (b *Bin) directory(ino meta.Ino) (_ *directory, err error) {
 	}
 
 	for _, s := range slices.Backward(way) {
-		up := b.dirs[s.Dir]
+		up := v.dirs[s.Dir]
 		s.up = up
 		if s.removed {
-			s.removal = new(s.Trashed)
+			s.removal = new(s.TrashEntry)
 		}
 		if len(up.path)+len(s.Name) >= pathMax {
 			continue
 		}
 		s.path = up.path + "/" + s.Name
-		s.reached = up.reached && b.allowed(up.access, acl.MaySearch)
+		s.reached = up.reached && v.allowed(up.access, acl.MaySearch)
 		if s.removed {
-			s.reached = s.reached && b.allowed(accessAtRemoval(s.Trashed, up), acl.MaySearch)
+			s.reached = s.reached && v.allowed(accessAtRemoval(s.TrashEntry, up), acl.MaySearch)
 		}
 	}
-	return b.dirs[ino], err
+	return v.dirs[ino], err
 }
 
 // read fills in the facts of a directory that do not depend on those above it. It returns its name, if it has one.
-func (b *Bin) read(ino meta.Ino, d *directory) (name meta.Entry, err error) {
-	st, err := b.v.Stat(ino)
+func (v *UserView) read(ino meta.Ino, d *dirInfo) (name meta.NameInDir, err error) {
+	st, err := v.v.Stat(ino)
 	if fault.KindOf(err) == fault.NotExist {
 		return name, nil
 	}
 	if err == nil {
-		d.access, err = b.v.Access(st)
+		d.access, err = v.v.Access(st)
 		d.shared = st.Shared
 	}
 
@@ -246,45 +250,45 @@ func (b *Bin) read(ino meta.Ino, d *directory) (name meta.Entry, err error) {
 		d.reached = true
 		return name, nil
 	case d.live:
-		return b.nameOf(st)
+		return v.nameOf(st)
 	}
-	return b.removed[ino].Entry, nil
+	return v.removed[ino].NameInDir, nil
 }
 
 // PathOf returns the path of a directory, for Each.
-func (b *Bin) PathOf(dir meta.Ino) (string, error) {
-	d, err := b.directory(dir)
+func (v *UserView) PathOf(dir meta.Ino) (string, error) {
+	d, err := v.directory(dir)
 	return d.path, err
 }
 
 // nameOf returns the name of a directory in the tree.
-func (b *Bin) nameOf(dir meta.Inode) (meta.Entry, error) {
-	names, _, err := b.v.Names(dir.Ino)
+func (v *UserView) nameOf(dir meta.Inode) (meta.NameInDir, error) {
+	names, _, err := v.v.Names(dir.Ino)
 	if err != nil || len(names) > 0 {
-		return append(names, meta.Entry{})[0], err
+		return append(names, meta.NameInDir{})[0], err
 	}
-	for after := meta.Cursor(0); ; { // it has no backlink yet
-		list, err := b.v.Entries(dir.Parent, after, page)
+	for after := meta.DirCursor(0); ; { // it has no backlink yet
+		list, err := v.v.Entries(dir.Parent, after, page)
 		for _, e := range list {
 			after = e.Cursor
 			if e.Inode.Ino == dir.Ino {
-				return meta.Entry{Dir: dir.Parent, Name: e.Name}, nil
+				return meta.NameInDir{Dir: dir.Parent, Name: e.Name}, nil
 			}
 		}
 		if err != nil || len(list) < page {
-			return meta.Entry{}, err
+			return meta.NameInDir{}, err
 		}
 	}
 }
 
 // allowed reports whether the user has all rights of want. An owner can always get them.
-func (b *Bin) allowed(f acl.File, want uint32) bool {
-	return b.who.UID == 0 || b.who.UID == f.UID || f.May(b.who, want)
+func (v *UserView) allowed(f acl.FilePerms, want uint32) bool {
+	return v.who.UID == 0 || v.who.UID == f.UID || f.May(v.who, want)
 }
 
 // accessAtRemoval returns the owner and the mode that an entry's directory had at the removal, with its present ACL.
-func accessAtRemoval(e meta.Trashed, in *directory) acl.File {
-	f := acl.File{UID: e.DirUID, GID: e.DirGID, Mode: e.DirMode}
+func accessAtRemoval(e meta.TrashEntry, in *dirInfo) acl.FilePerms {
+	f := acl.FilePerms{UID: e.DirUID, GID: e.DirGID, Mode: e.DirMode}
 	if in.access.List != nil {
 		f.List = slices.Clone(in.access.List).Chmod(e.DirMode)
 	}
@@ -292,34 +296,34 @@ func accessAtRemoval(e meta.Trashed, in *directory) acl.File {
 }
 
 // allowedSinceRemoval reports whether the user had rights to an entry's directory at the removal, and still has them.
-func (b *Bin) allowedSinceRemoval(it Item, want uint32) bool {
-	return b.who.UID == 0 ||
-		(it.in.reached && b.allowed(it.in.access, want) && b.allowed(accessAtRemoval(it.Trashed, it.in), want))
+func (v *UserView) allowedSinceRemoval(it PathEntry, want uint32) bool {
+	return v.who.UID == 0 ||
+		(it.in.reached && v.allowed(it.in.access, want) && v.allowed(accessAtRemoval(it.TrashEntry, it.in), want))
 }
 
 // owns reports whether the entry's file or its directory belongs to the user.
-func (b *Bin) owns(it Item) (bool, error) {
-	if b.who.UID == 0 || (b.who.UID == it.DirUID && b.who.UID == it.in.access.UID) {
+func (v *UserView) owns(it PathEntry) (bool, error) {
+	if v.who.UID == 0 || (v.who.UID == it.DirUID && v.who.UID == it.in.access.UID) {
 		return true, nil
 	}
-	st, err := b.v.Stat(it.Ino)
-	return err == nil && st.UID == b.who.UID, err
+	st, err := v.v.Stat(it.Ino)
+	return err == nil && st.UID == v.who.UID, err
 }
 
 // maySee reports whether the user could list the name, or could reach it and owns the file.
-func (b *Bin) maySee(it Item) (bool, error) {
-	listed := b.allowedSinceRemoval(it, acl.MayRead|acl.MaySearch)
-	if listed || !b.allowedSinceRemoval(it, acl.MaySearch) {
+func (v *UserView) maySee(it PathEntry) (bool, error) {
+	listed := v.allowedSinceRemoval(it, acl.MayRead|acl.MaySearch)
+	if listed || !v.allowedSinceRemoval(it, acl.MaySearch) {
 		return listed, nil
 	}
-	return b.owns(it)
+	return v.owns(it)
 }
 
 // mayTake reports whether the user could have renamed the file.
-func (b *Bin) mayTake(it Item) (bool, error) {
-	ok := b.allowedSinceRemoval(it, acl.MayWrite|acl.MaySearch)
+func (v *UserView) mayTake(it PathEntry) (bool, error) {
+	ok := v.allowedSinceRemoval(it, acl.MayWrite|acl.MaySearch)
 	if !ok || (it.DirMode|it.in.access.Mode)&acl.Sticky == 0 {
 		return ok, nil
 	}
-	return b.owns(it)
+	return v.owns(it)
 }

@@ -21,10 +21,10 @@ func TestTreeComesBack(t *testing.T) {
 	r.remove("/a", "/ab")
 	r.lists(root, "/a", "/a /a/b /a/b/f /a/b/link /a/g /a/g")
 
-	_, err := r.restore(root, Ask{Path: "/a/b/f"})
+	_, err := r.restore(root, RestoreRequest{Path: "/a/b/f"})
 	r.must(err)
 	r.lists(root, "/", "/a/b/link /a/g /a/g /ab")
-	_, err = r.restore(root, Ask{Path: "/a"})
+	_, err = r.restore(root, RestoreRequest{Path: "/a"})
 	r.must(err)
 	if a, b := r.stat("/a/g"), r.stat("/a/b/link"); a.Ino != g.Ino || b.Ino != g.Ino || a.Nlink != 2 {
 		t.Errorf("%+v and %+v, want %+v", a, b, g)
@@ -43,19 +43,19 @@ func TestRestoringNeverOverwrites(t *testing.T) {
 	r.remove("/d")
 	r.make(0, 0o755, "/d/", "/d/f")
 	for _, c := range []struct {
-		ask  Ask
+		ask  RestoreRequest
 		kind fault.Kind
 		path string
 	}{
-		{Ask{Path: "/d"}, fault.Exist, ""},
-		{Ask{Path: "/d/f"}, fault.Exist, ""},
-		{Ask{Path: "/d/g", To: "/d/f"}, fault.Exist, ""},
-		{Ask{Path: "/d/g", To: "/no/g"}, fault.NotExist, ""},
-		{Ask{Path: "/d/g", ID: "1.1"}, fault.NotExist, ""},
-		{Ask{Path: "/d/g", Since: r.time() + 1}, fault.NotExist, ""},
-		{Ask{Path: "/d/h"}, fault.NotExist, ""},
-		{Ask{Path: "/d/g"}, 0, "/d/g"},
-		{Ask{Path: "/d", To: "/into"}, 0, "/into/d"},
+		{RestoreRequest{Path: "/d"}, fault.Exist, ""},
+		{RestoreRequest{Path: "/d/f"}, fault.Exist, ""},
+		{RestoreRequest{Path: "/d/g", To: "/d/f"}, fault.Exist, ""},
+		{RestoreRequest{Path: "/d/g", To: "/no/g"}, fault.NotExist, ""},
+		{RestoreRequest{Path: "/d/g", ID: "1.1"}, fault.NotExist, ""},
+		{RestoreRequest{Path: "/d/g", Since: r.time() + 1}, fault.NotExist, ""},
+		{RestoreRequest{Path: "/d/h"}, fault.NotExist, ""},
+		{RestoreRequest{Path: "/d/g"}, 0, "/d/g"},
+		{RestoreRequest{Path: "/d", To: "/into"}, 0, "/into/d"},
 	} {
 		p, err := r.restore(root, c.ask)
 		if (c.kind == 0 && (err != nil || p.Path != c.path || r.stat(c.path).Ino == 0)) ||
@@ -68,7 +68,8 @@ func TestRestoringNeverOverwrites(t *testing.T) {
 	}
 	r.remove("/d/f")
 	r.make(0, 0o644, "/d/f")
-	if p, err := r.restore(root, Ask{Path: "/d"}); err != nil || !slices.Equal(p.Left, []Left{{"/d/f", fault.Exist}}) {
+	if p, err := r.restore(root, RestoreRequest{Path: "/d"}); err != nil ||
+		!slices.Equal(p.Left, []SkippedEntry{{"/d/f", fault.Exist}}) {
 		t.Errorf("%+v, %v", p, err)
 	}
 }
@@ -86,7 +87,7 @@ func TestUsersGetOnlyWhatTheyHadTheRightTo(t *testing.T) {
 	r.do(meta.SetAttr{Ino: r.stat("/opened").Ino, Mask: meta.SetMode, Mode: 0o777})
 	r.lists(user(8), "/", "/box/8 /public/f /tmp/7 /tmp/8 /tmp/both /tmp/both/8 /tmp/both/root")
 
-	for ask, kind := range map[Ask]fault.Kind{
+	for ask, kind := range map[RestoreRequest]fault.Kind{
 		{Path: "/private/in/f"}:            fault.NotExist,
 		{Path: "/opened/f"}:                fault.NotExist,
 		{Path: "/box/7"}:                   fault.NotExist,
@@ -100,11 +101,11 @@ func TestUsersGetOnlyWhatTheyHadTheRightTo(t *testing.T) {
 			t.Errorf("%+v: %v, want %v", ask, err, kind)
 		}
 	}
-	_, err := r.restore(user(8), Ask{Path: "/tmp/8", To: "/eight"})
+	_, err := r.restore(user(8), RestoreRequest{Path: "/tmp/8", To: "/eight"})
 	r.must(err)
 
 	plan, err := r.bin(user(8)).Empty(t.Context(), "/")
-	r.must(errors.Join(err, Propose(r.Apply).Drop(t.Context(), plan.Drop, meta.Emptied, r.time())))
+	r.must(errors.Join(err, ProposeFunc(r.Apply).Drop(t.Context(), plan.Drop, meta.Emptied, r.time())))
 	if plan.Left != 4 {
 		t.Errorf("%d entries are left", plan.Left)
 	}
@@ -121,7 +122,7 @@ func TestEntriesComeInTheOrderOfTheirRemoval(t *testing.T) {
 		r.now = r.now.Add(time.Duration(i%2) * time.Hour)
 		r.remove(want[i])
 	}
-	r.must(r.bin(root).Each(t.Context(), "/", func(it Item) error {
+	r.must(r.bin(root).Each(t.Context(), "/", func(it PathEntry) error {
 		key, err := ParseID(ID(it.Key))
 		got = append(got, it.Path)
 		if key.Compare(it.Key) != 0 {

@@ -13,8 +13,8 @@ import (
 // entries get the full time if their removal also took an old directory above them.
 
 // youngInOldTrees returns those entries, for the old directories that were removed after a log index. The list also
-// has the directories on their way, each before its entries, as meta.Prolong needs them.
-func youngInOldTrees(ctx context.Context, v *meta.Image, after uint64) ([]meta.Trashed, error) {
+// has the directories on their way, each before its entries, as meta.ProlongTrash needs them.
+func youngInOldTrees(ctx context.Context, v *meta.FullView, after uint64) ([]meta.TrashEntry, error) {
 	if can, err := v.ThinsVersions(); err != nil || !can {
 		return nil, err
 	}
@@ -29,9 +29,9 @@ func youngInOldTrees(ctx context.Context, v *meta.Image, after uint64) ([]meta.T
 		return nil, err
 	}
 
-	var young []meta.Trashed
-	dirs := map[meta.Ino]meta.Trashed{}
-	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.Trashed) (bool, error) {
+	var young []meta.TrashEntry
+	dirs := map[meta.Ino]meta.TrashEntry{}
+	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir {
 			dirs[e.Ino] = e
 		}
@@ -41,24 +41,24 @@ func youngInOldTrees(ctx context.Context, v *meta.Image, after uint64) ([]meta.T
 		return true, nil
 	})
 
-	found := map[meta.TrashKey]meta.Trashed{}
+	found := map[meta.TrashKey]meta.TrashEntry{}
 	for _, e := range young {
 		for _, step := range wayUp(e, dirs, old[e.Origin.Removal]) {
 			found[step.Key] = step
 		}
 	}
-	return slices.SortedFunc(maps.Values(found), func(a, b meta.Trashed) int { return b.Key.Compare(a.Key) }), err
+	return slices.SortedFunc(maps.Values(found), func(a, b meta.TrashEntry) int { return b.Key.Compare(a.Key) }), err
 }
 
 // partOfRemoval is false for replaced files and journals, which would otherwise count for the removal 0.
-func partOfRemoval(e meta.Trashed) bool {
+func partOfRemoval(e meta.TrashEntry) bool {
 	return !e.Origin.Replaced() && e.Origin.Kind != meta.SideFile
 }
 
 // oldDirectories returns, by removal, the directories from a log index on that had lasted for meta.BriefLife.
-func oldDirectories(ctx context.Context, v *meta.Image, from uint64) (map[uint32]map[meta.Ino]bool, error) {
+func oldDirectories(ctx context.Context, v *meta.FullView, from uint64) (map[uint32]map[meta.Ino]bool, error) {
 	old := map[uint32]map[meta.Ino]bool{}
-	return old, oldestFirst(ctx, v, from, func(e meta.Trashed) (bool, error) {
+	return old, oldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
 		if e.Type != meta.Dir || e.Key.Keep <= meta.BriefKeep || !partOfRemoval(e) {
 			return true, nil
 		}
@@ -75,8 +75,8 @@ func oldDirectories(ctx context.Context, v *meta.Image, from uint64) (map[uint32
 }
 
 // wayUp returns e and the removed directories above it, up to the nearest of tops. It returns nil if there is none.
-func wayUp(e meta.Trashed, dirs map[meta.Ino]meta.Trashed, tops map[meta.Ino]bool) []meta.Trashed {
-	way := []meta.Trashed{e}
+func wayUp(e meta.TrashEntry, dirs map[meta.Ino]meta.TrashEntry, tops map[meta.Ino]bool) []meta.TrashEntry {
+	way := []meta.TrashEntry{e}
 	for dir, removed := dirs[e.Dir]; removed; dir, removed = dirs[dir.Dir] {
 		way = append(way, dir)
 		if tops[dir.Ino] {

@@ -70,8 +70,8 @@ func TestYoungEntriesFollowTheirRuleButDoNotOutliveTheirDirectory(t *testing.T) 
 func TestEmptyingFindsAYoungFileThatWasProlongedMeanwhile(t *testing.T) {
 	r := newProject(t, "/p/f")
 	r.remove("/p")
-	planned := []meta.Trashed{r.itemsAt("/p/f")[0].Trashed}
+	planned := []meta.TrashEntry{r.itemsAt("/p/f")[0].TrashEntry}
 	r.after(time.Hour, "/p /p/f")
-	r.must(Propose(r.Apply).Drop(t.Context(), planned, meta.Emptied, r.time()))
+	r.must(ProposeFunc(r.Apply).Drop(t.Context(), planned, meta.Emptied, r.time()))
 	r.lists(root, "/", "/p")
 }

@@ -18,7 +18,7 @@ const (
 	awaitIdle  = 15 * time.Second // a write fails if nothing has given way for this time
 	awaitFreed = 35 * time.Second // or for this time, once something has: a hard disk compacts slowly
 	awaitMax   = 45 * time.Second // and in any case then, which is before the time limit of a flush
-	wantEvery  = 2 * time.Second  // pause between two WantRoom ops
+	wantEvery  = 2 * time.Second  // pause between two RequestRoom ops
 	refusedFor = time.Minute      // after a wait in vain, like writes fail at once for this time
 
 	// The leader's denial counts if it has seen the state from so long after the last change of the supply. By then,
@@ -27,12 +27,12 @@ const (
 	deniedFor   = 5 * time.Second // takes the place of refusedFor, because the supply does not show the end of a save
 )
 
-// Waiter lets a write that has found the drive full wait for the space of the trash, of expendable snapshots, and of
-// files that were just deleted.
-type Waiter struct {
-	View    func() (*meta.Image, error)
-	Propose Propose
-	Refusal *Refusal // of the mount
+// RoomWaiter lets a write that has found the drive full wait for the space of the trash, of expendable snapshots, and
+// of files that were just deleted.
+type RoomWaiter struct {
+	View    func() (*meta.FullView, error)
+	Propose ProposeFunc
+	Refusal *RefusalCache // of the mount
 	Layout  placement.Layout
 	Bytes   int
 	Loan    int64       // see placement.Lending
@@ -44,31 +44,31 @@ type Waiter struct {
 	hopeless            bool      // nothing gives way
 	began, moved, asked time.Time
 	patience            time.Duration // after moved; 0: awaitIdle
-	last                supply
+	last                evictableSupply
 
 	changed time.Time // when last has changed
 	settled uint64    // the log index at deniedAfter since then; 0: not yet
 	until   time.Time // the end of its Refusal
 }
 
-// supply is what could give way.
-type supply struct {
+// evictableSupply is what could give way.
+type evictableSupply struct {
 	blocks    uint64
 	snapshots int
 	droppedAt meta.Time
 	listed    int // all snapshots: without one of them, the trash may free more
 }
 
-// Refusal remembers the last Waiter for which nothing gave way. The zero value is ready.
-type Refusal struct{ last atomic.Pointer[Waiter] }
+// RefusalCache remembers the last RoomWaiter for which nothing gave way. The zero value is ready.
+type RefusalCache struct{ last atomic.Pointer[RoomWaiter] }
 
-func (r *Refusal) covers(w *Waiter, s supply, now time.Time) bool {
+func (r *RefusalCache) covers(w *RoomWaiter, s evictableSupply, now time.Time) bool {
 	o := r.last.Load()
 	return o != nil && o.last == s && o.Layout == w.Layout && o.Bytes <= w.Bytes && o.Loan >= w.Loan &&
 		now.Before(o.until)
 }
 
-func (w *Waiter) read() (t meta.Trash, s supply, err error) {
+func (w *RoomWaiter) read() (t meta.TrashState, s evictableSupply, err error) {
 	v, err := w.View()
 	if err != nil {
 		return t, s, err
@@ -81,7 +81,7 @@ func (w *Waiter) read() (t meta.Trash, s supply, err error) {
 	snapshots, err := expendable(v)
 	listed, listErr := v.Snapshots()
 	farState, farErr := unfinishedFarState(v)
-	s = (supply{t.Blocks, len(snapshots), t.DroppedAt, len(listed)})
+	s = (evictableSupply{t.Blocks, len(snapshots), t.DroppedAt, len(listed)})
 	if farState != 0 {
 		s.snapshots++
 	}
@@ -90,7 +90,7 @@ func (w *Waiter) read() (t meta.Trash, s supply, err error) {
 
 // Await waits a moment, and reports whether the write should be tried again. That is so while something may give way,
 // or has just done so. After false, w must not be used again.
-func (w *Waiter) Await(ctx context.Context) bool {
+func (w *RoomWaiter) Await(ctx context.Context) bool {
 	if w.first.IsZero() {
 		w.first = time.Now()
 	}
@@ -105,7 +105,7 @@ func (w *Waiter) Await(ctx context.Context) bool {
 }
 
 // awaitSupply is Await for the trash and for snapshots.
-func (w *Waiter) awaitSupply(ctx context.Context) bool {
+func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 	t, s, err := w.read()
 	now := time.Now()
 	some := s.blocks > 0 || s.snapshots > 0
@@ -149,7 +149,7 @@ func (w *Waiter) awaitSupply(ctx context.Context) bool {
 		want := w.want().Layout
 		asked := t.Wanted == want && t.WantedLoan == w.Loan // perhaps by another write
 		if !asked || time.Duration(at-t.WantedAt).Abs() >= wantEvery {
-			if _, err := w.Propose(ctx, meta.WantRoom{Layout: want, Time: at, Loan: w.Loan}); err != nil {
+			if _, err := w.Propose(ctx, meta.RequestRoom{Layout: want, Time: at, Loan: w.Loan}); err != nil {
 				return false
 			}
 		}
@@ -158,14 +158,14 @@ func (w *Waiter) awaitSupply(ctx context.Context) bool {
 }
 
 // want returns what w asks for. The unit of its layout tells the size of the write; 0 is the largest.
-func (w *Waiter) want() meta.Want {
+func (w *RoomWaiter) want() meta.RoomRequest {
 	layout := w.Layout
 	layout.UnitBlocks = uint32(min((w.Bytes-1)/blockstore.Size+1, blockstore.MaxBlocks) % blockstore.MaxBlocks)
-	return meta.Want{Layout: layout, Loan: w.Loan}
+	return meta.RoomRequest{Layout: layout, Loan: w.Loan}
 }
 
 // denied reports whether the leader has found that nothing can give way to w.
-func (w *Waiter) denied() bool {
+func (w *RoomWaiter) denied() bool {
 	v, err := w.View()
 	if err != nil {
 		return false
@@ -177,7 +177,7 @@ func (w *Waiter) denied() bool {
 }
 
 // giveUp lets like writes fail at once until some time, and returns false.
-func (w *Waiter) giveUp(until time.Time) bool {
+func (w *RoomWaiter) giveUp(until time.Time) bool {
 	w.until = until
 	w.Refusal.last.Store(w)
 	return false

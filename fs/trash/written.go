@@ -12,19 +12,19 @@ import (
 	"dfs/fs/meta"
 )
 
-// Changes remembers the files that may have become intruders since the last search: those that were written, and those
-// that only the trash keeps since then. It is safe for concurrent use.
-type Changes struct {
+// ChangedFiles remembers the files that may have become intruders since the last search: those that were written, and
+// those that only the trash keeps since then. It is safe for concurrent use.
+type ChangedFiles struct {
 	files   job.DirtySet[meta.Ino]
-	written job.DirtySet[meta.Ino] // since the last search for lateWrites
+	written job.DirtySet[meta.Ino] // since the last search for lateWriteFinder
 	staged  stagedNames
 	applied atomic.Uint64 // the log index up to which these are complete
 }
 
-var _ state.Subscriber = (*Changes)(nil)
+var _ state.Subscriber = (*ChangedFiles)(nil)
 
 // Applied implements state.Subscriber.
-func (c *Changes) Applied(e state.AppliedEntry) {
+func (c *ChangedFiles) Applied(e state.AppliedEntry) {
 	defer c.applied.Store(e.Index)
 	for _, change := range e.Changes {
 		if what, ok := change.What.(*meta.Change); ok {
@@ -44,28 +44,28 @@ func (c *Changes) Applied(e state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (c *Changes) Reset(index uint64) {
+func (c *ChangedFiles) Reset(index uint64) {
 	defer c.applied.Store(index)
 	c.files.Forget()
 	c.written.Forget()
 }
 
-// intruders are the files of the trash that were written after their last name was removed. They are temporary files,
-// and must not push others out of the trash.
-type intruders struct {
-	files map[meta.Ino]intruder // nil: unknown
-	index uint64                // of the state in which they were searched
+// writtenFiles are the files of the trash that were written after their last name was removed. They are temporary
+// files, and must not push others out of the trash.
+type writtenFiles struct {
+	files map[meta.Ino]writtenFile // nil: unknown
+	index uint64                   // of the state in which they were searched
 
 	staged *stagedNames // if not nil, writes under these names count too
 }
 
-type intruder struct {
+type writtenFile struct {
 	bytes   int64
-	entries []meta.Trashed // the oldest first
+	entries []meta.TrashEntry // the oldest first
 }
 
 // openOrder returns the order of a trash with about so many entries. The caller must close its view.
-func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*order, error) {
+func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*evictionOrder, error) {
 	s := &pg.intruders
 	changed, everything := pg.Changes.files.Take(cmp.Compare[meta.Ino])
 	v, err := pg.View() // the view of the step may be older than these changes
@@ -75,7 +75,7 @@ func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*order, error)
 	}
 
 	if everything || s.files == nil || uint64(len(changed)) > entries {
-		s.files = map[meta.Ino]intruder{}
+		s.files = map[meta.Ino]writtenFile{}
 		err = s.readAll(ctx, v)
 	} else {
 		err = s.readChanged(ctx, v, changed)
@@ -87,62 +87,62 @@ func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*order, error)
 		v.Close()
 		return nil, err
 	}
-	return &order{v: v, first: s.largestFirst()}, nil
+	return &evictionOrder{v: v, first: s.largestFirst()}, nil
 }
 
 // judge notes whether a file is an intruder. entries are its newest ones, the oldest first.
-func (s *intruders) judge(st meta.Inode, entries []meta.Trashed) bool {
-	if st.DataGen <= s.staged.hiddenAt(entries[len(entries)-1]) {
-		delete(s.files, st.Ino)
+func (f *writtenFiles) judge(st meta.Inode, entries []meta.TrashEntry) bool {
+	if st.DataGen <= f.staged.hiddenAt(entries[len(entries)-1]) {
+		delete(f.files, st.Ino)
 		return false
 	}
-	s.files[st.Ino] = intruder{bytesOf(st), entries}
+	f.files[st.Ino] = writtenFile{bytesOf(st), entries}
 	return true
 }
 
-func (s *intruders) readAll(ctx context.Context, v *meta.Image) error {
-	return oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
+func (f *writtenFiles) readAll(ctx context.Context, v *meta.FullView) error {
+	return oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type != meta.File {
 			return true, nil
 		}
 		st, kept, err := statKept(v, e.Ino)
 		if kept {
-			s.judge(st, append(s.files[e.Ino].entries, e))
+			f.judge(st, append(f.files[e.Ino].entries, e))
 		}
 		return true, err
 	})
 }
 
 // readChanged judges the changed files, and the intruders that have lost entries.
-func (s *intruders) readChanged(ctx context.Context, v *meta.Image, changed []meta.Ino) error {
+func (f *writtenFiles) readChanged(ctx context.Context, v *meta.FullView, changed []meta.Ino) error {
 	for _, ino := range changed {
-		delete(s.files, ino)
+		delete(f.files, ino)
 	}
 
 	sought := map[meta.Ino]meta.Inode{}
-	for _, ino := range slices.AppendSeq(changed, maps.Keys(s.files)) {
+	for _, ino := range slices.AppendSeq(changed, maps.Keys(f.files)) {
 		st, kept, err := statKept(v, ino)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		if !kept || len(s.files[ino].entries) != int(st.TrashEntries()) {
-			delete(s.files, ino)
+		if !kept || len(f.files[ino].entries) != int(st.TrashEntries()) {
+			delete(f.files, ino)
 			if kept {
 				sought[ino] = st
 			}
 		}
 	}
-	return s.seek(ctx, v, sought)
+	return f.seek(ctx, v, sought)
 }
 
 // seek judges files. The trash has no index by inode, so it reads the entries since the last search, and then ever
 // longer stretches of the log before them. It ends when it has the newest entry of each file, and all of each intruder.
-func (s *intruders) seek(ctx context.Context, v *meta.Image, sought map[meta.Ino]meta.Inode) error {
+func (f *writtenFiles) seek(ctx context.Context, v *meta.FullView, sought map[meta.Ino]meta.Inode) error {
 	end := v.Index() + 1
-	for n := end - min(s.index, v.Index()); len(sought) > 0 && end > 0; n *= 2 {
+	for n := end - min(f.index, v.Index()); len(sought) > 0 && end > 0; n *= 2 {
 		from := end - min(n, end)
-		found := map[meta.Ino][]meta.Trashed{}
-		err := oldestFirst(ctx, v, from, func(e meta.Trashed) (bool, error) {
+		found := map[meta.Ino][]meta.TrashEntry{}
+		err := oldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
 			if _, is := sought[e.Ino]; is && e.Key.Index < end {
 				found[e.Ino] = append(found[e.Ino], e)
 			}
@@ -153,8 +153,8 @@ func (s *intruders) seek(ctx context.Context, v *meta.Image, sought map[meta.Ino
 		}
 
 		for ino, entries := range found {
-			st, entries := sought[ino], append(entries, s.files[ino].entries...)
-			if !s.judge(st, entries) || len(entries) == int(st.TrashEntries()) {
+			st, entries := sought[ino], append(entries, f.files[ino].entries...)
+			if !f.judge(st, entries) || len(entries) == int(st.TrashEntries()) {
 				delete(sought, ino)
 			}
 		}
@@ -163,12 +163,12 @@ func (s *intruders) seek(ctx context.Context, v *meta.Image, sought map[meta.Ino
 	return nil
 }
 
-func (s *intruders) largestFirst() (list []entry) {
-	for _, file := range slices.SortedFunc(maps.Values(s.files), func(a, b intruder) int {
+func (f *writtenFiles) largestFirst() (list []entryRef) {
+	for _, file := range slices.SortedFunc(maps.Values(f.files), func(a, b writtenFile) int {
 		return cmp.Or(cmp.Compare(b.bytes, a.bytes), a.entries[0].Key.Compare(b.entries[0].Key))
 	}) {
 		for _, e := range file.entries {
-			list = append(list, entry{e.Key, e.Ino})
+			list = append(list, entryRef{e.Key, e.Ino})
 		}
 	}
 	return list

@@ -17,8 +17,8 @@ const (
 	barrenFor   = 24 * time.Hour   // then one more deletion is tried
 )
 
-// yield follows what early deletions bring on one peer.
-type yield struct {
+// deletionYield follows what early deletions bring on one peer.
+type deletionYield struct {
 	before   cluster.Peer
 	capacity int64         // the lowest just before
 	freed    int64         // as predicted
@@ -29,13 +29,14 @@ type yield struct {
 // capacityOf returns the capacity of p without the bytes that it has in excess.
 func capacityOf(p *cluster.Peer) int64 { return p.Capacity + min(0, placement.Room(p)) }
 
-// lows has the lowest recent capacity of each peer. btrfs counts written bytes late, so one report may be too high.
-type lows struct {
+// lowCapacities has the lowest recent capacity of each peer. btrfs counts written bytes late, so one report may be too
+// high.
+type lowCapacities struct {
 	periods [2]map[cluster.PeerID]int64 // the present one, and the one before
 	began   time.Duration
 }
 
-func (l *lows) note(members cluster.View, now time.Duration) {
+func (l *lowCapacities) note(members cluster.View, now time.Duration) {
 	if l.periods[0] == nil || now-l.began > yieldLate {
 		l.periods = [2]map[cluster.PeerID]int64{{}, l.periods[0]}
 		l.began = now
@@ -47,31 +48,31 @@ func (l *lows) note(members cluster.View, now time.Duration) {
 	}
 }
 
-func (l *lows) of(p *cluster.Peer) int64 {
+func (l *lowCapacities) of(p *cluster.Peer) int64 {
 	now := capacityOf(p)
 	return min(cmp.Or(l.periods[0][p.ID], now), cmp.Or(l.periods[1][p.ID], now))
 }
 
 // poor reports whether p has got little of the freed bytes. Room that was used again counts.
-func (y *yield) poor(p *cluster.Peer) bool {
+func (y *deletionYield) poor(p *cluster.Peer) bool {
 	lost := y.before.Capacity - y.before.Reserve - (p.Capacity - p.Reserve)
 	return max(y.freed-lost, p.StateFree-y.before.StateFree) < y.freed/4
 }
 
 // barren reports whether p is still full, because the freed bytes have left its store but not its file system. While
 // they wait for a compaction, the yield is poor too, but the capacity stays.
-func (y *yield) barren(p *cluster.Peer) bool {
+func (y *deletionYield) barren(p *cluster.Peer) bool {
 	return placement.Room(p) < extentBytes && y.poor(p) && y.capacity-capacityOf(p) >= max(y.freed/2, yieldNoise)
 }
 
 // expectYield notes that a deletion will free bytes on p.
 func (pg *Purger) expectYield(p *cluster.Peer, bytes int64) {
 	if pg.yields == nil {
-		pg.yields = map[cluster.PeerID]*yield{}
+		pg.yields = map[cluster.PeerID]*deletionYield{}
 	}
 	y := pg.yields[p.ID]
 	if y == nil || !y.poor(p) {
-		y = &yield{before: *p, capacity: pg.lows.of(p)}
+		y = &deletionYield{before: *p, capacity: pg.lows.of(p)}
 		pg.yields[p.ID] = y
 	}
 	y.freed = y.freed + bytes
@@ -103,11 +104,11 @@ func (pg *Purger) checkYields(members cluster.View) (barren []cluster.PeerID) {
 }
 
 // without returns g for a drive on which some peers get no room from deletions.
-func (g goal) without(barren []cluster.PeerID) goal {
+func (g roomGoal) without(barren []cluster.PeerID) roomGoal {
 	if len(barren) == 0 {
 		return g
 	}
-	return func(o outcome) bool {
+	return func(o deletionOutcome) bool {
 		o.freed = maps.Clone(o.freed)
 		for _, id := range barren {
 			delete(o.freed, id)

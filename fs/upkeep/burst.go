@@ -21,28 +21,28 @@ const (
 	saveBurstEvery = 10 * time.Minute
 )
 
-func (u *Upkeep) newBurst() *job.DailyBurst {
-	b := &job.DailyBurst{Hours: cmp.Or(u.Hours, DefaultHours), Now: u.Now}
-	if st := new(job.BurstState); u.loadProgress(burstFile, st) {
+func (sm *StoreMaintainer) newBurst() *job.DailyBurst {
+	b := &job.DailyBurst{Hours: cmp.Or(sm.Hours, DefaultHours), Now: sm.Now}
+	if st := new(job.BurstState); sm.loadProgress(burstFile, st) {
 		b.Resume(*st)
 	}
 	return b
 }
 
 // followBurst counts and saves the time that this peer has run in the day's burst, until ctx ends.
-func (u *Upkeep) followBurst(ctx context.Context) error {
-	saved := u.Burst.State()
+func (sm *StoreMaintainer) followBurst(ctx context.Context) error {
+	saved := sm.Burst.State()
 	for running := true; running; {
 		running = clock.Sleep(ctx, job.BurstLook)
-		st := u.Burst.State()
+		st := sm.Burst.State()
 		unsaved := st.Ran
 		if st.Began.Equal(saved.Began) {
 			unsaved -= saved.Ran
 		}
 
-		over := st.Ran == u.Burst.Hours.Length
+		over := st.Ran == sm.Burst.Hours.Length
 		if unsaved >= saveBurstEvery || (over && unsaved > 0) || (!running && unsaved >= job.BurstLook) {
-			u.saveProgress(burstFile, st)
+			sm.saveProgress(burstFile, st)
 			saved = st
 		}
 	}
@@ -50,21 +50,21 @@ func (u *Upkeep) followBurst(ctx context.Context) error {
 }
 
 // saveProgress writes a file of the data directory without which the next daemon only repeats some work.
-func (u *Upkeep) saveProgress(name string, progress any) {
-	if u.Store.Machine.Level() < level.Homes {
+func (sm *StoreMaintainer) saveProgress(name string, progress any) {
+	if sm.Store.Machine.Level() < level.Homes {
 		return
 	}
 	text, err := json.Marshal(progress)
 	if err == nil {
-		err = disk.Replace(u.Data.Path, name, text)
+		err = disk.Replace(sm.Data.Path, name, text)
 	}
 	if err != nil {
-		u.Log.Debug("cannot save the progress of the upkeep", "file", name, "err", err)
+		sm.Log.Debug("cannot save the progress of the upkeep", "file", name, "err", err)
 	}
 }
 
 // loadProgress reads a file of saveProgress, and reports whether it could.
-func (u *Upkeep) loadProgress(name string, progress any) bool {
-	text, err := os.ReadFile(u.Data.At(name))
+func (sm *StoreMaintainer) loadProgress(name string, progress any) bool {
+	text, err := os.ReadFile(sm.Data.At(name))
 	return err == nil && json.Unmarshal(text, progress) == nil
 }

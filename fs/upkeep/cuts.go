@@ -15,8 +15,8 @@ const (
 	cutsPage       = 4096              // inodes that one view reads
 )
 
-// olderCuts has the files that have lost their ends before level.OnlyCopy.
-type olderCuts struct {
+// legacyCutFiles has the files that have lost their ends before level.OnlyCopy.
+type legacyCutFiles struct {
 	heard   uint64 // the last event that a search has followed
 	entered bool   // the state lists them
 
@@ -24,27 +24,29 @@ type olderCuts struct {
 	inos []meta.Ino
 }
 
-func (c *olderCuts) get() []meta.Ino {
+func (c *legacyCutFiles) get() []meta.Ino {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.inos
 }
 
 // CutFiles returns the files with a lost end that nobody has dealt with.
-func (u *Upkeep) CutFiles(v *meta.Image) ([]meta.Inode, error) { return v.CutFiles(u.olderCuts.get()) }
+func (sm *StoreMaintainer) CutFiles(v *meta.FullView) ([]meta.Inode, error) {
+	return v.CutFiles(sm.olderCuts.get())
+}
 
 // followOlderCuts finds these files, and enters them in the state once it can. A search reads all inodes, so it follows
 // only the event, which released versions share too, and which each start hears again.
-func (u *Upkeep) followOlderCuts(ctx context.Context) error {
-	c := &u.olderCuts
-	news := u.Events.Since(c.heard)
+func (sm *StoreMaintainer) followOlderCuts(ctx context.Context) error {
+	c := &sm.olderCuts
+	news := sm.Events.Since(c.heard)
 	due := false
 	for _, e := range news.Events {
 		due = due || e.Kind == filesShortened
 	}
 
 	if due {
-		inos, err := u.findOlderCuts(ctx)
+		inos, err := sm.findOlderCuts(ctx)
 		if err != nil {
 			return err
 		}
@@ -55,12 +57,12 @@ func (u *Upkeep) followOlderCuts(ctx context.Context) error {
 	}
 
 	c.heard = news.Next
-	if c.entered || u.Store.Machine.Level() < level.OnlyCopy {
+	if c.entered || sm.Store.Machine.Level() < level.OnlyCopy {
 		return nil
 	}
 
 	for part := range slices.Chunk(c.get(), meta.ReportMax) {
-		if _, err := u.Store.Apply(ctx, meta.NoteCuts{Inos: part}); err != nil {
+		if _, err := sm.Store.Apply(ctx, meta.NoteLostEnds{Inos: part}); err != nil {
 			return err
 		}
 	}
@@ -68,9 +70,9 @@ func (u *Upkeep) followOlderCuts(ctx context.Context) error {
 	return nil
 }
 
-func (u *Upkeep) findOlderCuts(ctx context.Context) (all []meta.Ino, _ error) {
+func (sm *StoreMaintainer) findOlderCuts(ctx context.Context) (all []meta.Ino, _ error) {
 	for after := meta.Ino(0); ; {
-		v, err := u.Store.NewestImage()
+		v, err := sm.Store.NewestImage()
 		if err != nil {
 			return nil, err
 		}

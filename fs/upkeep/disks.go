@@ -20,11 +20,11 @@ import (
 )
 
 // disksChanged is the store's OnChange: a disk was lost or has come back, so the store is surveyed again.
-func (u *Upkeep) disksChanged(losses uint64) {
-	u.Pool.Started(u.ID.ID(), losses)
-	u.Claims.Survey()
-	u.changed.Store(true)
-	u.changes.Add(1)
+func (sm *StoreMaintainer) disksChanged(losses uint64) {
+	sm.Pool.Started(sm.ID.ID(), losses)
+	sm.Claims.Survey()
+	sm.changed.Store(true)
+	sm.changes.Add(1)
 }
 
 // workingRoom is the share of its capacity, one part in so many, that a peer makes free for repair by deleting outdated
@@ -32,24 +32,24 @@ func (u *Upkeep) disksChanged(losses uint64) {
 const workingRoom = 8
 
 // outdated is the store's Outdated.
-func (u *Upkeep) outdated(
+func (sm *StoreMaintainer) outdated(
 	ctx context.Context, spans []blockstore.Span, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
-	if !u.Started.Load() {
+	if !sm.Started.Load() {
 		return false, nil
 	}
-	stored, capacity, reserve := u.Blocks.Measure()
-	o := repair.Outdated{Reclaimer: u.reclaimer(), Gate: u.Gate, Latest: u.settled}
+	stored, capacity, reserve := sm.Blocks.Measure()
+	o := repair.OutdatedCopyPruner{ReplicaReclaimer: sm.reclaimer(), Gate: sm.Gate, Latest: sm.settled}
 	return o.Pass(ctx, spans, capacity/workingRoom-(capacity-reserve-stored), drop)
 }
 
 // settled returns a view that is at least as new as the call, once nobody reads an older one.
-func (u *Upkeep) settled(ctx context.Context) (*meta.Image, error) {
-	ctx, cancel := context.WithTimeout(ctx, u.Net.Stretch(namedWithin))
+func (sm *StoreMaintainer) settled(ctx context.Context) (*meta.FullView, error) {
+	ctx, cancel := context.WithTimeout(ctx, sm.Net.Stretch(namedWithin))
 	defer cancel()
-	_, v, err := u.latest(ctx)
+	_, v, err := sm.latest(ctx)
 	if err == nil {
-		if err = u.Store.ReleasedUpTo(ctx, v.Index()); err == nil {
+		if err = sm.Store.ReleasedUpTo(ctx, v.Index()); err == nil {
 			return v, nil
 		}
 		v.Close()
@@ -58,58 +58,61 @@ func (u *Upkeep) settled(ctx context.Context) (*meta.Image, error) {
 }
 
 // RoomOfTrash returns the room that the trash can give on this peer. It uses no disk.
-func (u *Upkeep) RoomOfTrash() int64 { return u.Store.TrashSize.RoomOn(u.ID.ID()) }
+func (sm *StoreMaintainer) RoomOfTrash() int64 { return sm.Store.TrashSize.RoomOn(sm.ID.ID()) }
 
 // expendable is the store's Expendable. Older leaders do not hear that a removal waits.
-func (u *Upkeep) expendable() int64 {
-	if u.Store.Machine.Level() < level.Programs {
+func (sm *StoreMaintainer) expendable() int64 {
+	if sm.Store.Machine.Level() < level.Programs {
 		return 0
 	}
-	return u.RoomOfTrash()
+	return sm.RoomOfTrash()
 }
 
 // lost is the store's Lost.
-func (u *Upkeep) lost(id blockstore.ID) blockset.Set { return u.Healer.Lost(id, confirmLoss) }
+func (sm *StoreMaintainer) lost(id blockstore.ID) blockset.Set {
+	return sm.Healer.Lost(id, confirmLoss)
+}
 
-func (u *Upkeep) reclaimer() repair.Reclaimer {
-	return repair.Reclaimer{Self: u.ID.ID(), View: u.Store.NewestImage, Members: u.Roster.View, Store: u.Blocks,
-		Propose: u.Store.Apply}
+func (sm *StoreMaintainer) reclaimer() repair.ReplicaReclaimer {
+	return repair.ReplicaReclaimer{Self: sm.ID.ID(), View: sm.Store.NewestImage, Members: sm.Roster.View,
+		Store:   sm.Blocks,
+		Propose: sm.Store.Apply}
 }
 
 // reclaimEvery is the time between two looks for data that no present peer is known to have.
 const reclaimEvery = 5 * time.Second
 
 // reclaim runs the Reclaimer on a peer with further disks, whenever the unreadable data or the disks have changed.
-func (u *Upkeep) reclaim(ctx context.Context) error {
+func (sm *StoreMaintainer) reclaim(ctx context.Context) error {
 	type situation struct {
-		unreadable meta.Amount
+		unreadable meta.DataAmount
 		changes    uint64
 	}
 	var last situation // of the last complete pass
 	for range clock.Ticks(ctx, reclaimEvery) {
-		if !u.Started.Load() {
+		if !sm.Started.Load() {
 			continue
 		}
 
-		u.takeBack(ctx)
-		if err := errors.Join(u.Blocks.NoteLost(), u.verifyReturned()); err != nil {
-			u.Log.Warn("cannot note whether a returned disk is verified", "err", err)
+		sm.takeBack(ctx)
+		if err := errors.Join(sm.Blocks.NoteLost(), sm.verifyReturned()); err != nil {
+			sm.Log.Warn("cannot note whether a returned disk is verified", "err", err)
 		}
-		if !u.Unverified() && u.Healer.Health().Waiting == 0 {
-			u.sound.forget()
+		if !sm.Unverified() && sm.Healer.Health().Waiting == 0 {
+			sm.sound.forget()
 		}
 
-		if len(u.Blocks.Disks()) == 1 {
+		if len(sm.Blocks.Disks()) == 1 {
 			continue
 		}
 
-		members := u.Roster.View()
-		now := situation{changes: u.changes.Load()}
-		v, err := u.Store.NewestImage()
+		members := sm.Roster.View()
+		now := situation{changes: sm.changes.Load()}
+		v, err := sm.Store.NewestImage()
 		if err != nil {
 			continue // the state is being fetched
 		}
-		if there := repair.NotDead(members); len(there) < len(members.Peers) || u.Store.Safety().Below.Extents > 0 {
+		if there := repair.NotDead(members); len(there) < len(members.Peers) || sm.Store.Safety().Below.Extents > 0 {
 			now.unreadable, err = v.Unreadable(there)
 		}
 		v.Close()
@@ -119,10 +122,10 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 
 		var reclaimed, later int
 		if now.unreadable.Blocks > 0 {
-			reclaimed, later, err = u.reclaimUnread(ctx)
+			reclaimed, later, err = sm.reclaimUnread(ctx)
 		}
 		if reclaimed > 0 || (err != nil && ctx.Err() == nil) {
-			u.Log.Warn("a returned disk may have the last copies of some data", "used again", reclaimed, "err", err)
+			sm.Log.Warn("a returned disk may have the last copies of some data", "used again", reclaimed, "err", err)
 		}
 
 		if err == nil && later == 0 {
@@ -137,23 +140,23 @@ const takeBackPatience = time.Minute
 
 // takeBack enters the copies on returning disks in the maps. Claims may give up further ones until its survey has
 // ended, so only a later pass that finds nothing ends the return.
-func (u *Upkeep) takeBack(ctx context.Context) {
+func (sm *StoreMaintainer) takeBack(ctx context.Context) {
 	total := 0
 	for moved := time.Now(); ; {
-		end := u.Blocks.Returning()
+		end := sm.Blocks.Returning()
 		if end == nil {
 			return
 		}
 		began := time.Now()
-		surveyed := !u.Claims.Walking()
-		n, later, err := u.reclaimUnread(ctx)
+		surveyed := !sm.Claims.Walking()
+		n, later, err := sm.reclaimUnread(ctx)
 		total += n
-		if n > 0 || (err != nil && u.Blocks.Failed() == nil) {
+		if n > 0 || (err != nil && sm.Blocks.Failed() == nil) {
 			moved = time.Now()
 		}
 
 		if (err == nil && surveyed && n+later == 0) || began.Sub(moved) > takeBackPatience {
-			u.Log.Info("the copies on a returned disk count again", "extents", total, "left", later, "err", err)
+			sm.Log.Info("the copies on a returned disk count again", "extents", total, "left", later, "err", err)
 			end()
 			return
 		}
@@ -165,10 +168,10 @@ func (u *Upkeep) takeBack(ctx context.Context) {
 
 // AddDisks applies the disks in the settings of this start, once the cluster's level permits them. It returns then, or
 // at once if wait is false.
-func (u *Upkeep) AddDisks(ctx context.Context, settings []disks.DiskSpec, wait bool) {
-	for len(settings) > 0 && u.Store.Machine.Level() < level.Safety {
+func (sm *StoreMaintainer) AddDisks(ctx context.Context, settings []disks.DiskSpec, wait bool) {
+	for len(settings) > 0 && sm.Store.Machine.Level() < level.Safety {
 		if !wait {
-			u.Log.Warn("the disks of --disk are not used until all peers are updated")
+			sm.Log.Warn("the disks of --disk are not used until all peers are updated")
 			return
 		}
 		if !clock.Sleep(ctx, stage.CheckEvery) {
@@ -176,24 +179,24 @@ func (u *Upkeep) AddDisks(ctx context.Context, settings []disks.DiskSpec, wait b
 		}
 	}
 
-	u.disksAdded.Do(func() {
-		if err := u.Blocks.Apply(settings); err != nil {
-			u.Log.Error("a disk of --disk is not used", "err", err, "next", fault.NextStep(err))
-			u.Events.Add("disk", "a disk of --disk is not used: "+fault.Plain(err).Error())
+	sm.disksAdded.Do(func() {
+		if err := sm.Blocks.Apply(settings); err != nil {
+			sm.Log.Error("a disk of --disk is not used", "err", err, "next", fault.NextStep(err))
+			sm.Events.Add("disk", "a disk of --disk is not used: "+fault.Plain(err).Error())
 		}
 	})
 }
 
 // RemoveDisk begins to remove a disk. Unless force is set, it refuses to give up a missing or failed disk that may have
 // the only copy of something.
-func (u *Upkeep) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) error {
+func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) error {
 	if !force && !d.First && (d.State == disks.Missing || d.State == disks.Failed) {
-		a := &repair.Audit{Gate: u.Gate, View: u.Store.NewestImage, Tries: auditTries}
-		a.Find = func(v *meta.Image, at meta.Place) ([]*repair.Release, meta.Place, bool, error) {
-			return u.perhapsOnLostDisk(ctx, v, at)
+		a := &repair.CopyAudit{Gate: sm.Gate, View: sm.Store.NewestImage, Tries: auditTries}
+		a.Find = func(v *meta.FullView, at meta.WalkPosition) ([]*repair.DropRequest, meta.WalkPosition, bool, error) {
+			return sm.perhapsOnLostDisk(ctx, v, at)
 		}
-		u.audits.Store(d.ID, a)
-		defer u.audits.CompareAndDelete(d.ID, a)
+		sm.audits.Store(d.ID, a)
+		defer sm.audits.CompareAndDelete(d.ID, a)
 		if err := a.Run(ctx); ctx.Err() != nil {
 			return fault.New("disk remove", fault.EndOf(ctx), "the other copies are not verified yet; the disk stays")
 		} else if err != nil {
@@ -204,39 +207,39 @@ func (u *Upkeep) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) e
 	}
 
 	if force && !d.First {
-		if err := u.Store.CountLoss(ctx); err != nil {
+		if err := sm.Store.CountLoss(ctx); err != nil {
 			return err
 		}
 	}
-	return u.Blocks.Remove(d.ID, force)
+	return sm.Blocks.Remove(d.ID, force)
 }
 
 // auditTries gives the other peers some chances to heal each other, before the removal of a lost disk is refused.
 const auditTries = 4
 
-// perhapsOnLostDisk is repair.Audit.Find for a disk that is out of use. It finds the pieces that this peer lacks, if
-// the maps still place them here, or if they wait for repair because it has given them up. It leaves out the old bytes
-// of far states: they never have a near copy, and their loss only brings the next state forward.
-func (u *Upkeep) perhapsOnLostDisk(
-	ctx context.Context, v *meta.Image, at meta.Place,
-) ([]*repair.Release, meta.Place, bool, error) {
-	held, next, done, err := v.Replicas(u.ID.ID(), at, repair.WalkStep)
+// perhapsOnLostDisk is repair.CopyAudit.Find for a disk that is out of use. It finds the pieces that this peer lacks,
+// if the maps still place them here, or if they wait for repair because it has given them up. It leaves out the old
+// bytes of far states: they never have a near copy, and their loss only brings the next state forward.
+func (sm *StoreMaintainer) perhapsOnLostDisk(
+	ctx context.Context, v *meta.FullView, at meta.WalkPosition,
+) ([]*repair.DropRequest, meta.WalkPosition, bool, error) {
+	held, next, done, err := v.Replicas(sm.ID.ID(), at, repair.WalkStep)
 	old, oldErr := v.OnlyInFarStates()
 	held = slices.DeleteFunc(held, old)
 
 	below, _, _, belowErr := v.Repairs(at, repair.WalkStep)
 	for _, s := range below {
-		if l := s.Extent.Location; s.Have < s.Want && !l.Striped() && !slices.Contains(l.Peers, u.ID.ID()) {
+		if l := s.Extent.Location; s.Have < s.Want && !l.Striped() && !slices.Contains(l.Peers, sm.ID.ID()) {
 			held = append(held, meta.MapEntry{Ino: s.Ino, Extent: s.Extent})
 		}
 	}
 
 	held = slices.DeleteFunc(held, func(k meta.MapEntry) bool {
 		s := k.Extent.Span
-		has, err := u.Holds(ctx, u.ID.ID(), Examine{Extent: s.Extent, Quick: true})
+		has, err := sm.Holds(ctx, sm.ID.ID(), ExamineRequest{Extent: s.Extent, Quick: true})
 		return err == nil && has.Live.Covers(blockset.Run{First: s.First, End: s.First + s.Count})
 	})
-	return u.releases(u.ID.ID(), held), next, done, cmp.Or(err, oldErr, belowErr)
+	return sm.releases(sm.ID.ID(), held), next, done, cmp.Or(err, oldErr, belowErr)
 }
 
 // troubleMax is the length of a report's text that gossip carries.
@@ -244,11 +247,11 @@ const troubleMax = 100
 
 // DiskTrouble names the disks that are out of use or hang, or returns "". A peer with a single disk reports that as the
 // stop of its block store.
-func (u *Upkeep) DiskTrouble() string {
-	if u.Blocks.Whole() && !u.Blocks.Hangs() {
+func (sm *StoreMaintainer) DiskTrouble() string {
+	if sm.Blocks.Whole() && !sm.Blocks.Hangs() {
 		return ""
 	}
-	out := slices.DeleteFunc(u.Blocks.Disks(), func(d disks.DiskInfo) bool {
+	out := slices.DeleteFunc(sm.Blocks.Disks(), func(d disks.DiskInfo) bool {
 		return d.State != disks.Missing && d.State != disks.Failed && !d.Hangs
 	})
 	if len(out) == 0 {
@@ -268,15 +271,15 @@ func (u *Upkeep) DiskTrouble() string {
 	return text
 }
 
-// rescuing is the store as the healer uses it. The healer gets the extents that no other peer has, and a failed disk
-// may still return them.
-type rescuing struct {
+// rescuingStore is the store as the healer uses it. The healer gets the extents that no other peer has, and a failed
+// disk may still return them.
+type rescuingStore struct {
 	*disks.Store
-	u *Upkeep
+	u *StoreMaintainer
 }
 
 // Examine implements blockstore.Mender.
-func (r rescuing) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
+func (r rescuingStore) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
 	if err := r.Rescue(ctx, id); err != nil && ctx.Err() == nil {
 		r.u.Log.Debug("cannot copy an extent from a failed disk", "extent", id, "err", err)
 	}

@@ -27,23 +27,23 @@ const (
 	manySingly  = 16              // concurrent requests to an older peer
 )
 
-// examineMany is the request, and examinedMany has the result of HoldsMany.
+// examineManyRequest is the request, and examineManyReply has the result of HoldsMany.
 type (
-	examineMany  struct{ extents []blockstore.ID }
-	examinedMany struct{ answers []*Examined }
+	examineManyRequest struct{ extents []blockstore.ID }
+	examineManyReply   struct{ answers []*ExamineReply }
 )
 
-func (*examineMany) Kind() wire.Kind          { return KindExamineMany }
-func (m *examineMany) Append(b []byte) []byte { return appendIDs(b, m.extents) }
+func (*examineManyRequest) Kind() wire.Kind          { return KindExamineMany }
+func (m *examineManyRequest) Append(b []byte) []byte { return appendIDs(b, m.extents) }
 
-func (m *examineMany) Decode(b []byte) (err error) {
+func (m *examineManyRequest) Decode(b []byte) (err error) {
 	m.extents, err = decodeIDs(b, manyExtents)
 	return err
 }
 
-func (*examinedMany) Kind() wire.Kind { return KindExamineMany }
+func (*examineManyReply) Kind() wire.Kind { return KindExamineMany }
 
-func (m *examinedMany) Append(b []byte) []byte {
+func (m *examineManyReply) Append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(len(m.answers)))
 	for _, has := range m.answers {
 		b = wire.AppendBool(b, has != nil)
@@ -54,14 +54,14 @@ func (m *examinedMany) Append(b []byte) []byte {
 	return b
 }
 
-func (m *examinedMany) Decode(b []byte) error {
+func (m *examineManyReply) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	m.answers = make([]*Examined, r.Count(manyExtents))
+	m.answers = make([]*ExamineReply, r.Count(manyExtents))
 	for i := range m.answers {
 		if !r.Bool() {
 			continue
 		}
-		m.answers[i] = &Examined{}
+		m.answers[i] = &ExamineReply{}
 		if err := m.answers[i].read(r); err != nil {
 			return err
 		}
@@ -70,24 +70,24 @@ func (m *examinedMany) Decode(b []byte) error {
 }
 
 // ServeExamineMany answers HoldsMany.
-func (u *Upkeep) ServeExamineMany(
+func (sm *StoreMaintainer) ServeExamineMany(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
-	var m examineMany
+	var m examineManyRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
-	return &examinedMany{examineFirst(ctx, m.extents, u.examineHere)}, ctx.Err()
+	return &examineManyReply{examineFirst(ctx, m.extents, sm.examineHere)}, ctx.Err()
 }
 
 // examineFirst examines extents until the answer is full or due.
 func examineFirst(
-	ctx context.Context, ids []blockstore.ID, examine func(context.Context, Examine) (*Examined, error),
-) (answers []*Examined) {
+	ctx context.Context, ids []blockstore.ID, examine func(context.Context, ExamineRequest) (*ExamineReply, error),
+) (answers []*ExamineReply) {
 	began := time.Now()
 	runs := 0
 	for _, id := range ids {
-		has, err := examine(ctx, Examine{Extent: id})
+		has, err := examine(ctx, ExamineRequest{Extent: id})
 		if err == nil {
 			runs += len(has.Live) + len(has.Bad)
 		} else {
@@ -103,18 +103,20 @@ func examineFirst(
 
 // HoldsMany is Holds for the first extents of a list, at least one. The caller asks again for the rest. An answer is
 // nil if the member could not examine that extent.
-func (u *Upkeep) HoldsMany(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) ([]*Examined, error) {
-	if _, member := u.Roster.Member(p); !member || u.Store.Machine.Level() < level.Everyday {
-		return u.holdsSingly(ctx, p, ids[:min(len(ids), manySingly)])
+func (sm *StoreMaintainer) HoldsMany(
+	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+) ([]*ExamineReply, error) {
+	if _, member := sm.Roster.Member(p); !member || sm.Store.Machine.Level() < level.Everyday {
+		return sm.holdsSingly(ctx, p, ids[:min(len(ids), manySingly)])
 	}
 
 	ids = ids[:min(len(ids), manyExtents)]
 	waits := make([]bool, len(ids))
 	for i, id := range ids {
-		waits[i] = u.Pool.Awaits(id, p)
+		waits[i] = sm.Pool.Awaits(id, p)
 	}
 
-	answers, err := u.askStoreMany(ctx, p, ids)
+	answers, err := sm.askStoreMany(ctx, p, ids)
 	for i, has := range answers {
 		if waits[i] && has != nil && len(has.Live) == 0 {
 			has.Live = blockset.Of(0, meta.LoggedBlocks)
@@ -123,12 +125,14 @@ func (u *Upkeep) HoldsMany(ctx context.Context, p cluster.PeerID, ids []blocksto
 	return answers, err
 }
 
-func (u *Upkeep) askStoreMany(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) ([]*Examined, error) {
-	if p == u.ID.ID() {
-		return examineFirst(ctx, ids, u.examineHere), nil
+func (sm *StoreMaintainer) askStoreMany(
+	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+) ([]*ExamineReply, error) {
+	if p == sm.ID.ID() {
+		return examineFirst(ctx, ids, sm.examineHere), nil
 	}
-	var reply examinedMany
-	if err := u.callPatiently(ctx, p, &examineMany{ids}, &reply); err != nil {
+	var reply examineManyReply
+	if err := sm.callPatiently(ctx, p, &examineManyRequest{ids}, &reply); err != nil {
 		return nil, fault.Because("examine", fault.Unreachable, err)
 	}
 	if n := len(reply.answers); n == 0 || n > len(ids) {
@@ -138,12 +142,14 @@ func (u *Upkeep) askStoreMany(ctx context.Context, p cluster.PeerID, ids []block
 }
 
 // holdsSingly is HoldsMany with a request for each extent.
-func (u *Upkeep) holdsSingly(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) ([]*Examined, error) {
-	answers := make([]*Examined, len(ids))
+func (sm *StoreMaintainer) holdsSingly(
+	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+) ([]*ExamineReply, error) {
+	answers := make([]*ExamineReply, len(ids))
 	var asked errgroup.Group
 	for i, id := range ids {
 		asked.Go(func() error {
-			has, err := u.Holds(ctx, p, Examine{Extent: id})
+			has, err := sm.Holds(ctx, p, ExamineRequest{Extent: id})
 			if err == nil {
 				answers[i] = has
 			}
@@ -156,7 +162,7 @@ func (u *Upkeep) holdsSingly(ctx context.Context, p cluster.PeerID, ids []blocks
 	switch {
 	case failed > 0: // the next call repeats that request
 		return answers[:failed], nil
-	case slices.ContainsFunc(answers, func(has *Examined) bool { return has != nil }):
+	case slices.ContainsFunc(answers, func(has *ExamineReply) bool { return has != nil }):
 		return answers, nil
 	}
 	return nil, err

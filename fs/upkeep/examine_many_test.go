@@ -14,17 +14,17 @@ import (
 )
 
 func TestAnErrorSpoilsOnlyItsOwnAnswer(t *testing.T) {
-	rotten := &Examined{Live: blockset.Of(0, 9), Bad: blockset.Of(2, 1)}
-	examine := func(_ context.Context, m Examine) (*Examined, error) {
+	rotten := &ExamineReply{Live: blockset.Of(0, 9), Bad: blockset.Of(2, 1)}
+	examine := func(_ context.Context, m ExamineRequest) (*ExamineReply, error) {
 		if m.Extent[0] == 2 {
-			return &Examined{}, io.ErrUnexpectedEOF
+			return &ExamineReply{}, io.ErrUnexpectedEOF
 		}
 		return rotten, nil
 	}
-	sent := examinedMany{examineFirst(t.Context(), []blockstore.ID{{1}, {2}, {3}}, examine)}
-	var got examinedMany
+	sent := examineManyReply{examineFirst(t.Context(), []blockstore.ID{{1}, {2}, {3}}, examine)}
+	var got examineManyReply
 	b := sent.Append(nil)
-	if err := got.Decode(b); err != nil || !reflect.DeepEqual(got.answers, []*Examined{rotten, nil, rotten}) {
+	if err := got.Decode(b); err != nil || !reflect.DeepEqual(got.answers, []*ExamineReply{rotten, nil, rotten}) {
 		t.Errorf("%v (%v)", got, err)
 	}
 	if got.Decode(b[:len(b)-1]) == nil {
@@ -38,14 +38,15 @@ func TestManyAnswersComeInTimeAndFitAFrame(t *testing.T) {
 		for b := uint32(0); b < blockstore.MaxBlocks; b += 2 {
 			comb = append(comb, blockset.Run{First: b, End: b + 1})
 		}
-		ask := &examineMany{make([]blockstore.ID, manyExtents)}
+		ask := &examineManyRequest{make([]blockstore.ID, manyExtents)}
 		for delay, live := range map[time.Duration]blockset.Set{0: comb, time.Second: nil} {
 			began := time.Now()
-			answers := examineFirst(t.Context(), ask.extents, func(context.Context, Examine) (*Examined, error) {
-				time.Sleep(delay)
-				return &Examined{Live: live}, nil
-			})
-			size := max(len(ask.Append(nil)), len((&examinedMany{answers}).Append(nil)))
+			answers := examineFirst(t.Context(), ask.extents,
+				func(context.Context, ExamineRequest) (*ExamineReply, error) {
+					time.Sleep(delay)
+					return &ExamineReply{Live: live}, nil
+				})
+			size := max(len(ask.Append(nil)), len((&examineManyReply{answers}).Append(nil)))
 			if len(answers) == 0 || size > wire.DefaultLimits(ask.Kind()).Fields || time.Since(began) >= examineLook {
 				t.Errorf("%d answers in %d bytes after %v", len(answers), size, time.Since(began))
 			}

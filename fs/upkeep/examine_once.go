@@ -9,35 +9,35 @@ import (
 // soundMax extents have up to 4 TiB, and take about 40 MB here. Further ones are read for each question.
 const soundMax = 1 << 20
 
-// soundExtents are those that were read without a fault for Examine.Once, since a disk last came or went. The methods
-// take the value that Upkeep.changes had before the read.
-type soundExtents struct {
+// verifiedExtents are those that were read without a fault for ExamineRequest.Once, since a disk last came or went. The
+// methods take the value that StoreMaintainer.changes had before the read.
+type verifiedExtents struct {
 	mu      sync.Mutex
 	changes uint64
 	ids     map[blockstore.ID]struct{}
 }
 
-func (s *soundExtents) has(id blockstore.ID, changes uint64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, has := s.ids[id]
-	return has && s.changes == changes
+func (e *verifiedExtents) has(id blockstore.ID, changes uint64) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	_, has := e.ids[id]
+	return has && e.changes == changes
 }
 
-func (s *soundExtents) add(id blockstore.ID, changes uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ids == nil || changes > s.changes {
-		s.ids = map[blockstore.ID]struct{}{}
-		s.changes = changes
+func (e *verifiedExtents) add(id blockstore.ID, changes uint64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.ids == nil || changes > e.changes {
+		e.ids = map[blockstore.ID]struct{}{}
+		e.changes = changes
 	}
-	if changes == s.changes && len(s.ids) < soundMax {
-		s.ids[id] = struct{}{}
+	if changes == e.changes && len(e.ids) < soundMax {
+		e.ids[id] = struct{}{}
 	}
 }
 
-func (s *soundExtents) forget() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ids = nil
+func (e *verifiedExtents) forget() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.ids = nil
 }

@@ -24,33 +24,34 @@ const (
 	leftoversEvery = 5 * time.Second
 )
 
-// Leftovers remembers committed blocks whose deletion this peer may have missed. A data directory that was restored
-// from a backup has blocks whose deletion the peer has confirmed since, so the state lists them no more. The sweep
-// would spare them while their writer runs, because it cannot tell them from blocks that are about to be committed.
-type Leftovers struct {
-	u     *Upkeep
+// MissedDeletions remembers committed blocks whose deletion this peer may have missed. A data directory that was
+// restored from a backup has blocks whose deletion the peer has confirmed since, so the state lists them no more. The
+// sweep would spare them while their writer runs, because it cannot tell them from blocks that are about to be
+// committed.
+type MissedDeletions struct {
+	u     *StoreMaintainer
 	mu    sync.Mutex
 	spans []blockstore.Span
 }
 
-var _ state.Subscriber = (*Leftovers)(nil)
+var _ state.Subscriber = (*MissedDeletions)(nil)
 
-func (l *Leftovers) add(spans ...blockstore.Span) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.spans = append(l.spans, spans[:min(len(spans), leftoversMax-len(l.spans))]...)
+func (d *MissedDeletions) add(spans ...blockstore.Span) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.spans = append(d.spans, spans[:min(len(spans), leftoversMax-len(d.spans))]...)
 }
 
 // Applied implements state.Subscriber. It notes the blocks that were freed before this peer has caught up.
-func (l *Leftovers) Applied(e state.AppliedEntry) {
-	if l.u.Started.Load() {
+func (d *MissedDeletions) Applied(e state.AppliedEntry) {
+	if d.u.Started.Load() {
 		return
 	}
 	for _, c := range e.Changes {
 		if ch, ok := c.What.(*meta.Change); ok {
 			for _, f := range ch.Freed {
-				if slices.Contains(f.Peers, l.u.ID.ID()) {
-					l.add(f.Span)
+				if slices.Contains(f.Peers, d.u.ID.ID()) {
+					d.add(f.Span)
 				}
 			}
 		}
@@ -58,63 +59,63 @@ func (l *Leftovers) Applied(e state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (*Leftovers) Reset(uint64) {}
+func (*MissedDeletions) Reset(uint64) {}
 
 // BeforeSnapshot notes all blocks that the state places on this peer, before a snapshot replaces it during a start.
 // After an error the rest is left to the sweep.
-func (l *Leftovers) BeforeSnapshot() {
-	if l.u.Started.Load() {
+func (d *MissedDeletions) BeforeSnapshot() {
+	if d.u.Started.Load() {
 		return
 	}
-	v, err := l.u.Store.NewestImage()
+	v, err := d.u.Store.NewestImage()
 	if err != nil {
 		return
 	}
 	defer v.Close()
-	freed, err := v.FreedFor(l.u.ID.ID(), 0, leftoversMax)
+	freed, err := v.FreedFor(d.u.ID.ID(), 0, leftoversMax)
 	for _, f := range freed {
-		l.add(f.Spans...)
+		d.add(f.Spans...)
 	}
-	for at, done := (meta.Place{}), false; !done && err == nil; {
+	for at, done := (meta.WalkPosition{}), false; !done && err == nil; {
 		var held []meta.MapEntry
-		held, at, done, err = v.Replicas(l.u.ID.ID(), at, repair.WalkStep)
+		held, at, done, err = v.Replicas(d.u.ID.ID(), at, repair.WalkStep)
 		for _, k := range held {
-			l.add(k.Extent.Span)
+			d.add(k.Extent.Span)
 		}
 	}
 }
 
 // run deletes the leftovers once this peer has started.
-func (l *Leftovers) run(ctx context.Context) error {
-	for !l.u.Started.Load() {
+func (d *MissedDeletions) run(ctx context.Context) error {
+	for !d.u.Started.Load() {
 		if !clock.Sleep(ctx, stage.CheckEvery) {
 			return nil
 		}
 	}
 
 	// The ordinary deletes come first. They usually leave nothing.
-	for at := l.u.Store.Applied.Index(); l.u.Dropped.Load() < at; {
+	for at := d.u.Store.Applied.Index(); d.u.Dropped.Load() < at; {
 		if !clock.Sleep(ctx, leftoversEvery) {
 			return nil
 		}
 	}
 
-	l.mu.Lock()
-	spans := l.spans
-	l.spans = nil
-	l.mu.Unlock()
+	d.mu.Lock()
+	spans := d.spans
+	d.spans = nil
+	d.mu.Unlock()
 
-	if len(recovery.Aside(l.u.Data.Path)) > 0 { // another history may name them
+	if len(recovery.Aside(d.u.Data.Path)) > 0 { // another history may name them
 		return nil
 	}
 
 	for part := range slices.Chunk(spans, leftoversStep) {
-		err := l.delete(ctx, part)
+		err := d.delete(ctx, part)
 		for errors.Is(err, fault.Busy) && clock.Sleep(ctx, leftoversEvery) {
-			err = l.delete(ctx, part)
+			err = d.delete(ctx, part)
 		}
 		if err != nil {
-			l.u.Log.Debug("freed blocks are left to the sweep", "err", err)
+			d.u.Log.Debug("freed blocks are left to the sweep", "err", err)
 			break
 		}
 	}
@@ -122,8 +123,8 @@ func (l *Leftovers) run(ctx context.Context) error {
 }
 
 // delete deletes those blocks of the spans that no map names.
-func (l *Leftovers) delete(ctx context.Context, spans []blockstore.Span) error {
-	u := l.u
+func (d *MissedDeletions) delete(ctx context.Context, spans []blockstore.Span) error {
+	u := d.u
 	spans = slices.DeleteFunc(slices.Clone(spans), func(s blockstore.Span) bool {
 		live, _ := u.Blocks.Live(ctx, s.Extent)
 		return !live.Meets(blockset.Run{First: s.First, End: s.First + s.Count})
@@ -163,8 +164,8 @@ func (l *Leftovers) delete(ctx context.Context, spans []blockstore.Span) error {
 }
 
 // stable reports whether all commits up to an index are on disk.
-func (u *Upkeep) stable(index uint64) bool {
-	v, err := u.Store.NewestImage()
+func (sm *StoreMaintainer) stable(index uint64) bool {
+	v, err := sm.Store.NewestImage()
 	if err != nil {
 		return false
 	}

@@ -15,17 +15,17 @@ const (
 	locateMax  = 1024                // extents in a request
 )
 
-// locate is the request, and located has the number of a disk for each of its extents.
+// locateRequest is the request, and located has the number of a disk for each of its extents.
 type (
-	locate  struct{ extents []blockstore.ID }
-	located struct{ disks []byte }
+	locateRequest struct{ extents []blockstore.ID }
+	locateReply   struct{ disks []byte }
 )
 
-func (*locate) Kind() wire.Kind { return KindLocate }
+func (*locateRequest) Kind() wire.Kind { return KindLocate }
 
-func (m *locate) Append(b []byte) []byte { return appendIDs(b, m.extents) }
+func (m *locateRequest) Append(b []byte) []byte { return appendIDs(b, m.extents) }
 
-func (m *locate) Decode(b []byte) (err error) {
+func (m *locateRequest) Decode(b []byte) (err error) {
 	m.extents, err = decodeIDs(b, locateMax)
 	return err
 }
@@ -47,33 +47,35 @@ func decodeIDs(b []byte, most int) ([]blockstore.ID, error) {
 	return ids, r.Done()
 }
 
-func (*located) Kind() wire.Kind          { return KindLocate }
-func (m *located) Append(b []byte) []byte { return append(b, m.disks...) }
-func (m *located) Decode(b []byte) error  { m.disks = slices.Clone(b); return nil }
+func (*locateReply) Kind() wire.Kind          { return KindLocate }
+func (m *locateReply) Append(b []byte) []byte { return append(b, m.disks...) }
+func (m *locateReply) Decode(b []byte) error  { m.disks = slices.Clone(b); return nil }
 
 // ServeLocate answers DisksOf.
-func (u *Upkeep) ServeLocate(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
-	var m locate
+func (sm *StoreMaintainer) ServeLocate(
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+) (wire.Message, error) {
+	var m locateRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
-	return &located{u.DisksOf(ctx, u.ID.ID(), m.extents)}, nil
+	return &locateReply{sm.DisksOf(ctx, sm.ID.ID(), m.extents)}, nil
 }
 
 // DisksOf returns for each extent the number of the member's disk that has it. A member that does not tell counts as
 // one disk.
-func (u *Upkeep) DisksOf(ctx context.Context, p cluster.PeerID, extents []blockstore.ID) (disks []byte) {
-	if p == u.ID.ID() {
+func (sm *StoreMaintainer) DisksOf(ctx context.Context, p cluster.PeerID, extents []blockstore.ID) (disks []byte) {
+	if p == sm.ID.ID() {
 		for _, id := range extents {
-			disks = append(disks, byte(u.Blocks.DiskOf(ctx, id)))
+			disks = append(disks, byte(sm.Blocks.DiskOf(ctx, id)))
 		}
 		return disks
 	}
-	_, member := u.Roster.Member(p)
+	_, member := sm.Roster.Member(p)
 	for part := range slices.Chunk(extents, locateMax) {
-		var reply located
-		if !member || u.Store.Machine.Level() < level.OnlyCopy ||
-			u.Net.Call(ctx, p, &locate{part}, &reply) != nil || len(reply.disks) != len(part) {
+		var reply locateReply
+		if !member || sm.Store.Machine.Level() < level.OnlyCopy ||
+			sm.Net.Call(ctx, p, &locateRequest{part}, &reply) != nil || len(reply.disks) != len(part) {
 			return make([]byte, len(extents))
 		}
 		disks = append(disks, reply.disks...)

@@ -8,13 +8,13 @@ import (
 )
 
 func TestLocateSurvivesTheWire(t *testing.T) {
-	var got locate
-	sent := locate{[]blockstore.ID{{1}, {2, 3}}}
+	var got locateRequest
+	sent := locateRequest{[]blockstore.ID{{1}, {2, 3}}}
 	b := sent.Append(nil)
 	if err := got.Decode(b); err != nil || !slices.Equal(got.extents, sent.extents) {
 		t.Errorf("%v (%v)", got, err)
 	}
-	large := locate{make([]blockstore.ID, locateMax+1)}
+	large := locateRequest{make([]blockstore.ID, locateMax+1)}
 	if got.Decode(b[:len(b)-1]) == nil || got.Decode(large.Append(nil)) == nil {
 		t.Error("a bad request is accepted")
 	}

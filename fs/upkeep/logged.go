@@ -21,7 +21,7 @@ const (
 	confirmEvery = time.Second
 
 	// A pass costs a disk about eight flushes, so a lasting trickle of small writes gets a longer pause. It must stay
-	// well below the wait of drive.Carrier.Secure.
+	// well below the wait of drive.LogCarrier.Secure.
 	trickleEvery  = 5 * time.Second
 	trickleAfter  = 3                         // confirmations in a row
 	trickleBlocks = 1 << 20 / blockstore.Size // so many logged and freed blocks end the pause
@@ -29,8 +29,8 @@ const (
 	hurryWithin = time.Second
 )
 
-// storing is the progress of storeLogged.
-type storing struct {
+// loggedProgress is the progress of storeLogged.
+type loggedProgress struct {
 	deletable uint64
 	confirmed time.Time
 	inARow    atomic.Int64 // confirmations since the last lull or Hurry
@@ -38,9 +38,9 @@ type storing struct {
 
 // storeLogged stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be
 // deleted.
-func (u *Upkeep) storeLogged(ctx context.Context) (deletable uint64) {
-	if !u.Started.Load() { // an old state lists extents that were stored and deleted long ago
-		v := u.Store.Image(0)
+func (sm *StoreMaintainer) storeLogged(ctx context.Context) (deletable uint64) {
+	if !sm.Started.Load() { // an old state lists extents that were stored and deleted long ago
+		v := sm.Store.Image(0)
 		defer v.Close()
 		if n, err := v.LoggedBlocks(); err != nil || n > 0 {
 			return 0
@@ -48,28 +48,28 @@ func (u *Upkeep) storeLogged(ctx context.Context) (deletable uint64) {
 		return v.Index()
 	}
 
-	if since := time.Since(u.storing.confirmed); since < confirmEvery || (since < trickleEvery && u.trickles()) {
-		return u.storing.deletable
+	if since := time.Since(sm.storing.confirmed); since < confirmEvery || (since < trickleEvery && sm.trickles()) {
+		return sm.storing.deletable
 	}
 
-	known := u.storer.Refused()
-	deletable, err := u.storer.Pass(ctx)
-	u.storing.deletable = deletable
-	if u.storer.Refused() && !known && !errors.Is(err, statelog.ErrFetching) {
-		u.Log.Warn("cannot store small synced writes; the metadata keeps their bytes", "err", err)
+	known := sm.storer.Refused()
+	deletable, err := sm.storer.Pass(ctx)
+	sm.storing.deletable = deletable
+	if sm.storer.Refused() && !known && !errors.Is(err, statelog.ErrFetching) {
+		sm.Log.Warn("cannot store small synced writes; the metadata keeps their bytes", "err", err)
 	}
 	return deletable
 }
 
 // trickles reports whether small writes keep coming, and little waits for the next pass.
-func (u *Upkeep) trickles() bool {
-	if u.storing.inARow.Load() < trickleAfter || u.Store.Machine.Level() < level.OnlyCopy { // older peers never Hurry
+func (sm *StoreMaintainer) trickles() bool {
+	if sm.storing.inARow.Load() < trickleAfter || sm.Store.Machine.Level() < level.OnlyCopy { // older peers never Hurry
 		return false
 	}
-	v := u.Store.Image(0)
+	v := sm.Store.Image(0)
 	defer v.Close()
 	blocks, err := v.LoggedBlocks()
-	freed, freedErr := v.FreedFor(u.ID.ID(), u.storing.deletable, trickleBlocks)
+	freed, freedErr := v.FreedFor(sm.ID.ID(), sm.storing.deletable, trickleBlocks)
 	for _, f := range freed {
 		for _, s := range f.Spans {
 			blocks += uint64(s.Count)
@@ -79,19 +79,19 @@ func (u *Upkeep) trickles() bool {
 }
 
 // Hurry asks a member to store a logged extent soon, because a caller waits for that. Any Examine has this effect.
-func (u *Upkeep) Hurry(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
+func (sm *StoreMaintainer) Hurry(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
 	ctx, cancel := context.WithTimeout(ctx, hurryWithin)
 	defer cancel()
-	_, _ = u.askStore(ctx, p, Examine{Extent: id, Quick: true}) // its pause ends anyway
+	_, _ = sm.askStore(ctx, p, ExamineRequest{Extent: id, Quick: true}) // its pause ends anyway
 }
 
-func (u *Upkeep) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, u.Net.Stretch(confirmWithin))
+func (sm *StoreMaintainer) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, sm.Net.Stretch(confirmWithin))
 	defer cancel()
-	if time.Since(u.storing.confirmed) > 2*trickleEvery {
-		u.storing.inARow.Store(0)
+	if time.Since(sm.storing.confirmed) > 2*trickleEvery {
+		sm.storing.inARow.Store(0)
 	}
-	u.storing.inARow.Add(1)
-	u.storing.confirmed = time.Now()
-	return u.Store.ApplyUnreleased(ctx, op)
+	sm.storing.inARow.Add(1)
+	sm.storing.confirmed = time.Now()
+	return sm.Store.ApplyUnreleased(ctx, op)
 }

@@ -36,8 +36,8 @@ func TestCommitReportedAsSyncedOutlastsAPowerCut(t *testing.T) {
 	log := logWithUnsyncedCommit(t, span)
 	id, _, err := identity.Create(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), time.Now)
 	must(t, err)
-	state := &drive.Store{Client: &statelog.Client{Machine: log.Machine()}}
-	u := &Upkeep{Parts: Parts{ID: id, Store: state}, Blocks: store}
+	state := &drive.MetaStore{Client: &statelog.Client{Machine: log.Machine()}}
+	u := &StoreMaintainer{Dependencies: Dependencies{ID: id, Store: state}, Blocks: store}
 	if !u.syncOwn(ctx, log.Index()) || u.Synced.Load() != log.Index() {
 		t.Errorf("commits up to %d are reported as synced, want %d", u.Synced.Load(), log.Index())
 	}

@@ -24,15 +24,15 @@ const (
 // PurgedFile records for which run of the encryption this peer's blocks have nothing plain any more.
 const PurgedFile = "encrypted.json"
 
-type purged struct {
+type purgeRecord struct {
 	Schema int   `json:"schema"`
 	Began  int64 `json:"began"` // of the run, as in the log
 }
 
-// purger removes plain bytes of deleted data from this peer's blocks and journal, once the cluster has encrypted its
-// files. It also finds out whether the other parts of the data directory have anything plain left.
-type purger struct {
-	*Upkeep
+// plaintextPurger removes plain bytes of deleted data from this peer's blocks and journal, once the cluster has
+// encrypted its files. It also finds out whether the other parts of the data directory have anything plain left.
+type plaintextPurger struct {
+	*StoreMaintainer
 	mounted *drive.Mount
 
 	// used only by run
@@ -41,7 +41,7 @@ type purger struct {
 	next  time.Duration // by clock.Boot: time of the next attempt
 }
 
-func (p *purger) run(ctx context.Context) (err error) {
+func (p *plaintextPurger) run(ctx context.Context) (err error) {
 	p.done, err = p.load()
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (p *purger) run(ctx context.Context) (err error) {
 }
 
 // purge makes an attempt to purge the blocks after a run, if one is due.
-func (p *purger) purge(ctx context.Context, began int64) error {
+func (p *plaintextPurger) purge(ctx context.Context, began int64) error {
 	if clock.Boot() < p.next {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (p *purger) purge(ctx context.Context, began int64) error {
 
 // localDataEncrypted reports whether nothing is plain in the state, its checkpoint, the log, the journal and the data
 // of tasks.
-func (p *purger) localDataEncrypted() bool {
+func (p *plaintextPurger) localDataEncrypted() bool {
 	if !p.Data.Cipher.On() {
 		return false
 	}
@@ -103,7 +103,7 @@ func (p *purger) localDataEncrypted() bool {
 		(noMark == nil || errors.Is(noTasks, fs.ErrNotExist))
 }
 
-func (p *purger) encryption() (run state.EncryptionProgress, err error) {
+func (p *plaintextPurger) encryption() (run state.EncryptionProgress, err error) {
 	err = p.Store.Facts(func(v state.View) (err error) {
 		run, err = v.Encryption()
 		return err
@@ -111,20 +111,20 @@ func (p *purger) encryption() (run state.EncryptionProgress, err error) {
 	return run, err
 }
 
-func (p *purger) load() (began int64, err error) {
+func (p *plaintextPurger) load() (began int64, err error) {
 	text, err := os.ReadFile(p.Data.At(PurgedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
-	var d purged
+	var d purgeRecord
 	if err == nil && json.Unmarshal(text, &d) != nil {
 		return 0, nil // it looks again
 	}
 	return d.Began, fault.Because("data directory", fault.Permission, err)
 }
 
-func (p *purger) save(began int64) error {
-	text, err := json.Marshal(purged{Schema: 1, Began: began})
+func (p *plaintextPurger) save(began int64) error {
+	text, err := json.Marshal(purgeRecord{Schema: 1, Began: began})
 	if err == nil {
 		err = disk.Replace(p.Data.Path, PurgedFile, append(text, '\n'))
 	}

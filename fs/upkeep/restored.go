@@ -8,17 +8,17 @@ import (
 	"dfs/net/fault"
 )
 
-// latestFunc is the type of repair.Sweeper.Latest.
-type latestFunc = func(context.Context) ([]uint64, *meta.Image, error)
+// latestFunc is the type of repair.OrphanSweeper.Latest.
+type latestFunc = func(context.Context) ([]uint64, *meta.FullView, error)
 
 // sparingOtherHistories stops the sweep while this peer may have been restored from a backup. The extents of later
 // files, on a disk that was not restored, then look like orphans.
-func (u *Upkeep) sparingOtherHistories(latest latestFunc) latestFunc {
-	return func(ctx context.Context) ([]uint64, *meta.Image, error) {
-		if !u.Confirmed() {
+func (sm *StoreMaintainer) sparingOtherHistories(latest latestFunc) latestFunc {
+	return func(ctx context.Context) ([]uint64, *meta.FullView, error) {
+		if !sm.Confirmed() {
 			return nil, nil, fault.New("sweep", fault.Busy, "a storing member has not compared its history yet")
 		}
-		if err := u.noCheckpointAside(ctx); err != nil {
+		if err := sm.noCheckpointAside(ctx); err != nil {
 			return nil, nil, err
 		}
 		return latest(ctx)
@@ -26,8 +26,8 @@ func (u *Upkeep) sparingOtherHistories(latest latestFunc) latestFunc {
 }
 
 // noCheckpointAside returns an error if a further disk keeps a checkpoint that was newer than the state.
-func (u *Upkeep) noCheckpointAside(ctx context.Context) error {
-	for _, d := range u.Blocks.Further() {
+func (sm *StoreMaintainer) noCheckpointAside(ctx context.Context) error {
+	for _, d := range sm.Blocks.Further() {
 		if err := d.Use(ctx, func() error {
 			if aside := disk.Asides(d.Dir()); len(aside) > 0 {
 				return fault.New("sweep", fault.Busy, "%s may name orphaned extents; remove it once nobody needs it",

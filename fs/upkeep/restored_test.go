@@ -28,10 +28,10 @@ func TestSweepSparesOtherHistories(t *testing.T) {
 	}
 	confirmed := false
 	goesOn := errors.New("the sweep looks for orphans")
-	u := &Upkeep{Parts: Parts{Confirmed: func() bool { return confirmed }}, Blocks: store}
+	u := &StoreMaintainer{Dependencies: Dependencies{Confirmed: func() bool { return confirmed }}, Blocks: store}
 	u.sweeper.Store = store
 	u.sweeper.Latest = u.sparingOtherHistories(
-		func(context.Context) ([]uint64, *meta.Image, error) { return nil, nil, goesOn })
+		func(context.Context) ([]uint64, *meta.FullView, error) { return nil, nil, goesOn })
 	expect := func(when string, want error) {
 		if _, err := u.sweeper.Pass(t.Context()); !errors.Is(err, want) {
 			t.Errorf("%s: %v", when, err)

@@ -34,15 +34,15 @@ const (
 
 // sweep deletes extents that were written to this peer's store and never committed. It looks soon after the start and
 // then hourly whether a pass is due, and deletes extents that two passes have found. Passes wait for the daily burst.
-func (u *Upkeep) sweep(ctx context.Context) error {
-	every := cmp.Or(u.SweepEvery, sweepEvery)
+func (sm *StoreMaintainer) sweep(ctx context.Context) error {
+	every := cmp.Or(sm.SweepEvery, sweepEvery)
 	next := time.NewTimer(min(sweepFirst, every))
 	defer next.Stop()
 	var due sweepSchedule
-	notBefore := u.resumeSweep(every)
+	notBefore := sm.resumeSweep(every)
 
 	for clock.Await(ctx, next.C) {
-		if err := u.VerifyMaps(ctx); err != nil {
+		if err := sm.VerifyMaps(ctx); err != nil {
 			next.Reset(every) // after damage the daemon ends
 			continue
 		}
@@ -52,24 +52,24 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 			continue
 		}
 
-		if !u.maySweep() {
+		if !sm.maySweep() {
 			due.idle++
-			if !u.awaitSweep(ctx, every) {
+			if !sm.awaitSweep(ctx, every) {
 				next.Reset(0)
 				continue
 			}
 		}
 
-		aside := slices.Concat(recovery.Aside(u.Data.Path), disk.Asides(u.Data.At("log")),
-			disk.Asides(u.Data.At(datadir.CheckpointDir)))
+		aside := slices.Concat(recovery.Aside(sm.Data.Path), disk.Asides(sm.Data.At("log")),
+			disk.Asides(sm.Data.At(datadir.CheckpointDir)))
 		if len(aside) > 0 {
-			u.Log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
+			sm.Log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
 				"remove it once nobody needs it", aside[0])
 			next.Reset(every)
 			continue
 		}
 
-		if sessions, v, err := u.latest(ctx); err == nil {
+		if sessions, v, err := sm.latest(ctx); err == nil {
 			index := v.Index()
 			v.Close()
 			if !due.look(sessions, index) {
@@ -78,22 +78,22 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 			}
 		}
 
-		whole := u.sweeper.State.After == blockstore.ID{}
-		known := u.sweeper.State.Over
-		swept, err := u.sweeper.Pass(ctx)
-		u.saveSweep()
+		whole := sm.sweeper.State.After == blockstore.ID{}
+		known := sm.sweeper.State.Over
+		swept, err := sm.sweeper.Pass(ctx)
+		sm.saveSweep()
 		if err == nil && whole {
 			due.passed()
 		}
 
-		for session := range u.sweeper.State.Over {
+		for session := range sm.sweeper.State.Over {
 			if !known[session] { // the next pass can delete its extents
 				due.owed = max(due.owed, 1)
 			}
 		}
 
 		if swept > 0 || (err != nil && ctx.Err() == nil) {
-			u.Log.Info("swept extents that were never committed", "extents", swept, "err", err)
+			sm.Log.Info("swept extents that were never committed", "extents", swept, "err", err)
 		}
 		next.Reset(every)
 	}
@@ -101,18 +101,18 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 }
 
 // maySweep reports whether it is the time for the sweep, or the store is so full that it needs the room now.
-func (u *Upkeep) maySweep() bool {
-	if u.Burst.Open() {
+func (sm *StoreMaintainer) maySweep() bool {
+	if sm.Burst.Open() {
 		return true
 	}
-	stored, capacity, reserve := u.Blocks.Measure()
+	stored, capacity, reserve := sm.Blocks.Measure()
 	return capacity-reserve-stored < min(capacity/workingRoom, ampleRoom)
 }
 
 // awaitSweep waits until maySweep is true. It returns false after a time limit.
-func (u *Upkeep) awaitSweep(ctx context.Context, limit time.Duration) bool {
+func (sm *StoreMaintainer) awaitSweep(ctx context.Context, limit time.Duration) bool {
 	for ; limit > 0 && clock.Sleep(ctx, min(limit, job.BurstLook)); limit -= job.BurstLook {
-		if u.maySweep() {
+		if sm.maySweep() {
 			return true
 		}
 	}
@@ -149,21 +149,21 @@ func (s *sweepSchedule) passed() {
 
 // latest returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the
 // call. The sessions include an ended one if a member still has to replay its journal.
-func (u *Upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, err error) {
-	index, err := u.Store.Applied.Quorum(ctx)
+func (sm *StoreMaintainer) latest(ctx context.Context) (sessions []uint64, v *meta.FullView, err error) {
+	index, err := sm.Store.Applied.Quorum(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := u.Store.Applied.Wait(ctx, index); err != nil {
+	if err := sm.Store.Applied.Wait(ctx, index); err != nil {
 		return nil, nil, err
 	}
 
-	all, err := u.Store.Sessions()
+	all, err := sm.Store.Sessions()
 	if err != nil {
 		return nil, nil, err
 	}
 
-	if v, err = u.Store.NewestImage(); err != nil {
+	if v, err = sm.Store.NewestImage(); err != nil {
 		return nil, nil, err
 	}
 	journals, err := v.Journals()
@@ -174,7 +174,7 @@ func (u *Upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, 
 
 	sessions = sessionIDs(all)
 	for _, j := range journals {
-		if _, member := u.Roster.Member(j.Peer); member {
+		if _, member := sm.Roster.Member(j.Peer); member {
 			sessions = append(sessions, j.Session)
 		}
 	}
@@ -182,10 +182,10 @@ func (u *Upkeep) latest(ctx context.Context) (sessions []uint64, v *meta.Image, 
 }
 
 // Named implements pool.Options.Named.
-func (u *Upkeep) Named(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
+func (sm *StoreMaintainer) Named(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, namedWithin)
 	defer cancel()
-	_, v, err := u.latest(ctx)
+	_, v, err := sm.latest(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -193,13 +193,13 @@ func (u *Upkeep) Named(ctx context.Context, strays []pool.OrphanReplica) ([]bool
 	return repair.Names(v, strays)
 }
 
-// rest implements repair.Sweeper.Rest.
-func (u *Upkeep) rest(ctx context.Context, worked time.Duration) error {
-	if time.Since(u.sweepSaved) >= saveSweepEvery {
-		u.saveSweep()
+// rest implements repair.OrphanSweeper.Rest.
+func (sm *StoreMaintainer) rest(ctx context.Context, worked time.Duration) error {
+	if time.Since(sm.sweepSaved) >= saveSweepEvery {
+		sm.saveSweep()
 	}
 	clock.Sleep(ctx, min(max(sweepShare*worked, sweepRest), sweepPause))
-	if ctx.Err() == nil && !u.maySweep() {
+	if ctx.Err() == nil && !sm.maySweep() {
 		return fault.New("sweep", fault.Busy, "it continues in the next upkeep hours")
 	}
 	return ctx.Err()

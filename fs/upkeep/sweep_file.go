@@ -13,22 +13,22 @@ const sweepFile = "sweep.json"
 const saveSweepEvery = time.Minute
 
 // saveSweep writes sweepFile. Without it, the next daemon only needs longer.
-func (u *Upkeep) saveSweep() {
-	u.sweepSaved = time.Now()
-	u.saveProgress(sweepFile, u.sweeper.State)
+func (sm *StoreMaintainer) saveSweep() {
+	sm.sweepSaved = time.Now()
+	sm.saveProgress(sweepFile, sm.sweeper.State)
 }
 
 // resumeSweep takes over the progress of the last daemon, if it can be used. It returns the end of the pause that
 // follows that daemon's last pass.
-func (u *Upkeep) resumeSweep(pause time.Duration) time.Time {
+func (sm *StoreMaintainer) resumeSweep(pause time.Duration) time.Time {
 	var st repair.SweepState
 	now := time.Now()
-	if !u.loadProgress(sweepFile, &st) || st.Ended.After(now) {
+	if !sm.loadProgress(sweepFile, &st) || st.Ended.After(now) {
 		return now
 	}
 	// Copied replicas have no session. If the data directory was restored from a backup, a further disk may have such
 	// replicas of later files. They get a whole pause in this daemon, in which the restore is noticed.
 	delete(st.Over, 0)
-	u.sweeper.State = st
+	sm.sweeper.State = st
 	return now.Add(max(0, pause-now.Sub(st.Ended))) // a later change of the wall clock does not move it
 }

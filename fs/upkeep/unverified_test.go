@@ -24,7 +24,7 @@ func must(t *testing.T, err error) {
 }
 
 // withNewIndex returns the upkeep of a store whose first disk has lost its index. away takes its further disk away.
-func withNewIndex(t *testing.T, away bool) *Upkeep {
+func withNewIndex(t *testing.T, away bool) *StoreMaintainer {
 	further := t.TempDir()
 	o := disks.Options{Data: t.TempDir(), First: segment.Options{Capacity: 256 << 20}, Grace: time.Hour,
 		Free: func(string) (int64, error) { return 1 << 40, nil }}
@@ -39,12 +39,13 @@ func withNewIndex(t *testing.T, away bool) *Upkeep {
 	store, err = disks.Open(o)
 	must(t, err)
 	t.Cleanup(func() { must(t, store.Close()) })
-	return &Upkeep{Parts: Parts{Data: &datadir.Dir{Path: o.Data}, Events: events.NewList()}, Blocks: store,
+	return &StoreMaintainer{Dependencies: Dependencies{Data: &datadir.Dir{Path: o.Data}, Events: events.NewList()},
+		Blocks: store,
 		Healer: &repair.Healer{}}
 }
 
 // unverifiedAt lets u look at a scrub that has reached a state.
-func unverifiedAt(t *testing.T, u *Upkeep, st repair.ScrubState) bool {
+func unverifiedAt(t *testing.T, u *StoreMaintainer, st repair.ScrubState) bool {
 	u.Scrubber = &repair.Scrubber{Disks: u.Blocks, Stored: func() int64 { return u.Blocks.Usage().Live },
 		Load: func() (repair.ScrubState, error) { return st, nil },
 		Save: func(repair.ScrubState) error { return nil }}

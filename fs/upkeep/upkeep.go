@@ -37,15 +37,15 @@ import (
 // disownAgain is the pause between attempts to give up replicas that a stopped block store had not synced.
 const disownAgain = 5 * time.Second
 
-// Parts are the parts and settings of a peer that its Upkeep uses.
-type Parts struct {
+// Dependencies are the parts and settings of a peer that its StoreMaintainer uses.
+type Dependencies struct {
 	ID          *identity.Identity
 	Data        *datadir.Dir
 	Log         *slog.Logger
 	Events      *events.List
 	KV          *badger.Store // the replicated state on disk
 	Checkpoints *checkpoint.Saver
-	Store       *drive.Store
+	Store       *drive.MetaStore
 	Roster      *roster.Roster
 	Net         *peer.Net
 	Pool        *pool.Pool
@@ -67,20 +67,20 @@ type Parts struct {
 	Now   func() time.Time  // the local wall clock
 }
 
-// Upkeep maintains this peer's own block store.
-type Upkeep struct {
-	Parts
+// StoreMaintainer maintains this peer's own block store.
+type StoreMaintainer struct {
+	Dependencies
 
 	Blocks     *disks.Store
 	Burst      *job.DailyBurst
-	Claims     *repair.Claims
-	Gate       *repair.Gate
+	Claims     *repair.HoldingChecker
+	Gate       *repair.DropCheck
 	Healer     *repair.Healer
 	Scrubber   *repair.Scrubber
-	Leftovers  Leftovers
-	storer     repair.Storer
-	dropper    repair.Dropper
-	sweeper    repair.Sweeper
+	Leftovers  MissedDeletions
+	storer     repair.LoggedExtentStorer
+	dropper    repair.FreedBlockDeleter
+	sweeper    repair.OrphanSweeper
 	sweepSaved time.Time
 	looking    atomic.Bool // lookAtClaims runs
 	tellers    *badReplicaReports
@@ -89,27 +89,27 @@ type Upkeep struct {
 	Dropped   atomic.Uint64 // all blocks freed up to this index are deleted
 	OnlyHere  atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
 	Encrypted atomic.Bool   // the disk has no plain data of users
-	olderCuts olderCuts
-	endsBegun atomic.Bool // repair.EndChecker.Begin has succeeded
-	storing   storing     // used only by run, except for inARow
-	looked    bool        // used only by run: a stopped block store is being read completely
+	olderCuts legacyCutFiles
+	endsBegun atomic.Bool    // repair.FileEndChecker.Begin has succeeded
+	storing   loggedProgress // used only by run, except for inARow
+	looked    bool           // used only by run: a stopped block store is being read completely
 
 	scrubOwed atomic.Bool // unverifiedFile exists, or could not be written
 	scrubPace scrubPace
-	sound     soundExtents
+	sound     verifiedExtents
 
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
 	changes    atomic.Uint64 // counts the calls of disksChanged
 	steadyAt   uint64        // changes + 1 at the last verifyReturned, which alone uses it
-	held       heldFindings
+	held       delayedFindings
 	disksAdded sync.Once
-	audits     sync.Map // the *repair.Audit of each member or disk that is about to go, by its ID as text
+	audits     sync.Map // the *repair.CopyAudit of each member or disk that is about to go, by its ID as text
 }
 
 // Open opens the block store with o, to which it adds its own callbacks. The caller runs and closes Blocks, and passes
 // every log entry to Claims and Leftovers.
-func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
-	u := &Upkeep{Parts: p, tellers: newBadReplicaReports()}
+func Open(p Dependencies, o disks.Options) (_ *StoreMaintainer, err error) {
+	u := &StoreMaintainer{Dependencies: p, tellers: newBadReplicaReports()}
 	u.Leftovers.u = u
 	owed, unverified := u.loadUnverified()
 	u.scrubPace.passes.Store(owed.passes)
@@ -133,7 +133,8 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 
 	u.held.holding = !u.Blocks.Whole()
 	u.Pool.Started(u.ID.ID(), u.Blocks.Losses())
-	u.Gate = &repair.Gate{Holders: u, Pool: u.Pool, Members: u.Roster.View, Indexed: u.indexed, Confirm: confirmLoss}
+	u.Gate = &repair.DropCheck{Holders: u, Pool: u.Pool, Members: u.Roster.View, Indexed: u.indexed,
+		Confirm: confirmLoss}
 	u.Healer = u.newHealer()
 	u.Scrubber = u.newScrubber() // uses the healer
 
@@ -141,187 +142,187 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	u.storer.View = u.Store.NewestImage
 	u.storer.Store = u.Blocks
 	u.storer.Propose = u.confirmLogged
-	u.dropper = repair.Dropper{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks}
-	u.sweeper = repair.Sweeper{Store: u.Blocks, Latest: u.sparingOtherHistories(u.latest),
+	u.dropper = repair.FreedBlockDeleter{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks}
+	u.sweeper = repair.OrphanSweeper{Store: u.Blocks, Latest: u.sparingOtherHistories(u.latest),
 		Released: u.Store.ReleasedUpTo, Rest: u.rest}
 	return u, nil
 }
 
-func (u *Upkeep) newClaims() *repair.Claims {
-	return &repair.Claims{
-		Self:    u.ID.ID(),
-		View:    u.Store.NewestImage,
-		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return u.Blocks.Live(ctx, id) },
-		Propose: u.Store.Apply,
-		Damaged: u.damaged,
-		Wait:    func() bool { return u.Blocks.Awaits() },
-		Refused: u.storer.Refused,
+func (sm *StoreMaintainer) newClaims() *repair.HoldingChecker {
+	return &repair.HoldingChecker{
+		Self:    sm.ID.ID(),
+		View:    sm.Store.NewestImage,
+		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return sm.Blocks.Live(ctx, id) },
+		Propose: sm.Store.Apply,
+		Damaged: sm.damaged,
+		Wait:    func() bool { return sm.Blocks.Awaits() },
+		Refused: sm.storer.Refused,
 
-		Returning: func() bool { return u.Blocks.Returning() != nil },
+		Returning: func() bool { return sm.Blocks.Returning() != nil },
 		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
-			return elsewhere(u.Roster.View(), u.Holds)(ctx, e)
+			return elsewhere(sm.Roster.View(), sm.Holds)(ctx, e)
 		},
 	}
 }
 
 // Start runs the upkeep as a part of s. It also purges plain remains from the journal of the mount.
-func (u *Upkeep) Start(s *stage.Stage, mounted *drive.Mount) {
-	s.Run("own replicas", u.run)
-	s.Run("unsynced ends", u.followEnds)
-	s.Run("daily burst", u.followBurst)
-	s.Run("sweep", u.sweep)
-	s.Run("data of leaving members", u.auditLeavers)
-	s.Run("leftovers", u.Leftovers.run)
-	s.Run("last copies", u.reclaim)
-	s.Run("plain remains", (&purger{Upkeep: u, mounted: mounted}).run)
-	s.Run("late disks", u.releaseFindings)
-	s.Run("checkpoints", u.Checkpoints.Run)
-	s.Run("healer", u.Healer.Run)
-	s.Run("scrub", u.Scrubber.Run)
-	s.Run("word of bad replicas", u.tell)
+func (sm *StoreMaintainer) Start(s *stage.Stage, mounted *drive.Mount) {
+	s.Run("own replicas", sm.run)
+	s.Run("unsynced ends", sm.followEnds)
+	s.Run("daily burst", sm.followBurst)
+	s.Run("sweep", sm.sweep)
+	s.Run("data of leaving members", sm.auditLeavers)
+	s.Run("leftovers", sm.Leftovers.run)
+	s.Run("last copies", sm.reclaim)
+	s.Run("plain remains", (&plaintextPurger{StoreMaintainer: sm, mounted: mounted}).run)
+	s.Run("late disks", sm.releaseFindings)
+	s.Run("checkpoints", sm.Checkpoints.Run)
+	s.Run("healer", sm.Healer.Run)
+	s.Run("scrub", sm.Scrubber.Run)
+	s.Run("word of bad replicas", sm.tell)
 }
 
 // run syncs, checks and drops until ctx ends.
-func (u *Upkeep) run(ctx context.Context) error {
+func (sm *StoreMaintainer) run(ctx context.Context) error {
 	verified := false     // the store was checked for extents that were unsynced when this peer last stopped
 	var syncing time.Time // time of the next attempt
 	present := 0          // number of peers that answered at the last tick
 
-	if u.Blocks.Unread() > 0 { // the lost records may name any extent
-		u.Claims.Reset()
+	if sm.Blocks.Unread() > 0 { // the lost records may name any extent
+		sm.Claims.Reset()
 	}
 	for range clock.Ticks(ctx, stage.CheckEvery) {
-		if u.changed.Swap(false) {
+		if sm.changed.Swap(false) {
 			verified = false
-			u.Healer.Retry()
+			sm.Healer.Retry()
 		}
 
 		if !verified {
-			verified = u.verify(ctx)
+			verified = sm.verify(ctx)
 		}
 
-		_, there := roster.Others(new(u.Roster.View()), u.ID.ID())
+		_, there := roster.Others(new(sm.Roster.View()), sm.ID.ID())
 		if len(there) > present {
-			u.Healer.Retry()
+			sm.Healer.Retry()
 		}
 		present = len(there)
 
-		deletable := u.storeLogged(ctx)
-		at := u.Store.Applied.Index()
-		if verified && u.lookAtClaims(ctx) {
-			u.Checked(ctx)
-			if time.Now().After(syncing) && !u.syncOwn(ctx, at) {
+		deletable := sm.storeLogged(ctx)
+		at := sm.Store.Applied.Index()
+		if verified && sm.lookAtClaims(ctx) {
+			sm.Checked(ctx)
+			if time.Now().After(syncing) && !sm.syncOwn(ctx, at) {
 				syncing = time.Now().Add(disownAgain)
 			}
 		}
 
-		if u.Blocks.Failed() != nil {
-			u.scrubStoppedStore()
-		} else if done, err := u.dropper.Pass(ctx, min(deletable, u.Store.Releases.Prefix())); err == nil {
-			u.Dropped.Store(done)
+		if sm.Blocks.Failed() != nil {
+			sm.scrubStoppedStore()
+		} else if done, err := sm.dropper.Pass(ctx, min(deletable, sm.Store.Releases.Prefix())); err == nil {
+			sm.Dropped.Store(done)
 		} else if !errors.Is(err, statelog.ErrFetching) {
-			u.Log.Warn("cannot delete freed blocks", "err", err)
+			sm.Log.Warn("cannot delete freed blocks", "err", err)
 		}
 	}
 	return nil
 }
 
 // verify finds the extents that a power cut has taken from the store. It reports whether it is done.
-func (u *Upkeep) verify(ctx context.Context) bool {
-	if !u.Started.Load() { // the state is not up to date yet
+func (sm *StoreMaintainer) verify(ctx context.Context) bool {
+	if !sm.Started.Load() { // the state is not up to date yet
 		return false
 	}
-	if err := u.beginEnds(ctx); err != nil {
-		u.Log.Warn("cannot check the unsynced ends of files", "err", err)
+	if err := sm.beginEnds(ctx); err != nil {
+		sm.Log.Warn("cannot check the unsynced ends of files", "err", err)
 		return false
 	}
 
-	v := repair.Verifier{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks, Propose: u.Store.Apply,
-		Damaged: u.damaged}
-	if !u.Blocks.Whole() { // the disk may come back with the last copy
-		v.Elsewhere = elsewhere(u.Roster.View(), u.Holds)
-		if err := u.Blocks.NoteAbsent(); err != nil {
-			u.Log.Warn("cannot note that a disk is away", "err", err)
+	v := repair.StartupVerifier{Self: sm.ID.ID(), View: sm.Store.NewestImage, Store: sm.Blocks, Propose: sm.Store.Apply,
+		Damaged: sm.damaged}
+	if !sm.Blocks.Whole() { // the disk may come back with the last copy
+		v.Elsewhere = elsewhere(sm.Roster.View(), sm.Holds)
+		if err := sm.Blocks.NoteAbsent(); err != nil {
+			sm.Log.Warn("cannot note that a disk is away", "err", err)
 		}
 	}
 
 	lost, damaged, err := v.Run(ctx)
 	if lost+damaged > 0 {
-		u.Log.Warn("extents that were not synced are gone", "copied again from others", lost, "damaged", damaged)
+		sm.Log.Warn("extents that were not synced are gone", "copied again from others", lost, "damaged", damaged)
 	}
 	if err != nil && ctx.Err() == nil {
-		u.Log.Warn("cannot check for extents lost before they were synced", "err", err)
+		sm.Log.Warn("cannot check for extents lost before they were synced", "err", err)
 	}
 	return err == nil
 }
 
 // damaged passes an extent without any known replica to the healer, which finds its file and tries again from time to
 // time.
-func (u *Upkeep) damaged(k meta.MapEntry) { u.Healer.Missing(k) }
+func (sm *StoreMaintainer) damaged(k meta.MapEntry) { sm.Healer.Missing(k) }
 
 // surveySlice is the time that the survey after a start takes of each tick.
 const surveySlice = 100 * time.Millisecond
 
 // SurveyBriefly begins the survey before this peer serves. A small store is then never reported as unchecked.
-func (u *Upkeep) SurveyBriefly(ctx context.Context) {
+func (sm *StoreMaintainer) SurveyBriefly(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	u.lookAtClaims(ctx)
+	sm.lookAtClaims(ctx)
 }
 
 // lookAtClaims checks that the store has the extents that new commits name, and continues the survey. It reports
 // whether all new ones were checked.
-func (u *Upkeep) lookAtClaims(ctx context.Context) (done bool) {
-	if u.looking.Swap(true) { // SurveyBriefly runs beside the regular calls
+func (sm *StoreMaintainer) lookAtClaims(ctx context.Context) (done bool) {
+	if sm.looking.Swap(true) { // SurveyBriefly runs beside the regular calls
 		return false
 	}
-	defer u.looking.Store(false)
+	defer sm.looking.Store(false)
 
 	lost := 0
 	err := error(nil)
 	for end := time.Now().Add(surveySlice); ; {
 		var n int
-		n, done, err = u.Claims.Look(ctx)
+		n, done, err = sm.Claims.Look(ctx)
 		lost += n
-		if err != nil || !u.Claims.Walking() || time.Now().After(end) {
+		if err != nil || !sm.Claims.Walking() || time.Now().After(end) {
 			break
 		}
 	}
 
 	if lost > 0 {
-		u.Log.Warn("the block store lacks extents; they are copied again from other peers", "extents", lost)
+		sm.Log.Warn("the block store lacks extents; they are copied again from other peers", "extents", lost)
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, statelog.ErrFetching) {
-		u.Log.Warn("cannot check new commits against the block store", "err", err)
+		sm.Log.Warn("cannot check new commits against the block store", "err", err)
 	}
 	return done
 }
 
 // syncOwn syncs the extents that were stored for commits up to the given index, if a commit is not known to be on disk.
 // It returns false if the block store has stopped and no other peer has some unsynced extents.
-func (u *Upkeep) syncOwn(ctx context.Context, at uint64) bool {
-	v := u.Store.Image(0)
+func (sm *StoreMaintainer) syncOwn(ctx context.Context, at uint64) bool {
+	v := sm.Store.Image(0)
 	_, waiting, err := v.UnsyncedCommits()
-	missed, missedErr := v.Missed(u.ID.ID(), 0, 1)
+	missed, missedErr := v.Missed(sm.ID.ID(), 0, 1)
 	v.Close()
-	if err != nil || missedErr != nil || (!waiting && len(missed) == 0) || at == u.Synced.Load() {
+	if err != nil || missedErr != nil || (!waiting && len(missed) == 0) || at == sm.Synced.Load() {
 		return true
 	}
 
-	if err := u.Blocks.SyncPatiently(ctx); err != nil && (u.Blocks.Failed() == nil || !u.dropUnsyncedReplicas(ctx)) {
+	if err := sm.Blocks.SyncPatiently(ctx); err != nil && (sm.Blocks.Failed() == nil || !sm.dropUnsyncedReplicas(ctx)) {
 		return false // or until this peer ends, which does not change the disk
 	}
-	if !u.changed.Load() { // a lost disk may have had unsynced extents
-		u.Synced.Store(at)
+	if !sm.changed.Load() { // a lost disk may have had unsynced extents
+		sm.Synced.Store(at)
 	}
 	return true
 }
 
-// onDisk is a stopped store without its unsynced extents, which must not be relied on.
-type onDisk struct{ *disks.Store }
+// syncedOnlyStore is a stopped store without its unsynced extents, which must not be relied on.
+type syncedOnlyStore struct{ *disks.Store }
 
 // Live returns the blocks that are on disk, or none if the index can no longer be read.
-func (s onDisk) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
+func (s syncedOnlyStore) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
 	live, err := s.Safe(ctx, id)
 	if err != nil {
 		return nil, ctx.Err()
@@ -332,12 +333,13 @@ func (s onDisk) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error
 // dropUnsyncedReplicas is used when this peer's block store has stopped. It removes the peer from the layouts of its
 // unsynced extents, if live peers have them too. Other unsynced extents can still be read here, and are lost when the
 // machine stops. It reports whether no unsynced extent is left.
-func (u *Upkeep) dropUnsyncedReplicas(ctx context.Context) bool {
-	v := repair.Verifier{Self: u.ID.ID(), View: u.Store.NewestImage, Store: onDisk{u.Blocks}, Propose: u.Store.Apply,
-		Elsewhere: elsewhere(u.Roster.View(), u.Holds)}
+func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
+	v := repair.StartupVerifier{Self: sm.ID.ID(), View: sm.Store.NewestImage, Store: syncedOnlyStore{sm.Blocks},
+		Propose:   sm.Store.Apply,
+		Elsewhere: elsewhere(sm.Roster.View(), sm.Holds)}
 	others, alone, err := v.Run(ctx)
-	if others > 0 || (alone > 0 && !u.OnlyHere.Swap(true)) {
-		u.Log.Error("the block store has stopped; other peers have its unsynced extents", "extents", others,
+	if others > 0 || (alone > 0 && !sm.OnlyHere.Swap(true)) {
+		sm.Log.Error("the block store has stopped; other peers have its unsynced extents", "extents", others,
 			"only here", alone)
 	}
 	return err == nil && alone == 0
@@ -346,7 +348,9 @@ func (u *Upkeep) dropUnsyncedReplicas(ctx context.Context) bool {
 // elsewhere returns a function that reports whether another live peer confirms that it has the whole extent. The layout
 // alone is not enough, because it may name peers that are off or gone. A peer that does not answer is not asked again.
 func elsewhere(view cluster.View,
-	ask func(context.Context, cluster.PeerID, Examine) (*Examined, error)) func(context.Context, extent.Extent) bool {
+	ask func(
+		context.Context, cluster.PeerID, ExamineRequest,
+	) (*ExamineReply, error)) func(context.Context, extent.Extent) bool {
 	there := map[cluster.PeerID]bool{}
 	for _, p := range view.Peers {
 		there[p.ID] = p.ID != view.Self && p.Seen == cluster.Alive
@@ -356,7 +360,7 @@ func elsewhere(view cluster.View,
 			if !there[id] {
 				return false
 			}
-			has, err := ask(ctx, id, Examine{Extent: e.Span.Extent, Quick: true})
+			has, err := ask(ctx, id, ExamineRequest{Extent: e.Span.Extent, Quick: true})
 			there[id] = err == nil
 			return err == nil &&
 				has.Live.Minus(has.Bad).Covers(blockset.Run{First: e.Span.First, End: e.Span.First + e.Span.Count})
@@ -366,10 +370,10 @@ func elsewhere(view cluster.View,
 
 // scrubStoppedStore scrubs a stopped block store once. Extents that its disk no longer returns are copied again from
 // others.
-func (u *Upkeep) scrubStoppedStore() {
-	if u.looked {
+func (sm *StoreMaintainer) scrubStoppedStore() {
+	if sm.looked {
 		return
 	}
-	u.looked = true
-	u.StartScrub()
+	sm.looked = true
+	sm.StartScrub()
 }

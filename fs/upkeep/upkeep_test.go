@@ -27,7 +27,7 @@ func TestElsewhere(t *testing.T) {
 	}
 	asked := map[cluster.PeerID]int{}
 	is := elsewhere(cluster.NewView(id(self), 1, peers),
-		func(_ context.Context, p cluster.PeerID, m Examine) (*Examined, error) {
+		func(_ context.Context, p cluster.PeerID, m ExamineRequest) (*ExamineReply, error) {
 			asked[p]++
 			switch {
 			case p == id(silent):
@@ -35,9 +35,9 @@ func TestElsewhere(t *testing.T) {
 			case !m.Quick:
 				t.Error("it has the blocks read")
 			case p == id(partly):
-				return &Examined{Live: blockset.Of(0, 5)}, nil
+				return &ExamineReply{Live: blockset.Of(0, 5)}, nil
 			}
-			return &Examined{Live: blockset.Of(0, 9)}, nil
+			return &ExamineReply{Live: blockset.Of(0, 9)}, nil
 		})
 	for _, c := range []struct {
 		on   []byte

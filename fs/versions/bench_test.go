@@ -56,9 +56,9 @@ func (r *bench) must(err error) {
 	}
 }
 
-func (r *bench) clock() time.Time  { return r.now }
-func (r *bench) time() meta.Time   { return meta.Time(r.now.UnixNano()) }
-func (r *bench) view() *meta.Image { return meta.NewView(r.Machine().At(0)) }
+func (r *bench) clock() time.Time     { return r.now }
+func (r *bench) time() meta.Time      { return meta.Time(r.now.UnixNano()) }
+func (r *bench) view() *meta.FullView { return meta.NewView(r.Machine().At(0)) }
 
 func (r *bench) do(op meta.Op) meta.Inode {
 	res, err := r.Apply(r.b.Context(), op)
@@ -67,7 +67,7 @@ func (r *bench) do(op meta.Op) meta.Inode {
 	return res.Inode
 }
 
-func (r *bench) create(name string, typ meta.Type) meta.Ino {
+func (r *bench) create(name string, typ meta.InodeType) meta.Ino {
 	return r.do(meta.Create{Dir: meta.Root, Name: name, Type: typ, Mode: 0o755, Time: r.time()}).Ino
 }
 
@@ -101,7 +101,7 @@ func (r *bench) discard(files int) {
 	const perDir = 250
 	for d := range files / perDir {
 		dir := r.create(fmt.Sprint("folder-", d), meta.Dir)
-		first := r.do(meta.Reserve{Count: perDir}).Ino
+		first := r.do(meta.ReserveInos{Count: perDir}).Ino
 		var ops []meta.Op
 		for i := range meta.Ino(perDir) {
 			name := fmt.Sprintf("photo-%d.jpg", i)
@@ -123,7 +123,7 @@ func BenchmarkList(b *testing.B) {
 	v := r.view()
 	defer v.Close()
 	for b.Loop() {
-		h := &History{View: v}
+		h := &FileHistory{View: v}
 		if _, earlier, err := h.List(b.Context(), "/letter"); len(earlier) != versions {
 			b.Fatal(len(earlier), err)
 		}
@@ -147,8 +147,9 @@ func BenchmarkStatusFile(b *testing.B) {
 func (r *bench) rewrite(every time.Duration) {
 	file := r.create("status", meta.File)
 	began := r.now
-	purger := &trash.Purger{Propose: r.Apply, Now: r.clock, Changes: &trash.Changes{}, Size: &trash.Size{},
-		View:    func() (*meta.Image, error) { return r.view(), nil },
+	purger := &trash.Purger{Propose: r.Apply, Now: r.clock, Changes: &trash.ChangedFiles{},
+		Size:    &trash.SizeEstimator{},
+		View:    func() (*meta.FullView, error) { return r.view(), nil },
 		Members: func() cluster.View { return cluster.View{} },
 		Open:    func() map[meta.Ino]bool { return nil },
 		Stuck:   func() bool { return false },
@@ -183,10 +184,10 @@ func (r *bench) reap() {
 		return
 	}
 	for some := range slices.Chunk(orphans, 100) {
-		r.do(meta.Reap{Inos: some})
+		r.do(meta.ReapOrphans{Inos: some})
 	}
 	for _, id := range r.Peers() {
-		r.do(meta.Confirm{Peer: id, Index: r.Machine().Applied()})
+		r.do(meta.ConfirmFreed{Peer: id, Index: r.Machine().Applied()})
 	}
 }
 

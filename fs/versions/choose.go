@@ -11,7 +11,7 @@ import (
 
 // choose returns the inode that a path had at a time. It is absent if the path had none. If the path had contents that
 // nothing has kept, the error is NoVersion.
-func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
+func (h *FileHistory) choose(p pathHistory, at meta.Time) (none Version, _ error) {
 	var before, last Version // the newest snapshot and the newest entry up to that time
 	for _, v := range p.snapshots {
 		if v.Snapshot.Time <= at {
@@ -55,7 +55,7 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 
 // hadPredecessor reports whether the file of v got its name from another one. The clone of overwritten contents has no
 // such mark, so its entry or its file must tell. The entry does not while the predecessor remains as a backup.
-func (h *History) hadPredecessor(v Version) (bool, error) {
+func (h *FileHistory) hadPredecessor(v Version) (bool, error) {
 	if v.Entry == nil || v.Entry.Origin.Kind != meta.Overwritten {
 		return v.EverReplaced(), nil
 	}
@@ -72,7 +72,7 @@ func (h *History) hadPredecessor(v Version) (bool, error) {
 
 // mayBeNewerThan reports whether the present file was born after a time, and nothing shows that its path was in use
 // then. v, from an earlier snapshot, may have been removed long before.
-func (p place) mayBeNewerThan(at meta.Time, v Version) bool {
+func (p pathHistory) mayBeNewerThan(at meta.Time, v Version) bool {
 	if v.Snapshot == nil || v.Snapshot.Time >= at || p.now.Btime <= at || p.now.HasReplaced() {
 		return false
 	}
@@ -80,7 +80,7 @@ func (p place) mayBeNewerThan(at meta.Time, v Version) bool {
 }
 
 // movedHereAfter reports whether the present file existed at a time, while another file had its path.
-func (p place) movedHereAfter(at meta.Time) bool {
+func (p pathHistory) movedHereAfter(at meta.Time) bool {
 	return p.now.Btime <= at && slices.ContainsFunc(p.kept, func(v Version) bool {
 		return v.Replaced > at && v.Btime <= at && v.Btime != p.now.Btime
 	})
@@ -98,7 +98,7 @@ func (v Version) writtenAfter(at meta.Time) bool {
 }
 
 // fromEarlierSnapshot returns a version from before the given time, unless it is known to have ended by then.
-func (h *History) fromEarlierSnapshot(v, next Version, at meta.Time) (none Version, _ error) {
+func (h *FileHistory) fromEarlierSnapshot(v, next Version, at meta.Time) (none Version, _ error) {
 	if next.Ino == 0 {
 		moved, err := h.View.Stat(meta.Live(v.Ino))
 		if errors.Is(err, fault.NotExist) || (err == nil && moved.Ctime > at) {
@@ -148,7 +148,7 @@ func byDirectory(s Snapshot) string { return fmt.Sprint(s.Dir) }
 func byCoverage(s Snapshot) string { return fmt.Sprint(s.Dir, s.Excluded()) }
 
 // excludedAt returns the directories that keep no history now, or kept none around a time.
-func (h *History) excludedAt(at meta.Time) ([]meta.Ino, error) {
+func (h *FileHistory) excludedAt(at meta.Time) ([]meta.Ino, error) {
 	dirs, err := h.View.Exclusions()
 	for _, s := range nearest(h.Snapshots, at, byDirectory) {
 		dirs = append(dirs, s.Excluded()...)

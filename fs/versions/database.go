@@ -26,7 +26,7 @@ var (
 
 // units has the names by which the directory of a database or of a repository is known.
 var units = []struct {
-	cause Cause
+	cause SkipCause
 	names []string
 }{
 	{Repository, []string{"HEAD", "objects", "refs"}},
@@ -39,7 +39,7 @@ var units = []struct {
 }
 
 // unitOf returns why the files of a directory belong together, or "".
-func (h *History) unitOf(dir place) (Cause, error) {
+func (h *FileHistory) unitOf(dir pathHistory) (SkipCause, error) {
 	if path.Base(dir.path) == ".git" {
 		return Repository, nil
 	}
@@ -63,12 +63,12 @@ func (h *History) unitOf(dir place) (Cause, error) {
 }
 
 // beginsWith reports whether one of the files that the user may read begins with magic.
-func (h *History) beginsWith(ctx context.Context, magic string, files ...Version) (bool, error) {
+func (h *FileHistory) beginsWith(ctx context.Context, magic string, files ...Version) (bool, error) {
 	for _, file := range files {
 		if file.Type != meta.File || file.Size < 512 { // the smallest page
 			continue
 		}
-		readable, err := h.mayRead(ctx, place{}, file)
+		readable, err := h.mayRead(ctx, pathHistory{}, file)
 		if err != nil {
 			return false, err
 		}
@@ -87,7 +87,7 @@ func (h *History) beginsWith(ctx context.Context, magic string, files ...Version
 }
 
 // isDatabase judges a name by its ending, and by the bytes of some files that had it.
-func (h *History) isDatabase(ctx context.Context, name string, files ...Version) (bool, error) {
+func (h *FileHistory) isDatabase(ctx context.Context, name string, files ...Version) (bool, error) {
 	if slices.Contains(databaseEndings, strings.ToLower(path.Ext(name))) {
 		return true, nil
 	}
@@ -97,7 +97,7 @@ func (h *History) isDatabase(ctx context.Context, name string, files ...Version)
 
 // partnerOf returns the name of a database's journal, or of a journal's database, if that lies beside the present file
 // or beside its version in a snapshot. A name like "travel-journal" alone proves nothing.
-func (h *History) partnerOf(ctx context.Context, dir, p place, v Version) (string, error) {
+func (h *FileHistory) partnerOf(ctx context.Context, dir, p pathHistory, v Version) (string, error) {
 	name := path.Base(p.path)
 	for _, suffix := range journalSuffixes {
 		other, isJournal := strings.CutSuffix(name, suffix)
@@ -132,7 +132,7 @@ func (h *History) partnerOf(ctx context.Context, dir, p place, v Version) (strin
 }
 
 // checkNoDatabase returns Database for a database, and for its journals.
-func (h *History) checkNoDatabase(ctx context.Context, dir, p place, v Version) error {
+func (h *FileHistory) checkNoDatabase(ctx context.Context, dir, p pathHistory, v Version) error {
 	name := path.Base(p.path)
 	for _, suffix := range journalSuffixes {
 		name = strings.TrimSuffix(name, suffix)
@@ -149,7 +149,7 @@ func (h *History) checkNoDatabase(ctx context.Context, dir, p place, v Version) 
 }
 
 // checkNoJournal refuses to put a version at p if a database would then meet a journal of another time.
-func (h *History) checkNoJournal(ctx context.Context, p place, v Version) error {
+func (h *FileHistory) checkNoJournal(ctx context.Context, p pathHistory, v Version) error {
 	dir, err := h.placeOf(path.Dir(p.path))
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func (h *History) checkNoJournal(ctx context.Context, p place, v Version) error 
 
 // copyJournal adds its journal to the copy of a database, which may otherwise lack transactions or have half of one.
 // Only a snapshot has both of one moment. Any other journal is named as skipped.
-func (pl *planner) copyJournal(ctx context.Context, p place, v Version) error {
+func (pl *restorePlanner) copyJournal(ctx context.Context, p pathHistory, v Version) error {
 	dir, err := pl.placeOf(path.Dir(p.path))
 	if err != nil || v.Entry != nil {
 		return err

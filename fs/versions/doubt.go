@@ -10,7 +10,7 @@ import (
 // Writes in place leave no version. This file says whether a chosen version may lack some, or have too many.
 
 // mayDiffer reports whether nothing shows that v has the contents of the time of the plan.
-func (pl *planner) mayDiffer(p place, v Version) (bool, error) {
+func (pl *restorePlanner) mayDiffer(p pathHistory, v Version) (bool, error) {
 	if pl.ID != "" || v.Type == meta.Dir {
 		return false, nil
 	}
@@ -30,7 +30,7 @@ func (pl *planner) mayDiffer(p place, v Version) (bool, error) {
 
 // mayBeOlder reports whether nothing shows that the contents of an earlier snapshot lasted until the time of the plan.
 // Writes in place leave no trace once the file is written again, or has left the trash.
-func (pl *planner) mayBeOlder(p place, v Version) (bool, error) {
+func (pl *restorePlanner) mayBeOlder(p pathHistory, v Version) (bool, error) {
 	live, err := pl.liveInode(v)
 	if err != nil {
 		return false, err
@@ -45,7 +45,7 @@ func (pl *planner) mayBeOlder(p place, v Version) (bool, error) {
 }
 
 // writtenInTime reports whether something shows that the last write to an entry was not after the time of the plan.
-func (pl *planner) writtenInTime(p place, v Version) bool {
+func (pl *restorePlanner) writtenInTime(p pathHistory, v Version) bool {
 	if v.DataTime != 0 {
 		return v.DataTime <= pl.At
 	}
@@ -75,7 +75,7 @@ type logPosition struct {
 
 // advance takes the entries in the order of the log. One of the very next instant counts, too, because that is how a
 // restore asks for the state before a change.
-func (l *logPosition) advance(it trash.Item) {
+func (l *logPosition) advance(it trash.PathEntry) {
 	l.passed = l.passed || it.Time-1 > l.at
 	if !l.passed {
 		l.index = it.Key.Index

@@ -77,7 +77,7 @@ func TestAFileThatTookTheNameLaterIsNoVersion(t *testing.T) {
 
 // plansAfter plays the events of a story on /f, and checks the plan of a restore to the event "then".
 func (s *school) plansAfter(story, want string) {
-	ask := Ask{Path: "/f"}
+	ask := RestoreRequest{Path: "/f"}
 	s.tree("/f /other")
 	longAgo := s.now - meta.Time(1000*time.Hour)
 
@@ -147,5 +147,5 @@ func TestABackupThatWasWrittenIsNoVersionWhateverItsMtime(t *testing.T) {
 	s.setMtime("/p/x.bak", mtime)
 	s.unlink("/p/x.bak")
 
-	s.plans(teacher, Ask{Path: "/p/x", At: s.moments[0]}, "/p/x:no-version")
+	s.plans(teacher, RestoreRequest{Path: "/p/x", At: s.moments[0]}, "/p/x:no-version")
 }

@@ -13,29 +13,29 @@ import (
 // Many programs move a file aside before they save, and remove it later. This file says for which paths and times an
 // entry of the trash stands.
 
-// tenure is the time for which the inode of an entry had a path.
-type tenure struct {
-	trash.Item
+// pathTenure is the time for which the inode of an entry had a path.
+type pathTenure struct {
+	trash.PathEntry
 	path     string
 	arrived  meta.Time // it did not have the path earlier; 0 if that is unknown
 	replaced meta.Time
 }
 
 // tenuresOf returns the tenures of an entry that concern p.
-func (h *History) tenuresOf(p *place, it trash.Item) ([]tenure, error) {
+func (h *FileHistory) tenuresOf(p *pathHistory, it trash.PathEntry) ([]pathTenure, error) {
 	aside, err := h.asideOf(p, it)
 	if err != nil {
 		return nil, err
 	}
 
-	last := tenure{Item: it, replaced: replacedAt(it, aside)}
+	last := pathTenure{PathEntry: it, replaced: replacedAt(it, aside)}
 	last.path, err = h.pathFor(p, it, aside)
 	if err != nil {
 		return nil, err
 	}
 
-	var list []tenure
-	former := tenure{Item: it, path: path.Join(path.Dir(it.Path), aside.Former.Name), replaced: aside.Until}
+	var list []pathTenure
+	former := pathTenure{PathEntry: it, path: path.Join(path.Dir(it.Path), aside.Former.Name), replaced: aside.Until}
 	former.Origin.Kind = meta.Superseded
 
 	// A draft such as x.new also gets a successor, if the next save follows soon. Only the names tell it from a
@@ -57,7 +57,7 @@ func (h *History) tenuresOf(p *place, it trash.Item) ([]tenure, error) {
 }
 
 // replacedAt returns when an entry lost its Path. Blender removes a backup only at its next save.
-func replacedAt(it trash.Item, aside meta.Aside) meta.Time {
+func replacedAt(it trash.PathEntry, aside meta.MovedAsideMarks) meta.Time {
 	if it.SavedAs == "" || aside.Succeeded == 0 {
 		return it.Time
 	}
@@ -65,12 +65,12 @@ func replacedAt(it trash.Item, aside meta.Aside) meta.Time {
 }
 
 // asideOf returns the marks of an entry's file. It reads no inode for an entry that cannot concern p.
-func (h *History) asideOf(p *place, it trash.Item) (meta.Aside, error) {
+func (h *FileHistory) asideOf(p *pathHistory, it trash.PathEntry) (meta.MovedAsideMarks, error) {
 	if it.Type != meta.File || it.Origin.Kind == meta.Overwritten {
-		return meta.Aside{}, nil
+		return meta.MovedAsideMarks{}, nil
 	}
 	if !within(p.path, it.Path) && path.Dir(it.Path) != path.Dir(p.path) && !h.continues(p, it) {
-		return meta.Aside{}, nil
+		return meta.MovedAsideMarks{}, nil
 	}
 
 	file, err := h.View.Stat(it.Ino)
@@ -78,12 +78,12 @@ func (h *History) asideOf(p *place, it trash.Item) (meta.Aside, error) {
 }
 
 // continues reports whether the present file of p is the document of an entry.
-func (h *History) continues(p *place, it trash.Item) bool {
+func (h *FileHistory) continues(p *pathHistory, it trash.PathEntry) bool {
 	return p.now.Type == meta.File && it.Document == p.now.Document() && within(h.Within, it.Path)
 }
 
 // pathFor returns the last path of which an entry is a version, or "" if that does not concern p.
-func (h *History) pathFor(p *place, it trash.Item, aside meta.Aside) (string, error) {
+func (h *FileHistory) pathFor(p *pathHistory, it trash.PathEntry, aside meta.MovedAsideMarks) (string, error) {
 	if h.continues(p, it) {
 		return p.path, nil
 	}
@@ -103,7 +103,7 @@ func (h *History) pathFor(p *place, it trash.Item, aside meta.Aside) (string, er
 
 // insertTenure adds t to the tenures of its path, which stay in the order of their ends. Of those that have ended by
 // since, it keeps only the last.
-func insertTenure(list []tenure, t tenure, since meta.Time) []tenure {
+func insertTenure(list []pathTenure, t pathTenure, since meta.Time) []pathTenure {
 	i := len(list)
 	if t.replaced != t.Time { // otherwise the order of the log holds, because clocks may differ
 		for i > 0 && list[i-1].replaced > t.replaced {
@@ -122,7 +122,7 @@ func insertTenure(list []tenure, t tenure, since meta.Time) []tenure {
 
 // dateBackups corrects the times of editors' backups that have no marks, as below level.WayBack. A backup may be
 // removed only by the next save, but it was replaced when the next file was born.
-func (h *History) dateBackups(dir place, p *place) error {
+func (h *FileHistory) dateBackups(dir pathHistory, p *pathHistory) error {
 	name := path.Base(p.path) + trash.BackupSuffix
 	isBackup := func(v Version) bool {
 		return !v.Aside.HasSuccessor() && strings.HasSuffix(v.Entry.LastName(), trash.BackupSuffix)

@@ -63,7 +63,7 @@ func (s *studio) rename(from, to string) {
 func (s *studio) unlink(at string) {
 	if s.stat(at).Ino != 0 {
 		s.do(meta.Unlink{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Time: s.instant(),
-			Origin: meta.Origin{Kind: meta.Deliberate}})
+			Origin: meta.RemovalOrigin{Kind: meta.Deliberate}})
 	}
 }
 
@@ -84,7 +84,7 @@ func (s *studio) versionsOf(uid uint32, at string) (files []meta.Ino) {
 
 // restoredAt returns the file whose contents /p/x gets by a restore of a path, or 0.
 func (s *studio) restoredAt(top string, at meta.Time) meta.Ino {
-	plan, err := s.as(teacher).Plan(s.t.Context(), Ask{Path: top, At: at})
+	plan, err := s.as(teacher).Plan(s.t.Context(), RestoreRequest{Path: top, At: at})
 	s.must(err)
 	for _, step := range plan.Steps {
 		if step.Path == "/p/x" {
@@ -154,9 +154,9 @@ func TestABackupStaysARemovedFile(t *testing.T) {
 		t.Fatalf("the trash has %+v", e)
 	}
 
-	s.plans(teacher, Ask{Path: "/p", At: s.moments[0]}, "/p/x")
-	s.plans(teacher, Ask{Path: "/p", At: s.moments[1]}, "/p/x.bak")
-	s.plans(teacher, Ask{Path: "/p/x", ID: trash.ID(e.Key)}, "/p/x")
+	s.plans(teacher, RestoreRequest{Path: "/p", At: s.moments[0]}, "/p/x")
+	s.plans(teacher, RestoreRequest{Path: "/p", At: s.moments[1]}, "/p/x.bak")
+	s.plans(teacher, RestoreRequest{Path: "/p/x", ID: trash.ID(e.Key)}, "/p/x")
 
 	s.chmod("/p", 0o777)
 	s.chmod("/p/x", 0o600)
@@ -218,7 +218,7 @@ func TestABackupThatIsRemovedLateDoesNotHideALaterSave(t *testing.T) {
 	then := s.tick()
 	s.write("/p/x", "fourth")
 
-	s.plans(teacher, Ask{Path: "/p/x", At: then}, "/p/x:no-version")
+	s.plans(teacher, RestoreRequest{Path: "/p/x", At: then}, "/p/x:no-version")
 }
 
 func TestAFileWithALivingBackupIsNotTakenForANewerOne(t *testing.T) {
@@ -226,7 +226,7 @@ func TestAFileWithALivingBackupIsNotTakenForANewerOne(t *testing.T) {
 	s.saveWithBackup("/p/x.bak")
 	s.save("/p/x", "third")
 
-	s.plans(teacher, Ask{Path: "/p", At: s.moments[0]}, "/p/x:no-version /p/x.bak:no-version")
+	s.plans(teacher, RestoreRequest{Path: "/p", At: s.moments[0]}, "/p/x:no-version /p/x.bak:no-version")
 }
 
 func TestABackupThatIsMovedBackIsDatedByItsLastSave(t *testing.T) {
@@ -263,7 +263,7 @@ func TestQuickSavesThroughOneDraftNameKeepTheirTimes(t *testing.T) {
 				t.Errorf("through %s, after save %d: file %d, want %d", draft, i, got, s.files[1+i])
 			}
 			if draft != "/p/draft" {
-				s.plans(teacher, Ask{Path: "/p", At: s.moments[1+i]}, "/p/x")
+				s.plans(teacher, RestoreRequest{Path: "/p", At: s.moments[1+i]}, "/p/x")
 			}
 		}
 	}
@@ -292,7 +292,7 @@ func TestASnapshotDoesNotStandForATimeAtWhichItsFileWasABackup(t *testing.T) {
 				s.chmod("/p/x.bak", 0o640)
 			}
 
-			plan, err := s.as(teacher).Plan(t.Context(), Ask{Path: "/p/x", At: then})
+			plan, err := s.as(teacher).Plan(t.Context(), RestoreRequest{Path: "/p/x", At: then})
 			s.must(err)
 			if len(plan.Shortfalls()) != 1 || (len(plan.Steps) > 0) != c.replaces {
 				t.Errorf("%d steps, and the shortfalls %v", len(plan.Steps), plan.Shortfalls())

@@ -14,7 +14,7 @@ import (
 // A user names only the file of a missing database, but its last transactions may lie in a journal.
 
 // journalsRemovedWith returns the files with the names of journals that the removal of v has taken too.
-func (h *History) journalsRemovedWith(ctx context.Context, v Version) (list []member, err error) {
+func (h *FileHistory) journalsRemovedWith(ctx context.Context, v Version) (list []unitMember, err error) {
 	if v.Type != meta.File || v.Entry == nil || v.Entry.Origin.Kind != meta.Deliberate {
 		return nil, nil
 	}
@@ -23,7 +23,7 @@ func (h *History) journalsRemovedWith(ctx context.Context, v Version) (list []me
 		return nil, err
 	}
 
-	err = h.bin.Each(ctx, path.Dir(v.Entry.Path), func(it trash.Item) error {
+	err = h.bin.Each(ctx, path.Dir(v.Entry.Path), func(it trash.PathEntry) error {
 		suffix, related := strings.CutPrefix(it.Path, v.Entry.Path)
 		if !related || !slices.Contains(journalSuffixes, suffix) || it.Dir != v.dir || it.Origin != v.Entry.Origin {
 			return nil
@@ -33,14 +33,14 @@ func (h *History) journalsRemovedWith(ctx context.Context, v Version) (list []me
 			return err
 		}
 		p, err := h.placeOf(it.Path)
-		list = append(list, member{p, Version{Inode: file, Entry: &it, Replaced: it.Time, dir: it.Dir}})
+		list = append(list, unitMember{p, Version{Inode: file, Entry: &it, Replaced: it.Time, dir: it.Dir}})
 		return err
 	})
 	return list, err
 }
 
 // journalsInSnapshot returns the files with the names of journals that lie beside v in its snapshot.
-func (h *History) journalsInSnapshot(p place, v Version) (list []member, _ error) {
+func (h *FileHistory) journalsInSnapshot(p pathHistory, v Version) (list []unitMember, _ error) {
 	for _, suffix := range journalSuffixes {
 		if len(path.Base(p.path)+suffix) > meta.NameMax {
 			continue
@@ -51,7 +51,7 @@ func (h *History) journalsInSnapshot(p place, v Version) (list []member, _ error
 		}
 		for _, then := range beside.snapshots {
 			if then.Type == meta.File && then.Snapshot == v.Snapshot && then.dir == v.dir {
-				list = append(list, member{beside, then})
+				list = append(list, unitMember{beside, then})
 			}
 		}
 	}
@@ -59,7 +59,9 @@ func (h *History) journalsInSnapshot(p place, v Version) (list []member, _ error
 }
 
 // missingJournals returns the journals that belong to the version of a missing database.
-func (pl *planner) missingJournals(ctx context.Context, p place, v Version) (list []member, err error) {
+func (pl *restorePlanner) missingJournals(
+	ctx context.Context, p pathHistory, v Version,
+) (list []unitMember, err error) {
 	switch {
 	case p.now.Ino != 0 || v.Type != meta.File:
 	case pl.Newest:
@@ -67,7 +69,7 @@ func (pl *planner) missingJournals(ctx context.Context, p place, v Version) (lis
 	default:
 		list, err = pl.journalsRemovedWith(ctx, v)
 	}
-	isLog := func(m member) bool { return m.path == p.path+"-wal" }
+	isLog := func(m unitMember) bool { return m.path == p.path+"-wal" }
 	if err != nil || len(list) == 0 || slices.ContainsFunc(list, isLog) {
 		return list, err
 	}
@@ -78,19 +80,21 @@ func (pl *planner) missingJournals(ctx context.Context, p place, v Version) (lis
 }
 
 // withJournals plans a missing database and its journals as a unit at the place to.
-func (pl *planner) withJournals(ctx context.Context, to place, database member, journals []member) error {
+func (pl *restorePlanner) withJournals(
+	ctx context.Context, to pathHistory, database unitMember, journals []unitMember,
+) error {
 	alone := Version{Inode: database.Inode} // so only present journals are in the way
 	if err := pl.checkNoJournal(ctx, to, alone); err != nil {
 		return err
 	}
 
-	err := pl.planState(ctx, unitState{members: append([]member{database}, journals...)})
-	taken := func(s *Step) bool { return s.Over.Ino != 0 }
+	err := pl.planState(ctx, unitState{members: append([]unitMember{database}, journals...)})
+	taken := func(s *RestoreStep) bool { return s.Over.Ino != 0 }
 	if err != nil || slices.ContainsFunc(pl.plan.Steps, taken) {
-		pl.plan = Plan{}
+		pl.plan = RestorePlan{}
 		return pl.skip(database.path, cmp.Or[error](err, Database))
 	}
-	later := func(m member) bool { return m.lastWritten() > pl.At }
+	later := func(m unitMember) bool { return m.lastWritten() > pl.At }
 	if pl.ID == "" && !pl.Newest && slices.ContainsFunc(journals, later) {
 		return pl.skip(database.path, otherTime("before its removal"))
 	}

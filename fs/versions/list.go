@@ -21,7 +21,7 @@ const page = 1024
 
 // List returns the present file, which may be absent, and the earlier contents that the user may read. Each is listed
 // once, and the newest is first. Errors: fault.NotExist, IsDir, Permission.
-func (h *History) List(ctx context.Context, at string) (now Version, earlier []Version, err error) {
+func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier []Version, err error) {
 	p, err := h.load(ctx, at, math.MinInt64)
 	if err != nil {
 		return now, nil, err
@@ -35,8 +35,8 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 	slices.SortStableFunc(all, newestFirst)
 
 	var list []Version
-	bySave := map[save]int{}
-	byBlocks := map[blocks]int{}
+	bySave := map[saveID]int{}
+	byBlocks := map[mapHash]int{}
 	for _, v := range all {
 		readable, err := h.mayRead(ctx, p, v)
 		if err != nil {
@@ -94,11 +94,11 @@ func (v Version) lastSeen() meta.Time {
 }
 
 // isFolder reports whether a command means the path as a directory.
-func (p place) isFolder() bool {
+func (p pathHistory) isFolder() bool {
 	return p.now.Type == meta.Dir || (p.now.Ino == 0 && p.had(meta.Dir) && !p.had(meta.File))
 }
 
-func (p place) needFile() error {
+func (p pathHistory) needFile() error {
 	switch {
 	case p.isFolder():
 		return fault.Advise(fault.New("versions", fault.IsDir, "%q is a folder; only files have versions", p.path),
@@ -114,7 +114,7 @@ func (p place) needFile() error {
 }
 
 // Find returns the version of a path that has an ID. Errors: fault.NotExist, Permission, Invalid.
-func (h *History) Find(ctx context.Context, at, id string) (Version, error) {
+func (h *FileHistory) Find(ctx context.Context, at, id string) (Version, error) {
 	_, v, err := h.find(ctx, at, id)
 	if err == nil && v.Type != meta.File {
 		return Version{}, fault.New("versions", fault.NotExist, "%q was no regular file", at)
@@ -122,11 +122,11 @@ func (h *History) Find(ctx context.Context, at, id string) (Version, error) {
 	return v, err
 }
 
-func (h *History) find(ctx context.Context, at, id string) (p place, v Version, err error) {
+func (h *FileHistory) find(ctx context.Context, at, id string) (p pathHistory, v Version, err error) {
 	const next = "dfsctl versions FILE shows the IDs"
 	id = strings.ToLower(strings.TrimSpace(id))
 	if !strings.HasPrefix(id, "@") {
-		var it trash.Item
+		var it trash.PathEntry
 		h.bin, it, err = trash.Find(ctx, h.View, h.Who, id)
 		if err != nil {
 			return p, v, fault.Advise(err, next)
@@ -168,20 +168,20 @@ func (h *History) find(ctx context.Context, at, id string) (p place, v Version, 
 	return p, v, fault.Advise(fault.New("versions", fault.NotExist, "%q has no version %q", at, id), next)
 }
 
-// save identifies the last write to a file, also in the file's copies in snapshots and in the trash. It tells only
+// saveID identifies the last write to a file, also in the file's copies in snapshots and in the trash. It tells only
 // which contents a snapshot has: one log entry may have several saves, and a snapshot sees the last of them.
-type save struct {
+type saveID struct {
 	born    meta.Time
 	written uint64
 	size    int64
 }
 
-func saveOf(v Version) save { return save{v.Btime, v.DataGen, v.Size} }
+func saveOf(v Version) saveID { return saveID{v.Btime, v.DataGen, v.Size} }
 
-// blocks is the hash of a file's map. Clones have the same one until their blocks are rewritten.
-type blocks [sha256.Size]byte
+// mapHash is the hash of a file's map. Clones have the same one until their blocks are rewritten.
+type mapHash [sha256.Size]byte
 
-func (h *History) blocksOf(v Version) (blocks, error) {
+func (h *FileHistory) blocksOf(v Version) (mapHash, error) {
 	sum := sha256.New()
 	fmt.Fprintln(sum, v.Size)
 	var run extent.Extent // a later write in place splits the pieces that a snapshot shows, so they are joined
@@ -208,7 +208,7 @@ func (h *History) blocksOf(v Version) (blocks, error) {
 		}
 		if err != nil || len(pieces) < page {
 			endRun()
-			return blocks(sum.Sum(nil)), err
+			return mapHash(sum.Sum(nil)), err
 		}
 	}
 }
@@ -220,7 +220,7 @@ func continues(a, b extent.Extent) bool {
 }
 
 // same reports whether two inodes are known to have the same contents. It reads no bytes.
-func (h *History) same(a, b Version) (bool, error) {
+func (h *FileHistory) same(a, b Version) (bool, error) {
 	switch {
 	case a.Type != b.Type || a.Size != b.Size:
 		return false, nil

@@ -16,7 +16,7 @@ import (
 // Nothing in a missing folder can be damaged. So it also gets its empty directories, hard links and units.
 
 // newest plans a missing path from the newest snapshot that has it.
-func (pl *planner) newest(ctx context.Context) error {
+func (pl *restorePlanner) newest(ctx context.Context) error {
 	p, err := pl.load(ctx, pl.Path, math.MaxInt64)
 	if err != nil {
 		return err
@@ -43,7 +43,7 @@ func (pl *planner) newest(ctx context.Context) error {
 }
 
 // version is chooseReadable for the time or the snapshot of the plan.
-func (pl *planner) version(ctx context.Context, p place) (Version, error) {
+func (pl *restorePlanner) version(ctx context.Context, p pathHistory) (Version, error) {
 	if pl.Newest {
 		return p.newestInSnapshot(), nil
 	}
@@ -52,7 +52,7 @@ func (pl *planner) version(ctx context.Context, p place) (Version, error) {
 
 // directoriesAt returns the versions of the directory that p had at the time of the plan. The one with the latest
 // rights is first.
-func (pl *planner) directoriesAt(p place) (list []Version) {
+func (pl *restorePlanner) directoriesAt(p pathHistory) (list []Version) {
 	removed := meta.Time(math.MinInt64)
 	for _, v := range p.kept {
 		if v.Replaced <= pl.At {
@@ -73,7 +73,7 @@ func (pl *planner) directoriesAt(p place) (list []Version) {
 }
 
 // missingFolder plans a directory that is gone, with all that it had.
-func (pl *planner) missingFolder(ctx context.Context, dir place, names []string, unit Cause) error {
+func (pl *restorePlanner) missingFolder(ctx context.Context, dir pathHistory, names []string, unit SkipCause) error {
 	versions := pl.directoriesAt(dir)
 	if unit != "" {
 		if len(versions) == 0 {
@@ -117,7 +117,7 @@ func (pl *planner) missingFolder(ctx context.Context, dir place, names []string,
 }
 
 // directoryStep plans a missing directory, which may stay empty.
-func (pl *planner) directoryStep(p place, s *Step) error {
+func (pl *restorePlanner) directoryStep(p pathHistory, s *RestoreStep) error {
 	if err := pl.need(s.From.Inode, acl.MayRead|acl.MaySearch, p.path); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (pl *planner) directoryStep(p place, s *Step) error {
 }
 
 // noteOmitted names the directories that the snapshots of dir leave out.
-func (pl *planner) noteOmitted(dir place) error {
+func (pl *restorePlanner) noteOmitted(dir pathHistory) error {
 	for _, v := range dir.snapshots {
 		names, err := pl.omittedFrom(v)
 		if err != nil {
@@ -150,7 +150,7 @@ func (pl *planner) noteOmitted(dir place) error {
 }
 
 // omittedFrom returns the names that a snapshot leaves out of a directory, if the user may list that.
-func (h *History) omittedFrom(dir Version) (names []string, _ error) {
+func (h *FileHistory) omittedFrom(dir Version) (names []string, _ error) {
 	if dir.Type != meta.Dir || len(dir.Snapshot.Excluded()) == 0 {
 		return nil, nil
 	}
@@ -171,7 +171,7 @@ func (h *History) omittedFrom(dir Version) (names []string, _ error) {
 }
 
 // droppedFrom returns how many of the names that a directory may have had at a time have left the trash.
-func (pl *planner) droppedFrom(dir meta.Ino, at meta.Time) (names int) {
+func (pl *restorePlanner) droppedFrom(dir meta.Ino, at meta.Time) (names int) {
 	for _, l := range pl.losses[dir] {
 		if l.Born <= at && at < l.Time {
 			names += int(l.Names)
@@ -182,7 +182,7 @@ func (pl *planner) droppedFrom(dir meta.Ino, at meta.Time) (names int) {
 
 // onlyInSnapshots reports whether the inode that a snapshot has at p is gone without an entry in the trash, and may
 // have existed at a time.
-func (p place) onlyInSnapshots(at meta.Time) bool {
+func (p pathHistory) onlyInSnapshots(at meta.Time) bool {
 	v := p.newestInSnapshot()
 	return v.Ino != 0 && v.FirstBirth() <= at && meta.Live(v.Ino) != p.now.Ino && !p.now.EverReplaced() &&
 		!slices.ContainsFunc(p.kept, func(kept Version) bool { return !kept.Entry.Origin.Replaced() })
@@ -190,7 +190,7 @@ func (p place) onlyInSnapshots(at meta.Time) bool {
 
 // noteDropped names a directory if the trash has dropped more of its names than snapshots have made up for. The trash
 // knows only their number. before is the value of pl.madeUp before the directory was planned.
-func (pl *planner) noteDropped(dir place, before int) error {
+func (pl *restorePlanner) noteDropped(dir pathHistory, before int) error {
 	dropped := 0
 	for _, v := range append([]Version{dir.now}, dir.kept...) {
 		dropped += pl.droppedFrom(v.Ino, pl.At)

@@ -27,7 +27,7 @@ func (s *school) tree(paths string) {
 
 // removeTree undoes tree in one removal.
 func (s *school) removeTree(paths string) {
-	origin := meta.Origin{Removal: 1, Kind: meta.Deliberate}
+	origin := meta.RemovalOrigin{Removal: 1, Kind: meta.Deliberate}
 	for _, at := range slices.Backward(strings.Fields(paths)) {
 		dir := s.stat(path.Dir(path.Clean(at))).Ino
 		name := path.Base(at)
@@ -44,7 +44,7 @@ func (s *school) drop(at string) {
 	bin, err := trash.Open(s.t.Context(), h.View, h.Who)
 	s.must(err)
 	op := meta.DropTrash{Time: s.tick()}
-	s.must(bin.Each(s.t.Context(), at, func(it trash.Item) error {
+	s.must(bin.Each(s.t.Context(), at, func(it trash.PathEntry) error {
 		op.Keys = append(op.Keys, it.Key)
 		return nil
 	}))
@@ -75,7 +75,7 @@ func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
 		} {
 			t.Run(unit.cause+" "+story, func(t *testing.T) {
 				s := newSchool(t)
-				ask := Ask{Path: "/p"}
+				ask := RestoreRequest{Path: "/p"}
 				s.tree(unit.tree)
 				for event := range strings.FieldsSeq(story) {
 					switch event {
@@ -107,7 +107,7 @@ func TestDroppedNamesAreCountedUnlessASnapshotHasThem(t *testing.T) {
 	s.tree("/p/ /p/d/ /p/d/old")
 	s.snapshot()
 	s.tree("/p/new")
-	ask := Ask{Path: "/p", At: s.tick()}
+	ask := RestoreRequest{Path: "/p", At: s.tick()}
 	s.removeTree("/p/ /p/d/ /p/d/old /p/new")
 	s.drop("/p/d")
 	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p/new /p/d/old:other-time")
@@ -119,7 +119,7 @@ func TestDroppedFilesOfALaterTimeAreNotMissed(t *testing.T) {
 	const project, scratch = "/p/ /p/.git/ /p/.git/HEAD /p/a.db /p/f", "/p/tmp /p/.git/tmp"
 	s := newSchool(t)
 	s.tree(project)
-	ask := Ask{Path: "/p", At: s.tick()}
+	ask := RestoreRequest{Path: "/p", At: s.tick()}
 	s.tree(scratch)
 	s.removeTree(project + " " + scratch)
 	s.drop("/p/tmp")
@@ -132,7 +132,7 @@ func TestDroppedFilesOfALaterTimeAreNotMissed(t *testing.T) {
 func TestADroppedLaterSaveIsMissed(t *testing.T) {
 	s := newSchool(t)
 	s.tree("/p/ /p/f")
-	ask := Ask{Path: "/p", At: s.tick()}
+	ask := RestoreRequest{Path: "/p", At: s.tick()}
 	s.tree("/p/new")
 	s.move("/p/new", "/p/f")
 	s.removeTree("/p/ /p/f")
@@ -150,13 +150,14 @@ func TestANamedDatabaseGetsItsJournal(t *testing.T) {
 	s.save("/a.db-wal", "last")
 	last := s.tick()
 	s.removeTree(files)
-	s.plans(teacher, Ask{Path: "/a.db", At: last}, "/a.db /a.db-wal")
-	s.plans(teacher, Ask{Path: "/a.db", At: last, To: "/b.db"}, "/b.db /b.db-wal")
-	s.plans(teacher, Ask{Path: "/a.db", At: between}, "/a.db /a.db-wal /a.db:other-time")
-	s.plans(teacher, Ask{Path: "/a.db", Newest: true}, "/a.db@1 /a.db-wal@1")
-	s.plans(teacher, Ask{Path: "/travel", At: last}, "/travel")
+	s.plans(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db /a.db-wal")
+	s.plans(teacher, RestoreRequest{Path: "/a.db", At: last, To: "/b.db"}, "/b.db /b.db-wal")
+	s.plans(teacher, RestoreRequest{Path: "/a.db", At: between}, "/a.db /a.db-wal /a.db:other-time")
+	s.plans(teacher, RestoreRequest{Path: "/a.db", Newest: true}, "/a.db@1 /a.db-wal@1")
+	s.plans(teacher, RestoreRequest{Path: "/travel", At: last}, "/travel")
 	s.tree("/a.db-wal")
-	if _, err := s.as(teacher).Plan(t.Context(), Ask{Path: "/a.db", At: last}); !errors.Is(err, fault.Refused) {
+	if _, err := s.as(teacher).Plan(t.Context(), RestoreRequest{Path: "/a.db", At: last}); !errors.Is(err,
+		fault.Refused) {
 		t.Errorf("beside a newer journal: %v", err)
 	}
 }
@@ -168,7 +169,7 @@ func TestADatabaseThatWasWrittenAfterItsJournalWentComesBackAlone(t *testing.T) 
 	s.save("/a.db", "later")
 	last := s.tick()
 	s.removeTree("/a.db")
-	s.plans(teacher, Ask{Path: "/a.db", At: last}, "/a.db")
+	s.plans(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db")
 }
 
 func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {
@@ -178,7 +179,7 @@ func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {
 	s.save("/p/f", "later")
 	then := s.tick()
 	s.removeTree("/p/ /p/f~ /p/f")
-	s.plans(teacher, Ask{Path: "/p", At: then}, "/p /p/f")
+	s.plans(teacher, RestoreRequest{Path: "/p", At: then}, "/p /p/f")
 }
 
 func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
@@ -189,10 +190,11 @@ func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
 	s.chmod("/home/p/.git/b", 0o600)
 	s.snapshot()
 	s.removeTree("/home/p/.git/a")
-	s.plans(teacher, Ask{Path: "/home/p/.git/a", Newest: true}, "/home/p/.git/a:git")
+	s.plans(teacher, RestoreRequest{Path: "/home/p/.git/a", Newest: true}, "/home/p/.git/a:git")
 	s.tree("/home/p/.git/a")
 	s.removeTree(all)
-	s.plans(pupil, Ask{Path: "/home/p", Newest: true, To: "/out/p"}, "/out/p@1 /out/p/f@1 /home/p/.git:denied")
+	s.plans(pupil, RestoreRequest{Path: "/home/p", Newest: true, To: "/out/p"},
+		"/out/p@1 /out/p/f@1 /home/p/.git:denied")
 
 	s = newSchool(t)
 	s.do(meta.SetTrash{Dir: meta.Root})
@@ -201,7 +203,7 @@ func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
 	s.snapshot()
 	s.remove("/home/f")
 	s.chmod("/home", 0o755)
-	if plan := s.plans(0, Ask{Path: "/home/f", Newest: true}, "/home/f@1"); !plan.Steps[0].Narrowed {
+	if plan := s.plans(0, RestoreRequest{Path: "/home/f", Newest: true}, "/home/f@1"); !plan.Steps[0].Narrowed {
 		t.Error("everybody may read the file")
 	}
 }
@@ -209,7 +211,7 @@ func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
 func TestLossesOfAnOlderLevelHaveNoBirth(t *testing.T) {
 	s := newSchoolAt(t, level.Everyday-1)
 	s.tree("/p/")
-	ask := Ask{Path: "/p", At: s.tick()}
+	ask := RestoreRequest{Path: "/p", At: s.tick()}
 	s.tree("/p/a /p/b")
 	s.removeTree("/p/ /p/a /p/b")
 	s.drop("/p/a")

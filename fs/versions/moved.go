@@ -17,7 +17,7 @@ import (
 // The drive records no renames. But an inode keeps its number, so a snapshot shows where it was.
 
 // lastDirectory returns the directory at p, or else the last one that was removed there, or 0.
-func (p place) lastDirectory() meta.Ino {
+func (p pathHistory) lastDirectory() meta.Ino {
 	if p.now.Type == meta.Dir {
 		return p.now.Ino
 	}
@@ -31,7 +31,7 @@ func (p place) lastDirectory() meta.Ino {
 
 // follow adds the snapshots that have the directory of p under another path. Such a snapshot may also have another
 // directory at p. That one comes first if it was removed, because no other path leads to its versions.
-func (h *History) follow(p *place) error {
+func (h *FileHistory) follow(p *pathHistory) error {
 	dir := p.lastDirectory()
 	if dir == 0 {
 		return nil
@@ -71,7 +71,7 @@ func (h *History) follow(p *place) error {
 }
 
 // inSnapshot returns a directory as s has it. It is absent unless the user may reach it by its path in s.
-func (h *History) inSnapshot(s *Snapshot, dir meta.Ino) (v Version, _ error) {
+func (h *FileHistory) inSnapshot(s *Snapshot, dir meta.Ino) (v Version, _ error) {
 	below, there, err := h.View.PathIn(s.Snapshot, dir)
 	if err != nil || !there || !within(h.Within, path.Join(s.Top, below)) {
 		return v, err
@@ -87,7 +87,7 @@ func (h *History) inSnapshot(s *Snapshot, dir meta.Ino) (v Version, _ error) {
 }
 
 // lookupThen is lookup in one of dir.snapshots, and then in the followed directory that this one hides.
-func (h *History) lookupThen(dir place, then Version, name string) (Version, error) {
+func (h *FileHistory) lookupThen(dir pathHistory, then Version, name string) (Version, error) {
 	v, err := h.lookup(then, name)
 	if err != nil || v.Ino != 0 {
 		return v, err
@@ -101,7 +101,7 @@ func (h *History) lookupThen(dir place, then Version, name string) (Version, err
 }
 
 // liveInode returns the present state of the inode of v. It is absent unless the tree or the trash has it.
-func (h *History) liveInode(v Version) (none meta.Inode, _ error) {
+func (h *FileHistory) liveInode(v Version) (none meta.Inode, _ error) {
 	if v.Ino == 0 {
 		return none, nil
 	}
@@ -113,7 +113,7 @@ func (h *History) liveInode(v Version) (none meta.Inode, _ error) {
 }
 
 // movedDirectory returns a directory that a snapshot has at p, and that has another path in the tree or in the trash.
-func (h *History) movedDirectory(p place) (none meta.Inode, _ error) {
+func (h *FileHistory) movedDirectory(p pathHistory) (none meta.Inode, _ error) {
 	for _, v := range slices.Backward(slices.Concat(p.seconds, p.snapshots)) {
 		if v.Type != meta.Dir || meta.Live(v.Ino) == p.lastDirectory() {
 			continue
@@ -132,15 +132,15 @@ func (h *History) movedDirectory(p place) (none meta.Inode, _ error) {
 	return none, nil
 }
 
-// Move says where a file or directory has gone. As an error it has the cause Moved.
-type Move struct {
+// MovedError says where a file or directory has gone. As an error it has the cause Moved.
+type MovedError struct {
 	To      string // "" if the user may not see it there
 	Removed bool   // To is in the trash
 }
 
-func (m *Move) Unwrap() error { return Moved }
+func (m *MovedError) Unwrap() error { return Moved }
 
-func (m *Move) Error() string {
+func (m *MovedError) Error() string {
 	switch {
 	case m.To == "":
 		return Moved.Error()
@@ -151,10 +151,10 @@ func (m *Move) Error() string {
 }
 
 // moveOf returns where an inode of the tree or of the trash is.
-func (h *History) moveOf(ctx context.Context, n meta.Inode) (*Move, error) {
-	m := &Move{Removed: n.Nlink == 0}
+func (h *FileHistory) moveOf(ctx context.Context, n meta.Inode) (*MovedError, error) {
+	m := &MovedError{Removed: n.Nlink == 0}
 	if m.Removed {
-		return m, h.bin.Each(ctx, h.Within, func(it trash.Item) error {
+		return m, h.bin.Each(ctx, h.Within, func(it trash.PathEntry) error {
 			if it.Ino == n.Ino {
 				m.To = it.Path
 			}
@@ -178,7 +178,7 @@ func (h *History) moveOf(ctx context.Context, n meta.Inode) (*Move, error) {
 
 // noteMove names a directory that may have left p after the time of the restore. away says that p has no other one,
 // and that the moved one needs no restore here.
-func (pl *planner) noteMove(ctx context.Context, p place) (away bool, _ error) {
+func (pl *restorePlanner) noteMove(ctx context.Context, p pathHistory) (away bool, _ error) {
 	if pl.Newest && pl.To != "" {
 		return false, nil
 	}

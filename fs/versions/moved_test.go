@@ -17,7 +17,7 @@ func (s *school) move(from, to string) {
 }
 
 // plans compares a plan with a text that has PATH for an entry of the trash, PATH@N for a snapshot, and PATH:CAUSE.
-func (s *school) plans(uid uint32, ask Ask, want string) *Plan {
+func (s *school) plans(uid uint32, ask RestoreRequest, want string) *RestorePlan {
 	s.t.Helper()
 	plan, err := s.as(uid).Plan(s.t.Context(), ask)
 	s.must(err)
@@ -51,7 +51,8 @@ func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 			s.move("/home/exam", "/out/final")
 			s.chmod("/home", 0o755)
 			s.gets(teacher, "/out/final/f", then, true)
-			plan := s.plans(teacher, Ask{Path: "/out/final", At: then}, "/out/final/f@1 /out/final/f:other-time")
+			plan := s.plans(teacher, RestoreRequest{Path: "/out/final", At: then},
+				"/out/final/f@1 /out/final/f:other-time")
 			if plan.Steps[0].Narrowed == want {
 				s.t.Errorf("a version from a home with the mode %o gets %o", mode, plan.Steps[0].attributes.Mode)
 			}
@@ -75,15 +76,15 @@ func TestMovedFoldersAreNamed(t *testing.T) {
 	then := s.tick()
 	s.move("/a/sub", "/home/secret")
 	for uid, want := range map[uint32]string{teacher: "/home/secret", pupil: ""} {
-		if plan := s.plans(uid, Ask{Path: "/a", At: then}, "/a/sub:moved"); plan.Skips[0].Move.To != want {
+		if plan := s.plans(uid, RestoreRequest{Path: "/a", At: then}, "/a/sub:moved"); plan.Skips[0].Move.To != want {
 			t.Errorf("user %d: %+v", uid, plan.Skips)
 		}
 	}
-	s.plans(teacher, Ask{Path: "/a", At: s.tick()}, "")
+	s.plans(teacher, RestoreRequest{Path: "/a", At: s.tick()}, "")
 	s.move("/a", "/b")
-	s.plans(teacher, Ask{Path: "/a", At: then}, "/a:moved")
-	s.plans(teacher, Ask{Path: "/a/g", At: then}, "/a:moved")
-	s.plans(teacher, Ask{Path: "/b", At: then}, "/b/sub:moved")
+	s.plans(teacher, RestoreRequest{Path: "/a", At: then}, "/a:moved")
+	s.plans(teacher, RestoreRequest{Path: "/a/g", At: then}, "/a:moved")
+	s.plans(teacher, RestoreRequest{Path: "/b", At: then}, "/b/sub:moved")
 }
 
 func TestAFolderTakesTheNameOfAnother(t *testing.T) {
@@ -103,7 +104,7 @@ func TestAFolderTakesTheNameOfAnother(t *testing.T) {
 		}
 		s.move("/b", "/a")
 		s.remove("/a/g")
-		s.plans(teacher, Ask{Path: "/a", At: then}, want)
+		s.plans(teacher, RestoreRequest{Path: "/a", At: then}, want)
 	}
 }
 
@@ -114,6 +115,6 @@ func TestSnapshotsFollowARemovedFolder(t *testing.T) {
 	s.move("/a", "/b")
 	s.removeTree("/b/ /b/f")
 	s.drop("/b/f")
-	s.plans(teacher, Ask{Path: "/b/f", ID: "@1"}, "/b/f@1")
-	s.plans(teacher, Ask{Path: "/b/f", Newest: true}, "/b/f@1")
+	s.plans(teacher, RestoreRequest{Path: "/b/f", ID: "@1"}, "/b/f@1")
+	s.plans(teacher, RestoreRequest{Path: "/b/f", Newest: true}, "/b/f@1")
 }

@@ -23,8 +23,8 @@ const (
 	pathMax  = 8 << 10
 )
 
-// Ask says what to restore.
-type Ask struct {
+// RestoreRequest says what to restore.
+type RestoreRequest struct {
 	Path string
 	ID   string    // of a version of a file
 	At   meta.Time // without an ID
@@ -35,22 +35,22 @@ type Ask struct {
 	OnlyMissing bool // with At, for a folder: no file is replaced
 }
 
-// Plan is the way to restore a file or a folder. Restorer turns it into the result.
-type Plan struct {
+// RestorePlan is the way to restore a file or a folder. Restorer turns it into the result.
+type RestorePlan struct {
 	Folder  bool
-	Steps   []*Step
-	Skips   []Skip
+	Steps   []*RestoreStep
+	Skips   []SkippedPath
 	LeftOut []string // directories that keep no history
 
 	Unchanged, Newer int // files that stay
 
-	units [][]*Step // each is restored wholly or not at all
+	units [][]*RestoreStep // each is restored wholly or not at all
 }
 
-func (p *Plan) size() int { return len(p.Steps) + len(p.Skips) }
+func (p *RestorePlan) size() int { return len(p.Steps) + len(p.Skips) }
 
 // Shortfalls returns the skips, and then the steps whose versions may not be those of the time of the plan.
-func (p *Plan) Shortfalls() []Skip {
+func (p *RestorePlan) Shortfalls() []SkippedPath {
 	list := slices.Clone(p.Skips)
 	for _, s := range p.Steps {
 		if s.doubtful {
@@ -60,16 +60,16 @@ func (p *Plan) Shortfalls() []Skip {
 	return list
 }
 
-// Step restores one file, symbolic link or missing directory.
-type Step struct {
+// RestoreStep restores one file, symbolic link or missing directory.
+type RestoreStep struct {
 	Path     string
 	From     Version
 	Over     meta.Inode // the present file, or none
 	Aside    string     // the new name of that file, if it does not go to the trash
 	Narrowed bool       // fewer people may read it, because they could not read the version
 
-	in         *directory // for a directory, itself
-	attributes attributes
+	in         *targetDir // for a directory, itself
+	attributes inodeAttributes
 	movedHere  bool     // Over is no later save, but another file of that time
 	doubtful   bool     // see mayDiffer
 	hidden     string   // its name until its unit is whole
@@ -77,27 +77,27 @@ type Step struct {
 }
 
 // entry returns the name under which a step that replaces nothing creates its inode.
-func (s *Step) entry() meta.Entry {
+func (s *RestoreStep) entry() meta.NameInDir {
 	in := s.in
 	if s.From.Type == meta.Dir {
 		in = in.up
 	}
-	return meta.Entry{Dir: in.ino, Name: cmp.Or(s.hidden, path.Base(s.Path))}
+	return meta.NameInDir{Dir: in.ino, Name: cmp.Or(s.hidden, path.Base(s.Path))}
 }
 
-// directory is one that gets restored files.
-type directory struct {
+// targetDir is one that gets restored files.
+type targetDir struct {
 	existing meta.Inode // itself, or the nearest one above it that exists
 	ino      meta.Ino   // 0 until it is created
 
 	// Only for one that is missing:
-	up         *directory
+	up         *targetDir
 	name       string
-	attributes attributes
+	attributes inodeAttributes
 }
 
 // Digest is the same for plans that replace the same contents by the same versions.
-func (p *Plan) Digest() string {
+func (p *RestorePlan) Digest() string {
 	sum := sha256.New()
 	for _, s := range p.Steps {
 		fmt.Fprintf(sum, "%q %v %d %d\n", s.Path, saveOf(s.From), s.Over.Ino, s.Over.DataGen)
@@ -105,21 +105,22 @@ func (p *Plan) Digest() string {
 	return fmt.Sprintf("%x", sum.Sum(nil)[:8])
 }
 
-// planner makes one Plan.
-type planner struct {
-	*History
-	Ask
-	plan     Plan
-	dirs     map[string]*directory
+// restorePlanner makes one Plan.
+type restorePlanner struct {
+	*FileHistory
+	RestoreRequest
+	plan     RestorePlan
+	dirs     map[string]*targetDir
 	excluded []meta.Ino
 	moved    map[meta.Ino]bool // directories that were found at other paths
-	losses   map[meta.Ino][]meta.Loss
+	losses   map[meta.Ino][]meta.DroppedNames
 	madeUp   int // names that only snapshots have; see noteDropped
 }
 
 // Plan plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
-func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
-	pl := &planner{History: h, Ask: ask, dirs: map[string]*directory{}, moved: map[meta.Ino]bool{}}
+func (h *FileHistory) Plan(ctx context.Context, ask RestoreRequest) (*RestorePlan, error) {
+	pl := &restorePlanner{FileHistory: h, RestoreRequest: ask, dirs: map[string]*targetDir{},
+		moved: map[meta.Ino]bool{}}
 	if ask.Newest {
 		return &pl.plan, pl.newest(ctx)
 	}
@@ -159,7 +160,7 @@ func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
 }
 
 // absent explains why nothing is known of a path at the time of the restore.
-func (pl *planner) absent(ctx context.Context, p place) error {
+func (pl *restorePlanner) absent(ctx context.Context, p pathHistory) error {
 	dir, err := pl.placeOf(path.Dir(p.path))
 	if err != nil {
 		return err
@@ -172,7 +173,7 @@ func (pl *planner) absent(ctx context.Context, p place) error {
 }
 
 // skip notes the error of one path, unless it ends the whole plan.
-func (pl *planner) skip(path string, err error) error {
+func (pl *restorePlanner) skip(path string, err error) error {
 	if err == nil || endsPlan(err) {
 		return err
 	}
@@ -181,7 +182,7 @@ func (pl *planner) skip(path string, err error) error {
 }
 
 // single plans a file that the user has named.
-func (pl *planner) single(ctx context.Context, p place, v Version) error {
+func (pl *restorePlanner) single(ctx context.Context, p pathHistory, v Version) error {
 	to, err := pl.target(p)
 	if err != nil {
 		return err
@@ -192,7 +193,7 @@ func (pl *planner) single(ctx context.Context, p place, v Version) error {
 		return err
 	}
 	if len(journals) > 0 {
-		return pl.withJournals(ctx, to, member{p, v}, journals)
+		return pl.withJournals(ctx, to, unitMember{p, v}, journals)
 	}
 
 	if err := pl.checkNoJournal(ctx, to, v); err != nil {
@@ -213,7 +214,7 @@ func (pl *planner) single(ctx context.Context, p place, v Version) error {
 }
 
 // target checks and completes To, and returns the place that gets the version of p.
-func (pl *planner) target(p place) (place, error) {
+func (pl *restorePlanner) target(p pathHistory) (pathHistory, error) {
 	if pl.To == "" {
 		return p, nil
 	}
@@ -237,7 +238,7 @@ func (pl *planner) target(p place) (place, error) {
 }
 
 // stays counts a file that has the contents of v already.
-func (pl *planner) stays(ctx context.Context, p place, v Version) (bool, error) {
+func (pl *restorePlanner) stays(ctx context.Context, p pathHistory, v Version) (bool, error) {
 	if pl.To != "" {
 		return false, nil
 	}
@@ -258,7 +259,7 @@ func (pl *planner) stays(ctx context.Context, p place, v Version) (bool, error) 
 }
 
 // top plans a folder that the user has named.
-func (pl *planner) top(ctx context.Context, p place) (err error) {
+func (pl *restorePlanner) top(ctx context.Context, p pathHistory) (err error) {
 	pl.plan.Folder = true
 	pl.excluded, err = pl.excludedAt(pl.At)
 	if err != nil {
@@ -272,8 +273,8 @@ func (pl *planner) top(ctx context.Context, p place) (err error) {
 		return pl.skip(p.path, err)
 	}
 
-	pl.losses = map[meta.Ino][]meta.Loss{}
-	err = pl.View.EachLoss(func(dir meta.Ino, l meta.Loss) { pl.losses[dir] = append(pl.losses[dir], l) })
+	pl.losses = map[meta.Ino][]meta.DroppedNames{}
+	err = pl.View.EachLoss(func(dir meta.Ino, l meta.DroppedNames) { pl.losses[dir] = append(pl.losses[dir], l) })
 	if err != nil {
 		return err
 	}
@@ -285,7 +286,7 @@ func (pl *planner) top(ctx context.Context, p place) (err error) {
 }
 
 // folder plans the files below a directory.
-func (pl *planner) folder(ctx context.Context, dir place) error {
+func (pl *restorePlanner) folder(ctx context.Context, dir pathHistory) error {
 	if away, err := pl.noteMove(ctx, dir); err != nil || away {
 		return err
 	}
@@ -311,7 +312,7 @@ func (pl *planner) folder(ctx context.Context, dir place) error {
 }
 
 // presentFolder names a database or a repository only if that has changed.
-func (pl *planner) presentFolder(ctx context.Context, dir place, names []string, unit Cause) error {
+func (pl *restorePlanner) presentFolder(ctx context.Context, dir pathHistory, names []string, unit SkipCause) error {
 	before := pl.plan
 	for _, name := range names {
 		if err := pl.skip(path.Join(dir.path, name), pl.name(ctx, dir, name)); err != nil {
@@ -326,7 +327,7 @@ func (pl *planner) presentFolder(ctx context.Context, dir place, names []string,
 }
 
 // namesIn returns the sorted names that a directory has or had.
-func (pl *planner) namesIn(dir place) ([]string, error) {
+func (pl *restorePlanner) namesIn(dir pathHistory) ([]string, error) {
 	names := slices.Collect(maps.Keys(pl.entries[dir.path]))
 	for _, v := range append(dir.all(), dir.seconds...) {
 		if v.Type != meta.Dir || v.Entry != nil {
@@ -346,9 +347,9 @@ func (pl *planner) namesIn(dir place) ([]string, error) {
 }
 
 // listNames returns the names of a directory in the tree or in a snapshot, if the user may list it.
-func (h *History) listNames(dir Version, at string) (names []string, _ error) {
+func (h *FileHistory) listNames(dir Version, at string) (names []string, _ error) {
 	err := h.need(dir.Inode, acl.MayRead|acl.MaySearch, at)
-	for after, more := meta.Cursor(0), true; more && err == nil; {
+	for after, more := meta.DirCursor(0), true; more && err == nil; {
 		var list []meta.Dentry
 		list, err = h.View.ListBare(dir.Ino, after, page)
 		for _, e := range list {
@@ -360,14 +361,14 @@ func (h *History) listNames(dir Version, at string) (names []string, _ error) {
 	return names, err
 }
 
-func (pl *planner) checkLimits(ctx context.Context, p place) error {
+func (pl *restorePlanner) checkLimits(ctx context.Context, p pathHistory) error {
 	if ctx.Err() != nil {
 		return fault.Because("restore", fault.EndOf(ctx), ctx.Err())
 	}
 	return checkSize(pl.plan.size(), p)
 }
 
-func checkSize(files int, p place) error {
+func checkSize(files int, p pathHistory) error {
 	switch {
 	case files >= stepsMax:
 		return fault.Advise(fault.New("restore", fault.TooBig, "more than %d files have changed", stepsMax),
@@ -379,7 +380,7 @@ func checkSize(files int, p place) error {
 }
 
 // name plans one name of a folder. It may have been a file at one time, and a directory at another.
-func (pl *planner) name(ctx context.Context, dir place, name string) error {
+func (pl *restorePlanner) name(ctx context.Context, dir pathHistory, name string) error {
 	if err := pl.checkLimits(ctx, dir); err != nil {
 		return err
 	}
@@ -405,7 +406,7 @@ func (pl *planner) name(ctx context.Context, dir place, name string) error {
 }
 
 // file plans a file of a folder.
-func (pl *planner) file(ctx context.Context, dir, p place) error {
+func (pl *restorePlanner) file(ctx context.Context, dir, p pathHistory) error {
 	if pl.OnlyMissing && p.now.Ino != 0 {
 		return pl.checkNotTaken(ctx, p)
 	}
@@ -447,7 +448,7 @@ func (pl *planner) file(ctx context.Context, dir, p place) error {
 }
 
 // checkNotTaken returns Taken if p was removed after the time of the plan, and has other contents now.
-func (pl *planner) checkNotTaken(ctx context.Context, p place) error {
+func (pl *restorePlanner) checkNotTaken(ctx context.Context, p pathHistory) error {
 	for _, v := range p.kept {
 		removed := v.Entry.Path == p.path && !v.Entry.Origin.Replaced() && !v.Entry.Origin.Temporary()
 		if !removed || v.Entry.Time <= pl.At {
@@ -465,8 +466,8 @@ func (pl *planner) checkNotTaken(ctx context.Context, p place) error {
 }
 
 // step plans to restore a version of p, or returns the cause against it.
-func (pl *planner) step(ctx context.Context, p place, v Version) error {
-	s := &Step{Path: p.path, From: v, Over: p.now.Inode}
+func (pl *restorePlanner) step(ctx context.Context, p pathHistory, v Version) error {
+	s := &RestoreStep{Path: p.path, From: v, Over: p.now.Inode}
 	isCopy := pl.To != ""
 	if isCopy {
 		s.Path = pl.copyOf(p.path)
@@ -529,19 +530,19 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 func (v Version) hasOtherNames() bool { return v.Type == meta.File && v.Nlink+v.TrashEntries() > 1 }
 
 // copyOf returns the path of the copy of a file, of its journal, or of a file in a folder.
-func (pl *planner) copyOf(at string) string {
+func (pl *restorePlanner) copyOf(at string) string {
 	return pl.To + strings.TrimPrefix(at, strings.TrimSuffix(pl.Path, "/"))
 }
 
 // directory returns the directory at a path if the user may create names in it. If it is missing, it is modelled on
 // the first of the given ones, and its parent on the second.
-func (pl *planner) directory(at string, models []meta.Inode) (*directory, error) {
+func (pl *restorePlanner) directory(at string, models []meta.Inode) (*targetDir, error) {
 	if d := pl.dirs[at]; d != nil {
 		return d, nil
 	}
 
 	p, err := pl.placeOf(at)
-	d := &directory{existing: p.now.Inode, ino: p.now.Ino, name: path.Base(at)}
+	d := &targetDir{existing: p.now.Inode, ino: p.now.Ino, name: path.Base(at)}
 	switch {
 	case err != nil:
 	case p.now.Type == meta.Dir:

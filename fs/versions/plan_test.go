@@ -32,8 +32,9 @@ func TestOnlyMissingFilesComeBack(t *testing.T) {
 	s.save("/p/letter", "later")
 	s.save("/p/early", "later")
 	s.edit("/p/log", "first second third")
-	s.plans(teacher, Ask{Path: "/p", At: then, OnlyMissing: true}, "/p/d/f /p/gone /p/taken:taken")
-	s.plans(teacher, Ask{Path: "/p", At: then}, "/p/d/f /p/early /p/gone /p/letter /p/log@1 /p/taken /p/log:other-time")
+	s.plans(teacher, RestoreRequest{Path: "/p", At: then, OnlyMissing: true}, "/p/d/f /p/gone /p/taken:taken")
+	s.plans(teacher, RestoreRequest{Path: "/p", At: then},
+		"/p/d/f /p/early /p/gone /p/letter /p/log@1 /p/taken /p/log:other-time")
 }
 
 func TestAStateFromBeforeTheTimeIsNamed(t *testing.T) {
@@ -50,7 +51,7 @@ func TestAStateFromBeforeTheTimeIsNamed(t *testing.T) {
 	} {
 		t.Run(story, func(t *testing.T) {
 			s := newSchool(t)
-			ask := Ask{Path: "/f"}
+			ask := RestoreRequest{Path: "/f"}
 			s.tree("/f")
 			for i, event := range strings.Fields(story) {
 				switch event {

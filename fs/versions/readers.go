@@ -9,20 +9,20 @@ import (
 )
 
 // addNoReaders takes rights from the file of a step, or returns Readers if that does not help.
-func (h *History) addNoReaders(ctx context.Context, p place, s *Step) error {
+func (h *FileHistory) addNoReaders(ctx context.Context, p pathHistory, s *RestoreStep) error {
 	dirs, err := h.accessOnWay(s.in.existing.Ino, nil)
 	if err != nil {
 		return err
 	}
 	for d := s.in; d.up != nil; d = d.up {
-		dirs = append(dirs, s.in.existing.AccessInside(d.attributes.File, meta.Dir))
+		dirs = append(dirs, s.in.existing.AccessInside(d.attributes.FilePerms, meta.Dir))
 	}
 
 	guards, err := h.guardsOf(ctx, p, s.From)
 	if err != nil {
 		return err
 	}
-	var before []acl.Exposure
+	var before []acl.AccessPath
 	for _, guard := range guards {
 		was, err := h.exposureOf(guard)
 		if err != nil {
@@ -36,10 +36,10 @@ func (h *History) addNoReaders(ctx context.Context, p place, s *Step) error {
 		withdrawals = acl.Withdrawals[:]
 	}
 	for _, bits := range withdrawals {
-		file := s.attributes.File
+		file := s.attributes.FilePerms
 		file.Mode &^= bits
-		now := acl.Exposure{File: s.in.existing.AccessInside(file, s.From.Type), Way: dirs}
-		if !slices.ContainsFunc(before, func(was acl.Exposure) bool { return now.WiderThan(was, h.Who.UID) }) {
+		now := acl.AccessPath{File: s.in.existing.AccessInside(file, s.From.Type), Way: dirs}
+		if !slices.ContainsFunc(before, func(was acl.AccessPath) bool { return now.WiderThan(was, h.Who.UID) }) {
 			s.Narrowed = bits != 0
 			s.attributes.Mode = file.Mode
 			return nil
@@ -50,7 +50,7 @@ func (h *History) addNoReaders(ctx context.Context, p place, s *Step) error {
 
 // guardsOf returns the files whose rights protect a version: itself, the last file at its path, and the file that it
 // has become. Somebody may have made that one private since.
-func (h *History) guardsOf(ctx context.Context, p place, v Version) ([]Version, error) {
+func (h *FileHistory) guardsOf(ctx context.Context, p pathHistory, v Version) ([]Version, error) {
 	guards := []Version{v, p.now}
 	if p.now.Ino == 0 && len(p.kept) > 0 {
 		guards = append(guards, p.kept[len(p.kept)-1])
@@ -67,7 +67,7 @@ func (h *History) guardsOf(ctx context.Context, p place, v Version) ([]Version, 
 	return slices.DeleteFunc(guards, func(g Version) bool { return g.Type != v.Type }), nil
 }
 
-func (h *History) accessOnWay(dir meta.Ino, in *Snapshot) (list []acl.File, _ error) {
+func (h *FileHistory) accessOnWay(dir meta.Ino, in *Snapshot) (list []acl.FilePerms, _ error) {
 	way, err := h.wayTo(dir, in)
 	for _, n := range way {
 		f, err := h.View.Access(n)
@@ -79,7 +79,7 @@ func (h *History) accessOnWay(dir meta.Ino, in *Snapshot) (list []acl.File, _ er
 	return list, err
 }
 
-func (h *History) exposureOf(v Version) (e acl.Exposure, err error) {
+func (h *FileHistory) exposureOf(v Version) (e acl.AccessPath, err error) {
 	e.File, err = h.View.Access(v.Inode)
 	if err != nil {
 		return e, err

@@ -47,10 +47,10 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 	then := s.tick()
 	s.save("/all/hr/pay", "later")
 	for _, uid := range []uint32{0, teacher} {
-		s.plans(uid, Ask{Path: "/all/hr/pay", At: then, To: "/all/copy"}, "/all/hr/pay:readers")
+		s.plans(uid, RestoreRequest{Path: "/all/hr/pay", At: then, To: "/all/copy"}, "/all/hr/pay:readers")
 	}
 
-	for to, ask := range map[string]Ask{
+	for to, ask := range map[string]RestoreRequest{
 		"/all/hr/copy": {Path: "/all/hr/pay", At: then, To: "/all/hr/copy"},
 		"/out/copy":    {Path: "/all/hr/pay", At: then, To: "/out/copy"},
 		"/all/hr2/pay": {Path: "/all/hr", At: then, To: "/all/hr2"},
@@ -64,9 +64,9 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 
 	s.removeTree(hr + " /all/hr/copy")
 	s.tree("/all/hr/")
-	s.plans(teacher, Ask{Path: "/all/hr/pay", At: then}, "/all/hr/pay:readers")
+	s.plans(teacher, RestoreRequest{Path: "/all/hr/pay", At: then}, "/all/hr/pay:readers")
 	s.nameUser("/all/hr", pupil, 0)
-	s.plans(teacher, Ask{Path: "/all/hr/pay", At: then}, "/all/hr/pay")
+	s.plans(teacher, RestoreRequest{Path: "/all/hr/pay", At: then}, "/all/hr/pay")
 }
 
 func TestARestoreMayLeaveAFolderThatTheWholeGroupEnters(t *testing.T) {
@@ -77,7 +77,7 @@ func TestARestoreMayLeaveAFolderThatTheWholeGroupEnters(t *testing.T) {
 	then := s.tick()
 	s.save("/all/team/plan", "later")
 
-	plan := s.plans(teacher, Ask{Path: "/all/team/plan", At: then, To: "/all/copy"}, "/all/copy")
+	plan := s.plans(teacher, RestoreRequest{Path: "/all/team/plan", At: then, To: "/all/copy"}, "/all/copy")
 	s.restore(plan, func(meta.Op) {})
 	if mode := s.stat("/all/copy").Mode; mode != 0o660 || !plan.Steps[0].Narrowed {
 		t.Errorf("the copy has the mode %o", mode)
@@ -93,12 +93,12 @@ func TestOwnersOfNewNamesAreReadersToo(t *testing.T) {
 	s.create("/hr", meta.Dir, 0o700)
 	s.chown("/hr", pupil)
 
-	s.restore(s.plans(0, Ask{Path: "/hr/pay", At: then, To: "/hr/copy"}, "/hr/copy"), func(meta.Op) {})
+	s.restore(s.plans(0, RestoreRequest{Path: "/hr/pay", At: then, To: "/hr/copy"}, "/hr/copy"), func(meta.Op) {})
 	if s.pupilReads("/hr/copy") {
 		t.Error("the owner of the new folder reads the file")
 	}
 
 	s.save("/hr/pay", "bait")
 	s.chown("/hr/pay", pupil)
-	s.plans(0, Ask{Path: "/hr/pay", At: then}, "/hr/pay:readers")
+	s.plans(0, RestoreRequest{Path: "/hr/pay", At: then}, "/hr/pay:readers")
 }

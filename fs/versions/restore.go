@@ -32,7 +32,7 @@ const (
 // Restorer carries out plans. It checks no rights.
 type Restorer struct {
 	FS    *vfs.FS
-	View  func() (*meta.Image, error) // the newest state
+	View  func() (*meta.FullView, error) // the newest state
 	Apply func(context.Context, meta.Op) (meta.Result, error)
 	Now   func() meta.Time
 	Space func(placement.Layout) placement.DriveSpace // with the trash as free
@@ -46,8 +46,8 @@ type Restorer struct {
 }
 
 // Review skips the files that are being written, and sets those aside that must not go to the trash.
-func (r *Restorer) Review(ctx context.Context, p *Plan) error {
-	err := p.each(askedAtOnce, func(steps []*Step, failures []error) error {
+func (r *Restorer) Review(ctx context.Context, p *RestorePlan) error {
+	err := p.each(askedAtOnce, func(steps []*RestoreStep, failures []error) error {
 		return r.findWriters(ctx, steps, failures)
 	})
 	if err != nil {
@@ -64,7 +64,7 @@ func (r *Restorer) Review(ctx context.Context, p *Plan) error {
 	for _, s := range p.Steps {
 		replaced += int64(s.Over.Blocks) * blockstore.Size
 	}
-	trashes := map[*directory]trashState{}
+	trashes := map[*targetDir]trashState{}
 	for _, s := range p.Steps {
 		if s.Over.Ino == 0 {
 			continue
@@ -91,14 +91,14 @@ type trashState struct {
 // keeps reports whether a replaced file may go to the trash. A refused save leaves an empty one, which needs no room.
 func (t trashState) keeps(file meta.Inode) bool { return t.on && (t.hasRoom || file.Size == 0) }
 
-func (r *Restorer) trashStateOf(v *meta.Image, dir meta.Inode, bytes int64) (trashState, error) {
+func (r *Restorer) trashStateOf(v *meta.FullView, dir meta.Inode, bytes int64) (trashState, error) {
 	keep, _, err := v.TrashRule(dir)
 	space := r.Space(dir.Layout)
 	return trashState{on: keep > 0, hasRoom: space.Writable >= bytes+space.Total/50}, err
 }
 
 // asideName returns the first free name like "letter.before-restore-2".
-func asideName(v *meta.Image, s *Step) string {
+func asideName(v *meta.FullView, s *RestoreStep) string {
 	for n, suffix := 2, asideSuffix; ; n++ {
 		name := path.Base(s.Path)
 		if room := meta.NameMax - len(suffix); len(name) > room {
@@ -113,7 +113,7 @@ func asideName(v *meta.Image, s *Step) string {
 
 // each calls fn for groups of steps, and turns the failed steps into skips. After an error, the plan has only the steps
 // that have succeeded.
-func (p *Plan) each(size int, fn func(steps []*Step, failures []error) error) error {
+func (p *RestorePlan) each(size int, fn func(steps []*RestoreStep, failures []error) error) error {
 	all := p.Steps
 	p.Steps = nil
 	for steps := range slices.Chunk(all, size) {
@@ -135,7 +135,7 @@ func (p *Plan) each(size int, fn func(steps []*Step, failures []error) error) er
 	return nil
 }
 
-func (r *Restorer) findWriters(ctx context.Context, steps []*Step, failures []error) error {
+func (r *Restorer) findWriters(ctx context.Context, steps []*RestoreStep, failures []error) error {
 	var files []meta.Ino
 	for _, s := range steps {
 		if s.Over.Ino != 0 {
@@ -156,11 +156,11 @@ func (r *Restorer) findWriters(ctx context.Context, steps []*Step, failures []er
 
 // Run carries out a reviewed plan. Each file and each unit is restored wholly or not at all. Afterwards the plan has
 // only the steps that are done, also after an error.
-func (r *Restorer) Run(ctx context.Context, p *Plan) error {
+func (r *Restorer) Run(ctx context.Context, p *RestorePlan) error {
 	p.hideUnits()
 	defer r.finishUnits(ctx, p)
-	linked := map[meta.Ino]*Step{}
-	return p.each(atOnce, func(steps []*Step, failures []error) error {
+	linked := map[meta.Ino]*RestoreStep{}
+	return p.each(atOnce, func(steps []*RestoreStep, failures []error) error {
 		if err := r.findWriters(ctx, steps, failures); err != nil {
 			return err
 		}
@@ -186,7 +186,7 @@ func (r *Restorer) Run(ctx context.Context, p *Plan) error {
 }
 
 // retrySingly repeats the steps that a quota has refused, because the others may have made room since.
-func (r *Restorer) retrySingly(ctx context.Context, steps []*Step, failures []error) {
+func (r *Restorer) retrySingly(ctx context.Context, steps []*RestoreStep, failures []error) {
 	for i, s := range steps {
 		if errors.Is(failures[i], fault.Quota) && s.in.ino != 0 && len(steps) > 1 {
 			failures[i] = r.restore(ctx, s)
@@ -208,7 +208,7 @@ func (r *Restorer) apply(ctx context.Context, op meta.Op, inos ...meta.Ino) (met
 }
 
 // create makes a directory if it is missing.
-func (r *Restorer) create(ctx context.Context, d *directory) error {
+func (r *Restorer) create(ctx context.Context, d *targetDir) error {
 	if d.ino != 0 {
 		return nil
 	}
@@ -228,7 +228,7 @@ func (r *Restorer) create(ctx context.Context, d *directory) error {
 }
 
 // setAttributes replaces the attributes that a new inode has inherited.
-func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a attributes) error {
+func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a inodeAttributes) error {
 	var ops []meta.Op
 	if n.Special&meta.HasAccessACL != 0 {
 		ops = append(ops, meta.RemoveXattr{Ino: n.Ino, Name: meta.AccessACL, Time: r.Now()})
@@ -264,7 +264,7 @@ func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a attributes
 
 // restoreLinked gives a further name to a file that an earlier step has restored with the same rights. Otherwise it
 // makes a copy. done has those steps by their versions.
-func (r *Restorer) restoreLinked(ctx context.Context, s *Step, done map[meta.Ino]*Step) error {
+func (r *Restorer) restoreLinked(ctx context.Context, s *RestoreStep, done map[meta.Ino]*RestoreStep) error {
 	first := done[s.From.Ino]
 	if first != nil && first.in.existing.Ino == s.in.existing.Ino && first.attributes.Mode == s.attributes.Mode {
 		return r.name(ctx, s, first.made)
@@ -277,7 +277,7 @@ func (r *Restorer) restoreLinked(ctx context.Context, s *Step, done map[meta.Ino
 }
 
 // restore carries out a step whose directory exists.
-func (r *Restorer) restore(ctx context.Context, s *Step) error {
+func (r *Restorer) restore(ctx context.Context, s *RestoreStep) error {
 	switch s.From.Type {
 	case meta.Dir:
 		s.made = s.in.ino
@@ -296,7 +296,7 @@ func (r *Restorer) restore(ctx context.Context, s *Step) error {
 }
 
 // restoreFile fills a file without a name, and then puts it in place.
-func (r *Restorer) restoreFile(ctx context.Context, s *Step) error {
+func (r *Restorer) restoreFile(ctx context.Context, s *RestoreStep) error {
 	if err := r.Undelegate(ctx, s.in.ino, meta.Live(s.From.Ino)); err != nil {
 		return err
 	}
@@ -316,7 +316,7 @@ func (r *Restorer) restoreFile(ctx context.Context, s *Step) error {
 }
 
 // name gives the draft its path. The path always has one of the two files.
-func (r *Restorer) name(ctx context.Context, s *Step, draft meta.Ino) (err error) {
+func (r *Restorer) name(ctx context.Context, s *RestoreStep, draft meta.Ino) (err error) {
 	if s.Over.Ino == 0 {
 		e := s.entry()
 		_, err = r.apply(ctx, meta.Link{Ino: draft, Dir: e.Dir, Name: e.Name, Time: r.Now()}, e.Dir)
@@ -330,13 +330,13 @@ func (r *Restorer) name(ctx context.Context, s *Step, draft meta.Ino) (err error
 }
 
 // replace puts the draft in the place of the present file, unless that has changed since the plan.
-func (r *Restorer) replace(ctx context.Context, s *Step, draft meta.Ino) error {
+func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) error {
 	dir := s.in.ino
 	name := path.Base(s.Path)
 	via := cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
 	if s.Aside == "" && r.Level.Level() >= level.WayBack {
 		return r.displace(ctx, s, func(now meta.Time) meta.Op {
-			return meta.Supplant{Ino: draft, Dir: dir, Name: name, Via: via, Over: s.Over.Ino, Time: now}
+			return meta.LinkAndReplace{Ino: draft, Dir: dir, Name: name, Via: via, Over: s.Over.Ino, Time: now}
 		})
 	}
 
@@ -359,7 +359,7 @@ func (r *Restorer) replace(ctx context.Context, s *Step, draft meta.Ino) error {
 }
 
 // displace proposes the op that takes the path from the present file, so that this file is kept for the full time.
-func (r *Restorer) displace(ctx context.Context, s *Step, opAt func(meta.Time) meta.Op) error {
+func (r *Restorer) displace(ctx context.Context, s *RestoreStep, opAt func(meta.Time) meta.Op) error {
 	if err := r.Undelegate(ctx, s.in.ino, s.Over.Ino); err != nil {
 		return err
 	}
@@ -383,7 +383,7 @@ func (r *Restorer) setBirth(ctx context.Context, file meta.Ino, at meta.Time) er
 	return err
 }
 
-func (r *Restorer) checkUnchanged(s *Step) error {
+func (r *Restorer) checkUnchanged(s *RestoreStep) error {
 	v, err := r.View()
 	if err != nil {
 		return err

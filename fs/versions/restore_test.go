@@ -25,9 +25,9 @@ func TestAReplacementNeedsOnlyTheDifferenceInItsQuota(t *testing.T) {
 			s.tree("/q/")
 			s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512 * c.files, MaxFiles: c.files})
 			s.tree("/q/f")
-			ask := Ask{Path: "/q/f", At: s.tick()}
+			ask := RestoreRequest{Path: "/q/f", At: s.tick()}
 			s.save("/q/f", "the later text")
-			undo := Ask{Path: "/q/f", At: s.tick()}
+			undo := RestoreRequest{Path: "/q/f", At: s.tick()}
 
 			plan := s.plans(teacher, ask, "/q/f")
 			plan.Steps[0].Aside = c.aside
@@ -51,7 +51,7 @@ func TestAReplacementThatDoesNotFitChangesNothing(t *testing.T) {
 	s.tree("/q/")
 	s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512, MaxFiles: meta.NoLimit})
 	s.tree("/q/f")
-	ask := Ask{Path: "/q/f", At: s.tick()}
+	ask := RestoreRequest{Path: "/q/f", At: s.tick()}
 	s.do(meta.SetAttr{Ino: s.stat("/q/f").Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
 	s.tree("/q/other")
 	empty := s.stat("/q/f").Ino

@@ -17,7 +17,7 @@ import (
 var errPartOfUnit = errors.New("a part of it could not be restored")
 
 // hideUnits gives such names to the topmost steps of each unit.
-func (p *Plan) hideUnits() {
+func (p *RestorePlan) hideUnits() {
 	for _, unit := range p.units {
 		for _, s := range unit {
 			if path.Dir(s.Path) != path.Dir(unit[0].Path) {
@@ -33,9 +33,9 @@ func (p *Plan) hideUnits() {
 
 // finishUnits gives the complete units their names, and removes the others. It also removes a unit if one of its names
 // is taken. After any other error the unit stays, because its rename may still take effect.
-func (r *Restorer) finishUnits(ctx context.Context, p *Plan) {
+func (r *Restorer) finishUnits(ctx context.Context, p *RestorePlan) {
 	ctx = context.WithoutCancel(ctx)
-	undone := func(s *Step) bool { return s.made == 0 }
+	undone := func(s *RestoreStep) bool { return s.made == 0 }
 	for _, unit := range p.units {
 		err := errPartOfUnit
 		if slices.ContainsFunc(unit, undone) {
@@ -54,10 +54,10 @@ func (r *Restorer) finishUnits(ctx context.Context, p *Plan) {
 }
 
 // reveal names a database after its journals.
-func (r *Restorer) reveal(ctx context.Context, unit []*Step) error {
+func (r *Restorer) reveal(ctx context.Context, unit []*RestoreStep) error {
 	ctx, cancel := context.WithTimeout(ctx, namingWithin)
 	defer cancel()
-	tops := slices.DeleteFunc(slices.Clone(unit), func(s *Step) bool { return s.hidden == "" })
+	tops := slices.DeleteFunc(slices.Clone(unit), func(s *RestoreStep) bool { return s.hidden == "" })
 	for _, s := range tops { // a database that was created since the plan would replay the old journal
 		if err := r.checkNameFree(ctx, s); err != nil {
 			return err
@@ -76,7 +76,7 @@ func (r *Restorer) reveal(ctx context.Context, unit []*Step) error {
 }
 
 // checkNameFree returns fault.Exist if the path of a step is taken.
-func (r *Restorer) checkNameFree(ctx context.Context, s *Step) error {
+func (r *Restorer) checkNameFree(ctx context.Context, s *RestoreStep) error {
 	dir := s.entry().Dir
 	if err := r.Undelegate(ctx, dir); err != nil {
 		return err
@@ -98,7 +98,7 @@ func (r *Restorer) checkNameFree(ctx context.Context, s *Step) error {
 
 // discard removes the copies that were made for a unit. It goes on after an error, because SQLite may have removed or
 // replaced a journal that had its name already.
-func (r *Restorer) discard(ctx context.Context, unit []*Step) {
+func (r *Restorer) discard(ctx context.Context, unit []*RestoreStep) {
 	ctx, cancel := context.WithTimeout(ctx, namingWithin)
 	defer cancel()
 	for _, s := range slices.Backward(unit) {

@@ -12,12 +12,12 @@ import (
 )
 
 // restore carries out a plan, and calls before ahead of each op.
-func (s *school) restore(plan *Plan, before func(meta.Op)) {
+func (s *school) restore(plan *RestorePlan, before func(meta.Op)) {
 	s.t.Helper()
 	r := Restorer{
 		FS: fstest.NewFS(s.Machine(), s.Local, fstest.NewBlocks(), coherencetest.SingleMount{Store: s.Local},
 			vfs.Options{Session: s.Session()}),
-		View: func() (*meta.Image, error) { return meta.NewView(s.Machine().At(0)), nil },
+		View: func() (*meta.FullView, error) { return meta.NewView(s.Machine().At(0)), nil },
 		Apply: func(ctx context.Context, op meta.Op) (meta.Result, error) {
 			before(op)
 			return s.Apply(ctx, op)
@@ -33,15 +33,15 @@ func (s *school) restore(plan *Plan, before func(meta.Op)) {
 }
 
 // planDatabase removes a database with its journal, and plans their restore.
-func (s *school) planDatabase() *Plan {
+func (s *school) planDatabase() *RestorePlan {
 	const files = "/a.db /a.db-wal"
 	s.tree(files)
-	ask := Ask{Path: "/a.db", At: s.tick()}
+	ask := RestoreRequest{Path: "/a.db", At: s.tick()}
 	s.removeTree(files)
 	return s.plans(teacher, ask, files)
 }
 
-func (s *school) skipsAll(plan *Plan, want Cause) {
+func (s *school) skipsAll(plan *RestorePlan, want SkipCause) {
 	s.t.Helper()
 	if len(plan.Steps) > 0 || len(plan.Skips) != 1 || plan.Skips[0].Cause != want {
 		s.t.Errorf("%d steps are done, and the skips are %+v", len(plan.Steps), plan.Skips)
@@ -109,7 +109,7 @@ func TestAUnitLeavesNoCopyBesideAReplacedJournal(t *testing.T) {
 	}
 	v := meta.NewView(s.Machine().At(0))
 	defer v.Close()
-	var start meta.Cursor
+	var start meta.DirCursor
 	entries, err := v.List(meta.Root, start, 100)
 	s.must(err)
 	for _, e := range entries {

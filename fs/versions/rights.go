@@ -16,7 +16,7 @@ import (
 const setIDs = 0o6000
 
 // may reports whether the user has all rights of want.
-func (h *History) may(n meta.Inode, want uint32) (bool, error) {
+func (h *FileHistory) may(n meta.Inode, want uint32) (bool, error) {
 	if h.Who.UID == 0 {
 		return true, nil
 	}
@@ -25,7 +25,7 @@ func (h *History) may(n meta.Inode, want uint32) (bool, error) {
 }
 
 // need is may with fault.Permission as the answer.
-func (h *History) need(n meta.Inode, want uint32, path string) error {
+func (h *FileHistory) need(n meta.Inode, want uint32, path string) error {
 	ok, err := h.may(n, want)
 	if err == nil && !ok {
 		return denied(path)
@@ -37,10 +37,10 @@ func denied(path string) error {
 	return fault.Advise(fault.New("versions", fault.Permission, "%q", path), "ask its owner, or an admin")
 }
 
-func (h *History) owns(uid uint32) bool { return h.Who.UID == 0 || h.Who.UID == uid }
+func (h *FileHistory) owns(uid uint32) bool { return h.Who.UID == 0 || h.Who.UID == uid }
 
 // mayRead reports whether the user may read a version of p. The mount shows snapshots with their own modes alone.
-func (h *History) mayRead(ctx context.Context, p place, v Version) (bool, error) {
+func (h *FileHistory) mayRead(ctx context.Context, p pathHistory, v Version) (bool, error) {
 	if v.Entry == nil {
 		return h.may(v.Inode, acl.MayRead)
 	}
@@ -53,7 +53,7 @@ func (h *History) mayRead(ctx context.Context, p place, v Version) (bool, error)
 
 // chooseReadable is choose. For an entry of the trash that is closed to the user, it returns the same contents in a
 // snapshot, if the user may read them there.
-func (h *History) chooseReadable(ctx context.Context, p place, at meta.Time) (Version, error) {
+func (h *FileHistory) chooseReadable(ctx context.Context, p pathHistory, at meta.Time) (Version, error) {
 	v, err := h.choose(p, at)
 	if err != nil || v.Entry == nil || v.Type != meta.File {
 		return v, err
@@ -72,18 +72,18 @@ func (h *History) chooseReadable(ctx context.Context, p place, at meta.Time) (Ve
 	return v, nil
 }
 
-// attributes are those that a restore gives to a new inode.
-type attributes struct {
-	acl.File
+// inodeAttributes are those that a restore gives to a new inode.
+type inodeAttributes struct {
+	acl.FilePerms
 	layout placement.Layout
-	flags  meta.Flags
+	flags  meta.WindowsFlags
 	xattrs []meta.SetXattr // without the access ACL
 }
 
 // attributesOf leaves out the extended attributes that only root may set, unless they are those of the present file.
-func (h *History) attributesOf(n meta.Inode, present bool) (a attributes, err error) {
-	a = attributes{layout: n.Layout, flags: n.Flags}
-	a.File, err = h.View.Access(n)
+func (h *FileHistory) attributesOf(n meta.Inode, present bool) (a inodeAttributes, err error) {
+	a = inodeAttributes{layout: n.Layout, flags: n.Flags}
+	a.FilePerms, err = h.View.Access(n)
 	if err != nil {
 		return a, err
 	}
@@ -104,7 +104,7 @@ func (h *History) attributesOf(n meta.Inode, present bool) (a attributes, err er
 
 // forReplacement returns the attributes of the file that replaces a present one. It keeps its owner also if that is
 // another user, provided that this user could both write to it and rename it.
-func (h *History) forReplacement(now, v Version, dir meta.Inode) (a attributes, err error) {
+func (h *FileHistory) forReplacement(now, v Version, dir meta.Inode) (a inodeAttributes, err error) {
 	if !h.owns(now.UID) {
 		ok, err := h.may(now.Inode, acl.MayRead|acl.MayWrite)
 		if !ok || (dir.Mode&acl.Sticky != 0 && !h.owns(dir.UID)) {
@@ -120,7 +120,7 @@ func (h *History) forReplacement(now, v Version, dir meta.Inode) (a attributes, 
 
 // forNew returns the attributes of a new file or directory below dir that is modelled on an earlier one. An ordinary
 // user's copy at another path belongs to that user.
-func (h *History) forNew(was, dir meta.Inode, isCopy bool) (attributes, error) {
+func (h *FileHistory) forNew(was, dir meta.Inode, isCopy bool) (inodeAttributes, error) {
 	a, err := h.attributesOf(was, false)
 	if isCopy || was.Type != meta.Dir {
 		a.layout = dir.Layout
@@ -148,7 +148,7 @@ func (h *History) forNew(was, dir meta.Inode, isCopy bool) (attributes, error) {
 }
 
 // wayTo returns a directory and those above it, also across the top of a snapshot.
-func (h *History) wayTo(dir meta.Ino, in *Snapshot) (way []meta.Inode, _ error) {
+func (h *FileHistory) wayTo(dir meta.Ino, in *Snapshot) (way []meta.Inode, _ error) {
 	for dir != 0 {
 		n, err := h.View.Stat(dir)
 		if errors.Is(err, fault.NotExist) { // the directory of the snapshot is gone

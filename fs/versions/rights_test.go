@@ -60,8 +60,8 @@ func (s *school) tick() meta.Time {
 	return s.now
 }
 
-func (s *school) as(uid uint32) *History {
-	h := &History{View: meta.NewView(s.Machine().At(0)), GID: uid, Within: "/",
+func (s *school) as(uid uint32) *FileHistory {
+	h := &FileHistory{View: meta.NewView(s.Machine().At(0)), GID: uid, Within: "/",
 		Who: acl.Subject{UID: uid, In: func(gid uint32) bool { return gid == uid }}}
 	s.t.Cleanup(h.View.Close)
 	all, err := h.View.Snapshots()
@@ -78,7 +78,7 @@ func (s *school) stat(at string) meta.Inode {
 	return p.now.Inode
 }
 
-func (s *school) create(at string, typ meta.Type, mode uint32) {
+func (s *school) create(at string, typ meta.InodeType, mode uint32) {
 	s.do(meta.Create{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Type: typ, Mode: mode, UID: teacher,
 		GID: teacher, Time: s.tick()})
 }
@@ -127,7 +127,7 @@ func (s *school) gets(uid uint32, file string, at meta.Time, want bool) {
 	id := append(own, all...)[0].ID()
 	_, err = s.as(uid).Find(ctx, file, id)
 	check("Find", err == nil, err)
-	for _, ask := range []Ask{{Path: file, ID: id}, {Path: file, At: at}, {Path: path.Dir(file), At: at}} {
+	for _, ask := range []RestoreRequest{{Path: file, ID: id}, {Path: file, At: at}, {Path: path.Dir(file), At: at}} {
 		ask.To = "/out/copy"
 		plan, err := s.as(uid).Plan(ctx, ask)
 		check(ask, err == nil && len(plan.Steps) > 0, err)
@@ -190,7 +190,7 @@ func TestAPlanTellsNothingAboutClosedContents(t *testing.T) {
 	s.remove("/pages")
 	h := s.as(pupil)
 	h.Read = func(context.Context, meta.Inode, int64, int64) ([]byte, error) { return []byte(sqliteMagic), nil }
-	plan, err := h.Plan(t.Context(), Ask{Path: "/", At: then})
+	plan, err := h.Plan(t.Context(), RestoreRequest{Path: "/", At: then})
 	s.must(err)
 	if len(plan.Skips) != 2 || plan.Skips[0].Cause != Denied || plan.Skips[1].Cause != Denied {
 		t.Errorf("want two denied files: %+v", plan)

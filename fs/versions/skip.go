@@ -7,31 +7,31 @@ import (
 	"dfs/net/fault"
 )
 
-// Cause says why a restore leaves a file as it is. Scripts see these words.
-type Cause string
+// SkipCause says why a restore leaves a file as it is. Scripts see these words.
+type SkipCause string
 
 const (
-	NoVersion  Cause = "no-version"
-	Open       Cause = "open"
-	MaybeOpen  Cause = "maybe-open"
-	Owner      Cause = "owner"
-	HardLinks  Cause = "hard-links"
-	Readers    Cause = "readers"
-	Denied     Cause = "denied"
-	Repository Cause = "git"
-	Database   Cause = "database"
-	OtherType  Cause = "type"
-	Temporary  Cause = "temporary"
-	NoRoom     Cause = "room"
-	Changed    Cause = "changed"
-	Taken      Cause = "taken"
-	Moved      Cause = "moved"
-	Dropped    Cause = "dropped"
-	OtherTime  Cause = "other-time"
-	Failed     Cause = "failed"
+	NoVersion  SkipCause = "no-version"
+	Open       SkipCause = "open"
+	MaybeOpen  SkipCause = "maybe-open"
+	Owner      SkipCause = "owner"
+	HardLinks  SkipCause = "hard-links"
+	Readers    SkipCause = "readers"
+	Denied     SkipCause = "denied"
+	Repository SkipCause = "git"
+	Database   SkipCause = "database"
+	OtherType  SkipCause = "type"
+	Temporary  SkipCause = "temporary"
+	NoRoom     SkipCause = "room"
+	Changed    SkipCause = "changed"
+	Taken      SkipCause = "taken"
+	Moved      SkipCause = "moved"
+	Dropped    SkipCause = "dropped"
+	OtherTime  SkipCause = "other-time"
+	Failed     SkipCause = "failed"
 )
 
-var reasons = map[Cause]string{
+var reasons = map[SkipCause]string{
 	NoVersion:  "its contents, name or rights have changed, and no version of that time is kept",
 	Open:       "it is open for writing",
 	MaybeOpen:  "it may be open for writing on a machine that does not answer",
@@ -51,7 +51,7 @@ var reasons = map[Cause]string{
 	OtherTime:  "it may differ from its state of that time",
 }
 
-func (c Cause) Error() string { return reasons[c] }
+func (c SkipCause) Error() string { return reasons[c] }
 
 // otherTime returns OtherTime with the state that a file or a unit gets instead.
 func otherTime(when string) error { return fmt.Errorf("%w: it is as it was %s", OtherTime, when) }
@@ -65,19 +65,19 @@ func (v Version) when() string {
 	return "just before it was replaced or removed"
 }
 
-// Skip is a file or directory that does not become what it was.
-type Skip struct {
+// SkippedPath is a file or directory that does not become what it was.
+type SkippedPath struct {
 	Path   string
-	Cause  Cause
+	Cause  SkipCause
 	Reason string
-	Move   *Move // with the cause Moved
+	Move   *MovedError // with the cause Moved
 }
 
 // skipFor describes the error of one file.
-func skipFor(path string, err error) Skip {
-	if cause, ok := errors.AsType[Cause](err); ok {
-		move, _ := errors.AsType[*Move](err)
-		return Skip{path, cause, err.Error(), move}
+func skipFor(path string, err error) SkippedPath {
+	if cause, ok := errors.AsType[SkipCause](err); ok {
+		move, _ := errors.AsType[*MovedError](err)
+		return SkippedPath{path, cause, err.Error(), move}
 	}
 	switch fault.KindOf(err) {
 	case fault.Permission:
@@ -87,7 +87,7 @@ func skipFor(path string, err error) Skip {
 	case fault.Conflict, fault.Exist, fault.NotExist, fault.Stale, fault.Delegated:
 		return skipFor(path, Changed)
 	}
-	return Skip{path, Failed, fault.Text(err), nil}
+	return SkippedPath{path, Failed, fault.Text(err), nil}
 }
 
 func endsPlan(err error) bool { return endsRestore(err) || errors.Is(err, fault.TooBig) }

@@ -15,24 +15,24 @@ import (
 
 const (
 	singleChanges = 10                         // the newest ones, which a list shows one by one
-	changePause   = meta.Time(2 * time.Second) // ends a Change
+	changePause   = meta.Time(2 * time.Second) // ends a ChangeSeries
 )
 
-// Sources says from where a path can be restored.
-type Sources struct {
+// RestoreSources says from where a path can be restored.
+type RestoreSources struct {
 	Present meta.Inode
-	Changes []Change // below a present directory, the newest first
+	Changes []ChangeSeries // below a present directory, the newest first
 
 	// The last inodes at the path. Each may be absent.
 	InTrash, InSnapshot Version
-	Move                *Move     // of the later one, if the path is missing
-	PathThen            string    // of InSnapshot, if that is a directory
-	RemovalBegan        meta.Time // of InTrash, likewise
-	Journal             bool      // InTrash may be a database that was removed with its journal
+	Move                *MovedError // of the later one, if the path is missing
+	PathThen            string      // of InSnapshot, if that is a directory
+	RemovalBegan        meta.Time   // of InTrash, likewise
+	Journal             bool        // InTrash may be a database that was removed with its journal
 }
 
-// Change is a series of saves, or of removals.
-type Change struct {
+// ChangeSeries is a series of saves, or of removals.
+type ChangeSeries struct {
 	Began   meta.Time
 	Removal bool
 	Count   int
@@ -43,7 +43,7 @@ type Change struct {
 }
 
 // Sources looks for a path in the tree, the trash and the snapshots. Errors: fault.Permission.
-func (h *History) Sources(ctx context.Context, at string) (s Sources, _ error) {
+func (h *FileHistory) Sources(ctx context.Context, at string) (s RestoreSources, _ error) {
 	p, err := h.placeOf(at)
 	if err == nil && p.now.Ino == 0 {
 		p, err = h.load(ctx, at, math.MinInt64)
@@ -92,7 +92,7 @@ func (h *History) Sources(ctx context.Context, at string) (s Sources, _ error) {
 }
 
 // Last returns the version that had the path last.
-func (s Sources) Last() Version {
+func (s RestoreSources) Last() Version {
 	if s.InTrash.Ino == 0 || s.InSnapshot.Ino == 0 {
 		return cmp.Or(s.InTrash, s.InSnapshot)
 	}
@@ -102,7 +102,7 @@ func (s Sources) Last() Version {
 	return s.InTrash
 }
 
-func (p place) newestInSnapshot() (none Version) {
+func (p pathHistory) newestInSnapshot() (none Version) {
 	for _, v := range slices.Backward(p.snapshots) {
 		if v.Ino != 0 {
 			return v
@@ -112,7 +112,7 @@ func (p place) newestInSnapshot() (none Version) {
 }
 
 // moveFrom returns where the file or directory of the last version of a missing path has gone, or nil.
-func (h *History) moveFrom(ctx context.Context, at string, last Version) (_ *Move, err error) {
+func (h *FileHistory) moveFrom(ctx context.Context, at string, last Version) (_ *MovedError, err error) {
 	var n meta.Inode
 	switch {
 	case last.Entry != nil:
@@ -134,15 +134,15 @@ func (h *History) moveFrom(ctx context.Context, at string, last Version) (_ *Mov
 }
 
 // changesBelow returns the changes that the trash shows below a directory, the newest first. Older ones are joined.
-func (h *History) changesBelow(ctx context.Context, dir string) ([]Change, error) {
+func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeSeries, error) {
 	bin, err := trash.Open(ctx, h.View, h.Who)
 	if err != nil {
 		return nil, err
 	}
 
-	var all []Change
+	var all []ChangeSeries
 	latest := map[bool]int{} // the index of the last removal, and of the last save
-	err = bin.Each(ctx, dir, func(it trash.Item) error {
+	err = bin.Each(ctx, dir, func(it trash.PathEntry) error {
 		if it.Origin.Temporary() || trash.Internal(it.Name) {
 			return nil
 		}
@@ -159,7 +159,7 @@ func (h *History) changesBelow(ctx context.Context, dir string) ([]Change, error
 		if !known || began-all[i].ended > changePause {
 			i = len(all)
 			latest[removal] = i
-			all = append(all, Change{Began: began, Removal: removal})
+			all = append(all, ChangeSeries{Began: began, Removal: removal})
 		}
 
 		c := &all[i]
@@ -179,14 +179,14 @@ func (h *History) changesBelow(ctx context.Context, dir string) ([]Change, error
 	}
 	older := all[singleChanges:]
 	runs := slices.Concat(joinRuns(older, false), joinRuns(older, true))
-	slices.SortStableFunc(runs, func(a, b Change) int { return cmp.Compare(b.Began, a.Began) })
+	slices.SortStableFunc(runs, func(a, b ChangeSeries) int { return cmp.Compare(b.Began, a.Began) })
 	return slices.Concat(all[:singleChanges], runs), nil
 }
 
 // joinRuns shortens the saves or the removals in a list that has the newest first. No fixed pause tells where a run
 // began, because a job may overwrite a file every few seconds or once an hour. So a row begins after each pause that is
 // over twice as long as all later ones. A year has at most 25 such rows.
-func joinRuns(changes []Change, removal bool) (runs []Change) {
+func joinRuns(changes []ChangeSeries, removal bool) (runs []ChangeSeries) {
 	var longest meta.Time
 	for _, c := range changes {
 		if c.Removal != removal {
@@ -212,7 +212,7 @@ func joinRuns(changes []Change, removal bool) (runs []Change) {
 }
 
 // changeBegan returns the time of an entry, or the birth of the file that a save has written in order to replace it.
-func (h *History) changeBegan(it trash.Item) meta.Time {
+func (h *FileHistory) changeBegan(it trash.PathEntry) meta.Time {
 	if it.Origin.Kind != meta.Superseded || it.Successor == 0 {
 		return it.Time
 	}

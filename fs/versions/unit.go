@@ -20,19 +20,19 @@ import (
 
 // unitState is a unit at one moment.
 type unitState struct {
-	members []member // a directory comes before its entries
-	exact   bool     // nothing shows that the unit was different at the time of the restore
-	when    string   // for people
+	members []unitMember // a directory comes before its entries
+	exact   bool         // nothing shows that the unit was different at the time of the restore
+	when    string       // for people
 }
 
-type member struct {
-	place
+type unitMember struct {
+	pathHistory
 	Version
 }
 
 // whole plans a missing unit from the best state that the user can restore. tops is its directory, or its files with
 // the database first.
-func (pl *planner) whole(ctx context.Context, cause Cause, tops ...place) error {
+func (pl *restorePlanner) whole(ctx context.Context, cause SkipCause, tops ...pathHistory) error {
 	states, err := pl.statesOf(tops)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (pl *planner) whole(ctx context.Context, cause Cause, tops ...place) error 
 	return cmp.Or(refused, fmt.Errorf("%w, and no whole state of it is kept that you may read", cause))
 }
 
-func (pl *planner) planState(ctx context.Context, state unitState) error {
+func (pl *restorePlanner) planState(ctx context.Context, state unitState) error {
 	top := state.members[0]
 	first := len(pl.plan.Steps)
 	madeUp := 0
@@ -66,7 +66,7 @@ func (pl *planner) planState(ctx context.Context, state unitState) error {
 		if m.Type != meta.File && m.Type != meta.Dir && m.Type != meta.Symlink { // a server's socket has no data
 			continue
 		}
-		if err := cmp.Or(pl.checkLimits(ctx, m.place), pl.step(ctx, m.place, m.Version)); err != nil {
+		if err := cmp.Or(pl.checkLimits(ctx, m.pathHistory), pl.step(ctx, m.pathHistory, m.Version)); err != nil {
 			return err
 		}
 		counted := m.Type == meta.Dir && m.path == top.path
@@ -81,8 +81,8 @@ func (pl *planner) planState(ctx context.Context, state unitState) error {
 }
 
 // statesOf returns the whole states of a unit, the best first.
-func (pl *planner) statesOf(tops []place) (states []unitState, _ error) {
-	removed := remains{planner: pl, quiet: pl.At}
+func (pl *restorePlanner) statesOf(tops []pathHistory) (states []unitState, _ error) {
+	removed := trashedUnit{restorePlanner: pl, quiet: pl.At}
 	if !pl.Newest {
 		if err := removed.read(tops); err != nil {
 			return nil, err
@@ -105,7 +105,7 @@ func (pl *planner) statesOf(tops []place) (states []unitState, _ error) {
 		}
 
 		if s.Time > pl.At {
-			state.exact = !slices.ContainsFunc(state.members, func(m member) bool { return m.Ctime > pl.At })
+			state.exact = !slices.ContainsFunc(state.members, func(m unitMember) bool { return m.Ctime > pl.At })
 		} else {
 			state.exact = !removed.changedBetween(s.Time, pl.At)
 		}
@@ -123,7 +123,7 @@ func (pl *planner) statesOf(tops []place) (states []unitState, _ error) {
 	return append(exact, others...), nil
 }
 
-func (pl *planner) addFromSnapshot(state *unitState, first Version, tops []place) error {
+func (pl *restorePlanner) addFromSnapshot(state *unitState, first Version, tops []pathHistory) error {
 	for _, p := range tops {
 		i := slices.IndexFunc(p.snapshots, func(v Version) bool {
 			return v.dir == first.dir && v.Snapshot == first.Snapshot && v.Ino != 0
@@ -131,7 +131,7 @@ func (pl *planner) addFromSnapshot(state *unitState, first Version, tops []place
 		if i < 0 {
 			continue
 		}
-		if err := pl.addTree(state, member{p, p.snapshots[i]}); err != nil {
+		if err := pl.addTree(state, unitMember{p, p.snapshots[i]}); err != nil {
 			return err
 		}
 	}
@@ -139,9 +139,9 @@ func (pl *planner) addFromSnapshot(state *unitState, first Version, tops []place
 }
 
 // addTree adds a file or a tree of a snapshot. It returns NoVersion if the snapshot leaves out a part.
-func (pl *planner) addTree(state *unitState, top member) error {
+func (pl *restorePlanner) addTree(state *unitState, top unitMember) error {
 	state.members = append(state.members, top)
-	if err := checkSize(len(state.members), top.place); err != nil || top.Type != meta.Dir {
+	if err := checkSize(len(state.members), top.pathHistory); err != nil || top.Type != meta.Dir {
 		return err
 	}
 	if omitted, err := pl.omittedFrom(top.Version); err != nil || len(omitted) > 0 {
@@ -151,7 +151,7 @@ func (pl *planner) addTree(state *unitState, top member) error {
 	names, err := pl.listNames(top.Version, top.path)
 	slices.Sort(names)
 	for _, name := range slices.DeleteFunc(names, trash.Internal) {
-		p, err := pl.child(top.place, name)
+		p, err := pl.child(top.pathHistory, name)
 		if err != nil {
 			return err
 		}
@@ -159,36 +159,36 @@ func (pl *planner) addTree(state *unitState, top member) error {
 		if err != nil {
 			return err
 		}
-		if err := pl.addTree(state, member{p, v}); err != nil {
+		if err := pl.addTree(state, unitMember{p, v}); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-// remains are the entries of a unit in the trash. Writes in place leave no versions, so the earliest state that they
-// surely show is the one after the last write.
-type remains struct {
-	*planner
-	last    []member    // the last entry of each name
-	dirs    []meta.Ino  // from which they were removed
-	quiet   meta.Time   // that of the restore, or of a later write
-	changes []meta.Time // of saves and births
-	unknown bool        // the user does not see all entries, or the trash is off for some
+// trashedUnit are the entries of a unit in the trash. Writes in place leave no versions, so the earliest state that
+// they surely show is the one after the last write.
+type trashedUnit struct {
+	*restorePlanner
+	last    []unitMember // the last entry of each name
+	dirs    []meta.Ino   // from which they were removed
+	quiet   meta.Time    // that of the restore, or of a later write
+	changes []meta.Time  // of saves and births
+	unknown bool         // the user does not see all entries, or the trash is off for some
 }
 
-func (r *remains) read(tops []place) error {
-	i := slices.IndexFunc(tops[0].kept, func(v Version) bool { return v.Replaced > r.At })
+func (u *trashedUnit) read(tops []pathHistory) error {
+	i := slices.IndexFunc(tops[0].kept, func(v Version) bool { return v.Replaced > u.At })
 	if i < 0 {
 		return nil
 	}
 	first := tops[0].kept[i]
 	if first.Type == meta.Dir {
-		return r.add(member{tops[0], first})
+		return u.add(unitMember{tops[0], first})
 	}
-	r.dirs = append(r.dirs, first.dir)
+	u.dirs = append(u.dirs, first.dir)
 	for _, p := range tops {
-		if err := r.addName(p, first.dir); err != nil || len(r.last) == 0 {
+		if err := u.addName(p, first.dir); err != nil || len(u.last) == 0 {
 			return err
 		}
 	}
@@ -196,53 +196,53 @@ func (r *remains) read(tops []place) error {
 }
 
 // addName adds the entries that a name has in one directory.
-func (r *remains) addName(p place, dir meta.Ino) error {
+func (u *trashedUnit) addName(p pathHistory, dir meta.Ino) error {
 	entries := slices.DeleteFunc(slices.Clone(p.kept), func(v Version) bool {
 		return v.dir != dir || v.Entry.Path != p.path || trash.Internal(v.Entry.Name) ||
 			(v.Type != meta.Dir && v.Entry.Origin.Temporary())
 	})
 	for i, v := range entries {
 		if i == len(entries)-1 && !v.Entry.Origin.Replaced() {
-			return r.add(member{p, v})
+			return u.add(unitMember{p, v})
 		}
-		r.noteChanges(v.Replaced)
+		u.noteChanges(v.Replaced)
 	}
 	return nil
 }
 
-func (r *remains) add(m member) error {
-	r.last = append(r.last, m)
-	r.noteChanges(m.Btime, m.lastWritten())
-	if err := checkSize(len(r.last), m.place); err != nil || m.Type != meta.Dir {
+func (u *trashedUnit) add(m unitMember) error {
+	u.last = append(u.last, m)
+	u.noteChanges(m.Btime, m.lastWritten())
+	if err := checkSize(len(u.last), m.pathHistory); err != nil || m.Type != meta.Dir {
 		return err
 	}
 
-	listable, err := r.may(m.Inode, acl.MayRead|acl.MaySearch)
+	listable, err := u.may(m.Inode, acl.MayRead|acl.MaySearch)
 	if err != nil {
 		return err
 	}
-	keep, _, err := r.View.TrashRule(m.Inode)
+	keep, _, err := u.View.TrashRule(m.Inode)
 	if err != nil {
 		return err
 	}
 
-	r.dirs = append(r.dirs, m.Ino)
-	r.unknown = r.unknown || !listable || keep == 0
-	for _, name := range slices.Sorted(maps.Keys(r.entries[m.path])) {
-		p, err := r.child(m.place, name)
+	u.dirs = append(u.dirs, m.Ino)
+	u.unknown = u.unknown || !listable || keep == 0
+	for _, name := range slices.Sorted(maps.Keys(u.entries[m.path])) {
+		p, err := u.child(m.pathHistory, name)
 		if err != nil {
 			return err
 		}
-		if err := r.addName(p, m.Ino); err != nil {
+		if err := u.addName(p, m.Ino); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *remains) noteChanges(times ...meta.Time) {
-	r.changes = append(r.changes, times...)
-	r.quiet = max(r.quiet, slices.Max(times))
+func (u *trashedUnit) noteChanges(times ...meta.Time) {
+	u.changes = append(u.changes, times...)
+	u.quiet = max(u.quiet, slices.Max(times))
 }
 
 // lastWritten returns the last time at which an entry is known to have got contents.
@@ -257,22 +257,22 @@ func (v Version) lastWritten() meta.Time {
 }
 
 // changedBetween reports whether the entries tell of a change in (from, to].
-func (r *remains) changedBetween(from, to meta.Time) bool {
-	return slices.ContainsFunc(r.changes, func(t meta.Time) bool { return from < t && t <= to })
+func (u *trashedUnit) changedBetween(from, to meta.Time) bool {
+	return slices.ContainsFunc(u.changes, func(t meta.Time) bool { return from < t && t <= to })
 }
 
 // state returns the unit after its last write. It has no members if the trash lacks some, or if the removal had begun
 // by then.
-func (r *remains) state() (none unitState) {
-	lacks := func(dir meta.Ino) bool { return r.droppedFrom(dir, r.quiet) > 0 }
-	if len(r.last) == 0 || r.unknown || slices.ContainsFunc(r.dirs, lacks) {
+func (u *trashedUnit) state() (none unitState) {
+	lacks := func(dir meta.Ino) bool { return u.droppedFrom(dir, u.quiet) > 0 }
+	if len(u.last) == 0 || u.unknown || slices.ContainsFunc(u.dirs, lacks) {
 		return none
 	}
-	state := unitState{exact: r.quiet == r.At, when: "before its removal"}
-	for _, m := range r.last {
-		if m.Replaced > r.quiet {
+	state := unitState{exact: u.quiet == u.At, when: "before its removal"}
+	for _, m := range u.last {
+		if m.Replaced > u.quiet {
 			state.members = append(state.members, m)
-		} else if m.Entry.Origin.Removal == r.last[0].Entry.Origin.Removal {
+		} else if m.Entry.Origin.Removal == u.last[0].Entry.Origin.Removal {
 			return none
 		}
 	}
@@ -281,7 +281,9 @@ func (r *remains) state() (none unitState) {
 
 // databaseAt returns the places of a database and of its journals, if a name of a missing directory had one. names are
 // the sorted names of that directory.
-func (pl *planner) databaseAt(ctx context.Context, dir place, name string, names []string) (files []place, _ error) {
+func (pl *restorePlanner) databaseAt(
+	ctx context.Context, dir pathHistory, name string, names []string,
+) (files []pathHistory, _ error) {
 	p, err := pl.child(dir, name)
 	if err != nil {
 		return nil, err
@@ -314,7 +316,7 @@ func (pl *planner) databaseAt(ctx context.Context, dir place, name string, names
 }
 
 // checkInNoUnit returns the cause against restoring p, if it is a part of a unit. A copy from one snapshot has none.
-func (pl *planner) checkInNoUnit(p place) error {
+func (pl *restorePlanner) checkInNoUnit(p pathHistory) error {
 	if pl.Newest && pl.To != "" {
 		return nil
 	}

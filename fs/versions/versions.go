@@ -22,9 +22,9 @@ import (
 	"dfs/net/fault"
 )
 
-// History answers one question. Paths are clean and absolute, and no symbolic link is followed.
-type History struct {
-	View      *meta.Image
+// FileHistory answers one question. Paths are clean and absolute, and no symbolic link is followed.
+type FileHistory struct {
+	View      *meta.FullView
 	Who       acl.Subject // the UID 0 has all rights
 	GID       uint32      // of the user's new files
 	Snapshots []Snapshot  // that the user can reach, the oldest first
@@ -33,9 +33,9 @@ type History struct {
 	// Read returns bytes of a file. Only plans need it.
 	Read func(ctx context.Context, file meta.Inode, off, size int64) ([]byte, error)
 
-	bin     *trash.Bin
-	entries map[string]map[string][]tenure // by the path of their directory and by name, the oldest first
-	reached logPosition                    // at the time that load was given
+	bin     *trash.UserView
+	entries map[string]map[string][]pathTenure // by the path of their directory and by name, the oldest first
+	reached logPosition                        // at the time that load was given
 }
 
 // Snapshot is a snapshot under one of the paths of its directory.
@@ -47,7 +47,7 @@ type Snapshot struct {
 // Version is an inode that had a path: in the trash, in a snapshot, or now.
 type Version struct {
 	meta.Inode
-	Entry    *trash.Item
+	Entry    *trash.PathEntry
 	Snapshot *Snapshot
 	Replaced meta.Time // of an entry: when it lost the path
 
@@ -86,8 +86,8 @@ func (v Version) Saved() meta.Time {
 	return v.ContentsBegan()
 }
 
-// place is all that is known of one path. An inode with the number 0 is absent.
-type place struct {
+// pathHistory is all that is known of one path. An inode with the number 0 is absent.
+type pathHistory struct {
 	path      string
 	now       Version
 	kept      []Version // by the trash, the oldest first
@@ -96,22 +96,22 @@ type place struct {
 }
 
 // all returns the inodes of p, the present one first.
-func (p place) all() []Version {
+func (p pathHistory) all() []Version {
 	all := slices.Concat([]Version{p.now}, p.kept, p.snapshots)
 	return slices.DeleteFunc(all, func(v Version) bool { return v.Ino == 0 })
 }
 
 // had reports whether the path has or had an inode of this type.
-func (p place) had(t meta.Type) bool {
+func (p pathHistory) had(t meta.InodeType) bool {
 	return slices.ContainsFunc(p.all(), func(v Version) bool { return v.Type == t })
 }
 
 // load reads the entries of the trash at a path, below it and on the way to it, and returns its place. Of the entries
 // up to the given time, it keeps only the last of each name.
-func (h *History) load(ctx context.Context, at string, since meta.Time) (_ place, err error) {
+func (h *FileHistory) load(ctx context.Context, at string, since meta.Time) (_ pathHistory, err error) {
 	h.bin, err = trash.Open(ctx, h.View, h.Who)
 	if err != nil {
-		return place{}, err
+		return pathHistory{}, err
 	}
 	p, err := h.placeOf(at)
 	if err != nil {
@@ -119,12 +119,12 @@ func (h *History) load(ctx context.Context, at string, since meta.Time) (_ place
 	}
 
 	h.reached = logPosition{at: since}
-	err = h.bin.Each(ctx, h.Within, func(it trash.Item) error {
+	err = h.bin.Each(ctx, h.Within, func(it trash.PathEntry) error {
 		h.reached.advance(it)
 		return h.add(&p, it, since)
 	})
 	if err != nil {
-		return place{}, err
+		return pathHistory{}, err
 	}
 	return h.placeOf(at)
 }
@@ -136,16 +136,16 @@ func within(dir, at string) bool {
 }
 
 // add keeps an entry if it concerns p.
-func (h *History) add(p *place, it trash.Item, since meta.Time) error {
+func (h *FileHistory) add(p *pathHistory, it trash.PathEntry, since meta.Time) error {
 	tenures, err := h.tenuresOf(p, it)
 	for _, t := range tenures {
 		dir := path.Dir(t.path)
 		name := path.Base(t.path)
 		if h.entries == nil {
-			h.entries = map[string]map[string][]tenure{}
+			h.entries = map[string]map[string][]pathTenure{}
 		}
 		if h.entries[dir] == nil {
-			h.entries[dir] = map[string][]tenure{}
+			h.entries[dir] = map[string][]pathTenure{}
 		}
 		h.entries[dir][name] = insertTenure(h.entries[dir][name], t, since)
 	}
@@ -155,7 +155,7 @@ func (h *History) add(p *place, it trash.Item, since meta.Time) error {
 func isSlash(r rune) bool { return r == '/' }
 
 // placeOf walks from the root to a path.
-func (h *History) placeOf(at string) (p place, err error) {
+func (h *FileHistory) placeOf(at string) (p pathHistory, err error) {
 	p.path = "/"
 	p.now.Inode, err = h.View.Stat(meta.Root)
 	if err != nil {
@@ -183,7 +183,7 @@ func (h *History) placeOf(at string) (p place, err error) {
 }
 
 // child returns the place of a name in a directory.
-func (h *History) child(dir place, name string) (p place, err error) {
+func (h *FileHistory) child(dir pathHistory, name string) (p pathHistory, err error) {
 	p.path = path.Join(dir.path, name)
 	p.now, err = h.lookup(dir.now, name)
 	if err != nil {
@@ -207,7 +207,7 @@ func (h *History) child(dir place, name string) (p place, err error) {
 			return p, err
 		}
 
-		v := Version{Inode: file, Entry: &t.Item, Replaced: t.replaced, dir: t.Dir}
+		v := Version{Inode: file, Entry: &t.PathEntry, Replaced: t.replaced, dir: t.Dir}
 		if !v.hasOtherNames() { // the marks may be about another name
 			v.arrived = t.arrived
 		}
@@ -221,7 +221,7 @@ func (h *History) child(dir place, name string) (p place, err error) {
 }
 
 // lookup finds nothing in a directory that the user may not search.
-func (h *History) lookup(dir Version, name string) (v Version, err error) {
+func (h *FileHistory) lookup(dir Version, name string) (v Version, err error) {
 	v = Version{Snapshot: dir.Snapshot, dir: dir.Ino}
 	if dir.Type != meta.Dir {
 		return v, nil
@@ -238,7 +238,7 @@ func (h *History) lookup(dir Version, name string) (v Version, err error) {
 }
 
 // addSnapshotsOf adds the snapshots that were taken of p itself, or have its directory elsewhere.
-func (h *History) addSnapshotsOf(p *place) error {
+func (h *FileHistory) addSnapshotsOf(p *pathHistory) error {
 	for i := range h.Snapshots {
 		s := &h.Snapshots[i]
 		if s.Top != p.path {

@@ -19,8 +19,8 @@ const (
 	accessMax = 4 * meta.ListMax
 )
 
-// accessed has the times of reads that the state does not have yet.
-type accessed struct {
+// pendingAtimes has the times of reads that the state does not have yet.
+type pendingAtimes struct {
 	fs *FS
 
 	some atomic.Bool // times is not empty
@@ -32,7 +32,7 @@ type accessed struct {
 }
 
 // over sets the atime in st if the inode was read later.
-func (a *accessed) over(st *meta.Inode) {
+func (a *pendingAtimes) over(st *meta.Inode) {
 	if !a.some.Load() {
 		return
 	}
@@ -45,7 +45,7 @@ func (a *accessed) over(st *meta.Inode) {
 
 // forget drops the recorded time of ino, because its atime is about to be set. If the time is being sent, it waits for
 // that op.
-func (a *accessed) forget(ctx context.Context, ino meta.Ino) error {
+func (a *pendingAtimes) forget(ctx context.Context, ino meta.Ino) error {
 	if !a.some.Load() {
 		return nil
 	}
@@ -75,7 +75,7 @@ func accessCounts(atime, mtime, ctime, now meta.Time) bool {
 }
 
 // note records a read of an inode. st includes all changes of this mount.
-func (a *accessed) note(st *meta.Inode) {
+func (a *pendingAtimes) note(st *meta.Inode) {
 	now := a.fs.now()
 	if !accessCounts(st.Atime, st.Mtime, st.Ctime, now) || st.Ino.InSnapshot() || a.fs.Writable() != nil {
 		return
@@ -96,7 +96,7 @@ func (a *accessed) note(st *meta.Inode) {
 }
 
 // noteFile is like note, for a file whose attributes are st in the view with the given index.
-func (a *accessed) noteFile(n *node, st meta.Inode, at uint64) {
+func (a *pendingAtimes) noteFile(n *node, st meta.Inode, at uint64) {
 	n.mu.Lock()
 	n.file.Stat(at, &st)
 	n.mu.Unlock()
@@ -104,7 +104,7 @@ func (a *accessed) noteFile(n *node, st meta.Inode, at uint64) {
 }
 
 // noteDirty is like note, for a file that was read from the buffer. It reads the state only once after each write.
-func (a *accessed) noteDirty(n *node) {
+func (a *pendingAtimes) noteDirty(n *node) {
 	n.mu.Lock()
 	written := n.file.Written()
 	noted := written != 0 && n.read > written
@@ -125,7 +125,7 @@ func (a *accessed) noteDirty(n *node) {
 }
 
 // send commits the recorded times, in one op for delegated inodes and one for others.
-func (a *accessed) send() {
+func (a *pendingAtimes) send() {
 	ops := a.takeOps()
 	if ops == nil {
 		return
@@ -158,13 +158,13 @@ func (a *accessed) send() {
 }
 
 // takeOps returns these ops, or nil if there are no times or others are being sent.
-func (a *accessed) takeOps() []meta.Accessed {
+func (a *pendingAtimes) takeOps() []meta.SetAccessTimes {
 	if !a.some.Load() || a.fs.o.CutOff() != nil {
 		return nil
 	}
 
 	taken := a.take()
-	ops := make([]meta.Accessed, 2)
+	ops := make([]meta.SetAccessTimes, 2)
 	for ino, t := range taken {
 		if a.fs.unflushedFile(ino) { // its commit may set an atime from before the read
 			continue
@@ -193,7 +193,7 @@ func (f *FS) unflushedFile(ino meta.Ino) bool {
 }
 
 // take returns the times that are sent next.
-func (a *accessed) take() map[meta.Ino]meta.Time {
+func (a *pendingAtimes) take() map[meta.Ino]meta.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.sent != nil || len(a.times) == 0 {

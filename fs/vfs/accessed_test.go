@@ -17,7 +17,7 @@ func TestReadsMarkAccess(t *testing.T) {
 	bg := context.Background()
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
-	_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true, Write: true}, nil)
+	_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestReadOutlastsAnUnflushedAtime(t *testing.T) {
 		ctx := t.Context()
 		d := fstest.NewDrive(t, vfs.Options{})
 		go d.FS.Run(ctx)
-		e, o, err := d.FS.Create(ctx, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true, Write: true}, nil)
+		e, o, err := d.FS.Create(ctx, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -95,7 +95,7 @@ func TestReadOutlastsAnUnflushedAtime(t *testing.T) {
 func TestFlushKeepsCtime(t *testing.T) {
 	bg := context.Background()
 	d := fstest.NewDrive(t, vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true, Write: true}, nil)
+	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,8 +33,8 @@ const (
 	aheadWait   = 30 * time.Second
 )
 
-// sequence detects sequential reads through one handle.
-type sequence struct {
+// readSequence detects sequential reads through one handle.
+type readSequence struct {
 	mu      sync.Mutex
 	start   int64 // offset at which the sequence began
 	largest int64 // size of its largest read
@@ -44,14 +44,14 @@ type sequence struct {
 	near    int64 // the same for the extents that are read ahead only by nearMax
 	until   int64 // steps that begin before this offset may be read ahead
 	behind  int64 // nothing is read ahead until the reader has passed this offset
-	pace    pace
+	pace    readPace
 }
 
 // ahead records a read and returns how many bytes after it should be read ahead: none until 256 KiB were read in
 // sequence, then twice what was read, within its pace. The kernel asks for up to two reads more than its program, so
 // only reads beyond that show that the program wants more than a header. After a seek, only seekAhead is read until
 // then, because the program or its next seek would wait for more.
-func (s *sequence) ahead(off int64, n int) int64 {
+func (s *readSequence) ahead(off int64, n int) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -86,7 +86,7 @@ func (s *sequence) ahead(off int64, n int) int64 {
 }
 
 // continuesLocked reports whether a read belongs to the sequence. A sequence skips at most half of its bytes.
-func (s *sequence) continuesLocked(off, end int64) bool {
+func (s *readSequence) continuesLocked(off, end int64) bool {
 	if off > s.next {
 		return off <= s.next+slackBytes && s.run+end-off >= (end-s.start)/2
 	}
@@ -95,7 +95,7 @@ func (s *sequence) continuesLocked(off, end int64) bool {
 
 // restartLocked begins a new sequence with a read. A program that walks backwards reads each of its parts forwards,
 // but already has the bytes after them.
-func (s *sequence) restartLocked(off, end int64) {
+func (s *readSequence) restartLocked(off, end int64) {
 	s.behind = 0
 	if off < s.start && s.run >= seekProven && s.next-off <= backBytes {
 		s.behind = s.next
@@ -108,18 +108,18 @@ func (s *sequence) restartLocked(off, end int64) {
 	s.near = 0
 	s.until = 0
 	s.largest = 0
-	s.pace = pace{}
+	s.pace = readPace{}
 }
 
 // proven reports whether the handle reads sequentially.
-func (s *sequence) proven() bool {
+func (s *readSequence) proven() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.run >= provenBytes
 }
 
 // steady reports whether the handle reads most bytes of a long range, and whether it is narrow (narrow.go).
-func (s *sequence) steady() (steady, narrow bool) {
+func (s *readSequence) steady() (steady, narrow bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	steady = s.run >= steadyBytes && s.run >= (s.next-s.start)/2
@@ -128,7 +128,7 @@ func (s *sequence) steady() (steady, narrow bool) {
 
 // want reads ahead the part of e that is due, unless this handle has requested it before. It returns false if the
 // extents after e must not be requested, because a part is left. near limits the distance to nearMax.
-func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, near bool, then afterFetch) bool {
+func (s *readSequence) want(a *readAheadCache, ino meta.Ino, e extent.Extent, near bool, then afterFetchFunc) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if from := max(e.Off, s.next, s.near); near {
@@ -149,59 +149,59 @@ func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, near bool, then
 	return true
 }
 
-// ahead is the read-ahead cache: a bounded number of steps of extents. Extents never change, so its bytes are never
-// stale. A step is dropped when all of it was read once, because the kernel then has the pages. It is also dropped when
-// its file is closed, or when there is no room.
-type ahead struct {
-	blocks Blocks
+// readAheadCache is the read-ahead cache: a bounded number of steps of extents. Extents never change, so its bytes are
+// never stale. A step is dropped when all of it was read once, because the kernel then has the pages. It is also
+// dropped when its file is closed, or when there is no room.
+type readAheadCache struct {
+	blocks BlockPool
 	limit  int64
-	tasks  *tasks
+	tasks  *taskGroup
 	some   atomic.Bool // steps is not empty
 
 	mu     sync.Mutex
-	steps  map[step]*list.Element // of *fetched
-	order  *list.List             // most recently used first
+	steps  map[stepKey]*list.Element // of *fetchedStep
+	order  *list.List                // most recently used first
 	bytes  int64
 	jobs   int
 	coming int64 // bytes that the jobs read
-	heat   heat[step]
+	heat   hotStepCounter[stepKey]
 }
 
-// step identifies a part of an extent that is read ahead as a whole: stepBlocks blocks.
-type step struct {
+// stepKey identifies a part of an extent that is read ahead as a whole: stepBlocks blocks.
+type stepKey struct {
 	ino    meta.Ino // small files share extents
 	extent blockstore.ID
 	n      uint32 // number of the step in its extent
 }
 
-// fetched is the part of a step that one extent of a file's map covers.
-type fetched struct {
-	step
+// fetchedStep is the part of a step that one extent of a file's map covers.
+type fetchedStep struct {
+	stepKey
 	span  blockstore.Span
-	left  int64         // bytes not read yet; guarded by ahead.mu
-	users int           // the cache, the job that fills data, and readers; guarded by ahead.mu
+	left  int64         // bytes not read yet; guarded by readAheadCache.mu
+	users int           // the cache, the job that fills data, and readers; guarded by readAheadCache.mu
 	done  chan struct{} // closed when data or err is set
 	data  []byte
 	err   error
 }
 
-// afterFetch is called when a step of e has been read. It may use x.data until it returns.
-type afterFetch func(e extent.Extent, x *fetched)
+// afterFetchFunc is called when a step of e has been read. It may use x.data until it returns.
+type afterFetchFunc func(e extent.Extent, x *fetchedStep)
 
-func newAhead(b Blocks, limit int64, t *tasks) *ahead {
-	return &ahead{blocks: b, limit: limit, tasks: t, steps: map[step]*list.Element{}, order: list.New()}
+func newAhead(b BlockPool, limit int64, t *taskGroup) *readAheadCache {
+	return &readAheadCache{blocks: b, limit: limit, tasks: t, steps: map[stepKey]*list.Element{}, order: list.New()}
 }
 
 // want starts to read the steps of e that begin between two file offsets. It returns how far it got, which is less if
 // there are too many reads already.
-func (a *ahead) want(ino meta.Ino, e extent.Extent, from, until int64, then afterFetch) int64 {
+func (a *readAheadCache) want(ino meta.Ino, e extent.Extent, from, until int64, then afterFetchFunc) int64 {
 	end := e.Span.First + e.Span.Count
 	for first := e.Span.First + uint32(max(0, from-e.Off)/blockstore.Size); first < end; {
 		k := first / stepBlocks
 		next := min((k+1)*stepBlocks, end)
 		span := blockstore.Span{Extent: e.Span.Extent, First: first, Count: next - first}
 		off := e.Off + int64(first-e.Span.First)*blockstore.Size
-		if off >= until || !a.begin(e, step{ino, e.Span.Extent, k}, span, then) {
+		if off >= until || !a.begin(e, stepKey{ino, e.Span.Extent, k}, span, then) {
 			return off
 		}
 		first = next
@@ -211,7 +211,7 @@ func (a *ahead) want(ino meta.Ino, e extent.Extent, from, until int64, then afte
 
 // begin starts to read one step unless it is cached. It returns false if there are too many reads already. then may be
 // nil.
-func (a *ahead) begin(e extent.Extent, s step, span blockstore.Span, then afterFetch) bool {
+func (a *readAheadCache) begin(e extent.Extent, s stepKey, span blockstore.Span, then afterFetchFunc) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.steps[s] != nil {
@@ -221,7 +221,7 @@ func (a *ahead) begin(e extent.Extent, s step, span blockstore.Span, then afterF
 		return false
 	}
 
-	x := &fetched{step: s, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
+	x := &fetchedStep{stepKey: s, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
 	started := a.tasks.start(func() {
 		ctx, cancel := progress.WithPatience(context.Background(), aheadWait)
 		defer cancel()
@@ -256,51 +256,51 @@ func (a *ahead) begin(e extent.Extent, s step, span blockstore.Span, then afterF
 }
 
 // busy reports whether no further step can begin, or so many bytes are being read.
-func (a *ahead) busy(bytes int64) bool {
+func (a *readAheadCache) busy(bytes int64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.jobs >= aheadJobs || a.coming >= bytes
 }
 
 // has reports whether the first step of a piece of m is cached or being read.
-func (a *ahead) has(ino meta.Ino, m extent.Map) bool {
+func (a *readAheadCache) has(ino meta.Ino, m extent.Map) bool {
 	if !a.some.Load() {
 		return false
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.ContainsFunc(m, func(e extent.Extent) bool {
-		return a.steps[step{ino, e.Span.Extent, e.Span.First / stepBlocks}] != nil
+		return a.steps[stepKey{ino, e.Span.Extent, e.Span.First / stepBlocks}] != nil
 	})
 }
 
 // empty drops all steps.
-func (a *ahead) empty() {
+func (a *readAheadCache) empty() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.shrinkLocked(0)
 }
 
-func (a *ahead) shrinkLocked(limit int64) {
+func (a *readAheadCache) shrinkLocked(limit int64) {
 	for a.bytes > limit {
-		a.dropLocked(a.order.Back().Value.(*fetched))
+		a.dropLocked(a.order.Back().Value.(*fetchedStep))
 	}
 }
 
-func (a *ahead) dropLocked(x *fetched) {
-	el := a.steps[x.step]
+func (a *readAheadCache) dropLocked(x *fetchedStep) {
+	el := a.steps[x.stepKey]
 	if el == nil || el.Value != x {
 		return
 	}
 	a.order.Remove(el)
-	delete(a.steps, x.step)
+	delete(a.steps, x.stepKey)
 	a.some.Store(len(a.steps) > 0)
 	a.bytes -= x.span.Bytes()
 	x.leaveLocked()
 }
 
 // leaveLocked ends one use of x. The last one gives its memory back.
-func (x *fetched) leaveLocked() {
+func (x *fetchedStep) leaveLocked() {
 	x.users--
 	if x.users == 0 {
 		bufpool.Put(x.data)
@@ -310,8 +310,8 @@ func (x *fetched) leaveLocked() {
 
 // read fills p from file offset off inside e, as far as the bytes are cached or being read. It returns their number.
 // If loan is not nil, the bytes are added to it instead.
-func (a *ahead) read(
-	ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *Loan,
+func (a *readAheadCache) read(
+	ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *ReadLoan,
 ) (got int, err error) {
 	if !a.some.Load() {
 		return 0, nil
@@ -319,14 +319,14 @@ func (a *ahead) read(
 
 	pos := int64(e.Span.First)*blockstore.Size + off - e.Off // inside the extent
 	end := pos + int64(len(p))
-	var have []*fetched
+	var have []*fetchedStep
 	a.mu.Lock()
 	for at := pos; at < end; {
-		el := a.steps[step{ino, e.Span.Extent, uint32(at / (stepBlocks * blockstore.Size))}]
+		el := a.steps[stepKey{ino, e.Span.Extent, uint32(at / (stepBlocks * blockstore.Size))}]
 		if el == nil {
 			break
 		}
-		x := el.Value.(*fetched)
+		x := el.Value.(*fetchedStep)
 		from := int64(x.span.First) * blockstore.Size
 		if at < from || at >= from+x.span.Bytes() {
 			break
@@ -365,7 +365,7 @@ func (a *ahead) read(
 }
 
 // leave ends a reader's use of steps.
-func (a *ahead) leave(steps []*fetched) {
+func (a *readAheadCache) leave(steps []*fetchedStep) {
 	if len(steps) == 0 {
 		return
 	}
@@ -377,7 +377,7 @@ func (a *ahead) leave(steps []*fetched) {
 }
 
 // taken records that n bytes of x were read.
-func (a *ahead) taken(x *fetched, n int) {
+func (a *readAheadCache) taken(x *fetchedStep, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	x.left -= int64(n)
@@ -387,13 +387,13 @@ func (a *ahead) taken(x *fetched, n int) {
 }
 
 // forget drops the steps of a file.
-func (a *ahead) forget(ino meta.Ino) {
+func (a *readAheadCache) forget(ino meta.Ino) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var next *list.Element
 	for el := a.order.Front(); el != nil; el = next {
 		next = el.Next()
-		if x := el.Value.(*fetched); x.ino == ino {
+		if x := el.Value.(*fetchedStep); x.ino == ino {
 			a.dropLocked(x)
 		}
 	}

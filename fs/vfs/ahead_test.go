@@ -16,7 +16,7 @@ import (
 
 // peers serves bytes that tell their position, and counts them.
 type peers struct {
-	Blocks
+	BlockPool
 	mu   sync.Mutex
 	sent int64
 }
@@ -37,7 +37,7 @@ func byteAt(id blockstore.ID, pos int64) byte { return byte(pos/blockstore.Size)
 type lab struct {
 	peers
 	f *FS
-	h *handle
+	h *openHandle
 	m extent.Map
 }
 
@@ -51,7 +51,7 @@ func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 	l.f.siblings.cache = newAhead(&l.peers, siblingsBytes, &l.f.tasks)
 	l.f.files = newOpenFiles(l.f)
 	l.f.pushing.fs = l.f
-	l.h = &handle{n: l.f.files.pin(7)}
+	l.h = &openHandle{n: l.f.files.pin(7)}
 	for i := range extents {
 		l.m = append(l.m, extent.Extent{Off: int64(i) * labExtent,
 			Span:     blockstore.Span{Extent: blockstore.ID{byte(i)}, Count: labExtent / blockstore.Size},
@@ -80,7 +80,7 @@ func (l *lab) read(t *testing.T, off int64, n int) {
 		pos := off + int64(i)
 		want[i] = byteAt(blockstore.ID{byte(pos / labExtent)}, pos%labExtent)
 	}
-	var loan Loan
+	var loan ReadLoan
 	defer loan.Return()
 	if err := l.f.fill(context.Background(), l.h, m, off, got, &loan); err != nil {
 		t.Fatal(err)

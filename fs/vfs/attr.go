@@ -25,9 +25,9 @@ func (f *FS) Getattr(ctx context.Context, ino meta.Ino) (Attr, error) {
 //
 // stat may read several views, and returns the attributes from the last one. If onView is not nil, stat calls it with
 // each view in which it finds the inode.
-func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta.View)) (Attr, error) {
+func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView func(meta.View)) (Attr, error) {
 	obj := coherence.Attr(ino)
-	var ask recaller
+	var ask delegationRecaller
 	waits := 0
 	if refs != nil && !f.coh.Clean(obj) {
 		waits++
@@ -161,7 +161,7 @@ func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, err
 }
 
 // setattr implements Setattr and Fsetattr. h is the open file through which the change is made, or nil.
-func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAttr) (Attr, error) {
+func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.SetAttr) (Attr, error) {
 	s.Ino = ino
 	if s.Mask&meta.SetSize != 0 && (s.Size < 0 || s.Size > meta.SizeMax) {
 		return Attr{}, fault.New("vfs truncate", fault.TooBig, "%d bytes", s.Size)
@@ -257,7 +257,7 @@ func (f *FS) setLocally(n *node, s meta.SetAttr) bool {
 // because the log may refuse it.
 //
 // resize clears the bits of s.Mask for the attributes that it has set. The caller must set the remaining attributes.
-func (f *FS) resize(ctx context.Context, n *node, h *handle, s *meta.SetAttr) error {
+func (f *FS) resize(ctx context.Context, n *node, h *openHandle, s *meta.SetAttr) error {
 	index, err := f.resizeUnreleased(ctx, n, h, s)
 	if err != nil || index == 0 {
 		return err
@@ -268,7 +268,7 @@ func (f *FS) resize(ctx context.Context, n *node, h *handle, s *meta.SetAttr) er
 }
 
 // resizeUnreleased is resize without the wait for the release. It returns the index of the op, or 0 if there is none.
-func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.SetAttr) (index uint64, err error) {
+func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *openHandle, s *meta.SetAttr) (index uint64, err error) {
 	if err := n.takeTurnAndDrain(ctx); err != nil {
 		return 0, err
 	}
@@ -299,7 +299,7 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 			// The flush is skipped for a file in a new delegated directory whose changes fit into one record. For such
 			// a file, f.truncate replaces the record by one without the removed bytes.
 			if n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
-				fl = n.file.Take(writeback.How{})
+				fl = n.file.Take(writeback.FlushOptions{})
 			}
 		}
 
@@ -317,7 +317,9 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 
 // truncateUnflushed ends a truncation whose flush has failed. A stuck file can still be emptied, because that removes
 // all its bytes anyway.
-func (f *FS) truncateUnflushed(ctx context.Context, n *node, h *handle, s *meta.SetAttr, failed error) (uint64, error) {
+func (f *FS) truncateUnflushed(
+	ctx context.Context, n *node, h *openHandle, s *meta.SetAttr, failed error,
+) (uint64, error) {
 	f.lockNode(n)
 	cutTail, ok := n.file.EmptyUnflushed()
 	if !ok || s.Size > 0 {
@@ -332,7 +334,9 @@ func (f *FS) truncateUnflushed(ctx context.Context, n *node, h *handle, s *meta.
 // truncate changes the size, and all other attributes in s, through the log. cutTail is the number of buffered,
 // appended bytes that the truncation removes. The caller holds the lock node.turn, so this mount cannot start a flush
 // of the file meanwhile.
-func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, cutTail int) (index uint64, err error) {
+func (f *FS) truncate(
+	ctx context.Context, n *node, h *openHandle, s *meta.SetAttr, cutTail int,
+) (index uint64, err error) {
 	var st meta.Inode
 	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Stat(n.ino)
@@ -353,7 +357,7 @@ func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, 
 		return 0, err
 	}
 
-	n.file.Observe(res.Inode, writeback.Writers{})
+	n.file.Observe(res.Inode, writeback.WriterInfo{})
 	n.file.Truncated(at, *s, cutTail)
 	s.Mask = 0
 	return res.Index, nil

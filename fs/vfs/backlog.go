@@ -17,24 +17,24 @@ const (
 	backlogMemory = 10 * time.Second       // an older rate may be that of another network
 )
 
-// backlog counts the bytes of delayed flushes, and learns how many of them the peers take in about a second. Its lock
-// is the innermost one.
-type backlog struct {
+// flushBacklog counts the bytes of delayed flushes, and learns how many of them the peers take in about a second. Its
+// lock is the innermost one.
+type flushBacklog struct {
 	mu       sync.Mutex
-	debts    []*debt         // in the order of their closes
-	newest   map[*node]*debt // of each file, until it ends
-	bytes    int64           // of all debts
-	stored   int64           // bytes that delayed flushes have stored so far
+	debts    []*backlogEntry         // in the order of their closes
+	newest   map[*node]*backlogEntry // of each file, until it ends
+	bytes    int64                   // of all debts
+	stored   int64                   // bytes that delayed flushes have stored so far
 	limit    int64
 	measured time.Time
 	shrunk   clock.Signal
 }
 
-// debt is one delayed flush, from the close until the end of the flush.
-type debt struct {
+// backlogEntry is one delayed flush, from the close until the end of the flush.
+type backlogEntry struct {
 	bytes  int64
 	closed time.Time
-	stored int64 // backlog.stored at the close
+	stored int64 // flushBacklog.stored at the close
 	ended  bool
 
 	// These are closed and stored of the oldest debt at the close, which may be this one.
@@ -42,17 +42,17 @@ type debt struct {
 	oldestStored int64
 }
 
-func (b *backlog) add(n *node, bytes int64, now time.Time) *debt {
+func (b *flushBacklog) add(n *node, bytes int64, now time.Time) *backlogEntry {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.newest == nil {
-		b.newest = map[*node]*debt{}
+		b.newest = map[*node]*backlogEntry{}
 	}
 	if now.Sub(b.measured) > backlogMemory {
 		b.limit = backlogFloor
 	}
 
-	d := &debt{bytes: bytes, closed: now, stored: b.stored}
+	d := &backlogEntry{bytes: bytes, closed: now, stored: b.stored}
 	b.debts = append(b.debts, d)
 	b.newest[n] = d
 	d.oldestClosed = b.debts[0].closed
@@ -62,7 +62,7 @@ func (b *backlog) add(n *node, bytes int64, now time.Time) *debt {
 }
 
 // resize changes the bytes that the delayed flush of n has to store, if there is such a flush.
-func (b *backlog) resize(n *node, bytes int64) {
+func (b *flushBacklog) resize(n *node, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if d := b.newest[n]; d != nil {
@@ -73,7 +73,7 @@ func (b *backlog) resize(n *node, bytes int64) {
 
 // end removes files that were flushed together. The rate since the first of their closes corrects the limit. That rate
 // is too low if programs had little to write, so only a late flush lowers the limit.
-func (b *backlog) end(files []closedFile, now time.Time) {
+func (b *flushBacklog) end(files []closedFile, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, c := range files {
@@ -84,7 +84,7 @@ func (b *backlog) end(files []closedFile, now time.Time) {
 			delete(b.newest, c.node)
 		}
 	}
-	b.debts = slices.DeleteFunc(b.debts, func(d *debt) bool { return d.ended })
+	b.debts = slices.DeleteFunc(b.debts, func(d *backlogEntry) bool { return d.ended })
 
 	first := files[0].debt
 	took := now.Sub(first.closed)
@@ -106,29 +106,29 @@ func fitsAim(bytes int64, took time.Duration) int64 {
 }
 
 // halfFull reports whether flushes should start at once, so that closes need not wait.
-func (b *backlog) halfFull() bool {
+func (b *flushBacklog) halfFull() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.bytes > b.limit/2
 }
 
 // oversized reports whether a file of so many bytes exceeds the limit by itself.
-func (b *backlog) oversized(bytes int64) bool {
+func (b *flushBacklog) oversized(bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return bytes > b.limit
 }
 
 // overtakes reports whether a file of so many bytes is small, and would queue behind an oversized one.
-func (b *backlog) overtakes(bytes int64) bool {
+func (b *flushBacklog) overtakes(bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return bytes <= backlogFloor && b.bytes > b.limit &&
-		slices.ContainsFunc(b.debts, func(d *debt) bool { return d.bytes > b.limit })
+		slices.ContainsFunc(b.debts, func(d *backlogEntry) bool { return d.bytes > b.limit })
 }
 
 // holdsUp returns nil if the close of n may return. Otherwise ask again when the channel is closed.
-func (b *backlog) holdsUp(n *node, now time.Time) <-chan struct{} {
+func (b *flushBacklog) holdsUp(n *node, now time.Time) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.newest[n] == nil || (b.bytes <= b.limit && now.Sub(b.debts[0].closed) <= backlogLate) {

@@ -17,7 +17,7 @@ import (
 func BenchmarkCreate(b *testing.B) {
 	d := fstest.NewDrive(b, vfs.Options{})
 	for i := range b.N {
-		_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, strconv.Itoa(i), 0o644, vfs.Mode{Write: true}, nil)
+		_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, strconv.Itoa(i), 0o644, vfs.OpenMode{Write: true}, nil)
 		if err == nil {
 			err = d.FS.Flush(bg, o.Handle)
 		}
@@ -33,7 +33,7 @@ func BenchmarkSmallFiles(b *testing.B) {
 	p := make([]byte, 4096)
 	b.SetBytes(int64(len(p)))
 	for i := range b.N {
-		_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, strconv.Itoa(i), 0o644, vfs.Mode{Write: true}, nil)
+		_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, strconv.Itoa(i), 0o644, vfs.OpenMode{Write: true}, nil)
 		if err == nil {
 			_, err = d.FS.Write(bg, o.Handle, 0, p, false)
 		}
@@ -51,7 +51,7 @@ func BenchmarkSmallFiles(b *testing.B) {
 func benchmarkWrite(b *testing.B, size int64, next func(i int) int64) {
 	const file = 256 << 20
 	d := fstest.NewDrive(b, vfs.Options{})
-	_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Write: true}, nil)
+	_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true}, nil)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func BenchmarkRandomWrite(b *testing.B) {
 // BenchmarkTinyWrites writes 8 bytes at scattered offsets of a file of 64 MiB. A request for a block takes 50 us.
 func BenchmarkTinyWrites(b *testing.B) {
 	d := fstest.NewDrive(b, vfs.Options{})
-	_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Write: true}, nil)
+	_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true}, nil)
 	p := make([]byte, 1<<20)
 	for i := int64(0); err == nil && i < 64; i++ {
 		_, err = d.FS.Write(bg, o.Handle, i<<20, p, false)

@@ -51,7 +51,7 @@ func TestBlocksAreCountedOnce(t *testing.T) {
 			_, err := fs.Write(bg, src, at, make([]byte, 150*512), false)
 			must(t, err)
 		}
-		o, err := fs.Open(bg, ino, vfs.Mode{Write: true, Append: true})
+		o, err := fs.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 		must(t, err)
 		want := blocked{blocks: map[int64]bool{}}
 		var did []string

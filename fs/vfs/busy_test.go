@@ -12,7 +12,7 @@ import (
 
 // A log that gets a line every half second is committed every few seconds, not line by line.
 func TestAFileThatIsNeverLeftAloneIsFlushed(t *testing.T) {
-	for _, m := range []vfs.Mode{{Write: true}, {Write: true, Append: true}} {
+	for _, m := range []vfs.OpenMode{{Write: true}, {Write: true, Append: true}} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			running(t, d.FS)

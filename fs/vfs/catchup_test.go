@@ -47,7 +47,7 @@ func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 			old := mapOf(t, &fstest.Drive{Meta: m}, ino)
 			next := old[0]
 			next.Location.Peers = []cluster.PeerID{m.Peers()[0], m.Peers()[1]}
-			_, err := m.Apply(ctx, meta.Replace{Ino: ino, Old: old, New: []extent.Extent{next}})
+			_, err := m.Apply(ctx, meta.ReplaceExtents{Ino: ino, Old: old, New: []extent.Extent{next}})
 			return err
 		}
 		fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m},

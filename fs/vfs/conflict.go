@@ -15,18 +15,18 @@ import (
 // If another mount has overtaken late bytes (late.go), the file keeps the newer bytes, and the late ones go into a
 // conflict copy. If the other mount has removed the file, the copy goes into its owner's lost+found directory.
 
-// Labels remembers the files in new directories beyond the loss of their delegation. fs/delegate implements it.
-type Labels interface {
+// LastKnownFiles remembers the files in new directories beyond the loss of their delegation. fs/delegate implements it.
+type LastKnownFiles interface {
 	// Label returns the label of a file. It has no name if the file is unknown, or if this mount has removed it.
-	Label(ino meta.Ino) meta.Label
+	Label(ino meta.Ino) meta.LastKnownFile
 	// RemovedByOthers reports whether a file has lost its last name since this mount lost its delegation.
 	RemovedByOthers(ino meta.Ino) bool
 }
 
-// conflict has bytes of one file that wait for their copy.
-type conflict struct {
-	rescue
-	label     meta.Label
+// conflictCopy has bytes of one file that wait for their copy.
+type conflictCopy struct {
+	rescueCopy
+	label     meta.LastKnownFile
 	attrs     meta.SetAttr
 	more      bool   // further bytes will follow, so the copy is not announced yet
 	replayed  bool   // an earlier daemon may have put the bytes into the file itself
@@ -40,16 +40,16 @@ const (
 	conflictPauseMax = 16 * time.Second
 )
 
-func (f *FS) conflictOf(r writeback.Replay) *conflict {
-	c := &conflict{label: f.labelOf(r.Ino), attrs: r.Attrs(), done: func() {}}
+func (f *FS) conflictOf(r writeback.RecordedChanges) *conflictCopy {
+	c := &conflictCopy{label: f.labelOf(r.Ino), attrs: r.Attrs(), done: func() {}}
 	c.of = r.Ino
 	c.add(r)
 	return c
 }
 
-func (f *FS) labelOf(ino meta.Ino) meta.Label {
+func (f *FS) labelOf(ino meta.Ino) meta.LastKnownFile {
 	if f.o.Labels == nil {
-		return meta.Label{}
+		return meta.LastKnownFile{}
 	}
 	return f.o.Labels.Label(ino)
 }
@@ -60,10 +60,10 @@ func (f *FS) removedByOthers(ino meta.Ino) bool {
 
 // keepIfRemoved sees each answer to a flush, and copies the bytes of a file that others have removed. If that fails
 // and the file is gone, it returns another answer, with which the flush keeps its bytes.
-func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.Answer) writeback.Answer {
-	stopped, _ := answer.(writeback.Stopped)
-	proposed, is := answer.(writeback.Proposed)
-	asked, _ := answer.(writeback.Asked)
+func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.ActionResult) writeback.ActionResult {
+	stopped, _ := answer.(writeback.ActionStopped)
+	proposed, is := answer.(writeback.ProposeResult)
+	asked, _ := answer.(writeback.OutcomeResult)
 	gone := stopped.Gone || proposed.Gone
 	committed := (is && proposed.Err == nil) || asked.Happened
 	if !gone && !committed {
@@ -71,7 +71,7 @@ func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.An
 	}
 
 	if gone && t.n.private { // the rescue must not count these bytes as stored
-		return writeback.Stopped{Err: fault.New("vfs rescue", fault.Busy, "the copy %d is gone", t.n.ino)}
+		return writeback.ActionStopped{Err: fault.New("vfs rescue", fault.Busy, "the copy %d is gone", t.n.ino)}
 	}
 
 	c, err := f.copyIfRemoved(ctx, t)
@@ -89,17 +89,17 @@ func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.An
 	case is:
 		return unrescued(err)
 	default:
-		return writeback.Stopped{Err: err}
+		return writeback.ActionStopped{Err: err}
 	}
 	return answer
 }
 
 // unrescued returns the answer to a Propose with which the flush keeps its bytes, whatever the kind of err is.
-func unrescued(err error) writeback.Proposed {
+func unrescued(err error) writeback.ProposeResult {
 	if errors.Is(err, fault.NoSpace) {
-		return writeback.Proposed{Err: fault.New("vfs rescue", fault.NoSpace, "%v", err)}
+		return writeback.ProposeResult{Err: fault.New("vfs rescue", fault.NoSpace, "%v", err)}
 	}
-	return writeback.Proposed{Err: fault.New("vfs rescue", fault.Other, "%v", err)}
+	return writeback.ProposeResult{Err: fault.New("vfs rescue", fault.Other, "%v", err)}
 }
 
 // removedUnseen reports whether another mount has removed a file whose flush has failed. That can follow a recall on a
@@ -113,7 +113,7 @@ func (f *FS) removedUnseen(n *node) bool {
 
 // copyIfRemoved copies the closed bytes of a flush once, if others have removed its file. With an error it returns the
 // unfinished copy.
-func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) {
+func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflictCopy, error) {
 	if t.rescued || !(f.removedByOthers(t.n.ino) || f.removedUnseen(t.n)) {
 		return nil, nil
 	}
@@ -130,7 +130,7 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) 
 	if promised {
 		c := f.conflictOf(r)
 		if known := t.n.known.Load(); known != nil && c.label.Name == "" {
-			c.label = known.Label
+			c.label = known.LastKnownFile
 		}
 		if err := f.copyConflict(ctx, c); err != nil {
 			return c, err
@@ -142,8 +142,8 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) 
 }
 
 // Overtaken implements delegate.Options.Overtaken. The extents are copied, because their notes name the original file.
-func (f *FS) Overtaken(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool, done func()) {
-	c := &conflict{label: file, replayed: wait, done: done}
+func (f *FS) Overtaken(ctx context.Context, file meta.LastKnownFile, commits []meta.Commit, wait bool, done func()) {
+	c := &conflictCopy{label: file, replayed: wait, done: done}
 	c.of = commits[0].Ino
 
 	var end int64
@@ -153,7 +153,7 @@ func (f *FS) Overtaken(ctx context.Context, file meta.Label, commits []meta.Comm
 		c.mtime = op.Time
 		for _, e := range op.Extents {
 			padded := max(0, e.End()-max(op.End, e.Off)) // after op.End come older bytes of the file, and then padding
-			c.pieces = append(c.pieces, versionPiece{off: e.Off, end: e.End(), extent: e, padded: padded})
+			c.pieces = append(c.pieces, rescuedPiece{off: e.Off, end: e.End(), extent: e, padded: padded})
 		}
 	}
 
@@ -166,7 +166,7 @@ func (f *FS) Overtaken(ctx context.Context, file meta.Label, commits []meta.Comm
 	}
 }
 
-// CopyRecord implements delegate.Copier.
+// CopyRecord implements delegate.ConflictCopier.
 func (f *FS) CopyRecord(ctx context.Context, body []byte, rights bool, done func()) error {
 	r, err := writeback.ReadReplay(body)
 	if err != nil {
@@ -189,7 +189,7 @@ func (f *FS) CopyRecord(ctx context.Context, body []byte, rights bool, done func
 }
 
 // copyNowOrLater makes a conflict copy. After an error it continues in the background.
-func (f *FS) copyNowOrLater(ctx context.Context, c *conflict) {
+func (f *FS) copyNowOrLater(ctx context.Context, c *conflictCopy) {
 	if f.copyConflict(ctx, c) == nil {
 		c.done()
 	} else if ctx.Err() == nil {
@@ -198,9 +198,9 @@ func (f *FS) copyNowOrLater(ctx context.Context, c *conflict) {
 }
 
 // copyLater makes a conflict copy in the background, and retries until Run ends.
-func (f *FS) copyLater(c *conflict) { f.tryCopy(c, conflictPauseMin) }
+func (f *FS) copyLater(c *conflictCopy) { f.tryCopy(c, conflictPauseMin) }
 
-func (f *FS) tryCopy(c *conflict, pause time.Duration) {
+func (f *FS) tryCopy(c *conflictCopy, pause time.Duration) {
 	started := f.tasks.start(func() {
 		next := conflictPauseMin
 		if f.o.CutOff() == nil {
@@ -220,7 +220,7 @@ func (f *FS) tryCopy(c *conflict, pause time.Duration) {
 }
 
 // copyFromMemory is copyLater for bytes that neither a journal nor a buffer has any more.
-func (f *FS) copyFromMemory(c *conflict) {
+func (f *FS) copyFromMemory(c *conflictCopy) {
 	f.uncopied.Store(c, nil)
 	c.done = func() { f.uncopied.Delete(c) }
 	f.copyLater(c)
@@ -230,19 +230,19 @@ func (f *FS) copyFromMemory(c *conflict) {
 func (f *FS) Uncopied() map[meta.Ino]string {
 	names := map[meta.Ino]string{}
 	for key := range f.uncopied.Range {
-		c := key.(*conflict)
+		c := key.(*conflictCopy)
 		names[c.of] = c.label.Name
 	}
 	return names
 }
 
 // copyConflict returns when the copy has the bytes. A file that this mount has removed gets no copy.
-func (f *FS) copyConflict(ctx context.Context, c *conflict) (err error) {
+func (f *FS) copyConflict(ctx context.Context, c *conflictCopy) (err error) {
 	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
 
 	if c.copy != 0 && !f.lostLastName(c.copy) {
-		err = f.storeVersion(ctx, c.copy, &c.version)
+		err = f.storeVersion(ctx, c.copy, &c.rescuedBytes)
 	} else {
 		c.copy = 0
 		err = f.beginCopy(ctx, c)
@@ -256,9 +256,9 @@ func (f *FS) copyConflict(ctx context.Context, c *conflict) (err error) {
 
 // beginCopy gives the original file the rights in c, and makes the copy if one is needed. Only the owner may use the
 // copy, because it lacks the ACL of the original.
-func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
+func (f *FS) beginCopy(ctx context.Context, c *conflictCopy) error {
 	var st, dir meta.Inode
-	var names []meta.Entry
+	var names []meta.NameInDir
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(c.of); err == nil {
 			names, _, err = v.Names(c.of)
@@ -290,11 +290,11 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	if len(c.pieces) == 0 || l.Name == "" {
 		return nil
 	}
-	return f.rescueInLostFound(ctx, &c.rescue, l)
+	return f.rescueInLostFound(ctx, &c.rescueCopy, l)
 }
 
 // beginCopyBeside is beginCopy for an original st that still has a name in dir.
-func (f *FS) beginCopyBeside(ctx context.Context, c *conflict, st, dir meta.Inode, e meta.Entry) error {
+func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.Inode, e meta.NameInDir) error {
 	rights := c.attrs
 	rights.Ino = c.of
 	rights.Mask = rights.Mask & meta.SetRights
@@ -311,7 +311,8 @@ func (f *FS) beginCopyBeside(ctx context.Context, c *conflict, st, dir meta.Inod
 		return nil
 	}
 	if c.replayed && !c.grows {
-		if has, err := f.hasVersion(ctx, c.of, &c.version); err != nil || (has && !c.anyLost() && st.Size == c.end()) {
+		if has, err := f.hasVersion(ctx, c.of, &c.rescuedBytes); err != nil ||
+			(has && !c.anyLost() && st.Size == c.end()) {
 			return err
 		}
 	}
@@ -321,6 +322,6 @@ func (f *FS) beginCopyBeside(ctx context.Context, c *conflict, st, dir meta.Inod
 	}
 
 	rights.On(&st)
-	return f.rescueBeside(ctx, &c.rescue, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.File,
+	return f.rescueBeside(ctx, &c.rescueCopy, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.File,
 		Mode: st.Mode & 0o700, UID: st.UID, GID: st.GID, Time: f.now()})
 }

@@ -52,7 +52,7 @@ func (f *FS) CopyRange(
 		return 0, nil
 	}
 
-	c := copying{f: f, from: from, to: to, src: src.n, dst: dst.n, killPriv: killPriv,
+	c := rangeCopy{f: f, from: from, to: to, src: src.n, dst: dst.n, killPriv: killPriv,
 		ends: []*locking.OpenFile{&src.locks, &dst.locks}}
 	n, err := c.copy(ctx, fromOff, toOff, size)
 	f.noteWrite(ctx, dst, err)
@@ -72,7 +72,7 @@ func (f *FS) CopyRange(
 }
 
 // ends returns the handles of both files if a copy may use them.
-func (f *FS) ends(from, to Handle) (src, dst *handle, err error) {
+func (f *FS) ends(from, to Handle) (src, dst *openHandle, err error) {
 	if src, err = f.files.handle(from); err != nil {
 		return nil, nil, err
 	}
@@ -82,7 +82,7 @@ func (f *FS) ends(from, to Handle) (src, dst *handle, err error) {
 	if src.n == nil || dst.n == nil || !src.mode.Read || !dst.mode.Write || dst.mode.Append {
 		return nil, nil, fault.New("vfs copy", fault.Invalid, "handles %d and %d do not read and write", from, to)
 	}
-	for _, h := range []*handle{src, dst} {
+	for _, h := range []*openHandle{src, dst} {
 		if h.loss.Failed() {
 			return nil, nil, locking.RevokedError(h.n.ino)
 		}
@@ -90,8 +90,8 @@ func (f *FS) ends(from, to Handle) (src, dst *handle, err error) {
 	return src, dst, nil
 }
 
-// copying is one CopyRange.
-type copying struct {
+// rangeCopy is one CopyRange.
+type rangeCopy struct {
 	f        *FS
 	from, to Handle
 	ends     []*locking.OpenFile // of from and to
@@ -100,7 +100,7 @@ type copying struct {
 }
 
 // copy copies as much as possible of a range inside src.
-func (c *copying) copy(ctx context.Context, fromOff, toOff, size int64) (int64, error) {
+func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64, error) {
 	if err := c.f.Writable(); err != nil {
 		return 0, err
 	}
@@ -138,7 +138,7 @@ func (c *copying) copy(ctx context.Context, fromOff, toOff, size int64) (int64, 
 }
 
 // alike reports whether both files have the same layout.
-func (c *copying) alike(ctx context.Context) (yes bool, err error) {
+func (c *rangeCopy) alike(ctx context.Context) (yes bool, err error) {
 	err = c.f.awaitNewest(ctx, func(v meta.View) error {
 		src, err := v.Stat(c.src.ino)
 		if err != nil {
@@ -152,7 +152,7 @@ func (c *copying) alike(ctx context.Context) (yes bool, err error) {
 }
 
 // move copies bytes through memory.
-func (c *copying) move(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
+func (c *rangeCopy) move(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
 	buf := make([]byte, min(size, 1<<20))
 	for done < size {
 		n, err := c.f.Read(ctx, c.from, fromOff+done, buf[:min(size-done, int64(len(buf)))])
@@ -169,7 +169,7 @@ func (c *copying) move(ctx context.Context, fromOff, toOff, size int64) (done in
 
 // clone makes dst share src's blocks from fromOff on, which is at the start of a block. It returns how many bytes are
 // shared now. Without an error, these are at least all whole blocks.
-func (c *copying) clone(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
+func (c *rangeCopy) clone(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
 	if err := c.f.killPriv(ctx, c.dst, c.killPriv); err != nil {
 		return 0, err
 	}
@@ -205,7 +205,7 @@ func (c *copying) clone(ctx context.Context, fromOff, toOff, size int64) (done i
 
 // flushBoth commits and syncs the changes of both files. A power cut can then take neither the cloned bytes, nor the
 // bytes of dst before them.
-func (c *copying) flushBoth(ctx context.Context) error {
+func (c *rangeCopy) flushBoth(ctx context.Context) error {
 	for _, n := range []*node{c.src, c.dst} {
 		if err := c.f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 			return err
@@ -218,9 +218,9 @@ func (c *copying) flushBoth(ctx context.Context) error {
 }
 
 // next returns the next op. Its N is 0 if less than a block is left, which must be copied through memory.
-func (c *copying) next(ctx context.Context, fromOff, toOff, size int64) (op meta.Clone, err error) {
+func (c *rangeCopy) next(ctx context.Context, fromOff, toOff, size int64) (op meta.CloneRange, err error) {
 	now := c.f.now()
-	op = meta.Clone{Src: c.src.ino, Dst: c.dst.ino, SrcOff: fromOff, DstOff: toOff, Mtime: now, Time: now}
+	op = meta.CloneRange{Src: c.src.ino, Dst: c.dst.ino, SrcOff: fromOff, DstOff: toOff, Mtime: now, Time: now}
 
 	err = c.f.awaitNewest(ctx, func(v meta.View) error {
 		src, err := v.Stat(op.Src)
@@ -248,7 +248,7 @@ func (c *copying) next(ctx context.Context, fromOff, toOff, size int64) (op meta
 }
 
 // fitting returns how much of op's range one op can clone.
-func fitting(v meta.View, op meta.Clone) (size int64, err error) {
+func fitting(v meta.View, op meta.CloneRange) (size int64, err error) {
 	met := 0
 	for step := int64(writeback.WindowBytes); size < op.N; {
 		n := min(step, op.N-size)

@@ -19,13 +19,13 @@ func TestCreateWhereAnotherWasQuicker(t *testing.T) {
 	for name, c := range map[string]struct {
 		by   vfs.Caller
 		perm uint32
-		mode vfs.Mode
+		mode vfs.OpenMode
 		want error
 	}{
 		"hers":                  {alice, 0o600, update, nil},
-		"hers to read":          {alice, 0o400, vfs.Mode{Read: true}, nil},
+		"hers to read":          {alice, 0o400, vfs.OpenMode{Read: true}, nil},
 		"hers, read-only":       {alice, 0o400, update, fault.Stale},
-		"hers, not to be cut":   {alice, 0o400, vfs.Mode{Read: true, Trunc: true}, fault.Stale},
+		"hers, not to be cut":   {alice, 0o400, vfs.OpenMode{Read: true, Trunc: true}, fault.Stale},
 		"his":                   {bob, 0o600, update, fault.Stale},
 		"his, but for everyone": {bob, 0o666, update, fault.Stale}, // which the kernel will find
 	} {
@@ -59,7 +59,7 @@ func TestCreateOfANameThatComesAndGoes(t *testing.T) {
 	ino, _ := create(t, d.FS, "lock")
 	c := &leased{}
 	gone := false
-	c.before = func(o coherence.Object) {
+	c.before = func(o coherence.CachedObject) {
 		if o == coherence.Entry(meta.Root, "lock") && !gone {
 			gone = true
 			must(t, d.FS.Unlink(bg, meta.Root, "lock"))

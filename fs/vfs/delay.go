@@ -18,7 +18,7 @@ const (
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
 type delayedFlushes struct {
 	fs      *FS
-	backlog backlog
+	backlog flushBacklog
 
 	mu      sync.Mutex
 	nodes   []closedFile
@@ -41,7 +41,7 @@ type closedFile struct {
 	*node // pinned
 	at    time.Time
 	slot  uint64 // the place of its commit in the queue of ops; see Delegations.ReserveSlot
-	debt  *debt
+	debt  *backlogEntry
 }
 
 // inNewDir reports whether n is a delegated file in a delegated directory that this mount has created. The close of

@@ -23,9 +23,9 @@ const (
 	recallTry  = 100 * time.Millisecond // time limit of one try; the holder keeps flushing after a time-out
 )
 
-// endings queues the delegations that this mount will give up. It also records recalls that arrive during a create,
-// because another mount may recall a new file before this mount has learned the file's inode number.
-type endings struct {
+// delegationEndQueue queues the delegations that this mount will give up. It also records recalls that arrive during a
+// create, because another mount may recall a new file before this mount has learned the file's inode number.
+type delegationEndQueue struct {
 	mu       sync.Mutex
 	ends     []*node
 	creating int
@@ -33,37 +33,37 @@ type endings struct {
 }
 
 // anyEnds reports whether delegations wait to be given up.
-func (g *endings) anyEnds() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return len(g.ends) > 0
+func (q *delegationEndQueue) anyEnds() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.ends) > 0
 }
 
-func (g *endings) beginCreate() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.creating++
+func (q *delegationEndQueue) beginCreate() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.creating++
 }
 
 // endCreate records the end of a create. It reports whether another mount has already recalled the new inode. After a
 // failed create, ino is 0.
-func (g *endings) endCreate(ino meta.Ino) (recalled bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	recalled = g.recalled[ino]
-	g.creating--
-	if g.creating == 0 {
-		clear(g.recalled)
+func (q *delegationEndQueue) endCreate(ino meta.Ino) (recalled bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	recalled = q.recalled[ino]
+	q.creating--
+	if q.creating == 0 {
+		clear(q.recalled)
 	}
 	return recalled
 }
 
 // noteRecall records a recall for the creates in progress.
-func (g *endings) noteRecall(ino meta.Ino) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.creating > 0 && len(g.recalled) < endsMax {
-		g.recalled[ino] = true
+func (q *delegationEndQueue) noteRecall(ino meta.Ino) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.creating > 0 && len(q.recalled) < endsMax {
+		q.recalled[ino] = true
 	}
 }
 
@@ -76,21 +76,21 @@ func (f *FS) delegatedElsewhere(st meta.Inode) bool {
 	return st.DelegatedTo != 0 && st.DelegatedTo != f.session.Load()
 }
 
-// recaller recalls the delegation of one file until the other mount has given it up. The leader ends the delegations of
-// a mount without a lease, so a dead holder does not block for long.
-type recaller struct {
+// delegationRecaller recalls the delegation of one file until the other mount has given it up. The leader ends the
+// delegations of a mount without a lease, so a dead holder does not block for long.
+type delegationRecaller struct {
 	limit time.Duration // replaces Options.RecallWait unless it is 0
 	tries int
 	since time.Duration
 
-	denials coherence.Denials
+	denials coherence.DenialTracker
 }
 
 // recall asks the mount to which st is delegated, the holder, to flush the file and end the delegation. A nil result
 // does not prove that the delegation has ended: the caller must read the state again, and repeat the call if necessary.
 // recall returns fault.CutOff after Options.RecallWait without progress of the holder, and fault.Timeout when ctx ends.
-// It also returns the error of coherence.Denials.
-func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
+// It also returns the error of coherence.DenialTracker.
+func (r *delegationRecaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	now := f.o.Boot()
 	r.tries++
 	if r.tries == 1 {

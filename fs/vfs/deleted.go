@@ -12,14 +12,15 @@ import (
 // The drive does not keep the open files of a mount that is away for long. If others delete such a file, its unflushed
 // bytes go into the owner's lost+found directory. Its programs get errors, because its other bytes are gone.
 
-// knownAs is a name that a file had while it was open for writing, and this mount's session at that time.
-type knownAs struct {
-	meta.Label
+// lastKnownName is a name that a file had while it was open for writing, and this mount's session at that time.
+type lastKnownName struct {
+	meta.LastKnownFile
 	session uint64
 }
 
 func (f *FS) rememberName(n *node, st meta.Inode, name string) {
-	n.known.Store(&knownAs{meta.Label{Name: name, UID: st.UID, GID: st.GID, Size: meta.SizeMax}, f.session.Load()})
+	n.known.Store(&lastKnownName{meta.LastKnownFile{Name: name, UID: st.UID, GID: st.GID, Size: meta.SizeMax},
+		f.session.Load()})
 }
 
 func (f *FS) findName(v meta.View, n *node) {
@@ -82,8 +83,8 @@ func (f *FS) namelessInLog(ino meta.Ino) (nameless bool) {
 
 // copyUnclosed is copyIfRemoved for the bytes that no close has confirmed. deleted says that the file's other bytes are
 // gone, or soon will be.
-func (f *FS) copyUnclosed(ctx context.Context, t *flushRun, deleted bool) (*conflict, error) {
-	var r writeback.Replay
+func (f *FS) copyUnclosed(ctx context.Context, t *flushRun, deleted bool) (*conflictCopy, error) {
+	var r writeback.RecordedChanges
 	t.n.mu.Lock()
 	if !t.flush.Promised() {
 		r = t.n.file.Changes(t.flush, 0)
@@ -99,7 +100,7 @@ func (f *FS) copyUnclosed(ctx context.Context, t *flushRun, deleted bool) (*conf
 
 	c := f.conflictOf(r)
 	if known := t.n.known.Load(); known != nil {
-		c.label = known.Label
+		c.label = known.LastKnownFile
 	}
 	err := f.copyConflict(ctx, c)
 	t.copied = err == nil

@@ -13,11 +13,11 @@ import (
 	"dfs/net/fault"
 )
 
-// Listed is one entry of a listing. If Full is true, the kernel may use the attributes in Entry. Otherwise only the
-// name, the inode number and the type are known.
-type Listed struct {
+// ListedEntry is one entry of a listing. If Full is true, the kernel may use the attributes in Entry. Otherwise only
+// the name, the inode number and the type are known.
+type ListedEntry struct {
 	Name   string
-	Cursor meta.Cursor // continues the listing after this entry
+	Cursor meta.DirCursor // continues the listing after this entry
 	Full   bool
 	Entry
 }
@@ -36,7 +36,7 @@ type OpenedDir struct {
 }
 
 // OpendirCached is Opendir for a kernel that can cache listings. If claim is nil, the handle does not use that cache.
-func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.Listing) (d OpenedDir, err error) {
+func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.ListingHandle) (d OpenedDir, err error) {
 	lease := f.coh.Lease()
 	a, err := f.Getattr(ctx, ino)
 	if err != nil {
@@ -48,10 +48,10 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 		return d, fault.New("vfs opendir", fault.NotDir, "inode %d", ino)
 	}
 
-	d.Handle = f.files.newHandle(&handle{dir: ino})
+	d.Handle = f.files.newHandle(&openHandle{dir: ino})
 	f.origins.Lists(threadOf(ctx), uint64(d.Handle), ino, st.Size == 0)
 	if claim != nil && !ino.InSnapshot() { // snapshots come and go without a notify for each of their directories
-		d.UseCache, d.KeepCache = claim.Open(coherence.DirState{
+		d.UseCache, d.KeepCache = claim.Open(coherence.DirVersion{
 			Mtime: st.Mtime, Ctime: st.Ctime, Entries: st.Size, Parent: st.Parent, Lease: lease,
 		}, f.o.Boot(), a.Until)
 	}
@@ -63,8 +63,8 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 // attributes of files that are delegated to another mount, or that have an unreleased change. Entries that are Full
 // have a reference in refs.
 func (f *FS) Readdir(
-	ctx context.Context, id Handle, after meta.Cursor, max int, attributes bool, refs Refs,
-) ([]Listed, error) {
+	ctx context.Context, id Handle, after meta.DirCursor, max int, attributes bool, refs KernelRefs,
+) ([]ListedEntry, error) {
 	h, err := f.files.handle(id)
 	if err != nil {
 		return nil, err
@@ -95,9 +95,9 @@ func (f *FS) Readdir(
 	h.listed.Store(at)
 	f.accessed.note(&st)
 
-	out := make([]Listed, len(ds))
+	out := make([]ListedEntry, len(ds))
 	for i, d := range ds {
-		out[i] = Listed{Name: d.Name, Cursor: d.Cursor, Entry: Entry{Inode: d.Inode}}
+		out[i] = ListedEntry{Name: d.Name, Cursor: d.Cursor, Entry: Entry{Inode: d.Inode}}
 	}
 	if attributes && len(out) > 0 {
 		f.addAttributes(&st, out, until, lease, refs)
@@ -115,8 +115,8 @@ func (f *FS) Readdir(
 // only if it has no such change, both before and after the read. The first check is needed for a change that this mount
 // acknowledged while the kernel did not know the inode, and applied only afterwards. Finally, the lease must still be
 // the one under which the names were read.
-func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, lease uint64, refs Refs) {
-	clean := func(l *Listed) bool { return f.coh.Clean(coherence.Attr(l.Inode.Ino)) }
+func (f *FS) addAttributes(dir *meta.Inode, ls []ListedEntry, until time.Duration, lease uint64, refs KernelRefs) {
+	clean := func(l *ListedEntry) bool { return f.coh.Clean(coherence.Attr(l.Inode.Ino)) }
 	before := make([]bool, len(ls))
 	mergeCount := make([]uint64, len(ls))
 	for i := range ls {
@@ -128,7 +128,7 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, le
 	names := coherence.List(dir.Ino)
 	ok := f.coh.Clean(names)
 	err := f.newest(func(v meta.View) error {
-		return statListed(v, dir, ls, func(l *Listed, st meta.Inode) (err error) {
+		return statListed(v, dir, ls, func(l *ListedEntry, st meta.Inode) (err error) {
 			st.Blocks, err = f.blocksOf(v, st)
 			if err != nil {
 				return err
@@ -167,7 +167,7 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []Listed, until time.Duration, le
 }
 
 // statListed calls fn with the inode of each entry whose name still has this inode in v.
-func statListed(v meta.View, dir *meta.Inode, ls []Listed, fn func(*Listed, meta.Inode) error) error {
+func statListed(v meta.View, dir *meta.Inode, ls []ListedEntry, fn func(*ListedEntry, meta.Inode) error) error {
 	now, err := v.Stat(dir.Ino)
 	if err != nil {
 		return err
@@ -189,13 +189,13 @@ func statListed(v meta.View, dir *meta.Inode, ls []Listed, fn func(*Listed, meta
 }
 
 // statAll calls fn with the inode of each entry, in the order of their numbers, in which they are stored.
-func statAll(v meta.View, ls []Listed, fn func(*Listed, meta.Inode) error) (failed error) {
-	sorted := make([]*Listed, len(ls))
+func statAll(v meta.View, ls []ListedEntry, fn func(*ListedEntry, meta.Inode) error) (failed error) {
+	sorted := make([]*ListedEntry, len(ls))
 	inos := make([]meta.Ino, len(ls))
 	for i := range ls {
 		sorted[i] = &ls[i]
 	}
-	slices.SortFunc(sorted, func(a, b *Listed) int { return cmp.Compare(a.Inode.Ino, b.Inode.Ino) })
+	slices.SortFunc(sorted, func(a, b *ListedEntry) int { return cmp.Compare(a.Inode.Ino, b.Inode.Ino) })
 	for i, l := range sorted {
 		inos[i] = l.Inode.Ino
 	}

@@ -48,7 +48,7 @@ func (f *FS) Draft(
 
 func (f *FS) cloneWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error {
 	for off := int64(0); off < src.Size; {
-		op := meta.Clone{Src: src.Ino, Dst: dst, SrcOff: off, DstOff: off, N: src.Size - off, Time: f.now()}
+		op := meta.CloneRange{Src: src.Ino, Dst: dst, SrcOff: off, DstOff: off, N: src.Size - off, Time: f.now()}
 		err := f.awaitNewest(ctx, func(v meta.View) error {
 			pieces, err := v.ExtentsFrom(src.Ino, off, cloneMax)
 			if len(pieces) == cloneMax {
@@ -69,11 +69,11 @@ func (f *FS) cloneWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error
 }
 
 func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error {
-	whole := version{of: src.Ino, size: src.Size, mtime: src.Mtime}
+	whole := rescuedBytes{of: src.Ino, size: src.Size, mtime: src.Mtime}
 	err := f.awaitNewest(ctx, func(v meta.View) error {
 		pieces, err := v.Extents(src.Ino, 0, src.Size)
 		for _, e := range pieces {
-			whole.pieces = append(whole.pieces, versionPiece{off: e.Off, end: min(e.End(), src.Size), extent: e})
+			whole.pieces = append(whole.pieces, rescuedPiece{off: e.Off, end: min(e.End(), src.Size), extent: e})
 		}
 		return err
 	})

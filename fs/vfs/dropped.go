@@ -57,7 +57,7 @@ func (f *FS) dropAtEnd() {
 }
 
 // openLosses returns the losses that earlier daemons have not reported.
-func openLosses(o *Options) *loss.Book {
+func openLosses(o *Options) *loss.Tracker {
 	if o.Journal == nil {
 		return loss.New(o.Ledger, nil, func(meta.Ino, bool) {})
 	}

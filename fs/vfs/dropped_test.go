@@ -23,19 +23,19 @@ func fsyncAnew(t *testing.T, fs *vfs.FS, ino meta.Ino) error {
 }
 
 func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
-	for name, drop := range map[string]func(*vfstest.Mates, meta.Ino, vfs.Handle){
-		"lost locks": func(m *vfstest.Mates, _ meta.Ino, h vfs.Handle) {
+	for name, drop := range map[string]func(*vfstest.MountPair, meta.Ino, vfs.Handle){
+		"lost locks": func(m *vfstest.MountPair, _ meta.Ino, h vfs.Handle) {
 			must(t, m.A.Locks().Lock(bg, h, excl(1), false, nil))
 			m.A.Locks().RevokeAll()
 		},
-		"a conflict copy": func(m *vfstest.Mates, ino meta.Ino, _ vfs.Handle) {
-			m.A.Overtaken(bg, meta.Label{}, []meta.Commit{{Ino: ino}}, true, func() {})
+		"a conflict copy": func(m *vfstest.MountPair, ino meta.Ino, _ vfs.Handle) {
+			m.A.Overtaken(bg, meta.LastKnownFile{}, []meta.Commit{{Ino: ino}}, true, func() {})
 		},
-		"refused pages": func(m *vfstest.Mates, _ meta.Ino, h vfs.Handle) {
+		"refused pages": func(m *vfstest.MountPair, _ meta.Ino, h vfs.Handle) {
 			_, err := m.A.WriteMapped(bg, h, meta.SizeMax, []byte("x"), false)
 			isKind(t, err, fault.TooBig)
 		},
-		"pages through a failed handle": func(m *vfstest.Mates, ino meta.Ino, h vfs.Handle) {
+		"pages through a failed handle": func(m *vfstest.MountPair, ino meta.Ino, h vfs.Handle) {
 			must(t, m.A.Fsync(bg, h))
 			o, err := m.A.Open(bg, ino, update)
 			must(t, err)
@@ -44,7 +44,7 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 			_, err = m.A.WriteMapped(bg, o.Handle, 0, []byte("x"), false)
 			isKind(t, err, fault.Ended)
 		},
-		"a recall on a full drive": func(m *vfstest.Mates, ino meta.Ino, h vfs.Handle) {
+		"a recall on a full drive": func(m *vfstest.MountPair, ino meta.Ino, h vfs.Handle) {
 			m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 			o, err := m.B.Open(bg, ino, update)
 			must(t, err)

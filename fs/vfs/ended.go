@@ -65,7 +65,7 @@ func Bequeath(ended, next *ledger.Ledger) {
 
 // bequeathLosses enters one record for each file whose next fsync must fail.
 func bequeathLosses(ended, next *ledger.Ledger) {
-	files := map[uint64]ledger.Flags{}
+	files := map[uint64]ledger.RecordFlags{}
 	for _, e := range ended.All(ledger.File) {
 		if e.Has(atRisk | loss.Unreported) {
 			files[e.Ino] |= e.Flags

@@ -11,13 +11,13 @@ import (
 	"dfs/net/fault"
 )
 
-// Alloc is what Fallocate does to a range.
-type Alloc uint8
+// FallocateMode is what Fallocate does to a range.
+type FallocateMode uint8
 
 const (
-	Allocate Alloc = iota // check that there is room for it
-	Punch                 // make it a hole
-	Zero                  // make it read as zeros; like Punch, it takes no space
+	Allocate FallocateMode = iota // check that there is room for it
+	Punch                         // make it a hole
+	Zero                          // make it read as zeros; like Punch, it takes no space
 )
 
 // Fallocate is fallocate(2) on [off, off+size). The file grows to the end of the range if necessary. With keep, or with
@@ -28,7 +28,7 @@ const (
 //
 // fault.Invalid: an empty range, or a handle that cannot write; TooBig; NoSpace and Quota, from Allocate and Zero;
 // Ended: the handle has lost locks.
-func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int64, keep, killPriv bool) error {
+func (f *FS) Fallocate(ctx context.Context, id Handle, what FallocateMode, off, size int64, keep, killPriv bool) error {
 	h, err := f.files.handle(id)
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (f *FS) holes(ctx context.Context, ino meta.Ino, off, end, enough int64) (i
 
 // grow extends the file to at least end, unless keep is set, and updates its times. For a delegated file the change
 // waits for the next commit.
-func (f *FS) grow(ctx context.Context, h *handle, end int64, keep bool) error {
+func (f *FS) grow(ctx context.Context, h *openHandle, end int64, keep bool) error {
 	n := h.n
 	if err := f.change(ctx, h, func(at writeback.EventContext) bool { return n.file.Grow(at, end, keep) }); err != nil {
 		return err
@@ -126,7 +126,7 @@ func (f *FS) grow(ctx context.Context, h *handle, end int64, keep bool) error {
 }
 
 // zero makes [off, end) read as zeros. It removes whole blocks, and overwrites the parts of blocks at both ends.
-func (f *FS) zero(ctx context.Context, h *handle, off, end int64) error {
+func (f *FS) zero(ctx context.Context, h *openHandle, off, end int64) error {
 	n := h.n
 	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil { // then the map has all bytes
 		return err
@@ -153,7 +153,7 @@ func (f *FS) zero(ctx context.Context, h *handle, off, end int64) error {
 
 	// One op removes only a bounded part of the map, so it is repeated until nothing is left.
 	for more := from < to; more; {
-		res, err := f.locks.ApplyLocked(ctx, meta.Punch{Ino: n.ino, Off: from, N: to - from, Mtime: f.now(),
+		res, err := f.locks.ApplyLocked(ctx, meta.PunchHole{Ino: n.ino, Off: from, N: to - from, Mtime: f.now(),
 			Time: f.now()}, h.forLocks())
 		if err != nil {
 			return asStale(err)

@@ -11,7 +11,7 @@ import (
 
 // flushOptions selects what a flush does.
 type flushOptions struct {
-	sync          bool // see writeback.How
+	sync          bool // see writeback.FlushOptions
 	skipRelease   bool // return when the commits are applied here, without waiting for their release
 	endDelegation bool // the Commit op also ends the file's delegation
 }
@@ -59,7 +59,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 			return err
 		}
 		f.lockNode(n)
-		fl := n.file.Take(writeback.How{Sync: opts.sync, EndDelegation: opts.endDelegation})
+		fl := n.file.Take(writeback.FlushOptions{Sync: opts.sync, EndDelegation: opts.endDelegation})
 		last := n.hurryLocked()
 		more = fl != nil && n.file.Pending()
 		f.unlockNode(n)

@@ -83,7 +83,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 		ino, h := create(t, d.FS, "log")
 		must(t, d.FS.Flush(bg, h))
 		d.FS.FlushAll(bg)
-		mode := vfs.Mode{Write: true, Append: true}
+		mode := vfs.OpenMode{Write: true, Append: true}
 		a, err := d.FS.Open(bg, ino, mode)
 		must(t, err)
 		b, err := other.Open(bg, ino, mode)
@@ -193,7 +193,7 @@ func TestReadLooksAgain(t *testing.T) {
 		}
 		return nil
 	}
-	o, err := d.FS.Open(bg, ino, vfs.Mode{Read: true})
+	o, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true})
 	must(t, err)
 	p := make([]byte, 5)
 	if _, err := d.FS.Read(bg, o.Handle, 0, p); err != nil || !bytes.Equal(p, []byte("again")) {

@@ -29,7 +29,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 		}
 
 		f.lockNode(n)
-		fl := n.file.Take(writeback.How{Together: true})
+		fl := n.file.Take(writeback.FlushOptions{Together: true})
 		f.unlockNode(n)
 		n.endTurn()
 		if fl == nil {
@@ -38,10 +38,10 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 
 		// Each flush stops before its first request to a peer, so that the files can share their requests.
 		t := f.start(n, fl)
-		if _, look := t.next.(writeback.Look); look {
+		if _, look := t.next.(writeback.ReadFileState); look {
 			f.step(&t, f.do(ctx, &t))
 		}
-		if a, place := t.next.(writeback.Place); place {
+		if a, place := t.next.(writeback.PlacePayloads); place {
 			if p, ok := f.inline(n.ino, a); ok {
 				f.step(&t, p)
 			}
@@ -57,7 +57,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 			_ = f.finish(ctx, t) // if it fails, the file's next close or fsync reports the error
 			return nil
 		}
-		if _, propose := t.next.(writeback.Propose); propose && f.inNewDir(t.n) {
+		if _, propose := t.next.(writeback.ProposeCommit); propose && f.inNewDir(t.n) {
 			_ = land() // the op only enters the local queue, which is too fast to be worth a goroutine
 		} else {
 			slow = append(slow, land)
@@ -80,7 +80,7 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 	var puts []func() error
 	filling := map[placement.Layout]*request{}
 	for _, t := range all {
-		p, ok := t.next.(writeback.Place)
+		p, ok := t.next.(writeback.PlacePayloads)
 		if !ok {
 			continue
 		}
@@ -114,7 +114,7 @@ func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.La
 	data := make([][]byte, len(some))
 	notes := make([]blockstore.ExtentOwner, len(some))
 	for i, t := range some {
-		p := t.next.(writeback.Place)
+		p := t.next.(writeback.PlacePayloads)
 		data[i] = p.Payloads[0].Bytes()
 		notes[i] = f.note(t.n.ino, p.Payloads[0], p.Session)
 	}
@@ -125,16 +125,16 @@ func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.La
 	}
 
 	for i, t := range some {
-		f.step(t, writeback.Placed{Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1], Since: since})
+		f.step(t, writeback.PlaceResult{Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1], Since: since})
 	}
 }
 
 // syncTogether answers the Sync actions of all flushes with one sync. If that fails, each flush later syncs alone.
 func (f *FS) syncTogether(ctx context.Context, all []*flushRun) {
 	var waiting []*flushRun
-	var sum writeback.Sync
+	var sum writeback.SyncExtents
 	for _, t := range all {
-		if a, ok := t.next.(writeback.Sync); ok {
+		if a, ok := t.next.(writeback.SyncExtents); ok {
 			waiting = append(waiting, t)
 			sum = sum.With(a)
 		}
@@ -143,7 +143,7 @@ func (f *FS) syncTogether(ctx context.Context, all []*flushRun) {
 		return
 	}
 
-	if synced, ok := f.do(ctx, &flushRun{next: sum}).(writeback.Synced); ok {
+	if synced, ok := f.do(ctx, &flushRun{next: sum}).(writeback.SyncResult); ok {
 		for _, t := range waiting {
 			f.step(t, synced)
 		}

@@ -31,7 +31,7 @@ func TestSpelling(t *testing.T) {
 func TestFlagsOfAnOpenFile(t *testing.T) {
 	ctx := context.Background()
 	f := fstest.NewDrive(t, vfs.Options{}).FS
-	e, o, err := f.Create(ctx, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Write: true}, nil)
+	e, o, err := f.Create(ctx, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,7 +28,7 @@ func TestAFollowedLogHasNoZeros(t *testing.T) {
 			return
 		}
 		got := make([]byte, len(text))
-		o, err := d.FS.Open(bg, ino, vfs.Mode{Read: true})
+		o, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true})
 		if err != nil {
 			t.Errorf("%s: %v", when, err)
 			return

@@ -27,7 +27,7 @@ func mapOf(t *testing.T, d *fstest.Drive, ino meta.Ino) extent.Map {
 
 func whole(t *testing.T, fs *vfs.FS, ino meta.Ino, size int) []byte {
 	t.Helper()
-	o, err := fs.Open(bg, ino, vfs.Mode{Read: true})
+	o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 	must(t, err)
 	defer fs.Release(o.Handle)
 	p := make([]byte, size)

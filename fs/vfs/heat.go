@@ -15,9 +15,10 @@ const (
 	hotSmall = 64 << 10 // smaller steps are not fetched, and larger reads not counted
 )
 
-// heat counts the small reads of each step (a part of an extent that is fetched as a whole). It finds the steps to
-// which scattered reads return again and again, and reports them as hot. The count of such a step then restarts at 0.
-type heat[S comparable] struct {
+// hotStepCounter counts the small reads of each step (a part of an extent that is fetched as a whole). It finds the
+// steps to which scattered reads return again and again, and reports them as hot. The count of such a step then
+// restarts at 0.
+type hotStepCounter[S comparable] struct {
 	reads map[S]*list.Element
 	order *list.List // of *warmth, most recently read first
 }
@@ -28,7 +29,7 @@ type readCount[S comparable] struct {
 }
 
 // read counts a read of s, and reports whether that makes it hot.
-func (h *heat[S]) read(s S, hot int) bool {
+func (h *hotStepCounter[S]) read(s S, hot int) bool {
 	if h.reads == nil {
 		h.reads = map[S]*list.Element{}
 		h.order = list.New()
@@ -73,7 +74,7 @@ func (f *FS) missed(ino meta.Ino, e extent.Extent, off int64, n int) {
 		return
 	}
 
-	s := step{ino, e.Span.Extent, k}
+	s := stepKey{ino, e.Span.Extent, k}
 	f.ahead.mu.Lock()
 	hot := f.ahead.heat.read(s, hotReads)
 	f.ahead.mu.Unlock()

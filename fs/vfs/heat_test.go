@@ -49,7 +49,7 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 		}
 		fs := d.Join(o)
 		running(t, fs)
-		open, err := fs.Open(bg, ino, vfs.Mode{Read: true})
+		open, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 		p := make([]byte, chunk)
 		for c.large > 0 && large.Load() == 0 { // until Run has begun

@@ -36,11 +36,13 @@ func (h here) Released(context.Context, uint64) error { return nil }
 // dawdler is a Coherence that calls meanwhile once, after a reader has read obj from its view.
 type dawdler struct {
 	coherencetest.SingleMount
-	obj       coherence.Object
+	obj       coherence.CachedObject
 	meanwhile func()
 }
 
-func (s *dawdler) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (s *dawdler) Read(
+	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	_, err := s.SingleMount.Read(ctx, obj, func(v meta.View) error {
 		err := fn(v)
 		if do := s.meanwhile; do != nil && obj == s.obj {
@@ -55,12 +57,12 @@ func (s *dawdler) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 // A reader sees written bytes that are committed locally while it reads, although such a commit has no index to compare
 // with its view.
 func TestACommitHereWhileSomebodyLooks(t *testing.T) {
-	for _, obj := range []func(meta.Ino) coherence.Object{coherence.Attr, coherence.Bytes} {
+	for _, obj := range []func(meta.Ino) coherence.CachedObject{coherence.Attr, coherence.Bytes} {
 		d := fstest.NewDrive(t, vfs.Options{})
 		c := &dawdler{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 		s := here{d.Meta}
 		fs := d.Remount(s, d.Blocks, c, vfs.Options{Proposer: s})
-		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true, Write: true}, nil)
+		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 		must(t, err)
 		ino := e.Inode.Ino
 		want := bytes.Repeat([]byte("written "), 100)
@@ -84,7 +86,7 @@ func TestACommitHereWhileSomebodyLooks(t *testing.T) {
 
 // The same holds for a commit that went through the log and was released meanwhile, so that its overlay is gone.
 func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
-	for _, obj := range []func(meta.Ino) coherence.Object{coherence.Attr, coherence.Bytes} {
+	for _, obj := range []func(meta.Ino) coherence.CachedObject{coherence.Attr, coherence.Bytes} {
 		for _, closed := range []bool{false, true} {
 			d := fstest.NewDrive(t, vfs.Options{})
 			c := &dawdler{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
@@ -92,7 +94,7 @@ func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
 			fs := d.Remount(s, d.Blocks, c, vfs.Options{Proposer: s})
 			ino, h := create(t, fs, "f")
 			put(t, fs, h, 0, "written")
-			o, err := fs.Open(bg, ino, vfs.Mode{Read: true})
+			o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 			must(t, err)
 			c.obj, c.meanwhile = obj(ino), func() {
 				must(t, fs.Flush(bg, h))
@@ -116,7 +118,7 @@ type past struct {
 	at uint64 // 0: the newest
 }
 
-func (p *past) Read(_ context.Context, _ coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (p *past) Read(_ context.Context, _ coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	v, err := p.Store.At(p.at)
 	if err != nil {
 		return 0, err
@@ -142,7 +144,7 @@ func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
 	must(t, err)
 	before := v.Index()
 	v.Close()
-	appends := vfs.Mode{Read: true, Write: true, Append: true}
+	appends := vfs.OpenMode{Read: true, Write: true, Append: true}
 	theirs, err := other.Open(bg, ino, appends)
 	must(t, err)
 	ours, err := fs.Open(bg, ino, appends)

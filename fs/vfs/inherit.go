@@ -15,7 +15,7 @@ import (
 
 // Flags of ledger.Handle. The next five are those of package loss and of 0.4.0.
 const (
-	isDir ledger.Flags = 1 << iota
+	isDir ledger.RecordFlags = 1 << iota
 	reads
 	writes
 	appends
@@ -26,15 +26,15 @@ const (
 
 // Flags of ledger.File.
 const (
-	atRisk  ledger.Flags = 1 << iota // it has changes that are neither committed nor in the journal
-	_                                // used by 0.5.0
-	_                                // loss.Unreported
-	spooled                          // its spool has all those changes
-	tooLate                          // see NoteRefusal
+	atRisk  ledger.RecordFlags = 1 << iota // it has changes that are neither committed nor in the journal
+	_                                      // used by 0.5.0
+	_                                      // loss.Unreported
+	spooled                                // its spool has all those changes
+	tooLate                                // see NoteRefusal
 )
 
-// inheritance is what remains to be done about the files of the last daemon.
-type inheritance struct {
+// inheritedState is what remains to be done about the files of the last daemon.
+type inheritedState struct {
 	fresh    chan struct{}               // closed by OpenPagesDropped; nil if nothing was inherited
 	allFresh chan struct{}               // closed by AllPagesDropped; likewise
 	spools   map[meta.Ino]*ledger.Record // the records of the files that were spooled; never changed
@@ -42,7 +42,7 @@ type inheritance struct {
 	lost, late []uint64 // see FS.LostFiles
 }
 
-func (h *handle) entry(id Handle) ledger.Entry {
+func (h *openHandle) entry(id Handle) ledger.Entry {
 	m := h.mode
 	e := ledger.Entry{Kind: ledger.Handle, ID: uint64(id), Ino: uint64(h.dir), PID: m.PID}
 	e.Flags = isDir.If(h.n == nil) | reads.If(m.Read) | writes.If(m.Write) | appends.If(m.Append) | syncs.If(m.Sync) |
@@ -96,7 +96,7 @@ func (f *FS) inherit() {
 	}
 
 	for r, e := range l.All(ledger.Orphan) {
-		h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), Mode{PID: uint32(e.Count)})
+		h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{PID: uint32(e.Count)})
 		h.record = r
 		h.n.opens.Add(1)
 		f.files.handles[Handle(e.ID)] = h
@@ -113,10 +113,10 @@ func (f *FS) inherit() {
 
 func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 	if e.Has(isDir) {
-		f.files.handles[Handle(e.ID)] = &handle{record: r, dir: meta.Ino(e.Ino)}
+		f.files.handles[Handle(e.ID)] = &openHandle{record: r, dir: meta.Ino(e.Ino)}
 		return
 	}
-	h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), Mode{Read: e.Has(reads), Write: e.Has(writes),
+	h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{Read: e.Has(reads), Write: e.Has(writes),
 		Append: e.Has(appends), Sync: e.Has(syncs), NoAtime: e.Has(noAtime), Uncached: e.Has(uncached), PID: e.PID})
 	f.files.handles[Handle(e.ID)] = h
 	h.record = r

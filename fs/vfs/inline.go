@@ -21,7 +21,7 @@ func (f *FS) inlines(size int64, w placement.Layout) bool {
 
 // inline carries out the action Place for a file that is small enough to be stored in its inode. It contacts no peer,
 // and returns an extent that contains the bytes themselves. For other files it does nothing and returns false.
-func (f *FS) inline(ino meta.Ino, a writeback.Place) (p writeback.Placed, ok bool) {
+func (f *FS) inline(ino meta.Ino, a writeback.PlacePayloads) (p writeback.PlaceResult, ok bool) {
 	if len(a.Payloads) != 1 || !f.inlines(a.Size, a.Layout) {
 		return p, false
 	}

@@ -34,7 +34,7 @@ func (f *FS) writeRecords(n *node) (ok bool) {
 			n.file.Unjournaled()
 			n.tickets = nil
 		case r.Kind == writeback.KindChanges:
-			n.tickets = append(n.tickets, ticket{r.Number, t})
+			n.tickets = append(n.tickets, journalTicket{r.Number, t})
 		case r.Kind == writeback.KindRevoke:
 			for len(n.tickets) > 0 && n.tickets[0].number <= r.Number {
 				f.o.Journal.Done(n.tickets[0].Ticket)
@@ -162,7 +162,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 }
 
 // replay writes r to the buffer of n, and reports whether the journal has it.
-func (f *FS) replay(ctx context.Context, n *node, r writeback.Replay) (kept bool, err error) {
+func (f *FS) replay(ctx context.Context, n *node, r writeback.RecordedChanges) (kept bool, err error) {
 	if err := n.takeTurnAndDrain(ctx); err != nil {
 		return false, err
 	}

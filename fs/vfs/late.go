@@ -13,8 +13,8 @@ import (
 
 // Late bytes never replace newer ones (fs/writeback/late.go). This file tells each node what other mounts write.
 
-// heard is the part (from, to] of the log whose writes the nodes know. A snapshot of the state ends it.
-type heard struct {
+// observedLogRange is the part (from, to] of the log whose writes the nodes know. A snapshot of the state ends it.
+type observedLogRange struct {
 	from atomic.Uint64
 	to   atomic.Uint64 // 0: nothing was heard yet
 }
@@ -78,8 +78,8 @@ func (f *FS) appliedIndex() uint64 {
 
 // writersOf describes the writes that have led to st. It also returns fault.Busy in the moment before the node has
 // heard of the last one.
-func (f *FS) writersOf(st meta.Inode) (writeback.Writers, error) {
-	w := writeback.Writers{Foreign: st.Writer != 0 && f.foreign(st.Writer), HeardFrom: math.MaxUint64}
+func (f *FS) writersOf(st meta.Inode) (writeback.WriterInfo, error) {
+	w := writeback.WriterInfo{Foreign: st.Writer != 0 && f.foreign(st.Writer), HeardFrom: math.MaxUint64}
 	if to := f.heard.to.Load(); to != 0 {
 		w.HeardFrom = f.heard.from.Load()
 		if w.Foreign && st.DataGen > to {
@@ -101,7 +101,7 @@ func (f *FS) observe(n *node, st meta.Inode) (diverting bool) {
 
 // takeRestAlong is called for bytes from a queue or a journal that go into the copy c, and end at the given offset.
 // The file's late changes follow them, and its next fsync fails.
-func (f *FS) takeRestAlong(c *conflict, end int64) {
+func (f *FS) takeRestAlong(c *conflictCopy, end int64) {
 	if len(c.pieces) == 0 || f.removedByOthers(c.of) || f.gone(c.of) {
 		return
 	}
@@ -115,7 +115,7 @@ func (f *FS) takeRestAlong(c *conflict, end int64) {
 
 	copied := make(chan struct{})
 	done := c.done
-	to := &writeback.Copy{After: copied}
+	to := &writeback.ConflictCopy{After: copied}
 	c.done = func() {
 		to.Ino = c.copy
 		close(copied)
@@ -128,16 +128,16 @@ func (f *FS) takeRestAlong(c *conflict, end int64) {
 }
 
 // divert carries out the action Divert.
-func (f *FS) divert(ctx context.Context, n *node, a writeback.Divert) writeback.Answer {
+func (f *FS) divert(ctx context.Context, n *node, a writeback.DivertChanges) writeback.ActionResult {
 	if a.To.After != nil {
 		if err := await(ctx, a.To.After); err != nil {
-			return writeback.Stopped{Err: err}
+			return writeback.ActionStopped{Err: err}
 		}
 	}
 
 	c := f.conflictOf(a.Changes)
 	if known := n.known.Load(); known != nil && c.label.Name == "" {
-		c.label = known.Label
+		c.label = known.LastKnownFile
 	}
 	c.copy = a.To.Ino
 	c.more = a.More
@@ -146,7 +146,7 @@ func (f *FS) divert(ctx context.Context, n *node, a writeback.Divert) writeback.
 	err := f.copyConflict(ctx, c)
 	a.To.Ino = c.copy
 	if err != nil {
-		return writeback.Stopped{Err: err}
+		return writeback.ActionStopped{Err: err}
 	}
-	return writeback.Diverted{}
+	return writeback.DivertResult{}
 }

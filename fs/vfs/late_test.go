@@ -17,14 +17,14 @@ import (
 
 // rivals are mates that have the file "f" open. b is the one that comes late.
 type rivals struct {
-	*vfstest.Mates
+	*vfstest.MountPair
 	t      *testing.T
 	ino    meta.Ino
 	ha, hb vfs.Handle
 }
 
 func newRivals(t *testing.T) rivals {
-	r := rivals{Mates: vfstest.NewMates(t), t: t}
+	r := rivals{MountPair: vfstest.NewMates(t), t: t}
 	_, err := r.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	must(t, err)
 	r.B = fstest.NewFS(r.MetaA.Machine(), r.StoreOfB(), r.Blocks, coherencetest.SingleMount{Store: r.MetaB},
@@ -205,7 +205,7 @@ func TestLateBytes(t *testing.T) {
 			put(t, r.B, r.hb, 6, "b")
 			r.failFlush()
 			refused := meta.Commit{Ino: r.ino, End: 6, Extents: []extent.Extent{extent.InInode(1, "queued")}}
-			r.B.Overtaken(bg, meta.Label{}, []meta.Commit{refused}, true, func() {})
+			r.B.Overtaken(bg, meta.LastKnownFile{}, []meta.Commit{refused}, true, func() {})
 			r.want("....", "queuedb")
 		},
 	} {

@@ -35,7 +35,7 @@ func listing(t *testing.T, n int) (most int64) {
 	dir, err := d.FS.Opendir(bg, meta.Root)
 	must(t, err)
 	seen := 0
-	at := meta.Cursor(0)
+	at := meta.DirCursor(0)
 	for pages := 1; ; pages++ {
 		list, err := d.FS.Readdir(bg, dir, at, page, true, nil)
 		must(t, err)

@@ -6,23 +6,23 @@ import (
 	"sync"
 )
 
-// Loan lets a read leave bytes in the read-ahead cache, so that a mount can pass them to the kernel without a copy. The
-// zero value is empty.
-type Loan struct {
+// ReadLoan lets a read leave bytes in the read-ahead cache, so that a mount can pass them to the kernel without a copy.
+// The zero value is empty.
+type ReadLoan struct {
 	mu    sync.Mutex // a read fills several extents at once
-	ahead *ahead
-	parts []lent
+	ahead *readAheadCache
+	parts []lentPart
 }
 
-// lent is a part of a step that stands for the bytes at an offset of the file.
-type lent struct {
+// lentPart is a part of a step that stands for the bytes at an offset of the file.
+type lentPart struct {
 	off  int64
 	data []byte
-	from *fetched
+	from *fetchedStep
 }
 
 // add keeps data, which belongs to x, until Return. The caller is a user of x.
-func (l *Loan) add(a *ahead, x *fetched, off int64, data []byte) {
+func (l *ReadLoan) add(a *readAheadCache, x *fetchedStep, off int64, data []byte) {
 	a.mu.Lock()
 	x.users++
 	a.mu.Unlock()
@@ -30,15 +30,15 @@ func (l *Loan) add(a *ahead, x *fetched, off int64, data []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ahead = a
-	l.parts = append(l.parts, lent{off, data, x})
+	l.parts = append(l.parts, lentPart{off, data, x})
 }
 
 // Empty reports whether the read has put all bytes into its buffer.
-func (l *Loan) Empty() bool { return len(l.parts) == 0 }
+func (l *ReadLoan) Empty() bool { return len(l.parts) == 0 }
 
 // Parts returns the bytes of the read at off whose buffer is p, in order. They must not be changed.
-func (l *Loan) Parts(off int64, p []byte) (parts [][]byte) {
-	slices.SortFunc(l.parts, func(a, b lent) int { return cmp.Compare(a.off, b.off) })
+func (l *ReadLoan) Parts(off int64, p []byte) (parts [][]byte) {
+	slices.SortFunc(l.parts, func(a, b lentPart) int { return cmp.Compare(a.off, b.off) })
 	at := 0
 	for _, part := range l.parts {
 		begin := int(part.off - off)
@@ -49,7 +49,7 @@ func (l *Loan) Parts(off int64, p []byte) (parts [][]byte) {
 }
 
 // Return ends the use of the parts, and empties l.
-func (l *Loan) Return() {
+func (l *ReadLoan) Return() {
 	if l == nil || l.Empty() {
 		return
 	}

@@ -12,39 +12,40 @@ import (
 func (f *FS) Locks() *locking.Manager { return f.locks }
 
 func (f *FS) newLockManager() *locking.Manager {
-	view := lockView{f}
+	view := lockStateView{f}
 	return locking.New(locking.Mount{
-		Handles: view, Buffers: view, State: view, Sessions: view, Proposer: f.proposer, Coherence: f.coh,
-		Ledger: f.o.Ledger, Log: f.o.Log,
+		HandleTable: view, WriteBuffers: view, StateReader: view, SessionInfo: view, Proposer: f.proposer,
+		Coherence: f.coh,
+		Ledger:    f.o.Ledger, Log: f.o.Log,
 		Apply: f.store.Apply, Barrier: f.o.Barrier, CutOff: f.o.CutOff, AwaitOldPages: f.awaitOldPages,
 		Thread: threadOf, Process: f.callerOf,
 		Go: f.tasks.run, Chores: f.chores,
 		Now: f.o.Now, Boot: f.o.Boot, Stretch: f.o.Stretch, FlushTimeout: f.o.FlushTimeout,
-	}, lockData{f}, f.o.Locks)
+	}, lockDataHandler{f}, f.o.Locks)
 }
 
-// lockView answers the lock manager's questions. Its interfaces describe the methods.
-type lockView struct{ fs *FS }
+// lockStateView answers the lock manager's questions. Its interfaces describe the methods.
+type lockStateView struct{ fs *FS }
 
 var (
-	_ locking.Handles  = lockView{}
-	_ locking.Buffers  = lockView{}
-	_ locking.State    = lockView{}
-	_ locking.Sessions = lockView{}
+	_ locking.HandleTable  = lockStateView{}
+	_ locking.WriteBuffers = lockStateView{}
+	_ locking.StateReader  = lockStateView{}
+	_ locking.SessionInfo  = lockStateView{}
 )
 
-func (v lockView) OpenFile(id Handle) (*locking.OpenFile, error) {
+func (v lockStateView) OpenFile(id Handle) (*locking.OpenFile, error) {
 	h, err := v.fs.files.handle(id)
 	return h.forLocks(), err
 }
 
-func (v lockView) OpenFilesOf(ino meta.Ino) map[Handle]*locking.OpenFile {
+func (v lockStateView) OpenFilesOf(ino meta.Ino) map[Handle]*locking.OpenFile {
 	return forLocks(v.fs.files.handlesOf(ino))
 }
 
-func (v lockView) Writers() map[Handle]*locking.OpenFile { return forLocks(v.fs.files.writers()) }
+func (v lockStateView) Writers() map[Handle]*locking.OpenFile { return forLocks(v.fs.files.writers()) }
 
-func forLocks(handles map[Handle]*handle) map[Handle]*locking.OpenFile {
+func forLocks(handles map[Handle]*openHandle) map[Handle]*locking.OpenFile {
 	files := make(map[Handle]*locking.OpenFile, len(handles))
 	for id, h := range handles {
 		files[id] = &h.locks
@@ -52,7 +53,7 @@ func forLocks(handles map[Handle]*handle) map[Handle]*locking.OpenFile {
 	return files
 }
 
-func (v lockView) Status(ino meta.Ino) (s locking.FileStatus) {
+func (v lockStateView) Status(ino meta.Ino) (s locking.FileStatus) {
 	v.fs.files.withNode(ino, func(n *node) {
 		s = locking.FileStatus{
 			Journaled: n.file.Recorded(), Stuck: n.file.Stuck(), WaitsForRoom: n.file.WaitsForRoom(),
@@ -62,13 +63,13 @@ func (v lockView) Status(ino meta.Ino) (s locking.FileStatus) {
 	return s
 }
 
-func (v lockView) BufferedSize(ino meta.Ino) int64 {
+func (v lockStateView) BufferedSize(ino meta.Ino) int64 {
 	var st meta.Inode
 	v.fs.files.withNode(ino, func(n *node) { n.file.Stat(0, &st) })
 	return st.Size
 }
 
-func (v lockView) DirtyFiles() (files []locking.DirtyFile) {
+func (v lockStateView) DirtyFiles() (files []locking.DirtyFile) {
 	for _, n := range v.fs.files.pinAll() {
 		n.mu.Lock()
 		if !n.file.Idle() {
@@ -80,29 +81,29 @@ func (v lockView) DirtyFiles() (files []locking.DirtyFile) {
 	return files
 }
 
-func (v lockView) Newest(fn func(meta.View) error) error     { return v.fs.newest(fn) }
-func (v lockView) AppliedIndex() uint64                      { return v.fs.o.Applied() }
-func (v lockView) Lookup(dir meta.Ino, name string) meta.Ino { return v.fs.inoOf(dir, name) }
-func (v lockView) Gone(ino meta.Ino) bool                    { return v.fs.gone(ino) }
-func (v lockView) NamelessInLog(ino meta.Ino) bool           { return v.fs.namelessInLog(ino) }
+func (v lockStateView) Newest(fn func(meta.View) error) error     { return v.fs.newest(fn) }
+func (v lockStateView) AppliedIndex() uint64                      { return v.fs.o.Applied() }
+func (v lockStateView) Lookup(dir meta.Ino, name string) meta.Ino { return v.fs.inoOf(dir, name) }
+func (v lockStateView) Gone(ino meta.Ino) bool                    { return v.fs.gone(ino) }
+func (v lockStateView) NamelessInLog(ino meta.Ino) bool           { return v.fs.namelessInLog(ino) }
 
-func (v lockView) Session() uint64 { return v.fs.session.Load() }
+func (v lockStateView) Session() uint64 { return v.fs.session.Load() }
 
-func (v lockView) OwnSession(session uint64) bool {
+func (v lockStateView) OwnSession(session uint64) bool {
 	_, own := v.fs.sessions.Load(session)
 	return own
 }
 
-func (v lockView) Delegated(ino meta.Ino) bool {
+func (v lockStateView) Delegated(ino meta.Ino) bool {
 	return v.fs.delegations != nil && v.fs.delegations.Delegated(ino)
 }
 
-func (v lockView) InNewDir(ino meta.Ino) bool {
+func (v lockStateView) InNewDir(ino meta.Ino) bool {
 	return v.fs.delegations != nil && v.fs.delegations.InNewDir(ino)
 }
 
-func (v lockView) NewRecall(ino meta.Ino, limit time.Duration) func(context.Context, uint64) error {
-	r := recaller{limit: limit}
+func (v lockStateView) NewRecall(ino meta.Ino, limit time.Duration) func(context.Context, uint64) error {
+	r := delegationRecaller{limit: limit}
 	return func(ctx context.Context, session uint64) error {
 		return r.recall(ctx, v.fs, meta.Inode{Ino: ino, DelegatedTo: session})
 	}

@@ -8,13 +8,13 @@ import (
 	"dfs/fs/vfs/loss"
 )
 
-// lockData carries out the lock manager's decisions about written bytes. Its interface describes the methods.
-type lockData struct{ fs *FS }
+// lockDataHandler carries out the lock manager's decisions about written bytes. Its interface describes the methods.
+type lockDataHandler struct{ fs *FS }
 
-var _ locking.Data = lockData{}
+var _ locking.WriteControl = lockDataHandler{}
 
 // pinned calls fn with the node of ino, if there is one.
-func (d lockData) pinned(ino meta.Ino, fn func(*node) error) error {
+func (d lockDataHandler) pinned(ino meta.Ino, fn func(*node) error) error {
 	n := d.fs.files.pinExisting(ino)
 	if n == nil {
 		return nil
@@ -23,27 +23,27 @@ func (d lockData) pinned(ino meta.Ino, fn func(*node) error) error {
 	return fn(n)
 }
 
-func (d lockData) Commit(ctx context.Context, ino meta.Ino) error {
+func (d lockDataHandler) Commit(ctx context.Context, ino meta.Ino) error {
 	return d.pinned(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 }
 
-func (d lockData) Flush(ctx context.Context, ino meta.Ino) error {
+func (d lockDataHandler) Flush(ctx context.Context, ino meta.Ino) error {
 	return d.pinned(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{}) })
 }
 
-func (d lockData) Publish(ctx context.Context, ino meta.Ino) error {
+func (d lockDataHandler) Publish(ctx context.Context, ino meta.Ino) error {
 	return d.pinned(ino, func(n *node) error { return d.fs.publish(ctx, n) })
 }
 
-func (d lockData) TryPublish(ctx context.Context, ino meta.Ino) { d.fs.tryPublish(ctx, ino) }
+func (d lockDataHandler) TryPublish(ctx context.Context, ino meta.Ino) { d.fs.tryPublish(ctx, ino) }
 
-func (d lockData) Background(ino meta.Ino, fn func(context.Context)) {
+func (d lockDataHandler) Background(ino meta.Ino, fn func(context.Context)) {
 	n := d.fs.files.pin(ino)
 	defer d.fs.files.unpin(n)
 	d.fs.background(n, fn)
 }
 
-func (d lockData) DropUnclosed(ino meta.Ino) {
+func (d lockDataHandler) DropUnclosed(ino meta.Ino) {
 	f := d.fs
 	n := f.files.pinExisting(ino)
 	if n == nil {
@@ -73,11 +73,11 @@ func (d lockData) DropUnclosed(ino meta.Ino) {
 	}
 }
 
-func (d lockData) DivertUnflushed(ino meta.Ino) {
+func (d lockDataHandler) DivertUnflushed(ino meta.Ino) {
 	d.fs.files.withNode(ino, func(n *node) { n.file.MarkOvertaken() })
 }
 
-func (d lockData) DivertUnclosed(ino meta.Ino) {
+func (d lockDataHandler) DivertUnclosed(ino meta.Ino) {
 	d.fs.files.withNode(ino, func(n *node) {
 		if n.file.Unclosed() {
 			n.file.MarkOvertaken()
@@ -85,8 +85,8 @@ func (d lockData) DivertUnclosed(ino meta.Ino) {
 	})
 }
 
-func (d lockData) FailHandles(ids []Handle) { d.fs.files.failHandles(ids) }
+func (d lockDataHandler) FailHandles(ids []Handle) { d.fs.files.failHandles(ids) }
 
-func (d lockData) FailFile(ino meta.Ino) { d.fs.losses.Record(ino, loss.ForGood, nil) }
+func (d lockDataHandler) FailFile(ino meta.Ino) { d.fs.losses.Record(ino, loss.ForGood, nil) }
 
-func (d lockData) CloseOrphan(id Handle) { d.fs.Release(id) }
+func (d lockDataHandler) CloseOrphan(id Handle) { d.fs.Release(id) }

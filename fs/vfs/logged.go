@@ -10,9 +10,9 @@ import (
 	"dfs/fs/writeback"
 )
 
-// Carrier lets small synced writes travel in the log, so that an fsync waits for no block store. See
+// LogCarrier lets small synced writes travel in the log, so that an fsync waits for no block store. See
 // meta.Commit.Logged.
-type Carrier interface {
+type LogCarrier interface {
 	// Seal returns data as an extent for the log, and as a piece at offset 0. The extent is nil if the bytes must be
 	// stored at peers first.
 	Seal(data []byte, note blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent)
@@ -22,7 +22,7 @@ type Carrier interface {
 }
 
 // carry carries out the action Place without a request to a peer, if the commit can carry the bytes.
-func (f *FS) carry(n *node, a writeback.Place) (p writeback.Placed, ok bool) {
+func (f *FS) carry(n *node, a writeback.PlacePayloads) (p writeback.PlaceResult, ok bool) {
 	if !a.MayLog {
 		return p, false
 	}
@@ -34,7 +34,7 @@ func (f *FS) carry(n *node, a writeback.Place) (p writeback.Placed, ok bool) {
 	}
 
 	n.logged.Store(&a.Layout)
-	return writeback.Placed{
+	return writeback.PlaceResult{
 		Payloads: [][]extent.Extent{{e}}, Notes: []blockstore.ExtentOwner{note}, Since: f.blocks.Moment(), Logged: x,
 	}, true
 }

@@ -22,7 +22,7 @@ import (
 	"dfs/net/fault"
 )
 
-var appending = vfs.Mode{Read: true, Write: true, Append: true}
+var appending = vfs.OpenMode{Read: true, Write: true, Append: true}
 
 // Bytes that are written while an append fails are not lost when both are repeated, whoever repeats them.
 func TestWrittenWhileAnAppendFails(t *testing.T) {
@@ -377,7 +377,7 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 			put(t, d.FS, o.Handle, 0, mine)
 			must(t, d.FS.Flush(bg, o.Handle))
 			all := make([]byte, len(mine)+100)
-			r, err := other.Open(bg, e.Inode.Ino, vfs.Mode{Read: true})
+			r, err := other.Open(bg, e.Inode.Ino, vfs.OpenMode{Read: true})
 			must(t, err)
 			n, err := other.Read(bg, r.Handle, 0, all)
 			must(t, err)

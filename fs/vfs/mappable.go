@@ -12,15 +12,15 @@ import (
 // writable map needs a handle that reads and writes, and the kernel must fill a page before a program can change it. So
 // while a file has such a handle, the pages that the kernel has filled count as data.
 
-// mappable is the part of a node that knows which holes may be dirty in the kernel.
-type mappable struct {
+// mappedPages is the part of a node that knows which holes may be dirty in the kernel.
+type mappedPages struct {
 	handles int         // that can read and write
 	filled  pageset.Set // empty without handles
 	adopted bool        // adoptPages has dealt with the pages from before the first handle
 	counted bool        // a reply has counted more blocks because of filled
 }
 
-func (m Mode) mappable() bool { return m.Read && m.Write }
+func (m OpenMode) mappable() bool { return m.Read && m.Write }
 
 // PagesFilled must be called before the kernel gets the bytes [off, end) of a file for its cache.
 func (f *FS) PagesFilled(ino meta.Ino, off, end int64) {
@@ -89,7 +89,7 @@ func (f *FS) releaseMappable(n *node) {
 	n.maps.handles--
 	outdated := n.maps.handles == 0 && n.maps.counted
 	if n.maps.handles == 0 {
-		n.maps = mappable{}
+		n.maps = mappedPages{}
 	}
 	n.mu.Unlock()
 	if outdated {

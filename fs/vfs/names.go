@@ -13,12 +13,12 @@ import (
 
 // Lookup returns the inode that has the given name in dir. The kernel may cache the name and the attributes for
 // different times. A missing name is not an error: the result then has the inode number 0.
-func (f *FS) Lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (Entry, error) {
+func (f *FS) Lookup(ctx context.Context, dir meta.Ino, name string, refs KernelRefs) (Entry, error) {
 	defer f.coh.Hold(false, dir)()
 	return f.lookup(ctx, dir, name, refs)
 }
 
-func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (Entry, error) {
+func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs KernelRefs) (Entry, error) {
 	for try := 0; ; try++ {
 		var st meta.Inode
 		lease := f.coh.Lease()
@@ -54,7 +54,7 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 }
 
 // made returns the reply to a request that has created the inode st. The caller has already added the inode to its
-// Refs. The kernel may cache the name and the attributes if no other mount is changing them.
+// KernelRefs. The kernel may cache the name and the attributes if no other mount is changing them.
 //
 // The kernel accepts the attributes of this reply even if a notify has overtaken it. That cannot happen while the
 // kernel does not know the inode, because the notify is then repeated. So the attributes are not cached if the inode
@@ -86,7 +86,7 @@ func (f *FS) named(dir meta.Ino, name string, st meta.Inode) Entry {
 	if !f.coh.Clean(obj) {
 		return e
 	}
-	// The caller has added the inode to its Refs, so waiting for a release could deadlock (see FS.stat).
+	// The caller has added the inode to its KernelRefs, so waiting for a release could deadlock (see FS.stat).
 	until, err := f.read(noWait, obj, func(v meta.View) error {
 		now, err := v.Lookup(dir, name)
 		if err == nil && now.Ino != st.Ino {
@@ -106,15 +106,15 @@ func (f *FS) named(dir meta.Ino, name string, st meta.Inode) Entry {
 // Create opens the file only if it is a regular file, the caller owns it, and the mode bits allow the open. Otherwise
 // Create returns fault.Stale, which makes the kernel look up the name again and do its own check.
 func (f *FS) Create(
-	ctx context.Context, c Caller, dir meta.Ino, name string, perm uint32, m Mode, refs Refs,
-) (Entry, Opened, error) {
+	ctx context.Context, c Caller, dir meta.Ino, name string, perm uint32, m OpenMode, refs KernelRefs,
+) (Entry, OpenResult, error) {
 	if name == meta.Nameless {
-		return Entry{}, Opened{}, fault.New("vfs create", fault.Invalid, "%q", name)
+		return Entry{}, OpenResult{}, fault.New("vfs create", fault.Invalid, "%q", name)
 	}
 
 	defer f.coh.Hold(true, dir)()
 	if err := f.beginOpen(ctx, m); err != nil {
-		return Entry{}, Opened{}, err
+		return Entry{}, OpenResult{}, err
 	}
 	defer f.endOpen(m)
 
@@ -132,7 +132,7 @@ func (f *FS) Create(
 
 		f.endings.endCreate(0)
 		if m.Excl || !errors.Is(err, fault.Exist) {
-			return Entry{}, Opened{}, err
+			return Entry{}, OpenResult{}, err
 		}
 		e, o, err := f.openExisting(ctx, c, dir, name, m, refs)
 		// fault.NotExist means that the name was removed meanwhile: try to create it again.
@@ -145,10 +145,10 @@ func (f *FS) Create(
 // Tmpfile creates a regular file without a name in dir and opens it. The file is deleted after its last close, unless
 // Link has given it a name.
 func (f *FS) Tmpfile(
-	ctx context.Context, c Caller, dir meta.Ino, perm uint32, m Mode, refs Refs,
-) (Entry, Opened, error) {
+	ctx context.Context, c Caller, dir meta.Ino, perm uint32, m OpenMode, refs KernelRefs,
+) (Entry, OpenResult, error) {
 	if err := f.beginOpen(ctx, m); err != nil {
-		return Entry{}, Opened{}, err
+		return Entry{}, OpenResult{}, err
 	}
 	defer f.endOpen(m)
 
@@ -159,14 +159,14 @@ func (f *FS) Tmpfile(
 	})
 	if err != nil {
 		f.endings.endCreate(0)
-		return Entry{}, Opened{}, err
+		return Entry{}, OpenResult{}, err
 	}
 	return Entry{Inode: res.Inode}, f.openNew(res.Inode, meta.Nameless, m, refs), nil
 }
 
-// openNew opens a file that this mount has just created. The caller has called endings.beginCreate before the creation,
-// and openNew makes the matching call of endCreate.
-func (f *FS) openNew(st meta.Inode, name string, m Mode, refs Refs) Opened {
+// openNew opens a file that this mount has just created. The caller has called delegationEndQueue.beginCreate before
+// the creation, and openNew makes the matching call of endCreate.
+func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) OpenResult {
 	add(refs, st.Ino)
 	n := f.files.pin(st.Ino)
 	if name != meta.Nameless {
@@ -187,32 +187,32 @@ func (f *FS) openNew(st meta.Inode, name string, m Mode, refs Refs) Opened {
 // openExisting handles a Create whose name exists: it opens the existing file. It adds the inode to refs only after the
 // open, which may wait for a release, as every truncation does (see FS.stat).
 func (f *FS) openExisting(
-	ctx context.Context, c Caller, dir meta.Ino, name string, m Mode, refs Refs,
-) (Entry, Opened, error) {
+	ctx context.Context, c Caller, dir meta.Ino, name string, m OpenMode, refs KernelRefs,
+) (Entry, OpenResult, error) {
 	lease := f.coh.Lease()
 	e, err := f.lookup(ctx, dir, name, nil)
 	if err != nil {
-		return Entry{}, Opened{}, err
+		return Entry{}, OpenResult{}, err
 	}
 
 	switch {
 	case e.Inode.Ino == 0:
-		return Entry{}, Opened{}, fault.New("vfs create", fault.NotExist, "%q", name)
+		return Entry{}, OpenResult{}, fault.New("vfs create", fault.NotExist, "%q", name)
 	case e.Inode.Type == meta.Dir:
-		return Entry{}, Opened{}, fault.New("vfs create", fault.IsDir, "%q", name)
+		return Entry{}, OpenResult{}, fault.New("vfs create", fault.IsDir, "%q", name)
 	case e.Inode.Type != meta.File || !ownerMay(c, e.Inode, m):
-		return Entry{}, Opened{}, fault.New("vfs create", fault.Stale, "%q has been made by somebody else", name)
+		return Entry{}, OpenResult{}, fault.New("vfs create", fault.Stale, "%q has been made by somebody else", name)
 	}
 
 	o, err := f.Open(ctx, e.Inode.Ino, m)
 	if err != nil {
-		return Entry{}, Opened{}, err
+		return Entry{}, OpenResult{}, err
 	}
 
 	a, err := f.stat(ctx, e.Inode.Ino, refs, nil)
 	if err != nil {
 		f.Release(o.Handle)
-		return Entry{}, Opened{}, err
+		return Entry{}, OpenResult{}, err
 	}
 
 	if f.coh.Lease() != lease {
@@ -223,7 +223,7 @@ func (f *FS) openExisting(
 
 // ownerMay reports whether c is the owner of st and may open it in the mode m. The rights of other users depend on
 // groups, ACLs and capabilities, so only the kernel can check them.
-func ownerMay(c Caller, st meta.Inode, m Mode) bool {
+func ownerMay(c Caller, st meta.Inode, m OpenMode) bool {
 	want := uint32(0)
 	if m.Read {
 		want |= 0o400
@@ -235,7 +235,9 @@ func ownerMay(c Caller, st meta.Inode, m Mode) bool {
 }
 
 // Mkdir creates a directory. It may fail with fault.Exist.
-func (f *FS) Mkdir(ctx context.Context, c Caller, dir meta.Ino, name string, perm uint32, refs Refs) (Entry, error) {
+func (f *FS) Mkdir(
+	ctx context.Context, c Caller, dir meta.Ino, name string, perm uint32, refs KernelRefs,
+) (Entry, error) {
 	return f.create(ctx, meta.Create{
 		Dir: dir, Name: name, Type: meta.Dir, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
 		Delegate: f.delegations != nil,
@@ -244,7 +246,7 @@ func (f *FS) Mkdir(ctx context.Context, c Caller, dir meta.Ino, name string, per
 
 // Mknod creates a file of any type except Dir and Symlink. It may fail with fault.Exist.
 func (f *FS) Mknod(
-	ctx context.Context, c Caller, dir meta.Ino, name string, t meta.Type, perm, rdev uint32, refs Refs,
+	ctx context.Context, c Caller, dir meta.Ino, name string, t meta.InodeType, perm, rdev uint32, refs KernelRefs,
 ) (Entry, error) {
 	return f.create(ctx, meta.Create{
 		Dir: dir, Name: name, Type: t, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask, Rdev: rdev,
@@ -252,7 +254,7 @@ func (f *FS) Mknod(
 }
 
 // Symlink creates a symbolic link. It may fail with fault.Exist or NameTooLong.
-func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target string, refs Refs) (Entry, error) {
+func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target string, refs KernelRefs) (Entry, error) {
 	if target == "" || len(target) > meta.TargetMax {
 		return Entry{}, fault.New("vfs symlink", fault.NameTooLong, "target of %d bytes", len(target))
 	}
@@ -261,7 +263,7 @@ func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target s
 	}, refs)
 }
 
-func (f *FS) create(ctx context.Context, op meta.Create, refs Refs) (Entry, error) {
+func (f *FS) create(ctx context.Context, op meta.Create, refs KernelRefs) (Entry, error) {
 	defer f.coh.Hold(true, op.Dir)()
 	op.Time = f.now()
 	res, err := f.locks.Apply(ctx, op)
@@ -286,7 +288,7 @@ func (f *FS) Readlink(ctx context.Context, ino meta.Ino) (string, error) {
 }
 
 // Link gives ino another name. It may fail with fault.Exist, IsDir or TooManyLinks.
-func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs) (Entry, error) {
+func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs KernelRefs) (Entry, error) {
 	defer f.coh.Hold(true, dir)()
 	if err := f.charges.flushBeforeCrossing(ctx, ino, dir); err != nil {
 		return Entry{}, err
@@ -316,7 +318,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) {
 	defer f.charges.unlogged.Add(1)
 	defer f.coh.Hold(true, dir)()
-	o, done := f.removing(ctx, origin.Name{Dir: dir, Ino: func() meta.Ino { return f.inoOf(dir, name) }})
+	o, done := f.removing(ctx, origin.RemovedName{Dir: dir, Ino: func() meta.Ino { return f.inoOf(dir, name) }})
 	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: o}
 	f.removals.Add(1)
 	defer f.removals.Add(-1)
@@ -339,7 +341,7 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	})
 
 	defer f.coh.Hold(true, alsoDir([]meta.Ino{dir}, st)...)()
-	o, done := f.removing(ctx, origin.Name{Dir: dir, IsDir: true, Ino: func() meta.Ino { return st.Ino }})
+	o, done := f.removing(ctx, origin.RemovedName{Dir: dir, IsDir: true, Ino: func() meta.Ino { return st.Ino }})
 	_, err := f.locks.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: o})
 	done(err)
 	if errors.Is(err, fault.NotEmpty) {

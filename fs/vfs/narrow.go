@@ -53,7 +53,7 @@ func (f *FS) distant(st *meta.Inode) bool {
 }
 
 // pushed counts bytes that the reader gets without a request.
-func (s *sequence) pushed(n int64) {
+func (s *readSequence) pushed(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.run >= steadyBytes { // otherwise another sequence has begun since
@@ -62,8 +62,8 @@ func (s *sequence) pushed(n int64) {
 }
 
 // pushStep pushes a step of e that was read ahead for h. The pushed bytes then count as read.
-func (ps *pushing) pushStep(h *handle, e extent.Extent, x *fetched) {
-	page := int64(ps.fs.o.PageBytes)
+func (pp *pagePusher) pushStep(h *openHandle, e extent.Extent, x *fetchedStep) {
+	page := int64(pp.fs.o.PageBytes)
 	off := e.Off + int64(x.span.First-e.Span.First)*blockstore.Size
 	from, to := (off/page+1)*page, min(off+x.span.Bytes(), e.Shown())/page*page
 	if to-from < hotSmall {
@@ -71,8 +71,8 @@ func (ps *pushing) pushStep(h *handle, e extent.Extent, x *fetched) {
 	}
 
 	var given int64
-	ps.pushWith(x.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
-		if same, err := ps.stillHas(ctx, n, e, from, to); err != nil || !same {
+	pp.pushWith(x.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+		if same, err := pp.stillHas(ctx, n, e, from, to); err != nil || !same {
 			return 0, nil, err
 		}
 		given = to - from
@@ -80,16 +80,16 @@ func (ps *pushing) pushStep(h *handle, e extent.Extent, x *fetched) {
 		return from, x.data[from-off : to-off], nil
 	})
 
-	ps.fs.ahead.taken(x, int(given))
+	pp.fs.ahead.taken(x, int(given))
 }
 
 // stillHas reports whether a read of [from, to) would now return the bytes of e.
-func (ps *pushing) stillHas(ctx context.Context, n *node, e extent.Extent, from, to int64) (bool, error) {
+func (pp *pagePusher) stillHas(ctx context.Context, n *node, e extent.Extent, from, to int64) (bool, error) {
 	var m extent.Map
 	var st meta.Inode
 	var at uint64
-	mergeCount := ps.fs.merged.of(n.ino)
-	_, err := ps.fs.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
+	mergeCount := pp.fs.merged.of(n.ino)
+	_, err := pp.fs.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 		at = v.Index()
 		if st, err = v.Stat(n.ino); err == nil {
 			m, err = piecesToRead(v, &st, from, to-from, 0)
@@ -105,6 +105,6 @@ func (ps *pushing) stillHas(ctx context.Context, n *node, e extent.Extent, from,
 	}
 
 	// The file has no unflushed bytes during a push, but the view may still lack a commit.
-	over, err := ps.fs.overlayOf(ctx, n, at, st, from, to-from)
-	return len(over.Committed) == 0 && mergeCount == ps.fs.merged.of(n.ino), err
+	over, err := pp.fs.overlayOf(ctx, n, at, st, from, to-from)
+	return len(over.Committed) == 0 && mergeCount == pp.fs.merged.of(n.ino), err
 }

@@ -62,7 +62,7 @@ func stream(t *testing.T, name string, test func(*streamed)) {
 
 // read reads like a kernel: n bytes at every stride, unless their last page was pushed. It returns the number of
 // requests and the pushed pages.
-func (s *streamed) read(m vfs.Mode, n, stride, end int) (requests int, pushed map[int64][]byte) {
+func (s *streamed) read(m vfs.OpenMode, n, stride, end int) (requests int, pushed map[int64][]byte) {
 	o, err := s.fs.Open(bg, s.ino, m)
 	must(s.t, err)
 	s.t.Cleanup(func() { s.fs.Release(o.Handle) })
@@ -99,7 +99,7 @@ func (s *streamed) check(pushed map[int64][]byte) {
 
 func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 	const narrow = 128 << 10
-	reading := vfs.Mode{Read: true}
+	reading := vfs.OpenMode{Read: true}
 	stream(t, "narrow", func(s *streamed) {
 		requests, pushed := s.read(reading, narrow, narrow, len(s.data))
 		s.check(pushed)
@@ -110,13 +110,13 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 		}
 	})
 	for name, c := range map[string]struct {
-		m         vfs.Mode
+		m         vfs.OpenMode
 		n, stride int
 	}{
 		"wide":     {reading, 1 << 20, 1 << 20},
 		"strided":  {reading, narrow, 3 * narrow},
-		"uncached": {vfs.Mode{Read: true, Uncached: true}, narrow, narrow},
-		"writable": {vfs.Mode{Read: true, Write: true}, narrow, narrow},
+		"uncached": {vfs.OpenMode{Read: true, Uncached: true}, narrow, narrow},
+		"writable": {vfs.OpenMode{Read: true, Write: true}, narrow, narrow},
 	} {
 		stream(t, name, func(s *streamed) {
 			if _, pushed := s.read(c.m, c.n, c.stride, len(s.data)); len(pushed) > 0 {
@@ -140,7 +140,7 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 		stream(t, name, func(s *streamed) {
 			s.k.begin = make(chan struct{})
 			s.read(reading, narrow, narrow, 3<<19)
-			o, err := s.writer.Open(bg, s.ino, vfs.Mode{Write: true})
+			o, err := s.writer.Open(bg, s.ino, vfs.OpenMode{Write: true})
 			must(s.t, err)
 			must(s.t, change(s, o.Handle))
 			must(s.t, s.writer.Flush(bg, o.Handle))

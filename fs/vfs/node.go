@@ -24,14 +24,14 @@ import (
 type node struct {
 	ino  meta.Ino
 	turn chan struct{} // a lock that orders the file's flushes and truncations; see takeTurn
-	refs int           // number of handles, requests and flushes that use the node; guarded by openFiles.mu
+	refs int           // number of handles, requests and flushes that use the node; guarded by openFileTable.mu
 
-	private bool // it belongs to a rescue, and neither openFiles, the ledger nor the counters of FS know it
+	private bool // it belongs to a rescue, and neither openFileTable, the ledger nor the counters of FS know it
 
 	quotas atomic.Pointer[knownQuotas]
 	logged atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
-	known  atomic.Pointer[knownAs]
-	fsyncs fsyncs
+	known  atomic.Pointer[lastKnownName]
+	fsyncs fsyncGroup
 	opens  atomic.Int32 // number of handles
 
 	emptying atomic.Int32 // calls that begin a save, which may have no handle yet
@@ -42,18 +42,18 @@ type node struct {
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
 	stamp     locking.WriteStamp
-	charged   usage
-	progress  clock.Signal // signalled when a flush ends, begins to wait, or gets the answer to its op
-	tickets   []ticket     // the file's journal records that are still needed, in order
-	read      meta.Time    // when uncommitted bytes were last read
-	writers   int          // handles open for writing
-	refills   *refill.File // nil without writers
-	maps      mappable
+	charged   bufferUsage
+	progress  clock.Signal        // signalled when a flush ends, begins to wait, or gets the answer to its op
+	tickets   []journalTicket     // the file's journal records that are still needed, in order
+	read      meta.Time           // when uncommitted bytes were last read
+	writers   int                 // handles open for writing
+	refills   *refill.FileTracker // nil without writers
+	maps      mappedPages
 	fragments map[int64]int
 	pushed    pushState
 	created   *meta.Inode    // the new inode, if this mount created the file; nil after the last close
 	record    *ledger.Record // nil until the file is written
-	spool     spool
+	spool     writeSpool
 
 	// The last result of afterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its ctime.
 	dated meta.Time
@@ -66,7 +66,7 @@ func newNode(ino meta.Ino) *node {
 }
 
 // addHandle counts a new handle. The caller holds n.mu.
-func (n *node) addHandle(m Mode) {
+func (n *node) addHandle(m OpenMode) {
 	n.opens.Add(1)
 	if m.Write {
 		n.countWriters(1)
@@ -82,15 +82,15 @@ func (n *node) countWriters(more int) {
 	if n.writers == 0 {
 		n.refills = nil
 	} else if n.refills == nil {
-		n.refills = new(refill.File)
+		n.refills = new(refill.FileTracker)
 	}
 }
 
-// usage has the parts of one file in the counters of FS with these names.
-type usage struct{ dirty, stuck, roomless int64 }
+// bufferUsage has the parts of one file in the counters of FS with these names.
+type bufferUsage struct{ dirty, stuck, roomless int64 }
 
-func usageOf(file *writeback.File) usage {
-	u := usage{dirty: file.Cost()}
+func usageOf(file *writeback.File) bufferUsage {
+	u := bufferUsage{dirty: file.Cost()}
 	if file.Stuck() {
 		u.stuck = u.dirty
 	}
@@ -100,8 +100,8 @@ func usageOf(file *writeback.File) usage {
 	return u
 }
 
-// ticket refers to one of a file's records in the journal.
-type ticket struct {
+// journalTicket refers to one of a file's records in the journal.
+type journalTicket struct {
 	number uint64
 	journal.Ticket
 }

@@ -7,15 +7,15 @@ import (
 	"dfs/net/fault"
 )
 
-// noWriters is this mount's promise in the log that it has no file open for writing. The others then need not ask it
-// while it sleeps. The next open for writing first takes the promise back.
-type noWriters struct {
+// noWritersPromise is this mount's promise in the log that it has no file open for writing. The others then need not
+// ask it while it sleeps. The next open for writing first takes the promise back.
+type noWritersPromise struct {
 	turn    chan struct{} // a lock that orders the proposals
 	given   atomic.Bool   // the log may have the promise
 	opening atomic.Int64  // opens for writing that may have no handle yet
 }
 
-func (p *noWriters) inTurn(ctx context.Context, fn func() error) error {
+func (p *noWritersPromise) inTurn(ctx context.Context, fn func() error) error {
 	select {
 	case p.turn <- struct{}{}:
 		defer func() { <-p.turn }()
@@ -44,7 +44,7 @@ func (f *FS) anyWriter() bool {
 }
 
 // beginOpen takes the promise back if m allows writes. Unless it fails, endOpen must follow.
-func (f *FS) beginOpen(ctx context.Context, m Mode) error {
+func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 	if !m.Write {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (f *FS) beginOpen(ctx context.Context, m Mode) error {
 	return err
 }
 
-func (f *FS) endOpen(m Mode) {
+func (f *FS) endOpen(m OpenMode) {
 	if m.Write {
 		f.noWriters.opening.Add(-1)
 	}

@@ -34,7 +34,7 @@ func TestAnOpenForWritingEndsThePromiseOfNoWriters(t *testing.T) {
 	fs.Release(h)
 
 	promise()
-	_, err := fs.Open(bg, ino, vfs.Mode{Read: true})
+	_, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 	must(t, err)
 	expect(true, "an open for reading")
 

@@ -22,10 +22,10 @@ const (
 )
 
 // fetchOldBlocks reads the old bytes of blocks that are overwritten in part, several at once.
-func (f *FS) fetchOldBlocks(ctx context.Context, ino meta.Ino, blocks []writeback.Old) writeback.Answer {
+func (f *FS) fetchOldBlocks(ctx context.Context, ino meta.Ino, blocks []writeback.PartialBlock) writeback.ActionResult {
 	var reads []func() error
 	var mu sync.Mutex
-	var answer writeback.Fetched
+	var answer writeback.FetchResult
 	for _, near := range neighbours(blocks) {
 		reads = append(reads, func() error {
 			missed, err := f.readNear(ctx, ino, near)
@@ -37,13 +37,13 @@ func (f *FS) fetchOldBlocks(ctx context.Context, ino meta.Ino, blocks []writebac
 	}
 
 	if err := inParallel(reads); err != nil {
-		return writeback.Stopped{Err: fault.Wrap("vfs complete a block", err)}
+		return writeback.ActionStopped{Err: fault.Wrap("vfs complete a block", err)}
 	}
 	return answer
 }
 
 // neighbours divides blocks, in order, into groups that are close together in one extent.
-func neighbours(blocks []writeback.Old) (groups [][]writeback.Old) {
+func neighbours(blocks []writeback.PartialBlock) (groups [][]writeback.PartialBlock) {
 	begin := 0
 	for i := range blocks {
 		if i == 0 {
@@ -63,7 +63,7 @@ func neighbours(blocks []writeback.Old) (groups [][]writeback.Old) {
 
 // readNear reads a group of neighbours in one request. If that fails, it reads each block alone. It returns the offsets
 // of blocks that were freed or moved meanwhile.
-func (f *FS) readNear(ctx context.Context, ino meta.Ino, near []writeback.Old) (missed []int64, err error) {
+func (f *FS) readNear(ctx context.Context, ino meta.Ino, near []writeback.PartialBlock) (missed []int64, err error) {
 	if len(near) > 1 {
 		span := near[0].Span
 		span.Count = near[len(near)-1].Span.First + 1 - span.First
@@ -89,7 +89,7 @@ func (f *FS) readNear(ctx context.Context, ino meta.Ino, near []writeback.Old) (
 
 // readOld reads the old bytes of one block. fault.Conflict: the block was freed or moved meanwhile. fault.Damaged: it
 // is lost.
-func (f *FS) readOld(ctx context.Context, ino meta.Ino, b writeback.Old) error {
+func (f *FS) readOld(ctx context.Context, ino meta.Ino, b writeback.PartialBlock) error {
 	for again := false; ; again = true {
 		err := f.blocks.Read(ctx, b.Span, b.Location, b.Block)
 		clear(b.Block[b.Shown:])

@@ -18,8 +18,8 @@ import (
 // Handle identifies one open file or directory. Numbers are never reused.
 type Handle = locking.Handle
 
-// Mode says how a file is opened. It replaces the flags of open(2), which differ between operating systems.
-type Mode struct {
+// OpenMode says how a file is opened. It replaces the flags of open(2), which differ between operating systems.
+type OpenMode struct {
 	Read, Write     bool
 	Append          bool // every write goes to the end that the file has when the write is committed
 	Trunc           bool
@@ -33,8 +33,8 @@ type Mode struct {
 	Changing        bool   // another mount will probably change the file again soon
 }
 
-// Opened is the result of an open.
-type Opened struct {
+// OpenResult is the result of an open.
+type OpenResult struct {
 	Handle    Handle
 	Direct    bool // the kernel must not cache this open's reads and writes
 	KeepCache bool // the kernel may keep the file's pages in its cache
@@ -47,14 +47,14 @@ type Opened struct {
 	NoFlush bool
 }
 
-type handle struct {
+type openHandle struct {
 	n      *node // nil for a directory
 	dir    meta.Ino
 	listed atomic.Uint64 // log index of the view from which the directory was last listed
-	mode   Mode
-	seq    sequence
-	loss   loss.Handle
-	save   atomic.Pointer[save] // that it has begun; see joinSave
+	mode   OpenMode
+	seq    readSequence
+	loss   loss.HandleErrors
+	save   atomic.Pointer[fileSave] // that it has begun; see joinSave
 
 	sibling atomic.Bool // FS.siblings has counted its read
 	locks   locking.OpenFile
@@ -62,14 +62,14 @@ type handle struct {
 	record *ledger.Record
 }
 
-func newFileHandle(n *node, m Mode) *handle {
-	h := &handle{n: n, mode: m}
+func newFileHandle(n *node, m OpenMode) *openHandle {
+	h := &openHandle{n: n, mode: m}
 	h.locks = locking.OpenFile{Ino: n.ino, Opener: m.PID, Writable: m.Write, Health: &h.loss}
 	return h
 }
 
 // forLocks returns the part of h that the lock manager knows, or nil if h is nil.
-func (h *handle) forLocks() *locking.OpenFile {
+func (h *openHandle) forLocks() *locking.OpenFile {
 	if h == nil {
 		return nil
 	}
@@ -78,15 +78,15 @@ func (h *handle) forLocks() *locking.OpenFile {
 
 // Open opens a file. If the file is delegated to another mount, Open recalls the delegation first. It may fail with
 // fault.Stale or IsDir.
-func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
+func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, error) {
 	if m.Write || m.Trunc {
 		if err := f.changeable(ino); err != nil {
-			return Opened{}, err
+			return OpenResult{}, err
 		}
 	}
 
 	if err := f.beginOpen(ctx, m); err != nil {
-		return Opened{}, err
+		return OpenResult{}, err
 	}
 	defer f.endOpen(m)
 
@@ -112,7 +112,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	}
 	if err != nil {
 		f.files.unpin(n)
-		return Opened{}, err
+		return OpenResult{}, err
 	}
 
 	if m.Trunc && !f.locks.SkipsTruncation(ctx, a.Inode) {
@@ -124,7 +124,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		}
 		if _, err := f.Setattr(ctx, ino, s); err != nil {
 			f.files.unpin(n)
-			return Opened{}, err
+			return OpenResult{}, err
 		}
 	}
 
@@ -133,7 +133,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		end, err := n.blockPushes(ctx)
 		if err != nil {
 			f.files.unpin(n)
-			return Opened{}, err
+			return OpenResult{}, err
 		}
 		defer end()
 	}
@@ -190,7 +190,7 @@ func (f *FS) changeable(ino meta.Ino) error {
 
 // opened returns a new handle of n. The caller has pinned n, and must not unpin it: FS.Release does that when the
 // handle ends.
-func (f *FS) opened(n *node, m Mode) Opened {
+func (f *FS) opened(n *node, m OpenMode) OpenResult {
 	if m.Write && m.PID != 0 { // the thread may end long before the handle
 		m.PID = cmp.Or(f.origins.ProcessOf(m.PID), m.PID)
 	}
@@ -201,7 +201,8 @@ func (f *FS) opened(n *node, m Mode) Opened {
 	if m.Trunc && m.Write {
 		h.joinSave(f.saves.of(n.ino))
 	}
-	return Opened{Handle: f.files.newHandle(h), Direct: m.Append, NoFlush: !m.Write && f.locks.NeverRangeLocked(n.ino)}
+	return OpenResult{Handle: f.files.newHandle(h), Direct: m.Append,
+		NoFlush: !m.Write && f.locks.NeverRangeLocked(n.ino)}
 }
 
 // Flush implements close(2). It can be called several times for one handle, because dup and fork make descriptors that
@@ -264,7 +265,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 }
 
 // flushToLog flushes a file of a new directory, and waits until the log has its commit.
-func (f *FS) flushToLog(ctx context.Context, h *handle) error {
+func (f *FS) flushToLog(ctx context.Context, h *openHandle) error {
 	if err := f.flushNode(ctx, h.n, flushOptions{skipRelease: true}); err != nil {
 		return err
 	}
@@ -272,7 +273,7 @@ func (f *FS) flushToLog(ctx context.Context, h *handle) error {
 }
 
 // awaitLogged waits until the log has all queued commits. It fails if the bytes of h have lost their lock.
-func (f *FS) awaitLogged(ctx context.Context, h *handle) error {
+func (f *FS) awaitLogged(ctx context.Context, h *openHandle) error {
 	if err := f.delegations.WaitLogged(ctx); err != nil {
 		return err
 	}

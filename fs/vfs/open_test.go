@@ -18,7 +18,9 @@ type changingAttrs struct {
 	others time.Duration
 }
 
-func (c *changingAttrs) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (c *changingAttrs) Read(
+	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	if _, err := c.SingleMount.Read(ctx, o, fn); err != nil || o.IsAttr() {
 		return 0, err
 	}
@@ -55,7 +57,7 @@ func TestFirstMappableOpenDropsThePagesOfASparseFile(t *testing.T) {
 	d.FS.FlushAll(bg)
 	c := &changingAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}, others: time.Hour}
 	fs := d.Remount(d.Meta, d.Blocks, c, vfs.Options{})
-	open := func(m vfs.Mode, keeps bool) vfs.Handle {
+	open := func(m vfs.OpenMode, keeps bool) vfs.Handle {
 		t.Helper()
 		o, err := fs.Open(bg, ino, m)
 		if err != nil || o.KeepCache != keeps {
@@ -63,7 +65,7 @@ func TestFirstMappableOpenDropsThePagesOfASparseFile(t *testing.T) {
 		}
 		return o.Handle
 	}
-	reader := open(vfs.Mode{Read: true}, true)
+	reader := open(vfs.OpenMode{Read: true}, true)
 	expectDataAt := func(want int64) {
 		t.Helper()
 		if at, err := fs.Seek(bg, reader, 0, false); err != nil || at != want {

@@ -7,21 +7,21 @@ import (
 	"dfs/fs/trash/origin"
 )
 
-// Opener is one open of a file or directory.
-type Opener struct {
+// OpenerInfo is one open of a file or directory.
+type OpenerInfo struct {
 	PID         uint32 // of the process that opened it; 0: unknown
 	Read, Write bool
 }
 
 // Openers lists the opens of ino in this mount, in any order.
-func (f *FS) Openers(ino meta.Ino) (all []Opener) {
+func (f *FS) Openers(ino meta.Ino) (all []OpenerInfo) {
 	f.files.mu.Lock()
 	for _, h := range f.files.handles {
 		switch {
 		case h.n != nil && h.n.ino == ino:
-			all = append(all, Opener{h.mode.PID, h.mode.Read, h.mode.Write})
+			all = append(all, OpenerInfo{h.mode.PID, h.mode.Read, h.mode.Write})
 		case h.n == nil && h.dir == ino:
-			all = append(all, Opener{Read: true})
+			all = append(all, OpenerInfo{Read: true})
 		}
 	}
 	f.files.mu.Unlock()

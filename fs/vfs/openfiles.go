@@ -8,39 +8,39 @@ import (
 	"dfs/net/fault"
 )
 
-// openFiles has the handles of a mount, and the nodes of the inodes that are open, pinned or not yet flushed.
-type openFiles struct {
+// openFileTable has the handles of a mount, and the nodes of the inodes that are open, pinned or not yet flushed.
+type openFileTable struct {
 	fs *FS
 
 	mu      sync.Mutex
 	nodes   map[meta.Ino]*node
-	handles map[Handle]*handle
+	handles map[Handle]*openHandle
 	last    Handle
 }
 
-func newOpenFiles(f *FS) openFiles {
-	return openFiles{fs: f, nodes: map[meta.Ino]*node{}, handles: map[Handle]*handle{}}
+func newOpenFiles(f *FS) openFileTable {
+	return openFileTable{fs: f, nodes: map[meta.Ino]*node{}, handles: map[Handle]*openHandle{}}
 }
 
-// pin returns the node of ino, and creates it if necessary. The node stays in openFiles.nodes at least until the caller
-// calls unpin.
-func (of *openFiles) pin(ino meta.Ino) *node {
-	of.mu.Lock()
-	defer of.mu.Unlock()
-	n := of.nodes[ino]
+// pin returns the node of ino, and creates it if necessary. The node stays in openFileTable.nodes at least until the
+// caller calls unpin.
+func (t *openFileTable) pin(ino meta.Ino) *node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := t.nodes[ino]
 	if n == nil {
 		n = newNode(ino)
-		of.nodes[ino] = n
+		t.nodes[ino] = n
 	}
 	n.refs++
 	return n
 }
 
 // pinExisting is like pin, but returns nil if ino has no node.
-func (of *openFiles) pinExisting(ino meta.Ino) *node {
-	of.mu.Lock()
-	defer of.mu.Unlock()
-	n := of.nodes[ino]
+func (t *openFileTable) pinExisting(ino meta.Ino) *node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := t.nodes[ino]
 	if n != nil {
 		n.refs++
 	}
@@ -48,9 +48,9 @@ func (of *openFiles) pinExisting(ino meta.Ino) *node {
 }
 
 // withNode calls fn under the mutex of ino's node, if there is one.
-func (of *openFiles) withNode(ino meta.Ino, fn func(*node)) {
-	if n := of.pinExisting(ino); n != nil {
-		defer of.unpin(n)
+func (t *openFileTable) withNode(ino meta.Ino, fn func(*node)) {
+	if n := t.pinExisting(ino); n != nil {
+		defer t.unpin(n)
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		fn(n)
@@ -60,30 +60,30 @@ func (of *openFiles) withNode(ino meta.Ino, fn func(*node)) {
 // unpin undoes pin, and removes the node if it is unused and has no changes left. The node of a delegated file stays,
 // because it records the delegation. In a new delegated directory, FS.delegations has that record, so the node is
 // removed.
-func (of *openFiles) unpin(n *node) {
-	of.mu.Lock()
-	defer of.mu.Unlock()
+func (t *openFileTable) unpin(n *node) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	n.refs--
 	if n.refs > 0 {
 		return
 	}
 
-	of.fs.ahead.forget(n.ino)
+	t.fs.ahead.forget(n.ino)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.created = nil
-	if n.file.Idle() && (!n.file.Delegated() || (of.fs.delegations != nil && of.fs.delegations.InNewDir(n.ino))) {
-		delete(of.nodes, n.ino)
-		of.fs.o.Ledger.Remove(n.record)
+	if n.file.Idle() && (!n.file.Delegated() || (t.fs.delegations != nil && t.fs.delegations.InNewDir(n.ino))) {
+		delete(t.nodes, n.ino)
+		t.fs.o.Ledger.Remove(n.record)
 		n.record = nil
 	}
 }
 
 // forgetIfUnused forgets the delegation of n if nothing else but the caller's pin keeps n, and reports whether it did.
 // The file must have no name, or FS.delegations must know it. n would otherwise stay until a recall of this very file.
-func (of *openFiles) forgetIfUnused(n *node) bool {
-	of.mu.Lock()
-	defer of.mu.Unlock()
+func (t *openFileTable) forgetIfUnused(n *node) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	unused := n.refs == 1 && n.file.Idle()
@@ -94,46 +94,46 @@ func (of *openFiles) forgetIfUnused(n *node) bool {
 }
 
 // pinAll returns all nodes, pinned.
-func (of *openFiles) pinAll() []*node {
-	of.mu.Lock()
-	defer of.mu.Unlock()
-	out := make([]*node, 0, len(of.nodes))
-	for _, n := range of.nodes {
+func (t *openFileTable) pinAll() []*node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	out := make([]*node, 0, len(t.nodes))
+	for _, n := range t.nodes {
 		n.refs++
 		out = append(out, n)
 	}
 	return out
 }
 
-func (of *openFiles) newHandle(h *handle) Handle {
-	of.mu.Lock()
-	defer of.mu.Unlock()
+func (t *openFileTable) newHandle(h *openHandle) Handle {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 
-	of.last++
-	e := h.entry(of.last)
-	of.handles[of.last] = h
-	h.record = of.fs.o.Ledger.Add(e)
+	t.last++
+	e := h.entry(t.last)
+	t.handles[t.last] = h
+	h.record = t.fs.o.Ledger.Add(e)
 	if h.n != nil {
-		of.fs.losses.Open(&h.loss, h.record, e)
+		t.fs.losses.Open(&h.loss, h.record, e)
 	}
-	return of.last
+	return t.last
 }
 
-func (of *openFiles) handle(id Handle) (*handle, error) {
-	of.mu.Lock()
-	defer of.mu.Unlock()
-	h := of.handles[id]
+func (t *openFileTable) handle(id Handle) (*openHandle, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h := t.handles[id]
 	if h == nil {
 		return nil, fault.New("vfs", fault.Invalid, "handle %d is not open", id)
 	}
 	return h, nil
 }
 
-func (of *openFiles) handlesOf(ino meta.Ino) map[Handle]*handle {
-	of.mu.Lock()
-	defer of.mu.Unlock()
-	found := map[Handle]*handle{}
-	for id, h := range of.handles {
+func (t *openFileTable) handlesOf(ino meta.Ino) map[Handle]*openHandle {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	found := map[Handle]*openHandle{}
+	for id, h := range t.handles {
 		if h.n != nil && h.n.ino == ino {
 			found[id] = h
 		}
@@ -142,28 +142,28 @@ func (of *openFiles) handlesOf(ino meta.Ino) map[Handle]*handle {
 }
 
 // failHandles makes handles fail from now on, because the locks taken through them are lost.
-func (of *openFiles) failHandles(ids []Handle) {
-	of.mu.Lock()
-	defer of.mu.Unlock()
+func (t *openFileTable) failHandles(ids []Handle) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, id := range ids {
-		if h := of.handles[id]; h != nil {
+		if h := t.handles[id]; h != nil {
 			h.loss.Fail()
 		}
 	}
 }
 
-func (of *openFiles) openForWriting() (inos []meta.Ino) {
-	for _, h := range of.writers() {
+func (t *openFileTable) openForWriting() (inos []meta.Ino) {
+	for _, h := range t.writers() {
 		inos = append(inos, h.n.ino)
 	}
 	return inos
 }
 
 // writers returns the handles that can write.
-func (of *openFiles) writers() map[Handle]*handle {
-	of.mu.Lock()
-	defer of.mu.Unlock()
-	all := maps.Clone(of.handles)
-	maps.DeleteFunc(all, func(_ Handle, h *handle) bool { return !h.mode.Write || h.loss.Failed() })
+func (t *openFileTable) writers() map[Handle]*openHandle {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := maps.Clone(t.handles)
+	maps.DeleteFunc(all, func(_ Handle, h *openHandle) bool { return !h.mode.Write || h.loss.Failed() })
 	return all
 }

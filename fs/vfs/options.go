@@ -33,7 +33,7 @@ type Options struct {
 	// Proposer changes the metadata without waiting for the release.
 	Proposer Proposer
 	// Carrier lets small synced writes travel in the log.
-	Carrier Carrier
+	Carrier LogCarrier
 	// Applied returns the log index of the newest state.
 	Applied func() uint64
 	// Barrier returns when the newest state has all ops that any mount has seen applied.
@@ -57,14 +57,14 @@ type Options struct {
 	// DiskAway reports whether a peer of a location is without one of its disks.
 	DiskAway func(placement.Location) bool
 	// Room lets writes fail on a full drive.
-	Room Room
+	Room RoomChecker
 	// Space returns the space of the drive under a layout.
 	Space func(placement.Layout) placement.DriveSpace
 	// WithoutTrash is like Space, but counts the trash as free.
 	WithoutTrash func(placement.Layout) placement.DriveSpace
 	// ShownSpace is for Statfs. It also counts files as free that were just deleted, and may take milliseconds.
 	ShownSpace func(context.Context, placement.Layout) placement.DriveSpace
-	// Origins reports whether removals may have a meta.Origin.
+	// Origins reports whether removals may have a meta.RemovalOrigin.
 	Origins func() bool
 	// Cramped reports whether the disks of the metadata are nearly full.
 	Cramped func() bool
@@ -82,7 +82,7 @@ type Options struct {
 	// Delegations are this mount's delegated directories. nil: only new files are delegated, until their close.
 	Delegations Delegations
 	// Labels knows the files of lost delegations. nil: late bytes of removed files are dropped.
-	Labels Labels
+	Labels LastKnownFiles
 	// Journal has the bytes of closed files that are not flushed yet. nil: every close flushes.
 	Journal *journal.Journal
 	// Ledger records the handles for the next daemon, and has those of the last one. nil: they end with this FS.
@@ -95,8 +95,8 @@ type Options struct {
 	SetNoWriters func(ctx context.Context, on bool) error
 	// Pusher puts pages into the kernel's cache before programs ask for them. nil: pages enter the cache only on
 	// request.
-	Pusher coherence.Pusher
-	// Cached reports whether Blocks can read a span from a cache on this machine. nil: never.
+	Pusher coherence.PagePusher
+	// Cached reports whether BlockPool can read a span from a cache on this machine. nil: never.
 	Cached func(blockstore.Span) bool
 	// Locks has the parts that only file locks need.
 	Locks locking.Options

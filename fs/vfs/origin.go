@@ -8,18 +8,18 @@ import (
 	"dfs/fs/trash/origin"
 )
 
-// Request is the context of a call whose thread is known.
-type Request interface{ Thread() uint32 }
+// ThreadContext is the context of a call whose thread is known.
+type ThreadContext interface{ Thread() uint32 }
 
 func threadOf(ctx context.Context) uint32 {
-	if r, ok := ctx.(Request); ok {
+	if r, ok := ctx.(ThreadContext); ok {
 		return r.Thread()
 	}
 	return 0
 }
 
-// removing returns the origin of a name that the caller removes; see origin.Tracker.Removes.
-func (f *FS) removing(ctx context.Context, n origin.Name) (o meta.Origin, done func(error)) {
+// removing returns the origin of a name that the caller removes; see origin.RemovalTracker.Removes.
+func (f *FS) removing(ctx context.Context, n origin.RemovedName) (o meta.RemovalOrigin, done func(error)) {
 	if !f.o.Origins() {
 		return o, func(error) {}
 	}

@@ -28,7 +28,7 @@ func TestChangesWithOSyncLeaveNothingToAPowerCut(t *testing.T) {
 			return err
 		}
 	}
-	fallocate := func(what vfs.Alloc) change {
+	fallocate := func(what vfs.FallocateMode) change {
 		return func(f *vfs.FS, h vfs.Handle) error { return f.Fallocate(bg, h, what, size/2, size, false, false) }
 	}
 	for name, change := range map[string]change{
@@ -45,7 +45,7 @@ func TestChangesWithOSyncLeaveNothingToAPowerCut(t *testing.T) {
 		ino, h := create(t, d.FS, "f")
 		put(t, d.FS, h, 0, strings.Repeat("x", size))
 		must(t, d.FS.Fsync(bg, h))
-		o, err := d.FS.Open(bg, ino, vfs.Mode{Read: true, Write: true, Sync: true})
+		o, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true, Write: true, Sync: true})
 		must(t, err)
 		before := d.Meta.Index()
 		must(t, change(d.FS, o.Handle))

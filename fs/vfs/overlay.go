@@ -23,7 +23,7 @@ func (h *mergeCounters) of(ino meta.Ino) uint64 { return h[ino%meta.Ino(len(h))]
 func (h *mergeCounters) add(ino meta.Ino) { h[ino%meta.Ino(len(h))].Add(1) }
 
 // applyOverlay overwrites p, which holds the file's bytes from the offset off on, with this mount's changes in l.
-func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.Overlay, off int64, p []byte) error {
+func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.ReadOverlay, off int64, p []byte) error {
 	end := off + int64(len(p))
 	for _, c := range l.Committed {
 		if to := min(c.End, end); c.Off < to {

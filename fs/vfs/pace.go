@@ -11,15 +11,15 @@ const (
 	aheadLeast = 2 << 20
 )
 
-// pace measures the speed of a sequential reader. Every other read waits behind the bytes that are on their way to that
-// reader, and aheadMax would occupy a slow link for seconds.
-type pace struct {
+// readPace measures the speed of a sequential reader. Every other read waits behind the bytes that are on their way to
+// that reader, and aheadMax would occupy a slow link for seconds.
+type readPace struct {
 	bytes, seconds float64 // sums in which the past fades
 	last           time.Time
 }
 
 // add records that the reader has advanced by n bytes.
-func (p *pace) add(now time.Time, n int64) {
+func (p *readPace) add(now time.Time, n int64) {
 	if !p.last.IsZero() {
 		kept := math.Exp(-now.Sub(p.last).Seconds() / paceMemory.Seconds())
 		p.bytes = p.bytes*kept + float64(n)
@@ -29,7 +29,7 @@ func (p *pace) add(now time.Time, n int64) {
 }
 
 // distance returns how far to read ahead: as far as the reader gets in aheadTime.
-func (p *pace) distance() int64 {
+func (p *readPace) distance() int64 {
 	if p.seconds <= 0 {
 		return aheadMax
 	}

@@ -27,84 +27,84 @@ const (
 	pushMax   = 4 // pushes at once
 )
 
-// stretch identifies the bytes from n*pushBytes to (n+1)*pushBytes of a file.
-type stretch struct {
+// fileStretch identifies the bytes from n*pushBytes to (n+1)*pushBytes of a file.
+type fileStretch struct {
 	ino meta.Ino
 	n   int64
 }
 
-// pushing has the state of all pushes.
-type pushing struct {
+// pagePusher has the state of all pushes.
+type pagePusher struct {
 	fs *FS
 
 	mu     sync.Mutex
-	heat   heat[stretch]
+	heat   hotStepCounter[fileStretch]
 	active int
 	free   [][]byte
 }
 
 // takeBuffer returns a buffer for a push, or nil if there are too many pushes.
-func (ps *pushing) takeBuffer() []byte {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	if ps.active == pushMax {
+func (pp *pagePusher) takeBuffer() []byte {
+	pp.mu.Lock()
+	defer pp.mu.Unlock()
+	if pp.active == pushMax {
 		return nil
 	}
-	ps.active++
-	if n := len(ps.free); n > 0 {
-		b := ps.free[n-1]
-		ps.free = ps.free[:n-1]
+	pp.active++
+	if n := len(pp.free); n > 0 {
+		b := pp.free[n-1]
+		pp.free = pp.free[:n-1]
 		return b
 	}
 	return make([]byte, pushBytes)
 }
 
 // putBuffer returns a buffer. Free buffers are kept only while other pushes are in progress.
-func (ps *pushing) putBuffer(b []byte) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	ps.free = append(ps.free, b)
-	ps.active--
-	if ps.active == 0 {
-		ps.free = nil
+func (pp *pagePusher) putBuffer(b []byte) {
+	pp.mu.Lock()
+	defer pp.mu.Unlock()
+	pp.free = append(pp.free, b)
+	pp.active--
+	if pp.active == 0 {
+		pp.free = nil
 	}
 }
 
 // noteScattered counts a small read that is not sequential. After pushReads such reads, their stretch is pushed.
-func (ps *pushing) noteScattered(h *handle, off int64, size int) {
-	if ps.fs.o.Pusher == nil || h.mode.Uncached || !ps.fs.small(size) || h.seq.proven() {
+func (pp *pagePusher) noteScattered(h *openHandle, off int64, size int) {
+	if pp.fs.o.Pusher == nil || h.mode.Uncached || !pp.fs.small(size) || h.seq.proven() {
 		return
 	}
 
-	s := stretch{h.n.ino, off / pushBytes}
-	ps.mu.Lock()
-	hot := ps.heat.read(s, pushReads)
-	ps.mu.Unlock()
+	s := fileStretch{h.n.ino, off / pushBytes}
+	pp.mu.Lock()
+	hot := pp.heat.read(s, pushReads)
+	pp.mu.Unlock()
 	if hot {
-		ps.fs.tasks.start(func() { ps.push(s) })
+		pp.fs.tasks.start(func() { pp.push(s) })
 	}
 }
 
 // push puts the whole pages of a stretch into the kernel's cache, unless there are too many pushes or programs here may
 // write the file.
-func (ps *pushing) push(s stretch) {
-	buf := ps.takeBuffer()
+func (pp *pagePusher) push(s fileStretch) {
+	buf := pp.takeBuffer()
 	if buf == nil {
 		return
 	}
-	defer ps.putBuffer(buf)
-	ps.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
-		h := newFileHandle(n, Mode{Read: true, NoAtime: true})
+	defer pp.putBuffer(buf)
+	pp.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
 		h.seq.next = math.MinInt64 / 2
-		got, err := ps.fs.readUnder(ctx, h, s.n*pushBytes, buf, nil)
-		return s.n * pushBytes, buf[:got-got%ps.fs.o.PageBytes], err
+		got, err := pp.fs.readUnder(ctx, h, s.n*pushBytes, buf, nil)
+		return s.n * pushBytes, buf[:got-got%pp.fs.o.PageBytes], err
 	})
 }
 
 // pushWith pushes the whole pages that read returns, unless programs here may write the file.
-func (ps *pushing) pushWith(ino meta.Ino, read func(context.Context, *node) (off int64, p []byte, err error)) {
-	n := ps.fs.files.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
-	defer ps.fs.files.unpin(n)
+func (pp *pagePusher) pushWith(ino meta.Ino, read func(context.Context, *node) (off int64, p []byte, err error)) {
+	n := pp.fs.files.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
+	defer pp.fs.files.unpin(n)
 
 	wanted, ok := n.beginPush(true)
 	if !ok {
@@ -114,7 +114,7 @@ func (ps *pushing) pushWith(ino meta.Ino, read func(context.Context, *node) (off
 
 	ctx, cancel := progress.WithPatience(wanted, aheadWait)
 	defer cancel()
-	err := ps.fs.o.Pusher.Push(ino, func() (int64, []byte, error) {
+	err := pp.fs.o.Pusher.Push(ino, func() (int64, []byte, error) {
 		off, p, err := read(ctx, n)
 		if err == nil && len(p) == 0 { // an empty push would set the size
 			err = io.EOF
@@ -122,7 +122,7 @@ func (ps *pushing) pushWith(ino meta.Ino, read func(context.Context, *node) (off
 		return off, p, err
 	})
 	if err != nil {
-		ps.fs.o.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
+		pp.fs.o.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
 	}
 }
 

@@ -95,7 +95,7 @@ func TestPiecesThatAreReadHereAndThereAreGivenToTheKernel(t *testing.T) {
 func testGiven(t *testing.T, page int) {
 	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, data := scatter(t, page)
-		o, err := fs.Open(bg, ino, vfs.Mode{Read: true})
+		o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 		defer fs.Release(o.Handle)
 		readPagesOf(t, fs, o.Handle, page, 0, 3)
@@ -123,10 +123,10 @@ func testGiven(t *testing.T, page int) {
 func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, _ := scatter(t, 4096)
-		r, err := fs.Open(bg, ino, vfs.Mode{Read: true})
+		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 		defer fs.Release(r.Handle)
-		w, err := fs.Open(bg, ino, vfs.Mode{Read: true, Write: true})
+		w, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Write: true})
 		must(t, err)
 		readPages(t, fs, r.Handle, 0, 20)
 		synctest.Wait()
@@ -140,7 +140,7 @@ func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
 		synctest.Wait()
 		for name, change := range map[string]func() error{
 			"open to write": func() error {
-				w, err := fs.Open(bg, ino, vfs.Mode{Write: true})
+				w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 				fs.Release(w.Handle)
 				return err
 			},
@@ -165,7 +165,7 @@ func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
 func TestReadsThatTheKernelDoesNotKeepAreNoReasonToGiveItAny(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, _ := scatter(t, 4096)
-		o, err := fs.Open(bg, ino, vfs.Mode{Read: true, Uncached: true})
+		o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Uncached: true})
 		must(t, err)
 		defer fs.Release(o.Handle)
 		readPages(t, fs, o.Handle, 0, 20)
@@ -180,14 +180,14 @@ func TestReadsThatTheKernelDoesNotKeepAreNoReasonToGiveItAny(t *testing.T) {
 func TestAPushOutlastsItsReader(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, _ := scatter(t, 4096)
-		r, err := fs.Open(bg, ino, vfs.Mode{Read: true})
+		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 		k.hold = make(chan struct{})
 		readPages(t, fs, r.Handle, 0, 4)
 		synctest.Wait()
 		fs.Release(r.Handle)
 		opened := begin(func() error {
-			w, err := fs.Open(bg, ino, vfs.Mode{Write: true})
+			w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 			fs.Release(w.Handle)
 			return err
 		})
@@ -209,13 +209,13 @@ func TestNobodyWaitsForAPushThatIsStillReading(t *testing.T) {
 		d, k, ino, _ := scattered(t)
 		fs := d.Remount(d.Meta, hanging{d.Blocks}, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k})
 		running(t, fs)
-		r, err := fs.Open(bg, ino, vfs.Mode{Read: true})
+		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 		defer fs.Release(r.Handle)
 		readPages(t, fs, r.Handle, 0, 4)
 		synctest.Wait()
 		begun := time.Now()
-		w, err := fs.Open(bg, ino, vfs.Mode{Write: true})
+		w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 		must(t, err)
 		defer fs.Release(w.Handle)
 		if waited := time.Since(begun); waited > 0 || len(k.taken()) > 0 {
@@ -228,7 +228,7 @@ func TestNobodyWaitsForAPushThatIsStillReading(t *testing.T) {
 func TestTruncationWaitsForAPushedSize(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, data := scatter(t, 4096)
-		w, err := fs.Open(bg, ino, vfs.Mode{Write: true})
+		w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 		must(t, err)
 		defer fs.Release(w.Handle)
 		_, err = fs.Write(bg, w.Handle, vfs.AtEnd, []byte("x"), false)
@@ -239,7 +239,7 @@ func TestTruncationWaitsForAPushedSize(t *testing.T) {
 		synctest.Wait()
 		truncated := make(chan error, 1)
 		go func() {
-			_, err := fs.Open(bg, ino, vfs.Mode{Write: true, Trunc: true})
+			_, err := fs.Open(bg, ino, vfs.OpenMode{Write: true, Trunc: true})
 			truncated <- err
 		}()
 		time.Sleep(time.Second)

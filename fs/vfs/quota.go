@@ -27,8 +27,8 @@ const (
 	settleTries = 3        // before a write is refused although other writes are under way
 )
 
-// charges is the account of this mount's writes below directories with a limit on bytes.
-type charges struct {
+// quotaAccount is the account of this mount's writes below directories with a limit on bytes.
+type quotaAccount struct {
 	fs *FS
 
 	turn     chan struct{} // a lock for settling
@@ -37,42 +37,43 @@ type charges struct {
 	newest   atomic.Pointer[knownQuotas]
 
 	mu    sync.Mutex
-	files map[meta.Ino]*charge
+	files map[meta.Ino]*fileCharge
 	dirs  map[meta.Ino]int64 // sums, by the directory with the quota
 	total int64
 	fresh int64 // since the last settling began
 
-	nameless map[meta.Ino]*nameless
+	nameless map[meta.Ino]*namelessFile
 }
 
-// charge is the account of one file.
-type charge struct {
+// fileCharge is the account of one file.
+type fileCharge struct {
 	quotas  []meta.Quota
 	bytes   int64
 	writing int64 // the part of bytes that is not in the file's buffer yet
 }
 
-func newCharges(f *FS) charges {
-	return charges{fs: f, turn: make(chan struct{}, 1), files: map[meta.Ino]*charge{}, dirs: map[meta.Ino]int64{},
-		nameless: map[meta.Ino]*nameless{}}
+func newCharges(f *FS) quotaAccount {
+	return quotaAccount{fs: f, turn: make(chan struct{}, 1), files: map[meta.Ino]*fileCharge{},
+		dirs:     map[meta.Ino]int64{},
+		nameless: map[meta.Ino]*namelessFile{}}
 }
 
 // change adds bytes to a charge. The caller holds mu.
-func (c *charges) change(file *charge, bytes int64) {
+func (a *quotaAccount) change(file *fileCharge, bytes int64) {
 	file.bytes += bytes
-	c.total += bytes
+	a.total += bytes
 	for _, q := range file.quotas {
-		c.dirs[q.Dir] += bytes
-		if c.dirs[q.Dir] == 0 {
-			delete(c.dirs, q.Dir)
+		a.dirs[q.Dir] += bytes
+		if a.dirs[q.Dir] == 0 {
+			delete(a.dirs, q.Dir)
 		}
 	}
 }
 
 // exceeded returns the outermost quota that has no room for more bytes, or nil. The caller holds mu.
-func (c *charges) exceeded(quotas []meta.Quota, bytes int64) *meta.Quota {
+func (a *quotaAccount) exceeded(quotas []meta.Quota, bytes int64) *meta.Quota {
 	for i, q := range slices.Backward(quotas) {
-		if q.Bytes+c.dirs[q.Dir]+bytes > q.MaxBytes {
+		if q.Bytes+a.dirs[q.Dir]+bytes > q.MaxBytes {
 			return &quotas[i]
 		}
 	}
@@ -80,55 +81,57 @@ func (c *charges) exceeded(quotas []meta.Quota, bytes int64) *meta.Quota {
 }
 
 // add charges a file for a write. The caller holds mu, and must call written afterwards.
-func (c *charges) add(ino meta.Ino, quotas []meta.Quota, bytes int64) {
-	file := c.files[ino]
+func (a *quotaAccount) add(ino meta.Ino, quotas []meta.Quota, bytes int64) {
+	file := a.files[ino]
 	if file == nil {
-		file = &charge{}
-		c.files[ino] = file
+		file = &fileCharge{}
+		a.files[ino] = file
 	}
 
 	before := file.bytes
-	c.change(file, -before) // the file may have been moved
+	a.change(file, -before) // the file may have been moved
 	file.quotas = quotas
-	c.change(file, before+bytes)
+	a.change(file, before+bytes)
 	file.writing += bytes
-	c.fresh += bytes
+	a.fresh += bytes
 }
 
 // written ends a write for which bytes were charged.
-func (c *charges) written(ino meta.Ino, bytes int64) {
+func (a *quotaAccount) written(ino meta.Ino, bytes int64) {
 	if bytes == 0 {
 		return
 	}
-	c.mu.Lock()
-	c.files[ino].writing -= bytes
-	due := c.fresh >= settleEvery && len(c.turn) == 0
+	a.mu.Lock()
+	a.files[ino].writing -= bytes
+	due := a.fresh >= settleEvery && len(a.turn) == 0
 	if due {
-		c.fresh = 0
+		a.fresh = 0
 	}
-	c.mu.Unlock()
+	a.mu.Unlock()
 	if due {
-		c.settleLater()
+		a.settleLater()
 	}
 }
 
-func (c *charges) settleLater() {
-	c.fs.tasks.run(func() {
+func (a *quotaAccount) settleLater() {
+	a.fs.tasks.run(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), logWaitMax)
 		defer cancel()
-		_ = c.settle(ctx, nil) // after an error the charges stay, and a later write settles them
+		_ = a.settle(ctx, nil) // after an error the charges stay, and a later write settles them
 	})
 }
 
 // chargeWrite returns fault.Quota unless the quotas of n have room for a write; off may be AtEnd. Otherwise it returns
-// the charge, which the caller must pass to charges.written.
-func (c *charges) chargeWrite(ctx context.Context, n *node, off, size int64) (int64, error) {
-	return c.checkQuotas(ctx, n, off, size, true)
+// the charge, which the caller must pass to quotaAccount.written.
+func (a *quotaAccount) chargeWrite(ctx context.Context, n *node, off, size int64) (int64, error) {
+	return a.checkQuotas(ctx, n, off, size, true)
 }
 
 // checkQuotas returns fault.Quota unless the quotas of n have room for the holes in a range. If write is true, it also
 // charges the file.
-func (c *charges) checkQuotas(ctx context.Context, n *node, off, size int64, write bool) (charged int64, err error) {
+func (a *quotaAccount) checkQuotas(
+	ctx context.Context, n *node, off, size int64, write bool,
+) (charged int64, err error) {
 	from, end := extent.Floor(off), extent.Ceil(off+size)
 	need := end - from
 	if off == AtEnd {
@@ -137,44 +140,44 @@ func (c *charges) checkQuotas(ctx context.Context, n *node, off, size int64, wri
 
 	exact := off == AtEnd // need cannot be lowered
 	for full, crowded := 0, 0; ; {
-		seen := c.settled.Load()
-		quotas, err := c.byteQuotas(ctx, n)
+		seen := a.settled.Load()
+		quotas, err := a.byteQuotas(ctx, n)
 		if err != nil || len(quotas) == 0 {
 			return 0, err
 		}
 
-		c.mu.Lock()
-		stale := seen != c.settled.Load() // the usage may lack bytes that are no longer charged
-		over := c.exceeded(quotas, need)
-		final := over != nil && (full >= settleTries || (full > 0 && c.dirs[over.Dir] == 0))
-		ok := !stale && over == nil && (!write || c.total+need <= chargedMax)
+		a.mu.Lock()
+		stale := seen != a.settled.Load() // the usage may lack bytes that are no longer charged
+		over := a.exceeded(quotas, need)
+		final := over != nil && (full >= settleTries || (full > 0 && a.dirs[over.Dir] == 0))
+		ok := !stale && over == nil && (!write || a.total+need <= chargedMax)
 		if ok && write {
-			c.add(n.ino, quotas, need)
+			a.add(n.ino, quotas, need)
 			charged = need
 		}
-		c.mu.Unlock()
+		a.mu.Unlock()
 
 		switch {
 		case ok:
 			return charged, nil
 		case stale:
 		case over == nil:
-			if err := c.settleCrowded(ctx, crowded); err != nil {
+			if err := a.settleCrowded(ctx, crowded); err != nil {
 				return 0, err
 			}
 			crowded++
 		case !exact:
-			if need, err = c.fs.holes(ctx, n.ino, from, end, 0); err != nil || need == 0 {
+			if need, err = a.fs.holes(ctx, n.ino, from, end, 0); err != nil || need == 0 {
 				return 0, err // an overwrite needs no room
 			}
 			exact = true
 		case final:
 			return 0, fault.New("vfs write", fault.Quota, "directory %d may hold %d bytes", over.Dir, over.MaxBytes)
 		default:
-			err := c.settle(ctx, func(file *charge) bool {
+			err := a.settle(ctx, func(file *fileCharge) bool {
 				return slices.ContainsFunc(file.quotas, func(q meta.Quota) bool { return q.Dir == over.Dir })
 			})
-			if err != nil && (ctx.Err() != nil || c.fs.o.CutOff() != nil) { // else a flush failed, and stays charged
+			if err != nil && (ctx.Err() != nil || a.fs.o.CutOff() != nil) { // else a flush failed, and stays charged
 				return 0, err
 			}
 			full = full + 1
@@ -184,14 +187,14 @@ func (c *charges) checkQuotas(ctx context.Context, n *node, off, size int64, wri
 }
 
 // settleCrowded lowers charges that have reached chargedMax. Each further try does more.
-func (c *charges) settleCrowded(ctx context.Context, try int) error {
+func (a *quotaAccount) settleCrowded(ctx context.Context, try int) error {
 	if try == 0 {
-		return c.settle(ctx, nil)
+		return a.settle(ctx, nil)
 	}
 	if try > settleTries && !clock.Sleep(ctx, time.Millisecond) { // for writes that are under way
 		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
 	}
-	err := c.settle(ctx, func(*charge) bool { return true })
+	err := a.settle(ctx, func(*fileCharge) bool { return true })
 	if try < settleTries { // the flushes of other files may have made room
 		return nil
 	}
@@ -199,16 +202,16 @@ func (c *charges) settleCrowded(ctx context.Context, try int) error {
 }
 
 // byteQuotas returns the quotas that limit the bytes of n.
-func (c *charges) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err error) {
-	unlogged := c.unlogged.Load()
-	index := c.fs.o.Applied()
+func (a *quotaAccount) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err error) {
+	unlogged := a.unlogged.Load()
+	index := a.fs.o.Applied()
 	known := n.quotas.Load()
 	if known != nil && known.index == index && (known.unlogged == unlogged || len(known.list) == 0) {
 		return known.list, nil
 	}
 
 	var st meta.Inode
-	err = c.fs.awaitNewest(ctx, func(v meta.View) (err error) {
+	err = a.fs.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err == nil {
 			quotas, err = v.QuotasOf(st)
 		}
@@ -217,9 +220,9 @@ func (c *charges) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota,
 	})
 
 	if len(quotas) > 0 && st.Nlink == 0 {
-		err = c.noteNameless(st, quotas)
+		err = a.noteNameless(st, quotas)
 	} else if len(quotas) > 0 {
-		c.named(n.ino)
+		a.named(n.ino)
 	}
 	if err != nil && !errors.Is(err, fault.NotExist) { // the flush reports a file that is gone
 		return nil, err
@@ -228,7 +231,7 @@ func (c *charges) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota,
 	known = &knownQuotas{index, unlogged, st.Tree, quotas}
 	n.quotas.Store(known)
 	if st.Nlink > 0 {
-		c.newest.Store(known)
+		a.newest.Store(known)
 	}
 	return quotas, nil
 }
@@ -241,18 +244,18 @@ type knownQuotas struct {
 }
 
 // inheritQuotas saves a new file the reading of its quotas, if the last file has had the same.
-func (c *charges) inheritQuotas(n *node, st meta.Inode) {
-	if known := c.newest.Load(); known != nil && known.tree == st.Tree && st.Nlink > 0 {
+func (a *quotaAccount) inheritQuotas(n *node, st meta.Inode) {
+	if known := a.newest.Load(); known != nil && known.tree == st.Tree && st.Nlink > 0 {
 		n.quotas.Store(known)
 	}
 }
 
 // settle lowers the charges to the bytes that the state lacks, and brings queued removals into the state. It first
 // flushes the files that the function flush selects; that function may be nil.
-func (c *charges) settle(ctx context.Context, flush func(*charge) bool) (failed error) {
+func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool) (failed error) {
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case a.turn <- struct{}{}:
+		defer func() { <-a.turn }()
 	case <-ctx.Done():
 		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
 	}
@@ -263,61 +266,61 @@ func (c *charges) settle(ctx context.Context, flush func(*charge) bool) (failed 
 		flush bool
 	}
 
-	c.mu.Lock()
-	refunds := make([]refund, 0, len(c.files))
-	for ino, file := range c.files {
+	a.mu.Lock()
+	refunds := make([]refund, 0, len(a.files))
+	for ino, file := range a.files {
 		refunds = append(refunds, refund{ino, file.bytes - file.writing, flush != nil && flush(file)})
 	}
-	c.fresh = 0
-	c.mu.Unlock()
+	a.fresh = 0
+	a.mu.Unlock()
 
 	if flush != nil {
-		c.fs.FlushClosed() // many at a time
+		a.fs.FlushClosed() // many at a time
 	}
 	for i, r := range refunds {
-		n := c.fs.files.pinExisting(r.ino)
+		n := a.fs.files.pinExisting(r.ino)
 		if n == nil {
 			continue
 		}
 		if r.flush && n.unflushed() {
-			failed = cmp.Or(failed, c.fs.flushNode(ctx, n, flushOptions{skipRelease: true}))
+			failed = cmp.Or(failed, a.fs.flushNode(ctx, n, flushOptions{skipRelease: true}))
 		}
-		refunds[i].bytes -= min(r.bytes, c.growth(n))
-		c.fs.files.unpin(n)
+		refunds[i].bytes -= min(r.bytes, a.growth(n))
+		a.fs.files.unpin(n)
 	}
 
 	// The charges may fall only when the state counts the bytes, so the queued ops must reach the log first.
-	news := c.namelessNews(true)
-	if c.fs.delegations != nil {
-		if err := c.fs.delegations.WaitLogged(ctx); err != nil {
+	news := a.namelessNews(true)
+	if a.fs.delegations != nil {
+		if err := a.fs.delegations.WaitLogged(ctx); err != nil {
 			return err
 		}
 	}
-	if err := c.countNameless(ctx, news); err != nil {
+	if err := a.countNameless(ctx, news); err != nil {
 		return err
 	}
 
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	for _, r := range refunds {
-		file := c.files[r.ino]
-		c.change(file, -r.bytes)
+		file := a.files[r.ino]
+		a.change(file, -r.bytes)
 		if file.bytes == 0 {
-			delete(c.files, r.ino)
+			delete(a.files, r.ino)
 		}
 	}
-	c.settled.Add(1)
+	a.settled.Add(1)
 	return failed
 }
 
 // growth returns the bytes by which the uncommitted writes of n will raise its blocks, or more.
-func (c *charges) growth(n *node) (bytes int64) {
+func (a *quotaAccount) growth(n *node) (bytes int64) {
 	if !n.unflushed() {
 		return 0
 	}
 
-	merges := c.fs.merged.of(n.ino)
-	err := c.fs.newest(func(v meta.View) error {
+	merges := a.fs.merged.of(n.ino)
+	err := a.fs.newest(func(v meta.View) error {
 		st, err := v.Stat(n.ino)
 		if err != nil {
 			return err
@@ -326,11 +329,11 @@ func (c *charges) growth(n *node) (bytes int64) {
 		if err != nil {
 			return err
 		}
-		then, err := c.fs.blocksOf(v, st)
+		then, err := a.fs.blocksOf(v, st)
 		bytes = int64(then-now) * blockstore.Size
 		return err
 	})
-	if err != nil || merges != c.fs.merged.of(n.ino) {
+	if err != nil || merges != a.fs.merged.of(n.ino) {
 		return math.MaxInt64
 	}
 	return bytes
@@ -338,16 +341,16 @@ func (c *charges) growth(n *node) (bytes int64) {
 
 // flushBeforeCrossing commits a file that is about to get a name below another quota, so that the log checks the quota
 // with all of the file's bytes.
-func (c *charges) flushBeforeCrossing(ctx context.Context, ino, dir meta.Ino) error {
-	n := c.fs.files.pinExisting(ino)
+func (a *quotaAccount) flushBeforeCrossing(ctx context.Context, ino, dir meta.Ino) error {
+	n := a.fs.files.pinExisting(ino)
 	if n == nil {
 		return nil
 	}
-	defer c.fs.files.unpin(n)
+	defer a.fs.files.unpin(n)
 
 	crosses := false
 	if n.unflushed() {
-		_ = c.fs.newest(func(v meta.View) error { // the op reports errors
+		_ = a.fs.newest(func(v meta.View) error { // the op reports errors
 			file, _ := v.Stat(ino)
 			to, err := v.Stat(dir)
 			crosses = to.Tree != 0 && (file.Tree != to.Tree || file.Nlink == 0)
@@ -357,11 +360,11 @@ func (c *charges) flushBeforeCrossing(ctx context.Context, ino, dir meta.Ino) er
 	if !crosses {
 		return nil
 	}
-	return c.fs.flushNode(ctx, n, flushOptions{skipRelease: true})
+	return a.fs.flushNode(ctx, n, flushOptions{skipRelease: true})
 }
 
 // limit makes s describe the quotas with the least room.
-func (s *Space) limit(quotas []meta.Quota) {
+func (s *DriveSpace) limit(quotas []meta.Quota) {
 	bytes := int64(math.MaxInt64)
 	files := int64(math.MaxInt64)
 	for _, q := range quotas {

@@ -11,10 +11,11 @@ import (
 	"dfs/net/fault"
 )
 
-// nameless is an open file without a name that this mount has written to, below a quota. Its writes are charged like
-// all others. Before the charges are lowered, the log is asked to count the file. So a short-lived one costs no op.
-type nameless struct {
-	exempt  uint64 // see meta.Growing
+// namelessFile is an open file without a name that this mount has written to, below a quota. Its writes are charged
+// like all others. Before the charges are lowered, the log is asked to count the file. So a short-lived one costs no
+// op.
+type namelessFile struct {
+	exempt  uint64 // see meta.NamelessFile
 	asked   bool   // the log may count it
 	counted bool   // it does, as long as the following session lasts
 	session uint64
@@ -23,24 +24,24 @@ type nameless struct {
 
 // noteNameless remembers a file without a name before its first write. It adds the bytes that the log has refused to
 // count to the quotas.
-func (c *charges) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
-	file := &nameless{}
+func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
+	file := &namelessFile{}
 	for again := st.Parent == 0; again && err == nil; { // it had a name
-		merges := c.fs.merged.of(st.Ino)
-		err = c.fs.newest(func(v meta.View) error {
+		merges := a.fs.merged.of(st.Ino)
+		err = a.fs.newest(func(v meta.View) error {
 			now, err := v.Stat(st.Ino)
 			if err == nil {
-				file.exempt, err = c.fs.blocksOf(v, now)
+				file.exempt, err = a.fs.blocksOf(v, now)
 			}
 			return err
 		})
-		again = merges != c.fs.merged.of(st.Ino)
+		again = merges != a.fs.merged.of(st.Ino)
 	}
 
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if known := c.nameless[st.Ino]; known == nil && err == nil {
-		c.nameless[st.Ino] = file
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if known := a.nameless[st.Ino]; known == nil && err == nil {
+		a.nameless[st.Ino] = file
 	} else if known != nil && known.refused {
 		for i := range quotas {
 			quotas[i].Bytes += int64(st.Blocks-min(st.Blocks, known.exempt)) * blockstore.Size
@@ -50,37 +51,37 @@ func (c *charges) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
 }
 
 // named forgets a file that has a name again. The log has ended its counting.
-func (c *charges) named(ino meta.Ino) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.nameless, ino)
+func (a *quotaAccount) named(ino meta.Ino) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.nameless, ino)
 }
 
 // namelessNews returns what the log must learn. With again, that includes the counted files that were written since:
 // the mount that had asked first may have closed them.
-func (c *charges) namelessNews(again bool) (op meta.CountNameless) {
-	c.mu.Lock()
-	files := slices.Collect(maps.Keys(c.nameless))
-	c.mu.Unlock()
+func (a *quotaAccount) namelessNews(again bool) (op meta.CountNameless) {
+	a.mu.Lock()
+	files := slices.Collect(maps.Keys(a.nameless))
+	a.mu.Unlock()
 	if len(files) == 0 {
 		return op
 	}
 
-	open := c.fs.Opened()
+	open := a.fs.Opened()
 	slices.Sort(open)
 
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	for _, ino := range files {
 		_, isOpen := slices.BinarySearch(open, ino)
-		switch file := c.nameless[ino]; {
+		switch file := a.nameless[ino]; {
 		case file == nil:
 		case !isOpen && file.asked:
 			op.Closed = append(op.Closed, ino)
 		case !isOpen:
-			delete(c.nameless, ino)
-		case !file.counted || file.session != c.fs.session.Load() || (again && c.files[ino] != nil):
-			op.Open = append(op.Open, meta.Growing{Ino: ino, Exempt: file.exempt})
+			delete(a.nameless, ino)
+		case !file.counted || file.session != a.fs.session.Load() || (again && a.files[ino] != nil):
+			op.Open = append(op.Open, meta.NamelessFile{Ino: ino, Exempt: file.exempt})
 			file.asked = true
 		}
 	}
@@ -88,40 +89,40 @@ func (c *charges) namelessNews(again bool) (op meta.CountNameless) {
 }
 
 // countNameless tells the log the news. The caller has the turn to settle, and the log has all queued ops.
-func (c *charges) countNameless(ctx context.Context, news meta.CountNameless) error {
-	session := c.fs.session.Load()
+func (a *quotaAccount) countNameless(ctx context.Context, news meta.CountNameless) error {
+	session := a.fs.session.Load()
 	for len(news.Open)+len(news.Closed) > 0 {
 		op := meta.CountNameless{Open: news.Open[:min(len(news.Open), meta.NamelessMax)],
 			Closed: news.Closed[:min(len(news.Closed), meta.NamelessMax)]}
 		news.Open = news.Open[len(op.Open):]
 		news.Closed = news.Closed[len(op.Closed):]
 
-		_, err := c.fs.store.Apply(ctx, op)
+		_, err := a.fs.store.Apply(ctx, op)
 		refused := errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission)
 		if err != nil && !refused {
 			return err
 		}
 
-		c.mu.Lock()
+		a.mu.Lock()
 		for _, g := range op.Open {
-			if file := c.nameless[g.Ino]; file != nil {
+			if file := a.nameless[g.Ino]; file != nil {
 				file.counted = true
 				file.session = session
 				file.refused = refused
 			}
 		}
 		for _, ino := range op.Closed {
-			delete(c.nameless, ino)
+			delete(a.nameless, ino)
 		}
-		c.mu.Unlock()
-		c.unlogged.Add(1)
+		a.mu.Unlock()
+		a.unlogged.Add(1)
 	}
 	return nil
 }
 
 // checkNameless lets other mounts see such files, and their end.
-func (c *charges) checkNameless() {
-	if news := c.namelessNews(false); len(news.Open)+len(news.Closed) > 0 && len(c.turn) == 0 {
-		c.settleLater()
+func (a *quotaAccount) checkNameless() {
+	if news := a.namelessNews(false); len(news.Open)+len(news.Closed) > 0 && len(a.turn) == 0 {
+		a.settleLater()
 	}
 }

@@ -28,7 +28,7 @@ func (f *FS) Read(ctx context.Context, id Handle, off int64, p []byte) (int, err
 
 // ReadLending is Read, but may add some of the bytes to loan instead of p. The caller must return the loan, also after
 // an error.
-func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, loan *Loan) (int, error) {
+func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, loan *ReadLoan) (int, error) {
 	h, err := f.files.handle(id)
 	if err != nil {
 		return 0, err
@@ -75,7 +75,7 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 // readUnder fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
 // missing, a newer change may have replaced it, so readUnder reads the map again. If its peers do not answer, a change
 // that this mount does not show yet may have added a replica, or a bad one may have been healed meanwhile.
-func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan *Loan) (int, error) {
+func (f *FS) readUnder(ctx context.Context, h *openHandle, off int64, p []byte, loan *ReadLoan) (int, error) {
 	n := h.n
 	far := h.seq.ahead(off, len(p))
 	var last extent.Map
@@ -129,7 +129,7 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		}
 
 		// The kernel drops a file's pages after each write, so editors often read their own bytes again.
-		old := over.Trim(meta.Range{Off: off, End: off + int64(got)})
+		old := over.Trim(meta.ByteRange{Off: off, End: off + int64(got)})
 		if err = f.fillInTurn(ctx, h, &st, m, old.Off, p[old.Off-off:old.End-off], loan); err == nil {
 			if st.Size < off+int64(got) {
 				clear(p[max(0, st.Size-off):got]) // the last block may still have truncated bytes
@@ -178,7 +178,7 @@ func (f *FS) logReadError(ctx context.Context, n *node, err error) {
 // overlayOf returns the overlay of a range for the view with the index "at", in which the file has the attributes st.
 func (f *FS) overlayOf(
 	ctx context.Context, n *node, at uint64, st meta.Inode, off, size int64,
-) (l writeback.Overlay, err error) {
+) (l writeback.ReadOverlay, err error) {
 	err = n.waitUntil(ctx, func() (ok bool) {
 		l, ok = n.file.Overlay(at, st, off, size)
 		return ok
@@ -188,7 +188,7 @@ func (f *FS) overlayOf(
 
 // fillInTurn is fill for the file st. It makes fetching ahead yield to the reads that programs wait for.
 func (f *FS) fillInTurn(
-	ctx context.Context, h *handle, st *meta.Inode, m extent.Map, off int64, p []byte, loan *Loan,
+	ctx context.Context, h *openHandle, st *meta.Inode, m extent.Map, off int64, p []byte, loan *ReadLoan,
 ) error {
 	if st.Size <= siblingMax {
 		f.siblings.reading(h, st, m)
@@ -200,16 +200,16 @@ func (f *FS) fillInTurn(
 }
 
 // fill reads [off, off+len(p)) of m into p, several extents at once and holes as zeros. It also starts the read-ahead.
-func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []byte, loan *Loan) error {
+func (f *FS) fill(ctx context.Context, h *openHandle, m extent.Map, off int64, p []byte, loan *ReadLoan) error {
 	end := off + int64(len(p))
 	var reads []func() error
 	at := off
 	full := false
 
 	steady, narrow := h.seq.steady()
-	var then afterFetch
+	var then afterFetchFunc
 	if narrow && f.o.Pusher != nil && !h.mode.Uncached {
-		then = func(e extent.Extent, x *fetched) { f.pushing.pushStep(h, e, x) }
+		then = func(e extent.Extent, x *fetchedStep) { f.pushing.pushStep(h, e, x) }
 	}
 
 	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
@@ -284,7 +284,7 @@ func (f *FS) readExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 }
 
 // lendExtent is readExtent with a loan, which may be nil.
-func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *Loan) error {
+func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *ReadLoan) error {
 	if e.Inline != "" {
 		e.CopyInline(off, p)
 		return nil

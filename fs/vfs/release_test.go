@@ -99,7 +99,7 @@ func (p *pinned) pin(t *testing.T) {
 	v.Close()
 }
 
-func (p *pinned) Read(_ context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (p *pinned) Read(_ context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	v, err := p.Store.At(p.at)
 	if err != nil {
 		return 0, err
@@ -155,12 +155,12 @@ func TestAppendsWaitForNoRelease(t *testing.T) {
 	ino, h := create(t, fs, "log")
 	put(t, fs, h, 0, "0 ")
 	must(t, fs.Flush(bg, h)) // and the delegation is given up
-	log, err := fs.Open(bg, ino, vfs.Mode{Read: true, Write: true, Append: true})
+	log, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Write: true, Append: true})
 	must(t, err)
 	if o, err := fs.Open(bg, ino, update); !log.Direct || o.Direct || err != nil {
 		t.Fatalf("append %+v, plain %+v, %v", log, o, err)
 	}
-	o, err := other.Open(bg, ino, vfs.Mode{Write: true, Append: true})
+	o, err := other.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 	must(t, err)
 	s.shut()
 	put(t, fs, log.Handle, 0, "1 ")

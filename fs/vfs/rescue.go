@@ -13,9 +13,9 @@ import (
 // syncs it, and only then names it. Until that moment the caller keeps the bytes. So a rescue can be repeated after any
 // error or crash: a draft is deleted like any orphan, and a finished copy is recognised by its bytes.
 
-// rescue is the making of one copy.
-type rescue struct {
-	version
+// rescueCopy is the making of one copy.
+type rescueCopy struct {
+	rescuedBytes
 	copy meta.Ino // 0 until it has a name
 	// grows says that later bytes will be added to the copy. An existing file must then not be taken for it.
 	grows bool
@@ -23,20 +23,20 @@ type rescue struct {
 }
 
 // rescueBeside makes the copy under the first free name like "letter.conflict-1.txt".
-func (f *FS) rescueBeside(ctx context.Context, r *rescue, file meta.Create) error {
+func (f *FS) rescueBeside(ctx context.Context, r *rescueCopy, file meta.Create) error {
 	_, _, err := meta.CreateConflictCopy(file, f.copier(ctx, r))
 	return err
 }
 
 // rescueInLostFound makes the copy in the lost+found directory of the label's owner.
-func (f *FS) rescueInLostFound(ctx context.Context, r *rescue, l meta.Label) error {
+func (f *FS) rescueInLostFound(ctx context.Context, r *rescueCopy, l meta.LastKnownFile) error {
 	file := meta.Create{Name: l.Name, Type: meta.File, Mode: 0o600, UID: l.UID, GID: l.GID, Time: f.now()}
 	_, _, err := meta.CreateInLostFound(file, f.store, f.copier(ctx, r))
 	return err
 }
 
 // copier returns a function that applies a meta.Create, and gives a new file the bytes of r.
-func (f *FS) copier(ctx context.Context, r *rescue) func(meta.Op) (meta.Result, error) {
+func (f *FS) copier(ctx context.Context, r *rescueCopy) func(meta.Op) (meta.Result, error) {
 	return func(op meta.Op) (meta.Result, error) {
 		if file := op.(meta.Create); file.Type == meta.File {
 			return meta.Result{}, f.rescueAs(ctx, r, file)
@@ -46,7 +46,7 @@ func (f *FS) copier(ctx context.Context, r *rescue) func(meta.Op) (meta.Result, 
 }
 
 // rescueAs makes or finds the copy under one name. It returns fault.Exist if another file has that name.
-func (f *FS) rescueAs(ctx context.Context, r *rescue, file meta.Create) error {
+func (f *FS) rescueAs(ctx context.Context, r *rescueCopy, file meta.Create) error {
 	var st meta.Inode
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Lookup(file.Dir, file.Name)
@@ -64,7 +64,7 @@ func (f *FS) rescueAs(ctx context.Context, r *rescue, file meta.Create) error {
 		return fault.Exist
 	}
 
-	has, err := f.hasVersion(ctx, st.Ino, &r.version)
+	has, err := f.hasVersion(ctx, st.Ino, &r.rescuedBytes)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (f *FS) rescueAs(ctx context.Context, r *rescue, file meta.Create) error {
 	return nil
 }
 
-func (f *FS) draftAndName(ctx context.Context, r *rescue, file meta.Create) error {
+func (f *FS) draftAndName(ctx context.Context, r *rescueCopy, file meta.Create) error {
 	session := f.session.Load() // the drive keeps the draft only while this session lasts
 	link := meta.Link{Dir: file.Dir, Name: file.Name}
 	file.Name = meta.Nameless
@@ -85,7 +85,7 @@ func (f *FS) draftAndName(ctx context.Context, r *rescue, file meta.Create) erro
 	}
 
 	defer f.files.unpin(f.files.pin(draft.Inode.Ino)) // see OpenOrphans
-	if err := f.storeVersion(ctx, draft.Inode.Ino, &r.version); err != nil {
+	if err := f.storeVersion(ctx, draft.Inode.Ino, &r.rescuedBytes); err != nil {
 		return err
 	}
 
@@ -101,7 +101,7 @@ func (f *FS) draftAndName(ctx context.Context, r *rescue, file meta.Create) erro
 
 // storeVersion commits the bytes of v to a file, and syncs them. It uses a node of its own, so that a failure leaves
 // nothing to retry.
-func (f *FS) storeVersion(ctx context.Context, ino meta.Ino, v *version) error {
+func (f *FS) storeVersion(ctx context.Context, ino meta.Ino, v *rescuedBytes) error {
 	n := newNode(ino)
 	n.private = true
 	for i := range v.pieces {

@@ -11,15 +11,15 @@ import (
 	"dfs/net/fault"
 )
 
-// version has the bytes of one file that need a rescue. They are in memory, or in extents that no file names.
-type version struct {
+// rescuedBytes has the bytes of one file that need a rescue. They are in memory, or in extents that no file names.
+type rescuedBytes struct {
 	of     meta.Ino
-	pieces []versionPiece // later ones replace earlier ones
+	pieces []rescuedPiece // later ones replace earlier ones
 	size   int64          // the copy is at least so long
 	mtime  meta.Time
 }
 
-type versionPiece struct {
+type rescuedPiece struct {
 	off, end int64
 	data     []byte // nil: the bytes are in the extent
 	extent   extent.Extent
@@ -28,25 +28,25 @@ type versionPiece struct {
 }
 
 // add adds the bytes of a record or a flush.
-func (v *version) add(r writeback.Replay) {
-	v.mtime = max(v.mtime, r.Mtime())
+func (b *rescuedBytes) add(r writeback.RecordedChanges) {
+	b.mtime = max(b.mtime, r.Mtime())
 	r.Each(func(off int64, data []byte) {
-		v.pieces = append(v.pieces, versionPiece{off: off, end: off + int64(len(data)), data: data})
+		b.pieces = append(b.pieces, rescuedPiece{off: off, end: off + int64(len(data)), data: data})
 	})
 }
 
 // end returns the size of the copy, once all pieces have been read.
-func (v *version) end() int64 {
-	end := v.size
-	for _, p := range v.pieces {
+func (b *rescuedBytes) end() int64 {
+	end := b.size
+	for _, p := range b.pieces {
 		end = max(end, p.end-p.padded)
 	}
 	return end
 }
 
 // whole returns the offset before which the copy has all bytes.
-func (v *version) whole() (end int64) {
-	for _, p := range v.pieces {
+func (b *rescuedBytes) whole() (end int64) {
+	for _, p := range b.pieces {
 		if p.off <= end && !p.lost {
 			end = max(end, p.end)
 		}
@@ -55,12 +55,12 @@ func (v *version) whole() (end int64) {
 }
 
 // anyLost reports whether some piece could not be read for good.
-func (v *version) anyLost() bool {
-	return slices.ContainsFunc(v.pieces, func(p versionPiece) bool { return p.lost })
+func (b *rescuedBytes) anyLost() bool {
+	return slices.ContainsFunc(b.pieces, func(p rescuedPiece) bool { return p.lost })
 }
 
 // readPiece returns the bytes of p. If its peers answer, but have lost them, it marks p and returns none.
-func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *versionPiece) ([]byte, error) {
+func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *rescuedPiece) ([]byte, error) {
 	if p.data != nil {
 		return p.data[:p.end-p.off], nil
 	}
@@ -94,7 +94,7 @@ func goneForGood(err error) bool {
 
 // hasVersion reports whether the committed bytes of a file certainly include all of v that can still be read. An error
 // says that v cannot be read now.
-func (f *FS) hasVersion(ctx context.Context, ino meta.Ino, v *version) (bool, error) {
+func (f *FS) hasVersion(ctx context.Context, ino meta.Ino, v *rescuedBytes) (bool, error) {
 	for i := len(v.pieces) - 1; i >= 0; i-- {
 		p := &v.pieces[i]
 		want, err := f.readPiece(ctx, v.of, p)

@@ -9,7 +9,7 @@ import (
 
 var (
 	bg     = context.Background()
-	update = vfs.Mode{Read: true, Write: true}
+	update = vfs.OpenMode{Read: true, Write: true}
 )
 
 // Shorthands.

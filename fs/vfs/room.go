@@ -12,9 +12,9 @@ import (
 
 // Many programs ignore the result of close. So a write fails if the drive is known to have no room for it.
 
-// Room tells from the peers' reports whether they can store bytes. Peers that are away never make the drive full.
-// The room includes the loan of the context (blockstore.WithLoan).
-type Room interface {
+// RoomChecker tells from the peers' reports whether they can store bytes. Peers that are away never make the drive
+// full. The room includes the loan of the context (blockstore.WithLoan).
+type RoomChecker interface {
 	// Scarce reports whether the peers may be too full for so many more bytes. It does not wait.
 	Scarce(ctx context.Context, w placement.Layout, bytes int64) bool
 	// AwaitReports waits a moment if recent writes, which the reports may still lack, decide whether they are.
@@ -36,9 +36,9 @@ func inGrains(size int64) int64 {
 	return (size + grain - 1) / grain * grain
 }
 
-// claims counts the room of writes to a nearly full drive that are in no buffer yet. A write adds its own claim before
-// it reads the others, so that no two writes count on the same room.
-type claims struct {
+// roomClaims counts the room of writes to a nearly full drive that are in no buffer yet. A write adds its own claim
+// before it reads the others, so that no two writes count on the same room.
+type roomClaims struct {
 	granted, waiting atomic.Int64
 	turns            atomic.Uint64 // counts the writes that got room after a wait
 }
@@ -48,8 +48,8 @@ type claims struct {
 func (f *FS) accepted() int64 { return f.claims.granted.Load() + f.dirty.Load() - f.stuck.Load() }
 
 // needRoom returns fault.NoSpace if the drive has no room for a write through h. off may be AtEnd. The caller must take
-// the result off claims.granted once the bytes are in the buffer.
-func (f *FS) needRoom(ctx context.Context, h *handle, off, size int64) (claimed int64, err error) {
+// the result off roomClaims.granted once the bytes are in the buffer.
+func (f *FS) needRoom(ctx context.Context, h *openHandle, off, size int64) (claimed int64, err error) {
 	n := h.n
 	refused := n.waitsForRoom()
 	if !refused && !f.shortage.some.Load() {
@@ -101,7 +101,7 @@ func (f *FS) needRoom(ctx context.Context, h *handle, off, size int64) (claimed 
 func (f *FS) claimed() int64 { return f.claims.waiting.Load() + f.accepted() }
 
 // grantIf claims room, and gives it up again unless fits returns true.
-func (c *claims) grantIf(need int64, fits func() bool) bool {
+func (c *roomClaims) grantIf(need int64, fits func() bool) bool {
 	c.granted.Add(need)
 	if fits() {
 		return true
@@ -185,8 +185,8 @@ func (f *FS) stillNoRoom(n *node) bool {
 
 type probeKey struct{}
 
-// IsProbe reports whether a call of Blocks.Write repeats one that has found the drive full, with little hope. It must
-// not wait for room, because a recall, a snapshot or a stop may be waiting for it.
+// IsProbe reports whether a call of BlockPool.Write repeats one that has found the drive full, with little hope. It
+// must not wait for room, because a recall, a snapshot or a stop may be waiting for it.
 func IsProbe(ctx context.Context) bool { return ctx.Value(probeKey{}) != nil }
 
 func asProbe(ctx context.Context) context.Context { return context.WithValue(ctx, probeKey{}, true) }

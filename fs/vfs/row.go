@@ -14,34 +14,35 @@ const (
 	rowReach = 32 // so many files after the last one may be fetched
 )
 
-// row follows the reads of one directory's files, and predicts the next ones. Files are numbered by their inodes.
-type row struct {
+// dirReadPredictor follows the reads of one directory's files, and predicts the next ones. Files are numbered by their
+// inodes.
+type dirReadPredictor struct {
 	dir   meta.Ino
-	busy  bool     // a read works with the fields below; guarded by siblings.mu
+	busy  bool     // a read works with the fields below; guarded by siblingPrefetcher.mu
 	last  meta.Ino // the file that was read last
 	reads int
 
 	inos   []meta.Ino // ascending; nil until the directory is listed
-	marks  []fileMark
+	marks  []prefetchMark
 	orders [4]fileOrder
 	order  int // which of them the reader seems to follow
 }
 
-type fileMark uint8
+type prefetchMark uint8
 
 const (
-	untouched  fileMark = iota
-	considered          // it was fetched ahead, or need not be
-	consumed            // a program has read it
+	untouched  prefetchMark = iota
+	considered              // it was fetched ahead, or need not be
+	consumed                // a program has read it
 )
 
 // fileOrder has the numbers of a row's files in one order, and the place of each file in that list.
 type fileOrder struct{ files, places []int32 }
 
-// rowFile has the keys by which programs sort a file.
-type rowFile struct {
+// fileSortKeys has the keys by which programs sort a file.
+type fileSortKeys struct {
 	ino           meta.Ino
-	cursor        meta.Cursor
+	cursor        meta.DirCursor
 	name, letters string
 }
 
@@ -54,10 +55,10 @@ func collated(c rune) rune {
 }
 
 // list reads the directory.
-func (r *row) list(v meta.View) error {
+func (r *dirReadPredictor) list(v meta.View) error {
 	const page = 256
-	var files []rowFile
-	for after, more := meta.Cursor(0), true; more; {
+	var files []fileSortKeys
+	for after, more := meta.DirCursor(0), true; more; {
 		entries, err := v.ListBare(r.dir, after, page)
 		if err != nil {
 			return err
@@ -65,23 +66,23 @@ func (r *row) list(v meta.View) error {
 		for _, e := range entries {
 			after = e.Cursor
 			if e.Inode.Type == meta.File {
-				files = append(files, rowFile{e.Inode.Ino, e.Cursor, e.Name, strings.Map(collated, e.Name)})
+				files = append(files, fileSortKeys{e.Inode.Ino, e.Cursor, e.Name, strings.Map(collated, e.Name)})
 			}
 		}
 		more = len(entries) == page
 	}
-	slices.SortFunc(files, func(a, b rowFile) int { return cmp.Compare(a.ino, b.ino) })
+	slices.SortFunc(files, func(a, b fileSortKeys) int { return cmp.Compare(a.ino, b.ino) })
 	r.inos = make([]meta.Ino, len(files))
-	r.marks = make([]fileMark, len(files))
+	r.marks = make([]prefetchMark, len(files))
 	for i := range files {
 		r.inos[i] = files[i].ino
 	}
 
 	r.orders = [...]fileOrder{
-		orderBy(len(files), func(i int32) meta.Cursor { return files[i].cursor }), // tar, find, grep -r
-		orderBy(len(files), func(i int32) meta.Ino { return files[i].ino }),       // cp -r
-		orderBy(len(files), func(i int32) string { return files[i].name }),        // rsync, git
-		orderBy(len(files), func(i int32) string { return files[i].letters }),     // cat *
+		orderBy(len(files), func(i int32) meta.DirCursor { return files[i].cursor }), // tar, find, grep -r
+		orderBy(len(files), func(i int32) meta.Ino { return files[i].ino }),          // cp -r
+		orderBy(len(files), func(i int32) string { return files[i].name }),           // rsync, git
+		orderBy(len(files), func(i int32) string { return files[i].letters }),        // cat *
 	}
 	return nil
 }
@@ -100,7 +101,7 @@ func orderBy[K cmp.Ordered](n int, key func(file int32) K) fileOrder {
 
 // next records that ino was read after the file before, which is 0 for the first one. It returns the files that will
 // probably follow.
-func (r *row) next(before, ino meta.Ino) []int32 {
+func (r *dirReadPredictor) next(before, ino meta.Ino) []int32 {
 	to, listed := slices.BinarySearch(r.inos, ino)
 	if !listed { // the directory has changed
 		r.inos = nil
@@ -125,7 +126,7 @@ func (r *row) next(before, ino meta.Ino) []int32 {
 }
 
 // chooseOrder finds the order in which one file follows another most closely, and reports whether they are in a row.
-func (r *row) chooseOrder(from, to int) bool {
+func (r *dirReadPredictor) chooseOrder(from, to int) bool {
 	gap := func(k int) uint32 { return uint32(r.orders[k].places[to] - r.orders[k].places[from]) } // huge if backwards
 	best := r.order
 	for k := range r.orders {

@@ -23,9 +23,9 @@ const (
 type flushRun struct {
 	n     *node
 	flush *writeback.Flush
-	next  writeback.Action // the action to carry out next
-	// progress is set when the next action is writeback.Await or Gather. It is closed when another flush of the file
-	// has made progress.
+	next  writeback.FlushAction // the action to carry out next
+	// progress is set when the next action is writeback.AwaitFlush or Gather. It is closed when another flush of the
+	// file has made progress.
 	progress <-chan struct{}
 	rescued  bool // see FS.copyIfRemoved
 	copied   bool // see FS.copyUnclosed
@@ -50,7 +50,7 @@ func (f *FS) start(n *node, fl *writeback.Flush) flushRun {
 // finish carries out the remaining actions of a flush, and returns the flush's error.
 func (f *FS) finish(ctx context.Context, t *flushRun) error {
 	for {
-		if e, ended := t.next.(writeback.End); ended {
+		if e, ended := t.next.(writeback.EndFlush); ended {
 			return f.afterFlush(t.n, e)
 		}
 		f.step(t, f.do(ctx, t))
@@ -59,48 +59,48 @@ func (f *FS) finish(ctx context.Context, t *flushRun) error {
 
 // do carries out the next action of a flush, which may stand still for FlushTimeout. Some actions have limits of
 // their own: Place, which sends bytes to peers, and Await and Gather, which wait for other flushes of the file.
-func (f *FS) do(ctx context.Context, t *flushRun) writeback.Answer {
+func (f *FS) do(ctx context.Context, t *flushRun) writeback.ActionResult {
 	switch a := t.next.(type) {
-	case writeback.Await:
+	case writeback.AwaitFlush:
 		if err := await(ctx, t.progress); err != nil {
-			return writeback.Stopped{Err: err}
+			return writeback.ActionStopped{Err: err}
 		}
 		return nil
-	case writeback.Gather:
+	case writeback.AwaitGather:
 		select {
 		case <-t.progress:
 			return nil
 		case <-time.After(a.For):
-			return writeback.Gathered{}
+			return writeback.GatherExpired{}
 		}
-	case writeback.Place:
+	case writeback.PlacePayloads:
 		return f.place(ctx, t.n, a)
 	}
 
 	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
 	switch a := t.next.(type) {
-	case writeback.Ask:
+	case writeback.QueryOutcome:
 		happened, index, err := a.Commit.Outcome(ctx)
-		return f.keepIfRemoved(ctx, t, writeback.Asked{Happened: happened, Index: index, Err: err})
-	case writeback.Look:
+		return f.keepIfRemoved(ctx, t, writeback.OutcomeResult{Happened: happened, Index: index, Err: err})
+	case writeback.ReadFileState:
 		return f.keepIfRemoved(ctx, t, f.look(ctx, t.n.ino, a))
-	case writeback.Fence:
+	case writeback.FenceHandles:
 		f.lose(t.n.ino)
-		return writeback.Fenced{}
-	case writeback.Divert:
+		return writeback.FenceResult{}
+	case writeback.DivertChanges:
 		return f.divert(ctx, t.n, a)
-	case writeback.Fetch:
+	case writeback.FetchBlocks:
 		return f.fetchOldBlocks(ctx, t.n.ino, a.Blocks)
-	case writeback.Sync:
+	case writeback.SyncExtents:
 		o, err := f.sync(ctx, a.At, a.Since)
 		if err != nil {
-			return writeback.Stopped{Err: err}
+			return writeback.ActionStopped{Err: err}
 		}
-		return writeback.Synced{Outcome: o}
-	case writeback.Propose:
+		return writeback.SyncResult{Outcome: o}
+	case writeback.ProposeCommit:
 		if err := f.mayCommit(ctx, t); err != nil {
-			return writeback.Proposed{Err: err}
+			return writeback.ProposeResult{Err: err}
 		}
 		if _, err := f.copyIfRemoved(ctx, t); err != nil { // first, because the commit ends the record in the journal
 			return unrescued(err)
@@ -125,7 +125,7 @@ func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
 }
 
 // step passes the result of the last action to package writeback, and stores the flush's next action in t.next.
-func (f *FS) step(t *flushRun, answer writeback.Answer) {
+func (f *FS) step(t *flushRun, answer writeback.ActionResult) {
 	n := t.n
 	var fragmented []int64
 	defer func() {
@@ -138,34 +138,34 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
 
-	proposed, ok := answer.(writeback.Proposed)
+	proposed, ok := answer.(writeback.ProposeResult)
 	if ok && proposed.Err == nil {
 		if proposed.Visible {
 			// Step will drop the committed bytes from memory, and a reader with an older view would then miss them.
 			// Readers check f.merged after their read, and read again if it has changed.
 			f.merged.add(n.ino)
 		}
-		if p, is := t.next.(writeback.Propose); is {
+		if p, is := t.next.(writeback.ProposeCommit); is {
 			fragmented = n.countFragmentsLocked(p.Op.Extents, f.o.FragmentsMax)
 		}
 	}
 
-	_, waited := t.next.(writeback.Await)
+	_, waited := t.next.(writeback.AwaitFlush)
 	t.next = n.file.Step(at, t.flush, answer)
-	_, ended := t.next.(writeback.End)
-	if p, _ := t.next.(writeback.Propose); ok || ended || (p.Op.Append && n.file.Appending()) {
+	_, ended := t.next.(writeback.EndFlush)
+	if p, _ := t.next.(writeback.ProposeCommit); ok || ended || (p.Op.Append && n.file.Appending()) {
 		f.renewSpool(n)
 	}
 
 	switch a := t.next.(type) {
-	case writeback.Await:
+	case writeback.AwaitFlush:
 		if !waited { // the flush before this one may be gathering
 			n.progress.Send()
 		}
 		t.progress = n.progress.C()
-	case writeback.Gather:
+	case writeback.AwaitGather:
 		t.progress = n.progress.C()
-	case writeback.End:
+	case writeback.EndFlush:
 		if a.Dropped {
 			f.losses.Record(n.ino, loss.NextSync, nil)
 		}
@@ -178,7 +178,7 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 }
 
 // afterFlush deletes unused extents, drops overlays and logs errors after a flush.
-func (f *FS) afterFlush(n *node, e writeback.End) error {
+func (f *FS) afterFlush(n *node, e writeback.EndFlush) error {
 	for _, s := range e.Discard {
 		f.blocks.Discard(s.Span, s.Note, s.Location.Peers)
 	}
@@ -196,10 +196,10 @@ func (f *FS) afterFlush(n *node, e writeback.End) error {
 
 // look carries out the action Look. It reads the file's attributes from the newest state. If the flush overwrites only
 // some bytes of a block, the block's other bytes are needed, so it also finds the extent that holds each such block.
-func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback.Answer {
-	var l writeback.Looked
+func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.ReadFileState) writeback.ActionResult {
+	var l writeback.FileStateResult
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
-		l = writeback.Looked{Index: v.Index()}
+		l = writeback.FileStateResult{Index: v.Index()}
 		l.Inode, err = v.Stat(ino)
 		if err != nil {
 			return err
@@ -228,16 +228,16 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 
 	switch {
 	case errors.Is(err, fault.NotExist):
-		return writeback.Stopped{Err: fault.Because("vfs flush", fault.Stale, err), Gone: true}
+		return writeback.ActionStopped{Err: fault.Because("vfs flush", fault.Stale, err), Gone: true}
 	case err != nil:
-		return writeback.Stopped{Err: err}
+		return writeback.ActionStopped{Err: err}
 	}
 	return l
 }
 
 // place carries out the action Place: it stores the bytes of a flush on peers. The bytes come in portions
 // (writeback.Payload), which are written in parallel. Each portion becomes one or more extents.
-func (f *FS) place(ctx context.Context, n *node, a writeback.Place) writeback.Answer {
+func (f *FS) place(ctx context.Context, n *node, a writeback.PlacePayloads) writeback.ActionResult {
 	if p, ok := f.inline(n.ino, a); ok {
 		return p
 	}
@@ -245,7 +245,7 @@ func (f *FS) place(ctx context.Context, n *node, a writeback.Place) writeback.An
 		return p
 	}
 
-	p := writeback.Placed{
+	p := writeback.PlaceResult{
 		Payloads: make([][]extent.Extent, len(a.Payloads)), Notes: make([]blockstore.ExtentOwner, len(a.Payloads)),
 		Since: f.blocks.Moment(),
 	}
@@ -276,11 +276,11 @@ func (f *FS) note(ino meta.Ino, l writeback.Payload, session uint64) blockstore.
 // propose carries out the action Propose: it sends the Commit op to the log. If this daemon was cut off for long, the
 // cluster has ended its session and may have deleted its uncommitted extents. So the op is valid only in the session
 // that stored the extents.
-func (f *FS) propose(ctx context.Context, ino meta.Ino, a writeback.Propose) writeback.Answer {
+func (f *FS) propose(ctx context.Context, ino meta.Ino, a writeback.ProposeCommit) writeback.ActionResult {
 	if f.o.Committing != nil {
 		f.o.Committing(a.Op)
 	}
-	var r writeback.Proposed
+	var r writeback.ProposeResult
 	r.Result, r.Err = f.proposer.ApplyUnder(ctx, a.Session, a.Op)
 	r.Visible = r.Result.Index == 0
 	r.Gone = errors.Is(r.Err, fault.Stale) && f.gone(ino)

@@ -17,9 +17,9 @@ import (
 	"dfs/net/fault"
 )
 
-// save lasts from the truncation of a file to size 0 until the handle that has emptied it is released, and its bytes
-// are committed. Meanwhile the trash keeps the old contents through any shortage (meta.Fallback).
-type save struct {
+// fileSave lasts from the truncation of a file to size 0 until the handle that has emptied it is released, and its
+// bytes are committed. Meanwhile the trash keeps the old contents through any shortage (meta.SaveFallback).
+type fileSave struct {
 	logged bool // the log may have a fallback for it
 
 	oldSize  atomic.Int64
@@ -33,7 +33,7 @@ type save struct {
 
 // noteWrite notes the result of a write through h in its save, if it has one. The log learns of a refusal before the
 // program does, which may then empty the trash, or keep the file open for days.
-func (f *FS) noteWrite(ctx context.Context, h *handle, err error) {
+func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
 	s := h.save.Load()
 	if s == nil {
 		return
@@ -54,7 +54,7 @@ func (f *FS) noteWrite(ctx context.Context, h *handle, err error) {
 }
 
 // reportRefusal makes the trash hold the old text of a save (meta.FailedSave).
-func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *save) error {
+func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *fileSave) error {
 	if !s.logged || s.reported.Load() || f.store.Level() < level.WayBack {
 		return nil
 	}
@@ -77,10 +77,12 @@ func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *save) error {
 }
 
 // covers reports whether the old contents reached up to end, in the blocks of a local disk. s may be nil.
-func (s *save) covers(end int64) bool { return s != nil && end <= inGrains(max(s.oldSize.Load(), 1)) }
+func (s *fileSave) covers(end int64) bool {
+	return s != nil && end <= inGrains(max(s.oldSize.Load(), 1))
+}
 
 // loan returns the loan for a write that ends at end. A longer file must find room as if the old contents were gone.
-func (s *save) loan(end int64) int64 {
+func (s *fileSave) loan(end int64) int64 {
 	if s.covers(end) {
 		return placement.WholeAllowance
 	}
@@ -88,11 +90,11 @@ func (s *save) loan(end int64) int64 {
 }
 
 // mayBorrow reports whether a flush may store bytes up to end in the allowance. s may be nil.
-func (s *save) mayBorrow(end int64) bool {
+func (s *fileSave) mayBorrow(end int64) bool {
 	return s != nil && (s.covers(end) || end <= inGrains(s.admitted.Load()))
 }
 
-func (s *save) outcome() meta.SaveState {
+func (s *fileSave) outcome() meta.SaveState {
 	switch {
 	case s.failed.Load():
 		return meta.SaveFailed
@@ -103,7 +105,7 @@ func (s *save) outcome() meta.SaveState {
 }
 
 // joinSave lets s last as long as h, in place of the handle's earlier save. s may be nil.
-func (h *handle) joinSave(s *save) {
+func (h *openHandle) joinSave(s *fileSave) {
 	if s != nil {
 		s.handles.Add(1)
 	}
@@ -115,67 +117,67 @@ func (h *handle) joinSave(s *save) {
 	}
 }
 
-// saves has the newest save of each file, until the log knows its end.
-type saves struct {
+// saveTable has the newest save of each file, until the log knows its end.
+type saveTable struct {
 	inherits atomic.Bool // the log may have saves of the last daemon
 	ending   atomic.Bool // endSaves is running
 
 	mu    sync.Mutex
-	files map[meta.Ino]*save
+	files map[meta.Ino]*fileSave
 	last  time.Time // when due was last true
 }
 
-func (ss *saves) of(ino meta.Ino) *save {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	return ss.files[ino]
+func (t *saveTable) of(ino meta.Ino) *fileSave {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.files[ino]
 }
 
-func (ss *saves) all() map[meta.Ino]*save {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	return maps.Clone(ss.files)
+func (t *saveTable) all() map[meta.Ino]*fileSave {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.files)
 }
 
 // endSavesEvery is the pause between reports while there is room, because each costs a sync of the log.
 const endSavesEvery = 5 * time.Second
 
 // due reports whether endSaves shall run now.
-func (ss *saves) due(now time.Time, nearlyFull bool) bool {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	some := len(ss.files) > 0 || ss.inherits.Load()
-	if !some || (!nearlyFull && now.Sub(ss.last).Abs() < endSavesEvery) {
+func (t *saveTable) due(now time.Time, nearlyFull bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	some := len(t.files) > 0 || t.inherits.Load()
+	if !some || (!nearlyFull && now.Sub(t.last).Abs() < endSavesEvery) {
 		return false
 	}
-	ss.last = now
+	t.last = now
 	return true
 }
 
-func (ss *saves) set(ino meta.Ino, s *save) {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	ss.files[ino] = s
+func (t *saveTable) set(ino meta.Ino, s *fileSave) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.files[ino] = s
 }
 
 // replace sets the save of a file if it is still old, and reports whether it did. nil stands for none.
-func (ss *saves) replace(ino meta.Ino, old, s *save) bool {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	if ss.files[ino] != old {
+func (t *saveTable) replace(ino meta.Ino, old, s *fileSave) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.files[ino] != old {
 		return false
 	}
 	if s == nil {
-		delete(ss.files, ino)
+		delete(t.files, ino)
 	} else {
-		ss.files[ino] = s
+		t.files[ino] = s
 	}
 	return true
 }
 
 // beginSave prepares a truncation of n to size 0, and returns further bits for its mask. h may be nil. The caller holds
 // node.turn, and has raised node.emptying.
-func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, err error) {
+func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32, err error) {
 	borrows := f.store.Level() >= level.Everyday && f.delegations != nil // a visit would end before its report
 	if h != nil && h.locks.Wrote.Load() {
 		if !borrows {
@@ -230,7 +232,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, er
 		n.mu.Unlock()
 	}
 
-	s := &save{logged: mask&meta.Saving != 0 || (last != nil && last.logged)}
+	s := &fileSave{logged: mask&meta.Saving != 0 || (last != nil && last.logged)}
 	s.oldSize.Store(oldSize)
 	f.saves.set(n.ino, s)
 	if h != nil {
@@ -241,7 +243,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *handle) (mask uint32, er
 
 // saveAgain is beginSave for a handle that has written already. The program may be reusing a journal or a scratch file,
 // so the contents leave no version. But it may also be saving a document again, so it borrows.
-func (f *FS) saveAgain(ctx context.Context, n *node, h *handle) error {
+func (f *FS) saveAgain(ctx context.Context, n *node, h *openHandle) error {
 	st, err := f.localAttrs(ctx, n)
 	if err != nil {
 		return asStale(err)
@@ -254,7 +256,7 @@ func (f *FS) saveAgain(ctx context.Context, n *node, h *handle) error {
 
 	switch {
 	case s == nil:
-		s = &save{}
+		s = &fileSave{}
 	case s.handles.Load() == 0: // endSaves may be about to forget it
 		s = s.continued()
 	case s == h.save.Load() && s.refused.Load(): // the next write decides: the program may only be cleaning up
@@ -272,8 +274,8 @@ func (f *FS) saveAgain(ctx context.Context, n *node, h *handle) error {
 }
 
 // continued returns a save that takes the place of s.
-func (s *save) continued() *save {
-	next := &save{logged: s.logged}
+func (s *fileSave) continued() *fileSave {
+	next := &fileSave{logged: s.logged}
 	next.oldSize.Store(s.oldSize.Load())
 	next.doubtful.Store(s.doubtful.Load())
 	next.failed.Store(s.failed.Load())
@@ -296,7 +298,7 @@ func (f *FS) storeStuckText(ctx context.Context, n *node) error {
 		var fl *writeback.Flush
 		f.lockNode(n)
 		if n.file.Recorded() {
-			fl = n.file.Take(writeback.How{})
+			fl = n.file.Take(writeback.FlushOptions{})
 		}
 		f.unlockNode(n)
 		if fl == nil {
@@ -308,7 +310,7 @@ func (f *FS) storeStuckText(ctx context.Context, n *node) error {
 	}
 }
 
-func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.Fallback, err error) {
+func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.SaveFallback, err error) {
 	err = f.newest(func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil {
 			fallback, err = v.FallbackOf(ino)
@@ -320,7 +322,7 @@ func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.Fallback, e
 
 // progressOf reports whether s is closed and committed, or else waits for room. It does not wait for the bytes of
 // another program that keeps the file open, because an emptied log must give room.
-func (f *FS) progressOf(ino meta.Ino, s *save) (over, stuck bool) {
+func (f *FS) progressOf(ino meta.Ino, s *fileSave) (over, stuck bool) {
 	over = true
 	f.files.withNode(ino, func(n *node) {
 		stuck = n.file.WaitsForRoom()
@@ -392,11 +394,11 @@ func (f *FS) inheritLoggedSaves() error {
 	return f.newest(func(v meta.View) error { return v.EachFallback(f.inheritSave) })
 }
 
-func (f *FS) inheritSave(old *meta.Fallback) {
+func (f *FS) inheritSave(old *meta.SaveFallback) {
 	if old.State != meta.SaveRuns || old.Peer != f.o.Self {
 		return
 	}
-	s := &save{logged: true}
+	s := &fileSave{logged: true}
 	s.oldSize.Store(old.OldSize())
 	s.doubtful.Store(true)
 	if !f.saves.replace(old.File, nil, s) {

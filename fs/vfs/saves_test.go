@@ -12,7 +12,7 @@ import (
 
 // document makes a file with the essay.
 func (d *tight) document(t *testing.T, dir meta.Ino) meta.Ino {
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.Mode{Write: true}, nil)
+	e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.OpenMode{Write: true}, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, essay)
 	d.close(t, o.Handle)
@@ -21,7 +21,7 @@ func (d *tight) document(t *testing.T, dir meta.Ino) meta.Ino {
 }
 
 func (d *tight) empty(t *testing.T, ino meta.Ino) vfs.Handle {
-	o, err := d.FS.Open(bg, ino, vfs.Mode{Write: true, Trunc: true})
+	o, err := d.FS.Open(bg, ino, vfs.OpenMode{Write: true, Trunc: true})
 	must(t, err)
 	return o.Handle
 }
@@ -95,7 +95,7 @@ func TestASaveKeepsAClosedTextThatWaitsForRoom(t *testing.T) {
 				_, err = d.Join(vfs.Options{}).Getattr(bg, ino)
 				must(t, err)
 			}
-			_, err = d.FS.Open(bg, ino, vfs.Mode{Write: true, Trunc: true})
+			_, err = d.FS.Open(bg, ino, vfs.OpenMode{Write: true, Trunc: true})
 			isKind(t, err, fault.NoSpace)
 
 			d.allowance.Store(plenty)
@@ -194,7 +194,8 @@ func TestARefusedCloneHoldsTheOldText(t *testing.T) {
 		must(t, errorOf(d.Meta.Apply(bg, quota)))
 		ino := d.document(t, dir.Inode.Ino)
 
-		_, big, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "big", 0o644, vfs.Mode{Read: true, Write: true}, nil)
+		_, big, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "big", 0o644, vfs.OpenMode{Read: true, Write: true},
+			nil)
 		must(t, err)
 		put(t, d.FS, big.Handle, 0, strings.Repeat("x", size))
 		defer d.close(t, big.Handle)
@@ -237,7 +238,7 @@ func (d *tight) emptyThrough(t *testing.T, ino meta.Ino, h vfs.Handle) {
 
 func TestASecondSaveThroughOneHandleBorrows(t *testing.T) {
 	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.Mode{Write: true}, nil)
+		e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.OpenMode{Write: true}, nil)
 		must(t, err)
 		put(t, d.FS, o.Handle, 0, essay)
 		must(t, d.FS.Flush(bg, o.Handle))

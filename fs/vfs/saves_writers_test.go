@@ -11,7 +11,7 @@ import (
 func TestAStuckSaveKeepsItsFallbackBesideAnotherWriter(t *testing.T) {
 	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
 		ino := d.document(t, dir)
-		other, err := d.FS.Open(bg, ino, vfs.Mode{Write: true})
+		other, err := d.FS.Open(bg, ino, vfs.OpenMode{Write: true})
 		must(t, err)
 		defer d.FS.Release(other.Handle)
 

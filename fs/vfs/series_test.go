@@ -54,7 +54,7 @@ func (s *interrupted) rewrite(ino meta.Ino) {
 		list, err := s.drive.Blocks.Write(bg, data, blockstore.ExtentOwner{}, placement.Layout{}, true)
 		must(s.t, err)
 		list[0].Off = old.Off
-		_, err = s.Apply(bg, meta.Replace{Ino: ino, Old: []extent.Extent{old}, New: list})
+		_, err = s.Apply(bg, meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{old}, New: list})
 		must(s.t, err)
 		gone = append(gone, old.Span.Extent)
 	}

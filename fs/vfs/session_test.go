@@ -140,7 +140,7 @@ func TestAFileThatIsGoneBeforeItsMakerWakes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "lost")
-	for _, op := range []meta.Op{meta.Unlink{Dir: meta.Root, Name: "f"}, meta.Reap{Inos: []meta.Ino{ino}}} {
+	for _, op := range []meta.Op{meta.Unlink{Dir: meta.Root, Name: "f"}, meta.ReapOrphans{Inos: []meta.Ino{ino}}} {
 		if _, err := d.Meta.Apply(bg, op); err != nil {
 			t.Fatal(err)
 		}
@@ -158,12 +158,14 @@ func TestAFileThatIsGoneBeforeItsMakerWakes(t *testing.T) {
 
 // returning is the mount of a peer that was away: until it has its lease back, its state may name old extents.
 type returning struct {
-	vfs.Blocks
+	vfs.BlockPool
 	coherencetest.SingleMount
 	back bool
 }
 
-func (r *returning) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (r *returning) Read(
+	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	r.back = true
 	return r.SingleMount.Read(ctx, obj, fn)
 }
@@ -174,14 +176,14 @@ func (b oldBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Loca
 	if !b.back {
 		return fault.New("read", fault.NotExist, "freed")
 	}
-	return b.Blocks.Read(ctx, s, l, p)
+	return b.BlockPool.Read(ctx, s, l, p)
 }
 
 // If a flush finds that old bytes were freed, it waits until this peer's state is up to date, and then completes its
 // blocks from the new extents.
 func TestAFlushWaitsForTheLeaseWhenItsStateIsOld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	r := &returning{Blocks: d.Blocks, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	r := &returning{BlockPool: d.Blocks, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(d.Meta, oldBlocks{r}, r, vfs.Options{})
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "old bytes")
@@ -196,14 +198,14 @@ func TestAFlushWaitsForTheLeaseWhenItsStateIsOld(t *testing.T) {
 
 // signed records the session that wrote each extent.
 type signed struct {
-	vfs.Blocks
+	vfs.BlockPool
 	by map[blockstore.ID]uint64
 }
 
 func (b *signed) Write(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent, error) {
-	es, err := b.Blocks.Write(ctx, data, note, w, hard)
+	es, err := b.BlockPool.Write(ctx, data, note, w, hard)
 	for _, e := range es {
 		b.by[e.Span.Extent] = note.Session
 	}
@@ -214,7 +216,7 @@ func (b *signed) Write(
 func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &turning{Store: d.Meta, ended: d.Meta.Session(), next: 4711}
-	b := &signed{Blocks: d.Blocks, by: map[blockstore.ID]uint64{}}
+	b := &signed{BlockPool: d.Blocks, by: map[blockstore.ID]uint64{}}
 	s.fs = d.BareOn(s, b, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: s.ended, Proposer: s})
 	ino, h := create(t, s.fs, "f")
 	put(t, s.fs, h, 0, "bytes")

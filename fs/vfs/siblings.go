@@ -34,15 +34,15 @@ const (
 	entriesPerRead = 512     // others are listed after a read for so many entries, which limits the wasted work
 )
 
-// siblings fetches small files ahead.
-type siblings struct {
+// siblingPrefetcher fetches small files ahead.
+type siblingPrefetcher struct {
 	fs      *FS
-	cache   *ahead
+	cache   *readAheadCache
 	waiting atomic.Int32 // reads of larger files from other peers; no fetch begins meanwhile
 
 	mu     sync.Mutex
-	rows   []*row // the most recently used one is last
-	order  int    // with which a new row begins
+	rows   []*dirReadPredictor // the most recently used one is last
+	order  int                 // with which a new row begins
 	credit int64
 	idle   *time.Timer // nil before the first read, and after forget
 }
@@ -53,7 +53,7 @@ func (f *FS) elsewhere(e extent.Extent) bool {
 }
 
 // reading announces a read of m, a part of the small file st.
-func (s *siblings) reading(h *handle, st *meta.Inode, m extent.Map) {
+func (s *siblingPrefetcher) reading(h *openHandle, st *meta.Inode, m extent.Map) {
 	fetched := s.cache.has(st.Ino, m) // Options.Cached is true for such a file, too
 	if (fetched || slices.ContainsFunc(m, s.fs.elsewhere)) && !h.sibling.Swap(true) {
 		_ = s.fs.newest(func(v meta.View) error { return s.follow(v, st, fetched) }) // the read does without
@@ -61,7 +61,7 @@ func (s *siblings) reading(h *handle, st *meta.Inode, m extent.Map) {
 }
 
 // follow records the read of a small file, and fetches the next ones.
-func (s *siblings) follow(v meta.View, st *meta.Inode, fetched bool) error {
+func (s *siblingPrefetcher) follow(v meta.View, st *meta.Inode, fetched bool) error {
 	dir := st.FirstDir()
 	if st.Ino.InSnapshot() {
 		names, _, err := v.Names(st.Ino)
@@ -117,7 +117,7 @@ func (s *siblings) follow(v meta.View, st *meta.Inode, fetched bool) error {
 }
 
 // fetch starts to read a file, if that is small and on other peers. It returns false if the file must wait.
-func (s *siblings) fetch(v meta.View, ino meta.Ino) bool {
+func (s *siblingPrefetcher) fetch(v meta.View, ino meta.Ino) bool {
 	if s.earn(0) <= 0 || s.waiting.Load() > 0 || s.cache.busy(siblingsBusy) {
 		return false
 	}
@@ -138,7 +138,7 @@ func (s *siblings) fetch(v meta.View, ino meta.Ino) bool {
 }
 
 // earn changes the credit, and returns it.
-func (s *siblings) earn(n int64) int64 {
+func (s *siblingPrefetcher) earn(n int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.credit = min(s.credit+n, creditMax)
@@ -146,7 +146,7 @@ func (s *siblings) earn(n int64) int64 {
 }
 
 // takeRow returns the row of a directory, or nil if another read has it. proven says that recent fetches were used.
-func (s *siblings) takeRow(dir meta.Ino) (r *row, proven bool) {
+func (s *siblingPrefetcher) takeRow(dir meta.Ino) (r *dirReadPredictor, proven bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.idle == nil {
@@ -154,8 +154,8 @@ func (s *siblings) takeRow(dir meta.Ino) (r *row, proven bool) {
 		s.idle = time.AfterFunc(siblingsIdle, s.forget)
 	}
 	s.idle.Reset(siblingsIdle)
-	if i := slices.IndexFunc(s.rows, func(r *row) bool { return r.dir == dir }); i < 0 {
-		r = &row{dir: dir, order: s.order}
+	if i := slices.IndexFunc(s.rows, func(r *dirReadPredictor) bool { return r.dir == dir }); i < 0 {
+		r = &dirReadPredictor{dir: dir, order: s.order}
 		s.rows = slices.Delete(s.rows, 0, max(0, len(s.rows)+1-rowsMax))
 	} else if r = s.rows[i]; r.busy {
 		return nil, false
@@ -167,7 +167,7 @@ func (s *siblings) takeRow(dir meta.Ino) (r *row, proven bool) {
 	return r, s.credit > creditFirst
 }
 
-func (s *siblings) returnRow(r *row) {
+func (s *siblingPrefetcher) returnRow(r *dirReadPredictor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r.busy = false
@@ -175,7 +175,7 @@ func (s *siblings) returnRow(r *row) {
 }
 
 // forget frees all memory.
-func (s *siblings) forget() {
+func (s *siblingPrefetcher) forget() {
 	s.mu.Lock()
 	s.rows = nil
 	s.idle = nil

@@ -94,7 +94,7 @@ func (a *archive) read(inos ...meta.Ino) (trips float64, fetches int) {
 }
 
 func (a *archive) check(ino meta.Ino) {
-	o, err := a.reader.Open(bg, ino, vfs.Mode{Read: true, NoAtime: true})
+	o, err := a.reader.Open(bg, ino, vfs.OpenMode{Read: true, NoAtime: true})
 	must(a.t, err)
 	defer a.reader.Release(o.Handle)
 	p := make([]byte, len(a.texts[ino])+1)
@@ -234,7 +234,7 @@ func TestOnlyLargeFilesOnFarPeersAreDistant(t *testing.T) {
 	withArchive(t, o, func(t *testing.T, a *archive) {
 		expect := func(ino meta.Ino, want bool) {
 			t.Helper()
-			if o, err := a.reader.Open(bg, ino, vfs.Mode{Read: true}); err != nil || o.Distant != want {
+			if o, err := a.reader.Open(bg, ino, vfs.OpenMode{Read: true}); err != nil || o.Distant != want {
 				t.Errorf("%+v, %v", o, err)
 			}
 		}

@@ -17,8 +17,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Space describes how full the drive is.
-type Space struct {
+// DriveSpace describes how full the drive is.
+type DriveSpace struct {
 	placement.DriveSpace
 	Inodes, FreeInodes uint64
 }
@@ -29,8 +29,8 @@ const freeInodes = 1 << 30
 
 // Statfs returns the space of the drive under the layout of ino, and its number of inodes. Below a quota, it returns
 // the limits and the usage of that quota.
-func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (Space, error) {
-	s := Space{DriveSpace: f.shownSpace(ctx, ino), FreeInodes: freeInodes}
+func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (DriveSpace, error) {
+	s := DriveSpace{DriveSpace: f.shownSpace(ctx, ino), FreeInodes: freeInodes}
 	if f.o.CutOff() != nil {
 		s.Free = 0
 		s.Writable = 0
@@ -58,8 +58,8 @@ func (f *FS) shownSpace(ctx context.Context, ino meta.Ino) placement.DriveSpace 
 	return f.o.ShownSpace(ctx, f.layoutOf(ino))
 }
 
-// unlinks counts the files that this mount has removed. In a delegated directory, the log learns of that later.
-type unlinks struct{ made, awaited atomic.Uint64 }
+// unlinkCounts counts the files that this mount has removed. In a delegated directory, the log learns of that later.
+type unlinkCounts struct{ made, awaited atomic.Uint64 }
 
 // queueWithin limits awaitQueue, because df must also answer without the other peers.
 const queueWithin = 5 * time.Second
@@ -89,8 +89,8 @@ func (f *FS) layoutOf(ino meta.Ino) (w placement.Layout) {
 	return w
 }
 
-// shortage remembers the layouts under which the drive is nearly full. checkSpace renews it.
-type shortage struct {
+// spaceShortage remembers the layouts under which the drive is nearly full. checkSpace renews it.
+type spaceShortage struct {
 	some    atomic.Bool // some peer is nearly full; otherwise no layout is
 	layouts sync.Map    // placement.Layout to bool
 }
@@ -123,7 +123,7 @@ func (f *FS) nearlyFull(ino meta.Ino) bool {
 // the bytes, it stores as many copies as fit; fs/repair adds the others later. Programs that have the file open for
 // writing still get the error.
 func (f *FS) write(
-	ctx context.Context, n *node, a writeback.Place, data []byte, note blockstore.ExtentOwner,
+	ctx context.Context, n *node, a writeback.PlacePayloads, data []byte, note blockstore.ExtentOwner,
 ) ([]extent.Extent, error) {
 	w := a.Layout
 	if f.saves.of(n.ino).mayBorrow(extent.Floor(note.Off) + int64(len(data))) {

@@ -56,7 +56,7 @@ func TestCopyMovesNothing(t *testing.T) {
 	writes, reads := d.Blocks.Counts()
 	dst, err := tree.Open("dst", fstest.Fresh)
 	must(t, err)
-	if n, err := src.(fstest.Copier).CopyTo(dst, 0, 0, size); n != size || err != nil {
+	if n, err := src.(fstest.CopyableFile).CopyTo(dst, 0, 0, size); n != size || err != nil {
 		t.Fatal(n, err)
 	}
 	must(t, dst.Close())

@@ -24,8 +24,8 @@ const (
 	pairBytes  = 16
 )
 
-// spool is the copy of a node's uncommitted writes. node.mu guards it.
-type spool struct {
+// writeSpool is the copy of a node's uncommitted writes. node.mu guards it.
+type writeSpool struct {
 	ledger.Spool
 	lacking bool   // there are changes, and no copy
 	edits   uint64 // the file's count that the copy includes
@@ -151,7 +151,7 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 
 	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && f.foreign(st.Writer)
 	f.observe(n, st)
-	for h := newFileHandle(n, Mode{}); err == nil && len(spool) >= pairBytes; {
+	for h := newFileHandle(n, OpenMode{}); err == nil && len(spool) >= pairBytes; {
 		off, size := pair()
 		if size > uint64(len(spool)) { // the crash has ended this write, and its program got an error
 			break

@@ -49,7 +49,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 		memory := make([]byte, 2<<20)
 		never := func() bool { return false }
 		store := &mortal{d.Meta, never}
-		l := ledger.New(memory, ledger.Terms{})
+		l := ledger.New(memory, ledger.MountTerms{})
 		start := func() {
 			d.FS = d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Ledger: l})
 			must(t, d.FS.Resume(bg))
@@ -131,8 +131,8 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 		must(t, fs.Resume(bg))
 		return fs
 	}
-	first := start(ledger.New(memory, ledger.Terms{}), func() bool { return true })
-	o, err := first.Open(bg, ino, vfs.Mode{Write: true, Append: true})
+	first := start(ledger.New(memory, ledger.MountTerms{}), func() bool { return true })
+	o, err := first.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 	must(t, err)
 	put(t, first, o.Handle, vfs.AtEnd, strings.Repeat("m", size))
 	var dying sync.WaitGroup
@@ -168,8 +168,8 @@ func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 		must(t, fs.Resume(bg))
 		return fs
 	}
-	first := start(ledger.New(memory, ledger.Terms{}), func() {})
-	o, err := first.Open(bg, ino, vfs.Mode{Write: true})
+	first := start(ledger.New(memory, ledger.MountTerms{}), func() {})
+	o, err := first.Open(bg, ino, vfs.OpenMode{Write: true})
 	must(t, err)
 	put(t, first, o.Handle, 0, strings.Repeat("m", size))
 

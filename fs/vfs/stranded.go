@@ -11,22 +11,23 @@ import (
 	"dfs/net/fault"
 )
 
-// stranded has the bytes of a file that a power cut has left in the journal, or in extents that only the journal names.
-type stranded struct {
-	rescue
-	label meta.Label
+// strandedBytes has the bytes of a file that a power cut has left in the journal, or in extents that only the journal
+// names.
+type strandedBytes struct {
+	rescueCopy
+	label meta.LastKnownFile
 }
 
 // strandedOf leaves out the records that the file st has committed.
-func strandedOf(st meta.Inode, label meta.Label, changes []writeback.Journaled) stranded {
-	s := stranded{label: label}
+func strandedOf(st meta.Inode, label meta.LastKnownFile, changes []writeback.JournalEntry) strandedBytes {
+	s := strandedBytes{label: label}
 	for _, c := range changes {
 		switch op := c.Op.(type) {
 		case meta.Commit:
 			s.size = max(s.size, op.End)
 			s.mtime = max(s.mtime, op.Time)
 			for _, e := range op.Extents {
-				s.pieces = append(s.pieces, versionPiece{off: e.Off, end: min(e.End(), s.size), extent: e})
+				s.pieces = append(s.pieces, rescuedPiece{off: e.Off, end: min(e.End(), s.size), extent: e})
 			}
 		case meta.SetAttr:
 			s.size = op.Size
@@ -42,7 +43,7 @@ func strandedOf(st meta.Inode, label meta.Label, changes []writeback.Journaled) 
 			}
 		}
 	}
-	s.pieces = slices.DeleteFunc(s.pieces, func(p versionPiece) bool { return p.end <= p.off })
+	s.pieces = slices.DeleteFunc(s.pieces, func(p rescuedPiece) bool { return p.end <= p.off })
 	return s
 }
 
@@ -50,7 +51,7 @@ func strandedOf(st meta.Inode, label meta.Label, changes []writeback.Journaled) 
 // the file itself. It returns the durable copy, or 0 if none is needed. partial says that the copy may lack bytes. A
 // call that has failed or was cut short can be repeated.
 func (f *FS) Rescue(
-	ctx context.Context, ino meta.Ino, label meta.Label, changes []writeback.Journaled,
+	ctx context.Context, ino meta.Ino, label meta.LastKnownFile, changes []writeback.JournalEntry,
 ) (copy meta.Ino, partial bool, err error) {
 	var st meta.Inode
 	if err := f.newest(func(v meta.View) (err error) {
@@ -67,12 +68,12 @@ func (f *FS) Rescue(
 	}
 
 	if st.Size >= s.size {
-		if has, err := f.hasVersion(ctx, ino, &s.version); err != nil || (has && !s.anyLost()) {
+		if has, err := f.hasVersion(ctx, ino, &s.rescuedBytes); err != nil || (has && !s.anyLost()) {
 			return 0, false, err
 		}
 	}
 
-	if err := f.rescueInLostFound(ctx, &s.rescue, s.label); err != nil {
+	if err := f.rescueInLostFound(ctx, &s.rescueCopy, s.label); err != nil {
 		return 0, false, err
 	}
 	err = cmp.Or(f.proposer.Released(ctx, s.named), f.secureNames(ctx, s.copy))

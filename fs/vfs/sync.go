@@ -18,9 +18,9 @@ import (
 	"dfs/net/fault"
 )
 
-// fsyncs lets concurrent fsyncs of one file share their work. One runs at a time, and covers all that were called
+// fsyncGroup lets concurrent fsyncs of one file share their work. One runs at a time, and covers all that were called
 // before it began.
-type fsyncs struct {
+type fsyncGroup struct {
 	turn  chan struct{} // a lock
 	begun atomic.Uint64 // number of the newest run
 	done  uint64        // number of the newest run that has succeeded; guarded by turn
@@ -87,7 +87,7 @@ func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
 // sync syncs the extents at the given locations. The parameter "since" is a timestamp (Syncer.Moment) from before the
 // extents were stored. The result lists the peers that did not sync, and those that have restarted after that
 // timestamp.
-func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o writeback.Outcome, err error) {
+func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o writeback.SyncOutcome, err error) {
 	o.Failed, err = f.blocks.Sync(ctx, at, false)
 	if err != nil {
 		return o, err
@@ -107,7 +107,7 @@ func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o
 // never shortened for them.
 func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	var st meta.Inode
-	var end meta.EndState
+	var end meta.FileEndState
 	var peers []cluster.PeerID
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil && st.Size > 0 {
@@ -132,7 +132,7 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	}
 
 	for r := (meta.Result{More: end != meta.EndFirm}); r.More && err == nil; {
-		r, err = f.proposer.ApplyUnreleased(ctx, meta.Fsynced{Ino: ino, Size: st.Size})
+		r, err = f.proposer.ApplyUnreleased(ctx, meta.RecordFsync{Ino: ino, Size: st.Size})
 	}
 	if errors.Is(err, fault.NotExist) && f.gone(ino) {
 		return nil

@@ -2,23 +2,23 @@ package vfs
 
 import "sync"
 
-// tasks owns the goroutines of background work. While Run is not running, callers do the work themselves, so no
+// taskGroup owns the goroutines of background work. While Run is not running, callers do the work themselves, so no
 // goroutine outlives Run and no work is lost.
-type tasks struct {
+type taskGroup struct {
 	mu   sync.Mutex
 	open bool
 	wg   sync.WaitGroup
 }
 
 // run runs fn in a goroutine of Run, or in the caller's if Run is not running.
-func (t *tasks) run(fn func()) {
+func (t *taskGroup) run(fn func()) {
 	if !t.start(fn) {
 		fn()
 	}
 }
 
 // start runs fn in a goroutine of Run. It returns false if Run is not running.
-func (t *tasks) start(fn func()) bool {
+func (t *taskGroup) start(fn func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.open {
@@ -28,21 +28,21 @@ func (t *tasks) start(fn func()) bool {
 }
 
 // running reports whether Run is running.
-func (t *tasks) running() bool {
+func (t *taskGroup) running() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.open
 }
 
 // begin makes start succeed.
-func (t *tasks) begin() {
+func (t *taskGroup) begin() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.open = true
 }
 
 // end waits until every goroutine has ended. From then on callers do the work.
-func (t *tasks) end() {
+func (t *taskGroup) end() {
 	t.mu.Lock()
 	t.open = false
 	t.mu.Unlock()

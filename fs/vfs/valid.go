@@ -8,22 +8,22 @@ import (
 	"dfs/fs/meta"
 )
 
-// Refs counts the kernel's references to inodes. The daemon invalidates the kernel's cache only for inodes that have a
-// reference. So an inode must be added before its state is read for a reply; otherwise a change between the read and
-// the reply would be missed. A method that takes a Refs adds one reference for each inode that it returns. If it adds
-// further references while it works, it drops them again.
-type Refs interface {
+// KernelRefs counts the kernel's references to inodes. The daemon invalidates the kernel's cache only for inodes that
+// have a reference. So an inode must be added before its state is read for a reply; otherwise a change between the read
+// and the reply would be missed. A method that takes a KernelRefs adds one reference for each inode that it returns. If
+// it adds further references while it works, it drops them again.
+type KernelRefs interface {
 	Add(ino meta.Ino)
 	Drop(ino meta.Ino)
 }
 
-func add(r Refs, ino meta.Ino) {
+func add(r KernelRefs, ino meta.Ino) {
 	if r != nil && ino != 0 {
 		r.Add(ino)
 	}
 }
 
-func drop(r Refs, ino meta.Ino) {
+func drop(r KernelRefs, ino meta.Ino) {
 	if r != nil && ino != 0 {
 		r.Drop(ino)
 	}
@@ -47,7 +47,7 @@ var noWait = func() context.Context {
 // read is like Coherence.Read, but returns a deadline for the kernel's cache in place of a duration; 0 means no
 // caching. With a deadline, a later wait cannot extend the time for which the reply is cached.
 func (f *FS) read(
-	ctx context.Context, obj coherence.Object, fn func(meta.View) error,
+	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
 ) (until time.Duration, err error) {
 	var begun time.Duration // taken before Read computes valid, so the deadline errs on the early side
 	valid, err := f.coh.Read(ctx, obj, func(v meta.View) error {

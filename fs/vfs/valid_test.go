@@ -23,14 +23,14 @@ import (
 type leased struct {
 	coherencetest.SingleMount
 	now, until time.Duration
-	before     func(coherence.Object)
+	before     func(coherence.CachedObject)
 	pin        uint64 // index that listings are read at; 0 the newest
 	lease      uint64
 }
 
 func (l *leased) Lease() uint64 { return l.lease }
 
-func (l *leased) Read(_ context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (l *leased) Read(_ context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	if l.before != nil {
 		l.before(o)
 	}
@@ -63,7 +63,7 @@ func TestValidityIsNotStretchedByAWait(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := create(t, d.FS, "f")
 	c := &leased{until: 2 * time.Second}
-	c.before = func(o coherence.Object) {
+	c.before = func(o coherence.CachedObject) {
 		if o == coherence.Attr(ino) {
 			c.now = 1500 * time.Millisecond // a wait for a release
 		}
@@ -87,7 +87,7 @@ func TestNoNameOutlastsItsLease(t *testing.T) {
 	c := &leased{until: time.Minute}
 	fs := under(d, c)
 	for _, lost := range []uint64{0, 1} {
-		c.before = func(o coherence.Object) {
+		c.before = func(o coherence.CachedObject) {
 			if o == coherence.Attr(ino) {
 				c.lease += lost
 			}
@@ -109,7 +109,7 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 	fs := under(d, c)
 	for _, lost := range []uint64{0, 1} {
 		looks := 0
-		c.before = func(o coherence.Object) {
+		c.before = func(o coherence.CachedObject) {
 			if o != coherence.Attr(ino) {
 				return
 			}
@@ -118,7 +118,7 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 				c.lease += lost
 			}
 		}
-		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true}, nil)
+		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true}, nil)
 		must(t, err)
 		fs.Release(o.Handle)
 		if kept := fs.Remaining(e.EntryUntil) > 0; kept != (lost == 0) || looks < 2 {
@@ -180,7 +180,7 @@ func TestLookupCountsBeforeItReads(t *testing.T) {
 	ino, _ := create(t, d.FS, "f")
 	refs := counted{}
 	c := &leased{}
-	c.before = func(o coherence.Object) {
+	c.before = func(o coherence.CachedObject) {
 		if o == coherence.Attr(ino) && refs[ino] == 0 {
 			t.Errorf("no reference while attributes are read")
 		}
@@ -192,11 +192,11 @@ func TestLookupCountsBeforeItReads(t *testing.T) {
 	if !errors.Is(err, fault.Exist) || refs[ino] != 1 {
 		t.Fatalf("%v, %v", err, refs)
 	}
-	_, _, err = fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Write: true, Excl: true}, refs)
+	_, _, err = fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true, Excl: true}, refs)
 	if !errors.Is(err, fault.Exist) || refs[ino] != 1 {
 		t.Fatalf("%v, %v", err, refs)
 	}
-	_, _, err = fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Write: true}, refs)
+	_, _, err = fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true}, refs)
 	if err != nil || refs[ino] != 2 {
 		t.Fatalf("%v, %v", err, refs)
 	}
@@ -219,7 +219,7 @@ func TestInodeWithAnotherNameIsNotCached(t *testing.T) {
 	} {
 		c := &leased{until: time.Minute}
 		refs := counted{}
-		c.before = func(o coherence.Object) {
+		c.before = func(o coherence.CachedObject) {
 			if o != coherence.Entry(meta.Root, what) || other == nil {
 				return
 			}
@@ -228,7 +228,7 @@ func TestInodeWithAnotherNameIsNotCached(t *testing.T) {
 				must(t, err)
 			}
 		}
-		e, _, err := under(d, c).Create(bg, vfs.Caller{}, meta.Root, what, 0o644, vfs.Mode{Write: true}, refs)
+		e, _, err := under(d, c).Create(bg, vfs.Caller{}, meta.Root, what, 0o644, vfs.OpenMode{Write: true}, refs)
 		must(t, err)
 		if kept := e.AttrUntil != 0; kept != (other == nil) {
 			t.Errorf("%s: its attributes may be kept until %v", what, e.AttrUntil)
@@ -250,15 +250,15 @@ func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
 			meta.Unlink{Dir: meta.Root, Name: "former", Time: 2},
 		}
 	}
-	file := func(fs *vfs.FS, refs vfs.Refs) (vfs.Entry, error) {
-		e, _, err := fs.Create(bg, vfs.Caller{}, meta.Root, "new", 0o644, vfs.Mode{Write: true}, refs)
+	file := func(fs *vfs.FS, refs vfs.KernelRefs) (vfs.Entry, error) {
+		e, _, err := fs.Create(bg, vfs.Caller{}, meta.Root, "new", 0o644, vfs.OpenMode{Write: true}, refs)
 		return e, err
 	}
-	directory := func(fs *vfs.FS, refs vfs.Refs) (vfs.Entry, error) {
+	directory := func(fs *vfs.FS, refs vfs.KernelRefs) (vfs.Entry, error) {
 		return fs.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, refs)
 	}
 	for what, race := range map[string]struct {
-		create func(*vfs.FS, vfs.Refs) (vfs.Entry, error)
+		create func(*vfs.FS, vfs.KernelRefs) (vfs.Entry, error)
 		others func(meta.Ino) []meta.Op
 	}{
 		"linked file":       {file, linkAndUnlink},
@@ -268,7 +268,7 @@ func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		c := &leased{until: time.Minute}
 		refs := counted{}
-		c.before = func(o coherence.Object) {
+		c.before = func(o coherence.CachedObject) {
 			if o != coherence.Entry(meta.Root, "new") {
 				return
 			}
@@ -307,7 +307,7 @@ func TestListingsCarryNoOldAttributes(t *testing.T) {
 	must(t, err)
 	ls, err := fs.Readdir(bg, root, 0, 10, true, refs)
 	must(t, err)
-	i := slices.IndexFunc(ls, func(l vfs.Listed) bool { return l.Name == "f" })
+	i := slices.IndexFunc(ls, func(l vfs.ListedEntry) bool { return l.Name == "f" })
 	if len(ls) != 2 || i < 0 || !ls[i].Full || ls[i].Inode.Mode != 0o600 || ls[1-i].Full {
 		t.Fatalf("%+v", ls)
 	}
@@ -332,9 +332,9 @@ func (p *passing) At(index uint64) (meta.View, error) {
 	return p.Store.At(index)
 }
 
-func (p *passing) Clean(o coherence.Object) bool { return p.over || o != coherence.Attr(p.ino) }
+func (p *passing) Clean(o coherence.CachedObject) bool { return p.over || o != coherence.Attr(p.ino) }
 
-func (p *passing) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (p *passing) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	return p.leased.Read(ctx, o, fn)
 }
 
@@ -367,9 +367,9 @@ type pending struct {
 	hits int
 }
 
-func (p *pending) Clean(coherence.Object) bool { return true } // as it was a moment ago
+func (p *pending) Clean(coherence.CachedObject) bool { return true } // as it was a moment ago
 
-func (p *pending) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (p *pending) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	if o == coherence.Attr(p.ino) && p.hits < 2 {
 		p.hits++
 		if ctx.Err() != nil {
@@ -404,9 +404,11 @@ type restless struct {
 	waits int
 }
 
-func (r *restless) Clean(o coherence.Object) bool { return !o.IsAttr() }
+func (r *restless) Clean(o coherence.CachedObject) bool { return !o.IsAttr() }
 
-func (r *restless) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (r *restless) Read(
+	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	r.waits++
 	if r.waits > 100 {
 		return 0, fault.New("read", fault.Other, "asked for ever")

@@ -21,7 +21,7 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	}
 
 	var st meta.Inode
-	var keep meta.Keep
+	var keep meta.TrashRetention
 	err := f.newest(func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err == nil {
 			keep, err = v.KeepOf(st)
@@ -53,27 +53,27 @@ const (
 	burstSample = time.Second // between the later versions
 )
 
-// burst counts the saves of a file that have followed each other within delayAfter.
-type burst struct {
+// saveBurst counts the saves of a file that have followed each other within delayAfter.
+type saveBurst struct {
 	ino        meta.Ino
 	count      int
 	last, kept time.Time
 }
 
-// bursts has the latest bursts. They outlast the nodes, which may be forgotten between two saves. Files that share a
-// slot only get more versions.
-type bursts struct {
+// saveBursts has the latest bursts. They outlast the nodes, which may be forgotten between two saves. Files that share
+// a slot only get more versions.
+type saveBursts struct {
 	mu    sync.Mutex
-	slots [256]burst
+	slots [256]saveBurst
 }
 
 // admit counts a save, and reports whether it shall leave a version.
-func (bs *bursts) admit(ino meta.Ino, now time.Time) bool {
-	bs.mu.Lock()
-	defer bs.mu.Unlock()
-	b := &bs.slots[ino%meta.Ino(len(bs.slots))]
+func (s *saveBursts) admit(ino meta.Ino, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := &s.slots[ino%meta.Ino(len(s.slots))]
 	if b.ino != ino || now.Sub(b.last).Abs() > delayAfter {
-		*b = burst{ino: ino}
+		*b = saveBurst{ino: ino}
 	}
 
 	b.count++
@@ -91,7 +91,7 @@ func (f *FS) flushLastSave(ctx context.Context, n *node) {
 	var fl *writeback.Flush
 	f.lockNode(n)
 	if n.file.Recorded() && !n.file.Failing() {
-		fl = n.file.Take(writeback.How{})
+		fl = n.file.Take(writeback.FlushOptions{})
 	}
 	f.unlockNode(n)
 	if fl != nil {

@@ -35,21 +35,21 @@
 //     (journal.go). The flush follows a tenth of a second later, or when another mount recalls the file (delay.go).
 //     Such delayed flushes of many files share their requests to the peers (flushbatch.go).
 //
-// FS has the calls of the mount. Parts with a state of their own have their own types: openFiles (nodes and handles),
-// charges (quotas), accessed (atimes), delayedFlushes, ahead and pushing. File locks are in package locking, which
-// changes buffers and handles only through locks_data.go.
+// FS has the calls of the mount. Parts with a state of their own have their own types: openFileTable (nodes and
+// handles), charges (quotas), accessed (atimes), delayedFlushes, ahead and pushing. File locks are in package locking,
+// which changes buffers and handles only through locks_data.go.
 //
 // The tree shows the lock order, outer first; package locking adds its own mutexes to it. A turn is a channel with one
-// slot, so that a wait for it can be canceled. None named mu may be held during a call of meta.Store, Blocks or
+// slot, so that a wait for it can be canceled. None named mu may be held during a call of meta.Store, BlockPool or
 // Coherence.
 //
-//	charges.turn, fsyncs.turn, noWriters.turn
+//	quotaAccount.turn, fsyncGroup.turn, noWritersPromise.turn
 //	  node.turn             orders the flushes and truncations of one file
-//	    delayedFlushes.mu, sequence.mu
-//	      openFiles.mu      tables of nodes and handles
+//	    delayedFlushes.mu, readSequence.mu
+//	      openFileTable.mu      tables of nodes and handles
 //	        node.mu         one file's state
-//	          ahead.mu, endings.mu, pushing.mu, siblings.mu
-//	            accessed.mu, backlog.mu, bursts.mu, charges.mu, Loan.mu, saves.mu, tasks.mu, loss's mu
+//	          readAheadCache.mu, delegationEndQueue.mu, pagePusher.mu, siblingPrefetcher.mu
+//	            pendingAtimes.mu, flushBacklog.mu, saveBursts.mu, quotaAccount.mu, ReadLoan.mu, saveTable.mu, taskGroup.mu, loss's mu
 package vfs
 
 import (
@@ -75,14 +75,14 @@ import (
 	"dfs/net/fault"
 )
 
-// Store is the metadata. Its level says which ops and fields the cluster understands.
-type Store interface {
+// MetaStore is the metadata. Its level says which ops and fields the cluster understands.
+type MetaStore interface {
 	meta.Store
 	level.Source
 }
 
-// Blocks stores extents at peers and reads them.
-type Blocks interface {
+// BlockPool stores extents at peers and reads them.
+type BlockPool interface {
 	// Write stores data at peers. The length of data is a multiple of blockstore.Size. Write returns the new extents,
 	// in order; their field Off is relative to the start of data. The caller may reuse data afterwards. The note is
 	// stored with each extent, and names the file that the extent was written for. If withSync is true, the peers sync
@@ -122,13 +122,13 @@ type Coherence interface {
 	// Read calls fn with a view that is recent enough to answer a request about obj. Read first waits until this mount
 	// has a lease, and until a pending change of obj is released. The result "valid" is how long the kernel may cache
 	// the answer; 0: not at all.
-	Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (valid time.Duration, err error)
+	Read(ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error) (valid time.Duration, err error)
 	// Hold announces a request during which the kernel holds its locks on dirs. Invalidations in these directories
 	// would block until the request is answered. The caller must call the returned function when it answers the
 	// request. The parameter "exclusive" is true for requests that change names, and false for look-ups.
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
 	// Clean reports whether all changes of obj are released, so that Read need not wait for one.
-	Clean(obj coherence.Object) bool
+	Clean(obj coherence.CachedObject) bool
 	// InvalidateAttrs makes the kernel drop the cached attributes and ACLs of an inode. The kernel also ignores the
 	// attributes in replies that are already on their way.
 	InvalidateAttrs(ino meta.Ino)
@@ -210,12 +210,12 @@ type Entry struct {
 // that it proposes. In addition, fault.Stale means that the inode is gone, and fault.Invalid that the handle is
 // unknown.
 type FS struct {
-	store       Store
+	store       MetaStore
 	proposer    Proposer
 	delegations Delegations // nil in a visit; see Options
-	blocks      Blocks
-	losses      *loss.Book
-	noWriters   noWriters
+	blocks      BlockPool
+	losses      *loss.Tracker
+	noWriters   noWritersPromise
 	coh         Coherence
 	o           Options
 
@@ -227,34 +227,34 @@ type FS struct {
 	uncopied   sync.Map     // has the conflicts of copyFromMemory as keys
 	spooling   atomic.Bool  // set by Resume: small writes are copied into the ledger
 	loggedRead atomic.Int64 // when a failed read was last logged
-	tasks      tasks
+	tasks      taskGroup
 	chores     context.Context // of access times, ends of delegations and conflict copies; see choresWaitMax
 	endChores  context.CancelFunc
-	ahead      *ahead
-	siblings   siblings
-	pushing    pushing
-	endings    endings
+	ahead      *readAheadCache
+	siblings   siblingPrefetcher
+	pushing    pagePusher
+	endings    delegationEndQueue
 	delayed    delayedFlushes
-	bursts     bursts
-	saves      saves
-	shortage   shortage
-	claims     claims
-	unlinks    unlinks
+	bursts     saveBursts
+	saves      saveTable
+	shortage   spaceShortage
+	claims     roomClaims
+	unlinks    unlinkCounts
 	removals   atomic.Int32 // running calls that may still reach removedHere
-	charges    charges
+	charges    quotaAccount
 	records    atomic.Uint64 // number of the newest journal record
 	merged     mergeCounters
-	heard      heard
+	heard      observedLogRange
 	locks      *locking.Manager
-	accessed   accessed
-	origins    *origin.Tracker
-	inherited  inheritance
-	files      openFiles
+	accessed   pendingAtimes
+	origins    *origin.RemovalTracker
+	inherited  inheritedState
+	files      openFileTable
 }
 
 // New returns a file system on metadata m and blocks b. c decides which state of the metadata may answer a request.
 // It panics if o lacks a required part.
-func New(m Store, b Blocks, c Coherence, o Options) *FS {
+func New(m MetaStore, b BlockPool, c Coherence, o Options) *FS {
 	if names := o.missing(); len(names) > 0 {
 		panic("vfs: the options lack " + strings.Join(names, ", "))
 	}
@@ -279,7 +279,7 @@ func New(m Store, b Blocks, c Coherence, o Options) *FS {
 	f.ahead = newAhead(b, o.AheadBytes, &f.tasks)
 	f.siblings.fs = f
 	f.siblings.cache = newAhead(b, siblingsBytes, &f.tasks)
-	f.saves.files = map[meta.Ino]*save{}
+	f.saves.files = map[meta.Ino]*fileSave{}
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.noWriters.turn = make(chan struct{}, 1)
 

@@ -18,10 +18,10 @@ const AtEnd = writeback.AtEnd
 
 // Write copies p into the file's buffer at off, or to the end if the handle appends or off is AtEnd. Usually Write
 // returns at once, and a later failure of the flush is reported at close (FS.Flush) or by Fsync. Write waits if the
-// buffer is full, or if earlier changes must be committed first. If the handle was opened with Mode.Sync, Write also
-// calls Fsync. That is the only case in which Write waits until other mounts see the bytes. If killPriv is true, the
-// write removes the file's setuid and setgid bits. A write for which a quota has no room fails with fault.Quota, and
-// one for which the drive is known to have none with fault.NoSpace.
+// buffer is full, or if earlier changes must be committed first. If the handle was opened with OpenMode.Sync, Write
+// also calls Fsync. That is the only case in which Write waits until other mounts see the bytes. If killPriv is true,
+// the write removes the file's setuid and setgid bits. A write for which a quota has no room fails with fault.Quota,
+// and one for which the drive is known to have none with fault.NoSpace.
 func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	if err := f.o.Leaving(); err != nil {
 		return 0, err
@@ -66,7 +66,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 
 // Refills returns the record to which Linux's reads and writes of a file must be reported. It is nil if no program here
 // can write to the file.
-func (f *FS) Refills(ino meta.Ino) (record *refill.File) {
+func (f *FS) Refills(ino meta.Ino) (record *refill.FileTracker) {
 	f.files.withNode(ino, func(n *node) { record = n.refills })
 	return record
 }
@@ -82,7 +82,7 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 }
 
 func (f *FS) writeTo(
-	ctx context.Context, id Handle, h *handle, off int64, p []byte, killPriv, mapped bool,
+	ctx context.Context, id Handle, h *openHandle, off int64, p []byte, killPriv, mapped bool,
 ) (int, error) {
 	n := h.n
 	if n == nil || !h.mode.Write {
@@ -159,7 +159,7 @@ func (f *FS) writeTo(
 }
 
 // put makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
-func (f *FS) put(ctx context.Context, h *handle, off int64, p []byte, mapped bool) error {
+func (f *FS) put(ctx context.Context, h *openHandle, off int64, p []byte, mapped bool) error {
 	n := h.n
 	waitsToo := func() bool { return mapped && f.mayJoinStuck(n) } // the kernel would drop refused pages
 	if !waitsToo() {
@@ -186,7 +186,7 @@ func (f *FS) put(ctx context.Context, h *handle, off int64, p []byte, mapped boo
 }
 
 // buffer is put without the checks for room.
-func (f *FS) buffer(ctx context.Context, h *handle, off int64, p []byte) error {
+func (f *FS) buffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
 	n := h.n
 	applied := f.o.Applied()
 	return f.change(ctx, h, func(at writeback.EventContext) (done bool) {
@@ -206,7 +206,7 @@ func (f *FS) buffer(ctx context.Context, h *handle, off int64, p []byte) error {
 
 // change calls fn with the node of h locked. fn changes the file, or returns false if earlier changes must be flushed
 // first. In that case the file is flushed, and fn is called again.
-func (f *FS) change(ctx context.Context, h *handle, fn func(writeback.EventContext) bool) error {
+func (f *FS) change(ctx context.Context, h *openHandle, fn func(writeback.EventContext) bool) error {
 	author := f.callerOf(ctx, h.mode.PID)
 	for n := h.n; ; {
 		at := f.lockNode(n)

@@ -34,7 +34,7 @@ type opened struct {
 func open(t *testing.T, fs *vfs.FS) opened {
 	t.Helper()
 	e, o, err := fs.Create(context.Background(), vfs.Caller{Umask: 0o22}, meta.Root, "f", 0o666,
-		vfs.Mode{Write: true}, nil)
+		vfs.OpenMode{Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ type keepAll struct {
 	kept bool
 }
 
-func (k keepAll) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (k keepAll) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	_, err := k.SingleMount.Read(ctx, o, fn)
 	if !k.kept {
 		return 0, err

@@ -17,7 +17,7 @@ import (
 // holds for the directories above Path, because they take it with them.
 type Filter struct {
 	Path string // clean and absolute; it need not exist
-	May  func(dir acl.File, want uint32) bool
+	May  func(dir acl.FilePerms, want uint32) bool
 }
 
 // Event is an event as a user sees it.
@@ -25,7 +25,7 @@ type Event struct {
 	Index uint64
 	Time  meta.Time
 	Kind  meta.EventKind // never meta.EventReplace
-	Type  meta.Type
+	Type  meta.InodeType
 	Ino   meta.Ino
 	Path  string
 	From  string // the old path of a rename, or the other path of an exchange
@@ -39,8 +39,10 @@ const (
 
 // Page returns the first of the selected events, and the index at which to continue. It never divides an entry. v is
 // the state after the last of events.
-func (f Filter) Page(ctx context.Context, v *meta.Image, events []Logged) (page []Event, next uint64, err error) {
-	s := selection{Filter: f, past: newPast(v, events)}
+func (f Filter) Page(
+	ctx context.Context, v *meta.FullView, events []LoggedEvent,
+) (page []Event, next uint64, err error) {
+	s := pageBuilder{Filter: f, past: newPast(v, events)}
 	s.top = strings.FieldsFunc(f.Path, func(r rune) bool { return r == '/' })
 
 	for i, e := range events {
@@ -67,25 +69,25 @@ func (f Filter) Page(ctx context.Context, v *meta.Image, events []Logged) (page 
 	return s.page, v.Index() + 1, nil
 }
 
-// selection is a Page under way.
-type selection struct {
+// pageBuilder is a Page under way.
+type pageBuilder struct {
 	Filter
 	top   []string // the names in Path
-	past  *past
+	past  *pastTree
 	page  []Event
 	bytes int
 }
 
 // seen returns the path of e and the number of its names, or "" if the user does not see it.
-func (s *selection) seen(e meta.Entry) (path string, depth int, err error) {
-	way, err := s.past.path(e)
+func (p *pageBuilder) seen(e meta.NameInDir) (path string, depth int, err error) {
+	way, err := p.past.path(e)
 	var b strings.Builder
 	for i, at := range way {
 		want := uint32(acl.MayRead | acl.MaySearch)
-		if i < len(s.top) {
+		if i < len(p.top) {
 			want = acl.MaySearch
 		}
-		if (i < len(s.top) && at.name != s.top[i]) || !s.May(*at.dir, want) {
+		if (i < len(p.top) && at.name != p.top[i]) || !p.May(*at.dir, want) {
 			return "", 0, nil
 		}
 		b.WriteByte('/')
@@ -94,60 +96,60 @@ func (s *selection) seen(e meta.Entry) (path string, depth int, err error) {
 	return b.String(), len(way), err
 }
 
-func (s *selection) add(e Logged, kind meta.EventKind, path, from string) {
+func (p *pageBuilder) add(e LoggedEvent, kind meta.EventKind, path, from string) {
 	out := Event{Index: e.Index, Time: e.Time, Kind: kind, Type: e.Type, Ino: e.Ino, Path: path, From: from}
-	if n := len(s.page); n > 0 && kind == meta.EventChange && s.page[n-1] == out {
+	if n := len(p.page); n > 0 && kind == meta.EventChange && p.page[n-1] == out {
 		return
 	}
-	s.page = append(s.page, out)
-	s.bytes += eventBytes + len(path) + len(from)
+	p.page = append(p.page, out)
+	p.bytes += eventBytes + len(path) + len(from)
 }
 
-func (s *selection) changed(e Logged) error {
-	if e.Ino == meta.Root && len(s.top) == 0 {
-		s.add(e, e.Kind, "/", "")
+func (p *pageBuilder) changed(e LoggedEvent) error {
+	if e.Ino == meta.Root && len(p.top) == 0 {
+		p.add(e, e.Kind, "/", "")
 	}
 
-	n, err := s.past.inode(e.Ino)
+	n, err := p.past.inode(e.Ino)
 	if err != nil {
 		return err
 	}
 
 	var paths []string
 	for _, name := range n.names {
-		path, depth, err := s.seen(name)
+		path, depth, err := p.seen(name)
 		if err != nil {
 			return err
 		}
-		if path != "" && depth >= len(s.top) {
+		if path != "" && depth >= len(p.top) {
 			paths = append(paths, path)
 		}
 	}
 
 	slices.Sort(paths)
 	for _, path := range paths[:min(len(paths), linksMax)] {
-		s.add(e, e.Kind, path, "")
+		p.add(e, e.Kind, path, "")
 	}
 	return nil
 }
 
-func (s *selection) named(e Logged) error {
-	from, _, err := s.seen(e.From)
+func (p *pageBuilder) named(e LoggedEvent) error {
+	from, _, err := p.seen(e.From)
 	if err != nil {
 		return err
 	}
 
-	to, _, err := s.seen(e.To)
+	to, _, err := p.seen(e.To)
 	switch {
 	case err != nil:
 	case from != "" && to != "":
 		if e.Kind == meta.EventRename || from < to { // an exchange has two events
-			s.add(e, e.Kind, to, from)
+			p.add(e, e.Kind, to, from)
 		}
 	case to != "":
-		s.add(e, meta.EventCreate, to, "")
+		p.add(e, meta.EventCreate, to, "")
 	case from != "" && e.Kind != meta.EventExchange:
-		s.add(e, meta.EventRemove, from, "")
+		p.add(e, meta.EventRemove, from, "")
 	}
 	return err
 }

@@ -9,24 +9,24 @@ import (
 	"dfs/net/fault"
 )
 
-// past is the tree as it was before one of the events that have led to a state. It reads only the inodes that it is
+// pastTree is the tree as it was before one of the events that have led to a state. It reads only the inodes that it is
 // asked for.
-type past struct {
-	v      *meta.Image
-	events []Logged
+type pastTree struct {
+	v      *meta.FullView
+	events []LoggedEvent
 	ahead  map[meta.Ino][]int // positions of the events of an inode that have not been passed
-	known  map[meta.Ino]*inode
+	known  map[meta.Ino]*pastInode
 }
 
-// inode is an inode in the past.
-type inode struct {
-	names  []meta.Entry
-	access []acl.File // of a directory: the rights to it at this point, and after each later change
+// pastInode is an inode in the past.
+type pastInode struct {
+	names  []meta.NameInDir
+	access []acl.FilePerms // of a directory: the rights to it at this point, and after each later change
 }
 
 // newPast returns the tree before events. v is the state after the last one.
-func newPast(v *meta.Image, events []Logged) *past {
-	p := &past{v: v, events: events, ahead: map[meta.Ino][]int{}, known: map[meta.Ino]*inode{}}
+func newPast(v *meta.FullView, events []LoggedEvent) *pastTree {
+	p := &pastTree{v: v, events: events, ahead: map[meta.Ino][]int{}, known: map[meta.Ino]*pastInode{}}
 	for i, e := range events {
 		if e.Kind != meta.EventChange || e.Was != nil {
 			p.ahead[e.Ino] = append(p.ahead[e.Ino], i)
@@ -36,7 +36,7 @@ func newPast(v *meta.Image, events []Logged) *past {
 }
 
 // pass moves to the point after the next event, which has the position i.
-func (p *past) pass(i int) {
+func (p *pastTree) pass(i int) {
 	e := p.events[i]
 	if list := p.ahead[e.Ino]; len(list) > 0 && list[0] == i {
 		p.ahead[e.Ino] = list[1:]
@@ -49,22 +49,22 @@ func (p *past) pass(i int) {
 	}
 }
 
-func (n *inode) rename(from, to meta.Entry) {
-	if i := slices.Index(n.names, from); i >= 0 {
-		n.names = slices.Delete(n.names, i, i+1)
+func (p *pastInode) rename(from, to meta.NameInDir) {
+	if i := slices.Index(p.names, from); i >= 0 {
+		p.names = slices.Delete(p.names, i, i+1)
 	}
 	if to.Dir != 0 {
-		n.names = append(n.names, to)
+		p.names = append(p.names, to)
 	}
 }
 
 // inode returns an inode at the present point.
-func (p *past) inode(ino meta.Ino) (*inode, error) {
+func (p *pastTree) inode(ino meta.Ino) (*pastInode, error) {
 	if n := p.known[ino]; n != nil {
 		return n, nil
 	}
 
-	n := &inode{access: []acl.File{{}}}
+	n := &pastInode{access: []acl.FilePerms{{}}}
 	st, err := p.v.Stat(ino)
 	if err == nil && st.Type == meta.Dir {
 		n.access[0], err = p.v.Access(st)
@@ -90,23 +90,23 @@ func (p *past) inode(ino meta.Ino) (*inode, error) {
 	return n, nil
 }
 
-// step is a name in a path, with the rights to the directory that has the name.
-type step struct {
+// pathElem is a name in a path, with the rights to the directory that has the name.
+type pathElem struct {
 	name string
-	dir  *acl.File
+	dir  *acl.FilePerms
 }
 
 // depthMax limits the directories above an event. Deeper ones count as outside of every watched path.
 const depthMax = 4096
 
 // path returns the way from the root to e, or nil if there is none.
-func (p *past) path(e meta.Entry) (way []step, err error) {
+func (p *pastTree) path(e meta.NameInDir) (way []pathElem, err error) {
 	for e.Dir != 0 && len(way) < depthMax {
 		dir, err := p.inode(e.Dir)
 		if err != nil {
 			return nil, err
 		}
-		way = append(way, step{e.Name, &dir.access[0]})
+		way = append(way, pathElem{e.Name, &dir.access[0]})
 		if e.Dir == meta.Root {
 			slices.Reverse(way)
 			return way, nil

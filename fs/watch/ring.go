@@ -1,8 +1,8 @@
 // Package watch reports the creates, changes, renames and removals that programs make on any machine.
 //
-// Every peer applies every change, so watching needs no messages and ends no delegation. A Ring keeps the latest events
-// as the log gives them, with inode numbers. It costs the goroutine that applies the log no read. Paths and rights are
-// found only when somebody asks: a Filter begins with the newest state, and takes back the later events.
+// Every peer applies every change, so watching needs no messages and ends no delegation. An EventRing keeps the latest
+// events as the log gives them, with inode numbers. It costs the goroutine that applies the log no read. Paths and
+// rights are found only when somebody asks: a Filter begins with the newest state, and takes back the later events.
 package watch
 
 import (
@@ -14,28 +14,28 @@ import (
 	"dfs/net/clock"
 )
 
-// Kept is the number of events in a full Ring. They take about 7 MB with names of usual length.
+// Kept is the number of events in a full EventRing. They take about 7 MB with names of usual length.
 const Kept = 1 << 16
 
-// Logged is an event with the index of its log entry.
-type Logged struct {
+// LoggedEvent is an event with the index of its log entry.
+type LoggedEvent struct {
 	meta.Event
 	Index uint64
 }
 
-// Ring has the latest events. It is safe for concurrent use. Call Reset before the first entry.
-type Ring struct {
+// EventRing has the latest events. It is safe for concurrent use. Call Reset before the first entry.
+type EventRing struct {
 	mu     sync.Mutex
-	events []Logged
+	events []LoggedEvent
 	oldest int    // position in events
 	lost   uint64 // entries up to this index may have had events that are not here
 	added  clock.Signal
 }
 
-var _ state.Subscriber = (*Ring)(nil)
+var _ state.Subscriber = (*EventRing)(nil)
 
 // Applied implements state.Subscriber.
-func (r *Ring) Applied(a state.AppliedEntry) {
+func (r *EventRing) Applied(a state.AppliedEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range a.Changes {
@@ -45,11 +45,11 @@ func (r *Ring) Applied(a state.AppliedEntry) {
 		}
 		for _, e := range what.Events {
 			if len(r.events) < Kept {
-				r.events = append(r.events, Logged{e, a.Index})
+				r.events = append(r.events, LoggedEvent{e, a.Index})
 				continue
 			}
 			r.lost = r.events[r.oldest].Index
-			r.events[r.oldest] = Logged{e, a.Index}
+			r.events[r.oldest] = LoggedEvent{e, a.Index}
 			r.oldest = (r.oldest + 1) % Kept
 		}
 		r.added.Send()
@@ -57,7 +57,7 @@ func (r *Ring) Applied(a state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (r *Ring) Reset(index uint64) {
+func (r *EventRing) Reset(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.events = nil
@@ -67,7 +67,7 @@ func (r *Ring) Reset(index uint64) {
 }
 
 // Added returns a channel that is closed at the next event or Reset.
-func (r *Ring) Added() <-chan struct{} {
+func (r *EventRing) Added() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.added.C()
@@ -75,13 +75,13 @@ func (r *Ring) Added() <-chan struct{} {
 
 // Between returns the events of the entries from first to last, which must be applied. If some may be missing, it
 // returns none and false.
-func (r *Ring) Between(first, last uint64) (list []Logged, whole bool) {
+func (r *EventRing) Between(first, last uint64) (list []LoggedEvent, whole bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if first <= r.lost {
 		return nil, false
 	}
-	for _, part := range [][]Logged{r.events[r.oldest:], r.events[:r.oldest]} {
+	for _, part := range [][]LoggedEvent{r.events[r.oldest:], r.events[:r.oldest]} {
 		from := sort.Search(len(part), func(i int) bool { return part[i].Index >= first })
 		end := sort.Search(len(part), func(i int) bool { return part[i].Index > last })
 		list = append(list, part[from:max(from, end)]...)

@@ -8,27 +8,27 @@ import (
 	"dfs/net/clock"
 )
 
-// Touched collects the inodes whose entries, attributes or maps have changed, for one follower that reads them again.
-// Unlike a Ring it also has the changes that programs do not see, such as data that was rewritten into stripes. It is
-// safe for concurrent use. The zero value collects nothing until Follow.
-type Touched struct {
+// TouchedInodes collects the inodes whose entries, attributes or maps have changed, for one follower that reads them
+// again. Unlike an EventRing it also has the changes that programs do not see, such as data that was rewritten into
+// stripes. It is safe for concurrent use. The zero value collects nothing until Follow.
+type TouchedInodes struct {
 	mu    sync.Mutex
 	wake  chan<- struct{} // nil: nobody follows
 	inos  map[meta.Ino]struct{}
 	whole bool // any inode may have changed
 }
 
-var _ state.Subscriber = (*Touched)(nil)
+var _ state.Subscriber = (*TouchedInodes)(nil)
 
 // Follow begins to collect, and wakes the channel after each change. nil ends that.
-func (t *Touched) Follow(wake chan<- struct{}) {
+func (t *TouchedInodes) Follow(wake chan<- struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.wake = wake
 }
 
 // Applied implements state.Subscriber.
-func (t *Touched) Applied(a state.AppliedEntry) {
+func (t *TouchedInodes) Applied(a state.AppliedEntry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.wake == nil {
@@ -51,7 +51,7 @@ func (t *Touched) Applied(a state.AppliedEntry) {
 	}
 }
 
-func (t *Touched) addLocked(inos ...meta.Ino) {
+func (t *TouchedInodes) addLocked(inos ...meta.Ino) {
 	t.whole = t.whole || len(t.inos) >= Kept
 	if t.whole {
 		return
@@ -65,7 +65,7 @@ func (t *Touched) addLocked(inos ...meta.Ino) {
 }
 
 // Reset implements state.Subscriber.
-func (t *Touched) Reset(uint64) {
+func (t *TouchedInodes) Reset(uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.whole = true
@@ -74,7 +74,7 @@ func (t *Touched) Reset(uint64) {
 
 // Take returns the inodes that were touched since the last call. If they were more than Kept, or are not known, all is
 // true. A view that is opened after the call has their changes.
-func (t *Touched) Take() (inos map[meta.Ino]struct{}, all bool) {
+func (t *TouchedInodes) Take() (inos map[meta.Ino]struct{}, all bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	inos, all = t.inos, t.whole

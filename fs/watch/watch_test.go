@@ -17,11 +17,11 @@ import (
 	"dfs/net/testenv"
 )
 
-// rig is a drive with a Ring.
+// rig is a drive with an EventRing.
 type rig struct {
 	*metatest.Local
 	t    *testing.T
-	ring Ring
+	ring EventRing
 }
 
 func newRig(t *testing.T) *rig {
@@ -47,7 +47,7 @@ func (r *rig) do(op meta.Op) meta.Ino {
 	return res.Inode.Ino
 }
 
-func (r *rig) make(dir meta.Ino, name string, typ meta.Type, mode uint32) meta.Ino {
+func (r *rig) make(dir meta.Ino, name string, typ meta.InodeType, mode uint32) meta.Ino {
 	r.t.Helper()
 	return r.do(meta.Create{Dir: dir, Name: name, Type: typ, Mode: mode})
 }
@@ -89,9 +89,9 @@ func (r *rig) tree() map[string]meta.Ino {
 	return all
 }
 
-func root(acl.File, uint32) bool { return true }
+func root(acl.FilePerms, uint32) bool { return true }
 
-func ann(f acl.File, want uint32) bool {
+func ann(f acl.FilePerms, want uint32) bool {
 	return f.May(acl.Subject{UID: 1000, In: func(g uint32) bool { return g == 50 }}, want)
 }
 
@@ -102,7 +102,7 @@ func randomOp(rnd *rand.Rand, tree map[string]meta.Ino) meta.Op {
 	mode := []uint32{0o755, 0o755, 0o755, 0o711, 0o700}[rnd.IntN(5)]
 	switch rnd.IntN(12) {
 	case 0, 1:
-		typ := []meta.Type{meta.File, meta.Dir, meta.Dir}[rnd.IntN(3)]
+		typ := []meta.InodeType{meta.File, meta.Dir, meta.Dir}[rnd.IntN(3)]
 		return meta.Create{Dir: ino(), Name: name(), Type: typ, Mode: mode}
 	case 2:
 		return meta.Link{Ino: ino(), Dir: ino(), Name: name()}
@@ -173,7 +173,7 @@ func TestEventsMirrorTheTree(t *testing.T) {
 		v := meta.NewView(r.Machine().At(0))
 		orphans, _ := v.Orphans(0, 100)
 		v.Close()
-		r.do(meta.Reap{Inos: orphans})
+		r.do(meta.ReapOrphans{Inos: orphans})
 		for i, f := range filters {
 			live[i] = append(live[i], r.since(f, from)...)
 		}
@@ -223,7 +223,7 @@ func TestUsersSeeWhatTheyMayList(t *testing.T) {
 	r.do(meta.Rename{OldDir: w, OldName: "out", NewDir: secret, NewName: "shared"})
 	r.do(meta.Unlink{Dir: secret, Name: "shared"})
 	r.do(meta.Rmdir{Dir: w, Name: "secret"})
-	r.do(meta.Reap{Inos: []meta.Ino{secret, f}})
+	r.do(meta.ReapOrphans{Inos: []meta.Ino{secret, f}})
 	r.do(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "elsewhere"})
 
 	want := []string{"create /top/w/group/g", "create /top/w/link", "change /top/w/link", "remove /top/w/link",

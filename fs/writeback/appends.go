@@ -8,7 +8,7 @@ import "slices"
 
 // appended records that [off, end) was appended. The range still counts as appended if a part of it is overwritten
 // later.
-func (c *change) appended(off, end int64) {
+func (c *changeSet) appended(off, end int64) {
 	if k := len(c.appends) - 1; k >= 0 && c.appends[k].End == off {
 		c.appends[k].End = end
 		return
@@ -29,7 +29,7 @@ func clipped(list []Range, from, to int64) (out []Range) {
 
 // divide splits the bytes of b in two. Bytes outside the given ranges keep their offsets, and are returned as a buffer.
 // Bytes inside the ranges are returned as one slice, without offsets.
-func (b *buffer) divide(list []Range) (outside buffer, inside []byte) {
+func (b *writeBuffer) divide(list []Range) (outside writeBuffer, inside []byte) {
 	for _, r := range b.all() {
 		at := r.off // the bytes of r before this offset have been handled
 		for len(list) > 0 && list[0].End <= at {
@@ -57,28 +57,28 @@ func (b *buffer) divide(list []Range) (outside buffer, inside []byte) {
 
 // endsAppended reports whether the appended bytes of c are one range at the end of c. Only then can their offsets be
 // taken away, so that the commit puts them at the end of the file.
-func (c *change) endsAppended() bool {
+func (c *changeSet) endsAppended() bool {
 	return len(c.appends) == 1 && c.extend == 0 && c.appends[0].End >= c.bytes.end()
 }
 
 // divide takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all other
 // bytes from c, and returns them as a change that must be committed before c.
-func (c *change) divide() (first change) {
-	first = change{mtime: c.mtime, promised: c.promised, age: c.age}
+func (c *changeSet) divide() (first changeSet) {
+	first = changeSet{mtime: c.mtime, promised: c.promised, changeAge: c.changeAge}
 	var tail []byte
 	first.bytes, tail = c.bytes.divide(c.appends)
 	c.tail = append(c.tail, tail...)
-	c.bytes = buffer{}
+	c.bytes = writeBuffer{}
 	c.appends = nil
 
 	if first.bytes.empty() {
-		return change{}
+		return changeSet{}
 	}
 	first.takeLeadingAttrs(c)
 	return first
 }
 
-func (fl *Flush) cost() int64 { return fl.change.cost() + int64(len(fl.moved)) }
+func (fl *Flush) cost() int64 { return fl.changeSet.cost() + int64(len(fl.moved)) }
 
 // moves reports whether appended bytes need other offsets, because another mount has changed the end of the file.
 func (fl *Flush) moves(size int64) bool {
@@ -90,7 +90,7 @@ func (fl *Flush) moves(size int64) bool {
 func (fl *Flush) move() {
 	fl.bytes = fl.bytes.after(fl.from)
 	fl.bytes, fl.moved = fl.bytes.divide(fl.appends)
-	fl.try = try{n: fl.try.n}
+	fl.try = commitTry{n: fl.try.n}
 	fl.appends = nil
 	fl.from = 0
 	fl.end = max(fl.extend, fl.bytes.end())
@@ -105,9 +105,9 @@ func (fl *Flush) move() {
 func (fl *Flush) continueWithMoved() {
 	fl.tail = fl.moved
 	fl.moved = nil
-	fl.bytes = buffer{}
+	fl.bytes = writeBuffer{}
 	fl.extend = 0
 	fl.end = 0
 	fl.from = 0
-	fl.try = try{n: fl.try.n}
+	fl.try = commitTry{n: fl.try.n}
 }

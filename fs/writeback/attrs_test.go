@@ -22,21 +22,21 @@ func (l *lab) set(s meta.SetAttr) {
 // refuse answers the next op with err, and does not apply it.
 func (l *lab) refuse(err error) {
 	size := l.size
-	l.answer = func(a Answer) Answer {
-		if _, ok := a.(Proposed); !ok {
+	l.answer = func(a ActionResult) ActionResult {
+		if _, ok := a.(ProposeResult); !ok {
 			return a
 		}
 		l.answer = nil
 		l.ops = nil
 		l.size = size
-		return Proposed{Err: err}
+		return ProposeResult{Err: err}
 	}
 }
 
 // failFlush starts a flush, calls the function "meanwhile", and then lets the flush fail.
 func (l *lab) failFlush(meanwhile func()) {
 	l.Helper()
-	fl := l.f.Take(How{})
+	fl := l.f.Take(FlushOptions{})
 	meanwhile()
 	l.refuse(fault.Timeout)
 	if l.carry(fl) == nil {
@@ -47,7 +47,7 @@ func (l *lab) failFlush(meanwhile func()) {
 func (l *lab) flushAll() {
 	l.Helper()
 	for l.f.Pending() {
-		if err := l.flush(How{}); err != nil {
+		if err := l.flush(FlushOptions{}); err != nil {
 			l.Fatal(err)
 		}
 	}

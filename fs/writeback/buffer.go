@@ -16,34 +16,34 @@ const WindowBytes = blockstore.MaxBlocks * blockstore.Size
 // the buffer's memory also limits the number of tiny scattered writes.
 const RunCost = 128
 
-// run is a range of consecutive written bytes.
-type run struct {
+// byteRun is a range of consecutive written bytes.
+type byteRun struct {
 	off  int64
 	data []byte
 }
 
-func (r run) end() int64 { return r.off + int64(len(r.data)) }
+func (r byteRun) end() int64 { return r.off + int64(len(r.data)) }
 
 // clip returns the part of r in [from, to).
-func (r run) clip(from, to int64) (run, bool) {
+func (r byteRun) clip(from, to int64) (byteRun, bool) {
 	from, to = max(from, r.off), min(to, r.end())
 	if from >= to {
-		return run{}, false
+		return byteRun{}, false
 	}
-	return run{off: from, data: r.data[from-r.off : to-r.off]}, true
+	return byteRun{off: from, data: r.data[from-r.off : to-r.off]}, true
 }
 
-// buffer stores written bytes as runs, grouped by window. The runs of a window are sorted, disjoint and not empty, but
-// may touch each other. No run crosses the border of a window. The zero value is empty.
-type buffer struct {
-	windows map[int64][]run
+// writeBuffer stores written bytes as runs, grouped by window. The runs of a window are sorted, disjoint and not empty,
+// but may touch each other. No run crosses the border of a window. The zero value is empty.
+type writeBuffer struct {
+	windows map[int64][]byteRun
 	cost    int64 // the length of all runs, plus RunCost for each
 }
 
-func (b *buffer) empty() bool { return len(b.windows) == 0 }
+func (b *writeBuffer) empty() bool { return len(b.windows) == 0 }
 
 // write copies p to off, over the bytes that are there.
-func (b *buffer) write(off int64, p []byte) {
+func (b *writeBuffer) write(off int64, p []byte) {
 	for len(p) > 0 {
 		w := off / WindowBytes
 		n := min(int64(len(p)), (w+1)*WindowBytes-off)
@@ -52,9 +52,9 @@ func (b *buffer) write(off int64, p []byte) {
 	}
 }
 
-func (b *buffer) writeWindow(w, off int64, p []byte) {
+func (b *writeBuffer) writeWindow(w, off int64, p []byte) {
 	if b.windows == nil {
-		b.windows = map[int64][]run{}
+		b.windows = map[int64][]byteRun{}
 	}
 
 	runs := b.windows[w]
@@ -69,7 +69,7 @@ func (b *buffer) writeWindow(w, off int64, p []byte) {
 		b.cost += int64(len(rest))
 	} else {
 		data := grown(nil, len(p), max(int64(len(p)), 1))
-		runs = slices.Insert(runs, i, run{off: off, data: append(data, p...)})
+		runs = slices.Insert(runs, i, byteRun{off: off, data: append(data, p...)})
 		b.cost += int64(len(p)) + RunCost
 	}
 
@@ -91,7 +91,7 @@ func (b *buffer) writeWindow(w, off int64, p []byte) {
 }
 
 // overlap calls fn with the parts of runs in [off, end), in order. They share the buffer's memory.
-func (b *buffer) overlap(off, end int64, fn func(run)) {
+func (b *writeBuffer) overlap(off, end int64, fn func(byteRun)) {
 	for w := off / WindowBytes; w*WindowBytes < end; w++ {
 		runs := b.windows[w]
 		i := sort.Search(len(runs), func(i int) bool { return runs[i].end() > off })
@@ -106,7 +106,7 @@ func (b *buffer) overlap(off, end int64, fn func(run)) {
 }
 
 // truncate drops the bytes at and beyond size.
-func (b *buffer) truncate(size int64) {
+func (b *writeBuffer) truncate(size int64) {
 	for w, runs := range b.windows {
 		if (w+1)*WindowBytes <= size {
 			continue
@@ -129,7 +129,7 @@ func (b *buffer) truncate(size int64) {
 }
 
 // end returns the offset after the last byte, 0 if there is none.
-func (b *buffer) end() int64 {
+func (b *writeBuffer) end() int64 {
 	var end int64
 	for _, runs := range b.windows {
 		end = max(end, runs[len(runs)-1].end())
@@ -138,7 +138,7 @@ func (b *buffer) end() int64 {
 }
 
 // full reports whether one run fills window w.
-func (b *buffer) full(w int64) bool {
+func (b *writeBuffer) full(w int64) bool {
 	runs := b.windows[w]
 	return len(runs) == 1 && len(runs[0].data) == WindowBytes
 }
@@ -146,7 +146,7 @@ func (b *buffer) full(w int64) bool {
 // next returns the window to flush next: the lowest full window. But if the written bytes begin in the preceding window
 // and continue into the full one, it returns the preceding window, so that other mounts see no gap in a growing file.
 // ok is false if no window is full.
-func (b *buffer) next() (w int64, ok bool) {
+func (b *writeBuffer) next() (w int64, ok bool) {
 	for i := range b.windows {
 		if b.full(i) && (!ok || i < w) {
 			w = i
@@ -160,10 +160,10 @@ func (b *buffer) next() (w int64, ok bool) {
 }
 
 // take removes window w and returns it.
-func (b *buffer) take(w int64) buffer {
+func (b *writeBuffer) take(w int64) writeBuffer {
 	runs := b.windows[w]
 	delete(b.windows, w)
-	taken := buffer{windows: map[int64][]run{w: runs}}
+	taken := writeBuffer{windows: map[int64][]byteRun{w: runs}}
 	for _, r := range runs {
 		taken.cost += int64(len(r.data)) + RunCost
 	}
@@ -172,7 +172,7 @@ func (b *buffer) take(w int64) buffer {
 }
 
 // all returns every run, in order. The runs share the buffer's memory.
-func (b *buffer) all() (runs []run) {
+func (b *writeBuffer) all() (runs []byteRun) {
 	if len(b.windows) == 1 {
 		for _, one := range b.windows {
 			return one
@@ -185,7 +185,7 @@ func (b *buffer) all() (runs []run) {
 }
 
 // after returns a copy of the bytes after off.
-func (b *buffer) after(off int64) (rest buffer) {
+func (b *writeBuffer) after(off int64) (rest writeBuffer) {
 	for _, r := range b.from(off) {
 		rest.write(r.off, r.data)
 	}
@@ -193,12 +193,12 @@ func (b *buffer) after(off int64) (rest buffer) {
 }
 
 // from returns the parts of runs after off, in order. They share the buffer's memory.
-func (b *buffer) from(off int64) []run {
+func (b *writeBuffer) from(off int64) []byteRun {
 	runs := b.all()
 	if off == 0 {
 		return runs
 	}
-	var out []run
+	var out []byteRun
 	for _, r := range runs {
 		if c, ok := r.clip(off, infinity); ok {
 			out = append(out, c)

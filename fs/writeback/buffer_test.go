@@ -14,7 +14,7 @@ func TestBufferModel(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		const size = WindowBytes + 4096 // across a window's border
 		base := int64(WindowBytes - 4096)
-		var d buffer
+		var d writeBuffer
 		model, is := make([]byte, size), make([]bool, size)
 		for step := range 300 {
 			off := base + r.Int64N(8000)
@@ -25,7 +25,7 @@ func TestBufferModel(t *testing.T) {
 				clear(is[off:])
 			case 1:
 				runs := d.all()
-				d = buffer{}
+				d = writeBuffer{}
 				checkPieces(t, runs, model, is)
 				for _, x := range runs {
 					d.write(x.off, x.data)
@@ -51,12 +51,12 @@ func TestBufferModel(t *testing.T) {
 }
 
 // checkBuffer holds the buffer's invariants and compares it with the model.
-func checkBuffer(t *testing.T, d *buffer, model []byte, is []bool, base int64) {
+func checkBuffer(t *testing.T, d *writeBuffer, model []byte, is []bool, base int64) {
 	t.Helper()
 	cost := int64(0)
 	last := base
-	var runs []run
-	d.overlap(base, int64(len(model)), func(r run) { runs = append(runs, r) })
+	var runs []byteRun
+	d.overlap(base, int64(len(model)), func(r byteRun) { runs = append(runs, r) })
 	for _, r := range runs {
 		if r.off < last || len(r.data) == 0 || r.off/WindowBytes != (r.end()-1)/WindowBytes {
 			t.Errorf("run [%d, %d) after %d", r.off, r.end(), last)
@@ -83,7 +83,7 @@ func checkBuffer(t *testing.T, d *buffer, model []byte, is []bool, base int64) {
 }
 
 // checkPieces holds what cut promises: whole blocks in order, filled from what was there and what was written.
-func checkPieces(t *testing.T, runs []run, model []byte, is []bool) {
+func checkPieces(t *testing.T, runs []byteRun, model []byte, is []bool) {
 	t.Helper()
 	var last int64
 	for _, p := range cut(runs) {

@@ -12,14 +12,14 @@ import (
 
 // propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too
 // many old ones, propose returns the first of several ops.
-func (f *File) propose(at EventContext, fl *Flush) Action {
+func (f *File) propose(at EventContext, fl *Flush) FlushAction {
 	t := &fl.try
 	if t.most == 0 {
 		t.most = extentsMax
 		t.chunks = chunks(fl.parts, t.most)
 	}
 
-	p := &proposal{over: t.base.index}
+	p := &pendingCommit{over: t.base.index}
 	extents := 0
 	for p.chunks < len(t.chunks) {
 		next := len(t.chunks[p.chunks].extents)
@@ -39,14 +39,14 @@ func (f *File) propose(at EventContext, fl *Flush) Action {
 
 	t.proposal = p
 	f.maxLogSize = max(f.maxLogSize, p.op.End)
-	return Propose{*p.op, t.base.session}
+	return ProposeCommit{*p.op, t.base.session}
 }
 
 // op builds the Commit op for the given chunks. It also returns the offset up to which the flush is committed after
 // that op. The parameter "all" says that these are all remaining chunks. The parameter "last" says that this is the
 // flush's last op. The two differ if appended bytes need a new offset (fl.moved), because these bytes get an op of
 // their own.
-func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op *meta.Commit, from int64) {
+func (f *File) op(at EventContext, fl *Flush, some []commitChunk, all, last bool) (op *meta.Commit, from int64) {
 	t := &fl.try
 	ino := f.Ino
 	op = &meta.Commit{Ino: ino, TruncGen: t.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
@@ -66,8 +66,8 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		op.Logged = x
 	}
 	if len(op.Extents) == 1 && op.Extents[0].Inline != "" && !fl.syncAsked {
-		// The op carries the bytes itself. In a delegated directory, an op with Synced set would wait for the log. No
-		// program has asked for a sync, so avoid that wait.
+		// The op carries the bytes itself. In a delegated directory, an op with SyncResult set would wait for the log.
+		// No program has asked for a sync, so avoid that wait.
 		op.Synced = false
 	}
 
@@ -118,8 +118,8 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 	return op, from
 }
 
-// answered handles the answer to the action Propose, and returns the next action.
-func (f *File) answered(at EventContext, fl *Flush, a Proposed) Action {
+// answered handles the answer to the action ProposeCommit, and returns the next action.
+func (f *File) answered(at EventContext, fl *Flush, a ProposeResult) FlushAction {
 	t := &fl.try
 	p := t.proposal
 	err := a.Err
@@ -174,12 +174,12 @@ func (fl *Flush) keep(es []extent.Extent) {
 	for _, e := range es {
 		named[e.Span.Extent] = true
 	}
-	fl.stored = slices.DeleteFunc(fl.stored, func(s Stored) bool { return named[s.Span.Extent] })
+	fl.stored = slices.DeleteFunc(fl.stored, func(s StoredExtent) bool { return named[s.Span.Extent] })
 }
 
 // unused returns the extents that the flush has stored but no file uses. err is the result of the flush. Extents of an
 // op with an unknown outcome count as used, because the op may still be applied.
-func (fl *Flush) unused(err error) (unused []Stored) {
+func (fl *Flush) unused(err error) (unused []StoredExtent) {
 	if len(fl.stored) == 0 {
 		return nil
 	}

@@ -24,15 +24,15 @@ func (at EventContext) time() meta.Time { return meta.Time(at.Now.UnixNano()) }
 type File struct {
 	Ino meta.Ino
 
-	buffered change // written, and not in a flush yet
+	buffered changeSet // written, and not in a flush yet
 	// retries has older changes that must be committed separately, in order, before those in the field "buffered". Most
 	// of them come from failed flushes.
-	retries  []change
-	edits    uint64     // see Edits
-	last     time.Time  // time of the last change
-	first    time.Time  // time of the oldest buffered change, or earlier; zero: none
-	flushes  []*Flush   // in the order of their commits; a failed flush stays here until the others have ended
-	overlays []*overlay // this mount's commits that a view may still lack, in order
+	retries  []changeSet
+	edits    uint64           // see Edits
+	last     time.Time        // time of the last change
+	first    time.Time        // time of the oldest buffered change, or earlier; zero: none
+	flushes  []*Flush         // in the order of their commits; a failed flush stays here until the others have ended
+	overlays []*commitOverlay // this mount's commits that a view may still lack, in order
 
 	delegated     bool  // this mount alone may change the file
 	resizing      bool  // an op that sets the size is in progress
@@ -46,20 +46,20 @@ type File struct {
 	otherWrote uint64 // log index of another mount's last write while this File existed; 0: none
 	truncGen   uint64 // the highest known Inode.TruncGen
 
-	records  []uint64 // numbers of the file's journal records that are not revoked, in order
-	recorded bool     // nothing has changed since the newest record was written
-	journal  []Record // records that fs/vfs has yet to write to the journal
+	records  []uint64        // numbers of the file's journal records that are not revoked, in order
+	recorded bool            // nothing has changed since the newest record was written
+	journal  []JournalRecord // records that fs/vfs has yet to write to the journal
 
 	err      error // the newest error
 	untaken  error // see TakeError
 	failures int   // failed flushes in a row
 }
 
-// change holds the writes between two flushes. Its bytes are of two kinds: those with known offsets, and the tail,
+// changeSet holds the writes between two flushes. Its bytes are of two kinds: those with known offsets, and the tail,
 // which is appended bytes that have no offset yet. If it has both kinds, the tail is older, and is committed first.
-type change struct {
+type changeSet struct {
 	tail     []byte         // appended bytes; the commit determines their offset
-	bytes    buffer         // written bytes with known offsets
+	bytes    writeBuffer    // written bytes with known offsets
 	appends  []Range        // which of them were appended during a delegation; sorted and disjoint
 	unknown  *unknownCommit // an earlier commit that may have applied this change, or a part of it
 	extend   int64          // size to which truncate or fallocate has extended the file; 0: none
@@ -69,13 +69,13 @@ type change struct {
 	follows  uint64         // the newest journal record at the last write; "leading" supersedes its attributes
 	covers   uint64         // the journal records up to this number have nothing of later changes
 	promised bool           // a close has reported success for some of it
-	age
+	changeAge
 }
 
 // unknownCommit is a commit whose answer was lost because this mount was cut off. The file's map cannot tell whether
 // the commit was applied, because other mounts may have replaced its blocks since. Committing the bytes a second time
 // could overwrite such newer blocks, or append the bytes twice. So the next flush first finds out whether the commit
-// was applied (the action Ask).
+// was applied (the action QueryOutcome).
 type unknownCommit struct {
 	op      *meta.Commit
 	over    uint64 // views up to this index do not contain the op
@@ -96,20 +96,20 @@ func (u *unknownCommit) appendedIn(st meta.Inode) int64 {
 	return u.op.End - u.op.AppendAt
 }
 
-func (c *change) empty() bool {
+func (c *changeSet) empty() bool {
 	return c.bytes.empty() && len(c.tail) == 0 && c.attrs.Mask == 0 && c.extend == 0 && c.mtime == 0
 }
 
 // unmergeable reports whether c must not be merged with other changes, because the log may already have an op that
 // commits c. An unanswered op that only appends a tail is no obstacle: if it was applied, its bytes are simply cut from
 // the start of the merged tail.
-func (c *change) unmergeable() bool { return c.unknown != nil && !c.unknown.tail }
+func (c *changeSet) unmergeable() bool { return c.unknown != nil && !c.unknown.tail }
 
-func (c *change) cost() int64 { return c.bytes.cost + int64(len(c.tail)) }
+func (c *changeSet) cost() int64 { return c.bytes.cost + int64(len(c.tail)) }
 
 // end returns the size that the file has at least after c, or 0 if c does not affect the size. Appended bytes that have
 // no offset yet are not counted.
-func (c *change) end() int64 { return max(c.bytes.end(), c.extend) }
+func (c *changeSet) end() int64 { return max(c.bytes.end(), c.extend) }
 
 // Pending reports whether there are changes that are not in a flush yet.
 func (f *File) Pending() bool { return !f.buffered.empty() || len(f.retries) > 0 }
@@ -311,7 +311,7 @@ func (f *File) BeforeTruncate(size int64) *Flush {
 	if !f.Diverting() && (f.cutsTail(size) || (len(f.retries) == 0 && len(f.buffered.tail) == 0)) {
 		return nil
 	}
-	return f.Take(How{})
+	return f.Take(FlushOptions{})
 }
 
 // TailCutBy returns the number of appended bytes that a truncation to size will certainly remove. These bytes need not
@@ -328,7 +328,9 @@ func (f *File) cutsTail(size int64) bool { return size == 0 && !f.unanswered() &
 
 // unanswered reports whether the log may already have some of the pending changes.
 func (f *File) unanswered() bool {
-	return f.buffered.unknown != nil || slices.ContainsFunc(f.retries, func(c change) bool { return c.unknown != nil })
+	return f.buffered.unknown != nil || slices.ContainsFunc(f.retries, func(c changeSet) bool {
+		return c.unknown != nil
+	})
 }
 
 // EmptyUnflushed reports whether a truncation to size 0 may go on although its flush has failed. It may if the bytes
@@ -436,7 +438,7 @@ func (f *File) Appending() bool {
 // drop drops all changes that are not in a flush yet.
 func (f *File) drop() {
 	f.revoke(infinity)
-	f.buffered = change{}
+	f.buffered = changeSet{}
 	f.retries = nil
 	f.first = time.Time{}
 }

@@ -22,8 +22,8 @@ type lab struct {
 	*testing.T
 	f      File
 	at     EventContext
-	size   int64               // of the file in the log
-	answer func(Answer) Answer // changes an answer; nil: none
+	size   int64                           // of the file in the log
+	answer func(ActionResult) ActionResult // changes an answer; nil: none
 	ops    []meta.Commit
 	ids    byte
 }
@@ -49,7 +49,7 @@ func (l *lab) write(off int64, s string) {
 }
 
 // flush carries one flush to its end.
-func (l *lab) flush(h How) error {
+func (l *lab) flush(h FlushOptions) error {
 	l.Helper()
 	return l.carry(l.f.Take(h))
 }
@@ -59,10 +59,10 @@ func (l *lab) carry(fl *Flush) error {
 	if fl == nil {
 		l.Fatal("nothing to flush")
 	}
-	var a Answer
+	var a ActionResult
 	for range 100 {
 		action := l.f.Step(l.now(), fl, a)
-		if end, ok := action.(End); ok {
+		if end, ok := action.(EndFlush); ok {
 			return end.Err
 		}
 		a = l.act(action)
@@ -74,17 +74,18 @@ func (l *lab) carry(fl *Flush) error {
 	return nil
 }
 
-func (l *lab) act(a Action) Answer {
+func (l *lab) act(a FlushAction) ActionResult {
 	switch a := a.(type) {
-	case Ask:
+	case QueryOutcome:
 		happened, index, err := a.Commit.Outcome(context.Background())
-		return Asked{happened, index, err}
-	case Gather:
-		return Gathered{}
-	case Look:
-		return Looked{Index: 1, Inode: meta.Inode{Size: l.size}, Blocks: make([]extent.Extent, len(a.Partial(l.size)))}
-	case Place:
-		p := Placed{Since: 1}
+		return OutcomeResult{happened, index, err}
+	case AwaitGather:
+		return GatherExpired{}
+	case ReadFileState:
+		return FileStateResult{Index: 1, Inode: meta.Inode{Size: l.size},
+			Blocks: make([]extent.Extent, len(a.Partial(l.size)))}
+	case PlacePayloads:
+		p := PlaceResult{Since: 1}
 		for _, payload := range a.Payloads {
 			l.ids++
 			span := blockstore.Span{Extent: blockstore.ID{l.ids}, Count: uint32(len(payload.Bytes()) / blockstore.Size)}
@@ -93,27 +94,27 @@ func (l *lab) act(a Action) Answer {
 			p.Notes = append(p.Notes, blockstore.ExtentOwner{Off: payload.Off()})
 		}
 		return p
-	case Sync:
-		return Synced{}
-	case Propose:
+	case SyncExtents:
+		return SyncResult{}
+	case ProposeCommit:
 		if a.Op.Appends() && a.Op.AppendAt != l.size {
-			return Proposed{Err: fault.Conflict}
+			return ProposeResult{Err: fault.Conflict}
 		}
 		l.ops = append(l.ops, a.Op)
 		l.size = max(l.size, a.Op.End)
-		return Proposed{Result: meta.Result{Index: uint64(len(l.ops)) + 1, Inode: meta.Inode{Size: l.size}}}
+		return ProposeResult{Result: meta.Result{Index: uint64(len(l.ops)) + 1, Inode: meta.Inode{Size: l.size}}}
 	}
 	l.Fatalf("nobody can do %T here", a)
 	return nil
 }
 
 // lost replaces the answer to the next op: it happens, and this mount does not hear of it.
-func (l *lab) lost(a Answer) Answer {
-	if _, ok := a.(Proposed); !ok {
+func (l *lab) lost(a ActionResult) ActionResult {
+	if _, ok := a.(ProposeResult); !ok {
 		return a
 	}
 	l.answer = nil
-	return Proposed{Err: fault.Timeout}
+	return ProposeResult{Err: fault.Timeout}
 }
 
 // An op whose answer was lost may have made the file longer than this mount knows. A truncation then goes through the
@@ -123,7 +124,7 @@ func TestTruncationAfterALostAnswer(t *testing.T) {
 	l.f.Delegate(0)
 	l.write(0, strings.Repeat("x", 1000))
 	l.answer = l.lost
-	if err := l.flush(How{}); !errors.Is(err, fault.Timeout) {
+	if err := l.flush(FlushOptions{}); !errors.Is(err, fault.Timeout) {
 		t.Fatal(err)
 	}
 	if l.f.Truncate(l.now(), 10) {
@@ -173,14 +174,14 @@ func TestAnAppendFollowsEarlierBytes(t *testing.T) {
 	l := newLab(t)
 	l.f.Delegate(0)
 	l.write(100, "first")
-	fl := l.f.Take(How{})
+	fl := l.f.Take(FlushOptions{})
 	if !l.f.Append(l.now(), []byte("second")) {
 		t.Fatal("not appended")
 	}
 	l.f.EndDelegation()
-	l.answer = func(a Answer) Answer {
+	l.answer = func(a ActionResult) ActionResult {
 		l.answer = nil
-		return Stopped{Err: fault.NoSpace}
+		return ActionStopped{Err: fault.NoSpace}
 	}
 	if err := l.carry(fl); !errors.Is(err, fault.NoSpace) {
 		t.Fatal(err)
@@ -191,7 +192,7 @@ func TestAnAppendFollowsEarlierBytes(t *testing.T) {
 		t.Errorf("the file has %d bytes while nothing takes them", st.Size)
 	}
 	for l.f.Pending() {
-		if err := l.flush(How{}); err != nil {
+		if err := l.flush(FlushOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -206,18 +207,18 @@ func TestAnAppendThatHappenedUnheard(t *testing.T) {
 	if !l.f.Append(l.now(), []byte("once")) {
 		t.Fatal("not appended")
 	}
-	l.answer = func(a Answer) Answer {
-		if _, ok := a.(Proposed); !ok {
+	l.answer = func(a ActionResult) ActionResult {
+		if _, ok := a.(ProposeResult); !ok {
 			return a
 		}
 		l.answer = nil
 		outcome := func(context.Context) (bool, uint64, error) { return true, 5, nil }
-		return Proposed{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
+		return ProposeResult{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 	}
-	if err := l.flush(How{}); !errors.Is(err, fault.CutOff) {
+	if err := l.flush(FlushOptions{}); !errors.Is(err, fault.CutOff) {
 		t.Fatal(err)
 	}
-	if err := l.flush(How{}); err != nil {
+	if err := l.flush(FlushOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	for _, op := range l.ops[1:] {
@@ -237,26 +238,26 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 	l.write(0, strings.Repeat("a", gatherBelow))
 	l.write(1<<20, strings.Repeat("b", gatherBelow))
 	answers := 0
-	l.answer = func(a Answer) Answer {
-		if _, ok := a.(Proposed); !ok {
+	l.answer = func(a ActionResult) ActionResult {
+		if _, ok := a.(ProposeResult); !ok {
 			return a
 		}
 		answers++
 		switch answers {
 		case 1:
-			return Proposed{Err: fault.TooBig}
+			return ProposeResult{Err: fault.TooBig}
 		case 2:
 			outcome := func(context.Context) (bool, uint64, error) { return true, 5, nil }
-			return Proposed{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
+			return ProposeResult{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 		}
 		return a
 	}
-	if err := l.flush(How{}); !errors.Is(err, fault.CutOff) {
+	if err := l.flush(FlushOptions{}); !errors.Is(err, fault.CutOff) {
 		t.Fatal(err)
 	}
 	l.write(2<<20, "later")
 	for l.f.Pending() {
-		if err := l.flush(How{}); err != nil {
+		if err := l.flush(FlushOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -270,16 +271,16 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
 	l := newLab(t)
 	l.write(0, strings.Repeat("a", gatherBelow))
-	l.answer = func(a Answer) Answer {
-		if _, ok := a.(Proposed); !ok {
+	l.answer = func(a ActionResult) ActionResult {
+		if _, ok := a.(ProposeResult); !ok {
 			return a
 		}
 		l.answer = nil
 		outcome := func(context.Context) (bool, uint64, error) { return false, 0, fault.Ended }
-		return Proposed{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
+		return ProposeResult{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 	}
 	for _, want := range []error{fault.CutOff, fault.Ended, nil} {
-		if err := l.flush(How{}); !errors.Is(err, want) {
+		if err := l.flush(FlushOptions{}); !errors.Is(err, want) {
 			t.Fatalf("%v, want %v", err, want)
 		}
 	}
@@ -294,14 +295,14 @@ func TestAPeerRestartsBeforeItSyncs(t *testing.T) {
 	l.write(0, strings.Repeat("a", gatherBelow))
 	l.write(1<<20, strings.Repeat("b", gatherBelow)) // an extent of its own: the sync is a request of its own
 	restarts := 0
-	l.answer = func(a Answer) Answer {
-		if _, ok := a.(Synced); !ok || restarts == 1 {
+	l.answer = func(a ActionResult) ActionResult {
+		if _, ok := a.(SyncResult); !ok || restarts == 1 {
 			return a
 		}
 		restarts++
-		return Synced{Outcome{Restarted: []cluster.PeerID{peer}}}
+		return SyncResult{SyncOutcome{Restarted: []cluster.PeerID{peer}}}
 	}
-	if err := l.flush(How{Sync: true}); err != nil {
+	if err := l.flush(FlushOptions{Sync: true}); err != nil {
 		t.Fatal(err)
 	}
 	if restarts != 1 || len(l.ops) != 1 || !l.ops[0].Synced || l.ops[0].Extents[0].Span.Extent[0] != 3 {
@@ -315,27 +316,28 @@ func TestFlushesAreCommittedInOrder(t *testing.T) {
 	l := newLab(t)
 	block := strings.Repeat("x", blockstore.Size)
 	l.write(0, block)
-	first := l.f.Take(How{})
+	first := l.f.Take(FlushOptions{})
 	l.write(blockstore.Size, block)
-	second := l.f.Take(How{})
-	var a Answer
+	second := l.f.Take(FlushOptions{})
+	var a ActionResult
 	for range 2 { // looks, and is placed
 		a = l.act(l.f.Step(l.now(), second, a))
 	}
-	if action, ok := l.f.Step(l.now(), second, a).(Await); !ok {
+	if action, ok := l.f.Step(l.now(), second, a).(AwaitFlush); !ok {
 		t.Fatalf("the second flush overtakes the first: %+v", action)
 	}
-	if _, ok := l.f.Step(l.now(), first, Stopped{Err: fault.NoSpace}).(End); !ok {
+	if _, ok := l.f.Step(l.now(), first, ActionStopped{Err: fault.NoSpace}).(EndFlush); !ok {
 		t.Fatal("the first flush does not end")
 	}
-	if end, ok := l.f.Step(l.now(), second, nil).(End); !ok || !errors.Is(end.Err, fault.NoSpace) ||
+	if end, ok := l.f.Step(l.now(), second, nil).(EndFlush); !ok || !errors.Is(end.Err, fault.NoSpace) ||
 		len(end.Discard) != 1 {
 		t.Fatalf("the second flush ends with %+v", end)
 	}
 	if l.f.Flushing() || !l.f.Pending() {
 		t.Fatal("the bytes are not owed again")
 	}
-	if err := l.flush(How{}); err != nil || l.f.Cost() != 0 || len(l.ops) != 1 || l.ops[0].End != 2*blockstore.Size {
+	if err := l.flush(FlushOptions{}); err != nil || l.f.Cost() != 0 || len(l.ops) != 1 ||
+		l.ops[0].End != 2*blockstore.Size {
 		t.Errorf("%v, %d bytes, %+v", err, l.f.Cost(), l.ops)
 	}
 }
@@ -344,12 +346,12 @@ func TestFlushesAreCommittedInOrder(t *testing.T) {
 func TestLostLocksBesideAFailedFlush(t *testing.T) {
 	l := newLab(t)
 	l.write(0, strings.Repeat("x", 512))
-	first := l.f.Take(How{})
+	first := l.f.Take(FlushOptions{})
 	l.write(512, strings.Repeat("y", 512))
-	second := l.f.Take(How{})
+	second := l.f.Take(FlushOptions{})
 	l.f.Step(l.now(), first, nil)
 	look := l.f.Step(l.now(), second, nil)
-	l.f.Step(l.now(), first, Stopped{Err: fault.CutOff}) // ends; the second is still under way
+	l.f.Step(l.now(), first, ActionStopped{Err: fault.CutOff}) // ends; the second is still under way
 	l.f.LoseLocks(fault.Ended)
 	l.f.Step(l.now(), second, l.act(look))
 	if l.f.Pending() {
@@ -362,18 +364,18 @@ func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
 	l := newLab(t)
 	l.write(0, strings.Repeat("a", 64*512))
 	var committed extent.Map
-	l.answer = func(a Answer) Answer {
-		if _, ok := a.(Proposed); !ok {
+	l.answer = func(a ActionResult) ActionResult {
+		if _, ok := a.(ProposeResult); !ok {
 			return a
 		}
 		es := extent.Map(l.ops[len(l.ops)-1].Extents)
 		if es.Bytes() > 16*512 {
-			return Proposed{Err: fault.TooBig}
+			return ProposeResult{Err: fault.TooBig}
 		}
 		committed = append(committed, es...)
 		return a
 	}
-	if err := l.flush(How{}); err != nil {
+	if err := l.flush(FlushOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if committed.Check() != nil || committed.Bytes() != 64*512 || l.f.Pending() {
@@ -394,8 +396,8 @@ func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
 				t.Fatal("not appended")
 			}
 			l.write(20, "beyond")
-			fl := l.f.Take(How{})
-			var a Answer
+			fl := l.f.Take(FlushOptions{})
+			var a ActionResult
 			for range steps {
 				a = l.act(l.f.Step(l.now(), fl, a))
 			}
@@ -406,7 +408,7 @@ func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
 			}
 			for end := false; !end; {
 				action := l.f.Step(l.now(), fl, a)
-				if _, end = action.(End); !end {
+				if _, end = action.(EndFlush); !end {
 					a = l.act(action)
 				}
 			}

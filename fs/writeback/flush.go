@@ -27,10 +27,10 @@ const infinity = math.MaxInt64
 
 // Flush holds the changes that one flush commits. Reads on this mount still see them.
 type Flush struct {
-	change
+	changeSet
 	end           int64  // the file has at least this size afterwards; 0: no effect on the size
-	syncAsked     bool   // see How.Sync
-	together      bool   // see How.Together
+	syncAsked     bool   // see FlushOptions.Sync
+	together      bool   // see FlushOptions.Together
 	endDelegation bool   // give up the delegation with the commit
 	record        uint64 // the commit makes the journal records up to this number obsolete; 0: none
 	shared        bool   // a reader may still use the memory of the bytes, so it must not be reused
@@ -40,9 +40,9 @@ type Flush struct {
 
 	// after is an earlier flush that must end before this flush reads old blocks, or nil; see changesBaseOf.
 	after  *Flush
-	parts  []*part
-	stored []Stored // all extents that were stored for it
-	synced bool     // all peers of its extents have synced them
+	parts  []*flushPart
+	stored []StoredExtent // all extents that were stored for it
+	synced bool           // all peers of its extents have synced them
 
 	logged *blockstore.Extent // every op that names this extent carries it; may be nil
 
@@ -50,7 +50,7 @@ type Flush struct {
 	gathers     bool      // it may wait for the next flush, and join it; see gather.go
 	gatherUntil time.Time // zero before the first such wait
 
-	try try
+	try commitTry
 
 	done  bool  // nothing is left to do: an earlier op, whose answer was lost, has committed everything
 	from  int64 // bytes before this offset are committed
@@ -58,26 +58,26 @@ type Flush struct {
 	err   error
 }
 
-// try has the state of one try to commit a flush. A try fails if another mount changes the file meanwhile.
-type try struct {
-	n            int          // number of earlier tries
-	first        bool         // no earlier flush was in progress when this try read the file's state
-	contended    bool         // other mounts write to the file, so this try reads Looked.Under
-	built        bool         // this try has read the file's state, and the field "base" is set
-	base         base         // the state on which the commit builds
-	old          []Old        // existing blocks that must still be read
-	hard         bool         // see Place.Hard
-	syncDone     bool         // at least one holder of each extent has synced it
-	ready        bool         // the bytes are placed, so the flush can join others
-	maybeApplied *meta.Commit // a failed op that may still be applied
+// commitTry has the state of one try to commit a flush. A try fails if another mount changes the file meanwhile.
+type commitTry struct {
+	n            int            // number of earlier tries
+	first        bool           // no earlier flush was in progress when this try read the file's state
+	contended    bool           // other mounts write to the file, so this try reads FileStateResult.Under
+	built        bool           // this try has read the file's state, and the field "base" is set
+	base         commitBase     // the state on which the commit builds
+	old          []PartialBlock // existing blocks that must still be read
+	hard         bool           // see PlacePayloads.Hard
+	syncDone     bool           // at least one holder of each extent has synced it
+	ready        bool           // the bytes are placed, so the flush can join others
+	maybeApplied *meta.Commit   // a failed op that may still be applied
 
-	chunks   []chunk // extents that are still to be committed; nil before the first proposal
-	most     int     // limit on the extents in one op; 0 before the first proposal
-	proposal *proposal
+	chunks   []commitChunk // extents that are still to be committed; nil before the first proposal
+	most     int           // limit on the extents in one op; 0 before the first proposal
+	proposal *pendingCommit
 }
 
-// base is the state on which a commit builds.
-type base struct {
+// commitBase is the state on which a commit builds.
+type commitBase struct {
 	index   uint64 // log index of that state
 	inode   meta.Inode
 	session uint64
@@ -85,9 +85,9 @@ type base struct {
 	under   extent.Map
 }
 
-// proposal is an op that has been proposed but not answered, so its log index is unknown. The field "over" is the index
-// of the view on which the op builds. Views up to that index do not contain the op.
-type proposal struct {
+// pendingCommit is an op that has been proposed but not answered, so its log index is unknown. The field "over" is the
+// index of the view on which the op builds. Views up to that index do not contain the op.
+type pendingCommit struct {
 	op     *meta.Commit
 	over   uint64
 	chunks int
@@ -95,8 +95,8 @@ type proposal struct {
 	from   int64 // where the bytes begin that are left for later ops
 }
 
-// How selects what a flush does.
-type How struct {
+// FlushOptions selects what a flush does.
+type FlushOptions struct {
 	Sync          bool // a program asks for the bytes to be durable
 	Together      bool // the caller answers the Sync actions of several files with one sync
 	EndDelegation bool // the Commit op also ends the file's delegation
@@ -156,7 +156,7 @@ func (f *File) EndIfQueued() bool {
 // Take starts a flush of all pending changes, or returns nil if there are none. Some changes must be committed
 // separately, such as those left over from failed flushes (File.retries). In that case it takes only the oldest change,
 // and the caller must call it again while Pending returns true.
-func (f *File) Take(h How) *Flush {
+func (f *File) Take(h FlushOptions) *Flush {
 	c := &f.buffered
 	if len(f.retries) > 0 {
 		c = &f.retries[0]
@@ -167,8 +167,8 @@ func (f *File) Take(h How) *Flush {
 
 	fl := &Flush{syncAsked: h.Sync, together: h.Together}
 	if len(c.tail) > 0 && (!c.bytes.empty() || c.extend > 0) {
-		fl.change = change{
-			tail: c.tail, unknown: c.unknown, mtime: c.mtime, age: c.age, promised: c.promised,
+		fl.changeSet = changeSet{
+			tail: c.tail, unknown: c.unknown, mtime: c.mtime, changeAge: c.changeAge, promised: c.promised,
 		}
 		fl.takeLeadingAttrs(c)
 		c.tail = nil
@@ -176,7 +176,7 @@ func (f *File) Take(h How) *Flush {
 		return f.start(fl)
 	}
 
-	fl.change = *c
+	fl.changeSet = *c
 	if len(f.retries) > 0 {
 		fl.record = f.recordUpTo(fl.covers)
 		f.retries = f.retries[1:]
@@ -186,7 +186,7 @@ func (f *File) Take(h How) *Flush {
 		return f.start(fl)
 	}
 
-	f.buffered = change{}
+	f.buffered = changeSet{}
 	f.first = time.Time{}
 	fl.endDelegation = h.EndDelegation && f.delegated
 	fl.record = f.lastRecord()
@@ -205,7 +205,7 @@ func (f *File) TakeFull(maxBytes int64) *Flush {
 		// The journal has bytes of this file, possibly of several windows in one record. A record can only be revoked
 		// as a whole, so flush the whole buffer instead of one window.
 		if len(f.records) > 0 {
-			return f.Take(How{})
+			return f.Take(FlushOptions{})
 		}
 		fl := f.takeWindow(w)
 		fl.gathers = f.Cost()-f.buffered.cost()+WindowBytes < maxBytes // the next window must have room
@@ -214,7 +214,7 @@ func (f *File) TakeFull(maxBytes int64) *Flush {
 
 	scattered := len(f.buffered.bytes.windows) > 2*flushesMax // more windows than writers usually fill together
 	if len(f.flushes) < 2 && f.buffered.bytes.cost > maxBytes/8 && scattered {
-		return f.Take(How{})
+		return f.Take(FlushOptions{})
 	}
 	return nil
 }
@@ -223,10 +223,10 @@ func (f *File) takeWindow(w int64) *Flush {
 	c := &f.buffered
 	fl := &Flush{window: true}
 	from, to := w*WindowBytes, (w+1)*WindowBytes
-	fl.change = change{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
+	fl.changeSet = changeSet{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, infinity)...)
 	fl.promised = c.promised
-	fl.age = c.age
+	fl.changeAge = c.changeAge
 	fl.takeLeadingAttrs(c)
 
 	if c.bytes.empty() {
@@ -240,7 +240,7 @@ func (f *File) takeWindow(w int64) *Flush {
 // takeLeadingAttrs is called when c was split off from "rest", and is committed first. It moves the attributes that
 // were set before the last write to c. So the first commit sets the new mode and owner, and clears setuid; File.op has
 // one exception. If attributes were also set after that write, "rest" keeps all, and sets them again.
-func (c *change) takeLeadingAttrs(rest *change) {
+func (c *changeSet) takeLeadingAttrs(rest *changeSet) {
 	c.attrs = rest.leading
 	c.leading = rest.leading
 	c.follows = rest.follows
@@ -304,8 +304,8 @@ func (f *File) Due(now time.Time, idle time.Duration) (due, failing bool) {
 
 // end finishes a flush with the result err, and returns its last action. The parameter "gone" says that the file no
 // longer exists.
-func (f *File) end(fl *Flush, err error, gone bool) End {
-	end := End{Discard: fl.unused(err)}
+func (f *File) end(fl *Flush, err error, gone bool) EndFlush {
+	end := EndFlush{Discard: fl.unused(err)}
 	if gone {
 		err = nil // no retry can succeed; the caller has copied the bytes that are still wanted
 	}
@@ -325,7 +325,7 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 		if !fl.shared {
 			reuse(fl.bytes.all())
 		}
-		fl.bytes = buffer{}
+		fl.bytes = writeBuffer{}
 		f.revoke(fl.record)
 	case fl.lost != nil:
 		end.Dropped = true
@@ -354,7 +354,7 @@ func (f *File) requeueFailed() {
 
 	newer := f.buffered
 	failed := f.flushes
-	f.buffered = change{}
+	f.buffered = changeSet{}
 	f.flushes = nil
 	waiting := f.retries
 	f.retries = nil
@@ -363,9 +363,9 @@ func (f *File) requeueFailed() {
 		if fl.lost == nil { // otherwise the bytes are dropped; the open handles already have the error
 			covers := fl.covers
 			fl.covers = 0 // only the last part completes a record
-			f.add(fl.change, fl.from)
+			f.add(fl.changeSet, fl.from)
 			if len(fl.moved) > 0 {
-				f.add(change{tail: fl.moved, mtime: fl.mtime, promised: fl.promised, age: fl.age}, 0)
+				f.add(changeSet{tail: fl.moved, mtime: fl.mtime, promised: fl.promised, changeAge: fl.changeAge}, 0)
 			}
 			f.buffered.covers = max(f.buffered.covers, covers)
 		}
@@ -380,7 +380,7 @@ func (f *File) requeueFailed() {
 // add merges c into f.buffered, as the newer change. It leaves out the bytes before the offset "from", which are
 // already committed. If the two changes must be committed separately, for example to keep an append in order, the old
 // f.buffered moves to f.retries first.
-func (f *File) add(c change, from int64) {
+func (f *File) add(c changeSet, from int64) {
 	c.appends = clipped(c.appends, from, infinity)
 	if !f.delegated && !c.unmergeable() && c.endsAppended() {
 		if from > 0 {
@@ -396,13 +396,13 @@ func (f *File) add(c change, from int64) {
 	apart := !o.empty() && (o.copy != c.copy || o.unmergeable() || c.unmergeable())
 	if apart || (len(c.tail) > 0 && (!o.bytes.empty() || o.extend > 0)) {
 		f.retries = append(f.retries, *o)
-		*o = change{}
+		*o = changeSet{}
 	}
 
 	if !o.hasData() {
-		o.age = c.age
+		o.changeAge = c.changeAge
 	} else if c.hasData() {
-		o.age = o.with(c.age)
+		o.changeAge = o.with(c.changeAge)
 	}
 
 	for _, r := range c.bytes.from(from) {
@@ -420,7 +420,7 @@ func (f *File) add(c change, from int64) {
 }
 
 // addAttrs merges the attributes and the mtime of a newer change into c.
-func (c *change) addAttrs(newer *change) {
+func (c *changeSet) addAttrs(newer *changeSet) {
 	if newer.mtime != 0 || newer.cost() > 0 {
 		c.leading = then(c.attrs, newer.leading)
 		c.follows = cmp.Or(newer.follows, c.follows)
@@ -437,10 +437,10 @@ func (c *change) addAttrs(newer *change) {
 	c.attrs = then(c.attrs, newer.attrs)
 }
 
-// handleOutcome handles the answer to the action Ask, which tells whether an earlier, unanswered commit was applied. If
-// the answer is an error, the flush fails, and the next flush asks again. But fault.Ended means that the outcome can
-// never be found out. The next flush then commits the bytes without asking, perhaps a second time.
-func (f *File) handleOutcome(fl *Flush, t Asked) error {
+// handleOutcome handles the answer to the action QueryOutcome, which tells whether an earlier, unanswered commit was
+// applied. If the answer is an error, the flush fails, and the next flush asks again. But fault.Ended means that the
+// outcome can never be found out. The next flush then commits the bytes without asking, perhaps a second time.
+func (f *File) handleOutcome(fl *Flush, t OutcomeResult) error {
 	if t.Err != nil && !errors.Is(t.Err, fault.Ended) {
 		return t.Err
 	}

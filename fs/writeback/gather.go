@@ -40,7 +40,7 @@ func (f *File) storing() int {
 
 // gather returns the next action of the oldest flush, which is ready for its commit. It returns nil if the flush must
 // propose that commit now.
-func (f *File) gather(at EventContext, fl *Flush) Action {
+func (f *File) gather(at EventContext, fl *Flush) FlushAction {
 	if !fl.gathers || !fl.joinable() {
 		return nil
 	}
@@ -55,12 +55,12 @@ func (f *File) gather(at EventContext, fl *Flush) Action {
 		}
 		if next.try.ready {
 			f.join(fl, next)
-			return End{}
+			return EndFlush{}
 		}
 	}
 
 	if left := fl.gatherUntil.Sub(at.Now); left > 0 {
-		return Gather{min(left, gatherMax)}
+		return AwaitGather{min(left, gatherMax)}
 	}
 	return nil
 }
@@ -83,22 +83,22 @@ func (fl *Flush) continues(earlier *Flush) bool {
 // join moves the changes and extents of fl to the next flush, and ends fl. The bytes of a gathering flush end with a
 // window, so the two flushes share none.
 func (f *File) join(fl, next *Flush) {
-	c := fl.change
+	c := fl.changeSet
 	maps.Copy(c.bytes.windows, next.bytes.windows)
 	c.bytes.cost += next.bytes.cost
 	c.extend = next.extend
 	c.covers = next.covers
 	c.promised = c.promised || next.promised
 	if next.hasData() {
-		c.age = c.with(next.age)
+		c.changeAge = c.with(next.changeAge)
 	}
 
 	next.try.base.under = append(fl.try.base.under, next.try.base.under...)
 	next.try.contended = next.try.contended && fl.try.contended
 	next.try.base.inode.DataGen = min(next.try.base.inode.DataGen, fl.try.base.inode.DataGen)
 
-	c.addAttrs(&next.change)
-	next.change = c
+	c.addAttrs(&next.changeSet)
+	next.changeSet = c
 	next.size = fl.size
 	next.end = max(fl.end, next.end)
 	next.parts = append(fl.parts, next.parts...)

@@ -34,8 +34,8 @@ const (
 	recordRuns  = 256
 )
 
-// Record is a journal record. fs/vfs must write it to the journal before it releases its lock on the File.
-type Record struct {
+// JournalRecord is a journal record. fs/vfs must write it to the journal before it releases its lock on the File.
+type JournalRecord struct {
 	Kind  byte
 	Parts [][]byte
 	// Number identifies a KindChanges record. In a KindRevoke record, it is the number of the last revoked record.
@@ -44,7 +44,7 @@ type Record struct {
 
 // Journal returns the records to be written, in order. If the caller fails to write a KindChanges record, it must call
 // Unrecorded. If it fails to write another kind of record, it must call Unjournaled.
-func (f *File) Journal() []Record {
+func (f *File) Journal() []JournalRecord {
 	rs := f.journal
 	f.journal = nil
 	return rs
@@ -100,7 +100,7 @@ func (f *File) record(at EventContext) bool {
 	}
 	parts[0] = head
 
-	f.journal = append(f.journal, Record{Kind: KindChanges, Parts: parts, Number: at.Record})
+	f.journal = append(f.journal, JournalRecord{Kind: KindChanges, Parts: parts, Number: at.Record})
 	f.records = append(f.records, at.Record)
 	f.recorded = true
 	f.buffered.covers = at.Record
@@ -141,16 +141,16 @@ func (f *File) revoke(number uint64) {
 
 	last := f.records[k-1]
 	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), last)
-	f.journal = append(f.journal, Record{Kind: KindRevoke, Parts: [][]byte{head}, Number: last})
+	f.journal = append(f.journal, JournalRecord{Kind: KindRevoke, Parts: [][]byte{head}, Number: last})
 	f.records = f.records[k:]
 }
 
 // intentRecord returns the KindIntent record for a commit that ends with the given extent. The commit covers the
 // KindChanges records up to number.
-func intentRecord(ino meta.Ino, number uint64, last extent.Extent) Record {
+func intentRecord(ino meta.Ino, number uint64, last extent.Extent) JournalRecord {
 	head := wire.AppendInt(wire.AppendUint(wire.AppendUint(nil, uint64(ino)), number), last.Off)
 	head = wire.AppendUint(head, uint64(last.Span.First))
-	return Record{Kind: KindIntent, Parts: [][]byte{head, last.Span.Extent[:]}, Number: number}
+	return JournalRecord{Kind: KindIntent, Parts: [][]byte{head, last.Span.Extent[:]}, Number: number}
 }
 
 func (f *File) lastRecord() uint64 { return f.recordUpTo(infinity) }
@@ -185,16 +185,16 @@ func (f *File) Unrecorded(number uint64) {
 // count.
 func (f *File) Unjournaled() { f.records = nil }
 
-// Replay has the contents of a KindChanges record, for the daemon that follows a crash.
-type Replay struct {
+// RecordedChanges has the contents of a KindChanges record, for the daemon that follows a crash.
+type RecordedChanges struct {
 	Ino    meta.Ino
 	Writer uint64 // session that wrote it
 	number uint64
-	change change
+	change changeSet
 }
 
 // ReadReplay reads a KindChanges record.
-func ReadReplay(body []byte) (r Replay, err error) {
+func ReadReplay(body []byte) (r RecordedChanges, err error) {
 	d := wire.NewReader(body)
 	r.Ino = meta.Ino(d.Uint())
 	r.number = d.Uint()
@@ -212,10 +212,10 @@ func ReadReplay(body []byte) (r Replay, err error) {
 	}
 	r.change.attrs = attrs
 
-	var runs []run
+	var runs []byteRun
 	var sizes []int
 	for range d.Count(recordRuns) {
-		runs = append(runs, run{off: d.Int()})
+		runs = append(runs, byteRun{off: d.Int()})
 		sizes = append(sizes, int(d.Uint32()))
 	}
 	for i, size := range sizes {
@@ -227,13 +227,13 @@ func ReadReplay(body []byte) (r Replay, err error) {
 }
 
 // WithoutAttrs returns r without its attributes.
-func (r Replay) WithoutAttrs() Replay {
+func (r RecordedChanges) WithoutAttrs() RecordedChanges {
 	r.change.attrs.Mask = 0
 	return r
 }
 
 // Over returns r for the file st. If a commit has set newer attributes before the crash, r loses its own.
-func (r Replay) Over(st meta.Inode) Replay {
+func (r RecordedChanges) Over(st meta.Inode) RecordedChanges {
 	if number, _ := st.Record(); number == r.number {
 		return r.WithoutAttrs()
 	}
@@ -248,19 +248,19 @@ func Completed(st meta.Inode, number uint64) bool {
 
 // Replay adds the changes of a record to the File, and reports whether it has prepared a new record for them. No flush
 // may be in progress, because its commit would revoke the new record.
-func (f *File) Replay(at EventContext, r Replay) bool {
+func (f *File) Replay(at EventContext, r RecordedChanges) bool {
 	f.Adopt(at, r)
 	return f.record(at)
 }
 
 // Adopt is Replay without a new record.
-func (f *File) Adopt(at EventContext, r Replay) {
+func (f *File) Adopt(at EventContext, r RecordedChanges) {
 	rewritten := f.rewritten
 	f.touch(at)
 	f.rewritten = rewritten // the record stands for a close
 
 	r.change.promised = true
-	r.change.age = age{index: at.Applied, truncGen: f.truncGen}
+	r.change.changeAge = changeAge{index: at.Applied, truncGen: f.truncGen}
 	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
 	f.add(r.change, 0)
 	f.buffered.mtime = r.change.mtime
@@ -276,16 +276,16 @@ func ReadNumbers(body []byte) (ino meta.Ino, number uint64, err error) {
 	return ino, number, d.Err()
 }
 
-// Intent has the contents of a KindIntent record: if the file's map has the block Span at the offset Off, the commit
-// was applied.
-type Intent struct {
+// CommitIntent has the contents of a KindIntent record: if the file's map has the block Span at the offset Off, the
+// commit was applied.
+type CommitIntent struct {
 	Ino  meta.Ino
 	Off  int64
 	Span blockstore.Span
 }
 
 // ReadIntent reads a KindIntent record.
-func ReadIntent(body []byte) (p Intent, err error) {
+func ReadIntent(body []byte) (p CommitIntent, err error) {
 	d := wire.NewReader(body)
 	p.Ino = meta.Ino(d.Uint())
 	_ = d.Uint()
@@ -296,8 +296,8 @@ func ReadIntent(body []byte) (p Intent, err error) {
 	return p, d.Done()
 }
 
-// Journaled is a change of a file in a journal: the body of a KindChanges record, or else a commit or a truncation.
-type Journaled struct {
+// JournalEntry is a change of a file in a journal: the body of a KindChanges record, or else a commit or a truncation.
+type JournalEntry struct {
 	Record []byte
 	Op     meta.Op
 }

@@ -19,36 +19,37 @@ import (
 // yieldTries is the number of tries in which a commit that is not late yields to every write of other mounts.
 const yieldTries = 4
 
-// age relates a change to the writes of other mounts.
-type age struct {
+// changeAge relates a change to the writes of other mounts.
+type changeAge struct {
 	index     uint64 // a log index from before the change
 	truncGen  uint64 // Inode.TruncGen at that time, or less
 	late      bool
 	overtaken bool
-	copy      *Copy // if set, the change goes there instead of into the file
+	copy      *ConflictCopy // if set, the change goes there instead of into the file
 }
 
 // with returns the age of two merged changes.
-func (a age) with(b age) age {
-	return age{min(a.index, b.index), min(a.truncGen, b.truncGen), a.late || b.late, a.overtaken || b.overtaken, a.copy}
+func (a changeAge) with(b changeAge) changeAge {
+	return changeAge{min(a.index, b.index), min(a.truncGen, b.truncGen), a.late || b.late, a.overtaken || b.overtaken,
+		a.copy}
 }
 
-// Copy is a conflict copy that several flushes fill, one after the other.
-type Copy struct {
+// ConflictCopy is a conflict copy that several flushes fill, one after the other.
+type ConflictCopy struct {
 	Ino   meta.Ino        // the caller sets it when it has created the copy
 	After <-chan struct{} // if not nil, it is closed when the copy has the older bytes of refused commits
 	size  int64           // appended bytes without an offset go here
 }
 
-func (c *change) hasData() bool { return !c.bytes.empty() || len(c.tail) > 0 || c.extend > 0 }
+func (c *changeSet) hasData() bool { return !c.bytes.empty() || len(c.tail) > 0 || c.extend > 0 }
 
-func (c *change) isLate() bool { return c.late || c.promised }
+func (c *changeSet) isLate() bool { return c.late || c.promised }
 
 // uncommitted returns the changes that are still meant for the file, and for each whether it has bytes or a size.
-func (f *File) uncommitted() iter.Seq2[*change, bool] {
-	return func(yield func(*change, bool) bool) {
+func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
+	return func(yield func(*changeSet, bool) bool) {
 		for _, fl := range f.flushes {
-			if fl.lost == nil && fl.copy == nil && !yield(&fl.change, fl.hasData() || len(fl.moved) > 0) {
+			if fl.lost == nil && fl.copy == nil && !yield(&fl.changeSet, fl.hasData() || len(fl.moved) > 0) {
 				return
 			}
 		}
@@ -66,7 +67,7 @@ func (f *File) date(at EventContext) {
 		f.failures = 0 // the bytes that failed were truncated or dropped
 	}
 	if !f.buffered.hasData() {
-		f.buffered.age = age{index: at.Applied, truncGen: f.truncGen}
+		f.buffered.changeAge = changeAge{index: at.Applied, truncGen: f.truncGen}
 	}
 }
 
@@ -86,7 +87,7 @@ func (f *File) MarkOvertaken() {
 }
 
 // OtherWrote reports a write of another mount, when this peer applies it.
-func (f *File) OtherWrote(index uint64, w meta.Write) {
+func (f *File) OtherWrote(index uint64, w meta.WrittenRanges) {
 	f.otherWrote = index
 	f.truncGen = max(f.truncGen, w.TruncGen)
 	for c := range f.uncommitted() {
@@ -95,8 +96,8 @@ func (f *File) OtherWrote(index uint64, w meta.Write) {
 }
 
 // overlaps reports whether c writes to one of the ranges. Appended bytes do not count, because they move to the end.
-func (c *change) overlaps(ranges ...Range) (yes bool) {
-	check := func(r run) {
+func (c *changeSet) overlaps(ranges ...Range) (yes bool) {
+	check := func(r byteRun) {
 		yes = yes || !slices.ContainsFunc(c.appends, func(a Range) bool { return a.Off <= r.off && r.end() <= a.End })
 	}
 	for _, r := range ranges {
@@ -111,14 +112,14 @@ func (c *change) overlaps(ranges ...Range) (yes bool) {
 	return yes
 }
 
-// Writers says what the caller knows about the writes that have led to a state of the file.
-type Writers struct {
+// WriterInfo says what the caller knows about the writes that have led to a state of the file.
+type WriterInfo struct {
 	Foreign   bool   // another mount has written last
 	HeardFrom uint64 // File.OtherWrote has got all writes after this log index
 }
 
 // Observe reports a state of the file. Writes of other mounts that OtherWrote has missed may have been anywhere.
-func (f *File) Observe(st meta.Inode, w Writers) {
+func (f *File) Observe(st meta.Inode, w WriterInfo) {
 	f.truncGen = max(f.truncGen, st.TruncGen)
 	for c := range f.uncommitted() {
 		if c.index < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWrote != 0) {
@@ -148,7 +149,7 @@ func (f *File) MayCommit(fl *Flush) bool { return fl.lost == nil && fl.copy == n
 
 // FollowRefused is called when the log has refused queued commits, which fill a conflict copy up to the offset end. If
 // the uncommitted changes are late, they belong to the same version, and go there too.
-func (f *File) FollowRefused(to *Copy, end int64) (follows bool) {
+func (f *File) FollowRefused(to *ConflictCopy, end int64) (follows bool) {
 	for c := range f.uncommitted() {
 		if c.isLate() {
 			to.size = end
@@ -160,7 +161,7 @@ func (f *File) FollowRefused(to *Copy, end int64) (follows bool) {
 }
 
 // condemn assigns all uncommitted changes to a conflict copy. Later changes are for the file again.
-func (f *File) condemn(to *Copy) {
+func (f *File) condemn(to *ConflictCopy) {
 	to.size = max(to.size, f.uncommittedEnd())
 	for c := range f.uncommitted() {
 		c.copy = to
@@ -176,19 +177,19 @@ func (f *File) condemn(to *Copy) {
 func (f *File) setAside() {
 	if f.buffered.copy != nil {
 		f.retries = append(f.retries, f.buffered)
-		f.buffered = change{}
+		f.buffered = changeSet{}
 		f.first = time.Time{}
 	}
 }
 
 // divert returns the action that puts the changes of the oldest flush into their conflict copy.
-func (f *File) divert(fl *Flush) Divert {
+func (f *File) divert(fl *Flush) DivertChanges {
 	more := slices.ContainsFunc(f.flushes[1:], func(later *Flush) bool { return later.copy == fl.copy }) ||
-		slices.ContainsFunc(f.retries, func(c change) bool { return c.copy == fl.copy })
-	return Divert{f.Changes(fl, fl.copy.size), fl.copy, more}
+		slices.ContainsFunc(f.retries, func(c changeSet) bool { return c.copy == fl.copy })
+	return DivertChanges{f.Changes(fl, fl.copy.size), fl.copy, more}
 }
 
-// diverted handles the answer to Divert.
+// diverted handles the answer to DivertChanges.
 func (fl *Flush) diverted() {
 	fl.copy.size += int64(len(fl.tail) + len(fl.moved))
 	unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
@@ -196,9 +197,10 @@ func (fl *Flush) diverted() {
 	fl.endDelegation = false
 }
 
-// Under returns the value of Looked.Under for the file st in the view v. The caller need not hold its lock on the File.
-func (l Look) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
-	if !l.flush.try.contended {
+// Under returns the value of FileStateResult.Under for the file st in the view v. The caller need not hold its lock on
+// the File.
+func (s ReadFileState) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
+	if !s.flush.try.contended {
 		return nil, nil
 	}
 
@@ -207,12 +209,12 @@ func (l Look) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
 		under = append(under, m.Slice(off, n)...)
 		err = cmp.Or(err, failed)
 	}
-	if len(l.flush.tail) > 0 {
+	if len(s.flush.tail) > 0 {
 		read(extent.Floor(st.Size), extent.Ceil(st.Size)-extent.Floor(st.Size))
 		return under, err
 	}
 
-	for _, x := range l.flush.parts {
+	for _, x := range s.flush.parts {
 		if !x.committed {
 			read(x.off, x.n)
 		}
@@ -257,8 +259,8 @@ func (f *File) yieldAtOldLevel(fl *Flush, op *meta.Commit) {
 	case st.DelegatedTo == 0:
 		op.Append = st.Size == 0
 		op.AppendAt = st.Size
-	case f.closed && st.Size == 0 && op.Extents[0].Off == 0 && !slices.Contains(op.Edges, meta.Edge{}):
-		op.Edges = append(op.Edges, meta.Edge{}) // the first block must still be a hole
+	case f.closed && st.Size == 0 && op.Extents[0].Off == 0 && !slices.Contains(op.Edges, meta.PartialBlock{}):
+		op.Edges = append(op.Edges, meta.PartialBlock{}) // the first block must still be a hole
 	}
 }
 

@@ -17,21 +17,21 @@ func TestOnlyTimelyCommitPassesOverOtherWrites(t *testing.T) {
 			if late {
 				l.f.MarkLate()
 			}
-			l.answer = func(a Answer) Answer {
+			l.answer = func(a ActionResult) ActionResult {
 				switch a := a.(type) {
-				case Looked:
+				case FileStateResult:
 					a.Level = at
 					a.Inode.Ctime = 5
 					a.Inode.DataGen = a.Index
 					return a
-				case Proposed:
+				case ProposeResult:
 					if len(l.ops) < 2*yieldTries {
-						return Proposed{Err: fault.Conflict}
+						return ProposeResult{Err: fault.Conflict}
 					}
 				}
 				return a
 			}
-			if err := l.flush(How{}); err != nil {
+			if err := l.flush(FlushOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			passes := func(op meta.Commit) bool { return op.Races != 0 || op.YieldsFrom != 2 }
@@ -45,12 +45,12 @@ func TestOnlyTimelyCommitPassesOverOtherWrites(t *testing.T) {
 func TestWritesThatOvertakeLateBytes(t *testing.T) {
 	for _, c := range []struct {
 		name      string
-		other     meta.Write
+		other     meta.WrittenRanges
 		overtakes bool
 	}{
-		{"the same bytes", meta.Write{Ranges: []Range{{Off: 4, End: 9}}}, true},
-		{"other bytes", meta.Write{Ranges: []Range{{Off: 5, End: 9}}}, false},
-		{"a truncation", meta.Write{TruncGen: 1}, true},
+		{"the same bytes", meta.WrittenRanges{Ranges: []Range{{Off: 4, End: 9}}}, true},
+		{"other bytes", meta.WrittenRanges{Ranges: []Range{{Off: 5, End: 9}}}, false},
+		{"a truncation", meta.WrittenRanges{TruncGen: 1}, true},
 	} {
 		l := newLab(t)
 		l.write(0, "draft")

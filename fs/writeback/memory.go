@@ -23,7 +23,7 @@ func grown(data []byte, n int, limit int64) []byte {
 
 // reuse puts the window-sized arrays of these runs back into the pool of spare arrays. The caller ensures that no
 // reader still uses them.
-func reuse(runs []run) {
+func reuse(runs []byteRun) {
 	for i := range runs {
 		if cap(runs[i].data) == WindowBytes {
 			windows.Put((*[WindowBytes]byte)(runs[i].data[:WindowBytes]))

@@ -12,8 +12,8 @@ import (
 // each commit leaves an overlay, which adds its changes to such views. An overlay applies only to views with a smaller
 // index than its commit. On a newer view it would hide later commits of other mounts.
 
-// overlay has the changes of one committed op. It never changes.
-type overlay struct {
+// commitOverlay has the changes of one committed op. It never changes.
+type commitOverlay struct {
 	index   uint64
 	written []Range
 	extents extent.Map
@@ -27,13 +27,13 @@ type overlay struct {
 // has appended, then this mount, and the view has neither append. This mount's overlay alone would leave a gap that
 // reads as zeros, so it does not apply. Hiding this mount's append is allowed, because its writer is still waiting for
 // the release.
-func (o *overlay) follows(size int64) bool { return o.after <= size }
+func (o *commitOverlay) follows(size int64) bool { return o.after <= size }
 
 // Range is the bytes [Off, End) of a file.
-type Range = meta.Range
+type Range = meta.ByteRange
 
 // applied records that this peer has applied the op in p, which belongs to the flush fl.
-func (f *File) applied(fl *Flush, p *proposal, a Proposed) {
+func (f *File) applied(fl *Flush, p *pendingCommit, a ProposeResult) {
 	if !a.Visible {
 		f.addOverlay(p.op, a.Result.Index, fl.written(p.from))
 	}
@@ -72,7 +72,8 @@ func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
 	if op.Appends() && len(written) == 0 {
 		written = []Range{{Off: op.AppendAt, End: op.End}}
 	}
-	o := &overlay{index: index, written: written, extents: op.Extents, end: op.End, mtime: op.Mtime, attrs: op.Attrs}
+	o := &commitOverlay{index: index, written: written, extents: op.Extents, end: op.End, mtime: op.Mtime,
+		attrs: op.Attrs}
 	if op.Append {
 		o.after = op.AppendAt
 	}
@@ -93,7 +94,7 @@ func (f *File) Unreleased() (oldest, newest uint64) {
 
 // Released records that every later view contains the commit at index.
 func (f *File) Released(index uint64) {
-	f.overlays = slices.DeleteFunc(f.overlays, func(o *overlay) bool { return o.index == index })
+	f.overlays = slices.DeleteFunc(f.overlays, func(o *commitOverlay) bool { return o.index == index })
 }
 
 // ambiguous reports whether it is uncertain if a view contains an op that this mount has proposed. Until the op is
@@ -108,31 +109,31 @@ func (f *File) ambiguous(lastChange uint64) bool {
 	return false
 }
 
-// Overlay holds the bytes that this mount has written to a range, and that a view lacks. The reader starts with the
+// ReadOverlay holds the bytes that this mount has written to a range, and that a view lacks. The reader starts with the
 // bytes from the view. It replaces the ranges in the field Committed with the bytes of their extents, and then calls
 // Copy to add the uncommitted bytes.
-type Overlay struct {
-	Committed   []Piece
+type ReadOverlay struct {
+	Committed   []ExtentPiece
 	End         int64 // the file's size after all writes of this mount, including those outside the range
-	uncommitted []run
+	uncommitted []byteRun
 }
 
-// Piece is the part of an extent in a range.
-type Piece struct {
+// ExtentPiece is the part of an extent in a range.
+type ExtentPiece struct {
 	Range
 	Extent extent.Extent
 }
 
-// Empty reports whether l has no bytes in the range.
-func (l Overlay) Empty() bool { return len(l.Committed)+len(l.uncommitted) == 0 }
+// Empty reports whether o has no bytes in the range.
+func (o ReadOverlay) Empty() bool { return len(o.Committed)+len(o.uncommitted) == 0 }
 
-// Trim returns r without the bytes at its two ends that l replaces. The reader needs only the rest from the view.
-func (l Overlay) Trim(r Range) Range {
+// Trim returns r without the bytes at its two ends that o replaces. The reader needs only the rest from the view.
+func (o ReadOverlay) Trim(r Range) Range {
 	var replaced []Range
-	for _, p := range l.Committed {
+	for _, p := range o.Committed {
 		replaced = append(replaced, p.Range)
 	}
-	for _, u := range l.uncommitted {
+	for _, u := range o.uncommitted {
 		replaced = append(replaced, Range{Off: u.off, End: u.end()})
 	}
 	for _, c := range merge(replaced) {
@@ -145,9 +146,9 @@ func (l Overlay) Trim(r Range) Range {
 	return r
 }
 
-// Copy copies the uncommitted bytes of l over p, which begins at off.
-func (l Overlay) Copy(off int64, p []byte) {
-	for _, r := range l.uncommitted {
+// Copy copies the uncommitted bytes of o over p, which begins at off.
+func (o ReadOverlay) Copy(off int64, p []byte) {
+	for _, r := range o.uncommitted {
 		if c, ok := r.clip(off, off+int64(len(p))); ok {
 			copy(p[c.off-off:], c.data)
 		}
@@ -157,9 +158,9 @@ func (l Overlay) Copy(off int64, p []byte) {
 // Overlay returns the overlay of [off, off+size) for the view with the index "at". st has the file's attributes in that
 // view. ok is false if an op of this mount is still unanswered, and it is uncertain whether the view contains that op.
 // The caller must then wait until a flush has made progress, and call Overlay again.
-func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok bool) {
+func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l ReadOverlay, ok bool) {
 	if f.ambiguous(st.DataGen) {
-		return Overlay{}, false
+		return ReadOverlay{}, false
 	}
 
 	l.End = f.uncommittedEnd()
@@ -173,19 +174,19 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok
 	}
 
 	for _, fl := range f.flushes {
-		fl.bytes.overlap(max(off, fl.from), off+size, func(r run) {
+		fl.bytes.overlap(max(off, fl.from), off+size, func(r byteRun) {
 			l.uncommitted = append(l.uncommitted, r) // a flush's bytes never change, so the reader needs no copy
 			fl.shared = true
 		})
 	}
 
 	if f.failures > 0 { // flushes fail, so show the appended bytes without an offset at the file's current end
-		l.End = f.placeTails(st, has, func(tail run) { l.uncommitted = append(l.uncommitted, tail) })
+		l.End = f.placeTails(st, has, func(tail byteRun) { l.uncommitted = append(l.uncommitted, tail) })
 	}
 
 	for _, c := range f.pendingChanges() {
-		c.bytes.overlap(off, off+size, func(r run) {
-			l.uncommitted = append(l.uncommitted, run{r.off, slices.Clone(r.data)})
+		c.bytes.overlap(off, off+size, func(r byteRun) {
+			l.uncommitted = append(l.uncommitted, byteRun{r.off, slices.Clone(r.data)})
 		})
 	}
 	return l, true
@@ -194,18 +195,18 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l Overlay, ok
 // placeTails computes where the appended bytes that have no offset yet (the tails) would go if they were committed now.
 // It calls fn for each tail, with that offset. It takes the file's committed size, and returns the size after all
 // uncommitted changes. st is the file in the reader's view; appended bytes that st already contains are left out.
-func (f *File) placeTails(st meta.Inode, size int64, fn func(tail run)) int64 {
-	add := func(c *change) {
+func (f *File) placeTails(st meta.Inode, size int64, fn func(tail byteRun)) int64 {
+	add := func(c *changeSet) {
 		if tail := c.tail[min(c.unknown.appendedIn(st), int64(len(c.tail))):]; len(tail) > 0 {
-			fn(run{size, tail})
+			fn(byteRun{size, tail})
 			size += int64(len(tail))
 		}
 	}
 
 	for _, fl := range f.flushes {
 		size = max(size, fl.end)
-		add(&fl.change)
-		add(&change{tail: fl.moved})
+		add(&fl.changeSet)
+		add(&changeSet{tail: fl.moved})
 	}
 	for _, c := range f.pendingChanges() {
 		add(c)
@@ -215,22 +216,22 @@ func (f *File) placeTails(st meta.Inode, size int64, fn func(tail run)) int64 {
 }
 
 // pendingChanges returns the changes that are in no flush yet, in the order of their commits.
-func (f *File) pendingChanges() []*change {
-	out := make([]*change, 0, 4)
+func (f *File) pendingChanges() []*changeSet {
+	out := make([]*changeSet, 0, 4)
 	for i := range f.retries {
 		out = append(out, &f.retries[i])
 	}
 	return append(out, &f.buffered)
 }
 
-func (o *overlay) pieces(off, end int64) (ps []Piece) {
+func (o *commitOverlay) pieces(off, end int64) (ps []ExtentPiece) {
 	for _, w := range o.written {
 		if w.End <= off || w.Off >= end {
 			continue
 		}
 		for _, e := range o.extents {
 			if from, to := max(off, w.Off, e.Off), min(end, w.End, e.End()); from < to {
-				ps = append(ps, Piece{Range{Off: from, End: to}, e})
+				ps = append(ps, ExtentPiece{Range{Off: from, End: to}, e})
 			}
 		}
 	}
@@ -240,7 +241,7 @@ func (o *overlay) pieces(off, end int64) (ps []Piece) {
 // Read fills p from the offset off, if one run of the buffered bytes covers all of p. It reports whether it did.
 func (f *File) Read(off int64, p []byte) bool {
 	n := 0
-	f.buffered.bytes.overlap(off, off+int64(len(p)), func(r run) {
+	f.buffered.bytes.overlap(off, off+int64(len(p)), func(r byteRun) {
 		if r.off == off {
 			n = copy(p, r.data)
 		}
@@ -271,7 +272,7 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 		return changed
 	}
 
-	st.Size = f.placeTails(was, st.Size, func(run) {})
+	st.Size = f.placeTails(was, st.Size, func(byteRun) {})
 	for _, fl := range f.flushes {
 		setAttrs(st, fl.attrs, fl.mtime)
 	}
@@ -324,7 +325,7 @@ func (f *File) Blocks(at uint64, st meta.Inode) []Range {
 			add(r.off, r.end())
 		}
 	}
-	f.placeTails(st, size, func(tail run) { add(tail.off, tail.end()) })
+	f.placeTails(st, size, func(tail byteRun) { add(tail.off, tail.end()) })
 	return merge(list)
 }
 

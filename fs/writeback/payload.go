@@ -13,28 +13,28 @@ import (
 // KiB need only one request to each peer. The file's map still has an entry for each piece.
 const gatherBelow = 64 << 10
 
-// part is one range of whole blocks that a flush writes (a piece), with its progress. A part is first placed (stored at
-// peers), and then committed. A block of which the program has written only some bytes is called partial. Its other
-// bytes are copied from the file's existing block.
-type part struct {
-	piece
-	blocks      []int64          // offsets of the partial blocks
-	edges       []meta.Edge      // their existing blocks; the commit fails if the file has others by then
-	old         map[int64][]byte // the existing bytes of the partial blocks, by offset
-	oldBlocks   []oldBlock       // for each partial block: the existing block at the last call of part.build
-	now         []extent.Extent  // for each partial block: the existing block now; set only within Flush.look
-	extents     []extent.Extent  // nil until placed
-	samePayload []*part          // parts that were placed in the same payload, including this one
-	session     uint64           // the session in which the part was placed
-	since       uint64           // timestamp (vfs.Syncer.Moment) from before the part was placed
+// flushPart is one range of whole blocks that a flush writes (a piece), with its progress. A part is first placed
+// (stored at peers), and then committed. A block of which the program has written only some bytes is called partial.
+// Its other bytes are copied from the file's existing block.
+type flushPart struct {
+	blockRange
+	blocks      []int64             // offsets of the partial blocks
+	edges       []meta.PartialBlock // their existing blocks; the commit fails if the file has others by then
+	old         map[int64][]byte    // the existing bytes of the partial blocks, by offset
+	oldBlocks   []oldBlockState     // for each partial block: the existing block at the last call of flushPart.build
+	now         []extent.Extent     // for each partial block: the existing block now; set only within Flush.look
+	extents     []extent.Extent     // nil until placed
+	samePayload []*flushPart        // parts that were placed in the same payload, including this one
+	session     uint64              // the session in which the part was placed
+	since       uint64              // timestamp (vfs.Syncer.Moment) from before the part was placed
 	committed   bool
 }
 
-func newParts(pieces []piece) []*part {
-	all := make([]part, len(pieces))
-	out := make([]*part, len(pieces))
+func newParts(pieces []blockRange) []*flushPart {
+	all := make([]flushPart, len(pieces))
+	out := make([]*flushPart, len(pieces))
 	for i, p := range pieces {
-		all[i] = part{piece: p, blocks: p.partial()}
+		all[i] = flushPart{blockRange: p, blocks: p.partial()}
 		out[i] = &all[i]
 	}
 	return out
@@ -44,12 +44,12 @@ func newParts(pieces []piece) []*part {
 // file, or several small ranges joined together, and has at most WindowBytes. It becomes one extent, or several if the
 // layout asks for smaller extents.
 type Payload struct {
-	parts []*part
+	parts []*flushPart
 	size  int64
 }
 
 // payloads groups the parts that are not stored at peers yet into payloads.
-func payloads(parts []*part) []Payload {
+func payloads(parts []*flushPart) []Payload {
 	var out []Payload
 	open := -1 // index of the payload that collects small parts; -1: none yet
 	for _, x := range parts {
@@ -63,7 +63,7 @@ func payloads(parts []*part) []Payload {
 			out[open].size += x.n
 			continue
 		}
-		out = append(out, Payload{parts: []*part{x}, size: x.n})
+		out = append(out, Payload{parts: []*flushPart{x}, size: x.n})
 		if small {
 			open = len(out) - 1
 		}
@@ -121,24 +121,24 @@ func (l Payload) placed(es []extent.Extent, session, since uint64) {
 	}
 }
 
-func isCommitted(x *part) bool { return x.committed }
-func isPending(x *part) bool   { return !x.committed }
+func isCommitted(x *flushPart) bool { return x.committed }
+func isPending(x *flushPart) bool   { return !x.committed }
 
-// oldBlock is an existing block that a flush overwrites in part.
-type oldBlock struct {
+// oldBlockState is an existing block that a flush overwrites in part.
+type oldBlockState struct {
 	span  blockstore.Span
 	shown int64 // file offset at which the block's valid bytes end; the rest counts as zeros
-	read  bool  // the block needs no further read: its bytes are in part.old, or are not needed
+	read  bool  // the block needs no further read: its bytes are in flushPart.old, or are not needed
 }
 
 // oldBlockAt describes e, the existing block at off, in a file of size bytes. Bytes beyond the end of the file count as
 // zeros.
-func oldBlockAt(e extent.Extent, off, size int64) oldBlock {
-	return oldBlock{span: e.Span, shown: min(size, e.Shown(), off+blockstore.Size)}
+func oldBlockAt(e extent.Extent, off, size int64) oldBlockState {
+	return oldBlockState{span: e.Span, shown: min(size, e.Shown(), off+blockstore.Size)}
 }
 
-// changed reports whether the existing content of a partial block has changed since the last call of part.build.
-func (x *part) changed(size int64) bool {
+// changed reports whether the existing content of a partial block has changed since the last call of flushPart.build.
+func (x *flushPart) changed(size int64) bool {
 	for i, e := range x.now {
 		if i >= len(x.oldBlocks) || !x.oldBlocks[i].same(oldBlockAt(e, x.blocks[i], size)) {
 			return true
@@ -147,20 +147,20 @@ func (x *part) changed(size int64) bool {
 	return false
 }
 
-func (u oldBlock) same(v oldBlock) bool { return u.span == v.span && u.shown == v.shown }
+func (u oldBlockState) same(v oldBlockState) bool { return u.span == v.span && u.shown == v.shown }
 
 // build prepares the partial blocks for a file of size bytes. It returns the blocks whose old bytes must still be read.
-func (x *part) build(size int64) (read []Old) {
+func (x *flushPart) build(size int64) (read []PartialBlock) {
 	was := x.oldBlocks
 	had := x.old
-	x.oldBlocks = make([]oldBlock, len(x.now))
+	x.oldBlocks = make([]oldBlockState, len(x.now))
 	x.edges = nil
 	x.old = map[int64][]byte{}
 
 	for i, e := range x.now {
 		off := x.blocks[i]
 		u := oldBlockAt(e, x.blocks[i], size)
-		x.edges = append(x.edges, meta.Edge{Off: off, Span: e.Span})
+		x.edges = append(x.edges, meta.PartialBlock{Off: off, Span: e.Span})
 		x.oldBlocks[i] = u
 
 		if e.Span.Count == 0 || x.covers(off, u.shown) {
@@ -177,7 +177,7 @@ func (x *part) build(size int64) (read []Old) {
 			copy(block[:u.shown-off], e.Inline)
 			continue
 		}
-		read = append(read, Old{e, block, u.shown - off})
+		read = append(read, PartialBlock{e, block, u.shown - off})
 	}
 	return read
 }
@@ -188,7 +188,7 @@ func (x *part) build(size int64) (read []Old) {
 // Such a part may share its extent with other parts. These are stored again, too, so that the old extent can be deleted
 // as a whole. Otherwise its unused blocks would never be freed. But if one of the sharing parts is already committed,
 // the old extent must stay anyway, and the other parts keep using it.
-func unplacePayloads(parts []*part, redo func(*part) bool) {
+func unplacePayloads(parts []*flushPart, redo func(*flushPart) bool) {
 	for _, x := range parts {
 		if redo(x) || (slices.ContainsFunc(x.samePayload, redo) && !slices.ContainsFunc(x.samePayload, isCommitted)) {
 			x.extents = nil
@@ -200,7 +200,7 @@ func unplacePayloads(parts []*part, redo func(*part) bool) {
 //   - Parts that were stored in an earlier session. The uncommitted extents of an ended session may have been deleted.
 //   - A part that earlier ops have committed only up to the given offset. Defragmentation or erasure coding may have
 //     freed its extents since.
-func unplaceExpired(parts []*part, session uint64, from int64) {
+func unplaceExpired(parts []*flushPart, session uint64, from int64) {
 	for _, x := range parts {
 		if !x.committed && (x.session != session || x.off < from) {
 			x.extents = nil
@@ -209,7 +209,7 @@ func unplaceExpired(parts []*part, session uint64, from int64) {
 }
 
 // unplaceAll forgets the extents of all uncommitted parts, so that these parts are stored again.
-func unplaceAll(parts []*part) {
+func unplaceAll(parts []*flushPart) {
 	for _, x := range parts {
 		if !x.committed {
 			x.extents = nil
@@ -235,36 +235,36 @@ func withLocation(all []placement.Location, l placement.Location) []placement.Lo
 	return append(all, l)
 }
 
-// chunk has extents of one part that are committed by the same op. A part with too many extents for one op is divided
-// into several chunks.
-type chunk struct {
-	part    *part
+// commitChunk has extents of one part that are committed by the same op. A part with too many extents for one op is
+// divided into several chunks.
+type commitChunk struct {
+	part    *flushPart
 	extents []extent.Extent
-	edges   []meta.Edge
+	edges   []meta.PartialBlock
 	last    bool // this is the last chunk of its part
 }
 
 // chunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
-func chunks(parts []*part, maxExtents int) []chunk {
-	out := make([]chunk, 0, len(parts))
+func chunks(parts []*flushPart, maxExtents int) []commitChunk {
+	out := make([]commitChunk, 0, len(parts))
 	for _, x := range parts {
 		if !x.committed {
-			out = append(out, chunk{part: x, extents: x.extents, edges: x.edges, last: true})
+			out = append(out, commitChunk{part: x, extents: x.extents, edges: x.edges, last: true})
 		}
 	}
 	return split(out, maxExtents)
 }
 
 // split divides the chunks that have more than maxExtents extents.
-func split(cs []chunk, maxExtents int) []chunk {
-	if !slices.ContainsFunc(cs, func(c chunk) bool { return len(c.extents) > maxExtents }) {
+func split(cs []commitChunk, maxExtents int) []commitChunk {
+	if !slices.ContainsFunc(cs, func(c commitChunk) bool { return len(c.extents) > maxExtents }) {
 		return cs
 	}
-	var out []chunk
+	var out []commitChunk
 	for _, c := range cs {
 		for len(c.extents) > maxExtents {
 			at := c.extents[maxExtents].Off
-			out = append(out, chunk{part: c.part, extents: c.extents[:maxExtents], edges: within(c.edges, 0, at)})
+			out = append(out, commitChunk{part: c.part, extents: c.extents[:maxExtents], edges: within(c.edges, 0, at)})
 			c.extents = c.extents[maxExtents:]
 			c.edges = within(c.edges, at, infinity)
 		}
@@ -274,9 +274,9 @@ func split(cs []chunk, maxExtents int) []chunk {
 }
 
 // halve returns cs with two pieces in place of the first extent.
-func halve(cs []chunk) []chunk {
+func halve(cs []commitChunk) []commitChunk {
 	cs = slices.Clone(cs)
-	c := &cs[slices.IndexFunc(cs, func(c chunk) bool { return len(c.extents) > 0 })]
+	c := &cs[slices.IndexFunc(cs, func(c commitChunk) bool { return len(c.extents) > 0 })]
 
 	e := c.extents[0]
 	middle := extent.Floor(e.Off + e.Span.Bytes()/2)
@@ -286,6 +286,6 @@ func halve(cs []chunk) []chunk {
 	return cs
 }
 
-func within(edges []meta.Edge, from, to int64) []meta.Edge {
-	return slices.DeleteFunc(slices.Clone(edges), func(e meta.Edge) bool { return e.Off < from || e.Off >= to })
+func within(edges []meta.PartialBlock, from, to int64) []meta.PartialBlock {
+	return slices.DeleteFunc(slices.Clone(edges), func(e meta.PartialBlock) bool { return e.Off < from || e.Off >= to })
 }

@@ -5,17 +5,17 @@ import (
 	"dfs/fs/extent"
 )
 
-// piece is a range of whole blocks that is stored together: neighbouring runs of written bytes, extended to the borders
-// of their blocks. Invariants: off and n are multiples of blockstore.Size; n <= WindowBytes.
-type piece struct {
+// blockRange is a range of whole blocks that is stored together: neighbouring runs of written bytes, extended to the
+// borders of their blocks. Invariants: off and n are multiples of blockstore.Size; n <= WindowBytes.
+type blockRange struct {
 	off, n int64
-	runs   []run // inside [off, off+n), in order
+	runs   []byteRun // inside [off, off+n), in order
 }
 
 // cut turns sorted runs into pieces. It rounds each run out to whole blocks, and joins runs that then touch within one
 // window.
-func cut(runs []run) []piece {
-	var out []piece
+func cut(runs []byteRun) []blockRange {
+	var out []blockRange
 	for i := range runs {
 		off, end := extent.Floor(runs[i].off), extent.Ceil(runs[i].end())
 		if k := len(out) - 1; k >= 0 && out[k].off+out[k].n >= off && out[k].off/WindowBytes == off/WindowBytes {
@@ -23,24 +23,24 @@ func cut(runs []run) []piece {
 			out[k].runs = append(out[k].runs, runs[i])
 			continue
 		}
-		out = append(out, piece{off: off, n: end - off, runs: runs[i : i+1 : i+1]})
+		out = append(out, blockRange{off: off, n: end - off, runs: runs[i : i+1 : i+1]})
 	}
 	return out
 }
 
 // cutAt turns data, which begins at the file offset off, into pieces: one for each window that data touches.
-func cutAt(off int64, data []byte) []piece {
-	var runs []run
+func cutAt(off int64, data []byte) []blockRange {
+	var runs []byteRun
 	for len(data) > 0 {
 		k := min(int64(len(data)), (off/WindowBytes+1)*WindowBytes-off)
-		runs = append(runs, run{off: off, data: data[:k]})
+		runs = append(runs, byteRun{off: off, data: data[:k]})
 		data, off = data[k:], off+k
 	}
 	return cut(runs)
 }
 
-// partial returns the offsets of the blocks that p's runs cover only in part.
-func (p piece) partial() []int64 {
+// partial returns the offsets of the blocks that br's runs cover only in part.
+func (br blockRange) partial() []int64 {
 	var out []int64
 	add := func(block int64) {
 		if len(out) == 0 || out[len(out)-1] != block {
@@ -48,8 +48,8 @@ func (p piece) partial() []int64 {
 		}
 	}
 
-	at := p.off // the bytes before this offset have been checked
-	for _, r := range p.runs {
+	at := br.off // the bytes before this offset have been checked
+	for _, r := range br.runs {
 		if r.off > at {
 			// The gap before r touches at most two blocks, because runs with a whole block between them are in
 			// different pieces.
@@ -59,15 +59,15 @@ func (p piece) partial() []int64 {
 		}
 		at = r.end()
 	}
-	if end := p.off + p.n; at < end {
+	if end := br.off + br.n; at < end {
 		add(extent.Floor(at))
 	}
 	return out
 }
 
-// covers reports whether p's runs contain all of [from, to).
-func (p piece) covers(from, to int64) bool {
-	for _, r := range p.runs {
+// covers reports whether br's runs contain all of [from, to).
+func (br blockRange) covers(from, to int64) bool {
+	for _, r := range br.runs {
 		if r.off <= from {
 			from = max(from, r.end())
 		}
@@ -75,26 +75,26 @@ func (p piece) covers(from, to int64) bool {
 	return from >= to
 }
 
-// fill returns the contents of p's blocks. Bytes that the runs do not cover come from the given map, which has the
-// file's existing blocks by offset. A block that is not in the map counts as zeros. The result may be the memory of p's
-// only run.
-func (p piece) fill(old map[int64][]byte) []byte {
-	if len(p.runs) == 1 && int64(len(p.runs[0].data)) == p.n {
-		return p.runs[0].data
+// fill returns the contents of br's blocks. Bytes that the runs do not cover come from the given map, which has the
+// file's existing blocks by offset. A block that is not in the map counts as zeros. The result may be the memory of
+// br's only run.
+func (br blockRange) fill(old map[int64][]byte) []byte {
+	if len(br.runs) == 1 && int64(len(br.runs[0].data)) == br.n {
+		return br.runs[0].data
 	}
-	data := make([]byte, p.n)
-	p.fillInto(data, old)
+	data := make([]byte, br.n)
+	br.fillInto(data, old)
 	return data
 }
 
-// fillInto is like piece.fill, but writes the result into data, which must be p.n zero bytes.
-func (p piece) fillInto(data []byte, old map[int64][]byte) {
+// fillInto is like blockRange.fill, but writes the result into data, which must be br.n zero bytes.
+func (br blockRange) fillInto(data []byte, old map[int64][]byte) {
 	for off, b := range old {
-		if off >= p.off && off < p.off+p.n {
-			copy(data[off-p.off:], b)
+		if off >= br.off && off < br.off+br.n {
+			copy(data[off-br.off:], b)
 		}
 	}
-	for _, r := range p.runs {
-		copy(data[r.off-p.off:], r.data)
+	for _, r := range br.runs {
+		copy(data[r.off-br.off:], r.data)
 	}
 }

@@ -21,19 +21,19 @@ func (f *File) AppendOffset() int64 {
 
 // Repeatable reports whether Writes describes all uncommitted changes, except for the mtime.
 func (f *File) Repeatable() bool {
-	plain := func(c *change) bool {
+	plain := func(c *changeSet) bool {
 		return c.attrs.Mask == 0 && c.unknown == nil && c.copy == nil && (f.delegated || len(c.appends) == 0)
 	}
 	return !f.resizing && !f.Recorded() && !f.conflicts() && len(f.retries) == 0 && plain(&f.buffered) &&
 		!slices.ContainsFunc(f.flushes, func(fl *Flush) bool {
-			return !plain(&fl.change) || fl.lost != nil || fl.from > 0 || len(fl.moved) > 0
+			return !plain(&fl.changeSet) || fl.lost != nil || fl.from > 0 || len(fl.moved) > 0
 		})
 }
 
 // Writes calls write for the uncommitted changes, in order. A write without bytes extends the file to its offset.
 // Appended bytes have an offset while their commit is being proposed, so they cannot land twice.
 func (f *File) Writes(write func(off int64, p []byte)) {
-	each := func(c *change, tailAt int64) {
+	each := func(c *changeSet, tailAt int64) {
 		if len(c.tail) > 0 {
 			write(tailAt, c.tail)
 		}
@@ -47,9 +47,9 @@ func (f *File) Writes(write func(off int64, p []byte)) {
 
 	for _, fl := range f.flushes {
 		if p := fl.try.proposal; p != nil {
-			each(&fl.change, p.op.AppendAt)
+			each(&fl.changeSet, p.op.AppendAt)
 		} else {
-			each(&fl.change, AtEnd)
+			each(&fl.changeSet, AtEnd)
 		}
 	}
 	each(&f.buffered, AtEnd)

@@ -3,14 +3,14 @@ package writeback
 import "dfs/fs/meta"
 
 // Each calls fn for each range of bytes in the record, in order.
-func (r Replay) Each(fn func(off int64, data []byte)) {
+func (r RecordedChanges) Each(fn func(off int64, data []byte)) {
 	for _, run := range r.change.bytes.all() {
 		fn(run.off, run.data)
 	}
 }
 
 // Commit returns the op that gives the file st the size, the times and the attributes in the record, but no bytes.
-func (r Replay) Commit(st meta.Inode) meta.Commit {
+func (r RecordedChanges) Commit(st meta.Inode) meta.Commit {
 	c := r.Over(st).change
 	op := meta.Commit{Ino: r.Ino, TruncGen: st.TruncGen, End: c.extend, Mtime: c.mtime, Attrs: c.attrs,
 		Time: max(c.mtime, c.attrs.Time)}
@@ -21,24 +21,24 @@ func (r Replay) Commit(st meta.Inode) meta.Commit {
 }
 
 // ReplayOf returns the changes of one write.
-func ReplayOf(off int64, data []byte, mtime meta.Time) (r Replay) {
+func ReplayOf(off int64, data []byte, mtime meta.Time) (r RecordedChanges) {
 	r.change.bytes.write(off, data)
 	r.change.mtime = mtime
 	return r
 }
 
 // HasBytes reports whether r writes any.
-func (r Replay) HasBytes() bool { return !r.change.bytes.empty() }
+func (r RecordedChanges) HasBytes() bool { return !r.change.bytes.empty() }
 
 // Mtime returns the time of the last write in r, or 0.
-func (r Replay) Mtime() meta.Time { return r.change.mtime }
+func (r RecordedChanges) Mtime() meta.Time { return r.change.mtime }
 
 // Attrs returns the attributes that r sets.
-func (r Replay) Attrs() meta.SetAttr { return r.change.attrs }
+func (r RecordedChanges) Attrs() meta.SetAttr { return r.change.attrs }
 
 // AfterOthers returns r for a file that another mount has changed since. Of its attributes r keeps only the rights, and
 // only if st proves that the change was of another kind.
-func (r Replay) AfterOthers(st meta.Inode, sessions []uint64) Replay {
+func (r RecordedChanges) AfterOthers(st meta.Inode, sessions []uint64) RecordedChanges {
 	if !st.ChangedByOthers(sessions) || st.RightsSetByOthers(sessions...) {
 		return r.WithoutAttrs()
 	}
@@ -53,8 +53,8 @@ func (fl *Flush) Promised() bool { return fl.promised }
 func (fl *Flush) Late() bool { return fl.isLate() }
 
 // Changes returns a copy of the flush's changes. Appended bytes without an offset follow the given size.
-func (f *File) Changes(fl *Flush, size int64) Replay {
-	r := Replay{Ino: f.Ino, change: change{extend: fl.extend, mtime: fl.mtime, attrs: fl.attrs}}
+func (f *File) Changes(fl *Flush, size int64) RecordedChanges {
+	r := RecordedChanges{Ino: f.Ino, change: changeSet{extend: fl.extend, mtime: fl.mtime, attrs: fl.attrs}}
 	if len(fl.tail) > 0 {
 		r.change.bytes.write(size, fl.tail)
 	}

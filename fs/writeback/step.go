@@ -17,118 +17,120 @@ const (
 	extentsMax = 1024 // maximum extents in one Commit op; a larger flush uses several ops, in the order of offsets
 )
 
-// Action is the next thing to do for a flush. The caller (fs/vfs) carries it out, and passes the answer to Step.
-type Action interface{ action() }
+// FlushAction is the next thing to do for a flush. The caller (fs/vfs) carries it out, and passes the answer to Step.
+type FlushAction interface{ action() }
 
 type (
-	// Await: wait until another flush of the file has made progress. Answer with nil, or with Stopped if the wait was
-	// aborted.
-	Await struct{}
+	// AwaitFlush: wait until another flush of the file has made progress. Answer with nil, or with ActionStopped if the
+	// wait was aborted.
+	AwaitFlush struct{}
 
-	// Gather is Await with a time limit. Answer with Gathered if that time has passed.
-	Gather struct{ For time.Duration }
+	// AwaitGather is AwaitFlush with a time limit. Answer with GatherExpired if that time has passed.
+	AwaitGather struct{ For time.Duration }
 
-	// Ask: find out whether an earlier Commit op, whose answer was lost, was applied. Answer with Asked.
-	Ask struct{ Commit meta.UnknownOutcome }
+	// QueryOutcome: find out whether an earlier Commit op, whose answer was lost, was applied. Answer with
+	// OutcomeResult.
+	QueryOutcome struct{ Commit meta.UnknownOutcome }
 
-	// Look: read the newest state of the file. Answer with Looked.
-	Look struct{ flush *Flush }
+	// ReadFileState: read the newest state of the file. Answer with FileStateResult.
+	ReadFileState struct{ flush *Flush }
 
-	// Fetch: read existing blocks of the file. Only whole blocks can be stored, so a flush that overwrites some bytes
-	// of a block needs the block's other bytes. Answer with Fetched.
-	Fetch struct{ Blocks []Old }
+	// FetchBlocks: read existing blocks of the file. Only whole blocks can be stored, so a flush that overwrites some
+	// bytes of a block needs the block's other bytes. Answer with FetchResult.
+	FetchBlocks struct{ Blocks []PartialBlock }
 
-	// Place: store bytes at peers. Each Payload becomes one or more extents. Answer with Placed.
-	Place struct {
+	// PlacePayloads: store bytes at peers. Each Payload becomes one or more extents. Answer with PlaceResult.
+	PlacePayloads struct {
 		Payloads []Payload
 		Layout   placement.Layout
 		Hard     bool   // sync the extents before the answer
 		Session  uint64 // the session that owns the extents until they are committed
 		Size     int64  // size of the file after the flush; a tiny file may be stored in its inode
 		Promised bool   // a close has reported success for some of the bytes, so fewer copies are better than none
-		MayLog   bool   // there is one small payload, and it may travel in the commit instead; see Placed.Logged
+		MayLog   bool   // there is one small payload, and it may travel in the commit instead; see PlaceResult.Logged
 	}
 
-	// Sync: sync the extents at these locations, which were stored after the timestamp Since. Answer with Synced.
-	Sync struct {
+	// SyncExtents: sync the extents at these locations, which were stored after the timestamp Since. Answer with
+	// SyncResult.
+	SyncExtents struct {
 		At    []placement.Location
 		Since uint64
 	}
 
-	// Propose: propose Op to the log, which must refuse it if Session has ended. Answer with Proposed.
-	Propose struct {
+	// ProposeCommit: propose Op to the log, which must refuse it if Session has ended. Answer with ProposeResult.
+	ProposeCommit struct {
 		Op      meta.Commit
 		Session uint64
 	}
 
-	// Fence: make the file's open handles and its next fsync fail, because its uncommitted changes will go into a
-	// conflict copy. Answer with Fenced.
-	Fence struct{}
+	// FenceHandles: make the file's open handles and its next fsync fail, because its uncommitted changes will go into
+	// a conflict copy. Answer with FenceResult.
+	FenceHandles struct{}
 
-	// Divert: put the changes into a conflict copy, because the file has newer bytes. Answer with Diverted.
-	Divert struct {
-		Changes Replay
-		To      *Copy
+	// DivertChanges: put the changes into a conflict copy, because the file has newer bytes. Answer with DivertResult.
+	DivertChanges struct {
+		Changes RecordedChanges
+		To      *ConflictCopy
 		More    bool // later flushes add to the same copy
 	}
 
-	// End: the flush has ended.
-	End struct {
+	// EndFlush: the flush has ended.
+	EndFlush struct {
 		Err     error
-		Dropped bool     // the flush failed, and its bytes were dropped instead of being kept for a retry
-		Discard []Stored // extents that the flush stored but did not commit; the caller deletes them
+		Dropped bool           // the flush failed, and its bytes were dropped instead of being kept for a retry
+		Discard []StoredExtent // extents that the flush stored but did not commit; the caller deletes them
 	}
 )
 
-func (Await) action()   {}
-func (Gather) action()  {}
-func (Ask) action()     {}
-func (Look) action()    {}
-func (Fetch) action()   {}
-func (Place) action()   {}
-func (Sync) action()    {}
-func (Propose) action() {}
-func (Fence) action()   {}
-func (Divert) action()  {}
-func (End) action()     {}
+func (AwaitFlush) action()    {}
+func (AwaitGather) action()   {}
+func (QueryOutcome) action()  {}
+func (ReadFileState) action() {}
+func (FetchBlocks) action()   {}
+func (PlacePayloads) action() {}
+func (SyncExtents) action()   {}
+func (ProposeCommit) action() {}
+func (FenceHandles) action()  {}
+func (DivertChanges) action() {}
+func (EndFlush) action()      {}
 
-// Answer is how an action ended.
-type Answer interface{ answer() }
+// ActionResult is how an action ended.
+type ActionResult interface{ answer() }
 
 type (
-	// Stopped answers any action that failed or was given up.
-	Stopped struct {
+	// ActionStopped answers any action that failed or was given up.
+	ActionStopped struct {
 		Err  error
 		Gone bool // the file no longer exists
 	}
 
-	// Gathered answers Gather.
-	Gathered struct{}
+	// GatherExpired answers AwaitGather.
+	GatherExpired struct{}
 
-	// Asked answers Ask. If Err is set, it is still unknown whether the op was applied. If Err is fault.Ended, that can
-	// never be found out.
-	Asked struct {
+	// OutcomeResult answers QueryOutcome. If Err is set, it is still unknown whether the op was applied. If Err is
+	// fault.Ended, that can never be found out.
+	OutcomeResult struct {
 		Happened bool
 		Index    uint64 // log index of the op; 0 if every view from now on contains the op
 		Err      error
 	}
 
-	// Looked answers Look.
-	Looked struct {
+	// FileStateResult answers ReadFileState.
+	FileStateResult struct {
 		Index   uint64 // log index of the state that was read
 		Inode   meta.Inode
-		Writers Writers
+		Writers WriterInfo
 		Level   uint32          // of the cluster
-		Under   extent.Map      // the blocks that the flush replaces; see Look.Under
-		Blocks  []extent.Extent // the current extent of each block that Look.Partial lists; zero for a hole
+		Under   extent.Map      // the blocks that the flush replaces; see ReadFileState.Under
+		Blocks  []extent.Extent // the current extent of each block that ReadFileState.Partial lists; zero for a hole
 	}
 
-	// Fetched answers Fetch. Missed has the file offsets of the blocks that could not be read, because they were freed
-	// or moved meanwhile. All other blocks have been read into their Old.Block.
-	Fetched struct{ Missed []int64 }
+	// FetchResult answers FetchBlocks. Missed has the file offsets of the blocks that could not be read, because they
+	// were freed or moved meanwhile. All other blocks have been read into their PartialBlock.Block.
+	FetchResult struct{ Missed []int64 }
 
-	// Placed answers Place. Even if Err is set, some payloads may have been stored.
-	Placed struct {
+	// PlaceResult answers PlacePayloads. Even if Err is set, some payloads may have been stored.
+	PlaceResult struct {
 		Payloads [][]extent.Extent        // each payload's extents, with offsets from its start; nil if it failed
 		Notes    []blockstore.ExtentOwner // for each payload, the note that was stored with its extents
 		Since    uint64                   // vfs.Syncer.Moment from before the extents were stored
@@ -137,17 +139,17 @@ type (
 		Logged *blockstore.Extent
 	}
 
-	// Fenced answers Fence.
-	Fenced struct{}
+	// FenceResult answers FenceHandles.
+	FenceResult struct{}
 
-	// Diverted answers Divert.
-	Diverted struct{}
+	// DivertResult answers DivertChanges.
+	DivertResult struct{}
 
-	// Synced answers Sync.
-	Synced struct{ Outcome Outcome }
+	// SyncResult answers Sync.
+	SyncResult struct{ Outcome SyncOutcome }
 
-	// Proposed answers Propose.
-	Proposed struct {
+	// ProposeResult answers ProposeCommit.
+	ProposeResult struct {
 		Result  meta.Result
 		Err     error
 		Gone    bool // the file no longer exists
@@ -155,56 +157,56 @@ type (
 	}
 )
 
-func (Stopped) answer()  {}
-func (Gathered) answer() {}
-func (Asked) answer()    {}
-func (Looked) answer()   {}
-func (Fetched) answer()  {}
-func (Placed) answer()   {}
-func (Fenced) answer()   {}
-func (Diverted) answer() {}
-func (Synced) answer()   {}
-func (Proposed) answer() {}
+func (ActionStopped) answer()   {}
+func (GatherExpired) answer()   {}
+func (OutcomeResult) answer()   {}
+func (FileStateResult) answer() {}
+func (FetchResult) answer()     {}
+func (PlaceResult) answer()     {}
+func (FenceResult) answer()     {}
+func (DivertResult) answer()    {}
+func (SyncResult) answer()      {}
+func (ProposeResult) answer()   {}
 
-// Old is an existing block of which the flush overwrites only some bytes. The field Shown says how many bytes at the
-// start of the block belong to the file; the rest counts as zeros.
-type Old struct {
+// PartialBlock is an existing block of which the flush overwrites only some bytes. The field Shown says how many bytes
+// at the start of the block belong to the file; the rest counts as zeros.
+type PartialBlock struct {
 	extent.Extent
 	Block []byte // Fetch reads the content into this buffer
 	Shown int64
 }
 
-// Stored is an extent and the note with which it was stored.
-type Stored struct {
+// StoredExtent is an extent and the note with which it was stored.
+type StoredExtent struct {
 	extent.Extent
 	Note blockstore.ExtentOwner
 }
 
 // Step takes the answer to a flush's last action, or nil if the flush begins, and returns the next action.
-func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
+func (f *File) Step(at EventContext, fl *Flush, answer ActionResult) FlushAction {
 	var err error
 	switch a := answer.(type) {
 	case nil:
-	case Stopped:
+	case ActionStopped:
 		return f.fail(at, fl, a.Err, a.Gone)
-	case Gathered:
+	case GatherExpired:
 		fl.gathers = false
-	case Asked:
+	case OutcomeResult:
 		err = f.handleOutcome(fl, a)
-	case Looked:
+	case FileStateResult:
 		f.Observe(a.Inode, a.Writers)
 		fl.look(at, a)
-	case Fenced:
-		f.condemn(&Copy{})
-	case Diverted:
+	case FenceResult:
+		f.condemn(&ConflictCopy{})
+	case DivertResult:
 		fl.diverted()
-	case Fetched:
+	case FetchResult:
 		err = fl.fetched(a)
-	case Placed:
+	case PlaceResult:
 		err = fl.place(a)
-	case Synced:
+	case SyncResult:
 		err = fl.syncEnded(a.Outcome)
-	case Proposed:
+	case ProposeResult:
 		return f.answered(at, fl, a)
 	}
 
@@ -217,7 +219,7 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 // next returns the next action of a flush. That is the first of these steps that is still to do: read the file's state,
 // read the old bytes of partly overwritten blocks, store the bytes at peers, sync them, wait until earlier
 // flushes are committed, and propose the Commit op. DESIGN.md has the details.
-func (f *File) next(at EventContext, fl *Flush) Action {
+func (f *File) next(at EventContext, fl *Flush) FlushAction {
 	t := &fl.try
 	before := f.before(fl)
 
@@ -234,9 +236,9 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	if fl.unknown == nil && (fl.copy != nil || f.conflicts()) {
 		switch {
 		case before != nil:
-			return Await{}
+			return AwaitFlush{}
 		case fl.copy == nil:
-			return Fence{}
+			return FenceHandles{}
 		}
 		return f.divert(fl)
 	}
@@ -244,17 +246,17 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	if !t.built {
 		switch {
 		case before != nil && (len(fl.tail) > 0 || t.n > 0 || slices.Contains(f.flushes, fl.after)):
-			return Await{}
+			return AwaitFlush{}
 		case fl.unknown != nil:
-			return Ask{fl.unknown.UnknownOutcome}
+			return QueryOutcome{fl.unknown.UnknownOutcome}
 		}
 		t.first = before == nil
 		t.contended = f.otherWrote != 0
-		return Look{fl}
+		return ReadFileState{fl}
 	}
 
 	if len(t.old) > 0 {
-		return Fetch{t.old}
+		return FetchBlocks{t.old}
 	}
 
 	shares := fl.gathers || (before != nil && before.gathers) // flushes that share a commit also share its sync
@@ -264,13 +266,13 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		small := len(ls[0].parts) == len(fl.parts) && ls[0].size <= meta.LoggedBlocks*blockstore.Size
 		// If the log refuses a queued commit, its conflict copy needs the bytes from the peers.
 		mayLog := t.hard && small && (fl.syncAsked || t.base.inode.DelegatedTo == 0)
-		return Place{ls, t.base.inode.Layout, t.hard, t.base.session, size, fl.promised, mayLog}
+		return PlacePayloads{ls, t.base.inode.Layout, t.hard, t.base.session, size, fl.promised, mayLog}
 	}
 
 	if shares {
 		t.ready = true
 		if before != nil {
-			return Await{}
+			return AwaitFlush{}
 		}
 		if a := f.gather(at, fl); a != nil {
 			return a
@@ -281,14 +283,14 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	// The commit may name only extents that at least one peer has synced.
 	if !t.syncDone {
 		if at := fl.locations(); len(at) > 0 {
-			return Sync{at, fl.since()}
+			return SyncExtents{at, fl.since()}
 		}
 		t.syncDone = true
 		fl.synced = fl.syncAsked
 	}
 
 	if before != nil {
-		return Await{}
+		return AwaitFlush{}
 	}
 	return f.propose(at, fl)
 }
@@ -296,10 +298,10 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 // changesBaseOf reports whether a later flush must wait for fl before it reads old blocks. The argument has the byte
 // ranges of the later flush. Where such a range covers only some bytes of a block, the later flush copies the block's
 // other bytes from the file. It must wait if fl may change that block.
-func (fl *Flush) changesBaseOf(parts []*part) (yes bool) {
+func (fl *Flush) changesBaseOf(parts []*flushPart) (yes bool) {
 	for _, x := range parts {
 		for _, off := range x.blocks {
-			fl.bytes.overlap(off, off+blockstore.Size, func(run) { yes = true })
+			fl.bytes.overlap(off, off+blockstore.Size, func(byteRun) { yes = true })
 			if yes || len(fl.tail) > 0 { // appended bytes have no offset yet, so they may land in any block
 				return true
 			}
@@ -310,8 +312,8 @@ func (fl *Flush) changesBaseOf(parts []*part) (yes bool) {
 
 // Partial returns the offsets of the blocks of which the flush writes only some bytes. The argument is the file's
 // current size, which decides where appended bytes go. The caller need not hold its lock on the File.
-func (l Look) Partial(size int64) (blocks []int64) {
-	fl := l.flush
+func (s ReadFileState) Partial(size int64) (blocks []int64) {
+	fl := s.flush
 	if n := int64(len(fl.tail)); n > 0 {
 		first, last := extent.Floor(size), extent.Floor(size+n)
 		if first != size {
@@ -331,19 +333,19 @@ func (l Look) Partial(size int64) (blocks []int64) {
 	return blocks
 }
 
-// look handles the answer to the action Look, which is the file's current state. It gives appended bytes their offset,
-// and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit this state, it marks
-// them to be stored again.
-func (fl *Flush) look(at EventContext, l Looked) {
+// look handles the answer to the action ReadFileState, which is the file's current state. It gives appended bytes their
+// offset, and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit this state, it
+// marks them to be stored again.
+func (fl *Flush) look(at EventContext, l FileStateResult) {
 	t := &fl.try
 	size := l.Inode.Size
 	if fl.moves(size) {
-		fl.move() // fl.try.built stays false, so the next action is another Look
+		fl.move() // fl.try.built stays false, so the next action is another ReadFileState
 		return
 	}
 
 	t.built = true
-	t.base = base{l.Index, l.Inode, at.Session, l.Level, l.Under}
+	t.base = commitBase{l.Index, l.Inode, at.Session, l.Level, l.Under}
 	unplaceExpired(fl.parts, at.Session, fl.from)
 	if len(fl.tail) > 0 {
 		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutAt(size, fl.tail))...)
@@ -355,7 +357,7 @@ func (fl *Flush) look(at EventContext, l Looked) {
 		}
 		x.now, l.Blocks = l.Blocks[:len(x.blocks)], l.Blocks[len(x.blocks):]
 	}
-	unplacePayloads(fl.parts, func(x *part) bool { return !x.committed && x.changed(size) })
+	unplacePayloads(fl.parts, func(x *flushPart) bool { return !x.committed && x.changed(size) })
 	for _, x := range fl.parts {
 		if !x.committed && x.extents == nil {
 			t.old = append(t.old, x.build(size)...)
@@ -364,9 +366,9 @@ func (fl *Flush) look(at EventContext, l Looked) {
 	}
 }
 
-// fetched handles the answer to the action Fetch: it records which old blocks were read. If some were missed, it
+// fetched handles the answer to the action FetchBlocks: it records which old blocks were read. If some were missed, it
 // returns fault.Conflict, so that the flush starts a new try and finds their new location.
-func (fl *Flush) fetched(a Fetched) error {
+func (fl *Flush) fetched(a FetchResult) error {
 	fl.try.old = nil
 	missed := map[int64]bool{}
 	for _, off := range a.Missed {
@@ -385,8 +387,8 @@ func (fl *Flush) fetched(a Fetched) error {
 	return nil
 }
 
-// place handles the answer to the action Place: it records the extents in which the flush's bytes were stored.
-func (fl *Flush) place(p Placed) error {
+// place handles the answer to the action PlacePayloads: it records the extents in which the flush's bytes were stored.
+func (fl *Flush) place(p PlaceResult) error {
 	t := &fl.try
 	again := false
 	for _, x := range fl.parts {
@@ -408,12 +410,12 @@ func (fl *Flush) place(p Placed) error {
 			}
 			note := p.Notes[i]
 			note.Off += e.Off
-			fl.stored = append(fl.stored, Stored{e, note})
+			fl.stored = append(fl.stored, StoredExtent{e, note})
 		}
 		ls[i].placed(es, t.base.session, p.Since)
 	}
 
-	// Place.Hard syncs the new extents, but not those that an earlier try has stored.
+	// PlacePayloads.Hard syncs the new extents, but not those that an earlier try has stored.
 	fl.synced = p.Err == nil && t.hard && (fl.synced || !again)
 	t.syncDone = fl.synced
 	return p.Err
@@ -422,7 +424,7 @@ func (fl *Flush) place(p Placed) error {
 // syncEnded handles the answer to the action Sync. A peer that has restarted may have lost an extent before the sync.
 // If no other peer has synced that extent, syncEnded returns fault.Conflict, and the next try stores all uncommitted
 // bytes again.
-func (fl *Flush) syncEnded(o Outcome) error {
+func (fl *Flush) syncEnded(o SyncOutcome) error {
 	fl.try.syncDone = true
 	fl.synced = o.AllSynced()
 	for _, x := range fl.parts {
@@ -438,11 +440,11 @@ func (fl *Flush) syncEnded(o Outcome) error {
 
 // fail handles an error of a flush. After fault.Conflict it starts another try, up to triesMax times. Any other error
 // ends the flush.
-func (f *File) fail(at EventContext, fl *Flush, err error, gone bool) Action {
+func (f *File) fail(at EventContext, fl *Flush, err error, gone bool) FlushAction {
 	if !errors.Is(err, fault.Conflict) || fl.try.n >= triesMax {
 		return f.end(fl, err, gone)
 	}
-	fl.try = try{n: fl.try.n + 1}
+	fl.try = commitTry{n: fl.try.n + 1}
 	return f.next(at, fl)
 }
 

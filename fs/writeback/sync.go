@@ -15,25 +15,25 @@ func earlier(a, b uint64) uint64 {
 	return min(a, b)
 }
 
-// Outcome is the result of a sync. Failed lists the peers that did not sync. Restarted lists the peers that have
+// SyncOutcome is the result of a sync. Failed lists the peers that did not sync. Restarted lists the peers that have
 // restarted since they got the bytes; such a peer reports success even if it has lost the bytes.
-type Outcome struct {
+type SyncOutcome struct {
 	Failed, Restarted []cluster.PeerID
 }
 
 // AllSynced reports whether all peers certainly have all bytes.
-func (o Outcome) AllSynced() bool { return len(o.Failed)+len(o.Restarted) == 0 }
+func (o SyncOutcome) AllSynced() bool { return len(o.Failed)+len(o.Restarted) == 0 }
 
 // covers reports whether a peer of l has certainly synced the extents.
-func (o Outcome) covers(l placement.Location) bool {
+func (o SyncOutcome) covers(l placement.Location) bool {
 	return slices.ContainsFunc(l.Peers, func(p cluster.PeerID) bool {
 		return !slices.Contains(o.Failed, p) && !slices.Contains(o.Restarted, p)
 	})
 }
 
 // With returns one action for the extents of s and other.
-func (s Sync) With(other Sync) Sync {
-	sum := Sync{slices.Clone(s.At), earlier(s.Since, other.Since)}
+func (s SyncExtents) With(other SyncExtents) SyncExtents {
+	sum := SyncExtents{slices.Clone(s.At), earlier(s.Since, other.Since)}
 	for _, l := range other.At {
 		sum.At = withLocation(sum.At, l)
 	}

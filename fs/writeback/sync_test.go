@@ -7,8 +7,8 @@ func TestWindowsShareOneSync(t *testing.T) {
 		l := newLab(t)
 		syncs := 0
 		l.size = size
-		l.answer = func(a Answer) Answer {
-			if _, is := a.(Synced); is {
+		l.answer = func(a ActionResult) ActionResult {
+			if _, is := a.(SyncResult); is {
 				syncs++
 			}
 			return a

@@ -61,7 +61,7 @@ func TestStopSealsJournalWithoutNetwork(t *testing.T) {
 		c.Must(laptop.Use(func(d Mount) error {
 			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil)))
 			files = d.call().fs
-			_, open, err := files.Create(d.ctx, user, meta.Root, "open", 0o600, vfs.Mode{Write: true}, nil)
+			_, open, err := files.Create(d.ctx, user, meta.Root, "open", 0o600, vfs.OpenMode{Write: true}, nil)
 			c.Must(err)
 			laptop.Move(1)
 			for i := range 10 {
@@ -242,7 +242,7 @@ func TestStopSendsManyOpenFiles(t *testing.T) {
 			files := d.call().fs
 			open := map[string]vfs.Handle{}
 			for path := range c.saved {
-				_, o, err := files.Create(d.ctx, user, meta.Root, path[1:], 0o600, vfs.Mode{Write: true}, nil)
+				_, o, err := files.Create(d.ctx, user, meta.Root, path[1:], 0o600, vfs.OpenMode{Write: true}, nil)
 				c.Must(err)
 				open[path] = o.Handle
 			}

@@ -19,7 +19,7 @@ import (
 // saveOver is cp onto a file that exists.
 func saveOver(m *Machine, path string, data []byte) {
 	m.home.Must(m.Use(func(d Mount) error {
-		return d.open(path, vfs.Mode{Write: true, Trunc: true}, func(f File) error { return f.WriteAt(data, 0) })
+		return d.open(path, vfs.OpenMode{Write: true, Trunc: true}, func(f File) error { return f.WriteAt(data, 0) })
 	}))
 }
 

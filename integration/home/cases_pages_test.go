@@ -24,7 +24,7 @@ func TestAccessTimeKeepsPages(t *testing.T) {
 				time.Sleep(time.Millisecond / 2)
 				c.Must(reader.Use(func(d Mount) error {
 					return d.at(path, func(ino meta.Ino) error {
-						o, err := d.call().fs.Open(d.ctx, ino, vfs.Mode{Read: true})
+						o, err := d.call().fs.Open(d.ctx, ino, vfs.OpenMode{Read: true})
 						d.call().fs.Release(o.Handle)
 						if !o.KeepCache {
 							dropped++

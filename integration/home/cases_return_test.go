@@ -36,7 +36,7 @@ func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
 			newer := c.dice.bytes(size)
 			c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(name, []byte("old")) }))
 			if laptop.Use(func(d Mount) error {
-				return d.open(name, vfs.Mode{Write: true, Trunc: true}, func(f File) error {
+				return d.open(name, vfs.OpenMode{Write: true, Trunc: true}, func(f File) error {
 					laptop.Move(1)
 					return cmp.Or(f.WriteAt(draft, 0), f.Sync())
 				})
@@ -44,7 +44,7 @@ func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
 				c.Failf("%s was saved without a link", name)
 			}
 			c.Must(c.a.Use(func(d Mount) error {
-				return d.open(name, vfs.Mode{Write: true, Trunc: true}, func(f File) error {
+				return d.open(name, vfs.OpenMode{Write: true, Trunc: true}, func(f File) error {
 					return cmp.Or(f.WriteAt(newer, 0), f.Sync())
 				})
 			}))

@@ -169,7 +169,7 @@ func (p saver) do(c call) error {
 }
 
 func (p saver) open(c call, at string) error {
-	mode := vfs.Mode{Read: true, Write: true, Trunc: c.is("truncate"), Append: c.is("extend")}
+	mode := vfs.OpenMode{Read: true, Write: true, Trunc: c.is("truncate"), Append: c.is("extend")}
 	f, err := p.drive.openFile(at, mode)
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = p.drive.createFile(at, mode)

@@ -246,7 +246,7 @@ func (l *laptop) documents() documents {
 // syncState matches the base and the markers, but not drafts, which must not remain.
 var syncState = regexp.MustCompile(`^\.dfs-sync(-.{8})?$`)
 
-func (ds documents) read(t synced.Reader, dir string) error {
+func (ds documents) read(t synced.TreeReader, dir string) error {
 	entries, err := t.List(dir)
 	for name, info := range entries {
 		name = path.Join(dir, name)

@@ -79,7 +79,7 @@ func (k *kernel) CanExpire() bool                           { return true }
 func (k *kernel) Moved(meta.Ino)                            {}
 func (k *kernel) NestedLately() bool                        { return false }
 func (k *kernel) Guard() coherence.Guard                    { return nil }
-func (k *kernel) Figures() mount.Figures                    { return mount.Figures{} }
+func (k *kernel) Figures() mount.Stats                      { return mount.Stats{} }
 
 // cache keeps answers of the daemon. An answer that was on its way during a drop is not kept.
 type cache[K comparable, V any] struct {

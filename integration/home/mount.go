@@ -38,7 +38,7 @@ type processContext struct {
 	id uint32
 }
 
-var _ vfs.Request = processContext{}
+var _ vfs.ThreadContext = processContext{}
 
 func (p processContext) Thread() uint32 { return p.id }
 
@@ -170,7 +170,7 @@ func (m Mount) openDir(p string, use func(vfs.Handle) error) error {
 // List returns the names in a directory.
 func (m Mount) List(p string) (names []string, err error) {
 	err = m.openDir(p, func(h vfs.Handle) error {
-		var after meta.Cursor
+		var after meta.DirCursor
 		for {
 			page, err := m.call().fs.Readdir(m.ctx, h, after, 64, false, m.d)
 			if err != nil || len(page) == 0 {
@@ -202,14 +202,14 @@ const NewMode = 0o644
 
 // Create makes a new file, lets use work with it, and closes it.
 func (m Mount) Create(p string, use func(File) error) error {
-	f, err := m.createFile(p, vfs.Mode{Read: true, Write: true, Excl: true})
+	f, err := m.createFile(p, vfs.OpenMode{Read: true, Write: true, Excl: true})
 	if err != nil {
 		return err
 	}
 	return cmp.Or(use(f), f.close())
 }
 
-func (m Mount) createFile(p string, mode vfs.Mode) (f File, err error) {
+func (m Mount) createFile(p string, mode vfs.OpenMode) (f File, err error) {
 	mode.PID = m.processID()
 	err = m.changeName(p, func(dir meta.Ino, name string) error {
 		e, o, err := m.call().fs.Create(m.ctx, m.caller(), dir, name, NewMode, mode, m.d)
@@ -221,15 +221,15 @@ func (m Mount) createFile(p string, mode vfs.Mode) (f File, err error) {
 
 // Edit opens a file for reading and writing, lets use work with it, and closes it.
 func (m Mount) Edit(p string, use func(File) error) error {
-	return m.open(p, vfs.Mode{Read: true, Write: true}, use)
+	return m.open(p, vfs.OpenMode{Read: true, Write: true}, use)
 }
 
 // Open is like Edit, but only for reading.
 func (m Mount) Open(p string, use func(File) error) error {
-	return m.open(p, vfs.Mode{Read: true}, use)
+	return m.open(p, vfs.OpenMode{Read: true}, use)
 }
 
-func (m Mount) open(p string, mode vfs.Mode, use func(File) error) error {
+func (m Mount) open(p string, mode vfs.OpenMode, use func(File) error) error {
 	f, err := m.openFile(p, mode)
 	if err != nil {
 		return err
@@ -237,7 +237,7 @@ func (m Mount) open(p string, mode vfs.Mode, use func(File) error) error {
 	return cmp.Or(use(f), f.close())
 }
 
-func (m Mount) openFile(p string, mode vfs.Mode) (f File, err error) {
+func (m Mount) openFile(p string, mode vfs.OpenMode) (f File, err error) {
 	mode.PID = m.processID()
 	err = m.at(p, func(ino meta.Ino) error {
 		if mode.Trunc {

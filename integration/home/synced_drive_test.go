@@ -59,12 +59,12 @@ func (t driveTree) Close() error          { return nil }
 func (t driveTree) Unlink(p string) error { return treeError(t.m.Unlink(inSynced(p))) }
 func (t driveTree) Rmdir(p string) error  { return treeError(t.m.Rmdir(inSynced(p))) }
 
-func (t driveTree) Stat(p string) (synced.Info, error) {
+func (t driveTree) Stat(p string) (synced.FileInfo, error) {
 	st, err := t.m.Stat(inSynced(p))
 	if err != nil {
-		return synced.Info{Kind: synced.Unknown}, treeError(err)
+		return synced.FileInfo{Kind: synced.Unknown}, treeError(err)
 	}
-	info := synced.Info{Kind: synced.File, Ino: uint64(st.Ino), Size: st.Size, Perm: uint16(st.Mode & 0o777),
+	info := synced.FileInfo{Kind: synced.File, Ino: uint64(st.Ino), Size: st.Size, Perm: uint16(st.Mode & 0o777),
 		Mtime: int64(st.Mtime), Ctime: int64(st.Ctime)}
 	if st.Type == meta.Dir {
 		info.Kind = synced.Dir
@@ -72,12 +72,12 @@ func (t driveTree) Stat(p string) (synced.Info, error) {
 	return info, nil
 }
 
-func (t driveTree) List(dir string) (map[string]synced.Info, error) {
+func (t driveTree) List(dir string) (map[string]synced.FileInfo, error) {
 	names, err := t.m.List(inSynced(dir))
 	if err != nil {
 		return nil, treeError(err)
 	}
-	entries := map[string]synced.Info{}
+	entries := map[string]synced.FileInfo{}
 	for _, name := range names {
 		entries[name], _ = t.Stat(path.Join(dir, name))
 	}
@@ -129,7 +129,7 @@ func (t driveTree) Writers(paths []string) []error {
 	return errs
 }
 
-func (t driveTree) Create(p string, as synced.Info, _ string, content io.Reader) error {
+func (t driveTree) Create(p string, as synced.FileInfo, _ string, content io.Reader) error {
 	if as.Kind == synced.Dir {
 		return treeError(t.m.Mkdir(inSynced(p)))
 	}
@@ -163,7 +163,7 @@ func (t driveTree) Sync(paths []string) []error {
 	return errs
 }
 
-func (t driveTree) Rename(from, to string, how synced.Renaming) error {
+func (t driveTree) Rename(from, to string, how synced.RenameMode) error {
 	t.changing()
 	defer t.m.d.attrs.dropAll() // a kernel knows that the ctimes have moved
 	err := t.m.Rename(inSynced(from), inSynced(to), uint32(how))

@@ -29,7 +29,7 @@ type laptop struct {
 	own        documents // the model of her directory
 
 	id       string
-	pair     *synced.Pair
+	pair     *synced.FolderPair
 	mount    Mount    // of the latest call of the pair
 	boot     int64    // of the machine, when the pair started
 	epoch    string   // of the drive, when the sides were united
@@ -58,7 +58,7 @@ func (l *laptop) restart() {
 }
 
 // use calls a method of the pair.
-func (l *laptop) use(method func(*synced.Pair, context.Context) error) error {
+func (l *laptop) use(method func(*synced.FolderPair, context.Context) error) error {
 	return l.machine.Use(func(d Mount) error {
 		l.mount = d
 		if l.boot != l.machine.boots.Load() {
@@ -70,7 +70,7 @@ func (l *laptop) use(method func(*synced.Pair, context.Context) error) error {
 
 func (l *laptop) unite() error {
 	status, err := l.machine.Status()
-	if err = cmp.Or(err, l.use((*synced.Pair).Unite)); err == nil {
+	if err = cmp.Or(err, l.use((*synced.FolderPair).Unite)); err == nil {
 		l.epoch = status.Cluster.Epoch
 	}
 	return err
@@ -79,7 +79,7 @@ func (l *laptop) unite() error {
 // round scans everything. It fails unless the pair calls itself equal.
 func (l *laptop) round() error {
 	l.pair.Hint(".")
-	err := l.use((*synced.Pair).Round)
+	err := l.use((*synced.FolderPair).Round)
 	r := l.pair.Report()
 	l.Logf("    %s: %s's round: %v, %+v", l.machine, l.name, err, r)
 	if err == nil && r.State != synced.Equal {

@@ -36,7 +36,7 @@ func (t localTree) change(call func() error) error {
 func (t localTree) Unlink(p string) error { return t.change(func() error { return t.Tree.Unlink(p) }) }
 func (t localTree) Rmdir(p string) error  { return t.change(func() error { return t.Tree.Rmdir(p) }) }
 
-func (t localTree) Rename(from, to string, how synced.Renaming) error {
+func (t localTree) Rename(from, to string, how synced.RenameMode) error {
 	return t.change(func() error { return t.Tree.Rename(from, to, how) })
 }
 
@@ -44,7 +44,7 @@ func (t localTree) SetAttrs(p string, perm uint16, mtime int64) error {
 	return t.change(func() error { return t.Tree.SetAttrs(p, perm, mtime) })
 }
 
-func (t localTree) Create(p string, as synced.Info, replaces string, content io.Reader) error {
+func (t localTree) Create(p string, as synced.FileInfo, replaces string, content io.Reader) error {
 	return t.change(func() error {
 		err := t.Tree.Create(p, as, replaces, content)
 		if err == nil {

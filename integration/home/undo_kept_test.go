@@ -102,7 +102,7 @@ func (s *study) overwriteTwice() {
 	}
 	s.idle(settled)
 
-	var space vfs.Space
+	var space vfs.DriveSpace
 	s.program(func(m Mount) (err error) {
 		space, err = m.call().fs.Statfs(m.ctx, meta.Root)
 		return cmp.Or(err, m.Mkdir("/job"), m.Chmod("/job", 0o777))

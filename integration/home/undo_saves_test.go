@@ -84,7 +84,7 @@ var tagEditor = style{"a tag editor", changedInPlace, func(s saving) error {
 var firstSave = style{name: "create", save: func(s saving) error { return s.create(s.path) }}
 
 func (m Mount) overwrite(p string, use func(File) error) error {
-	return m.open(p, vfs.Mode{Write: true, Trunc: true}, use)
+	return m.open(p, vfs.OpenMode{Write: true, Trunc: true}, use)
 }
 
 func (s saving) write(f File) error { return f.WriteAt(s.next.data, 0) }

@@ -61,9 +61,9 @@ func (m Mount) shutOut(uid uint32, p string) error {
 	return m.call().fs.Setxattr(m.ctx, m.caller(), st.Ino, op)
 }
 
-func (m Mount) access(p string) (acl.File, error) {
+func (m Mount) access(p string) (acl.FilePerms, error) {
 	st, err := m.Stat(p)
-	f := acl.File{UID: st.UID, GID: st.GID, Mode: st.Mode}
+	f := acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode}
 	if err != nil || st.Special&meta.HasAccessACL == 0 {
 		return f, err
 	}

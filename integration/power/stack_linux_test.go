@@ -53,8 +53,8 @@ type stack struct {
 type holder struct {
 	cluster.Member
 	blocks          *segment.Store
-	storer          repair.Storer
-	dropper         repair.Dropper
+	storer          repair.LoggedExtentStorer
+	dropper         repair.FreedBlockDeleter
 	synced, dropped uint64
 }
 
@@ -85,7 +85,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		return nil, fmt.Errorf("state: %w", err)
 	}
 	s.machine, err = state.New(s.kv,
-		state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.Part{}}, Log: log})
+		state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.StatePart{}}, Log: log})
 	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
@@ -109,8 +109,8 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		if err != nil {
 			return nil, fmt.Errorf("blocks: %w", err)
 		}
-		h.storer = repair.Storer{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
-		h.dropper = repair.Dropper{Self: h.ID, View: s.view, Store: h.blocks}
+		h.storer = repair.LoggedExtentStorer{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
+		h.dropper = repair.FreedBlockDeleter{Self: h.ID, View: s.view, Store: h.blocks}
 		stores[h.ID] = h.blocks
 		members = append(members, cluster.Peer{Member: h.Member})
 	}
@@ -143,7 +143,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	return s, s.begin(ctx, layout)
 }
 
-func (s *stack) view() (*meta.Image, error) {
+func (s *stack) view() (*meta.FullView, error) {
 	r, at := s.machine.At(0)
 	return meta.NewView(r, at), nil
 }
@@ -208,7 +208,7 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 		}
 	}
 	// The format comes last: without it the next start does everything again.
-	if _, err := s.Apply(ctx, meta.Format{Mode: 0o755}); err != nil {
+	if _, err := s.Apply(ctx, meta.FormatDrive{Mode: 0o755}); err != nil {
 		return err
 	}
 	_, err = s.Apply(ctx, meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: layout})
@@ -218,7 +218,7 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 // verify finds the replicas that the cut has lost, and shortens the files whose ends are gone.
 func (s *stack) verify(ctx context.Context) error {
 	for _, h := range slices.Repeat(s.peers, 2) { // a later peer may begin a check that waits for an earlier one
-		ends := repair.EndChecker{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply,
+		ends := repair.FileEndChecker{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply,
 			Whole: func() bool { return true }}
 		if err := ends.Begin(ctx); err != nil {
 			return err
@@ -228,7 +228,7 @@ func (s *stack) verify(ctx context.Context) error {
 		}
 	}
 	for _, h := range s.peers {
-		v := repair.Verifier{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
+		v := repair.StartupVerifier{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
 		if _, damaged, err := v.Run(ctx); err != nil || damaged > 0 {
 			return cmp.Or(err, fmt.Errorf("%d extents have no replica", damaged))
 		}
@@ -290,7 +290,8 @@ func (s *stack) convert(ctx context.Context) int {
 	if err != nil || len(inos) == 0 {
 		return 0
 	}
-	done, _ := rewrite.New(s.repairer).Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+	done, _ := rewrite.New(s.repairer).Convert(ctx,
+		rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 	return done.Stripes
 }
 
@@ -341,7 +342,7 @@ func (d data) Sync(ctx context.Context, at []placement.Location, _ bool) ([]clus
 	return d.SyncLocations(ctx, at)
 }
 
-// Seal implements vfs.Carrier. Every second size is stored at the peers first, so that the cuts meet both ways.
+// Seal implements vfs.LogCarrier. Every second size is stored at the peers first, so that the cuts meet both ways.
 func (d data) Seal(p []byte, n blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent) {
 	if len(p)/blockstore.Size%2 == 1 {
 		return nil, extent.Extent{}

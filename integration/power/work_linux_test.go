@@ -110,7 +110,7 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 		l.say("absent %s", name)
 		return nil
 	}
-	o, err := s.fs.Open(ctx, e.Inode.Ino, vfs.Mode{Read: true})
+	o, err := s.fs.Open(ctx, e.Inode.Ino, vfs.OpenMode{Read: true})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", name, err)
 	}
@@ -196,11 +196,11 @@ func (k *worker) open(ctx context.Context, name string) (vfs.Handle, error) {
 		return 0, err
 	}
 	if e.Inode.Ino != 0 {
-		o, err := k.s.fs.Open(ctx, e.Inode.Ino, vfs.Mode{Read: true, Write: true})
+		o, err := k.s.fs.Open(ctx, e.Inode.Ino, vfs.OpenMode{Read: true, Write: true})
 		return o.Handle, err
 	}
 	k.l.say("create? %s", name)
-	_, o, err := k.s.fs.Create(ctx, vfs.Caller{}, meta.Root, name, 0o644, vfs.Mode{Read: true, Write: true}, nil)
+	_, o, err := k.s.fs.Create(ctx, vfs.Caller{}, meta.Root, name, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err == nil {
 		err = k.promised("created", name)
 	}
@@ -253,7 +253,7 @@ func (k *worker) replace(ctx context.Context, name string) error {
 	if err := k.s.fs.Unlink(ctx, meta.Root, tmp); err != nil && !errors.Is(err, fault.NotExist) {
 		return err
 	}
-	_, o, err := k.s.fs.Create(ctx, vfs.Caller{}, meta.Root, tmp, 0o644, vfs.Mode{Read: true, Write: true}, nil)
+	_, o, err := k.s.fs.Create(ctx, vfs.Caller{}, meta.Root, tmp, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err != nil {
 		return err
 	}

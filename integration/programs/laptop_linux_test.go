@@ -81,8 +81,8 @@ func (h *syncedHome) sync(args ...string) {
 	}
 }
 
-func (h *syncedHome) state() synced.Report {
-	var list struct{ Folders []synced.Report }
+func (h *syncedHome) state() synced.PairReport {
+	var list struct{ Folders []synced.PairReport }
 	out, err := h.syncCommand(h.t.Context(), "list", "--json").Output() // the exit code depends on the state
 	if json.Unmarshal(out, &list) != nil || len(list.Folders) != 1 {
 		h.t.Fatalf("dfsctl sync list: %v: %s", err, out)

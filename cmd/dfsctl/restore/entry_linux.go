@@ -157,12 +157,12 @@ func attributesOf(e entry) (a attributes, err error) {
 }
 
 // accessOf needs no right to e itself.
-func accessOf(e entry) (acl.File, error) {
+func accessOf(e entry) (acl.FilePerms, error) {
 	var st unix.Stat_t
 	if err := unix.Lstat(e.at(), &st); err != nil {
-		return acl.File{}, err
+		return acl.FilePerms{}, err
 	}
-	f := acl.File{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o7777}
+	f := acl.FilePerms{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o7777}
 
 	value, err := getXattr(e, meta.AccessACL)
 	if errors.Is(err, unix.ENODATA) || errors.Is(err, errors.ErrUnsupported) {

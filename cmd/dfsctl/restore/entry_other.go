@@ -58,7 +58,7 @@ func attributesOf(e entry) (a attributes, err error) {
 }
 
 // accessOf knows no readers, because a copy takes its rights from its new folder.
-func accessOf(entry) (acl.File, error) { return acl.File{}, nil }
+func accessOf(entry) (acl.FilePerms, error) { return acl.FilePerms{}, nil }
 
 func nextData(_ *os.File, from, size int64) (begin, end int64, err error) { return from, size, nil }
 

@@ -104,7 +104,7 @@ func (a attributes) without(bits uint32) attributes {
 
 // exposureOf returns the exposure that e has in a directory. In the drive, the directories above the mount point do not
 // count, because other machines have other ones.
-func (c *copier) exposureOf(e entry, in *dir) (x acl.Exposure, err error) {
+func (c *copier) exposureOf(e entry, in *dir) (x acl.AccessPath, err error) {
 	x.File, err = accessOf(e)
 	if err != nil || runtime.GOOS != "linux" { // see accessOf
 		return x, e.failed(err)

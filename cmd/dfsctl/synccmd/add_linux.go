@@ -28,12 +28,12 @@ type addition struct {
 	yes, private              bool
 
 	doc struct {
-		Schema  int             `json:"schema"`
-		Plan    *synced.Preview `json:"plan,omitempty"` // absent if the folder keeps its settings
-		Readers *access         `json:"readers,omitempty"`
-		Folder  keeper.Report   `json:"folder,omitzero"`
-		Service string          `json:"service,omitempty"`
-		Note    string          `json:"note,omitempty"` // for people: what keeps the folder equal
+		Schema  int                 `json:"schema"`
+		Plan    *synced.SyncPreview `json:"plan,omitempty"` // absent if the folder keeps its settings
+		Readers *access             `json:"readers,omitempty"`
+		Folder  keeper.Report       `json:"folder,omitzero"`
+		Service string              `json:"service,omitempty"`
+		Note    string              `json:"note,omitempty"` // for people: what keeps the folder equal
 	}
 }
 
@@ -85,7 +85,7 @@ func (a *addition) run(local, drive string) error {
 	if a.noWait {
 		a.doc.Folder = a.store.Report(a.Context(), f)
 		if a.doc.Folder.State == keeper.Stopped && a.store.Kept(f) { // its keeper is starting
-			a.doc.Folder.Report = synced.Report{State: synced.Copying}
+			a.doc.Folder.PairReport = synced.PairReport{State: synced.Copying}
 		}
 	} else {
 		a.doc.Folder, err = a.settle(f, keeper.NoDecision)
@@ -191,7 +191,7 @@ func (a *addition) begin(f keeper.Folder) error {
 }
 
 // preview lets an empty directory stand in for a missing folder.
-func (a *addition) preview(f keeper.Folder, missing string) (*synced.Preview, error) {
+func (a *addition) preview(f keeper.Folder, missing string) (*synced.SyncPreview, error) {
 	empty, err := os.MkdirTemp(a.store.Dir(), "empty")
 	if err != nil {
 		return nil, err
@@ -205,11 +205,11 @@ func (a *addition) preview(f keeper.Folder, missing string) (*synced.Preview, er
 	case f.Drive:
 		o.Drive = folder.Local(empty)
 	}
-	return a.compare(o, (*synced.Pair).Preview)
+	return a.compare(o, (*synced.FolderPair).Preview)
 }
 
 func (a *addition) compare(o synced.Options,
-	preview func(*synced.Pair, context.Context) (synced.Preview, error)) (*synced.Preview, error) {
+	preview func(*synced.FolderPair, context.Context) (synced.SyncPreview, error)) (*synced.SyncPreview, error) {
 	pair, err := synced.New(o)
 	if err != nil {
 		return nil, err
@@ -222,7 +222,7 @@ func (a *addition) compare(o synced.Options,
 	return &plan, cmp.Or(err, a.Context().Err())
 }
 
-func printPlan(w io.Writer, f keeper.Folder, missing string, plan *synced.Preview) {
+func printPlan(w io.Writer, f keeper.Folder, missing string, plan *synced.SyncPreview) {
 	fmt.Fprintf(w, "plan for %s <-> %s, which deletes nothing:\n", shown(f.Local), shown(f.Drive))
 	if missing != "" {
 		fmt.Fprintf(w, "  create:\t%s\n", shown(missing))
@@ -236,10 +236,10 @@ func printPlan(w io.Writer, f keeper.Folder, missing string, plan *synced.Previe
 	printStuck(w, plan.Stuck)
 }
 
-func printAmounts(w io.Writer, plan *synced.Preview) {
+func printAmounts(w io.Writer, plan *synced.SyncPreview) {
 	for _, m := range plan.Ignored {
 		fmt.Fprintf(w, "  ignored:\t%s matches %s\n", cli.Printable(m.Pattern), cli.Count(m.Files, "file"))
 	}
-	amount := func(a synced.Amount) string { return cli.Count(a.Files, "file") + ", " + cluster.Bytes(a.Bytes) }
+	amount := func(a synced.FileCount) string { return cli.Count(a.Files, "file") + ", " + cluster.Bytes(a.Bytes) }
 	fmt.Fprintf(w, "  to the drive:\t%s\n  to this machine:\t%s\n", amount(plan.Upload), amount(plan.Download))
 }

@@ -65,9 +65,10 @@ func (a *addition) change(old keeper.Folder, ignore []string) (keeper.Folder, er
 		return old, err
 	}
 
-	plan, unknown := a.compare(f.Options(), func(p *synced.Pair, ctx context.Context) (synced.Preview, error) {
-		return p.PreviewChange(ctx, old.Ignore)
-	})
+	plan, unknown := a.compare(f.Options(),
+		func(p *synced.FolderPair, ctx context.Context) (synced.SyncPreview, error) {
+			return p.PreviewChange(ctx, old.Ignore)
+		})
 	if unknown == nil {
 		a.doc.Plan = plan
 		a.doc.Readers, unknown = a.planAccess(f, "", 0, nil)
@@ -94,7 +95,7 @@ func (a *addition) change(old keeper.Folder, ignore []string) (keeper.Folder, er
 	return f, a.store.Change(a.Context(), f)
 }
 
-func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.Preview, unknown error) {
+func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.SyncPreview, unknown error) {
 	fmt.Fprintf(w, "plan for %s <-> %s; the new list deletes nothing:\n", shown(f.Local), shown(f.Drive))
 	for _, pattern := range dropped {
 		fmt.Fprintf(w, "  no longer ignored:\t%s\n", cli.Printable(pattern))

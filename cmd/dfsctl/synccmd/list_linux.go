@@ -128,7 +128,7 @@ func printReport(w io.Writer, r keeper.Report) {
 	}
 }
 
-func printOld(w io.Writer, old synced.Old) {
+func printOld(w io.Writer, old synced.OldVersionsReport) {
 	if old.TrimmedOn != "" {
 		fmt.Fprintf(w, "  note: %s/old may take a tenth of the free space, so it dropped earlier versions on %s\n",
 			synced.StateDir, old.TrimmedOn)
@@ -141,11 +141,11 @@ func printOld(w io.Writer, old synced.Old) {
 }
 
 // printStuck prints each reason and its cure once, after its files.
-func printStuck(w io.Writer, all []synced.Stuck) {
-	var kinds []synced.Stuck
-	names := map[synced.Stuck][]string{}
+func printStuck(w io.Writer, all []synced.StuckPath) {
+	var kinds []synced.StuckPath
+	names := map[synced.StuckPath][]string{}
 	for _, s := range all {
-		kind := synced.Stuck{Reason: s.Reason, Cure: s.Cure, Skipped: s.Skipped}
+		kind := synced.StuckPath{Reason: s.Reason, Cure: s.Cure, Skipped: s.Skipped}
 		names[kind] = append(names[kind], s.Path)
 		if len(names[kind]) == 1 {
 			kinds = append(kinds, kind)

@@ -12,13 +12,13 @@ import (
 func TestStatusNamesFilesThatStayUnsent(t *testing.T) {
 	since := time.Now()
 	for _, c := range []struct {
-		state synced.State
+		state synced.PairState
 		after time.Duration
 		named bool
 	}{{synced.Waiting, time.Minute, false}, {synced.Waiting, time.Hour, true}, {synced.Offline, time.Hour, false}} {
 		var out strings.Builder
-		r := synced.Report{State: c.state, StuckCount: 1, Stuck: []synced.Stuck{{Path: "a\nb", Since: since}}}
-		Overview{Folders: []keeper.Report{{Report: r}}}.Print(&out, since.Add(c.after))
+		r := synced.PairReport{State: c.state, StuckCount: 1, Stuck: []synced.StuckPath{{Path: "a\nb", Since: since}}}
+		Overview{Folders: []keeper.Report{{PairReport: r}}}.Print(&out, since.Add(c.after))
 		if strings.Contains(out.String(), `1 unsent file; "a\nb"`) != c.named {
 			t.Errorf("%+v: %q", c, &out)
 		}

@@ -31,14 +31,14 @@ const (
 // Auditor records administrative acts: at once in the daemon's log, and then in that of the cluster.
 type Auditor struct {
 	log    *slog.Logger
-	store  *drive.Store
+	store  *drive.MetaStore
 	roster *roster.Roster
 	users  *people.Map
 	queue  chan state.Notice
 }
 
 // NewAuditor returns the auditor of the peer that has this roster.
-func NewAuditor(store *drive.Store, members *roster.Roster, users *people.Map, log *slog.Logger) *Auditor {
+func NewAuditor(store *drive.MetaStore, members *roster.Roster, users *people.Map, log *slog.Logger) *Auditor {
 	return &Auditor{log: log, store: store, roster: members, users: users, queue: make(chan state.Notice, actsMax)}
 }
 
@@ -129,7 +129,7 @@ func (a *Auditor) LayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) 
 }
 
 // dirPath returns the path of a directory, or its inode number if it cannot be found.
-func dirPath(v *meta.Image, ino meta.Ino) string {
+func dirPath(v *meta.FullView, ino meta.Ino) string {
 	if paths, err := v.Paths(ino); err == nil && paths[0] != "" {
 		return paths[0]
 	}

@@ -56,10 +56,10 @@ func newCaller(c admin.Caller, role cluster.Role) caller {
 }
 
 // has reports whether c has all rights of want.
-func (c caller) has(f acl.File, want uint32) bool { return c.UID == 0 || f.May(c.Subject, want) }
+func (c caller) has(f acl.FilePerms, want uint32) bool { return c.UID == 0 || f.May(c.Subject, want) }
 
 // may is has for an inode of v.
-func (c caller) may(v *meta.Image, n meta.Inode, want uint32) (bool, error) {
+func (c caller) may(v *meta.FullView, n meta.Inode, want uint32) (bool, error) {
 	if c.UID == 0 {
 		return true, nil
 	}
@@ -68,7 +68,7 @@ func (c caller) may(v *meta.Image, n meta.Inode, want uint32) (bool, error) {
 }
 
 // need returns fault.Permission unless c has all rights of want to n, the inode of path.
-func (c caller) need(v *meta.Image, n meta.Inode, want uint32, path string) error {
+func (c caller) need(v *meta.FullView, n meta.Inode, want uint32, path string) error {
 	ok, err := c.may(v, n, want)
 	if err == nil && !ok {
 		err = fault.Advise(fault.New("path", fault.Permission, "%q", path), "ask its owner for the right")
@@ -77,7 +77,7 @@ func (c caller) need(v *meta.Image, n meta.Inode, want uint32, path string) erro
 }
 
 // list is v.List, or returns fault.Permission unless c may read and search the directory.
-func (c caller) list(v *meta.Image, dir meta.Ino, after meta.Cursor, most int) ([]meta.Dentry, error) {
+func (c caller) list(v *meta.FullView, dir meta.Ino, after meta.DirCursor, most int) ([]meta.Dentry, error) {
 	d, err := v.Stat(dir)
 	if err == nil {
 		err = c.need(v, d, acl.MayRead|acl.MaySearch, ".")
@@ -98,17 +98,17 @@ func (c caller) owns(op, name string, owner uint32) error {
 
 // searching is a view in which a user looks up names only in the directories that this user may search.
 type searching struct {
-	*meta.Image
+	*meta.FullView
 	who caller
 }
 
 func (s searching) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
 	d, err := s.Stat(dir)
 	if err == nil && d.Type == meta.Dir {
-		err = s.who.need(s.Image, d, acl.MaySearch, name)
+		err = s.who.need(s.FullView, d, acl.MaySearch, name)
 	}
 	if err != nil {
 		return meta.Inode{}, err
 	}
-	return s.Image.Lookup(dir, name)
+	return s.FullView.Lookup(dir, name)
 }

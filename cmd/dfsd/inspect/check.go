@@ -11,8 +11,8 @@ import (
 	"dfs/fs/meta"
 )
 
-func (in *Inspector) checks() check.Drive {
-	return check.Drive{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs, CatchUp: in.catchUp}
+func (in *Inspector) checks() check.Checker {
+	return check.Checker{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs, CatchUp: in.catchUp}
 }
 
 // Fsck implements admin.Node.
@@ -27,7 +27,7 @@ func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (doc adm
 // FsckParts implements admin.Node.
 func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, send func(admin.FsckPart) error) error {
 	var top meta.Inode
-	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
+	err := in.At(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
 		top = i
 		return nil
 	})
@@ -35,7 +35,7 @@ func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, sen
 		return err
 	}
 
-	return in.checks().Fsck(ctx, path, top, quick, func(r check.Report) error {
+	return in.checks().Fsck(ctx, path, top, quick, func(r check.FsckReport) error {
 		doc := admin.Fsck{Path: path, Files: r.Files, Extents: r.Extents, Bytes: r.Bytes, Bad: r.Bad,
 			DamagedFiles: r.DamagedFiles}
 		for _, f := range r.Damaged {
@@ -51,7 +51,7 @@ func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, sen
 
 // judgeExtents says which extents of w are safe. m has the same extents.
 func (in *Inspector) judgeExtents(
-	ctx context.Context, v *meta.Image, w *admin.Where, layout placement.Layout, m extent.Map,
+	ctx context.Context, v *meta.FullView, w *admin.Where, layout placement.Layout, m extent.Map,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, in.Net.Stretch(whereLogs))
 	defer cancel()

@@ -13,9 +13,9 @@ import (
 	"dfs/net/fault"
 )
 
-var _ echo.Writers = (*Inspector)(nil)
+var _ echo.CloseChecker = (*Inspector)(nil)
 
-// Closed implements echo.Writers.
+// Closed implements echo.CloseChecker.
 func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino) ([]meta.Ino, uint64, error) {
 	if in.Machine.Level() < level.Programs {
 		return nil, 0, fault.New("writers", fault.Ended, "older peers cannot tell which writers have died")

@@ -18,7 +18,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 		return doc, err
 	}
 
-	err = in.At(ctx, path, func(v *meta.Image, top meta.Inode) error {
+	err = in.At(ctx, path, func(v *meta.FullView, top meta.Inode) error {
 		if top.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "only directories have settings")
 		}
@@ -28,7 +28,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 			return err
 		}
 
-		d := descent.Walk{List: v.Entries}
+		d := descent.Walker{List: v.Entries}
 		above := []placement.Layout{}
 		_, err = d.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
 			if e.Inode.Type != meta.Dir {
@@ -60,7 +60,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 }
 
 // indexedSettings returns the quotas, schedules, exclusions and trash times of at least top and all below it.
-func indexedSettings(v *meta.Image, top meta.Ino) (map[meta.Ino]admin.DirSettings, error) {
+func indexedSettings(v *meta.FullView, top meta.Ino) (map[meta.Ino]admin.DirSettings, error) {
 	dirs, err := v.SettingsBelow(top)
 	quotas, qerr := v.Quotas()
 	schedules, serr := v.Schedules()

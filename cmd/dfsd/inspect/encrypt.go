@@ -27,7 +27,7 @@ const (
 // Encrypter answers requests about the encryption of the cluster.
 type Encrypter struct {
 	ID     *identity.Identity
-	Store  *drive.Store
+	Store  *drive.MetaStore
 	Levels *roster.LevelTracker
 	Roster *roster.Roster
 	Jobs   *rewrite.Jobs

@@ -18,7 +18,9 @@ func (o *Observer) failedSavesStatus(ctx context.Context) admin.FailedSaves {
 }
 
 // describeHeld returns the files whose texts stay when the caller empties a directory.
-func (in *Inspector) describeHeld(ctx context.Context, v *meta.Image, held []trash.Item) (admin.FailedSaves, error) {
+func (in *Inspector) describeHeld(
+	ctx context.Context, v *meta.FullView, held []trash.PathEntry,
+) (admin.FailedSaves, error) {
 	files := map[meta.Ino]bool{}
 	for _, it := range held {
 		files[it.Successor] = true
@@ -30,7 +32,7 @@ func (in *Inspector) describeHeld(ctx context.Context, v *meta.Image, held []tra
 
 // describeFailedSaves counts all saves. It names a file only to its owner, and to users who may read its old text.
 func describeFailedSaves(
-	ctx context.Context, v *meta.Image, who caller, saves []meta.FailedSave, cramped bool,
+	ctx context.Context, v *meta.FullView, who caller, saves []meta.FailedSave, cramped bool,
 ) admin.FailedSaves {
 	doc := admin.FailedSaves{Count: len(saves), NamesRefused: cramped && len(saves) > 0}
 	for _, s := range saves {

@@ -61,7 +61,7 @@ func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
 }
 
 // lostForFar reports whether far peers wait for data that only dead and removed peers have.
-func lostForFar(v *meta.Image, members cluster.View) bool {
+func lostForFar(v *meta.FullView, members cluster.View) bool {
 	var left []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.State != cluster.Dead {

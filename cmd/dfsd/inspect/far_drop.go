@@ -64,9 +64,9 @@ func planDrop(f meta.FarStates, id cluster.PeerID, members cluster.View) (doc ad
 		switch {
 		case slices.Contains(s.Holders, id):
 			doc.State = s.Taken()
-			ops = append(ops, meta.SettleFarState{Number: s.Number, Step: meta.FarObsolete})
+			ops = append(ops, meta.AdvanceFarState{Number: s.Number, Step: meta.FarObsolete})
 		case len(s.Reached()) == 0:
-			ops = append(ops, meta.SettleFarState{Number: s.Number, Step: meta.FarYields})
+			ops = append(ops, meta.AdvanceFarState{Number: s.Number, Step: meta.FarYields})
 		default:
 			left.List = append(left.List, s)
 		}
@@ -76,7 +76,7 @@ func planDrop(f meta.FarStates, id cluster.PeerID, members cluster.View) (doc ad
 			doc.Peers = append(doc.Peers, p.Name)
 		}
 	}
-	return doc, append(ops, meta.WantFarState{})
+	return doc, append(ops, meta.RequestFarState{})
 }
 
 // farStatesAndRisk returns the far states, and the reason why the near peers may lack data, or "". Only peers count

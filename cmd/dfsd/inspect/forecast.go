@@ -16,12 +16,12 @@ import (
 
 // exposure says which data cannot be read now, and which would follow with the next failure.
 type exposure struct {
-	unreadable int64                          // bytes on dead peers only, and bytes in bad replicas only
-	damaged    bool                           // some of them are of the second kind
-	counting   bool                           // a peer that has found damage has more copies to check
-	stranded   bool                           // some data is only on peers that are dead, suspect or stalled
-	sole       map[cluster.PeerID]meta.Amount // data that depends on one peer
-	doubt      string                         // why the maps may name replicas that do not exist; "": they do not
+	unreadable int64                              // bytes on dead peers only, and bytes in bad replicas only
+	damaged    bool                               // some of them are of the second kind
+	counting   bool                               // a peer that has found damage has more copies to check
+	stranded   bool                               // some data is only on peers that are dead, suspect or stalled
+	sole       map[cluster.PeerID]meta.DataAmount // data that depends on one peer
+	doubt      string                             // why the maps may name replicas that do not exist; "": they do not
 
 	// A peer lacks a disk whose copies the maps still count. They do not say which copies these are, so none of that
 	// peer's copies count here, and the amounts are upper bounds.
@@ -30,7 +30,7 @@ type exposure struct {
 
 // exposureOf reads the histogram and the reports of the members in v.
 func exposureOf(
-	s *drive.Store, members cluster.View, hints map[cluster.PeerID]roster.PeerHints,
+	s *drive.MetaStore, members cluster.View, hints map[cluster.PeerID]roster.PeerHints,
 ) (e exposure, err error) {
 	var sure, maybe []cluster.PeerID
 	var lacking string // a peer that lacks a disk
@@ -83,7 +83,9 @@ func exposureOf(
 func serves(p *cluster.Peer) bool { return p.Seen == cluster.Alive && !p.Stalled }
 
 // forgetEmptySurveys returns hints in which only peers with replicas survey their stores. A new peer cannot lack any.
-func forgetEmptySurveys(s *drive.Store, hints map[cluster.PeerID]roster.PeerHints) map[cluster.PeerID]roster.PeerHints {
+func forgetEmptySurveys(
+	s *drive.MetaStore, hints map[cluster.PeerID]roster.PeerHints,
+) map[cluster.PeerID]roster.PeerHints {
 	v := s.Image(0)
 	defer v.Close()
 	hints = maps.Clone(hints)
@@ -161,7 +163,7 @@ func (e exposure) amount(bytes int64) string {
 }
 
 // caveat says why a failure may cost more data than lost, as a clause of a sentence, or returns "".
-func (e exposure) caveat(v cluster.View, lost meta.Amount) (clause string) {
+func (e exposure) caveat(v cluster.View, lost meta.DataAmount) (clause string) {
 	most := lost.Bytes()
 	for _, p := range v.Peers {
 		if only := e.sole[p.ID].Bytes(); only > most {
@@ -201,7 +203,7 @@ func (e exposure) nextFailure(v cluster.View) string {
 	critical := there-1 < voters/2+1 // each present voter
 	worst := ""
 	worstStops := false
-	lost := meta.Amount{}
+	lost := meta.DataAmount{}
 	for i := range v.Peers {
 		p := &v.Peers[i]
 		if !serves(p) {

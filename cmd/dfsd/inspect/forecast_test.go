@@ -14,11 +14,11 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 	const here, away = cluster.Alive, cluster.Dead
 	stalled := peer("c", here, true)
 	stalled.Stalled = true
-	gigabyte := meta.Amount{Extents: 500, Blocks: 2_000_000}
+	gigabyte := meta.DataAmount{Extents: 500, Blocks: 2_000_000}
 	for _, c := range []struct {
 		name  string
 		peers []cluster.Peer
-		sole  map[cluster.PeerID]meta.Amount
+		sole  map[cluster.PeerID]meta.DataAmount
 		want  string
 	}{
 		{"all is copied and enough vote",
@@ -29,13 +29,13 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 			"if one more peer fails, the drive goes on and all data can be read"},
 		{"data", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", here, true),
 			peer("d", away, false)},
-			map[cluster.PeerID]meta.Amount{{'b'}: gigabyte, {'c'}: {Extents: 1, Blocks: 1}},
+			map[cluster.PeerID]meta.DataAmount{{'b'}: gigabyte, {'c'}: {Extents: 1, Blocks: 1}},
 			"if b fails too, 1.0 GB cannot be read until a peer that has it is back"},
 		{"both", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", away, true)},
-			map[cluster.PeerID]meta.Amount{{'b'}: gigabyte},
+			map[cluster.PeerID]meta.DataAmount{{'b'}: gigabyte},
 			"if b fails too, the drive stops until most voters are back, and 1.0 GB has no other copy that is there"},
 		{"one has the vote, and the other the data", []cluster.Peer{peer("a", here, true), peer("b", here, false)},
-			map[cluster.PeerID]meta.Amount{{'b'}: gigabyte},
+			map[cluster.PeerID]meta.DataAmount{{'b'}: gigabyte},
 			"if a fails, the drive stops until it is back; 1.0 GB depends on b alone"},
 		{"a voter's disk stalls", []cluster.Peer{peer("a", here, true), peer("b", here, true), stalled}, nil,
 			"if a fails, the drive stops until most voters are back"},

@@ -35,15 +35,15 @@ import (
 // Inspector answers requests about paths, layouts, replicas, locks and sessions from the control socket.
 type Inspector struct {
 	ID       *identity.Identity
-	Store    *drive.Store
+	Store    *drive.MetaStore
 	Machine  *state.Machine
 	Roster   *roster.Roster
 	Net      *peer.Net
-	Upkeep   *upkeep.Upkeep
+	Upkeep   *upkeep.StoreMaintainer
 	Rewrites *rewrite.Jobs
 	Session  *statelog.Session
-	Flushes  *drive.Flushes
-	Logs     *drive.LogCopies
+	Flushes  *drive.ClusterFlusher
+	Logs     *drive.LogReplicaWaiter
 	IDs      people.IDs // requests and answers have the numbers of this machine
 
 	FS          *vfs.FS           // nil without a mount

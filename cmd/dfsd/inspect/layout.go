@@ -62,7 +62,7 @@ func (in *Inspector) Conversion(_ context.Context, path string) (admin.Conversio
 	return conversionOf(in.Rewrites.Requested(path))
 }
 
-func conversionOf(r rewrite.Request, err error) (admin.Conversion, error) {
+func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) {
 	return admin.Conversion{Path: r.Path, Running: r.Running, Files: r.Files, Bytes: r.Bytes, Stripes: r.Stripes,
 		Packed: r.Packed, Left: r.Left, Note: r.Note}, err
 }
@@ -127,7 +127,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 
 // taken returns the number of a file's data bytes without holes, and the disk space of its replicas and its part of
 // stripes.
-func taken(ctx context.Context, v *meta.Image, ino meta.Ino) (bytes, stored int64, err error) {
+func taken(ctx context.Context, v *meta.FullView, ino meta.Ino) (bytes, stored int64, err error) {
 	for off := int64(0); ; {
 		m, err := v.ExtentsFrom(ino, off, wherePage)
 		if err != nil || len(m) == 0 {
@@ -161,7 +161,7 @@ func planOf(w placement.Layout, members int) admin.LayoutPlan {
 
 // directory returns the inode that a path names, which must be a directory.
 func (in *Inspector) directory(ctx context.Context, path string) (top meta.Inode, err error) {
-	err = in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
+	err = in.At(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
 		top = i
 		if i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "a layout is a directory's")
@@ -178,7 +178,7 @@ func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.I
 	shut := 0
 	linked := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
-		for after, more := meta.Cursor(0), true; more; {
+		for after, more := meta.DirCursor(0), true; more; {
 			if err := ctx.Err(); err != nil {
 				return shut, fault.Because("layout", fault.Canceled, err)
 			}

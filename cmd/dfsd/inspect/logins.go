@@ -39,8 +39,8 @@ type loginsDoc struct {
 	people.Logins
 	Register people.NumberRegister `json:"register,omitempty"`
 
-	Who    string        `json:"who,omitempty"`    // a question for the Person with this name
-	Person *mount.Person `json:"person,omitempty"` // nil: the answering machine has no such account
+	Who    string           `json:"who,omitempty"`    // a question for the Person with this name
+	Person *mount.DriveUser `json:"person,omitempty"` // nil: the answering machine has no such account
 }
 
 func (d loginsDoc) equal(o loginsDoc) bool {
@@ -63,7 +63,7 @@ func (m *loginsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, lo
 // Logins compares the users and groups of all peers. A peer exchanges its own with each other one after its start, and
 // again when they change. They are kept in memory only. The register travels with them, and is kept on disk.
 type Logins struct {
-	Store     *drive.Store
+	Store     *drive.MetaStore
 	Roster    *roster.Roster
 	Net       *peer.Net
 	Events    *events.List

@@ -76,7 +76,7 @@ func peerLabels(id cluster.PeerID, name string) []admin.MetricLabel {
 }
 
 // mountMetrics returns the metrics of the requests that programs have made.
-func mountMetrics(f mount.Figures) []admin.Metric {
+func mountMetrics(f mount.Stats) []admin.Metric {
 	out := []admin.Metric{
 		{Name: "dfs_mount_read_bytes_total",
 			Help:    "Bytes that programs have read from this mount, kernel caches not counted.",

@@ -89,12 +89,14 @@ func notThere(path, name string, err error) error {
 
 // At runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to another
 // mount, that mount must first end the delegation. An ordinary user must have the right to search the path.
-func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error {
+func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.FullView, meta.Inode) error) error {
 	return in.atFor(ctx, actorOf(ctx, in.IDs, in.Roster.Role()), path, fn)
 }
 
 // atFor is At for a user, who must have the right to search the directories on the way.
-func (in *Inspector) atFor(ctx context.Context, who caller, path string, fn func(*meta.Image, meta.Inode) error) error {
+func (in *Inspector) atFor(
+	ctx context.Context, who caller, path string, fn func(*meta.FullView, meta.Inode) error,
+) error {
 	for caughtUp := false; ; {
 		if in.Delegations != nil {
 			if err := in.Delegations.WaitLogged(ctx); err != nil {
@@ -185,7 +187,7 @@ func (in *Inspector) needVoters(op string) error {
 // Stat implements admin.Node.
 func (in *Inspector) Stat(ctx context.Context, path string) (s admin.FileStat, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
+	err = in.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
 		extents, err := v.CountOf(i.Ino)
 		if err != nil {
 			return err
@@ -206,7 +208,7 @@ func (in *Inspector) Stat(ctx context.Context, path string) (s admin.FileStat, e
 	return s, err
 }
 
-var typeText = map[meta.Type]string{
+var typeText = map[meta.InodeType]string{
 	meta.File: "file", meta.Dir: "directory", meta.Symlink: "symlink", meta.Fifo: "fifo",
 	meta.Socket: "socket", meta.CharDev: "character device", meta.BlockDev: "block device",
 }
@@ -260,7 +262,7 @@ func peerCount(n int) string {
 // Layout implements admin.Node.
 func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
+	err = in.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
 		l = in.layoutOf(i.Layout)
 		return addTrashRule(&l, v, i)
 	})
@@ -268,7 +270,7 @@ func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, e
 }
 
 // SetLayout implements admin.Node. New files and directories in it get the whole layout. Existing ones follow its
-// number of copies or shards: see meta.Relayout.
+// number of copies or shards: see meta.PropagateLayout.
 func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
 	in.catchUp(ctx) // the path may just have got another directory
 
@@ -277,7 +279,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	var was placement.Redundancy
 	rest := text
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
-	err := in.atFor(ctx, who, path, func(_ *meta.Image, i meta.Inode) (err error) {
+	err := in.atFor(ctx, who, path, func(_ *meta.FullView, i meta.Inode) (err error) {
 		if err := who.owns("layout set", path, i.UID); err != nil {
 			return err
 		}
@@ -361,7 +363,7 @@ func (a *askedPeer) add(id blockstore.ID, piece askedPiece) {
 // WhereFrom implements admin.Node.
 func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w admin.Where, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
+	err = in.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it")
 		}
@@ -427,8 +429,8 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 
 // examine asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
 // answer. The result is nil for each extent about which a member has not answered.
-func (in *Inspector) examine(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) []*upkeep.Examined {
-	all := make([]*upkeep.Examined, len(ids))
+func (in *Inspector) examine(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) []*upkeep.ExamineReply {
+	all := make([]*upkeep.ExamineReply, len(ids))
 	for done, failures := 0, 0; done < len(ids) && ctx.Err() == nil; {
 		some, err := in.Upkeep.HoldsMany(ctx, p, ids[done:])
 		if err == nil {

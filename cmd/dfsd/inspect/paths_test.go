@@ -16,7 +16,7 @@ func TestWalk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	make := func(dir meta.Ino, name string, typ meta.Type, target string) meta.Ino {
+	make := func(dir meta.Ino, name string, typ meta.InodeType, target string) meta.Ino {
 		t.Helper()
 		r, err := l.Apply(t.Context(), meta.Create{Dir: dir, Name: name, Type: typ, Mode: 0o755, Target: target})
 		if err != nil {

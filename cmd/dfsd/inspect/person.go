@@ -22,10 +22,10 @@ const personFile = "person" // the last result of FindPerson
 
 // FindPerson returns the user with a name in the register, and the groups that the user has on the admins' machines.
 // If an admin is away and no other has the account, the groups of the last call count.
-func (l *Logins) FindPerson(ctx context.Context, name string) (*mount.Person, error) {
+func (l *Logins) FindPerson(ctx context.Context, name string) (*mount.DriveUser, error) {
 	answers := l.askAdmins(ctx, name)
 	r, err := l.userNamed(name)
-	p := mount.Person{UID: r.Number}
+	p := mount.DriveUser{UID: r.Number}
 	f := l.Register
 	for _, a := range answers {
 		if err == nil && a != nil && a.Person != nil && a.Person.UID == p.UID {
@@ -96,7 +96,7 @@ func (l *Logins) userNamed(name string) (people.NumberRecord, error) {
 }
 
 // personHere returns a user of the register with the groups of this machine, except root's. nil: there is no account.
-func (l *Logins) personHere(name string, own people.Logins) *mount.Person {
+func (l *Logins) personHere(name string, own people.Logins) *mount.DriveUser {
 	r, err := l.userNamed(name)
 	if err != nil {
 		return nil
@@ -106,7 +106,7 @@ func (l *Logins) personHere(name string, own people.Logins) *mount.Person {
 		return nil
 	}
 
-	p := &mount.Person{UID: r.Number}
+	p := &mount.DriveUser{UID: r.Number}
 	further, _ := nss.GroupIDs(account) // the first group is enough for a mount
 	for _, text := range append([]string{account.Gid}, further...) {
 		if n, err := strconv.ParseUint(text, 10, 32); err == nil && n != 0 {

@@ -35,9 +35,11 @@ func (in *Inspector) PinRights(of pin.Pin) pin.Rights {
 // pinRights asks for the user each time, because the role of this peer may change.
 type pinRights struct{ who func() caller }
 
-func (r pinRights) Find(v *meta.Image, at string) (meta.Inode, error) { return follow(v, r.who(), at) }
+func (r pinRights) Find(v *meta.FullView, at string) (meta.Inode, error) {
+	return follow(v, r.who(), at)
+}
 
-func (r pinRights) MayRead(v *meta.Image, n meta.Inode) (bool, error) {
+func (r pinRights) MayRead(v *meta.FullView, n meta.Inode) (bool, error) {
 	if n.Type == meta.Dir {
 		return r.who().may(v, n, mayList)
 	}

@@ -14,7 +14,7 @@ import (
 
 // Quotas implements admin.Node.
 func (in *Inspector) Quotas(ctx context.Context, path string) (d admin.DirQuotas, err error) {
-	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) (err error) {
+	err = in.At(ctx, path, func(v *meta.FullView, i meta.Inode) (err error) {
 		if path == "" {
 			d, err = allQuotas(v)
 			return err
@@ -28,7 +28,7 @@ func (in *Inspector) Quotas(ctx context.Context, path string) (d admin.DirQuotas
 	return d, err
 }
 
-func allQuotas(v *meta.Image) (admin.DirQuotas, error) {
+func allQuotas(v *meta.FullView) (admin.DirQuotas, error) {
 	list, err := v.Quotas()
 	if err != nil {
 		return admin.DirQuotas{}, err
@@ -38,7 +38,7 @@ func allQuotas(v *meta.Image) (admin.DirQuotas, error) {
 	return d, err
 }
 
-func describeQuotas(v *meta.Image, list []meta.Quota) (d admin.DirQuotas, err error) {
+func describeQuotas(v *meta.FullView, list []meta.Quota) (d admin.DirQuotas, err error) {
 	dirs := make([]meta.Ino, len(list))
 	for i, q := range list {
 		dirs[i] = q.Dir
@@ -72,7 +72,7 @@ func full(q meta.Quota) bool {
 }
 
 // fullQuotas returns the number of full quotas.
-func fullQuotas(s *drive.Store) int {
+func fullQuotas(s *drive.MetaStore) int {
 	v := s.Image(0)
 	defer v.Close()
 	list, err := v.Quotas()
@@ -98,7 +98,7 @@ func (in *Inspector) SetQuota(ctx context.Context, path string, l admin.QuotaLim
 		op.MaxFiles = *l.Files
 	}
 
-	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
+	err := in.At(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
 		op.Dir = i.Ino
 		switch {
 		case i.Type != meta.Dir:

@@ -16,7 +16,7 @@ import (
 
 // Balancer answers requests about balancing.
 type Balancer struct {
-	Store *drive.Store
+	Store *drive.MetaStore
 	Jobs  *rewrite.Jobs
 }
 

@@ -22,7 +22,7 @@ const (
 )
 
 // scrubs describes this peer's replicas and its scrub in the documents of package admin.
-type scrubs struct{ *upkeep.Upkeep }
+type scrubs struct{ *upkeep.StoreMaintainer }
 
 // scrubAsk starts or pauses a peer's scrub, or asks for its state.
 type scrubAsk struct{ Verb string }

@@ -26,7 +26,7 @@ var stageText = map[meta.SharingStage]string{
 func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
 	in.catchUp(ctx)
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
-	err = in.At(ctx, "/", func(v *meta.Image, _ meta.Inode) error {
+	err = in.At(ctx, "/", func(v *meta.FullView, _ meta.Inode) error {
 		all, err := in.sharedFolders(v)
 		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !reaches(v, who, f.Path) })
 		return err
@@ -35,13 +35,13 @@ func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, 
 }
 
 // reaches reports whether a user may enter all directories above a path.
-func reaches(v *meta.Image, who caller, path admin.Path) bool {
+func reaches(v *meta.FullView, who caller, path admin.Path) bool {
 	_, err := walk(searching{v, who}, string(path), func(meta.Inode) bool { return true })
 	return !errors.Is(err, fault.Permission)
 }
 
 // sharedFolders returns the folders that are in the tree, sorted by their paths.
-func (in *Inspector) sharedFolders(v *meta.Image) ([]admin.SharedFolder, error) {
+func (in *Inspector) sharedFolders(v *meta.FullView) ([]admin.SharedFolder, error) {
 	all, err := v.SharedFolders()
 	list := []admin.SharedFolder{}
 	for i := 0; i < len(all) && err == nil; i++ {
@@ -54,7 +54,7 @@ func (in *Inspector) sharedFolders(v *meta.Image) ([]admin.SharedFolder, error) 
 	return list, err
 }
 
-func (in *Inspector) describeFolder(v *meta.Image, f meta.SharedFolder) (admin.SharedFolder, error) {
+func (in *Inspector) describeFolder(v *meta.FullView, f meta.SharedFolder) (admin.SharedFolder, error) {
 	paths, err := v.Paths(f.Dir)
 	if err != nil {
 		return admin.SharedFolder{}, err
@@ -72,7 +72,7 @@ func (in *Inspector) describeFolder(v *meta.Image, f meta.SharedFolder) (admin.S
 type share struct {
 	in  *Inspector
 	doc admin.Sharing
-	sharing.Conversion
+	sharing.FolderConversion
 }
 
 // Share implements admin.Node.
@@ -83,13 +83,14 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 			"dfsctl status names them")
 	}
 
-	s := share{in: in, Conversion: sharing.Conversion{Newest: in.Store.NewestImage, Apply: in.applyUndelegated}}
+	s := share{in: in,
+		FolderConversion: sharing.FolderConversion{Newest: in.Store.NewestImage, Apply: in.applyUndelegated}}
 	if _, err := in.Flushes.All(ctx); err != nil {
 		return s.doc, err
 	}
 
 	in.catchUp(ctx)
-	err := in.At(ctx, path, func(v *meta.Image, dir meta.Inode) error {
+	err := in.At(ctx, path, func(v *meta.FullView, dir meta.Inode) error {
 		if err := s.choose(v, dir, path, ask); err != nil {
 			return err
 		}
@@ -114,7 +115,7 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 	return s.doc, nil
 }
 
-func pathsOf(s sharing.Sample) []admin.Path {
+func pathsOf(s sharing.PathSample) []admin.Path {
 	paths := []admin.Path{}
 	for _, p := range s.Paths {
 		paths = append(paths, admin.Path(p))
@@ -123,7 +124,7 @@ func pathsOf(s sharing.Sample) []admin.Path {
 }
 
 // choose checks that the request is possible for dir, and notes its aim.
-func (s *share) choose(v *meta.Image, dir meta.Inode, path string, ask admin.ShareAsk) error {
+func (s *share) choose(v *meta.FullView, dir meta.Inode, path string, ask admin.ShareAsk) error {
 	switch {
 	case dir.Type != meta.Dir:
 		return fault.New(path, fault.NotDir, "only a directory can be shared")

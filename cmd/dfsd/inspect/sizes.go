@@ -47,7 +47,7 @@ func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes
 }
 
 // follow returns the inode at the end of a path. It follows a last symbolic link, and ignores delegations.
-func follow(v *meta.Image, who caller, at string) (meta.Inode, error) {
+func follow(v *meta.FullView, who caller, at string) (meta.Inode, error) {
 	always := func(meta.Inode) bool { return true }
 	n, err := walk(searching{v, who}, at, always)
 	if err == nil && n.Type == meta.Symlink {
@@ -58,7 +58,7 @@ func follow(v *meta.Image, who caller, at string) (meta.Inode, error) {
 
 // sum adds up the entries of one directory.
 type sum struct {
-	v       *meta.Image
+	v       *meta.FullView
 	who     caller
 	entries []admin.SizedEntry // Path is only the name
 	dirs    []found            // not listed yet
@@ -72,7 +72,7 @@ type found struct {
 	entry int
 }
 
-func sizesOf(ctx context.Context, v *meta.Image, who caller, at string, top int) (admin.Sizes, error) {
+func sizesOf(ctx context.Context, v *meta.FullView, who caller, at string, top int) (admin.Sizes, error) {
 	doc := admin.Sizes{Path: at, Entries: []admin.SizedEntry{}}
 	s := sum{v: v, who: who, linked: map[meta.Ino]bool{}}
 	n, err := follow(v, who, at)
@@ -142,7 +142,7 @@ func (s *sum) enter(ctx context.Context, dir found) error {
 
 // list notes the inodes in a directory. If dir.entry is negative, each of them is an entry of its own.
 func (s *sum) list(ctx context.Context, dir found) error {
-	for after := meta.Cursor(0); ; {
+	for after := meta.DirCursor(0); ; {
 		if ctx.Err() != nil {
 			return fault.Because("du", fault.Canceled, ctx.Err())
 		}

@@ -144,7 +144,7 @@ func BenchmarkSizes(b *testing.B) {
 	defer s.Close()
 	d := newTree(b, s)
 	const files = 1_000_000
-	next := d.do(meta.Reserve{Count: meta.ReserveMax})
+	next := d.do(meta.ReserveInos{Count: meta.ReserveMax})
 	for made := 0; made < files; {
 		top := d.dir(meta.Root, fmt.Sprint(made), 0o755, 0)
 		batch := meta.Batch{For: d.Session()}

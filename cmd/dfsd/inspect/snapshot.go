@@ -23,12 +23,12 @@ import (
 
 // Snapshotter answers requests about snapshots. This file has those that change something.
 type Snapshotter struct {
-	Store   *drive.Store
+	Store   *drive.MetaStore
 	Roster  *roster.Roster
 	Levels  *roster.LevelTracker
-	Flushes *drive.Flushes
+	Flushes *drive.ClusterFlusher
 	Taker   *snapshot.Taker
-	Counter *snapshot.Counter
+	Counter *snapshot.SizeCounter
 	IDs     people.IDs
 	Stores  member.CopyVerifier
 }
@@ -113,7 +113,7 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 		return doc, err
 	}
 
-	taken, err := s.Taker.Take(ctx, func(v *meta.Image) (meta.TakeSnapshot, error) {
+	taken, err := s.Taker.Take(ctx, func(v *meta.FullView) (meta.TakeSnapshot, error) {
 		top, at, err := snapshotTop(op, v, who, dir)
 		return meta.TakeSnapshot{Dir: top, Name: name, Path: at, Replace: replace, Owner: who.UID}, err
 	})
@@ -134,7 +134,7 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 }
 
 // liveDirectory returns the directory at a path outside of snapshots, and its path in the drive.
-func liveDirectory(op string, v *meta.Image, who caller, dir string) (meta.Inode, string, error) {
+func liveDirectory(op string, v *meta.FullView, who caller, dir string) (meta.Inode, string, error) {
 	n, err := walk(searching{v, who}, dir, func(meta.Inode) bool { return true })
 	switch {
 	case err != nil:
@@ -150,7 +150,7 @@ func liveDirectory(op string, v *meta.Image, who caller, dir string) (meta.Inode
 }
 
 // snapshotTop is liveDirectory for a directory of which the user can take snapshots.
-func snapshotTop(op string, v *meta.Image, who caller, dir string) (meta.Ino, string, error) {
+func snapshotTop(op string, v *meta.FullView, who caller, dir string) (meta.Ino, string, error) {
 	n, at, err := liveDirectory(op, v, who, dir)
 	if err != nil {
 		return 0, "", err
@@ -221,7 +221,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 		return doc, err
 	}
 
-	var ops []meta.Schedule
+	var ops []meta.SnapshotSchedule
 	_, err = s.read(ctx, op, caller{}, func(c *catalog) error {
 		top, at, topErr := snapshotTop(op, c.v, c.who, dir)
 		if topErr == nil {
@@ -232,7 +232,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 		}
 
 		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: plan.Text()}
-		if plan.Keep == (meta.Retention{}) && topErr == nil {
+		if plan.Keep == (meta.SnapshotRetention{}) && topErr == nil {
 			applying, _, err := c.applying(at)
 			if err != nil {
 				return err
@@ -247,10 +247,10 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 				return err
 			}
 			if place.path == string(doc.Dir) && (place.gone || topErr != nil) {
-				ops = append(ops, meta.Schedule{Dir: old.Dir})
+				ops = append(ops, meta.SnapshotSchedule{Dir: old.Dir})
 			}
 		}
-		if plan.Keep == (meta.Retention{}) && len(ops) > 0 {
+		if plan.Keep == (meta.SnapshotRetention{}) && len(ops) > 0 {
 			return err
 		}
 		return cmp.Or(topErr, err)

@@ -24,7 +24,7 @@ import (
 // was taken, because the directory may have been renamed or removed since.
 type catalog struct {
 	op     string
-	v      *meta.Image
+	v      *meta.FullView
 	who    caller
 	all    []listed // the oldest first
 	shut   []listed // those that the user took, and cannot reach any more
@@ -47,7 +47,7 @@ type place struct {
 	seen bool // by the user
 }
 
-func newCatalog(op string, v *meta.Image, who caller, users *people.Map) (*catalog, error) {
+func newCatalog(op string, v *meta.FullView, who caller, users *people.Map) (*catalog, error) {
 	c := &catalog{op: op, v: v, who: who, places: map[meta.Ino]place{}}
 	all, err := v.Snapshots()
 	for _, s := range all {

@@ -33,7 +33,7 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 		return err
 	})
 	if err == nil {
-		_, err = s.Store.Apply(ctx, meta.Exclude{Dir: n.Ino, Undo: undo})
+		_, err = s.Store.Apply(ctx, meta.ExcludeFromSnapshots{Dir: n.Ino, Undo: undo})
 	}
 
 	switch {

@@ -157,7 +157,7 @@ func (c *catalog) diff(ctx context.Context, at, a, b string, after *string) (doc
 	}
 
 	room := diffPage
-	run := snapshot.Comparison{View: c.v, Excluded: append(from.Excluded(), to.Excluded()...),
+	run := snapshot.TreeComparison{View: c.v, Excluded: append(from.Excluded(), to.Excluded()...),
 		MayList: func(n meta.Inode) (bool, error) { return c.who.may(c.v, n, mayList) },
 		Found: func(d snapshot.Difference) bool {
 			doc.More = room <= 0

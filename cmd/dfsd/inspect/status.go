@@ -38,7 +38,7 @@ type Observer struct {
 	Name      string // of this peer, until the state names it
 	ID        *identity.Identity
 	Data      *datadir.Dir
-	Store     *drive.Store
+	Store     *drive.MetaStore
 	OwnLog    *recovery.LogRepairer
 	Roster    *roster.Roster
 	Members   *member.Membership
@@ -47,7 +47,7 @@ type Observer struct {
 	Levels    *roster.LevelTracker
 	Keys      *crypt.KeyRing
 	Pool      *pool.Pool
-	Upkeep    *upkeep.Upkeep
+	Upkeep    *upkeep.StoreMaintainer
 	Mounted   *drive.Mount
 	Plane     *planehost.Host
 	Rewrites  *rewrite.Jobs

@@ -23,7 +23,7 @@ type stuckFiles struct {
 }
 
 // stuckHere returns those at or below top.
-func stuckHere(store *drive.Store, mount *vfs.FS, who caller, top string) (s stuckFiles) {
+func stuckHere(store *drive.MetaStore, mount *vfs.FS, who caller, top string) (s stuckFiles) {
 	if mount == nil || !mount.AnyStuck() {
 		return s
 	}
@@ -58,7 +58,7 @@ func (s stuckFiles) describe(paths []string) string {
 }
 
 // mayKnow reports whether a report may name the file n at a path to c.
-func (c caller) mayKnow(v *meta.Image, n meta.Inode, at string) bool {
+func (c caller) mayKnow(v *meta.FullView, n meta.Inode, at string) bool {
 	if c.UID == 0 {
 		return true
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // inBin runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
-func (in *Inspector) inBin(ctx context.Context, fn func(*meta.Image, *trash.Bin) error) error {
+func (in *Inspector) inBin(ctx context.Context, fn func(*meta.FullView, *trash.UserView) error) error {
 	if in.Machine.Level() < level.Safety {
 		return trash.Outdated()
 	}
@@ -66,8 +66,8 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 		return l, err
 	}
 
-	err = in.inBin(ctx, func(v *meta.Image, b *trash.Bin) error {
-		found, err := b.List(ctx, trash.Query{Path: l.Path, Shallow: ask.Shallow, Before: before, Limit: ask.Limit,
+	err = in.inBin(ctx, func(v *meta.FullView, b *trash.UserView) error {
+		found, err := b.List(ctx, trash.ListQuery{Path: l.Path, Shallow: ask.Shallow, Before: before, Limit: ask.Limit,
 			Brief: ask.Brief})
 		if err != nil {
 			return err
@@ -109,7 +109,7 @@ const listBytes = 4 << 20
 
 // describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
 // error, because it is probably misspelled.
-func (in *Inspector) describeDirectory(ctx context.Context, v *meta.Image, l *admin.TrashList) error {
+func (in *Inspector) describeDirectory(ctx context.Context, v *meta.FullView, l *admin.TrashList) error {
 	dir, err := walk(searching{v, in.callerOf(ctx)}, l.Path, func(meta.Inode) bool { return true })
 	if err != nil && l.Total+l.Temporary == 0 {
 		return fault.Advise(err, "dfsctl trash list, which shows all that you may see")
@@ -126,7 +126,7 @@ func (in *Inspector) describeDirectory(ctx context.Context, v *meta.Image, l *ad
 
 // RestoreTrash implements admin.Node.
 func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r admin.Restored, err error) {
-	what := trash.Ask{Path: cleanPath(ask.Path), ID: ask.ID, All: ask.All}
+	what := trash.RestoreRequest{Path: cleanPath(ask.Path), ID: ask.ID, All: ask.All}
 	if ask.To != "" {
 		what.To = cleanPath(ask.To)
 	}
@@ -134,8 +134,8 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 		what.Since = metaNow() - meta.Time(ask.Within)
 	}
 
-	var plan trash.Plan
-	if err := in.inBin(ctx, func(_ *meta.Image, b *trash.Bin) (err error) {
+	var plan trash.RestorePlan
+	if err := in.inBin(ctx, func(_ *meta.FullView, b *trash.UserView) (err error) {
 		plan, err = b.Restore(ctx, what)
 		return err
 	}); err != nil {
@@ -193,10 +193,10 @@ func (in *Inspector) narrow(ctx context.Context, op meta.SetAttr) error {
 
 // restore carries out steps of a plan. Before that it ends the delegations of their inodes. The results are those of
 // meta.Result.Restored.
-func (in *Inspector) restore(ctx context.Context, steps []trash.Step) (names int, size int64, err error) {
-	op := meta.Restore{Time: metaNow()}
+func (in *Inspector) restore(ctx context.Context, steps []trash.RestoreStep) (names int, size int64, err error) {
+	op := meta.RestoreFromTrash{Time: metaNow()}
 	for _, s := range steps {
-		op.Names = append(op.Names, meta.Restored{Key: s.Key, To: s.To})
+		op.Names = append(op.Names, meta.RestoreTarget{Key: s.Key, To: s.To})
 	}
 	for {
 		r, err := in.Store.Apply(ctx, op)
@@ -240,7 +240,7 @@ func (in *Inspector) undelegate(ctx context.Context, inos ...meta.Ino) error {
 }
 
 // countAllRestored adds steps to r that have all succeeded.
-func countAllRestored(r *admin.Restored, steps []trash.Step, size int64) {
+func countAllRestored(r *admin.Restored, steps []trash.RestoreStep, size int64) {
 	r.Bytes += size
 	for _, s := range steps {
 		if s.Type == meta.Dir {
@@ -252,7 +252,7 @@ func countAllRestored(r *admin.Restored, steps []trash.Step, size int64) {
 }
 
 // countRestored adds the outcome of steps to r. It looks up each name.
-func (in *Inspector) countRestored(r *admin.Restored, steps []trash.Step) error {
+func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep) error {
 	v := in.Store.Image(0)
 	defer v.Close()
 	for _, s := range steps {
@@ -278,8 +278,8 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.Step) error 
 // EmptyTrash implements admin.Node.
 func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admin.Emptied, err error) {
 	e.Path = cleanPath(ask.Path)
-	var drop []meta.Trashed
-	err = in.inBin(ctx, func(v *meta.Image, b *trash.Bin) error {
+	var drop []meta.TrashEntry
+	err = in.inBin(ctx, func(v *meta.FullView, b *trash.UserView) error {
 		plan, err := b.Empty(ctx, e.Path)
 		if err != nil {
 			return err
@@ -308,11 +308,11 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 		return e, err
 	}
 	e.Done = true
-	return e, trash.Propose(in.Store.Apply).Drop(ctx, drop, meta.Emptied, metaNow())
+	return e, trash.ProposeFunc(in.Store.Apply).Drop(ctx, drop, meta.Emptied, metaNow())
 }
 
 // addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.
-func addTrashRule(l *admin.Layout, v *meta.Image, dir meta.Inode) error {
+func addTrashRule(l *admin.Layout, v *meta.FullView, dir meta.Inode) error {
 	if dir.Type != meta.Dir {
 		return nil
 	}

@@ -86,7 +86,7 @@ func (in *Inspector) usersHere(ino meta.Ino) (all []admin.User) {
 // Users implements admin.Node.
 func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
-	err = in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
+	err = in.At(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
 		doc.Ino = uint64(i.Ino)
 		return nil
 	})

@@ -16,7 +16,7 @@ import (
 	"dfs/net/fault"
 )
 
-type historyUser func(*versions.History) error
+type historyUser func(*versions.FileHistory) error
 
 // inHistory runs fn on the past of the drive as the caller sees it.
 func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn historyUser) error {
@@ -35,7 +35,7 @@ func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn his
 		return err
 	}
 
-	h := &versions.History{View: v, Who: who.Subject, GID: nobody, Read: in.FS.ReadStored}
+	h := &versions.FileHistory{View: v, Who: who.Subject, GID: nobody, Read: in.FS.ReadStored}
 	h.Within = path.Dir(cleanPath(ask.Path))
 	if ask.Within != "" && covers(cleanPath(ask.Within), h.Within) {
 		h.Within = cleanPath(ask.Within)
@@ -82,7 +82,7 @@ func describeVersion(v versions.Version) admin.FileVersion {
 func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.FileVersions, error) {
 	doc := admin.FileVersions{Path: admin.Path(cleanPath(ask.Path)), Versions: []admin.FileVersion{},
 		OldPeer: in.Machine.Level() < level.NoSurprises}
-	err := in.inFlushedHistory(ctx, ask, func(h *versions.History) error {
+	err := in.inFlushedHistory(ctx, ask, func(h *versions.FileHistory) error {
 		now, earlier, err := h.List(ctx, string(doc.Path))
 		if err != nil {
 			return err
@@ -103,8 +103,8 @@ func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.
 
 // Sources implements admin.Node.
 func (in *Inspector) Sources(ctx context.Context, ask admin.VersionAsk) (doc admin.Sources, err error) {
-	var s versions.Sources
-	err = in.inFlushedHistory(ctx, ask, func(h *versions.History) (err error) {
+	var s versions.RestoreSources
+	err = in.inFlushedHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
 		s, err = h.Sources(ctx, cleanPath(ask.Path))
 		return err
 	})
@@ -128,7 +128,7 @@ func (in *Inspector) Sources(ctx context.Context, ask admin.VersionAsk) (doc adm
 	return doc, err
 }
 
-func describeMove(m *versions.Move) *admin.Move {
+func describeMove(m *versions.MovedError) *admin.Move {
 	if m == nil {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (in *Inspector) ReadVersion(ctx context.Context, ask admin.VersionAsk) (par
 	}
 
 	var v versions.Version
-	err = in.inHistory(ctx, ask, func(h *versions.History) (err error) {
+	err = in.inHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
 		v, err = h.Find(ctx, cleanPath(ask.Path), ask.ID)
 		return err
 	})
@@ -192,7 +192,7 @@ func (in *Inspector) RestoreVersions(ctx context.Context, ask admin.VersionAsk) 
 	return doc, nil
 }
 
-func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (plan *versions.Plan, err error) {
+func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (plan *versions.RestorePlan, err error) {
 	if in.FS == nil {
 		return nil, errNoMount
 	}
@@ -203,12 +203,13 @@ func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (pla
 		return nil, fault.New("restore", fault.Invalid, "missing files need a time, and get their old paths")
 	}
 
-	what := versions.Ask{Path: cleanPath(ask.Path), ID: ask.ID, Newest: ask.Newest, OnlyMissing: ask.OnlyMissing}
+	what := versions.RestoreRequest{Path: cleanPath(ask.Path), ID: ask.ID, Newest: ask.Newest,
+		OnlyMissing: ask.OnlyMissing}
 	what.At = meta.TimeAt(ask.At.Unix(), int64(ask.At.Nanosecond()))
 	if ask.To != "" {
 		what.To = cleanPath(ask.To)
 	}
-	err = in.inFlushedHistory(ctx, ask, func(h *versions.History) (err error) {
+	err = in.inFlushedHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
 		plan, err = h.Plan(ctx, what)
 		return err
 	})
@@ -282,11 +283,13 @@ func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino
 }
 
 // describePlan counts all files, and names as many as fit into an answer.
-func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
+func describePlan(doc *admin.VersionsRestored, plan *versions.RestorePlan) {
 	doc.Directory = plan.Folder
 	doc.Unchanged = plan.Unchanged
 	doc.Newer = plan.Newer
-	files := slices.DeleteFunc(slices.Clone(plan.Steps), func(s *versions.Step) bool { return s.From.Type == meta.Dir })
+	files := slices.DeleteFunc(slices.Clone(plan.Steps), func(s *versions.RestoreStep) bool {
+		return s.From.Type == meta.Dir
+	})
 	skips := plan.Shortfalls()
 	doc.Restored = len(files)
 	doc.Directories = len(plan.Steps) - len(files)

@@ -104,7 +104,7 @@ func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.Watch
 }
 
 // watchedPath returns a path without symbolic links, if the user may watch it.
-func watchedPath(v *meta.Image, who caller, asked string) (string, error) {
+func watchedPath(v *meta.FullView, who caller, asked string) (string, error) {
 	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", asked)
 	at := asked
 	for range linksMax + 1 {

@@ -80,7 +80,7 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 	places := map[meta.Ino][]int{}
 	versions := map[meta.Ino]uint64{}
 	for i, path := range paths {
-		answers[i] = afterLookup(in.atFor(ctx, who, path, func(v *meta.Image, n meta.Inode) error {
+		answers[i] = afterLookup(in.atFor(ctx, who, path, func(v *meta.FullView, n meta.Inode) error {
 			err := who.need(v, n, acl.MayRead, path)
 			if err == nil {
 				places[n.Ino] = append(places[n.Ino], i)
@@ -232,5 +232,5 @@ func (in *Inspector) askSingly(ctx context.Context, p cluster.PeerID, inos []met
 	if err := calls.Wait(); err != nil || in.Machine.Level() < level.Safety {
 		return err
 	}
-	return in.Net.Call(ctx, p, &message.Flush{}, &message.Flushed{})
+	return in.Net.Call(ctx, p, &message.FlushRequest{}, &message.FlushReply{})
 }

@@ -29,7 +29,7 @@ type arrival struct {
 	ca         *identity.CA // see Node
 	log        *slog.Logger
 	data       *datadir.Dir
-	store      *drive.Store
+	store      *drive.MetaStore
 	roster     *roster.Roster
 	levels     *roster.LevelTracker
 	location   *roster.OwnAddresses
@@ -199,7 +199,7 @@ func (a *arrival) create(ctx context.Context) error {
 		}
 	}
 
-	root := meta.Format{Mode: 0o755, UID: a.cfg.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),
+	root := meta.FormatDrive{Mode: 0o755, UID: a.cfg.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),
 		GID: a.cfg.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))), Time: meta.Time(time.Now().UnixNano())}
 	if _, err := a.store.Apply(ctx, root); err != nil {
 		return err

@@ -67,7 +67,7 @@ func (p *parting) start(name string, size int64, more ...func(*Config)) *live {
 
 // muted lets the keeper seem well while it does not answer for its copies.
 type muted struct {
-	repair.Holders
+	repair.PeerStores
 	p *parting
 }
 
@@ -76,7 +76,7 @@ func (m muted) Intact(ctx context.Context, peer cluster.PeerID, id blockstore.ID
 		m.p.unanswered.Add(1)
 		return nil, fault.New("examine", fault.Unreachable, "no answer")
 	}
-	return m.Holders.Intact(ctx, peer, id)
+	return m.PeerStores.Intact(ctx, peer, id)
 }
 
 func (p *parting) extents() (all []extent.Extent) {

@@ -28,7 +28,7 @@ type leadership struct {
 	lapsed  chan struct{} // capacity 1: the lease of some mount has certainly ended
 
 	members *member.LeaderDuties
-	mounts  *drive.Leader
+	mounts  *drive.LeaderDuties
 }
 
 func (n *Node) newLeadership(repairer *repair.Repairer) *leadership {
@@ -41,7 +41,7 @@ func (n *Node) newLeadership(repairer *repair.Repairer) *leadership {
 	l.members = &member.LeaderDuties{ID: n.id, Log: n.log, State: n.store.Client, Roster: n.roster, Net: n.net,
 		Holdings: n.Membership.Holdings, Levels: n.levels, Verifier: n.upkeep, Absences: n.absences,
 		VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
-	l.mounts = &drive.Leader{Log: n.log, Store: n.store, Roster: n.roster,
+	l.mounts = &drive.LeaderDuties{Log: n.log, Store: n.store, Roster: n.roster,
 		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry), Stretch: n.net.Stretch}
 	l.leads(0, false)
 	return l

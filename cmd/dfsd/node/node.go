@@ -2,7 +2,7 @@
 // them until it is told to stop.
 //
 //	mount/fuse, winfsp ── vfs ──┬── delegate.Manager ──┬── coherence.Driver ── views of the local replica
-//	                            │                      └── log: raft.Group ── state.Machine ── meta.Part ── kv/badger
+//	                            │                      └── log: raft.Group ── state.Machine ── meta.StatePart ── kv/badger
 //	                            └── data: pool ──┬── disks ── segment (here)
 //	                                             └── remote (other peers)
 //	gossip: hints of liveness and load
@@ -82,9 +82,9 @@ type Config struct {
 	Disks      []disks.DiskSpec // further disks to add
 	Cache      int64            // limit of the cache for other peers' blocks; 0: there is none
 	Zone       string
-	Copies     int       // copies in the root's layout of a new cluster; 0: auto
-	Trash      meta.Keep // how long a new cluster keeps removed files; 0: it has no trash
-	Token      string    // join with this token; "": start or create
+	Copies     int                 // copies in the root's layout of a new cluster; 0: auto
+	Trash      meta.TrashRetention // how long a new cluster keeps removed files; 0: it has no trash
+	Token      string              // join with this token; "": start or create
 	AllowOther bool
 	MountUser  string
 	MountAs    string
@@ -93,13 +93,13 @@ type Config struct {
 	CutOff     time.Duration
 	// After a failure the dead mount stays in place, because another daemon follows and replaces it.
 	KeepMount bool
-	Holder    *holder.Link // keeps the mount alive for the next daemon; nil: it ends with this one
-	NoSidecar bool         // the control plane is turned off on this peer
-	Guard     []string     // command of the mount's guard; empty: there is none
-	Echo      []string     // command of dfs-echo; likewise
-	Inotify   string       // see drive.Config
-	OldKernel bool         // behave as on kernels before 6.16 (tests)
-	OldFiles  bool         // every file counts as old enough for a long name (tests)
+	Holder    *holder.DaemonLink // keeps the mount alive for the next daemon; nil: it ends with this one
+	NoSidecar bool               // the control plane is turned off on this peer
+	Guard     []string           // command of the mount's guard; empty: there is none
+	Echo      []string           // command of dfs-echo; likewise
+	Inotify   string             // see drive.Config
+	OldKernel bool               // behave as on kernels before 6.16 (tests)
+	OldFiles  bool               // every file counts as old enough for a long name (tests)
 	// time after which the copies of an absent member are made elsewhere; zero: the default
 	Grace absence.GraceTimes
 	// Everything must have been well for this time before surplus copies are deleted; default 1 h.
@@ -155,20 +155,20 @@ type Node struct {
 	ownLog      *recovery.LogRepairer
 	state       *datadir.StateStore
 	checkpoints *checkpoint.Saver
-	store       *drive.Store
-	subscriber  *drive.Subscriber
-	logs        *drive.LogCopies
+	store       *drive.MetaStore
+	subscriber  *drive.LogSubscriber
+	logs        *drive.LogReplicaWaiter
 	plane       *planehost.Host
 	lead        *leadership
 
 	// Data.
 	keys     *crypt.KeyRing
 	pool     *pool.Pool
-	upkeep   *upkeep.Upkeep
+	upkeep   *upkeep.StoreMaintainer
 	cache    *cache.Cache
-	early    *drive.Early
+	early    *drive.EarlyMount
 	mounted  *drive.Mount
-	demand   *drive.Demand
+	demand   *drive.DemandCounter
 	repairs  *repair.Jobs
 	rewrites *rewrite.Jobs
 

@@ -99,12 +99,13 @@ func (n *Node) prepareData() (err error) {
 
 // subscribe lets the parts follow the state. They hear of each entry in this order.
 func (n *Node) subscribe() {
-	n.subscriber = &drive.Subscriber{Log: n.log, Store: n.store, Roster: n.roster, Members: n.Membership, Keys: n.keys,
+	n.subscriber = &drive.LogSubscriber{Log: n.log, Store: n.store, Roster: n.roster, Members: n.Membership,
+		Keys:   n.keys,
 		Claims: n.upkeep.Claims, Mounted: n.mounted}
 	n.store.Recent.Reset(n.store.Machine.Applied())
 	for _, s := range []state.Subscriber{
 		&n.upkeep.Leftovers, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,
-		repair.NewFiles{Repairer: n.lead.repairer, Leading: n.leading.Load},
+		repair.OrphanSubscriber{Repairer: n.lead.repairer, Leading: n.leading.Load},
 		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.demand, &n.rewrites.Changes, n.Clocks,
 	} {
 		n.store.Machine.Subscribe(s)

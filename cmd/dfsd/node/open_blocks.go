@@ -25,7 +25,7 @@ import (
 // openBlocks opens this peer's block store, and the pool of all peers' stores.
 func (n *Node) openBlocks(ctx context.Context) (err error) {
 	n.pool = n.newPool()
-	n.upkeep, err = upkeep.Open(upkeep.Parts{
+	n.upkeep, err = upkeep.Open(upkeep.Dependencies{
 		ID: n.id, Data: n.data, Log: n.log, Events: n.events, KV: n.state.Disk, Checkpoints: n.checkpoints,
 		Store: n.store, Roster: n.roster, Net: n.net, Pool: n.pool, Started: &n.started, Leading: n.leading.Load,
 		Confirmed: n.epochs.Histories.Confirmed, Checked: n.epochs.CountAgain, Quit: n.Quit,

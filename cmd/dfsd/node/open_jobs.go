@@ -30,15 +30,15 @@ func (n *Node) openJobs() {
 	})
 
 	n.lead = n.newLeadership(repairer)
-	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
+	c := repair.ClusterHooks{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.Snapshotter.Flushes.Hold, Logged: n.logs.Await,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen,
 		AskForReports: n.store.Group.AskForReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.GainOn}
 	n.repairs = repair.NewJobs(repairer, c)
 
-	n.demand = &drive.Demand{Mount: n.mounted}
+	n.demand = &drive.DemandCounter{Mount: n.mounted}
 	n.rewrites = rewrite.NewJobs(rewrite.New(repairer), rewrite.Options{
-		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
+		ClusterHooks: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.demand.Requests,
 	})

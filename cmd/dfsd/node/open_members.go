@@ -26,7 +26,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	n.sharer = &events.Sharer{Self: self, Log: n.log, State: facts, Levels: facts.Machine, Roster: n.roster,
 		Events: n.events, Paths: events.PathStore{Dir: n.data.Path, Cipher: n.data.Cipher}}
 
-	holdings := &drive.Holdings{Store: n.store, Roster: n.roster}
+	holdings := &drive.DataHoldings{Store: n.store, Roster: n.roster}
 	n.absences = &member.AbsenceTracker{
 		Self: self, Log: n.log, State: facts, Roster: n.roster, Levels: facts.Machine, Group: facts.Group,
 		Grace: absence.GraceTimes{

@@ -13,13 +13,13 @@ import (
 func (n *Node) openMount() (err error) {
 	n.cache = cache.Open(cache.Options{Dir: n.data.At("cache"), Size: n.cfg.Cache,
 		Key: crypt.CacheKey(n.id.LocalKey()), Spare: n.data.SpareForCache, Log: n.log})
-	n.logs = &drive.LogCopies{Log: n.store.Group, Members: n.roster.View, TailOf: n.epochs.TailOf,
+	n.logs = &drive.LogReplicaWaiter{Log: n.store.Group, Members: n.roster.View, TailOf: n.epochs.TailOf,
 		Silent: n.net.Silent, Loaded: n.net.Loaded, CutOff: n.store.CutOff.Err, Stretch: n.net.Stretch}
 
-	p := drive.Parts{
+	p := drive.MountDeps{
 		Config: n.cfg.mount(), Early: n.early, ID: n.id, Data: n.data, Log: n.log, Events: n.events, Net: n.net,
 		Roster: n.roster, Members: n.Membership, Store: n.store, Logs: n.logs, Pool: n.pool, Started: &n.started,
-		Recalls: &drive.Recalls{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster},
+		Recalls: &drive.Recaller{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster},
 	}
 	if n.cfg.Cache > 0 {
 		p.Cache = n.cache

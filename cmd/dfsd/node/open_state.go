@@ -82,7 +82,7 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 	}
 
 	n.state.StayBehind(group)
-	n.store = &drive.Store{Log: n.log, Leaving: later{n}.leaving, Client: &statelog.Client{
+	n.store = &drive.MetaStore{Log: n.log, Leaving: later{n}.leaving, Client: &statelog.Client{
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleaseTracker{},
 		Applied: statelog.NewApplied(m.Applied(), group.ReadIndex, later{n}.advice, n.net.Stretch),
 		CutOff:  statelog.NewCutOff(later{n}.cutOff),
@@ -122,7 +122,7 @@ func (n *Node) logOptions() raft.Options {
 func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	files := n.logOptions()
 	links := delays{n.net, m}
-	rests := drive.Rests{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.RestAfter), May: later{n}.mayStandBy}
+	rests := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.RestAfter), May: later{n}.mayStandBy}
 
 	group, err := raft.Open(later{n}.followLog(raft.Options{
 		Self:      files.Self,
@@ -190,7 +190,7 @@ func (d delays) far(id cluster.PeerID) bool {
 
 // stateParts returns the parts of the state that follow the log, besides the facts.
 func stateParts(log *slog.Logger) map[byte]state.Part {
-	return map[byte]state.Part{state.TagMeta: meta.Part{}, state.TagPlane: plane.Part{Log: log}}
+	return map[byte]state.Part{state.TagMeta: meta.StatePart{}, state.TagPlane: plane.Part{Log: log}}
 }
 
 // StateParts returns the parts of the replicated state, for a program that applies the log of a stopped peer.

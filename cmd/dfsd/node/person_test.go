@@ -34,7 +34,7 @@ func (*briefMount) CanExpire() bool             { return false }
 func (*briefMount) Guard() coherence.Guard      { return nil }
 
 // findAtStart runs a peer until it mounts, and looks for a person at that moment.
-func findAtStart(t *testing.T, name, data string, change ...func(*Config)) (p *mount.Person, err error) {
+func findAtStart(t *testing.T, name, data string, change ...func(*Config)) (p *mount.DriveUser, err error) {
 	cfg := config(t, data, change...)
 	m := &briefMount{}
 	cfg.Mount = t.TempDir()

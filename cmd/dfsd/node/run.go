@@ -27,7 +27,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // Remainder describes the changes that a stop has not sent. It may be called during and after Run.
-func (n *Node) Remainder() drive.Remainder { return n.mounted.Remainder() }
+func (n *Node) Remainder() drive.UnsentAtStop { return n.mounted.Remainder() }
 
 func (n *Node) runToEnd(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
@@ -266,7 +266,7 @@ func (n *Node) spreadEnd(ctx context.Context) {
 
 // watchSleep prepares for suspensions until ctx ends.
 func (n *Node) watchSleep(ctx context.Context) error {
-	mount := &drive.Sleeper{Mounted: n.mounted}
+	mount := &drive.SuspendHandler{Mounted: n.mounted}
 	defer mount.Wake()
 	if err := n.cfg.Machine.WatchSleep(ctx, suspend.MultiSleeper{n.absences, n.plane, mount}); err != nil {
 		n.log.Info("the others will not be told when this machine is suspended", "err", err)

@@ -18,7 +18,7 @@ const (
 )
 
 // Stop is a daemon's report on its end. It is renewed during the stop, because the daemon may be killed at any moment.
-// The zero value says that the daemon has not begun to stop. The fields are those of drive.Remainder.
+// The zero value says that the daemon has not begun to stop. The fields are those of drive.UnsentAtStop.
 type Stop struct {
 	Bytes   int64
 	Changes int

@@ -16,7 +16,7 @@ const (
 
 // input describes a path, so that a task can run near its data. It reads metadata, and asks no store.
 func (p *Host) input(ctx context.Context, path string) (in plane.Input, err error) {
-	err = p.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
+	err = p.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
 		s := survey{v: v, held: map[cluster.PeerID]uint64{}, names: inputNames, extents: inputExtents}
 		err := s.look(i)
 		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.blocks}
@@ -33,7 +33,7 @@ func (p *Host) input(ctx context.Context, path string) (in plane.Input, err erro
 
 // survey adds up which peers have the blocks of files.
 type survey struct {
-	v              *meta.Image
+	v              *meta.FullView
 	blocks         uint64
 	held           map[cluster.PeerID]uint64
 	names, extents int // number of names that it may still examine

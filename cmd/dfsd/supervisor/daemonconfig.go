@@ -18,9 +18,9 @@ type DaemonConfig struct {
 	OldKernel bool     // behave as on kernels before 6.16
 	OldFiles  bool     // every file counts as old enough for a long name
 	Version   string
-	Pin       disk.MountPin // of the data directory's mount, held by the supervisor
-	Holder    *holder.Link  `json:"-"`
-	Opening   func(string)  `json:"-"` // see node.Config
+	Pin       disk.MountPin      // of the data directory's mount, held by the supervisor
+	Holder    *holder.DaemonLink `json:"-"`
+	Opening   func(string)       `json:"-"` // see node.Config
 
 	// For tests: shorter times and smaller sizes.
 	VoterGrace    time.Duration // DFS_VOTER_GRACE

@@ -49,7 +49,7 @@ type baton struct {
 	Key     [32]byte                  // of a locked identity
 	Lock    int                       // descriptor of the locked up.lock
 	Pin     disk.MountPin
-	Mount   *holder.Mount
+	Mount   *holder.HeldMount
 	Failure string // why the installed program could not be executed
 }
 

@@ -97,7 +97,7 @@ func (u *upload) store(ctx context.Context, from io.Reader) error {
 		return err
 	}
 
-	open, err := u.Open(ctx, e.Inode.Ino, vfs.Mode{Write: true})
+	open, err := u.Open(ctx, e.Inode.Ino, vfs.OpenMode{Write: true})
 	if err != nil {
 		return err
 	}

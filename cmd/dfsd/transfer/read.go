@@ -51,14 +51,14 @@ func (k *Keeper) GetFile(
 	})
 }
 
-func (t tree) openToRead(ctx context.Context, name string, st meta.Inode) (vfs.Opened, error) {
+func (t tree) openToRead(ctx context.Context, name string, st meta.Inode) (vfs.OpenResult, error) {
 	if err := needFile(name, st); err != nil {
-		return vfs.Opened{}, err
+		return vfs.OpenResult{}, err
 	}
 	if err := t.checkRights(ctx, st.Ino, mayRead); err != nil {
-		return vfs.Opened{}, err
+		return vfs.OpenResult{}, err
 	}
-	return t.Open(ctx, st.Ino, vfs.Mode{Read: true, NoAtime: true})
+	return t.Open(ctx, st.Ino, vfs.OpenMode{Read: true, NoAtime: true})
 }
 
 var errChanged = fault.Advise(
@@ -105,7 +105,7 @@ func (t tree) list(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry
 	}
 	defer t.Release(h)
 
-	for after := meta.Cursor(0); ctx.Err() == nil; {
+	for after := meta.DirCursor(0); ctx.Err() == nil; {
 		page, err := t.Readdir(ctx, h, after, listPage, true, nil)
 		if err != nil || len(page) == 0 {
 			return entries, err
@@ -126,7 +126,7 @@ func (t tree) list(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry
 	return nil, ctx.Err()
 }
 
-var typeBits = map[meta.Type]fs.FileMode{
+var typeBits = map[meta.InodeType]fs.FileMode{
 	meta.Dir: fs.ModeDir, meta.Symlink: fs.ModeSymlink, meta.Fifo: fs.ModeNamedPipe, meta.Socket: fs.ModeSocket,
 	meta.CharDev: fs.ModeDevice | fs.ModeCharDevice, meta.BlockDev: fs.ModeDevice,
 }

@@ -66,7 +66,7 @@ func (t tree) checkRights(ctx context.Context, ino meta.Ino, need uint32) error 
 		list = nil
 	}
 
-	file := acl.File{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}
+	file := acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}
 	if !file.May(*t.limitedTo, need) {
 		return errDenied
 	}

@@ -43,7 +43,7 @@ func newKeeper(t *testing.T, role cluster.Role) *Keeper {
 	started := new(atomic.Bool)
 	self.Role = role
 	started.Store(true)
-	return New(&drive.Mount{Parts: drive.Parts{Data: &datadir.Dir{Path: t.TempDir()}, Started: started,
+	return New(&drive.Mount{MountDeps: drive.MountDeps{Data: &datadir.Dir{Path: t.TempDir()}, Started: started,
 		Roster: roster.New(self.ID, []cluster.Member{self}), Log: slog.New(slog.DiscardHandler)}})
 }
 
@@ -57,7 +57,7 @@ func wantText(t *testing.T, files tree, path, text string) {
 	t.Helper()
 	file, err := files.walk(t.Context(), path, nil)
 	must(t, err)
-	open, err := files.Open(t.Context(), file.Ino, vfs.Mode{Read: true})
+	open, err := files.Open(t.Context(), file.Ino, vfs.OpenMode{Read: true})
 	must(t, err)
 	defer files.Release(open.Handle)
 	got := make([]byte, file.Size)
@@ -166,7 +166,7 @@ func TestADownloadNoticesThatItsFileIsGoneOrShorter(t *testing.T) {
 	} {
 		files, _ := newTree(t)
 		file := put(t, files.FS, 0, 0o644, "text")
-		open, err := files.Open(t.Context(), file.Ino, vfs.Mode{Read: true})
+		open, err := files.Open(t.Context(), file.Ino, vfs.OpenMode{Read: true})
 		must(t, err, change(fstest.Paths(files.FS)))
 		err = files.readPiece(t.Context(), file.Ino, open.Handle, 0, make([]byte, file.Size))
 		if !errors.Is(err, fault.Conflict) {

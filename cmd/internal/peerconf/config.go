@@ -47,38 +47,38 @@ type Config struct {
 	Advertise string // HOST or HOST:PORT where others reach this peer; "" all addresses of the machine
 	// HOST or HOST:PORT, with commas between them, of peers that pass on addresses from other networks
 	Trackers    string
-	NoBeacon    bool              // neither send beacons nor listen for them
-	Capacity    int64             // bytes offered; 0: the free space of Data's disk, less a reserve
-	NoStore     bool              // hold no replicas, whatever the capacity
-	CopyLater   int64             // bytes a second at which this peer gets its copies later; 0: at once
-	Vote        cluster.Vote      // whether this peer votes
-	Disks       string            // further disks, one DIR:BYTES a line; see DiskList
-	Cache       int64             // bytes of other peers' data that are kept here; 0: none
-	Zone        string            // "" is a zone like any other
-	Copies      int               // of the root's layout; 0 is auto. Only the peer that creates the cluster is asked
-	Trash       meta.Keep         // how long removed files are kept; likewise
-	HTTP        string            // HOST:PORT of status page and metrics, or "off"
-	Plane       string            // HOST:PORT of the sidecar, or "off"
-	PlaneOpen   bool              // clients of the sidecar's port need no token
-	Weaker      bool              // commands run also if a layer of their sandbox is missing
-	TaskGroup   string            // name or number of the group whose members may run tasks; "": none
-	TaskNetwork bool              // members' tasks may use this machine's network
-	TaskPaths   string            // further paths that tasks may read, with commas between them
-	AllowOther  bool              // other users see the mount, with the kernel's permission checks
-	MountUser   string            // on Windows, the account or group that may use the drive; "": the daemon's user
-	MountAs     string            // see mount.ParsePerson; "": off
-	MapUser     string            // see people.Parse; it has only numbers
-	MapGroup    string            // likewise
-	Inotify     string            // off, watched, all
-	WhenCutOff  string            // wait, fail, read
-	CutOffAfter time.Duration     // how long an operation waits for the cluster before WhenCutOff applies
-	RepairAfter time.Duration     // a member that vanished is repaired around after so long
-	StoppedFor  time.Duration     // and one that was stopped or suspended
-	RepairRate  int64             // bytes a second that the leader has copied to repair or rebalance; 0: no limit
-	BalanceIn   time.Duration     // data moves once the peers have been unevenly full for so long
-	UpkeepHours clock.DailyWindow // of the daily scrub and sweep
-	UnlockFile  string            // opens the locked identity; "" none
-	OnEvent     string            // a command or a web address that is told of the cluster's events; "" none
+	NoBeacon    bool                // neither send beacons nor listen for them
+	Capacity    int64               // bytes offered; 0: the free space of Data's disk, less a reserve
+	NoStore     bool                // hold no replicas, whatever the capacity
+	CopyLater   int64               // bytes a second at which this peer gets its copies later; 0: at once
+	Vote        cluster.Vote        // whether this peer votes
+	Disks       string              // further disks, one DIR:BYTES a line; see DiskList
+	Cache       int64               // bytes of other peers' data that are kept here; 0: none
+	Zone        string              // "" is a zone like any other
+	Copies      int                 // of the root's layout; 0 is auto. Only the peer that creates the cluster is asked
+	Trash       meta.TrashRetention // how long removed files are kept; likewise
+	HTTP        string              // HOST:PORT of status page and metrics, or "off"
+	Plane       string              // HOST:PORT of the sidecar, or "off"
+	PlaneOpen   bool                // clients of the sidecar's port need no token
+	Weaker      bool                // commands run also if a layer of their sandbox is missing
+	TaskGroup   string              // name or number of the group whose members may run tasks; "": none
+	TaskNetwork bool                // members' tasks may use this machine's network
+	TaskPaths   string              // further paths that tasks may read, with commas between them
+	AllowOther  bool                // other users see the mount, with the kernel's permission checks
+	MountUser   string              // on Windows, the account or group that may use the drive; "": the daemon's user
+	MountAs     string              // see mount.ParsePerson; "": off
+	MapUser     string              // see people.Parse; it has only numbers
+	MapGroup    string              // likewise
+	Inotify     string              // off, watched, all
+	WhenCutOff  string              // wait, fail, read
+	CutOffAfter time.Duration       // how long an operation waits for the cluster before WhenCutOff applies
+	RepairAfter time.Duration       // a member that vanished is repaired around after so long
+	StoppedFor  time.Duration       // and one that was stopped or suspended
+	RepairRate  int64               // bytes a second that the leader has copied to repair or rebalance; 0: no limit
+	BalanceIn   time.Duration       // data moves once the peers have been unevenly full for so long
+	UpkeepHours clock.DailyWindow   // of the daily scrub and sweep
+	UnlockFile  string              // opens the locked identity; "" none
+	OnEvent     string              // a command or a web address that is told of the cluster's events; "" none
 	LogLevel    slog.Level
 }
 

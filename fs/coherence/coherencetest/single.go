@@ -14,7 +14,9 @@ import (
 type SingleMount struct{ Store meta.Store }
 
 // Read runs fn on the newest state. valid is 0.
-func (a SingleMount) Read(_ context.Context, _ coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (a SingleMount) Read(
+	_ context.Context, _ coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	v, err := a.Store.At(0)
 	if err != nil {
 		return 0, err
@@ -27,7 +29,7 @@ func (a SingleMount) Read(_ context.Context, _ coherence.Object, fn func(meta.Vi
 func (SingleMount) Hold(bool, ...meta.Ino) func() { return func() {} }
 
 // Clean returns true: no change is ever pending.
-func (SingleMount) Clean(coherence.Object) bool { return true }
+func (SingleMount) Clean(coherence.CachedObject) bool { return true }
 
 // InvalidateAttrs does nothing: the kernel caches nothing.
 func (SingleMount) InvalidateAttrs(meta.Ino) {}

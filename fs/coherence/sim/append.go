@@ -23,29 +23,29 @@ const logIno = firstIno // with Options.Appends
 // The kernel does not put appended bytes into its pages. So the writer's own pages are as old as those of any other
 // mount, and must be dropped, too (Data.Merged of an append). KeepOwn breaks this rule.
 
-// record is one block of the file.
-type record struct {
+// appendRecord is one block of the file.
+type appendRecord struct {
 	number uint64 // unique
 	index  uint64 // 0: not committed
 }
 
-// text is the content of the file.
-type text []*record
+// recordList is the content of the file.
+type recordList []*appendRecord
 
-func (t text) String() string { return fmt.Sprintf("%d records", len(t)) }
+func (l recordList) String() string { return fmt.Sprintf("%d records", len(l)) }
 
-// tail is the records of one mount that are not committed yet.
-type tail struct {
-	records []*record
+// pendingAppends is the records of one mount that are not committed yet.
+type pendingAppends struct {
+	records []*appendRecord
 	busy    bool
-	done    gate
+	done    waitQueue
 }
 
 // appended puts records at the end that the proposer saw, if that is still the end.
-func (w *world) appended(a *applied) {
+func (h *stateHistory) appended(a *logEntry) {
 	c := a.change
 	index := a.did.Index
-	old := w.at(logAttr, index).text
+	old := h.at(logAttr, index).text
 	if len(old) != c.at && !c.blind {
 		a.failed = true
 		return
@@ -58,19 +58,19 @@ func (w *world) appended(a *applied) {
 	for _, r := range c.records {
 		r.index = index
 	}
-	w.order = append(w.order, c.records...)
+	h.order = append(h.order, c.records...)
 
-	last := w.writer[logIno]
-	a.did.Data = append(a.did.Data, meta.Data{Ino: logIno, Merged: !w.kept || (last != 0 && last != c.session)})
+	last := h.writer[logIno]
+	a.did.Data = append(a.did.Data, meta.DataChange{Ino: logIno, Merged: !h.kept || (last != 0 && last != c.session)})
 	a.did.Attrs = append(a.did.Attrs, logIno)
-	w.writer[logIno] = c.session
-	w.put(blockKey{logIno, 0}, version{index: index, text: now})
-	w.put(logAttr, version{index: index, mtime: index, text: now})
+	h.writer[logIno] = c.session
+	h.put(blockKey{logIno, 0}, objectVersion{index: index, text: now})
+	h.put(logAttr, objectVersion{index: index, mtime: index, text: now})
 	a.objects = append(a.objects, logBytes, logAttr)
 }
 
 // appendOp converts a change to an op.
-func (m *machine) appendOp(c *change, now meta.Time) meta.Op {
+func (m *realMachine) appendOp(c *change, now meta.Time) meta.Op {
 	var id blockstore.ID
 	binary.BigEndian.PutUint64(id[:], m.index+1)
 	off := int64(c.at) * blockstore.Size
@@ -83,14 +83,14 @@ func (m *machine) appendOp(c *change, now meta.Time) meta.Op {
 }
 
 // append stores a record until the file is flushed.
-func (p *peer) append(r *record) {
+func (p *peer) append(r *appendRecord) {
 	p.pass()
 	p.tail.records = append(p.tail.records, r)
 }
 
 // flushTail commits all waiting records of this mount at the end of the file. If another mount was faster, it tries
 // again.
-func (p *peer) flushTail() (a *applied) {
+func (p *peer) flushTail() (a *logEntry) {
 	p.pass()
 	t := &p.tail
 	for t.busy {
@@ -121,7 +121,7 @@ func (c *client) append() {
 	k := c.k
 	n := c.k.inodes[logIno]
 	c.orders++
-	r := &record{number: c.orders}
+	r := &appendRecord{number: c.orders}
 
 	k.travel()
 	k.p.append(r)
@@ -167,7 +167,7 @@ func (c *client) readLog() {
 	}
 
 	if size > 0 {
-		l.saw = append(l.saw, sight{logBytes, text[size-1].index, nil})
+		l.saw = append(l.saw, observation{logBytes, text[size-1].index, nil})
 		if size < len(order) && order[size].index == text[size-1].index {
 			c.floors.fail("%v: ends in the middle of a flush", l)
 		}

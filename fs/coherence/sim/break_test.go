@@ -9,7 +9,7 @@ import (
 // breaks are the rules that can be switched off, and the histories in which that shows. Some show only once in 150 to
 // 500 histories. For these the search begins near a known seed.
 var breaks = []struct {
-	rule  Break
+	rule  BrokenRule
 	o     Options
 	seeds int
 	first uint64 // seed; 0: 1

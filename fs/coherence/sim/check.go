@@ -7,29 +7,29 @@ import (
 	"dfs/fs/coherence"
 )
 
-// sight is one version of one object that an answer showed. key is a coherence.Object or a blockKey.
-type sight struct {
+// observation is one version of one object that an answer showed. key is a coherence.CachedObject or a blockKey.
+type observation struct {
 	key   any
-	index uint64 // of the last change; 0 if the object never changed
-	w     *write // for a block, the write that the answer showed
+	index uint64      // of the last change; 0 if the object never changed
+	w     *blockWrite // for a block, the write that the answer showed
 }
 
-// floors is the state of the checker. For each object it knows the oldest version that an answer may show, from which
-// moment on. A moment is the number of calls begun or ended so far, so no two are equal.
-type floors struct {
+// freshnessChecker is the state of the checker. For each object it knows the oldest version that an answer may show,
+// from which moment on. A moment is the number of calls begun or ended so far, so no two are equal.
+type freshnessChecker struct {
 	moment uint64
-	at     map[view][]floor
+	at     map[mountView][]versionFloor
 	told   map[uint64]bool // changes whose authors have their result
 	author func(index uint64) (mount int)
-	local  map[localKey]*write // the last returned write of a block, by mount
+	local  map[localKey]*blockWrite // the last returned write of a block, by mount
 	faults []string
 	shown  int // number of checked versions
 }
 
-type floor struct{ moment, index uint64 }
+type versionFloor struct{ moment, index uint64 }
 
-// view is one object as seen by the programs of one mount.
-type view struct {
+// mountView is one object as seen by the programs of one mount.
+type mountView struct {
 	key   any
 	mount int
 }
@@ -41,20 +41,21 @@ type localKey struct {
 	block blockKey
 }
 
-func newFloors() *floors {
-	return &floors{at: map[view][]floor{}, told: map[uint64]bool{}, local: map[localKey]*write{}}
+func newFloors() *freshnessChecker {
+	return &freshnessChecker{at: map[mountView][]versionFloor{}, told: map[uint64]bool{},
+		local: map[localKey]*blockWrite{}}
 }
 
 // begin returns the moment at which a call begins.
-func (f *floors) begin() uint64 {
+func (f *freshnessChecker) begin() uint64 {
 	f.moment++
 	return f.moment
 }
 
 // before returns the oldest version of key that a call on a mount may show if it began at the given moment.
-func (f *floors) before(key any, mount int, begun uint64) uint64 {
-	all := f.at[view{key, mount}]
-	n, _ := slices.BinarySearchFunc(all, begun, func(a floor, m uint64) int {
+func (f *freshnessChecker) before(key any, mount int, begun uint64) uint64 {
+	all := f.at[mountView{key, mount}]
+	n, _ := slices.BinarySearchFunc(all, begun, func(a versionFloor, m uint64) int {
 		if a.moment < m {
 			return -1
 		}
@@ -68,7 +69,7 @@ func (f *floors) before(key any, mount int, begun uint64) uint64 {
 
 // raise notes that from now on no answer may show an older version. There is one exception. While a mount changes a
 // name, its own programs may see the old version until their kernel has the reply.
-func (f *floors) raise(key any, index uint64) {
+func (f *freshnessChecker) raise(key any, index uint64) {
 	if index == 0 {
 		return
 	}
@@ -77,16 +78,18 @@ func (f *floors) raise(key any, index uint64) {
 		if named && m == f.author(index) && !f.told[index] {
 			continue
 		}
-		v := view{key, m}
+		v := mountView{key, m}
 		all := f.at[v]
 		if n := len(all); n == 0 || all[n-1].index < index {
-			f.at[v] = append(all, floor{f.moment, index})
+			f.at[v] = append(all, versionFloor{f.moment, index})
 		}
 	}
 }
 
 // end checks what a call has shown and changed. changed lists the objects whose newest version has the given index.
-func (f *floors) end(l *call, mount int, begun, committed uint64, saw []sight, changed []any, index uint64) {
+func (f *freshnessChecker) end(
+	l *systemCall, mount int, begun, committed uint64, saw []observation, changed []any, index uint64,
+) {
 	for _, s := range saw {
 		f.shown++
 		if s.w != nil && s.w.index == 0 {
@@ -124,7 +127,7 @@ func (f *floors) end(l *call, mount int, begun, committed uint64, saw []sight, c
 
 // own checks that a read of a block shows the mount's own writes. first is the last write that had returned when the
 // read began.
-func (f *floors) own(l *call, mount int, s sight, first *write) {
+func (f *freshnessChecker) own(l *systemCall, mount int, s observation, first *blockWrite) {
 	first = first.last()
 	switch {
 	case first == nil:
@@ -135,13 +138,13 @@ func (f *floors) own(l *call, mount int, s sight, first *write) {
 	}
 }
 
-func (f *floors) fail(format string, args ...any) {
+func (f *freshnessChecker) fail(format string, args ...any) {
 	f.faults = append(f.faults, fmt.Sprintf(format, args...))
 }
 
 func name(key any) string {
 	switch k := key.(type) {
-	case coherence.Object:
+	case coherence.CachedObject:
 		return k.String()
 	case blockKey:
 		return fmt.Sprintf("block(%d,%d)", k.ino, k.block)
@@ -149,9 +152,9 @@ func name(key any) string {
 	return fmt.Sprint(key)
 }
 
-func (s sight) String() string {
-	if s.w != nil {
-		return fmt.Sprintf("%s@%d by %d.%d", name(s.key), s.w.index, s.w.mount, s.w.order)
+func (o observation) String() string {
+	if o.w != nil {
+		return fmt.Sprintf("%s@%d by %d.%d", name(o.key), o.w.index, o.w.mount, o.w.order)
 	}
-	return fmt.Sprintf("%s@%d", name(s.key), s.index)
+	return fmt.Sprintf("%s@%d", name(o.key), o.index)
 }

@@ -14,23 +14,23 @@ import (
 type client struct {
 	*sim
 	k     *kernel
-	n     int   // number among the programs of its mount
-	doing *call // the current call
+	n     int         // number among the programs of its mount
+	doing *systemCall // the current call
 }
 
-// call is one system call: its beginning, and the versions it has shown.
-type call struct {
+// systemCall is one system call: its beginning, and the versions it has shown.
+type systemCall struct {
 	c     *client
 	what  string
 	args  []any
 	begun uint64
 	since time.Duration
-	saw   []sight
+	saw   []observation
 }
 
-func (l *call) String() string {
-	what := fmt.Sprintf(l.what, l.args...)
-	return fmt.Sprintf("mount %d, program %d: %s since %.3f ms", l.c.k.p.n, l.c.n, what, float64(l.since)/1e6)
+func (c *systemCall) String() string {
+	what := fmt.Sprintf(c.what, c.args...)
+	return fmt.Sprintf("mount %d, program %d: %s since %.3f ms", c.c.k.p.n, c.c.n, what, float64(c.since)/1e6)
 }
 
 // run makes calls until the simulation is to stop.
@@ -48,13 +48,13 @@ func (c *client) run() {
 	}
 }
 
-func (c *client) begin(format string, args ...any) *call {
-	c.doing = &call{c: c, what: format, args: args, begun: c.floors.begin(), since: c.now}
+func (c *client) begin(format string, args ...any) *systemCall {
+	c.doing = &systemCall{c: c, what: format, args: args, begun: c.floors.begin(), since: c.now}
 	return c.doing
 }
 
 // end passes a finished call to the checker.
-func (c *client) end(l *call, did *applied) {
+func (c *client) end(l *systemCall, did *logEntry) {
 	var changed []any
 	var index uint64
 	if did != nil {
@@ -96,8 +96,8 @@ func (c *client) one() {
 	}
 
 	dir := directories[c.rng.IntN(len(directories))]
-	at := place{dir, names[c.rng.IntN(len(names))]}
-	other := place{directories[c.rng.IntN(len(directories))], names[c.rng.IntN(len(names))]}
+	at := entryKey{dir, names[c.rng.IntN(len(names))]}
+	other := entryKey{directories[c.rng.IntN(len(directories))], names[c.rng.IntN(len(names))]}
 
 	sum := 0
 	for _, w := range c.habits {
@@ -154,12 +154,12 @@ func (c *client) one() {
 
 func (c *client) known() []meta.Ino { return slices.Sorted(maps.Keys(c.k.inodes)) }
 
-func entrySight(at place, index uint64) sight {
-	return sight{coherence.Entry(at.dir, at.name), index, nil}
+func entrySight(at entryKey, index uint64) observation {
+	return observation{coherence.Entry(at.dir, at.name), index, nil}
 }
 
 // open looks up a file and notes which version that showed.
-func (c *client) open(l *call, at place) meta.Ino {
+func (c *client) open(l *systemCall, at entryKey) meta.Ino {
 	c.k.permit(at.dir)
 	d := c.k.walk(at.dir, at.name, along)
 	ino := d.ino
@@ -167,11 +167,11 @@ func (c *client) open(l *call, at place) meta.Ino {
 	return ino
 }
 
-func (c *client) stat(at place) {
+func (c *client) stat(at entryKey) {
 	l := c.begin("stat %d/%s", at.dir, at.name)
 	if ino := c.open(l, at); ino != 0 {
 		if v, ok := c.k.attr(ino); ok {
-			l.saw = append(l.saw, sight{coherence.Attr(ino), v, nil})
+			l.saw = append(l.saw, observation{coherence.Attr(ino), v, nil})
 		}
 	}
 	c.end(l, nil)
@@ -180,7 +180,7 @@ func (c *client) stat(at place) {
 func (c *client) statDir(dir meta.Ino) {
 	l := c.begin("stat %d", dir)
 	v, _ := c.k.attr(dir)
-	l.saw = append(l.saw, sight{coherence.Attr(dir), v, nil})
+	l.saw = append(l.saw, observation{coherence.Attr(dir), v, nil})
 	c.end(l, nil)
 }
 
@@ -190,16 +190,16 @@ func (c *client) list(dir meta.Ino) {
 		return
 	}
 	l := c.begin("list %d", dir)
-	l.saw = append(l.saw, sight{coherence.List(dir), c.k.list(dir), nil})
+	l.saw = append(l.saw, observation{coherence.List(dir), c.k.list(dir), nil})
 	c.end(l, nil)
 }
 
-func (c *client) create(at place) {
+func (c *client) create(at entryKey) {
 	k := c.k
 	l := c.begin("create %d/%s", at.dir, at.name)
 	k.permit(at.dir)
 	k.lock(k.dirs[at.dir], true)
-	var did *applied
+	var did *logEntry
 	if d := k.walk(at.dir, at.name, to); d.ino != 0 {
 		l.saw = append(l.saw, entrySight(at, d.version))
 	} else {
@@ -210,7 +210,7 @@ func (c *client) create(at place) {
 }
 
 // named sends CREATE or LINK and processes the reply.
-func (c *client) named(ch *change, at place) *applied {
+func (c *client) named(ch *change, at entryKey) *logEntry {
 	k := c.k
 	k.permit(at.dir)
 	epoch := k.epoch
@@ -222,12 +222,12 @@ func (c *client) named(ch *change, at place) *applied {
 		return r.did
 	}
 	k.names[at] = &dentry{ino: r.ino, version: r.version, until: k.p.clock() + r.valid, epoch: epoch}
-	k.get(r.ino, r.attr, stamp{})
+	k.get(r.ino, r.attr, requestStamp{})
 	k.touched(at.dir)
 	return r.did
 }
 
-func (c *client) link(from, at place) {
+func (c *client) link(from, at entryKey) {
 	k := c.k
 	l := c.begin("link %d/%s %d/%s", from.dir, from.name, at.dir, at.name)
 	ino := c.open(l, from)
@@ -238,7 +238,7 @@ func (c *client) link(from, at place) {
 
 	k.permit(at.dir)
 	k.lock(k.dirs[at.dir], true)
-	var did *applied
+	var did *logEntry
 	if d := k.walk(at.dir, at.name, to); d.ino != 0 {
 		l.saw = append(l.saw, entrySight(at, d.version))
 	} else {
@@ -248,12 +248,12 @@ func (c *client) link(from, at place) {
 	c.end(l, did)
 }
 
-func (c *client) unlink(at place) {
+func (c *client) unlink(at entryKey) {
 	k := c.k
 	l := c.begin("unlink %d/%s", at.dir, at.name)
 	k.permit(at.dir)
 	k.lock(k.dirs[at.dir], true)
-	var did *applied
+	var did *logEntry
 	if d := k.walk(at.dir, at.name, to); d.ino == 0 {
 		l.saw = append(l.saw, entrySight(at, d.version))
 	} else {
@@ -269,7 +269,7 @@ func (c *client) unlink(at place) {
 	c.end(l, did)
 }
 
-func (c *client) rename(from, to place) {
+func (c *client) rename(from, to entryKey) {
 	if from == to {
 		return
 	}
@@ -278,7 +278,7 @@ func (c *client) rename(from, to place) {
 }
 
 // renamed renames a file and returns the change.
-func (c *client) renamed(l *call, from, to place) (did *applied) {
+func (c *client) renamed(l *systemCall, from, to entryKey) (did *logEntry) {
 	k := c.k
 	k.permit(from.dir, to.dir)
 
@@ -325,7 +325,7 @@ func (c *client) renamed(l *call, from, to place) (did *applied) {
 }
 
 // move is d_move: the cached name moves with its validity.
-func (k *kernel) move(from, to place, d *dentry, did *applied) {
+func (k *kernel) move(from, to entryKey, d *dentry, did *logEntry) {
 	if k.names[from] == d {
 		delete(k.names, from)
 	}
@@ -341,7 +341,7 @@ func (k *kernel) move(from, to place, d *dentry, did *applied) {
 	k.names[to] = d
 }
 
-func (c *client) chmod(at place) {
+func (c *client) chmod(at entryKey) {
 	k := c.k
 	l := c.begin("chmod %d/%s", at.dir, at.name)
 	ino := c.open(l, at)
@@ -365,17 +365,17 @@ func (c *client) chmodDir(dir meta.Ino) {
 	c.end(l, did)
 }
 
-func (c *client) setattr(ino meta.Ino, n *inode) *applied {
+func (c *client) setattr(ino meta.Ino, n *inode) *logEntry {
 	k := c.k
 	k.travel()
 	r := k.p.alter(&change{kind: opChmod, ino: ino})
 	k.travel()
-	k.take(n, r.attr, stamp{})
+	k.take(n, r.attr, requestStamp{})
 	return r.did
 }
 
 // write changes one or both blocks, and closes the file.
-func (c *client) write(at place) {
+func (c *client) write(at entryKey) {
 	l := c.begin("write %d/%s", at.dir, at.name)
 	ino := c.open(l, at)
 	l = c.keepOpen(l, ino)
@@ -387,10 +387,10 @@ func (c *client) write(at place) {
 
 	defer n.open()()
 	c.k.attr(ino) // an open checks the mode
-	var mine []*write
+	var mine []*blockWrite
 	for range 1 + c.rng.IntN(2) {
 		c.orders++
-		w := &write{mount: c.k.p.n, ino: ino, block: c.rng.IntN(blocks), order: c.orders}
+		w := &blockWrite{mount: c.k.p.n, ino: ino, block: c.rng.IntN(blocks), order: c.orders}
 		mine = append(mine, w)
 		c.k.write(w)
 		c.floors.local[localKey{w.mount, blockKey{ino, w.block}}] = w
@@ -415,18 +415,18 @@ func (c *client) write(at place) {
 	}
 }
 
-func (c *client) read(at place) {
+func (c *client) read(at entryKey) {
 	l := c.begin("read %d/%s", at.dir, at.name)
 	ino := c.open(l, at)
 	l = c.keepOpen(l, ino)
-	var mine [blocks]*write
+	var mine [blocks]*blockWrite
 	for b := range blocks {
 		mine[b] = c.floors.local[localKey{c.k.p.n, blockKey{ino, b}}]
 	}
 	if ino != 0 {
 		if got, ok := c.k.read(ino); ok {
 			for b, v := range got {
-				s := sight{blockKey{ino, b}, v.index, v.w}
+				s := observation{blockKey{ino, b}, v.index, v.w}
 				l.saw = append(l.saw, s)
 				c.floors.own(l, c.k.p.n, s, mine[b])
 			}

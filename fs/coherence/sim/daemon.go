@@ -25,7 +25,7 @@ type nameReply struct {
 	version uint64
 	valid   time.Duration
 	attr    attrReply
-	did     *applied // of a change
+	did     *logEntry // of a change
 }
 
 type listReply struct {
@@ -41,17 +41,17 @@ type listEntry struct {
 	attr    attrReply
 }
 
-// file is the writes of one inode that other mounts cannot see yet.
-type file struct {
-	dirty    [blocks]*write
-	flushing [blocks]*write // being committed
+// unflushedFile is the writes of one inode that other mounts cannot see yet.
+type unflushedFile struct {
+	dirty    [blocks]*blockWrite
+	flushing [blocks]*blockWrite // being committed
 	busy     bool
-	done     gate
+	done     waitQueue
 }
 
 // see is Driver.Read. It runs fn on the state that may be shown now, and returns until when the kernel may cache the
 // answer; 0 forbids it.
-func (p *peer) see(obj coherence.Object, fn func(at uint64)) (until time.Duration) {
+func (p *peer) see(obj coherence.CachedObject, fn func(at uint64)) (until time.Duration) {
 	q := coherence.Ask(obj)
 	for {
 		at, cache := p.view(obj, q)
@@ -63,7 +63,7 @@ func (p *peer) see(obj coherence.Object, fn func(at uint64)) (until time.Duratio
 	}
 }
 
-func (p *peer) view(obj coherence.Object, q *coherence.Question) (at uint64, cache bool) {
+func (p *peer) view(obj coherence.CachedObject, q *coherence.ReadQuery) (at uint64, cache bool) {
 	for {
 		p.use()
 		if (p.held && p.clock() < p.until) || p.s.o.Break == IgnoreLease {
@@ -85,7 +85,7 @@ func (p *peer) view(obj coherence.Object, q *coherence.Question) (at uint64, cac
 	}
 }
 
-func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, ok bool) {
+func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Duration, ok bool) {
 	p.use()
 	now := p.clock()
 	if p.s.o.Break == IgnoreLease {
@@ -129,13 +129,13 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 	return until, true
 }
 
-func (p *peer) closed(obj coherence.Object) bool {
+func (p *peer) closed(obj coherence.CachedObject) bool {
 	return p.mount.Closed(obj) && p.s.o.Break != NoGate
 }
 
 // keep returns until when the kernel may cache an answer in the reply to a change; 0 forbids it. It never waits,
 // because the kernel has locked the caller's directory.
-func (p *peer) keep(obj coherence.Object) time.Duration {
+func (p *peer) keep(obj coherence.CachedObject) time.Duration {
 	if !p.held || p.clock() >= p.until {
 		return 0
 	}
@@ -159,13 +159,13 @@ func (p *peer) leftOf(lease int, until time.Duration) time.Duration {
 }
 
 // lookup returns the inode under a name. A rename gets a fake inode number for an inode that others have just renamed.
-func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
+func (p *peer) lookup(dir meta.Ino, name string, w lookupPurpose) (r nameReply) {
 	asked := p.clock()
 	p.pass()
 	p.mount.BeginLookup(dir)
 	defer p.mount.EndLookup(dir, p.clock)
 
-	var v version
+	var v objectVersion
 	lease := p.leases
 	changes := p.mount.NameChanges()
 	until := p.see(coherence.Entry(dir, name), func(at uint64) { v = p.s.world.at(coherence.Entry(dir, name), at) })
@@ -202,7 +202,7 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 		p.count[r.ino]++
 	}
 
-	p.lengthen(&r, place{dir, name}, changes)
+	p.lengthen(&r, entryKey{dir, name}, changes)
 	return r
 }
 
@@ -229,7 +229,7 @@ func (p *peer) attrs(ino meta.Ino, wait bool) (r attrReply) {
 		v := p.s.world.at(obj, p.applied)
 		return attrReply{version: v.index, mtime: v.mtime}
 	}
-	var v version
+	var v objectVersion
 	until := p.see(obj, func(at uint64) { v = p.s.world.at(obj, at) })
 	return attrReply{v.index, v.mtime, p.left(until)}
 }
@@ -289,10 +289,10 @@ func (p *peer) read(ino meta.Ino) (got page) {
 				continue
 			}
 			if w := f.flushing[b]; w != nil && (w.index == 0 || w.index > at || p.s.o.Break == OverlayLong) {
-				got[b] = version{w: w}
+				got[b] = objectVersion{w: w}
 			}
 			if w := f.dirty[b]; w != nil {
-				got[b] = version{w: w}
+				got[b] = objectVersion{w: w}
 			}
 		}
 	})
@@ -301,12 +301,12 @@ func (p *peer) read(ino meta.Ino) (got page) {
 }
 
 // write stores a write until the file is flushed. It waits only after a rest.
-func (p *peer) write(w *write) {
+func (p *peer) write(w *blockWrite) {
 	p.pass()
 	p.wake()
 	f := p.files[w.ino]
 	if f == nil {
-		f = &file{}
+		f = &unflushedFile{}
 		p.files[w.ino] = f
 	}
 	if old := f.dirty[w.block]; old != nil {
@@ -316,7 +316,7 @@ func (p *peer) write(w *write) {
 }
 
 // flush makes all writes of a file visible together. It returns the commit, or nil if there were no writes.
-func (p *peer) flush(ino meta.Ino) *applied {
+func (p *peer) flush(ino meta.Ino) *logEntry {
 	p.pass()
 	f := p.files[ino]
 	if f == nil {
@@ -325,13 +325,13 @@ func (p *peer) flush(ino meta.Ino) *applied {
 	for f.busy {
 		p.s.wait(&f.done)
 	}
-	if f.dirty == [blocks]*write{} {
+	if f.dirty == [blocks]*blockWrite{} {
 		return nil
 	}
 
 	f.busy = true
 	f.flushing = f.dirty
-	f.dirty = [blocks]*write{}
+	f.dirty = [blocks]*blockWrite{}
 	c := &change{kind: opCommit, ino: ino}
 	for _, w := range f.flushing {
 		if w != nil {
@@ -345,8 +345,8 @@ func (p *peer) flush(ino meta.Ino) *applied {
 	}
 
 	f.busy = false
-	f.flushing = [blocks]*write{}
-	if f.dirty == [blocks]*write{} {
+	f.flushing = [blocks]*blockWrite{}
+	if f.dirty == [blocks]*blockWrite{} {
 		delete(p.files, ino)
 	}
 	p.s.open(&f.done)
@@ -383,7 +383,8 @@ func (p *peer) alter(c *change) (r nameReply) {
 	defer p.mount.Replied(c.requested()...)
 	if here := coherence.Entry(c.dir, c.name); c.kind == opRename && p.s.o.Break == LookAhead {
 		if v := p.s.world.at(here, p.applied); v.ino == 0 {
-			return nameReply{failed: true, did: &applied{change: c, failed: true, seen: []sight{{here, v.index, nil}}}}
+			return nameReply{failed: true,
+				did: &logEntry{change: c, failed: true, seen: []observation{{here, v.index, nil}}}}
 		}
 	}
 
@@ -424,7 +425,7 @@ func (p *peer) alter(c *change) (r nameReply) {
 
 // fresh returns the attributes for the reply to a create. The kernel accepts them without a check. That is safe if it
 // does not know the inode, because an invalidation then waits. But it may know a changed inode by another name.
-func (p *peer) fresh(create *applied) attrReply {
+func (p *peer) fresh(create *logEntry) attrReply {
 	obj := coherence.Attr(create.ino)
 	v := p.s.world.at(obj, p.applied)
 	r := attrReply{version: v.index, mtime: v.mtime}
@@ -435,7 +436,7 @@ func (p *peer) fresh(create *applied) attrReply {
 }
 
 // propose sends a change to the leader, and returns when it is applied here and released.
-func (p *peer) propose(c *change) *applied {
+func (p *peer) propose(c *change) *logEntry {
 	p.seq++
 	seq := p.seq
 	c.session = p.session
@@ -462,7 +463,7 @@ func (p *peer) propose(c *change) *applied {
 	}
 }
 
-func (p *peer) finished(a *outcome) bool {
+func (p *peer) finished(a *proposalOutcome) bool {
 	released := p.holder.Released()
 	return released.Has(a.index) || p.s.o.Break == NoReleaseWait
 }
@@ -481,7 +482,7 @@ func (p *peer) send(c *change) {
 
 // nameless reports whether programs can read obj without looking up a name. That holds for the inodes that exist from
 // the beginning.
-func nameless(obj coherence.Object) bool {
+func nameless(obj coherence.CachedObject) bool {
 	return obj.IsAttr() && (obj.Ino() < firstIno || obj == logAttr)
 }
 

@@ -15,16 +15,16 @@ type kernel struct {
 	version uint64 // counts received attributes and invalidations, like fuse_conn.attr_version
 	evicted uint64 // counts evictions, like fuse_conn.evict_ctr since Linux 6.13
 	epoch   uint64
-	names   map[place]*dentry
-	looking map[place]*gate // look-ups under a shared lock; a second one of the same name waits
+	names   map[entryKey]*dentry
+	looking map[entryKey]*waitQueue // look-ups under a shared lock; a second one of the same name waits
 	inodes  map[meta.Ino]*inode
-	dirs    map[meta.Ino]*lock
-	renames lock
+	dirs    map[meta.Ino]*rwSemaphore
+	renames rwSemaphore
 
-	listings coherence.Listings // belongs to the daemon
+	listings coherence.ListingCache // belongs to the daemon
 }
 
-type place struct {
+type entryKey struct {
 	dir  meta.Ino
 	name string
 }
@@ -46,7 +46,7 @@ type inode struct {
 	version uint64
 	mtime   uint64
 	page    *page // nil if it is not cached
-	folio   lock
+	folio   rwSemaphore
 	used    int // number of calls on an open file
 	opens   int // those of them that read or write
 	list    listCache
@@ -62,13 +62,13 @@ func (n *inode) open() (release func()) {
 	}
 }
 
-type page [blocks]version
+type page [blocks]objectVersion
 
 func newKernel(p *peer) *kernel {
-	k := &kernel{sim: p.s, p: p, version: 1, names: map[place]*dentry{},
-		looking: map[place]*gate{}, inodes: map[meta.Ino]*inode{}, dirs: map[meta.Ino]*lock{}}
+	k := &kernel{sim: p.s, p: p, version: 1, names: map[entryKey]*dentry{},
+		looking: map[entryKey]*waitQueue{}, inodes: map[meta.Ino]*inode{}, dirs: map[meta.Ino]*rwSemaphore{}}
 	for _, d := range directories {
-		k.dirs[d] = &lock{}
+		k.dirs[d] = &rwSemaphore{}
 		k.inodes[d] = &inode{lookups: 1, invalid: true}
 		p.count[d] = 1
 	}
@@ -88,13 +88,13 @@ func (s *sim) travel() {
 	s.sleep(d)
 }
 
-// purpose is the reason of a look-up.
-type purpose uint8
+// lookupPurpose is the reason of a look-up.
+type lookupPurpose uint8
 
 const (
-	along    purpose = iota // part of a path: the directory is locked shared
-	to                      // a change of the name: the caller has locked the directory exclusively
-	renaming                // the same for a rename, which the daemon recognises
+	along    lookupPurpose = iota // part of a path: the directory is locked shared
+	to                            // a change of the name: the caller has locked the directory exclusively
+	renaming                      // the same for a rename, which the daemon recognises
 )
 
 // permit checks the mode of a directory, like fuse_permission. The kernel does that before it uses a name there, and
@@ -106,8 +106,8 @@ func (k *kernel) permit(dirs ...meta.Ino) {
 }
 
 // walk looks up a name. The returned dentry may have been dropped since.
-func (k *kernel) walk(dir meta.Ino, name string, w purpose) *dentry {
-	at := place{dir, name}
+func (k *kernel) walk(dir meta.Ino, name string, w lookupPurpose) *dentry {
+	at := entryKey{dir, name}
 	if d := k.revalidate(at, w); d != nil {
 		return d
 	}
@@ -129,7 +129,7 @@ func (k *kernel) walk(dir meta.Ino, name string, w purpose) *dentry {
 		}
 	}
 
-	g := &gate{}
+	g := &waitQueue{}
 	k.looking[at] = g
 	epoch := k.epoch
 	asked := k.stamp()
@@ -149,7 +149,7 @@ func (k *kernel) walk(dir meta.Ino, name string, w purpose) *dentry {
 
 // revalidate returns the cached name if it may be used. If its validity has ended, it asks the daemon again, without a
 // lock.
-func (k *kernel) revalidate(at place, w purpose) *dentry {
+func (k *kernel) revalidate(at entryKey, w lookupPurpose) *dentry {
 	d := k.names[at]
 	if d == nil {
 		return nil
@@ -188,19 +188,20 @@ func (k *kernel) revalidate(at place, w purpose) *dentry {
 }
 
 // drop unhashes a dentry, unless that was done already.
-func (k *kernel) drop(at place, d *dentry) {
+func (k *kernel) drop(at entryKey, d *dentry) {
 	if k.names[at] == d {
 		delete(k.names, at)
 	}
 }
 
-// stamp is a moment by which the kernel recognises overtaken replies. Replies with a zero stamp are always accepted.
-type stamp struct{ version, evicted uint64 }
+// requestStamp is a moment by which the kernel recognises overtaken replies. Replies with a zero stamp are always
+// accepted.
+type requestStamp struct{ version, evicted uint64 }
 
-func (k *kernel) stamp() stamp { return stamp{k.version, k.evicted} }
+func (k *kernel) stamp() requestStamp { return requestStamp{k.version, k.evicted} }
 
 // get counts a look-up of an inode and stores its attributes, which were requested at the moment asked.
-func (k *kernel) get(ino meta.Ino, a attrReply, asked stamp) {
+func (k *kernel) get(ino meta.Ino, a attrReply, asked requestStamp) {
 	n := k.inodes[ino]
 	if n == nil {
 		n = &inode{mtime: a.mtime}
@@ -211,7 +212,7 @@ func (k *kernel) get(ino meta.Ino, a attrReply, asked stamp) {
 }
 
 // take stores attributes, unless the inode was invalidated since they were requested.
-func (k *kernel) take(n *inode, a attrReply, asked stamp) {
+func (k *kernel) take(n *inode, a attrReply, asked requestStamp) {
 	if asked.version != 0 && n.taken > asked.version {
 		return
 	}
@@ -261,7 +262,7 @@ func (k *kernel) evict(ino meta.Ino) {
 	}
 	for _, dir := range directories {
 		for _, name := range names {
-			at := place{dir, name}
+			at := entryKey{dir, name}
 			if d := k.names[at]; d != nil && d.ino == ino {
 				delete(k.names, at)
 			}
@@ -319,7 +320,7 @@ func (k *kernel) read(ino meta.Ino) (page, bool) {
 }
 
 // write changes a block through the page cache.
-func (k *kernel) write(w *write) bool {
+func (k *kernel) write(w *blockWrite) bool {
 	n := k.inodes[w.ino]
 	if n == nil {
 		return false
@@ -328,7 +329,7 @@ func (k *kernel) write(w *write) bool {
 	defer func() { n.used-- }()
 	k.lock(&n.folio, true)
 	if n.page != nil {
-		n.page[w.block] = version{w: w}
+		n.page[w.block] = objectVersion{w: w}
 	}
 	k.travel()
 	k.p.write(w)
@@ -353,9 +354,9 @@ func (k *kernel) list(dir meta.Ino) uint64 {
 }
 
 // enter caches the entries of a listing. It waits for the look-ups of their names, like fuse_direntplus_link.
-func (k *kernel) enter(dir meta.Ino, r listReply, asked stamp) {
+func (k *kernel) enter(dir meta.Ino, r listReply, asked requestStamp) {
 	for _, e := range r.entries {
-		at, epoch := place{dir, e.name}, k.epoch // the current epoch, not that of the request
+		at, epoch := entryKey{dir, e.name}, k.epoch // the current epoch, not that of the request
 		for k.looking[at] != nil {
 			k.wait(k.looking[at])
 		}
@@ -399,7 +400,7 @@ func (k *kernel) invalInode(ino meta.Ino, pages bool) bool {
 // invalEntry is FUSE_NOTIFY_INVAL_ENTRY.
 func (k *kernel) invalEntry(dir meta.Ino, name string) {
 	k.lock(k.dirs[dir], true)
-	at := place{dir, name}
+	at := entryKey{dir, name}
 	if d := k.names[at]; d != nil {
 		k.touched(dir)
 		k.drop(at, d)

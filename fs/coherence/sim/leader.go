@@ -18,12 +18,12 @@ type leader struct {
 	table *lease.HolderTable
 	own   uint64 // index of the first entry of the term; 0 if it is not committed
 	busy  time.Duration
-	taken map[proposal]bool // proposals of this term that are committed or being appended
-	offer *applied          // the newest committed change, until its proposer has got a shortcut
+	taken map[proposalID]bool // proposals of this term that are committed or being appended
+	offer *logEntry           // the newest committed change, until its proposer has got a shortcut
 }
 
-// proposal identifies an op for ever.
-type proposal struct{ session, seq uint64 }
+// proposalID identifies an op for ever.
+type proposalID struct{ session, seq uint64 }
 
 const (
 	heartbeat    = 100 * time.Millisecond
@@ -63,7 +63,7 @@ func (s *sim) elect(p *peer) {
 	for _, q := range s.peers {
 		members = append(members, q.id)
 	}
-	l := &leader{p: p, term: term, taken: map[proposal]bool{}}
+	l := &leader{p: p, term: term, taken: map[proposalID]bool{}}
 	l.table = lease.NewTable(p.clock(), members, false)
 	if s.o.Break == NoHoldOff {
 		l.table = lease.NewTable(p.clock(), nil, false)
@@ -78,7 +78,7 @@ func (s *sim) elect(p *peer) {
 
 // append sends a change to the log. The change is lost if its leader is no longer the leader when its turn comes.
 func (s *sim) append(l *leader, c *change) {
-	id := proposal{c.session, c.seq}
+	id := proposalID{c.session, c.seq}
 	if c.kind != opNone {
 		if l.taken[id] || (s.done[id] && !s.o.Machine) { // with Machine, the machine recognises repeats
 			return
@@ -129,7 +129,7 @@ func (s *sim) append(l *leader, c *change) {
 }
 
 // commit makes it known that a is committed.
-func (s *sim) commit(l *leader, a *applied) {
+func (s *sim) commit(l *leader, a *logEntry) {
 	index := a.did.Index
 	s.committed = max(s.committed, index)
 	if l.term != s.term {
@@ -148,7 +148,7 @@ func (s *sim) commit(l *leader, a *applied) {
 }
 
 // prepare sends an entry to the other peers, most of which can prepare it.
-func (l *leader) prepare(a *applied) {
+func (l *leader) prepare(a *logEntry) {
 	s := l.p.s
 	for _, q := range s.peers {
 		if q != l.p && a.change.kind != opNone && !s.chance(5) {
@@ -158,12 +158,12 @@ func (l *leader) prepare(a *applied) {
 }
 
 // phantom is a change that is prepared but never committed, because its leader is no longer the leader.
-func phantom(c *change, index uint64) *applied {
-	a := &applied{change: c, did: meta.Change{Index: index, Session: c.session}}
+func phantom(c *change, index uint64) *logEntry {
+	a := &logEntry{change: c, did: meta.Change{Index: index, Session: c.session}}
 	if c.ino != 0 {
 		a.did.Attrs = append(a.did.Attrs, c.ino)
 	}
-	for _, n := range []meta.Name{{Dir: c.dir, Name: c.name}, {Dir: c.dir2, Name: c.name2}} {
+	for _, n := range []meta.NameChange{{Dir: c.dir, Name: c.name}, {Dir: c.dir2, Name: c.name2}} {
 		if n.Dir != 0 {
 			a.did.Attrs = append(a.did.Attrs, n.Dir)
 			a.did.Names = append(a.did.Names, n)

@@ -23,8 +23,8 @@ type listCache struct {
 // openDir is an open directory.
 type openDir struct {
 	dir   meta.Ino
-	claim *coherence.Listing // nil: it does not use the cache
-	seen  uint64             // the index at which the last part was read
+	claim *coherence.ListingHandle // nil: it does not use the cache
+	seen  uint64                   // the index at which the last part was read
 }
 
 // listOpen opens a directory and lists it one to three times, sometimes only in part.
@@ -44,7 +44,7 @@ func (c *client) listOpen(dir meta.Ino) {
 		l := c.begin("list open %d", dir)
 		for part := 0; part <= listParts && !c.chance(12); part++ {
 			if version := k.getdents(h, part); part < listParts {
-				l.saw = append(l.saw, sight{coherence.List(dir), version, nil})
+				l.saw = append(l.saw, observation{coherence.List(dir), version, nil})
 			}
 		}
 		c.end(l, nil)
@@ -102,7 +102,7 @@ func (p *peer) opendir(dir meta.Ino) (h *openDir, keep bool) {
 		h.claim = p.kernel.listings.Claim(dir)
 	}
 
-	state := coherence.DirState{Lease: uint64(p.leases)}
+	state := coherence.DirVersion{Lease: uint64(p.leases)}
 	until := p.see(coherence.Attr(dir), func(at uint64) {
 		state.Ctime = meta.Time(p.s.world.at(coherence.Attr(dir), at).index)
 	})

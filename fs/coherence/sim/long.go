@@ -11,11 +11,11 @@ import (
 // harder case.
 
 // lengthen gives a long name in the reply to a look-up. changes is Core.NameChanges from before the name was read.
-func (p *peer) lengthen(r *nameReply, at place, changes uint64) {
+func (p *peer) lengthen(r *nameReply, at entryKey, changes uint64) {
 	if !p.s.o.OldFiles || r.ino == 0 || r.valid == 0 || p.until-p.clock() <= coherence.GuardMargin {
 		return
 	}
-	if !p.mount.Lengthen(r.ino, meta.Entry{Dir: at.dir, Name: at.name}, changes, p.clock()) {
+	if !p.mount.Lengthen(r.ino, meta.NameInDir{Dir: at.dir, Name: at.name}, changes, p.clock()) {
 		return
 	}
 	p.s.longNames++
@@ -26,12 +26,12 @@ func (p *peer) lengthen(r *nameReply, at place, changes uint64) {
 }
 
 // requested returns the names of a change, as Core.Request wants them.
-func (c *change) requested() []meta.Entry {
+func (c *change) requested() []meta.NameInDir {
 	switch c.kind {
 	case opLink, opUnlink:
-		return []meta.Entry{{Dir: c.dir, Name: c.name}}
+		return []meta.NameInDir{{Dir: c.dir, Name: c.name}}
 	case opRename:
-		return []meta.Entry{{Dir: c.dir, Name: c.name}, {Dir: c.dir2, Name: c.name2}}
+		return []meta.NameInDir{{Dir: c.dir, Name: c.name}, {Dir: c.dir2, Name: c.name2}}
 	}
 	return nil
 }

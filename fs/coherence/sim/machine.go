@@ -17,10 +17,10 @@ import (
 	"dfs/net/fault"
 )
 
-// machine is the real state machine behind the log: cluster/state with fs/meta, on a map in memory. With it the mounts
-// follow its list of changes, while the checker still uses the small world. So a change that the machine does not list
-// shows as a stale answer. The results of the machine are compared with those of the world.
-type machine struct {
+// realMachine is the real state machine behind the log: cluster/state with fs/meta, on a map in memory. With it the
+// mounts follow its list of changes, while the checker still uses the small world. So a change that the machine does
+// not list shows as a stale answer. The results of the machine are compared with those of the world.
+type realMachine struct {
 	*state.Machine
 	index uint64 // of the last entry
 	setup uint64 // number of entries before the simulation begins
@@ -30,23 +30,23 @@ type machine struct {
 }
 
 // Applied implements state.Subscriber.
-func (m *machine) Applied(a state.AppliedEntry) { m.did = a }
+func (m *realMachine) Applied(a state.AppliedEntry) { m.did = a }
 
 // Reset implements state.Subscriber.
-func (m *machine) Reset(uint64) {}
+func (m *realMachine) Reset(uint64) {}
 
 // newMachine returns a machine with both directories and a session for each peer, and if necessary with the file for
 // appends.
-func newMachine(sessions int, appends bool) (*machine, error) {
-	m := &machine{peer: statetest.Member(0).ID}
+func newMachine(sessions int, appends bool) (*realMachine, error) {
+	m := &realMachine{peer: statetest.Member(0).ID}
 	var err error
-	m.Machine, err = state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.Part{}}})
+	m.Machine, err = state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.StatePart{}}})
 	if err != nil {
 		return nil, err
 	}
 
 	m.Subscribe(m)
-	bodies := [][]byte{meta.Encode(meta.Format{Mode: 0o755}),
+	bodies := [][]byte{meta.Encode(meta.FormatDrive{Mode: 0o755}),
 		meta.Encode(meta.Create{Dir: meta.Root, Name: "2", Type: meta.Dir, Mode: 0o755})}
 	if appends {
 		bodies = append(bodies, meta.Encode(meta.Create{Dir: meta.Root, Name: "log", Type: meta.File, Mode: 0o644}))
@@ -71,7 +71,7 @@ func newMachine(sessions int, appends bool) (*machine, error) {
 // seqsUsed is more than the sequence numbers of a session that newMachine has used.
 const seqsUsed = 10
 
-func (m *machine) put(p raft.Proposal) (meta.Result, error) {
+func (m *realMachine) put(p raft.Proposal) (meta.Result, error) {
 	m.index++
 	m.did = state.AppliedEntry{}
 	raw, err := m.Apply(m.index, []raft.Proposal{p})
@@ -86,7 +86,7 @@ func (m *machine) put(p raft.Proposal) (meta.Result, error) {
 }
 
 // op converts a change to an op.
-func (m *machine) op(c *change) meta.Op {
+func (m *realMachine) op(c *change) meta.Op {
 	now := meta.Time(m.index + 1)
 	switch c.kind {
 	case opCreate:
@@ -123,7 +123,7 @@ func (m *machine) op(c *change) meta.Op {
 }
 
 // play applies a change and stores the result in a. It returns an error if the result differs from that of the world.
-func (m *machine) play(a *applied) error {
+func (m *realMachine) play(a *logEntry) error {
 	c := a.change
 	if c.kind == opNone {
 		m.index++

@@ -2,14 +2,14 @@ package sim
 
 import "time"
 
-// way is one direction between two peers.
-type way struct{ from, to int }
+// directedLink is one direction between two peers.
+type directedLink struct{ from, to int }
 
 // network delivers messages late, and sometimes not at all, but in order for each direction.
 type network struct {
-	*queue
-	cut   map[way]bool
-	last  map[way]time.Duration
+	*eventLoop
+	cut   map[directedLink]bool
+	last  map[directedLink]time.Duration
 	slow  time.Duration // longest delay of a message
 	heard func(to int) *inbox
 }
@@ -20,11 +20,11 @@ type inbox struct {
 	kept   []func()
 }
 
-func (n *network) reaches(from, to int) bool { return !n.cut[way{from, to}] }
+func (n *network) reaches(from, to int) bool { return !n.cut[directedLink{from, to}] }
 
 // send calls take at the other peer, or never.
 func (n *network) send(from, to int, take func()) {
-	w := way{from, to}
+	w := directedLink{from, to}
 	if n.cut[w] {
 		return
 	}
@@ -49,8 +49,8 @@ func (n *network) send(from, to int, take func()) {
 func (n *network) isolate(peers, one int, in, out bool) {
 	for p := range peers {
 		if p != one {
-			n.cut[way{p, one}] = in
-			n.cut[way{one, p}] = out
+			n.cut[directedLink{p, one}] = in
+			n.cut[directedLink{one, p}] = out
 		}
 	}
 }

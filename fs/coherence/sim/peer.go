@@ -21,26 +21,26 @@ type peer struct {
 	rate    float64 // speed of this machine's clock
 	offset  time.Duration
 	box     inbox // messages while the process is frozen
-	thaw    gate
+	thaw    waitQueue
 
 	term    uint64
 	leader  int // -1 if it is unknown
 	leads   *leader
 	applied uint64
-	known   uint64 // highest index known to be committed
-	news    gate   // known has grown
-	behind  bool   // no peer has the missing part of the log any more
+	known   uint64    // highest index known to be committed
+	news    waitQueue // known has grown
+	behind  bool      // no peer has the missing part of the log any more
 
-	prepared     *applied // the prepared entry
+	prepared     *logEntry // the prepared entry
 	preparedBy   *leader
 	preparedTold bool // the leader knows that prepared is acknowledged
-	shortcut     shortcut
+	shortcut     releaseShortcut
 
 	holder   *lease.Holder
 	mount    *coherence.Core // nil if there is no mount
 	kernel   *kernel
-	look     gate // wakes waiting readers
-	work     gate
+	look     waitQueue // wakes waiting readers
+	work     waitQueue
 	held     bool
 	drop     bool
 	oldPages []meta.Ino    // their attributes are dropped, and their pages are being dropped
@@ -48,12 +48,12 @@ type peer struct {
 	until    time.Duration
 	watched  time.Duration    // newest end of a lease that the guard knows
 	count    map[meta.Ino]int // look-ups that were answered or are being answered
-	marks    coherence.Marks
-	files    map[meta.Ino]*file
-	calls    map[uint64]*outcome // current proposals with their outcome; nil if it is unknown
+	marks    coherence.LongNameMarks
+	files    map[meta.Ino]*unflushedFile
+	calls    map[uint64]*proposalOutcome // current proposals with their outcome; nil if it is unknown
 	seq      uint64
-	tail     tail
-	rests    resting
+	tail     pendingAppends
+	rests    idleTracker
 	// moved is until when an inode counts as just renamed by others; the entry 0 is for any inode.
 	moved    map[meta.Ino]time.Duration
 	lastFake meta.Ino                    // the last fake inode number that was given to a rename
@@ -69,7 +69,7 @@ func newPeer(s *sim, n int, mounted bool) *peer {
 		offset: s.between(0, time.Hour),
 		holder: lease.NewHolder(mounted, uint64(n)*1000+1),
 		moved:  map[meta.Ino]time.Duration{}, lastFake: 1 << 32,
-		count: map[meta.Ino]int{}, files: map[meta.Ino]*file{}, calls: map[uint64]*outcome{},
+		count: map[meta.Ino]int{}, files: map[meta.Ino]*unflushedFile{}, calls: map[uint64]*proposalOutcome{},
 		sent: map[uint64]coherence.Notify{},
 	}
 	if mounted {
@@ -194,7 +194,7 @@ func (p *peer) follow() {
 }
 
 // prepare prepares an entry that may never be committed.
-func (p *peer) prepare(l *leader, a *applied) {
+func (p *peer) prepare(l *leader, a *logEntry) {
 	if p.mount == nil || p.term != l.term || p.behind || a.did.Index != p.applied+1 || p.known > p.applied {
 		return
 	}
@@ -226,21 +226,21 @@ func (p *peer) tellPrepared() {
 	})
 }
 
-// outcome is the result of a proposal. index is the entry from which it is known, which may be a repeat.
-type outcome struct {
-	did   *applied
+// proposalOutcome is the result of a proposal. index is the entry from which it is known, which may be a repeat.
+type proposalOutcome struct {
+	did   *logEntry
 	index uint64
 }
 
 // answer stores the result of an entry that was proposed here.
-func (p *peer) answer(a *applied) {
+func (p *peer) answer(a *logEntry) {
 	if known, mine := p.calls[a.seq]; !mine || known != nil || a.session != p.session {
 		return
 	}
 	if a.repeat != nil {
-		p.calls[a.seq] = &outcome{a.repeat, a.did.Index}
+		p.calls[a.seq] = &proposalOutcome{a.repeat, a.did.Index}
 	} else {
-		p.calls[a.seq] = &outcome{a, a.did.Index}
+		p.calls[a.seq] = &proposalOutcome{a, a.did.Index}
 	}
 }
 

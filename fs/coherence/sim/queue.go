@@ -9,9 +9,9 @@ import (
 	"dfs/net/clock/agenda"
 )
 
-// queue is virtual time: ordered events, and processes that sleep and wait. Only one process runs at a time, and all
-// random numbers come from one source. So a seed determines the history.
-type queue struct {
+// eventLoop is virtual time: ordered events, and processes that sleep and wait. Only one process runs at a time, and
+// all random numbers come from one source. So a seed determines the history.
+type eventLoop struct {
 	now    time.Duration
 	rng    *rand.Rand
 	events agenda.Queue[func()]
@@ -22,38 +22,38 @@ type queue struct {
 	trace  func(string)
 }
 
-func newQueue(seed uint64) *queue {
-	return &queue{rng: rand.New(rand.NewPCG(seed, 0x5eed)), hash: 14695981039346656037}
+func newQueue(seed uint64) *eventLoop {
+	return &eventLoop{rng: rand.New(rand.NewPCG(seed, 0x5eed)), hash: 14695981039346656037}
 }
 
-func (q *queue) after(d time.Duration, do func()) { q.events.Add(q.now+d, do) }
+func (el *eventLoop) after(d time.Duration, do func()) { el.events.Add(el.now+d, do) }
 
 // step runs the next event. It returns false if there is none before the limit.
-func (q *queue) step(limit time.Duration) bool {
-	if !q.events.Due(limit) {
+func (el *eventLoop) step(limit time.Duration) bool {
+	if !el.events.Due(limit) {
 		return false
 	}
-	e := q.events.Pop()
-	q.now = e.At
-	q.hash = (q.hash^uint64(e.At)^e.Order<<40)*1099511628211 + q.events.Added()
+	e := el.events.Pop()
+	el.now = e.At
+	el.hash = (el.hash^uint64(e.At)^e.Order<<40)*1099511628211 + el.events.Added()
 	e.What()
 	return true
 }
 
 // note writes an event to the trace.
-func (q *queue) note(format string, args ...any) {
-	if q.trace != nil {
-		q.trace(fmt.Sprintf("%10.3fms ", float64(q.now)/1e6) + fmt.Sprintf(format, args...))
+func (el *eventLoop) note(format string, args ...any) {
+	if el.trace != nil {
+		el.trace(fmt.Sprintf("%10.3fms ", float64(el.now)/1e6) + fmt.Sprintf(format, args...))
 	}
 }
 
 // between returns a random duration, evenly distributed.
-func (q *queue) between(lo, hi time.Duration) time.Duration {
-	return lo + time.Duration(q.rng.Int64N(int64(hi-lo)+1))
+func (el *eventLoop) between(lo, hi time.Duration) time.Duration {
+	return lo + time.Duration(el.rng.Int64N(int64(hi-lo)+1))
 }
 
 // chance returns true once in n calls, on average.
-func (q *queue) chance(n int) bool { return q.rng.IntN(n) == 0 }
+func (el *eventLoop) chance(n int) bool { return el.rng.IntN(n) == 0 }
 
 // process is a thread of the simulated world, written as sequential code. Its coroutine runs one body after the other:
 // a new one is slow to make, and the race detector never frees the memory of one that has ended.
@@ -64,69 +64,69 @@ type process struct {
 	yield func(struct{}) bool
 }
 
-type killed struct{}
+type killSignal struct{}
 
 // start begins a process now, after the current event has ended.
-func (q *queue) start(body func()) {
-	if len(q.idle) == 0 {
-		q.idle = append(q.idle, q.newProcess())
+func (el *eventLoop) start(body func()) {
+	if len(el.idle) == 0 {
+		el.idle = append(el.idle, el.newProcess())
 	}
-	last := len(q.idle) - 1
-	p := q.idle[last]
+	last := len(el.idle) - 1
+	p := el.idle[last]
 	p.body = body
-	q.idle = q.idle[:last]
-	q.after(0, func() { q.resume(p) })
+	el.idle = el.idle[:last]
+	el.after(0, func() { el.resume(p) })
 }
 
-func (q *queue) newProcess() *process {
+func (el *eventLoop) newProcess() *process {
 	p := &process{}
 	p.next, p.stop = iter.Pull(func(yield func(struct{}) bool) {
 		p.yield = yield
 		defer func() {
-			if r := recover(); r != nil && r != (killed{}) {
+			if r := recover(); r != nil && r != (killSignal{}) {
 				panic(r)
 			}
 		}()
 		for {
 			p.body()
-			q.idle = append(q.idle, p)
-			q.park()
+			el.idle = append(el.idle, p)
+			el.park()
 		}
 	})
-	q.all = append(q.all, p)
+	el.all = append(el.all, p)
 	return p
 }
 
-func (q *queue) resume(p *process) {
-	q.cur = p
+func (el *eventLoop) resume(p *process) {
+	el.cur = p
 	p.next()
-	q.cur = nil
+	el.cur = nil
 }
 
 // park suspends the running process until another one resumes it.
-func (q *queue) park() {
-	if !q.cur.yield(struct{}{}) {
-		panic(killed{})
+func (el *eventLoop) park() {
+	if !el.cur.yield(struct{}{}) {
+		panic(killSignal{})
 	}
 }
 
-func (q *queue) sleep(d time.Duration) {
-	p := q.cur
-	q.after(d, func() { q.resume(p) })
-	q.park()
+func (el *eventLoop) sleep(d time.Duration) {
+	p := el.cur
+	el.after(d, func() { el.resume(p) })
+	el.park()
 }
 
 // end stops all remaining processes.
-func (q *queue) end() {
-	for _, p := range q.all {
+func (el *eventLoop) end() {
+	for _, p := range el.all {
 		p.stop()
 	}
-	q.all = nil
-	q.idle = nil
+	el.all = nil
+	el.idle = nil
 }
 
-// gate is an event that processes can wait for.
-type gate struct{ waiting []*waiter }
+// waitQueue is an event that processes can wait for.
+type waitQueue struct{ waiting []*waiter }
 
 type waiter struct {
 	p     *process
@@ -134,70 +134,70 @@ type waiter struct {
 }
 
 // wait suspends the running process until the gate opens.
-func (q *queue) wait(g *gate) {
-	g.waiting = append(g.waiting, &waiter{p: q.cur})
-	q.park()
+func (el *eventLoop) wait(g *waitQueue) {
+	g.waiting = append(g.waiting, &waiter{p: el.cur})
+	el.park()
 }
 
 // waitFor is wait with a limit of d.
-func (q *queue) waitFor(g *gate, d time.Duration) {
-	w := &waiter{p: q.cur}
+func (el *eventLoop) waitFor(g *waitQueue, d time.Duration) {
+	w := &waiter{p: el.cur}
 	g.waiting = append(g.waiting, w)
-	q.after(d, func() { q.wake(w) })
-	q.park()
+	el.after(d, func() { el.wake(w) })
+	el.park()
 }
 
-func (q *queue) wake(w *waiter) {
+func (el *eventLoop) wake(w *waiter) {
 	if w.woken {
 		return
 	}
 	w.woken = true
-	q.resume(w.p)
+	el.resume(w.p)
 }
 
 // open wakes all processes that wait now.
-func (q *queue) open(g *gate) {
+func (el *eventLoop) open(g *waitQueue) {
 	for _, w := range g.waiting {
-		q.after(0, func() { q.wake(w) })
+		el.after(0, func() { el.wake(w) })
 	}
 	g.waiting = nil
 }
 
-// lock is a read-write semaphore of the kernel. It is granted in order of arrival. So a process that waits for the
-// exclusive lock blocks later ones that want to share it.
-type lock struct {
+// rwSemaphore is a read-write semaphore of the kernel. It is granted in order of arrival. So a process that waits for
+// the exclusive lock blocks later ones that want to share it.
+type rwSemaphore struct {
 	shared    int
 	exclusive bool
-	queue     []locker
+	queue     []lockWaiter
 }
 
-type locker struct {
+type lockWaiter struct {
 	p         *process
 	exclusive bool
 }
 
-func (l *lock) free(exclusive bool) bool {
-	return !l.exclusive && (!exclusive || l.shared == 0)
+func (s *rwSemaphore) free(exclusive bool) bool {
+	return !s.exclusive && (!exclusive || s.shared == 0)
 }
 
-func (l *lock) take(exclusive bool) {
+func (s *rwSemaphore) take(exclusive bool) {
 	if exclusive {
-		l.exclusive = true
+		s.exclusive = true
 	} else {
-		l.shared++
+		s.shared++
 	}
 }
 
-func (q *queue) lock(l *lock, exclusive bool) {
+func (el *eventLoop) lock(l *rwSemaphore, exclusive bool) {
 	if len(l.queue) == 0 && l.free(exclusive) {
 		l.take(exclusive)
 		return
 	}
-	l.queue = append(l.queue, locker{q.cur, exclusive})
-	q.park()
+	l.queue = append(l.queue, lockWaiter{el.cur, exclusive})
+	el.park()
 }
 
-func (q *queue) unlock(l *lock, exclusive bool) {
+func (el *eventLoop) unlock(l *rwSemaphore, exclusive bool) {
 	if exclusive {
 		l.exclusive = false
 	} else {
@@ -207,6 +207,6 @@ func (q *queue) unlock(l *lock, exclusive bool) {
 		next := l.queue[0]
 		l.queue = l.queue[1:]
 		l.take(next.exclusive)
-		q.after(0, func() { q.resume(next.p) })
+		el.after(0, func() { el.resume(next.p) })
 	}
 }

@@ -20,8 +20,8 @@ const restAfter = coherence.DeliverySlack + coherence.NameValidity
 // pauseWithin is the longest time between two pauses.
 const pauseWithin = 400 * time.Millisecond
 
-// resting is the part of a peer that lets its mount rest.
-type resting struct {
+// idleTracker is the part of a peer that lets its mount rest.
+type idleTracker struct {
 	pause    time.Duration // the programs begin no call before this time
 	used     bool          // there was a request after the time "since"
 	since    time.Duration
@@ -69,7 +69,7 @@ func (p *peer) wake() {
 
 // keepOpen sometimes lets a program idle with the file that call l has opened, until a pause of the mount is over. It
 // returns the call that goes on.
-func (c *client) keepOpen(l *call, ino meta.Ino) *call {
+func (c *client) keepOpen(l *systemCall, ino meta.Ino) *systemCall {
 	n := c.k.inodes[ino]
 	if !c.o.Rests || n == nil || !c.chance(20) {
 		return l

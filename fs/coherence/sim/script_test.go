@@ -10,7 +10,7 @@ import (
 // Random programs need hundreds of histories to show some broken rules, and each change of the simulator shifts their
 // seeds. Scripts bring about these races directly.
 var scripts = []struct {
-	rule Break
+	rule BrokenRule
 	o    Options
 	play func(scene)
 }{
@@ -59,14 +59,14 @@ func TestScriptedRaces(t *testing.T) {
 type scene struct {
 	*kernel       // of p
 	here, other   *client
-	first, second place
+	first, second entryKey
 }
 
 func stage(s *sim, play func(scene)) {
 	s.busy++
 	k := s.peers[0].kernel
 	dir := directories[1]
-	c := scene{k, &client{sim: s, k: k}, &client{sim: s, k: s.peers[1].kernel}, place{dir, "a"}, place{dir, "b"}}
+	c := scene{k, &client{sim: s, k: k}, &client{sim: s, k: s.peers[1].kernel}, entryKey{dir, "a"}, entryKey{dir, "b"}}
 	c.other.create(c.first)
 	c.other.create(c.second)
 	s.sleep(time.Second)
@@ -116,7 +116,7 @@ func (c scene) lateListing() {
 }
 
 // behindPage calls ask while a file has a new mtime and a page that stays locked until the next lease.
-func (c scene) behindPage(at place, ask func()) {
+func (c scene) behindPage(at entryKey, ask func()) {
 	c.here.write(at)
 	n := c.inodes[c.names[at].ino]
 	defer n.open()()
@@ -202,7 +202,7 @@ func (c scene) evictionBeforeReply() {
 // The kernel learns of a new file by a second name, which is gone when the daemon answers the create. Then a notify
 // overtakes that reply.
 func (c scene) knownBeforeCreated() {
-	at, former := place{directories[0], "c"}, place{directories[1], "c"}
+	at, former := entryKey{directories[0], "c"}, entryKey{directories[1], "c"}
 	c.lock(c.dirs[at.dir], true)
 	free := c.p.hold(at.dir)
 	did := c.p.propose(&change{kind: opCreate, dir: at.dir, name: at.name})
@@ -215,7 +215,7 @@ func (c scene) knownBeforeCreated() {
 	until := c.p.keep(coherence.Entry(at.dir, at.name))
 	free()
 	c.other.chmod(at)
-	c.get(did.ino, attr, stamp{})
+	c.get(did.ino, attr, requestStamp{})
 	c.names[at] = &dentry{ino: did.ino, version: did.did.Index, until: until, epoch: c.epoch}
 	c.unlock(c.dirs[at.dir], true)
 	c.here.stat(at)

@@ -2,8 +2,8 @@ package sim
 
 import "dfs/cluster/lease"
 
-// shortcut lets a proposer release the changes up to index, once it has acknowledged them under this lease.
-type shortcut struct{ index, lease uint64 }
+// releaseShortcut lets a proposer release the changes up to index, once it has acknowledged them under this lease.
+type releaseShortcut struct{ index, lease uint64 }
 
 // offerShortcut tells a proposer that the release of its change waits for no other mount.
 func (l *leader) offerShortcut() {
@@ -19,7 +19,7 @@ func (l *leader) offerShortcut() {
 	l.offer = nil
 	if q := s.find(holders[0].Peer); q.session == a.session {
 		s.send(l.p.n, q.n, func() {
-			q.shortcut = shortcut{a.did.Index, holders[0].Lease}
+			q.shortcut = releaseShortcut{a.did.Index, holders[0].Lease}
 			q.takeShortcut()
 		})
 	}
@@ -28,7 +28,7 @@ func (l *leader) offerShortcut() {
 func (p *peer) takeShortcut() {
 	if t := p.shortcut; t.index > 0 && p.holder.Acknowledged(p.clock(), t.lease, t.index) {
 		p.s.note("mount %d releases %d by a shortcut", p.n, t.index)
-		p.shortcut = shortcut{}
+		p.shortcut = releaseShortcut{}
 		p.release(lease.NewSeen(t.index, nil))
 	}
 }

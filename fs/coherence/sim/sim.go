@@ -41,54 +41,54 @@ import (
 	"dfs/net/cluster"
 )
 
-// Break names a rule that is switched off.
-type Break string
+// BrokenRule names a rule that is switched off.
+type BrokenRule string
 
 const (
-	Nothing           Break = ""
-	ReadApplied       Break = "answers come from the newest state applied"
-	CacheOld          Break = "the kernel may cache old answers"
-	NoWait            Break = "answers do not wait for a release"
-	LongValidity      Break = "validity outlasts the lease"
-	NoGuard           Break = "validity outlasts the lease without a guard"
-	IgnoreLease       Break = "answers are given without a lease"
-	NoHoldOff         Break = "a new leader releases at once"
-	ShortHoldOff      Break = "a new leader waits only for short leases"
-	NoQuorumRound     Break = "grants without a quorum"
-	NoRetry           Break = "a notify about an unknown inode is not repeated"
-	ExpireAlways      Break = "names are expired although no change is held"
-	AcknowledgeAtOnce Break = "a notify counts as done when it is sent"
-	NoReleaseWait     Break = "a change answers before its release"
-	NeverAgain        Break = "old pages read during an invalidation stay"
-	KeepAttrs         Break = "replies to changes carry valid attributes"
-	AlwaysFresh       Break = "the reply to a create is cached although the inode has had another name"
-	OverlayLong       Break = "a mount's own write hides a later one of another"
-	CountLate         Break = "look-ups are counted after their attributes were read"
-	ValidTooEarly     Break = "validity is computed before the answer waits"
-	LookAhead         Break = "a change is refused by the newest state, without the log"
-	NoEvictions       Break = "the kernel does not tell an inode from its next life (before Linux 6.13)"
-	ForgetParents     Break = "the machine does not list changed attributes of directories"
-	TrustMtime        Break = "only a new mtime keeps reads from the pages of a lost lease"
-	NoHold            Break = "locked directories are not recorded"
-	WaitForLocks      Break = "the mount waits for name notifies that do not return"
-	DropAtOnce        Break = "caches are dropped while replies are in flight"
-	AnswerRefusals    Break = "a refused change does not wait for earlier ones"
-	KeepOwn           Break = "a mount's own append does not drop its kernel's pages"
-	ShowPrepared      Break = "answers do not wait for prepared changes"
-	HideMoves         Break = "a rename gets no fake number for a renamed inode"
-	OutlastLease      Break = "an answer is cached although its lease ended while it waited"
-	CacheContended    Break = "the kernel caches names in a contended directory"
-	RestWithPages     Break = "a resting mount keeps its pages"
-	RestDespiteUse    Break = "a mount rests although it answered while its cache was emptied"
-	BlindAppend       Break = "the offset of an append is fixed before its commit applies"
-	KeepListings      Break = "a notify does not drop the listing of an open directory"
-	KeepSpoiled       Break = "a listing that was read during a change stays in the cache"
-	ClaimLate         Break = "a directory counts as open after its attributes were read"
-	NoGate            Break = "programs may use the names of a listing that has waited for a look-up"
-	NameOpenFiles     Break = "names are cached although their reply may wait for a page"
-	NoEvict           Break = "a conflict leaves long names alone"
-	KeepUsedNames     Break = "a conflict leaves the long name of a file in use alone"
-	RestWithNames     Break = "a resting mount keeps its long names"
+	Nothing           BrokenRule = ""
+	ReadApplied       BrokenRule = "answers come from the newest state applied"
+	CacheOld          BrokenRule = "the kernel may cache old answers"
+	NoWait            BrokenRule = "answers do not wait for a release"
+	LongValidity      BrokenRule = "validity outlasts the lease"
+	NoGuard           BrokenRule = "validity outlasts the lease without a guard"
+	IgnoreLease       BrokenRule = "answers are given without a lease"
+	NoHoldOff         BrokenRule = "a new leader releases at once"
+	ShortHoldOff      BrokenRule = "a new leader waits only for short leases"
+	NoQuorumRound     BrokenRule = "grants without a quorum"
+	NoRetry           BrokenRule = "a notify about an unknown inode is not repeated"
+	ExpireAlways      BrokenRule = "names are expired although no change is held"
+	AcknowledgeAtOnce BrokenRule = "a notify counts as done when it is sent"
+	NoReleaseWait     BrokenRule = "a change answers before its release"
+	NeverAgain        BrokenRule = "old pages read during an invalidation stay"
+	KeepAttrs         BrokenRule = "replies to changes carry valid attributes"
+	AlwaysFresh       BrokenRule = "the reply to a create is cached although the inode has had another name"
+	OverlayLong       BrokenRule = "a mount's own write hides a later one of another"
+	CountLate         BrokenRule = "look-ups are counted after their attributes were read"
+	ValidTooEarly     BrokenRule = "validity is computed before the answer waits"
+	LookAhead         BrokenRule = "a change is refused by the newest state, without the log"
+	NoEvictions       BrokenRule = "the kernel does not tell an inode from its next life (before Linux 6.13)"
+	ForgetParents     BrokenRule = "the machine does not list changed attributes of directories"
+	TrustMtime        BrokenRule = "only a new mtime keeps reads from the pages of a lost lease"
+	NoHold            BrokenRule = "locked directories are not recorded"
+	WaitForLocks      BrokenRule = "the mount waits for name notifies that do not return"
+	DropAtOnce        BrokenRule = "caches are dropped while replies are in flight"
+	AnswerRefusals    BrokenRule = "a refused change does not wait for earlier ones"
+	KeepOwn           BrokenRule = "a mount's own append does not drop its kernel's pages"
+	ShowPrepared      BrokenRule = "answers do not wait for prepared changes"
+	HideMoves         BrokenRule = "a rename gets no fake number for a renamed inode"
+	OutlastLease      BrokenRule = "an answer is cached although its lease ended while it waited"
+	CacheContended    BrokenRule = "the kernel caches names in a contended directory"
+	RestWithPages     BrokenRule = "a resting mount keeps its pages"
+	RestDespiteUse    BrokenRule = "a mount rests although it answered while its cache was emptied"
+	BlindAppend       BrokenRule = "the offset of an append is fixed before its commit applies"
+	KeepListings      BrokenRule = "a notify does not drop the listing of an open directory"
+	KeepSpoiled       BrokenRule = "a listing that was read during a change stays in the cache"
+	ClaimLate         BrokenRule = "a directory counts as open after its attributes were read"
+	NoGate            BrokenRule = "programs may use the names of a listing that has waited for a look-up"
+	NameOpenFiles     BrokenRule = "names are cached although their reply may wait for a page"
+	NoEvict           BrokenRule = "a conflict leaves long names alone"
+	KeepUsedNames     BrokenRule = "a conflict leaves the long name of a file in use alone"
+	RestWithNames     BrokenRule = "a resting mount keeps its long names"
 )
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.
@@ -110,7 +110,7 @@ type Options struct {
 	Listings  bool          // the kernel caches listings
 	Long      bool          // the lengths of leases vary
 	Rests     bool          // unused mounts give up their leases
-	Break     Break         // a rule that is switched off
+	Break     BrokenRule    // a rule that is switched off
 	Length    time.Duration // virtual; default 3 s, 9 s if rough
 	Trace     func(string)  // gets every event
 
@@ -144,10 +144,10 @@ type sim struct {
 	network
 	o          Options
 	peers      []*peer
-	world      *world
-	floors     *floors
+	world      *stateHistory
+	floors     *freshnessChecker
 	term       uint64
-	done       map[proposal]bool
+	done       map[proposalID]bool
 	committed  uint64
 	limit      time.Duration // of leases, in the log
 	lag        time.Duration // longest time for a request, reply or notify
@@ -169,14 +169,15 @@ func (s *sim) find(id cluster.PeerID) *peer { return s.peers[int(id[0])-1] }
 
 // Run runs one history.
 func Run(o Options) Report {
-	s := &sim{o: o, world: newWorld(), floors: newFloors(), done: map[proposal]bool{}}
+	s := &sim{o: o, world: newWorld(), floors: newFloors(), done: map[proposalID]bool{}}
 	if o.Appends {
 		s.world.nextIno++
 	}
 	s.world.dull = o.Break == TrustMtime
 	s.world.kept = o.Break == KeepOwn
 	s.floors.author = func(index uint64) int { return int(s.world.log[index-1].session) - 1 }
-	s.network = network{queue: newQueue(o.Seed), cut: map[way]bool{}, last: map[way]time.Duration{}}
+	s.network = network{eventLoop: newQueue(o.Seed), cut: map[directedLink]bool{},
+		last: map[directedLink]time.Duration{}}
 	s.trace = o.Trace
 	s.heard = func(to int) *inbox { return &s.peers[to].box }
 
@@ -317,7 +318,7 @@ func (s *sim) storm(length time.Duration) {
 
 		s.sleep(min(last, max(0, length-s.now)))
 		s.note("all faults are repaired")
-		s.cut = map[way]bool{}
+		s.cut = map[directedLink]bool{}
 		p.unfreeze()
 		s.sleep(s.between(0, time.Second))
 	}

@@ -93,7 +93,7 @@ type Journal struct {
 
 	mu       sync.Mutex
 	session  uint64
-	files    []*file // the last one is written to
+	files    []*journalFile // the last one is written to
 	next     int
 	size     int64
 	buf      []byte
@@ -108,7 +108,7 @@ type Journal struct {
 	sealErr  error
 }
 
-type file struct {
+type journalFile struct {
 	f    disk.File
 	path string
 	size int64
@@ -118,7 +118,7 @@ type file struct {
 }
 
 // Ticket identifies a live record.
-type Ticket struct{ in *file }
+type Ticket struct{ in *journalFile }
 
 // Open opens the journal in dir for a new session, and creates dir if necessary. It returns the journals of earlier
 // sessions; their files stay until Forget. Sessions of another run of the machine have no records, unless they were
@@ -385,7 +385,7 @@ func kindOf(err error) fault.Kind {
 }
 
 // current returns the file to write to. The caller holds mu.
-func (j *Journal) current() (*file, error) {
+func (j *Journal) current() (*journalFile, error) {
 	if k := len(j.files); k > 0 {
 		f := j.files[k-1]
 		if k == 1 && f.live == 0 && !j.sealed && f.size > min(trimAt, j.o.Max/2) {
@@ -416,14 +416,14 @@ func (j *Journal) current() (*file, error) {
 
 	j.next++
 	j.size += headLen
-	n := &file{f: f, path: path, size: headLen}
+	n := &journalFile{f: f, path: path, size: headLen}
 	j.files = append(j.files, n)
 	j.drop()
 	return n, nil
 }
 
 // empty removes all records of the only file. None of them may be live. The caller holds mu.
-func (j *Journal) empty(f *file) error {
+func (j *Journal) empty(f *journalFile) error {
 	if err := f.f.Truncate(headLen); err != nil {
 		return fault.Because("journal", kindOf(err), err)
 	}
@@ -446,7 +446,7 @@ func (j *Journal) Purge() (left bool, err error) {
 	if len(j.files) == 1 && j.files[0].plain && j.files[0].live == 0 && !j.sealed {
 		err = j.empty(j.files[0])
 	}
-	return slices.ContainsFunc(j.files, func(f *file) bool { return f.plain }), err
+	return slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.plain }), err
 }
 
 // Done marks records as no longer needed. It ignores zero Tickets.

@@ -7,8 +7,8 @@ import (
 	"dfs/net/wire"
 )
 
-// Recall asks a mount to flush a delegated inode and to end the delegation.
-type Recall struct {
+// RecallRequest asks a mount to flush a delegated inode and to end the delegation.
+type RecallRequest struct {
 	Session uint64
 	Ino     meta.Ino
 	PassOn  bool // the session belongs to another peer, which the sender cannot reach: forward the request
@@ -16,21 +16,21 @@ type Recall struct {
 	InUse   bool // instead of Ino, recall the files that are in use, and log all other changes; needs level.OnlyCopy
 }
 
-// Recalled is its answer.
-type Recalled struct{}
+// RecallReply is its answer.
+type RecallReply struct{}
 
-var _ = []wire.Message{&Recall{}, &Recalled{}}
+var _ = []wire.Message{&RecallRequest{}, &RecallReply{}}
 
 // Kind implements wire.Message.
-func (*Recall) Kind() wire.Kind { return wire.KindRecall }
+func (*RecallRequest) Kind() wire.Kind { return wire.KindRecall }
 
 // Append implements wire.Message.
-func (m *Recall) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *RecallRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *Recall) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
+func (m *RecallRequest) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
 
-func (m *Recall) fields(f *wire.FieldCodec) {
+func (m *RecallRequest) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Session, (*uint64)(&m.Ino))
 	wire.Bools(f, &m.PassOn)
 	if f.More(m.Closes || m.InUse) {
@@ -42,10 +42,10 @@ func (m *Recall) fields(f *wire.FieldCodec) {
 }
 
 // Kind implements wire.Message.
-func (*Recalled) Kind() wire.Kind { return wire.KindRecall }
+func (*RecallReply) Kind() wire.Kind { return wire.KindRecall }
 
 // Append implements wire.Message.
-func (*Recalled) Append(b []byte) []byte { return b }
+func (*RecallReply) Append(b []byte) []byte { return b }
 
 // Decode implements wire.Message.
-func (*Recalled) Decode(b []byte) error { return wire.NewReader(b).Done() }
+func (*RecallReply) Decode(b []byte) error { return wire.NewReader(b).Done() }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestNotesTravel(t *testing.T) {
-	for _, n := range []Note{
+	for _, n := range []PeerReport{
 		{},
 		{Session: 1<<64 - 1, Acked: 5, Synced: 7, Confirmed: 9, Mounted: true, Many: true},
 		{Session: 3, Mounted: true, Held: []meta.Ino{1, 1 << 60, 2}},
@@ -20,8 +20,8 @@ func TestNotesTravel(t *testing.T) {
 			t.Errorf("%+v became %+v, %v", n, got, err)
 		}
 	}
-	long := Note{Held: make([]meta.Ino, HeldMax)}.Encode()
-	if got, err := DecodeNote(append(Note{Session: 3, Owes: true}.Encode(), "more"...)); err != nil ||
+	long := PeerReport{Held: make([]meta.Ino, HeldMax)}.Encode()
+	if got, err := DecodeNote(append(PeerReport{Session: 3, Owes: true}.Encode(), "more"...)); err != nil ||
 		got.Session != 3 || !got.Owes {
 		t.Errorf("a later version's note became %+v, %v", got, err)
 	}
@@ -33,7 +33,7 @@ func TestNotesTravel(t *testing.T) {
 }
 
 func FuzzNote(f *testing.F) {
-	f.Add(Note{Session: 3, Mounted: true, Held: []meta.Ino{1, 1 << 60, 2}}.Encode())
+	f.Add(PeerReport{Session: 3, Mounted: true, Held: []meta.Ino{1, 1 << 60, 2}}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, err := DecodeNote(b)
 		if err != nil {
@@ -46,13 +46,13 @@ func FuzzNote(f *testing.F) {
 }
 
 func FuzzRecall(f *testing.F) {
-	f.Add((&Recall{Session: 3, Ino: 1 << 60}).Append(nil))
+	f.Add((&RecallRequest{Session: 3, Ino: 1 << 60}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var flush, same Flush
+		var flush, same FlushRequest
 		if flush.Decode(b) == nil && (same.Decode(flush.Append(nil)) != nil || same != flush) {
 			t.Fatalf("%+v became %+v", flush, same)
 		}
-		var m, again Recall
+		var m, again RecallRequest
 		if m.Decode(b) != nil {
 			return
 		}

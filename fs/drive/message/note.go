@@ -5,8 +5,8 @@ import (
 	"dfs/net/wire"
 )
 
-// Note is each peer's regular report to the leader. It is sent with a lease report.
-type Note struct {
+// PeerReport is each peer's regular report to the leader. It is sent with a lease report.
+type PeerReport struct {
 	Session   uint64
 	Acked     uint64     // the kernel had acknowledged all changes up to this index before Held was read
 	Synced    uint64     // everything this peer stores for commits up to this index is on its disk
@@ -21,22 +21,22 @@ type Note struct {
 const HeldMax = 4096
 
 // Encode returns the note's bytes in a lease report.
-func (n Note) Encode() []byte {
-	n.Held = n.Held[:min(len(n.Held), HeldMax)]
-	return wire.AppendFields(nil, n.fields)
+func (r PeerReport) Encode() []byte {
+	r.Held = r.Held[:min(len(r.Held), HeldMax)]
+	return wire.AppendFields(nil, r.fields)
 }
 
 // DecodeNote reads the bytes of Encode, also those of other versions.
-func DecodeNote(b []byte) (n Note, err error) {
+func DecodeNote(b []byte) (n PeerReport, err error) {
 	err = wire.ReadKnownFields(b, n.fields)
 	return n, err
 }
 
-func (n *Note) fields(f *wire.FieldCodec) {
-	wire.Uints(f, &n.Session, &n.Acked, &n.Synced, &n.Confirmed)
-	wire.Bools(f, &n.Mounted, &n.Many)
-	wire.List(f, &n.Held, HeldMax, func(ino *meta.Ino) { wire.Uints(f, ino) })
-	if f.More(n.Owes) { // otherwise the field is omitted, as by versions that do not know it
-		wire.Bools(f, &n.Owes)
+func (r *PeerReport) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &r.Session, &r.Acked, &r.Synced, &r.Confirmed)
+	wire.Bools(f, &r.Mounted, &r.Many)
+	wire.List(f, &r.Held, HeldMax, func(ino *meta.Ino) { wire.Uints(f, ino) })
+	if f.More(r.Owes) { // otherwise the field is omitted, as by versions that do not know it
+		wire.Bools(f, &r.Owes)
 	}
 }

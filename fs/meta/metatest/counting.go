@@ -7,22 +7,22 @@ import (
 )
 
 // Counting returns a view of the newest state that adds the number of keys that it reads to *reads.
-func Counting(m *state.Machine, reads *int) *meta.Image {
+func Counting(m *state.Machine, reads *int) *meta.FullView {
 	r, at := m.At(0)
-	return meta.NewView(counting{r, reads}, at)
+	return meta.NewView(countingReader{r, reads}, at)
 }
 
-type counting struct {
+type countingReader struct {
 	kv.Reader
 	reads *int
 }
 
-func (c counting) Get(key []byte) ([]byte, bool, error) {
+func (c countingReader) Get(key []byte) ([]byte, bool, error) {
 	*c.reads++
 	return c.Reader.Get(key)
 }
 
-func (c counting) Scan(prefix, from []byte, fn func(k, v []byte) bool) error {
+func (c countingReader) Scan(prefix, from []byte, fn func(k, v []byte) bool) error {
 	return c.Reader.Scan(prefix, from, func(k, v []byte) bool {
 		*c.reads++
 		return fn(k, v)

@@ -30,13 +30,13 @@ func NewLocal(kvs kv.Store, o LocalOptions) (*Local, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	parts := map[byte]state.Part{state.TagMeta: meta.Part{}}
+	parts := map[byte]state.Part{state.TagMeta: meta.StatePart{}}
 	log, err := statetest.New(kvs, parts, max(o.Peers, 1), max(o.Session, 1), o.Now)
 	if err != nil {
 		return nil, err
 	}
 	l := &Local{log}
-	root := meta.Format{Mode: 0o755, UID: o.UID, GID: o.GID, Time: meta.Time(o.Now().UnixNano())}
+	root := meta.FormatDrive{Mode: 0o755, UID: o.UID, GID: o.GID, Time: meta.Time(o.Now().UnixNano())}
 	_, err = l.Apply(context.Background(), root)
 	return l, err
 }
@@ -63,7 +63,7 @@ func (l *Local) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 }
 
 // ApplyBatch applies a batch and returns the refused ops.
-func (l *Local) ApplyBatch(b meta.Batch) ([]meta.Failure, error) {
+func (l *Local) ApplyBatch(b meta.Batch) ([]meta.BatchFailure, error) {
 	raw, err := l.Propose(meta.Encode(b))
 	if err != nil {
 		return nil, err

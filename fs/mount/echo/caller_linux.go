@@ -24,8 +24,8 @@ const (
 	startEvery = time.Second // least time between two starts
 )
 
-// Turn is a step in progress.
-type Turn struct {
+// ActiveStep is a step in progress.
+type ActiveStep struct {
 	Step
 	// Token is the daemon's answer to statfs. The process makes its call only if it gets that answer for the very
 	// descriptor of the call. So it has reached the right mount, and the daemon recognises its thread.
@@ -45,22 +45,22 @@ type Turn struct {
 	thread uint32
 }
 
-// Caller runs dfs-echo for one mount. It starts the process at the first step.
-type Caller struct {
+// HelperRunner runs dfs-echo for one mount. It starts the process at the first step.
+type HelperRunner struct {
 	Point   string
 	Program []string // the command that calls Main
-	Threads Threads
+	Threads HelperThreads
 
-	turn atomic.Pointer[Turn]
+	turn atomic.Pointer[ActiveStep]
 
-	running sync.Mutex // held for a whole step
-	process *process   // nil: there is none
+	running sync.Mutex     // held for a whole step
+	process *helperProcess // nil: there is none
 	started time.Time
 	failure error // of that start
 }
 
-// process is the daemon's view of dfs-echo.
-type process struct {
+// helperProcess is the daemon's view of dfs-echo.
+type helperProcess struct {
 	cmd     *exec.Cmd
 	line    *os.File
 	orders  *gob.Encoder
@@ -69,28 +69,28 @@ type process struct {
 }
 
 // TurnOf returns the step that a thread has been given, or nil.
-func (c *Caller) TurnOf(thread uint32) *Turn {
-	if t := c.turn.Load(); t != nil && t.thread == thread {
+func (r *HelperRunner) TurnOf(thread uint32) *ActiveStep {
+	if t := r.turn.Load(); t != nil && t.thread == thread {
 		return t
 	}
 	return nil
 }
 
 // Repeat runs one step. The error is a Refusal if the daemon has refused it.
-func (c *Caller) Repeat(ctx context.Context, s Step) error {
-	c.running.Lock()
-	defer c.running.Unlock()
-	if err := c.start(ctx); err != nil {
+func (r *HelperRunner) Repeat(ctx context.Context, s Step) error {
+	r.running.Lock()
+	defer r.running.Unlock()
+	if err := r.start(ctx); err != nil {
 		return fault.Wrap("start "+processName, err)
 	}
 
-	t := &Turn{Step: s, Token: rand.Uint64() | 1<<62, Ended: make(chan struct{}), thread: c.process.thread}
+	t := &ActiveStep{Step: s, Token: rand.Uint64() | 1<<62, Ended: make(chan struct{}), thread: r.process.thread}
 	defer close(t.Ended)
-	c.turn.Store(t)
-	no, err := c.process.ask(ctx, &order{s, c.Point, t.Token})
-	c.turn.Store(nil)
+	r.turn.Store(t)
+	no, err := r.process.ask(ctx, &stepRequest{s, r.Point, t.Token})
+	r.turn.Store(nil)
 	if err != nil {
-		c.stop()
+		r.stop()
 		return fault.Wrap(processName, err)
 	}
 
@@ -110,35 +110,35 @@ func (c *Caller) Repeat(ctx context.Context, s Step) error {
 }
 
 // Close kills the process. It does not wait, because the process may need the answer of the next daemon to end.
-func (c *Caller) Close() {
-	c.running.Lock()
-	defer c.running.Unlock()
-	c.stop()
+func (r *HelperRunner) Close() {
+	r.running.Lock()
+	defer r.running.Unlock()
+	r.stop()
 }
 
 // start makes sure that there is a process, and that its thread is recorded.
-func (c *Caller) start(ctx context.Context) error {
-	if c.process != nil || ctx.Err() != nil {
+func (r *HelperRunner) start(ctx context.Context) error {
+	if r.process != nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
 
-	wait := startEvery - time.Since(c.started)
-	if wait > 0 && c.failure != nil {
-		return c.failure
+	wait := startEvery - time.Since(r.started)
+	if wait > 0 && r.failure != nil {
+		return r.failure
 	}
 	if wait > 0 && !clock.Sleep(ctx, wait) {
 		return ctx.Err()
 	}
 
-	c.started = time.Now()
-	c.failure = c.launch(ctx)
-	if c.failure != nil {
-		c.stop()
+	r.started = time.Now()
+	r.failure = r.launch(ctx)
+	if r.failure != nil {
+		r.stop()
 	}
-	return c.failure
+	return r.failure
 }
 
-func (c *Caller) launch(ctx context.Context) error {
+func (r *HelperRunner) launch(ctx context.Context) error {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -146,7 +146,7 @@ func (c *Caller) launch(ctx context.Context) error {
 
 	_ = unix.SetNonblock(pair[0], true) // for deadlines; it cannot fail on a new socket
 	ours, theirs := os.NewFile(uintptr(pair[0]), "line"), os.NewFile(uintptr(pair[1]), "line")
-	cmd := exec.Command(c.Program[0], c.Program[1:]...)
+	cmd := exec.Command(r.Program[0], r.Program[1:]...)
 	cmd.Args[0] = processName
 	cmd.Dir = "/"
 	cmd.Stdin = theirs
@@ -160,31 +160,31 @@ func (c *Caller) launch(ctx context.Context) error {
 		return errors.Join(err, ours.Close())
 	}
 
-	p := &process{cmd: cmd, line: ours, orders: gob.NewEncoder(ours), answers: gob.NewDecoder(ours)}
-	c.process = p
-	var recorded thread
+	p := &helperProcess{cmd: cmd, line: ours, orders: gob.NewEncoder(ours), answers: gob.NewDecoder(ours)}
+	r.process = p
+	var recorded helperThread
 	p.thread, err = p.ask(ctx, nil)
 	if err == nil {
-		recorded, err = c.Threads.add(p.thread)
+		recorded, err = r.Threads.add(p.thread)
 	}
 
 	go func() { // ends with the process
 		_ = cmd.Wait()
-		c.Threads.remove(recorded)
+		r.Threads.remove(recorded)
 	}()
 	return err
 }
 
-func (c *Caller) stop() {
-	if p := c.process; p != nil {
+func (r *HelperRunner) stop() {
+	if p := r.process; p != nil {
 		_ = p.cmd.Process.Kill() // it may have ended
 		p.line.Close()
 	}
-	c.process = nil
+	r.process = nil
 }
 
 // ask sends an order, unless that is nil, and returns the next answer.
-func (p *process) ask(ctx context.Context, o *order) (answer uint32, err error) {
+func (p *helperProcess) ask(ctx context.Context, o *stepRequest) (answer uint32, err error) {
 	err = p.line.SetDeadline(time.Now().Add(stepMax))
 	defer context.AfterFunc(ctx, func() { p.line.Close() })()
 	if err == nil && o != nil {

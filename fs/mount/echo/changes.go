@@ -11,17 +11,17 @@ import (
 	"dfs/net/fault"
 )
 
-// change is the event of an inode, with the inode's state before its writer was asked.
-type change struct {
-	item
+// inodeChange is the event of an inode, with the inode's state before its writer was asked.
+type inodeChange struct {
+	eventSnapshot
 	dataGen  uint64
 	closable bool
-	names    []meta.Entry // through which watchers see it
+	names    []meta.NameInDir // through which watchers see it
 }
 
 // replayChanges repeats changes of bytes and attributes.
-func (r *Replayer) replayChanges(ctx context.Context, items []item) {
-	written := map[Writer][]change{}
+func (r *Replayer) replayChanges(ctx context.Context, items []eventSnapshot) {
+	written := map[Writer][]inodeChange{}
 	for _, it := range items {
 		if r.Queue.awaitsName(it.ino) {
 			r.againIn(2 * passEvery)
@@ -35,7 +35,7 @@ func (r *Replayer) replayChanges(ctx context.Context, items []item) {
 		}
 
 		names, v := r.watchedNames(it, names)
-		switch c := (change{it, n.DataGen, Closable(&n), names}); {
+		switch c := (inodeChange{it, n.DataGen, Closable(&n), names}); {
 		case !r.ready(ctx, it, v):
 		case it.writer == Writer{} || n.Type != meta.File:
 			r.settle(it, r.touch(ctx, c))
@@ -53,7 +53,7 @@ func (r *Replayer) replayChanges(ctx context.Context, items []item) {
 }
 
 // read returns the newest state of an inode, and its names.
-func (r *Replayer) read(ino meta.Ino) (n meta.Inode, names []meta.Entry, err error) {
+func (r *Replayer) read(ino meta.Ino) (n meta.Inode, names []meta.NameInDir, err error) {
 	v, err := r.State.NewestImage()
 	if err != nil {
 		return n, nil, err
@@ -63,7 +63,7 @@ func (r *Replayer) read(ino meta.Ino) (n meta.Inode, names []meta.Entry, err err
 		names, _, err = v.Names(ino)
 	}
 	if ino == meta.Root {
-		names = []meta.Entry{itself(ino)}
+		names = []meta.NameInDir{itself(ino)}
 	}
 	if errors.Is(err, fault.NotExist) || (err == nil && len(names) == 0) {
 		err = Outdated
@@ -72,7 +72,7 @@ func (r *Replayer) read(ino meta.Ino) (n meta.Inode, names []meta.Entry, err err
 }
 
 // watchedNames selects the names of an inode that are in watched directories. Any name serves the inode's own watchers.
-func (r *Replayer) watchedNames(it item, names []meta.Entry) (selected []meta.Entry, v verdict) {
+func (r *Replayer) watchedNames(it eventSnapshot, names []meta.NameInDir) (selected []meta.NameInDir, v watchStatus) {
 	for _, name := range names {
 		one := r.judgeParent(name.Dir, it)
 		v = max(v, one)
@@ -87,7 +87,7 @@ func (r *Replayer) watchedNames(it item, names []meta.Entry) (selected []meta.En
 }
 
 // replayCloses gives CLOSE_WRITE to the files that w has closed. The others get ATTRIB, and wait.
-func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []change) {
+func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []inodeChange) {
 	inos := make([]meta.Ino, len(files))
 	for i, c := range files {
 		inos[i] = c.ino
@@ -97,8 +97,8 @@ func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []change) {
 	for _, c := range files {
 		switch {
 		case errors.Is(unknown, fault.Ended), c.wrote && c.dataGen <= redone:
-			r.settle(c.item, cmp.Or[error](r.touch(ctx, c), InUse))
-		case unknown == nil && slices.Contains(closed, c.ino) && r.Queue.newsOf(c.event) == c.news:
+			r.settle(c.eventSnapshot, cmp.Or[error](r.touch(ctx, c), InUse))
+		case unknown == nil && slices.Contains(closed, c.ino) && r.Queue.newsOf(c.queuedEvent) == c.eventState:
 			err := error(InUse)
 			if c.closable {
 				err = r.repeatAll(ctx, Close, c)
@@ -106,16 +106,16 @@ func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []change) {
 			if needsTouch(err) {
 				err = cmp.Or(r.touch(ctx, c), err)
 			}
-			r.settle(c.item, err)
+			r.settle(c.eventSnapshot, err)
 		default:
 			_ = r.touch(ctx, c) // the next try repeats it
-			r.postpone(c.item)
+			r.postpone(c.eventSnapshot)
 		}
 	}
 }
 
 // touch gives an inode ATTRIB, if it has changed since the last one.
-func (r *Replayer) touch(ctx context.Context, c change) (err error) {
+func (r *Replayer) touch(ctx context.Context, c inodeChange) (err error) {
 	if c.told != c.changes {
 		err = r.repeatAll(ctx, Touch, c)
 	}
@@ -125,9 +125,9 @@ func (r *Replayer) touch(ctx context.Context, c change) (err error) {
 	return err
 }
 
-func (r *Replayer) repeatAll(ctx context.Context, call Call, c change) (err error) {
+func (r *Replayer) repeatAll(ctx context.Context, call CallKind, c inodeChange) (err error) {
 	for _, name := range c.names {
-		if one := r.repeat(ctx, call, c.event, meta.Entry{}, name, c.dataGen); one != nil && !transient(err) {
+		if one := r.repeat(ctx, call, c.queuedEvent, meta.NameInDir{}, name, c.dataGen); one != nil && !transient(err) {
 			err = one
 		}
 	}

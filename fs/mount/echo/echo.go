@@ -5,7 +5,7 @@
 //
 //	Queue     the events from the log that wait for their turn
 //	Replayer  finds out which of them are watched, and turns these into steps
-//	Caller    runs dfs-echo, gives it one Step at a time, and recognises its requests
+//	HelperRunner    runs dfs-echo, gives it one Step at a time, and recognises its requests
 //	Main      is dfs-echo
 //
 // An event is dropped rather than risk a change or a stale answer. DESIGN.md has the rules.
@@ -19,16 +19,16 @@ const (
 	All     = "all"     // events for all inodes that the kernel knows
 )
 
-// Call is the kind of a Step.
-type Call uint8
+// CallKind is the kind of a Step.
+type CallKind uint8
 
 // The calls, with the events that they cause.
 const (
-	Create Call = iota + 1 // CREATE
-	Remove                 // DELETE
-	Move                   // MOVED_FROM and MOVED_TO
-	Touch                  // ATTRIB
-	Close                  // ATTRIB, MODIFY and CLOSE_WRITE
+	Create CallKind = iota + 1 // CREATE
+	Remove                     // DELETE
+	Move                       // MOVED_FROM and MOVED_TO
+	Touch                      // ATTRIB
+	Close                      // ATTRIB, MODIFY and CLOSE_WRITE
 )
 
 // Attribute is the extended attribute whose removal causes ATTRIB. The kernel checks no rights for such a name, and no
@@ -37,32 +37,32 @@ const Attribute = "system.dfs-echo"
 
 // Step is one repeated change.
 type Step struct {
-	Call     Call
+	Call     CallKind
 	Ino      meta.Ino
-	Dir      bool   // Ino is a directory
-	From, To Place  // the old name and the present one
-	DataGen  uint64 // for Close: the version of the bytes that is known to be closed
-	Insist   bool   // the way to the places may lead through names that still wait for their own events
+	Dir      bool         // Ino is a directory
+	From, To StepLocation // the old name and the present one
+	DataGen  uint64       // for Close: the version of the bytes that is known to be closed
+	Insist   bool         // the way to the places may lead through names that still wait for their own events
 }
 
-// Place is a name. The zero value is none.
-type Place struct {
-	meta.Entry
+// StepLocation is a name. The zero value is none.
+type StepLocation struct {
+	meta.NameInDir
 	Path string // of its directory, relative to the mount point
 }
 
-// Refusal is the reason why the daemon has refused a Step.
-type Refusal string
+// RefusalReason is the reason why the daemon has refused a Step.
+type RefusalReason string
 
 // The reasons.
 const (
-	Early    Refusal = "a name on the way waits for its own event"
-	Outdated Refusal = "the event is no longer true"
-	InUse    Refusal = "the event could disturb a program"
-	Busy     Refusal = "a program is in the directory"
+	Early    RefusalReason = "a name on the way waits for its own event"
+	Outdated RefusalReason = "the event is no longer true"
+	InUse    RefusalReason = "the event could disturb a program"
+	Busy     RefusalReason = "a program is in the directory"
 )
 
-func (r Refusal) Error() string { return string(r) }
+func (r RefusalReason) Error() string { return string(r) }
 
 // Closable reports whether a file may get CLOSE_WRITE, unless it is a program.
 func Closable(n *meta.Inode) bool {

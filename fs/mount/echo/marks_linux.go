@@ -13,8 +13,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// Search implements Mount.Watches for the mount with the device "major:minor". It finds the watches of the processes
-// that this one may inspect. It follows no link in /proc, so it sends no request to a mount.
+// Search implements WatchedMount.Watches for the mount with the device "major:minor". It finds the watches of the
+// processes that this one may inspect. It follows no link in /proc, so it sends no request to a mount.
 func Search(device string) (map[meta.Ino]bool, time.Duration) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -14,7 +14,7 @@ const (
 )
 
 // replayNames repeats creates, removals and renames.
-func (r *Replayer) replayNames(ctx context.Context, items []item) {
+func (r *Replayer) replayNames(ctx context.Context, items []eventSnapshot) {
 	for _, it := range items {
 		from, to := r.judgeParent(it.from.Dir, it), r.judgeParent(it.to.Dir, it)
 		if it.typ == meta.Dir && to == unknown {
@@ -38,7 +38,7 @@ func (r *Replayer) replayNames(ctx context.Context, items []item) {
 }
 
 // awaitVacancy leaves the event of a busy directory for another try.
-func (r *Replayer) awaitVacancy(ctx context.Context, it item) {
+func (r *Replayer) awaitVacancy(ctx context.Context, it eventSnapshot) {
 	if it.busy.IsZero() {
 		it.busy = time.Now()
 	}
@@ -54,13 +54,13 @@ func (r *Replayer) awaitVacancy(ctx context.Context, it item) {
 }
 
 // withhold counts an event as a gap, and gives ATTRIB to its old directory and its new name.
-func (r *Replayer) withhold(ctx context.Context, it item) (err error) {
+func (r *Replayer) withhold(ctx context.Context, it eventSnapshot) (err error) {
 	r.Counts.addGap()
 	if it.from.Dir != 0 {
 		err = r.touchDir(ctx, it.from.Dir)
 	}
 	if it.to.Dir != 0 {
-		err = r.repeat(ctx, Touch, it.event, meta.Entry{}, it.to, 0)
+		err = r.repeat(ctx, Touch, it.queuedEvent, meta.NameInDir{}, it.to, 0)
 	}
 	if !transient(err) {
 		return nil
@@ -69,7 +69,7 @@ func (r *Replayer) withhold(ctx context.Context, it item) (err error) {
 }
 
 // judgeParent lets an event wait for the earlier event of its directory, after which that may be watched.
-func (r *Replayer) judgeParent(dir meta.Ino, it item) verdict {
+func (r *Replayer) judgeParent(dir meta.Ino, it eventSnapshot) watchStatus {
 	v := r.watches.judge(dir, it.at)
 	if v == unwatched && r.undecided[dir] {
 		return unknown
@@ -78,7 +78,7 @@ func (r *Replayer) judgeParent(dir meta.Ino, it item) verdict {
 }
 
 // replayName repeats as much of an event as is still true, and safe.
-func (r *Replayer) replayName(ctx context.Context, it item) (err error) {
+func (r *Replayer) replayName(ctx context.Context, it eventSnapshot) (err error) {
 	if it.from.Dir != 0 && it.to.Dir != 0 {
 		if err = r.replayMove(ctx, it); needsTouch(err) { // a mirror would obey a DELETE
 			return r.withhold(ctx, it)
@@ -88,7 +88,7 @@ func (r *Replayer) replayName(ctx context.Context, it item) (err error) {
 	}
 
 	if it.from.Dir != 0 {
-		if err = r.repeat(ctx, Remove, it.event, it.from, meta.Entry{}, 0); needsTouch(err) {
+		if err = r.repeat(ctx, Remove, it.queuedEvent, it.from, meta.NameInDir{}, 0); needsTouch(err) {
 			return r.withhold(ctx, it)
 		}
 	}
@@ -96,18 +96,18 @@ func (r *Replayer) replayName(ctx context.Context, it item) (err error) {
 		return err
 	}
 
-	if err = r.repeat(ctx, Create, it.event, meta.Entry{}, it.to, 0); needsTouch(err) {
+	if err = r.repeat(ctx, Create, it.queuedEvent, meta.NameInDir{}, it.to, 0); needsTouch(err) {
 		err = r.withhold(ctx, it)
 	}
 	if err == nil && it.typ == meta.File {
-		r.Queue.appeared(it.ino, it.news)
+		r.Queue.appeared(it.ino, it.eventState)
 	}
 	return err
 }
 
 // replayMove repeats a rename. If a further one has followed, it leads to the present name.
-func (r *Replayer) replayMove(ctx context.Context, it item) error {
-	if err := r.repeat(ctx, Move, it.event, it.from, it.to, 0); err != Outdated {
+func (r *Replayer) replayMove(ctx context.Context, it eventSnapshot) error {
+	if err := r.repeat(ctx, Move, it.queuedEvent, it.from, it.to, 0); err != Outdated {
 		return err
 	}
 	_, names, err := r.read(it.ino)
@@ -117,7 +117,7 @@ func (r *Replayer) replayMove(ctx context.Context, it item) error {
 	if waits, _ := r.Queue.Has(names[0]); !waits || len(names) > 1 || names[0] == it.from || names[0] == it.to {
 		return Outdated
 	}
-	return r.repeat(ctx, Move, it.event, it.from, names[0], 0)
+	return r.repeat(ctx, Move, it.queuedEvent, it.from, names[0], 0)
 }
 
 // needsTouch reports whether a failed step must be replaced by ATTRIB.

@@ -15,11 +15,11 @@ import (
 
 const processName = "dfs-echo" // shown by ps
 
-// order is the daemon's message to the process. The answer is an error number.
-type order struct {
+// stepRequest is the daemon's message to the process. The answer is an error number.
+type stepRequest struct {
 	Step
 	Point string // of the mount
-	Token uint64 // see Turn
+	Token uint64 // see ActiveStep
 }
 
 // Main is dfs-echo. It carries out orders until its daemon has ended.
@@ -32,7 +32,7 @@ func Main() error {
 
 	orders, answers := gob.NewDecoder(os.Stdin), gob.NewEncoder(os.Stdout)
 	for err := answers.Encode(uint32(unix.Gettid())); err == nil; {
-		var o order
+		var o stepRequest
 		if err = orders.Decode(&o); err == nil {
 			no, _ := errors.AsType[unix.Errno](o.run())
 			err = answers.Encode(uint32(no))
@@ -42,19 +42,19 @@ func Main() error {
 }
 
 // run opens the places of a step, and makes its call if the daemon agrees. It leaves no descriptor open.
-func (o *order) run() error {
-	root, err := unix.Open(o.Point, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+func (r *stepRequest) run() error {
+	root, err := unix.Open(r.Point, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(root)
 
-	paths := []string{cmp.Or(o.From.Path, o.To.Path)}
-	switch o.Call {
+	paths := []string{cmp.Or(r.From.Path, r.To.Path)}
+	switch r.Call {
 	case Move:
-		paths = append(paths, o.To.Path)
+		paths = append(paths, r.To.Path)
 	case Touch, Close:
-		paths[0] += "/" + o.To.Name
+		paths[0] += "/" + r.To.Name
 	}
 
 	fds := make([]int, len(paths))
@@ -70,13 +70,13 @@ func (o *order) run() error {
 	if err := unix.Fstatfs(fds[0], &proof); err != nil {
 		return err
 	}
-	if proof.Type != unix.FUSE_SUPER_MAGIC || proof.Files != o.Token { // an overlay passes the token on
+	if proof.Type != unix.FUSE_SUPER_MAGIC || proof.Files != r.Token { // an overlay passes the token on
 		return unix.EXDEV
 	}
 
-	if err = o.call(fds); err == nil && o.Dir && (o.Call == Create || o.Call == Move) {
+	if err = r.call(fds); err == nil && r.Dir && (r.Call == Create || r.Call == Move) {
 		// A look-up restores the kernel's entry. The daemon refuses it if there was none.
-		if fd, err := openBelow(fds[len(fds)-1], o.To.Name); err == nil {
+		if fd, err := openBelow(fds[len(fds)-1], r.To.Name); err == nil {
 			unix.Close(fd)
 		}
 	}
@@ -88,22 +88,22 @@ func openBelow(dir int, path string) (int, error) {
 		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_XDEV | unix.RESOLVE_NO_SYMLINKS})
 }
 
-func (o *order) call(fds []int) error {
+func (r *stepRequest) call(fds []int) error {
 	switch fd := fds[0]; {
-	case o.Call == Create && o.Dir:
-		return unix.Mkdirat(fd, o.To.Name, 0)
-	case o.Call == Create:
-		return unix.Mknodat(fd, o.To.Name, unix.S_IFREG, 0)
-	case o.Call == Remove && o.Dir:
-		return unix.Unlinkat(fd, o.From.Name, unix.AT_REMOVEDIR)
-	case o.Call == Remove:
-		return unix.Unlinkat(fd, o.From.Name, 0)
-	case o.Call == Move:
-		return unix.Renameat2(fd, o.From.Name, fds[1], o.To.Name, unix.RENAME_NOREPLACE)
+	case r.Call == Create && r.Dir:
+		return unix.Mkdirat(fd, r.To.Name, 0)
+	case r.Call == Create:
+		return unix.Mknodat(fd, r.To.Name, unix.S_IFREG, 0)
+	case r.Call == Remove && r.Dir:
+		return unix.Unlinkat(fd, r.From.Name, unix.AT_REMOVEDIR)
+	case r.Call == Remove:
+		return unix.Unlinkat(fd, r.From.Name, 0)
+	case r.Call == Move:
+		return unix.Renameat2(fd, r.From.Name, fds[1], r.To.Name, unix.RENAME_NOREPLACE)
 	}
 
 	file := "/proc/self/fd/" + strconv.Itoa(fds[0])
-	if o.Call == Touch {
+	if r.Call == Touch {
 		return unix.Removexattr(file, Attribute)
 	}
 

@@ -15,28 +15,28 @@ const queueMax = 1 << 16
 // A flood lasts while floodEvents have arrived within the last floodTime.
 const floodEvents, floodTime = 200, time.Second
 
-// event is a change of one name, or the joined changes of one inode's bytes and attributes.
-type event struct {
+// queuedEvent is a change of one name, or the joined changes of one inode's bytes and attributes.
+type queuedEvent struct {
 	ino      meta.Ino
-	typ      meta.Type
-	from, to meta.Entry // both are zero for changes of the inode
+	typ      meta.InodeType
+	from, to meta.NameInDir // both are zero for changes of the inode
 
 	// Queue.mu guards these.
-	latest news
+	latest eventState
 	done   bool
 
 	// Only the Replayer uses these.
 	tries int       // that have failed
 	tried time.Time // when it was last left for another try
-	told  int       // news.changes at its last ATTRIB
+	told  int       // eventState.changes at its last ATTRIB
 	busy  time.Time // when it was first refused as Busy
 	late  bool      // it has been counted as a gap for that
 }
 
-func (e *event) ofName() bool { return e.from.Dir != 0 || e.to.Dir != 0 }
+func (e *queuedEvent) ofName() bool { return e.from.Dir != 0 || e.to.Dir != 0 }
 
-// news is the part of an event that further changes of the inode replace.
-type news struct {
+// eventState is the part of an event that further changes of the inode replace.
+type eventState struct {
 	index   uint64 // in the log
 	at      time.Time
 	changes int
@@ -44,11 +44,11 @@ type news struct {
 	wrote   bool   // the writer has changed bytes, and not just given the file a name
 }
 
-// name is the state of a name that has events.
-type name struct {
+// pendingName is the state of a name that has events.
+type pendingName struct {
 	events int
 	seen   bool
-	visits Visits
+	visits DirLookups
 }
 
 // Queue has the events that wait for their replay, in the order of the log. It never blocks, and is safe for concurrent
@@ -58,10 +58,10 @@ type Queue struct {
 
 	mu      sync.Mutex
 	open    bool
-	events  []*event
-	changed map[meta.Ino]*event
+	events  []*queuedEvent
+	changed map[meta.Ino]*queuedEvent
 	named   map[meta.Ino]int // the events of each inode's names
-	names   map[meta.Entry]name
+	names   map[meta.NameInDir]pendingName
 	added   int                    // events since the start
 	arrived [floodEvents]time.Time // of the latest events, as a ring
 	lost    bool                   // events are missing since the last call of waiting
@@ -69,8 +69,8 @@ type Queue struct {
 
 // NewQueue returns an empty Queue.
 func NewQueue() *Queue {
-	return &Queue{wake: make(chan struct{}, 1), changed: map[meta.Ino]*event{}, named: map[meta.Ino]int{},
-		names: map[meta.Entry]name{}}
+	return &Queue{wake: make(chan struct{}, 1), changed: map[meta.Ino]*queuedEvent{}, named: map[meta.Ino]int{},
+		names: map[meta.NameInDir]pendingName{}}
 }
 
 // Add queues the events of another mount's change. Call it before any request can see that change.
@@ -91,8 +91,8 @@ func (q *Queue) Add(c *meta.Change) {
 			q.changeLocked(e.Ino, e.Type, c.Index, now).changes++
 		case meta.EventReplace: // the rename that follows tells of it
 		default:
-			q.appendLocked(&event{ino: e.Ino, typ: e.Type, from: e.From, to: e.To,
-				latest: news{index: c.Index, at: now, writer: Writer{Session: c.Session, Others: true}}})
+			q.appendLocked(&queuedEvent{ino: e.Ino, typ: e.Type, from: e.From, to: e.To,
+				latest: eventState{index: c.Index, at: now, writer: Writer{Session: c.Session, Others: true}}})
 		}
 	}
 
@@ -103,16 +103,16 @@ func (q *Queue) Add(c *meta.Change) {
 	}
 }
 
-func (n *news) written(session uint64) {
-	n.writer = Writer{Session: session, Others: n.wrote && n.writer != Writer{Session: session}}
-	n.wrote = true
+func (s *eventState) written(session uint64) {
+	s.writer = Writer{Session: session, Others: s.wrote && s.writer != Writer{Session: session}}
+	s.wrote = true
 }
 
 // changeLocked returns the news of an inode, for the caller to add to.
-func (q *Queue) changeLocked(ino meta.Ino, typ meta.Type, index uint64, now time.Time) *news {
+func (q *Queue) changeLocked(ino meta.Ino, typ meta.InodeType, index uint64, now time.Time) *eventState {
 	e := q.changed[ino]
 	if e == nil {
-		e = &event{ino: ino, typ: typ}
+		e = &queuedEvent{ino: ino, typ: typ}
 		q.appendLocked(e)
 	}
 	e.latest.index = max(e.latest.index, index)
@@ -121,7 +121,7 @@ func (q *Queue) changeLocked(ino meta.Ino, typ meta.Type, index uint64, now time
 	return &e.latest
 }
 
-func (q *Queue) appendLocked(e *event) {
+func (q *Queue) appendLocked(e *queuedEvent) {
 	clock.Wake(q.wake)
 	q.arrived[q.added%floodEvents] = time.Now()
 	q.added++
@@ -138,13 +138,13 @@ func (q *Queue) appendLocked(e *event) {
 	}
 }
 
-func (q *Queue) countLocked(e *event, more int) {
+func (q *Queue) countLocked(e *queuedEvent, more int) {
 	q.named[e.ino] += more
 	if q.named[e.ino] == 0 {
 		delete(q.named, e.ino)
 	}
 
-	for _, entry := range []meta.Entry{e.from, e.to} {
+	for _, entry := range []meta.NameInDir{e.from, e.to} {
 		n := q.names[entry]
 		n.events += more
 		if n.events == 0 || entry.Dir == 0 {
@@ -157,7 +157,7 @@ func (q *Queue) countLocked(e *event, more int) {
 
 // appeared makes a CLOSE_WRITE due for a file that has got CREATE. Importers wait for it, also if the file was written
 // elsewhere or without a name.
-func (q *Queue) appeared(ino meta.Ino, by news) {
+func (q *Queue) appeared(ino meta.Ino, by eventState) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.changed[ino] == nil {
@@ -180,7 +180,7 @@ func (q *Queue) Lose() {
 }
 
 // Has reports whether a name waits for an event, and whether the kernel has looked it up meanwhile.
-func (q *Queue) Has(entry meta.Entry) (waits, seen bool) {
+func (q *Queue) Has(entry meta.NameInDir) (waits, seen bool) {
 	if q == nil {
 		return false, false
 	}
@@ -191,7 +191,7 @@ func (q *Queue) Has(entry meta.Entry) (waits, seen bool) {
 }
 
 // See notes the reply to a look-up. If the name waits for an event, the kernel must not cache it.
-func (q *Queue) See(entry meta.Entry) (waits bool) {
+func (q *Queue) See(entry meta.NameInDir) (waits bool) {
 	if q == nil {
 		return false
 	}
@@ -199,7 +199,7 @@ func (q *Queue) See(entry meta.Entry) (waits bool) {
 	defer q.mu.Unlock()
 	n, waits := q.names[entry]
 	if waits {
-		q.names[entry] = name{n.events, true, n.visits}
+		q.names[entry] = pendingName{n.events, true, n.visits}
 	}
 	return waits
 }
@@ -212,15 +212,15 @@ func (q *Queue) begin(lost bool) {
 }
 
 // waiting returns the events, and whether some were lost since its last call.
-func (q *Queue) waiting() (events []*event, lost bool) {
+func (q *Queue) waiting() (events []*queuedEvent, lost bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.events = slices.DeleteFunc(q.events, func(e *event) bool { return e.done })
+	q.events = slices.DeleteFunc(q.events, func(e *queuedEvent) bool { return e.done })
 	lost, q.lost = q.lost, false
 	return slices.Clone(q.events), lost
 }
 
-func (q *Queue) newsOf(e *event) news {
+func (q *Queue) newsOf(e *queuedEvent) eventState {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return e.latest
@@ -241,7 +241,7 @@ func (q *Queue) floodEnd() time.Time {
 }
 
 // finish removes an event, unless it has other news than the handled ones.
-func (q *Queue) finish(e *event, handled news) {
+func (q *Queue) finish(e *queuedEvent, handled eventState) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	e.done = e.latest == handled

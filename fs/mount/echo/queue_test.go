@@ -7,7 +7,7 @@ import (
 )
 
 func writeOf(ino meta.Ino, index, session uint64) *meta.Change {
-	return &meta.Change{Index: index, Session: session, Data: []meta.Data{{Ino: ino}},
+	return &meta.Change{Index: index, Session: session, Data: []meta.DataChange{{Ino: ino}},
 		Events: []meta.Event{{Kind: meta.EventChange, Type: meta.File, Ino: ino}}}
 }
 
@@ -16,7 +16,7 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 	q.begin(false)
 	chmod := writeOf(7, 3, 2)
 	chmod.Data = nil
-	var handled news
+	var handled eventState
 	for i, c := range []*meta.Change{writeOf(7, 1, 1), writeOf(7, 2, 1), chmod, writeOf(7, 4, 2), writeOf(7, 5, 2)} {
 		q.Add(c)
 		q.finish(q.changed[7], handled) // this change has overtaken the step
@@ -40,7 +40,7 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 
 func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
 	q := NewQueue()
-	entry := meta.Entry{Dir: meta.Root, Name: "f"}
+	entry := meta.NameInDir{Dir: meta.Root, Name: "f"}
 	expect := func(wantWaits, wantSeen bool) {
 		t.Helper()
 		if waits, seen := q.Has(entry); waits != wantWaits || seen != wantSeen {

@@ -21,37 +21,37 @@ const (
 	floodShare = 30  // during a flood, replays get one part in so many of the time
 )
 
-// Mount is the kernel's side of a Replayer.
-type Mount interface {
+// WatchedMount is the kernel's side of a Replayer.
+type WatchedMount interface {
 	Has(meta.Ino) bool      // the kernel knows the inode
 	Remembered() []meta.Ino // all such inodes
 	// Watches returns the inodes that inotify watches, and the processor time of that search.
 	Watches() (map[meta.Ino]bool, time.Duration)
-	Repeat(context.Context, Step) error // see Caller.Repeat
+	Repeat(context.Context, Step) error // see HelperRunner.Repeat
 }
 
-// State is this peer's metadata.
-type State interface {
-	NewestImage() (*meta.Image, error)
+// MetaSource is this peer's metadata.
+type MetaSource interface {
+	NewestImage() (*meta.FullView, error)
 	Released(ctx context.Context, index uint64) error
 }
 
-// Writers asks the other mounts.
-type Writers interface {
+// CloseChecker asks the other mounts.
+type CloseChecker interface {
 	// Closed returns the files that w is known to have closed, when their commits are applied here. The error is
 	// fault.Ended if w's session has ended, so that its files may be incomplete. So may those that it has written
 	// up to the log index redone, from the journal of an earlier session.
 	Closed(ctx context.Context, w Writer, inos []meta.Ino) (closed []meta.Ino, redone uint64, err error)
 }
 
-// Counts are the results of a Replayer.
-type Counts struct {
+// ReplayCounts are the results of a Replayer.
+type ReplayCounts struct {
 	Repeated atomic.Uint64 // steps that have succeeded
 	Gaps     atomic.Uint64 // times that watchers have missed events
 	LastGap  atomic.Pointer[time.Time]
 }
 
-func (c *Counts) addGap() {
+func (c *ReplayCounts) addGap() {
 	c.LastGap.Store(new(time.Now().UTC()))
 	c.Gaps.Add(1)
 }
@@ -59,15 +59,15 @@ func (c *Counts) addGap() {
 // Replayer repeats the events of a Queue that somebody watches.
 type Replayer struct {
 	Queue     *Queue
-	Mount     Mount
-	State     State
-	Writers   Writers
+	Mount     WatchedMount
+	State     MetaSource
+	Writers   CloseChecker
 	All       bool // see the constant
 	Inherited bool // the mount is older than this daemon, so its watchers have missed events
-	Counts    *Counts
+	Counts    *ReplayCounts
 	Log       *slog.Logger
 
-	watches watches
+	watches watchTracker
 	next    time.Time // of the pass that the remaining events need; zero: none
 	gap     time.Time // of a loss that the watchers have not heard of; zero: none
 	warned  bool
@@ -75,15 +75,15 @@ type Replayer struct {
 	undecided map[meta.Ino]bool // directories whose new names this pass has left for a later one
 }
 
-// item is an event with its news at one moment.
-type item struct {
-	*event
-	news
+// eventSnapshot is an event with its news at one moment.
+type eventSnapshot struct {
+	*queuedEvent
+	eventState
 }
 
 // Run repeats events until ctx ends.
 func (r *Replayer) Run(ctx context.Context) error {
-	r.watches = watches{mount: r.Mount, all: r.All, announced: map[meta.Ino]time.Time{}}
+	r.watches = watchTracker{mount: r.Mount, all: r.All, announced: map[meta.Ino]time.Time{}}
 	r.Queue.begin(r.Inherited)
 	for r.pass(ctx); clock.Sleep(ctx, passEvery); r.pass(ctx) {
 		var due <-chan time.Time
@@ -140,12 +140,12 @@ func (r *Replayer) yield(ctx context.Context, began time.Time) {
 }
 
 // due returns the events of names, or the others, without those that wait for their next try.
-func (r *Replayer) due(events []*event, ofNames bool) (items []item) {
+func (r *Replayer) due(events []*queuedEvent, ofNames bool) (items []eventSnapshot) {
 	for _, e := range events {
 		if e.ofName() != ofNames {
 			continue
 		}
-		it := item{e, r.Queue.newsOf(e)}
+		it := eventSnapshot{e, r.Queue.newsOf(e)}
 		if wait := time.Until(it.tried.Add(it.pause())); wait > 0 {
 			r.againIn(wait)
 		} else {
@@ -156,8 +156,8 @@ func (r *Replayer) due(events []*event, ofNames bool) (items []item) {
 }
 
 // pause is the time between two tries. It grows for a file that stays open without changes, such as an idle database.
-func (it item) pause() time.Duration {
-	return min(max(it.tried.Sub(it.at)/40, retryAfter), time.Minute)
+func (s eventSnapshot) pause() time.Duration {
+	return min(max(s.tried.Sub(s.at)/40, retryAfter), time.Minute)
 }
 
 func (r *Replayer) againIn(wait time.Duration) {
@@ -167,16 +167,16 @@ func (r *Replayer) againIn(wait time.Duration) {
 }
 
 // postpone leaves an event for another try.
-func (r *Replayer) postpone(it item) {
+func (r *Replayer) postpone(it eventSnapshot) {
 	it.tried = time.Now()
 	r.againIn(it.pause())
 }
 
 // ready reports whether an event may be repeated now. It discards an unwatched one.
-func (r *Replayer) ready(ctx context.Context, it item, v verdict) bool {
+func (r *Replayer) ready(ctx context.Context, it eventSnapshot, v watchStatus) bool {
 	switch {
 	case v == unwatched:
-		r.Queue.finish(it.event, it.news)
+		r.Queue.finish(it.queuedEvent, it.eventState)
 	case v == unknown:
 		r.againIn(2 * passEvery)
 	case r.State.Released(ctx, it.index) != nil: // until then, the watcher would read the old state
@@ -188,7 +188,7 @@ func (r *Replayer) ready(ctx context.Context, it item, v verdict) bool {
 }
 
 // settle ends an event after its steps, or leaves it for another try. A true event that is refused is a gap.
-func (r *Replayer) settle(it item, err error) {
+func (r *Replayer) settle(it eventSnapshot, err error) {
 	if transient(err) {
 		it.tries++
 		if it.tries < triesMax {
@@ -205,7 +205,7 @@ func (r *Replayer) settle(it item, err error) {
 	}
 
 	it.tries = 0
-	r.Queue.finish(it.event, it.news)
+	r.Queue.finish(it.queuedEvent, it.eventState)
 }
 
 // transient reports whether a step has failed, and may succeed later.
@@ -217,8 +217,11 @@ func transient(err error) bool {
 var errForbidden = errors.New("the kernel refuses the call")
 
 // repeat finds the paths of a step, and runs it.
-func (r *Replayer) repeat(ctx context.Context, call Call, e *event, from, to meta.Entry, dataGen uint64) error {
-	s := Step{Call: call, Ino: e.ino, Dir: e.typ == meta.Dir, From: Place{Entry: from}, To: Place{Entry: to},
+func (r *Replayer) repeat(
+	ctx context.Context, call CallKind, e *queuedEvent, from, to meta.NameInDir, dataGen uint64,
+) error {
+	s := Step{Call: call, Ino: e.ino, Dir: e.typ == meta.Dir, From: StepLocation{NameInDir: from},
+		To:      StepLocation{NameInDir: to},
 		DataGen: dataGen, Insist: e.tries == triesMax-1}
 	err := r.locate(&s.From, &s.To)
 	if err == nil {
@@ -230,7 +233,7 @@ func (r *Replayer) repeat(ctx context.Context, call Call, e *event, from, to met
 	return err
 }
 
-func (r *Replayer) locate(places ...*Place) error {
+func (r *Replayer) locate(places ...*StepLocation) error {
 	v, err := r.State.NewestImage()
 	if err != nil {
 		return err
@@ -277,8 +280,8 @@ func (r *Replayer) tellGap(ctx context.Context) {
 }
 
 func (r *Replayer) touchDir(ctx context.Context, dir meta.Ino) error {
-	return r.repeat(ctx, Touch, &event{ino: dir, typ: meta.Dir}, meta.Entry{}, itself(dir), 0)
+	return r.repeat(ctx, Touch, &queuedEvent{ino: dir, typ: meta.Dir}, meta.NameInDir{}, itself(dir), 0)
 }
 
 // itself is a name that every directory has, even the root.
-func itself(dir meta.Ino) meta.Entry { return meta.Entry{Dir: dir, Name: "."} }
+func itself(dir meta.Ino) meta.NameInDir { return meta.NameInDir{Dir: dir, Name: "."} }

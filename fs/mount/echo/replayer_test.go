@@ -37,7 +37,7 @@ type rig struct {
 	unreleased error
 	closed     func() (bool, error) // answers for all files; nil: they are closed
 	redone     uint64
-	refusals   map[Call]error
+	refusals   map[CallKind]error
 	steps      []string
 }
 
@@ -48,7 +48,7 @@ func replaying(t *testing.T, test func(*rig)) {
 			t.Fatal(err)
 		}
 		r := &rig{Tree: fstest.Paths(d.FS), t: t, drive: d, marks: map[meta.Ino]bool{meta.Root: true}}
-		r.replayer = Replayer{Queue: NewQueue(), Mount: r, State: r, Writers: r, Counts: &Counts{},
+		r.replayer = Replayer{Queue: NewQueue(), Mount: r, State: r, Writers: r, Counts: &ReplayCounts{},
 			Log: slog.New(slog.DiscardHandler)}
 		go r.replayer.Run(t.Context())
 		defer r.lock()()
@@ -70,7 +70,7 @@ func (r *rig) Remembered() []meta.Ino       { return nil }
 
 func (r *rig) Released(context.Context, uint64) error { defer r.lock()(); return r.unreleased }
 
-func (r *rig) NewestImage() (*meta.Image, error) {
+func (r *rig) NewestImage() (*meta.FullView, error) {
 	defer r.lock()()
 	return meta.NewView(r.drive.Meta.Machine().At(0)), nil
 }
@@ -97,7 +97,7 @@ func (r *rig) Repeat(_ context.Context, s Step) error {
 	unlock()
 	time.Sleep(cost)
 	defer r.lock()()
-	calls := map[Call]string{Create: "create", Remove: "remove", Move: "move", Touch: "touch", Close: "close"}
+	calls := map[CallKind]string{Create: "create", Remove: "remove", Move: "move", Touch: "touch", Close: "close"}
 	if s.To.Name == "passing" {
 		return Outdated
 	}
@@ -260,15 +260,15 @@ func TestFilesThatAPowerCutHasLeftAreNotClosed(t *testing.T) {
 func TestRefusedStepsGiveWayToWeakerOnes(t *testing.T) {
 	replaying(t, func(r *rig) {
 		r.expect("create a", r.Mkdir("a"))
-		r.refusals = map[Call]error{Move: Outdated, Remove: Outdated}
+		r.refusals = map[CallKind]error{Move: Outdated, Remove: Outdated}
 		r.expect("create b", r.Rename("a", "b"))
-		r.refusals = map[Call]error{Move: InUse, Create: InUse}
+		r.refusals = map[CallKind]error{Move: InUse, Create: InUse}
 		r.expect("touch ., touch c", r.Rename("b", "c"))
-		r.refusals = map[Call]error{Remove: errForbidden}
+		r.refusals = map[CallKind]error{Remove: errForbidden}
 		r.expect("touch .", r.Rmdir("c"))
-		r.refusals = map[Call]error{Close: InUse}
+		r.refusals = map[CallKind]error{Close: InUse}
 		r.expect("create f, touch f", r.append("f"))
-		r.refusals = map[Call]error{Touch: errForbidden}
+		r.refusals = map[CallKind]error{Touch: errForbidden}
 		r.expect("", r.Chmod("f", 0o600))
 		r.hasGaps(4)
 	})
@@ -278,7 +278,7 @@ func TestWatchedDirectoriesHearOfAGap(t *testing.T) {
 	replaying(t, func(r *rig) {
 		r.replayer.Queue.Lose()
 		r.expect("touch .")
-		r.refusals = map[Call]error{Create: fault.Timeout}
+		r.refusals = map[CallKind]error{Create: fault.Timeout}
 		r.expect("touch .", r.Mkdir("d"))
 		r.marks = nil
 		r.replayer.Queue.Lose()
@@ -298,7 +298,7 @@ func (r *rig) hasGaps(want uint64) {
 
 func TestEventsWaitForABusyDirectory(t *testing.T) {
 	replaying(t, func(r *rig) {
-		busy := map[Call]error{Create: Busy, Move: Busy}
+		busy := map[CallKind]error{Create: Busy, Move: Busy}
 		r.refusals = busy
 		err := r.Mkdir("a")
 		r.wait(lateAfter / 2)

@@ -21,89 +21,89 @@ import (
 // endPoll is the time between two checks of an inherited thread.
 const endPoll = 50 * time.Millisecond
 
-// Threads has the threads whose requests are repeated calls, also those that earlier daemons have started. It is safe
-// for concurrent use.
-type Threads struct {
+// HelperThreads has the threads whose requests are repeated calls, also those that earlier daemons have started. It is
+// safe for concurrent use.
+type HelperThreads struct {
 	Disconnected func() bool // reports whether the mount's connection has ended
 
 	ledger    *ledger.Ledger
-	inherited []thread
+	inherited []helperThread
 
 	mu  sync.Mutex // for changes
-	all atomic.Pointer[[]thread]
+	all atomic.Pointer[[]helperThread]
 }
 
-type thread struct {
+type helperThread struct {
 	id     uint32
 	start  uint64 // tells it from a later thread with the same id
 	record *ledger.Record
 }
 
 // Use takes the threads from a ledger, and records further ones there. Call it before the first request is read.
-func (ts *Threads) Use(l *ledger.Ledger) {
-	ts.ledger = l
+func (h *HelperThreads) Use(l *ledger.Ledger) {
+	h.ledger = l
 	for record, e := range l.All(ledger.Echo) {
-		ts.inherited = append(ts.inherited, thread{e.PID, e.Count, record})
+		h.inherited = append(h.inherited, helperThread{e.PID, e.Count, record})
 	}
-	ts.all.Store(&ts.inherited)
-	l.RequireEchoes(len(ts.inherited) > 0)
+	h.all.Store(&h.inherited)
+	l.RequireEchoes(len(h.inherited) > 0)
 }
 
 // Run forgets the inherited threads when they end, and then returns.
-func (ts *Threads) Run(ctx context.Context) {
-	for _, t := range ts.inherited {
+func (h *HelperThreads) Run(ctx context.Context) {
+	for _, t := range h.inherited {
 		for !t.ended() {
 			if !clock.Sleep(ctx, endPoll) {
 				return
 			}
 		}
-		ts.remove(t)
+		h.remove(t)
 	}
 }
 
 // Has reports whether a thread's requests are repeated calls.
-func (ts *Threads) Has(id uint32) bool {
-	return slices.ContainsFunc(ts.list(), func(t thread) bool { return t.id == id })
+func (h *HelperThreads) Has(id uint32) bool {
+	return slices.ContainsFunc(h.list(), func(t helperThread) bool { return t.id == id })
 }
 
-func (ts *Threads) list() []thread {
-	if all := ts.all.Load(); all != nil {
+func (h *HelperThreads) list() []helperThread {
+	if all := h.all.Load(); all != nil {
 		return *all
 	}
 	return nil
 }
 
-func (ts *Threads) add(id uint32) (thread, error) {
+func (h *HelperThreads) add(id uint32) (helperThread, error) {
 	start, _, err := statOf(id)
 	if err != nil {
-		return thread{}, err
+		return helperThread{}, err
 	}
 
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	ts.ledger.RequireEchoes(true)
-	t := thread{id, start, ts.ledger.Add(ledger.Entry{Kind: ledger.Echo, PID: id, Count: start})}
-	all := append(slices.Clone(ts.list()), t)
-	ts.all.Store(&all)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.ledger.RequireEchoes(true)
+	t := helperThread{id, start, h.ledger.Add(ledger.Entry{Kind: ledger.Echo, PID: id, Count: start})}
+	all := append(slices.Clone(h.list()), t)
+	h.all.Store(&all)
 	return t, nil
 }
 
 // remove forgets a thread that has ended. No request of it is left then, because a thread waits for its answers. But
 // the end of the connection ends that wait, while the daemon may have just read the request.
-func (ts *Threads) remove(t thread) {
-	if ts.Disconnected() {
+func (h *HelperThreads) remove(t helperThread) {
+	if h.Disconnected() {
 		return
 	}
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	all := slices.DeleteFunc(slices.Clone(ts.list()), func(other thread) bool { return other == t })
-	ts.all.Store(&all)
-	ts.ledger.Remove(t.record)
-	ts.ledger.RequireEchoes(len(all) > 0)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all := slices.DeleteFunc(slices.Clone(h.list()), func(other helperThread) bool { return other == t })
+	h.all.Store(&all)
+	h.ledger.Remove(t.record)
+	h.ledger.RequireEchoes(len(all) > 0)
 }
 
 // ended reports whether the thread has certainly ended.
-func (t thread) ended() bool {
+func (t helperThread) ended() bool {
 	start, zombie, err := statOf(t.id)
 	return (err == nil && (zombie || start != t.start)) || unix.Kill(int(t.id), 0) == unix.ESRCH
 }

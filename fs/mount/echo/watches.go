@@ -13,18 +13,18 @@ const (
 	watchWithin = 250 * time.Millisecond // a recursive watcher adds a new directory so soon after its CREATE
 )
 
-// verdict says what to do with an event. Of several, the largest counts.
-type verdict uint8
+// watchStatus says what to do with an event. Of several, the largest counts.
+type watchStatus uint8
 
 const (
-	unwatched verdict = iota
-	unknown           // until a later search
+	unwatched watchStatus = iota
+	unknown               // until a later search
 	watched
 )
 
-// watches knows which inodes are watched.
-type watches struct {
-	mount Mount
+// watchTracker knows which inodes are watched.
+type watchTracker struct {
+	mount WatchedMount
 	all   bool // every inode that the kernel knows counts as watched
 
 	marks     map[meta.Ino]bool
@@ -34,7 +34,7 @@ type watches struct {
 }
 
 // judge decides on an event of the inode, or of an entry in it, that was queued at the given time.
-func (w *watches) judge(ino meta.Ino, queued time.Time) verdict {
+func (w *watchTracker) judge(ino meta.Ino, queued time.Time) watchStatus {
 	known := ino != 0 && w.mount.Has(ino) // a watch keeps its inode in the kernel
 	if known && w.searched.Before(queued) {
 		w.search()
@@ -50,7 +50,7 @@ func (w *watches) judge(ino meta.Ino, queued time.Time) verdict {
 }
 
 // search finds the present watches, if its share of time allows that.
-func (w *watches) search() {
+func (w *watchTracker) search() {
 	now := time.Now()
 	if w.paid.Sub(now) > searchShare*searchBurst {
 		return

@@ -15,14 +15,14 @@ const (
 )
 
 // aliasRoot replaces the root's node ID if go-fuse might keep the request for itself.
-func (x *exchange) aliasRoot() {
-	h := as[fuse.InHeader](x)
+func (r *requestBuffer) aliasRoot() {
+	h := as[fuse.InHeader](r)
 	if h.NodeId != fuse.FUSE_ROOT_ID {
 		return
 	}
 	switch h.Opcode {
 	case opLookup, opSymlink, opMknod, opMkdir, opUnlink, opRmdir, opRename, opLink, opCreate, opRename2:
-		if bytes.Contains(x.request, []byte(phantomName)) {
+		if bytes.Contains(r.request, []byte(phantomName)) {
 			h.NodeId = rootAlias
 		}
 	}

@@ -18,7 +18,7 @@ import (
 var replyFiles sync.Pool
 
 // noteAppend records a request that appends, and returns nil for others.
-func noteAppend(l *ledger.Ledger, x *exchange) *ledger.Record {
+func noteAppend(l *ledger.Ledger, x *requestBuffer) *ledger.Record {
 	if as[fuse.InHeader](x).Opcode != opWrite || writesPages(x.request) ||
 		as[fuse.WriteIn](x).Flags&unix.O_APPEND == 0 {
 		return nil

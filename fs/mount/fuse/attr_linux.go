@@ -12,14 +12,14 @@ import (
 )
 
 // formats maps inode types to the type bits of st_mode.
-var formats = map[meta.Type]uint32{
+var formats = map[meta.InodeType]uint32{
 	meta.File: syscall.S_IFREG, meta.Dir: syscall.S_IFDIR, meta.Symlink: syscall.S_IFLNK, meta.Fifo: syscall.S_IFIFO,
 	meta.Socket: syscall.S_IFSOCK, meta.CharDev: syscall.S_IFCHR, meta.BlockDev: syscall.S_IFBLK,
 }
 
 // typeOf is the inverse of formats. It returns 0 for unknown bits. A mode without type bits means a regular file, as in
 // mknod(2).
-func typeOf(mode uint32) meta.Type {
+func typeOf(mode uint32) meta.InodeType {
 	if mode&syscall.S_IFMT == 0 {
 		return meta.File
 	}
@@ -33,7 +33,7 @@ func typeOf(mode uint32) meta.Type {
 
 const ioSize = 1 << 20 // st_blksize: the recommended size of reads and writes
 
-func (r *raw) fillAttr(a *fuse.Attr, st *meta.Inode) {
+func (r *rawFS) fillAttr(a *fuse.Attr, st *meta.Inode) {
 	a.Ino = st.Shown()
 	a.Size = uint64(st.Size)
 	a.Blocks = st.Blocks
@@ -74,7 +74,7 @@ func join(sec uint64, nsec uint32) meta.Time { return meta.TimeAt(int64(sec), in
 
 // remaining returns how long the kernel may cache an answer that is valid until the given time. Call it last, just
 // before the reply.
-func (r *raw) remaining(until time.Duration) time.Duration {
+func (r *rawFS) remaining(until time.Duration) time.Duration {
 	if r.ending.Load() {
 		return 0
 	}
@@ -83,7 +83,7 @@ func (r *raw) remaining(until time.Duration) time.Duration {
 
 // fillEntry fills the reply to a lookup. A name that does not exist has inode 0; the kernel then caches that the name
 // is absent.
-func (r *raw) fillEntry(to requester, out *fuse.EntryOut, e *vfs.Entry) {
+func (r *rawFS) fillEntry(to requestStamp, out *fuse.EntryOut, e *vfs.Entry) {
 	out.NodeId = uint64(e.Inode.Ino)
 	// The kernel refuses new names in a directory that it has removed, for as long as a program is in it. With another
 	// generation it takes the restored directory for a new one.
@@ -103,15 +103,15 @@ func (r *raw) fillEntry(to requester, out *fuse.EntryOut, e *vfs.Entry) {
 // mayWaitForPages reports whether the kernel may get stuck in a reply with the attributes of ino, which is counted
 // already. A new size or mtime makes it drop the pages of a file that it knows, and a READ or WRITE may keep one locked
 // until the next lease. Only then does the kernel enter the name, and the rest of a listing, with their full validity.
-func (r *raw) mayWaitForPages(ino meta.Ino) bool { return r.refs.count(ino) > 1 && r.fs.IsOpen(ino) }
+func (r *rawFS) mayWaitForPages(ino meta.Ino) bool { return r.refs.count(ino) > 1 && r.fs.IsOpen(ino) }
 
-func (r *raw) fillAttrOut(to requester, out *fuse.AttrOut, a *vfs.Attr) {
+func (r *rawFS) fillAttrOut(to requestStamp, out *fuse.AttrOut, a *vfs.Attr) {
 	r.fillAttr(&out.Attr, &a.Inode)
 	out.SetTimeout(r.attrsLeft(to, &a.Inode, a.Until))
 }
 
 // changes converts a SETATTR request to an op of the metadata.
-func (r *raw) changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
+func (r *rawFS) changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 	t := meta.Time(now.UnixNano())
 	s := meta.SetAttr{Time: t}
 
@@ -157,7 +157,7 @@ func (r *raw) changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 	return s
 }
 
-func (r *raw) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
+func (r *rawFS) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
 	var a fuse.Attr
 	r.fillAttr(&a, st)
 
@@ -183,11 +183,11 @@ func (r *raw) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
 	out.RdevMinor = unix.Minor(uint64(a.Rdev))
 }
 
-// modeOf converts the flags of open(2) to a vfs.Mode. It leaves out O_APPEND: each write carries that flag, because
+// modeOf converts the flags of open(2) to a vfs.OpenMode. It leaves out O_APPEND: each write carries that flag, because
 // fcntl(2) may change it.
-func modeOf(flags uint32) vfs.Mode {
+func modeOf(flags uint32) vfs.OpenMode {
 	acc := flags & syscall.O_ACCMODE
-	return vfs.Mode{
+	return vfs.OpenMode{
 		Read:     acc != syscall.O_WRONLY,
 		Write:    acc != syscall.O_RDONLY,
 		NoAtime:  flags&unix.O_NOATIME != 0,

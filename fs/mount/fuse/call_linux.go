@@ -29,11 +29,11 @@ import (
 // dyingEvery is the time between two checks of the threads that wait.
 const dyingEvery = 200 * time.Millisecond
 
-// call is the context of one request. It ends when the thread that made the request is dying, or before a suspension
-// (sleep_linux.go). It costs nothing until a caller waits for Done.
-type call struct {
-	requester
-	raw  *raw
+// requestCtx is the context of one request. It ends when the thread that made the request is dying, or before a
+// suspension (sleep_linux.go). It costs nothing until a caller waits for Done.
+type requestCtx struct {
+	requestStamp
+	raw  *rawFS
 	kind uint32
 	node meta.Ino // the inode or directory that the request names
 
@@ -45,28 +45,28 @@ type call struct {
 	stop context.CancelFunc
 }
 
-var _ context.Context = (*call)(nil)
+var _ context.Context = (*requestCtx)(nil)
 
-// calls are the requests in which a caller waits for Done.
-type calls struct {
+// waitingRequests are the requests in which a caller waits for Done.
+type waitingRequests struct {
 	mu   sync.Mutex
-	wait map[*call]struct{}
+	wait map[*requestCtx]struct{}
 }
 
 // call returns the context of a new request. The caller must end it, and must not read h.NodeId before.
-func (r *raw) call(h *fuse.InHeader) *call {
+func (r *rawFS) call(h *fuse.InHeader) *requestCtx {
 	unaliasRoot(h)
-	return &call{requester: requester{h.Pid, time.Now()}, raw: r, kind: h.Opcode, node: meta.Ino(h.NodeId)}
+	return &requestCtx{requestStamp: requestStamp{h.Pid, time.Now()}, raw: r, kind: h.Opcode, node: meta.Ino(h.NodeId)}
 }
 
 // end marks the request as answered.
-func (c *call) end() {
+func (c *requestCtx) end() {
 	c.raw.meter.Took(c.kind, time.Since(c.began))
 	c.release()
 }
 
 // release ends the context.
-func (c *call) release() {
+func (c *requestCtx) release() {
 	c.mu.Lock()
 	stop := c.stop
 	c.mu.Unlock()
@@ -80,14 +80,14 @@ func (c *call) release() {
 }
 
 // Done implements context.Context.
-func (c *call) Done() <-chan struct{} {
+func (c *requestCtx) Done() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx == nil {
 		c.ctx, c.stop = context.WithCancel(background)
 		c.raw.calls.mu.Lock()
 		if c.raw.calls.wait == nil {
-			c.raw.calls.wait = map[*call]struct{}{}
+			c.raw.calls.wait = map[*requestCtx]struct{}{}
 		}
 		c.raw.calls.wait[c] = struct{}{}
 		c.raw.calls.mu.Unlock()
@@ -96,7 +96,7 @@ func (c *call) Done() <-chan struct{} {
 }
 
 // inner returns the context behind c. Before the first Done that is one that never ends.
-func (c *call) inner() context.Context {
+func (c *requestCtx) inner() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx == nil {
@@ -106,20 +106,20 @@ func (c *call) inner() context.Context {
 }
 
 // Err implements context.Context.
-func (c *call) Err() error { return c.inner().Err() }
+func (c *requestCtx) Err() error { return c.inner().Err() }
 
 // Value implements context.Context.
-func (c *call) Value(key any) any { return c.inner().Value(key) }
+func (c *requestCtx) Value(key any) any { return c.inner().Value(key) }
 
 // Deadline implements context.Context.
-func (c *call) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (c *requestCtx) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // run ends the requests of dying threads until ctx ends.
-func (cs *calls) run(ctx context.Context) {
-	var before map[*call]bool // the requests of the previous check; /proc is read only for those that still wait
+func (r *waitingRequests) run(ctx context.Context) {
+	var before map[*requestCtx]bool // the requests of the previous check; /proc is read only for those that still wait
 	for range clock.Ticks(ctx, dyingEvery) {
-		now := map[*call]bool{}
-		for _, c := range cs.all() {
+		now := map[*requestCtx]bool{}
+		for _, c := range r.all() {
 			now[c] = true
 			if before[c] && dying(c.thread) {
 				c.stop()
@@ -129,10 +129,10 @@ func (cs *calls) run(ctx context.Context) {
 	}
 }
 
-func (cs *calls) all() []*call {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	return slices.Collect(maps.Keys(cs.wait))
+func (r *waitingRequests) all() []*requestCtx {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.wait))
 }
 
 // dying reports whether the thread has a SIGKILL pending or was ended by a signal. It returns false for a thread that

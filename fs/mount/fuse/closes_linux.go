@@ -18,7 +18,7 @@ const (
 
 // drainCloses waits until the RELEASE requests for ino that the kernel has queued so far are carried out. A worker may
 // lose its processor right after it has read one, but the kernel has then put the request into an inbox.
-func (l *loop) drainCloses(ctx context.Context, ino meta.Ino) {
+func (l *requestLoop) drainCloses(ctx context.Context, ino meta.Ino) {
 	while := func(busy func() bool) {
 		for l.halted.Load() == nil && busy() && clock.Sleep(ctx, closesPoll) {
 		}
@@ -40,7 +40,7 @@ func (l *loop) drainCloses(ctx context.Context, ino meta.Ino) {
 }
 
 // releases returns the numbers of the RELEASE requests for ino that are in the inboxes.
-func (l *loop) releases(ino meta.Ino) (uniques []uint64) {
+func (l *requestLoop) releases(ino meta.Ino) (uniques []uint64) {
 	native := binary.NativeEndian
 	for _, request := range l.ledger.Inboxes() {
 		if native.Uint32(request[4:]) == opRelease && native.Uint64(request[16:]) == uint64(ino) {
@@ -51,8 +51,8 @@ func (l *loop) releases(ino meta.Ino) (uniques []uint64) {
 }
 
 // total returns the number of requests so far.
-func (r *readers) total() uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.requests
+func (w *workerScheduler) total() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.requests
 }

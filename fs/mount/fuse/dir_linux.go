@@ -23,50 +23,50 @@ const (
 // listBytes limits a reply, so that its inodes are still in the caches when a program asks for more about them.
 const listBytes = 128 << 10
 
-func (r *raw) ReleaseDir(in *fuse.ReleaseIn) {
+func (r *rawFS) ReleaseDir(in *fuse.ReleaseIn) {
 	r.dirUsers.open.Delete(in.Fh)
 	r.release(in.Fh)
 }
 
 // FsyncDir returns when the changes of names are in the synced log.
-func (r *raw) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+func (r *rawFS) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	return r.status(r.fs.Fsyncdir(ctx, vfs.Handle(in.Fh)))
 }
 
-func (r *raw) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+func (r *rawFS) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	return r.list(ctx, in, nameBytes, false, out.AddDirEntry, func(e fuse.DirEntry, _ *vfs.Listed) bool {
+	return r.list(ctx, in, nameBytes, false, out.AddDirEntry, func(e fuse.DirEntry, _ *vfs.ListedEntry) bool {
 		return out.AddDirEntry(e)
 	})
 }
 
-func (r *raw) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	dot := func(e fuse.DirEntry) bool { return out.AddDirLookupEntry(e) != nil }
-	return r.list(ctx, in, entryBytes, true, dot, func(e fuse.DirEntry, l *vfs.Listed) bool {
+	return r.list(ctx, in, entryBytes, true, dot, func(e fuse.DirEntry, l *vfs.ListedEntry) bool {
 		x := out.AddDirLookupEntry(e)
 		if x == nil {
 			return false
 		}
 		// A listing must not count as a look-up of a name that waits for an event. It would also shorten a long name.
-		waits, _ := r.events.Has(meta.Entry{Dir: ctx.node, Name: l.Name})
+		waits, _ := r.events.Has(meta.NameInDir{Dir: ctx.node, Name: l.Name})
 		if l.Full && (waits || r.mayWaitForPages(l.Inode.Ino) || r.longLeft(l.Inode.Ino) > 0) {
 			r.refs.Drop(l.Inode.Ino)
 		} else if l.Full { // otherwise the entry has inode 0, and the kernel looks the name up later
-			r.fillEntry(ctx.requester, x, &l.Entry)
+			r.fillEntry(ctx.requestStamp, x, &l.Entry)
 		}
 		return true
 	})
 }
 
 // list is fill for a handle that may use the kernel's cache.
-func (r *raw) list(
-	ctx *call, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
-	add func(fuse.DirEntry, *vfs.Listed) bool,
+func (r *rawFS) list(
+	ctx *requestCtx, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
+	add func(fuse.DirEntry, *vfs.ListedEntry) bool,
 ) fuse.Status {
 	l := r.listingOf(in)
 	if l == nil {
@@ -85,7 +85,7 @@ func (r *raw) list(
 
 	st := r.fill(ctx, in, each, plus,
 		func(e fuse.DirEntry) bool { return sent(e, dot(e)) },
-		func(e fuse.DirEntry, x *vfs.Listed) bool { return sent(e, add(e, x)) })
+		func(e fuse.DirEntry, x *vfs.ListedEntry) bool { return sent(e, add(e, x)) })
 	if st.Ok() && l.next == in.Offset {
 		return r.status(r.endListing(l, meta.Ino(in.NodeId)))
 	}
@@ -93,9 +93,9 @@ func (r *raw) list(
 }
 
 // fill adds entries from in.Offset on until one does not fit. each is the approximate size of an entry.
-func (r *raw) fill(
-	ctx *call, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
-	add func(fuse.DirEntry, *vfs.Listed) bool,
+func (r *rawFS) fill(
+	ctx *requestCtx, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
+	add func(fuse.DirEntry, *vfs.ListedEntry) bool,
 ) fuse.Status {
 	dir := meta.Ino(in.NodeId)
 	at := in.Offset
@@ -124,7 +124,7 @@ func (r *raw) fill(
 	room := min(int(in.Size), listBytes)
 	for room > 0 {
 		want := room/each + 1
-		ls, err := r.fs.Readdir(ctx, vfs.Handle(in.Fh), meta.Cursor(at), want, plus, &r.refs)
+		ls, err := r.fs.Readdir(ctx, vfs.Handle(in.Fh), meta.DirCursor(at), want, plus, &r.refs)
 		if err != nil {
 			return r.status(err)
 		}
@@ -149,7 +149,7 @@ func (r *raw) fill(
 }
 
 // unlist drops the references of entries that do not fit into the reply.
-func (r *raw) unlist(ls []vfs.Listed) {
+func (r *rawFS) unlist(ls []vfs.ListedEntry) {
 	for i := range ls {
 		if ls[i].Full {
 			r.refs.Drop(ls[i].Inode.Ino)

@@ -124,7 +124,7 @@ func (l echoLife) live(r *echoRig) {
 	d := r.drive
 	d.FS = d.Bare(vfs.Options{Ledger: r.Ledger()})
 	r.Use(d.FS)
-	r.setHook(func(x *exchange) []byte {
+	r.setHook(func(x *requestBuffer) []byte {
 		if h := as[fuse.InHeader](x); h.Pid == l.Orphan && h.Pid != 0 {
 			fmt.Printf(orphansLine, h.Opcode)
 		}
@@ -154,7 +154,7 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 	reached := make(chan struct{})
 	reply := make(chan struct{})
 	var requests, held atomic.Int32
-	r.setHook(func(x *exchange) []byte {
+	r.setHook(func(x *requestBuffer) []byte {
 		if as[fuse.InHeader](x).Pid == r.thread.Load() && !closes(x.request) && requests.Add(1) == l.At {
 			held.Store(1)
 			close(reached)
@@ -214,7 +214,7 @@ func TestEchoChangesNothingWhenItsMountEnds(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	delayed, proceed := context.WithCancel(t.Context())
 	defer proceed()
-	r.setHook(func(x *exchange) []byte {
+	r.setHook(func(x *requestBuffer) []byte {
 		if as[fuse.InHeader](x).Opcode == opUnlink {
 			cancel()
 			<-delayed.Done()

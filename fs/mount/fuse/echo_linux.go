@@ -23,19 +23,19 @@ import (
 // dummyHandle is the handle of a repeated open. No daemon knows it, so its RELEASE does nothing.
 const dummyHandle = math.MaxUint64
 
-var _ echo.Mount = (*Server)(nil)
+var _ echo.WatchedMount = (*Server)(nil)
 
 // UseEvents sets the queue of the events that will be repeated. Call it before Run.
 func (s *Server) UseEvents(q *echo.Queue) { s.raw.events = q }
 
-// Watches implements echo.Mount.
+// Watches implements echo.WatchedMount.
 func (s *Server) Watches() (map[meta.Ino]bool, time.Duration) { return echo.Search(s.device) }
 
-// Repeat implements echo.Mount.
+// Repeat implements echo.WatchedMount.
 func (s *Server) Repeat(ctx context.Context, step echo.Step) error { return s.caller.Repeat(ctx, step) }
 
 // intercept answers a request of dfs-echo. It returns nil if the request must be answered as usual.
-func (s *Server) intercept(x *exchange) (reply []byte) {
+func (s *Server) intercept(x *requestBuffer) (reply []byte) {
 	h := as[fuse.InHeader](x)
 	if !s.caller.Threads.Has(h.Pid) || harmless(x) {
 		return nil
@@ -44,11 +44,11 @@ func (s *Server) intercept(x *exchange) (reply []byte) {
 	body := []byte(nil)
 	err := error(unix.EAGAIN)
 	if t := s.caller.TurnOf(h.Pid); t != nil {
-		ctx := &call{raw: s.raw, requester: requester{h.Pid, time.Now()}}
+		ctx := &requestCtx{raw: s.raw, requestStamp: requestStamp{h.Pid, time.Now()}}
 		defer ctx.release()
 		t.Lock()
 		defer t.Unlock()
-		if body, err = (replay{s, t, ctx}).answer(x); err != nil {
+		if body, err = (stepResponder{s, t, ctx}).answer(x); err != nil {
 			t.Refusal = err
 		}
 	}
@@ -81,7 +81,7 @@ func keepingNames(opcode uint32) unix.Errno {
 }
 
 // harmless reports whether a request only reads, or is one that the kernel sends for other programs.
-func harmless(x *exchange) bool {
+func harmless(x *requestBuffer) bool {
 	switch as[fuse.InHeader](x).Opcode {
 	case opGetattr, opGetxattr, opForget, opBatchForget, opInterrupt, opRelease, opReleaseDir:
 		return true
@@ -89,15 +89,15 @@ func harmless(x *exchange) bool {
 	return writesPages(x.request)
 }
 
-// replay answers one request of a step.
-type replay struct {
+// stepResponder answers one request of a step.
+type stepResponder struct {
 	s *Server
-	*echo.Turn
-	ctx *call
+	*echo.ActiveStep
+	ctx *requestCtx
 }
 
 // answer returns the body of the reply. It fails for each request that is not the next one of the step.
-func (r replay) answer(x *exchange) ([]byte, error) {
+func (r stepResponder) answer(x *requestBuffer) ([]byte, error) {
 	h := as[fuse.InHeader](x)
 	node := meta.Ino(h.NodeId)
 	op := h.Opcode
@@ -107,8 +107,8 @@ func (r replay) answer(x *exchange) ([]byte, error) {
 		return r.walk(h, entryOf(x))
 	case op == opStatfs && !r.Agreed:
 		return r.agree(node)
-	case op == opLookup && r.Made && r.Dropped && entryOf(x) == r.To.Entry: // gives the kernel its entry back
-		return r.walk(h, r.To.Entry)
+	case op == opLookup && r.Made && r.Dropped && entryOf(x) == r.To.NameInDir: // gives the kernel its entry back
+		return r.walk(h, r.To.NameInDir)
 	case !r.Agreed, r.Made:
 	case op == opLookup:
 		return r.lookup(entryOf(x))
@@ -129,14 +129,14 @@ func (r replay) answer(x *exchange) ([]byte, error) {
 }
 
 // entryOf returns the node of a request, and the name that follows its header.
-func entryOf(x *exchange) meta.Entry {
+func entryOf(x *requestBuffer) meta.NameInDir {
 	name, _, _ := bytes.Cut(x.request[unsafe.Sizeof(fuse.InHeader{}):], []byte{0})
-	return meta.Entry{Dir: meta.Ino(as[fuse.InHeader](x).NodeId), Name: string(name)}
+	return meta.NameInDir{Dir: meta.Ino(as[fuse.InHeader](x).NodeId), Name: string(name)}
 }
 
 // walk answers a look-up on the way to a place, truthfully.
-func (r replay) walk(h *fuse.InHeader, e meta.Entry) ([]byte, error) {
-	if waits, seen := r.s.raw.events.Has(e); waits && !seen && !r.Insist && e != r.To.Entry {
+func (r stepResponder) walk(h *fuse.InHeader, e meta.NameInDir) ([]byte, error) {
+	if waits, seen := r.s.raw.events.Has(e); waits && !seen && !r.Insist && e != r.To.NameInDir {
 		return nil, echo.Early // the name would count as seen, which may cost its own event
 	}
 
@@ -151,7 +151,7 @@ func (r replay) walk(h *fuse.InHeader, e meta.Entry) ([]byte, error) {
 }
 
 // agree lets the process make its call, if it has opened the right inode.
-func (r replay) agree(opened meta.Ino) ([]byte, error) {
+func (r stepResponder) agree(opened meta.Ino) ([]byte, error) {
 	want := r.Ino
 	if r.Call != echo.Touch && r.Call != echo.Close {
 		want = cmp.Or(r.From.Dir, r.To.Dir)
@@ -182,7 +182,7 @@ func (r replay) agree(opened meta.Ino) ([]byte, error) {
 }
 
 // checkClosed checks that the file is still as its writer has left it.
-func (r replay) checkClosed() error {
+func (r stepResponder) checkClosed() error {
 	n, _, err := r.s.raw.fs.Access(r.ctx, r.Ino)
 	open, _ := r.s.raw.fs.BeingWritten([]meta.Ino{r.Ino})
 	switch {
@@ -198,8 +198,8 @@ func (r replay) checkClosed() error {
 
 // lookup shows a name as it was before the event, if the event is still true. The kernel holds the directory's lock
 // from this request to the end of the call.
-func (r replay) lookup(e meta.Entry) ([]byte, error) {
-	if r.Call == echo.Touch || r.Call == echo.Close || (e != r.From.Entry && e != r.To.Entry) {
+func (r stepResponder) lookup(e meta.NameInDir) ([]byte, error) {
+	if r.Call == echo.Touch || r.Call == echo.Close || (e != r.From.NameInDir && e != r.To.NameInDir) {
 		return nil, unix.EAGAIN
 	}
 
@@ -207,10 +207,10 @@ func (r replay) lookup(e meta.Entry) ([]byte, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case e == r.From.Entry && n.Ino == 0:
+	case e == r.From.NameInDir && n.Ino == 0:
 		r.Ghost = true
 		return r.ghost(), nil
-	case e == r.From.Entry || n.Ino != r.Ino:
+	case e == r.From.NameInDir || n.Ino != r.Ino:
 		return nil, echo.Outdated
 	}
 
@@ -222,24 +222,26 @@ func (r replay) lookup(e meta.Entry) ([]byte, error) {
 }
 
 // succeed notes the last request of a call. Further look-ups may hold the directory's lock, so they must not wait.
-func (r replay) succeed(body []byte) ([]byte, error) {
+func (r stepResponder) succeed(body []byte) ([]byte, error) {
 	r.Made = true
-	r.s.raw.dirUsers.barred.CompareAndSwap(r.Turn, nil)
+	r.s.raw.dirUsers.barred.CompareAndSwap(r.ActiveStep, nil)
 	return body, nil
 }
 
 // mayRun reports whether a file may be a program.
-func (r replay) mayRun(n *meta.Inode) bool { return echo.Executable(n) && r.NoProgram != n.DataGen+1 }
+func (r stepResponder) mayRun(n *meta.Inode) bool {
+	return echo.Executable(n) && r.NoProgram != n.DataGen+1
+}
 
 // examine reads the first bytes of an executable file, without a trace.
-func (r replay) examine() error {
+func (r stepResponder) examine() error {
 	fs := r.s.raw.fs
 	n, _, err := fs.Access(r.ctx, r.Ino)
 	if err != nil || !echo.Executable(&n) {
 		return nil // the later checks report the error
 	}
 
-	o, err := fs.Open(r.ctx, r.Ino, vfs.Mode{Read: true, NoAtime: true})
+	o, err := fs.Open(r.ctx, r.Ino, vfs.OpenMode{Read: true, NoAtime: true})
 	if err != nil {
 		return err
 	}
@@ -253,7 +255,7 @@ func (r replay) examine() error {
 }
 
 // ghost returns the entry of a new ghost. It belongs to this user, so that the kernel lets it be moved and removed.
-func (r replay) ghost() []byte {
+func (r stepResponder) ghost() []byte {
 	out := fuse.EntryOut{NodeId: fakeBit | r.s.raw.moves.last.Add(1)}
 	out.Ino = out.NodeId
 	out.Nlink = 1

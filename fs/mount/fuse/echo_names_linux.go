@@ -26,14 +26,14 @@ const (
 	barredMax   = time.Second           // the longest wait of a look-up for a step
 )
 
-// dirUsers tracks the use of directories, while events are on.
-type dirUsers struct {
-	open   sync.Map                  // the inode of each handle
-	barred atomic.Pointer[echo.Turn] // look-ups of its new name wait for its end
+// dirUseTracker tracks the use of directories, while events are on.
+type dirUseTracker struct {
+	open   sync.Map                        // the inode of each handle
+	barred atomic.Pointer[echo.ActiveStep] // look-ups of its new name wait for its end
 }
 
 // lookupName is vfs.FS.Lookup, and notes the use of a name that waits for an event.
-func (r *raw) lookupName(ctx *call, name meta.Entry) (vfs.Entry, error) {
+func (r *rawFS) lookupName(ctx *requestCtx, name meta.NameInDir) (vfs.Entry, error) {
 	for {
 		e, err := r.fs.Lookup(ctx, name.Dir, name.Name, &r.refs)
 		if err != nil || !r.events.See(name) {
@@ -48,7 +48,7 @@ func (r *raw) lookupName(ctx *call, name meta.Entry) (vfs.Entry, error) {
 		_, hidden := os.Readlink(fmt.Sprintf("/proc/%d/cwd", ctx.thread))
 		r.events.Visit(name, ctx.thread, hidden != nil)
 		t := r.dirUsers.barred.Load()
-		if t == nil || t.To.Entry != name {
+		if t == nil || t.To.NameInDir != name {
 			return e, nil
 		}
 
@@ -61,7 +61,7 @@ func (r *raw) lookupName(ctx *call, name meta.Entry) (vfs.Entry, error) {
 	}
 }
 
-func (u *dirUsers) hasOpen(ino meta.Ino) bool {
+func (u *dirUseTracker) hasOpen(ino meta.Ino) bool {
 	for _, dir := range u.open.Range {
 		if dir == ino {
 			return true
@@ -71,8 +71,8 @@ func (u *dirUsers) hasOpen(ino meta.Ino) bool {
 }
 
 // checkUnused fails if a program may depend on the kernel's entry for the new name.
-func (r replay) checkUnused(n *meta.Inode) error {
-	waits, seen := r.s.raw.events.Has(r.To.Entry)
+func (r stepResponder) checkUnused(n *meta.Inode) error {
+	waits, seen := r.s.raw.events.Has(r.To.NameInDir)
 	switch {
 	case r.Absent, waits && !seen, !r.s.Has(n.Ino):
 		return nil
@@ -90,9 +90,9 @@ func (r replay) checkUnused(n *meta.Inode) error {
 }
 
 // checkVacant keeps further programs out of the directory, and fails if one is in it, or may be about to enter it.
-func (r replay) checkVacant() error {
-	r.s.raw.dirUsers.barred.Store(r.Turn)
-	visits := r.s.raw.events.Visits(r.To.Entry)
+func (r stepResponder) checkVacant() error {
+	r.s.raw.dirUsers.barred.Store(r.ActiveStep)
+	visits := r.s.raw.events.Visits(r.To.NameInDir)
 	if visits.Stranger {
 		return echo.InUse
 	}
@@ -105,7 +105,7 @@ func (r replay) checkVacant() error {
 			return echo.Busy
 		}
 	}
-	if anyProcess(r.hasDescriptorOf) || r.occupied() || r.s.raw.dirUsers.barred.Load() != r.Turn {
+	if anyProcess(r.hasDescriptorOf) || r.occupied() || r.s.raw.dirUsers.barred.Load() != r.ActiveStep {
 		return echo.Busy
 	}
 
@@ -114,7 +114,9 @@ func (r replay) checkVacant() error {
 }
 
 // occupied reports whether the directory is open, or a process works in or below it.
-func (r replay) occupied() bool { return r.s.raw.dirUsers.hasOpen(r.Ino) || anyProcess(r.hasCwdOf) }
+func (r stepResponder) occupied() bool {
+	return r.s.raw.dirUsers.hasOpen(r.Ino) || anyProcess(r.hasCwdOf)
+}
 
 func anyProcess(test func(pid string) bool) bool {
 	processes, err := os.ReadDir("/proc")
@@ -126,9 +128,9 @@ func anyProcess(test func(pid string) bool) bool {
 	return err != nil
 }
 
-func (r replay) hasCwdOf(pid string) bool { return r.contains("/proc/" + pid + "/cwd") }
+func (r stepResponder) hasCwdOf(pid string) bool { return r.contains("/proc/" + pid + "/cwd") }
 
-func (r replay) hasDescriptorOf(pid string) bool {
+func (r stepResponder) hasDescriptorOf(pid string) bool {
 	dir := "/proc/" + pid + "/fd/"
 	fds, _ := os.ReadDir(dir) // the process may have ended
 	return slices.ContainsFunc(fds, func(fd os.DirEntry) bool { return r.contains(dir + fd.Name()) })
@@ -137,7 +139,7 @@ func (r replay) hasDescriptorOf(pid string) bool {
 // contains reports whether a link in /proc leads to the directory, or to one below it. From there, fchdir and ".."
 // enter it without a look-up. It sends no request to this mount, and compares the name first, to stay away from file
 // systems that may hang.
-func (r replay) contains(link string) bool {
+func (r stepResponder) contains(link string) bool {
 	if path, _ := os.Readlink(link); !strings.Contains(path+"/", "/"+r.To.Name+"/") {
 		return false
 	}

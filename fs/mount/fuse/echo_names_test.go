@@ -25,7 +25,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func (r *echoRig) repeatOnceVacant(call echo.Call, from, to string) (err error) {
+func (r *echoRig) repeatOnceVacant(call echo.CallKind, from, to string) (err error) {
 	until(r.t, "a vacant directory", func() bool {
 		err = r.repeat(call, from, to)
 		return err != echo.Busy
@@ -65,7 +65,7 @@ func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 	expect("CREATE dir/, FROM olddir/, TO dir/")
 	r.keepsName(place())
 
-	r.setHook(func(x *exchange) []byte { // as for a program outside the daemon's container
+	r.setHook(func(x *requestBuffer) []byte { // as for a program outside the daemon's container
 		if h := as[fuse.InHeader](x); h.Pid != r.thread.Load() {
 			h.Pid = 0
 		}
@@ -137,7 +137,7 @@ type cutOff struct {
 	set *atomic.Bool
 }
 
-func (c cutOff) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (c cutOff) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	if c.set.Load() {
 		<-ctx.Done()
 		return 0, fault.Canceled

@@ -35,8 +35,8 @@ type echoRig struct {
 	other  *vfs.FS     // the kernel does not notice its changes
 	remote fstest.Tree // of other
 
-	thread atomic.Uint32                          // of the latest step
-	hook   atomic.Pointer[func(*exchange) []byte] // replaces Server.intercept
+	thread atomic.Uint32                               // of the latest step
+	hook   atomic.Pointer[func(*requestBuffer) []byte] // replaces Server.intercept
 }
 
 // echoing returns a rig that serves, and whose kernel caches all replies.
@@ -68,7 +68,7 @@ func (r *echoRig) mount(point string, o Options) {
 	s, err := Mount(r.t.Context(), point, r.drive.FS, o)
 	r.must(err)
 	r.Server = s
-	s.loop.intercept = func(x *exchange) []byte {
+	s.loop.intercept = func(x *requestBuffer) []byte {
 		if thread := as[fuse.InHeader](x).Pid; s.caller.TurnOf(thread) != nil {
 			r.thread.Store(thread)
 		}
@@ -94,13 +94,13 @@ func (r *echoRig) openQueue() {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	cancel()
 	r.UseEvents(echo.NewQueue())
-	r.must((&echo.Replayer{Queue: r.raw.events, Mount: r, Counts: &echo.Counts{}}).Run(ctx))
+	r.must((&echo.Replayer{Queue: r.raw.events, Mount: r, Counts: &echo.ReplayCounts{}}).Run(ctx))
 }
 
 // queue adds the event that has created a name.
 func (r *echoRig) queue(name string) {
 	s := r.step(echo.Create, "", name)
-	r.raw.events.Add(&meta.Change{Events: []meta.Event{{Kind: meta.EventCreate, Ino: s.Ino, To: s.To.Entry}}})
+	r.raw.events.Add(&meta.Change{Events: []meta.Event{{Kind: meta.EventCreate, Ino: s.Ino, To: s.To.NameInDir}}})
 }
 
 func (r *echoRig) must(errs ...error) {
@@ -137,10 +137,10 @@ func (r *echoRig) inode(name string) meta.Inode {
 }
 
 // step describes a change that has led to the present state. The names of directories end with "dir".
-func (r *echoRig) step(call echo.Call, from, to string) echo.Step {
-	place := func(name string) echo.Place {
+func (r *echoRig) step(call echo.CallKind, from, to string) echo.Step {
+	place := func(name string) echo.StepLocation {
 		dir := path.Dir(name)
-		return echo.Place{Entry: meta.Entry{Dir: r.inode(dir).Ino, Name: path.Base(name)}, Path: dir}
+		return echo.StepLocation{NameInDir: meta.NameInDir{Dir: r.inode(dir).Ino, Name: path.Base(name)}, Path: dir}
 	}
 	s := echo.Step{Call: call, Dir: strings.HasSuffix(from+to, "dir")}
 	if from != "" {
@@ -155,11 +155,11 @@ func (r *echoRig) step(call echo.Call, from, to string) echo.Step {
 	return s
 }
 
-func (r *echoRig) repeat(call echo.Call, from, to string) error {
+func (r *echoRig) repeat(call echo.CallKind, from, to string) error {
 	return r.Repeat(r.t.Context(), r.step(call, from, to))
 }
 
-func (r *echoRig) setHook(hook func(*exchange) []byte) { r.hook.Store(&hook) }
+func (r *echoRig) setHook(hook func(*requestBuffer) []byte) { r.hook.Store(&hook) }
 
 // during runs a step, and calls fn while the reply to its first request with this code is held back.
 func (r *echoRig) during(s echo.Step, opcode uint32, fn func()) error {
@@ -168,7 +168,7 @@ func (r *echoRig) during(s echo.Step, opcode uint32, fn func()) error {
 	holding, release := context.WithCancel(r.t.Context())
 	defer release()
 	hold := sync.OnceFunc(func() { close(held); <-holding.Done() })
-	r.setHook(func(x *exchange) []byte {
+	r.setHook(func(x *requestBuffer) []byte {
 		if h := as[fuse.InHeader](x); h.Opcode == opcode && h.Pid == r.thread.Load() {
 			defer hold()
 		}
@@ -258,7 +258,7 @@ func awaitEndOf(t *testing.T, thread uint32) {
 // echoCalls are steps that are true on a new rig.
 var echoCalls = []struct {
 	name     string
-	call     echo.Call
+	call     echo.CallKind
 	from, to string
 	opcode   uint32 // of the request that would change the drive
 	events   string

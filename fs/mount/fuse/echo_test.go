@@ -72,7 +72,7 @@ func TestEchoCannotMakeOtherChanges(t *testing.T) {
 	try := func() {
 		defer r.unchanged()()
 		defer r.hook.Store(nil)
-		r.setHook(func(x *exchange) []byte {
+		r.setHook(func(x *requestBuffer) []byte {
 			if h := as[fuse.InHeader](x); h.Pid == self && h.Opcode != opLookup {
 				h.Pid = r.thread.Load()
 			}
@@ -249,7 +249,7 @@ func TestEchoNeverBlocksTheStartOfAProgram(t *testing.T) {
 	r := echoing(t, Options{})
 	writeFile(t, r.other, "d/file", "#!/bin/sh\n")
 	r.must(r.remote.Chmod("d/file", 0o755), unix.Access(r.path("d/file"), unix.X_OK))
-	r.setHook(func(x *exchange) []byte {
+	r.setHook(func(x *requestBuffer) []byte {
 		if h := as[fuse.InHeader](x); h.Pid == r.thread.Load() && h.Opcode != opLookup { // that locks the name
 			if out, err := exec.Command("env", r.path("d/file")).CombinedOutput(); err != nil {
 				t.Errorf("at request %d: %v: %s", h.Opcode, err, out)
@@ -265,7 +265,7 @@ func TestEchoLeavesCachedPagesAlone(t *testing.T) {
 	f := r.open("d/file", os.O_RDONLY)
 	got := make([]byte, 5)
 	_, err := f.ReadAt(got, 0)
-	r.setHook(func(x *exchange) []byte {
+	r.setHook(func(x *requestBuffer) []byte {
 		if as[fuse.InHeader](x).Opcode == opRead {
 			t.Error("the kernel has dropped the page")
 		}
@@ -345,7 +345,7 @@ func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
 func TestEchoProcessLastsAndIsReplaced(t *testing.T) {
 	r := echoing(t, Options{})
 	first := r.thread.Load()
-	long := echo.Step{Call: echo.Touch, To: echo.Place{Path: strings.Repeat("n", 1<<20)}}
+	long := echo.Step{Call: echo.Touch, To: echo.StepLocation{Path: strings.Repeat("n", 1<<20)}}
 	for range 8 { // enough garbage for several collections
 		r.refused(r.Repeat(t.Context(), long), unix.ENAMETOOLONG)
 	}

@@ -23,7 +23,7 @@ import (
 
 // strict is the connection to a kernel that refuses notifies after the connection has ended, as Linux 7 does.
 type strict struct {
-	link
+	kernelConn
 	expiring func() // called before names are expired on a live connection
 }
 
@@ -32,14 +32,14 @@ func (s strict) ExpireNames() error {
 		return mount.ErrEnded
 	}
 	s.expiring()
-	return s.link.ExpireNames()
+	return s.kernelConn.ExpireNames()
 }
 
 // kernels runs test on this kernel, and on one that refuses notifies after the end.
 func kernels(t *testing.T, test func(t *testing.T, o Options)) {
 	t.Run("this kernel", func(t *testing.T) { test(t, Options{}) })
 	t.Run("Linux 7", func(t *testing.T) {
-		test(t, Options{link: func(l link) link { return strict{l, func() {}} }})
+		test(t, Options{link: func(l kernelConn) kernelConn { return strict{l, func() {}} }})
 	})
 }
 
@@ -106,7 +106,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 		return e.EntryTimeout(), max(e.AttrTimeout(), a.Timeout())
 	}
 	var expired atomic.Int32
-	s, err := Mount(t.Context(), point, d.FS, Options{link: func(l link) link {
+	s, err := Mount(t.Context(), point, d.FS, Options{link: func(l kernelConn) kernelConn {
 		return strict{l, func() {
 			expired.Add(1)
 			if entry, attr := answer(); entry != 0 || attr != 0 {

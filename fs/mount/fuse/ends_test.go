@@ -21,7 +21,8 @@ import (
 func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 	for name, off := range map[string]int64{"bytes": 0, "attributes": -1} {
 		t.Run(name, func(t *testing.T) {
-			st := &stalls{obj: make(chan coherence.Object, 1), read: make(chan struct{}), pass: make(chan struct{})}
+			st := &stalls{obj: make(chan coherence.CachedObject, 1), read: make(chan struct{}),
+				pass: make(chan struct{})}
 			s, d := mountedWith(t, Options{}, func(d *fstest.Drive) {
 				st.keeps = keeps{coherencetest.SingleMount{Store: d.Meta}}
 				d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})

@@ -22,7 +22,7 @@ func TestReleaseOutlivesItsReader(t *testing.T) {
 	defer device.Close()
 	defer kernel.Close()
 	memory := make([]byte, ledger.Bytes(8))
-	l := ledger.New(memory, ledger.Terms{})
+	l := ledger.New(memory, ledger.MountTerms{})
 	for i, op := range []uint32{opRelease, opRead} {
 		request := make([]byte, 64)
 		binary.NativeEndian.PutUint32(request[4:], op)
@@ -62,11 +62,11 @@ func TestRequestsWhoseLossEndsTheMount(t *testing.T) {
 		defer device.Close()
 		defer kernel.Close()
 		memory, request := make([]byte, ledger.Bytes(100)), make([]byte, 80)
-		l := ledger.New(memory, ledger.Terms{})
+		l := ledger.New(memory, ledger.MountTerms{})
 		l.BeginReading()
 		binary.NativeEndian.PutUint32(request[4:], c.op)
 		binary.NativeEndian.PutUint32(request[60:], c.flags)
-		open := make([]exchange, c.open)
+		open := make([]requestBuffer, c.open)
 		for i := range open {
 			kernel.Write(request)
 			if err := open[i].read(int(device.Fd()), l); err != nil {
@@ -93,13 +93,13 @@ func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
 	defer device.Close()
 	defer kernel.Close()
 	memory := make([]byte, ledger.Bytes(100))
-	l := ledger.New(memory, ledger.Terms{})
+	l := ledger.New(memory, ledger.MountTerms{})
 	l.BeginReading()
 	const interrupted, finished, locking = 0, 1, 2
 	for id, kind := range []uint32{interrupted: syscall.F_UNLCK, finished: syscall.F_UNLCK, locking: syscall.F_RDLCK} {
 		request := fuse.LkIn{InHeader: fuse.InHeader{Opcode: opSetLk}, Fh: uint64(id), Lk: fuse.FileLock{Typ: kind}}
 		binary.Write(kernel, binary.NativeEndian, request)
-		var x exchange
+		var x requestBuffer
 		if err := x.read(int(device.Fd()), l); err != nil {
 			t.Fatal(err)
 		}

@@ -58,12 +58,12 @@ const (
 var (
 	mediumBuffers = sync.Pool{New: func() any { return new([mediumBytes]byte) }}
 	largeBuffers  = sync.Pool{New: func() any { return new([largeBytes]byte) }}
-	exchanges     = sync.Pool{New: func() any { return new(exchange) }}
+	exchanges     = sync.Pool{New: func() any { return new(requestBuffer) }}
 )
 
-// exchange has the memory for one request and its reply. Thousands of requests may wait at once, so an exchange gives
-// its large buffer back after it has read a small request.
-type exchange struct {
+// requestBuffer has the memory for one request and its reply. Thousands of requests may wait at once, so an exchange
+// gives its large buffer back after it has read a small request.
+type requestBuffer struct {
 	request           []byte
 	large             *[largeBytes]byte // the memory of request; nil if smallIn suffices
 	smallIn, smallOut [smallBytes]byte
@@ -74,12 +74,12 @@ type exchange struct {
 	appending *ledger.Record // see noteAppend
 }
 
-func newExchange() *exchange { return exchanges.Get().(*exchange) }
+func newExchange() *requestBuffer { return exchanges.Get().(*requestBuffer) }
 
-func (x *exchange) release() { exchanges.Put(x) }
+func (r *requestBuffer) release() { exchanges.Put(r) }
 
 // read waits for the next request. The caller must answer it.
-func (x *exchange) read(device int, l *ledger.Ledger) error {
+func (r *requestBuffer) read(device int, l *ledger.Ledger) error {
 	b := largeBuffers.Get().(*[largeBytes]byte)
 	inbox, loan := l.Borrow()
 	n, err := readThrough(device, inbox, b[:])
@@ -88,26 +88,26 @@ func (x *exchange) read(device int, l *ledger.Ledger) error {
 	}
 
 	if err == nil && (closes(b[:]) || writesPages(b[:]) || unlocks(b[:])) {
-		x.ledger = l
-		x.loan = loan
+		r.ledger = l
+		r.loan = loan
 	} else {
 		l.Return(loan)
 	}
 
 	if err == nil && n > smallBytes {
-		x.request = b[:n]
-		x.large = b
+		r.request = b[:n]
+		r.large = b
 		return nil
 	}
 	if err == nil {
-		x.request = x.smallIn[:copy(x.smallIn[:], b[:n])]
+		r.request = r.smallIn[:copy(r.smallIn[:], b[:n])]
 	}
 	largeBuffers.Put(b)
 	return err
 }
 
 // readThrough reads a request into p. The kernel itself puts the beginning into inbox, unless that is nil.
-func readThrough(device int, inbox *ledger.Inbox, p []byte) (int, error) {
+func readThrough(device int, inbox *ledger.RequestInbox, p []byte) (int, error) {
 	if inbox == nil {
 		return unix.Read(device, p)
 	}
@@ -117,50 +117,51 @@ func readThrough(device int, inbox *ledger.Inbox, p []byte) (int, error) {
 }
 
 // as returns the request as the struct of its kind.
-func as[T any](x *exchange) *T { return (*T)(unsafe.Pointer(&x.request[0])) }
+func as[T any](x *requestBuffer) *T { return (*T)(unsafe.Pointer(&x.request[0])) }
 
 // origin returns who sent the request.
-func (x *exchange) origin() origin {
-	h := as[fuse.InHeader](x)
+func (r *requestBuffer) origin() requestOrigin {
+	h := as[fuse.InHeader](r)
 	var size, flags uint32
 	var locks uint64
 	switch h.Opcode {
 	case opForget, opBatchForget, opRelease, opReleaseDir, opInterrupt:
-		return origin{}
+		return requestOrigin{}
 	case opCreate, opMknod, opMkdir, opSymlink, opLink, opUnlink, opRmdir, opRename, opRename2:
 		locks = h.NodeId
 	case opRead:
-		size = as[fuse.ReadIn](x).Size
-		flags = as[fuse.ReadIn](x).Flags
+		size = as[fuse.ReadIn](r).Size
+		flags = as[fuse.ReadIn](r).Flags
 	case opWrite:
-		size = as[fuse.WriteIn](x).Size
-		flags = as[fuse.WriteIn](x).Flags
+		size = as[fuse.WriteIn](r).Size
+		flags = as[fuse.WriteIn](r).Flags
 	}
 	// The kernel may send several large or direct transfers of one thread at once. All programs outside the daemon's
 	// process namespace have the number 0.
-	return origin{thread: h.Pid, locks: locks, parallel: size > mediumBytes || flags&unix.O_DIRECT != 0 || h.Pid == 0}
+	return requestOrigin{thread: h.Pid, locks: locks,
+		parallel: size > mediumBytes || flags&unix.O_DIRECT != 0 || h.Pid == 0}
 }
 
 // replyBytes returns the most bytes that the reply can have.
-func (x *exchange) replyBytes() int {
+func (r *requestBuffer) replyBytes() int {
 	var data uint32
-	switch as[fuse.InHeader](x).Opcode {
+	switch as[fuse.InHeader](r).Opcode {
 	case opRead, opReaddir, opReaddirPlus:
-		data = as[fuse.ReadIn](x).Size
+		data = as[fuse.ReadIn](r).Size
 	case opReadlink:
 		data = meta.TargetMax
 	case opGetxattr, opListxattr:
-		data = as[fuse.GetXAttrIn](x).Size
+		data = as[fuse.GetXAttrIn](r).Size
 	case opIoctl:
-		data = as[fuse.IoctlIn](x).OutSize
+		data = as[fuse.IoctlIn](r).OutSize
 	}
 	return headerBytes + int(data)
 }
 
 // answer has protocol carry out the request, and writes the reply. Some kinds of requests get none.
-func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error) {
-	out := x.smallOut[:]
-	if need := x.replyBytes(); need > mediumBytes {
+func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer) (err error) {
+	out := r.smallOut[:]
+	if need := r.replyBytes(); need > mediumBytes {
 		b := largeBuffers.Get().(*[largeBytes]byte)
 		defer largeBuffers.Put(b)
 		out = b[:]
@@ -170,23 +171,23 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 		out = b[:]
 	}
 
-	x.aliasRoot()
-	n, st := protocol.HandleRequest([][]byte{x.request}, [][]byte{out})
+	r.aliasRoot()
+	n, st := protocol.HandleRequest([][]byte{r.request}, [][]byte{out})
 	if !st.Ok() { // without a reply, the program would wait for ever
 		h := (*fuse.OutHeader)(unsafe.Pointer(&out[0]))
-		*h = fuse.OutHeader{Length: uint32(unsafe.Sizeof(*h)), Status: -int32(st), Unique: as[fuse.InHeader](x).Unique}
+		*h = fuse.OutHeader{Length: uint32(unsafe.Sizeof(*h)), Status: -int32(st), Unique: as[fuse.InHeader](r).Unique}
 		n = int(h.Length)
 	}
 
-	var lent *loan
-	if as[fuse.InHeader](x).Opcode == opRead {
+	var lent *readLoan
+	if as[fuse.InHeader](r).Opcode == opRead {
 		lent = takeLoan(out)
 	}
 
-	if setsLock(x.request) { // until its reply, an unlock can still fail in a crash
-		defer x.dropRequest()
+	if setsLock(r.request) { // until its reply, an unlock can still fail in a crash
+		defer r.dropRequest()
 	} else {
-		x.dropRequest()
+		r.dropRequest()
 	}
 
 	if lent != nil {
@@ -195,7 +196,7 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 			return lent.write(device, out[:n])
 		}
 	}
-	if n == 0 || (x.appending != nil && sendCounted(device, out[:n], x.appending)) {
+	if n == 0 || (r.appending != nil && sendCounted(device, out[:n], r.appending)) {
 		return nil
 	}
 	return writeReply(device, out[:n])
@@ -209,17 +210,17 @@ func writeReply(device int, reply []byte) (err error) {
 }
 
 // refuse answers the request with an error.
-func (x *exchange) refuse(device int) error {
-	defer x.dropRequest()
-	return refuseOne(device, x.request)
+func (r *requestBuffer) refuse(device int) error {
+	defer r.dropRequest()
+	return refuseOne(device, r.request)
 }
 
-func (x *exchange) dropRequest() {
-	if x.large != nil {
-		largeBuffers.Put(x.large)
+func (r *requestBuffer) dropRequest() {
+	if r.large != nil {
+		largeBuffers.Put(r.large)
 	}
-	x.ledger.Return(x.loan)
-	x.request = nil
-	x.large = nil
-	x.ledger = nil
+	r.ledger.Return(r.loan)
+	r.request = nil
+	r.large = nil
+	r.ledger = nil
 }

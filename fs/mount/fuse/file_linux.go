@@ -12,7 +12,7 @@ import (
 	"dfs/fs/vfs/refill"
 )
 
-func (r *raw) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
+func (r *rawFS) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
@@ -22,16 +22,16 @@ func (r *raw) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fus
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	e, o, err := r.fs.Create(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, m, &r.refs)
 	if err != nil {
-		return r.nameChangeStatus(err, entry{in.NodeId, name})
+		return r.nameChangeStatus(err, nameInNode{in.NodeId, name})
 	}
 
-	r.fillEntry(ctx.requester, &out.EntryOut, &e)
+	r.fillEntry(ctx.requestStamp, &out.EntryOut, &e)
 	r.fillOpen(&out.OpenOut, o, m, in.Flags)
 	return fuse.OK
 }
 
 // Tmpfile is open(2) with O_TMPFILE. The kernel sends a name, which has no meaning.
-func (r *raw) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
+func (r *rawFS) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
@@ -43,12 +43,12 @@ func (r *raw) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut)
 		return r.status(err)
 	}
 
-	r.fillEntry(ctx.requester, &out.EntryOut, &e)
+	r.fillEntry(ctx.requestStamp, &out.EntryOut, &e)
 	r.fillOpen(&out.OpenOut, o, m, in.Flags)
 	return fuse.OK
 }
 
-func (r *raw) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
@@ -72,7 +72,7 @@ func (r *raw) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.S
 // fillOpen fills the reply to an open. If the file is opened for appending, the reply turns off the kernel's page cache
 // for this open. The kernel would cache appended bytes at the end of the file as it knows it. But another mount may
 // append first, and the daemon then puts the bytes at a later offset.
-func (r *raw) fillOpen(out *fuse.OpenOut, o vfs.Opened, m vfs.Mode, flags uint32) {
+func (r *rawFS) fillOpen(out *fuse.OpenOut, o vfs.OpenResult, m vfs.OpenMode, flags uint32) {
 	out.Fh = uint64(o.Handle)
 	r.window.prepare(o.Distant)
 	if o.Direct || (m.Write && flags&syscall.O_APPEND != 0) {
@@ -87,17 +87,17 @@ func (r *raw) fillOpen(out *fuse.OpenOut, o vfs.Opened, m vfs.Mode, flags uint32
 	}
 }
 
-func (r *raw) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
+func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
-	l := &loan{off: int64(in.Offset)}
+	l := &readLoan{off: int64(in.Offset)}
 	if in.ReadFlags&fuse.READ_LOCKOWNER == 0 { // it fills cached pages
 		r.fs.PagesFilled(ctx.node, l.off, l.off+min(int64(in.Size), math.MaxInt64-l.off))
 		defer r.fs.Refills(ctx.node).Reading(in.Pid, l.off, int(in.Size))()
 	}
 
-	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), l.off, buf[:min(len(buf), int(in.Size))], &l.Loan)
+	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), l.off, buf[:min(len(buf), int(in.Size))], &l.ReadLoan)
 	if !l.Empty() {
 		loans.Store(&buf[0], l)
 	}
@@ -117,13 +117,13 @@ func (r *raw) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadRes
 // file. But if an invalidation has arrived during the READ, the kernel fills the page with zeros, and the program reads
 // them. An error avoids the zeros. The program does not see the error, because the kernel treats the READ as a failed
 // read-ahead, and asks again, page by page.
-func (r *raw) pastEnd(in *fuse.ReadIn) bool {
+func (r *rawFS) pastEnd(in *fuse.ReadIn) bool {
 	_, direct := r.direct.Load(in.Fh)
 	return !direct && r.refs.refuse(meta.Ino(in.NodeId), int64(in.Offset))
 }
 
 // Write answers WRITE. If it fails after some bytes were written, the reply is a short write.
-func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint32, _ fuse.Status) {
+func (r *rawFS) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint32, _ fuse.Status) {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
@@ -138,7 +138,7 @@ func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint
 		appends = false // mapped bytes keep their offset
 		defer r.fs.Refills(ctx.node).WritingMapped(off, p)()
 	case !direct || appends || in.Flags&syscall.O_DIRECT == 0: // otherwise the kernel itself drops the pages
-		w := refill.Write{Thread: in.Pid, Off: off, Data: p, Direct: direct}
+		w := refill.WriteRequest{Thread: in.Pid, Off: off, Data: p, Direct: direct}
 		end := r.fs.Refills(ctx.node).Writing(ctx, w, ctx.dropRange)
 		defer func() { end(int(written)) }()
 	}
@@ -155,8 +155,8 @@ func (r *raw) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint
 	return uint32(n), fuse.OK
 }
 
-// dropRange is a refill.Drop for the request's file.
-func (c *call) dropRange(off, bytes int64) <-chan struct{} {
+// dropRange is a refill.DropFunc for the request's file.
+func (c *requestCtx) dropRange(off, bytes int64) <-chan struct{} {
 	begun := make(chan struct{})
 	done := make(chan struct{})
 	c.raw.forgetting.Go(func() {
@@ -170,23 +170,23 @@ func (c *call) dropRange(off, bytes int64) <-chan struct{} {
 
 // Flush answers FLUSH, which the kernel sends at each close(2) of a descriptor. It flushes the file, and then ends the
 // range locks of the closing process.
-func (r *raw) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
+func (r *rawFS) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	return r.status(r.closed(ctx, in, r.fs.Flush(ctx, vfs.Handle(in.Fh))))
 }
 
-func (r *raw) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+func (r *rawFS) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	r.fs.Refills(ctx.node).AwaitDrops(ctx)
 	return r.status(r.fs.Fsync(ctx, vfs.Handle(in.Fh)))
 }
 
-func (r *raw) Release(_ <-chan struct{}, in *fuse.ReleaseIn) { r.release(in.Fh) }
+func (r *rawFS) Release(_ <-chan struct{}, in *fuse.ReleaseIn) { r.release(in.Fh) }
 
 // release ends the handle of a file or directory. It may be repeated.
-func (r *raw) release(handle uint64) {
+func (r *rawFS) release(handle uint64) {
 	if record, direct := r.direct.LoadAndDelete(handle); direct {
 		r.ledger.Remove(record.(*ledger.Record))
 	}

@@ -100,7 +100,9 @@ type slowReads struct {
 	arrived, proceed chan struct{}
 }
 
-func (s slowReads) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (s slowReads) Read(
+	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	if o == coherence.Bytes(s.file) {
 		clock.Wake(s.arrived)
 		<-s.proceed

@@ -47,7 +47,9 @@ func (s *Server) HandOver(ctx context.Context, settle func(context.Context) erro
 	}
 }
 
-func (s *Server) quiesce(ctx context.Context, h *halt, within time.Duration, settle func(context.Context) error) error {
+func (s *Server) quiesce(
+	ctx context.Context, h *haltState, within time.Duration, settle func(context.Context) error,
+) error {
 	soon := func(done func() bool) bool {
 		for end := time.Now().Add(within); !done(); {
 			if time.Now().After(end) || !clock.Sleep(ctx, quietPoll) {
@@ -79,15 +81,15 @@ func (s *Server) quiesce(ctx context.Context, h *halt, within time.Duration, set
 	return nil
 }
 
-// halt keeps the workers of a loop from reading.
-type halt struct {
+// haltState keeps the workers of a loop from reading.
+type haltState struct {
 	parked atomic.Int32 // workers that wait for over
 	over   chan struct{}
 }
 
 // halt makes all workers stop before their next request.
-func (l *loop) halt() (*halt, error) {
-	h := &halt{over: make(chan struct{})}
+func (l *requestLoop) halt() (*haltState, error) {
+	h := &haltState{over: make(chan struct{})}
 	l.halted.Store(h)
 	err := l.control(func(device int) error { return unix.SetNonblock(device, true) })
 	if err == nil {
@@ -100,14 +102,14 @@ func (l *loop) halt() (*halt, error) {
 }
 
 // proceed undoes halt.
-func (l *loop) proceed(h *halt) {
+func (l *requestLoop) proceed(h *haltState) {
 	_ = l.control(func(device int) error { return unix.SetNonblock(device, false) }) // fails if the loop has ended
 	l.halted.Store(nil)
 	close(h.over)
 }
 
 // park waits while the loop is halted.
-func (l *loop) park() {
+func (l *requestLoop) park() {
 	for h := l.halted.Load(); h != nil; h = l.halted.Load() {
 		h.parked.Add(1)
 		<-h.over

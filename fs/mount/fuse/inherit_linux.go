@@ -28,7 +28,7 @@ const (
 )
 
 // entrust gives a new mount to the holder, with a new ledger. ended is that of the last mount, or nil.
-func (s *Server) entrust(t ledger.Terms, ended *ledger.Ledger) error {
+func (s *Server) entrust(t ledger.MountTerms, ended *ledger.Ledger) error {
 	if !s.cloned {
 		return errors.New("this user cannot clone the device /dev/fuse")
 	}
@@ -51,7 +51,7 @@ func (s *Server) entrust(t ledger.Terms, ended *ledger.Ledger) error {
 		vfs.Bequeath(ended, l)
 	}
 
-	if !s.o.Holder.Hold(holder.Mount{Device: s.dup, Ledger: fd, Below: s.below.Descriptor()}) {
+	if !s.o.Holder.Hold(holder.HeldMount{Device: s.dup, Ledger: fd, Below: s.below.Descriptor()}) {
 		return errors.New("dfsd up did not get its descriptors")
 	}
 	s.useLedger(l)
@@ -72,23 +72,23 @@ func (s *Server) KeepWaiting() { s.refuser.end() }
 // Ledger returns the mount's ledger, or nil.
 func (s *Server) Ledger() *ledger.Ledger { return s.raw.ledger }
 
-// predecessor is the mount of the last daemon. The zero value is none.
-type predecessor struct {
+// previousMount is the mount of the last daemon. The zero value is none.
+type previousMount struct {
 	device int            // 0: its connection has ended
 	waited time.Duration  // by its requests
 	ledger *ledger.Ledger // nil if it is unreadable
 	memory []byte         // of the ledger
-	below  *mount.Covered
+	below  *mount.CoveredDir
 }
 
-func findPredecessor(point string, o Options) (p predecessor) {
+func findPredecessor(point string, o Options) (p previousMount) {
 	held, waited := o.Holder.Take()
 	if held == nil {
 		return p
 	}
 
 	defer unix.Close(held.Ledger)
-	p = predecessor{device: held.Device, waited: waited, below: mount.CoveredFrom(held.Below, point)}
+	p = previousMount{device: held.Device, waited: waited, below: mount.CoveredFrom(held.Below, point)}
 	var err error
 	p.memory, err = ledger.Map(held.Ledger)
 	if err != nil {
@@ -103,13 +103,13 @@ func findPredecessor(point string, o Options) (p predecessor) {
 }
 
 // close releases a predecessor that was not taken over.
-func (p predecessor) close() {
+func (p previousMount) close() {
 	p.below.Close()
 	_ = unix.Munmap(p.memory) // fails if there is none
 }
 
 // takeOver continues the mount. If there is any doubt, it ends the mount's connection and returns nil.
-func (p predecessor) takeOver(point string, fs *vfs.FS, o Options) *Server {
+func (p previousMount) takeOver(point string, fs *vfs.FS, o Options) *Server {
 	if p.device == 0 {
 		return nil
 	}
@@ -239,7 +239,7 @@ func (s *Server) dropPages(ctx context.Context, inos []meta.Ino, workers int) {
 }
 
 // inheritHandles restores this package's part of the handles, and returns their inodes.
-func (r *raw) inheritHandles() (open []meta.Ino) {
+func (r *rawFS) inheritHandles() (open []meta.Ino) {
 	r.inherited = map[meta.Ino][]uint64{}
 	for _, e := range r.ledger.All(ledger.Handle) {
 		ino := meta.Ino(e.Ino)
@@ -253,15 +253,16 @@ func (r *raw) inheritHandles() (open []meta.Ino) {
 		r.direct.Store(e.ID, record)
 	}
 	for record, e := range r.ledger.All(ledger.Listing) {
-		r.cachedDirs.Store(e.ID, &listing{Listing: r.listings.Inherit(meta.Ino(e.Ino)), listed: r.listed.Add(e.Ino),
-			bytes: -1, record: record})
+		r.cachedDirs.Store(e.ID,
+			&cachedListing{ListingHandle: r.listings.Inherit(meta.Ino(e.Ino)), listed: r.listed.Add(e.Ino),
+				bytes: -1, record: record})
 	}
 	return open
 }
 
 // releaseIfForgotten ends the inherited handles of an inode that the kernel does not know. It has never heard of a
 // handle whose daemon died before the reply.
-func (r *raw) releaseIfForgotten(ino meta.Ino) {
+func (r *rawFS) releaseIfForgotten(ino meta.Ino) {
 	if handles := r.inherited[ino]; handles != nil && r.notifier.inode(ino, -1, 0) == unix.ENOENT {
 		for _, h := range handles {
 			r.release(h)

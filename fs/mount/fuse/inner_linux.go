@@ -8,15 +8,15 @@ import (
 	"dfs/net/fault"
 )
 
-var _ coherence.Nester = (*Server)(nil)
+var _ coherence.NestingKernel = (*Server)(nil)
 
-// Nested implements coherence.Nester.
+// Nested implements coherence.NestingKernel.
 func (s *Server) Nested() bool { return s.Overlaid() || s.raw.inner.Now().Any }
 
 // NestedLately is Nested for regular checks. It may be some seconds behind.
 func (s *Server) NestedLately() bool { return s.Overlaid() || s.raw.inner.Lately().Any }
 
-// InvalOwnEntry implements coherence.Nester.
+// InvalOwnEntry implements coherence.NestingKernel.
 func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
 	return s.invalEntry(dir, name, s.raw.inner.Now().Names[name])
 }
@@ -24,7 +24,7 @@ func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
 // lookupStatus returns the status of a LOOKUP that has failed. After any error but EINTR and ENOMEM, the kernel takes a
 // cached name for gone, and detaches the mounts below it. A program that tries again on a mount that is cut off gets
 // EIO from the directory.
-func (r *raw) lookupStatus(name string, err error) fuse.Status {
+func (r *rawFS) lookupStatus(name string, err error) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.CutOff, fault.Timeout, fault.Unreachable, fault.NotLeader:
 		if r.inner.Now().Names[name] {

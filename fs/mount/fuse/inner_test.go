@@ -28,7 +28,9 @@ type cutAtName struct {
 	cut atomic.Bool
 }
 
-func (c *cutAtName) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (c *cutAtName) Read(
+	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	if obj == coherence.Entry(meta.Root, "in") && c.cut.Swap(false) {
 		return 0, fault.CutOff
 	}

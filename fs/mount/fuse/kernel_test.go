@@ -57,7 +57,7 @@ func TestErrno(t *testing.T) {
 // keeps is a Coherence with a validity of one minute for everything, so that the kernel asks again only after a notify.
 type keeps struct{ coherencetest.SingleMount }
 
-func (k keeps) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (k keeps) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	_, err := k.SingleMount.Read(ctx, o, fn)
 	return time.Minute, err
 }
@@ -156,12 +156,12 @@ func TestOpenKeepsPages(t *testing.T) {
 // stalls is keeps, but holds back one answer about one object after the state was read.
 type stalls struct {
 	keeps
-	obj  chan coherence.Object // the object; received once
-	read chan struct{}         // closed when the state has been read
-	pass chan struct{}         // close it to release the answer
+	obj  chan coherence.CachedObject // the object; received once
+	read chan struct{}               // closed when the state has been read
+	pass chan struct{}               // close it to release the answer
 }
 
-func (s *stalls) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (s *stalls) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	valid, err := s.keeps.Read(ctx, o, fn)
 	select {
 	case x := <-s.obj:
@@ -179,7 +179,7 @@ func (s *stalls) Read(ctx context.Context, o coherence.Object, fn func(meta.View
 // A notify does not return before the kernel has taken an earlier reply that is in flight. Then it drops that reply's
 // content.
 func TestInvalidateReplyInFlight(t *testing.T) {
-	st := &stalls{obj: make(chan coherence.Object, 1), read: make(chan struct{}), pass: make(chan struct{})}
+	st := &stalls{obj: make(chan coherence.CachedObject, 1), read: make(chan struct{}), pass: make(chan struct{})}
 	s, d := mountedWith(t, Options{}, func(d *fstest.Drive) {
 		st.keeps = keeps{coherencetest.SingleMount{Store: d.Meta}}
 		d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})
@@ -345,9 +345,9 @@ func TestDeadMount(t *testing.T) {
 		t.Fatalf("a living mount: %v, %v", dead, err)
 	}
 	point := t.TempDir()
-	attach := func(attach func(string, mount.Options) (int, error)) {
+	attach := func(attach func(string, mount.AttachOptions) (int, error)) {
 		t.Helper()
-		fd, err := attach(point, mount.Options{Source: "dead", Subtype: Subtype, MaxRead: requestBytes})
+		fd, err := attach(point, mount.AttachOptions{Source: "dead", Subtype: Subtype, MaxRead: requestBytes})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -372,7 +372,7 @@ func TestDeadMount(t *testing.T) {
 		}
 	})
 	var landed string
-	replace := func(point string, o mount.Options) (fd int, err error) {
+	replace := func(point string, o mount.AttachOptions) (fd int, err error) {
 		fd, below, err := mount.Replace(point, nil, o)
 		defer below.Close()
 		landed, _ = below.Problem()

@@ -15,15 +15,15 @@ import (
 	"dfs/net/fault"
 )
 
-// This file lets the kernel cache listings. coherence.Listings has the rules.
+// This file lets the kernel cache listings. coherence.ListingCache has the rules.
 
-// listing is an open directory that uses the kernel's cache. The kernel sends its requests one after the other.
+// cachedListing is an open directory that uses the kernel's cache. The kernel sends its requests one after the other.
 //
 // It also computes the size of the cache, because the kernel has a fault: a handle that seeks to a removed entry gets
 // no further entries if the cached listing ends exactly at the end of a page.
-type listing struct {
-	*coherence.Listing
-	listed *atomic.Uint64 // its element of raw.listed
+type cachedListing struct {
+	*coherence.ListingHandle
+	listed *atomic.Uint64 // its element of rawFS.listed
 	next   uint64         // offset after the last entry that was sent
 	bytes  int            // size of the cache up to there; negative if the handle has sought
 	record *ledger.Record
@@ -37,14 +37,14 @@ type listing struct {
 func dropsAtOpen(minor uint32) bool { return minor != 40 && minor != 41 }
 
 // OpenDir opens a directory, and tells the kernel whether it may use and keep its cached listing.
-func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+func (r *rawFS) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
 	l := r.claimListing(meta.Ino(in.NodeId))
-	var claim *coherence.Listing
+	var claim *coherence.ListingHandle
 	if l != nil {
-		claim = l.Listing
+		claim = l.ListingHandle
 	}
 
 	d, err := r.fs.OpendirCached(ctx, meta.Ino(in.NodeId), claim)
@@ -69,7 +69,7 @@ func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fus
 
 // claimListing returns the listing for a new handle, or nil if that handle must not use the cache. It adds the
 // directory to r.listed before the lease is checked, so that the guard knows it when that lease ends.
-func (r *raw) claimListing(dir meta.Ino) *listing {
+func (r *rawFS) claimListing(dir meta.Ino) *cachedListing {
 	if !r.cachesListings {
 		return nil
 	}
@@ -79,7 +79,7 @@ func (r *raw) claimListing(dir meta.Ino) *listing {
 		return nil
 	}
 
-	l := &listing{Listing: claim, listed: r.listed.Add(uint64(dir))}
+	l := &cachedListing{ListingHandle: claim, listed: r.listed.Add(uint64(dir))}
 	if l.listed == nil || r.ending.Load() {
 		l.close()
 		return nil
@@ -87,7 +87,7 @@ func (r *raw) claimListing(dir meta.Ino) *listing {
 	return l
 }
 
-func (l *listing) close() {
+func (l *cachedListing) close() {
 	if l.listed != nil {
 		l.listed.Store(0)
 	}
@@ -95,17 +95,17 @@ func (l *listing) close() {
 }
 
 // closeListing lets another handle of the directory use the cache.
-func (r *raw) closeListing(handle uint64) {
+func (r *rawFS) closeListing(handle uint64) {
 	if l, ok := r.cachedDirs.LoadAndDelete(handle); ok {
-		r.ledger.Remove(l.(*listing).record)
-		l.(*listing).close()
+		r.ledger.Remove(l.(*cachedListing).record)
+		l.(*cachedListing).close()
 	}
 }
 
 // listingOf returns the listing that a request continues, or nil if its handle does not use the cache.
-func (r *raw) listingOf(in *fuse.ReadIn) *listing {
+func (r *rawFS) listingOf(in *fuse.ReadIn) *cachedListing {
 	v, _ := r.cachedDirs.Load(in.Fh)
-	l, _ := v.(*listing)
+	l, _ := v.(*cachedListing)
 	switch {
 	case l == nil:
 	case in.Offset == 0:
@@ -120,7 +120,7 @@ func (r *raw) listingOf(in *fuse.ReadIn) *listing {
 }
 
 // sent notes an entry of a reply. The kernel divides no entry between two pages.
-func (l *listing) sent(e fuse.DirEntry) {
+func (l *cachedListing) sent(e fuse.DirEntry) {
 	l.next = e.Off
 	if l.bytes < 0 {
 		return
@@ -134,7 +134,7 @@ func (l *listing) sent(e fuse.DirEntry) {
 }
 
 // sentFile notes an entry that is no directory, with the end of its long name, or 0.
-func (l *listing) sentFile(longUntil time.Duration) {
+func (l *cachedListing) sentFile(longUntil time.Duration) {
 	if !l.hasFiles || longUntil < l.longUntil {
 		l.hasFiles = true
 		l.longUntil = longUntil
@@ -143,7 +143,7 @@ func (l *listing) sentFile(longUntil time.Duration) {
 
 // endListing must precede an empty reply, after which the kernel uses its cache. Only this handle locks the cached
 // pages, so the notify cannot block.
-func (r *raw) endListing(l *listing, dir meta.Ino) error {
+func (r *rawFS) endListing(l *cachedListing, dir meta.Ino) error {
 	if l.End() || l.bytes < 0 || l.bytes%os.Getpagesize() == 0 {
 		return r.forgetPages(dir)
 	}
@@ -168,7 +168,7 @@ func (s *Server) expireListings() error {
 
 // dropListing drops the attributes and the cached listing of an open directory. A program keeps a page locked while the
 // entries are copied to its memory, which may be swapped out or mapped from this mount. So the wait has a limit.
-func (s *Server) dropListing(l *coherence.Listing, dir meta.Ino) error {
+func (s *Server) dropListing(l *coherence.ListingHandle, dir meta.Ino) error {
 	done := make(chan error, 1)
 	go func() { done <- s.invalInode(dir, 0, 0) }()
 

@@ -11,29 +11,30 @@ import (
 )
 
 // go-fuse copies every reply into one buffer. That would add a tenth to the cost of a sequential read, whose bytes are
-// in the read-ahead cache. So raw.Read leaves them out of the buffer, and the exchange sends them from where they are.
+// in the read-ahead cache. So rawFS.Read leaves them out of the buffer, and the exchange sends them from where they
+// are.
 
-// loans has a *loan for each READ that is between raw.Read and its reply. The key is the address of its buffer.
+// loans has a *loan for each READ that is between rawFS.Read and its reply. The key is the address of its buffer.
 var loans sync.Map
 
-// loan has the bytes that are missing in the buffer of a READ.
-type loan struct {
-	vfs.Loan
+// readLoan has the bytes that are missing in the buffer of a READ.
+type readLoan struct {
+	vfs.ReadLoan
 	off int64
 }
 
 const outHeaderBytes = int(unsafe.Sizeof(fuse.OutHeader{}))
 
 // takeLoan returns the loan of the READ that was answered into out, or nil. The caller must return it.
-func takeLoan(out []byte) *loan {
+func takeLoan(out []byte) *readLoan {
 	if l, ok := loans.LoadAndDelete(&out[outHeaderBytes]); ok {
-		return l.(*loan)
+		return l.(*readLoan)
 	}
 	return nil
 }
 
 // write writes a successful reply together with its lent bytes.
-func (l *loan) write(device int, reply []byte) (err error) {
+func (l *readLoan) write(device int, reply []byte) (err error) {
 	parts := append([][]byte{reply[:outHeaderBytes]}, l.Parts(l.off, reply[outHeaderBytes:])...)
 	for err = unix.EINTR; err == unix.EINTR; {
 		_, err = unix.Writev(device, parts)

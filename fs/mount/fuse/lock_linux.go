@@ -15,7 +15,7 @@ import (
 // ways:
 //
 //	close(2) of a descriptor         FLUSH, with the number of the table: its POSIX locks on the file end.
-//	                                 There is no FLUSH if the open was answered with NOFLUSH (vfs.Opened.Quiet)
+//	                                 There is no FLUSH if the open was answered with NOFLUSH (vfs.OpenResult.Quiet)
 //	end of the last descriptor       RELEASE: flocks and open file description locks of this open end, and POSIX
 //	                                 locks that were taken only through it. Nobody waits for RELEASE: a lock ends a
 //	                                 moment after the close, or much later if a mapping or another process still
@@ -41,7 +41,7 @@ func lockOf(in *fuse.LkIn) (l lock.Lock, ok bool) {
 	return l, l.Valid()
 }
 
-func (r *raw) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
+func (r *rawFS) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
@@ -66,14 +66,14 @@ func (r *raw) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Stat
 	return fuse.OK
 }
 
-func (r *raw) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status {
+func (r *rawFS) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	return r.setLock(ctx, in, false, nil)
 }
 
 // SetLkw waits for a lock until the program gets a signal, or the call or the connection ends.
-func (r *raw) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
+func (r *rawFS) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
@@ -90,7 +90,7 @@ func (r *raw) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 	return r.setLock(ctx, in, true, interrupt)
 }
 
-func (r *raw) setLock(ctx *call, in *fuse.LkIn, wait bool, interrupt <-chan struct{}) fuse.Status {
+func (r *rawFS) setLock(ctx *requestCtx, in *fuse.LkIn, wait bool, interrupt <-chan struct{}) fuse.Status {
 	l, ok := lockOf(in)
 	switch {
 	case !ok:
@@ -111,7 +111,7 @@ func (r *raw) setLock(ctx *call, in *fuse.LkIn, wait bool, interrupt <-chan stru
 
 // closed handles close(2) of a descriptor after its bytes were flushed. The POSIX locks of the owner end, even if the
 // flush failed.
-func (r *raw) closed(ctx context.Context, in *fuse.FlushIn, flushed error) error {
+func (r *rawFS) closed(ctx context.Context, in *fuse.FlushIn, flushed error) error {
 	if err := r.fs.Locks().UnlockOnClose(ctx, vfs.Handle(in.Fh), in.LockOwner); flushed == nil {
 		return err
 	}

@@ -21,10 +21,10 @@ import (
 // oldAfter is how long a file must be unchanged to get a long name. A younger one is likely to change again.
 const oldAfter = time.Minute
 
-var _ coherence.Pruner = (*Server)(nil)
+var _ coherence.PruningKernel = (*Server)(nil)
 
-// UseLongNames implements coherence.Pruner. Call it after UseEvents and before Run.
-func (s *Server) UseLongNames(names coherence.LongNames) *coherence.Marks {
+// UseLongNames implements coherence.PruningKernel. Call it after UseEvents and before Run.
+func (s *Server) UseLongNames(names coherence.LongNameGranter) *coherence.LongNameMarks {
 	r := s.raw
 	if s.Guard() != nil && r.events == nil && mount.Device(s.dup).CanPrune() {
 		r.long = names
@@ -47,7 +47,7 @@ func (s *Server) recordMark(ino meta.Ino) (erase func()) {
 }
 
 // isQuiet reports whether st is a regular file that has one name, is old, and is not in use.
-func (r *raw) isQuiet(st *meta.Inode) bool {
+func (r *rawFS) isQuiet(st *meta.Inode) bool {
 	if st.Type != meta.File || st.Nlink != 1 || st.Ino.InSnapshot() {
 		return false
 	}
@@ -56,7 +56,7 @@ func (r *raw) isQuiet(st *meta.Inode) bool {
 }
 
 // nameChanges must precede the look-up of a name that may become long.
-func (r *raw) nameChanges() uint64 {
+func (r *rawFS) nameChanges() uint64 {
 	if r.long == nil {
 		return 0
 	}
@@ -64,7 +64,7 @@ func (r *raw) nameChanges() uint64 {
 }
 
 // lengthen reports whether the result of a look-up gets a long name, and then marks its file.
-func (r *raw) lengthen(name meta.Entry, e *vfs.Entry, changes uint64, user *request) bool {
+func (r *rawFS) lengthen(name meta.NameInDir, e *vfs.Entry, changes uint64, user *accessChecker) bool {
 	if r.long == nil || !r.isQuiet(&e.Inode) || user.private(uint64(name.Dir)) {
 		return false
 	}
@@ -72,7 +72,7 @@ func (r *raw) lengthen(name meta.Entry, e *vfs.Entry, changes uint64, user *requ
 }
 
 // longUntil returns the end of the validity of a file's long name, or 0.
-func (r *raw) longUntil(ino meta.Ino) time.Duration {
+func (r *rawFS) longUntil(ino meta.Ino) time.Duration {
 	if r.long == nil {
 		return 0
 	}
@@ -80,10 +80,10 @@ func (r *raw) longUntil(ino meta.Ino) time.Duration {
 }
 
 // longLeft returns how long a file's long name is still valid.
-func (r *raw) longLeft(ino meta.Ino) time.Duration { return r.remaining(r.longUntil(ino)) }
+func (r *rawFS) longLeft(ino meta.Ino) time.Duration { return r.remaining(r.longUntil(ino)) }
 
 // lengthenAttrs lets attributes that may be cached for the time left last as long as their file's long name.
-func (r *raw) lengthenAttrs(st *meta.Inode, left time.Duration) time.Duration {
+func (r *rawFS) lengthenAttrs(st *meta.Inode, left time.Duration) time.Duration {
 	if long := r.longLeft(st.Ino); long > left && r.isQuiet(st) && r.long.MayLengthen() {
 		return long
 	}
@@ -91,7 +91,7 @@ func (r *raw) lengthenAttrs(st *meta.Inode, left time.Duration) time.Duration {
 }
 
 // changing tells the driver that the kernel learns of a change of these names from a reply. Call end before the reply.
-func (r *raw) changing(names ...meta.Entry) (end func()) {
+func (r *rawFS) changing(names ...meta.NameInDir) (end func()) {
 	if r.long == nil {
 		return func() {}
 	}
@@ -101,7 +101,7 @@ func (r *raw) changing(names ...meta.Entry) (end func()) {
 
 // hideLongNames ends the long names in a directory that a squashed root may no longer enter. It must precede each reply
 // with the attributes of dir, which the kernel needs before it uses a name there.
-func (r *raw) hideLongNames(dir *meta.Inode) {
+func (r *rawFS) hideLongNames(dir *meta.Inode) {
 	if r.long == nil || !isPrivate(dir) || r.squashes == nil || !r.squashes() {
 		return
 	}
@@ -111,17 +111,17 @@ func (r *raw) hideLongNames(dir *meta.Inode) {
 }
 
 // prune ignores errors, because no result of this notify says whether the names are gone.
-func (n *notifier) prune(ino meta.Ino) {
+func (n *kernelNotifier) prune(ino meta.Ino) {
 	_ = n.send(func(d mount.Device) error { return d.Prune(uint64(ino)) })
 }
 
-// Prune implements coherence.Pruner.
+// Prune implements coherence.PruningKernel.
 func (s *Server) Prune(ino meta.Ino) { s.notifier.prune(ino) }
 
-// Shorten implements coherence.Pruner. It fails while a read or write of the file is stuck. The reply with the long
-// name may then wait for a page (mayWaitForPages), and would make the name long again.
-func (s *Server) Shorten(name meta.Name) (done bool) {
-	stuck := func(c *call) bool {
+// Shorten implements coherence.PruningKernel. It fails while a read or write of the file is stuck. The reply with the
+// long name may then wait for a page (mayWaitForPages), and would make the name long again.
+func (s *Server) Shorten(name meta.NameChange) (done bool) {
+	stuck := func(c *requestCtx) bool {
 		return c.node == name.Child && (c.kind == opRead || c.kind == opWrite) && time.Since(c.began) > settleTime/2
 	}
 	if slices.ContainsFunc(s.raw.calls.all(), stuck) {

@@ -44,13 +44,13 @@ const longStart = 1000
 
 // countedLink counts the expiries of all names.
 type countedLink struct {
-	link
+	kernelConn
 	expiries *atomic.Int32
 }
 
 func (c countedLink) ExpireNames() error {
 	c.expiries.Add(1)
-	return c.link.ExpireNames()
+	return c.kernelConn.ExpireNames()
 }
 
 func mountLong(t *testing.T, o Options) *longMount {
@@ -68,7 +68,7 @@ func mountLong(t *testing.T, o Options) *longMount {
 	m.Released(lease.NewSeen(longStart, nil))
 	fs = d.BareOn(d.Meta, d.Blocks, m, vfs.Options{})
 	o.Guard = []string{"/proc/self/exe", guardArg}
-	o.link = func(l link) link { return countedLink{l, &m.expiries} }
+	o.link = func(l kernelConn) kernelConn { return countedLink{l, &m.expiries} }
 	s, err := Mount(t.Context(), t.TempDir(), fs, o)
 	m.must(err)
 	m.s = s
@@ -101,7 +101,9 @@ func (m *longMount) Hold(exclusive bool, dirs ...meta.Ino) func() {
 }
 
 // Read stalls reads of the old file.
-func (m *longMount) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (m *longMount) Read(
+	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	if o == coherence.Bytes(m.a) {
 		m.wait(ctx)
 	}
@@ -236,7 +238,7 @@ func (m *longMount) removeInConflict() {
 	finish := m.stalling(func() { _ = unix.Mkdir(m.path("dir"), 0o755) })
 	defer finish()
 	m.must(m.other.Unlink(m.t.Context(), meta.Root, "a"))
-	names := []meta.Name{{Dir: meta.Root, Name: "a", Child: m.a}}
+	names := []meta.NameChange{{Dir: meta.Root, Name: "a", Child: m.a}}
 	m.Applied(meta.Change{Index: longStart + 1, Session: 2, Names: names})
 	until(m.t, "the acknowledgement", func() bool { return m.Acked().Has(longStart + 1) })
 	m.Released(m.Acked())
@@ -285,7 +287,7 @@ func TestStuckReadKeepsTheMark(t *testing.T) {
 	defer finish()
 	until(t, "the read", func() bool { return len(m.s.raw.calls.all()) > 0 })
 	time.Sleep(settleTime)
-	if m.s.Shorten(meta.Name{Dir: meta.Root, Name: "a", Child: m.a}) {
+	if m.s.Shorten(meta.NameChange{Dir: meta.Root, Name: "a", Child: m.a}) {
 		t.Error("the name counts as ended")
 	}
 }

@@ -14,35 +14,35 @@ import (
 	"dfs/fs/mount/ledger"
 )
 
-// loop reads the requests of a mount and writes the replies. go-fuse decodes and encodes them.
-type loop struct {
+// requestLoop reads the requests of a mount and writes the replies. go-fuse decodes and encodes them.
+type requestLoop struct {
 	device   int
 	protocol *fuse.ProtocolServer
-	readers  *readers
+	readers  *workerScheduler
 	log      *slog.Logger
 	ended    func()        // called, perhaps several times, when the connection has ended
 	done     chan struct{} // closed when the last worker has ended
 	refusals sync.Map      // the opcodes of the requests whose refused reply was logged
 	cut      atomic.Bool   // by cutOff
-	halted   atomic.Pointer[halt]
+	halted   atomic.Pointer[haltState]
 	ledger   *ledger.Ledger
 
-	intercept func(*exchange) (reply []byte) // answers in place of protocol, or returns nil
+	intercept func(*requestBuffer) (reply []byte) // answers in place of protocol, or returns nil
 
 	mu     sync.Mutex
 	closed bool // the device
 }
 
 // newLoop takes over the descriptor of a device.
-func newLoop(device int, protocol *fuse.ProtocolServer, log *slog.Logger, ended func()) *loop {
-	return &loop{
+func newLoop(device int, protocol *fuse.ProtocolServer, log *slog.Logger, ended func()) *requestLoop {
+	return &requestLoop{
 		device: device, protocol: protocol, readers: newReaders(runtime.GOMAXPROCS(0)), log: log, ended: ended,
 		done: make(chan struct{}),
 	}
 }
 
 // run answers requests until the connection has ended and the last request has been answered.
-func (l *loop) run() {
+func (l *requestLoop) run() {
 	l.work()
 	<-l.done
 	l.mu.Lock()
@@ -52,7 +52,7 @@ func (l *loop) run() {
 }
 
 // control calls fn with the device, for callers other than the workers.
-func (l *loop) control(fn func(device int) error) error {
+func (l *requestLoop) control(fn func(device int) error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -62,13 +62,13 @@ func (l *loop) control(fn func(device int) error) error {
 }
 
 // cutOff makes all further requests fail, and ends the waits for locks. It is for a connection that cannot be aborted.
-func (l *loop) cutOff() {
+func (l *requestLoop) cutOff() {
 	l.cut.Store(true)
 	l.ended()
 }
 
 // work is one worker. It reads and answers requests until the connection ends, or enough other workers read.
-func (l *loop) work() {
+func (l *requestLoop) work() {
 	growStack()
 	x := newExchange()
 	defer x.release()
@@ -105,7 +105,7 @@ func (l *loop) work() {
 	}
 }
 
-func (l *loop) answer(x *exchange) error {
+func (l *requestLoop) answer(x *requestBuffer) error {
 	if l.intercept != nil {
 		if reply := l.intercept(x); reply != nil {
 			x.dropRequest()
@@ -129,7 +129,7 @@ func growStack() {
 }
 
 // refused logs a reply that the kernel has refused, once for each kind of request. Such a reply is a bug.
-func (l *loop) refused(opcode uint32, err error) {
+func (l *requestLoop) refused(opcode uint32, err error) {
 	// ENOENT means that the kernel no longer has the request, for example because its program was killed.
 	if err == unix.ENOENT || mount.Device(l.device).Ended() {
 		return
@@ -141,7 +141,7 @@ func (l *loop) refused(opcode uint32, err error) {
 }
 
 // start starts another worker, the timer of the next check, or neither.
-func (l *loop) start(another, check bool) {
+func (l *requestLoop) start(another, check bool) {
 	if another {
 		go l.work()
 	}
@@ -151,7 +151,7 @@ func (l *loop) start(another, check bool) {
 }
 
 // poll reports whether a request arrives within pollFor. It does not sleep.
-func (l *loop) poll() bool {
+func (l *requestLoop) poll() bool {
 	for began := time.Now(); time.Since(began) < pollFor; {
 		if l.pending() {
 			return true
@@ -161,14 +161,14 @@ func (l *loop) poll() bool {
 }
 
 // pending reports whether a request waits.
-func (l *loop) pending() bool {
+func (l *requestLoop) pending() bool {
 	device := [1]unix.PollFd{{Fd: int32(l.device), Events: unix.POLLIN}}
 	n, _ := unix.Ppoll(device[:], &unix.Timespec{}, nil)
 	return n > 0
 }
 
 // fail ends a worker that cannot read.
-func (l *loop) fail(err error) {
+func (l *requestLoop) fail(err error) {
 	if err == unix.ENODEV || err == unix.ECONNABORTED { // ECONNABORTED: the connection ended during the read
 		l.ended()
 	} else {

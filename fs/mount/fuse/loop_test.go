@@ -48,7 +48,7 @@ func TestNameOfThePhantomFileIsOrdinary(t *testing.T) {
 func TestAbortDuringAReadEndsTheConnection(t *testing.T) {
 	for errno, want := range map[unix.Errno]bool{unix.ENODEV: true, unix.ECONNABORTED: true, unix.EINVAL: false} {
 		ended := false
-		l := &loop{readers: newReaders(1), log: slog.New(slog.DiscardHandler), ended: func() { ended = true },
+		l := &requestLoop{readers: newReaders(1), log: slog.New(slog.DiscardHandler), ended: func() { ended = true },
 			done: make(chan struct{})}
 		l.fail(errno)
 		if ended != want {
@@ -60,7 +60,7 @@ func TestAbortDuringAReadEndsTheConnection(t *testing.T) {
 func TestRefusedReplyIsLoggedOnceForEachKind(t *testing.T) {
 	s, _ := mounted(t, Options{})
 	var log bytes.Buffer
-	l := &loop{device: s.dup, log: slog.New(slog.NewTextHandler(&log, nil))}
+	l := &requestLoop{device: s.dup, log: slog.New(slog.NewTextHandler(&log, nil))}
 	l.refused(opRead, unix.ENOENT)
 	l.refused(opLookup, unix.EINVAL)
 	l.refused(opLookup, unix.EINVAL)

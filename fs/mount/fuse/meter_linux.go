@@ -18,10 +18,10 @@ var requestNames = [64]string{
 } // 33, SETLKW, is left out: it takes as long as others hold the lock
 
 // Figures returns what programs have asked of this mount.
-func (s *Server) Figures() mount.Figures { return s.raw.meter.Figures() }
+func (s *Server) Figures() mount.Stats { return s.raw.meter.Figures() }
 
 // status converts the error of a request to the status of its reply, and counts it.
-func (r *raw) status(err error) fuse.Status {
+func (r *rawFS) status(err error) fuse.Status {
 	st := status(err)
 	if st == fuse.EINTR { // programs would repeat a change that may have happened, and take a close for successful
 		st = fuse.EIO
@@ -30,7 +30,7 @@ func (r *raw) status(err error) fuse.Status {
 }
 
 // counted counts st if it is a failure, and returns it.
-func (r *raw) counted(st fuse.Status) fuse.Status {
+func (r *rawFS) counted(st fuse.Status) fuse.Status {
 	if st != fuse.OK {
 		r.meter.Failed(syscall.Errno(st))
 	}

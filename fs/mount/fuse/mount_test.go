@@ -67,7 +67,7 @@ func end(err error) {
 func touch(t *testing.T, point string, fs *vfs.FS) {
 	t.Helper()
 	ctx := context.Background()
-	_, o, err := fs.Create(ctx, vfs.Caller{}, meta.Root, ".touch", 0o644, vfs.Mode{Write: true}, nil)
+	_, o, err := fs.Create(ctx, vfs.Caller{}, meta.Root, ".touch", 0o644, vfs.OpenMode{Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,8 +33,8 @@ const (
 	fakeBit   = 1 << 63 // distinguishes fake inode numbers from real ones
 )
 
-// moves remembers inodes that other mounts have just renamed. See coherence.Kernel.
-type moves struct {
+// recentRenames remembers inodes that other mounts have just renamed. See coherence.Kernel.
+type recentRenames struct {
 	some atomic.Bool   // false if the maps are empty: look-ups are frequent, and renames by others are rare
 	last atomic.Uint64 // number of the last fake inode
 
@@ -69,22 +69,22 @@ func (s *Server) Moved(ino meta.Ino) {
 }
 
 // moved reports whether another mount had just renamed ino when the look-up was asked.
-func (m *moves) moved(ino meta.Ino, asked time.Time) bool {
-	if !m.some.Load() {
+func (r *recentRenames) moved(ino meta.Ino, asked time.Time) bool {
+	if !r.some.Load() {
 		return false
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if time.Now().After(m.until.Add(answerMax)) {
-		m.of = nil
-		m.some.Store(false)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Now().After(r.until.Add(answerMax)) {
+		r.of = nil
+		r.some.Store(false)
 		return false
 	}
-	return asked.Before(m.all) || asked.Before(m.of[ino])
+	return asked.Before(r.all) || asked.Before(r.of[ino])
 }
 
 // fakeInode puts a fake inode number into the answer to a rename's look-up if necessary, and reports whether it did.
-func (r *raw) fakeInode(e *vfs.Entry, thread uint32, asked time.Time) bool {
+func (r *rawFS) fakeInode(e *vfs.Entry, thread uint32, asked time.Time) bool {
 	ino := e.Inode.Ino
 	// With fewer than two references, the kernel knows the inode by no other name.
 	if e.Inode.Type == meta.Dir || e.Inode.Type == meta.Symlink || r.refs.count(ino) < 2 {

@@ -42,7 +42,9 @@ func (u unreleased) Apply(ctx context.Context, op meta.Op) (meta.Result, error) 
 // keeping gives every answer a long validity.
 type keeping struct{ coherencetest.SingleMount }
 
-func (k keeping) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+func (k keeping) Read(
+	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	_, err := k.SingleMount.Read(ctx, obj, fn)
 	return time.Hour, err
 }

@@ -13,8 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// notifier sends notifies.
-type notifier struct {
+// kernelNotifier sends notifies.
+type kernelNotifier struct {
 	device syscall.RawConn // keeps the descriptor open during a notify
 
 	mu      sync.Mutex
@@ -23,7 +23,7 @@ type notifier struct {
 }
 
 // send runs a notify. It does nothing after the device was closed, or after stop.
-func (n *notifier) send(notify func(mount.Device) error) (err error) {
+func (n *kernelNotifier) send(notify func(mount.Device) error) (err error) {
 	if !n.count(1) {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (n *notifier) send(notify func(mount.Device) error) (err error) {
 	return err
 }
 
-func (n *notifier) count(more int) (allowed bool) {
+func (n *kernelNotifier) count(more int) (allowed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.stopped {
@@ -43,7 +43,7 @@ func (n *notifier) count(more int) (allowed bool) {
 
 // stop ends all notifies for good, unless one is in the kernel now. It reports whether it did, and then calls
 // first before any notify is left out.
-func (n *notifier) stop(first func()) bool {
+func (n *kernelNotifier) stop(first func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.stopped = n.sending == 0
@@ -53,7 +53,7 @@ func (n *notifier) stop(first func()) bool {
 	return n.stopped
 }
 
-func (n *notifier) inode(ino meta.Ino, off, bytes int64) error {
+func (n *kernelNotifier) inode(ino meta.Ino, off, bytes int64) error {
 	return n.send(func(d mount.Device) error { return d.InvalInode(uint64(ino), off, bytes) })
 }
 
@@ -95,7 +95,7 @@ func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
 	s.raw.refs.changed(ino)
 	err := s.invalInode(ino, off, n)
 	if err == nil {
-		s.raw.refs.resized(ino, func(z *resize) { z.notifyEnded(time.Now()) })
+		s.raw.refs.resized(ino, func(z *sizeTracker) { z.notifyEnded(time.Now()) })
 	} else {
 		s.raw.refs.settle(ino)
 	}
@@ -129,7 +129,7 @@ func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 	}
 }
 
-// Store implements coherence.Storer.
+// Store implements coherence.StoringKernel.
 func (s *Server) Store(ino meta.Ino, off int64, p []byte) error {
 	if len(p) == 0 {
 		defer s.raw.refs.oldSizes.remove(ino)

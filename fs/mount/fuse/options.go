@@ -28,14 +28,14 @@ type Options struct {
 	IDs    people.IDs // translate users and groups
 	Log    *slog.Logger
 
-	Holder   *holder.Link // keeps the mount for the next daemon; nil: it ends with this one
-	Identity string       // of the drive; a mount of another one is not taken over
+	Holder   *holder.DaemonLink // keeps the mount for the next daemon; nil: it ends with this one
+	Identity string             // of the drive; a mount of another one is not taken over
 
-	link func(link) link // replaces the mount's link in tests
+	link func(kernelConn) kernelConn // replaces the mount's link in tests
 }
 
-// link is the part of the mount's connection to the kernel that tests replace.
-type link interface {
+// kernelConn is the part of the mount's connection to the kernel that tests replace.
+type kernelConn interface {
 	ExpireNames() error // mount.ErrEnded if the connection has ended and the kernel refuses
 	Ended() bool
 }

@@ -18,16 +18,16 @@ import (
 // A table of mounts may name the layers of an overlay by any path. But each overlay with an upper directory on the
 // drive begins by trying RENAME_WHITEOUT in its work directory, and keeps a reference to that directory until it ends.
 
-// overlays has the directories in which a rename has left a whiteout.
-type overlays struct {
+// overlayWorkDirs has the directories in which a rename has left a whiteout.
+type overlayWorkDirs struct {
 	mu   sync.Mutex
 	dirs map[meta.Ino]bool
 	kept int // number of dirs after the last prune
 }
 
 // add records dir. It prunes whenever the set has doubled, because nobody calls Overlaid on old kernels.
-func (o *overlays) add(dir meta.Ino, known *refs) {
-	known.update(dir, func(c *ref) { c.record.Mark(overlaid, true) })
+func (o *overlayWorkDirs) add(dir meta.Ino, known *kernelRefs) {
+	known.update(dir, func(c *inodeRef) { c.record.Mark(overlaid, true) })
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.dirs == nil {
@@ -40,10 +40,10 @@ func (o *overlays) add(dir meta.Ino, known *refs) {
 }
 
 // overlaid marks the ledger.Inode of such a directory.
-const overlaid ledger.Flags = 1
+const overlaid ledger.RecordFlags = 1
 
 // inherit adds the directories of the last daemon.
-func (o *overlays) inherit(known *refs) {
+func (o *overlayWorkDirs) inherit(known *kernelRefs) {
 	for _, e := range known.ledger.All(ledger.Inode) {
 		if e.Has(overlaid) {
 			o.add(meta.Ino(e.Ino), known)
@@ -52,13 +52,13 @@ func (o *overlays) inherit(known *refs) {
 }
 
 // prune drops the directories that the kernel has forgotten. The caller holds mu.
-func (o *overlays) prune(known *refs) {
+func (o *overlayWorkDirs) prune(known *kernelRefs) {
 	maps.DeleteFunc(o.dirs, func(dir meta.Ino, _ bool) bool { return !known.has(dir) })
 	o.kept = len(o.dirs)
 }
 
 // renameWhiteout answers a RENAME with the flag RENAME_WHITEOUT.
-func (r *raw) renameWhiteout(ctx *call, in *fuse.RenameIn, oldName, newName string) error {
+func (r *rawFS) renameWhiteout(ctx *requestCtx, in *fuse.RenameIn, oldName, newName string) error {
 	dir := meta.Ino(in.NodeId)
 	err := r.fs.RenameAs(ctx, r.callerOf(&in.InHeader), dir, oldName, meta.Ino(in.Newdir), newName, in.Flags)
 	if fault.KindOf(err) == fault.Unsupported { // the format level is too low; EINVAL means "no such flag"

@@ -18,8 +18,8 @@ import (
 //   - It is the only reply since the notify of the previous change. The kernel has checked the permissions after that
 //     change, and has needed the reply for it.
 
-// parent tracks the replies with the attributes of one directory, since this mount last changed a name in it.
-type parent struct {
+// dirReplyTracker tracks the replies with the attributes of one directory, since this mount last changed a name in it.
+type dirReplyTracker struct {
 	replies  int
 	thread   uint32    // of all these replies; 0 if they had several, or it is unknown
 	last     time.Time // of the last one
@@ -28,27 +28,27 @@ type parent struct {
 }
 
 // reply notes a reply with the attributes, and reports whether the kernel may cache it.
-func (p *parent) reply(to requester, now time.Time) bool {
-	if p.replies > 0 && p.thread != to.thread {
-		p.thread = 0
+func (t *dirReplyTracker) reply(to requestStamp, now time.Time) bool {
+	if t.replies > 0 && t.thread != to.thread {
+		t.thread = 0
 	} else {
-		p.thread = to.thread
+		t.thread = to.thread
 	}
-	p.replies++
-	p.last = now
-	return to.began.After(p.changed) // an earlier request may have read the state before the change
+	t.replies++
+	t.last = now
+	return to.began.After(t.changed) // an earlier request may have read the state before the change
 }
 
 // change notes that a thread has changed a name, and reports whether a notify must follow.
-func (p *parent) change(thread uint32, now time.Time) (notify bool) {
-	arrived := p.replies == 0 || (thread != 0 && thread == p.thread) || now.Sub(p.last) >= settleTime ||
-		(p.replies == 1 && p.notified)
-	*p = parent{changed: now, notified: !arrived}
-	return p.notified
+func (t *dirReplyTracker) change(thread uint32, now time.Time) (notify bool) {
+	arrived := t.replies == 0 || (thread != 0 && thread == t.thread) || now.Sub(t.last) >= settleTime ||
+		(t.replies == 1 && t.notified)
+	*t = dirReplyTracker{changed: now, notified: !arrived}
+	return t.notified
 }
 
 // parentOf calls f with the parent of a directory that the kernel knows.
-func (r *refs) parentOf(dir meta.Ino, f func(p *parent)) {
+func (r *kernelRefs) parentOf(dir meta.Ino, f func(p *dirReplyTracker)) {
 	s := &r.shards[dir%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,19 +57,19 @@ func (r *refs) parentOf(dir meta.Ino, f func(p *parent)) {
 		return
 	}
 	if c.parent == nil {
-		c.parent = &parent{}
+		c.parent = &dirReplyTracker{}
 		s.counts[dir] = c
 	}
 	f(c.parent)
 }
 
-var _ coherence.NameChange = (*call)(nil)
+var _ coherence.NameChangeRequest = (*requestCtx)(nil)
 
-// ReplyInvalidates implements coherence.NameChange.
-func (c *call) ReplyInvalidates(dir meta.Ino) (enough bool) {
+// ReplyInvalidates implements coherence.NameChangeRequest.
+func (c *requestCtx) ReplyInvalidates(dir meta.Ino) (enough bool) {
 	if dir != c.node {
 		return false
 	}
-	c.raw.refs.parentOf(dir, func(p *parent) { enough = !p.change(c.thread, time.Now()) })
+	c.raw.refs.parentOf(dir, func(p *dirReplyTracker) { enough = !p.change(c.thread, time.Now()) })
 	return enough && c.raw.listings.Changed(dir) == nil
 }

@@ -14,7 +14,7 @@ import (
 
 // parentModel is a directory with the kernel's cache of its attributes. Threads stat it and change names in it.
 type parentModel struct {
-	parent
+	dirReplyTracker
 	now           time.Time
 	state         int // counts the changes
 	answered      int // the last change that the kernel has the reply to
@@ -30,7 +30,7 @@ type parentModel struct {
 func (m *parentModel) getattr(thread uint32, pause func()) {
 	version := m.version
 	pause()
-	to := requester{thread, m.now}
+	to := requestStamp{thread, m.now}
 	pause()
 	state := m.state
 	pause()

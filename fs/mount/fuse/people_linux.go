@@ -9,7 +9,7 @@ import (
 // Requests and replies have this machine's numbers of users and groups, and package vfs has those of the drive.
 
 // renumbered returns the value of an extended attribute with other numbers, if it is an ACL.
-func (r *raw) renumbered(name string, value []byte, to func(*people.Map, uint32) uint32) []byte {
+func (r *rawFS) renumbered(name string, value []byte, to func(*people.Map, uint32) uint32) []byte {
 	if r.ids == (people.IDs{}) || !meta.IsACL(name) {
 		return value
 	}

@@ -19,80 +19,80 @@ import (
 	"dfs/net/fault"
 )
 
-// raw answers the kernel's requests. Its methods run concurrently. Each method gets a cancel channel, which closes when
-// the calling program receives any signal, even a harmless one. So only SetLkw, the wait for a file lock, obeys that
-// channel. Other requests end early only if their program is dying, or before a suspension (call_linux.go).
-type raw struct {
+// rawFS answers the kernel's requests. Its methods run concurrently. Each method gets a cancel channel, which closes
+// when the calling program receives any signal, even a harmless one. So only SetLkw, the wait for a file lock, obeys
+// that channel. Other requests end early only if their program is dying, or before a suspension (call_linux.go).
+type rawFS struct {
 	fuse.RawFileSystem // answers ENOSYS to requests without a method here: ioctl
 	fs                 *vfs.FS
 	ids                people.IDs
-	refs               refs
-	moves              moves
-	overlays           overlays
-	inner              *mount.Inner
+	refs               kernelRefs
+	moves              recentRenames
+	overlays           overlayWorkDirs
+	inner              *mount.NestedMountFinder
 	events             *echo.Queue // nil: inotify hears nothing of other mounts
-	dirUsers           dirUsers
-	calls              calls
-	meter              *mount.Meter
-	gates              coherence.Gates // nil: the mount has no driver
-	listings           coherence.Listings
-	listed             *mount.Listed // the directories of cachedDirs; the guard reads it
-	cachedDirs         sync.Map      // the *listing of each handle that uses the kernel's cache
-	direct             sync.Map      // the *ledger.Record of each handle whose pages the kernel does not cache
-	mapsDirect         bool          // the kernel allows mmap through such handles
-	cachesListings     bool          // see dropsAtOpen
-	setxattrExt        bool          // SETXATTR requests have the extended format, with more flags
-	ending             atomic.Bool   // the mount is ending, so no reply may be cached
-	disconnected       chan struct{} // closed when the connection has ended
+	dirUsers           dirUseTracker
+	calls              waitingRequests
+	meter              *mount.RequestMeter
+	gates              coherence.DirBarriers // nil: the mount has no driver
+	listings           coherence.ListingCache
+	listed             *mount.ListedDirSet // the directories of cachedDirs; the guard reads it
+	cachedDirs         sync.Map            // the *cachedListing of each handle that uses the kernel's cache
+	direct             sync.Map            // the *ledger.Record of each handle whose pages the kernel does not cache
+	mapsDirect         bool                // the kernel allows mmap through such handles
+	cachesListings     bool                // see dropsAtOpen
+	setxattrExt        bool                // SETXATTR requests have the extended format, with more flags
+	ending             atomic.Bool         // the mount is ending, so no reply may be cached
+	disconnected       chan struct{}       // closed when the connection has ended
 
-	long     coherence.LongNames // nil: the mount has no long names
-	oldFiles bool                // Options.OldFiles
-	squashes func() bool         // Options.Squash
+	long     coherence.LongNameGranter // nil: the mount has no long names
+	oldFiles bool                      // Options.OldFiles
+	squashes func() bool               // Options.Squash
 
 	ledger    *ledger.Ledger
 	inherited map[meta.Ino][]uint64 // the handles of earlier daemons; it does not change
 
-	notifier    *notifier
+	notifier    *kernelNotifier
 	forgetName  func(dir meta.Ino, name string) error
 	forgetPages func(ino meta.Ino) error
 	forgetting  sync.WaitGroup
 
-	window window
+	window readaheadWindow
 }
 
-var _ fuse.RawFileSystem = (*raw)(nil)
+var _ fuse.RawFileSystem = (*rawFS)(nil)
 
-func newRaw(fs *vfs.FS) *raw {
-	return &raw{
-		RawFileSystem: fuse.NewDefaultRawFileSystem(), fs: fs, meter: &mount.Meter{Names: requestNames},
-		disconnected: make(chan struct{}), listed: new(mount.Listed),
+func newRaw(fs *vfs.FS) *rawFS {
+	return &rawFS{
+		RawFileSystem: fuse.NewDefaultRawFileSystem(), fs: fs, meter: &mount.RequestMeter{Names: requestNames},
+		disconnected: make(chan struct{}), listed: new(mount.ListedDirSet),
 	}
 }
 
-func (r *raw) String() string { return Subtype }
+func (r *rawFS) String() string { return Subtype }
 
 // background is the context of requests that never wait.
 var background = context.Background()
 
-func (r *raw) callerOf(h *fuse.InHeader) vfs.Caller { return r.callerWithUmask(h, 0) }
+func (r *rawFS) callerOf(h *fuse.InHeader) vfs.Caller { return r.callerWithUmask(h, 0) }
 
 // callerWithUmask is like callerOf, and adds the umask, which the kernel does not apply itself.
-func (r *raw) callerWithUmask(h *fuse.InHeader, umask uint32) vfs.Caller {
+func (r *rawFS) callerWithUmask(h *fuse.InHeader, umask uint32) vfs.Caller {
 	return vfs.Caller{UID: r.ids.Users.Drive(h.Uid), GID: r.ids.Groups.Drive(h.Gid), Umask: umask & 0o777}
 }
 
 // newEntry answers a request that gives an inode a new name. The last arguments list the names that the request
 // changes.
-func (r *raw) newEntry(ctx *call, out *fuse.EntryOut, e vfs.Entry, err error, names ...entry) fuse.Status {
+func (r *rawFS) newEntry(ctx *requestCtx, out *fuse.EntryOut, e vfs.Entry, err error, names ...nameInNode) fuse.Status {
 	if err != nil {
 		return r.nameChangeStatus(err, names...)
 	}
-	r.fillEntry(ctx.requester, out, &e)
+	r.fillEntry(ctx.requestStamp, out, &e)
 	return fuse.OK
 }
 
-// entry is a name in a directory.
-type entry struct {
+// nameInNode is a name in a directory.
+type nameInNode struct {
 	dir  uint64
 	name string
 }
@@ -100,7 +100,7 @@ type entry struct {
 // nameChangeStatus returns the status of a request that changes names. If the outcome of the change is unknown, the
 // kernel's cached names may be wrong, so nameChangeStatus invalidates them. It does so in the background, because the
 // invalidation needs the directory's lock, which the kernel holds until this request is answered.
-func (r *raw) nameChangeStatus(err error, names ...entry) fuse.Status {
+func (r *rawFS) nameChangeStatus(err error, names ...nameInNode) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.Canceled, fault.Timeout, fault.CutOff:
 		for _, n := range names {
@@ -112,12 +112,12 @@ func (r *raw) nameChangeStatus(err error, names ...entry) fuse.Status {
 
 // Lookup answers LOOKUP. A name that does not exist is answered with inode 0 and not with an error, so that the kernel
 // can cache its absence.
-func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
+func (r *rawFS) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	return r.lookup(h, name, out, nil)
 }
 
 // lookup is Lookup. user is nil unless this machine's root is squashed.
-func (r *raw) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *request) fuse.Status {
+func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *accessChecker) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
 
@@ -126,7 +126,7 @@ func (r *raw) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *re
 		return r.lookupDot(ctx, dir, name, out)
 	}
 
-	at := meta.Entry{Dir: dir, Name: name}
+	at := meta.NameInDir{Dir: dir, Name: name}
 	changes := r.nameChanges()
 	e, err := r.lookupName(ctx, at)
 	if err != nil {
@@ -135,7 +135,7 @@ func (r *raw) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *re
 
 	faked := r.fakeInode(&e, h.Pid, ctx.began)
 	long := r.lengthen(at, &e, changes, user)
-	r.fillEntry(ctx.requester, out, &e)
+	r.fillEntry(ctx.requestStamp, out, &e)
 	if long && out.EntryTimeout() > 0 {
 		out.SetEntryTimeout(r.longLeft(e.Inode.Ino))
 	}
@@ -150,7 +150,7 @@ func (r *raw) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *re
 }
 
 // lookupDot serves NFS export, which looks up "." and ".." by inode number.
-func (r *raw) lookupDot(ctx *call, dir meta.Ino, name string, out *fuse.EntryOut) fuse.Status {
+func (r *rawFS) lookupDot(ctx *requestCtx, dir meta.Ino, name string, out *fuse.EntryOut) fuse.Status {
 	ino := dir
 	err := error(nil)
 	if name == ".." {
@@ -170,33 +170,33 @@ func (r *raw) lookupDot(ctx *call, dir meta.Ino, name string, out *fuse.EntryOut
 	return r.newEntry(ctx, out, vfs.Entry{Inode: a.Inode}, err)
 }
 
-func (r *raw) Forget(nodeid, n uint64) {
+func (r *rawFS) Forget(nodeid, n uint64) {
 	r.refs.forget(meta.Ino(nodeid), n)
 	r.releaseIfForgotten(meta.Ino(nodeid))
 }
 
-// pageCheck is a GETATTR, which comes before a read from the kernel's cache.
-type pageCheck struct{ *call }
+// pageCheckCtx is a GETATTR, which comes before a read from the kernel's cache.
+type pageCheckCtx struct{ *requestCtx }
 
-var _ coherence.PageCheck = pageCheck{}
+var _ coherence.PageCheckRequest = pageCheckCtx{}
 
-// ChecksPages implements coherence.PageCheck.
-func (pageCheck) ChecksPages() bool { return true }
+// ChecksPages implements coherence.PageCheckRequest.
+func (pageCheckCtx) ChecksPages() bool { return true }
 
 // GetAttr answers GETATTR, which the kernel sends when it has no valid cached attributes of the inode.
-func (r *raw) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
+func (r *rawFS) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	a, err := r.fs.Getattr(pageCheck{ctx}, meta.Ino(in.NodeId))
+	a, err := r.fs.Getattr(pageCheckCtx{ctx}, meta.Ino(in.NodeId))
 	if err != nil {
 		return r.status(err)
 	}
-	r.fillAttrOut(ctx.requester, out, &a)
+	r.fillAttrOut(ctx.requestStamp, out, &a)
 	return fuse.OK
 }
 
 // Statx is GetAttr with the birth time. The kernel sends it only if a program asks for that time.
-func (r *raw) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fuse.Status {
+func (r *rawFS) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	a, err := r.fs.Getattr(ctx, meta.Ino(in.NodeId))
@@ -204,11 +204,11 @@ func (r *raw) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fus
 		return r.status(err)
 	}
 	r.fillStatx(out, &a.Inode)
-	out.SetTimeout(r.attrsLeft(ctx.requester, &a.Inode, a.Until))
+	out.SetTimeout(r.attrsLeft(ctx.requestStamp, &a.Inode, a.Until))
 	return fuse.OK
 }
 
-func (r *raw) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
+func (r *rawFS) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
@@ -222,18 +222,18 @@ func (r *raw) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) 
 		r.fs.PagesDiscarded(ctx.node, a.Inode.Size, meta.SizeMax)
 	}
 	a.Until = 0
-	r.fillAttrOut(ctx.requester, out, &a)
+	r.fillAttrOut(ctx.requestStamp, out, &a)
 	return fuse.OK
 }
 
-func (r *raw) setattr(ctx context.Context, in *fuse.SetAttrIn, s meta.SetAttr) (vfs.Attr, error) {
+func (r *rawFS) setattr(ctx context.Context, in *fuse.SetAttrIn, s meta.SetAttr) (vfs.Attr, error) {
 	if fh, ok := in.GetFh(); ok {
 		return r.fs.Fsetattr(ctx, vfs.Handle(fh), s)
 	}
 	return r.fs.Setattr(ctx, meta.Ino(in.NodeId), s)
 }
 
-func (r *raw) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
+func (r *rawFS) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
@@ -243,58 +243,58 @@ func (r *raw) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.
 	}
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	e, err := r.fs.Mknod(ctx, caller, meta.Ino(in.NodeId), name, t, in.Mode&07777, in.Rdev, &r.refs)
-	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
+	return r.newEntry(ctx, out, e, err, nameInNode{in.NodeId, name})
 }
 
-func (r *raw) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
+func (r *rawFS) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	e, err := r.fs.Mkdir(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, &r.refs)
-	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
+	return r.newEntry(ctx, out, e, err, nameInNode{in.NodeId, name})
 }
 
-func (r *raw) Symlink(_ <-chan struct{}, h *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
+func (r *rawFS) Symlink(_ <-chan struct{}, h *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
 	e, err := r.fs.Symlink(ctx, r.callerOf(h), meta.Ino(h.NodeId), name, target, &r.refs)
-	return r.newEntry(ctx, out, e, err, entry{h.NodeId, name})
+	return r.newEntry(ctx, out, e, err, nameInNode{h.NodeId, name})
 }
 
-func (r *raw) Readlink(_ <-chan struct{}, h *fuse.InHeader) ([]byte, fuse.Status) {
+func (r *rawFS) Readlink(_ <-chan struct{}, h *fuse.InHeader) ([]byte, fuse.Status) {
 	ctx := r.call(h)
 	defer ctx.end()
 	target, err := r.fs.Readlink(ctx, meta.Ino(h.NodeId))
 	return []byte(target), r.status(err)
 }
 
-func (r *raw) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
+func (r *rawFS) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	defer r.changing(meta.Entry{Dir: ctx.node, Name: name})()
+	defer r.changing(meta.NameInDir{Dir: ctx.node, Name: name})()
 	e, err := r.fs.Link(ctx, meta.Ino(in.Oldnodeid), meta.Ino(in.NodeId), name, &r.refs)
-	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
+	return r.newEntry(ctx, out, e, err, nameInNode{in.NodeId, name})
 }
 
-func (r *raw) Unlink(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
+func (r *rawFS) Unlink(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
-	defer r.changing(meta.Entry{Dir: ctx.node, Name: name})()
-	return r.nameChangeStatus(r.fs.Unlink(ctx, meta.Ino(h.NodeId), name), entry{h.NodeId, name})
+	defer r.changing(meta.NameInDir{Dir: ctx.node, Name: name})()
+	return r.nameChangeStatus(r.fs.Unlink(ctx, meta.Ino(h.NodeId), name), nameInNode{h.NodeId, name})
 }
 
-func (r *raw) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
+func (r *rawFS) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
-	return r.nameChangeStatus(r.fs.Rmdir(ctx, meta.Ino(h.NodeId), name), entry{h.NodeId, name})
+	return r.nameChangeStatus(r.fs.Rmdir(ctx, meta.Ino(h.NodeId), name), nameInNode{h.NodeId, name})
 }
 
-func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
+func (r *rawFS) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
-	from := meta.Entry{Dir: ctx.node, Name: oldName}
-	to := meta.Entry{Dir: meta.Ino(in.Newdir), Name: newName}
+	from := meta.NameInDir{Dir: ctx.node, Name: oldName}
+	to := meta.NameInDir{Dir: meta.Ino(in.Newdir), Name: newName}
 	defer r.changing(from, to)()
 	var err error
 	switch {
@@ -309,13 +309,13 @@ func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName stri
 	if err == nil {
 		r.refs.marks.Renamed(from, to, in.Flags&meta.RenameExchange != 0)
 	}
-	return r.nameChangeStatus(err, entry{in.NodeId, oldName}, entry{in.Newdir, newName})
+	return r.nameChangeStatus(err, nameInNode{in.NodeId, oldName}, nameInNode{in.Newdir, newName})
 }
 
 // Access returns ENOSYS, because the kernel checks permissions itself.
-func (r *raw) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fuse.ENOSYS }
+func (r *rawFS) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fuse.ENOSYS }
 
-func (r *raw) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
+func (r *rawFS) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	s, err := r.fs.Statfs(background, meta.Ino(h.NodeId))
 	if err != nil {
 		return r.status(err)
@@ -333,7 +333,7 @@ func (r *raw) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) f
 	return fuse.OK
 }
 
-func (r *raw) Lseek(_ <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
+func (r *rawFS) Lseek(_ <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	off, err := r.fs.Seek(ctx, vfs.Handle(in.Fh), int64(in.Offset), in.Whence == 4)

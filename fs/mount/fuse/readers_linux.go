@@ -33,25 +33,25 @@ const (
 	overloadAt = 2.0 / 3
 )
 
-// step is what a worker does after a reply.
-type step int
+// workerAction is what a worker does after a reply.
+type workerAction int
 
 const (
-	stepRead step = iota // wait in read(2)
-	stepPoll             // poll for up to pollFor, then wait in read(2)
-	stepEnd              // end, because enough other workers read
+	stepRead workerAction = iota // wait in read(2)
+	stepPoll                     // poll for up to pollFor, then wait in read(2)
+	stepEnd                      // end, because enough other workers read
 )
 
-// origin tells who sent a request, and whether it may be answered in serial mode.
-type origin struct {
+// requestOrigin tells who sent a request, and whether it may be answered in serial mode.
+type requestOrigin struct {
 	thread   uint32 // 0 if the kernel has sent the request by itself, or if the thread is unknown
 	locks    uint64 // the directory that the kernel has locked exclusively for the request; 0: none
 	parallel bool   // further requests of the same sender may be waiting, so another worker must read
 }
 
-// readers decides how many workers read a mount's requests. The number of workers that are answering has no limit here:
-// there is one for each request in progress. readers does no I/O, and is safe for concurrent use.
-type readers struct {
+// workerScheduler decides how many workers read a mount's requests. The number of workers that are answering has no
+// limit here: there is one for each request in progress. workerScheduler does no I/O, and is safe for concurrent use.
+type workerScheduler struct {
 	most    int  // maximum workers that wait for requests in parallel mode
 	mayPoll bool // false on one processor, where polling would keep the program from running
 
@@ -60,12 +60,12 @@ type readers struct {
 	reading int // workers that wait for a request, or are about to
 	serial  bool
 
-	thread  uint32     // sender of the last request
-	streaks [64]streak // by thread number; threads that collide replace each other
+	thread  uint32          // sender of the last request
+	streaks [64]quickStreak // by thread number; threads that collide replace each other
 
 	period     time.Time     // start of the current loadPeriod
 	answering  time.Duration // time of all answers since then
-	locked     uint64        // origin.locks of the last request that had one
+	locked     uint64        // requestOrigin.locks of the last request that had one
 	overloaded bool          // in the last period
 
 	checking bool   // the timer will call check
@@ -75,110 +75,110 @@ type readers struct {
 	pause, nextPause int // replies until the next poll; the pause after the next poll that finds nothing
 }
 
-// streak counts the quick answers that a thread has got in a row.
-type streak struct{ thread, quick uint32 }
+// quickStreak counts the quick answers that a thread has got in a row.
+type quickStreak struct{ thread, quick uint32 }
 
 // newReaders returns the state of a mount whose first worker is about to read.
-func newReaders(processors int) *readers {
-	return &readers{most: min(max(processors, 2), 16), mayPoll: processors > 1, workers: 1, reading: 1}
+func newReaders(processors int) *workerScheduler {
+	return &workerScheduler{most: min(max(processors, 2), 16), mayPoll: processors > 1, workers: 1, reading: 1}
 }
 
-func (r *readers) streakOf(thread uint32) *streak {
-	s := &r.streaks[thread%uint32(len(r.streaks))]
+func (w *workerScheduler) streakOf(thread uint32) *quickStreak {
+	s := &w.streaks[thread%uint32(len(w.streaks))]
 	if s.thread != thread {
-		*s = streak{thread: thread}
+		*s = quickStreak{thread: thread}
 	}
 	return s
 }
 
 // received notes that a worker has read a request. If another is true, the caller must start another worker. If check
 // is true, it must call check after stallCheck.
-func (r *readers) received(from origin) (another, check bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (w *workerScheduler) received(from requestOrigin) (another, check bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 
-	r.reading--
-	r.requests++
+	w.reading--
+	w.requests++
 	switch {
 	case from.parallel:
-		r.serial = false
+		w.serial = false
 	case from.thread != 0: // requests of the kernel itself keep the mode
-		r.serial = r.streakOf(from.thread).quick >= serialAfter && (from.thread == r.thread || !r.overloaded)
-		r.thread = from.thread
+		w.serial = w.streakOf(from.thread).quick >= serialAfter && (from.thread == w.thread || !w.overloaded)
+		w.thread = from.thread
 	}
 
 	switch {
-	case r.reading > 0:
+	case w.reading > 0:
 		return false, false
-	case !r.serial:
-		r.addWorker()
+	case !w.serial:
+		w.addWorker()
 		return true, false
 	}
 
-	check = !r.checking
-	r.checking = true
+	check = !w.checking
+	w.checking = true
 	return false, check
 }
 
-func (r *readers) addWorker() {
-	r.workers++
-	r.reading++
+func (w *workerScheduler) addWorker() {
+	w.workers++
+	w.reading++
 }
 
 // count returns the number of workers.
-func (r *readers) count() int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.workers
+func (w *workerScheduler) count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.workers
 }
 
 // check detects a serial worker that is stuck in an answer. Its results are those of received.
-func (r *readers) check() (another, check bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.checked != r.requests {
-		r.checked = r.requests
+func (w *workerScheduler) check() (another, check bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.checked != w.requests {
+		w.checked = w.requests
 		return false, true
 	}
 
-	r.checking = false
-	if r.reading > 0 || r.workers == 0 {
+	w.checking = false
+	if w.reading > 0 || w.workers == 0 {
 		return false, false
 	}
 	// Other threads may be about to wait for the same lock or leader. Their requests must not stall one after the
 	// other.
-	r.serial = false
-	clear(r.streaks[:])
-	r.addWorker()
+	w.serial = false
+	clear(w.streaks[:])
+	w.addWorker()
 	return true, false
 }
 
 // answered notes that a worker has replied, and returns its next step.
-func (r *readers) answered(from origin, began, now time.Time) step {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (w *workerScheduler) answered(from requestOrigin, began, now time.Time) workerAction {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 
-	r.measure(from, now.Sub(began), now)
-	if r.reading >= r.most || (r.reading > 0 && r.serial) {
-		r.workers-- // not the last one, because another worker reads
+	w.measure(from, now.Sub(began), now)
+	if w.reading >= w.most || (w.reading > 0 && w.serial) {
+		w.workers-- // not the last one, because another worker reads
 		return stepEnd
 	}
 
-	r.reading++
+	w.reading++
 	switch {
-	case !r.serial || !r.mayPoll:
+	case !w.serial || !w.mayPoll:
 		return stepRead
-	case r.pause > 0:
-		r.pause--
+	case w.pause > 0:
+		w.pause--
 		return stepRead
 	}
 	return stepPoll
 }
 
 // measure adds an answer to the streak of its thread and to the load.
-func (r *readers) measure(from origin, took time.Duration, now time.Time) {
+func (w *workerScheduler) measure(from requestOrigin, took time.Duration, now time.Time) {
 	if from.thread != 0 {
-		s := r.streakOf(from.thread)
+		s := w.streakOf(from.thread)
 		switch {
 		case !from.parallel && took <= quickAnswer:
 			s.quick = min(s.quick+1, trustedAfter)
@@ -190,36 +190,36 @@ func (r *readers) measure(from origin, took time.Duration, now time.Time) {
 	}
 
 	// The kernel sends the changes of one directory one at a time, so further workers would not help with them.
-	if from.locks == 0 || from.locks != r.locked {
-		r.answering += took
+	if from.locks == 0 || from.locks != w.locked {
+		w.answering += took
 	}
-	r.locked = cmp.Or(from.locks, r.locked)
-	if elapsed := now.Sub(r.period); elapsed >= loadPeriod {
-		r.overloaded = r.answering.Seconds() > overloadAt*elapsed.Seconds()
-		r.period = now
-		r.answering = 0
+	w.locked = cmp.Or(from.locks, w.locked)
+	if elapsed := now.Sub(w.period); elapsed >= loadPeriod {
+		w.overloaded = w.answering.Seconds() > overloadAt*elapsed.Seconds()
+		w.period = now
+		w.answering = 0
 	}
 }
 
 // polled notes the result of a poll. A poll that finds nothing doubles the pause between polls. A success gains much
 // less than that poll has cost, and shortens the pause by an eighth. So slow programs and busy machines cause
 // hardly any polls.
-func (r *readers) polled(found bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (w *workerScheduler) polled(found bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if found {
-		r.nextPause = r.nextPause * 7 / 8
+		w.nextPause = w.nextPause * 7 / 8
 	} else {
-		r.pause = r.nextPause
-		r.nextPause = min(2*r.nextPause+1, pauseMax)
+		w.pause = w.nextPause
+		w.nextPause = min(2*w.nextPause+1, pauseMax)
 	}
 }
 
 // failed notes that a worker could not read, and ends. It reports whether that was the last worker.
-func (r *readers) failed() (last bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.reading--
-	r.workers--
-	return r.workers == 0
+func (w *workerScheduler) failed() (last bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reading--
+	w.workers--
+	return w.workers == 0
 }

@@ -12,13 +12,13 @@ import (
 
 // crew plays the workers and the timer of a loop.
 type crew struct {
-	*readers
+	*workerScheduler
 	idle, busy int  // workers that read; workers that answer
 	timer      bool // a check is due
 	now        time.Time
 }
 
-func newCrew(processors int) *crew { return &crew{readers: newReaders(processors), idle: 1} }
+func newCrew(processors int) *crew { return &crew{workerScheduler: newReaders(processors), idle: 1} }
 
 func (c *crew) start(another, check bool) {
 	if another {
@@ -27,13 +27,13 @@ func (c *crew) start(another, check bool) {
 	c.timer = c.timer || check
 }
 
-func (c *crew) request(from origin) {
+func (c *crew) request(from requestOrigin) {
 	c.idle = c.idle - 1
 	c.busy = c.busy + 1
 	c.start(c.received(from))
 }
 
-func (c *crew) reply(from origin, took time.Duration) step {
+func (c *crew) reply(from requestOrigin, took time.Duration) workerAction {
 	c.busy--
 	c.now = c.now.Add(took)
 	next := c.answered(from, c.now.Add(-took), c.now)
@@ -51,31 +51,31 @@ func (c *crew) tick() {
 }
 
 // play plays one request with its reply. It reports whether the worker answered without another one reading.
-func (c *crew) play(from origin, took time.Duration) (alone bool, next step) {
+func (c *crew) play(from requestOrigin, took time.Duration) (alone bool, next workerAction) {
 	c.request(from)
 	alone = c.idle == 0
 	return alone, c.reply(from, took)
 }
 
 // quick plays n quick requests of thread 7, and returns the step after the last.
-func (c *crew) quick(n int) (next step) {
+func (c *crew) quick(n int) (next workerAction) {
 	for range n {
-		_, next = c.play(origin{thread: 7}, 0)
+		_, next = c.play(requestOrigin{thread: 7}, 0)
 	}
 	return next
 }
 
 func TestWhichRequestsAreAnsweredAlone(t *testing.T) {
 	for name, c := range map[string]struct {
-		from          origin
+		from          requestOrigin
 		took          time.Duration
 		alone, goesOn bool // the request; the next request of thread 7, once spare workers have ended
 	}{
-		"the same thread": {origin{thread: 7}, quickAnswer, true, true},
-		"the kernel":      {origin{}, 0, true, true},
-		"a new thread":    {origin{thread: 8}, time.Second, false, true},
-		"a bulk transfer": {origin{thread: 7, parallel: true}, 0, false, false},
-		"a slow answer":   {origin{thread: 7}, quickAnswer + 1, true, false},
+		"the same thread": {requestOrigin{thread: 7}, quickAnswer, true, true},
+		"the kernel":      {requestOrigin{}, 0, true, true},
+		"a new thread":    {requestOrigin{thread: 8}, time.Second, false, true},
+		"a bulk transfer": {requestOrigin{thread: 7, parallel: true}, 0, false, false},
+		"a slow answer":   {requestOrigin{thread: 7}, quickAnswer + 1, true, false},
 	} {
 		w := newCrew(4)
 		if next := w.quick(2 * serialAfter); next != stepPoll || w.idle != 1 {
@@ -83,7 +83,7 @@ func TestWhichRequestsAreAnsweredAlone(t *testing.T) {
 		}
 		alone, _ := w.play(c.from, c.took)
 		w.quick(2)
-		if goesOn, _ := w.play(origin{thread: 7}, 0); alone != c.alone || goesOn != c.goesOn {
+		if goesOn, _ := w.play(requestOrigin{thread: 7}, 0); alone != c.alone || goesOn != c.goesOn {
 			t.Errorf("%s: alone %v, afterwards %v", name, alone, goesOn)
 		}
 	}
@@ -99,7 +99,7 @@ func TestOnlyOverloadNeedsSeveralWorkers(t *testing.T) {
 	}{{8, took, true}, {8, took / 4, false}, {1, 0, true}, {2, 0, false}, {2, 10 * took, true}} {
 		for i := range uint32(3000) {
 			w.now = w.now.Add(c.pause)
-			if alone, _ := w.play(origin{thread: 1 + i%c.threads}, took); i > 2000 && alone != c.alone {
+			if alone, _ := w.play(requestOrigin{thread: 1 + i%c.threads}, took); i > 2000 && alone != c.alone {
 				t.Fatalf("%+v: request %d was answered alone: %v", c, i, alone)
 			}
 		}
@@ -110,7 +110,7 @@ func TestChangesOfOneDirectoryNeedOneWorker(t *testing.T) {
 	for _, dirs := range []uint32{1, 2} {
 		w := newCrew(8)
 		for i := range uint32(3000) {
-			alone, _ := w.play(origin{thread: 1 + i%8, locks: uint64(1 + i%dirs)}, 20*time.Microsecond)
+			alone, _ := w.play(requestOrigin{thread: 1 + i%8, locks: uint64(1 + i%dirs)}, 20*time.Microsecond)
 			if i > 2000 && alone != (dirs == 1) {
 				t.Fatalf("%d directories: request %d was answered alone: %v", dirs, i, alone)
 			}
@@ -122,7 +122,7 @@ func TestOneSlowAnswerAmongManyKeepsTheMode(t *testing.T) {
 	w := newCrew(2)
 	w.quick(trustedAfter)
 	for i, want := range []bool{true, true, false} {
-		if alone, _ := w.play(origin{thread: 7}, quickAnswer+1); alone != want {
+		if alone, _ := w.play(requestOrigin{thread: 7}, quickAnswer+1); alone != want {
 			t.Errorf("after %d slow answers: alone %v", i, alone)
 		}
 	}
@@ -147,11 +147,11 @@ func TestStallsDoNotAddUp(t *testing.T) {
 	const threads = 60
 	w := newCrew(2)
 	for i := range uint32(2 * serialAfter * threads) {
-		w.play(origin{thread: 1 + i%threads}, 0)
+		w.play(requestOrigin{thread: 1 + i%threads}, 0)
 	}
 	stalls := 0
 	for i := range uint32(threads) {
-		w.request(origin{thread: 1 + i})
+		w.request(requestOrigin{thread: 1 + i})
 		if w.idle == 0 {
 			stalls++
 			w.tick()
@@ -196,11 +196,11 @@ func TestSomebodyAlwaysReads(t *testing.T) {
 			case rng.IntN(10) == 0:
 				w.tick()
 			case w.idle > 0 && (w.busy == 0 || rng.IntN(3) == 0):
-				w.request(origin{thread: 6 + rng.Uint32N(2), parallel: odd})
+				w.request(requestOrigin{thread: 6 + rng.Uint32N(2), parallel: odd})
 			case odd:
-				w.reply(origin{thread: 7}, time.Second)
+				w.reply(requestOrigin{thread: 7}, time.Second)
 			default:
-				w.reply(origin{thread: 6 + rng.Uint32N(2)}, 0)
+				w.reply(requestOrigin{thread: 6 + rng.Uint32N(2)}, 0)
 			}
 			if w.idle > w.most || w.idle+w.busy == 0 {
 				t.Fatalf("seed %d: %d workers read and %d answer", seed, w.idle, w.busy)
@@ -212,7 +212,7 @@ func TestSomebodyAlwaysReads(t *testing.T) {
 			t.Fatalf("seed %d: after two checks %d workers read; timer: %v", seed, w.idle, w.timer)
 		}
 		for w.busy > 0 {
-			w.reply(origin{}, 0)
+			w.reply(requestOrigin{}, 0)
 		}
 		for ; w.idle > 0; w.idle-- {
 			if last := w.failed(); last != (w.idle == 1) {

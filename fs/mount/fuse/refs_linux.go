@@ -13,22 +13,22 @@ import (
 
 const refShards = 16 // number of tables, so that look-ups do not share one lock
 
-// refs counts the kernel's references to inodes.
-type refs struct {
+// kernelRefs counts the kernel's references to inodes.
+type kernelRefs struct {
 	ledger   *ledger.Ledger
-	marks    coherence.Marks
-	oldSizes oldSizes
+	marks    coherence.LongNameMarks
+	oldSizes staleSizeSet
 	shards   [refShards]struct {
 		mu     sync.Mutex
-		counts map[meta.Ino]ref
+		counts map[meta.Ino]inodeRef
 	}
 }
 
-// ref is the state of one inode that the kernel knows.
-type ref struct {
+// inodeRef is the state of one inode that the kernel knows.
+type inodeRef struct {
 	n      uint64
-	change *change // nil until another mount changes the file's bytes
-	parent *parent // nil unless the inode is a directory
+	change *remoteChange    // nil until another mount changes the file's bytes
+	parent *dirReplyTracker // nil unless the inode is a directory
 	record *ledger.Record
 
 	inherited bool   // n may be too high: an earlier daemon may have died before a reply, or during a FORGET
@@ -36,23 +36,23 @@ type ref struct {
 	surplus   uint64 // n when the kernel turned out not to know the inode
 }
 
-// change is the state of an inode whose bytes another mount has changed.
-type change struct {
+// remoteChange is the state of an inode whose bytes another mount has changed.
+type remoteChange struct {
 	at      time.Time // of the last notify about the bytes
 	refused int64     // 1 + the lowest offset at which pastEnd has failed a READ since then; 0: none
-	resize
+	sizeTracker
 }
 
-var _ vfs.Refs = (*refs)(nil)
+var _ vfs.KernelRefs = (*kernelRefs)(nil)
 
 // Add counts one more reference. Call it before reading the state for the reply, so that a notify in between finds the
 // inode.
-func (r *refs) Add(ino meta.Ino) {
+func (r *kernelRefs) Add(ino meta.Ino) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.counts == nil {
-		s.counts = map[meta.Ino]ref{}
+		s.counts = map[meta.Ino]inodeRef{}
 	}
 
 	c := s.counts[ino]
@@ -66,10 +66,10 @@ func (r *refs) Add(ino meta.Ino) {
 }
 
 // Drop removes a reference that no reply carries.
-func (r *refs) Drop(ino meta.Ino) { r.forget(ino, 1) }
+func (r *kernelRefs) Drop(ino meta.Ino) { r.forget(ino, 1) }
 
 // forget removes n references.
-func (r *refs) forget(ino meta.Ino, n uint64) {
+func (r *kernelRefs) forget(ino meta.Ino, n uint64) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,18 +91,18 @@ func (r *refs) forget(ino meta.Ino, n uint64) {
 }
 
 // inherit restores the counts of the last daemon, before any other use.
-func (r *refs) inherit() {
+func (r *kernelRefs) inherit() {
 	for i := range r.shards {
-		r.shards[i].counts = map[meta.Ino]ref{}
+		r.shards[i].counts = map[meta.Ino]inodeRef{}
 	}
 	for record, e := range r.ledger.All(ledger.Inode) {
-		r.shards[e.Ino%refShards].counts[meta.Ino(e.Ino)] = ref{n: e.Count, record: record, inherited: true}
+		r.shards[e.Ino%refShards].counts[meta.Ino(e.Ino)] = inodeRef{n: e.Count, record: record, inherited: true}
 		r.oldSizes.add(meta.Ino(e.Ino))
 	}
 }
 
 // update calls fn with the state of an inode that the kernel knows.
-func (r *refs) update(ino meta.Ino, fn func(*ref)) {
+func (r *kernelRefs) update(ino meta.Ino, fn func(*inodeRef)) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +113,7 @@ func (r *refs) update(ino meta.Ino, fn func(*ref)) {
 }
 
 // expected is has without the references that are surplus.
-func (r *refs) expected(ino meta.Ino) bool {
+func (r *kernelRefs) expected(ino meta.Ino) bool {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,8 +122,8 @@ func (r *refs) expected(ino meta.Ino) bool {
 }
 
 // doubt notes that the kernel has long not known a counted inode. It reports whether the count can be the reason.
-func (r *refs) doubt(ino meta.Ino) (inherited bool) {
-	r.update(ino, func(c *ref) {
+func (r *kernelRefs) doubt(ino meta.Ino) (inherited bool) {
+	r.update(ino, func(c *inodeRef) {
 		if inherited = c.inherited; inherited {
 			c.surplus = c.n
 		}
@@ -132,8 +132,8 @@ func (r *refs) doubt(ino meta.Ino) (inherited bool) {
 }
 
 // unknown notes that the kernel does not know an inode. That settles it if no reply of this daemon can be on its way.
-func (r *refs) unknown(ino meta.Ino) {
-	r.update(ino, func(c *ref) {
+func (r *kernelRefs) unknown(ino meta.Ino) {
+	r.update(ino, func(c *inodeRef) {
 		if !c.added {
 			c.surplus = c.n
 		}
@@ -141,7 +141,7 @@ func (r *refs) unknown(ino meta.Ino) {
 }
 
 // changed notes that others have changed the bytes of ino. Call it before the notify.
-func (r *refs) changed(ino meta.Ino) {
+func (r *kernelRefs) changed(ino meta.Ino) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -151,7 +151,7 @@ func (r *refs) changed(ino meta.Ino) {
 	}
 
 	if c.change == nil {
-		c.change = &change{}
+		c.change = &remoteChange{}
 		s.counts[ino] = c
 	}
 	c.change.at = time.Now()
@@ -167,7 +167,7 @@ const (
 
 // changedAgo returns the time since others changed the bytes of ino. If the kernel never got a notify about that, it is
 // the largest duration.
-func (r *refs) changedAgo(ino meta.Ino) time.Duration {
+func (r *kernelRefs) changedAgo(ino meta.Ino) time.Duration {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,10 +178,10 @@ func (r *refs) changedAgo(ino meta.Ino) time.Duration {
 }
 
 // has reports whether the kernel knows the inode, or a reply with it is in flight.
-func (r *refs) has(ino meta.Ino) bool { return ino == meta.Root || r.count(ino) > 0 }
+func (r *kernelRefs) has(ino meta.Ino) bool { return ino == meta.Root || r.count(ino) > 0 }
 
 // count returns the number of references to an inode.
-func (r *refs) count(ino meta.Ino) uint64 {
+func (r *kernelRefs) count(ino meta.Ino) uint64 {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -189,7 +189,7 @@ func (r *refs) count(ino meta.Ino) uint64 {
 }
 
 // all returns every inode that the kernel knows, and the root.
-func (r *refs) all() []meta.Ino {
+func (r *kernelRefs) all() []meta.Ino {
 	out := []meta.Ino{meta.Root}
 	for i := range r.shards {
 		s := &r.shards[i]
@@ -203,7 +203,7 @@ func (r *refs) all() []meta.Ino {
 }
 
 // len returns the number of inodes that the kernel knows.
-func (r *refs) len() int {
+func (r *kernelRefs) len() int {
 	n := 0
 	for i := range r.shards {
 		s := &r.shards[i]
@@ -216,7 +216,7 @@ func (r *refs) len() int {
 
 // refuse reports whether an empty READ at off must fail. After each change by another mount, it fails the first such
 // READ, and any later one at a lower offset.
-func (r *refs) refuse(ino meta.Ino, off int64) bool {
+func (r *kernelRefs) refuse(ino meta.Ino, off int64) bool {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -18,16 +18,16 @@ import (
 // refuserPoll is the time between two checks of whether the refuser is still needed.
 const refuserPoll = 50 * time.Millisecond
 
-// refuser refuses the requests of a mount. Either the refuser or the loop reads the device, never both.
-type refuser struct {
+// startupRefuser refuses the requests of a mount. Either the refuser or the loop reads the device, never both.
+type startupRefuser struct {
 	stop context.CancelFunc
 	done chan struct{} // closed when the refuser has stopped reading
 }
 
 // newRefuser returns a refuser that begins after the given time.
-func newRefuser(device int, after time.Duration, l *ledger.Ledger, log *slog.Logger) *refuser {
+func newRefuser(device int, after time.Duration, l *ledger.Ledger, log *slog.Logger) *startupRefuser {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &refuser{stop: stop, done: make(chan struct{})}
+	p := &startupRefuser{stop: stop, done: make(chan struct{})}
 	go func() { // ends with end
 		defer close(p.done)
 		if !clock.Sleep(ctx, after) {
@@ -42,7 +42,7 @@ func newRefuser(device int, after time.Duration, l *ledger.Ledger, log *slog.Log
 }
 
 // end stops the refuser and returns when it no longer reads the device. p may be nil.
-func (p *refuser) end() {
+func (p *startupRefuser) end() {
 	if p != nil {
 		p.stop()
 		<-p.done

@@ -22,98 +22,98 @@ import (
 // settleTime is much longer than a request needs to reach the daemon, or a reply to reach the kernel.
 const settleTime = time.Second
 
-// phase says what is known about the kernel's size of a file.
-type phase uint8
+// sizePhase says what is known about the kernel's size of a file.
+type sizePhase uint8
 
 const (
-	settled   phase = iota // the kernel has the size
-	notifying              // a notify about the bytes is being sent
-	notified               // no request is known to follow the notify
-	answered               // a reply is on its way, and the kernel will take it
+	settled   sizePhase = iota // the kernel has the size
+	notifying                  // a notify about the bytes is being sent
+	notified                   // no request is known to follow the notify
+	answered                   // a reply is on its way, and the kernel will take it
 )
 
-// resize tracks the kernel's size of one file.
-type resize struct {
-	phase   phase
-	last    requester // the request that the next one must follow
-	since   time.Time // the begin of the phase
-	skipped time.Time // when a notify was last skipped
+// sizeTracker tracks the kernel's size of one file.
+type sizeTracker struct {
+	phase   sizePhase
+	last    requestStamp // the request that the next one must follow
+	since   time.Time    // the begin of the phase
+	skipped time.Time    // when a notify was last skipped
 }
 
-// requester describes the request that a reply answers.
-type requester struct {
+// requestStamp describes the request that a reply answers.
+type requestStamp struct {
 	thread uint32 // 0 if unknown
 	began  time.Time
 }
 
 // notifyBegins must be called before a notify about the bytes, and notifyEnded after it.
-func (z *resize) notifyBegins() { z.phase = notifying }
+func (t *sizeTracker) notifyBegins() { t.phase = notifying }
 
-func (z *resize) notifyEnded(now time.Time) {
-	if z.phase != settled {
-		z.phase = notified
-		z.last = requester{}
-		z.since = now
+func (t *sizeTracker) notifyEnded(now time.Time) {
+	if t.phase != settled {
+		t.phase = notified
+		t.last = requestStamp{}
+		t.since = now
 	}
 }
 
 // skip reports whether a notify about the attributes must be skipped.
-func (z *resize) skip(now time.Time) bool {
-	if z.phase < notified {
+func (t *sizeTracker) skip(now time.Time) bool {
+	if t.phase < notified {
 		return false
 	}
-	z.skipped = now
+	t.skipped = now
 	return true
 }
 
 // reply notes a reply with the current size, and reports whether the kernel may cache it.
-func (z *resize) reply(to requester, now time.Time) bool {
-	if z.phase >= notified {
-		follows := to.began.Sub(z.since) >= settleTime ||
-			(to.thread != 0 && to.thread == z.last.thread && to.began.After(z.last.began))
+func (t *sizeTracker) reply(to requestStamp, now time.Time) bool {
+	if t.phase >= notified {
+		follows := to.began.Sub(t.since) >= settleTime ||
+			(to.thread != 0 && to.thread == t.last.thread && to.began.After(t.last.began))
 		switch {
-		case follows && z.phase == notified:
-			z.phase = answered
-			z.last = to
-			z.since = now
+		case follows && t.phase == notified:
+			t.phase = answered
+			t.last = to
+			t.since = now
 		case follows:
-			z.phase = settled
-		case z.phase == notified:
-			z.last = to
+			t.phase = settled
+		case t.phase == notified:
+			t.last = to
 		}
 	}
 	// A request that began before the last skipped notify may have read the state before that change.
-	return z.phase == settled && to.began.After(z.skipped)
+	return t.phase == settled && to.began.After(t.skipped)
 }
 
 // resized calls f with the resize of ino, if others have changed the inode's bytes.
-func (r *refs) resized(ino meta.Ino, f func(z *resize)) {
+func (r *kernelRefs) resized(ino meta.Ino, f func(z *sizeTracker)) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.counts[ino].change; c != nil {
-		f(&c.resize)
+		f(&c.sizeTracker)
 	}
 }
 
 // skipNotify reports whether a notify about the attributes of ino must be skipped.
-func (r *refs) skipNotify(ino meta.Ino) (skip bool) {
-	r.resized(ino, func(z *resize) { skip = z.skip(time.Now()) })
+func (r *kernelRefs) skipNotify(ino meta.Ino) (skip bool) {
+	r.resized(ino, func(z *sizeTracker) { skip = z.skip(time.Now()) })
 	return skip
 }
 
 // settle makes the kernel get all further notifies about ino.
-func (r *refs) settle(ino meta.Ino) { r.resized(ino, func(z *resize) { z.phase = settled }) }
+func (r *kernelRefs) settle(ino meta.Ino) { r.resized(ino, func(z *sizeTracker) { z.phase = settled }) }
 
 // attrsLeft is like left, for the attributes in a reply. It returns 0 while the file is unsettled.
-func (r *raw) attrsLeft(to requester, st *meta.Inode, until time.Duration) time.Duration {
+func (r *rawFS) attrsLeft(to requestStamp, st *meta.Inode, until time.Duration) time.Duration {
 	left := r.remaining(until)
 	if st.Type == meta.Dir {
 		r.hideLongNames(st)
 		if r.gates != nil {
 			left = min(left, r.remaining(r.gates.DirsUntil()))
 		}
-		r.refs.parentOf(st.Ino, func(p *parent) {
+		r.refs.parentOf(st.Ino, func(p *dirReplyTracker) {
 			if !p.reply(to, time.Now()) {
 				left = 0
 			}
@@ -125,7 +125,7 @@ func (r *raw) attrsLeft(to requester, st *meta.Inode, until time.Duration) time.
 	}
 
 	left = r.lengthenAttrs(st, left)
-	r.refs.resized(st.Ino, func(z *resize) {
+	r.refs.resized(st.Ino, func(z *sizeTracker) {
 		if st.Type != meta.File {
 			z.phase = settled
 		}

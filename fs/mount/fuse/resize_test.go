@@ -24,16 +24,16 @@ func TestSizeSettles(t *testing.T) {
 		"unknown threads": {{0, ms}, {0, 2 * ms}, {0, 3 * ms}, {0, settleTime}, {0, 2 * settleTime}},
 	} {
 		zero := time.Unix(1000, 0)
-		var z resize
+		var z sizeTracker
 		z.notifyBegins()
-		if z.skip(zero) || z.reply(requester{7, zero}, zero) {
+		if z.skip(zero) || z.reply(requestStamp{7, zero}, zero) {
 			t.Errorf("%s: during the notify, another one is skipped or a reply is cached", name)
 		}
 		z.notifyEnded(zero)
 		for i, r := range requests {
 			now := zero.Add(r.at)
 			last := i == len(requests)-1
-			if cached := z.reply(requester{r.thread, now}, now); cached != last {
+			if cached := z.reply(requestStamp{r.thread, now}, now); cached != last {
 				t.Errorf("%s: reply %d is cached: %v", name, i, cached)
 			}
 			if skipped := z.skip(now); skipped == last {
@@ -45,12 +45,12 @@ func TestSizeSettles(t *testing.T) {
 
 func TestReplyFromBeforeASkippedNotifyIsNotCached(t *testing.T) {
 	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
-	var z resize
+	var z sizeTracker
 	z.notifyBegins()
 	z.notifyEnded(at(10))
-	z.reply(requester{7, at(20)}, at(20))
+	z.reply(requestStamp{7, at(20)}, at(20))
 	z.skip(at(22))
-	if !z.reply(requester{7, at(23)}, at(23)) || z.reply(requester{8, at(21)}, at(24)) {
+	if !z.reply(requestStamp{7, at(23)}, at(23)) || z.reply(requestStamp{8, at(21)}, at(24)) {
 		t.Errorf("%+v", z)
 	}
 }

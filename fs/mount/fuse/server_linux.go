@@ -33,31 +33,31 @@ type Server struct {
 	point     string
 	device    string // "major:minor"
 	o         Options
-	raw       *raw
-	loop      *loop
-	notifier  notifier
+	raw       *rawFS
+	loop      *requestLoop
+	notifier  kernelNotifier
 	minor     uint32 // of the kernel's protocol
 	cloned    bool   // the loop reads a clone of the device
 	canExpire bool
-	guard     *guard.Guard   // nil if there is none
-	refuser   *refuser       // until Run; nil if requests wait without a limit
-	below     *mount.Covered // usually nil for root
-	caller    echo.Caller
+	guard     *guard.Guard      // nil if there is none
+	refuser   *startupRefuser   // until Run; nil if requests wait without a limit
+	below     *mount.CoveredDir // usually nil for root
+	caller    echo.HelperRunner
 
 	disconnected atomic.Bool // by Disconnect: Run must not unmount
 	handedOver   atomic.Bool // by HandOver: Run must leave the connection alone
 	namesExpired bool        // those that the last daemon has let the kernel cache
 
 	mu     sync.Mutex
-	dup    int      // our own descriptor of the device; -1 after it was closed
-	file   *os.File // owns dup
-	kernel link     // uses dup
+	dup    int        // our own descriptor of the device; -1 after it was closed
+	file   *os.File   // owns dup
+	kernel kernelConn // uses dup
 }
 
 var (
-	_ coherence.Kernel = (*Server)(nil)
-	_ coherence.Gated  = (*Server)(nil)
-	_ coherence.Storer = (*Server)(nil)
+	_ coherence.Kernel        = (*Server)(nil)
+	_ coherence.BarrierKernel = (*Server)(nil)
+	_ coherence.StoringKernel = (*Server)(nil)
 )
 
 // Mount mounts fs at point. The point must pass mount.CheckOver, or have the mount of an earlier daemon, which is taken
@@ -88,7 +88,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server,
 	return s, nil
 }
 
-func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, error) {
+func mountAnew(point string, last previousMount, fs *vfs.FS, o Options) (*Server, error) {
 	dead, err := mount.Dead(point, Subtype)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, 
 	}
 
 	root := os.Geteuid() == 0
-	fd, below, err := attach(point, dead, last.below, mount.Options{
+	fd, below, err := attach(point, dead, last.below, mount.AttachOptions{
 		Source: o.Source, Subtype: Subtype, AllowOther: o.AllowOther || root, MaxRead: requestBytes,
 	}, o.Log)
 	if err != nil {
@@ -172,7 +172,7 @@ func (s *Server) openLoop() error {
 
 	var answers fuse.RawFileSystem = s.raw
 	if s.o.Squash != nil {
-		answers = &squash{s.raw, s.o.Squash}
+		answers = &rootSquashFS{s.raw, s.o.Squash}
 	}
 	ended := sync.OnceFunc(func() { close(s.raw.disconnected) })
 	s.loop = newLoop(device, fuse.NewProtocolServer(answers, s.options()), s.o.Log, ended)
@@ -181,7 +181,7 @@ func (s *Server) openLoop() error {
 }
 
 // connect answers the INIT request of a new mount.
-func (s *Server) connect() (t ledger.Terms, err error) {
+func (s *Server) connect() (t ledger.MountTerms, err error) {
 	if err := s.openLoop(); err != nil {
 		return t, err
 	}
@@ -222,8 +222,8 @@ func (s *Server) initialize(request [256]byte) (reply []byte, err error) {
 
 // attach mounts a device at point. It replaces a dead mount if there is one.
 func attach(
-	point string, dead bool, covered *mount.Covered, o mount.Options, log *slog.Logger,
-) (fd int, below *mount.Covered, err error) {
+	point string, dead bool, covered *mount.CoveredDir, o mount.AttachOptions, log *slog.Logger,
+) (fd int, below *mount.CoveredDir, err error) {
 	if !dead {
 		return mount.Cover(point, o)
 	}
@@ -235,7 +235,7 @@ func attach(
 	return fd, below, err
 }
 
-// HiddenFiles is mount.Covered.Problem for the directory below this mount.
+// HiddenFiles is mount.CoveredDir.Problem for the directory below this mount.
 func (s *Server) HiddenFiles() (problem string, names []string) { return s.below.Problem() }
 
 // beginGuard starts the mount's guard. Without a guard, the kernel caches names and attributes only for the length of a
@@ -245,7 +245,7 @@ func (s *Server) beginGuard(ctx context.Context) {
 		return
 	}
 
-	g, err := guard.New(guard.Mount{Device: s.dup, Point: s.point, Number: s.device, Names: s.canExpire,
+	g, err := guard.New(guard.MountInfo{Device: s.dup, Point: s.point, Number: s.device, Names: s.canExpire,
 		Held: s.raw.ledger != nil}, s.o.Log, s.o.Guard...)
 	if err != nil {
 		s.o.Log.Warn("the mount has no guard", "mount", s.point, "err", err)
@@ -261,8 +261,8 @@ func (s *Server) beginGuard(ctx context.Context) {
 // Use sets the file system that answers requests.
 func (s *Server) Use(fs *vfs.FS) { s.raw.fs = fs }
 
-// UseGates implements coherence.Gated. Call it before Run.
-func (s *Server) UseGates(g coherence.Gates) { s.raw.gates = g }
+// UseGates implements coherence.BarrierKernel. Call it before Run.
+func (s *Server) UseGates(g coherence.DirBarriers) { s.raw.gates = g }
 
 func (s *Server) options() *fuse.MountOptions {
 	return &fuse.MountOptions{
@@ -278,7 +278,7 @@ func (s *Server) options() *fuse.MountOptions {
 		// Passthrough is never used, and would take one of the kernel's two levels of stacked file systems.
 		DisabledCapabilities: fuse.CAP_PASSTHROUGH,
 		Debug:                s.o.Debug,
-		Logger:               log.New(lines{s.o.Log}, "", 0),
+		Logger:               log.New(fuseLogWriter{s.o.Log}, "", 0),
 		PanicHandler: func(value any) fuse.Status {
 			mount.Crash(s.o.Log, value)
 			return fuse.EIO
@@ -286,10 +286,10 @@ func (s *Server) options() *fuse.MountOptions {
 	}
 }
 
-// lines converts go-fuse's log lines to records.
-type lines struct{ log *slog.Logger }
+// fuseLogWriter converts go-fuse's log lines to records.
+type fuseLogWriter struct{ log *slog.Logger }
 
-func (l lines) Write(p []byte) (int, error) {
+func (l fuseLogWriter) Write(p []byte) (int, error) {
 	l.log.Debug("fuse", "line", string(p))
 	return len(p), nil
 }

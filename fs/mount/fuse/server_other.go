@@ -34,7 +34,7 @@ func (*Server) NestedLately() bool                      { return false }
 func (*Server) CanExpire() bool                         { return false }
 func (*Server) Guard() coherence.Guard                  { return nil }
 func (*Server) Inodes() int                             { return 0 }
-func (*Server) Figures() mount.Figures                  { return mount.Figures{} }
+func (*Server) Figures() mount.Stats                    { return mount.Stats{} }
 func (*Server) Has(meta.Ino) bool                       { return false }
 func (*Server) InvalAttrNow(meta.Ino) bool              { return false }
 func (*Server) Moved(meta.Ino)                          {}

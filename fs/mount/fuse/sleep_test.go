@@ -26,7 +26,7 @@ import (
 
 // awayBlocks makes reads wait until back is closed.
 type awayBlocks struct {
-	vfs.Blocks
+	vfs.BlockPool
 	back chan struct{}
 }
 
@@ -34,7 +34,7 @@ func (b awayBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Loc
 	if !clock.Await(ctx, b.back) {
 		return fault.Because("read", fault.EndOf(ctx), ctx.Err())
 	}
-	return b.Blocks.Read(ctx, s, l, p)
+	return b.BlockPool.Read(ctx, s, l, p)
 }
 
 // Before a suspension a waiting read(2) fails, but a program that waits for a mapped page gets no SIGBUS.
@@ -70,7 +70,7 @@ os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
 		before := s.raw.calls.all()
 		go func() { ended <- cmd.Run() }()
 		until(t, "the read", func() bool {
-			return slices.ContainsFunc(s.raw.calls.all(), func(c *call) bool {
+			return slices.ContainsFunc(s.raw.calls.all(), func(c *requestCtx) bool {
 				return c.kind == opRead && !slices.Contains(before, c)
 			})
 		})

@@ -11,11 +11,11 @@ import (
 
 // Fallocate handles the modes that the kernel passes on. The kernel refuses collapsing, inserting and unsharing itself,
 // with EOPNOTSUPP. It drops its pages of a punched or zeroed range after Fallocate has returned.
-func (r *raw) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
+func (r *rawFS) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 
-	what, known := map[uint32]vfs.Alloc{
+	what, known := map[uint32]vfs.FallocateMode{
 		0:                         vfs.Allocate,
 		unix.FALLOC_FL_PUNCH_HOLE: vfs.Punch,
 		unix.FALLOC_FL_ZERO_RANGE: vfs.Zero,
@@ -43,7 +43,7 @@ func (r *raw) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 
 // dropSplitPages drops the pages that a new hole with these edges covers only partly. The kernel would keep them, and a
 // memory map could then fill the hole without any request.
-func (c *call) dropSplitPages(edges ...int64) {
+func (c *requestCtx) dropSplitPages(edges ...int64) {
 	for _, off := range edges {
 		if off%int64(os.Getpagesize()) == 0 {
 			continue
@@ -58,7 +58,7 @@ func (c *call) dropSplitPages(edges ...int64) {
 // CopyFileRange copies within the drive. The kernel has checked the ranges, and drops its pages of the target range
 // after CopyFileRange has returned. go-fuse does not know the 64-bit form of this request; the kernel then uses this
 // one.
-func (r *raw) CopyFileRange(_ <-chan struct{}, in *fuse.CopyFileRangeIn) (uint32, fuse.Status) {
+func (r *rawFS) CopyFileRange(_ <-chan struct{}, in *fuse.CopyFileRangeIn) (uint32, fuse.Status) {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	if in.Flags != 0 {

@@ -17,7 +17,7 @@ const spellingXattr = "glusterfs.get_real_filename:"
 
 // spelling answers that question. ENODATA tells Samba that the name is absent, and EOPNOTSUPP makes it list the
 // directory instead.
-func (r *raw) spelling(ctx context.Context, dir meta.Ino, name string, dest []byte) (uint32, fuse.Status) {
+func (r *rawFS) spelling(ctx context.Context, dir meta.Ino, name string, dest []byte) (uint32, fuse.Status) {
 	spelled, err := r.fs.Spelling(ctx, dir, name)
 	switch {
 	case errors.Is(err, fault.NotExist) && mayBeMangled(name):

@@ -2,7 +2,7 @@ package fuse
 
 import "dfs/fs/vfs"
 
-var _ vfs.Request = (*call)(nil)
+var _ vfs.ThreadContext = (*requestCtx)(nil)
 
-// Thread implements vfs.Request.
-func (c *call) Thread() uint32 { return c.thread }
+// Thread implements vfs.ThreadContext.
+func (c *requestCtx) Thread() uint32 { return c.thread }

@@ -36,13 +36,13 @@ func setsLock(request []byte) bool {
 // about locks.
 func unlocks(request []byte) bool {
 	native := binary.NativeEndian
-	return setsLock(request) && (len(request) == len(ledger.Inbox{}) ||
+	return setsLock(request) && (len(request) == len(ledger.RequestInbox{}) ||
 		(native.Uint32(request[72:]) == syscall.F_UNLCK && native.Uint32(request[80:])&fuse.FUSE_LK_FLOCK == 0))
 }
 
 // Flags of ledger.Closed. The record of a RELEASE has none.
 const (
-	flushOnly ledger.Flags = 1 << iota
+	flushOnly ledger.RecordFlags = 1 << iota
 	unlockOnly
 )
 
@@ -74,7 +74,7 @@ func emptyInboxes(l *ledger.Ledger) {
 }
 
 // finishCloses carries out the recorded requests. No lock may be granted meanwhile, because a FLUSH would end it.
-func (r *raw) finishCloses(ctx context.Context) {
+func (r *rawFS) finishCloses(ctx context.Context) {
 	for record, e := range r.ledger.All(ledger.Closed) {
 		switch {
 		case e.Has(flushOnly):

@@ -9,9 +9,10 @@ import (
 // distantBytes is the kernel's own default for the window, which the mounts of ordinary users always have.
 const distantBytes = 128 << 10
 
-// window chooses how far the kernel reads ahead in each open file. There is only a setting for the whole mount, but the
-// kernel copies it at the end of each open. Concurrent opens may get each other's window, which only costs speed.
-type window struct {
+// readaheadWindow chooses how far the kernel reads ahead in each open file. There is only a setting for the whole
+// mount, but the kernel copies it at the end of each open. Concurrent opens may get each other's window, which only
+// costs speed.
+type readaheadWindow struct {
 	mu      sync.Mutex
 	device  string // "": the setting cannot be changed
 	usual   int
@@ -19,7 +20,7 @@ type window struct {
 }
 
 // begin sets the usual window. Only root may.
-func (w *window) begin(device string, usual int) error {
+func (w *readaheadWindow) begin(device string, usual int) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	err := mount.Readahead(device, usual)
@@ -31,7 +32,7 @@ func (w *window) begin(device string, usual int) error {
 }
 
 // prepare must come before the reply to an open.
-func (w *window) prepare(distant bool) {
+func (w *readaheadWindow) prepare(distant bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.device == "" || distant == w.distant {

@@ -37,7 +37,7 @@ func fill(dest, data []byte) (uint32, fuse.Status) {
 	return uint32(copy(dest, data)), fuse.OK
 }
 
-func (r *raw) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
+func (r *rawFS) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
 	ctx := r.call(h)
 	defer ctx.end()
 
@@ -60,7 +60,7 @@ func (r *raw) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest []
 	return fill(dest, r.renumbered(name, value, (*people.Map).Here))
 }
 
-func (r *raw) ListXAttr(_ <-chan struct{}, h *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
+func (r *rawFS) ListXAttr(_ <-chan struct{}, h *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
 	ctx := r.call(h)
 	defer ctx.end()
 	names, err := r.fs.Listxattr(ctx, r.callerOf(h), meta.Ino(h.NodeId))
@@ -76,7 +76,7 @@ func (r *raw) ListXAttr(_ <-chan struct{}, h *fuse.InHeader, dest []byte) (uint3
 	return fill(dest, []byte(list.String()))
 }
 
-func (r *raw) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
+func (r *rawFS) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	kill := r.setxattrExt && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0
@@ -87,7 +87,7 @@ func (r *raw) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, valu
 	return xattrStatus(err)
 }
 
-func (r *raw) RemoveXAttr(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
+func (r *rawFS) RemoveXAttr(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
 	return xattrStatus(r.fs.Removexattr(ctx, meta.Ino(h.NodeId), name))

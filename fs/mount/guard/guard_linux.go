@@ -30,8 +30,8 @@ const (
 	whyMax   = 4096        // bytes of a process's last message
 )
 
-// Mount describes the mount of a guard.
-type Mount struct {
+// MountInfo describes the mount of a guard.
+type MountInfo struct {
 	Device int    // descriptor of its FUSE device; the caller closes it after Run has returned
 	Point  string // where it is mounted
 	Number string // "major:minor", as in the kernel's table of mounts
@@ -41,22 +41,22 @@ type Mount struct {
 
 // Guard keeps a guard process running for one mount.
 type Guard struct {
-	mount   Mount
+	mount   MountInfo
 	program []string
 	log     *slog.Logger
 	shared  *os.File                // the memory behind the page; each process gets it
 	lease   *atomic.Int64           // in the page: the end of the lease, by CLOCK_BOOTTIME
-	listed  *mount.Listed           // in the page
-	marked  *mount.Marked           // in the page
+	listed  *mount.ListedDirSet     // in the page
+	marked  *mount.MarkedFileSet    // in the page
 	pid     atomic.Uint32           // of the working process; 0 if there is none
 	life    atomic.Pointer[os.File] // of the newest process, also while it starts
-	process *process                // the newest one; nil if there is none
+	process *guardProcess           // the newest one; nil if there is none
 }
 
 var _ coherence.Guard = (*Guard)(nil)
 
-// process is the daemon's view of a guard process.
-type process struct {
+// guardProcess is the daemon's view of a guard process.
+type guardProcess struct {
 	pid   uint32
 	life  *os.File // the daemon's end of a socket; the process ends when it is closed
 	began time.Time
@@ -65,8 +65,8 @@ type process struct {
 }
 
 // New returns a guard of m without a process. program is the command that calls Main. Call Begin, then Run.
-func New(m Mount, log *slog.Logger, program ...string) (*Guard, error) {
-	about, err := json.Marshal(ward{os.Getpid(), m})
+func New(m MountInfo, log *slog.Logger, program ...string) (*Guard, error) {
+	about, err := json.Marshal(guardedDaemon{os.Getpid(), m})
 	if err != nil {
 		return nil, fault.Wrap("prepare guard", err)
 	}
@@ -101,15 +101,19 @@ func leaseIn(page []byte) *atomic.Int64 {
 	return (*atomic.Int64)(unsafe.Pointer(unsafe.SliceData(page)))
 }
 
-func listedIn(page []byte) *mount.Listed { return (*mount.Listed)(unsafe.Pointer(&page[listedAt])) }
+func listedIn(page []byte) *mount.ListedDirSet {
+	return (*mount.ListedDirSet)(unsafe.Pointer(&page[listedAt]))
+}
 
-func markedIn(page []byte) *mount.Marked { return (*mount.Marked)(unsafe.Pointer(&page[markedAt])) }
+func markedIn(page []byte) *mount.MarkedFileSet {
+	return (*mount.MarkedFileSet)(unsafe.Pointer(&page[markedAt]))
+}
 
 // Marked returns the set of files whose attributes the guard drops.
-func (g *Guard) Marked() *mount.Marked { return g.marked }
+func (g *Guard) Marked() *mount.MarkedFileSet { return g.marked }
 
 // Listed returns the set of open directories whose listings the guard expires.
-func (g *Guard) Listed() *mount.Listed { return g.listed }
+func (g *Guard) Listed() *mount.ListedDirSet { return g.listed }
 
 // Watch implements coherence.Guard.
 func (g *Guard) Watch(lease time.Duration) {
@@ -189,7 +193,7 @@ func (g *Guard) Run(ctx context.Context) {
 }
 
 // launch starts a process and waits until it reports that it works.
-func (g *Guard) launch(ctx context.Context) (*process, error) {
+func (g *Guard) launch(ctx context.Context) (*guardProcess, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
@@ -197,7 +201,7 @@ func (g *Guard) launch(ctx context.Context) (*process, error) {
 
 	ours, theirs := os.NewFile(uintptr(pair[0]), "life"), os.NewFile(uintptr(pair[1]), "life")
 	defer theirs.Close()
-	p := &process{life: ours, began: time.Now(), gone: make(chan struct{})}
+	p := &guardProcess{life: ours, began: time.Now(), gone: make(chan struct{})}
 	g.life.Store(ours)
 
 	if err := g.spawn(ctx, theirs); err != nil {

@@ -31,7 +31,7 @@ const (
 
 const (
 	wardAt     = 8    // offset of the ward in the page: JSON, followed by zeros
-	listedAt   = 8192 // offset of the mount.Listed; the ward's path has at most 4096 bytes
+	listedAt   = 8192 // offset of the mount.ListedDirSet; the ward's path has at most 4096 bytes
 	markedAt   = listedAt + 8*mount.ListedMax
 	pageBytes  = markedAt + 8*mount.MarkedMax
 	detached   = "--detached"           // argument of the second of the two processes that a start needs
@@ -42,30 +42,30 @@ const (
 	stuckAfter = 2 * time.Second        // a killed daemon that still exists then cannot end by itself
 )
 
-// ward is the description of the daemon and its mount, which the process reads from the page.
-type ward struct {
+// guardedDaemon is the description of the daemon and its mount, which the process reads from the page.
+type guardedDaemon struct {
 	PID int // of the daemon
-	Mount
+	MountInfo
 }
 
-// connection is the mount's FUSE connection.
-type connection interface {
+// fuseConn is the mount's FUSE connection.
+type fuseConn interface {
 	ExpireNames() error // mount.ErrEnded if the connection has ended
 	ExpireMarked()
 	Abort() error
 	Nested(within time.Duration) bool // another file system builds on the drive
 }
 
-// device is the connection of a real mount.
-type device struct {
+// deviceConn is the connection of a real mount.
+type deviceConn struct {
 	mount.Device
-	Mount
-	listed *mount.Listed
-	marked *mount.Marked
+	MountInfo
+	listed *mount.ListedDirSet
+	marked *mount.MarkedFileSet
 }
 
 // ExpireNames also expires the names in the cached listings of open directories.
-func (d device) ExpireNames() error {
+func (d deviceConn) ExpireNames() error {
 	if err := d.Device.ExpireNames(); err != nil {
 		return err
 	}
@@ -73,12 +73,12 @@ func (d device) ExpireNames() error {
 }
 
 // ExpireMarked drops the attributes of the files with long names. That fails only if the connection has ended.
-func (d device) ExpireMarked() { _ = d.Device.ExpireMarked(d.marked) }
+func (d deviceConn) ExpireMarked() { _ = d.Device.ExpireMarked(d.marked) }
 
-func (d device) Abort() error { return mount.Abort(d.Point, d.Number) }
+func (d deviceConn) Abort() error { return mount.Abort(d.Point, d.Number) }
 
 // Nested answers false if the search takes so long that the names would expire too late.
-func (d device) Nested(within time.Duration) bool {
+func (d deviceConn) Nested(within time.Duration) bool {
 	found := make(chan bool, 1)
 	go func() { found <- mount.NewInner(d.Point, d.Number).Now().Any }() // ends with the search
 	select {
@@ -116,7 +116,7 @@ func guard() error {
 		return fmt.Errorf("map the shared page: %w", err)
 	}
 
-	var w ward
+	var w guardedDaemon
 	if err := json.Unmarshal(bytes.TrimRight(page[wardAt:listedAt], "\x00"), &w); err != nil {
 		return fmt.Errorf("read the shared page: %w", err)
 	}
@@ -128,13 +128,13 @@ func guard() error {
 		return fmt.Errorf("report to the daemon: %w", err)
 	}
 
-	return watch(leaseIn(page), w, lifeFD, device{deviceFD, w.Mount, listedIn(page), markedIn(page)})
+	return watch(leaseIn(page), w, lifeFD, deviceConn{deviceFD, w.MountInfo, listedIn(page), markedIn(page)})
 }
 
 // watch expires the mount's names whenever a lease is about to end, until the daemon or the connection has ended. It
 // also expires them before it ends a connection, and after the daemon has ended. The kernel would go on answering names
 // from its cache, and may refuse to expire them later.
-func watch(lease *atomic.Int64, w ward, life int, c connection) error {
+func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 	// The daemon may not have noticed a new mount inside the drive. The last moment is too short for a search on a busy
 	// machine, so a first one begins when a renewal is overdue.
 	var first, last, nested time.Duration // the leases for which the two searches ran, and for which one found a mount

@@ -3,7 +3,7 @@
 // gives both to the next daemon. If none takes them in time, it closes the device, and programs get errors. The
 // ledger stays until there is a new mount, because some of its records pass to that one.
 //
-// Holder is the side of `dfsd up`, and Link that of the daemon. Only Linux has them; elsewhere they do nothing.
+// Holder is the side of `dfsd up`, and DaemonLink that of the daemon. Only Linux has them; elsewhere they do nothing.
 package holder
 
 import (
@@ -11,15 +11,15 @@ import (
 	"slices"
 )
 
-// Mount has the descriptors that the next daemon needs to continue a mount.
-type Mount struct {
+// HeldMount has the descriptors that the next daemon needs to continue a mount.
+type HeldMount struct {
 	Device int // 0: the mount has ended
 	Ledger int
-	Below  int // the directory below the mount (mount.Covered); 0: it is not open
+	Below  int // the directory below the mount (mount.CoveredDir); 0: it is not open
 }
 
 // Descriptors returns the open file descriptors of m. m may be nil.
-func (m *Mount) Descriptors() []int {
+func (m *HeldMount) Descriptors() []int {
 	if m == nil {
 		return nil
 	}

@@ -23,12 +23,12 @@ type Holder struct {
 	log      *slog.Logger
 
 	mu       sync.Mutex
-	mount    *Mount    // nil: there is none
-	ended    *Mount    // the last one, while there is none
-	dropped  bool      // see Dropped
-	unserved time.Time // since when nobody answers its requests; zero: a daemon does
-	taken    bool      // the present daemon has it, and limits the wait of programs itself
-	daemon   *line     // nil unless the present daemon has said hello
+	mount    *HeldMount   // nil: there is none
+	ended    *HeldMount   // the last one, while there is none
+	dropped  bool         // see Dropped
+	unserved time.Time    // since when nobody answers its requests; zero: a daemon does
+	taken    bool         // the present daemon has it, and limits the wait of programs itself
+	daemon   *controlConn // nil unless the present daemon has said hello
 }
 
 // New returns a Holder. Programs wait for the next daemon for patience at most.
@@ -66,7 +66,7 @@ func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 	}
 }
 
-func newPair() (ours *line, theirs *os.File, err error) {
+func newPair() (ours *controlConn, theirs *os.File, err error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, err
@@ -78,7 +78,7 @@ func newPair() (ours *line, theirs *os.File, err error) {
 	return ours, os.NewFile(uintptr(pair[1]), "holder"), nil
 }
 
-func (h *Holder) answer(l *line, m message) {
+func (h *Holder) answer(l *controlConn, m message) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
@@ -140,7 +140,7 @@ func (h *Holder) Drop() {
 func (h *Holder) dropLocked() {
 	if m := h.mount; m != nil {
 		unix.Close(m.Device)
-		h.ended = &Mount{Ledger: m.Ledger, Below: m.Below}
+		h.ended = &HeldMount{Ledger: m.Ledger, Below: m.Below}
 		h.dropped = true
 	}
 	h.mount = nil
@@ -165,7 +165,7 @@ func (h *Holder) Format() int {
 }
 
 // Release gives the descriptors to the caller, or returns nil.
-func (h *Holder) Release() (m *Mount) {
+func (h *Holder) Release() (m *HeldMount) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	m, h.mount = h.mount, nil
@@ -173,7 +173,7 @@ func (h *Holder) Release() (m *Mount) {
 }
 
 // Adopt takes what another Holder has released.
-func (h *Holder) Adopt(m *Mount) {
+func (h *Holder) Adopt(m *HeldMount) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mount = m

@@ -17,11 +17,11 @@ func New(time.Duration, *slog.Logger) *Holder { return &Holder{} }
 func (*Holder) Connect(*exec.Cmd) (ended func()) { return func() {} }
 func (*Holder) Drop()                            {}
 
-// Link does not exist on this system.
-type Link struct{}
+// DaemonLink does not exist on this system.
+type DaemonLink struct{}
 
 // Dial returns nil.
-func Dial() *Link { return nil }
+func Dial() *DaemonLink { return nil }
 
-func (*Link) Holds() bool   { return false }
-func (*Link) Answer(Daemon) {}
+func (*DaemonLink) Holds() bool   { return false }
+func (*DaemonLink) Answer(Daemon) {}

@@ -34,7 +34,7 @@ type message struct {
 	Kind   fault.Kind
 	Error  string
 
-	mount *Mount // travels beside the message; the receiver owns the descriptors
+	mount *HeldMount // travels beside the message; the receiver owns the descriptors
 }
 
 func refusal(err error) message {
@@ -48,15 +48,15 @@ func unknown(m message) message {
 	return refusal(fault.New(m.Ask, fault.Unsupported, "unknown request"))
 }
 
-// line is one end of the socket between a holder and its daemon. Each side has at most one open request.
-type line struct {
+// controlConn is one end of the socket between a holder and its daemon. Each side has at most one open request.
+type controlConn struct {
 	conn    *net.UnixConn
 	asking  sync.Mutex
 	replies chan message // closed when the other side has ended
 }
 
 // newLine takes over a socket.
-func newLine(socket int) (*line, error) {
+func newLine(socket int) (*controlConn, error) {
 	f := os.NewFile(uintptr(socket), "holder")
 	defer f.Close()
 	c, err := net.FileConn(f)
@@ -69,30 +69,30 @@ func newLine(socket int) (*line, error) {
 		c.Close()
 		return nil, unix.ENOTSOCK
 	}
-	return &line{conn: conn, replies: make(chan message, 1)}, nil
+	return &controlConn{conn: conn, replies: make(chan message, 1)}, nil
 }
 
 // run passes the requests of the other side to answer, until that side ends. answer must see to a reply.
-func (l *line) run(answer func(message)) {
-	defer close(l.replies)
+func (c *controlConn) run(answer func(message)) {
+	defer close(c.replies)
 	text := make([]byte, 16<<10)
 	rights := make([]byte, unix.CmsgSpace(3*4))
 	for {
 		var m message
-		n, k, _, _, err := l.conn.ReadMsgUnix(text, rights)
+		n, k, _, _, err := c.conn.ReadMsgUnix(text, rights)
 		if err != nil || json.Unmarshal(text[:n], &m) != nil {
 			return
 		}
 		m.mount = mountIn(rights[:k], m.Ended)
 		if m.Ask == "" {
-			l.replies <- m
+			c.replies <- m
 		} else {
 			answer(m)
 		}
 	}
 }
 
-func mountIn(rights []byte, ended bool) *Mount {
+func mountIn(rights []byte, ended bool) *HeldMount {
 	all, _ := unix.ParseSocketControlMessage(rights)
 	if len(all) != 1 {
 		return nil
@@ -105,9 +105,9 @@ func mountIn(rights []byte, ended bool) *Mount {
 	}
 	switch len(fields) {
 	case 2:
-		return &Mount{fields[0], fields[1], 0}
+		return &HeldMount{fields[0], fields[1], 0}
 	case 3:
-		return &Mount{fields[0], fields[1], fields[2]}
+		return &HeldMount{fields[0], fields[1], fields[2]}
 	}
 
 	for _, fd := range fds { // this process has too many open files
@@ -117,7 +117,7 @@ func mountIn(rights []byte, ended bool) *Mount {
 }
 
 // send sends a message. After an error it closes the line, so that nobody waits for a reply.
-func (l *line) send(m message) {
+func (c *controlConn) send(m message) {
 	var rights []byte
 	if m.mount != nil {
 		rights = unix.UnixRights(m.mount.Descriptors()...)
@@ -126,20 +126,20 @@ func (l *line) send(m message) {
 
 	text, err := json.Marshal(m)
 	if err == nil {
-		_, _, err = l.conn.WriteMsgUnix(text, rights, nil)
+		_, _, err = c.conn.WriteMsgUnix(text, rights, nil)
 	}
 	if err != nil {
-		l.conn.Close()
+		c.conn.Close()
 	}
 }
 
 // ask sends a request and returns its reply.
-func (l *line) ask(m message) (message, error) {
-	l.asking.Lock()
-	defer l.asking.Unlock()
+func (c *controlConn) ask(m message) (message, error) {
+	c.asking.Lock()
+	defer c.asking.Unlock()
 
-	l.send(m)
-	reply, ok := <-l.replies
+	c.send(m)
+	reply, ok := <-c.replies
 	switch {
 	case !ok:
 		return reply, fault.New("reload", fault.Unreachable, "the daemon has ended")
@@ -150,7 +150,7 @@ func (l *line) ask(m message) (message, error) {
 }
 
 // Close closes the descriptors. m may be nil.
-func (m *Mount) Close() {
+func (m *HeldMount) Close() {
 	for _, fd := range m.Descriptors() {
 		unix.Close(fd)
 	}

@@ -11,22 +11,22 @@ import (
 // answerWithin limits each request to the Daemon.
 const answerWithin = 20 * time.Second
 
-// Link connects a daemon to its holder, for the life of the process. A nil Link is a holder that holds nothing. If the
-// holder ends, so does the daemon; so errors of the line are not reported.
-type Link struct {
-	line   *line
+// DaemonLink connects a daemon to its holder, for the life of the process. A nil DaemonLink is a holder that holds
+// nothing. If the holder ends, so does the daemon; so errors of the line are not reported.
+type DaemonLink struct {
+	line   *controlConn
 	daemon atomic.Pointer[Daemon]
 }
 
 // Dial returns the link to the holder that has started this process, or nil.
-func Dial() *Link {
+func Dial() *DaemonLink {
 	socket, err := strconv.Atoi(os.Getenv(variable))
 	if err != nil {
 		return nil
 	}
 
 	os.Unsetenv(variable)
-	l := &Link{}
+	l := &DaemonLink{}
 	l.line, err = newLine(socket)
 	if err != nil {
 		return nil
@@ -37,13 +37,13 @@ func Dial() *Link {
 }
 
 // Answer lets d answer the holder's requests.
-func (l *Link) Answer(d Daemon) {
+func (l *DaemonLink) Answer(d Daemon) {
 	if l != nil {
 		l.daemon.Store(&d)
 	}
 }
 
-func (l *Link) answer(m message) message {
+func (l *DaemonLink) answer(m message) message {
 	ctx, cancel := context.WithTimeout(context.Background(), answerWithin)
 	defer cancel()
 	switch d := l.daemon.Load(); {
@@ -57,7 +57,7 @@ func (l *Link) answer(m message) message {
 	return unknown(m)
 }
 
-func (l *Link) ask(what string, m *Mount) (reply message) {
+func (l *DaemonLink) ask(what string, m *HeldMount) (reply message) {
 	if l != nil {
 		reply, _ = l.line.ask(message{Ask: what, mount: m})
 	}
@@ -65,10 +65,10 @@ func (l *Link) ask(what string, m *Mount) (reply message) {
 }
 
 // Holds reports whether the holder has a mount.
-func (l *Link) Holds() bool { return l.ask(askHello, nil).Holds }
+func (l *DaemonLink) Holds() bool { return l.ask(askHello, nil).Holds }
 
 // Take returns copies of the held descriptors, or nil, and how long requests have been waiting.
-func (l *Link) Take() (m *Mount, waited time.Duration) {
+func (l *DaemonLink) Take() (m *HeldMount, waited time.Duration) {
 	reply := l.ask(askTake, nil)
 	if reply.mount == nil {
 		reply = l.ask(askEnded, nil)
@@ -77,10 +77,10 @@ func (l *Link) Take() (m *Mount, waited time.Duration) {
 }
 
 // Hold gives the holder copies of the descriptors of a new mount, and reports whether it has them.
-func (l *Link) Hold(m Mount) bool { return l.ask(askHold, &m).Holds }
+func (l *DaemonLink) Hold(m HeldMount) bool { return l.ask(askHold, &m).Holds }
 
 // Drop makes the holder close the device.
-func (l *Link) Drop() { l.ask(askDrop, nil) }
+func (l *DaemonLink) Drop() { l.ask(askDrop, nil) }
 
 // Serving reports that requests are answered.
-func (l *Link) Serving() { l.ask(askServing, nil) }
+func (l *DaemonLink) Serving() { l.ask(askServing, nil) }

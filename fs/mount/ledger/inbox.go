@@ -2,15 +2,15 @@ package ledger
 
 import "math/bits"
 
-// Inbox receives the first bytes of a request straight from the kernel. The kernel never repeats a RELEASE, a FLUSH or
-// the WRITE of mapped pages, so this is the only trace of one that a dying daemon has read.
-type Inbox [64]byte
+// RequestInbox receives the first bytes of a request straight from the kernel. The kernel never repeats a RELEASE, a
+// FLUSH or the WRITE of mapped pages, so this is the only trace of one that a dying daemon has read.
+type RequestInbox [64]byte
 
 const inboxes = 64 // the bits of Ledger.lent
 
 // Borrow returns an empty inbox. If all are in use, it returns nil, and records that a request may leave no trace. In
 // both cases the caller must pass the loan to Return.
-func (l *Ledger) Borrow() (_ *Inbox, loan uint64) {
+func (l *Ledger) Borrow() (_ *RequestInbox, loan uint64) {
 	for l != nil {
 		lent := l.lent.Load()
 		i := bits.TrailingZeros64(^lent)
@@ -38,18 +38,18 @@ func (l *Ledger) Return(loan uint64) {
 }
 
 // Inboxes returns the inboxes themselves, which change at any moment.
-func (l *Ledger) Inboxes() []Inbox { return l.inboxes[:] }
+func (l *Ledger) Inboxes() []RequestInbox { return l.inboxes[:] }
 
-// Mail has the requests that earlier daemons have read and not carried out.
-type Mail struct {
-	Inboxes  []Inbox // some may be empty
-	Stale    bool    // they may also have WRITEs that were carried out, because 0.4.0 leaves those there
-	Untraced bool    // further requests had no inbox
+// UndoneRequests has the requests that earlier daemons have read and not carried out.
+type UndoneRequests struct {
+	Inboxes  []RequestInbox // some may be empty
+	Stale    bool           // they may also have WRITEs that were carried out, because 0.4.0 leaves those there
+	Untraced bool           // further requests had no inbox
 }
 
 // Mail returns the content of the inboxes.
-func (l *Ledger) Mail() Mail {
-	m := Mail{Inboxes: l.inboxes[:], Stale: true}
+func (l *Ledger) Mail() UndoneRequests {
+	m := UndoneRequests{Inboxes: l.inboxes[:], Stale: true}
 	for _, e := range l.All(Reader) {
 		m.Stale = m.Stale && e.ID < l.FirstNumber()
 		m.Untraced = m.Untraced || e.Count > 0

@@ -29,42 +29,45 @@ func Readable(format int) bool { return format == Format || format == formatEcho
 // void is set in the stored format when the mount must end.
 const void = 1 << 63
 
-// Kind is the kind of a record.
-type Kind uint8
+// RecordKind is the kind of a record.
+type RecordKind uint8
 
 // The kinds, with the fields of Entry that they use.
 const (
-	Inode    Kind = iota + 1 // the kernel may know Ino; Count: its references, or more
-	Handle                   // ID is an open of Ino by PID; Count: the errors of the file that it has reported
-	File                     // Ino was written; Count: the errors that its handles must report
-	Lock                     // owner ID, of process PID, counts on a lock on the bytes [Count, End) of Ino
-	Locker                   // owner ID has asked for locks on Ino through the handle Count
-	Direct                   // the kernel does not cache the pages of handle ID
-	Listing                  // handle ID uses the kernel's cached listing of Ino
-	Closed                   // no daemon has carried out an unlock of handle ID, or its close by the owner Count
-	Reader                   // Count open requests have no inbox; ID is the FirstNumber of the daemon
-	Orphan                   // like Handle, for locks from an ended mount; they last while process PID or Count runs
-	Unserved                 // the mount has not accepted changes yet; Count is 1 if it replaces one that has ended
-	Chunk                    // part ID of the Spool of Ino is the first Count bytes of chunk End
-	_                        // used by 0.5.0
-	_                        // likewise
-	_                        // likewise
-	Echo                     // thread PID, started at Count, only repeats calls; see RequireEchoes
-	Mark                     // the kernel may have a long name of Ino
+	Inode   RecordKind = iota + 1 // the kernel may know Ino; Count: its references, or more
+	Handle                        // ID is an open of Ino by PID; Count: the errors of the file that it has reported
+	File                          // Ino was written; Count: the errors that its handles must report
+	Lock                          // owner ID, of process PID, counts on a lock on the bytes [Count, End) of Ino
+	Locker                        // owner ID has asked for locks on Ino through the handle Count
+	Direct                        // the kernel does not cache the pages of handle ID
+	Listing                       // handle ID uses the kernel's cached listing of Ino
+	Closed                        // no daemon has carried out an unlock of handle ID, or its close by the owner Count
+	Reader                        // Count open requests have no inbox; ID is the FirstNumber of the daemon
+	// like Handle, for locks from an ended mount; they last while process PID or Count runs
+	Orphan
+	// the mount has not accepted changes yet; Count is 1 if it replaces one that has ended
+	Unserved
+	Chunk // part ID of the Spool of Ino is the first Count bytes of chunk End
+	_     // used by 0.5.0
+	_     // likewise
+	_     // likewise
+	Echo  // thread PID, started at Count, only repeats calls; see RequireEchoes
+	Mark  // the kernel may have a long name of Ino
 )
 
 // Kinds that keep programs from doing harm after a failure.
 const (
-	Append    Kind = iota + 40 // an append through handle ID may have taken effect; Count is 0 until its reply
-	Fence                      // process PID has lost its lock on Ino through handle ID, after index Count and time End
-	FenceNote                  // belongs to the Fence of handle ID; the flags say what the other fields mean
+	Append RecordKind = iota + 40 // an append through handle ID may have taken effect; Count is 0 until its reply
+	// process PID has lost its lock on Ino through handle ID, after index Count and time End
+	Fence
+	FenceNote // belongs to the Fence of handle ID; the flags say what the other fields mean
 )
 
-// Flags are defined by the package that writes a kind of records.
-type Flags uint16
+// RecordFlags are defined by the package that writes a kind of records.
+type RecordFlags uint16
 
 // If returns f if on is true, and otherwise no flags.
-func (f Flags) If(on bool) Flags {
+func (f RecordFlags) If(on bool) RecordFlags {
 	if on {
 		return f
 	}
@@ -73,14 +76,14 @@ func (f Flags) If(on bool) Flags {
 
 // Entry is the content of a record.
 type Entry struct {
-	Kind                Kind
-	Flags               Flags
+	Kind                RecordKind
+	Flags               RecordFlags
 	PID                 uint32
 	Ino, ID, Count, End uint64
 }
 
 // Has reports whether e has one of the flags.
-func (e Entry) Has(f Flags) bool { return e.Flags&f != 0 }
+func (e Entry) Has(f RecordFlags) bool { return e.Flags&f != 0 }
 
 // Record is an Entry in a ledger. It must not be used after Ledger.Remove.
 type Record struct {
@@ -90,7 +93,7 @@ type Record struct {
 }
 
 // Mark sets or clears flags.
-func (r *Record) Mark(f Flags, on bool) {
+func (r *Record) Mark(f RecordFlags, on bool) {
 	switch {
 	case r == nil:
 	case on:
@@ -117,8 +120,8 @@ func (r *Record) AddCount(n int) {
 	}
 }
 
-// Terms are fixed for the life of a mount. A daemon that would choose other terms must not take the mount over.
-type Terms struct {
+// MountTerms are fixed for the life of a mount. A daemon that would choose other terms must not take the mount over.
+type MountTerms struct {
 	Init [256]byte // the kernel's INIT request
 	Sum  [32]byte  // of the reply to it, of the mount's place and options, and of the drive's identity
 }
@@ -128,8 +131,8 @@ type header struct {
 	used       atomic.Uint64 // all later records are free
 	daemons    atomic.Uint64 // that have used the ledger before this one
 	namesUntil atomic.Int64
-	terms      Terms
-	inboxes    [inboxes]Inbox
+	terms      MountTerms
+	inboxes    [inboxes]RequestInbox
 }
 
 // Ledger is one daemon's access to a ledger. It is safe for concurrent use.
@@ -160,7 +163,7 @@ func in(memory []byte) *Ledger {
 }
 
 // New begins a ledger in memory, which must be zeros, and aligned like a page.
-func New(memory []byte, t Terms) *Ledger {
+func New(memory []byte, t MountTerms) *Ledger {
 	l := in(memory)
 	l.terms = t
 	l.findFreeChunks()
@@ -194,7 +197,7 @@ func Open(memory []byte) *Ledger {
 }
 
 // Terms returns the terms of the mount.
-func (l *Ledger) Terms() Terms { return l.terms }
+func (l *Ledger) Terms() MountTerms { return l.terms }
 
 // Void keeps later daemons from taking the mount over.
 func (l *Ledger) Void() {
@@ -274,7 +277,7 @@ func (l *Ledger) Remove(r *Record) {
 }
 
 // All returns the records of one kind. Meanwhile only the caller may remove records of that kind.
-func (l *Ledger) All(k Kind) iter.Seq2[*Record, Entry] {
+func (l *Ledger) All(k RecordKind) iter.Seq2[*Record, Entry] {
 	return func(yield func(*Record, Entry) bool) {
 		if l == nil {
 			return
@@ -282,10 +285,10 @@ func (l *Ledger) All(k Kind) iter.Seq2[*Record, Entry] {
 		for i := range l.used.Load() {
 			r := &l.records[i]
 			head := r.head.Load()
-			if Kind(head>>16) != k {
+			if RecordKind(head>>16) != k {
 				continue
 			}
-			if !yield(r, Entry{k, Flags(head), uint32(head >> 32), r.ino, r.id, r.count.Load(), r.end}) {
+			if !yield(r, Entry{k, RecordFlags(head), uint32(head >> 32), r.ino, r.id, r.count.Load(), r.end}) {
 				return
 			}
 		}
@@ -293,7 +296,7 @@ func (l *Ledger) All(k Kind) iter.Seq2[*Record, Entry] {
 }
 
 // Any reports whether there is a record of a kind.
-func (l *Ledger) Any(k Kind) bool {
+func (l *Ledger) Any(k RecordKind) bool {
 	for range l.All(k) {
 		return true
 	}

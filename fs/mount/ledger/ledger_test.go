@@ -12,7 +12,7 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 	const room = 50
 	rng := testenv.PCG(t, 1, 1)
 	memory := make([]byte, Bytes(room))
-	l := New(memory, Terms{Sum: [32]byte{7}})
+	l := New(memory, MountTerms{Sum: [32]byte{7}})
 	want := map[*Record]Entry{}
 	for range 100 {
 		for r, e := range l.All(Lock) {
@@ -22,7 +22,7 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 				delete(want, r)
 				continue
 			}
-			on, off := Flags(rng.Uint32()), Flags(rng.Uint32())
+			on, off := RecordFlags(rng.Uint32()), RecordFlags(rng.Uint32())
 			r.SetCount(e.Count)
 			r.Mark(on, true)
 			r.Mark(off, false)
@@ -35,7 +35,8 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 			t.Fatalf("%v, want %v", maps.Collect(l.All(Lock)), want)
 		}
 		for len(want) < room {
-			e := Entry{Lock, Flags(rng.Uint32()), rng.Uint32(), rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64()}
+			e := Entry{Lock, RecordFlags(rng.Uint32()), rng.Uint32(), rng.Uint64(), rng.Uint64(), rng.Uint64(),
+				rng.Uint64()}
 			want[l.Add(e)] = e
 		}
 	}
@@ -45,8 +46,8 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 }
 
 func TestInboxesAreLentOnce(t *testing.T) {
-	l := New(make([]byte, Bytes(1)), Terms{})
-	loans := map[*Inbox]uint64{}
+	l := New(make([]byte, Bytes(1)), MountTerms{})
+	loans := map[*RequestInbox]uint64{}
 	for inbox, loan := l.Borrow(); inbox != nil; inbox, loan = l.Borrow() {
 		loans[inbox] = loan
 	}

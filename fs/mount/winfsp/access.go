@@ -44,29 +44,29 @@ const (
 // nobody is the user and the group that root becomes.
 const nobody = 65534
 
-func (t *tree) squashed() bool { return t.windows && t.squash != nil && t.squash() }
+func (pf *pathFS) squashed() bool { return pf.windows && pf.squash != nil && pf.squash() }
 
 // permit checks the rights of the person. Without one, it refuses the use of root's files, as far as their modes say,
 // if this peer's role lacks the rights of root.
-func (t *tree) permit(st *meta.Inode, need uint32) error {
-	if t.person != nil {
-		return t.may(st, need)
+func (pf *pathFS) permit(st *meta.Inode, need uint32) error {
+	if pf.person != nil {
+		return pf.may(st, need)
 	}
 
 	have := st.Mode
 	if st.GID != 0 {
 		have |= st.Mode >> 3
 	}
-	if st.UID != 0 || have&need == need || !t.squashed() {
+	if st.UID != 0 || have&need == need || !pf.squashed() {
 		return nil
 	}
 	return errRoots
 }
 
 // permitReading checks an open for reading. The person needs no right for one that does not ask for the contents.
-func (t *tree) permitReading(st *meta.Inode) (unreadable bool, err error) {
-	err = t.permit(st, mayRead)
-	if t.person != nil && errors.Is(err, fault.Permission) && !t.driverReads(st.Type) {
+func (pf *pathFS) permitReading(st *meta.Inode) (unreadable bool, err error) {
+	err = pf.permit(st, mayRead)
+	if pf.person != nil && errors.Is(err, fault.Permission) && !pf.driverReads(st.Type) {
 		return true, nil
 	}
 	return false, err
@@ -75,12 +75,12 @@ func (t *tree) permitReading(st *meta.Inode) (unreadable bool, err error) {
 var errRoots = fault.New("access", fault.Permission, "the file belongs to root, and this peer is no admin")
 
 // deletable returns why a file cannot be deleted now, or nil.
-func (t *tree) deletable(path string) error {
-	if err := t.fs.Writable(); err != nil {
+func (pf *pathFS) deletable(path string) error {
+	if err := pf.fs.Writable(); err != nil {
 		return err
 	}
 
-	p, err := t.existing(cmp.Or(t.driverPath(), path))
+	p, err := pf.existing(cmp.Or(pf.driverPath(), path))
 	switch {
 	case errors.Is(err, fault.NotExist): // another machine may have renamed a directory above the open file
 		return nil
@@ -88,25 +88,25 @@ func (t *tree) deletable(path string) error {
 		return err
 	case p.node.Ino.InSnapshot():
 		return fault.New("delete", fault.ReadOnly, "%s is in a snapshot", path)
-	case t.person != nil:
-		return t.mayName(p)
-	case p.dir.UID == 0 && p.dir.Mode&sticky != 0 && p.node.UID == 0 && t.squashed():
+	case pf.person != nil:
+		return pf.mayName(p)
+	case p.dir.UID == 0 && p.dir.Mode&sticky != 0 && p.node.UID == 0 && pf.squashed():
 		return errRoots
 	}
-	return t.permit(&p.dir, mayWrite)
+	return pf.permit(&p.dir, mayWrite)
 }
 
 // owner returns the owner of a new file. On Windows that is the person, or else the owner of its directory.
-func (t *tree) owner(c vfs.Caller, p place) vfs.Caller {
-	if !t.windows {
+func (pf *pathFS) owner(c vfs.Caller, p resolvedPath) vfs.Caller {
+	if !pf.windows {
 		return c
 	}
-	if t.person != nil {
-		return vfs.Caller{UID: t.person.UID, GID: t.person.Groups[0], Umask: othersWrite}
+	if pf.person != nil {
+		return vfs.Caller{UID: pf.person.UID, GID: pf.person.Groups[0], Umask: othersWrite}
 	}
 
 	c = vfs.Caller{UID: p.dir.UID, GID: p.dir.GID}
-	if t.squashed() {
+	if pf.squashed() {
 		if c.UID == 0 {
 			c.UID = nobody
 		}
@@ -120,11 +120,11 @@ func (t *tree) owner(c vfs.Caller, p place) vfs.Caller {
 // permissions returns the permissions of a new file. On Windows they are usual, because WinFsp derives mode from access
 // lists that other systems do not know. Without a person, users who could replace the file in its directory may write
 // it, too.
-func (t *tree) permissions(p place, mode, usual uint32) uint32 {
+func (pf *pathFS) permissions(p resolvedPath, mode, usual uint32) uint32 {
 	switch {
-	case !t.windows:
+	case !pf.windows:
 		return mode & 0o7777
-	case t.person != nil:
+	case pf.person != nil:
 		return usual | othersWrite // the umask or a default ACL narrows it
 	case p.dir.Mode&sticky != 0:
 		return usual
@@ -138,31 +138,31 @@ func protected(st *meta.Inode) bool {
 }
 
 // flags returns the attributes that this mount shows for a file.
-func (t *tree) flags(st *meta.Inode) meta.Flags {
-	return t.flagsOnDrive(st) &^ t.clearedHere(st)
+func (pf *pathFS) flags(st *meta.Inode) meta.WindowsFlags {
+	return pf.flagsOnDrive(st) &^ pf.clearedHere(st)
 }
 
 // flagsOnDrive returns the attributes of a file. On Windows a protected file is read-only.
-func (t *tree) flagsOnDrive(st *meta.Inode) meta.Flags {
-	if t.windows && protected(st) {
+func (pf *pathFS) flagsOnDrive(st *meta.Inode) meta.WindowsFlags {
+	if pf.windows && protected(st) {
 		return st.Flags | meta.ReadOnly
 	}
 	return st.Flags
 }
 
 // setFlags is the inverse of flags: the owner may write a file again that loses the attribute read-only.
-func (t *tree) setFlags(path string, flags meta.Flags) error {
-	ino, err := t.inode(path, noHandle)
+func (pf *pathFS) setFlags(path string, flags meta.WindowsFlags) error {
+	ino, err := pf.inode(path, noHandle)
 	if err != nil {
 		return err
 	}
-	a, err := t.fs.Getattr(t.ctx, ino)
+	a, err := pf.fs.Getattr(pf.ctx, ino)
 	if err != nil {
 		return err
 	}
 
 	s := meta.SetAttr{Mask: meta.SetFlags, Flags: flags, Time: now()}
-	if st := &a.Inode; t.windows && protected(st) {
+	if st := &a.Inode; pf.windows && protected(st) {
 		if flags&meta.ReadOnly == 0 {
 			s.Mask = s.Mask | meta.SetMode
 			s.Mode = st.Mode | ownerWrites
@@ -171,10 +171,10 @@ func (t *tree) setFlags(path string, flags meta.Flags) error {
 		}
 	}
 
-	err = t.maySet(ino, s)
+	err = pf.maySet(ino, s)
 	if err == nil {
-		_, err = t.fs.Setattr(t.ctx, ino, s)
-	} else if (err == errDenied || err == errNotOwner) && t.clearHere(path, flags) {
+		_, err = pf.fs.Setattr(pf.ctx, ino, s)
+	} else if (err == errDenied || err == errNotOwner) && pf.clearHere(path, flags) {
 		return nil
 	}
 	return err

@@ -78,7 +78,7 @@ func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 	f.write("/tmp/root's", "x")
 
 	f.squash = func() bool { return true }
-	for path, m := range map[string]vfs.Mode{
+	for path, m := range map[string]vfs.OpenMode{
 		"/secret": {Read: true}, "/root/f": {Read: true}, "/public": {Write: true},
 	} {
 		_, _, err := f.open(path, m)

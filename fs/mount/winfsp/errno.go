@@ -2,13 +2,14 @@ package winfsp
 
 import "dfs/net/fault"
 
-// errno is an error number for each system. WinFsp needs the numbers of Microsoft's C library, which it converts to an
-// NTSTATUS (errno.i in its source); numbers that it does not know become "access denied". libfuse needs those of Linux.
-type errno struct{ ucrt, linux int }
+// errnoPair is an error number for each system. WinFsp needs the numbers of Microsoft's C library, which it converts to
+// an NTSTATUS (errno.i in its source); numbers that it does not know become "access denied". libfuse needs those of
+// Linux.
+type errnoPair struct{ ucrt, linux int }
 
 var (
-	eio    = errno{5, 5} // STATUS_IO_DEVICE_ERROR
-	errnos = map[fault.Kind]errno{
+	eio    = errnoPair{5, 5} // STATUS_IO_DEVICE_ERROR
+	errnos = map[fault.Kind]errnoPair{
 		fault.Other:       eio,
 		fault.Invalid:     {22, 22}, // EINVAL: STATUS_INVALID_PARAMETER
 		fault.NotExist:    {2, 2},   // ENOENT: STATUS_OBJECT_NAME_NOT_FOUND

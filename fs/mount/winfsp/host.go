@@ -14,10 +14,10 @@ import (
 	"dfs/net/fault"
 )
 
-// host implements cgofuse's interface for a tree. Results are zero, or the negative number of an error.
-type host struct {
+// cgofuseHost implements cgofuse's interface for a tree. Results are zero, or the negative number of an error.
+type cgofuseHost struct {
 	fuse.FileSystemBase
-	*tree
+	*pathFS
 	up   func() // called before the first request
 	down func() // called after the last request
 
@@ -25,16 +25,16 @@ type host struct {
 }
 
 var (
-	_ fuse.FileSystemInterface  = (*host)(nil)
-	_ fuse.FileSystemOpenEx     = (*host)(nil)
-	_ fuse.FileSystemGetpath    = (*host)(nil)
-	_ fuse.FileSystemChflags    = (*host)(nil)
-	_ fuse.FileSystemSetcrtime  = (*host)(nil)
-	_ fuse.FileSystemSetchgtime = (*host)(nil)
-	_ fuse.FileSystemChmod3     = (*host)(nil)
-	_ fuse.FileSystemChown3     = (*host)(nil)
-	_ fuse.FileSystemUtimens3   = (*host)(nil)
-	_ fuse.FileSystemRename3    = (*host)(nil)
+	_ fuse.FileSystemInterface  = (*cgofuseHost)(nil)
+	_ fuse.FileSystemOpenEx     = (*cgofuseHost)(nil)
+	_ fuse.FileSystemGetpath    = (*cgofuseHost)(nil)
+	_ fuse.FileSystemChflags    = (*cgofuseHost)(nil)
+	_ fuse.FileSystemSetcrtime  = (*cgofuseHost)(nil)
+	_ fuse.FileSystemSetchgtime = (*cgofuseHost)(nil)
+	_ fuse.FileSystemChmod3     = (*cgofuseHost)(nil)
+	_ fuse.FileSystemChown3     = (*cgofuseHost)(nil)
+	_ fuse.FileSystemUtimens3   = (*cgofuseHost)(nil)
+	_ fuse.FileSystemRename3    = (*cgofuseHost)(nil)
 )
 
 // errc converts err to a result for cgofuse.
@@ -47,14 +47,14 @@ func caller() vfs.Caller {
 }
 
 // killPriv reports whether the current request must remove the setuid and setgid bits of the file it changes.
-func (h *host) killPriv() bool { return h.windows || caller().UID != 0 }
+func (h *cgofuseHost) killPriv() bool { return h.windows || caller().UID != 0 }
 
-func (h *host) Init()    { h.up() }
-func (h *host) Destroy() { h.down() }
+func (h *cgofuseHost) Init()    { h.up() }
+func (h *cgofuseHost) Destroy() { h.down() }
 
 // probing reports whether the current call is one of the questions that WinFsp asks before it creates the volume. Their
 // answers must not wait for the cluster: the peer reaches it only after the mount, and perhaps much later.
-func (h *host) probing() bool {
+func (h *cgofuseHost) probing() bool {
 	if runtime.GOOS != "windows" || h.asked.Load() {
 		return false
 	}
@@ -67,7 +67,7 @@ func (h *host) probing() bool {
 
 const blockBytes = 4096 // unit of the numbers in Statfs
 
-func (h *host) Statfs(_ string, out *fuse.Statfs_t) int {
+func (h *cgofuseHost) Statfs(_ string, out *fuse.Statfs_t) int {
 	if h.probing() {
 		*out = fuse.Statfs_t{Bsize: blockBytes, Frsize: blockBytes, Namemax: meta.NameMax}
 		return 0
@@ -87,7 +87,7 @@ func (h *host) Statfs(_ string, out *fuse.Statfs_t) int {
 	return 0
 }
 
-func (h *host) Getattr(path string, out *fuse.Stat_t, fh uint64) int {
+func (h *cgofuseHost) Getattr(path string, out *fuse.Stat_t, fh uint64) int {
 	if h.probing() {
 		if path != "/" { // "/.": WinFsp must follow symbolic links itself
 			return -fuse.ENOENT
@@ -102,12 +102,12 @@ func (h *host) Getattr(path string, out *fuse.Stat_t, fh uint64) int {
 	return errc(err)
 }
 
-func (h *host) Getpath(path string, fh uint64) (int, string) {
+func (h *cgofuseHost) Getpath(path string, fh uint64) (int, string) {
 	spelled, err := h.normalized(path, fh != noHandle)
 	return errc(err), spelled
 }
 
-func (h *host) Mknod(path string, mode uint32, dev uint64) int {
+func (h *cgofuseHost) Mknod(path string, mode uint32, dev uint64) int {
 	for typ, bits := range formats {
 		if bits == mode&fuse.S_IFMT && typ != meta.Dir && typ != meta.Symlink {
 			return errc(h.mknod(caller(), path, typ, mode, uint32(dev)))
@@ -116,14 +116,16 @@ func (h *host) Mknod(path string, mode uint32, dev uint64) int {
 	return errc(fault.Invalid)
 }
 
-func (h *host) Mkdir(path string, mode uint32) int { return errc(h.mkdir(caller(), path, mode)) }
-func (h *host) Unlink(path string) int             { return errc(h.unlink(path)) }
-func (h *host) Rmdir(path string) int              { return errc(h.rmdir(path)) }
-func (h *host) Link(old, path string) int          { return errc(h.link(old, path)) }
+func (h *cgofuseHost) Mkdir(path string, mode uint32) int { return errc(h.mkdir(caller(), path, mode)) }
+func (h *cgofuseHost) Unlink(path string) int             { return errc(h.unlink(path)) }
+func (h *cgofuseHost) Rmdir(path string) int              { return errc(h.rmdir(path)) }
+func (h *cgofuseHost) Link(old, path string) int          { return errc(h.link(old, path)) }
 
-func (h *host) Symlink(target, path string) int { return errc(h.symlink(caller(), target, path)) }
+func (h *cgofuseHost) Symlink(target, path string) int {
+	return errc(h.symlink(caller(), target, path))
+}
 
-func (h *host) Readlink(path string) (int, string) {
+func (h *cgofuseHost) Readlink(path string) (int, string) {
 	if h.probing() {
 		return -fuse.EINVAL, "" // this file system has symbolic links, and the root is none
 	}
@@ -131,9 +133,9 @@ func (h *host) Readlink(path string) (int, string) {
 	return errc(err), target
 }
 
-func (h *host) Rename(from, to string) int { return h.Rename3(from, to, 0) }
+func (h *cgofuseHost) Rename(from, to string) int { return h.Rename3(from, to, 0) }
 
-func (h *host) Rename3(from, to string, flags uint32) int {
+func (h *cgofuseHost) Rename3(from, to string, flags uint32) int {
 	if flags&^(meta.RenameNoReplace|meta.RenameExchange) != 0 {
 		return errc(fault.Invalid) // there are no whiteouts
 	}
@@ -143,21 +145,23 @@ func (h *host) Rename3(from, to string, flags uint32) int {
 	return errc(h.rename(caller(), from, to, flags))
 }
 
-func (h *host) Chmod(path string, mode uint32) int { return h.Chmod3(path, mode, noHandle) }
+func (h *cgofuseHost) Chmod(path string, mode uint32) int { return h.Chmod3(path, mode, noHandle) }
 
 // Chmod3 does nothing on Windows. WinFsp calls it when a program sets an access list, as many do when they save, with a
 // mode that it derives from that list. An error would make such programs fail.
-func (h *host) Chmod3(path string, mode uint32, fh uint64) int {
+func (h *cgofuseHost) Chmod3(path string, mode uint32, fh uint64) int {
 	if h.windows {
 		return 0
 	}
 	return errc(h.set(path, fh, meta.SetAttr{Mask: meta.SetMode, Mode: mode & 0o7777}))
 }
 
-func (h *host) Chown(path string, uid, gid uint32) int { return h.Chown3(path, uid, gid, noHandle) }
+func (h *cgofuseHost) Chown(path string, uid, gid uint32) int {
+	return h.Chown3(path, uid, gid, noHandle)
+}
 
 // Chown3 does nothing on Windows, like Chmod3.
-func (h *host) Chown3(path string, uid, gid uint32, fh uint64) int {
+func (h *cgofuseHost) Chown3(path string, uid, gid uint32, fh uint64) int {
 	if h.windows {
 		return 0
 	}
@@ -174,9 +178,11 @@ func (h *host) Chown3(path string, uid, gid uint32, fh uint64) int {
 	return errc(h.set(path, fh, s))
 }
 
-func (h *host) Utimens(path string, ts []fuse.Timespec) int { return h.Utimens3(path, ts, noHandle) }
+func (h *cgofuseHost) Utimens(path string, ts []fuse.Timespec) int {
+	return h.Utimens3(path, ts, noHandle)
+}
 
-func (h *host) Utimens3(path string, ts []fuse.Timespec, fh uint64) int {
+func (h *cgofuseHost) Utimens3(path string, ts []fuse.Timespec, fh uint64) int {
 	var s meta.SetAttr
 	if t, ok := timeOf(ts[0]); ok {
 		s.Mask = s.Mask | meta.SetAtime
@@ -204,16 +210,16 @@ func timeOf(t fuse.Timespec) (meta.Time, bool) {
 	return join(t), true
 }
 
-func (h *host) Setcrtime(path string, t fuse.Timespec) int {
+func (h *cgofuseHost) Setcrtime(path string, t fuse.Timespec) int {
 	return errc(h.set(path, noHandle, meta.SetAttr{Mask: meta.SetBtime, Btime: join(t)}))
 }
 
-func (h *host) Setchgtime(path string, t fuse.Timespec) int {
+func (h *cgofuseHost) Setchgtime(path string, t fuse.Timespec) int {
 	return errc(h.set(path, noHandle, meta.SetAttr{Mask: meta.SetCtime, Ctime: join(t)}))
 }
 
-func (h *host) Chflags(path string, flags uint32) int {
-	var set meta.Flags
+func (h *cgofuseHost) Chflags(path string, flags uint32) int {
+	var set meta.WindowsFlags
 	for _, f := range dosFlags {
 		if flags&f.bit != 0 {
 			set |= f.flag
@@ -223,19 +229,19 @@ func (h *host) Chflags(path string, flags uint32) int {
 }
 
 // On Windows, Access is called to ask whether a file may be deleted. The deletion itself reports its failure to nobody.
-func (h *host) Access(path string, mask uint32) int {
+func (h *cgofuseHost) Access(path string, mask uint32) int {
 	if mask&fuse.DELETE_OK == 0 {
 		return -fuse.ENOSYS
 	}
 	return errc(h.deletable(path))
 }
 
-func (h *host) Create(path string, flags int, mode uint32) (int, uint64) {
+func (h *cgofuseHost) Create(path string, flags int, mode uint32) (int, uint64) {
 	fh, _, err := h.create(caller(), path, mode, h.modeOf(flags))
 	return errc(err), fh
 }
 
-func (h *host) CreateEx(path string, mode uint32, fi *fuse.FileInfo_t) int {
+func (h *cgofuseHost) CreateEx(path string, mode uint32, fi *fuse.FileInfo_t) int {
 	fh, o, err := h.create(caller(), path, mode, h.modeOf(fi.Flags))
 	fi.Fh = fh
 	fi.DirectIo = o.Direct
@@ -243,12 +249,12 @@ func (h *host) CreateEx(path string, mode uint32, fi *fuse.FileInfo_t) int {
 	return errc(err)
 }
 
-func (h *host) Open(path string, flags int) (int, uint64) {
+func (h *cgofuseHost) Open(path string, flags int) (int, uint64) {
 	fh, _, err := h.open(path, h.modeOf(flags))
 	return errc(err), fh
 }
 
-func (h *host) OpenEx(path string, fi *fuse.FileInfo_t) int {
+func (h *cgofuseHost) OpenEx(path string, fi *fuse.FileInfo_t) int {
 	fh, o, err := h.open(path, h.modeOf(fi.Flags))
 	fi.Fh = fh
 	fi.DirectIo = o.Direct
@@ -256,11 +262,11 @@ func (h *host) OpenEx(path string, fi *fuse.FileInfo_t) int {
 	return errc(err)
 }
 
-func (h *host) Truncate(path string, size int64, fh uint64) int {
+func (h *cgofuseHost) Truncate(path string, size int64, fh uint64) int {
 	return errc(h.truncate(path, fh, size, h.killPriv()))
 }
 
-func (h *host) Read(_ string, p []byte, off int64, fh uint64) int {
+func (h *cgofuseHost) Read(_ string, p []byte, off int64, fh uint64) int {
 	n, err := h.readAt(fh, off, p)
 	if err != nil {
 		return errc(err)
@@ -268,7 +274,7 @@ func (h *host) Read(_ string, p []byte, off int64, fh uint64) int {
 	return n
 }
 
-func (h *host) Write(_ string, p []byte, off int64, fh uint64) int {
+func (h *cgofuseHost) Write(_ string, p []byte, off int64, fh uint64) int {
 	n, err := h.writeAt(fh, off, p, h.killPriv())
 	if err != nil && n == 0 {
 		return errc(err)
@@ -276,23 +282,23 @@ func (h *host) Write(_ string, p []byte, off int64, fh uint64) int {
 	return n
 }
 
-func (h *host) Flush(_ string, fh uint64) int { return errc(h.fs.Flush(h.ctx, vfs.Handle(fh))) }
+func (h *cgofuseHost) Flush(_ string, fh uint64) int { return errc(h.fs.Flush(h.ctx, vfs.Handle(fh))) }
 
-func (h *host) Fsync(_ string, _ bool, fh uint64) int {
+func (h *cgofuseHost) Fsync(_ string, _ bool, fh uint64) int {
 	return errc(h.fs.Fsync(h.ctx, vfs.Handle(fh)))
 }
 
-func (h *host) Release(_ string, fh uint64) int {
+func (h *cgofuseHost) Release(_ string, fh uint64) int {
 	h.release(fh)
 	return 0
 }
 
-func (h *host) Opendir(path string) (int, uint64) {
+func (h *cgofuseHost) Opendir(path string) (int, uint64) {
 	fh, err := h.opendir(path)
 	return errc(err), fh
 }
 
-func (h *host) Readdir(path string, add func(string, *fuse.Stat_t, int64) bool, at int64, fh uint64) int {
+func (h *cgofuseHost) Readdir(path string, add func(string, *fuse.Stat_t, int64) bool, at int64, fh uint64) int {
 	return errc(h.list(path, fh, at, func(name string, st *meta.Inode, next int64) bool {
 		if st == nil {
 			return add(name, nil, next)
@@ -303,14 +309,14 @@ func (h *host) Readdir(path string, add func(string, *fuse.Stat_t, int64) bool, 
 	}))
 }
 
-func (h *host) Releasedir(path string, fh uint64) int { return h.Release(path, fh) }
+func (h *cgofuseHost) Releasedir(path string, fh uint64) int { return h.Release(path, fh) }
 
-func (h *host) Fsyncdir(_ string, _ bool, fh uint64) int {
+func (h *cgofuseHost) Fsyncdir(_ string, _ bool, fh uint64) int {
 	return errc(h.fs.Fsyncdir(h.ctx, vfs.Handle(fh)))
 }
 
 // formats maps inode types to the type bits of a mode.
-var formats = map[meta.Type]uint32{
+var formats = map[meta.InodeType]uint32{
 	meta.File: fuse.S_IFREG, meta.Dir: fuse.S_IFDIR, meta.Symlink: fuse.S_IFLNK, meta.Fifo: fuse.S_IFIFO,
 	meta.Socket: fuse.S_IFSOCK, meta.CharDev: fuse.S_IFCHR, meta.BlockDev: fuse.S_IFBLK,
 }
@@ -318,7 +324,7 @@ var formats = map[meta.Type]uint32{
 // dosFlags maps WinFsp's bits for file attributes to the flags that the drive stores.
 var dosFlags = []struct {
 	bit  uint32
-	flag meta.Flags
+	flag meta.WindowsFlags
 }{
 	{fuse.UF_HIDDEN, meta.Hidden}, {fuse.UF_SYSTEM, meta.System}, {fuse.UF_ARCHIVE, meta.Archive},
 	{fuse.UF_READONLY, meta.ReadOnly},
@@ -326,7 +332,7 @@ var dosFlags = []struct {
 
 const ioSize = 1 << 20 // the recommended size of reads and writes
 
-func (h *host) fill(out *fuse.Stat_t, st *meta.Inode) {
+func (h *cgofuseHost) fill(out *fuse.Stat_t, st *meta.Inode) {
 	*out = fuse.Stat_t{
 		Ino: st.Shown(), Mode: formats[st.Type] | st.Mode&0o7777, Nlink: st.Nlink,
 		Uid: st.UID, Gid: st.GID, Rdev: uint64(st.Rdev),
@@ -352,10 +358,10 @@ func split(t meta.Time) fuse.Timespec { return fuse.NewTimespec(time.Unix(0, int
 
 func join(t fuse.Timespec) meta.Time { return meta.TimeAt(t.Sec, t.Nsec) }
 
-// modeOf converts the flags of an open to a vfs.Mode.
-func (h *host) modeOf(flags int) vfs.Mode {
+// modeOf converts the flags of an open to a vfs.OpenMode.
+func (h *cgofuseHost) modeOf(flags int) vfs.OpenMode {
 	acc := flags & fuse.O_ACCMODE
-	return currentRequest().refine(vfs.Mode{
+	return currentRequest().refine(vfs.OpenMode{
 		Read:   acc != fuse.O_WRONLY,
 		Write:  acc != fuse.O_RDONLY,
 		Append: flags&fuse.O_APPEND != 0 && acc != fuse.O_RDONLY,

@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 func touch(t *testing.T, point string, fs *vfs.FS) {
 	t.Helper()
 	ctx := context.Background()
-	_, o, err := fs.Create(ctx, vfs.Caller{}, meta.Root, ".touch", 0o644, vfs.Mode{Write: true}, nil)
+	_, o, err := fs.Create(ctx, vfs.Caller{}, meta.Root, ".touch", 0o644, vfs.OpenMode{Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,8 +190,8 @@ func TestLibfuseArguments(t *testing.T) {
 func TestLibfuseDeleteOnClose(t *testing.T) {
 	var cut error
 	d := fstest.NewDrive(t, vfs.Options{CutOff: func() error { return cut }})
-	h := &host{tree: newTree(context.Background(), d.FS, true)}
-	forest{h.tree, t}.write("/File", "text")
+	h := &cgofuseHost{pathFS: newTree(context.Background(), d.FS, true)}
+	forest{h.pathFS, t}.write("/File", "text")
 	no, fh := h.Open("/file", fuse.O_RDONLY)
 	if no != 0 {
 		t.Fatal(no)

@@ -16,66 +16,68 @@ import (
 // seenMax is the size of one generation of remembered paths; there are at most two.
 const seenMax = 4096
 
-// seen remembers the paths of inodes. It is safe for concurrent use.
-type seen struct {
+// pathCache remembers the paths of inodes. It is safe for concurrent use.
+type pathCache struct {
 	mu       sync.Mutex
-	new, old map[meta.Ino]string // when new is full, it replaces old
-	pins     map[meta.Ino]pin    // open files and directories, which a program may watch for days
+	new, old map[meta.Ino]string     // when new is full, it replaces old
+	pins     map[meta.Ino]pinnedPath // open files and directories, which a program may watch for days
 }
 
-type pin struct {
+type pinnedPath struct {
 	path  string
 	opens int
 }
 
-func newSeen() *seen { return &seen{new: map[meta.Ino]string{}, pins: map[meta.Ino]pin{}} }
+func newSeen() *pathCache {
+	return &pathCache{new: map[meta.Ino]string{}, pins: map[meta.Ino]pinnedPath{}}
+}
 
 // pin remembers a path until unpin has been called as often.
-func (s *seen) pin(ino meta.Ino, path string) {
-	s.add(ino, path)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.pins[ino] = pin{path, s.pins[ino].opens + 1}
+func (c *pathCache) pin(ino meta.Ino, path string) {
+	c.add(ino, path)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pins[ino] = pinnedPath{path, c.pins[ino].opens + 1}
 }
 
-func (s *seen) unpin(ino meta.Ino) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if p := s.pins[ino]; p.opens > 1 {
-		s.pins[ino] = pin{p.path, p.opens - 1}
+func (c *pathCache) unpin(ino meta.Ino) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.pins[ino]; p.opens > 1 {
+		c.pins[ino] = pinnedPath{p.path, p.opens - 1}
 	} else {
-		delete(s.pins, ino)
+		delete(c.pins, ino)
 	}
 }
 
-func (s *seen) add(ino meta.Ino, path string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.new) >= seenMax {
-		s.old, s.new = s.new, map[meta.Ino]string{}
+func (c *pathCache) add(ino meta.Ino, path string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.new) >= seenMax {
+		c.old, c.new = c.new, map[meta.Ino]string{}
 	}
-	s.new[ino] = path
+	c.new[ino] = path
 }
 
-func (s *seen) path(ino meta.Ino) (string, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p, ok := s.new[ino]
+func (c *pathCache) path(ino meta.Ino) (string, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p, ok := c.new[ino]
 	if !ok {
-		p, ok = s.old[ino]
+		p, ok = c.old[ino]
 	}
-	if pinned, open := s.pins[ino]; !ok && open {
+	if pinned, open := c.pins[ino]; !ok && open {
 		return pinned.path, true
 	}
 	return p, ok
 }
 
-func (s *seen) len() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	n := len(s.new)
-	for ino := range s.old {
-		if _, again := s.new[ino]; !again {
+func (c *pathCache) len() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := len(c.new)
+	for ino := range c.old {
+		if _, again := c.new[ino]; !again {
 			n++
 		}
 	}
@@ -93,8 +95,8 @@ const (
 	dirGone
 )
 
-// event is a change of an inode's attributes, or of a name in a directory.
-type event struct {
+// changeEvent is a change of an inode's attributes, or of a name in a directory.
+type changeEvent struct {
 	ino  meta.Ino
 	name string // "" for the attributes of ino
 }
@@ -102,74 +104,74 @@ type event struct {
 // eventsMax is the most events that wait. Further ones are dropped: with so many changes, programs look again anyway.
 const eventsMax = 1024
 
-// notifier sends notifications about changes.
-type notifier struct {
-	tree   *tree
-	events chan event
+// changeNotifier sends notifications about changes.
+type changeNotifier struct {
+	tree   *pathFS
+	events chan changeEvent
 	tell   func(path string, what eventKind)
 }
 
-func newNotifier(t *tree, tell func(string, eventKind)) *notifier {
-	return &notifier{tree: t, events: make(chan event, eventsMax), tell: tell}
+func newNotifier(t *pathFS, tell func(string, eventKind)) *changeNotifier {
+	return &changeNotifier{tree: t, events: make(chan changeEvent, eventsMax), tell: tell}
 }
 
 // changed queues the events of a change.
-func (t *notifier) changed(c *meta.Change) {
+func (cn *changeNotifier) changed(c *meta.Change) {
 	for _, n := range c.Names {
-		t.enqueue(event{ino: n.Dir, name: n.Name})
+		cn.enqueue(changeEvent{ino: n.Dir, name: n.Name})
 	}
 	for _, ino := range c.Attrs {
-		t.enqueue(event{ino: ino})
+		cn.enqueue(changeEvent{ino: ino})
 	}
 }
 
 // enqueue queues an event, or drops it if its path is unknown or the queue is full. It never blocks.
-func (t *notifier) enqueue(e event) {
-	if _, known := t.tree.seen.path(e.ino); !known {
+func (cn *changeNotifier) enqueue(e changeEvent) {
+	if _, known := cn.tree.seen.path(e.ino); !known {
 		return
 	}
 	select {
-	case t.events <- e:
+	case cn.events <- e:
 	default:
 	}
 }
 
 // run sends notifications until ctx ends.
-func (t *notifier) run(ctx context.Context) {
+func (cn *changeNotifier) run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case e := <-t.events:
-			t.handle(ctx, e)
+		case e := <-cn.events:
+			cn.handle(ctx, e)
 		}
 	}
 }
 
-func (t *notifier) handle(ctx context.Context, e event) {
-	at, ok := t.tree.seen.path(e.ino)
+func (cn *changeNotifier) handle(ctx context.Context, e changeEvent) {
+	at, ok := cn.tree.seen.path(e.ino)
 	if !ok {
 		return
 	}
 
 	if e.name == "" {
-		t.tell(at, changed)
+		cn.tell(at, changed)
 		return
 	}
-	if t.tree.mayList(e.ino) != nil { // a watcher of a directory above would learn the name
+	if cn.tree.mayList(e.ino) != nil { // a watcher of a directory above would learn the name
 		return
 	}
 
-	at = path.Join(at, t.tree.shown(e.name))
-	now, err := t.tree.fs.Lookup(ctx, e.ino, e.name, nil)
+	at = path.Join(at, cn.tree.shown(e.name))
+	now, err := cn.tree.fs.Lookup(ctx, e.ino, e.name, nil)
 	switch {
 	case err != nil:
 	case now.Inode.Ino == 0: // the type of the deleted file is unknown
-		t.tell(at, fileGone)
-		t.tell(at, dirGone)
+		cn.tell(at, fileGone)
+		cn.tell(at, dirGone)
 	case now.Inode.Type == meta.Dir:
-		t.tell(at, dirMade)
+		cn.tell(at, dirMade)
 	default:
-		t.tell(at, fileMade)
+		cn.tell(at, fileMade)
 	}
 }

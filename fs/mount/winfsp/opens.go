@@ -18,60 +18,60 @@ type openFile struct {
 	path  string // as in the request that opened it
 	shown string
 
-	limits
+	handleLimits
 
-	dir  meta.Ino // with name, its place after this mount's renames; guarded by tree.mu
+	dir  meta.Ino // with name, its place after this mount's renames; guarded by pathFS.mu
 	name string
 }
 
-// limits are the rights that a handle lacks.
-type limits struct {
+// handleLimits are the rights that a handle lacks.
+type handleLimits struct {
 	readOnly   bool // a file that was opened without the right to write
 	unreadable bool // see permitReading
 }
 
 // opened records the handle of the file at p, which was asked for as path.
-func (t *tree) opened(h vfs.Handle, path string, p place, l limits) uint64 {
-	f := &openFile{ino: p.node.Ino, path: path, shown: p.shown, limits: l, dir: p.dir.Ino, name: p.name}
-	t.seen.pin(f.ino, f.shown)
+func (pf *pathFS) opened(h vfs.Handle, path string, p resolvedPath, l handleLimits) uint64 {
+	f := &openFile{ino: p.node.Ino, path: path, shown: p.shown, handleLimits: l, dir: p.dir.Ino, name: p.name}
+	pf.seen.pin(f.ino, f.shown)
 	if p.node.Type == meta.File && !l.readOnly {
-		t.written.put(f.ino, true)
+		pf.written.put(f.ino, true)
 	}
 
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.opens[uint64(h)] = f
-	t.byPath[path] = append(t.byPath[path], f)
+	pf.mu.Lock()
+	defer pf.mu.Unlock()
+	pf.opens[uint64(h)] = f
+	pf.byPath[path] = append(pf.byPath[path], f)
 	return uint64(h)
 }
 
 // release closes a handle of a file or directory.
-func (t *tree) release(fh uint64) {
-	t.mu.Lock()
-	if f := t.opens[fh]; f != nil {
-		delete(t.opens, fh)
-		t.byPath[f.path] = slices.DeleteFunc(t.byPath[f.path], func(g *openFile) bool { return g == f })
-		if len(t.byPath[f.path]) == 0 {
-			delete(t.byPath, f.path)
+func (pf *pathFS) release(fh uint64) {
+	pf.mu.Lock()
+	if f := pf.opens[fh]; f != nil {
+		delete(pf.opens, fh)
+		pf.byPath[f.path] = slices.DeleteFunc(pf.byPath[f.path], func(g *openFile) bool { return g == f })
+		if len(pf.byPath[f.path]) == 0 {
+			delete(pf.byPath, f.path)
 		}
-		t.seen.unpin(f.ino)
+		pf.seen.unpin(f.ino)
 	}
-	t.mu.Unlock()
-	t.fs.Release(vfs.Handle(fh))
+	pf.mu.Unlock()
+	pf.fs.Release(vfs.Handle(fh))
 }
 
 // file returns the file of a handle, or nil.
-func (t *tree) file(fh uint64) *openFile {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.opens[fh]
+func (pf *pathFS) file(fh uint64) *openFile {
+	pf.mu.Lock()
+	defer pf.mu.Unlock()
+	return pf.opens[fh]
 }
 
 // renamed records that the file ino, which was opened as path, is at p now.
-func (t *tree) renamed(path string, ino meta.Ino, p place) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, f := range t.byPath[path] {
+func (pf *pathFS) renamed(path string, ino meta.Ino, p resolvedPath) {
+	pf.mu.Lock()
+	defer pf.mu.Unlock()
+	for _, f := range pf.byPath[path] {
 		if f.ino == ino {
 			f.dir = p.dir.Ino
 			f.name = p.name
@@ -81,22 +81,22 @@ func (t *tree) renamed(path string, ino meta.Ino, p place) {
 
 // meant returns the file that a request without a handle is about. If path no longer leads to a file that was opened
 // under it, moved is true, and p has only the numbers and the last known name of the open file.
-func (t *tree) meant(path string) (p place, moved bool, err error) {
-	open := t.openedAs(path)
-	isOpen := func(p place) bool {
+func (pf *pathFS) meant(path string) (p resolvedPath, moved bool, err error) {
+	open := pf.openedAs(path)
+	isOpen := func(p resolvedPath) bool {
 		return slices.ContainsFunc(open, func(f openFile) bool { return f.ino == p.node.Ino })
 	}
 
-	present := t.driverPath()
+	present := pf.driverPath()
 	if present != "" && len(open) > 0 {
-		if p, err = t.existing(present); (err == nil && isOpen(p)) || (err != nil && !errors.Is(err, fault.NotExist)) {
+		if p, err = pf.existing(present); (err == nil && isOpen(p)) || (err != nil && !errors.Is(err, fault.NotExist)) {
 			return p, false, err
 		}
 	}
 
-	p, err = t.existing(path)
+	p, err = pf.existing(path)
 	switch {
-	case !t.windows, len(open) == 0, err != nil && !errors.Is(err, fault.NotExist):
+	case !pf.windows, len(open) == 0, err != nil && !errors.Is(err, fault.NotExist):
 		return p, false, err
 	case err == nil && p.node.Type != meta.File && p.node.Type != meta.Dir: // WinFsp does not open these
 		return p, false, nil
@@ -106,39 +106,39 @@ func (t *tree) meant(path string) (p place, moved bool, err error) {
 
 	f := open[0]
 	if slices.ContainsFunc(open, func(g openFile) bool { return g.ino != f.ino }) {
-		return place{}, false, fault.New("walk", fault.Stale, "several files were opened as %s", path)
+		return resolvedPath{}, false, fault.New("walk", fault.Stale, "several files were opened as %s", path)
 	}
-	return place{dir: meta.Inode{Ino: f.dir}, name: f.name, node: meta.Inode{Ino: f.ino}}, true, nil
+	return resolvedPath{dir: meta.Inode{Ino: f.dir}, name: f.name, node: meta.Inode{Ino: f.ino}}, true, nil
 }
 
 // openedAs returns copies of the open files that were asked for as path.
-func (t *tree) openedAs(path string) (open []openFile) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, f := range t.byPath[path] {
+func (pf *pathFS) openedAs(path string) (open []openFile) {
+	pf.mu.Lock()
+	defer pf.mu.Unlock()
+	for _, f := range pf.byPath[path] {
 		open = append(open, *f)
 	}
 	return open
 }
 
 // inode returns the inode of the request's handle, or without a handle the one that its path means.
-func (t *tree) inode(path string, fh uint64) (meta.Ino, error) {
-	if f := t.file(fh); f != nil {
+func (pf *pathFS) inode(path string, fh uint64) (meta.Ino, error) {
+	if f := pf.file(fh); f != nil {
 		return f.ino, nil
 	}
-	p, _, err := t.meant(path)
+	p, _, err := pf.meant(path)
 	return p.node.Ino, err
 }
 
 // named returns the name that a request to delete or rename is about. If another mount has taken the name from the open
 // file, it returns fault.Stale.
-func (t *tree) named(path string) (place, error) {
-	p, moved, err := t.meant(path)
+func (pf *pathFS) named(path string) (resolvedPath, error) {
+	p, moved, err := pf.meant(path)
 	if !moved {
 		return p, err
 	}
 
-	e, err := t.fs.Lookup(t.ctx, p.dir.Ino, p.name, nil)
+	e, err := pf.fs.Lookup(pf.ctx, p.dir.Ino, p.name, nil)
 	if err == nil && e.Inode.Ino != p.node.Ino {
 		err = fault.New("walk", fault.Stale, "%s was renamed or replaced while it was open", path)
 	}
@@ -146,7 +146,7 @@ func (t *tree) named(path string) (place, error) {
 		return p, err
 	}
 
-	dir, err := t.fs.Getattr(t.ctx, p.dir.Ino)
+	dir, err := pf.fs.Getattr(pf.ctx, p.dir.Ino)
 	p.dir = dir.Inode
 	p.node = e.Inode
 	return p, err

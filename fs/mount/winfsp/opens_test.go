@@ -16,7 +16,7 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 	f := newForest(t, true)
 	other := forest{newTree(f.ctx, f.fs, false), t}
 	f.write("/a", "open")
-	fh, _, err := f.open("/a", vfs.Mode{Read: true})
+	fh, _, err := f.open("/a", vfs.OpenMode{Read: true})
 	f.ok("open", err)
 	f.ok("rename", f.rename(vfs.Caller{}, "/a", "/b", meta.RenameNoReplace))
 	other.write("/a", "new")
@@ -34,7 +34,7 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 	f.want("unlink of a replaced file", f.unlink("/a"), fault.Stale)
 	f.want("rename of a replaced file", f.rename(vfs.Caller{}, "/a", "/d", 0), fault.Stale)
 
-	second, _, err := f.open("/a", vfs.Mode{Read: true})
+	second, _, err := f.open("/a", vfs.OpenMode{Read: true})
 	f.ok("open", err)
 	f.ok("unlink of the file that has the name", f.unlink("/a"))
 	f.want("two files were opened under the path", f.setFlags("/a", 0), fault.Stale)
@@ -69,16 +69,16 @@ func TestChangesOfKnownPathsAreQueued(t *testing.T) {
 	f := newForest(t, true)
 	f.write("/f", "")
 	ino := f.attrs("/f").Ino
-	n := newNotifier(f.tree, nil)
+	n := newNotifier(f.pathFS, nil)
 	n.changed(&meta.Change{Attrs: []meta.Ino{1 << 40, ino},
-		Names: []meta.Name{{Dir: 1 << 40}, {Dir: meta.Root, Name: "g"}}})
-	if len(n.events) != 2 || <-n.events != (event{meta.Root, "g"}) || <-n.events != (event{ino: ino}) {
+		Names: []meta.NameChange{{Dir: 1 << 40}, {Dir: meta.Root, Name: "g"}}})
+	if len(n.events) != 2 || <-n.events != (changeEvent{meta.Root, "g"}) || <-n.events != (changeEvent{ino: ino}) {
 		t.Error("other events were queued")
 	}
 }
 
 func TestFlagsFromTheDriversRequest(t *testing.T) {
-	var r request
+	var r driverRequest
 	if got := [...]uintptr{unsafe.Offsetof(r.kind), unsafe.Offsetof(r.options), unsafe.Offsetof(r.access)}; got !=
 		[...]uintptr{4, 16, 48} {
 		t.Errorf("offsets %v differ from those in WinFsp's fsctl.h", got)
@@ -86,19 +86,19 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 	if at, size := unsafe.Offsetof(r.nameAt), unsafe.Sizeof(r); at != 80 || size != 88 {
 		t.Errorf("the name at %d and the buffer at %d differ from WinFsp's fsctl.h", at, size)
 	}
-	for r, want := range map[request]vfs.Mode{
+	for r, want := range map[driverRequest]vfs.OpenMode{
 		{kind: openRequest, access: appendData}:                                    {Write: true, Append: true},
 		{kind: openRequest, access: appendData | readData}:                         {Read: true, Write: true},
 		{kind: openRequest, access: appendData | writeData, options: writeThrough}: {Write: true, Sync: true},
 		{kind: setInfoRequest, access: appendData, options: writeThrough}:          {Write: true},
 	} {
-		if got := r.refine(vfs.Mode{Write: true}); got != want {
+		if got := r.refine(vfs.OpenMode{Write: true}); got != want {
 			t.Errorf("%+v: %+v", r, got)
 		}
 	}
-	rename := request{kind: setInfoRequest}
+	rename := driverRequest{kind: setInfoRequest}
 	anonymous := ^uint32(0)
-	if !rename.keepsTarget(anonymous) || rename.keepsTarget(18) || (request{}).keepsTarget(anonymous) {
+	if !rename.keepsTarget(anonymous) || rename.keepsTarget(18) || (driverRequest{}).keepsTarget(anonymous) {
 		t.Error("only a rename without an identity keeps its target")
 	}
 }
@@ -109,11 +109,11 @@ func TestDeletionThroughARenamedHandleKeepsTheNewFile(t *testing.T) {
 	f := newForest(t, true)
 	other := forest{newTree(f.ctx, f.fs, false), t}
 	f.write("/doc", "old")
-	_, _, err := f.open("/doc", vfs.Mode{Read: true})
+	_, _, err := f.open("/doc", vfs.OpenMode{Read: true})
 	f.ok("open", err)
 	f.ok("rename", f.rename(vfs.Caller{}, "/doc", "/backup", 0))
 	f.write("/doc", "new")
-	_, _, err = f.open("/doc", vfs.Mode{Read: true})
+	_, _, err = f.open("/doc", vfs.OpenMode{Read: true})
 	f.ok("open", err)
 
 	f.driverPath = func() string { return "/backup" }
@@ -128,7 +128,7 @@ func TestDeletionThroughARenamedHandleKeepsTheNewFile(t *testing.T) {
 func TestMappedPagesAreWrittenThroughAReadersHandle(t *testing.T) {
 	f := newForest(t, true)
 	f.write("/f", "old")
-	fh, _, err := f.open("/f", vfs.Mode{Read: true})
+	fh, _, err := f.open("/f", vfs.OpenMode{Read: true})
 	f.ok("open", err)
 	defer f.release(fh)
 	_, err = f.writeAt(fh, 0, []byte("new"), true)
@@ -140,7 +140,7 @@ func TestMappedPagesAreWrittenThroughAReadersHandle(t *testing.T) {
 
 func TestPathOfARequest(t *testing.T) {
 	var sent struct {
-		request
+		driverRequest
 		behind [16]uint16
 	}
 	name := utf16.Encode([]rune(`\Büro\a.txt` + "\x00"))

@@ -17,123 +17,123 @@ var (
 )
 
 // rightsOf returns the owner, the mode and the ACL of a file.
-func (t *tree) rightsOf(st *meta.Inode) (acl.File, error) {
+func (pf *pathFS) rightsOf(st *meta.Inode) (acl.FilePerms, error) {
 	if st.Special&meta.HasAccessACL == 0 {
-		return acl.File{UID: st.UID, GID: st.GID, Mode: st.Mode}, nil
+		return acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode}, nil
 	}
-	newest, list, err := t.fs.Access(t.ctx, st.Ino)
-	return acl.File{UID: newest.UID, GID: newest.GID, Mode: newest.Mode, List: list}, err
+	newest, list, err := pf.fs.Access(pf.ctx, st.Ino)
+	return acl.FilePerms{UID: newest.UID, GID: newest.GID, Mode: newest.Mode, List: list}, err
 }
 
 // may checks that the person has all rights of need.
-func (t *tree) may(st *meta.Inode, need uint32) error {
-	if t.person == nil {
+func (pf *pathFS) may(st *meta.Inode, need uint32) error {
+	if pf.person == nil {
 		return nil
 	}
 
-	f, err := t.rightsOf(st)
+	f, err := pf.rightsOf(st)
 	if f.Mode&0o070 == 0 { // Linux ignores an ACL with an empty mask
 		f.List = nil
 	}
-	in := func(gid uint32) bool { return slices.Contains(t.person.Groups, gid) }
-	if err == nil && !f.May(acl.Subject{UID: t.person.UID, In: in}, need) {
+	in := func(gid uint32) bool { return slices.Contains(pf.person.Groups, gid) }
+	if err == nil && !f.May(acl.Subject{UID: pf.person.UID, In: in}, need) {
 		return errDenied
 	}
 	return err
 }
 
 // mayUse is may for the number of an inode.
-func (t *tree) mayUse(ino meta.Ino, need uint32) error {
-	if t.person == nil {
+func (pf *pathFS) mayUse(ino meta.Ino, need uint32) error {
+	if pf.person == nil {
 		return nil
 	}
-	a, err := t.fs.Getattr(t.ctx, ino)
+	a, err := pf.fs.Getattr(pf.ctx, ino)
 	if err != nil {
 		return err
 	}
-	return t.may(&a.Inode, need)
+	return pf.may(&a.Inode, need)
 }
 
 // mayList checks that the person may reach a directory where it lies now, and read it.
-func (t *tree) mayList(dir meta.Ino) error {
-	err := t.mayUse(dir, mayRead)
-	for t.person != nil && err == nil && dir != meta.Root {
-		above, failed := t.fs.Parent(t.ctx, dir)
+func (pf *pathFS) mayList(dir meta.Ino) error {
+	err := pf.mayUse(dir, mayRead)
+	for pf.person != nil && err == nil && dir != meta.Root {
+		above, failed := pf.fs.Parent(pf.ctx, dir)
 		if failed != nil || above == dir {
 			return errDenied
 		}
-		dir, err = above, t.mayUse(above, mayEnter)
+		dir, err = above, pf.mayUse(above, mayEnter)
 	}
 	return err
 }
 
-func (t *tree) owns(st *meta.Inode) bool { return t.person == nil || st.UID == t.person.UID }
+func (pf *pathFS) owns(st *meta.Inode) bool { return pf.person == nil || st.UID == pf.person.UID }
 
 // mayName checks that the person may create, remove or replace the name of p.
-func (t *tree) mayName(p place) error {
-	err := t.may(&p.dir, mayWrite|mayEnter)
-	if err == nil && p.node.Ino != 0 && p.dir.Mode&sticky != 0 && !t.owns(&p.dir) && !t.owns(&p.node) {
+func (pf *pathFS) mayName(p resolvedPath) error {
+	err := pf.may(&p.dir, mayWrite|mayEnter)
+	if err == nil && p.node.Ino != 0 && p.dir.Mode&sticky != 0 && !pf.owns(&p.dir) && !pf.owns(&p.node) {
 		return errNotOwner
 	}
 	return err
 }
 
 // mayMove checks that the person may give the file at from the name of to.
-func (t *tree) mayMove(from, to place) error {
-	err := t.mayName(from)
+func (pf *pathFS) mayMove(from, to resolvedPath) error {
+	err := pf.mayName(from)
 	if err == nil {
-		err = t.mayName(to)
+		err = pf.mayName(to)
 	}
 	if err == nil && from.node.Type == meta.Dir && from.dir.Ino != to.dir.Ino { // its ".." changes
-		err = t.may(&from.node, mayWrite)
+		err = pf.may(&from.node, mayWrite)
 	}
 	return err
 }
 
 // maySet checks a change of attributes other than the size. Unlike on Linux, a writer may set any time: Windows sets
 // times and flags as part of overwriting a file.
-func (t *tree) maySet(ino meta.Ino, s meta.SetAttr) error {
-	if t.person == nil || s.Mask&^(meta.SetSize|meta.KillPriv) == 0 {
+func (pf *pathFS) maySet(ino meta.Ino, s meta.SetAttr) error {
+	if pf.person == nil || s.Mask&^(meta.SetSize|meta.KillPriv) == 0 {
 		return nil
 	}
-	a, err := t.fs.Getattr(t.ctx, ino)
+	a, err := pf.fs.Getattr(pf.ctx, ino)
 	switch {
-	case err != nil || t.owns(&a.Inode):
+	case err != nil || pf.owns(&a.Inode):
 		return err
 	case s.Mask&meta.SetMode != 0:
 		return errNotOwner
 	}
-	return t.may(&a.Inode, mayWrite)
+	return pf.may(&a.Inode, mayWrite)
 }
 
 // clearedFlags are attributes of a file that this mount does not show, as long as the file has this ctime.
 type clearedFlags struct {
-	flags meta.Flags
+	flags meta.WindowsFlags
 	ctime meta.Time
 }
 
 // clearHere shows only the kept attributes of a file that the person may delete, and reports whether it does. The drive
 // stays as it is. Windows programs clear attributes before they delete a file, and give up if that fails.
-func (t *tree) clearHere(path string, kept meta.Flags) bool {
-	p, err := t.named(path)
-	if err != nil || p.node.Ino.InSnapshot() || t.mayName(p) != nil {
+func (pf *pathFS) clearHere(path string, kept meta.WindowsFlags) bool {
+	p, err := pf.named(path)
+	if err != nil || p.node.Ino.InSnapshot() || pf.mayName(p) != nil {
 		return false
 	}
 
-	all := t.flagsOnDrive(&p.node)
+	all := pf.flagsOnDrive(&p.node)
 	if kept&^all != 0 {
 		return false
 	}
-	t.cleared.put(p.node.Ino, clearedFlags{all &^ kept, p.node.Ctime})
+	pf.cleared.put(p.node.Ino, clearedFlags{all &^ kept, p.node.Ctime})
 	return true
 }
 
 // clearedHere returns the attributes that clearHere has taken from a file.
-func (t *tree) clearedHere(st *meta.Inode) meta.Flags {
-	if t.person == nil {
+func (pf *pathFS) clearedHere(st *meta.Inode) meta.WindowsFlags {
+	if pf.person == nil {
 		return 0
 	}
-	if c := t.cleared.get(st.Ino); c.ctime == st.Ctime {
+	if c := pf.cleared.get(st.Ino); c.ctime == st.Ctime {
 		return c.flags
 	}
 	return 0

@@ -113,7 +113,7 @@ func tryEverything(dir string, note func(call string, answer any)) {
 // answersOf fills a drive with directories and files of many rights. It returns the answers of its mount, and the
 // rights of all files afterwards.
 func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers []string) {
-	rights := []acl.File{
+	rights := []acl.FilePerms{
 		owned(bob, bob, 0o777), owned(bob, bob, 0o1777), owned(ann, ann, 0o1700), owned(ann, family, 0o577),
 		owned(bob, bob, 0o700), owned(0, 0, 0o755), owned(bob, bob, 0o733), owned(bob, bob, 0o766),
 		owned(bob, family, 0o2770), owned(bob, family, 0o707), owned(bob, guests, 0o771),
@@ -121,9 +121,10 @@ func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers
 		naming(owned(bob, bob, 0o777), acl.User, ann, 0), naming(owned(bob, bob, 0o705), acl.User, ann, 7),
 		naming(owned(bob, bob, 0o770), acl.Group, family, 7), naming(owned(bob, family, 0o770), acl.Group, guests, 7),
 	}
-	var pairs [][2]acl.File // a directory, and its entries
+	var pairs [][2]acl.FilePerms // a directory, and its entries
 	for _, r := range rights {
-		pairs = append(pairs, [2]acl.File{r, rights[0]}, [2]acl.File{rights[0], r}, [2]acl.File{rights[1], r})
+		pairs = append(pairs, [2]acl.FilePerms{r, rights[0]}, [2]acl.FilePerms{rights[0], r},
+			[2]acl.FilePerms{rights[1], r})
 	}
 	f := forest{newTree(context.Background(), d.FS, false), t}
 	f.plant("/own", meta.Dir, owned(ann, ann, 0o700))
@@ -143,7 +144,7 @@ func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers
 			answers = append(answers, fmt.Sprintf("%s %o in %o: %s: %v", dir, pair[1].Mode, pair[0].Mode, call, answer))
 		}
 		f.ok("become the user", inThread(point, asAnn, func() { tryEverything(dir[1:], note) }))
-		left := map[string]acl.File{}
+		left := map[string]acl.FilePerms{}
 		for _, name := range f.names(dir) {
 			left[name] = f.rights(dir + "/" + name)
 		}

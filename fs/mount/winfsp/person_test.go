@@ -12,13 +12,13 @@ import (
 
 const ann, bob, family, guests = 1000, 1001, 2000, 2001
 
-var annsMount = &mount.Person{UID: ann, Groups: []uint32{ann, family}}
+var annsMount = &mount.DriveUser{UID: ann, Groups: []uint32{ann, family}}
 
 // linux returns a tree of the same drive that checks nothing.
 func (f forest) linux() forest { return forest{newTree(f.ctx, f.fs, false), f.t} }
 
 // plant creates a file or a directory as another machine would.
-func (f forest) plant(path string, typ meta.Type, r acl.File) {
+func (f forest) plant(path string, typ meta.InodeType, r acl.FilePerms) {
 	f.t.Helper()
 	f = f.linux()
 	if typ == meta.Dir {
@@ -39,17 +39,17 @@ func (f forest) setList(path, name string, list acl.ACL) {
 		f.fs.Setxattr(f.ctx, vfs.Caller{}, f.attrs(path).Ino, meta.SetXattr{Name: name, Value: list.Append(nil)}))
 }
 
-func (f forest) rights(path string) acl.File {
+func (f forest) rights(path string) acl.FilePerms {
 	f.t.Helper()
 	st, list, err := f.fs.Access(f.ctx, f.linux().attrs(path).Ino)
 	f.ok("rights of "+path, err)
-	return acl.File{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}
+	return acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}
 }
 
-func owned(uid, gid, mode uint32) acl.File { return acl.File{UID: uid, GID: gid, Mode: mode} }
+func owned(uid, gid, mode uint32) acl.FilePerms { return acl.FilePerms{UID: uid, GID: gid, Mode: mode} }
 
 // naming returns r with an ACL that names one user or group, and gives the owning group nothing.
-func naming(r acl.File, tag acl.Tag, id uint32, perm uint16) acl.File {
+func naming(r acl.FilePerms, tag acl.Tag, id uint32, perm uint16) acl.FilePerms {
 	r.List = acl.ACL{
 		{Tag: acl.UserObj, ID: acl.NoID}, {Tag: tag, ID: id, Perm: perm}, {Tag: acl.GroupObj, ID: acl.NoID},
 		{Tag: acl.Mask, ID: acl.NoID}, {Tag: acl.Other, ID: acl.NoID},
@@ -66,19 +66,19 @@ func TestPersonOpensForAttributesOnly(t *testing.T) {
 	f.plant("/d", meta.Dir, owned(bob, bob, 0o711))
 	f.person = annsMount
 	for _, access := range []uint32{readData, execute, anyAccess} {
-		f.driverReads = request{kind: openRequest, access: access}.reads
-		_, _, err := f.open("/f", vfs.Mode{Read: true})
+		f.driverReads = driverRequest{kind: openRequest, access: access}.reads
+		_, _, err := f.open("/f", vfs.OpenMode{Read: true})
 		f.want("open for the contents", err, fault.Permission)
 	}
-	f.driverReads = request{kind: openRequest}.reads
-	fh, _, err := f.open("/f", vfs.Mode{Read: true})
+	f.driverReads = driverRequest{kind: openRequest}.reads
+	fh, _, err := f.open("/f", vfs.OpenMode{Read: true})
 	f.ok("open", err)
 	defer f.release(fh)
 	_, err = f.readAt(fh, 0, make([]byte, 1))
 	f.want("read", err, fault.Permission)
 	f.want("overwrite", f.truncate("/f", fh, 0, true), fault.Permission)
 
-	f.driverReads = request{kind: openRequest, access: execute}.reads
+	f.driverReads = driverRequest{kind: openRequest, access: execute}.reads
 	dir, err := f.opendir("/d")
 	f.ok("pass through", err)
 	defer f.release(dir)
@@ -96,10 +96,10 @@ func TestPersonInCallsThatLinuxLacks(t *testing.T) {
 	f.want("flags of another file", f.setFlags("/public", meta.Hidden), fault.Permission)
 	f.want("clear read-only", f.setFlags("/protected", 0), fault.Refused)
 	f.want("ask to delete", f.deletable("/shared"), fault.Refused)
-	_, _, err := f.create(vfs.Caller{}, "/PUBLIC", 0, vfs.Mode{Write: true, Trunc: true})
+	_, _, err := f.create(vfs.Caller{}, "/PUBLIC", 0, vfs.OpenMode{Write: true, Trunc: true})
 	f.want("create over a file", err, fault.Permission)
 
-	fh, _, err := f.create(vfs.Caller{}, "/own", 0, vfs.Mode{Write: true})
+	fh, _, err := f.create(vfs.Caller{}, "/own", 0, vfs.OpenMode{Write: true})
 	f.ok("create", err)
 	defer f.release(fh)
 	f.ok("ask to delete", f.deletable("/own"))
@@ -110,7 +110,7 @@ func TestPersonInCallsThatLinuxLacks(t *testing.T) {
 func TestPersonClearsAttributesToDelete(t *testing.T) {
 	for name, c := range map[string]struct {
 		mode  uint32
-		flags meta.Flags
+		flags meta.WindowsFlags
 	}{
 		"no write bits": {0o444, 0},
 		"attributes":    {0o644, meta.ReadOnly | meta.Hidden},
@@ -123,14 +123,14 @@ func TestPersonClearsAttributesToDelete(t *testing.T) {
 			f.ok("Bob's attributes", f.linux().setFlags("/d/f", c.flags))
 			f.person = annsMount
 			before := f.flags(f.attrs("/d/f"))
-			for _, want := range []meta.Flags{0, before, 0} {
+			for _, want := range []meta.WindowsFlags{0, before, 0} {
 				f.ok("set attributes", f.setFlags("/d/f", want))
 				if st := f.attrs("/d/f"); f.flags(st) != want || st.Flags != c.flags || st.Mode != c.mode {
 					t.Errorf("shown with %v, want %v; on the drive: %+v", f.flags(st), want, st)
 				}
 			}
 			f.want("add an attribute", f.setFlags("/d/f", before|meta.System), fault.Permission)
-			_, _, err := f.open("/d/f", vfs.Mode{Write: true})
+			_, _, err := f.open("/d/f", vfs.OpenMode{Write: true})
 			f.want("write", err, fault.Permission)
 
 			f.linux().chmod("/d/f", c.mode&^mayRead)
@@ -148,7 +148,7 @@ func TestPersonLearnsNothingOfClosedDirectories(t *testing.T) {
 		f.plant(dir, meta.Dir, owned(bob, bob, mode))
 		f.plant(dir+"/f", meta.File, owned(bob, bob, 0o644))
 		told := false
-		newNotifier(f.tree, func(string, eventKind) { told = true }).handle(f.ctx, event{f.attrs(dir).Ino, "f"})
+		newNotifier(f.pathFS, func(string, eventKind) { told = true }).handle(f.ctx, changeEvent{f.attrs(dir).Ino, "f"})
 		if told != (dir == "/listed") {
 			t.Errorf("%s: notified: %v", dir, told)
 		}
@@ -173,14 +173,14 @@ func TestPersonHearsNoNamesBelowClosedDirectories(t *testing.T) {
 	f.linux().move("/plans", "/bob/plans")
 	f.plant("/bob/plans/secret", meta.File, owned(bob, bob, 0o644))
 	tell := func(path string, _ eventKind) { t.Errorf("notified of %s", path) }
-	newNotifier(f.tree, tell).handle(f.ctx, event{plans, "secret"})
+	newNotifier(f.pathFS, tell).handle(f.ctx, changeEvent{plans, "secret"})
 }
 
 func TestPersonWritesThroughReadingHandle(t *testing.T) {
 	f := newForest(t, true)
 	f.plant("/f", meta.File, owned(bob, bob, 0o644))
 	f.person = annsMount
-	fh, _, err := f.open("/f", vfs.Mode{Read: true})
+	fh, _, err := f.open("/f", vfs.OpenMode{Read: true})
 	f.ok("open", err)
 	defer f.release(fh)
 	_, err = f.writeAt(fh, 0, []byte("new"), true)

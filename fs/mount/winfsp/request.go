@@ -9,9 +9,9 @@ import (
 	"dfs/fs/vfs"
 )
 
-// request is the beginning of the driver's request to WinFsp's library (FSP_FSCTL_TRANSACT_REQ), which is a public
-// interface. It says more than the FUSE calls that the library makes of it.
-type request struct {
+// driverRequest is the beginning of the driver's request to WinFsp's library (FSP_FSCTL_TRANSACT_REQ), which is a
+// public interface. It says more than the FUSE calls that the library makes of it.
+type driverRequest struct {
 	_    uint32 // version and size
 	kind uint32
 	_    uint64 // hint
@@ -45,7 +45,7 @@ const (
 )
 
 // refine adds the flags to m that WinFsp does not pass on.
-func (r request) refine(m vfs.Mode) vfs.Mode {
+func (r driverRequest) refine(m vfs.OpenMode) vfs.OpenMode {
 	if r.kind == openRequest && m.Write {
 		m.Read = m.Read || r.access&readData != 0 // WinFsp calls an open for reading and appending write-only
 		m.Sync = r.options&writeThrough != 0
@@ -57,17 +57,19 @@ func (r request) refine(m vfs.Mode) vfs.Mode {
 
 // reads reports whether an open for reading asks for the contents. Windows also opens a file to look at its attributes,
 // or to rename or delete it, and WinFsp calls that reading.
-func (r request) reads(typ meta.Type) bool {
+func (r driverRequest) reads(typ meta.InodeType) bool {
 	return r.kind != openRequest || r.access&(readData|anyAccess) != 0 || (typ != meta.Dir && r.access&execute != 0)
 }
 
 // keepsTarget reports whether a rename must not replace its target. The driver sends the caller's identity only with a
 // rename that may replace; uid is -1 otherwise.
-func (r request) keepsTarget(uid uint32) bool { return r.kind == setInfoRequest && uid == ^uint32(0) }
+func (r driverRequest) keepsTarget(uid uint32) bool {
+	return r.kind == setInfoRequest && uid == ^uint32(0)
+}
 
 // path returns the present path of the file that a request deletes or renames, and "" for other requests. The driver
 // follows this machine's renames. r must point to the original, because the path lies behind it.
-func (r *request) path() string {
+func (r *driverRequest) path() string {
 	if (r.kind != cleanupRequest && r.kind != setInfoRequest) || r.nameBytes <= 2 {
 		return ""
 	}

@@ -40,13 +40,13 @@ func TestMoveFromAnotherDirectoryAddsNoReaders(t *testing.T) {
 	private, public := owned(ann, ann, 0o600), owned(bob, bob, 0o666)
 	for _, c := range []struct {
 		defaults      uint32
-		before, after acl.File
+		before, after acl.FilePerms
 	}{{0o700, public, private}, {0o770, private, private}, {0o755, public, public}} {
 		f := newForest(t, true)
 		f.chmod("/", 0o777)
 		f.plant("/doc", meta.File, c.before)
 		f.plant("/ann", meta.Dir, owned(ann, ann, 0o700))
-		f.setList("/ann", meta.DefaultACL, listOf(acl.File{Mode: c.defaults}))
+		f.setList("/ann", meta.DefaultACL, listOf(acl.FilePerms{Mode: c.defaults}))
 		f.person = annsMount
 		f.write("/ann/diary", "")
 		f.move("/ann/diary", "/doc")
@@ -109,6 +109,6 @@ func TestSaveInSharedFolderWithSnapshot(t *testing.T) {
 	if got := f.read("/.snapshots/s/all/doc"); got != "old" {
 		t.Errorf("the snapshot has %q", got)
 	}
-	_, _, err = f.open("/.snapshots/s/denied", vfs.Mode{Read: true})
+	_, _, err = f.open("/.snapshots/s/denied", vfs.OpenMode{Read: true})
 	f.want("open against the ACL", err, fault.Permission)
 }

@@ -16,7 +16,7 @@ func (f forest) move(from, to string) {
 	f.ok("rename "+from, f.rename(vfs.Caller{}, from, to, 0))
 }
 
-func (f forest) wantRights(path string, want acl.File) {
+func (f forest) wantRights(path string, want acl.FilePerms) {
 	f.t.Helper()
 	if got := f.rights(path); !reflect.DeepEqual(got, want) {
 		f.t.Errorf("%s has %+v, want %+v", path, got, want)
@@ -50,10 +50,10 @@ func TestSaveKeepsRights(t *testing.T) {
 	private := owned(ann, ann, 0o600)
 	listed := naming(owned(bob, bob, 0o660), acl.User, ann, 6)
 	for name, c := range map[string]struct {
-		person        *mount.Person
+		person        *mount.DriveUser
 		noAdmin       bool
 		defaults      acl.ACL
-		before, after acl.File
+		before, after acl.FilePerms
 	}{
 		"no person":   {before: private, after: private},
 		"own":         {person: annsMount, before: private, after: private},

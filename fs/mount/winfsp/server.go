@@ -23,9 +23,9 @@ type Server struct {
 	point    string
 	o        Options
 	fuse     *fuse.FileSystemHost
-	host     *metered
-	tree     *tree
-	notifier *notifier
+	host     *meteredHost
+	tree     *pathFS
+	notifier *changeNotifier
 	giveUp   context.CancelFunc // cancels waiting requests
 
 	ended chan struct{} // closed when cgofuse has returned
@@ -65,13 +65,13 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options)
 	s := &Server{point: point, o: o, tree: newTree(requests, fs, o.Windows), giveUp: giveUp, ended: make(chan struct{})}
 	s.tree.squash = o.Squash
 	s.tree.person = o.Person
-	s.tree.driverReads = func(typ meta.Type) bool { return currentRequest().reads(typ) }
+	s.tree.driverReads = func(typ meta.InodeType) bool { return currentRequest().reads(typ) }
 	s.tree.driverPath = func() string { return currentRequest().path() }
 	s.notifier = newNotifier(s.tree, s.tell)
 
 	up := make(chan struct{})
-	s.host = &metered{meter: mount.Meter{Names: requestNames}, host: &host{
-		tree: s.tree,
+	s.host = &meteredHost{meter: mount.RequestMeter{Names: requestNames}, cgofuseHost: &cgofuseHost{
+		pathFS: s.tree,
 		up: func() {
 			s.alive(true)
 			close(up)
@@ -79,7 +79,7 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options)
 		down: func() { s.alive(false) },
 	}}
 
-	s.fuse = fuse.NewFileSystemHost(strict{s.host, o.Log})
+	s.fuse = fuse.NewFileSystemHost(crashOnPanicHost{s.host, o.Log})
 	s.fuse.SetCapCaseInsensitive(o.Windows)
 	s.fuse.SetCapReaddirPlus(true)
 	s.fuse.SetCapDeleteAccess(true)
@@ -188,7 +188,7 @@ func (s *Server) Unmount() error {
 }
 
 // Figures returns what programs have asked of this mount.
-func (s *Server) Figures() mount.Figures { return s.host.meter.Figures() }
+func (s *Server) Figures() mount.Stats { return s.host.meter.Figures() }
 
 // Point returns the mount point.
 func (s *Server) Point() string { return s.point }

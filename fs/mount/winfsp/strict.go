@@ -10,225 +10,225 @@ import (
 	"dfs/fs/mount"
 )
 
-// strict ends the process when a request panics. cgofuse has no hook for that, and would answer EIO without a word. So
-// strict repeats every method of host.
-type strict struct {
-	*metered
+// crashOnPanicHost ends the process when a request panics. cgofuse has no hook for that, and would answer EIO without a
+// word. So strict repeats every method of host.
+type crashOnPanicHost struct {
+	*meteredHost
 	log *slog.Logger
 }
 
-func (s strict) onPanic() {
+func (h crashOnPanicHost) onPanic() {
 	if v := recover(); v != nil {
-		mount.Crash(s.log, v)
+		mount.Crash(h.log, v)
 	}
 }
 
-func (s strict) Init() {
-	defer s.onPanic()
-	s.metered.Init()
+func (h crashOnPanicHost) Init() {
+	defer h.onPanic()
+	h.meteredHost.Init()
 }
 
-func (s strict) Destroy() {
-	defer s.onPanic()
-	s.metered.Destroy()
+func (h crashOnPanicHost) Destroy() {
+	defer h.onPanic()
+	h.meteredHost.Destroy()
 }
 
-func (s strict) Statfs(path string, out *fuse.Statfs_t) int {
-	defer s.onPanic()
-	return s.metered.Statfs(path, out)
+func (h crashOnPanicHost) Statfs(path string, out *fuse.Statfs_t) int {
+	defer h.onPanic()
+	return h.meteredHost.Statfs(path, out)
 }
 
-func (s strict) Getattr(path string, out *fuse.Stat_t, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Getattr(path, out, fh)
+func (h crashOnPanicHost) Getattr(path string, out *fuse.Stat_t, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Getattr(path, out, fh)
 }
 
-func (s strict) Getpath(path string, fh uint64) (int, string) {
-	defer s.onPanic()
-	return s.metered.Getpath(path, fh)
+func (h crashOnPanicHost) Getpath(path string, fh uint64) (int, string) {
+	defer h.onPanic()
+	return h.meteredHost.Getpath(path, fh)
 }
 
-func (s strict) Mknod(path string, mode uint32, dev uint64) int {
-	defer s.onPanic()
-	return s.metered.Mknod(path, mode, dev)
+func (h crashOnPanicHost) Mknod(path string, mode uint32, dev uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Mknod(path, mode, dev)
 }
 
-func (s strict) Mkdir(path string, mode uint32) int {
-	defer s.onPanic()
-	return s.metered.Mkdir(path, mode)
+func (h crashOnPanicHost) Mkdir(path string, mode uint32) int {
+	defer h.onPanic()
+	return h.meteredHost.Mkdir(path, mode)
 }
 
-func (s strict) Unlink(path string) int {
-	defer s.onPanic()
-	return s.metered.Unlink(path)
+func (h crashOnPanicHost) Unlink(path string) int {
+	defer h.onPanic()
+	return h.meteredHost.Unlink(path)
 }
 
-func (s strict) Rmdir(path string) int {
-	defer s.onPanic()
-	return s.metered.Rmdir(path)
+func (h crashOnPanicHost) Rmdir(path string) int {
+	defer h.onPanic()
+	return h.meteredHost.Rmdir(path)
 }
 
-func (s strict) Link(old, path string) int {
-	defer s.onPanic()
-	return s.metered.Link(old, path)
+func (h crashOnPanicHost) Link(old, path string) int {
+	defer h.onPanic()
+	return h.meteredHost.Link(old, path)
 }
 
-func (s strict) Symlink(target, path string) int {
-	defer s.onPanic()
-	return s.metered.Symlink(target, path)
+func (h crashOnPanicHost) Symlink(target, path string) int {
+	defer h.onPanic()
+	return h.meteredHost.Symlink(target, path)
 }
 
-func (s strict) Readlink(path string) (int, string) {
-	defer s.onPanic()
-	return s.metered.Readlink(path)
+func (h crashOnPanicHost) Readlink(path string) (int, string) {
+	defer h.onPanic()
+	return h.meteredHost.Readlink(path)
 }
 
-func (s strict) Rename(from, to string) int {
-	defer s.onPanic()
-	return s.metered.Rename(from, to)
+func (h crashOnPanicHost) Rename(from, to string) int {
+	defer h.onPanic()
+	return h.meteredHost.Rename(from, to)
 }
 
-func (s strict) Rename3(from, to string, flags uint32) int {
-	defer s.onPanic()
-	return s.metered.Rename3(from, to, flags)
+func (h crashOnPanicHost) Rename3(from, to string, flags uint32) int {
+	defer h.onPanic()
+	return h.meteredHost.Rename3(from, to, flags)
 }
 
-func (s strict) Chmod(path string, mode uint32) int {
-	defer s.onPanic()
-	return s.metered.Chmod(path, mode)
+func (h crashOnPanicHost) Chmod(path string, mode uint32) int {
+	defer h.onPanic()
+	return h.meteredHost.Chmod(path, mode)
 }
 
-func (s strict) Chmod3(path string, mode uint32, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Chmod3(path, mode, fh)
+func (h crashOnPanicHost) Chmod3(path string, mode uint32, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Chmod3(path, mode, fh)
 }
 
-func (s strict) Chown(path string, uid, gid uint32) int {
-	defer s.onPanic()
-	return s.metered.Chown(path, uid, gid)
+func (h crashOnPanicHost) Chown(path string, uid, gid uint32) int {
+	defer h.onPanic()
+	return h.meteredHost.Chown(path, uid, gid)
 }
 
-func (s strict) Chown3(path string, uid, gid uint32, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Chown3(path, uid, gid, fh)
+func (h crashOnPanicHost) Chown3(path string, uid, gid uint32, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Chown3(path, uid, gid, fh)
 }
 
-func (s strict) Utimens(path string, ts []fuse.Timespec) int {
-	defer s.onPanic()
-	return s.metered.Utimens(path, ts)
+func (h crashOnPanicHost) Utimens(path string, ts []fuse.Timespec) int {
+	defer h.onPanic()
+	return h.meteredHost.Utimens(path, ts)
 }
 
-func (s strict) Utimens3(path string, ts []fuse.Timespec, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Utimens3(path, ts, fh)
+func (h crashOnPanicHost) Utimens3(path string, ts []fuse.Timespec, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Utimens3(path, ts, fh)
 }
 
-func (s strict) Setcrtime(path string, t fuse.Timespec) int {
-	defer s.onPanic()
-	return s.metered.Setcrtime(path, t)
+func (h crashOnPanicHost) Setcrtime(path string, t fuse.Timespec) int {
+	defer h.onPanic()
+	return h.meteredHost.Setcrtime(path, t)
 }
 
-func (s strict) Setchgtime(path string, t fuse.Timespec) int {
-	defer s.onPanic()
-	return s.metered.Setchgtime(path, t)
+func (h crashOnPanicHost) Setchgtime(path string, t fuse.Timespec) int {
+	defer h.onPanic()
+	return h.meteredHost.Setchgtime(path, t)
 }
 
-func (s strict) Chflags(path string, flags uint32) int {
-	defer s.onPanic()
-	return s.metered.Chflags(path, flags)
+func (h crashOnPanicHost) Chflags(path string, flags uint32) int {
+	defer h.onPanic()
+	return h.meteredHost.Chflags(path, flags)
 }
 
-func (s strict) Access(path string, mask uint32) int {
-	defer s.onPanic()
-	return s.metered.Access(path, mask)
+func (h crashOnPanicHost) Access(path string, mask uint32) int {
+	defer h.onPanic()
+	return h.meteredHost.Access(path, mask)
 }
 
-func (s strict) Create(path string, flags int, mode uint32) (int, uint64) {
-	defer s.onPanic()
-	return s.metered.Create(path, flags, mode)
+func (h crashOnPanicHost) Create(path string, flags int, mode uint32) (int, uint64) {
+	defer h.onPanic()
+	return h.meteredHost.Create(path, flags, mode)
 }
 
-func (s strict) CreateEx(path string, mode uint32, fi *fuse.FileInfo_t) int {
-	defer s.onPanic()
-	return s.metered.CreateEx(path, mode, fi)
+func (h crashOnPanicHost) CreateEx(path string, mode uint32, fi *fuse.FileInfo_t) int {
+	defer h.onPanic()
+	return h.meteredHost.CreateEx(path, mode, fi)
 }
 
-func (s strict) Open(path string, flags int) (int, uint64) {
-	defer s.onPanic()
-	return s.metered.Open(path, flags)
+func (h crashOnPanicHost) Open(path string, flags int) (int, uint64) {
+	defer h.onPanic()
+	return h.meteredHost.Open(path, flags)
 }
 
-func (s strict) OpenEx(path string, fi *fuse.FileInfo_t) int {
-	defer s.onPanic()
-	return s.metered.OpenEx(path, fi)
+func (h crashOnPanicHost) OpenEx(path string, fi *fuse.FileInfo_t) int {
+	defer h.onPanic()
+	return h.meteredHost.OpenEx(path, fi)
 }
 
-func (s strict) Truncate(path string, size int64, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Truncate(path, size, fh)
+func (h crashOnPanicHost) Truncate(path string, size int64, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Truncate(path, size, fh)
 }
 
-func (s strict) Read(path string, p []byte, off int64, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Read(path, p, off, fh)
+func (h crashOnPanicHost) Read(path string, p []byte, off int64, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Read(path, p, off, fh)
 }
 
-func (s strict) Write(path string, p []byte, off int64, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Write(path, p, off, fh)
+func (h crashOnPanicHost) Write(path string, p []byte, off int64, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Write(path, p, off, fh)
 }
 
-func (s strict) Flush(path string, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Flush(path, fh)
+func (h crashOnPanicHost) Flush(path string, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Flush(path, fh)
 }
 
-func (s strict) Fsync(path string, data bool, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Fsync(path, data, fh)
+func (h crashOnPanicHost) Fsync(path string, data bool, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Fsync(path, data, fh)
 }
 
-func (s strict) Release(path string, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Release(path, fh)
+func (h crashOnPanicHost) Release(path string, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Release(path, fh)
 }
 
-func (s strict) Opendir(path string) (int, uint64) {
-	defer s.onPanic()
-	return s.metered.Opendir(path)
+func (h crashOnPanicHost) Opendir(path string) (int, uint64) {
+	defer h.onPanic()
+	return h.meteredHost.Opendir(path)
 }
 
-func (s strict) Readdir(path string, add func(string, *fuse.Stat_t, int64) bool, at int64, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Readdir(path, add, at, fh)
+func (h crashOnPanicHost) Readdir(path string, add func(string, *fuse.Stat_t, int64) bool, at int64, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Readdir(path, add, at, fh)
 }
 
-func (s strict) Releasedir(path string, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Releasedir(path, fh)
+func (h crashOnPanicHost) Releasedir(path string, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Releasedir(path, fh)
 }
 
-func (s strict) Fsyncdir(path string, data bool, fh uint64) int {
-	defer s.onPanic()
-	return s.metered.Fsyncdir(path, data, fh)
+func (h crashOnPanicHost) Fsyncdir(path string, data bool, fh uint64) int {
+	defer h.onPanic()
+	return h.meteredHost.Fsyncdir(path, data, fh)
 }
 
-func (s strict) Getxattr(path, name string) (int, []byte) {
-	defer s.onPanic()
-	return s.metered.Getxattr(path, name)
+func (h crashOnPanicHost) Getxattr(path, name string) (int, []byte) {
+	defer h.onPanic()
+	return h.meteredHost.Getxattr(path, name)
 }
 
-func (s strict) Setxattr(path, name string, value []byte, flags int) int {
-	defer s.onPanic()
-	return s.metered.Setxattr(path, name, value, flags)
+func (h crashOnPanicHost) Setxattr(path, name string, value []byte, flags int) int {
+	defer h.onPanic()
+	return h.meteredHost.Setxattr(path, name, value, flags)
 }
 
-func (s strict) Removexattr(path, name string) int {
-	defer s.onPanic()
-	return s.metered.Removexattr(path, name)
+func (h crashOnPanicHost) Removexattr(path, name string) int {
+	defer h.onPanic()
+	return h.meteredHost.Removexattr(path, name)
 }
 
-func (s strict) Listxattr(path string, add func(name string) bool) int {
-	defer s.onPanic()
-	return s.metered.Listxattr(path, add)
+func (h crashOnPanicHost) Listxattr(path string, add func(name string) bool) int {
+	defer h.onPanic()
+	return h.meteredHost.Listxattr(path, add)
 }

@@ -6,7 +6,7 @@ package winfsp
 const refused = "see standard error for the reason from libfuse"
 
 // currentRequest returns no request: libfuse passes everything as arguments.
-func currentRequest() *request { return &request{} }
+func currentRequest() *driverRequest { return &driverRequest{} }
 
 // appeared returns true, because libfuse mounts before it calls Init.
 func appeared(string) bool { return true }

@@ -29,11 +29,12 @@ var operationContext = sync.OnceValue(func() uintptr {
 })
 
 // currentRequest returns the request that the calling method of host answers. It must run on that method's goroutine.
-func currentRequest() *request {
+func currentRequest() *driverRequest {
 	address, _, _ := syscall.SyscallN(operationContext())
-	context := *(***request)(unsafe.Pointer(&address)) // memory of WinFsp, which begins with a pointer to the request
+	// memory of WinFsp, which begins with a pointer to the request
+	context := *(***driverRequest)(unsafe.Pointer(&address))
 	if context == nil || *context == nil {
-		return &request{}
+		return &driverRequest{}
 	}
 	return *context
 }

@@ -14,26 +14,26 @@ import (
 	"dfs/net/fault"
 )
 
-// tree answers requests by path from a vfs.FS, which works with inodes. It does not depend on cgofuse. Paths begin with
-// a slash. Handles are those of vfs; noHandle means none. It is safe for concurrent use.
-type tree struct {
+// pathFS answers requests by path from a vfs.FS, which works with inodes. It does not depend on cgofuse. Paths begin
+// with a slash. Handles are those of vfs; noHandle means none. It is safe for concurrent use.
+type pathFS struct {
 	fs      *vfs.FS
 	ctx     context.Context // context of every request; it ends when the mount is given up
 	windows bool
-	squash  func() bool   // see Options.Squash
-	person  *mount.Person // see Options.Person
-	seen    *seen
+	squash  func() bool      // see Options.Squash
+	person  *mount.DriveUser // see Options.Person
+	seen    *pathCache
 
-	driverPath  func() string        // see request.path
-	driverReads func(meta.Type) bool // see request.reads
+	driverPath  func() string             // see driverRequest.path
+	driverReads func(meta.InodeType) bool // see driverRequest.reads
 
-	created recent[meta.Ino, *newFile]
-	written recent[meta.Ino, bool] // files that were opened for writing
-	cleared recent[meta.Ino, clearedFlags]
-	vacated recent[foldedName, vacancy]
+	created recentMap[meta.Ino, *createdFile]
+	written recentMap[meta.Ino, bool] // files that were opened for writing
+	cleared recentMap[meta.Ino, clearedFlags]
+	vacated recentMap[foldedName, vacatedName]
 	twins   sync.Map // see noteTwin; at most one foldedName for each pair of files, and never forgotten
 
-	mu     sync.Mutex           // taken before seen.mu
+	mu     sync.Mutex           // taken before pathCache.mu
 	opens  map[uint64]*openFile // by handle
 	byPath map[string][]*openFile
 }
@@ -41,14 +41,14 @@ type tree struct {
 // noHandle is the handle that cgofuse passes if a request has none.
 const noHandle = ^uint64(0)
 
-func newTree(ctx context.Context, fs *vfs.FS, windows bool) *tree {
-	return &tree{fs: fs, ctx: ctx, windows: windows, seen: newSeen(), opens: map[uint64]*openFile{},
+func newTree(ctx context.Context, fs *vfs.FS, windows bool) *pathFS {
+	return &pathFS{fs: fs, ctx: ctx, windows: windows, seen: newSeen(), opens: map[uint64]*openFile{},
 		byPath: map[string][]*openFile{}, driverPath: func() string { return "" },
-		driverReads: func(meta.Type) bool { return true }}
+		driverReads: func(meta.InodeType) bool { return true }}
 }
 
-// place is the result of resolving a path.
-type place struct {
+// resolvedPath is the result of resolving a path.
+type resolvedPath struct {
 	dir   meta.Inode // the directory with the name; Ino 0 for the root
 	name  string     // the name on the drive, or the name that a new file would get
 	asked string     // the name in the spelling of the request
@@ -59,48 +59,48 @@ type place struct {
 
 // walk resolves a path. If the name does not exist, it returns the place for a new file. If a directory on the path
 // does not exist, it returns fault.NotExist; if it is not a directory, fault.NotDir.
-func (t *tree) walk(path string) (place, error) {
-	a, err := t.fs.Getattr(t.ctx, meta.Root)
+func (pf *pathFS) walk(path string) (resolvedPath, error) {
+	a, err := pf.fs.Getattr(pf.ctx, meta.Root)
 	if err != nil {
-		return place{}, err
+		return resolvedPath{}, err
 	}
 
-	p := place{node: a.Inode}
-	t.seen.add(meta.Root, "/")
+	p := resolvedPath{node: a.Inode}
+	pf.seen.add(meta.Root, "/")
 	for _, name := range strings.Split(path, "/") {
 		if name == "" {
 			continue
 		}
-		if p, err = t.step(p, name); err != nil {
-			return place{}, err
+		if p, err = pf.step(p, name); err != nil {
+			return resolvedPath{}, err
 		}
 	}
 
 	p.shown = cmp.Or(p.shown, "/")
 	if p.node.Ino != 0 {
-		t.seen.add(p.node.Ino, p.shown)
+		pf.seen.add(p.node.Ino, p.shown)
 	}
 	return p, nil
 }
 
 // step resolves one more name, below p.
-func (t *tree) step(p place, name string) (place, error) {
+func (pf *pathFS) step(p resolvedPath, name string) (resolvedPath, error) {
 	switch {
 	case p.node.Ino == 0:
-		return place{}, fault.New("walk", fault.NotExist, "%s", p.shown)
-	case p.node.Type != meta.Dir && t.windows:
+		return resolvedPath{}, fault.New("walk", fault.NotExist, "%s", p.shown)
+	case p.node.Type != meta.Dir && pf.windows:
 		// After any other error WinFsp does not look for symbolic links on the path.
-		return place{}, fault.New("walk", fault.NotExist, "%s is no directory", p.shown)
+		return resolvedPath{}, fault.New("walk", fault.NotExist, "%s is no directory", p.shown)
 	case p.node.Type != meta.Dir:
-		return place{}, fault.New("walk", fault.NotDir, "%s", p.shown)
+		return resolvedPath{}, fault.New("walk", fault.NotDir, "%s", p.shown)
 	}
 
-	if err := t.permit(&p.node, mayEnter); err != nil {
-		return place{}, err
+	if err := pf.permit(&p.node, mayEnter); err != nil {
+		return resolvedPath{}, err
 	}
 
-	next := place{dir: p.node, name: name, asked: name}
-	if t.windows {
+	next := resolvedPath{dir: p.node, name: name, asked: name}
+	if pf.windows {
 		real, ok := fromWindows(name)
 		if !ok {
 			next.shown = p.shown + "/" + name
@@ -111,14 +111,14 @@ func (t *tree) step(p place, name string) (place, error) {
 		next.asked = real
 	}
 
-	err := t.find(&next)
-	t.spareTwin(&next)
-	next.shown = p.shown + "/" + t.shown(next.name)
+	err := pf.find(&next)
+	pf.spareTwin(&next)
+	next.shown = p.shown + "/" + pf.shown(next.name)
 	return next, err
 }
 
-func (t *tree) shown(name string) string {
-	if t.windows {
+func (pf *pathFS) shown(name string) string {
+	if pf.windows {
 		return toWindows(name)
 	}
 	return name
@@ -128,16 +128,16 @@ func (t *tree) shown(name string) string {
 const findTries = 8
 
 // find looks up the name of p. On Windows, if it does not exist as asked, find looks for another spelling.
-func (t *tree) find(p *place) error {
+func (pf *pathFS) find(p *resolvedPath) error {
 	for range findTries {
-		e, err := t.fs.Lookup(t.ctx, p.dir.Ino, p.name, nil)
+		e, err := pf.fs.Lookup(pf.ctx, p.dir.Ino, p.name, nil)
 		p.node = e.Inode
-		if err != nil || e.Inode.Ino != 0 || !t.windows {
+		if err != nil || e.Inode.Ino != 0 || !pf.windows {
 			return err
 		}
 
 		p.name = p.asked
-		real, err := t.fs.Spelling(t.ctx, p.dir.Ino, p.asked)
+		real, err := pf.fs.Spelling(pf.ctx, p.dir.Ino, p.asked)
 		switch {
 		case errors.Is(err, fault.NotExist):
 			return nil
@@ -150,8 +150,8 @@ func (t *tree) find(p *place) error {
 }
 
 // existing is walk for a path that must exist. Otherwise it returns fault.NotExist.
-func (t *tree) existing(path string) (place, error) {
-	p, err := t.walk(path)
+func (pf *pathFS) existing(path string) (resolvedPath, error) {
+	p, err := pf.walk(path)
 	if err == nil && p.node.Ino == 0 {
 		err = fault.New("walk", fault.NotExist, "%s", path)
 	}
@@ -159,8 +159,8 @@ func (t *tree) existing(path string) (place, error) {
 }
 
 // vacant is walk for a new name. If the name exists it returns fault.Exist, if it is invalid fault.Invalid.
-func (t *tree) vacant(path string) (place, error) {
-	p, err := t.walk(path)
+func (pf *pathFS) vacant(path string) (resolvedPath, error) {
+	p, err := pf.walk(path)
 	switch {
 	case err != nil:
 	case p.never != nil:
@@ -168,81 +168,81 @@ func (t *tree) vacant(path string) (place, error) {
 	case p.node.Ino != 0:
 		err = fault.New("create", fault.Exist, "%s", path)
 	default:
-		err = t.mayName(p)
+		err = pf.mayName(p)
 	}
 	return p, err
 }
 
 // stat returns a file's attributes.
-func (t *tree) stat(path string, fh uint64) (meta.Inode, error) {
+func (pf *pathFS) stat(path string, fh uint64) (meta.Inode, error) {
 	if fh == noHandle {
-		p, err := t.existing(path)
+		p, err := pf.existing(path)
 		return p.node, err
 	}
-	ino, err := t.inode(path, fh)
+	ino, err := pf.inode(path, fh)
 	if err != nil {
 		return meta.Inode{}, err
 	}
-	a, err := t.fs.Getattr(t.ctx, ino)
+	a, err := pf.fs.Getattr(pf.ctx, ino)
 	return a.Inode, err
 }
 
-func (t *tree) mknod(c vfs.Caller, path string, typ meta.Type, mode, rdev uint32) error {
-	p, err := t.vacant(path)
-	if err == nil && t.person != nil && (typ == meta.CharDev || typ == meta.BlockDev) {
+func (pf *pathFS) mknod(c vfs.Caller, path string, typ meta.InodeType, mode, rdev uint32) error {
+	p, err := pf.vacant(path)
+	if err == nil && pf.person != nil && (typ == meta.CharDev || typ == meta.BlockDev) {
 		err = fault.New("mknod", fault.Refused, "only root may create a device")
 	}
 	if err == nil {
-		_, err = t.fs.Mknod(t.ctx, t.owner(c, p), p.dir.Ino, p.name, typ, t.permissions(p, mode, 0o644), rdev, nil)
+		_, err = pf.fs.Mknod(pf.ctx, pf.owner(c, p), p.dir.Ino, p.name, typ, pf.permissions(p, mode, 0o644), rdev, nil)
 	}
 	return err
 }
 
-func (t *tree) mkdir(c vfs.Caller, path string, mode uint32) error {
-	p, err := t.vacant(path)
+func (pf *pathFS) mkdir(c vfs.Caller, path string, mode uint32) error {
+	p, err := pf.vacant(path)
 	if err == nil {
-		_, err = t.fs.Mkdir(t.ctx, t.owner(c, p), p.dir.Ino, p.name, t.permissions(p, mode, 0o755), nil)
+		_, err = pf.fs.Mkdir(pf.ctx, pf.owner(c, p), p.dir.Ino, p.name, pf.permissions(p, mode, 0o755), nil)
 	}
 	return err
 }
 
-func (t *tree) unlink(path string) error {
-	p, err := t.named(path)
+func (pf *pathFS) unlink(path string) error {
+	p, err := pf.named(path)
 	if err == nil && p.dir.Ino == 0 {
 		err = fault.New("unlink", fault.IsDir, "the root")
 	}
 	if err == nil {
-		err = t.mayName(p)
+		err = pf.mayName(p)
 	}
 	if err == nil {
-		err = t.vacate(p, false, func() error { return t.fs.Unlink(t.ctx, p.dir.Ino, p.name) })
+		err = pf.vacate(p, false, func() error { return pf.fs.Unlink(pf.ctx, p.dir.Ino, p.name) })
 	}
 	return err
 }
 
-func (t *tree) rmdir(path string) error {
-	p, err := t.named(path)
+func (pf *pathFS) rmdir(path string) error {
+	p, err := pf.named(path)
 	if err == nil && p.dir.Ino == 0 {
 		err = fault.New("rmdir", fault.Busy, "the root")
 	}
 	if err == nil {
-		err = t.mayName(p)
+		err = pf.mayName(p)
 	}
 	if err == nil {
-		err = t.fs.Rmdir(t.ctx, p.dir.Ino, p.name)
+		err = pf.fs.Rmdir(pf.ctx, p.dir.Ino, p.name)
 	}
 	return err
 }
 
 // rename renames a file, by the rules and flags of meta.Rename. If the target exists in another spelling, that spelling
 // stays. If a file is renamed to another spelling of its own name, it gets that spelling.
-func (t *tree) rename(c vfs.Caller, from, to string, flags uint32) error {
-	a, err := t.named(from)
+func (pf *pathFS) rename(c vfs.Caller, from, to string, flags uint32) error {
+	a, err := pf.named(from)
 	if err != nil {
 		return err
 	}
 
-	b, err := t.walk(to)
+	b, err := pf.walk(to)
 	switch {
 	case err != nil:
 		return err
@@ -255,51 +255,51 @@ func (t *tree) rename(c vfs.Caller, from, to string, flags uint32) error {
 	// Both paths lead to one name, so the rename can only change its spelling.
 	if a.dir.Ino == b.dir.Ino && a.name == b.name {
 		b.name = b.asked
-		if t.windows && a.name == b.name {
+		if pf.windows && a.name == b.name {
 			return nil
 		}
 	}
 
-	if err := t.mayMove(a, b); err != nil {
+	if err := pf.mayMove(a, b); err != nil {
 		return err
 	}
 
-	c = t.owner(c, b) // a document keeps its identity only if the same user moves it aside and fills its name
-	rename := func() error { return t.fs.RenameAs(t.ctx, c, a.dir.Ino, a.name, b.dir.Ino, b.name, flags) }
+	c = pf.owner(c, b) // a document keeps its identity only if the same user moves it aside and fills its name
+	rename := func() error { return pf.fs.RenameAs(pf.ctx, c, a.dir.Ino, a.name, b.dir.Ino, b.name, flags) }
 	if flags&meta.RenameExchange == 0 {
-		err = t.vacate(a, true, func() error { return t.save(a, b, rename) })
-	} else if err = t.mayMove(b, a); err == nil {
+		err = pf.vacate(a, true, func() error { return pf.save(a, b, rename) })
+	} else if err = pf.mayMove(b, a); err == nil {
 		err = rename()
 	}
 
 	if err == nil {
-		t.renamed(from, a.node.Ino, b)
+		pf.renamed(from, a.node.Ino, b)
 	}
 	return err
 }
 
-func (t *tree) link(old, path string) error {
-	a, err := t.existing(old)
+func (pf *pathFS) link(old, path string) error {
+	a, err := pf.existing(old)
 	if err != nil {
 		return err
 	}
-	p, err := t.vacant(path)
-	if err == nil && !t.owns(&a.node) {
-		err = t.may(&a.node, mayRead|mayWrite)
+	p, err := pf.vacant(path)
+	if err == nil && !pf.owns(&a.node) {
+		err = pf.may(&a.node, mayRead|mayWrite)
 	}
 	if err == nil {
-		_, err = t.fs.Link(t.ctx, a.node.Ino, p.dir.Ino, p.name, nil)
+		_, err = pf.fs.Link(pf.ctx, a.node.Ino, p.dir.Ino, p.name, nil)
 	}
 	return err
 }
 
-func (t *tree) symlink(c vfs.Caller, target, path string) error {
-	p, err := t.vacant(path)
+func (pf *pathFS) symlink(c vfs.Caller, target, path string) error {
+	p, err := pf.vacant(path)
 	if err != nil {
 		return err
 	}
 
-	if t.windows {
+	if pf.windows {
 		names := strings.Split(target, "/")
 		for i, name := range names {
 			real, ok := fromWindows(name)
@@ -311,18 +311,18 @@ func (t *tree) symlink(c vfs.Caller, target, path string) error {
 		target = strings.Join(names, "/")
 	}
 
-	_, err = t.fs.Symlink(t.ctx, t.owner(c, p), p.dir.Ino, p.name, target, nil)
+	_, err = pf.fs.Symlink(pf.ctx, pf.owner(c, p), p.dir.Ino, p.name, target, nil)
 	return err
 }
 
-func (t *tree) readlink(path string) (string, error) {
-	p, err := t.existing(path)
+func (pf *pathFS) readlink(path string) (string, error) {
+	p, err := pf.existing(path)
 	if err != nil {
 		return "", err
 	}
 
-	target, err := t.fs.Readlink(t.ctx, p.node.Ino)
-	if err != nil || !t.windows {
+	target, err := pf.fs.Readlink(pf.ctx, p.node.Ino)
+	if err != nil || !pf.windows {
 		return target, err
 	}
 
@@ -333,40 +333,40 @@ func (t *tree) readlink(path string) (string, error) {
 		}
 	}
 	target = strings.Join(names, "/")
-	return target, t.fits(target)
+	return target, pf.fits(target)
 }
 
 // set changes attributes. It sets s.Time itself.
-func (t *tree) set(path string, fh uint64, s meta.SetAttr) error {
-	ino, err := t.inode(path, fh)
+func (pf *pathFS) set(path string, fh uint64, s meta.SetAttr) error {
+	ino, err := pf.inode(path, fh)
 	if err == nil {
-		err = t.maySet(ino, s)
+		err = pf.maySet(ino, s)
 	}
 	if err != nil {
 		return err
 	}
 
 	s.Time = now()
-	if s.Mask&meta.SetSize != 0 && t.file(fh) != nil { // the handle tells a save from the reuse of a journal
-		_, err = t.fs.Fsetattr(t.ctx, vfs.Handle(fh), s)
+	if s.Mask&meta.SetSize != 0 && pf.file(fh) != nil { // the handle tells a save from the reuse of a journal
+		_, err = pf.fs.Fsetattr(pf.ctx, vfs.Handle(fh), s)
 	} else {
-		_, err = t.fs.Setattr(t.ctx, ino, s)
+		_, err = pf.fs.Setattr(pf.ctx, ino, s)
 	}
 	return err
 }
 
 // dots returns the attributes of a directory and of its parent, for "." and ".." in its listing. They are nil if they
 // cannot be read.
-func (t *tree) dots(ino meta.Ino) (self, above *meta.Inode) {
-	a, err := t.fs.Getattr(t.ctx, ino)
+func (pf *pathFS) dots(ino meta.Ino) (self, above *meta.Inode) {
+	a, err := pf.fs.Getattr(pf.ctx, ino)
 	if err != nil {
 		return nil, nil
 	}
-	up, err := t.fs.Parent(t.ctx, ino)
+	up, err := pf.fs.Parent(pf.ctx, ino)
 	if err != nil {
 		return &a.Inode, nil
 	}
-	b, err := t.fs.Getattr(t.ctx, up)
+	b, err := pf.fs.Getattr(pf.ctx, up)
 	if err != nil {
 		return &a.Inode, nil
 	}
@@ -376,14 +376,14 @@ func (t *tree) dots(ino meta.Ino) (self, above *meta.Inode) {
 func now() meta.Time { return meta.Time(time.Now().UnixNano()) }
 
 // truncate sets a file's size. killPriv removes the file's setuid and setgid bits.
-func (t *tree) truncate(path string, fh uint64, size int64, killPriv bool) error {
+func (pf *pathFS) truncate(path string, fh uint64, size int64, killPriv bool) error {
 	s := meta.SetAttr{Mask: meta.SetSize, Size: size}
 	if killPriv {
 		s.Mask |= meta.KillPriv
 	}
 
 	if fh == noHandle {
-		p, err := t.existing(path)
+		p, err := pf.existing(path)
 		if err != nil {
 			return err
 		}
@@ -392,121 +392,121 @@ func (t *tree) truncate(path string, fh uint64, size int64, killPriv bool) error
 		}
 	}
 
-	if f := t.file(fh); f == nil || f.readOnly { // WinFsp overwrites a file through any handle
-		ino, err := t.inode(path, fh)
+	if f := pf.file(fh); f == nil || f.readOnly { // WinFsp overwrites a file through any handle
+		ino, err := pf.inode(path, fh)
 		if err == nil {
-			err = t.mayUse(ino, mayWrite)
+			err = pf.mayUse(ino, mayWrite)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return t.set(path, fh, s)
+	return pf.set(path, fh, s)
 }
 
 // create creates a file and opens it. If the name exists, create opens that file, unless m.Excl is set.
-func (t *tree) create(c vfs.Caller, path string, mode uint32, m vfs.Mode) (uint64, vfs.Opened, error) {
+func (pf *pathFS) create(c vfs.Caller, path string, mode uint32, m vfs.OpenMode) (uint64, vfs.OpenResult, error) {
 	asked := time.Now() // a wait for the cluster must not make a save late
-	p, err := t.walk(path)
+	p, err := pf.walk(path)
 	switch {
 	case err != nil:
-		return noHandle, vfs.Opened{}, err
+		return noHandle, vfs.OpenResult{}, err
 	case p.never != nil:
-		return noHandle, vfs.Opened{}, p.never
+		return noHandle, vfs.OpenResult{}, p.never
 	case p.dir.Ino == 0:
-		return noHandle, vfs.Opened{}, fault.New("create", fault.IsDir, "the root")
-	case p.node.Ino != 0 && t.person != nil && m.Excl:
-		return noHandle, vfs.Opened{}, fault.New("create", fault.Exist, "%s", path)
-	case p.node.Ino != 0 && t.person != nil:
-		return t.open(path, m)
+		return noHandle, vfs.OpenResult{}, fault.New("create", fault.IsDir, "the root")
+	case p.node.Ino != 0 && pf.person != nil && m.Excl:
+		return noHandle, vfs.OpenResult{}, fault.New("create", fault.Exist, "%s", path)
+	case p.node.Ino != 0 && pf.person != nil:
+		return pf.open(path, m)
 	}
 
-	if err := t.mayName(p); err != nil {
-		return noHandle, vfs.Opened{}, err
+	if err := pf.mayName(p); err != nil {
+		return noHandle, vfs.OpenResult{}, err
 	}
-	e, o, err := t.fs.Create(t.ctx, t.owner(c, p), p.dir.Ino, p.name, t.permissions(p, mode, 0o644), m, nil)
+	e, o, err := pf.fs.Create(pf.ctx, pf.owner(c, p), p.dir.Ino, p.name, pf.permissions(p, mode, 0o644), m, nil)
 	if err != nil {
-		return noHandle, vfs.Opened{}, err
+		return noHandle, vfs.OpenResult{}, err
 	}
 
 	isNew := p.node.Ino == 0
 	p.node = e.Inode
 	if isNew {
-		if err := t.noteCreated(p, asked); err != nil {
-			t.fs.Release(o.Handle)
-			return noHandle, vfs.Opened{}, err
+		if err := pf.noteCreated(p, asked); err != nil {
+			pf.fs.Release(o.Handle)
+			return noHandle, vfs.OpenResult{}, err
 		}
 	}
-	return t.opened(o.Handle, path, p, limits{readOnly: !m.Write}), o, nil
+	return pf.opened(o.Handle, path, p, handleLimits{readOnly: !m.Write}), o, nil
 }
 
-func (t *tree) open(path string, m vfs.Mode) (uint64, vfs.Opened, error) {
-	p, err := t.existing(path)
+func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, error) {
+	p, err := pf.existing(path)
 	if err == nil && p.node.Type == meta.Dir && m.Write {
 		err = fault.New("open", fault.IsDir, "%s", path)
 	}
 
-	l := limits{readOnly: !m.Write}
+	l := handleLimits{readOnly: !m.Write}
 	switch writes := m.Write || m.Trunc; {
 	case err != nil:
 	case writes && m.Read: // one entry of an ACL must give both
-		err = t.permit(&p.node, mayRead|mayWrite)
+		err = pf.permit(&p.node, mayRead|mayWrite)
 	case writes:
-		err = t.permit(&p.node, mayWrite)
+		err = pf.permit(&p.node, mayWrite)
 	case m.Read:
-		l.unreadable, err = t.permitReading(&p.node)
+		l.unreadable, err = pf.permitReading(&p.node)
 	}
 
 	if err != nil {
-		return noHandle, vfs.Opened{}, err
+		return noHandle, vfs.OpenResult{}, err
 	}
 
-	o, err := t.fs.Open(t.ctx, p.node.Ino, m)
+	o, err := pf.fs.Open(pf.ctx, p.node.Ino, m)
 	if err != nil {
-		return noHandle, vfs.Opened{}, err
+		return noHandle, vfs.OpenResult{}, err
 	}
-	return t.opened(o.Handle, path, p, l), o, nil
+	return pf.opened(o.Handle, path, p, l), o, nil
 }
 
-func (t *tree) readAt(fh uint64, off int64, p []byte) (int, error) {
-	if f := t.file(fh); f != nil && f.unreadable {
+func (pf *pathFS) readAt(fh uint64, off int64, p []byte) (int, error) {
+	if f := pf.file(fh); f != nil && f.unreadable {
 		return 0, errDenied
 	}
-	return t.fs.Read(t.ctx, vfs.Handle(fh), off, p)
+	return pf.fs.Read(pf.ctx, vfs.Handle(fh), off, p)
 }
 
 // writeAt writes through a handle. Windows writes the changed pages of a file through the handle that mapped it first,
 // even if that handle can only read. The pages of an earlier writer need no right, so that a chmod does not lose them.
-func (t *tree) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, error) {
+func (pf *pathFS) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, error) {
 	h := vfs.Handle(fh)
-	if f := t.file(fh); t.windows && f != nil && f.readOnly {
-		if err := t.mayUse(f.ino, mayWrite); err != nil && !t.written.get(f.ino) {
+	if f := pf.file(fh); pf.windows && f != nil && f.readOnly {
+		if err := pf.mayUse(f.ino, mayWrite); err != nil && !pf.written.get(f.ino) {
 			return 0, err
 		}
-		o, err := t.fs.Open(t.ctx, f.ino, vfs.Mode{Read: true, Write: true})
+		o, err := pf.fs.Open(pf.ctx, f.ino, vfs.OpenMode{Read: true, Write: true})
 		if err != nil {
 			return 0, err
 		}
 		h = o.Handle
-		defer t.fs.Release(h) // flushes in the background
+		defer pf.fs.Release(h) // flushes in the background
 	}
-	return t.fs.WriteMaybeMapped(t.ctx, h, off, p, killPriv)
+	return pf.fs.WriteMaybeMapped(pf.ctx, h, off, p, killPriv)
 }
 
-func (t *tree) opendir(path string) (uint64, error) {
-	p, err := t.existing(path)
-	var l limits
+func (pf *pathFS) opendir(path string) (uint64, error) {
+	p, err := pf.existing(path)
+	var l handleLimits
 	if err == nil {
-		l.unreadable, err = t.permitReading(&p.node)
+		l.unreadable, err = pf.permitReading(&p.node)
 	}
 	if err != nil {
 		return noHandle, err
 	}
-	h, err := t.fs.Opendir(t.ctx, p.node.Ino)
+	h, err := pf.fs.Opendir(pf.ctx, p.node.Ino)
 	if err != nil {
 		return noHandle, err
 	}
-	return t.opened(h, path, p, l), nil
+	return pf.opened(h, path, p, l), nil
 }
 
 // Offsets in a listing: 0 is the start, 1 is after ".", 2 is after "..". Every larger value is a cursor; a cursor is
@@ -519,8 +519,10 @@ const (
 
 // list calls fill for the entries from at on until fill reports that there is no more room. st is nil if the attributes
 // are unknown; on Linux it then has at least number and type.
-func (t *tree) list(path string, fh uint64, at int64, fill func(name string, st *meta.Inode, next int64) bool) error {
-	dir := t.file(fh)
+func (pf *pathFS) list(
+	path string, fh uint64, at int64, fill func(name string, st *meta.Inode, next int64) bool,
+) error {
+	dir := pf.file(fh)
 	if dir == nil {
 		return fault.New("list", fault.Invalid, "%s is not open", path)
 	}
@@ -528,26 +530,26 @@ func (t *tree) list(path string, fh uint64, at int64, fill func(name string, st 
 		return errDenied
 	}
 
-	err := t.mayUse(dir.ino, mayEnter)
+	err := pf.mayUse(dir.ino, mayEnter)
 	onlyNames := errors.Is(err, fault.Permission)
 	if err != nil && !onlyNames {
 		return err
 	}
 
 	if at < afterDotDot {
-		self, above := t.dots(dir.ino)
+		self, above := pf.dots(dir.ino)
 		if (at < afterDot && !fill(".", self, afterDot)) || !fill("..", above, afterDotDot) {
 			return nil
 		}
 	}
 
-	after := meta.Cursor(0)
+	after := meta.DirCursor(0)
 	if at > afterDotDot {
-		after = meta.Cursor(at)
+		after = meta.DirCursor(at)
 	}
 
 	for {
-		ls, err := t.fs.Readdir(t.ctx, vfs.Handle(fh), after, listStep, true, nil)
+		ls, err := pf.fs.Readdir(pf.ctx, vfs.Handle(fh), after, listStep, true, nil)
 		if err != nil {
 			return err
 		}
@@ -556,15 +558,15 @@ func (t *tree) list(path string, fh uint64, at int64, fill func(name string, st 
 			st := &l.Inode
 			if onlyNames {
 				st = &meta.Inode{Ino: st.Ino, Type: st.Type}
-			} else if !l.Full && t.windows {
+			} else if !l.Full && pf.windows {
 				st = nil
 			}
 
-			name := t.shown(l.Name)
+			name := pf.shown(l.Name)
 			if !fill(name, st, int64(l.Cursor)) {
 				return nil
 			}
-			t.seen.add(l.Inode.Ino, strings.TrimSuffix(dir.shown, "/")+"/"+name) // Explorer shows its size and time
+			pf.seen.add(l.Inode.Ino, strings.TrimSuffix(dir.shown, "/")+"/"+name) // Explorer shows its size and time
 			after = l.Cursor
 		}
 		if len(ls) < listStep {

@@ -15,7 +15,7 @@ import (
 
 // forest is a tree with helpers that fail the test.
 type forest struct {
-	*tree
+	*pathFS
 	t *testing.T
 }
 
@@ -29,7 +29,7 @@ func newForest(t *testing.T, windows bool) forest {
 // write creates a file.
 func (f forest) write(path, text string) {
 	f.t.Helper()
-	fh, _, err := f.create(vfs.Caller{}, path, 0o600, vfs.Mode{Write: true, Trunc: true})
+	fh, _, err := f.create(vfs.Caller{}, path, 0o600, vfs.OpenMode{Write: true, Trunc: true})
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func (f forest) write(path, text string) {
 
 func (f forest) read(path string) string {
 	f.t.Helper()
-	fh, _, err := f.open(path, vfs.Mode{Read: true})
+	fh, _, err := f.open(path, vfs.OpenMode{Read: true})
 	f.ok("open "+path, err)
 	defer f.release(fh)
 	b := make([]byte, 1000)
@@ -97,7 +97,7 @@ func TestWindowsIgnoresCase(t *testing.T) {
 		t.Fatalf("read %q", got)
 	}
 	f.want("mkdir again", f.mkdir(vfs.Caller{}, "/dOCUMENTS", 0), fault.Exist)
-	_, _, err := f.create(vfs.Caller{}, "/Documents/README.txt", 0, vfs.Mode{Write: true, Excl: true})
+	_, _, err := f.create(vfs.Caller{}, "/Documents/README.txt", 0, vfs.OpenMode{Write: true, Excl: true})
 	f.want("create again", err, fault.Exist)
 	f.write("/Documents/readme.txt", "two") // replaces the existing file, which keeps its name
 	if got := f.names("/documents"); !slices.Equal(got, []string{"ReadMe.txt"}) {
@@ -220,7 +220,7 @@ func TestOwnersOnWindows(t *testing.T) {
 
 func TestAttributesOfOpenFiles(t *testing.T) {
 	f := newForest(t, true)
-	fh, _, err := f.create(vfs.Caller{}, "/f", 0, vfs.Mode{Write: true, Read: true})
+	fh, _, err := f.create(vfs.Caller{}, "/f", 0, vfs.OpenMode{Write: true, Read: true})
 	f.ok("create", err)
 	f.ok("flags", f.set("/F", noHandle, meta.SetAttr{Mask: meta.SetFlags | meta.SetBtime,
 		Flags: meta.Hidden, Btime: 5}))
@@ -310,7 +310,7 @@ func TestNotifications(t *testing.T) {
 		what eventKind
 	}
 	tells := make(chan told, 10)
-	tell := newNotifier(f.tree, func(path string, what eventKind) { tells <- told{path, what} })
+	tell := newNotifier(f.pathFS, func(path string, what eventKind) { tells <- told{path, what} })
 	ctx, cancel := context.WithCancel(f.ctx)
 	ended := make(chan struct{})
 	go func() {
@@ -322,7 +322,7 @@ func TestNotifications(t *testing.T) {
 	f.write("/Dir/a:b", "")
 	dir, err := f.stat("/dir", noHandle)
 	f.ok("stat", err)
-	for _, e := range []event{
+	for _, e := range []changeEvent{
 		{dir.Ino, "a:b"}, {dir.Ino, "sub"}, {dir.Ino, "gone"}, {dir.Ino, ""}, {12345, "unknown"}, {meta.Root, "Dir"},
 	} {
 		tell.enqueue(e)
@@ -338,7 +338,7 @@ func TestNotifications(t *testing.T) {
 	cancel()
 	<-ended
 	for range 2 * eventsMax { // the queue is full, and enqueue does not block
-		tell.enqueue(event{ino: dir.Ino})
+		tell.enqueue(changeEvent{ino: dir.Ino})
 	}
 }
 

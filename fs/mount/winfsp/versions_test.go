@@ -15,7 +15,7 @@ func TestOnlyTheFirstTruncationOfAHandleKeepsAVersion(t *testing.T) {
 	_, err := d.Meta.Apply(f.ctx, meta.SetTrash{Dir: meta.Root, Keep: 3600})
 	f.ok("set the trash", err)
 	f.write("/f", "first")
-	fh, _, err := f.open("/f", vfs.Mode{Write: true})
+	fh, _, err := f.open("/f", vfs.OpenMode{Write: true})
 	f.ok("open", err)
 	defer f.release(fh)
 	for range 3 {

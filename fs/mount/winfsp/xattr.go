@@ -29,7 +29,7 @@ func xattrErrc(err error) int {
 }
 
 // onXattrs calls fn with the inode of a path. It fails on systems without extended attributes.
-func (h *host) onXattrs(path string, fn func(ino meta.Ino) error) int {
+func (h *cgofuseHost) onXattrs(path string, fn func(ino meta.Ino) error) int {
 	if h.windows {
 		return -fuse.ENOSYS
 	}
@@ -40,7 +40,7 @@ func (h *host) onXattrs(path string, fn func(ino meta.Ino) error) int {
 	return xattrErrc(fn(p.node.Ino))
 }
 
-func (h *host) Getxattr(path, name string) (errc int, value []byte) {
+func (h *cgofuseHost) Getxattr(path, name string) (errc int, value []byte) {
 	errc = h.onXattrs(path, func(ino meta.Ino) (err error) {
 		value, err = h.fs.Getxattr(h.ctx, ino, name)
 		return err
@@ -48,18 +48,18 @@ func (h *host) Getxattr(path, name string) (errc int, value []byte) {
 	return errc, value
 }
 
-func (h *host) Setxattr(path, name string, value []byte, flags int) int {
+func (h *cgofuseHost) Setxattr(path, name string, value []byte, flags int) int {
 	return h.onXattrs(path, func(ino meta.Ino) error {
 		return h.fs.Setxattr(h.ctx, caller(), ino,
 			meta.SetXattr{Name: name, Value: bytes.Clone(value), Flags: uint32(flags)})
 	})
 }
 
-func (h *host) Removexattr(path, name string) int {
+func (h *cgofuseHost) Removexattr(path, name string) int {
 	return h.onXattrs(path, func(ino meta.Ino) error { return h.fs.Removexattr(h.ctx, ino, name) })
 }
 
-func (h *host) Listxattr(path string, add func(name string) bool) int {
+func (h *cgofuseHost) Listxattr(path string, add func(name string) bool) int {
 	full := false
 	no := h.onXattrs(path, func(ino meta.Ino) error {
 		names, err := h.fs.Listxattr(h.ctx, caller(), ino)

@@ -16,7 +16,7 @@ import (
 // buffers are as large as a request of FUSE.
 var buffers = sync.Pool{New: func() any { return new([1 << 20]byte) }}
 
-func (t *tree) Create(name string, as synced.Info, replaces string, content io.Reader) error {
+func (t *fsTree) Create(name string, as synced.FileInfo, replaces string, content io.Reader) error {
 	return t.at("create", name, func(dir int, base string) error {
 		g, err := t.grantIn(dir, as)
 		if err != nil {
@@ -77,7 +77,7 @@ func fill(f *os.File, size int64, content io.Reader) error {
 }
 
 // inherit gives f the rights of a file in the same directory.
-func (t *tree) inherit(f *os.File, dir int, replaces string, as synced.Info) error {
+func (t *fsTree) inherit(f *os.File, dir int, replaces string, as synced.FileInfo) error {
 	was, err := t.statAt(dir, path.Base(replaces))
 	// A rename alone would also replace a file that only its owner may edit.
 	if err == nil && was.Foreign && was.Perm&0o200 != 0 {

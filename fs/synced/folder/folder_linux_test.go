@@ -21,7 +21,7 @@ import (
 type rig struct {
 	*testing.T
 	dir  string
-	pair *synced.Pair
+	pair *synced.FolderPair
 }
 
 func newRig(t *testing.T, programs ...string) *rig {
@@ -71,7 +71,7 @@ func (r *rig) prints(script, want string) {
 	}
 }
 
-func (r *rig) syncTo(want synced.State) {
+func (r *rig) syncTo(want synced.PairState) {
 	r.Helper()
 	r.pair.Hint(".")
 	r.must(r.pair.Round(r.Context()))
@@ -109,7 +109,7 @@ func TestNoLinkIsFollowed(t *testing.T) {
 	defer tree.Close()
 	_, listed := tree.List("link")
 	for i, err := range []error{listed, tree.Unlink("link/f"), tree.WriteAt("f", []byte("2"), 0),
-		tree.SetAttrs("f", 0, 0), tree.Create("link/e", synced.Info{Kind: synced.Dir}, "", nil)} {
+		tree.SetAttrs("f", 0, 0), tree.Create("link/e", synced.FileInfo{Kind: synced.Dir}, "", nil)} {
 		if !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("call %d: %v", i, err)
 		}
@@ -132,7 +132,7 @@ func TestOpenFileWaits(t *testing.T) {
 }
 
 type daemonWith struct {
-	Daemon
+	DaemonClient
 	err error
 }
 

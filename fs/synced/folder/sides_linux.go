@@ -15,8 +15,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Daemon has the answers that the mount cannot give.
-type Daemon interface {
+// DaemonClient has the answers that the mount cannot give.
+type DaemonClient interface {
 	// Era returns the synced.Era of the drive. It fails unless the peer runs, is mounted and is not cut off.
 	Era(ctx context.Context) (string, error)
 	// Writers is synced.Tree.Writers for absolute paths, and for the programs of all machines.
@@ -28,12 +28,12 @@ type Daemon interface {
 }
 
 type driveTree struct {
-	*tree
-	daemon   Daemon
+	*fsTree
+	daemon   DaemonClient
 	dir, era string
 }
 
-type localTree struct{ *tree }
+type localTree struct{ *fsTree }
 
 var (
 	_ synced.Tree = driveTree{}
@@ -41,7 +41,7 @@ var (
 )
 
 // Drive returns the side of a folder on the mounted drive.
-func Drive(dir string, d Daemon) synced.Side {
+func Drive(dir string, d DaemonClient) synced.TreeOpener {
 	return func(ctx context.Context) (synced.Tree, error) {
 		era, err := d.Era(ctx)
 		if errors.Is(err, fs.ErrNotExist) { // the daemon's socket is missing, not the folder
@@ -85,7 +85,7 @@ func (t driveTree) whole(paths []string) []string {
 }
 
 // Local returns the side of a folder on a local disk.
-func Local(dir string) synced.Side {
+func Local(dir string) synced.TreeOpener {
 	return func(ctx context.Context) (synced.Tree, error) {
 		t, err := openTree(ctx, dir)
 		if err != nil {
@@ -140,7 +140,7 @@ func Check(dir string) error {
 		return fault.Advise(fmt.Errorf("the file system of %s %s", dir, why), "choose a folder on ext4, XFS or Btrfs")
 	}
 	for _, name := range []string{"a", "A"} {
-		switch err := t.Create(name, synced.Info{Kind: synced.File, Perm: 0o600}, "", strings.NewReader("")); {
+		switch err := t.Create(name, synced.FileInfo{Kind: synced.File, Perm: 0o600}, "", strings.NewReader("")); {
 		case errors.Is(err, fs.ErrExist):
 			return unfit("does not tell upper from lower case")
 		case errors.Is(err, unix.ENOSYS):

@@ -17,8 +17,8 @@ import (
 // syncsAtOnce lets many fsyncs share one commit of a disk's journal, or of the drive's log.
 const syncsAtOnce = 64
 
-// tree has the calls that are the same on both sides.
-type tree struct {
+// fsTree has the calls that are the same on both sides.
+type fsTree struct {
 	ctx        context.Context
 	root       int
 	dev        uint64
@@ -27,8 +27,8 @@ type tree struct {
 	reserve    int64 // bytes that WriteAt allocates ahead, so that the base can grow on a full disk
 }
 
-func openTree(ctx context.Context, dir string) (*tree, error) {
-	t := &tree{ctx: ctx, uid: uint32(os.Geteuid())}
+func openTree(ctx context.Context, dir string) (*fsTree, error) {
+	t := &fsTree{ctx: ctx, uid: uint32(os.Geteuid())}
 	err := again(func() (err error) {
 		t.root, err = unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		return err
@@ -46,7 +46,7 @@ func openTree(ctx context.Context, dir string) (*tree, error) {
 	return t, nil
 }
 
-func (t *tree) Close() error { return unix.Close(t.root) }
+func (t *fsTree) Close() error { return unix.Close(t.root) }
 
 // again repeats a call that a signal has interrupted. That must do no harm if the first call took effect.
 func again(call func() error) error {
@@ -65,7 +65,7 @@ func failed(op, name string, err error) error {
 }
 
 // open takes a symbolic link on the way for an absent name.
-func (t *tree) open(name string, flags int) (fd int, err error) {
+func (t *fsTree) open(name string, flags int) (fd int, err error) {
 	if err := context.Cause(t.ctx); err != nil {
 		return -1, err
 	}
@@ -86,7 +86,7 @@ func (t *tree) open(name string, flags int) (fd int, err error) {
 	return fd, failed("open", name, err)
 }
 
-func (t *tree) with(op, name string, flags int, use func(fd int) error) error {
+func (t *fsTree) with(op, name string, flags int, use func(fd int) error) error {
 	fd, err := t.open(name, flags)
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (t *tree) with(op, name string, flags int, use func(fd int) error) error {
 }
 
 // withFile is like with, and reports an error of the close. It does not wait for the writer of a pipe.
-func (t *tree) withFile(name string, flags int, use func(*os.File) error) error {
+func (t *fsTree) withFile(name string, flags int, use func(*os.File) error) error {
 	fd, err := t.open(name, flags|unix.O_NONBLOCK)
 	if err != nil {
 		return err
@@ -115,13 +115,13 @@ func useFile(fd int, name string, use func(*os.File) error) error {
 }
 
 // at calls use with the directory of a path, and its last name.
-func (t *tree) at(op, name string, use func(dir int, base string) error) error {
+func (t *fsTree) at(op, name string, use func(dir int, base string) error) error {
 	return t.with(op, path.Dir(name), unix.O_PATH|unix.O_DIRECTORY, func(dir int) error {
 		return failed(op, name, use(dir, path.Base(name)))
 	})
 }
 
-func (t *tree) Stat(name string) (info synced.Info, err error) {
+func (t *fsTree) Stat(name string) (info synced.FileInfo, err error) {
 	err = t.at("stat", name, func(dir int, base string) (err error) {
 		info, err = t.statAt(dir, base)
 		return err
@@ -129,15 +129,15 @@ func (t *tree) Stat(name string) (info synced.Info, err error) {
 	return info, err
 }
 
-func (t *tree) statAt(dir int, base string) (synced.Info, error) {
+func (t *fsTree) statAt(dir int, base string) (synced.FileInfo, error) {
 	var st unix.Statx_t
 	if err := again(func() error {
 		return unix.Statx(dir, base, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_BASIC_STATS, &st)
 	}); err != nil {
-		return synced.Info{Kind: synced.Unknown}, err
+		return synced.FileInfo{Kind: synced.Unknown}, err
 	}
 
-	info := synced.Info{Ino: st.Ino, Size: int64(st.Size), Perm: st.Mode & 0o777, Group: st.Gid,
+	info := synced.FileInfo{Ino: st.Ino, Size: int64(st.Size), Perm: st.Mode & 0o777, Group: st.Gid,
 		Foreign: t.uid != 0 && st.Uid != t.uid,
 		Mtime:   st.Mtime.Sec*1e9 + int64(st.Mtime.Nsec), Ctime: st.Ctime.Sec*1e9 + int64(st.Ctime.Nsec)}
 	switch format := st.Mode & unix.S_IFMT; {
@@ -156,7 +156,7 @@ func (t *tree) statAt(dir int, base string) (synced.Info, error) {
 	return info, nil
 }
 
-func (t *tree) Free() (int64, error) {
+func (t *fsTree) Free() (int64, error) {
 	var st unix.Statfs_t
 	err := again(func() error { return unix.Fstatfs(t.root, &st) })
 	if err == nil && st.Blocks == 0 { // it does not tell its size
@@ -165,8 +165,8 @@ func (t *tree) Free() (int64, error) {
 	return int64(st.Bavail) * int64(st.Frsize), err
 }
 
-func (t *tree) List(dir string) (entries map[string]synced.Info, err error) {
-	entries = map[string]synced.Info{}
+func (t *fsTree) List(dir string) (entries map[string]synced.FileInfo, err error) {
+	entries = map[string]synced.FileInfo{}
 	err = t.withFile(dir, unix.O_RDONLY|unix.O_DIRECTORY, func(f *os.File) error {
 		for t.ctx.Err() == nil {
 			names, err := f.Readdirnames(64) // the kernel caches the drive's names only briefly
@@ -185,7 +185,7 @@ func (t *tree) List(dir string) (entries map[string]synced.Info, err error) {
 	return entries, nil
 }
 
-func (t *tree) Read(name string, use func(io.Reader) error) error {
+func (t *fsTree) Read(name string, use func(io.Reader) error) error {
 	opened := false
 	err := t.withFile(name, unix.O_RDONLY, func(f *os.File) error {
 		opened = true
@@ -205,7 +205,7 @@ func (t *tree) Read(name string, use func(io.Reader) error) error {
 	})
 }
 
-func (t *tree) WriteAt(name string, data []byte, off int64) error {
+func (t *fsTree) WriteAt(name string, data []byte, off int64) error {
 	return t.withFile(name, unix.O_WRONLY, func(f *os.File) error {
 		if t.reserve > 0 {
 			unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, off, t.reserve) // the write reports a lack of room
@@ -215,7 +215,7 @@ func (t *tree) WriteAt(name string, data []byte, off int64) error {
 	})
 }
 
-func (t *tree) SetAttrs(name string, perm uint16, mtime int64) error {
+func (t *fsTree) SetAttrs(name string, perm uint16, mtime int64) error {
 	err := t.withFile(name, unix.O_RDONLY, func(f *os.File) error {
 		info, err := f.Stat()
 		if err != nil || info.Mode().Type()&^fs.ModeDir != 0 || info.Mode().Perm() == fs.FileMode(perm) {
@@ -237,7 +237,7 @@ func setMtime(dir int, base string, mtime int64) error {
 	return again(func() error { return unix.UtimesNanoAt(dir, base, times, unix.AT_SYMLINK_NOFOLLOW) })
 }
 
-func (t *tree) Sync(paths []string) []error {
+func (t *fsTree) Sync(paths []string) []error {
 	errs := make([]error, len(paths))
 	synced.InParallel(syncsAtOnce, len(paths), func(i int) {
 		errs[i] = t.withFile(paths[i], unix.O_RDONLY, (*os.File).Sync)
@@ -245,7 +245,7 @@ func (t *tree) Sync(paths []string) []error {
 	return errs
 }
 
-func (t *tree) Rename(from, to string, how synced.Renaming) error {
+func (t *fsTree) Rename(from, to string, how synced.RenameMode) error {
 	return t.at("rename", from, func(fromDir int, from string) error {
 		return t.at("rename to", to, func(toDir int, to string) error {
 			return unix.Renameat2(fromDir, from, toDir, to, uint(how))
@@ -253,10 +253,10 @@ func (t *tree) Rename(from, to string, how synced.Renaming) error {
 	})
 }
 
-func (t *tree) Unlink(name string) error {
+func (t *fsTree) Unlink(name string) error {
 	return t.at("remove", name, func(dir int, base string) error { return unix.Unlinkat(dir, base, 0) })
 }
 
-func (t *tree) Rmdir(name string) error {
+func (t *fsTree) Rmdir(name string) error {
 	return t.at("remove", name, func(dir int, base string) error { return unix.Unlinkat(dir, base, unix.AT_REMOVEDIR) })
 }

@@ -1,7 +1,7 @@
 // Package origin groups the names that programs remove in one mount into removals: the acts that a restore undoes.
 //
-// No system call says where an rm -r begins, so a Tracker infers that from the processes, their listings and their
-// pauses. A wrong answer costs no data: it decides only which entries of the trash come back without a flag.
+// No system call says where an rm -r begins, so a RemovalTracker infers that from the processes, their listings and
+// their pauses. A wrong answer costs no data: it decides only which entries of the trash come back without a flag.
 // fs/trash/DESIGN.md gives the reasons.
 package origin
 
@@ -30,15 +30,15 @@ const (
 	dirsMax     = 1 << 14     // that a removal remembers
 )
 
-// Tracker watches the processes that use one mount. It is safe for concurrent use.
-type Tracker struct {
+// RemovalTracker watches the processes that use one mount. It is safe for concurrent use.
+type RemovalTracker struct {
 	now      func() time.Time
 	describe func(thread uint32) Process
 
 	mu        sync.Mutex
-	threads   map[uint32]thread
-	processes map[uint32]*process
-	handles   map[uint64]handle
+	threads   map[uint32]cachedThread
+	processes map[uint32]*trackedProcess
+	handles   map[uint64]openHandle
 	recent    []*removal // the newest last
 	swept     time.Time
 }
@@ -50,26 +50,27 @@ type removal struct {
 	names, processes int
 	unsynced         bool // no fsync has followed its last name
 	ended            bool
-	line             []Process             // of the newest process
-	program          string                // that removes its files
-	dirs             map[meta.Ino]*reached // from which it has removed names, and those above them
+	line             []Process                // of the newest process
+	program          string                   // that removes its files
+	dirs             map[meta.Ino]*removalDir // from which it has removed names, and those above them
 }
 
-// reached is a directory of a removal.
-type reached struct {
-	up     *reached
+// removalDir is a directory of a removal.
+type removalDir struct {
+	up     *removalDir
 	at     time.Time // when the first name below it was removed
 	names  int       // below it
 	direct bool      // one of them was its own
 }
 
-// New returns a Tracker. describe is Describe, except in tests.
-func New(now func() time.Time, describe func(thread uint32) Process) *Tracker {
-	return &Tracker{now: now, describe: describe, threads: map[uint32]thread{}, processes: map[uint32]*process{},
-		handles: map[uint64]handle{}}
+// New returns a RemovalTracker. describe is Describe, except in tests.
+func New(now func() time.Time, describe func(thread uint32) Process) *RemovalTracker {
+	return &RemovalTracker{now: now, describe: describe, threads: map[uint32]cachedThread{},
+		processes: map[uint32]*trackedProcess{},
+		handles:   map[uint64]openHandle{}}
 }
 
-func (t *Tracker) open(id uint64, h handle, now time.Time) {
+func (t *RemovalTracker) open(id uint64, h openHandle, now time.Time) {
 	h.before = h.use.last
 	h.use.last = now
 	h.use.open++
@@ -78,12 +79,12 @@ func (t *Tracker) open(id uint64, h handle, now time.Time) {
 }
 
 // Writes reports that a thread has opened a file of dir for writing.
-func (t *Tracker) Writes(thread uint32, id uint64, ino, dir meta.Ino, created bool) {
+func (t *RemovalTracker) Writes(thread uint32, id uint64, ino, dir meta.Ino, created bool) {
 	p, now := t.lock(thread)
 	defer t.mu.Unlock()
 	u := p.written.add(ino, now)
 	u.dir = dir
-	t.open(id, handle{by: p, use: u}, now)
+	t.open(id, openHandle{by: p, use: u}, now)
 	if !created {
 		return
 	}
@@ -97,28 +98,28 @@ func (t *Tracker) Writes(thread uint32, id uint64, ino, dir meta.Ino, created bo
 }
 
 // Lists reports that a thread has opened a directory. The listing itself may come from the kernel's cache.
-func (t *Tracker) Lists(thread uint32, id uint64, dir meta.Ino, empty bool) {
+func (t *RemovalTracker) Lists(thread uint32, id uint64, dir meta.Ino, empty bool) {
 	p, now := t.lock(thread)
 	defer t.mu.Unlock()
 	u := p.listed.add(dir, now)
 	if empty && u.last.IsZero() {
 		u.first = time.Time{} // it has found nothing to begin a removal with
 	}
-	t.open(id, handle{by: p, use: u, listed: dir}, now)
+	t.open(id, openHandle{by: p, use: u, listed: dir}, now)
 	if r := p.removal; r != nil && p.refused == dir && r.has(dir) {
 		r.interrupt(dir, now)
 	}
 }
 
 // NotEmpty reports a failed rmdir. If a listing follows, the process begins to remove the whole tree.
-func (t *Tracker) NotEmpty(thread uint32, dir meta.Ino) {
+func (t *RemovalTracker) NotEmpty(thread uint32, dir meta.Ino) {
 	p, _ := t.lock(thread)
 	defer t.mu.Unlock()
 	p.refused = dir
 }
 
 // Syncs reports the end of the fsync of a directory, which was therefore not opened for a listing.
-func (t *Tracker) Syncs(id uint64) {
+func (t *RemovalTracker) Syncs(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if h := t.handles[id]; h.listed != 0 {
@@ -135,7 +136,7 @@ func (t *Tracker) Syncs(id uint64) {
 }
 
 // Closes reports a call of close. The end of the handle may be reported after the thread's next calls.
-func (t *Tracker) Closes(thread uint32, id uint64) {
+func (t *RemovalTracker) Closes(thread uint32, id uint64) {
 	p, _ := t.lock(thread)
 	defer t.mu.Unlock()
 	if t.handles[id].by == p { // a child closes its inherited descriptors too
@@ -144,13 +145,13 @@ func (t *Tracker) Closes(thread uint32, id uint64) {
 }
 
 // Released reports the end of a handle.
-func (t *Tracker) Released(id uint64) {
+func (t *RemovalTracker) Released(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.end(id)
 }
 
-func (t *Tracker) end(id uint64) {
+func (t *RemovalTracker) end(id uint64) {
 	h, ok := t.handles[id]
 	if !ok {
 		return
@@ -166,8 +167,8 @@ func (t *Tracker) end(id uint64) {
 	}
 }
 
-// Name is a name that is about to be removed. Its functions are called only if they are needed.
-type Name struct {
+// RemovedName is a name that is about to be removed. Its functions are called only if they are needed.
+type RemovedName struct {
 	Dir   meta.Ino
 	IsDir bool
 	Ino   func() meta.Ino   // returns its inode
@@ -175,7 +176,7 @@ type Name struct {
 }
 
 // Removes returns the origin of a name. The caller calls done after the op, whose time does not count as a pause.
-func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error)) {
+func (t *RemovalTracker) Removes(thread uint32, n RemovedName) (o meta.RemovalOrigin, done func(error)) {
 	p, now := t.lock(thread)
 	defer t.mu.Unlock()
 	unlocked := func(fn func()) {
@@ -225,8 +226,8 @@ func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error
 }
 
 // join returns the removal that a new process continues, as under find -exec, or else a new one.
-func (t *Tracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time) *removal {
-	r := &removal{id: max(rand.Uint32(), 1), began: now, last: now, dirs: map[meta.Ino]*reached{}}
+func (t *RemovalTracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time) *removal {
+	r := &removal{id: max(rand.Uint32(), 1), began: now, last: now, dirs: map[meta.Ino]*removalDir{}}
 	for i, other := range slices.Backward(t.recent) {
 		if t.continues(other, line, way, rmdir, now) {
 			r = other
@@ -244,13 +245,13 @@ func (t *Tracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time
 	return r
 }
 
-func (t *Tracker) continues(r *removal, line []Process, way []meta.Ino, rmdir bool, now time.Time) bool {
+func (t *RemovalTracker) continues(r *removal, line []Process, way []meta.Ino, rmdir bool, now time.Time) bool {
 	up := common(line, r.line)
 	if up == 0 || (!rmdir && r.program != "" && r.program != line[0].Name) {
 		return false
 	}
 
-	driver := &process{}
+	driver := &trackedProcess{}
 	for i, member := range line[:up+1] {
 		p := t.processes[member.ID]
 		if p == nil {
@@ -276,7 +277,7 @@ func (r *removal) has(dir meta.Ino) bool { return r.dirs[dir] != nil }
 func (r *removal) busy(now time.Time) bool { return !r.ended && now.Sub(r.last) <= shortPause }
 
 // lasts reports whether r goes on after its present pause. driver is the process that chooses the names.
-func (r *removal) lasts(driver *process, way []meta.Ino, isSeries bool, now time.Time) (walking bool) {
+func (r *removal) lasts(driver *trackedProcess, way []meta.Ino, isSeries bool, now time.Time) (walking bool) {
 	switch pause := now.Sub(r.last); {
 	case r.ended || pause > walkPause:
 		return false
@@ -307,13 +308,13 @@ func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
 	r.unsynced = true
 
 	if len(r.dirs) >= dirsMax {
-		maps.DeleteFunc(r.dirs, func(ino meta.Ino, _ *reached) bool { return !slices.Contains(way, ino) })
+		maps.DeleteFunc(r.dirs, func(ino meta.Ino, _ *removalDir) bool { return !slices.Contains(way, ino) })
 	}
 
-	var up *reached
+	var up *removalDir
 	for _, ino := range slices.Backward(way) {
 		if !r.has(ino) {
-			r.dirs[ino] = &reached{at: now, up: up}
+			r.dirs[ino] = &removalDir{at: now, up: up}
 		}
 		up = r.dirs[ino]
 	}

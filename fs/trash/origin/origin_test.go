@@ -9,7 +9,7 @@ import (
 
 // rig is a machine on which the shell 1 has started all other processes. They work in one directory.
 type rig struct {
-	*Tracker
+	*RemovalTracker
 	at      time.Time
 	handles uint64
 }
@@ -18,7 +18,7 @@ const shell, dir, file = 1, 5, 6
 
 func newRig() *rig {
 	r := &rig{at: time.Unix(1e9, 0)}
-	r.Tracker = New(func() time.Time { r.wait(time.Microsecond); return r.at }, func(id uint32) Process {
+	r.RemovalTracker = New(func() time.Time { r.wait(time.Microsecond); return r.at }, func(id uint32) Process {
 		return Process{ID: id, Parent: min(id-1, shell)}
 	})
 	return r
@@ -38,8 +38,8 @@ func (r *rig) write(id uint32, ino meta.Ino) uint64 {
 	return r.handles
 }
 
-func (r *rig) remove(id uint32) meta.Origin {
-	o, done := r.Removes(id, Name{Dir: dir, Ino: func() meta.Ino { return file },
+func (r *rig) remove(id uint32) meta.RemovalOrigin {
+	o, done := r.Removes(id, RemovedName{Dir: dir, Ino: func() meta.Ino { return file },
 		Way: func() []meta.Ino { return []meta.Ino{dir} }})
 	done(nil)
 	return o

@@ -13,84 +13,86 @@ type Process struct {
 	Name       string
 }
 
-// process is what a Tracker remembers of a Process.
-type process struct {
+// trackedProcess is what a RemovalTracker remembers of a Process.
+type trackedProcess struct {
 	id          uint32
 	first, last time.Time // when it was seen
 	parent      uint32
-	open        map[*use]bool
-	listed      uses // directories
-	written     uses // files
+	open        map[*inodeUse]bool
+	listed      inodeUses // directories
+	written     inodeUses // files
 	removal     *removal
 	refused     meta.Ino // the directory that was not empty at its last call of rmdir
 }
 
-// use describes the opens of one inode by one process.
-type use struct {
+// inodeUse describes the opens of one inode by one process.
+type inodeUse struct {
 	dir         meta.Ino  // of a file
 	first, last time.Time // its opens; for a file, last is its close
 	open        int
 }
 
-// uses forgets the closed inodes whenever it has grown by usesMax.
-type uses struct {
-	of   map[meta.Ino]*use
+// inodeUses forgets the closed inodes whenever it has grown by usesMax.
+type inodeUses struct {
+	of   map[meta.Ino]*inodeUse
 	kept int
 }
 
 const usesMax = 4096
 
-func (s *uses) add(ino meta.Ino, now time.Time) *use {
-	if s.of == nil {
-		s.of = map[meta.Ino]*use{}
+func (iu *inodeUses) add(ino meta.Ino, now time.Time) *inodeUse {
+	if iu.of == nil {
+		iu.of = map[meta.Ino]*inodeUse{}
 	}
-	if len(s.of) >= s.kept+usesMax {
-		maps.DeleteFunc(s.of, func(_ meta.Ino, u *use) bool { return u.open == 0 })
-		s.kept = len(s.of)
+	if len(iu.of) >= iu.kept+usesMax {
+		maps.DeleteFunc(iu.of, func(_ meta.Ino, u *inodeUse) bool { return u.open == 0 })
+		iu.kept = len(iu.of)
 	}
-	if s.of[ino] == nil {
-		s.of[ino] = &use{first: now}
+	if iu.of[ino] == nil {
+		iu.of[ino] = &inodeUse{first: now}
 	}
-	return s.of[ino]
+	return iu.of[ino]
 }
 
-// handle is an open directory, or a file that is open for writing.
-type handle struct {
-	by     *process
-	use    *use
+// openHandle is an open directory, or a file that is open for writing.
+type openHandle struct {
+	by     *trackedProcess
+	use    *inodeUse
 	listed meta.Ino  // 0 for a file
-	before time.Time // use.last before this open
+	before time.Time // inodeUse.last before this open
 }
 
-// thread caches the process of a thread.
-type thread struct {
+// cachedThread caches the process of a thread.
+type cachedThread struct {
 	Process
 	read time.Time
 }
 
-func (p *process) idle(now time.Time) bool { return len(p.open) == 0 && now.Sub(p.last) > remembered }
+func (p *trackedProcess) idle(now time.Time) bool {
+	return len(p.open) == 0 && now.Sub(p.last) > remembered
+}
 
 // lock locks t, and returns the process of a thread and the time.
-func (t *Tracker) lock(id uint32) (*process, time.Time) {
+func (t *RemovalTracker) lock(id uint32) (*trackedProcess, time.Time) {
 	now := t.now()
 	t.mu.Lock()
 	th := t.threads[id]
 	if now.Sub(th.read) > shortPause { // numbers are used again
 		t.mu.Unlock()
-		th = thread{t.describe(id), now}
+		th = cachedThread{t.describe(id), now}
 		t.mu.Lock()
 		t.threads[id] = th
 	}
 
 	if now.Sub(t.swept) > longPause {
 		t.swept = now
-		maps.DeleteFunc(t.threads, func(_ uint32, th thread) bool { return now.Sub(th.read) > shortPause })
-		maps.DeleteFunc(t.processes, func(_ uint32, p *process) bool { return p.idle(now) })
+		maps.DeleteFunc(t.threads, func(_ uint32, th cachedThread) bool { return now.Sub(th.read) > shortPause })
+		maps.DeleteFunc(t.processes, func(_ uint32, p *trackedProcess) bool { return p.idle(now) })
 	}
 
 	p := t.processes[th.ID]
 	if p == nil {
-		p = &process{id: th.ID, first: now, open: map[*use]bool{}}
+		p = &trackedProcess{id: th.ID, first: now, open: map[*inodeUse]bool{}}
 		t.processes[th.ID] = p
 	}
 	p.last = now
@@ -99,7 +101,7 @@ func (t *Tracker) lock(id uint32) (*process, time.Time) {
 }
 
 // ProcessOf returns the process of a thread, or 0 if it cannot be seen.
-func (t *Tracker) ProcessOf(thread uint32) uint32 {
+func (t *RemovalTracker) ProcessOf(thread uint32) uint32 {
 	p, _ := t.lock(thread)
 	defer t.mu.Unlock()
 	return p.id
@@ -109,7 +111,7 @@ func (t *Tracker) ProcessOf(thread uint32) uint32 {
 const generations = 5
 
 // lineage returns a process and its ancestors.
-func (t *Tracker) lineage(id uint32) (line []Process) {
+func (t *RemovalTracker) lineage(id uint32) (line []Process) {
 	for id != 0 && len(line) < generations {
 		p := t.describe(id)
 		if p.ID == 0 {
@@ -133,7 +135,7 @@ func common(a, b []Process) int {
 
 // kindOf says whether p removes a file as its own housekeeping. A process that lists the directory after writing may
 // have found the file there like any other, as a file server does for its client.
-func (p *process) kindOf(ino, dir meta.Ino, now time.Time) meta.OriginKind {
+func (p *trackedProcess) kindOf(ino, dir meta.Ino, now time.Time) meta.OriginKind {
 	file := p.written.of[ino]
 	list := p.listed.of[dir]
 	if file == nil || !file.within(remembered, now) ||
@@ -153,4 +155,6 @@ func (p *process) kindOf(ino, dir meta.Ino, now time.Time) meta.OriginKind {
 	return meta.Deliberate
 }
 
-func (u *use) within(d time.Duration, now time.Time) bool { return u.open > 0 || now.Sub(u.last) <= d }
+func (u *inodeUse) within(d time.Duration, now time.Time) bool {
+	return u.open > 0 || now.Sub(u.last) <= d
+}

@@ -33,7 +33,9 @@ func (m *Manager) ApplyLocked(ctx context.Context, op meta.Op, through ...*OpenF
 }
 
 // applyReleased is ApplyLocked with a description of op for the fences.
-func (m *Manager) applyReleased(ctx context.Context, op meta.Op, e edit, through ...*OpenFile) (meta.Result, error) {
+func (m *Manager) applyReleased(
+	ctx context.Context, op meta.Op, e inodeEdit, through ...*OpenFile,
+) (meta.Result, error) {
 	res, err := m.applyEdit(ctx, op, e, through)
 	if err == nil || res.Index != 0 { // a refusal may reveal an unreleased change
 		err = cmp.Or(m.mount.Released(ctx, res.Index), err)
@@ -46,7 +48,9 @@ func (m *Manager) ApplyLockedUnreleased(ctx context.Context, op meta.Op, through
 	return m.applyEdit(ctx, op, editOf(op), through)
 }
 
-func (m *Manager) applyEdit(ctx context.Context, op meta.Op, e edit, through []*OpenFile) (res meta.Result, err error) {
+func (m *Manager) applyEdit(
+	ctx context.Context, op meta.Op, e inodeEdit, through []*OpenFile,
+) (res meta.Result, err error) {
 	fences := &m.fences
 	for range 2 { // if the op is refused because its session has ended, the next one is open
 		session := m.mount.Session() // read it first: the locks become unconfirmed before the next session

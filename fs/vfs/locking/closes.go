@@ -28,10 +28,10 @@ func (m *Manager) DrainCloses(ctx context.Context, ino meta.Ino) {
 }
 
 // unlocksOf returns the ends of a file's pendingUnlocks.
-func (k *locks) unlocksOf(ino meta.Ino) (all []chan struct{}) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for h, u := range k.unlocking {
+func (lr *lockRegistry) unlocksOf(ino meta.Ino) (all []chan struct{}) {
+	lr.mu.Lock()
+	defer lr.mu.Unlock()
+	for h, u := range lr.unlocking {
 		if h.ino == ino {
 			all = append(all, u.over)
 		}

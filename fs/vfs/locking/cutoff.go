@@ -66,16 +66,16 @@ func (m *Manager) lockOffline(a *lockRequest) error {
 	if u := m.unconfirmLocked(writers); u.shown[a.ino] == 0 {
 		u.shown[a.ino] = index
 	}
-	m.files[a.ino][ownerOf{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no attempt lacks it
+	m.files[a.ino][ownerKey{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no attempt lacks it
 	return nil
 }
 
 // queuedAll forgets an owner if all its locks have an unlock in the queue. Its bytes must be flushed.
-func (k *locks) queuedAll(ino meta.Ino, o ownerOf) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if x := k.files[ino][o]; x != nil && x.table.Empty() {
+func (lr *lockRegistry) queuedAll(ino meta.Ino, o ownerKey) {
+	lr.mu.Lock()
+	defer lr.mu.Unlock()
+	if x := lr.files[ino][o]; x != nil && x.table.Empty() {
 		x.holds = false
-		k.forget(ino, o)
+		lr.forget(ino, o)
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// Data has all that locks can do to the written bytes of programs: flush them early, drop them, divert them into a
-// conflict copy, and make handles fail. The Manager reaches buffers and handles in no other way, except to read them.
-// Besides, it can delay or refuse a program's call (check.go, apply.go), and the program then gets an error.
+// WriteControl has all that locks can do to the written bytes of programs: flush them early, drop them, divert them
+// into a conflict copy, and make handles fail. The Manager reaches buffers and handles in no other way, except to read
+// them. Besides, it can delay or refuse a program's call (check.go, apply.go), and the program then gets an error.
 // Commits wait while locks are unconfirmed (AwaitReclaim), and locks can keep a close from delaying its flush
 // (MayDrop, LockedBeside). The Manager never changes committed bytes by itself.
 //
@@ -28,17 +28,17 @@ import (
 //	a file of a mapped database loses bytes        FailFile of all its files
 //	the process of an orphaned lock ends           CloseOrphan
 //
-// The Manager holds none of its mutexes during these calls, except recovery.ending, and recovery.mu for FailHandles.
-// So the others may call the Manager. Except for Background, they do nothing for a file that is neither open nor has
-// unflushed changes.
-type Data interface {
-	Flusher
-	Discarder
-	Revoker
+// The Manager holds none of its mutexes during these calls, except lockRecovery.ending, and lockRecovery.mu for
+// FailHandles. So the others may call the Manager. Except for Background, they do nothing for a file that is neither
+// open nor has unflushed changes.
+type WriteControl interface {
+	FileFlusher
+	WriteDiscarder
+	HandleRevoker
 }
 
-// Flusher moves written bytes to the peers. Flushes wait for the network. A failed flush keeps its bytes.
-type Flusher interface {
+// FileFlusher moves written bytes to the peers. Flushes wait for the network. A failed flush keeps its bytes.
+type FileFlusher interface {
 	// Commit flushes a file, and returns when this mount's state has the bytes.
 	Commit(ctx context.Context, ino meta.Ino) error
 	// Flush flushes a file, and returns when every mount sees the bytes.
@@ -51,9 +51,9 @@ type Flusher interface {
 	Background(ino meta.Ino, fn func(context.Context))
 }
 
-// Discarder keeps written bytes out of their file, where they would overwrite those of the lock's next holder. Its
+// WriteDiscarder keeps written bytes out of their file, where they would overwrite those of the lock's next holder. Its
 // methods do not wait for the network.
-type Discarder interface {
+type WriteDiscarder interface {
 	// DropUnclosed destroys the unflushed bytes of a file. If there were any, its handles and its next fsync fail, and
 	// an event names it. But it never destroys the bytes of a delayed flush, because their close has succeeded. If the
 	// file has only such bytes, they go into a conflict copy if they come too late. If it has others too, all of them
@@ -65,8 +65,8 @@ type Discarder interface {
 	DivertUnclosed(ino meta.Ino)
 }
 
-// Revoker takes handles away from programs. Only CloseOrphan waits.
-type Revoker interface {
+// HandleRevoker takes handles away from programs. Only CloseOrphan waits.
+type HandleRevoker interface {
 	// FailHandles makes reads, writes and locks through these handles fail for good.
 	FailHandles(ids []Handle)
 	// FailFile does that for all open handles of a file. Their close and fsync fail too.

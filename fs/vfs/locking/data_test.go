@@ -18,7 +18,7 @@ var essay = strings.Repeat("essay", 1000)
 func noRoom([]byte) error { return fault.NoSpace }
 
 func TestRecallPublishesAllSectionsOfAReservation(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		counter, _, c := m.OpenOnBoth(t, "counter")
 		locked, _, h := m.OpenOnBoth(t, "lock")
 		must(t, m.B.Locks().Lock(bg, h, shar(1), false, nil))
@@ -219,7 +219,7 @@ func TestRevokedDatabaseLosesOnlyUnclosedBytes(t *testing.T) {
 func createInNewDir(t *testing.T, d *fstest.Drive, name string) (meta.Ino, vfs.Handle) {
 	dir, err := d.FS.Lookup(bg, meta.Root, "new", nil)
 	must(t, err)
-	mode := vfs.Mode{Read: true, Write: true, PID: sleeper.thread}
+	mode := vfs.OpenMode{Read: true, Write: true, PID: sleeper.thread}
 	e, o, err := d.FS.Create(sleeper, vfs.Caller{}, dir.Inode.Ino, name, 0o644, mode, nil)
 	must(t, err)
 	return e.Inode.Ino, o.Handle

@@ -17,62 +17,62 @@ import (
 // an exclusive lock gets a fence, which lasts until the handle ends. fence_process.go says which processes it covers,
 // and fence_rule.go which of their changes it refuses.
 
-// fences has the fences of a mount.
-type fences struct {
+// fenceSet has the fences of a mount.
+type fenceSet struct {
 	manager *Manager
 	mount   *Mount
 	armed   atomic.Bool // there are stakes or fences
 
 	mu        sync.Mutex // taken last; it also guards the maps of each fence
-	stakes    map[Handle]stake
-	all       []*fence // replaced for each change
-	confirmed moment   // the log still had the locks then
+	stakes    map[Handle]fenceCandidate
+	all       []*fence  // replaced for each change
+	confirmed logMoment // the log still had the locks then
 }
 
-// stake is kept for a handle from its first request for an exclusive lock. By the time that the lock is lost, another
-// machine may have removed the file, and the opening thread may have ended.
-type stake struct {
+// fenceCandidate is kept for a handle from its first request for an exclusive lock. By the time that the lock is lost,
+// another machine may have removed the file, and the opening thread may have ended.
+type fenceCandidate struct {
 	dir    meta.Ino      // 0: the file had no name
 	opener uint32        // the process
 	asked  time.Duration // the last request, on the clock Mount.Boot
 }
 
-// moment is a log index, and a time of this machine.
-type moment struct {
+// logMoment is a log index, and a time of this machine.
+type logMoment struct {
 	index uint64
 	time  meta.Time
 }
 
 type fence struct {
-	stake
+	fenceCandidate
 	handle Handle
 	ino    meta.Ino
-	locker uint32 // the process
-	since  moment // later changes may be those of the lock's next holder
+	locker uint32    // the process
+	since  logMoment // later changes may be those of the lock's next holder
 
 	logged   sync.Once   // the first refusal
 	named    atomic.Bool // by ReportFenced
 	record   *ledger.Record
-	notes    map[noteKey]note  // nil when the fence has ended
-	verdicts map[uint32]uint32 // see fences.keeperOf
-	judged   time.Time         // when verdicts was last emptied
+	notes    map[fenceNoteKey]fenceNote // nil when the fence has ended
+	verdicts map[uint32]uint32          // see fenceSet.keeperOf
+	judged   time.Time                  // when verdicts was last emptied
 }
 
 // Kinds of notes, which are the flags of ledger.FenceNote.
 const (
-	notedStake    ledger.Flags = iota + 1 // has the stake; only in the ledger
-	notedSession                          // a session of this mount
-	notedCreated                          // a file that a covered process has created exclusively
-	notedChanged                          // an inode that it has changed last; the value is its ctime afterwards
-	notedRelocked                         // a descendant that has taken the lock anew; the value is that time
+	notedStake    ledger.RecordFlags = iota + 1 // has the stake; only in the ledger
+	notedSession                                // a session of this mount
+	notedCreated                                // a file that a covered process has created exclusively
+	notedChanged                                // an inode that it has changed last; the value is its ctime afterwards
+	notedRelocked                               // a descendant that has taken the lock anew; the value is that time
 )
 
-type noteKey struct {
-	kind ledger.Flags
+type fenceNoteKey struct {
+	kind ledger.RecordFlags
 	id   uint64
 }
 
-type note struct {
+type fenceNote struct {
 	value  uint64
 	record *ledger.Record
 }
@@ -80,66 +80,66 @@ type note struct {
 // notesMax limits the notes of a fence. Beyond it, the changes of its processes count as those of others.
 const notesMax = 1 << 17
 
-func (fc *fences) list() []*fence {
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
-	return fc.all
+func (set *fenceSet) list() []*fence {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	return set.all
 }
 
-func (fc *fences) now() moment {
-	return moment{time: meta.Time(fc.mount.Now().UnixNano()), index: fc.mount.AppliedIndex()}
+func (set *fenceSet) now() logMoment {
+	return logMoment{time: meta.Time(set.mount.Now().UnixNano()), index: set.mount.AppliedIndex()}
 }
 
 // confirm records that the session of the locks has lasted beyond m.
-func (fc *fences) confirm(m moment) {
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
-	fc.confirmed = moment{max(fc.confirmed.index, m.index), max(fc.confirmed.time, m.time)}
+func (set *fenceSet) confirm(m logMoment) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.confirmed = logMoment{max(set.confirmed.index, m.index), max(set.confirmed.time, m.time)}
 }
 
 // prepare is called before a handle gets an exclusive lock.
-func (fc *fences) prepare(id Handle, h *OpenFile) {
-	fc.mu.Lock()
-	s, known := fc.stakes[id]
-	fc.mu.Unlock()
+func (set *fenceSet) prepare(id Handle, h *OpenFile) {
+	set.mu.Lock()
+	s, known := set.stakes[id]
+	set.mu.Unlock()
 	if !known {
-		s.dir = fc.manager.dirOf(h.Ino)
+		s.dir = set.manager.dirOf(h.Ino)
 		s.opener = processOf(h.Opener)
 	}
 
-	s.asked = fc.mount.Boot()
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
-	fc.stakes[id] = s
-	fc.armed.Store(true)
+	s.asked = set.mount.Boot()
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.stakes[id] = s
+	set.armed.Store(true)
 }
 
-func (fc *fences) stakeOf(id Handle) stake {
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
-	return fc.stakes[id]
+func (set *fenceSet) stakeOf(id Handle) fenceCandidate {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	return set.stakes[id]
 }
 
 // raise gives fences to the handles of an owner that has an exclusive lock on ino. The lock has lasted at least until
-// the given index. The caller holds locks.mu, unless locks.files lacks the owner.
-func (fc *fences) raise(ino meta.Ino, owner *lockOwner, index uint64) (raised []*fence) {
+// the given index. The caller holds lockRegistry.mu, unless lockRegistry.files lacks the owner.
+func (set *fenceSet) raise(ino meta.Ino, owner *ownerState, index uint64) (raised []*fence) {
 	i := slices.IndexFunc(owner.table.Held, func(l lock.Lock) bool { return l.Write && l.PID != 0 })
 	if i < 0 {
 		return nil
 	}
 
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
+	set.mu.Lock()
+	defer set.mu.Unlock()
 	for id := range owner.through {
-		s, there := fc.stakes[id]
-		if !there || slices.ContainsFunc(fc.all, func(x *fence) bool { return x.handle == id }) {
+		s, there := set.stakes[id]
+		if !there || slices.ContainsFunc(set.all, func(x *fence) bool { return x.handle == id }) {
 			continue
 		}
 
-		x := &fence{stake: s, handle: id, ino: ino, locker: owner.table.Held[i].PID,
-			since: moment{max(index, fc.confirmed.index), fc.confirmed.time}}
-		x.enter(fc.mount.Ledger)
-		fc.all = append(slices.Clone(fc.all), x)
+		x := &fence{fenceCandidate: s, handle: id, ino: ino, locker: owner.table.Held[i].PID,
+			since: logMoment{max(index, set.confirmed.index), set.confirmed.time}}
+		x.enter(set.mount.Ledger)
+		set.all = append(slices.Clone(set.all), x)
 		raised = append(raised, x)
 	}
 	return raised
@@ -156,31 +156,31 @@ func (m *Manager) fenceHolders(ino meta.Ino) {
 }
 
 // failOwner makes the handles of an owner fail, which has lost a lock although the session lives.
-func (m *Manager) failOwner(h holder) {
+func (m *Manager) failOwner(h holderKey) {
 	m.mu.Lock()
-	if x := m.files[h.ino][h.ownerOf]; x != nil {
+	if x := m.files[h.ino][h.ownerKey]; x != nil {
 		m.fences.raise(h.ino, x, 0)
 	}
 	m.mu.Unlock()
-	m.data.FailHandles(m.handlesOf(h.ino, h.ownerOf))
+	m.data.FailHandles(m.handlesOf(h.ino, h.ownerKey))
 }
 
 // stopWriters applies new fences to the bytes that their processes have written before the loss was known.
-func (fc *fences) stopWriters(raised []*fence) {
-	m := fc.manager
+func (set *fenceSet) stopWriters(raised []*fence) {
+	m := set.manager
 	for _, h := range m.mount.Writers() {
 		for _, x := range raised {
-			if !fc.covers(x, cmp.Or(h.writer.Load(), h.Opener)) {
+			if !set.covers(x, cmp.Or(h.writer.Load(), h.Opener)) {
 				continue
 			}
 
 			removed := m.mount.NamelessInLog(h.Ino) || m.dirOf(h.Ino) == 0
 			if removed && m.mount.Status(h.Ino).HadName { // nobody would read the bytes
 				m.data.FailFile(h.Ino)
-			} else if j, err := fc.judge(x, edit{ino: h.Ino}); err != nil || j.refused {
+			} else if j, err := set.judge(x, inodeEdit{ino: h.Ino}); err != nil || j.refused {
 				m.data.DivertUnclosed(h.Ino) // the file may be a document that only lies beside the locked one
 			} else {
-				fc.noteChanged(x, j.below)
+				set.noteChanged(x, j.below)
 			}
 		}
 	}
@@ -227,9 +227,9 @@ func (m *Manager) ReportFenced() (all []origin.Process) {
 
 // reportRefusal tells people why a process and its descendants get errors. A fence that a failed flush has raised has
 // had no event yet.
-func (fc *fences) reportRefusal(x *fence, process uint32) {
-	o := &fc.manager.o
-	fc.mount.Log.Warn("changes refused: a process has lost its lock, and must close that file", "process", process,
+func (set *fenceSet) reportRefusal(x *fence, process uint32) {
+	o := &set.manager.o
+	set.mount.Log.Warn("changes refused: a process has lost its lock, and must close that file", "process", process,
 		"ino", x.ino)
 	if named := x.named.Load() && (process == x.locker || process == x.opener); !named && o.FenceRefused != nil {
 		o.FenceRefused(origin.Process{ID: process, Name: origin.Describe(process).Name}, x.ino)

@@ -9,58 +9,60 @@ import (
 
 // enter writes a new fence into the ledger.
 func (x *fence) enter(l *ledger.Ledger) {
-	x.notes = map[noteKey]note{{notedStake, uint64(x.dir)}: {record: l.Add(ledger.Entry{Kind: ledger.FenceNote,
+	x.notes = map[fenceNoteKey]fenceNote{{notedStake,
+		uint64(x.dir)}: {record: l.Add(ledger.Entry{Kind: ledger.FenceNote,
 		Flags: notedStake, ID: uint64(x.handle), PID: x.opener, Ino: uint64(x.dir), Count: uint64(x.asked)})}}
 	x.record = l.Add(ledger.Entry{Kind: ledger.Fence, ID: uint64(x.handle), PID: x.locker, Ino: uint64(x.ino),
 		Count: x.since.index, End: uint64(x.since.time)})
 }
 
-func (fc *fences) note(x *fence, kind ledger.Flags, id, value uint64) {
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
-	n, there := x.notes[noteKey{kind, id}]
+func (set *fenceSet) note(x *fence, kind ledger.RecordFlags, id, value uint64) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	n, there := x.notes[fenceNoteKey{kind, id}]
 	if !there {
 		if x.notes == nil || len(x.notes) >= notesMax {
 			return
 		}
-		n.record = fc.mount.Ledger.Add(ledger.Entry{Kind: ledger.FenceNote, Flags: kind, ID: uint64(x.handle), Ino: id})
+		n.record = set.mount.Ledger.Add(ledger.Entry{Kind: ledger.FenceNote, Flags: kind, ID: uint64(x.handle),
+			Ino: id})
 	}
 
 	n.record.SetCount(value)
-	x.notes[noteKey{kind, id}] = note{value, n.record}
+	x.notes[fenceNoteKey{kind, id}] = fenceNote{value, n.record}
 }
 
-func (fc *fences) noted(x *fence, kind ledger.Flags, id uint64) (value uint64, there bool) {
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
-	n, there := x.notes[noteKey{kind, id}]
+func (set *fenceSet) noted(x *fence, kind ledger.RecordFlags, id uint64) (value uint64, there bool) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	n, there := x.notes[fenceNoteKey{kind, id}]
 	return n.value, there
 }
 
 // forgetChanged is called when a process that x does not cover changes inodes.
-func (fc *fences) forgetChanged(x *fence, inos []meta.Ino) {
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
+func (set *fenceSet) forgetChanged(x *fence, inos []meta.Ino) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
 	for _, ino := range inos {
-		key := noteKey{notedChanged, uint64(ino)}
-		fc.mount.Ledger.Remove(x.notes[key].record)
+		key := fenceNoteKey{notedChanged, uint64(ino)}
+		set.mount.Ledger.Remove(x.notes[key].record)
 		delete(x.notes, key)
 	}
 }
 
 // inherit restores the fences of the inherited handles.
-func (fc *fences) inherit(l *ledger.Ledger) {
+func (set *fenceSet) inherit(l *ledger.Ledger) {
 	byHandle := map[uint64]*fence{}
 	for r, e := range l.All(ledger.Fence) {
-		if _, err := fc.mount.OpenFile(Handle(e.ID)); err != nil {
+		if _, err := set.mount.OpenFile(Handle(e.ID)); err != nil {
 			l.Remove(r)
 			continue
 		}
 
 		byHandle[e.ID] = &fence{handle: Handle(e.ID), ino: meta.Ino(e.Ino), locker: e.PID, record: r,
-			since: moment{e.Count, meta.Time(e.End)}, notes: map[noteKey]note{}}
-		fc.all = append(fc.all, byHandle[e.ID])
-		fc.armed.Store(true)
+			since: logMoment{e.Count, meta.Time(e.End)}, notes: map[fenceNoteKey]fenceNote{}}
+		set.all = append(set.all, byHandle[e.ID])
+		set.armed.Store(true)
 	}
 
 	for r, e := range l.All(ledger.FenceNote) {
@@ -69,9 +71,9 @@ func (fc *fences) inherit(l *ledger.Ledger) {
 			l.Remove(r)
 			continue
 		}
-		x.notes[noteKey{e.Flags, e.Ino}] = note{e.Count, r}
+		x.notes[fenceNoteKey{e.Flags, e.Ino}] = fenceNote{e.Count, r}
 		if e.Flags == notedStake {
-			x.stake = stake{meta.Ino(e.Ino), e.PID, time.Duration(e.Count)}
+			x.fenceCandidate = fenceCandidate{meta.Ino(e.Ino), e.PID, time.Duration(e.Count)}
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"dfs/fs/trash/origin"
 )
 
-// Processes answers questions about the processes of this machine. mount.Processes describes the methods.
-type Processes interface {
+// ProcessInspector answers questions about the processes of this machine. mount.ProcessInspector describes the methods.
+type ProcessInspector interface {
 	HasOpen(thread uint32, ino uint64) (open, known bool)
 	Started(process uint32) time.Duration
 }
@@ -43,14 +43,14 @@ func lineage(thread uint32) iter.Seq[uint32] {
 
 // covers reports whether x covers a thread. It uses a cache, so its answer is good enough to permit a change, but not
 // to refuse one.
-func (fc *fences) covers(x *fence, thread uint32) bool { return fc.keeperOf(x, thread, true) != 0 }
+func (set *fenceSet) covers(x *fence, thread uint32) bool { return set.keeperOf(x, thread, true) != 0 }
 
 // keeperOf returns the process because of which x covers a thread, or 0. That is the nearest among the thread's process
 // and its ancestors that keeps the handle of x open, unless a nearer one has taken the lock anew.
-func (fc *fences) keeperOf(x *fence, thread uint32, cached bool) (keeper uint32) {
+func (set *fenceSet) keeperOf(x *fence, thread uint32, cached bool) (keeper uint32) {
 	var asked []uint32
 	for thread != 0 && len(asked) < ancestorsMax {
-		if known, there := fc.verdict(x, thread); there && cached {
+		if known, there := set.verdict(x, thread); there && cached {
 			keeper = known
 			break
 		}
@@ -58,19 +58,19 @@ func (fc *fences) keeperOf(x *fence, thread uint32, cached bool) (keeper uint32)
 		asked = append(asked, thread)
 		p := origin.Describe(thread)
 		process := cmp.Or(p.ID, thread)
-		if at, there := fc.noted(x, notedRelocked, uint64(process)); there && fc.ranAt(process, time.Duration(at)) {
+		if at, there := set.noted(x, notedRelocked, uint64(process)); there && set.ranAt(process, time.Duration(at)) {
 			break
 		}
 
-		if fc.keepsOpen(x, thread, process) {
+		if set.keepsOpen(x, thread, process) {
 			keeper = process
 			break
 		}
 		thread = p.Parent
 	}
 
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
+	set.mu.Lock()
+	defer set.mu.Unlock()
 	for _, thread := range asked {
 		x.verdicts[thread] = keeper
 	}
@@ -78,9 +78,9 @@ func (fc *fences) keeperOf(x *fence, thread uint32, cached bool) (keeper uint32)
 }
 
 // verdict returns a recent result of keeperOf.
-func (fc *fences) verdict(x *fence, thread uint32) (keeper uint32, there bool) {
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
+func (set *fenceSet) verdict(x *fence, thread uint32) (keeper uint32, there bool) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
 	if time.Since(x.judged) > verdictsFor {
 		x.verdicts = map[uint32]uint32{}
 		x.judged = time.Now()
@@ -91,39 +91,39 @@ func (fc *fences) verdict(x *fence, thread uint32) (keeper uint32, there bool) {
 
 // relocked is called when a process has an exclusive lock on ino through a handle. It and the handle's opener then no
 // longer count on the lost lock of an ancestor.
-func (fc *fences) relocked(ino meta.Ino, id Handle, locker uint32) {
-	for _, x := range fc.list() {
+func (set *fenceSet) relocked(ino meta.Ino, id Handle, locker uint32) {
+	for _, x := range set.list() {
 		if x.ino != ino || x.handle == id {
 			continue
 		}
-		for _, process := range []uint32{locker, fc.stakeOf(id).opener} {
-			if !fc.held(x, process) && fc.keeperOf(x, process, false) != 0 {
-				fc.note(x, notedRelocked, uint64(process), uint64(fc.mount.Boot()))
-				fc.mu.Lock()
+		for _, process := range []uint32{locker, set.stakeOf(id).opener} {
+			if !set.held(x, process) && set.keeperOf(x, process, false) != 0 {
+				set.note(x, notedRelocked, uint64(process), uint64(set.mount.Boot()))
+				set.mu.Lock()
 				clear(x.verdicts)
-				fc.mu.Unlock()
+				set.mu.Unlock()
 			}
 		}
 	}
 }
 
 // ranAt reports whether a process had its number already at a time of the clock Mount.Boot.
-func (fc *fences) ranAt(process uint32, at time.Duration) bool {
-	return fc.manager.o.Processes == nil || fc.manager.o.Processes.Started(process) <= at
+func (set *fenceSet) ranAt(process uint32, at time.Duration) bool {
+	return set.manager.o.Processes == nil || set.manager.o.Processes.Started(process) <= at
 }
 
 // held reports whether a process has opened or locked the handle of x.
-func (fc *fences) held(x *fence, process uint32) bool {
-	return (process == x.locker || process == x.opener) && fc.ranAt(process, x.asked)
+func (set *fenceSet) held(x *fence, process uint32) bool {
+	return (process == x.locker || process == x.opener) && set.ranAt(process, x.asked)
 }
 
 // keepsOpen reports whether a thread of a process has a descriptor of the handle of x.
-func (fc *fences) keepsOpen(x *fence, thread, process uint32) bool {
-	if _, err := fc.mount.OpenFile(x.handle); err != nil {
+func (set *fenceSet) keepsOpen(x *fence, thread, process uint32) bool {
+	if _, err := set.mount.OpenFile(x.handle); err != nil {
 		return false
 	}
-	holder := fc.held(x, process)
-	system := fc.manager.o.Processes
+	holder := set.held(x, process)
+	system := set.manager.o.Processes
 	if system == nil {
 		return holder
 	}
@@ -135,18 +135,18 @@ func (fc *fences) keepsOpen(x *fence, thread, process uint32) bool {
 	case !open || x.handle >= firstOrphan: // the descriptor of an orphan belongs to another mount
 		return false
 	}
-	return holder || fc.inherits(x, process)
+	return holder || set.inherits(x, process)
 }
 
 // inherits reports whether a process that has the file of x open has got it from the holder of the lock, like the
 // command of flock(1). The kernel does not tell the handle of a descriptor, so the nearest ancestor decides that has
 // opened the file.
-func (fc *fences) inherits(x *fence, process uint32) bool {
+func (set *fenceSet) inherits(x *fence, process uint32) bool {
 	others := map[uint32]bool{}
 	alone := true
-	for id, h := range fc.mount.OpenFilesOf(x.ino) {
+	for id, h := range set.mount.OpenFilesOf(x.ino) {
 		if id != x.handle {
-			others[cmp.Or(fc.stakeOf(id).opener, processOf(h.Opener))] = true
+			others[cmp.Or(set.stakeOf(id).opener, processOf(h.Opener))] = true
 			alone = false
 		}
 	}
@@ -157,5 +157,5 @@ func (fc *fences) inherits(x *fence, process uint32) bool {
 		}
 	}
 	// A daemon has no ancestors, but may be the next holder.
-	return alone || (!others[process] && !fc.manager.hasLocks(x.ino))
+	return alone || (!others[process] && !set.manager.hasLocks(x.ino))
 }

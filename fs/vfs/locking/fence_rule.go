@@ -15,49 +15,50 @@ import (
 // directories that others have changed since. Files that a covered process has created exclusively are exempt, and so
 // are their names.
 
-// edit describes a change.
-type edit struct {
-	ino          meta.Ino     // it changes this inode, or gives it a name; may be 0
-	names        []meta.Entry // it adds, removes or replaces these
-	exclusive    bool         // it creates a file with O_EXCL, or without a name
-	opens        bool         // it only opens ino for writing
-	acknowledges bool         // it only reports success for earlier writes to ino
+// inodeEdit describes a change.
+type inodeEdit struct {
+	ino          meta.Ino         // it changes this inode, or gives it a name; may be 0
+	names        []meta.NameInDir // it adds, removes or replaces these
+	exclusive    bool             // it creates a file with O_EXCL, or without a name
+	opens        bool             // it only opens ino for writing
+	acknowledges bool             // it only reports success for earlier writes to ino
 }
 
 // changes reports whether e itself changes anything.
-func (e edit) changes() bool { return !e.opens && !e.acknowledges }
+func (e inodeEdit) changes() bool { return !e.opens && !e.acknowledges }
 
-func editOf(op meta.Op) edit {
+func editOf(op meta.Op) inodeEdit {
 	switch op := op.(type) {
 	case meta.Create:
 		if op.Name == meta.Nameless {
-			return edit{exclusive: true}
+			return inodeEdit{exclusive: true}
 		}
-		return edit{names: []meta.Entry{{Dir: op.Dir, Name: op.Name}}}
+		return inodeEdit{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Link:
-		return edit{ino: op.Ino, names: []meta.Entry{{Dir: op.Dir, Name: op.Name}}}
+		return inodeEdit{ino: op.Ino, names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Unlink:
-		return edit{names: []meta.Entry{{Dir: op.Dir, Name: op.Name}}}
+		return inodeEdit{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Rmdir:
-		return edit{names: []meta.Entry{{Dir: op.Dir, Name: op.Name}}}
+		return inodeEdit{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Rename:
-		return edit{names: []meta.Entry{{Dir: op.OldDir, Name: op.OldName}, {Dir: op.NewDir, Name: op.NewName}}}
+		return inodeEdit{names: []meta.NameInDir{{Dir: op.OldDir, Name: op.OldName},
+			{Dir: op.NewDir, Name: op.NewName}}}
 	case meta.SetAttr:
-		return edit{ino: op.Ino}
+		return inodeEdit{ino: op.Ino}
 	case meta.SetXattr:
-		return edit{ino: op.Ino}
+		return inodeEdit{ino: op.Ino}
 	case meta.RemoveXattr:
-		return edit{ino: op.Ino}
-	case meta.Punch:
-		return edit{ino: op.Ino}
-	case meta.Clone:
-		return edit{ino: op.Dst}
+		return inodeEdit{ino: op.Ino}
+	case meta.PunchHole:
+		return inodeEdit{ino: op.Ino}
+	case meta.CloneRange:
+		return inodeEdit{ino: op.Dst}
 	}
-	return edit{}
+	return inodeEdit{}
 }
 
 // inodes returns the existing inodes that e changes, and the directories of its names.
-func (e edit) inodes(v meta.View) (subjects, dirs []meta.Inode, failed error) {
+func (e inodeEdit) inodes(v meta.View) (subjects, dirs []meta.Inode, failed error) {
 	found := func(st meta.Inode, err error) []meta.Inode {
 		if err == nil {
 			return []meta.Inode{st}
@@ -78,28 +79,28 @@ func (e edit) inodes(v meta.View) (subjects, dirs []meta.Inode, failed error) {
 	return subjects, dirs, failed
 }
 
-// judgement is the answer of a fence to an edit of a covered process.
-type judgement struct {
+// fenceVerdict is the answer of a fence to an edit of a covered process.
+type fenceVerdict struct {
 	refused bool
 	below   []meta.Ino // the edit's inodes further down that others have not changed
 }
 
-func (fc *fences) judge(x *fence, e edit) (j judgement, err error) {
+func (set *fenceSet) judge(x *fence, e inodeEdit) (j fenceVerdict, err error) {
 	if e.opens && e.ino == x.ino { // the program may want to read, or to ask for the lock
 		return j, nil
 	}
 
-	err = fc.mount.Newest(func(v meta.View) error {
+	err = set.mount.Newest(func(v meta.View) error {
 		subjects, dirs, err := e.inodes(v)
 		exempt := e.exclusive || (len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
-			_, created := fc.noted(x, notedCreated, uint64(st.Ino))
+			_, created := set.noted(x, notedCreated, uint64(st.Ino))
 			return !created
 		}))
 
 		for _, st := range append(subjects, dirs...) {
 			inside, below, failed := locate(v, st, x.dir)
 			err = cmp.Or(err, failed)
-			if inside || (below && fc.changedByOthers(x, st)) {
+			if inside || (below && set.changedByOthers(x, st)) {
 				j.refused = !exempt
 			} else if below {
 				j.below = append(j.below, st.Ino)
@@ -112,7 +113,7 @@ func (fc *fences) judge(x *fence, e edit) (j judgement, err error) {
 
 // locate reports whether st is the directory top or one of its files, or else lies further down.
 func locate(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err error) {
-	names := []meta.Entry{{Dir: st.FirstDir()}}
+	names := []meta.NameInDir{{Dir: st.FirstDir()}}
 	switch {
 	case st.Nlink == 0 || top == 0:
 		return false, false, nil
@@ -134,14 +135,14 @@ func locate(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err e
 }
 
 // changedByOthers reports whether a process that x does not cover has changed st since the loss of the lock.
-func (fc *fences) changedByOthers(x *fence, st meta.Inode) bool {
-	ctime, own := fc.noted(x, notedChanged, uint64(st.Ino))
-	_, writtenHere := fc.noted(x, notedSession, st.Writer)
+func (set *fenceSet) changedByOthers(x *fence, st meta.Inode) bool {
+	ctime, own := set.noted(x, notedChanged, uint64(st.Ino))
+	_, writtenHere := set.noted(x, notedSession, st.Writer)
 	written := st.Type == meta.File && st.DataGen > x.since.index
 
 	switch {
 	case own && st.Type == meta.File:
-		return written && !writtenHere && st.Writer != 0 && st.Writer != fc.mount.Session()
+		return written && !writtenHere && st.Writer != 0 && st.Writer != set.mount.Session()
 	case own:
 		return st.Ctime != meta.Time(ctime)
 	case written:
@@ -153,42 +154,42 @@ func (fc *fences) changedByOthers(x *fence, st meta.Inode) bool {
 }
 
 // noteChanged records that a covered process has changed inodes.
-func (fc *fences) noteChanged(x *fence, inos []meta.Ino) {
-	fc.note(x, notedSession, fc.mount.Session(), 0)
+func (set *fenceSet) noteChanged(x *fence, inos []meta.Ino) {
+	set.note(x, notedSession, set.mount.Session(), 0)
 	for _, ino := range inos {
-		_ = fc.mount.Newest(func(v meta.View) error { // without a note, the next change is refused
+		_ = set.mount.Newest(func(v meta.View) error { // without a note, the next change is refused
 			st, err := v.Stat(ino)
 			if err == nil {
-				fc.note(x, notedChanged, uint64(ino), uint64(st.Ctime))
+				set.note(x, notedChanged, uint64(ino), uint64(st.Ctime))
 			}
 			return err
 		})
 	}
 }
 
-// permit has the fences that cover the maker of an edit, each with its judgement.below.
-type permit map[*fence][]meta.Ino
+// editPermits has the fences that cover the maker of an edit, each with its fenceVerdict.below.
+type editPermits map[*fence][]meta.Ino
 
 // check returns fault.Ended if a fence refuses the edit of a thread.
-func (fc *fences) check(ctx context.Context, thread uint32, e edit) (p permit, err error) {
-	for _, x := range fc.list() {
-		j, err := fc.judge(x, e)
+func (set *fenceSet) check(ctx context.Context, thread uint32, e inodeEdit) (p editPermits, err error) {
+	for _, x := range set.list() {
+		j, err := set.judge(x, e)
 		switch {
 		case err == nil && !j.refused && !e.exclusive && len(j.below) == 0:
-		case !fc.covers(x, thread):
+		case !set.covers(x, thread):
 			if e.changes() {
-				fc.forgetChanged(x, j.below)
+				set.forgetChanged(x, j.below)
 			}
 		case err != nil:
 			return nil, err
 		case j.refused:
 			clock.Sleep(ctx, conflictAgain) // the program may just have closed the descriptor
-			if keeper := fc.keeperOf(x, thread, false); keeper != 0 {
-				x.logged.Do(func() { fc.reportRefusal(x, keeper) })
+			if keeper := set.keeperOf(x, thread, false); keeper != 0 {
+				x.logged.Do(func() { set.reportRefusal(x, keeper) })
 				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", x.ino)
 			}
 		case p == nil:
-			p = permit{x: j.below}
+			p = editPermits{x: j.below}
 		default:
 			p[x] = j.below
 		}
@@ -206,33 +207,33 @@ func createdBy(op meta.Op, res meta.Result) meta.Ino {
 }
 
 // done records a permitted edit. made is the inode that it has created, or 0.
-func (fc *fences) done(p permit, e edit, made meta.Ino) {
+func (set *fenceSet) done(p editPermits, e inodeEdit, made meta.Ino) {
 	for x, below := range p {
 		if made != 0 && e.exclusive {
-			fc.note(x, notedCreated, uint64(made), 0)
+			set.note(x, notedCreated, uint64(made), 0)
 		} else if made != 0 {
 			below = append(below, made)
 		}
-		fc.noteChanged(x, below)
+		set.noteChanged(x, below)
 	}
 }
 
 // admit returns nil if the caller may make an edit that needs no op of its own.
-func (fc *fences) admit(ctx context.Context, e edit) error {
-	return fc.admitFor(ctx, fc.mount.Thread(ctx), e)
+func (set *fenceSet) admit(ctx context.Context, e inodeEdit) error {
+	return set.admitFor(ctx, set.mount.Thread(ctx), e)
 }
 
-func (fc *fences) admitFor(ctx context.Context, thread uint32, e edit) error {
-	if !fc.armed.Load() || thread == 0 {
+func (set *fenceSet) admitFor(ctx context.Context, thread uint32, e inodeEdit) error {
+	if !set.armed.Load() || thread == 0 {
 		return nil
 	}
-	if err := fc.manager.awaitConfirmed(ctx); err != nil {
+	if err := set.manager.awaitConfirmed(ctx); err != nil {
 		return err
 	}
 
-	p, err := fc.check(ctx, thread, e)
+	p, err := set.check(ctx, thread, e)
 	if e.changes() {
-		fc.done(p, e, 0)
+		set.done(p, e, 0)
 	}
 	return err
 }

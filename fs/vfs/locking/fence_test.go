@@ -34,7 +34,7 @@ var sleeper, bystander = callOf{bg, uint32(os.Getpid())}, callOf{bg, 1 << 30}
 
 // fenced are mates. On a, the sleeper has locked db/LOCK.
 type fenced struct {
-	*vfstest.Mates
+	*vfstest.MountPair
 	t       *testing.T
 	memory  []byte
 	db, sub meta.Ino
@@ -102,10 +102,10 @@ func (m *fenced) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Res
 }
 
 func newFenced(t *testing.T, exclusive bool) *fenced {
-	m := &fenced{Mates: vfstest.NewMates(t), t: t, memory: make([]byte, ledger.Bytes(300))}
+	m := &fenced{MountPair: vfstest.NewMates(t), t: t, memory: make([]byte, ledger.Bytes(300))}
 	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	must(t, err)
-	ledger.New(m.memory, ledger.Terms{})
+	ledger.New(m.memory, ledger.MountTerms{})
 	m.reload()
 	m.db = m.mkdir(meta.Root, "db")
 	m.sub = m.mkdir(m.db, "sub")
@@ -130,7 +130,7 @@ func (m *fenced) reload() {
 func (m *fenced) mountAnew() {
 	ended := ledger.Open(m.memory)
 	m.memory = make([]byte, len(m.memory))
-	vfs.Bequeath(ended, ledger.New(m.memory, ledger.Terms{}))
+	vfs.Bequeath(ended, ledger.New(m.memory, ledger.MountTerms{}))
 	m.reload()
 }
 
@@ -141,15 +141,15 @@ func (m *fenced) mkdir(dir meta.Ino, name string) meta.Ino {
 }
 
 func (m *fenced) open(dir meta.Ino, name string) (meta.Ino, vfs.Handle) {
-	mode := vfs.Mode{Read: true, Write: true, PID: sleeper.thread}
+	mode := vfs.OpenMode{Read: true, Write: true, PID: sleeper.thread}
 	e, o, err := m.A.Create(sleeper, vfs.Caller{}, dir, name, 0o644, mode, nil)
 	must(m.t, err)
 	return e.Inode.Ino, o.Handle
 }
 
 func (m *fenced) save(fs *vfs.FS, ctx context.Context, dir meta.Ino, name string, excl bool) error {
-	mode := vfs.Mode{Write: true, Trunc: true, Excl: excl}
-	var o vfs.Opened
+	mode := vfs.OpenMode{Write: true, Trunc: true, Excl: excl}
+	var o vfs.OpenResult
 	e, err := fs.Lookup(ctx, dir, name, nil)
 	must(m.t, err)
 	if e.Inode.Ino != 0 {

@@ -20,49 +20,49 @@ type fileUse struct {
 	over    bool // its handles have ended, or it has no lock and its processes have ended; so none is hidden
 }
 
-// member is an inode or a process.
-type member struct {
+// groupMember is an inode or a process.
+type groupMember struct {
 	ino     meta.Ino
 	process uint32
 }
 
-// partition has disjoint sets. It maps each member to another of its set, except for the set's representative.
-type partition map[member]member
+// disjointSets has disjoint sets. It maps each member to another of its set, except for the set's representative.
+type disjointSets map[groupMember]groupMember
 
-func (p partition) find(m member) member {
-	next, there := p[m]
+func (s disjointSets) find(m groupMember) groupMember {
+	next, there := s[m]
 	if !there {
 		return m
 	}
-	p[m] = p.find(next)
-	return p[m]
+	s[m] = s.find(next)
+	return s[m]
 }
 
-func (p partition) join(a, b member) {
-	if a, b := p.find(a), p.find(b); a != b {
-		p[a] = b
+func (s disjointSets) join(a, b groupMember) {
+	if a, b := s.find(a), s.find(b); a != b {
+		s[a] = b
 	}
 }
 
 // groups divides the files of c. The result others has those that no lock may protect. If the mount cannot tell who
 // uses a file, or where it is, all files are one group.
-func (m *Manager) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
+func (m *Manager) groups(c *reclaimAttempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
 	uses := m.uses(c)
-	p := partition{}
+	p := disjointSets{}
 	if !p.joinByProcess(uses) || !m.joinByDirectory(p, uses) {
 		return [][]meta.FileLocks{c.Files}, nil
 	}
 
-	sets := map[member][]meta.FileLocks{}
-	locked := map[member]bool{}
+	sets := map[groupMember][]meta.FileLocks{}
+	locked := map[groupMember]bool{}
 	for _, u := range uses {
 		if u.locks {
-			locked[p.find(member{ino: u.ino})] = true
+			locked[p.find(groupMember{ino: u.ino})] = true
 		}
 	}
 
 	for _, file := range c.Files {
-		if set := p.find(member{ino: file.Ino}); locked[set] {
+		if set := p.find(groupMember{ino: file.Ino}); locked[set] {
 			sets[set] = append(sets[set], file)
 		} else {
 			others = append(others, file)
@@ -72,7 +72,7 @@ func (m *Manager) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.F
 }
 
 // uses lists the reasons for the files of c.
-func (m *Manager) uses(c *attempt) (all []fileUse) {
+func (m *Manager) uses(c *reclaimAttempt) (all []fileUse) {
 	for id, h := range c.writers {
 		_, err := m.mount.OpenFile(id)
 		opener := h.Opener
@@ -98,7 +98,7 @@ func (m *Manager) uses(c *attempt) (all []fileUse) {
 
 // joinByProcess joins each file with the holders of locks among its users and their ancestors. It returns false if
 // all users of an open file may be hidden.
-func (p partition) joinByProcess(uses []fileUse) bool {
+func (s disjointSets) joinByProcess(uses []fileUse) bool {
 	lines := map[uint32][]uint32{}
 	holders := map[uint32]bool{}
 	for _, u := range uses {
@@ -121,7 +121,7 @@ func (p partition) joinByProcess(uses []fileUse) bool {
 		for _, thread := range u.threads {
 			for _, process := range lines[thread] {
 				if holders[process] {
-					p.join(member{ino: u.ino}, member{process: process})
+					s.join(groupMember{ino: u.ino}, groupMember{process: process})
 				}
 			}
 		}
@@ -130,7 +130,7 @@ func (p partition) joinByProcess(uses []fileUse) bool {
 }
 
 // joinByDirectory joins each file with its directories. It returns false if it cannot read them.
-func (m *Manager) joinByDirectory(p partition, uses []fileUse) bool {
+func (m *Manager) joinByDirectory(p disjointSets, uses []fileUse) bool {
 	for _, u := range uses {
 		dirs, err := m.dirsOf(u.ino)
 		if err != nil {
@@ -138,14 +138,14 @@ func (m *Manager) joinByDirectory(p partition, uses []fileUse) bool {
 		}
 		for _, dir := range append(dirs, u.dirs...) {
 			if dir != 0 {
-				p.join(member{ino: u.ino}, member{ino: dir})
+				p.join(groupMember{ino: u.ino}, groupMember{ino: dir})
 			}
 		}
 	}
 
 	for _, database := range m.mappedDatabases() { // others may have moved some of its files
 		for _, ino := range database[1:] {
-			p.join(member{ino: ino}, member{ino: database[0]})
+			p.join(groupMember{ino: ino}, groupMember{ino: database[0]})
 		}
 	}
 	return true

@@ -32,7 +32,7 @@ func (m *fenced) openAs(who callOf, dir meta.Ino, name string) usedFile {
 	}
 	e, err := m.A.Lookup(bg, dir, name, nil)
 	must(m.t, err)
-	o, err := m.A.Open(who, e.Inode.Ino, vfs.Mode{Write: true, PID: who.thread})
+	o, err := m.A.Open(who, e.Inode.Ino, vfs.OpenMode{Write: true, PID: who.thread})
 	must(m.t, err)
 	return usedFile{e.Inode.Ino, o.Handle}
 }

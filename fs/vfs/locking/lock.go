@@ -44,7 +44,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		m.fences.prepare(id, h)
 	}
 
-	if o := (ownerOf{l.Owner.ID, l.Whole}); !l.Write && m.has(h.Ino, o) { // it becomes shared: others may read
+	if o := (ownerKey{l.Owner.ID, l.Whole}); !l.Write && m.has(h.Ino, o) { // it becomes shared: others may read
 		if err := m.publishFor(ctx, h.Ino, o, l.End); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		}
 
 		if l.Whole && errors.Is(err, fault.Locked) { // flock(2) gives up the old lock first
-			_ = m.unlock(ctx, h.Ino, ownerOf{l.Owner.ID, true}, 0, lock.EndOfAll) // a failed unlock is queued
+			_ = m.unlock(ctx, h.Ino, ownerKey{l.Owner.ID, true}, 0, lock.EndOfAll) // a failed unlock is queued
 		}
 		switch {
 		case err == errLockAgain:
@@ -264,7 +264,7 @@ func (m *Manager) request(ctx context.Context, a *lockRequest, wait bool, interr
 // decide grants, refuses or queues a request, here or in the log.
 func (m *Manager) decide(ctx context.Context, a *lockRequest, wait bool) (res meta.Result, here bool, err error) {
 	rs := &m.reserved
-	k := lockKind{a.ino, a.lock.Whole}
+	k := reservationKey{a.ino, a.lock.Whole}
 	for {
 		if here, err = rs.lock(ctx, a, wait); !here && wait {
 			err = rs.beforeQueue(ctx, a)
@@ -398,7 +398,7 @@ func (m *Manager) Applied(cs ...meta.Change) {
 		}
 		for _, ino := range c.Locked {
 			if c.Session != m.mount.Session() {
-				m.reserved.contend(lockKind{ino: ino})
+				m.reserved.contend(reservationKey{ino: ino})
 			}
 		}
 	}
@@ -418,7 +418,7 @@ func (m *Manager) Reset() {
 			m.mount.Log.Error("cannot read the locks of a file", "ino", a.ino, "err", err)
 			continue
 		}
-		if slices.ContainsFunc(t.Waits, func(w lock.Wait) bool { return w.ID == a.id }) {
+		if slices.ContainsFunc(t.Waits, func(w lock.Waiter) bool { return w.ID == a.id }) {
 			continue
 		}
 		m.retry(a)

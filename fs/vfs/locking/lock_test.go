@@ -185,8 +185,8 @@ func TestClosesEndLocks(t *testing.T) {
 func TestQuietOpens(t *testing.T) {
 	m := vfstest.NewMates(t)
 	ino, a, _ := m.OpenOnBoth(t, "f")
-	open := func(pid uint32) vfs.Opened {
-		o, err := m.A.Open(bg, ino, vfs.Mode{Read: true, PID: pid})
+	open := func(pid uint32) vfs.OpenResult {
+		o, err := m.A.Open(bg, ino, vfs.OpenMode{Read: true, PID: pid})
 		must(t, err)
 		return o
 	}
@@ -214,7 +214,7 @@ func TestQuietOpens(t *testing.T) {
 func TestOpensThatEndLate(t *testing.T) {
 	m := vfstest.NewMates(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
-	old, err := m.A.Open(bg, ino, vfs.Mode{Read: true, PID: 1001})
+	old, err := m.A.Open(bg, ino, vfs.OpenMode{Read: true, PID: 1001})
 	must(t, err)
 	must(t, m.A.Locks().Lock(bg, old.Handle, shar(1), false, nil)) // and closed, which is not told
 	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))

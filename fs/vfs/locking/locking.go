@@ -23,18 +23,18 @@
 // are dropped, and the handles through which the locks were taken fail with fault.Ended. The holders of exclusive
 // locks are also kept from the files around them (fence.go).
 //
-// As in NFS, a mount reclaims its locks after an absence (the op is meta.Regain), and those that it cannot reclaim are
-// revoked. The next daemon of the same mount recovers the locks from the ledger (recover.go).
+// As in NFS, a mount reclaims its locks after an absence (the op is meta.RegainLocks), and those that it cannot reclaim
+// are revoked. The next daemon of the same mount recovers the locks from the ledger (recover.go).
 //
 // The tree shows the lock order, outer first. It includes the mutexes of package vfs. A caller of the Manager may hold
 // a turn of vfs, but none of its mutexes, unless the method allows that.
 //
-//	recovery.ending         held while orphans are given up
+//	lockRecovery.ending         held while orphans are given up
 //	  the turns of vfs
-//	    recovery.mu         may be held while the state is read
+//	    lockRecovery.mu         may be held while the state is read
 //	      openFiles.mu and node.mu of vfs
-//	        locks.mu
-//	          fences.mu, lockedDirs.mu, reservations.mu, streams.mu
+//	        lockRegistry.mu
+//	          fenceSet.mu, lockedDirs.mu, reservationTable.mu, streamingFiles.mu
 package locking
 
 import (
@@ -55,9 +55,9 @@ type Options struct {
 	// has its unlocks. nil: only the closes of this mount are awaited.
 	DrainCloses func(ctx context.Context, session uint64, ino meta.Ino) error
 	// History lets the mount reclaim its locks after an absence. nil: they end with their session.
-	History History
+	History SessionHistory
 	// Processes tells who has a descriptor that has lost a lock. nil: the processes that opened and locked it.
-	Processes Processes
+	Processes ProcessInspector
 	// FenceRefused is called at the first refusal of a fence, unless ReportFenced has listed p. nil: no calls.
 	FenceRefused func(p origin.Process, locked meta.Ino)
 	// MayReserve reports whether the mount has a lease and may propose meta.ReserveLocks. nil: never.
@@ -68,27 +68,27 @@ type Options struct {
 
 // Manager has the file locks and fences of one mount. All methods are safe for concurrent use.
 type Manager struct {
-	locks
+	lockRegistry
 	o     Options
 	mount Mount
-	data  Data
+	data  WriteControl
 
-	reserved reservations
-	fences   fences
-	recovery recovery
+	reserved reservationTable
+	fences   fenceSet
+	recovery lockRecovery
 	drain    atomic.Pointer[func(context.Context, meta.Ino)] // see SetCloseDrain
 }
 
 // New returns the Manager of a mount. The mount must have restored the handles of its ledger.
-func New(mount Mount, data Data, o Options) *Manager {
+func New(mount Mount, data WriteControl, o Options) *Manager {
 	if o.MayReserve == nil {
 		o.MayReserve = func() bool { return false }
 	}
 
-	m := &Manager{locks: newLocks(), o: o, mount: mount, data: data}
+	m := &Manager{lockRegistry: newLocks(), o: o, mount: mount, data: data}
 	m.ledger = mount.Ledger
 	m.reserved = newReservations(m)
-	m.fences = fences{manager: m, mount: &m.mount, stakes: map[Handle]stake{}}
+	m.fences = fenceSet{manager: m, mount: &m.mount, stakes: map[Handle]fenceCandidate{}}
 	m.readLedger()
 	return m
 }

@@ -47,11 +47,11 @@ func (m *Manager) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival
 
 // brokenMap reports whether l is a presence lock on a map that has lost bytes, or whose data files have. Nobody may
 // trust that map until a program has got the exclusive lock, under which it builds the map anew.
-func (k *locks) brokenMap(ino meta.Ino, l lock.Lock) bool {
+func (lr *lockRegistry) brokenMap(ino meta.Ino, l lock.Lock) bool {
 	if !meta.MayBePresence(l) {
 		return false
 	}
-	_, broken := k.brokenMaps.Load(ino)
+	_, broken := lr.brokenMaps.Load(ino)
 	return broken
 }
 
@@ -97,7 +97,7 @@ func (m *Manager) MayDrop(ino meta.Ino) bool {
 
 // flushMappedData flushes and returns the data files, if an unlock of [from, end) ends a presence lock. SQLite closes
 // them only afterwards, when the next machine may already be writing to them.
-func (m *Manager) flushMappedData(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) ([]meta.Ino, error) {
+func (m *Manager) flushMappedData(ctx context.Context, ino meta.Ino, o ownerKey, from, end uint64) ([]meta.Ino, error) {
 	if !m.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && from < l.End && l.End <= end }) {
 		return nil, nil
 	}
@@ -108,9 +108,9 @@ func (m *Manager) flushMappedData(ctx context.Context, ino meta.Ino, o ownerOf, 
 	return data, err
 }
 
-// publishFor is Flusher.Publish before o changes its locks below the offset end. A map may wait for room as long as o's
-// presence lock keeps other machines out. SQLite changes such locks for every query.
-func (m *Manager) publishFor(ctx context.Context, ino meta.Ino, o ownerOf, end uint64) error {
+// publishFor is FileFlusher.Publish before o changes its locks below the offset end. A map may wait for room as long as
+// o's presence lock keeps other machines out. SQLite changes such locks for every query.
+func (m *Manager) publishFor(ctx context.Context, ino meta.Ino, o ownerKey, end uint64) error {
 	if m.mount.Status(ino).WaitsForRoom && m.staysPresent(ino, o, end) {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (m *Manager) publishFor(ctx context.Context, ino meta.Ino, o ownerOf, end u
 }
 
 // staysPresent reports whether ino is a map file on which o has a presence lock that begins at end or later.
-func (m *Manager) staysPresent(ino meta.Ino, o ownerOf, end uint64) bool {
+func (m *Manager) staysPresent(ino meta.Ino, o ownerKey, end uint64) bool {
 	if !m.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && end <= l.From }) {
 		return false
 	}
@@ -131,17 +131,17 @@ func (m *Manager) staysPresent(ino meta.Ino, o ownerOf, end uint64) bool {
 }
 
 // present reports whether some program of this mount has a presence lock on a map file.
-func (k *locks) present(ino meta.Ino) bool { return k.anyHolds(ino, meta.MayBePresence) }
+func (lr *lockRegistry) present(ino meta.Ino) bool { return lr.anyHolds(ino, meta.MayBePresence) }
 
 // anyHolds reports whether some program of this mount has a fitting lock on a file.
-func (k *locks) anyHolds(ino meta.Ino, fits func(lock.Lock) bool) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.anyHoldsLocked(ino, fits)
+func (lr *lockRegistry) anyHolds(ino meta.Ino, fits func(lock.Lock) bool) bool {
+	lr.mu.Lock()
+	defer lr.mu.Unlock()
+	return lr.anyHoldsLocked(ino, fits)
 }
 
-func (k *locks) anyHoldsLocked(ino meta.Ino, fits func(lock.Lock) bool) bool {
-	for _, x := range k.files[ino] {
+func (lr *lockRegistry) anyHoldsLocked(ino meta.Ino, fits func(lock.Lock) bool) bool {
+	for _, x := range lr.files[ino] {
 		if slices.ContainsFunc(x.table.Held, fits) {
 			return true
 		}

@@ -21,7 +21,7 @@ func presence(l lock.Lock) lock.Lock {
 }
 
 // withMappedDatabase returns mates of which a has the presence lock on db-shm.
-func withMappedDatabase(t *testing.T) (*vfstest.Mates, meta.Ino, vfs.Handle) {
+func withMappedDatabase(t *testing.T) (*vfstest.MountPair, meta.Ino, vfs.Handle) {
 	m := vfstest.NewMates(t)
 	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
 	must(t, err)

@@ -11,16 +11,16 @@ import (
 	"dfs/fs/mount/ledger"
 )
 
-// Mount is the Manager's view of its mount. Nothing here changes the buffer of a file; see Data for that. All parts but
-// the Ledger are required.
+// Mount is the Manager's view of its mount. Nothing here changes the buffer of a file; see WriteControl for that. All
+// parts but the Ledger are required.
 //
 // Only functions with a context wait for the network, and Go may run its function at once. During calls, the Manager
 // holds no mutex but those of recovery. The exceptions are Ledger and Now, which must not call the Manager.
 type Mount struct {
-	Handles
-	Buffers
-	State
-	Sessions
+	HandleTable
+	WriteBuffers
+	StateReader
+	SessionInfo
 	Proposer
 	Coherence
 
@@ -58,24 +58,24 @@ type OpenFile struct {
 	Ino      meta.Ino // 0 for a directory, whose other fields are empty too
 	Opener   uint32   // the thread or process; 0: unknown
 	Writable bool
-	Health   Health
+	Health   HandleHealth
 
 	Wrote      atomic.Bool
 	Overwrites atomic.Bool // it has written at an offset, and not only appended
 
-	writer atomic.Uint32 // the first process that wrote through it while fences.armed was set
+	writer atomic.Uint32 // the first process that wrote through it while fenceSet.armed was set
 }
 
-// Health tells whether a handle still works.
-type Health interface {
+// HandleHealth tells whether a handle still works.
+type HandleHealth interface {
 	// Failed reports whether reads, writes and locks through the handle must fail.
 	Failed() bool
 	// Broken reports whether its close and fsync must fail too.
 	Broken() bool
 }
 
-// Handles is the mount's table of open files.
-type Handles interface {
+// HandleTable is the mount's table of open files.
+type HandleTable interface {
 	// OpenFile returns fault.Invalid if the handle has ended.
 	OpenFile(id Handle) (*OpenFile, error)
 	OpenFilesOf(ino meta.Ino) map[Handle]*OpenFile
@@ -83,8 +83,8 @@ type Handles interface {
 	Writers() map[Handle]*OpenFile
 }
 
-// Buffers describes the files that are open or have unflushed changes. For other files it returns zero values.
-type Buffers interface {
+// WriteBuffers describes the files that are open or have unflushed changes. For other files it returns zero values.
+type WriteBuffers interface {
 	Status(ino meta.Ino) FileStatus
 	// BufferedSize returns the size that this mount's recent changes alone give a file.
 	BufferedSize(ino meta.Ino) int64
@@ -108,8 +108,8 @@ type DirtyFile struct {
 	Stamp WriteStamp
 }
 
-// State reads the newest applied metadata, even if it is not released yet.
-type State interface {
+// StateReader reads the newest applied metadata, even if it is not released yet.
+type StateReader interface {
 	// Newest calls fn with a view of that state.
 	Newest(fn func(meta.View) error) error
 	// AppliedIndex returns its log index.
@@ -122,8 +122,8 @@ type State interface {
 	NamelessInLog(ino meta.Ino) bool
 }
 
-// Sessions knows the sessions of mounts, and their delegations.
-type Sessions interface {
+// SessionInfo knows the sessions of mounts, and their delegations.
+type SessionInfo interface {
 	// Session returns this mount's present session.
 	Session() uint64
 	// OwnSession reports whether a session is the present or an earlier one of this daemon.
@@ -146,7 +146,7 @@ type Proposer interface {
 
 // Coherence knows whether the kernel's cache is current. vfs.Coherence describes the methods.
 type Coherence interface {
-	Clean(obj coherence.Object) bool
+	Clean(obj coherence.CachedObject) bool
 	Wake(ctx context.Context)
 	AwaitFresh(ctx context.Context) error
 }

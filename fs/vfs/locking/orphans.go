@@ -23,7 +23,7 @@ const firstOrphan = 1 << 63
 func AdoptOrphans(ended, next *ledger.Ledger) {
 	adoptFences(ended, next)
 	openers := lockOpeners(ended)
-	adopted := map[holder]bool{}
+	adopted := map[holderKey]bool{}
 	for _, e := range ended.All(ledger.Lock) {
 		opener, open := openers[holderOf(e)]
 		if !open || !e.Has(exclusive) {
@@ -46,9 +46,9 @@ func AdoptOrphans(ended, next *ledger.Ledger) {
 }
 
 // lockOpeners returns the holders of locks whose file is still open, each with the thread that has opened it.
-func lockOpeners(l *ledger.Ledger) map[holder]uint32 {
+func lockOpeners(l *ledger.Ledger) map[holderKey]uint32 {
 	threads := map[uint64]uint32{}
-	openers := map[holder]uint32{}
+	openers := map[holderKey]uint32{}
 	for _, e := range l.All(ledger.Handle) {
 		threads[e.ID] = e.PID
 	}
@@ -104,7 +104,7 @@ func (m *Manager) endOrphans(over func(ledger.Entry) bool) {
 }
 
 // liveOrphans returns the orphans, but none before Recover.
-func (r *recovery) liveOrphans() []ledger.Entry {
+func (r *lockRecovery) liveOrphans() []ledger.Entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.locks != nil || len(r.orphans) == 0 {
@@ -114,7 +114,7 @@ func (r *recovery) liveOrphans() []ledger.Entry {
 }
 
 // orphaned reports whether the locks of x are from an ended mount.
-func (x *lockOwner) orphaned() bool {
+func (x *ownerState) orphaned() bool {
 	for id := range x.through {
 		if id >= firstOrphan {
 			return true

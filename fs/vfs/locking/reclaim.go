@@ -16,20 +16,20 @@ import (
 
 // Programs may count on locks that the log does not have. Their session may have ended while the machine slept, or the
 // mount may have granted them while it was cut off (cutoff.go). Then all locks of the mount are unconfirmed, until
-// meta.Regain has entered them in the log or has failed. Meanwhile requests for locks wait, and so do reads and
+// meta.RegainLocks has entered them in the log or has failed. Meanwhile requests for locks wait, and so do reads and
 // commits that may depend on the locks. It is all or none for each group of files (groups.go).
 
-// History answers what a mount must know to reclaim its locks.
-type History interface {
+// SessionHistory answers what a mount must know to reclaim its locks.
+type SessionHistory interface {
 	// SessionEnd returns the log index at which a session ended, and whether its silence was the reason. It returns
 	// 0 and false for a session that is forgotten.
 	SessionEnd(session uint64) (index uint64, silent bool, err error)
-	// CanReclaim reports whether the format level allows meta.Regain.
+	// CanReclaim reports whether the format level allows meta.RegainLocks.
 	CanReclaim() bool
 }
 
-// unconfirmed says why the locks of a mount are unconfirmed. locks.mu guards it.
-type unconfirmed struct {
+// unconfirmedLocks says why the locks of a mount are unconfirmed. lockRegistry.mu guards it.
+type unconfirmedLocks struct {
 	ended   []uint64             // sessions that have ended since the log had the locks
 	shown   map[meta.Ino]uint64  // files that were locked while cut off, and the index of the state at that time
 	writers map[Handle]*OpenFile // those that could write at the beginning; never changed
@@ -39,22 +39,22 @@ type unconfirmed struct {
 }
 
 // unconfirmLocked makes the locks unconfirmed, if they are not yet. The caller must add the reason.
-func (k *locks) unconfirmLocked(writers map[Handle]*OpenFile) *unconfirmed {
-	u := k.unconfirmed.Load()
+func (lr *lockRegistry) unconfirmLocked(writers map[Handle]*OpenFile) *unconfirmedLocks {
+	u := lr.unconfirmed.Load()
 	if u == nil {
-		u = &unconfirmed{shown: map[meta.Ino]uint64{}, writers: writers, decided: make(chan struct{})}
+		u = &unconfirmedLocks{shown: map[meta.Ino]uint64{}, writers: writers, decided: make(chan struct{})}
 		for _, h := range writers {
 			u.written = append(u.written, h.Ino)
 		}
-		k.unconfirmed.Store(u)
+		lr.unconfirmed.Store(u)
 	}
 	u.changes++
 	return u
 }
 
 // decideLocked lets the waiting calls go on.
-func (k *locks) decideLocked() {
-	if u := k.unconfirmed.Swap(nil); u != nil {
+func (lr *lockRegistry) decideLocked() {
+	if u := lr.unconfirmed.Swap(nil); u != nil {
 		close(u.decided)
 	}
 }
@@ -114,25 +114,25 @@ func (m *Manager) AwaitReclaim(ctx context.Context, ino meta.Ino) error {
 }
 
 // protects reports whether unconfirmed locks may protect the unflushed bytes of a file.
-func (k *locks) protects(ino meta.Ino) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	u := k.unconfirmed.Load()
-	return u != nil && (len(k.files[ino]) > 0 || slices.Contains(u.written, ino))
+func (lr *lockRegistry) protects(ino meta.Ino) bool {
+	lr.mu.Lock()
+	defer lr.mu.Unlock()
+	u := lr.unconfirmed.Load()
+	return u != nil && (len(lr.files[ino]) > 0 || slices.Contains(u.written, ino))
 }
 
-// attempt is one try to reclaim the locks.
-type attempt struct {
-	meta.Regain
+// reclaimAttempt is one try to reclaim the locks.
+type reclaimAttempt struct {
+	meta.RegainLocks
 	ended   []uint64
 	changes int
 	writers map[Handle]*OpenFile
-	owners  []attemptOwner
+	owners  []reclaimOwner
 	loss    Revocation
 }
 
-// attemptOwner describes a lockOwner at the beginning of an attempt.
-type attemptOwner struct {
+// reclaimOwner describes an ownerState at the beginning of an attempt.
+type reclaimOwner struct {
 	ino     meta.Ino
 	handles []Handle
 	lockers []uint32 // processes
@@ -145,15 +145,15 @@ type Revocation struct {
 }
 
 // attempt returns the unconfirmed locks, or false if there are none.
-func (k *locks) attempt() (c attempt, ok bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	u := k.unconfirmed.Load()
+func (lr *lockRegistry) attempt() (c reclaimAttempt, ok bool) {
+	lr.mu.Lock()
+	defer lr.mu.Unlock()
+	u := lr.unconfirmed.Load()
 	if u == nil {
 		return c, false
 	}
-	if len(k.files) == 0 || len(u.ended)+len(u.shown) == 0 {
-		k.decideLocked()
+	if len(lr.files) == 0 || len(u.ended)+len(u.shown) == 0 {
+		lr.decideLocked()
 		return c, false
 	}
 
@@ -165,14 +165,14 @@ func (k *locks) attempt() (c attempt, ok bool) {
 		c.Since = min(c.Since, index)
 	}
 
-	inos := slices.AppendSeq(slices.Clone(u.written), maps.Keys(k.files))
+	inos := slices.AppendSeq(slices.Clone(u.written), maps.Keys(lr.files))
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
 		file := meta.FileLocks{Ino: ino}
-		for _, x := range k.files[ino] {
+		for _, x := range lr.files[ino] {
 			file.Held = append(file.Held, x.table.Held...)
 			x.logged = true
-			owner := attemptOwner{ino: ino, handles: slices.Collect(maps.Keys(x.through))}
+			owner := reclaimOwner{ino: ino, handles: slices.Collect(maps.Keys(x.through))}
 			for _, l := range x.table.Held {
 				owner.lockers = append(owner.lockers, l.PID)
 			}
@@ -213,7 +213,7 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 }
 
 // reclaim completes c and carries it out. If it returns nil, each lock is reclaimed or lost.
-func (m *Manager) reclaim(ctx context.Context, c *attempt) error {
+func (m *Manager) reclaim(ctx context.Context, c *reclaimAttempt) error {
 	evicted := false
 	for i, session := range c.ended {
 		index, silent, err := m.o.History.SessionEnd(session)
@@ -254,7 +254,7 @@ func (m *Manager) reclaim(ctx context.Context, c *attempt) error {
 }
 
 // reclaimGroups finds the lost groups by bisection, so that many intact ones need few ops.
-func (m *Manager) reclaimGroups(ctx context.Context, c *attempt, groups [][]meta.FileLocks) error {
+func (m *Manager) reclaimGroups(ctx context.Context, c *reclaimAttempt, groups [][]meta.FileLocks) error {
 	err := m.proposeReclaim(ctx, c.Since, groups...)
 	if !cannotReclaim(err) {
 		return err
@@ -277,7 +277,7 @@ func (m *Manager) proposeReclaim(ctx context.Context, since uint64, groups ...[]
 	if len(files) > meta.RegainMax {
 		return fault.New("regain locks", fault.TooManyLocks, "%d files are locked or open for writing", len(files))
 	}
-	_, err := m.mount.ApplyUnder(ctx, m.mount.Session(), meta.Regain{Since: since, Files: files})
+	_, err := m.mount.ApplyUnder(ctx, m.mount.Session(), meta.RegainLocks{Since: since, Files: files})
 	return err
 }
 
@@ -287,7 +287,7 @@ func cannotReclaim(err error) bool {
 }
 
 // revokeGroup gives up the locks of a group, and notes that in c.
-func (m *Manager) revokeGroup(c *attempt, files []meta.FileLocks, why error) {
+func (m *Manager) revokeGroup(c *reclaimAttempt, files []meta.FileLocks, why error) {
 	c.loss.Why = cmp.Or(c.loss.Why, why)
 	for _, file := range files {
 		if len(file.Held) > 0 {

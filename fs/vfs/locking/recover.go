@@ -21,12 +21,12 @@ import (
 // the log has (state.OpenSession). Recover compares the two. The log may have more, because of calls that the
 // crash has ended; these locks are given up. If it has fewer, the mount must end.
 
-// recovery has the locks of the last daemon.
-type recovery struct {
+// lockRecovery has the locks of the last daemon.
+type lockRecovery struct {
 	ending clock.Mutex // held while orphans are given up
 
 	mu      sync.Mutex
-	locks   map[holder]*lockOwner // until Recover
+	locks   map[holderKey]*ownerState // until Recover
 	orphans map[Handle]ledger.Entry
 }
 
@@ -54,15 +54,15 @@ func (m *Manager) Resume(ctx context.Context) error {
 
 // Flags of ledger.Lock and ledger.Locker.
 const (
-	wholeFile ledger.Flags = 1 << iota
+	wholeFile ledger.RecordFlags = 1 << iota
 	exclusive
 )
 
-// record brings the ledger and k.dirs up to date with the locks of an owner. A crash in between leaves the old and the
+// record brings the ledger and lr.dirs up to date with the locks of an owner. A crash in between leaves the old and the
 // new locks. The caller holds mu.
-func (k *locks) record(ino meta.Ino, x *lockOwner) {
-	k.dirs.set(ino, k.anyHoldsLocked(ino, isExclusive))
-	if k.ledger == nil {
+func (lr *lockRegistry) record(ino meta.Ino, x *ownerState) {
+	lr.dirs.set(ino, lr.anyHoldsLocked(ino, isExclusive))
+	if lr.ledger == nil {
 		return
 	}
 
@@ -77,24 +77,24 @@ func (k *locks) record(ino meta.Ino, x *lockOwner) {
 		r, there := old[l]
 		delete(old, l)
 		if !there {
-			r = k.ledger.Add(ledger.Entry{Kind: ledger.Lock, Flags: wholeFile.If(l.Whole) | exclusive.If(l.Write),
+			r = lr.ledger.Add(ledger.Entry{Kind: ledger.Lock, Flags: wholeFile.If(l.Whole) | exclusive.If(l.Write),
 				PID: l.PID, Ino: uint64(ino), ID: l.Owner.ID, Count: l.From, End: l.End})
 		}
 		x.records[l] = r
 	}
 
 	for _, r := range old {
-		k.ledger.Remove(r)
+		lr.ledger.Remove(r)
 	}
 }
 
 // unrecord removes an owner from the ledger.
-func (k *locks) unrecord(x *lockOwner) {
+func (lr *lockRegistry) unrecord(x *ownerState) {
 	for _, r := range x.records {
-		k.ledger.Remove(r)
+		lr.ledger.Remove(r)
 	}
 	for _, r := range x.through {
-		k.ledger.Remove(r)
+		lr.ledger.Remove(r)
 	}
 }
 
@@ -103,18 +103,20 @@ func (k *locks) unrecord(x *lockOwner) {
 func (m *Manager) UnlockFailed(id Handle) { m.data.FailHandles([]Handle{id}) }
 
 // holderOf returns the holder in a record of ledger.Lock or ledger.Locker.
-func holderOf(e ledger.Entry) holder { return holder{meta.Ino(e.Ino), ownerOf{e.ID, e.Has(wholeFile)}} }
+func holderOf(e ledger.Entry) holderKey {
+	return holderKey{meta.Ino(e.Ino), ownerKey{e.ID, e.Has(wholeFile)}}
+}
 
 // recorded returns the owners in the ledger that still have an open handle.
-func (m *Manager) recorded() map[holder]*lockOwner {
-	owners := map[holder]*lockOwner{}
+func (m *Manager) recorded() map[holderKey]*ownerState {
+	owners := map[holderKey]*ownerState{}
 	for r, e := range m.mount.Ledger.All(ledger.Locker) {
 		if _, err := m.mount.OpenFile(Handle(e.Count)); err != nil {
 			m.mount.Ledger.Remove(r)
 			continue
 		}
 		if owners[holderOf(e)] == nil {
-			owners[holderOf(e)] = &lockOwner{logged: true, writable: e.Count < firstOrphan,
+			owners[holderOf(e)] = &ownerState{logged: true, writable: e.Count < firstOrphan,
 				through: map[Handle]*ledger.Record{}, records: map[lock.Lock]*ledger.Record{}}
 		}
 		owners[holderOf(e)].through[Handle(e.Count)] = r
@@ -193,7 +195,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		}
 
 		m.inheritRelocks(h.ino, x)
-		if m.anyBroken(m.handlesOf(h.ino, h.ownerOf)) {
+		if m.anyBroken(m.handlesOf(h.ino, h.ownerKey)) {
 			m.fenceHolders(h.ino)
 			if data, err := m.mappedData(h.ino); len(data) > 0 || err != nil {
 				m.brokenMaps.Store(h.ino, nil)
@@ -205,12 +207,12 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	for ino, held := range logged {
 		for _, l := range held {
 			if l.Owner.ID == lock.Reservation {
-				m.reserved.inherit(lockKind{ino, l.Whole}, owners)
+				m.reserved.inherit(reservationKey{ino, l.Whole}, owners)
 				continue
 			}
 
 			var wanted []lock.Lock
-			if x := owners[holder{ino, ownerOf{l.Owner.ID, l.Whole}}]; x != nil {
+			if x := owners[holderKey{ino, ownerKey{l.Owner.ID, l.Whole}}]; x != nil {
 				wanted = x.table.Held
 			}
 			for _, l := range without(l, wanted) {
@@ -221,8 +223,8 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	return lost
 }
 
-// inheritRelocks calls fences.relocked for the intact exclusive locks of an owner, because 0.6.0 has no such notes.
-func (m *Manager) inheritRelocks(ino meta.Ino, x *lockOwner) {
+// inheritRelocks calls fenceSet.relocked for the intact exclusive locks of an owner, because 0.6.0 has no such notes.
+func (m *Manager) inheritRelocks(ino meta.Ino, x *ownerState) {
 	i := slices.IndexFunc(x.table.Held, isExclusive)
 	for id := range x.through {
 		if h, err := m.mount.OpenFile(id); i >= 0 && err == nil && !h.Health.Failed() {
@@ -251,41 +253,41 @@ func covered(wanted, logged []lock.Lock, exact bool) bool {
 	})
 }
 
-func (k *locks) adopt(h holder, x *lockOwner) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.files[h.ino] == nil {
-		k.files[h.ino] = map[ownerOf]*lockOwner{}
+func (lr *lockRegistry) adopt(h holderKey, x *ownerState) {
+	lr.mu.Lock()
+	defer lr.mu.Unlock()
+	if lr.files[h.ino] == nil {
+		lr.files[h.ino] = map[ownerKey]*ownerState{}
 	}
-	k.files[h.ino][h.ownerOf] = x
+	lr.files[h.ino][h.ownerKey] = x
 	if !h.whole {
-		k.rangeLocked[h.ino] = struct{}{}
+		lr.rangeLocked[h.ino] = struct{}{}
 	}
-	k.record(h.ino, x)
+	lr.record(h.ino, x)
 }
 
 // inherit restores a reservation. Tick replaces it.
-func (rs *reservations) inherit(k lockKind, owners map[holder]*lockOwner) {
-	r := &reservation{session: rs.mount.Session(), leaving: true}
+func (rt *reservationTable) inherit(k reservationKey, owners map[holderKey]*ownerState) {
+	r := &reservation{session: rt.mount.Session(), leaving: true}
 	for h, x := range owners {
 		if h.ino == k.ino && h.whole == k.whole {
 			for _, l := range x.table.Held {
 				if ok, _ := r.Take(l); !ok { // the ledger lacks a call that made another owner's lock shared
-					rs.manager.data.FailHandles(slices.Collect(maps.Keys(x.through)))
+					rt.manager.data.FailHandles(slices.Collect(maps.Keys(x.through)))
 				}
 			}
 		}
 	}
 
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	rs.all[k] = r
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	rt.all[k] = r
 }
 
 // CheckHandover returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.
 func (m *Manager) CheckHandover() error {
 	const op = "file locks"
-	k := &m.locks
+	k := &m.lockRegistry
 	n := 0
 	k.mu.Lock()
 	for _, owners := range k.files {

@@ -19,7 +19,7 @@ import (
 
 // lone are the delegations of a mount that has every file until it is recalled.
 type lone struct {
-	m     *vfstest.Mates
+	m     *vfstest.MountPair
 	mu    sync.Mutex
 	ended map[meta.Ino]bool
 }
@@ -49,10 +49,10 @@ func (l *lone) GiveUp(ctx context.Context, ino meta.Ino) error {
 }
 
 // loneMates are two mounts, of which b has every file that it creates to itself until a looks.
-func loneMates(t *testing.T) (*vfstest.Mates, *lone) {
+func loneMates(t *testing.T) (*vfstest.MountPair, *lone) {
 	t.Helper()
 	var l *lone
-	m := vfstest.NewMatesWith(t, func(m *vfstest.Mates) vfs.Delegations {
+	m := vfstest.NewMatesWith(t, func(m *vfstest.MountPair) vfs.Delegations {
 		l = &lone{m: m, ended: map[meta.Ino]bool{}}
 		return l
 	})

@@ -19,22 +19,22 @@ import (
 // Other mounts use the file as usual. They recall the reservation when it is in the way of a lock.
 
 const (
-	tiedMax = 64 // locks under a tied reservation: one meta.Regain must hold them
+	tiedMax = 64 // locks under a tied reservation: one meta.RegainLocks must hold them
 	// lockRecallWait limits the wait for another mount's reservation. Afterwards it counts as a lock on all bytes.
 	lockRecallWait = 2 * time.Second
 )
 
 // mayTie reports whether a request is a reason for a tied reservation.
-func (rs *reservations) mayTie(a *lockRequest) bool {
+func (rt *reservationTable) mayTie(a *lockRequest) bool {
 	fits := func(l lock.Lock) bool { return !l.Whole && (a.lock.Write || meta.MayBePresence(l)) }
-	return !a.lock.Whole && rs.manager.anyHolds(a.ino, fits) && rs.manager.o.MayReserve() && !rs.manager.anyUnlocks()
+	return !a.lock.Whole && rt.manager.anyHolds(a.ino, fits) && rt.manager.o.MayReserve() && !rt.manager.anyUnlocks()
 }
 
 // tie replaces this mount's locks in the log by the reservation x. It reports whether the log may have x.
-func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *lockRequest, wait bool) bool {
+func (rt *reservationTable) tie(ctx context.Context, k reservationKey, x *reservation, a *lockRequest, wait bool) bool {
 	var t lock.Table
 	var presence lock.Lock
-	err := rs.mount.Newest(func(v meta.View) (err error) {
+	err := rt.mount.Newest(func(v meta.View) (err error) {
 		if t, err = v.Locks(k.ino); err == nil {
 			presence, _, err = v.Rival(k.ino, lock.Lock{End: lock.EndOfAll})
 		}
@@ -52,29 +52,29 @@ func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *
 
 	l.Owner.Session = x.session
 	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedMax || (wait && len(t.Blockers(l)) > 0) ||
-		rs.manager.anyMayQueue(op.Held) || !t.Reserve(x.session, op.PID) {
-		rs.contend(k)
+		rt.manager.anyMayQueue(op.Held) || !t.Reserve(x.session, op.PID) {
+		rt.contend(k)
 		return false
 	}
 
-	rs.mu.Lock()
+	rt.mu.Lock()
 	for _, l := range op.Held {
 		l.Owner.Session = 0
 		x.Take(l)
 	}
-	rs.mu.Unlock()
+	rt.mu.Unlock()
 
-	res, err := rs.mount.ApplyUnder(ctx, x.session, op)
+	res, err := rt.mount.ApplyUnder(ctx, x.session, op)
 	if refused(err) || errors.Is(err, fault.Conflict) {
-		rs.contend(k)
+		rt.contend(k)
 		return false
 	}
 
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
 	x.presence = presence
 	x.index = res.Index
-	x.leaving = x.leaving || err != nil // meta.Regain undoes either outcome
+	x.leaving = x.leaving || err != nil // meta.RegainLocks undoes either outcome
 	return true
 }
 
@@ -86,27 +86,27 @@ func (x *reservation) loose() bool {
 }
 
 // untie replaces the tied reservation of a file, if there is one, and prevents another for a while.
-func (rs *reservations) untie(ctx context.Context, ino meta.Ino) error {
-	k := lockKind{ino: ino}
-	if !rs.isTied(k) {
+func (rt *reservationTable) untie(ctx context.Context, ino meta.Ino) error {
+	k := reservationKey{ino: ino}
+	if !rt.isTied(k) {
 		return nil
 	}
-	rs.contend(k)
-	return rs.handOver(ctx, k)
+	rt.contend(k)
+	return rt.handOver(ctx, k)
 }
 
-func (rs *reservations) isTied(k lockKind) bool {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	return rs.all[k] != nil && rs.all[k].tied
+func (rt *reservationTable) isTied(k reservationKey) bool {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	return rt.all[k] != nil && rt.all[k].tied
 }
 
 // beforeQueue puts the range locks of a request's owner into the log, which needs them to find deadlocks.
-func (rs *reservations) beforeQueue(ctx context.Context, a *lockRequest) error {
+func (rt *reservationTable) beforeQueue(ctx context.Context, a *lockRequest) error {
 	a.mayQueue.Store(true)
-	for _, k := range rs.kinds() {
-		if rs.manager.has(k.ino, ownerOf{id: a.lock.Owner.ID}) {
-			if err := rs.untie(ctx, k.ino); err != nil {
+	for _, k := range rt.kinds() {
+		if rt.manager.has(k.ino, ownerKey{id: a.lock.Owner.ID}) {
+			if err := rt.untie(ctx, k.ino); err != nil {
 				return err
 			}
 		}
@@ -115,8 +115,8 @@ func (rs *reservations) beforeQueue(ctx context.Context, a *lockRequest) error {
 }
 
 // anyMayQueue reports whether the owner of one of these locks has a request that may wait in the log.
-func (k *locks) anyMayQueue(held []lock.Lock) bool {
-	return slices.ContainsFunc(k.allRequests(), func(a *lockRequest) bool {
+func (lr *lockRegistry) anyMayQueue(held []lock.Lock) bool {
+	return slices.ContainsFunc(lr.allRequests(), func(a *lockRequest) bool {
 		return a.mayQueue.Load() &&
 			slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Owner.ID == a.lock.Owner.ID })
 	})

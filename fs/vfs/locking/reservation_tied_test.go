@@ -24,7 +24,7 @@ import (
 )
 
 // withTies runs a test on a fake clock, with two mounts that may tie reservations.
-func withTies(t *testing.T, test func(*testing.T, *vfstest.Mates)) {
+func withTies(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMates(t)
 		_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
@@ -37,12 +37,12 @@ func withTies(t *testing.T, test func(*testing.T, *vfstest.Mates)) {
 	})
 }
 
-func isReserved(t *testing.T, m *vfstest.Mates, ino meta.Ino) bool {
+func isReserved(t *testing.T, m *vfstest.MountPair, ino meta.Ino) bool {
 	return slices.ContainsFunc(m.Table(t, ino).Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
 }
 
 // tied returns a file that b has reserved. Its owner 1 has locked the bytes 0 and 1.
-func tied(t *testing.T, m *vfstest.Mates, name string) (ino meta.Ino, a, b vfs.Handle) {
+func tied(t *testing.T, m *vfstest.MountPair, name string) (ino meta.Ino, a, b vfs.Handle) {
 	t.Helper()
 	ino, a, b = m.OpenOnBoth(t, name)
 	must(t, m.B.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
@@ -56,7 +56,7 @@ func tied(t *testing.T, m *vfstest.Mates, name string) (ino meta.Ino, a, b vfs.H
 // Two mounts answer as one table does, and the log is empty whenever that table is.
 func TestTiedReservationsAgainstOneTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 2))
-	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, a, b := m.OpenOnBoth(t, "f")
 		var model lock.Table
 		side := 0
@@ -108,7 +108,7 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 
 // Reservations begin and end while other requests are on their way to the log.
 func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, a, b := m.OpenOnBoth(t, "f")
 		m.Hold = func(meta.Op) { runtime.Gosched() }
 		var inside atomic.Int32
@@ -146,7 +146,7 @@ func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 }
 
 func TestUnusedTiedReservationEnds(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, _ := tied(t, m, "f")
 		time.Sleep(2 * time.Second)
 		if held := m.Table(t, ino).Held; len(held) != 1 || held[0].End != 2 {
@@ -156,7 +156,7 @@ func TestUnusedTiedReservationEnds(t *testing.T) {
 }
 
 func TestFileThatOthersLockIsNotReserved(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, a, b := m.OpenOnBoth(t, "f")
 		must(t, cmp.Or(m.A.Locks().Lock(bg, a, excl(1), false, nil), m.A.Locks().Unlock(bg, a, excl(1))))
 		must(t, cmp.Or(m.B.Locks().Lock(bg, b, shar(1), false, nil), m.B.Locks().Lock(bg, b, excl(1), false, nil)))
@@ -167,7 +167,7 @@ func TestFileThatOthersLockIsNotReserved(t *testing.T) {
 }
 
 func TestDeadlockThroughATiedReservation(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		_, af, bf := tied(t, m, "f")
 		_, ag, bg2 := m.OpenOnBoth(t, "g")
 		must(t, m.A.Locks().Lock(bg, ag, excl(2), false, nil))
@@ -180,7 +180,7 @@ func TestDeadlockThroughATiedReservation(t *testing.T) {
 
 // The owner keeps exactly the locks that it had.
 func TestUnknownOutcomeOfATiedReservation(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
 		must(t, m.B.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
 		m.Refuse.Store(new(func() error { return fault.Timeout }))

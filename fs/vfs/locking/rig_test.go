@@ -12,7 +12,7 @@ import (
 
 var (
 	bg     = context.Background()
-	update = vfs.Mode{Read: true, Write: true}
+	update = vfs.OpenMode{Read: true, Write: true}
 )
 
 // Shorthands.
@@ -39,7 +39,7 @@ func flock(owner uint64) lock.Lock {
 	return l
 }
 
-func emptyTable(m *vfstest.Mates, t *testing.T, ino meta.Ino) bool {
+func emptyTable(m *vfstest.MountPair, t *testing.T, ino meta.Ino) bool {
 	tab := m.Table(t, ino)
 	return tab.Empty()
 }

@@ -35,18 +35,18 @@ func (p *processSet) add(process uint32) {
 	*p = append(*p, process)
 }
 
-// section is a critical section: the time since an owner has got an exclusive lock. The zero value is none.
-type section struct {
-	number  uint64     // see locks.sections; 0: it began under an earlier daemon
+// criticalSection is a critical section: the time since an owner has got an exclusive lock. The zero value is none.
+type criticalSection struct {
+	number  uint64     // see lockRegistry.sections; 0: it began under an earlier daemon
 	holders processSet // that have opened, locked or unlocked the file
 
-	unprotected fileSet // see locks.unprotected
+	unprotected fileSet // see lockRegistry.unprotected
 }
 
-func (s *section) none() bool { return len(s.holders) == 0 }
+func (s *criticalSection) none() bool { return len(s.holders) == 0 }
 
 // include extends s to cover other, too.
-func (s *section) include(other section) {
+func (s *criticalSection) include(other criticalSection) {
 	if s.none() {
 		s.number = other.number
 		s.unprotected = other.unprotected
@@ -59,17 +59,17 @@ func (s *section) include(other section) {
 	}
 }
 
-func (s *section) heldBy(process uint32) bool { return slices.Contains(s.holders, process) }
+func (s *criticalSection) heldBy(process uint32) bool { return slices.Contains(s.holders, process) }
 
 // mayInvolve reports whether a process may be a holder or its descendant.
-func (s *section) mayInvolve(process uint32) bool {
+func (s *criticalSection) mayInvolve(process uint32) bool {
 	line := slices.Collect(lineage(process))
 	return s.heldBy(0) || len(line) == 0 || slices.ContainsFunc(line, s.heldBy)
 }
 
 // WriteStamp says when and by whom the unflushed changes of a file were made. The file's mutex guards it.
 type WriteStamp struct {
-	section   uint64 // locks.sections at the last change
+	section   uint64 // lockRegistry.sections at the last change
 	processes processSet
 }
 
@@ -87,7 +87,7 @@ func (m *Manager) Stamp(w *WriteStamp, process uint32, clean bool) {
 }
 
 // sectionOf returns the section of an owner that has an exclusive lock in [from, end), and none otherwise.
-func (m *Manager) sectionOf(ino meta.Ino, o ownerOf, from, end uint64) (s section) {
+func (m *Manager) sectionOf(ino meta.Ino, o ownerKey, from, end uint64) (s criticalSection) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	x := m.files[ino][o]
@@ -99,7 +99,7 @@ func (m *Manager) sectionOf(ino meta.Ino, o ownerOf, from, end uint64) (s sectio
 		return s
 	}
 
-	s = section{number: x.section, holders: processSet{x.table.Held[i].PID}, unprotected: x.unprotected}
+	s = criticalSection{number: x.section, holders: processSet{x.table.Held[i].PID}, unprotected: x.unprotected}
 	for id := range x.through {
 		if opener := m.fences.stakeOf(id).opener; opener != 0 {
 			s.holders.add(opener)
@@ -110,14 +110,14 @@ func (m *Manager) sectionOf(ino meta.Ino, o ownerOf, from, end uint64) (s sectio
 
 // leaveSection is called before an owner gives up its locks on [from, end), or makes them shared. It fails only if ctx
 // ends.
-func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) error {
+func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, o ownerKey, from, end uint64) error {
 	s := m.sectionOf(ino, o, from, end)
 	if s.none() {
 		return nil
 	}
 
 	s.holders.add(m.mount.Process(ctx, s.holders[0]))
-	if m.reserved.change(lockKind{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
+	if m.reserved.change(reservationKey{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
 		return nil
 	}
 	if flushed := m.flushSection(ino, s); flushed != nil {
@@ -134,7 +134,7 @@ func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, x *reservatio
 	}
 	if !x.unflushed.none() {
 		x.flushed = m.flushSection(ino, x.unflushed)
-		x.unflushed = section{}
+		x.unflushed = criticalSection{}
 	}
 	if x.flushed == nil {
 		return nil
@@ -144,7 +144,7 @@ func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, x *reservatio
 
 // flushSection begins to publish the files that were changed in s, except for the locked one. The channel is closed
 // when each has had its try. It is nil if there is nothing to wait for.
-func (m *Manager) flushSection(locked meta.Ino, s section) <-chan struct{} {
+func (m *Manager) flushSection(locked meta.Ino, s criticalSection) <-chan struct{} {
 	if m.mount.CutOff() != nil {
 		return nil
 	}
@@ -177,7 +177,7 @@ func (m *Manager) flushSection(locked meta.Ino, s section) <-chan struct{} {
 }
 
 // changedIn reports whether a file has unpublished changes that the lock of s may protect.
-func (m *Manager) changedIn(file DirtyFile, s section) bool {
+func (m *Manager) changedIn(file DirtyFile, s criticalSection) bool {
 	if file.Stamp.section < s.number || m.mount.InNewDir(file.Ino) {
 		return false
 	}

@@ -108,7 +108,7 @@ func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
 
 // Each flush takes longer than a recall waits, and the file gets new bytes all the time.
 func TestRepeatedRecallsShareOneFlush(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.Mates) {
+	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		locked, h, _ := m.OpenOnBoth(t, "lock")
 		_, log, _ := m.OpenOnBoth(t, "log")
 		m.Blocks.OnWrite = func([]byte) error {

@@ -24,8 +24,8 @@ func (s fileSet) common(other fileSet) (both fileSet) {
 	return both
 }
 
-// streams knows the files that have at least streamBytes in their buffers. Its mutex is an innermost one.
-type streams struct {
+// streamingFiles knows the files that have at least streamBytes in their buffers. Its mutex is an innermost one.
+type streamingFiles struct {
 	mu    sync.Mutex
 	files fileSet
 }
@@ -48,21 +48,21 @@ func (m *Manager) BufferResized(ino meta.Ino, before, after int64) {
 
 // unprotected returns the files that an exclusive lock on ino does not protect, if it is taken now. These are the
 // streams, except for those that may have grown under another lock on ino that is still held.
-func (k *locks) unprotected(ino meta.Ino) fileSet {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.unprotectedLocked(ino)
+func (lr *lockRegistry) unprotected(ino meta.Ino) fileSet {
+	lr.mu.Lock()
+	defer lr.mu.Unlock()
+	return lr.unprotectedLocked(ino)
 }
 
-func (k *locks) unprotectedLocked(ino meta.Ino) fileSet {
-	k.streams.mu.Lock()
-	files := k.streams.files
-	k.streams.mu.Unlock()
+func (lr *lockRegistry) unprotectedLocked(ino meta.Ino) fileSet {
+	lr.streams.mu.Lock()
+	files := lr.streams.files
+	lr.streams.mu.Unlock()
 	if len(files) == 0 {
 		return nil
 	}
 
-	for _, owner := range k.files[ino] {
+	for _, owner := range lr.files[ino] {
 		if slices.ContainsFunc(owner.table.Held, isExclusive) {
 			files = files.common(owner.unprotected)
 		}

@@ -20,7 +20,7 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 		return err
 	}
 
-	o := ownerOf{l.Owner.ID, l.Whole}
+	o := ownerKey{l.Owner.ID, l.Whole}
 	onlyReads := m.grantsOffline() && !m.holdsAny(h.Ino, o, isExclusive)
 	err = m.unlock(ctx, h.Ino, o, l.From, l.End)
 	if onlyReads && errors.Is(err, fault.ReadOnly) { // the unflushed bytes are older than its lock
@@ -36,14 +36,14 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 // on the file end.
 func (m *Manager) UnlockOnClose(ctx context.Context, id Handle, owner uint64) error {
 	h, err := m.mount.OpenFile(id)
-	if err != nil || h.Ino == 0 || !m.has(h.Ino, ownerOf{id: owner}) {
+	if err != nil || h.Ino == 0 || !m.has(h.Ino, ownerKey{id: owner}) {
 		return err
 	}
-	return m.unlock(ctx, h.Ino, ownerOf{id: owner}, 0, lock.EndOfAll)
+	return m.unlock(ctx, h.Ino, ownerKey{id: owner}, 0, lock.EndOfAll)
 }
 
 // unlock gives up the locks that an owner has on the bytes [from, end) of a file.
-func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) error {
+func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerKey, from, end uint64) error {
 	seen, has := m.state(ino, o)
 	if !has {
 		return nil
@@ -53,9 +53,9 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end
 	flushErr = cmp.Or(flushErr, m.publishFor(ctx, ino, o, end))
 	unfinished := cmp.Or(m.leaveSection(ctx, ino, o, from, end), flushErr)
 	if unfinished != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flushes have ended
-		m.beginUnlock(holder{ino, o})
+		m.beginUnlock(holderKey{ino, o})
 		m.data.Background(ino, func(ctx context.Context) {
-			defer m.endUnlock(holder{ino, o})
+			defer m.endUnlock(holderKey{ino, o})
 			if err := m.unlock(ctx, ino, o, from, end); err != nil {
 				m.mount.Log.Info("cannot give up the lock of a dead program yet", "ino", ino, "err", err)
 			}
@@ -78,7 +78,7 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end
 		return flushErr
 	}
 
-	err := m.awaitConfirmed(ctx) // a Regain that is on its way may have these locks
+	err := m.awaitConfirmed(ctx) // a RegainLocks that is on its way may have these locks
 	if err == nil {
 		err = m.applyUnlock(ctx, op)
 	}
@@ -107,7 +107,7 @@ func (m *Manager) applyUnlock(ctx context.Context, op meta.Unlock) (err error) {
 		send()
 		return err
 	}
-	for !m.reserved.unlessReserved(lockKind{op.Ino, op.Whole}, send) {
+	for !m.reserved.unlessReserved(reservationKey{op.Ino, op.Whole}, send) {
 		if here, err := m.reserved.unlock(ctx, op); here || err != nil {
 			return err
 		}
@@ -116,8 +116,8 @@ func (m *Manager) applyUnlock(ctx context.Context, op meta.Unlock) (err error) {
 }
 
 // Release gives up the locks that were taken through a closed handle: flocks, locks of the open file, and those of a
-// process whose close was not reported (see vfs.Opened.NoFlush). That may be long after the close. A process that has
-// since locked the file through another handle keeps all its locks.
+// process whose close was not reported (see vfs.OpenResult.NoFlush). That may be long after the close. A process that
+// has since locked the file through another handle keeps all its locks.
 func (m *Manager) Release(id Handle, h *OpenFile) {
 	for _, o := range m.closeHandle(h.Ino, id) {
 		ctx, cancel := context.WithTimeout(context.Background(), m.mount.Stretch(m.mount.FlushTimeout))
@@ -125,7 +125,7 @@ func (m *Manager) Release(id Handle, h *OpenFile) {
 			m.mount.Log.Info("cannot give up the locks of a closed file yet", "ino", h.Ino, "err", err)
 		}
 		cancel()
-		m.endUnlock(holder{h.Ino, o})
+		m.endUnlock(holderKey{h.Ino, o})
 	}
 }
 
@@ -136,7 +136,7 @@ func (m *Manager) cancel(a *lockRequest) {
 	m.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, Cancel: a.id})
 	keep := a.held
 	if !a.lock.Write && slices.ContainsFunc(keep, isExclusive) {
-		m.failOwner(holder{a.ino, ownerOf{a.lock.Owner.ID, a.lock.Whole}})
+		m.failOwner(holderKey{a.ino, ownerKey{a.lock.Owner.ID, a.lock.Whole}})
 		keep = nil
 	}
 

@@ -1,6 +1,6 @@
 // Package loss remembers the errors that a mount owes its programs, because changes have failed after their calls had
-// succeeded. Book.Record notes such a loss, and Book.Report hands it to a program. The ledger passes the notes on to
-// the next daemon. A Book calls nothing under its lock, so its callers may hold any other.
+// succeeded. Tracker.Record notes such a loss, and Tracker.Report hands it to a program. The ledger passes the notes on
+// to the next daemon. A Tracker calls nothing under its lock, so its callers may hold any other.
 package loss
 
 import (
@@ -26,50 +26,51 @@ const (
 	Pages   // none, but the kernel may show bytes that the file lacks
 )
 
-// Call is a call that reports losses. A rename over another file counts as a Sync.
-type Call uint8
+// ReportingCall is a call that reports losses. A rename over another file counts as a Sync.
+type ReportingCall uint8
 
 const (
-	Close Call = iota
+	Close ReportingCall = iota
 	Sync
 	SyncDir
 )
 
 // Flags in the ledger. fs/vfs defines the others of the same records.
 const (
-	failed ledger.Flags = 1 << 8  // of a Handle: see Handle.Failed
-	broken ledger.Flags = 1 << 9  // of a Handle: see Handle.Broken
-	untold ledger.Flags = 1 << 11 // of a Handle: it has yet to report an error
+	failed ledger.RecordFlags = 1 << 8  // of a HandleErrors: see HandleErrors.Failed
+	broken ledger.RecordFlags = 1 << 9  // of a HandleErrors: see HandleErrors.Broken
+	untold ledger.RecordFlags = 1 << 11 // of a HandleErrors: it has yet to report an error
 
-	Unreported ledger.Flags = 1 << 2 // of a File: see NextSync
+	Unreported ledger.RecordFlags = 1 << 2 // of a File: see NextSync
 )
 
 const dirsMax = 1024 // beyond that, the errors of directories are forgotten
 
-// Book has the losses of one mount.
-type Book struct {
+// Tracker has the losses of one mount.
+type Tracker struct {
 	ledger *ledger.Ledger
 	store  func(ino meta.Ino, unreported bool)
 	pages  atomic.Bool
 
 	mu         sync.Mutex
-	open       map[*Handle]meta.Ino
+	open       map[*HandleErrors]meta.Ino
 	unreported map[meta.Ino]*ledger.Record
 	dirs       map[meta.Ino]error
 }
 
-// Handle has the losses of one open file.
-type Handle struct {
+// HandleErrors has the losses of one open file.
+type HandleErrors struct {
 	flags  atomic.Uint32
 	record *ledger.Record
-	untold error // guarded by Book.mu
+	untold error // guarded by Tracker.mu
 }
 
 // New returns a book with the losses in l, which may be nil. A ledger ends with its peer, so store must remember the
 // files whose next fsync fails. stored are those that it has from earlier.
-func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported bool)) *Book {
-	b := &Book{ledger: l, store: store, open: map[*Handle]meta.Ino{}, unreported: map[meta.Ino]*ledger.Record{},
-		dirs: map[meta.Ino]error{}}
+func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported bool)) *Tracker {
+	b := &Tracker{ledger: l, store: store, open: map[*HandleErrors]meta.Ino{},
+		unreported: map[meta.Ino]*ledger.Record{},
+		dirs:       map[meta.Ino]error{}}
 
 	counts := map[uint64]uint64{} // 0.5.0 counts the errors of each file, and those that each handle has reported
 	for r, e := range l.All(ledger.File) {
@@ -95,45 +96,45 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 }
 
 // Open adds a handle, which has the entry e in the record r.
-func (b *Book) Open(h *Handle, r *ledger.Record, e ledger.Entry) {
+func (t *Tracker) Open(h *HandleErrors, r *ledger.Record, e ledger.Entry) {
 	h.record = r
 	h.flags.Store(uint32(e.Flags))
 	if e.Has(untold) {
 		h.untold = fault.New("vfs", fault.Ended, "a change of inode %d failed under an earlier daemon", e.Ino)
 	}
 
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.open[h] = meta.Ino(e.Ino)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.open[h] = meta.Ino(e.Ino)
 }
 
 // Release removes a handle. Call it before its record is removed.
-func (b *Book) Release(h *Handle) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	delete(b.open, h)
+func (t *Tracker) Release(h *HandleErrors) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.open, h)
 	h.record = nil
 }
 
 // Record notes a loss of ino. Only Once and DirSync need err.
-func (b *Book) Record(ino meta.Ino, effect Effect, err error) {
+func (t *Tracker) Record(ino meta.Ino, effect Effect, err error) {
 	if effect&(NextSync|Pages) != 0 {
-		b.pages.Store(true)
+		t.pages.Store(true)
 	}
 	if effect&NextSync != 0 {
-		b.keep(ino, b.ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: Unreported}))
+		t.keep(ino, t.ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: Unreported}))
 	}
 
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if effect&DirSync != 0 {
-		if len(b.dirs) >= dirsMax {
-			clear(b.dirs)
+		if len(t.dirs) >= dirsMax {
+			clear(t.dirs)
 		}
-		b.dirs[ino] = err
+		t.dirs[ino] = err
 	}
 
-	for h, of := range b.open {
+	for h, of := range t.open {
 		if of == ino && effect&Once != 0 {
 			h.untold = err
 			h.record.Mark(untold, true)
@@ -144,20 +145,20 @@ func (b *Book) Record(ino meta.Ino, effect Effect, err error) {
 	}
 }
 
-func (b *Book) keep(ino meta.Ino, r *ledger.Record) {
-	b.store(ino, true)
-	b.mu.Lock()
-	old := b.unreported[ino]
-	b.unreported[ino] = cmp.Or(old, r)
-	b.mu.Unlock()
+func (t *Tracker) keep(ino meta.Ino, r *ledger.Record) {
+	t.store(ino, true)
+	t.mu.Lock()
+	old := t.unreported[ino]
+	t.unreported[ino] = cmp.Or(old, r)
+	t.mu.Unlock()
 	if old != nil {
-		b.ledger.Remove(r)
+		t.ledger.Remove(r)
 	}
 }
 
 // Report returns the error of a call on ino, whose own result is err. h is nil for a call without an open file.
-func (b *Book) Report(call Call, ino meta.Ino, h *Handle, err error) error {
-	b.mu.Lock()
+func (t *Tracker) Report(call ReportingCall, ino meta.Ino, h *HandleErrors, err error) error {
+	t.mu.Lock()
 	if h != nil && h.untold != nil {
 		err = cmp.Or(err, h.untold)
 		h.untold = nil
@@ -165,19 +166,19 @@ func (b *Book) Report(call Call, ino meta.Ino, h *Handle, err error) error {
 	}
 
 	if call == SyncDir {
-		err = cmp.Or(b.dirs[ino], err)
-		delete(b.dirs, ino)
+		err = cmp.Or(t.dirs[ino], err)
+		delete(t.dirs, ino)
 	}
 
-	r, owed := b.unreported[ino]
+	r, owed := t.unreported[ino]
 	if owed = owed && call == Sync; owed {
-		delete(b.unreported, ino)
+		delete(t.unreported, ino)
 	}
-	b.mu.Unlock()
+	t.mu.Unlock()
 
 	if owed {
-		b.ledger.Remove(r)
-		b.store(ino, false)
+		t.ledger.Remove(r)
+		t.store(ino, false)
 	}
 
 	if owed || (h != nil && h.Broken() && (call == Sync || err == nil)) {
@@ -187,29 +188,29 @@ func (b *Book) Report(call Call, ino meta.Ino, h *Handle, err error) error {
 }
 
 // Owes reports whether the next fsync of ino will fail.
-func (b *Book) Owes(ino meta.Ino) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	_, owed := b.unreported[ino]
+func (t *Tracker) Owes(ino meta.Ino) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, owed := t.unreported[ino]
 	return owed
 }
 
 // StalePages reports whether any loss had the effect Pages.
-func (b *Book) StalePages() bool { return b.pages.Load() }
+func (t *Tracker) StalePages() bool { return t.pages.Load() }
 
 // Fail makes one open handle fail, for example because its locks have ended. Report gives no error for it.
-func (h *Handle) Fail() { h.mark(failed) }
+func (h *HandleErrors) Fail() { h.mark(failed) }
 
-func (h *Handle) mark(f ledger.Flags) {
+func (h *HandleErrors) mark(f ledger.RecordFlags) {
 	h.flags.Or(uint32(f))
 	h.record.Mark(f, true)
 }
 
 // Failed reports whether reads, writes and locks through h must fail.
-func (h *Handle) Failed() bool { return h.flags.Load()&uint32(failed) != 0 }
+func (h *HandleErrors) Failed() bool { return h.flags.Load()&uint32(failed) != 0 }
 
 // Broken reports whether its close and fsync must fail too.
-func (h *Handle) Broken() bool { return h.flags.Load()&uint32(broken) != 0 }
+func (h *HandleErrors) Broken() bool { return h.flags.Load()&uint32(broken) != 0 }
 
 // OfBytes returns the error for lost bytes of ino.
 func OfBytes(ino meta.Ino) error {

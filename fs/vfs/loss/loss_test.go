@@ -11,9 +11,9 @@ import (
 const ino = 7
 
 // start returns the book of a new daemon, and its handle of the file.
-func start(memory []byte) (*Book, *Handle) {
+func start(memory []byte) (*Tracker, *HandleErrors) {
 	l := ledger.Open(memory)
-	h := &Handle{}
+	h := &HandleErrors{}
 	b := New(l, nil, func(meta.Ino, bool) {})
 	for r, e := range l.All(ledger.Handle) {
 		b.Open(h, r, e)
@@ -23,7 +23,7 @@ func start(memory []byte) (*Book, *Handle) {
 
 func ledgerWith(entries ...ledger.Entry) []byte {
 	memory := make([]byte, 1<<20)
-	l := ledger.New(memory, ledger.Terms{})
+	l := ledger.New(memory, ledger.MountTerms{})
 	for _, e := range entries {
 		l.Add(e)
 	}
@@ -31,7 +31,7 @@ func ledgerWith(entries ...ledger.Entry) []byte {
 }
 
 func TestEffectsOutliveTheirDaemon(t *testing.T) {
-	calls := [...]Call{Close, Close, Sync, Sync}
+	calls := [...]ReportingCall{Close, Close, Sync, Sync}
 	for effect, want := range map[Effect][len(calls)]bool{
 		Once: {true}, ForGood: {true, true, true, true}, NextSync: {2: true}, DirSync: {}, Pages: {},
 	} {

@@ -34,50 +34,52 @@ const (
 
 var pageBytes = int64(os.Getpagesize())
 
-// span is the bytes from one offset up to another.
-type span struct{ from, end int64 }
+// byteRange is the bytes from one offset up to another.
+type byteRange struct{ from, end int64 }
 
-func spanOf(off int64, bytes int) span { return span{off, off + int64(bytes)} }
+func spanOf(off int64, bytes int) byteRange { return byteRange{off, off + int64(bytes)} }
 
 // within returns the part of s that lies in other.
-func (s span) within(other span) span { return span{max(s.from, other.from), min(s.end, other.end)} }
+func (r byteRange) within(other byteRange) byteRange {
+	return byteRange{max(r.from, other.from), min(r.end, other.end)}
+}
 
-func (s span) empty() bool { return s.from >= s.end }
+func (r byteRange) empty() bool { return r.from >= r.end }
 
-// read is a READ that fills cached pages. It has their locks until it is answered.
-type read struct {
-	span
+// cacheRead is a READ that fills cached pages. It has their locks until it is answered.
+type cacheRead struct {
+	byteRange
 	safeFor    uint32 // a thread whose next write begins after the read has begun; 0: none is known
 	endedFirst bool   // it has ended before the daemon got the next write
 }
 
-// Write is a WRITE that does not come from a memory map.
-type Write struct {
+// WriteRequest is a WRITE that does not come from a memory map.
+type WriteRequest struct {
 	Thread uint32 // 0: unknown
 	Off    int64
 	Data   []byte
 	Direct bool // it bypasses the cache, and so locks no page
 }
 
-func (w *Write) span() span { return spanOf(w.Off, len(w.Data)) }
+func (w *WriteRequest) span() byteRange { return spanOf(w.Off, len(w.Data)) }
 
-// File follows the requests for one file that is open for writing. The zero value is ready for use. The methods of a
-// nil File do nothing.
-type File struct {
+// FileTracker follows the requests for one file that is open for writing. The zero value is ready for use. The methods
+// of a nil FileTracker do nothing.
+type FileTracker struct {
 	mu     sync.Mutex
-	reads  []*read                // since the previous write
-	write  *Write                 // in progress, or nil
-	mapped map[chan struct{}]span // the mapped writes in progress; each closes its channel when it ends
-	late   []<-chan struct{}      // drops that have outlasted the wait of their write
+	reads  []*cacheRead                // since the previous write
+	write  *WriteRequest               // in progress, or nil
+	mapped map[chan struct{}]byteRange // the mapped writes in progress; each closes its channel when it ends
+	late   []<-chan struct{}           // drops that have outlasted the wait of their write
 }
 
 // Reading must be called before the bytes for cached pages are read. Call end afterwards.
-func (f *File) Reading(thread uint32, off int64, bytes int) (end func()) {
+func (f *FileTracker) Reading(thread uint32, off int64, bytes int) (end func()) {
 	if f == nil {
 		return func() {}
 	}
 
-	r := &read{span: spanOf(off, bytes), safeFor: thread}
+	r := &cacheRead{byteRange: spanOf(off, bytes), safeFor: thread}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.reads) >= readsMax {
@@ -92,18 +94,18 @@ func (f *File) Reading(thread uint32, off int64, bytes int) (end func()) {
 }
 
 // shorten replaces most reads by one of the whole file. It prefers to keep those that show that a write has no lock.
-func (f *File) shorten() {
-	kept := slices.DeleteFunc(f.reads, func(r *read) bool {
+func (f *FileTracker) shorten() {
+	kept := slices.DeleteFunc(f.reads, func(r *cacheRead) bool {
 		return r.endedFirst || (f.write != nil && r.within(f.write.span()).empty())
 	})
 	kept = kept[:min(len(kept), readsMax/2)]
-	f.reads = append(kept, &read{span: span{0, math.MaxInt64}, endedFirst: true})
+	f.reads = append(kept, &cacheRead{byteRange: byteRange{0, math.MaxInt64}, endedFirst: true})
 }
 
 // AboutToWrite reports a request of a thread that has not yet copied any bytes, so the reads up to now cannot harm its
 // next write. That avoids most needless drops and waits: whenever the kernel has got new attributes, and so may have
 // dropped pages, it asks for security.capability before a write.
-func (f *File) AboutToWrite(thread uint32) {
+func (f *FileTracker) AboutToWrite(thread uint32) {
 	if f == nil {
 		return
 	}
@@ -114,11 +116,11 @@ func (f *File) AboutToWrite(thread uint32) {
 	}
 }
 
-// Drop begins to drop the cached pages of a range. The channel is closed when they are gone.
-type Drop func(off, bytes int64) <-chan struct{}
+// DropFunc begins to drop the cached pages of a range. The channel is closed when they are gone.
+type DropFunc func(off, bytes int64) <-chan struct{}
 
 // Writing must be called before w is carried out. Call end before the reply.
-func (f *File) Writing(ctx context.Context, w Write, drop Drop) (end func(written int)) {
+func (f *FileTracker) Writing(ctx context.Context, w WriteRequest, drop DropFunc) (end func(written int)) {
 	if f == nil {
 		return func(int) {}
 	}
@@ -129,7 +131,7 @@ func (f *File) Writing(ctx context.Context, w Write, drop Drop) (end func(writte
 }
 
 // finish drops the refilled pages of w, also after an error: a write with O_SYNC can fail after it has taken its bytes.
-func (f *File) finish(ctx context.Context, w *Write, written int, drop Drop) {
+func (f *FileTracker) finish(ctx context.Context, w *WriteRequest, written int, drop DropFunc) {
 	f.mu.Lock()
 	parts := f.toDrop(w)
 	w.Data = w.Data[:written] // WritingMapped must not store refused bytes
@@ -154,7 +156,7 @@ func (f *File) finish(ctx context.Context, w *Write, written int, drop Drop) {
 
 // AwaitDrops waits for the drops of answered writes. Call it in an fsync, which also follows each write with O_DSYNC.
 // So a commit does not depend on briefWait.
-func (f *File) AwaitDrops(ctx context.Context) {
+func (f *FileTracker) AwaitDrops(ctx context.Context) {
 	if f == nil {
 		return
 	}
@@ -167,7 +169,7 @@ func (f *File) AwaitDrops(ctx context.Context) {
 }
 
 // begin returns the mapped writes that must end before w, because they may have the old bytes.
-func (f *File) begin(w *Write) (first []chan struct{}) {
+func (f *FileTracker) begin(w *WriteRequest) (first []chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.write = w
@@ -180,48 +182,48 @@ func (f *File) begin(w *Write) (first []chan struct{}) {
 }
 
 // refilled reports whether the cache may lack some of w's bytes in s. The caller holds mu.
-func (f *File) refilled(w *Write, s span) bool {
+func (f *FileTracker) refilled(w *WriteRequest, s byteRange) bool {
 	s = s.within(w.span())
-	return slices.ContainsFunc(f.reads, func(r *read) bool {
+	return slices.ContainsFunc(f.reads, func(r *cacheRead) bool {
 		harmless := r.endedFirst && r.safeFor == w.Thread && w.Thread != 0
 		return !harmless && !r.within(s).empty()
 	})
 }
 
-// part is a range to drop, with the longest wait for that.
-type part struct {
-	span
+// pendingDrop is a range to drop, with the longest wait for that.
+type pendingDrop struct {
+	byteRange
 	wait time.Duration
 }
 
 // toDrop returns the parts of w that may be refilled. The caller holds mu.
-func (f *File) toDrop(w *Write) (parts []part) {
+func (f *FileTracker) toDrop(w *WriteRequest) (parts []pendingDrop) {
 	all := w.span()
 	lastPage := (all.end - 1) / pageBytes * pageBytes
-	front := span{all.from, lastPage}
-	last := span{max(all.from, lastPage), all.end}
+	front := byteRange{all.from, lastPage}
+	last := byteRange{max(all.from, lastPage), all.end}
 
 	if f.refilled(w, front) {
-		parts = append(parts, part{front, longWait})
+		parts = append(parts, pendingDrop{front, longWait})
 	}
 	if !f.refilled(w, last) {
 		return parts
 	}
 
 	// If a read has had the page's lock during the write, the write does not have it.
-	readMeanwhile := slices.ContainsFunc(f.reads, func(r *read) bool {
+	readMeanwhile := slices.ContainsFunc(f.reads, func(r *cacheRead) bool {
 		return !r.endedFirst && !r.within(last).empty()
 	})
 	if w.Direct || last.end-last.from == pageBytes || readMeanwhile {
-		return append(parts, part{last, longWait})
+		return append(parts, pendingDrop{last, longWait})
 	}
-	return append(parts, part{last, briefWait})
+	return append(parts, pendingDrop{last, briefWait})
 }
 
 // WritingMapped must be called before mapped pages are written. Call end afterwards. A program may have changed
 // a refilled page, whose other bytes would then undo the write in progress. So WritingMapped puts that write's bytes
 // into p.
-func (f *File) WritingMapped(off int64, p []byte) (end func()) {
+func (f *FileTracker) WritingMapped(off int64, p []byte) (end func()) {
 	if f == nil {
 		return func() {}
 	}
@@ -235,7 +237,7 @@ func (f *File) WritingMapped(off int64, p []byte) (end func()) {
 	}
 
 	if f.mapped == nil {
-		f.mapped = map[chan struct{}]span{}
+		f.mapped = map[chan struct{}]byteRange{}
 	}
 	f.mapped[ended] = s
 	return func() {

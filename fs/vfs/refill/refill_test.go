@@ -13,21 +13,21 @@ const writer, other = 7, 8
 // No drop ever ends here, so the time of a write shows which waits it has chosen.
 func TestWriteDropsRefilledPages(t *testing.T) {
 	page := int(pageBytes)
-	readBy := func(thread uint32) func(*File) {
-		return func(f *File) { f.Reading(thread, 0, 2*page)() }
+	readBy := func(thread uint32) func(*FileTracker) {
+		return func(f *FileTracker) { f.Reading(thread, 0, 2*page)() }
 	}
-	askBy := func(thread uint32) func(*File) {
-		return func(f *File) { f.AboutToWrite(thread) }
+	askBy := func(thread uint32) func(*FileTracker) {
+		return func(f *FileTracker) { f.AboutToWrite(thread) }
 	}
-	readElsewhere := func(f *File) { f.Reading(other, pageBytes, page)() }
-	slowRead := func(f *File) { f.Reading(other, 0, page) }
-	type steps []func(*File)
-	small := Write{Thread: writer, Off: 16, Data: make([]byte, 8)}
-	itsBytes := []span{{16, 24}}
+	readElsewhere := func(f *FileTracker) { f.Reading(other, pageBytes, page)() }
+	slowRead := func(f *FileTracker) { f.Reading(other, 0, page) }
+	type steps []func(*FileTracker)
+	small := WriteRequest{Thread: writer, Off: 16, Data: make([]byte, 8)}
+	itsBytes := []byteRange{{16, 24}}
 	for name, c := range map[string]struct {
 		before, during steps
-		write          Write
-		drops          []span
+		write          WriteRequest
+		drops          []byteRange
 		waits          time.Duration
 	}{
 		"no read":              {write: small},
@@ -41,7 +41,7 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 			before: steps{readBy(other), askBy(other)}, write: small, drops: itsBytes, waits: briefWait,
 		},
 		"unknown threads": {
-			before: steps{readBy(0)}, write: Write{Off: 16, Data: small.Data}, drops: itsBytes, waits: briefWait,
+			before: steps{readBy(0)}, write: WriteRequest{Off: 16, Data: small.Data}, drops: itsBytes, waits: briefWait,
 		},
 		"a forgotten read": {
 			before: append(steps{readBy(other)}, slices.Repeat(steps{readElsewhere}, readsMax)...),
@@ -54,23 +54,23 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 			write:  small, drops: itsBytes, waits: longWait,
 		},
 		"direct": {
-			before: steps{readBy(other)}, write: Write{Thread: writer, Off: 16, Data: small.Data, Direct: true},
+			before: steps{readBy(other)}, write: WriteRequest{Thread: writer, Off: 16, Data: small.Data, Direct: true},
 			drops: itsBytes, waits: longWait,
 		},
 		"a whole page": {
-			before: steps{readBy(other)}, write: Write{Thread: writer, Data: make([]byte, page)},
-			drops: []span{{0, pageBytes}}, waits: longWait,
+			before: steps{readBy(other)}, write: WriteRequest{Thread: writer, Data: make([]byte, page)},
+			drops: []byteRange{{0, pageBytes}}, waits: longWait,
 		},
 		"parts of two pages": {
-			before: steps{readBy(other)}, write: Write{Thread: writer, Off: 16, Data: make([]byte, page)},
-			drops: []span{{16, pageBytes}, {pageBytes, pageBytes + 16}}, waits: longWait + briefWait,
+			before: steps{readBy(other)}, write: WriteRequest{Thread: writer, Off: 16, Data: make([]byte, page)},
+			drops: []byteRange{{16, pageBytes}, {pageBytes, pageBytes + 16}}, waits: longWait + briefWait,
 		},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			var f File
-			var drops []span
+			var f FileTracker
+			var drops []byteRange
 			drop := func(off, bytes int64) <-chan struct{} {
-				drops = append(drops, span{off, off + bytes})
+				drops = append(drops, byteRange{off, off + bytes})
 				return nil
 			}
 			began := time.Now()
@@ -92,11 +92,11 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 
 func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var f File
+		var f FileTracker
 		f.Reading(other, 0, 8)()
 		began := time.Now()
 		time.AfterFunc(time.Second, f.WritingMapped(0, []byte("oooooooo")))
-		f.Writing(t.Context(), Write{Thread: writer, Off: 2, Data: []byte("new")}, nil)
+		f.Writing(t.Context(), WriteRequest{Thread: writer, Off: 2, Data: []byte("new")}, nil)
 		if waited := time.Since(began); waited != time.Second {
 			t.Errorf("the write has begun after %v", waited)
 		}
@@ -105,13 +105,13 @@ func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 
 func TestFsyncAwaitsALateDrop(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var f File
+		var f FileTracker
 		f.Reading(other, 0, 8)()
 		began := time.Now()
 		done := make(chan struct{})
 		time.AfterFunc(time.Second, func() { close(done) })
 		drop := func(_, _ int64) <-chan struct{} { return done }
-		f.Writing(t.Context(), Write{Thread: writer, Data: []byte("new")}, drop)(3)
+		f.Writing(t.Context(), WriteRequest{Thread: writer, Data: []byte("new")}, drop)(3)
 		f.AwaitDrops(t.Context())
 		if waited := time.Since(began); waited != time.Second {
 			t.Errorf("the fsync has gone on after %v", waited)
@@ -122,14 +122,14 @@ func TestFsyncAwaitsALateDrop(t *testing.T) {
 func TestDropStoresNoRefusedBytes(t *testing.T) {
 	for written, want := range []string{"ooo", "noo", "neo", "new"} {
 		clocktest.Run(t, func(t *testing.T) {
-			var f File
+			var f FileTracker
 			f.Reading(other, 0, 8)()
 			page := []byte("ooo")
 			drop := func(_, _ int64) <-chan struct{} {
 				f.WritingMapped(0, page)()
 				return nil
 			}
-			f.Writing(t.Context(), Write{Thread: writer, Data: []byte("new")}, drop)(written)
+			f.Writing(t.Context(), WriteRequest{Thread: writer, Data: []byte("new")}, drop)(written)
 			if string(page) != want {
 				t.Errorf("after a write of %d bytes: %q, want %q", written, page, want)
 			}
@@ -138,8 +138,8 @@ func TestDropStoresNoRefusedBytes(t *testing.T) {
 }
 
 func TestOnlyRefilledPagesGetTheWrittenBytes(t *testing.T) {
-	var f File
-	f.Writing(t.Context(), Write{Thread: writer, Off: 2, Data: []byte("abcdefgh")}, nil)
+	var f FileTracker
+	f.Writing(t.Context(), WriteRequest{Thread: writer, Off: 2, Data: []byte("abcdefgh")}, nil)
 	f.Reading(other, 0, 4)()
 	f.Reading(other, 8, 8)()
 	for off, want := range map[int64]string{0: "ooab", 4: "oooo", 8: "ghoo", 12: "oooo"} {

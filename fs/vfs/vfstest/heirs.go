@@ -11,20 +11,20 @@ import (
 	"dfs/fs/vfs"
 )
 
-// Heirs is a drive whose FS can crash. Its successor has the same session, and so the locks that the log has.
-type Heirs struct {
+// CrashableDrive is a drive whose FS can crash. Its successor has the same session, and so the locks that the log has.
+type CrashableDrive struct {
 	*fstest.Drive
 	Memory []byte // of the ledger
 }
 
 // NewHeirs returns a drive with a ledger.
-func NewHeirs(t *testing.T) *Heirs {
+func NewHeirs(t *testing.T) *CrashableDrive {
 	memory := make([]byte, ledger.Bytes(100))
-	return &Heirs{fstest.NewDrive(t, vfs.Options{Ledger: ledger.New(memory, ledger.Terms{})}), memory}
+	return &CrashableDrive{fstest.NewDrive(t, vfs.Options{Ledger: ledger.New(memory, ledger.MountTerms{})}), memory}
 }
 
 // Logged returns the locks of the session in the log.
-func (d *Heirs) Logged(t *testing.T) map[meta.Ino][]lock.Lock {
+func (d *CrashableDrive) Logged(t *testing.T) map[meta.Ino][]lock.Lock {
 	v := meta.NewView(d.Meta.Machine().At(0))
 	defer v.Close()
 	held, err := v.HeldBy(d.Meta.Session())
@@ -33,7 +33,7 @@ func (d *Heirs) Logged(t *testing.T) map[meta.Ino][]lock.Lock {
 }
 
 // Crash reports whether the locks were lost.
-func (d *Heirs) Crash(t *testing.T) bool {
+func (d *CrashableDrive) Crash(t *testing.T) bool {
 	d.Memory = slices.Clone(d.Memory)
 	d.FS = d.Bare(vfs.Options{Ledger: ledger.Open(d.Memory)})
 	d.FS.OpenPagesDropped()
@@ -41,16 +41,16 @@ func (d *Heirs) Crash(t *testing.T) bool {
 }
 
 // MountAnew is a crash that ends the mount.
-func (d *Heirs) MountAnew(t *testing.T) {
+func (d *CrashableDrive) MountAnew(t *testing.T) {
 	ended := ledger.Open(d.Memory)
 	d.Memory = make([]byte, len(d.Memory))
-	vfs.Bequeath(ended, ledger.New(d.Memory, ledger.Terms{}))
+	vfs.Bequeath(ended, ledger.New(d.Memory, ledger.MountTerms{}))
 	d.Crash(t)
 	Must(t, d.FS.Resume(bg))
 }
 
 // InFlight applies the op of a call that the crash ends.
-func (d *Heirs) InFlight(t *testing.T, op meta.Op) {
+func (d *CrashableDrive) InFlight(t *testing.T, op meta.Op) {
 	_, err := d.Meta.Apply(bg, op)
 	Must(t, err)
 }

@@ -19,8 +19,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Mates are two mounts of one drive with a session each.
-type Mates struct {
+// MountPair are two mounts of one drive with a session each.
+type MountPair struct {
 	A, B         *vfs.FS
 	MetaA, MetaB *metatest.Local
 	Blocks       *fstest.Blocks
@@ -34,18 +34,18 @@ type Mates struct {
 	Skipped   atomic.Int64 // A's clock is so many nanoseconds ahead
 }
 
-// SessionOfB is the session of Mates.B.
+// SessionOfB is the session of MountPair.B.
 const SessionOfB = 77
 
 // NewMates returns two mounts without delegations.
-func NewMates(t *testing.T) *Mates { return NewMatesWith(t, nil) }
+func NewMates(t *testing.T) *MountPair { return NewMatesWith(t, nil) }
 
 // NewMatesWith gives B delegations. nil: it has none.
-func NewMatesWith(t *testing.T, alone func(*Mates) vfs.Delegations) *Mates {
+func NewMatesWith(t *testing.T, alone func(*MountPair) vfs.Delegations) *MountPair {
 	t.Helper()
 	am, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
 	Must(t, err)
-	m := &Mates{MetaA: am}
+	m := &MountPair{MetaA: am}
 	am.Machine().Subscribe(m)
 	m.MetaB, err = am.Join(SessionOfB, 1)
 	Must(t, err)
@@ -66,17 +66,17 @@ func NewMatesWith(t *testing.T, alone func(*Mates) vfs.Delegations) *Mates {
 		o.Delegations = alone(m)
 	}
 	m.B = fstest.NewFS(m.MetaB.Machine(), m.StoreOfB(), blocks,
-		mateLease{coherencetest.SingleMount{Store: m.MetaB}, m}, o)
+		secondCoherence{coherencetest.SingleMount{Store: m.MetaB}, m}, o)
 	return m
 }
 
-// mateLease is B's coherence.
-type mateLease struct {
+// secondCoherence is B's coherence.
+type secondCoherence struct {
 	coherencetest.SingleMount
-	m *Mates
+	m *MountPair
 }
 
-func (c mateLease) AwaitFresh(context.Context) error {
+func (c secondCoherence) AwaitFresh(context.Context) error {
 	if c.m.Leaseless.Load() {
 		return fault.CutOff
 	}
@@ -84,16 +84,16 @@ func (c mateLease) AwaitFresh(context.Context) error {
 }
 
 // StoreOfB returns the store that obeys Hold and Refuse.
-func (m *Mates) StoreOfB() meta.Store { return mate{m.MetaB, m} }
+func (m *MountPair) StoreOfB() meta.Store { return hookedStore{m.MetaB, m} }
 
-type mate struct {
+type hookedStore struct {
 	*metatest.Local
-	m *Mates
+	m *MountPair
 }
 
-func (s mate) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s hookedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	switch op.(type) {
-	case meta.Lock, meta.Unlock, meta.ReserveLocks, meta.Regain:
+	case meta.Lock, meta.Unlock, meta.ReserveLocks, meta.RegainLocks:
 		s.m.Ops.Add(1)
 	}
 	if s.m.Hold != nil {
@@ -107,7 +107,7 @@ func (s mate) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 }
 
 // Applied implements state.Subscriber.
-func (m *Mates) Applied(a state.AppliedEntry) {
+func (m *MountPair) Applied(a state.AppliedEntry) {
 	for _, c := range a.Changes {
 		if ch, ok := c.What.(*meta.Change); ok && m.B != nil && !m.Deaf.Load() {
 			m.A.Applied(*ch)
@@ -117,13 +117,13 @@ func (m *Mates) Applied(a state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (m *Mates) Reset(uint64) {
+func (m *MountPair) Reset(uint64) {
 	m.A.Reset()
 	m.B.Reset()
 }
 
 // OpenOnBoth creates a file that both mounts have open.
-func (m *Mates) OpenOnBoth(t *testing.T, name string) (ino meta.Ino, a, b vfs.Handle) {
+func (m *MountPair) OpenOnBoth(t *testing.T, name string) (ino meta.Ino, a, b vfs.Handle) {
 	t.Helper()
 	ino, a = Create(t, m.A, name)
 	Must(t, m.A.Flush(bg, a))
@@ -133,7 +133,7 @@ func (m *Mates) OpenOnBoth(t *testing.T, name string) (ino meta.Ino, a, b vfs.Ha
 }
 
 // AwaitQueue waits until n requests for locks on ino are waiting.
-func (m *Mates) AwaitQueue(t *testing.T, ino meta.Ino, n int) {
+func (m *MountPair) AwaitQueue(t *testing.T, ino meta.Ino, n int) {
 	t.Helper()
 	for began := time.Now(); len(m.Table(t, ino).Waits) != n; runtime.Gosched() {
 		if time.Since(began) > time.Minute {
@@ -143,7 +143,7 @@ func (m *Mates) AwaitQueue(t *testing.T, ino meta.Ino, n int) {
 }
 
 // Table returns the locks on a file in the log.
-func (m *Mates) Table(t *testing.T, ino meta.Ino) lock.Table {
+func (m *MountPair) Table(t *testing.T, ino meta.Ino) lock.Table {
 	t.Helper()
 	v, err := m.MetaA.At(0)
 	Must(t, err)

@@ -15,7 +15,7 @@ import (
 
 var (
 	bg     = context.Background()
-	update = vfs.Mode{Read: true, Write: true}
+	update = vfs.OpenMode{Read: true, Write: true}
 )
 
 // Must ends the test if err is not nil.
@@ -52,7 +52,7 @@ func Put(t *testing.T, fs *vfs.FS, h vfs.Handle, off int64, s string) {
 // Content returns the first MiB of a file, through a new handle.
 func Content(t *testing.T, fs *vfs.FS, ino meta.Ino) string {
 	t.Helper()
-	o, err := fs.Open(bg, ino, vfs.Mode{Read: true})
+	o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 	Must(t, err)
 	defer fs.Release(o.Handle)
 	p := make([]byte, 1<<20)

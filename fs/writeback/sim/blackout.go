@@ -10,7 +10,7 @@ import (
 )
 
 // With Options.Blackouts all machines lose power at once, and with it any of the unsynced extents. The real
-// repair.EndChecker runs afterwards. Then the file must be readable, and must be its last committed state. With
+// repair.FileEndChecker runs afterwards. Then the file must be readable, and must be its last committed state. With
 // Options.Older it may be a beginning of that, which has at least the bytes from before the peers last synced.
 
 // leaveUnsynced undoes the sync of a commit that only extends the file.
@@ -22,7 +22,7 @@ func (m *mount) leaveUnsynced(op *meta.Commit) {
 		st.TruncGen == 0 {
 		op.Grows = true
 		op.Synced = false
-		m.disk.note(*op, func(x *stored) { x.synced = x.named })
+		m.disk.note(*op, func(x *storedExtent) { x.synced = x.named })
 	}
 }
 
@@ -33,7 +33,8 @@ func (m *mount) settleCommits() {
 	st, _ := v.Stat(m.ino)
 	m.disk.sync()
 	m.model.syncedSize = st.Size - m.region.Off
-	if _, err := m.log.Apply(bg, meta.Stable{Marks: []meta.Mark{{Peer: onlyPeer[0], Index: v.Index()}}}); err != nil {
+	if _, err := m.log.Apply(bg, meta.MarkStable{Marks: []meta.SyncMark{{Peer: onlyPeer[0], Index: v.Index()}}}); err !=
+		nil {
 		m.fail("stable: %v", err)
 	}
 }
@@ -54,8 +55,8 @@ func (m *mount) blackout() {
 
 	m.disk.syncSome(m.r.Uint64() & m.r.Uint64())
 	m.disk.cut()
-	ends := repair.EndChecker{Self: onlyPeer[0], Store: m.disk, Whole: func() bool { return true },
-		Propose: m.log.Apply, View: func() (*meta.Image, error) { return meta.NewView(m.log.Machine().At(0)), nil }}
+	ends := repair.FileEndChecker{Self: onlyPeer[0], Store: m.disk, Whole: func() bool { return true },
+		Propose: m.log.Apply, View: func() (*meta.FullView, error) { return meta.NewView(m.log.Machine().At(0)), nil }}
 	if err := ends.Begin(bg); err != nil {
 		m.fail("begin the check: %v", err)
 	}
@@ -72,15 +73,15 @@ func (m *mount) blackout() {
 }
 
 // syncSome syncs the extents that the bits select.
-func (d *disk) syncSome(bits uint64) {
-	for id, x := range d.extents {
+func (es *extentStore) syncSome(bits uint64) {
+	for id, x := range es.extents {
 		x.synced = x.synced || bits>>(id[7]%64)&1 == 1
 	}
 }
 
-// Live implements repair.Indexed.
-func (d *disk) Live(_ context.Context, id blockstore.ID) (blockset.Set, error) {
-	if d.extents[id] == nil {
+// Live implements repair.IndexedStore.
+func (es *extentStore) Live(_ context.Context, id blockstore.ID) (blockset.Set, error) {
+	if es.extents[id] == nil {
 		return nil, nil
 	}
 	return blockset.Of(0, blockstore.MaxBlocks), nil

@@ -11,7 +11,7 @@ import (
 func TestSimNoticesBrokenRules(t *testing.T) {
 	testenv.NeedAll(t, "tests the simulator itself")
 	for _, c := range []struct {
-		rule Break
+		rule BrokenRule
 		o    Options
 	}{
 		{ReleaseEarly, Options{}},

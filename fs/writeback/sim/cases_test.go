@@ -27,9 +27,9 @@ func TestKillBetweenTheCommitsOfOneWrite(t *testing.T) {
 		m.finish()
 		s.model.restart(s.model.newest().write(0, old))
 		m.file.Append(s.moment(m), appended)
-		s.model.change(func(c content) content { return c.write(500, appended) })
+		s.model.change(func(c fileContent) fileContent { return c.write(500, appended) })
 		m.file.Write(s.moment(m), 450, both)
-		s.model.change(func(c content) content { return c.write(450, both) })
+		s.model.change(func(c fileContent) fileContent { return c.write(450, both) })
 		if closed {
 			m.close(true)
 		}
@@ -38,7 +38,7 @@ func TestKillBetweenTheCommitsOfOneWrite(t *testing.T) {
 		m.appendedInPlace = true
 		m.renew()
 		m.file.EndDelegation()
-		for x := m.flush(writeback.How{}); !x.ended; {
+		for x := m.flush(writeback.FlushOptions{}); !x.ended; {
 			m.carry(x)
 		}
 		m.killAndCompare()
@@ -58,24 +58,24 @@ func TestKillAfterARepeatedCommit(t *testing.T) {
 	m := s.mounts[0]
 	write := func(off int64, text string) {
 		m.file.Write(s.moment(m), off, []byte(text))
-		s.model.change(func(c content) content { return c.write(off, []byte(text)) })
+		s.model.change(func(c fileContent) fileContent { return c.write(off, []byte(text)) })
 	}
 	write(0, "closed")
 	m.close(true)
 	write(3, "committed")
 	want := s.model.newest()
 	never := func(context.Context) (bool, uint64, error) { return false, 0, nil }
-	for x := m.flush(writeback.How{}); !x.ended; m.carry(x) {
-		if _, ok := x.action.(writeback.Propose); ok {
-			x.answer = writeback.Proposed{Err: &meta.UnknownOutcome{Err: fault.Timeout, Outcome: never}}
+	for x := m.flush(writeback.FlushOptions{}); !x.ended; m.carry(x) {
+		if _, ok := x.action.(writeback.ProposeCommit); ok {
+			x.answer = writeback.ProposeResult{Err: &meta.UnknownOutcome{Err: fault.Timeout, Outcome: never}}
 		}
 	}
-	x := m.flush(writeback.How{})
+	x := m.flush(writeback.FlushOptions{})
 	write(20, "waiting")
 	m.carry(x)
-	x.answer = writeback.Asked{Err: fault.Timeout}
+	x.answer = writeback.OutcomeResult{Err: fault.Timeout}
 	m.carry(x)
-	for x = m.flush(writeback.How{}); !x.ended; {
+	for x = m.flush(writeback.FlushOptions{}); !x.ended; {
 		m.carry(x)
 	}
 	m.killAndCompare()

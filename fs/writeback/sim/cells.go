@@ -23,18 +23,18 @@ const (
 	valuesMax = 250 // contents of a cell before they repeat
 )
 
-// cell has the contents of one cell, by number.
-type cell struct {
+// cellVersions has the contents of one cell, by number.
+type cellVersions struct {
 	newest int // last written
 	floor  int // an older one must not be read any more
 	own    int // the writing mount reads no older one; 0 after the end of its daemon
 }
 
 // promise records that no mount may read older contents than n any more.
-func (c *cell) promise(n int) { c.floor = max(c.floor, n) }
+func (c *cellVersions) promise(n int) { c.floor = max(c.floor, n) }
 
-// coherent is a mount's part in the coherence of the drive.
-type coherent struct {
+// mountCoherence is a mount's part in the coherence of the drive.
+type mountCoherence struct {
 	core     *coherence.Core
 	have     int                // the first change in sim.changes that this replica does not have
 	sent     []coherence.Notify // to the kernel
@@ -53,13 +53,13 @@ func (s *sim) share() {
 	first := s.mounts[0]
 	first.file.Write(s.moment(first), 0, make([]byte, s.size()))
 	first.finish()
-	s.cells = make([]cell, s.size()/cellBytes)
+	s.cells = make([]cellVersions, s.size()/cellBytes)
 	l := first.log
 	l.Machine().Subscribe(s)
 	at := first.view.Index()
 	for _, m := range s.mounts {
 		m.look()
-		m.coherent = &coherent{
+		m.mountCoherence = &mountCoherence{
 			core: coherence.NewCore(m.session, at), begun: map[uint64]bool{}, released: lease.NewSeen(at, nil),
 		}
 		m.core.Leased()
@@ -70,7 +70,7 @@ func (s *sim) share() {
 // newest returns the newest state of this mount's replica.
 func (m *mount) newest() meta.View {
 	at := uint64(0)
-	if m.coherent != nil {
+	if m.mountCoherence != nil {
 		at = m.core.Applied()
 	}
 	return m.at(at)
@@ -86,7 +86,7 @@ func (m *mount) at(index uint64) meta.View {
 }
 
 // answer updates the view to the state that coherence permits for q. It returns false if q must wait.
-func (m *mount) answer(q *coherence.Question) bool {
+func (m *mount) answer(q *coherence.ReadQuery) bool {
 	if m.daemon != nil && !m.daemon.leased() {
 		return false
 	}
@@ -103,7 +103,7 @@ func (m *mount) answer(q *coherence.Question) bool {
 
 // catchUp applies the log here up to index.
 func (m *mount) catchUp(index uint64) {
-	for m.coherent != nil && m.core.Applied() < index && m.applyNext() {
+	for m.mountCoherence != nil && m.core.Applied() < index && m.applyNext() {
 	}
 }
 
@@ -168,7 +168,7 @@ func (m *mount) hearRelease() bool {
 
 // sharer returns a program that writes, closes and reads on m.
 func (s *sim) sharer(m *mount) func() {
-	var now call
+	var now pendingCall
 	return func() {
 		if now != nil && !now() {
 			return
@@ -186,7 +186,7 @@ func (s *sim) sharer(m *mount) func() {
 	}
 }
 
-func (m *mount) writeCell(i int) call {
+func (m *mount) writeCell(i int) pendingCall {
 	value := (m.cells[i].newest+1)%valuesMax + 1
 	return m.untilDone(func() bool {
 		p := strings.Repeat(string([]byte{byte(value)}), cellBytes)
@@ -204,7 +204,7 @@ func (m *mount) writeCell(i int) call {
 }
 
 // closeShared flushes, and returns when the other mount sees the bytes.
-func (m *mount) closeShared() call {
+func (m *mount) closeShared() pendingCall {
 	state := slices.Clone(m.cells)
 	fences := m.fences
 	x := m.flushAll()
@@ -237,7 +237,7 @@ func (m *mount) allReleased() bool {
 }
 
 // readShared reads the file and checks what it shows.
-func (m *mount) readShared() call {
+func (m *mount) readShared() pendingCall {
 	q := coherence.Ask(coherence.Bytes(m.ino))
 	least := slices.Clone(m.cells) // when the read begins
 	return func() bool {
@@ -253,7 +253,7 @@ func (m *mount) readShared() call {
 }
 
 // readPages returns the file from the kernel's cache, or else from the daemon. ok is false if the read must wait.
-func (m *mount) readPages(q *coherence.Question) (data string, ok bool) {
+func (m *mount) readPages(q *coherence.ReadQuery) (data string, ok bool) {
 	d := m.daemon
 	if d != nil && d.pages != nil && d.Clock() < d.leaseUntil {
 		m.report.Cached++
@@ -302,7 +302,7 @@ func (s *sim) settleShared() {
 				busy = true
 			}
 			if m.file.Unflushed() && len(m.flights) == 0 {
-				m.flush(writeback.How{})
+				m.flush(writeback.FlushOptions{})
 			}
 			for _, x := range slices.Clone(m.flights) {
 				m.carry(x)

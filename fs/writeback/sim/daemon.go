@@ -39,7 +39,7 @@ type daemon struct {
 
 var (
 	_ rafttest.Host           = (*daemon)(nil)
-	_ state.PrepareSubscriber = follower{}
+	_ state.PrepareSubscriber = stateSubscriber{}
 )
 
 // proposal is an op on its way through the log.
@@ -54,11 +54,11 @@ type proposal struct {
 // Open implements rafttest.Storage.
 func (d *daemon) Open() raft.Machine {
 	var err error
-	d.machine, err = state.New(d.store, state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.Part{}}})
+	d.machine, err = state.New(d.store, state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.StatePart{}}})
 	if err != nil {
 		panic(err) // unreachable: a store in memory is always whole
 	}
-	d.machine.Subscribe(follower{d})
+	d.machine.Subscribe(stateSubscriber{d})
 	return d.machine
 }
 
@@ -91,7 +91,8 @@ func (d *daemon) Crashed(power bool) {
 func (d *daemon) Started() {
 	m := d.m
 	m.file = &writeback.File{Ino: m.ino}
-	m.coherent = &coherent{core: coherence.NewCore(d.Session, d.machine.Applied()), begun: map[uint64]bool{}}
+	m.mountCoherence = &mountCoherence{core: coherence.NewCore(d.Session, d.machine.Applied()),
+		begun: map[uint64]bool{}}
 	d.entry = nil
 	d.ended = nil
 	d.reported = lease.IndexSet{}
@@ -133,25 +134,25 @@ func (d *daemon) hasSession() bool {
 	return err == nil
 }
 
-// follower passes the changes of the state to a daemon.
-type follower struct{ d *daemon }
+// stateSubscriber passes the changes of the state to a daemon.
+type stateSubscriber struct{ d *daemon }
 
-func (f follower) Reset(uint64) {}
+func (s stateSubscriber) Reset(uint64) {}
 
-func (f follower) Prepared(a state.AppliedEntry) {
-	f.d.entry = []meta.Change{{Index: a.Index, ShowsEarlier: a.ShowsEarlier}}
+func (s stateSubscriber) Prepared(a state.AppliedEntry) {
+	s.d.entry = []meta.Change{{Index: a.Index, ShowsEarlier: a.ShowsEarlier}}
 	for _, c := range a.Changes {
 		if what, ok := c.What.(*meta.Change); ok {
-			f.d.entry = append(f.d.entry, *what)
+			s.d.entry = append(s.d.entry, *what)
 		}
 	}
 }
 
-func (f follower) Applied(a state.AppliedEntry) {
-	f.Prepared(a)
+func (s stateSubscriber) Applied(a state.AppliedEntry) {
+	s.Prepared(a)
 	for _, c := range a.Changes {
 		if facts, ok := c.What.(*state.FactChanges); ok {
-			f.d.ended = append(f.d.ended, facts.Ended...)
+			s.d.ended = append(s.d.ended, facts.Ended...)
 		}
 	}
 }
@@ -271,11 +272,11 @@ func (d *daemon) propose(body []byte) *proposal {
 }
 
 // commit carries out the Propose of a flush. It returns nil while the flush waits for the outcome.
-func (d *daemon) commit(x *flight, a writeback.Propose) writeback.Answer {
+func (d *daemon) commit(x *runningFlush, a writeback.ProposeCommit) writeback.ActionResult {
 	m := d.m
 	if x.proposal == nil {
 		if a.Session != d.Session {
-			return writeback.Proposed{Err: fault.Conflict}
+			return writeback.ProposeResult{Err: fault.Conflict}
 		}
 		if !d.hasSession() {
 			return nil
@@ -295,23 +296,23 @@ func (d *daemon) commit(x *flight, a writeback.Propose) writeback.Answer {
 	x.proposal = nil
 	if !p.done {
 		m.report.Unknown++
-		return writeback.Proposed{Err: d.unknownOutcome(p, a.Op)}
+		return writeback.ProposeResult{Err: d.unknownOutcome(p, a.Op)}
 	}
 
 	res, err := meta.ResultOf(p.result)
 	switch {
 	case errors.Is(err, fault.Ended) && p.skips != d.skips:
-		m.disk.note(a.Op, func(x *stored) { x.unknown = true })
+		m.disk.note(a.Op, func(x *storedExtent) { x.unknown = true })
 		err = fault.New("propose", fault.Other, "the op may be in a snapshot")
 	case errors.Is(err, fault.Ended):
 		err = fault.Conflict
 	}
-	return writeback.Proposed{Result: res, Err: err}
+	return writeback.ProposeResult{Result: res, Err: err}
 }
 
 // unknownOutcome returns the error for a flush that has stopped waiting for p.
 func (d *daemon) unknownOutcome(p *proposal, op meta.Commit) error {
-	d.m.disk.note(op, func(x *stored) { x.unknown = true })
+	d.m.disk.note(op, func(x *storedExtent) { x.unknown = true })
 	late := fault.New("propose", fault.Timeout, "no answer yet")
 	if op.Appends() && d.m.o.Break == AppendTwice {
 		return late

@@ -11,14 +11,14 @@ import (
 	"dfs/fs/writeback"
 )
 
-// disk represents all peers that store extents.
-type disk struct {
-	extents  map[blockstore.ID]*stored
+// extentStore represents all peers that store extents.
+type extentStore struct {
+	extents  map[blockstore.ID]*storedExtent
 	ids      uint64
 	restarts uint64
 }
 
-type stored struct {
+type storedExtent struct {
 	data    []byte
 	session uint64
 	synced  bool
@@ -26,18 +26,18 @@ type stored struct {
 	unknown bool // an op with it may have happened
 }
 
-func newDisk() *disk { return &disk{extents: map[blockstore.ID]*stored{}} }
+func newDisk() *extentStore { return &extentStore{extents: map[blockstore.ID]*storedExtent{}} }
 
-func (d *disk) newID() (id blockstore.ID) {
-	d.ids++
-	binary.BigEndian.PutUint64(id[:], d.ids)
+func (es *extentStore) newID() (id blockstore.ID) {
+	es.ids++
+	binary.BigEndian.PutUint64(id[:], es.ids)
 	return id
 }
 
 // seal returns data as a logged extent, which the disk does not have. Zeros at its end stand for the tags.
-func (d *disk) seal(data []byte) (*blockstore.Extent, extent.Extent) {
+func (es *extentStore) seal(data []byte) (*blockstore.Extent, extent.Extent) {
 	n := uint32(len(data) / blockstore.Size)
-	x := &blockstore.Extent{ID: d.newID(), Data: make([]byte, blockstore.SealedBytes(n)), Key: 1}
+	x := &blockstore.Extent{ID: es.newID(), Data: make([]byte, blockstore.SealedBytes(n)), Key: 1}
 	copy(x.Data, data)
 	x.Sums = blockstore.SumsOf(x.Data, n, true)
 	at := placement.Location{Data: 1, Peers: onlyPeer, Key: x.Key, Blocks: n}
@@ -45,65 +45,67 @@ func (d *disk) seal(data []byte) (*blockstore.Extent, extent.Extent) {
 }
 
 // store adds an extent that a commit has carried. The log keeps it through a power cut.
-func (d *disk) store(x *blockstore.Extent) { d.extents[x.ID] = &stored{data: x.Data, synced: true} }
+func (es *extentStore) store(x *blockstore.Extent) {
+	es.extents[x.ID] = &storedExtent{data: x.Data, synced: true}
+}
 
-func (d *disk) put(data []byte, session uint64, hard bool) []extent.Extent {
-	id := d.newID()
-	d.extents[id] = &stored{data: slices.Clone(data), session: session, synced: hard}
+func (es *extentStore) put(data []byte, session uint64, hard bool) []extent.Extent {
+	id := es.newID()
+	es.extents[id] = &storedExtent{data: slices.Clone(data), session: session, synced: hard}
 	span := blockstore.Span{Extent: id, Count: uint32(len(data) / blockstore.Size)}
 	return []extent.Extent{{Span: span, Location: placement.Location{Data: 1, Peers: onlyPeer}}}
 }
 
 // bytesOf returns the bytes of e, or nil if the extent is lost.
-func (d *disk) bytesOf(e extent.Extent) []byte {
+func (es *extentStore) bytesOf(e extent.Extent) []byte {
 	s := e.Span
 	if e.Inline != "" {
 		block := make([]byte, blockstore.Size)
 		e.CopyInline(0, block)
 		return block
 	}
-	x := d.extents[s.Extent]
+	x := es.extents[s.Extent]
 	if x == nil {
 		return nil
 	}
 	return x.data[s.First*blockstore.Size : (s.First+s.Count)*blockstore.Size]
 }
 
-func (d *disk) sync() {
-	for _, x := range d.extents {
+func (es *extentStore) sync() {
+	for _, x := range es.extents {
 		x.synced = true
 	}
 }
 
 // cut is a power cut. Extents that are not synced are lost.
-func (d *disk) cut() {
-	d.restarts++
-	for id, x := range d.extents {
+func (es *extentStore) cut() {
+	es.restarts++
+	for id, x := range es.extents {
 		if !x.synced {
-			delete(d.extents, id)
+			delete(es.extents, id)
 		}
 	}
 }
 
 // sweep deletes the extents that a session has placed and no file names. The session has ended.
-func (d *disk) sweep(session uint64) {
-	for id, x := range d.extents {
+func (es *extentStore) sweep(session uint64) {
+	for id, x := range es.extents {
 		if x.session == session && !x.named {
-			delete(d.extents, id)
+			delete(es.extents, id)
 		}
 	}
 }
 
-func (d *disk) discard(list []writeback.Stored) {
+func (es *extentStore) discard(list []writeback.StoredExtent) {
 	for _, s := range list {
-		delete(d.extents, s.Span.Extent)
+		delete(es.extents, s.Span.Extent)
 	}
 }
 
 // note marks the extents that an op names.
-func (d *disk) note(op meta.Commit, mark func(*stored)) {
+func (es *extentStore) note(op meta.Commit, mark func(*storedExtent)) {
 	for _, e := range op.Extents {
-		if x := d.extents[e.Span.Extent]; x != nil {
+		if x := es.extents[e.Span.Extent]; x != nil {
 			mark(x)
 		}
 	}
@@ -111,8 +113,8 @@ func (d *disk) note(op meta.Commit, mark func(*stored)) {
 
 // orphans returns the number of extents that no file has had and that no later op may name. Extents of other sessions
 // are swept.
-func (d *disk) orphans(sessions ...uint64) (n int) {
-	for _, x := range d.extents {
+func (es *extentStore) orphans(sessions ...uint64) (n int) {
+	for _, x := range es.extents {
 		if !x.named && !x.unknown && slices.Contains(sessions, x.session) {
 			n++
 		}

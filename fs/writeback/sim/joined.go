@@ -119,7 +119,7 @@ func (s *sim) beginJoined() {
 	for n := 1; n < peers; n++ {
 		apply(state.Encode(state.AdmitMember{Token: token.ID, Member: statetest.Member(n)}))
 	}
-	apply(meta.Encode(meta.Format{Mode: 0o755, Time: 1}))
+	apply(meta.Encode(meta.FormatDrive{Mode: 0o755, Time: 1}))
 	res, _ := meta.ResultOf(apply(meta.Encode(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1})))
 
 	s.ino = res.Inode.Ino
@@ -133,7 +133,7 @@ func (s *sim) beginJoined() {
 		m.file.Ino = s.ino
 	}
 	if s.o.Shared {
-		s.cells = make([]cell, s.size()/cellBytes)
+		s.cells = make([]cellVersions, s.size()/cellBytes)
 		first.file.Write(s.moment(first), 0, make([]byte, s.size()))
 	}
 
@@ -192,7 +192,7 @@ func (s *sim) endSession() {
 func (s *sim) commitAll() {
 	flush := func(m *mount) {
 		if len(m.flights) == 0 {
-			m.flush(writeback.How{})
+			m.flush(writeback.FlushOptions{})
 		}
 	}
 	s.await("the last flush", flush, func() bool {

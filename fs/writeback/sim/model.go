@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// content is a state of the file. Programs write a region of it; the bytes outside are zeros.
-type content struct {
+// fileContent is a state of the file. Programs write a region of it; the bytes outside are zeros.
+type fileContent struct {
 	size int64  // of the file, counted from the start of the region; never below 0
 	data string // of the region
 	mode uint32
 }
 
-func (c content) String() string {
+func (c fileContent) String() string {
 	var parts []string
 	for i := 0; i < len(c.data); {
 		k := i
@@ -28,7 +28,7 @@ func (c content) String() string {
 	return fmt.Sprintf("{size %d, mode %o, %s}", c.size, c.mode, strings.Join(parts, " "))
 }
 
-func (c content) write(off int64, p []byte) content {
+func (c fileContent) write(off int64, p []byte) fileContent {
 	b := []byte(c.data)
 	copy(b[off:], p)
 	c.data = string(b)
@@ -36,7 +36,7 @@ func (c content) write(off int64, p []byte) content {
 	return c
 }
 
-func (c content) truncate(size int64) content {
+func (c fileContent) truncate(size int64) fileContent {
 	if size < int64(len(c.data)) {
 		b := []byte(c.data)
 		clear(b[size:])
@@ -46,50 +46,52 @@ func (c content) truncate(size int64) content {
 	return c
 }
 
-// model has the states of the file since the last promise, oldest first. A state's number counts all states.
-type model struct {
-	states []content
+// fileModel has the states of the file since the last promise, oldest first. A state's number counts all states.
+type fileModel struct {
+	states []fileContent
 	first  int // number of states[0]
 
 	syncedSize int64 // a blackout leaves at least this size
 
-	records [raftPeers + 1][]record // appended by each mount; see Options.Appends
-	header  string                  // before the records
+	records [raftPeers + 1][]appendRecord // appended by each mount; see Options.Appends
+	header  string                        // before the records
 }
 
-// record is the bytes of one append.
-type record struct {
+// appendRecord is the bytes of one append.
+type appendRecord struct {
 	text   string
 	closed bool // a close has succeeded since
 	unsure bool // its daemon ended before such a close, so it may be missing
 }
 
-func newModel(region int64, mode uint32) model {
-	return model{states: []content{{data: string(make([]byte, region)), mode: mode}}}
+func newModel(region int64, mode uint32) fileModel {
+	return fileModel{states: []fileContent{{data: string(make([]byte, region)), mode: mode}}}
 }
 
-func (m *model) newest() content { return m.states[len(m.states)-1] }
-func (m *model) number() int     { return m.first + len(m.states) - 1 }
+func (m *fileModel) newest() fileContent { return m.states[len(m.states)-1] }
+func (m *fileModel) number() int         { return m.first + len(m.states) - 1 }
 
 // change records a change that waits for a flush.
-func (m *model) change(fn func(content) content) { m.states = append(m.states, fn(m.newest())) }
+func (m *fileModel) change(fn func(fileContent) fileContent) {
+	m.states = append(m.states, fn(m.newest()))
+}
 
 // commit records a change that went directly through the log. It applies to each state that the log may have.
-func (m *model) commit(fn func(content) content) {
+func (m *fileModel) commit(fn func(fileContent) fileContent) {
 	for i, c := range m.states {
 		m.states[i] = fn(c)
 	}
 }
 
 // mayCommit records a change that perhaps went through the log before its daemon ended.
-func (m *model) mayCommit(fn func(content) content) {
+func (m *fileModel) mayCommit(fn func(fileContent) fileContent) {
 	for _, c := range m.states {
 		m.states = append(m.states, fn(c))
 	}
 }
 
 // promise records that the file never returns to a state before this number.
-func (m *model) promise(number int) {
+func (m *fileModel) promise(number int) {
 	if number > m.first {
 		m.states = m.states[number-m.first:]
 		m.first = number
@@ -97,25 +99,25 @@ func (m *model) promise(number int) {
 }
 
 // restart records that the file has the state c for good.
-func (m *model) restart(c content) {
+func (m *fileModel) restart(c fileContent) {
 	m.states = append(m.states, c)
 	m.promise(m.number())
 }
 
 // mixes reports whether the size, the mode and each byte of c are those of some state.
-func (m *model) mixes(c content) bool {
-	some := func(fits func(content) bool) bool { return slices.ContainsFunc(m.states, fits) }
+func (m *fileModel) mixes(c fileContent) bool {
+	some := func(fits func(fileContent) bool) bool { return slices.ContainsFunc(m.states, fits) }
 	for i := range len(c.data) {
-		if !some(func(s content) bool { return s.data[i] == c.data[i] }) {
+		if !some(func(s fileContent) bool { return s.data[i] == c.data[i] }) {
 			return false
 		}
 	}
-	return some(func(s content) bool { return s.size == c.size }) &&
-		some(func(s content) bool { return s.mode == c.mode })
+	return some(func(s fileContent) bool { return s.size == c.size }) &&
+		some(func(s fileContent) bool { return s.mode == c.mode })
 }
 
 // found records that a daemon without earlier knowledge has read c. It reports whether the file may have that state.
-func (m *model) found(c content) bool {
+func (m *fileModel) found(c fileContent) bool {
 	for i := len(m.states) - 1; i >= 0; i-- {
 		if m.states[i] == c {
 			m.states = m.states[:i+1]

@@ -29,30 +29,30 @@ type mount struct {
 	session uint64
 	file    *writeback.File
 	view    meta.View // the state that this mount may show; older than the log
-	flights []*flight
-	journal []entry // survives the daemon
-	split   bool    // a flush became a series of ops, and has not succeeded yet
+	flights []*runningFlush
+	journal []journalEntry // survives the daemon
+	split   bool           // a flush became a series of ops, and has not succeeded yet
 	// appendedInPlace says that uncommitted bytes may have been appended under a delegation.
 	appendedInPlace bool
-	*coherent
-	hearing
+	*mountCoherence
+	writeKnowledge
 	late func() // an op whose caller has ended: it is applied before this mount's next op, or never
 }
 
-// entry is a record in the journal.
-type entry struct {
+// journalEntry is a record in the journal.
+type journalEntry struct {
 	kind   byte
 	body   []byte
 	number uint64
 }
 
-// flight is a running flush.
-type flight struct {
+// runningFlush is a running flush.
+type runningFlush struct {
 	fl     *writeback.Flush
 	state  int // number of the model's state that the flush contains
 	sync   bool
-	action writeback.Action
-	answer writeback.Answer
+	action writeback.FlushAction
+	answer writeback.ActionResult
 	looks  int       // one for each try
 	ctime  meta.Time // of the file at its last Look
 	begun  bool
@@ -82,10 +82,10 @@ func (m *mount) look() {
 func (m *mount) release() {
 	for {
 		oldest, _ := m.file.Unreleased()
-		if m.coherent != nil && !m.released.Has(oldest) && m.o.Break != ReleaseEarly {
+		if m.mountCoherence != nil && !m.released.Has(oldest) && m.o.Break != ReleaseEarly {
 			return
 		}
-		if oldest == 0 || (m.coherent == nil && oldest > m.view.Index() && m.o.Break != ReleaseEarly) {
+		if oldest == 0 || (m.mountCoherence == nil && oldest > m.view.Index() && m.o.Break != ReleaseEarly) {
 			return
 		}
 		m.file.Released(oldest)
@@ -93,7 +93,7 @@ func (m *mount) release() {
 }
 
 // flush starts a flush of all changes. It returns nil if there are none.
-func (m *mount) flush(h writeback.How) *flight {
+func (m *mount) flush(h writeback.FlushOptions) *runningFlush {
 	fl := m.file.Take(h)
 	if fl == nil {
 		return nil
@@ -103,34 +103,34 @@ func (m *mount) flush(h writeback.How) *flight {
 	return x
 }
 
-func (m *mount) fly(fl *writeback.Flush) *flight {
-	x := &flight{fl: fl, state: m.model.number()}
+func (m *mount) fly(fl *writeback.Flush) *runningFlush {
+	x := &runningFlush{fl: fl, state: m.model.number()}
 	m.flights = append(m.flights, x)
 	return x
 }
 
 // carry continues a flush: its next action is carried out, or gets its answer.
-func (m *mount) carry(x *flight) {
+func (m *mount) carry(x *runningFlush) {
 	if x.begun && x.answer == nil {
-		if _, waits := x.action.(writeback.Await); !waits {
+		if _, waits := x.action.(writeback.AwaitFlush); !waits {
 			x.answer = m.act(x)
 			return
 		}
 	}
 
 	x.begun = true
-	if _, is := x.answer.(writeback.Fenced); is {
+	if _, is := x.answer.(writeback.FenceResult); is {
 		m.fenced()
 	}
 	x.action = m.file.Step(m.moment(m), x.fl, x.answer)
 	x.answer = nil
 	m.writeJournal()
 	m.note("mount %d: %T", m.n, x.action)
-	if a, is := x.action.(writeback.Propose); is && m.o.Rivals {
+	if a, is := x.action.(writeback.ProposeCommit); is && m.o.Rivals {
 		m.excuseIfStarved(x, a.Op)
 	}
 
-	end, ok := x.action.(writeback.End)
+	end, ok := x.action.(writeback.EndFlush)
 	if !ok {
 		return
 	}
@@ -141,7 +141,7 @@ func (m *mount) carry(x *flight) {
 	} else {
 		m.flushed()
 	}
-	m.flights = slices.DeleteFunc(m.flights, func(o *flight) bool { return o == x })
+	m.flights = slices.DeleteFunc(m.flights, func(o *runningFlush) bool { return o == x })
 	m.disk.discard(end.Discard)
 	if !m.o.Blackouts {
 		m.disk.sync() // as peers do by themselves
@@ -152,18 +152,18 @@ func (m *mount) carry(x *flight) {
 }
 
 // act carries out the action of a flush. It returns nil if the flush must wait.
-func (m *mount) act(x *flight) writeback.Answer {
+func (m *mount) act(x *runningFlush) writeback.ActionResult {
 	switch a := x.action.(type) {
-	case writeback.Ask:
+	case writeback.QueryOutcome:
 		happened, index, err := a.Commit.Outcome(bg)
 		if errors.Is(err, fault.Timeout) && !m.chance(50) {
 			return nil
 		}
-		return writeback.Asked{Happened: happened, Index: index, Err: err}
-	case writeback.Look:
+		return writeback.OutcomeResult{Happened: happened, Index: index, Err: err}
+	case writeback.ReadFileState:
 		v := m.newest()
 		defer v.Close()
-		l := writeback.Looked{Index: v.Index()}
+		l := writeback.FileStateResult{Index: v.Index()}
 		x.looks++
 		l.Inode, _ = v.Stat(m.ino)
 		x.ctime = l.Inode.Ctime
@@ -173,11 +173,11 @@ func (m *mount) act(x *flight) writeback.Answer {
 			l.Blocks = append(l.Blocks, blockAt(list, off))
 		}
 		return l
-	case writeback.Fence:
-		return writeback.Fenced{}
-	case writeback.Divert:
+	case writeback.FenceHandles:
+		return writeback.FenceResult{}
+	case writeback.DivertChanges:
 		return m.divert(a)
-	case writeback.Fetch:
+	case writeback.FetchBlocks:
 		var missed []int64
 		for _, b := range a.Blocks {
 			if m.unlucky(8) {
@@ -187,21 +187,21 @@ func (m *mount) act(x *flight) writeback.Answer {
 			data := m.disk.bytesOf(b.Extent)
 			if data == nil {
 				m.fail("a block to be completed is lost")
-				return writeback.Stopped{Err: fault.Damaged}
+				return writeback.ActionStopped{Err: fault.Damaged}
 			}
 			copy(b.Block[:b.Shown], data)
 		}
-		return writeback.Fetched{Missed: missed}
-	case writeback.Place:
+		return writeback.FetchResult{Missed: missed}
+	case writeback.PlacePayloads:
 		return m.place(a)
-	case writeback.Sync:
-		var o writeback.Outcome
+	case writeback.SyncExtents:
+		var o writeback.SyncOutcome
 		if a.Since <= m.disk.restarts {
 			o.Restarted = onlyPeer
 		}
 		m.disk.sync()
-		return writeback.Synced{Outcome: o}
-	case writeback.Propose:
+		return writeback.SyncResult{Outcome: o}
+	case writeback.ProposeCommit:
 		if m.o.Break == RaceAlways {
 			a.Op.Races = x.ctime
 		}
@@ -225,8 +225,8 @@ func blockAt(list extent.Map, off int64) extent.Extent {
 	return extent.Extent{}
 }
 
-func (m *mount) place(a writeback.Place) writeback.Answer {
-	p := writeback.Placed{Since: m.disk.restarts + 1}
+func (m *mount) place(a writeback.PlacePayloads) writeback.ActionResult {
+	p := writeback.PlaceResult{Since: m.disk.restarts + 1}
 	if m.o.Tiny && a.Size <= extent.InlineMax {
 		e := extent.InInode(m.r.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
 		p.Payloads = [][]extent.Extent{{e}}
@@ -261,28 +261,28 @@ func (m *mount) place(a writeback.Place) writeback.Answer {
 
 // propose lets the log apply an op. Its answer may be lost. Then the op is applied before this mount's next op, or
 // never.
-func (m *mount) propose(a writeback.Propose) writeback.Answer {
+func (m *mount) propose(a writeback.ProposeCommit) writeback.ActionResult {
 	if m.late != nil && m.chance(2) {
 		m.late()
 	}
 	m.late = nil
 	if a.Session != m.session && m.o.Break != KeepPlaces {
-		return writeback.Proposed{Err: fault.Conflict}
+		return writeback.ProposeResult{Err: fault.Conflict}
 	}
 
 	switch {
 	case len(a.Op.Extents) > 1 && !a.Op.Append && !m.o.Crashes &&
 		m.unlucky(4): // after a crash, a series of ops may be incomplete
 		m.split = true
-		return writeback.Proposed{Err: fault.TooBig}
+		return writeback.ProposeResult{Err: fault.TooBig}
 	case m.unlucky(12):
-		return writeback.Proposed{Err: fault.Conflict}
+		return writeback.ProposeResult{Err: fault.Conflict}
 	case m.unlucky(12):
 		return m.lose(a.Op)
 	}
 
 	res, err := m.apply(a.Op)
-	return writeback.Proposed{Result: res, Err: err}
+	return writeback.ProposeResult{Result: res, Err: err}
 }
 
 func (m *mount) apply(op meta.Commit) (meta.Result, error) {
@@ -302,15 +302,15 @@ func (s *sim) committed(op meta.Commit) {
 		s.report.Logged++
 		s.disk.store(op.Logged)
 	}
-	s.disk.note(op, func(x *stored) { x.named = true })
+	s.disk.note(op, func(x *storedExtent) { x.named = true })
 	if s.o.Rivals {
 		s.judgeRivals(op)
 	}
 }
 
 // lose loses the answer of an op.
-func (m *mount) lose(op meta.Commit) writeback.Answer {
-	m.disk.note(op, func(x *stored) { x.unknown = true })
+func (m *mount) lose(op meta.Commit) writeback.ActionResult {
+	m.disk.note(op, func(x *storedExtent) { x.unknown = true })
 
 	happened := false
 	index := uint64(0)
@@ -326,7 +326,7 @@ func (m *mount) lose(op meta.Commit) writeback.Answer {
 
 	lost := fault.New("propose", fault.Timeout, "the answer is lost")
 	if op.Appends() && m.o.Break == AppendTwice {
-		return writeback.Proposed{Err: lost}
+		return writeback.ProposeResult{Err: lost}
 	}
 	outcome := func(context.Context) (bool, uint64, error) {
 		if m.late != nil && m.chance(2) {
@@ -335,7 +335,7 @@ func (m *mount) lose(op meta.Commit) writeback.Answer {
 		m.late = nil // it never happens after its outcome is known
 		return happened, index, nil
 	}
-	return writeback.Proposed{Err: &meta.UnknownOutcome{Err: lost, Outcome: outcome}}
+	return writeback.ProposeResult{Err: &meta.UnknownOutcome{Err: lost, Outcome: outcome}}
 }
 
 // writeJournal writes the file's new records to the journal.
@@ -344,7 +344,7 @@ func (m *mount) writeJournal() {
 		if r.Kind != writeback.KindChanges && m.o.Break == ForgetRevoke {
 			continue
 		}
-		m.journal = append(m.journal, entry{r.Kind, slices.Concat(r.Parts...), r.Number})
+		m.journal = append(m.journal, journalEntry{r.Kind, slices.Concat(r.Parts...), r.Number})
 	}
 }
 
@@ -411,7 +411,7 @@ func (m *mount) finish() {
 	m.calm = true
 	for tries := 0; m.fault == "" && (m.file.Unflushed() || len(m.flights) > 0); tries++ {
 		if len(m.flights) == 0 {
-			m.flush(writeback.How{})
+			m.flush(writeback.FlushOptions{})
 		} else {
 			m.carry(m.flights[m.r.IntN(len(m.flights))])
 		}
@@ -424,7 +424,7 @@ func (m *mount) finish() {
 }
 
 // read returns the file as programs on this mount see it. ok is false if that is not known yet.
-func (m *mount) read() (c content, ok bool) {
+func (m *mount) read() (c fileContent, ok bool) {
 	st, err := m.view.Stat(m.ino)
 	if err != nil || !m.file.Unambiguous(st.Changed) {
 		return c, false
@@ -438,7 +438,8 @@ func (m *mount) read() (c content, ok bool) {
 	data := make([]byte, m.size())
 	list, _ := m.view.Extents(m.ino, m.region.Off, m.size())
 	for _, e := range list {
-		m.show(data, writeback.Piece{Range: writeback.Range{Off: e.Off, End: min(e.Shown(), committed)}, Extent: e})
+		m.show(data, writeback.ExtentPiece{Range: writeback.Range{Off: e.Off, End: min(e.Shown(), committed)},
+			Extent: e})
 	}
 	for _, p := range over.Committed {
 		m.show(data, p)
@@ -447,11 +448,11 @@ func (m *mount) read() (c content, ok bool) {
 	over.Copy(m.region.Off, data)
 	m.file.Stat(m.view.Index(), &st)
 	m.report.Reads++
-	return content{max(0, st.Size-m.region.Off), string(data), st.Mode}, true
+	return fileContent{max(0, st.Size-m.region.Off), string(data), st.Mode}, true
 }
 
 // show copies the bytes of a piece to data, which is the region.
-func (m *mount) show(data []byte, p writeback.Piece) {
+func (m *mount) show(data []byte, p writeback.ExtentPiece) {
 	from, to := max(p.Off, m.region.Off), min(p.End, m.region.End)
 	if from >= to {
 		return

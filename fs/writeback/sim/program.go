@@ -12,13 +12,13 @@ import (
 	"dfs/net/fault"
 )
 
-// call is a running system call. It returns true when it has ended.
-type call func() bool
+// pendingCall is a running system call. It returns true when it has ended.
+type pendingCall func() bool
 
 // writer returns the only program that changes the file. Each call continues its system call.
 func (s *sim) writer() func() {
 	m := s.mounts[0]
-	var now call
+	var now pendingCall
 	return func() {
 		if now != nil && !now() {
 			return
@@ -33,7 +33,7 @@ func (s *sim) writer() func() {
 }
 
 // next chooses the next system call on m.
-func (s *sim) next(m *mount) call {
+func (s *sim) next(m *mount) pendingCall {
 	m.appendedInPlace = m.appendedInPlace && m.file.Unflushed()
 
 	off := s.r.Int64N(s.size())
@@ -49,19 +49,21 @@ func (s *sim) next(m *mount) call {
 	switch k := s.r.IntN(20); {
 	case k < 6:
 		return m.change(func(at writeback.EventContext) bool { return m.file.Write(at, base+off, p) },
-			func(c content) content {
+			func(c fileContent) fileContent {
 				return c.write(off, p)
 			})
 	case k < 8 && s.model.newest().size+int64(len(p)) <= s.size() && s.model.newest().size > 0:
 		m.appendedInPlace = m.appendedInPlace || m.file.Delegated()
-		return m.change(func(at writeback.EventContext) bool { return m.file.Append(at, p) }, func(c content) content {
+		return m.change(func(at writeback.EventContext) bool {
+			return m.file.Append(at, p)
+		}, func(c fileContent) fileContent {
 			return c.write(c.size, p)
 		})
 	case k < 10:
 		return m.truncate(base+off, off)
 	case k == 10 && s.chance(2):
 		return m.change(func(at writeback.EventContext) bool { return m.file.Grow(at, base+off, false) },
-			func(c content) content {
+			func(c fileContent) fileContent {
 				c.size = max(c.size, off)
 				return c
 			})
@@ -106,8 +108,8 @@ func (s *sim) next(m *mount) call {
 }
 
 // check reads the file and expects the newest state. Appended bytes get their offset first, unless that is impossible.
-func (m *mount) check() call {
-	var first *flight
+func (m *mount) check() pendingCall {
+	var first *runningFlush
 	fences := m.fences
 	return func() bool {
 		if first != nil && !first.ended {
@@ -129,16 +131,16 @@ func (m *mount) check() call {
 }
 
 // flushAll starts a flush of all changes, or returns the running one.
-func (m *mount) flushAll() *flight {
-	if x := m.flush(writeback.How{}); x != nil || len(m.flights) == 0 {
+func (m *mount) flushAll() *runningFlush {
+	if x := m.flush(writeback.FlushOptions{}); x != nil || len(m.flights) == 0 {
 		return x
 	}
 	return m.flights[len(m.flights)-1]
 }
 
 // change carries out an event that may have to wait for a flush, and records it in the model.
-func (m *mount) change(event func(writeback.EventContext) bool, fn func(content) content) call {
-	var first *flight
+func (m *mount) change(event func(writeback.EventContext) bool, fn func(fileContent) fileContent) pendingCall {
+	var first *runningFlush
 	fences := m.fences
 	return func() bool {
 		if first != nil && !first.ended {
@@ -157,15 +159,15 @@ func (m *mount) change(event func(writeback.EventContext) bool, fn func(content)
 		m.unclosed = true
 		m.note("mount %d: written: %v", m.n, m.model.newest())
 		if m.chance(6) {
-			m.flush(writeback.How{}) // in the background
+			m.flush(writeback.FlushOptions{}) // in the background
 		}
 		return true
 	}
 }
 
 // truncate sets the size to size, which is off in the region.
-func (m *mount) truncate(size, off int64) call {
-	var before *flight
+func (m *mount) truncate(size, off int64) pendingCall {
+	var before *runningFlush
 	return func() bool {
 		if m.file.Flushing() || len(m.flights) > 0 {
 			return false
@@ -177,7 +179,7 @@ func (m *mount) truncate(size, off int64) call {
 			before = m.fly(fl)
 			return false
 		}
-		fn := func(c content) content { return c.truncate(off) }
+		fn := func(c fileContent) fileContent { return c.truncate(off) }
 		if m.file.Truncate(m.moment(m), size) {
 			m.writeJournal()
 			m.model.change(fn)
@@ -225,13 +227,13 @@ func (m *mount) setattr(op meta.SetAttr) (was meta.Inode, err error) {
 }
 
 // chmod sets the mode.
-func (m *mount) chmod(mode uint32) call {
+func (m *mount) chmod(mode uint32) pendingCall {
 	op := meta.SetAttr{Ino: m.ino, Mask: meta.SetMode, Mode: mode, Time: 1}
-	fn := func(c content) content {
+	fn := func(c fileContent) fileContent {
 		c.mode = mode
 		return c
 	}
-	var first *flight
+	var first *runningFlush
 	return func() bool {
 		switch {
 		case first != nil && !first.ended:
@@ -259,7 +261,7 @@ func (m *mount) chmod(mode uint32) call {
 
 // close flushes, or leaves that to a delayed flush. If it succeeds, the end of the daemon loses nothing that was
 // written before.
-func (m *mount) close(delayed bool) call {
+func (m *mount) close(delayed bool) pendingCall {
 	state := m.model.number()
 	fences := m.fences
 	if delayed && m.file.Delay(m.moment(m)) {
@@ -272,7 +274,7 @@ func (m *mount) close(delayed bool) call {
 		return nil
 	}
 
-	x := m.flush(writeback.How{Sync: m.chance(3)})
+	x := m.flush(writeback.FlushOptions{Sync: m.chance(3)})
 	if x == nil && len(m.flights) > 0 {
 		x = m.flights[len(m.flights)-1]
 	}
@@ -339,7 +341,7 @@ func (s *sim) compareParts(m *mount, apart bool) {
 // appender returns a program that appends records to the file through m, and sometimes closes it. While the file is
 // delegated to the first mount, the second program waits. The first one also writes the header of the file.
 func (s *sim) appender(m *mount) func() {
-	var now call
+	var now pendingCall
 	return func() {
 		if (m.n == 1 && s.mounts[0].file.Delegated()) || (now != nil && !now()) {
 			return
@@ -363,7 +365,7 @@ func (s *sim) appender(m *mount) func() {
 		now = m.untilDone(func() bool {
 			done := m.file.Append(m.moment(m), []byte(text))
 			if done {
-				s.model.records[m.n] = append(s.model.records[m.n], record{text: text})
+				s.model.records[m.n] = append(s.model.records[m.n], appendRecord{text: text})
 			}
 			return done
 		})
@@ -371,7 +373,7 @@ func (s *sim) appender(m *mount) func() {
 }
 
 // writeHeader writes another header.
-func (m *mount) writeHeader() call {
+func (m *mount) writeHeader() pendingCall {
 	text := strings.Repeat(string(rune('a'+m.r.IntN(26))), len(m.model.header))
 	return m.untilDone(func() bool {
 		done := m.file.Write(m.moment(m), 0, []byte(text))
@@ -383,8 +385,8 @@ func (m *mount) writeHeader() call {
 }
 
 // untilDone repeats an event after a flush until it returns true.
-func (m *mount) untilDone(event func() bool) call {
-	var first *flight
+func (m *mount) untilDone(event func() bool) pendingCall {
+	var first *runningFlush
 	return func() bool {
 		if first != nil && !first.ended {
 			return false

@@ -27,8 +27,8 @@ const (
 	starvedAfter = 4 // tries
 )
 
-// stake is one write of a rival.
-type stake struct {
+// rivalWrite is one write of a rival.
+type rivalWrite struct {
 	by          *mount
 	slot        int64
 	number      uint32
@@ -38,10 +38,10 @@ type stake struct {
 	overtaken   bool // crossed while it was late
 }
 
-func (w *stake) isLate() bool { return w.late }
+func (w *rivalWrite) isLate() bool { return w.late }
 
-// hearing is a mount's knowledge of the log's writes.
-type hearing struct {
+// writeKnowledge is a mount's knowledge of the log's writes.
+type writeKnowledge struct {
 	heardFrom, heardTo uint64
 	sessions           []uint64
 	fences             int  // times that its handles have failed
@@ -49,16 +49,16 @@ type hearing struct {
 	blind              bool // a snapshot has hidden the log from it meanwhile
 }
 
-// listener passes each change to all mounts at once.
-type listener struct{ *sim }
+// changeBroadcaster passes each change to all mounts at once.
+type changeBroadcaster struct{ *sim }
 
-var _ state.Subscriber = listener{}
+var _ state.Subscriber = changeBroadcaster{}
 
-func (listener) Reset(uint64) {}
+func (changeBroadcaster) Reset(uint64) {}
 
-func (l listener) Applied(a state.AppliedEntry) {
-	for _, m := range l.mounts {
-		if m.coherent == nil {
+func (b changeBroadcaster) Applied(a state.AppliedEntry) {
+	for _, m := range b.mounts {
+		if m.mountCoherence == nil {
 			m.hear(meta.ChangeOf(a))
 		}
 	}
@@ -83,9 +83,9 @@ func (m *mount) foreign(session uint64) bool {
 }
 
 // describeWriters completes the answer to a Look.
-func (m *mount) describeWriters(a writeback.Look, v meta.View, l *writeback.Looked) {
+func (m *mount) describeWriters(a writeback.ReadFileState, v meta.View, l *writeback.FileStateResult) {
 	l.Level = level.Newest
-	l.Writers = writeback.Writers{Foreign: m.foreign(l.Inode.Writer), HeardFrom: m.heardFrom}
+	l.Writers = writeback.WriterInfo{Foreign: m.foreign(l.Inode.Writer), HeardFrom: m.heardFrom}
 	l.Under, _ = a.Under(v, l.Inode)
 }
 
@@ -113,21 +113,21 @@ func (m *mount) hasConflict() bool {
 }
 
 // closed tells the model that a close has succeeded, or that the daemon is new.
-func (h *hearing) closed() {
-	h.unclosed = false
-	h.blind = false
+func (k *writeKnowledge) closed() {
+	k.unclosed = false
+	k.blind = false
 }
 
-func (m *mount) divert(a writeback.Divert) writeback.Answer {
+func (m *mount) divert(a writeback.DivertChanges) writeback.ActionResult {
 	if m.unlucky(4) {
-		return writeback.Stopped{Err: fault.NoSpace}
+		return writeback.ActionStopped{Err: fault.NoSpace}
 	}
 	a.Changes.Each(func(_ int64, data []byte) {
 		for ; m.o.Rivals && len(data) > 0; data = data[slotBytes:] {
 			m.end(m.stakes[binary.BigEndian.Uint32(data)-1])
 		}
 	})
-	return writeback.Diverted{}
+	return writeback.DivertResult{}
 }
 
 // rival returns a program that writes to any slot through m.
@@ -135,13 +135,13 @@ func (s *sim) rival(m *mount) func() {
 	return func() {
 		switch k := s.r.IntN(16); {
 		case k < 5:
-			w := &stake{by: m, slot: s.r.Int64N(s.size() / slotBytes), number: uint32(len(s.stakes) + 1)}
+			w := &rivalWrite{by: m, slot: s.r.Int64N(s.size() / slotBytes), number: uint32(len(s.stakes) + 1)}
 			s.stakes = append(s.stakes, w)
 			p := make([]byte, slotBytes)
 			binary.BigEndian.PutUint32(p, w.number)
 			m.file.Write(s.moment(m), s.region.Off+w.slot*slotBytes, p)
 		case k < 9 && len(m.flights) < 3:
-			m.flush(writeback.How{})
+			m.flush(writeback.FlushOptions{})
 		case k == 9:
 			m.loseLease()
 		case k == 10 && s.o.Seed%4 >= 2 && s.chance(4):
@@ -197,7 +197,7 @@ func (m *mount) stat() meta.Inode {
 }
 
 // cross notes that a mount has changed the slot of w, or truncated the file.
-func (w *stake) cross(by *mount) {
+func (w *rivalWrite) cross(by *mount) {
 	if by != w.by {
 		w.crossed = true
 		w.overtaken = w.overtaken || w.late
@@ -205,14 +205,14 @@ func (w *stake) cross(by *mount) {
 }
 
 // end notes that a write has landed or is in a copy. So have the earlier writes of its mount to that slot.
-func (s *sim) end(last *stake) {
+func (s *sim) end(last *rivalWrite) {
 	for _, w := range s.stakes[:last.number] {
 		w.ended = w.ended || (w.by == last.by && w.slot == last.slot)
 	}
 }
 
 // stakesIn returns the writes that land with op.
-func (s *sim) stakesIn(op meta.Commit) (all []*stake) {
+func (s *sim) stakesIn(op meta.Commit) (all []*rivalWrite) {
 	for _, e := range op.Extents {
 		for data := range slices.Chunk(s.disk.bytesOf(e), slotBytes) {
 			if n := binary.BigEndian.Uint32(data); n > 0 && !s.stakes[n-1].ended {
@@ -224,9 +224,9 @@ func (s *sim) stakesIn(op meta.Commit) (all []*stake) {
 }
 
 // excuseIfStarved is called when a flush has made a commit.
-func (s *sim) excuseIfStarved(x *flight, op meta.Commit) {
+func (s *sim) excuseIfStarved(x *runningFlush, op meta.Commit) {
 	writes := s.stakesIn(op)
-	if x.looks >= starvedAfter && len(writes) > 0 && !slices.ContainsFunc(writes, (*stake).isLate) {
+	if x.looks >= starvedAfter && len(writes) > 0 && !slices.ContainsFunc(writes, (*rivalWrite).isLate) {
 		s.starved = append(s.starved, &op.Extents[0])
 	}
 }

@@ -50,24 +50,24 @@ import (
 	"dfs/fs/writeback"
 )
 
-// Break names a rule that the simulated driver breaks.
-type Break string
+// BrokenRule names a rule that the simulated driver breaks.
+type BrokenRule string
 
 const (
-	Nothing       Break = ""
-	ReleaseEarly  Break = "overlays are dropped before the view has their commits"
-	ForgetRecords Break = "a delayed close writes no journal record"
-	ForgetRevoke  Break = "nothing revokes the journal records of a flush"
-	KeepPlaces    Break = "extents of an ended session are committed"
-	AppendTwice   Break = "an append with an unknown outcome is taken for refused"
-	AckEarly      Break = "a mount acknowledges a change before its kernel has dropped the old bytes"
-	CloseEarly    Break = "a close returns before its commit is released"
-	SkipSync      Break = "bytes are committed before they are synced"
-	HearNothing   Break = "a mount does not hear what others write"
-	RaceAlways    Break = "every commit passes over newer writes"
-	HearNoCuts    Break = "a mount does not hear that others truncate"
-	CopyAlways    Break = "all late bytes go into a conflict copy"
-	IgnoreLease   Break = "a mount answers without a lease"
+	Nothing       BrokenRule = ""
+	ReleaseEarly  BrokenRule = "overlays are dropped before the view has their commits"
+	ForgetRecords BrokenRule = "a delayed close writes no journal record"
+	ForgetRevoke  BrokenRule = "nothing revokes the journal records of a flush"
+	KeepPlaces    BrokenRule = "extents of an ended session are committed"
+	AppendTwice   BrokenRule = "an append with an unknown outcome is taken for refused"
+	AckEarly      BrokenRule = "a mount acknowledges a change before its kernel has dropped the old bytes"
+	CloseEarly    BrokenRule = "a close returns before its commit is released"
+	SkipSync      BrokenRule = "bytes are committed before they are synced"
+	HearNothing   BrokenRule = "a mount does not hear what others write"
+	RaceAlways    BrokenRule = "every commit passes over newer writes"
+	HearNoCuts    BrokenRule = "a mount does not hear that others truncate"
+	CopyAlways    BrokenRule = "all late bytes go into a conflict copy"
+	IgnoreLease   BrokenRule = "a mount answers without a lease"
 )
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.
@@ -90,7 +90,7 @@ type Options struct {
 	Late  bool // with Raft: there is a fourth peer, and one peer has no vote and syncs its log late
 	Tiny  bool // the file is often so small that it lives in its inode
 	Logs  bool // small synced writes often travel in their commits
-	Break Break
+	Break BrokenRule
 	Steps int          // default 400; with Raft 6000
 	Trace func(string) // receives every event
 }
@@ -120,13 +120,13 @@ type sim struct {
 	r       *rand.Rand
 	now     time.Duration
 	record  uint64
-	disk    *disk
+	disk    *extentStore
 	mounts  []*mount
 	ino     meta.Ino
 	region  writeback.Range // the region of the file that programs write
-	model   model
-	cells   []cell           // see Options.Shared
-	stakes  []*stake         // see Options.Rivals
+	model   fileModel
+	cells   []cellVersions   // see Options.Shared
+	stakes  []*rivalWrite    // see Options.Rivals
 	starved []*extent.Extent // the first extent of each commit that may pass over newer writes
 	changes []meta.Change    // of the log since then
 	calm    bool             // there are no more faults
@@ -224,7 +224,7 @@ func (s *sim) begin() error {
 		m.restart()
 	}
 
-	l.Machine().Subscribe(listener{s})
+	l.Machine().Subscribe(changeBroadcaster{s})
 	if !s.o.Shared && !s.o.Rivals && (!s.o.Appends || s.o.Seed%2 == 1) {
 		s.mounts[0].file.Delegate(0)
 	}
@@ -283,7 +283,7 @@ func (s *sim) defragment() {
 
 	now := s.disk.put(s.disk.bytesOf(old), 0, true)[0]
 	now.Off, now.Tail = old.Off, old.Tail
-	if _, err := l.Apply(bg, meta.Replace{Ino: s.ino, Old: extent.Map{old}, New: extent.Map{now}}); err != nil {
+	if _, err := l.Apply(bg, meta.ReplaceExtents{Ino: s.ino, Old: extent.Map{old}, New: extent.Map{now}}); err != nil {
 		s.fail("defragment: %v", err)
 	}
 	s.disk.extents[now.Span.Extent].named = true
@@ -298,7 +298,7 @@ func (s *sim) settle() {
 				s.fail("mount %d still owes a commit", m.n)
 			}
 			if len(m.flights) == 0 {
-				m.flush(writeback.How{EndDelegation: true})
+				m.flush(writeback.FlushOptions{EndDelegation: true})
 			}
 			s.step([]func(){func() {}})
 		}

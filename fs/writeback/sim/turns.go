@@ -16,7 +16,7 @@ var errKilled = errors.New("the daemon has ended")
 
 // taker returns the program of m.
 func (s *sim) taker(m *mount) func() {
-	var now call
+	var now pendingCall
 	return func() {
 		if now != nil && !now() {
 			return
@@ -36,7 +36,7 @@ func (s *sim) taker(m *mount) func() {
 
 // readAnswered reads the file in the state that coherence permits for its attributes, which every op changes. ok is
 // false if the read must wait.
-func (m *mount) readAnswered() (c content, ok bool) {
+func (m *mount) readAnswered() (c fileContent, ok bool) {
 	if m.daemon != nil && !m.answer(coherence.Ask(coherence.Attr(m.ino))) {
 		return c, false
 	}
@@ -44,7 +44,7 @@ func (m *mount) readAnswered() (c content, ok bool) {
 }
 
 // observe reads the file on a mount that does not write.
-func (m *mount) observe() call {
+func (m *mount) observe() pendingCall {
 	return func() bool {
 		got, ok := m.readAnswered()
 		if ok && !slices.Contains(m.model.states, got) {
@@ -57,7 +57,7 @@ func (m *mount) observe() call {
 // resume finds out which state the last daemon has left. No op of that daemon is applied once the next session is open.
 func (m *mount) resume() bool {
 	if len(m.flights) == 0 && !m.file.Idle() { // a conflict copy is not complete
-		m.flush(writeback.How{})
+		m.flush(writeback.FlushOptions{})
 	}
 	if !m.file.Idle() || !m.daemon.hasSession() || m.released.Prefix < m.core.Applied() {
 		return false
@@ -72,10 +72,10 @@ func (m *mount) resume() bool {
 }
 
 // passOn commits all changes, and gives the turn to another mount when they are released.
-func (m *mount) passOn() call {
+func (m *mount) passOn() pendingCall {
 	return func() bool {
 		if len(m.flights) == 0 {
-			m.flush(writeback.How{})
+			m.flush(writeback.FlushOptions{})
 		}
 		if !m.file.Idle() {
 			return false

@@ -36,7 +36,7 @@ type daemon struct {
 	client *admin.Client
 }
 
-var _ folder.Daemon = (*daemon)(nil)
+var _ folder.DaemonClient = (*daemon)(nil)
 
 // Options returns the options for the folder's pair.
 func (f Folder) Options() synced.Options {

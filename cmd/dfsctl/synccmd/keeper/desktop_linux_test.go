@@ -34,7 +34,7 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 	}
 
 	k := &keeper{store: Store{t.TempDir()}, log: slog.New(slog.DiscardHandler), reported: make(chan struct{}, 1)}
-	r := Report{Folder: Folder{Local: "/docs"}, Report: synced.Report{Conflicts: []string{"old"}}}
+	r := Report{Folder: Folder{Local: "/docs"}, PairReport: synced.PairReport{Conflicts: []string{"old"}}}
 	k.saved.Store(new(r))
 	go k.announce(t.Context(), bus, r)
 	hears := func(want string) {

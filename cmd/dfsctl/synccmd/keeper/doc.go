@@ -1,4 +1,5 @@
-// Package keeper keeps a user's synced folders equal. It gives each synced.Pair its events, its timer and its daemon.
+// Package keeper keeps a user's synced folders equal. It gives each synced.FolderPair its events, its timer and its
+// daemon.
 //
 // The Store is a directory with these files:
 //

@@ -29,7 +29,7 @@ type keeper struct {
 	Folder
 	store  Store
 	log    *slog.Logger
-	pair   *synced.Pair
+	pair   *synced.FolderPair
 	local  *treeWatch
 	hinted chan struct{}
 	turn   chan struct{}          // full while the loop or a command uses the pair
@@ -193,7 +193,7 @@ func (k *keeper) decide(ctx context.Context, d Decision) error {
 }
 
 func (k *keeper) report() Report {
-	r := Report{Folder: k.Folder, Report: k.pair.Report(), Note: k.local.note()}
+	r := Report{Folder: k.Folder, PairReport: k.pair.Report(), Note: k.local.note()}
 	r.Cure = strings.ReplaceAll(r.Cure, " DIR", " "+cli.Quoted(k.Local))
 	for i := range r.Stuck {
 		r.Stuck[i].Path = forJSON(r.Stuck[i].Path)
@@ -222,8 +222,8 @@ func forJSON(name string) string {
 func (k *keeper) save(r Report) {
 	defer clock.Wake(k.reported)
 	r.Files = 0
-	r.Done = synced.Amount{}
-	r.Total = synced.Amount{}
+	r.Done = synced.FileCount{}
+	r.Total = synced.FileCount{}
 	if r.State == synced.Copying {
 		r.State = synced.Equal
 		if r.StuckCount > 0 {

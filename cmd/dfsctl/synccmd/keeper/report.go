@@ -12,12 +12,12 @@ type Folder struct {
 }
 
 // Stopped is the state of a folder that no process keeps.
-const Stopped synced.State = "stopped"
+const Stopped synced.PairState = "stopped"
 
 // Report describes a synced folder.
 type Report struct {
 	Folder
-	synced.Report
+	synced.PairReport
 	Note string `json:"note,omitempty"` // for people: why changes are noticed late, or Exposed is unknown
 
 	Exposed []Exposure `json:"exposed,omitempty"` // the commands of dfsctl sync fill it in
