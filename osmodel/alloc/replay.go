@@ -173,12 +173,12 @@ type Replay struct {
 	Unit Unit // of its drawings
 
 	a     Allocator
-	names map[string]held
+	names map[string]namedAllocation
 	owner map[int64]string // by address
 	stats struct{ failed, fragmented int }
 }
 
-type held struct {
+type namedAllocation struct {
 	address, size int64
 	freed         bool
 }
@@ -195,7 +195,7 @@ type Step struct {
 
 // NewReplay starts with an allocator that has no other user.
 func NewReplay(a Allocator) *Replay {
-	return &Replay{a: a, names: map[string]held{}, owner: map[int64]string{}}
+	return &Replay{a: a, names: map[string]namedAllocation{}, owner: map[int64]string{}}
 }
 
 // Do carries out a request.
@@ -219,7 +219,7 @@ func (r *Replay) Do(op Op) Step {
 		}
 
 		s.Address = s.Grant.Address
-		r.names[op.Name] = held{address: s.Address, size: op.Size}
+		r.names[op.Name] = namedAllocation{address: s.Address, size: op.Size}
 		r.owner[s.Address] = op.Name
 
 	case "free":

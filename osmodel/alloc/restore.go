@@ -32,7 +32,7 @@ func Restore(n Name, size int64, used []Block, rover int64) (Allocator, error) {
 		for _, b := range used {
 			a.grant(b.Start, b)
 		}
-	case *twoLevel:
+	case *tlsfAllocator:
 		a.restore(used)
 	case *buddySystem:
 		for _, b := range used {
@@ -65,15 +65,15 @@ func gaps(used []Block, size int64) (holes []Block) {
 }
 
 // restore divides a new memory into used blocks and the holes between them.
-func (t *twoLevel) restore(used []Block) {
+func (t *tlsfAllocator) restore(used []Block) {
 	t.remove(t.pieces[0])
-	t.pieces = map[int64]*piece{}
+	t.pieces = map[int64]*linkedBlock{}
 	all := append(slices.Clone(used), gaps(used, t.size)...)
 	slices.SortFunc(all, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
 
-	var below *piece
+	var below *linkedBlock
 	for _, b := range all {
-		p := &piece{Block: Block{Start: b.Start, Size: b.Size}, below: below}
+		p := &linkedBlock{Block: Block{Start: b.Start, Size: b.Size}, below: below}
 		if below != nil {
 			below.above = p
 		}

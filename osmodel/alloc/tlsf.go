@@ -2,31 +2,31 @@ package alloc
 
 import "math/bits"
 
-// twoLevel is TLSF, two-level segregated fit (Masmano, Ripoll, Crespo, Real 2004). Free blocks are in lists by size: a
-// power of two, divided into 16 parts. A bitmap for each level marks the lists that are not empty, so that allocating
-// and freeing take a constant number of steps. A request is rounded up to a list whose blocks all fit. The list below
-// may have a block that fits, but is not searched.
-type twoLevel struct {
+// tlsfAllocator is TLSF, two-level segregated fit (Masmano, Ripoll, Crespo, Real 2004). Free blocks are in lists by
+// size: a power of two, divided into 16 parts. A bitmap for each level marks the lists that are not empty, so that
+// allocating and freeing take a constant number of steps. A request is rounded up to a list whose blocks all fit. The
+// list below may have a block that fits, but is not searched.
+type tlsfAllocator struct {
 	size   int64
 	first  uint64     // bit f: some list of row f is not empty
 	second [64]uint16 // bit s of row f: list f, s is not empty
-	lists  [64][16]*piece
-	pieces map[int64]*piece // by address, used and free
+	lists  [64][16]*linkedBlock
+	pieces map[int64]*linkedBlock // by address, used and free
 	ledger
 }
 
-// piece is a block with its neighbours in memory. A free one is also in a list.
-type piece struct {
+// linkedBlock is a block with its neighbours in memory. A free one is also in a list.
+type linkedBlock struct {
 	Block
-	below, above *piece // in order of addresses
-	prev, next   *piece // in its list
+	below, above *linkedBlock // in order of addresses
+	prev, next   *linkedBlock // in its list
 }
 
-var _ Allocator = (*twoLevel)(nil)
+var _ Allocator = (*tlsfAllocator)(nil)
 
-func newTLSF(size int64) *twoLevel {
-	t := &twoLevel{size: size, pieces: map[int64]*piece{}, ledger: newLedger()}
-	p := &piece{Block: Block{Size: size}}
+func newTLSF(size int64) *tlsfAllocator {
+	t := &tlsfAllocator{size: size, pieces: map[int64]*linkedBlock{}, ledger: newLedger()}
+	p := &linkedBlock{Block: Block{Size: size}}
 	t.pieces[0] = p
 	t.insert(p)
 	return t
@@ -50,7 +50,7 @@ func roundUp(size int64) int64 {
 	return (size + step - 1) / step * step
 }
 
-func (t *twoLevel) insert(p *piece) {
+func (t *tlsfAllocator) insert(p *linkedBlock) {
 	f, s := class(p.Size)
 	p.Used = false
 	p.prev = nil
@@ -63,7 +63,7 @@ func (t *twoLevel) insert(p *piece) {
 	t.first |= 1 << f
 }
 
-func (t *twoLevel) remove(p *piece) {
+func (t *tlsfAllocator) remove(p *linkedBlock) {
 	f, s := class(p.Size)
 	if p.next != nil {
 		p.next.prev = p.prev
@@ -84,7 +84,7 @@ func (t *twoLevel) remove(p *piece) {
 }
 
 // find returns a free piece from the lists at or above the class of size.
-func (t *twoLevel) find(size int64) *piece {
+func (t *tlsfAllocator) find(size int64) *linkedBlock {
 	f, s := class(roundUp(size))
 	if row := t.second[f] >> s << s; row != 0 {
 		return t.lists[f][bits.TrailingZeros16(row)]
@@ -98,7 +98,7 @@ func (t *twoLevel) find(size int64) *piece {
 }
 
 // Allocate implements Allocator.
-func (t *twoLevel) Allocate(size int64) (Grant, error) {
+func (t *tlsfAllocator) Allocate(size int64) (Grant, error) {
 	if err := check(size, t.size); err != nil {
 		return Grant{}, err
 	}
@@ -110,7 +110,7 @@ func (t *twoLevel) Allocate(size int64) (Grant, error) {
 	hole := p.Size
 	t.remove(p)
 	if p.Size > size {
-		rest := &piece{Block: Block{Start: p.Start + size, Size: p.Size - size}, below: p, above: p.above}
+		rest := &linkedBlock{Block: Block{Start: p.Start + size, Size: p.Size - size}, below: p, above: p.above}
 		if p.above != nil {
 			p.above.below = rest
 		}
@@ -126,7 +126,7 @@ func (t *twoLevel) Allocate(size int64) (Grant, error) {
 }
 
 // Free implements Allocator.
-func (t *twoLevel) Free(address int64) (int64, error) {
+func (t *tlsfAllocator) Free(address int64) (int64, error) {
 	b, err := t.free(address)
 	if err != nil {
 		return 0, err
@@ -148,7 +148,7 @@ func (t *twoLevel) Free(address int64) (int64, error) {
 }
 
 // join joins low and the piece right above it.
-func (t *twoLevel) join(low, high *piece) {
+func (t *tlsfAllocator) join(low, high *linkedBlock) {
 	delete(t.pieces, high.Start)
 	low.Size += high.Size
 	low.above = high.above
@@ -158,7 +158,7 @@ func (t *twoLevel) join(low, high *piece) {
 }
 
 // Blocks implements Allocator.
-func (t *twoLevel) Blocks() []Block {
+func (t *tlsfAllocator) Blocks() []Block {
 	var holes []Block
 	for p := t.pieces[0]; p != nil; p = p.above {
 		if !p.Used {

@@ -38,7 +38,7 @@ func TableFacts(text string) ([]trace.Line, error) {
 }
 
 // facts converts the trace that t stands for.
-func (t table) facts(lines []trace.Line) (facts []trace.Line, err error) {
+func (t processTable) facts(lines []trace.Line) (facts []trace.Line, err error) {
 	p, err := problemOf(lines)
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (t table) facts(lines []trace.Line) (facts []trace.Line, err error) {
 }
 
 // resourceNames returns the names of m resources: those in the second line of the header, or else R1, R2 and so on.
-func (t table) resourceNames(m int) (names []string) {
+func (t processTable) resourceNames(m int) (names []string) {
 	if len(t.resources) >= m && len(slices.Compact(slices.Sorted(slices.Values(t.resources[:m])))) == m {
 		return t.resources[:m]
 	}

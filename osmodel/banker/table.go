@@ -54,14 +54,14 @@ func elements(cell string) []string {
 	return strings.FieldsFunc(cell, func(r rune) bool { return strings.ContainsRune(" \t,()[]<>=", r) })
 }
 
-// table is a table of processes, and the lines with a verb above and below it.
-type table struct {
+// processTable is a table of processes, and the lines with a verb above and below it.
+type processTable struct {
 	trace.Table
 	beside    []trace.Line
 	resources []string // the words in the second line of the header, if there is one
 }
 
-func readTable(text string) (t table, err error) {
+func readTable(text string) (t processTable, err error) {
 	t.Table, err = form.ReadTable(strings.NewReader(text))
 	if t.Header.Word(verbColumn) != "" {
 		return t, err
@@ -106,8 +106,8 @@ func tableLines(text string) ([]trace.Line, error) {
 }
 
 // lines returns the trace that t stands for. claim returns the claim in a row.
-func (t table) lines(claim func(trace.Line, []int64) ([]int64, error)) ([]trace.Line, error) {
-	s := sheet{claim: claim}
+func (t processTable) lines(claim func(trace.Line, []int64) ([]int64, error)) ([]trace.Line, error) {
+	s := traceBuilder{claim: claim}
 	for _, l := range t.Lines {
 		if err := s.row(l); err != nil {
 			return nil, err
@@ -153,8 +153,8 @@ func separate(text string) (rest string, taken []trace.Line, err error) {
 // packed matches a vector without spaces, such as 010 for 0 1 0.
 var packed = regexp.MustCompile(`^0\d+$`)
 
-// sheet collects the lines of a table.
-type sheet struct {
+// traceBuilder collects the lines of a table.
+type traceBuilder struct {
 	claim func(l trace.Line, allocated []int64) ([]int64, error)
 
 	lines, requests  []trace.Line
@@ -164,34 +164,34 @@ type sheet struct {
 }
 
 // add adds a line that is not a process.
-func (s *sheet) add(l trace.Line, verb, rest string) {
+func (b *traceBuilder) add(l trace.Line, verb, rest string) {
 	words := elements(rest)
-	to := map[string]*trace.Line{"total": &s.total, "available": &s.available}[verb]
+	to := map[string]*trace.Line{"total": &b.total, "available": &b.available}[verb]
 	switch {
 	case to == nil:
-		s.lines = append(s.lines, trace.Line{Number: l.Number, Words: append([]string{verb}, words...)})
+		b.lines = append(b.lines, trace.Line{Number: l.Number, Words: append([]string{verb}, words...)})
 	case len(words) == 0:
 	case to.Words == nil:
 		*to = trace.Line{Number: l.Number, Words: words}
 	case !slices.Equal(to.Words, words):
-		s.again = cmp.Or(s.again, l.Errorf("%s differs from line %d: give it once", verb, to.Number))
+		b.again = cmp.Or(b.again, l.Errorf("%s differs from line %d: give it once", verb, to.Number))
 	}
 }
 
 // row adds a row of the table.
-func (s *sheet) row(l trace.Line) error {
-	s.add(l, "total", l.Word(totalColumn))
-	s.add(l, "available", l.Word(availableColumn))
+func (b *traceBuilder) row(l trace.Line) error {
+	b.add(l, "total", l.Word(totalColumn))
+	b.add(l, "available", l.Word(availableColumn))
 
 	id := l.Word(idColumn)
 	amount := elements(l.Word(amountColumn))
 	switch verb := verbOf(l.Word(verbColumn)); verb {
 	case "total", "available":
-		s.add(l, verb, cmp.Or(l.Word(amountColumn), l.Word(maxColumn), l.Word(allocatedColumn)))
+		b.add(l, verb, cmp.Or(l.Word(amountColumn), l.Word(maxColumn), l.Word(allocatedColumn)))
 		return nil
 	case "", "process":
 	default:
-		s.lines = append(s.lines, trace.Line{Number: l.Number, Words: append([]string{verb, id}, amount...)})
+		b.lines = append(b.lines, trace.Line{Number: l.Number, Words: append([]string{verb, id}, amount...)})
 		return nil
 	}
 
@@ -203,25 +203,25 @@ func (s *sheet) row(l trace.Line) error {
 	if err != nil {
 		return err
 	}
-	claim, err := s.claim(l, allocated)
+	claim, err := b.claim(l, allocated)
 	if err != nil {
 		return err
 	}
 
-	if s.allocated == nil {
-		s.allocated = make([]int64, len(allocated))
+	if b.allocated == nil {
+		b.allocated = make([]int64, len(allocated))
 	}
-	if len(allocated) != len(s.allocated) {
-		return l.Errorf("allocation has %d numbers, want %d", len(allocated), len(s.allocated))
+	if len(allocated) != len(b.allocated) {
+		return l.Errorf("allocation has %d numbers, want %d", len(allocated), len(b.allocated))
 	}
 	for k, n := range allocated {
-		s.allocated[k] = min(s.allocated[k]+n, trace.MaxNumber+1) // too large for a total, and no overflow
+		b.allocated[k] = min(b.allocated[k]+n, trace.MaxNumber+1) // too large for a total, and no overflow
 	}
 
-	s.lines = append(s.lines, trace.Line{Number: l.Number, Words: slices.Concat([]string{"process", id, "max"},
+	b.lines = append(b.lines, trace.Line{Number: l.Number, Words: slices.Concat([]string{"process", id, "max"},
 		wordsOf(claim), []string{"allocated"}, wordsOf(allocated))})
 	if len(amount) > 0 {
-		s.requests = append(s.requests, trace.Line{Number: l.Number, Words: append([]string{"request", id}, amount...)})
+		b.requests = append(b.requests, trace.Line{Number: l.Number, Words: append([]string{"request", id}, amount...)})
 	}
 	return nil
 }
@@ -253,27 +253,27 @@ func cell(l trace.Line, column int, like []int64) ([]int64, error) {
 }
 
 // totalLine returns the first line of the trace. The total is given, or is what is available and allocated.
-func (s *sheet) totalLine(header trace.Line) (trace.Line, error) {
-	total := s.total
+func (b *traceBuilder) totalLine(header trace.Line) (trace.Line, error) {
+	total := b.total
 	switch {
-	case s.again != nil:
-		return total, s.again
-	case s.available.Words == nil && total.Words == nil:
+	case b.again != nil:
+		return total, b.again
+	case b.available.Words == nil && total.Words == nil:
 		return total, header.Missing(trace.Column{Names: []string{"available", "total"}})
-	case s.available.Words != nil:
-		if s.allocated == nil {
-			s.allocated = make([]int64, len(s.available.Words))
+	case b.available.Words != nil:
+		if b.allocated == nil {
+			b.allocated = make([]int64, len(b.available.Words))
 		}
-		available, err := numbers(s.available, s.available.Words, len(s.allocated))
+		available, err := numbers(b.available, b.available.Words, len(b.allocated))
 		if err != nil {
 			return total, err
 		}
 
-		sum := plus(available, s.allocated)
+		sum := plus(available, b.allocated)
 		if given, _ := numbers(total, total.Words, len(sum)); total.Words != nil && !slices.Equal(given, sum) {
 			return total, total.Errorf("the total is not available plus allocated, %v: delete one of the two", sum)
 		}
-		total = trace.Line{Number: s.available.Number, Words: wordsOf(sum)}
+		total = trace.Line{Number: b.available.Number, Words: wordsOf(sum)}
 	}
 	total.Words = append([]string{"total"}, total.Words...)
 	return total, nil

@@ -8,12 +8,12 @@ import (
 	"dfs/osmodel/cpu/discipline"
 )
 
-// machine is a schedule in progress. It jumps from event to event; between two events each CPU keeps its process.
-type machine struct {
+// simulator is a schedule in progress. It jumps from event to event; between two events each CPU keeps its process.
+type simulator struct {
 	o         Options
 	q         *discipline.Queue
-	all       []task
-	events    agenda // arrivals and ends of I/O
+	all       []simProcess
+	events    eventHeap // arrivals and ends of I/O
 	now       int64
 	left      int // processes that have not completed
 	decisions int
@@ -34,8 +34,8 @@ type core struct {
 	decided  int // the last decision that looked at this CPU
 }
 
-// task is a process and its progress.
-type task struct {
+// simProcess is a process and its progress.
+type simProcess struct {
 	Process
 	burst   int   // index in Bursts of the current or next burst
 	rest    int64 // ticks left of that burst
@@ -45,39 +45,39 @@ type task struct {
 	ready   bool    // it was pushed at least once
 }
 
-// event makes a process ready at a time. Events at one time are in the order of the trace.
-type event struct {
+// readyEvent makes a process ready at a time. Events at one time are in the order of the trace.
+type readyEvent struct {
 	at   int64
 	task int
 }
 
-type agenda []event
+type eventHeap []readyEvent
 
-func (a agenda) Len() int { return len(a) }
-func (a agenda) Less(i, j int) bool {
-	if a[i].at != a[j].at {
-		return a[i].at < a[j].at
+func (h eventHeap) Len() int { return len(h) }
+func (h eventHeap) Less(i, j int) bool {
+	if h[i].at != h[j].at {
+		return h[i].at < h[j].at
 	}
-	return a[i].task < a[j].task
+	return h[i].task < h[j].task
 }
-func (a agenda) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
-func (a *agenda) Push(x any)   { *a = append(*a, x.(event)) }
-func (a *agenda) Pop() any {
-	old := *a
+func (h eventHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h *eventHeap) Push(x any)   { *h = append(*h, x.(readyEvent)) }
+func (h *eventHeap) Pop() any {
+	old := *h
 	e := old[len(old)-1]
-	*a = old[:len(old)-1]
+	*h = old[:len(old)-1]
 	return e
 }
 
-func newMachine(processes []Process, o Options, q *discipline.Queue) *machine {
-	m := &machine{o: o, q: q, left: len(processes), cores: slices.Repeat([]core{{running: -1, last: -1, span: -1}},
+func newMachine(processes []Process, o Options, q *discipline.Queue) *simulator {
+	m := &simulator{o: o, q: q, left: len(processes), cores: slices.Repeat([]core{{running: -1, last: -1, span: -1}},
 		max(o.CPUs, 1))}
-	m.all = make([]task, len(processes))
+	m.all = make([]simProcess, len(processes))
 	m.r.Processes = make([]Times, len(processes))
 	for i, p := range processes {
-		m.all[i] = task{Process: p, rest: p.Bursts[0], tau: firstGuess * o.Decimals.Unit()}
+		m.all[i] = simProcess{Process: p, rest: p.Bursts[0], tau: firstGuess * o.Decimals.Unit()}
 		m.r.Processes[i].ID = p.ID
-		m.events = append(m.events, event{p.Arrival, i})
+		m.events = append(m.events, readyEvent{p.Arrival, i})
 	}
 
 	for i := range m.cores {
@@ -91,9 +91,9 @@ func newMachine(processes []Process, o Options, q *discipline.Queue) *machine {
 }
 
 // step handles the events of this instant, makes the decisions, and moves to the next event.
-func (m *machine) step() {
+func (m *simulator) step() {
 	for len(m.events) > 0 && m.events[0].at <= m.now {
-		m.wake(heap.Pop(&m.events).(event).task)
+		m.wake(heap.Pop(&m.events).(readyEvent).task)
 	}
 
 	for _, idle := range []bool{true, false} { // idle CPUs first: no process is preempted while a CPU is free
@@ -113,7 +113,7 @@ func (m *machine) step() {
 	m.pass()
 }
 
-func (m *machine) wake(i int) {
+func (m *simulator) wake(i int) {
 	t := &m.all[i]
 	burst := t.rest
 	if m.o.Predict {
@@ -129,7 +129,7 @@ func (m *machine) wake(i int) {
 }
 
 // giveUp takes the CPU from the running process if its burst or slice is over, or if a better process waits.
-func (m *machine) giveUp(c *core) {
+func (m *simulator) giveUp(c *core) {
 	if c.running < 0 {
 		return
 	}
@@ -157,7 +157,7 @@ func (m *machine) giveUp(c *core) {
 		t.tau = average(0.5, t.tau, float64(t.Bursts[t.burst]))
 		back := m.now + t.Bursts[t.burst+1]
 		m.r.Away = append(m.r.Away, Span{ID: t.ID, Kind: IO, Start: m.now, End: back})
-		heap.Push(&m.events, event{back, i})
+		heap.Push(&m.events, readyEvent{back, i})
 		t.burst += 2
 		t.rest = t.Bursts[t.burst]
 		m.note("%s waits for I/O", t.ID)
@@ -177,7 +177,7 @@ func (m *machine) giveUp(c *core) {
 }
 
 // dispatch gives the CPU to the process that the queue picks, after a context switch if that costs time.
-func (m *machine) dispatch(c *core) {
+func (m *simulator) dispatch(c *core) {
 	it, slice, ok := m.q.Pop(m.now)
 	if !ok {
 		return
@@ -203,12 +203,12 @@ func (m *machine) dispatch(c *core) {
 	}
 }
 
-func (m *machine) idled(c *core) bool {
+func (m *simulator) idled(c *core) bool {
 	return c.span < 0 || m.r.Gantt[c.span].Kind != Run
 }
 
 // pass moves the time to the next event.
-func (m *machine) pass() {
+func (m *simulator) pass() {
 	next := int64(-1)
 	sooner := func(at int64) {
 		if next < 0 || at < next {
@@ -251,7 +251,7 @@ func (m *machine) pass() {
 }
 
 // run lets c continue its activity for some ticks.
-func (m *machine) run(c *core, ticks int64) {
+func (m *simulator) run(c *core, ticks int64) {
 	if c.running < 0 {
 		m.span(c, Idle, "", ticks)
 		return
@@ -266,7 +266,7 @@ func (m *machine) run(c *core, ticks int64) {
 }
 
 // span appends an activity to the chart. It joins a neighbour with the same activity.
-func (m *machine) span(c *core, k Kind, id string, ticks int64) {
+func (m *simulator) span(c *core, k Kind, id string, ticks int64) {
 	if k == Run {
 		m.r.Busy += ticks
 	}
@@ -280,19 +280,19 @@ func (m *machine) span(c *core, k Kind, id string, ticks int64) {
 	m.r.Gantt = append(m.r.Gantt, Span{id, k, m.now, m.now + ticks, c.number})
 }
 
-func (m *machine) note(format string, args ...any) {
+func (m *simulator) note(format string, args ...any) {
 	if m.o.Trace || m.see != nil {
 		m.record(fmt.Sprintf(format, args...), m.cores[0].running)
 	}
 }
 
-func (m *machine) noteRun(i int) {
+func (m *simulator) noteRun(i int) {
 	if m.o.Trace || m.see != nil {
 		m.record(m.all[i].ID+" runs", i)
 	}
 }
 
-func (m *machine) record(event string, running int) {
+func (m *simulator) record(event string, running int) {
 	s := Step{Time: m.now, Event: event}
 	if running >= 0 {
 		s.Running = m.all[running].ID
@@ -309,7 +309,7 @@ func (m *machine) record(event string, running int) {
 	}
 }
 
-func (m *machine) result() Result {
+func (m *simulator) result() Result {
 	r := m.r
 	r.Decimals = m.o.Decimals
 	if len(r.Processes) == 0 {

@@ -39,7 +39,7 @@ func Watch(processes []Process, o Options, see func(Moment) bool) (Result, error
 	return schedule(processes, o, see)
 }
 
-func (m *machine) moment(s Step) Moment {
+func (m *simulator) moment(s Step) Moment {
 	standings := m.q.Standings(m.now)
 	ready := map[string]bool{}
 	for _, id := range s.Ready {

@@ -19,7 +19,7 @@ func Philosophers(n, rounds int, ordered bool) *Stage {
 		if ordered && i == n-1 {
 			first, second = second, first
 		}
-		s.actors = append(s.actors, &player{Actor: Actor{
+		s.actors = append(s.actors, &runningActor{Actor: Actor{
 			Name: fmt.Sprintf("P%d", i+1),
 			Script: repeat(rounds, s.wait(forks[first], fork(first)), s.wait(forks[second], fork(second)),
 				s.act(func(who string) { s.Say("%s eats", who) }), s.post(forks[second], fork(second)),
@@ -52,13 +52,13 @@ func Buffer(makers, goods, places int, wrong bool) *Stage {
 	}
 
 	for i := range makers {
-		s.actors = append(s.actors, &player{Actor: Actor{
+		s.actors = append(s.actors, &runningActor{Actor: Actor{
 			Name:   fmt.Sprintf("maker%d", i+1),
 			Script: repeat(goods, first, second, put, s.post(lock, "the lock"), s.post(full, "a full place")),
 		}})
 	}
 
-	s.actors = append(s.actors, &player{Actor: Actor{
+	s.actors = append(s.actors, &runningActor{Actor: Actor{
 		Name: "consumer",
 		Script: repeat(goods*makers, s.wait(full, "a full place"), s.wait(lock, "the lock"), s.act(func(who string) {
 			s.Say("%s takes %s", who, shelf[0])
@@ -93,7 +93,7 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 	}
 
 	for i := range readers {
-		s.actors = append(s.actors, &player{Actor: Actor{
+		s.actors = append(s.actors, &runningActor{Actor: Actor{
 			Name: fmt.Sprintf("reader%d", i+1),
 			Script: repeat(rounds, ask(lock.Read, "the lock to read"), s.act(func(who string) {
 				s.Say("%s reads %d", who, text)
@@ -107,7 +107,7 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 		if upgrades {
 			script = append([]Line{ask(lock.Read, "the lock to read"), ask(lock.Upgrade, "to write as well")}, write...)
 		}
-		s.actors = append(s.actors, &player{Actor: Actor{Name: fmt.Sprintf("writer%d", i+1),
+		s.actors = append(s.actors, &runningActor{Actor: Actor{Name: fmt.Sprintf("writer%d", i+1),
 			Script: repeat(rounds, script...)}})
 	}
 	return s
@@ -128,7 +128,7 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 	if wrong {
 		first, second = second, first
 	}
-	s.actors = append(s.actors, &player{Actor: Actor{
+	s.actors = append(s.actors, &runningActor{Actor: Actor{
 		Name: "barber",
 		Script: []Line{first, second, s.act(func(string) {
 			seated--
@@ -138,7 +138,7 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 	}})
 
 	for i := range customers {
-		s.actors = append(s.actors, &player{Actor: Actor{Name: fmt.Sprintf("customer%d", i+1)}})
+		s.actors = append(s.actors, &runningActor{Actor: Actor{Name: fmt.Sprintf("customer%d", i+1)}})
 		me := s.actors[i+1]
 		away := func(who string) (Next, []Wake) { // leave if all chairs are taken: skip the rest of the script
 			if seated < chairs {

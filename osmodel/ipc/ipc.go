@@ -52,26 +52,26 @@ func names(ws []Wake) (who []string) {
 	return who
 }
 
-// waiters are waiting callers, in order.
-type waiters[T any] []waiter[T]
+// waitQueue are waiting callers, in order.
+type waitQueue[T any] []waiter[T]
 
 type waiter[T any] struct {
 	who  string
 	want T
 }
 
-func (w waiters[T]) has(who string) bool {
+func (w waitQueue[T]) has(who string) bool {
 	return slices.ContainsFunc(w, func(x waiter[T]) bool { return x.who == who })
 }
 
-func (w waiters[T]) names() (who []string) {
+func (w waitQueue[T]) names() (who []string) {
 	for _, x := range w {
 		who = append(who, x.who)
 	}
 	return who
 }
 
-func (w *waiters[T]) remove(who string) bool {
+func (w *waitQueue[T]) remove(who string) bool {
 	i := slices.IndexFunc(*w, func(x waiter[T]) bool { return x.who == who })
 	if i < 0 {
 		return false

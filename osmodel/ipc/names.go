@@ -8,10 +8,10 @@ import (
 // Names has the queues by name: "/" and up to 254 characters without another slash. A queue exists until its name is
 // removed and every handle is closed.
 type Names struct {
-	queues map[string]*named
+	queues map[string]*namedQueue
 }
 
-type named struct {
+type namedQueue struct {
 	*Queue
 	opens int
 }
@@ -19,12 +19,12 @@ type named struct {
 // Handle is an open queue.
 type Handle struct {
 	*Queue
-	n      *named
+	n      *namedQueue
 	closed bool
 }
 
 // NewNames makes an empty set of names.
-func NewNames() *Names { return &Names{map[string]*named{}} }
+func NewNames() *Names { return &Names{map[string]*namedQueue{}} }
 
 // Open opens a queue. With create it makes a missing one. With exclusive too, ErrExist means that the queue exists.
 func (n *Names) Open(name string, create, exclusive bool, messages, bytes int) (*Handle, error) {
@@ -43,7 +43,7 @@ func (n *Names) Open(name string, create, exclusive bool, messages, bytes int) (
 		if err != nil {
 			return nil, err
 		}
-		q = &named{Queue: fresh}
+		q = &namedQueue{Queue: fresh}
 		n.queues[name] = q
 	}
 

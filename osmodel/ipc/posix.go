@@ -18,8 +18,8 @@ const (
 type Queue struct {
 	maxMessages, maxBytes int
 	messages              []Message // in the order of delivery
-	senders               waiters[Message]
-	receivers             waiters[struct{}]
+	senders               waitQueue[Message]
+	receivers             waitQueue[struct{}]
 	notify                string // told when a message enters the empty queue; "": nobody
 }
 

@@ -62,13 +62,13 @@ type Options struct {
 func NewObject(o Options) (Object, error) {
 	switch o.Object {
 	case MonitorObject:
-		return monitor{NewMonitor(o.Signal)}, nil
+		return monitorAdapter{NewMonitor(o.Signal)}, nil
 	case POSIXObject:
 		q, err := NewQueue(o.Messages, o.Bytes)
-		return posix{q}, err
+		return posixQueueAdapter{q}, err
 	case SystemVObject:
 		q, err := NewTypedQueue(o.Bytes)
-		return systemV{q}, err
+		return sysvQueueAdapter{q}, err
 	}
 	return nil, ErrInvalid
 }
@@ -92,10 +92,10 @@ func Errno(object string, err error) string {
 	return ""
 }
 
-type monitor struct{ *Monitor }
+type monitorAdapter struct{ *Monitor }
 
 // Do implements Object.
-func (m monitor) Do(c Call) Step {
+func (m monitorAdapter) Do(c Call) Step {
 	s := Step{Call: c}
 	switch c.Verb {
 	case "enter":
@@ -116,7 +116,7 @@ func (m monitor) Do(c Call) Step {
 }
 
 // State implements Object.
-func (m monitor) State() State {
+func (m monitorAdapter) State() State {
 	s := State{Inside: m.inside, Urgent: slices.Clone(m.urgent), Entry: slices.Clone(m.entry),
 		Conditions: map[string][]string{}}
 	for name, waiting := range m.conditions {
@@ -127,10 +127,10 @@ func (m monitor) State() State {
 	return s
 }
 
-type posix struct{ *Queue }
+type posixQueueAdapter struct{ *Queue }
 
 // Do implements Object.
-func (q posix) Do(c Call) Step {
+func (q posixQueueAdapter) Do(c Call) Step {
 	s := Step{Call: c}
 	m := Message{Body: []byte(c.Text), Priority: int(c.Number)}
 	if c.Buffer < 0 {
@@ -162,14 +162,14 @@ func (q posix) Do(c Call) Step {
 }
 
 // State implements Object.
-func (q posix) State() State {
+func (q posixQueueAdapter) State() State {
 	return State{Messages: slices.Clone(q.messages), Senders: q.senders.names(), Receivers: q.receivers.names()}
 }
 
-type systemV struct{ *TypedQueue }
+type sysvQueueAdapter struct{ *TypedQueue }
 
 // Do implements Object.
-func (q systemV) Do(c Call) Step {
+func (q sysvQueueAdapter) Do(c Call) Step {
 	s := Step{Call: c}
 	if c.Buffer < 0 {
 		c.Buffer = q.capacity
@@ -197,6 +197,6 @@ func (q systemV) Do(c Call) Step {
 }
 
 // State implements Object.
-func (q systemV) State() State {
+func (q sysvQueueAdapter) State() State {
 	return State{Messages: slices.Clone(q.messages), Senders: q.senders.names(), Receivers: q.receivers.names()}
 }

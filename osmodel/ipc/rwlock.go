@@ -17,13 +17,13 @@ type RWLock struct {
 	prefer  Preference
 	readers []string
 	writer  string
-	waiting waiters[access]
+	waiting waitQueue[lockMode]
 }
 
-type access uint8
+type lockMode uint8
 
 const (
-	read access = iota
+	read lockMode = iota
 	write
 	upgrade // a reader asks to write without releasing the lock
 )
@@ -47,7 +47,7 @@ func (l *RWLock) Write(who string) (blocked bool, err error) { return l.ask(who,
 // Upgrade turns a reader into a writer without releasing the lock. Two upgrades wait for each other for ever.
 func (l *RWLock) Upgrade(who string) (blocked bool, err error) { return l.ask(who, upgrade) }
 
-func (l *RWLock) ask(who string, want access) (blocked bool, err error) {
+func (l *RWLock) ask(who string, want lockMode) (blocked bool, err error) {
 	switch {
 	case l.waiting.has(who):
 		return false, ErrWaiting
@@ -56,7 +56,7 @@ func (l *RWLock) ask(who string, want access) (blocked bool, err error) {
 	case want != upgrade && l.holds(who):
 		return false, ErrDeadlock
 	}
-	l.waiting = append(l.waiting, waiter[access]{who, want})
+	l.waiting = append(l.waiting, waiter[lockMode]{who, want})
 	return !slices.Contains(names(l.settle()), who), nil
 }
 
@@ -98,7 +98,7 @@ func (l *RWLock) settle() (wakes []Wake) {
 }
 
 // can reports whether w can have the lock now.
-func (l *RWLock) can(w waiter[access]) bool {
+func (l *RWLock) can(w waiter[lockMode]) bool {
 	switch w.want {
 	case read:
 		return l.writer == ""
@@ -110,17 +110,19 @@ func (l *RWLock) can(w waiter[access]) bool {
 
 // next returns the index of the next waiting caller that gets the lock, or -1. An upgrade comes before all others.
 func (l *RWLock) next() int {
-	if i := slices.IndexFunc(l.waiting, func(w waiter[access]) bool { return w.want == upgrade && l.can(w) }); i >= 0 {
+	if i := slices.IndexFunc(l.waiting, func(w waiter[lockMode]) bool {
+		return w.want == upgrade && l.can(w)
+	}); i >= 0 {
 		return i
 	}
 
-	first := func(want access) int {
-		return slices.IndexFunc(l.waiting, func(w waiter[access]) bool { return w.want == want })
+	first := func(want lockMode) int {
+		return slices.IndexFunc(l.waiting, func(w waiter[lockMode]) bool { return w.want == want })
 	}
 	var order []int
 	switch l.prefer {
 	case Fair:
-		order = []int{slices.IndexFunc(l.waiting, func(w waiter[access]) bool { return w.want != upgrade })}
+		order = []int{slices.IndexFunc(l.waiting, func(w waiter[lockMode]) bool { return w.want != upgrade })}
 	case ReadersFirst:
 		order = []int{first(read), first(write)}
 	case WritersFirst:

@@ -10,7 +10,7 @@ const MaxSemaphore = 1<<31 - 1
 // not a mutex.
 type Semaphore struct {
 	value, limit int
-	waiting      waiters[struct{}]
+	waiting      waitQueue[struct{}]
 }
 
 // NewSemaphore makes a semaphore with a value and a limit; a limit of 0 means MaxSemaphore.

@@ -17,7 +17,7 @@ type SetOp struct {
 type Set struct {
 	values  []int
 	undo    map[string][]int
-	waiting waiters[[]SetOp]
+	waiting waitQueue[[]SetOp]
 	removed bool
 }
 

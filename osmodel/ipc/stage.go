@@ -28,7 +28,7 @@ type Actor struct {
 
 // Stage lets actors play one line at a time, in turns or in a random order, until all are done or none can go on.
 type Stage struct {
-	actors []*player
+	actors []*runningActor
 	Log    []string // the remarks of Say
 	Moves  []Move   // every played line
 	doing  string   // describes the current line
@@ -42,7 +42,7 @@ type Move struct {
 	Woke    []string
 }
 
-type player struct {
+type runningActor struct {
 	Actor
 	at      int
 	blocked bool
@@ -58,7 +58,7 @@ type Outcome struct {
 func NewStage(actors ...Actor) *Stage {
 	s := &Stage{}
 	for _, a := range actors {
-		s.actors = append(s.actors, &player{Actor: a})
+		s.actors = append(s.actors, &runningActor{Actor: a})
 	}
 	return s
 }
@@ -120,7 +120,7 @@ func (s *Stage) ready() (ks []int) {
 	return ks
 }
 
-func (s *Stage) line(p *player) {
+func (s *Stage) line(p *runningActor) {
 	s.doing = ""
 	next, wakes := p.Script[p.at](p.Name)
 	s.Moves = append(s.Moves, Move{p.Name, strings.TrimPrefix(s.doing, p.Name+" "), next != Goes, names(wakes)})

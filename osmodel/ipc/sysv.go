@@ -12,12 +12,12 @@ const DefaultQueueBytes = 16384
 type TypedQueue struct {
 	capacity, used int
 	messages       []Message
-	senders        waiters[Message]
-	receivers      waiters[selection]
+	senders        waitQueue[Message]
+	receivers      waitQueue[receiveRequest]
 	removed        bool
 }
 
-type selection struct {
+type receiveRequest struct {
 	kind     int64
 	buffer   int
 	truncate bool
@@ -84,7 +84,7 @@ func (q *TypedQueue) choose(kind int64) int {
 }
 
 // take removes the selected message. With ErrSize the message stays in the queue.
-func (q *TypedQueue) take(s selection) (Message, error) {
+func (q *TypedQueue) take(s receiveRequest) (Message, error) {
 	i := q.choose(s.kind)
 	if i < 0 {
 		return Message{}, ErrNoMsg
@@ -112,10 +112,10 @@ func (q *TypedQueue) Receive(who string, kind int64, buffer int, truncate, noWai
 		return Message{}, false, nil, ErrInvalid
 	}
 
-	s := selection{kind, buffer, truncate}
+	s := receiveRequest{kind, buffer, truncate}
 	m, err = q.take(s)
 	if err == ErrNoMsg && !noWait {
-		q.receivers = append(q.receivers, waiter[selection]{who, s})
+		q.receivers = append(q.receivers, waiter[receiveRequest]{who, s})
 		return Message{}, true, nil, nil
 	}
 	if err != nil {

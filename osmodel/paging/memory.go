@@ -21,7 +21,7 @@ type Frame struct {
 	Next       int  // opt: the index of the next reference to the page; -1: there is none
 }
 
-func memoryOf(p policy, pages []int64, dirty []bool) Memory {
+func memoryOf(p replacementPolicy, pages []int64, dirty []bool) Memory {
 	m := Memory{Frames: make([]Frame, len(pages))}
 	for f, page := range pages {
 		m.Frames[f] = Frame{Page: page, Dirty: dirty[f]}
@@ -30,33 +30,33 @@ func memoryOf(p policy, pages []int64, dirty []bool) Memory {
 	return m
 }
 
-func (p *fifo) describe(m *Memory) {
+func (p *fifoPolicy) describe(m *Memory) {
 	for i := range p.frames {
 		m.Queue = append(m.Queue, (p.next+i)%p.frames)
 	}
 }
 
-func (p *lru) describe(m *Memory) {
+func (p *lruPolicy) describe(m *Memory) {
 	for e := p.order.Front(); e != nil; e = e.Next() {
 		m.Queue = append(m.Queue, e.Value.(int))
 	}
 }
 
-func (p *clock) describe(m *Memory) {
+func (p *clockPolicy) describe(m *Memory) {
 	m.Hand = p.hand
 	for f, used := range p.used {
 		m.Frames[f].Referenced = used
 	}
 }
 
-func (p *secondChance) describe(m *Memory) {
+func (p *secondChancePolicy) describe(m *Memory) {
 	m.Queue = slices.Clone(p.queue)
 	for f, used := range p.used {
 		m.Frames[f].Referenced = used
 	}
 }
 
-func (p *opt) describe(m *Memory) {
+func (p *optPolicy) describe(m *Memory) {
 	for _, r := range p.ranks.entries {
 		if r.version != p.ranks.version[r.frame] {
 			continue
@@ -68,7 +68,7 @@ func (p *opt) describe(m *Memory) {
 	}
 }
 
-func (p *lfu) describe(m *Memory) {
+func (p *lfuPolicy) describe(m *Memory) {
 	for f, n := range p.uses {
 		m.Frames[f].Uses = n
 	}

@@ -44,8 +44,8 @@ const (
 	MaxRefs   = 4_000_000
 )
 
-// policy is a replacement policy. Frames are numbered from 0.
-type policy interface {
+// replacementPolicy is a replacement policy. Frames are numbered from 0.
+type replacementPolicy interface {
 	hit(i, frame int)              // reference i found its page in frame
 	fill(i, frame int, page int64) // reference i brought page into frame, which was free or the last victim
 	victim(i int) int              // all frames are in use: returns the one that reference i takes

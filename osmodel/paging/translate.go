@@ -15,15 +15,15 @@ var (
 type Space struct {
 	offsetBits int
 	levelBits  []int // from the root down
-	root       *table
+	root       *pageTable
 	tlb        []tlbEntry // the least recently used first
 	tlbSize    int
 	tables     int
 }
 
-type table struct {
-	below  map[int64]*table // of inner levels
-	frames map[int64]int64  // of the last level
+type pageTable struct {
+	below  map[int64]*pageTable // of inner levels
+	frames map[int64]int64      // of the last level
 }
 
 type tlbEntry struct{ page, frame int64 }
@@ -52,8 +52,9 @@ func NewSpace(offsetBits int, levelBits []int, tlbSize int) (*Space, error) {
 		return nil, fmt.Errorf("paging: offset %d, levels %v and a TLB of %d make no address space", offsetBits,
 			levelBits, tlbSize)
 	}
-	return &Space{offsetBits: offsetBits, levelBits: append([]int(nil), levelBits...), root: &table{}, tlbSize: tlbSize,
-		tables: 1}, nil
+	return &Space{offsetBits: offsetBits, levelBits: append([]int(nil), levelBits...), root: &pageTable{},
+		tlbSize: tlbSize,
+		tables:  1}, nil
 }
 
 func (s *Space) pageBits() (bits int) {
@@ -84,10 +85,10 @@ func (s *Space) Map(page, frame int64) error {
 	at := s.indices(page)
 	for _, i := range at[:len(at)-1] {
 		if t.below == nil {
-			t.below = map[int64]*table{}
+			t.below = map[int64]*pageTable{}
 		}
 		if t.below[i] == nil {
-			t.below[i] = &table{}
+			t.below[i] = &pageTable{}
 			s.tables++
 		}
 		t = t.below[i]

@@ -8,14 +8,14 @@ import (
 
 // fillCorner gives a header the name of the Corner column, if the rows have names and the header has none for them.
 // indent counts the tabs before the header. It returns the new cells and indent.
-func (n names) fillCorner(cells []string, indent int, below []row, sep rune) ([]string, int) {
-	k := slices.IndexFunc(n.columns, func(c Column) bool { return c.Corner })
+func (ci columnIndex) fillCorner(cells []string, indent int, below []rawRow, sep rune) ([]string, int) {
+	k := slices.IndexFunc(ci.columns, func(c Column) bool { return c.Corner })
 	if k < 0 || len(below) == 0 {
 		return cells, indent
 	}
 
-	h := n.locate(cells)
-	name := n.columns[k].Names[:1]
+	h := ci.locate(cells)
+	name := ci.columns[k].Names[:1]
 	if h.at[k] != nil || h.columns() == 0 {
 		return cells, indent
 	}
@@ -28,10 +28,10 @@ func (n names) fillCorner(cells []string, indent int, below []row, sep rune) ([]
 
 	last := split(below[len(below)-1].text, sep)
 	fits := len(last) == len(cells)+1
-	if slices.ContainsFunc(n.columns, func(c Column) bool { return c.Vector }) { // such rows differ in width
-		first, _ := n.find(cells[0])
+	if slices.ContainsFunc(ci.columns, func(c Column) bool { return c.Vector }) { // such rows differ in width
+		first, _ := ci.find(cells[0])
 		named := len(last) > 0 && strings.ContainsFunc(last[0], unicode.IsLetter)
-		fits = h.columns() > 1 && n.columns[first.column].Vector && (named || indent > 0)
+		fits = h.columns() > 1 && ci.columns[first.column].Vector && (named || indent > 0)
 	}
 
 	if !fits {

@@ -97,7 +97,7 @@ func (f Form) ReadTable(r io.Reader) (t Table, err error) {
 	return t, err
 }
 
-func (f Form) headerLine(h header, r row) Line {
+func (f Form) headerLine(h headerLayout, r rawRow) Line {
 	l := Line{r.number, make([]string, len(f.Columns))}
 	for k, at := range h.at {
 		if at != nil {
@@ -108,8 +108,8 @@ func (f Form) headerLine(h header, r row) Line {
 }
 
 // list returns the words of rows without a header.
-func (f Form) list(rows []row, sep rune) ([]Line, error) {
-	if len(rows) > 1 && !slices.ContainsFunc(rows, func(r row) bool { return !Decimal(r.text) }) {
+func (f Form) list(rows []rawRow, sep rune) ([]Line, error) {
+	if len(rows) > 1 && !slices.ContainsFunc(rows, func(r rawRow) bool { return !Decimal(r.text) }) {
 		return nil, Line{Number: rows[0].number}.Errorf("%s can be one number or two: write it without a comma",
 			rows[0].text)
 	}
@@ -131,8 +131,8 @@ func (f Form) list(rows []row, sep rune) ([]Line, error) {
 	return lines, nil
 }
 
-// row is a line without its comment.
-type row struct {
+// rawRow is a line without its comment.
+type rawRow struct {
 	number int
 	text   string
 	indent int  // tabs before the text
@@ -141,7 +141,7 @@ type row struct {
 
 // rowsOf returns the lines that are not empty. The separator is that of a first line like "sep=;", which spreadsheets
 // write, or 0. Fences of code in Markdown are skipped, and its tables are read.
-func rowsOf(text string) (rows []row, sep rune, err error) {
+func rowsOf(text string) (rows []rawRow, sep rune, err error) {
 	number := 0
 	for line := range strings.SplitSeq(text, "\n") {
 		number++
@@ -169,7 +169,8 @@ func rowsOf(text string) (rows []row, sep rune, err error) {
 		case len(rows) == 0 && len(data) == 5 && strings.EqualFold(data[:4], "sep="):
 			sep = rune(data[4])
 		default:
-			rows = append(rows, row{number: number, text: data, indent: len(line) - len(strings.TrimLeft(line, "\t"))})
+			rows = append(rows, rawRow{number: number, text: data,
+				indent: len(line) - len(strings.TrimLeft(line, "\t"))})
 		}
 	}
 	return rows, sep, nil
@@ -182,7 +183,7 @@ var numberSign = regexp.MustCompile(`^([^#\d]*\pL) ?#("?[,;]"?\pL)`)
 var cellError = regexp.MustCompile(`^(N/A|REF!|VALUE!|DIV/0!|NAME\?|NUM!|NULL!)`)
 
 // titles returns how many of the first rows are titles. If data can have no digits, an empty line ends the titles.
-func (f Form) titles(rows []row, sep rune) int {
+func (f Form) titles(rows []rawRow, sep rune) int {
 	for i, r := range rows {
 		switch words := split(r.text, sep); {
 		case strings.ContainsFunc(r.text, unicode.IsDigit):
@@ -208,7 +209,7 @@ func (l Line) sums() error {
 }
 
 // table returns the rows below a header, with their words in the order of the columns.
-func (f Form) table(above []row, h header, below []row) (lines []Line, err error) {
+func (f Form) table(above []rawRow, h headerLayout, below []rawRow) (lines []Line, err error) {
 	for _, r := range above {
 		if words := split(r.text, 0); len(words) >= 3 && strings.ContainsFunc(words[len(words)-1], unicode.IsDigit) &&
 			strings.ContainsFunc(words[len(words)-2], unicode.IsDigit) {

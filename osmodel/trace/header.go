@@ -15,8 +15,8 @@ const (
 	headerBytes  = 64 << 10
 )
 
-// header describes the positions of a Form's columns in a table.
-type header struct {
+// headerLayout describes the positions of a Form's columns in a table.
+type headerLayout struct {
 	sep    rune
 	cells  []string
 	at     [][]int // for each column the indices of its cells: none if it is missing, several only for a Vector
@@ -30,7 +30,7 @@ type header struct {
 }
 
 // grade says how sure it is that a row is the header.
-func (h header) grade() int {
+func (h headerLayout) grade() int {
 	switch {
 	case h.literal:
 		return 2
@@ -42,12 +42,12 @@ func (h header) grade() int {
 
 // fitsRows reports whether the rows have the header's separator, and no more cells than it. Spaces in such a header are
 // parts of names.
-func (h header) fitsRows(below []row) bool {
+func (h headerLayout) fitsRows(below []rawRow) bool {
 	return len(below) > 0 && strings.ContainsRune(below[0].text, h.sep) && len(h.cells) > 1 && len(h.cells) >= h.width
 }
 
 // inPlace reports whether all named columns stand where they stand without a header.
-func (h header) inPlace() bool {
+func (h headerLayout) inPlace() bool {
 	for k, at := range h.at {
 		if len(at) > 0 && at[0] != k {
 			return false
@@ -57,7 +57,7 @@ func (h header) inPlace() bool {
 }
 
 // cellsOf returns the cells of a row. Tabs at its start are empty cells, if there is room for them.
-func (h header) cellsOf(r row) []string {
+func (h headerLayout) cellsOf(r rawRow) []string {
 	cells := split(r.text, h.sep)
 	if len(cells) == 1 && len(h.cells) > 1 && h.named == len(h.cells) { // the rows may have another separator
 		return split(r.text, 0)
@@ -69,7 +69,7 @@ func (h header) cellsOf(r row) []string {
 }
 
 // findHeader returns the header and its index among rows, or -1.
-func (f Form) findHeader(rows []row, sep rune) (best header, index int) {
+func (f Form) findHeader(rows []rawRow, sep rune) (best headerLayout, index int) {
 	index = -1
 	if len(f.Columns) == 0 {
 		return best, index
@@ -86,12 +86,12 @@ func (f Form) findHeader(rows []row, sep rune) (best header, index int) {
 }
 
 // header returns the best way to read top as a header of the rows below it.
-func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
+func (ci columnIndex) header(top rawRow, below []rawRow, sep rune) (best headerLayout, ok bool) {
 	text := top.text
 	if len(text) > headerBytes {
 		return best, false
 	}
-	fit := func(h header) int { return -max(h.width-len(h.cells), len(h.cells)-h.width) }
+	fit := func(h headerLayout) int { return -max(h.width-len(h.cells), len(h.cells)-h.width) }
 	for _, s := range []rune{sep, ';', ',', '\t', space} {
 		if s == 0 || (s != space && !strings.ContainsRune(text, s)) {
 			continue
@@ -106,19 +106,21 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 		}
 		ways := [][]string{cells}
 		if s == space {
-			ways = [][]string{join(cells, func(name string) bool { return n.literal(name) >= 0 }), join(cells, n.known)}
+			ways = [][]string{join(cells, func(name string) bool {
+				return ci.literal(name) >= 0
+			}), join(cells, ci.known)}
 		}
 
 		for _, cells := range ways {
-			cells, indent := n.fillCorner(cells, top.indent, below, s)
-			h := n.locate(cells)
+			cells, indent := ci.fillCorner(cells, top.indent, below, s)
+			h := ci.locate(cells)
 			if h.named+h.ignored == 0 {
 				continue
 			}
 
 			h.sep = s
 			for _, r := range below[:min(len(below), headerWithin)] {
-				h.width = max(h.width, len(h.cellsOf(row{text: r.text})))
+				h.width = max(h.width, len(h.cellsOf(rawRow{text: r.text})))
 			}
 			if s == '\t' && slices.Contains(cells, "") && alignedByHand(h, below) {
 				continue
@@ -126,12 +128,12 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 
 			width := h.width
 			if s == '\t' && indent > 0 && width == indent+len(cells) { // the first columns have no name
-				h = n.locate(append(make([]string, indent), cells...))
+				h = ci.locate(append(make([]string, indent), cells...))
 				indent = 0
 				h.width = width
 			}
 
-			h = n.widen(h, s)
+			h = ci.widen(h, s)
 			h.sep = s
 			h.indent = indent
 			h.literal = h.literal && !strings.ContainsFunc(text, unicode.IsDigit)
@@ -147,7 +149,7 @@ func (n names) header(top row, below []row, sep rune) (best header, ok bool) {
 
 // alignedByHand reports whether the tabs of a header with empty cells are white space. In a saved sheet, the column
 // below an empty cell has values, such as the numbers of the rows, in rows as wide as the header.
-func alignedByHand(h header, below []row) bool {
+func alignedByHand(h headerLayout, below []rawRow) bool {
 	if slices.ContainsFunc(h.at, func(at []int) bool { return len(at) > 1 }) {
 		return false
 	}
@@ -155,7 +157,7 @@ func alignedByHand(h header, below []row) bool {
 }
 
 // columns returns how many columns the header has found.
-func (h header) columns() (n int) {
+func (h headerLayout) columns() (n int) {
 	for _, at := range h.at {
 		n += min(1, len(at))
 	}
@@ -163,21 +165,21 @@ func (h header) columns() (n int) {
 }
 
 // locate finds the columns among the cells of a header.
-func (n names) locate(cells []string) header {
-	h := header{cells: cells, at: make([][]int, len(n.columns)), missing: -1, literal: true}
-	ranks := make([]int, len(n.columns))
+func (ci columnIndex) locate(cells []string) headerLayout {
+	h := headerLayout{cells: cells, at: make([][]int, len(ci.columns)), missing: -1, literal: true}
+	ranks := make([]int, len(ci.columns))
 	elements := make([]string, len(cells))
 	vector := -1 // the Vector column of the cell before
 
 	for i, cell := range cells {
-		m, ok := n.find(cell)
+		m, ok := ci.find(cell)
 		if cell == "" && vector >= 0 { // merged cells are saved as empty ones
-			m = match{column: vector}
+			m = columnMatch{column: vector}
 			ok = true
 		}
 		vector = -1
 		if !ok {
-			if n.known(cell) {
+			if ci.known(cell) {
 				h.ignored++
 			}
 			continue
@@ -185,7 +187,7 @@ func (n names) locate(cells []string) header {
 
 		h.named++
 		switch k := m.column; {
-		case n.columns[k].Vector:
+		case ci.columns[k].Vector:
 			h.at[k] = append(h.at[k], i)
 			elements[i] = m.element
 			vector = k
@@ -195,7 +197,7 @@ func (n names) locate(cells []string) header {
 		}
 	}
 
-	for k, c := range n.columns {
+	for k, c := range ci.columns {
 		inOrder(h.at[k], elements)
 		if !c.Optional && (h.at[k] == nil || ranks[k] > 0) {
 			h.literal = false
@@ -225,8 +227,8 @@ func inOrder(at []int, elements []string) {
 
 // widen lets Vector columns span the cells by which the rows are wider than the header. Between spaces, all vectors
 // share them evenly. Otherwise they belong to the last column, whose empty cells were dropped.
-func (n names) widen(h header, sep rune) header {
-	isVector := func(cell string) bool { m, ok := n.find(cell); return ok && n.columns[m.column].Vector }
+func (ci columnIndex) widen(h headerLayout, sep rune) headerLayout {
+	isVector := func(cell string) bool { m, ok := ci.find(cell); return ok && ci.columns[m.column].Vector }
 	vectors := 0
 	for _, cell := range h.cells {
 		if isVector(cell) {
@@ -251,13 +253,13 @@ func (n names) widen(h header, sep rune) header {
 		}
 	}
 
-	wide := n.locate(cells)
+	wide := ci.locate(cells)
 	wide.width = h.width
 	return wide
 }
 
 // isTitleOrData reports whether a row with names of columns is no header after all.
-func (f Form) isTitleOrData(h header) bool {
+func (f Form) isTitleOrData(h headerLayout) bool {
 	prose := h.sep == space && slices.ContainsFunc(nameWords(strings.Join(h.cells, " ")), func(w string) bool {
 		return slices.Contains(titleWords, w)
 	})
@@ -287,7 +289,7 @@ func (f Form) isTitleOrData(h header) bool {
 
 // standsApart reports whether the first of rows, with header h that does not fit, is a title: an empty line and a plain
 // line of data follow it.
-func (f Form) standsApart(h header, rows []row, sep rune) bool {
+func (f Form) standsApart(h headerLayout, rows []rawRow, sep rune) bool {
 	if f.Data == nil || h.literal || !rows[0].last || len(rows) == 1 || (h.missing < 0 && len(h.cells) >= h.width) {
 		return false
 	}
@@ -308,7 +310,7 @@ func (f Form) required() (n int) {
 // guess gives a missing column whose Default is a number the cell at its place, if all other columns are at theirs and
 // that cell has an unknown name above numbers. The column would otherwise be lost without a word. It returns a note
 // for each guess.
-func (f Form) guess(h header, line int, below []row) (notes []string) {
+func (f Form) guess(h headerLayout, line int, below []rawRow) (notes []string) {
 	if !h.inPlace() || len(h.cells) > len(f.Columns) {
 		return nil
 	}
@@ -318,7 +320,7 @@ func (f Form) guess(h header, line int, below []row) (notes []string) {
 		if h.at[k] != nil || !numeric.MatchString(c.Default) || (n.known(h.cells[k]) && key(h.cells[k]) != "time") {
 			continue
 		}
-		if slices.ContainsFunc(below, func(r row) bool {
+		if slices.ContainsFunc(below, func(r rawRow) bool {
 			cells := h.cellsOf(r)
 			return k >= len(cells) || !numeric.MatchString(cells[k])
 		}) {

@@ -47,68 +47,68 @@ func key(name string) string {
 	return strings.TrimSuffix(k, "time")
 }
 
-// match is the column that a name stands for. Of several names for one column, the lowest rank wins.
-type match struct {
+// columnMatch is the column that a name stands for. Of several names for one column, the lowest rank wins.
+type columnMatch struct {
 	column, rank int
 	element      string // of a Vector column, such as "a" in "Max A"
 }
 
-// names finds the columns of a Form by their names.
-type names struct {
+// columnIndex finds the columns of a Form by their names.
+type columnIndex struct {
 	columns []Column
-	byKey   map[string]match
+	byKey   map[string]columnMatch
 }
 
-func namesOf(columns []Column) names {
-	n := names{columns, map[string]match{}}
-	add := func(name string, m match) {
+func namesOf(columns []Column) columnIndex {
+	n := columnIndex{columns, map[string]columnMatch{}}
+	add := func(name string, m columnMatch) {
 		if old, ok := n.byKey[key(name)]; !ok || m.rank < old.rank {
 			n.byKey[key(name)] = m
 		}
 	}
 	for k, c := range columns {
 		for _, name := range c.Names {
-			add(name, match{column: k, rank: 1})
+			add(name, columnMatch{column: k, rank: 1})
 		}
 		for i, name := range c.Also {
-			add(name, match{column: k, rank: 2 + i})
+			add(name, columnMatch{column: k, rank: 2 + i})
 		}
 	}
 	return n
 }
 
 // literal returns the column that has name among its Names, or -1.
-func (n names) literal(name string) int {
+func (ci columnIndex) literal(name string) int {
 	name = strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool {
 		return r == '_' || r == '-' || unicode.IsSpace(r)
 	}), " ")
-	return slices.IndexFunc(n.columns, func(c Column) bool { return slices.Contains(c.Names, name) })
+	return slices.IndexFunc(ci.columns, func(c Column) bool { return slices.Contains(c.Names, name) })
 }
 
 // find returns the column of a name. A literal name has rank 0.
-func (n names) find(name string) (match, bool) {
-	if k := n.literal(name); k >= 0 {
-		return match{column: k}, true
+func (ci columnIndex) find(name string) (columnMatch, bool) {
+	if k := ci.literal(name); k >= 0 {
+		return columnMatch{column: k}, true
 	}
-	if m, ok := n.byKey[key(name)]; ok {
+	if m, ok := ci.byKey[key(name)]; ok {
 		return m, true
 	}
 	words := nameWords(name)
 	for i := 1; i < min(len(words), 4); i++ {
 		before, after := strings.Join(words[:i], " "), strings.Join(words[i:], " ")
 		for _, parts := range [][2]string{{before, after}, {after, before}} {
-			if m, ok := n.byKey[key(parts[0])]; ok && n.columns[m.column].Vector {
+			if m, ok := ci.byKey[key(parts[0])]; ok && ci.columns[m.column].Vector {
 				m.element = parts[1]
 				return m, true
 			}
 		}
 	}
-	return match{}, false
+	return columnMatch{}, false
 }
 
 // known reports whether name is that of a column, or a usual one of those that are ignored.
-func (n names) known(name string) bool {
-	_, ok := n.byKey[key(name)]
+func (ci columnIndex) known(name string) bool {
+	_, ok := ci.byKey[key(name)]
 	return ok || slices.Contains(others, key(name))
 }
 

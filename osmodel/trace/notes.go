@@ -8,7 +8,7 @@ import (
 
 // notePlaces says how the columns of a table without a known header are read. The plain form of a trace, with spaces
 // and no line above it, is no guess and gets no note.
-func (f Form) notePlaces(titles []row, rows []row, lines []Line) []string {
+func (f Form) notePlaces(titles []rawRow, rows []rawRow, lines []Line) []string {
 	if len(f.Columns) == 0 || len(lines) == 0 {
 		return nil
 	}
@@ -33,12 +33,12 @@ func (f Form) notePlaces(titles []row, rows []row, lines []Line) []string {
 }
 
 // savedAsCells reports whether a row has the separators of a spreadsheet.
-func savedAsCells(r row) bool {
+func savedAsCells(r rawRow) bool {
 	return strings.ContainsAny(r.text, "\t;") || commas(cut(r.text, space))
 }
 
 // noteIgnored names the cells of a header that are ignored although they might mean a column that is missing.
-func (f Form) noteIgnored(h header, line int) (notes []string) {
+func (f Form) noteIgnored(h headerLayout, line int) (notes []string) {
 	var missing []string
 	for k, c := range f.Columns {
 		if h.at[k] == nil {

@@ -46,7 +46,7 @@ func ungrouped(word string) string {
 
 // takeUnits moves a row of units, if it stands between the header and numbers, into the header's names. It returns
 // the other rows.
-func (h header) takeUnits(below []row) []row {
+func (h headerLayout) takeUnits(below []rawRow) []rawRow {
 	if len(below) < 2 {
 		return below
 	}

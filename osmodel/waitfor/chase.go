@@ -13,28 +13,28 @@ type Probe struct {
 // Messages arrive in order. No site sees the whole graph; the initiator learns of a deadlock when its own probe comes
 // back. Waits may have ended meanwhile, so confirm a declared deadlock before ending a process for it.
 type Sites struct {
-	waits     map[string][]wait
+	waits     map[string][]waitEdge
 	epochs    uint64
 	dependent map[string]map[string]Probe // by initiator and process: the probe that told the process
 	queue     []Probe                     // sent and not yet delivered
 	declared  []string
 }
 
-type wait struct {
+type waitEdge struct {
 	on    string
 	epoch uint64
 }
 
 // NewSites makes a model without waits.
 func NewSites() *Sites {
-	return &Sites{waits: map[string][]wait{}, dependent: map[string]map[string]Probe{}}
+	return &Sites{waits: map[string][]waitEdge{}, dependent: map[string]map[string]Probe{}}
 }
 
 // Wait adds waits of process for others.
 func (s *Sites) Wait(process string, on ...string) {
 	for _, o := range on {
 		s.epochs++
-		s.waits[process] = append(s.waits[process], wait{o, s.epochs})
+		s.waits[process] = append(s.waits[process], waitEdge{o, s.epochs})
 	}
 }
 
@@ -97,7 +97,7 @@ func (s *Sites) Confirm(initiator string) (cycle []string, real bool) {
 	at := initiator
 	for {
 		p, ok := told[at]
-		if !ok || !slices.Contains(s.waits[p.From], wait{p.To, p.epoch}) {
+		if !ok || !slices.Contains(s.waits[p.From], waitEdge{p.To, p.epoch}) {
 			return nil, false
 		}
 		cycle = append(cycle, p.From)

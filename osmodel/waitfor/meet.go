@@ -25,7 +25,8 @@ func (g *Graph) Prevent(rule func(requester, holder Stamp) Verdict) Prevention {
 
 // WatchPrevention is like Prevent. It also calls see with each meeting and the graph after it, until see returns false.
 func (g *Graph) WatchPrevention(rule func(requester, holder Stamp) Verdict, see func(Meeting, *Graph) bool) Prevention {
-	m := &meetings{rule: rule, see: see, processes: g.processes, age: map[string]Stamp{}, holder: map[string]string{}}
+	m := &preventionRun{rule: rule, see: see, processes: g.processes, age: map[string]Stamp{},
+		holder: map[string]string{}}
 	for i, p := range g.processes {
 		m.age[p] = Stamp{Time: uint64(i), Node: p}
 		for _, r := range g.holds[p] {
@@ -48,8 +49,8 @@ func (g *Graph) WatchPrevention(rule func(requester, holder Stamp) Verdict, see 
 	return m.Prevention
 }
 
-// meetings computes a Prevention.
-type meetings struct {
+// preventionRun computes a Prevention.
+type preventionRun struct {
 	Prevention
 	rule   func(requester, holder Stamp) Verdict
 	age    map[string]Stamp
@@ -63,91 +64,91 @@ type meetings struct {
 }
 
 // show calls see with the last meeting. A process that was rolled back holds and wants nothing.
-func (m *meetings) show() {
-	if m.see == nil {
+func (pr *preventionRun) show() {
+	if pr.see == nil {
 		return
 	}
 
 	g := NewGraph()
-	for _, p := range m.processes {
+	for _, p := range pr.processes {
 		g.meet(p)
 	}
-	for _, r := range m.held {
-		if h, held := m.holder[r]; held && !slices.Contains(m.RolledBack, h) {
+	for _, r := range pr.held {
+		if h, held := pr.holder[r]; held && !slices.Contains(pr.RolledBack, h) {
 			_ = g.Holds(h, r) // each resource is listed once
 		}
 	}
-	for _, w := range slices.Concat(m.waits, m.again) {
-		if !slices.Contains(m.RolledBack, w.From) {
+	for _, w := range slices.Concat(pr.waits, pr.again) {
+		if !slices.Contains(pr.RolledBack, w.From) {
 			g.Wants(w.From, w.Over)
 		}
 	}
 
-	if !m.see(m.Meetings[len(m.Meetings)-1], g) {
-		m.see = nil
+	if !pr.see(pr.Meetings[len(pr.Meetings)-1], g) {
+		pr.see = nil
 	}
 }
 
 // meet decides the request of process for resource.
-func (m *meetings) meet(process, resource string) {
-	h, held := m.holder[resource]
+func (pr *preventionRun) meet(process, resource string) {
+	h, held := pr.holder[resource]
 	if !held {
-		m.Meetings = append(m.Meetings, Meeting{Process: process, Resource: resource})
-		m.take(process, resource)
-		m.show()
+		pr.Meetings = append(pr.Meetings, Meeting{Process: process, Resource: resource})
+		pr.take(process, resource)
+		pr.show()
 		return
 	}
 
-	v := m.rule(m.age[process], m.age[h])
-	m.Meetings = append(m.Meetings, Meeting{process, resource, h, v})
+	v := pr.rule(pr.age[process], pr.age[h])
+	pr.Meetings = append(pr.Meetings, Meeting{process, resource, h, v})
 	switch v {
 	case Wait:
-		m.waits = append(m.waits, Edge{From: process, Over: resource})
-		m.show()
+		pr.waits = append(pr.waits, Edge{From: process, Over: resource})
+		pr.show()
 	case Die:
-		m.rollback(process)
+		pr.rollback(process)
 	case Wound:
 		// the first to get what the holder releases
-		m.waits = slices.Insert(m.waits, 0, Edge{From: process, Over: resource})
-		m.rollback(h)
+		pr.waits = slices.Insert(pr.waits, 0, Edge{From: process, Over: resource})
+		pr.rollback(h)
 	}
 }
 
-func (m *meetings) take(process, resource string) {
-	m.holder[resource] = process
-	if !slices.Contains(m.held, resource) {
-		m.held = append(m.held, resource)
+func (pr *preventionRun) take(process, resource string) {
+	pr.holder[resource] = process
+	if !slices.Contains(pr.held, resource) {
+		pr.held = append(pr.held, resource)
 	}
 }
 
 // rollback rolls process back and releases its resources.
-func (m *meetings) rollback(process string) {
-	m.RolledBack = append(m.RolledBack, process)
-	m.waits = slices.DeleteFunc(m.waits, func(w Edge) bool { return w.From == process })
-	m.show()
-	for _, r := range slices.Clone(m.held) {
-		if m.holder[r] == process {
-			delete(m.holder, r)
-			m.pass(r)
+func (pr *preventionRun) rollback(process string) {
+	pr.RolledBack = append(pr.RolledBack, process)
+	pr.waits = slices.DeleteFunc(pr.waits, func(w Edge) bool { return w.From == process })
+	pr.show()
+	for _, r := range slices.Clone(pr.held) {
+		if pr.holder[r] == process {
+			delete(pr.holder, r)
+			pr.pass(r)
 		}
 	}
 }
 
 // pass gives a free resource to the first process that waits for it. The others meet the new holder.
-func (m *meetings) pass(resource string) {
+func (pr *preventionRun) pass(resource string) {
 	var line []Edge
-	m.waits = slices.DeleteFunc(m.waits, func(w Edge) bool {
+	pr.waits = slices.DeleteFunc(pr.waits, func(w Edge) bool {
 		if w.Over == resource {
 			line = append(line, w)
 		}
 		return w.Over == resource
 	})
 
-	m.again = append(m.again, line...)
+	pr.again = append(pr.again, line...)
 	for _, w := range line {
-		m.again = slices.DeleteFunc(m.again, func(o Edge) bool { return o == w })
-		if !slices.Contains(m.RolledBack, w.From) {
-			m.meet(w.From, resource)
+		pr.again = slices.DeleteFunc(pr.again, func(o Edge) bool { return o == w })
+		if !slices.Contains(pr.RolledBack, w.From) {
+			pr.meet(w.From, resource)
 		}
 	}
 }

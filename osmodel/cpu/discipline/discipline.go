@@ -66,21 +66,22 @@ type Options struct {
 // levelsMax is the limit of Options.Levels.
 const levelsMax = 1024
 
-// rule is a discipline. waiting has at least one item, in the order of entry.
-type rule interface {
-	pick(now int64, waiting []*entity) int                       // index of the next item to run
-	slice(now int64, e *entity, waiting []*entity) int64         // its longest slice; 0: to the end of its burst
-	preempts(now int64, waiting []*entity, running *entity) bool // whether running must give up the CPU
+// policyRule is a discipline. waiting has at least one item, in the order of entry.
+type policyRule interface {
+	pick(now int64, waiting []*queueEntry) int // index of the next item to run
+	// its longest slice; 0: to the end of its burst
+	slice(now int64, e *queueEntry, waiting []*queueEntry) int64
+	preempts(now int64, waiting []*queueEntry, running *queueEntry) bool // whether running must give up the CPU
 	// e became ready: for the first time, or again after a wait
-	join(e *entity, others func(func(*entity) bool), again bool)
-	charge(e *entity, ticks int64) // e ran
+	join(e *queueEntry, others func(func(*queueEntry) bool), again bool)
+	charge(e *queueEntry, ticks int64) // e ran
 	// when preempts or advance may change although nothing happens; 0: never
-	next(now int64, waiting []*entity) int64
-	advance(now int64, everyone func(yield func(*entity) bool)) // the time is now
+	next(now int64, waiting []*queueEntry) int64
+	advance(now int64, everyone func(yield func(*queueEntry) bool)) // the time is now
 }
 
-// entity is an Item with the state that the rules keep for it.
-type entity struct {
+// queueEntry is an Item with the state that the rules keep for it.
+type queueEntry struct {
 	Item
 	since    int64 // when it began to wait
 	raised   int   // priority: steps gained by aging; it keeps them while it runs
@@ -91,7 +92,7 @@ type entity struct {
 }
 
 // before is the order of equal items.
-func (e *entity) before(o *entity) bool {
+func (e *queueEntry) before(o *queueEntry) bool {
 	if e.Arrival != o.Arrival {
 		return e.Arrival < o.Arrival
 	}
@@ -100,10 +101,10 @@ func (e *entity) before(o *entity) bool {
 
 // Queue is a run queue. It is not safe for concurrent use.
 type Queue struct {
-	rule    rule
-	waiting []*entity          // in the order of entry
-	running map[string]*entity // popped, and neither returned nor left yet
-	away    map[string]*entity // left and will come back: they keep their level, pass and virtual time
+	rule    policyRule
+	waiting []*queueEntry          // in the order of entry
+	running map[string]*queueEntry // popped, and neither returned nor left yet
+	away    map[string]*queueEntry // left and will come back: they keep their level, pass and virtual time
 }
 
 // New makes an empty queue. It returns an error for invalid options.
@@ -112,10 +113,10 @@ func New(o Options) (*Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Queue{rule: r, running: map[string]*entity{}, away: map[string]*entity{}}, nil
+	return &Queue{rule: r, running: map[string]*queueEntry{}, away: map[string]*queueEntry{}}, nil
 }
 
-func newRule(o *Options) (rule, error) {
+func newRule(o *Options) (policyRule, error) {
 	if o.Quantum < 0 || o.Aging < 0 || o.Levels < 0 || o.Allotment < 0 || o.Boost < 0 || o.Latency < 0 ||
 		o.Granularity < 0 {
 		return nil, fmt.Errorf("discipline: a number below 0 in %+v", *o)
@@ -127,25 +128,25 @@ func newRule(o *Options) (rule, error) {
 	quantum := max(o.Quantum, 1)
 	switch o.Name {
 	case FCFS, "":
-		return plain{}, nil
+		return fcfsRule{}, nil
 	case SJF:
-		return shortest{}, nil
+		return shortestJobRule{}, nil
 	case SRTF:
-		return shortest{preemptive: true}, nil
+		return shortestJobRule{preemptive: true}, nil
 	case Priority:
-		return important{lowerFirst: o.LowerFirst, preemptive: o.Preemptive, aging: o.Aging, quantum: o.Quantum}, nil
+		return priorityRule{lowerFirst: o.LowerFirst, preemptive: o.Preemptive, aging: o.Aging, quantum: o.Quantum}, nil
 	case RR:
-		return turns{quantum: quantum}, nil
+		return roundRobinRule{quantum: quantum}, nil
 	case MLFQ:
 		return newFeedback(quantum, o.Levels, o.Allotment, o.Boost), nil
 	case Lottery:
 		return newDraw(quantum, o.Seed), nil
 	case Stride:
-		return &strides{quantum: quantum}, nil
+		return &strideRule{quantum: quantum}, nil
 	case CFS:
 		return newFair(o.Latency, o.Granularity, o.Quantum), nil
 	case EEVDF:
-		return eligible{request: quantum}, nil
+		return eevdfRule{request: quantum}, nil
 	}
 	return nil, fmt.Errorf("discipline: %q is none of %v", o.Name, Names)
 }
@@ -176,7 +177,7 @@ func (q *Queue) Push(now int64, it Item) {
 		delete(q.away, it.ID)
 		e.Item = it
 	} else {
-		e = &entity{Item: it}
+		e = &queueEntry{Item: it}
 	}
 
 	e.since = now
@@ -276,12 +277,12 @@ func (q *Queue) Level(id string) int {
 }
 
 func (q *Queue) find(id string) int {
-	return slices.IndexFunc(q.waiting, func(e *entity) bool { return e.ID == id })
+	return slices.IndexFunc(q.waiting, func(e *queueEntry) bool { return e.ID == id })
 }
 
 // present yields the items that want the CPU: waiting and running. The order of the running ones is undefined, so only
 // sums and minima may use it.
-func (q *Queue) present(yield func(*entity) bool) {
+func (q *Queue) present(yield func(*queueEntry) bool) {
 	for _, e := range q.waiting {
 		if !yield(e) {
 			return
@@ -295,7 +296,7 @@ func (q *Queue) present(yield func(*entity) bool) {
 }
 
 // everyone also yields the items that are away.
-func (q *Queue) everyone(yield func(*entity) bool) {
+func (q *Queue) everyone(yield func(*queueEntry) bool) {
 	more := true
 	for e := range q.present {
 		if more = yield(e); !more {

@@ -127,13 +127,13 @@ func TestInvalidOptions(t *testing.T) {
 
 // Virtual time does not overflow in the longest allowed run.
 func TestVirtualTimeDoesNotOverflow(t *testing.T) {
-	e := &entity{Item: Item{Priority: maxNice}}
+	e := &queueEntry{Item: Item{Priority: maxNice}}
 	if v := virtual(e, 1_000_000_000_000); v <= 0 || v > 1<<62 {
 		t.Errorf("%d", v)
 	}
-	a := &entity{vruntime: 1 << 62, Item: Item{Priority: minNice}}
-	b := &entity{Item: Item{Priority: minNice}}
-	if m, ok := mean(slices.Values([]*entity{a, b})); !ok || m != 1<<61 {
+	a := &queueEntry{vruntime: 1 << 62, Item: Item{Priority: minNice}}
+	b := &queueEntry{Item: Item{Priority: minNice}}
+	if m, ok := mean(slices.Values([]*queueEntry{a, b})); !ok || m != 1<<61 {
 		t.Errorf("%d %v", m, ok)
 	}
 }
@@ -142,10 +142,10 @@ func TestVirtualTimeDoesNotOverflow(t *testing.T) {
 func TestAnItemIsAlwaysEligible(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	for range 2000 {
-		es := make([]*entity, 1+r.IntN(6))
+		es := make([]*queueEntry, 1+r.IntN(6))
 		low := int64(1 << 62)
 		for i := range es {
-			es[i] = &entity{vruntime: r.Int64N(1 << r.IntN(60)), Item: Item{Priority: r.IntN(40) - 20}}
+			es[i] = &queueEntry{vruntime: r.Int64N(1 << r.IntN(60)), Item: Item{Priority: r.IntN(40) - 20}}
 			low = min(low, es[i].vruntime)
 		}
 		if m, _ := mean(slices.Values(es)); m < low {

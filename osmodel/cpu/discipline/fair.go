@@ -37,30 +37,30 @@ func Slice(latency float64, weight, total int64) float64 {
 const vUnit = 1 << 15
 
 // virtual converts ticks of real time to the virtual time of an item. It passes more slowly for heavier items.
-func virtual(e *entity, ticks int64) int64 {
+func virtual(e *queueEntry, ticks int64) int64 {
 	w := Weight(e.Priority)
 	return ticks/w*1024*vUnit + ticks%w*1024*vUnit/w
 }
 
-// fair is a discipline like CFS: the item with the least virtual run time runs for its share of the latency. A new item
-// starts at the least virtual run time in the queue. Items that become ready do not preempt: decisions fall at the ends
-// of slices.
-type fair struct {
-	plain
+// cfsRule is a discipline like CFS: the item with the least virtual run time runs for its share of the latency. A new
+// item starts at the least virtual run time in the queue. Items that become ready do not preempt: decisions fall at the
+// ends of slices.
+type cfsRule struct {
+	fcfsRule
 	latency, granularity, fixed int64
 	floor                       *int64 // the least virtual run time; it never falls
 }
 
-func newFair(latency, granularity, fixed int64) fair {
+func newFair(latency, granularity, fixed int64) cfsRule {
 	latency = cmp.Or(latency, 48)
 	if granularity == 0 {
 		granularity = min(6, latency)
 	}
-	return fair{latency: latency, granularity: granularity, fixed: fixed, floor: new(int64)}
+	return cfsRule{latency: latency, granularity: granularity, fixed: fixed, floor: new(int64)}
 }
 
-func (r fair) pick(_ int64, waiting []*entity) int {
-	i := least(waiting, func(a, b *entity) bool {
+func (r cfsRule) pick(_ int64, waiting []*queueEntry) int {
+	i := least(waiting, func(a, b *queueEntry) bool {
 		if a.vruntime != b.vruntime {
 			return a.vruntime < b.vruntime
 		}
@@ -70,7 +70,7 @@ func (r fair) pick(_ int64, waiting []*entity) int {
 	return i
 }
 
-func (r fair) slice(_ int64, e *entity, waiting []*entity) int64 {
+func (r cfsRule) slice(_ int64, e *queueEntry, waiting []*queueEntry) int64 {
 	if r.fixed > 0 {
 		return r.fixed
 	}
@@ -82,23 +82,23 @@ func (r fair) slice(_ int64, e *entity, waiting []*entity) int64 {
 	return max(share, r.granularity, 1)
 }
 
-func (r fair) join(e *entity, _ func(func(*entity) bool), _ bool) {
+func (r cfsRule) join(e *queueEntry, _ func(func(*queueEntry) bool), _ bool) {
 	e.vruntime = max(e.vruntime, *r.floor)
 }
 
-func (r fair) charge(e *entity, ticks int64) { e.vruntime += virtual(e, ticks) }
+func (r cfsRule) charge(e *queueEntry, ticks int64) { e.vruntime += virtual(e, ticks) }
 
-// eligible is a discipline like EEVDF. An item is eligible if it had at most its share, that is, if its virtual run
+// eevdfRule is a discipline like EEVDF. An item is eligible if it had at most its share, that is, if its virtual run
 // time is at most the weighted mean. Among these, the earliest virtual deadline runs: virtual run time +
 // request/weight. A new item starts at the mean, without lag.
-type eligible struct {
-	plain
+type eevdfRule struct {
+	fcfsRule
 	request int64
 }
 
 // mean returns the weighted mean of virtual run times, rounded down, and false if there are no items. Its sums have 128
 // bits, so the order of the items does not matter.
-func mean(items func(func(*entity) bool)) (int64, bool) {
+func mean(items func(func(*queueEntry) bool)) (int64, bool) {
 	var low int64 = math.MaxInt64
 	for e := range items {
 		low = min(low, e.vruntime)
@@ -121,7 +121,7 @@ func mean(items func(func(*entity) bool)) (int64, bool) {
 	return low + int64(quotient), true
 }
 
-func (r eligible) pick(_ int64, waiting []*entity) int {
+func (r eevdfRule) pick(_ int64, waiting []*queueEntry) int {
 	v, _ := mean(slices.Values(waiting))
 	best := -1
 	for i, e := range waiting {
@@ -135,7 +135,7 @@ func (r eligible) pick(_ int64, waiting []*entity) int {
 	return max(best, 0)
 }
 
-func (r eligible) earlier(a, b *entity) bool {
+func (r eevdfRule) earlier(a, b *queueEntry) bool {
 	da, db := a.vruntime+virtual(a, r.request), b.vruntime+virtual(b, r.request)
 	if da != db {
 		return da < db
@@ -143,12 +143,12 @@ func (r eligible) earlier(a, b *entity) bool {
 	return a.before(b)
 }
 
-func (r eligible) slice(int64, *entity, []*entity) int64 { return r.request }
+func (r eevdfRule) slice(int64, *queueEntry, []*queueEntry) int64 { return r.request }
 
-func (r eligible) join(e *entity, others func(func(*entity) bool), _ bool) {
+func (r eevdfRule) join(e *queueEntry, others func(func(*queueEntry) bool), _ bool) {
 	if v, ok := mean(others); ok {
 		e.vruntime = v
 	}
 }
 
-func (r eligible) charge(e *entity, ticks int64) { e.vruntime += virtual(e, ticks) }
+func (r eevdfRule) charge(e *queueEntry, ticks int64) { e.vruntime += virtual(e, ticks) }

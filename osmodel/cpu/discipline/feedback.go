@@ -2,35 +2,35 @@ package discipline
 
 import "cmp"
 
-// feedback is the multi-level feedback queue with the rules of OSTEP. The highest level runs first, in turns within a
+// mlfqRule is the multi-level feedback queue with the rules of OSTEP. The highest level runs first, in turns within a
 // level. New items start at the top. An item that has used up its allotment moves one level down, however often it gave
 // up the CPU in between. Every Boost ticks all items move to the top with new allotments. A boost does not preempt.
-type feedback struct {
-	plain
+type mlfqRule struct {
+	fcfsRule
 	quantum, allotment, boost int64
 	levels                    int
 	boosts                    *int64 // number of boosts so far
 }
 
-func newFeedback(quantum int64, levels int, allotment, boost int64) feedback {
+func newFeedback(quantum int64, levels int, allotment, boost int64) mlfqRule {
 	levels = cmp.Or(levels, 3)
 	allotment = cmp.Or(allotment, quantum)
-	return feedback{quantum: quantum, allotment: allotment, boost: boost, levels: levels, boosts: new(int64)}
+	return mlfqRule{quantum: quantum, allotment: allotment, boost: boost, levels: levels, boosts: new(int64)}
 }
 
-func (r feedback) pick(_ int64, waiting []*entity) int {
-	return least(waiting, func(a, b *entity) bool { return a.level < b.level })
+func (r mlfqRule) pick(_ int64, waiting []*queueEntry) int {
+	return least(waiting, func(a, b *queueEntry) bool { return a.level < b.level })
 }
 
-func (r feedback) slice(_ int64, e *entity, _ []*entity) int64 {
+func (r mlfqRule) slice(_ int64, e *queueEntry, _ []*queueEntry) int64 {
 	return min(r.quantum, r.allotment-e.used)
 }
 
-func (r feedback) preempts(now int64, waiting []*entity, running *entity) bool {
+func (r mlfqRule) preempts(now int64, waiting []*queueEntry, running *queueEntry) bool {
 	return waiting[r.pick(now, waiting)].level < running.level
 }
 
-func (r feedback) charge(e *entity, ticks int64) {
+func (r mlfqRule) charge(e *queueEntry, ticks int64) {
 	e.used += ticks
 	if e.used >= r.allotment {
 		e.level = min(e.level+1, r.levels-1)
@@ -38,14 +38,14 @@ func (r feedback) charge(e *entity, ticks int64) {
 	}
 }
 
-func (r feedback) next(now int64, _ []*entity) int64 {
+func (r mlfqRule) next(now int64, _ []*queueEntry) int64 {
 	if r.boost == 0 {
 		return 0
 	}
 	return (now/r.boost + 1) * r.boost
 }
 
-func (r feedback) advance(now int64, everyone func(func(*entity) bool)) {
+func (r mlfqRule) advance(now int64, everyone func(func(*queueEntry) bool)) {
 	if r.boost == 0 || now/r.boost <= *r.boosts {
 		return
 	}

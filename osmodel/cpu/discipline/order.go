@@ -1,18 +1,18 @@
 package discipline
 
-// plain is first come first served, and the default behaviour of the other rules.
-type plain struct{}
+// fcfsRule is first come first served, and the default behaviour of the other rules.
+type fcfsRule struct{}
 
-func (plain) pick(int64, []*entity) int                    { return 0 }
-func (plain) slice(int64, *entity, []*entity) int64        { return 0 }
-func (plain) preempts(int64, []*entity, *entity) bool      { return false }
-func (plain) join(*entity, func(func(*entity) bool), bool) {}
-func (plain) charge(*entity, int64)                        {}
-func (plain) next(int64, []*entity) int64                  { return 0 }
-func (plain) advance(int64, func(func(*entity) bool))      {}
+func (fcfsRule) pick(int64, []*queueEntry) int                        { return 0 }
+func (fcfsRule) slice(int64, *queueEntry, []*queueEntry) int64        { return 0 }
+func (fcfsRule) preempts(int64, []*queueEntry, *queueEntry) bool      { return false }
+func (fcfsRule) join(*queueEntry, func(func(*queueEntry) bool), bool) {}
+func (fcfsRule) charge(*queueEntry, int64)                            {}
+func (fcfsRule) next(int64, []*queueEntry) int64                      { return 0 }
+func (fcfsRule) advance(int64, func(func(*queueEntry) bool))          {}
 
 // least returns the index of the smallest item, the first one of equals.
-func least(waiting []*entity, less func(a, b *entity) bool) int {
+func least(waiting []*queueEntry, less func(a, b *queueEntry) bool) int {
 	best := 0
 	for i, e := range waiting {
 		if less(e, waiting[best]) {
@@ -22,22 +22,22 @@ func least(waiting []*entity, less func(a, b *entity) bool) int {
 	return best
 }
 
-// turns is round robin: first in, first out, one quantum at a time.
-type turns struct {
-	plain
+// roundRobinRule is round robin: first in, first out, one quantum at a time.
+type roundRobinRule struct {
+	fcfsRule
 	quantum int64
 }
 
-func (r turns) slice(int64, *entity, []*entity) int64 { return r.quantum }
+func (r roundRobinRule) slice(int64, *queueEntry, []*queueEntry) int64 { return r.quantum }
 
-// shortest is shortest job first, and with preemption shortest remaining time first.
-type shortest struct {
-	plain
+// shortestJobRule is shortest job first, and with preemption shortest remaining time first.
+type shortestJobRule struct {
+	fcfsRule
 	preemptive bool
 }
 
-func (shortest) pick(_ int64, waiting []*entity) int {
-	return least(waiting, func(a, b *entity) bool {
+func (shortestJobRule) pick(_ int64, waiting []*queueEntry) int {
+	return least(waiting, func(a, b *queueEntry) bool {
 		if a.Burst != b.Burst {
 			return a.Burst < b.Burst
 		}
@@ -45,20 +45,20 @@ func (shortest) pick(_ int64, waiting []*entity) int {
 	})
 }
 
-func (r shortest) preempts(now int64, waiting []*entity, running *entity) bool {
+func (r shortestJobRule) preempts(now int64, waiting []*queueEntry, running *queueEntry) bool {
 	return r.preemptive && waiting[r.pick(now, waiting)].Burst < running.Burst
 }
 
-// important is priority scheduling. Aging counts from the time at which an item began to wait. The item keeps the
+// priorityRule is priority scheduling. Aging counts from the time at which an item began to wait. The item keeps the
 // gained steps until it gives up the CPU; otherwise the item that it has overtaken would take the CPU back at once.
-type important struct {
-	plain
+type priorityRule struct {
+	fcfsRule
 	lowerFirst, preemptive bool
 	aging, quantum         int64
 }
 
 // rank returns a higher number for a more important item.
-func (r important) rank(now int64, e *entity) int64 {
+func (r priorityRule) rank(now int64, e *queueEntry) int64 {
 	rank := int64(e.Priority)
 	if r.lowerFirst {
 		rank = -rank
@@ -69,8 +69,8 @@ func (r important) rank(now int64, e *entity) int64 {
 	return rank
 }
 
-func (r important) pick(now int64, waiting []*entity) int {
-	return least(waiting, func(a, b *entity) bool {
+func (r priorityRule) pick(now int64, waiting []*queueEntry) int {
+	return least(waiting, func(a, b *queueEntry) bool {
 		ra, rb := r.rank(now, a), r.rank(now, b)
 		if ra != rb {
 			return ra > rb
@@ -79,14 +79,14 @@ func (r important) pick(now int64, waiting []*entity) int {
 	})
 }
 
-func (r important) slice(now int64, e *entity, _ []*entity) int64 {
+func (r priorityRule) slice(now int64, e *queueEntry, _ []*queueEntry) int64 {
 	if r.aging > 0 {
 		e.raised = int((now - e.since) / r.aging)
 	}
 	return r.quantum
 }
 
-func (r important) preempts(now int64, waiting []*entity, running *entity) bool {
+func (r priorityRule) preempts(now int64, waiting []*queueEntry, running *queueEntry) bool {
 	if !r.preemptive {
 		return false
 	}
@@ -97,7 +97,7 @@ func (r important) preempts(now int64, waiting []*entity, running *entity) bool 
 	return r.rank(now, waiting[r.pick(now, waiting)]) > mine+int64(running.raised)
 }
 
-func (r important) next(now int64, waiting []*entity) int64 {
+func (r priorityRule) next(now int64, waiting []*queueEntry) int64 {
 	if !r.preemptive || r.aging == 0 {
 		return 0
 	}

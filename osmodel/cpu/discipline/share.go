@@ -6,20 +6,20 @@ import "math/rand/v2"
 // tickets at most.
 const strideOne = 10_000
 
-func tickets(e *entity) int64 { return max(1, int64(e.Priority)) }
+func tickets(e *queueEntry) int64 { return max(1, int64(e.Priority)) }
 
-// draw is the lottery: a ticket drawn at random decides which item gets the next slice.
-type draw struct {
-	plain
+// lotteryRule is the lottery: a ticket drawn at random decides which item gets the next slice.
+type lotteryRule struct {
+	fcfsRule
 	quantum int64
 	random  *rand.Rand
 }
 
-func newDraw(quantum int64, seed uint64) draw {
-	return draw{quantum: quantum, random: rand.New(rand.NewPCG(seed, 0x10773e))}
+func newDraw(quantum int64, seed uint64) lotteryRule {
+	return lotteryRule{quantum: quantum, random: rand.New(rand.NewPCG(seed, 0x10773e))}
 }
 
-func (r draw) pick(_ int64, waiting []*entity) int {
+func (r lotteryRule) pick(_ int64, waiting []*queueEntry) int {
 	var total int64
 	for _, e := range waiting {
 		total += tickets(e)
@@ -34,21 +34,21 @@ func (r draw) pick(_ int64, waiting []*entity) int {
 	return 0
 }
 
-func (r draw) slice(int64, *entity, []*entity) int64 { return r.quantum }
+func (r lotteryRule) slice(int64, *queueEntry, []*queueEntry) int64 { return r.quantum }
 
-// strides is the lottery without chance. The item with the smallest pass runs. Its pass grows by its stride for each
+// strideRule is the lottery without chance. The item with the smallest pass runs. Its pass grows by its stride for each
 // quantum, and in proportion for a part of one. A new item starts at the pass of the last picked item, so that it does
 // not catch up.
-type strides struct {
-	plain
+type strideRule struct {
+	fcfsRule
 	quantum int64
 	global  int64
 }
 
-func stride(e *entity) int64 { return strideOne / tickets(e) }
+func stride(e *queueEntry) int64 { return strideOne / tickets(e) }
 
-func (r *strides) pick(_ int64, waiting []*entity) int {
-	i := least(waiting, func(a, b *entity) bool {
+func (r *strideRule) pick(_ int64, waiting []*queueEntry) int {
+	i := least(waiting, func(a, b *queueEntry) bool {
 		if a.pass != b.pass {
 			return a.pass < b.pass
 		}
@@ -58,8 +58,10 @@ func (r *strides) pick(_ int64, waiting []*entity) int {
 	return i
 }
 
-func (r *strides) slice(int64, *entity, []*entity) int64 { return r.quantum }
+func (r *strideRule) slice(int64, *queueEntry, []*queueEntry) int64 { return r.quantum }
 
-func (r *strides) join(e *entity, _ func(func(*entity) bool), _ bool) { e.pass = max(e.pass, r.global) }
+func (r *strideRule) join(e *queueEntry, _ func(func(*queueEntry) bool), _ bool) {
+	e.pass = max(e.pass, r.global)
+}
 
-func (r *strides) charge(e *entity, ticks int64) { e.pass += stride(e) * ticks }
+func (r *strideRule) charge(e *queueEntry, ticks int64) { e.pass += stride(e) * ticks }

@@ -15,11 +15,11 @@ func (q *Queue) Standings(now int64) map[string]Standing {
 	return all
 }
 
-func (q *Queue) standing(now int64, e *entity) Standing {
+func (q *Queue) standing(now int64, e *queueEntry) Standing {
 	switch r := q.rule.(type) {
-	case shortest:
+	case shortestJobRule:
 		return Standing{"burst", float64(e.Burst)}
-	case important:
+	case priorityRule:
 		var raised int64
 		if q.running[e.ID] != nil {
 			raised = int64(e.raised)
@@ -31,13 +31,13 @@ func (q *Queue) standing(now int64, e *entity) Standing {
 			raised = -raised
 		}
 		return Standing{"priority", float64(int64(e.Priority) + raised)}
-	case feedback:
+	case mlfqRule:
 		return Standing{"level", float64(e.level)}
-	case draw:
+	case lotteryRule:
 		return Standing{"tickets", float64(tickets(e))}
-	case *strides:
+	case *strideRule:
 		return Standing{"pass", float64(e.pass) / float64(r.quantum)}
-	case fair, eligible:
+	case cfsRule, eevdfRule:
 		return Standing{"vruntime", float64(e.vruntime) / vUnit}
 	}
 	return Standing{}
