@@ -26,7 +26,7 @@ func TestPlaneIsLinearizable(t *testing.T) {
 		rounds = 50
 	}
 	seed := testenv.Seed(t)
-	var peers []linear.Peer
+	var peers []linear.PlanePeer
 	for _, p := range c.Peers() {
 		peers = append(peers, link.Dial(p.Data))
 	}

@@ -21,8 +21,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// Peer is a peer that may run tasks. It has one CPU slot for each CPU that tasks may use (Report.Slots).
-type Peer struct {
+// Candidate is a peer that may run tasks. It has one CPU slot for each CPU that tasks may use (Report.Slots).
+type Candidate struct {
 	plane.Report
 	Running   uint64 // number of running tasks without a terminal
 	Terminals uint64 // number of running tasks with a terminal, which use no CPU slot
@@ -37,7 +37,7 @@ const terminalsMax = 32
 
 // Peers returns the peers that may run tasks, each with its capacity and its number of running tasks. r is the daemon's
 // answer to the question plane.AskWork, which lists the peers' gossiped reports and all running attempts.
-func Peers(r plane.Reply) (peers []Peer) {
+func Peers(r plane.Reply) (peers []Candidate) {
 	running := map[string]uint64{}
 	terminals := map[string]uint64{}
 	for _, a := range r.Attempts {
@@ -52,62 +52,62 @@ func Peers(r plane.Reply) (peers []Peer) {
 		if r.Schedule.TimeSliced() {
 			w.Capacity = tasksPerSlot * w.Slots
 		}
-		peers = append(peers, Peer{Report: w, Running: running[w.Peer], Terminals: terminals[w.Peer]})
+		peers = append(peers, Candidate{Report: w, Running: running[w.Peer], Terminals: terminals[w.Peer]})
 	}
 	return peers
 }
 
-// Refuses reports whether p cannot run t now.
-func (p *Peer) Refuses(t plane.Ready) bool {
-	for range p.Refusals(t) {
+// Refuses reports whether c cannot run t now.
+func (c *Candidate) Refuses(t plane.Ready) bool {
+	for range c.Refusals(t) {
 		return true
 	}
 	return false
 }
 
-// Refusals yields every reason why p cannot run t now. If p is unavailable (silent, being drained, or without a sidecar
+// Refusals yields every reason why c cannot run t now. If c is unavailable (silent, being drained, or without a sidecar
 // that takes tasks), that is the last reason yielded. The remaining checks would use figures that may be out of date.
-func (p *Peer) Refusals(t plane.Ready) iter.Seq[string] {
+func (c *Candidate) Refusals(t plane.Ready) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		if t.OnlyPeer != "" && t.OnlyPeer != p.Peer && !yield("the task is for "+t.OnlyPeer+" alone") {
+		if t.OnlyPeer != "" && t.OnlyPeer != c.Peer && !yield("the task is for "+t.OnlyPeer+" alone") {
 			return
 		}
 
-		if !p.Available {
+		if !c.Available {
 			yield("it does not answer, is being emptied, or its control plane takes no tasks")
 			return
 		}
 
-		if why := p.Lacks(t); why != "" && !yield(why) {
+		if why := c.Lacks(t); why != "" && !yield(why) {
 			return
 		}
-		if t.Memory > 0 && uint64(t.Memory) > p.Memory &&
-			!yield(fmt.Sprintf("it has %d MiB of memory free, the task may need %d", p.Memory>>20, t.Memory>>20)) {
+		if t.Memory > 0 && uint64(t.Memory) > c.Memory &&
+			!yield(fmt.Sprintf("it has %d MiB of memory free, the task may need %d", c.Memory>>20, t.Memory>>20)) {
 			return
 		}
 
-		if t.Terminal && p.Terminals >= terminalsMax {
-			yield(fmt.Sprintf("it has %d tasks at terminals, and room for %d", p.Terminals, terminalsMax))
-		} else if !t.Terminal && p.Running >= p.Capacity {
-			yield(fmt.Sprintf("it has %d tasks, and room for %d", p.Running, p.Capacity))
+		if t.Terminal && c.Terminals >= terminalsMax {
+			yield(fmt.Sprintf("it has %d tasks at terminals, and room for %d", c.Terminals, terminalsMax))
+		} else if !t.Terminal && c.Running >= c.Capacity {
+			yield(fmt.Sprintf("it has %d tasks, and room for %d", c.Running, c.Capacity))
 		}
 	}
 }
 
-// AddTask adds t to the count of p's tasks.
-func (p *Peer) AddTask(t plane.Ready) {
+// AddTask adds t to the count of c's tasks.
+func (c *Candidate) AddTask(t plane.Ready) {
 	if t.Terminal {
-		p.Terminals++
+		c.Terminals++
 	} else {
-		p.Running++
+		c.Running++
 	}
 }
 
-// load returns the load per CPU slot that p would have with one more task. 1000 means one fully used CPU.
-func (p *Peer) load() uint64 { return ((p.Running+1)*1000 + p.OtherLoad) / max(p.Slots, 1) }
+// load returns the load per CPU slot that c would have with one more task. 1000 means one fully used CPU.
+func (c *Candidate) load() uint64 { return ((c.Running+1)*1000 + c.OtherLoad) / max(c.Slots, 1) }
 
-// Choice says which peer should run a task. Why explains the choice to users.
-type Choice struct {
+// Assignment says which peer should run a task. Why explains the choice to users.
+type Assignment struct {
 	Task uint64
 	Peer string
 	Why  string
@@ -130,10 +130,12 @@ func UnmetClaims(t plane.Ready, free map[string]int64) (short []plane.Amount) {
 // from freeResources.
 //
 // Among the members of a task group, the one with the fewest running tasks comes first. turns is Reply.Tasks.
-func Plan(tasks []plane.Ready, peers []Peer, freeResources map[string]int64, turns ...plane.Task) (plan []Choice) {
+func Plan(
+	tasks []plane.Ready, peers []Candidate, freeResources map[string]int64, turns ...plane.Task,
+) (plan []Assignment) {
 	fits := func(t plane.Ready) bool {
 		return len(UnmetClaims(t, freeResources)) == 0 &&
-			slices.ContainsFunc(peers, func(p Peer) bool { return !p.Refuses(t) })
+			slices.ContainsFunc(peers, func(p Candidate) bool { return !p.Refuses(t) })
 	}
 
 	waiting := newQueues(tasks, turns)
@@ -156,7 +158,7 @@ func Plan(tasks []plane.Ready, peers []Peer, freeResources map[string]int64, tur
 		}
 
 		p := &peers[best]
-		plan = append(plan, Choice{t.ID, p.Peer, why(p, t, able)})
+		plan = append(plan, Assignment{t.ID, p.Peer, why(p, t, able)})
 		p.AddTask(*t)
 	}
 	return plan
@@ -170,7 +172,7 @@ const loadStep = 250
 // better reports whether the first peer (a) suits the task better than the second (b). If load and input are equal, a
 // hash of the peer's name and the task's id decides. The hash spreads tasks over equal peers, and is the same on every
 // machine.
-func better(a, b *Peer, t *plane.Ready) bool {
+func better(a, b *Candidate, t *plane.Ready) bool {
 	la := a.load()
 	lb := b.load()
 	if la/loadStep == lb/loadStep {
@@ -187,7 +189,7 @@ func better(a, b *Peer, t *plane.Ready) bool {
 
 // FallbackRank orders the peers that step in when the chosen peer fails to take a task. It returns the position of peer
 // p in that order; the peer at position 0 tries first. Each task has a different order.
-func FallbackRank(p string, peers []Peer, task uint64) (n int) {
+func FallbackRank(p string, peers []Candidate, task uint64) (n int) {
 	for i := range peers {
 		if tieBreak(peers[i].Peer, task) < tieBreak(p, task) {
 			n++
@@ -202,7 +204,7 @@ func tieBreak(peer string, task uint64) uint64 {
 	return rand.NewPCG(task, h.Sum64()).Uint64()
 }
 
-func why(p *Peer, t *plane.Ready, able int) string {
+func why(p *Candidate, t *plane.Ready, able int) string {
 	if able == 1 {
 		return "the only peer that can run it"
 	}

@@ -7,28 +7,28 @@ import (
 	"dfs/sched/plane"
 )
 
-// queue has the ready tasks of one member of a task group, or those of all other owners.
-type queue struct {
+// ownerQueue has the ready tasks of one member of a task group, or those of all other owners.
+type ownerQueue struct {
 	waiting []int  // positions in the order of the discipline
 	running int    // tasks that use a CPU slot
 	served  uint64 // higher if the member's last task began later
 }
 
-// queues decides whose task gets the next slot. The discipline decides whether it goes to a member at all, and orders
-// each queue. Of the members, the one with the fewest running tasks gets it.
-type queues struct {
+// fairQueues decides whose task gets the next slot. The discipline decides whether it goes to a member at all, and
+// orders each queue. Of the members, the one with the fewest running tasks gets it.
+type fairQueues struct {
 	tasks   []plane.Ready
-	others  queue
-	members map[string]*queue
+	others  ownerQueue
+	members map[string]*ownerQueue
 }
 
-func newQueues(tasks []plane.Ready, turns []plane.Task) *queues {
-	all := &queues{tasks: tasks, members: map[string]*queue{}}
+func newQueues(tasks []plane.Ready, turns []plane.Task) *fairQueues {
+	all := &fairQueues{tasks: tasks, members: map[string]*ownerQueue{}}
 	for i := range tasks {
 		q := &all.others
 		if member := tasks[i].Member(); member != "" {
 			if all.members[member] == nil {
-				all.members[member] = &queue{}
+				all.members[member] = &ownerQueue{}
 			}
 			q = all.members[member]
 		}
@@ -49,8 +49,8 @@ func newQueues(tasks []plane.Ready, turns []plane.Task) *queues {
 
 // next returns the next task that fits, and counts it as running. It returns nil if there is none. A task that does
 // not fit is dropped, because a plan only uses up room.
-func (all *queues) next(fits func(plane.Ready) bool) *plane.Ready {
-	var first *queue
+func (all *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
+	var first *ownerQueue
 	earliest := len(all.tasks) // of any member
 	for _, q := range all.members {
 		if !all.advance(q, fits) {
@@ -78,7 +78,7 @@ func (all *queues) next(fits func(plane.Ready) bool) *plane.Ready {
 }
 
 // advance drops the tasks before the first one that fits, and reports whether there is one.
-func (all *queues) advance(q *queue, fits func(plane.Ready) bool) bool {
+func (all *fairQueues) advance(q *ownerQueue, fits func(plane.Ready) bool) bool {
 	at := slices.IndexFunc(q.waiting, func(i int) bool { return fits(all.tasks[i]) })
 	if at < 0 {
 		q.waiting = nil
@@ -90,7 +90,7 @@ func (all *queues) advance(q *queue, fits func(plane.Ready) bool) bool {
 
 // before orders two members. With more members than slots, several have no running task whenever a slot is free. They
 // then take turns, or a single task would still wait for a whole batch.
-func (q *queue) before(other *queue) bool {
+func (q *ownerQueue) before(other *ownerQueue) bool {
 	return cmp.Or(
 		cmp.Compare(q.running, other.running),
 		cmp.Compare(q.served, other.served),

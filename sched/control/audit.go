@@ -9,23 +9,23 @@ import (
 	"dfs/net/localrpc"
 )
 
-// audit records the acts that only machines with the role admin may carry out.
-type audit struct {
+// auditLog records the acts that only machines with the role admin may carry out.
+type auditLog struct {
 	logger *slog.Logger
-	acts   recorder // nil: nobody remembers them
+	acts   actRecorder // nil: nobody remembers them
 }
 
-// recorder remembers administrative acts.
-type recorder interface {
+// actRecorder remembers administrative acts.
+type actRecorder interface {
 	Record(ctx context.Context, a admin.Act) error
 }
 
-var _ recorder = (*admin.Client)(nil)
+var _ actRecorder = (*admin.Client)(nil)
 
 const recordWithin = 2 * time.Second
 
 // record adds an act to the audit, also a refused one. The parameter "what" is the command, and "on" is its object.
-func (a *audit) record(ctx context.Context, what, on string, result error) {
+func (a *auditLog) record(ctx context.Context, what, on string, result error) {
 	if a.acts == nil {
 		return
 	}

@@ -59,14 +59,14 @@ type BankWait struct {
 	Want    map[string]int64 `json:"want"`
 }
 
-// bank serves resources that are granted by the banker's algorithm.
-type bank struct {
-	log      planeLog
-	topics   *topics
-	sessions *sessions
+// bankHandler serves resources that are granted by the banker's algorithm.
+type bankHandler struct {
+	log      stateClient
+	topics   *topicWatcher
+	sessions *sessionRenewer
 }
 
-func (b *bank) routes(mux *http.ServeMux) {
+func (b *bankHandler) routes(mux *http.ServeMux) {
 	handle(mux, "bank/resource", b.resource)
 	handle(mux, "bank/register", b.register)
 	handle(mux, "bank/request", b.request)
@@ -83,7 +83,7 @@ func amounts(m map[string]int64) (as []plane.Amount) {
 }
 
 // resource sets how many units there are.
-func (b *bank) resource(ctx context.Context, a BankAsk) (BankState, error) {
+func (b *bankHandler) resource(ctx context.Context, a BankAsk) (BankState, error) {
 	for _, x := range amounts(a.Amounts) {
 		if _, err := b.log.propose(ctx, &plane.SetResource{Name: x.Resource, Total: x.N}); err != nil {
 			return BankState{}, err
@@ -92,7 +92,7 @@ func (b *bank) resource(ctx context.Context, a BankAsk) (BankState, error) {
 	return b.state(ctx, a)
 }
 
-func (b *bank) register(ctx context.Context, a BankAsk) (BankDone, error) {
+func (b *bankHandler) register(ctx context.Context, a BankAsk) (BankDone, error) {
 	op := &plane.Register{Name: a.Process, Claim: amounts(a.Amounts)}
 	if a.Hold != nil {
 		open, cancel := withinOrDefault(ctx, 0)
@@ -109,7 +109,7 @@ func (b *bank) register(ctx context.Context, a BankAsk) (BankDone, error) {
 }
 
 // request asks for more units and waits until they are available.
-func (b *bank) request(ctx context.Context, a BankAsk) (BankDone, error) {
+func (b *bankHandler) request(ctx context.Context, a BankAsk) (BankDone, error) {
 	doc := BankDone{Schema: Schema, Process: a.Process, Outcome: "granted"}
 	res, err := b.log.propose(ctx, &plane.RequestUnits{Name: a.Process, Want: amounts(a.Amounts), Try: a.Try})
 	if err != nil {
@@ -134,7 +134,7 @@ func (b *bank) request(ctx context.Context, a BankAsk) (BankDone, error) {
 }
 
 // await returns when the request of process no longer waits, that is when it was granted.
-func (b *bank) await(ctx context.Context, process string) error {
+func (b *bankHandler) await(ctx context.Context, process string) error {
 	return b.topics.until(ctx, plane.TopicBank, func(ctx context.Context) (bool, error) {
 		r, _, err := b.log.Ask(ctx, plane.Ask{What: plane.AskBank}, false)
 		if err != nil {
@@ -148,7 +148,7 @@ func (b *bank) await(ctx context.Context, process string) error {
 }
 
 // giveUp cancels a request that failed with why. If no request waits any more it was granted, and giveUp returns nil.
-func (b *bank) giveUp(ctx context.Context, process string, why error) error {
+func (b *bankHandler) giveUp(ctx context.Context, process string, why error) error {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
 	res, err := b.log.proposeUntilKnown(bound, &plane.CancelRequest{Name: process})
@@ -162,12 +162,12 @@ func (b *bank) giveUp(ctx context.Context, process string, why error) error {
 	return why
 }
 
-func (b *bank) release(ctx context.Context, a BankAsk) (BankDone, error) {
+func (b *bankHandler) release(ctx context.Context, a BankAsk) (BankDone, error) {
 	res, err := b.log.propose(ctx, &plane.ReleaseUnits{Name: a.Process, Give: amounts(a.Amounts), All: a.All})
 	return BankDone{Schema: Schema, Process: a.Process, Outcome: "done", Granted: res.Names}, err
 }
 
-func (b *bank) state(ctx context.Context, _ BankAsk) (BankState, error) {
+func (b *bankHandler) state(ctx context.Context, _ BankAsk) (BankState, error) {
 	r, err := b.log.askFresh(ctx, plane.Ask{What: plane.AskBank})
 	doc := BankState{
 		Schema: Schema, Resources: []Resource{}, Processes: []Banker{}, Waiting: []BankWait{},

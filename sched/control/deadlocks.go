@@ -30,25 +30,25 @@ type Edge struct {
 	Over string `json:"over"`
 }
 
-// deadlocks serves the wait-for graph of the cluster.
-type deadlocks struct {
-	log   planeLog
-	audit *audit
+// deadlockHandler serves the wait-for graph of the cluster.
+type deadlockHandler struct {
+	log   stateClient
+	audit *auditLog
 }
 
-func (d *deadlocks) routes(mux *http.ServeMux) {
+func (d *deadlockHandler) routes(mux *http.ServeMux) {
 	handle(mux, "deadlock/check", d.check)
 	handle(mux, "deadlock/graph", d.graph)
 	handle(mux, "plane/resume", d.resume)
 }
 
-func (d *deadlocks) resume(ctx context.Context, _ struct{}) (Done, error) {
+func (d *deadlockHandler) resume(ctx context.Context, _ struct{}) (Done, error) {
 	res, err := d.log.propose(ctx, &plane.Resume{})
 	d.audit.record(ctx, "plane resume", "", err)
 	return Done{Schema: Schema, Again: res.Outcome == plane.Repeat}, err
 }
 
-func (d *deadlocks) check(ctx context.Context, _ struct{}) (Deadlock, error) {
+func (d *deadlockHandler) check(ctx context.Context, _ struct{}) (Deadlock, error) {
 	r, err := d.log.askFresh(ctx, plane.Ask{What: plane.AskGraph})
 	if err != nil {
 		return Deadlock{}, err
@@ -61,7 +61,7 @@ func (d *deadlocks) check(ctx context.Context, _ struct{}) (Deadlock, error) {
 	}, nil
 }
 
-func (d *deadlocks) graph(ctx context.Context, _ struct{}) (Graph, error) {
+func (d *deadlockHandler) graph(ctx context.Context, _ struct{}) (Graph, error) {
 	r, err := d.log.askFresh(ctx, plane.Ask{What: plane.AskGraph})
 	if err != nil {
 		return Graph{}, err

@@ -15,7 +15,7 @@
 //     process lives, and closes it when the process ends (type sessions). A restarted Service finds these sessions in
 //     the state and goes on renewing them.
 //   - Retries. After a time-out, the Service does not know whether its op has reached the log. If applying the op twice
-//     is harmless, the Service proposes it again (planeLog.proposeUntilKnown).
+//     is harmless, the Service proposes it again (stateClient.proposeUntilKnown).
 //
 // A verb is the name of a kind of request, such as "task/submit". Each group of verbs is served by one type. These
 // types are called keys, semaphores, queues, bank, memories, deadlocks, processes, schedule and quotas, and Service

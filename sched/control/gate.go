@@ -37,7 +37,7 @@ type Gate struct {
 	data     string
 	token    string // "": everybody may ask
 	members  func(context.Context) ([]cluster.PeerID, error)
-	messages map[string]message // by type
+	messages map[string]messageHandler // by type
 	callers  *callerTable
 	large    chan struct{} // one slot for each large message in memory
 }
@@ -115,7 +115,7 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 	}
 
 	in := bufio.NewReader(conn)
-	box := &inbox{conn: conn, in: in, large: g.large}
+	box := &messageReader{conn: conn, in: in, large: g.large}
 	own := map[string]string{}
 	from := g.callers.enter(raw.RemoteAddr().String(), raw.LocalAddr().String())
 	defer from.leave()
@@ -130,7 +130,7 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 		}
 
 		var answer map[string]any
-		f := &fields{m: x.m, body: x.body, own: own, from: from}
+		f := &messageFields{m: x.m, body: x.body, own: own, from: from}
 		if err = x.bad; err == nil { // the error of a malformed message needs no token
 			err = g.admit(ctx, who, x.m)
 		}
@@ -160,7 +160,7 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 var waiting = []string{"CPU_TASK", "CPU_BATCH", "RECEIVE_MESSAGE", "WAIT_SEMAPHORE", "REQUEST_RESOURCE", "WAIT_PROCESS"}
 
 // answerWhile is answer. It ends early if the client closes its connection.
-func (g *Gate) answerWhile(ctx context.Context, box *inbox, f *fields) (map[string]any, error) {
+func (g *Gate) answerWhile(ctx context.Context, box *messageReader, f *messageFields) (map[string]any, error) {
 	if !slices.Contains(waiting, f.kind()) || len(box.next) > 0 {
 		return g.answer(ctx, f)
 	}
@@ -192,13 +192,13 @@ func (g *Gate) answerWhile(ctx context.Context, box *inbox, f *fields) (map[stri
 }
 
 // kind returns the type of a message. Its case does not matter, and "set-mem" is SET_MEM.
-func (f *fields) kind() string {
+func (f *messageFields) kind() string {
 	text, _ := f.m["type"].(string)
 	return strings.ToUpper(strings.ReplaceAll(text, "-", "_"))
 }
 
 // answer carries out a message.
-func (g *Gate) answer(ctx context.Context, f *fields) (map[string]any, error) {
+func (g *Gate) answer(ctx context.Context, f *messageFields) (map[string]any, error) {
 	do := g.messages[f.kind()]
 	if do == nil {
 		return nil, g.unknown(f)
@@ -211,7 +211,7 @@ func (g *Gate) answer(ctx context.Context, f *fields) (map[string]any, error) {
 }
 
 // unknown is the error of a message without a known type.
-func (g *Gate) unknown(f *fields) error {
+func (g *Gate) unknown(f *messageFields) error {
 	all := strings.Join(slices.Sorted(maps.Keys(g.messages)), ", ")
 	if f.m["type"] == nil {
 		return fault.New("plane", fault.Unsupported, "the message has no type: one of %s", all)

@@ -41,7 +41,7 @@ func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, 
 		return nil, nil, fault.Because("plane", fault.Other, err)
 	}
 
-	conn := net.Conn(peeked{raw, in})
+	conn := net.Conn(peekedConn{raw, in})
 	if first[0] != tlsHello {
 		return conn, who, nil
 	}
@@ -71,14 +71,14 @@ func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, 
 	return secure, who, err
 }
 
-// peeked is a connection whose first bytes are in a buffer.
-type peeked struct {
+// peekedConn is a connection whose first bytes are in a buffer.
+type peekedConn struct {
 	net.Conn
 	in *bufio.Reader
 }
 
 // Read implements net.Conn.
-func (p peeked) Read(b []byte) (int, error) { return p.in.Read(b) }
+func (p peekedConn) Read(b []byte) (int, error) { return p.in.Read(b) }
 
 // admit returns an error if the client has no right to ask.
 func (g *Gate) admit(ctx context.Context, who *clientAuth, m map[string]any) error {

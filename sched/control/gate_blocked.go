@@ -15,7 +15,7 @@ const pauseAfter = 50 * time.Millisecond
 // showWaiting is called before a call that may block. If the call takes longer than pauseAfter, the process table shows
 // the calling process as WAITING. Calling done shows the process as RUNNING again. The function find selects the
 // process in the table; if it selects none, nothing happens.
-func (p *processes) showWaiting(ctx context.Context, find func(plane.Process) bool) (done func()) {
+func (p *processHandler) showWaiting(ctx context.Context, find func(plane.Process) bool) (done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	paused := make(chan uint64, 1)
 	go func() { paused <- p.pause(ctx, find) }()
@@ -29,7 +29,7 @@ func (p *processes) showWaiting(ctx context.Context, find func(plane.Process) bo
 
 // pause waits for pauseAfter, marks the process as WAITING, and returns its pid. It returns 0 if it has marked no
 // process.
-func (p *processes) pause(ctx context.Context, find func(plane.Process) bool) uint64 {
+func (p *processHandler) pause(ctx context.Context, find func(plane.Process) bool) uint64 {
 	if !clock.Sleep(ctx, pauseAfter) {
 		return 0
 	}

@@ -23,9 +23,9 @@ const (
 // grants of a caller belong to one session. The session lasts as long as the caller has a connection. For a named
 // process it lasts namedTTL longer.
 type callerTable struct {
-	log       planeLog
-	sessions  *sessions
-	processes *processes
+	log       stateClient
+	sessions  *sessionRenewer
+	processes *processHandler
 
 	mu    sync.Mutex
 	named map[string]*callerState // the processes that open connections have named
@@ -160,7 +160,7 @@ func (x *connState) leave() {
 }
 
 // caller returns the name of the caller of a message.
-func (f *fields) caller() string {
+func (f *messageFields) caller() string {
 	if f.m["process"] == nil {
 		return f.from.self.name
 	}
@@ -173,7 +173,7 @@ func (f *fields) caller() string {
 
 // hold returns how long the caller keeps what this message acquires. That is the time in the field "hold" or, without
 // that field, the lifetime of the caller's session.
-func (f *fields) hold(ctx context.Context, caller string) (Hold, error) {
+func (f *messageFields) hold(ctx context.Context, caller string) (Hold, error) {
 	if ttl := f.seconds("hold"); ttl > 0 && f.err == nil {
 		return Hold{TTL: ttl, Owner: caller}, nil
 	}
@@ -186,7 +186,7 @@ func (f *fields) hold(ctx context.Context, caller string) (Hold, error) {
 
 // waits shows the caller as WAITING, if the process table has a process with the caller's pid or name. Call done when
 // the wait is over.
-func (f *fields) waits(ctx context.Context, caller string) (done func()) {
+func (f *messageFields) waits(ctx context.Context, caller string) (done func()) {
 	if caller == f.from.self.name {
 		return func() {}
 	}

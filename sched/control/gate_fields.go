@@ -12,8 +12,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// fields reads the fields of a message. The first error stays in err.
-type fields struct {
+// messageFields reads the fields of a message. The first error stays in err.
+type messageFields struct {
 	m       map[string]any
 	body    []byte // the message as it was sent, nil if it is large
 	err     error
@@ -23,7 +23,7 @@ type fields struct {
 }
 
 // field returns a field of type T. A field that is missing or null is an error only if need is true.
-func field[T any](f *fields, name string, need bool) (v T) {
+func field[T any](f *messageFields, name string, need bool) (v T) {
 	x, there := f.m[name]
 	if !there || x == nil {
 		if need {
@@ -51,16 +51,16 @@ func brief(v any) string {
 	return string(b)
 }
 
-func (f *fields) fail(format string, args ...any) {
+func (f *messageFields) fail(format string, args ...any) {
 	if f.err == nil {
 		f.err = fault.New("plane", fault.Invalid, format, args...)
 	}
 }
 
-func (f *fields) text(name string) string { return field[string](f, name, true) }
+func (f *messageFields) text(name string) string { return field[string](f, name, true) }
 
 // one returns the first of several fields that is there: they are names for the same thing.
-func (f *fields) one(names ...string) string {
+func (f *messageFields) one(names ...string) string {
 	for _, name := range names {
 		if f.m[name] != nil {
 			return f.text(name)
@@ -70,7 +70,7 @@ func (f *fields) one(names ...string) string {
 }
 
 // choice returns a text that must be one of some, "" if it is missing.
-func (f *fields) choice(name string, of ...string) string {
+func (f *messageFields) choice(name string, of ...string) string {
 	v := field[string](f, name, false)
 	if v != "" && !slices.Contains(of, v) {
 		f.fail("the field %s is %q: it is one of %s", name, v, strings.Join(of, ", "))
@@ -79,7 +79,7 @@ func (f *fields) choice(name string, of ...string) string {
 }
 
 // yes returns a boolean field, or usual if it is missing.
-func (f *fields) yes(name string, usual bool) bool {
+func (f *messageFields) yes(name string, usual bool) bool {
 	if f.m[name] == nil {
 		return usual
 	}
@@ -87,7 +87,7 @@ func (f *fields) yes(name string, usual bool) bool {
 }
 
 // number returns a number, or usual if it is missing.
-func (f *fields) number(name string, usual float64) float64 {
+func (f *messageFields) number(name string, usual float64) float64 {
 	text := field[json.Number](f, name, false)
 	if text == "" {
 		return usual
@@ -100,7 +100,7 @@ func (f *fields) number(name string, usual float64) float64 {
 }
 
 // whole returns a whole number from 0 on, or usual if it is missing.
-func (f *fields) whole(name string, usual uint64) uint64 {
+func (f *messageFields) whole(name string, usual uint64) uint64 {
 	n := f.integer(name, int64(usual))
 	if n < 0 {
 		f.fail("the field %s is a whole number from 0 on, not %d", name, n)
@@ -109,7 +109,7 @@ func (f *fields) whole(name string, usual uint64) uint64 {
 }
 
 // integer returns a whole number, or usual if it is missing. Some languages write 1 as 1.0.
-func (f *fields) integer(name string, usual int64) int64 {
+func (f *messageFields) integer(name string, usual int64) int64 {
 	text := field[json.Number](f, name, false)
 	if text == "" {
 		return usual
@@ -126,13 +126,13 @@ func (f *fields) integer(name string, usual int64) int64 {
 }
 
 // pid returns the number of a process, which must not be missing.
-func (f *fields) pid() uint64 {
+func (f *messageFields) pid() uint64 {
 	field[json.Number](f, "pid", true)
 	return f.whole("pid", 0)
 }
 
 // seconds returns a time, 0 if it is missing.
-func (f *fields) seconds(name string) time.Duration {
+func (f *messageFields) seconds(name string) time.Duration {
 	n := f.number(name, 0)
 	if most := plane.TTLMax.Seconds(); n < 0 || n > most {
 		f.fail("the field %s is a number of seconds from 0 to %.0f, not %s", name, most, brief(f.m[name]))
@@ -141,7 +141,7 @@ func (f *fields) seconds(name string) time.Duration {
 }
 
 // id returns a text, or the text of a number.
-func (f *fields) id(name string) string {
+func (f *messageFields) id(name string) string {
 	switch v := f.m[name].(type) {
 	case string:
 		return v
@@ -152,7 +152,7 @@ func (f *fields) id(name string) string {
 }
 
 // value returns any value as JSON. It may be null, but must not be missing.
-func (f *fields) value(name string) json.RawMessage {
+func (f *messageFields) value(name string) json.RawMessage {
 	if _, there := f.m[name]; !there {
 		f.fail("the field %s is missing", name)
 	}
@@ -160,7 +160,7 @@ func (f *fields) value(name string) json.RawMessage {
 }
 
 // raw returns any value as JSON, nil if it is missing. Numbers and the order of fields are as the client wrote them.
-func (f *fields) raw(name string) json.RawMessage {
+func (f *messageFields) raw(name string) json.RawMessage {
 	v, there := f.m[name]
 	if !there {
 		return nil

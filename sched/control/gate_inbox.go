@@ -23,20 +23,20 @@ const (
 
 var byteOrderMark = []byte("\uFEFF")
 
-// inbox reads the messages of a client. They come in frames, or as plain JSON text; the first byte tells which, because
-// a frame that began like a text would be longer than frameMax.
-type inbox struct {
+// messageReader reads the messages of a client. They come in frames, or as plain JSON text; the first byte tells which,
+// because a frame that began like a text would be longer than frameMax.
+type messageReader struct {
 	conn  net.Conn
 	in    *bufio.Reader // reads conn
 	large chan struct{} // one slot for each large message in memory
 
 	plain bool // the client sends text, and gets a line for each answer
 	begun bool
-	next  []inMessage // further objects of the last frame
+	next  []clientMessage // further objects of the last frame
 }
 
-// inMessage is a JSON object that a client has sent, or the reason why its bytes are not such an object.
-type inMessage struct {
+// clientMessage is a JSON object that a client has sent, or the reason why its bytes are not such an object.
+type clientMessage struct {
 	m    map[string]any
 	body []byte
 	bad  error
@@ -44,49 +44,49 @@ type inMessage struct {
 
 // read reads a message. An error of kind fault.Other means that the client has gone. Other errors are for the client,
 // and nothing more can be read from it. A client that holds something may be silent for as long as it lives.
-func (b *inbox) read(known, holds bool) (inMessage, error) {
-	if len(b.next) > 0 {
-		x := b.next[0]
-		b.next = b.next[1:]
+func (r *messageReader) read(known, holds bool) (clientMessage, error) {
+	if len(r.next) > 0 {
+		x := r.next[0]
+		r.next = r.next[1:]
 		return x, nil
 	}
 
-	b.conn.SetReadDeadline(time.Now().Add(idleGate))
+	r.conn.SetReadDeadline(time.Now().Add(idleGate))
 	if holds {
-		b.conn.SetReadDeadline(time.Time{})
+		r.conn.SetReadDeadline(time.Time{})
 	}
-	first, err := b.in.Peek(1)
+	first, err := r.in.Peek(1)
 	if err != nil {
-		return inMessage{}, fault.Because("plane", fault.Other, err)
+		return clientMessage{}, fault.Because("plane", fault.Other, err)
 	}
 
-	if !b.begun {
+	if !r.begun {
 		const noText = 0xF5 // no UTF-8 text has this byte, or one above it
-		b.begun = true
-		b.plain = first[0] > frameMax>>24 && first[0] < noText
+		r.begun = true
+		r.plain = first[0] > frameMax>>24 && first[0] < noText
 	}
 
 	most := int64(frameMax)
 	if !known {
 		most = unauthenticatedMax
 	}
-	if b.plain {
-		return b.readText(int(most))
+	if r.plain {
+		return r.readText(int(most))
 	}
 
-	body, err := b.readFrame(most)
+	body, err := r.readFrame(most)
 	if err != nil {
-		return inMessage{}, err
+		return clientMessage{}, err
 	}
 	all := parse(body)
-	b.next = all[1:]
+	r.next = all[1:]
 	return all[0], nil
 }
 
-func (b *inbox) readFrame(most int64) ([]byte, error) {
+func (r *messageReader) readFrame(most int64) ([]byte, error) {
 	var head [4]byte
-	b.conn.SetReadDeadline(time.Now().Add(partWithin))
-	if _, err := io.ReadFull(b.in, head[:]); err != nil {
+	r.conn.SetReadDeadline(time.Now().Add(partWithin))
+	if _, err := io.ReadFull(r.in, head[:]); err != nil {
 		return nil, fault.Because("plane", fault.Other, err)
 	}
 
@@ -99,10 +99,10 @@ func (b *inbox) readFrame(most int64) ([]byte, error) {
 	}
 
 	if size > askMax {
-		b.large <- struct{}{}
-		defer func() { <-b.large }()
+		r.large <- struct{}{}
+		defer func() { <-r.large }()
 	}
-	return b.readBody(size)
+	return r.readBody(size)
 }
 
 // tooLong is the error of a message of size bytes.
@@ -115,10 +115,10 @@ func tooLong(size, most int64) error {
 }
 
 // readBody reads the size bytes of a message. Its memory grows with the bytes that arrive.
-func (b *inbox) readBody(size int64) (body []byte, err error) {
+func (r *messageReader) readBody(size int64) (body []byte, err error) {
 	for left := size; left > 0; left = size - int64(len(body)) {
-		b.conn.SetReadDeadline(time.Now().Add(partWithin))
-		part, err := io.ReadAll(io.LimitReader(b.in, min(left, partBytes)))
+		r.conn.SetReadDeadline(time.Now().Add(partWithin))
+		part, err := io.ReadAll(io.LimitReader(r.in, min(left, partBytes)))
 		if err != nil || len(part) == 0 {
 			return nil, fault.New("plane", fault.Other, "the client has gone")
 		}
@@ -129,52 +129,52 @@ func (b *inbox) readBody(size int64) (body []byte, err error) {
 
 // readText reads the next object of a text. The text may break it over lines, or have several on one. Text that is no
 // object ends the connection: so no web page can send messages inside an HTTP request.
-func (b *inbox) readText(most int) (inMessage, error) {
-	if err := b.skip(); err != nil {
-		return inMessage{}, fault.Because("plane", fault.Other, err)
+func (r *messageReader) readText(most int) (clientMessage, error) {
+	if err := r.skip(); err != nil {
+		return clientMessage{}, fault.Because("plane", fault.Other, err)
 	}
 
 	parts := 0
-	body, err := readObject(b.in, most, func() {
-		b.conn.SetReadDeadline(time.Now().Add(partWithin))
+	body, err := readObject(r.in, most, func() {
+		r.conn.SetReadDeadline(time.Now().Add(partWithin))
 		parts++
 		if parts == 2 {
-			b.large <- struct{}{}
+			r.large <- struct{}{}
 		}
 	})
 	if parts > 1 {
-		defer func() { <-b.large }()
+		defer func() { <-r.large }()
 	}
 
 	switch {
 	case errors.Is(err, errNoObject):
-		return inMessage{}, fault.Advise(fault.New("plane", fault.Unsupported, "%v", err),
+		return clientMessage{}, fault.Advise(fault.New("plane", fault.Unsupported, "%v", err),
 			"send JSON objects as text, or in frames: "+lengthAbout)
 	case errors.Is(err, errTooLong):
-		return inMessage{}, tooLong(int64(most)+1, int64(most))
+		return clientMessage{}, tooLong(int64(most)+1, int64(most))
 	case err != nil:
-		return inMessage{}, fault.Because("plane", fault.Other, err)
+		return clientMessage{}, fault.Because("plane", fault.Other, err)
 	}
 	return parse(body)[0], nil
 }
 
 // skip skips what may stand between the objects of a text.
-func (b *inbox) skip() error {
+func (r *messageReader) skip() error {
 	for {
-		next, err := b.in.Peek(1)
+		next, err := r.in.Peek(1)
 		if err != nil {
 			return err
 		}
 		size := 1
 		if next[0] == byteOrderMark[0] {
 			size = len(byteOrderMark)
-			if next, err = b.in.Peek(size); err != nil || !bytes.Equal(next, byteOrderMark) {
+			if next, err = r.in.Peek(size); err != nil || !bytes.Equal(next, byteOrderMark) {
 				return err
 			}
 		} else if !space(next[0]) {
 			return nil
 		}
-		b.in.Discard(size) // it was peeked at
+		r.in.Discard(size) // it was peeked at
 	}
 }
 
@@ -227,10 +227,10 @@ func readObject(in io.ByteReader, limit int, part func()) (body []byte, err erro
 }
 
 // parse returns the objects in the body of a frame, at least one. Mostly it is one.
-func parse(body []byte) (all []inMessage) {
+func parse(body []byte) (all []clientMessage) {
 	body = bytes.TrimPrefix(body, byteOrderMark)
 	if !utf8.Valid(body) {
-		return []inMessage{{bad: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
+		return []clientMessage{{bad: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
 	}
 
 	d := json.NewDecoder(bytes.NewReader(body))
@@ -243,10 +243,10 @@ func parse(body []byte) (all []inMessage) {
 		case err == io.EOF && len(all) > 0:
 			return all
 		case err != nil || m == nil:
-			return []inMessage{{bad: noObject(err)}}
+			return []clientMessage{{bad: noObject(err)}}
 		}
 
-		x := inMessage{m: m}
+		x := clientMessage{m: m}
 		if end := d.InputOffset(); end-begin <= askMax { // the fields of larger messages are no small values
 			x.body = body[begin:end]
 		}
@@ -279,20 +279,20 @@ func object(body []byte) map[string]any {
 // gone waits until the client sends its next message or closes its connection, and reports whether it has closed the
 // connection. gone also returns when ctx ends. A client that sends text may close only its sending half, and still read
 // the answers. To find out whether it does, gone writes a space now and then, which JSON parsers ignore.
-func (b *inbox) gone(ctx context.Context) bool {
-	if !b.plain {
-		_, err := b.in.Peek(1)
+func (r *messageReader) gone(ctx context.Context) bool {
+	if !r.plain {
+		_, err := r.in.Peek(1)
 		return err != nil
 	}
-	if err := b.skip(); err != io.EOF {
+	if err := r.skip(); err != io.EOF {
 		return err != nil
 	}
 
 	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()
 	for clock.Await(ctx, tick.C) {
-		b.conn.SetWriteDeadline(time.Now().Add(partWithin))
-		if _, err := b.conn.Write([]byte{' '}); err != nil {
+		r.conn.SetWriteDeadline(time.Now().Add(partWithin))
+		if _, err := r.conn.Write([]byte{' '}); err != nil {
 			return true
 		}
 	}

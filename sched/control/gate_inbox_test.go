@@ -21,7 +21,7 @@ func heardAll(t testing.TB, text []byte) (all []string, err error) {
 		there.Close()
 	}()
 	defer here.Close()
-	box := &inbox{conn: here, in: bufio.NewReader(here), large: make(chan struct{}, largeAtOnce)}
+	box := &messageReader{conn: here, in: bufio.NewReader(here), large: make(chan struct{}, largeAtOnce)}
 	for {
 		x, err := box.read(true, false)
 		if err != nil {

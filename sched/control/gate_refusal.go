@@ -9,7 +9,7 @@ import (
 
 // refusal is the answer to a message that failed.
 func refusal(m map[string]any, err error) map[string]any {
-	f := fields{m: m}
+	f := messageFields{m: m}
 	a := map[string]any{
 		"type": "ERROR", "error": fault.Text(err), "kind": fault.KindOf(err).String(),
 		"next": cmp.Or(asMessage(fault.NextStep(err)), nextStep(f.kind(), fault.KindOf(err))),

@@ -15,7 +15,7 @@ const ownMax = 10_000 // tasks that a connection remembers
 
 // taskName returns the client's name for its task. It becomes the name of the task in the log, which is remembered as
 // long as the task.
-func (f *fields) taskName() string {
+func (f *messageFields) taskName() string {
 	if f.m["task_id"] == nil {
 		return unnamed
 	}
@@ -35,9 +35,9 @@ func clientName(x TaskInfo) string {
 }
 
 // remember notes the id of a task that was submitted on this connection with a name.
-func (f *fields) remember(name, id string) {
+func (f *messageFields) remember(name, id string) {
 	if len(f.own) >= ownMax {
-		clear(f.own) // names.find still finds them in the log
+		clear(f.own) // taskNameIndex.find still finds them in the log
 	}
 	if f.own != nil && f.m["task_id"] != nil {
 		f.own[name] = id
@@ -45,17 +45,17 @@ func (f *fields) remember(name, id string) {
 }
 
 // named puts the task_id of the client into an answer.
-func (f *fields) named(answer map[string]any) map[string]any {
+func (f *messageFields) named(answer map[string]any) map[string]any {
 	if id := f.m["task_id"]; id != nil {
 		answer["task_id"] = id
 	}
 	return answer
 }
 
-// names maps the clients' names for tasks to ids, to the newest task of each name. It has read the tasks with ids below
-// the field "next".
-type names struct {
-	tasks *tasks
+// taskNameIndex maps the clients' names for tasks to ids, to the newest task of each name. It has read the tasks with
+// ids below the field "next".
+type taskNameIndex struct {
+	tasks *taskHandler
 
 	mu   sync.Mutex
 	next uint64
@@ -63,7 +63,7 @@ type names struct {
 }
 
 // find returns the newest task of a name, 0 if there is none.
-func (n *names) find(ctx context.Context, name string) (uint64, error) {
+func (n *taskNameIndex) find(ctx context.Context, name string) (uint64, error) {
 	n.mu.Lock() // held during the question: other calls would ask the same
 	defer n.mu.Unlock()
 	if len(n.ids) > plane.TasksMax+plane.TasksRemembered {

@@ -65,7 +65,7 @@ func TestLargeMessagesOnSlowLines(t *testing.T) {
 		const rate = 100 << 10 // bytes a second
 		text := `{"data": "` + strings.Repeat("x", 3*partBytes) + `"}`
 		here, there := net.Pipe()
-		box := &inbox{conn: here, in: bufio.NewReader(here), large: make(chan struct{}, largeAtOnce)}
+		box := &messageReader{conn: here, in: bufio.NewReader(here), large: make(chan struct{}, largeAtOnce)}
 		var sender sync.WaitGroup
 		defer sender.Wait()
 		sender.Go(func() {

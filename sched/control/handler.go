@@ -41,7 +41,7 @@ func handleRaw(mux *http.ServeMux, path string, fn http.HandlerFunc) {
 }
 
 // handleOp registers a handler that proposes one op. The function op returns that op and the Name for the answer.
-func handleOp[A any](log planeLog, mux *http.ServeMux, path string, op func(A) (plane.Op, string)) {
+func handleOp[A any](log stateClient, mux *http.ServeMux, path string, op func(A) (plane.Op, string)) {
 	handle(mux, path, func(ctx context.Context, a A) (Done, error) {
 		o, name := op(a)
 		res, err := log.propose(ctx, o)

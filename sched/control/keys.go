@@ -51,14 +51,14 @@ type Entries struct {
 	AgeNS    int64   `json:"age_ns"`         // with Stale: how old the answer is at most
 }
 
-// keys serves the shared memory: keys and values.
-type keys struct {
-	log      planeLog
-	topics   *topics
-	sessions *sessions
+// kvHandler serves the shared memory: keys and values.
+type kvHandler struct {
+	log      stateClient
+	topics   *topicWatcher
+	sessions *sessionRenewer
 }
 
-func (k *keys) routes(mux *http.ServeMux) {
+func (k *kvHandler) routes(mux *http.ServeMux) {
 	handle(mux, "kv/get", k.get)
 	handle(mux, "kv/list", k.list)
 	handle(mux, "kv/watch", k.watch)
@@ -66,7 +66,7 @@ func (k *keys) routes(mux *http.ServeMux) {
 }
 
 // ask asks the cluster, or the peer that q names.
-func (k *keys) ask(ctx context.Context, q KVAsk, a plane.Ask) (Entries, plane.Reply, error) {
+func (k *kvHandler) ask(ctx context.Context, q KVAsk, a plane.Ask) (Entries, plane.Reply, error) {
 	ctx, cancel := withinOrDefault(ctx, q.Timeout)
 	defer cancel()
 
@@ -89,18 +89,18 @@ func (k *keys) ask(ctx context.Context, q KVAsk, a plane.Ask) (Entries, plane.Re
 	return doc, r, err
 }
 
-func (k *keys) get(ctx context.Context, q KVAsk) (Entries, error) {
+func (k *kvHandler) get(ctx context.Context, q KVAsk) (Entries, error) {
 	doc, _, err := k.ask(ctx, q, plane.Ask{What: plane.AskEntry, Name: q.Key})
 	return doc, err
 }
 
-func (k *keys) list(ctx context.Context, q KVAsk) (Entries, error) {
+func (k *kvHandler) list(ctx context.Context, q KVAsk) (Entries, error) {
 	doc, _, err := k.ask(ctx, q, plane.Ask{What: plane.AskList, Name: q.Prefix, After: q.After, Limit: q.Limit})
 	return doc, err
 }
 
 // watch waits for the next changes of keys with a prefix. Next in its answer is where to continue.
-func (k *keys) watch(ctx context.Context, q KVAsk) (doc Entries, err error) {
+func (k *kvHandler) watch(ctx context.Context, q KVAsk) (doc Entries, err error) {
 	if q.Peer != nil {
 		return doc, fault.New("kv watch", fault.Unsupported,
 			"the memory of a single peer cannot be watched: kv get, or kv list")

@@ -99,12 +99,12 @@ func visible(ctx context.Context, t *plane.Task) bool {
 	return member == "" || member == t.Owner
 }
 
-// ownTasks is a link.State in which a member cannot find the tasks of others by their ids. Lists of tasks stay whole,
-// because their readers need them to find the next page. These readers call visible.
-type ownTasks struct{ link.State }
+// memberState is a link.State in which a member cannot find the tasks of others by their ids. Lists of tasks stay
+// whole, because their readers need them to find the next page. These readers call visible.
+type memberState struct{ link.State }
 
 // Ask implements link.State.
-func (l ownTasks) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+func (l memberState) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
 	r, age, err := l.State.Ask(ctx, a, fresh)
 	if err == nil && a.What == plane.AskTask && !visible(ctx, &r.Tasks[0]) {
 		return plane.Reply{}, 0, fault.New("task", fault.NotExist, "%d", a.Number)
@@ -113,7 +113,7 @@ func (l ownTasks) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply
 }
 
 // restrict returns a member's request without the choices that members do not have.
-func (s *submitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error) {
+func (s *taskSubmitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error) {
 	switch {
 	case s.readable == nil:
 		return a, fault.New("task submit", fault.Refused, "this peer runs no tasks")
@@ -160,7 +160,7 @@ func scoped(member, key string) []byte {
 }
 
 // listOwn lists the processes of a member's tasks.
-func (p *processes) listOwn(ctx context.Context, _ struct{}) (ProcessList, error) {
+func (p *processHandler) listOwn(ctx context.Context, _ struct{}) (ProcessList, error) {
 	doc, err := p.list(ctx, struct{}{})
 	if err != nil {
 		return doc, err
@@ -178,7 +178,7 @@ func (p *processes) listOwn(ctx context.Context, _ struct{}) (ProcessList, error
 }
 
 // signalOwn signals the process of a member's task.
-func (p *processes) signalOwn(ctx context.Context, a ProcessAsk) (ProcessDone, error) {
+func (p *processHandler) signalOwn(ctx context.Context, a ProcessAsk) (ProcessDone, error) {
 	own, err := p.listOwn(ctx, struct{}{})
 	if err != nil {
 		return ProcessDone{}, err

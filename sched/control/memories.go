@@ -60,10 +60,10 @@ type Arenas struct {
 	Memories []ArenaInfo `json:"memories"`
 }
 
-// memories serves simulated memories.
-type memories struct{ log planeLog }
+// memoryHandler serves simulated memories.
+type memoryHandler struct{ log stateClient }
 
-func (m *memories) routes(mux *http.ServeMux) {
+func (m *memoryHandler) routes(mux *http.ServeMux) {
 	handleOp(m.log, mux, "mem/create", func(a ArenaAsk) (plane.Op, string) {
 		return &plane.CreateArena{Name: a.Name, Fit: a.Fit, Size: a.Size}, a.Name
 	})
@@ -80,7 +80,7 @@ func (m *memories) routes(mux *http.ServeMux) {
 	handle(mux, "mem/list", m.list)
 }
 
-func (m *memories) allocate(ctx context.Context, a ArenaAsk) (Allocated, error) {
+func (m *memoryHandler) allocate(ctx context.Context, a ArenaAsk) (Allocated, error) {
 	res, err := m.log.propose(ctx, &plane.Allocate{Arena: a.Name, Name: a.Block, Size: a.Size})
 	if err == nil && res.Outcome == plane.Empty {
 		err = fault.Advise(fault.New("mem allocate", fault.Refused, "no hole of %s takes %d units", a.Name, a.Size),
@@ -99,7 +99,7 @@ func aboutSize(memory string, err error) error {
 }
 
 // free frees all blocks with a name, or with Address the one that begins there.
-func (m *memories) free(ctx context.Context, a ArenaAsk) (Allocated, error) {
+func (m *memoryHandler) free(ctx context.Context, a ArenaAsk) (Allocated, error) {
 	op := &plane.Vacate{Arena: a.Name, Process: a.Block, All: a.Address == nil}
 	if !op.All {
 		op.Address = *a.Address
@@ -111,7 +111,7 @@ func (m *memories) free(ctx context.Context, a ArenaAsk) (Allocated, error) {
 	return Allocated{Schema: Schema, Name: a.Name, Block: a.Block, Size: res.Count}, err
 }
 
-func (m *memories) show(ctx context.Context, a ArenaAsk) (ArenaInfo, error) {
+func (m *memoryHandler) show(ctx context.Context, a ArenaAsk) (ArenaInfo, error) {
 	r, err := m.log.askFresh(ctx, plane.Ask{What: plane.AskArena, Name: a.Name})
 	if err != nil {
 		return ArenaInfo{}, err
@@ -121,7 +121,7 @@ func (m *memories) show(ctx context.Context, a ArenaAsk) (ArenaInfo, error) {
 	return doc, err
 }
 
-func (m *memories) list(ctx context.Context, _ struct{}) (Arenas, error) {
+func (m *memoryHandler) list(ctx context.Context, _ struct{}) (Arenas, error) {
 	doc := Arenas{Schema: Schema, Memories: []ArenaInfo{}}
 	r, err := m.log.askFresh(ctx, plane.Ask{What: plane.AskArenas})
 	for _, a := range r.Arenas {

@@ -7,19 +7,21 @@ import (
 	"dfs/cluster/admin"
 )
 
-// message answers one type of message of the JSON protocol.
-type message func(context.Context, *fields) (map[string]any, error)
+// messageHandler answers one type of message of the JSON protocol.
+type messageHandler func(context.Context, *messageFields) (map[string]any, error)
 
 // protocolUser is the user whose quota counts everything that clients of the JSON protocol submit and set.
 const protocolUser = "protocol"
 
 // messagesOf returns the messages of the package comment by their type.
-func messagesOf(s *Service, data string, open bool, mount func() string) map[string]message {
+func messagesOf(s *Service, data string, open bool, mount func() string) map[string]messageHandler {
 	daemon := admin.NewClient(data)
-	all := map[string]message{}
-	for _, group := range []interface{ messages() map[string]message }{
+	all := map[string]messageHandler{}
+	for _, group := range []interface {
+		messages() map[string]messageHandler
+	}{
 		&taskMessages{log: s.log, submitter: s.submitter, tasks: s.tasks, outputs: s.outputs,
-			names: names{tasks: s.tasks}},
+			names: taskNameIndex{tasks: s.tasks}},
 		keyMessages{s.log}, fileMessages{mount, daemon, open}, processMessages{s.processes},
 		statusMessages{s.schedule, daemon},
 		bankMessages{s.log, s.bank, s.deadlocks}, memoryMessages{s.log, s.memories}, queueMessages{s.log, s.queues},

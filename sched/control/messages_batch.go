@@ -12,7 +12,7 @@ import (
 
 // batch submits the tasks of an array, each with the fields of a CPU_TASK. If one of them is wrong, none is submitted.
 // It answers when all have ended, or at once if the client does not wait.
-func (t *taskMessages) batch(ctx context.Context, f *fields) (map[string]any, error) {
+func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]any, error) {
 	var all []json.RawMessage
 	field[[]any](f, "tasks", true)
 	if f.err == nil {
@@ -27,10 +27,10 @@ func (t *taskMessages) batch(ctx context.Context, f *fields) (map[string]any, er
 	}
 
 	var b Batch
-	var each []*fields
+	var each []*messageFields
 	for i, text := range all {
 		x := parse(text)[0]
-		one := &fields{m: x.m, body: x.body, own: f.own, from: f.from, err: x.bad}
+		one := &messageFields{m: x.m, body: x.body, own: f.own, from: f.from, err: x.bad}
 		if x.bad == nil {
 			b.Tasks = append(b.Tasks, BatchTask{TaskAsk: t.askOf(one)})
 		}
@@ -69,7 +69,7 @@ func (t *taskMessages) batch(ctx context.Context, f *fields) (map[string]any, er
 }
 
 // end cancels a task, and answers when it no longer runs.
-func (t *taskMessages) end(ctx context.Context, f *fields) (map[string]any, error) {
+func (t *taskMessages) end(ctx context.Context, f *messageFields) (map[string]any, error) {
 	x, err := t.find(ctx, f)
 	if err == nil {
 		x, err = t.tasks.cancel(ctx, TaskName{ID: x.ID})
@@ -78,7 +78,7 @@ func (t *taskMessages) end(ctx context.Context, f *fields) (map[string]any, erro
 }
 
 // history lists tasks that have ended, the newest last.
-func (t *taskMessages) history(ctx context.Context, f *fields) (map[string]any, error) {
+func (t *taskMessages) history(ctx context.Context, f *messageFields) (map[string]any, error) {
 	a := TaskFilter{
 		Limit: f.whole("limit", 100), State: f.choice("state", "done", "failed", "cancelled"),
 		Owner: field[string](f, "owner", false),

@@ -23,12 +23,12 @@ type fileMessages struct {
 	open   bool // clients need no token
 }
 
-func (d fileMessages) messages() map[string]message {
-	return map[string]message{"PUT_FILE": d.put, "GET_FILE": d.get}
+func (d fileMessages) messages() map[string]messageHandler {
+	return map[string]messageHandler{"PUT_FILE": d.put, "GET_FILE": d.get}
 }
 
 // fileName returns the path of a message within the drive.
-func fileName(f *fields) (string, error) {
+func fileName(f *messageFields) (string, error) {
 	name := strings.TrimPrefix(path.Clean("/"+f.one("path", "filename")), "/")
 	if f.err != nil {
 		return "", f.err
@@ -73,7 +73,7 @@ func tooBigToGet(name string, size int64) error {
 }
 
 // put replaces a whole file at once, and answers after the sync.
-func (d fileMessages) put(ctx context.Context, f *fields) (map[string]any, error) {
+func (d fileMessages) put(ctx context.Context, f *messageFields) (map[string]any, error) {
 	data, err := base64.StdEncoding.DecodeString(f.text("data"))
 	if err != nil {
 		return nil, fault.New("plane file", fault.Invalid, "data is not base64")
@@ -123,7 +123,7 @@ func putMounted(ctx context.Context, mount, name string, data []byte) error {
 	return nil
 }
 
-func (d fileMessages) get(ctx context.Context, f *fields) (map[string]any, error) {
+func (d fileMessages) get(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name, err := fileName(f)
 	if err != nil {
 		return nil, err

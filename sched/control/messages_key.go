@@ -9,13 +9,13 @@ import (
 )
 
 // keyMessages reads and writes the shared memory.
-type keyMessages struct{ log planeLog }
+type keyMessages struct{ log stateClient }
 
-func (k keyMessages) messages() map[string]message {
-	return map[string]message{"SET_MEM": k.set, "GET_MEM": k.get}
+func (k keyMessages) messages() map[string]messageHandler {
+	return map[string]messageHandler{"SET_MEM": k.set, "GET_MEM": k.get}
 }
 
-func (k keyMessages) set(ctx context.Context, f *fields) (map[string]any, error) {
+func (k keyMessages) set(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name := f.text("key")
 	v := f.value("value")
 	if f.err != nil {
@@ -26,7 +26,7 @@ func (k keyMessages) set(ctx context.Context, f *fields) (map[string]any, error)
 	return map[string]any{"type": "MEM_RESPONSE", "key": name, "revision": res.Revision}, err
 }
 
-func (k keyMessages) get(ctx context.Context, f *fields) (map[string]any, error) {
+func (k keyMessages) get(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name := f.text("key")
 	if f.err != nil {
 		return nil, f.err

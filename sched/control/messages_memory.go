@@ -19,18 +19,20 @@ const (
 
 // memoryMessages allocates in simulated memories.
 type memoryMessages struct {
-	log      planeLog
-	memories *memories
+	log      stateClient
+	memories *memoryHandler
 }
 
-func (m memoryMessages) messages() map[string]message {
-	return map[string]message{"ALLOCATE_MEMORY": m.allocate, "FREE_MEMORY": m.free}
+func (m memoryMessages) messages() map[string]messageHandler {
+	return map[string]messageHandler{"ALLOCATE_MEMORY": m.allocate, "FREE_MEMORY": m.free}
 }
 
-func memoryName(f *fields) string { return cmp.Or(field[string](f, "memory", false), defaultMemory) }
+func memoryName(f *messageFields) string {
+	return cmp.Or(field[string](f, "memory", false), defaultMemory)
+}
 
 // strategy returns the strategy that a message asks for, "" for that of the memory. "best_fit" is "best".
-func strategy(f *fields) string {
+func strategy(f *messageFields) string {
 	text := field[string](f, "strategy", false)
 	if text == "" {
 		return ""
@@ -46,7 +48,7 @@ func strategy(f *fields) string {
 }
 
 // allocate allocates in a simulated memory. It creates the memory if there is none.
-func (m memoryMessages) allocate(ctx context.Context, f *fields) (map[string]any, error) {
+func (m memoryMessages) allocate(ctx context.Context, f *messageFields) (map[string]any, error) {
 	op := &plane.Place{
 		Arena: memoryName(f), Process: f.id("process"), Size: int64(f.whole("size", 0)), Fit: strategy(f),
 	}
@@ -94,7 +96,7 @@ func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Resul
 }
 
 // free frees the block of a process at an address, or all its blocks.
-func (m memoryMessages) free(ctx context.Context, f *fields) (map[string]any, error) {
+func (m memoryMessages) free(ctx context.Context, f *messageFields) (map[string]any, error) {
 	a := ArenaAsk{Name: memoryName(f), Block: f.id("process")}
 	if f.m["address"] != nil {
 		at := int64(f.whole("address", 0))

@@ -19,19 +19,19 @@ const (
 
 // presenceMessages registers programs outside the cluster, and names the peer that would run a task now.
 type presenceMessages struct {
-	log  planeLog
-	keys *keys
+	log  stateClient
+	keys *kvHandler
 }
 
-func (p presenceMessages) messages() map[string]message {
-	return map[string]message{
+func (p presenceMessages) messages() map[string]messageHandler {
+	return map[string]messageHandler{
 		"REGISTER": p.register, "UPDATE_LOAD": p.updateLoad, "UNREGISTER": p.unregister, "REQUEST_CPU": p.requestCPU,
 	}
 }
 
 // register stores that a program is present, and everything else that the message says. The entry expires unless the
 // program registers again.
-func (p presenceMessages) register(ctx context.Context, f *fields) (map[string]any, error) {
+func (p presenceMessages) register(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name := f.text("name")
 	if f.err != nil {
 		return nil, f.err
@@ -41,7 +41,7 @@ func (p presenceMessages) register(ctx context.Context, f *fields) (map[string]a
 }
 
 // updateLoad is register, but fields that the message does not name keep their values.
-func (p presenceMessages) updateLoad(ctx context.Context, f *fields) (map[string]any, error) {
+func (p presenceMessages) updateLoad(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name := f.text("name")
 	if f.err != nil {
 		return nil, f.err
@@ -89,11 +89,11 @@ func (p presenceMessages) present(ctx context.Context, name string, about map[st
 	return err == nil && res.KV.Held, err
 }
 
-func presence(f *fields, name string) map[string]any {
+func presence(f *messageFields, name string) map[string]any {
 	return map[string]any{"type": f.kind(), "name": name, "seconds": registeredFor.Seconds()}
 }
 
-func (p presenceMessages) unregister(ctx context.Context, f *fields) (map[string]any, error) {
+func (p presenceMessages) unregister(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name := f.text("name")
 	if f.err != nil {
 		return nil, f.err
@@ -104,7 +104,7 @@ func (p presenceMessages) unregister(ctx context.Context, f *fields) (map[string
 
 // requestCPU returns the peer that would run a task now, for the field peer of CPU_TASK, and the registered programs.
 // The address is that of this gate, which brings the task there: others may be out of the client's reach.
-func (p presenceMessages) requestCPU(ctx context.Context, f *fields) (map[string]any, error) {
+func (p presenceMessages) requestCPU(ctx context.Context, f *messageFields) (map[string]any, error) {
 	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil {
 		return nil, err

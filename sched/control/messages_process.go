@@ -7,14 +7,14 @@ import (
 )
 
 // processMessages shows and changes the process table.
-type processMessages struct{ processes *processes }
+type processMessages struct{ processes *processHandler }
 
-func (p processMessages) messages() map[string]message {
-	return map[string]message{
-		"CREATE_PROCESS": func(ctx context.Context, f *fields) (map[string]any, error) {
+func (p processMessages) messages() map[string]messageHandler {
+	return map[string]messageHandler{
+		"CREATE_PROCESS": func(ctx context.Context, f *messageFields) (map[string]any, error) {
 			return p.change(ctx, f, plane.ProcessCreate, ProcessAsk{Name: f.text("name"), PID: f.whole("parent", 0)})
 		},
-		"TERMINATE_PROCESS": func(ctx context.Context, f *fields) (map[string]any, error) {
+		"TERMINATE_PROCESS": func(ctx context.Context, f *messageFields) (map[string]any, error) {
 			return p.change(ctx, f, plane.ProcessTerminate, ProcessAsk{PID: f.pid()})
 		},
 		"SIGNAL_PROCESS": p.signal,
@@ -23,7 +23,7 @@ func (p processMessages) messages() map[string]message {
 	}
 }
 
-func (p processMessages) change(ctx context.Context, f *fields, do uint8, a ProcessAsk) (map[string]any, error) {
+func (p processMessages) change(ctx context.Context, f *messageFields, do uint8, a ProcessAsk) (map[string]any, error) {
 	if f.err != nil {
 		return nil, f.err
 	}
@@ -31,7 +31,7 @@ func (p processMessages) change(ctx context.Context, f *fields, do uint8, a Proc
 	return map[string]any{"type": f.kind(), "pid": doc.PID, "pids": doc.PIDs}, err
 }
 
-func (p processMessages) signal(ctx context.Context, f *fields) (map[string]any, error) {
+func (p processMessages) signal(ctx context.Context, f *messageFields) (map[string]any, error) {
 	a := ProcessAsk{PID: f.pid(), Signal: f.text("signal")}
 	if f.err != nil {
 		return nil, f.err
@@ -43,7 +43,7 @@ func (p processMessages) signal(ctx context.Context, f *fields) (map[string]any,
 	return map[string]any{"type": "SIGNAL_PROCESS", "pid": doc.PID, "pids": doc.PIDs}, err
 }
 
-func (p processMessages) wait(ctx context.Context, f *fields) (map[string]any, error) {
+func (p processMessages) wait(ctx context.Context, f *messageFields) (map[string]any, error) {
 	a := ProcessAsk{PID: f.pid(), Other: f.whole("child", 0), Timeout: f.seconds("timeout")}
 	if f.err != nil {
 		return nil, f.err
@@ -53,7 +53,7 @@ func (p processMessages) wait(ctx context.Context, f *fields) (map[string]any, e
 	return map[string]any{"type": "WAIT_PROCESS", "pid": doc.PID, "status": doc.Status}, err
 }
 
-func (p processMessages) tree(ctx context.Context, _ *fields) (map[string]any, error) {
+func (p processMessages) tree(ctx context.Context, _ *messageFields) (map[string]any, error) {
 	doc, err := p.processes.list(ctx, struct{}{})
 	return map[string]any{"type": "PROCESS_TREE", "processes": doc.Processes, "tree": doc.Tree}, err
 }

@@ -12,17 +12,17 @@ const everybody = "*"
 
 // queueMessages sends and receives messages of queues.
 type queueMessages struct {
-	log    planeLog
-	queues *queues
+	log    stateClient
+	queues *queueHandler
 }
 
-func (q queueMessages) messages() map[string]message {
-	return map[string]message{
+func (q queueMessages) messages() map[string]messageHandler {
+	return map[string]messageHandler{
 		"CREATE_QUEUE": q.create, "SEND_MESSAGE": q.send, "RECEIVE_MESSAGE": q.receive, "LIST_QUEUES": q.list,
 	}
 }
 
-func (q queueMessages) create(ctx context.Context, f *fields) (map[string]any, error) {
+func (q queueMessages) create(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name := f.text("name")
 	most := f.whole("max", 0)
 	if f.err != nil {
@@ -33,7 +33,7 @@ func (q queueMessages) create(ctx context.Context, f *fields) (map[string]any, e
 }
 
 // queueOf returns the queue that a message names. A receiver has a queue of its own name; the second result says so.
-func queueOf(f *fields) (name string, own bool) {
+func queueOf(f *messageFields) (name string, own bool) {
 	name = field[string](f, "queue", false)
 	to := field[string](f, "receiver", false)
 	switch {
@@ -56,7 +56,7 @@ func (q queueMessages) mailbox(ctx context.Context, name string) error {
 	return err
 }
 
-func (q queueMessages) send(ctx context.Context, f *fields) (map[string]any, error) {
+func (q queueMessages) send(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name, own := queueOf(f)
 	body := stored(f.value("message"))
 	if f.err != nil {
@@ -104,7 +104,7 @@ func (q queueMessages) broadcast(ctx context.Context, name string, all bool, bod
 
 // receive receives a message, null if none came in time. The message is acknowledged once the answer was written. From
 // then on the caller gets a copy of each broadcast.
-func (q queueMessages) receive(ctx context.Context, f *fields) (map[string]any, error) {
+func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name, own := queueOf(f)
 	timeout := f.seconds("timeout")
 	caller := f.caller()
@@ -164,7 +164,7 @@ func (q queueMessages) receive(ctx context.Context, f *fields) (map[string]any, 
 
 // subscribe lets a caller receive the broadcasts of a queue, and returns the caller's session. The session is 0 if the
 // queue has too many subscribers; the caller still gets messages.
-func (q queueMessages) subscribe(ctx context.Context, f *fields, caller, name string) uint64 {
+func (q queueMessages) subscribe(ctx context.Context, f *messageFields, caller, name string) uint64 {
 	id, err := f.from.session(ctx, caller)
 	if err == nil {
 		_, err = q.log.propose(ctx, &plane.Subscribe{Name: name, Session: id})
@@ -176,7 +176,7 @@ func (q queueMessages) subscribe(ctx context.Context, f *fields, caller, name st
 	return id
 }
 
-func (q queueMessages) list(ctx context.Context, _ *fields) (map[string]any, error) {
+func (q queueMessages) list(ctx context.Context, _ *messageFields) (map[string]any, error) {
 	doc, err := q.queues.list(ctx, struct{}{})
 	return map[string]any{"type": "LIST_QUEUES", "queues": doc.Queues}, err
 }

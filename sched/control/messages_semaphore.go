@@ -9,18 +9,18 @@ import (
 
 // semaphoreMessages waits for semaphores and signals them.
 type semaphoreMessages struct {
-	log        planeLog
-	semaphores *semaphores
+	log        stateClient
+	semaphores *semaphoreHandler
 }
 
-func (s semaphoreMessages) messages() map[string]message {
-	return map[string]message{
+func (s semaphoreMessages) messages() map[string]messageHandler {
+	return map[string]messageHandler{
 		"CREATE_SEMAPHORE": s.create, "WAIT_SEMAPHORE": s.wait, "SIGNAL_SEMAPHORE": s.signal, "LIST_SEMAPHORES": s.list,
 	}
 }
 
 // create makes a semaphore. If it is there it stays as it is, because signals may have changed its permits.
-func (s semaphoreMessages) create(ctx context.Context, f *fields) (map[string]any, error) {
+func (s semaphoreMessages) create(ctx context.Context, f *messageFields) (map[string]any, error) {
 	op := &plane.CreateSemaphore{Name: f.text("name"), Permits: f.whole("value", 1), Binary: f.yes("binary", false)}
 	if f.err != nil {
 		return nil, f.err
@@ -34,7 +34,7 @@ func (s semaphoreMessages) create(ctx context.Context, f *fields) (map[string]an
 }
 
 // wait waits for a permit. The grant is given back if the answer cannot be written.
-func (s semaphoreMessages) wait(ctx context.Context, f *fields) (map[string]any, error) {
+func (s semaphoreMessages) wait(ctx context.Context, f *messageFields) (map[string]any, error) {
 	a := SemaphoreAsk{Name: f.text("name"), Timeout: f.seconds("timeout"), Consume: !f.yes("undo", true)}
 	caller := f.caller()
 	var err error
@@ -63,7 +63,7 @@ func (s semaphoreMessages) wait(ctx context.Context, f *fields) (map[string]any,
 }
 
 // signal gives back a grant, or else the newest grant of the caller. A caller that has none adds a permit.
-func (s semaphoreMessages) signal(ctx context.Context, f *fields) (map[string]any, error) {
+func (s semaphoreMessages) signal(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name := f.text("name")
 	grant := f.whole("grant", 0)
 	caller := f.caller()
@@ -119,7 +119,7 @@ func (s *SemaphoreInfo) signalled(caller string) (grant uint64) {
 	return grant
 }
 
-func (s semaphoreMessages) list(ctx context.Context, _ *fields) (map[string]any, error) {
+func (s semaphoreMessages) list(ctx context.Context, _ *messageFields) (map[string]any, error) {
 	doc, err := s.semaphores.list(ctx, struct{}{})
 	return map[string]any{"type": "LIST_SEMAPHORES", "semaphores": doc.Semaphores}, err
 }

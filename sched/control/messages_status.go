@@ -8,13 +8,15 @@ import (
 
 // statusMessages says how the cluster is, and what its peers do.
 type statusMessages struct {
-	schedule *schedule
+	schedule *scheduleHandler
 	daemon   *admin.Client
 }
 
-func (s statusMessages) messages() map[string]message { return map[string]message{"STATUS": s.status} }
+func (s statusMessages) messages() map[string]messageHandler {
+	return map[string]messageHandler{"STATUS": s.status}
+}
 
-func (s statusMessages) status(ctx context.Context, f *fields) (map[string]any, error) {
+func (s statusMessages) status(ctx context.Context, f *messageFields) (map[string]any, error) {
 	doc, err := s.schedule.queue(ctx, struct{}{})
 	if err != nil {
 		return nil, err

@@ -15,21 +15,21 @@ import (
 
 // taskMessages submits tasks and returns their results.
 type taskMessages struct {
-	log       planeLog
-	submitter *submitter
-	tasks     *tasks
-	outputs   *outputs
-	names     names
+	log       stateClient
+	submitter *taskSubmitter
+	tasks     *taskHandler
+	outputs   *outputHandler
+	names     taskNameIndex
 }
 
-func (t *taskMessages) messages() map[string]message {
-	return map[string]message{
+func (t *taskMessages) messages() map[string]messageHandler {
+	return map[string]messageHandler{
 		"CPU_TASK": t.submit, "CPU_BATCH": t.batch, "CPU_RESULT": t.result, "CPU_CANCEL": t.end, "HISTORY": t.history,
 	}
 }
 
 // askOf returns the task of a CPU_TASK.
-func (t *taskMessages) askOf(f *fields) TaskAsk {
+func (t *taskMessages) askOf(f *messageFields) TaskAsk {
 	a := TaskAsk{
 		Name: f.taskName(), Program: []byte(f.text("program")), Function: field[string](f, "function", false),
 		Args: f.raw("args"), Confidential: f.yes("confidential", false), Priority: f.integer("priority", 0),
@@ -48,7 +48,7 @@ func (t *taskMessages) askOf(f *fields) TaskAsk {
 }
 
 // submit runs a program. It answers when the program has ended, or at once if the client does not wait.
-func (t *taskMessages) submit(ctx context.Context, f *fields) (map[string]any, error) {
+func (t *taskMessages) submit(ctx context.Context, f *messageFields) (map[string]any, error) {
 	a := t.askOf(f)
 	wait := f.yes("wait", true)
 	peer := field[string](f, "peer", false)
@@ -116,7 +116,7 @@ func (t *taskMessages) cancel(ctx context.Context, id string) {
 }
 
 // result answers with the state of a task, and its result if it has ended.
-func (t *taskMessages) result(ctx context.Context, f *fields) (map[string]any, error) {
+func (t *taskMessages) result(ctx context.Context, f *messageFields) (map[string]any, error) {
 	x, err := t.find(ctx, f)
 	if err != nil {
 		return nil, err
@@ -196,7 +196,7 @@ func (t *taskMessages) printed(ctx context.Context, id string) (output any, erro
 // is the client's own name for it; if no task has that name, it is read as an id. Several tasks may have the same name.
 // A task of this connection is then preferred, and otherwise the newest. The error is fault.NotExist, or fault.Conflict
 // if task_id is the name of one task and the id of another.
-func (t *taskMessages) find(ctx context.Context, f *fields) (TaskInfo, error) {
+func (t *taskMessages) find(ctx context.Context, f *messageFields) (TaskInfo, error) {
 	if f.m["id"] != nil {
 		return t.exactly(ctx, f, f.id("id"))
 	}
@@ -227,7 +227,7 @@ func (t *taskMessages) find(ctx context.Context, f *fields) (TaskInfo, error) {
 }
 
 // exactly returns the task with this whole id. The error is of kind fault.NotExist.
-func (t *taskMessages) exactly(ctx context.Context, f *fields, id string) (TaskInfo, error) {
+func (t *taskMessages) exactly(ctx context.Context, f *messageFields, id string) (TaskInfo, error) {
 	n, err := strconv.ParseUint(id, 10, 64)
 	if err != nil || f.err != nil {
 		return TaskInfo{}, cmp.Or(f.err, fault.New("task", fault.NotExist, "%s", id))

@@ -16,12 +16,12 @@ import (
 )
 
 // heardBy returns the fields of a message from a connection of its own.
-func heardBy(g *Gate, text string) *fields {
+func heardBy(g *Gate, text string) *messageFields {
 	x := parse([]byte(text))[0]
-	return &fields{m: x.m, body: x.body, err: x.bad, from: g.callers.enter("test", "gate:9000")}
+	return &messageFields{m: x.m, body: x.body, err: x.bad, from: g.callers.enter("test", "gate:9000")}
 }
 
-func owned(f *fields, own map[string]string) *fields {
+func owned(f *messageFields, own map[string]string) *messageFields {
 	f.own = own
 	return f
 }
@@ -39,7 +39,7 @@ func TestProtocolHasAQuota(t *testing.T) {
 	}
 	for _, m := range []map[string]any{{"type": "SET_MEM", "key": "k", "value": 1.0},
 		{"type": "REGISTER", "name": "n"}} {
-		f := &fields{m: m, from: g.callers.enter("test", "")}
+		f := &messageFields{m: m, from: g.callers.enter("test", "")}
 		if _, err := g.answer(t.Context(), f); fault.KindOf(err) != fault.Quota {
 			t.Errorf("%v: %v", m, err)
 		}
@@ -65,7 +65,8 @@ func TestClientsThatHaveGoneGetNothing(t *testing.T) {
 		`{"type": "WAIT_SEMAPHORE", "name": "s", "hold": 3600}`} {
 		here, there := net.Pipe()
 		there.Close()
-		answer, err := g.answerWhile(t.Context(), &inbox{conn: here, in: bufio.NewReader(here)}, heardBy(g, text))
+		answer, err := g.answerWhile(t.Context(), &messageReader{conn: here, in: bufio.NewReader(here)},
+			heardBy(g, text))
 		if err == nil && (answer["message"] != nil || answer["grant"] != nil) {
 			t.Errorf("%s: %v", text, answer)
 		}

@@ -53,16 +53,16 @@ type ProcessDone struct {
 	Status int64    `json:"status"`         // of wait
 }
 
-// processes serves the process table of the cluster.
-type processes struct {
-	log      planeLog
-	topics   *topics
-	sessions *sessions
+// processHandler serves the process table of the cluster.
+type processHandler struct {
+	log      stateClient
+	topics   *topicWatcher
+	sessions *sessionRenewer
 	tasks    taskWaiter
 	binding  ctxMutex
 	peers    peerLister // nil: nobody says which peers are dead
 
-	signals *signals
+	signals *signalSender
 }
 
 // taskWaiter waits until the state of a task is as wanted, and lists tasks. *tasks does.
@@ -71,7 +71,7 @@ type taskWaiter interface {
 	each(ctx context.Context, from uint64, fn func(plane.Task)) error
 }
 
-func (p *processes) routes(mux *http.ServeMux) {
+func (p *processHandler) routes(mux *http.ServeMux) {
 	for verb, do := range map[string]uint8{
 		"create": plane.ProcessCreate, "terminate": plane.ProcessTerminate, "join": plane.ProcessGroup,
 		"exit": plane.ProcessExit,
@@ -92,7 +92,7 @@ func (p *processes) routes(mux *http.ServeMux) {
 }
 
 // change changes the table. If it ends processes that are tasks, it returns when these no longer run.
-func (p *processes) change(ctx context.Context, do uint8, a ProcessAsk) (ProcessDone, error) {
+func (p *processHandler) change(ctx context.Context, do uint8, a ProcessAsk) (ProcessDone, error) {
 	op := &plane.Processes{
 		Do: do, PID: a.PID, Other: a.Other, Node: a.Peer, Name: a.Name, Status: a.Status,
 		Signal: strings.TrimPrefix(strings.ToUpper(a.Signal), "SIG"),
@@ -135,7 +135,7 @@ func (p *processes) change(ctx context.Context, do uint8, a ProcessAsk) (Process
 }
 
 // wait waits until a child has ended, and takes its status.
-func (p *processes) wait(ctx context.Context, a ProcessAsk) (doc ProcessDone, err error) {
+func (p *processHandler) wait(ctx context.Context, a ProcessAsk) (doc ProcessDone, err error) {
 	bound, cancel := within(ctx, a.Timeout)
 	defer cancel()
 
@@ -168,7 +168,7 @@ func mayWait(all []plane.Process, a ProcessAsk) bool {
 	})
 }
 
-func (p *processes) info(ctx context.Context, a ProcessAsk) (ProcessInfo, error) {
+func (p *processHandler) info(ctx context.Context, a ProcessAsk) (ProcessInfo, error) {
 	all, err := p.list(ctx, struct{}{})
 	for _, x := range all.Processes {
 		if x.PID == a.PID {
@@ -182,7 +182,7 @@ func (p *processes) info(ctx context.Context, a ProcessAsk) (ProcessInfo, error)
 	return ProcessInfo{}, err
 }
 
-func (p *processes) list(ctx context.Context, _ struct{}) (ProcessList, error) {
+func (p *processHandler) list(ctx context.Context, _ struct{}) (ProcessList, error) {
 	doc := ProcessList{Schema: Schema, Processes: []ProcessInfo{}}
 	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskProcesses})
 	if err != nil {

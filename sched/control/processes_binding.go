@@ -17,16 +17,16 @@ import (
 
 const unbindEvery = 30 * time.Second // interval of checks whether the machine's session is still needed
 
-func (p *processes) machine() Hold { return Hold{PID: 1, Owner: "machine"} }
+func (p *processHandler) machine() Hold { return Hold{PID: 1, Owner: "machine"} }
 
 // session returns the session of the machine, 0 if nothing is bound to it.
-func (p *processes) session() uint64 {
+func (p *processHandler) session() uint64 {
 	hold := p.machine()
 	return p.sessions.of(home(p.log.Self(), hold.PID, hold.Owner))
 }
 
 // bind binds this peer's created processes to the machine's session. It fails if a member's version is too old.
-func (p *processes) bind(ctx context.Context) {
+func (p *processHandler) bind(ctx context.Context) {
 	if p.binding.lock(ctx) != nil {
 		return
 	}
@@ -46,7 +46,7 @@ func (p *processes) bind(ctx context.Context) {
 }
 
 // unbind closes the session of the machine. The processes go on.
-func (p *processes) unbind(id uint64) {
+func (p *processHandler) unbind(id uint64) {
 	if id == 0 {
 		return
 	}
@@ -62,7 +62,7 @@ func (p *processes) unbind(id uint64) {
 }
 
 // run ends the session of the machine once nothing needs it, until ctx ends.
-func (p *processes) run(ctx context.Context) {
+func (p *processHandler) run(ctx context.Context) {
 	tick := time.NewTicker(unbindEvery)
 	defer tick.Stop()
 	for {
@@ -76,7 +76,7 @@ func (p *processes) run(ctx context.Context) {
 }
 
 // tidy closes the session of the machine if no process that "dfsctl proc create" added on this peer is alive.
-func (p *processes) tidy(ctx context.Context) {
+func (p *processHandler) tidy(ctx context.Context) {
 	if p.session() == 0 || p.binding.lock(ctx) != nil {
 		return
 	}
@@ -95,7 +95,7 @@ type peerLister interface {
 }
 
 // deadPeers returns the names of peers that are dead, as far as this one knows.
-func (p *processes) deadPeers(ctx context.Context) (names []string) {
+func (p *processHandler) deadPeers(ctx context.Context) (names []string) {
 	if p.peers == nil {
 		return nil
 	}

@@ -102,7 +102,7 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 
 // Sessions of one process, however many, cost one look at it.
 func TestSessionsOfOneProcess(t *testing.T) {
-	s := newSessions(planeLog{State: newLog(t)})
+	s := newSessions(stateClient{State: newLog(t)})
 	for i := range 1000 {
 		s.open[home("host-a", os.Getpid(), fmt.Sprint("client ", i))] = uint64(i)
 	}

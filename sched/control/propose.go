@@ -19,30 +19,30 @@ const (
 	proposeAgain = 200 * time.Millisecond // between the tries of proposeUntilKnown
 )
 
-// planeLog adds time limits and retries to the connection to the daemon.
-type planeLog struct {
+// stateClient adds time limits and retries to the connection to the daemon.
+type stateClient struct {
 	link.State
 	logger *slog.Logger
 }
 
 // propose proposes op once, with the time limit opWithin.
-func (l planeLog) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (c stateClient) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
-	return l.Propose(ctx, op)
+	return c.Propose(ctx, op)
 }
 
 // proposeUntilKnown proposes op again until its outcome is known. A repetition of op must be harmless.
-func (l planeLog) proposeUntilKnown(ctx context.Context, op plane.Op) (plane.Result, error) {
-	res, _, err := l.proposeRepeatedly(ctx, op)
+func (c stateClient) proposeUntilKnown(ctx context.Context, op plane.Op) (plane.Result, error) {
+	res, _, err := c.proposeRepeatedly(ctx, op)
 	return res, err
 }
 
 // proposeRepeatedly is like proposeUntilKnown. pending reports whether a try with an unknown outcome may still reach
 // the log.
-func (l planeLog) proposeRepeatedly(ctx context.Context, op plane.Op) (res plane.Result, pending bool, err error) {
+func (c stateClient) proposeRepeatedly(ctx context.Context, op plane.Op) (res plane.Result, pending bool, err error) {
 	for {
-		res, err = l.Propose(ctx, op)
+		res, err = c.Propose(ctx, op)
 		if !outcomeUnknown(err) || ctx.Err() != nil {
 			return res, pending || outcomeUnknown(err), err
 		}
@@ -52,16 +52,16 @@ func (l planeLog) proposeRepeatedly(ctx context.Context, op plane.Op) (res plane
 }
 
 // askFresh reads the current state of the cluster. It needs a quorum.
-func (l planeLog) askFresh(ctx context.Context, a plane.Ask) (plane.Reply, error) {
+func (c stateClient) askFresh(ctx context.Context, a plane.Ask) (plane.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
-	r, _, err := l.Ask(ctx, a, true)
+	r, _, err := c.Ask(ctx, a, true)
 	return r, err
 }
 
 // findMember returns the name of the member that is so called, if need be in another case.
-func (l planeLog) findMember(ctx context.Context, op, name string) (string, error) {
-	r, err := l.askFresh(ctx, plane.Ask{What: plane.AskWork})
+func (c stateClient) findMember(ctx context.Context, op, name string) (string, error) {
+	r, err := c.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil {
 		return "", err
 	}
@@ -86,11 +86,11 @@ func (l planeLog) findMember(ctx context.Context, op, name string) (string, erro
 
 // cleanUp proposes an op that cleans up after a client. A failure is only logged, because the client's grants and
 // messages also expire by themselves.
-func (l planeLog) cleanUp(op plane.Op) {
+func (c stateClient) cleanUp(op plane.Op) {
 	ctx, cancel := context.WithTimeout(context.Background(), endWithin)
 	defer cancel()
-	if _, err := l.Propose(ctx, op); err != nil {
-		l.logger.Warn("cannot clean up after a client: left to expire", "err", err)
+	if _, err := c.Propose(ctx, op); err != nil {
+		c.logger.Warn("cannot clean up after a client: left to expire", "err", err)
 	}
 }
 

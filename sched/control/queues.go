@@ -76,15 +76,15 @@ type Queues struct {
 	Queues []QueueInfo `json:"queues"`
 }
 
-// queues serves the message queues of the cluster.
-type queues struct {
-	log      planeLog
-	topics   *topics
-	sessions *sessions
-	lines    *lines // of receivers, by queue
+// queueHandler serves the message queues of the cluster.
+type queueHandler struct {
+	log      stateClient
+	topics   *topicWatcher
+	sessions *sessionRenewer
+	lines    *waitLines // of receivers, by queue
 }
 
-func (q *queues) routes(mux *http.ServeMux) {
+func (q *queueHandler) routes(mux *http.ServeMux) {
 	handleOp(q.log, mux, "queue/create", func(a QueueAsk) (plane.Op, string) {
 		return &plane.CreateQueue{
 			Name: a.Name, MessagesMax: a.Messages, Visible: int64(a.Visible), TriesMax: a.Tries, Dead: a.Dead,
@@ -103,7 +103,7 @@ func (q *queues) routes(mux *http.ServeMux) {
 	handle(mux, "queue/list", q.list)
 }
 
-func (q *queues) delete(ctx context.Context, a QueueAsk) (Done, error) {
+func (q *queueHandler) delete(ctx context.Context, a QueueAsk) (Done, error) {
 	for { // each op deletes a limited number of messages
 		res, err := q.log.propose(ctx, &plane.DeleteQueue{Name: a.Name, Force: a.Force})
 		if err != nil || res.Outcome != plane.More {
@@ -112,7 +112,7 @@ func (q *queues) delete(ctx context.Context, a QueueAsk) (Done, error) {
 	}
 }
 
-func (q *queues) send(ctx context.Context, a QueueAsk) (doc Sent, err error) {
+func (q *queueHandler) send(ctx context.Context, a QueueAsk) (doc Sent, err error) {
 	op := &plane.Send{Name: a.Name, Body: a.Body, Key: a.Key}
 	bound, cancel := withinOrDefault(ctx, a.Timeout)
 	defer cancel()
@@ -125,13 +125,13 @@ func (q *queues) send(ctx context.Context, a QueueAsk) (doc Sent, err error) {
 	return Sent{Schema: Schema, Number: res.ID, Again: res.Outcome == plane.Repeat}, err
 }
 
-func (q *queues) broadcast(ctx context.Context, a QueueAsk) (Sent, error) {
+func (q *queueHandler) broadcast(ctx context.Context, a QueueAsk) (Sent, error) {
 	res, err := q.log.propose(ctx, &plane.Broadcast{Name: a.Name, Body: a.Body})
 	return Sent{Schema: Schema, Copies: res.Count}, err
 }
 
 // receive waits for a message. A message that was received for a client that has gone is given back at once.
-func (q *queues) receive(ctx context.Context, a QueueAsk) (Message, error) {
+func (q *queueHandler) receive(ctx context.Context, a QueueAsk) (Message, error) {
 	op := &plane.Receive{Name: a.Name, Session: a.session, Visible: int64(a.Visible), Own: a.Subscribe}
 	if (a.Subscribe || a.senderKnown()) && a.Hold == nil {
 		return Message{}, fault.New("queue receive", fault.Invalid,
@@ -184,7 +184,7 @@ func (q *queues) receive(ctx context.Context, a QueueAsk) (Message, error) {
 func (a QueueAsk) senderKnown() bool { return len(a.From) > 0 || a.Lent }
 
 // awaitFrom is await. Meanwhile the wait-for graph shows that the receiver waits for one of the given senders.
-func (q *queues) awaitFrom(ctx context.Context, op *plane.Receive, from []string) (plane.Result, error) {
+func (q *queueHandler) awaitFrom(ctx context.Context, op *plane.Receive, from []string) (plane.Result, error) {
 	listen := plane.Listen{Name: op.Name, Session: op.Session, Ask: rand.Uint64(), From: from}
 	_, err := q.log.proposeUntilKnown(ctx, &listen)
 	var res plane.Result
@@ -201,7 +201,7 @@ func (q *queues) awaitFrom(ctx context.Context, op *plane.Receive, from []string
 // await waits for a message. Many calls on this peer may wait for the same queue, and only one of them can get the next
 // message. So they form a line, and only the first in the line tries to receive. Meanwhile the others watch only for
 // their own copies of broadcasts.
-func (q *queues) await(ctx context.Context, op *plane.Receive) (plane.Result, error) {
+func (q *queueHandler) await(ctx context.Context, op *plane.Receive) (plane.Result, error) {
 	if op.Own {
 		return q.awaitOn(ctx, plane.TopicCopies(op.Session), op)
 	}
@@ -231,7 +231,7 @@ func (q *queues) await(ctx context.Context, op *plane.Receive) (plane.Result, er
 }
 
 // awaitOn waits for a message. It tries to receive one whenever topic has changed.
-func (q *queues) awaitOn(ctx context.Context, topic string, op *plane.Receive) (res plane.Result, err error) {
+func (q *queueHandler) awaitOn(ctx context.Context, topic string, op *plane.Receive) (res plane.Result, err error) {
 	err = q.topics.until(ctx, topic, func(ctx context.Context) (received bool, err error) {
 		res, received, err = q.take(ctx, op)
 		return received, err
@@ -240,7 +240,7 @@ func (q *queues) awaitOn(ctx context.Context, topic string, op *plane.Receive) (
 }
 
 // take receives a message if there is one. It proposes an op only then.
-func (q *queues) take(ctx context.Context, op *plane.Receive) (res plane.Result, received bool, err error) {
+func (q *queueHandler) take(ctx context.Context, op *plane.Receive) (res plane.Result, received bool, err error) {
 	ask := plane.Ask{What: plane.AskReady, Name: op.Name, Number: op.Session, Variant: op.Own}
 	r, _, err := q.log.Ask(ctx, ask, false)
 	if err != nil || !r.Ready {
@@ -255,7 +255,7 @@ func (q *queues) take(ctx context.Context, op *plane.Receive) (res plane.Result,
 	return res, err == nil && res.Outcome != plane.Empty, err
 }
 
-func (q *queues) peek(ctx context.Context, a QueueAsk) (QueueInfo, error) {
+func (q *queueHandler) peek(ctx context.Context, a QueueAsk) (QueueInfo, error) {
 	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskQueue, Name: a.Name, Limit: a.Limit})
 	if err != nil {
 		return QueueInfo{}, err
@@ -269,7 +269,7 @@ func (q *queues) peek(ctx context.Context, a QueueAsk) (QueueInfo, error) {
 	return doc, nil
 }
 
-func (q *queues) list(ctx context.Context, _ struct{}) (Queues, error) {
+func (q *queueHandler) list(ctx context.Context, _ struct{}) (Queues, error) {
 	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskQueues})
 	doc := Queues{Schema: Schema, Queues: []QueueInfo{}}
 	for _, x := range r.Queues {

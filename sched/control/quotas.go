@@ -44,19 +44,19 @@ type Quotas struct {
 	Quotas []Quota `json:"quotas"`
 }
 
-// quotas serves the limits of users and peers.
-type quotas struct {
-	log   planeLog
-	audit *audit
+// quotaHandler serves the limits of users and peers.
+type quotaHandler struct {
+	log   stateClient
+	audit *auditLog
 }
 
-func (q *quotas) routes(mux *http.ServeMux) {
+func (q *quotaHandler) routes(mux *http.ServeMux) {
 	handle(mux, "quota/set", q.set)
 	handle(mux, "quota/get", q.get)
 	handle(mux, "quota/list", q.list)
 }
 
-func (q *quotas) set(ctx context.Context, a QuotaAsk) (Quota, error) {
+func (q *quotaHandler) set(ctx context.Context, a QuotaAsk) (Quota, error) {
 	op := &plane.SetQuota{Account: a.Account}
 	for of, l := range a.Limits {
 		if l == nil {
@@ -92,7 +92,7 @@ func limitsText(limits map[string]*QuotaLimit) string {
 }
 
 // get also answers for accounts that use nothing.
-func (q *quotas) get(ctx context.Context, a QuotaAsk) (Quota, error) {
+func (q *quotaHandler) get(ctx context.Context, a QuotaAsk) (Quota, error) {
 	if err := plane.Check(&plane.SetQuota{Account: a.Account}); err != nil {
 		return Quota{}, err
 	}
@@ -112,7 +112,7 @@ func (q *quotas) get(ctx context.Context, a QuotaAsk) (Quota, error) {
 	return doc, nil
 }
 
-func (q *quotas) list(ctx context.Context, _ struct{}) (Quotas, error) {
+func (q *quotaHandler) list(ctx context.Context, _ struct{}) (Quotas, error) {
 	doc := Quotas{Schema: Schema, Quotas: []Quota{}}
 	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskAccounts})
 	for _, a := range r.Accounts {
@@ -143,12 +143,12 @@ func quotaOf(a plane.Account, all []plane.Account) Quota {
 	return q
 }
 
-// accounted is a link.State that charges keys to the account of this peer. It adds to the error of an exceeded quota
-// the command that changes the quota.
-type accounted struct{ link.State }
+// accountingState is a link.State that charges keys to the account of this peer. It adds to the error of an exceeded
+// quota the command that changes the quota.
+type accountingState struct{ link.State }
 
 // Propose implements link.State.
-func (l accounted) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (l accountingState) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if c, ok := op.(*plane.Commit); ok {
 		c.Peer = l.Self()
 	}

@@ -11,9 +11,9 @@ import (
 	"dfs/sched/worker"
 )
 
-// attempts reads the output of the tasks on this peer, and sends them standard input and signals. *worker.Worker
+// localAttempts reads the output of the tasks on this peer, and sends them standard input and signals. *worker.Worker
 // implements it.
-type attempts interface {
+type localAttempts interface {
 	Read(ctx context.Context, task, attempt uint64, from int64) (ps []worker.Piece, next int64, ended bool, err error)
 	Feed(ctx context.Context, task uint64, x worker.StdinChunk) (next int64, err error)
 	Signal(ctx context.Context, task uint64, name string, grace *time.Duration) error
@@ -21,7 +21,7 @@ type attempts interface {
 
 // askRemote sends the request a to the sidecar of the named peer, and returns the answer. If the name is this peer's
 // own, askRemote sends nothing and calls the function serveHere.
-func askRemote[A, D any](ctx context.Context, log planeLog, peer, verb string, a A,
+func askRemote[A, D any](ctx context.Context, log stateClient, peer, verb string, a A,
 	serveHere func(context.Context, A) (D, error)) (doc D, err error) {
 	if peer == log.Self() {
 		return serveHere(ctx, a)
@@ -42,7 +42,7 @@ func askRemote[A, D any](ctx context.Context, log planeLog, peer, verb string, a
 // checkNotConfidential is called before another peer may read a task's output or send it input. It returns an error if
 // the task is confidential, which means that its data must stay on the peer that submitted it. An unknown task is an
 // error too.
-func checkNotConfidential(ctx context.Context, log planeLog, op string, task uint64) error {
+func checkNotConfidential(ctx context.Context, log stateClient, op string, task uint64) error {
 	r, _, err := log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: task}, false)
 	if err == nil && first(r.Tasks).Private != "" {
 		err = fault.New(op, fault.Refused, "task %d is confidential", task)

@@ -13,9 +13,9 @@ import (
 
 const reportsCachedFor = time.Second // how long reports are cached; peers renew them about as often
 
-// peerRuntimes knows which runtimes the peers have. Safe for concurrent use.
-type peerRuntimes struct {
-	log planeLog
+// runtimeCache knows which runtimes the peers have. Safe for concurrent use.
+type runtimeCache struct {
+	log stateClient
 
 	mu      sync.Mutex
 	at      time.Time
@@ -26,7 +26,7 @@ type peerRuntimes struct {
 // no peer has the runtime. If the submitter chose it against the program's type (--runtime), the result is normally an
 // error. If the runtime follows from the program's type, the result is "auto": any peer may then take the task, and
 // fails it with an explanation.
-func (o *peerRuntimes) runtime(ctx context.Context, a TaskAsk) (string, error) {
+func (o *runtimeCache) runtime(ctx context.Context, a TaskAsk) (string, error) {
 	need := neededRuntime(a)
 	if need == "auto" {
 		return need, nil
@@ -64,7 +64,7 @@ func neededRuntime(a TaskAsk) string {
 	return "auto"
 }
 
-func (o *peerRuntimes) reports(ctx context.Context) []plane.Report {
+func (o *runtimeCache) reports(ctx context.Context) []plane.Report {
 	o.mu.Lock()
 	if time.Since(o.at) < reportsCachedFor {
 		defer o.mu.Unlock()

@@ -53,13 +53,13 @@ type WorkingPeer struct {
 	Memory  uint64   `json:"memory_free_bytes"`
 }
 
-// schedule serves the order of tasks, and the cache of their results.
-type schedule struct {
-	log   planeLog
-	audit *audit
+// scheduleHandler serves the order of tasks, and the cache of their results.
+type scheduleHandler struct {
+	log   stateClient
+	audit *auditLog
 }
 
-func (s *schedule) routes(mux *http.ServeMux) {
+func (s *scheduleHandler) routes(mux *http.ServeMux) {
 	handle(mux, "sched/get", func(ctx context.Context, _ struct{}) (Discipline, error) {
 		r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 		q := r.Schedule
@@ -71,7 +71,7 @@ func (s *schedule) routes(mux *http.ServeMux) {
 	handle(mux, "cache/set", s.setResults)
 }
 
-func (s *schedule) setDiscipline(ctx context.Context, a DisciplineAsk) (Done, error) {
+func (s *scheduleHandler) setDiscipline(ctx context.Context, a DisciplineAsk) (Done, error) {
 	op := &plane.SetDiscipline{Discipline: a.Discipline, Quantum: int64(a.Quantum), Aging: int64(a.Aging)}
 	for {
 		res, err := s.log.propose(ctx, op)
@@ -82,7 +82,7 @@ func (s *schedule) setDiscipline(ctx context.Context, a DisciplineAsk) (Done, er
 	}
 }
 
-func (s *schedule) setResults(ctx context.Context, a Results) (Results, error) {
+func (s *scheduleHandler) setResults(ctx context.Context, a Results) (Results, error) {
 	_, err := s.log.propose(ctx, &plane.SetResults{Most: a.Most, Fresh: int64(a.Fresh)})
 	s.audit.record(ctx, fmt.Sprintf("sched cache set --entries %d --keep %v", a.Most, a.Fresh), "", err)
 	if err != nil {
@@ -91,13 +91,13 @@ func (s *schedule) setResults(ctx context.Context, a Results) (Results, error) {
 	return s.results(ctx, struct{}{})
 }
 
-func (s *schedule) results(ctx context.Context, _ struct{}) (Results, error) {
+func (s *scheduleHandler) results(ctx context.Context, _ struct{}) (Results, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskEnded, Limit: 1})
 	q := r.Schedule
 	return Results{Schema: Schema, Most: q.Results, Fresh: time.Duration(q.Fresh), Hits: q.Hits, Misses: q.Misses}, err
 }
 
-func (s *schedule) queue(ctx context.Context, _ struct{}) (RunQueue, error) {
+func (s *scheduleHandler) queue(ctx context.Context, _ struct{}) (RunQueue, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	doc := RunQueue{
 		Schema: Schema, Discipline: r.Schedule.Discipline, Pending: r.Schedule.Pending, Running: r.Schedule.Running,

@@ -61,15 +61,15 @@ type Semaphores struct {
 	Semaphores []SemaphoreInfo `json:"semaphores"`
 }
 
-// semaphores serves the semaphores of the cluster.
-type semaphores struct {
-	log      planeLog
-	topics   *topics
-	sessions *sessions
-	reads    *sharedReads // of those who wait
+// semaphoreHandler serves the semaphores of the cluster.
+type semaphoreHandler struct {
+	log      stateClient
+	topics   *topicWatcher
+	sessions *sessionRenewer
+	reads    *readCoalescer // of those who wait
 }
 
-func (s *semaphores) routes(mux *http.ServeMux) {
+func (s *semaphoreHandler) routes(mux *http.ServeMux) {
 	handleOp(s.log, mux, "sem/create", func(a SemaphoreAsk) (plane.Op, string) {
 		return &plane.CreateSemaphore{Name: a.Name, Permits: a.Permits, Binary: a.Binary}, a.Name
 	})
@@ -83,7 +83,7 @@ func (s *semaphores) routes(mux *http.ServeMux) {
 }
 
 // wait waits for permits. If the client gives up, permits that were granted meanwhile are given back.
-func (s *semaphores) wait(ctx context.Context, a SemaphoreAsk) (Grant, error) {
+func (s *semaphoreHandler) wait(ctx context.Context, a SemaphoreAsk) (Grant, error) {
 	g := Grant{Schema: Schema, Name: a.Name, Process: a.Hold.Owner}
 	if g.Process == "" && a.Hold.PID != 0 {
 		g.Process = processName(s.log.Self(), a.Hold.PID)
@@ -118,7 +118,7 @@ func (s *semaphores) wait(ctx context.Context, a SemaphoreAsk) (Grant, error) {
 }
 
 // consume uses up the permits of a grant. If the client has gone meanwhile, it adds them again for the next consumer.
-func (s *semaphores) consume(ctx context.Context, op *plane.Wait, token uint64) error {
+func (s *semaphoreHandler) consume(ctx context.Context, op *plane.Wait, token uint64) error {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), opWithin)
 	defer cancel()
 	_, repeated, err := s.log.proposeRepeatedly(bound, &plane.UseUp{Name: op.Name, Token: token})
@@ -146,7 +146,7 @@ func (s *semaphores) consume(ctx context.Context, op *plane.Wait, token uint64) 
 }
 
 // grant returns the token once the wait is granted. Pending means that the op may still be carried out.
-func (s *semaphores) grant(ctx context.Context, op *plane.Wait) (token uint64, pending bool, err error) {
+func (s *semaphoreHandler) grant(ctx context.Context, op *plane.Wait) (token uint64, pending bool, err error) {
 	res, pending, err := s.log.proposeRepeatedly(ctx, op)
 	if err != nil || res.Outcome != plane.Waits {
 		return res.ID, pending, err
@@ -173,7 +173,7 @@ func (s *semaphores) grant(ctx context.Context, op *plane.Wait) (token uint64, p
 
 // giveUp cancels a wait that has failed with the error why. The wait may have been granted in the meantime. In that
 // case a client that is still connected gets the grant; otherwise the grant is given back.
-func (s *semaphores) giveUp(ctx context.Context, op *plane.Wait, why error) (uint64, error) {
+func (s *semaphoreHandler) giveUp(ctx context.Context, op *plane.Wait, why error) (uint64, error) {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
 	res, err := s.log.proposeUntilKnown(bound, &plane.CancelWait{Name: op.Name, Session: op.Session, Ask: op.Ask})
@@ -191,7 +191,7 @@ func (s *semaphores) giveUp(ctx context.Context, op *plane.Wait, why error) (uin
 }
 
 // signal gives back the grant with the token, or without a token the newest grant of the client's process.
-func (s *semaphores) signal(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo, error) {
+func (s *semaphoreHandler) signal(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo, error) {
 	op := &plane.Signal{Name: a.Name, Token: a.Token}
 	if a.Add {
 		op.Permits = max(a.Permits, 1)
@@ -222,7 +222,7 @@ func (s *semaphores) signal(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo,
 	return s.info(ctx, a)
 }
 
-func (s *semaphores) info(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo, error) {
+func (s *semaphoreHandler) info(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskGraph})
 	if err != nil {
 		return SemaphoreInfo{}, err
@@ -237,7 +237,7 @@ func (s *semaphores) info(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo, e
 	return SemaphoreInfo{}, fault.Advise(fault.New("semaphore", fault.NotExist, "%s", a.Name), "dfsctl sem list")
 }
 
-func (s *semaphores) list(ctx context.Context, _ struct{}) (Semaphores, error) {
+func (s *semaphoreHandler) list(ctx context.Context, _ struct{}) (Semaphores, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskGraph})
 	doc := Semaphores{Schema: Schema, Semaphores: []SemaphoreInfo{}}
 	for _, sem := range r.Semaphores {

@@ -17,27 +17,27 @@ const Schema = 1
 
 // Service answers the verbs of the control plane. Safe for concurrent use.
 type Service struct {
-	log      planeLog
-	topics   *topics
-	sessions *sessions
-	audit    *audit
+	log      stateClient
+	topics   *topicWatcher
+	sessions *sessionRenewer
+	audit    *auditLog
 	trust    *trust.Client // see worker.Options
 
-	keys       *keys
-	semaphores *semaphores
-	queues     *queues
-	bank       *bank
-	memories   *memories
-	deadlocks  *deadlocks
-	processes  *processes
-	schedule   *schedule
-	quotas     *quotas
+	keys       *kvHandler
+	semaphores *semaphoreHandler
+	queues     *queueHandler
+	bank       *bankHandler
+	memories   *memoryHandler
+	deadlocks  *deadlockHandler
+	processes  *processHandler
+	schedule   *scheduleHandler
+	quotas     *quotaHandler
 
-	submitter *submitter
-	tasks     *tasks
-	outputs   *outputs
-	feeder    *feeder
-	signals   *signals
+	submitter *taskSubmitter
+	tasks     *taskHandler
+	outputs   *outputHandler
+	feeder    *stdinFeeder
+	signals   *signalSender
 }
 
 // New makes a Service on a link.Daemon or a link.Log; logger may be nil. Calls that wait need Run.
@@ -46,27 +46,27 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 		logger = slog.New(slog.DiscardHandler)
 	}
 
-	l := planeLog{ownTasks{accounted{daemon}}, logger}
-	s := &Service{log: l, topics: newTopics(), sessions: newSessions(l), audit: &audit{logger: logger}}
+	l := stateClient{memberState{accountingState{daemon}}, logger}
+	s := &Service{log: l, topics: newTopics(), sessions: newSessions(l), audit: &auditLog{logger: logger}}
 
-	s.keys = &keys{l, s.topics, s.sessions}
-	s.semaphores = &semaphores{l, s.topics, s.sessions, newSharedReads(l)}
-	s.queues = &queues{l, s.topics, s.sessions, newLines()}
-	s.bank = &bank{l, s.topics, s.sessions}
-	s.memories = &memories{l}
-	s.deadlocks = &deadlocks{l, s.audit}
-	s.schedule = &schedule{l, s.audit}
-	s.quotas = &quotas{l, s.audit}
+	s.keys = &kvHandler{l, s.topics, s.sessions}
+	s.semaphores = &semaphoreHandler{l, s.topics, s.sessions, newSharedReads(l)}
+	s.queues = &queueHandler{l, s.topics, s.sessions, newLines()}
+	s.bank = &bankHandler{l, s.topics, s.sessions}
+	s.memories = &memoryHandler{l}
+	s.deadlocks = &deadlockHandler{l, s.audit}
+	s.schedule = &scheduleHandler{l, s.audit}
+	s.quotas = &quotaHandler{l, s.audit}
 
-	s.signals = &signals{log: l}
-	s.tasks = &tasks{log: l, topics: s.topics, signals: s.signals}
-	s.processes = &processes{
+	s.signals = &signalSender{log: l}
+	s.tasks = &taskHandler{log: l, topics: s.topics, signals: s.signals}
+	s.processes = &processHandler{
 		log: l, topics: s.topics, sessions: s.sessions, tasks: s.tasks, binding: newCtxMutex(), signals: s.signals,
 	}
 
-	s.submitter = &submitter{log: l, tasks: s.tasks, runtimes: &peerRuntimes{log: l}}
-	s.outputs = &outputs{log: l, topics: s.topics, tasks: s.tasks}
-	s.feeder = &feeder{log: l, topics: s.topics}
+	s.submitter = &taskSubmitter{log: l, tasks: s.tasks, runtimes: &runtimeCache{log: l}}
+	s.outputs = &outputHandler{log: l, topics: s.topics, tasks: s.tasks}
+	s.feeder = &stdinFeeder{log: l, topics: s.topics}
 	return s
 }
 

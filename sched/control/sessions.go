@@ -30,9 +30,9 @@ type Hold struct {
 	session uint64 // if not 0, use this open session and ignore the other fields
 }
 
-// sessions opens sessions, renews those of living local processes, and closes those of processes that have ended.
-type sessions struct {
-	log     planeLog
+// sessionRenewer opens sessions, renews those of living local processes, and closes those of processes that have ended.
+type sessionRenewer struct {
+	log     stateClient
 	started func(pid int) string // the start time of a process
 	added   chan struct{}        // capacity 1: there is a new session to renew
 
@@ -41,13 +41,13 @@ type sessions struct {
 	extra map[uint64]struct{} // further sessions that are renewed
 }
 
-func newSessions(log planeLog) *sessions {
-	return &sessions{log: log, started: started, added: make(chan struct{}, 1),
+func newSessions(log stateClient) *sessionRenewer {
+	return &sessionRenewer{log: log, started: started, added: make(chan struct{}, 1),
 		open: map[string]uint64{}, extra: map[uint64]struct{}{}}
 }
 
 // startRenewing renews a session until stopRenewing is called for it.
-func (s *sessions) startRenewing(id uint64) {
+func (s *sessionRenewer) startRenewing(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.extra[id] = struct{}{}
@@ -55,28 +55,28 @@ func (s *sessions) startRenewing(id uint64) {
 }
 
 // stopRenewing undoes startRenewing. The session then expires after its TTL.
-func (s *sessions) stopRenewing(id uint64) {
+func (s *sessionRenewer) stopRenewing(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.extra, id)
 }
 
 // forget stops renewing the session of a process. The caller is about to close that session.
-func (s *sessions) forget(id uint64) {
+func (s *sessionRenewer) forget(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.open, func(_ string, open uint64) bool { return open == id })
 }
 
 // of returns the open session of a home, 0 if there is none.
-func (s *sessions) of(home string) uint64 {
+func (s *sessionRenewer) of(home string) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.open[home]
 }
 
 // isRenewed reports whether a session is renewed.
-func (s *sessions) isRenewed(id uint64) bool {
+func (s *sessionRenewer) isRenewed(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, kept := s.extra[id]; kept {
@@ -117,7 +117,7 @@ func processOf(home, peer string) (pid int, start string, mine bool) {
 
 // session returns a session for h. If h names a process, the session is reused and is renewed while the process lives;
 // renewed is then true. If h has only a TTL, the session is new and is never renewed.
-func (s *sessions) session(ctx context.Context, h Hold) (id uint64, renewed bool, err error) {
+func (s *sessionRenewer) session(ctx context.Context, h Hold) (id uint64, renewed bool, err error) {
 	if h.session != 0 {
 		return h.session, true, nil
 	}
@@ -156,13 +156,13 @@ func (s *sessions) session(ctx context.Context, h Hold) (id uint64, renewed bool
 }
 
 // run renews and closes sessions until ctx ends. It sleeps while there are none.
-func (s *sessions) run(ctx context.Context) {
+func (s *sessionRenewer) run(ctx context.Context) {
 	for s.runUntilNone(ctx, false); clock.Await(ctx, s.added); {
 		s.runUntilNone(ctx, true)
 	}
 }
 
-func (s *sessions) runUntilNone(ctx context.Context, adopted bool) {
+func (s *sessionRenewer) runUntilNone(ctx context.Context, adopted bool) {
 	look := clock.NewTicker(ctx, lookEvery)
 	renew := time.NewTicker(renewEvery)
 	defer look.Stop()
@@ -191,7 +191,7 @@ func (s *sessions) runUntilNone(ctx context.Context, adopted bool) {
 }
 
 // adopt takes over the sessions that an earlier sidecar of this machine renewed. It reports whether it could.
-func (s *sessions) adopt(ctx context.Context) bool {
+func (s *sessionRenewer) adopt(ctx context.Context) bool {
 	peer := s.log.Self()
 	if peer == "" {
 		return false
@@ -216,7 +216,7 @@ func (s *sessions) adopt(ctx context.Context) bool {
 }
 
 // closeEnded closes the sessions of processes that have ended.
-func (s *sessions) closeEnded(ctx context.Context) {
+func (s *sessionRenewer) closeEnded(ctx context.Context) {
 	peer := s.log.Self()
 	s.mu.Lock()
 	open := maps.Clone(s.open)
@@ -246,7 +246,7 @@ func (s *sessions) closeEnded(ctx context.Context) {
 }
 
 // renew renews all sessions, and forgets those that the state no longer has.
-func (s *sessions) renew(ctx context.Context) {
+func (s *sessionRenewer) renew(ctx context.Context) {
 	s.mu.Lock()
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(s.extra)), maps.Values(s.open))
 	s.mu.Unlock()

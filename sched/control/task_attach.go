@@ -22,7 +22,7 @@ type Attach struct {
 
 // attach cancels tasks if their client is killed. The client keeps this request open while it shows the tasks' output.
 // An interim answer tells it that it is being watched.
-func (t *tasks) attach(w http.ResponseWriter, r *http.Request) {
+func (t *taskHandler) attach(w http.ResponseWriter, r *http.Request) {
 	var a Attach
 	if _, err := localrpc.Read(w, r, "plane", askMax, &a); err != nil {
 		localrpc.Refuse(w, err)
@@ -38,7 +38,7 @@ func (t *tasks) attach(w http.ResponseWriter, r *http.Request) {
 
 // cancelIfKilled cancels the unfinished tasks if process a.PID dies within diesWithin. The end of its request proves
 // nothing: the client may have withdrawn it, or the sidecar may be shutting down.
-func (t *tasks) cancelIfKilled(ctx context.Context, a Attach, start string) {
+func (t *taskHandler) cancelIfKilled(ctx context.Context, a Attach, start string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
 	if doc, err := t.endedNow(ctx, a.IDs, false); err == nil && len(doc.Tasks) == len(a.IDs) {

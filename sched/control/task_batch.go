@@ -26,8 +26,8 @@ type BatchTask struct {
 	File string `json:"file,omitempty"`
 }
 
-// submission is one op of a batch.
-type submission struct {
+// batchOp is one op of a batch.
+type batchOp struct {
 	*plane.Submit
 	confidential bool
 	alone        bool // no other tasks may join it
@@ -35,7 +35,7 @@ type submission struct {
 }
 
 // batch submits tasks in order. If one of them is invalid, none is submitted.
-func (s *submitter) batch(ctx context.Context, b Batch) (Submitted, error) {
+func (s *taskSubmitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 	all := Submitted{Schema: Schema, IDs: []string{}}
 	ops, err := s.submissions(ctx, b)
 	if err != nil {
@@ -62,7 +62,7 @@ func (s *submitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 }
 
 // submissions returns the ops for a batch. Neighbours with the same program and owner share an op.
-func (s *submitter) submissions(ctx context.Context, b Batch) (ops []submission, err error) {
+func (s *taskSubmitter) submissions(ctx context.Context, b Batch) (ops []batchOp, err error) {
 	count := 0
 	languages := s.chooser()
 	for i, t := range b.Tasks {
@@ -79,7 +79,7 @@ func (s *submitter) submissions(ctx context.Context, b Batch) (ops []submission,
 			return nil, fault.New("task batch", fault.Quota, "at most %d tasks", plane.TasksMax)
 		}
 
-		next := submission{
+		next := batchOp{
 			Submit: op, confidential: t.Confidential, alone: t.Confidential || t.Array != nil || t.Key != "",
 			size: len(plane.Encode(&plane.Submit{Tasks: op.Tasks})),
 		}
@@ -95,7 +95,7 @@ func (s *submitter) submissions(ctx context.Context, b Batch) (ops []submission,
 }
 
 // takes reports whether the tasks of x can join those of o.
-func (o *submission) takes(x *submission) bool {
+func (o *batchOp) takes(x *batchOp) bool {
 	return !o.alone && !x.alone && bytes.Equal(o.Program, x.Program) && o.Owner == x.Owner &&
 		len(o.Tasks) < plane.TasksAtOnce && o.size+x.size <= batchBytes
 }

@@ -48,7 +48,7 @@ func (c *closedBatches) has(k batchKey) bool {
 }
 
 // closeBatch serves "task/close-batch".
-func (t *tasks) closeBatch(ctx context.Context, a TaskName) (Done, error) {
+func (t *taskHandler) closeBatch(ctx context.Context, a TaskName) (Done, error) {
 	ctx, cancel := context.WithTimeout(ctx, endWithin)
 	defer cancel()
 	x, err := t.find(ctx, a.ID)
@@ -58,7 +58,7 @@ func (t *tasks) closeBatch(ctx context.Context, a TaskName) (Done, error) {
 	return askRemote(ctx, t.log, x.Home, "close-batch", TaskName{ID: taskID(x.ID)}, t.closeHere)
 }
 
-func (t *tasks) closeHere(ctx context.Context, a TaskName) (Done, error) {
+func (t *taskHandler) closeHere(ctx context.Context, a TaskName) (Done, error) {
 	x, err := t.find(ctx, a.ID)
 	if err == nil {
 		t.closed.add(batchOf(x.Owner, t.specOf(x)))
@@ -68,7 +68,7 @@ func (t *tasks) closeHere(ctx context.Context, a TaskName) (Done, error) {
 
 // unlessClosed calls propose, or returns fault.Stale if the batch of op is closed. If the batch is closed meanwhile, it
 // cancels the new tasks.
-func (t *tasks) unlessClosed(ctx context.Context, op *plane.Submit,
+func (t *taskHandler) unlessClosed(ctx context.Context, op *plane.Submit,
 	propose func(context.Context, *plane.Submit) (Submitted, error)) (Submitted, error) {
 	key := batchOf(op.Owner, &op.Tasks[0])
 	if t.closed.has(key) {

@@ -28,7 +28,7 @@ func (f *TaskFilter) selects(x *TaskInfo) bool {
 }
 
 // history returns tasks that have ended, the newest last.
-func (t *tasks) history(ctx context.Context, f TaskFilter) (Tasks, error) {
+func (t *taskHandler) history(ctx context.Context, f TaskFilter) (Tasks, error) {
 	doc := Tasks{Schema: Schema, Tasks: []TaskInfo{}}
 	if states := []string{"", "done", "failed", "cancelled"}; !slices.Contains(states, f.State) {
 		return doc, fault.New("task history", fault.Invalid, "%q is not the state of an ended task: %s",

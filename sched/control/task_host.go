@@ -59,8 +59,8 @@ func (h *Host) Close() {
 	}
 }
 
-// hostAsk has the parameters of all calls; each uses some.
-type hostAsk struct {
+// hostCallArgs has the parameters of all calls; each uses some.
+type hostCallArgs struct {
 	Key, Prefix, Queue, Name, Program, Function string
 	Value, Old, New, Message, State, Args       json.RawMessage
 	ID, Count                                   uint64
@@ -70,7 +70,7 @@ type hostAsk struct {
 
 // Call implements runner.Host. Calls must not run at the same time.
 func (h *Host) Call(ctx context.Context, name string, args json.RawMessage) (json.RawMessage, error) {
-	var a hostAsk
+	var a hostCallArgs
 	if err := json.Unmarshal(args, &a); err != nil {
 		return nil, fault.New(name, fault.Invalid, "%v", err)
 	}
@@ -81,7 +81,7 @@ func (h *Host) Call(ctx context.Context, name string, args json.RawMessage) (jso
 	return json.Marshal(answer)
 }
 
-func (h *Host) call(ctx context.Context, name string, a hostAsk) (any, error) {
+func (h *Host) call(ctx context.Context, name string, a hostCallArgs) (any, error) {
 	if owner := h.job.Task.Owner; plane.IsMember(owner) {
 		if name != "checkpoint" && name != "spawn" {
 			return nil, notForMembers(name)
@@ -141,7 +141,7 @@ func (h *Host) call(ctx context.Context, name string, a hostAsk) (any, error) {
 }
 
 // patience converts Timeout for QueueAsk and SemaphoreAsk: 0 means no limit, and below 0 means no waiting.
-func (a hostAsk) patience() time.Duration {
+func (a hostCallArgs) patience() time.Duration {
 	if a.Timeout == nil {
 		return 0
 	}
@@ -151,7 +151,7 @@ func (a hostAsk) patience() time.Duration {
 	return time.Duration(*a.Timeout * float64(time.Second))
 }
 
-func (h *Host) kv(ctx context.Context, name string, a hostAsk) (any, error) {
+func (h *Host) kv(ctx context.Context, name string, a hostCallArgs) (any, error) {
 	op := &plane.Commit{User: h.job.Task.Owner}
 	switch name {
 	case "kv.get":
@@ -195,7 +195,7 @@ func (h *Host) kv(ctx context.Context, name string, a hostAsk) (any, error) {
 	return res.KV.Held, nil
 }
 
-func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
+func (h *Host) spawn(ctx context.Context, a hostCallArgs) (any, error) {
 	t := h.job.Task
 	ask := TaskAsk{
 		Name: t.Name, Program: h.job.Program, Function: a.Function, Args: a.Args, Dir: t.Dir,
@@ -209,7 +209,7 @@ func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
 	orders, _ := t.RunOptions()
 	languages := h.s.submitter.chooser()
 	if a.Program == "" {
-		languages.inherited = &language{t.PlainRuntime(), orders.WhyStarlark}
+		languages.inherited = &taskLanguage{t.PlainRuntime(), orders.WhyStarlark}
 	} else {
 		ask.Program = []byte(a.Program)
 		ask.Name = fmt.Sprintf("child of %d", t.ID)

@@ -11,7 +11,7 @@ import (
 )
 
 // inputs looks up the input files of a task, and the peers that hold their blocks. Later attempts reuse the answer.
-func (s *submitter) inputs(ctx context.Context, a TaskAsk) (all []plane.Input, err error) {
+func (s *taskSubmitter) inputs(ctx context.Context, a TaskAsk) (all []plane.Input, err error) {
 	if len(a.Inputs) > 0 && a.Mount == "" {
 		return nil, fault.New("task input", fault.Invalid,
 			"a task with inputs needs the path where the drive is mounted")

@@ -11,12 +11,12 @@ import (
 // in this file shadow those fields with types of package bytetext.
 
 type (
-	askFields  TaskAsk // without methods
-	infoFields TaskInfo
+	taskRequestFields TaskAsk // without methods
+	taskInfoFields    TaskInfo
 )
 
-type askJSON struct {
-	askFields
+type taskRequestJSON struct {
+	taskRequestFields
 	Name    bytetext.Text  `json:"name,omitempty"`
 	Command bytetext.Words `json:"command,omitempty"`
 	Dir     bytetext.Text  `json:"dir,omitempty"`
@@ -26,13 +26,14 @@ type askJSON struct {
 	Env     bytetext.Words `json:"env,omitempty"`
 }
 
-func (a TaskAsk) json() askJSON {
-	return askJSON{askFields(a), bytetext.Text(a.Name), a.Command, bytetext.Text(a.Dir), bytetext.Text(a.Mount),
+func (a TaskAsk) json() taskRequestJSON {
+	return taskRequestJSON{taskRequestFields(a), bytetext.Text(a.Name), a.Command, bytetext.Text(a.Dir),
+		bytetext.Text(a.Mount),
 		bytetext.Text(a.Out), a.Inputs, a.Env}
 }
 
-func (j askJSON) ask() TaskAsk {
-	a := TaskAsk(j.askFields)
+func (j taskRequestJSON) ask() TaskAsk {
+	a := TaskAsk(j.taskRequestFields)
 	a.Name = string(j.Name)
 	a.Dir = string(j.Dir)
 	a.Mount = string(j.Mount)
@@ -61,40 +62,40 @@ func (a *TaskAsk) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-type batchJSON struct {
-	askJSON
+type batchTaskJSON struct {
+	taskRequestJSON
 	File bytetext.Text `json:"file,omitempty"`
 }
 
 // MarshalJSON implements json.Marshaler.
 func (t BatchTask) MarshalJSON() ([]byte, error) {
-	return json.Marshal(batchJSON{t.json(), bytetext.Text(t.File)})
+	return json.Marshal(batchTaskJSON{t.json(), bytetext.Text(t.File)})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (t *BatchTask) UnmarshalJSON(b []byte) error {
-	j := batchJSON{t.json(), bytetext.Text(t.File)}
+	j := batchTaskJSON{t.json(), bytetext.Text(t.File)}
 	err := strictly(b, &j)
 	t.TaskAsk = j.ask()
 	t.File = string(j.File)
 	return err
 }
 
-type infoJSON struct {
-	infoFields
+type taskInfoJSON struct {
+	taskInfoFields
 	Command bytetext.Words `json:"command,omitempty"`
 }
 
 // MarshalJSON implements json.Marshaler.
 func (t TaskInfo) MarshalJSON() ([]byte, error) {
-	return json.Marshal(infoJSON{infoFields(t), t.Command})
+	return json.Marshal(taskInfoJSON{taskInfoFields(t), t.Command})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (t *TaskInfo) UnmarshalJSON(b []byte) error {
-	j := infoJSON{infoFields(*t), t.Command}
+	j := taskInfoJSON{taskInfoFields(*t), t.Command}
 	err := json.Unmarshal(b, &j)
-	*t = TaskInfo(j.infoFields)
+	*t = TaskInfo(j.taskInfoFields)
 	t.Command = j.Command
 	return err
 }

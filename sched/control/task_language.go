@@ -12,40 +12,40 @@ import (
 	"dfs/sched/plane"
 )
 
-// language is the runtime that is stored in a task.
-type language struct {
+// taskLanguage is the runtime that is stored in a task.
+type taskLanguage struct {
 	runtime     string
 	whyStarlark string // see plane.RunOptions
 }
 
-// chooser chooses the languages for the tasks of one request. A batch has thousands of them, so the chooser asks the
-// daemon only once, and parses each program only once.
-type chooser struct {
-	*submitter
-	onlyPeer  string    // the only peer that may run the tasks; "": any
-	inherited *language // of the task that spawns its own program
+// languageChooser chooses the languages for the tasks of one request. A batch has thousands of them, so the chooser
+// asks the daemon only once, and parses each program only once.
+type languageChooser struct {
+	*taskSubmitter
+	onlyPeer  string        // the only peer that may run the tasks; "": any
+	inherited *taskLanguage // of the task that spawns its own program
 
 	members *plane.Reply      // the answer to plane.AskAbilities; nil until it is needed
 	names   map[string]string // results of starlarkName, by program
 	peers   map[string]string // names of members, by the spelling in the request
 }
 
-func (s *submitter) chooser() *chooser {
-	return &chooser{submitter: s, names: map[string]string{}, peers: map[string]string{}}
+func (s *taskSubmitter) chooser() *languageChooser {
+	return &languageChooser{taskSubmitter: s, names: map[string]string{}, peers: map[string]string{}}
 }
 
 // choose returns the language of a task.
-func (c *chooser) choose(ctx context.Context, a TaskAsk) (language, error) {
+func (c *languageChooser) choose(ctx context.Context, a TaskAsk) (taskLanguage, error) {
 	if c.inherited != nil {
 		return *c.inherited, nil
 	}
 
 	a.Runtime = runtimeName(a.Runtime)
 	if strings.HasSuffix(a.Runtime, plane.ForTrusting) {
-		return language{}, fault.New("task submit", fault.Invalid, "the runtime must be one of %v", plane.Runtimes)
+		return taskLanguage{}, fault.New("task submit", fault.Invalid, "the runtime must be one of %v", plane.Runtimes)
 	}
 	if a.Runtime == plane.Python && len(a.Program) == 0 {
-		return language{}, fault.New("task submit", fault.Invalid, "python3 runs a program, no command line")
+		return taskLanguage{}, fault.New("task submit", fault.Invalid, "python3 runs a program, no command line")
 	}
 
 	if !mayBePython(a) {
@@ -53,7 +53,7 @@ func (c *chooser) choose(ctx context.Context, a TaskAsk) (language, error) {
 	}
 
 	if err := c.askMembers(ctx); err != nil {
-		return language{}, err
+		return taskLanguage{}, err
 	}
 	if c.members.Ready {
 		return c.forScript(ctx, a)
@@ -65,42 +65,42 @@ func (c *chooser) choose(ctx context.Context, a TaskAsk) (language, error) {
 }
 
 // byType returns the language of a task without a look at its source.
-func (c *chooser) byType(ctx context.Context, a TaskAsk) (language, error) {
+func (c *languageChooser) byType(ctx context.Context, a TaskAsk) (taskLanguage, error) {
 	if need := neededRuntime(a); c.runtimeFor(ctx, need) != need {
-		return language{runtime: need}, nil
+		return taskLanguage{runtime: need}, nil
 	}
 	runtime, err := c.runtimes.runtime(ctx, a)
-	return language{runtime: runtime}, err
+	return taskLanguage{runtime: runtime}, err
 }
 
 // forScript chooses between python3 and Starlark.
-func (c *chooser) forScript(ctx context.Context, a TaskAsk) (language, error) {
+func (c *languageChooser) forScript(ctx context.Context, a TaskAsk) (taskLanguage, error) {
 	open := a.Runtime == "auto" && a.Columns == 0 // Starlark cannot use a terminal
 	if open {
 		// In the JSON protocol, the name is a task_id and not that of a file.
 		if a.Owner != protocolUser && strings.EqualFold(path.Ext(a.Name), ".star") {
-			return language{runtime: "starlark"}, nil
+			return taskLanguage{runtime: "starlark"}, nil
 		}
 		if name := c.nameIn(a.Program); name != "" {
-			return language{"starlark", "it uses " + name + ", which Python lacks"}, nil
+			return taskLanguage{"starlark", "it uses " + name + ", which Python lacks"}, nil
 		}
 	}
 
 	switch {
 	case c.someoneRuns(a, c.runtimeFor(ctx, plane.Python)):
-		return language{runtime: plane.Python}, nil
+		return taskLanguage{runtime: plane.Python}, nil
 	case a.Runtime == plane.Python:
-		return language{}, c.noPython(a)
+		return taskLanguage{}, c.noPython(a)
 	case !open:
 		return c.byType(ctx, a)
 	case !c.someoneRuns(a, "starlark"): // the task has to wait in either language
-		return language{runtime: plane.Python}, nil
+		return taskLanguage{runtime: plane.Python}, nil
 	}
-	return language{"starlark", plane.NoPython}, nil
+	return taskLanguage{"starlark", plane.NoPython}, nil
 }
 
 // noPython returns the error for a task that demands python3 in vain.
-func (c *chooser) noPython(a TaskAsk) error {
+func (c *languageChooser) noPython(a TaskAsk) error {
 	if c.someoneRuns(a, plane.Python+plane.ForTrusting) {
 		return fault.New("task submit", fault.Unsupported, "%s; %s", plane.NoPython, plane.OnlyForOwnTasks)
 	}
@@ -126,7 +126,7 @@ func mayBePython(a TaskAsk) bool {
 }
 
 // nameIn returns a name that makes program Starlark, or "".
-func (c *chooser) nameIn(program []byte) string {
+func (c *languageChooser) nameIn(program []byte) string {
 	name, known := c.names[string(program)]
 	if !known && c.starlarkName != nil {
 		name = c.starlarkName(program)
@@ -136,7 +136,7 @@ func (c *chooser) nameIn(program []byte) string {
 }
 
 // askMembers sets c.members.
-func (c *chooser) askMembers(ctx context.Context) error {
+func (c *languageChooser) askMembers(ctx context.Context) error {
 	if c.members != nil {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (c *chooser) askMembers(ctx context.Context) error {
 }
 
 // someoneRuns reports whether some member, awake or not, could run a task with this runtime.
-func (c *chooser) someoneRuns(a TaskAsk, runtime string) bool {
+func (c *languageChooser) someoneRuns(a TaskAsk, runtime string) bool {
 	only := cmp.Or(c.onlyPeer, a.Peer)
 	if a.Confidential {
 		only = c.log.Self()

@@ -26,13 +26,13 @@ func besidePython(t *testing.T) *Service {
 
 func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 	s := besidePython(t)
-	python := language{runtime: plane.Python}
-	standIn := language{"starlark", plane.NoPython}
-	refused := language{}
+	python := taskLanguage{runtime: plane.Python}
+	standIn := taskLanguage{"starlark", plane.NoPython}
+	refused := taskLanguage{}
 	for _, x := range []struct {
 		ask  TaskAsk
 		peer string
-		want language
+		want taskLanguage
 	}{
 		{TaskAsk{}, "", python},
 		{TaskAsk{}, "laptop", python},
@@ -43,7 +43,7 @@ func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 		{TaskAsk{Owner: plane.MemberOwner(1000), Network: true}, "", python}, // no peer takes it in any language
 		{TaskAsk{Runtime: "native"}, "", python},
 		{TaskAsk{Columns: 80}, "", python},
-		{TaskAsk{Name: "A.STAR"}, "", language{runtime: "starlark"}},
+		{TaskAsk{Name: "A.STAR"}, "", taskLanguage{runtime: "starlark"}},
 		{TaskAsk{Name: "a.star", Runtime: "Python"}, "", python},
 		{TaskAsk{Runtime: "python3"}, "server", refused},
 	} {
@@ -58,14 +58,14 @@ func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 
 func TestAChildWithTheSameProgramKeepsTheLanguage(t *testing.T) {
 	s := besidePython(t)
-	for _, parent := range []language{{"starlark", plane.NoPython}, {runtime: plane.Python}, {runtime: "auto"}} {
+	for _, parent := range []taskLanguage{{"starlark", plane.NoPython}, {runtime: plane.Python}, {runtime: "auto"}} {
 		env := plane.RunOptions{WhyStarlark: parent.whyStarlark}.Variables(nil)
 		host := s.NewHost(worker.Job{Program: []byte("x = 1"),
 			Task: plane.Task{Spec: plane.Spec{Name: "a.star", Runtime: parent.runtime, Env: env}}})
-		for program, want := range map[string]language{"": parent, "y = 2": {runtime: plane.Python}} {
-			id := must[any](t)(host.spawn(t.Context(), hostAsk{Program: program}))
+		for program, want := range map[string]taskLanguage{"": parent, "y = 2": {runtime: plane.Python}} {
+			id := must[any](t)(host.spawn(t.Context(), hostCallArgs{Program: program}))
 			child := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: id.(string)}))
-			if got := (language{child.Runtime, child.WhyStarlark}); got != want {
+			if got := (taskLanguage{child.Runtime, child.WhyStarlark}); got != want {
 				t.Errorf("%v spawns %q as %v", parent, program, got)
 			}
 		}

@@ -41,8 +41,8 @@ type Output struct {
 	Task    *TaskInfo      `json:"task,omitempty"`    // set once the task has ended and all output was returned
 }
 
-// remoteAsk asks a peer for the output of an attempt that runs or ran on that peer.
-type remoteAsk struct {
+// remoteOutputRequest asks a peer for the output of an attempt that runs or ran on that peer.
+type remoteOutputRequest struct {
 	Task    uint64 `json:"task"`
 	Attempt uint64 `json:"attempt"`
 	From    int64  `json:"from"`
@@ -55,24 +55,24 @@ type remoteOutput struct {
 	Ended  bool           `json:"ended"`
 }
 
-// outputs serves requests for the output of tasks. The output is stored on the peer that ran the task. If that is
+// outputHandler serves requests for the output of tasks. The output is stored on the peer that ran the task. If that is
 // another peer, this sidecar fetches the output from that peer's sidecar.
-type outputs struct {
-	log      planeLog
-	topics   *topics
-	tasks    taskView
-	attempts attempts // nil: this peer runs no tasks
+type outputHandler struct {
+	log      stateClient
+	topics   *topicWatcher
+	tasks    taskFinder
+	attempts localAttempts // nil: this peer runs no tasks
 }
 
-// taskView is the part of *tasks that outputs needs.
-type taskView interface {
+// taskFinder is the part of *tasks that outputs needs.
+type taskFinder interface {
 	find(ctx context.Context, id string) (plane.Task, error)
 	describe(plane.Task) TaskInfo
 }
 
-func (o *outputs) routes(mux *http.ServeMux) {
+func (o *outputHandler) routes(mux *http.ServeMux) {
 	handle(mux, "task/output", o.next)
-	handle(mux, link.SidecarVerb+"output", func(ctx context.Context, a remoteAsk) (remoteOutput, error) {
+	handle(mux, link.SidecarVerb+"output", func(ctx context.Context, a remoteOutputRequest) (remoteOutput, error) {
 		if err := checkNotConfidential(ctx, o.log, "task output", a.Task); err != nil {
 			return remoteOutput{}, err
 		}
@@ -82,7 +82,7 @@ func (o *outputs) routes(mux *http.ServeMux) {
 
 // local returns output of an attempt that runs or ran on this peer. If there is no new output, it waits for some, but
 // for only half of outputWithin, so that the asking sidecar notices changes of the task.
-func (o *outputs) local(ctx context.Context, a remoteAsk) (doc remoteOutput, err error) {
+func (o *outputHandler) local(ctx context.Context, a remoteOutputRequest) (doc remoteOutput, err error) {
 	if o.attempts == nil {
 		return doc, fault.New("task output", fault.NotExist, "this peer runs no tasks")
 	}
@@ -100,7 +100,7 @@ func (o *outputs) local(ctx context.Context, a remoteAsk) (doc remoteOutput, err
 // waits for up to ten seconds (outputWithin). The client repeats the request, with From set to the Next field of the
 // previous answer. The last answer has the field Task, which says how the task ended. By then the client has the whole
 // output of the newest attempt.
-func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error) {
+func (o *outputHandler) next(ctx context.Context, a OutputAsk) (doc Output, err error) {
 	t, err := o.task(ctx, a)
 	if err != nil {
 		return doc, err
@@ -143,7 +143,7 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 // task returns the task that the request names. A task that was submitted a moment ago may still be missing from this
 // peer's copy of the state. So the lookup normally catches up with the leader first (o.tasks.find). But if the request
 // names an attempt, an earlier answer has already found the task, and the cheaper local read is tried first.
-func (o *outputs) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
+func (o *outputHandler) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
 	if id, err := strconv.ParseUint(a.ID, 10, 64); err == nil && a.Attempt > 0 {
 		if r, _, err := o.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false); err == nil {
 			return r.Tasks[0], nil
@@ -155,7 +155,9 @@ func (o *outputs) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
 // fetch gets output from the peer that runs or ran the newest attempt of t. The answer may be empty, and retryIn then
 // tells the caller how to wait. If retryIn is positive, the caller should call fetch again after that time. If retryIn
 // is 0, the caller should wait until the task changes in the replicated state, for example because it starts or ends.
-func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Output, retryIn time.Duration, err error) {
+func (o *outputHandler) fetch(
+	ctx context.Context, t plane.Task, a OutputAsk,
+) (doc Output, retryIn time.Duration, err error) {
 	doc = Output{Attempt: t.Attempt, Peer: t.Peer, Pieces: []worker.Piece{}}
 	if t.Attempt == a.Attempt {
 		doc.Next = a.From
@@ -182,7 +184,7 @@ func (o *outputs) fetch(ctx context.Context, t plane.Task, a OutputAsk) (doc Out
 		return doc, 0, nil
 	}
 
-	ask := remoteAsk{Task: cmp.Or(t.ResultFrom, t.ID), Attempt: t.Attempt, From: doc.Next, Now: a.Now}
+	ask := remoteOutputRequest{Task: cmp.Or(t.ResultFrom, t.ID), Attempt: t.Attempt, From: doc.Next, Now: a.Now}
 	reply, err := askRemote(ctx, o.log, t.Peer, "output", ask, o.local)
 	switch {
 	case err == nil:

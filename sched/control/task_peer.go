@@ -7,7 +7,7 @@ import (
 )
 
 // chosenPeer returns the name of the member that a.Peer means, or "" if the submitter has chosen none.
-func (c *chooser) chosenPeer(ctx context.Context, a TaskAsk) (name string, err error) {
+func (c *languageChooser) chosenPeer(ctx context.Context, a TaskAsk) (name string, err error) {
 	if a.Peer == "" {
 		return "", nil
 	}

@@ -17,7 +17,7 @@ const (
 )
 
 // pending returns the oldest pending tasks.
-func (p *processes) pending(ctx context.Context) (all []plane.Task, err error) {
+func (p *processHandler) pending(ctx context.Context) (all []plane.Task, err error) {
 	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil || r.Schedule.Pending == 0 {
 		return nil, err // most often, and this saves reading all tasks that have ended
@@ -67,7 +67,7 @@ func withPending(all []plane.Process, tasks []plane.Task) []plane.Process {
 
 // cancelPending handles a request that would end the process of a pending task. There is no such process yet, so it
 // cancels the task.
-func (p *processes) cancelPending(ctx context.Context, do uint8, op *plane.Processes) (ProcessDone, error) {
+func (p *processHandler) cancelPending(ctx context.Context, do uint8, op *plane.Processes) (ProcessDone, error) {
 	ends := do == plane.ProcessTerminate || op.Signal == string(proc.Term) || op.Signal == string(proc.Kill)
 	doc := ProcessDone{Schema: Schema, PID: op.PID, PIDs: []uint64{op.PID}}
 	if !ends {

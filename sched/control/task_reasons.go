@@ -13,7 +13,7 @@ import (
 
 // reasons explains why a task is pending. It lists the tasks and resources that the task waits for. For each peer, it
 // also lists why the peer cannot run the task.
-func (t *tasks) reasons(ctx context.Context, x plane.Task) ([]string, error) {
+func (t *taskHandler) reasons(ctx context.Context, x plane.Task) ([]string, error) {
 	reasons, err := t.prerequisites(ctx, x)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (t *tasks) reasons(ctx context.Context, x plane.Task) ([]string, error) {
 
 	peers := assign.Peers(r)
 	if x.ChosenPeer() != "" {
-		peers = slices.DeleteFunc(peers, func(p assign.Peer) bool { return p.Peer != x.OnlyPeer })
+		peers = slices.DeleteFunc(peers, func(p assign.Candidate) bool { return p.Peer != x.OnlyPeer })
 		if len(peers) == 0 {
 			reasons = append(reasons, fmt.Sprintf("%s is no longer a member: dfsctl task move %d PEER", x.OnlyPeer,
 				x.ID))
@@ -53,7 +53,7 @@ func (t *tasks) reasons(ctx context.Context, x plane.Task) ([]string, error) {
 }
 
 // prerequisites returns what must happen before any peer may take the task.
-func (t *tasks) prerequisites(ctx context.Context, x plane.Task) (reasons []string, err error) {
+func (t *taskHandler) prerequisites(ctx context.Context, x plane.Task) (reasons []string, err error) {
 	switch x.Waits {
 	case plane.ForBackoff:
 		return []string{fmt.Sprintf("attempt %d has failed; it rests %v before the next", x.Attempt,

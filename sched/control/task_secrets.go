@@ -11,7 +11,7 @@ import (
 const secretsEvery = time.Hour
 
 // forgetSecrets regularly removes secrets of confidential tasks that the cluster has forgotten.
-func (t *tasks) forgetSecrets(ctx context.Context, every time.Duration) {
+func (t *taskHandler) forgetSecrets(ctx context.Context, every time.Duration) {
 	for t.secrets != nil && clock.Sleep(ctx, every) {
 		hidden := t.secrets.SecretsOlderThan(every) // skip newer secrets, whose tasks may not be in the log yet
 		known := map[string]bool{}

@@ -56,7 +56,7 @@ type Ended struct {
 }
 
 // lookup returns the tasks with these ids that the caller can see, in the order of their submission.
-func (t *tasks) lookup(ctx context.Context, texts []string, fresh bool) (found []plane.Task, err error) {
+func (t *taskHandler) lookup(ctx context.Context, texts []string, fresh bool) (found []plane.Task, err error) {
 	var ids []uint64
 	for _, text := range texts {
 		if id, err := strconv.ParseUint(text, 10, 64); err == nil {
@@ -87,7 +87,7 @@ func (t *tasks) lookup(ctx context.Context, texts []string, fresh bool) (found [
 }
 
 // endedOf serves "task/ended". It waits a short time for the end of any of the tasks.
-func (t *tasks) endedOf(ctx context.Context, a TaskSet) (Ended, error) {
+func (t *taskHandler) endedOf(ctx context.Context, a TaskSet) (Ended, error) {
 	changed, off := t.topics.on(plane.TopicTasks)
 	defer off()
 	bound, cancel := context.WithTimeout(ctx, endedWithin)
@@ -105,7 +105,7 @@ func (t *tasks) endedOf(ctx context.Context, a TaskSet) (Ended, error) {
 	}
 }
 
-func (t *tasks) endedNow(ctx context.Context, ids []string, fresh bool) (Ended, error) {
+func (t *taskHandler) endedNow(ctx context.Context, ids []string, fresh bool) (Ended, error) {
 	doc := Ended{Schema: Schema, Tasks: []TaskInfo{}}
 	found, err := t.lookup(ctx, ids, fresh)
 	if err != nil {
@@ -126,7 +126,7 @@ func (t *tasks) endedNow(ctx context.Context, ids []string, fresh bool) (Ended, 
 }
 
 // siblings serves "task/siblings". A task without the name of a batch has the siblings of its Submit op.
-func (t *tasks) siblings(ctx context.Context, a TaskName) (Siblings, error) {
+func (t *taskHandler) siblings(ctx context.Context, a TaskName) (Siblings, error) {
 	doc := Siblings{Schema: Schema}
 	one, err := t.find(ctx, a.ID)
 	if err != nil {
@@ -153,7 +153,7 @@ func (t *tasks) siblings(ctx context.Context, a TaskName) (Siblings, error) {
 }
 
 // specOf returns the Spec of a task, with its secret fields if this peer has them.
-func (t *tasks) specOf(x plane.Task) *plane.Spec {
+func (t *taskHandler) specOf(x plane.Task) *plane.Spec {
 	if x.Private != "" && t.secrets != nil && x.Home == t.log.Self() {
 		if secret, err := t.secrets.Secret(x.Private); err == nil {
 			return &secret.Spec
@@ -172,7 +172,7 @@ func inputOf(x *plane.Spec) string {
 }
 
 // cancelAll serves "task/cancel-all". It returns when the cancellation is in the log.
-func (t *tasks) cancelAll(ctx context.Context, a TaskSet) (Done, error) {
+func (t *taskHandler) cancelAll(ctx context.Context, a TaskSet) (Done, error) {
 	found, err := t.lookup(ctx, a.IDs, true)
 	if err != nil {
 		return Done{}, err
@@ -203,7 +203,7 @@ func (t *tasks) cancelAll(ctx context.Context, a TaskSet) (Done, error) {
 }
 
 // cancelTogether cancels tasks with as few ops as the log allows.
-func (t *tasks) cancelTogether(ctx context.Context, ids []uint64) error {
+func (t *taskHandler) cancelTogether(ctx context.Context, ids []uint64) error {
 	for most := plane.TasksAtOnce; len(ids) > 0; {
 		n := min(most, len(ids))
 		switch err := t.proposeCancel(ctx, &plane.CancelAll{IDs: ids[:n]}); {
@@ -219,7 +219,7 @@ func (t *tasks) cancelTogether(ctx context.Context, ids []uint64) error {
 }
 
 // cancelSingly proposes many Cancel ops at the same time, so that they share entries of the log.
-func (t *tasks) cancelSingly(ctx context.Context, ids []uint64) error {
+func (t *taskHandler) cancelSingly(ctx context.Context, ids []uint64) error {
 	for some := range slices.Chunk(ids, cancelsAtOnce) {
 		errs := make([]error, len(some))
 		var ops sync.WaitGroup
@@ -234,7 +234,7 @@ func (t *tasks) cancelSingly(ctx context.Context, ids []uint64) error {
 	return nil
 }
 
-func (t *tasks) proposeCancel(ctx context.Context, op plane.Op) error {
+func (t *taskHandler) proposeCancel(ctx context.Context, op plane.Op) error {
 	ctx, cancel := context.WithTimeout(ctx, opWithin)
 	defer cancel()
 	_, err := t.log.proposeUntilKnown(ctx, op)

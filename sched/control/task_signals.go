@@ -13,22 +13,22 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// signals delivers signals to the programs of tasks, on whatever peer they run.
-type signals struct {
-	log      planeLog
-	attempts attempts // nil: this peer runs no tasks
+// signalSender delivers signals to the programs of tasks, on whatever peer they run.
+type signalSender struct {
+	log      stateClient
+	attempts localAttempts // nil: this peer runs no tasks
 }
 
-// remoteSignal asks a peer to deliver a signal to a task that runs there.
-type remoteSignal struct {
+// remoteSignalRequest asks a peer to deliver a signal to a task that runs there.
+type remoteSignalRequest struct {
 	Task  uint64         `json:"task"`
 	Name  string         `json:"name"`
 	Grace *time.Duration `json:"grace_ns,omitempty"` // the task must end, and is killed after that time
 }
 
-func (s *signals) routes(mux *http.ServeMux) { handle(mux, link.SidecarVerb+"signal", s.local) }
+func (s *signalSender) routes(mux *http.ServeMux) { handle(mux, link.SidecarVerb+"signal", s.local) }
 
-func (s *signals) local(ctx context.Context, a remoteSignal) (Done, error) {
+func (s *signalSender) local(ctx context.Context, a remoteSignalRequest) (Done, error) {
 	if s.attempts == nil {
 		return Done{}, fault.New("signal", fault.NotExist, "this peer runs no tasks")
 	}
@@ -36,19 +36,19 @@ func (s *signals) local(ctx context.Context, a remoteSignal) (Done, error) {
 }
 
 // send delivers a signal to a task.
-func (s *signals) send(ctx context.Context, task uint64, name string) error {
-	return s.ask(ctx, remoteSignal{Task: task, Name: name})
+func (s *signalSender) send(ctx context.Context, task uint64, name string) error {
+	return s.ask(ctx, remoteSignalRequest{Task: task, Name: name})
 }
 
 // setGrace tells a task's peer how long the task may take to end. If that fails, the task is still cancelled through
 // the log, but with its own grace.
-func (s *signals) setGrace(ctx context.Context, task uint64, grace time.Duration) {
-	if err := s.ask(ctx, remoteSignal{Task: task, Name: string(proc.Term), Grace: &grace}); err != nil {
+func (s *signalSender) setGrace(ctx context.Context, task uint64, grace time.Duration) {
+	if err := s.ask(ctx, remoteSignalRequest{Task: task, Name: string(proc.Term), Grace: &grace}); err != nil {
 		s.log.logger.Debug("cannot limit the end of a task", "task", task, "err", err)
 	}
 }
 
-func (s *signals) ask(ctx context.Context, a remoteSignal) error {
+func (s *signalSender) ask(ctx context.Context, a remoteSignalRequest) error {
 	bound, cancel := context.WithTimeout(ctx, endWithin)
 	defer cancel()
 	r, err := s.log.askFresh(bound, plane.Ask{What: plane.AskTask, Number: a.Task})
@@ -72,7 +72,7 @@ var handled = []string{"INT", "HUP", "USR1", "USR2"}
 
 // signal sends a signal to a process, or to all members of a group. If the process is a task, TERM and the signals in
 // handled go to the real program. All other signals are applied by the process table.
-func (p *processes) signal(ctx context.Context, a ProcessAsk, group bool) (ProcessDone, error) {
+func (p *processHandler) signal(ctx context.Context, a ProcessAsk, group bool) (ProcessDone, error) {
 	name := strings.TrimPrefix(strings.ToUpper(a.Signal), "SIG")
 	do := plane.ProcessSignal
 	if group {
@@ -104,7 +104,7 @@ func (p *processes) signal(ctx context.Context, a ProcessAsk, group bool) (Proce
 }
 
 // members returns the living process pid, or those of the group pid.
-func (p *processes) members(ctx context.Context, pid uint64, group bool) (found []plane.Process, err error) {
+func (p *processHandler) members(ctx context.Context, pid uint64, group bool) (found []plane.Process, err error) {
 	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskProcesses})
 	for _, x := range r.Processes {
 		if x.Alive() && ((uint64(x.PID) == pid && !group) || (uint64(x.Group) == pid && group)) {
@@ -117,7 +117,7 @@ func (p *processes) members(ctx context.Context, pid uint64, group bool) (found 
 	return found, err
 }
 
-func (p *processes) signalOne(ctx context.Context, x plane.Process, name string) error {
+func (p *processHandler) signalOne(ctx context.Context, x plane.Process, name string) error {
 	switch {
 	case x.Task != 0 && name == string(proc.Term):
 		_, err := p.log.proposeUntilKnown(ctx, &plane.Cancel{ID: x.Task})

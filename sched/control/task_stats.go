@@ -62,7 +62,7 @@ func (p *PeerStats) mean() {
 	}
 }
 
-func (t *tasks) stats(ctx context.Context, _ struct{}) (TaskStats, error) {
+func (t *taskHandler) stats(ctx context.Context, _ struct{}) (TaskStats, error) {
 	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskEnded})
 	q := r.Schedule
 	doc := TaskStats{

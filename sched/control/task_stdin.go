@@ -27,23 +27,23 @@ type Fed struct {
 	Next   int64  `json:"next"`  // position of the next part
 }
 
-// remoteFeed is a part of standard input on its way to another peer.
-type remoteFeed struct {
+// remoteFeedRequest is a part of standard input on its way to another peer.
+type remoteFeedRequest struct {
 	Task uint64 `json:"task"`
 	worker.StdinChunk
 }
 
-// feeder brings standard input to running tasks.
-type feeder struct {
-	log      planeLog
-	topics   *topics
-	attempts attempts // nil: this peer runs no tasks
+// stdinFeeder brings standard input to running tasks.
+type stdinFeeder struct {
+	log      stateClient
+	topics   *topicWatcher
+	attempts localAttempts // nil: this peer runs no tasks
 	trust    *trust.Client
 }
 
-func (f *feeder) routes(mux *http.ServeMux) {
+func (f *stdinFeeder) routes(mux *http.ServeMux) {
 	handle(mux, "task/feed", f.feed)
-	handle(mux, link.SidecarVerb+"feed", func(ctx context.Context, a remoteFeed) (int64, error) {
+	handle(mux, link.SidecarVerb+"feed", func(ctx context.Context, a remoteFeedRequest) (int64, error) {
 		if err := checkNotConfidential(ctx, f.log, "task feed", a.Task); err != nil {
 			return 0, err
 		}
@@ -52,7 +52,7 @@ func (f *feeder) routes(mux *http.ServeMux) {
 }
 
 // local gives a part to a task that runs on this peer.
-func (f *feeder) local(ctx context.Context, a remoteFeed) (int64, error) {
+func (f *stdinFeeder) local(ctx context.Context, a remoteFeedRequest) (int64, error) {
 	if f.attempts == nil {
 		return 0, fault.New("task feed", fault.NotExist, "this peer runs no tasks")
 	}
@@ -66,14 +66,14 @@ func (f *feeder) local(ctx context.Context, a remoteFeed) (int64, error) {
 
 // feed forwards a part to the peer that runs the task. It waits up to outputWithin for the task to start and to read
 // earlier parts.
-func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
+func (f *stdinFeeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 	id, err := strconv.ParseUint(a.ID, 10, 64)
 	if err != nil {
 		return doc, fault.New("task feed", fault.Invalid, "%q is not the id of a task", a.ID)
 	}
 
 	if registry := trustOf(ctx); registry != nil {
-		end, err := registry.Lend(ctx, remoteFeed{id, a.Food}.mark())
+		end, err := registry.Lend(ctx, remoteFeedRequest{id, a.Food}.mark())
 		if err != nil {
 			return doc, err
 		}
@@ -96,7 +96,7 @@ func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 			}
 
 			// The transfer may outlast bound. The daemon ends it if no bytes move.
-			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeed{t.ID, a.Food}, f.local)
+			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeedRequest{t.ID, a.Food}, f.local)
 			switch fault.KindOf(err) {
 			case fault.NotExist, fault.Unreachable, fault.Timeout: // the task is starting, or its peer is not reachable
 				if !clock.Sleep(bound, retrySoon) {

@@ -16,13 +16,13 @@ import (
 	"dfs/sched/worker"
 )
 
-// submitter serves "task/submit" and "task/batch". It turns the requests into Submit ops, and proposes the ops.
-type submitter struct {
-	log      planeLog
-	tasks    *tasks
+// taskSubmitter serves "task/submit" and "task/batch". It turns the requests into Submit ops, and proposes the ops.
+type taskSubmitter struct {
+	log      stateClient
+	tasks    *taskHandler
 	secrets  secretStore // nil: this peer runs no tasks
 	mount    func() string
-	runtimes *peerRuntimes
+	runtimes *runtimeCache
 	ids      people.IDs
 	readable func(*plane.Identity, string) error // see worker.Readable
 
@@ -30,17 +30,17 @@ type submitter struct {
 	starlarkName func(program []byte) string // see Service.UseStarlark; may be nil
 }
 
-func (s *submitter) routes(mux *http.ServeMux) {
+func (s *taskSubmitter) routes(mux *http.ServeMux) {
 	handle(mux, "task/submit", s.submit)
 	handleUpTo(mux, "task/batch", batchMax, s.batch)
 }
 
 // submit serves "task/submit". It creates one task, or an array: several tasks that differ only in their index.
-func (s *submitter) submit(ctx context.Context, a TaskAsk) (Submitted, error) {
+func (s *taskSubmitter) submit(ctx context.Context, a TaskAsk) (Submitted, error) {
 	return s.submitWith(ctx, a, s.chooser())
 }
 
-func (s *submitter) submitWith(ctx context.Context, a TaskAsk, languages *chooser) (Submitted, error) {
+func (s *taskSubmitter) submitWith(ctx context.Context, a TaskAsk, languages *languageChooser) (Submitted, error) {
 	op, err := s.op(ctx, a, languages)
 	if err != nil {
 		return Submitted{}, err
@@ -59,7 +59,7 @@ func (s *submitter) submitWith(ctx context.Context, a TaskAsk, languages *choose
 }
 
 // op builds the Submit op for one task or for an array of tasks, and checks that the op is valid.
-func (s *submitter) op(ctx context.Context, a TaskAsk, languages *chooser) (op *plane.Submit, err error) {
+func (s *taskSubmitter) op(ctx context.Context, a TaskAsk, languages *languageChooser) (op *plane.Submit, err error) {
 	member := memberOf(ctx)
 	if member != "" {
 		if a, err = s.restrict(ctx, a); err != nil {
@@ -103,7 +103,7 @@ func (s *submitter) op(ctx context.Context, a TaskAsk, languages *chooser) (op *
 
 // spec translates a request into a plane.Spec. For that it asks the daemon which peers store the task's input files,
 // and looks up the tasks that the new task must wait for (--after).
-func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (plane.Spec, error) {
+func (s *taskSubmitter) spec(ctx context.Context, a TaskAsk, languages *languageChooser) (plane.Spec, error) {
 	chosen, err := languages.choose(ctx, a)
 	if err != nil {
 		return plane.Spec{}, err
@@ -182,7 +182,7 @@ func printable(name string) string {
 // propose proposes op, and returns the ids of the tasks. After a time-out it is unknown whether the tasks were created,
 // and a second try could create them twice. So propose tries again only if op has an idempotency key: the state
 // remembers such keys, and creates no tasks for a key that it has seen before.
-func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
+func (s *taskSubmitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
 	bound, cancel := withinOrDefault(ctx, 0)
 	defer cancel()
 	res, err := recordOrigin(bound, op, func() (plane.Result, error) {
@@ -201,7 +201,7 @@ func (s *submitter) propose(ctx context.Context, op *plane.Submit) (doc Submitte
 
 // adviseOnClaims returns err, the error of proposing op. If a task of op claims a resource that the bank lacks, or more
 // of a resource than exists, adviseOnClaims adds a hint for the user.
-func (s *submitter) adviseOnClaims(ctx context.Context, op *plane.Submit, err error) error {
+func (s *taskSubmitter) adviseOnClaims(ctx context.Context, op *plane.Submit, err error) error {
 	if k := fault.KindOf(err); k != fault.Refused && k != fault.NotExist {
 		return err
 	}
@@ -223,7 +223,7 @@ func (s *submitter) adviseOnClaims(ctx context.Context, op *plane.Submit, err er
 // proposeConfidential submits tasks whose program and arguments must stay out of the log, which all peers can read. For
 // each task it saves these details in a file on this peer, called a secret. The proposed op has only the name of the
 // secret and a few fields for scheduling. So only this peer can run the tasks.
-func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
+func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
 	if s.secrets == nil {
 		return doc, fault.New("task submit", fault.Refused,
 			"this peer runs no tasks, and no other peer may run a confidential one")

@@ -118,8 +118,8 @@ func TestWaitForAnEndedTask(t *testing.T) {
 		must[plane.Result](t)(l.Propose(t.Context(), &plane.Finish{ID: id, Token: taken.Tokens[0],
 			Ending: plane.Ending{Cause: plane.Exited, ExitCode: int64(i)}}))
 	}
-	alone := tasks{log: planeLog{State: cutOff{l}}, topics: s.tasks.topics}
-	for _, w := range []*tasks{s.tasks, &alone} {
+	alone := taskHandler{log: stateClient{State: cutOff{l}}, topics: s.tasks.topics}
+	for _, w := range []*taskHandler{s.tasks, &alone} {
 		if x := must[TaskInfo](t)(w.wait(t.Context(), TaskName{ID: ids[0]})); x.State != "done" {
 			t.Error(x)
 		}

@@ -32,7 +32,7 @@ func trustOf(ctx context.Context) *trust.Client {
 }
 
 // runtimeFor adds plane.ForTrusting to a runtime that this peer has only because it trusts the caller.
-func (s *submitter) runtimeFor(ctx context.Context, runtime string) string {
+func (s *taskSubmitter) runtimeFor(ctx context.Context, runtime string) string {
 	if trustOf(ctx) != nil && s.abilities()&plane.RuntimesOf(runtime+plane.ForTrusting) != 0 {
 		return runtime + plane.ForTrusting
 	}
@@ -56,10 +56,10 @@ func recordOrigin(ctx context.Context, op *plane.Submit,
 	return res, err
 }
 
-func (a remoteFeed) mark() trust.Mark { return trust.OfInput(a.Task, a.From, a.Data, a.End) }
+func (a remoteFeedRequest) mark() trust.Mark { return trust.OfInput(a.Task, a.From, a.Data, a.End) }
 
 // checkOrigin refuses the input of others for a trusted task, which may be a shell.
-func (f *feeder) checkOrigin(ctx context.Context, a remoteFeed) error {
+func (f *stdinFeeder) checkOrigin(ctx context.Context, a remoteFeedRequest) error {
 	if f.trust == nil {
 		return nil
 	}

@@ -46,7 +46,7 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	check("that copy, found by the owner's key", submit(owner, "key"), false)
 	for _, parent := range []bool{true, false} {
 		host := s.NewHost(worker.Job{Task: own, Trusted: parent})
-		id := must[any](t)(host.spawn(owner, hostAsk{Program: "#!/bin/sh"}))
+		id := must[any](t)(host.spawn(owner, hostCallArgs{Program: "#!/bin/sh"}))
 		check("a child", must[uint64](t)(strconv.ParseUint(id.(string), 10, 64)), parent)
 	}
 	_, err := s.submitter.submit(others, TaskAsk{Command: []string{"sh"}, Runtime: own.Runtime})
@@ -56,8 +56,8 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 
 	typed := worker.StdinChunk{Data: []byte("ls")}
 	other := worker.StdinChunk{Data: []byte("id")}
-	defer must[func()](t)(s.trust.Lend(t.Context(), remoteFeed{own.ID, typed}.mark()))()
-	for part, want := range map[*remoteFeed]error{
+	defer must[func()](t)(s.trust.Lend(t.Context(), remoteFeedRequest{own.ID, typed}.mark()))()
+	for part, want := range map[*remoteFeedRequest]error{
 		{own.ID, typed}: nil, {own.ID, other}: fault.Permission, {foreign.ID, other}: nil,
 	} {
 		// Relayed requests come from the daemon, which is a process of the owner.

@@ -14,12 +14,12 @@ import (
 	"dfs/sched/worker"
 )
 
-// tasks shows, awaits and changes tasks that were submitted.
-type tasks struct {
-	log     planeLog
-	topics  *topics
+// taskHandler shows, awaits and changes tasks that were submitted.
+type taskHandler struct {
+	log     stateClient
+	topics  *topicWatcher
 	secrets secretStore // nil: this peer runs no tasks
-	signals *signals
+	signals *signalSender
 	closed  closedBatches
 }
 
@@ -31,7 +31,7 @@ type secretStore interface {
 	SecretsOlderThan(age time.Duration) (names []string)
 }
 
-func (t *tasks) routes(mux *http.ServeMux) {
+func (t *taskHandler) routes(mux *http.ServeMux) {
 	handle(mux, "task/info", t.info)
 	handle(mux, "task/list", t.list)
 	handle(mux, "task/history", t.history)
@@ -50,7 +50,7 @@ func (t *tasks) routes(mux *http.ServeMux) {
 
 // find returns a task by its id or the beginning of its id. The error is of kind fault.NotExist, or fault.Invalid if
 // several ids begin like that.
-func (t *tasks) find(ctx context.Context, text string) (plane.Task, error) {
+func (t *taskHandler) find(ctx context.Context, text string) (plane.Task, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
 		return plane.Task{}, fault.New("task", fault.Invalid, "%q is not the id of a task", text)
@@ -80,7 +80,7 @@ func (t *tasks) find(ctx context.Context, text string) (plane.Task, error) {
 }
 
 // each calls fn with all tasks that the caller can see, from the given id on.
-func (t *tasks) each(ctx context.Context, from uint64, fn func(plane.Task)) error {
+func (t *taskHandler) each(ctx context.Context, from uint64, fn func(plane.Task)) error {
 	for {
 		r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTasks, From: from})
 		if err != nil {
@@ -99,7 +99,7 @@ func (t *tasks) each(ctx context.Context, from uint64, fn func(plane.Task)) erro
 }
 
 // describe returns the TaskInfo of x. For a confidential task, only the submitting peer can add the secret fields.
-func (t *tasks) describe(x plane.Task) TaskInfo {
+func (t *taskHandler) describe(x plane.Task) TaskInfo {
 	if x.Private != "" && t.secrets != nil && x.Home == t.log.Self() {
 		if secret, err := t.secrets.Secret(x.Private); err == nil {
 			x.Name = secret.Spec.Name
@@ -117,13 +117,13 @@ func (t *tasks) describe(x plane.Task) TaskInfo {
 }
 
 // document is like describe, but also sets Schema, as a top-level answer needs.
-func (t *tasks) document(x plane.Task) TaskInfo {
+func (t *taskHandler) document(x plane.Task) TaskInfo {
 	doc := t.describe(x)
 	doc.Schema = Schema
 	return doc
 }
 
-func (t *tasks) info(ctx context.Context, a TaskName) (TaskInfo, error) {
+func (t *taskHandler) info(ctx context.Context, a TaskName) (TaskInfo, error) {
 	x, err := t.find(ctx, a.ID)
 	if err != nil {
 		return TaskInfo{}, err
@@ -136,7 +136,7 @@ func (t *tasks) info(ctx context.Context, a TaskName) (TaskInfo, error) {
 }
 
 // list returns the tasks that have not ended, the oldest first.
-func (t *tasks) list(ctx context.Context, a TaskPage) (Tasks, error) {
+func (t *taskHandler) list(ctx context.Context, a TaskPage) (Tasks, error) {
 	doc := Tasks{Schema: Schema, Tasks: []TaskInfo{}}
 	err := t.each(ctx, 0, func(x plane.Task) {
 		switch {
@@ -151,7 +151,7 @@ func (t *tasks) list(ctx context.Context, a TaskPage) (Tasks, error) {
 }
 
 // wait returns a task once it has ended.
-func (t *tasks) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
+func (t *taskHandler) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
 	bound, cancel := within(ctx, a.Timeout)
 	defer cancel()
 
@@ -176,7 +176,7 @@ func (t *tasks) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
 // ended waits until a task has ended, and returns it. It reads the local replica, so that waiting clients cost the
 // cluster nothing. But a user may have run "dfsctl task retry" a moment ago, while the replica still shows the old
 // failure. So if the first read shows a failed or cancelled task, ended reads again with a quorum.
-func (t *tasks) ended(ctx context.Context, id uint64) (x plane.Task, err error) {
+func (t *taskHandler) ended(ctx context.Context, id uint64) (x plane.Task, err error) {
 	var failed error // error of the first read; after errors of later reads, ended keeps waiting
 	again := false
 	err = t.topics.until(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
@@ -196,7 +196,9 @@ func (t *tasks) ended(ctx context.Context, id uint64) (x plane.Task, err error) 
 }
 
 // until waits until wanted accepts the state of a task, and returns the task.
-func (t *tasks) until(ctx context.Context, id uint64, wanted func(plane.TaskState) bool) (x plane.Task, err error) {
+func (t *taskHandler) until(
+	ctx context.Context, id uint64, wanted func(plane.TaskState) bool,
+) (x plane.Task, err error) {
 	err = t.topics.until(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
 		x = first(r.Tasks)
@@ -207,7 +209,7 @@ func (t *tasks) until(ctx context.Context, id uint64, wanted func(plane.TaskStat
 
 // cancel ends a task. The program gets TERM, and KILL if it does not end in time. cancel returns when all processes of
 // the task have ended. With a.Now it returns as soon as the cancellation is in the log.
-func (t *tasks) cancel(ctx context.Context, a TaskName) (TaskInfo, error) {
+func (t *taskHandler) cancel(ctx context.Context, a TaskName) (TaskInfo, error) {
 	x, err := t.find(ctx, a.ID)
 	if err != nil {
 		return TaskInfo{}, err
@@ -245,7 +247,7 @@ func hadEnded(x plane.Task) error {
 	return aboutTask(x.ID, fault.New("task cancel", fault.Conflict, "%d had ended: %s", x.ID, x.State))
 }
 
-func (t *tasks) retry(ctx context.Context, a TaskName) (Done, error) {
+func (t *taskHandler) retry(ctx context.Context, a TaskName) (Done, error) {
 	x, err := t.find(ctx, a.ID)
 	if err == nil {
 		_, err = t.log.propose(ctx, &plane.Retry{ID: x.ID})
@@ -254,7 +256,7 @@ func (t *tasks) retry(ctx context.Context, a TaskName) (Done, error) {
 	return Done{Schema: Schema, Name: taskID(x.ID)}, err
 }
 
-func (t *tasks) move(ctx context.Context, a TaskMove) (Done, error) {
+func (t *taskHandler) move(ctx context.Context, a TaskMove) (Done, error) {
 	peer, err := t.log.findMember(ctx, "task move", a.Peer)
 	if err != nil {
 		return Done{}, err

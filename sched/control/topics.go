@@ -12,16 +12,18 @@ import (
 
 const followAgain = 200 * time.Millisecond // after the stream of changes broke
 
-// topics wakes the calls that wait for a change of a topic of the state.
-type topics struct {
+// topicWatcher wakes the calls that wait for a change of a topic of the state.
+type topicWatcher struct {
 	mu      sync.Mutex
 	waiting map[string]map[chan struct{}]struct{} // by topic
 }
 
-func newTopics() *topics { return &topics{waiting: map[string]map[chan struct{}]struct{}{}} }
+func newTopics() *topicWatcher {
+	return &topicWatcher{waiting: map[string]map[chan struct{}]struct{}{}}
+}
 
 // run follows the changes of the state until ctx ends.
-func (t *topics) run(ctx context.Context, daemon link.State) {
+func (t *topicWatcher) run(ctx context.Context, daemon link.State) {
 	for ctx.Err() == nil {
 		_ = daemon.Follow(ctx, t.changed) // a new stream first wakes all waiters, so no change is missed
 		clock.Sleep(ctx, followAgain)
@@ -29,7 +31,7 @@ func (t *topics) run(ctx context.Context, daemon link.State) {
 }
 
 // on returns a channel that receives a value whenever topic changes, and a function that unsubscribes.
-func (t *topics) on(topic string) (<-chan struct{}, func()) {
+func (t *topicWatcher) on(topic string) (<-chan struct{}, func()) {
 	ch := make(chan struct{}, 1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -48,7 +50,7 @@ func (t *topics) on(topic string) (<-chan struct{}, func()) {
 }
 
 // changed wakes the calls that wait for one of names; nil wakes all.
-func (t *topics) changed(names []string) {
+func (t *topicWatcher) changed(names []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if names == nil {
@@ -61,7 +63,7 @@ func (t *topics) changed(names []string) {
 	}
 }
 
-func (t *topics) wakeLocked(topic string) {
+func (t *topicWatcher) wakeLocked(topic string) {
 	for ch := range t.waiting[topic] {
 		clock.Wake(ch)
 	}
@@ -69,7 +71,9 @@ func (t *topics) wakeLocked(topic string) {
 
 // until calls look once and after every change of topic, until look is done or fails. It keeps waiting while the daemon
 // cannot be reached. The error is of kind fault.Timeout if the time limit of ctx has passed.
-func (t *topics) until(ctx context.Context, topic string, look func(context.Context) (done bool, err error)) error {
+func (t *topicWatcher) until(
+	ctx context.Context, topic string, look func(context.Context) (done bool, err error),
+) error {
 	changed, off := t.on(topic)
 	defer off()
 	for {

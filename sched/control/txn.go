@@ -57,7 +57,7 @@ type Committed struct {
 	Found     []*Entry `json:"found"`
 }
 
-func (k *keys) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
+func (k *kvHandler) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
 	op, err := q.op()
 	if err != nil {
 		return doc, err
@@ -99,7 +99,7 @@ func (k *keys) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
 }
 
 // lease returns the lease to which a transaction binds its new values; 0: none.
-func (k *keys) lease(ctx context.Context, q KVTxn) (uint64, error) {
+func (k *kvHandler) lease(ctx context.Context, q KVTxn) (uint64, error) {
 	if q.TTL <= 0 && q.Hold == nil {
 		return q.Lease, nil
 	}

@@ -60,7 +60,7 @@ func answerValue(answer map[string]any, name string, b []byte) {
 }
 
 // asStored changes conditions on values that are marked texts: they hold if the text is equal.
-func (k *keys) asStored(ctx context.Context, conditions []kv.Condition) error {
+func (k *kvHandler) asStored(ctx context.Context, conditions []kv.Condition) error {
 	for i, c := range conditions {
 		if c.Field != kv.Value || c.Absent || !json.Valid(c.Value) {
 			continue

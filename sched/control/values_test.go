@@ -77,7 +77,7 @@ func FuzzValues(f *testing.F) {
 		if len(all) != 1 || all[0].bad != nil {
 			t.Skip()
 		}
-		in := (&fields{m: all[0].m, body: all[0].body}).raw("v")
+		in := (&messageFields{m: all[0].m, body: all[0].body}).raw("v")
 		if out := compact(valueOf(stored(in))); !same1(in, out) {
 			t.Errorf("%s came back as %s", in, out)
 		}

@@ -8,28 +8,28 @@ import (
 	"dfs/sched/plane"
 )
 
-// lines groups the calls that wait for the same thing, such as a message of one queue. In each group, called a line,
-// only the call that holds the line's lock checks the state. So a change of the state costs the same for one waiting
-// call and for a thousand.
-type lines struct {
+// waitLines groups the calls that wait for the same thing, such as a message of one queue. In each group, called a
+// line, only the call that holds the line's lock checks the state. So a change of the state costs the same for one
+// waiting call and for a thousand.
+type waitLines struct {
 	mu  sync.Mutex
-	all map[string]*line
+	all map[string]*waitLine
 }
 
-type line struct {
+type waitLine struct {
 	ctxMutex
 	members int
 }
 
-func newLines() *lines { return &lines{all: map[string]*line{}} }
+func newLines() *waitLines { return &waitLines{all: map[string]*waitLine{}} }
 
 // join returns the line with a name. The caller must leave it.
-func (l *lines) join(name string) (its ctxMutex, leave func()) {
+func (l *waitLines) join(name string) (its ctxMutex, leave func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	x := l.all[name]
 	if x == nil {
-		x = &line{ctxMutex: newCtxMutex()}
+		x = &waitLine{ctxMutex: newCtxMutex()}
 		l.all[name] = x
 	}
 
@@ -44,10 +44,10 @@ func (l *lines) join(name string) (its ctxMutex, leave func()) {
 	}
 }
 
-// sharedReads lets concurrent calls with the same question share one read of the local replica. A call never joins a
+// readCoalescer lets concurrent calls with the same question share one read of the local replica. A call never joins a
 // read that has already begun, so its answer is at least as new as the call.
-type sharedReads struct {
-	log planeLog
+type readCoalescer struct {
+	log stateClient
 
 	mu   sync.Mutex
 	last map[string]*sharedRead // by topic: the newest, which may not have begun
@@ -59,13 +59,13 @@ type sharedRead struct {
 	err          error
 }
 
-func newSharedReads(log planeLog) *sharedReads {
-	return &sharedReads{log: log, last: map[string]*sharedRead{}}
+func newSharedReads(log stateClient) *readCoalescer {
+	return &readCoalescer{log: log, last: map[string]*sharedRead{}}
 }
 
 // ask answers a. All calls with the same topic must pass the same a. The callers share the reply, so they must not
 // change it.
-func (q *sharedReads) ask(ctx context.Context, topic string, a plane.Ask) (plane.Reply, error) {
+func (q *readCoalescer) ask(ctx context.Context, topic string, a plane.Ask) (plane.Reply, error) {
 	q.mu.Lock()
 	x := q.last[topic]
 	if before := x; x == nil || clock.Closed(x.begun) {
@@ -83,7 +83,7 @@ func (q *sharedReads) ask(ctx context.Context, topic string, a plane.Ask) (plane
 	}
 }
 
-func (q *sharedReads) run(ctx context.Context, topic string, a plane.Ask, x, before *sharedRead) {
+func (q *readCoalescer) run(ctx context.Context, topic string, a plane.Ask, x, before *sharedRead) {
 	if before != nil {
 		<-before.ended
 	}

@@ -125,7 +125,7 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 		// Resize fails only if the program has ended.
 		j.Feed.Resized(func(columns, rows uint16) { _ = p.Resize(runner.Size{Columns: columns, Rows: rows}) })
 	}
-	return process{p, host, j.Feed, s.pythonAdvice(j, options)}, nil
+	return taskProcess{p, host, j.Feed, s.pythonAdvice(j, options)}, nil
 }
 
 // pythonAdvice returns the first line for the error of a script that Starlark has run in place of python3, or "".
@@ -209,13 +209,13 @@ func hostname(peer string, token uint64) string {
 }
 
 var (
-	_ worker.Process         = process{}
-	_ worker.RuntimeReporter = process{}
-	_ worker.Signaler        = process{}
+	_ worker.Process         = taskProcess{}
+	_ worker.RuntimeReporter = taskProcess{}
+	_ worker.Signaler        = taskProcess{}
 )
 
-// process is a runner.Process with the methods of worker.Process.
-type process struct {
+// taskProcess is a runner.Process with the methods of worker.Process.
+type taskProcess struct {
 	*runner.Process
 	host   *control.Host
 	feed   *worker.Feed
@@ -223,7 +223,7 @@ type process struct {
 }
 
 // Signal implements worker.Signaler.
-func (p process) Signal(name string) error {
+func (p taskProcess) Signal(name string) error {
 	s, ok := runner.SignalOf(name)
 	if !ok {
 		return fault.New("signal", fault.Invalid, "there is no signal %q", name)
@@ -232,10 +232,10 @@ func (p process) Signal(name string) error {
 }
 
 // LackedRuntime implements worker.RuntimeReporter.
-func (p process) LackedRuntime() bool { return p.Process.Wait().LackedRuntime }
+func (p taskProcess) LackedRuntime() bool { return p.Process.Wait().LackedRuntime }
 
 // Wait implements worker.Process.
-func (p process) Wait() plane.Ending {
+func (p taskProcess) Wait() plane.Ending {
 	o := p.Process.Wait()
 	p.host.Close()
 	if p.feed != nil && o.Cause == runner.Killed {

@@ -21,7 +21,7 @@ func (o *SetAbilities) fields(f *wire.FieldCodec) { wire.Uints(f, &o.Runtimes) }
 func (*SetAbilities) check() error                { return nil }
 func (*SetAbilities) level() uint32               { return level.NoSurprises }
 
-func (o *SetAbilities) apply(m *machine) (Result, error) {
+func (o *SetAbilities) apply(m *stateMutator) (Result, error) {
 	m.save(key(keyAbilities, string(m.c.Peer[:])), o)
 	return Result{}, nil
 }

@@ -72,7 +72,7 @@ func (o *CreateArena) check() error {
 	return checkName("memory", o.Name)
 }
 
-func (o *CreateArena) apply(m *machine) (Result, error) {
+func (o *CreateArena) apply(m *stateMutator) (Result, error) {
 	var a Arena
 	if m.load(key(keyArena, o.Name), &a) {
 		return Result{}, fault.New("memory", fault.Exist, "%s", o.Name)
@@ -94,7 +94,7 @@ type DeleteArena struct{ Name string }
 func (o *DeleteArena) fields(f *wire.FieldCodec) { wire.String(f, &o.Name, NameMax) }
 func (o *DeleteArena) check() error              { return checkReference("memory", o.Name) }
 
-func (o *DeleteArena) apply(m *machine) (Result, error) {
+func (o *DeleteArena) apply(m *stateMutator) (Result, error) {
 	if _, err := m.arena(o.Name); err != nil {
 		return Result{}, err
 	}
@@ -123,7 +123,7 @@ func (o *Allocate) check() error {
 	return checkName("memory", o.Name)
 }
 
-func (o *Allocate) apply(m *machine) (Result, error) {
+func (o *Allocate) apply(m *stateMutator) (Result, error) {
 	a, err := m.arena(o.Arena)
 	if err != nil {
 		return Result{}, err
@@ -146,7 +146,7 @@ func (o *Free) check() error {
 	return cmp.Or(checkReference("memory", o.Arena), checkReference("memory", o.Name))
 }
 
-func (o *Free) apply(m *machine) (Result, error) {
+func (o *Free) apply(m *stateMutator) (Result, error) {
 	a, err := m.arena(o.Arena)
 	if err != nil {
 		return Result{}, err
@@ -170,7 +170,7 @@ type Compact struct{ Arena string }
 func (o *Compact) fields(f *wire.FieldCodec) { wire.String(f, &o.Arena, NameMax) }
 func (o *Compact) check() error              { return checkReference("memory", o.Arena) }
 
-func (o *Compact) apply(m *machine) (Result, error) {
+func (o *Compact) apply(m *stateMutator) (Result, error) {
 	a, err := m.arena(o.Arena)
 	if err != nil {
 		return Result{}, err
@@ -199,7 +199,7 @@ func (o *Compact) apply(m *machine) (Result, error) {
 	return Result{Count: int64(len(moves))}, nil
 }
 
-func (m *machine) arena(name string) (a Arena, err error) {
+func (m *stateMutator) arena(name string) (a Arena, err error) {
 	if !m.load(key(keyArena, name), &a) {
 		return a, fault.New("memory", fault.NotExist, "%s", name)
 	}

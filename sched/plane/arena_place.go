@@ -34,7 +34,7 @@ func (o *Place) check() error {
 	return (&Allocate{Arena: o.Arena, Name: o.Process}).check()
 }
 
-func (o *Place) apply(m *machine) (Result, error) {
+func (o *Place) apply(m *stateMutator) (Result, error) {
 	a, err := m.arena(o.Arena)
 	if err != nil {
 		return Result{}, err
@@ -47,7 +47,7 @@ func (o *Place) apply(m *machine) (Result, error) {
 func divided(fit string) bool { return fit == string(alloc.Buddy) || fit == string(alloc.TLSF) }
 
 // allocate allocates a block and stores a. Fit is another strategy than that of a, or "".
-func (a *Arena) allocate(m *machine, name string, size int64, fit string) (Result, error) {
+func (a *Arena) allocate(m *stateMutator, name string, size int64, fit string) (Result, error) {
 	if len(a.Blocks) >= BlocksMax {
 		return Result{}, overLimit("memory", BlocksMax, "blocks in one memory")
 	}
@@ -103,7 +103,7 @@ func (o *Vacate) fields(f *wire.FieldCodec) {
 func (*Vacate) level() uint32  { return level.Callers }
 func (o *Vacate) check() error { return (&Free{Arena: o.Arena, Name: o.Process}).check() }
 
-func (o *Vacate) apply(m *machine) (res Result, err error) {
+func (o *Vacate) apply(m *stateMutator) (res Result, err error) {
 	a, err := m.arena(o.Arena)
 	if err != nil {
 		return Result{}, err

@@ -107,8 +107,8 @@ type Lock struct {
 func (r *Reply) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.Revision)
 	wire.Bools(f, &r.More, &r.Ready)
-	wire.List(f, &r.Entries, replyMax, func(e *kv.Entry) { (*entry)(e).fields(f) })
-	wire.List(f, &r.Events, replyMax, func(e *kv.Event) { (*event)(e).fields(f) })
+	wire.List(f, &r.Entries, replyMax, func(e *kv.Entry) { (*kvEntry)(e).fields(f) })
+	wire.List(f, &r.Events, replyMax, func(e *kv.Event) { (*kvEvent)(e).fields(f) })
 	wire.List(f, &r.Sessions, SessionsMax, func(s *Session) { s.fields(f) })
 	wire.List(f, &r.Semaphores, SemaphoresMax, func(s *Semaphore) { s.fields(f) })
 	wire.List(f, &r.Queues, QueuesMax, func(q *Queue) { q.fields(f) })

@@ -37,7 +37,7 @@ func (o *Take) check() error {
 	return checkName("task take", o.Peer)
 }
 
-func (o *Take) apply(m *machine) (Result, error) {
+func (o *Take) apply(m *stateMutator) (Result, error) {
 	if _, err := m.session(o.Session); err != nil {
 		return Result{}, err
 	}
@@ -87,7 +87,7 @@ func (o *Take) apply(m *machine) (Result, error) {
 // idName returns the key under which a session records that it holds the task with this id.
 func idName(id uint64) string { return string(binary.BigEndian.AppendUint64(nil, id)) }
 
-func (m *machine) saveAttempt(t *Task) {
+func (m *stateMutator) saveAttempt(t *Task) {
 	m.save(key(keyAttempt, t.ID), &Attempt{ID: t.ID, Token: t.Token, Session: t.Session, Peer: t.Peer,
 		Terminal: t.HasTerminal(), Cancelled: t.Cancelled || t.Moving, Stopped: t.Stopped})
 	m.topic(TopicTasks)
@@ -111,7 +111,7 @@ func (o *Finish) fields(f *wire.FieldCodec) {
 }
 func (*Finish) check() error { return nil }
 
-func (o *Finish) apply(m *machine) (Result, error) {
+func (o *Finish) apply(m *stateMutator) (Result, error) {
 	s := m.schedule()
 	if err := o.record(m, s); err != nil {
 		return Result{}, err
@@ -122,7 +122,7 @@ func (o *Finish) apply(m *machine) (Result, error) {
 
 // record stores the end of the attempt, and moves the task to its next state. It updates the counts of tasks in s,
 // which the caller must save. If record returns an error, it has changed nothing.
-func (o *Finish) record(m *machine, s *Schedule) error {
+func (o *Finish) record(m *stateMutator, s *Schedule) error {
 	t, err := m.runningTask(o.ID, o.Token)
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func backoff(failures uint64) time.Duration {
 func (t *Task) Backoff() time.Duration { return backoff(max(t.Failures, 1)) }
 
 // runningTask returns a task if its running attempt has this token. Otherwise the error is of kind fault.Stale.
-func (m *machine) runningTask(id, token uint64) (Task, error) {
+func (m *stateMutator) runningTask(id, token uint64) (Task, error) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) || t.State != TaskRunning || t.Token != token {
 		return t, fault.New("task", fault.Stale, "%d is not this attempt's any more", id)
@@ -183,7 +183,7 @@ func (m *machine) runningTask(id, token uint64) (Task, error) {
 
 // endAttempt removes the running attempt of t, and gives the resources that the attempt has claimed back to the bank.
 // The caller must set the next state of t, and save t.
-func (m *machine) endAttempt(s *Schedule, t *Task) {
+func (m *stateMutator) endAttempt(s *Schedule, t *Task) {
 	m.disown(t.Session, keyTask, idName(t.ID))
 	m.delete(key(keyAttempt, t.ID))
 	m.endProcessOf(t)
@@ -196,7 +196,7 @@ func (m *machine) endAttempt(s *Schedule, t *Task) {
 }
 
 // taskAlarm is called when the alarm with this id expires. It does nothing unless the id belongs to a task.
-func (m *machine) taskAlarm(id uint64) {
+func (m *stateMutator) taskAlarm(id uint64) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) {
 		return
@@ -216,7 +216,7 @@ func (m *machine) taskAlarm(id uint64) {
 // loseTask ends an attempt whose session has ended, for example because its peer died. Normally the task becomes ready
 // for another attempt. But a task that a user has cancelled ends as cancelled. And a task fails if it was submitted
 // with --at-most-once or with standard input (Spec.Once), or if it has now lost LostMax attempts.
-func (m *machine) loseTask(id uint64) {
+func (m *stateMutator) loseTask(id uint64) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) || t.State != TaskRunning {
 		panic(fmt.Sprintf("task %d is held and does not run", id))
@@ -257,7 +257,7 @@ type Cancel struct{ ID uint64 }
 func (o *Cancel) fields(f *wire.FieldCodec) { wire.Uints(f, &o.ID) }
 func (*Cancel) check() error                { return nil }
 
-func (o *Cancel) apply(m *machine) (Result, error) {
+func (o *Cancel) apply(m *stateMutator) (Result, error) {
 	t, err := m.task(o.ID)
 	if err != nil {
 		return Result{}, err
@@ -280,7 +280,7 @@ func (o *Cancel) apply(m *machine) (Result, error) {
 }
 
 // removePending removes a pending task from the index or list in which it waits.
-func (m *machine) removePending(s *Schedule, t *Task) {
+func (m *stateMutator) removePending(s *Schedule, t *Task) {
 	switch t.Waits {
 	case ForPeer:
 		m.removeReady(t)
@@ -312,7 +312,7 @@ func (o *Move) fields(f *wire.FieldCodec) {
 
 func (o *Move) check() error { return checkName("task move", o.Peer) }
 
-func (o *Move) apply(m *machine) (Result, error) {
+func (o *Move) apply(m *stateMutator) (Result, error) {
 	t, err := m.task(o.ID)
 	switch {
 	case err != nil:
@@ -350,7 +350,7 @@ type Retry struct{ ID uint64 }
 func (o *Retry) fields(f *wire.FieldCodec) { wire.Uints(f, &o.ID) }
 func (*Retry) check() error                { return nil }
 
-func (o *Retry) apply(m *machine) (Result, error) {
+func (o *Retry) apply(m *stateMutator) (Result, error) {
 	t, err := m.task(o.ID)
 	if err != nil {
 		return Result{}, err
@@ -412,7 +412,7 @@ func (o *Keep) check() error {
 	return nil
 }
 
-func (o *Keep) apply(m *machine) (Result, error) {
+func (o *Keep) apply(m *stateMutator) (Result, error) {
 	if _, err := m.runningTask(o.ID, o.Token); err != nil {
 		return Result{}, err
 	}

@@ -113,7 +113,7 @@ func (o *SetResource) check() error {
 	return checkReference("bank", o.Name)
 }
 
-func (o *SetResource) apply(m *machine) (Result, error) {
+func (o *SetResource) apply(m *stateMutator) (Result, error) {
 	b := m.bank()
 	i := slices.Index(b.Types, o.Name)
 	if i < 0 {
@@ -178,7 +178,7 @@ func checkBank(name string, as []Amount) error {
 	return checkReference("bank", name)
 }
 
-func (o *Register) apply(m *machine) (Result, error) {
+func (o *Register) apply(m *stateMutator) (Result, error) {
 	b := m.bank()
 	claim, err := b.vector(o.Claim)
 	if err != nil {
@@ -218,7 +218,7 @@ func (o *RequestUnits) fields(f *wire.FieldCodec) {
 
 func (o *RequestUnits) check() error { return checkBank(o.Name, o.Want) }
 
-func (o *RequestUnits) apply(m *machine) (Result, error) {
+func (o *RequestUnits) apply(m *stateMutator) (Result, error) {
 	b := m.bank()
 	want, err := b.vector(o.Want)
 	if err != nil {
@@ -265,7 +265,7 @@ func (o *ReleaseUnits) fields(f *wire.FieldCodec) {
 
 func (o *ReleaseUnits) check() error { return checkBank(o.Name, o.Give) }
 
-func (o *ReleaseUnits) apply(m *machine) (Result, error) {
+func (o *ReleaseUnits) apply(m *stateMutator) (Result, error) {
 	b := m.bank()
 	give, err := b.vector(o.Give)
 	if err != nil {
@@ -301,7 +301,7 @@ type CancelRequest struct{ Name string }
 func (o *CancelRequest) fields(f *wire.FieldCodec) { wire.String(f, &o.Name, NameMax+1) }
 func (o *CancelRequest) check() error              { return checkReference("bank", o.Name) }
 
-func (o *CancelRequest) apply(m *machine) (Result, error) {
+func (o *CancelRequest) apply(m *stateMutator) (Result, error) {
 	b := m.bank()
 	model, err := b.Model()
 	if err != nil {
@@ -317,7 +317,7 @@ func (o *CancelRequest) apply(m *machine) (Result, error) {
 }
 
 // leaveBank removes a process whose session has ended.
-func (m *machine) leaveBank(name string) {
+func (m *stateMutator) leaveBank(name string) {
 	b := m.bank()
 	model, err := b.Model()
 	if err != nil {
@@ -332,13 +332,13 @@ func (m *machine) leaveBank(name string) {
 	}
 }
 
-func (m *machine) bank() *Bank {
+func (m *stateMutator) bank() *Bank {
 	var b Bank
 	m.load(key(keyBank), &b)
 	return &b
 }
 
-func (m *machine) bankResult(b *Bank, granted []banker.Request) (Result, error) {
+func (m *stateMutator) bankResult(b *Bank, granted []banker.Request) (Result, error) {
 	m.save(key(keyBank), b)
 	m.topic(TopicBank)
 	var res Result

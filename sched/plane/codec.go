@@ -13,12 +13,12 @@ import (
 	"dfs/osmodel/kv"
 )
 
-// message is an op, a result or a record.
-type message interface{ fields(*wire.FieldCodec) }
+// encodable is an op, a result or a record.
+type encodable interface{ fields(*wire.FieldCodec) }
 
-func encode(m message) []byte { return wire.AppendFields(nil, m.fields) }
+func encode(m encodable) []byte { return wire.AppendFields(nil, m.fields) }
 
-func decode(b []byte, m message) error { return wire.ReadFields(b, m.fields) }
+func decode(b []byte, m encodable) error { return wire.ReadFields(b, m.fields) }
 
 // optional is a value that may be missing.
 func optional[T any](f *wire.FieldCodec, v **T, one func(*T)) {
@@ -34,9 +34,9 @@ func optional[T any](f *wire.FieldCodec, v **T, one func(*T)) {
 
 // Op is a change of the plane's state.
 type Op interface {
-	message
+	encodable
 	check() error // finds errors that do not depend on the state
-	apply(m *machine) (Result, error)
+	apply(m *stateMutator) (Result, error)
 }
 
 // verbs has the ops by their number in the log: append only. New ops and new fields have a level method, see leveled.

@@ -52,7 +52,7 @@ func fill(v reflect.Value, n *int) {
 // encodings returns an example of each type that is stored or sent.
 func encodings() map[string]string {
 	all := map[string]string{}
-	add := func(m message) {
+	add := func(m encodable) {
 		n := 0
 		fill(reflect.ValueOf(m).Elem(), &n)
 		if op, ok := m.(Op); ok {
@@ -66,11 +66,12 @@ func encodings() map[string]string {
 			add(fresh())
 		}
 	}
-	for _, m := range []message{
+	for _, m := range []encodable{
 		&Alarm{}, &Arena{}, &Attempt{}, &Bank{}, &Batch{}, &Input{}, &Listener{}, &Message{}, &Process{}, &Queue{},
 		&Ready{},
 		&Result{}, &Schedule{}, &Semaphore{}, &Session{}, &Task{}, &Report{}, &Ask{}, &Reply{}, &Account{},
-		&counters{}, &entry{}, &event{}, &cachedResult{}, &owned{}, &runTime{}, new(count), &Limit{}, &Claimant{},
+		&stateCounters{}, &kvEntry{}, &kvEvent{}, &cachedResult{}, &ownedEntry{}, &runTimeEstimate{}, new(countRecord),
+		&Limit{}, &Claimant{},
 		&Spec{}, &Ending{},
 	} {
 		add(m)

@@ -23,7 +23,7 @@ func TestNewNamesFollowTheFrozenTable(t *testing.T) {
 func TestNamesOfALaterCompilerStayReachable(t *testing.T) {
 	tx := newWorld(t).kv.Begin(1 << 20)
 	defer tx.Close()
-	m := &machine{tx: tx}
+	m := &stateMutator{tx: tx}
 	for _, op := range []Op{&CreateQueue{Name: laterName}, &CreateSemaphore{Name: laterName}} {
 		if _, err := op.apply(m); err != nil { // without the check of the name
 			t.Fatal(err)

@@ -16,19 +16,19 @@ import (
 type Graph struct {
 	resources []string
 	free      []int64
-	processes []process
+	processes []graphProcess
 	resource  map[string]int // index by name
 	process   map[string]int
 }
 
-// process is a node. It holds and wants units of resources, which it names by their index.
-type process struct {
+// graphProcess is a node. It holds and wants units of resources, which it names by their index.
+type graphProcess struct {
 	name         string
 	born         uint64 // its newest session
-	holds, wants []units
+	holds, wants []resourceUnits
 }
 
-type units struct {
+type resourceUnits struct {
 	resource int
 	n        int64
 }
@@ -52,21 +52,21 @@ func (g *Graph) Resource(name string, n int64) int {
 // Holds notes that process holds n units of a resource. Born orders processes by age.
 func (g *Graph) Holds(process, resource string, n int64, born uint64) {
 	p := g.addProcess(process, born)
-	p.holds = append(p.holds, units{g.Resource(resource, 0), n})
+	p.holds = append(p.holds, resourceUnits{g.Resource(resource, 0), n})
 }
 
 // Wants notes that process waits for n units of a resource.
 func (g *Graph) Wants(process, resource string, n int64, born uint64) {
 	p := g.addProcess(process, born)
-	p.wants = append(p.wants, units{g.Resource(resource, 0), n})
+	p.wants = append(p.wants, resourceUnits{g.Resource(resource, 0), n})
 }
 
-func (g *Graph) addProcess(name string, born uint64) *process {
+func (g *Graph) addProcess(name string, born uint64) *graphProcess {
 	i, known := g.process[name]
 	if !known {
 		i = len(g.processes)
 		g.process[name] = i
-		g.processes = append(g.processes, process{name: name})
+		g.processes = append(g.processes, graphProcess{name: name})
 	}
 	p := &g.processes[i]
 	p.born = max(p.born, born)
@@ -102,8 +102,8 @@ func (g *Graph) Check() (d Deadlock) {
 }
 
 // lacks reports whether a process wants more than is free.
-func (p *process) lacks(free []int64) bool {
-	return slices.ContainsFunc(p.wants, func(w units) bool { return w.n > free[w.resource] })
+func (p *graphProcess) lacks(free []int64) bool {
+	return slices.ContainsFunc(p.wants, func(w resourceUnits) bool { return w.n > free[w.resource] })
 }
 
 // stuck returns the processes that hold something and can never go on, and the free units after all others have ended.
@@ -195,7 +195,7 @@ func (g *Graph) victims(stuck []int) []string {
 		}
 	}
 
-	row := func(us []units) []int64 {
+	row := func(us []resourceUnits) []int64 {
 		v := make([]int64, len(free))
 		for _, u := range us {
 			if k, known := column[u.resource]; known {
@@ -315,7 +315,7 @@ func (g *Graph) addBank(b Bank, owner func(uint64) string) {
 }
 
 // cycleOf returns the cycle on which the process of a session is, or nil.
-func (m *machine) cycleOf(session uint64) []string {
+func (m *stateMutator) cycleOf(session uint64) []string {
 	r, err := View{r: m.tx}.answerGraph()
 	if err != nil {
 		m.fail(err)

@@ -22,7 +22,7 @@ func (o *Excuse) fields(f *wire.FieldCodec) { wire.Uints(f, &o.Session) }
 func (*Excuse) check() error                { return nil }
 func (*Excuse) level() uint32               { return level.Everyday }
 
-func (o *Excuse) apply(m *machine) (Result, error) {
+func (o *Excuse) apply(m *stateMutator) (Result, error) {
 	if _, err := m.session(o.Session); err != nil {
 		return Result{}, err
 	}
@@ -30,4 +30,6 @@ func (o *Excuse) apply(m *machine) (Result, error) {
 	return Result{}, nil
 }
 
-func (m *machine) excused(session uint64) bool { return m.load(key(keyExcused, session), &Excuse{}) }
+func (m *stateMutator) excused(session uint64) bool {
+	return m.load(key(keyExcused, session), &Excuse{})
+}

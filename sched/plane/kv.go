@@ -8,13 +8,13 @@ import (
 	"dfs/osmodel/kv"
 )
 
-// entry and event are the types of the model with an encoding.
+// kvEntry and event are the types of the model with an encoding.
 type (
-	entry kv.Entry
-	event kv.Event
+	kvEntry kv.Entry
+	kvEvent kv.Event
 )
 
-func (e *entry) fields(f *wire.FieldCodec) {
+func (e *kvEntry) fields(f *wire.FieldCodec) {
 	wire.String(f, &e.Key, KeyMax)
 	wire.OwnBytes(f, &e.Value, ValueMax)
 	wire.Uints(f, &e.Created)
@@ -23,19 +23,19 @@ func (e *entry) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &e.Lease)
 }
 
-func (e *event) fields(f *wire.FieldCodec) {
-	(*entry)(&e.Entry).fields(f)
+func (e *kvEvent) fields(f *wire.FieldCodec) {
+	(*kvEntry)(&e.Entry).fields(f)
 	wire.Bools(f, &e.Deleted)
 }
 
-// owned is a stored entry with the user and the peer that set it last. It counts for their quotas.
-type owned struct {
-	entry
+// ownedEntry is a stored entry with the user and the peer that set it last. It counts for their quotas.
+type ownedEntry struct {
+	kvEntry
 	User, Peer string
 }
 
-func (e *owned) fields(f *wire.FieldCodec) {
-	e.entry.fields(f)
+func (e *ownedEntry) fields(f *wire.FieldCodec) {
+	e.kvEntry.fields(f)
 	wire.String(f, &e.User, OwnerMax)
 	wire.String(f, &e.Peer, OwnerMax)
 }
@@ -114,7 +114,7 @@ func checkKV(k string, v []byte) error {
 	return nil
 }
 
-func (o *Commit) apply(m *machine) (Result, error) {
+func (o *Commit) apply(m *stateMutator) (Result, error) {
 	c := m.counters()
 	before := *c
 
@@ -131,7 +131,7 @@ func (o *Commit) apply(m *machine) (Result, error) {
 		had = append(had, *m.account(name))
 	}
 
-	mem := &memory{m: m, user: o.User, peer: o.Peer}
+	mem := &kvMemory{m: m, user: o.User, peer: o.Peer}
 	out := kv.Run(mem, t, c.Revision+1)
 	if mem.refused != nil {
 		return Result{}, mem.refused
@@ -167,28 +167,28 @@ func shown(t kv.Txn, o kv.Outcome) []*kv.Entry {
 	return o.Found
 }
 
-// memory is the replicated map as a Memory of the model.
-type memory struct {
-	m          *machine
+// kvMemory is the replicated map as a Memory of the model.
+type kvMemory struct {
+	m          *stateMutator
 	user, peer string // who sets keys
 	refused    error  // why a key could not be bound to a session
 }
 
-var _ kv.Memory = (*memory)(nil)
+var _ kv.Memory = (*kvMemory)(nil)
 
 // Load implements kv.Memory.
-func (x *memory) Load(k string) (kv.Entry, bool) {
+func (x *kvMemory) Load(k string) (kv.Entry, bool) {
 	e, ok := x.load(k)
-	return kv.Entry(e.entry), ok
+	return kv.Entry(e.kvEntry), ok
 }
 
-func (x *memory) load(k string) (e owned, ok bool) {
+func (x *kvMemory) load(k string) (e ownedEntry, ok bool) {
 	ok = x.m.load(key(keyEntry, k), &e)
 	return e, ok
 }
 
 // Store implements kv.Memory.
-func (x *memory) Store(e kv.Entry) {
+func (x *kvMemory) Store(e kv.Entry) {
 	old, there := x.load(e.Key)
 	if there {
 		x.count(old, -1)
@@ -203,13 +203,13 @@ func (x *memory) Store(e kv.Entry) {
 		}
 	}
 
-	now := owned{entry(e), x.user, x.peer}
+	now := ownedEntry{kvEntry(e), x.user, x.peer}
 	x.count(now, 1)
 	x.m.save(key(keyEntry, e.Key), &now)
 }
 
 // Remove implements kv.Memory.
-func (x *memory) Remove(e kv.Entry) {
+func (x *kvMemory) Remove(e kv.Entry) {
 	if e.Lease != 0 {
 		x.m.disown(e.Lease, keyEntry, e.Key)
 	}
@@ -218,7 +218,7 @@ func (x *memory) Remove(e kv.Entry) {
 	x.m.delete(key(keyEntry, e.Key))
 }
 
-func (x *memory) count(e owned, sign int) {
+func (x *kvMemory) count(e ownedEntry, sign int) {
 	size := uint64(sign * (len(e.Key) + len(e.Value)))
 	c := x.m.counters()
 	c.Keys += uint64(sign)
@@ -231,9 +231,9 @@ func (x *memory) count(e owned, sign int) {
 }
 
 // dropKeys deletes the keys of an ended session, as one revision.
-func (m *machine) dropKeys(keys []string) {
+func (m *stateMutator) dropKeys(keys []string) {
 	var events []kv.Event
-	mem := &memory{m: m}
+	mem := &kvMemory{m: m}
 	for _, k := range keys {
 		if e, ok := mem.Load(k); ok {
 			mem.Remove(e)
@@ -244,7 +244,7 @@ func (m *machine) dropKeys(keys []string) {
 }
 
 // record adds events as the next revision, and removes the oldest ones above the limit.
-func (m *machine) record(events []kv.Event) {
+func (m *stateMutator) record(events []kv.Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -252,7 +252,7 @@ func (m *machine) record(events []kv.Event) {
 	c := m.counters()
 	c.Revision++
 	for i, e := range events {
-		b := encode((*event)(&e))
+		b := encode((*kvEvent)(&e))
 		m.put(key(keyEvent, c.Revision, uint64(i)), b)
 		c.Events++
 		c.EventLen += uint64(len(b))
@@ -265,7 +265,7 @@ func (m *machine) record(events []kv.Event) {
 }
 
 // forgetRevision removes the events of the oldest revision.
-func (m *machine) forgetRevision() {
+func (m *stateMutator) forgetRevision() {
 	c := m.counters()
 	oldest := c.Compacted + 1
 	ks, vs := m.keys(key(keyEvent, oldest), nil, OwnedMax)

@@ -227,7 +227,7 @@ func TestSemaphoresAreLinearizable(t *testing.T) { testLinearizable(t, linear.Se
 func TestQueuesAreLinearizable(t *testing.T)     { testLinearizable(t, linear.Queues) }
 
 // testLinearizable lets clients work on three peers under faults.
-func testLinearizable(t *testing.T, kind linear.Kind) {
+func testLinearizable(t *testing.T, kind linear.Workload) {
 	for range rounds() {
 		seed := testenv.Seed(t)
 		var ops []porcupine.Operation
@@ -237,7 +237,7 @@ func testLinearizable(t *testing.T, kind linear.Kind) {
 			defer cancel()
 			var wg sync.WaitGroup
 			wg.Go(func() { c.harm(ctx, rand.New(rand.NewPCG(seed, 1<<32))) })
-			ops = kind.Run(ctx, t, []linear.Peer{c.all[0], c.all[1], c.all[2]}, seed)
+			ops = kind.Run(ctx, t, []linear.PlanePeer{c.all[0], c.all[1], c.all[2]}, seed)
 			wg.Wait()
 		})
 		kind.Check(t, ops)

@@ -16,7 +16,7 @@ func (o *Lose) fields(f *wire.FieldCodec) {
 func (*Lose) check() error  { return nil }
 func (*Lose) level() uint32 { return level.Safety }
 
-func (o *Lose) apply(m *machine) (Result, error) {
+func (o *Lose) apply(m *stateMutator) (Result, error) {
 	if _, err := m.runningTask(o.ID, o.Token); err != nil {
 		return Result{}, err
 	}

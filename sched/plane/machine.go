@@ -53,27 +53,27 @@ func key(kind byte, parts ...any) []byte {
 
 const end = byte(0) // of a name
 
-type reader interface {
+type stateReader interface {
 	Get(key []byte) ([]byte, bool, error)
 	Scan(prefix, from []byte, fn func(key, value []byte) bool) error
 }
 
-// machine applies one op. The first error of the store is kept in err, and makes the whole op fail.
-type machine struct {
+// stateMutator applies one op. The first error of the store is kept in err, and makes the whole op fail.
+type stateMutator struct {
 	tx       state.Tx
 	c        state.ProposalContext
 	ch       Change
-	count    counters
+	count    stateCounters
 	loaded   bool
 	accounts map[string]*Account // the accounts that the op has used
-	table    *processes          // cached by an op that ends many tasks; nil: each change loads and stores the table
+	table    *processTable       // cached by an op that ends many tasks; nil: each change loads and stores the table
 	err      error
 
 	pruneLater bool // the op ends many tasks, and calls pruneEnded once
 }
 
-// counters are the counters of the whole state.
-type counters struct {
+// stateCounters are the counters of the whole state.
+type stateCounters struct {
 	Last       uint64 // the last token, id or number
 	Revision   uint64 // of the shared memory
 	Compacted  uint64 // events up to this revision are removed
@@ -88,14 +88,14 @@ type counters struct {
 	Accounts   uint64
 }
 
-func (c *counters) fields(f *wire.FieldCodec) {
+func (c *stateCounters) fields(f *wire.FieldCodec) {
 	for _, v := range []*uint64{&c.Last, &c.Revision, &c.Compacted, &c.Keys, &c.KeyBytes, &c.Events, &c.EventLen,
 		&c.Sessions, &c.Semaphores, &c.Queues, &c.Arenas, &c.Accounts} {
 		wire.Uints(f, v)
 	}
 }
 
-func (m *machine) counters() *counters {
+func (m *stateMutator) counters() *stateCounters {
 	if !m.loaded {
 		m.load(countersKey, &m.count)
 		m.loaded = true
@@ -104,7 +104,7 @@ func (m *machine) counters() *counters {
 }
 
 // finish stores the counters.
-func (m *machine) finish() {
+func (m *stateMutator) finish() {
 	m.saveAccounts()
 	if m.loaded {
 		m.save(countersKey, &m.count)
@@ -112,25 +112,25 @@ func (m *machine) finish() {
 }
 
 // token returns a number that is higher than all earlier tokens, and at least the log index.
-func (m *machine) token() uint64 {
+func (m *stateMutator) token() uint64 {
 	c := m.counters()
 	c.Last = max(c.Last+1, m.c.Index)
 	return c.Last
 }
 
-func (m *machine) topic(t string) {
+func (m *stateMutator) topic(t string) {
 	if !slices.Contains(m.ch.Topics, t) {
 		m.ch.Topics = append(m.ch.Topics, t)
 	}
 }
 
-func (m *machine) fail(err error) {
+func (m *stateMutator) fail(err error) {
 	if m.err == nil {
 		m.err = err
 	}
 }
 
-func (m *machine) load(k []byte, r message) bool {
+func (m *stateMutator) load(k []byte, r encodable) bool {
 	ok, err := load(m.tx, k, r)
 	if err != nil {
 		m.fail(err)
@@ -138,7 +138,7 @@ func (m *machine) load(k []byte, r message) bool {
 	return ok && err == nil
 }
 
-func load(tx reader, k []byte, r message) (bool, error) {
+func load(tx stateReader, k []byte, r encodable) (bool, error) {
 	b, ok, err := tx.Get(k)
 	if err != nil || !ok {
 		return false, err
@@ -149,9 +149,9 @@ func load(tx reader, k []byte, r message) (bool, error) {
 	return true, nil
 }
 
-func (m *machine) save(k []byte, r message) { m.put(k, encode(r)) }
+func (m *stateMutator) save(k []byte, r encodable) { m.put(k, encode(r)) }
 
-func (m *machine) put(k, v []byte) {
+func (m *stateMutator) put(k, v []byte) {
 	if len(v) > valueMax {
 		m.fail(fault.New("plane", fault.TooBig, "one record of more than %d bytes", valueMax))
 		return
@@ -163,14 +163,14 @@ func (m *machine) put(k, v []byte) {
 
 const valueMax = 64 << 10 // of the replicated map
 
-func (m *machine) delete(k []byte) {
+func (m *stateMutator) delete(k []byte) {
 	if err := m.tx.Delete(k); err != nil {
 		m.fail(err)
 	}
 }
 
 // keys returns at most limit keys below prefix, starting at from (nil: at the first), with their values.
-func (m *machine) keys(prefix, from []byte, limit int) (ks, vs [][]byte) {
+func (m *stateMutator) keys(prefix, from []byte, limit int) (ks, vs [][]byte) {
 	err := m.tx.Scan(prefix, from, func(k, v []byte) bool {
 		if len(ks) == limit {
 			return false
@@ -200,14 +200,14 @@ func (a *Alarm) fields(f *wire.FieldCodec) {
 	wire.String(f, &a.Queue, NameMax)
 }
 
-func (m *machine) arm(a Alarm) {
+func (m *stateMutator) arm(a Alarm) {
 	a.Stamp = m.token()
 	m.save(key(keyAlarm, a.ID), &a)
 	m.ch.Disarmed = slices.DeleteFunc(m.ch.Disarmed, func(id uint64) bool { return id == a.ID })
 	m.ch.Armed = append(m.ch.Armed, a)
 }
 
-func (m *machine) disarm(id uint64) {
+func (m *stateMutator) disarm(id uint64) {
 	m.delete(key(keyAlarm, id))
 	m.ch.Armed = slices.DeleteFunc(m.ch.Armed, func(a Alarm) bool { return a.ID == id })
 	m.ch.Disarmed = append(m.ch.Disarmed, id)
@@ -222,7 +222,7 @@ func (o *Ring) fields(f *wire.FieldCodec) {
 }
 func (*Ring) check() error { return nil }
 
-func (o *Ring) apply(m *machine) (Result, error) {
+func (o *Ring) apply(m *stateMutator) (Result, error) {
 	var a Alarm
 	if !m.load(key(keyAlarm, o.ID), &a) || a.Stamp != o.Stamp {
 		return Result{}, nil
@@ -237,7 +237,7 @@ func (o *Ring) apply(m *machine) (Result, error) {
 }
 
 // reached reports whether the cluster has reached a format level.
-func (m *machine) reached(format uint32) bool {
+func (m *stateMutator) reached(format uint32) bool {
 	now, _ := state.NewView(m.tx).Level() // an error of the store stops the replica anyway
 	return now >= format
 }

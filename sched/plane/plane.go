@@ -59,15 +59,15 @@ func (Part) Knows(body []byte) bool {
 	return state.Known(err)
 }
 
-// leveled is implemented by ops that older versions may not understand, because the op or one of its fields was added
+// leveledOp is implemented by ops that older versions may not understand, because the op or one of its fields was added
 // after the first format level. The method returns the format level that the cluster must have reached before the op
 // may be used.
-type leveled interface{ level() uint32 }
+type leveledOp interface{ level() uint32 }
 
 // LevelOf implements state.LeveledPart.
 func (Part) LevelOf(body []byte) uint32 {
 	op, err := decodeOp(body)
-	if l, ok := op.(leveled); ok && err == nil {
+	if l, ok := op.(leveledOp); ok && err == nil {
 		return l.level()
 	}
 	return level.First // an op that cannot be decoded gets here too; Apply refuses it
@@ -115,7 +115,7 @@ func (p Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, 
 		}
 	}
 
-	m := &machine{c: c}
+	m := &stateMutator{c: c}
 	var res Result
 	err = state.Try(tx, func(tx state.Tx) (err error) {
 		m.tx = tx
@@ -173,7 +173,7 @@ func (p Part) stop(tx state.Tx, op Op, bug *state.PanicError) ([]byte, any, erro
 	return encode(&Result{Stopped: why}), &Change{Topics: []string{TopicPlane}}, nil
 }
 
-func stoppedWhy(tx reader) (string, bool, error) {
+func stoppedWhy(tx stateReader) (string, bool, error) {
 	b, ok, err := tx.Get(stoppedKey)
 	return string(b), ok, err
 }
@@ -188,7 +188,7 @@ type Resume struct{}
 
 func (*Resume) fields(*wire.FieldCodec) {}
 func (*Resume) check() error            { return nil }
-func (*Resume) apply(m *machine) (Result, error) {
+func (*Resume) apply(m *stateMutator) (Result, error) {
 	m.delete(stoppedKey)
 	m.topic(TopicPlane)
 	return Result{}, nil

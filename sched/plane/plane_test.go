@@ -172,7 +172,7 @@ func TestTheSharedMemoryIsTheModel(t *testing.T) {
 // broken panics after a write.
 type broken struct{ Resume }
 
-func (*broken) apply(m *machine) (Result, error) {
+func (*broken) apply(m *stateMutator) (Result, error) {
 	m.put(key(keyEntry, "half"), nil)
 	panic("a bug")
 }

@@ -53,8 +53,8 @@ func (p *Process) equal(q *Process) bool {
 		p.Task == q.Task
 }
 
-// processes is the process table during an op.
-type processes struct {
+// processTable is the process table during an op.
+type processTable struct {
 	*proc.Table
 	tasks  map[proc.PID]uint64
 	stored map[proc.PID]*Process // as they are stored
@@ -62,9 +62,9 @@ type processes struct {
 	ended  bool                  // a death is to be saved
 }
 
-func (m *machine) processes() *processes {
+func (m *stateMutator) processes() *processTable {
 	const usual = 2 * ProcessesKept
-	ps := &processes{tasks: make(map[proc.PID]uint64, usual), stored: make(map[proc.PID]*Process, usual)}
+	ps := &processTable{tasks: make(map[proc.PID]uint64, usual), stored: make(map[proc.PID]*Process, usual)}
 	all := make([]proc.Process, 0, usual)
 	if err := each(m.tx, key(keyProcess), nil, unbounded, func(p *Process) bool {
 		all = append(all, p.Process)
@@ -75,7 +75,7 @@ func (m *machine) processes() *processes {
 		m.fail(err)
 	}
 
-	next := count(1)
+	next := countRecord(1)
 	m.load(key(keyNextProcess), &next)
 	table, err := proc.Restore(proc.Options{Max: ProcessesMax, Keep: ProcessesKept}, proc.PID(next), all)
 	if err != nil {
@@ -85,14 +85,14 @@ func (m *machine) processes() *processes {
 	return ps
 }
 
-// count is a number as a record.
-type count uint64
+// countRecord is a number as a record.
+type countRecord uint64
 
-func (c *count) fields(f *wire.FieldCodec) { wire.Uints(f, (*uint64)(c)) }
+func (c *countRecord) fields(f *wire.FieldCodec) { wire.Uints(f, (*uint64)(c)) }
 
 // saveProcesses stores the processes that have changed.
-func (m *machine) saveProcesses(ps *processes) {
-	next := count(ps.Next())
+func (m *stateMutator) saveProcesses(ps *processTable) {
+	next := countRecord(ps.Next())
 	m.save(key(keyNextProcess), &next)
 
 	for _, p := range ps.List() {
@@ -111,40 +111,40 @@ func (m *machine) saveProcesses(ps *processes) {
 }
 
 // init returns the first process of a peer.
-func (ps *processes) init(node string) (proc.PID, error) {
-	if pid := ps.Init(node); pid != 0 {
+func (pt *processTable) init(node string) (proc.PID, error) {
+	if pid := pt.Init(node); pid != 0 {
 		return pid, nil
 	}
-	return ps.AddNode(node)
+	return pt.AddNode(node)
 }
 
 // addProcessOf adds a process for the new attempt of t, unless the table is full. Its parent is the process that
-// spawned t, or else the peer's init process. The caller must save ps if ps.added is set.
-func (ps *processes) addProcessOf(t *Task) {
-	parent, err := ps.init(t.Peer)
+// spawned t, or else the peer's init process. The caller must save pt if pt.added is set.
+func (pt *processTable) addProcessOf(t *Task) {
+	parent, err := pt.init(t.Peer)
 	if err != nil {
 		t.PID = 0
 		return
 	}
-	if p, err := ps.Find(proc.PID(t.Parent)); err == nil && p.Alive() {
+	if p, err := pt.Find(proc.PID(t.Parent)); err == nil && p.Alive() {
 		parent = p.PID
 	}
 
-	pid, err := ps.Fork(parent, t.Peer, t.Name)
+	pid, err := pt.Fork(parent, t.Peer, t.Name)
 	if err != nil {
 		t.PID = 0
 		return
 	}
 
 	t.PID = uint64(pid)
-	ps.tasks[pid] = t.ID
-	_ = ps.Move(pid, proc.Ready) // a new process can become ready
-	_ = ps.Move(pid, proc.Running)
-	ps.added = true
+	pt.tasks[pid] = t.ID
+	_ = pt.Move(pid, proc.Ready) // a new process can become ready
+	_ = pt.Move(pid, proc.Running)
+	pt.added = true
 }
 
 // endProcessOf ends the process of an attempt.
-func (m *machine) endProcessOf(t *Task) {
+func (m *stateMutator) endProcessOf(t *Task) {
 	if t.PID == 0 {
 		return
 	}
@@ -212,7 +212,7 @@ func (o *Processes) check() error {
 	return nil
 }
 
-func (o *Processes) apply(m *machine) (Result, error) {
+func (o *Processes) apply(m *stateMutator) (Result, error) {
 	ps := m.processes()
 	res, err := o.do(m, ps)
 	if err != nil {
@@ -222,7 +222,7 @@ func (o *Processes) apply(m *machine) (Result, error) {
 	return res, nil
 }
 
-func (o *Processes) do(m *machine, ps *processes) (res Result, err error) {
+func (o *Processes) do(m *stateMutator, ps *processTable) (res Result, err error) {
 	pid := proc.PID(o.PID)
 	signal := proc.Signal(o.Signal)
 	var hit []proc.PID
@@ -292,7 +292,7 @@ func pause(ps *proc.Table, pid proc.PID, waits bool) error {
 }
 
 // loseNode ends the processes of a peer that are not tasks, because the machine has failed or restarted.
-func (m *machine) loseNode(node string) {
+func (m *stateMutator) loseNode(node string) {
 	ps := m.processes()
 	left := false
 	for _, p := range ps.List() {
@@ -311,7 +311,7 @@ func (m *machine) loseNode(node string) {
 	m.saveProcesses(ps)
 }
 
-func (o *Processes) create(ps *processes) (Result, error) {
+func (o *Processes) create(ps *processTable) (Result, error) {
 	parent := proc.PID(o.PID)
 	init, err := ps.init(o.Node)
 	if err != nil {
@@ -329,7 +329,7 @@ func (o *Processes) create(ps *processes) (Result, error) {
 }
 
 // signalTask applies a signal for a process to its running task.
-func (m *machine) signalTask(id uint64, s proc.Signal) {
+func (m *stateMutator) signalTask(id uint64, s proc.Signal) {
 	var t Task
 	if id == 0 || !m.load(key(keyTask, id), &t) || t.State != TaskRunning {
 		return

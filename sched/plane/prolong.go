@@ -19,7 +19,7 @@ func (o *Prolong) fields(f *wire.FieldCodec) {
 func (o *Prolong) check() error { return checkTTL("session", o.TTL) }
 func (*Prolong) level() uint32  { return level.Homes }
 
-func (o *Prolong) apply(m *machine) (Result, error) {
+func (o *Prolong) apply(m *stateMutator) (Result, error) {
 	var s Session
 	if !m.load(key(keySession, o.Session), &s) {
 		return Result{Gone: []uint64{o.Session}}, nil

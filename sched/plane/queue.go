@@ -115,7 +115,7 @@ func (o *CreateQueue) check() error {
 	return checkName("queue", o.Name)
 }
 
-func (o *CreateQueue) apply(m *machine) (Result, error) {
+func (o *CreateQueue) apply(m *stateMutator) (Result, error) {
 	var q Queue
 	there := m.load(key(keyQueue, o.Name), &q)
 	if there && q.Ending {
@@ -168,7 +168,7 @@ func (o *DeleteQueue) fields(f *wire.FieldCodec) {
 
 func (o *DeleteQueue) check() error { return checkReference("queue", o.Name) }
 
-func (o *DeleteQueue) apply(m *machine) (Result, error) {
+func (o *DeleteQueue) apply(m *stateMutator) (Result, error) {
 	q, err := m.queue(o.Name)
 	if err != nil {
 		return Result{}, err
@@ -206,17 +206,17 @@ func (o *DeleteQueue) apply(m *machine) (Result, error) {
 
 // clearInFlight disarms the alarm of a received message, and removes the message from the session that holds it. b is
 // the encoded message.
-func (m *machine) clearInFlight(queue string, b []byte) {
+func (m *stateMutator) clearInFlight(queue string, b []byte) {
 	msg := m.message(b)
 	m.disarm(msg.Receipt)
 	m.disown(msg.Holder, keyFlight, flightName(queue, msg.Receipt))
 }
 
-func (m *machine) queue(name string) (q Queue, err error) {
+func (m *stateMutator) queue(name string) (q Queue, err error) {
 	if !m.load(key(keyQueue, name), &q) {
 		return q, fault.New("queue", fault.NotExist, "%s", name)
 	}
 	return q, nil
 }
 
-func (m *machine) saveQueue(q *Queue) { m.save(key(keyQueue, q.Name), q) }
+func (m *stateMutator) saveQueue(q *Queue) { m.save(key(keyQueue, q.Name), q) }

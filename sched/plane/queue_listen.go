@@ -63,7 +63,7 @@ func (o *Listen) check() error {
 	return checkReference("queue", o.Name)
 }
 
-func (o *Listen) apply(m *machine) (Result, error) {
+func (o *Listen) apply(m *stateMutator) (Result, error) {
 	if o.Stop {
 		if invalid := checkName("queue", o.Name); invalid != nil {
 			if _, err := m.queue(o.Name); err != nil {
@@ -100,7 +100,7 @@ func (o *Listen) apply(m *machine) (Result, error) {
 }
 
 // endListen ends the wait of a session for a message, if there is one.
-func (m *machine) endListen(queue string, session uint64) {
+func (m *stateMutator) endListen(queue string, session uint64) {
 	m.disown(session, keyListener, queue)
 	m.delete(key(keyListener, queue, end, session))
 }

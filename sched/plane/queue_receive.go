@@ -35,7 +35,7 @@ func (o *Receive) check() error {
 	return checkReference("queue", o.Name)
 }
 
-func (o *Receive) apply(m *machine) (Result, error) {
+func (o *Receive) apply(m *stateMutator) (Result, error) {
 	q, err := m.queue(o.Name)
 	if err != nil {
 		return Result{}, err
@@ -68,7 +68,7 @@ func (o *Receive) apply(m *machine) (Result, error) {
 }
 
 // next returns the first message that may be received, and its key.
-func (m *machine) next(q *Queue, o *Receive) (k []byte, msg Message, ok bool) {
+func (m *stateMutator) next(q *Queue, o *Receive) (k []byte, msg Message, ok bool) {
 	if o.Session != 0 && slices.Contains(q.Subscribers, o.Session) {
 		if ks, vs := m.keys(key(keyMessage, q.Name, end, o.Session), nil, 1); len(ks) > 0 {
 			return ks[0], m.message(vs[0]), true
@@ -89,7 +89,7 @@ func (m *machine) next(q *Queue, o *Receive) (k []byte, msg Message, ok bool) {
 }
 
 // message decodes a stored message.
-func (m *machine) message(b []byte) (msg Message) {
+func (m *stateMutator) message(b []byte) (msg Message) {
 	if err := decode(b, &msg); err != nil {
 		m.fail(fault.Because("plane read", fault.Corrupt, err))
 	}
@@ -129,7 +129,7 @@ func (o *Settle) check() error {
 	return (&Receive{Name: o.Name, Visible: o.Visible}).check()
 }
 
-func (o *Settle) apply(m *machine) (Result, error) {
+func (o *Settle) apply(m *stateMutator) (Result, error) {
 	q, err := m.queue(o.Name)
 	if err != nil {
 		return Result{}, err
@@ -160,7 +160,7 @@ func (o *Settle) apply(m *machine) (Result, error) {
 }
 
 // requeue makes a received message ready again, at its old place, or makes it a dead letter.
-func (m *machine) requeue(name string, receipt uint64) {
+func (m *stateMutator) requeue(name string, receipt uint64) {
 	var msg Message
 	k := key(keyFlight, name, end, receipt)
 	q, err := m.queue(name)
@@ -189,7 +189,7 @@ func (m *machine) requeue(name string, receipt uint64) {
 }
 
 // deadLetter makes a message a dead letter. If that queue is missing or full, the message stays where it is.
-func (m *machine) deadLetter(dead string, msg Message, from string) bool {
+func (m *stateMutator) deadLetter(dead string, msg Message, from string) bool {
 	q, err := m.queue(dead)
 	if err != nil || q.room(len(msg.Body), 1) != nil {
 		return false
@@ -207,7 +207,7 @@ func (m *machine) deadLetter(dead string, msg Message, from string) bool {
 }
 
 // ready stores a message as ready.
-func (m *machine) ready(q *Queue, msg Message) {
+func (m *stateMutator) ready(q *Queue, msg Message) {
 	m.save(key(keyMessage, q.Name, end, msg.For, msg.Number), &msg)
 	q.Ready++
 	q.Bytes += uint64(len(msg.Body))

@@ -34,7 +34,7 @@ func (o *Send) check() error {
 	return checkReference("queue", o.Name)
 }
 
-func (o *Send) apply(m *machine) (Result, error) {
+func (o *Send) apply(m *stateMutator) (Result, error) {
 	q, err := m.queue(o.Name)
 	if err != nil {
 		return Result{}, err
@@ -73,7 +73,7 @@ func (q *Queue) room(bytes, n int) error {
 }
 
 // remember stores an idempotency key, and removes the oldest one above the limit.
-func (m *machine) remember(q *Queue, k string, number uint64) {
+func (m *stateMutator) remember(q *Queue, k string, number uint64) {
 	m.save(key(keyRepeat, q.Name, end, k), &Message{Number: number})
 	m.put(key(keyRepeated, q.Name, end, number), []byte(k))
 	q.Repeats++
@@ -107,7 +107,7 @@ func (o *Broadcast) fields(f *wire.FieldCodec) {
 
 func (o *Broadcast) check() error { return (&Send{Name: o.Name, Body: o.Body}).check() }
 
-func (o *Broadcast) apply(m *machine) (Result, error) {
+func (o *Broadcast) apply(m *stateMutator) (Result, error) {
 	q, err := m.queue(o.Name)
 	if err != nil {
 		return Result{}, err
@@ -136,7 +136,7 @@ func (o *Subscribe) fields(f *wire.FieldCodec) {
 
 func (o *Subscribe) check() error { return checkReference("queue", o.Name) }
 
-func (o *Subscribe) apply(m *machine) (Result, error) {
+func (o *Subscribe) apply(m *stateMutator) (Result, error) {
 	q, err := m.queue(o.Name)
 	if err != nil || slices.Contains(q.Subscribers, o.Session) {
 		return Result{}, err
@@ -153,7 +153,7 @@ func (o *Subscribe) apply(m *machine) (Result, error) {
 }
 
 // unsubscribe ends the subscription of a session, and removes the copies that only it could receive.
-func (m *machine) unsubscribe(name string, session uint64) {
+func (m *stateMutator) unsubscribe(name string, session uint64) {
 	q, err := m.queue(name)
 	if err != nil {
 		return

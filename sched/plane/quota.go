@@ -131,7 +131,7 @@ func (o *SetQuota) things() (of []string) {
 	return of
 }
 
-func (o *SetQuota) apply(m *machine) (Result, error) {
+func (o *SetQuota) apply(m *stateMutator) (Result, error) {
 	a := m.account(o.Account)
 	gone := append(o.things(), o.Lift...)
 	a.Limits = slices.DeleteFunc(a.Limits, func(l Limit) bool { return slices.Contains(gone, l.Of) })
@@ -141,7 +141,7 @@ func (o *SetQuota) apply(m *machine) (Result, error) {
 }
 
 // account returns an account, which the op may change.
-func (m *machine) account(name string) *Account {
+func (m *stateMutator) account(name string) *Account {
 	if a := m.accounts[name]; a != nil {
 		return a
 	}
@@ -156,7 +156,7 @@ func (m *machine) account(name string) *Account {
 
 // saveAccounts stores the accounts that the op has used. An account without limits and usage is removed. fault.Quota:
 // there are too many.
-func (m *machine) saveAccounts() {
+func (m *stateMutator) saveAccounts() {
 	c := m.counters
 	for _, name := range slices.Sorted(maps.Keys(m.accounts)) {
 		a := m.accounts[name]
@@ -178,7 +178,7 @@ func (m *machine) saveAccounts() {
 }
 
 // forgetAccount removes an account that only has an outdated count of tasks. fault.Quota: there is none.
-func (m *machine) forgetAccount() {
+func (m *stateMutator) forgetAccount() {
 	_, vs := m.keys(key(keyAccount), nil, AccountsMax)
 	for _, v := range vs {
 		var a Account
@@ -194,14 +194,14 @@ func (m *machine) forgetAccount() {
 	m.fail(overLimit("quota", AccountsMax, "users and peers that have something"))
 }
 
-func (m *machine) limitOf(a *Account, of string) (Limit, bool) {
+func (m *stateMutator) limitOf(a *Account, of string) (Limit, bool) {
 	var anybody Account
 	m.load(key(keyAccount, a.Anybody()), &anybody)
 	return a.Limit(of, &anybody)
 }
 
 // chargeTasks counts tasks that a user submits at a peer. fault.Quota: one of the two may not submit so many.
-func (m *machine) chargeTasks(user, peer string, tasks uint64) error {
+func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
 	for _, name := range accountsOf(user, peer) {
 		a := m.account(name)
 		l, ok := m.limitOf(a, OfTasks)
@@ -227,7 +227,7 @@ func (m *machine) chargeTasks(user, peer string, tasks uint64) error {
 
 // checkMemory refuses an op that raises an account's use of the shared memory above its limit. before has the accounts
 // as they were before the op. An account that was already above its limit may stay there, but must not grow.
-func (m *machine) checkMemory(before []Account) error {
+func (m *stateMutator) checkMemory(before []Account) error {
 	for _, was := range before {
 		a := m.account(was.Name)
 		for _, x := range []struct {

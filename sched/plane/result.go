@@ -42,7 +42,7 @@ func (r *Result) fields(f *wire.FieldCodec) {
 	optional(f, &r.KV, func(o *kv.Outcome) {
 		wire.Bools(f, &o.Held)
 		wire.List(f, &o.Found, StepsMax,
-			func(e **kv.Entry) { optional(f, e, func(e *kv.Entry) { (*entry)(e).fields(f) }) })
+			func(e **kv.Entry) { optional(f, e, func(e *kv.Entry) { (*kvEntry)(e).fields(f) }) })
 	})
 	optional(f, &r.Message, func(m *Message) { m.fields(f) })
 	wire.List(f, &r.Gone, renewedMax, func(v *uint64) { wire.Uints(f, v) })

@@ -39,7 +39,7 @@ func (x *cachedResult) fields(f *wire.FieldCodec) {
 }
 
 // cacheResult enters the result of t in the cache, if the submitter or the runtime guarantees that it is repeatable.
-func (m *machine) cacheResult(s *Schedule, t *Task) {
+func (m *stateMutator) cacheResult(s *Schedule, t *Task) {
 	if len(t.Same) == 0 || s.Results == 0 || (!t.TrustCache && !t.Repeatable) {
 		return
 	}
@@ -58,7 +58,7 @@ func (m *machine) cacheResult(s *Schedule, t *Task) {
 }
 
 // pruneResults removes the oldest results above the limit.
-func (m *machine) pruneResults(s *Schedule) {
+func (m *stateMutator) pruneResults(s *Schedule) {
 	if s.cached <= s.Results {
 		return
 	}
@@ -73,7 +73,7 @@ func (m *machine) pruneResults(s *Schedule) {
 // reuseResult looks for t in the cache of results. If it returns true, it has copied the result into t, and the caller
 // must end t. With --cached, t accepts any cached result. Without --cached, t accepts only a result that the runtime
 // has verified as repeatable.
-func (m *machine) reuseResult(s *Schedule, t *Task) bool {
+func (m *stateMutator) reuseResult(s *Schedule, t *Task) bool {
 	if len(t.Same) == 0 || s.Results == 0 {
 		return false
 	}
@@ -99,7 +99,7 @@ func (m *machine) reuseResult(s *Schedule, t *Task) bool {
 }
 
 // fresh reports whether a result is young enough. Since level.Safety, one that was stored by a wrong clock is not.
-func (m *machine) fresh(x cachedResult, s *Schedule) bool {
+func (m *stateMutator) fresh(x cachedResult, s *Schedule) bool {
 	if !clock.Ahead(time.Unix(0, x.At), time.Unix(0, m.c.Time)) {
 		return m.c.Time-x.At < s.Fresh
 	}
@@ -124,7 +124,7 @@ func (o *SetResults) check() error {
 	return nil
 }
 
-func (o *SetResults) apply(m *machine) (Result, error) {
+func (o *SetResults) apply(m *stateMutator) (Result, error) {
 	s := m.schedule()
 	s.Results = o.Most
 	s.Fresh = o.Fresh

@@ -108,7 +108,7 @@ func (t *Task) readyLists() (list, earlier string) {
 func (t *Task) readyKey(list string) []byte { return key(keyReady, t.order, list, end, t.rank, t.ID) }
 
 // makeReady makes t ready to be taken.
-func (m *machine) makeReady(s *Schedule, t *Task) {
+func (m *stateMutator) makeReady(s *Schedule, t *Task) {
 	t.Waits = ForPeer
 	t.Expected = m.expectedRunTime(t)
 	t.order = s.order
@@ -128,7 +128,7 @@ func (m *machine) makeReady(s *Schedule, t *Task) {
 }
 
 // removeReady removes t from the index of ready tasks, which it may have entered at an earlier level.
-func (m *machine) removeReady(t *Task) {
+func (m *stateMutator) removeReady(t *Task) {
 	list, earlier := t.readyLists()
 	m.delete(t.readyKey(earlier))
 	if list != earlier && m.reached(level.Everyday) {
@@ -136,13 +136,13 @@ func (m *machine) removeReady(t *Task) {
 	}
 }
 
-func (m *machine) schedule() *Schedule {
+func (m *stateMutator) schedule() *Schedule {
 	s := defaultSchedule()
 	m.load(key(keySchedule), &s)
 	return &s
 }
 
-func (m *machine) saveSchedule(s *Schedule) { m.save(key(keySchedule), s) }
+func (m *stateMutator) saveSchedule(s *Schedule) { m.save(key(keySchedule), s) }
 
 // SetDiscipline changes the order of waiting tasks, and how running ones share a peer. Zero fields mean the default.
 // Outcome More: some tasks still wait in the old order; repeat the op.
@@ -169,7 +169,7 @@ func (o *SetDiscipline) check() error {
 		disciplines)
 }
 
-func (o *SetDiscipline) apply(m *machine) (Result, error) {
+func (o *SetDiscipline) apply(m *stateMutator) (Result, error) {
 	s := m.schedule()
 	next := defaultSchedule()
 	next.Discipline = o.Discipline
@@ -204,7 +204,7 @@ func (o *SetDiscipline) apply(m *machine) (Result, error) {
 const reorderedAtOnce = 1_000
 
 // reorder moves some ready tasks to the new order. It reports whether they were the last.
-func (m *machine) reorder(s *Schedule) bool {
+func (m *stateMutator) reorder(s *Schedule) bool {
 	ks, _ := m.keys(key(keyReady, s.oldest), nil, reorderedAtOnce)
 	size := 0
 	for _, k := range ks {

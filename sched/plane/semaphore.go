@@ -74,7 +74,7 @@ func (o *CreateSemaphore) check() error {
 	return checkName("semaphore", o.Name)
 }
 
-func (o *CreateSemaphore) apply(m *machine) (Result, error) {
+func (o *CreateSemaphore) apply(m *stateMutator) (Result, error) {
 	var s Semaphore
 	if m.load(key(keySemaphore, o.Name), &s) {
 		if s.Binary == o.Binary && s.Permits == o.Permits {
@@ -105,7 +105,7 @@ func (o *DeleteSemaphore) fields(f *wire.FieldCodec) {
 
 func (o *DeleteSemaphore) check() error { return checkReference("semaphore", o.Name) }
 
-func (o *DeleteSemaphore) apply(m *machine) (Result, error) {
+func (o *DeleteSemaphore) apply(m *stateMutator) (Result, error) {
 	s, err := m.semaphore(o.Name)
 	if err != nil {
 		return Result{}, err
@@ -151,7 +151,7 @@ func (o *Wait) check() error {
 	return checkReference("semaphore", o.Name)
 }
 
-func (o *Wait) apply(m *machine) (Result, error) {
+func (o *Wait) apply(m *stateMutator) (Result, error) {
 	s, err := m.semaphore(o.Name)
 	if err != nil {
 		return Result{}, err
@@ -221,7 +221,7 @@ func (o *CancelWait) fields(f *wire.FieldCodec) {
 
 func (o *CancelWait) check() error { return checkReference("semaphore", o.Name) }
 
-func (o *CancelWait) apply(m *machine) (Result, error) {
+func (o *CancelWait) apply(m *stateMutator) (Result, error) {
 	s, err := m.semaphore(o.Name)
 	if err != nil {
 		return Result{}, err
@@ -259,7 +259,7 @@ func (o *Signal) check() error {
 	return checkReference("semaphore", o.Name)
 }
 
-func (o *Signal) apply(m *machine) (Result, error) {
+func (o *Signal) apply(m *stateMutator) (Result, error) {
 	s, err := m.semaphore(o.Name)
 	if err != nil {
 		return Result{}, err
@@ -300,7 +300,7 @@ func (o *UseUp) fields(f *wire.FieldCodec) {
 func (*UseUp) level() uint32  { return level.Callers }
 func (o *UseUp) check() error { return checkReference("semaphore", o.Name) }
 
-func (o *UseUp) apply(m *machine) (Result, error) {
+func (o *UseUp) apply(m *stateMutator) (Result, error) {
 	s, err := m.semaphore(o.Name)
 	if err != nil {
 		return Result{}, err
@@ -317,20 +317,20 @@ func (o *UseUp) apply(m *machine) (Result, error) {
 	return Result{Count: int64(s.Free())}, nil
 }
 
-func (m *machine) semaphore(name string) (s Semaphore, err error) {
+func (m *stateMutator) semaphore(name string) (s Semaphore, err error) {
 	if !m.load(key(keySemaphore, name), &s) {
 		return s, fault.New("semaphore", fault.NotExist, "%s", name)
 	}
 	return s, nil
 }
 
-func (m *machine) saveSemaphore(s *Semaphore) {
+func (m *stateMutator) saveSemaphore(s *Semaphore) {
 	s.assert()
 	m.save(key(keySemaphore, s.Name), s)
 }
 
 // settle updates the semaphore after a change of holders or waiters. The session may have nothing left there.
-func (m *machine) settle(s *Semaphore, session uint64) {
+func (m *stateMutator) settle(s *Semaphore, session uint64) {
 	m.admit(s)
 	if !slices.ContainsFunc(slices.Concat(s.Holders, s.Waiters), func(c Claimant) bool {
 		return c.Session == session
@@ -341,7 +341,7 @@ func (m *machine) settle(s *Semaphore, session uint64) {
 }
 
 // admit grants free permits to waiting sessions in order.
-func (m *machine) admit(s *Semaphore) {
+func (m *stateMutator) admit(s *Semaphore) {
 	for len(s.Waiters) > 0 && s.Waiters[0].Permits <= s.Free() && len(s.Holders) < HoldersMax {
 		c := s.Waiters[0]
 		c.Token = m.token()
@@ -352,7 +352,7 @@ func (m *machine) admit(s *Semaphore) {
 }
 
 // leaveSemaphore removes a session from a semaphore.
-func (m *machine) leaveSemaphore(name string, session uint64) {
+func (m *stateMutator) leaveSemaphore(name string, session uint64) {
 	s, err := m.semaphore(name)
 	if err != nil {
 		return
@@ -364,7 +364,7 @@ func (m *machine) leaveSemaphore(name string, session uint64) {
 }
 
 // holds reports whether the grant with a token is still valid.
-func (m *machine) holds(name string, token uint64) bool {
+func (m *stateMutator) holds(name string, token uint64) bool {
 	s, err := m.semaphore(name)
 	return err == nil && token != 0 && slices.ContainsFunc(s.Holders, func(c Claimant) bool { return c.Token == token })
 }

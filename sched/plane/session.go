@@ -61,7 +61,7 @@ func (o *Open) check() error {
 	return checkTTL("session", o.TTL)
 }
 
-func (o *Open) apply(m *machine) (Result, error) {
+func (o *Open) apply(m *stateMutator) (Result, error) {
 	c := m.counters()
 	if c.Sessions >= SessionsMax {
 		return Result{}, overLimit("session", SessionsMax, "sessions")
@@ -81,7 +81,7 @@ func (o *Renew) fields(f *wire.FieldCodec) {
 }
 func (*Renew) check() error { return nil }
 
-func (o *Renew) apply(m *machine) (Result, error) {
+func (o *Renew) apply(m *stateMutator) (Result, error) {
 	var res Result
 	for _, id := range o.Sessions {
 		var s Session
@@ -100,14 +100,14 @@ type Close struct{ Session uint64 }
 func (o *Close) fields(f *wire.FieldCodec) { wire.Uints(f, &o.Session) }
 func (*Close) check() error                { return nil }
 
-func (o *Close) apply(m *machine) (Result, error) {
+func (o *Close) apply(m *stateMutator) (Result, error) {
 	m.endSession(o.Session)
 	return Result{}, nil
 }
 
 // session returns a session, or fault.Stale if the session has ended. (fault.Ended is reserved for sessions of
 // daemons.)
-func (m *machine) session(id uint64) (Session, error) {
+func (m *stateMutator) session(id uint64) (Session, error) {
 	var s Session
 	if !m.load(key(keySession, id), &s) {
 		return s, fault.New("plane", fault.Stale, "session %d has ended", id)
@@ -116,7 +116,7 @@ func (m *machine) session(id uint64) (Session, error) {
 }
 
 // recordCancelledWait records a cancelled wait in its session, so that the Wait op is refused if it arrives late.
-func (m *machine) recordCancelledWait(id, ask uint64) {
+func (m *stateMutator) recordCancelledWait(id, ask uint64) {
 	var s Session
 	if !m.load(key(keySession, id), &s) {
 		return
@@ -127,7 +127,7 @@ func (m *machine) recordCancelledWait(id, ask uint64) {
 }
 
 // own notes that a session holds something. Its errors are of kind fault.Stale or fault.Quota.
-func (m *machine) own(id uint64, kind byte, name string) error {
+func (m *stateMutator) own(id uint64, kind byte, name string) error {
 	s, err := m.session(id)
 	if err != nil {
 		return err
@@ -148,7 +148,7 @@ func (m *machine) own(id uint64, kind byte, name string) error {
 }
 
 // disown is the opposite of own. Nothing happens if the session has ended, or does not hold this.
-func (m *machine) disown(id uint64, kind byte, name string) {
+func (m *stateMutator) disown(id uint64, kind byte, name string) {
 	k := key(keyOwned, id, kind, name)
 	_, ok, err := m.tx.Get(k)
 	if err != nil {
@@ -165,7 +165,7 @@ func (m *machine) disown(id uint64, kind byte, name string) {
 }
 
 // endSession releases everything that a session holds.
-func (m *machine) endSession(id uint64) {
+func (m *stateMutator) endSession(id uint64) {
 	var s Session
 	if !m.load(key(keySession, id), &s) {
 		return

@@ -69,7 +69,7 @@ func (o *Submit) check() error {
 	return nil
 }
 
-func (o *Submit) apply(m *machine) (Result, error) {
+func (o *Submit) apply(m *stateMutator) (Result, error) {
 	s := m.schedule()
 	if o.Key != "" {
 		var b Batch
@@ -159,7 +159,7 @@ func (o *SubmitTo) check() error {
 	return o.Submit.check()
 }
 
-func (o *SubmitTo) apply(m *machine) (Result, error) {
+func (o *SubmitTo) apply(m *stateMutator) (Result, error) {
 	o.onlyPeer = o.Peer
 	return o.Submit.apply(m)
 }
@@ -172,12 +172,12 @@ func (s *Spec) ChosenPeer() string {
 
 // waitsForItsPeer reports whether t keeps its OnlyPeer after a lost attempt and a Retry. Below level.Everyday, the
 // option is an ordinary variable.
-func (m *machine) waitsForItsPeer(t *Task) bool {
+func (m *stateMutator) waitsForItsPeer(t *Task) bool {
 	return t.ChosenPeer() != "" && m.reached(level.Everyday)
 }
 
 // checkClaims returns an error if a task claims an unknown resource, or more than the total of a resource.
-func (m *machine) checkClaims(specs []Spec) error {
+func (m *stateMutator) checkClaims(specs []Spec) error {
 	for i := range specs {
 		if len(specs[i].Claims) == 0 {
 			continue
@@ -199,7 +199,7 @@ func (m *machine) checkClaims(specs []Spec) error {
 
 // awaitDependencies records that t must wait for the unfinished tasks in t.After (dfsctl run --after). The error is
 // fault.Refused if a task in t.After has already failed or was cancelled.
-func (m *machine) awaitDependencies(t *Task) error {
+func (m *stateMutator) awaitDependencies(t *Task) error {
 	slices.Sort(t.After)
 	t.After = slices.Compact(t.After)
 	for _, id := range t.After {
@@ -220,7 +220,7 @@ func (m *machine) awaitDependencies(t *Task) error {
 
 // admitTask makes t ready, so that a peer can take it. But b, the tasks that were submitted together with t, may have a
 // limit on how many of them run at once. If that limit is reached, t waits until one of these tasks ends.
-func (m *machine) admitTask(s *Schedule, b *Batch, t *Task) {
+func (m *stateMutator) admitTask(s *Schedule, b *Batch, t *Task) {
 	if b.AtOnce > 0 && b.Active >= b.AtOnce {
 		t.Waits = ForArray
 		m.put(key(keyParked, b.First, t.ID), nil)
@@ -231,14 +231,14 @@ func (m *machine) admitTask(s *Schedule, b *Batch, t *Task) {
 }
 
 // task loads the task with this id. If there is no such task, the error is of kind fault.NotExist.
-func (m *machine) task(id uint64) (t Task, err error) {
+func (m *stateMutator) task(id uint64) (t Task, err error) {
 	if !m.load(key(keyTask, id), &t) {
 		return t, fault.New("task", fault.NotExist, "%d", id)
 	}
 	return t, nil
 }
 
-func (m *machine) saveTask(t *Task) {
+func (m *stateMutator) saveTask(t *Task) {
 	m.save(key(keyTask, t.ID), t)
 	m.topic(TopicTask(t.ID))
 }

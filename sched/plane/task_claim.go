@@ -11,7 +11,7 @@ func bankName(id uint64) string { return fmt.Sprintf("task %d", id) }
 
 // claim takes all of t's claims from the bank, or none. Granting free units to a task is always safe in the sense of
 // Banker's algorithm: the task asks for nothing more, so it can always finish and return them.
-func (m *machine) claim(t *Task) bool {
+func (m *stateMutator) claim(t *Task) bool {
 	if len(t.Claims) == 0 {
 		return true
 	}
@@ -40,7 +40,7 @@ func (m *machine) claim(t *Task) bool {
 }
 
 // unclaim gives the claims of t back.
-func (m *machine) unclaim(t *Task) {
+func (m *stateMutator) unclaim(t *Task) {
 	if len(t.Claims) > 0 {
 		m.leaveBank(bankName(t.ID))
 	}

@@ -17,7 +17,7 @@ func (o *FinishAll) fields(f *wire.FieldCodec) {
 func (*FinishAll) level() uint32 { return level.TaskBatches }
 func (*FinishAll) check() error  { return nil }
 
-func (o *FinishAll) apply(m *machine) (res Result, err error) {
+func (o *FinishAll) apply(m *stateMutator) (res Result, err error) {
 	s := m.schedule()
 	m.table = m.processes()
 	for i := range o.Ends {
@@ -63,7 +63,7 @@ func (o *SubmitAll) check() error {
 	return nil
 }
 
-func (o *SubmitAll) apply(m *machine) (res Result, err error) {
+func (o *SubmitAll) apply(m *stateMutator) (res Result, err error) {
 	for i := range o.All {
 		one, err := o.All[i].apply(m)
 		if err != nil {
@@ -84,7 +84,7 @@ func (o *CancelAll) fields(f *wire.FieldCodec) {
 func (*CancelAll) level() uint32 { return level.Programs }
 func (*CancelAll) check() error  { return nil }
 
-func (o *CancelAll) apply(m *machine) (Result, error) {
+func (o *CancelAll) apply(m *stateMutator) (Result, error) {
 	m.pruneLater = true
 	for _, id := range o.IDs {
 		if _, err := (&Cancel{ID: id}).apply(m); err != nil && fault.KindOf(err) != fault.NotExist {

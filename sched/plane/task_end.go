@@ -7,7 +7,7 @@ import (
 
 // end gives a task its final state. It then admits the next task of the array, and makes the dependents of t ready or
 // cancels them. The dependents are the tasks that name t in After (dfsctl run --after).
-func (m *machine) end(s *Schedule, t *Task, how TaskState) {
+func (m *stateMutator) end(s *Schedule, t *Task, how TaskState) {
 	active := t.Waits == ForPeer || t.Waits == ForBackoff
 	t.State = how
 	t.Waits = ForPeer
@@ -38,7 +38,7 @@ func (m *machine) end(s *Schedule, t *Task, how TaskState) {
 }
 
 // nextOfBatch lets another task of a batch start in place of one that has ended.
-func (m *machine) nextOfBatch(s *Schedule, batch uint64) {
+func (m *stateMutator) nextOfBatch(s *Schedule, batch uint64) {
 	var b Batch
 	if !m.load(key(keyBatch, batch), &b) {
 		return
@@ -67,7 +67,7 @@ const dependentsAtOnce = 100
 // more are left, it sets an alarm without delay, and the Ring op of that alarm continues. Cancelling a dependent also
 // cancels its own dependents, and so on down the chain. Therefore the op that ends t cancels nothing itself, and only
 // sets the alarm.
-func (m *machine) updateDependents(s *Schedule, t *Task) {
+func (m *stateMutator) updateDependents(s *Schedule, t *Task) {
 	if _, armed, _ := m.tx.Get(key(keyAlarm, t.ID)); t.State != TaskDone && !armed {
 		m.arm(Alarm{ID: t.ID})
 		return
@@ -89,7 +89,7 @@ func (m *machine) updateDependents(s *Schedule, t *Task) {
 	}
 }
 
-func (m *machine) updateDependent(s *Schedule, t, f *Task) {
+func (m *stateMutator) updateDependent(s *Schedule, t, f *Task) {
 	if t.State != TaskDone {
 		m.removePending(s, f)
 		f.Ending = Ending{Cause: "cancelled", Error: fmt.Sprintf("task %d, which it follows, has %s", t.ID, t.State)}
@@ -108,7 +108,7 @@ func (m *machine) updateDependent(s *Schedule, t, f *Task) {
 }
 
 // hasOpenDependency reports whether t still waits for another task.
-func (m *machine) hasOpenDependency(t *Task) bool {
+func (m *stateMutator) hasOpenDependency(t *Task) bool {
 	for _, id := range t.After {
 		if _, waits, err := m.tx.Get(key(keyDependent, id, t.ID)); err != nil || waits {
 			return true
@@ -118,7 +118,7 @@ func (m *machine) hasOpenDependency(t *Task) bool {
 }
 
 // pruneEnded removes the oldest ended tasks above the limit.
-func (m *machine) pruneEnded(s *Schedule) {
+func (m *stateMutator) pruneEnded(s *Schedule) {
 	if s.Remembered <= TasksRemembered {
 		return
 	}

@@ -17,20 +17,20 @@ const runTimePlaces = 4096
 // processor, so all peers get the same state.
 const newestWeight = 0.5
 
-// runTime is the execution time of tasks with one hash.
-type runTime struct {
+// runTimeEstimate is the execution time of tasks with one hash.
+type runTimeEstimate struct {
 	Hash  uint64
 	Takes int64 // nanoseconds
 }
 
-func (h *runTime) fields(f *wire.FieldCodec) {
+func (h *runTimeEstimate) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &h.Hash)
 	wire.Ints(f, &h.Takes)
 }
 
 // expectedRunTime returns the expected execution time of t: the given estimate, or the time of the most similar earlier
 // tasks. 0 means unknown.
-func (m *machine) expectedRunTime(t *Task) int64 {
+func (m *stateMutator) expectedRunTime(t *Task) int64 {
 	if t.Estimate > 0 {
 		return t.Estimate
 	}
@@ -42,14 +42,14 @@ func (m *machine) expectedRunTime(t *Task) int64 {
 	return 0
 }
 
-func (m *machine) runTime(hash uint64) (h runTime) {
+func (m *stateMutator) runTime(hash uint64) (h runTimeEstimate) {
 	m.load(key(keyRunTime, hash%runTimePlaces), &h)
 	return h
 }
 
 // recordRunTime adds the execution time of a successful task to the averages. That time is the task's wall time, or its
 // CPU time if the discipline has time slices.
-func (m *machine) recordRunTime(s *Schedule, t *Task) {
+func (m *stateMutator) recordRunTime(s *Schedule, t *Task) {
 	took := t.Ran
 	if s.TimeSliced() {
 		took = t.Used
@@ -57,7 +57,7 @@ func (m *machine) recordRunTime(s *Schedule, t *Task) {
 	for _, hash := range t.Like {
 		h := m.runTime(hash)
 		if h.Hash != hash {
-			h = runTime{hash, took}
+			h = runTimeEstimate{hash, took}
 		}
 		h.Takes = int64(cpu.Predictions(newestWeight, float64(h.Takes), []float64{float64(took)})[1])
 		m.save(key(keyRunTime, hash%runTimePlaces), &h)

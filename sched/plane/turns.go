@@ -13,9 +13,9 @@ import (
 const keyTurn = 'K'
 
 // noteTurn records that an attempt of t has begun.
-func (m *machine) noteTurn(t *Task) {
+func (m *stateMutator) noteTurn(t *Task) {
 	if IsMember(t.Owner) && m.reached(level.Everyday) {
-		m.save(key(keyTurn, OwnerName(t.Owner)), new(count(t.Token)))
+		m.save(key(keyTurn, OwnerName(t.Owner)), new(countRecord(t.Token)))
 	}
 }
 
@@ -34,7 +34,7 @@ func (v View) membersTurns(work []Ready, attempts []Attempt) (all []Task, err er
 	}
 
 	for _, member := range slices.Sorted(maps.Keys(waiting)) {
-		var last count
+		var last countRecord
 		if _, err := load(v.r, key(keyTurn, member), &last); err != nil {
 			return nil, err
 		}

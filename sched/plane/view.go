@@ -8,19 +8,19 @@ import (
 )
 
 // View answers questions about the state as of one index. It is as safe for concurrent use as its reader.
-type View struct{ r reader }
+type View struct{ r stateReader }
 
 // NewView returns the state in r. The caller closes r.
-func NewView(r reader) View { return View{r} }
+func NewView(r stateReader) View { return View{r} }
 
 // Stopped reports whether the plane has stopped, and why.
 func (v View) Stopped() (why string, stopped bool, err error) { return stoppedWhy(v.r) }
 
 // Get returns an entry of the shared memory.
 func (v View) Get(k string) (e kv.Entry, ok bool, err error) {
-	var o owned
+	var o ownedEntry
 	ok, err = load(v.r, key(keyEntry, k), &o)
-	return kv.Entry(o.entry), ok, err
+	return kv.Entry(o.kvEntry), ok, err
 }
 
 // List returns at most limit entries whose keys start with prefix and come after the given key, in order.
@@ -29,8 +29,8 @@ func (v View) List(prefix, after string, limit int) (es []kv.Entry, err error) {
 	if after != "" {
 		from = append(from, 0)
 	}
-	err = each(v.r, key(keyEntry, prefix), from, limit, func(e *owned) bool {
-		es = append(es, kv.Entry(e.entry))
+	err = each(v.r, key(keyEntry, prefix), from, limit, func(e *ownedEntry) bool {
+		es = append(es, kv.Entry(e.kvEntry))
 		return true
 	})
 	return es, err
@@ -55,7 +55,7 @@ func (v View) Since(from uint64, limit int) (es []kv.Event, err error) {
 
 	size := 0
 	full := false
-	err = each(v.r, key(keyEvent), key(keyEvent, from), unbounded, func(e *event) bool {
+	err = each(v.r, key(keyEvent), key(keyEvent, from), unbounded, func(e *kvEvent) bool {
 		if full = full || (len(es) > 0 && e.Modified != es[len(es)-1].Modified &&
 			(len(es) >= limit || size > askedBytes)); full {
 			return false
@@ -155,7 +155,7 @@ func (v View) Arenas() (all []Arena, err error) {
 	return all, err
 }
 
-func (v View) counters() (c counters, err error) {
+func (v View) counters() (c stateCounters, err error) {
 	_, err = load(v.r, countersKey, &c)
 	return c, err
 }
@@ -166,8 +166,8 @@ const unbounded = 1 << 30
 // false.
 func each[T any, P interface {
 	*T
-	message
-}](r reader, prefix, from []byte, limit int, fn func(P) bool) error {
+	encodable
+}](r stateReader, prefix, from []byte, limit int, fn func(P) bool) error {
 	var bad error
 	err := r.Scan(prefix, from, func(_, v []byte) bool {
 		if limit <= 0 {
@@ -188,7 +188,7 @@ func each[T any, P interface {
 	return bad
 }
 
-func must(r reader, k []byte, m message, what string) error {
+func must(r stateReader, k []byte, m encodable, what string) error {
 	ok, err := load(r, k, m)
 	if err == nil && !ok {
 		err = fault.New("plane", fault.NotExist, "%s", what)

@@ -33,11 +33,11 @@ func (r *Runner) judgeTrusted() string {
 // the path Inside.
 func (r *Runner) Bare() bool { return r.bare }
 
-// ownDir is the directory of an attempt without namespaces. It replaces the private /tmp and /run.
-type ownDir string
+// attemptDir is the directory of an attempt without namespaces. It replaces the private /tmp and /run.
+type attemptDir string
 
 // newOwnDir makes the directory, and changes s to use it.
-func newOwnDir(s *jail.Spec) (ownDir, error) {
+func newOwnDir(s *jail.Spec) (attemptDir, error) {
 	parent, err := filepath.Abs(os.TempDir())
 	if err != nil {
 		return "", err
@@ -47,7 +47,7 @@ func newOwnDir(s *jail.Spec) (ownDir, error) {
 		return "", err
 	}
 
-	d := ownDir(s.Bare)
+	d := attemptDir(s.Bare)
 	for _, dir := range []string{d.home(), d.program("")} {
 		if err == nil {
 			err = os.Mkdir(dir, 0o700)
@@ -74,16 +74,16 @@ func writeProgram(name string, program []byte) error {
 	return os.WriteFile(name, program, 0o500)
 }
 
-func (d ownDir) home() string               { return filepath.Join(string(d), "home") }
-func (d ownDir) program(name string) string { return filepath.Join(string(d), "run", name) }
+func (d attemptDir) home() string               { return filepath.Join(string(d), "home") }
+func (d attemptDir) program(name string) string { return filepath.Join(string(d), "run", name) }
 
-func (d ownDir) hasFiles() bool {
+func (d attemptDir) hasFiles() bool {
 	entries, _ := os.ReadDir(d.home()) // the program may have removed it
 	return len(entries) > 0
 }
 
 // remove also removes read-only directories. After an error, the rest is left to the machine's cleaning of /tmp.
-func (d ownDir) remove() {
+func (d attemptDir) remove() {
 	_ = filepath.WalkDir(string(d), func(name string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() {
 			_ = os.Chmod(name, 0o700)

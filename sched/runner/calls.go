@@ -12,12 +12,12 @@ import (
 
 // serveCalls answers the calls of a program until the program reports its end. It returns an error if the program has
 // died or has broken the protocol.
-func (p *Process) serveCalls(c *protocol.Conn) (protocol.Done, error) {
+func (p *Process) serveCalls(c *protocol.Conn) (protocol.DoneReport, error) {
 	for {
 		m, err := c.Read()
 		switch {
 		case err != nil:
-			return protocol.Done{}, err
+			return protocol.DoneReport{}, err
 		case m.Done != nil:
 			return *m.Done, nil
 		case m.Output != nil && m.Output.Error:
@@ -28,15 +28,16 @@ func (p *Process) serveCalls(c *protocol.Conn) (protocol.Done, error) {
 			answer := p.answer(m.Call)
 			answer.ID = m.Call.ID
 			if err := c.Write(protocol.Message{Answer: &answer}); err != nil {
-				return protocol.Done{}, err
+				return protocol.DoneReport{}, err
 			}
 		default:
-			return protocol.Done{}, fault.New("runner", fault.Invalid, "a program sent what only the runner sends")
+			return protocol.DoneReport{}, fault.New("runner", fault.Invalid,
+				"a program sent what only the runner sends")
 		}
 	}
 }
 
-func (p *Process) answer(call *protocol.Call) protocol.Answer {
+func (p *Process) answer(call *protocol.HostCall) protocol.CallAnswer {
 	var result json.RawMessage
 	err := errors.New("this task has no control plane")
 	switch {
@@ -48,9 +49,9 @@ func (p *Process) answer(call *protocol.Call) protocol.Answer {
 		result, err = p.job.Host.Call(p.calls, call.Name, call.Args)
 	}
 	if err != nil {
-		return protocol.Answer{Err: err.Error()}
+		return protocol.CallAnswer{Err: err.Error()}
 	}
-	return protocol.Answer{Result: result}
+	return protocol.CallAnswer{Result: result}
 }
 
 // input reads standard input for a program in a worker. A blocked read does not keep the attempt from ending.
@@ -59,15 +60,15 @@ func (p *Process) input() (json.RawMessage, error) {
 		return json.RawMessage(`""`), nil
 	}
 
-	type piece struct {
+	type readResult struct {
 		bytes []byte
 		err   error
 	}
-	read := make(chan piece, 1)
+	read := make(chan readResult, 1)
 	go func() {
 		b := make([]byte, 32<<10)
 		n, err := p.job.Stdin.Read(b)
-		read <- piece{b[:n], err}
+		read <- readResult{b[:n], err}
 	}()
 
 	select {
@@ -82,7 +83,7 @@ func (p *Process) input() (json.RawMessage, error) {
 }
 
 // outcome returns the outcome that a program reports.
-func (p *Process) outcome(d protocol.Done) Outcome {
+func (p *Process) outcome(d protocol.DoneReport) Outcome {
 	out := Outcome{ExitCode: d.ExitCode, Result: d.Result, Err: d.Err}
 	switch d.End {
 	case protocol.Steps:

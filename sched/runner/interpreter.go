@@ -30,7 +30,7 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 		rights += fmt.Sprint(" umask ", *j.Umask)
 	}
 
-	w, err := r.pool.take(key{j.User, rights, j.Limits.Memory, fmt.Sprint(j.Binds)})
+	w, err := r.pool.take(workerKey{j.User, rights, j.Limits.Memory, fmt.Sprint(j.Binds)})
 	if err != nil {
 		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: fault.Text(err), Runtime: runtime}}
 	}
@@ -44,7 +44,7 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 	order.Steps = j.Limits.Steps
 	err = w.conn.Write(protocol.Message{Run: order})
 
-	var done protocol.Done
+	var done protocol.DoneReport
 	if !errors.Is(err, fault.Invalid) {
 		done, err = p.serveCalls(w.conn) // also after a failed write: the worker may say why it gave up
 	}
@@ -76,17 +76,17 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 	return workerOutcome{out, done.End == protocol.Syntax || done.Pure}
 }
 
-// interpreter is a worker process that runs Starlark or wasm programs one after the other.
-type interpreter struct {
+// workerProcess is a worker process that runs Starlark or wasm programs one after the other.
+type workerProcess struct {
 	cmd    *exec.Cmd
 	limits *jail.Worker
 	conn   *protocol.Conn
 	pipes  [2]*os.File
-	stderr *head
+	stderr *prefixBuffer
 	exited chan struct{}
 	closed sync.Once // closes our ends once
 
-	key     key
+	key     workerKey
 	tasks   int // number of started tasks
 	since   time.Time
 	cpuThen time.Duration // CPU time when its task started
@@ -95,7 +95,7 @@ type interpreter struct {
 	orphan func() // called if the worker dies; cancels the task's pending call
 }
 
-func startInterpreter(binary string) (*interpreter, error) {
+func startInterpreter(binary string) (*workerProcess, error) {
 	inside, to, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -105,7 +105,8 @@ func startInterpreter(binary string) (*interpreter, error) {
 		return nil, errors.Join(err, inside.Close(), to.Close())
 	}
 
-	w := &interpreter{pipes: [2]*os.File{to, from}, conn: protocol.New(from, to, protocol.ToRunnerMax), stderr: &head{},
+	w := &workerProcess{pipes: [2]*os.File{to, from}, conn: protocol.New(from, to, protocol.ToRunnerMax),
+		stderr: &prefixBuffer{},
 		exited: make(chan struct{})}
 	w.cmd = exec.Command(binary)
 	w.cmd.Args = []string{os.Args[0], workerEntry}
@@ -135,7 +136,7 @@ func startInterpreter(binary string) (*interpreter, error) {
 	return w, nil
 }
 
-func (w *interpreter) begin(p *Process) {
+func (w *workerProcess) begin(p *Process) {
 	w.tasks++
 	w.cpuThen = w.clock()
 	w.mu.Lock()
@@ -145,7 +146,7 @@ func (w *interpreter) begin(p *Process) {
 }
 
 // end separates p from the worker. It reports whether the worker can run another program.
-func (w *interpreter) end(p *Process) bool {
+func (w *workerProcess) end(p *Process) bool {
 	w.mu.Lock()
 	w.orphan = nil
 	w.mu.Unlock()
@@ -153,7 +154,7 @@ func (w *interpreter) end(p *Process) bool {
 }
 
 // quit ends the worker and returns when it has gone. A second call does nothing.
-func (w *interpreter) quit() {
+func (w *workerProcess) quit() {
 	w.Kill()
 	<-w.exited
 	w.closed.Do(func() {
@@ -163,16 +164,16 @@ func (w *interpreter) quit() {
 	})
 }
 
-var _ body = (*interpreter)(nil)
+var _ processControl = (*workerProcess)(nil)
 
-func (w *interpreter) Freeze() error       { return w.limits.Freeze() }
-func (w *interpreter) Thaw() error         { return w.limits.Thaw() }
-func (w *interpreter) Signal(string) error { return errNoSignals }
-func (w *interpreter) Kill()               { w.cmd.Process.Kill() }
-func (w *interpreter) CPU() time.Duration  { return w.clock() - w.cpuThen }
+func (w *workerProcess) Freeze() error       { return w.limits.Freeze() }
+func (w *workerProcess) Thaw() error         { return w.limits.Thaw() }
+func (w *workerProcess) Signal(string) error { return errNoSignals }
+func (w *workerProcess) Kill()               { w.cmd.Process.Kill() }
+func (w *workerProcess) CPU() time.Duration  { return w.clock() - w.cpuThen }
 
 // clock returns the CPU time of the worker since its start.
-func (w *interpreter) clock() time.Duration {
+func (w *workerProcess) clock() time.Duration {
 	if d, err := w.limits.CPU(); err == nil {
 		return d
 	}
@@ -180,7 +181,7 @@ func (w *interpreter) clock() time.Duration {
 	return w.cmd.ProcessState.UserTime() + w.cmd.ProcessState.SystemTime()
 }
 
-func (w *interpreter) peak() int64 {
+func (w *workerProcess) peak() int64 {
 	select {
 	case <-w.exited:
 		return jail.Peak(w.cmd.ProcessState)
@@ -194,7 +195,7 @@ func (w *interpreter) peak() int64 {
 var outOfMemoryTexts = []string{"out of memory", "cannot allocate memory", "failed to allocate", "SIGSEGV"}
 
 // whyDied returns the reason why a worker died, or was killed, before its program ended.
-func (w *interpreter) whyDied(err error) Outcome {
+func (w *workerProcess) whyDied(err error) Outcome {
 	if broken, ok := protocolError(err); ok {
 		return broken
 	}
@@ -233,25 +234,25 @@ func protocolError(err error) (Outcome, bool) {
 // stderrMax is how many bytes of a worker's standard error are kept. The cause of a crash is at the beginning.
 const stderrMax = 8 << 10
 
-// head keeps the first bytes that are written to it.
-type head struct {
+// prefixBuffer keeps the first bytes that are written to it.
+type prefixBuffer struct {
 	mu   sync.Mutex
 	text []byte
 }
 
-var _ io.Writer = (*head)(nil)
+var _ io.Writer = (*prefixBuffer)(nil)
 
-func (h *head) Write(b []byte) (int, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if room := stderrMax - len(h.text); room > 0 {
-		h.text = append(h.text, b[:min(room, len(b))]...)
+func (p *prefixBuffer) Write(b []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if room := stderrMax - len(p.text); room > 0 {
+		p.text = append(p.text, b[:min(room, len(b))]...)
 	}
 	return len(b), nil
 }
 
-func (h *head) String() string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return string(h.text)
+func (p *prefixBuffer) String() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return string(p.text)
 }

@@ -57,7 +57,7 @@ type Job struct {
 type Code = protocol.Code
 
 // View is the part of the machine that a program sees.
-type View = jail.View
+type View = jail.ProgramView
 
 // Size is the size of a terminal.
 type Size struct{ Columns, Rows uint16 }
@@ -122,8 +122,8 @@ func readable(size int64) string {
 }
 
 // runMessage returns the Run message for an interpreter, with the fields that all interpreters need.
-func (j *Job) runMessage() *protocol.Run {
-	return &protocol.Run{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory, As: j.As, Umask: j.Umask}
+func (j *Job) runMessage() *protocol.RunRequest {
+	return &protocol.RunRequest{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory, As: j.As, Umask: j.Umask}
 }
 
 // programMax is small enough that the program, encoded as base64, fits into protocol.ToProgramMax.

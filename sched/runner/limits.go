@@ -13,7 +13,7 @@ const lastOutputMax = 4 << 10
 
 // nameLimits adds the limits that a failed program has met to its error, each with its remedy. The kernel counts only
 // some refusals, and a failing program often removes its temporary files. So its last words count as a sign, too.
-func nameLimits(out *Outcome, spec *jail.Spec, end jail.End, lastOutput string) {
+func nameLimits(out *Outcome, spec *jail.Spec, end jail.ExitInfo, lastOutput string) {
 	words := strings.ToLower(lastOutput + out.Err)
 	said := func(signs ...string) bool {
 		return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(words, sign) })

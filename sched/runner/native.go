@@ -54,7 +54,7 @@ func (r *Runner) native(p *Process) Outcome {
 	refused := func(why string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: why, Runtime: Native} }
 
 	spec := jail.Spec{
-		Argv: j.Command, View: j.View, Network: j.Network, Terminal: j.Terminal != nil, Weaker: j.Weaker,
+		Argv: j.Command, ProgramView: j.View, Network: j.Network, Terminal: j.Terminal != nil, Weaker: j.Weaker,
 		Memory: j.Limits.Memory, Scratch: j.Limits.Memory / 2, Processes: j.Limits.Processes,
 	}
 	spec.Binds = slices.Clone(j.Binds)
@@ -95,7 +95,7 @@ func (r *Runner) native(p *Process) Outcome {
 		spec.Argv = append(pythonCommand([]string{r.python, "-B"}, true, copied, j.Path), j.Command...)
 	}
 
-	s := &stdio{p: p}
+	s := &sandboxStdio{p: p}
 	defer s.close()
 	pipes, conn, err := s.open(spec.Talk)
 	if err != nil {
@@ -108,8 +108,8 @@ func (r *Runner) native(p *Process) Outcome {
 		return refused(fault.Text(err))
 	}
 
-	p.attach(sandbox{box})
-	var done *protocol.Done
+	p.attach(sandboxControl{box})
+	var done *protocol.DoneReport
 	if conn != nil {
 		go func() { box.Wait(); p.hangUp() }() // ends a call whose program has gone
 		if done, err = p.python(conn); err != nil && !errors.Is(err, io.EOF) {
@@ -131,7 +131,7 @@ func (r *Runner) native(p *Process) Outcome {
 	}
 
 	if spec.Bare != "" && string(spec.Dir) == home {
-		end.LeftFiles = ownDir(spec.Bare).hasFiles()
+		end.LeftFiles = attemptDir(spec.Bare).hasFiles()
 	}
 	if end.LeftFiles && out.Cause == Exited && out.ExitCode == 0 {
 		j.note("the task worked in a temporary directory, so the files that it left there are gone; " +
@@ -159,7 +159,7 @@ func (j *Job) note(text string) {
 }
 
 // sandboxOutcome derives the Outcome from the end of the sandbox and, for python3, from the program's own report.
-func sandboxOutcome(p *Process, end jail.End, done *protocol.Done) Outcome {
+func sandboxOutcome(p *Process, end jail.ExitInfo, done *protocol.DoneReport) Outcome {
 	switch {
 	case end.Refused != "":
 		return Outcome{Cause: Refused, ExitCode: max(end.Code, 1), Err: end.Refused}
@@ -175,7 +175,7 @@ func sandboxOutcome(p *Process, end jail.End, done *protocol.Done) Outcome {
 
 // python talks with a python3 program until it ends. It returns nil if the program ended without a report, for example
 // by os._exit.
-func (p *Process) python(conn *protocol.Conn) (*protocol.Done, error) {
+func (p *Process) python(conn *protocol.Conn) (*protocol.DoneReport, error) {
 	order := p.job.runMessage()
 	// the program is a file of the sandbox
 	order.Program = nil
@@ -203,7 +203,7 @@ func fileName(name string) string {
 	return name
 }
 
-// sandbox is a jail.Sandbox with the methods of body.
-type sandbox struct{ *jail.Sandbox }
+// sandboxControl is a jail.Sandbox with the methods of body.
+type sandboxControl struct{ *jail.Sandbox }
 
-var _ body = sandbox{}
+var _ processControl = sandboxControl{}

@@ -16,29 +16,29 @@ const (
 	tasksMax = 1000
 )
 
-// key selects the programs that a used worker may run: those of the same user with the same isolation.
-type key struct {
+// workerKey selects the programs that a used worker may run: those of the same user with the same isolation.
+type workerKey struct {
 	user   string
 	as     string
 	memory int64
 	binds  string
 }
 
-// pool has workers that wait for programs.
-type pool struct {
+// workerPool has workers that wait for programs.
+type workerPool struct {
 	o    Options
 	wake chan struct{} // a new worker was taken, or a used one must be watched
 
 	mu      sync.Mutex
 	closed  bool
-	watched bool           // run will look for workers that are idle for too long
-	idle    []*interpreter // the longest idle one first
+	watched bool             // run will look for workers that are idle for too long
+	idle    []*workerProcess // the longest idle one first
 }
 
-func newPool(o Options) *pool { return &pool{o: o, wake: make(chan struct{}, 1)} }
+func newPool(o Options) *workerPool { return &workerPool{o: o, wake: make(chan struct{}, 1)} }
 
 // run keeps new workers ready, and ends those that are idle for too long, until ctx ends.
-func (p *pool) run(ctx context.Context) {
+func (p *workerPool) run(ctx context.Context) {
 	var look <-chan time.Time // nil while no used worker is idle
 	for ctx.Err() == nil {
 		for p.fresh() < p.o.Warm && ctx.Err() == nil {
@@ -64,14 +64,14 @@ func (p *pool) run(ctx context.Context) {
 }
 
 // watchUsed reports whether a used worker is idle. If none is, give wakes run for the next one.
-func (p *pool) watchUsed() bool {
+func (p *workerPool) watchUsed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.watched = slices.ContainsFunc(p.idle, func(w *interpreter) bool { return w.tasks > 0 })
+	p.watched = slices.ContainsFunc(p.idle, func(w *workerProcess) bool { return w.tasks > 0 })
 	return p.watched
 }
 
-func (p *pool) fresh() int {
+func (p *workerPool) fresh() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := 0
@@ -84,7 +84,7 @@ func (p *pool) fresh() int {
 }
 
 // take returns a worker that was last used for k, or a new one.
-func (p *pool) take(k key) (*interpreter, error) {
+func (p *workerPool) take(k workerKey) (*workerProcess, error) {
 	for {
 		w, err := p.choose(k)
 		if err != nil {
@@ -99,7 +99,7 @@ func (p *pool) take(k key) (*interpreter, error) {
 	}
 }
 
-func (p *pool) choose(k key) (*interpreter, error) {
+func (p *workerPool) choose(k workerKey) (*workerProcess, error) {
 	p.mu.Lock()
 	best := -1
 	for i, w := range p.idle {
@@ -108,7 +108,7 @@ func (p *pool) choose(k key) (*interpreter, error) {
 		}
 	}
 
-	var w *interpreter
+	var w *workerProcess
 	if best >= 0 {
 		w = p.idle[best]
 		p.idle = slices.Delete(p.idle, best, best+1)
@@ -131,15 +131,15 @@ func (p *pool) choose(k key) (*interpreter, error) {
 }
 
 // give returns a worker to the pool. If too many are idle, the longest idle one is ended.
-func (p *pool) give(w *interpreter) {
+func (p *workerPool) give(w *workerProcess) {
 	w.since = time.Now()
 	p.mu.Lock()
-	var surplus *interpreter
+	var surplus *workerProcess
 	p.idle = append(p.idle, w)
 	if w.tasks > 0 && !p.watched {
 		clock.Wake(p.wake)
 	}
-	switch used := slices.IndexFunc(p.idle, func(w *interpreter) bool { return w.tasks > 0 }); {
+	switch used := slices.IndexFunc(p.idle, func(w *workerProcess) bool { return w.tasks > 0 }); {
 	case p.closed:
 		surplus = w
 		p.idle = nil
@@ -154,9 +154,9 @@ func (p *pool) give(w *interpreter) {
 	}
 }
 
-func (p *pool) expire(now time.Time) {
+func (p *workerPool) expire(now time.Time) {
 	p.mu.Lock()
-	var old, kept []*interpreter
+	var old, kept []*workerProcess
 	for _, w := range p.idle {
 		if w.tasks > 0 && now.Sub(w.since) > idleTime {
 			old = append(old, w)
@@ -173,7 +173,7 @@ func (p *pool) expire(now time.Time) {
 }
 
 // close ends all idle workers, and every one that is returned later.
-func (p *pool) close() {
+func (p *workerPool) close() {
 	p.mu.Lock()
 	p.closed = true
 	idle := p.idle

@@ -26,12 +26,12 @@ type Process struct {
 
 	changed chan struct{} // tells watch that frozen has changed
 
-	mu     sync.Mutex // may be held during system calls on body, but never while waiting for the program
-	body   body       // nil before its processes start and after they end
+	mu     sync.Mutex     // may be held during system calls on body, but never while waiting for the program
+	body   processControl // nil before its processes start and after they end
 	spent  time.Duration
 	cause  Cause // why the attempt is being killed; Exited if it is not
 	why    string
-	asked  *request // set once the program has been sent TERM
+	asked  *termRequest // set once the program has been sent TERM
 	frozen bool
 	ran    time.Duration // wall time that the attempt had run at the time since
 	since  time.Time     // when the attempt started or was last thawed
@@ -41,8 +41,8 @@ type Process struct {
 	lastOutput []byte // at most lastOutputMax bytes; guarded by mu while the program runs
 }
 
-// body controls the processes of an attempt: a worker or a sandbox.
-type body interface {
+// processControl controls the processes of an attempt: a worker or a sandbox.
+type processControl interface {
 	Freeze() error // returns once the processes have stopped
 	Thaw() error
 	Signal(name string) error // errNoSignals: the program cannot receive signals
@@ -52,8 +52,8 @@ type body interface {
 
 var errNoSignals = errors.New("cannot receive signals")
 
-// request records that the program was sent TERM, and why.
-type request struct {
+// termRequest records that the program was sent TERM, and why.
+type termRequest struct {
 	cause Cause
 	why   string
 	until time.Time // deadline at which the timer kills the program
@@ -68,7 +68,7 @@ func newProcess(ctx context.Context, j Job) *Process {
 }
 
 // run calls begin, which runs the program. Meanwhile run enforces the time limits.
-func (p *Process) run(begin engine) Outcome {
+func (p *Process) run(begin runFunc) Outcome {
 	stop := context.AfterFunc(p.ctx, func() { p.end(Killed, "cancelled") })
 	watched := make(chan struct{})
 	over := make(chan struct{})
@@ -196,7 +196,7 @@ func (p *Process) stop(cause Cause, why string, grace time.Duration) {
 
 	deaf := p.body == nil || grace <= 0 || p.body.Signal(TERM.String()) != nil
 	if !deaf {
-		p.asked = &request{cause, why, time.Now().Add(grace), time.AfterFunc(grace, func() { p.end(cause, why) })}
+		p.asked = &termRequest{cause, why, time.Now().Add(grace), time.AfterFunc(grace, func() { p.end(cause, why) })}
 	}
 	p.mu.Unlock()
 	if deaf {
@@ -250,7 +250,7 @@ func (p *Process) end(cause Cause, why string) {
 }
 
 // attach sets the processes of the attempt. Earlier requests to freeze or end it are carried out now.
-func (p *Process) attach(b body) {
+func (p *Process) attach(b processControl) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.body = b

@@ -46,7 +46,7 @@ type Runner struct {
 	o         Options
 	abilities []Ability
 	python    string // path of python3; "" if it is not installed
-	pool      *pool
+	pool      *workerPool
 	trusted   string // see Ability.Trusted
 	bare      bool   // see Bare
 
@@ -132,7 +132,7 @@ func (r *Runner) PythonMissing() string { return cmp.Or(r.missing(Python), r.mis
 func (r *Runner) missing(runtime string) string {
 	for _, a := range r.abilities {
 		if a.Runtime == runtime {
-			return prereq.Lack{Problem: a.Missing, Fix: a.Fix}.String()
+			return prereq.MissingPart{Problem: a.Missing, Fix: a.Fix}.String()
 		}
 	}
 	return "there is no runtime " + runtime
@@ -179,12 +179,12 @@ func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 	return p, nil
 }
 
-// engine runs the program of p to its end.
-type engine func(p *Process) Outcome
+// runFunc runs the program of p to its end.
+type runFunc func(p *Process) Outcome
 
 // begin chooses the runtime for j, and returns the function that will run the program. It starts nothing. It returns an
 // error if this machine lacks that runtime.
-func (r *Runner) begin(j Job) (engine, error) {
+func (r *Runner) begin(j Job) (runFunc, error) {
 	name := j.Runtime
 	run := r.auto
 	switch j.Runtime {
@@ -215,7 +215,7 @@ func (r *Runner) begin(j Job) (engine, error) {
 	return run, nil
 }
 
-func (r *Runner) inWorkerAs(name string) engine {
+func (r *Runner) inWorkerAs(name string) runFunc {
 	return func(p *Process) Outcome { return r.inWorker(p, name).Outcome }
 }
 

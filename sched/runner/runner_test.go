@@ -49,7 +49,7 @@ func sandboxed(t testing.TB) *Runner {
 }
 
 // weakerLack tries a sandbox that may lack control groups and Landlock.
-var weakerLack = sync.OnceValue(func() prereq.Lack { return jail.SandboxMissing("/proc/self/exe", true) })
+var weakerLack = sync.OnceValue(func() prereq.MissingPart { return jail.SandboxMissing("/proc/self/exe", true) })
 
 // wholeSandboxed is sandboxed for tests that need every layer.
 func wholeSandboxed(t testing.TB) *Runner {

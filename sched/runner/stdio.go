@@ -9,8 +9,8 @@ import (
 	"dfs/sched/runner/protocol"
 )
 
-// stdio connects a sandbox with the reader and the writers of its job.
-type stdio struct {
+// sandboxStdio connects a sandbox with the reader and the writers of its job.
+type sandboxStdio struct {
 	p       *Process
 	theirs  []*os.File // closed once the program has them
 	ours    []*os.File
@@ -18,7 +18,7 @@ type stdio struct {
 }
 
 // open creates the pipes of the program. If talks is true, it also creates a connection for calls.
-func (s *stdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
+func (s *sandboxStdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 	var p jail.Pipes
 	var conn *protocol.Conn
 	if talks {
@@ -68,7 +68,7 @@ func (s *stdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 }
 
 // terminal makes a terminal between the program and the reader and writer of the job.
-func (s *stdio) terminal(size Size) (*os.File, error) {
+func (s *sandboxStdio) terminal(size Size) (*os.File, error) {
 	ours, theirs, err := openTerminal(size)
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func same(a, b io.Writer) bool {
 }
 
 // input copies r to the program until either ends. A blocked read outlives the attempt.
-func (s *stdio) input(r io.Reader) (*os.File, error) {
+func (s *sandboxStdio) input(r io.Reader) (*os.File, error) {
 	if r == nil {
 		null, err := os.Open(os.DevNull)
 		s.theirs = append(s.theirs, null)
@@ -112,7 +112,7 @@ func (s *stdio) input(r io.Reader) (*os.File, error) {
 }
 
 // output copies the output of the program to w, up to the limit.
-func (s *stdio) output(w io.Writer) (*os.File, error) {
+func (s *sandboxStdio) output(w io.Writer) (*os.File, error) {
 	from, outside, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (s *stdio) output(w io.Writer) (*os.File, error) {
 }
 
 // pass copies until the program's end of the given file is closed.
-func (s *stdio) pass(from *os.File, w io.Writer) {
+func (s *sandboxStdio) pass(from *os.File, w io.Writer) {
 	s.copying.Go(func() {
 		b := make([]byte, 32<<10)
 		for {
@@ -140,7 +140,7 @@ func (s *stdio) pass(from *os.File, w io.Writer) {
 }
 
 // started closes this process's copies of the program's pipe ends.
-func (s *stdio) started() {
+func (s *sandboxStdio) started() {
 	for _, f := range s.theirs {
 		f.Close()
 	}
@@ -148,9 +148,9 @@ func (s *stdio) started() {
 }
 
 // drain returns when all output of the program was passed on.
-func (s *stdio) drain() { s.copying.Wait() }
+func (s *sandboxStdio) drain() { s.copying.Wait() }
 
-func (s *stdio) close() {
+func (s *sandboxStdio) close() {
 	s.started()
 	s.drain()
 	for _, f := range s.ours {

@@ -38,11 +38,11 @@ type Queue struct {
 
 	mu    sync.Mutex
 	q     *discipline.Queue
-	tasks map[string]*entry // waiting and running
+	tasks map[string]*taskEntry // waiting and running
 	seq   int
 }
 
-type entry struct {
+type taskEntry struct {
 	discipline.Item
 	running bool
 }
@@ -66,7 +66,7 @@ func New(o Options) (*Queue, error) {
 	if err != nil {
 		return nil, fault.Because("queue", fault.Invalid, err)
 	}
-	return &Queue{o: o, start: o.Now(), q: q, tasks: map[string]*entry{}}, nil
+	return &Queue{o: o, start: o.Now(), q: q, tasks: map[string]*taskEntry{}}, nil
 }
 
 func (q *Queue) nowLocked() int64 { return int64(q.o.Now().Sub(q.start) / q.o.Tick) }
@@ -98,7 +98,7 @@ func (q *Queue) Push(t Task) error {
 	}
 
 	q.seq++
-	q.tasks[t.ID] = &entry{Item: it}
+	q.tasks[t.ID] = &taskEntry{Item: it}
 	q.q.Push(now, it)
 	return nil
 }
@@ -203,6 +203,6 @@ func (q *Queue) Switch(o discipline.Options) error {
 }
 
 // orderLocked returns the tasks in order of submission.
-func (q *Queue) orderLocked() []*entry {
-	return slices.SortedFunc(maps.Values(q.tasks), func(a, b *entry) int { return a.Seq - b.Seq })
+func (q *Queue) orderLocked() []*taskEntry {
+	return slices.SortedFunc(maps.Values(q.tasks), func(a, b *taskEntry) int { return a.Seq - b.Seq })
 }

@@ -13,7 +13,7 @@ import (
 // Client is a sidecar's access to the Registry. Safe for concurrent use.
 type Client struct {
 	data string
-	life *call // stays open, to show the end of the Registry
+	life *registryConn // stays open, to show the end of the Registry
 }
 
 // Find returns a Client that lasts until ctx ends, or nil if no Registry of this user serves the data directory.
@@ -72,14 +72,14 @@ func (c *Client) Lend(ctx context.Context, m Mark) (end func(), err error) {
 	return x.close, nil
 }
 
-// call is a connection that ends with its context at the latest.
-type call struct {
+// registryConn is a connection that ends with its context at the latest.
+type registryConn struct {
 	conn  net.Conn
 	in    *json.Decoder
 	close context.CancelFunc
 }
 
-func dial(ctx context.Context, data string) (*call, error) {
+func dial(ctx context.Context, data string) (*registryConn, error) {
 	conn, err := localrpc.Dial(ctx, data, socketName)
 	if err != nil {
 		return nil, fault.Wrap("dfsd dev", err)
@@ -91,11 +91,11 @@ func dial(ctx context.Context, data string) (*call, error) {
 
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { conn.Close() })
-	return &call{conn, json.NewDecoder(conn), cancel}, nil
+	return &registryConn{conn, json.NewDecoder(conn), cancel}, nil
 }
 
-func (x *call) send(verb string, marks ...Mark) (answer bool, err error) {
-	if err = json.NewEncoder(x.conn).Encode(request{verb, marks}); err == nil {
+func (x *registryConn) send(verb string, marks ...Mark) (answer bool, err error) {
+	if err = json.NewEncoder(x.conn).Encode(registryRequest{verb, marks}); err == nil {
 		err = x.in.Decode(&answer)
 	}
 	return answer, fault.Because("dfsd dev", fault.Unreachable, err)

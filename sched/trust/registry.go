@@ -77,7 +77,7 @@ func (r *Registry) serve(conn net.Conn) {
 	}
 
 	for in := json.NewDecoder(conn); ; {
-		var q request
+		var q registryRequest
 		if in.Decode(&q) != nil {
 			return
 		}

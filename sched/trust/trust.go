@@ -43,8 +43,8 @@ func SameUser(conn net.Conn) bool {
 	return user >= 0 && user == os.Getuid()
 }
 
-// request is a line of JSON, which the Registry answers with true or false.
-type request struct {
+// registryRequest is a line of JSON, which the Registry answers with true or false.
+type registryRequest struct {
 	Verb  string
 	Marks []Mark
 }

@@ -12,9 +12,9 @@ import (
 	"dfs/sched/trust"
 )
 
-// attempt is one run of a task on this peer. The worker keeps it until the program has ended and the replicated state
-// no longer lists the attempt.
-type attempt struct {
+// localAttempt is one run of a task on this peer. The worker keeps it until the program has ended and the replicated
+// state no longer lists the attempt.
+type localAttempt struct {
 	plane.Attempt
 	cancel    context.CancelFunc // kills the program; a Finish op still reports the end
 	abandon   context.CancelFunc // kills the program, and prevents the Finish op
@@ -31,7 +31,7 @@ type attempt struct {
 	grace      *time.Duration // between TERM and KILL; nil: the task's own setting
 }
 
-func (a *attempt) isDone() bool { return clock.Closed(a.done) }
+func (a *localAttempt) isDone() bool { return clock.Closed(a.done) }
 
 // reconcile compares the attempts that run on this machine with the list of attempts in the replicated state. It starts
 // the listed attempts of this peer's session, stops the cancelled ones, and kills attempts that are not listed.
@@ -73,7 +73,7 @@ func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate
 }
 
 func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
-	a := &attempt{Attempt: x, done: make(chan struct{})}
+	a := &localAttempt{Attempt: x, done: make(chan struct{})}
 
 	// The end of the worker's context must not kill the program at once: at shutdown, Worker.Run sends it SIGTERM
 	// first.
@@ -102,7 +102,7 @@ func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
 func jobID(task, token uint64) string { return fmt.Sprintf("%d.%d", task, token) }
 
 // run waits for a slot, runs the program of an attempt to its end, and returns the op that reports the end.
-func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
+func (w *Worker) run(ctx context.Context, a *localAttempt) *plane.Finish {
 	op := &plane.Finish{ID: a.ID, Token: a.Token}
 	r, err := w.readTask(ctx, a.ID)
 	if err != nil {
@@ -212,7 +212,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 }
 
 // launch notes that the program of an attempt starts now. It returns false if the attempt is being given back.
-func (w *Worker) launch(a *attempt, t *plane.Task) bool {
+func (w *Worker) launch(a *localAttempt, t *plane.Task) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if a.giveBack {

@@ -14,22 +14,22 @@ import (
 	"dfs/sched/runqueue"
 )
 
-// turns shares the CPU slots of this peer among its attempts. The cluster's scheduling discipline decides which attempt
-// gets a slot next. A turn is the time for which an attempt has a slot. With a discipline such as round robin, a turn
-// lasts one time slice, and the attempt is frozen between its turns. Without time slices, an attempt keeps its slot
-// until it ends. Safe for concurrent use.
-type turns struct {
+// slotScheduler shares the CPU slots of this peer among its attempts. The cluster's scheduling discipline decides which
+// attempt gets a slot next. A turn is the time for which an attempt has a slot. With a discipline such as round robin,
+// a turn lasts one time slice, and the attempt is frozen between its turns. Without time slices, an attempt keeps its
+// slot until it ends. Safe for concurrent use.
+type slotScheduler struct {
 	q *runqueue.Queue
 
 	mu       sync.Mutex
 	schedule plane.Schedule
-	all      map[string]*turn
+	all      map[string]*slotState
 	halted   bool
 	changed  clock.Signal // an attempt joins or the discipline changes
 }
 
-// turn is the scheduling state of one attempt.
-type turn struct {
+// slotState is the scheduling state of one attempt.
+type slotState struct {
 	begin chan struct{} // closed when the attempt first gets a slot
 	done  chan struct{} // closed when the attempt has ended
 
@@ -43,19 +43,19 @@ type turn struct {
 	gaveUp  bool // the attempt has stopped waiting for its first turn
 }
 
-func newTurns() *turns {
+func newTurns() *slotScheduler {
 	q, err := runqueue.New(runqueue.Options{})
 	if err != nil {
 		panic(err) // the zero value is valid
 	}
-	return &turns{q: q, all: map[string]*turn{}}
+	return &slotScheduler{q: q, all: map[string]*slotState{}}
 }
 
 // setDiscipline changes the discipline.
-func (t *turns) setDiscipline(s plane.Schedule) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.schedule.Discipline == s.Discipline && t.schedule.Quantum == s.Quantum && t.schedule.Aging == s.Aging {
+func (ss *slotScheduler) setDiscipline(s plane.Schedule) error {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.schedule.Discipline == s.Discipline && ss.schedule.Quantum == s.Quantum && ss.schedule.Aging == s.Aging {
 		return nil
 	}
 
@@ -65,47 +65,47 @@ func (t *turns) setDiscipline(s plane.Schedule) error {
 		o.Quantum = max(1, s.Quantum/ms)
 		o.Boost = boostTurns * s.Quantum / ms
 	}
-	if err := t.q.Switch(o); err != nil {
+	if err := ss.q.Switch(o); err != nil {
 		return err
 	}
 
-	t.schedule = s
-	t.notifyLocked()
+	ss.schedule = s
+	ss.notifyLocked()
 	return nil
 }
 
 const boostTurns = 100 // mlfq: quanta between moves of all tasks to the top
 
-func (t *turns) notifyLocked() {
-	t.changed.Send()
+func (ss *slotScheduler) notifyLocked() {
+	ss.changed.Send()
 }
 
 // join queues an attempt for a slot. It returns when the attempt may start, or when ctx has ended.
 //
 // This peer may have taken the task in advance, and the task before it may turn out to be long. Without time slices,
 // the new attempt would wait for that task's end, although another peer may be idle. So in that case join waits at most
-// giveBackAfter. Then it sets turn.gaveUp, and the caller gives the task back to the cluster.
-func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error) {
-	e := &turn{begin: make(chan struct{}), done: make(chan struct{})}
-	t.mu.Lock()
-	e.halted = t.halted
+// giveBackAfter. Then it sets slotState.gaveUp, and the caller gives the task back to the cluster.
+func (ss *slotScheduler) join(ctx context.Context, id string, x plane.Task) (*slotState, error) {
+	e := &slotState{begin: make(chan struct{}), done: make(chan struct{})}
+	ss.mu.Lock()
+	e.halted = ss.halted
 
 	if x.HasTerminal() { // a task with a terminal needs no slot, and runs at once
-		t.all[id] = e
-		t.mu.Unlock()
+		ss.all[id] = e
+		ss.mu.Unlock()
 		e.resume()
 		return e, nil
 	}
 
-	if err := t.q.Push(runqueue.Task{ID: id, Priority: int(x.Priority),
+	if err := ss.q.Push(runqueue.Task{ID: id, Priority: int(x.Priority),
 		Estimate: time.Duration(cmp.Or(x.Estimate, x.Expected))}); err != nil {
-		t.mu.Unlock()
+		ss.mu.Unlock()
 		return nil, err
 	}
-	t.all[id] = e
-	shared := t.schedule.TimeSliced()
-	t.notifyLocked()
-	t.mu.Unlock()
+	ss.all[id] = e
+	shared := ss.schedule.TimeSliced()
+	ss.notifyLocked()
+	ss.mu.Unlock()
 
 	patience := time.NewTimer(giveBackAfter)
 	defer patience.Stop()
@@ -128,7 +128,7 @@ func (t *turns) join(ctx context.Context, id string, x plane.Task) (*turn, error
 }
 
 // giveUp stops waiting for the first turn. It returns false if that turn has already begun.
-func (e *turn) giveUp() bool {
+func (e *slotState) giveUp() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	select {
@@ -140,29 +140,29 @@ func (e *turn) giveUp() bool {
 }
 
 // leave removes an attempt that has ended.
-func (t *turns) leave(id string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.q.Done(id)
-	close(t.all[id].done)
-	delete(t.all, id)
+func (ss *slotScheduler) leave(id string) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	ss.q.Done(id)
+	close(ss.all[id].done)
+	delete(ss.all, id)
 }
 
 // freeze freezes an attempt even during its turns, or lets it continue.
-func (t *turns) freeze(id string, frozen bool) {
-	t.mu.Lock()
-	e := t.all[id]
-	t.mu.Unlock()
+func (ss *slotScheduler) freeze(id string, frozen bool) {
+	ss.mu.Lock()
+	e := ss.all[id]
+	ss.mu.Unlock()
 	if e != nil {
 		e.setFrozenBy(&e.stopped, frozen)
 	}
 }
 
 // letFinish lets an attempt that got TERM run until it ends, even without a slot. Only halt can still freeze it.
-func (t *turns) letFinish(id string) {
-	t.mu.Lock()
-	e := t.all[id]
-	t.mu.Unlock()
+func (ss *slotScheduler) letFinish(id string) {
+	ss.mu.Lock()
+	e := ss.all[id]
+	ss.mu.Unlock()
 	if e == nil {
 		return
 	}
@@ -177,29 +177,29 @@ func (t *turns) letFinish(id string) {
 }
 
 // halt freezes all attempts and waits until they are frozen. New attempts are frozen too, until resumeAll or resetHalt.
-func (t *turns) halt() { t.haltAll(true) }
+func (ss *slotScheduler) halt() { ss.haltAll(true) }
 
 // resumeAll undoes halt.
-func (t *turns) resumeAll() { t.haltAll(false) }
+func (ss *slotScheduler) resumeAll() { ss.haltAll(false) }
 
 // resetHalt is called when the session is lost. New attempts may run again. The attempts that halt has frozen stay
 // frozen, because they are being killed.
-func (t *turns) resetHalt() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.halted = false
+func (ss *slotScheduler) resetHalt() {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	ss.halted = false
 }
 
-func (t *turns) haltAll(halted bool) {
-	t.mu.Lock()
-	if t.halted == halted {
-		t.mu.Unlock()
+func (ss *slotScheduler) haltAll(halted bool) {
+	ss.mu.Lock()
+	if ss.halted == halted {
+		ss.mu.Unlock()
 		return
 	}
 
-	t.halted = halted
-	all := slices.Collect(maps.Values(t.all))
-	t.mu.Unlock()
+	ss.halted = halted
+	all := slices.Collect(maps.Values(ss.all))
+	ss.mu.Unlock()
 
 	var done sync.WaitGroup
 	for _, e := range all {
@@ -210,13 +210,13 @@ func (t *turns) haltAll(halted bool) {
 }
 
 // runSlot gives one slot to attempts, one after the other, until ctx ends.
-func (t *turns) runSlot(ctx context.Context) {
+func (ss *slotScheduler) runSlot(ctx context.Context) {
 	for ctx.Err() == nil {
-		t.mu.Lock()
-		changed := t.changed.C()
-		id, slice, ok := t.q.Pop()
-		e := t.all[id]
-		t.mu.Unlock()
+		ss.mu.Lock()
+		changed := ss.changed.C()
+		id, slice, ok := ss.q.Pop()
+		e := ss.all[id]
+		ss.mu.Unlock()
 		if !ok {
 			select {
 			case <-changed:
@@ -229,15 +229,15 @@ func (t *turns) runSlot(ctx context.Context) {
 			continue // the attempt has just ended
 		}
 		e.resume()
-		if t.awaitTurnEnd(ctx, id, e, slice) {
-			t.q.Ran(id, e.suspend())
-			t.q.Return(id)
+		if ss.awaitTurnEnd(ctx, id, e, slice) {
+			ss.q.Ran(id, e.suspend())
+			ss.q.Return(id)
 		}
 	}
 }
 
 // awaitTurnEnd waits for the end of a turn. It returns true if the attempt has not ended, and needs another turn.
-func (t *turns) awaitTurnEnd(ctx context.Context, id string, e *turn, slice time.Duration) bool {
+func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, e *slotState, slice time.Duration) bool {
 	var end <-chan time.Time
 	if slice > 0 {
 		timer := time.NewTimer(slice)
@@ -246,10 +246,10 @@ func (t *turns) awaitTurnEnd(ctx context.Context, id string, e *turn, slice time
 	}
 
 	for {
-		t.mu.Lock()
-		changed := t.changed.C()
-		t.mu.Unlock()
-		if t.q.Preempts(id) {
+		ss.mu.Lock()
+		changed := ss.changed.C()
+		ss.mu.Unlock()
+		if ss.q.Preempts(id) {
 			return true
 		}
 		select {
@@ -259,7 +259,7 @@ func (t *turns) awaitTurnEnd(ctx context.Context, id string, e *turn, slice time
 			return false
 		case <-changed:
 		case <-end:
-			if t.q.Len() > 0 {
+			if ss.q.Len() > 0 {
 				return true
 			}
 			end = time.After(slice) // no other attempt waits for the slot
@@ -268,7 +268,7 @@ func (t *turns) awaitTurnEnd(ctx context.Context, id string, e *turn, slice time
 }
 
 // setFrozenBy sets or clears reason, which points to e.stopped or e.halted. The attempt is frozen while either is set.
-func (e *turn) setFrozenBy(reason *bool, still bool) {
+func (e *slotState) setFrozenBy(reason *bool, still bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if *reason == still {
@@ -285,7 +285,7 @@ func (e *turn) setFrozenBy(reason *bool, still bool) {
 }
 
 // started sets the process of an attempt.
-func (e *turn) started(p Process) {
+func (e *slotState) started(p Process) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.proc = p
@@ -294,7 +294,7 @@ func (e *turn) started(p Process) {
 	}
 }
 
-func (e *turn) resume() {
+func (e *slotState) resume() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.gaveUp {
@@ -313,7 +313,7 @@ func (e *turn) resume() {
 
 // suspend freezes the attempt and returns the CPU time that it has used in this turn. An attempt whose program is still
 // starting is not frozen; its CPU time is charged to its next turn.
-func (e *turn) suspend() time.Duration {
+func (e *slotState) suspend() time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.proc == nil {

@@ -10,13 +10,13 @@ import (
 
 const needDriveMax = 10_000
 
-// needDrive is the set of ready tasks that are known to need the drive. Only a peer without a mount uses the set: it
+// driveTaskSet is the set of ready tasks that are known to need the drive. Only a peer without a mount uses the set: it
 // must leave these tasks to other peers. The list of ready tasks (plane.Ready) does not say whether a task needs the
 // drive. So such a peer looks up each task before taking it, and remembers the answer here.
-type needDrive map[uint64]bool
+type driveTaskSet map[uint64]bool
 
 // without returns the tasks of work that are not in u.
-func (u needDrive) without(work []plane.Ready) []plane.Ready {
+func (u driveTaskSet) without(work []plane.Ready) []plane.Ready {
 	if len(u) == 0 {
 		return work
 	}
@@ -25,7 +25,7 @@ func (u needDrive) without(work []plane.Ready) []plane.Ready {
 
 // dropDriveTasks removes from mine the tasks that need the drive, if this peer has no mount. After a removal it
 // requests another step, because this peer may have room for a different task.
-func (w *Worker) dropDriveTasks(ctx context.Context, mine []assign.Choice) ([]assign.Choice, error) {
+func (w *Worker) dropDriveTasks(ctx context.Context, mine []assign.Assignment) ([]assign.Assignment, error) {
 	if w.o.Mount() != "" {
 		clear(w.needDrive)
 		return mine, nil
@@ -34,7 +34,7 @@ func (w *Worker) dropDriveTasks(ctx context.Context, mine []assign.Choice) ([]as
 		clear(w.needDrive)
 	}
 
-	var able []assign.Choice
+	var able []assign.Assignment
 	for _, c := range mine {
 		r, _, err := w.o.Daemon.Ask(ctx, plane.Ask{What: plane.AskTask, Number: c.Task}, false)
 		if err != nil {

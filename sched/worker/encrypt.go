@@ -61,7 +61,7 @@ func (w *Worker) encryptOlder(ctx context.Context) {
 }
 
 // encryptAll converts the plain files of ended attempts. It returns the number of running attempts with plain output.
-func (o *outputs) encryptAll(ctx context.Context, cipher *crypt.LocalCipher) (left int, err error) {
+func (o *outputStore) encryptAll(ctx context.Context, cipher *crypt.LocalCipher) (left int, err error) {
 	o.mu.Lock()
 	live := maps.Clone(o.live)
 	o.mu.Unlock()
@@ -86,7 +86,7 @@ func (o *outputs) encryptAll(ctx context.Context, cipher *crypt.LocalCipher) (le
 }
 
 // encrypt converts a file that begins with a plain piece, unless its attempt is still running.
-func (o *outputs) encrypt(name string, cipher *crypt.LocalCipher) (running bool, err error) {
+func (o *outputStore) encrypt(name string, cipher *crypt.LocalCipher) (running bool, err error) {
 	o.mu.Lock()
 	running = o.live[name] != nil
 	o.mu.Unlock()
@@ -162,7 +162,7 @@ func chunkAssocData(name string, chunk int64) []byte {
 
 // readAt fills b with the pieces of a file from a position on, whether it was converted or not. It returns fewer bytes
 // at the end of the file.
-func (o *outputs) readAt(f io.ReaderAt, name string, b []byte, from int64) (n int, err error) {
+func (o *outputStore) readAt(f io.ReaderAt, name string, b []byte, from int64) (n int, err error) {
 	failed := func(err error) error {
 		if errors.Is(err, io.EOF) {
 			return nil

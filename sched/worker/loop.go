@@ -237,7 +237,7 @@ func (w *Worker) isIdle() bool {
 // plan returns the tasks that this peer should take. First, these are the tasks that assign.Plan assigns to this peer.
 // Second, this peer steps in for tasks that were assigned to another peer, which has not taken them in time. (That peer
 // may be dead, or may have computed a different plan.) hasRoom reports whether this peer could accept even more tasks.
-func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, hasRoom bool) {
+func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Assignment, hasRoom bool) {
 	now := w.clock()
 	r.Work = w.needDrive.without(r.Work)
 	ready := map[uint64]plane.Ready{}
@@ -247,7 +247,7 @@ func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, hasRoom
 
 	peers := assign.Peers(r)
 	plan := assign.Plan(r.Work, peers, r.Bank.Free(), r.Tasks...)
-	me := slices.IndexFunc(peers, func(p assign.Peer) bool { return p.Peer == self })
+	me := slices.IndexFunc(peers, func(p assign.Candidate) bool { return p.Peer == self })
 	if me < 0 {
 		return nil, false // this peer is not a member yet
 	}
@@ -277,7 +277,7 @@ func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Choice, hasRoom
 			}
 		case !peers[me].Refuses(ready[c.Task]):
 			why := c.Peer + " was chosen and did not take it"
-			mine = append(mine, assign.Choice{Task: c.Task, Peer: self, Why: why})
+			mine = append(mine, assign.Assignment{Task: c.Task, Peer: self, Why: why})
 			peers[me].AddTask(ready[c.Task])
 		}
 	}

@@ -41,19 +41,20 @@ const (
 	pruneAfter     = 50 // attempts between two rounds of removing old files
 )
 
-// outputs stores the output of attempts, in one file for each attempt that has written something. A file is a sequence
-// of pieces, each with a header. The oldest files are removed when outputFilesMax or outputBytesMax is exceeded.
-type outputs struct {
+// outputStore stores the output of attempts, in one file for each attempt that has written something. A file is a
+// sequence of pieces, each with a header. The oldest files are removed when outputFilesMax or outputBytesMax is
+// exceeded.
+type outputStore struct {
 	dir    string
 	cipher func(context.Context) (*crypt.LocalCipher, error)
-	empty  emptyOutputs
+	empty  emptyOutputList
 
 	mu      sync.Mutex
 	live    map[string]*Output
 	created int
 }
 
-func (o *outputs) open() error {
+func (o *outputStore) open() error {
 	o.live = map[string]*Output{}
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
 		return fault.Because("task output", fault.Other, err)
@@ -64,7 +65,7 @@ func (o *outputs) open() error {
 func outputName(task, attempt uint64) string { return fmt.Sprintf("%d.%d", task, attempt) }
 
 // create returns the output of a new attempt.
-func (o *outputs) create(task, attempt uint64) *Output {
+func (o *outputStore) create(task, attempt uint64) *Output {
 	name := outputName(task, attempt)
 	out := &Output{name: name}
 	out.create = func() (*os.File, *crypt.LocalCipher, error) { return o.file(name) }
@@ -83,7 +84,7 @@ func (o *outputs) create(task, attempt uint64) *Output {
 	return out
 }
 
-func (o *outputs) file(name string) (*os.File, *crypt.LocalCipher, error) {
+func (o *outputStore) file(name string) (*os.File, *crypt.LocalCipher, error) {
 	cipher, err := o.cipher(context.Background()) // cipher has its own time limit
 	if err != nil {
 		return nil, nil, err
@@ -104,7 +105,7 @@ func (o *outputs) file(name string) (*os.File, *crypt.LocalCipher, error) {
 }
 
 // pruneLocked removes the oldest files above the limit.
-func (o *outputs) pruneLocked() {
+func (o *outputStore) pruneLocked() {
 	entries, _ := os.ReadDir(o.dir) // an unreadable directory is pruned later
 	type file struct {
 		name string
@@ -144,14 +145,14 @@ type Output struct {
 }
 
 // Writer returns the writer of a stream.
-func (o *Output) Writer(stream byte) io.Writer { return &writer{o, stream} }
+func (o *Output) Writer(stream byte) io.Writer { return &streamWriter{o, stream} }
 
-type writer struct {
+type streamWriter struct {
 	o      *Output
 	stream byte
 }
 
-func (w *writer) Write(b []byte) (int, error) {
+func (w *streamWriter) Write(b []byte) (int, error) {
 	for piece := range slices.Chunk(b, pieceMax) {
 		if err := w.o.write(w.stream, piece); err != nil {
 			return 0, err
@@ -265,7 +266,7 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps
 }
 
 // read reads whole pieces. It leaves out a last piece that is not complete yet.
-func (o *outputs) read(name string, from int64) (ps []Piece, next int64, err error) {
+func (o *outputStore) read(name string, from int64) (ps []Piece, next int64, err error) {
 	path := filepath.Join(o.dir, name)
 	f, err := os.Open(path)
 	if err != nil {
@@ -305,7 +306,7 @@ func (o *outputs) read(name string, from int64) (ps []Piece, next int64, err err
 	return ps, next, nil
 }
 
-func (o *outputs) decrypt(b, place []byte) ([]byte, error) {
+func (o *outputStore) decrypt(b, place []byte) ([]byte, error) {
 	cipher, err := o.cipher(context.Background())
 	if err != nil {
 		return nil, err

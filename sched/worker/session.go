@@ -168,7 +168,7 @@ func (w *Worker) restrain(id uint64) (next time.Duration, held bool) {
 func (w *Worker) killRepeatable() (keep bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var doomed []*attempt
+	var doomed []*localAttempt
 	for _, a := range w.attempts {
 		switch {
 		case a.isDone():

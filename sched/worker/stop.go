@@ -13,7 +13,7 @@ import (
 const stopGrace = 10 * time.Second
 
 // endLocked ends an attempt. A program that has not started is cancelled. A running program is stopped by stopLocked.
-func (w *Worker) endLocked(a *attempt) {
+func (w *Worker) endLocked(a *localAttempt) {
 	if a.ending {
 		return
 	}
@@ -25,14 +25,14 @@ func (w *Worker) endLocked(a *attempt) {
 	w.stopLocked(a)
 }
 
-func (w *Worker) end(a *attempt) {
+func (w *Worker) end(a *localAttempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.endLocked(a)
 }
 
 // stopLocked sends TERM to the program of an attempt. From now on the program runs even without a slot.
-func (w *Worker) stopLocked(a *attempt) {
+func (w *Worker) stopLocked(a *localAttempt) {
 	grace := stopGrace
 	if a.grace != nil {
 		grace = *a.grace
@@ -85,7 +85,7 @@ func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 	return drained || back
 }
 
-func (w *Worker) givesBack(a *attempt) bool {
+func (w *Worker) givesBack(a *localAttempt) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return a.giveBack
@@ -93,7 +93,7 @@ func (w *Worker) givesBack(a *attempt) bool {
 
 // handOver lets other peers take the task of an attempt that the worker has ended. Closing the session does that, too,
 // and remains if the op fails. But it would count an attempt that never started, and it waits for the last program.
-func (w *Worker) handOver(ctx context.Context, a *attempt) {
+func (w *Worker) handOver(ctx context.Context, a *localAttempt) {
 	var op plane.Op
 	w.mu.Lock()
 	for _, other := range w.attempts {

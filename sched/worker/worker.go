@@ -149,19 +149,19 @@ type Worker struct {
 	changed      chan struct{} // capacity 1: see Changed
 	opened       chan struct{} // capacity 1: a session was opened
 	meter        link.Meter
-	outputs      outputs
-	turns        *turns
+	outputs      outputStore
+	turns        *slotScheduler
 	ended        sync.WaitGroup // counts the goroutines that run attempts
 	secrets      sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
 
 	mu           sync.Mutex
 	session      uint64
-	renewed      time.Duration       // when the last successful renewal of the session was sent, by w.clock
-	extra        time.Duration       // by which the session lasts longer than sessionTTL
-	lastActive   time.Duration       // when this peer last had an attempt
-	meanDuration time.Duration       // average duration of attempts
-	attempts     map[uint64]*attempt // by fencing token; an attempt stays until the state no longer lists it
-	feeds        map[uint64]*Feed    // by task id: the standard input of running tasks
+	renewed      time.Duration            // when the last successful renewal of the session was sent, by w.clock
+	extra        time.Duration            // by which the session lasts longer than sessionTTL
+	lastActive   time.Duration            // when this peer last had an attempt
+	meanDuration time.Duration            // average duration of attempts
+	attempts     map[uint64]*localAttempt // by fencing token; an attempt stays until the state no longer lists it
+	feeds        map[uint64]*Feed         // by task id: the standard input of running tasks
 
 	// Only the work loop (Worker.work) uses the following fields, so they need no lock.
 	unused         bool                     // the last step found no ready task, and no attempt on this peer
@@ -170,8 +170,8 @@ type Worker struct {
 	stepAt         time.Duration            // when stepTimer fires
 	lastFullRead   time.Duration            // when step last read the whole list of ready tasks
 	plannedSince   map[uint64]time.Duration // by task id: since when this peer has waited for another to take it
-	missingRuntime missingRuntime
-	needDrive      needDrive
+	missingRuntime missingRuntimeTasks
+	needDrive      driveTaskSet
 }
 
 // New returns a Worker, which does nothing until Run is called.
@@ -198,9 +198,9 @@ func New(o Options) *Worker {
 	return &Worker{o: o, clock: clock.Boot, wake: make(chan struct{}, 1),
 		tasksChanged: make(chan struct{}, 1), changed: make(chan struct{}, 1), opened: make(chan struct{}, 1),
 		turns: newTurns(),
-		outputs: outputs{dir: filepath.Join(o.Dir, "output"), cipher: o.Cipher,
-			empty: emptyOutputs{most: emptyOutputsMax}},
-		attempts: map[uint64]*attempt{}, feeds: map[uint64]*Feed{}, needDrive: needDrive{}}
+		outputs: outputStore{dir: filepath.Join(o.Dir, "output"), cipher: o.Cipher,
+			empty: emptyOutputList{most: emptyOutputsMax}},
+		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, needDrive: driveTaskSet{}}
 }
 
 // Run takes and runs tasks until ctx ends. Then it sends SIGTERM to the running programs, and kills those that are left

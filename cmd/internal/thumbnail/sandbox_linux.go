@@ -62,7 +62,7 @@ func startSandbox(argv []string, input, output *os.File) (*jail.Sandbox, error) 
 		return nil, err
 	}
 	defer null.Close()
-	spec := jail.Spec{Argv: argv, View: jail.View{Env: []string{"PATH=" + jail.Path}, Dir: "/"},
+	spec := jail.Spec{Argv: argv, ProgramView: jail.ProgramView{Env: []string{"PATH=" + jail.Path}, Dir: "/"},
 		Memory: sandboxMemory, Scratch: 1 << 20, Processes: 512} // some codecs start threads for each processor
 	if os.Getuid() == 0 {
 		spec.As = &jail.Identity{UID: nobody, GID: nobody}

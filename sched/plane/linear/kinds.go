@@ -14,9 +14,9 @@ import (
 	"dfs/sched/plane"
 )
 
-// keyOp is a call on a key: get, or set and cas with new. keyGot is its answer.
-type keyOp struct{ do, key, old, new string }
-type keyGot struct {
+// keyCall is a call on a key: get, or set and cas with new. keyAnswer is its answer.
+type keyCall struct{ do, key, old, new string }
+type keyAnswer struct {
 	value string // "-" if there is none
 	held  bool
 	known bool
@@ -24,13 +24,13 @@ type keyGot struct {
 
 // Memory has registers with read, set, and compare and set. No value is written twice, so that old ones are
 // recognizable.
-var Memory = Kind{
-	Name: "memory", clients: 6, work: (*run).useMemory,
+var Memory = Workload{
+	Name: "memory", clients: 6, work: (*historyRun).useMemory,
 	model: porcupine.Model{
 		Partition: func(h []porcupine.Operation) (all [][]porcupine.Operation) {
 			by := map[string][]porcupine.Operation{}
 			for _, o := range h {
-				k := o.Input.(keyOp).key
+				k := o.Input.(keyCall).key
 				by[k] = append(by[k], o)
 			}
 			for _, ops := range by {
@@ -41,8 +41,8 @@ var Memory = Kind{
 		Init: func() any { return "-" },
 		Step: func(st, in, out any) (bool, any) {
 			s := st.(string)
-			op := in.(keyOp)
-			got := out.(keyGot)
+			op := in.(keyCall)
+			got := out.(keyAnswer)
 			switch {
 			case op.do == "get":
 				return got.value == s, s
@@ -56,8 +56,8 @@ var Memory = Kind{
 	},
 }
 
-func (r *run) useMemory(c *client) {
-	op := keyOp{do: []string{"get", "get", "set", "cas"}[c.rng.IntN(4)], key: fmt.Sprint(r.name, c.rng.IntN(3)),
+func (r *historyRun) useMemory(c *testClient) {
+	op := keyCall{do: []string{"get", "get", "set", "cas"}[c.rng.IntN(4)], key: fmt.Sprint(r.name, c.rng.IntN(3)),
 		old: c.seen, new: r.text()}
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -65,7 +65,7 @@ func (r *run) useMemory(c *client) {
 	call := time.Now()
 
 	if op.do == "get" {
-		got := keyGot{value: "-"}
+		got := keyAnswer{value: "-"}
 		reply, _, err := c.peer.Ask(ctx, plane.Ask{What: plane.AskEntry, Name: op.key}, true)
 		if err == nil {
 			got.value = string(reply.Entries[0].Value)
@@ -84,18 +84,18 @@ func (r *run) useMemory(c *client) {
 
 	res, err := c.peer.Propose(ctx, &plane.Commit{Txn: txn})
 	if err != nil {
-		r.addUnknown(c, op, call, keyGot{})
+		r.addUnknown(c, op, call, keyAnswer{})
 		return
 	}
-	r.add(c.name, op, call, keyGot{held: res.KV.Held, known: true})
+	r.add(c.name, op, call, keyAnswer{held: res.KV.Held, known: true})
 }
 
 const permits = 2
 
 // Semaphores is one semaphore. Its state is the number of free permits. An operation is true for a wait that does not
 // block, and false for a signal.
-var Semaphores = Kind{
-	Name: "semaphores", clients: 6, work: (*run).useSemaphore,
+var Semaphores = Workload{
+	Name: "semaphores", clients: 6, work: (*historyRun).useSemaphore,
 	setup: func(name string) plane.Op { return &plane.CreateSemaphore{Name: name, Permits: permits} },
 	model: porcupine.Model{
 		Init: func() any { return permits },
@@ -113,7 +113,7 @@ var Semaphores = Kind{
 	},
 }
 
-func (r *run) useSemaphore(c *client) {
+func (r *historyRun) useSemaphore(c *testClient) {
 	session, err := r.surely(&plane.Open{TTL: int64(time.Hour)})
 	if err != nil {
 		r.t.Error(err)
@@ -154,7 +154,7 @@ func (r *run) useSemaphore(c *client) {
 	r.add(c.name, false, call, true)
 }
 
-func (r *run) granted(token, before uint64) {
+func (r *historyRun) granted(token, before uint64) {
 	if token <= before {
 		r.t.Errorf("token %d after %d", token, before)
 	}
@@ -164,8 +164,8 @@ func (r *run) granted(token, before uint64) {
 }
 
 // Queues is one queue. An operation sends a text, or receives one (""); the answer "-" means that there was none.
-var Queues = Kind{
-	Name: "queues", clients: 4, work: (*run).useQueue, after: (*run).settleReceives,
+var Queues = Workload{
+	Name: "queues", clients: 4, work: (*historyRun).useQueue, after: (*historyRun).settleReceives,
 	setup: func(name string) plane.Op { return &plane.CreateQueue{Name: name, Visible: int64(time.Hour)} },
 	model: porcupine.Model{
 		Init: func() any { return "" },
@@ -184,13 +184,13 @@ var Queues = Kind{
 	},
 }
 
-// receive is a receive with an unknown outcome.
-type receive struct {
+// unknownReceive is a receive with an unknown outcome.
+type unknownReceive struct {
 	client int
 	call   time.Time
 }
 
-func (r *run) useQueue(c *client) {
+func (r *historyRun) useQueue(c *testClient) {
 	if c.rng.IntN(3) == 0 { // few clients wait, because many make the search long
 		r.send(c)
 		return
@@ -209,7 +209,7 @@ func (r *run) useQueue(c *client) {
 	switch {
 	case isUnknown(err):
 		r.mu.Lock()
-		r.unknown[session.ID] = receive{c.name, call}
+		r.unknown[session.ID] = unknownReceive{c.name, call}
 		r.mu.Unlock()
 		c.name = r.newName()
 		return
@@ -227,7 +227,7 @@ func (r *run) useQueue(c *client) {
 	}
 }
 
-func (r *run) send(c *client) {
+func (r *historyRun) send(c *testClient) {
 	text := r.text()
 	call := time.Now()
 	// it counts once, however often it is repeated
@@ -239,7 +239,7 @@ func (r *run) send(c *client) {
 }
 
 // settleReceives finds the outcome of unknown receives in the state: messages that such a session holds were received.
-func (r *run) settleReceives() {
+func (r *historyRun) settleReceives() {
 	for i := range 100 {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		reply, _, err := r.peers[i%len(r.peers)].Ask(ctx, plane.Ask{What: plane.AskQueue, Name: r.name}, true)

@@ -20,30 +20,30 @@ import (
 	"dfs/sched/plane"
 )
 
-// Peer is a peer with clients: see link.Daemon.
-type Peer interface {
+// PlanePeer is a peer with clients: see link.Daemon.
+type PlanePeer interface {
 	Propose(ctx context.Context, op plane.Op) (plane.Result, error)
 	Ask(ctx context.Context, a plane.Ask, fresh bool) (r plane.Reply, age time.Duration, err error)
 }
 
-// Kind is the object that clients use: Memory, Semaphores or Queues.
-type Kind struct {
+// Workload is the object that clients use: Memory, Semaphores or Queues.
+type Workload struct {
 	Name    string
 	clients int
 	setup   func(name string) plane.Op // nil: none
 	model   porcupine.Model
-	work    func(*run, *client)
-	after   func(*run) // called when all clients have ended; may be nil
+	work    func(*historyRun, *testClient)
+	after   func(*historyRun) // called when all clients have ended; may be nil
 }
 
 // Kinds has all kinds. They can run at the same time.
-var Kinds = []Kind{Memory, Semaphores, Queues}
+var Kinds = []Workload{Memory, Semaphores, Queues}
 
-// run is the state that the clients of one history share.
-type run struct {
+// historyRun is the state that the clients of one history share.
+type historyRun struct {
 	t     testing.TB
 	name  string // name of the semaphore or queue, or prefix of the keys; each history has its own
-	peers []Peer
+	peers []PlanePeer
 	began time.Time
 
 	mu      sync.Mutex
@@ -51,22 +51,22 @@ type run struct {
 	names   int // of clients
 	token   uint64
 	texts   int
-	unknown map[uint64]receive // by session
+	unknown map[uint64]unknownReceive // by session
 }
 
-type client struct {
+type testClient struct {
 	name int
 	rng  *rand.Rand
-	peer Peer   // another one for each operation
-	seen string // the value that it read last
+	peer PlanePeer // another one for each operation
+	seen string    // the value that it read last
 }
 
 // Run lets clients work until ctx ends, and returns the history. The caller must have repaired all faults by then, so
 // that unknown outcomes can be found out.
-func (k Kind) Run(ctx context.Context, t testing.TB, peers []Peer, seed uint64) []porcupine.Operation {
-	r := &run{t: t, name: fmt.Sprintf("%s-%x", k.Name, seed), peers: peers, unknown: map[uint64]receive{}}
-	if k.setup != nil {
-		if _, err := r.surely(k.setup(r.name)); err != nil {
+func (w Workload) Run(ctx context.Context, t testing.TB, peers []PlanePeer, seed uint64) []porcupine.Operation {
+	r := &historyRun{t: t, name: fmt.Sprintf("%s-%x", w.Name, seed), peers: peers, unknown: map[uint64]unknownReceive{}}
+	if w.setup != nil {
+		if _, err := r.surely(w.setup(r.name)); err != nil {
 			t.Error(err)
 			return nil
 		}
@@ -74,26 +74,26 @@ func (k Kind) Run(ctx context.Context, t testing.TB, peers []Peer, seed uint64) 
 
 	r.began = time.Now()
 	var wg sync.WaitGroup
-	for i := range k.clients {
+	for i := range w.clients {
 		wg.Go(func() {
-			c := &client{name: r.newName(), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
+			c := &testClient{name: r.newName(), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
 			for ctx.Err() == nil {
 				time.Sleep(time.Duration(c.rng.IntN(200)) * time.Millisecond)
 				c.peer = peers[c.rng.IntN(len(peers))]
-				k.work(r, c)
+				w.work(r, c)
 			}
 		})
 	}
 	wg.Wait()
 
-	if k.after != nil { // later changes are invisible to the history
-		k.after(r)
+	if w.after != nil { // later changes are invisible to the history
+		w.after(r)
 	}
 	return r.ops
 }
 
 // Check fails t unless the history is linearizable.
-func (k Kind) Check(t testing.TB, ops []porcupine.Operation) {
+func (w Workload) Check(t testing.TB, ops []porcupine.Operation) {
 	t.Helper()
 
 	known := 0
@@ -103,16 +103,16 @@ func (k Kind) Check(t testing.TB, ops []porcupine.Operation) {
 		}
 	}
 
-	t.Logf("%s: %d operations, of %d nobody knows the outcome", k.Name, len(ops), len(ops)-known)
+	t.Logf("%s: %d operations, of %d nobody knows the outcome", w.Name, len(ops), len(ops)-known)
 	if known < 50 {
 		t.Fatal("too few operations to say anything")
 	}
-	if r := porcupine.CheckOperationsTimeout(k.model, ops, time.Minute); r != porcupine.Ok {
-		t.Fatalf("%s: not linearizable: %v", k.Name, r)
+	if r := porcupine.CheckOperationsTimeout(w.model, ops, time.Minute); r != porcupine.Ok {
+		t.Fatalf("%s: not linearizable: %v", w.Name, r)
 	}
 }
 
-func (r *run) newName() int {
+func (r *historyRun) newName() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.names++
@@ -120,7 +120,7 @@ func (r *run) newName() int {
 }
 
 // text returns a text that was not written before.
-func (r *run) text() string {
+func (r *historyRun) text() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.texts++
@@ -128,18 +128,18 @@ func (r *run) text() string {
 }
 
 // add adds an operation that was answered now.
-func (r *run) add(client int, in any, call time.Time, out any) {
+func (r *historyRun) add(client int, in any, call time.Time, out any) {
 	r.note(client, in, call, out, int64(time.Since(r.began)))
 }
 
 // addUnknown adds an operation without an answer: it may take effect at any time after its call. Its client counts as
 // still waiting, so the caller continues with another name.
-func (r *run) addUnknown(c *client, in any, call time.Time, out any) {
+func (r *historyRun) addUnknown(c *testClient, in any, call time.Time, out any) {
 	r.note(c.name, in, call, out, math.MaxInt64)
 	c.name = r.newName()
 }
 
-func (r *run) note(client int, in any, call time.Time, out any, back int64) {
+func (r *historyRun) note(client int, in any, call time.Time, out any, back int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ops = append(r.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(call.Sub(r.began)), Output: out,
@@ -147,7 +147,7 @@ func (r *run) note(client int, in any, call time.Time, out any, back int64) {
 }
 
 // surely proposes on one peer after the other until the outcome is known.
-func (r *run) surely(op plane.Op) (res plane.Result, err error) {
+func (r *historyRun) surely(op plane.Op) (res plane.Result, err error) {
 	for i := range 1000 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		res, err = r.peers[i%len(r.peers)].Propose(ctx, op)

@@ -20,15 +20,16 @@ const joinedMax = 256 << 10
 // then proposed as one FinishAll. Submit ops are combined in the same way. An op that finds no other op under way is
 // proposed at once.
 func CombineOps(l Daemon) Daemon {
-	return &combiner{Daemon: l, ends: group{log: l, join: joinEnds}, submits: group{log: l, join: joinSubmits}}
+	return &combiningDaemon{Daemon: l, ends: opCombiner{log: l, join: joinEnds},
+		submits: opCombiner{log: l, join: joinSubmits}}
 }
 
-type combiner struct {
+type combiningDaemon struct {
 	Daemon
-	ends, submits group
+	ends, submits opCombiner
 }
 
-func (t *combiner) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (t *combiningDaemon) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	switch op := op.(type) {
 	case *plane.Finish:
 		return t.ends.propose(ctx, op)
@@ -40,48 +41,48 @@ func (t *combiner) Propose(ctx context.Context, op plane.Op) (plane.Result, erro
 	return t.Daemon.Propose(ctx, op)
 }
 
-// proposal is an op whose proposer waits for the answer.
-type proposal struct {
+// waitingOp is an op whose proposer waits for the answer.
+type waitingOp struct {
 	op   plane.Op
 	size int
-	done chan answer // one slot
+	done chan opAnswer // one slot
 	gone chan struct{}
 }
 
-type answer struct {
+type opAnswer struct {
 	plane.Result
 	err error
 }
 
-// group combines the ops of one kind. It has at most one proposal under way.
-type group struct {
+// opCombiner combines the ops of one kind. It has at most one proposal under way.
+type opCombiner struct {
 	log  Daemon
-	join func([]*proposal) (op plane.Op, split func(plane.Result) []answer)
+	join func([]*waitingOp) (op plane.Op, split func(plane.Result) []opAnswer)
 
 	mu              sync.Mutex
 	proposing       bool
-	waiting         []*proposal
+	waiting         []*waitingOp
 	uncombinedUntil time.Time // until this time, ops are not combined
 }
 
-func (g *group) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (c *opCombiner) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if err := plane.Check(op); err != nil {
 		return plane.Result{}, err
 	}
 
-	p := &proposal{op: op, size: len(plane.Encode(op)), done: make(chan answer, 1), gone: make(chan struct{})}
-	g.mu.Lock()
-	if time.Now().Before(g.uncombinedUntil) {
-		g.mu.Unlock()
-		return g.log.Propose(ctx, op)
+	p := &waitingOp{op: op, size: len(plane.Encode(op)), done: make(chan opAnswer, 1), gone: make(chan struct{})}
+	c.mu.Lock()
+	if time.Now().Before(c.uncombinedUntil) {
+		c.mu.Unlock()
+		return c.log.Propose(ctx, op)
 	}
 
-	g.waiting = append(g.waiting, p)
-	if !g.proposing {
-		g.proposing = true
-		go g.proposeWaiting() // ends when no op is waiting
+	c.waiting = append(c.waiting, p)
+	if !c.proposing {
+		c.proposing = true
+		go c.proposeWaiting() // ends when no op is waiting
 	}
-	g.mu.Unlock()
+	c.mu.Unlock()
 
 	select {
 	case a := <-p.done:
@@ -96,29 +97,29 @@ func (g *group) propose(ctx context.Context, op plane.Op) (plane.Result, error) 
 }
 
 // proposeWaiting proposes the waiting ops until none is left.
-func (g *group) proposeWaiting() {
+func (c *opCombiner) proposeWaiting() {
 	for {
-		g.mu.Lock()
-		all := g.nextLocked()
-		g.proposing = len(all) > 0
-		g.mu.Unlock()
+		c.mu.Lock()
+		all := c.nextLocked()
+		c.proposing = len(all) > 0
+		c.mu.Unlock()
 		if len(all) == 0 {
 			return
 		}
-		g.proposeCombined(all)
+		c.proposeCombined(all)
 	}
 }
 
 // nextLocked removes and returns the next ops to combine. It drops ops whose proposer has stopped waiting.
-func (g *group) nextLocked() (all []*proposal) {
+func (c *opCombiner) nextLocked() (all []*waitingOp) {
 	size := 0
-	for len(g.waiting) > 0 && len(all) < plane.TogetherMax {
-		p := g.waiting[0]
+	for len(c.waiting) > 0 && len(all) < plane.TogetherMax {
+		p := c.waiting[0]
 		size += p.size
 		if size > joinedMax && len(all) > 0 {
 			break
 		}
-		g.waiting = g.waiting[1:]
+		c.waiting = c.waiting[1:]
 		select {
 		case <-p.gone:
 			size -= p.size
@@ -130,7 +131,7 @@ func (g *group) nextLocked() (all []*proposal) {
 }
 
 // proposeCombined proposes the ops as one op. It returns when every proposer has its answer or has stopped waiting.
-func (g *group) proposeCombined(all []*proposal) {
+func (c *opCombiner) proposeCombined(all []*waitingOp) {
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
 	defer func() { cancel(); <-over }()
@@ -149,18 +150,18 @@ func (g *group) proposeCombined(all []*proposal) {
 	}()
 
 	if len(all) > 1 {
-		op, split := g.join(all)
-		res, err := g.log.Propose(ctx, op)
+		op, split := c.join(all)
+		res, err := c.log.Propose(ctx, op)
 		switch fault.KindOf(err) {
 		case fault.Timeout, fault.Unreachable, fault.Canceled: // nobody knows whether it happened
 			for _, p := range all {
-				p.done <- answer{err: err}
+				p.done <- opAnswer{err: err}
 			}
 			return
 		case fault.Unsupported:
-			g.mu.Lock()
-			g.uncombinedUntil = time.Now().Add(uncombinedFor)
-			g.mu.Unlock()
+			c.mu.Lock()
+			c.uncombinedUntil = time.Now().Add(uncombinedFor)
+			c.mu.Unlock()
 		default:
 			if err == nil {
 				for i, a := range split(res) {
@@ -175,28 +176,28 @@ func (g *group) proposeCombined(all []*proposal) {
 	var each sync.WaitGroup // propose the ops one by one, so that a refused op does not block the others
 	for _, p := range all {
 		each.Go(func() {
-			res, err := g.log.Propose(ctx, p.op)
-			p.done <- answer{res, err}
+			res, err := c.log.Propose(ctx, p.op)
+			p.done <- opAnswer{res, err}
 		})
 	}
 	each.Wait()
 }
 
-func joinEnds(all []*proposal) (plane.Op, func(plane.Result) []answer) {
+func joinEnds(all []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
 	op := &plane.FinishAll{}
 	for _, p := range all {
 		op.Ends = append(op.Ends, *p.op.(*plane.Finish))
 	}
-	return op, func(r plane.Result) (as []answer) {
+	return op, func(r plane.Result) (as []opAnswer) {
 		late := map[uint64]bool{}
 		for _, id := range r.Gone {
 			late[id] = true
 		}
 
 		for _, e := range op.Ends {
-			a := answer{Result: plane.Result{ID: e.ID}}
+			a := opAnswer{Result: plane.Result{ID: e.ID}}
 			if late[e.ID] {
-				a = answer{err: fault.New("task", fault.Stale, "%d is not this attempt's any more", e.ID)}
+				a = opAnswer{err: fault.New("task", fault.Stale, "%d is not this attempt's any more", e.ID)}
 			}
 			as = append(as, a)
 		}
@@ -204,14 +205,14 @@ func joinEnds(all []*proposal) (plane.Op, func(plane.Result) []answer) {
 	}
 }
 
-func joinSubmits(all []*proposal) (plane.Op, func(plane.Result) []answer) {
+func joinSubmits(all []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
 	op := &plane.SubmitAll{}
 	for _, p := range all {
 		op.All = append(op.All, *p.op.(*plane.Submit))
 	}
-	return op, func(r plane.Result) (as []answer) {
+	return op, func(r plane.Result) (as []opAnswer) {
 		for i, s := range op.All {
-			as = append(as, answer{Result: plane.Result{ID: r.Tokens[i], Count: int64(len(s.Tasks))}})
+			as = append(as, opAnswer{Result: plane.Result{ID: r.Tokens[i], Count: int64(len(s.Tasks))}})
 		}
 		return as
 	}

@@ -143,7 +143,7 @@ func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, lineMax)
 	for lines.Scan() {
-		var i item
+		var i changeNotice
 		if err := json.Unmarshal(lines.Bytes(), &i); err != nil {
 			return fault.Because("plane news", fault.Invalid, err)
 		}

@@ -14,11 +14,11 @@ const topicsMax = 1_000 // if more topics are pending for a follower, it gets ni
 // follower is slow, its pending changes are merged. The zero value works. Safe for concurrent use.
 type Hub struct {
 	mu        sync.Mutex
-	followers map[*follower]struct{}
+	followers map[*hubFollower]struct{}
 }
 
-// follower has the topics that a follower was not told yet.
-type follower struct {
+// hubFollower has the topics that a follower was not told yet.
+type hubFollower struct {
 	topics []string
 	all    bool
 	ready  chan struct{} // one slot
@@ -44,12 +44,12 @@ func (h *Hub) Publish(topics []string) {
 
 // Follow implements the method of Daemon.
 func (h *Hub) Follow(ctx context.Context, fn func([]string)) error {
-	f := &follower{all: true, ready: make(chan struct{}, 1)}
+	f := &hubFollower{all: true, ready: make(chan struct{}, 1)}
 	f.ready <- struct{}{}
 
 	h.mu.Lock()
 	if h.followers == nil {
-		h.followers = map[*follower]struct{}{}
+		h.followers = map[*hubFollower]struct{}{}
 	}
 	h.followers[f] = struct{}{}
 	h.mu.Unlock()

@@ -24,8 +24,8 @@ type Holder interface {
 // EncryptedFile is an empty file in DATA/tasks. The sidecar creates it once nothing in that directory is plain.
 const EncryptedFile = "encrypted"
 
-// localKey is the answer to a request for the key.
-type localKey struct {
+// localKeyAnswer is the answer to a request for the key.
+type localKeyAnswer struct {
 	Key      []byte `json:"key"`
 	Encrypts bool   `json:"encrypts"`
 }
@@ -40,7 +40,7 @@ const (
 func serveKey(mux *http.ServeMux, h Holder) {
 	mux.HandleFunc("GET "+keyPath, func(w http.ResponseWriter, _ *http.Request) {
 		key, encrypts := h.LocalKey()
-		json.NewEncoder(w).Encode(localKey{key[:], encrypts})
+		json.NewEncoder(w).Encode(localKeyAnswer{key[:], encrypts})
 	})
 }
 
@@ -96,7 +96,7 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 }
 
 // localKey asks for the key. A daemon of an earlier version has none.
-func (r *Remote) localKey(ctx context.Context) (k localKey, err error) {
+func (r *Remote) localKey(ctx context.Context) (k localKeyAnswer, err error) {
 	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, keyPath, nil)
 	if err != nil {
 		return k, err
@@ -108,7 +108,7 @@ func (r *Remote) localKey(ctx context.Context) (k localKey, err error) {
 	case http.StatusOK:
 		err = json.NewDecoder(io.LimitReader(resp.Body, 1<<10)).Decode(&k)
 		if err != nil || len(k.Key) != len(crypt.Key{}) {
-			return localKey{}, fault.New("local key", fault.Invalid, "the daemon's answer cannot be read")
+			return localKeyAnswer{}, fault.New("local key", fault.Invalid, "the daemon's answer cannot be read")
 		}
 		return k, nil
 	}

@@ -105,21 +105,21 @@ func propose(r *http.Request, l Daemon, op plane.Op) (plane.Result, error) {
 	return l.ProposeAt(r.Context(), r.URL.Query().Get("peer"), c)
 }
 
-// item is a line of the stream of changes.
-type item struct {
+// changeNotice is a line of the stream of changes.
+type changeNotice struct {
 	All    bool     `json:"all,omitempty"`
 	Topics []string `json:"topics,omitempty"`
 }
 
 // news streams changes until the follower has gone.
 func news(w http.ResponseWriter, r *http.Request, l Daemon) {
-	told := make(chan item)
+	told := make(chan changeNotice)
 	ended := make(chan struct{})
 	go func() { // it ends with the context of the request
 		defer close(ended)
 		_ = l.Follow(r.Context(), func(topics []string) {
 			select {
-			case told <- item{All: topics == nil, Topics: topics}:
+			case told <- changeNotice{All: topics == nil, Topics: topics}:
 			case <-r.Context().Done():
 			}
 		})
@@ -135,7 +135,7 @@ func news(w http.ResponseWriter, r *http.Request, l Daemon) {
 	out := json.NewEncoder(w)
 	flush := http.NewResponseController(w)
 	for {
-		var i item
+		var i changeNotice
 		select {
 		case i = <-told:
 		case <-beats:

@@ -30,9 +30,9 @@ func Main() int {
 			confined = err == nil
 		}
 
-		done := protocol.Done{End: protocol.Refused, ExitCode: 1}
+		done := protocol.DoneReport{End: protocol.Refused, ExitCode: 1}
 		if err == nil {
-			done = run(m.Run, tree, host{conn})
+			done = run(m.Run, tree, runnerHost{conn})
 			tree.Close()
 		} else {
 			done.Err = err.Error()
@@ -45,55 +45,56 @@ func Main() int {
 	}
 }
 
-var machine wasm.Machine
+var machine wasm.ModuleRunner
 
-func run(j *protocol.Run, tree *files.Tree, h host) protocol.Done {
+func run(j *protocol.RunRequest, tree *files.BindTree, h runnerHost) protocol.DoneReport {
 	if j.Runtime == "wasm" {
-		return machine.Run(j, tree, wasm.Stdio{In: &input{host: h}, Out: output{h, false}, Err: output{h, true}})
+		return machine.Run(j, tree, wasm.Stdio{In: &stdinReader{runnerHost: h}, Out: outputWriter{h, false},
+			Err: outputWriter{h, true}})
 	}
 	return script.Run(j, tree, h)
 }
 
-// host sends the calls of a program to the runner.
-type host struct{ conn *protocol.Conn }
+// runnerHost sends the calls of a program to the runner.
+type runnerHost struct{ conn *protocol.Conn }
 
-func (h host) Ask(name string, args json.RawMessage) (json.RawMessage, error) {
+func (h runnerHost) Ask(name string, args json.RawMessage) (json.RawMessage, error) {
 	return h.conn.Ask(name, args)
 }
 
-func (h host) Print(text string) { output{h, false}.Write([]byte(text)) }
+func (h runnerHost) Print(text string) { outputWriter{h, false}.Write([]byte(text)) }
 
-// output is the standard output or error of a module.
-type output struct {
-	host
+// outputWriter is the standard output or error of a module.
+type outputWriter struct {
+	runnerHost
 	err bool
 }
 
-func (o output) Write(b []byte) (int, error) {
-	return len(b), o.conn.Write(protocol.Message{Output: &protocol.Output{Error: o.err, Bytes: b}})
+func (o outputWriter) Write(b []byte) (int, error) {
+	return len(b), o.conn.Write(protocol.Message{Output: &protocol.OutputChunk{Error: o.err, Bytes: b}})
 }
 
-// input is the standard input of a module.
-type input struct {
-	host
+// stdinReader is the standard input of a module.
+type stdinReader struct {
+	runnerHost
 	rest []byte
 }
 
-func (i *input) Read(b []byte) (int, error) {
-	if len(i.rest) == 0 {
-		answer, err := i.Ask(protocol.Input, nil)
+func (r *stdinReader) Read(b []byte) (int, error) {
+	if len(r.rest) == 0 {
+		answer, err := r.Ask(protocol.Input, nil)
 		if err == nil {
-			err = json.Unmarshal(answer, &i.rest)
+			err = json.Unmarshal(answer, &r.rest)
 		}
 		if err != nil {
 			return 0, err
 		}
-		if len(i.rest) == 0 {
+		if len(r.rest) == 0 {
 			return 0, io.EOF
 		}
 	}
 
-	n := copy(b, i.rest)
-	i.rest = i.rest[n:]
+	n := copy(b, r.rest)
+	r.rest = r.rest[n:]
 	return n, nil
 }

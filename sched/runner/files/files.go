@@ -44,20 +44,20 @@ func (b *Bind) UnmarshalJSON(text []byte) error {
 	return err
 }
 
-// Tree has the directories of a program. Not safe for concurrent use with Close.
-type Tree struct {
+// BindTree has the directories of a program. Not safe for concurrent use with Close.
+type BindTree struct {
 	dir    string
-	mounts []mount
+	mounts []openBind
 }
 
-type mount struct {
+type openBind struct {
 	Bind
 	root *os.Root
 }
 
 // Open opens the binds. Relative names start at dir, a path as the program sees it.
-func Open(dir string, binds []Bind) (*Tree, error) {
-	t := &Tree{dir: path.Clean("/" + dir)}
+func Open(dir string, binds []Bind) (*BindTree, error) {
+	t := &BindTree{dir: path.Clean("/" + dir)}
 	for _, b := range binds {
 		root, err := openRoot(b.Host)
 		if err != nil {
@@ -65,13 +65,13 @@ func Open(dir string, binds []Bind) (*Tree, error) {
 			return nil, fault.Because("files", fault.NotExist, err)
 		}
 		b.Inside = path.Clean("/" + b.Inside)
-		t.mounts = append(t.mounts, mount{b, root})
+		t.mounts = append(t.mounts, openBind{b, root})
 	}
 	return t, nil
 }
 
 // Close closes the directories.
-func (t *Tree) Close() error {
+func (t *BindTree) Close() error {
 	var errs []error
 	for _, m := range t.mounts {
 		errs = append(errs, m.root.Close())
@@ -79,15 +79,15 @@ func (t *Tree) Close() error {
 	return errors.Join(errs...)
 }
 
-// Place is a name below a root.
-type Place struct {
+// RootedPath is a name below a root.
+type RootedPath struct {
 	Root     *os.Root
 	Name     string // relative, "." for the root itself
 	Writable bool
 }
 
 // Find returns the place of name, or fs.ErrNotExist if it is in no bind. The innermost bind counts.
-func (t *Tree) Find(name string) (Place, error) {
+func (t *BindTree) Find(name string) (RootedPath, error) {
 	if !path.IsAbs(name) {
 		name = path.Join(t.dir, name)
 	}
@@ -100,17 +100,17 @@ func (t *Tree) Find(name string) (Place, error) {
 		}
 	}
 	if best < 0 {
-		return Place{}, &fs.PathError{Op: "find", Path: name, Err: fs.ErrNotExist}
+		return RootedPath{}, &fs.PathError{Op: "find", Path: name, Err: fs.ErrNotExist}
 	}
 
 	m := t.mounts[best]
 	rel := strings.TrimPrefix(strings.TrimPrefix(name, m.Inside), "/")
 	rel = cmp.Or(rel, ".")
-	return Place{m.root, rel, m.Writable}, nil
+	return RootedPath{m.root, rel, m.Writable}, nil
 }
 
 // Change is Find for a name that will be written. The error is fs.ErrPermission if the bind is read-only.
-func (t *Tree) Change(name string) (Place, error) {
+func (t *BindTree) Change(name string) (RootedPath, error) {
 	p, err := t.Find(name)
 	if err == nil && !p.Writable {
 		err = &fs.PathError{Op: "write", Path: name, Err: fs.ErrPermission}

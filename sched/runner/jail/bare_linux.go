@@ -14,7 +14,7 @@ import (
 // mistakes, but not against attacks: the program can reach its user's sockets.
 
 // bareScript is script for a bare sandbox.
-func (s *Spec) bareScript(abi int) *script {
+func (s *Spec) bareScript(abi int) *syscallScript {
 	t := newScript()
 	t.program = t.cell(-1)
 	t.connector = t.cell(-1)
@@ -56,7 +56,7 @@ func (s *Spec) bareScript(abi int) *script {
 }
 
 // allowBare adds rules for the files that a whole sandbox would show or replace.
-func (s *Spec) allowBare(rules ruleset) {
+func (s *Spec) allowBare(rules landlockRuleset) {
 	allow := func(name string, rights uint64) {
 		if info, err := os.Stat(name); err == nil && info.IsDir() {
 			rules.allow(name, rights)

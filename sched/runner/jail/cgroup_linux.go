@@ -21,19 +21,19 @@ import (
 	"dfs/sched/runner/cgroup"
 )
 
-// hierarchy has the directories in which this process can make control groups, "" if there is none.
+// cgroupHierarchy has the directories in which this process can make control groups, "" if there is none.
 //
 // If version 2 has the controllers, one group is enough. If version 1 has them, most machines also mount version 2
 // without controllers, which can still freeze, kill and count CPU time.
-type hierarchy struct {
+type cgroupHierarchy struct {
 	unified      string // version 2
 	controllers  bool   // unified has the controllers for memory and processes
 	memory, pids string // version 1
 }
 
 // findHierarchy reads /proc/self/cgroup and /proc/self/mountinfo. It may turn on controllers for our groups.
-func findHierarchy(self, table []byte) hierarchy {
-	var h hierarchy
+func findHierarchy(self, table []byte) cgroupHierarchy {
+	var h cgroupHierarchy
 	mounts, _ := mountinfo.Parse(string(table))
 	for _, m := range mounts {
 		root := m.Root
@@ -42,7 +42,7 @@ func findHierarchy(self, table []byte) hierarchy {
 		case m.Type == "cgroup2":
 			own := cgroup.Path(self, "", root, mount)
 			if dir := withControllers(own, mount); dir != "" {
-				return hierarchy{unified: dir, controllers: true}
+				return cgroupHierarchy{unified: dir, controllers: true}
 			}
 			h.unified = writable(own)
 		case m.Type == "cgroup" && slices.Contains(options, "memory"):
@@ -86,11 +86,11 @@ func writable(dir string) string {
 }
 
 // bounds reports whether groups can limit memory and processes.
-func (h hierarchy) bounds() bool { return h.controllers || (h.memory != "" && h.pids != "") }
+func (h cgroupHierarchy) bounds() bool { return h.controllers || (h.memory != "" && h.pids != "") }
 
 // processShare returns a quarter of the processes that the machine and the groups above ours allow, but at least 128.
 // The daemon is under the same limits, and dies if it gets no thread.
-func (h hierarchy) processShare() int {
+func (h cgroupHierarchy) processShare() int {
 	files := []string{"/proc/sys/kernel/threads-max", "/proc/sys/kernel/pid_max"}
 	for dir := cmp.Or(h.pids, h.unified); len(dir) > 1; dir = filepath.Dir(dir) {
 		files = append(files, filepath.Join(dir, "pids.max"))
@@ -108,7 +108,7 @@ func (h hierarchy) processShare() int {
 const groupPrefix = "dfs-task."
 
 // sweep removes the groups of killed runners. Groups with processes stay.
-func (h hierarchy) sweep() {
+func (h cgroupHierarchy) sweep() {
 	for _, dir := range []string{h.unified, h.memory, h.pids} {
 		old, _ := filepath.Glob(filepath.Join(dir, groupPrefix+"*"))
 		for _, g := range old {
@@ -120,8 +120,8 @@ func (h hierarchy) sweep() {
 	}
 }
 
-// group is the control group of a sandbox, as far as this machine has them.
-type group struct {
+// controlGroup is the control group of a sandbox, as far as this machine has them.
+type controlGroup struct {
 	unified, memory, pids string
 	bounded               bool
 	born                  bool // the first process began in unified
@@ -130,13 +130,13 @@ type group struct {
 var groups atomic.Int64
 
 // make makes a group with a limit of memory in bytes and of processes.
-func (h hierarchy) make(memory int64, processes int) (*group, error) {
+func (h cgroupHierarchy) make(memory int64, processes int) (*controlGroup, error) {
 	// This is enough for process 1 to greet the runner, but not for a program. The runner can neither reap a process
 	// that dies before its greeting, nor tell why it died.
 	memory = max(memory, 128<<10)
 
 	name := fmt.Sprintf("%s%d.%d", groupPrefix, os.Getpid(), groups.Add(1))
-	g := &group{bounded: h.bounds()}
+	g := &controlGroup{bounded: h.bounds()}
 
 	var errs []error
 	dir := func(parent string) string {
@@ -174,12 +174,12 @@ func (h hierarchy) make(memory int64, processes int) (*group, error) {
 	return g, nil
 }
 
-func (g *group) dirs() []string {
+func (g *controlGroup) dirs() []string {
 	return slices.DeleteFunc([]string{g.unified, g.memory, g.pids}, func(d string) bool { return d == "" })
 }
 
 // open returns the descriptors by which a process begins in the group, or joins it: see request.
-func (g *group) open() (fds []int, err error) {
+func (g *controlGroup) open() (fds []int, err error) {
 	for _, dir := range g.dirs() {
 		name := dir + "/tasks"
 		flags := unix.O_WRONLY
@@ -198,7 +198,7 @@ func (g *group) open() (fds []int, err error) {
 
 // add adds a process that could not begin in the group of version 2. That can take 10 ms, during which no process of
 // the machine can start a thread.
-func (g *group) add(pid int) error {
+func (g *controlGroup) add(pid int) error {
 	if g.unified == "" {
 		return nil
 	}
@@ -219,7 +219,7 @@ func writeSetting(file, value string) error {
 }
 
 // remove removes the group. After the last process has ended, the kernel may need a moment.
-func (g *group) remove() {
+func (g *controlGroup) remove() {
 	for _, dir := range g.dirs() {
 		for range 100 {
 			if err := unix.Rmdir(dir); !errors.Is(err, unix.EBUSY) {
@@ -235,7 +235,7 @@ func (g *group) remove() {
 const freezeMax = time.Second
 
 // freeze returns when all processes of the group are frozen.
-func (g *group) freeze() error {
+func (g *controlGroup) freeze() error {
 	if err := writeSetting(filepath.Join(g.unified, "cgroup.freeze"), "1"); err != nil {
 		return err
 	}
@@ -248,16 +248,16 @@ func (g *group) freeze() error {
 	return nil
 }
 
-func (g *group) thaw() error {
+func (g *controlGroup) thaw() error {
 	return writeSetting(filepath.Join(g.unified, "cgroup.freeze"), "0")
 }
 
-func (g *group) cpu() time.Duration {
+func (g *controlGroup) cpu() time.Duration {
 	return time.Duration(field(filepath.Join(g.unified, "cpu.stat"), "usage_usec")) * time.Microsecond
 }
 
 // memoryPeak returns a number of bytes.
-func (g *group) memoryPeak() int64 {
+func (g *controlGroup) memoryPeak() int64 {
 	if g.memory != "" {
 		return field(filepath.Join(g.memory, "memory.max_usage_in_bytes"), "")
 	}
@@ -265,7 +265,7 @@ func (g *group) memoryPeak() int64 {
 }
 
 // outOfMemory reports whether the kernel has killed a process at the limit of memory.
-func (g *group) outOfMemory() bool {
+func (g *controlGroup) outOfMemory() bool {
 	if g.memory != "" {
 		return field(filepath.Join(g.memory, "memory.oom_control"), "oom_kill") > 0
 	}
@@ -273,7 +273,7 @@ func (g *group) outOfMemory() bool {
 }
 
 // outOfProcesses reports whether the kernel has refused a process or a thread at the limit.
-func (g *group) outOfProcesses() bool {
+func (g *controlGroup) outOfProcesses() bool {
 	return g.bounded && field(filepath.Join(cmp.Or(g.pids, g.unified), "pids.events"), "max") > 0
 }
 

@@ -46,18 +46,18 @@ func TestWhereGroupsGo(t *testing.T) {
 	memory, pids := made(t, map[string]string{"own": ""}), made(t, map[string]string{"": ""})
 	for _, c := range []struct {
 		name, self, mounts string
-		want               hierarchy
+		want               cgroupHierarchy
 	}{
 		{"version 2, beside our own busy group", "0::/user.slice/a.scope\n",
 			fmt.Sprintf(mount, "/", v2, "cgroup2", "rw"),
-			hierarchy{unified: v2 + "/user.slice", controllers: true}},
+			cgroupHierarchy{unified: v2 + "/user.slice", controllers: true}},
 		{"version 2, below a group that is free", "0::/user.slice/free\n", fmt.Sprintf(mount, "/", v2, "cgroup2", "rw"),
-			hierarchy{unified: v2 + "/user.slice/free", controllers: true}},
+			cgroupHierarchy{unified: v2 + "/user.slice/free", controllers: true}},
 		{"both, in a container that sees its own part", "4:memory:/box/own\n3:pids:/\n0::/\n",
 			fmt.Sprintf(mount, "/", bare, "cgroup2", "rw") + fmt.Sprintf(mount, "/box", memory, "cgroup", "rw,memory") +
 				fmt.Sprintf(mount, "/", pids, "cgroup", "rw,pids"),
-			hierarchy{unified: bare, memory: memory + "/own", pids: pids}},
-		{"none", "", "20 1 8:1 / / rw - ext4 /dev/sda1 rw\nnonsense\n", hierarchy{}},
+			cgroupHierarchy{unified: bare, memory: memory + "/own", pids: pids}},
+		{"none", "", "20 1 8:1 / / rw - ext4 /dev/sda1 rw\nnonsense\n", cgroupHierarchy{}},
 	} {
 		got := findHierarchy([]byte(c.self), []byte(c.mounts))
 		if got != c.want {
@@ -80,7 +80,7 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	}
 	h.memory = ""
 	h.pids = ""
-	ours = func() hierarchy { return h }
+	ours = func() cgroupHierarchy { return h }
 	defer func() { ours = was }()
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -88,8 +88,9 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	}
 	defer null.Close()
 	b, err := Start("/proc/self/exe", Spec{Argv: []string{"sleep", "1000"},
-		View: View{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20, Scratch: 1 << 20, Processes: 8,
-		Weaker: true}, Pipes{Stdin: null, Stdout: null, Stderr: null})
+		ProgramView: ProgramView{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20, Scratch: 1 << 20,
+		Processes: 8,
+		Weaker:    true}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,8 +111,8 @@ func TestSandboxWithoutItsGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
-	b := &Sandbox{group: &group{pids: filepath.Join(t.TempDir(), "gone")}, ended: make(chan struct{})}
-	err = b.start("/proc/self/exe", Spec{Argv: []string{"true"}, View: View{Dir: "/tmp"}},
+	b := &Sandbox{group: &controlGroup{pids: filepath.Join(t.TempDir(), "gone")}, ended: make(chan struct{})}
+	err = b.start("/proc/self/exe", Spec{Argv: []string{"true"}, ProgramView: ProgramView{Dir: "/tmp"}},
 		Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
@@ -122,7 +123,7 @@ func TestSandboxWithoutItsGroup(t *testing.T) {
 func TestARemovedGroupIsMadeAgain(t *testing.T) {
 	h := ours()
 	if !h.bounds() {
-		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(here{}))
+		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(localMachine{}))
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -145,7 +146,7 @@ func TestARemovedGroupIsMadeAgain(t *testing.T) {
 			}
 		}()
 		b, err := Start("/proc/self/exe", Spec{Argv: []string{"true"},
-			View: View{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20, Scratch: 1 << 20,
+			ProgramView: ProgramView{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20, Scratch: 1 << 20,
 			Processes: 8}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 		close(started)
 		<-over
@@ -159,7 +160,7 @@ func TestARemovedGroupIsMadeAgain(t *testing.T) {
 }
 
 func TestTheLowestLimitAboveDecidesTheShareOfProcesses(t *testing.T) {
-	machine := hierarchy{}.processShare()
+	machine := cgroupHierarchy{}.processShare()
 	for _, c := range []struct {
 		slice, service string
 		want           int
@@ -173,7 +174,7 @@ func TestTheLowestLimitAboveDecidesTheShareOfProcesses(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, h := range []hierarchy{{unified: service}, {pids: service, unified: t.TempDir()}} {
+		for _, h := range []cgroupHierarchy{{unified: service}, {pids: service, unified: t.TempDir()}} {
 			if got := h.processShare(); got != c.want {
 				t.Errorf("%+v in %+v: %d", c, h, got)
 			}
@@ -199,7 +200,8 @@ func TestASandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 	for share, refused := range map[int]bool{8: true, 128: false} {
 		processShare = func() int { return share }
 		b, err := Start(self, Spec{Argv: []string{"sh", "-c", "for i in $(seq 64); do sleep 600 & done"},
-			View: View{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 256 << 20, Scratch: 1 << 20, Processes: 4096},
+			ProgramView: ProgramView{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 256 << 20, Scratch: 1 << 20,
+			Processes: 4096},
 			Pipes{Stdin: null, Stdout: null, Stderr: null})
 		if err != nil {
 			t.Fatal(err)

@@ -21,8 +21,8 @@ import (
 // only to sockets that were made inside the sandbox. Like process 1, it keeps its capabilities and is outside the
 // program's Landlock domain, so the program can neither trace it nor open its files.
 
-// notification is struct seccomp_notif.
-type notification struct {
+// seccompNotif is struct seccomp_notif.
+type seccompNotif struct {
 	id        uint64
 	pid       uint32 // a thread
 	flags     uint32
@@ -32,8 +32,8 @@ type notification struct {
 	arguments [6]uint64
 }
 
-// response is struct seccomp_notif_resp.
-type response struct {
+// seccompResponse is struct seccomp_notif_resp.
+type seccompResponse struct {
 	id    uint64
 	value int64
 	errno int32
@@ -42,8 +42,8 @@ type response struct {
 
 const connectsMax = 8 // at once; each needs a thread, and the others wait
 
-// connector carries out the connects of a sandbox.
-type connector struct {
+// connectProxy carries out the connects of a sandbox.
+type connectProxy struct {
 	tmp uint64 // device of the scratch file system: every socket there was made inside
 }
 
@@ -58,15 +58,15 @@ func serveConnects() int {
 		return 1
 	}
 
-	c := &connector{tmp: s.Dev}
-	free := make(chan *notification, connectsMax)
+	c := &connectProxy{tmp: s.Dev}
+	free := make(chan *seccompNotif, connectsMax)
 	for i := range calls {
 		free <- &calls[i]
 	}
 
 	for {
 		n := <-free
-		*n = notification{}
+		*n = seccompNotif{}
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV,
 			uintptr(unsafe.Pointer(n)))
 		if errno != 0 { // the caller was killed before the call was read
@@ -79,7 +79,7 @@ func serveConnects() int {
 
 		go func() {
 			defer func() { free <- n }()
-			r := response{id: n.id}
+			r := seccompResponse{id: n.id}
 			if err := c.connect(n); err != nil {
 				errno := unix.EACCES
 				errors.As(err, &errno)
@@ -94,7 +94,7 @@ func serveConnects() int {
 const addressMax = 128 // bytes of the longest address
 
 // connect does what the caller asked for.
-func (c *connector) connect(n *notification) error {
+func (c *connectProxy) connect(n *seccompNotif) error {
 	size := n.arguments[2]
 	if size > addressMax {
 		return unix.EINVAL
@@ -136,7 +136,7 @@ func (c *connector) connect(n *notification) error {
 }
 
 // inside opens the socket that a process calls name. The error is unix.EACCES if it was made outside.
-func (c *connector) inside(pid uint32, name string) (int, error) {
+func (c *connectProxy) inside(pid uint32, name string) (int, error) {
 	if !path.IsAbs(name) {
 		name = fmt.Sprintf("/proc/%d/cwd/%s", pid, name)
 	}
@@ -250,7 +250,7 @@ func ourSocket(dev, ino uint64) bool {
 func kernelDevice(dev uint64) uint32 { return unix.Major(dev)<<20 | unix.Minor(dev) }
 
 // loopbackUp turns on the loopback interface of a new network namespace.
-func (s *script) loopbackUp() {
+func (s *syscallScript) loopbackUp() {
 	s.doing("turn on the loopback interface")
 	socket := s.call(unix.SYS_SOCKET, unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC).result()
 	var request [40]byte // struct ifreq

@@ -14,20 +14,20 @@ const (
 	callsFD        = 4          // its memory for the calls that it has taken: see takenCalls
 )
 
-// connectorStart says how process 1 starts the connector.
+// connectorLauncher says how process 1 starts the connector.
 //
 // Most short programs never connect, so the connector is usually started by the first call. That is only safe for a
 // static binary. A dynamic linker would read the sandbox's files, which a task can replace by the place of its binds.
 // So a dynamic binary is started early, before the root changes.
-type connectorStart struct {
+type connectorLauncher struct {
 	early        bool
 	ours, theirs int // process 1's descriptors of a pair of sockets, if early is set
-	binary       cell
-	calls        cell // becomes callsFD
+	binary       resultCell
+	calls        resultCell // becomes callsFD
 }
 
 // prepare adds the steps before the root changes.
-func (c *connectorStart) prepare(s *script) {
+func (c *connectorLauncher) prepare(s *syscallScript) {
 	s.doing("start the connector")
 	c.binary = s.call(unix.SYS_OPENAT, cwd, "/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC).result()
 	c.calls = s.call(unix.SYS_MEMFD_CREATE, "calls", unix.MFD_CLOEXEC).tolerate().result()
@@ -40,7 +40,7 @@ func (c *connectorStart) prepare(s *script) {
 }
 
 // finish adds the steps after the start of the program.
-func (c *connectorStart) finish(s *script) {
+func (c *connectorLauncher) finish(s *syscallScript) {
 	if c.early {
 		c.sendListener(s)
 	} else {
@@ -51,14 +51,14 @@ func (c *connectorStart) finish(s *script) {
 
 	s.call(stopStep)
 	s.abandon = uint32(len(s.list))
-	refusal := s.put(bytesOf(response{errno: -int32(unix.EAGAIN)}))
+	refusal := s.put(bytesOf(seccompResponse{errno: -int32(unix.EAGAIN)}))
 	for i := range connectsMax { // both structs begin with the id; the kernel rejects an id that was answered
-		s.call(unix.SYS_PREAD64, c.calls, refusal, 8, i*int(unsafe.Sizeof(notification{}))).tolerate()
+		s.call(unix.SYS_PREAD64, c.calls, refusal, 8, i*int(unsafe.Sizeof(seccompNotif{}))).tolerate()
 		s.call(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, refusal).tolerate()
 	}
 }
 
-func (c *connectorStart) sendListener(s *script) {
+func (c *connectorLauncher) sendListener(s *syscallScript) {
 	fds := unix.UnixRights(listenerFD)
 	iov := s.put(bytesOf[uint64](0, 1))
 	s.point(iov, s.text(""))
@@ -69,7 +69,7 @@ func (c *connectorStart) sendListener(s *script) {
 }
 
 // start adds steps that start the connector with the descriptor fd. No failure of them is reported.
-func (c *connectorStart) start(s *script, fd int) {
+func (c *connectorLauncher) start(s *syscallScript, fd int) {
 	fork := s.call(unix.SYS_CLONE, int(unix.SIGCHLD)).tolerate()
 	fork.into(s.connector)
 	s.call(unix.SYS_CLOSE_RANGE, 0, talkOutFD).tolerate()
@@ -84,14 +84,14 @@ func (c *connectorStart) start(s *script, fd int) {
 
 // takenCalls returns the connector's memory for the calls in progress. Process 1 can read it, and fails these calls if
 // the connector dies, as at the task's limit of processes. Otherwise their callers would wait for ever.
-func takenCalls() *[connectsMax]notification {
-	const size = connectsMax * int(unsafe.Sizeof(notification{}))
+func takenCalls() *[connectsMax]seccompNotif {
+	const size = connectsMax * int(unsafe.Sizeof(seccompNotif{}))
 	if unix.Ftruncate(callsFD, int64(size)) == nil {
 		if m, err := unix.Mmap(callsFD, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED); err == nil {
-			return (*[connectsMax]notification)(unsafe.Pointer(&m[0]))
+			return (*[connectsMax]seccompNotif)(unsafe.Pointer(&m[0]))
 		}
 	}
-	return new([connectsMax]notification) // the machine may forbid memfd_create
+	return new([connectsMax]seccompNotif) // the machine may forbid memfd_create
 }
 
 // awaitListener returns the connector's descriptor for the connect calls.

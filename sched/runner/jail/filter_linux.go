@@ -27,12 +27,12 @@ type call struct {
 // plain reports whether the call is allowed with any arguments.
 func (c call) plain() bool { return c.mask == 0 && !c.ask }
 
-// span is a half-open range of numbers of calls.
-type span struct{ from, to uint32 }
+// syscallRange is a half-open range of numbers of calls.
+type syscallRange struct{ from, to uint32 }
 
 // ranges joins the plain calls that have consecutive numbers. The kernel compiles the filter anew for each sandbox and
 // tries it with every number, so a shorter filter saves time for each command.
-func ranges(calls []call) (all []span) {
+func ranges(calls []call) (all []syscallRange) {
 	var numbers []uint32
 	for _, c := range calls {
 		if c.plain() {
@@ -44,7 +44,7 @@ func ranges(calls []call) (all []span) {
 		if last := len(all) - 1; last >= 0 && nr <= all[last].to {
 			all[last].to = nr + 1
 		} else {
-			all = append(all, span{nr, nr + 1})
+			all = append(all, syscallRange{nr, nr + 1})
 		}
 	}
 	return all
@@ -179,7 +179,7 @@ var sandboxFilters = map[bool]func() ([]unix.SockFilter, error){
 }
 
 // filter restricts the calls of the program. Without the network, it opens the descriptor that gets the connect calls.
-func (s *script) filter(network bool) {
+func (s *syscallScript) filter(network bool) {
 	p, err := sandboxFilters[network]()
 	if err != nil {
 		s.explain = func(unix.Errno) error { return fmt.Errorf("filter system calls: %w", err) }
@@ -189,7 +189,7 @@ func (s *script) filter(network bool) {
 
 	s.doing("filter system calls")
 	fprog := s.putFilter(p)
-	install := func(flags int) added { return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog) }
+	install := func(flags int) stepRef { return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog) }
 	if network {
 		install(0)
 		return
@@ -201,7 +201,7 @@ func (s *script) filter(network bool) {
 }
 
 // putFilter adds a filter to the data.
-func (s *script) putFilter(p []unix.SockFilter) address {
+func (s *syscallScript) putFilter(p []unix.SockFilter) dataOffset {
 	fprog := s.put(bytesOf(uint64(len(p)), 0)) // struct sock_fprog, on little-endian machines
 	s.point(fprog+8, uintptr(s.put(bytesOf(p...))))
 	return fprog

@@ -18,41 +18,42 @@ const (
 	listenerFD          = 6    // gets the program's connect calls
 )
 
-// hello answers a request to the spawner. Its sender is process 1 if that was started, and otherwise the spawner.
-type hello struct {
+// helloMessage answers a request to the spawner. Its sender is process 1 if that was started, and otherwise the
+// spawner.
+type helloMessage struct {
 	errno   int32 // why there is no process 1, or why it ends
 	started bool
 	born    bool // it began in the control group of version 2
 	dynamic bool // the binary needs a dynamic linker
 }
 
-// report says how the program ended, or why it never started. Only the first report counts.
-type report struct {
+// exitReport says how the program ended, or why it never started. Only the first report counts.
+type exitReport struct {
 	step  uint32 // that has failed
 	errno int32  // 0: the program has run
 	code  int32
 	start [256]byte // of a file that could not be executed; the kernel reads no more of it
 
-	leftFiles, scratchFull bool // see End
+	leftFiles, scratchFull bool // see ExitInfo
 }
 
-// rights is a control message with descriptors.
-type rights struct {
+// rightsMessage is a control message with descriptors.
+type rightsMessage struct {
 	unix.Cmsghdr
 	fds [253]int32 // the kernel's limit
 }
 
 // first has the variables of process 1, for which its stack is too small.
 var first struct {
-	head
+	scriptHeader
 	list, data uintptr // addresses of the script's parts
 
-	hello   hello
-	report  report
+	hello   helloMessage
+	report  exitReport
 	clone   [11]uint64 // struct clone_args
 	message struct{ name, nameLen, iov, iovLen, control, controlLen, flags uintptr }
 	iov     [2]uintptr
-	rights  rights
+	rights  rightsMessage
 	mask    uint64
 	action  [4]uint64 // struct sigaction with SIG_DFL
 	polled  [3]unix.PollFd
@@ -60,8 +61,8 @@ var first struct {
 	status  uint32
 	signal  byte
 	info    unix.SignalfdSiginfo
-	asked   notification
-	refusal response
+	asked   seccompNotif
+	refusal seccompResponse
 	numbers [4096]byte // of children
 }
 
@@ -82,7 +83,7 @@ func at(address uintptr) unsafe.Pointer { return unsafe.Add(nil, address) }
 //go:nosplit
 //go:norace
 //go:nocheckptr
-func valueOf(c cell) *int32 { return (*int32)(at(first.data + uintptr(c))) }
+func valueOf(c resultCell) *int32 { return (*int32)(at(first.data + uintptr(c))) }
 
 //go:nosplit
 //go:norace
@@ -120,7 +121,7 @@ func greet(socket uintptr, errno unix.Errno) {
 //
 //go:nosplit
 //go:norace
-func spawn(r *request, fds []int32) {
+func spawn(r *spawnRequest, fds []int32) {
 	socket := uintptr(fds[0])
 	blocked := ^uint64(0)
 	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
@@ -219,13 +220,13 @@ func closeOthers() unix.Errno {
 //go:norace
 //go:nocheckptr
 func load() {
-	message := expect(uintptr(unsafe.Pointer(&first.head)), unsafe.Sizeof(first.head))
+	message := expect(uintptr(unsafe.Pointer(&first.scriptHeader)), unsafe.Sizeof(first.scriptHeader))
 	n, errno := raw(unix.SYS_RECVMSG, runnerFD, message, unix.MSG_CMSG_CLOEXEC, 0)
-	if errno != 0 || n != unsafe.Sizeof(first.head) || first.message.flags&unix.MSG_CTRUNC != 0 {
+	if errno != 0 || n != unsafe.Sizeof(first.scriptHeader) || first.message.flags&unix.MSG_CTRUNC != 0 {
 		exit(1)
 	}
 
-	pointers := uintptr(first.steps) * unsafe.Sizeof(step{})
+	pointers := uintptr(first.steps) * unsafe.Sizeof(syscallStep{})
 	data := pointers + 4*uintptr(first.pointers)
 	size := data + uintptr(first.bytes)
 	first.list, _, errno = syscall.RawSyscall6(unix.SYS_MMAP, 0, size, unix.PROT_READ|unix.PROT_WRITE,
@@ -241,7 +242,7 @@ func load() {
 
 	first.data = first.list + data
 	for ; pointers < data; pointers += 4 {
-		*(*uintptr)(at(first.data + uintptr(*(*address)(at(first.list + pointers))))) += first.data
+		*(*uintptr)(at(first.data + uintptr(*(*dataOffset)(at(first.list + pointers))))) += first.data
 	}
 }
 
@@ -252,7 +253,7 @@ func load() {
 //go:nocheckptr
 func run(i uint32) {
 	for {
-		s := (*step)(at(first.list + uintptr(i)*unsafe.Sizeof(step{})))
+		s := (*syscallStep)(at(first.list + uintptr(i)*unsafe.Sizeof(syscallStep{})))
 		if s.nr == stopStep {
 			return
 		}
@@ -262,7 +263,7 @@ func run(i uint32) {
 			if s.addresses>>n&1 != 0 {
 				a[n] += first.data
 			} else if s.cells>>n&1 != 0 {
-				a[n] = uintptr(*valueOf(cell(a[n])))
+				a[n] = uintptr(*valueOf(resultCell(a[n])))
 			}
 		}
 
@@ -406,7 +407,7 @@ func reap() int32 {
 //go:nosplit
 //go:norace
 func refuseConnect() {
-	first.asked = notification{}
+	first.asked = seccompNotif{}
 	if _, errno := raw(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_RECV,
 		uintptr(unsafe.Pointer(&first.asked)), 0); errno == 0 {
 		first.refusal.id = first.asked.id

@@ -34,8 +34,10 @@ func startShell(t *testing.T) *shell {
 		t.Fatal(err)
 	}
 	env := []string{"PATH=" + Path, "SHELL=/bin/sh", "HOME=/tmp"} // so that bash does not look up its user
-	b, err := Start("/proc/self/exe", Spec{Argv: []string{"bash", "--norc"}, View: View{Env: env, Dir: "/tmp"},
-		Memory: 64 << 20, Scratch: 1 << 20, Processes: 8, Weaker: true}, Pipes{Stdin: in, Stdout: out, Stderr: out})
+	b, err := Start("/proc/self/exe", Spec{Argv: []string{"bash", "--norc"},
+		ProgramView: ProgramView{Env: env, Dir: "/tmp"},
+		Memory:      64 << 20, Scratch: 1 << 20, Processes: 8, Weaker: true},
+		Pipes{Stdin: in, Stdout: out, Stderr: out})
 	in.Close()
 	out.Close()
 	if err != nil {
@@ -118,7 +120,8 @@ func TestTheSpawnerMayEnd(t *testing.T) {
 	spawner := spawnerOf("/proc/self/exe")
 	for _, end := range []func(){func() { spawner.cmd.Process.Kill() }, spawner.stop} {
 		end()
-		b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"}, View: View{Dir: "/tmp"}, Memory: 64 << 20,
+		b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"}, ProgramView: ProgramView{Dir: "/tmp"},
+			Memory:  64 << 20,
 			Scratch: 1 << 20, Processes: 8, Weaker: true}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 		if err != nil {
 			t.Fatal(err)

@@ -9,16 +9,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// furtherPath is an entry of Spec.Further that is open, and is mounted nowhere yet.
-type furtherPath struct {
+// extraMount is an entry of Spec.Further that is open, and is mounted nowhere yet.
+type extraMount struct {
 	inside string
-	fd     cell // -1 if it could not be opened
+	fd     resultCell // -1 if it could not be opened
 	isDir  bool
 }
 
 // openFurther opens Spec.Further with the rights of the task's user, outer paths first. It follows no link, because the
 // owner of a directory could have made one since the path was checked. User 0 gets none: it owns the secrets in them.
-func (s *script) openFurther(p *Spec) (all []furtherPath) {
+func (s *syscallScript) openFurther(p *Spec) (all []extraMount) {
 	if p.user().UID == 0 {
 		return nil
 	}
@@ -41,7 +41,7 @@ func (s *script) openFurther(p *Spec) (all []furtherPath) {
 			Propagation: unix.MS_PRIVATE, // a later mount of the machine would arrive writable
 		})
 		open.failsToHere()
-		all = append(all, furtherPath{inside, fd, info.Mode&unix.S_IFMT == unix.S_IFDIR})
+		all = append(all, extraMount{inside, fd, info.Mode&unix.S_IFMT == unix.S_IFDIR})
 	}
 	return all
 }
@@ -54,11 +54,11 @@ func (s *Spec) hidesMountPoint(inside string) bool {
 
 // showFurther mounts a path in the new root. It is left out if a link is in its place there, as /usr/local/cuda may be:
 // that link leads to the real place, which has an entry of its own.
-func (s *script) showFurther(f furtherPath) {
+func (s *syscallScript) showFurther(f extraMount) {
 	s.doing("show", f.inside)
-	steps := []added{s.call(unix.SYS_FCNTL, f.fd, unix.F_GETFD)}
+	steps := []stepRef{s.call(unix.SYS_FCNTL, f.fd, unix.F_GETFD)}
 	place := any(cwd)
-	held := []cell{f.fd}
+	held := []resultCell{f.fd}
 
 	names := strings.Split(path.Clean(f.inside)[1:], "/")
 	for i, name := range names {

@@ -17,7 +17,7 @@ const help = "programs run on peers with Linux or Windows"
 func WorkerMissing() string { return help }
 
 // SandboxMissing says which layer this machine lacks.
-func SandboxMissing(string, bool) prereq.Lack { return prereq.Lack{Problem: help} }
+func SandboxMissing(string, bool) prereq.MissingPart { return prereq.MissingPart{Problem: help} }
 
 // Worker does not exist on this system.
 type Worker struct{}
@@ -44,7 +44,7 @@ func PeakSelf() int64 { return 0 }
 // Sandbox does not exist on this system.
 type Sandbox struct{}
 
-func (*Sandbox) Wait() End           { return End{} }
+func (*Sandbox) Wait() ExitInfo      { return ExitInfo{} }
 func (*Sandbox) Kill()               {}
 func (*Sandbox) Signal(string) error { return fault.Unsupported }
 func (*Sandbox) Freeze() error       { return fault.Unsupported }

@@ -12,11 +12,12 @@ import (
 	"dfs/net/fault"
 )
 
-// job is a Job Object. Its processes, with all that they start, share its limits and end when its handle is closed.
-type job struct{ handle windows.Handle }
+// jobObject is a Job Object. Its processes, with all that they start, share its limits and end when its handle is
+// closed.
+type jobObject struct{ handle windows.Handle }
 
 // newJob makes a job with a limit of memory in bytes and of processes; 0 means no limit.
-func newJob(memory int64, processes int) (*job, error) {
+func newJob(memory int64, processes int) (*jobObject, error) {
 	handle, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
 		return nil, fault.Because("jail job", fault.Unsupported, err)
@@ -39,7 +40,7 @@ func newJob(memory int64, processes int) (*job, error) {
 		windows.CloseHandle(handle)
 		return nil, fault.Because("jail job", fault.Unsupported, err)
 	}
-	return &job{handle}, nil
+	return &jobObject{handle}, nil
 }
 
 var (
@@ -49,7 +50,7 @@ var (
 )
 
 // start starts cmd in the job. Its code runs only after it was added.
-func (j *job) start(cmd *exec.Cmd) error {
+func (j *jobObject) start(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_SUSPENDED | windows.CREATE_NEW_PROCESS_GROUP,
 		HideWindow: true}
 	if err := cmd.Start(); err != nil {
@@ -80,7 +81,7 @@ func status(call *windows.LazyProc, handle uintptr) error {
 }
 
 // processes returns the current processes of the job.
-func (j *job) processes() []uint32 {
+func (j *jobObject) processes() []uint32 {
 	var list struct {
 		assigned, count uint32
 		ids             [1024]uintptr
@@ -98,7 +99,7 @@ func (j *job) processes() []uint32 {
 }
 
 // each suspends or resumes every process, also those that start meanwhile.
-func (j *job) each(call *windows.LazyProc) error {
+func (j *jobObject) each(call *windows.LazyProc) error {
 	done := map[uint32]bool{}
 	for before := -1; before < len(done); {
 		before = len(done)
@@ -121,7 +122,7 @@ func (j *job) each(call *windows.LazyProc) error {
 	return nil
 }
 
-func (j *job) cpu() (time.Duration, error) {
+func (j *jobObject) cpu() (time.Duration, error) {
 	var used struct {
 		user, kernel, userPeriod, kernelPeriod int64 // in units of 100 ns
 		faults, processes, active, ended       uint32
@@ -131,14 +132,14 @@ func (j *job) cpu() (time.Duration, error) {
 	return time.Duration(used.user+used.kernel) * 100, err
 }
 
-func (j *job) peak() int64 {
+func (j *jobObject) peak() int64 {
 	var l windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION
 	windows.QueryInformationJobObject(j.handle, windows.JobObjectExtendedLimitInformation, uintptr(unsafe.Pointer(&l)),
 		uint32(unsafe.Sizeof(l)), nil)
 	return int64(l.PeakJobMemoryUsed)
 }
 
-func (j *job) kill() { windows.TerminateJobObject(j.handle, killed) }
+func (j *jobObject) kill() { windows.TerminateJobObject(j.handle, killed) }
 
 // killed is the exit code of processes that end with their job.
 const killed = 137
@@ -147,7 +148,7 @@ const killed = 137
 func WorkerMissing() string { return "" }
 
 // Worker is a started worker process.
-type Worker struct{ job *job }
+type Worker struct{ job *jobObject }
 
 // StartWorker starts cmd, which must call Confine before it runs a foreign program. It ends with this process.
 func StartWorker(cmd *exec.Cmd) (*Worker, error) {
@@ -178,7 +179,7 @@ func (w *Worker) Close() { windows.CloseHandle(w.job.handle) }
 func Peak(*os.ProcessState) int64 { return 0 }
 
 // own is the job to which Confine has added this process.
-var own *job
+var own *jobObject
 
 // PeakSelf returns the highest memory use of this process since Confine, in bytes.
 func PeakSelf() int64 {

@@ -10,12 +10,12 @@ const (
 	devRights   = firstRights | unix.LANDLOCK_ACCESS_FS_TRUNCATE | unix.LANDLOCK_ACCESS_FS_IOCTL_DEV
 )
 
-// restrictions is struct landlock_ruleset_attr.
-type restrictions struct{ files, _, scoped uint64 }
+// rulesetAttr is struct landlock_ruleset_attr.
+type rulesetAttr struct{ files, _, scoped uint64 }
 
 // restricted returns all that a version of Landlock can restrict for a sandbox. The network namespace bounds the
 // network.
-func restricted(abi int) (r restrictions) {
+func restricted(abi int) (r rulesetAttr) {
 	for since, rights := range []uint64{1: firstRights, 2: unix.LANDLOCK_ACCESS_FS_REFER,
 		3: unix.LANDLOCK_ACCESS_FS_TRUNCATE, 5: unix.LANDLOCK_ACCESS_FS_IOCTL_DEV} {
 		if abi >= since {
@@ -28,45 +28,45 @@ func restricted(abi int) (r restrictions) {
 	return r
 }
 
-// ruleset is the program's rules of Landlock, in a script. Without Landlock its methods add no steps.
-type ruleset struct {
-	s      *script
-	fd     cell
+// landlockRuleset is the program's rules of Landlock, in a script. Without Landlock its methods add no steps.
+type landlockRuleset struct {
+	s      *syscallScript
+	fd     resultCell
 	rights uint64 // that the kernel knows
 }
 
-func (s *script) newRuleset(abi int) ruleset {
+func (s *syscallScript) newRuleset(abi int) landlockRuleset {
 	if abi == 0 {
-		return ruleset{}
+		return landlockRuleset{}
 	}
 	s.doing("restrict files")
 	all := restricted(abi)
 	attr := bytesOf(all)
-	return ruleset{s, s.call(unix.SYS_LANDLOCK_CREATE_RULESET, s.put(attr), len(attr), 0).result(), all.files}
+	return landlockRuleset{s, s.call(unix.SYS_LANDLOCK_CREATE_RULESET, s.put(attr), len(attr), 0).result(), all.files}
 }
 
 // allow grants rights below a path.
-func (r ruleset) allow(name string, rights uint64) {
-	r.add(rights, func() added { return r.s.call(unix.SYS_OPENAT, cwd, name, unix.O_PATH|unix.O_CLOEXEC) })
+func (r landlockRuleset) allow(name string, rights uint64) {
+	r.add(rights, func() stepRef { return r.s.call(unix.SYS_OPENAT, cwd, name, unix.O_PATH|unix.O_CLOEXEC) })
 }
 
 // allowOpen grants rights below an open directory.
-func (r ruleset) allowOpen(dir cell, rights uint64) {
-	r.add(rights, func() added { return r.s.call(unix.SYS_FCNTL, dir, unix.F_DUPFD_CLOEXEC, 0) })
+func (r landlockRuleset) allowOpen(dir resultCell, rights uint64) {
+	r.add(rights, func() stepRef { return r.s.call(unix.SYS_FCNTL, dir, unix.F_DUPFD_CLOEXEC, 0) })
 }
 
-func (r ruleset) add(rights uint64, open func() added) {
+func (r landlockRuleset) add(rights uint64, open func() stepRef) {
 	if r.s == nil {
 		return
 	}
 	rule := r.s.put(bytesOf(unix.LandlockPathBeneathAttr{Allowed_access: rights & r.rights}))
-	fd := open().into(cell(rule + 8)) // Parent_fd
+	fd := open().into(resultCell(rule + 8)) // Parent_fd
 	r.s.call(unix.SYS_LANDLOCK_ADD_RULE, r.fd, unix.LANDLOCK_RULE_PATH_BENEATH, rule, 0)
 	r.s.call(unix.SYS_CLOSE, fd)
 }
 
 // enforce restricts the process that makes the call.
-func (r ruleset) enforce() {
+func (r landlockRuleset) enforce() {
 	if r.s != nil {
 		r.s.doing("restrict files")
 		r.s.call(unix.SYS_LANDLOCK_RESTRICT_SELF, r.fd, 0)

@@ -14,7 +14,7 @@ import (
 
 // offsetProcesses chooses the number of the next process. The file acts on the namespace of its writer. Numbers begin
 // at 2 if the kernel lacks the file, or a container has made it read-only.
-func (s *script) offsetProcesses(serial uint64) {
+func (s *syscallScript) offsetProcesses(serial uint64) {
 	file := s.call(unix.SYS_OPENAT, cwd, "/proc/sys/kernel/ns_last_pid", unix.O_WRONLY|unix.O_CLOEXEC).
 		tolerate().result()
 	for _, limit := range []uint64{1 << 15, 1 << 22} { // the usual values of pid_max; the kernel refuses numbers above

@@ -11,16 +11,16 @@ import (
 	"dfs/sched/runner/prereq"
 )
 
-// here is this machine.
-type here struct{}
+// localMachine is this machine.
+type localMachine struct{}
 
-var _ prereq.Machine = here{}
+var _ prereq.Machine = localMachine{}
 
-func (here) ReadFile(name string) ([]byte, error) { return os.ReadFile(name) }
-func (here) Root() bool                           { return os.Geteuid() == 0 }
+func (localMachine) ReadFile(name string) ([]byte, error) { return os.ReadFile(name) }
+func (localMachine) Root() bool                           { return os.Geteuid() == 0 }
 
 // Landlock implements prereq.Machine. The errors are those that the kernel documents.
-func (here) Landlock() prereq.Landlock {
+func (localMachine) Landlock() prereq.LandlockState {
 	switch _, err := llsyscall.LandlockGetABIVersion(); err {
 	case unix.ENOSYS:
 		return prereq.LandlockNone
@@ -32,19 +32,19 @@ func (here) Landlock() prereq.Landlock {
 
 // SandboxMissing tries a sandbox. It says which layer this machine lacks and how to get it; "" if none. With weaker the
 // machine may lack control groups and Landlock.
-func SandboxMissing(binary string, weaker bool) prereq.Lack {
+func SandboxMissing(binary string, weaker bool) prereq.MissingPart {
 	// The essential layers come first, because no remedy for the others helps without them.
 	switch refused := tryWeaker(binary); {
 	case refused != "":
-		return cmp.Or(prereq.Essentials(here{}),
-			prereq.Lack{Problem: "this machine refuses the sandbox (" + refused + ")"})
+		return cmp.Or(prereq.Essentials(localMachine{}),
+			prereq.MissingPart{Problem: "this machine refuses the sandbox (" + refused + ")"})
 	case weaker:
 	case !ours().bounds():
-		return prereq.Groups(here{})
+		return prereq.Groups(localMachine{})
 	case landlockABI() == 0:
-		return cmp.Or(prereq.Find(here{}), prereq.Lack{Problem: "there is no Landlock in this kernel"})
+		return cmp.Or(prereq.Find(localMachine{}), prereq.MissingPart{Problem: "there is no Landlock in this kernel"})
 	}
-	return prereq.Lack{}
+	return prereq.MissingPart{}
 }
 
 // tryWeaker returns why a sandbox fails although it may lack control groups and Landlock, or "".
@@ -56,8 +56,9 @@ func tryWeaker(binary string) (refused string) {
 	defer null.Close()
 
 	s := Spec{Argv: []string{"true"},
-		View: View{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 64 << 20, Scratch: 1 << 20, Processes: 8,
-		Weaker: true}
+		ProgramView: ProgramView{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 64 << 20, Scratch: 1 << 20,
+		Processes: 8,
+		Weaker:    true}
 	defer spawnerOf(binary).stop() // no task may ever come
 	b, err := Start(binary, s, Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if err != nil {

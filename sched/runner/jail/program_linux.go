@@ -15,7 +15,7 @@ import (
 
 // script returns all steps of process 1: it sets up the isolation and starts the program. trees are its descriptors of
 // Binds and Drive, if it does not open them itself. abi is the version of Landlock.
-func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
+func (s *Spec) script(trees []int, c connectorLauncher, abi int) *syscallScript {
 	if s.Bare != "" {
 		return s.bareScript(abi)
 	}
@@ -78,32 +78,32 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 }
 
 // watchChildren returns a descriptor that reports SIGCHLD.
-func (s *script) watchChildren() cell {
+func (s *syscallScript) watchChildren() resultCell {
 	return s.call(unix.SYS_SIGNALFD4, -1, s.put(bytesOf(uint64(1)<<(unix.SIGCHLD-1))), 8,
 		unix.SFD_CLOEXEC|unix.SFD_NONBLOCK).result()
 }
 
 // measureScratch returns a cell for the size of the working directory, if that is the private /tmp. In a tmpfs this
 // size grows with each name.
-func (s *script) measureScratch(p *Spec) cell {
+func (s *syscallScript) measureScratch(p *Spec) resultCell {
 	var info unix.Stat_t
 	at := s.put(bytesOf(info))
 	if p.Dir == "/tmp" {
 		s.call(unix.SYS_NEWFSTATAT, cwd, ".", at, 0).tolerate()
 	}
-	return cell(at) + cell(unsafe.Offsetof(info.Size))
+	return resultCell(at) + resultCell(unsafe.Offsetof(info.Size))
 }
 
 // measureRoom returns a cell for the number of free blocks in /tmp.
-func (s *script) measureRoom() cell {
+func (s *syscallScript) measureRoom() resultCell {
 	info := unix.Statfs_t{Bfree: 1}
 	at := s.put(bytesOf(info))
 	s.call(unix.SYS_STATFS, "/", at).tolerate() // the same file system, and no bind can cover it
-	return cell(at) + cell(unsafe.Offsetof(info.Bfree))
+	return resultCell(at) + resultCell(unsafe.Offsetof(info.Bfree))
 }
 
 // prepareProgram gives the program its limits, its descriptors and its session.
-func (s *script) prepareProgram(p *Spec) {
+func (s *syscallScript) prepareProgram(p *Spec) {
 	limit := func(resource int, soft, hard uint64) {
 		s.call(unix.SYS_PRLIMIT64, 0, resource, s.put(bytesOf(soft, hard))).tolerate() // ours may be lower
 	}
@@ -150,7 +150,7 @@ func environment(env []string) (all []string) {
 }
 
 // execute finds the program as exec.LookPath does, and executes it.
-func (s *script) execute(argv, env []string) {
+func (s *syscallScript) execute(argv, env []string) {
 	name := argv[0]
 	args := s.texts(argv...)
 	vars := s.texts(env...)
@@ -195,15 +195,15 @@ func (s *script) execute(argv, env []string) {
 }
 
 // end explains a report of process 1. reasons are those of its script.
-func (r *report) end(reasons []func(unix.Errno) error) End {
+func (r *exitReport) end(reasons []func(unix.Errno) error) ExitInfo {
 	if r.errno == 0 {
-		return End{Code: int(r.code), LeftFiles: r.leftFiles, HadScratch: true, ScratchFull: r.scratchFull}
+		return ExitInfo{Code: int(r.code), LeftFiles: r.leftFiles, HadScratch: true, ScratchFull: r.scratchFull}
 	}
 	err := reasons[r.step](unix.Errno(r.errno))
 	if e := (*startError)(nil); errors.As(err, &e) {
 		e.interpreter = interpreterOf(unix.ByteSliceToString(r.start[:]))
 	}
-	return End{Refused: err.Error(), Code: shellCode(err)}
+	return ExitInfo{Refused: err.Error(), Code: shellCode(err)}
 }
 
 // shellCode returns the exit code of a shell for a program that could not be started: 127 if there is none, else 126,

@@ -53,7 +53,7 @@ var noLinks = unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | unix.O_DIRECTOR
 
 // buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp in memory, the further paths, the
 // binds, and nothing else of the machine. It adds the rules for these files.
-func (s *script) buildRoot(p *Spec, trees []int, rules ruleset) {
+func (s *syscallScript) buildRoot(p *Spec, trees []int, rules landlockRuleset) {
 	s.doing("keep mounts private") // mounts that the machine removes are removed here too
 	s.call(unix.SYS_CHDIR, "/")
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
@@ -98,13 +98,13 @@ func (s *script) buildRoot(p *Spec, trees []int, rules ruleset) {
 	s.call(unix.SYS_CHDIR, "/")
 }
 
-func (s *script) setAttributes(dir any, name string, flags int, a unix.MountAttr) added {
+func (s *syscallScript) setAttributes(dir any, name string, flags int, a unix.MountAttr) stepRef {
 	return s.call(unix.SYS_MOUNT_SETATTR, dir, name, flags, s.put(bytesOf(a)), unix.MOUNT_ATTR_SIZE_VER0)
 }
 
 // showMachine shows the system, the settings and the devices, all read-only. A device on a read-only mount can still be
 // written, but its owner cannot change its mode.
-func (s *script) showMachine(who Identity, hosts []byte) {
+func (s *syscallScript) showMachine(who Identity, hosts []byte) {
 	s.doing("make /etc and /dev")
 	s.call(unix.SYS_MKDIRAT, cwd, "etc", 0o755)
 	s.call(unix.SYS_MKDIRAT, cwd, "dev", 0o755)
@@ -135,7 +135,7 @@ func (s *script) showMachine(who Identity, hosts []byte) {
 
 // showAccounts shows /etc/passwd, with a line for the user if it has none. The account may exist only on another peer
 // or in a directory service, and programs such as LibreOffice do not start without it.
-func (s *script) showAccounts(who Identity) {
+func (s *syscallScript) showAccounts(who Identity) {
 	text, _ := os.ReadFile("/etc/passwd") // otherwise the user is the only one
 	uid := fmt.Sprint(who.UID)
 	for line := range strings.Lines(string(text)) {
@@ -151,7 +151,7 @@ func (s *script) showAccounts(who Identity) {
 // show shows a path of the machine at the same place of the new root. A path that is missing, or that the user cannot
 // reach, is left out; a symbolic link becomes the same link. Only root can change these paths, so they need not be held
 // open like a bind.
-func (s *script) show(name string) {
+func (s *syscallScript) show(name string) {
 	var info unix.Stat_t
 	if unix.Lstat(name, &info) != nil {
 		return
@@ -181,7 +181,7 @@ func (s *script) show(name string) {
 	s.call(unix.SYS_MOUNT, name, to, "", unix.MS_BIND|unix.MS_REC)
 }
 
-func (s *script) fillDev() {
+func (s *syscallScript) fillDev() {
 	s.doing("mount terminals")
 	for _, link := range [][2]string{{"fd", "/proc/self/fd"}, {"stdin", "/proc/self/fd/0"},
 		{"stdout", "/proc/self/fd/1"}, {"stderr", "/proc/self/fd/2"}, {"ptmx", "pts/ptmx"}, {"shm", "/tmp"}} {
@@ -193,7 +193,7 @@ func (s *script) fillDev() {
 }
 
 // fillProc shows the processes of the sandbox. It is read-only, because some of its switches only check the user.
-func (s *script) fillProc(who Identity) {
+func (s *syscallScript) fillProc(who Identity) {
 	s.doing("make /proc")
 	s.call(unix.SYS_MKDIRAT, cwd, "proc", 0o555)
 	refused := s.call(unix.SYS_MOUNT, "proc", "proc", "proc",
@@ -208,7 +208,7 @@ func (s *script) fillProc(who Identity) {
 	refused.failsToHere()
 }
 
-func (s *script) fillProgram(p *Spec) {
+func (s *syscallScript) fillProgram(p *Spec) {
 	s.doing("store the program")
 	s.call(unix.SYS_MKDIRAT, cwd, programDir[1:], 0o755)
 	if p.Program != nil {
@@ -217,7 +217,7 @@ func (s *script) fillProgram(p *Spec) {
 }
 
 // store creates a file in the new root.
-func (s *script) store(name string, content []byte, mode int) {
+func (s *syscallScript) store(name string, content []byte, mode int) {
 	file := s.call(unix.SYS_OPENAT, cwd, name, unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC, mode).result()
 	if size := len(content); size > 0 {
 		s.call(unix.SYS_FALLOCATE, file, 0, 0, size) // fails where the write would be short
@@ -226,10 +226,10 @@ func (s *script) store(name string, content []byte, mode int) {
 	s.call(unix.SYS_CLOSE, file)
 }
 
-// tree is a bind whose directory is open, and is mounted nowhere yet.
-type tree struct {
+// openBind is a bind whose directory is open, and is mounted nowhere yet.
+type openBind struct {
 	Bind
-	fd       cell // -1 if an optional one could not be opened
+	fd       resultCell // -1 if an optional one could not be opened
 	optional bool
 }
 
@@ -246,9 +246,9 @@ var unavailable = []unix.Errno{unix.EACCES, unix.ENOENT, unix.ENOTCONN}
 
 // openBinds opens the directories of the binds, unless the runner has passed their descriptors. It returns them in the
 // order in which they are mounted.
-func (s *script) openBinds(p *Spec, passed []int) (all []tree) {
+func (s *syscallScript) openBinds(p *Spec, passed []int) (all []openBind) {
 	for i, b := range p.binds() {
-		t := tree{Bind: b, optional: i == len(p.Binds)}
+		t := openBind{Bind: b, optional: i == len(p.Binds)}
 		if passed != nil {
 			t.fd = s.cell(int32(passed[i]))
 		} else {
@@ -264,16 +264,16 @@ func (s *script) openBinds(p *Spec, passed []int) (all []tree) {
 		all = append(all, t)
 	}
 	// outer directories first
-	slices.SortStableFunc(all[:len(p.Binds)], func(a, b tree) int { return len(a.Inside) - len(b.Inside) })
+	slices.SortStableFunc(all[:len(p.Binds)], func(a, b openBind) int { return len(a.Inside) - len(b.Inside) })
 	return all
 }
 
-func (s *script) openDir(dir any, name string) added {
+func (s *syscallScript) openDir(dir any, name string) stepRef {
 	return s.call(unix.SYS_OPENAT2, dir, name, s.put(bytesOf(noLinks)), unix.SizeofOpenHow)
 }
 
 // showing is doing for the steps of a bind.
-func (s *script) showing(b Bind, purpose string) {
+func (s *syscallScript) showing(b Bind, purpose string) {
 	s.explain = func(errno unix.Errno) error {
 		if errno == unix.ELOOP {
 			return fmt.Errorf("show %s: a symbolic link leads to it", b.Inside)
@@ -284,7 +284,7 @@ func (s *script) showing(b Bind, purpose string) {
 
 // bind mounts a directory of the task in the new root. The mount point may lie inside another bind, where a user could
 // have put symbolic links. So bind follows none, and holds each directory of the path open until the mount.
-func (s *script) bind(t tree, rules ruleset) {
+func (s *syscallScript) bind(t openBind, rules landlockRuleset) {
 	attributes := uint64(unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV)
 	if !t.Writable {
 		attributes |= unix.MOUNT_ATTR_RDONLY
@@ -294,9 +294,9 @@ func (s *script) bind(t tree, rules ruleset) {
 	unopened := s.setAttributes(t.fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH, unix.MountAttr{Attr_set: attributes})
 	s.showing(t.Bind, "no place for a directory at")
 
-	var opens []added
+	var opens []stepRef
 	dir := any(cwd)
-	held := []cell{t.fd}
+	held := []resultCell{t.fd}
 	for name := range strings.SplitSeq(path.Clean("/" + t.Inside)[1:], "/") {
 		if mkdir := s.call(unix.SYS_MKDIRAT, dir, name, 0o755).tolerate(unix.EEXIST); t.optional {
 			mkdir.tolerate(append(unavailable, unix.EEXIST)...)

@@ -31,8 +31,8 @@ func (i *Identity) String() string {
 	return fmt.Sprint(i.UID, i.GID, i.Groups)
 }
 
-// View is the part of the machine that a program sees, and the user as whom it runs.
-type View struct {
+// ProgramView is the part of the machine that a program sees, and the user as whom it runs.
+type ProgramView struct {
 	Env   bytetext.Words // NAME=value
 	Dir   bytetext.Text  // working directory, as the program sees it
 	Binds []Bind         // the directories that the program sees
@@ -50,7 +50,7 @@ const OpenFiles, OpenFilesMax = 1024, 4096
 // Spec describes a sandbox.
 type Spec struct {
 	Argv bytetext.Words
-	View
+	ProgramView
 	Program   []byte // content of a file Name in a directory of its own, see ProgramPath; may be nil
 	Name      string
 	Network   bool  // the network of the machine
@@ -78,8 +78,8 @@ type Pipes struct {
 	TalkIn, TalkOut       *os.File // nil without Spec.Talk
 }
 
-// End is the end of a sandbox.
-type End struct {
+// ExitInfo is the end of a sandbox.
+type ExitInfo struct {
 	Refused     string // why no program has run in it
 	Code        int    // of the program, or 128 + its signal; -1: the sandbox was killed; with Refused as in a shell
 	OutOfMemory bool   // the kernel killed a process at the limit

@@ -25,7 +25,7 @@ import (
 )
 
 // ours is the place in which this process creates control groups.
-var ours = sync.OnceValue(func() hierarchy {
+var ours = sync.OnceValue(func() cgroupHierarchy {
 	self, _ := os.ReadFile("/proc/self/cgroup")
 	mounts, _ := os.ReadFile(mountinfo.Self)
 	h := findHierarchy(self, mounts)
@@ -40,13 +40,13 @@ var processShare = sync.OnceValue(func() int { return ours().processShare() })
 type Sandbox struct {
 	first  *os.Process // process 1
 	socket *os.File    // to process 1
-	group  *group
+	group  *controlGroup
 	bare   bool // see bare_linux.go
 
 	used atomic.Int64 // nanoseconds of CPU time at the last reading
 
 	ended chan struct{}
-	end   End // valid once ended is closed
+	end   ExitInfo // valid once ended is closed
 }
 
 // ownThreads is the number of threads that process 1 and the connector may need.
@@ -57,7 +57,7 @@ const ownThreads = 12 + connectsMax
 func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
 	h := ours()
 	if !h.bounds() && !s.Weaker {
-		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(here{}))
+		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(localMachine{}))
 	}
 
 	s.RlimitOnly = !h.bounds()
@@ -75,7 +75,7 @@ func passing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) || errors.Is(err, errNoSpawner)
 }
 
-func begin(h hierarchy, binary string, s Spec, p Pipes) (*Sandbox, error) {
+func begin(h cgroupHierarchy, binary string, s Spec, p Pipes) (*Sandbox, error) {
 	g, err := h.make(s.Memory, s.Processes+ownThreads)
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		b.first.Kill()
 		b.first.Wait()
 	}
-	if lack := prereq.Essentials(here{}); lack.Problem != "" && !passing(err) && !b.bare {
+	if lack := prereq.Essentials(localMachine{}); lack.Problem != "" && !passing(err) && !b.bare {
 		err = fmt.Errorf("%w; probably %v", err, lack)
 	}
 	return fault.Because("sandbox", fault.Unsupported, err)
@@ -145,9 +145,10 @@ func closeAll(fds []int) {
 }
 
 // spawn gets process 1 from the spawner, in new namespaces and, if possible, already in its control groups.
-func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
-	r := request{unified: b.group.unified != "", namespaces: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID |
-		unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP}
+func (b *Sandbox) spawn(binary string, network bool) (h helloMessage, err error) {
+	r := spawnRequest{unified: b.group.unified != "",
+		namespaces: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID |
+			unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP}
 	if !network {
 		r.namespaces |= unix.CLONE_NEWNET
 	}
@@ -176,7 +177,7 @@ func (b *Sandbox) spawn(binary string, network bool) (h hello, err error) {
 		return h, err
 	}
 
-	answer := []hello{{}}
+	answer := []helloMessage{{}}
 	control := make([]byte, unix.CmsgSpace(unix.SizeofUcred))
 	n := 0
 	size := 0
@@ -221,14 +222,14 @@ func (b *Sandbox) instruct(s *Spec, p Pipes, trees []int, early bool) ([]func(un
 		inside = append(inside, pass(fd))
 	}
 
-	var c connectorStart
+	var c connectorLauncher
 	if early && !s.Network {
 		pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return nil, err
 		}
 		defer closeAll(pair[:])
-		c = connectorStart{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
+		c = connectorLauncher{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
 	}
 
 	t := s.script(inside, c, landlockABI())
@@ -300,8 +301,8 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 
 // readReport returns the report of process 1, if it has sent one. A process that was not reaped may still run, because
 // older gVisors ignore CLONE_PARENT and make it the spawner's child. Then the end of its socket counts as its end.
-func (b *Sandbox) readReport(reaped bool) (report, bool) {
-	r := []report{{}}
+func (b *Sandbox) readReport(reaped bool) (exitReport, bool) {
+	r := []exitReport{{}}
 	if reaped {
 		n, _, _ := unix.Recvfrom(int(b.socket.Fd()), bytesOf(r...), unix.MSG_DONTWAIT)
 		return r[0], n == len(bytesOf(r...))
@@ -313,7 +314,7 @@ func (b *Sandbox) readReport(reaped bool) (report, bool) {
 }
 
 // Wait returns when no process of the sandbox is left.
-func (b *Sandbox) Wait() End {
+func (b *Sandbox) Wait() ExitInfo {
 	<-b.ended
 	return b.end
 }

@@ -14,13 +14,13 @@ import (
 	"dfs/sched/runner/prereq"
 )
 
-var noIsolation = prereq.Lack{Problem: "Windows has no walls around a command's files and network",
+var noIsolation = prereq.MissingPart{Problem: "Windows has no walls around a command's files and network",
 	Fix: "run it on a peer with Linux"}
 
 // SandboxMissing says which layers Windows lacks.
-func SandboxMissing(_ string, weaker bool) prereq.Lack {
+func SandboxMissing(_ string, weaker bool) prereq.MissingPart {
 	if weaker {
-		return prereq.Lack{}
+		return prereq.MissingPart{}
 	}
 	return noIsolation
 }
@@ -28,17 +28,17 @@ func SandboxMissing(_ string, weaker bool) prereq.Lack {
 // Sandbox is a program in a Job Object, with all processes that it starts. Safe for concurrent use.
 type Sandbox struct {
 	cmd   *exec.Cmd
-	job   *job
+	job   *jobObject
 	dir   string // removed at the end
 	ended chan struct{}
-	end   End // valid after the end
+	end   ExitInfo // valid after the end
 
 	mu  sync.Mutex // guards the handle of the job, which must not be used after it is closed
 	cpu time.Duration
 }
 
 // live calls f unless the job has ended.
-func (b *Sandbox) live(f func(*job) error) error {
+func (b *Sandbox) live(f func(*jobObject) error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.job == nil {
@@ -125,7 +125,7 @@ func (b *Sandbox) wait() {
 
 	b.mu.Lock()
 	b.cpu, _ = b.job.cpu()
-	b.end = End{Code: b.cmd.ProcessState.ExitCode(), Peak: b.job.peak()}
+	b.end = ExitInfo{Code: b.cmd.ProcessState.ExitCode(), Peak: b.job.peak()}
 	windows.CloseHandle(b.job.handle)
 	b.job = nil
 	b.mu.Unlock()
@@ -134,28 +134,28 @@ func (b *Sandbox) wait() {
 }
 
 // Wait returns when no process of the sandbox is left.
-func (b *Sandbox) Wait() End {
+func (b *Sandbox) Wait() ExitInfo {
 	<-b.ended
 	return b.end
 }
 
 // Kill ends every process of the sandbox. It does not wait.
 func (b *Sandbox) Kill() {
-	b.live(func(j *job) error { j.kill(); return nil })
+	b.live(func(j *jobObject) error { j.kill(); return nil })
 }
 
 // Signal kills the program: Windows has no signals for a program without a window.
 func (b *Sandbox) Signal(string) error { b.Kill(); return nil }
 
 // Freeze returns when all processes are frozen.
-func (b *Sandbox) Freeze() error { return b.live(func(j *job) error { return j.each(suspend) }) }
+func (b *Sandbox) Freeze() error { return b.live(func(j *jobObject) error { return j.each(suspend) }) }
 
 // Thaw lets them continue.
-func (b *Sandbox) Thaw() error { return b.live(func(j *job) error { return j.each(resume) }) }
+func (b *Sandbox) Thaw() error { return b.live(func(j *jobObject) error { return j.each(resume) }) }
 
 // CPU returns the CPU time of all processes.
 func (b *Sandbox) CPU() time.Duration {
-	b.live(func(j *job) (err error) { b.cpu, err = j.cpu(); return err })
+	b.live(func(j *jobObject) (err error) { b.cpu, err = j.cpu(); return err })
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.cpu

@@ -13,15 +13,15 @@ import (
 // does that for it: it writes a script of system calls, and process 1 only makes them. If a call fails, process 1
 // reports the number of the step, and the runner explains it.
 
-// step is a system call of a script, as process 1 reads it.
-type step struct {
+// syscallStep is a system call of a script, as process 1 reads it.
+type syscallStep struct {
 	args      [6]uintptr
 	nr        uint16
-	addresses uint8    // bit i: args[i] is an offset in the data, and the call gets the address
-	cells     uint8    // bit i: args[i] is the offset of a cell, and the call gets its value
-	tolerated [4]uint8 // errors that lead to the step otherwise; any other error ends the sandbox
-	result    cell     // gets the result of a successful call; 0: none
-	next      uint32   // step after a successful call
+	addresses uint8      // bit i: args[i] is an offset in the data, and the call gets the address
+	cells     uint8      // bit i: args[i] is the offset of a cell, and the call gets its value
+	tolerated [4]uint8   // errors that lead to the step otherwise; any other error ends the sandbox
+	result    resultCell // gets the result of a successful call; 0: none
+	next      uint32     // step after a successful call
 	otherwise uint32
 }
 
@@ -31,56 +31,56 @@ const (
 	failStep                    // fails with the error args[0]
 )
 
-const anyError = 255 // in step.tolerated
+const anyError = 255 // in syscallStep.tolerated
 
-// head precedes a script. The steps, the offsets of the pointers and the data follow in that order.
-type head struct {
-	steps, pointers, bytes uint32 // their numbers
-	program, connector     cell   // their processes; not positive if there is none
-	signals                cell   // descriptor that reports SIGCHLD
-	listener               int32  // descriptor that gets the program's connect calls; -1: there is none
-	connect                uint32 // first of the steps that start the connector; 0: it cannot be started late
-	abandon                uint32 // first of the steps that fail the calls of a connector that has ended
-	measure                uint32 // first of the steps that set sizeAfter and room
-	sizeBefore, sizeAfter  cell   // see measureScratch
-	room                   cell   // see measureRoom
-	children               cell   // descriptor that lists them in a bare sandbox; otherwise 0
+// scriptHeader precedes a script. The steps, the offsets of the pointers and the data follow in that order.
+type scriptHeader struct {
+	steps, pointers, bytes uint32     // their numbers
+	program, connector     resultCell // their processes; not positive if there is none
+	signals                resultCell // descriptor that reports SIGCHLD
+	listener               int32      // descriptor that gets the program's connect calls; -1: there is none
+	connect                uint32     // first of the steps that start the connector; 0: it cannot be started late
+	abandon                uint32     // first of the steps that fail the calls of a connector that has ended
+	measure                uint32     // first of the steps that set sizeAfter and room
+	sizeBefore, sizeAfter  resultCell // see measureScratch
+	room                   resultCell // see measureRoom
+	children               resultCell // descriptor that lists them in a bare sandbox; otherwise 0
 }
 
-// address is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.
+// dataOffset is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.
 type (
-	address uint32
-	cell    uint32
+	dataOffset uint32
+	resultCell uint32
 )
 
-// script is a list of system calls with their data.
-type script struct {
-	head
-	list     []step
+// syscallScript is a list of system calls with their data.
+type syscallScript struct {
+	scriptHeader
+	list     []syscallStep
 	data     []byte
-	pointers []address // words of the data that are offsets; process 1 turns them into addresses
+	pointers []dataOffset // words of the data that are offsets; process 1 turns them into addresses
 
 	explain func(unix.Errno) error   // for the steps that are added next
 	reasons []func(unix.Errno) error // by step
 }
 
-func newScript() *script {
+func newScript() *syscallScript {
 	const steps, bytes = 400, 8 << 10 // enough for most
-	return &script{list: make([]step, 0, steps), reasons: make([]func(unix.Errno) error, 0, steps),
+	return &syscallScript{list: make([]syscallStep, 0, steps), reasons: make([]func(unix.Errno) error, 0, steps),
 		data: make([]byte, 8, bytes)} // no cell has the offset 0
 }
 
 // doing names the purpose of the steps that are added next, for their errors.
-func (s *script) doing(purpose ...string) {
+func (s *syscallScript) doing(purpose ...string) {
 	s.explain = func(errno unix.Errno) error { return fmt.Errorf("%s: %w", strings.Join(purpose, " "), errno) }
 }
 
 // put adds bytes to the data.
-func (s *script) put(b []byte) address {
+func (s *syscallScript) put(b []byte) dataOffset {
 	s.data = append(s.data, make([]byte, -len(s.data)&7)...)
 	at := len(s.data)
 	s.data = append(s.data, b...)
-	return address(at)
+	return dataOffset(at)
 }
 
 // bytesOf returns the memory of values that contain no pointers.
@@ -92,7 +92,7 @@ func bytesOf[T any](values ...T) []byte {
 const nowhere = 1 << 55
 
 // text adds a string to the data, and returns its offset.
-func (s *script) text(t string) uintptr {
+func (s *syscallScript) text(t string) uintptr {
 	if strings.IndexByte(t, 0) >= 0 {
 		return nowhere
 	}
@@ -102,33 +102,33 @@ func (s *script) text(t string) uintptr {
 }
 
 // texts adds a list of strings, as execve takes it.
-func (s *script) texts(all ...string) address {
+func (s *syscallScript) texts(all ...string) dataOffset {
 	list := s.put(make([]byte, 8*(len(all)+1)))
 	for i, t := range all {
-		s.point(list+address(8*i), s.text(t))
+		s.point(list+dataOffset(8*i), s.text(t))
 	}
 	return list
 }
 
 // point makes the word at an offset a pointer to another offset.
-func (s *script) point(word address, to uintptr) {
+func (s *syscallScript) point(word dataOffset, to uintptr) {
 	binary.NativeEndian.PutUint64(s.data[word:], uint64(to))
 	s.pointers = append(s.pointers, word)
 }
 
 // cell adds a cell with a value.
-func (s *script) cell(value int32) cell { return cell(s.put(bytesOf(value))) }
+func (s *syscallScript) cell(value int32) resultCell { return resultCell(s.put(bytesOf(value))) }
 
-// added is a step that can still be changed.
-type added struct {
-	s *script
+// stepRef is a step that can still be changed.
+type stepRef struct {
+	s *syscallScript
 	i int
 }
 
 // call adds a system call. Its arguments are ints, strings, addresses and cells.
-func (s *script) call(nr uint16, args ...any) added {
+func (s *syscallScript) call(nr uint16, args ...any) stepRef {
 	i := len(s.list)
-	c := step{nr: nr, next: uint32(i + 1), otherwise: uint32(i + 1)}
+	c := syscallStep{nr: nr, next: uint32(i + 1), otherwise: uint32(i + 1)}
 	for n, arg := range args {
 		switch arg := arg.(type) {
 		case int:
@@ -136,10 +136,10 @@ func (s *script) call(nr uint16, args ...any) added {
 		case string:
 			c.args[n] = s.text(arg)
 			c.addresses = c.addresses | 1<<n
-		case address:
+		case dataOffset:
 			c.args[n] = uintptr(arg)
 			c.addresses = c.addresses | 1<<n
-		case cell:
+		case resultCell:
 			c.args[n] = uintptr(arg)
 			c.cells = c.cells | 1<<n
 		default:
@@ -148,46 +148,46 @@ func (s *script) call(nr uint16, args ...any) added {
 	}
 	s.list = append(s.list, c)
 	s.reasons = append(s.reasons, s.explain)
-	return added{s, i}
+	return stepRef{s, i}
 }
 
 // fail adds a step that always fails.
-func (s *script) fail(errno unix.Errno) { s.call(failStep, int(errno)) }
+func (s *syscallScript) fail(errno unix.Errno) { s.call(failStep, int(errno)) }
 
 // into stores the result of the call in c, which it returns.
-func (a added) into(c cell) cell {
-	a.s.list[a.i].result = c
+func (r stepRef) into(c resultCell) resultCell {
+	r.s.list[r.i].result = c
 	return c
 }
 
 // result returns a new cell for the result of the call. The cell has -1 until the call succeeds.
-func (a added) result() cell { return a.into(a.s.cell(-1)) }
+func (r stepRef) result() resultCell { return r.into(r.s.cell(-1)) }
 
 // tolerate lets the script continue after up to four errors of the call; without arguments, after any error.
-func (a added) tolerate(errors ...unix.Errno) added {
+func (r stepRef) tolerate(errors ...unix.Errno) stepRef {
 	if len(errors) == 0 {
 		errors = []unix.Errno{anyError}
 	}
 	for i, e := range errors {
-		a.s.list[a.i].tolerated[i] = uint8(e)
+		r.s.list[r.i].tolerated[i] = uint8(e)
 	}
-	return a
+	return r
 }
 
 // failsToHere makes the script continue with the step that is added next, after a tolerated error of the call.
-func (a added) failsToHere() { a.s.list[a.i].otherwise = uint32(len(a.s.list)) }
+func (r stepRef) failsToHere() { r.s.list[r.i].otherwise = uint32(len(r.s.list)) }
 
 // succeedsToHere makes the script continue with the step that is added next, after the call has succeeded. The child
 // of a clone call continues with the step after the call.
-func (a added) succeedsToHere() { a.s.list[a.i].next = uint32(len(a.s.list)) }
+func (r stepRef) succeedsToHere() { r.s.list[r.i].next = uint32(len(r.s.list)) }
 
 // encode returns the script as process 1 reads it.
-func (s *script) encode() [][]byte {
+func (s *syscallScript) encode() [][]byte {
 	if len(s.pointers)%2 != 0 { // keeps the data aligned
 		s.point(s.put(make([]byte, 8)), 0)
 	}
-	s.head.steps = uint32(len(s.list))
-	s.head.pointers = uint32(len(s.pointers))
-	s.head.bytes = uint32(len(s.data))
-	return [][]byte{bytesOf(s.head), bytesOf(s.list...), bytesOf(s.pointers...), s.data}
+	s.scriptHeader.steps = uint32(len(s.list))
+	s.scriptHeader.pointers = uint32(len(s.pointers))
+	s.scriptHeader.bytes = uint32(len(s.data))
+	return [][]byte{bytesOf(s.scriptHeader), bytesOf(s.list...), bytesOf(s.pointers...), s.data}
 }

@@ -22,9 +22,9 @@ const (
 	spawnerIdle = time.Minute
 )
 
-// request asks the spawner for a process. It comes with descriptors: the socket of process 1, the directory of its
+// spawnRequest asks the spawner for a process. It comes with descriptors: the socket of process 1, the directory of its
 // control group of version 2 if unified is set, and the files "tasks" of its control groups of version 1.
-type request struct {
+type spawnRequest struct {
 	namespaces uint64
 	unified    bool
 }
@@ -40,7 +40,7 @@ func init() {
 	}
 }
 
-var requested request
+var requested spawnRequest
 
 // serveSpawns is the main function of the spawner. It ends when the runner closes its socket.
 func serveSpawns() int {
@@ -70,8 +70,8 @@ func serveSpawns() int {
 	}
 }
 
-// spawner is the runner's side of the spawner of one binary. Safe for concurrent use.
-type spawner struct {
+// spawnerClient is the runner's side of the spawner of one binary. Safe for concurrent use.
+type spawnerClient struct {
 	binary string
 
 	mu     sync.Mutex
@@ -82,9 +82,9 @@ type spawner struct {
 
 var spawners sync.Map // by binary
 
-func spawnerOf(binary string) *spawner {
-	s, _ := spawners.LoadOrStore(binary, &spawner{binary: binary})
-	return s.(*spawner)
+func spawnerOf(binary string) *spawnerClient {
+	s, _ := spawners.LoadOrStore(binary, &spawnerClient{binary: binary})
+	return s.(*spawnerClient)
 }
 
 // errNoSpawner means that the spawner ended before it answered.
@@ -92,7 +92,7 @@ var errNoSpawner = errors.New("the process that starts sandboxes has ended")
 
 // ask sends a request. The answer arrives on the socket that is the first of fds. If that socket is closed instead, the
 // caller must pass the returned process to discard.
-func (s *spawner) ask(r request, fds []int) (*exec.Cmd, error) {
+func (s *spawnerClient) ask(r spawnRequest, fds []int) (*exec.Cmd, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	send := func() error {
@@ -114,7 +114,7 @@ func (s *spawner) ask(r request, fds []int) (*exec.Cmd, error) {
 	return s.cmd, send()
 }
 
-func (s *spawner) startLocked() error {
+func (s *spawnerClient) startLocked() error {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (s *spawner) startLocked() error {
 }
 
 // discard kills a process of the spawner, even one that hangs. Its sandboxes go on.
-func (s *spawner) discard(c *exec.Cmd) {
+func (s *spawnerClient) discard(c *exec.Cmd) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.Process.Kill()
@@ -147,13 +147,13 @@ func (s *spawner) discard(c *exec.Cmd) {
 }
 
 // stop lets the spawner end after the requests that it has got.
-func (s *spawner) stop() {
+func (s *spawnerClient) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopLocked()
 }
 
-func (s *spawner) stopLocked() {
+func (s *spawnerClient) stopLocked() {
 	if s.cmd == nil {
 		return
 	}

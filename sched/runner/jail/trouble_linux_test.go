@@ -64,7 +64,8 @@ func TestATinyLimitOfMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
-	b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"}, View: View{Dir: "/tmp"}, Memory: 512,
+	b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"}, ProgramView: ProgramView{Dir: "/tmp"},
+		Memory:  512,
 		Scratch: 256, Processes: 8}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +112,7 @@ func TestAFirstProcessThatIsNoChild(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &Sandbox{first: noChild, socket: os.NewFile(uintptr(pair[0]), "sandbox"), group: &group{},
+	b := &Sandbox{first: noChild, socket: os.NewFile(uintptr(pair[0]), "sandbox"), group: &controlGroup{},
 		ended: make(chan struct{})}
 	go b.wait(&Spec{}, nil)
 	select {
@@ -120,7 +121,7 @@ func TestAFirstProcessThatIsNoChild(t *testing.T) {
 	case <-time.After(100 * time.Millisecond):
 	}
 
-	if err := unix.Send(pair[1], bytesOf(report{code: 3}), unix.MSG_NOSIGNAL); err != nil {
+	if err := unix.Send(pair[1], bytesOf(exitReport{code: 3}), unix.MSG_NOSIGNAL); err != nil {
 		t.Error(err)
 	}
 	unix.Close(pair[1])

@@ -51,7 +51,7 @@ func mapUser(pid int, who Identity) error {
 var powers = []int{unix.CAP_SYS_ADMIN, unix.CAP_SETPCAP, unix.CAP_NET_ADMIN, unix.CAP_SYS_PTRACE}
 
 // become makes process 1 a process of the user.
-func (s *script) become(who Identity) {
+func (s *syscallScript) become(who Identity) {
 	s.doing("become the task's user")
 	if uid, gid := int(who.UID), int(who.GID); setsGroups() {
 		s.call(unix.SYS_SETGROUPS, len(who.Groups), s.put(bytesOf(who.Groups...)))
@@ -75,13 +75,13 @@ func (s *script) become(who Identity) {
 	s.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
 }
 
-func (s *script) setCapabilities(set uint32) {
+func (s *syscallScript) setCapabilities(set uint32) {
 	s.call(unix.SYS_CAPSET, s.put(bytesOf(unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3})),
 		s.put(bytesOf(unix.CapUserData{Effective: set, Permitted: set, Inheritable: set}, unix.CapUserData{})))
 }
 
 // dropCapabilities also keeps user 0 from getting capabilities back by starting a program.
-func (s *script) dropCapabilities() {
+func (s *syscallScript) dropCapabilities() {
 	s.doing("give up capabilities")
 	for c := range unix.CAP_LAST_CAP + 1 {
 		s.call(unix.SYS_PRCTL, unix.PR_CAPBSET_DROP, c).tolerate(unix.EINVAL) // older kernels have fewer

@@ -15,62 +15,62 @@ import (
 // Machine is what Find reads of a machine.
 type Machine interface {
 	ReadFile(name string) ([]byte, error) // in /proc, /sys, /etc, /run and /boot
-	Landlock() Landlock
+	Landlock() LandlockState
 	Root() bool // this process is root's
 }
 
-// Landlock says whether the kernel has Landlock.
-type Landlock int
+// LandlockState says whether the kernel has LandlockState.
+type LandlockState int
 
 // The states of Landlock.
 const (
-	LandlockOn   Landlock = iota
-	LandlockOff           // built in, and left out at boot
-	LandlockNone          // not built in
+	LandlockOn   LandlockState = iota
+	LandlockOff                // built in, and left out at boot
+	LandlockNone               // not built in
 )
 
-// Lack is a missing part of the sandbox.
-type Lack struct {
+// MissingPart is a missing part of the sandbox.
+type MissingPart struct {
 	Problem string
 	Fix     string // one next step
 }
 
-func (l Lack) String() string {
-	if l.Fix == "" {
-		return l.Problem
+func (p MissingPart) String() string {
+	if p.Fix == "" {
+		return p.Problem
 	}
-	return l.Problem + ": " + l.Fix
+	return p.Problem + ": " + p.Fix
 }
 
 const allowWeaker = "dfsd config set weaker-sandbox true"
 
 // Find returns the first known reason why m lacks the whole sandbox. The result is empty if there is none.
-func Find(m Machine) Lack {
-	h := host{m}
+func Find(m Machine) MissingPart {
+	h := machineProbe{m}
 	return cmp.Or(kernel(h), namespaces(h), memoryGroups(h), landlock(h))
 }
 
 // Essentials returns the lack of a machine on which even a weaker sandbox has failed, or an empty one if the reason is
 // unknown. Neither control groups nor the setting weaker-sandbox would help there.
-func Essentials(m Machine) Lack {
-	h := host{m}
+func Essentials(m Machine) MissingPart {
+	h := machineProbe{m}
 	if h.container() {
-		return cmp.Or(kernel(h), Lack{"this container forbids the namespaces or mounts of the sandbox",
+		return cmp.Or(kernel(h), MissingPart{"this container forbids the namespaces or mounts of the sandbox",
 			"run a peer outside of the container"})
 	}
 	return cmp.Or(kernel(h), namespaces(h))
 }
 
 // Groups returns the lack of a machine that can have a weaker sandbox, but no control groups with limits.
-func Groups(m Machine) Lack {
+func Groups(m Machine) MissingPart {
 	const problem = "no control group limits the memory of programs"
-	h := host{m}
+	h := machineProbe{m}
 	if h.container() {
-		return Lack{problem, "run dfsd outside of this container, or " + allowWeaker}
+		return MissingPart{problem, "run dfsd outside of this container, or " + allowWeaker}
 	}
 
 	if m.Landlock() == LandlockNone { // control groups alone would not complete the sandbox
-		return Lack{problem + ", and this kernel has no Landlock", allowWeaker}
+		return MissingPart{problem + ", and this kernel has no Landlock", allowWeaker}
 	}
 	if l := memoryGroups(h); l.Problem != "" {
 		return l
@@ -80,30 +80,30 @@ func Groups(m Machine) Lack {
 	// Only a user's own systemd delegates, and only groups of version 2.
 	if !m.Root() && strings.Contains(own, "/user.slice/") && !strings.Contains(own, "/dfsd.service") &&
 		h.there("/sys/fs/cgroup/cgroup.controllers") {
-		return Lack{problem, "dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up"}
+		return MissingPart{problem, "dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up"}
 	}
-	return Lack{problem, allowWeaker}
+	return MissingPart{problem, allowWeaker}
 }
 
-type host struct{ Machine }
+type machineProbe struct{ Machine }
 
 // text returns a file without the white space and zero bytes around it, "" if it cannot be read.
-func (h host) text(name string) string {
-	b, err := h.ReadFile(name)
+func (p machineProbe) text(name string) string {
+	b, err := p.ReadFile(name)
 	if err != nil {
 		return ""
 	}
 	return strings.Trim(string(b), " \t\r\n\x00")
 }
 
-func (h host) there(name string) bool {
-	_, err := h.ReadFile(name)
+func (p machineProbe) there(name string) bool {
+	_, err := p.ReadFile(name)
 	return err == nil
 }
 
 // system returns a field of os-release, such as ID.
-func (h host) system(field string) string {
-	for line := range strings.Lines(h.text("/etc/os-release")) {
+func (p machineProbe) system(field string) string {
+	for line := range strings.Lines(p.text("/etc/os-release")) {
 		if name, value, _ := strings.Cut(strings.TrimSpace(line), "="); name == field {
 			return strings.Trim(value, `"'`)
 		}
@@ -112,28 +112,28 @@ func (h host) system(field string) string {
 }
 
 // container looks for the marks of Docker, Podman, systemd and Kubernetes.
-func (h host) container() bool {
-	return h.there("/.dockerenv") || h.there("/run/.containerenv") ||
-		cmp.Or(h.text("/run/systemd/container"), "wsl") != "wsl" ||
-		strings.Contains(h.text("/proc/self/mountinfo"), "/kubelet/pods/")
+func (p machineProbe) container() bool {
+	return p.there("/.dockerenv") || p.there("/run/.containerenv") ||
+		cmp.Or(p.text("/run/systemd/container"), "wsl") != "wsl" ||
+		strings.Contains(p.text("/proc/self/mountinfo"), "/kubelet/pods/")
 }
 
-func (h host) raspberry() bool {
-	return strings.HasPrefix(h.text("/proc/device-tree/model"), "Raspberry Pi")
+func (p machineProbe) raspberry() bool {
+	return strings.HasPrefix(p.text("/proc/device-tree/model"), "Raspberry Pi")
 }
 
 // boot returns the step that adds a parameter of the kernel.
-func (h host) boot(parameter string) string {
+func (p machineProbe) boot(parameter string) string {
 	for _, file := range []string{"/boot/firmware/cmdline.txt", "/boot/cmdline.txt"} {
 		// Raspberry Pi OS 12 left a text in the old place that names the new one.
-		if h.there(file) {
+		if p.there(file) {
 			return fmt.Sprintf("add %s at the end of the line in %s, and reboot", parameter, file)
 		}
 	}
-	if strings.Contains(h.system("ID")+" "+h.system("ID_LIKE"), "fedora") {
+	if strings.Contains(p.system("ID")+" "+p.system("ID_LIKE"), "fedora") {
 		return fmt.Sprintf(`sudo grubby --update-kernel=ALL --args="%s", and reboot`, parameter)
 	}
-	if h.there("/etc/default/grub") {
+	if p.there("/etc/default/grub") {
 		return fmt.Sprintf("add %s to GRUB_CMDLINE_LINUX in /etc/default/grub, then sudo update-grub, and reboot",
 			parameter)
 	}
@@ -141,54 +141,54 @@ func (h host) boot(parameter string) string {
 }
 
 // kernel checks the version: Landlock came with Linux 5.13, mount_setattr with 5.12.
-func kernel(h host) Lack {
+func kernel(h machineProbe) MissingPart {
 	release := h.text("/proc/sys/kernel/osrelease")
 	parts := strings.FieldsFunc(release, func(r rune) bool { return r < '0' || r > '9' })
 	if len(parts) < 2 {
-		return Lack{}
+		return MissingPart{}
 	}
 
 	major, _ := strconv.Atoi(parts[0])
 	minor, _ := strconv.Atoi(parts[1])
 	if major > 5 || (major == 5 && minor >= 13) {
-		return Lack{}
+		return MissingPart{}
 	}
 
 	fix := "install a newer kernel"
 	if h.system("ID") == "debian" || h.system("ID") == "raspbian" {
 		fix = "upgrade to Debian 12, which has Linux 6.1"
 	}
-	return Lack{fmt.Sprintf("the sandbox of programs needs Linux 5.13, and this is %s", release), fix}
+	return MissingPart{fmt.Sprintf("the sandbox of programs needs Linux 5.13, and this is %s", release), fix}
 }
 
 // namespaces checks whether this process may make user namespaces with capabilities in them.
-func namespaces(h host) Lack {
+func namespaces(h machineProbe) MissingPart {
 	sysctl := func(name, value string) string { return fmt.Sprintf("sudo sysctl -w %s=%s", name, value) }
 	if h.text("/proc/sys/user/max_user_namespaces") == "0" {
-		return Lack{"user namespaces are turned off", sysctl("user.max_user_namespaces", "10000")}
+		return MissingPart{"user namespaces are turned off", sysctl("user.max_user_namespaces", "10000")}
 	}
 
 	if h.Root() {
-		return Lack{}
+		return MissingPart{}
 	}
 	if h.text("/proc/sys/kernel/unprivileged_userns_clone") == "0" {
-		return Lack{"user namespaces are for root only", sysctl("kernel.unprivileged_userns_clone", "1")}
+		return MissingPart{"user namespaces are for root only", sysctl("kernel.unprivileged_userns_clone", "1")}
 	}
 
 	if h.text("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") != "1" {
-		return Lack{}
+		return MissingPart{}
 	}
 	// A profile that allows user namespaces gives the process another label.
 	label, _, _ := strings.Cut(h.text("/proc/self/attr/current"), " ")
 	if label != "" && label != "unconfined" && label != "unprivileged_userns" {
-		return Lack{}
+		return MissingPart{}
 	}
-	return Lack{"AppArmor keeps dfsplane from using user namespaces",
+	return MissingPart{"AppArmor keeps dfsplane from using user namespaces",
 		"install dfs with its package or with sudo make install, and start the installed dfsd"}
 }
 
 // memoryGroups checks whether the kernel was booted without control groups for memory, as that of Raspberry Pi OS is.
-func memoryGroups(h host) Lack {
+func memoryGroups(h machineProbe) MissingPart {
 	// Of two parameters the later one counts.
 	disabled := false
 	for word := range strings.FieldsSeq(h.text("/proc/cmdline")) {
@@ -204,25 +204,26 @@ func memoryGroups(h host) Lack {
 	controllers := h.text("/sys/fs/cgroup/cgroup.controllers") // version 2 only
 	missing := controllers != "" && !slices.Contains(strings.Fields(controllers), "memory")
 	if !disabled && !(missing && h.raspberry()) {
-		return Lack{}
+		return MissingPart{}
 	}
-	return Lack{"control groups for memory were turned off at boot", h.boot("cgroup_enable=memory")}
+	return MissingPart{"control groups for memory were turned off at boot", h.boot("cgroup_enable=memory")}
 }
 
 // landlock checks the security module.
-func landlock(h host) Lack {
+func landlock(h machineProbe) MissingPart {
 	switch h.Landlock() {
 	case LandlockOff:
 		if h.container() {
-			return Lack{"the host has turned the security module Landlock off", allowWeaker + " does without it"}
+			return MissingPart{"the host has turned the security module Landlock off", allowWeaker + " does without it"}
 		}
 		modules := "landlock"
 		if on := h.text("/sys/kernel/security/lsm"); on != "" {
 			modules += "," + on
 		}
-		return Lack{"the security module Landlock was left out at boot", h.boot("lsm=" + modules)}
+		return MissingPart{"the security module Landlock was left out at boot", h.boot("lsm=" + modules)}
 	case LandlockNone:
-		return Lack{"this kernel was built without the security module Landlock", allowWeaker + " does without it"}
+		return MissingPart{"this kernel was built without the security module Landlock",
+			allowWeaker + " does without it"}
 	}
-	return Lack{}
+	return MissingPart{}
 }

@@ -9,7 +9,7 @@ import (
 // fake is a machine with these files.
 type fake struct {
 	files    map[string]string
-	landlock Landlock
+	landlock LandlockState
 	root     bool
 }
 
@@ -20,8 +20,8 @@ func (f fake) ReadFile(name string) ([]byte, error) {
 	}
 	return []byte(text), nil
 }
-func (f fake) Landlock() Landlock { return f.landlock }
-func (f fake) Root() bool         { return f.root }
+func (f fake) Landlock() LandlockState { return f.landlock }
+func (f fake) Root() bool              { return f.root }
 
 const (
 	release     = "/proc/sys/kernel/osrelease"

@@ -31,11 +31,11 @@ const (
 
 // Message is a line. Exactly one field is set.
 type Message struct {
-	Run    *Run    `json:"run,omitempty"`
-	Output *Output `json:"output,omitempty"`
-	Call   *Call   `json:"call,omitempty"`
-	Answer *Answer `json:"answer,omitempty"`
-	Done   *Done   `json:"done,omitempty"`
+	Run    *RunRequest  `json:"run,omitempty"`
+	Output *OutputChunk `json:"output,omitempty"`
+	Call   *HostCall    `json:"call,omitempty"`
+	Answer *CallAnswer  `json:"answer,omitempty"`
+	Done   *DoneReport  `json:"done,omitempty"`
 }
 
 // Code is a program with its arguments.
@@ -47,11 +47,13 @@ type Code struct {
 	Restored json.RawMessage `json:"restored,omitempty"` // the last checkpoint of an earlier attempt, or nil
 }
 
-// Run tells an interpreter what to run. python3 ignores the fields from Runtime on, because its sandbox applies them.
-type Run struct {
+// RunRequest tells an interpreter what to run. python3 ignores the fields from Runtime on, because its sandbox applies
+// them.
+type RunRequest struct {
 	Code
-	Calls   map[string][]string `json:"calls,omitempty"`   // a copy of Calls for python3
-	Checker string              `json:"checker,omitempty"` // Python source that decides Done.Same; "": it is false
+	Calls map[string][]string `json:"calls,omitempty"` // a copy of Calls for python3
+	// Python source that decides DoneReport.Same; "": it is false
+	Checker string `json:"checker,omitempty"`
 
 	Runtime string         `json:"runtime,omitempty"`
 	Command bytetext.Words `json:"command,omitempty"` // arguments of a wasm program, its name first
@@ -64,40 +66,40 @@ type Run struct {
 	Umask   *uint32        `json:"umask,omitempty"` // likewise
 }
 
-// Output is a piece of standard output or of standard error.
-type Output struct {
+// OutputChunk is a piece of standard output or of standard error.
+type OutputChunk struct {
 	Error bool   `json:"error,omitempty"`
 	Bytes []byte `json:"bytes"`
 }
 
-// Call is a call by name. Args is a JSON object.
-type Call struct {
+// HostCall is a call by name. Args is a JSON object.
+type HostCall struct {
 	ID   string          `json:"id,omitempty"` // for processes that share the pipes
 	Name string          `json:"name"`
 	Args json.RawMessage `json:"args,omitempty"`
 }
 
-// Answer is the result of a call, or its error.
-type Answer struct {
+// CallAnswer is the result of a call, or its error.
+type CallAnswer struct {
 	ID     string          `json:"id,omitempty"` // of the call; python3 expects it first
 	Result json.RawMessage `json:"result,omitempty"`
 	Err    string          `json:"err,omitempty"`
 }
 
-// End is the end of a program as it reports it.
-type End string
+// EndReason is the end of a program as it reports it.
+type EndReason string
 
 const (
-	Exited  End = "exited"
-	Syntax  End = "syntax" // the program is in another language; it did not run
-	Steps   End = "steps"  // the limit of steps was reached
-	Memory  End = "memory"
-	Refused End = "refused" // this machine cannot run it properly; it did not run
+	Exited  EndReason = "exited"
+	Syntax  EndReason = "syntax" // the program is in another language; it did not run
+	Steps   EndReason = "steps"  // the limit of steps was reached
+	Memory  EndReason = "memory"
+	Refused EndReason = "refused" // this machine cannot run it properly; it did not run
 )
 
-// Done reports the end of a program. Err is for people, with a traceback if there is one.
-type Done struct {
-	End      End             `json:"end"`
+// DoneReport reports the end of a program. Err is for people, with a traceback if there is one.
+type DoneReport struct {
+	End      EndReason       `json:"end"`
 	ExitCode int             `json:"exit_code,omitempty"`
 	Result   json.RawMessage `json:"result,omitempty"`
 	Err      string          `json:"err,omitempty"`
@@ -108,7 +110,8 @@ type Done struct {
 	Peak int64 `json:"peak,omitempty"` // highest memory use of the process since its start, in bytes
 }
 
-// Calls has the calls to the control plane with their parameters in order. Call.Args is an object with the given ones.
+// Calls has the calls to the control plane with their parameters in order. HostCall.Args is an object with the given
+// ones.
 var Calls = map[string][]string{
 	"kv.get":        {"key"},
 	"kv.set":        {"key", "value"},
@@ -200,7 +203,7 @@ func (c *Conn) Write(m Message) error {
 
 // Ask makes a call and waits for the answer. An error of the other end has kind fault.Other and its text.
 func (c *Conn) Ask(name string, args json.RawMessage) (json.RawMessage, error) {
-	if err := c.Write(Message{Call: &Call{Name: name, Args: args}}); err != nil {
+	if err := c.Write(Message{Call: &HostCall{Name: name, Args: args}}); err != nil {
 		return nil, err
 	}
 
@@ -211,11 +214,11 @@ func (c *Conn) Ask(name string, args json.RawMessage) (json.RawMessage, error) {
 	case m.Answer == nil:
 		return nil, fault.New("talk", fault.Invalid, "%s: no answer", name)
 	case m.Answer.Err != "":
-		return nil, refusal(m.Answer.Err)
+		return nil, remoteError(m.Answer.Err)
 	}
 	return m.Answer.Result, nil
 }
 
-type refusal string
+type remoteError string
 
-func (r refusal) Error() string { return string(r) }
+func (r remoteError) Error() string { return string(r) }

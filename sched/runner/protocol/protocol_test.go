@@ -15,10 +15,10 @@ func TestLines(t *testing.T) {
 	var wire bytes.Buffer
 	c := New(&wire, &wire, 100_000)
 	for _, m := range []Message{
-		{Run: &Run{Code: Code{Name: "a", Program: bytes.Repeat([]byte("x"), 50_000)}}},
-		{Call: &Call{Name: "kv.get", Args: []byte(`{"key":"a\nb"}`)}},
-		{Answer: &Answer{Err: "no"}}, {Output: &Output{Bytes: []byte{0, '\n'}}},
-		{Done: &Done{End: Exited, Result: []byte(`null`)}},
+		{Run: &RunRequest{Code: Code{Name: "a", Program: bytes.Repeat([]byte("x"), 50_000)}}},
+		{Call: &HostCall{Name: "kv.get", Args: []byte(`{"key":"a\nb"}`)}},
+		{Answer: &CallAnswer{Err: "no"}}, {Output: &OutputChunk{Bytes: []byte{0, '\n'}}},
+		{Done: &DoneReport{End: Exited, Result: []byte(`null`)}},
 	} {
 		if err := c.Write(m); err != nil {
 			t.Fatal(err)

@@ -25,17 +25,17 @@ import (
 	"dfs/sched/runner/protocol"
 )
 
-// library is the library of one run. Its functions are made once for all runs, and find their run by its thread.
-type library struct {
+// runLibrary is the library of one run. Its functions are made once for all runs, and find their run by its thread.
+type runLibrary struct {
 	host    Host
-	tree    *files.Tree
+	tree    *files.BindTree
 	effects bool // the run has had an effect outside
 	looked  bool // the run has read something outside: a clock or a file
 }
 
 const threadLibrary = "library"
 
-type builtin = func(l *library, t *starlark.Thread, name string, args starlark.Tuple,
+type builtinFunc = func(l *runLibrary, t *starlark.Thread, name string, args starlark.Tuple,
 	kwargs []starlark.Tuple) (starlark.Value, error)
 
 // shared is the library without `restored`.
@@ -95,7 +95,7 @@ var shared = func() starlark.StringDict {
 }()
 
 // names returns the library of a run.
-func (l *library) names(restored json.RawMessage) (starlark.StringDict, error) {
+func (l *runLibrary) names(restored json.RawMessage) (starlark.StringDict, error) {
 	names := make(starlark.StringDict, len(shared)+1)
 	maps.Copy(names, shared)
 	state, err := decode(new(starlark.Thread), restored)
@@ -103,35 +103,35 @@ func (l *library) names(restored json.RawMessage) (starlark.StringDict, error) {
 	return names, err
 }
 
-func (l *library) print(text string) {
+func (l *runLibrary) print(text string) {
 	l.effects = true
 	l.host.Print(text + "\n")
 }
 
-func function(name string, f builtin) *starlark.Builtin {
+func function(name string, f builtinFunc) *starlark.Builtin {
 	return starlark.NewBuiltin(name, func(t *starlark.Thread, b *starlark.Builtin, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
-		return f(t.Local(threadLibrary).(*library), t, b.Name(), args, kwargs)
+		return f(t.Local(threadLibrary).(*runLibrary), t, b.Name(), args, kwargs)
 	})
 }
 
-// exit is the error that ends a program by its own call.
-type exit int
+// exitError is the error that ends a program by its own call.
+type exitError int
 
-func (e exit) Error() string { return fmt.Sprintf("exit(%d)", int(e)) }
+func (e exitError) Error() string { return fmt.Sprintf("exit(%d)", int(e)) }
 
-func quit(_ *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func quit(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
 	error) {
 	code := 0
 	if err := starlark.UnpackArgs(name, args, kwargs, "code?", &code); err != nil {
 		return nil, err
 	}
-	return nil, exit(code & 0xff)
+	return nil, exitError(code & 0xff)
 }
 
 // ask returns a function that makes a call to the control plane with the given arguments.
-func ask(parameters []string) builtin {
-	return func(l *library, t *starlark.Thread, name string, args starlark.Tuple,
+func ask(parameters []string) builtinFunc {
+	return func(l *runLibrary, t *starlark.Thread, name string, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
 		given := starlark.NewDict(len(parameters))
 		if len(args) > len(parameters) {
@@ -163,7 +163,7 @@ func ask(parameters []string) builtin {
 	}
 }
 
-func now(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func now(l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
 	error) {
 	if err := starlark.UnpackArgs(name, args, kwargs); err != nil {
 		return nil, err
@@ -172,7 +172,9 @@ func now(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwarg
 	return starlark.Float(float64(time.Now().UnixNano()) / 1e9), nil
 }
 
-func sleep(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func sleep(
+	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
 	var seconds starlark.Value
 	if err := starlark.UnpackArgs(name, args, kwargs, "seconds", &seconds); err != nil {
@@ -206,7 +208,7 @@ func asBytes(name string, x starlark.Value) ([]byte, error) {
 }
 
 func digest(name string, sum func([]byte) string) *starlark.Builtin {
-	return function(name, func(_ *library, _ *starlark.Thread, name string, args starlark.Tuple,
+	return function(name, func(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
 		b, err := text(name, args, kwargs)
 		if err != nil {
@@ -216,7 +218,7 @@ func digest(name string, sum func([]byte) string) *starlark.Builtin {
 	})
 }
 
-func checksum(_ *library, _ *starlark.Thread, name string, args starlark.Tuple,
+func checksum(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple,
 	kwargs []starlark.Tuple) (starlark.Value, error) {
 	b, err := text(name, args, kwargs)
 	if err != nil {
@@ -225,26 +227,26 @@ func checksum(_ *library, _ *starlark.Thread, name string, args starlark.Tuple,
 	return starlark.MakeUint64(uint64(crc32.ChecksumIEEE(b))), nil
 }
 
-func place(l *library, name string, args starlark.Tuple, kwargs []starlark.Tuple) (files.Place, error) {
+func place(l *runLibrary, name string, args starlark.Tuple, kwargs []starlark.Tuple) (files.RootedPath, error) {
 	file := "."
 	if err := starlark.UnpackArgs(name, args, kwargs, "name?", &file); err != nil {
-		return files.Place{}, err
+		return files.RootedPath{}, err
 	}
 	l.looked = true
 	return l.tree.Find(file)
 }
 
-func changed(l *library, name string, args starlark.Tuple, kwargs []starlark.Tuple) (files.Place, error) {
+func changed(l *runLibrary, name string, args starlark.Tuple, kwargs []starlark.Tuple) (files.RootedPath, error) {
 	var file string
 	if err := starlark.UnpackArgs(name, args, kwargs, "name", &file); err != nil {
-		return files.Place{}, err
+		return files.RootedPath{}, err
 	}
 	l.effects = true
 	return l.tree.Change(file)
 }
 
 // read returns a file as text. Bytes that are not UTF-8 stay as they are.
-func read(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func read(l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
 	error) {
 	p, err := place(l, name, args, kwargs)
 	if err != nil {
@@ -254,7 +256,9 @@ func read(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwar
 	return starlark.String(b), err
 }
 
-func write(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func write(
+	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
 	var file string
 	var content starlark.Value
@@ -284,7 +288,9 @@ func write(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwa
 	return starlark.None, errors.Join(err, f.Close())
 }
 
-func listing(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func listing(
+	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
 	p, err := place(l, name, args, kwargs)
 	if err != nil {
@@ -301,7 +307,9 @@ func listing(l *library, _ *starlark.Thread, name string, args starlark.Tuple, k
 	return starlark.NewList(names), nil
 }
 
-func exists(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func exists(
+	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
 	p, err := place(l, name, args, kwargs)
 	if err == nil {
@@ -313,7 +321,7 @@ func exists(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kw
 	return starlark.Bool(err == nil), err
 }
 
-func size(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func size(l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
 	error) {
 	p, err := place(l, name, args, kwargs)
 	if err != nil {
@@ -326,7 +334,9 @@ func size(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwar
 	return starlark.MakeInt64(info.Size()), nil
 }
 
-func mkdir(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func mkdir(
+	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
 	p, err := changed(l, name, args, kwargs)
 	if err == nil {
@@ -335,7 +345,9 @@ func mkdir(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwa
 	return starlark.None, err
 }
 
-func remove(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func remove(
+	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
 	p, err := changed(l, name, args, kwargs)
 	if err == nil {
@@ -344,7 +356,9 @@ func remove(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kw
 	return starlark.None, err
 }
 
-func rename(l *library, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func rename(
+	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
 	var from, to string
 	if err := starlark.UnpackArgs(name, args, kwargs, "old", &from, "new", &to); err != nil {

@@ -48,8 +48,8 @@ var language = &syntax.FileOptions{Set: true, While: true, TopLevelControl: true
 const tracebackMax = 16 << 10
 
 // Run runs j.Program to its end, and then calls j.Function, if there is one, with j.Args. Its files are in tree.
-func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
-	l := &library{host: host, tree: tree}
+func Run(j *protocol.RunRequest, tree *files.BindTree, host Host) protocol.DoneReport {
+	l := &runLibrary{host: host, tree: tree}
 	names, err := l.names(j.Restored)
 	if err != nil {
 		return failed(err)
@@ -57,7 +57,7 @@ func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
 
 	_, program, err := starlark.SourceProgramOptions(language, j.Name, withoutMark(j.Program), names.Has)
 	if err != nil {
-		return protocol.Done{End: protocol.Syntax, ExitCode: 1, Err: err.Error()}
+		return protocol.DoneReport{End: protocol.Syntax, ExitCode: 1, Err: err.Error()}
 	}
 	thread := &starlark.Thread{Name: j.Name, Print: func(_ *starlark.Thread, text string) { l.print(text) }}
 	thread.SetLocal(threadLibrary, l)
@@ -71,15 +71,15 @@ func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
 	}
 
 	result, err := call(thread, program, names, j)
-	var end exit
+	var end exitError
 	switch {
 	case err == nil:
-		return protocol.Done{End: protocol.Exited, Result: result,
+		return protocol.DoneReport{End: protocol.Exited, Result: result,
 			Same: !l.effects && !l.looked && len(j.Restored) == 0}
 	case outOfSteps:
-		return protocol.Done{End: protocol.Steps, ExitCode: 1, Err: explain(err)}
+		return protocol.DoneReport{End: protocol.Steps, ExitCode: 1, Err: explain(err)}
 	case errors.As(err, &end):
-		return protocol.Done{End: protocol.Exited, ExitCode: int(end)}
+		return protocol.DoneReport{End: protocol.Exited, ExitCode: int(end)}
 	}
 
 	done := failed(err)
@@ -88,7 +88,7 @@ func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
 }
 
 func call(thread *starlark.Thread, program *starlark.Program, names starlark.StringDict,
-	j *protocol.Run) (json.RawMessage, error) {
+	j *protocol.RunRequest) (json.RawMessage, error) {
 	globals, err := program.Init(thread, names)
 	if err != nil || j.Function == "" {
 		return nil, err
@@ -124,8 +124,8 @@ func call(thread *starlark.Thread, program *starlark.Program, names starlark.Str
 	return result, nil
 }
 
-func failed(err error) protocol.Done {
-	return protocol.Done{End: protocol.Exited, ExitCode: 1, Err: explain(err)}
+func failed(err error) protocol.DoneReport {
+	return protocol.DoneReport{End: protocol.Exited, ExitCode: 1, Err: explain(err)}
 }
 
 // explain returns the traceback if there is one, otherwise the text of the error.

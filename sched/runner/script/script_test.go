@@ -31,7 +31,7 @@ func TestRun(t *testing.T) {
 	defer tree.Close()
 	for _, c := range []struct {
 		program, result, err string // err is a part of the error
-		end                  protocol.End
+		end                  protocol.EndReason
 		code                 int
 		pure                 bool
 	}{
@@ -63,7 +63,7 @@ func TestRun(t *testing.T) {
 		{"def main(): return files.read('../../etc/passwd')", "", "does not exist", protocol.Exited, 1, true},
 		{"def main(): files.remove('log')", "null", "", protocol.Exited, 0, false},
 	} {
-		j := &protocol.Run{Code: protocol.Code{Name: "program", Program: []byte(c.program), Function: "main",
+		j := &protocol.RunRequest{Code: protocol.Code{Name: "program", Program: []byte(c.program), Function: "main",
 			Args: []byte("[]"), Restored: []byte(`{"n":1}`)}, Steps: 5_000_000}
 		d := Run(j, tree, &host{})
 		if d.End != c.end || string(d.Result) != c.result || !strings.Contains(d.Err, c.err) ||
@@ -92,7 +92,7 @@ func TestRepeatableResults(t *testing.T) {
 		"files.list()": false, "files.write('a', 'b')": false,
 		"kv.get('a')": false, "checkpoint(1)": false, "spawn(None, 'main', [])": false, "exit(0)": false,
 	} {
-		j := &protocol.Run{Code: protocol.Code{Name: "program", Program: []byte("def main(): return " + body),
+		j := &protocol.RunRequest{Code: protocol.Code{Name: "program", Program: []byte("def main(): return " + body),
 			Function: "main", Args: []byte("[]")}}
 		if d := Run(j, tree, &host{}); d.Same != same || d.ExitCode != 0 {
 			t.Errorf("%s: %+v", body, d)

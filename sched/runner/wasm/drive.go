@@ -16,23 +16,23 @@ import (
 	"dfs/sched/runner/files"
 )
 
-// drive gives wazero a files.Tree as a file system.
-type drive struct {
+// driveFS gives wazero a files.BindTree as a file system.
+type driveFS struct {
 	esys.UnimplementedFS
-	tree *files.Tree
+	tree *files.BindTree
 }
 
-var _ esys.FS = (*drive)(nil)
+var _ esys.FS = (*driveFS)(nil)
 
 // find finds name, which has no leading slash, in the binds or else in the working directory.
-func (d *drive) find(name string) (files.Place, error) {
+func (d *driveFS) find(name string) (files.RootedPath, error) {
 	if p, err := d.tree.Find("/" + name); err == nil {
 		return p, nil
 	}
 	return d.tree.Find(name)
 }
 
-func (d *drive) change(name string) (files.Place, error) {
+func (d *driveFS) change(name string) (files.RootedPath, error) {
 	p, err := d.find(name)
 	if err == nil && !p.Writable {
 		err = esys.EROFS
@@ -53,7 +53,7 @@ func errno(err error) esys.Errno {
 }
 
 // do changes something at a name.
-func (d *drive) do(name string, f func(files.Place) error) esys.Errno {
+func (d *driveFS) do(name string, f func(files.RootedPath) error) esys.Errno {
 	p, err := d.change(name)
 	if err == nil {
 		err = f(p)
@@ -61,7 +61,7 @@ func (d *drive) do(name string, f func(files.Place) error) esys.Errno {
 	return errno(err)
 }
 
-func (d *drive) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys.File, esys.Errno) {
+func (d *driveFS) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys.File, esys.Errno) {
 	mode := os.O_RDONLY
 	switch flag & (esys.O_RDONLY | esys.O_WRONLY | esys.O_RDWR) {
 	case esys.O_WRONLY:
@@ -110,10 +110,10 @@ func (d *drive) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys.F
 	return newFile(f, p, mode&^(os.O_CREATE|os.O_EXCL|os.O_TRUNC))
 }
 
-func (d *drive) Stat(name string) (sys.Stat_t, esys.Errno)  { return d.stat(name, (*os.Root).Stat) }
-func (d *drive) Lstat(name string) (sys.Stat_t, esys.Errno) { return d.stat(name, (*os.Root).Lstat) }
+func (d *driveFS) Stat(name string) (sys.Stat_t, esys.Errno)  { return d.stat(name, (*os.Root).Stat) }
+func (d *driveFS) Lstat(name string) (sys.Stat_t, esys.Errno) { return d.stat(name, (*os.Root).Lstat) }
 
-func (d *drive) stat(name string, stat func(*os.Root, string) (fs.FileInfo, error)) (sys.Stat_t, esys.Errno) {
+func (d *driveFS) stat(name string, stat func(*os.Root, string) (fs.FileInfo, error)) (sys.Stat_t, esys.Errno) {
 	p, err := d.find(name)
 	if err != nil {
 		return sys.Stat_t{}, errno(err)
@@ -125,19 +125,19 @@ func (d *drive) stat(name string, stat func(*os.Root, string) (fs.FileInfo, erro
 	return sys.NewStat_t(info), 0
 }
 
-func (d *drive) Mkdir(name string, perm fs.FileMode) esys.Errno {
-	return d.do(name, func(p files.Place) error { return p.Root.Mkdir(p.Name, perm) })
+func (d *driveFS) Mkdir(name string, perm fs.FileMode) esys.Errno {
+	return d.do(name, func(p files.RootedPath) error { return p.Root.Mkdir(p.Name, perm) })
 }
 
-func (d *drive) Chmod(name string, perm fs.FileMode) esys.Errno {
-	return d.do(name, func(p files.Place) error { return p.Root.Chmod(p.Name, perm) })
+func (d *driveFS) Chmod(name string, perm fs.FileMode) esys.Errno {
+	return d.do(name, func(p files.RootedPath) error { return p.Root.Chmod(p.Name, perm) })
 }
 
-func (d *drive) Rmdir(name string) esys.Errno  { return d.remove(name, true) }
-func (d *drive) Unlink(name string) esys.Errno { return d.remove(name, false) }
+func (d *driveFS) Rmdir(name string) esys.Errno  { return d.remove(name, true) }
+func (d *driveFS) Unlink(name string) esys.Errno { return d.remove(name, false) }
 
-func (d *drive) remove(name string, dir bool) esys.Errno {
-	return d.do(name, func(p files.Place) error {
+func (d *driveFS) remove(name string, dir bool) esys.Errno {
+	return d.do(name, func(p files.RootedPath) error {
 		info, err := p.Root.Lstat(p.Name)
 		switch {
 		case err != nil:
@@ -152,12 +152,12 @@ func (d *drive) remove(name string, dir bool) esys.Errno {
 }
 
 // pair changes something at two names of one bind.
-func (d *drive) pair(from, to string, f func(root *os.Root, from, to string) error) esys.Errno {
+func (d *driveFS) pair(from, to string, f func(root *os.Root, from, to string) error) esys.Errno {
 	a, err := d.change(from)
 	if err != nil {
 		return errno(err)
 	}
-	return d.do(to, func(b files.Place) error {
+	return d.do(to, func(b files.RootedPath) error {
 		if a.Root != b.Root {
 			return esys.ENOTSUP // they are in different file systems
 		}
@@ -165,14 +165,14 @@ func (d *drive) pair(from, to string, f func(root *os.Root, from, to string) err
 	})
 }
 
-func (d *drive) Rename(from, to string) esys.Errno { return d.pair(from, to, (*os.Root).Rename) }
-func (d *drive) Link(from, to string) esys.Errno   { return d.pair(from, to, (*os.Root).Link) }
+func (d *driveFS) Rename(from, to string) esys.Errno { return d.pair(from, to, (*os.Root).Rename) }
+func (d *driveFS) Link(from, to string) esys.Errno   { return d.pair(from, to, (*os.Root).Link) }
 
-func (d *drive) Symlink(target, name string) esys.Errno {
-	return d.do(name, func(p files.Place) error { return p.Root.Symlink(target, p.Name) })
+func (d *driveFS) Symlink(target, name string) esys.Errno {
+	return d.do(name, func(p files.RootedPath) error { return p.Root.Symlink(target, p.Name) })
 }
 
-func (d *drive) Readlink(name string) (string, esys.Errno) {
+func (d *driveFS) Readlink(name string) (string, esys.Errno) {
 	p, err := d.find(name)
 	if err != nil {
 		return "", errno(err)
@@ -181,11 +181,11 @@ func (d *drive) Readlink(name string) (string, esys.Errno) {
 	return target, errno(err)
 }
 
-func (d *drive) Utimens(name string, atime, mtime int64) esys.Errno {
-	return d.do(name, func(p files.Place) error { return setTimes(p, atime, mtime) })
+func (d *driveFS) Utimens(name string, atime, mtime int64) esys.Errno {
+	return d.do(name, func(p files.RootedPath) error { return setTimes(p, atime, mtime) })
 }
 
-func setTimes(p files.Place, atime, mtime int64) error {
+func setTimes(p files.RootedPath, atime, mtime int64) error {
 	at := func(ns int64) time.Time {
 		if ns == esys.UTIME_OMIT {
 			return time.Time{}
@@ -195,38 +195,38 @@ func setTimes(p files.Place, atime, mtime int64) error {
 	return p.Root.Chtimes(p.Name, at(atime), at(mtime))
 }
 
-// file is an open file or directory of wazero, with the methods that it lacks. A module has one thread.
-type file struct {
+// driveFile is an open file or directory of wazero, with the methods that it lacks. A module has one thread.
+type driveFile struct {
 	esys.File
 	f     *os.File
-	place files.Place
+	place files.RootedPath
 	mode  int
 }
 
-func newFile(f *os.File, p files.Place, mode int) (*file, esys.Errno) {
-	adapted := &sysfs.AdaptFS{FS: &again{f, p}}
+func newFile(f *os.File, p files.RootedPath, mode int) (*driveFile, esys.Errno) {
+	adapted := &sysfs.AdaptFS{FS: &singleFileFS{f, p}}
 	opened, e := adapted.OpenFile("file", esys.O_RDONLY, 0)
-	return &file{opened, f, p, mode}, e
+	return &driveFile{opened, f, p, mode}, e
 }
 
-// again is a file system with a single open file. Opening it again reads a directory from its beginning.
-type again struct {
+// singleFileFS is a file system with a single open file. Opening it again reads a directory from its beginning.
+type singleFileFS struct {
 	f     *os.File
-	place files.Place
+	place files.RootedPath
 }
 
-func (a *again) Open(string) (fs.File, error) {
-	if f := a.f; f != nil {
-		a.f = nil
+func (s *singleFileFS) Open(string) (fs.File, error) {
+	if f := s.f; f != nil {
+		s.f = nil
 		return f, nil
 	}
-	return a.place.Root.Open(a.place.Name)
+	return s.place.Root.Open(s.place.Name)
 }
 
-func (f *file) IsAppend() bool { return f.mode&os.O_APPEND != 0 }
+func (f *driveFile) IsAppend() bool { return f.mode&os.O_APPEND != 0 }
 
 // SetAppend opens the file again, because there is no other way to change this.
-func (f *file) SetAppend(on bool) esys.Errno {
+func (f *driveFile) SetAppend(on bool) esys.Errno {
 	if on == f.IsAppend() {
 		return 0
 	}
@@ -264,7 +264,9 @@ func (f *file) SetAppend(on bool) esys.Errno {
 	return 0
 }
 
-func (f *file) Truncate(size int64) esys.Errno        { return errno(f.f.Truncate(size)) }
-func (f *file) Sync() esys.Errno                      { return errno(f.f.Sync()) }
-func (f *file) Datasync() esys.Errno                  { return errno(f.f.Sync()) }
-func (f *file) Utimens(atime, mtime int64) esys.Errno { return errno(setTimes(f.place, atime, mtime)) }
+func (f *driveFile) Truncate(size int64) esys.Errno { return errno(f.f.Truncate(size)) }
+func (f *driveFile) Sync() esys.Errno               { return errno(f.f.Sync()) }
+func (f *driveFile) Datasync() esys.Errno           { return errno(f.f.Sync()) }
+func (f *driveFile) Utimens(atime, mtime int64) esys.Errno {
+	return errno(setTimes(f.place, atime, mtime))
+}

@@ -21,7 +21,7 @@ func TestDrive(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tree.Close()
-	d := &drive{tree: tree}
+	d := &driveFS{tree: tree}
 
 	f, e := d.OpenFile("new", esys.O_CREAT|esys.O_RDWR|esys.O_EXCL, 0o644) // in the working directory
 	if e != 0 {
@@ -85,7 +85,7 @@ func TestDrive(t *testing.T) {
 	}
 }
 
-func open(d *drive, name string, flag esys.Oflag) esys.Errno {
+func open(d *driveFS, name string, flag esys.Oflag) esys.Errno {
 	f, e := d.OpenFile(name, flag, 0)
 	if e == 0 {
 		f.Close()

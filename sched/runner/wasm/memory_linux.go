@@ -14,16 +14,16 @@ func withMemory(ctx context.Context) context.Context {
 		most uint64) experimental.LinearMemory {
 		reserved, err := unix.Mmap(-1, 0, int(max(most, 1)), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
 		if err != nil {
-			return &memory{}
+			return &mmapMemory{}
 		}
-		return &memory{reserved: reserved}
+		return &mmapMemory{reserved: reserved}
 	}))
 }
 
-type memory struct{ reserved []byte }
+type mmapMemory struct{ reserved []byte }
 
 // Reallocate returns nil if there is no more memory.
-func (m *memory) Reallocate(size uint64) []byte {
+func (m *mmapMemory) Reallocate(size uint64) []byte {
 	if size > uint64(len(m.reserved)) || (size > 0 && unix.Mprotect(m.reserved[:size],
 		unix.PROT_READ|unix.PROT_WRITE) != nil) {
 		return nil
@@ -31,7 +31,7 @@ func (m *memory) Reallocate(size uint64) []byte {
 	return m.reserved[:size:len(m.reserved)]
 }
 
-func (m *memory) Free() {
+func (m *mmapMemory) Free() {
 	if m.reserved != nil {
 		unix.Munmap(m.reserved)
 		m.reserved = nil

@@ -36,9 +36,9 @@ type Stdio struct {
 	Out, Err io.Writer
 }
 
-// Machine runs modules one after the other. It caches some compiled ones, because compiling takes most of the time of a
-// short run.
-type Machine struct {
+// ModuleRunner runs modules one after the other. It caches some compiled ones, because compiling takes most of the time
+// of a short run.
+type ModuleRunner struct {
 	cache wazero.CompilationCache
 	seen  map[string]bool
 }
@@ -50,7 +50,7 @@ const pageBytes = 64 << 10
 
 // Run runs j.Program. It calls j.Function, whose arguments and result are numbers, or _start with the arguments
 // j.Command.
-func (m *Machine) Run(j *protocol.Run, tree *files.Tree, io Stdio) protocol.Done {
+func (m *ModuleRunner) Run(j *protocol.RunRequest, tree *files.BindTree, io Stdio) protocol.DoneReport {
 	if m.cache == nil || (!m.seen[string(j.Program)] && len(m.seen) >= cacheMax) {
 		if m.cache != nil {
 			m.cache.Close(context.Background())
@@ -64,14 +64,16 @@ func (m *Machine) Run(j *protocol.Run, tree *files.Tree, io Stdio) protocol.Done
 	var end *sys.ExitError
 	switch {
 	case errors.As(err, &end):
-		return protocol.Done{End: protocol.Exited, ExitCode: int(end.ExitCode() & 0xff)}
+		return protocol.DoneReport{End: protocol.Exited, ExitCode: int(end.ExitCode() & 0xff)}
 	case err != nil:
-		return protocol.Done{End: protocol.Exited, ExitCode: 1, Err: err.Error()}
+		return protocol.DoneReport{End: protocol.Exited, ExitCode: 1, Err: err.Error()}
 	}
-	return protocol.Done{End: protocol.Exited, Result: result}
+	return protocol.DoneReport{End: protocol.Exited, Result: result}
 }
 
-func (m *Machine) run(ctx context.Context, j *protocol.Run, tree *files.Tree, io Stdio) (json.RawMessage, error) {
+func (m *ModuleRunner) run(
+	ctx context.Context, j *protocol.RunRequest, tree *files.BindTree, io Stdio,
+) (json.RawMessage, error) {
 	pages := min(j.Memory/pageBytes, 1<<16)
 	r := wazero.NewRuntimeWithConfig(ctx,
 		wazero.NewRuntimeConfig().WithCompilationCache(m.cache).WithMemoryLimitPages(uint32(pages)))
@@ -88,7 +90,7 @@ func (m *Machine) run(ctx context.Context, j *protocol.Run, tree *files.Tree, io
 		return nil, fmt.Errorf("%s: exports no function _start: name the function to call with --function", j.Name)
 	}
 
-	root := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(&drive{tree: tree}, "/")
+	root := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(&driveFS{tree: tree}, "/")
 	config := wazero.NewModuleConfig().WithName(j.Name).WithArgs(append([]string{j.Name}, j.Command...)...).
 		WithStdin(io.In).WithStdout(io.Out).WithStderr(io.Err).WithFSConfig(root).
 		WithSysWalltime().WithSysNanotime().WithSysNanosleep().WithRandSource(rand.Reader)
@@ -107,7 +109,7 @@ func (m *Machine) run(ctx context.Context, j *protocol.Run, tree *files.Tree, io
 	return call(ctx, module, j)
 }
 
-func call(ctx context.Context, module api.Module, j *protocol.Run) (json.RawMessage, error) {
+func call(ctx context.Context, module api.Module, j *protocol.RunRequest) (json.RawMessage, error) {
 	f := module.ExportedFunction(j.Function)
 	if f == nil {
 		return nil, fmt.Errorf("%s: exports no function %s", j.Name, j.Function)

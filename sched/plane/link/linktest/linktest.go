@@ -32,17 +32,17 @@ type Cluster struct {
 	inputs map[string]plane.Input
 	index  uint64
 	peers  map[string]*Peer
-	alarms map[uint64]alarm
+	alarms map[uint64]armedAlarm
 }
 
-type alarm struct {
+type armedAlarm struct {
 	plane.Alarm
 	since time.Time
 }
 
 // New makes a cluster without peers.
 func New(t testing.TB) *Cluster {
-	c := &Cluster{t: t, peers: map[string]*Peer{}, inputs: map[string]plane.Input{}, alarms: map[uint64]alarm{}}
+	c := &Cluster{t: t, peers: map[string]*Peer{}, inputs: map[string]plane.Input{}, alarms: map[uint64]armedAlarm{}}
 	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagPlane: plane.Part{}}})
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func (c *Cluster) Applied(a state.AppliedEntry) {
 			delete(c.alarms, id)
 		}
 		for _, a := range ch.Armed {
-			c.alarms[a.ID] = alarm{a, time.Now()}
+			c.alarms[a.ID] = armedAlarm{a, time.Now()}
 		}
 		for _, p := range c.peers {
 			if len(ch.Topics) > 0 && !p.cut {
