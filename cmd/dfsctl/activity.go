@@ -11,7 +11,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *ctl) activity() *cobra.Command {
+func (x *app) activity() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "activity",
 		Short: "traffic, operations and space in the last hour or day",

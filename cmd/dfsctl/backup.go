@@ -20,7 +20,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) backup() *cobra.Command {
+func (x *app) backup() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "backup",
 		Short: "copy a directory to another disk or to S3, with restic",
@@ -29,7 +29,7 @@ can also be restored with only restic and the password: restic -r REPOSITORY res
 	}, x.backupRun(), x.backupRestore(), x.backupList(), x.backupRemove())
 }
 
-func (x *ctl) backupList() *cobra.Command {
+func (x *app) backupList() *cobra.Command {
 	c := &cobra.Command{Use: "list", Args: cobra.NoArgs,
 		Short: "the backups of all peers; exit code 6 if one has failed or is overdue"}
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
@@ -41,7 +41,7 @@ func (x *ctl) backupList() *cobra.Command {
 			return err
 		}
 		if slices.ContainsFunc(doc.Backups, admin.Backup.InTrouble) {
-			return cli.Code(cli.Degraded)
+			return cli.ExitError(cli.Degraded)
 		}
 		return nil
 	})
@@ -141,7 +141,7 @@ func backupLines(ctx context.Context, w io.Writer, client *admin.Client, all []a
 	}
 }
 
-func (x *ctl) backupRemove() *cobra.Command {
+func (x *app) backupRemove() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove ID|DIR",
 		Short: "end a backup and its schedule; the repository stays",

@@ -21,7 +21,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) backupRestore() *cobra.Command {
+func (x *app) backupRestore() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore DIR",
 		Short: "put a backup and its settings into a new or empty directory",
@@ -109,7 +109,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 }
 
 // forRealPath is forPath after following links, which backups and restores do not.
-func (x *ctl) forRealPath(c *cobra.Command, dir string) (*admin.Client, string, error) {
+func (x *app) forRealPath(c *cobra.Command, dir string) (*admin.Client, string, error) {
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = real
 	}

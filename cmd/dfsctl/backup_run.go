@@ -23,7 +23,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) backupRun() *cobra.Command {
+func (x *app) backupRun() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run DIR",
 		Short: "back up a directory now, and with --every from now on",

@@ -36,7 +36,7 @@ var bundled = [][]string{
 	{"task", "stats"}, {"sched", "queue"}, {"sched", "discipline", "get"}, {"sched", "cache", "get"},
 }
 
-func (x *ctl) bundle() *cobra.Command {
+func (x *app) bundle() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bundle [FILE]",
 		Short: "write an archive with the state of dfs, to send to somebody who helps you",
@@ -112,7 +112,7 @@ func machineParts(data string) []bundlePart {
 }
 
 // daemonParts returns the parts that the daemon answers.
-func (x *ctl) daemonParts(client *admin.Client, st admin.Status) []bundlePart {
+func (x *app) daemonParts(client *admin.Client, st admin.Status) []bundlePart {
 	parts := []bundlePart{
 		{"goroutines.txt", func(ctx context.Context) []byte { return orError(client.Goroutines(ctx)) }},
 		{"metrics.txt", func(ctx context.Context) []byte {

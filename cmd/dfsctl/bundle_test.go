@@ -98,7 +98,7 @@ func TestTop(t *testing.T) {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 	code, out, _ = b.ctl(t, "top", "--data", b.data, "--json")
-	var doc topDoc
+	var doc topReport
 	if err := json.Unmarshal([]byte(out), &doc); err != nil || code != 0 || len(doc.Status.Peers) == 0 {
 		t.Errorf("%d %v %s", code, err, out)
 	}
@@ -112,7 +112,7 @@ func TestBundleNamesNoFiles(t *testing.T) {
 		PairReport: synced.PairReport{State: synced.Waiting, Reason: "diary",
 			Stuck: []synced.StuckPath{{Path: "diary"}}}}
 	for kept, doc := range map[string]any{
-		"waiting": synccmd.Overview{Folders: []keeper.Report{folder}, Problem: "/diary"},
+		"waiting": synccmd.FolderOverview{Folders: []keeper.Report{folder}, Problem: "/diary"},
 		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths},
 			HiddenFiles: []string{string(paths[0])}},
 		`"count":9`: admin.Status{FailedSaves: admin.FailedSaves{Count: 9,

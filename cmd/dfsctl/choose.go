@@ -76,12 +76,12 @@ func (s peerCandidates) fitting() []string {
 
 // choose arranges for a peer to be selected if the user has named none. That happens only when the command asks for its
 // peer, because a path argument may select one first.
-func (x *ctl) choose(c *cobra.Command, args []string) {
+func (x *app) choose(c *cobra.Command, args []string) {
 	peerconf.Choose(c, func() (string, error) { return x.findPeer(c, args) })
 }
 
 // findPeer returns the data directory of the peer to ask for c, if neither the user nor a path has selected one.
-func (x *ctl) findPeer(c *cobra.Command, args []string) (string, error) {
+func (x *app) findPeer(c *cobra.Command, args []string) (string, error) {
 	home, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return "", err
@@ -116,7 +116,7 @@ func (x *ctl) findPeer(c *cobra.Command, args []string) (string, error) {
 }
 
 // client returns the client for the selected peer.
-func (x *ctl) client(c *cobra.Command) (*admin.Client, error) {
+func (x *app) client(c *cobra.Command) (*admin.Client, error) {
 	data, err := peerconf.Chosen(c)
 	if err != nil {
 		return nil, err
@@ -124,11 +124,11 @@ func (x *ctl) client(c *cobra.Command) (*admin.Client, error) {
 	return admin.NewClient(data).Through(x.through), nil
 }
 
-// runE is the body of a command.
-type runE = func(c *cobra.Command, args []string) error
+// commandBody is the body of a command.
+type commandBody = func(c *cobra.Command, args []string) error
 
 // onPeer returns the body of a command that talks to the selected peer.
-func (x *ctl) onPeer(run func(c *cobra.Command, client *admin.Client, args []string) error) runE {
+func (x *app) onPeer(run func(c *cobra.Command, client *admin.Client, args []string) error) commandBody {
 	return func(c *cobra.Command, args []string) error {
 		client, err := x.client(c)
 		if err != nil {
@@ -139,7 +139,7 @@ func (x *ctl) onPeer(run func(c *cobra.Command, client *admin.Client, args []str
 }
 
 // onPath returns the body of a command whose first argument is a path. run gets the results of forPath.
-func (x *ctl) onPath(run func(c *cobra.Command, client *admin.Client, path string, args []string) error) runE {
+func (x *app) onPath(run func(c *cobra.Command, client *admin.Client, path string, args []string) error) commandBody {
 	return func(c *cobra.Command, args []string) error {
 		client, path, err := x.forPath(c, args[0])
 		if err != nil {
@@ -156,7 +156,7 @@ var relativeCommands = []string{"where", "stat", "layout", "wait"}
 // forPath returns the client for the peer whose mount contains path, and the path within the drive. An absolute path
 // outside all mounts counts as a path within the drive in two cases: the user has named a peer, or the selected peer
 // has no mount. Any other path outside all mounts is an error, except for relativeCommands.
-func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, error) {
+func (x *app) forPath(c *cobra.Command, path string) (*admin.Client, string, error) {
 	mounts, err := x.mounts()
 	if err != nil {
 		return nil, "", err
@@ -229,7 +229,7 @@ func absolute(path string) (string, error) {
 func fromTop(typed string) string { return path.Join("/", filepath.ToSlash(typed)) }
 
 // inMount is forPath for a path below the mount point of m.
-func (x *ctl) inMount(m mounttab.Mount, below string) (*admin.Client, string, error) {
+func (x *app) inMount(m mounttab.Mount, below string) (*admin.Client, string, error) {
 	x.mounted = true
 	inside, err := m.Locate(below)
 	return admin.NewClient(m.Data).Through(x.through), inside, err

@@ -29,7 +29,7 @@ import (
 // shared.
 const defaultDashboardAddr = "127.0.0.1:7421"
 
-func (x *ctl) dashboard() *cobra.Command {
+func (x *app) dashboard() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dashboard",
 		Short: "show the cluster in a browser: peers, files, tasks, shared objects",
@@ -67,7 +67,7 @@ fingerprint is printed.`,
 		}
 
 		return x.servePage(c, *listen, *browse, dashboard.Options{Mount: mount, Command: x.commandRunner(client.Data()),
-			Files: func(ctx context.Context) (dashboard.Files, error) { return x.filesOf(ctx, client) },
+			Files: func(ctx context.Context) (dashboard.FileTransfer, error) { return x.filesOf(ctx, client) },
 			Umask: umask, DevPeers: peers, Sample: sample,
 			Entered: func(ctx context.Context, from string, ok bool) {
 				_ = client.Entered(ctx, from, ok) // the daemon records it, and refuses what it records as a refusal
@@ -76,7 +76,7 @@ fingerprint is printed.`,
 	return c
 }
 
-func (x *ctl) lab() *cobra.Command {
+func (x *app) lab() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "lab",
 		Short: "the simulators of dfsctl sim in a browser; needs no cluster",
@@ -102,9 +102,9 @@ func windowFlags(c *cobra.Command) (listen *string, browse *bool) {
 }
 
 // commandRunner returns a function that runs further commands in this process, for the same peer.
-func (x *ctl) commandRunner(data string) dashboard.Command {
+func (x *app) commandRunner(data string) dashboard.CommandFunc {
 	return func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
-		c := root(&ctl{mounts: x.mounts, daemons: x.daemons, through: "dashboard"})
+		c := root(&app{mounts: x.mounts, daemons: x.daemons, through: "dashboard"})
 		c.SetIn(in)
 		c.SetOut(out)
 		c.SetErr(errs)
@@ -117,7 +117,7 @@ func (x *ctl) commandRunner(data string) dashboard.Command {
 }
 
 // servePage serves a page until the context of c ends.
-func (x *ctl) servePage(c *cobra.Command, address string, browse bool, o dashboard.Options) error {
+func (x *app) servePage(c *cobra.Command, address string, browse bool, o dashboard.Options) error {
 	l, err := listenForPage(c, address)
 	if err != nil {
 		return err

@@ -24,12 +24,12 @@ const (
 	diskProgress = 2 * time.Second // time between two lines of progress
 )
 
-func (x *ctl) disk() *cobra.Command {
+func (x *app) disk() *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "disk", Short: "list, add and remove the disks of a peer"},
 		x.diskList(), x.diskAdd(), x.diskRemove())
 }
 
-func (x *ctl) diskList() *cobra.Command {
+func (x *app) diskList() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "the disks of all peers", Args: cobra.NoArgs}
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Disks(c.Context(), false)
@@ -103,7 +103,7 @@ func ownDisksText(w io.Writer, all []admin.Disk, now time.Time) {
 	}
 }
 
-func (x *ctl) diskAdd() *cobra.Command {
+func (x *app) diskAdd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add DIR[:SIZE]",
 		Short: "store data on a further disk of this machine",
@@ -135,7 +135,7 @@ For a disk that the peer has already, add sets the size, ends a removal, or tell
 	return c
 }
 
-func (x *ctl) diskRemove() *cobra.Command {
+func (x *app) diskRemove() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove DIR|ID",
 		Short: "move the data off a disk of this machine, and stop using it",

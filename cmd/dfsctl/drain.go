@@ -27,7 +27,7 @@ const (
 		"or, to accept fewer copies by default, run on %[1]s: dfsd config set no-store true"
 )
 
-func (x *ctl) peerDrain() *cobra.Command {
+func (x *app) peerDrain() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drain PEER",
 		Short: "move all data of a peer to the others",
@@ -130,7 +130,7 @@ func drainText(w io.Writer, d admin.Drain) {
 	}
 }
 
-func (x *ctl) peerUndrain() *cobra.Command {
+func (x *app) peerUndrain() *cobra.Command {
 	c := &cobra.Command{Use: "undrain PEER", Short: "stop draining a peer; it gets new data again",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames}
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {

@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) du() *cobra.Command {
+func (x *app) du() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "du [DIR]",
 		Short: "the size of a directory and of its entries, largest first",

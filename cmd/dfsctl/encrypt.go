@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) clusterEncrypt() *cobra.Command {
+func (x *app) clusterEncrypt() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "encrypt",
 		Short: "encrypt what the peers store, also what they stored before",

@@ -20,7 +20,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) events() *cobra.Command {
+func (x *app) events() *cobra.Command {
 	c := &cobra.Command{Use: "events", Short: "recent events on all peers", Args: cobra.NoArgs}
 	follow := c.Flags().BoolP("follow", "f", false, "continue, and print new events")
 	acts := c.Flags().Bool("audit", false, "who did what instead: the last 1000 administrative acts, also refused ones")
@@ -64,7 +64,7 @@ func (x *ctl) events() *cobra.Command {
 	return c
 }
 
-func (x *ctl) eventsTest() *cobra.Command {
+func (x *app) eventsTest() *cobra.Command {
 	c := &cobra.Command{Use: "test", Short: "make this peer call its hook once, and show the result",
 		Args: cobra.NoArgs}
 	severity := human.Keyword.Flag(c.Flags(), "severity", admin.SeverityError, "of the event: info, warning or error")

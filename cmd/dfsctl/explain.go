@@ -10,7 +10,7 @@ import (
 )
 
 // explain runs task why, where or peer info, depending on its argument.
-func (x *ctl) explain() *cobra.Command {
+func (x *app) explain() *cobra.Command {
 	task := planecmd.TaskWhy()
 	where := x.where()
 	peer := x.peerInfo()

@@ -19,7 +19,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) file() *cobra.Command {
+func (x *app) file() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "file",
 		Short: "store, fetch, list and remove files, also without a mount",
@@ -34,20 +34,20 @@ gets its rights as after any other save by rename.`,
 	}, x.filePut(), x.fileGet(), x.fileList(), x.fileRemove())
 }
 
-// copiedFile is the answer of put and get.
-type copiedFile struct {
+// fileCopyResult is the answer of put and get.
+type fileCopyResult struct {
 	Schema int           `json:"schema"`
 	Path   bytetext.Text `json:"path"`
 	Local  bytetext.Text `json:"local"`
 	Size   int64         `json:"size"`
 }
 
-func (x *ctl) answerCopy(c *cobra.Command, inside, local string, size int64, outcome string) error {
-	doc := copiedFile{admin.Schema, bytetext.Text(inside), bytetext.Text(local), size}
+func (x *app) answerCopy(c *cobra.Command, inside, local string, size int64, outcome string) error {
+	doc := fileCopyResult{admin.Schema, bytetext.Text(inside), bytetext.Text(local), size}
 	return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", outcome, cli.Count(size, "byte")) })
 }
 
-func (x *ctl) filePut() *cobra.Command {
+func (x *app) filePut() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "put LOCAL PATH",
 		Short: "store a local file in the drive",
@@ -126,7 +126,7 @@ func openSource(local string) (f *os.File, ask admin.FileAsk, err error) {
 
 func endsWithSlash(name string) bool { return name != "" && os.IsPathSeparator(name[len(name)-1]) }
 
-func (x *ctl) fileGet() *cobra.Command {
+func (x *app) fileGet() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get PATH LOCAL",
 		Short: "copy a file of the drive to a local file",

@@ -18,12 +18,12 @@ import (
 
 // fileListing is the answer of file list.
 type fileListing struct {
-	Schema  int           `json:"schema"`
-	Path    bytetext.Text `json:"path"`
-	Entries []listedFile  `json:"entries"`
+	Schema  int             `json:"schema"`
+	Path    bytetext.Text   `json:"path"`
+	Entries []fileListEntry `json:"entries"`
 }
 
-type listedFile struct {
+type fileListEntry struct {
 	Name  bytetext.Text `json:"name"`
 	Type  string        `json:"type"`
 	Mode  string        `json:"mode"`
@@ -37,7 +37,7 @@ var fileTypes = map[fs.FileMode]string{
 	fs.ModeDevice | fs.ModeCharDevice: "character device", fs.ModeDevice: "block device",
 }
 
-func (x *ctl) fileList() *cobra.Command {
+func (x *app) fileList() *cobra.Command {
 	c := &cobra.Command{Use: "list [PATH]", Short: "the files in a directory of the drive", Args: cobra.MaximumNArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name := "."
@@ -54,13 +54,13 @@ func (x *ctl) fileList() *cobra.Command {
 			return at.hint(c, err)
 		}
 		slices.SortFunc(entries, func(a, b admin.FileEntry) int { return cmp.Compare(a.Name, b.Name) })
-		doc := fileListing{admin.Schema, bytetext.Text(at.inDrive()), []listedFile{}}
+		doc := fileListing{admin.Schema, bytetext.Text(at.inDrive()), []fileListEntry{}}
 		for _, e := range entries {
 			if !e.Mode.IsRegular() {
 				e.Size = 0
 			}
 			mode := fmt.Sprintf("%04o", uint32(e.Mode.Perm()))
-			doc.Entries = append(doc.Entries, listedFile{e.Name, fileTypes[e.Mode.Type()], mode, e.Size, e.Mtime})
+			doc.Entries = append(doc.Entries, fileListEntry{e.Name, fileTypes[e.Mode.Type()], mode, e.Size, e.Mtime})
 		}
 		return x.answer(c, doc, doc.print)
 	}

@@ -23,7 +23,7 @@ import (
 
 // driveFiles is a way to the files of a drive: a mount, or a daemon that has none. Paths begin with a slash.
 type driveFiles interface {
-	dashboard.Files
+	dashboard.FileTransfer
 	ListFiles(ctx context.Context, path string) ([]admin.FileEntry, error)
 	isDir(ctx context.Context, path string) bool
 }
@@ -37,8 +37,8 @@ func (d daemonFiles) isDir(ctx context.Context, path string) bool {
 	return err == nil && st.Type == fileTypes[fs.ModeDir]
 }
 
-// filePlace is the meaning of a PATH of dfsctl file.
-type filePlace struct {
+// fileLocation is the meaning of a PATH of dfsctl file.
+type fileLocation struct {
 	files   driveFiles
 	peer    *admin.Client
 	path    string // for files
@@ -46,34 +46,35 @@ type filePlace struct {
 	top     string // the part of the drive that a bind mount shows
 }
 
-func (p filePlace) inDrive() string { return path.Join(p.top, p.path) }
+func (l fileLocation) inDrive() string { return path.Join(l.top, l.path) }
 
 // placeOf finds the way to a path in a mount, or else to a path in the drive of the selected peer.
-func (x *ctl) placeOf(c *cobra.Command, name string) (filePlace, error) {
+func (x *app) placeOf(c *cobra.Command, name string) (fileLocation, error) {
 	if name == "" {
-		return filePlace{}, cli.Hint(fault.New("file", fault.Invalid, "PATH is empty"), "the top of the drive is /")
+		return fileLocation{}, cli.Hint(fault.New("file", fault.Invalid, "PATH is empty"), "the top of the drive is /")
 	}
 	mounts, err := x.mounts()
 	if err != nil {
-		return filePlace{}, err
+		return fileLocation{}, err
 	}
 
 	if m, below, ok := mountOf(mounts, name); ok {
 		top, err := m.Locate("/")
 		peer := admin.NewClient(m.Data).Through(x.through)
-		return filePlace{files: mountedFiles(m.Point), peer: peer, path: fromTop(below), top: top, inMount: true}, err
+		return fileLocation{files: mountedFiles(m.Point), peer: peer, path: fromTop(below), top: top, inMount: true},
+			err
 	}
 
 	client, err := x.client(c)
 	if err != nil {
-		return filePlace{}, err
+		return fileLocation{}, err
 	}
 	files, err := x.filesOf(c.Context(), client)
-	return filePlace{files: files, peer: client, path: fromTop(name)}, err
+	return fileLocation{files: files, peer: client, path: fromTop(name)}, err
 }
 
 // filesOf returns the way to the whole drive of a peer.
-func (x *ctl) filesOf(ctx context.Context, client *admin.Client) (driveFiles, error) {
+func (x *app) filesOf(ctx context.Context, client *admin.Client) (driveFiles, error) {
 	mounts, err := x.mounts()
 	if err != nil {
 		return nil, err
@@ -94,8 +95,8 @@ func (x *ctl) filesOf(ctx context.Context, client *admin.Client) (driveFiles, er
 
 // refuseLocal refuses a relative PATH that begins in a local directory and leads into no mount. It may be meant for a
 // mount that is down, and the file would then get another place in the drive, without the rights of its directories.
-func (p filePlace) refuseLocal(name string) error {
-	if p.inMount || !beginsLocally(name) {
+func (l fileLocation) refuseLocal(name string) error {
+	if l.inMount || !beginsLocally(name) {
 		return nil
 	}
 	err := fault.New("file put", fault.Invalid, "%q begins in a local directory, and is in no mount", name)
@@ -109,7 +110,7 @@ func beginsLocally(name string) bool {
 }
 
 // hint adds a next step to the error of a file command.
-func (p filePlace) hint(c *cobra.Command, err error) error {
+func (l fileLocation) hint(c *cobra.Command, err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
@@ -123,11 +124,11 @@ func (p filePlace) hint(c *cobra.Command, err error) error {
 	case fault.Exist:
 		return cli.Hint(err, "the same command with --force replaces it")
 	case fault.NotExist, fault.NotDir, fault.Refused:
-		return cli.Hint(err, "%s %s", list, cli.Quoted(path.Dir(p.inDrive())))
+		return cli.Hint(err, "%s %s", list, cli.Quoted(path.Dir(l.inDrive())))
 	case fault.IsDir:
-		return cli.Hint(err, "%s %s, and name one file", list, cli.Quoted(p.inDrive()))
+		return cli.Hint(err, "%s %s, and name one file", list, cli.Quoted(l.inDrive()))
 	case fault.NotEmpty:
-		return cli.Hint(err, "%s %s, and remove those files first", list, cli.Quoted(p.inDrive()))
+		return cli.Hint(err, "%s %s, and remove those files first", list, cli.Quoted(l.inDrive()))
 	case fault.Canceled:
 		return cli.Hint(errCopyInterrupted, "the same command begins again")
 	case fault.ReadOnly:

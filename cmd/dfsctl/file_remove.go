@@ -16,13 +16,13 @@ import (
 	"dfs/net/fault"
 )
 
-// removedFile is the answer of file remove.
-type removedFile struct {
+// fileRemoveResult is the answer of file remove.
+type fileRemoveResult struct {
 	Schema int           `json:"schema"`
 	Path   bytetext.Text `json:"path"`
 }
 
-func (x *ctl) fileRemove() *cobra.Command {
+func (x *app) fileRemove() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove PATH",
 		Short: "remove a file, a link or an empty directory of the drive",
@@ -54,19 +54,19 @@ off, it needs --force. A PATH outside all mounts must begin with a slash.`,
 			return at.hint(c, err)
 		}
 
-		doc := removedFile{admin.Schema, bytetext.Text(at.inDrive())}
+		doc := fileRemoveResult{admin.Schema, bytetext.Text(at.inDrive())}
 		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", cli.Printable(at.inDrive())) })
 	}
 	return c
 }
 
-// needTrash returns an error unless the trash is known to keep the names that leave the directory of p.
-func (p filePlace) needTrash(ctx context.Context) error {
-	keep, err := keptFor(ctx, p.peer, path.Dir(p.inDrive()))
+// needTrash returns an error unless the trash is known to keep the names that leave the directory of l.
+func (l fileLocation) needTrash(ctx context.Context) error {
+	keep, err := keptFor(ctx, l.peer, path.Dir(l.inDrive()))
 	why := "the trash is off there"
 	switch {
 	case errors.Is(err, fault.NotExist):
-		return fault.New("path", fault.NotExist, "%q", p.inDrive())
+		return fault.New("path", fault.NotExist, "%q", l.inDrive())
 	case err != nil:
 		return err
 	case keep == "":
@@ -74,7 +74,7 @@ func (p filePlace) needTrash(ctx context.Context) error {
 	case keep != "off":
 		return nil
 	}
-	err = fault.New("file remove", fault.Refused, "%q stays, because %s", p.inDrive(), why)
+	err = fault.New("file remove", fault.Refused, "%q stays, because %s", l.inDrive(), why)
 	return cli.Hint(err, "the same command with --force removes it anyway")
 }
 

@@ -13,7 +13,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *ctl) fsck() *cobra.Command {
+func (x *app) fsck() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "fsck [PATH]",
 		Short: "find the files that cannot be read completely",
@@ -55,7 +55,7 @@ file is damaged. The progress and the time left go to standard error.`,
 		if len(doc.Damaged) > 0 {
 			fmt.Fprintln(c.ErrOrStderr(), "if you replace or remove these files, the drive stays degraded as long as "+
 				"the trash or snapshots hold them: dfsctl trash empty FILE; dfsctl snapshot list")
-			return cli.Code(cli.Degraded)
+			return cli.ExitError(cli.Degraded)
 		}
 		return nil
 	}

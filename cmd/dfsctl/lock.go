@@ -10,7 +10,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func (x *ctl) lock() *cobra.Command {
+func (x *app) lock() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list [PATH]",
 		Short: "the holders of file locks, and the programs that wait",

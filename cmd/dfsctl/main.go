@@ -30,15 +30,15 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), cli.EndSignals()...)
-	program := root(&ctl{mounts: peerconf.Drives, daemons: peerconf.Daemons})
+	program := root(&app{mounts: peerconf.Drives, daemons: peerconf.Daemons})
 	program.SetArgs(human.JoinUnits(program, os.Args[1:]))
 	code := cli.Main(ctx, program, os.Stderr)
 	stop()
 	os.Exit(code)
 }
 
-// ctl is the state that all commands share.
-type ctl struct {
+// app is the state that all commands share.
+type app struct {
 	json    bool
 	mounts  func() ([]mounttab.Mount, error)
 	daemons func([]mounttab.Mount) []string // data directories of the peers that run here; nil: those with mounts
@@ -46,7 +46,7 @@ type ctl struct {
 	through string                          // the program that runs the command, if it is not dfsctl itself
 }
 
-func root(x *ctl) *cobra.Command {
+func root(x *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dfsctl",
 		Short: "show and change a dfs cluster",
@@ -100,7 +100,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 }
 
 // answer prints doc as JSON with --json, and otherwise the output of text.
-func (x *ctl) answer(c *cobra.Command, doc any, text func(w io.Writer)) error {
+func (x *app) answer(c *cobra.Command, doc any, text func(w io.Writer)) error {
 	return cli.Answer(c, doc, text)
 }
 

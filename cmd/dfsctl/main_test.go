@@ -49,7 +49,7 @@ func serveAs(t *testing.T, peer func(*admintest.Fake) admin.Node) bench {
 
 func (b bench) ctl(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	c := root(&ctl{mounts: func() ([]mounttab.Mount, error) {
+	c := root(&app{mounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: b.mnt, Data: b.data}},
 			nil
 	}})
@@ -234,7 +234,7 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 	mounts := []mounttab.Mount{{Point: "/other", Data: t.TempDir()}, {Point: b.mnt, Data: b.data}}
 	status := func() (code int, out string) {
 		var both bytes.Buffer
-		c := root(&ctl{mounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
+		c := root(&app{mounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 		c.SetOut(&both)
 		c.SetArgs([]string{"status"})
 		code = cli.Main(t.Context(), c, &both)
@@ -296,7 +296,7 @@ func TestAdviceNamesTheRightCommand(t *testing.T) {
 			t.Errorf("%s: %s", args, errs)
 		}
 	}
-	if missing := cli.Misplaced(root(&ctl{})); len(missing) > 0 {
+	if missing := cli.Misplaced(root(&app{})); len(missing) > 0 {
 		t.Errorf("dfsd does not know that dfsctl has %v", missing)
 	}
 }

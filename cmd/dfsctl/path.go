@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) where() *cobra.Command {
+func (x *app) where() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "where PATH",
 		Short: "which peers have the blocks of a file",
@@ -81,7 +81,7 @@ func whereText(w io.Writer, doc admin.Where, names map[string]string) {
 	}
 }
 
-func (x *ctl) stat() *cobra.Command {
+func (x *app) stat() *cobra.Command {
 	c := &cobra.Command{Use: "stat PATH", Short: "the metadata of a file", Args: cobra.ExactArgs(1)}
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Stat(c.Context(), path)
@@ -102,7 +102,7 @@ func (x *ctl) stat() *cobra.Command {
 	return c
 }
 
-func (x *ctl) layout() *cobra.Command {
+func (x *app) layout() *cobra.Command {
 	get := &cobra.Command{Use: "get PATH", Short: "how PATH is stored", Args: cobra.ExactArgs(1)}
 	get.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Layout(c.Context(), path)
@@ -168,7 +168,7 @@ func layoutText(l admin.Layout) string {
 }
 
 // pathHint adds a next step to the error of a request about path.
-func (x *ctl) pathHint(c *cobra.Command, client *admin.Client, path string, err error) error {
+func (x *app) pathHint(c *cobra.Command, client *admin.Client, path string, err error) error {
 	err = notRunning(client, err)
 	if fault.NextStep(err) != "" || !x.mounted { // else path need not exist on this machine
 		return err

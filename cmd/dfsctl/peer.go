@@ -16,7 +16,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *ctl) peer() *cobra.Command {
+func (x *app) peer() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "the members", Args: cobra.NoArgs}
 	near := list.Flags().Bool("nearby", false,
 		"the peers whose beacons arrive here instead, also those of other clusters")
@@ -66,7 +66,7 @@ func nearbyText(w io.Writer, doc admin.Nearby) {
 	}
 }
 
-func (x *ctl) peerInfo() *cobra.Command {
+func (x *app) peerInfo() *cobra.Command {
 	c := &cobra.Command{Use: "info PEER", Short: "the details of a member", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: x.peerNames}
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
@@ -121,7 +121,7 @@ func infoText(w io.Writer, i admin.PeerInfo) {
 	}
 }
 
-func (x *ctl) peerMaintenance() *cobra.Command {
+func (x *app) peerMaintenance() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "maintenance PEER",
 		Short: "announce that a peer will be away, so that its data is not copied",
@@ -162,7 +162,7 @@ but gets new data only if that data would be less safe without it.`,
 	return c
 }
 
-func (x *ctl) peerRemove() *cobra.Command {
+func (x *app) peerRemove() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove PEER",
 		Short: "end the membership of a peer that will not come back",
@@ -247,7 +247,7 @@ func removalText(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
 }
 
 // peerNames completes the names of members.
-func (x *ctl) peerNames(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+func (x *app) peerNames(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func (x *ctl) peerDropState() *cobra.Command {
+func (x *app) peerDropState() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drop-state PEER",
 		Short: "let a full far peer give up its earlier state of the drive (--yes)",

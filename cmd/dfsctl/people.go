@@ -10,7 +10,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func (x *ctl) people() *cobra.Command {
+func (x *app) people() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
 		Short: "the users and groups of the drive, also former ones",
@@ -39,7 +39,7 @@ trash and in snapshots, and nothing warns of that.`,
 	return cli.Group(&cobra.Command{Use: "people", Short: "the names behind the numbers of owners"}, list, forget)
 }
 
-func (x *ctl) listPeople(c *cobra.Command, client *admin.Client, _ []string) error {
+func (x *app) listPeople(c *cobra.Command, client *admin.Client, _ []string) error {
 	doc, err := client.People(c.Context())
 	if err != nil {
 		return notRunning(client, err)

@@ -19,12 +19,12 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) pin() *cobra.Command {
+func (x *app) pin() *cobra.Command {
 	group := &cobra.Command{Use: "pin", Short: "keep files on this machine, to read them without a network"}
 	return cli.Group(group, x.pinAdd(), x.pinList(), x.pinRemove())
 }
 
-func (x *ctl) pinAdd() *cobra.Command {
+func (x *app) pinAdd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "keep a directory or a file in this machine's cache",
@@ -53,7 +53,7 @@ counts as a copy.`,
 	return c
 }
 
-func (x *ctl) pinList() *cobra.Command {
+func (x *app) pinList() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [PATH]",
 		Short: "your pins, and how much of each is on this machine",
@@ -101,7 +101,7 @@ func (x *ctl) pinList() *cobra.Command {
 	return c
 }
 
-func (x *ctl) pinRemove() *cobra.Command {
+func (x *app) pinRemove() *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove PATH",
 		Short: "remove a pin",
@@ -120,7 +120,7 @@ func (x *ctl) pinRemove() *cobra.Command {
 }
 
 // askPin sends a request about the path in an argument.
-func (x *ctl) askPin(c *cobra.Command, do, arg string) (*admin.Client, admin.Pins, error) {
+func (x *app) askPin(c *cobra.Command, do, arg string) (*admin.Client, admin.Pins, error) {
 	client, path, err := x.forPath(c, arg)
 	if err != nil {
 		return nil, admin.Pins{}, err
@@ -137,7 +137,7 @@ func (x *ctl) askPin(c *cobra.Command, do, arg string) (*admin.Client, admin.Pin
 }
 
 // askPinned is askPin for an existing pin. The argument may also be a link that leads to the pinned path.
-func (x *ctl) askPinned(c *cobra.Command, do, arg string) (*admin.Client, admin.Pins, error) {
+func (x *app) askPinned(c *cobra.Command, do, arg string) (*admin.Client, admin.Pins, error) {
 	client, doc, err := x.askPin(c, do, arg)
 	if !errors.Is(err, fault.NotExist) {
 		return client, doc, err
@@ -155,7 +155,7 @@ const (
 )
 
 // awaitPins shows the progress until the pins of a path, or all, are complete. Then it prints them.
-func (x *ctl) awaitPins(
+func (x *app) awaitPins(
 	c *cobra.Command, client *admin.Client, path admin.Path, doc admin.Pins, patience time.Duration,
 ) error {
 	ctx, cancel := within(c.Context(), patience)
@@ -251,7 +251,7 @@ func pinProgressText(first, now admin.Pin, took time.Duration) string {
 	return text
 }
 
-func (x *ctl) showPins(c *cobra.Command, doc admin.Pins, err error) error {
+func (x *app) showPins(c *cobra.Command, doc admin.Pins, err error) error {
 	if err != nil {
 		return err
 	}

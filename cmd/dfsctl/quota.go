@@ -24,7 +24,7 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *ctl) quota() *cobra.Command {
+func (x *app) quota() *cobra.Command {
 	get := &cobra.Command{Use: "get PATH|ACCOUNT", Short: "the quotas that limit a path or an account, and their usage",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
 	get.RunE = orAccount(planecmd.GetQuota, x.onPath(x.getQuota))
@@ -68,7 +68,7 @@ Its limits concern the control plane, and are no limits on files:
 
 // orAccount returns the body of a command whose first argument is an account or a path. A word without a slash is a
 // path only if it exists.
-func orAccount(account, path runE) runE {
+func orAccount(account, path commandBody) commandBody {
 	return func(c *cobra.Command, args []string) error {
 		if strings.HasPrefix(args[0], "user:") || strings.HasPrefix(args[0], "peer:") {
 			return account(c, args)
@@ -140,7 +140,7 @@ func parseCount(text string) (int64, error) {
 	return int64(n * unit), nil
 }
 
-func (x *ctl) getQuota(c *cobra.Command, client *admin.Client, path string, args []string) error {
+func (x *app) getQuota(c *cobra.Command, client *admin.Client, path string, args []string) error {
 	doc, err := client.Quotas(c.Context(), cmp.Or(path, "/"))
 	if err != nil {
 		return x.pathHint(c, client, args[0], err)
@@ -154,7 +154,7 @@ const (
 )
 
 // setQuota changes limits, and waits until the usage is exact. arg is the path as the user has written it.
-func (x *ctl) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits string) error {
+func (x *app) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits string) error {
 	l, err := parseDirLimits(limits)
 	if err != nil {
 		return err
@@ -197,14 +197,14 @@ func limitsInWords(text string) string {
 	return strings.Join(words, " and ")
 }
 
-// allQuotas is the answer of quota list. A list is null if it is not known.
-type allQuotas struct {
+// quotaListing is the answer of quota list. A list is null if it is not known.
+type quotaListing struct {
 	admin.DirQuotas
 	Accounts []control.Quota `json:"quotas"`
 }
 
 // listQuotas asks the daemon and the control plane. One of them may be off, or older.
-func (x *ctl) listQuotas(c *cobra.Command, client *admin.Client, _ []string) error {
+func (x *app) listQuotas(c *cobra.Command, client *admin.Client, _ []string) error {
 	dirs, dirsErr := client.Quotas(c.Context(), "")
 	accounts, accountsErr := planecmd.ListQuotas(c)
 	absent := []fault.Kind{fault.Unreachable, fault.NotExist, fault.Unsupported}
@@ -216,7 +216,7 @@ func (x *ctl) listQuotas(c *cobra.Command, client *admin.Client, _ []string) err
 	}
 
 	dirs.Schema = admin.Schema
-	return x.answer(c, allQuotas{dirs, accounts}, func(w io.Writer) {
+	return x.answer(c, quotaListing{dirs, accounts}, func(w io.Writer) {
 		if len(dirs.Directories) > 0 || accountsErr != nil {
 			dirQuotasText(w, dirs)
 		}

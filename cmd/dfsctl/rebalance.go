@@ -17,7 +17,7 @@ import (
 
 const rebalancePoll = time.Second
 
-func (x *ctl) rebalance() *cobra.Command {
+func (x *app) rebalance() *cobra.Command {
 	verb := func(use, short, long string) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Long: long, Args: cobra.NoArgs}
 		c.RunE = func(c *cobra.Command, _ []string) error {

@@ -19,12 +19,12 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) cluster() *cobra.Command {
+func (x *app) cluster() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "encryption, and recovery after the loss of a majority"}
 	return cli.Group(c, x.clusterEncrypt(), x.clusterRecover(), x.clusterRejoin())
 }
 
-func (x *ctl) clusterRecover() *cobra.Command {
+func (x *app) clusterRecover() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
 		Short: "restart the cluster from this peer, after most voters were lost for good",
@@ -242,7 +242,7 @@ func age(t time.Time) string {
 	return d.Round(time.Second).String()
 }
 
-func (x *ctl) clusterRejoin() *cobra.Command {
+func (x *app) clusterRejoin() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rejoin",
 		Short: "return this peer to a cluster that was recovered without it",

@@ -11,7 +11,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *ctl) repair() *cobra.Command {
+func (x *app) repair() *cobra.Command {
 	status := &cobra.Command{Use: "status", Short: "missing copies, bad replicas and completed repairs",
 		Args: cobra.NoArgs}
 	status.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {

@@ -12,7 +12,7 @@ import (
 
 const shortenedShown = 10 // files in the text of a status
 
-func (x *ctl) repairAccept() *cobra.Command {
+func (x *app) repairAccept() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "accept PATH",
 		Short: "accept that a power cut has shortened files",

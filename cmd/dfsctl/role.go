@@ -11,7 +11,7 @@ import (
 
 var roleNames = []string{"admin", "user", "reader"}
 
-func (x *ctl) peerRole() *cobra.Command {
+func (x *app) peerRole() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "role PEER admin|user|reader",
 		Short: "change what a peer may do",

@@ -16,7 +16,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) scrub() *cobra.Command {
+func (x *app) scrub() *cobra.Command {
 	verb := func(use, verb, short string) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs}
 		c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {

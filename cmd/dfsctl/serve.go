@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) serve() *cobra.Command {
+func (x *app) serve() *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "serve", Short: "give a directory to phones, Macs and Windows"},
 		x.serveWebdav(), x.serveUser(), x.serveLink(), x.serveSamba())
 }
@@ -29,7 +29,7 @@ type servedDir struct {
 
 // locateServed returns the place in the drive that a user means. Links that lead into the drive are followed. Links
 // within it are not, because other users could point them anywhere.
-func (x *ctl) locateServed(arg string) (*servedDir, error) {
+func (x *app) locateServed(arg string) (*servedDir, error) {
 	abs, err := filepath.Abs(arg)
 	if err != nil {
 		return nil, fault.Because("serve", fault.Invalid, err)
@@ -66,7 +66,7 @@ func (x *ctl) locateServed(arg string) (*servedDir, error) {
 }
 
 // findServed is locateServed for a directory that must be usable.
-func (x *ctl) findServed(arg string) (*servedDir, error) {
+func (x *app) findServed(arg string) (*servedDir, error) {
 	d, err := x.locateServed(arg)
 	if err != nil {
 		return d, err

@@ -25,12 +25,12 @@ const (
 )
 
 // urls returns the present addresses of the server, and prints the warnings about its certificate.
-func (n serverNote) urls(c *cobra.Command) (all []string) {
+func (r serverRecord) urls(c *cobra.Command) (all []string) {
 	scheme := "https://"
-	if n.NoTLS {
+	if r.NoTLS {
 		scheme = "http://"
 	}
-	addresses, warnings := n.review(addr.Own(), time.Now())
+	addresses, warnings := r.review(addr.Own(), time.Now())
 	for _, text := range warnings {
 		c.PrintErrln("warning:", text)
 	}
@@ -56,15 +56,15 @@ func namesFirst(urls []string) []string {
 
 // review returns each HOST:PORT that the server's certificate covers, or all if it covers none. own has the addresses
 // of this machine.
-func (n serverNote) review(own []netip.Addr, now time.Time) (covered, warnings []string) {
-	all := addr.Of(n.Listen, own)
-	leaf := webdav.ReadCertificate(string(n.Certificate))
+func (r serverRecord) review(own []netip.Addr, now time.Time) (covered, warnings []string) {
+	all := addr.Of(r.Listen, own)
+	leaf := webdav.ReadCertificate(string(r.Certificate))
 	if leaf == nil {
 		return all, nil
 	}
 
 	var missed []string
-	for _, at := range slices.Concat(all, n.names(leaf)) {
+	for _, at := range slices.Concat(all, r.names(leaf)) {
 		switch host, _, _ := net.SplitHostPort(at); {
 		case slices.Contains(covered, at):
 		case leaf.VerifyHostname(host) == nil:
@@ -75,13 +75,13 @@ func (n serverNote) review(own []netip.Addr, now time.Time) (covered, warnings [
 	}
 
 	uncovered := "the certificate does not cover " + strings.Join(missed, ", ")
-	if n.OwnCertificate && missed != nil {
+	if r.OwnCertificate && missed != nil {
 		warnings = append(warnings, fmt.Sprintf("%s. For a new one, which each device must trust again, remove %s",
-			uncovered, cli.Printable(string(n.Certificate))))
+			uncovered, cli.Printable(string(r.Certificate))))
 	} else if covered == nil {
 		warnings = append(warnings, uncovered+"; clients must use one of its names instead")
 	}
-	if renewal := webdav.Renewal(leaf); n.OwnCertificate && renewal.Sub(now) < warnOfRenewal {
+	if renewal := webdav.Renewal(leaf); r.OwnCertificate && renewal.Sub(now) < warnOfRenewal {
 		warnings = append(warnings, fmt.Sprintf("the certificate will be replaced on %s; each device must then trust "+
 			"the new one", renewal.Local().Format(time.DateOnly)))
 	}
@@ -93,13 +93,13 @@ func (n serverNote) review(own []netip.Addr, now time.Time) (covered, warnings [
 }
 
 // names returns HOST:PORT for the names by which other devices may find the server.
-func (n serverNote) names(leaf *x509.Certificate) (all []string) {
-	host, port, _ := net.SplitHostPort(n.Listen)
+func (r serverRecord) names(leaf *x509.Certificate) (all []string) {
+	host, port, _ := net.SplitHostPort(r.Listen)
 	names := leaf.DNSNames
-	if n.OwnCertificate {
+	if r.OwnCertificate {
 		names = []string{localName()}
 	}
-	if isLoopback(host) || (n.OwnCertificate && host != "" && !net.ParseIP(host).IsUnspecified()) {
+	if isLoopback(host) || (r.OwnCertificate && host != "" && !net.ParseIP(host).IsUnspecified()) {
 		return nil
 	}
 	for _, name := range names {
@@ -113,7 +113,7 @@ func (n serverNote) names(leaf *x509.Certificate) (all []string) {
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
 // watchCertificate logs the warnings that arise while the server runs, until ctx ends.
-func (s *webdavSetup) watchCertificate(ctx context.Context, n serverNote) {
+func (s *webdavServer) watchCertificate(ctx context.Context, n serverRecord) {
 	_, told := n.review(addr.Own(), time.Now())
 	for clock.Sleep(ctx, reviewEvery) {
 		_, warnings := n.review(addr.Own(), time.Now())

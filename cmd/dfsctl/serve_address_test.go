@@ -35,7 +35,7 @@ func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
 		for text := range strings.FieldsSeq(c.own) {
 			own = append(own, netip.MustParseAddr(text))
 		}
-		n := serverNote{Listen: c.listen, Certificate: admin.Path(file), OwnCertificate: !c.given}
+		n := serverRecord{Listen: c.listen, Certificate: admin.Path(file), OwnCertificate: !c.given}
 		got, warnings := n.review(own, time.Now().AddDate(0, 0, c.days))
 		if strings.Join(got, " ") != strings.ReplaceAll(c.want, "LOCAL", localName()) ||
 			(warnings == nil) != (c.warns == "") || !strings.Contains(strings.Join(warnings, " "), c.warns) {

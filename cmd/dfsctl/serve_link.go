@@ -22,7 +22,7 @@ import (
 
 const linkEndLayout = "2006-01-02 15:04"
 
-func (x *ctl) serveLink() *cobra.Command {
+func (x *app) serveLink() *cobra.Command {
 	return withState(cli.Group(&cobra.Command{Use: "link", Short: "share a file or a folder, or collect uploads"},
 		x.serveLinkAdd(),
 		&cobra.Command{Use: "list", Short: "the links, without their addresses", Args: cobra.NoArgs, RunE: listLinks},
@@ -30,7 +30,7 @@ func (x *ctl) serveLink() *cobra.Command {
 			RunE: removeLink}))
 }
 
-func (x *ctl) serveLinkAdd() *cobra.Command {
+func (x *app) serveLinkAdd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "make a link, and print its address",
@@ -57,7 +57,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 	peerconf.Path(f, "password-file", "", "file with a password that visitors must give")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		row := access.Row{Account: cmp.Or(*account, linkMaker())}
+		row := access.Credential{Account: cmp.Or(*account, linkMaker())}
 		now := time.Now()
 		switch {
 		case f.Changed("for") && *until != "":
@@ -97,11 +97,11 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		}
 
 		var secret string
-		row.Name, secret, err = s.table.AddLink(row, access.Row{}, password, now)
+		row.Name, secret, err = s.table.AddLink(row, access.Credential{}, password, now)
 		if err != nil {
 			return err
 		}
-		return announceLink(c, s, listedRow{row, s.Path, password != ""}, secret)
+		return announceLink(c, s, listedAccessRow{row, s.Path, password != ""}, secret)
 	}
 	return c
 }
@@ -174,7 +174,7 @@ func withDate(text string, now time.Time) string {
 	return text
 }
 
-func announceLink(c *cobra.Command, s knownServer, row listedRow, secret string) error {
+func announceLink(c *cobra.Command, s knownServer, row listedAccessRow, secret string) error {
 	urls := s.urls(c)
 	for i := range urls {
 		urls[i] = strings.TrimSuffix(urls[i], "/") + access.LinkPath(secret)
@@ -197,7 +197,7 @@ func announceLink(c *cobra.Command, s knownServer, row listedRow, secret string)
 }
 
 func listLinks(c *cobra.Command, _ []string) error {
-	rows, err := listRows(c, access.Kind.IsLink)
+	rows, err := listRows(c, access.GrantKind.IsLink)
 	if err != nil {
 		return err
 	}
@@ -229,13 +229,13 @@ func listLinks(c *cobra.Command, _ []string) error {
 	})
 }
 
-func objectGone(link listedRow) bool {
+func objectGone(link listedAccessRow) bool {
 	top, err := os.OpenRoot(string(link.Server))
 	if err != nil {
 		return false
 	}
 	defer top.Close()
-	return webdav.ObjectGone(top, string(link.Server), link.Row)
+	return webdav.ObjectGone(top, string(link.Server), link.Credential)
 }
 
 func removeLink(c *cobra.Command, args []string) error {
@@ -243,9 +243,9 @@ func removeLink(c *cobra.Command, args []string) error {
 	if u, err := url.Parse(args[0]); err == nil {
 		secret = access.SecretOf(u.Path)
 	}
-	return removeRows(c, func(t *access.Table) (access.Rows, error) {
-		return t.Remove(func(r access.Row) bool {
-			_, addressed := access.Rows{r}.Link(secret)
+	return removeRows(c, func(t *access.GrantTable) (access.Grants, error) {
+		return t.Remove(func(r access.Credential) bool {
+			_, addressed := access.Grants{r}.Link(secret)
 			return addressed || (r.Kind.IsLink() && r.Name == args[0])
 		})
 	})

@@ -67,9 +67,9 @@ func TestServeRefusesBadInput(t *testing.T) {
 }
 
 func TestSharesStayText(t *testing.T) {
-	good := share{name: "a b", path: "/dfs/a", users: []string{"ann", "@staff"}}
+	good := sambaShare{name: "a b", path: "/dfs/a", users: []string{"ann", "@staff"}}
 	for _, text := range []string{"a\n[b]", "a\rb", "%U", `a\`, "a  b", "a ", "\x1b[0m", "\xff", "a\u0085"} {
-		for _, s := range []share{{name: text, path: good.path}, {name: good.name, path: "/dfs/" + text},
+		for _, s := range []sambaShare{{name: text, path: good.path}, {name: good.name, path: "/dfs/" + text},
 			{name: good.name, path: good.path, users: []string{text}}} {
 			if printed, err := s.text(); err == nil {
 				t.Errorf("%+v: %s", s, printed)
@@ -77,7 +77,7 @@ func TestSharesStayText(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"Glo bal", "homes", "a]b", ""} {
-		if _, err := (share{name: name, path: good.path}).text(); err == nil {
+		if _, err := (sambaShare{name: name, path: good.path}).text(); err == nil {
 			t.Errorf("a share is called %q", name)
 		}
 	}

@@ -28,8 +28,8 @@ import (
 
 const serverNoteFile = "server.json"
 
-// serverNote has the settings of a WebDAV server at its last start, for the commands that add logins and links.
-type serverNote struct {
+// serverRecord has the settings of a WebDAV server at its last start, for the commands that add logins and links.
+type serverRecord struct {
 	Path     admin.Path `json:"path"`
 	Listen   string     `json:"listen"`
 	NoTLS    bool       `json:"no_tls"`
@@ -40,9 +40,9 @@ type serverNote struct {
 	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the note
 }
 
-func (s *webdavSetup) note(port string) serverNote {
+func (s *webdavServer) note(port string) serverRecord {
 	host, _, _ := net.SplitHostPort(s.listen)
-	n := serverNote{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
+	n := serverRecord{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
 		ReadOnly: s.readOnly, LinkPasswords: true}
 	if s.certificate != nil {
 		n.Certificate = admin.Path(s.certificate.File)
@@ -51,7 +51,7 @@ func (s *webdavSetup) note(port string) serverNote {
 	return n
 }
 
-func (s *webdavSetup) leaveNote(port string) error {
+func (s *webdavServer) leaveNote(port string) error {
 	text, err := json.Marshal(s.note(port))
 	if err != nil {
 		return err
@@ -61,8 +61,8 @@ func (s *webdavSetup) leaveNote(port string) error {
 
 // knownServer is a WebDAV server that this user has started at least once.
 type knownServer struct {
-	serverNote
-	table *access.Table
+	serverRecord
+	table *access.GrantTable
 }
 
 func (s knownServer) runs() bool { return pidlock.Holder(filepath.Join(s.table.Dir, "lock")) != 0 }
@@ -99,7 +99,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 
 	var all []knownServer
 	for _, state := range states {
-		s := knownServer{table: &access.Table{Dir: state}}
+		s := knownServer{table: &access.GrantTable{Dir: state}}
 		file := filepath.Join(state, serverNoteFile)
 		info, err := os.Stat(file)
 		if errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR) {
@@ -111,7 +111,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 		}
 
 		text, err := os.ReadFile(file)
-		if err = cmp.Or(err, json.Unmarshal(text, &s.serverNote)); err != nil {
+		if err = cmp.Or(err, json.Unmarshal(text, &s.serverRecord)); err != nil {
 			return nil, cli.Hint(fault.Because(cli.Printable(file), fault.Other, err), "restart that server")
 		}
 		all = append(all, s)
@@ -132,7 +132,7 @@ func errNoServer(detail string) error {
 }
 
 // serverFor returns the server for a new row: the nearest one above its path, and one that runs if possible.
-func serverFor(c *cobra.Command, row access.Row) (knownServer, error) {
+func serverFor(c *cobra.Command, row access.Credential) (knownServer, error) {
 	all, err := knownServers(c)
 	if err != nil {
 		return knownServer{}, err
@@ -195,23 +195,23 @@ func (d *servedDir) tryAs(name string, check func(*os.File) error) error {
 	return err
 }
 
-// listedRow is a row in an answer.
-type listedRow struct {
-	access.Row
+// listedAccessRow is a row in an answer.
+type listedAccessRow struct {
+	access.Credential
 	Server      admin.Path `json:"server"` // the served directory
 	HasPassword bool       `json:"protected,omitempty"`
 }
 
-func (s knownServer) listed(r access.Row) listedRow {
-	l := listedRow{r, s.Path, r.Protected()}
+func (s knownServer) listed(r access.Credential) listedAccessRow {
+	l := listedAccessRow{r, s.Path, r.Protected()}
 	l.Hash = ""
 	return l
 }
 
 // gatherRows returns the rows that get returns for the tables of all servers.
-func gatherRows(c *cobra.Command, get func(*access.Table) (access.Rows, error)) ([]listedRow, error) {
+func gatherRows(c *cobra.Command, get func(*access.GrantTable) (access.Grants, error)) ([]listedAccessRow, error) {
 	servers, failure := knownServers(c)
-	all := []listedRow{}
+	all := []listedAccessRow{}
 	for _, s := range servers {
 		rows, err := get(s.table)
 		failure = cmp.Or(failure, err) // one damaged table must not keep a row of another server alive
@@ -222,9 +222,9 @@ func gatherRows(c *cobra.Command, get func(*access.Table) (access.Rows, error)) 
 	return all, failure
 }
 
-func listRows(c *cobra.Command, wanted func(access.Kind) bool) ([]listedRow, error) {
-	return gatherRows(c, func(t *access.Table) (access.Rows, error) {
+func listRows(c *cobra.Command, wanted func(access.GrantKind) bool) ([]listedAccessRow, error) {
+	return gatherRows(c, func(t *access.GrantTable) (access.Grants, error) {
 		rows, err := t.Rows()
-		return rows.Where(func(r access.Row) bool { return wanted(r.Kind) }), err
+		return rows.Where(func(r access.Credential) bool { return wanted(r.Kind) }), err
 	})
 }

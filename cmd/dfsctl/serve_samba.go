@@ -20,7 +20,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) serveSamba() *cobra.Command {
+func (x *app) serveSamba() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "samba DIR --print",
 		Short: "print a share for Samba, with snapshots as Previous Versions",
@@ -48,7 +48,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		}
 
 		_, canAsk := samba.Installed()
-		s := share{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
+		s := sambaShare{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
 			top: dir.inside == "/", mapNames: *mapNames, canAsk: canAsk}
 		if len(s.users) == 0 {
 			s.users = []string{ownName()}
@@ -97,8 +97,8 @@ func closedToOthers(point string) bool {
 	return false
 }
 
-// share is a section of smb.conf.
-type share struct {
+// sambaShare is a section of smb.conf.
+type sambaShare struct {
 	name, path    string
 	users         []string
 	readOnly, top bool // top: path is the mount point
@@ -115,7 +115,7 @@ func plainValue(text string) bool {
 
 var sambaUser = regexp.MustCompile(`^@?[\pL\pN_][\pL\pN_.@-]*$`)
 
-func (s share) check() error {
+func (s sambaShare) check() error {
 	special := []string{"global", "globals", "homes", "printers", "ipc$", "print$"} // Samba ignores case and spaces
 	switch {
 	case !plainValue(s.path):
@@ -165,7 +165,7 @@ const onlyMounted = `   # Without the drive, clients would write into the local 
 `
 
 // modules returns the lines that choose Samba's modules.
-func (s share) modules() []string {
+func (s sambaShare) modules() []string {
 	const always = "fruit streams_xattr shadow_copy2"
 	switch {
 	case s.mapNames:
@@ -182,7 +182,7 @@ func (s share) modules() []string {
 	return []string{"vfs objects = " + always}
 }
 
-func (s share) text() (string, error) {
+func (s sambaShare) text() (string, error) {
 	if err := s.check(); err != nil {
 		return "", err
 	}

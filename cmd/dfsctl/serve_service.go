@@ -41,13 +41,13 @@ NoNewPrivileges=yes
 WantedBy=%s
 `
 
-func (s *webdavSetup) service() systemd.Service {
+func (s *webdavServer) service() systemd.Service {
 	return systemd.Service{Unit: "dfs-webdav-" + s.id() + ".service", User: os.Geteuid() != 0, Program: "dfsctl",
 		Foreground: "the same command without --install"}
 }
 
 // unit returns the text of a unit that runs program with these settings.
-func (s *webdavSetup) unit(program string, user bool) string {
+func (s *webdavServer) unit(program string, user bool) string {
 	words := []string{program, "serve", "webdav", s.dir.path}
 	if !s.ownPassword {
 		words = append(words, "--password-file", s.passwordFile)
@@ -77,7 +77,7 @@ func (s *webdavSetup) unit(program string, user bool) string {
 }
 
 // install starts the service. If that fails, the earlier service comes back, or none stays.
-func (s *webdavSetup) install(c *cobra.Command) error {
+func (s *webdavServer) install(c *cobra.Command) error {
 	ctx := c.Context()
 	service := s.service()
 	_, port, _ := net.SplitHostPort(s.listen)
@@ -124,7 +124,7 @@ func (s *webdavSetup) install(c *cobra.Command) error {
 	return s.announce(c, port, service.Unit)
 }
 
-func (s *webdavSetup) uninstall(c *cobra.Command) error {
+func (s *webdavServer) uninstall(c *cobra.Command) error {
 	service := s.service()
 	dir, err := service.Dir()
 	if err != nil {

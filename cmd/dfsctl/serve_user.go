@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) serveUser() *cobra.Command {
+func (x *app) serveUser() *cobra.Command {
 	return withState(cli.Group(&cobra.Command{Use: "user", Short: "give each person a login to the WebDAV server"},
 		x.serveUserAdd(),
 		&cobra.Command{Use: "list", Short: "the logins", Args: cobra.NoArgs, RunE: listLogins},
@@ -28,7 +28,7 @@ func (x *ctl) serveUser() *cobra.Command {
 // loginName allows only ASCII, because clients differ in how they encode other letters.
 var loginName = regexp.MustCompile(`^\w[\w.@-]{0,63}$`)
 
-func (x *ctl) serveUserAdd() *cobra.Command {
+func (x *app) serveUserAdd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add NAME DIR",
 		Short: "make a login for a directory, and print its password",
@@ -54,7 +54,8 @@ server it has the rights of the server's user.`,
 			return err
 		}
 
-		row := access.Row{Kind: access.Writer, Name: name, Path: admin.Path(d.path), Account: cmp.Or(*account, name)}
+		row := access.Credential{Kind: access.Writer, Name: name, Path: admin.Path(d.path),
+			Account: cmp.Or(*account, name)}
 		if os.Geteuid() != 0 {
 			row.Account = cmp.Or(*account, access.Own())
 		}
@@ -94,7 +95,7 @@ server it has the rights of the server's user.`,
 }
 
 func listLogins(c *cobra.Command, _ []string) error {
-	rows, err := listRows(c, access.Kind.IsLogin)
+	rows, err := listRows(c, access.GrantKind.IsLogin)
 	if err != nil {
 		return err
 	}
@@ -111,11 +112,11 @@ func listLogins(c *cobra.Command, _ []string) error {
 }
 
 func removeLogin(c *cobra.Command, args []string) error {
-	return removeRows(c, func(t *access.Table) (access.Rows, error) { return t.Remove(access.Named(args[0])) })
+	return removeRows(c, func(t *access.GrantTable) (access.Grants, error) { return t.Remove(access.Named(args[0])) })
 }
 
 // removeRows calls remove for the tables of all servers, and prints the removed rows.
-func removeRows(c *cobra.Command, remove func(*access.Table) (access.Rows, error)) error {
+func removeRows(c *cobra.Command, remove func(*access.GrantTable) (access.Grants, error)) error {
 	rows, err := gatherRows(c, remove)
 	if err != nil {
 		return err

@@ -36,8 +36,8 @@ import (
 
 const webdavPort = "7422" // if --listen names none
 
-// webdavSetup has the settings of one server.
-type webdavSetup struct {
+// webdavServer has the settings of one server.
+type webdavServer struct {
 	dir                                    *servedDir
 	listen, state, passwordFile, cert, key string
 	noTLS, readOnly                        bool
@@ -49,7 +49,7 @@ type webdavSetup struct {
 	log         *slog.Logger
 }
 
-func (x *ctl) serveWebdav() *cobra.Command {
+func (x *app) serveWebdav() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "webdav DIR",
 		Short: "serve a directory by WebDAV, and as a page for browsers",
@@ -77,7 +77,7 @@ With --install, systemd runs the server with the same flags, now and whenever th
 	uninstall := f.Bool("uninstall", false, "stop and remove the service of DIR; its password and certificate stay")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		s := &webdavSetup{listen: *listen, state: *state, passwordFile: *passwordFile, cert: *cert, key: *key,
+		s := &webdavServer{listen: *listen, state: *state, passwordFile: *passwordFile, cert: *cert, key: *key,
 			noTLS: *noTLS, readOnly: *readOnly, log: slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))}
 		if *install && *uninstall {
 			return fault.New("serve", fault.Invalid, "--install and --uninstall exclude each other")
@@ -104,7 +104,7 @@ With --install, systemd runs the server with the same flags, now and whenever th
 var notPlain = regexp.MustCompile(`[^a-zA-Z0-9]+`)
 
 // id names the state directory and the service of the served directory.
-func (s *webdavSetup) id() string {
+func (s *webdavServer) id() string {
 	plain := strings.Trim(notPlain.ReplaceAllString(s.dir.title(), "-"), "-")
 	return strings.TrimPrefix(fmt.Sprintf("%.40s-%.4x", plain, sha256.Sum256([]byte(s.dir.path))), "-")
 }
@@ -134,7 +134,7 @@ func listenAddress(text string) (string, error) {
 }
 
 // check completes and checks the flags.
-func (s *webdavSetup) check() (err error) {
+func (s *webdavServer) check() (err error) {
 	s.listen, err = listenAddress(s.listen)
 	if err != nil {
 		return err
@@ -175,15 +175,15 @@ func (s *webdavSetup) check() (err error) {
 	return cli.Hint(fault.Because("state directory", fault.Permission, err), "choose another --state")
 }
 
-func (s *webdavSetup) lockFile() string { return filepath.Join(s.state, "lock") }
+func (s *webdavServer) lockFile() string { return filepath.Join(s.state, "lock") }
 
-func (s *webdavSetup) busy() error {
+func (s *webdavServer) busy() error {
 	return cli.Hint(fault.New("serve", fault.Busy, "process %d serves %s already", pidlock.Holder(s.lockFile()),
 		cli.Printable(s.dir.path)), "end that process, or give a second server its own --state DIR")
 }
 
 // loadSecrets reads the password and the certificate, or makes them.
-func (s *webdavSetup) loadSecrets() (err error) {
+func (s *webdavServer) loadSecrets() (err error) {
 	s.ownPassword = s.passwordFile == ""
 	if s.ownPassword {
 		s.passwordFile = filepath.Join(s.state, "password")
@@ -242,7 +242,7 @@ func localName() string {
 }
 
 // hosts returns the names and addresses for a new certificate.
-func (s *webdavSetup) hosts() (all []string) {
+func (s *webdavServer) hosts() (all []string) {
 	name, _ := os.Hostname()
 	given, _, _ := net.SplitHostPort(s.listen)
 	hosts := []string{name, localName(), given, "localhost", "127.0.0.1", "::1"}
@@ -258,7 +258,7 @@ func (s *webdavSetup) hosts() (all []string) {
 	return all
 }
 
-func (s *webdavSetup) run(c *cobra.Command) error {
+func (s *webdavServer) run(c *cobra.Command) error {
 	lock, err := pidlock.Take(s.lockFile())
 	if errors.Is(err, fault.Busy) {
 		return s.busy()
@@ -287,7 +287,7 @@ func (s *webdavSetup) run(c *cobra.Command) error {
 	port := strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
 	if runtime.GOOS == "linux" {
 		o.Path = s.dir.path
-		o.Table = &access.Table{Dir: s.state}
+		o.Table = &access.GrantTable{Dir: s.state}
 		if err := s.leaveNote(port); err != nil { // a full disk must not stop the server
 			s.log.Warn("dfsctl serve user and link may not find this server", "error", err)
 		}
@@ -308,7 +308,7 @@ func (s *webdavSetup) run(c *cobra.Command) error {
 }
 
 // announce prints what clients need. service is the name of the unit that runs the server, or "".
-func (s *webdavSetup) announce(c *cobra.Command, port, service string) error {
+func (s *webdavServer) announce(c *cobra.Command, port, service string) error {
 	doc := struct {
 		Schema          int      `json:"schema"`
 		Path            string   `json:"path"`

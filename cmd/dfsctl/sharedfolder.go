@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) shared() *cobra.Command {
+func (x *app) shared() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "the shared folders and their groups", Args: cobra.NoArgs,
 		RunE: x.onPeer(x.listShared)}
 
@@ -39,7 +39,7 @@ func (x *ctl) shared() *cobra.Command {
 	return cli.Group(group, x.sharedAdd(), list, remove)
 }
 
-func (x *ctl) sharedAdd() *cobra.Command {
+func (x *app) sharedAdd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add DIR --group GROUP",
 		Short: "let a group read, write, rename and remove everything in a folder",
@@ -134,7 +134,7 @@ func sharingText(w io.Writer, dir string, s admin.Sharing) {
 	}
 }
 
-func (x *ctl) listShared(c *cobra.Command, client *admin.Client, _ []string) error {
+func (x *app) listShared(c *cobra.Command, client *admin.Client, _ []string) error {
 	l, err := client.SharedFolders(c.Context())
 	if err != nil {
 		return notRunning(client, err)

@@ -19,7 +19,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) snapshot() *cobra.Command {
+func (x *app) snapshot() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "snapshot",
 		Short: "keep a directory as it is now, and get earlier versions back",
@@ -49,7 +49,7 @@ func (p drivePath) shown(path admin.Path) string { return cli.Printable(p.local(
 
 // drivePathOf is forPath for a path of which several elements may be gone. A symbolic link at its end is followed if
 // the argument must be a directory, or ends with a slash. Without arguments it is the whole drive.
-func (x *ctl) drivePathOf(c *cobra.Command, arg string, directory bool) (p drivePath, err error) {
+func (x *app) drivePathOf(c *cobra.Command, arg string, directory bool) (p drivePath, err error) {
 	switch {
 	case len(c.Flags().Args()) == 0:
 		p.path = "/"
@@ -93,7 +93,7 @@ func withoutLinks(path string, last bool) string {
 }
 
 // onDrivePath returns the body of a command whose first argument, if it has one, is a path.
-func (x *ctl) onDrivePath(directory bool, run func(c *cobra.Command, p drivePath, args []string) error) runE {
+func (x *app) onDrivePath(directory bool, run func(c *cobra.Command, p drivePath, args []string) error) commandBody {
 	return func(c *cobra.Command, args []string) error {
 		p, err := x.drivePathOf(c, argument(args, 0), directory)
 		if err != nil {
@@ -123,7 +123,7 @@ func snapshotName(arg string) string {
 	return name
 }
 
-func (x *ctl) snapshotCreate() *cobra.Command {
+func (x *app) snapshotCreate() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create DIR [NAME]",
 		Short: "take a snapshot of a directory",
@@ -165,7 +165,7 @@ func missedText(w io.Writer, what string, peers []string) {
 	}
 }
 
-func (x *ctl) snapshotRemove() *cobra.Command {
+func (x *app) snapshotRemove() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove DIR NAME...",
 		Short: "remove snapshots of a directory",
@@ -203,7 +203,7 @@ Snapshots share their data, so several together may free more than the sum of ea
 
 var groupedCount = regexp.MustCompile(`\d+(\D\d+)+`)
 
-func (x *ctl) snapshotSchedule() *cobra.Command {
+func (x *app) snapshotSchedule() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "schedule [DIR] [KEEP...]",
 		Short: "take snapshots regularly, or show the schedules",
@@ -241,7 +241,7 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 	return c
 }
 
-func (x *ctl) showSchedules(c *cobra.Command, p drivePath) error {
+func (x *app) showSchedules(c *cobra.Command, p drivePath) error {
 	all, err := p.client.Snapshots(c.Context(), p.path)
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func (x *ctl) snapshotExclude() *cobra.Command {
+func (x *app) snapshotExclude() *cobra.Command {
 	return &cobra.Command{
 		Use:   "exclude DIR",
 		Short: "leave a directory out of the schedules above it",
@@ -27,7 +27,7 @@ directory in it. A file with a hard link outside of DIR is kept under that name.
 	}
 }
 
-func (x *ctl) snapshotInclude() *cobra.Command {
+func (x *app) snapshotInclude() *cobra.Command {
 	return &cobra.Command{
 		Use:   "include DIR",
 		Short: "undo exclude, for later snapshots",
@@ -36,7 +36,7 @@ func (x *ctl) snapshotInclude() *cobra.Command {
 	}
 }
 
-func (x *ctl) changeExclusion(undo bool) runE {
+func (x *app) changeExclusion(undo bool) commandBody {
 	return x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
 		doc, err := p.client.ExcludeFromSchedules(c.Context(), p.path, undo)
 		if err != nil {

@@ -12,7 +12,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *ctl) snapshotList() *cobra.Command {
+func (x *app) snapshotList() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [PATH]",
 		Short: "the snapshots of a directory, or the earlier versions of a file",
@@ -85,7 +85,7 @@ func versionsText(w io.Writer, p drivePath, doc admin.Snapshots) {
 	}
 }
 
-func (x *ctl) snapshotDiff() *cobra.Command {
+func (x *app) snapshotDiff() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff DIR A [B]",
 		Short: "what has changed since a snapshot, or between two",

@@ -25,8 +25,8 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// snapshotRestored is the output of `dfsctl snapshot restore`. Its paths are those of this machine.
-type snapshotRestored struct {
+// snapshotRestoreResult is the output of `dfsctl snapshot restore`. Its paths are those of this machine.
+type snapshotRestoreResult struct {
 	Schema     int            `json:"schema"`
 	Snapshot   admin.Snapshot `json:"snapshot"`
 	To         admin.Path     `json:"to"`
@@ -46,7 +46,7 @@ type snapshotRestored struct {
 	left restore.Leftovers
 }
 
-func (x *ctl) snapshotRestore() *cobra.Command {
+func (x *app) snapshotRestore() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH NAME",
 		Short: "get a file or a directory back from a snapshot",
@@ -108,7 +108,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 		if err != nil || doc.Unreadable == 0 {
 			return err
 		}
-		return cli.Code(cli.Refused)
+		return cli.ExitError(cli.Refused)
 	})
 	return c
 }
@@ -116,7 +116,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 // restoreVersion copies v to a path, or if that is "" to its own place.
 func restoreVersion(
 	c *cobra.Command, p drivePath, v admin.Version, to string, skipDamaged bool,
-) (doc snapshotRestored, err error) {
+) (doc snapshotRestoreResult, err error) {
 	told := time.Now()
 	o := restore.Options{InPlace: to == "", Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
 		Mount: p.point, Ino: v.Ino, Anchored: v.Anchored, SkipDamaged: skipDamaged, Progress: func(r restore.Result) {
@@ -137,7 +137,8 @@ func restoreVersion(
 	}
 
 	r, err := restore.Run(c.Context(), p.local(v.At), to, o)
-	doc = snapshotRestored{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to), Aside: admin.Path(r.Aside),
+	doc = snapshotRestoreResult{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to),
+		Aside: admin.Path(r.Aside),
 		Files: r.Files, Bytes: r.Bytes, Unreadable: r.Unreadable, Skipped: []admin.Path{}, Unset: r.Unset}
 	doc.Unchanged = r.Unchanged
 	doc.left = r.Left
@@ -255,7 +256,7 @@ func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside stri
 	}
 }
 
-func snapshotRestoredText(w io.Writer, doc snapshotRestored) {
+func snapshotRestoredText(w io.Writer, doc snapshotRestoreResult) {
 	fmt.Fprintf(w, "restored %s from the snapshot %s: %s, %s\n", cli.Printable(string(doc.To)),
 		cli.Printable(doc.Snapshot.Name), cli.Count(doc.Files, "file"), cluster.Bytes(doc.Bytes))
 	if doc.Narrowed {

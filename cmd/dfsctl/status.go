@@ -21,7 +21,7 @@ import (
 
 const watchEvery = time.Second
 
-func (x *ctl) status() *cobra.Command {
+func (x *app) status() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "the cluster's health and its peers; exit code 6 unless healthy",
@@ -51,7 +51,7 @@ func (x *ctl) status() *cobra.Command {
 	return c
 }
 
-func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
+func (x *app) showStatus(c *cobra.Command, client *admin.Client) error {
 	ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
 	defer cancel()
 	if self, err := client.Serving(ctx); err == nil && self.IsOpening() {
@@ -66,7 +66,7 @@ func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
 
 	doc := struct {
 		admin.Status
-		synccmd.Overview
+		synccmd.FolderOverview
 	}{st, synccmd.ReadOverview(c.Context())}
 	err = x.answer(c, doc, func(w io.Writer) {
 		statusText(w, st)
@@ -74,14 +74,14 @@ func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
 		unprotectedText(w, st)
 		trashText(w, st.Trash, time.Now())
 		privateKeysText(w, st)
-		doc.Overview.Print(w, time.Now())
+		doc.FolderOverview.Print(w, time.Now())
 	})
 	if err != nil {
 		return err
 	}
 
 	if st.Cluster.Health != admin.Healthy {
-		return cli.Code(cli.Degraded)
+		return cli.ExitError(cli.Degraded)
 	}
 	return nil
 }

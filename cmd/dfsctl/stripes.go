@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) layoutPlan() *cobra.Command {
+func (x *app) layoutPlan() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "plan DIR LAYOUT",
 		Short: "the effects of a layout, without setting it",
@@ -55,7 +55,7 @@ func planText(w io.Writer, p admin.LayoutPlan) {
 // convertLook is the time between two requests for the progress of a conversion.
 const convertLook = 500 * time.Millisecond
 
-func (x *ctl) layoutConvert() *cobra.Command {
+func (x *app) layoutConvert() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "convert DIR",
 		Short: "store the files of a directory as its layout says, now",

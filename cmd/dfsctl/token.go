@@ -16,7 +16,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) token() *cobra.Command {
+func (x *app) token() *cobra.Command {
 	create := &cobra.Command{
 		Use:   "create",
 		Short: "create a token with which peers can join",

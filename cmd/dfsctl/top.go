@@ -27,8 +27,8 @@ const (
 	topPatience = 10 * time.Second // for the status, and again for the tasks
 )
 
-// topDoc is what top shows.
-type topDoc struct {
+// topReport is what top shows.
+type topReport struct {
 	Schema int              `json:"schema"`
 	Status admin.Status     `json:"status"`
 	Work   control.RunQueue `json:"work"`
@@ -45,7 +45,7 @@ type topTask struct {
 	Expected float64 `json:"expected_seconds"` // 0: unknown
 }
 
-func (x *ctl) top() *cobra.Command {
+func (x *app) top() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "top",
 		Short: "how busy and full the peers are, and the running tasks",
@@ -82,8 +82,8 @@ func (x *ctl) top() *cobra.Command {
 	return c
 }
 
-func topOf(c *cobra.Command, client *admin.Client) (doc topDoc, err error) {
-	doc = topDoc{Schema: admin.Schema, Tasks: []topTask{}}
+func topOf(c *cobra.Command, client *admin.Client) (doc topReport, err error) {
+	doc = topReport{Schema: admin.Schema, Tasks: []topTask{}}
 	ctx, cancel := context.WithTimeout(c.Context(), topPatience)
 	defer cancel()
 	doc.Status, err = client.Status(ctx)
@@ -120,7 +120,7 @@ func workOf(c *cobra.Command) (queue control.RunQueue, tasks control.Tasks, err 
 	return queue, tasks, err
 }
 
-func topText(w io.Writer, doc topDoc) {
+func topText(w io.Writer, doc topReport) {
 	st := doc.Status
 	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, conditionText(st.Cluster))
 	if st.Cluster.Reason != "" {

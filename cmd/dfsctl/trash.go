@@ -20,14 +20,14 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) trash() *cobra.Command {
+func (x *app) trash() *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "trash", Short: "get removed files back"},
 		x.trashList(), x.trashRestore(), x.trashEmpty(), x.trashKeep())
 }
 
 // inTrash is forPath for a path that may be removed, with directories above it. Without arguments it is the whole
 // drive.
-func (x *ctl) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Path, error) {
+func (x *app) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Path, error) {
 	if len(args) == 0 {
 		client, err := x.client(c)
 		return client, "/", err
@@ -74,14 +74,14 @@ func throughLinks(path string) string {
 }
 
 // mountPointOf returns where a peer has mounted the whole drive, or "".
-func (x *ctl) mountPointOf(client *admin.Client) string {
+func (x *app) mountPointOf(client *admin.Client) string {
 	mounts, _ := x.mounts() // without them, paths begin at the top of the drive
 	whole, _ := mounttab.WholeDrive(mounts, client.Data())
 	return whole.Point
 }
 
 // shownIn returns a function that turns a path of the drive into one that the user can give to a command.
-func (x *ctl) shownIn(client *admin.Client) func(path string, bytes []byte) string {
+func (x *app) shownIn(client *admin.Client) func(path string, bytes []byte) string {
 	point := x.mountPointOf(client)
 	return func(path string, bytes []byte) string {
 		if bytes != nil {
@@ -91,7 +91,7 @@ func (x *ctl) shownIn(client *admin.Client) func(path string, bytes []byte) stri
 	}
 }
 
-func (x *ctl) trashList() *cobra.Command {
+func (x *app) trashList() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
 		Short: "what was removed, the newest first",
@@ -215,7 +215,7 @@ func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(str
 	}
 }
 
-func (x *ctl) trashRestore() *cobra.Command {
+func (x *app) trashRestore() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
 		Short: "bring back a file, or a directory with its tree",
@@ -264,13 +264,13 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 			return err
 		}
 		if r.Missing > 0 {
-			return cli.Code(cli.Degraded)
+			return cli.ExitError(cli.Degraded)
 		} else if r.Files+r.Directories > 0 || len(r.Examples) == 0 {
 			return nil
 		} else if r.Examples[0].Cause == admin.SkippedDenied {
-			return cli.Code(cli.Refused)
+			return cli.ExitError(cli.Refused)
 		}
-		return cli.Code(cli.Conflict)
+		return cli.ExitError(cli.Conflict)
 	}
 	return c
 }
@@ -342,7 +342,7 @@ func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) stri
 	}
 }
 
-func (x *ctl) trashEmpty() *cobra.Command {
+func (x *app) trashEmpty() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "empty [PATH]",
 		Short: "delete removed files for good (--yes)",
@@ -394,7 +394,7 @@ and named, and the exit code is 6.`,
 		if err != nil || e.Held.Count == 0 {
 			return err
 		}
-		return cli.Code(cli.Degraded)
+		return cli.ExitError(cli.Degraded)
 	}
 	return c
 }

@@ -16,13 +16,13 @@ import (
 	"dfs/net/fault"
 )
 
-// trashRule is the output of `dfsctl trash keep`.
-type trashRule struct {
+// trashRetentionResult is the output of `dfsctl trash keep`.
+type trashRetentionResult struct {
 	Schema int    `json:"schema"`
 	Keep   string `json:"keep"` // a time, or "off"
 }
 
-func (x *ctl) trashKeep() *cobra.Command {
+func (x *app) trashKeep() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "keep DIR [TIME]",
 		Short: "show or change how long removed files are kept",
@@ -62,7 +62,9 @@ TIME it shows the setting.
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
 		}
-		return x.answer(c, trashRule{admin.Schema, l.Trash}, func(w io.Writer) { keepText(w, args[0], typed, l.Trash) })
+		return x.answer(c, trashRetentionResult{admin.Schema, l.Trash}, func(w io.Writer) {
+			keepText(w, args[0], typed, l.Trash)
+		})
 	})
 	return c
 }

@@ -16,7 +16,7 @@ import (
 
 func TestRemoveIsAlsoDelete(t *testing.T) {
 	nouns := 0
-	for _, noun := range root(&ctl{}).Commands() {
+	for _, noun := range root(&app{}).Commands() {
 		remove, _, _ := noun.Find([]string{"remove"})
 		if other, _, _ := noun.Find([]string{"delete"}); other != remove {
 			t.Errorf("%s takes only one of the words", noun.Name())
@@ -141,7 +141,7 @@ func TestCountInFlag(t *testing.T) {
 	}
 }
 
-func TestEverySpelling(t *testing.T) { clitest.Flags(t, root(&ctl{})) }
+func TestEverySpelling(t *testing.T) { clitest.Flags(t, root(&app{})) }
 
 func TestLayoutSpellings(t *testing.T) {
 	for typed, want := range map[string]string{

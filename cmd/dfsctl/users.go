@@ -12,7 +12,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func (x *ctl) session() *cobra.Command {
+func (x *app) session() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
 		Short: "the daemons' sessions, with their locks and delegations",
@@ -46,7 +46,7 @@ ends with its daemon, or after the daemon has been silent for long. Then its loc
 		x.sessionEvict())
 }
 
-func (x *ctl) sessionEvict() *cobra.Command {
+func (x *app) sessionEvict() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "evict ID",
 		Short: "end a session, which frees its locks and delegations at once",
@@ -80,7 +80,7 @@ needed to end the session of a living peer.`,
 	return c
 }
 
-func (x *ctl) sessionIDs(c *cobra.Command, args []string, _ string) (ids []string, _ cobra.ShellCompDirective) {
+func (x *app) sessionIDs(c *cobra.Command, args []string, _ string) (ids []string, _ cobra.ShellCompDirective) {
 	if client, err := x.client(c); err == nil && len(args) == 0 {
 		doc, _ := client.Sessions(c.Context()) // without an answer there is nothing to complete
 		for _, s := range doc.Sessions {
@@ -90,7 +90,7 @@ func (x *ctl) sessionIDs(c *cobra.Command, args []string, _ string) (ids []strin
 	return ids, cobra.ShellCompDirectiveNoFileComp
 }
 
-func (x *ctl) lsof() *cobra.Command {
+func (x *app) lsof() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "lsof PATH",
 		Short: "which programs have a file open, on all machines",

@@ -12,7 +12,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *ctl) versions() *cobra.Command {
+func (x *app) versions() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "versions FILE",
 		Short: "list the earlier contents of a file",

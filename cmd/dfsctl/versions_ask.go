@@ -20,7 +20,7 @@ const offeredVersions = 15
 var versionID = regexp.MustCompile(`^(@\d{1,8}|\w+\.\w+)$`)
 
 // askForVersion lets the user choose a version of a present file.
-func (r restoring) askForVersion() error {
+func (r restoreRun) askForVersion() error {
 	doc, err := r.client.Versions(r.c.Context(), r.ask)
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func (r restoring) askForVersion() error {
 }
 
 // askForTime lets the user choose the time for a present folder. The number of a removal sets back no saves.
-func (r restoring) askForTime(s admin.Sources) error {
+func (r restoreRun) askForTime(s admin.Sources) error {
 	if err := r.show(func(w io.Writer) { r.changesText(w, s) }); err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (r restoring) askForTime(s admin.Sources) error {
 	return r.run()
 }
 
-func (r restoring) changesText(w io.Writer, s admin.Sources) {
+func (r restoreRun) changesText(w io.Writer, s admin.Sources) {
 	if len(s.Changes) == 0 {
 		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.shown(r.ask.Path))
 	} else {
@@ -131,7 +131,7 @@ func (r restoring) changesText(w io.Writer, s admin.Sources) {
 func exactly(t time.Time) string { return t.Local().Format(time.RFC3339Nano) }
 
 // show prints the choices, which only people get.
-func (r restoring) show(text func(io.Writer)) error {
+func (r restoreRun) show(text func(io.Writer)) error {
 	if r.x.json {
 		return nil
 	}
@@ -139,17 +139,17 @@ func (r restoring) show(text func(io.Writer)) error {
 }
 
 // retyped returns the user's command with a further flag.
-func (r restoring) retyped(flag string) string {
+func (r restoreRun) retyped(flag string) string {
 	return cli.Retyped(r.c, r.c.CommandPath(), r.local(r.ask.Path)) + " " + flag
 }
 
 // trashRestoreCommand returns the command that undoes the last removal in the folder.
-func (r restoring) trashRestoreCommand() string {
+func (r restoreRun) trashRestoreCommand() string {
 	return "dfsctl trash restore " + cli.Quoted(r.local(r.ask.Path))
 }
 
 // question returns the user's answer, unless that is no. next is a command for scripts.
-func (r restoring) question(text, next string) (string, error) {
+func (r restoreRun) question(text, next string) (string, error) {
 	ask := restoreQuestions(r.c)
 	if ask == nil || r.x.json {
 		return "", cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid,

@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) restoreVersions() *cobra.Command {
+func (x *app) restoreVersions() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
 		Short: "get a removed or changed file or folder back",
@@ -58,7 +58,7 @@ or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
 		}
 
 		defer mentionClocks(c, p.client)
-		r := restoring{x: x, c: c, drivePath: p, ask: ask, dryRun: *dryRun, yes: *yes}
+		r := restoreRun{x: x, c: c, drivePath: p, ask: ask, dryRun: *dryRun, yes: *yes}
 		if *at == "" && *id == "" {
 			return r.findSource()
 		}
@@ -67,9 +67,9 @@ or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
 	return c
 }
 
-// restoring is one call of dfsctl restore.
-type restoring struct {
-	x *ctl
+// restoreRun is one call of dfsctl restore.
+type restoreRun struct {
+	x *app
 	c *cobra.Command
 	drivePath
 	ask         admin.VersionAsk
@@ -77,7 +77,7 @@ type restoring struct {
 }
 
 // run restores a version or a time.
-func (r restoring) run() error {
+func (r restoreRun) run() error {
 	ask := r.ask
 	info, err := os.Lstat(r.local(ask.Path))
 	isFile := ask.ID != "" || (r.point != "" && err == nil && info.Mode().IsRegular())
@@ -109,11 +109,11 @@ func (r restoring) run() error {
 }
 
 // finish prints a result, and returns its exit code.
-func (r restoring) finish(doc admin.VersionsRestored, text func(io.Writer)) error {
+func (r restoreRun) finish(doc admin.VersionsRestored, text func(io.Writer)) error {
 	if err := r.x.answer(r.c, doc, text); err != nil || doc.Skipped == 0 {
 		return err
 	}
-	return cli.Code(cli.Degraded)
+	return cli.ExitError(cli.Degraded)
 }
 
 func parseRestoreTime(text string) (time.Time, error) {
@@ -125,7 +125,7 @@ func parseRestoreTime(text string) (time.Time, error) {
 }
 
 // restoreAsk reads the flags that say what to restore.
-func (x *ctl) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask admin.VersionAsk, err error) {
+func (x *app) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask admin.VersionAsk, err error) {
 	ask = admin.VersionAsk{Path: admin.Path(p.path), ID: id, Within: "/"}
 	if (c.Flags().Changed("at") || c.Flags().Changed("id")) && (at == "") == (id == "") {
 		return ask, cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid, "give either --at or --id")),
@@ -156,7 +156,7 @@ func (x *ctl) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask 
 }
 
 // confirmRestore shows the plan for a folder, and returns nil if the user agrees.
-func (x *ctl) confirmRestore(c *cobra.Command, r restoreReport, plan admin.VersionsRestored) error {
+func (x *app) confirmRestore(c *cobra.Command, r restoreReport, plan admin.VersionsRestored) error {
 	files := restoredCount(plan) + replacedText(plan)
 	unconfirmed := cli.Hint(fault.New("restore", fault.Refused, "this would restore %s; nothing has changed", files),
 		"the same command with --yes")

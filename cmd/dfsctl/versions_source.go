@@ -26,7 +26,7 @@ const (
 )
 
 // findSource is a restore without a time or an ID.
-func (r restoring) findSource() error {
+func (r restoreRun) findSource() error {
 	s, err := r.client.Sources(r.c.Context(), r.ask)
 	switch {
 	case err != nil:
@@ -40,7 +40,7 @@ func (r restoring) findSource() error {
 }
 
 // missing brings a path back. If it was only moved, an older copy would stand in the way of moving it back.
-func (r restoring) missing(s admin.Sources) error {
+func (r restoreRun) missing(s admin.Sources) error {
 	if r.ask.To == "" || s.Type == "" {
 		if e := r.inDesktopTrash(); e != nil && (s.Trash == nil || s.Move != nil || e.Time.After(s.Trash.Replaced)) {
 			return r.errInDesktopTrash(e, cli.Degraded)
@@ -69,7 +69,7 @@ func (r restoring) missing(s admin.Sources) error {
 }
 
 // backupAdvice names the backup of the path, if the user may know of it.
-func (r restoring) backupAdvice() string {
+func (r restoreRun) backupAdvice() string {
 	doc, _ := r.client.Backups(r.c.Context()) // ordinary users get no list
 	for _, b := range doc.Backups {
 		if b.LastGood != nil && (b.Path == "/" || strings.HasPrefix(r.path+"/", string(b.Path)+"/")) {
@@ -81,7 +81,7 @@ func (r restoring) backupAdvice() string {
 }
 
 // newResult returns the result of a restore that has done nothing yet.
-func (r restoring) newResult(s admin.Sources) admin.VersionsRestored {
+func (r restoreRun) newResult(s admin.Sources) admin.VersionsRestored {
 	doc := admin.VersionsRestored{Schema: admin.Schema, Path: r.ask.Path, Directory: s.Type == "directory",
 		DryRun: r.dryRun, Began: time.Now().UTC(), Files: []admin.RestoredFile{}, Skips: []admin.SkippedFile{}}
 	r.addMove(&doc, s.Move)
@@ -89,7 +89,7 @@ func (r restoring) newResult(s admin.Sources) admin.VersionsRestored {
 }
 
 // addMove names the move of the path itself, unless the daemon has done so.
-func (r restoring) addMove(doc *admin.VersionsRestored, m *admin.Move) {
+func (r restoreRun) addMove(doc *admin.VersionsRestored, m *admin.Move) {
 	named := func(f admin.SkippedFile) bool { return f.Move != nil && f.Path == doc.Path }
 	if m != nil && !slices.ContainsFunc(doc.Skips, named) {
 		doc.Skipped++
@@ -99,7 +99,7 @@ func (r restoring) addMove(doc *admin.VersionsRestored, m *admin.Move) {
 }
 
 // copyFromTrash serves --to, where moving the entry could add readers. It also brings the journal of a database.
-func (r restoring) copyFromTrash(s admin.Sources) error {
+func (r restoreRun) copyFromTrash(s admin.Sources) error {
 	if s.Type == "directory" {
 		r.ask.At = s.Trash.Replaced.Add(-time.Nanosecond)
 		r.yes = true
@@ -109,7 +109,7 @@ func (r restoring) copyFromTrash(s admin.Sources) error {
 	return r.run()
 }
 
-func (r restoring) fromTrash(s admin.Sources) error {
+func (r restoreRun) fromTrash(s admin.Sources) error {
 	if r.ask.To != "" || s.Journal {
 		return r.copyFromTrash(s)
 	}
@@ -165,7 +165,7 @@ func addTrashResult(doc *admin.VersionsRestored, done admin.Restored) {
 	}
 }
 
-func (r restoring) fromSnapshot(s admin.Sources) error {
+func (r restoreRun) fromSnapshot(s admin.Sources) error {
 	r.ask.Newest = true
 	r.ask.DryRun = r.dryRun
 	doc, err := r.client.RestoreVersions(r.c.Context(), r.ask)

@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *ctl) wait() *cobra.Command {
+func (x *app) wait() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait ready|healthy|durable PATH",
 		Short: "wait until this mount serves, the cluster is healthy, or a file is durable",

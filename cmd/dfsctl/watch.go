@@ -19,15 +19,15 @@ import (
 // watchTurn is how long one request waits for events.
 const watchTurn = 20 * time.Second
 
-// watcher is one run of dfsctl watch.
-type watcher struct {
+// watchRun is one run of dfsctl watch.
+type watchRun struct {
 	client  *admin.Client
 	ask     admin.WatchAsk
 	count   int           // events until the end; 0: no limit
 	timeout time.Duration // without events until the end; 0: no limit
 }
 
-func (x *ctl) watch() *cobra.Command {
+func (x *app) watch() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "watch PATH",
 		Short: "print the changes that any machine makes below PATH; Ctrl-C ends it",
@@ -39,7 +39,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 		Args: cobra.ExactArgs(1),
 	}
 
-	var w watcher
+	var w watchRun
 	c.Flags().Uint64Var(&w.ask.From, "from", 0, "from this index on (0: from now on)")
 	c.Flags().IntVar(&w.count, "count", 0, "end after this many changes")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
@@ -70,7 +70,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 	return c
 }
 
-func (w *watcher) run(c *cobra.Command) error {
+func (w *watchRun) run(c *cobra.Command) error {
 	out := bufio.NewWriter(c.OutOrStdout())
 	for last := time.Now(); ; {
 		doc, err := w.client.Watch(c.Context(), w.ask)

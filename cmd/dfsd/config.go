@@ -62,7 +62,7 @@ func configuredPeer(c *cobra.Command) (data string, answers bool, err error) {
 }
 
 // storedSources returns the settings of a start without flags and variables.
-func storedSources(data string) (*peerconf.Sources, error) {
+func storedSources(data string) (*peerconf.SettingSources, error) {
 	return peerconf.ReadSources(data, new(pflag.FlagSet), func(string) (string, bool) { return "", false })
 }
 
@@ -81,7 +81,7 @@ func showConfig(c *cobra.Command, names []string) error {
 	ctx, cancel := context.WithTimeout(c.Context(), upsocket.AnswerWithin)
 	defer cancel()
 	var doc upsocket.Settings
-	var in *peerconf.Sources
+	var in *peerconf.SettingSources
 	if answers {
 		err = peerconf.UpClient(data).Ask(ctx, "config", struct{}{}, &doc)
 	} else if in, err = storedSources(data); err == nil {
@@ -96,14 +96,14 @@ func showConfig(c *cobra.Command, names []string) error {
 		maps.DeleteFunc(doc.Settings, func(name string, _ upsocket.Setting) bool { return name != names[0] })
 	} else {
 		secret := doc.Settings[peerconf.SecretSetting]
-		hide(&secret.Value)
+		hide(&secret.SettingValue)
 		hide(secret.Pending)
 		doc.Settings[peerconf.SecretSetting] = secret
 	}
 	return cli.Answer(c, doc, func(w io.Writer) { printSettings(w, doc) })
 }
 
-func hide(v *peerconf.Value) {
+func hide(v *peerconf.SettingValue) {
 	if v != nil && peerconf.Hook(v.Text) != "" {
 		v.Text = "(hidden)"
 	}
@@ -121,7 +121,7 @@ func printSettings(w io.Writer, doc upsocket.Settings) {
 			pending = true
 			remark = "; not yet in effect: " + valueAndSource(*s.Pending)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s%s\n", name, valueText(s.Value), sourceText(s.Value), remark)
+		fmt.Fprintf(w, "%s\t%s\t%s%s\n", name, valueText(s.SettingValue), sourceText(s.SettingValue), remark)
 	}
 
 	switch {
@@ -134,15 +134,15 @@ func printSettings(w io.Writer, doc upsocket.Settings) {
 	}
 }
 
-func valueText(v peerconf.Value) string {
+func valueText(v peerconf.SettingValue) string {
 	return cli.Printable(cmp.Or(strings.ReplaceAll(strings.TrimSpace(v.Text), "\n", ", "), "-"))
 }
 
-func sourceText(v peerconf.Value) string {
+func sourceText(v peerconf.SettingValue) string {
 	if v.Source == peerconf.FromFile || v.Source == peerconf.FromVariable {
 		return cli.Printable(v.Where)
 	}
 	return v.Source
 }
 
-func valueAndSource(v peerconf.Value) string { return valueText(v) + " (" + sourceText(v) + ")" }
+func valueAndSource(v peerconf.SettingValue) string { return valueText(v) + " (" + sourceText(v) + ")" }

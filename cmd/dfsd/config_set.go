@@ -60,11 +60,13 @@ func configUnsetCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "unset NAME...", Short: "return settings to their defaults, and reload the peer",
 		Args: cobra.MinimumNArgs(1),
-		RunE: func(c *cobra.Command, names []string) error { return changeConfig(c, peerconf.Change{Unset: names}) },
+		RunE: func(c *cobra.Command, names []string) error {
+			return changeConfig(c, peerconf.SettingsChange{Unset: names})
+		},
 	}
 }
 
-func changeConfig(c *cobra.Command, ch peerconf.Change) error {
+func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 	data, answers, err := configuredPeer(c)
 	if err != nil {
 		return err
@@ -113,7 +115,9 @@ func changeConfig(c *cobra.Command, ch peerconf.Change) error {
 }
 
 // changeStopped changes the settings of a peer that does not run.
-func changeStopped(ctx context.Context, data string, ch peerconf.Change) (done upsocket.ChangeOutcome, err error) {
+func changeStopped(
+	ctx context.Context, data string, ch peerconf.SettingsChange,
+) (done upsocket.ChangeOutcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	lock, err := pidlock.TakeWithin(ctx, filepath.Join(data, peerconf.UpLock))
@@ -135,8 +139,8 @@ func changeStopped(ctx context.Context, data string, ch peerconf.Change) (done u
 
 // storeChange checks a change as far as that is possible without a daemon, and writes it.
 func storeChange(
-	in *peerconf.Sources, ch peerconf.Change,
-) (done upsocket.ChangeOutcome, edits peerconf.Edits, err error) {
+	in *peerconf.SettingSources, ch peerconf.SettingsChange,
+) (done upsocket.ChangeOutcome, edits peerconf.FileEdits, err error) {
 	if edits, err = in.Apply(ch); err != nil {
 		return done, nil, err
 	}
@@ -170,7 +174,7 @@ func storeChange(
 	return done, edits, edits.Do()
 }
 
-func checkNewMount(cfg peerconf.Config, ch peerconf.Change) error {
+func checkNewMount(cfg peerconf.Config, ch peerconf.SettingsChange) error {
 	switch {
 	case cfg.Mount == "" && !cfg.NoMount:
 		return cli.Hint(fault.New("mount", fault.Invalid, "the peer would have no mount point"),

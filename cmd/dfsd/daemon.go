@@ -31,7 +31,7 @@ type Daemon interface {
 }
 
 // readTuning reads the variables without a flag.
-func readTuning(c *supervisor.DaemonConfig, env peerconf.Env) (err error) {
+func readTuning(c *supervisor.DaemonConfig, env peerconf.EnvLookup) (err error) {
 	if text, ok := env("DFS_VOTER_GRACE"); ok {
 		c.VoterGrace, err = human.ParseDuration(text)
 		if err != nil {

@@ -78,7 +78,8 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 			return fault.New("dev", fault.Invalid, "--peers must be 1 to %d", devPeersMax)
 		}
 
-		d := &dev{copies: *copies, noMount: *noMount, fileManagers: *fileManagers, shown: *dir, out: c.OutOrStdout()}
+		d := &devCluster{copies: *copies, noMount: *noMount, fileManagers: *fileManagers, shown: *dir,
+			out: c.OutOrStdout()}
 		d.sample = *sample
 		if c.Flags().Changed("weaker-sandbox") {
 			d.flags = []string{"--weaker-sandbox=" + strconv.FormatBool(*weaker)}
@@ -115,8 +116,8 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 // otherDir is the remedy for a directory that cannot hold the peers.
 const otherDir = "choose another directory, on a Linux file system: make run RUN=DIR, or dfsd dev --dir DIR"
 
-// dev is one `dfsd dev`. Peers are numbered from 1.
-type dev struct {
+// devCluster is one `dfsd dev`. Peers are numbered from 1.
+type devCluster struct {
 	dir, shown, self string
 	copies           int
 	noMount          bool     // as the user has asked
@@ -134,17 +135,17 @@ type dev struct {
 	ended map[int]<-chan struct{} // the `dfsd up` processes started here
 }
 
-func (d *dev) data(i int) string { return filepath.Join(d.dir, strconv.Itoa(i), "data") }
-func (d *dev) mnt(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "mnt") }
-func (d *dev) log(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "log") }
+func (d *devCluster) data(i int) string { return filepath.Join(d.dir, strconv.Itoa(i), "data") }
+func (d *devCluster) mnt(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "mnt") }
+func (d *devCluster) log(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "log") }
 
 // isKnown reports whether peer i has joined a cluster at an earlier start.
-func (d *dev) isKnown(i int) bool {
+func (d *devCluster) isKnown(i int) bool {
 	return peerdir.HasIdentity(d.data(i)) && peerconf.KnownPeer(d.data(i))
 }
 
 // isNew reports whether this start creates the drive.
-func (d *dev) isNew() bool { return !slices.ContainsFunc(d.found(0), d.isKnown) }
+func (d *devCluster) isNew() bool { return !slices.ContainsFunc(d.found(0), d.isKnown) }
 
 // runStep runs one step of the start, and returns when the limit has passed or ctx has ended, at the latest. A step
 // that hangs in a system call is left behind, and ends with the process.
@@ -168,7 +169,7 @@ func runStep(ctx context.Context, name string, limit time.Duration, step func(co
 }
 
 // prepareDir makes the directory. For a new drive, it checks that the directory can hold peers.
-func (d *dev) prepareDir(context.Context) error {
+func (d *devCluster) prepareDir(context.Context) error {
 	if err := os.MkdirAll(d.dir, 0o755); err != nil {
 		return fault.Because("dev", fault.Permission, err)
 	}
@@ -181,7 +182,7 @@ func (d *dev) prepareDir(context.Context) error {
 	return tryFileSystem(peerconf.Existing(d.data(1)))
 }
 
-func (d *dev) run(ctx context.Context, n int) error {
+func (d *devCluster) run(ctx context.Context, n int) error {
 	d.ended = map[int]<-chan struct{}{}
 	// Peers end in stop, in order, and not with ctx.
 	peers, endAll := context.WithCancel(context.WithoutCancel(ctx))
@@ -209,7 +210,7 @@ func (d *dev) run(ctx context.Context, n int) error {
 }
 
 // start starts all n peers: existing ones at the same time, then new ones one after the other.
-func (d *dev) start(ctx, peers context.Context, n int) error {
+func (d *devCluster) start(ctx, peers context.Context, n int) error {
 	var known, fresh []int
 	for i := 1; i <= n; i++ {
 		if err := d.prepareData(i); err != nil {
@@ -272,7 +273,7 @@ func (d *dev) start(ctx, peers context.Context, n int) error {
 }
 
 // createToken asks peer i for a token with which one peer can join.
-func (d *dev) createToken(ctx context.Context, i int) (string, error) {
+func (d *devCluster) createToken(ctx context.Context, i int) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, devStep)
 	defer cancel()
 	token, err := admin.NewClient(d.data(i)).CreateToken(ctx, admin.TokenAsk{TTL: time.Hour, Uses: 1})
@@ -280,7 +281,7 @@ func (d *dev) createToken(ctx context.Context, i int) (string, error) {
 }
 
 // prepareData makes the data directory of peer i. Its trust also holds if the user starts that peer.
-func (d *dev) prepareData(i int) error {
+func (d *devCluster) prepareData(i int) error {
 	if err := os.MkdirAll(d.data(i), 0o700); err != nil {
 		return fault.Because("dev", fault.Permission, err)
 	}
@@ -309,7 +310,7 @@ func needsPassphrase(data string) bool {
 
 // up starts peer i. A new peer gets all flags, and the token to join with on standard input. An existing one gets only
 // its data directory, its mount and d.flags.
-func (d *dev) up(ctx context.Context, i int, token string) error {
+func (d *devCluster) up(ctx context.Context, i int, token string) error {
 	args := slices.Concat([]string{"up", "--data", d.data(i), d.mountFlag(i)}, d.inotifyFlags(i), d.flags)
 	if !d.isKnown(i) {
 		if token != "" && !peerdir.HasIdentity(d.data(i)) {
@@ -363,7 +364,7 @@ func startChild(cmd *exec.Cmd) (<-chan struct{}, error) {
 }
 
 // await returns when peer i serves, or an error with the reason why it does not.
-func (d *dev) await(ctx context.Context, i int) error {
+func (d *devCluster) await(ctx context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, devReady)
 	defer cancel()
 	d.mu.Lock()
@@ -410,7 +411,7 @@ func tail(path string) string {
 }
 
 // watch reports peers that end, until ctx does.
-func (d *dev) watch(ctx context.Context) {
+func (d *devCluster) watch(ctx context.Context) {
 	d.mu.Lock()
 	ended := d.ended
 	d.mu.Unlock()
@@ -433,7 +434,7 @@ func (d *dev) watch(ctx context.Context) {
 
 // stop ends all mounts and processes of this directory, including those that were started separately. Mounts end first,
 // because dirty bytes can be placed while every peer still serves.
-func (d *dev) stop(n int, endAll func()) error {
+func (d *devCluster) stop(n int, endAll func()) error {
 	all := d.found(n)
 	ctx, cancel := context.WithTimeout(context.Background(), devUnmount)
 	var work sync.WaitGroup
@@ -463,7 +464,7 @@ func (d *dev) stop(n int, endAll func()) error {
 }
 
 // found returns the peers of the directory: those started here, and those of earlier starts with more peers.
-func (d *dev) found(n int) []int {
+func (d *devCluster) found(n int) []int {
 	var all []int
 	for i := 1; i <= devPeersMax; i++ {
 		if _, err := os.Stat(d.data(i)); err == nil || i <= n {
@@ -474,7 +475,7 @@ func (d *dev) found(n int) []int {
 }
 
 // detach detaches the remaining mounts that this directory's peers have made.
-func (d *dev) detach() {
+func (d *devCluster) detach() {
 	mounts, _ := mounttab.Mounts()
 	for _, m := range mounts {
 		if strings.HasPrefix(m.Data, d.dir+string(filepath.Separator)) && m.Point == peerdir.UsualPoint(m.Data) {

@@ -23,7 +23,7 @@ import (
 )
 
 // announce says how to use the n peers that have started. With withSample, it stores the sample on them.
-func (d *dev) announce(ctx context.Context, n int, started time.Time, withSample bool) {
+func (d *devCluster) announce(ctx context.Context, n int, started time.Time, withSample bool) {
 	d.mu.Lock()
 	one := slices.Min(slices.Collect(maps.Keys(d.ended)))
 	all := len(d.ended) == n
@@ -87,7 +87,7 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time, withSample
 }
 
 // askStatus returns the status of peer i. It reports a peer that hangs; watch reports those that have ended.
-func (d *dev) askStatus(ctx context.Context, i int) (admin.Status, error) {
+func (d *devCluster) askStatus(ctx context.Context, i int) (admin.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, devStep)
 	defer cancel()
 	st, err := admin.NewClient(d.data(i)).Status(ctx)
@@ -98,7 +98,7 @@ func (d *dev) askStatus(ctx context.Context, i int) (admin.Status, error) {
 }
 
 // mountText says where peer i has mounted the drive, by its own report.
-func (d *dev) mountText(i int, self admin.SelfStatus) string {
+func (d *devCluster) mountText(i int, self admin.SelfStatus) string {
 	switch {
 	case self.Mount == "" || self.Unmounted:
 		return "(no mount)"
@@ -112,7 +112,7 @@ func (d *dev) mountText(i int, self admin.SelfStatus) string {
 
 // announceFileCommands shows how to use peer i without a mount. The example is its log, a file that certainly exists.
 // With --force the commands also work after the next start.
-func (d *dev) announceFileCommands(i int) {
+func (d *devCluster) announceFileCommands(i int) {
 	log := filepath.Join(d.shown, strconv.Itoa(i), "log")
 	ctl := d.typed("dfsctl")
 	data := d.shownData(i)
@@ -123,7 +123,7 @@ func (d *dev) announceFileCommands(i int) {
 }
 
 // noteSandbox says so if peer i of n cannot run commands.
-func (d *dev) noteSandbox(ctx context.Context, i, n int) {
+func (d *devCluster) noteSandbox(ctx context.Context, i, n int) {
 	all, err := abilities(ctx, peerconf.Config{Data: d.data(i)}, true)
 	if err != nil { // on a busy machine the sidecar may not listen yet
 		cfg, _, _ := peerconf.Resolve(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
@@ -151,7 +151,7 @@ func (d *dev) noteSandbox(ctx context.Context, i, n int) {
 }
 
 // noteTrust says which part of the sandbox the user's tasks lack, if any.
-func (d *dev) noteTrust(ctx context.Context) {
+func (d *devCluster) noteTrust(ctx context.Context) {
 	all, err := abilities(ctx, peerconf.Config{}, false)
 	if how := ofCommands(all).Trusted; err == nil && how != "" {
 		fmt.Fprintf(d.out, "note: your own tasks run %s\n", how)
@@ -159,17 +159,17 @@ func (d *dev) noteTrust(ctx context.Context) {
 }
 
 // ofCommands returns the ability to run commands.
-func ofCommands(all []ability) ability {
+func ofCommands(all []runtimeStatus) runtimeStatus {
 	for _, a := range all {
 		if a.Runtime == "native" {
 			return a
 		}
 	}
-	return ability{}
+	return runtimeStatus{}
 }
 
 // plane returns the address of peer i's sidecar, or "" if there is none when ctx ends.
-func (d *dev) plane(ctx context.Context, i int) string {
+func (d *devCluster) plane(ctx context.Context, i int) string {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -184,13 +184,13 @@ func (d *dev) plane(ctx context.Context, i int) string {
 }
 
 // beside returns the path of another program of dfs.
-func (d *dev) beside(program string) string {
+func (d *devCluster) beside(program string) string {
 	return filepath.Join(filepath.Dir(d.self), program+filepath.Ext(d.self))
 }
 
 // typed returns how to call a program that lies beside this one: by its name if the shell finds it there, else by its
 // path.
-func (d *dev) typed(program string) string {
+func (d *devCluster) typed(program string) string {
 	beside := d.beside(program)
 	if found, err := exec.LookPath(program); err == nil {
 		if a, aerr := os.Stat(found); aerr == nil {
@@ -209,8 +209,8 @@ func (d *dev) typed(program string) string {
 }
 
 // shownData returns the data directory of peer i for a command line.
-func (d *dev) shownData(i int) string {
+func (d *devCluster) shownData(i int) string {
 	return cli.Quoted(filepath.Join(d.shown, strconv.Itoa(i), "data"))
 }
 
-func (d *dev) shownMnt(i int) string { return filepath.Join(d.shown, strconv.Itoa(i), "mnt") }
+func (d *devCluster) shownMnt(i int) string { return filepath.Join(d.shown, strconv.Itoa(i), "mnt") }

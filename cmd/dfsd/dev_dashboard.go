@@ -14,7 +14,7 @@ import (
 )
 
 // announceDashboard prints a link to the dashboard of peer i, or else the command that gives one.
-func (d *dev) announceDashboard(ctx context.Context, i int) {
+func (d *devCluster) announceDashboard(ctx context.Context, i int) {
 	command := fmt.Sprintf("%s dashboard --data %s", d.typed("dfsctl"), d.shownData(i))
 	atTerminal := term.IsTerminal(int(os.Stdin.Fd()))
 	switch {
@@ -29,7 +29,7 @@ func (d *dev) announceDashboard(ctx context.Context, i int) {
 
 // serveDashboard runs `dfsctl dashboard` until ctx ends, and prints its links. It returns after the first link, or
 // false if there is none.
-func (d *dev) serveDashboard(ctx context.Context, i int, atTerminal bool) bool {
+func (d *devCluster) serveDashboard(ctx context.Context, i int, atTerminal bool) bool {
 	output, w, err := os.Pipe()
 	if err != nil {
 		return false

@@ -24,7 +24,7 @@ import (
 )
 
 // prepareMounts decides whether the n peers mount the drive, and clears the mount points of earlier starts.
-func (d *dev) prepareMounts(ctx context.Context, n int) error {
+func (d *devCluster) prepareMounts(ctx context.Context, n int) error {
 	if !d.noMount {
 		// Ctrl-C waits for the trial, which would otherwise leave its mount behind.
 		err := runStep(context.WithoutCancel(ctx), "a trial mount", devTrial, func(context.Context) error {
@@ -56,7 +56,7 @@ func (d *dev) prepareMounts(ctx context.Context, n int) error {
 
 // mountFlag returns the flag that replaces the mount which peer i remembers: the directory may have been renamed since.
 // A mount point that the user has chosen stays.
-func (d *dev) mountFlag(i int) string {
+func (d *devCluster) mountFlag(i int) string {
 	if !d.mounts {
 		return "--no-mount"
 	}
@@ -73,7 +73,7 @@ func (d *dev) mountFlag(i int) string {
 }
 
 // inotifyFlags turns the events of peer i on. A value that the user has chosen stays.
-func (d *dev) inotifyFlags(i int) []string {
+func (d *devCluster) inotifyFlags(i int) []string {
 	if !d.fileManagers || !d.mounts || echo.Check() != nil {
 		return nil
 	}
@@ -86,7 +86,7 @@ func (d *dev) inotifyFlags(i int) []string {
 
 // clearMountPoint frees the name of peer i's mount point. Files that were written there without a mount are kept beside
 // it.
-func (d *dev) clearMountPoint(i int) error {
+func (d *devCluster) clearMountPoint(i int) error {
 	if peerdir.Runs(d.data(i)) {
 		return nil
 	}
@@ -119,14 +119,14 @@ func (d *dev) clearMountPoint(i int) error {
 
 // removeMountPoint removes the empty mount point of a stopped peer, so that a write there fails instead of landing on
 // the local disk.
-func (d *dev) removeMountPoint(i int) {
+func (d *devCluster) removeMountPoint(i int) {
 	if !peerdir.Runs(d.data(i)) {
 		_ = syscall.Rmdir(d.mnt(i)) // anything but an empty directory stays
 	}
 }
 
 // followRestarts removes the mount point again whenever peer i ends after the user has started it.
-func (d *dev) followRestarts(ctx context.Context, i int) {
+func (d *devCluster) followRestarts(ctx context.Context, i int) {
 	point := d.realMnt(i)
 	mounted := false
 	for range clock.Ticks(ctx, 200*time.Millisecond) {
@@ -141,6 +141,6 @@ func (d *dev) followRestarts(ctx context.Context, i int) {
 }
 
 // realMnt returns peer i's mount point as the kernel names it, without a call to the mount.
-func (d *dev) realMnt(i int) string {
+func (d *devCluster) realMnt(i int) string {
 	return filepath.Join(peerconf.RealMount(filepath.Dir(d.mnt(i))), "mnt")
 }

@@ -49,10 +49,10 @@ func sampleText() []byte {
 }
 
 // sampleMark is a file that exists while a new drive still waits for its sample. It outlasts an interrupted start.
-func (d *dev) sampleMark() string { return filepath.Join(d.dir, "sample-due") }
+func (d *devCluster) sampleMark() string { return filepath.Join(d.dir, "sample-due") }
 
 // sampleIsDue reports whether this start stores the sample. It marks a new drive.
-func (d *dev) sampleIsDue() bool {
+func (d *devCluster) sampleIsDue() bool {
 	if !d.isNew() {
 		_, err := os.Stat(d.sampleMark())
 		return err == nil
@@ -67,7 +67,7 @@ func (d *dev) sampleIsDue() bool {
 //
 // A writer counts its bytes twice for some seconds. So the last peer writes them, and peer i, which the user tries
 // next, spreads a file evenly as soon as it has the others' reports.
-func (d *dev) announceSample(ctx context.Context, i, n int, st admin.Status) {
+func (d *devCluster) announceSample(ctx context.Context, i, n int, st admin.Status) {
 	var where admin.Where
 	err := runStep(ctx, "storing it", devStep, func(ctx context.Context) (err error) {
 		if err := storeSample(ctx, admin.NewClient(d.data(n))); err != nil {

@@ -247,7 +247,7 @@ func TestDevPrintsCommandsThatWork(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	d := dev{self: filepath.Join(dir, "dfsd"), shown: "my run"}
+	d := devCluster{self: filepath.Join(dir, "dfsd"), shown: "my run"}
 	t.Setenv("PATH", "/nowhere")
 	if got := d.typed("dfsctl"); got != filepath.Join(dir, "dfsctl") {
 		t.Errorf("elsewhere: %s", got)

@@ -28,7 +28,7 @@ func tellOfDisks(out io.Writer, cfg peerconf.Config) {
 }
 
 // checkDisks returns the doctor's findings about the further disks. It asks the peer if that runs.
-func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found []finding) {
+func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found []checkResult) {
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
 		found = append(found, bad("disk", fault.NextStep(err), "%v", fault.Plain(err)))
 	}

@@ -35,8 +35,8 @@ const (
 	memoryMin = 256 << 20
 )
 
-// finding is the result of one check. A Problem comes with a Fix.
-type finding struct {
+// checkResult is the result of one check. A Problem comes with a Fix.
+type checkResult struct {
 	Name    string `json:"name"`
 	OK      bool   `json:"ok"`
 	Note    string `json:"note,omitempty"`
@@ -44,12 +44,12 @@ type finding struct {
 	Fix     string `json:"fix,omitempty"`
 }
 
-func good(name, format string, args ...any) finding {
-	return finding{Name: name, OK: true, Note: forPeople(format, args)}
+func good(name, format string, args ...any) checkResult {
+	return checkResult{Name: name, OK: true, Note: forPeople(format, args)}
 }
 
-func bad(name, fix, format string, args ...any) finding {
-	return finding{Name: name, Problem: forPeople(format, args), Fix: fix}
+func bad(name, fix, format string, args ...any) checkResult {
+	return checkResult{Name: name, Problem: forPeople(format, args), Fix: fix}
 }
 
 // forPeople formats a text that may end with an error.
@@ -93,7 +93,7 @@ flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 		}
 
 		if problems > 0 {
-			return cli.Code(cli.Degraded)
+			return cli.ExitError(cli.Degraded)
 		}
 		return nil
 	}
@@ -102,7 +102,7 @@ flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 
 // diagnose runs the checks for the peer that the command line means. Without settings, that may be the machine's
 // service, whose ports an ordinary user must not be told to free.
-func diagnose(c *cobra.Command) ([]finding, error) {
+func diagnose(c *cobra.Command) ([]checkResult, error) {
 	resolve := peerconf.ExistingData
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if f.Name != "json" {
@@ -126,8 +126,8 @@ func diagnose(c *cobra.Command) ([]finding, error) {
 }
 
 // examineService runs the checks of the machine's service for which an ordinary user has the rights.
-func examineService(ctx context.Context, data string) []finding {
-	found := []finding{good("data", "%s belongs to the machine's service; sudo dfsd doctor checks more", data),
+func examineService(ctx context.Context, data string) []checkResult {
+	found := []checkResult{good("data", "%s belongs to the machine's service; sudo dfsd doctor checks more", data),
 		checkMemory(), checkClock(), checkMounts(data)}
 	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
 		return append(found, bad("peer", peerconf.StartCommand(data), "the machine's service does not run"))
@@ -136,11 +136,12 @@ func examineService(ctx context.Context, data string) []finding {
 }
 
 // examineRunning runs the checks that ask the daemon.
-func examineRunning(ctx context.Context, data string) []finding {
-	return []finding{checkPeer(ctx, data), checkBeacons(ctx, data), checkLogins(ctx, data), checkPeerClocks(ctx, data)}
+func examineRunning(ctx context.Context, data string) []checkResult {
+	return []checkResult{checkPeer(ctx, data), checkBeacons(ctx, data), checkLogins(ctx, data),
+		checkPeerClocks(ctx, data)}
 }
 
-func printFindings(out io.Writer, found []finding, problems int) {
+func printFindings(out io.Writer, found []checkResult, problems int) {
 	switch problems {
 	case 0:
 		fmt.Fprintln(out, "no problem found")
@@ -160,9 +161,9 @@ func printFindings(out io.Writer, found []finding, problems int) {
 }
 
 // examine runs all checks. It leaves nothing changed.
-func examine(ctx context.Context, cfg peerconf.Config) []finding {
+func examine(ctx context.Context, cfg peerconf.Config) []checkResult {
 	running := pidlock.Holder(filepath.Join(cfg.Data, peerdir.ServeLock)) != 0
-	found := []finding{checkData(cfg.Data), checkDisk(cfg.Data), checkMemory(), checkFiles(cfg), checkClock()}
+	found := []checkResult{checkData(cfg.Data), checkDisk(cfg.Data), checkMemory(), checkFiles(cfg), checkClock()}
 	found = append(found, checkDisks(ctx, cfg, running)...)
 	found = append(found, checkSystem(cfg)...)
 	if !cfg.NoMount {
@@ -195,7 +196,7 @@ func examine(ctx context.Context, cfg peerconf.Config) []finding {
 }
 
 // checkPeer asks the running daemon.
-func checkPeer(ctx context.Context, data string) finding {
+func checkPeer(ctx context.Context, data string) checkResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	st, err := admin.NewClient(data).Status(ctx)
@@ -231,7 +232,7 @@ func checkPeer(ctx context.Context, data string) finding {
 }
 
 // checkPeerClocks asks the running daemon whether the clocks of the peers agree.
-func checkPeerClocks(ctx context.Context, data string) finding {
+func checkPeerClocks(ctx context.Context, data string) checkResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	st, err := admin.NewClient(data).Status(ctx)
@@ -246,7 +247,7 @@ func checkPeerClocks(ctx context.Context, data string) finding {
 }
 
 // checkBeacons asks the daemon that runs here whether its beacons arrive.
-func checkBeacons(ctx context.Context, data string) finding {
+func checkBeacons(ctx context.Context, data string) checkResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	doc, err := admin.NewClient(data).Nearby(ctx)
@@ -270,7 +271,7 @@ func checkBeacons(ctx context.Context, data string) finding {
 }
 
 // checkData checks the data directory, or the place where it would be made.
-func checkData(data string) finding {
+func checkData(data string) checkResult {
 	err := peerconf.CheckData(data)
 	if err == nil {
 		err = tryFileSystem(peerconf.Existing(data))
@@ -291,7 +292,7 @@ func checkData(data string) finding {
 	return good("data", "%s", data)
 }
 
-func checkDisk(data string) finding {
+func checkDisk(data string) checkResult {
 	dir := peerconf.Existing(data)
 	free, err := datadir.FreeSpace(dir)
 	switch {
@@ -306,7 +307,7 @@ func checkDisk(data string) finding {
 }
 
 // checkPort tries to listen as the peer would.
-func checkPort(ctx context.Context, name, addr string, udp bool) finding {
+func checkPort(ctx context.Context, name, addr string, udp bool) checkResult {
 	fix := fmt.Sprintf("end the program that has it, or dfsd up --%s HOST:0", name)
 	if udp {
 		port, err := peer.OpenPort(peer.SystemNetwork{}, addr)

@@ -54,7 +54,7 @@ func tryFileSystem(dir string) error {
 	return nil
 }
 
-func checkFUSE() finding {
+func checkFUSE() checkResult {
 	if err := mount.Ready(); err != nil {
 		return bad("fuse", fault.NextStep(err), "%v", fault.Plain(err))
 	}
@@ -101,7 +101,7 @@ func kernelRelease() string {
 }
 
 // checkPoint checks the mount point, or the place where it would be created.
-func checkPoint(point string) finding {
+func checkPoint(point string) checkResult {
 	if advice, barred := mount.BlockedByAppArmor(point); barred {
 		return bad("mount", advice, "AppArmor does not let users mount at %s", point)
 	}
@@ -123,7 +123,7 @@ func checkPoint(point string) finding {
 }
 
 // checkMounts looks for mounts whose peer has ended. In containers it looks only for those of the peer in data.
-func checkMounts(data string) finding {
+func checkMounts(data string) checkResult {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return bad("mounts", "mount proc on /proc", "%v", err)
@@ -160,7 +160,7 @@ func leftBehind(m mounttab.Mount) bool {
 	return pidlock.Holder(filepath.Join(m.Data, peerdir.ServeLock)) == 0 && mounttab.Dead(m.Point)
 }
 
-func checkMemory() finding {
+func checkMemory() checkResult {
 	free, ok := memoryAvailable()
 	if !ok {
 		return good("memory", "unknown")
@@ -191,7 +191,7 @@ const otherFiles = 1024
 
 // checkFiles checks the limit of the daemon if that runs, and otherwise the one that it would inherit. Only the hard
 // limit counts, because Go raises the soft one.
-func checkFiles(cfg peerconf.Config) finding {
+func checkFiles(cfg peerconf.Config) checkResult {
 	var r unix.Rlimit
 	if unix.Prlimit(pidlock.HolderToSignal(filepath.Join(cfg.Data, peerdir.ServeLock)), unix.RLIMIT_NOFILE, nil,
 		&r) != nil &&
@@ -201,7 +201,7 @@ func checkFiles(cfg peerconf.Config) finding {
 	return judgeFiles(cfg, r.Max)
 }
 
-func judgeFiles(cfg peerconf.Config, limit uint64) finding {
+func judgeFiles(cfg peerconf.Config, limit uint64) checkResult {
 	need := uint64(otherFiles)
 	if !cfg.NoStore {
 		free := func(dir string) int64 {
@@ -222,7 +222,7 @@ func judgeFiles(cfg peerconf.Config, limit uint64) finding {
 
 // checkClock checks both clocks. Leases need the one that counts from the boot. The wall clock only gives files their
 // times, so a note is enough if it is not synchronized.
-func checkClock() finding {
+func checkClock() checkResult {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
 		return bad("clock", "use a kernel that has CLOCK_BOOTTIME", "leases need it: %v", err)

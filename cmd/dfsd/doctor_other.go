@@ -15,14 +15,14 @@ func tooOpen(fs.FileInfo) bool { return false }
 
 func tryFileSystem(string) error { return nil }
 
-func checkSystem(cfg peerconf.Config) []finding {
+func checkSystem(cfg peerconf.Config) []checkResult {
 	if rights := cfg.RightsOnWindows(); runtime.GOOS == "windows" && rights != "" {
-		return []finding{good("rights", "%s", rights)}
+		return []checkResult{good("rights", "%s", rights)}
 	}
 	return nil
 }
 
-func checkFUSE() finding {
+func checkFUSE() checkResult {
 	if runtime.GOOS != "windows" {
 		return bad("fuse", "dfsd up --no-mount", "mounting needs Linux or Windows")
 	}
@@ -32,15 +32,15 @@ func checkFUSE() finding {
 	return good("winfsp", "installed")
 }
 
-func checkMounts(string) finding { return good("mounts", "they end with their daemon here") }
+func checkMounts(string) checkResult { return good("mounts", "they end with their daemon here") }
 
-func checkMemory() finding { return good("memory", "not looked at on this system") }
+func checkMemory() checkResult { return good("memory", "not looked at on this system") }
 
-func checkFiles(peerconf.Config) finding { return good("files", "no limit known") }
+func checkFiles(peerconf.Config) checkResult { return good("files", "no limit known") }
 
-func checkClock() finding { return good("clock", "runs") }
+func checkClock() checkResult { return good("clock", "runs") }
 
-func checkPoint(point string) finding {
+func checkPoint(point string) checkResult {
 	if err := mount.Check(point); err != nil {
 		return bad("mount", fault.NextStep(err), "%v", fault.Plain(err))
 	}

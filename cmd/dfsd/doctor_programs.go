@@ -24,8 +24,8 @@ import (
 
 const programsWithin = 20 * time.Second // a sandbox is tried, on a machine that may be busy
 
-// ability is a runtime of the sidecar; see runner.Ability, whose package has all interpreters.
-type ability struct {
+// runtimeStatus is a runtime of the sidecar; see runner.Ability, whose package has all interpreters.
+type runtimeStatus struct {
 	Runtime string `json:"runtime"`
 	Missing string `json:"missing"`
 	Fix     string `json:"fix"`
@@ -33,7 +33,7 @@ type ability struct {
 }
 
 // abilities asks the sidecar which programs it can run. If none runs, one is started for that.
-func abilities(ctx context.Context, cfg peerconf.Config, running bool) ([]ability, error) {
+func abilities(ctx context.Context, cfg peerconf.Config, running bool) ([]runtimeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, programsWithin)
 	defer cancel()
 	var text []byte
@@ -45,7 +45,7 @@ func abilities(ctx context.Context, cfg peerconf.Config, running bool) ([]abilit
 	}
 
 	var doc struct {
-		Runtimes []ability `json:"runtimes"`
+		Runtimes []runtimeStatus `json:"runtimes"`
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &doc)
@@ -53,7 +53,7 @@ func abilities(ctx context.Context, cfg peerconf.Config, running bool) ([]abilit
 	return doc.Runtimes, err
 }
 
-func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) finding {
+func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) checkResult {
 	all, err := abilities(ctx, cfg, running)
 	if err != nil {
 		return bad("programs", "look into the log of dfsd up",
@@ -66,7 +66,7 @@ func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) findi
 }
 
 // judgeTrusted describes a peer that runs commands only because of `dfsd dev --trust-own-tasks`.
-func judgeTrusted(all []ability) finding {
+func judgeTrusted(all []runtimeStatus) checkResult {
 	commands := ofCommands(all)
 	note := "until dfsd dev ends, your own commands run " + commands.Trusted + "; those of others are refused"
 	if commands.Fix != "" {
@@ -80,7 +80,7 @@ func judgeTrusted(all []ability) finding {
 	return good("programs", "%s", note)
 }
 
-func judgePrograms(all []ability, system string) finding {
+func judgePrograms(all []runtimeStatus, system string) checkResult {
 	if system != "linux" { // the user cannot change what these systems lack
 		var works []string
 		for _, a := range all {
@@ -131,7 +131,7 @@ func trySandbox(ctx context.Context, weaker bool) ([]byte, error) {
 }
 
 // checkRestic is a problem only for a peer that has a schedule of backups.
-func checkRestic(ctx context.Context, data string) finding {
+func checkRestic(ctx context.Context, data string) checkResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for _, id := range backups.Scheduled(data) {

@@ -3,17 +3,17 @@ package main
 import "testing"
 
 func TestJudgePrograms(t *testing.T) {
-	works := ability{Runtime: "native"}
-	python := ability{Runtime: "python3", Missing: "there is no python3"}
+	works := runtimeStatus{Runtime: "native"}
+	python := runtimeStatus{Runtime: "python3", Missing: "there is no python3"}
 	for _, c := range []struct {
-		all []ability
+		all []runtimeStatus
 		ok  bool
 		fix string
 	}{
-		{[]ability{{Runtime: "starlark"}, works, {Runtime: "python3"}}, true, ""},
-		{[]ability{works, python}, true, ""}, // other peers have it
-		{[]ability{{Runtime: "native", Missing: "Linux is too old", Fix: "upgrade"}, python}, false, "upgrade"},
-		{[]ability{{Runtime: "native", Missing: "nobody knows why"}}, false, "run them on other peers"},
+		{[]runtimeStatus{{Runtime: "starlark"}, works, {Runtime: "python3"}}, true, ""},
+		{[]runtimeStatus{works, python}, true, ""}, // other peers have it
+		{[]runtimeStatus{{Runtime: "native", Missing: "Linux is too old", Fix: "upgrade"}, python}, false, "upgrade"},
+		{[]runtimeStatus{{Runtime: "native", Missing: "nobody knows why"}}, false, "run them on other peers"},
 	} {
 		if f := judgePrograms(c.all, "linux"); f.OK != c.ok || f.Fix != c.fix {
 			t.Errorf("%+v: %+v", c.all, f)

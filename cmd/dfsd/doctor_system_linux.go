@@ -19,45 +19,46 @@ import (
 )
 
 // checkSystem checks the other programs of this machine that can harm a peer. Absent ones give no finding.
-func checkSystem(cfg peerconf.Config) []finding {
+func checkSystem(cfg peerconf.Config) []checkResult {
 	root := os.DirFS("/")
 	mounts, _ := mountinfo.Read(mountinfo.Self) // checkMounts reports the error
 	return slices.Concat(checkTimeshift(root, mounts, cfg), checkNetworkManager(root, cfg), checkSamba())
 }
 
 // checkSamba looks for samba.Module, which an upgrade of the system may have moved to another package.
-func checkSamba() []finding {
+func checkSamba() []checkResult {
 	const fix = "install its package (" + samba.Packages + ")"
 	server, module := samba.Installed()
 	switch {
 	case !server:
 		return nil
 	case module:
-		return []finding{good("samba", "the module %s is installed", samba.Module)}
+		return []checkResult{good("samba", "the module %s is installed", samba.Module)}
 	case samba.NeedsModule():
-		return []finding{bad("samba", fix, "Samba refuses the shares that name the missing module %s", samba.Module)}
+		return []checkResult{bad("samba", fix, "Samba refuses the shares that name the missing module %s",
+			samba.Module)}
 	}
-	return []finding{good("samba", "large shared folders are slow without the module %s; %s", samba.Module, fix)}
+	return []checkResult{good("samba", "large shared folders are slow without the module %s; %s", samba.Module, fix)}
 }
 
 // checkNetworkManager looks for suspend.NetworkScript. Only a spare fails without it; other peers send their bytes
 // later.
-func checkNetworkManager(root fs.FS, cfg peerconf.Config) []finding {
+func checkNetworkManager(root fs.FS, cfg peerconf.Config) []checkResult {
 	has := func(path string) bool { _, err := fs.Stat(root, path); return err == nil }
 	const problem = "NetworkManager ends the network before this peer is ready to sleep"
 	switch {
 	case !has("run/NetworkManager"):
 		return nil
 	case has("etc/"+suspend.NetworkScriptPath) || has("usr/lib/"+suspend.NetworkScriptPath):
-		return []finding{good("sleep", "NetworkManager waits until this peer is ready")}
+		return []checkResult{good("sleep", "NetworkManager waits until this peer is ready")}
 	case cfg.Vote == cluster.VoteSpare:
-		return []finding{bad("sleep", installSleepScript, problem)}
+		return []checkResult{bad("sleep", installSleepScript, problem)}
 	}
-	return []finding{good("sleep", "%s; to change that: %s", problem, installSleepScript)}
+	return []checkResult{good("sleep", "%s; to change that: %s", problem, installSleepScript)}
 }
 
-// timeshift is the part of Timeshift's settings that says which files a rollback replaces.
-type timeshift struct {
+// timeshiftConfig is the part of Timeshift's settings that says which files a rollback replaces.
+type timeshiftConfig struct {
 	Btrfs     bool     `json:"btrfs_mode,string"`
 	BtrfsHome bool     `json:"include_btrfs_home_for_backup,string"`
 	Filters   []string `json:"exclude"` // patterns of rsync; those that begin with "+ " include
@@ -67,8 +68,8 @@ type timeshift struct {
 var timeshiftSpares = []string{"/home/*/**", "/root/**", "/mnt/*", "/media/*", "/data/*", "/tmp/*", "/run/*"}
 
 // checkTimeshift reports the directories of a peer that a rollback of the system would take along.
-func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) []finding {
-	var t timeshift
+func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) []checkResult {
+	var t timeshiftConfig
 	if text, err := fs.ReadFile(root, "etc/timeshift/timeshift.json"); err != nil || json.Unmarshal(text, &t) != nil {
 		return nil
 	}
@@ -93,14 +94,14 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 	}
 
 	if len(dirs) == 0 {
-		return []finding{good("rollback", "Timeshift leaves the drive alone")}
+		return []checkResult{good("rollback", "Timeshift leaves the drive alone")}
 	}
-	return []finding{bad("rollback", fix, "restoring the system with Timeshift would also roll back %s",
+	return []checkResult{bad("rollback", fix, "restoring the system with Timeshift would also roll back %s",
 		strings.Join(dirs, " and "))}
 }
 
 // snapshots reports whether dir is mounted from a subvolume that Timeshift replaces.
-func (t timeshift) snapshots(mounts []mountinfo.Mount, dir string) bool {
+func (t timeshiftConfig) snapshots(mounts []mountinfo.Mount, dir string) bool {
 	var at mountinfo.Mount
 	for _, m := range mounts {
 		if strings.HasPrefix(dir+"/", strings.TrimSuffix(m.Point, "/")+"/") && len(m.Point) >= len(at.Point) {
@@ -112,7 +113,7 @@ func (t timeshift) snapshots(mounts []mountinfo.Mount, dir string) bool {
 }
 
 // copies reports whether rsync takes the files in dir. The first filter that matches decides.
-func (t timeshift) copies(dir string) bool {
+func (t timeshiftConfig) copies(dir string) bool {
 	wildcards := strings.NewReplacer(`\*\*\*`, ".*", `\*\*`, ".*", `\*`, "[^/]*")
 	for _, filter := range slices.Concat(t.Filters, timeshiftSpares) {
 		pattern, includes := strings.CutPrefix(filter, "+ ")

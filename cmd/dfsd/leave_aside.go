@@ -90,7 +90,7 @@ func describeOldDrive(c *cobra.Command, old string) {
 	}
 	say("The old drive and its settings are now in %s. Nothing was deleted.", old)
 	u, err := salvage.UnsentOfStopped(c.Context(), salvage.Options{Data: []string{old}, To: old + ".scratch",
-		Parts: node.StateParts(), Unlock: (&unlocker{c: c}).unlock})
+		Parts: node.StateParts(), Unlock: (&identityUnlocker{c: c}).unlock})
 	say("%s", admin.UnsentFiles{Paths: u.Paths, Files: u.Files, Unsure: u.Unsure || err != nil}.Describe(len(u.Paths)))
 	say("To copy its files out: dfsd salvage %s --to DIR", cli.Quoted(old))
 	if locked, _ := peerdir.Identity(old).Locked(); locked {

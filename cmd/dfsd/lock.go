@@ -70,20 +70,20 @@ The peer must be stopped when its key is locked for the first time, and for --re
 	return c
 }
 
-// locking is one change of an identity's lock.
-type locking struct {
+// keyLockChange is one change of an identity's lock.
+type keyLockChange struct {
 	c       *cobra.Command
 	data    string
 	dir     identity.Dir
 	locked  bool
 	cfg     peerconf.Config
 	holding []*pidlock.Lock
-	talk    *dialogue
-	present secret // the present passphrase, if a pipe had it together with the new one
+	talk    *passphrasePrompter
+	present unlockSecret // the present passphrase, if a pipe had it together with the new one
 }
 
-func newLocking(c *cobra.Command, data string) (*locking, error) {
-	l := &locking{c: c, data: data, dir: peerdir.Identity(data), talk: newDialogue(c)}
+func newLocking(c *cobra.Command, data string) (*keyLockChange, error) {
+	l := &keyLockChange{c: c, data: data, dir: peerdir.Identity(data), talk: newDialogue(c)}
 	var err error
 	l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil {
@@ -97,7 +97,7 @@ func newLocking(c *cobra.Command, data string) (*locking, error) {
 }
 
 // hold takes a lock until the end of the change.
-func (l *locking) hold(path, next string) error {
+func (l *keyLockChange) hold(path, next string) error {
 	lock, err := pidlock.Take(path)
 	if err != nil {
 		l.end()
@@ -107,7 +107,7 @@ func (l *locking) hold(path, next string) error {
 	return nil
 }
 
-func (l *locking) end() {
+func (l *keyLockChange) end() {
 	l.talk.end()
 	for _, lock := range l.holding {
 		lock.Release()
@@ -116,7 +116,7 @@ func (l *locking) end() {
 }
 
 // stopped makes sure that no process runs the peer while the files change: it would not know their key.
-func (l *locking) stopped() error {
+func (l *keyLockChange) stopped() error {
 	for _, name := range []string{peerconf.UpLock, peerdir.ServeLock} {
 		if err := l.hold(filepath.Join(l.data, name), "dfsd stop --data "+l.data+", then try again"); err != nil {
 			return err
@@ -127,7 +127,7 @@ func (l *locking) stopped() error {
 
 // open finds the key of a locked identity: with the present passphrase if a pipe had it, or else with the key file if
 // that is there, or else it asks for the passphrase. It cannot ask a pipe that has ended.
-func (l *locking) open(ended bool) (slots keylock.Slots, err error) {
+func (l *keyLockChange) open(ended bool) (slots keylock.Slots, err error) {
 	if slots, err = slotsOf(l.dir); err != nil {
 		return slots, err
 	}
@@ -148,7 +148,7 @@ func (l *locking) open(ended bool) (slots keylock.Slots, err error) {
 		case l.talk.tty != nil:
 			l.present, err = l.talk.ask("present passphrase: ")
 		default:
-			var all []secret
+			var all []unlockSecret
 			if all, err = readPassphrases(l.talk.in, presentPassphrase); err == nil {
 				l.present = all[0]
 			}
@@ -165,14 +165,14 @@ func (l *locking) open(ended bool) (slots keylock.Slots, err error) {
 const presentPassphrase, nextPassphrase = "the present passphrase", "the new passphrase"
 
 // piped reads the new passphrase from a pipe. It is the last line, and a line before it is the present one.
-func (l *locking) piped() (secret, error) {
+func (l *keyLockChange) piped() (unlockSecret, error) {
 	wanted := []string{nextPassphrase}
 	if l.locked {
 		wanted = []string{presentPassphrase, nextPassphrase}
 	}
 	all, err := readPassphrases(l.talk.in, wanted...)
 	if err != nil {
-		return secret{}, err
+		return unlockSecret{}, err
 	}
 	if len(all) > 1 {
 		l.present = all[0]
@@ -185,7 +185,7 @@ this peer stays off until somebody types "dfsd up --unlock". A key file avoids t
 `
 
 // set adds or changes a way to open the key, and locks the identity if it is not locked yet.
-func (l *locking) set(file string, only bool) (err error) {
+func (l *keyLockChange) set(file string, only bool) (err error) {
 	if file == "" && (!l.locked || only) {
 		fmt.Fprint(l.c.ErrOrStderr(), noStartWarning)
 	}
@@ -195,7 +195,7 @@ func (l *locking) set(file string, only bool) (err error) {
 		}
 	}
 
-	var s secret
+	var s unlockSecret
 	if file != "" {
 		if file, err = filepath.Abs(file); err == nil {
 			err = checkKeyPlace(l.cfg, file, false)
@@ -251,7 +251,7 @@ func (l *locking) set(file string, only bool) (err error) {
 }
 
 // warnOfOldDrives names the drives that were put aside without a lock. They often have the same files.
-func (l *locking) warnOfOldDrives() {
+func (l *keyLockChange) warnOfOldDrives() {
 	for _, old := range datadir.OldDrivesIn(l.data) {
 		if locked, _ := peerdir.Identity(old).Locked(); !locked && peerdir.HasIdentity(old) {
 			fmt.Fprintf(l.c.ErrOrStderr(), "warning: a thief could still read the files of an old drive; "+
@@ -260,7 +260,7 @@ func (l *locking) warnOfOldDrives() {
 	}
 }
 
-func (l *locking) remove() error {
+func (l *keyLockChange) remove() error {
 	if !l.locked {
 		return cli.Hint(fault.New("lock", fault.Invalid, "the private key in %s is not locked", l.dir.Path),
 			"dfsd lock --data %s", l.data)
@@ -284,7 +284,7 @@ func (l *locking) remove() error {
 }
 
 // remember makes the next starts use a key file; "" means none.
-func (l *locking) remember(file string) error {
+func (l *keyLockChange) remember(file string) error {
 	const name = "unlock-file"
 	flags, err := peerconf.Remembered(l.data)
 	if err != nil {

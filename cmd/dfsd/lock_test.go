@@ -135,7 +135,7 @@ func TestLockOutlivesMissingSecrets(t *testing.T) {
 	if _, err := unlock(&cobra.Command{}, cfg, false, true); err != nil {
 		t.Fatal(err)
 	}
-	if now, err := open(peerdir.Identity(data), secret{text: []byte("words")}); err != nil || now != key ||
+	if now, err := open(peerdir.Identity(data), unlockSecret{text: []byte("words")}); err != nil || now != key ||
 		key.IsZero() {
 		t.Errorf("the lock holds another key: %v", err)
 	}

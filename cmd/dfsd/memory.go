@@ -21,8 +21,8 @@ const (
 	heapRest  = 24 << 20 // stacks, partly used spans and the runtime's own memory
 )
 
-// heap is the result of a collection, in bytes.
-type heap struct {
+// heapStats is the result of a collection, in bytes.
+type heapStats struct {
 	live    int64
 	scanned int64 // the part with pointers, and the stacks
 }
@@ -30,10 +30,12 @@ type heap struct {
 // room returns how much the heap may grow until the next collection. The work of a collection depends only on the
 // scanned part. So memory without pointers, such as the buffers of a large write, adds less to the allowed growth. It
 // still adds something, because otherwise a large heap on a busy machine would be collected all the time.
-func (h heap) room() int64 { return min(h.live*heapGrowth/100, max(heapRoom, 2*h.scanned, h.live/4)) }
+func (h heapStats) room() int64 {
+	return min(h.live*heapGrowth/100, max(heapRoom, 2*h.scanned, h.live/4))
+}
 
 // growth returns room as a GOGC.
-func (h heap) growth() int {
+func (h heapStats) growth() int {
 	if h.room() == h.live*heapGrowth/100 {
 		return heapGrowth
 	}
@@ -41,12 +43,12 @@ func (h heap) growth() int {
 }
 
 // limit returns the memory that the runtime may keep.
-func (h heap) limit() int64 { return max(heapLeast, h.live+h.room()+heapRest) }
+func (h heapStats) limit() int64 { return max(heapLeast, h.live+h.room()+heapRest) }
 
 // boundHeap sets the growth and the runtime's memory limit, and again after each collection until ctx ends. The limit
 // makes the runtime return the memory of a peak at once instead of after minutes. GOGC or GOMEMLIMIT in the daemon's
 // environment take precedence.
-func boundHeap(ctx context.Context, env peerconf.Env) {
+func boundHeap(ctx context.Context, env peerconf.EnvLookup) {
 	_, ownGrowth := env("GOGC")
 	_, ownLimit := env("GOMEMLIMIT")
 	if !ownGrowth {
@@ -59,7 +61,7 @@ func boundHeap(ctx context.Context, env peerconf.Env) {
 	afterCollections(ctx, func() {
 		s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}}
 		metrics.Read(s)
-		h := heap{int64(s[0].Value.Uint64()), int64(s[1].Value.Uint64())}
+		h := heapStats{int64(s[0].Value.Uint64()), int64(s[1].Value.Uint64())}
 		if !ownGrowth {
 			debug.SetGCPercent(h.growth())
 		}

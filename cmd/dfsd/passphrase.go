@@ -19,9 +19,9 @@ import (
 	"dfs/net/fault"
 )
 
-// dialogue asks for passphrases on a terminal, which shows no typed character from the first question until end. If
-// standard input is no terminal, it reads lines from there.
-type dialogue struct {
+// passphrasePrompter asks for passphrases on a terminal, which shows no typed character from the first question until
+// end. If standard input is no terminal, it reads lines from there.
+type passphrasePrompter struct {
 	ctx    context.Context
 	in     io.Reader
 	out    io.Writer
@@ -30,8 +30,8 @@ type dialogue struct {
 	screen *term.Terminal
 }
 
-func newDialogue(c *cobra.Command) *dialogue {
-	d := &dialogue{ctx: c.Context(), in: c.InOrStdin(), out: c.ErrOrStderr()}
+func newDialogue(c *cobra.Command) *passphrasePrompter {
+	d := &passphrasePrompter{ctx: c.Context(), in: c.InOrStdin(), out: c.ErrOrStderr()}
 	if f, ok := d.in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		d.tty = f
 	}
@@ -39,20 +39,20 @@ func newDialogue(c *cobra.Command) *dialogue {
 }
 
 // end restores the terminal. It may be called again.
-func (d *dialogue) end() {
-	if d.before != nil {
-		term.Restore(int(d.tty.Fd()), d.before)
-		d.before = nil
+func (p *passphrasePrompter) end() {
+	if p.before != nil {
+		term.Restore(int(p.tty.Fd()), p.before)
+		p.before = nil
 	}
 }
 
 // ask asks for one passphrase with several prompts, or reads a line.
-func (d *dialogue) ask(prompts ...string) (s secret, err error) {
+func (p *passphrasePrompter) ask(prompts ...string) (s unlockSecret, err error) {
 	var text string
-	if d.tty != nil {
-		text, err = d.askHidden(prompts)
+	if p.tty != nil {
+		text, err = p.askHidden(prompts)
 	} else {
-		text, err = readLine(d.in)
+		text, err = readLine(p.in)
 	}
 	if err != nil {
 		return s, err
@@ -63,17 +63,17 @@ func (d *dialogue) ask(prompts ...string) (s secret, err error) {
 // newPassphrase has the prompts for a new passphrase.
 var newPassphrase = []string{"new passphrase: ", "once more: "}
 
-func passphrase(text string) (secret, error) {
+func passphrase(text string) (unlockSecret, error) {
 	if text == "" {
-		return secret{}, cli.Hint(fault.New("unlock", fault.Invalid, "no passphrase was given"),
+		return unlockSecret{}, cli.Hint(fault.New("unlock", fault.Invalid, "no passphrase was given"),
 			"type it, or write it to standard input")
 	}
-	return secret{way: keylock.Passphrase, text: []byte(text), from: "this passphrase"}, nil
+	return unlockSecret{way: keylock.Passphrase, text: []byte(text), from: "this passphrase"}, nil
 }
 
 // open returns the key of slots. Keyboards encode accents in two ways, and a slot has the one in which its passphrase
 // was first typed, so open tries both.
-func (s secret) open(slots keylock.Slots) (keylock.Key, error) {
+func (s unlockSecret) open(slots keylock.Slots) (keylock.Key, error) {
 	k, err := slots.Open(s.text)
 	for _, form := range []norm.Form{norm.NFC, norm.NFD} {
 		if err != nil && utf8.Valid(s.text) && !form.IsNormal(s.text) {
@@ -84,16 +84,16 @@ func (s secret) open(slots keylock.Slots) (keylock.Key, error) {
 }
 
 // askHidden asks on the terminal. All answers must be the same. It also returns when the context ends.
-func (d *dialogue) askHidden(prompts []string) (text string, err error) {
-	if d.before == nil {
-		d.before, err = term.MakeRaw(int(d.tty.Fd()))
+func (p *passphrasePrompter) askHidden(prompts []string) (text string, err error) {
+	if p.before == nil {
+		p.before, err = term.MakeRaw(int(p.tty.Fd()))
 		if err != nil {
 			return "", fault.Because("terminal", fault.Other, err)
 		}
-		d.screen = term.NewTerminal(struct {
+		p.screen = term.NewTerminal(struct {
 			io.Reader
 			io.Writer
-		}{d.tty, d.out}, "")
+		}{p.tty, p.out}, "")
 	}
 
 	answered := make(chan error, 1)
@@ -101,14 +101,14 @@ func (d *dialogue) askHidden(prompts []string) (text string, err error) {
 	go func() { // ends with the answers, or with the process, which ends when the context does
 		var err error
 		for i := 0; i < len(prompts) && err == nil; i++ {
-			answers[i], err = d.screen.ReadPassword(prompts[i])
+			answers[i], err = p.screen.ReadPassword(prompts[i])
 		}
 		answered <- err
 	}()
 	select {
 	case err = <-answered:
-	case <-d.ctx.Done():
-		return "", fault.Because("passphrase", fault.Canceled, d.ctx.Err())
+	case <-p.ctx.Done():
+		return "", fault.Because("passphrase", fault.Canceled, p.ctx.Err())
 	}
 
 	switch {
@@ -124,7 +124,7 @@ func (d *dialogue) askHidden(prompts []string) (text string, err error) {
 
 // readPassphrases reads all of standard input: one passphrase a line, and at most as many as are wanted. The names of
 // the wanted ones are for the error.
-func readPassphrases(in io.Reader, wanted ...string) (all []secret, err error) {
+func readPassphrases(in io.Reader, wanted ...string) (all []unlockSecret, err error) {
 	text, err := io.ReadAll(io.LimitReader(in, int64(len(wanted)*lineMax+1)))
 	if err != nil {
 		return nil, fault.Because("standard input", fault.Other, err)
@@ -162,7 +162,7 @@ func readLine(in io.Reader) (string, error) {
 }
 
 // setText tells which secret of a lock a command has set.
-func setText(before keylock.Slots, s secret) string {
+func setText(before keylock.Slots, s unlockSecret) string {
 	if slices.Contains(before.Ways(), s.way) {
 		return fmt.Sprintf("%s changed", s.way)
 	}

@@ -13,7 +13,7 @@ func TestPassphraseOpensInBothEncodingsOfAccents(t *testing.T) {
 	for _, set := range []string{composed, decomposed} {
 		slots := keylock.Slots{}.With(keylock.NewKey(), keylock.Passphrase, []byte(set), cheap, time.Now())
 		for given, want := range map[string]bool{composed: true, decomposed: true, "caf\u00e8 noir": false} {
-			if _, err := (secret{text: []byte(given)}).open(slots); (err == nil) != want {
+			if _, err := (unlockSecret{text: []byte(given)}).open(slots); (err == nil) != want {
 				t.Errorf("%+q for %+q: %v", given, set, err)
 			}
 		}

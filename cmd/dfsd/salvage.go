@@ -51,7 +51,7 @@ that list in DIR. The exit code is then 6.`,
 			return fault.New("salvage", fault.Invalid, "--to is missing")
 		}
 
-		keys := &unlocker{c: c, asks: *asks}
+		keys := &identityUnlocker{c: c, asks: *asks}
 		for _, file := range *files {
 			s, err := readSecret(file, "name the key file that the peer was locked with")
 			if err != nil {
@@ -60,7 +60,7 @@ that list in DIR. The exit code is then 6.`,
 			keys.known = append(keys.known, s)
 		}
 
-		lines := &salvageLines{out: c.ErrOrStderr()}
+		lines := &salvageProgress{out: c.ErrOrStderr()}
 		if f, ok := lines.out.(*os.File); ok {
 			lines.terminal = cli.IsTerminal(f)
 		}
@@ -79,7 +79,7 @@ that list in DIR. The exit code is then 6.`,
 			salvageText(c.OutOrStdout(), r, *to)
 		}
 		if err == nil && !r.Whole() {
-			err = cli.Code(cli.Degraded)
+			err = cli.ExitError(cli.Degraded)
 		}
 		return err
 	}
@@ -133,14 +133,14 @@ func counted(n int64, one, many string) string {
 	return fmt.Sprint(n, " ", many)
 }
 
-// unlocker opens the locked identities of several peers, which often have the same secret.
-type unlocker struct {
+// identityUnlocker opens the locked identities of several peers, which often have the same secret.
+type identityUnlocker struct {
 	c     *cobra.Command
 	asks  bool
-	known []secret
+	known []unlockSecret
 }
 
-func (u *unlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error) {
+func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error) {
 	cfg, _, _ := peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv) // may be damaged
 	if s, err := givenSecret(cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
 		u.known = append(u.known, s)
@@ -173,45 +173,45 @@ func (u *unlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error)
 	return k, nil
 }
 
-// salvageLines shows progress: a bar on a terminal, and otherwise a line for each step and every few seconds.
-type salvageLines struct {
+// salvageProgress shows progress: a bar on a terminal, and otherwise a line for each step and every few seconds.
+type salvageProgress struct {
 	out          io.Writer
 	terminal     bool
 	step         salvage.Step
 	began, shown time.Time
 }
 
-func (l *salvageLines) show(p salvage.Progress) {
+func (s *salvageProgress) show(p salvage.Progress) {
 	now := time.Now()
 	every := 10 * time.Second
-	if l.terminal {
+	if s.terminal {
 		every = cli.ProgressEvery
 	}
-	if p.Step != l.step {
-		l.step = p.Step
-		l.began = now
-	} else if now.Sub(l.shown) < every {
+	if p.Step != s.step {
+		s.step = p.Step
+		s.began = now
+	} else if now.Sub(s.shown) < every {
 		return
 	}
 
-	l.shown = now
+	s.shown = now
 	line := string(p.Step)
 	if p.Step == salvage.Files {
 		line += fmt.Sprintf(": %s of %s", cluster.Bytes(p.Done), cluster.Bytes(p.Total))
 	}
 	if p.Total > 0 {
-		line += "  " + cli.ProgressLine(p.Total, p.Total-p.Done, now.Sub(l.began))
+		line += "  " + cli.ProgressLine(p.Total, p.Total-p.Done, now.Sub(s.began))
 	}
 
-	if l.terminal {
-		fmt.Fprintf(l.out, "\r%s\x1b[K", line)
+	if s.terminal {
+		fmt.Fprintf(s.out, "\r%s\x1b[K", line)
 	} else {
-		fmt.Fprintln(l.out, line)
+		fmt.Fprintln(s.out, line)
 	}
 }
 
-func (l *salvageLines) end() {
-	if l.terminal && l.step != "" {
-		fmt.Fprint(l.out, "\r\x1b[K")
+func (s *salvageProgress) end() {
+	if s.terminal && s.step != "" {
+		fmt.Fprint(s.out, "\r\x1b[K")
 	}
 }

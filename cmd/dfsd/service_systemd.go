@@ -283,9 +283,9 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 	case err != nil:
 		return err
 	case !installed:
-		return cli.Code(cli.NotFound)
+		return cli.ExitError(cli.NotFound)
 	case active != "active":
-		return cli.Code(cli.Degraded)
+		return cli.ExitError(cli.Degraded)
 	}
 	return nil
 }

@@ -39,21 +39,21 @@ func asService(ctx context.Context) (code int, is bool) {
 	if is, err := svc.IsWindowsService(); err != nil || !is {
 		return 0, false
 	}
-	s := &service{ctx: ctx}
+	s := &windowsService{ctx: ctx}
 	if err := svc.Run(serviceName, s); err != nil {
 		return cli.Failed, true
 	}
 	return s.code, true
 }
 
-// service is what the manager calls.
-type service struct {
+// windowsService is what the manager calls.
+type windowsService struct {
 	ctx  context.Context
 	code int
 }
 
 // Execute runs the command line of this process until the manager says stop.
-func (s *service) Execute(_ []string, asked <-chan svc.ChangeRequest, tell chan<- svc.Status) (bool, uint32) {
+func (s *windowsService) Execute(_ []string, asked <-chan svc.ChangeRequest, tell chan<- svc.Status) (bool, uint32) {
 	tell <- svc.Status{State: svc.StartPending}
 
 	ctx, stop := context.WithCancel(s.ctx)
@@ -339,9 +339,9 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 
 		switch {
 		case s == nil:
-			return cli.Code(cli.NotFound)
+			return cli.ExitError(cli.NotFound)
 		case state != "active":
-			return cli.Code(cli.Degraded)
+			return cli.ExitError(cli.Degraded)
 		}
 		return nil
 	})

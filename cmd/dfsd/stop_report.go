@@ -19,23 +19,23 @@ const (
 	reportWithin = 3 * time.Second // for the last report; the disk may hang
 )
 
-// reportStop keeps the daemon's peerdir.Stop up to date from the end of ctx on. last writes the final one, and returns
-// its loss.
+// reportStop keeps the daemon's peerdir.StopReport up to date from the end of ctx on. last writes the final one, and
+// returns its loss.
 func reportStop(ctx context.Context, d Daemon, data string, log *slog.Logger) (last func() error) {
 	running, ended := context.WithCancel(context.Background())
-	final := make(chan peerdir.Stop, 1)
+	final := make(chan peerdir.StopReport, 1)
 	go func() { // owned by the process
-		_ = peerdir.Stop{}.Save(data)
+		_ = peerdir.StopReport{}.Save(data)
 		select {
 		case <-ctx.Done():
 		case <-running.Done():
 		}
 
 		for clock.Sleep(running, reportEvery) {
-			_ = peerdir.Stop(d.Remainder()).Save(data)
+			_ = peerdir.StopReport(d.Remainder()).Save(data)
 		}
 
-		s := peerdir.Stop(d.Remainder())
+		s := peerdir.StopReport(d.Remainder())
 		if err := s.Save(data); err != nil {
 			log.Warn("cannot record the outcome of the stop", "err", err)
 		}

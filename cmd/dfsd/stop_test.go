@@ -29,15 +29,15 @@ func TestStopTellsItsOutcome(t *testing.T) {
 		t.Errorf("a released daemon leaves no report: %v", err)
 	}
 	for _, c := range []struct {
-		report         peerdir.Stop
+		report         peerdir.StopReport
 		says           string
 		fails, refuses bool
 	}{
-		{peerdir.Stop{Sealed: true, Bytes: 123, Changes: 2}, "123 B", false, true},
-		{peerdir.Stop{Bytes: 123, Changes: 2}, "", true, true},
-		{peerdir.Stop{Sealed: true, Lost: 1}, "", true, false},
-		{peerdir.Stop{Sealed: true}, "", false, false},
-		{peerdir.Stop{}, "", true, false},
+		{peerdir.StopReport{Sealed: true, Bytes: 123, Changes: 2}, "123 B", false, true},
+		{peerdir.StopReport{Bytes: 123, Changes: 2}, "", true, true},
+		{peerdir.StopReport{Sealed: true, Lost: 1}, "", true, false},
+		{peerdir.StopReport{Sealed: true}, "", false, false},
+		{peerdir.StopReport{}, "", true, false},
 	} {
 		if err := c.report.Save(data); err != nil {
 			t.Fatal(err)

@@ -28,8 +28,8 @@ const (
 
 var cost = keylock.Usual // a variable for tests
 
-// secret opens the locked identity of a peer.
-type secret struct {
+// unlockSecret opens the locked identity of a peer.
+type unlockSecret struct {
 	way  keylock.UnlockMethod // "": there is none
 	text []byte
 	from string // for messages
@@ -56,7 +56,7 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 		return k, nil
 	}
 
-	var s secret
+	var s unlockSecret
 	talk := newDialogue(c)
 	switch {
 	case asks && locked:
@@ -94,7 +94,7 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 }
 
 // open returns the key of a locked identity.
-func open(d identity.Dir, s secret) (k keylock.Key, err error) {
+func open(d identity.Dir, s unlockSecret) (k keylock.Key, err error) {
 	slots, err := slotsOf(d)
 	if err != nil {
 		return k, err
@@ -138,7 +138,7 @@ func waysText(slots keylock.Slots) string {
 
 // givenSecret returns the secret that the service manager passes as a credential, or else the one in file, or none.
 // See readSecret for next.
-func givenSecret(file, next string, env peerconf.Env) (secret, error) {
+func givenSecret(file, next string, env peerconf.EnvLookup) (unlockSecret, error) {
 	if dir, ok := env("CREDENTIALS_DIRECTORY"); ok {
 		path := filepath.Join(dir, credentialName)
 		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
@@ -146,13 +146,13 @@ func givenSecret(file, next string, env peerconf.Env) (secret, error) {
 		}
 	}
 	if file == "" {
-		return secret{}, nil
+		return unlockSecret{}, nil
 	}
 	return readSecret(file, next)
 }
 
 // readSecret reads a key file. The advice next is for a file that is missing or empty; "" if a new file will do.
-func readSecret(file, next string) (s secret, err error) {
+func readSecret(file, next string) (s unlockSecret, err error) {
 	if next == "" {
 		next = fmt.Sprintf("to make a key file: head -c 32 /dev/urandom > %s", file)
 	}
@@ -178,5 +178,5 @@ func readSecret(file, next string) (s secret, err error) {
 		return s, cli.Hint(fault.New("unlock", fault.Invalid, "the key file %s is empty", file),
 			"%s", next)
 	}
-	return secret{way: keylock.KeyFile, text: text, from: "the key file " + file}, nil
+	return unlockSecret{way: keylock.KeyFile, text: text, from: "the key file " + file}, nil
 }

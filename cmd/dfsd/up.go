@@ -138,7 +138,7 @@ func up(c *cobra.Command, token string) (err error) {
 		return err
 	}
 
-	with := supervisor.Start{DataLock: lock, Fresh: fresh, Token: token, Flags: keep, JoinWarning: loginsWarning}
+	with := supervisor.StartOptions{DataLock: lock, Fresh: fresh, Token: token, Flags: keep, JoinWarning: loginsWarning}
 	with.Key, err = prepareStart(c, cfg, token, fresh, log)
 	if err != nil {
 		return err

@@ -19,8 +19,8 @@ const listenAgain = 5 * time.Second
 // addressName is the file in the data directory from which clients of this machine learn the port.
 const addressName = "plane.addr"
 
-// gate serves the JSON protocol on an address.
-type gate struct {
+// jsonServer serves the JSON protocol on an address.
+type jsonServer struct {
 	*control.Gate
 	data    string
 	listen  string // HOST:PORT, or "off"
@@ -30,31 +30,31 @@ type gate struct {
 }
 
 // Addr returns the address on which the protocol is served, or "" if it is not served.
-func (g *gate) Addr() string {
-	if a := g.addr.Load(); a != nil {
+func (s *jsonServer) Addr() string {
+	if a := s.addr.Load(); a != nil {
 		return *a
 	}
 	return ""
 }
 
 // Run serves until ctx ends. A port that is taken is tried again every few seconds; tasks run meanwhile.
-func (g *gate) Run(ctx context.Context) error {
-	for told := false; g.listen != "off" && ctx.Err() == nil; {
-		l, err := net.Listen("tcp", g.listen)
+func (s *jsonServer) Run(ctx context.Context) error {
+	for told := false; s.listen != "off" && ctx.Err() == nil; {
+		l, err := net.Listen("tcp", s.listen)
 		if err == nil {
 			addr := l.Addr().String()
-			g.publishAddress(l.Addr().(*net.TCPAddr))
-			g.addr.Store(&addr)
-			g.changed()
-			err = g.Serve(ctx, l)
-			withdrawAddress(g.data)
-			g.addr.Store(nil)
-			g.changed()
+			s.publishAddress(l.Addr().(*net.TCPAddr))
+			s.addr.Store(&addr)
+			s.changed()
+			err = s.Serve(ctx, l)
+			withdrawAddress(s.data)
+			s.addr.Store(nil)
+			s.changed()
 			told = false
 		}
 
 		if err != nil && !told {
-			g.log.Warn("the JSON protocol is not served", "listen", g.listen, "err", err, "next",
+			s.log.Warn("the JSON protocol is not served", "listen", s.listen, "err", err, "next",
 				"dfsd config set plane HOST:PORT")
 			told = true
 		}
@@ -64,13 +64,13 @@ func (g *gate) Run(ctx context.Context) error {
 }
 
 // publishAddress writes the file addressName.
-func (g *gate) publishAddress(bound *net.TCPAddr) {
+func (s *jsonServer) publishAddress(bound *net.TCPAddr) {
 	addr := *bound
 	if addr.IP.IsUnspecified() { // Windows cannot connect to such an address
 		addr.IP = net.IPv4(127, 0, 0, 1)
 	}
-	if err := disk.Replace(g.data, addressName, []byte(addr.String()+"\n")); err != nil {
-		g.log.Warn("clients of the JSON protocol need DFS_PLANE to find its port", "err", err)
+	if err := disk.Replace(s.data, addressName, []byte(addr.String()+"\n")); err != nil {
+		s.log.Warn("clients of the JSON protocol need DFS_PLANE to find its port", "err", err)
 	}
 }
 

@@ -89,7 +89,7 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
 		paths.Data = data
-		s := settings{data: data, listen: *listen, open: *open, weaker: *weaker,
+		s := sidecarSettings{data: data, listen: *listen, open: *open, weaker: *weaker,
 			taskGroup: *taskGroup, taskNetwork: *taskNetwork, paths: paths}
 		s.ids, err = people.ParseIDs(*users, *groups)
 		if err != nil {
@@ -132,8 +132,8 @@ func runtimes(weaker *bool) *cobra.Command {
 	}
 }
 
-// settings are the flags of the sidecar.
-type settings struct {
+// sidecarSettings are the flags of the sidecar.
+type sidecarSettings struct {
 	data, listen string
 	open, weaker bool
 	taskGroup    string
@@ -144,7 +144,7 @@ type settings struct {
 }
 
 // run serves until ctx ends.
-func run(ctx context.Context, c settings) error {
+func run(ctx context.Context, c sidecarSettings) error {
 	data := c.data
 	// a killed sidecar may need a moment to release the lock
 	patience, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -169,7 +169,7 @@ func run(ctx context.Context, c settings) error {
 
 	service := control.New(link.CombineOps(link.Dial(data)), logger)
 	mount := mountFinder(data)
-	door := &gate{data: data, listen: c.listen, log: logger}
+	door := &jsonServer{data: data, listen: c.listen, log: logger}
 	door.Gate, err = service.NewGate(data, c.open, mount)
 	if err != nil {
 		return err

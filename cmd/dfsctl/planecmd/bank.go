@@ -227,7 +227,7 @@ func bankSafe() *cobra.Command {
 		})
 
 		if err == nil && !doc.Safe {
-			return cli.Code(cli.Conflict)
+			return cli.ExitError(cli.Conflict)
 		}
 		return err
 	}

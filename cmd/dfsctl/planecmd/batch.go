@@ -201,7 +201,7 @@ func eachObject(text []byte, fn func(json.RawMessage) error) error {
 			err = fn(object)
 		}
 
-		if wrong := batchError(""); err != nil && (object == nil || errors.As(err, &wrong)) {
+		if wrong := taskSpecError(""); err != nil && (object == nil || errors.As(err, &wrong)) {
 			return fault.New("task batch", fault.Invalid, "line %d: %v", at, err)
 		}
 		if err != nil {
@@ -210,10 +210,10 @@ func eachObject(text []byte, fn func(json.RawMessage) error) error {
 	}
 }
 
-// batchError is a mistake in the description of a task.
-type batchError string
+// taskSpecError is a mistake in the description of a task.
+type taskSpecError string
 
-func (e batchError) Error() string { return string(e) }
+func (e taskSpecError) Error() string { return string(e) }
 
 // sourceOf returns the program in a field, which is either base64 or the source text itself. A short word such as
 // "pass" is valid in both forms. It counts as base64 only if it decodes to valid UTF-8.

@@ -120,7 +120,7 @@ func (f batchField) value(v json.RawMessage) (json.RawMessage, error) {
 func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, err error) {
 	var given map[string]json.RawMessage
 	if err := json.Unmarshal(object, &given); err != nil || given == nil {
-		return t, nil, batchError("a task is a JSON object")
+		return t, nil, taskSpecError("a task is a JSON object")
 	}
 
 	request := map[string]json.RawMessage{}
@@ -128,17 +128,18 @@ func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, e
 		lower := strings.ToLower(name)
 		f, known := batchFields[lower]
 		if !known {
-			return t, nil, batchError(fmt.Sprintf("there is no field %q: dfsctl task batch --help", name))
+			return t, nil, taskSpecError(fmt.Sprintf("there is no field %q: dfsctl task batch --help", name))
 		}
 
 		f.as = cmp.Or(f.as, lower)
 		if request[f.as] != nil {
-			return t, nil, batchError(fmt.Sprintf("the field %s is there twice", name))
+			return t, nil, taskSpecError(fmt.Sprintf("the field %s is there twice", name))
 		}
 
 		request[f.as], err = f.value(given[name])
 		if err != nil || !acceptsField(f.as, request[f.as]) {
-			return t, nil, batchError(fmt.Sprintf("the field %s is %s: write %s", name, excerpt(given[name]), f.want))
+			return t, nil,
+				taskSpecError(fmt.Sprintf("the field %s is %s: write %s", name, excerpt(given[name]), f.want))
 		}
 	}
 

@@ -30,11 +30,11 @@ type batchResult struct {
 	ExitCode *int          `json:"exit_code"` // as that of "dfsctl run"; null unless the task has ended
 }
 
-// batchWatch collects the results of a batch as its tasks end, and shows the progress.
-type batchWatch struct {
+// batchWatcher collects the results of a batch as its tasks end, and shows the progress.
+type batchWatcher struct {
 	c      *cobra.Command
 	client *control.Client
-	output *viewer // nil: the output of the tasks is not shown
+	output *outputViewer // nil: the output of the tasks is not shown
 	show   func(string)
 	clear  func()
 
@@ -47,8 +47,8 @@ type batchWatch struct {
 	open map[string]int // places in results, by the ids of the tasks that have not ended
 }
 
-func (x *Commands) watchBatch(c *cobra.Command, inputs []string) (b *batchWatch, err error) {
-	b = &batchWatch{c: c, results: make([]batchResult, len(inputs)), open: map[string]int{},
+func (x *Commands) watchBatch(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
+	b = &batchWatcher{c: c, results: make([]batchResult, len(inputs)), open: map[string]int{},
 		counts: map[string]int{notSubmitted: len(inputs)}}
 	for i, input := range inputs {
 		b.results[i] = batchResult{Input: bytetext.Text(input), State: notSubmitted}
@@ -59,7 +59,7 @@ func (x *Commands) watchBatch(c *cobra.Command, inputs []string) (b *batchWatch,
 }
 
 // add watches the tasks of the next inputs. openIDs waits meanwhile, so that a cancellation misses none.
-func (b *batchWatch) add(submit func() (ids []string, err error)) error {
+func (b *batchWatcher) add(submit func() (ids []string, err error)) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	ids, err := submit()
@@ -72,20 +72,20 @@ func (b *batchWatch) add(submit func() (ids []string, err error)) error {
 	return err
 }
 
-func (b *batchWatch) setState(r *batchResult, state string) {
+func (b *batchWatcher) setState(r *batchResult, state string) {
 	b.counts[r.State]--
 	b.counts[state]++
 	r.State = state
 }
 
 // openIDs may be called by any goroutine.
-func (b *batchWatch) openIDs() []string {
+func (b *batchWatcher) openIDs() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Sorted(maps.Keys(b.open))
 }
 
-func (b *batchWatch) close(id string) *batchResult {
+func (b *batchWatcher) close(id string) *batchResult {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	defer delete(b.open, id)
@@ -93,7 +93,7 @@ func (b *batchWatch) close(id string) *batchResult {
 }
 
 // collect waits a short time, and reports the tasks that have ended.
-func (b *batchWatch) collect(ctx context.Context) error {
+func (b *batchWatcher) collect(ctx context.Context) error {
 	var doc control.Ended
 	ids := b.openIDs()
 	err := b.client.Ask(ctx, "task/ended", control.TaskSet{IDs: ids}, &doc)
@@ -123,7 +123,7 @@ func (b *batchWatch) collect(ctx context.Context) error {
 }
 
 // report prints the whole output of an ended task, and names its input if it has failed.
-func (b *batchWatch) report(t control.TaskInfo) (err error) {
+func (b *batchWatcher) report(t control.TaskInfo) (err error) {
 	if b.output != nil && t.Attempt > 0 {
 		if t, err = b.output.streamFrom(b.c, control.OutputAsk{ID: t.ID, Attempt: t.Attempt}); err != nil {
 			return err
@@ -146,7 +146,7 @@ func (b *batchWatch) report(t control.TaskInfo) (err error) {
 	return nil
 }
 
-func (b *batchWatch) tally(states ...string) string {
+func (b *batchWatcher) tally(states ...string) string {
 	text := fmt.Sprintf("%d of %d done", b.counts["done"], len(b.results))
 	for _, state := range states {
 		if n := b.counts[state]; n > 0 {
@@ -158,7 +158,7 @@ func (b *batchWatch) tally(states ...string) string {
 
 // summarize prints the counts to w, or all results with --json. missing is the number of further tasks in the batch, of
 // which nothing is known.
-func (b *batchWatch) summarize(w io.Writer, missing int) error {
+func (b *batchWatcher) summarize(w io.Writer, missing int) error {
 	b.clear()
 	if cli.JSON(b.c) {
 		return cli.Answer(b.c, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing}, nil)
@@ -168,7 +168,7 @@ func (b *batchWatch) summarize(w io.Writer, missing int) error {
 }
 
 // exitCode returns the exit code of the first unsuccessful task.
-func (b *batchWatch) exitCode() int {
+func (b *batchWatcher) exitCode() int {
 	for _, r := range b.results {
 		if r.ExitCode == nil {
 			return runFailed

@@ -14,27 +14,29 @@ import (
 	"golang.org/x/term"
 )
 
-// curve shows in a line of text how many tasks there were over time. Each column stands for an interval, and shows the
-// mean number of tasks in it.
-type curve struct {
+// sparkline shows in a line of text how many tasks there were over time. Each column stands for an interval, and shows
+// the mean number of tasks in it.
+type sparkline struct {
 	span    int64 // milliseconds of all columns
 	columns []float64
 }
 
-func newCurve(width int, span int64) curve { return curve{max(span, 1), make([]float64, width)} }
+func newCurve(width int, span int64) sparkline {
+	return sparkline{max(span, 1), make([]float64, width)}
+}
 
 // add counts number tasks from start to end.
-func (c curve) add(start, end int64, number float64) {
-	scale := float64(len(c.columns)) / float64(c.span)
+func (s sparkline) add(start, end int64, number float64) {
+	scale := float64(len(s.columns)) / float64(s.span)
 	from, to := float64(start)*scale, float64(end)*scale
-	for i := max(int(from), 0); i < len(c.columns) && float64(i) < to; i++ {
-		c.columns[i] += number * (min(to, float64(i+1)) - max(from, float64(i)))
+	for i := max(int(from), 0); i < len(s.columns) && float64(i) < to; i++ {
+		s.columns[i] += number * (min(to, float64(i+1)) - max(from, float64(i)))
 	}
 }
 
 // peak returns the highest column.
-func (c curve) peak() (high float64) {
-	for _, v := range c.columns {
+func (s sparkline) peak() (high float64) {
+	for _, v := range s.columns {
 		high = max(high, v)
 	}
 	return high
@@ -42,9 +44,9 @@ func (c curve) peak() (high float64) {
 
 // line draws the columns as digits, where 9 stands for nine tasks, or for peak if that is more. A point stands for
 // none.
-func (c curve) line(peak float64) string {
-	row := bytes.Repeat([]byte{'.'}, len(c.columns))
-	for i, v := range c.columns {
+func (s sparkline) line(peak float64) string {
+	row := bytes.Repeat([]byte{'.'}, len(s.columns))
+	for i, v := range s.columns {
 		if v > 1e-6 {
 			row[i] = '0' + byte(min(9, max(1, math.Round(v*9/max(peak, 9)))))
 		}

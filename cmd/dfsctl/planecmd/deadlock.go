@@ -36,7 +36,7 @@ func deadlockCommand() *cobra.Command {
 		})
 
 		if err == nil && len(doc.Deadlocked) > 0 {
-			return cli.Code(cli.Conflict)
+			return cli.ExitError(cli.Conflict)
 		}
 		return err
 	}

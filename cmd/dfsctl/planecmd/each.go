@@ -77,8 +77,10 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, how ea
 	if cli.JSON(c) {
 		c.SetOut(c.ErrOrStderr())
 	}
-	b.output = &viewer{client: b.client, askAgain: e.awaitOutput}
-	signalled, err := cancelUnwatched(c, b.openIDs, func(i *interrupt) error { return e.feed(b, i, int(how.jobs)) })
+	b.output = &outputViewer{client: b.client, askAgain: e.awaitOutput}
+	signalled, err := cancelUnwatched(c, b.openIDs, func(i *interruptHandler) error {
+		return e.feed(b, i, int(how.jobs))
+	})
 	c.SetOut(out)
 	err = cmp.Or(err, b.summarize(c.ErrOrStderr(), 0))
 	x.explain(c, &e.ask, b.output)
@@ -187,7 +189,7 @@ func (e *eachRun) detach() error {
 
 // feed submits tasks as others end, and returns when all have ended. After a refusal or a cancellation it submits no
 // more.
-func (e *eachRun) feed(b *batchWatch, i *interrupt, jobs int) (refusal error) {
+func (e *eachRun) feed(b *batchWatcher, i *interruptHandler, jobs int) (refusal error) {
 	window := min(cmp.Or(jobs, eachWindow), eachWindow)
 	detach := func() {}
 	defer func() { detach() }()
@@ -213,7 +215,7 @@ func (e *eachRun) feed(b *batchWatch, i *interrupt, jobs int) (refusal error) {
 	}
 }
 
-func (e *eachRun) submit(client *control.Client, i *interrupt, from, to int) ([]string, error) {
+func (e *eachRun) submit(client *control.Client, i *interruptHandler, from, to int) ([]string, error) {
 	ask, err := e.request(from, to)
 	if err != nil || i.signalled() {
 		return nil, err

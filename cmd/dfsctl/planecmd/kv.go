@@ -91,15 +91,15 @@ func kvKeys(c *cobra.Command, args []string, prefix string) ([]string, cobra.She
 	return keys, cobra.ShellCompDirectiveNoFileComp
 }
 
-// bindings are the flags of commands that set a key.
-type bindings struct {
+// keyLifetimeFlags are the flags of commands that set a key.
+type keyLifetimeFlags struct {
 	ttl   *string
 	lease *uint64
 	fence *string
 }
 
-func addBindings(c *cobra.Command) bindings {
-	return bindings{
+func addBindings(c *cobra.Command) keyLifetimeFlags {
+	return keyLifetimeFlags{
 		human.Timeout.Flag(c.Flags(), "ttl", "", "delete the key after this time, such as 30s"),
 		c.Flags().Uint64("lease", 0, "delete the key when this lease ends, such as that of a semaphore's grant"),
 		c.Flags().String("fence", "", "SEMAPHORE:TOKEN: change the key only while that grant lasts"),
@@ -107,24 +107,24 @@ func addBindings(c *cobra.Command) bindings {
 }
 
 // txn starts a transaction with these flags.
-func (b bindings) txn(peer *string) (t control.KVTxn, err error) {
+func (k keyLifetimeFlags) txn(peer *string) (t control.KVTxn, err error) {
 	t.Owner = owner()
 	t.Peer = peer
-	t.Lease = *b.lease
-	t.TTL, err = duration(*b.ttl)
+	t.Lease = *k.lease
+	t.TTL, err = duration(*k.ttl)
 	if err != nil {
 		return t, err
 	}
 
-	if *b.fence != "" {
-		i := strings.LastIndexByte(*b.fence, ':')
+	if *k.fence != "" {
+		i := strings.LastIndexByte(*k.fence, ':')
 		f := control.KVFence{}
 		if i > 0 {
-			f.Semaphore = (*b.fence)[:i]
-			_, err = fmt.Sscan((*b.fence)[i+1:], &f.Token)
+			f.Semaphore = (*k.fence)[:i]
+			_, err = fmt.Sscan((*k.fence)[i+1:], &f.Token)
 		}
 		if i <= 0 || err != nil {
-			return t, fault.New("kv", fault.Invalid, "--fence %q: write SEMAPHORE:TOKEN", *b.fence)
+			return t, fault.New("kv", fault.Invalid, "--fence %q: write SEMAPHORE:TOKEN", *k.fence)
 		}
 		t.Fences = []control.KVFence{f}
 	}

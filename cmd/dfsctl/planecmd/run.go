@@ -147,7 +147,7 @@ with --dry-run it has input, number, command and out.`,
 		if ask.Fed {
 			return x.showWithInput(c, doc.IDs, &ask, termFD)
 		}
-		v := &viewer{explainAfter: explainWaitAfter}
+		v := &outputViewer{explainAfter: explainWaitAfter}
 		return x.showTasks(c, doc.IDs, &ask, v, v.stream)
 	}
 	return c
@@ -179,7 +179,7 @@ func (x *Commands) showWithInput(c *cobra.Command, ids []string, ask *control.Ta
 	ctx, interrupt := context.WithCancel(c.Context())
 	defer interrupt()
 	c.SetContext(ctx)
-	v := &viewer{explainAfter: explainWaitAfter}
+	v := &outputViewer{explainAfter: explainWaitAfter}
 	return x.showTasks(c, ids, ask, v, func(c *cobra.Command, id string) (control.TaskInfo, error) {
 		a, err := sendInput(c, id, termFD, interrupt)
 		if err != nil {

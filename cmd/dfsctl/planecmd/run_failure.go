@@ -15,14 +15,14 @@ import (
 	"dfs/sched/control"
 )
 
-// failure is a failed task with the end of its output.
-type failure struct {
+// failedTask is a failed task with the end of its output.
+type failedTask struct {
 	control.TaskInfo
 	lastOutput string
 }
 
 // explainFailure prints the likely reasons why a task has failed although its command works in the caller's shell.
-func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t *failure) {
+func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t *failedTask) {
 	words := t.lastOutput + "\n" + t.Error
 	note(c, cmp.Or(x.unseenFile(ask, t.Peer, words), refusedSocket(ask, words)))
 	if !startsPython(ask) && missingModule.MatchString(words) { // otherwise the note came before the start

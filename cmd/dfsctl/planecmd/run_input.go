@@ -102,8 +102,8 @@ func (a *inputSender) read(ctx context.Context) {
 	}
 }
 
-// send sends input until the task has ended. It reports no errors: viewer.stream talks to the same sidecar about the
-// same task, and reports them.
+// send sends input until the task has ended. It reports no errors: outputViewer.stream talks to the same sidecar about
+// the same task, and reports them.
 func (a *inputSender) send(ctx context.Context, id string) {
 	defer close(a.ended)
 	resized, forget := resizes()

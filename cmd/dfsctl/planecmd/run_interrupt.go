@@ -25,10 +25,11 @@ const (
 	sameSignal   = 500 * time.Millisecond // signals this close together count as one: timeout(1) sends two
 )
 
-// interrupt cancels tasks when dfsctl gets Ctrl-C, SIGTERM or SIGHUP. The programs get time to clean up, and dfsctl
-// must keep showing their output meanwhile. Normally a signal cancels the command's context, and with it the requests
-// for output. So interrupt replaces that context by one that signals do not cancel. A second signal kills the programs.
-type interrupt struct {
+// interruptHandler cancels tasks when dfsctl gets Ctrl-C, SIGTERM or SIGHUP. The programs get time to clean up, and
+// dfsctl must keep showing their output meanwhile. Normally a signal cancels the command's context, and with it the
+// requests for output. So interrupt replaces that context by one that signals do not cancel. A second signal kills the
+// programs.
+type interruptHandler struct {
 	parent    context.Context // ends with the first signal
 	ctx       context.Context
 	cancel    context.CancelFunc
@@ -39,7 +40,9 @@ type interrupt struct {
 
 // cancelUnwatched calls watch. If dfsctl gets a signal or watch fails, it cancels the tasks that ids then returns, so
 // that no task keeps running unwatched.
-func cancelUnwatched(c *cobra.Command, ids func() []string, watch func(*interrupt) error) (signalled bool, err error) {
+func cancelUnwatched(
+	c *cobra.Command, ids func() []string, watch func(*interruptHandler) error,
+) (signalled bool, err error) {
 	// Catch SIGPIPE, so that a write to a closed pipe returns an error instead of killing dfsctl.
 	closed := make(chan os.Signal, 1)
 	signal.Notify(closed, syscall.SIGPIPE)
@@ -58,8 +61,8 @@ func cancelUnwatched(c *cobra.Command, ids func() []string, watch func(*interrup
 }
 
 // cancelOnInterrupt gives c a context that no signal cancels. The caller must call end.
-func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interrupt {
-	i := &interrupt{parent: c.Context(), requested: make(chan struct{})}
+func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interruptHandler {
+	i := &interruptHandler{parent: c.Context(), requested: make(chan struct{})}
 	i.ctx, i.cancel = context.WithCancel(context.WithoutCancel(i.parent))
 	c.SetContext(i.ctx)
 
@@ -77,7 +80,7 @@ func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interrupt {
 }
 
 // killOnAnother kills the tasks when another signal comes.
-func (i *interrupt) killOnAnother(c *cobra.Command, ids func() []string) {
+func (i *interruptHandler) killOnAnother(c *cobra.Command, ids func() []string) {
 	if !clock.Sleep(i.ctx, sameSignal) {
 		return
 	}
@@ -127,11 +130,11 @@ func attach(c *cobra.Command, ids []string) (detach func()) {
 }
 
 // signalled reports whether dfsctl has received a signal.
-func (i *interrupt) signalled() bool { return i.parent.Err() != nil }
+func (i *interruptHandler) signalled() bool { return i.parent.Err() != nil }
 
 // end restores the context of c. It returns an error if a signal came and the tasks could not be cancelled. They may
 // still be running in that case.
-func (i *interrupt) end(c *cobra.Command) error {
+func (i *interruptHandler) end(c *cobra.Command) error {
 	i.cancel()
 	c.SetContext(i.parent)
 	if i.stop() {

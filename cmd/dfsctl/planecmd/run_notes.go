@@ -118,7 +118,7 @@ func takenFlag(c *cobra.Command, words []string, script string, ask *control.Tas
 }
 
 // explain prints the notes on the tasks that v has shown.
-func (x *Commands) explain(c *cobra.Command, ask *control.TaskAsk, v *viewer) {
+func (x *Commands) explain(c *cobra.Command, ask *control.TaskAsk, v *outputViewer) {
 	if v.reused && trustsCache(ask) {
 		note(c, "--cached reused an earlier result; of the files that the program reads, "+
 			"only the --input files were checked")

@@ -25,7 +25,7 @@ import (
 //
 // With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
 // ended tasks.
-func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAsk, v *viewer,
+func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAsk, v *outputViewer,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out := c.OutOrStdout()
 	printResults := ask.Function != ""
@@ -48,12 +48,12 @@ func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAs
 func exitWith(code int, err error) error {
 	switch {
 	case oserr.Is(err, syscall.EPIPE): // the reader of the output has exited, as in "dfsctl run ... | head"
-		return cli.Code(runCancelled)
+		return cli.ExitError(runCancelled)
 	case err != nil:
 		return runError(err)
 	}
 	if code != 0 {
-		return cli.Code(code)
+		return cli.ExitError(code)
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func untilEnded(c *cobra.Command, ids []string, printResults bool,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) (
 	ended []control.TaskInfo, code int, err error) {
 	defer attach(c, ids)() // meanwhile the sidecar cancels the tasks if dfsctl is killed
-	signalled, err := cancelUnwatched(c, func() []string { return ids }, func(i *interrupt) error {
+	signalled, err := cancelUnwatched(c, func() []string { return ids }, func(i *interruptHandler) error {
 		for _, id := range ids {
 			t, err := printOutput(c, id)
 			if err == nil && !(i.signalled() && t.State == "cancelled") {
@@ -95,25 +95,25 @@ func untilEnded(c *cobra.Command, ids []string, printResults bool,
 	return ended, code, err
 }
 
-// viewer shows the output of tasks.
-type viewer struct {
+// outputViewer shows the output of tasks.
+type outputViewer struct {
 	// If the first task has not started after this time, the viewer prints why the task is waiting. It then sets the
 	// field to 0, which turns the explanation off.
 	explainAfter time.Duration
 	client       *control.Client           // nil until it is needed
 	askAgain     func(control.Output) bool // is called if output is missing; may be nil
 
-	failure *failure // the first task that has failed
-	reused  bool     // a task got the result of an earlier one
+	failure *failedTask // the first task that has failed
+	reused  bool        // a task got the result of an earlier one
 }
 
 const lastOutputMax = 8 << 10 // bytes of a failure
 
 // ended remembers the facts about a task that deserve a note.
-func (v *viewer) ended(t control.TaskInfo, lastOutput []byte) {
+func (v *outputViewer) ended(t control.TaskInfo, lastOutput []byte) {
 	v.reused = v.reused || t.Of != ""
 	if v.failure == nil && t.State == "failed" {
-		v.failure = &failure{t, string(lastOutput)}
+		v.failure = &failedTask{t, string(lastOutput)}
 	}
 }
 
@@ -122,11 +122,11 @@ const explainWaitAfter = 1500 * time.Millisecond // most tasks start sooner
 // stream prints the output of a task until the task has ended, and returns the ended task. It uses long polling: each
 // request names the position from which dfsctl needs output, and the sidecar answers as soon as there is more. If the
 // task starts again, for example because its peer died, the new attempt's output is printed from its beginning.
-func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
+func (v *outputViewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 	return v.streamFrom(c, control.OutputAsk{ID: id})
 }
 
-func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.TaskInfo, err error) {
+func (v *outputViewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.TaskInfo, err error) {
 	if v.client == nil {
 		v.client, err = planeClient(c)
 		if err != nil {

@@ -218,7 +218,7 @@ func writeWaiting(w io.Writer, c cpu.Comparison, width int) {
 		end = max(end, e.Result.Makespan)
 	}
 
-	curves := make([]curve, len(c.Entries))
+	curves := make([]sparkline, len(c.Entries))
 	peak := 0.0
 	for i, e := range c.Entries {
 		curves[i] = newCurve(width, end)

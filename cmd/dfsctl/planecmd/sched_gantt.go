@@ -17,13 +17,13 @@ import (
 	"dfs/sched/plane"
 )
 
-// lane is a slot of a peer with the tasks that ran in it.
-type lane struct {
-	Peer  string `json:"peer"`
-	Tasks []slot `json:"tasks"`
+// ganttLane is a slot of a peer with the tasks that ran in it.
+type ganttLane struct {
+	Peer  string     `json:"peer"`
+	Tasks []ganttBar `json:"tasks"`
 }
 
-type slot struct {
+type ganttBar struct {
 	Task  string `json:"id"`
 	Name  string `json:"name"`
 	Start int64  `json:"start"` // milliseconds after the first task started
@@ -32,27 +32,27 @@ type slot struct {
 	Running bool `json:"running,omitempty"` // End is now
 }
 
-type ganttDoc struct {
-	Schema int    `json:"schema"`
-	Lanes  []lane `json:"lanes"`
+type ganttChart struct {
+	Schema int         `json:"schema"`
+	Lanes  []ganttLane `json:"lanes"`
 }
 
 // lanes puts tasks into as few rows as possible, so that tasks of one row did not run at the same time.
-func lanes(ts []control.TaskInfo) (all []lane) {
+func lanes(ts []control.TaskInfo) (all []ganttLane) {
 	first := began(ts[0])
 	for _, t := range ts {
-		s := slot{t.ID, t.Name, began(t) - first, began(t) - first + max(1, int64(t.Execution*1000)),
+		s := ganttBar{t.ID, t.Name, began(t) - first, began(t) - first + max(1, int64(t.Execution*1000)),
 			t.State == "running"}
-		i := slices.IndexFunc(all, func(l lane) bool {
+		i := slices.IndexFunc(all, func(l ganttLane) bool {
 			return l.Peer == t.Peer && l.Tasks[len(l.Tasks)-1].End <= s.Start
 		})
 		if i < 0 {
 			i = len(all)
-			all = append(all, lane{Peer: t.Peer})
+			all = append(all, ganttLane{Peer: t.Peer})
 		}
 		all[i].Tasks = append(all[i].Tasks, s)
 	}
-	slices.SortStableFunc(all, func(a, b lane) int { return cmp.Compare(a.Peer, b.Peer) })
+	slices.SortStableFunc(all, func(a, b ganttLane) int { return cmp.Compare(a.Peer, b.Peer) })
 	return all
 }
 
@@ -97,7 +97,7 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 				return err
 			}
 		}
-		return cli.Answer(c, ganttDoc{1, all}, func(w io.Writer) { writeGantt(w, all, columnsOf(c)) })
+		return cli.Answer(c, ganttChart{1, all}, func(w io.Writer) { writeGantt(w, all, columnsOf(c)) })
 	}
 	return c
 }
@@ -110,7 +110,7 @@ func runningTasks(c *cobra.Command, peer string) ([]control.TaskInfo, error) {
 	}), err
 }
 
-func span(all []lane) (end int64) {
+func span(all []ganttLane) (end int64) {
 	for _, l := range all {
 		end = max(end, l.Tasks[len(l.Tasks)-1].End)
 	}
@@ -119,7 +119,7 @@ func span(all []lane) (end int64) {
 
 // writeGantt draws tasks in lines of at most width characters. The number of lines is limited, however many tasks there
 // are.
-func writeGantt(w io.Writer, all []lane, width int) {
+func writeGantt(w io.Writer, all []ganttLane, width int) {
 	tasks := 0
 	name := 0
 	for _, l := range all {
@@ -136,7 +136,7 @@ func writeGantt(w io.Writer, all []lane, width int) {
 }
 
 // writeLanes draws a row for each lane. Each task has its character.
-func writeLanes(w io.Writer, all []lane, chart, width int) {
+func writeLanes(w io.Writer, all []ganttLane, chart, width int) {
 	end := span(all)
 	n := 0
 	wide := int64(chart)
@@ -158,20 +158,20 @@ func writeLanes(w io.Writer, all []lane, chart, width int) {
 }
 
 // writeLoads draws for each peer how many tasks it ran over time. Of very many peers it draws the busiest.
-func writeLoads(w io.Writer, all []lane, chart int) {
-	type load struct {
+func writeLoads(w io.Writer, all []ganttLane, chart int) {
+	type peerLoad struct {
 		peer  string
 		tasks int
 		work  int64
-		curve curve
+		curve sparkline
 	}
 
-	var peers []*load
+	var peers []*peerLoad
 	end := span(all)
 	peak := 0.0
 	for _, l := range all { // ordered by peer
 		if len(peers) == 0 || peers[len(peers)-1].peer != l.Peer {
-			peers = append(peers, &load{peer: l.Peer, curve: newCurve(chart, end)})
+			peers = append(peers, &peerLoad{peer: l.Peer, curve: newCurve(chart, end)})
 		}
 		p := peers[len(peers)-1]
 		for _, s := range l.Tasks {
@@ -181,9 +181,9 @@ func writeLoads(w io.Writer, all []lane, chart int) {
 		}
 		peak = max(peak, p.curve.peak())
 	}
-	slices.SortStableFunc(peers, func(a, b *load) int { return cmp.Compare(b.work, a.work) })
+	slices.SortStableFunc(peers, func(a, b *peerLoad) int { return cmp.Compare(b.work, a.work) })
 	shown := peers[:min(len(peers), peersMax)]
-	slices.SortFunc(shown, func(a, b *load) int { return cmp.Compare(a.peer, b.peer) })
+	slices.SortFunc(shown, func(a, b *peerLoad) int { return cmp.Compare(a.peer, b.peer) })
 	for _, p := range shown {
 		fmt.Fprintf(w, "%s\t%s\n", p.peer, p.curve.line(peak))
 	}
@@ -223,7 +223,7 @@ func shorten(name string, limit int) string {
 	return name
 }
 
-func drawLanes(all []lane) *draw.Picture {
+func drawLanes(all []ganttLane) *draw.Picture {
 	const left, width, height, top = 110, 800, 30, 40
 	end := span(all)
 	p := &draw.Picture{Width: left + width + 20, Height: float64(top + height*len(all) + 30)}

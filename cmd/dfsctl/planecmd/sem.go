@@ -64,14 +64,14 @@ func semCreate() *cobra.Command {
 	return c
 }
 
-// holding are the flags that say how long something is held.
-type holding struct {
+// holdFlags are the flags that say how long something is held.
+type holdFlags struct {
 	ttl, owner *string
 	pid        *int
 }
 
-func addHolding(c *cobra.Command) holding {
-	return holding{
+func addHolding(c *cobra.Command) holdFlags {
+	return holdFlags{
 		human.Duration.Flag(c.Flags(), "hold", "", "hold it for this time, whichever processes end"),
 		c.Flags().String("as", "",
 			"the process's name in \"dfsctl deadlock\" (default: this machine's name and the pid)"),
@@ -89,7 +89,7 @@ func processNamed(as string) string { return cmp.Or(as, os.Getenv(processVariabl
 
 // hold returns how long a permit or message is held. Without --hold or --pid, it is held while the process that called
 // dfsctl lives. If dfsctl runs a command, it is held while dfsctl itself lives.
-func (h holding) hold(command bool) (hold control.Hold, err error) {
+func (h holdFlags) hold(command bool) (hold control.Hold, err error) {
 	hold = control.Hold{Owner: processNamed(*h.owner), PID: *h.pid}
 	hold.TTL, err = duration(*h.ttl)
 	if err != nil {

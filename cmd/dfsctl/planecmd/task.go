@@ -205,7 +205,7 @@ func taskWait() *cobra.Command {
 			return err
 		}
 		if code := exitCode(t); code != 0 {
-			return cli.Code(code)
+			return cli.ExitError(code)
 		}
 		return nil
 	}
@@ -219,7 +219,7 @@ func taskLogs() *cobra.Command {
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *follow {
-			_, err := (&viewer{}).stream(c, args[0])
+			_, err := (&outputViewer{}).stream(c, args[0])
 			return err
 		}
 

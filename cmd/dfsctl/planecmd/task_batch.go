@@ -48,7 +48,7 @@ func idsAndInputs(all control.Siblings) (ids, inputs []string) {
 }
 
 // awaitBatch waits until all tasks have ended, and prints how.
-func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, all control.Siblings) (*batchWatch, error) {
+func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, all control.Siblings) (*batchWatcher, error) {
 	ids, inputs := idsAndInputs(all)
 	b, err := x.watchBatch(c, inputs)
 	if err == nil {

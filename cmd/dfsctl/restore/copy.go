@@ -22,16 +22,16 @@ type copier struct {
 	Options
 	Result
 	ctx       context.Context
-	stage     *dir              // the one that is being filled
-	links     map[uint64]entry  // by inode of the source: the restored version of a file with several names
-	spared    map[uint64]uint64 // by inode of an unchanged file with several names: that of its source
-	begun     bool              // the source itself could be read
-	committed bool              // the copies have begun to take their places
-	withdrawn uint32            // the bits that the top of the copy loses from its mode
+	stage     *openDir            // the one that is being filled
+	links     map[uint64]dirEntry // by inode of the source: the restored version of a file with several names
+	spared    map[uint64]uint64   // by inode of an unchanged file with several names: that of its source
+	begun     bool                // the source itself could be read
+	committed bool                // the copies have begun to take their places
+	withdrawn uint32              // the bits that the top of the copy loses from its mode
 }
 
-// attributes are those of a file or directory.
-type attributes struct {
+// fileAttrs are those of a file or directory.
+type fileAttrs struct {
 	fs.FileInfo
 	ino, links   uint64
 	uid, gid     int
@@ -50,7 +50,7 @@ type xattr struct {
 var errUnreadable = errors.New("unreadable")
 
 // unreadable returns the error for a source that could not be read.
-func (c *copier) unreadable(e entry, err error) error {
+func (c *copier) unreadable(e dirEntry, err error) error {
 	if c.begun && (errors.Is(err, fs.ErrPermission) || (c.SkipDamaged && oserr.Is(err, syscall.EIO))) {
 		return errUnreadable
 	}
@@ -58,7 +58,7 @@ func (c *copier) unreadable(e entry, err error) error {
 }
 
 // copy copies a file or tree to a new name in the stage. Of a tree it copies only one path, unless that is empty.
-func (c *copier) copy(from, to entry, only []string) error {
+func (c *copier) copy(from, to dirEntry, only []string) error {
 	if err := c.ctx.Err(); err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (c *copier) copy(from, to entry, only []string) error {
 		if err != nil {
 			return err
 		}
-		c.links[a.ino] = entry{c.stage, below}
+		c.links[a.ino] = dirEntry{c.stage, below}
 	}
 
 	if err := c.set(to, a); err != nil || c.InPlace {
@@ -125,7 +125,7 @@ func (c *copier) count() {
 	}
 }
 
-func (c *copier) copyDir(from, to entry, only []string) error {
+func (c *copier) copyDir(from, to dirEntry, only []string) error {
 	src, err := from.open()
 	if err != nil {
 		return c.unreadable(from, err)
@@ -143,13 +143,13 @@ func (c *copier) copyDir(from, to entry, only []string) error {
 
 	c.try("layouts", setLayout(to, layoutOf(from)))
 	if len(only) > 0 {
-		return c.copy(entry{src, only[0]}, entry{dst, only[0]}, only[1:])
+		return c.copy(dirEntry{src, only[0]}, dirEntry{dst, only[0]}, only[1:])
 	}
-	return c.eachName(src, func(name string) error { return c.copy(entry{src, name}, entry{dst, name}, nil) })
+	return c.eachName(src, func(name string) error { return c.copy(dirEntry{src, name}, dirEntry{dst, name}, nil) })
 }
 
 // eachName calls restore for the names of a source, and counts those that are unreadable.
-func (c *copier) eachName(src *dir, restore func(name string) error) error {
+func (c *copier) eachName(src *openDir, restore func(name string) error) error {
 	names, err := src.names()
 	if err != nil {
 		return src.self().failed(err)
@@ -160,7 +160,7 @@ func (c *copier) eachName(src *dir, restore func(name string) error) error {
 		case errors.Is(err, errUnreadable):
 			c.Unreadable++
 			if len(c.Skipped) < skippedMax {
-				c.Skipped = append(c.Skipped, entry{src, name}.path())
+				c.Skipped = append(c.Skipped, dirEntry{src, name}.path())
 			}
 		case err != nil:
 			return err
@@ -171,7 +171,7 @@ func (c *copier) eachName(src *dir, restore func(name string) error) error {
 
 // copyFile copies the bytes of a file, without its holes. On Linux io.CopyN uses copy_file_range, so that the files
 // share their blocks within a drive.
-func (c *copier) copyFile(from, to entry, size int64) (err error) {
+func (c *copier) copyFile(from, to dirEntry, size int64) (err error) {
 	src, err := os.Open(from.at())
 	if err != nil {
 		return c.unreadable(from, err)
@@ -226,7 +226,7 @@ func seek(f *os.File, to int64) error {
 }
 
 // set gives e the attributes, as far as this user and the file system allow.
-func (c *copier) set(e entry, a attributes) (fatal error) {
+func (c *copier) set(e dirEntry, a fileAttrs) (fatal error) {
 	try := func(what string, err error) bool {
 		if oserr.Is(err, syscall.EIO, syscall.EROFS) || errors.Is(err, fs.ErrNotExist) {
 			fatal = e.failed(err)

@@ -9,24 +9,24 @@ import (
 	"slices"
 )
 
-// dir is an open directory.
-type dir struct {
+// openDir is an open directory.
+type openDir struct {
 	*handle
 	path string // for people
 }
 
-// entry is a name in a directory.
-type entry struct {
-	in   *dir
+// dirEntry is a name in a directory.
+type dirEntry struct {
+	in   *openDir
 	name string
 }
 
-func (d *dir) self() entry { return entry{d, "."} }
+func (d *openDir) self() dirEntry { return dirEntry{d, "."} }
 
-func (e entry) path() string { return filepath.Join(e.in.path, e.name) }
+func (e dirEntry) path() string { return filepath.Join(e.in.path, e.name) }
 
 // failed returns err with the path of e, as people know it, or nil.
-func (e entry) failed(err error) error {
+func (e dirEntry) failed(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -45,7 +45,7 @@ func cause(err error) error {
 }
 
 // names returns the sorted names in d.
-func (d *dir) names() ([]string, error) {
+func (d *openDir) names() ([]string, error) {
 	f, err := os.Open(d.self().at())
 	if err != nil {
 		return nil, err
@@ -59,16 +59,16 @@ func (d *dir) names() ([]string, error) {
 	return names, err
 }
 
-func (d *dir) isEmpty() bool {
+func (d *openDir) isEmpty() bool {
 	names, err := d.names()
 	return err == nil && len(names) == 0
 }
 
 // empty removes everything in d, a directory that no other user can enter. The caller notices if something stays.
-func (d *dir) empty() {
+func (d *openDir) empty() {
 	names, _ := d.names()
 	for _, name := range names {
-		e := entry{d, name}
+		e := dirEntry{d, name}
 		if info, err := os.Lstat(e.at()); err == nil && info.IsDir() && os.Chmod(e.at(), 0o700) == nil {
 			if sub, err := e.open(); err == nil {
 				sub.empty()

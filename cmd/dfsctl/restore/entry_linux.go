@@ -26,32 +26,32 @@ type handle struct{ fd int }
 func (h *handle) Close() { unix.Close(h.fd) }
 
 // at returns a path of e for system calls. It is short, and stays right whatever happens to the directories above.
-func (e entry) at() string { return "/proc/self/fd/" + strconv.Itoa(e.in.fd) + "/" + e.name }
+func (e dirEntry) at() string { return "/proc/self/fd/" + strconv.Itoa(e.in.fd) + "/" + e.name }
 
 // openPath opens a directory, which need not be readable.
-func openPath(path string) (*dir, error) {
+func openPath(path string) (*openDir, error) {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
 	}
-	return &dir{&handle{fd}, path}, nil
+	return &openDir{&handle{fd}, path}, nil
 }
 
 // open opens a directory that this user may list, and follows no symbolic link.
-func (e entry) open() (*dir, error) {
+func (e dirEntry) open() (*openDir, error) {
 	fd, err := unix.Openat(e.in.fd, e.name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
-	return &dir{&handle{fd}, e.path()}, nil
+	return &openDir{&handle{fd}, e.path()}, nil
 }
 
 // makePrivate makes a directory that no other user can enter, and that passes on no ACL.
-func (e entry) makePrivate() (*dir, error) {
+func (e dirEntry) makePrivate() (*openDir, error) {
 	if isStage(e.name) {
 		return e.makeStage()
 	}
-	stage := entry{e.in, stageName()} // in a shared folder, only such a name keeps the group out
+	stage := dirEntry{e.in, stageName()} // in a shared folder, only such a name keeps the group out
 	d, err := stage.makeStage()
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (e entry) makePrivate() (*dir, error) {
 	return d, nil
 }
 
-func (e entry) makeStage() (*dir, error) {
+func (e dirEntry) makeStage() (*openDir, error) {
 	if err := unix.Mkdirat(e.in.fd, e.name, 0o700); err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (e entry) makeStage() (*dir, error) {
 }
 
 // move renames an entry, and replaces nothing.
-func move(from, to entry) error {
+func move(from, to dirEntry) error {
 	rename := func() error {
 		err := unix.Renameat2(from.in.fd, from.name, to.in.fd, to.name, unix.RENAME_NOREPLACE)
 		if err != unix.EINVAL { // otherwise the file system does not know the flag
@@ -123,11 +123,11 @@ func move(from, to entry) error {
 	return errors.Join(rename(), unix.Fchmod(d.fd, st.Mode&0o7777))
 }
 
-func exchange(a, b entry) error {
+func exchange(a, b dirEntry) error {
 	return unix.Renameat2(a.in.fd, a.name, b.in.fd, b.name, unix.RENAME_EXCHANGE)
 }
 
-func attributesOf(e entry) (a attributes, err error) {
+func attributesOf(e dirEntry) (a fileAttrs, err error) {
 	a.FileInfo, err = os.Lstat(e.at())
 	if err != nil {
 		return a, err
@@ -157,7 +157,7 @@ func attributesOf(e entry) (a attributes, err error) {
 }
 
 // accessOf needs no right to e itself.
-func accessOf(e entry) (acl.FilePerms, error) {
+func accessOf(e dirEntry) (acl.FilePerms, error) {
 	var st unix.Stat_t
 	if err := unix.Lstat(e.at(), &st); err != nil {
 		return acl.FilePerms{}, err
@@ -174,7 +174,7 @@ func accessOf(e entry) (acl.FilePerms, error) {
 	return f, err
 }
 
-func getXattr(e entry, name string) ([]byte, error) {
+func getXattr(e dirEntry, name string) ([]byte, error) {
 	return sized(func(b []byte) (int, error) { return unix.Lgetxattr(e.at(), name, b) })
 }
 
@@ -190,7 +190,7 @@ func sized(get func([]byte) (int, error)) ([]byte, error) {
 }
 
 // layoutOf returns the layout of a directory, or nil if it lies in no drive or cannot be read.
-func layoutOf(e entry) []byte {
+func layoutOf(e dirEntry) []byte {
 	layout, err := getXattr(e, layoutXattr)
 	if err != nil {
 		return nil
@@ -199,7 +199,7 @@ func layoutOf(e entry) []byte {
 }
 
 // setLayout gives a directory a layout, if it lies in a drive.
-func setLayout(e entry, want []byte) error {
+func setLayout(e dirEntry, want []byte) error {
 	if has := layoutOf(e); has == nil || bytes.Equal(want, has) {
 		return nil
 	} else if want == nil {
@@ -219,11 +219,11 @@ func nextData(f *os.File, from, size int64) (begin, end int64, err error) {
 	return begin, min(end, size), err
 }
 
-func makeNode(e entry, a attributes) error {
+func makeNode(e dirEntry, a fileAttrs) error {
 	return unix.Mknodat(e.in.fd, e.name, a.mode&unix.S_IFMT|0o600, int(a.device))
 }
 
-func chown(e entry, a attributes) error {
+func chown(e dirEntry, a fileAttrs) error {
 	err := unix.Fchownat(e.in.fd, e.name, a.uid, a.gid, unix.AT_SYMLINK_NOFOLLOW)
 	if err != nil {
 		_ = unix.Fchownat(e.in.fd, e.name, -1, a.gid, unix.AT_SYMLINK_NOFOLLOW) // members may set the group
@@ -231,11 +231,11 @@ func chown(e entry, a attributes) error {
 	return err
 }
 
-func chmod(e entry, a attributes) error      { return unix.Fchmodat(e.in.fd, e.name, a.mode&0o7777, 0) }
-func setXattr(e entry, x xattr) error        { return unix.Lsetxattr(e.at(), x.name, x.value, 0) }
-func removeXattr(e entry, name string) error { return unix.Lremovexattr(e.at(), name) }
+func chmod(e dirEntry, a fileAttrs) error       { return unix.Fchmodat(e.in.fd, e.name, a.mode&0o7777, 0) }
+func setXattr(e dirEntry, x xattr) error        { return unix.Lsetxattr(e.at(), x.name, x.value, 0) }
+func removeXattr(e dirEntry, name string) error { return unix.Lremovexattr(e.at(), name) }
 
-func setTimes(e entry, a attributes) error {
+func setTimes(e dirEntry, a fileAttrs) error {
 	times := []unix.Timespec{unix.NsecToTimespec(a.atime.UnixNano()), unix.NsecToTimespec(a.mtime.UnixNano())}
 	return unix.UtimesNanoAt(e.in.fd, e.name, times, unix.AT_SYMLINK_NOFOLLOW)
 }

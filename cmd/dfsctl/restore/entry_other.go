@@ -18,27 +18,29 @@ type handle struct{}
 
 func (*handle) Close() {}
 
-func (e entry) at() string { return e.path() }
+func (e dirEntry) at() string { return e.path() }
 
-func openPath(path string) (*dir, error) {
+func openPath(path string) (*openDir, error) {
 	_, err := os.Stat(path)
-	return &dir{path: path}, err
+	return &openDir{path: path}, err
 }
 
-func (e entry) open() (*dir, error) { return openPath(e.path()) }
+func (e dirEntry) open() (*openDir, error) { return openPath(e.path()) }
 
-func (e entry) makePrivate() (*dir, error) { return &dir{path: e.path()}, os.Mkdir(e.at(), 0o700) }
+func (e dirEntry) makePrivate() (*openDir, error) {
+	return &openDir{path: e.path()}, os.Mkdir(e.at(), 0o700)
+}
 
 // move renames an entry, and replaces nothing.
-func move(from, to entry) error {
+func move(from, to dirEntry) error {
 	if !missing(to.at()) {
 		return fs.ErrExist
 	}
 	return os.Rename(from.at(), to.at())
 }
 
-func exchange(a, b entry) error {
-	between := entry{a.in, a.name + "~"}
+func exchange(a, b dirEntry) error {
+	between := dirEntry{a.in, a.name + "~"}
 	if err := move(a, between); err != nil {
 		return err
 	}
@@ -48,7 +50,7 @@ func exchange(a, b entry) error {
 	return move(between, b)
 }
 
-func attributesOf(e entry) (a attributes, err error) {
+func attributesOf(e dirEntry) (a fileAttrs, err error) {
 	a.FileInfo, err = os.Lstat(e.at())
 	if err == nil {
 		a.atime = a.ModTime()
@@ -58,19 +60,19 @@ func attributesOf(e entry) (a attributes, err error) {
 }
 
 // accessOf knows no readers, because a copy takes its rights from its new folder.
-func accessOf(entry) (acl.FilePerms, error) { return acl.FilePerms{}, nil }
+func accessOf(dirEntry) (acl.FilePerms, error) { return acl.FilePerms{}, nil }
 
 func nextData(_ *os.File, from, size int64) (begin, end int64, err error) { return from, size, nil }
 
-func layoutOf(entry) []byte             { return nil }
-func setLayout(entry, []byte) error     { return nil }
-func makeNode(entry, attributes) error  { return errors.ErrUnsupported }
-func chown(entry, attributes) error     { return nil }
-func setXattr(entry, xattr) error       { return errors.ErrUnsupported }
-func removeXattr(entry, string) error   { return errors.ErrUnsupported }
-func chmod(e entry, a attributes) error { return os.Chmod(e.at(), a.Mode().Perm()) }
+func layoutOf(dirEntry) []byte            { return nil }
+func setLayout(dirEntry, []byte) error    { return nil }
+func makeNode(dirEntry, fileAttrs) error  { return errors.ErrUnsupported }
+func chown(dirEntry, fileAttrs) error     { return nil }
+func setXattr(dirEntry, xattr) error      { return errors.ErrUnsupported }
+func removeXattr(dirEntry, string) error  { return errors.ErrUnsupported }
+func chmod(e dirEntry, a fileAttrs) error { return os.Chmod(e.at(), a.Mode().Perm()) }
 
-func setTimes(e entry, a attributes) error {
+func setTimes(e dirEntry, a fileAttrs) error {
 	if a.Mode()&fs.ModeSymlink != 0 { // Chtimes would follow it
 		return nil
 	}

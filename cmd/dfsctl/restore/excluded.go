@@ -20,22 +20,22 @@ func (c *copier) aboveExcluded(below string) bool {
 
 // leaveExcluded lets the excluded directories of a site stay. A directory above one stays as a whole if src, the
 // earlier version of the site, lacks it. Otherwise it becomes a site itself.
-func (c *copier) leaveExcluded(s *site, src *dir) error {
+func (c *copier) leaveExcluded(s *refillSite, src *openDir) error {
 	for _, name := range s.present {
 		below := path.Join(s.below, name)
-		present := entry{s.dir, name}
+		present := dirEntry{s.openDir, name}
 		excluded := slices.Contains(c.Excluded, admin.Path(below))
 		if !excluded && !c.aboveExcluded(below) {
 			continue
 		}
 
-		then, err := os.Lstat(entry{src, name}.at())
+		then, err := os.Lstat(dirEntry{src, name}.at())
 		switch {
 		case errors.Is(err, os.ErrNotExist):
 			s.stay[name] = true
 			c.LeftAlone = append(c.LeftAlone, present.path())
 		case err != nil:
-			return entry{src, name}.failed(err)
+			return dirEntry{src, name}.failed(err)
 		case excluded || !then.IsDir():
 			return present.failed(ErrExcluded)
 		}

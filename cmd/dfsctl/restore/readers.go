@@ -17,7 +17,7 @@ var ErrReaders = errors.New("more people could read it than before")
 
 // addNoReaders closes the copy of from, as far as the directory into is more open than the source's. Nobody else can
 // reach the copy yet. It judges by the rights that the copy really gets, since a shared folder overrules modes.
-func (c *copier) addNoReaders(from, made entry, into *dir) error {
+func (c *copier) addNoReaders(from, made dirEntry, into *openDir) error {
 	a, err := attributesOf(made)
 	if err != nil || a.Mode()&fs.ModeSymlink != 0 { // a link opens nothing
 		return made.failed(err)
@@ -47,10 +47,10 @@ func (c *copier) addNoReaders(from, made entry, into *dir) error {
 
 // closeSite is addNoReaders for an empty directory that takes the entries of from. A model in a stage shows which
 // attributes it may get in the end. Until then it is closed.
-func (c *copier) closeSite(s *site, from entry) error {
+func (c *copier) closeSite(s *refillSite, from dirEntry) error {
 	trial := &copier{Options: c.Options, Result: Result{Unset: map[string]int{}}}
-	err := trial.staged(s.dir, func() error {
-		model := entry{trial.stage, "model"}
+	err := trial.staged(s.openDir, func() error {
+		model := dirEntry{trial.stage, "model"}
 		if err := os.Mkdir(model.at(), 0o700); err != nil {
 			return s.at.failed(err)
 		}
@@ -74,7 +74,7 @@ func (c *copier) closeSite(s *site, from entry) error {
 }
 
 // checkNotShared refuses the copy of a private file or directory that a shared folder has opened to its group.
-func checkNotShared(from, made entry, was attributes) error {
+func checkNotShared(from, made dirEntry, was fileAttrs) error {
 	const groupReads = 0o040
 	if was.mode&groupReads != 0 || was.mode&0o004 != 0 {
 		return nil
@@ -87,7 +87,7 @@ func checkNotShared(from, made entry, was attributes) error {
 }
 
 // without returns a with fewer bits in its mode, and with the ACL that goes with it.
-func (a attributes) without(bits uint32) attributes {
+func (a fileAttrs) without(bits uint32) fileAttrs {
 	a.mode &^= bits
 	a.xattrs = slices.Clone(a.xattrs)
 	for i, x := range a.xattrs {
@@ -104,7 +104,7 @@ func (a attributes) without(bits uint32) attributes {
 
 // exposureOf returns the exposure that e has in a directory. In the drive, the directories above the mount point do not
 // count, because other machines have other ones.
-func (c *copier) exposureOf(e entry, in *dir) (x acl.AccessPath, err error) {
+func (c *copier) exposureOf(e dirEntry, in *openDir) (x acl.AccessPath, err error) {
 	x.File, err = accessOf(e)
 	if err != nil || runtime.GOOS != "linux" { // see accessOf
 		return x, e.failed(err)

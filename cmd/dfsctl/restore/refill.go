@@ -15,29 +15,29 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// site is a present directory that stays in its place and gets the earlier entries. Each site has its own private
+// refillSite is a present directory that stays in its place and gets the earlier entries. Each site has its own private
 // directories, because a directory cannot be moved across the border of a quota.
-type site struct {
-	*dir
-	at        entry
+type refillSite struct {
+	*openDir
+	at        dirEntry
 	below     string // its path from the target, with slashes
-	then, was attributes
+	then, was fileAttrs
 	layout    []byte   // of the earlier version
 	present   []string // its names at the beginning
 	stay      map[string]bool
-	inner     []*site
+	inner     []*refillSite
 	isInner   bool
 	linked    bool // copier.links has one of its files
 
-	stage *dir     // for the earlier entries; nil: none is needed
-	aside *dir     // for the present entries; likewise
+	stage *openDir // for the earlier entries; nil: none is needed
+	aside *openDir // for the present entries; likewise
 	moved []string // into aside
 }
 
 // refill gives the directory to the entries and attributes of from. The directory itself stays, because snapshots,
 // quotas and the working directories of programs belong to it. Nothing moves until all copies are made.
-func (c *copier) refill(from, to entry) error {
-	top := &site{at: to}
+func (c *copier) refill(from, to dirEntry) error {
+	top := &refillSite{at: to}
 	defer top.close()
 	err := c.prepare(top, from)
 	if err == nil && !c.InPlace {
@@ -56,18 +56,18 @@ func (c *copier) refill(from, to entry) error {
 }
 
 // each calls fn for the sites inside s, and then for s. It goes on after an error.
-func (s *site) each(fn func(*site) error) (err error) {
+func (s *refillSite) each(fn func(*refillSite) error) (err error) {
 	for _, in := range s.inner {
 		err = errors.Join(err, in.each(fn))
 	}
 	return errors.Join(err, fn(s))
 }
 
-func (s *site) close() {
+func (s *refillSite) close() {
 	for _, in := range s.inner {
 		in.close()
 	}
-	for _, d := range []*dir{s.dir, s.stage, s.aside} {
+	for _, d := range []*openDir{s.openDir, s.stage, s.aside} {
 		if d != nil {
 			d.Close()
 		}
@@ -75,14 +75,14 @@ func (s *site) close() {
 }
 
 // entryOf returns the name of a private directory of s.
-func (s *site) entryOf(d *dir) entry { return entry{s.dir, filepath.Base(d.path)} }
+func (s *refillSite) entryOf(d *openDir) dirEntry { return dirEntry{s.openDir, filepath.Base(d.path)} }
 
-func (s *site) makePrivate(name string) (*dir, error) {
-	d, err := entry{s.dir, name}.makePrivate()
+func (s *refillSite) makePrivate(name string) (*openDir, error) {
+	d, err := dirEntry{s.openDir, name}.makePrivate()
 	writable := s.was
 	writable.mode |= 0o200
 	if s.isInner && errors.Is(err, fs.ErrPermission) && chmod(s.self(), writable) == nil {
-		if d, err = (entry{s.dir, name}).makePrivate(); err != nil {
+		if d, err = (dirEntry{s.openDir, name}).makePrivate(); err != nil {
 			err = errors.Join(err, chmod(s.self(), s.was))
 		}
 	}
@@ -93,8 +93,8 @@ func (s *site) makePrivate(name string) (*dir, error) {
 	return d, nil
 }
 
-func (s *site) open() (err error) {
-	s.dir, err = s.at.open()
+func (s *refillSite) open() (err error) {
+	s.openDir, err = s.at.open()
 	if err == nil {
 		s.was, err = attributesOf(s.self())
 	}
@@ -106,7 +106,7 @@ func (s *site) open() (err error) {
 }
 
 // prepare does all work for a site that needs room.
-func (c *copier) prepare(s *site, from entry) (err error) {
+func (c *copier) prepare(s *refillSite, from dirEntry) (err error) {
 	s.then, err = attributesOf(from)
 	if err != nil {
 		return c.unreadable(from, err)
@@ -122,7 +122,7 @@ func (c *copier) prepare(s *site, from entry) (err error) {
 	}
 
 	for _, name := range c.Left.note(s.path, s.present) {
-		s.stay[name] = isStage(name) || missing(entry{src, name}.at())
+		s.stay[name] = isStage(name) || missing(dirEntry{src, name}.at())
 	}
 	if len(s.present) > 0 && !c.InPlace {
 		return s.at.failed(fs.ErrExist)
@@ -132,32 +132,32 @@ func (c *copier) prepare(s *site, from entry) (err error) {
 	}
 
 	s.layout = layoutOf(from)
-	if err := c.eachName(src, func(name string) error { return c.prepareEntry(s, entry{src, name}) }); err != nil {
+	if err := c.eachName(src, func(name string) error { return c.prepareEntry(s, dirEntry{src, name}) }); err != nil {
 		return err
 	}
 	if (s.isInner && !c.Sparing) || slices.ContainsFunc(s.present, func(name string) bool { return !s.stay[name] }) ||
-		slices.ContainsFunc(s.inner, func(in *site) bool { return in.aside != nil }) {
+		slices.ContainsFunc(s.inner, func(in *refillSite) bool { return in.aside != nil }) {
 		s.aside, err = s.makePrivate(asidePrefix + strings.ToLower(rand.Text()[:4]))
 	}
 	return err
 }
 
-func (c *copier) prepareEntry(s *site, from entry) (err error) {
+func (c *copier) prepareEntry(s *refillSite, from dirEntry) (err error) {
 	if s.stay[from.name] { // the snapshot has caught the stage of another restore
 		return nil
 	}
 
-	to := entry{s.dir, from.name}
+	to := dirEntry{s.openDir, from.name}
 	below := path.Join(s.below, from.name)
 	then, now, ok := c.versions(from, to)
 	if c.aboveExcluded(below) || (ok && then.IsDir() && now.IsDir() && (c.Sparing || c.anchored(now))) {
-		in := &site{at: to, below: below, isInner: true}
+		in := &refillSite{at: to, below: below, isInner: true}
 		s.stay[to.name] = true
 		err := c.prepare(in, from)
 		if err == nil {
 			c.count()
 		}
-		if in.dir == nil || (err == nil && in.untouched()) {
+		if in.openDir == nil || (err == nil && in.untouched()) {
 			in.close()
 		} else {
 			s.inner = append(s.inner, in)
@@ -177,23 +177,23 @@ func (c *copier) prepareEntry(s *site, from entry) (err error) {
 		c.try("layouts", setLayout(s.stage.self(), s.layout)) // for the files that are created in it
 	}
 	c.stage = s.stage
-	return c.copy(from, entry{s.stage, from.name}, nil)
+	return c.copy(from, dirEntry{s.stage, from.name}, nil)
 }
 
 // anchored reports whether a present directory must stay. Where inode numbers are unknown, each one may be meant.
-func (c *copier) anchored(a attributes) bool {
+func (c *copier) anchored(a fileAttrs) bool {
 	_, is := slices.BinarySearch(c.Anchored, a.ino)
 	return is || (a.ino == 0 && a.IsDir())
 }
 
 // untouched reports whether the restore has no further use for s.
-func (s *site) untouched() bool {
+func (s *refillSite) untouched() bool {
 	return s.stage == nil && s.aside == nil && s.inner == nil && !s.linked && s.then.equal(s.was) &&
 		slices.Equal(s.layout, layoutOf(s.self()))
 }
 
 // setAside moves the present entries of all sites away.
-func (s *site) setAside() error {
+func (s *refillSite) setAside() error {
 	for _, in := range s.inner {
 		if err := in.setAside(); err != nil {
 			return err
@@ -208,25 +208,25 @@ func (s *site) setAside() error {
 		if s.stay[name] {
 			continue
 		}
-		switch err := move(entry{s.dir, name}, entry{s.aside, name}); {
+		switch err := move(dirEntry{s.openDir, name}, dirEntry{s.aside, name}); {
 		case err == nil:
 			s.moved = append(s.moved, name)
 		case !errors.Is(err, fs.ErrNotExist): // otherwise a running program has removed it
-			return entry{s.dir, name}.failed(err)
+			return dirEntry{s.openDir, name}.failed(err)
 		}
 	}
 	return s.at.failed(err)
 }
 
 // undo takes back prepare and setAside.
-func (s *site) undo() error {
-	return s.each(func(s *site) (err error) {
+func (s *refillSite) undo() error {
+	return s.each(func(s *refillSite) (err error) {
 		if s.aside == nil && s.stage == nil {
 			return nil
 		}
 
 		for _, name := range s.moved {
-			err = errors.Join(err, move(entry{s.aside, name}, entry{s.dir, name}))
+			err = errors.Join(err, move(dirEntry{s.aside, name}, dirEntry{s.openDir, name}))
 		}
 		// Present entries must never get the name of a stage, which users are told to remove.
 		if s.aside != nil && (!s.aside.isEmpty() || removeEmptied(s.entryOf(s.aside)) != nil) {
@@ -247,7 +247,7 @@ func (s *site) undo() error {
 }
 
 // moveIn moves the entries of the stage into s. It goes on after an error, because s has lost its own entries.
-func (c *copier) moveIn(s *site) (first error) {
+func (c *copier) moveIn(s *refillSite) (first error) {
 	if s.stage == nil {
 		return nil
 	}
@@ -256,8 +256,8 @@ func (c *copier) moveIn(s *site) (first error) {
 		return s.self().failed(err)
 	}
 	for _, name := range names {
-		made := entry{s.stage, name}
-		place := entry{s.dir, name}
+		made := dirEntry{s.stage, name}
+		place := dirEntry{s.openDir, name}
 		err := move(made, place)
 		if errors.Is(err, fs.ErrExist) { // a running program has created the name again
 			var aside string
@@ -272,7 +272,7 @@ func (c *copier) moveIn(s *site) (first error) {
 
 // finish joins the present entries of all sites to one tree, and gives the sites their earlier attributes. That tree
 // lies beside the top if possible, and otherwise in it.
-func (c *copier) finish(s, outer *site) (err error) {
+func (c *copier) finish(s, outer *refillSite) (err error) {
 	for _, in := range s.inner {
 		err = errors.Join(err, c.finish(in, s))
 	}
@@ -281,7 +281,7 @@ func (c *copier) finish(s, outer *site) (err error) {
 		err = errors.Join(err, discard(s.entryOf(s.stage), s.stage))
 	}
 	if s.aside != nil && outer != nil {
-		err = errors.Join(err, c.gather(s, entry{outer.aside, s.at.name}))
+		err = errors.Join(err, c.gather(s, dirEntry{outer.aside, s.at.name}))
 	} else if s.aside != nil {
 		c.Aside = s.aside.path
 		if beside, err := moveAside(s.entryOf(s.aside), s.at); err == nil {
@@ -300,7 +300,7 @@ func (c *copier) finish(s, outer *site) (err error) {
 }
 
 // gather moves the present entries of an inner site to those of the site around it, if they can get there.
-func (c *copier) gather(s *site, to entry) error {
+func (c *copier) gather(s *refillSite, to dirEntry) error {
 	from := s.entryOf(s.aside)
 	err := move(from, to)
 	if oserr.Is(err, syscall.EXDEV) && c.canCross(s.aside) {
@@ -317,7 +317,7 @@ func (c *copier) gather(s *site, to entry) error {
 }
 
 // within calls fn with the open directory e.
-func within(e entry, fn func(*dir) error) error {
+func within(e dirEntry, fn func(*openDir) error) error {
 	d, err := e.open()
 	if err != nil {
 		return err
@@ -327,22 +327,22 @@ func within(e entry, fn func(*dir) error) error {
 }
 
 // everyEntry calls fn for the entries of d until it fails.
-func everyEntry(d *dir, fn func(entry, attributes) error) error {
+func everyEntry(d *openDir, fn func(dirEntry, fileAttrs) error) error {
 	names, err := d.names()
 	for i := 0; i < len(names) && err == nil; i++ {
-		var a attributes
-		if a, err = attributesOf(entry{d, names[i]}); err == nil {
-			err = fn(entry{d, names[i]}, a)
+		var a fileAttrs
+		if a, err = attributesOf(dirEntry{d, names[i]}); err == nil {
+			err = fn(dirEntry{d, names[i]}, a)
 		}
 	}
 	return err
 }
 
 // canCross reports whether a tree can leave its quota file by file. Hard links cannot, and settings would be lost.
-func (c *copier) canCross(d *dir) bool {
-	var check func(*dir) error
-	check = func(d *dir) error {
-		return everyEntry(d, func(e entry, a attributes) error {
+func (c *copier) canCross(d *openDir) bool {
+	var check func(*openDir) error
+	check = func(d *openDir) error {
+		return everyEntry(d, func(e dirEntry, a fileAttrs) error {
 			if c.anchored(a) || (!a.IsDir() && a.links > 1) {
 				return errors.ErrUnsupported
 			} else if a.IsDir() {
@@ -355,38 +355,38 @@ func (c *copier) canCross(d *dir) bool {
 }
 
 // cross moves the files of a tree into new directories. a are the attributes for the top one.
-func (c *copier) cross(from *dir, to entry, a attributes) error {
+func (c *copier) cross(from *openDir, to dirEntry, a fileAttrs) error {
 	dst, err := to.makePrivate()
 	if err != nil {
 		return err
 	}
 	defer dst.Close()
 	c.try("layouts", setLayout(dst.self(), layoutOf(from.self())))
-	err = everyEntry(from, func(e entry, a attributes) error {
+	err = everyEntry(from, func(e dirEntry, a fileAttrs) error {
 		if a.IsDir() {
-			return within(e, func(d *dir) error { return c.cross(d, entry{dst, e.name}, a) })
+			return within(e, func(d *openDir) error { return c.cross(d, dirEntry{dst, e.name}, a) })
 		}
-		return move(e, entry{dst, e.name})
+		return move(e, dirEntry{dst, e.name})
 	})
 	return errors.Join(err, c.set(dst.self(), a))
 }
 
 // removeEmptied removes a tree that has only directories. It does so under the name of a stage, so that a restore from
 // the trash does not take that for a user's removal.
-func removeEmptied(e entry) error {
-	var remove func(entry, attributes) error
-	remove = func(e entry, _ attributes) error {
-		if err := within(e, func(d *dir) error { return everyEntry(d, remove) }); err != nil {
+func removeEmptied(e dirEntry) error {
+	var remove func(dirEntry, fileAttrs) error
+	remove = func(e dirEntry, _ fileAttrs) error {
+		if err := within(e, func(d *openDir) error { return everyEntry(d, remove) }); err != nil {
 			return err
 		}
 		return syscall.Rmdir(e.at())
 	}
 
-	staged := entry{e.in, stageName()}
+	staged := dirEntry{e.in, stageName()}
 	if err := move(e, staged); err != nil {
 		return err
 	}
-	if err := remove(staged, attributes{}); err != nil {
+	if err := remove(staged, fileAttrs{}); err != nil {
 		return errors.Join(err, move(staged, e))
 	}
 	return nil

@@ -76,7 +76,7 @@ type Result struct {
 // Run copies from to the path to. Both are absolute. The error is fs.ErrExist if the target is in the way.
 func Run(ctx context.Context, from, to string, o Options) (Result, error) {
 	attempt := func(sparing bool) (*copier, error) {
-		c := &copier{Options: o, ctx: ctx, links: map[uint64]entry{}, spared: map[uint64]uint64{},
+		c := &copier{Options: o, ctx: ctx, links: map[uint64]dirEntry{}, spared: map[uint64]uint64{},
 			Result: Result{Sparing: sparing, Unset: map[string]int{}}}
 		return c, c.run(from, to)
 	}
@@ -123,9 +123,10 @@ func (c *copier) run(from, to string) error {
 	}
 	defer dst.Close()
 
-	a := entry{src, filepath.Base(from)}
-	b := entry{dst, filepath.Base(to)}
-	if at, err := attributesOf(entry{src, filepath.Join(a.name, filepath.Join(only...))}); err == nil && at.ino != 0 &&
+	a := dirEntry{src, filepath.Base(from)}
+	b := dirEntry{dst, filepath.Base(to)}
+	if at, err := attributesOf(dirEntry{src, filepath.Join(a.name, filepath.Join(only...))}); err == nil &&
+		at.ino != 0 &&
 		o.Ino != 0 && at.ino != o.Ino {
 		return a.failed(ErrHidden)
 	}
@@ -147,7 +148,7 @@ func (c *copier) run(from, to string) error {
 	}
 	c.Left.noteIn(dst.path)
 	return c.staged(dst, func() error {
-		made := entry{c.stage, b.name}
+		made := dirEntry{c.stage, b.name}
 		if err := c.copy(a, made, only); err != nil {
 			return err
 		}
@@ -168,7 +169,7 @@ func (c *copier) run(from, to string) error {
 
 // openParent opens the directory of the target. In place, it makes the missing directories, which lie above the
 // snapshot, so that nothing is known of their attributes.
-func openParent(to string, o Options) (*dir, error) {
+func openParent(to string, o Options) (*openDir, error) {
 	const separator = string(filepath.Separator)
 	parent := filepath.Dir(to)
 	below, inside := strings.CutPrefix(parent+separator, strings.TrimSuffix(o.Mount, separator)+separator)
@@ -196,8 +197,8 @@ func missing(path string) bool {
 }
 
 // staged calls fn with a private directory inside in, and then removes that directory.
-func (c *copier) staged(in *dir, fn func() error) (err error) {
-	e := entry{in, stageName()}
+func (c *copier) staged(in *openDir, fn func() error) (err error) {
+	e := dirEntry{in, stageName()}
 	c.stage, err = e.makePrivate()
 	if err != nil {
 		return &fs.PathError{Op: "write to", Path: in.path, Err: cause(err)}
@@ -209,7 +210,7 @@ func (c *copier) staged(in *dir, fn func() error) (err error) {
 func stageName() string { return stagePrefix + rand.Text()[:8] }
 
 // discard removes the stage e, which is open as d.
-func discard(e entry, d *dir) error {
+func discard(e dirEntry, d *openDir) error {
 	if names, _ := d.names(); len(names) > 0 {
 		_ = setLayout(d.self(), []byte("trash=off")) // otherwise the copies only take room in the trash
 		d.empty()
@@ -218,7 +219,7 @@ func discard(e entry, d *dir) error {
 }
 
 // replace puts made into the place of present, and returns the new path of that one.
-func replace(made, present entry) (string, error) {
+func replace(made, present dirEntry) (string, error) {
 	aside, err := moveAside(made, present)
 	if err != nil {
 		return "", err
@@ -233,7 +234,7 @@ func replace(made, present entry) (string, error) {
 }
 
 // moveAside gives e a free name beside another entry.
-func moveAside(e, beside entry) (aside entry, err error) {
+func moveAside(e, beside dirEntry) (aside dirEntry, err error) {
 	const tries = 1000
 	for n := 1; n <= tries; n++ {
 		suffix := asideSuffix
@@ -244,7 +245,7 @@ func moveAside(e, beside entry) (aside entry, err error) {
 		if len(stem)+len(suffix) > nameMax {
 			stem = strings.ToValidUTF8(stem[:nameMax-len(suffix)], "")
 		}
-		aside = entry{beside.in, stem + suffix}
+		aside = dirEntry{beside.in, stem + suffix}
 		if err = move(e, aside); !errors.Is(err, fs.ErrExist) {
 			break
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // versions returns the attributes of an earlier and of a present entry. ok is false if the present one cannot stay.
-func (c *copier) versions(from, to entry) (then, now attributes, ok bool) {
+func (c *copier) versions(from, to dirEntry) (then, now fileAttrs, ok bool) {
 	if !c.Sparing && len(c.Anchored) == 0 {
 		return then, now, false
 	}
@@ -20,7 +20,7 @@ func (c *copier) versions(from, to entry) (then, now attributes, ok bool) {
 }
 
 // equal compares the attributes that a restore sets, except for the atime.
-func (a attributes) equal(b attributes) bool {
+func (a fileAttrs) equal(b fileAttrs) bool {
 	return a.Mode() == b.Mode() && a.uid == b.uid && a.gid == b.gid && a.device == b.device && a.mtime.Equal(b.mtime) &&
 		slices.EqualFunc(a.xattrs, b.xattrs, func(x, y xattr) bool {
 			return x.name == y.name && bytes.Equal(x.value, y.value)
@@ -28,7 +28,7 @@ func (a attributes) equal(b attributes) bool {
 }
 
 // spare reports whether a present file stays in its place because it is unchanged, and then counts it.
-func (c *copier) spare(from, to entry, then, now attributes) bool {
+func (c *copier) spare(from, to dirEntry, then, now fileAttrs) bool {
 	if !c.Sparing || then.IsDir() || !then.equal(now) || then.Size() != now.Size() {
 		return false
 	}
@@ -55,7 +55,7 @@ func (c *copier) spare(from, to entry, then, now attributes) bool {
 }
 
 // sameContents compares two files of one type and size. Times prove nothing, because programs can set them.
-func (c *copier) sameContents(from, to entry, a attributes) bool {
+func (c *copier) sameContents(from, to dirEntry, a fileAttrs) bool {
 	if a.Mode()&fs.ModeSymlink != 0 {
 		then, err := os.Readlink(from.at())
 		now, _ := os.Readlink(to.at())

@@ -35,7 +35,7 @@ state, there is no verdict.`,
 	}
 }
 
-type bankerDoc struct {
+type bankerResult struct {
 	Schema    int          `json:"schema"`
 	Steps     []bankerStep `json:"steps"`
 	Safe      *bool        `json:"safe"` // null: there is no verdict
@@ -95,7 +95,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		return s, nil
 	}
 
-	doc := bankerDoc{Schema: 1, Steps: []bankerStep{}}
+	doc := bankerResult{Schema: 1, Steps: []bankerStep{}}
 	var outcomes []string
 	for _, op := range p.Ops {
 		s := b.Do(op)
@@ -121,8 +121,8 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		text:    func(w io.Writer) { bankerText(w, doc) },
 		chart:   func(w io.Writer) { bankerTable(w, b) },
 		picture: func() *draw.Picture { return bankerPicture(b, doc) },
-		sheet:   func() *sheet { return bankerSheet(p) },
-		scenes:  func(f *film) { bankerScenes(f, p) },
+		sheet:   func() *problemSheet { return bankerSheet(p) },
+		scenes:  func(f *animation) { bankerScenes(f, p) },
 		steps:   len(p.Ops),
 		step: func(w io.Writer, i int) {
 			b, err := banker.New(p.Total)
@@ -173,7 +173,7 @@ func bankerLine(w io.Writer, s bankerStep) {
 	fmt.Fprintln(w)
 }
 
-func bankerText(w io.Writer, d bankerDoc) {
+func bankerText(w io.Writer, d bankerResult) {
 	if *d.Safe {
 		fmt.Fprintf(w, "safe%s: %s\n", d.without(), cmp.Or(strings.Join(d.Sequence, ", "), "nobody is registered"))
 	} else {
@@ -244,7 +244,7 @@ func tablePicture(title string, head []string, rows [][]string, fills []string) 
 }
 
 // bankerPicture draws the table, the waiting requests, and the safe sequence as a chain.
-func bankerPicture(b *banker.Bank, d bankerDoc) *draw.Picture {
+func bankerPicture(b *banker.Bank, d bankerResult) *draw.Picture {
 	const left = 40
 	var rows [][]string
 	var fills []string

@@ -9,8 +9,8 @@ import (
 	"dfs/osmodel/banker"
 )
 
-func bankerSheet(p banker.Problem) *sheet {
-	s := &sheet{
+func bankerSheet(p banker.Problem) *problemSheet {
+	s := &problemSheet{
 		Columns: []sheetColumn{
 			{Name: "op", Choices: []string{"total", "process", "request", "release", "exit"}},
 			{Name: "process", For: []string{"process", "request", "release", "exit"}, Unique: true},
@@ -27,7 +27,7 @@ func bankerSheet(p banker.Problem) *sheet {
 
 // bankerScenes draws the first state and each operation. The first state, and the state that a request would make, go
 // through the safety algorithm one process at a time.
-func bankerScenes(f *film, p banker.Problem) {
+func bankerScenes(f *animation, p banker.Problem) {
 	b, err := banker.New(p.Total)
 	if err != nil || f.tooMany(len(p.Total), "types of resources") {
 		return
@@ -64,17 +64,17 @@ func bankerScenes(f *film, p banker.Problem) {
 	}
 }
 
-// turn is a process that can finish, and the free units after it.
-type turn struct {
+// finishTurn is a process that can finish, and the free units after it.
+type finishTurn struct {
 	id   string
 	work []int64
 }
 
 // safetyScenes adds a scene with text, and one for each process that can finish. It returns the scene of the verdict.
 // row is that of the request which is checked, or 0.
-func safetyScenes(f *film, b *banker.Bank, text string, row int) scene {
-	turns := []turn{}
-	now := func(text string) scene {
+func safetyScenes(f *animation, b *banker.Bank, text string, row int) labScene {
+	turns := []finishTurn{}
+	now := func(text string) labScene {
 		s := bankScene(f, b, turns)
 		s.Text = text
 		s.Row = row
@@ -91,7 +91,7 @@ func safetyScenes(f *film, b *banker.Bank, text string, row int) scene {
 	var order []string
 	safe := b.Check(func(id string, after []int64) {
 		p := processes[slices.IndexFunc(processes, func(p banker.Process) bool { return p.ID == id })]
-		turns = append(turns, turn{id, slices.Clone(after)})
+		turns = append(turns, finishTurn{id, slices.Clone(after)})
 		order = append(order, id)
 		add(fmt.Sprintf("%s can finish: its need %s fits into work %s, and it gives back %s", id, vector(p.Need()),
 			vector(work), vector(p.Allocated)))
@@ -114,14 +114,16 @@ func safetyScenes(f *film, b *banker.Bank, text string, row int) scene {
 }
 
 // bankScene draws the matrices, and who has the units of each type. turns is nil outside of the safety algorithm.
-func bankScene(f *film, b *banker.Bank, turns []turn) scene {
-	s := scene{Grid: &grid{Heads: []string{"process", "allocation", "max", "need", "work after it"}, Rows: [][]mark{}}}
+func bankScene(f *animation, b *banker.Bank, turns []finishTurn) labScene {
+	s := labScene{Grid: &sceneGrid{Heads: []string{"process", "allocation", "max", "need", "work after it"},
+		Rows: [][]sceneLabel{}}}
 	var ids []string
 	var held [][]int64
 	for _, p := range b.Processes() {
 		ids = append(ids, p.ID)
 		held = append(held, p.Allocated)
-		s.Grid.Rows = append(s.Grid.Rows, []mark{f.named(p.ID), {Text: vector(p.Allocated)}, {Text: vector(p.Max)},
+		s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{f.named(p.ID), {Text: vector(p.Allocated)},
+			{Text: vector(p.Max)},
 			{Text: vector(p.Need())}, turnMark(turns, p.ID)})
 	}
 
@@ -142,47 +144,50 @@ func bankScene(f *film, b *banker.Bank, turns []turn) scene {
 }
 
 // turnMark returns the work after the turn of a process, if it has had one.
-func turnMark(turns []turn, id string) mark {
-	i := slices.IndexFunc(turns, func(t turn) bool { return t.id == id })
+func turnMark(turns []finishTurn, id string) sceneLabel {
+	i := slices.IndexFunc(turns, func(t finishTurn) bool { return t.id == id })
 	switch {
 	case i < 0:
-		return mark{}
+		return sceneLabel{}
 	case i == len(turns)-1:
-		return mark{Text: vector(turns[i].work), Tone: changed}
+		return sceneLabel{Text: vector(turns[i].work), Tone: changed}
 	}
-	return mark{Text: vector(turns[i].work), Tone: good}
+	return sceneLabel{Text: vector(turns[i].work), Tone: good}
 }
 
 // workQueues shows what is available, and the processes that have had their turn.
-func workQueues(f *film, available []int64, turns []turn) []queue {
+func workQueues(f *animation, available []int64, turns []finishTurn) []sceneQueue {
 	work := f.queue("work")
 	finished := f.queue("can finish")
 	if turns != nil {
-		work.Items = []mark{{Text: vector(available)}}
+		work.Items = []sceneLabel{{Text: vector(available)}}
 	}
 	for _, t := range turns {
-		work.Items[0] = mark{Text: vector(t.work), Tone: changed}
+		work.Items[0] = sceneLabel{Text: vector(t.work), Tone: changed}
 		finished.Items = append(finished.Items, f.named(t.id))
 	}
-	return []queue{{"available", []mark{{Text: vector(available)}}}, work, finished}
+	return []sceneQueue{{"available", []sceneLabel{{Text: vector(available)}}}, work, finished}
 }
 
 // unitLanes draws the units of each type of resource. Those of a process that has had its turn are faint.
-func unitLanes(f *film, types []string, total []int64, ids []string, held [][]int64, turns []turn) (lanes []lane) {
+func unitLanes(
+	f *animation, types []string, total []int64, ids []string, held [][]int64, turns []finishTurn,
+) (lanes []sceneLane) {
 	for k, name := range types {
-		l := lane{Name: name, Pieces: []piece{}}
+		l := sceneLane{Name: name, Pieces: []lanePiece{}}
 		var at int64
 		for i, id := range ids {
 			if n := held[i][k]; n > 0 {
 				m := f.named(id)
 				m.Note = fmt.Sprint(n)
 				m.Tone = toneIf(turnMark(turns, id).Text != "", faint)
-				l.Pieces = append(l.Pieces, piece{m, at, at + n})
+				l.Pieces = append(l.Pieces, lanePiece{m, at, at + n})
 				at = at + n
 			}
 		}
 		if at < total[k] {
-			l.Pieces = append(l.Pieces, piece{mark{"free", fmt.Sprint(total[k] - at), faint, 0}, at, total[k]})
+			l.Pieces = append(l.Pieces, lanePiece{sceneLabel{"free", fmt.Sprint(total[k] - at), faint, 0}, at,
+				total[k]})
 		}
 		lanes = append(lanes, l)
 	}

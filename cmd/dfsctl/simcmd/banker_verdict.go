@@ -12,13 +12,13 @@ import (
 // noVerdict returns the solution of a problem whose first state cannot exist, or nil if it can. Any verdict, also on a
 // request, would be that of another problem. b is an empty bank, and is changed.
 func noVerdict(p banker.Problem, b *banker.Bank) *solution {
-	doc := bankerDoc{Schema: 1, Sequence: []string{}, Waiting: []string{}}
-	var first scene
+	doc := bankerResult{Schema: 1, Sequence: []string{}, Waiting: []string{}}
+	var first labScene
 	for i := 0; i < len(p.Ops) && p.Ops[i].Verb == "process"; i++ {
 		if s := b.Do(p.Ops[i]); s.Err != nil {
 			doc.Steps = append(doc.Steps, newBankerStep(s))
 			if first.Row == 0 {
-				first = scene{Row: i + 2, Tone: bad,
+				first = labScene{Row: i + 2, Tone: bad,
 					Text: fmt.Sprintf("no verdict: correct the row of %s: %s", s.Op.ID, doc.Steps[0].Reason)}
 			}
 		}
@@ -45,8 +45,8 @@ func noVerdict(p banker.Problem, b *banker.Bank) *solution {
 			picture, _ := tablePicture(first.Text, nil, nil, nil)
 			return picture
 		},
-		sheet:    func() *sheet { return bankerSheet(p) },
-		scenes:   func(f *film) { f.add(first) },
+		sheet:    func() *problemSheet { return bankerSheet(p) },
+		scenes:   func(f *animation) { f.add(first) },
 		steps:    1,
 		step:     func(w io.Writer, _ int) { text(w) },
 		question: "Is the state safe, unsafe, or an error?",
@@ -56,9 +56,9 @@ func noVerdict(p banker.Problem, b *banker.Bank) *solution {
 }
 
 // without names the later processes that the bank has refused, since the verdict leaves them out.
-func (d bankerDoc) without() string {
+func (r bankerResult) without() string {
 	var refused []string
-	for _, s := range d.Steps {
+	for _, s := range r.Steps {
 		if s.Op == "process" {
 			refused = append(refused, s.Process)
 		}

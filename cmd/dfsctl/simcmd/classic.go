@@ -15,15 +15,15 @@ import (
 	"dfs/osmodel/ipc"
 )
 
-// classic is a classic problem of synchronization.
-type classic struct {
+// classicProblem is a classic problem of synchronization.
+type classicProblem struct {
 	name, actors string
 	n            int // number of actors without --actors
 	right, wrong string
 	stage        func(n int, wrong bool) *ipc.Stage
 }
 
-var classics = []classic{
+var classics = []classicProblem{
 	{"philosophers", "philosophers", 5, "the last one takes the right fork first", "all take the left fork first",
 		func(n int, wrong bool) *ipc.Stage { return ipc.Philosophers(n, 1, !wrong) }},
 	{"buffer", "makers for one consumer and two places", 2, "makers wait for a place, then for the lock",
@@ -96,7 +96,7 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 	return c
 }
 
-type classicDoc struct {
+type classicResult struct {
 	Schema     int           `json:"schema"`
 	Name       string        `json:"name"`
 	Wrong      bool          `json:"wrong"`
@@ -112,10 +112,10 @@ type classicMove struct {
 }
 
 // play plays the problem to its end. If random is nil, the actors take turns.
-func (p classic) play(wrong bool, random *rand.Rand) *solution {
+func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
 	s := p.stage(p.n, wrong)
 	o := s.Play(random, movesMax)
-	doc := classicDoc{Schema: 1, Name: p.name, Wrong: wrong, Moves: []classicMove{}, Deadlocked: present(o.Blocked)}
+	doc := classicResult{Schema: 1, Name: p.name, Wrong: wrong, Moves: []classicMove{}, Deadlocked: present(o.Blocked)}
 	for _, m := range s.Moves {
 		doc.Moves = append(doc.Moves, classicMove(m))
 	}
@@ -131,7 +131,7 @@ func (p classic) play(wrong bool, random *rand.Rand) *solution {
 				classicLine(w, i, m)
 			}
 		},
-		scenes: func(f *film) { classicScenes(f, p.problem(wrong), doc) },
+		scenes: func(f *animation) { classicScenes(f, p.problem(wrong), doc) },
 		steps:  len(doc.Moves),
 		step: func(w io.Writer, i int) {
 			classicLine(w, i, doc.Moves[i])
@@ -154,11 +154,11 @@ func (p classic) play(wrong bool, random *rand.Rand) *solution {
 }
 
 // problem describes the actors and their script.
-func (p classic) problem(wrong bool) string {
+func (p classicProblem) problem(wrong bool) string {
 	return fmt.Sprintf("%d %s: %s", p.n, p.actors, map[bool]string{false: p.right, true: p.wrong}[wrong])
 }
 
-func classicEnd(d classicDoc) string {
+func classicEnd(d classicResult) string {
 	if len(d.Deadlocked) == 0 {
 		return fmt.Sprintf("all are done after %s", cli.Count(len(d.Moves), "step"))
 	}

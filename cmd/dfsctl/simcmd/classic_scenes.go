@@ -6,7 +6,7 @@ import (
 )
 
 // classicScenes draws the last move of each actor, and the queue of everything that an actor ever waits for.
-func classicScenes(f *film, problem string, d classicDoc) {
+func classicScenes(f *animation, problem string, d classicResult) {
 	var actors, wanted []string
 	for _, m := range d.Moves[:min(len(d.Moves), mostScenes)] {
 		actors = union(actors, m.Who)
@@ -24,16 +24,16 @@ func classicScenes(f *film, problem string, d classicDoc) {
 	for i, m := range d.Moves {
 		last[m.Who] = m.What
 		waiting := classicWaiting(d.Moves[:i+1])
-		s := scene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, warn), Figures: problem,
-			Grid: &grid{Heads: []string{"actor", "last move"}}}
+		s := labScene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, warn), Figures: problem,
+			Grid: &sceneGrid{Heads: []string{"actor", "last move"}}}
 
 		for _, who := range actors {
-			move := mark{Text: last[who], Tone: toneIf(who == m.Who, changed)}
+			move := sceneLabel{Text: last[who], Tone: toneIf(who == m.Who, changed)}
 			if slices.Contains(waiting, who) {
 				move.Note = "waits"
 				move.Tone = warn
 			}
-			s.Grid.Rows = append(s.Grid.Rows, []mark{f.named(who), move})
+			s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{f.named(who), move})
 		}
 
 		for _, what := range wanted {

@@ -45,60 +45,60 @@ does with each request; a process is older than those that the trace names later
 	}
 }
 
-type deadlockDoc struct {
-	Schema        int            `json:"schema"`
-	Deadlocked    []string       `json:"deadlocked"`
-	BlockedBehind []string       `json:"blocked_behind"`
-	Cycles        [][]string     `json:"cycles"`
-	Waits         []deadlockEdge `json:"waits"`
-	Victims       []string       `json:"victims"` // processes to end
-	Chase         *deadlockChase `json:"chase,omitempty"`
-	Prevention    *deadlockRule  `json:"prevention,omitempty"`
+type deadlockResult struct {
+	Schema        int               `json:"schema"`
+	Deadlocked    []string          `json:"deadlocked"`
+	BlockedBehind []string          `json:"blocked_behind"`
+	Cycles        [][]string        `json:"cycles"`
+	Waits         []waitEdge        `json:"waits"`
+	Victims       []string          `json:"victims"` // processes to end
+	Chase         *chaseResult      `json:"chase,omitempty"`
+	Prevention    *preventionResult `json:"prevention,omitempty"`
 }
 
-// deadlockRule is the result of --prevent.
-type deadlockRule struct {
-	Rule       string            `json:"rule"`
-	Meetings   []deadlockMeeting `json:"meetings"`
-	RolledBack []string          `json:"rolled_back"`
+// preventionResult is the result of --prevent.
+type preventionResult struct {
+	Rule       string               `json:"rule"`
+	Meetings   []preventionDecision `json:"meetings"`
+	RolledBack []string             `json:"rolled_back"`
 }
 
-type deadlockMeeting struct {
+type preventionDecision struct {
 	Process  string  `json:"process"`
 	Resource string  `json:"resource"`
 	Holder   *string `json:"holder"`  // null if the resource was free
 	Outcome  string  `json:"outcome"` // takes, wait, die, wound
 }
 
-// deadlockChase is the result of --chase.
-type deadlockChase struct {
-	Initiator string          `json:"initiator"`
-	Probes    []deadlockProbe `json:"probes"` // in the order of delivery
-	Declared  bool            `json:"declared"`
+// chaseResult is the result of --chase.
+type chaseResult struct {
+	Initiator string       `json:"initiator"`
+	Probes    []chaseProbe `json:"probes"` // in the order of delivery
+	Declared  bool         `json:"declared"`
 }
 
-type deadlockProbe struct {
+type chaseProbe struct {
 	Initiator string `json:"initiator"`
 	From      string `json:"from"`
 	To        string `json:"to"`
 }
 
-type deadlockEdge struct {
+type waitEdge struct {
 	From     string `json:"from"`
 	To       string `json:"to"`
 	Resource string `json:"resource"`
 }
 
-func newDeadlockDoc(g *waitfor.Graph) deadlockDoc {
+func newDeadlockDoc(g *waitfor.Graph) deadlockResult {
 	r := g.Analyse()
-	d := deadlockDoc{Schema: 1, Deadlocked: present(r.Deadlocked), BlockedBehind: present(r.BlockedBehind),
+	d := deadlockResult{Schema: 1, Deadlocked: present(r.Deadlocked), BlockedBehind: present(r.BlockedBehind),
 		Cycles: r.Cycles,
-		Waits:  []deadlockEdge{}, Victims: present(g.Victims())}
+		Waits:  []waitEdge{}, Victims: present(g.Victims())}
 	if d.Cycles == nil {
 		d.Cycles = [][]string{}
 	}
 	for _, e := range g.Edges() {
-		d.Waits = append(d.Waits, deadlockEdge{e.From, e.To, e.Over})
+		d.Waits = append(d.Waits, waitEdge{e.From, e.To, e.Over})
 	}
 	return d
 }
@@ -151,7 +151,7 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 
 	dot, _ := f.GetBool("dot")
 	if dot {
-		show = func(w io.Writer, _ deadlockDoc) { _ = g.WriteDOT(w) }
+		show = func(w io.Writer, _ deadlockResult) { _ = g.WriteDOT(w) }
 	}
 
 	return &solution{
@@ -161,8 +161,8 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 		bare:    dot,
 		chart:   func(w io.Writer) { deadlockEdges(w, doc) },
 		picture: func() *draw.Picture { return g.SVG("wait-for graph") },
-		sheet:   func() *sheet { return deadlockSheet(lines) },
-		scenes:  func(f *film) { deadlockScenes(f, lines, g, doc) },
+		sheet:   func() *problemSheet { return deadlockSheet(lines) },
+		scenes:  func(f *animation) { deadlockScenes(f, lines, g, doc) },
 		steps:   len(lines),
 		step: func(w io.Writer, i int) {
 			var part strings.Builder
@@ -196,7 +196,7 @@ func names(want []string) func(string) bool {
 }
 
 // chase lets a process send probes along the waits of g until all are delivered.
-func chase(g *waitfor.Graph, initiator string) (*deadlockChase, error) {
+func chase(g *waitfor.Graph, initiator string) (*chaseResult, error) {
 	if !slices.Contains(g.Processes(), initiator) {
 		return nil, fmt.Errorf("--chase %s: no such process in the trace", initiator)
 	}
@@ -207,9 +207,9 @@ func chase(g *waitfor.Graph, initiator string) (*deadlockChase, error) {
 	}
 	sites.Chase(initiator)
 
-	d := &deadlockChase{Initiator: initiator, Probes: []deadlockProbe{}}
+	d := &chaseResult{Initiator: initiator, Probes: []chaseProbe{}}
 	for _, p := range sites.Run() {
-		d.Probes = append(d.Probes, deadlockProbe{p.Initiator, p.From, p.To})
+		d.Probes = append(d.Probes, chaseProbe{p.Initiator, p.From, p.To})
 	}
 	d.Declared = slices.Contains(sites.Declared(), initiator)
 	return d, nil
@@ -220,15 +220,15 @@ var rules = map[string]func(a, b waitfor.Stamp) waitfor.Verdict{"wait-die": wait
 	"wound-wait": waitfor.WoundWait}
 
 // prevent carries out the requests of g under a rule.
-func prevent(g *waitfor.Graph, rule string) (*deadlockRule, error) {
+func prevent(g *waitfor.Graph, rule string) (*preventionResult, error) {
 	if rules[rule] == nil {
 		return nil, fmt.Errorf("--prevent %s: wait-die or wound-wait", rule)
 	}
 
 	p := g.Prevent(rules[rule])
-	d := &deadlockRule{Rule: rule, Meetings: []deadlockMeeting{}, RolledBack: present(p.RolledBack)}
+	d := &preventionResult{Rule: rule, Meetings: []preventionDecision{}, RolledBack: present(p.RolledBack)}
 	for _, m := range p.Meetings {
-		meeting := deadlockMeeting{Process: m.Process, Resource: m.Resource,
+		meeting := preventionDecision{Process: m.Process, Resource: m.Resource,
 			Outcome: cmp.Or(string(m.Verdict), "takes")}
 		if m.Holder != "" {
 			meeting.Holder = &m.Holder
@@ -238,7 +238,7 @@ func prevent(g *waitfor.Graph, rule string) (*deadlockRule, error) {
 	return d, nil
 }
 
-func deadlockEdges(w io.Writer, d deadlockDoc) {
+func deadlockEdges(w io.Writer, d deadlockResult) {
 	for _, e := range d.Waits {
 		mark := ""
 		if slices.Contains(d.Deadlocked, e.From) && slices.Contains(d.Deadlocked, e.To) {
@@ -248,7 +248,7 @@ func deadlockEdges(w io.Writer, d deadlockDoc) {
 	}
 }
 
-func deadlockText(w io.Writer, d deadlockDoc) {
+func deadlockText(w io.Writer, d deadlockResult) {
 	defer func() {
 		chaseText(w, d.Chase)
 		preventText(w, d.Prevention)
@@ -267,7 +267,7 @@ func deadlockText(w io.Writer, d deadlockDoc) {
 	fmt.Fprintf(w, "to break it, end %s\n", strings.Join(d.Victims, ", "))
 }
 
-func chaseText(w io.Writer, d *deadlockChase) {
+func chaseText(w io.Writer, d *chaseResult) {
 	if d == nil {
 		return
 	}
@@ -281,7 +281,7 @@ func chaseText(w io.Writer, d *deadlockChase) {
 	}
 }
 
-func preventText(w io.Writer, d *deadlockRule) {
+func preventText(w io.Writer, d *preventionResult) {
 	if d == nil {
 		return
 	}
@@ -294,16 +294,16 @@ func preventText(w io.Writer, d *deadlockRule) {
 	}
 }
 
-func (m deadlockMeeting) String() string {
-	switch waitfor.Verdict(m.Outcome) {
+func (d preventionDecision) String() string {
+	switch waitfor.Verdict(d.Outcome) {
 	case waitfor.Wait:
-		return fmt.Sprintf("%s waits for %s, which %s holds", m.Process, m.Resource, *m.Holder)
+		return fmt.Sprintf("%s waits for %s, which %s holds", d.Process, d.Resource, *d.Holder)
 	case waitfor.Die:
-		return fmt.Sprintf("%s wants %s, which the older %s holds: %[1]s is rolled back", m.Process, m.Resource,
-			*m.Holder)
+		return fmt.Sprintf("%s wants %s, which the older %s holds: %[1]s is rolled back", d.Process, d.Resource,
+			*d.Holder)
 	case waitfor.Wound:
-		return fmt.Sprintf("%s wants %s, which the younger %s holds: %[3]s is rolled back", m.Process, m.Resource,
-			*m.Holder)
+		return fmt.Sprintf("%s wants %s, which the younger %s holds: %[3]s is rolled back", d.Process, d.Resource,
+			*d.Holder)
 	}
-	return fmt.Sprintf("%s takes %s", m.Process, m.Resource)
+	return fmt.Sprintf("%s takes %s", d.Process, d.Resource)
 }

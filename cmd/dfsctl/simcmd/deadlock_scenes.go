@@ -11,9 +11,9 @@ import (
 	"dfs/osmodel/waitfor"
 )
 
-func deadlockSheet(lines []trace.Line) *sheet {
+func deadlockSheet(lines []trace.Line) *problemSheet {
 	facts := []string{"holds", "wants"}
-	s := &sheet{Columns: []sheetColumn{{Name: "process", For: facts},
+	s := &problemSheet{Columns: []sheetColumn{{Name: "process", For: facts},
 		{Name: "relation", Choices: []string{"holds", "wants", "has"}}, {Name: "resource"}, {Name: "instances"}}}
 	for _, l := range lines {
 		row := []string{l.Word(0), l.Word(1), l.Word(2), l.Word(3)}
@@ -25,26 +25,26 @@ func deadlockSheet(lines []trace.Line) *sheet {
 	return s
 }
 
-// vertex is a process or a resource. The two may have the same name.
-type vertex struct {
+// graphVertex is a process or a resource. The two may have the same name.
+type graphVertex struct {
 	name     string
 	resource bool
 }
 
-// layout has the places of the vertices, which stay the same in all scenes.
-type layout []vertex
+// graphLayout has the places of the vertices, which stay the same in all scenes.
+type graphLayout []graphVertex
 
 // layoutOf follows the edges of the last graph depth first, so that the members of a cycle are neighbours. It stops
 // when there are too many vertices to draw.
-func layoutOf(lines []trace.Line) (order layout) {
-	next := map[vertex][]vertex{}
-	var all []vertex
+func layoutOf(lines []trace.Line) (order graphLayout) {
+	next := map[graphVertex][]graphVertex{}
+	var all []graphVertex
 	for _, l := range lines {
-		from := vertex{l.Words[0], false}
-		to := vertex{l.Words[2], true}
+		from := graphVertex{l.Words[0], false}
+		to := graphVertex{l.Words[2], true}
 		switch l.Words[1] {
 		case "has":
-			all = append(all, vertex{l.Words[0], true})
+			all = append(all, graphVertex{l.Words[0], true})
 			continue
 		case "holds":
 			from, to = to, from
@@ -53,8 +53,8 @@ func layoutOf(lines []trace.Line) (order layout) {
 		all = append(all, from, to)
 	}
 
-	var visit func(v vertex)
-	visit = func(v vertex) {
+	var visit func(v graphVertex)
+	visit = func(v graphVertex) {
 		if len(order) > mostDrawn || slices.Contains(order, v) {
 			return
 		}
@@ -70,15 +70,15 @@ func layoutOf(lines []trace.Line) (order layout) {
 	return order
 }
 
-func (l layout) processes() layout {
-	return slices.DeleteFunc(slices.Clone(l), func(v vertex) bool { return v.resource })
+func (l graphLayout) processes() graphLayout {
+	return slices.DeleteFunc(slices.Clone(l), func(v graphVertex) bool { return v.resource })
 }
 
 // graph returns the vertices without edges. Those that are not known yet are faint.
-func (l layout) graph(name string, known func(vertex) bool, d deadlockDoc) graph {
-	g := graph{Name: name, Edges: []edge{}}
+func (l graphLayout) graph(name string, known func(graphVertex) bool, d deadlockResult) sceneGraph {
+	g := sceneGraph{Name: name, Edges: []graphEdge{}}
 	for _, v := range l {
-		n := node{mark{Text: v.name, Tone: toneIf(!known(v), faint)}, v.resource}
+		n := graphNode{sceneLabel{Text: v.name, Tone: toneIf(!known(v), faint)}, v.resource}
 		if !v.resource {
 			n.Tone = cmp.Or(toneIf(slices.Contains(d.Deadlocked, v.name), bad),
 				toneIf(slices.Contains(d.BlockedBehind, v.name), warn), n.Tone)
@@ -89,18 +89,18 @@ func (l layout) graph(name string, known func(vertex) bool, d deadlockDoc) graph
 }
 
 // fact returns the edge of the allocation graph for "process verb resource".
-func (l layout) fact(process, verb, resource string, m mark) edge {
-	p := slices.Index(l, vertex{process, false})
-	r := slices.Index(l, vertex{resource, true})
+func (l graphLayout) fact(process, verb, resource string, m sceneLabel) graphEdge {
+	p := slices.Index(l, graphVertex{process, false})
+	r := slices.Index(l, graphVertex{resource, true})
 	if verb == "holds" {
-		return edge{m, r, p, false}
+		return graphEdge{m, r, p, false}
 	}
-	return edge{m, p, r, true}
+	return graphEdge{m, p, r, true}
 }
 
 // deadlockScenes draws the graph as it grows by each line, and then the probes of --chase. With --prevent it draws the
 // requests under that rule instead.
-func deadlockScenes(f *film, lines []trace.Line, last *waitfor.Graph, d deadlockDoc) {
+func deadlockScenes(f *animation, lines []trace.Line, last *waitfor.Graph, d deadlockResult) {
 	places := layoutOf(lines)
 	if f.tooMany(len(places), "processes and resources") {
 		return
@@ -132,12 +132,12 @@ func deadlockScenes(f *film, lines []trace.Line, last *waitfor.Graph, d deadlock
 
 // graphScene draws the resource allocation graph and the wait-for graph. The edges between process and resource are
 // changed, and those on a cycle are bad.
-func graphScene(places layout, g *waitfor.Graph, process, resource string) scene {
+func graphScene(places graphLayout, g *waitfor.Graph, process, resource string) labScene {
 	d := newDeadlockDoc(g)
-	known := map[vertex]bool{}
-	waits := map[[2]string]tone{} // by either process and the resource
+	known := map[graphVertex]bool{}
+	waits := map[[2]string]colourTone{} // by either process and the resource
 	circle := places.processes()
-	var edges, facts []edge
+	var edges, facts []graphEdge
 
 	for _, e := range g.Edges() {
 		t := toneIf(e.Over == resource && (e.From == process || e.To == process), changed)
@@ -145,23 +145,24 @@ func graphScene(places layout, g *waitfor.Graph, process, resource string) scene
 			t = bad
 			waits[[2]string{e.From, e.Over}], waits[[2]string{e.To, e.Over}] = bad, bad
 		}
-		edges = append(edges, edge{mark{Text: e.Over, Tone: t}, slices.Index(circle, vertex{e.From, false}),
-			slices.Index(circle, vertex{e.To, false}), false})
+		edges = append(edges, graphEdge{sceneLabel{Text: e.Over, Tone: t},
+			slices.Index(circle, graphVertex{e.From, false}),
+			slices.Index(circle, graphVertex{e.To, false}), false})
 	}
 
 	for _, p := range g.Processes() {
-		known[vertex{p, false}] = true
+		known[graphVertex{p, false}] = true
 		for k, resources := range [][]string{g.Held(p), g.Wanted(p)} {
 			for _, r := range resources {
-				known[vertex{r, true}] = true
+				known[graphVertex{r, true}] = true
 				t := cmp.Or(waits[[2]string{p, r}], toneIf(p == process && r == resource, changed))
-				facts = append(facts, places.fact(p, []string{"holds", "wants"}[k], r, mark{Tone: t}))
+				facts = append(facts, places.fact(p, []string{"holds", "wants"}[k], r, sceneLabel{Tone: t}))
 			}
 		}
 	}
-	isKnown := func(v vertex) bool { return known[v] }
-	s := scene{Tone: toneIf(len(d.Deadlocked) > 0, bad), Figures: sentence(func(w io.Writer) { deadlockText(w, d) }),
-		Graphs: []graph{places.graph("resource allocation graph", isKnown, d),
+	isKnown := func(v graphVertex) bool { return known[v] }
+	s := labScene{Tone: toneIf(len(d.Deadlocked) > 0, bad), Figures: sentence(func(w io.Writer) { deadlockText(w, d) }),
+		Graphs: []sceneGraph{places.graph("resource allocation graph", isKnown, d),
 			circle.graph("wait-for graph", isKnown, d)}}
 	s.Graphs[0].Edges = append(s.Graphs[0].Edges, facts...)
 	s.Graphs[1].Edges = append(s.Graphs[1].Edges, edges...)
@@ -181,7 +182,7 @@ func reaches(edges []waitfor.Edge, from, to string) bool {
 	return slices.Contains(seen, to)
 }
 
-func chaseScenes(f *film, places layout, g *waitfor.Graph, c *deadlockChase) {
+func chaseScenes(f *animation, places graphLayout, g *waitfor.Graph, c *chaseResult) {
 	circle := places.processes()
 	sent := f.queue("probes")
 	for _, p := range c.Probes {
@@ -192,21 +193,21 @@ func chaseScenes(f *film, places layout, g *waitfor.Graph, c *deadlockChase) {
 		for i, e := range s.Graphs[1].Edges {
 			s.Graphs[1].Edges[i].Tone = toneIf(circle[e.From].name == p.From && circle[e.To].name == p.To, changed)
 		}
-		s.Queues = []queue{{sent.Name, append(slices.Clone(sent.Items), mark{Text: text, Tone: changed})}}
-		sent.Items = append(sent.Items, mark{Text: text})
+		s.Queues = []sceneQueue{{sent.Name, append(slices.Clone(sent.Items), sceneLabel{Text: text, Tone: changed})}}
+		sent.Items = append(sent.Items, sceneLabel{Text: text})
 		if !f.add(s) {
 			return
 		}
 	}
 
 	s := graphScene(places, g, "", "")
-	s.Text = sentence(func(w io.Writer) { chaseText(w, &deadlockChase{Initiator: c.Initiator, Declared: c.Declared}) })
+	s.Text = sentence(func(w io.Writer) { chaseText(w, &chaseResult{Initiator: c.Initiator, Declared: c.Declared}) })
 	s.Tone = toneIf(c.Declared, bad)
-	s.Queues = []queue{sent}
+	s.Queues = []sceneQueue{sent}
 	f.add(s)
 }
 
-func preventionScenes(f *film, places layout, lines []trace.Line, last *waitfor.Graph, d *deadlockRule) {
+func preventionScenes(f *animation, places graphLayout, lines []trace.Line, last *waitfor.Graph, d *preventionResult) {
 	start := waitfor.NewGraph()
 	for _, p := range last.Processes() {
 		for _, r := range last.Held(p) {
@@ -217,12 +218,12 @@ func preventionScenes(f *film, places layout, lines []trace.Line, last *waitfor.
 	age := f.queue("oldest first")
 	rolledBack := f.queue("rolled back")
 	for _, p := range last.Processes() {
-		age.Items = append(age.Items, mark{Text: p})
+		age.Items = append(age.Items, sceneLabel{Text: p})
 	}
 
 	s := graphScene(places, start, "", "")
 	s.Text = d.Rule + ": nobody has made a request yet"
-	s.Queues = []queue{age, rolledBack}
+	s.Queues = []sceneQueue{age, rolledBack}
 	f.add(s)
 
 	i := 0
@@ -230,11 +231,11 @@ func preventionScenes(f *film, places layout, lines []trace.Line, last *waitfor.
 		s := graphScene(places, g, m.Process, m.Resource)
 		victim := map[waitfor.Verdict]string{waitfor.Die: m.Process, waitfor.Wound: m.Holder}[m.Verdict]
 		if victim != "" {
-			rolledBack.Items = append(rolledBack.Items, mark{Text: victim, Tone: warn})
+			rolledBack.Items = append(rolledBack.Items, sceneLabel{Text: victim, Tone: warn})
 			s.Tone = warn
 		}
 		s.Text = d.Meetings[i].String()
-		s.Queues = []queue{age, rolledBack}
+		s.Queues = []sceneQueue{age, rolledBack}
 		s.Row = 1 + slices.IndexFunc(lines, func(l trace.Line) bool {
 			return slices.Equal(l.Words, []string{m.Process, "wants", m.Resource})
 		})

@@ -41,8 +41,8 @@ func solveInstances(f *pflag.FlagSet, text string) (*solution, error) {
 		text:    func(w io.Writer) { instancesText(w, doc, finish) },
 		chart:   func(w io.Writer) { instancesTable(w, s) },
 		picture: func() *draw.Picture { return instancesPicture(s, doc, finish) },
-		sheet:   func() *sheet { return deadlockSheet(lines) },
-		scenes:  func(f *film) { instancesScenes(f, lines, s) },
+		sheet:   func() *problemSheet { return deadlockSheet(lines) },
+		scenes:  func(f *animation) { instancesScenes(f, lines, s) },
 		steps:   len(lines),
 		step: func(w io.Writer, i int) {
 			fmt.Fprintln(w, lines[i])
@@ -70,10 +70,11 @@ func snapshotAfter(lines []trace.Line, i int) (banker.Snapshot, error) {
 }
 
 // newInstancesDoc analyses s. It also returns the order in which processes can finish.
-func newInstancesDoc(s banker.Snapshot) (deadlockDoc, []string) {
+func newInstancesDoc(s banker.Snapshot) (deadlockResult, []string) {
 	deadlocked, behind, finish := s.Analyse()
-	d := deadlockDoc{Schema: 1, Deadlocked: present(deadlocked), BlockedBehind: present(behind), Cycles: [][]string{},
-		Waits: []deadlockEdge{}, Victims: present(banker.Recover(s.Available, s.Holders))}
+	d := deadlockResult{Schema: 1, Deadlocked: present(deadlocked), BlockedBehind: present(behind),
+		Cycles: [][]string{},
+		Waits:  []waitEdge{}, Victims: present(banker.Recover(s.Available, s.Holders))}
 	for _, h := range s.Holders {
 		for k, want := range h.Request {
 			if want <= s.Available[k] {
@@ -81,7 +82,7 @@ func newInstancesDoc(s banker.Snapshot) (deadlockDoc, []string) {
 			}
 			for _, o := range s.Holders {
 				if o.Allocated[k] > 0 && o.ID != h.ID {
-					d.Waits = append(d.Waits, deadlockEdge{h.ID, o.ID, s.Resources[k]})
+					d.Waits = append(d.Waits, waitEdge{h.ID, o.ID, s.Resources[k]})
 				}
 			}
 		}
@@ -89,7 +90,7 @@ func newInstancesDoc(s banker.Snapshot) (deadlockDoc, []string) {
 	return d, finish
 }
 
-func instancesText(w io.Writer, d deadlockDoc, finish []string) {
+func instancesText(w io.Writer, d deadlockResult, finish []string) {
 	if len(d.Deadlocked) == 0 {
 		fmt.Fprintln(w, "no deadlock")
 	} else {
@@ -117,7 +118,7 @@ func instancesTable(w io.Writer, s banker.Snapshot) {
 }
 
 // instancesPicture draws the matrices and the order in which processes finish.
-func instancesPicture(s banker.Snapshot, d deadlockDoc, finish []string) *draw.Picture {
+func instancesPicture(s banker.Snapshot, d deadlockResult, finish []string) *draw.Picture {
 	rows := [][]string{}
 	var fills []string
 	for _, h := range s.Holders[:min(len(s.Holders), 100)] {

@@ -12,7 +12,7 @@ import (
 
 // instancesScenes draws the graph and the matrices as they grow by each line. Then the detection algorithm lets one
 // process finish at a time.
-func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
+func instancesScenes(f *animation, lines []trace.Line, last banker.Snapshot) {
 	places := layoutOf(lines)
 	if f.tooMany(len(places), "processes and resources") {
 		return
@@ -23,7 +23,7 @@ func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
 		if err != nil || l.Words[1] == "has" {
 			continue
 		}
-		s := snapshotScene(f, places, now, deadlockDoc{}, nil, l)
+		s := snapshotScene(f, places, now, deadlockResult{}, nil, l)
 		s.Text = strings.Join(l.Words, " ")
 		s.Row = i + 1
 		if !f.add(s) {
@@ -32,7 +32,7 @@ func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
 	}
 
 	d, finish := newInstancesDoc(last)
-	turns := []turn{}
+	turns := []finishTurn{}
 	work := last.Available
 	for _, id := range finish {
 		h := last.Holders[slices.IndexFunc(last.Holders, func(h banker.Holder) bool { return h.ID == id })]
@@ -40,8 +40,8 @@ func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
 		for k, n := range h.Allocated {
 			after[k] += n
 		}
-		turns = append(turns, turn{id, after})
-		s := snapshotScene(f, places, last, deadlockDoc{}, turns, trace.Line{})
+		turns = append(turns, finishTurn{id, after})
+		s := snapshotScene(f, places, last, deadlockResult{}, turns, trace.Line{})
 		s.Text = fmt.Sprintf("%s can finish: its request %s fits into work %s, and it gives back %s", id,
 			vector(h.Request), vector(work), vector(h.Allocated))
 		f.add(s)
@@ -58,25 +58,27 @@ func instancesScenes(f *film, lines []trace.Line, last banker.Snapshot) {
 }
 
 // snapshotScene draws a state. A process that has had its turn loses its edges, as in the reduction of a graph.
-func snapshotScene(f *film, places layout, now banker.Snapshot, d deadlockDoc, turns []turn, line trace.Line) scene {
-	g := places.graph("resource allocation graph", func(v vertex) bool {
+func snapshotScene(
+	f *animation, places graphLayout, now banker.Snapshot, d deadlockResult, turns []finishTurn, line trace.Line,
+) labScene {
+	g := places.graph("resource allocation graph", func(v graphVertex) bool {
 		if v.resource {
 			return slices.Contains(now.Resources, v.name)
 		}
 		return slices.ContainsFunc(now.Holders, func(h banker.Holder) bool { return h.ID == v.name })
 	}, d)
 	for k, r := range now.Resources {
-		g.Nodes[slices.Index(places, vertex{r, true})].Note = fmt.Sprint(now.Total[k])
+		g.Nodes[slices.Index(places, graphVertex{r, true})].Note = fmt.Sprint(now.Total[k])
 	}
 
 	types := " (" + strings.Join(now.Resources, " ") + ")"
-	matrices := &grid{Heads: []string{"process", "allocation" + types, "request" + types, "work after it"}}
+	matrices := &sceneGrid{Heads: []string{"process", "allocation" + types, "request" + types, "work after it"}}
 	for _, h := range now.Holders {
-		row := []mark{f.named(h.ID), {Text: vector(h.Allocated)},
+		row := []sceneLabel{f.named(h.ID), {Text: vector(h.Allocated)},
 			{Text: vector(h.Request), Tone: toneIf(slices.Contains(d.Deadlocked, h.ID), bad)}, turnMark(turns, h.ID)}
 		matrices.Rows = append(matrices.Rows, row)
 		if row[3].Text != "" {
-			g.Nodes[slices.Index(places, vertex{h.ID, false})].Tone = good
+			g.Nodes[slices.Index(places, graphVertex{h.ID, false})].Tone = good
 			continue
 		}
 
@@ -88,11 +90,11 @@ func snapshotScene(f *film, places layout, now banker.Snapshot, d deadlockDoc, t
 			}
 			for k, n := range units {
 				if r := now.Resources[k]; n > 0 {
-					m := mark{Text: fmt.Sprint(n), Tone: toneIf(mine && r == line.Word(2), changed)}
+					m := sceneLabel{Text: fmt.Sprint(n), Tone: toneIf(mine && r == line.Word(2), changed)}
 					g.Edges = append(g.Edges, places.fact(h.ID, verb, r, m))
 				}
 			}
 		}
 	}
-	return scene{Graphs: []graph{g}, Grid: matrices, Queues: workQueues(f, now.Available, turns)}
+	return labScene{Graphs: []sceneGraph{g}, Grid: matrices, Queues: workQueues(f, now.Available, turns)}
 }

@@ -54,16 +54,16 @@ var ipcFlags = map[string][]string{
 	"signal": {ipc.MonitorObject}, "messages": {ipc.POSIXObject}, "bytes": {ipc.POSIXObject, ipc.SystemVObject},
 }
 
-// ipcDoc is the result of sim ipc. A monitor and a queue have different parts of it.
-type ipcDoc struct {
+// ipcResult is the result of sim ipc. A monitor and a queue have different parts of it.
+type ipcResult struct {
 	Schema int       `json:"schema"`
 	Object string    `json:"object"`
 	Steps  []ipcStep `json:"steps"`
-	*ipcMonitor
-	*ipcQueue
+	*ipcMonitorState
+	*ipcQueueState
 }
 
-type ipcMonitor struct {
+type ipcMonitorState struct {
 	Signal     string              `json:"signal"`
 	Inside     *string             `json:"inside"` // null if the monitor is free
 	Entry      []string            `json:"entry"`
@@ -71,7 +71,7 @@ type ipcMonitor struct {
 	Conditions map[string][]string `json:"conditions"`
 }
 
-type ipcQueue struct {
+type ipcQueueState struct {
 	Messages  []ipcMessage `json:"messages"`
 	Senders   []string     `json:"senders"`
 	Receivers []string     `json:"receivers"`
@@ -84,13 +84,13 @@ type ipcStep struct {
 	Message  *ipcMessage `json:"message"` // that was received; null if none
 	Error    *string     `json:"error"`
 	Errno    string      `json:"errno,omitempty"`
-	Woken    []ipcWake   `json:"woken"`
+	Woken    []ipcWakeup `json:"woken"`
 	Notified string      `json:"notified,omitempty"`
 
 	call string
 }
 
-type ipcWake struct {
+type ipcWakeup struct {
 	Who     string      `json:"who"`
 	Message *ipcMessage `json:"message"` // that it received; null if none
 	Errno   string      `json:"errno,omitempty"`
@@ -121,7 +121,8 @@ func (m *ipcMessage) String() string {
 
 func newIPCStep(object string, s ipc.Step) ipcStep {
 	doc := ipcStep{
-		Who: s.Who, Op: s.Verb, Outcome: "done", Woken: []ipcWake{}, Notified: s.Notify, call: callText(s.Call, object),
+		Who: s.Who, Op: s.Verb, Outcome: "done", Woken: []ipcWakeup{}, Notified: s.Notify,
+		call: callText(s.Call, object),
 	}
 
 	if s.Try {
@@ -141,7 +142,7 @@ func newIPCStep(object string, s ipc.Step) ipcStep {
 	}
 
 	for _, w := range s.Wakes {
-		wake := ipcWake{Who: w.Who, Errno: ipc.Errno(object, w.Err)}
+		wake := ipcWakeup{Who: w.Who, Errno: ipc.Errno(object, w.Err)}
 		if w.Message.Body != nil && w.Err == nil {
 			wake.Message = newIPCMessage(object, w.Message)
 		}
@@ -166,18 +167,19 @@ func callText(c ipc.Call, object string) string {
 }
 
 // setState puts the state of the object into the document.
-func (d *ipcDoc) setState(s ipc.State, signal string) {
-	if d.Object == ipc.MonitorObject {
-		d.ipcMonitor = &ipcMonitor{Signal: signal, Entry: present(s.Entry), Urgent: present(s.Urgent),
+func (r *ipcResult) setState(s ipc.State, signal string) {
+	if r.Object == ipc.MonitorObject {
+		r.ipcMonitorState = &ipcMonitorState{Signal: signal, Entry: present(s.Entry), Urgent: present(s.Urgent),
 			Conditions: s.Conditions}
 		if s.Inside != "" {
-			d.Inside = &s.Inside
+			r.Inside = &s.Inside
 		}
 		return
 	}
-	d.ipcQueue = &ipcQueue{Messages: []ipcMessage{}, Senders: present(s.Senders), Receivers: present(s.Receivers)}
+	r.ipcQueueState = &ipcQueueState{Messages: []ipcMessage{}, Senders: present(s.Senders),
+		Receivers: present(s.Receivers)}
 	for _, m := range s.Messages {
-		d.Messages = append(d.Messages, *newIPCMessage(d.Object, m))
+		r.Messages = append(r.Messages, *newIPCMessage(r.Object, m))
 	}
 }
 
@@ -220,8 +222,8 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 	}
 
 	// play returns the document after the first n calls. It shows each the document after every single call.
-	play := func(n int, each func(ipcDoc)) (ipcDoc, error) {
-		doc := ipcDoc{Schema: 1, Object: o.Object, Steps: []ipcStep{}}
+	play := func(n int, each func(ipcResult)) (ipcResult, error) {
+		doc := ipcResult{Schema: 1, Object: o.Object, Steps: []ipcStep{}}
 		object, err := ipc.NewObject(o)
 		if err != nil {
 			return doc, err
@@ -243,7 +245,7 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 	}
 
 	rows := func(n int) (rows [][]string) {
-		_, _ = play(min(n, len(calls)), func(d ipcDoc) { // it had no error above
+		_, _ = play(min(n, len(calls)), func(d ipcResult) { // it had no error above
 			s := d.Steps[len(d.Steps)-1]
 			rows = append(rows, []string{s.call, s.result(), strings.Join(d.state(), "; ")})
 		})
@@ -264,8 +266,8 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 		text:    func(w io.Writer) { ipcText(w, title, doc) },
 		chart:   func(w io.Writer) { columns(w, append([][]string{{"CALL", "RESULT", "STATE"}}, rows(len(calls))...)) },
 		picture: func() *draw.Picture { return ipcPicture(title, doc, rows(100)) },
-		sheet:   func() *sheet { return ipcSheet(o.Object, calls) },
-		scenes:  func(f *film) { ipcScenes(f, o, calls, title) },
+		sheet:   func() *problemSheet { return ipcSheet(o.Object, calls) },
+		scenes:  func(f *animation) { ipcScenes(f, o, calls, title) },
 		steps:   len(calls),
 		step: func(w io.Writer, i int) {
 			part, _ := play(i+1, nil) // it had no error above
@@ -279,7 +281,7 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 	}, nil
 }
 
-func ipcText(w io.Writer, title string, d ipcDoc) {
+func ipcText(w io.Writer, title string, d ipcResult) {
 	waits := 0
 	errors := 0
 	for _, s := range d.Steps {
@@ -327,45 +329,45 @@ func (s ipcStep) result() string {
 }
 
 // ipcState prints the state of the object, one part a line.
-func ipcState(w io.Writer, d ipcDoc) {
+func ipcState(w io.Writer, d ipcResult) {
 	for _, part := range d.state() {
 		fmt.Fprintln(w, part)
 	}
 }
 
 // state describes the object. The first part is there in every state.
-func (d ipcDoc) state() (parts []string) {
+func (r ipcResult) state() (parts []string) {
 	add := func(what string, who []string) {
 		if len(who) > 0 {
 			parts = append(parts, what+": "+strings.Join(who, ", "))
 		}
 	}
 
-	if d.ipcMonitor != nil {
+	if r.ipcMonitorState != nil {
 		inside := "nobody"
-		if d.Inside != nil {
-			inside = *d.Inside
+		if r.Inside != nil {
+			inside = *r.Inside
 		}
 		parts = append(parts, "inside: "+inside)
-		add("signallers that wait", d.Urgent)
-		add("wait to enter", d.Entry)
-		for _, name := range slices.Sorted(maps.Keys(d.Conditions)) {
-			add("wait for "+name, d.Conditions[name])
+		add("signallers that wait", r.Urgent)
+		add("wait to enter", r.Entry)
+		for _, name := range slices.Sorted(maps.Keys(r.Conditions)) {
+			add("wait for "+name, r.Conditions[name])
 		}
 		return parts
 	}
 
 	var messages []string
-	for _, m := range d.Messages {
+	for _, m := range r.Messages {
 		messages = append(messages, m.String())
 	}
 	parts = append(parts, "messages: "+cmp.Or(strings.Join(messages, ", "), "none"))
-	add("wait to send", d.Senders)
-	add("wait to receive", d.Receivers)
+	add("wait to send", r.Senders)
+	add("wait to receive", r.Receivers)
 	return parts
 }
 
-func ipcPicture(title string, d ipcDoc, rows [][]string) *draw.Picture {
+func ipcPicture(title string, d ipcResult, rows [][]string) *draw.Picture {
 	var fills []string
 	for i := range rows {
 		fill := map[string]string{"done": draw.Good, "waits": draw.Behind, "error": draw.Alarm}[d.Steps[i].Outcome]

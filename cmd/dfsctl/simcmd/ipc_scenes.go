@@ -7,11 +7,11 @@ import (
 	"dfs/osmodel/ipc"
 )
 
-func ipcSheet(object string, calls []ipc.Call) *sheet {
+func ipcSheet(object string, calls []ipc.Call) *problemSheet {
 	sends := []string{"send", "try-send"}
 	receives := []string{"receive", "try-receive"}
 	both := slices.Concat(sends, receives)
-	s := &sheet{Columns: []sheetColumn{{Name: "process"}}}
+	s := &problemSheet{Columns: []sheetColumn{{Name: "process"}}}
 	switch object {
 	case ipc.MonitorObject:
 		conditions := []string{"wait", "signal", "broadcast"}
@@ -48,7 +48,7 @@ func ipcSheet(object string, calls []ipc.Call) *sheet {
 }
 
 // ipcScenes draws the queues of the object before the first call and after each one.
-func ipcScenes(f *film, o ipc.Options, calls []ipc.Call, title string) {
+func ipcScenes(f *animation, o ipc.Options, calls []ipc.Call, title string) {
 	object, err := ipc.NewObject(o)
 	if err != nil {
 		return
@@ -70,10 +70,10 @@ func ipcScenes(f *film, o ipc.Options, calls []ipc.Call, title string) {
 	}
 
 	received := f.queue("received")
-	queues := func() []queue {
+	queues := func() []sceneQueue {
 		state := object.State()
 		if o.Object == ipc.MonitorObject {
-			all := []queue{f.queue("entry queue", state.Entry...), f.queue("inside", state.Inside)}
+			all := []sceneQueue{f.queue("entry queue", state.Entry...), f.queue("inside", state.Inside)}
 			if o.Signal == ipc.Hoare {
 				all = append(all, f.queue("signallers", state.Urgent...))
 			}
@@ -87,33 +87,33 @@ func ipcScenes(f *film, o ipc.Options, calls []ipc.Call, title string) {
 		for _, m := range state.Messages {
 			messages.Items = append(messages.Items, newIPCMessage(o.Object, m).mark())
 		}
-		return []queue{f.queue("wait to send", state.Senders...), messages,
+		return []sceneQueue{f.queue("wait to send", state.Senders...), messages,
 			f.queue("wait to receive", state.Receivers...), received}
 	}
 
 	receive := func(who string, m *ipcMessage) {
 		if m != nil {
-			received.Items = append(received.Items, mark{Text: m.Text, Note: "by " + who, Hue: f.named(who).Hue})
+			received.Items = append(received.Items, sceneLabel{Text: m.Text, Note: "by " + who, Hue: f.named(who).Hue})
 		}
 	}
 
-	f.add(scene{Text: title + ": before the first call", Queues: queues()})
+	f.add(labScene{Text: title + ": before the first call", Queues: queues()})
 	for i, c := range calls {
 		step := newIPCStep(o.Object, object.Do(c))
 		receive(step.Who, step.Message)
 		for _, w := range step.Woken {
 			receive(w.Who, w.Message)
 		}
-		if !f.add(scene{Text: step.call + ": " + step.result(), Row: i + 1, Queues: queues(),
-			Tone: map[string]tone{"waits": warn, "error": bad}[step.Outcome]}) {
+		if !f.add(labScene{Text: step.call + ": " + step.result(), Row: i + 1, Queues: queues(),
+			Tone: map[string]colourTone{"waits": warn, "error": bad}[step.Outcome]}) {
 			return
 		}
 	}
 }
 
-func (m *ipcMessage) mark() mark {
+func (m *ipcMessage) mark() sceneLabel {
 	if m.Priority != nil {
-		return mark{Text: m.Text, Note: fmt.Sprintf("priority %d", *m.Priority)}
+		return sceneLabel{Text: m.Text, Note: fmt.Sprintf("priority %d", *m.Priority)}
 	}
-	return mark{Text: m.Text, Note: fmt.Sprintf("type %d", *m.Type)}
+	return sceneLabel{Text: m.Text, Note: fmt.Sprintf("type %d", *m.Type)}
 }

@@ -51,16 +51,16 @@ text then has that unit, and no room between holes. A plain list of sizes alloca
 	}
 }
 
-type memDoc struct {
+type memResult struct {
 	Schema        int              `json:"schema"`
 	Fit           string           `json:"fit"`
 	Steps         []memStep        `json:"steps"`
 	Fragmentation memFragmentation `json:"fragmentation"`
 	Failed        int              `json:"failed"`
-	Slabs         *memSlabs        `json:"slabs,omitempty"` // only for slab
+	Slabs         *slabCounts      `json:"slabs,omitempty"` // only for slab
 }
 
-type memSlabs struct {
+type slabCounts struct {
 	Full    int `json:"full"`
 	Partial int `json:"partial"`
 	Empty   int `json:"empty"`
@@ -189,7 +189,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	memory := fresh()
 	r := replay(memory)
 	name, _ := f.GetString("fit")
-	doc := memDoc{Schema: 1, Fit: name}
+	doc := memResult{Schema: 1, Fit: name}
 	var addresses, inUnits []string
 	for _, op := range ops {
 		s := r.Do(op)
@@ -207,7 +207,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	doc.Fragmentation = memFragmentation{st.External, st.Internal, st.LargestHole, st.Holes, st.Free}
 	if s, ok := memory.(*alloc.Slab); ok {
 		full, partial, empty := s.Lists()
-		doc.Slabs = &memSlabs{full, partial, empty}
+		doc.Slabs = &slabCounts{full, partial, empty}
 	}
 	var fragmented int
 	doc.Failed, fragmented = r.Failed()
@@ -218,8 +218,8 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 		text:    func(w io.Writer) { memText(w, r, title, doc, fragmented) },
 		chart:   func(w io.Writer) { memChart(w, replay(fresh()), ops) },
 		picture: func() *draw.Picture { return alloc.SVG(replay(fresh()), ops, title) },
-		sheet:   func() *sheet { return memSheet(ops, unit) },
-		scenes: func(f *film) {
+		sheet:   func() *problemSheet { return memSheet(ops, unit) },
+		scenes: func(f *animation) {
 			f.LargestHole = unit.Text(st.LargestHole)
 			memScenes(f, replay(fresh()), ops, title)
 		},
@@ -301,7 +301,7 @@ func memLine(w io.Writer, r *alloc.Replay, s memStep) {
 	}
 }
 
-func memText(w io.Writer, r *alloc.Replay, title string, d memDoc, fragmented int) {
+func memText(w io.Writer, r *alloc.Replay, title string, d memResult, fragmented int) {
 	fr := d.Fragmentation
 	fmt.Fprintf(w, "%s: %d of %d steps fail\n", title, failures(d), len(d.Steps))
 	for _, s := range d.Steps {
@@ -317,7 +317,7 @@ func memText(w io.Writer, r *alloc.Replay, title string, d memDoc, fragmented in
 	}
 }
 
-func failures(d memDoc) (n int) {
+func failures(d memResult) (n int) {
 	for _, s := range d.Steps {
 		if s.Error != nil {
 			n++

@@ -7,8 +7,8 @@ import (
 	"dfs/osmodel/alloc"
 )
 
-func memSheet(ops []alloc.Op, unit alloc.Unit) *sheet {
-	s := &sheet{Columns: []sheetColumn{{Name: "request", Choices: []string{"allocate", "free", "compact"}},
+func memSheet(ops []alloc.Op, unit alloc.Unit) *problemSheet {
+	s := &problemSheet{Columns: []sheetColumn{{Name: "request", Choices: []string{"allocate", "free", "compact"}},
 		{Name: "name", For: []string{"allocate", "free"}, Unique: true}, {Name: "size", For: []string{"allocate"}}}}
 	for _, op := range ops {
 		size := ""
@@ -21,18 +21,18 @@ func memSheet(ops []alloc.Op, unit alloc.Unit) *sheet {
 }
 
 // memScenes draws the empty memory, and the memory after each request.
-func memScenes(f *film, r *alloc.Replay, ops []alloc.Op, title string) {
+func memScenes(f *animation, r *alloc.Replay, ops []alloc.Op, title string) {
 	size := r.Unit.Text
-	add := func(s scene, name, touched string) bool {
+	add := func(s labScene, name, touched string) bool {
 		blocks := r.Blocks()
 		if f.tooMany(len(blocks)/2, "blocks and as many holes") {
 			return false
 		}
 
-		s.Memory = &lane{Name: name}
+		s.Memory = &sceneLane{Name: name}
 		holes := f.queue("holes")
 		for _, b := range blocks {
-			m := mark{Text: size(b.Size), Tone: faint}
+			m := sceneLabel{Text: size(b.Size), Tone: faint}
 			if b.Used {
 				m = f.named(b.Name)
 				m.Note = size(b.Size)
@@ -41,25 +41,25 @@ func memScenes(f *film, r *alloc.Replay, ops []alloc.Op, title string) {
 					m.Note = size(b.Requested) + " of " + size(b.Size)
 				}
 			} else {
-				holes.Items = append(holes.Items, mark{Text: m.Text, Note: "at " + r.AddressText(b.Start)})
+				holes.Items = append(holes.Items, sceneLabel{Text: m.Text, Note: "at " + r.AddressText(b.Start)})
 			}
-			s.Memory.Pieces = append(s.Memory.Pieces, piece{m, b.Start, b.End()})
+			s.Memory.Pieces = append(s.Memory.Pieces, lanePiece{m, b.Start, b.End()})
 		}
 
 		f.label(*s.Memory, r.AddressText)
 		st := r.Stats()
-		s.Queues = []queue{holes}
+		s.Queues = []sceneQueue{holes}
 		s.Figures = fmt.Sprintf("%s; external fragmentation %.1f %%, internal %.1f %%",
 			freeText(r), 100*st.External, 100*st.Internal)
 		return f.add(s)
 	}
 
-	if !add(scene{Text: title + ": nothing is allocated yet"}, "start", "") {
+	if !add(labScene{Text: title + ": nothing is allocated yet"}, "start", "") {
 		return
 	}
 	for i, op := range ops {
 		step := r.Do(op)
-		s := scene{Text: sentence(func(w io.Writer) { memLine(w, r, newMemStep(step)) }), Row: i + 1}
+		s := labScene{Text: sentence(func(w io.Writer) { memLine(w, r, newMemStep(step)) }), Row: i + 1}
 		if len(step.Grant.Splits) > 0 {
 			s.Text += "; split into halves of " + commas(texts(step.Grant.Splits, size))
 		}

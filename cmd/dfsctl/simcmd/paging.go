@@ -49,7 +49,7 @@ shows each translation.`,
 	}
 }
 
-type pagingDoc struct {
+type pagingResult struct {
 	Schema     int          `json:"schema"`
 	Policy     string       `json:"policy"`
 	Frames     int          `json:"frames"`
@@ -94,7 +94,7 @@ func solvePaging(f *pflag.FlagSet, text string) (_ *solution, err error) {
 		return nil, err
 	}
 	s.notes = append(p.Notes, lookalikes("pages", p.Labels, func(name string) string { return name })...)
-	s.sheet = func() *sheet { return pagingSheet(f, p) }
+	s.sheet = func() *problemSheet { return pagingSheet(f, p) }
 	return s, nil
 }
 
@@ -121,7 +121,7 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 		return nil, err
 	}
 
-	doc := pagingDoc{Schema: 1, Policy: policy, Frames: frames, Faults: r.Faults, Hits: r.Hits,
+	doc := pagingResult{Schema: 1, Policy: policy, Frames: frames, Faults: r.Faults, Hits: r.Hits,
 		WriteBacks: r.WriteBacks, Labels: labels}
 	r.Labels = labels
 	for _, s := range r.Steps {
@@ -168,7 +168,7 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 		text:    func(w io.Writer) { pagingText(w, title, doc) },
 		chart:   chart,
 		picture: func() *draw.Picture { return r.SVG(title) },
-		scenes:  func(f *film) { pagingScenes(f, refs, doc, tlbs, title) },
+		scenes:  func(f *animation) { pagingScenes(f, refs, doc, tlbs, title) },
 		steps:   len(r.Steps),
 		step: func(w io.Writer, i int) {
 			part := r
@@ -197,7 +197,7 @@ func pagesOf(f *pflag.FlagSet, addresses []paging.Ref) ([]paging.Ref, error) {
 }
 
 // translate sends the addresses through TLB and tables, and adds the results to doc.
-func translate(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *pagingDoc,
+func translate(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *pagingResult,
 	see func(*paging.Space)) ([]paging.Translated, error) {
 	size, _ := f.GetInt64("page-bytes")
 	tlb, _ := f.GetInt("tlb")
@@ -305,7 +305,7 @@ func nanoseconds(ns float64) string {
 	return fmt.Sprintf("%.6g ns", ns)
 }
 
-func pagingText(w io.Writer, title string, d pagingDoc) {
+func pagingText(w io.Writer, title string, d pagingResult) {
 	fmt.Fprintf(w, "%s: %s, %s\n", title, cli.Count(d.Faults, "fault"), cli.Count(d.Hits, "hit"))
 	fmt.Fprintf(w, "%s of dirty pages; effective access time %s\n", cli.Count(d.WriteBacks, "write-back"),
 		nanoseconds(d.Access))
@@ -340,7 +340,7 @@ func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) 
 		return nil, err
 	}
 
-	doc := pagingDoc{Schema: 1, Policy: "working-set", Labels: labels}
+	doc := pagingResult{Schema: 1, Policy: "working-set", Labels: labels}
 	for i, s := range steps {
 		p := pagingStep{Page: s.Page, Fault: s.Fault, Write: refs[i].Write, Size: s.Size}
 		if s.Fault {
@@ -366,7 +366,7 @@ func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) 
 		text:    func(w io.Writer) { pagingText(w, title, doc) },
 		chart:   func(w io.Writer) { workingSetTable(w, refs, labels, window, len(refs)) },
 		picture: func() *draw.Picture { return workingSetPicture(title, doc) },
-		scenes:  func(f *film) { workingSetScenes(f, steps, doc, window) },
+		scenes:  func(f *animation) { workingSetScenes(f, steps, doc, window) },
 		steps:   len(steps),
 		step: func(w io.Writer, i int) {
 			pagingLine(w, doc.Steps[i], labels)
@@ -397,7 +397,7 @@ func workingSetTable(out io.Writer, refs []paging.Ref, labels paging.Labels, win
 }
 
 // workingSetPicture draws the size of the set as columns. Faults are red.
-func workingSetPicture(title string, d pagingDoc) *draw.Picture {
+func workingSetPicture(title string, d pagingResult) *draw.Picture {
 	const left, base, width = 60, 260, 22
 	shown := d.Steps[:min(len(d.Steps), 400)]
 	p := &draw.Picture{Width: max(420, left+width*float64(len(shown))+40), Height: base + 60}

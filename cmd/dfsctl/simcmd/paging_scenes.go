@@ -18,8 +18,8 @@ func referenceText(page string, write bool) string {
 	return page
 }
 
-func pagingSheet(f *pflag.FlagSet, p paging.Problem) *sheet {
-	s := &sheet{Columns: []sheetColumn{{Name: "pages"}}}
+func pagingSheet(f *pflag.FlagSet, p paging.Problem) *problemSheet {
+	s := &problemSheet{Columns: []sheetColumn{{Name: "pages"}}}
 	if f.Changed("page-bytes") {
 		s.Columns[0].Name = "addresses"
 	}
@@ -31,16 +31,17 @@ func pagingSheet(f *pflag.FlagSet, p paging.Problem) *sheet {
 
 // referenceScene returns the scene of reference i, with cells between the page and the mark of a fault. It counts the
 // faults.
-func referenceScene(d pagingDoc, i int, cells []mark, faults *int) scene {
+func referenceScene(d pagingResult, i int, cells []sceneLabel, faults *int) labScene {
 	step := d.Steps[i]
-	s := scene{Text: sentence(func(w io.Writer) { pagingLine(w, step, d.Labels) }), Tone: good, Row: i + 1}
-	foot := mark{}
+	s := labScene{Text: sentence(func(w io.Writer) { pagingLine(w, step, d.Labels) }), Tone: good, Row: i + 1}
+	foot := sceneLabel{}
 	if step.Fault {
 		*faults++
 		s.Tone = bad
-		foot = mark{Text: "F"}
+		foot = sceneLabel{Text: "F"}
 	}
-	s.Column = slices.Concat([]mark{{Text: referenceText(d.Labels.Text(step.Page), step.Write)}}, cells, []mark{foot})
+	s.Column = slices.Concat([]sceneLabel{{Text: referenceText(d.Labels.Text(step.Page), step.Write)}}, cells,
+		[]sceneLabel{foot})
 	s.Figures = fmt.Sprintf("so far %s, %s", cli.Count(*faults, "fault"), cli.Count(i+1-*faults, "hit"))
 	return s
 }
@@ -53,7 +54,7 @@ var pagingLegends = map[paging.Name]string{
 }
 
 // pagingScenes draws the frames after each reference. tlbs has the TLB after each one, if there is a TLB.
-func pagingScenes(f *film, refs []paging.Ref, d pagingDoc, tlbs [][]paging.Mapping, title string) {
+func pagingScenes(f *animation, refs []paging.Ref, d pagingResult, tlbs [][]paging.Mapping, title string) {
 	if f.tooMany(d.Frames, "frames") {
 		return
 	}
@@ -89,8 +90,8 @@ func pagingScenes(f *film, refs []paging.Ref, d pagingDoc, tlbs [][]paging.Mappi
 	})
 }
 
-func frameCells(policy paging.Name, m paging.Memory, labels paging.Labels, frames int) []mark {
-	cells := make([]mark, frames)
+func frameCells(policy paging.Name, m paging.Memory, labels paging.Labels, frames int) []sceneLabel {
+	cells := make([]sceneLabel, frames)
 	for k, frame := range m.Frames {
 		cells[k].Text = referenceText(labels.Text(frame.Page), frame.Dirty)
 		switch policy {
@@ -107,13 +108,13 @@ func frameCells(policy paging.Name, m paging.Memory, labels paging.Labels, frame
 }
 
 // policyQueues shows how the policy will choose its next victim after reference i.
-func policyQueues(policy paging.Name, m paging.Memory, labels paging.Labels, i int) []queue {
-	q := queue{Name: "oldest first"}
+func policyQueues(policy paging.Name, m paging.Memory, labels paging.Labels, i int) []sceneQueue {
+	q := sceneQueue{Name: "oldest first"}
 	if policy == paging.LRU {
 		q.Name = "least recent first"
 	}
 	for _, k := range m.Queue {
-		q.Items = append(q.Items, mark{Text: labels.Text(m.Frames[k].Page)})
+		q.Items = append(q.Items, sceneLabel{Text: labels.Text(m.Frames[k].Page)})
 	}
 	if policy == paging.OPT {
 		q.Name = "next use"
@@ -122,26 +123,27 @@ func policyQueues(policy paging.Name, m paging.Memory, labels paging.Labels, i i
 			if frame.Next >= 0 {
 				next = "in " + cli.Count(frame.Next-i, "step")
 			}
-			q.Items = append(q.Items, mark{Text: labels.Text(frame.Page), Note: next})
+			q.Items = append(q.Items, sceneLabel{Text: labels.Text(frame.Page), Note: next})
 		}
 	}
 	if q.Items == nil {
 		return nil
 	}
-	return []queue{q}
+	return []sceneQueue{q}
 }
 
-func tlbQueue(entries []paging.Mapping, page int64) queue {
-	q := queue{"TLB", []mark{}}
+func tlbQueue(entries []paging.Mapping, page int64) sceneQueue {
+	q := sceneQueue{"TLB", []sceneLabel{}}
 	for _, e := range entries {
-		q.Items = append(q.Items, mark{Text: fmt.Sprintf("page %d", e.Page), Note: fmt.Sprintf("frame %d", e.Frame),
+		q.Items = append(q.Items, sceneLabel{Text: fmt.Sprintf("page %d", e.Page),
+			Note: fmt.Sprintf("frame %d", e.Frame),
 			Tone: toneIf(e.Page == page, changed)})
 	}
 	return q
 }
 
 // workingSetScenes draws the set after each reference, in the order in which its pages came.
-func workingSetScenes(f *film, steps []paging.WorkingSetStep, d pagingDoc, window int) {
+func workingSetScenes(f *animation, steps []paging.WorkingSetStep, d pagingResult, window int) {
 	if f.tooMany(d.Frames, "frames") {
 		return
 	}
@@ -157,16 +159,16 @@ func workingSetScenes(f *film, steps []paging.WorkingSetStep, d pagingDoc, windo
 			mine = bad
 		}
 
-		cells := make([]mark, d.Frames)
+		cells := make([]sceneLabel, d.Frames)
 		for k, page := range set {
-			cells[k] = mark{Text: d.Labels.Text(page), Tone: toneIf(page == step.Page, mine)}
+			cells[k] = sceneLabel{Text: d.Labels.Text(page), Tone: toneIf(page == step.Page, mine)}
 		}
 
 		s := referenceScene(d, i, cells, &faults)
 		s.Figures += "; the set has " + cli.Count(step.Size, "page")
-		s.Queues = []queue{f.queue("window")}
+		s.Queues = []sceneQueue{f.queue("window")}
 		for _, before := range steps[max(0, i+1-window) : i+1] {
-			s.Queues[0].Items = append(s.Queues[0].Items, mark{Text: d.Labels.Text(before.Page)})
+			s.Queues[0].Items = append(s.Queues[0].Items, sceneLabel{Text: d.Labels.Text(before.Page)})
 		}
 		if !f.add(s) {
 			return

@@ -11,8 +11,8 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// quizDoc is the document of --quiz.
-type quizDoc struct {
+// quizResult is the document of --quiz.
+type quizResult struct {
 	Schema   int     `json:"schema"`
 	Problem  string  `json:"problem"`
 	Question string  `json:"question"`
@@ -26,7 +26,7 @@ func showQuiz(c *cobra.Command, text string, s *solution) error {
 		s.expected = cmp.Or(s.inUnits, s.expected)
 	}
 
-	doc := quizDoc{Schema: 1, Problem: withoutHints(text), Question: s.question}
+	doc := quizResult{Schema: 1, Problem: withoutHints(text), Question: s.question}
 	if c.Flags().Changed("answer") {
 		answer, _ := c.Flags().GetString("answer")
 		right := s.check(answer)

@@ -71,34 +71,34 @@ failures.`,
 	return c
 }
 
-type redundancyDoc struct {
-	Schema  int     `json:"schema"`
-	Layout  string  `json:"layout"`
-	Years   float64 `json:"years"`
-	Seed    uint64  `json:"seed"`
-	Peers   int     `json:"peers"` // at the end
-	Deaths  int     `json:"deaths"`
-	Lost    int64   `json:"lost_bytes"`
-	Fill    spread  `json:"fill_percent"`
+type redundancyResult struct {
+	Schema  int        `json:"schema"`
+	Layout  string     `json:"layout"`
+	Years   float64    `json:"years"`
+	Seed    uint64     `json:"seed"`
+	Peers   int        `json:"peers"` // at the end
+	Deaths  int        `json:"deaths"`
+	Lost    int64      `json:"lost_bytes"`
+	Fill    minMeanMax `json:"fill_percent"`
 	Traffic struct {
 		Written    int64 `json:"written"`
 		Converted  int64 `json:"converted"`
 		Repaired   int64 `json:"repaired"`
 		Rebalanced int64 `json:"rebalanced"`
 	} `json:"traffic_bytes"`
-	Repair *spread           `json:"repair_seconds"` // from a death until its repair ends; null: nobody died
-	Loss   *lossDoc          `json:"loss"`           // null with --runs 0 or without failures
+	Repair *minMeanMax       `json:"repair_seconds"` // from a death until its repair ends; null: nobody died
+	Loss   *lossProbability  `json:"loss"`           // null with --runs 0 or without failures
 	Events []redundancyEvent `json:"events"`
 }
 
-type spread struct {
+type minMeanMax struct {
 	Least float64 `json:"least"`
 	Mean  float64 `json:"mean"`
 	Most  float64 `json:"most"`
 }
 
-// lossDoc has the probabilities that any data is lost in that time.
-type lossDoc struct {
+// lossProbability has the probabilities that any data is lost in that time.
+type lossProbability struct {
 	Simulated float64 `json:"simulated"`
 	Formula   float64 `json:"formula"`
 	Runs      int     `json:"runs"`
@@ -110,7 +110,7 @@ type redundancyEvent struct {
 	Text    string  `json:"text"`
 }
 
-func playRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyDoc, err error) {
+func playRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyResult, err error) {
 	o, err := redundancyConfig(c, f)
 	if err != nil {
 		return doc, err
@@ -126,15 +126,15 @@ func playRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyDoc, err 
 		return doc, err
 	}
 
-	doc = redundancyDoc{Schema: 1, Layout: o.Layout.String(), Years: o.Years, Seed: o.Seed, Peers: r.Peers,
-		Deaths: r.Deaths, Lost: r.Lost, Fill: spread{100 * r.Least, 100 * r.Mean, 100 * r.Most},
+	doc = redundancyResult{Schema: 1, Layout: o.Layout.String(), Years: o.Years, Seed: o.Seed, Peers: r.Peers,
+		Deaths: r.Deaths, Lost: r.Lost, Fill: minMeanMax{100 * r.Least, 100 * r.Mean, 100 * r.Most},
 		Events: []redundancyEvent{}}
 	doc.Traffic.Written = r.Traffic.Written
 	doc.Traffic.Converted = r.Traffic.Converted
 	doc.Traffic.Repaired = r.Traffic.Repaired
 	doc.Traffic.Rebalanced = r.Traffic.Balanced
 	if n := len(r.Repairs); n > 0 {
-		doc.Repair = &spread{Least: slices.Min(r.Repairs).Seconds(), Most: slices.Max(r.Repairs).Seconds()}
+		doc.Repair = &minMeanMax{Least: slices.Min(r.Repairs).Seconds(), Most: slices.Max(r.Repairs).Seconds()}
 		for _, d := range r.Repairs {
 			doc.Repair.Mean += d.Seconds() / float64(n)
 		}
@@ -149,7 +149,7 @@ func playRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyDoc, err 
 		if err != nil {
 			return doc, err
 		}
-		doc.Loss = &lossDoc{odds.Simulated, odds.Formula, odds.Runs, odds.Close}
+		doc.Loss = &lossProbability{odds.Simulated, odds.Formula, odds.Runs, odds.Close}
 	}
 	return doc, nil
 }
@@ -235,7 +235,7 @@ func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.ScenarioE
 // eventsShown is how many events are printed; --json has more.
 const eventsShown = 30
 
-func redundancyText(w io.Writer, d redundancyDoc) {
+func redundancyText(w io.Writer, d redundancyResult) {
 	if d.Lost > 0 {
 		fmt.Fprintf(w, "%s of data are lost\n", cluster.Bytes(d.Lost))
 	} else {

@@ -24,11 +24,11 @@ const (
 	mostDrawn     = 64
 )
 
-// film is the steps of a solution, as the lab draws them.
-type film struct {
+// animation is the steps of a solution, as the lab draws them.
+type animation struct {
 	Scenes []json.RawMessage `json:"scenes"`
 	Cut    string            `json:"cut,omitempty"`   // says what is not drawn
-	Chart  []lane            `json:"chart,omitempty"` // a scene shows it up to its Time
+	Chart  []sceneLane       `json:"chart,omitempty"` // a scene shows it up to its Time
 	Rows   []string          `json:"rows,omitempty"`  // the names of the rows of the scenes' columns
 
 	Places      map[int64]string `json:"places,omitempty"`       // times or addresses in the units of the question
@@ -39,132 +39,132 @@ type film struct {
 	hues  map[string]int
 }
 
-// scene is the state after one step.
-type scene struct {
-	Text string `json:"text"` // what has happened
-	Tone tone   `json:"tone,omitempty"`
-	Row  int    `json:"row,omitempty"` // of the sheet, from 1: the row that the step is about
+// labScene is the state after one step.
+type labScene struct {
+	Text string     `json:"text"` // what has happened
+	Tone colourTone `json:"tone,omitempty"`
+	Row  int        `json:"row,omitempty"` // of the sheet, from 1: the row that the step is about
 
-	Time    *int64  `json:"time,omitempty"`
-	Column  []mark  `json:"column,omitempty"` // it is drawn behind the columns of the scenes before
-	Memory  *lane   `json:"memory,omitempty"` // it is drawn below the memories of the scenes before
-	Lanes   []lane  `json:"lanes,omitempty"`
-	Graphs  []graph `json:"graphs,omitempty"`
-	Queues  []queue `json:"queues,omitempty"`
-	Grid    *grid   `json:"grid,omitempty"`
-	Figures string  `json:"figures,omitempty"`
+	Time    *int64       `json:"time,omitempty"`
+	Column  []sceneLabel `json:"column,omitempty"` // it is drawn behind the columns of the scenes before
+	Memory  *sceneLane   `json:"memory,omitempty"` // it is drawn below the memories of the scenes before
+	Lanes   []sceneLane  `json:"lanes,omitempty"`
+	Graphs  []sceneGraph `json:"graphs,omitempty"`
+	Queues  []sceneQueue `json:"queues,omitempty"`
+	Grid    *sceneGrid   `json:"grid,omitempty"`
+	Figures string       `json:"figures,omitempty"`
 }
 
-// tone is the meaning of a colour.
-type tone string
+// colourTone is the meaning of a colour.
+type colourTone string
 
 const (
-	good    tone = "good"
-	warn    tone = "warn"
-	bad     tone = "bad"
-	changed tone = "changed" // by this step
-	faint   tone = "faint"
+	good    colourTone = "good"
+	warn    colourTone = "warn"
+	bad     colourTone = "bad"
+	changed colourTone = "changed" // by this step
+	faint   colourTone = "faint"
 )
 
-// mark is a word in a picture.
-type mark struct {
-	Text string `json:"text"`
-	Note string `json:"note,omitempty"`
-	Tone tone   `json:"tone,omitempty"`
-	Hue  int    `json:"hue,omitempty"` // from 1: the colour of a process or block
+// sceneLabel is a word in a picture.
+type sceneLabel struct {
+	Text string     `json:"text"`
+	Note string     `json:"note,omitempty"`
+	Tone colourTone `json:"tone,omitempty"`
+	Hue  int        `json:"hue,omitempty"` // from 1: the colour of a process or block
 }
 
-// lane is a row of pieces along an axis of time, addresses or units.
-type lane struct {
-	Name   string  `json:"name"`
-	Pieces []piece `json:"pieces"`
+// sceneLane is a row of pieces along an axis of time, addresses or units.
+type sceneLane struct {
+	Name   string      `json:"name"`
+	Pieces []lanePiece `json:"pieces"`
 }
 
-type piece struct {
-	mark
+type lanePiece struct {
+	sceneLabel
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
 }
 
-type queue struct {
-	Name  string `json:"name"`
-	Items []mark `json:"items"`
+type sceneQueue struct {
+	Name  string       `json:"name"`
+	Items []sceneLabel `json:"items"`
 }
 
-type grid struct {
-	Heads []string `json:"heads"`
-	Rows  [][]mark `json:"rows"`
+type sceneGrid struct {
+	Heads []string       `json:"heads"`
+	Rows  [][]sceneLabel `json:"rows"`
 }
 
-// graph has its nodes on a circle, in this order.
-type graph struct {
-	Name  string `json:"name"`
-	Nodes []node `json:"nodes"`
-	Edges []edge `json:"edges"`
+// sceneGraph has its nodes on a circle, in this order.
+type sceneGraph struct {
+	Name  string      `json:"name"`
+	Nodes []graphNode `json:"nodes"`
+	Edges []graphEdge `json:"edges"`
 }
 
-type node struct {
-	mark
+type graphNode struct {
+	sceneLabel
 	Box bool `json:"box,omitempty"` // a resource
 }
 
-type edge struct {
-	mark
+type graphEdge struct {
+	sceneLabel
 	From   int  `json:"from"`
 	To     int  `json:"to"`
 	Dashed bool `json:"dashed,omitempty"` // a request
 }
 
 // add appends a scene. It returns false if the film is full.
-func (f *film) add(s scene) bool {
+func (a *animation) add(s labScene) bool {
 	b, _ := json.Marshal(s) // it has only strings and whole numbers
-	f.bytes += len(b)
-	if len(f.Scenes) == mostScenes || f.bytes > mostFilmBytes {
-		f.full = true
-		f.Cut = fmt.Sprintf("Only the first %d steps are drawn. The result is that of all steps.", len(f.Scenes))
+	a.bytes += len(b)
+	if len(a.Scenes) == mostScenes || a.bytes > mostFilmBytes {
+		a.full = true
+		a.Cut = fmt.Sprintf("Only the first %d steps are drawn. The result is that of all steps.", len(a.Scenes))
 		return false
 	}
-	f.Scenes = append(f.Scenes, b)
+	a.Scenes = append(a.Scenes, b)
 	return true
 }
 
 // label names the ends of the pieces of l.
-func (f *film) label(l lane, text func(int64) string) {
+func (a *animation) label(l sceneLane, text func(int64) string) {
 	for _, p := range l.Pieces {
-		f.Places[p.Start] = text(p.Start)
-		f.Places[p.End] = text(p.End)
+		a.Places[p.Start] = text(p.Start)
+		a.Places[p.End] = text(p.End)
 	}
 }
 
 // tooMany reports whether a scene would have too many things of a kind, and says so in the film.
-func (f *film) tooMany(n int, what string) bool {
+func (a *animation) tooMany(n int, what string) bool {
 	if n > mostDrawn {
-		f.Cut = fmt.Sprintf("Steps are drawn for up to %d %s, and this problem has more.", mostDrawn, what)
+		a.Cut = fmt.Sprintf("Steps are drawn for up to %d %s, and this problem has more.", mostDrawn, what)
 	}
 	return n > mostDrawn
 }
 
 // named returns a mark in the colour of a name. Each name keeps its colour.
-func (f *film) named(name string) mark {
-	if f.hues[name] == 0 {
-		f.hues[name] = len(f.hues) + 1
+func (a *animation) named(name string) sceneLabel {
+	if a.hues[name] == 0 {
+		a.hues[name] = len(a.hues) + 1
 	}
-	return mark{Text: name, Hue: f.hues[name]}
+	return sceneLabel{Text: name, Hue: a.hues[name]}
 }
 
 // queue returns a queue of processes.
-func (f *film) queue(name string, who ...string) queue {
-	q := queue{name, []mark{}}
+func (a *animation) queue(name string, who ...string) sceneQueue {
+	q := sceneQueue{name, []sceneLabel{}}
 	for _, w := range who {
 		if w != "" {
-			q.Items = append(q.Items, f.named(w))
+			q.Items = append(q.Items, a.named(w))
 		}
 	}
 	return q
 }
 
-// sheet is a problem as a table. With its column names as a header, it is a trace again.
-type sheet struct {
+// problemSheet is a problem as a table. With its column names as a header, it is a trace again.
+type problemSheet struct {
 	Columns []sheetColumn `json:"columns"`
 	Rows    [][]string    `json:"rows"`
 }
@@ -186,11 +186,11 @@ func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution)
 	}
 
 	lab := struct {
-		*film
-		Sheet    *sheet            `json:"sheet,omitempty"`
+		*animation
+		Sheet    *problemSheet     `json:"sheet,omitempty"`
 		Text     string            `json:"text,omitempty"` // of a problem that the page has not sent
 		Settings map[string]string `json:"settings"`       // with those of an exercise
-	}{film: &film{Scenes: []json.RawMessage{}, hues: map[string]int{}}, Settings: map[string]string{}}
+	}{animation: &animation{Scenes: []json.RawMessage{}, hues: map[string]int{}}, Settings: map[string]string{}}
 	lab.Places = map[int64]string{}
 	flags.Visit(func(g *pflag.Flag) { lab.Settings[g.Name] = g.Value.String() })
 	if !flags.Changed("trace") {
@@ -204,7 +204,7 @@ func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution)
 		}
 	}
 	if s.scenes != nil {
-		s.scenes(lab.film)
+		s.scenes(lab.animation)
 	}
 	more["lab"] = lab
 }
@@ -217,7 +217,7 @@ func sentence(write func(io.Writer)) string {
 }
 
 // toneIf returns t, or no tone.
-func toneIf(yes bool, t tone) tone {
+func toneIf(yes bool, t colourTone) colourTone {
 	if yes {
 		return t
 	}

@@ -13,10 +13,10 @@ import (
 
 // labDoc is the field "lab" of a document.
 type labDoc struct {
-	Scenes   []scene
+	Scenes   []labScene
 	Cut      string
-	Chart    []lane
-	Sheet    *sheet
+	Chart    []sceneLane
+	Sheet    *problemSheet
 	Settings map[string]string
 }
 
@@ -30,7 +30,7 @@ func labOf(t *testing.T, input string, args ...string) labDoc {
 	return doc.Lab
 }
 
-func marksText(marks []mark) string {
+func marksText(marks []sceneLabel) string {
 	var words []string
 	for _, m := range marks {
 		words = append(words, strings.TrimSuffix(m.Text+"/"+m.Note, "/"))
@@ -39,7 +39,7 @@ func marksText(marks []mark) string {
 }
 
 // facts returns what a scene shows, a line for each part.
-func facts(s scene) []string {
+func facts(s labScene) []string {
 	lines := []string{s.Text, "column " + marksText(s.Column)}
 	for _, q := range s.Queues {
 		lines = append(lines, strings.TrimSpace(q.Name+": "+marksText(q.Items)))
@@ -52,7 +52,7 @@ func facts(s scene) []string {
 	for _, g := range s.Graphs {
 		var edges []string
 		for _, e := range g.Edges {
-			edges = append(edges, g.Nodes[e.From].Text+">"+g.Nodes[e.To].Text+map[tone]string{bad: "!"}[e.Tone])
+			edges = append(edges, g.Nodes[e.From].Text+">"+g.Nodes[e.To].Text+map[colourTone]string{bad: "!"}[e.Tone])
 		}
 		lines = append(lines, strings.TrimSpace(g.Name+": "+strings.Join(edges, " ")))
 	}

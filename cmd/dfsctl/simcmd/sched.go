@@ -67,20 +67,20 @@ priority preempts only with --preemptive, and ages only with --aging.`,
 	}
 }
 
-// schedDoc is the result of sim sched.
-type schedDoc struct {
-	Schema      int            `json:"schema"`
-	Discipline  string         `json:"discipline"`
-	Processes   []schedProcess `json:"processes"`
-	Mean        schedMean      `json:"mean"`
-	Gantt       []schedSlice   `json:"gantt"`
-	Makespan    json.Number    `json:"makespan"`
-	Switches    int            `json:"switches"`
-	Throughput  float64        `json:"throughput"`
-	Utilisation float64        `json:"utilisation"`
+// schedResult is the result of sim sched.
+type schedResult struct {
+	Schema      int                 `json:"schema"`
+	Discipline  string              `json:"discipline"`
+	Processes   []schedProcessTimes `json:"processes"`
+	Mean        schedMeanTimes      `json:"mean"`
+	Gantt       []ganttSlice        `json:"gantt"`
+	Makespan    json.Number         `json:"makespan"`
+	Switches    int                 `json:"switches"`
+	Throughput  float64             `json:"throughput"`
+	Utilisation float64             `json:"utilisation"`
 }
 
-type schedProcess struct {
+type schedProcessTimes struct {
 	ID         string      `json:"id"`
 	Waiting    json.Number `json:"waiting"`
 	Turnaround json.Number `json:"turnaround"`
@@ -88,30 +88,30 @@ type schedProcess struct {
 	Completion json.Number `json:"completion"`
 }
 
-type schedMean struct {
+type schedMeanTimes struct {
 	Waiting    float64 `json:"waiting"`
 	Turnaround float64 `json:"turnaround"`
 	Response   float64 `json:"response"`
 }
 
-type schedSlice struct {
+type ganttSlice struct {
 	ID    string      `json:"id"`
 	Start json.Number `json:"start"`
 	End   json.Number `json:"end"`
 	CPU   int         `json:"cpu,omitempty"` // from 0 on
 }
 
-func newSchedDoc(n discipline.Name, r cpu.Result) schedDoc {
+func newSchedDoc(n discipline.Name, r cpu.Result) schedResult {
 	time := func(ticks int64) json.Number { return json.Number(r.Decimals.Text(ticks)) }
-	d := schedDoc{Schema: 1, Discipline: string(n), Mean: schedMean(r.Mean), Makespan: time(r.Makespan),
-		Switches: r.Switches, Throughput: r.Throughput, Utilisation: r.Utilisation, Gantt: []schedSlice{}}
+	d := schedResult{Schema: 1, Discipline: string(n), Mean: schedMeanTimes(r.Mean), Makespan: time(r.Makespan),
+		Switches: r.Switches, Throughput: r.Throughput, Utilisation: r.Utilisation, Gantt: []ganttSlice{}}
 	for _, p := range r.Processes {
 		d.Processes = append(d.Processes,
-			schedProcess{p.ID, time(p.Waiting), time(p.Turnaround), time(p.Response), time(p.Completion)})
+			schedProcessTimes{p.ID, time(p.Waiting), time(p.Turnaround), time(p.Response), time(p.Completion)})
 	}
 	for _, s := range r.Gantt {
 		if s.Kind == cpu.Run {
-			d.Gantt = append(d.Gantt, schedSlice{s.ID, time(s.Start), time(s.End), s.CPU})
+			d.Gantt = append(d.Gantt, ganttSlice{s.ID, time(s.Start), time(s.End), s.CPU})
 		}
 	}
 	return d
@@ -185,7 +185,7 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 	s.notes = append(p.Notes, lookalikes("processes", p.Processes, func(p cpu.Process) string { return p.ID })...)
-	s.sheet = func() *sheet { return schedSheet(p) }
+	s.sheet = func() *problemSheet { return schedSheet(p) }
 	return s, nil
 }
 
@@ -209,7 +209,7 @@ func schedule(processes []cpu.Process, o cpu.Options) (*solution, error) {
 		picture: func() *draw.Picture { return r.SVG(title) },
 		steps:   len(r.Steps),
 		step:    func(w io.Writer, i int) { schedStep(w, r, i) },
-		scenes:  func(f *film) { schedScenes(f, processes, o, r) },
+		scenes:  func(f *animation) { schedScenes(f, processes, o, r) },
 		question: fmt.Sprintf("Discipline %s. How long does each process wait, in the order of the trace "+
 			"(or: what is the mean)?\n"+
 			"Answer with numbers, separated by commas.", title),
@@ -305,9 +305,9 @@ func schedStep(w io.Writer, r cpu.Result, i int) {
 
 // Comparison is the JSON document of a comparison of disciplines.
 type Comparison struct {
-	Schema      int        `json:"schema"`
-	CPUs        int        `json:"cpus"`
-	Disciplines []schedDoc `json:"disciplines"`
+	Schema      int           `json:"schema"`
+	CPUs        int           `json:"cpus"`
+	Disciplines []schedResult `json:"disciplines"`
 }
 
 // NewComparison returns the document of c. It fails if no discipline could run the processes.

@@ -11,8 +11,8 @@ import (
 	"dfs/osmodel/cpu/discipline"
 )
 
-func schedSheet(problem cpu.Problem) *sheet {
-	s := &sheet{Columns: []sheetColumn{{Name: "process", Unique: true}, {Name: "arrival"}, {Name: "burst"},
+func schedSheet(problem cpu.Problem) *problemSheet {
+	s := &problemSheet{Columns: []sheetColumn{{Name: "process", Unique: true}, {Name: "arrival"}, {Name: "burst"},
 		{Name: "priority"}}}
 	cell := func(times ...int64) string {
 		var words []string
@@ -32,7 +32,7 @@ func schedSheet(problem cpu.Problem) *sheet {
 }
 
 // schedScenes draws each decision of the scheduler. r is the result of the same processes and options.
-func schedScenes(f *film, processes []cpu.Process, o cpu.Options, r cpu.Result) {
+func schedScenes(f *animation, processes []cpu.Process, o cpu.Options, r cpu.Result) {
 	if f.tooMany(len(processes), "processes") {
 		return
 	}
@@ -45,7 +45,7 @@ func schedScenes(f *film, processes []cpu.Process, o cpu.Options, r cpu.Result) 
 	var last int64
 	_, _ = cpu.Watch(processes, o, func(m cpu.Moment) bool { // it had no error for r
 		f.Places[m.Time] = o.Decimals.Text(m.Time)
-		s := scene{Text: fmt.Sprintf("t = %s: %s", f.Places[m.Time], m.Event), Time: &m.Time,
+		s := labScene{Text: fmt.Sprintf("t = %s: %s", f.Places[m.Time], m.Event), Time: &m.Time,
 			Queues: schedQueues(f, processes, index, o, m), Grid: schedGrid(f, r, m)}
 		subject := strings.TrimPrefix(m.Event, "the slice of ")
 		for i, p := range processes { // the longest name wins: "A 2" before "A"
@@ -76,8 +76,10 @@ func standingText(s discipline.Standing, d cpu.Decimals) string {
 }
 
 // schedQueues returns the CPU, the ready queue or one for each level, and the processes that wait for I/O.
-func schedQueues(f *film, processes []cpu.Process, index map[string]int, o cpu.Options, m cpu.Moment) []queue {
-	item := func(id string) mark {
+func schedQueues(
+	f *animation, processes []cpu.Process, index map[string]int, o cpu.Options, m cpu.Moment,
+) []sceneQueue {
+	item := func(id string) sceneLabel {
 		it := f.named(id)
 		p := m.Processes[index[id]]
 		it.Note = o.Decimals.Text(p.Left) + " left"
@@ -89,10 +91,10 @@ func schedQueues(f *film, processes []cpu.Process, index map[string]int, o cpu.O
 
 	onCPU := f.queue("running")
 	if m.Running != "" {
-		onCPU.Items = []mark{item(m.Running)}
+		onCPU.Items = []sceneLabel{item(m.Running)}
 	}
 
-	ready := []queue{f.queue("ready")}
+	ready := []sceneQueue{f.queue("ready")}
 	if o.Name == discipline.MLFQ {
 		ready = nil
 		for level := range min(o.Levels, 8) {
@@ -111,7 +113,7 @@ func schedQueues(f *film, processes []cpu.Process, index map[string]int, o cpu.O
 		ready[level].Items = append(ready[level].Items, item(id))
 	}
 
-	queues := append([]queue{onCPU}, ready...)
+	queues := append([]sceneQueue{onCPU}, ready...)
 	if slices.ContainsFunc(processes, func(p cpu.Process) bool { return len(p.Bursts) > 1 }) {
 		away := f.queue("I/O")
 		for i, p := range m.Processes {
@@ -125,18 +127,19 @@ func schedQueues(f *film, processes []cpu.Process, index map[string]int, o cpu.O
 }
 
 // schedGrid lists the processes. The times of a process appear when it is done.
-func schedGrid(f *film, r cpu.Result, m cpu.Moment) *grid {
-	g := &grid{Heads: []string{"process", "state", "left", "completion", "turnaround", "waiting", "response"}}
+func schedGrid(f *animation, r cpu.Result, m cpu.Moment) *sceneGrid {
+	g := &sceneGrid{Heads: []string{"process", "state", "left", "completion", "turnaround", "waiting", "response"}}
 	for i, p := range m.Processes {
 		t := r.Processes[i]
-		state := mark{Text: string(p.State), Tone: map[cpu.State]tone{cpu.Coming: faint, cpu.Running: changed,
-			cpu.InIO: warn, cpu.Done: good}[p.State]}
+		state := sceneLabel{Text: string(p.State),
+			Tone: map[cpu.State]colourTone{cpu.Coming: faint, cpu.Running: changed,
+				cpu.InIO: warn, cpu.Done: good}[p.State]}
 		if p.Measure == "level" {
 			state.Note = "level " + standingText(p.Standing, r.Decimals)
 		}
-		row := []mark{f.named(t.ID), state, {Text: r.Decimals.Text(p.Left)}}
+		row := []sceneLabel{f.named(t.ID), state, {Text: r.Decimals.Text(p.Left)}}
 		for _, n := range []int64{t.Completion, t.Turnaround, t.Waiting, t.Response} {
-			row = append(row, mark{})
+			row = append(row, sceneLabel{})
 			if p.State == cpu.Done {
 				row[len(row)-1].Text = r.Decimals.Text(n)
 			}
@@ -146,11 +149,11 @@ func schedGrid(f *film, r cpu.Result, m cpu.Moment) *grid {
 	return g
 }
 
-var pauses = map[cpu.Kind]mark{cpu.Idle: {Text: "idle", Tone: faint}, cpu.Switch: {Text: "switch", Tone: warn}}
+var pauses = map[cpu.Kind]sceneLabel{cpu.Idle: {Text: "idle", Tone: faint}, cpu.Switch: {Text: "switch", Tone: warn}}
 
 // schedChart returns the Gantt chart until the time end, and a lane for the I/O of each process that has any.
-func schedChart(f *film, processes []cpu.Process, r cpu.Result, end int64) []lane {
-	pieces := func(spans []cpu.Span, only string) (all []piece) {
+func schedChart(f *animation, processes []cpu.Process, r cpu.Result, end int64) []sceneLane {
+	pieces := func(spans []cpu.Span, only string) (all []lanePiece) {
 		for _, s := range spans {
 			if s.Start >= end || (only != "" && s.ID != only) {
 				continue
@@ -159,15 +162,15 @@ func schedChart(f *film, processes []cpu.Process, r cpu.Result, end int64) []lan
 			if s.ID != "" {
 				m = f.named(s.ID)
 			}
-			all = append(all, piece{m, s.Start, min(s.End, end)})
+			all = append(all, lanePiece{m, s.Start, min(s.End, end)})
 		}
 		return all
 	}
 
-	chart := []lane{{"CPU", append([]piece{}, pieces(r.Gantt, "")...)}}
+	chart := []sceneLane{{"CPU", append([]lanePiece{}, pieces(r.Gantt, "")...)}}
 	for _, p := range processes {
 		if away := pieces(r.Away, p.ID); away != nil {
-			chart = append(chart, lane{"I/O of " + p.ID, away})
+			chart = append(chart, sceneLane{"I/O of " + p.ID, away})
 		}
 	}
 	return chart

@@ -47,8 +47,8 @@ type solution struct {
 	check    func(answer string) bool
 	notes    []string // guesses about the trace
 
-	sheet  func() *sheet // --scenes: the problem as a table; nil: it has none
-	scenes func(*film)   // --scenes: draws the steps; nil: there are none
+	sheet  func() *problemSheet // --scenes: the problem as a table; nil: it has none
+	scenes func(*animation)     // --scenes: draws the steps; nil: there are none
 }
 
 // simChoices has the values of flags with a fixed list, for completion in the shell.
@@ -341,18 +341,18 @@ func listCommand() *cobra.Command {
 			return err
 		}
 
-		type entry struct {
+		type exerciseEntry struct {
 			Name   string `json:"name"`
 			Kind   string `json:"kind"`
 			Title  string `json:"title"`
 			Source string `json:"source"`
 		}
 		doc := struct {
-			Schema    int     `json:"schema"`
-			Exercises []entry `json:"exercises"`
+			Schema    int             `json:"schema"`
+			Exercises []exerciseEntry `json:"exercises"`
 		}{Schema: 1}
 		for _, e := range all {
-			doc.Exercises = append(doc.Exercises, entry{e.Name, e.Kind, e.Title, e.Source})
+			doc.Exercises = append(doc.Exercises, exerciseEntry{e.Name, e.Kind, e.Title, e.Source})
 		}
 
 		if cli.JSON(c) {

@@ -20,9 +20,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// addition is one run of dfsctl sync add.
-type addition struct {
-	call
+// addRun is one run of dfsctl sync add.
+type addRun struct {
+	invocation
 	ignore                    []string
 	dryRun, noService, noWait bool
 	yes, private              bool
@@ -30,14 +30,14 @@ type addition struct {
 	doc struct {
 		Schema  int                 `json:"schema"`
 		Plan    *synced.SyncPreview `json:"plan,omitempty"` // absent if the folder keeps its settings
-		Readers *access             `json:"readers,omitempty"`
+		Readers *accessPlan         `json:"readers,omitempty"`
 		Folder  keeper.Report       `json:"folder,omitzero"`
 		Service string              `json:"service,omitempty"`
 		Note    string              `json:"note,omitempty"` // for people: what keeps the folder equal
 	}
 }
 
-func addCommand(p Progress) *cobra.Command {
+func addCommand(p ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add LOCAL DRIVE",
 		Short: "keep a folder of this machine equal to a folder in the mounted drive",
@@ -54,7 +54,7 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 		Args:    cobra.ExactArgs(2),
 	}
 
-	var a addition
+	var a addRun
 	c.Flags().StringArrayVar(&a.ignore, "ignore", nil,
 		"leave a name like '*.o', or a path like photos/raw or 'src/**/tmp', alone on both sides; may be repeated")
 	c.Flags().BoolVar(&a.yes, "yes", false, "do not ask before ignored files begin to travel")
@@ -64,15 +64,15 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
 	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")
 
-	c.RunE = body(p, func(c call, args []string) error {
-		a.call = c
+	c.RunE = body(p, func(c invocation, args []string) error {
+		a.invocation = c
 		a.doc.Schema = admin.Schema
 		return a.run(args[0], args[1])
 	})
 	return c
 }
 
-func (a *addition) run(local, drive string) error {
+func (a *addRun) run(local, drive string) error {
 	f, err := a.register(local, drive)
 	if err != nil {
 		return err
@@ -100,13 +100,13 @@ func (a *addition) run(local, drive string) error {
 		fmt.Fprintln(w, a.doc.Note)
 	})
 	if err == nil && !a.noWait && unequal(a.doc.Folder) {
-		return cli.Code(cli.Degraded)
+		return cli.ExitError(cli.Degraded)
 	}
 	return err
 }
 
 // register checks the folders, shows the plan, and stores the settings.
-func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
+func (a *addRun) register(local, drive string) (f keeper.Folder, err error) {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return f, err
@@ -150,7 +150,7 @@ func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
 	return f, a.begin(f)
 }
 
-func (a *addition) begin(f keeper.Folder) error {
+func (a *addRun) begin(f keeper.Folder) error {
 	if err := f.CheckDaemon(a.Context()); err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (a *addition) begin(f keeper.Folder) error {
 }
 
 // preview lets an empty directory stand in for a missing folder.
-func (a *addition) preview(f keeper.Folder, missing string) (*synced.SyncPreview, error) {
+func (a *addRun) preview(f keeper.Folder, missing string) (*synced.SyncPreview, error) {
 	empty, err := os.MkdirTemp(a.store.Dir(), "empty")
 	if err != nil {
 		return nil, err
@@ -208,7 +208,7 @@ func (a *addition) preview(f keeper.Folder, missing string) (*synced.SyncPreview
 	return a.compare(o, (*synced.FolderPair).Preview)
 }
 
-func (a *addition) compare(o synced.Options,
+func (a *addRun) compare(o synced.Options,
 	preview func(*synced.FolderPair, context.Context) (synced.SyncPreview, error)) (*synced.SyncPreview, error) {
 	pair, err := synced.New(o)
 	if err != nil {

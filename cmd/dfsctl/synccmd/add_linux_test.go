@@ -56,7 +56,7 @@ func TestALocalFolderLiesApartFromTheFilesOfDfs(t *testing.T) {
 		{"mnt", "dfs/docs", fault.Refused},
 		{"state", "dfs/docs", fault.Refused},
 	} {
-		_, err := locate(c.local, c.drive, mounts, keeper.Store{StateHome: home + "/state"})
+		_, err := locate(c.local, c.drive, mounts, keeper.FolderStore{StateHome: home + "/state"})
 		if !errors.Is(err, c.want) {
 			t.Errorf("%q with %q: %v, want %v", c.local, c.drive, err, c.want)
 		}
@@ -96,7 +96,7 @@ func TestFoldersThatArePrivateOnlyHereAreReported(t *testing.T) {
 	makeDirs(t, 0o700, f.Drive+"/closed")
 	for open, want := range map[bool][]string{false: {".", "open"}, true: {"open"}} {
 		f.Open = open
-		p := privacy{f, filepath.Dir(f.Drive), []string{"family"}}
+		p := privacyCheck{f, filepath.Dir(f.Drive), []string{"family"}}
 		var got []string
 		for _, e := range p.exposed([]string{"open", "family", "closed", "unsent"}) {
 			got = append(got, e.Path)
@@ -109,7 +109,7 @@ func TestFoldersThatArePrivateOnlyHereAreReported(t *testing.T) {
 
 func TestClosingLocksNobodyOutOfASharedFolder(t *testing.T) {
 	_, f := newHome(t)
-	p := privacy{f, filepath.Dir(f.Drive), []string{"a/family"}}
+	p := privacyCheck{f, filepath.Dir(f.Drive), []string{"a/family"}}
 	for dir, want := range map[string]bool{"a/own": true, ".": false, "a": false, "a/family": false,
 		"a/family/photos": false} {
 		makeDirs(t, 0o755, filepath.Join(f.Drive, dir))

@@ -30,7 +30,7 @@ func withoutLinks(path string) string {
 }
 
 // locate returns the folder for the user's two paths, if each is in a place where it may be.
-func locate(local, drive string, mounts []mounttab.Mount, store keeper.Store) (keeper.Folder, error) {
+func locate(local, drive string, mounts []mounttab.Mount, store keeper.FolderStore) (keeper.Folder, error) {
 	f := keeper.Folder{Local: local, Drive: drive}
 	for _, path := range []*string{&f.Local, &f.Drive} {
 		abs, err := filepath.Abs(*path)

@@ -43,7 +43,7 @@ func inside(f keeper.Folder, path string) bool {
 }
 
 // checkRunner fails if a process of 0.5.0 would get a list by which it removes files, or uploads ignored ones.
-func (a *addition) checkRunner(f keeper.Folder, dropped []string) error {
+func (a *addRun) checkRunner(f keeper.Folder, dropped []string) error {
 	newForm := func(pattern string) bool { return strings.Contains(pattern, "**") || inside(f, pattern) }
 	if a.dryRun || (len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, newForm)) || !a.store.RunnerIsOld() {
 		return nil
@@ -53,7 +53,7 @@ func (a *addition) checkRunner(f keeper.Folder, dropped []string) error {
 }
 
 // change replaces the patterns of a folder. It needs the drive only for the plan.
-func (a *addition) change(old keeper.Folder, ignore []string) (keeper.Folder, error) {
+func (a *addRun) change(old keeper.Folder, ignore []string) (keeper.Folder, error) {
 	if !a.Flags().Changed("ignore") || (slices.Equal(old.Ignore, ignore) && !a.dryRun) {
 		return old, nil
 	}
@@ -109,13 +109,13 @@ func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.Sy
 	printNames(w, "differs", plan.Conflicts)
 }
 
-func (a *addition) mayAsk() bool {
+func (a *addRun) mayAsk() bool {
 	in, is := a.InOrStdin().(*os.File)
 	return !a.yes && !cli.JSON(a.Command) && is && cli.IsTerminal(in)
 }
 
 // agrees asks a person at a terminal. Scripts are not asked.
-func (a *addition) agrees(question string) bool {
+func (a *addRun) agrees(question string) bool {
 	if !a.mayAsk() {
 		return true
 	}

@@ -21,7 +21,9 @@ import (
 const namesShown = 20
 
 // list prints a report of each folder.
-func (c call) list(folders []keeper.Folder, mustBeEqual bool, report func(keeper.Folder) (keeper.Report, error)) error {
+func (c invocation) list(
+	folders []keeper.Folder, mustBeEqual bool, report func(keeper.Folder) (keeper.Report, error),
+) error {
 	reports := []keeper.Report{}
 	for _, f := range folders {
 		r, err := report(f)
@@ -40,19 +42,19 @@ func (c call) list(folders []keeper.Folder, mustBeEqual bool, report func(keeper
 		}
 	})
 	if err == nil && mustBeEqual && slices.ContainsFunc(reports, unequal) {
-		return cli.Code(cli.Degraded)
+		return cli.ExitError(cli.Degraded)
 	}
 	return err
 }
 
 func unequal(r keeper.Report) bool { return r.State != synced.Equal }
 
-func (c call) settleAll(d keeper.Decision, folders ...keeper.Folder) error {
+func (c invocation) settleAll(d keeper.PauseDecision, folders ...keeper.Folder) error {
 	return c.list(folders, true, func(f keeper.Folder) (keeper.Report, error) { return c.settle(f, d) })
 }
 
 // settle is Store.Settle with a line of progress.
-func (c call) settle(f keeper.Folder, d keeper.Decision) (keeper.Report, error) {
+func (c invocation) settle(f keeper.Folder, d keeper.PauseDecision) (keeper.Report, error) {
 	ctx, stop := context.WithCancel(c.Context())
 	var showing sync.WaitGroup
 	defer showing.Wait()
@@ -70,7 +72,7 @@ func (c call) settle(f keeper.Folder, d keeper.Decision) (keeper.Report, error) 
 	return r, cli.Hint(fault.New("sync", fault.EndOf(ctx), "%s is not equal yet", shown(f.Local)), "%s", next)
 }
 
-func (c call) showProgress(ctx context.Context, f keeper.Folder) {
+func (c invocation) showProgress(ctx context.Context, f keeper.Folder) {
 	show, remove := c.progress(c.ErrOrStderr())
 	defer remove()
 

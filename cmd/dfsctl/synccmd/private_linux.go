@@ -24,41 +24,41 @@ import (
 // exposedWithin limits the wait of a list for the drive.
 const exposedWithin = 10 * time.Second
 
-// privacy compares who can enter the two sides of a folder. Its paths are relative to the folder.
-type privacy struct {
+// privacyCheck compares who can enter the two sides of a folder. Its paths are relative to the folder.
+type privacyCheck struct {
 	keeper.Folder
 	mount  string // the directories above it guard nothing, because other machines mount the drive elsewhere
 	shared []string
 }
 
-func privacyOf(ctx context.Context, f keeper.Folder) (privacy, error) {
+func privacyOf(ctx context.Context, f keeper.Folder) (privacyCheck, error) {
 	mounts, unread := mounttab.Mounts()
 	m, _, _ := mounttab.Containing(mounts, f.Drive)
 	shared, err := f.SharedFolders(ctx)
-	return privacy{f, m.Point, shared}, cmp.Or(unread, err)
+	return privacyCheck{f, m.Point, shared}, cmp.Or(unread, err)
 }
 
-func (p privacy) here(dir string) keeper.Readers {
+func (p privacyCheck) here(dir string) keeper.AllowedReaders {
 	return keeper.ReadersOf(filepath.Join(p.Local, dir), "/")
 }
 
-func (p privacy) there(dir string) keeper.Readers {
+func (p privacyCheck) there(dir string) keeper.AllowedReaders {
 	return keeper.ReadersOf(filepath.Join(p.Drive, dir), p.mount)
 }
 
-func (p privacy) isShared(dir string) bool {
+func (p privacyCheck) isShared(dir string) bool {
 	return slices.ContainsFunc(p.shared, func(shared string) bool { return keeper.Within(dir, shared) })
 }
 
 // closable reports whether a directory of the drive is the user's own, and has nothing to do with a shared folder.
-func (p privacy) closable(dir string) bool {
+func (p privacyCheck) closable(dir string) bool {
 	var st unix.Stat_t
 	return unix.Lstat(filepath.Join(p.Drive, dir), &st) == nil && int(st.Uid) == os.Geteuid() && !p.isShared(dir) &&
 		!slices.ContainsFunc(p.shared, func(shared string) bool { return keeper.Within(shared, dir) })
 }
 
 // exposed returns those of the top folder and the inner ones that are private here, but not on the drive.
-func (p privacy) exposed(inner []string) (list []keeper.Exposure) {
+func (p privacyCheck) exposed(inner []string) (list []keeper.Exposure) {
 	again := "dfsctl sync add " + cli.Quoted(p.Local) + " " + cli.Quoted(p.Drive)
 	for _, dir := range append([]string{"."}, inner...) {
 		if (p.Open && dir == ".") || p.isShared(dir) || !p.here(dir).Nobody {
@@ -81,7 +81,7 @@ func (p privacy) exposed(inner []string) (list []keeper.Exposure) {
 }
 
 // withExposed completes a report, unless the drive is out of reach.
-func (c call) withExposed(f keeper.Folder, r keeper.Report) keeper.Report {
+func (c invocation) withExposed(f keeper.Folder, r keeper.Report) keeper.Report {
 	if r.State == synced.Offline {
 		return r
 	}
@@ -126,19 +126,19 @@ func printExposed(w io.Writer, f keeper.Folder, list []keeper.Exposure) {
 	}
 }
 
-// access is the part of a plan that says who will be able to read.
-type access struct {
+// accessPlan is the part of a plan that says who will be able to read.
+type accessPlan struct {
 	Local   string            `json:"local"` // for people, like Drive
 	Drive   string            `json:"drive"`
 	Close   []string          `json:"close,omitempty"` // the drive's directories that become private
 	Exposed []keeper.Exposure `json:"exposed,omitempty"`
 
-	privacy privacy
+	privacy privacyCheck
 	mode    fs.FileMode // of the missing folder
 }
 
 // planAccess gets the missing folder with the other one's mode, and the inner directories that are private only here.
-func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode, inner []string) (*access, error) {
+func (a *addRun) planAccess(f keeper.Folder, missing string, mode fs.FileMode, inner []string) (*accessPlan, error) {
 	p, err := privacyOf(a.Context(), f)
 	if err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode,
 			"leave out --private, or choose a folder of your own apart from shared folders")
 	}
 
-	plan := &access{privacy: p}
+	plan := &accessPlan{privacy: p}
 	here := p.here(".")
 	there := p.there(".")
 	switch gid := groupIn(filepath.Dir(missing), missing == f.Drive && p.isShared(".")); {
@@ -188,7 +188,7 @@ func groupIn(dir string, shared bool) uint32 {
 	return uint32(os.Getegid())
 }
 
-func (plan *access) print(w io.Writer) {
+func (plan *accessPlan) print(w io.Writer) {
 	f := plan.privacy.Folder
 	for _, dir := range plan.Close {
 		fmt.Fprintf(w, "  close to others:\t%s\n", shown(filepath.Join(f.Drive, dir)))
@@ -198,7 +198,7 @@ func (plan *access) print(w io.Writer) {
 }
 
 // closeFolders closes the directories of the plan, and the exposed ones to which a person at a terminal consents.
-func (a *addition) closeFolders(plan *access) error {
+func (a *addRun) closeFolders(plan *accessPlan) error {
 	p := plan.privacy
 	for _, e := range plan.Exposed {
 		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return keeper.Within(e.Path, dir) })
@@ -215,7 +215,7 @@ func (a *addition) closeFolders(plan *access) error {
 	return a.Context().Err()
 }
 
-func (p privacy) close(ctx context.Context, dir string) error {
+func (p privacyCheck) close(ctx context.Context, dir string) error {
 	t, err := p.Options().Drive(ctx)
 	if err != nil {
 		return err
@@ -229,7 +229,7 @@ func (p privacy) close(ctx context.Context, dir string) error {
 }
 
 // changeAccess applies --private to a folder that is synced already.
-func (a *addition) changeAccess(f keeper.Folder, open bool) (_ keeper.Folder, err error) {
+func (a *addRun) changeAccess(f keeper.Folder, open bool) (_ keeper.Folder, err error) {
 	if !a.Flags().Changed("private") {
 		return f, nil
 	}

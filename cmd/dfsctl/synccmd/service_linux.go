@@ -46,12 +46,12 @@ func service() systemd.Service {
 }
 
 // storeLine is the line of the unit that leads to the store.
-func storeLine(store keeper.Store) string {
+func storeLine(store keeper.FolderStore) string {
 	return "Environment=" + systemd.Listed("XDG_STATE_HOME="+store.StateHome)
 }
 
 // ensureService returns the unit that keeps the folders, if there is one, and says in words what the user can rely on.
-func ensureService(ctx context.Context, store keeper.Store, install bool) (unit, note string) {
+func ensureService(ctx context.Context, store keeper.FolderStore, install bool) (unit, note string) {
 	const byHand = "Changes travel only while \"dfsctl sync run\" runs: add it to the programs that start at login."
 	s := service()
 	if !install {
@@ -76,7 +76,7 @@ func ensureService(ctx context.Context, store keeper.Store, install bool) (unit,
 }
 
 // installedFor returns the unit's file, and whether it exists for this store or for another one.
-func installedFor(s systemd.Service, store keeper.Store) (file string, this, other bool, err error) {
+func installedFor(s systemd.Service, store keeper.FolderStore) (file string, this, other bool, err error) {
 	dir, err := s.Dir()
 	if err != nil {
 		return "", false, false, err
@@ -87,7 +87,7 @@ func installedFor(s systemd.Service, store keeper.Store) (file string, this, oth
 	return file, this, len(text) > 0 && !this, nil
 }
 
-func installService(ctx context.Context, s systemd.Service, store keeper.Store) error {
+func installService(ctx context.Context, s systemd.Service, store keeper.FolderStore) error {
 	program, unknown := os.Executable()
 	file, _, other, err := installedFor(s, store)
 	if err = cmp.Or(err, unknown); err != nil {
@@ -106,7 +106,7 @@ func installService(ctx context.Context, s systemd.Service, store keeper.Store) 
 	return nil
 }
 
-func removeService(ctx context.Context, store keeper.Store) error {
+func removeService(ctx context.Context, store keeper.FolderStore) error {
 	if file, this, _, _ := installedFor(service(), store); this {
 		return service().Remove(ctx, file)
 	}

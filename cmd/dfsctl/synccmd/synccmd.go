@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Progress returns the functions that show and remove a line of progress.
-type Progress func(io.Writer) (show func(text string), remove func())
+// ProgressFunc returns the functions that show and remove a line of progress.
+type ProgressFunc func(io.Writer) (show func(text string), remove func())
 
 // Command returns dfsctl sync.
-func Command(p Progress) *cobra.Command {
+func Command(p ProgressFunc) *cobra.Command {
 	return withVerbs(&cobra.Command{Use: "sync",
 		Short: "keep a local folder equal to one on the drive, to work without a network"}, p)
 }

@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func withVerbs(c *cobra.Command, _ Progress) *cobra.Command {
+func withVerbs(c *cobra.Command, _ ProgressFunc) *cobra.Command {
 	c.Args = cobra.ArbitraryArgs
 	c.DisableFlagParsing = true
 	c.RunE = func(*cobra.Command, []string) error {
@@ -22,7 +22,7 @@ func withVerbs(c *cobra.Command, _ Progress) *cobra.Command {
 }
 
 // ReadOverview returns no folders.
-func ReadOverview(context.Context) Overview { return Overview{} }
+func ReadOverview(context.Context) FolderOverview { return FolderOverview{} }
 
 // OnDrive returns "".
 func OnDrive(string) string { return "" }

@@ -22,24 +22,24 @@ import (
 	"dfs/net/fault"
 )
 
-func withVerbs(c *cobra.Command, p Progress) *cobra.Command {
+func withVerbs(c *cobra.Command, p ProgressFunc) *cobra.Command {
 	return cli.Group(c, addCommand(p), listCommand(p), runCommand(p), resumeCommand(p), removeCommand(p))
 }
 
-// call is one run of a command.
-type call struct {
+// invocation is one run of a command.
+type invocation struct {
 	*cobra.Command
-	store    keeper.Store
-	progress Progress
+	store    keeper.FolderStore
+	progress ProgressFunc
 }
 
-func body(p Progress, run func(c call, args []string) error) func(*cobra.Command, []string) error {
+func body(p ProgressFunc, run func(c invocation, args []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		store, err := keeper.UserStore()
 		if err != nil {
 			return err
 		}
-		return run(call{c, store, p}, args)
+		return run(invocation{c, store, p}, args)
 	}
 }
 
@@ -59,7 +59,7 @@ func OnDrive(local string) string {
 }
 
 // ReadOverview returns the state of this user's folders.
-func ReadOverview(ctx context.Context) (s Overview) {
+func ReadOverview(ctx context.Context) (s FolderOverview) {
 	store, err := keeper.UserStore()
 	if err != nil { // without a home there are none
 		return s
@@ -75,7 +75,7 @@ func ReadOverview(ctx context.Context) (s Overview) {
 }
 
 // find returns the folder that has dir as one of its sides.
-func (c call) find(dir string) (keeper.Folder, error) {
+func (c invocation) find(dir string) (keeper.Folder, error) {
 	folders, unread := c.store.Folders()
 	abs, err := filepath.Abs(dir)
 	for _, spelling := range []func(string) string{filepath.Clean, withoutLinks} { // the second may wait for the drive
@@ -89,7 +89,7 @@ func (c call) find(dir string) (keeper.Folder, error) {
 		cli.Hint(fault.New("sync", fault.NotExist, "%q is not a synced folder of this user", dir), "dfsctl sync list"))
 }
 
-func listCommand(p Progress) *cobra.Command {
+func listCommand(p ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
 		Short: "your synced folders, with their unsent files and conflicts",
@@ -106,7 +106,7 @@ func listCommand(p Progress) *cobra.Command {
 
 	wait := c.Flags().Bool("wait", false, "compare all files now, and wait for the copies; exit code 6 unless equal")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
-	c.RunE = body(p, func(c call, args []string) error {
+	c.RunE = body(p, func(c invocation, args []string) error {
 		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
@@ -137,14 +137,14 @@ func listCommand(p Progress) *cobra.Command {
 	return c
 }
 
-func runCommand(p Progress) *cobra.Command {
+func runCommand(p ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "keep your synced folders equal without systemd; Ctrl-C ends it",
 		Args:  cobra.NoArgs,
 	}
 	once := c.Flags().Bool("once", false, "make them equal and end; exit code 6 if that is not possible")
-	c.RunE = body(p, func(c call, _ []string) error {
+	c.RunE = body(p, func(c invocation, _ []string) error {
 		if *once {
 			folders, unread := c.store.Folders()
 			return cmp.Or(unread, c.settleAll(keeper.NoDecision, folders...))
@@ -158,7 +158,7 @@ func runCommand(p Progress) *cobra.Command {
 	return c
 }
 
-func resumeCommand(p Progress) *cobra.Command {
+func resumeCommand(p ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resume DIR",
 		Short: "let a paused folder go on, with --keep or --delete",
@@ -170,7 +170,7 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 
 	keep := c.Flags().Bool("keep", false, "give each side the files of the other, and remove nothing")
 	remove := c.Flags().Bool("delete", false, "remove the files on the other side too")
-	c.RunE = body(p, func(c call, args []string) error {
+	c.RunE = body(p, func(c invocation, args []string) error {
 		if *keep == *remove {
 			return cli.Hint(fault.New("sync resume", fault.Invalid, "give either --keep or --delete"),
 				"dfsctl sync resume %s --keep, which removes nothing", cli.Quoted(args[0]))
@@ -188,16 +188,16 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 	return c
 }
 
-func removeCommand(p Progress) *cobra.Command {
+func removeCommand(p ProgressFunc) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove DIR",
 		Short: "stop syncing a folder; your files stay on both sides",
 		Args:  cobra.ExactArgs(1),
-		RunE:  body(p, call.remove),
+		RunE:  body(p, invocation.remove),
 	}
 }
 
-func (c call) remove(args []string) error {
+func (c invocation) remove(args []string) error {
 	f, err := c.find(args[0])
 	if err != nil {
 		return err

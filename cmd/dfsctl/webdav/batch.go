@@ -53,12 +53,12 @@ func (c *batchConn) together() (send func() error) {
 	}
 }
 
-type batchKey struct{}
+type batchConnKey struct{}
 
 // withBatchConn lets requests find their batchConn.
 func withBatchConn(ctx context.Context, c net.Conn) context.Context {
 	if secure, ok := c.(*tls.Conn); ok {
-		return context.WithValue(ctx, batchKey{}, secure.NetConn())
+		return context.WithValue(ctx, batchConnKey{}, secure.NetConn())
 	}
 	return ctx
 }

@@ -27,7 +27,7 @@ func TestAnswersForAMac(t *testing.T) {
 
 	r, w := httptest.NewRequest("MOVE", "/a", nil), httptest.NewRecorder()
 	r.Header.Set("User-Agent", agent)
-	(&request{Server: f.Server, w: &response{ResponseWriter: w}, r: r}).fail(refusal{409, "use mv"})
+	(&request{Server: f.Server, w: &deadlineWriter{ResponseWriter: w}, r: r}).fail(statusError{409, "use mv"})
 	f.says(w, "use mv")
 	if w.Code != 403 {
 		t.Errorf("status %d for a refused move", w.Code)
@@ -56,7 +56,7 @@ func TestXMLInUTF16(t *testing.T) {
 func TestTheTagChangesAlthoughSizeAndTimeStay(t *testing.T) {
 	f := newFixture(t)
 	tag := f.ask(201, "PUT /a", "one", "X-OC-Mtime: 5").Header().Get("ETag")
-	current := func() version {
+	current := func() fileVersion {
 		info, err := os.Stat(f.path("a"))
 		f.must(err)
 		return versionOf(info)

@@ -25,29 +25,29 @@ const (
 	numberedMax      = 100 // further files of one name get a random word
 )
 
-var errLimit = refusal{http.StatusRequestEntityTooLarge,
+var errLimit = statusError{http.StatusRequestEntityTooLarge,
 	"the file exceeds the size limit of this link; ask its sender for a new one"}
 
-// budgets counts the bytes of each upload link, including those of unfinished uploads. Only this server changes the
-// count in the table, so that is read once.
-type budgets struct{ byHash sync.Map }
+// uploadBudgets counts the bytes of each upload link, including those of unfinished uploads. Only this server changes
+// the count in the table, so that is read once.
+type uploadBudgets struct{ byHash sync.Map }
 
-func (b *budgets) of(link access.Row) *atomic.Int64 {
+func (b *uploadBudgets) of(link access.Credential) *atomic.Int64 {
 	fresh := new(atomic.Int64)
 	fresh.Store(link.Used)
 	used, _ := b.byHash.LoadOrStore(link.Hash, fresh)
 	return used.(*atomic.Int64)
 }
 
-// meter is the body of one upload. It takes the bytes from the budget before they reach the drive.
-type meter struct {
+// meteredBody is the body of one upload. It takes the bytes from the budget before they reach the drive.
+type meteredBody struct {
 	body               io.Reader
 	used               *atomic.Int64
 	limit, taken, read int64
 }
 
 // reserve raises the bytes that this upload has taken to size.
-func (m *meter) reserve(size int64) error {
+func (m *meteredBody) reserve(size int64) error {
 	for size > m.taken {
 		used := m.used.Load()
 		if size-m.taken > m.limit-used {
@@ -61,9 +61,9 @@ func (m *meter) reserve(size int64) error {
 }
 
 // release gives back the bytes that were taken but not kept.
-func (m *meter) release() { m.used.Add(-m.taken) }
+func (m *meteredBody) release() { m.used.Add(-m.taken) }
 
-func (m *meter) Read(p []byte) (int, error) {
+func (m *meteredBody) Read(p []byte) (int, error) {
 	n, err := m.body.Read(p)
 	m.read += int64(n)
 	if err := m.reserve(m.read); err != nil {
@@ -75,19 +75,20 @@ func (m *meter) Read(p []byte) (int, error) {
 // getCollector answers at an upload link.
 func (q *request) getCollector() error {
 	if q.name != "." {
-		return refusal{http.StatusForbidden, "this link only takes uploads"}
+		return statusError{http.StatusForbidden, "this link only takes uploads"}
 	}
 	return q.page()
 }
 
 // mayCollect checks the name of an upload at a link, and takes its size from the budget.
-func (q *request) mayCollect(size int64) (*meter, error) {
+func (q *request) mayCollect(size int64) (*meteredBody, error) {
 	// Programs obey hidden files such as .profile, and a file named .snapshots would hide the snapshots.
 	if q.name[0] == '.' || strings.Contains(q.name, "/") || len(q.name) > collectedNameMax ||
 		!utf8.ValidString(q.name) || strings.ContainsFunc(q.name, unicode.IsControl) {
-		return nil, refusal{http.StatusForbidden, "this link takes no folders, hidden files, or odd or very long names"}
+		return nil, statusError{http.StatusForbidden,
+			"this link takes no folders, hidden files, or odd or very long names"}
 	}
-	m := &meter{used: q.budgets.of(q.row), limit: q.row.Limit}
+	m := &meteredBody{used: q.budgets.of(q.row), limit: q.row.Limit}
 	return m, m.reserve(max(size, access.FileCostMin))
 }
 
@@ -123,7 +124,7 @@ func (q *request) collect() error {
 }
 
 // keepCollected charges a complete upload to its link, and gives it a free name.
-func (q *request) keepCollected(d *draft, m *meter) (err error) {
+func (q *request) keepCollected(d *draftFile, m *meteredBody) (err error) {
 	if err := d.Sync(); err != nil {
 		return err
 	}
@@ -148,7 +149,7 @@ func (q *request) charge(bytes int64) error {
 }
 
 // publishFree gives a draft the name of the request, or else one like "photo (2).jpg".
-func (q *request) publishFree(d *draft) error {
+func (q *request) publishFree(d *draftFile) error {
 	name := q.name
 	extension := path.Ext(q.name)
 	for n := 2; ; n++ {
@@ -163,7 +164,7 @@ func (q *request) publishFree(d *draft) error {
 	}
 }
 
-func (q *request) publishNew(d *draft, name string) error {
+func (q *request) publishNew(d *draftFile, name string) error {
 	release, err := q.takeTurn(name)
 	if err != nil {
 		return err

@@ -22,11 +22,11 @@ func etag(info fs.FileInfo) string {
 // ifList is one list of the header If. It holds if all its conditions hold.
 type ifList struct {
 	resource   string // a URL; "": that of the request
-	conditions []condition
+	conditions []ifCondition
 }
 
-// condition has either a lock token or an entity tag.
-type condition struct {
+// ifCondition has either a lock token or an entity tag.
+type ifCondition struct {
 	not         bool
 	token, etag string
 }
@@ -44,7 +44,7 @@ func parseIf(text string) (lists []ifList, err error) {
 
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
 		ok := true
-		switch c := (condition{not: not}); {
+		switch c := (ifCondition{not: not}); {
 		case !open && text[0] == '<':
 			list.resource, ok = enclosed(">")
 			ok = ok && strings.HasPrefix(strings.TrimSpace(text), "(")
@@ -168,7 +168,7 @@ func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
 		names = append(names, to) // clients also send the destination's token without its URL
 	}
 
-	var locks []lock
+	var locks []davLock
 	for _, name := range names {
 		locks = slices.Concat(locks, q.locksOn(name, q.o.Now()), q.locksOn(path.Dir(name), q.o.Now()))
 	}

@@ -101,7 +101,7 @@ func (q *request) copyDir(from, to string, deep bool) error {
 		err = needParent(q.root.Mkdir(to, info.Mode().Perm()|0o700))
 	}
 	if err == nil && deep {
-		err = q.each(from, func(e entry) error { return q.copyEntry(e, path.Join(to, path.Base(e.name))) })
+		err = q.each(from, func(e listEntry) error { return q.copyEntry(e, path.Join(to, path.Base(e.name))) })
 	}
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (q *request) copyDir(from, to string, deep bool) error {
 	return q.fill(dir, from)
 }
 
-func (q *request) copyEntry(e entry, to string) error {
+func (q *request) copyEntry(e listEntry, to string) error {
 	switch mode := e.info.Mode(); {
 	case q.r.Context().Err() != nil:
 		return q.r.Context().Err()

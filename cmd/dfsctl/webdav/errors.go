@@ -11,23 +11,23 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// refusal is an error with its own status.
-type refusal struct {
+// statusError is an error with its own status.
+type statusError struct {
 	status int
 	text   string
 }
 
-func (r refusal) Error() string { return r.text }
+func (e statusError) Error() string { return e.text }
 
-func badRequest(text string) error { return refusal{http.StatusBadRequest, text} }
+func badRequest(text string) error { return statusError{http.StatusBadRequest, text} }
 
 var (
-	errCondition = refusal{http.StatusPreconditionFailed, "the file is not as the request expects"}
-	errLocked    = refusal{http.StatusLocked, "another client has a lock"}
-	errSpecial   = refusal{http.StatusForbidden, "this is neither a file nor a folder"}
-	errIsDir     = refusal{http.StatusMethodNotAllowed, "a folder has this name"}
-	errTop       = refusal{http.StatusForbidden, "the served directory itself cannot be removed or replaced"}
-	errNoParent  = refusal{http.StatusConflict, "the folder above does not exist"}
+	errCondition = statusError{http.StatusPreconditionFailed, "the file is not as the request expects"}
+	errLocked    = statusError{http.StatusLocked, "another client has a lock"}
+	errSpecial   = statusError{http.StatusForbidden, "this is neither a file nor a folder"}
+	errIsDir     = statusError{http.StatusMethodNotAllowed, "a folder has this name"}
+	errTop       = statusError{http.StatusForbidden, "the served directory itself cannot be removed or replaced"}
+	errNoParent  = statusError{http.StatusConflict, "the folder above does not exist"}
 )
 
 // missing reports whether err says that a name does not exist.
@@ -61,7 +61,7 @@ func cause(err error) string {
 }
 
 func statusOf(err error) int {
-	if r, ok := errors.AsType[refusal](err); ok {
+	if r, ok := errors.AsType[statusError](err); ok {
 		return r.status
 	}
 	switch {

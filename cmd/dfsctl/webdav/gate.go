@@ -18,76 +18,76 @@ import (
 // An address may try five wrong passwords, and then one a minute. All addresses that have never given the right one
 // may together try a hundred, and then six a minute.
 var (
-	ofOne       = rate{burst: 5, every: time.Minute}
-	ofStrangers = rate{burst: 100, every: 10 * time.Second}
+	ofOne       = guessLimit{burst: 5, every: time.Minute}
+	ofStrangers = guessLimit{burst: 100, every: 10 * time.Second}
 )
 
 const sourcesMax = 4096
 
-// rate limits wrong passwords. Its state is the time at which all earlier ones are forgiven.
-type rate struct {
+// guessLimit limits wrong passwords. Its state is the time at which all earlier ones are forgiven.
+type guessLimit struct {
 	burst int
 	every time.Duration
 }
 
-func (r rate) wait(forgiven, now time.Time) time.Duration {
+func (l guessLimit) wait(forgiven, now time.Time) time.Duration {
 	if !forgiven.After(now) {
 		return 0
 	}
-	return max(0, forgiven.Sub(now)-time.Duration(r.burst-1)*r.every)
+	return max(0, forgiven.Sub(now)-time.Duration(l.burst-1)*l.every)
 }
 
-func (r rate) charge(forgiven, now time.Time) time.Time {
+func (l guessLimit) charge(forgiven, now time.Time) time.Time {
 	if forgiven.Before(now) {
 		forgiven = now
 	}
-	return forgiven.Add(r.every)
+	return forgiven.Add(l.every)
 }
 
-// gate checks passwords, and slows guessing.
-type gate struct {
+// authenticator checks passwords, and slows guessing.
+type authenticator struct {
 	mu        sync.Mutex
 	sum       [sha256.Size]byte // zero while the password is not known
-	sources   map[netip.Addr]source
+	sources   map[netip.Addr]clientRecord
 	strangers time.Time
 }
 
-type source struct {
+type clientRecord struct {
 	forgiven time.Time
 	last     [4][sha256.Size]byte // of the last wrong passwords
 	known    bool                 // has given the right password
 }
 
-func newGate(password string) *gate {
+func newGate(password string) *authenticator {
 	g := closedGate()
 	g.learn(password)
 	return g
 }
 
 // closedGate returns a gate that refuses all passwords until it learns the right one.
-func closedGate() *gate { return &gate{sources: map[netip.Addr]source{}} }
+func closedGate() *authenticator { return &authenticator{sources: map[netip.Addr]clientRecord{}} }
 
-func (g *gate) learn(password string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.sum = digest(password)
+func (a *authenticator) learn(password string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.sum = digest(password)
 }
 
 // undecided reports whether try would need the right password, which the gate has not learnt yet.
-func (g *gate) undecided(from netip.Addr, password string, now time.Time) bool {
+func (a *authenticator) undecided(from netip.Addr, password string, now time.Time) bool {
 	sum := digest(password)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	s := g.sources[from]
-	return g.sum == [sha256.Size]byte{} && g.wait(s, now) == 0 && !slices.Contains(s.last[:], sum)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s := a.sources[from]
+	return a.sum == [sha256.Size]byte{} && a.wait(s, now) == 0 && !slices.Contains(s.last[:], sum)
 }
 
 // wait returns the time until a source may try again. The caller holds mu.
-func (g *gate) wait(s source, now time.Time) time.Duration {
+func (a *authenticator) wait(s clientRecord, now time.Time) time.Duration {
 	if s.known {
 		return ofOne.wait(s.forgiven, now)
 	}
-	return max(ofOne.wait(s.forgiven, now), ofStrangers.wait(g.strangers, now))
+	return max(ofOne.wait(s.forgiven, now), ofStrangers.wait(a.strangers, now))
 }
 
 // digest is the same for composed and decomposed accents, because devices differ in which they send.
@@ -98,17 +98,19 @@ func digest(password string) [sha256.Size]byte {
 // try checks a password. While the address has to wait, it does not look at the password, because any difference in
 // the answer would let the guessing go on. fresh reports a wrong password that was counted. ofLogin says that the
 // password is that of a login.
-func (g *gate) try(from netip.Addr, password string, ofLogin bool, now time.Time) (ok, fresh bool, wait time.Duration) {
+func (a *authenticator) try(
+	from netip.Addr, password string, ofLogin bool, now time.Time,
+) (ok, fresh bool, wait time.Duration) {
 	sum := digest(password)
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
 
-	s, seen := g.sources[from]
-	wait = g.wait(s, now)
+	s, seen := a.sources[from]
+	wait = a.wait(s, now)
 	switch {
 	case wait > 0:
 		return false, false, wait
-	case ofLogin || subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1:
+	case ofLogin || subtle.ConstantTimeCompare(sum[:], a.sum[:]) == 1:
 		ok = true
 		s.known = true
 	case slices.Contains(s.last[:], sum): // devices that repeat old passwords must not lock out their household
@@ -118,17 +120,19 @@ func (g *gate) try(from netip.Addr, password string, ofLogin bool, now time.Time
 		s.last[0] = sum
 		s.forgiven = ofOne.charge(s.forgiven, now)
 		if !s.known {
-			g.strangers = ofStrangers.charge(g.strangers, now)
+			a.strangers = ofStrangers.charge(a.strangers, now)
 		}
 	}
 
-	if !seen && len(g.sources) >= sourcesMax {
-		maps.DeleteFunc(g.sources, func(_ netip.Addr, s source) bool { return !s.known && s.forgiven.Before(now) })
-		if len(g.sources) >= sourcesMax { // nearly all are known, because ofStrangers limits the others
-			clear(g.sources)
+	if !seen && len(a.sources) >= sourcesMax {
+		maps.DeleteFunc(a.sources, func(_ netip.Addr, s clientRecord) bool {
+			return !s.known && s.forgiven.Before(now)
+		})
+		if len(a.sources) >= sourcesMax { // nearly all are known, because ofStrangers limits the others
+			clear(a.sources)
 		}
 	}
-	g.sources[from] = s
+	a.sources[from] = s
 	return ok, !ok, 0
 }
 
@@ -169,11 +173,11 @@ func (q *request) authenticate() error {
 func (q *request) slowDown(wait time.Duration) error {
 	seconds := int((wait + time.Second - 1) / time.Second)
 	q.w.Header().Set("Retry-After", strconv.Itoa(seconds))
-	return refusal{http.StatusTooManyRequests, fmt.Sprintf("too many wrong passwords; try again in %d s", seconds)}
+	return statusError{http.StatusTooManyRequests, fmt.Sprintf("too many wrong passwords; try again in %d s", seconds)}
 }
 
 // challenge asks for a password. Devices store one for each realm.
 func (q *request) challenge(realm string) error {
 	q.w.Header().Set("WWW-Authenticate", fmt.Sprintf(`Basic realm=%q, charset="UTF-8"`, realm))
-	return refusal{http.StatusUnauthorized, "the password is missing or wrong"}
+	return statusError{http.StatusUnauthorized, "the password is missing or wrong"}
 }

@@ -17,41 +17,43 @@ const ticketCookie = "dfs-link"
 
 var (
 	errAnswered      = errors.New("the request has been answered")
-	errNeedsPassword = refusal{http.StatusForbidden, "this link needs its password; load the page again"}
-	errWrongPassword = refusal{http.StatusForbidden, "that is not the password"}
+	errNeedsPassword = statusError{http.StatusForbidden, "this link needs its password; load the page again"}
+	errWrongPassword = statusError{http.StatusForbidden, "that is not the password"}
 )
 
-// linkGates has a gate for each link with a password. So its visitors can lock out neither logins nor other links.
-type linkGates struct {
+// linkAuthenticators has a gate for each link with a password. So its visitors can lock out neither logins nor other
+// links.
+type linkAuthenticators struct {
 	mu     sync.Mutex
-	byHash map[string]*linkGate
+	byHash map[string]*linkAuthenticator
 }
 
-// linkGate learns its password from the first visitor who gives it. Only until then does it need the slow hash.
-type linkGate struct {
-	*gate
+// linkAuthenticator learns its password from the first visitor who gives it. Only until then does it need the slow
+// hash.
+type linkAuthenticator struct {
+	*authenticator
 	turn chan struct{} // held during an attempt, so that parallel ones cannot start more slow hashes than the limit
 }
 
 // of returns the gate of a link, which is among rows.
-func (l *linkGates) of(link access.Row, rows access.Rows) *linkGate {
+func (l *linkAuthenticators) of(link access.Credential, rows access.Grants) *linkAuthenticator {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byHash == nil {
-		l.byHash = map[string]*linkGate{}
+		l.byHash = map[string]*linkAuthenticator{}
 	}
 	if l.byHash[link.Hash] == nil {
-		maps.DeleteFunc(l.byHash, func(hash string, _ *linkGate) bool {
-			return !slices.ContainsFunc(rows, func(r access.Row) bool { return r.Hash == hash })
+		maps.DeleteFunc(l.byHash, func(hash string, _ *linkAuthenticator) bool {
+			return !slices.ContainsFunc(rows, func(r access.Credential) bool { return r.Hash == hash })
 		})
-		l.byHash[link.Hash] = &linkGate{closedGate(), make(chan struct{}, 1)}
+		l.byHash[link.Hash] = &linkAuthenticator{closedGate(), make(chan struct{}, 1)}
 	}
 	return l.byHash[link.Hash]
 }
 
 // demandPassword returns nil only if the visitor of a protected link has given its password. Programs send it with each
 // request. Browsers send it once from a form, and get a cookie.
-func (q *request) demandPassword(g *linkGate, link access.Row, secret string) error {
+func (q *request) demandPassword(g *linkAuthenticator, link access.Credential, secret string) error {
 	try := func(password string) error { return q.tryPassword(g, link, secret, strings.TrimSpace(password)) }
 	if q.r.Method == http.MethodPost && q.r.Header.Get("Content-Type") == "application/x-www-form-urlencoded" &&
 		otherPages.Check(q.r) == nil {
@@ -84,7 +86,7 @@ func (q *request) demandPassword(g *linkGate, link access.Row, secret string) er
 	return q.challenge("dfs link " + link.Name)
 }
 
-func (q *request) tryPassword(g *linkGate, link access.Row, secret, password string) error {
+func (q *request) tryPassword(g *linkAuthenticator, link access.Credential, secret, password string) error {
 	if password == "" {
 		return errWrongPassword
 	}

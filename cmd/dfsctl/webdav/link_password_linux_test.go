@@ -19,9 +19,10 @@ const (
 	asForm       = "Content-Type: application/x-www-form-urlencoded"
 )
 
-func (f *fixture) protectedLink(kind access.Kind, name string) string {
-	_, secret, err := f.table().AddLink(access.Row{Kind: kind, Path: admin.Path(f.path(name)), Account: access.Own(),
-		Until: f.now.Add(time.Hour), Limit: 1 << 20}, access.Row{}, linkPassword, f.now)
+func (f *fixture) protectedLink(kind access.GrantKind, name string) string {
+	_, secret, err := f.table().AddLink(access.Credential{Kind: kind, Path: admin.Path(f.path(name)),
+		Account: access.Own(),
+		Until:   f.now.Add(time.Hour), Limit: 1 << 20}, access.Credential{}, linkPassword, f.now)
 	f.must(err)
 	return access.LinkPath(secret)
 }
@@ -30,7 +31,7 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 	f := newFixture(t)
 	f.write("party/a", "cake")
 	ticket := "Cookie: " + ticketCookie + "=" // later that of the previous link
-	for kind, name := range map[access.Kind]string{access.Folder: "party", access.File: "party/a",
+	for kind, name := range map[access.GrantKind]string{access.Folder: "party", access.File: "party/a",
 		access.Upload: "party"} {
 		if kind != access.Folder && !testenv.All() {
 			continue // passwords are slow

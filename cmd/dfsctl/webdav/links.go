@@ -28,15 +28,17 @@ func (q *request) getShared() error {
 	return q.get()
 }
 
-// ownLinks are the links of a visitor, behind the page's share button.
-type ownLinks struct{ q *request }
+// visitorLinks are the links of a visitor, behind the page's share button.
+type visitorLinks struct{ q *request }
 
-var _ filepage.Links = ownLinks{}
+var _ filepage.LinkStore = visitorLinks{}
 
-func (l ownLinks) owns(r access.Row) bool { return r.Kind.IsLink() && r.Maker == l.q.row.Name }
+func (l visitorLinks) owns(r access.Credential) bool {
+	return r.Kind.IsLink() && r.Maker == l.q.row.Name
+}
 
 // use calls fn with the server's rights.
-func (l ownLinks) use(fn func(*access.Table) error) error {
+func (l visitorLinks) use(fn func(*access.GrantTable) error) error {
 	err := access.AsProcess(func() error { return fn(l.q.o.Table) })
 	if err != nil && !errors.Is(err, fault.Invalid) && !errors.Is(err, fault.Refused) {
 		return l.q.unavailable(err)
@@ -45,7 +47,7 @@ func (l ownLinks) use(fn func(*access.Table) error) error {
 }
 
 // LinkTo sets the kind and the object of a link to an open file or folder. It checks the calling goroutine's rights.
-func LinkTo(link *access.Row, f *os.File, upload bool) (err error) {
+func LinkTo(link *access.Credential, f *os.File, upload bool) (err error) {
 	link.Kind, err = linkKind(f, upload)
 	if err == nil {
 		link.Object, err = identityOf(f)
@@ -53,7 +55,7 @@ func LinkTo(link *access.Row, f *os.File, upload bool) (err error) {
 	return err
 }
 
-func linkKind(f *os.File, upload bool) (access.Kind, error) {
+func linkKind(f *os.File, upload bool) (access.GrantKind, error) {
 	info, err := f.Stat()
 	switch {
 	case err != nil:
@@ -70,15 +72,15 @@ func linkKind(f *os.File, upload bool) (access.Kind, error) {
 	return access.File, nil
 }
 
-func (l ownLinks) Add(name string, until time.Time, upload bool, password string) (filepage.Link, error) {
+func (l visitorLinks) Add(name string, until time.Time, upload bool, password string) (filepage.ShareLink, error) {
 	q := l.q
-	link := filepage.Link{Name: name, Until: until, Upload: upload, Protected: password != ""}
+	link := filepage.ShareLink{Name: name, Until: until, Upload: upload, Protected: password != ""}
 	if err := access.CheckPassword(password); link.Protected && err != nil {
-		return link, filepage.Refusal(fmt.Sprintf("a password has %d to %d characters", access.PasswordMin,
+		return link, filepage.BadRequestError(fmt.Sprintf("a password has %d to %d characters", access.PasswordMin,
 			access.PasswordMax))
 	}
 
-	row := access.Row{Path: admin.Path(path.Join(q.o.Path, q.fromTop(name))), Account: q.row.Account,
+	row := access.Credential{Path: admin.Path(path.Join(q.o.Path, q.fromTop(name))), Account: q.row.Account,
 		Until: until.UTC()}
 	if q.isOwner() {
 		row.Account = access.Own()
@@ -96,7 +98,7 @@ func (l ownLinks) Add(name string, until time.Time, upload bool, password string
 		return link, err
 	}
 
-	err = l.use(func(t *access.Table) error {
+	err = l.use(func(t *access.GrantTable) error {
 		id, secret, err := t.AddLink(row, q.row, password, q.o.Now())
 		link.ID = id
 		link.URL = access.LinkPath(secret)
@@ -106,17 +108,17 @@ func (l ownLinks) Add(name string, until time.Time, upload bool, password string
 }
 
 // works reports whether a link may still open something. That of a folder does if the folder moves back.
-func (l ownLinks) works(r access.Row) bool {
+func (l visitorLinks) works(r access.Credential) bool {
 	q := l.q
 	return !r.Ended(q.o.Now()) && (r.Kind != access.File || !ObjectGone(q.root, path.Join(q.o.Path, q.dir), r))
 }
 
-func (l ownLinks) List() (links []filepage.Link, err error) {
-	err = l.use(func(t *access.Table) error {
+func (l visitorLinks) List() (links []filepage.ShareLink, err error) {
+	err = l.use(func(t *access.GrantTable) error {
 		rows, err := t.Rows()
 		for _, r := range rows.Where(l.owns) {
 			if name, ok := r.Below(path.Join(l.q.o.Path, l.q.dir)); ok && l.works(r) {
-				links = append(links, filepage.Link{ID: r.Name, Name: name, Until: r.Until,
+				links = append(links, filepage.ShareLink{ID: r.Name, Name: name, Until: r.Until,
 					Upload: r.Kind == access.Upload, Protected: r.Protected()})
 			}
 		}
@@ -125,10 +127,10 @@ func (l ownLinks) List() (links []filepage.Link, err error) {
 	return links, err
 }
 
-func (l ownLinks) Remove(id string) error {
-	var removed access.Rows
-	err := l.use(func(t *access.Table) (err error) {
-		removed, err = t.Remove(func(r access.Row) bool { return l.owns(r) && r.Name == id })
+func (l visitorLinks) Remove(id string) error {
+	var removed access.Grants
+	err := l.use(func(t *access.GrantTable) (err error) {
+		removed, err = t.Remove(func(r access.Credential) bool { return l.owns(r) && r.Name == id })
 		return err
 	})
 	if err == nil && len(removed) == 0 {

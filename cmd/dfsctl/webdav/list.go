@@ -33,15 +33,15 @@ func (q *request) open(name string, flag int) (*os.File, fs.FileInfo, error) {
 // openDir opens a folder.
 func (q *request) openDir(name string) (*os.File, error) { return q.root.Open(name + "/.") }
 
-// entry is a file or folder that a client asks about.
-type entry struct {
+// listEntry is a file or folder that a client asks about.
+type listEntry struct {
 	name string
 	info fs.FileInfo
 	dir  *os.File // its open folder, unless the name is a link or that of the request
 }
 
 // each calls visit for the names in a folder, except unfinished files. It does not follow links.
-func (q *request) each(name string, visit func(entry) error) error {
+func (q *request) each(name string, visit func(listEntry) error) error {
 	dir, err := q.openDir(name)
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func (q *request) each(name string, visit func(entry) error) error {
 			if cluster.IsStaged(info.Name()) {
 				continue
 			}
-			if err := visit(entry{path.Join(name, info.Name()), info, dir}); err != nil {
+			if err := visit(listEntry{path.Join(name, info.Name()), info, dir}); err != nil {
 				return err
 			}
 		}
@@ -70,8 +70,8 @@ func (q *request) each(name string, visit func(entry) error) error {
 }
 
 // list is each for the entries that clients see in the folder of the request. A link appears as its target.
-func (q *request) list(visit func(entry) error) error {
-	return q.each(q.name, func(e entry) (err error) {
+func (q *request) list(visit func(listEntry) error) error {
+	return q.each(q.name, func(e listEntry) (err error) {
 		if e.info.Mode()&fs.ModeSymlink != 0 {
 			e.dir = nil
 			if err = q.reach(e.name); err == nil {

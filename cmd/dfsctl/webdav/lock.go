@@ -46,7 +46,7 @@ func (q *request) lock() error {
 	}
 
 	depth := q.depth()
-	l := lock{token: newToken(), name: q.fromTop(q.name), holder: q.row.Name, deep: depth == infinity,
+	l := davLock{token: newToken(), name: q.fromTop(q.name), holder: q.row.Name, deep: depth == infinity,
 		owner: asked.child("owner").content(), shared: asked.child("lockscope").child("shared") != nil}
 	switch {
 	case depth != "0" && depth != infinity:
@@ -104,7 +104,7 @@ func (q *request) mayLock() error {
 }
 
 // locksOn returns the locks that cover a name in the visitor's root.
-func (q *request) locksOn(name string, now time.Time) []lock {
+func (q *request) locksOn(name string, now time.Time) []davLock {
 	if !q.writes() {
 		return nil // they would tell guests who works on a file
 	}
@@ -112,7 +112,7 @@ func (q *request) locksOn(name string, now time.Time) []lock {
 }
 
 // masked removes the tokens of other logins, which the visitor may neither see nor use (RFC 4918, 6.4).
-func (q *request) masked(locks []lock) []lock {
+func (q *request) masked(locks []davLock) []davLock {
 	for i, l := range locks {
 		if !q.isOwner() && l.holder != q.row.Name {
 			locks[i].token = ""
@@ -141,7 +141,7 @@ func (q *request) refresh() error {
 			return q.answerLock(http.StatusOK, l, now)
 		}
 	}
-	return refusal{http.StatusPreconditionFailed, "the lock has ended"}
+	return statusError{http.StatusPreconditionFailed, "the lock has ended"}
 }
 
 func (q *request) unlock() error {
@@ -156,15 +156,15 @@ func (q *request) unlock() error {
 			return nil
 		}
 	}
-	return refusal{http.StatusConflict, "the file has no such lock"}
+	return statusError{http.StatusConflict, "the file has no such lock"}
 }
 
-func (q *request) answerLock(status int, l lock, now time.Time) error {
+func (q *request) answerLock(status int, l davLock, now time.Time) error {
 	return q.answerXML(status,
 		`<D:prop xmlns:D="DAV:"><D:lockdiscovery>`+q.describeLock(l, now)+`</D:lockdiscovery></D:prop>`)
 }
 
-func (q *request) describeLock(l lock, now time.Time) string {
+func (q *request) describeLock(l davLock, now time.Time) string {
 	scope := "exclusive"
 	depth := "0"
 	if l.shared {

@@ -11,8 +11,8 @@ import (
 
 const locksMax = 4096 // of one holder
 
-// lock is a write lock of WebDAV. It binds only the clients of this server.
-type lock struct {
+// davLock is a write lock of WebDAV. It binds only the clients of this server.
+type davLock struct {
 	token        string
 	name         string // below the served directory
 	holder       string // a login; "": the server's own password
@@ -21,21 +21,21 @@ type lock struct {
 	ends         time.Time
 }
 
-func (l lock) covers(name string) bool { return l.name == name || (l.deep && within(l.name, name)) }
+func (l davLock) covers(name string) bool { return l.name == name || (l.deep && within(l.name, name)) }
 
 // shown reports whether one of the locks has one of the tokens.
-func shown(locks []lock, tokens []string) bool {
-	return slices.ContainsFunc(locks, func(l lock) bool { return slices.Contains(tokens, l.token) })
+func shown(locks []davLock, tokens []string) bool {
+	return slices.ContainsFunc(locks, func(l davLock) bool { return slices.Contains(tokens, l.token) })
 }
 
 // lockTable has the locks by their names. Expired ones stay until the next add.
 type lockTable struct {
 	mu     sync.Mutex
-	byName map[string][]lock
+	byName map[string][]davLock
 }
 
 // on returns the locks that cover a name.
-func (t *lockTable) on(name string, now time.Time) (locks []lock) {
+func (t *lockTable) on(name string, now time.Time) (locks []davLock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for at := name; ; at = path.Dir(at) {
@@ -63,13 +63,13 @@ func (t *lockTable) below(dir string) (names []string) {
 }
 
 // add grants a lock, unless it conflicts with another one.
-func (t *lockTable) add(l lock, now time.Time) error {
+func (t *lockTable) add(l davLock, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
 	count := 0
 	for name := range t.byName {
-		t.deleteLocked(name, func(l lock) bool { return !l.ends.After(now) })
+		t.deleteLocked(name, func(l davLock) bool { return !l.ends.After(now) })
 		for _, other := range t.byName[name] {
 			if other.holder == l.holder {
 				count++
@@ -81,38 +81,38 @@ func (t *lockTable) add(l lock, now time.Time) error {
 	}
 
 	if count >= locksMax {
-		return refusal{http.StatusInsufficientStorage, "there are too many locks"}
+		return statusError{http.StatusInsufficientStorage, "there are too many locks"}
 	}
 	if t.byName == nil {
-		t.byName = map[string][]lock{}
+		t.byName = map[string][]davLock{}
 	}
 	t.byName[l.name] = append(t.byName[l.name], l)
 	return nil
 }
 
 // renew stores a new end of a lock.
-func (t *lockTable) renew(l lock) {
+func (t *lockTable) renew(l davLock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if i := slices.IndexFunc(t.byName[l.name], func(o lock) bool { return o.token == l.token }); i >= 0 {
+	if i := slices.IndexFunc(t.byName[l.name], func(o davLock) bool { return o.token == l.token }); i >= 0 {
 		t.byName[l.name][i] = l
 	}
 }
 
-func (t *lockTable) remove(l lock) {
+func (t *lockTable) remove(l davLock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.deleteLocked(l.name, func(o lock) bool { return o.token == l.token })
+	t.deleteLocked(l.name, func(o davLock) bool { return o.token == l.token })
 }
 
 // forget removes the locks of a tree that is gone.
 func (t *lockTable) forget(dir string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.byName, func(name string, _ []lock) bool { return within(dir, name) })
+	maps.DeleteFunc(t.byName, func(name string, _ []davLock) bool { return within(dir, name) })
 }
 
-func (t *lockTable) deleteLocked(name string, gone func(lock) bool) {
+func (t *lockTable) deleteLocked(name string, gone func(davLock) bool) {
 	if left := slices.DeleteFunc(t.byName[name], gone); len(left) > 0 {
 		t.byName[name] = left
 	} else {

@@ -19,14 +19,14 @@ const pathMax = 4095
 // nameOf returns the name within the root for the decoded path of a URL.
 func nameOf(urlPath string) (string, error) {
 	if len(urlPath) > pathMax {
-		return "", refusal{http.StatusRequestURITooLong, "the path is too long"}
+		return "", statusError{http.StatusRequestURITooLong, "the path is too long"}
 	}
 	for part := range strings.SplitSeq(urlPath, "/") {
 		switch {
 		case part == ".." || strings.ContainsAny(part, "\x00"+string(os.PathSeparator)):
 			return "", badRequest("no file can have this name")
 		case cluster.IsStaged(part):
-			return "", refusal{http.StatusForbidden, "dfs uses this name for unfinished files"}
+			return "", statusError{http.StatusForbidden, "dfs uses this name for unfinished files"}
 		}
 	}
 	return path.Clean("./" + urlPath), nil
@@ -39,7 +39,7 @@ func (q *request) nameOfURL(text string) (string, error) {
 		return "", badRequest("a header lacks a valid URL") // an unescaped ? or # would cut the name short
 	}
 	if u.Host != "" && !strings.EqualFold(u.Hostname(), (&url.URL{Host: q.r.Host}).Hostname()) {
-		return "", refusal{http.StatusBadGateway, "the destination is on another server"}
+		return "", statusError{http.StatusBadGateway, "the destination is on another server"}
 	}
 	return nameOf(u.Path)
 }
@@ -65,14 +65,14 @@ func within(dir, name string) bool {
 	return dir == "." || (ok && (rest == "" || rest[0] == '/'))
 }
 
-// turns lets changes take turns if their names are the same, or lie below each other.
-type turns struct {
+// nameLocks lets changes take turns if their names are the same, or lie below each other.
+type nameLocks struct {
 	mu    sync.Mutex
 	held  []string // at most two for each connection
 	freed clock.Signal
 }
 
-// takeTurn is turns.take for names in the visitor's root.
+// takeTurn is nameLocks.take for names in the visitor's root.
 func (q *request) takeTurn(names ...string) (release func(), err error) {
 	var full []string
 	for _, name := range names {
@@ -82,19 +82,19 @@ func (q *request) takeTurn(names ...string) (release func(), err error) {
 }
 
 // take waits until the names are free, and holds them until release is called.
-func (t *turns) take(ctx context.Context, names ...string) (release func(), err error) {
+func (l *nameLocks) take(ctx context.Context, names ...string) (release func(), err error) {
 	related := func(held string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return within(held, name) || within(name, held) })
 	}
 
 	for {
-		t.mu.Lock()
-		freed := t.freed.C()
-		busy := slices.ContainsFunc(t.held, related)
+		l.mu.Lock()
+		freed := l.freed.C()
+		busy := slices.ContainsFunc(l.held, related)
 		if !busy {
-			t.held = append(t.held, names...)
+			l.held = append(l.held, names...)
 		}
-		t.mu.Unlock()
+		l.mu.Unlock()
 
 		if !busy {
 			break
@@ -105,9 +105,9 @@ func (t *turns) take(ctx context.Context, names ...string) (release func(), err 
 	}
 
 	return func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.held = slices.DeleteFunc(t.held, func(held string) bool { return slices.Contains(names, held) })
-		t.freed.Send()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.held = slices.DeleteFunc(l.held, func(held string) bool { return slices.Contains(names, held) })
+		l.freed.Send()
 	}, nil
 }

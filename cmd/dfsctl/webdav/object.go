@@ -46,7 +46,7 @@ func (q *request) checkObject() error {
 }
 
 // ObjectGone reports whether a link has certainly lost its object. root is the open directory dir.
-func ObjectGone(root *os.Root, dir string, link access.Row) bool {
+func ObjectGone(root *os.Root, dir string, link access.Credential) bool {
 	name, inside := link.Below(dir)
 	if !inside || link.Object == "" || !hasIdentities(root) {
 		return false
@@ -64,7 +64,9 @@ func hasIdentities(root *os.Root) bool {
 // bindLinks gives the links from before an update their present objects. After a failure the next call tries again.
 func (s *Server) bindLinks() {
 	rows, _ := s.o.Table.Rows()
-	rows = rows.Where(func(r access.Row) bool { return r.Kind.IsLink() && r.Object == "" && !r.Ended(s.o.Now()) })
+	rows = rows.Where(func(r access.Credential) bool {
+		return r.Kind.IsLink() && r.Object == "" && !r.Ended(s.o.Now())
+	})
 	if len(rows) == 0 {
 		return
 	}

@@ -13,12 +13,12 @@ import (
 	"dfs/net/cluster"
 )
 
-// pending records the staged names in the drive, as one local file for each. If the server or the daemon dies, sweep
-// removes exactly these names, and never one that another program still writes.
+// stagedRecords records the staged names in the drive, as one local file for each. If the server or the daemon dies,
+// sweep removes exactly these names, and never one that another program still writes.
 //
 // The record of a login or a link begins with its account and its root, each followed by a zero byte. The sweep acts as
 // that account, which could have given the staged name to a folder with other people's files.
-type pending struct {
+type stagedRecords struct {
 	dir    string
 	active sync.Map // the last elements of the names that requests still use
 }
@@ -43,15 +43,16 @@ func (q *request) stage(name string) (staged string, end func(), err error) {
 	})
 	if err != nil {
 		end()
-		return "", nil, refusal{http.StatusInternalServerError, "cannot write to the state directory: " + cause(err)}
+		return "", nil, statusError{http.StatusInternalServerError,
+			"cannot write to the state directory: " + cause(err)}
 	}
 	return staged, end, nil
 }
 
 // clean removes a staged name, and then its record. After an error the record stays for the next sweep.
-func (p *pending) clean(root *os.Root, staged string) {
+func (r *stagedRecords) clean(root *os.Root, staged string) {
 	if err := root.RemoveAll(staged); err == nil || missing(err) {
-		_ = access.AsProcess(func() error { return os.Remove(filepath.Join(p.dir, path.Base(staged))) })
+		_ = access.AsProcess(func() error { return os.Remove(filepath.Join(r.dir, path.Base(staged))) })
 	}
 }
 
@@ -79,12 +80,12 @@ func (s *Server) sweep() {
 	}
 }
 
-func (p *pending) cleanRecorded(top *os.Root, fields []string) {
+func (r *stagedRecords) cleanRecorded(top *os.Root, fields []string) {
 	if len(fields) == 1 {
-		p.clean(top, fields[0])
+		r.clean(top, fields[0])
 	} else if account, err := access.Lookup(fields[0]); err == nil && len(fields) == 3 {
 		_ = inRoot(top, fields[1], account, func(root *os.Root) error { // the next sweep tries again
-			p.clean(root, fields[2])
+			r.clean(root, fields[2])
 			return nil
 		})
 	}

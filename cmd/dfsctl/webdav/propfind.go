@@ -25,14 +25,14 @@ var usual = []string{"resourcetype", "displayname", "getcontentlength", "getcont
 const lockKinds = "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype>" +
 	"</D:lockentry><D:lockentry><D:lockscope><D:shared/></D:lockscope><D:locktype><D:write/></D:locktype></D:lockentry>"
 
-// query is what a PROPFIND asks for.
-type query struct {
+// propfindQuery is what a PROPFIND asks for.
+type propfindQuery struct {
 	all, namesOnly bool
 	names          []xml.Name // besides all
 }
 
-func queryOf(asked *element) (query, error) {
-	f := query{all: asked == nil || asked.child("allprop") != nil, namesOnly: asked.child("propname") != nil}
+func queryOf(asked *xmlElement) (propfindQuery, error) {
+	f := propfindQuery{all: asked == nil || asked.child("allprop") != nil, namesOnly: asked.child("propname") != nil}
 	f.all = f.all || f.namesOnly
 	if !f.all && asked.child("prop") == nil {
 		return f, badRequest("the propfind asks for nothing")
@@ -69,9 +69,9 @@ func (q *request) propfind() error {
 		return badRequest("the depth must be 0 or 1")
 	}
 
-	out := bufio.NewWriterSize(multistatus{q.w}, 64<<10) // an early error still gets its own status
+	out := bufio.NewWriterSize(multistatusWriter{q.w}, 64<<10) // an early error still gets its own status
 	out.WriteString(xmlHead + `<D:multistatus xmlns:D="DAV:">`)
-	describe := func(e entry) error {
+	describe := func(e listEntry) error {
 		text, err := q.describe(e, f)
 		if err == nil {
 			_, err = out.WriteString(text)
@@ -79,7 +79,7 @@ func (q *request) propfind() error {
 		return err
 	}
 
-	if err = describe(entry{name: q.name, info: info}); err == nil && depth == "1" && info.IsDir() {
+	if err = describe(listEntry{name: q.name, info: info}); err == nil && depth == "1" && info.IsDir() {
 		err = q.list(describe)
 	}
 	if err != nil {
@@ -90,10 +90,10 @@ func (q *request) propfind() error {
 	return out.Flush()
 }
 
-// multistatus sends its status with the first bytes.
-type multistatus struct{ w *response }
+// multistatusWriter sends its status with the first bytes.
+type multistatusWriter struct{ w *deadlineWriter }
 
-func (m multistatus) Write(p []byte) (int, error) {
+func (m multistatusWriter) Write(p []byte) (int, error) {
 	if !m.w.begun {
 		m.w.Header().Set("Content-Type", xmlType)
 		m.w.WriteHeader(http.StatusMultiStatus)
@@ -102,8 +102,8 @@ func (m multistatus) Write(p []byte) (int, error) {
 }
 
 // describe returns the part of the answer for one entry.
-func (q *request) describe(e entry, f query) (string, error) {
-	var stored []property
+func (q *request) describe(e listEntry, f propfindQuery) (string, error) {
+	var stored []storedProperty
 	if f.all || slices.ContainsFunc(f.names, func(n xml.Name) bool { return n.Space != dav }) {
 		var err error
 		if stored, err = q.storedOf(e); err != nil {
@@ -155,7 +155,7 @@ func (q *request) describe(e entry, f query) (string, error) {
 }
 
 // storedOf returns the stored properties of an entry. It has none if this user may not read it, or if it has just gone.
-func (q *request) storedOf(e entry) (stored []property, err error) {
+func (q *request) storedOf(e listEntry) (stored []storedProperty, err error) {
 	now := q.o.Now()
 	if e.name != q.name && q.bare.has(e.info, now) {
 		return nil, nil
@@ -182,7 +182,7 @@ func (q *request) storedOf(e entry) (stored []property, err error) {
 }
 
 // computed returns the content of a property in DAV's namespace.
-func (q *request) computed(local string, e entry) (text string, ok bool) {
+func (q *request) computed(local string, e listEntry) (text string, ok bool) {
 	dir := e.info.IsDir()
 	switch local {
 	case "resourcetype":
@@ -222,7 +222,7 @@ func (q *request) computed(local string, e entry) (text string, ok bool) {
 
 // space returns the bytes that df shows for the folder of the request. Explorer asks before it copies. A Mac gets no
 // answer, because from macOS 15.4 on that delays the mount by 90 seconds.
-func (q *request) space(e entry, wantUsed bool) (text string, ok bool) {
+func (q *request) space(e listEntry, wantUsed bool) (text string, ok bool) {
 	if e.name != q.name || q.fromMac() || q.row.Kind.IsLink() {
 		return "", false
 	}

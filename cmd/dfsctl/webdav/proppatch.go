@@ -18,31 +18,31 @@ const (
 	propertiesMax  = 64 << 10
 )
 
-// property is a property that a client has set.
-type property struct {
+// storedProperty is a property that a client has set.
+type storedProperty struct {
 	name xml.Name
 	xml  string
 }
 
-func indexOf(all []property, name xml.Name) int {
-	return slices.IndexFunc(all, func(p property) bool { return p.name == name })
+func indexOf(all []storedProperty, name xml.Name) int {
+	return slices.IndexFunc(all, func(p storedProperty) bool { return p.name == name })
 }
 
 // decodeProperties parses the attribute anew, because every user of the drive can write it. It ignores invalid text.
-func decodeProperties(text []byte) (all []property) {
+func decodeProperties(text []byte) (all []storedProperty) {
 	if len(text) == 0 {
 		return nil
 	}
 	top, _ := parseXML(text)
 	for _, e := range top.elements() {
 		if e.name.Space != dav {
-			all = append(all, property{e.name, e.String()})
+			all = append(all, storedProperty{e.name, e.String()})
 		}
 	}
 	return all
 }
 
-func encodeProperties(all []property) []byte {
+func encodeProperties(all []storedProperty) []byte {
 	text := []byte(`<D:prop xmlns:D="DAV:">`)
 	for _, p := range all {
 		text = append(text, p.xml...)
@@ -65,15 +65,15 @@ func parseTime(text string) (time.Time, bool) {
 	return time.Unix(seconds, 0), err == nil
 }
 
-// patch is the outcome of a propertyupdate.
-type patch struct {
-	stored            []property
+// propertyPatch is the outcome of a propertyupdate.
+type propertyPatch struct {
+	stored            []storedProperty
 	modified          *time.Time
 	accepted, refused string // the names, as XML
 }
 
 // apply applies a propertyupdate in its order.
-func (p *patch) apply(update *element) {
+func (p *propertyPatch) apply(update *xmlElement) {
 	for _, step := range update.elements() {
 		set := step.name == xml.Name{Space: dav, Local: "set"}
 		if !set && step.name != (xml.Name{Space: dav, Local: "remove"}) {
@@ -88,9 +88,9 @@ func (p *patch) apply(update *element) {
 				p.refused += tag(e.name, "", "")
 				continue
 			default:
-				p.stored = slices.DeleteFunc(p.stored, func(o property) bool { return o.name == e.name })
+				p.stored = slices.DeleteFunc(p.stored, func(o storedProperty) bool { return o.name == e.name })
 				if set {
-					p.stored = append(p.stored, property{e.name, e.String()})
+					p.stored = append(p.stored, storedProperty{e.name, e.String()})
 				}
 			}
 			p.accepted += tag(e.name, "", "")
@@ -128,7 +128,7 @@ func (q *request) proppatch() error {
 	}
 
 	defer q.bare.remove(info)
-	p := patch{stored: decodeProperties(before)}
+	p := propertyPatch{stored: decodeProperties(before)}
 	p.apply(update)
 	stats := propstat(http.StatusOK, p.accepted)
 	if p.refused != "" { // all or nothing
@@ -143,10 +143,10 @@ func (q *request) proppatch() error {
 		href(q.asked, info.IsDir())+"</D:href>"+stats+"</D:response></D:multistatus>")
 }
 
-func (q *request) store(f *os.File, p patch, had bool) error {
+func (q *request) store(f *os.File, p propertyPatch, had bool) error {
 	if text := encodeProperties(p.stored); had || len(p.stored) > 0 {
 		if len(text) > propertiesMax || len(decodeProperties(text)) != len(p.stored) {
-			return refusal{http.StatusInsufficientStorage, "the file has too many properties"}
+			return statusError{http.StatusInsufficientStorage, "the file has too many properties"}
 		}
 		// Explorer takes a refusal for a failed upload, so a system without attributes drops the properties.
 		if err := setProperties(f, text); err != nil && !errors.Is(err, errors.ErrUnsupported) {

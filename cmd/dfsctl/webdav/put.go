@@ -13,22 +13,22 @@ import (
 	"dfs/net/drafts"
 )
 
-// draft is a file that is being written. If possible it has no name, so that it vanishes with this process.
-type draft struct {
+// draftFile is a file that is being written. If possible it has no name, so that it vanishes with this process.
+type draftFile struct {
 	*os.File
 	staged string // its name, or ""
 	end    func() // removes that name
 }
 
 // newDraft creates a draft in the folder of name, so that it gets that folder's layout, quota, group and ACL.
-func (q *request) newDraft(name string, perm fs.FileMode) (*draft, error) {
+func (q *request) newDraft(name string, perm fs.FileMode) (*draftFile, error) {
 	dir, err := q.openDir(path.Dir(name))
 	if err != nil {
 		return nil, needParent(err)
 	}
 	defer dir.Close()
 
-	d := &draft{}
+	d := &draftFile{}
 	d.File, err = drafts.CreateUnnamed(dir, perm)
 	if !errors.Is(err, errors.ErrUnsupported) {
 		return d, err
@@ -46,7 +46,7 @@ func (q *request) newDraft(name string, perm fs.FileMode) (*draft, error) {
 }
 
 // discard closes the draft. It is gone unless it was published.
-func (d *draft) discard() {
+func (d *draftFile) discard() {
 	d.Close() // Sync has reported the errors of a published draft
 	if d.end != nil {
 		d.end()
@@ -55,7 +55,7 @@ func (d *draft) discard() {
 
 // publish gives a synced draft its name, and syncs that. Without replace, it fails with fs.ErrExist if the name is
 // taken.
-func (q *request) publish(d *draft, name string, replace bool) error {
+func (q *request) publish(d *draftFile, name string, replace bool) error {
 	if d.staged != "" {
 		if err := d.Close(); err != nil { // Windows renames no open files
 			return err
@@ -107,7 +107,7 @@ func (q *request) wholeFile() error {
 	case h.Get("Content-Range") != "":
 		return badRequest("a part of a file cannot be uploaded") // it would replace the whole file
 	case encoding != "" && encoding != "identity":
-		return refusal{http.StatusUnsupportedMediaType, "an upload cannot be compressed"}
+		return statusError{http.StatusUnsupportedMediaType, "an upload cannot be compressed"}
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (q *request) announced() (size int64, ok bool) {
 }
 
 // receive writes an upload into a draft. dated reports whether the client has set the file's time.
-func (q *request) receive(d *draft, body io.Reader) (dated bool, err error) {
+func (q *request) receive(d *draftFile, body io.Reader) (dated bool, err error) {
 	want, announced := q.announced()
 	if err := drafts.CheckRoom(d.File, max(want, q.r.ContentLength)); err != nil {
 		return false, err
@@ -135,7 +135,7 @@ func (q *request) receive(d *draft, body io.Reader) (dated bool, err error) {
 }
 
 // date gives a complete draft the client's time, if the request has one.
-func (q *request) date(d *draft) (dated bool, err error) {
+func (q *request) date(d *draftFile) (dated bool, err error) {
 	modified, dated := parseTime(q.r.Header.Get("X-OC-Mtime")) // of ownCloud, which rclone and phone apps speak
 	if dated {
 		err = q.setTime(d, modified)
@@ -174,7 +174,7 @@ func (q *request) put() error {
 	return nil
 }
 
-func (q *request) setTime(d *draft, t time.Time) error {
+func (q *request) setTime(d *draftFile, t time.Time) error {
 	if d.staged != "" {
 		return q.root.Chtimes(d.staged, time.Time{}, t)
 	}
@@ -182,7 +182,7 @@ func (q *request) setTime(d *draft, t time.Time) error {
 }
 
 // keep is commit, with a second attempt if another program has just created the name.
-func (q *request) keep(d *draft) (info fs.FileInfo, replaced bool, err error) {
+func (q *request) keep(d *draftFile) (info fs.FileInfo, replaced bool, err error) {
 	if info, replaced, err = q.commit(d); errors.Is(err, fs.ErrExist) {
 		return q.commit(d)
 	}
@@ -190,7 +190,7 @@ func (q *request) keep(d *draft) (info fs.FileInfo, replaced bool, err error) {
 }
 
 // commit checks the conditions again, and lets a complete upload take the place of the old file.
-func (q *request) commit(d *draft) (info fs.FileInfo, replaced bool, err error) {
+func (q *request) commit(d *draftFile) (info fs.FileInfo, replaced bool, err error) {
 	release, err := q.takeTurn(q.name)
 	if err != nil {
 		return nil, false, err

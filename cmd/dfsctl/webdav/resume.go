@@ -19,16 +19,16 @@ const uploadIDMin = 16 // characters; the visitors of one link must not guess ea
 
 var (
 	errGap       = errors.New("earlier bytes are missing")
-	errCancelled = refusal{http.StatusGone, "the upload was stopped"}
-	errTakenOver = refusal{http.StatusConflict, "another page now uploads this name"}
+	errCancelled = statusError{http.StatusGone, "the upload was stopped"}
+	errTakenOver = statusError{http.StatusConflict, "another page now uploads this name"}
 )
 
-// upload is a file that may arrive in several requests. It outlives its draft, so that a repeated request gets the
-// first answer.
-type upload struct {
+// resumableUpload is a file that may arrive in several requests. It outlives its draft, so that a repeated request gets
+// the first answer.
+type resumableUpload struct {
 	mu       clock.Mutex // not held while waiting for a client, whose connection may have died unnoticed
-	draft    *draft
-	meter    *meter // of an upload link
+	draft    *draftFile
+	meter    *meteredBody // of an upload link
 	received int64
 	sum      uint32 // CRC-32 of the received bytes
 	newest   int64  // the greatest ?since
@@ -37,7 +37,7 @@ type upload struct {
 }
 
 // release frees the draft, and its room in a link.
-func (u *upload) release() {
+func (u *resumableUpload) release() {
 	if u.draft != nil {
 		u.draft.discard()
 	}
@@ -50,20 +50,20 @@ func (u *upload) release() {
 	u.sum = 0
 }
 
-func (u *upload) end(failure error) {
+func (u *resumableUpload) end(failure error) {
 	u.release()
 	u.ended = true
 	u.failure = failure
 }
 
-// part is the share of one request in an upload.
-type part struct {
-	*upload
+// uploadPart is the share of one request in an upload.
+type uploadPart struct {
+	*resumableUpload
 	at, since int64
 }
 
 // step calls do unless the upload has ended. An error ends it, but while the drive is away it may begin again.
-func (p *part) step(do func() error) error {
+func (p *uploadPart) step(do func() error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -87,7 +87,7 @@ func (p *part) step(do func() error) error {
 }
 
 // Write leaves out the bytes that another request has brought.
-func (p *part) Write(b []byte) (int, error) {
+func (p *uploadPart) Write(b []byte) (int, error) {
 	err := p.step(func() error {
 		if p.draft == nil || p.at > p.received {
 			return errGap
@@ -124,7 +124,7 @@ func (q *request) resume() error {
 	u, leave := q.uploads.enter(q.row.Hash, key, q.o.Now)
 	defer leave()
 	since, _ := strconv.ParseInt(query.Get("since"), 10, 64)
-	p := &part{u, at, since}
+	p := &uploadPart{u, at, since}
 	if query.Has("cancel") {
 		if err := p.step(func() error { return errCancelled }); err != nil {
 			q.w.WriteHeader(http.StatusNoContent)
@@ -155,7 +155,7 @@ func (q *request) resume() error {
 }
 
 // beginUpload makes the checks of PUT and a draft, unless the upload has one.
-func (q *request) beginUpload(u *upload, size int64) (err error) {
+func (q *request) beginUpload(u *resumableUpload, size int64) (err error) {
 	switch {
 	case u.draft != nil:
 		return nil
@@ -177,7 +177,7 @@ func (q *request) beginUpload(u *upload, size int64) (err error) {
 }
 
 // finishUpload gives a complete upload its name, also if the client has gone meanwhile.
-func (q *request) finishUpload(u *upload) error {
+func (q *request) finishUpload(u *resumableUpload) error {
 	q.r = q.r.WithContext(context.WithoutCancel(q.r.Context()))
 	_, err := q.date(u.draft)
 	switch {
@@ -190,7 +190,7 @@ func (q *request) finishUpload(u *upload) error {
 	}
 
 	if err != nil && statusOf(err) == http.StatusServiceUnavailable { // a repetition could store the file twice
-		err = refusal{http.StatusInternalServerError, "it is not known whether the file was stored: " + cause(err)}
+		err = statusError{http.StatusInternalServerError, "it is not known whether the file was stored: " + cause(err)}
 	}
 	u.end(err)
 	return err

@@ -14,7 +14,7 @@ func (q *request) scope() filepage.Scope {
 		s.Room = q.row.Limit - q.budgets.of(q.row).Load()
 	}
 	if q.writes() && q.o.Table != nil {
-		s.Links = ownLinks{q}
+		s.Links = visitorLinks{q}
 	}
 	return s
 }

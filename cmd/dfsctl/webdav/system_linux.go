@@ -15,9 +15,9 @@ import (
 
 const renamesOpenFiles = true
 
-func versionOf(info fs.FileInfo) version {
+func versionOf(info fs.FileInfo) fileVersion {
 	st := info.Sys().(*syscall.Stat_t)
-	return version{uint64(st.Dev), st.Ino, st.Ctim.Nano()}
+	return fileVersion{uint64(st.Dev), st.Ino, st.Ctim.Nano()}
 }
 
 // pathOf returns a path that leads to an open file, even if that has no name.

@@ -10,7 +10,7 @@ import (
 
 const renamesOpenFiles = false
 
-func versionOf(fs.FileInfo) version { return version{} }
+func versionOf(fs.FileInfo) fileVersion { return fileVersion{} }
 
 func pathOf(f *os.File) string { return f.Name() }
 

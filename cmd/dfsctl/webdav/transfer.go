@@ -39,8 +39,8 @@ func pump(to io.Writer, from io.Reader) (total int64, err error) {
 	return total, err
 }
 
-// body is the body of a request, with a time limit for each read. Its errors are the client's fault.
-type body struct {
+// deadlineBody is the body of a request, with a time limit for each read. Its errors are the client's fault.
+type deadlineBody struct {
 	io.ReadCloser
 	control *http.ResponseController
 	ended   bool
@@ -51,14 +51,14 @@ func limitBody(w http.ResponseWriter, r *http.Request) *http.Request {
 	if r.ContentLength == 0 {
 		return r
 	}
-	b := &body{ReadCloser: r.Body, control: http.NewResponseController(w)}
+	b := &deadlineBody{ReadCloser: r.Body, control: http.NewResponseController(w)}
 	_ = b.control.SetReadDeadline(time.Now().Add(localrpc.AskWithin)) // fails only without deadlines
 	limited := *r
 	limited.Body = b
 	return &limited
 }
 
-func (b *body) Read(p []byte) (int, error) {
+func (b *deadlineBody) Read(p []byte) (int, error) {
 	if b.ended { // net/http now watches the connection, and a deadline would cancel the request
 		return 0, io.EOF
 	}
@@ -71,8 +71,8 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// response is an answer with a time limit for each write.
-type response struct {
+// deadlineWriter is an answer with a time limit for each write.
+type deadlineWriter struct {
 	http.ResponseWriter
 	conn    *batchConn // nil without TLS
 	begun   bool
@@ -80,11 +80,11 @@ type response struct {
 	failure error // of ReadFrom, which http.ServeContent does not return
 }
 
-func (w *response) extend() {
+func (w *deadlineWriter) extend() {
 	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(stallMax))
 }
 
-func (w *response) Write(p []byte) (int, error) {
+func (w *deadlineWriter) Write(p []byte) (int, error) {
 	w.begun = true
 	w.extend()
 	send := func() error { return nil }
@@ -97,7 +97,7 @@ func (w *response) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func (w *response) ReadFrom(from io.Reader) (n int64, _ error) {
+func (w *deadlineWriter) ReadFrom(from io.Reader) (n int64, _ error) {
 	w.begun = true
 	n, w.failure = pump(w, from)
 	return n, w.failure

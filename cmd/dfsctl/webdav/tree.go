@@ -51,7 +51,7 @@ func (q *request) rename(from, to string, replace bool) error {
 
 func (q *request) mkcol() error {
 	if n, _ := q.r.Body.Read(make([]byte, 1)); n > 0 {
-		return refusal{http.StatusUnsupportedMediaType, "MKCOL takes no body"}
+		return statusError{http.StatusUnsupportedMediaType, "MKCOL takes no body"}
 	}
 
 	release, err := q.takeTurn(q.name)
@@ -60,7 +60,7 @@ func (q *request) mkcol() error {
 	}
 	defer release()
 
-	exists := refusal{http.StatusMethodNotAllowed, "the name is taken"}
+	exists := statusError{http.StatusMethodNotAllowed, "the name is taken"}
 	info, err := q.look(q.name)
 	switch {
 	case err != nil:
@@ -124,15 +124,15 @@ func (q *request) delete() error {
 	return nil
 }
 
-// transfer is a checked COPY or MOVE.
-type transfer struct {
+// copyOrMove is a checked COPY or MOVE.
+type copyOrMove struct {
 	to             string
 	source, target fs.FileInfo // target is nil if the name is free
 }
 
 // removesTarget reports whether the target must go first. Only a file can replace another one in one step.
-func (t transfer) removesTarget() bool {
-	return t.target != nil && (t.source.IsDir() || t.target.IsDir())
+func (m copyOrMove) removesTarget() bool {
+	return m.target != nil && (m.source.IsDir() || m.target.IsDir())
 }
 
 // destination returns the name in the header Destination.
@@ -148,7 +148,7 @@ func (q *request) destination() (string, error) {
 }
 
 // mayTransfer checks all conditions of a COPY or MOVE, except the locks of the source.
-func (q *request) mayTransfer(to string) (t transfer, err error) {
+func (q *request) mayTransfer(to string) (t copyOrMove, err error) {
 	t.to = to
 	t.source, err = q.existing()
 	if err != nil {
@@ -176,11 +176,11 @@ func (q *request) mayTransfer(to string) (t transfer, err error) {
 
 	switch overwrite := strings.ToUpper(q.r.Header.Get("Overwrite")); {
 	case into || over || (t.target != nil && os.SameFile(t.source, t.target)):
-		return t, refusal{http.StatusForbidden, "source and destination are the same, or one contains the other"}
+		return t, statusError{http.StatusForbidden, "source and destination are the same, or one contains the other"}
 	case overwrite != "" && overwrite != "T" && overwrite != "F":
 		return t, badRequest("the header Overwrite must be T or F")
 	case overwrite == "F" && t.target != nil:
-		return t, refusal{http.StatusPreconditionFailed, "the destination exists"}
+		return t, statusError{http.StatusPreconditionFailed, "the destination exists"}
 	}
 	return t, q.unlocked(to, t.target == nil || t.target.IsDir())
 }
@@ -198,7 +198,7 @@ func (q *request) liesIn(name string, dir fs.FileInfo) (bool, error) {
 }
 
 // finish puts the source in its place with put.
-func (q *request) finish(t transfer, put func(replace bool) error) error {
+func (q *request) finish(t copyOrMove, put func(replace bool) error) error {
 	replace := t.target != nil
 	if t.removesTarget() {
 		if err := q.root.RemoveAll(t.to); err != nil {
@@ -209,7 +209,7 @@ func (q *request) finish(t transfer, put func(replace bool) error) error {
 	}
 	err := put(replace)
 	if errors.Is(err, fs.ErrExist) {
-		return refusal{http.StatusPreconditionFailed, "the destination exists"}
+		return statusError{http.StatusPreconditionFailed, "the destination exists"}
 	}
 	return err
 }
@@ -248,7 +248,7 @@ func (q *request) move() error {
 }
 
 // moveByCopy crosses the border of a quota or of a shared folder.
-func (q *request) moveByCopy(t transfer) error {
+func (q *request) moveByCopy(t copyOrMove) error {
 	staged, end, err := q.stage(t.to)
 	if err != nil {
 		return err
@@ -261,14 +261,14 @@ func (q *request) moveByCopy(t transfer) error {
 		}
 		return q.finish(t, func(replace bool) error { return q.rename(staged, t.to, replace) })
 	})
-	if why, is := errors.AsType[carry.Refusal](err); is {
+	if why, is := errors.AsType[carry.RefusalError](err); is {
 		q.o.Log.Warn("move failed", "name", q.name, "error", err) // many clients do not show the text of an answer
-		return refusal{http.StatusConflict, string(why)}
+		return statusError{http.StatusConflict, string(why)}
 	}
 	return err
 }
 
-func (q *request) moveByRename(t transfer) error {
+func (q *request) moveByRename(t copyOrMove) error {
 	from := q.name
 	to := t.to
 	if t.removesTarget() { // only a rename tells whether the source can move, and a refusal must not cost the target

@@ -18,27 +18,29 @@ const (
 // uploadTable keeps uploads between their requests.
 type uploadTable struct {
 	mu        sync.Mutex
-	byVisitor map[string][]*keptUpload // in the order of their last use
+	byVisitor map[string][]*uploadTableEntry // in the order of their last use
 }
 
-type keptUpload struct {
-	upload   // while it has no requests, the table's mutex guards it
-	key      [sha256.Size]byte
-	requests int
-	used     time.Time
+type uploadTableEntry struct {
+	resumableUpload // while it has no requests, the table's mutex guards it
+	key             [sha256.Size]byte
+	requests        int
+	used            time.Time
 }
 
 // enter finds or adds an upload. It stays at least until leave is called.
-func (t *uploadTable) enter(visitor string, key [sha256.Size]byte, now func() time.Time) (_ *upload, leave func()) {
+func (t *uploadTable) enter(
+	visitor string, key [sha256.Size]byte, now func() time.Time,
+) (_ *resumableUpload, leave func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byVisitor == nil {
-		t.byVisitor = map[string][]*keptUpload{}
+		t.byVisitor = map[string][]*uploadTableEntry{}
 	}
 
 	all := t.byVisitor[visitor]
-	u := &keptUpload{key: key}
-	same := func(other *keptUpload) bool { return other.key == key }
+	u := &uploadTableEntry{key: key}
+	same := func(other *uploadTableEntry) bool { return other.key == key }
 	if i := slices.IndexFunc(all, same); i >= 0 {
 		u = all[i]
 	} else {
@@ -46,7 +48,7 @@ func (t *uploadTable) enter(visitor string, key [sha256.Size]byte, now func() ti
 	}
 
 	u.requests++
-	return &u.upload, func() {
+	return &u.resumableUpload, func() {
 		at := now()
 		t.mu.Lock()
 		u.requests = u.requests - 1
@@ -60,7 +62,7 @@ func (t *uploadTable) enter(visitor string, key [sha256.Size]byte, now func() ti
 
 // expire frees the uploads that have waited too long.
 func (t *uploadTable) expire(now time.Time) {
-	var dropped []*keptUpload
+	var dropped []*uploadTableEntry
 	t.mu.Lock()
 	for visitor := range t.byVisitor {
 		dropped = append(dropped, t.trim(visitor, now)...)
@@ -70,7 +72,7 @@ func (t *uploadTable) expire(now time.Time) {
 }
 
 // trim removes a visitor's uploads that are beyond the limits, and returns them.
-func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*keptUpload) {
+func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*uploadTableEntry) {
 	all := t.byVisitor[visitor]
 	paused := 0
 	ended := 0
@@ -102,7 +104,7 @@ func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*keptUpload
 	return dropped
 }
 
-func releaseAll(uploads []*keptUpload) {
+func releaseAll(uploads []*uploadTableEntry) {
 	for _, u := range uploads {
 		u.release()
 	}

@@ -15,7 +15,7 @@ import (
 
 // visitor is the sender of a request. The zero value has given the server's own password.
 type visitor struct {
-	row     access.Row
+	row     access.Credential
 	account *access.Account
 	prefix  string      // of a link's URLs, without the last slash
 	dir     string      // the visitor's root, below the served directory
@@ -29,14 +29,14 @@ func (v *visitor) isOwner() bool { return v.row.Kind == "" }
 func (v *visitor) fromTop(name string) string { return path.Join(v.dir, name) }
 
 var (
-	errNoLink = refusal{http.StatusNotFound, "this link does not exist; ask its sender for a new one"}
-	errEnded  = refusal{http.StatusGone, "this link has ended; ask its sender for a new one"}
+	errNoLink = statusError{http.StatusNotFound, "this link does not exist; ask its sender for a new one"}
+	errEnded  = statusError{http.StatusGone, "this link has ended; ask its sender for a new one"}
 )
 
 // unavailable logs an error whose text is not for clients.
 func (q *request) unavailable(err error) error {
 	q.o.Log.Warn("cannot use logins or links", "row", q.row.Name, "error", err)
-	return refusal{http.StatusServiceUnavailable, "this does not work now; the server's log has the cause"}
+	return statusError{http.StatusServiceUnavailable, "this does not work now; the server's log has the cause"}
 }
 
 // identify finds the visitor. Links pass by the gate: their secrets cannot be guessed, and earn an address no trust.
@@ -68,10 +68,10 @@ func (q *request) identify() error {
 }
 
 // admit makes a row the visitor. Its account is looked up each time, so that a change of its groups counts at once.
-func (q *request) admit(row access.Row) (err error) {
+func (q *request) admit(row access.Credential) (err error) {
 	dir, inside := row.Below(q.o.Path)
 	if !inside {
-		return refusal{http.StatusForbidden, "the server now serves another directory"}
+		return statusError{http.StatusForbidden, "the server now serves another directory"}
 	}
 
 	q.row = row
@@ -118,7 +118,7 @@ func (q *request) enter(handle func(*request) error) error {
 
 // notOpened is not 404, which would tell programs that synchronise to delete their files.
 func notOpened(err error) error {
-	return refusal{http.StatusServiceUnavailable, "the served directory cannot be opened: " + cause(err)}
+	return statusError{http.StatusServiceUnavailable, "the served directory cannot be opened: " + cause(err)}
 }
 
 // inRoot opens a folder below top as an account, and calls use as that account. It follows no symbolic link, because

@@ -41,7 +41,7 @@ type Options struct {
 	Open     func() (*os.Root, error) // opens the served directory; fails while the drive is not mounted
 	Title    string                   // the directory's name on the page
 	Path     string                   // its absolute path, for the rows of Table
-	Table    *access.Table            // nil: no logins and links
+	Table    *access.GrantTable       // nil: no logins and links
 	Password string
 	ReadOnly bool
 	Pending  string       // a local directory for this server alone, see pending
@@ -53,13 +53,13 @@ type Options struct {
 // Server answers the requests for one directory.
 type Server struct {
 	o       Options
-	gate    *gate
-	ofLinks linkGates
+	gate    *authenticator
+	ofLinks linkAuthenticators
 	locks   lockTable
-	turns   turns
-	pending pending
-	bare    bareFiles
-	budgets budgets
+	turns   nameLocks
+	pending stagedRecords
+	bare    noPropertyCache
+	budgets uploadBudgets
 	uploads uploadTable
 	files   *filepage.Handler
 }
@@ -68,7 +68,7 @@ var _ http.Handler = (*Server)(nil)
 
 // New returns a server.
 func New(o Options) *Server {
-	return &Server{o: o, gate: newGate(o.Password), pending: pending{dir: o.Pending}, files: filepage.New()}
+	return &Server{o: o, gate: newGate(o.Password), pending: stagedRecords{dir: o.Pending}, files: filepage.New()}
 }
 
 // Serve answers on l until ctx ends.
@@ -113,7 +113,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 type request struct {
 	*Server
 	visitor
-	w     *response
+	w     *deadlineWriter
 	r     *http.Request
 	root  *os.Root
 	name  string   // relative to root; "." is root itself
@@ -124,22 +124,23 @@ type request struct {
 // fromMac reports whether the client is the file system behind Finder.
 func (q *request) fromMac() bool { return strings.HasPrefix(q.r.UserAgent(), "WebDAVFS/") }
 
-// methods has the handlers that a visitor may use.
-type methods map[string]func(*request) error
+// methodTable has the handlers that a visitor may use.
+type methodTable map[string]func(*request) error
 
 var (
-	ofWriters = methods{
+	ofWriters = methodTable{
 		"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind, "PUT": (*request).put,
 		"MKCOL": (*request).mkcol, "DELETE": (*request).delete, "COPY": (*request).copy, "MOVE": (*request).move,
 		"PROPPATCH": (*request).proppatch, "LOCK": (*request).lock, "UNLOCK": (*request).unlock,
 	}
-	ofReaders     = methods{"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind}
-	ofFileLinks   = methods{"GET": (*request).getShared, "HEAD": (*request).getShared}
-	ofUploadLinks = methods{"GET": (*request).getCollector, "HEAD": (*request).getCollector, "PUT": (*request).collect}
+	ofReaders     = methodTable{"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind}
+	ofFileLinks   = methodTable{"GET": (*request).getShared, "HEAD": (*request).getShared}
+	ofUploadLinks = methodTable{"GET": (*request).getCollector, "HEAD": (*request).getCollector,
+		"PUT": (*request).collect}
 )
 
 // methods returns the visitor's handlers besides OPTIONS, and the reason why there are no more.
-func (q *request) methods() (m methods, why string) {
+func (q *request) methods() (m methodTable, why string) {
 	const readOnly = "this server is read-only"
 	switch kind := q.row.Kind; {
 	case q.writes():
@@ -165,8 +166,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "private, no-cache")
 
-	q := &request{Server: s, w: &response{ResponseWriter: w}, r: limitBody(w, r)}
-	q.w.conn, _ = r.Context().Value(batchKey{}).(*batchConn)
+	q := &request{Server: s, w: &deadlineWriter{ResponseWriter: w}, r: limitBody(w, r)}
+	q.w.conn, _ = r.Context().Value(batchConnKey{}).(*batchConn)
 	defer q.w.extend() // for the bytes that net/http still buffers
 	if err := q.serve(); err != nil && err != errAnswered {
 		q.fail(err)
@@ -196,11 +197,11 @@ func (q *request) serve() (err error) {
 	case method == "OPTIONS":
 		handle = (*request).options
 	case ofWriters[method] == nil:
-		return refusal{http.StatusMethodNotAllowed, "this is no method of WebDAV"}
+		return statusError{http.StatusMethodNotAllowed, "this is no method of WebDAV"}
 	case handle == nil:
-		return refusal{http.StatusForbidden, why}
+		return statusError{http.StatusForbidden, why}
 	case otherPages.Check(q.r) != nil:
-		return refusal{http.StatusForbidden, "the request comes from another site"}
+		return statusError{http.StatusForbidden, "the request comes from another site"}
 	case resumes:
 		handle = (*request).resume
 	}

@@ -323,7 +323,7 @@ func TestNewFilesAreAskedForPropertiesAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var bare bareFiles
+	var bare noPropertyCache
 	changed := time.Unix(0, versionOf(info).changed)
 	later := changed.Add(time.Hour)
 	bare.add(info, changed)
@@ -398,7 +398,7 @@ func TestReadOnlyAndMissingDrive(t *testing.T) {
 
 func TestAFailedAnswerIsCutOff(t *testing.T) {
 	f := newFixture(t)
-	q := &request{Server: f.Server, w: &response{ResponseWriter: httptest.NewRecorder()},
+	q := &request{Server: f.Server, w: &deadlineWriter{ResponseWriter: httptest.NewRecorder()},
 		r: httptest.NewRequest("GET", "/", nil)}
 	defer func() {
 		if v := recover(); v != http.ErrAbortHandler || !strings.Contains(f.log.String(), "input/output error") {
@@ -436,7 +436,7 @@ func TestCutConnections(t *testing.T) {
 }
 
 func TestTurns(t *testing.T) {
-	var all turns
+	var all nameLocks
 	release, _ := all.take(t.Context(), "a/b")
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -467,7 +467,7 @@ func FuzzRequest(f *testing.F) {
 			t.Errorf("the name %q", name)
 		}
 		if top, _ := parseXML([]byte(text)); top != nil && len(text) < elementsMax {
-			again, err := parseXML(encodeProperties([]property{{xml: top.String()}}))
+			again, err := parseXML(encodeProperties([]storedProperty{{xml: top.String()}}))
 			if err != nil || again.content() != top.String() {
 				t.Errorf("%s becomes %s, %v", top, again.content(), err)
 			}

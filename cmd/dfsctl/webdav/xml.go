@@ -24,12 +24,12 @@ const (
 	spaceMax    = 512 // bytes in a namespace, which answers repeat for each element
 )
 
-// element is an element of a request's XML, or a piece of text if it has no name.
-type element struct {
+// xmlElement is an element of a request's XML, or a piece of text if it has no name.
+type xmlElement struct {
 	name     xml.Name
 	attrs    []xml.Attr // without declarations of namespaces
 	text     string
-	children []*element
+	children []*xmlElement
 }
 
 // newDecoder reads the two encodings that XML demands: UTF-8 and UTF-16.
@@ -61,10 +61,10 @@ func newDecoder(text []byte) *xml.Decoder {
 }
 
 // parseXML returns the top element of a document, or nil if there is none.
-func parseXML(text []byte) (*element, error) {
+func parseXML(text []byte) (*xmlElement, error) {
 	bad := badRequest("the body is no valid XML")
 	d := newDecoder(text)
-	open := []*element{{}}
+	open := []*xmlElement{{}}
 	count := 0
 	for {
 		token, err := d.Token()
@@ -89,7 +89,7 @@ func parseXML(text []byte) (*element, error) {
 			open = open[:len(open)-1]
 		case xml.CharData:
 			if len(open) > 1 {
-				parent.children = append(parent.children, &element{text: string(t)})
+				parent.children = append(parent.children, &xmlElement{text: string(t)})
 			} else if len(bytes.Trim(t, " \t\r\n\uFEFF")) > 0 {
 				return nil, bad
 			}
@@ -106,13 +106,13 @@ func parseXML(text []byte) (*element, error) {
 }
 
 // newElement refuses the names that encoding/xml accepts although other parsers would refuse them in an answer.
-func newElement(t xml.StartElement) (*element, bool) {
+func newElement(t xml.StartElement) (*xmlElement, bool) {
 	valid := func(n xml.Name) bool {
 		_, err := xml.NewDecoder(strings.NewReader("<" + n.Local + "/>")).Token()
 		return err == nil && !strings.Contains(n.Local, ":") && len(n.Space) <= spaceMax &&
 			n.Space != "xmlns" && n.Space != "http://www.w3.org/2000/xmlns/"
 	}
-	e := &element{name: t.Name}
+	e := &xmlElement{name: t.Name}
 	for _, a := range t.Attr {
 		switch {
 		case a.Name.Space == "xmlns" && a.Value == "":
@@ -129,7 +129,7 @@ func newElement(t xml.StartElement) (*element, bool) {
 }
 
 // child returns the first child with this name in DAV's namespace, or nil. Like the other methods, it accepts nil.
-func (e *element) child(local string) *element {
+func (e *xmlElement) child(local string) *xmlElement {
 	for _, c := range e.elements() {
 		if c.name == (xml.Name{Space: dav, Local: local}) {
 			return c
@@ -139,15 +139,15 @@ func (e *element) child(local string) *element {
 }
 
 // elements returns the children without the text between them.
-func (e *element) elements() []*element {
+func (e *xmlElement) elements() []*xmlElement {
 	if e == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(e.children), func(c *element) bool { return c.name.Local == "" })
+	return slices.DeleteFunc(slices.Clone(e.children), func(c *xmlElement) bool { return c.name.Local == "" })
 }
 
 // content returns the XML inside e, for a document that declares the prefix D and no default namespace.
-func (e *element) content() string {
+func (e *xmlElement) content() string {
 	if e == nil {
 		return ""
 	}
@@ -159,7 +159,7 @@ func (e *element) content() string {
 }
 
 // String returns the XML of e, for the same kind of document.
-func (e *element) String() string {
+func (e *xmlElement) String() string {
 	if e.name.Local == "" {
 		return escape(e.text)
 	}
@@ -203,13 +203,13 @@ func escape(text string) string {
 }
 
 // document returns the top element of the request's body, which must have this name. It is nil for an empty body.
-func (q *request) document(local string) (*element, error) {
+func (q *request) document(local string) (*xmlElement, error) {
 	text, err := io.ReadAll(io.LimitReader(q.r.Body, documentMax+1))
 	if err != nil {
 		return nil, err
 	}
 	if len(text) > documentMax {
-		return nil, refusal{http.StatusRequestEntityTooLarge, "the XML is too long"}
+		return nil, statusError{http.StatusRequestEntityTooLarge, "the XML is too long"}
 	}
 	top, err := parseXML(text)
 	if top != nil && top.name != (xml.Name{Space: dav, Local: local}) {

@@ -58,10 +58,10 @@ type Hook struct {
 	settle time.Duration // see predates
 	began  time.Time     // before the daemon's start
 
-	outage  outage
-	waiting alerts
-	mark    atomic.Pointer[hookMark] // holds even if hookFile cannot be written; nil before the first look
-	looping atomic.Bool              // a crash loop is still to be reported
+	outage  majorityOutage
+	waiting alertQueue
+	mark    atomic.Pointer[hookState] // holds even if hookFile cannot be written; nil before the first look
+	looping atomic.Bool               // a crash loop is still to be reported
 
 	mu        sync.Mutex
 	claimed   []admin.Event // see claim
@@ -76,21 +76,21 @@ func New(cfg peerconf.Config, log *slog.Logger) *Hook {
 		events: client.Events, sent: client.SentAlerts, grace: cfg.RepairAfter, again: hookAgain, settle: hookSettle}
 }
 
-// outage is the newest loss of the majority that this peer has reported.
-type outage struct {
+// majorityOutage is the newest loss of the majority that this peer has reported.
+type majorityOutage struct {
 	event time.Time // of its event
 	seen  time.Time // when the hook first saw that
 	told  bool
 }
 
-// hookMark is the content of hookFile.
-type hookMark struct {
+// hookState is the content of hookFile.
+type hookState struct {
 	Schema int       `json:"schema"`
 	Told   uint64    `json:"told"`         // number of the last event
 	Set    time.Time `json:"set,omitzero"` // when the hook first ran
 
-	Waiting  []alert  `json:"waiting,omitempty"`
-	Receipts []string `json:"receipts,omitempty"` // see tellOnce
+	Waiting  []pendingAlert `json:"waiting,omitempty"`
+	Receipts []string       `json:"receipts,omitempty"` // see tellOnce
 }
 
 // Run passes on events until ctx ends.
@@ -155,7 +155,7 @@ func (h *Hook) look(ctx context.Context) error {
 
 // predates reports whether e happened before the hook was set. A peer that starts or joins learns the drive's earlier
 // events only after the first look. Times count only for a short while, so that a wrong clock cannot silence the hook.
-func (h *Hook) predates(e admin.Event, mark hookMark) bool {
+func (h *Hook) predates(e admin.Event, mark hookState) bool {
 	return e.Time.Before(mark.Set) && time.Since(mark.Set).Abs() < h.settle
 }
 
@@ -170,7 +170,7 @@ func (h *Hook) lookAtOutage(ctx context.Context, events []admin.Event, now time.
 			continue
 		}
 		if !e.Time.Equal(h.outage.event) {
-			h.outage = outage{event: e.Time, seen: now}
+			h.outage = majorityOutage{event: e.Time, seen: now}
 		}
 		if !h.outage.told && now.Sub(h.outage.seen) >= h.grace {
 			h.outage.told = true
@@ -182,29 +182,29 @@ func (h *Hook) lookAtOutage(ctx context.Context, events []admin.Event, now time.
 
 // read returns the mark, and takes up the waiting events of the last run. An unreadable file counts as none, because it
 // must not silence the hook.
-func (h *Hook) read() (m hookMark, known bool) {
+func (h *Hook) read() (m hookState, known bool) {
 	if kept := h.mark.Load(); kept != nil {
 		return *kept, true
 	}
 	if m, known = readMark(h.data); !known {
 		return m, false
 	}
-	h.mark.Store(&hookMark{Told: m.Told, Set: m.Set, Receipts: m.Receipts})
+	h.mark.Store(&hookState{Told: m.Told, Set: m.Set, Receipts: m.Receipts})
 	for _, a := range m.Waiting {
 		h.waiting.add(a)
 	}
 	return m, true
 }
 
-func readMark(data string) (m hookMark, known bool) {
+func readMark(data string) (m hookState, known bool) {
 	text, err := os.ReadFile(filepath.Join(data, hookFile))
 	if err != nil || json.Unmarshal(text, &m) != nil {
-		return hookMark{}, false
+		return hookState{}, false
 	}
 	return m, true
 }
 
-func (h *Hook) write(m hookMark) error {
+func (h *Hook) write(m hookState) error {
 	m.Schema = 1
 	m.Waiting = h.waiting.toSave()
 	h.mark.Store(&m)
@@ -230,7 +230,7 @@ func (h *Hook) tell(ctx context.Context, e admin.Event) bool {
 
 	again := ctx.Err() != nil && e.Number != 0 // look passes it on after the next start
 	if err != nil && e.Severity != admin.SeverityInfo && !again {
-		h.waiting.add(alert{Event: e})
+		h.waiting.add(pendingAlert{Event: e})
 	}
 	return err == nil
 }

@@ -67,7 +67,7 @@ func (h *Hook) awaitTurn(ctx context.Context) []string {
 }
 
 // tellOnce is tell, unless another peer has a receipt for e. It adds the receipt to mark if e has arrived either way.
-func (h *Hook) tellOnce(ctx context.Context, e admin.Event, mark *hookMark, others func() []string) {
+func (h *Hook) tellOnce(ctx context.Context, e admin.Event, mark *hookState, others func() []string) {
 	if !h.sameEverywhere() {
 		h.tell(ctx, e)
 		return

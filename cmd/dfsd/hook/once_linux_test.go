@@ -54,7 +54,7 @@ func passOneEvent(t *testing.T, targets []string) {
 	for ahead, target := range targets {
 		h := New(peerconf.Config{Data: t.TempDir(), OnEvent: target}, slog.New(slog.DiscardHandler))
 		h.again = 0
-		h.mark.Store(&hookMark{})
+		h.mark.Store(&hookState{})
 		h.events = func(context.Context, uint64) (admin.Events, error) {
 			return admin.Events{Events: []admin.Event{{Number: 1, Kind: "peer away"}}}, nil
 		}

@@ -20,8 +20,8 @@ const (
 	alertsMax  = 100
 )
 
-// alert is an event that waits for another call.
-type alert struct {
+// pendingAlert is an event that waits for another call.
+type pendingAlert struct {
 	Event   admin.Event `json:"event"`
 	Retries int         `json:"retries"`
 
@@ -29,15 +29,15 @@ type alert struct {
 	due   time.Time
 }
 
-// alerts is the list of waiting events, the oldest first.
-type alerts struct {
+// alertQueue is the list of waiting events, the oldest first.
+type alertQueue struct {
 	mu      sync.Mutex
-	list    []*alert
+	list    []*pendingAlert
 	unsaved bool
 }
 
 // add appends an alert. A full list gives up its oldest warning, or else the new alert: first errors name the cause.
-func (q *alerts) add(a alert) {
+func (q *alertQueue) add(a pendingAlert) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	a.pause = retryFirst
@@ -45,19 +45,21 @@ func (q *alerts) add(a alert) {
 	q.list = append(q.list, &a)
 	q.unsaved = true
 	if len(q.list) > alertsMax {
-		i := slices.IndexFunc(q.list, func(b *alert) bool { return b.Event.Severity != admin.SeverityError || b == &a })
+		i := slices.IndexFunc(q.list, func(b *pendingAlert) bool {
+			return b.Event.Severity != admin.SeverityError || b == &a
+		})
 		q.list = slices.Delete(q.list, i, i+1)
 	}
 }
 
-func (q *alerts) due() []*alert {
+func (q *alertQueue) due() []*pendingAlert {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(q.list), func(a *alert) bool { return time.Now().Before(a.due) })
+	return slices.DeleteFunc(slices.Clone(q.list), func(a *pendingAlert) bool { return time.Now().Before(a.due) })
 }
 
 // tried records a call, and reports whether it was the last one.
-func (q *alerts) tried(a *alert, arrived bool) (last bool) {
+func (q *alertQueue) tried(a *pendingAlert, arrived bool) (last bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	a.Retries = a.Retries + 1
@@ -65,19 +67,19 @@ func (q *alerts) tried(a *alert, arrived bool) (last bool) {
 	q.unsaved = true
 	a.due = time.Now().Add(a.pause)
 	if last = arrived || a.Retries >= retriesMax; last {
-		q.list = slices.DeleteFunc(q.list, func(b *alert) bool { return b == a })
+		q.list = slices.DeleteFunc(q.list, func(b *pendingAlert) bool { return b == a })
 	}
 	return last
 }
 
-func (q *alerts) changed() bool {
+func (q *alertQueue) changed() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.unsaved
 }
 
 // toSave returns the list for hookFile.
-func (q *alerts) toSave() (all []alert) {
+func (q *alertQueue) toSave() (all []pendingAlert) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, a := range q.list {

@@ -22,7 +22,7 @@ func (h *Hook) Trial(ctx context.Context, severity string) (admin.Event, error) 
 
 // try calls the hook once. Its error includes the last output of a command.
 func (h *Hook) try(ctx context.Context, e admin.Event) error {
-	var out lastOutput
+	var out outputTail
 	err := h.call(ctx, e, &out)
 	if err == nil {
 		return nil
@@ -31,10 +31,10 @@ func (h *Hook) try(ctx context.Context, e admin.Event) error {
 	return fault.Advise(fault.New("hook", fault.Other, "%s", admin.Plain(why)), "dfsd config set on-event COMMAND")
 }
 
-// lastOutput keeps the end of a command's output.
-type lastOutput []byte
+// outputTail keeps the end of a command's output.
+type outputTail []byte
 
-func (o *lastOutput) Write(p []byte) (int, error) {
+func (o *outputTail) Write(p []byte) (int, error) {
 	const kept = 500
 	all := append(*o, p...)
 	*o = all[max(0, len(all)-kept):]

@@ -33,12 +33,12 @@ func (o *Observer) RecordActivity(ctx context.Context) error {
 	return nil
 }
 
-// counters count bytes and requests.
-type counters struct{ read, written, sent, received, operations uint64 }
+// activityCounters count bytes and requests.
+type activityCounters struct{ read, written, sent, received, operations uint64 }
 
-func (o *Observer) counters() counters {
+func (o *Observer) counters() activityCounters {
 	f := o.Mounted.Figures()
-	c := counters{read: f.Read, written: f.Wrote}
+	c := activityCounters{read: f.Read, written: f.Wrote}
 	for _, k := range f.Kinds {
 		c.operations += k.Count()
 	}
@@ -50,7 +50,7 @@ func (o *Observer) counters() counters {
 }
 
 // grow adds the growth from was to now. A counter that has fallen adds nothing.
-func (c *counters) grow(was, now counters) {
+func (c *activityCounters) grow(was, now activityCounters) {
 	c.read += now.read - min(was.read, now.read)
 	c.written += now.written - min(was.written, now.written)
 	c.sent += now.sent - min(was.sent, now.sent)
@@ -58,30 +58,30 @@ func (c *counters) grow(was, now counters) {
 	c.operations += now.operations - min(was.operations, now.operations)
 }
 
-// activity remembers the last hour and the last day in two rings of fixed size. The zero value is empty.
-type activity struct {
+// activityHistory remembers the last hour and the last day in two rings of fixed size. The zero value is empty.
+type activityHistory struct {
 	mu      sync.Mutex
 	sampled time.Time
-	was     counters
-	hour    [time.Hour / hourStep]step
-	day     [24 * time.Hour / dayStep]step
+	was     activityCounters
+	hour    [time.Hour / hourStep]activityBucket
+	day     [24 * time.Hour / dayStep]activityBucket
 }
 
-// step has the sums of the samples that began in one step of a ring.
-type step struct {
+// activityBucket has the sums of the samples that began in one step of a ring.
+type activityBucket struct {
 	start   time.Time
 	covered time.Duration
-	sums    counters
+	sums    activityCounters
 	space   admin.SpaceStatus
 }
 
 // stepAt returns the place in a ring for the step that begins at start. An older step may still be there.
-func stepAt(ring []step, length time.Duration, start time.Time) *step {
+func stepAt(ring []activityBucket, length time.Duration, start time.Time) *activityBucket {
 	return &ring[uint64(start.Unix()/int64(length/time.Second))%uint64(len(ring))]
 }
 
 // add takes a sample. A long time since the last one stays a gap: the machine slept, or its clock was set.
-func (a *activity) add(now time.Time, c counters, space admin.SpaceStatus) {
+func (a *activityHistory) add(now time.Time, c activityCounters, space admin.SpaceStatus) {
 	now = now.Round(0) // the monotonic clock stands still while a machine sleeps
 
 	a.mu.Lock()
@@ -95,11 +95,11 @@ func (a *activity) add(now time.Time, c counters, space admin.SpaceStatus) {
 		return
 	}
 
-	for length, ring := range map[time.Duration][]step{hourStep: a.hour[:], dayStep: a.day[:]} {
+	for length, ring := range map[time.Duration][]activityBucket{hourStep: a.hour[:], dayStep: a.day[:]} {
 		start := began.Truncate(length)
 		s := stepAt(ring, length, start)
 		if !s.start.Equal(start) {
-			*s = step{start: start}
+			*s = activityBucket{start: start}
 		}
 		s.covered = s.covered + passed
 		s.space = space
@@ -108,7 +108,7 @@ func (a *activity) add(now time.Time, c counters, space admin.SpaceStatus) {
 }
 
 // until returns the hour or the day that ends with the step of now.
-func (a *activity) until(now time.Time, day bool) admin.Activity {
+func (a *activityHistory) until(now time.Time, day bool) admin.Activity {
 	length := hourStep
 	ring := a.hour[:]
 	if day {

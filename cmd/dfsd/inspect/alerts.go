@@ -28,8 +28,8 @@ func (m *receiptsMessage) Append(b []byte) []byte    { return wire.AppendFields(
 func (m *receiptsMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
 func (m *receiptsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Words, receiptsMax) }
 
-// Alerts carries receipts between the hooks of the admins' peers.
-type Alerts struct {
+// AlertReceipts carries receipts between the hooks of the admins' peers.
+type AlertReceipts struct {
 	Roster   *roster.Roster
 	Net      *peer.Net
 	Levels   level.Source
@@ -38,7 +38,7 @@ type Alerts struct {
 }
 
 // ServeReceipts answers KindReceipts.
-func (a *Alerts) ServeReceipts(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+func (a *AlertReceipts) ServeReceipts(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
 	if a.Receipts == nil {
 		return &receiptsMessage{}, nil
 	}
@@ -46,7 +46,7 @@ func (a *Alerts) ServeReceipts(context.Context, cluster.PeerID, wire.Kind, wire.
 }
 
 // SentAlerts implements admin.Node. A peer that does not answer has sent nothing.
-func (a *Alerts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error) {
+func (a *AlertReceipts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error) {
 	if a.Levels.Level() < level.NoSurprises {
 		return sent, nil
 	}

@@ -17,20 +17,21 @@ const mayList = acl.MayRead | acl.MaySearch
 // nobody is the user and the group that root is on a machine without the role admin.
 const nobody = 65534
 
-// caller is the user who has sent a request, with the rights that this user has in the mount. The zero value is root.
-type caller struct{ acl.Subject }
+// driveUser is the user who has sent a request, with the rights that this user has in the mount. The zero value is
+// root.
+type driveUser struct{ acl.Subject }
 
 // callerOf returns the user who has sent a request.
-func (in *Inspector) callerOf(ctx context.Context) caller {
+func (in *Inspector) callerOf(ctx context.Context) driveUser {
 	return newCaller(onDrive(in.IDs, admin.CallerOf(ctx)), in.Roster.Role())
 }
 
 // actorOf returns the user whose rights limit an administrative request. The daemon's own user counts as root.
-func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) caller {
+func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) driveUser {
 	if c := admin.CallerOf(ctx); c.Ordinary() {
 		return newCaller(onDrive(ids, c), role)
 	}
-	return caller{}
+	return driveUser{}
 }
 
 // onDrive returns a user of this machine with the numbers of the drive.
@@ -43,7 +44,7 @@ func onDrive(ids people.IDs, c admin.Caller) admin.Caller {
 }
 
 // newCaller returns c as a user of a machine with this role.
-func newCaller(c admin.Caller, role cluster.Role) caller {
+func newCaller(c admin.Caller, role cluster.Role) driveUser {
 	groups := slices.Clone(c.Groups)
 	if role != cluster.Admin {
 		if c.UID == 0 {
@@ -52,35 +53,37 @@ func newCaller(c admin.Caller, role cluster.Role) caller {
 		}
 		groups = slices.DeleteFunc(groups, func(g uint32) bool { return g == 0 })
 	}
-	return caller{acl.Subject{UID: c.UID, In: func(g uint32) bool { return slices.Contains(groups, g) }}}
+	return driveUser{acl.Subject{UID: c.UID, In: func(g uint32) bool { return slices.Contains(groups, g) }}}
 }
 
-// has reports whether c has all rights of want.
-func (c caller) has(f acl.FilePerms, want uint32) bool { return c.UID == 0 || f.May(c.Subject, want) }
+// has reports whether u has all rights of want.
+func (u driveUser) has(f acl.FilePerms, want uint32) bool {
+	return u.UID == 0 || f.May(u.Subject, want)
+}
 
 // may is has for an inode of v.
-func (c caller) may(v *meta.FullView, n meta.Inode, want uint32) (bool, error) {
-	if c.UID == 0 {
+func (u driveUser) may(v *meta.FullView, n meta.Inode, want uint32) (bool, error) {
+	if u.UID == 0 {
 		return true, nil
 	}
 	f, err := v.Access(n)
-	return err == nil && c.has(f, want), err
+	return err == nil && u.has(f, want), err
 }
 
-// need returns fault.Permission unless c has all rights of want to n, the inode of path.
-func (c caller) need(v *meta.FullView, n meta.Inode, want uint32, path string) error {
-	ok, err := c.may(v, n, want)
+// need returns fault.Permission unless u has all rights of want to n, the inode of path.
+func (u driveUser) need(v *meta.FullView, n meta.Inode, want uint32, path string) error {
+	ok, err := u.may(v, n, want)
 	if err == nil && !ok {
 		err = fault.Advise(fault.New("path", fault.Permission, "%q", path), "ask its owner for the right")
 	}
 	return err
 }
 
-// list is v.List, or returns fault.Permission unless c may read and search the directory.
-func (c caller) list(v *meta.FullView, dir meta.Ino, after meta.DirCursor, most int) ([]meta.Dentry, error) {
+// list is v.List, or returns fault.Permission unless u may read and search the directory.
+func (u driveUser) list(v *meta.FullView, dir meta.Ino, after meta.DirCursor, most int) ([]meta.Dentry, error) {
 	d, err := v.Stat(dir)
 	if err == nil {
-		err = c.need(v, d, acl.MayRead|acl.MaySearch, ".")
+		err = u.need(v, d, acl.MayRead|acl.MaySearch, ".")
 	}
 	if err != nil {
 		return nil, err
@@ -88,21 +91,21 @@ func (c caller) list(v *meta.FullView, dir meta.Ino, after meta.DirCursor, most 
 	return v.List(dir, after, most)
 }
 
-// owns returns fault.Permission unless c is root or the owner of the thing with this name.
-func (c caller) owns(op, name string, owner uint32) error {
-	if c.UID == 0 || c.UID == owner {
+// owns returns fault.Permission unless u is root or the owner of the thing with this name.
+func (u driveUser) owns(op, name string, owner uint32) error {
+	if u.UID == 0 || u.UID == owner {
 		return nil
 	}
 	return fault.Advise(fault.New(op, fault.Permission, "%q is not yours", name), "the same command with sudo")
 }
 
-// searching is a view in which a user looks up names only in the directories that this user may search.
-type searching struct {
+// searchCheckedView is a view in which a user looks up names only in the directories that this user may search.
+type searchCheckedView struct {
 	*meta.FullView
-	who caller
+	who driveUser
 }
 
-func (s searching) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
+func (s searchCheckedView) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
 	d, err := s.Stat(dir)
 	if err == nil && d.Type == meta.Dir {
 		err = s.who.need(s.FullView, d, acl.MaySearch, name)

@@ -57,9 +57,10 @@ type peerClock struct {
 	asked      time.Duration // clock.Boot
 }
 
-// Clocks compares the wall clocks of the peers, because each change gets its time from the peer that makes it. It asks
-// the peers only for a status. For peers that are away or too old to answer, it uses the stamps of their proposals.
-type Clocks struct {
+// ClockMonitor compares the wall clocks of the peers, because each change gets its time from the peer that makes it. It
+// asks the peers only for a status. For peers that are away or too old to answer, it uses the stamps of their
+// proposals.
+type ClockMonitor struct {
 	Net *peer.Net
 	Now func() time.Time
 
@@ -67,15 +68,15 @@ type Clocks struct {
 	peers map[cluster.PeerID]*peerClock
 }
 
-var _ state.Subscriber = (*Clocks)(nil)
+var _ state.Subscriber = (*ClockMonitor)(nil)
 
 // ServeClock answers KindClock.
-func (c *Clocks) ServeClock(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+func (c *ClockMonitor) ServeClock(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
 	return &clockMessage{c.Now().UnixNano()}, nil
 }
 
 // Applied implements state.Subscriber.
-func (c *Clocks) Applied(entry state.AppliedEntry) {
+func (c *ClockMonitor) Applied(entry state.AppliedEntry) {
 	if entry.Stamp.Peer.IsZero() {
 		return
 	}
@@ -96,10 +97,10 @@ func (c *Clocks) Applied(entry state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (*Clocks) Reset(uint64) {}
+func (*ClockMonitor) Reset(uint64) {}
 
 // peerLocked returns the knowledge of a peer's clock. The caller holds mu.
-func (c *Clocks) peerLocked(id cluster.PeerID) *peerClock {
+func (c *ClockMonitor) peerLocked(id cluster.PeerID) *peerClock {
 	if c.peers == nil {
 		c.peers = map[cluster.PeerID]*peerClock{}
 	}
@@ -110,7 +111,7 @@ func (c *Clocks) peerLocked(id cluster.PeerID) *peerClock {
 }
 
 // askPeers reads the clocks of the peers that can answer, unless it has just done so.
-func (c *Clocks) askPeers(ctx context.Context, v cluster.View) {
+func (c *ClockMonitor) askPeers(ctx context.Context, v cluster.View) {
 	var calls sync.WaitGroup
 	for _, p := range v.Peers {
 		answers := p.ID != v.Self && p.Level >= level.WayBack && p.Seen == cluster.Alive && !c.Net.Silent(p.ID)
@@ -122,7 +123,7 @@ func (c *Clocks) askPeers(ctx context.Context, v cluster.View) {
 }
 
 // beginQuestion reports whether it is time to ask a peer again.
-func (c *Clocks) beginQuestion(id cluster.PeerID) bool {
+func (c *ClockMonitor) beginQuestion(id cluster.PeerID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known := c.peerLocked(id)
@@ -133,7 +134,7 @@ func (c *Clocks) beginQuestion(id cluster.PeerID) bool {
 	return true
 }
 
-func (c *Clocks) askPeer(ctx context.Context, id cluster.PeerID) {
+func (c *ClockMonitor) askPeer(ctx context.Context, id cluster.PeerID) {
 	ctx, cancel := context.WithTimeout(ctx, clockWithin)
 	defer cancel()
 
@@ -151,7 +152,7 @@ func (c *Clocks) askPeer(ctx context.Context, id cluster.PeerID) {
 }
 
 // offsets returns how far the known clocks of other members are ahead of this peer's.
-func (c *Clocks) offsets(v cluster.View) map[cluster.PeerID]time.Duration {
+func (c *ClockMonitor) offsets(v cluster.View) map[cluster.PeerID]time.Duration {
 	own := clockReading{shown: c.Now(), taken: clock.Boot()}
 	offsets := map[cluster.PeerID]time.Duration{}
 
@@ -169,7 +170,7 @@ func (c *Clocks) offsets(v cluster.View) map[cluster.PeerID]time.Duration {
 }
 
 // problem names the clocks that differ by more than clock.SkewMax, or returns "".
-func (c *Clocks) problem(ctx context.Context, v cluster.View) string {
+func (c *ClockMonitor) problem(ctx context.Context, v cluster.View) string {
 	c.askPeers(ctx, v)
 	return describeClocks(v, c.offsets(v))
 }

@@ -32,7 +32,7 @@ func (in *Inspector) describeHeld(
 
 // describeFailedSaves counts all saves. It names a file only to its owner, and to users who may read its old text.
 func describeFailedSaves(
-	ctx context.Context, v *meta.FullView, who caller, saves []meta.FailedSave, cramped bool,
+	ctx context.Context, v *meta.FullView, who driveUser, saves []meta.FailedSave, cramped bool,
 ) admin.FailedSaves {
 	doc := admin.FailedSaves{Count: len(saves), NamesRefused: cramped && len(saves) > 0}
 	for _, s := range saves {

@@ -14,8 +14,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// exposure says which data cannot be read now, and which would follow with the next failure.
-type exposure struct {
+// dataRisk says which data cannot be read now, and which would follow with the next failure.
+type dataRisk struct {
 	unreadable int64                              // bytes on dead peers only, and bytes in bad replicas only
 	damaged    bool                               // some of them are of the second kind
 	counting   bool                               // a peer that has found damage has more copies to check
@@ -31,7 +31,7 @@ type exposure struct {
 // exposureOf reads the histogram and the reports of the members in v.
 func exposureOf(
 	s *drive.MetaStore, members cluster.View, hints map[cluster.PeerID]roster.PeerHints,
-) (e exposure, err error) {
+) (e dataRisk, err error) {
 	var sure, maybe []cluster.PeerID
 	var lacking string // a peer that lacks a disk
 	var missed int64   // unreadable bytes that such peers have noticed
@@ -140,49 +140,49 @@ func Surveying(members cluster.View, hints map[cluster.PeerID]roster.PeerHints) 
 }
 
 // headline describes the data that cannot be read now, or returns "".
-func (e exposure) headline() string {
-	if e.unreadable == 0 {
+func (r dataRisk) headline() string {
+	if r.unreadable == 0 {
 		return ""
 	}
 	command := "dfsctl fsck --quick"
-	if e.damaged { // only reading finds rot
+	if r.damaged { // only reading finds rot
 		command = "dfsctl fsck"
 	}
-	text := fmt.Sprintf("%s cannot be read now (%s lists the files)", e.amount(e.unreadable), command)
-	if e.counting {
+	text := fmt.Sprintf("%s cannot be read now (%s lists the files)", r.amount(r.unreadable), command)
+	if r.counting {
 		text += "; the count is not finished"
 	}
 	return text
 }
 
-func (e exposure) amount(bytes int64) string {
-	if e.bounds {
+func (r dataRisk) amount(bytes int64) string {
+	if r.bounds {
 		return "up to " + cluster.Bytes(bytes)
 	}
 	return cluster.Bytes(bytes)
 }
 
 // caveat says why a failure may cost more data than lost, as a clause of a sentence, or returns "".
-func (e exposure) caveat(v cluster.View, lost meta.DataAmount) (clause string) {
+func (r dataRisk) caveat(v cluster.View, lost meta.DataAmount) (clause string) {
 	most := lost.Bytes()
 	for _, p := range v.Peers {
-		if only := e.sole[p.ID].Bytes(); only > most {
-			clause = fmt.Sprintf("; %s depends on %s alone", e.amount(only), p.Name)
+		if only := r.sole[p.ID].Bytes(); only > most {
+			clause = fmt.Sprintf("; %s depends on %s alone", r.amount(only), p.Name)
 			most = only
 		}
 	}
 	switch {
-	case e.doubt == "":
+	case r.doubt == "":
 		return clause
-	case e.bounds && clause != "":
-		return clause + ": " + e.doubt
+	case r.bounds && clause != "":
+		return clause + ": " + r.doubt
 	}
-	return clause + "; more may be at risk: " + e.doubt
+	return clause + "; more may be at risk: " + r.doubt
 }
 
 // nextFailure describes in one sentence what the failure of another peer would cost. It names the peer whose failure
 // costs most.
-func (e exposure) nextFailure(v cluster.View) string {
+func (r dataRisk) nextFailure(v cluster.View) string {
 	voters := 0
 	there := 0
 	too := ""
@@ -210,7 +210,7 @@ func (e exposure) nextFailure(v cluster.View) string {
 			continue
 		}
 		stops := critical && p.Voter
-		only := e.sole[p.ID]
+		only := r.sole[p.ID]
 		if (stops && !worstStops) || (stops == worstStops && only.Blocks > lost.Blocks) {
 			worst = p.Name
 			worstStops = stops
@@ -223,8 +223,8 @@ func (e exposure) nextFailure(v cluster.View) string {
 		until = "it is back"
 	}
 
-	bytes := e.amount(lost.Bytes())
-	caveat := e.caveat(v, lost)
+	bytes := r.amount(lost.Bytes())
+	caveat := r.caveat(v, lost)
 	switch {
 	case worstStops && lost.Blocks > 0:
 		return fmt.Sprintf("if %s fails%s, the drive stops until %s, and %s has no other copy that is there",
@@ -234,9 +234,9 @@ func (e exposure) nextFailure(v cluster.View) string {
 	case lost.Blocks > 0:
 		return fmt.Sprintf("if %s fails%s, %s cannot be read until a peer that has it is back",
 			worst, too, bytes) + caveat
-	case e.doubt != "":
-		return fmt.Sprintf("if one%s peer fails, some data may be unreadable: %s", more, e.doubt)
-	case e.stranded:
+	case r.doubt != "":
+		return fmt.Sprintf("if one%s peer fails, some data may be unreadable: %s", more, r.doubt)
+	case r.stranded:
 		return fmt.Sprintf("if one%s peer fails, the drive goes on, but some data is only on peers that do not answer",
 			more)
 	}

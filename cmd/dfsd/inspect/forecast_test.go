@@ -43,7 +43,7 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 		{"all are there", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", here, true)}, nil,
 			"if one peer fails, the drive goes on and all data can be read"},
 	} {
-		e := exposure{sole: c.sole}
+		e := dataRisk{sole: c.sole}
 		if got := e.nextFailure(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
 			t.Errorf("%s: %q", c.name, got)
 		}
@@ -52,7 +52,7 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 
 func TestAnUnfinishedCountOfALossSaysSo(t *testing.T) {
 	const want = "2.0 MB cannot be read now (dfsctl fsck lists the files); the count is not finished"
-	if got := (exposure{unreadable: 2e6, damaged: true, counting: true}).headline(); got != want {
+	if got := (dataRisk{unreadable: 2e6, damaged: true, counting: true}).headline(); got != want {
 		t.Errorf("%q", got)
 	}
 }

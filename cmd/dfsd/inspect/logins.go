@@ -60,9 +60,9 @@ func (m *loginsMessage) Append(b []byte) []byte    { return wire.AppendFields(b,
 func (m *loginsMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
 func (m *loginsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, loginsMax) }
 
-// Logins compares the users and groups of all peers. A peer exchanges its own with each other one after its start, and
-// again when they change. They are kept in memory only. The register travels with them, and is kept on disk.
-type Logins struct {
+// LoginExchange compares the users and groups of all peers. A peer exchanges its own with each other one after its
+// start, and again when they change. They are kept in memory only. The register travels with them, and is kept on disk.
+type LoginExchange struct {
 	Store     *drive.MetaStore
 	Roster    *roster.Roster
 	Net       *peer.Net
@@ -78,8 +78,8 @@ type Logins struct {
 }
 
 // Run keeps the other peers informed until ctx ends.
-func (l *Logins) Run(ctx context.Context) error {
-	var taken alarm
+func (l *LoginExchange) Run(ctx context.Context) error {
+	var taken conflictAlarm
 	for pause := time.Second; ; pause = min(2*pause, loginsEvery) {
 		l.waited.Store(pause == loginsEvery)
 		l.exchange(ctx, false)
@@ -94,7 +94,7 @@ func (l *Logins) Run(ctx context.Context) error {
 }
 
 // own reads this machine's logins anew.
-func (l *Logins) own() loginsDoc {
+func (l *LoginExchange) own() loginsDoc {
 	own := l.IDs.Local(l.Everybody)
 	l.known.Store(l.Roster.Self, own)
 	l.remember(nil)
@@ -102,7 +102,7 @@ func (l *Logins) own() loginsDoc {
 }
 
 // learn takes the logins of any peer, and the register of an admin.
-func (l *Logins) learn(from cluster.PeerID, m loginsMessage) (theirs loginsDoc, err error) {
+func (l *LoginExchange) learn(from cluster.PeerID, m loginsMessage) (theirs loginsDoc, err error) {
 	if err := json.Unmarshal(m.Doc, &theirs); err != nil {
 		return theirs, fault.Because("logins", fault.Invalid, err)
 	}
@@ -116,7 +116,9 @@ func (l *Logins) learn(from cluster.PeerID, m loginsMessage) (theirs loginsDoc, 
 }
 
 // ServeLogins answers KindLogins.
-func (l *Logins) ServeLogins(_ context.Context, from cluster.PeerID, _ wire.Kind, b wire.Body) (wire.Message, error) {
+func (l *LoginExchange) ServeLogins(
+	_ context.Context, from cluster.PeerID, _ wire.Kind, b wire.Body,
+) (wire.Message, error) {
 	var m loginsMessage
 	if err := b.Into(&m); err != nil {
 		return nil, err
@@ -129,7 +131,7 @@ func (l *Logins) ServeLogins(_ context.Context, from cluster.PeerID, _ wire.Kind
 }
 
 // exchange calls all peers, or only the living ones that lack this machine's present logins or register.
-func (l *Logins) exchange(ctx context.Context, all bool) {
+func (l *LoginExchange) exchange(ctx context.Context, all bool) {
 	own := l.own()
 	if l.Store.Machine.Level() < level.Homes {
 		return
@@ -166,7 +168,7 @@ func byRank(v cluster.View) []cluster.Peer {
 }
 
 // machines returns the peers whose logins are known, by rank, and the names of the others.
-func (l *Logins) machines(v cluster.View) (all []people.MachineLogins, unknown []string) {
+func (l *LoginExchange) machines(v cluster.View) (all []people.MachineLogins, unknown []string) {
 	for _, p := range byRank(v) {
 		if known, ok := l.known.Load(p.ID); ok {
 			all = append(all, people.MachineLogins{Name: p.Name, Logins: known.(people.Logins)})
@@ -178,7 +180,7 @@ func (l *Logins) machines(v cluster.View) (all []people.MachineLogins, unknown [
 }
 
 // compare uses the logins that are known.
-func (l *Logins) compare(v cluster.View) admin.Logins {
+func (l *LoginExchange) compare(v cluster.View) admin.Logins {
 	machines, unknown := l.machines(v)
 	doc := admin.Logins{Unknown: unknown}
 	doc.Conflicts, doc.Fixes = l.Register.Get().Compare(machines)
@@ -192,7 +194,7 @@ func (l *Logins) compare(v cluster.View) admin.Logins {
 }
 
 // CompareLogins implements admin.Node.
-func (l *Logins) CompareLogins(ctx context.Context) (admin.Logins, error) {
+func (l *LoginExchange) CompareLogins(ctx context.Context) (admin.Logins, error) {
 	l.exchange(ctx, true)
 	doc := l.compare(l.Roster.View())
 	doc.LockedOut = l.lockedOut()
@@ -200,7 +202,7 @@ func (l *Logins) CompareLogins(ctx context.Context) (admin.Logins, error) {
 }
 
 // lockedOut finds the person who has both another name and another number here than on the first machine.
-func (l *Logins) lockedOut() string {
+func (l *LoginExchange) lockedOut() string {
 	if os.Getuid() <= 0 || l.IDs.Users != nil {
 		return ""
 	}
@@ -234,7 +236,7 @@ func (l *Logins) lockedOut() string {
 }
 
 // named returns a number of the drive as the right side of a pair, with its name if a peer has one.
-func (l *Logins) named(k people.Kind, number uint32) string {
+func (l *LoginExchange) named(k people.Kind, number uint32) string {
 	for _, id := range l.Roster.IDs() {
 		known, _ := l.known.Load(id)
 		logins, _ := known.(people.Logins)
@@ -248,7 +250,7 @@ func (l *Logins) named(k people.Kind, number uint32) string {
 }
 
 // note returns the part of the status about a number that means two accounts, or "".
-func (l *Logins) note(v cluster.View) string {
+func (l *LoginExchange) note(v cluster.View) string {
 	if all := l.compare(v).Conflicts; len(all) > 0 && all[0].Shared {
 		return sharedNumberText(all[0])
 	}

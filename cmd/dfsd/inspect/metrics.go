@@ -36,7 +36,7 @@ func (o *Observer) Metrics() []admin.Metric {
 		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(b.Disk)},
 	}
 
-	out = append(out, scrubs{o.Upkeep}.replicaMetrics()...)
+	out = append(out, scrubService{o.Upkeep}.replicaMetrics()...)
 	out = append(out, o.diskMetrics()...)
 	out = append(out, o.trashMetrics()...)
 	out = append(out, o.Pinner.metrics()...)

@@ -95,7 +95,7 @@ func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.FullView
 
 // atFor is At for a user, who must have the right to search the directories on the way.
 func (in *Inspector) atFor(
-	ctx context.Context, who caller, path string, fn func(*meta.FullView, meta.Inode) error,
+	ctx context.Context, who driveUser, path string, fn func(*meta.FullView, meta.Inode) error,
 ) error {
 	for caughtUp := false; ; {
 		if in.Delegations != nil {
@@ -109,7 +109,7 @@ func (in *Inspector) atFor(
 			return err
 		}
 
-		ino, err := walk(searching{v, who}, path, in.ours)
+		ino, err := walk(searchCheckedView{v, who}, path, in.ours)
 		if err == nil && (ino.DelegatedTo == 0 || in.ours(ino)) {
 			err = fn(v, ino)
 			v.Close()
@@ -341,23 +341,23 @@ const (
 	whereLogs  = 5 * time.Second        // time limit for the logs of other peers, which have the bytes of tiny files
 )
 
-// askedPeer has the questions to one peer. The pieces of one extent share a question.
-type askedPeer struct {
+// peerQuery has the questions to one peer. The pieces of one extent share a question.
+type peerQuery struct {
 	extents []blockstore.ID // in the order of the file, which suits the disks
-	pieces  map[blockstore.ID][]askedPiece
+	pieces  map[blockstore.ID][]pieceQuery
 }
 
-// askedPiece is a piece of a file on one peer.
-type askedPiece struct {
+// pieceQuery is a piece of a file on one peer.
+type pieceQuery struct {
 	span   blockstore.Span
 	answer *admin.Replica
 }
 
-func (a *askedPeer) add(id blockstore.ID, piece askedPiece) {
-	if a.pieces[id] == nil {
-		a.extents = append(a.extents, id)
+func (q *peerQuery) add(id blockstore.ID, piece pieceQuery) {
+	if q.pieces[id] == nil {
+		q.extents = append(q.extents, id)
 	}
-	a.pieces[id] = append(a.pieces[id], piece)
+	q.pieces[id] = append(q.pieces[id], piece)
 }
 
 // WhereFrom implements admin.Node.
@@ -378,7 +378,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			m = m[:wherePage]
 		}
 
-		peers := map[cluster.PeerID]*askedPeer{}
+		peers := map[cluster.PeerID]*peerQuery{}
 		members := in.Roster.View()
 		for n, e := range m {
 			e = check.WithoutReplaced(e, i.Layout, &members)
@@ -398,9 +398,9 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 					id = placement.ShardOf(id, k)
 				}
 				if peers[p] == nil {
-					peers[p] = &askedPeer{pieces: map[blockstore.ID][]askedPiece{}}
+					peers[p] = &peerQuery{pieces: map[blockstore.ID][]pieceQuery{}}
 				}
-				peers[p].add(id, askedPiece{e.Span, &x.Replicas[k]})
+				peers[p].add(id, pieceQuery{e.Span, &x.Replicas[k]})
 			}
 			w.Extents = append(w.Extents, x)
 		}

@@ -17,7 +17,7 @@ const (
 
 // remember merges records into the register. An admin also adds the new accounts of all machines. But it first waits
 // for the eldest admin, whose numbers count: a newcomer until it has a register, and others for a moment.
-func (l *Logins) remember(heard people.NumberRegister) {
+func (l *LoginExchange) remember(heard people.NumberRegister) {
 	v := l.Roster.View()
 	machines, _ := l.machines(v)
 	hasEldest := len(machines) > 0 && machines[0].Name == byRank(v)[0].Name
@@ -30,19 +30,19 @@ func (l *Logins) remember(heard people.NumberRegister) {
 	})
 }
 
-// alarm decides when to tell of accounts that have another person's number.
-type alarm struct {
+// conflictAlarm decides when to tell of accounts that have another person's number.
+type conflictAlarm struct {
 	since time.Time // of the present conflicts
 	told  []string
 }
 
 // due returns the text of an event about a peer, or "". One event stands for all conflicts that begin together.
-func (a *alarm) due(conflicts []people.Conflict, peer string, now time.Time) (text string) {
+func (a *conflictAlarm) due(conflicts []people.Conflict, peer string, now time.Time) (text string) {
 	conflicts = slices.DeleteFunc(slices.Clone(conflicts), func(c people.Conflict) bool {
 		return !c.Shared || c.Peer != peer
 	})
 	if len(conflicts) == 0 {
-		*a = alarm{}
+		*a = conflictAlarm{}
 	} else if a.since.IsZero() {
 		a.since = now
 	}
@@ -63,7 +63,7 @@ func sharedNumberText(c people.Conflict) string {
 }
 
 // People implements admin.Node.
-func (l *Logins) People(context.Context) (admin.People, error) {
+func (l *LoginExchange) People(context.Context) (admin.People, error) {
 	own := l.own()
 	machines, _ := l.machines(l.Roster.View())
 	doc := admin.People{People: []admin.Person{}}
@@ -77,7 +77,7 @@ func (l *Logins) People(context.Context) (admin.People, error) {
 }
 
 // RememberPeople implements admin.Node.
-func (l *Logins) RememberPeople(ctx context.Context, all []admin.Person) error {
+func (l *LoginExchange) RememberPeople(ctx context.Context, all []admin.Person) error {
 	l.own()
 	defer l.exchange(ctx, false)
 	return l.Register.Change(func(reg people.NumberRegister) (_ people.NumberRegister, err error) {
@@ -91,7 +91,7 @@ func (l *Logins) RememberPeople(ctx context.Context, all []admin.Person) error {
 }
 
 // ForgetPerson implements admin.Node.
-func (l *Logins) ForgetPerson(ctx context.Context, name string) error {
+func (l *LoginExchange) ForgetPerson(ctx context.Context, name string) error {
 	l.exchange(ctx, true)
 	defer l.exchange(ctx, false)
 	machines, _ := l.machines(l.Roster.View())

@@ -15,7 +15,7 @@ func TestTakenNumbersRingOnce(t *testing.T) {
 	type conflicts = []people.Conflict
 	joined := people.Conflict{Text: "joined", Shared: true, Peer: "a"}
 	reused := people.Conflict{Text: "reused", Shared: true, Peer: "a", Former: "carl"}
-	var a alarm
+	var a conflictAlarm
 	now := time.Unix(1, 0)
 	for i, c := range []struct {
 		after time.Duration

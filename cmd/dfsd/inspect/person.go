@@ -22,7 +22,7 @@ const personFile = "person" // the last result of FindPerson
 
 // FindPerson returns the user with a name in the register, and the groups that the user has on the admins' machines.
 // If an admin is away and no other has the account, the groups of the last call count.
-func (l *Logins) FindPerson(ctx context.Context, name string) (*mount.DriveUser, error) {
+func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.DriveUser, error) {
 	answers := l.askAdmins(ctx, name)
 	r, err := l.userNamed(name)
 	p := mount.DriveUser{UID: r.Number}
@@ -55,7 +55,7 @@ func (l *Logins) FindPerson(ctx context.Context, name string) (*mount.DriveUser,
 }
 
 // askAdmins returns the answers of the other admins by rank, with nil for a missing one.
-func (l *Logins) askAdmins(ctx context.Context, name string) []*loginsDoc {
+func (l *LoginExchange) askAdmins(ctx context.Context, name string) []*loginsDoc {
 	ctx, cancel := context.WithTimeout(ctx, l.Net.Stretch(loginsWithin))
 	defer cancel()
 	admins := slices.DeleteFunc(byRank(l.Roster.View()), func(p cluster.Peer) bool {
@@ -81,7 +81,7 @@ func (l *Logins) askAdmins(ctx context.Context, name string) []*loginsDoc {
 	return answers
 }
 
-func (l *Logins) userNamed(name string) (people.NumberRecord, error) {
+func (l *LoginExchange) userNamed(name string) (people.NumberRecord, error) {
 	found := slices.DeleteFunc(slices.Clone(l.Register.Get()), func(r people.NumberRecord) bool {
 		return r.Kind != people.User || r.Name != name || name == ""
 	})
@@ -96,7 +96,7 @@ func (l *Logins) userNamed(name string) (people.NumberRecord, error) {
 }
 
 // personHere returns a user of the register with the groups of this machine, except root's. nil: there is no account.
-func (l *Logins) personHere(name string, own people.Logins) *mount.DriveUser {
+func (l *LoginExchange) personHere(name string, own people.Logins) *mount.DriveUser {
 	r, err := l.userNamed(name)
 	if err != nil {
 		return nil

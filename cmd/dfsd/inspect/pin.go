@@ -27,13 +27,13 @@ type Pinner struct {
 
 // PinRights returns the rights of a pin's user.
 func (in *Inspector) PinRights(of pin.Pin) pin.Rights {
-	return pinRights{func() caller {
+	return pinRights{func() driveUser {
 		return newCaller(onDrive(in.IDs, admin.Caller{UID: of.UID, Groups: of.Groups}), in.Roster.Role())
 	}}
 }
 
 // pinRights asks for the user each time, because the role of this peer may change.
-type pinRights struct{ who func() caller }
+type pinRights struct{ who func() driveUser }
 
 func (r pinRights) Find(v *meta.FullView, at string) (meta.Inode, error) {
 	return follow(v, r.who(), at)

@@ -21,41 +21,41 @@ const (
 	scrubMax    = 32 << 10        // maximal size of an answer
 )
 
-// scrubs describes this peer's replicas and its scrub in the documents of package admin.
-type scrubs struct{ *upkeep.StoreMaintainer }
+// scrubService describes this peer's replicas and its scrub in the documents of package admin.
+type scrubService struct{ *upkeep.StoreMaintainer }
 
-// scrubAsk starts or pauses a peer's scrub, or asks for its state.
-type scrubAsk struct{ Verb string }
+// scrubRequest starts or pauses a peer's scrub, or asks for its state.
+type scrubRequest struct{ Verb string }
 
-// scrubAnswer is the answer: an admin.ScrubPeer in JSON.
-type scrubAnswer struct{ Doc []byte }
+// scrubResponse is the answer: an admin.ScrubPeer in JSON.
+type scrubResponse struct{ Doc []byte }
 
-func (*scrubAsk) Kind() wire.Kind             { return KindScrub }
-func (m *scrubAsk) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *scrubAsk) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
-func (m *scrubAsk) fields(f *wire.FieldCodec) { wire.String(f, &m.Verb, 16) }
+func (*scrubRequest) Kind() wire.Kind             { return KindScrub }
+func (m *scrubRequest) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *scrubRequest) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *scrubRequest) fields(f *wire.FieldCodec) { wire.String(f, &m.Verb, 16) }
 
-func (*scrubAnswer) Kind() wire.Kind             { return KindScrub }
-func (m *scrubAnswer) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *scrubAnswer) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
-func (m *scrubAnswer) fields(f *wire.FieldCodec) { wire.Bytes(f, &m.Doc, scrubMax) }
+func (*scrubResponse) Kind() wire.Kind             { return KindScrub }
+func (m *scrubResponse) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *scrubResponse) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *scrubResponse) fields(f *wire.FieldCodec) { wire.Bytes(f, &m.Doc, scrubMax) }
 
-func (u scrubs) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
-	var m scrubAsk
+func (s scrubService) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+	var m scrubRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
-	doc, err := u.scrubHere(m.Verb)
+	doc, err := s.scrubHere(m.Verb)
 	if err != nil {
 		return nil, err
 	}
 	b, err := json.Marshal(doc)
-	return &scrubAnswer{b}, err
+	return &scrubResponse{b}, err
 }
 
 // Scrub implements admin.Node.
 func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
-	here, err := scrubs{in.Upkeep}.scrubHere(verb)
+	here, err := scrubService{in.Upkeep}.scrubHere(verb)
 	if err != nil {
 		return admin.Scrub{}, err
 	}
@@ -68,7 +68,7 @@ func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 			continue
 		}
 		wg.Go(func() {
-			there := scrubs{in.Upkeep}.scrubThere(ctx, p, verb)
+			there := scrubService{in.Upkeep}.scrubThere(ctx, p, verb)
 			mu.Lock()
 			defer mu.Unlock()
 			out.Peers = append(out.Peers, there)
@@ -79,12 +79,12 @@ func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 	return out, nil
 }
 
-func (u scrubs) scrubThere(ctx context.Context, p cluster.Peer, verb string) admin.ScrubPeer {
+func (s scrubService) scrubThere(ctx context.Context, p cluster.Peer, verb string) admin.ScrubPeer {
 	ctx, cancel := context.WithTimeout(ctx, scrubWithin)
 	defer cancel()
-	var said scrubAnswer
+	var said scrubResponse
 	var doc admin.ScrubPeer
-	err := u.Net.Call(ctx, p.ID, &scrubAsk{verb}, &said)
+	err := s.Net.Call(ctx, p.ID, &scrubRequest{verb}, &said)
 	if err == nil {
 		err = json.Unmarshal(said.Doc, &doc)
 	}
@@ -97,24 +97,24 @@ func (u scrubs) scrubThere(ctx context.Context, p cluster.Peer, verb string) adm
 }
 
 // scrubHere carries out verb on this peer.
-func (u scrubs) scrubHere(verb string) (admin.ScrubPeer, error) {
+func (s scrubService) scrubHere(verb string) (admin.ScrubPeer, error) {
 	switch verb {
 	case admin.ScrubStart:
-		u.StartScrub()
+		s.StartScrub()
 	case admin.ScrubPause:
-		u.Scrubber.Pause()
+		s.Scrubber.Pause()
 	case admin.ScrubStatus:
 	default:
 		return admin.ScrubPeer{}, fault.New("scrub", fault.Invalid, "%q: start, status or pause", verb)
 	}
 
-	st := u.Scrubber.State()
+	st := s.Scrubber.State()
 	doc := admin.ScrubPeer{
-		Peer: u.ID.ID().String(), State: "idle", Fast: st.Fast, Looked: st.Looked, Total: st.Total, Extents: st.Extents,
-		Found: st.Found, Passes: st.Passes, Began: st.Began, Ended: st.Ended, Health: u.healthOfReplicas(),
-		Hours: u.Scrubber.Burst.Hours.String(),
+		Peer: s.ID.ID().String(), State: "idle", Fast: st.Fast, Looked: st.Looked, Total: st.Total, Extents: st.Extents,
+		Found: st.Found, Passes: st.Passes, Began: st.Began, Ended: st.Ended, Health: s.healthOfReplicas(),
+		Hours: s.Scrubber.Burst.Hours.String(),
 	}
-	if m, ok := u.Roster.Member(u.ID.ID()); ok {
+	if m, ok := s.Roster.Member(s.ID.ID()); ok {
 		doc.Name = m.Name
 	}
 
@@ -123,7 +123,7 @@ func (u scrubs) scrubHere(verb string) (admin.ScrubPeer, error) {
 		doc.State = "paused"
 	case st.Running:
 		doc.State = "running"
-		rate, left, resumes := u.Scrubber.Outlook(st)
+		rate, left, resumes := s.Scrubber.Outlook(st)
 		doc.Rate = rate
 		doc.ETA = int64(left / time.Second)
 		doc.Resumes = resumes
@@ -131,16 +131,16 @@ func (u scrubs) scrubHere(verb string) (admin.ScrubPeer, error) {
 	return doc, nil
 }
 
-func (u scrubs) healthOfReplicas() admin.Health {
-	h := u.Healer.Health()
+func (s scrubService) healthOfReplicas() admin.Health {
+	h := s.Healer.Health()
 	return admin.Health{Rotten: h.Rotten, Missing: h.Missing, Healed: h.Healed, Retired: h.Retired,
-		Waiting: h.Waiting, Damaged: h.Damaged, Pending: u.Healer.Pending()}
+		Waiting: h.Waiting, Damaged: h.Damaged, Pending: s.Healer.Pending()}
 }
 
 // replicaMetrics returns the numbers of replicas as metrics.
-func (u scrubs) replicaMetrics() []admin.Metric {
-	h := u.Healer.Health()
-	st := u.Scrubber.State()
+func (s scrubService) replicaMetrics() []admin.Metric {
+	h := s.Healer.Health()
+	st := s.Scrubber.State()
 	kind := func(k string) []admin.MetricLabel { return []admin.MetricLabel{{Name: "kind", Value: k}} }
 	const found = "Replicas in this peer's store found bad."
 	return []admin.Metric{
@@ -159,12 +159,12 @@ func (u scrubs) replicaMetrics() []admin.Metric {
 			Help:  "When this peer had last read and verified all that it keeps.",
 			Value: float64(max(0, st.Ended.Unix()))},
 		{Name: "dfs_certificate_end_timestamp_seconds", Help: "Until when this peer's certificate is valid.",
-			Value: float64(u.ID.Certificate().Leaf.NotAfter.Unix())},
+			Value: float64(s.ID.Certificate().Leaf.NotAfter.Unix())},
 	}
 }
 
 // ServeScrub answers another peer's request about the scrub of this peer's store.
 func (in *Inspector) ServeScrub(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message,
 	error) {
-	return scrubs{in.Upkeep}.serve(ctx, from, kind, body)
+	return scrubService{in.Upkeep}.serve(ctx, from, kind, body)
 }

@@ -35,8 +35,8 @@ func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, 
 }
 
 // reaches reports whether a user may enter all directories above a path.
-func reaches(v *meta.FullView, who caller, path admin.Path) bool {
-	_, err := walk(searching{v, who}, string(path), func(meta.Inode) bool { return true })
+func reaches(v *meta.FullView, who driveUser, path admin.Path) bool {
+	_, err := walk(searchCheckedView{v, who}, string(path), func(meta.Inode) bool { return true })
 	return !errors.Is(err, fault.Permission)
 }
 
@@ -68,8 +68,8 @@ func (in *Inspector) describeFolder(v *meta.FullView, f meta.SharedFolder) (admi
 	return d, nil
 }
 
-// share is one call of Share.
-type share struct {
+// shareOperation is one call of Share.
+type shareOperation struct {
 	in  *Inspector
 	doc admin.Sharing
 	sharing.FolderConversion
@@ -83,7 +83,7 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 			"dfsctl status names them")
 	}
 
-	s := share{in: in,
+	s := shareOperation{in: in,
 		FolderConversion: sharing.FolderConversion{Newest: in.Store.NewestImage, Apply: in.applyUndelegated}}
 	if _, err := in.Flushes.All(ctx); err != nil {
 		return s.doc, err
@@ -124,7 +124,7 @@ func pathsOf(s sharing.PathSample) []admin.Path {
 }
 
 // choose checks that the request is possible for dir, and notes its aim.
-func (s *share) choose(v *meta.FullView, dir meta.Inode, path string, ask admin.ShareAsk) error {
+func (s *shareOperation) choose(v *meta.FullView, dir meta.Inode, path string, ask admin.ShareAsk) error {
 	switch {
 	case dir.Type != meta.Dir:
 		return fault.New(path, fault.NotDir, "only a directory can be shared")
@@ -164,7 +164,7 @@ func (s *share) choose(v *meta.FullView, dir meta.Inode, path string, ask admin.
 			"dfsctl shared list")
 	}
 
-	s.doc.Unreachable = !reaches(v, caller{s.Member()}, s.doc.Path)
+	s.doc.Unreachable = !reaches(v, driveUser{s.Member()}, s.doc.Path)
 	s.doc.OpenToOthers = dir.Mode&acl.MaySearch != 0
 	return nil
 }

@@ -23,7 +23,7 @@ func (o *Observer) shortenedStatus(ctx context.Context) admin.Shortened {
 }
 
 // describeShortened counts all files. To ordinary users it names only their own, where they can reach them.
-func describeShortened(v *meta.FullView, who caller, files []meta.Inode) (s admin.Shortened) {
+func describeShortened(v *meta.FullView, who driveUser, files []meta.Inode) (s admin.Shortened) {
 	s.Count = len(files)
 	if s.Count > 0 {
 		s.Files = []admin.Path{}
@@ -54,7 +54,7 @@ func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (d
 	var inos []meta.Ino
 	var seen uint64
 	doc.Files = []admin.Path{}
-	_, err = o.Snapshotter.read(ctx, op, caller{}, func(c *catalog) error {
+	_, err = o.Snapshotter.read(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
 		named, err := walk(c.v, top, func(meta.Inode) bool { return true })
 		files, listErr := o.Upkeep.CutFiles(c.v)
 		for _, n := range files {

@@ -47,34 +47,34 @@ func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes
 }
 
 // follow returns the inode at the end of a path. It follows a last symbolic link, and ignores delegations.
-func follow(v *meta.FullView, who caller, at string) (meta.Inode, error) {
+func follow(v *meta.FullView, who driveUser, at string) (meta.Inode, error) {
 	always := func(meta.Inode) bool { return true }
-	n, err := walk(searching{v, who}, at, always)
+	n, err := walk(searchCheckedView{v, who}, at, always)
 	if err == nil && n.Type == meta.Symlink {
-		return walk(searching{v, who}, at+"/", always)
+		return walk(searchCheckedView{v, who}, at+"/", always)
 	}
 	return n, err
 }
 
-// sum adds up the entries of one directory.
-type sum struct {
+// sizeCounter adds up the entries of one directory.
+type sizeCounter struct {
 	v       *meta.FullView
-	who     caller
+	who     driveUser
 	entries []admin.SizedEntry // Path is only the name
-	dirs    []found            // not listed yet
-	files   []found            // not read yet
+	dirs    []pendingInode     // not listed yet
+	files   []pendingInode     // not read yet
 	linked  map[meta.Ino]bool  // counted files with several names
 }
 
-// found is an inode in or below one of the entries.
-type found struct {
+// pendingInode is an inode in or below one of the entries.
+type pendingInode struct {
 	ino   meta.Ino
 	entry int
 }
 
-func sizesOf(ctx context.Context, v *meta.FullView, who caller, at string, top int) (admin.Sizes, error) {
+func sizesOf(ctx context.Context, v *meta.FullView, who driveUser, at string, top int) (admin.Sizes, error) {
 	doc := admin.Sizes{Path: at, Entries: []admin.SizedEntry{}}
-	s := sum{v: v, who: who, linked: map[meta.Ino]bool{}}
+	s := sizeCounter{v: v, who: who, linked: map[meta.Ino]bool{}}
 	n, err := follow(v, who, at)
 	if err != nil {
 		return doc, err
@@ -86,7 +86,7 @@ func sizesOf(ctx context.Context, v *meta.FullView, who caller, at string, top i
 		return doc, err
 	}
 
-	err = s.list(ctx, found{n.Ino, -1})
+	err = s.list(ctx, pendingInode{n.Ino, -1})
 	for err == nil && len(s.dirs) > 0 {
 		dir := s.dirs[len(s.dirs)-1]
 		s.dirs = s.dirs[:len(s.dirs)-1]
@@ -123,7 +123,7 @@ func sizesOf(ctx context.Context, v *meta.FullView, who caller, at string, top i
 func plus(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
 
 // enter counts a directory, and lists it if the user may.
-func (s *sum) enter(ctx context.Context, dir found) error {
+func (s *sizeCounter) enter(ctx context.Context, dir pendingInode) error {
 	n, err := s.v.Stat(dir.ino)
 	if err != nil {
 		return err
@@ -141,7 +141,7 @@ func (s *sum) enter(ctx context.Context, dir found) error {
 }
 
 // list notes the inodes in a directory. If dir.entry is negative, each of them is an entry of its own.
-func (s *sum) list(ctx context.Context, dir found) error {
+func (s *sizeCounter) list(ctx context.Context, dir pendingInode) error {
 	for after := meta.DirCursor(0); ; {
 		if ctx.Err() != nil {
 			return fault.Because("du", fault.Canceled, ctx.Err())
@@ -149,7 +149,7 @@ func (s *sum) list(ctx context.Context, dir found) error {
 		list, err := s.v.Entries(dir.ino, after, sizesPage)
 		for i := range list {
 			d := &list[i]
-			f := found{d.Inode.Ino, dir.entry}
+			f := pendingInode{d.Inode.Ino, dir.entry}
 			after = d.Cursor
 			if f.entry < 0 {
 				f.entry = len(s.entries)
@@ -172,8 +172,8 @@ func (s *sum) list(ctx context.Context, dir found) error {
 }
 
 // readFiles counts the noted files.
-func (s *sum) readFiles() (failed error) {
-	slices.SortFunc(s.files, func(a, b found) int { return cmp.Or(cmp.Compare(a.ino, b.ino), a.entry-b.entry) })
+func (s *sizeCounter) readFiles() (failed error) {
+	slices.SortFunc(s.files, func(a, b pendingInode) int { return cmp.Or(cmp.Compare(a.ino, b.ino), a.entry-b.entry) })
 	inos := make([]meta.Ino, len(s.files))
 	for i, f := range s.files {
 		inos[i] = f.ino
@@ -186,7 +186,7 @@ func (s *sum) readFiles() (failed error) {
 }
 
 // count adds a file to a size, unless it was counted under another name.
-func (s *sum) count(to *admin.Size, n meta.Inode) error {
+func (s *sizeCounter) count(to *admin.Size, n meta.Inode) error {
 	if n.Nlink > 1 {
 		if s.linked[n.Ino] {
 			return nil

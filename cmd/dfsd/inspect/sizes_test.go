@@ -83,10 +83,10 @@ func TestSizes(t *testing.T) {
 	d.do(meta.TakeSnapshot{Dir: top, Name: "s", Path: "/top"})
 	v := meta.NewView(d.Machine().At(0))
 	defer v.Close()
-	if got, err := sizesOf(t.Context(), v, caller{}, "/top/.snapshots", 1); err != nil || got.Bytes != 547 {
+	if got, err := sizesOf(t.Context(), v, driveUser{}, "/top/.snapshots", 1); err != nil || got.Bytes != 547 {
 		t.Errorf("the snapshots: %+v, %v", got, err)
 	}
-	if _, err := watchedPath(v, caller{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
+	if _, err := watchedPath(v, driveUser{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("watch of the snapshots: %v", err)
 	}
 	ann := newCaller(admin.Caller{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
@@ -96,7 +96,7 @@ func TestSizes(t *testing.T) {
 		return admin.Size{Bytes: bytes, Used: 512 * files, Files: files, Directories: dirs, Unlisted: unlisted}
 	}
 	for i, c := range []struct {
-		who   caller
+		who   driveUser
 		path  string
 		want  admin.Size
 		first []string
@@ -129,7 +129,7 @@ func TestSizes(t *testing.T) {
 	}
 	for path, want := range map[string]string{"/link": "/top/many", "/to file": "/top/many/3", "/": "/",
 		"/top/acl/again": "/top/acl/again"} {
-		if got, err := watchedPath(v, caller{}, path); err != nil || got != want {
+		if got, err := watchedPath(v, driveUser{}, path); err != nil || got != want {
 			t.Errorf("%s is watched as %s (%v), want %s", path, got, err, want)
 		}
 	}
@@ -166,7 +166,7 @@ func BenchmarkSizes(b *testing.B) {
 	}
 	for b.Loop() {
 		v := meta.NewView(d.Machine().At(0))
-		got, err := sizesOf(b.Context(), v, caller{}, "/", 10)
+		got, err := sizesOf(b.Context(), v, driveUser{}, "/", 10)
 		v.Close()
 		if err != nil || got.Files != files {
 			b.Fatal(got.Files, err)

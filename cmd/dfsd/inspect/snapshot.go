@@ -50,7 +50,9 @@ func (s *Snapshotter) needLevel(op string, least uint32, before string) error {
 
 // read calls fn with a state that has the changes of all mounts, apart from those of the peers in the result. Unlike
 // Inspector.At, it recalls no delegation.
-func (s *Snapshotter) read(ctx context.Context, op string, who caller, fn func(*catalog) error) ([]string, error) {
+func (s *Snapshotter) read(
+	ctx context.Context, op string, who driveUser, fn func(*snapshotCatalog) error,
+) ([]string, error) {
 	if err := s.supported(op); err != nil {
 		return nil, err
 	}
@@ -90,7 +92,7 @@ func checkSnapshotName(op, name string) error {
 }
 
 // checkForUser returns an error if an ordinary user cannot take a snapshot of this name.
-func (s *Snapshotter) checkForUser(op string, who caller, name string) error {
+func (s *Snapshotter) checkForUser(op string, who driveUser, name string) error {
 	switch _, noTime := time.Parse(snapshot.NameFormat, name); {
 	case who.UID == 0:
 	case s.Levels.Now.Level() < level.Homes:
@@ -134,8 +136,8 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 }
 
 // liveDirectory returns the directory at a path outside of snapshots, and its path in the drive.
-func liveDirectory(op string, v *meta.FullView, who caller, dir string) (meta.Inode, string, error) {
-	n, err := walk(searching{v, who}, dir, func(meta.Inode) bool { return true })
+func liveDirectory(op string, v *meta.FullView, who driveUser, dir string) (meta.Inode, string, error) {
+	n, err := walk(searchCheckedView{v, who}, dir, func(meta.Inode) bool { return true })
 	switch {
 	case err != nil:
 		return n, "", err
@@ -150,7 +152,7 @@ func liveDirectory(op string, v *meta.FullView, who caller, dir string) (meta.In
 }
 
 // snapshotTop is liveDirectory for a directory of which the user can take snapshots.
-func snapshotTop(op string, v *meta.FullView, who caller, dir string) (meta.Ino, string, error) {
+func snapshotTop(op string, v *meta.FullView, who driveUser, dir string) (meta.Ino, string, error) {
 	n, at, err := liveDirectory(op, v, who, dir)
 	if err != nil {
 		return 0, "", err
@@ -177,10 +179,10 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
 	var doomed []meta.Snapshot
 
-	_, err = s.read(ctx, "snapshot remove", actorOf(ctx, s.IDs, s.Roster.Role()), func(c *catalog) error {
+	_, err = s.read(ctx, "snapshot remove", actorOf(ctx, s.IDs, s.Roster.Role()), func(c *snapshotCatalog) error {
 		own, err := c.ofDirectory(dir)
 		for _, name := range names {
-			var one listed
+			var one catalogEntry
 			if err == nil {
 				one, err = c.pick(own, dir, name)
 			}
@@ -222,7 +224,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 	}
 
 	var ops []meta.SnapshotSchedule
-	_, err = s.read(ctx, op, caller{}, func(c *catalog) error {
+	_, err = s.read(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
 		top, at, topErr := snapshotTop(op, c.v, c.who, dir)
 		if topErr == nil {
 			plan.Dir = top

@@ -17,22 +17,22 @@ import (
 	"dfs/net/fault"
 )
 
-// catalog finds snapshots by paths and names, in one state and for one user. A user sees a snapshot if the mount would
-// let that user reach it.
+// snapshotCatalog finds snapshots by paths and names, in one state and for one user. A user sees a snapshot if the
+// mount would let that user reach it.
 //
 // A snapshot belongs to the present path of its directory. It is also found under the path that was recorded when it
 // was taken, because the directory may have been renamed or removed since.
-type catalog struct {
+type snapshotCatalog struct {
 	op     string
 	v      *meta.FullView
-	who    caller
-	all    []listed // the oldest first
-	shut   []listed // those that the user took, and cannot reach any more
-	places map[meta.Ino]place
+	who    driveUser
+	all    []catalogEntry // the oldest first
+	shut   []catalogEntry // those that the user took, and cannot reach any more
+	places map[meta.Ino]dirLocation
 }
 
-// listed is a snapshot, and perhaps an inode in it.
-type listed struct {
+// catalogEntry is a snapshot, and perhaps an inode in it.
+type catalogEntry struct {
 	meta.Snapshot
 	doc admin.Snapshot
 
@@ -40,15 +40,15 @@ type listed struct {
 	inode meta.Inode
 }
 
-// place is where a directory with snapshots or a schedule is.
-type place struct {
+// dirLocation is where a directory with snapshots or a schedule is.
+type dirLocation struct {
 	path string // the recorded one if it is gone
 	gone bool
 	seen bool // by the user
 }
 
-func newCatalog(op string, v *meta.FullView, who caller, users *people.Map) (*catalog, error) {
-	c := &catalog{op: op, v: v, who: who, places: map[meta.Ino]place{}}
+func newCatalog(op string, v *meta.FullView, who driveUser, users *people.Map) (*snapshotCatalog, error) {
+	c := &snapshotCatalog{op: op, v: v, who: who, places: map[meta.Ino]dirLocation{}}
 	all, err := v.Snapshots()
 	for _, s := range all {
 		p, err := c.placeOf(s.Dir, s.Path)
@@ -58,7 +58,7 @@ func newCatalog(op string, v *meta.FullView, who caller, users *people.Map) (*ca
 		if !p.seen && s.Owner == who.UID { // its owner must be able to delete it, but need not learn where it is now
 			p.path = s.Path
 		}
-		if one := (listed{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone, users)}); p.seen {
+		if one := (catalogEntry{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone, users)}); p.seen {
 			one.doc.Excluded, err = c.leftOut(s)
 			if err != nil {
 				return nil, err
@@ -82,7 +82,7 @@ func describeSnapshot(s meta.Snapshot, dir string, gone bool, users *people.Map)
 }
 
 // placeOf returns where a directory is that once had the recorded path.
-func (c *catalog) placeOf(dir meta.Ino, recorded string) (p place, err error) {
+func (c *snapshotCatalog) placeOf(dir meta.Ino, recorded string) (p dirLocation, err error) {
 	p, known := c.places[dir]
 	if !known {
 		if p, err = c.locate(dir); err != nil {
@@ -94,7 +94,7 @@ func (c *catalog) placeOf(dir meta.Ino, recorded string) (p place, err error) {
 	return p, nil
 }
 
-func (c *catalog) locate(dir meta.Ino) (p place, err error) {
+func (c *snapshotCatalog) locate(dir meta.Ino) (p dirLocation, err error) {
 	p.gone, err = snapshot.Gone(c.v, dir)
 	if err != nil {
 		return p, err
@@ -121,11 +121,11 @@ func (c *catalog) locate(dir meta.Ino) (p place, err error) {
 
 // descend returns the inode at a path below a directory. Its number is 0 if there is none that the user may see. It
 // follows no symbolic link, because that could lead out of a snapshot.
-func (c *catalog) descend(top meta.Ino, below string) (meta.Inode, error) {
+func (c *snapshotCatalog) descend(top meta.Ino, below string) (meta.Inode, error) {
 	n, err := c.v.Stat(top)
 	for name := range strings.FieldsFuncSeq(below, func(r rune) bool { return r == '/' }) {
 		if err == nil {
-			n, err = searching{c.v, c.who}.Lookup(n.Ino, name)
+			n, err = searchCheckedView{c.v, c.who}.Lookup(n.Ino, name)
 		}
 	}
 	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.NotDir) || errors.Is(err, fault.Permission) {
@@ -135,7 +135,7 @@ func (c *catalog) descend(top meta.Ino, below string) (meta.Inode, error) {
 }
 
 // present returns the live inode at a path, as descend does.
-func (c *catalog) present(at string) (meta.Inode, error) {
+func (c *snapshotCatalog) present(at string) (meta.Inode, error) {
 	n, err := c.descend(meta.Root, at)
 	if err == nil && n.Ino.InSnapshot() {
 		err = errInSnapshot(c.op, at)
@@ -150,7 +150,7 @@ func relative(dir, at string) (string, bool) {
 }
 
 // having returns the snapshots that have a clean path, with its inodes.
-func (c *catalog) having(at string) (list []listed, err error) {
+func (c *snapshotCatalog) having(at string) (list []catalogEntry, err error) {
 	for _, f := range c.all {
 		for _, dir := range []string{string(f.doc.Dir), f.Path} {
 			var covers bool
@@ -172,20 +172,22 @@ func (c *catalog) having(at string) (list []listed, err error) {
 }
 
 // ofDirectory returns the snapshots of the directory at a path, and of removed directories that had this path.
-func (c *catalog) ofDirectory(dir string) ([]listed, error) {
+func (c *snapshotCatalog) ofDirectory(dir string) ([]catalogEntry, error) {
 	dir = path.Clean(dir)
 	_, err := c.present(dir)
-	return slices.DeleteFunc(slices.Concat(c.all, c.shut), func(f listed) bool { return string(f.doc.Dir) != dir }), err
+	return slices.DeleteFunc(slices.Concat(c.all, c.shut), func(f catalogEntry) bool {
+		return string(f.doc.Dir) != dir
+	}), err
 }
 
-func (f listed) is(name string) bool { return f.Name == name || f.doc.ID == name }
+func (f catalogEntry) is(name string) bool { return f.Name == name || f.doc.ID == name }
 
 // pick returns the one snapshot of a list that has a name or ID. The list was made for the given path.
-func (c *catalog) pick(list []listed, at, name string) (listed, error) {
-	list = slices.DeleteFunc(slices.Clone(list), func(f listed) bool { return !f.is(name) })
+func (c *snapshotCatalog) pick(list []catalogEntry, at, name string) (catalogEntry, error) {
+	list = slices.DeleteFunc(slices.Clone(list), func(f catalogEntry) bool { return !f.is(name) })
 	switch len(list) {
 	case 0:
-		return listed{}, fault.Advise(fault.New(c.op, fault.NotExist, "%q has no snapshot %q", at, name),
+		return catalogEntry{}, fault.Advise(fault.New(c.op, fault.NotExist, "%q has no snapshot %q", at, name),
 			"dfsctl snapshot list")
 	case 1:
 		return list[0], nil
@@ -194,23 +196,24 @@ func (c *catalog) pick(list []listed, at, name string) (listed, error) {
 	for _, f := range list[:min(len(list), 5)] {
 		choices = append(choices, fmt.Sprintf("%s (%q at %s)", f.doc.ID, f.doc.Dir, f.doc.Time.Format(time.RFC3339)))
 	}
-	return listed{}, fault.Advise(fault.New(c.op, fault.Conflict, "%q has %d snapshots with the name %q", at, len(list),
-		name), "the same command with %s in place of the name", strings.Join(choices, " or "))
+	return catalogEntry{},
+		fault.Advise(fault.New(c.op, fault.Conflict, "%q has %d snapshots with the name %q", at, len(list),
+			name), "the same command with %s in place of the name", strings.Join(choices, " or "))
 }
 
 // find returns a path in the snapshot with a name or ID.
-func (c *catalog) find(at, name string) (listed, error) {
+func (c *snapshotCatalog) find(at, name string) (catalogEntry, error) {
 	if _, err := c.present(at); err != nil {
-		return listed{}, err
+		return catalogEntry{}, err
 	}
 	list, err := c.having(at)
 	if err != nil {
-		return listed{}, err
+		return catalogEntry{}, err
 	}
-	if !slices.ContainsFunc(list, func(f listed) bool { return f.is(name) }) {
+	if !slices.ContainsFunc(list, func(f catalogEntry) bool { return f.is(name) }) {
 		for _, f := range c.all {
 			if covers(string(f.doc.Dir), at) && f.is(name) {
-				return listed{}, fault.Advise(c.errLacks(f, at, name), "dfsctl snapshot list PATH")
+				return catalogEntry{}, fault.Advise(c.errLacks(f, at, name), "dfsctl snapshot list PATH")
 			}
 		}
 	}
@@ -218,7 +221,7 @@ func (c *catalog) find(at, name string) (listed, error) {
 }
 
 // errLacks says why f, which the user knows under this name, lacks a path.
-func (c *catalog) errLacks(f listed, at, name string) error {
+func (c *snapshotCatalog) errLacks(f catalogEntry, at, name string) error {
 	for _, below := range f.doc.Excluded {
 		if dir := path.Join(string(f.doc.Dir), string(below)); covers(dir, at) {
 			return fault.New(c.op, fault.NotExist, "the snapshot %q leaves out %q", name, dir)
@@ -227,7 +230,7 @@ func (c *catalog) errLacks(f listed, at, name string) error {
 	return fault.New(c.op, fault.NotExist, "%q is not in the snapshot %q, or you may not see it there", at, name)
 }
 
-func (f listed) version() admin.Version {
+func (f catalogEntry) version() admin.Version {
 	return admin.Version{Snapshot: f.doc, At: admin.Path(path.Join(string(f.doc.At), f.below)),
 		Ino: f.inode.Shown(), Type: typeText[f.inode.Type], Size: f.inode.Size,
 		Mtime: time.Unix(0, int64(f.inode.Mtime)).UTC()}

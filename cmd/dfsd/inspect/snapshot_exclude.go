@@ -28,7 +28,7 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 
 	var n meta.Inode
 	var at string
-	_, err = s.read(ctx, op, caller{}, func(c *catalog) (err error) {
+	_, err = s.read(ctx, op, driveUser{}, func(c *snapshotCatalog) (err error) {
 		n, at, err = liveDirectory(op, c.v, c.who, dir)
 		return err
 	})
@@ -46,7 +46,7 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 	}
 
 	doc = admin.SnapshotExclusion{Dir: admin.Path(at), Excluded: !undo}
-	_, err = s.read(ctx, op, caller{}, func(c *catalog) error {
+	_, err = s.read(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
 		having, err := c.having(at)
 		if err != nil {
 			return err
@@ -59,7 +59,7 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 }
 
 // applying returns the schedules whose next snapshots have a path, and the nearest excluded directory at or above it.
-func (c *catalog) applying(at string) (list []admin.SnapshotSchedule, within admin.Path, err error) {
+func (c *snapshotCatalog) applying(at string) (list []admin.SnapshotSchedule, within admin.Path, err error) {
 	excluded, err := c.exclusions(at)
 	if err != nil {
 		return nil, "", err
@@ -83,7 +83,7 @@ func covers(dir, at string) bool {
 }
 
 // exclusions returns the sorted paths of the excluded directories at, above and below a path.
-func (c *catalog) exclusions(at string) (list []admin.Path, err error) {
+func (c *snapshotCatalog) exclusions(at string) (list []admin.Path, err error) {
 	dirs, err := c.v.Exclusions()
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func (c *catalog) exclusions(at string) (list []admin.Path, err error) {
 }
 
 // presentPaths returns the masked paths of those directories that still have one.
-func (c *catalog) presentPaths(dirs []meta.Ino) (list []string, err error) {
+func (c *snapshotCatalog) presentPaths(dirs []meta.Ino) (list []string, err error) {
 	paths, err := c.v.Paths(dirs...)
 	for _, at := range paths {
 		if at != "" {
@@ -110,13 +110,13 @@ func (c *catalog) presentPaths(dirs []meta.Ino) (list []string, err error) {
 }
 
 // masked returns a path below top, with "..." in place of the part that the user may not see.
-func (c *catalog) masked(top meta.Ino, below string) string {
+func (c *snapshotCatalog) masked(top meta.Ino, below string) string {
 	if c.who.UID == 0 {
 		return below
 	}
 	seen := ""
 	for name := range strings.SplitSeq(below, "/") {
-		n, err := searching{c.v, c.who}.Lookup(top, name)
+		n, err := searchCheckedView{c.v, c.who}.Lookup(top, name)
 		if err != nil && !errors.Is(err, fault.NotExist) { // a snapshot lacks the last name
 			return path.Join(seen, "...")
 		}
@@ -127,7 +127,7 @@ func (c *catalog) masked(top meta.Ino, below string) string {
 }
 
 // leftOut returns the masked paths of the directories that a snapshot leaves out, relative to its top.
-func (c *catalog) leftOut(s meta.Snapshot) (list []admin.Path, err error) {
+func (c *snapshotCatalog) leftOut(s meta.Snapshot) (list []admin.Path, err error) {
 	paths, err := c.v.ExcludedPaths(s)
 	for _, below := range paths {
 		list = append(list, admin.Path(c.masked(s.Root(), below)))
@@ -138,7 +138,7 @@ func (c *catalog) leftOut(s meta.Snapshot) (list []admin.Path, err error) {
 
 // leftAlone returns admin.Version.Excluded for f, which was found under the path at. These are the directories that f
 // leaves out, wherever they are now, and those that have taken their places.
-func (c *catalog) leftAlone(f listed, at string) (list []admin.Path, err error) {
+func (c *snapshotCatalog) leftAlone(f catalogEntry, at string) (list []admin.Path, err error) {
 	paths, err := c.presentPaths(f.Excluded())
 	if err != nil {
 		return nil, err
@@ -175,7 +175,7 @@ func (s *Snapshotter) excludedStatus(ctx context.Context) []admin.Path {
 		return nil
 	}
 	defer v.Close()
-	c := catalog{v: v, who: actorOf(ctx, s.IDs, s.Roster.Role())}
+	c := snapshotCatalog{v: v, who: actorOf(ctx, s.IDs, s.Roster.Role())}
 	list, _ := c.exclusions("/")
 	return list
 }

@@ -14,20 +14,20 @@ import (
 // diffPage limits the bytes of one page of differences. Each counts as its path and diffEntry.
 const diffPage, diffEntry = 4 << 20, 64
 
-func (s *Snapshotter) readAsCaller(ctx context.Context, op string, fn func(*catalog) error) ([]string, error) {
+func (s *Snapshotter) readAsCaller(ctx context.Context, op string, fn func(*snapshotCatalog) error) ([]string, error) {
 	return s.read(ctx, op, newCaller(onDrive(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
 }
 
 // Snapshots implements admin.Node.
 func (s *Snapshotter) Snapshots(ctx context.Context, at string) (doc admin.Snapshots, err error) {
-	_, err = s.readAsCaller(ctx, "snapshot list", func(c *catalog) (err error) {
+	_, err = s.readAsCaller(ctx, "snapshot list", func(c *snapshotCatalog) (err error) {
 		doc, err = c.list(path.Clean("/" + at))
 		return err
 	})
 	return doc, err
 }
 
-func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
+func (c *snapshotCatalog) list(at string) (doc admin.Snapshots, err error) {
 	doc = admin.Snapshots{Path: admin.Path(at), Snapshots: []admin.Snapshot{}, Versions: []admin.Version{}}
 	now, err := c.present(at)
 	if err != nil {
@@ -83,7 +83,7 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 }
 
 // schedules returns the schedules of a path, and of the directories above and below it.
-func (c *catalog) schedules(at string) ([]admin.SnapshotSchedule, error) {
+func (c *snapshotCatalog) schedules(at string) ([]admin.SnapshotSchedule, error) {
 	list := []admin.SnapshotSchedule{}
 	all, err := c.v.Schedules()
 	for _, s := range all {
@@ -101,7 +101,7 @@ func (c *catalog) schedules(at string) ([]admin.SnapshotSchedule, error) {
 
 // FindInSnapshot implements admin.Node.
 func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc admin.Version, err error) {
-	_, err = s.readAsCaller(ctx, "snapshot restore", func(c *catalog) error {
+	_, err = s.readAsCaller(ctx, "snapshot restore", func(c *snapshotCatalog) error {
 		f, err := c.find(path.Clean("/"+at), name)
 		if err != nil {
 			return err
@@ -128,7 +128,7 @@ func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc 
 func (s *Snapshotter) DiffSnapshots(ctx context.Context, at, a, b string, after *admin.Path) (
 	doc admin.SnapshotDiff, err error,
 ) {
-	missed, err := s.readAsCaller(ctx, "snapshot diff", func(c *catalog) (err error) {
+	missed, err := s.readAsCaller(ctx, "snapshot diff", func(c *snapshotCatalog) (err error) {
 		doc, err = c.diff(ctx, path.Clean("/"+at), a, b, (*string)(after))
 		return err
 	})
@@ -139,14 +139,16 @@ func (s *Snapshotter) DiffSnapshots(ctx context.Context, at, a, b string, after 
 	return doc, err
 }
 
-func (c *catalog) diff(ctx context.Context, at, a, b string, after *string) (doc admin.SnapshotDiff, err error) {
+func (c *snapshotCatalog) diff(
+	ctx context.Context, at, a, b string, after *string,
+) (doc admin.SnapshotDiff, err error) {
 	from, err := c.find(at, a)
 	if err != nil {
 		return doc, err
 	}
 
 	doc = admin.SnapshotDiff{Path: admin.Path(at), From: from.doc, Changes: []admin.Difference{}}
-	var to listed
+	var to catalogEntry
 	if b == "" {
 		to.inode, err = c.present(at)
 	} else if to, err = c.find(at, b); err == nil {

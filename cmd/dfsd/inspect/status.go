@@ -62,10 +62,10 @@ type Observer struct {
 
 	Snapshotter *Snapshotter
 	Pinner      *Pinner
-	Logins      *Logins
-	Clocks      *Clocks
+	Logins      *LoginExchange
+	Clocks      *ClockMonitor
 
-	activity activity
+	activity activityHistory
 }
 
 // Status implements admin.Node.
@@ -120,7 +120,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			BytesBelowTarget:   safety.Below.Bytes(),
 			CrowdedBytes:       safety.Crowded.Bytes(),
 			Running:            o.Repairs.Copying(),
-			Here:               scrubs{o.Upkeep}.healthOfReplicas(),
+			Here:               scrubService{o.Upkeep}.healthOfReplicas(),
 		},
 	}
 

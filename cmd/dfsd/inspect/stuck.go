@@ -23,7 +23,7 @@ type stuckFiles struct {
 }
 
 // stuckHere returns those at or below top.
-func stuckHere(store *drive.MetaStore, mount *vfs.FS, who caller, top string) (s stuckFiles) {
+func stuckHere(store *drive.MetaStore, mount *vfs.FS, who driveUser, top string) (s stuckFiles) {
 	if mount == nil || !mount.AnyStuck() {
 		return s
 	}
@@ -57,13 +57,13 @@ func (s stuckFiles) describe(paths []string) string {
 	return "the last writes to " + drive.NameFiles(paths, s.count) + " are only on this machine, " + state
 }
 
-// mayKnow reports whether a report may name the file n at a path to c.
-func (c caller) mayKnow(v *meta.FullView, n meta.Inode, at string) bool {
-	if c.UID == 0 {
+// mayKnow reports whether a report may name the file n at a path to u.
+func (u driveUser) mayKnow(v *meta.FullView, n meta.Inode, at string) bool {
+	if u.UID == 0 {
 		return true
 	}
-	_, err := walk(searching{v, c}, at, func(meta.Inode) bool { return true })
-	return err == nil && c.UID == n.UID
+	_, err := walk(searchCheckedView{v, u}, at, func(meta.Inode) bool { return true })
+	return err == nil && u.UID == n.UID
 }
 
 // stuckElsewhere names another peer whose mount has such files, or returns "".

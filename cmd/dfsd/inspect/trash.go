@@ -110,7 +110,7 @@ const listBytes = 4 << 20
 // describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
 // error, because it is probably misspelled.
 func (in *Inspector) describeDirectory(ctx context.Context, v *meta.FullView, l *admin.TrashList) error {
-	dir, err := walk(searching{v, in.callerOf(ctx)}, l.Path, func(meta.Inode) bool { return true })
+	dir, err := walk(searchCheckedView{v, in.callerOf(ctx)}, l.Path, func(meta.Inode) bool { return true })
 	if err != nil && l.Total+l.Temporary == 0 {
 		return fault.Advise(err, "dfsctl trash list, which shows all that you may see")
 	}

@@ -27,22 +27,22 @@ const (
 	usersMax    = 10_000 // maximum reported by one peer
 )
 
-// users asks a peer which programs of its mount have an inode open.
-type users struct{ Ino meta.Ino }
+// openersRequest asks a peer which programs of its mount have an inode open.
+type openersRequest struct{ Ino meta.Ino }
 
-// usedBy is its answer.
-type usedBy struct{ Users []admin.User }
+// openersResponse is its answer.
+type openersResponse struct{ Users []admin.User }
 
-func (*users) Kind() wire.Kind             { return KindUsers }
-func (m *users) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *users) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
-func (m *users) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Ino) }
+func (*openersRequest) Kind() wire.Kind             { return KindUsers }
+func (m *openersRequest) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *openersRequest) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *openersRequest) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Ino) }
 
-func (*usedBy) Kind() wire.Kind          { return KindUsers }
-func (m *usedBy) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *usedBy) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (*openersResponse) Kind() wire.Kind          { return KindUsers }
+func (m *openersResponse) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *openersResponse) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *usedBy) fields(f *wire.FieldCodec) {
+func (m *openersResponse) fields(f *wire.FieldCodec) {
 	wire.List(f, &m.Users, usersMax, func(u *admin.User) {
 		wire.Uint32s(f, &u.PID)
 		wire.String(f, &u.Program, 64)
@@ -53,11 +53,11 @@ func (m *usedBy) fields(f *wire.FieldCodec) {
 // ServeUsers tells another peer which programs have an inode open here.
 func (in *Inspector) ServeUsers(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
 	error) {
-	var m users
+	var m openersRequest
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
-	return &usedBy{in.usersHere(m.Ino)}, nil
+	return &openersResponse{in.usersHere(m.Ino)}, nil
 }
 
 // usersHere returns the programs that have an inode open in this peer's mount.
@@ -100,12 +100,12 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 	var asked sync.WaitGroup
 	for _, p := range in.Roster.IDs() {
 		asked.Go(func() {
-			reply := usedBy{}
+			reply := openersResponse{}
 			var err error
 			if p == in.ID.ID() {
 				reply.Users = in.usersHere(meta.Ino(doc.Ino))
 			} else {
-				err = in.Net.Call(ctx, p, &users{meta.Ino(doc.Ino)}, &reply)
+				err = in.Net.Call(ctx, p, &openersRequest{meta.Ino(doc.Ino)}, &reply)
 			}
 
 			mu.Lock()

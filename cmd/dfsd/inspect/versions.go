@@ -16,10 +16,10 @@ import (
 	"dfs/net/fault"
 )
 
-type historyUser func(*versions.FileHistory) error
+type historyFunc func(*versions.FileHistory) error
 
 // inHistory runs fn on the past of the drive as the caller sees it.
-func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn historyUser) error {
+func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn historyFunc) error {
 	if in.Machine.Level() < level.Safety {
 		return trash.Outdated()
 	}
@@ -53,7 +53,7 @@ func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn his
 }
 
 // inFlushedHistory is inHistory in a state with all saves that any mount has answered.
-func (in *Inspector) inFlushedHistory(ctx context.Context, ask admin.VersionAsk, fn historyUser) error {
+func (in *Inspector) inFlushedHistory(ctx context.Context, ask admin.VersionAsk, fn historyFunc) error {
 	if err := in.needVoters("versions"); err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.
 		for _, v := range earlier[:min(len(earlier), admin.VersionsMax)] {
 			doc.Versions = append(doc.Versions, describeVersion(v))
 		}
-		c := catalog{v: h.View, who: caller{h.Who}}
+		c := snapshotCatalog{v: h.View, who: driveUser{h.Who}}
 		doc.LeftOut, err = c.exclusions(string(doc.Path))
 		return err
 	})

@@ -24,7 +24,7 @@ func (o *Observer) voteAdvice(v cluster.View) string {
 }
 
 // ifStopped says what a stop of this peer would cost the others, or returns "".
-func (o *Observer) ifStopped(v cluster.View, e exposure) string {
+func (o *Observer) ifStopped(v cluster.View, e dataRisk) string {
 	if !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.ID != v.Self && serves(&p) }) {
 		voting := slices.DeleteFunc(slices.Clone(v.Peers), func(p cluster.Peer) bool { return !p.Voter })
 		if len(v.Peers) > 1 && voters.HasSpare(v.Peers) && len(voting) == 1 && voting[0].ID == v.Self {

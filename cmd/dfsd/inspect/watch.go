@@ -67,7 +67,7 @@ func (in *Inspector) Watched() bool {
 }
 
 // beginWatch returns ask with the path that events have, and with its first index.
-func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.WatchAsk) (admin.WatchAsk, error) {
+func (in *Inspector) beginWatch(ctx context.Context, who driveUser, ask admin.WatchAsk) (admin.WatchAsk, error) {
 	if in.Machine.Level() < level.Safety {
 		return ask, fault.Advise(fault.New("watch", fault.Unsupported, "all peers must be updated first"),
 			"install the newest dfs on every peer; dfsctl status shows their versions")
@@ -104,7 +104,7 @@ func (in *Inspector) beginWatch(ctx context.Context, who caller, ask admin.Watch
 }
 
 // watchedPath returns a path without symbolic links, if the user may watch it.
-func watchedPath(v *meta.FullView, who caller, asked string) (string, error) {
+func watchedPath(v *meta.FullView, who driveUser, asked string) (string, error) {
 	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", asked)
 	at := asked
 	for range linksMax + 1 {

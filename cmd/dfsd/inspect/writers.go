@@ -221,8 +221,8 @@ func (in *Inspector) askSingly(ctx context.Context, p cluster.PeerID, inos []met
 	calls.SetLimit(singlyAtOnce)
 	for _, ino := range inos {
 		calls.Go(func() error {
-			var reply usedBy
-			err := in.Net.Call(untilFailure, p, &users{ino}, &reply)
+			var reply openersResponse
+			err := in.Net.Call(untilFailure, p, &openersRequest{ino}, &reply)
 			if err == nil && slices.ContainsFunc(reply.Users, func(u admin.User) bool { return u.Mode != "r" }) {
 				found(ino)
 			}

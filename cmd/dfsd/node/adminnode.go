@@ -24,9 +24,9 @@ type adminNode struct {
 	*inspect.Encrypter
 	*inspect.Snapshotter
 	*inspect.Pinner
-	*inspect.Logins
-	*inspect.Alerts
-	*transfer.Keeper
+	*inspect.LoginExchange
+	*inspect.AlertReceipts
+	*transfer.FileService
 }
 
 var _ admin.Node = (*Node)(nil)

@@ -22,8 +22,8 @@ import (
 	"dfs/net/fault"
 )
 
-// arrival announces this daemon to the cluster, and creates the cluster first if this peer is to.
-type arrival struct {
+// announcer announces this daemon to the cluster, and creates the cluster first if this peer is to.
+type announcer struct {
 	cfg        Config
 	id         *identity.Identity
 	ca         *identity.CA // see Node
@@ -38,14 +38,14 @@ type arrival struct {
 	mounted    *drive.Mount
 }
 
-func (n *Node) arrival() *arrival {
-	return &arrival{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store, roster: n.roster,
+func (n *Node) arrival() *announcer {
+	return &announcer{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store, roster: n.roster,
 		levels: n.levels, location: n.location, membership: n.Membership, blocks: n.upkeep.Blocks.Identity(),
 		mounted: n.mounted}
 }
 
 // begin announces this incarnation to the cluster, and creates the cluster first if this peer is to.
-func (a *arrival) begin(ctx context.Context) error {
+func (a *announcer) begin(ctx context.Context) error {
 	if a.data.Departure() == datadir.Dismissed { // this start asks the members again
 		a.data.SetDeparture(datadir.Requested)
 	}
@@ -115,7 +115,7 @@ func (a *arrival) begin(ctx context.Context) error {
 
 // announceProcessor records whether this machine lacks instructions for AES, so that writers know it also while the
 // machine is off. During an update it waits for the level.
-func (a *arrival) announceProcessor(ctx context.Context) error {
+func (a *announcer) announceProcessor(ctx context.Context) error {
 	const again = 10 * time.Second
 	set := state.SetMember{ID: a.id.ID(), Mask: state.SetNoAES, NoAES: a.cfg.Machine.NoAES}
 	for {
@@ -134,7 +134,7 @@ func (a *arrival) announceProcessor(ctx context.Context) error {
 }
 
 // proposeUntilLogged proposes a fact until it is in the log or ctx ends.
-func (a *arrival) proposeUntilLogged(ctx context.Context, f state.Fact) error {
+func (a *announcer) proposeUntilLogged(ctx context.Context, f state.Fact) error {
 	return a.persist(ctx, func(ctx context.Context) error {
 		_, err := a.store.Propose(ctx, f)
 		return err
@@ -142,7 +142,7 @@ func (a *arrival) proposeUntilLogged(ctx context.Context, f state.Fact) error {
 }
 
 // persist repeats a request to the cluster while it times out.
-func (a *arrival) persist(ctx context.Context, request func(context.Context) error) error {
+func (a *announcer) persist(ctx context.Context, request func(context.Context) error) error {
 	for {
 		a.membership.CallAll() // a peer without a vote calls nobody by itself
 		try, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -174,7 +174,7 @@ func (a *arrival) persist(ctx context.Context, request func(context.Context) err
 
 // create logs the cluster's first facts. The identity is saved only after that: a peer that dies before has created
 // nothing.
-func (a *arrival) create(ctx context.Context) error {
+func (a *announcer) create(ctx context.Context) error {
 	genesis := state.Genesis{
 		ClusterID:  a.id.Cluster,
 		Name:       a.id.Name,
@@ -223,7 +223,7 @@ func (a *arrival) create(ctx context.Context) error {
 }
 
 // setLevelAndKey gives a new cluster the newest format level, and its first data key.
-func (a *arrival) setLevelAndKey(ctx context.Context) error {
+func (a *announcer) setLevelAndKey(ctx context.Context) error {
 	if err := a.proposeUntilLogged(ctx, state.SetLevel{Level: level.Newest}); err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (a *arrival) setLevelAndKey(ctx context.Context) error {
 
 // openSession opens the first session. It ends the session of the previous daemon, which may have been killed while the
 // clock was ahead.
-func (a *arrival) openSession(ctx context.Context) error {
+func (a *announcer) openSession(ctx context.Context) error {
 	i := a.store.Session
 	for {
 		all, err := a.store.Sessions()

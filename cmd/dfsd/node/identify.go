@@ -120,7 +120,7 @@ func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
 		Allowed:  n.roster.IsMember,
 		Members:  n.roster.Everyone,
 		Doubted:  n.roster.Doubted,
-		Standby:  later{n}.linkOnStandby,
+		Standby:  lateBinding{n}.linkOnStandby,
 		Epoch:    n.id.Epoch,
 		Log:      n.log,
 		Record:   n.cfg.Record,

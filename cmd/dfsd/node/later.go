@@ -19,17 +19,17 @@ import (
 	"dfs/net/fault"
 )
 
-// later has the cycles between the parts: each call from a part to one that is created after it. The methods find
+// lateBinding has the cycles between the parts: each call from a part to one that is created after it. The methods find
 // their target when they are called, which must not happen before Open has returned.
-type later struct{ n *Node }
+type lateBinding struct{ n *Node }
 
 var (
-	_ member.CopyVerifier = later{}
-	_ pool.LoggedExtents  = later{}
+	_ member.CopyVerifier = lateBinding{}
+	_ pool.LoggedExtents  = lateBinding{}
 )
 
 // followLog adds the log's callbacks to o. Nearly every part proposes to the log, and some also follow it.
-func (l later) followLog(o raft.Options) raft.Options {
+func (l lateBinding) followLog(o raft.Options) raft.Options {
 	n := l.n
 	o.Ahead = func(id cluster.PeerID) bool { return n.epochs.Histories.Ahead(id) }
 	o.OnApplied = func(index uint64) { n.subscriber.OnApplied(index) }
@@ -48,17 +48,17 @@ func (l later) followLog(o raft.Options) raft.Options {
 
 // The saver of the checkpoint lies below the log. It announces snapshots, and uses the disks of the block store.
 
-func (l later) catchingUp()        { l.n.mounted.Driver.CatchingUp() }
-func (l later) beforeSnapshot()    { l.n.upkeep.Leftovers.BeforeSnapshot() }
-func (l later) verifyState() error { return l.n.upkeep.VerifyState() }
+func (l lateBinding) catchingUp()        { l.n.mounted.Driver.CatchingUp() }
+func (l lateBinding) beforeSnapshot()    { l.n.upkeep.Leftovers.BeforeSnapshot() }
+func (l lateBinding) verifyState() error { return l.n.upkeep.VerifyState() }
 
-func (l later) syncLog(index uint64) error { return l.n.store.Group.SyncUpTo(index) }
+func (l lateBinding) syncLog(index uint64) error { return l.n.store.Group.SyncUpTo(index) }
 
-func (l later) burst() (began time.Time, open bool) {
+func (l lateBinding) burst() (began time.Time, open bool) {
 	return l.n.upkeep.Burst.State().Began, l.n.upkeep.Burst.Open()
 }
 
-func (l later) checkpointDisks() (all []checkpoint.Disk) {
+func (l lateBinding) checkpointDisks() (all []checkpoint.Disk) {
 	if l.n.store.Machine.Level() >= level.Homes {
 		for _, d := range l.n.upkeep.Blocks.Further() {
 			all = append(all, d)
@@ -69,27 +69,27 @@ func (l later) checkpointDisks() (all []checkpoint.Disk) {
 
 // The metadata store asks whether it must refuse a change, and what the user can do then.
 
-func (l later) leaving() error { return l.n.Membership.LeavingErr() }
-func (l later) cutOff() bool   { return l.n.mounted.CutOff() }
-func (l later) advice() string { return l.n.epochs.Advice() }
+func (l lateBinding) leaving() error { return l.n.Membership.LeavingErr() }
+func (l lateBinding) cutOff() bool   { return l.n.mounted.CutOff() }
+func (l lateBinding) advice() string { return l.n.epochs.Advice() }
 
 // The membership explains why this peer does not serve. Before it ends, the data must be safe on other peers.
 
-func (l later) removed() error                  { return l.n.epochs.RemovedErr() }
-func (l later) heldBack() string                { return l.n.epochs.HeldBack() }
-func (l later) Verified(id cluster.PeerID) bool { return l.n.upkeep.Verified(id) }
+func (l lateBinding) removed() error                  { return l.n.epochs.RemovedErr() }
+func (l lateBinding) heldBack() string                { return l.n.epochs.HeldBack() }
+func (l lateBinding) Verified(id cluster.PeerID) bool { return l.n.upkeep.Verified(id) }
 
-func (l later) giveUp(ids []cluster.PeerID) error { return l.n.epochs.GiveUp(ids) }
+func (l lateBinding) giveUp(ids []cluster.PeerID) error { return l.n.epochs.GiveUp(ids) }
 
-func (l later) Standing(ctx context.Context, id cluster.PeerID) (member.StoreCondition, error) {
+func (l lateBinding) Standing(ctx context.Context, id cluster.PeerID) (member.StoreCondition, error) {
 	return l.n.upkeep.Standing(ctx, id)
 }
 
-func (l later) flush(ctx context.Context) error { return l.n.mounted.FlushToLeave(ctx) }
+func (l lateBinding) flush(ctx context.Context) error { return l.n.mounted.FlushToLeave(ctx) }
 
 // A rejoin tells which changes of the mount it would lose.
 
-func (l later) unsent(r *admin.Rejoin) {
+func (l lateBinding) unsent(r *admin.Rejoin) {
 	u := l.n.mounted.Unsent()
 	r.UnsentChanges = u.Ops
 	r.UnsentFiles = u.Files
@@ -103,45 +103,47 @@ func (l later) unsent(r *admin.Rejoin) {
 // The pool includes this peer's store, whose upkeep heals from the pool. It reads logged extents as the mount sees
 // them.
 
-func (l later) ownBlocks() blockstore.Store                  { return l.n.upkeep.Blocks }
-func (l later) storeStarted(id cluster.PeerID, start uint64) { l.n.pool.Started(id, start) }
+func (l lateBinding) ownBlocks() blockstore.Store                  { return l.n.upkeep.Blocks }
+func (l lateBinding) storeStarted(id cluster.PeerID, start uint64) { l.n.pool.Started(id, start) }
 
-func (l later) badReplica(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
+func (l lateBinding) badReplica(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
 	l.n.upkeep.OnBad(p, s, k)
 }
 
-func (l later) named(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
+func (l lateBinding) named(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
 	return l.n.upkeep.Named(ctx, strays)
 }
 
-func (l later) intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+func (l lateBinding) intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	return l.n.upkeep.Intact(ctx, p, id)
 }
 
-func (l later) askToPull(ctx context.Context, to cluster.PeerID, o pool.CopyRequest) error {
+func (l lateBinding) askToPull(ctx context.Context, to cluster.PeerID, o pool.CopyRequest) error {
 	return l.n.upkeep.AskToPull(ctx, to, o)
 }
 
-func (l later) Logged(id blockstore.ID) (*blockstore.Extent, error) { return l.n.mounted.Logged(id) }
+func (l lateBinding) Logged(id blockstore.ID) (*blockstore.Extent, error) {
+	return l.n.mounted.Logged(id)
+}
 
-func (l later) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+func (l lateBinding) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	return l.n.mounted.Awaits(id, p)
 }
 
 // The upkeep and the mount pass work to the jobs, which use the upkeep's gate and give way to the mount.
 
-func (l later) copying() bool                      { return l.n.repairs.Copying() }
-func (l later) fragmented(ino meta.Ino, off int64) { l.n.rewrites.Fragmented(ino, off) }
+func (l lateBinding) copying() bool                      { return l.n.repairs.Copying() }
+func (l lateBinding) fragmented(ino meta.Ino, off int64) { l.n.rewrites.Fragmented(ino, off) }
 
-func (l later) moveShard(ctx context.Context, shard extent.Extent) error {
+func (l lateBinding) moveShard(ctx context.Context, shard extent.Extent) error {
 	return l.n.lead.repairer.MoveShard(ctx, shard)
 }
 
-func (l later) recall(ctx context.Context, session uint64, ino meta.Ino) error {
+func (l lateBinding) recall(ctx context.Context, session uint64, ino meta.Ino) error {
 	return l.n.mounted.Recalls.Recall(ctx, session, ino)
 }
 
 // Gossip announces new reports to the presence, which reads them from it.
 
-func (l later) heard()                      { l.n.presence.Heard() }
-func (l later) refresh(ctx context.Context) { l.n.presence.Refresh(ctx) }
+func (l lateBinding) heard()                      { l.n.presence.Heard() }
+func (l lateBinding) refresh(ctx context.Context) { l.n.presence.Refresh(ctx) }

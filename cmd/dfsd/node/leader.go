@@ -18,8 +18,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// leadership is the leader's work for all peers, with its memory while it leads.
-type leadership struct {
+// leaderDuties is the leader's work for all peers, with its memory while it leads.
+type leaderDuties struct {
 	log      *slog.Logger
 	repairer *repair.Repairer
 	jobs     *job.Runner
@@ -31,8 +31,8 @@ type leadership struct {
 	mounts  *drive.LeaderDuties
 }
 
-func (n *Node) newLeadership(repairer *repair.Repairer) *leadership {
-	l := &leadership{log: n.log, repairer: repairer, leading: &n.leading, lapsed: make(chan struct{}, 1)}
+func (n *Node) newLeadership(repairer *repair.Repairer) *leaderDuties {
+	l := &leaderDuties{log: n.log, repairer: repairer, leading: &n.leading, lapsed: make(chan struct{}, 1)}
 	l.jobs = &job.Runner{Levels: n.store.Machine, Serving: n.started.Load, Log: n.log, Index: func() uint64 {
 		v := n.store.Image(0)
 		defer v.Close()
@@ -48,7 +48,7 @@ func (n *Node) newLeadership(repairer *repair.Repairer) *leadership {
 }
 
 // run does the leader's short tasks while this peer leads, until ctx ends.
-func (l *leadership) run(ctx context.Context) error {
+func (l *leaderDuties) run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
 	looked := time.Now()
@@ -80,19 +80,19 @@ func (l *leadership) run(ctx context.Context) error {
 }
 
 // lapse is called when the lease of some mount has certainly ended.
-func (l *leadership) lapse() { clock.Wake(l.lapsed) }
+func (l *leaderDuties) lapse() { clock.Wake(l.lapsed) }
 
 // roundWithin limits the short tasks.
 const roundWithin = 5 * time.Second
 
-func (l *leadership) moveVote(ctx context.Context) {
+func (l *leaderDuties) moveVote(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundWithin))
 	defer cancel()
 	l.members.MoveVote(ctx)
 }
 
 // round does the short tasks once.
-func (l *leadership) round(ctx context.Context) {
+func (l *leaderDuties) round(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundWithin))
 	defer cancel()
 	warn := func(what string, err error) {
@@ -105,7 +105,7 @@ func (l *leadership) round(ctx context.Context) {
 }
 
 // leads is called when this peer becomes the leader or stops leading.
-func (l *leadership) leads(_ uint64, leading bool) {
+func (l *leaderDuties) leads(_ uint64, leading bool) {
 	l.members.NewTerm(leading)
 	l.mounts.NewTerm()
 	l.leading.Store(leading)
@@ -116,7 +116,7 @@ func (l *leadership) leads(_ uint64, leading bool) {
 }
 
 // reported processes a peer's report on the leader.
-func (l *leadership) reported(from cluster.PeerID, b []byte) {
+func (l *leaderDuties) reported(from cluster.PeerID, b []byte) {
 	note, err := message.DecodeNote(b)
 	if err != nil {
 		return // a peer that has not begun yet reports nothing

@@ -159,7 +159,7 @@ type Node struct {
 	subscriber  *drive.LogSubscriber
 	logs        *drive.LogReplicaWaiter
 	plane       *planehost.Host
-	lead        *leadership
+	lead        *leaderDuties
 
 	// Data.
 	keys     *crypt.KeyRing

@@ -36,19 +36,20 @@ func (n *Node) openAdmin() (err error) {
 	n.mounted.Blocks.Pins = pins
 	n.Pinner = &inspect.Pinner{Files: n.Inspector, Mounted: n.mounted, Cache: n.cache, Pins: pins}
 
-	n.plane, err = planehost.New(planehost.Parts{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
+	n.plane, err = planehost.New(planehost.Deps{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
 		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.Inspector.At,
 		Mounts: n.cfg.Mount != "", NoSidecar: n.cfg.NoSidecar})
 	if err != nil {
 		return err
 	}
 
-	n.Logins = &inspect.Logins{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs, Events: n.events,
+	n.LoginExchange = &inspect.LoginExchange{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs,
+		Events:    n.events,
 		Register:  &inspect.RegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
 		Everybody: n.cfg.AllowOther || os.Geteuid() == 0}
-	n.Alerts = &inspect.Alerts{Roster: n.roster, Net: n.net, Levels: n.store.Machine, Data: n.data.Path,
+	n.AlertReceipts = &inspect.AlertReceipts{Roster: n.roster, Net: n.net, Levels: n.store.Machine, Data: n.data.Path,
 		Receipts: n.cfg.Receipts}
-	n.Keeper = transfer.New(n.mounted)
+	n.FileService = transfer.New(n.mounted)
 	n.mounted.FindPerson = n.findPerson
 
 	n.Observer = &inspect.Observer{
@@ -57,8 +58,8 @@ func (n *Node) openAdmin() (err error) {
 		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.Snapshotter, Pinner: n.Pinner,
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
 		Repairs: n.repairs, Registry: n.Registry, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
-		Clocks: &inspect.Clocks{Net: n.net, Now: n.cfg.Machine.Now},
-		Logins: n.Logins, RefreshHints: later{n}.refresh,
+		Clocks: &inspect.ClockMonitor{Net: n.net, Now: n.cfg.Machine.Now},
+		Logins: n.LoginExchange, RefreshHints: lateBinding{n}.refresh,
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (n *Node) openBlocks(ctx context.Context) (err error) {
 		ID: n.id, Data: n.data, Log: n.log, Events: n.events, KV: n.state.Disk, Checkpoints: n.checkpoints,
 		Store: n.store, Roster: n.roster, Net: n.net, Pool: n.pool, Started: &n.started, Leading: n.leading.Load,
 		Confirmed: n.epochs.Histories.Confirmed, Checked: n.epochs.CountAgain, Quit: n.Quit,
-		Copying: later{n}.copying, MoveShard: later{n}.moveShard, Recall: later{n}.recall,
+		Copying: lateBinding{n}.copying, MoveShard: lateBinding{n}.moveShard, Recall: lateBinding{n}.recall,
 		TasksMark: link.EncryptedFile, SweepEvery: n.cfg.SweepEvery, Hours: n.cfg.UpkeepHours, Now: n.cfg.Machine.Now,
 	}, n.diskOptions(ctx))
 	if err != nil {
@@ -77,16 +77,17 @@ func (n *Node) diskOptions(ctx context.Context) disks.Options {
 }
 
 func (n *Node) newPool() *pool.Pool {
-	all := &stores{later: later{n}, net: n.net, roster: n.roster, remotes: map[cluster.PeerID]blockstore.Store{}}
+	all := &storeResolver{later: lateBinding{n}, net: n.net, roster: n.roster,
+		remotes: map[cluster.PeerID]blockstore.Store{}}
 	return pool.New(pool.Options{
 		Self:    n.id.ID(),
 		Keys:    n.keys,
-		Logged:  later{n},
+		Logged:  lateBinding{n},
 		View:    n.roster.View,
 		Store:   all.of,
-		Named:   later{n}.named,
-		Intact:  later{n}.intact,
-		Ask:     later{n}.askToPull,
+		Named:   lateBinding{n}.named,
+		Intact:  lateBinding{n}.intact,
+		Ask:     lateBinding{n}.askToPull,
 		Silent:  func(id cluster.PeerID) bool { return n.net.Silent(id) || n.roster.Stalled(id) },
 		Loaded:  func(id cluster.PeerID) bool { return n.net.Loaded(id) && !n.roster.Stalled(id) },
 		Relayed: n.net.Relayed,
@@ -94,14 +95,14 @@ func (n *Node) newPool() *pool.Pool {
 		Fetched: n.net.Fetched,
 		Answers: func(id cluster.PeerID) bool { return roster.Answers(n.net, id) },
 		Delay:   n.net.Delay,
-		OnBad:   later{n}.badReplica,
+		OnBad:   lateBinding{n}.badReplica,
 		Log:     n.log,
 	})
 }
 
-// stores finds the block store of each peer.
-type stores struct {
-	later  later
+// storeResolver finds the block store of each peer.
+type storeResolver struct {
+	later  lateBinding
 	net    *peer.Net
 	roster *roster.Roster
 
@@ -110,7 +111,7 @@ type stores struct {
 }
 
 // of returns a peer's store, or nil if there is no such peer.
-func (s *stores) of(id cluster.PeerID) blockstore.Store {
+func (s *storeResolver) of(id cluster.PeerID) blockstore.Store {
 	if id == s.roster.Self {
 		return s.later.ownBlocks()
 	}

@@ -40,9 +40,10 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Dependencies{
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
-		Holdings: holdings, Removed: later{n}.removed,
+		Holdings: holdings, Removed: lateBinding{n}.removed,
 		WaitsFor: n.ownLog.WaitsFor, Early: n.early.Changes, Redone: n.early.Redone,
-		Verifier: later{n}, HeldBack: later{n}.heldBack, Flush: later{n}.flush, GiveUp: later{n}.giveUp,
+		Verifier: lateBinding{n}, HeldBack: lateBinding{n}.heldBack, Flush: lateBinding{n}.flush,
+		GiveUp: lateBinding{n}.giveUp,
 	})
 	if err := n.Membership.ReadMembers(); err != nil {
 		return err
@@ -50,7 +51,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 
 	n.epochs, err = recovery.OpenEpochs(recovery.Dependencies{LocalPeer: n.ownLog.LocalPeer, State: facts,
 		Members: n.Membership,
-		OwnLog:  n.ownLog, Unsent: later{n}.unsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
+		OwnLog:  n.ownLog, Unsent: lateBinding{n}.unsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
 	if err != nil {
 		return err
 	}
@@ -88,7 +89,7 @@ func (n *Node) openGossip() error {
 		Link:     n.net.SendPacket,
 		Slow:     n.net.Slow,
 		Links:    n.net,
-		OnChange: later{n}.heard,
+		OnChange: lateBinding{n}.heard,
 		Log:      n.log,
 	})
 	if err != nil {

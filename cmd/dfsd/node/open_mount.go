@@ -28,7 +28,7 @@ func (n *Node) openMount() (err error) {
 	n.mounted, err = drive.OpenMount(p, vfs.Options{
 		Now:          n.cfg.Machine.Now,
 		Committing:   n.cfg.Machine.Committing,
-		Fragmented:   later{n}.fragmented,
+		Fragmented:   lateBinding{n}.fragmented,
 		FragmentsMax: rewrite.CrowdMax,
 		Inline:       member.Inlines(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		SecureNames:  n.logs.SecureNames,

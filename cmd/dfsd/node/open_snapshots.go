@@ -13,7 +13,7 @@ func (n *Node) openSnapshots() {
 	flushes := &drive.ClusterFlusher{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster, Mounted: n.mounted}
 	n.Snapshotter = &inspect.Snapshotter{Store: n.store, Roster: n.roster, Levels: n.levels, Flushes: flushes,
 		IDs: n.cfg.IDs, Counter: &snapshot.SizeCounter{View: n.store.NewestImage, Changes: &n.store.History},
-		Stores: later{n},
+		Stores: lateBinding{n},
 		Taker: &snapshot.Taker{Mounts: flushes, View: n.store.NewestImage, Apply: n.store.Apply,
 			Members: n.roster.Storing, Sync: n.pool.Sync, Stretch: n.net.Stretch}}
 }

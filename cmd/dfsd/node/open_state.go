@@ -37,7 +37,7 @@ func (n *Node) openState() (err error) {
 	}
 
 	err = n.tryState(n.ca != nil)
-	var unusable *unusableState
+	var unusable *unusableStateError
 	if errors.As(err, &unusable) {
 		if err = n.rebuildState(unusable.error); err == nil {
 			err = n.tryState(true)
@@ -62,16 +62,17 @@ func (n *Node) openCheckpoint() error {
 	return n.checkpoints.Open(last)
 }
 
-// tryState opens the state and the log as they are on the disk. It may return a *CorruptLogError or an *unusableState.
+// tryState opens the state and the log as they are on the disk. It may return a *CorruptLogError or an
+// *unusableStateError.
 func (n *Node) tryState(mayBeEmpty bool) error {
 	m, err := n.openMachine()
 	switch {
 	case errors.Is(err, fault.Corrupt):
-		return &unusableState{err}
+		return &unusableStateError{err}
 	case err != nil:
 		return n.data.Unreadable("state", err)
 	case m.Applied() == 0 && !mayBeEmpty:
-		return &unusableState{errNoState}
+		return &unusableStateError{errNoState}
 	}
 
 	n.data.WatchDisks(n.roster, m, n.net)
@@ -82,10 +83,10 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 	}
 
 	n.state.StayBehind(group)
-	n.store = &drive.MetaStore{Log: n.log, Leaving: later{n}.leaving, Client: &statelog.Client{
+	n.store = &drive.MetaStore{Log: n.log, Leaving: lateBinding{n}.leaving, Client: &statelog.Client{
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleaseTracker{},
-		Applied: statelog.NewApplied(m.Applied(), group.ReadIndex, later{n}.advice, n.net.Stretch),
-		CutOff:  statelog.NewCutOff(later{n}.cutOff),
+		Applied: statelog.NewApplied(m.Applied(), group.ReadIndex, lateBinding{n}.advice, n.net.Stretch),
+		CutOff:  statelog.NewCutOff(lateBinding{n}.cutOff),
 	}}
 	return nil
 }
@@ -121,10 +122,11 @@ func (n *Node) logOptions() raft.Options {
 // openGroup opens the log.
 func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	files := n.logOptions()
-	links := delays{n.net, m}
-	rests := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.RestAfter), May: later{n}.mayStandBy}
+	links := linkDelays{n.net, m}
+	rests := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.RestAfter),
+		May: lateBinding{n}.mayStandBy}
 
-	group, err := raft.Open(later{n}.followLog(raft.Options{
+	group, err := raft.Open(lateBinding{n}.followLog(raft.Options{
 		Self:      files.Self,
 		Cluster:   files.Cluster,
 		Dir:       files.Dir,
@@ -158,7 +160,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	case errors.Is(err, fault.Corrupt):
 		return nil, &recovery.CorruptLogError{Err: err}
 	case errors.Is(err, fault.Conflict):
-		return nil, &unusableState{err}
+		return nil, &unusableStateError{err}
 	case err != nil:
 		return nil, n.data.Unreadable("log", err)
 	}
@@ -173,18 +175,18 @@ const farFrom = time.Millisecond
 // connections while it travels needs hundreds of pings to reach farFrom.
 const movedFrom = 10 * time.Millisecond
 
-// delays implements raft.DelaySource.
-type delays struct {
+// linkDelays implements raft.DelaySource.
+type linkDelays struct {
 	*peer.Net
 	levels level.Source
 }
 
-func (d delays) LongLeases() bool { return d.levels.Level() >= level.Safety }
+func (d linkDelays) LongLeases() bool { return d.levels.Level() >= level.Safety }
 
-func (d delays) PassesMatches() bool { return d.levels.Level() >= level.Programs }
+func (d linkDelays) PassesMatches() bool { return d.levels.Level() >= level.Programs }
 
 // far reports whether the proposals of a peer take shortcuts.
-func (d delays) far(id cluster.PeerID) bool {
+func (d linkDelays) far(id cluster.PeerID) bool {
 	return d.levels.Level() >= level.Shortcuts && (d.Distance(id) >= farFrom || d.RTT(id) >= movedFrom)
 }
 

@@ -18,5 +18,5 @@ func (n *Node) findPerson(ctx context.Context, name string) (*mount.DriveUser, e
 			return nil, ctx.Err()
 		}
 	}
-	return n.Logins.FindPerson(ctx, name)
+	return n.LoginExchange.FindPerson(ctx, name)
 }

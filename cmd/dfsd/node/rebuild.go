@@ -14,10 +14,11 @@ import (
 	"dfs/net/fault"
 )
 
-// unusableState is the error of a state that is provably damaged, is empty, or is older than the log's first entry.
-type unusableState struct{ error }
+// unusableStateError is the error of a state that is provably damaged, is empty, or is older than the log's first
+// entry.
+type unusableStateError struct{ error }
 
-func (u *unusableState) Unwrap() error { return u.error }
+func (u *unusableStateError) Unwrap() error { return u.error }
 
 // errNoState is the cause for a state that is missing or empty.
 var errNoState = fault.New("state", fault.NotExist, "it is empty")
@@ -39,12 +40,12 @@ func (n *Node) newSaver(m *state.Machine) *checkpoint.Saver {
 		Parts:      []string{n.data.At("state"), n.data.At("log")},
 		OnProblem:  func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },
 		OnRollback: func(kept string) { n.events.Add("rolled back", n.data.RolledBack(kept)) },
-		Verify:     later{n}.verifyState,
-		SyncLog:    later{n}.syncLog,
-		Disks:      later{n}.checkpointDisks,
-		Burst:      later{n}.burst,
-		OnReplace:  later{n}.beforeSnapshot,
-		OnChunk:    later{n}.catchingUp,
+		Verify:     lateBinding{n}.verifyState,
+		SyncLog:    lateBinding{n}.syncLog,
+		Disks:      lateBinding{n}.checkpointDisks,
+		Burst:      lateBinding{n}.burst,
+		OnReplace:  lateBinding{n}.beforeSnapshot,
+		OnChunk:    lateBinding{n}.catchingUp,
 	})
 }
 

@@ -127,7 +127,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
 	chores.Run("processor", n.arrival().announceProcessor)
-	chores.Run("logins", n.Logins.Run)
+	chores.Run("logins", n.LoginExchange.Run)
 	chores.Run("new disks", func(ctx context.Context) error {
 		n.upkeep.AddDisks(ctx, n.cfg.Disks, true)
 		return nil
@@ -166,7 +166,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	} else {
 		transfers := stage.New(ctx, fail) // needs the log
 		defer transfers.End()
-		transfers.Run("transfers", n.Keeper.Run)
+		transfers.Run("transfers", n.FileService.Run)
 	}
 
 	n.upkeep.SurveyBriefly(ctx)

@@ -6,7 +6,7 @@ import (
 )
 
 // mayStandBy implements raft.IdlePolicy.Standby. Pins and watchers must follow each change within a second.
-func (l later) mayStandBy() (may, eager bool) {
+func (l lateBinding) mayStandBy() (may, eager bool) {
 	n := l.n
 	pins, pending := n.Pinner.Pins.Counts()
 	return pending == 0 && n.started.Load() && n.store.Machine.Level() >= level.Programs && n.roster.Dispensable(),
@@ -14,12 +14,12 @@ func (l later) mayStandBy() (may, eager bool) {
 }
 
 // setStandby passes the log's decision on to the timers and to gossip.
-func (l later) setStandby(on bool) {
+func (l lateBinding) setStandby(on bool) {
 	l.n.standby.Set(on)
 	l.n.presence.Gossip.SetStandby(on)
 }
 
 // linkOnStandby reports whether either end of the link to a peer is on standby.
-func (l later) linkOnStandby(id cluster.PeerID) bool {
+func (l lateBinding) linkOnStandby(id cluster.PeerID) bool {
 	return l.n.standby.On() || l.n.presence.Gossip.OnStandby(id)
 }

@@ -17,9 +17,9 @@ const (
 	stopBytes = 256 // the file keeps its length, so that a full disk can take the last report
 )
 
-// Stop is a daemon's report on its end. It is renewed during the stop, because the daemon may be killed at any moment.
-// The zero value says that the daemon has not begun to stop. The fields are those of drive.UnsentAtStop.
-type Stop struct {
+// StopReport is a daemon's report on its end. It is renewed during the stop, because the daemon may be killed at any
+// moment. The zero value says that the daemon has not begun to stop. The fields are those of drive.UnsentAtStop.
+type StopReport struct {
 	Bytes   int64
 	Changes int
 	Sealed  bool
@@ -27,7 +27,7 @@ type Stop struct {
 }
 
 // Save replaces the report in data.
-func (s Stop) Save(data string) error {
+func (s StopReport) Save(data string) error {
 	f, err := os.OpenFile(filepath.Join(data, stopFile), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
@@ -39,7 +39,7 @@ func (s Stop) Save(data string) error {
 }
 
 // LastStop returns the report of the last daemon. Versions up to 0.5.0 leave none.
-func LastStop(data string) (s Stop, ok bool) {
+func LastStop(data string) (s StopReport, ok bool) {
 	text, err := os.ReadFile(filepath.Join(data, stopFile))
 	ok = err == nil && json.Unmarshal(text, &s) == nil
 	return s, ok
@@ -49,7 +49,7 @@ func LastStop(data string) (s Stop, ok bool) {
 func ForgetStop(data string) { _ = os.Remove(filepath.Join(data, stopFile)) }
 
 // Unsent describes the contents of the journal, or returns "".
-func (s Stop) Unsent() string {
+func (s StopReport) Unsent() string {
 	switch {
 	case s.Bytes > 0:
 		return cluster.Bytes(s.Bytes) + " of closed files"
@@ -60,7 +60,7 @@ func (s Stop) Unsent() string {
 }
 
 // Loss returns an error if the stop is known to have lost changes, or a restart of the machine would lose some.
-func (s Stop) Loss(data string) error {
+func (s StopReport) Loss(data string) error {
 	switch {
 	case s.Lost > 0:
 		return cli.Hint(fault.New("stop", fault.Other, "the peer has stopped, but could not send the last writes to "+

@@ -50,26 +50,26 @@ const (
 //
 // Finally, Host holds the keys and values that this peer stores outside the log (plane.Local).
 type Host struct {
-	Parts
+	Deps
 	hub   link.Hub
 	local *plane.Local
 	armed chan struct{} // capacity 1: an alarm was added
 
 	slowest func() time.Duration // the measured delay of the cluster
 
-	Worker workerHint
+	Worker workerReport
 	near   *control.Client // this machine's sidecar
 
 	reported, recorded atomic.Uint64 // this member's abilities: as the sidecar says, and as the state has them
 	unrecorded         chan struct{} // capacity 1: the two may differ
 
 	mu     sync.Mutex
-	alarms map[uint64]alarm
+	alarms map[uint64]armedAlarm
 	fresh  time.Duration // when the local state was last known to be up to date, by clock.Boot
 }
 
-// Parts are the parts of a peer that the control plane uses.
-type Parts struct {
+// Deps are the parts of a peer that the control plane uses.
+type Deps struct {
 	ID        *identity.Identity
 	Data      *datadir.Dir
 	Log       *slog.Logger
@@ -83,8 +83,9 @@ type Parts struct {
 	At func(ctx context.Context, path string, fn func(*meta.FullView, meta.Inode) error) error
 }
 
-// alarm is a time limit of the control plane. The field since says when this peer began to measure it, by clock.Boot.
-type alarm struct {
+// armedAlarm is a time limit of the control plane. The field since says when this peer began to measure it, by
+// clock.Boot.
+type armedAlarm struct {
 	plane.Alarm
 	since time.Duration
 }
@@ -98,8 +99,8 @@ var (
 
 // New reads the current alarms from the state. It must be called before any log entry is applied, so that no
 // change of an alarm is missed.
-func New(parts Parts) (*Host, error) {
-	p := &Host{Parts: parts, local: plane.NewLocal(), near: control.NewClient(parts.Data.Path),
+func New(parts Deps) (*Host, error) {
+	p := &Host{Deps: parts, local: plane.NewLocal(), near: control.NewClient(parts.Data.Path),
 		armed: make(chan struct{}, 1), unrecorded: make(chan struct{}, 1), fresh: clock.Boot(),
 		slowest: parts.Net.Slowest}
 	return p, p.readAlarms()
@@ -147,7 +148,7 @@ func (p *Host) Applied(a state.AppliedEntry) {
 			delete(p.alarms, id)
 		}
 		for _, x := range what.Armed {
-			p.alarms[x.ID] = alarm{x, clock.Boot()}
+			p.alarms[x.ID] = armedAlarm{x, clock.Boot()}
 			clock.Wake(p.armed)
 		}
 		p.mu.Unlock()
@@ -173,9 +174,9 @@ func (p *Host) readAlarms() error {
 	all, err := plane.NewView(r).Alarms()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.alarms = map[uint64]alarm{}
+	p.alarms = map[uint64]armedAlarm{}
 	for _, x := range all {
-		p.alarms[x.ID] = alarm{x, clock.Boot()}
+		p.alarms[x.ID] = armedAlarm{x, clock.Boot()}
 		clock.Wake(p.armed)
 	}
 	return err
@@ -224,7 +225,7 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 
 // over returns the alarms that have expired, at most ringAtOnce of them, in the order of their ids.
 func (p *Host) over(now, led time.Duration) (rings []plane.Alarm) {
-	var expired []alarm
+	var expired []armedAlarm
 	p.mu.Lock()
 	for _, id := range slices.Sorted(maps.Keys(p.alarms)) {
 		if a := p.alarms[id]; now-a.since >= time.Duration(a.After) {

@@ -17,7 +17,7 @@ const (
 // input describes a path, so that a task can run near its data. It reads metadata, and asks no store.
 func (p *Host) input(ctx context.Context, path string) (in plane.Input, err error) {
 	err = p.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
-		s := survey{v: v, held: map[cluster.PeerID]uint64{}, names: inputNames, extents: inputExtents}
+		s := localityScan{v: v, held: map[cluster.PeerID]uint64{}, names: inputNames, extents: inputExtents}
 		err := s.look(i)
 		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.blocks}
 		for id, blocks := range s.held {
@@ -31,8 +31,8 @@ func (p *Host) input(ctx context.Context, path string) (in plane.Input, err erro
 	return in, err
 }
 
-// survey adds up which peers have the blocks of files.
-type survey struct {
+// localityScan adds up which peers have the blocks of files.
+type localityScan struct {
 	v              *meta.FullView
 	blocks         uint64
 	held           map[cluster.PeerID]uint64
@@ -40,7 +40,7 @@ type survey struct {
 }
 
 // look examines a file, or the contents of a directory, nearest first.
-func (s *survey) look(i meta.Inode) error {
+func (s *localityScan) look(i meta.Inode) error {
 	for todo := []meta.Inode{i}; len(todo) > 0 && s.extents > 0; todo = todo[1:] {
 		switch i := todo[0]; i.Type {
 		case meta.File:
@@ -64,7 +64,7 @@ func (s *survey) look(i meta.Inode) error {
 	return nil
 }
 
-func (s *survey) file(ino meta.Ino) error {
+func (s *localityScan) file(ino meta.Ino) error {
 	m, err := s.v.ExtentsFrom(ino, 0, s.extents)
 	s.extents -= len(m)
 	for _, e := range m {

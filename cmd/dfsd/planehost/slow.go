@@ -49,7 +49,7 @@ func (p *Host) forDelay(op plane.Op) plane.Op {
 
 // awaitsRenewal reports whether an expired alarm belongs to a machine's session whose renewal may still be on its way.
 // This peer has led without a pause for the time "led". Ending a session later is always safe.
-func (p *Host) awaitsRenewal(a alarm, now, led time.Duration) bool {
+func (p *Host) awaitsRenewal(a armedAlarm, now, led time.Duration) bool {
 	overdue := now - a.since - time.Duration(a.After)
 	return (overdue < p.stretch(shortestTTL)-shortestTTL || led < p.stretch(hearWithin)) && p.ofMachine(a.ID)
 }

@@ -28,14 +28,14 @@ func hostWithSession(t *testing.T, format uint32, delay time.Duration, home stri
 			t.Fatal(err)
 		}
 	}
-	p = &Host{Parts: Parts{State: &statelog.Client{Machine: l.Machine()}}}
+	p = &Host{Deps: Deps{State: &statelog.Client{Machine: l.Machine()}}}
 	p.slowest = func() time.Duration { return delay }
 	if err := p.readAlarms(); err != nil || len(p.alarms) != 1 {
 		t.Fatalf("%d alarms (%v)", len(p.alarms), err)
 	}
 	for id, a := range p.alarms {
 		session = id
-		p.alarms[id] = alarm{Alarm: a.Alarm}
+		p.alarms[id] = armedAlarm{Alarm: a.Alarm}
 	}
 	return p, session
 }

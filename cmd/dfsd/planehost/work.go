@@ -19,18 +19,18 @@ import (
 // KindRelay is the kind of a request for another machine's sidecar.
 const KindRelay = wire.KindPlane + 2
 
-// workerHint is the last report of this machine's sidecar.
-type workerHint struct{ link.LastReport }
+// workerReport is the last report of this machine's sidecar.
+type workerReport struct{ link.LastReport }
 
 // Work returns the part of the report that is gossiped.
-func (h *workerHint) Work() gossip.TaskCapacity {
-	w := h.Get()
+func (r *workerReport) Work() gossip.TaskCapacity {
+	w := r.Get()
 	return gossip.TaskCapacity{Slots: w.Slots, Room: w.Capacity, Busy: w.OtherLoad, Memory: w.Memory,
 		Runtimes: w.Runtimes}
 }
 
 // Address returns the address of the JSON protocol.
-func (h *workerHint) Address() string { return h.Get().Gate }
+func (r *workerReport) Address() string { return r.Get().Gate }
 
 // ReportCapacity implements link.Daemon.
 func (p *Host) ReportCapacity(_ context.Context, w plane.Report) error {

@@ -161,7 +161,7 @@ func stopped(why string, code int) error {
 	return cli.Hint(cli.Coded(errors.New("setup: "+why), code), "run it again at any time")
 }
 
-func (d *dialogue) show(steps []step, last bool) {
+func (d *dialogue) show(steps []planStep, last bool) {
 	d.say("\nThe plan:")
 	for i, s := range steps {
 		if i == 0 || s.why != steps[i-1].why {

@@ -10,7 +10,7 @@ import (
 // A directory service, such as LDAP, need not list its users and groups. So setup looks up the names that it is given.
 
 // findPerson returns an account that /etc/passwd lacks.
-func (s *state) findPerson(name string) (a account, ok bool) {
+func (s *machineState) findPerson(name string) (a localAccount, ok bool) {
 	if !s.hasDirectory {
 		return a, false
 	}
@@ -18,7 +18,7 @@ func (s *state) findPerson(name string) (a account, ok bool) {
 	if err != nil {
 		return a, false
 	}
-	a = account{name: u.Username, folder: u.Username, uid: number(u.Uid), gid: number(u.Gid), unlisted: true}
+	a = localAccount{name: u.Username, folder: u.Username, uid: number(u.Uid), gid: number(u.Gid), unlisted: true}
 	gids, _ := nss.GroupIDs(u) // at worst, setup adds the person to a group again
 	for _, gid := range gids {
 		a.groups = append(a.groups, number(gid))
@@ -29,7 +29,7 @@ func (s *state) findPerson(name string) (a account, ok bool) {
 }
 
 // findGroup returns the number of a group.
-func (s *state) findGroup(name string) (gid uint32, ok bool) {
+func (s *machineState) findGroup(name string) (gid uint32, ok bool) {
 	if gid, ok = s.groups[name]; !ok && s.hasDirectory {
 		if g, err := nss.LookupGroup(name); err == nil {
 			return number(g.Gid), true
@@ -39,7 +39,7 @@ func (s *state) findGroup(name string) (gid uint32, ok bool) {
 }
 
 // directoryHas reports whether a group has this number.
-func (s *state) directoryHas(gid uint32) bool {
+func (s *machineState) directoryHas(gid uint32) bool {
 	if !s.hasDirectory {
 		return false
 	}

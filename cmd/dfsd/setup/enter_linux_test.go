@@ -17,7 +17,7 @@ import (
 )
 
 // play returns the screen and the first plan of a person who types some lines, and then only Enter.
-func play(t *testing.T, s state, flags map[*question]string, typed ...string) (*planner, string) {
+func play(t *testing.T, s machineState, flags map[*question]string, typed ...string) (*planner, string) {
 	var out strings.Builder
 	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, flags: flags, used: map[*question]bool{},
 		tty: typing(t, typed)})
@@ -26,7 +26,7 @@ func play(t *testing.T, s state, flags map[*question]string, typed ...string) (*
 }
 
 // checkEnter plays a state with Enter alone. No step may give up files, copies, members or protection.
-func checkEnter(t *testing.T, name string, s state) {
+func checkEnter(t *testing.T, name string, s machineState) {
 	t.Helper()
 	p, screen := play(t, s, nil)
 	for _, harm := range []string{" remove", " recover", " leave", " unset", " off", "no-store", "--keep", "chown"} {
@@ -37,9 +37,9 @@ func checkEnter(t *testing.T, name string, s state) {
 }
 
 func TestEnterContinuesAStoppedBackup(t *testing.T) {
-	left := func(s *state) { s.backups[0].Peer = "1a2b3c" }
-	away := func(vote, backup string) func(*state) {
-		return func(s *state) {
+	left := func(s *machineState) { s.backups[0].Peer = "1a2b3c" }
+	away := func(vote, backup string) func(*machineState) {
+		return func(s *machineState) {
 			x := &s.status.Peers[0]
 			x.Role = "admin"
 			x.Vote = vote
@@ -50,22 +50,22 @@ func TestEnterContinuesAStoppedBackup(t *testing.T) {
 	noRuns := func(string) (bool, error) { return false, nil }
 	const run = "dfsctl backup run /dfs --to /usb --every 24h --at 03:00 --keep 30"
 	for name, c := range map[string]struct {
-		change func(*state)
+		change func(*machineState)
 		want   string
 	}{
-		"its machine runs":   {func(*state) {}, ""},
+		"its machine runs":   {func(*machineState) {}, ""},
 		"it has left":        {left, run + " dfsctl backup remove 7"},
 		"it may be lost":     {away(yes, admin.BackupGood), run},
 		"a desktop is off":   {away(no, admin.BackupGood), ""},
 		"for too long":       {away(no, admin.BackupOverdue), run},
-		"it was reinstalled": {func(s *state) { away(no, admin.BackupGood)(s); s.host = "server.home" }, run},
-		"the disk is empty":  {func(s *state) { left(s); s.inUse = noRuns }, ""},
-		"on a laptop":        {func(s *state) { left(s); s.settings["no-store"] = yes }, ""},
+		"it was reinstalled": {func(s *machineState) { away(no, admin.BackupGood)(s); s.host = "server.home" }, run},
+		"the disk is empty":  {func(s *machineState) { left(s); s.inUse = noRuns }, ""},
+		"on a laptop":        {func(s *machineState) { left(s); s.settings["no-store"] = yes }, ""},
 	} {
 		for _, joins := range []string{"", yes} {
 			s := settled()
 			s.backups = []admin.Backup{{BackupStatus: admin.BackupStatus{ID: "7", Peer: "server"}, Repository: "/usb"}}
-			s.restorable = restorable{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
+			s.restoreState = restoreState{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
 			c.change(&s)
 			p, screen := play(t, s, map[*question]string{askJoin: joins, askKeep: "30"})
 			if p.err != nil || fmt.Sprint(p.steps) != "["+c.want+"]" {

@@ -16,7 +16,7 @@ import (
 const endWithin = 30 * time.Second
 
 // execute runs steps until one fails.
-func execute(ctx context.Context, d *dialogue, steps []step) error {
+func execute(ctx context.Context, d *dialogue, steps []planStep) error {
 	for i, s := range steps {
 		if i == 0 || s.why != steps[i-1].why {
 			d.say("\n# %s", s.why)

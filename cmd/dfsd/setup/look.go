@@ -33,24 +33,24 @@ import (
 
 const readyWithin = time.Minute
 
-// machine is the source of the state.
-type machine struct {
+// stateReader is the source of the state.
+type stateReader struct {
 	service systemd.Service
 	data    string
 	named   bool // the user has chosen data
 }
 
 // look reads the state. It fails if a part is unknown, because the planner would take that part for absent.
-func (m machine) look(ctx context.Context) (s state, err error) {
-	s = state{root: !m.service.User, data: m.data, member: peerdir.HasIdentity(m.data),
+func (r stateReader) look(ctx context.Context) (s machineState, err error) {
+	s = machineState{root: !r.service.User, data: r.data, member: peerdir.HasIdentity(r.data),
 		ntfy: "https://ntfy.sh/dfs-" + strings.ToLower(rand.Text())}
-	s.running = s.member && peerdir.Runs(m.data)
-	s.cluster, _, _ = peerdir.Identity(m.data).Cluster() // an unknown one matches no token
+	s.running = s.member && peerdir.Runs(r.data)
+	s.cluster, _, _ = peerdir.Identity(r.data).Cluster() // an unknown one matches no token
 	s.readEnvironment()
-	if !s.member && !m.named {
+	if !s.member && !r.named {
 		s.readPlaces()
 	}
-	if err := m.lookAtService(ctx, &s); err != nil {
+	if err := r.lookAtService(ctx, &s); err != nil {
 		return s, err
 	}
 	if s.running {
@@ -64,7 +64,7 @@ func (m machine) look(ctx context.Context) (s state, err error) {
 	return s, err
 }
 
-func (s *state) readEnvironment() {
+func (s *machineState) readEnvironment() {
 	s.host, _ = os.Hostname() // it cannot fail on Linux
 	s.checkBackup = backup.Repository.CheckPlace
 	s.user = strconv.Itoa(os.Geteuid())
@@ -87,13 +87,13 @@ func (s *state) readEnvironment() {
 }
 
 // lookAtService also refuses a peer that does not run, and that the service cannot start.
-func (m machine) lookAtService(ctx context.Context, s *state) error {
-	unit, err := m.service.Properties(ctx)
-	start := peerconf.StartCommand(m.data)
+func (r stateReader) lookAtService(ctx context.Context, s *machineState) error {
+	unit, err := r.service.Properties(ctx)
+	start := peerconf.StartCommand(r.data)
 	enabled := strings.HasPrefix(unit["UnitFileState"], "enabled")
 	own := strings.Contains(start, "systemctl")
 	s.enabled = enabled && own
-	s.lingers = m.service.Lingers()
+	s.lingers = r.service.Lingers()
 
 	switch {
 	case s.running:
@@ -102,7 +102,7 @@ func (m machine) lookAtService(ctx context.Context, s *state) error {
 	case strings.HasSuffix(start, " --unlock"):
 		err = fault.New("setup", fault.Refused, "the peer does not run, and needs its passphrase")
 	case !own && (enabled || unit["ActiveState"] == "active"):
-		err = fault.New("setup", fault.Conflict, "the service belongs to another peer than that in %s", m.data)
+		err = fault.New("setup", fault.Conflict, "the service belongs to another peer than that in %s", r.data)
 		other, _ := peerconf.ExistingData(new(pflag.FlagSet), os.LookupEnv)
 		if other != "" && peerconf.NoPeer(other) && strings.Contains(peerconf.StartCommand(other), "systemctl") {
 			return cli.Hint(err, "mount the disk of %s; if that is lost for good: dfsd service remove", other)
@@ -115,7 +115,7 @@ func (m machine) lookAtService(ctx context.Context, s *state) error {
 }
 
 // readDataDirectory completes the state of a peer that does not run.
-func (s *state) readDataDirectory() error {
+func (s *machineState) readDataDirectory() error {
 	if err := datadir.HalfAside(s.data); err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (s *state) readDataDirectory() error {
 }
 
 // freeMount returns a usual mount point that hides no files, or "".
-func (s *state) freeMount() string {
+func (s *machineState) freeMount() string {
 	point := "/dfs"
 	if !s.root {
 		point, _ = expandHome(peerconf.FreeMount())
@@ -167,7 +167,7 @@ func (s *state) freeMount() string {
 }
 
 // readPeer completes the state of a peer that runs.
-func (s *state) readPeer(ctx context.Context) (err error) {
+func (s *machineState) readPeer(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*readyWithin)
 	defer cancel()
 	client := admin.NewClient(s.data)
@@ -212,7 +212,7 @@ func (s *state) readPeer(ctx context.Context) (err error) {
 	return s.readFolders(ctx, client, ids)
 }
 
-func (s *state) readSchedules(ctx context.Context, client *admin.Client) error {
+func (s *machineState) readSchedules(ctx context.Context, client *admin.Client) error {
 	snapshots, err := client.Snapshots(ctx, "/")
 	if err != nil {
 		return err
@@ -229,19 +229,19 @@ func (s *state) readSchedules(ctx context.Context, client *admin.Client) error {
 	return err
 }
 
-func (s *state) readFolders(ctx context.Context, client *admin.Client, ids people.IDs) error {
+func (s *machineState) readFolders(ctx context.Context, client *admin.Client, ids people.IDs) error {
 	names := []string{sharedFolder, trashFolder}
 	for _, a := range s.accounts {
 		names = append(append(names, a.folder), a.trashes()...)
 	}
-	s.folders = map[string]folder{}
+	s.folders = map[string]folderInfo{}
 	if err := s.statFolders(names); err != nil {
 		return err
 	}
 	doc, err := client.SharedFolders(ctx)
 	for _, f := range doc.Folders {
 		if gid := s.folders[sharedFolder].gid; f.Path == "/"+sharedFolder && f.State == admin.FolderShared {
-			s.shared = &group{cmp.Or(s.logins.Groups[ids.Groups.Drive(gid)], s.rememberedGroup(gid)), gid}
+			s.shared = &sharedGroup{cmp.Or(s.logins.Groups[ids.Groups.Drive(gid)], s.rememberedGroup(gid)), gid}
 		}
 	}
 	if errors.Is(err, fault.Unsupported) { // older peers share nothing
@@ -251,7 +251,7 @@ func (s *state) readFolders(ctx context.Context, client *admin.Client, ids peopl
 }
 
 // statFolders adds those of the names that exist to s.folders.
-func (s *state) statFolders(names []string) error {
+func (s *machineState) statFolders(names []string) error {
 	for _, name := range names {
 		if info, err := os.Lstat(filepath.Join(s.mount, name)); err == nil {
 			s.folders[name] = folderOf(info)
@@ -263,7 +263,7 @@ func (s *state) statFolders(names []string) error {
 }
 
 // readAccounts reads the people and the groups of this machine, and returns their translation.
-func (s *state) readAccounts() (people.IDs, error) {
+func (s *machineState) readAccounts() (people.IDs, error) {
 	ids, err := people.ParseIDs(s.settings[people.User.Setting()], s.settings[people.Group.Setting()])
 	if err != nil || !s.forFamily() {
 		return ids, err
@@ -276,7 +276,7 @@ func (s *state) readAccounts() (people.IDs, error) {
 }
 
 // parseAccounts completes logins from the texts of /etc/passwd and /etc/group.
-func parseAccounts(logins []people.Login, users, groups string) (all []account, gids map[string]uint32) {
+func parseAccounts(logins []people.Login, users, groups string) (all []localAccount, gids map[string]uint32) {
 	gids, groupsOf := map[string]uint32{}, map[string][]uint32{}
 	for line := range strings.Lines(groups) {
 		if f := strings.Split(strings.TrimSpace(line), ":"); len(f) == 4 {
@@ -295,7 +295,7 @@ func parseAccounts(logins []people.Login, users, groups string) (all []account, 
 			continue
 		}
 		gid, _ := strconv.ParseUint(f[3], 10, 32) // a private folder gives its group no rights
-		a := account{name: f[0], folder: f[0], uid: logins[i].Here, gid: uint32(gid),
+		a := localAccount{name: f[0], folder: f[0], uid: logins[i].Here, gid: uint32(gid),
 			groups:   append(groupsOf[f[0]], uint32(gid)),
 			canLogIn: !slices.Contains([]string{"nologin", "false"}, filepath.Base(f[6]))}
 		if alias := logins[i].Alias; strings.Trim(alias, ".") != "" {

@@ -32,21 +32,21 @@ func typing(t *testing.T, lines []string) *os.File {
 }
 
 func TestMachinesAndTheirLoss(t *testing.T) {
-	fresh := func(s *state) {
+	fresh := func(s *machineState) {
 		s.member = false
 		s.running = false
 		s.lingers = true
 		s.data = "/var/lib/dfs"
-		s.places = []place{{s.data, 3e9}, {"/srv/disk/dfs-data", 40e9}}
+		s.places = []dataDirChoice{{s.data, 3e9}, {"/srv/disk/dfs-data", 40e9}}
 		s.checkData = func(string, bool) error { return nil }
 	}
-	stopped := func(s *state) {
+	stopped := func(s *machineState) {
 		s.recovery = &admin.Recovery{Unreachable: []string{"server"}, LostBytes: 512, Files: []string{"/new"}}
 	}
-	away := func(s *state) { s.absent = []admin.Removal{{Name: "server"}} }
+	away := func(s *machineState) { s.absent = []admin.Removal{{Name: "server"}} }
 	const install, set, script = "dfsd service install - --mount /dfs", "dfsd config set ", "--yes"
 	for name, c := range map[string]struct {
-		change             func(*state)
+		change             func(*machineState)
 		typed, want, shown string
 	}{
 		"a script keeps vote and disk": {fresh, script, install, ""},
@@ -56,20 +56,20 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 			install + " --vote yes --zone desktop --data /srv/disk/dfs-data", "write a whole path"},
 		"Enter changes no member": {nil, "", "", ""},
 		"beside a server":         {nil, "sometimes off", set + "vote no", ""},
-		"without a server": {func(s *state) { s.status.Peers[0].Vote = "spare" }, "sometimes off",
+		"without a server": {func(s *machineState) { s.status.Peers[0].Vote = "spare" }, "sometimes off",
 			set + "vote spare", ""},
 		"a laptop keeps the second copy": {nil, "laptop", set + "vote no", "fewer copies"},
 		"unless the user declines":       {nil, "laptop,no", set + "vote no no-store yes", ""},
 		"a workstation is a laptop":      {nil, "Workstation,no", set + "vote no no-store yes", "fewer copies"},
 
 		"windows follow": {nil, "desktop,,,,yes", set + "vote no; " + set + "inotify watched", "git status"},
-		"Enter keeps all events": {func(s *state) { s.settings["inotify"] = "all" }, "desktop", set + "vote no",
+		"Enter keeps all events": {func(s *machineState) { s.settings["inotify"] = "all" }, "desktop", set + "vote no",
 			"follow the other machines? [yes]"},
 
 		"a script recovers nothing": {stopped, script, "error", "First try to start server"},
 		"nor does Enter":            {stopped, "", "error", "/new"},
 		"nor yes":                   {stopped, "yes,desktop", "error", ""},
-		"nor a machine without copies": {func(s *state) { stopped(s); s.status.Peers[1].NoStore = true },
+		"nor a machine without copies": {func(s *machineState) { stopped(s); s.status.Peers[1].NoStore = true },
 			"server", "error", ""},
 		"the name recovers":    {stopped, "server", "dfsctl cluster recover --yes", ""},
 		"Enter removes nobody": {away, "", "", "server is away"},

@@ -9,8 +9,8 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// step is one command of a plan.
-type step struct {
+// planStep is one command of a plan.
+type planStep struct {
 	why      string
 	args     []string
 	secret   string // its standard input, which is never shown
@@ -18,7 +18,7 @@ type step struct {
 	optional bool   // the plan goes on if it fails
 }
 
-func (s step) String() string {
+func (s planStep) String() string {
 	words := make([]string, len(s.args))
 	for i, arg := range s.args {
 		words[i] = cli.Quoted(arg)
@@ -48,15 +48,15 @@ type answerer interface {
 // planner turns states and answers into steps, one topic after the other.
 type planner struct {
 	answerer
-	state
+	machineState
 	topics []func()
 
-	steps     []step
+	steps     []planStep
 	lookAgain bool  // the steps change the state on which the next topic depends
 	err       error // the first one; later questions are not asked
 
 	creates, joins bool // in this run; otherwise all defaults are the present values
-	people         []account
+	people         []localAccount
 	group          string   // of the shared folder; "": none
 	completes      bool     // the people get the folders and the membership that they lack
 	unmapped       bool     // accounts of this machine have wrong numbers on the drive
@@ -81,8 +81,8 @@ func newPlanner(a answerer) *planner {
 func (p *planner) done() bool { return len(p.topics) == 0 }
 
 // plan returns the steps of all further topics that can be decided in this state.
-func (p *planner) plan(s state) ([]step, error) {
-	p.state = s
+func (p *planner) plan(s machineState) ([]planStep, error) {
+	p.machineState = s
 	p.steps = nil
 	p.lookAgain = false
 	p.planStandstill()
@@ -123,11 +123,11 @@ func (p *planner) agrees(q *question, fallback, format string, args ...any) bool
 }
 
 // add appends a step, and returns it for further fields.
-func (p *planner) add(why string, args ...string) *step {
+func (p *planner) add(why string, args ...string) *planStep {
 	if isOwn(args[0]) {
 		args = slices.Concat(args, p.dataFlag)
 	}
-	p.steps = append(p.steps, step{why: why, args: args})
+	p.steps = append(p.steps, planStep{why: why, args: args})
 	return &p.steps[len(p.steps)-1]
 }
 
@@ -159,5 +159,5 @@ func (p *planner) resume() string {
 			args = append(args, "--"+q.flag, text)
 		}
 	}
-	return step{args: args}.String()
+	return planStep{args: args}.String()
 }

@@ -29,16 +29,16 @@ var askAside = &question{parse: func(text string) (string, error) {
 	return "", invalid("write aside, or keep")
 }}
 
-// oldDrive is the state of a member whose drive may be over.
-type oldDrive struct {
+// oldDriveState is the state of a member whose drive may be over.
+type oldDriveState struct {
 	removed bool               // it has left, or the others have removed it
 	unsent  *admin.UnsentFiles // nil: the peer does not run, or its drive works
 }
 
 // readOldDrive completes the state of a peer that runs, but does not serve.
-func (s *state) readOldDrive(ctx context.Context, client *admin.Client) {
+func (s *machineState) readOldDrive(ctx context.Context, client *admin.Client) {
 	unsent := client.UnsentFiles(ctx)
-	s.oldDrive = oldDrive{s.status.Self.Removed, &unsent}
+	s.oldDriveState = oldDriveState{s.status.Self.Removed, &unsent}
 }
 
 // planStandstill precedes all topics, because they need a drive that works.

@@ -10,16 +10,16 @@ import (
 
 func TestOnlyTheTypedWordPutsADriveAside(t *testing.T) {
 	token := identity.Token{Cluster: identity.ClusterID{7}, Addrs: []string{"127.0.0.1:9001"}}.Text()
-	stopped := func(s *state) { s.recovery = &admin.Recovery{Unreachable: []string{"server"}} }
+	stopped := func(s *machineState) { s.recovery = &admin.Recovery{Unreachable: []string{"server"}} }
 	for name, c := range map[string]struct {
-		change func(*state)
+		change func(*machineState)
 		flags  map[*question]string
 	}{
-		"removed":        {func(s *state) { s.removed = true }, nil},
-		"without copies": {func(s *state) { stopped(s); s.status.Peers[1].NoStore = true }, nil},
+		"removed":        {func(s *machineState) { s.removed = true }, nil},
+		"without copies": {func(s *machineState) { stopped(s); s.status.Peers[1].NoStore = true }, nil},
 		"--join yes":     {stopped, map[*question]string{askJoin: yes}},
 		"another token":  {stopped, map[*question]string{askToken: token}},
-		"not running":    {func(s *state) { s.running = false }, map[*question]string{askToken: token}},
+		"not running":    {func(s *machineState) { s.running = false }, map[*question]string{askToken: token}},
 	} {
 		for typed, moves := range map[string]bool{"--yes": false, "": false, "yes": false, "Aside," + token: true} {
 			s := settled()

@@ -19,8 +19,8 @@ import (
 // dataFolder is the data directory at the top of a further disk.
 const dataFolder = "dfs-data"
 
-// place is a possible data directory.
-type place struct {
+// dataDirChoice is a possible data directory.
+type dataDirChoice struct {
 	data string
 	free int64
 }
@@ -69,15 +69,15 @@ func isPassing(point string) bool {
 func isBelow(path, dir string) bool { return path == dir || mounttab.Within(dir, path) }
 
 // readPlaces lists the usual data directory, and one on each further disk that this user can write.
-func (s *state) readPlaces() {
-	s.places = []place{{s.data, freeBytes(peerconf.Existing(s.data))}}
+func (s *machineState) readPlaces() {
+	s.places = []dataDirChoice{{s.data, freeBytes(peerconf.Existing(s.data))}}
 	s.checkData = checkData
 	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
 	s.kept = keptPeers(mounts, "/srv")
 	s.untrusted = slices.DeleteFunc(slices.Clone(s.kept), func(data string) bool { return !mayBePlanted(mounts, data) })
 	for _, point := range furtherDisks(mounts, peerconf.RealMount(s.data)) {
 		if data := filepath.Join(point, dataFolder); peerconf.CheckData(data) == nil {
-			s.places = append(s.places, place{data, freeBytes(point)})
+			s.places = append(s.places, dataDirChoice{data, freeBytes(point)})
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (p *planner) chooseDisk() {
 
 	p.ask(prompt{askDisk, text + "Where should this machine store the data?", usual, func(data string) error {
 		p.data = data
-		if slices.ContainsFunc(p.places, func(x place) bool {
+		if slices.ContainsFunc(p.places, func(x dataDirChoice) bool {
 			return x.data == filepath.Join(data, dataFolder)
 		}) {
 			p.data = filepath.Join(data, dataFolder)

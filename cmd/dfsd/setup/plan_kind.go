@@ -33,7 +33,7 @@ func parseKind(text string) (string, error) {
 }
 
 // presentKind returns the kind that the settings show, or keep if nobody has chosen one.
-func (s state) presentKind() string {
+func (s machineState) presentKind() string {
 	switch vote := s.settings["vote"]; {
 	case vote == yes:
 		return alwaysOn
@@ -196,7 +196,7 @@ func (p *planner) others(match func(admin.PeerStatus) bool) []admin.PeerStatus {
 
 // undeclared returns the machines of unknown kind, if that matters: of three or more, they may hold a vote or all
 // copies of a file while the others expect to go on.
-func (s state) undeclared() (names []string) {
+func (s machineState) undeclared() (names []string) {
 	storing := 0
 	declared := false
 	for _, x := range s.status.Peers {

@@ -11,11 +11,11 @@ import (
 )
 
 // settled is the desktop of a family whose setup is complete, with other values than the usual ones.
-func settled() state {
-	s := state{root: true, mount: "/dfs", member: true, running: true, hasPassword: true, snapshots: "weekly=9",
+func settled() machineState {
+	s := machineState{root: true, mount: "/dfs", member: true, running: true, hasPassword: true, snapshots: "weekly=9",
 		settings: map[string]string{"vote": "spare", "on-event": "tell SECRET", "task-group": "3000"},
-		shared:   &group{"home", 3000},
-		folders: map[string]folder{"ann": {true, 1000, 1000, false}, sharedFolder: {true, 0, 3000, false},
+		shared:   &sharedGroup{"home", 3000},
+		folders: map[string]folderInfo{"ann": {true, 1000, 1000, false}, sharedFolder: {true, 0, 3000, false},
 			trashFolder: {isDir: true}, ".Trash/1000": {uid: 1000}},
 		backups: []admin.Backup{{Here: true, Repository: "/usb"}}}
 	s.checkMount = func(_, _ string) error { return nil }
@@ -31,13 +31,13 @@ func settled() state {
 
 func TestPlans(t *testing.T) {
 	type flags = map[*question]string
-	swapped := func(s *state) {
+	swapped := func(s *machineState) {
 		s.logins.Fixes = []people.Fix{{Peer: "laptop", Setting: "map-group", Value: "x=7"},
 			{Peer: "desktop", Setting: "map-user", Value: "ann=20000", If: "ann is anna", Instead: "ann=anna:1000"}}
 	}
-	noGroup := func(s *state) { s.groups = map[string]uint32{"other": 3000} }
+	noGroup := func(s *machineState) { s.groups = map[string]uint32{"other": 3000} }
 	for name, c := range map[string]struct {
-		change func(*state)
+		change func(*machineState)
 		flags  flags
 		want   string // the commands, or the error
 	}{
@@ -46,10 +46,12 @@ func TestPlans(t *testing.T) {
 		"a new person": {nil, flags{askPeople: "Bob,bob"},
 			"gpasswd -a bob home; install -d -m 700 -o bob -g 100 /dfs/bob; " +
 				"runuser -u bob -- mkdir -m 700 /dfs/.Trash/1001"},
-		"a taken trash": {func(s *state) { s.folders[".Trash/1000"] = folder{uid: 1001} }, flags{askPeople: "ann"},
+		"a taken trash": {func(s *machineState) {
+			s.folders[".Trash/1000"] = folderInfo{uid: 1001}
+		}, flags{askPeople: "ann"},
 			"install -d -m 700 -o ann -g 1000 /dfs/.Trash-1000"},
-		"a former member stays out": {func(s *state) { s.accounts[0].groups = nil }, nil, ""},
-		"a link is no folder": {func(s *state) { s.folders["ann"] = folder{} },
+		"a former member stays out": {func(s *machineState) { s.accounts[0].groups = nil }, nil, ""},
+		"a link is no folder": {func(s *machineState) { s.folders["ann"] = folderInfo{} },
 			flags{askPeople: "ann", askOwners: yes}, ""},
 		"no folders with wrong numbers": {swapped, flags{askPeople: "bob"}, ""},
 		"a map":                         {swapped, flags{askMap: yes}, "dfsd config set map-user ann=20000"},
@@ -57,17 +59,19 @@ func TestPlans(t *testing.T) {
 			"dfsd config set map-user ann=anna:1000"},
 		"joining needs an answer": {swapped, flags{askJoin: yes}, "error: --map-accounts is needed"},
 		"a taken number":          {noGroup, flags{askJoin: yes}, "groupadd -g 3001 home; gpasswd -a ann home"},
-		"another peer's group gives no rights here": {func(s *state) { s.shared.name = "sudo" },
+		"another peer's group gives no rights here": {func(s *machineState) { s.shared.name = "sudo" },
 			flags{askJoin: yes}, ""},
 		"another time keeps the retention": {nil, flags{askAt: "04:00"},
 			"dfsctl backup run /dfs --to /usb --at 04:00 --keep 90"},
 		"a new backup removes nothing": {nil, flags{askBackup: "/my disk"},
 			"dfsctl backup run /dfs --to '/my disk' --every 24h --at 03:00 --keep forever"},
-		"no restic":   {func(s *state) { s.missing = []string{"restic"} }, flags{askBackup: "/b"}, "error: restic"},
+		"no restic": {func(s *machineState) {
+			s.missing = []string{"restic"}
+		}, flags{askBackup: "/b"}, "error: restic"},
 		"a new alert": {nil, flags{askAlert: "call SECRET"}, "dfsd config set on-event -; dfsctl events test"},
 		"switching off": {nil, flags{askSpare: no, askTasks: no, askAlert: none, askBackup: none},
 			"dfsd config set vote auto; dfsd config unset task-group; dfsd config unset on-event"},
-		"a token": {func(s *state) {
+		"a token": {func(s *machineState) {
 			s.member = false
 			s.running = false
 			s.lingers = true
@@ -100,7 +104,7 @@ func TestPlansNameTheirCosts(t *testing.T) {
 	var out strings.Builder
 	s := settled()
 	d := &dialogue{out: &out, flags: map[*question]string{askKeep: "3"}, used: map[*question]bool{}}
-	s.folders["ann"] = folder{true, 1000, 1000, true}
+	s.folders["ann"] = folderInfo{true, 1000, 1000, true}
 	steps, err := newPlanner(d).plan(s)
 	d.show(steps, true)
 	for _, want := range []string{"/dfs/ann is not private", "deletes its backups except the last 3"} {

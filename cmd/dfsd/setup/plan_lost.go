@@ -28,7 +28,7 @@ var (
 
 // awaitDrive reads the status once the drive works. It returns earlier, and sets s.recovery, if a person must decide on
 // a recovery or a rejoin.
-func (s *state) awaitDrive(ctx context.Context, client *admin.Client) (err error) {
+func (s *machineState) awaitDrive(ctx context.Context, client *admin.Client) (err error) {
 	follows := false // the daemon restarts, because it rejoins by itself
 	for began := time.Now(); ; {
 		unready := client.Wait(ctx, "ready", "", compareAfter)
@@ -70,7 +70,7 @@ func (s *state) awaitDrive(ctx context.Context, client *admin.Client) (err error
 	}
 }
 
-func (s state) missingVoters(r admin.Recovery) (names []string) {
+func (s machineState) missingVoters(r admin.Recovery) (names []string) {
 	for _, x := range s.status.Peers {
 		if x.Voter && slices.Contains(r.Unreachable, x.Name) {
 			names = append(names, x.Name)
@@ -85,7 +85,7 @@ func mayBeLost(x admin.PeerStatus) bool {
 }
 
 // readAbsent previews the removal of each machine that may be lost.
-func (s *state) readAbsent(ctx context.Context, client *admin.Client) error {
+func (s *machineState) readAbsent(ctx context.Context, client *admin.Client) error {
 	for _, x := range s.status.Peers {
 		if x.ID != s.status.Self.ID && mayBeLost(x) {
 			r, err := client.RemovePeer(ctx, admin.RemoveAsk{Peer: x.ID, DryRun: true})

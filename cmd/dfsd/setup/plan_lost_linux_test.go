@@ -69,7 +69,7 @@ func TestPlansOfSurvivors(t *testing.T) {
 	} {
 		person := &typist{answers: strings.Fields(c.typed)}
 		p := newPlanner(person)
-		p.state = settled()
+		p.machineState = settled()
 		c.topic(p)
 		for _, s := range p.steps {
 			person.say("$ %s", s)

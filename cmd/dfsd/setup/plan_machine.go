@@ -15,7 +15,7 @@ import (
 // planUnfinishedJoin stops a service that still tries to join. Its success would outdate the next plan.
 func (p *planner) planUnfinishedJoin() {
 	if p.joining && p.enabled && !p.member {
-		p.steps = append(p.steps, step{why: "end the earlier attempt to join",
+		p.steps = append(p.steps, planStep{why: "end the earlier attempt to join",
 			args: []string{"dfsd", "service", "remove"}}) // it takes no --data
 		p.joins = true
 		p.lookAgain = true

@@ -104,9 +104,9 @@ func (p *planner) choosePeople(names string) error {
 		return nil
 	}
 	for name := range strings.SplitSeq(names, ",") {
-		i := slices.IndexFunc(p.accounts, func(a account) bool { return a.name == name })
+		i := slices.IndexFunc(p.accounts, func(a localAccount) bool { return a.name == name })
 		if i < 0 {
-			i = slices.IndexFunc(p.accounts, func(a account) bool { return strings.EqualFold(a.name, name) })
+			i = slices.IndexFunc(p.accounts, func(a localAccount) bool { return strings.EqualFold(a.name, name) })
 		}
 		if i < 0 {
 			if a, ok := p.findPerson(name); ok {
@@ -120,7 +120,7 @@ func (p *planner) choosePeople(names string) error {
 			return invalid("no person has the account %q here; create it with adduser, and run setup again", name)
 		case p.accounts[i].folder == sharedFolder:
 			return invalid("the account %s has the name of the shared folder; leave it out", name)
-		case !slices.ContainsFunc(p.people, func(a account) bool { return a.uid == p.accounts[i].uid }):
+		case !slices.ContainsFunc(p.people, func(a localAccount) bool { return a.uid == p.accounts[i].uid }):
 			p.people = append(p.people, p.accounts[i])
 		}
 	}
@@ -151,7 +151,7 @@ func (p *planner) planGroup() {
 		return
 	}
 
-	var newcomers []account
+	var newcomers []localAccount
 	for _, a := range p.people {
 		isMember := exists && slices.Contains(a.groups, has)
 		if !isMember && (p.completes || p.admits(a, name)) {
@@ -183,7 +183,7 @@ func (p *planner) planGroup() {
 }
 
 // admits asks about a person who has a folder, but is not in the group. The account may be new, or shut out on purpose.
-func (p *planner) admits(a account, group string) bool {
+func (p *planner) admits(a localAccount, group string) bool {
 	problem := a.name + " cannot use " + p.onDrive(sharedFolder) + " on this machine."
 	if !p.present() || p.adopts() {
 		p.say("%s To change that: dfsd setup --people %s", problem, a.name)
@@ -237,7 +237,7 @@ func (p *planner) planFolders() {
 	}
 }
 
-func (p *planner) addPrivateFolder(why string, a account, dir string) {
+func (p *planner) addPrivateFolder(why string, a localAccount, dir string) {
 	p.add(why, "install", "-d", "-m", "700", "-o", a.name, "-g", fmt.Sprint(a.gid), dir)
 }
 

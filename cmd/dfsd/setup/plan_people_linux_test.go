@@ -10,28 +10,28 @@ import (
 
 // Bob has a folder on the drive, and gets his account on this machine later.
 func TestALaterAccount(t *testing.T) {
-	renumbered := func(shared bool) func(*state) {
-		return func(s *state) {
+	renumbered := func(shared bool) func(*machineState) {
+		return func(s *machineState) {
 			s.logins.Conflicts = []people.Conflict{{Shared: shared}}
 			s.logins.Fixes = []people.Fix{{Peer: "desktop", Setting: "map-user", Value: "bob=1005"}}
 		}
 	}
 	const script, admitted = "--yes", "gpasswd -a bob home runuser -u bob -- mkdir -m 700 /dfs/.Trash/1001]"
 	for name, c := range map[string]struct {
-		change             func(*state)
+		change             func(*machineState)
 		typed, want, shown string
 	}{
 		"Enter lets him in":     {nil, "", "[" + admitted, "bob cannot use /dfs/shared"},
 		"no keeps him out":      {nil, ",,,no", "[]", "Add bob to the group home?"},
 		"a script only says it": {nil, script, "[]", "dfsd setup --people bob"},
-		"the group is missing too": {func(s *state) { delete(s.groups, "home") }, ",,,no",
+		"the group is missing too": {func(s *machineState) { delete(s.groups, "home") }, ",,,no",
 			"[groupadd -g 3000 home " + admitted, ""},
 		"Enter gives him his number":  {renumbered(false), "", "[dfsd config set map-user bob=1005]", ""},
 		"a script keeps the numbers":  {renumbered(false), script, "[]", "until the numbers agree"},
 		"he has another one's number": {renumbered(true), ",,no", "[]", "needs an answer"},
 	} {
 		s := settled()
-		s.folders["bob"] = folder{isDir: true, uid: 1001}
+		s.folders["bob"] = folderInfo{isDir: true, uid: 1001}
 		if c.change != nil {
 			c.change(&s)
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // readUnguarded finds the people and groups of the drive whose numbers a new account of this machine could get.
-func (s *state) readUnguarded(ctx context.Context, client *admin.Client) error {
+func (s *machineState) readUnguarded(ctx context.Context, client *admin.Client) error {
 	if !s.forFamily() {
 		return nil
 	}
@@ -37,7 +37,7 @@ func numberInUse(x admin.Person) bool {
 }
 
 // rememberedGroup returns the drive's name for a group that this machine lacks, as after a reinstall, or "".
-func (s state) rememberedGroup(gid uint32) string {
+func (s machineState) rememberedGroup(gid uint32) string {
 	for _, x := range s.unguarded {
 		if x.Kind == people.Group && x.Number == gid {
 			return x.Name
@@ -53,7 +53,7 @@ func (p *planner) ofAnotherGroup(gid uint32) bool {
 	})
 }
 
-func (s state) shares(gid uint32) bool { return s.shared != nil && s.shared.gid == gid }
+func (s machineState) shares(gid uint32) bool { return s.shared != nil && s.shared.gid == gid }
 
 // planPlaceholders occupies the numbers of absent people. It leaves that of the shared folder's group for planGroup.
 func (p *planner) planPlaceholders() {

@@ -141,7 +141,7 @@ func (p *planner) checkKept(data string) error {
 
 // isNamesake reports whether an absent member has the name that this machine asked for. It may be this machine before
 // a reinstall.
-func (s state) isNamesake(x admin.PeerStatus) bool {
+func (s machineState) isNamesake(x admin.PeerStatus) bool {
 	host, _, _ := strings.Cut(s.host, ".")
 	return x.ID != s.status.Self.ID && x.Name == cmp.Or(s.settings["name"], host) && x.State != cluster.Alive.String()
 }

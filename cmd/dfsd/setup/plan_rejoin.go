@@ -42,7 +42,7 @@ func (p *planner) planRejoin() {
 			p.say("%s", r.OpenWarning())
 		}
 		p.say("Files that only this machine has will not be on the drive. To keep them, answer no, and first run:")
-		p.say("  %s", step{args: slices.Concat([]string{"dfsd", "stop"}, p.dataFlag)})
+		p.say("  %s", planStep{args: slices.Concat([]string{"dfsd", "stop"}, p.dataFlag)})
 		p.say("  dfsd salvage %s --to DIR", cli.Quoted(p.data))
 		p.say("  %s", peerconf.StartCommand(p.data))
 	} else {
@@ -65,14 +65,14 @@ func (p *planner) planRejoin() {
 }
 
 // awaitSurvivors gives the named machines some time to rejoin after a recovery, so that their copies count.
-func (m machine) awaitSurvivors(ctx context.Context, d *dialogue, names []string) {
+func (r stateReader) awaitSurvivors(ctx context.Context, d *dialogue, names []string) {
 	if len(names) == 0 {
 		return
 	}
 	d.say("\nWaiting for %s to rejoin.", strings.Join(names, " and "))
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()
-	client := admin.NewClient(m.data)
+	client := admin.NewClient(r.data)
 	for len(names) > 0 && clock.Sleep(ctx, lookEvery) {
 		status, _ := client.Status(ctx) // the next look reports a lasting error
 		for _, x := range status.Peers {

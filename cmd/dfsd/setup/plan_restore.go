@@ -12,13 +12,13 @@ import (
 
 var askRestore = &question{"restore", parseSwitch, "yes or no: restore the drive from the runs in --backup", false}
 
-// restorable is the part of the state that decides about a restore.
-type restorable struct {
-	content backup.Content                        // of the drive
+// restoreState is the part of the state that decides about a restore.
+type restoreState struct {
+	content backup.TargetContent                  // of the drive
 	inUse   func(repository string) (bool, error) // nil: none is
 }
 
-func (s *state) readRestorable(ctx context.Context) {
+func (s *machineState) readRestorable(ctx context.Context) {
 	s.inUse = func(repository string) (bool, error) { return backup.Repository(repository).InUse(ctx) }
 	if !s.member {
 		s.content = backup.NoFiles
@@ -100,7 +100,7 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 	}
 
 	if p.content != backup.NoFiles {
-		command := step{args: []string{"dfsctl", "backup", "restore", p.onDrive("restored"), "--from", repository}}
+		command := planStep{args: []string{"dfsctl", "backup", "restore", p.onDrive("restored"), "--from", repository}}
 		p.say("%s\nThey stay. To get their files: %s --confirm", text, command)
 		if wanted {
 			p.err = cli.Hint(invalid("the drive has files, and a restore replaces none"), "leave --restore out")

@@ -12,7 +12,7 @@ import (
 func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 	const backsUp = "dfsctl backup run"
 	for _, c := range []struct {
-		content      backup.Content
+		content      backup.TargetContent
 		used         bool
 		err          error
 		answer, want string
@@ -30,7 +30,7 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 	} {
 		s := settled()
 		s.backups = nil
-		s.restorable = restorable{c.content, func(string) (bool, error) { return c.used, c.err }}
+		s.restoreState = restoreState{c.content, func(string) (bool, error) { return c.used, c.err }}
 		steps, err := newPlanner(&dialogue{out: io.Discard, used: map[*question]bool{},
 			flags: map[*question]string{askBackup: "/old", askRestore: c.answer, askPeople: "bob"}}).plan(s)
 		got := fmt.Sprint(steps)
@@ -48,7 +48,7 @@ func TestScriptsRestoreMissingFilesUnlessTheyDecline(t *testing.T) {
 		s := settled()
 		s.status.Cluster.Epoch = "1-abc"
 		s.backups = nil
-		s.restorable = restorable{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
+		s.restoreState = restoreState{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
 		steps, err := newPlanner(&dialogue{out: io.Discard, used: map[*question]bool{},
 			flags: map[*question]string{askBackup: "/old", askRestore: answer}}).plan(s)
 		if err != nil || !strings.HasSuffix(fmt.Sprint(steps), want) {

@@ -17,7 +17,7 @@ func (p *planner) isOrphan(b admin.Backup) bool {
 
 // lacksMachine reports whether the machine of a backup has left, or may be lost. A lost one stays a member until its
 // files are given up.
-func (s state) lacksMachine(b admin.Backup) bool {
+func (s machineState) lacksMachine(b admin.Backup) bool {
 	i := slices.IndexFunc(s.status.Peers, func(x admin.PeerStatus) bool { return x.Name == b.Peer })
 	if b.Here || i < 0 {
 		return !b.Here
@@ -27,7 +27,7 @@ func (s state) lacksMachine(b admin.Backup) bool {
 }
 
 // stoppedBackups returns the backups to repositories that no machine serves now, apart from the lost ones.
-func (s state) stoppedBackups(lost ...string) []admin.Backup {
+func (s machineState) stoppedBackups(lost ...string) []admin.Backup {
 	return slices.DeleteFunc(slices.Clone(s.backups), func(b admin.Backup) bool {
 		return slices.ContainsFunc(s.backups, func(other admin.Backup) bool {
 			return other.Repository == b.Repository && !s.lacksMachine(other) && !slices.Contains(lost, other.Peer)

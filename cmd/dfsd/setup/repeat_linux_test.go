@@ -25,7 +25,7 @@ func TestOtherAnswersOnAMember(t *testing.T) {
 	} {
 		s := settled()
 		s.status.Peers[1].Vote = "spare"
-		s.restorable = restorable{backup.NoFiles, func(string) (bool, error) { return true, nil }}
+		s.restoreState = restoreState{backup.NoFiles, func(string) (bool, error) { return true, nil }}
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, flags: c.flags, tty: typing(t, nil)}
 		p := newPlanner(d)
@@ -52,7 +52,7 @@ func TestADiskWithAPeerIsPointedOut(t *testing.T) {
 	var out strings.Builder
 	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, tty: typing(t, nil)})
 	p.data = "/var/lib/dfs"
-	p.places = []place{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
+	p.places = []dataDirChoice{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
 	p.checkData = func(data string, _ bool) error {
 		if data != "/var/lib/dfs" {
 			return invalid("%s has a peer already", data)

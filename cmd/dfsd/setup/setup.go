@@ -59,12 +59,12 @@ runs the plan.`,
 		if err != nil {
 			return err
 		}
-		return run(c.Context(), d, machine{service, data, c.Flags().Changed("data") || os.Getenv("DFS_DATA") != ""})
+		return run(c.Context(), d, stateReader{service, data, c.Flags().Changed("data") || os.Getenv("DFS_DATA") != ""})
 	}
 	return c
 }
 
-func run(ctx context.Context, d *dialogue, m machine) error {
+func run(ctx context.Context, d *dialogue, m stateReader) error {
 	p := newPlanner(d)
 	changed := false
 	if d.present() {

@@ -14,17 +14,17 @@ const (
 	trashFolder  = ".Trash" // of desktops, as the Trash specification of freedesktop.org names it
 )
 
-// state is all that the planner knows. Numbers of users and groups are those of this machine.
-type state struct {
+// machineState is all that the planner knows. Numbers of users and groups are those of this machine.
+type machineState struct {
 	root     bool     // root runs setup
 	user     string   // the name or number of the account that does
 	data     string   // the data directory
 	dataFlag []string // names it for other commands; nil if they find it by themselves
 	mount    string   // the present mount point; before the first start, a free one
 
-	host   string   // the machine's name
-	places []place  // for the data of a new peer, the usual one first; nil: the user has named one
-	kept   []string // with places: the data directories of members that do not run
+	host   string          // the machine's name
+	places []dataDirChoice // for the data of a new peer, the usual one first; nil: the user has named one
+	kept   []string        // with places: the data directories of members that do not run
 
 	untrusted []string // those of kept that another user may have planted
 
@@ -42,10 +42,10 @@ type state struct {
 	hasPassword     bool     // restic's variables have one
 	ntfy            string   // a new secret address for alerts
 
-	restorable
-	oldDrive
+	restoreState
+	oldDriveState
 
-	accounts []account
+	accounts []localAccount
 	groups   map[string]uint32
 
 	hasDirectory bool // further names may be looked up; see directory.go
@@ -54,42 +54,42 @@ type state struct {
 	status    admin.Status
 	settings  map[string]string
 	logins    admin.Logins
-	unguarded []admin.Person    // no account of this machine has their numbers
-	folders   map[string]folder // those that setup would create
-	shared    *group            // nil: sharedFolder is not shared
-	snapshots string            // the schedule of the whole drive; "": none
-	backups   []admin.Backup    // the schedules of the whole drive, of all peers
-	absent    []admin.Removal   // previews for the machines that should be on, and are away
-	recovery  *admin.Recovery   // not nil: the drive lacks its voters, and only the status is known
-	rejoin    *admin.Rejoin     // with recovery: another machine has recovered it, and a person must decide
+	unguarded []admin.Person        // no account of this machine has their numbers
+	folders   map[string]folderInfo // those that setup would create
+	shared    *sharedGroup          // nil: sharedFolder is not shared
+	snapshots string                // the schedule of the whole drive; "": none
+	backups   []admin.Backup        // the schedules of the whole drive, of all peers
+	absent    []admin.Removal       // previews for the machines that should be on, and are away
+	recovery  *admin.Recovery       // not nil: the drive lacks its voters, and only the status is known
+	rejoin    *admin.Rejoin         // with recovery: another machine has recovered it, and a person must decide
 }
 
-type account struct {
+type localAccount struct {
 	name     string
 	folder   string // the person's name on the drive
 	uid, gid uint32
 	groups   []uint32
 	canLogIn bool
-	unlisted bool // it is from findPerson, so state.folders may lack its folders
+	unlisted bool // it is from findPerson, so machineState.folders may lack its folders
 }
 
 // trashes returns the folders that the account's desktop tries, in their order.
-func (a account) trashes() []string {
+func (a localAccount) trashes() []string {
 	return []string{fmt.Sprint(trashFolder, "/", a.uid), fmt.Sprint(trashFolder, "-", a.uid)}
 }
 
-type folder struct {
+type folderInfo struct {
 	isDir    bool
 	uid, gid uint32
 	open     bool // everybody may enter it
 }
 
-type group struct {
+type sharedGroup struct {
 	name string // "": unknown
 	gid  uint32
 }
 
-func (s state) self() admin.PeerStatus {
+func (s machineState) self() admin.PeerStatus {
 	for _, p := range s.status.Peers {
 		if p.ID == s.status.Self.ID {
 			return p
@@ -99,7 +99,9 @@ func (s state) self() admin.PeerStatus {
 }
 
 // administers reports whether commands on this machine can change the drive as a whole.
-func (s state) administers() bool { return s.mount != "" && (!s.running || s.self().Role == "admin") }
+func (s machineState) administers() bool {
+	return s.mount != "" && (!s.running || s.self().Role == "admin")
+}
 
 // forFamily reports whether other accounts than the peer's own can use the drive.
-func (s state) forFamily() bool { return s.root && (!s.running || s.status.Self.ByRoot) }
+func (s machineState) forFamily() bool { return s.root && (!s.running || s.status.Self.ByRoot) }

@@ -12,7 +12,7 @@ import (
 )
 
 // conclude describes the running peer at the end of a run.
-func (d *dialogue) conclude(s state, changed bool) {
+func (d *dialogue) conclude(s machineState, changed bool) {
 	d.warnOfUnusedFlags()
 	if changed {
 		d.say("\nDone.")
@@ -35,7 +35,7 @@ func (d *dialogue) conclude(s state, changed bool) {
 }
 
 // warnOfGaps lists the protection that the drive still lacks.
-func (d *dialogue) warnOfGaps(s state) {
+func (d *dialogue) warnOfGaps(s machineState) {
 	warn := func(applies bool, format string, args ...any) {
 		if applies {
 			d.say("warning: "+format, args...)

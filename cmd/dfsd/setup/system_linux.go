@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func folderOf(info fs.FileInfo) folder {
+func folderOf(info fs.FileInfo) folderInfo {
 	st := info.Sys().(*syscall.Stat_t)
-	return folder{info.IsDir(), st.Uid, st.Gid, info.IsDir() && info.Mode()&0o001 != 0}
+	return folderInfo{info.IsDir(), st.Uid, st.Gid, info.IsDir() && info.Mode()&0o001 != 0}
 }
 
 // discardInput drops the keys that were typed before a question appeared.

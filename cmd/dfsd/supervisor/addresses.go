@@ -23,7 +23,7 @@ const (
 // before the network is online. After addressWithin the start goes on, and reports the error. It returns false if ctx
 // has ended. Call it before New.
 func AwaitAddresses(ctx context.Context, cfg peerconf.Config, log *slog.Logger) bool {
-	m := manager(os.Getenv("NOTIFY_SOCKET"))
+	m := notifySocket(os.Getenv("NOTIFY_SOCKET"))
 	if m == "" {
 		return true
 	}

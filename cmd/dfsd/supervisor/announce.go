@@ -78,7 +78,7 @@ func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwh
 	error) {
 	told := ""
 	answers := false
-	catchUp := catchUpLines{out: out}
+	catchUp := catchUpPrinter{out: out}
 	tick := time.NewTicker(upsocket.ReadyPoll)
 	defer tick.Stop()
 

@@ -11,8 +11,9 @@ import (
 // planeWithin is the time limit for the sidecar's end, before the daemon is told to end.
 const planeWithin = 4500 * time.Millisecond
 
-// driveUsers are the processes of a supervisor that use the drive: the sidecar and backups. They end before the daemon.
-type driveUsers struct {
+// driveClients are the processes of a supervisor that use the drive: the sidecar and backups. They end before the
+// daemon.
+type driveClients struct {
 	s *Supervisor
 
 	mu    sync.Mutex
@@ -22,19 +23,19 @@ type driveUsers struct {
 }
 
 // start starts them, as soon as the earlier ones have ended.
-func (u *driveUsers) start() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.over {
+func (c *driveClients) start() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.over {
 		return
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	s := u.s
-	earlier := u.ended
+	s := c.s
+	earlier := c.ended
 	ended := make(chan struct{})
-	u.stop = stop
-	u.ended = ended
+	c.stop = stop
+	c.ended = ended
 
 	go func() {
 		defer close(ended)
@@ -51,10 +52,10 @@ func (u *driveUsers) start() {
 }
 
 // end tells them to end, for good or until the next start. The channel is closed when they have.
-func (u *driveUsers) end(forGood bool) <-chan struct{} {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.over = u.over || forGood
-	u.stop()
-	return u.ended
+func (c *driveClients) end(forGood bool) <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.over = c.over || forGood
+	c.stop()
+	return c.ended
 }

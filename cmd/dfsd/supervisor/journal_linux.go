@@ -10,7 +10,7 @@ import (
 )
 
 // toJournal reports whether out is the journal of systemd, which names it in the environment of services.
-func toJournal(out io.Writer, env peerconf.Env) bool {
+func toJournal(out io.Writer, env peerconf.EnvLookup) bool {
 	journal, _ := env("JOURNAL_STREAM")
 	f, ok := out.(*os.File)
 	if !ok || journal == "" {

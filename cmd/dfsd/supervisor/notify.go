@@ -18,40 +18,40 @@ const (
 	reportEvery = 2 * time.Second  // interval at which the status text is renewed
 )
 
-// manager is the socket on which a service manager such as systemd receives messages from this process (sd_notify(3));
-// "": there is none.
-type manager string
+// notifySocket is the socket on which a service manager such as systemd receives messages from this process
+// (sd_notify(3)); "": there is none.
+type notifySocket string
 
 // serviceManager returns the manager of this process. Child processes do not inherit it.
-func serviceManager() manager {
-	m := manager(os.Getenv("NOTIFY_SOCKET"))
+func serviceManager() notifySocket {
+	m := notifySocket(os.Getenv("NOTIFY_SOCKET"))
 	os.Unsetenv("NOTIFY_SOCKET")
 	return m
 }
 
-func (m manager) tell(state string) { systemd.Notify(string(m), state) }
+func (s notifySocket) tell(state string) { systemd.Notify(string(s), state) }
 
 // BoundBoot reports the start as complete after bootWithin, whatever it waits for: a disk, a key, or the majority.
 func BoundBoot() (stop func() bool) {
-	m := manager(os.Getenv("NOTIFY_SOCKET"))
+	m := notifySocket(os.Getenv("NOTIFY_SOCKET"))
 	return time.AfterFunc(bootWithin, func() { m.tell("READY=1") }).Stop
 }
 
 // report keeps the unit's status text up to date until ctx ends. It reports the start as complete when served is
 // closed, or at the latest after within. The machine's boot waits for that, and must end without a majority too.
-func (m manager) report(ctx context.Context, client *admin.Client, served <-chan struct{}, within time.Duration) {
-	if m == "" {
+func (s notifySocket) report(ctx context.Context, client *admin.Client, served <-chan struct{}, within time.Duration) {
+	if s == "" {
 		return
 	}
-	late := time.AfterFunc(cmp.Or(within, startWithin), func() { m.tell("READY=1") }) // even if the daemon hangs
+	late := time.AfterFunc(cmp.Or(within, startWithin), func() { s.tell("READY=1") }) // even if the daemon hangs
 	defer late.Stop()
 	tick := time.NewTicker(reportEvery)
 	defer tick.Stop()
 
 	told := "starting"
 	answered := false
-	m.tell("STATUS=" + told)
-	defer m.tell("STATUS=") // systemd would keep showing the last text
+	s.tell("STATUS=" + told)
+	defer s.tell("STATUS=") // systemd would keep showing the last text
 
 	for {
 		ready := false
@@ -76,11 +76,11 @@ func (m manager) report(ctx context.Context, client *admin.Client, served <-chan
 		}
 
 		if text != told && ctx.Err() == nil {
-			m.tell("STATUS=" + text)
+			s.tell("STATUS=" + text)
 			told = text
 		}
 		if ready && late.Stop() {
-			m.tell("READY=1")
+			s.tell("READY=1")
 		}
 	}
 }

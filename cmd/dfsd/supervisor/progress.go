@@ -33,13 +33,14 @@ func progress(ctx context.Context, w io.Writer, client *admin.Client, total int6
 	fmt.Fprintln(w)
 }
 
-// catchUpLines reports the progress of a peer that starts far behind: one line at first, and one for every ten percent.
-type catchUpLines struct {
+// catchUpPrinter reports the progress of a peer that starts far behind: one line at first, and one for every ten
+// percent.
+type catchUpPrinter struct {
 	out  io.Writer
 	next int // the next percentage to print
 }
 
-func (c *catchUpLines) see(st admin.Status) {
+func (c *catchUpPrinter) see(st admin.Status) {
 	if p := st.Self.CatchUpPercent; p != nil && *p >= c.next {
 		fmt.Fprintln(c.out, st.Self.Reason)
 		c.next = (*p/10 + 1) * 10

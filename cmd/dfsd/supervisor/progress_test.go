@@ -10,7 +10,7 @@ import (
 
 func TestCatchUpLines(t *testing.T) {
 	var out strings.Builder
-	lines := catchUpLines{out: &out}
+	lines := catchUpPrinter{out: &out}
 	for _, percent := range []int{-1, 3, 5, 9, 10, 31, 39, 99, 99} {
 		st := admin.Status{}
 		st.Self.Reason = "starting"

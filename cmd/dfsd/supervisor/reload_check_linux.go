@@ -28,8 +28,8 @@ const (
 	checkWithin = 20 * time.Second
 )
 
-// reloadCheck is the question of `dfsd up` to the installed program, which may be another version.
-type reloadCheck struct {
+// reloadCheckRequest is the question of `dfsd up` to the installed program, which may be another version.
+type reloadCheckRequest struct {
 	Config   peerconf.Config // of the running daemon
 	Ledger   int             // the format of its ledger
 	Protocol string          // its drive.Protocol
@@ -45,7 +45,7 @@ type reloadVerdict struct {
 func (r *reloader) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
-	question, err := json.Marshal(reloadCheck{r.s.daemonSettings(), r.s.holder.Format(), drive.Protocol()})
+	question, err := json.Marshal(reloadCheckRequest{r.s.daemonSettings(), r.s.holder.Format(), drive.Protocol()})
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func ReloadCheckCommands() []*cobra.Command {
 	c := &cobra.Command{Use: checkName, Short: "the first step of a reload; dfsd up starts it", Hidden: true}
 	peerconf.Flags(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var running reloadCheck
+		var running reloadCheckRequest
 		if err := json.NewDecoder(c.InOrStdin()).Decode(&running); err != nil {
 			return fault.Because(checkName, fault.Invalid, err)
 		}
@@ -87,14 +87,14 @@ func ReloadCheckCommands() []*cobra.Command {
 	return []*cobra.Command{c}
 }
 
-func (running reloadCheck) judge(c *cobra.Command) error {
-	old := running.Config
+func (r reloadCheckRequest) judge(c *cobra.Command) error {
+	old := r.Config
 	cfg, err := reloadedSettings(c, old)
 	if err != nil {
 		return err
 	}
 
-	same := ledger.Readable(running.Ledger) && drive.SpeaksProtocol(running.Protocol)
+	same := ledger.Readable(r.Ledger) && drive.SpeaksProtocol(r.Protocol)
 	if !same && old.Mount != "" {
 		return fault.New("reload", fault.Unsupported, "the installed version cannot take over this version's mount")
 	}

@@ -39,15 +39,15 @@ import (
 // batonVariable has the descriptor from which the next program reads its baton.
 const batonVariable = "DFS_BATON"
 
-// baton is the state that `dfsd up` passes to the program that it becomes. That may be a later version.
-type baton struct {
+// reloadHandover is the state that `dfsd up` passes to the program that it becomes. That may be a later version.
+type reloadHandover struct {
 	Reload  upsocket.ReloadRequest
 	Program string
-	Config  peerconf.Config           // with which the last daemon ran
-	Values  map[string]peerconf.Value // the same for `dfsd config`
-	Edits   peerconf.Edits            // of `dfsd config set` since then
-	Key     [32]byte                  // of a locked identity
-	Lock    int                       // descriptor of the locked up.lock
+	Config  peerconf.Config                  // with which the last daemon ran
+	Values  map[string]peerconf.SettingValue // the same for `dfsd config`
+	Edits   peerconf.FileEdits               // of `dfsd config set` since then
+	Key     [32]byte                         // of a locked identity
+	Lock    int                              // descriptor of the locked up.lock
 	Pin     disk.MountPin
 	Mount   *holder.HeldMount
 	Failure string // why the installed program could not be executed
@@ -56,12 +56,12 @@ type baton struct {
 // reloader is the part of a supervisor that answers `dfsd reload`.
 type reloader struct {
 	s     *Supervisor
-	path  string   // see startedAs
-	flags []string // the settings on the command line
-	from  baton    // of the reload that has started this program; zero: none has
+	path  string         // see startedAs
+	flags []string       // the settings on the command line
+	from  reloadHandover // of the reload that has started this program; zero: none has
 
 	next      atomic.Pointer[upsocket.ReloadRequest]
-	edits     peerconf.Edits                        // that next puts into effect; written before next
+	edits     peerconf.FileEdits                    // that next puts into effect; written before next
 	failure   atomic.Pointer[upsocket.StartFailure] // of the last daemon that has reported one
 	retreated atomic.Pointer[error]                 // why the daemon runs with from.Config
 }
@@ -104,7 +104,7 @@ func (r *reloader) routes(ctx context.Context, mux *http.ServeMux) {
 }
 
 // begin takes the first three steps, and stops the supervisor. The caller holds s.turn.
-func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits peerconf.Edits) error {
+func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits peerconf.FileEdits) error {
 	s := r.s
 	users := r.s.users
 	if err := r.check(ctx); err != nil {
@@ -138,7 +138,7 @@ func (r *reloader) due() bool { return r.next.Load() != nil }
 // execute replaces this program. All other processes of the peer have ended. It returns only after an error.
 func (r *reloader) execute() error {
 	s := r.s
-	b := baton{Reload: *r.next.Load(), Program: r.program(), Config: s.daemonSettings(), Key: s.lock,
+	b := reloadHandover{Reload: *r.next.Load(), Program: r.program(), Config: s.daemonSettings(), Key: s.lock,
 		Lock: int(s.dataLock.File().Fd()), Pin: s.pin,
 		Mount: s.holder.Release(), Values: s.valuesInEffect(), Edits: r.edits}
 	if s.reloaded && !s.ready.Load() && r.retreated.Load() == nil { // no daemon has accepted these settings yet
@@ -164,7 +164,7 @@ func startedAs() string {
 // program returns the installed program.
 func (r *reloader) program() string { return cmp.Or(r.from.Program, r.path, r.s.self) }
 
-func (r *reloader) pass(program string, b baton) error {
+func (r *reloader) pass(program string, b reloadHandover) error {
 	fd, err := unix.MemfdCreate("dfs-baton", 0)
 	if err != nil {
 		return err
@@ -184,9 +184,9 @@ func (r *reloader) pass(program string, b baton) error {
 	return syscall.Exec(program, append([]string{b.Program, "up"}, r.flags...), env)
 }
 
-// setFlags sets or clears FD_CLOEXEC on the descriptors of b.
-func (b *baton) setFlags(flags int) (err error) {
-	for _, fd := range append(b.Mount.Descriptors(), b.Lock) {
+// setFlags sets or clears FD_CLOEXEC on the descriptors of h.
+func (h *reloadHandover) setFlags(flags int) (err error) {
+	for _, fd := range append(h.Mount.Descriptors(), h.Lock) {
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, flags); err != nil {
 			return err
 		}
@@ -203,7 +203,7 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 	}
 
 	os.Unsetenv(batonVariable)
-	var b baton
+	var b reloadHandover
 	f := os.NewFile(uintptr(fd), "baton")
 	if err := errors.Join(json.NewDecoder(f).Decode(&b), f.Close()); err != nil {
 		return true, fault.Because("reload", fault.Other, err)

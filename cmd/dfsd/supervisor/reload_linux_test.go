@@ -37,13 +37,16 @@ func newSupervisor(t *testing.T) *Supervisor {
 	must(t, peerconf.Remember(data, map[string]string{"mount": t.TempDir(), "plane": "off", "capacity": "10G"}))
 	cfg, _, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	must(t, err)
-	store := func(in *peerconf.Sources, ch peerconf.Change) (upsocket.ChangeOutcome, peerconf.Edits, error) {
-		edits, err := in.Apply(ch)
-		must(t, err, edits.Do())
-		var done upsocket.ChangeOutcome
-		done.Values = in.Values()
-		return done, edits, nil
-	}
+	store :=
+		func(
+			in *peerconf.SettingSources, ch peerconf.SettingsChange,
+		) (upsocket.ChangeOutcome, peerconf.FileEdits, error) {
+			edits, err := in.Apply(ch)
+			must(t, err, edits.Do())
+			var done upsocket.ChangeOutcome
+			done.Values = in.Values()
+			return done, edits, nil
+		}
 	s, err := New(c, cfg, store, slog.New(slog.DiscardHandler))
 	must(t, err)
 	return s
@@ -69,7 +72,7 @@ func TestTheNewProgramRefusesAPeerThatItCannotContinue(t *testing.T) {
 		{fmt.Sprint("--allow-other=", !s.cfg.AllowOther), ledger.Format, protocol, true, true},
 		{"--listen=" + taken.Addr().String(), ledger.Format, protocol, true, false},
 	} {
-		question, err := json.Marshal(reloadCheck{s.cfg, c.ledger, c.protocol})
+		question, err := json.Marshal(reloadCheckRequest{s.cfg, c.ledger, c.protocol})
 		check := ReloadCheckCommands()[0]
 		answer := new(bytes.Buffer)
 		check.SetArgs([]string{c.flag})
@@ -95,7 +98,7 @@ func TestARefusedSettingStaysOnlyIfARestartWouldTakeIt(t *testing.T) {
 		s.reloader.path = t.TempDir() + "/dfsd"
 		before, err := peerconf.Remembered(s.cfg.Data)
 		must(t, err, os.WriteFile(s.reloader.path, []byte("#!/bin/sh\n"+program), 0o700))
-		change := peerconf.Change{Set: map[string]string{"zone": "attic"}}
+		change := peerconf.SettingsChange{Set: map[string]string{"zone": "attic"}}
 		done, refusal := s.changeSettings(t.Context(), upsocket.ChangeRequest{Change: change})
 		after, err := peerconf.Remembered(s.cfg.Data)
 		must(t, err)

@@ -18,7 +18,7 @@ type reloader struct{}
 
 func newReloader(*Supervisor, *cobra.Command) *reloader { return &reloader{} }
 
-func (*reloader) begin(context.Context, upsocket.ReloadRequest, peerconf.Edits) error {
+func (*reloader) begin(context.Context, upsocket.ReloadRequest, peerconf.FileEdits) error {
 	return fault.New("reload", fault.Unsupported, upsocket.OnlyLinux)
 }
 

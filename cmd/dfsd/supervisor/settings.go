@@ -15,13 +15,15 @@ import (
 )
 
 // StoreFunc checks a change of settings, and writes it. The edits can undo it.
-type StoreFunc func(*peerconf.Sources, peerconf.Change) (upsocket.ChangeOutcome, peerconf.Edits, error)
+type StoreFunc func(
+	*peerconf.SettingSources, peerconf.SettingsChange,
+) (upsocket.ChangeOutcome, peerconf.FileEdits, error)
 
-func (s *Supervisor) sources() (*peerconf.Sources, error) {
+func (s *Supervisor) sources() (*peerconf.SettingSources, error) {
 	return peerconf.ReadSources(s.cfg.Data, s.flags, os.LookupEnv)
 }
 
-func (s *Supervisor) valuesInEffect() map[string]peerconf.Value {
+func (s *Supervisor) valuesInEffect() map[string]peerconf.SettingValue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.values
@@ -94,7 +96,7 @@ func (s *Supervisor) writesWait(ctx context.Context) bool {
 }
 
 // raiseCapacity gives the stored capacity to the running daemon, and to those that follow it after a crash.
-func (s *Supervisor) raiseCapacity(ctx context.Context, in *peerconf.Sources) error {
+func (s *Supervisor) raiseCapacity(ctx context.Context, in *peerconf.SettingSources) error {
 	cfg, err := in.Config()
 	if err != nil {
 		return err
@@ -105,7 +107,7 @@ func (s *Supervisor) raiseCapacity(ctx context.Context, in *peerconf.Sources) er
 		return err
 	}
 
-	values := map[string]peerconf.Value{}
+	values := map[string]peerconf.SettingValue{}
 	maps.Copy(values, s.valuesInEffect())
 	values["capacity"] = in.Values()["capacity"]
 	s.mu.Lock()
@@ -116,7 +118,7 @@ func (s *Supervisor) raiseCapacity(ctx context.Context, in *peerconf.Sources) er
 }
 
 // restore undoes the edits of a change that was refused, and adds the result to the refusal.
-func (s *Supervisor) restore(edits peerconf.Edits, refused error) error {
+func (s *Supervisor) restore(edits peerconf.FileEdits, refused error) error {
 	if len(edits) == 0 {
 		return refused
 	}

@@ -31,9 +31,9 @@ func (s *Supervisor) answer(ctx, listening context.Context, h *hook.Hook) {
 	}
 }
 
-func handle[Ask, Doc any](mux *http.ServeMux, verb string, answer func(context.Context, Ask) (Doc, error)) {
+func handle[Request, Doc any](mux *http.ServeMux, verb string, answer func(context.Context, Request) (Doc, error)) {
 	mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
-		var ask Ask
+		var ask Request
 		var doc Doc
 		_, err := localrpc.Read(w, r, verb, 32<<10, &ask)
 		if err == nil {

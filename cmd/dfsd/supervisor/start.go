@@ -16,8 +16,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Start has the things that `dfsd up` or `dfsd join` has prepared for a supervisor.
-type Start struct {
+// StartOptions has the things that `dfsd up` or `dfsd join` has prepared for a supervisor.
+type StartOptions struct {
 	DataLock *pidlock.Lock     // the caller releases it after Run
 	Key      keylock.Key       // of a locked identity
 	Fresh    bool              // no peer has lived here before
@@ -31,7 +31,7 @@ type Start struct {
 
 // Run runs the supervisor until the peer has ended. The flags of this start become the defaults of the
 // next start, unless the peer refused them or no peer was created.
-func (s *Supervisor) Run(ctx context.Context, with Start) error {
+func (s *Supervisor) Run(ctx context.Context, with StartOptions) error {
 	s.dataLock = with.DataLock
 	s.lock = with.Key
 	s.fresh = with.Fresh
@@ -56,7 +56,7 @@ func (s *Supervisor) Run(ctx context.Context, with Start) error {
 	}
 
 	err = s.run(ctx)
-	var refused cli.Code
+	var refused cli.ExitError
 	switch {
 	case known && errors.As(err, &refused) && !s.ready.Load():
 		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.

@@ -59,11 +59,11 @@ type Supervisor struct {
 	holder   *holder.Holder
 	reloader *reloader
 	reloaded bool // this program continues another one
-	users    *driveUsers
+	users    *driveClients
 	stop     func()     // ends run
 	turn     sync.Mutex // held during a request for a reload or a change of settings
 
-	manager manager
+	manager notifySocket
 	served  chan struct{} // closed when ready is set
 
 	answered atomic.Bool // the daemon has answered since this start, so its settings are valid
@@ -71,9 +71,10 @@ type Supervisor struct {
 	// Number of successive ends with a locked data directory; used only by the goroutine that runs the daemon.
 	conflicts int
 
-	mu       sync.Mutex
-	settings peerconf.Config           // of the daemon: cfg with the actual port once known, or see reloader.retreat
-	values   map[string]peerconf.Value // the same for `dfsd config`
+	mu sync.Mutex
+	// of the daemon: cfg with the actual port once known, or see reloader.retreat
+	settings peerconf.Config
+	values   map[string]peerconf.SettingValue // the same for `dfsd config`
 }
 
 // New returns a supervisor for the command c. It fails if the sidecar is missing.
@@ -123,7 +124,7 @@ func (s *Supervisor) run(wanted context.Context) error {
 	serving, release := context.WithCancel(context.WithoutCancel(ctx))
 	defer release()
 
-	users := &driveUsers{s: s}
+	users := &driveClients{s: s}
 	s.users = users
 	s.stop = stop
 	users.start()
@@ -171,7 +172,7 @@ func (s *Supervisor) run(wanted context.Context) error {
 		err = cli.Hint(fault.New("start", fault.Other, "the daemon was killed before it served"),
 			"dfsd doctor; dmesg tells whether memory was short")
 	default:
-		err = cli.Code(code) // the daemon has printed the reason
+		err = cli.ExitError(code) // the daemon has printed the reason
 	}
 
 	stop()

@@ -17,34 +17,34 @@ import (
 
 // Each draft has a record of the same name in the data directory, with the inode number of the draft's directory. So
 // this peer can remove exactly its own drafts after a crash.
-func (k *Keeper) records() string { return k.drive.Data.At("uploads") }
+func (s *FileService) records() string { return s.drive.Data.At("uploads") }
 
 // newDraft records and returns a name for a draft in dir.
-func (k *Keeper) newDraft(dir meta.Ino) (string, error) {
+func (s *FileService) newDraft(dir meta.Ino) (string, error) {
 	name := cluster.UploadPrefix + rand.Text()
-	k.active.Store(name, true)
-	err := disk.MkdirAll(k.records())
+	s.active.Store(name, true)
+	err := disk.MkdirAll(s.records())
 	if err == nil {
-		err = disk.Replace(k.records(), name, strconv.AppendUint(nil, uint64(dir), 10))
+		err = disk.Replace(s.records(), name, strconv.AppendUint(nil, uint64(dir), 10))
 	}
 	if err != nil {
-		k.active.Delete(name)
+		s.active.Delete(name)
 	}
 	return name, fault.Wrap("record the upload", err)
 }
 
 // endDraft removes a draft unless it was renamed, and then its record. After an error the record stays for a sweep.
-func (k *Keeper) endDraft(ctx context.Context, files *vfs.FS, dir meta.Ino, name string) {
-	defer k.active.Delete(name)
+func (s *FileService) endDraft(ctx context.Context, files *vfs.FS, dir meta.Ino, name string) {
+	defer s.active.Delete(name)
 	if ctx.Err() != nil {
 		return
 	}
 	err := removeDraft(ctx, files, dir, name)
 	if err == nil || errors.Is(err, fault.NotExist) {
-		err = os.Remove(filepath.Join(k.records(), name))
+		err = os.Remove(filepath.Join(s.records(), name))
 	}
 	if err != nil {
-		k.drive.Log.Warn("cannot remove an unfinished upload yet", "name", name, "err", err)
+		s.drive.Log.Warn("cannot remove an unfinished upload yet", "name", name, "err", err)
 	}
 }
 
@@ -65,8 +65,8 @@ func removeDraft(ctx context.Context, files *vfs.FS, dir meta.Ino, name string) 
 }
 
 // recorded returns the names of this peer's drafts.
-func (k *Keeper) recorded() (names []string) {
-	records, _ := os.ReadDir(k.records()) // the first put makes the directory
+func (s *FileService) recorded() (names []string) {
+	records, _ := os.ReadDir(s.records()) // the first put makes the directory
 	for _, r := range records {
 		if cluster.IsStaged(r.Name()) {
 			names = append(names, r.Name())
@@ -76,15 +76,15 @@ func (k *Keeper) recorded() (names []string) {
 }
 
 // sweep removes the drafts that no request uses.
-func (k *Keeper) sweep(ctx context.Context, files *vfs.FS) {
-	for _, name := range k.recorded() {
-		text, _ := os.ReadFile(filepath.Join(k.records(), name)) // its request may just have ended
+func (s *FileService) sweep(ctx context.Context, files *vfs.FS) {
+	for _, name := range s.recorded() {
+		text, _ := os.ReadFile(filepath.Join(s.records(), name)) // its request may just have ended
 		dir, err := strconv.ParseUint(string(text), 10, 64)
 		if err != nil {
 			continue
 		}
-		if _, used := k.active.LoadOrStore(name, true); !used {
-			k.endDraft(ctx, files, meta.Ino(dir), name)
+		if _, used := s.active.LoadOrStore(name, true); !used {
+			s.endDraft(ctx, files, meta.Ino(dir), name)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // RemoveFile implements admin.Node.
-func (k *Keeper) RemoveFile(ctx context.Context, file string) error {
-	return k.changeName(ctx, file, func(ctx context.Context, t tree, dir meta.Ino, name string) error {
+func (s *FileService) RemoveFile(ctx context.Context, file string) error {
+	return s.changeName(ctx, file, func(ctx context.Context, t requestFS, dir meta.Ino, name string) error {
 		e, err := t.Lookup(ctx, dir, name, nil)
 		switch {
 		case err != nil:
@@ -23,23 +23,23 @@ func (k *Keeper) RemoveFile(ctx context.Context, file string) error {
 }
 
 // MakePrivateDir implements admin.Node.
-func (k *Keeper) MakePrivateDir(ctx context.Context, file string) error {
-	user := k.userOf(ctx)
-	return k.changeName(ctx, file, func(ctx context.Context, t tree, dir meta.Ino, name string) error {
+func (s *FileService) MakePrivateDir(ctx context.Context, file string) error {
+	user := s.userOf(ctx)
+	return s.changeName(ctx, file, func(ctx context.Context, t requestFS, dir meta.Ino, name string) error {
 		_, err := t.Mkdir(ctx, user, dir, name, 0o700, nil)
 		return err
 	})
 }
 
 // changeName calls change with the directory and the last name of a path.
-func (k *Keeper) changeName(
-	ctx context.Context, file string, change func(context.Context, tree, meta.Ino, string) error,
+func (s *FileService) changeName(
+	ctx context.Context, file string, change func(context.Context, requestFS, meta.Ino, string) error,
 ) error {
 	parent, name := path.Split(path.Clean("/" + file))
 	if name == "" {
 		return fault.New("path", fault.Refused, "%q is the whole drive", file)
 	}
-	err := k.visit(ctx, func(ctx context.Context, t tree) error {
+	err := s.visit(ctx, func(ctx context.Context, t requestFS) error {
 		dir, err := t.walk(ctx, parent, nil)
 		if err != nil {
 			return err

@@ -17,43 +17,43 @@ import (
 )
 
 // PutFile implements admin.Node. The bytes go into a draft beside the file, which is renamed after its sync.
-func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.FileStream) error {
-	u := upload{ask: ask, user: k.userOf(ctx)}
+func (s *FileService) PutFile(ctx context.Context, ask admin.FileAsk, from admin.FileStream) error {
+	u := upload{ask: ask, user: s.userOf(ctx)}
 	u.user.Umask = uint32(ask.Umask.Perm())
 	parent, name := path.Split(path.Clean("/" + string(ask.Path)))
 	if name == "" {
 		return fault.New("path", fault.IsDir, "%q", ask.Path)
 	}
 
-	err := k.visitFor(ctx, ask, func(ctx context.Context, t tree) error {
+	err := s.visitFor(ctx, ask, func(ctx context.Context, t requestFS) error {
 		defer context.AfterFunc(ctx, from.Interrupt)()
-		k.sweep(ctx, t.FS)
+		s.sweep(ctx, t.FS)
 		dir, err := t.walk(ctx, parent, &u.user)
 		if err != nil {
 			return err
 		}
 
-		u.tree = t
+		u.requestFS = t
 		u.dir = dir.Ino
 		u.name = name
 		if _, err := u.replaced(ctx); err != nil { // before the bytes travel
 			return err
 		}
 
-		u.draft, err = k.newDraft(dir.Ino)
+		u.draft, err = s.newDraft(dir.Ino)
 		if err != nil {
 			return err
 		}
-		defer k.endDraft(t.life, t.FS, dir.Ino, u.draft)
+		defer s.endDraft(t.life, t.FS, dir.Ino, u.draft)
 		return u.store(ctx, from)
 	})
 	return withPath(string(ask.Path), err)
 }
 
 // userOf returns the sender of a request, with the numbers of the drive.
-func (k *Keeper) userOf(ctx context.Context) vfs.Caller {
+func (s *FileService) userOf(ctx context.Context) vfs.Caller {
 	c := admin.CallerOf(ctx)
-	ids := k.drive.Config.IDs
+	ids := s.drive.Config.IDs
 	user := vfs.Caller{UID: ids.Users.Drive(c.UID)}
 	if len(c.Groups) > 0 {
 		user.GID = ids.Groups.Drive(c.Groups[0])
@@ -63,7 +63,7 @@ func (k *Keeper) userOf(ctx context.Context) vfs.Caller {
 
 // upload is one call of PutFile.
 type upload struct {
-	tree
+	requestFS
 	ask         admin.FileAsk
 	user        vfs.Caller
 	dir         meta.Ino
@@ -131,19 +131,19 @@ func (u *upload) receive(ctx context.Context, h vfs.Handle, from io.Reader) erro
 			return err
 		}
 	}
-	_, err := io.CopyBuffer(&writer{ctx: ctx, files: u.FS, handle: h}, from, make([]byte, pieceBytes))
+	_, err := io.CopyBuffer(&fileWriter{ctx: ctx, files: u.FS, handle: h}, from, make([]byte, pieceBytes))
 	return err
 }
 
-// writer writes a file from its beginning.
-type writer struct {
+// fileWriter writes a file from its beginning.
+type fileWriter struct {
 	ctx    context.Context
 	files  *vfs.FS
 	handle vfs.Handle
 	off    int64
 }
 
-func (w *writer) Write(p []byte) (done int, err error) {
+func (w *fileWriter) Write(p []byte) (done int, err error) {
 	for done < len(p) && err == nil { // a quota may shorten a write
 		var n int
 		n, err = w.files.Write(w.ctx, w.handle, w.off, p[done:], false)

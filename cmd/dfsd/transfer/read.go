@@ -17,11 +17,11 @@ import (
 const listPage = 1024 // entries that are read at once
 
 // GetFile implements admin.Node.
-func (k *Keeper) GetFile(
+func (s *FileService) GetFile(
 	ctx context.Context, ask admin.FileAsk, to admin.FileStream, found func(admin.FileEntry) error,
 ) error {
 	name := string(ask.Path)
-	return k.visitFor(ctx, ask, func(ctx context.Context, t tree) error {
+	return s.visitFor(ctx, ask, func(ctx context.Context, t requestFS) error {
 		defer context.AfterFunc(ctx, to.Interrupt)()
 		st, err := t.walk(ctx, name, nil)
 		if err != nil {
@@ -51,14 +51,14 @@ func (k *Keeper) GetFile(
 	})
 }
 
-func (t tree) openToRead(ctx context.Context, name string, st meta.Inode) (vfs.OpenResult, error) {
+func (f requestFS) openToRead(ctx context.Context, name string, st meta.Inode) (vfs.OpenResult, error) {
 	if err := needFile(name, st); err != nil {
 		return vfs.OpenResult{}, err
 	}
-	if err := t.checkRights(ctx, st.Ino, mayRead); err != nil {
+	if err := f.checkRights(ctx, st.Ino, mayRead); err != nil {
 		return vfs.OpenResult{}, err
 	}
-	return t.Open(ctx, st.Ino, vfs.OpenMode{Read: true, NoAtime: true})
+	return f.Open(ctx, st.Ino, vfs.OpenMode{Read: true, NoAtime: true})
 }
 
 var errChanged = fault.Advise(
@@ -66,11 +66,11 @@ var errChanged = fault.Advise(
 
 // readPiece fills p. The leader deletes a file without a name in steps, and the deleted parts would read as zeros. So
 // the bytes count only if the file still has a name afterwards.
-func (t tree) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, off int64, p []byte) error {
-	n, err := t.Read(ctx, h, off, p)
+func (f requestFS) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, off int64, p []byte) error {
+	n, err := f.Read(ctx, h, off, p)
 	var now vfs.Attr
 	if err == nil {
-		now, err = t.Getattr(ctx, ino)
+		now, err = f.Getattr(ctx, ino)
 	}
 	if err != nil && !errors.Is(err, fault.Stale) {
 		return err
@@ -82,8 +82,8 @@ func (t tree) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, off int
 }
 
 // ListFiles implements admin.Node.
-func (k *Keeper) ListFiles(ctx context.Context, name string) (entries []admin.FileEntry, err error) {
-	err = k.visit(ctx, func(ctx context.Context, t tree) error {
+func (s *FileService) ListFiles(ctx context.Context, name string) (entries []admin.FileEntry, err error) {
+	err = s.visit(ctx, func(ctx context.Context, t requestFS) error {
 		st, err := t.walk(ctx, name, nil)
 		if err != nil {
 			return err
@@ -98,22 +98,22 @@ func (k *Keeper) ListFiles(ctx context.Context, name string) (entries []admin.Fi
 	return entries, err
 }
 
-func (t tree) list(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry, err error) {
-	h, err := t.Opendir(ctx, dir)
+func (f requestFS) list(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry, err error) {
+	h, err := f.Opendir(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	defer t.Release(h)
+	defer f.Release(h)
 
 	for after := meta.DirCursor(0); ctx.Err() == nil; {
-		page, err := t.Readdir(ctx, h, after, listPage, true, nil)
+		page, err := f.Readdir(ctx, h, after, listPage, true, nil)
 		if err != nil || len(page) == 0 {
 			return entries, err
 		}
 		for _, l := range page {
 			after = l.Cursor
 			if !l.Full { // another mount has newer attributes
-				l.Entry, err = t.Lookup(ctx, dir, l.Name, nil)
+				l.Entry, err = f.Lookup(ctx, dir, l.Name, nil)
 				if err != nil {
 					return nil, err
 				}

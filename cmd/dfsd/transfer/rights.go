@@ -24,28 +24,30 @@ var errDenied = fault.Advise(fault.Because("path", fault.Permission, fs.ErrPermi
 	"use a path for which the daemon's user has the right")
 
 // visitFor is visit with the rights that ask names.
-func (k *Keeper) visitFor(request context.Context, ask admin.FileAsk, fn func(context.Context, tree) error) error {
+func (s *FileService) visitFor(
+	request context.Context, ask admin.FileAsk, fn func(context.Context, requestFS) error,
+) error {
 	if !ask.CheckRights {
-		return k.visit(request, fn)
+		return s.visit(request, fn)
 	}
-	if k.drive.Config.Mount != "" { // the sidecar asks only while it sees no mount
+	if s.drive.Config.Mount != "" { // the sidecar asks only while it sees no mount
 		return errNotServing
 	}
 
-	return k.visit(request, func(ctx context.Context, t tree) error {
-		t.limitedTo = k.subjectOf(request)
+	return s.visit(request, func(ctx context.Context, t requestFS) error {
+		t.limitedTo = s.subjectOf(request)
 		return fn(ctx, t)
 	})
 }
 
 // subjectOf returns the sender of a request with the numbers of the drive, or nil for root.
-func (k *Keeper) subjectOf(request context.Context) *acl.Subject {
+func (s *FileService) subjectOf(request context.Context) *acl.Subject {
 	caller := admin.CallerOf(request)
 	if caller.UID == 0 {
 		return nil
 	}
 
-	ids := k.drive.Config.IDs
+	ids := s.drive.Config.IDs
 	inGroup := func(gid uint32) bool {
 		return slices.ContainsFunc(caller.Groups, func(own uint32) bool { return ids.Groups.Drive(own) == gid })
 	}
@@ -53,12 +55,12 @@ func (k *Keeper) subjectOf(request context.Context) *acl.Subject {
 }
 
 // checkRights returns an error unless the request has all rights of need to an inode.
-func (t tree) checkRights(ctx context.Context, ino meta.Ino, need uint32) error {
-	if t.limitedTo == nil {
+func (f requestFS) checkRights(ctx context.Context, ino meta.Ino, need uint32) error {
+	if f.limitedTo == nil {
 		return nil
 	}
 
-	st, list, err := t.Access(ctx, ino)
+	st, list, err := f.Access(ctx, ino)
 	if err != nil {
 		return err
 	}
@@ -67,28 +69,28 @@ func (t tree) checkRights(ctx context.Context, ino meta.Ino, need uint32) error 
 	}
 
 	file := acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}
-	if !file.May(*t.limitedTo, need) {
+	if !file.May(*f.limitedTo, need) {
 		return errDenied
 	}
 	return nil
 }
 
 // checkNaming returns an error unless the request may create a name in dir, in place of old if its number is not 0.
-func (t tree) checkNaming(ctx context.Context, dir, old meta.Inode) error {
-	user := t.limitedTo
+func (f requestFS) checkNaming(ctx context.Context, dir, old meta.Inode) error {
+	user := f.limitedTo
 	if user != nil && old.Ino != 0 && dir.Mode&sticky != 0 && user.UID != dir.UID && user.UID != old.UID {
 		return errDenied
 	}
-	return t.checkRights(ctx, dir.Ino, mayWrite|mayEnter)
+	return f.checkRights(ctx, dir.Ino, mayWrite|mayEnter)
 }
 
 // ownerFields returns those of the owner and the group of old that the request may give to a file of its own.
-func (t tree) ownerFields(old meta.Inode) meta.SetAttr {
+func (f requestFS) ownerFields(old meta.Inode) meta.SetAttr {
 	owner := meta.SetAttr{UID: old.UID, GID: old.GID, Time: now()}
-	if t.limitedTo == nil {
+	if f.limitedTo == nil {
 		owner.Mask |= meta.SetUID
 	}
-	if t.limitedTo == nil || t.limitedTo.In(old.GID) {
+	if f.limitedTo == nil || f.limitedTo.In(old.GID) {
 		owner.Mask |= meta.SetGID
 	}
 	return owner

@@ -24,8 +24,8 @@ const (
 	pieceBytes  = 1 << 20 // of one read or write
 )
 
-// Keeper stores and reads whole files for admin.Node.
-type Keeper struct {
+// FileService stores and reads whole files for admin.Node.
+type FileService struct {
 	drive  *drive.Mount
 	slots  *semaphore.Weighted
 	life   context.Context
@@ -33,9 +33,9 @@ type Keeper struct {
 	active sync.Map // the names of the drafts that requests use
 }
 
-// New returns the Keeper of a peer.
-func New(d *drive.Mount) *Keeper {
-	k := &Keeper{drive: d, slots: semaphore.NewWeighted(requestsMax)}
+// New returns the FileService of a peer.
+func New(d *drive.Mount) *FileService {
+	k := &FileService{drive: d, slots: semaphore.NewWeighted(requestsMax)}
 	k.life, k.end = context.WithCancelCause(context.Background())
 	return k
 }
@@ -44,23 +44,23 @@ var errNotServing = fault.Advise(fault.New("file", fault.Unreachable, "this peer
 	"dfsctl wait ready")
 
 // Run removes the drafts of earlier daemons. When ctx ends, it ends all requests and waits for them.
-func (k *Keeper) Run(ctx context.Context) error {
-	if len(k.recorded()) > 0 {
-		_ = k.drive.Visit(ctx, func(ctx context.Context, files *vfs.FS) error { // the next put tries again
-			k.sweep(ctx, files)
+func (s *FileService) Run(ctx context.Context) error {
+	if len(s.recorded()) > 0 {
+		_ = s.drive.Visit(ctx, func(ctx context.Context, files *vfs.FS) error { // the next put tries again
+			s.sweep(ctx, files)
 			return nil
 		})
 	}
 	<-ctx.Done()
-	k.end(errNotServing)
-	defer k.slots.Release(requestsMax)
-	return k.slots.Acquire(context.WithoutCancel(ctx), requestsMax)
+	s.end(errNotServing)
+	defer s.slots.Release(requestsMax)
+	return s.slots.Acquire(context.WithoutCancel(ctx), requestsMax)
 }
 
 // admit returns the reason why a request is refused, or nil.
-func (k *Keeper) admit(ctx context.Context) error {
-	role := k.drive.Roster.Role()
-	mount := k.drive.Config.Mount
+func (s *FileService) admit(ctx context.Context) error {
+	role := s.drive.Roster.Role()
+	mount := s.drive.Config.Mount
 	switch {
 	case admin.CallerOf(ctx).Ordinary():
 		err := fault.New("file", fault.Permission, "the peer of this machine belongs to another user")
@@ -68,7 +68,7 @@ func (k *Keeper) admit(ctx context.Context) error {
 	case mount != "":
 		err := fault.New("file", fault.Refused, "this peer's mount %s is not visible here", mount)
 		return fault.Advise(err, "the same command where it is mounted; or dfsctl status")
-	case !k.drive.Started.Load() || k.life.Err() != nil:
+	case !s.drive.Started.Load() || s.life.Err() != nil:
 		return errNotServing
 	case role != cluster.Admin:
 		err := fault.New("file", fault.Permission,
@@ -79,18 +79,18 @@ func (k *Keeper) admit(ctx context.Context) error {
 }
 
 // visit runs fn for a request. The context of fn ends with the request or the visit.
-func (k *Keeper) visit(request context.Context, fn func(context.Context, tree) error) error {
-	if err := k.slots.Acquire(request, 1); err != nil {
+func (s *FileService) visit(request context.Context, fn func(context.Context, requestFS) error) error {
+	if err := s.slots.Acquire(request, 1); err != nil {
 		return fault.Because("file", fault.EndOf(request), err)
 	}
-	defer k.slots.Release(1)
-	if err := k.admit(request); err != nil {
+	defer s.slots.Release(1)
+	if err := s.admit(request); err != nil {
 		return err
 	}
-	return k.drive.Visit(k.life, func(life context.Context, files *vfs.FS) error {
+	return s.drive.Visit(s.life, func(life context.Context, files *vfs.FS) error {
 		ctx, cancel := context.WithCancel(life)
 		defer cancel()
 		defer context.AfterFunc(request, cancel)()
-		return fn(ctx, tree{FS: files, life: life})
+		return fn(ctx, requestFS{FS: files, life: life})
 	})
 }

@@ -32,13 +32,13 @@ func must(t *testing.T, errs ...error) {
 }
 
 // newTree returns the file system of a request, on an empty drive.
-func newTree(t *testing.T) (tree, *fstest.Drive) {
+func newTree(t *testing.T) (requestFS, *fstest.Drive) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	return tree{FS: d.Bare(vfs.Options{}), life: t.Context()}, d
+	return requestFS{FS: d.Bare(vfs.Options{}), life: t.Context()}, d
 }
 
-// newKeeper returns the Keeper of a serving peer. It has no cluster to visit.
-func newKeeper(t *testing.T, role cluster.Role) *Keeper {
+// newKeeper returns the FileService of a serving peer. It has no cluster to visit.
+func newKeeper(t *testing.T, role cluster.Role) *FileService {
 	self := statetest.Member(0)
 	started := new(atomic.Bool)
 	self.Role = role
@@ -48,12 +48,12 @@ func newKeeper(t *testing.T, role cluster.Role) *Keeper {
 }
 
 // uploadOf returns an upload of /f.
-func uploadOf(files tree, replace bool) *upload {
-	return &upload{tree: files, ask: admin.FileAsk{Mode: 0o644, Replace: replace}, dir: meta.Root, name: "f",
+func uploadOf(files requestFS, replace bool) *upload {
+	return &upload{requestFS: files, ask: admin.FileAsk{Mode: 0o644, Replace: replace}, dir: meta.Root, name: "f",
 		draft: "upload"}
 }
 
-func wantText(t *testing.T, files tree, path, text string) {
+func wantText(t *testing.T, files requestFS, path, text string) {
 	t.Helper()
 	file, err := files.walk(t.Context(), path, nil)
 	must(t, err)
@@ -129,7 +129,7 @@ func TestAnUploadIsPrivateUntilItIsDurable(t *testing.T) {
 		}
 	}))))
 	d.Blocks.Cut()
-	wantText(t, tree{FS: d.Bare(vfs.Options{})}, "/f", "text")
+	wantText(t, requestFS{FS: d.Bare(vfs.Options{})}, "/f", "text")
 }
 
 func TestAFileThatAppearsDuringAnUploadIsNotReplaced(t *testing.T) {
@@ -193,7 +193,7 @@ func TestLinksAreFollowedOnlyWithinTheDrive(t *testing.T) {
 func TestASweepRemovesOnlyAbandonedDraftsOfItsPeer(t *testing.T) {
 	files, _ := newTree(t)
 	p := fstest.Paths(files.FS)
-	draft := func(k *Keeper) string {
+	draft := func(k *FileService) string {
 		name, err := k.newDraft(meta.Root)
 		put(t, files.FS, 0, 0o600, "text")
 		must(t, err, p.Rename("f", name))

@@ -14,8 +14,8 @@ import (
 // linksMax is the maximal number of symbolic links in one path.
 const linksMax = 40
 
-// tree is the drive during one request.
-type tree struct {
+// requestFS is the drive during one request.
+type requestFS struct {
 	*vfs.FS
 	life      context.Context // outlasts a client that has gone
 	limitedTo *acl.Subject    // the user whose rights count; nil: the request may do everything
@@ -23,8 +23,8 @@ type tree struct {
 
 // walk returns the inode at the end of path, and follows symbolic links within the drive. Other mounts first send
 // their changes of each inode on the way. Unless maker is nil, walk makes the missing directories for that user.
-func (t tree) walk(ctx context.Context, path string, maker *vfs.Caller) (meta.Inode, error) {
-	root, err := t.Getattr(ctx, meta.Root)
+func (f requestFS) walk(ctx context.Context, path string, maker *vfs.Caller) (meta.Inode, error) {
+	root, err := f.Getattr(ctx, meta.Root)
 	if err != nil {
 		return meta.Inode{}, err
 	}
@@ -47,7 +47,7 @@ func (t tree) walk(ctx context.Context, path string, maker *vfs.Caller) (meta.In
 			continue
 		}
 
-		next, err := t.step(ctx, dir.Ino, name, maker)
+		next, err := f.step(ctx, dir.Ino, name, maker)
 		switch {
 		case err != nil:
 			return next, err
@@ -70,20 +70,20 @@ func leavesDrive(path string) error {
 }
 
 // step is one step of walk. The inode of a missing name has the number 0.
-func (t tree) step(ctx context.Context, dir meta.Ino, name string, maker *vfs.Caller) (meta.Inode, error) {
-	if err := t.checkRights(ctx, dir, mayEnter); err != nil {
+func (f requestFS) step(ctx context.Context, dir meta.Ino, name string, maker *vfs.Caller) (meta.Inode, error) {
+	if err := f.checkRights(ctx, dir, mayEnter); err != nil {
 		return meta.Inode{}, err
 	}
-	e, err := t.Lookup(ctx, dir, name, nil)
+	e, err := f.Lookup(ctx, dir, name, nil)
 	if err != nil || e.Inode.Ino != 0 || maker == nil {
 		return e.Inode, err
 	}
-	if err := t.checkRights(ctx, dir, mayWrite|mayEnter); err != nil {
+	if err := f.checkRights(ctx, dir, mayWrite|mayEnter); err != nil {
 		return meta.Inode{}, err
 	}
-	e, err = t.Mkdir(ctx, *maker, dir, name, 0o777, nil)
+	e, err = f.Mkdir(ctx, *maker, dir, name, 0o777, nil)
 	if errors.Is(err, fault.Exist) {
-		e, err = t.Lookup(ctx, dir, name, nil)
+		e, err = f.Lookup(ctx, dir, name, nil)
 	}
 	return e.Inode, err
 }

@@ -16,12 +16,12 @@ type Settings struct {
 
 // Setting is one value with its source.
 type Setting struct {
-	peerconf.Value
-	Pending *peerconf.Value `json:"pending,omitempty"` // applies after a reload or a restart
+	peerconf.SettingValue
+	Pending *peerconf.SettingValue `json:"pending,omitempty"` // applies after a reload or a restart
 }
 
 // DescribeSettings compares values with their sources. err is the error of reading those.
-func DescribeSettings(values map[string]peerconf.Value, in *peerconf.Sources, err error) Settings {
+func DescribeSettings(values map[string]peerconf.SettingValue, in *peerconf.SettingSources, err error) Settings {
 	doc := Settings{Schema: admin.Schema, Settings: map[string]Setting{}}
 	stored := values
 	if err == nil {
@@ -32,7 +32,7 @@ func DescribeSettings(values map[string]peerconf.Value, in *peerconf.Sources, er
 		doc.Problem = fault.Text(err)
 	}
 	for name, next := range stored {
-		doc.Settings[name] = Setting{Value: next}
+		doc.Settings[name] = Setting{SettingValue: next}
 		if now, known := values[name]; known && now.Text != next.Text && !peerconf.OnlyAtCreation(name) {
 			doc.Settings[name] = Setting{now, &next}
 		}
@@ -43,12 +43,12 @@ func DescribeSettings(values map[string]peerconf.Value, in *peerconf.Sources, er
 // ChangeRequest asks to store settings, and to reload the peer.
 type ChangeRequest struct {
 	Reload ReloadRequest
-	Change peerconf.Change
+	Change peerconf.SettingsChange
 }
 
 // ChangeOutcome is the answer to a ChangeRequest.
 type ChangeOutcome struct {
-	Values   map[string]peerconf.Value // all, as stored now
+	Values   map[string]peerconf.SettingValue // all, as stored now
 	Warnings []string
 	Reloads  bool   // the reload has begun
 	Restart  string // why only a restart puts the values into effect

@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-func attributesOf(dir *os.File) (*attributes, error) {
+func attributesOf(dir *os.File) (*dirAttributes, error) {
 	var st unix.Stat_t
 	// the kernel's limit for a list and for a value
 	at := mounttab.PathOfOpen(dir)
@@ -24,7 +24,7 @@ func attributesOf(dir *os.File) (*attributes, error) {
 		err = nil
 	}
 	err = errors.Join(err, unix.Stat(at, &st))
-	a := &attributes{Mode: st.Mode & 0o7777, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(),
+	a := &dirAttributes{Mode: st.Mode & 0o7777, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(),
 		Xattrs: map[string][]byte{}}
 	for name := range strings.SplitSeq(string(buf[:max(n, 0)]), "\x00") {
 		if err == nil && (meta.IsACL(name) || strings.HasPrefix(name, "user.")) {
@@ -56,7 +56,7 @@ func closeToOthers(dir *os.File) error {
 }
 
 // put gives a directory the attributes. As in restic, only root restores the owner.
-func (a *attributes) put(dir *os.File) error {
+func (a *dirAttributes) put(dir *os.File) error {
 	at := mounttab.PathOfOpen(dir)
 	err := unix.Chown(at, a.UID, a.GID)
 	if os.Geteuid() != 0 {

@@ -53,19 +53,19 @@ const (
 	causeOther      = "restic has failed"
 )
 
-// failure is an error with one of the causes above.
-type failure struct {
+// runError is an error with one of the causes above.
+type runError struct {
 	error
 	cause string
 }
 
-func (f *failure) Unwrap() error { return f.error }
+func (e *runError) Unwrap() error { return e.error }
 
 func failed(cause string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &failure{err, cause}
+	return &runError{err, cause}
 }
 
 // Job is a request for one run.
@@ -122,8 +122,8 @@ type Result struct {
 	Restored admin.Path `json:"restored,omitempty"` // the new folder with the files that only the repository had
 }
 
-// run is the state of one run.
-type run struct {
+// backupRun is the state of one run.
+type backupRun struct {
 	Job
 	status   admin.Status
 	result   Result
@@ -133,9 +133,9 @@ type run struct {
 	failedCheck bool // the last run has ended with causeCheck
 	patient     bool // the repository may need some time to appear
 	begins      bool // there was no schedule before this run
-	tool        *restic
+	tool        *resticRunner
 	matched     map[string]bool // the readings of patterns that have matched in the survey
-	record      record          // of this run, once it is complete
+	record      runRecord       // of this run, once it is complete
 }
 
 // ErrRunning is the error of a run while another one is in progress.
@@ -147,7 +147,7 @@ var errRemoved = fault.Advise(fault.New("backup", fault.Canceled, "it was remove
 // Run makes one backup. The cluster learns of a new backup only once its repository is open, so a mistyped command
 // leaves no failure in the status. An interrupted run is not recorded either, but a killed one is.
 func Run(ctx context.Context, j Job) (_ Result, err error) {
-	r := &run{Job: j, matched: map[string]bool{}}
+	r := &backupRun{Job: j, matched: map[string]bool{}}
 	if r.Note == nil {
 		r.Note = func(string) {}
 	}
@@ -234,7 +234,7 @@ func checkPeer(st admin.Status) error {
 }
 
 // lock keeps a second run from replacing the snapshot that this one reads.
-func (r *run) lock(ctx context.Context) (unlock func(), err error) {
+func (r *backupRun) lock(ctx context.Context) (unlock func(), err error) {
 	if err := os.MkdirAll(r.folder(), 0o700); err != nil {
 		return nil, fault.Because("backup", fault.Other, err)
 	}
@@ -254,10 +254,10 @@ func (r *run) lock(ctx context.Context) (unlock func(), err error) {
 	return l.Release, nil
 }
 
-func (r *run) folder() string { return folderOf(r.Client) }
+func (r *backupRun) folder() string { return folderOf(r.Client) }
 
 // whileReporting runs fn, and meanwhile tells the daemon its progress. It cancels fn if the backup is removed.
-func (r *run) whileReporting(ctx context.Context, fn func(context.Context) error) error {
+func (r *backupRun) whileReporting(ctx context.Context, fn func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var reporter sync.WaitGroup
 	defer reporter.Wait()
@@ -278,7 +278,7 @@ func (r *run) whileReporting(ctx context.Context, fn func(context.Context) error
 }
 
 // removed reports the progress, and returns whether the record is gone.
-func (r *run) removed(ctx context.Context) bool {
+func (r *backupRun) removed(ctx context.Context) bool {
 	err := r.Client.ReportBackup(ctx, admin.BackupReport{ID: r.result.ID, Progress: r.progress.Load()})
 	if !errors.Is(err, fault.NotExist) { // a missing socket has this kind, too
 		return false
@@ -289,7 +289,7 @@ func (r *run) removed(ctx context.Context) bool {
 }
 
 // backUp does the work. used says that this peer has written to the repository before.
-func (r *run) backUp(ctx context.Context, used bool) error {
+func (r *backupRun) backUp(ctx context.Context, used bool) error {
 	if err := r.checkDir(); err != nil {
 		return failed(causeSnapshot, err)
 	}
@@ -328,7 +328,7 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	}
 	defer snap.dir.Close()
 
-	owners := map[owner]bool{}
+	owners := map[ownerID]bool{}
 	if err := r.survey(ctx, snap, "/", owners); err != nil {
 		return err
 	}
@@ -355,7 +355,7 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 
 	settings.Snapshot = sum.Snapshot
 	settings.Empty = sum.empty
-	r.record = record{Snapshot: sum.Snapshot, Files: sum.Files, Bytes: sum.Bytes, Resumed: r.Resume}
+	r.record = runRecord{Snapshot: sum.Snapshot, Files: sum.Files, Bytes: sum.Bytes, Resumed: r.Resume}
 	r.record.Settings, err = tool.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began)
 	if err != nil {
 		return err
@@ -374,7 +374,7 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	return nil
 }
 
-func (r *run) warnOfPasswordFile(ctx context.Context) {
+func (r *backupRun) warnOfPasswordFile(ctx context.Context) {
 	file, err := filepath.Abs(r.PasswordFile)
 	if r.PasswordFile == "" || err != nil {
 		return
@@ -387,7 +387,7 @@ func (r *run) warnOfPasswordFile(ctx context.Context) {
 
 // awaitRepository is openRepository, but a scheduled run tries for a while. A missed one begins as soon as the machine
 // starts or wakes, when its network or disk may not be there yet.
-func (r *run) awaitRepository(ctx context.Context, used bool) (*restic, error) {
+func (r *backupRun) awaitRepository(ctx context.Context, used bool) (*resticRunner, error) {
 	every := time.Duration(r.result.EverySeconds * float64(time.Second))
 	end := time.Now().Add(min(appearWithin, every))
 	for {
@@ -400,7 +400,7 @@ func (r *run) awaitRepository(ctx context.Context, used bool) (*restic, error) {
 }
 
 // openRepository gets the secrets, and creates the repository if that is safe.
-func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
+func (r *backupRun) openRepository(ctx context.Context, used bool) (*resticRunner, error) {
 	mayCreate := r.Create || !used
 	missing, err := r.Repository.checkLocal(mayCreate, r.Create)
 	if err != nil {
@@ -447,7 +447,7 @@ func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
 }
 
 func causeOf(err error) string {
-	var f *failure
+	var f *runError
 	if errors.As(err, &f) {
 		return f.cause
 	}
@@ -455,7 +455,7 @@ func causeOf(err error) string {
 }
 
 // finish reports the end of a run, and returns its error.
-func (r *run) finish(ctx context.Context, err error) error {
+func (r *backupRun) finish(ctx context.Context, err error) error {
 	report := admin.BackupReport{ID: r.result.ID, Taken: r.result.Taken, Files: r.result.Files, Bytes: r.result.Bytes,
 		Missed: r.result.Missed}
 	if err == nil || err == errRemoved || ctx.Err() != nil {
@@ -495,7 +495,7 @@ func (r *run) finish(ctx context.Context, err error) error {
 }
 
 // report sends a result, and repeats that while the daemon is away.
-func (r *run) report(ctx context.Context, report admin.BackupReport) error {
+func (r *backupRun) report(ctx context.Context, report admin.BackupReport) error {
 	ctx, cancel := context.WithTimeout(ctx, reportWithin)
 	defer cancel()
 	for told := false; ; told = true {

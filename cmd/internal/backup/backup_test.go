@@ -102,10 +102,10 @@ var failures = []struct {
 	{99, "new\n", causeOther, "new"},
 }
 
-func readAll(text string) *output {
-	out := &output{note: func(string) {}, progress: func(admin.BackupProgress) {},
+func readAll(text string) *resticOutput {
+	out := &resticOutput{note: func(string) {}, progress: func(admin.BackupProgress) {},
 		hide: withoutSecrets([]string{"AWS_SECRET_ACCESS_KEY=hush-hush"})}
-	for _, l := range []*lines{{each: out.readMessage}, {each: out.readError}} {
+	for _, l := range []*lineWriter{{each: out.readMessage}, {each: out.readError}} {
 		for piece := range slices.Chunk([]byte(text), 7) {
 			l.Write(piece)
 		}
@@ -117,7 +117,7 @@ func readAll(text string) *output {
 func TestFailuresOfRestic(t *testing.T) {
 	for _, x := range failures {
 		out := readAll(x.stderr)
-		err := (&restic{repository: "s3:h/b"}).explain(x.code, out.lastWords(), out)
+		err := (&resticRunner{repository: "s3:h/b"}).explain(x.code, out.lastWords(), out)
 		if causeOf(err) != x.cause || !strings.Contains(err.Error(), x.shows) {
 			t.Errorf("%q: %s: %v", x.stderr, causeOf(err), err)
 		}

@@ -16,15 +16,15 @@ import (
 	"dfs/net/fault"
 )
 
-// saved is a snapshot in a repository, as `restic snapshots` lists it.
-type saved struct {
+// resticSnapshot is a snapshot in a repository, as `restic snapshots` lists it.
+type resticSnapshot struct {
 	ID       string
 	Original string // its first id, if it was tagged or copied
 	Time     time.Time
 	Hostname string
 	Paths    []string
 	Tags     []string
-	Size     *size `json:"summary"` // since restic 0.17; otherwise nil until it is measured
+	Size     *runSize `json:"summary"` // since restic 0.17; otherwise nil until it is measured
 
 	source string // see readSources
 }
@@ -32,7 +32,7 @@ type saved struct {
 var idInPath = regexp.MustCompile(`(?:\.snapshots[/\\]backup-(\w+)|backup-(\w+)\.json$)`)
 
 // backup returns the id of the backup whose run has made s, or "".
-func (s saved) backup() string {
+func (s resticSnapshot) backup() string {
 	if m := idInPath.FindStringSubmatch(strings.Join(s.Paths, " ")); m != nil {
 		return m[1] + m[2]
 	}
@@ -40,10 +40,10 @@ func (s saved) backup() string {
 }
 
 // isOfDrive reports whether the source of a run is a directory of a drive.
-func (s saved) isOfDrive(drive, source string) bool { return s.dirIn(drive, source) != "" }
+func (s resticSnapshot) isOfDrive(drive, source string) bool { return s.dirIn(drive, source) != "" }
 
 // dirIn returns the directory of a drive that is the source of a run, or "". It is an end of the run's path.
-func (s saved) dirIn(drive, source string) string {
+func (s resticSnapshot) dirIn(drive, source string) string {
 	dir := path.Clean("/" + idInPath.ReplaceAllString(strings.Join(s.Paths, " "), ""))
 	for sourceOf(drive, dir) != source {
 		if dir == "/" {
@@ -55,17 +55,17 @@ func (s saved) dirIn(drive, source string) string {
 	return dir
 }
 
-func (s saved) tagged(tag string) bool { return slices.Contains(s.Tags, tag) }
+func (s resticSnapshot) tagged(tag string) bool { return slices.Contains(s.Tags, tag) }
 
-func (s saved) String() string {
+func (s resticSnapshot) String() string {
 	return fmt.Sprintf("%.8s (%s, %s)", s.ID, s.Time.Local().Format(time.DateTime),
 		cli.Printable(s.Hostname+":"+strings.Join(s.Paths, " ")))
 }
 
 // read decodes the output of a command that only reads the repository.
-func (t *restic) read(ctx context.Context, doc any, args ...string) error {
+func (r *resticRunner) read(ctx context.Context, doc any, args ...string) error {
 	var text bytes.Buffer
-	once := *t
+	once := *r
 	once.raw = &text
 	if _, err := once.call(ctx, nil, nil, append(args, "--no-lock", "--quiet", "--json")...); err != nil {
 		return err
@@ -75,18 +75,20 @@ func (t *restic) read(ctx context.Context, doc any, args ...string) error {
 
 // settingsOf returns the settings that the run of files has stored. Otherwise it returns those of the same backup that
 // are nearest in time, or none.
-func (t *restic) settingsOf(ctx context.Context, all []saved, files saved) (s settings, sameRun bool, err error) {
-	all = slices.DeleteFunc(slices.Clone(all), func(s saved) bool {
+func (r *resticRunner) settingsOf(
+	ctx context.Context, all []resticSnapshot, files resticSnapshot,
+) (s savedSettings, sameRun bool, err error) {
+	all = slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool {
 		return !s.tagged(settingsTag) || s.backup() != files.backup()
 	})
-	slices.SortFunc(all, func(a, b saved) int {
+	slices.SortFunc(all, func(a, b resticSnapshot) int {
 		return cmp.Compare(a.Time.Sub(files.Time).Abs(), b.Time.Sub(files.Time).Abs())
 	})
 
 	const tried = 3 // the times are rounded, so another run may be nearer
 	for i, near := range all[:min(len(all), tried)] {
-		var got settings
-		if err := t.read(ctx, &got, "dump", near.ID, "/"+settingsFile(files.backup())); err != nil {
+		var got savedSettings
+		if err := r.read(ctx, &got, "dump", near.ID, "/"+settingsFile(files.backup())); err != nil {
 			return s, false, err
 		}
 		if err := got.check(); err != nil {
@@ -103,13 +105,13 @@ func (t *restic) settingsOf(ctx context.Context, all []saved, files saved) (s se
 }
 
 // readSources gives each snapshot the source that the newest run of its backup names. It skips the backup own.
-func (t *restic) readSources(ctx context.Context, all []saved, own string) {
+func (r *resticRunner) readSources(ctx context.Context, all []resticSnapshot, own string) {
 	slices.SortFunc(all, newestFirst)
 	sources := map[string]string{"": "", own: ""}
 	for _, s := range all {
 		if _, known := sources[s.backup()]; !known && s.tagged(settingsTag) {
-			var got settings
-			_ = t.read(ctx, &got, "dump", s.ID, "/"+settingsFile(s.backup()))
+			var got savedSettings
+			_ = r.read(ctx, &got, "dump", s.ID, "/"+settingsFile(s.backup()))
 			sources[s.backup()] = got.Source
 		}
 	}
@@ -118,7 +120,7 @@ func (t *restic) readSources(ctx context.Context, all []saved, own string) {
 	}
 }
 
-func (s settings) check() error {
+func (s savedSettings) check() error {
 	if s.Schema != settingsSchema || s.Snapshot == "" {
 		return fault.New("settings", fault.Unsupported, "this version of dfs does not know their format")
 	}

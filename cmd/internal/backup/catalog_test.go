@@ -11,14 +11,16 @@ import (
 )
 
 func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
-	var all []saved
+	var all []resticSnapshot
 	add := func(id, path string, tags ...string) {
-		all = append(all, saved{ID: id, Time: time.Unix(int64(len(all)), 0), Paths: []string{path}, Tags: tags})
+		all = append(all, resticSnapshot{ID: id, Time: time.Unix(int64(len(all)), 0), Paths: []string{path},
+			Tags: tags})
 	}
 	expect := func(id, want string) {
 		t.Helper()
-		r := restoration{RestoreJob: RestoreJob{Snapshot: id, Note: func(string) {}}}
-		if got, err := r.choose(t.Context(), all, func(*saved) {}); got.ID != want || (err == nil) != (want != "") {
+		r := restoreRun{RestoreJob: RestoreJob{Snapshot: id, Note: func(string) {}}}
+		if got, err := r.choose(t.Context(), all, func(*resticSnapshot) {}); got.ID != want ||
+			(err == nil) != (want != "") {
 			t.Errorf("%q: got %q, %v; want %q", id, got.ID, err, want)
 		}
 	}
@@ -37,22 +39,23 @@ func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
 
 func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 	for _, emptied := range []int{0, 1, 3, 9, 77, 299} {
-		runs := make([]saved, 300)
+		runs := make([]resticSnapshot, 300)
 		measured := 0
 		for i := range runs {
-			runs[i] = saved{ID: fmt.Sprintf("%04d", i), Time: time.Unix(int64(1000-i), 0), Tags: []string{"dfs"}}
+			runs[i] = resticSnapshot{ID: fmt.Sprintf("%04d", i), Time: time.Unix(int64(1000-i), 0),
+				Tags: []string{"dfs"}}
 		}
 		want := runs[emptied].ID
 		screen := ""
 		answers := []string{"", "1", "none", want}
-		r := restoration{RestoreJob: RestoreJob{Note: func(text string) { screen += text },
+		r := restoreRun{RestoreJob: RestoreJob{Note: func(text string) { screen += text },
 			Ask: func(context.Context, string) (text string, _ error) {
 				text, answers = answers[0], answers[1:]
 				return text, nil
 			}}}
-		got, err := r.choose(t.Context(), runs, func(s *saved) {
+		got, err := r.choose(t.Context(), runs, func(s *resticSnapshot) {
 			measured = measured + 1
-			s.Size = (&size{Files: 20})
+			s.Size = (&runSize{Files: 20})
 			if s.ID < want {
 				s.Size.Files = 10
 			}
@@ -66,7 +69,7 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 func TestARunFromTheFutureIsInDoubt(t *testing.T) {
 	now := time.Now()
 	for ahead, want := range map[time.Duration]bool{time.Minute: false, time.Hour: true} {
-		_, doubt := compare([]saved{{Time: now.Add(ahead)}, {Time: now}}, now, func(*saved) {})
+		_, doubt := compare([]resticSnapshot{{Time: now.Add(ahead)}, {Time: now}}, now, func(*resticSnapshot) {})
 		if (doubt != "") != want {
 			t.Errorf("%v ahead: %q", ahead, doubt)
 		}
@@ -75,7 +78,7 @@ func TestARunFromTheFutureIsInDoubt(t *testing.T) {
 
 func TestSettingsStayWithinTheBackup(t *testing.T) {
 	for path, ok := range map[admin.Path]bool{".": true, "a/..b": true, "..": false, "a/../..": false, "/a": false} {
-		s := settings{Schema: settingsSchema, Snapshot: "a", Directories: []admin.DirSettings{{Path: path}}}
+		s := savedSettings{Schema: settingsSchema, Snapshot: "a", Directories: []admin.DirSettings{{Path: path}}}
 		if err := s.check(); (err == nil) != ok {
 			t.Errorf("%q: %v", path, err)
 		}
@@ -84,11 +87,11 @@ func TestSettingsStayWithinTheBackup(t *testing.T) {
 
 func TestOnlyASuccessorContinuesABackup(t *testing.T) {
 	for ids, want := range map[string]bool{"new new old": false, "old new old": true} {
-		var runs []saved
+		var runs []resticSnapshot
 		for id := range strings.FieldsSeq(ids) {
-			runs = append(runs, saved{Paths: []string{"/dfs/.snapshots/backup-" + id}, source: "drive"})
+			runs = append(runs, resticSnapshot{Paths: []string{"/dfs/.snapshots/backup-" + id}, source: "drive"})
 		}
-		if _, doubt := compare(runs, time.Now(), func(*saved) {}); (doubt != "") != want {
+		if _, doubt := compare(runs, time.Now(), func(*resticSnapshot) {}); (doubt != "") != want {
 			t.Errorf("%s: %q", ids, doubt)
 		}
 	}

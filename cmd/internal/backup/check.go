@@ -23,7 +23,7 @@ const (
 
 // checkIfDue checks the repository of a schedule once a week. After a failure each run checks it, so that no run calls
 // the backup good before it is repaired.
-func (r *run) checkIfDue(ctx context.Context, tool *restic) error {
+func (r *backupRun) checkIfDue(ctx context.Context, tool *resticRunner) error {
 	name := r.result.ID + checkedSuffix
 	last, err := os.Stat(filepath.Join(r.folder(), name))
 	recent := err == nil && time.Since(last.ModTime()).Abs() < checkEvery
@@ -42,12 +42,12 @@ func (r *run) checkIfDue(ctx context.Context, tool *restic) error {
 
 // check tests that the repository has all packs that its snapshots need. Its lock would fail other backups, so it is
 // taken only to confirm a failure, which another restic may have caused.
-func (t *restic) check(ctx context.Context) error {
+func (r *resticRunner) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
-	out, err := t.call(ctx, nil, nil, "check", "--no-lock")
+	out, err := r.call(ctx, nil, nil, "check", "--no-lock")
 	if causeOf(err) == causeOther {
-		out, err = t.callLocking(ctx, nil, nil, "check")
+		out, err = r.callLocking(ctx, nil, nil, "check")
 	}
 	if causeOf(err) != causeOther {
 		return err

@@ -23,7 +23,7 @@ const (
 
 // planExclude takes the given patterns, or else those of the last run. A new backup inherits those of a restore, but
 // none from a removed backup.
-func (r *run) planExclude(known bool) error {
+func (r *backupRun) planExclude(known bool) error {
 	suffix := restoredSuffix
 	if known {
 		suffix = excludeSuffix
@@ -64,7 +64,7 @@ func badPatternPart(part string) bool {
 }
 
 // storeExclude keeps the patterns for later runs.
-func (r *run) storeExclude() error {
+func (r *backupRun) storeExclude() error {
 	if r.Exclude == nil && r.recorded.Load() {
 		return nil
 	}
@@ -96,7 +96,7 @@ func matches(pattern, at string) bool {
 }
 
 // leavesOut reports whether a path is sure to be left out, and notes the readings that match it.
-func (r *run) leavesOut(at string) (sure bool) {
+func (r *backupRun) leavesOut(at string) (sure bool) {
 	for _, pattern := range r.result.Exclude {
 		plain := plainBrackets(pattern)
 		if matches(plain, at) {
@@ -111,7 +111,7 @@ func (r *run) leavesOut(at string) (sure bool) {
 
 // chooseReadings returns the patterns for restic, after the survey. If a name has the brackets of a pattern, they are
 // no set of characters: "Film [2020]" must not leave out "Film 2".
-func (r *run) chooseReadings() (readings []string) {
+func (r *backupRun) chooseReadings() (readings []string) {
 	for _, pattern := range r.result.Exclude {
 		plain := plainBrackets(pattern)
 		readings = append(readings, plain)

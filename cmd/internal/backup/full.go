@@ -21,8 +21,8 @@ const fullMax = 90 * time.Second
 var fullText = regexp.MustCompile(`(?i)no space left on device|quota exceeded|not enough space on the disk|` +
 	`insufficient storage|\b(Write|Close)\b[^"]*"Failure" \(SSH_FX_FAILURE\)`)
 
-// fullWatch ends a restic whose repository keeps refusing writes. Only one goroutine at a time may use it.
-type fullWatch struct {
+// diskFullWatchdog ends a restic whose repository keeps refusing writes. Only one goroutine at a time may use it.
+type diskFullWatchdog struct {
 	after time.Duration
 	end   func()
 
@@ -31,7 +31,7 @@ type fullWatch struct {
 }
 
 // see takes a message of restic.
-func (w *fullWatch) see(text string) {
+func (w *diskFullWatchdog) see(text string) {
 	switch {
 	case !strings.HasPrefix(text, "Save("):
 	case strings.Contains(text, "operation successful"):
@@ -44,11 +44,11 @@ func (w *fullWatch) see(text string) {
 }
 
 // stop reports whether the watch has ended restic.
-func (w *fullWatch) stop() bool { return w.refusal != "" && !w.timer.Stop() }
+func (w *diskFullWatchdog) stop() bool { return w.refusal != "" && !w.timer.Stop() }
 
 // afterFullDisk frees the space of a run that did not fit, which would otherwise fail all later runs too. It returns
 // the run's error with the outcome. The command is in the text, because `dfsctl backup list` shows only that.
-func (r *run) afterFullDisk(ctx context.Context, full error) error {
+func (r *backupRun) afterFullDisk(ctx context.Context, full error) error {
 	r.Note("the disk of the repository is full; trying to free the space of this run")
 	outcome := "The space of this run is free again"
 	if err := r.pruneLeftovers(ctx); err != nil {
@@ -60,15 +60,17 @@ func (r *run) afterFullDisk(ctx context.Context, full error) error {
 }
 
 // pruneLeftovers deletes the packs that no snapshot uses. It repacks nothing, because that needs room.
-func (r *run) pruneLeftovers(ctx context.Context) error {
+func (r *backupRun) pruneLeftovers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
-	var all []saved
+	var all []resticSnapshot
 	if err := r.tool.read(ctx, &all, "snapshots"); err != nil {
 		return err
 	}
 	r.tool.readSources(ctx, all, r.result.ID)
-	if slices.ContainsFunc(all, func(s saved) bool { return s.backup() != r.result.ID && s.source != r.source() }) {
+	if slices.ContainsFunc(all, func(s resticSnapshot) bool {
+		return s.backup() != r.result.ID && s.source != r.source()
+	}) {
 		return fault.New("prune", fault.Refused, "the repository also has other backups")
 	}
 	if err := r.tool.check(ctx); err != nil {

@@ -23,8 +23,8 @@ const (
 	taken     = "taken"    // it has no name in the backup, but one here
 )
 
-// Mapped is the number that a user or group of a backup gets.
-type Mapped struct {
+// MappedOwner is the number that a user or group of a backup gets.
+type MappedOwner struct {
 	Kind   people.Kind `json:"kind"`
 	Name   string      `json:"name,omitempty"` // in the backup; several have commas between them
 	From   uint32      `json:"from"`
@@ -34,25 +34,25 @@ type Mapped struct {
 	remember string // the name under which the drive keeps an unused number
 }
 
-// mapping translates the numbers of a backup to those of this machine. Two owners never get one number.
-type mapping struct {
-	saved, drive persons
-	here         census
+// ownerMapping translates the numbers of a backup to those of this machine. Two owners never get one number.
+type ownerMapping struct {
+	saved, drive namedOwners
+	here         accountIndex
 	ownDrive     bool // the backup is one of this drive
-	rows         []Mapped
-	to           map[owner]uint32
-	given        map[owner]bool // the values of to
+	rows         []MappedOwner
+	to           map[ownerID]uint32
+	given        map[ownerID]bool // the values of to
 }
 
 // newMapping decides about the people of a backup, and about the other owners that it is known to have.
-func newMapping(saved persons, owners []owner, here census, ownDrive bool) *mapping {
-	m := &mapping{saved: saved, drive: here.persons(), here: here, ownDrive: ownDrive,
-		to: map[owner]uint32{}, given: map[owner]bool{}}
+func newMapping(saved namedOwners, owners []ownerID, here accountIndex, ownDrive bool) *ownerMapping {
+	m := &ownerMapping{saved: saved, drive: here.persons(), here: here, ownDrive: ownDrive,
+		to: map[ownerID]uint32{}, given: map[ownerID]bool{}}
 
 	for _, p := range saved {
-		owners = append(owners, p.owner)
+		owners = append(owners, p.ownerID)
 	}
-	slices.SortFunc(owners, func(a, b owner) int {
+	slices.SortFunc(owners, func(a, b ownerID) int {
 		return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Number, b.Number))
 	})
 
@@ -77,14 +77,14 @@ func newMapping(saved persons, owners []owner, here census, ownDrive bool) *mapp
 
 // keepNumbers leaves owners the numbers that their other files on the drive have, unless the drive knows another
 // person by that number now.
-func (m *mapping) keepNumbers(owners []owner) {
-	for _, find := range []func(owner) uint32{m.registered, m.unclaimed} {
+func (m *ownerMapping) keepNumbers(owners []ownerID) {
+	for _, find := range []func(ownerID) uint32{m.registered, m.unclaimed} {
 		for _, o := range owners {
-			to := owner{o.Kind, find(o)}
+			to := ownerID{o.Kind, find(o)}
 			if !m.open(o) || to.fixed() || m.given[to] {
 				continue
 			}
-			row := Mapped{Kind: o.Kind, Name: strings.Join(m.saved.names(o), ","), From: o.Number, To: to.Number,
+			row := MappedOwner{Kind: o.Kind, Name: strings.Join(m.saved.names(o), ","), From: o.Number, To: to.Number,
 				Reason: byName}
 			if row.Name == "" {
 				row.Reason = nameless
@@ -96,7 +96,7 @@ func (m *mapping) keepNumbers(owners []owner) {
 
 // registered returns the number under which the drive still knows an owner, or 0. It is another one than in the backup
 // if only one of the two machines translates it.
-func (m *mapping) registered(o owner) uint32 {
+func (m *ownerMapping) registered(o ownerID) uint32 {
 	names := m.saved.names(o)
 	if len(names) == 0 {
 		return 0
@@ -113,7 +113,7 @@ func (m *mapping) registered(o owner) uint32 {
 
 // unclaimed returns the number of an owner, or 0 if it has passed to another person. It also returns 0 if nobody has
 // the number any more, and the owner's account has a new one.
-func (m *mapping) unclaimed(o owner) uint32 {
+func (m *ownerMapping) unclaimed(o ownerID) uint32 {
 	then := m.saved.names(o)
 	now := m.here.names(o)
 	if len(then) > 0 && len(now) > 0 && !slices.Contains(then, now[0]) {
@@ -126,20 +126,20 @@ func (m *mapping) unclaimed(o owner) uint32 {
 	return o.Number
 }
 
-func (m *mapping) open(o owner) bool { return !o.fixed() && m.to[o] == 0 }
+func (m *ownerMapping) open(o ownerID) bool { return !o.fixed() && m.to[o] == 0 }
 
-func (m *mapping) changesNumbers() bool {
-	return slices.ContainsFunc(m.rows, func(row Mapped) bool { return row.From != row.To })
+func (m *ownerMapping) changesNumbers() bool {
+	return slices.ContainsFunc(m.rows, func(row MappedOwner) bool { return row.From != row.To })
 }
 
-func (m *mapping) add(row Mapped) {
+func (m *ownerMapping) add(row MappedOwner) {
 	m.rows = append(m.rows, row)
-	m.to[owner{row.Kind, row.From}] = row.To
-	m.given[owner{row.Kind, row.To}] = true
+	m.to[ownerID{row.Kind, row.From}] = row.To
+	m.given[ownerID{row.Kind, row.To}] = true
 }
 
 // number translates an owner. A new one adds a row. A nil mapping translates nothing.
-func (m *mapping) number(o owner) uint32 {
+func (m *ownerMapping) number(o ownerID) uint32 {
 	if m == nil || o.fixed() {
 		return o.Number
 	}
@@ -154,9 +154,9 @@ func (m *mapping) number(o owner) uint32 {
 }
 
 // decide returns the row of an owner. To is 0 if it needs an unused number.
-func (m *mapping) decide(o owner) Mapped {
+func (m *ownerMapping) decide(o ownerID) MappedOwner {
 	names := m.saved.names(o)
-	row := Mapped{Kind: o.Kind, Name: strings.Join(names, ","), From: o.Number, Reason: ambiguous}
+	row := MappedOwner{Kind: o.Kind, Name: strings.Join(names, ","), From: o.Number, Reason: ambiguous}
 	switch {
 	case len(names) == 0 && !m.given[o] && len(m.here.names(o)) == 0:
 		row.To = o.Number
@@ -164,7 +164,7 @@ func (m *mapping) decide(o owner) Mapped {
 	case len(names) == 0:
 		row.Reason = taken
 	case len(names) == 1:
-		row.To, row.Reason = m.find(person{o, names[0]})
+		row.To, row.Reason = m.find(namedOwner{o, names[0]})
 	}
 	if row.Reason == absent {
 		row.remember = row.Name
@@ -175,7 +175,7 @@ func (m *mapping) decide(o owner) Mapped {
 }
 
 // find returns the number that a person has here, or 0.
-func (m *mapping) find(p person) (_ uint32, reason string) {
+func (m *ownerMapping) find(p namedOwner) (_ uint32, reason string) {
 	there := m.saved.numbers(p.Kind, p.Name)
 	here := m.drive.numbers(p.Kind, p.Name)
 	account := p.Name
@@ -184,10 +184,10 @@ func (m *mapping) find(p person) (_ uint32, reason string) {
 			account = cmp.Or(known.Account, account)
 		}
 	}
-	to := owner{p.Kind, m.here.numberOf(p.Kind, account)}
+	to := ownerID{p.Kind, m.here.numberOf(p.Kind, account)}
 	switch {
 	case len(there) > 1 && slices.Equal(there, here): // the backup's own drive
-		to = p.owner
+		to = p.ownerID
 	case len(there) > 1:
 		return 0, ambiguous
 	case to.Number == 0 && len(here) == 0:
@@ -202,13 +202,13 @@ func (m *mapping) find(p person) (_ uint32, reason string) {
 }
 
 // unused returns a number that nobody else has. It prefers the one that an earlier restore has chosen for the name.
-func (m *mapping) unused(k people.Kind, name string) uint32 {
+func (m *ownerMapping) unused(k people.Kind, name string) uint32 {
 	for _, n := range m.drive.numbers(k, name) {
-		if o := (owner{k, n}); !m.given[o] && len(m.here.names(o)) == 1 {
+		if o := (ownerID{k, n}); !m.given[o] && len(m.here.names(o)) == 1 {
 			return n
 		}
 	}
-	o := owner{k, firstUnused}
+	o := ownerID{k, firstUnused}
 	for m.given[o] || len(m.here.names(o)) > 0 || m.here.nameOf(o) != "" || m.hasOtherName(o.Number, name) {
 		o.Number += unusedApart
 	}
@@ -217,7 +217,9 @@ func (m *mapping) unused(k people.Kind, name string) uint32 {
 
 // hasOtherName reports whether a user or a group with another name has a number. Both kinds count, because useradd
 // gives a new user's group the user's number.
-func (m *mapping) hasOtherName(number uint32, name string) bool {
-	return slices.ContainsFunc(m.drive, func(p person) bool { return p.Number == number && p.Name != name }) ||
-		slices.ContainsFunc(m.rows, func(r Mapped) bool { return r.To == number && cmp.Or(r.remember, r.Name) != name })
+func (m *ownerMapping) hasOtherName(number uint32, name string) bool {
+	return slices.ContainsFunc(m.drive, func(p namedOwner) bool { return p.Number == number && p.Name != name }) ||
+		slices.ContainsFunc(m.rows, func(r MappedOwner) bool {
+			return r.To == number && cmp.Or(r.remember, r.Name) != name
+		})
 }

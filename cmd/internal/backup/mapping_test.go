@@ -11,18 +11,18 @@ import (
 )
 
 // users reads a list such as "ann=1000 bob=1001".
-func users(text string) (all persons) {
+func users(text string) (all namedOwners) {
 	for pair := range strings.FieldsSeq(text) {
 		name, number, _ := strings.Cut(pair, "=")
 		n, _ := strconv.Atoi(number)
-		all = append(all, person{userOf(n), name})
+		all = append(all, namedOwner{userOf(n), name})
 	}
 	return all
 }
 
-func censusOf(drive, accounts persons) census {
-	c := census{
-		nameOf:   func(o owner) string { return append(accounts.names(o), "")[0] },
+func censusOf(drive, accounts namedOwners) accountIndex {
+	c := accountIndex{
+		nameOf:   func(o ownerID) string { return append(accounts.names(o), "")[0] },
 		numberOf: func(k people.Kind, name string) uint32 { return append(accounts.numbers(k, name), 0)[0] },
 	}
 	for _, p := range drive {
@@ -59,12 +59,12 @@ func TestMapping(t *testing.T) {
 		{"own drive: a new number", "fay=70003", "", "fay=70004", "70003=70004"},
 		{"own drive: passed on", "carl=1002", "dave=1002", "dave=1002", "1002=20000"},
 	} {
-		var owners []owner
+		var owners []ownerID
 		for _, p := range users(c.want) {
 			from, _ := strconv.Atoi(p.Name)
 			owners = append(owners, userOf(from))
 		}
-		m := newMapping(users(c.saved), append([]owner{}, owners...), censusOf(users(c.drive), users(c.accounts)),
+		m := newMapping(users(c.saved), append([]ownerID{}, owners...), censusOf(users(c.drive), users(c.accounts)),
 			strings.HasPrefix(c.name, "own drive"))
 		var got []string
 		for _, o := range owners {
@@ -80,7 +80,7 @@ func TestARunKnowsItsDrive(t *testing.T) {
 	for at, dir := range map[string]string{
 		"/dfs/.snapshots/backup-0a": "/", "/mnt/d/a/.snapshots/backup-0a/b c": "/a/b c",
 	} {
-		s := saved{Paths: []string{at}}
+		s := resticSnapshot{Paths: []string{at}}
 		source := sourceOf("ours", dir)
 		if !s.isOfDrive("ours", source) || s.isOfDrive("theirs", source) || s.isOfDrive("ours", "") {
 			t.Error(at)
@@ -98,8 +98,8 @@ func TestBackupNamesBothUsersOfANumber(t *testing.T) {
 
 // useradd -u N also creates the group N, which must not have the files of another group.
 func TestUnusedNumbersHaveOneNameInBothKinds(t *testing.T) {
-	saved := append(users("dora=1002"), person{groupOf(1002), "parents"}, person{groupOf(1003), "dora"})
-	for want, drive := range map[string]persons{
+	saved := append(users("dora=1002"), namedOwner{groupOf(1002), "parents"}, namedOwner{groupOf(1003), "dora"})
+	for want, drive := range map[string]namedOwners{
 		"20000 20000 20010": nil,
 		"20010 20010 20020": {{groupOf(20000), "club"}},
 		"20010 20010 20000": {{groupOf(20000), "parents"}, {groupOf(20010), "dora"}},

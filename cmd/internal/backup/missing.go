@@ -13,15 +13,15 @@ import (
 	"dfs/fs/meta"
 )
 
-// missing is the part of a run that a directory lacks, has in another version, or cannot read.
-type missing struct {
-	size
+// missingFiles is the part of a run that a directory lacks, has in another version, or cannot read.
+type missingFiles struct {
+	runSize
 	paths    []string // as restic lists them; a folder stands for all that it contains
 	examples []string // the first files
 }
 
-// damage has the unreadable files of a directory, by their paths in it and by their inode numbers.
-type damage struct {
+// damagedFiles has the unreadable files of a directory, by their paths in it and by their inode numbers.
+type damagedFiles struct {
 	paths  map[string]bool
 	inodes map[uint64]bool // a check names only one path of each file
 	live   bool            // some of the files are outside of snapshots
@@ -29,8 +29,8 @@ type damage struct {
 }
 
 // findDamage asks the peers' indexes, and so reads no file.
-func findDamage(ctx context.Context, c *admin.Client, dir string) (damage, error) {
-	d := damage{paths: map[string]bool{}, inodes: map[uint64]bool{}}
+func findDamage(ctx context.Context, c *admin.Client, dir string) (damagedFiles, error) {
+	d := damagedFiles{paths: map[string]bool{}, inodes: map[uint64]bool{}}
 	err := c.FsckParts(ctx, dir, true, func(part admin.FsckPart) error {
 		for _, f := range part.Damaged {
 			d.found = true
@@ -48,10 +48,10 @@ func findDamage(ctx context.Context, c *admin.Client, dir string) (damage, error
 	return d, err
 }
 
-// comparison walks a directory along the listing of a run, in which each folder precedes its contents.
-type comparison struct {
-	missing
-	damage damage
+// dirComparison walks a directory along the listing of a run, in which each folder precedes its contents.
+type dirComparison struct {
+	missingFiles
+	damage damagedFiles
 	open   []comparedFolder // from the top to the parent of the last entry
 }
 
@@ -63,18 +63,18 @@ type comparedFolder struct {
 }
 
 // findMissing compares a run with the directory at top.
-func (t *restic) findMissing(ctx context.Context, id, top string, d damage) (*missing, error) {
-	c := comparison{damage: d}
+func (r *resticRunner) findMissing(ctx context.Context, id, top string, d damagedFiles) (*missingFiles, error) {
+	c := dirComparison{damage: d}
 	failure := c.enter("/", top)
-	err := t.list(ctx, func(e entry) {
+	err := r.list(ctx, func(e resticEntry) {
 		if failure == nil {
 			failure = c.visit(e)
 		}
 	}, id)
-	return &c.missing, errors.Join(failure, err)
+	return &c.missingFiles, errors.Join(failure, err)
 }
 
-func (c *comparison) enter(listed, at string) error {
+func (c *dirComparison) enter(listed, at string) error {
 	entries, err := os.ReadDir(at)
 	names := make(map[string]string, len(entries))
 	for _, e := range entries {
@@ -84,7 +84,7 @@ func (c *comparison) enter(listed, at string) error {
 	return unlessAbsent(err)
 }
 
-func (c *comparison) visit(e entry) error {
+func (c *dirComparison) visit(e resticEntry) error {
 	for len(c.open) > 1 && !strings.HasPrefix(e.Path, c.open[len(c.open)-1].listed) {
 		c.open = c.open[:len(c.open)-1]
 	}
@@ -114,7 +114,7 @@ func (c *comparison) visit(e entry) error {
 	return nil
 }
 
-func (c *comparison) count(e entry) {
+func (c *dirComparison) count(e resticEntry) {
 	if e.Type == "dir" || e.Type == "socket" { // restic restores no socket
 		return
 	}
@@ -126,7 +126,7 @@ func (c *comparison) count(e entry) {
 }
 
 // sameAs reports whether a file is the saved one. Some programs keep size and mtime, so a later ctime counts too.
-func (e entry) sameAs(info fs.FileInfo) bool {
+func (e resticEntry) sameAs(info fs.FileInfo) bool {
 	return e.Mode.Type() == info.Mode().Type() && (e.Type != "file" || e.Size == info.Size()) &&
 		e.Mtime.Equal(info.ModTime()) && (!hasOwners || !e.Ctime.After(changeTime(info)))
 }

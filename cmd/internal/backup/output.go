@@ -27,13 +27,13 @@ const retryText = "retrying after"
 // stackLine matches the lines of the stack of an unexpected error, which would push out its message.
 var stackLine = regexp.MustCompile(`^(github\.com/|golang\.org/|main\.|runtime\.)|\.(go|s):\d+$`)
 
-// lines is a writer that calls a function for each line. It cuts long ones.
-type lines struct {
+// lineWriter is a writer that calls a function for each line. It cuts long ones.
+type lineWriter struct {
 	each func([]byte)
 	line []byte
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *lineWriter) Write(p []byte) (int, error) {
 	for part := range bytes.Lines(p) {
 		l.line = append(l.line, part[:min(len(part), lineMax-len(l.line))]...)
 		if part[len(part)-1] == '\n' {
@@ -43,7 +43,7 @@ func (l *lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (l *lines) flush() {
+func (l *lineWriter) flush() {
 	// Some versions clear the line of a terminal even in a pipe.
 	if line := bytes.TrimSpace(bytes.ReplaceAll(l.line, []byte("\x1b[2K"), nil)); len(line) > 0 {
 		l.each(line)
@@ -51,8 +51,8 @@ func (l *lines) flush() {
 	l.line = l.line[:0]
 }
 
-// summary is the last message of `restic backup --json`.
-type summary struct {
+// resticSummary is the last message of `restic backup --json`.
+type resticSummary struct {
 	Snapshot string `json:"snapshot_id"`
 	New      int64  `json:"files_new"`
 	Changed  int64  `json:"files_changed"`
@@ -63,10 +63,10 @@ type summary struct {
 	empty bool // the directory was saved by its name
 }
 
-// message has the fields that are used of all of restic's messages.
-type message struct {
+// resticMessage has the fields that are used of all of restic's messages.
+type resticMessage struct {
 	Type string `json:"message_type"`
-	summary
+	resticSummary
 
 	FilesDone   int64 `json:"files_done"`
 	TotalFiles  int64 `json:"total_files"`
@@ -82,14 +82,14 @@ type message struct {
 	Message string `json:"message"`
 }
 
-// output collects what one restic prints.
-type output struct {
+// resticOutput collects what one restic prints.
+type resticOutput struct {
 	progress func(admin.BackupProgress) // may be nil
 	note     func(string)
 	hide     *strings.Replacer
 
-	summary summary
-	full    fullWatch
+	summary resticSummary
+	full    diskFullWatchdog
 
 	mu     sync.Mutex // the callbacks run one at a time
 	words  []string
@@ -98,8 +98,8 @@ type output struct {
 }
 
 // readMessage takes a line of standard output.
-func (o *output) readMessage(line []byte) {
-	var m message
+func (o *resticOutput) readMessage(line []byte) {
+	var m resticMessage
 	if json.Unmarshal(line, &m) != nil {
 		return
 	}
@@ -107,7 +107,7 @@ func (o *output) readMessage(line []byte) {
 	defer o.mu.Unlock()
 	switch {
 	case m.Type == "summary":
-		o.summary = m.summary
+		o.summary = m.resticSummary
 	case m.Type == "status" && o.progress != nil:
 		o.progress(admin.BackupProgress{FilesDone: m.FilesDone, Files: max(m.TotalFiles, m.FilesDone),
 			BytesDone: m.BytesDone, Bytes: max(m.TotalBytes, m.BytesDone), SecondsLeft: m.SecondsLeft})
@@ -115,11 +115,11 @@ func (o *output) readMessage(line []byte) {
 }
 
 // readError takes a line of standard error, which is a message or plain text.
-func (o *output) readError(line []byte) {
+func (o *resticOutput) readError(line []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
-	var m message
+	var m resticMessage
 	_ = json.Unmarshal(line, &m) // the field error has another form in each version
 	text := string(line)
 	switch m.Type {
@@ -147,16 +147,18 @@ func (o *output) readError(line []byte) {
 }
 
 // clean returns text of restic without secrets and control characters.
-func (o *output) clean(text string) string {
+func (o *resticOutput) clean(text string) string {
 	text = o.hide.Replace(text)
 	return admin.Plain(text[:min(len(text), textMax)])
 }
 
 // lastWords returns the last messages on standard error.
-func (o *output) lastWords() string { return strings.TrimPrefix(strings.Join(o.words, " "), "Fatal: ") }
+func (o *resticOutput) lastWords() string {
+	return strings.TrimPrefix(strings.Join(o.words, " "), "Fatal: ")
+}
 
 // unreadable names some of the files that restic could not read; "": none.
-func (o *output) unreadable() string {
+func (o *resticOutput) unreadable() string {
 	if o.unread == 0 {
 		return ""
 	}

@@ -22,14 +22,14 @@ import (
 
 const hasOwners = true
 
-// rights are the attributes of a file that depend on its owners.
-type rights struct {
+// fileRights are the attributes of a file that depend on its owners.
+type fileRights struct {
 	fs.FileInfo
 	uid, gid int
 	xattrs   map[string][]byte // the ACLs, and the capabilities, which chown removes
 }
 
-func rightsOf(path string) (r rights, err error) {
+func rightsOf(path string) (r fileRights, err error) {
 	r.FileInfo, err = os.Lstat(path)
 	if err != nil {
 		return r, err
@@ -59,11 +59,11 @@ func noAttribute(err error) bool {
 }
 
 // addOwners adds the owners and the ACL entries of a file.
-func addOwners(path string, owners map[owner]bool) {
+func addOwners(path string, owners map[ownerID]bool) {
 	if r, err := rightsOf(path); err == nil {
 		owners[userOf(r.uid)] = true
 		owners[groupOf(r.gid)] = true
-		_, _ = changedACLs(r.xattrs, func(o owner) uint32 { owners[o] = true; return o.Number })
+		_, _ = changedACLs(r.xattrs, func(o ownerID) uint32 { owners[o] = true; return o.Number })
 	}
 }
 
@@ -77,7 +77,7 @@ func dropDefaultACL(dir string) error {
 }
 
 // translateBelow translates everything in a directory that is closed to others. seen has the files with several names.
-func (r *restoration) translateBelow(ctx context.Context, dir string, seen map[uint64]bool) error {
+func (r *restoreRun) translateBelow(ctx context.Context, dir string, seen map[uint64]bool) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if err = errors.Join(err, ctx.Err()); err != nil {
@@ -88,7 +88,7 @@ func (r *restoration) translateBelow(ctx context.Context, dir string, seen map[u
 	return err
 }
 
-func (r *restoration) translateTree(ctx context.Context, path string, seen map[uint64]bool) error {
+func (r *restoreRun) translateTree(ctx context.Context, path string, seen map[uint64]bool) error {
 	f, err := rightsOf(path)
 	if err != nil {
 		return fault.Because(cli.Printable(path), fault.Other, err)
@@ -109,7 +109,7 @@ func (r *restoration) translateTree(ctx context.Context, path string, seen map[u
 	return fault.Because(cli.Printable(path), fault.Other, r.translateFile(path, f))
 }
 
-func (r *restoration) translateFile(path string, f rights) error {
+func (r *restoreRun) translateFile(path string, f fileRights) error {
 	set, err := changedACLs(f.xattrs, r.mapping.number)
 	if err != nil {
 		return err
@@ -170,7 +170,7 @@ func forAnyGroup(mode uint32, xattrs map[string][]byte) uint32 {
 
 // renameTrashes gives the desktop's trash folders their owners' new numbers. It must follow the removal of the mark,
 // because a resumed restic would mix two people's files.
-func (r *restoration) renameTrashes() {
+func (r *restoreRun) renameTrashes() {
 	for _, prefix := range []string{r.target() + "/.Trash-", r.target() + "/.Trash/"} {
 		if above, err := os.Lstat(filepath.Dir(prefix)); r.mapping == nil || err != nil || !above.IsDir() {
 			continue

@@ -7,10 +7,10 @@ import "context"
 // Only on Linux does restic see the drive's owners.
 const hasOwners = false
 
-func addOwners(string, map[owner]bool) {}
+func addOwners(string, map[ownerID]bool) {}
 
-func (*restoration) renameTrashes() {}
+func (*restoreRun) renameTrashes() {}
 
 func dropDefaultACL(string) error { return nil }
 
-func (*restoration) translateBelow(context.Context, string, map[uint64]bool) error { return nil }
+func (*restoreRun) translateBelow(context.Context, string, map[uint64]bool) error { return nil }

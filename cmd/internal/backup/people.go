@@ -13,40 +13,40 @@ import (
 	"dfs/net/fault"
 )
 
-// owner is a user or a group, with the number that a mount shows.
-type owner struct {
+// ownerID is a user or a group, with the number that a mount shows.
+type ownerID struct {
 	Kind   people.Kind `json:"kind"`
 	Number uint32      `json:"number"`
 }
 
-func userOf(uid int) owner  { return owner{people.User, uint32(uid)} }
-func groupOf(gid int) owner { return owner{people.Group, uint32(gid)} }
+func userOf(uid int) ownerID  { return ownerID{people.User, uint32(uid)} }
+func groupOf(gid int) ownerID { return ownerID{people.Group, uint32(gid)} }
 
 // fixed reports whether the number means the same on all machines.
-func (o owner) fixed() bool { return o.Number == 0 || o.Number == 65534 || o.Number == 65535 }
+func (o ownerID) fixed() bool { return o.Number == 0 || o.Number == 65534 || o.Number == 65535 }
 
 // system reports whether the number is one for services. systemd and Debian give them high ones too.
-func (o owner) system() bool { return o.Number < 1000 || (61184 <= o.Number && o.Number <= 65535) }
+func (o ownerID) system() bool { return o.Number < 1000 || (61184 <= o.Number && o.Number <= 65535) }
 
-// person is an owner with a name.
-type person struct {
-	owner
+// namedOwner is an owner with a name.
+type namedOwner struct {
+	ownerID
 	Name string `json:"name"`
 }
 
-// persons may have several names for a number, and several numbers for a name.
-type persons []person
+// namedOwners may have several names for a number, and several numbers for a name.
+type namedOwners []namedOwner
 
-func (all persons) names(o owner) (names []string) {
+func (all namedOwners) names(o ownerID) (names []string) {
 	for _, p := range all {
-		if p.owner == o {
+		if p.ownerID == o {
 			names = append(names, p.Name)
 		}
 	}
 	return names
 }
 
-func (all persons) numbers(k people.Kind, name string) (numbers []uint32) {
+func (all namedOwners) numbers(k people.Kind, name string) (numbers []uint32) {
 	for _, p := range all {
 		if p.Kind == k && p.Name == name {
 			numbers = append(numbers, p.Number)
@@ -57,30 +57,30 @@ func (all persons) numbers(k people.Kind, name string) (numbers []uint32) {
 }
 
 // firstNumbers returns those numbers of a name that have no other name before it. The drive's name comes first.
-func (all persons) firstNumbers(k people.Kind, name string) []uint32 {
-	return slices.DeleteFunc(all.numbers(k, name), func(n uint32) bool { return all.names(owner{k, n})[0] != name })
+func (all namedOwners) firstNumbers(k people.Kind, name string) []uint32 {
+	return slices.DeleteFunc(all.numbers(k, name), func(n uint32) bool { return all.names(ownerID{k, n})[0] != name })
 }
 
-// census knows the people of a drive and the accounts of a machine.
-type census struct {
+// accountIndex knows the people of a drive and the accounts of a machine.
+type accountIndex struct {
 	drive    []admin.Person
-	nameOf   func(owner) string               // of an account; "": none
+	nameOf   func(ownerID) string             // of an account; "": none
 	numberOf func(people.Kind, string) uint32 // likewise; 0: none
 }
 
-func takeCensus(ctx context.Context, c *admin.Client) (census, error) {
+func takeCensus(ctx context.Context, c *admin.Client) (accountIndex, error) {
 	doc, err := c.People(ctx)
 	if errors.Is(err, fault.Unsupported) { // with an older dfsd, only the accounts count
 		err = nil
 	}
-	return census{doc.People, accountName, accountNumber}, err
+	return accountIndex{doc.People, accountName, accountNumber}, err
 }
 
 // names returns the drive's name for a number, and that of another person's account that has it here.
-func (c census) names(o owner) (names []string) {
-	account := c.nameOf(o)
-	for _, p := range c.drive {
-		if (owner{p.Kind, p.Number}) == o {
+func (a accountIndex) names(o ownerID) (names []string) {
+	account := a.nameOf(o)
+	for _, p := range a.drive {
+		if (ownerID{p.Kind, p.Number}) == o {
 			names = append(names, p.Name)
 			if account == p.Name || account == p.Account {
 				return names
@@ -94,17 +94,17 @@ func (c census) names(o owner) (names []string) {
 }
 
 // persons names the drive's people and further owners. The result is never nil.
-func (c census) persons(owners ...owner) persons {
-	for _, p := range c.drive {
-		owners = append(owners, owner{p.Kind, p.Number})
+func (a accountIndex) persons(owners ...ownerID) namedOwners {
+	for _, p := range a.drive {
+		owners = append(owners, ownerID{p.Kind, p.Number})
 	}
-	all := persons{}
-	seen := map[owner]bool{}
+	all := namedOwners{}
+	seen := map[ownerID]bool{}
 	for _, o := range owners {
 		if !seen[o] {
 			seen[o] = true
-			for _, name := range c.names(o) {
-				all = append(all, person{o, name})
+			for _, name := range a.names(o) {
+				all = append(all, namedOwner{o, name})
 			}
 		}
 	}
@@ -112,18 +112,18 @@ func (c census) persons(owners ...owner) persons {
 }
 
 // readPeople returns the names for a backup. A directory service cannot be listed, so it is asked for the owners.
-func (r *run) readPeople(ctx context.Context, owners []owner) (persons, error) {
+func (r *backupRun) readPeople(ctx context.Context, owners []ownerID) (namedOwners, error) {
 	local := people.IDs{}.Local(true)
 	for _, k := range []people.Kind{people.User, people.Group} {
 		for _, l := range local.Of(k) {
-			owners = append(owners, owner{k, l.Here})
+			owners = append(owners, ownerID{k, l.Here})
 		}
 	}
 	c, err := takeCensus(ctx, r.Client)
 	return c.persons(owners...), err
 }
 
-func accountName(o owner) string {
+func accountName(o ownerID) string {
 	if o.Kind == people.Group {
 		if g, err := nss.LookupGroupID(fmt.Sprint(o.Number)); err == nil {
 			return g.Name

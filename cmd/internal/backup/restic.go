@@ -44,8 +44,8 @@ var missingTexts = []string{"specified key does not exist", "specified bucket do
 	"<config/> does not exist", "object doesn't exist", "no such file or directory",
 	"specified blob does not exist", "specified container does not exist"}
 
-// restic runs the program of that name on one repository.
-type restic struct {
+// resticRunner runs the program of that name on one repository.
+type resticRunner struct {
 	repository Repository
 	access     admin.BackupAccess
 	env        []string // with the secrets: only the same user can read the variables of a process
@@ -78,7 +78,7 @@ func FindProgram(stored string) (string, error) {
 // no home directory. scheduled says that the run belongs to a schedule, or sets one.
 func newRestic(
 	r Repository, a admin.BackupAccess, cache string, scheduled bool, note func(string),
-) (_ *restic, err error) {
+) (_ *resticRunner, err error) {
 	a.Program, err = FindProgram(a.Program)
 	if err != nil {
 		return nil, err
@@ -86,16 +86,16 @@ func newRestic(
 	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, environment(a.Env, os.Environ(), scheduled),
 		[]string{"RESTIC_REPOSITORY=" + r.withLogin(a.Env), "RESTIC_PASSWORD=" + string(a.Password),
 			"RESTIC_PROGRESS_FPS=2"})
-	return &restic{repository: r, access: a, env: env, note: note, stallMax: stallMax, fullMax: fullMax}, nil
+	return &resticRunner{repository: r, access: a, env: env, note: note, stallMax: stallMax, fullMax: fullMax}, nil
 }
 
 // open checks that the repository exists, and that the secrets are right. It does not wait for all retries, because
 // newer versions also repeat requests after a missing bucket or a wrong key.
-func (t *restic) open(ctx context.Context) error {
+func (r *resticRunner) open(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, openWithin)
 	defer cancel()
 	var retries []string
-	once := *t
+	once := *r
 	once.note = func(retry string) {
 		if retries = append(retries, retry); len(retries) == openTries {
 			cancel()
@@ -105,13 +105,13 @@ func (t *restic) open(ctx context.Context) error {
 	if err != nil && len(retries) >= openTries {
 		_, answer, _ := strings.Cut(retries[openTries-1], retryText)
 		_, answer, _ = strings.Cut(answer, ": ")
-		return t.explain(1, "unable to open config file: "+answer, out)
+		return r.explain(1, "unable to open config file: "+answer, out)
 	}
 	return err
 }
 
-func (t *restic) create(ctx context.Context) error {
-	_, err := t.call(ctx, nil, nil, "init")
+func (r *resticRunner) create(ctx context.Context) error {
+	_, err := r.call(ctx, nil, nil, "init")
 	return err
 }
 
@@ -120,12 +120,12 @@ var errStalled = failed(causeStalled, cli.Hint(fault.New("restic", fault.Timeout
 
 // backUp copies the content of a directory. restic compares it with the last snapshot of the same host and path. The
 // summary may name a snapshot also after an error.
-func (t *restic) backUp(
+func (r *resticRunner) backUp(
 	ctx context.Context, dir *os.File, host string, progress func(admin.BackupProgress),
-) (summary, error) {
+) (resticSummary, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stall := time.AfterFunc(t.stallMax, func() { cancel(errStalled) })
+	stall := time.AfterFunc(r.stallMax, func() { cancel(errStalled) })
 	defer stall.Stop()
 
 	var last admin.BackupProgress
@@ -134,13 +134,13 @@ func (t *restic) backUp(
 		p.SecondsLeft = 0
 		if p != last {
 			last = p
-			stall.Reset(t.stallMax)
+			stall.Reset(r.stallMax)
 		}
 	}
 
-	backUp := func(target string) (*output, error) {
+	backUp := func(target string) (*resticOutput, error) {
 		args := []string{"backup", "--json", "--host=" + host, "--tag=dfs", target}
-		return t.callLocking(ctx, dir, watch, append(args, t.exclude...)...)
+		return r.callLocking(ctx, dir, watch, append(args, r.exclude...)...)
 	}
 
 	out, err := backUp(".")
@@ -159,62 +159,62 @@ func (t *restic) backUp(
 }
 
 // markIncomplete tags a snapshot, so that people do not take it for a good one when they restore.
-func (t *restic) markIncomplete(ctx context.Context, snapshot string) {
+func (r *resticRunner) markIncomplete(ctx context.Context, snapshot string) {
 	if snapshot == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), openWithin)
 	defer cancel()
-	if _, err := t.callLocking(ctx, nil, nil, "tag", "--add="+incompleteTag, "--", snapshot); err != nil {
-		t.note("the incomplete snapshot " + admin.Plain(snapshot) + " is in the repository, and could not be tagged")
+	if _, err := r.callLocking(ctx, nil, nil, "tag", "--add="+incompleteTag, "--", snapshot); err != nil {
+		r.note("the incomplete snapshot " + admin.Plain(snapshot) + " is in the repository, and could not be tagged")
 	}
 }
 
 // callLocking is call for a command that locks the repository. A killed restic leaves its lock. unlock removes only
 // locks whose process is dead, or has not renewed them for half an hour.
-func (t *restic) callLocking(
+func (r *resticRunner) callLocking(
 	ctx context.Context, dir *os.File, progress func(admin.BackupProgress), args ...string,
-) (*output, error) {
-	out, err := t.call(ctx, dir, progress, args...)
+) (*resticOutput, error) {
+	out, err := r.call(ctx, dir, progress, args...)
 	if causeOf(err) == causeLocked {
-		if _, err := t.call(ctx, nil, nil, "unlock"); err == nil {
-			return t.call(ctx, dir, progress, args...)
+		if _, err := r.call(ctx, nil, nil, "unlock"); err == nil {
+			return r.call(ctx, dir, progress, args...)
 		}
 	}
 	return out, err
 }
 
 // certificateFlags repeats the variables that restic ignores before 0.16.
-func (t *restic) certificateFlags() (flags []string) {
-	if files := valueOf(t.env, "RESTIC_CACERT"); files != "" {
+func (r *resticRunner) certificateFlags() (flags []string) {
+	if files := valueOf(r.env, "RESTIC_CACERT"); files != "" {
 		flags = append(flags, "--cacert="+files)
 	}
-	if file := valueOf(t.env, "RESTIC_TLS_CLIENT_CERT"); file != "" {
+	if file := valueOf(r.env, "RESTIC_TLS_CLIENT_CERT"); file != "" {
 		flags = append(flags, "--tls-client-cert="+file)
 	}
 	return flags
 }
 
 // call runs restic, in dir if that is not nil.
-func (t *restic) call(
+func (r *resticRunner) call(
 	ctx context.Context, dir *os.File, progress func(admin.BackupProgress), args ...string,
-) (*output, error) {
+) (*resticOutput, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	out := &output{progress: progress, note: t.note, hide: withoutSecrets(t.env),
-		full: fullWatch{after: t.fullMax, end: cancel}}
-	stdout := &lines{each: out.readMessage}
-	stderr := &lines{each: out.readError}
+	out := &resticOutput{progress: progress, note: r.note, hide: withoutSecrets(r.env),
+		full: diskFullWatchdog{after: r.fullMax, end: cancel}}
+	stdout := &lineWriter{each: out.readMessage}
+	stderr := &lineWriter{each: out.readError}
 
-	c := exec.CommandContext(ctx, t.access.Program, append(t.certificateFlags(), args...)...)
-	c.Env = slices.Clone(t.env)
+	c := exec.CommandContext(ctx, r.access.Program, append(r.certificateFlags(), args...)...)
+	c.Env = slices.Clone(r.env)
 	c.Stdout = stdout
 	c.Stderr = stderr
-	if t.input != nil {
-		c.Stdin = bytes.NewReader(t.input)
+	if r.input != nil {
+		c.Stdin = bytes.NewReader(r.input)
 	}
-	if t.raw != nil {
-		c.Stdout = t.raw
+	if r.raw != nil {
+		c.Stdout = r.raw
 	}
 	if dir != nil {
 		c.Dir = mounttab.PathOfOpen(dir)
@@ -222,13 +222,13 @@ func (t *restic) call(
 	}
 
 	c.WaitDelay = endWithin
-	c.SysProcAttr = endWithParent(t.beside != nil)
+	c.SysProcAttr = endWithParent(r.beside != nil)
 	if runtime.GOOS != "windows" {
 		c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
 	}
 
 	runtime.LockOSThread() // the kernel signals restic when the thread that started it ends
-	err := t.run(ctx, c)
+	err := r.run(ctx, c)
 	runtime.UnlockOSThread()
 
 	stdout.flush()
@@ -239,17 +239,17 @@ func (t *restic) call(
 	case err == nil, errors.Is(err, exec.ErrWaitDelay) && ctx.Err() == nil: // ssh may keep the pipes open
 		return out, nil
 	case endedAsFull:
-		return out, t.explain(1, out.full.refusal, out)
+		return out, r.explain(1, out.full.refusal, out)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return out, failed(causeOpen, cli.Hint(fault.New("restic", fault.Timeout, "%s does not answer", t.repository),
+		return out, failed(causeOpen, cli.Hint(fault.New("restic", fault.Timeout, "%s does not answer", r.repository),
 			"check the address and the network"))
 	case errors.As(err, &exit):
-		return out, t.explain(exit.ExitCode(), cmp.Or(out.lastWords(), exit.String()), out)
+		return out, r.explain(exit.ExitCode(), cmp.Or(out.lastWords(), exit.String()), out)
 	}
 	return out, failed(causeProgram, fault.Because("start restic", fault.Other, err))
 }
 
-func (t *restic) run(ctx context.Context, c *exec.Cmd) error {
+func (r *resticRunner) run(ctx context.Context, c *exec.Cmd) error {
 	if err := c.Start(); err != nil {
 		return err
 	}
@@ -257,14 +257,14 @@ func (t *restic) run(ctx context.Context, c *exec.Cmd) error {
 	var beside sync.WaitGroup
 	defer beside.Wait()
 	defer cancel()
-	if t.beside != nil {
-		beside.Go(func() { t.beside(ctx, c.Process) })
+	if r.beside != nil {
+		beside.Go(func() { r.beside(ctx, c.Process) })
 	}
 	return c.Wait()
 }
 
 // explain returns the error for an exit code and the last messages of restic.
-func (t *restic) explain(code int, words string, out *output) error {
+func (r *resticRunner) explain(code int, words string, out *resticOutput) error {
 	has := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(words, s) })
 	}
@@ -273,7 +273,7 @@ func (t *restic) explain(code int, words string, out *output) error {
 	}
 
 	full := fullText.MatchString(words)
-	cache := valueOf(t.env, "RESTIC_CACHE_DIR")
+	cache := valueOf(r.env, "RESTIC_CACHE_DIR")
 	unopened := has("unable to open config file", "unable to open repository", "create repository at")
 	switch {
 	case code == exitIncomplete:
@@ -283,7 +283,7 @@ func (t *restic) explain(code int, words string, out *output) error {
 				"replace or remove the damaged ones, which dfsctl fsck finds"))
 	case code == exitPassword || has("wrong password"):
 		return failed(causePassword, cli.Hint(fault.New("backup", fault.Permission, "the password does not open %s",
-			t.repository), "give the password with which the repository was created"))
+			r.repository), "give the password with which the repository was created"))
 	case code == exitLocked || has("already locked"):
 		return because(causeLocked, fault.Busy, "wait until the other restic has ended; if none runs, restic unlock")
 	case full && has("restic-temp-pack-", "restic-check-cache-"):
@@ -294,8 +294,8 @@ func (t *restic) explain(code int, words string, out *output) error {
 		return because(causeFull, fault.NoSpace, "make room there; restic forget --prune removes old backups")
 	// Old versions also ask whether there is a repository after a refusal or a failure of the network.
 	case code == exitMissing || (has("unable to open config file") && has(missingTexts...)):
-		return t.repository.errMissing("")
-	case unopened && strings.HasPrefix(string(t.repository), "sftp:"):
+		return r.repository.errMissing("")
+	case unopened && strings.HasPrefix(string(r.repository), "sftp:"):
 		return because(causeOpen, fault.Other, "check the address; a schedule needs an SSH key without a passphrase")
 	case unopened:
 		return because(causeOpen, fault.Other, "check the address, the rights, and keys such as AWS_ACCESS_KEY_ID")

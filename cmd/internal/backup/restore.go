@@ -42,8 +42,8 @@ type RestoreJob struct {
 	Ask func(ctx context.Context, question string) (string, error) // nil: there is no terminal
 }
 
-// Restored describes a complete restore.
-type Restored struct {
+// RestoreResult describes a complete restore.
+type RestoreResult struct {
 	Schema       int                 `json:"schema"`
 	Path         admin.Path          `json:"path"`
 	Snapshot     string              `json:"restic_snapshot"`
@@ -52,35 +52,35 @@ type Restored struct {
 	EverySeconds float64             `json:"every_seconds"` // of the backup's own schedule, which is not started
 	Files        int64               `json:"files"`
 	Bytes        int64               `json:"bytes"`
-	Owners       []Mapped            `json:"owners,omitempty"`
+	Owners       []MappedOwner       `json:"owners,omitempty"`
 
 	Options
 }
 
-// restoration is the state of one restore.
-type restoration struct {
+// restoreRun is the state of one restore.
+type restoreRun struct {
 	RestoreJob
-	settings
+	savedSettings
 	self     admin.SelfStatus
 	drive    string // its id
 	sameRun  bool   // the settings and the files are from one run
 	resumed  string // the snapshot of an interrupted restore in the directory, see markedSnapshot
 	failures int    // of settings
 
-	mapping *mapping // nil: the backup has no names
-	missing *missing // nil: all files are restored
+	mapping *ownerMapping // nil: the backup has no names
+	missing *missingFiles // nil: all files are restored
 
 	// Only without root:
 	groups     map[string]int // of the backup's paths; restic sets none unless it can set the owner too
 	unreadable bool           // a mode keeps the owner from reading a file
 }
 
-func newRestoration(j RestoreJob, st admin.Status) *restoration {
-	return &restoration{RestoreJob: j, self: st.Self, drive: st.Cluster.ID, groups: map[string]int{}}
+func newRestoration(j RestoreJob, st admin.Status) *restoreRun {
+	return &restoreRun{RestoreJob: j, self: st.Self, drive: st.Cluster.ID, groups: map[string]int{}}
 }
 
 // Restore copies the files and the settings of a backup into a drive. It only reads the repository.
-func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
+func Restore(ctx context.Context, j RestoreJob) (doc RestoreResult, err error) {
 	if j.Confirm && j.Ask == nil {
 		return doc, fault.New(opRestore, fault.Invalid, "--confirm needs a terminal")
 	}
@@ -109,20 +109,20 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 		return doc, err
 	}
 
-	sum := cmp.Or(files.Size, &size{})
+	sum := cmp.Or(files.Size, &runSize{})
 	if j.MissingFrom == "" {
 		err = r.restore(ctx, tool, files)
 	} else if err = r.restoreMissing(ctx, tool, files); err == nil {
-		sum = &r.missing.size
+		sum = &r.missing.runSize
 	}
 
-	return Restored{Schema: admin.Schema, Path: admin.Path(j.Dir), Snapshot: files.ID, Taken: files.Time,
+	return RestoreResult{Schema: admin.Schema, Path: admin.Path(j.Dir), Snapshot: files.ID, Taken: files.Time,
 		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds,
-		Files: sum.Files, Bytes: sum.Bytes, Owners: cmp.Or(r.mapping, &mapping{}).rows, Options: r.Options}, err
+		Files: sum.Files, Bytes: sum.Bytes, Owners: cmp.Or(r.mapping, &ownerMapping{}).rows, Options: r.Options}, err
 }
 
 // restore decides on the owners, and fills the directory.
-func (r *restoration) restore(ctx context.Context, tool *restic, files saved) error {
+func (r *restoreRun) restore(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
 	if r.missing != nil {
 		if err := r.checkRoom(ctx); err != nil {
 			return err
@@ -140,7 +140,7 @@ func (r *restoration) restore(ctx context.Context, tool *restic, files saved) er
 }
 
 // checkTarget returns an error unless the drive serves, and the directory is missing or empty, or has a mark.
-func (r *restoration) checkTarget() error {
+func (r *restoreRun) checkTarget() error {
 	if !r.self.Ready {
 		return cli.Hint(fault.New(opRestore, fault.Unreachable, "the mount does not serve: %s", r.self.Reason),
 			"dfsctl wait ready")
@@ -162,10 +162,10 @@ func (r *restoration) checkTarget() error {
 		cli.Printable(r.target())), "give a new or empty directory")
 }
 
-func (r *restoration) target() string { return filepath.Join(r.self.Mount, r.Dir) }
+func (r *restoreRun) target() string { return filepath.Join(r.self.Mount, r.Dir) }
 
 // command returns the arguments of dfsctl for this restore.
-func (r *restoration) command(files saved) string {
+func (r *restoreRun) command(files resticSnapshot) string {
 	text := fmt.Sprintf("backup restore %s --from %s --snapshot %.8s", cli.Quoted(r.target()),
 		cli.Quoted(string(r.Repository)), files.ID)
 	if r.MissingFrom != "" {
@@ -175,7 +175,7 @@ func (r *restoration) command(files saved) string {
 }
 
 // find opens the repository, chooses the files, and reads their settings.
-func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err error) {
+func (r *restoreRun) find(ctx context.Context) (tool *resticRunner, files resticSnapshot, err error) {
 	if err := r.Repository.checkPresent(); err != nil {
 		return nil, files, err
 	}
@@ -188,15 +188,15 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 		err = tool.open(ctx)
 	}
 
-	var all []saved
+	var all []resticSnapshot
 	if err == nil {
 		err = tool.read(ctx, &all, "snapshots")
 	}
 	if err == nil {
-		if slices.ContainsFunc(all, func(s saved) bool { return s.backup() != all[0].backup() }) {
+		if slices.ContainsFunc(all, func(s resticSnapshot) bool { return s.backup() != all[0].backup() }) {
 			tool.readSources(ctx, all, "")
 		}
-		files, err = r.choose(ctx, all, func(s *saved) { tool.measure(ctx, s) })
+		files, err = r.choose(ctx, all, func(s *resticSnapshot) { tool.measure(ctx, s) })
 	}
 	if err != nil {
 		return nil, files, err
@@ -211,7 +211,7 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 		}
 	}
 
-	r.settings, r.sameRun, err = tool.settingsOf(ctx, all, files)
+	r.savedSettings, r.sameRun, err = tool.settingsOf(ctx, all, files)
 	switch {
 	case err != nil:
 		err = cli.Hint(fault.Wrap("the settings of the backup cannot be read", fault.Plain(err)),
@@ -227,7 +227,7 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 // fill does the work. Until it is complete, the directory is closed to other users: they must not see files that the
 // top's mode protects, nor lay links for restic. Layouts come first, so that files are stored in the right way. Quotas
 // come last, because a directory may have been over its limit.
-func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error {
+func (r *restoreRun) fill(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
 	unlock, err := r.lock()
 	if err != nil {
 		return err
@@ -290,7 +290,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 }
 
 // claim closes the directory to other users, and checks that it is still empty.
-func (r *restoration) claim(dir *os.File) error {
+func (r *restoreRun) claim(dir *os.File) error {
 	err := cmp.Or(closeToOthers(dir), r.checkTarget())
 	if err == nil && r.resumed != "" {
 		return fault.New(opRestore, fault.NotEmpty, "another restore has begun in %s", cli.Printable(r.target()))
@@ -302,7 +302,7 @@ func (r *restoration) claim(dir *os.File) error {
 }
 
 // checkResumed returns an error unless the interrupted restore can go on with these files.
-func (r *restoration) checkResumed(ctx context.Context, files saved) error {
+func (r *restoreRun) checkResumed(ctx context.Context, files resticSnapshot) error {
 	if !strings.HasPrefix(files.ID, r.resumed) {
 		return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has a part of the snapshot %s",
 			cli.Printable(r.target()), r.resumed), "leave --snapshot out, or give a new or empty directory")
@@ -316,7 +316,7 @@ func (r *restoration) checkResumed(ctx context.Context, files saved) error {
 }
 
 // putFiles does the part of the work that needs the mark.
-func (r *restoration) putFiles(ctx context.Context, tool *restic, files saved) error {
+func (r *restoreRun) putFiles(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
 	if r.resumed != "" {
 		r.Note("resuming the interrupted restore; a restic older than 0.17 fetches the finished files again")
 		if err := reopenRemains(r.target()); err != nil {
@@ -346,7 +346,7 @@ func (r *restoration) putFiles(ctx context.Context, tool *restic, files saved) e
 }
 
 // lock keeps a second restore from finding the same directory empty.
-func (r *restoration) lock() (unlock func(), err error) {
+func (r *restoreRun) lock() (unlock func(), err error) {
 	if err := os.MkdirAll(folderOf(r.Client), 0o700); err != nil {
 		return nil, fault.Because(opRestore, fault.Other, err)
 	}
@@ -360,7 +360,7 @@ func (r *restoration) lock() (unlock func(), err error) {
 }
 
 // copyFiles runs restic. The progress comes from the mount, because restic reports none before 0.16.
-func (r *restoration) copyFiles(ctx context.Context, tool *restic, files saved) error {
+func (r *restoreRun) copyFiles(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var reporter sync.WaitGroup
 	defer reporter.Wait()

@@ -21,13 +21,13 @@ const (
 	typedIDMin = 4               // characters, so that the number of a line is not taken for an id
 )
 
-// size is that of the regular files in a run.
-type size struct {
+// runSize is that of the regular files in a run.
+type runSize struct {
 	Files int64 `json:"total_files_processed"`
 	Bytes int64 `json:"total_bytes_processed"`
 }
 
-func (s *size) String() string {
+func (s *runSize) String() string {
 	if s == nil {
 		return "unknown size"
 	}
@@ -35,12 +35,12 @@ func (s *size) String() string {
 }
 
 // halfOf reports whether s is known to have at most half of the files of an earlier run.
-func (s *size) halfOf(earlier *size) bool {
+func (s *runSize) halfOf(earlier *runSize) bool {
 	return s != nil && earlier != nil && earlier.Files > 0 && s.Files <= earlier.Files/2
 }
 
-// entry is a line of `restic ls`.
-type entry struct {
+// resticEntry is a line of `restic ls`.
+type resticEntry struct {
 	Type, Path string
 	UID, GID   int
 	Mode       fs.FileMode
@@ -53,10 +53,10 @@ type entry struct {
 func asListed(path string) string { return string([]rune(path)) }
 
 // list visits all entries of a snapshot, or those of some directories.
-func (t *restic) list(ctx context.Context, visit func(entry), id string, dirs ...string) error {
-	once := *t
-	once.raw = &lines{each: func(line []byte) {
-		var e entry
+func (r *resticRunner) list(ctx context.Context, visit func(resticEntry), id string, dirs ...string) error {
+	once := *r
+	once.raw = &lineWriter{each: func(line []byte) {
+		var e resticEntry
 		if json.Unmarshal(line, &e) == nil && e.Type != "" {
 			visit(e)
 		}
@@ -66,9 +66,9 @@ func (t *restic) list(ctx context.Context, visit func(entry), id string, dirs ..
 }
 
 // measure sets the size of a run. That of a damaged run stays unknown, because the damage must not stop a restore.
-func (t *restic) measure(ctx context.Context, s *saved) {
-	var sum size
-	count := func(e entry) {
+func (r *resticRunner) measure(ctx context.Context, s *resticSnapshot) {
+	var sum runSize
+	count := func(e resticEntry) {
 		if e.Type == "file" {
 			sum.Files = sum.Files + 1
 			sum.Bytes = sum.Bytes + e.Size
@@ -77,17 +77,17 @@ func (t *restic) measure(ctx context.Context, s *saved) {
 	if s.Size != nil {
 		return
 	}
-	if err := t.list(ctx, count, s.ID); err == nil {
+	if err := r.list(ctx, count, s.ID); err == nil {
 		s.Size = &sum
 	} else if ctx.Err() == nil {
-		t.note(fmt.Sprintf("the files of the run %.8s cannot be counted: %s", s.ID, fault.Text(err)))
+		r.note(fmt.Sprintf("the files of the run %.8s cannot be counted: %s", s.ID, fault.Text(err)))
 	}
 }
 
 // candidates returns the snapshots of files whose ids begin with id, or without one all complete runs. The newest is
 // the first.
-func candidates(all []saved, id string) []saved {
-	all = slices.DeleteFunc(slices.Clone(all), func(s saved) bool {
+func candidates(all []resticSnapshot, id string) []resticSnapshot {
+	all = slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool {
 		complete := s.tagged("dfs") && !s.tagged(incompleteTag)
 		return s.tagged(settingsTag) || !strings.HasPrefix(s.ID, id) || (id == "" && !complete)
 	})
@@ -95,11 +95,11 @@ func candidates(all []saved, id string) []saved {
 	return all
 }
 
-func newestFirst(a, b saved) int { return b.Time.Compare(a.Time) }
+func newestFirst(a, b resticSnapshot) int { return b.Time.Compare(a.Time) }
 
 // sample measures and returns some runs of one backup: the recent ones, older ones at doubling distances, the oldest,
 // and the last one before a loss. lost says that the newest has at most half the files of another.
-func sample(runs []saved, measure func(*saved)) (some []saved, lost bool) {
+func sample(runs []resticSnapshot, measure func(*resticSnapshot)) (some []resticSnapshot, lost bool) {
 	larger := func(i int) bool {
 		measure(&runs[i])
 		some = append(some, runs[i])
@@ -125,8 +125,10 @@ func sample(runs []saved, measure func(*saved)) (some []saved, lost bool) {
 }
 
 // compare returns the runs to choose from, and a reason if the first one may be the wrong one.
-func compare(runs []saved, now time.Time, measure func(*saved)) (shown []saved, doubt string) {
-	byBackup := map[string][]saved{}
+func compare(
+	runs []resticSnapshot, now time.Time, measure func(*resticSnapshot),
+) (shown []resticSnapshot, doubt string) {
+	byBackup := map[string][]resticSnapshot{}
 	for _, s := range runs {
 		b := cmp.Or(s.source, s.backup(), strings.Join(s.Paths, " "))
 		byBackup[b] = append(byBackup[b], s)
@@ -157,11 +159,13 @@ func compare(runs []saved, now time.Time, measure func(*saved)) (shown []saved, 
 }
 
 // choose returns the run to restore. If that is in doubt, it lists runs, and asks or fails.
-func (r *restoration) choose(ctx context.Context, all []saved, measure func(*saved)) (saved, error) {
+func (r *restoreRun) choose(
+	ctx context.Context, all []resticSnapshot, measure func(*resticSnapshot),
+) (resticSnapshot, error) {
 	id := cmp.Or(r.RestoreJob.Snapshot, r.resumed)
 	runs := candidates(all, id)
 	if len(runs) == 0 {
-		return saved{}, cli.Hint(fault.New(opRestore, fault.NotExist, "the repository has no %s",
+		return resticSnapshot{}, cli.Hint(fault.New(opRestore, fault.NotExist, "the repository has no %s",
 			cmp.Or(cli.Printable(id), "complete backup")), "--snapshot with an id that restic snapshots lists")
 	}
 
@@ -181,13 +185,14 @@ func (r *restoration) choose(ctx context.Context, all []saved, measure func(*sav
 	}
 
 	if r.Ask == nil {
-		return saved{}, cli.Hint(fault.New(opRestore, fault.Invalid, "%s", doubt), "choose one with --snapshot ID")
+		return resticSnapshot{}, cli.Hint(fault.New(opRestore, fault.Invalid, "%s", doubt),
+			"choose one with --snapshot ID")
 	}
 	r.Note(doubt)
 	for {
 		id, err := r.Ask(ctx, "Which run should be restored? Type its id:")
 		if err != nil {
-			return saved{}, err
+			return resticSnapshot{}, err
 		}
 		if runs = candidates(all, id); len(id) >= typedIDMin && len(runs) == 1 {
 			measure(&runs[0])

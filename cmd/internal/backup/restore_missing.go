@@ -20,7 +20,7 @@ import (
 )
 
 // restoreMissing is restore for a job with MissingFrom.
-func (r *restoration) restoreMissing(ctx context.Context, tool *restic, files saved) error {
+func (r *restoreRun) restoreMissing(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
 	if within(r.MissingFrom, r.Dir) {
 		return cli.Hint(fault.New(opRestore, fault.Invalid, "the missing files need a folder of their own"),
 			"give a new directory")
@@ -39,7 +39,7 @@ func (r *restoration) restoreMissing(ctx context.Context, tool *restic, files sa
 }
 
 // checkCompared refuses a MissingFrom above or below the directory of the run, in which all files would seem missing.
-func (r *restoration) checkCompared(files saved) error {
+func (r *restoreRun) checkCompared(files resticSnapshot) error {
 	dir := files.dirIn(r.drive, r.Source)
 	nested := within(dir, r.MissingFrom) != within(r.MissingFrom, dir)
 	if dir == "" || !nested {
@@ -52,7 +52,9 @@ func (r *restoration) checkCompared(files saved) error {
 
 // planMissing limits the restore to the files that MissingFrom lacks, and names their size. It reports whether there
 // is work to do.
-func (r *restoration) planMissing(ctx context.Context, tool *restic, files saved, d damage) (_ bool, err error) {
+func (r *restoreRun) planMissing(
+	ctx context.Context, tool *resticRunner, files resticSnapshot, d damagedFiles,
+) (_ bool, err error) {
 	top := filepath.Join(r.self.Mount, r.MissingFrom)
 	r.Note("comparing the backup with " + cli.Printable(top))
 	r.missing, err = tool.findMissing(ctx, files.ID, top, d)
@@ -73,7 +75,7 @@ func (r *restoration) planMissing(ctx context.Context, tool *restic, files saved
 	}
 
 	r.Note(fmt.Sprintf("The backup of %s has %s, that the drive lacks, has in another version, or cannot read:",
-		taken, &r.missing.size))
+		taken, &r.missing.runSize))
 	for _, name := range r.missing.examples {
 		r.Note("  " + cli.Printable(filepath.Join(top, name)))
 	}
@@ -84,7 +86,7 @@ func (r *restoration) planMissing(ctx context.Context, tool *restic, files saved
 }
 
 // guardTop closes the new folder to the users whom only the parents of MissingFrom keep out.
-func (r *restoration) guardTop() {
+func (r *restoreRun) guardTop() {
 	if r.Top == nil {
 		return
 	}
@@ -103,21 +105,21 @@ func (r *restoration) guardTop() {
 }
 
 // attributesAt describes a directory of the drive. One that cannot be examined lets nobody in.
-func (r *restoration) attributesAt(dir string) attributes {
+func (r *restoreRun) attributesAt(dir string) dirAttributes {
 	f, _, err := mounttab.OpenInDrive(r.self.Mount, dir, false)
 	if err != nil {
-		return attributes{}
+		return dirAttributes{}
 	}
 	defer f.Close()
 	a, err := attributesOf(f)
 	if err != nil || a == nil {
-		return attributes{}
+		return dirAttributes{}
 	}
 	return *a
 }
 
 // agreesToMissing asks whether the missing files should be restored.
-func (r *restoration) agreesToMissing(ctx context.Context) (bool, error) {
+func (r *restoreRun) agreesToMissing(ctx context.Context) (bool, error) {
 	r.Note("They would go into the new folder " + cli.Printable(r.target()) + ". Nothing is overwritten.")
 	for {
 		text, err := r.Ask(ctx, "Restore them? [yes]")
@@ -131,7 +133,7 @@ func (r *restoration) agreesToMissing(ctx context.Context) (bool, error) {
 }
 
 // checkRoom keeps the missing files from filling a drive that is in use.
-func (r *restoration) checkRoom(ctx context.Context) error {
+func (r *restoreRun) checkRoom(ctx context.Context) error {
 	st, err := r.Client.Status(ctx)
 	if err != nil || st.Space == nil || r.resumed != "" || r.missing.Bytes <= st.Space.FreeBytes {
 		return err

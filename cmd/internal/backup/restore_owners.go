@@ -16,13 +16,13 @@ import (
 )
 
 // confirmOwners shows who would get the top of a run, and asks if that is wanted.
-func (r *restoration) confirmOwners(ctx context.Context, tool *restic, files saved) error {
-	var top []entry
+func (r *restoreRun) confirmOwners(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
+	var top []resticEntry
 	if r.Top != nil {
-		top = append(top, entry{Type: "dir", UID: r.Top.UID, GID: r.Top.GID, Mode: fs.FileMode(r.Top.Mode)})
+		top = append(top, resticEntry{Type: "dir", UID: r.Top.UID, GID: r.Top.GID, Mode: fs.FileMode(r.Top.Mode)})
 	}
 	if !r.Empty || !r.sameRun {
-		add := func(e entry) {
+		add := func(e resticEntry) {
 			e.UID, e.GID = int(r.mapping.number(userOf(e.UID))), int(r.mapping.number(groupOf(e.GID)))
 			top = append(top, e)
 		}
@@ -60,7 +60,7 @@ func (r *restoration) confirmOwners(ctx context.Context, tool *restic, files sav
 }
 
 // ownersText has a line for each folder, and for one file of each owner.
-func (r *restoration) ownersText(top []entry) string {
+func (r *restoreRun) ownersText(top []resticEntry) string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	seen := map[[2]int]bool{}

@@ -23,15 +23,15 @@ import (
 const unknownGroup = -1 // chown leaves the group as it is
 
 // planOwners decides on the mapping, translates the settings, and shows the result. It changes nothing on the drive.
-func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved) error {
+func (r *restoreRun) planOwners(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
 	root := os.Geteuid() == 0
 	if (r.People == nil && root) || !hasOwners {
 		return nil
 	}
 
-	owners := map[owner]bool{}
+	owners := map[ownerID]bool{}
 	// Damage must not stop a restore. The owners that this list lacks are added when their files are met.
-	_ = tool.list(ctx, func(e entry) {
+	_ = tool.list(ctx, func(e resticEntry) {
 		owners[userOf(e.UID)], owners[groupOf(e.GID)] = true, true
 		if root {
 			return
@@ -54,7 +54,7 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 	m := newMapping(r.People, slices.Collect(maps.Keys(owners)), here, files.isOfDrive(r.drive, r.Source))
 	for _, d := range r.Directories {
 		if d.SharedBy != nil {
-			*d.SharedBy = m.number(owner{people.Group, *d.SharedBy})
+			*d.SharedBy = m.number(ownerID{people.Group, *d.SharedBy})
 		}
 	}
 	if top := r.Top; top != nil {
@@ -76,8 +76,8 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 }
 
 // putOwners must follow a complete run of restic, which gives all files the backup's numbers again.
-func (r *restoration) putOwners(ctx context.Context) error {
-	m := cmp.Or(r.mapping, &mapping{})
+func (r *restoreRun) putOwners(ctx context.Context) error {
+	m := cmp.Or(r.mapping, &ownerMapping{})
 	if (r.mapping == nil && os.Geteuid() == 0) || !hasOwners {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (r *restoration) putOwners(ctx context.Context) error {
 }
 
 // warnOfOwners returns err. After an error it warns those who might open the incomplete result.
-func (r *restoration) warnOfOwners(err error) error {
+func (r *restoreRun) warnOfOwners(err error) error {
 	if err != nil && r.mapping != nil && r.mapping.changesNumbers() {
 		r.Note("until the restore is complete, files may belong to the wrong people")
 	}
@@ -118,7 +118,7 @@ func (r *restoration) warnOfOwners(err error) error {
 }
 
 // changedACLs returns those ACLs among the attributes that a translation changes.
-func changedACLs(xattrs map[string][]byte, number func(owner) uint32) (map[string][]byte, error) {
+func changedACLs(xattrs map[string][]byte, number func(ownerID) uint32) (map[string][]byte, error) {
 	changed := map[string][]byte{}
 	for name, value := range xattrs {
 		if !meta.IsACL(name) {
@@ -128,8 +128,8 @@ func changedACLs(xattrs map[string][]byte, number func(owner) uint32) (map[strin
 		if err != nil {
 			return nil, err
 		}
-		user := func(n uint32) uint32 { return number(owner{people.User, n}) }
-		group := func(n uint32) uint32 { return number(owner{people.Group, n}) }
+		user := func(n uint32) uint32 { return number(ownerID{people.User, n}) }
+		group := func(n uint32) uint32 { return number(ownerID{people.Group, n}) }
 		if translated := list.Renumber(user, group).Append(nil); !bytes.Equal(translated, value) {
 			changed[name] = translated
 		}
@@ -137,7 +137,7 @@ func changedACLs(xattrs map[string][]byte, number func(owner) uint32) (map[strin
 	return changed, nil
 }
 
-func (m *mapping) text(rows []Mapped) string {
+func (m *ownerMapping) text(rows []MappedOwner) string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, "  NAME\tBACKUP\tHERE")
@@ -150,7 +150,7 @@ func (m *mapping) text(rows []Mapped) string {
 			fmt.Fprint(table, " (unused: somebody here has the old number)")
 		case row.Reason == absent:
 			fmt.Fprint(table, " (unused: no account here)")
-		case m.here.nameOf(owner{row.Kind, row.To}) == "":
+		case m.here.nameOf(ownerID{row.Kind, row.To}) == "":
 			fmt.Fprint(table, " (no account here)")
 		}
 	}

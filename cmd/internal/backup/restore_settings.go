@@ -15,7 +15,7 @@ import (
 )
 
 // keepChosen drops those settings of the top for which somebody has already chosen another value than the default.
-func (r *restoration) keepChosen(ctx context.Context) error {
+func (r *restoreRun) keepChosen(ctx context.Context) error {
 	if len(r.Directories) == 0 || r.Directories[0].Path != "." {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (r *restoration) keepChosen(ctx context.Context) error {
 
 // dropExcluded drops the settings of directories that the run has left out, because nothing would give these their
 // owners. A damaged run keeps all its settings.
-func (r *restoration) dropExcluded(ctx context.Context, tool *restic, files saved) {
+func (r *restoreRun) dropExcluded(ctx context.Context, tool *resticRunner, files resticSnapshot) {
 	if len(r.Exclude) == 0 {
 		return
 	}
@@ -61,14 +61,14 @@ func (r *restoration) dropExcluded(ctx context.Context, tool *restic, files save
 	for _, d := range r.Directories {
 		absent[listed(d)] = d.Path != "."
 	}
-	if tool.list(ctx, func(e entry) { delete(absent, e.Path) }, files.ID) == nil {
+	if tool.list(ctx, func(e resticEntry) { delete(absent, e.Path) }, files.ID) == nil {
 		r.Directories = slices.DeleteFunc(r.Directories, func(d admin.DirSettings) bool { return absent[listed(d)] })
 	}
 }
 
 // putLayouts sets the layouts. If the settings belong to the files, it creates their directories. Otherwise the files
 // are there already, and it drops the settings of directories that are not among them.
-func (r *restoration) putLayouts(ctx context.Context) {
+func (r *restoreRun) putLayouts(ctx context.Context) {
 	r.Directories = slices.DeleteFunc(r.Directories, func(d admin.DirSettings) bool {
 		if ctx.Err() != nil {
 			return true
@@ -90,7 +90,7 @@ func (r *restoration) putLayouts(ctx context.Context) {
 }
 
 // putLayout sets one layout. The layouts above must have spread before, or they could later replace this one.
-func (r *restoration) putLayout(ctx context.Context, at, text string) error {
+func (r *restoreRun) putLayout(ctx context.Context, at, text string) error {
 	want, err := placement.ParseLayout(text)
 	if err == nil {
 		_, err = r.Client.TreeSettings(ctx, at, true)
@@ -113,7 +113,7 @@ func (r *restoration) putLayout(ctx context.Context, at, text string) error {
 }
 
 // putLimits sets trash times, quotas and schedules. Exclusions come first, because a schedule begins at once.
-func (r *restoration) putLimits(ctx context.Context) {
+func (r *restoreRun) putLimits(ctx context.Context) {
 	for _, d := range r.Directories {
 		at := path.Join(r.Dir, string(d.Path))
 		if d.Excluded && at != "/" && ctx.Err() == nil {
@@ -143,7 +143,7 @@ func (r *restoration) putLimits(ctx context.Context) {
 }
 
 // putSharing declares the shared folders. It opens no file that was private in the backup.
-func (r *restoration) putSharing(ctx context.Context) {
+func (r *restoreRun) putSharing(ctx context.Context) {
 	for _, d := range r.Directories {
 		if d.SharedBy == nil {
 			continue
@@ -157,7 +157,7 @@ func (r *restoration) putSharing(ctx context.Context) {
 }
 
 // noteFailure reports err, unless it is nil. The files matter more than a setting, so the restore goes on.
-func (r *restoration) noteFailure(dir admin.Path, setting string, err error) {
+func (r *restoreRun) noteFailure(dir admin.Path, setting string, err error) {
 	if err != nil {
 		r.failures++
 		r.Note(cli.Printable(path.Join(r.target(), string(dir))) + " did not get " + setting + ": " + fault.Text(err))

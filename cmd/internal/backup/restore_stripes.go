@@ -23,7 +23,7 @@ const (
 )
 
 // striped reports whether a layout in the directory has parity, or may have.
-func (r *restoration) striped(ctx context.Context) bool {
+func (r *restoreRun) striped(ctx context.Context) bool {
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	return err != nil || slices.ContainsFunc(tree.Directories, func(d admin.DirSettings) bool {
 		w, err := placement.ParseLayout(d.Layout)
@@ -32,7 +32,7 @@ func (r *restoration) striped(ctx context.Context) bool {
 }
 
 // convertInRounds accompanies restic until ctx ends.
-func (r *restoration) convertInRounds(ctx context.Context, restic *os.Process, note func(string)) {
+func (r *restoreRun) convertInRounds(ctx context.Context, restic *os.Process, note func(string)) {
 	for r.awaitRound(ctx) {
 		resume := pause(restic)
 		r.makeRoom(ctx, note)
@@ -41,7 +41,7 @@ func (r *restoration) convertInRounds(ctx context.Context, restic *os.Process, n
 }
 
 // awaitRound waits until the mount has written a round. It returns false if ctx has ended.
-func (r *restoration) awaitRound(ctx context.Context) bool {
+func (r *restoreRun) awaitRound(ctx context.Context) bool {
 	var begin, end uint64
 	for wait := time.Duration(0); clock.Sleep(ctx, wait) && ctx.Err() == nil; {
 		st, err := r.Client.Status(ctx)
@@ -66,7 +66,7 @@ func (r *restoration) awaitRound(ctx context.Context) bool {
 }
 
 // makeRoom converts the restored files, and waits for the room. Errors are only noted: the rest may fit anyway.
-func (r *restoration) makeRoom(ctx context.Context, note func(string)) {
+func (r *restoreRun) makeRoom(ctx context.Context, note func(string)) {
 	note("converting the restored files to stripes, to make room for the rest")
 	c, err := r.Client.ApplyLayouts(ctx, r.Dir)
 	for err == nil && c.Running && clock.Sleep(ctx, time.Second/4) {

@@ -15,17 +15,17 @@ import (
 // emptyDepth is the number of levels of empty folders that a restore may replace, as in .Trash/1000/files.
 const emptyDepth = 3
 
-// Content says whether a directory can take a restore.
-type Content int
+// TargetContent says whether a directory can take a restore.
+type TargetContent int
 
 const (
-	SomeFiles  Content = iota // also if a part cannot be read
-	NoFiles                   // at most empty folders, such as those of `dfsd setup`
-	Unfinished                // an interrupted restore, which is still closed to other users
+	SomeFiles  TargetContent = iota // also if a part cannot be read
+	NoFiles                         // at most empty folders, such as those of `dfsd setup`
+	Unfinished                      // an interrupted restore, which is still closed to other users
 )
 
 // ContentOf looks into a directory.
-func ContentOf(dir string) Content {
+func ContentOf(dir string) TargetContent {
 	entries, _ := os.ReadDir(dir) // onlyFolders meets the same error
 	if top, err := os.Stat(dir); err == nil && closedToOthers(top) && markedSnapshot(entries) != "" {
 		return Unfinished

@@ -29,8 +29,8 @@ const (
 	causeKept   = "the repository refuses to remove runs"
 )
 
-// record is a complete run of a schedule. Retention removes only snapshots that a record names.
-type record struct {
+// runRecord is a complete run of a schedule. Retention removes only snapshots that a record names.
+type runRecord struct {
 	Snapshot string `json:"snapshot"` // old versions of restic give only the beginning of an id
 	Settings string `json:"settings"`
 	Files    int64  `json:"files"`
@@ -39,7 +39,7 @@ type record struct {
 }
 
 // halved reports whether a run has at most half the size of an earlier one, and nobody has accepted that.
-func halved(runs []record) (found bool) {
+func halved(runs []runRecord) (found bool) {
 	var files, bytes int64
 	for _, r := range runs {
 		if r.Resumed {
@@ -55,11 +55,13 @@ func halved(runs []record) (found bool) {
 
 // surplus returns the runs beyond the newest ones to keep, and the whole ids of their two snapshots. Only runs that are
 // complete in this repository count, because people remove runs by hand and take turns with several disks.
-func surplus(runs []record, all []saved, backup string, keep int) (old []record, ids []string) {
-	all = slices.DeleteFunc(slices.Clone(all), func(s saved) bool { return s.backup() != backup })
-	slices.SortFunc(all, func(a, b saved) int { return strings.Compare(a.ID, b.ID) })
+func surplus(runs []runRecord, all []resticSnapshot, backup string, keep int) (old []runRecord, ids []string) {
+	all = slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool { return s.backup() != backup })
+	slices.SortFunc(all, func(a, b resticSnapshot) int { return strings.Compare(a.ID, b.ID) })
 	whole := func(prefix, tag string) string {
-		i, _ := slices.BinarySearchFunc(all, prefix, func(s saved, p string) int { return strings.Compare(s.ID, p) })
+		i, _ := slices.BinarySearchFunc(all, prefix, func(s resticSnapshot, p string) int {
+			return strings.Compare(s.ID, p)
+		})
 		fits := func(i int) bool { return i < len(all) && strings.HasPrefix(all[i].ID, prefix) }
 		if prefix == "" || !fits(i) || fits(i+1) || !slices.Equal(all[i].Tags, []string{tag}) {
 			return ""
@@ -83,7 +85,7 @@ func surplus(runs []record, all []saved, backup string, keep int) (old []record,
 
 // applyRetention follows a run that the cluster has recorded as good. Only a failed check fails the backup. After other
 // errors the schedule would repeat the run within minutes, and the repetitions would push out the runs of earlier days.
-func (r *run) applyRetention(ctx context.Context) error {
+func (r *backupRun) applyRetention(ctx context.Context) error {
 	runs, err := r.addRecord()
 	if r.result.Keep == 0 || r.result.Paused != "" {
 		return nil
@@ -109,7 +111,7 @@ func (r *run) applyRetention(ctx context.Context) error {
 }
 
 // addRecord records this run if it belongs to the schedule, and returns all records.
-func (r *run) addRecord() ([]record, error) {
+func (r *backupRun) addRecord() ([]runRecord, error) {
 	runs, err := r.loadRecords()
 	if err != nil || (!r.IfDue && !r.begins && !r.Resume) {
 		return runs, err
@@ -119,10 +121,10 @@ func (r *run) addRecord() ([]record, error) {
 }
 
 // thin removes the runs beyond the retention.
-func (r *run) thin(ctx context.Context, runs []record) error {
+func (r *backupRun) thin(ctx context.Context, runs []runRecord) error {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
-	var all []saved
+	var all []resticSnapshot
 	if err := r.tool.read(ctx, &all, "snapshots"); err != nil {
 		return err
 	}
@@ -152,19 +154,19 @@ func (r *run) thin(ctx context.Context, runs []record) error {
 
 // forget removes the snapshots of old runs, and returns the runs that are gone. The exit code does not tell: if the
 // storage refuses, restic ends with 0, 1 or 3, depending on its version.
-func (r *run) forget(ctx context.Context, old []record, ids []string) (gone []record, err error) {
-	var out *output
+func (r *backupRun) forget(ctx context.Context, old []runRecord, ids []string) (gone []runRecord, err error) {
+	var out *resticOutput
 	for some := range slices.Chunk(ids, 2*forgetAtOnce) {
 		if out, err = r.tool.callLocking(ctx, nil, nil, append([]string{"forget", "--"}, some...)...); err != nil {
 			break
 		}
 	}
-	var left []saved
+	var left []resticSnapshot
 	if err := r.tool.read(ctx, &left, "snapshots"); err != nil {
 		return nil, err
 	}
-	gone = slices.DeleteFunc(slices.Clone(old), func(run record) bool {
-		return slices.ContainsFunc(left, func(s saved) bool { return strings.HasPrefix(s.ID, run.Snapshot) })
+	gone = slices.DeleteFunc(slices.Clone(old), func(run runRecord) bool {
+		return slices.ContainsFunc(left, func(s resticSnapshot) bool { return strings.HasPrefix(s.ID, run.Snapshot) })
 	})
 	switch {
 	case len(gone) == len(old):
@@ -177,7 +179,7 @@ func (r *run) forget(ctx context.Context, old []record, ids []string) (gone []re
 }
 
 // without drops removed runs. Earlier records stay for another disk, but their sizes no longer matter.
-func without(runs, removed []record) (left []record) {
+func without(runs, removed []runRecord) (left []runRecord) {
 	newest := slices.Index(runs, removed[0])
 	for i, r := range runs {
 		if slices.Contains(removed, r) {
@@ -193,7 +195,7 @@ func without(runs, removed []record) (left []record) {
 }
 
 // loadRecords returns the runs of the schedule, the oldest first. The runs of a damaged list stay in the repository.
-func (r *run) loadRecords() (runs []record, err error) {
+func (r *backupRun) loadRecords() (runs []runRecord, err error) {
 	raw, err := os.ReadFile(filepath.Join(r.folder(), r.result.ID+backups.RunsSuffix))
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && json.Unmarshal(raw, &runs) != nil) {
 		return nil, nil
@@ -201,7 +203,7 @@ func (r *run) loadRecords() (runs []record, err error) {
 	return runs, err
 }
 
-func (r *run) saveRecords(runs []record) error {
+func (r *backupRun) saveRecords(runs []runRecord) error {
 	raw, err := json.Marshal(runs)
 	if err != nil {
 		return err

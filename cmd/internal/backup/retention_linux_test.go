@@ -11,12 +11,12 @@ import (
 )
 
 func TestRetentionForgetsNothingAfterAFailedCheck(t *testing.T) {
-	var all []saved
-	var runs []record
+	var all []resticSnapshot
+	var runs []runRecord
 	for _, id := range []string{"old", "new"} {
-		all = append(all, saved{ID: id, Paths: []string{"/.snapshots/backup-ab"}, Tags: []string{"dfs"}},
-			saved{ID: "s" + id, Paths: []string{"/" + settingsFile("ab")}, Tags: []string{settingsTag}})
-		runs = append(runs, record{Snapshot: id, Settings: "s" + id})
+		all = append(all, resticSnapshot{ID: id, Paths: []string{"/.snapshots/backup-ab"}, Tags: []string{"dfs"}},
+			resticSnapshot{ID: "s" + id, Paths: []string{"/" + settingsFile("ab")}, Tags: []string{settingsTag}})
+		runs = append(runs, runRecord{Snapshot: id, Settings: "s" + id})
 	}
 	const script = `#!/bin/sh
 case "$*" in
@@ -31,7 +31,7 @@ esac`
 		t.Fatal(err)
 	}
 	note := func(string) {}
-	r := &run{Job: Job{Note: note}, tool: &restic{access: admin.BackupAccess{Program: program}, note: note}}
+	r := &backupRun{Job: Job{Note: note}, tool: &resticRunner{access: admin.BackupAccess{Program: program}, note: note}}
 	r.result.ID = "ab"
 	r.result.Keep = 1
 	if err := r.thin(t.Context(), runs); causeOf(err) != causeCheck {

@@ -18,10 +18,10 @@ func TestAHalvedSourceIsRememberedUntilItIsAccepted(t *testing.T) {
 		"accepted":      {[]int64{100, 10, -10, 9}, false},
 		"once more":     {[]int64{100, -10, 5}, true},
 	} {
-		var byFiles, byBytes []record
+		var byFiles, byBytes []runRecord
 		for _, n := range x.sizes {
-			byFiles = append(byFiles, record{Files: max(n, -n), Bytes: 7, Resumed: n < 0})
-			byBytes = append(byBytes, record{Files: 7, Bytes: max(n, -n), Resumed: n < 0})
+			byFiles = append(byFiles, runRecord{Files: max(n, -n), Bytes: 7, Resumed: n < 0})
+			byBytes = append(byBytes, runRecord{Files: 7, Bytes: max(n, -n), Resumed: n < 0})
 		}
 		if halved(byFiles) != x.want || halved(byBytes) != x.want {
 			t.Errorf("%s: want %v", name, x.want)
@@ -30,20 +30,21 @@ func TestAHalvedSourceIsRememberedUntilItIsAccepted(t *testing.T) {
 }
 
 func TestOnlyRecordedAndPresentRunsCount(t *testing.T) {
-	var all []saved
+	var all []resticSnapshot
 	add := func(id, backup string, tags ...string) {
 		all = append(all,
-			saved{ID: id + "0", Paths: []string{"/.snapshots/backup-" + backup}, Tags: append(tags, "dfs")},
-			saved{ID: "s" + id + "0", Paths: []string{"/" + settingsFile(backup)}, Tags: []string{settingsTag}})
+			resticSnapshot{ID: id + "0", Paths: []string{"/.snapshots/backup-" + backup}, Tags: append(tags, "dfs")},
+			resticSnapshot{ID: "s" + id + "0", Paths: []string{"/" + settingsFile(backup)},
+				Tags: []string{settingsTag}})
 	}
 	for id := range strings.FieldsSeq("old manual twin twin2 kept new") {
 		add(id, "ab")
 	}
 	add("foreign", "cd")
 	add("tagged", "ab", "wedding")
-	var runs []record
+	var runs []runRecord
 	for id := range strings.FieldsSeq("foreign tagged twin old kept elsewhere new") {
-		runs = append(runs, record{Snapshot: id, Settings: "s" + id})
+		runs = append(runs, runRecord{Snapshot: id, Settings: "s" + id})
 	}
 	old, ids := surplus(runs, all, "ab", 2)
 	if !slices.Equal(ids, []string{"old0", "sold0"}) || len(without(runs, old)) != len(runs)-1 {

@@ -38,7 +38,7 @@ func ParseKeep(text string) (*int, error) {
 }
 
 // planSchedule joins the requested changes with the stored schedule. Afterwards Every is nil only if nothing changes.
-func (r *run) planSchedule(stored admin.Backup) error {
+func (r *backupRun) planSchedule(stored admin.Backup) error {
 	rules := &r.result.BackupRules
 	if r.Every == nil || *r.Every > 0 {
 		*rules = stored.BackupRules
@@ -63,7 +63,7 @@ func (r *run) planSchedule(stored admin.Backup) error {
 }
 
 // storeSchedule tells the cluster of a new backup, or of a changed schedule.
-func (r *run) storeSchedule(ctx context.Context) error {
+func (r *backupRun) storeSchedule(ctx context.Context) error {
 	if r.recorded.Load() && r.Every == nil {
 		return nil
 	}

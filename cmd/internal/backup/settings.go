@@ -23,16 +23,16 @@ const (
 	settingsSchema = 1
 )
 
-// settings are the parts of a backup that restic does not see. Each run stores them as a second restic snapshot.
-type settings struct {
+// savedSettings are the parts of a backup that restic does not see. Each run stores them as a second restic snapshot.
+type savedSettings struct {
 	Schema       int                 `json:"schema"`
 	Snapshot     string              `json:"restic_snapshot"` // of the files
 	Empty        bool                `json:"empty,omitempty"` // that snapshot has only a stand-in for the directory
 	EverySeconds float64             `json:"every_seconds"`
-	Top          *attributes         `json:"top,omitempty"`
+	Top          *dirAttributes      `json:"top,omitempty"`
 	Directories  []admin.DirSettings `json:"directories"`
-	People       persons             `json:"people,omitzero"`  // nil up to 0.5.0
-	Source       string              `json:"source,omitempty"` // see run.source; "" up to 0.5.0
+	People       namedOwners         `json:"people,omitzero"`  // nil up to 0.5.0
+	Source       string              `json:"source,omitempty"` // see backupRun.source; "" up to 0.5.0
 	Taken        time.Time           `json:"taken,omitzero"`   // as in the drive's record of the run; zero up to 0.6.0
 
 	Options
@@ -45,8 +45,8 @@ type Options struct {
 	Exclude []string `json:"exclude,omitempty"`
 }
 
-// attributes are those of a directory. They include its ACLs, without which its mode may grant too much.
-type attributes struct {
+// dirAttributes are those of a directory. They include its ACLs, without which its mode may grant too much.
+type dirAttributes struct {
 	Mode   uint32            `json:"mode"`
 	UID    int               `json:"uid"`
 	GID    int               `json:"gid"`
@@ -55,15 +55,17 @@ type attributes struct {
 }
 
 // source names the drive and the directory. Unlike the backup's id, it stays when another machine takes over.
-func (r *run) source() string { return sourceOf(r.status.Cluster.ID, r.Dir) }
+func (r *backupRun) source() string { return sourceOf(r.status.Cluster.ID, r.Dir) }
 
 func sourceOf(drive, dir string) string { return backups.ID(drive, dir, "") }
 
 func settingsFile(id string) string { return snapshotName(id) + ".json" }
 
 // readSettings returns the present settings of the directories in a new snapshot.
-func (r *run) readSettings(ctx context.Context, snap snapshot, owners map[owner]bool) (s settings, err error) {
-	s = settings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds, Source: r.source(),
+func (r *backupRun) readSettings(
+	ctx context.Context, snap sourceSnapshot, owners map[ownerID]bool,
+) (s savedSettings, err error) {
+	s = savedSettings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds, Source: r.source(),
 		Taken: snap.Time, Options: Options{r.result.At, r.result.Keep, r.result.Exclude}}
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	if errors.Is(err, fault.Unsupported) {
@@ -96,12 +98,14 @@ func noDirectory(err error) bool {
 
 // saveSettings stores s with a time before that of the files, so that restic's "latest" always means the files. It
 // returns the id of their snapshot.
-func (t *restic) saveSettings(ctx context.Context, s settings, host, id string, began time.Time) (_ string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, t.stallMax)
+func (r *resticRunner) saveSettings(
+	ctx context.Context, s savedSettings, host, id string, began time.Time,
+) (_ string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, r.stallMax)
 	defer cancel()
-	once := *t
+	once := *r
 	if runtime.GOOS != "windows" { // restic reads a local time, which can be ambiguous
-		once.env = append(slices.Clone(t.env), "TZ=UTC")
+		once.env = append(slices.Clone(r.env), "TZ=UTC")
 		began = began.UTC()
 	}
 	once.input, err = json.MarshalIndent(s, "", "  ")

@@ -18,8 +18,8 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// snapshot is the snapshot that a run copies.
-type snapshot struct {
+// sourceSnapshot is the snapshot that a run copies.
+type sourceSnapshot struct {
 	admin.Snapshot
 	dir *os.File // the backup's directory in it
 }
@@ -28,7 +28,7 @@ type snapshot struct {
 func snapshotName(id string) string { return "backup-" + id }
 
 // checkDir returns an error unless the mount shows the directory, and can show its snapshots.
-func (r *run) checkDir() error {
+func (r *backupRun) checkDir() error {
 	if self := r.status.Self; !self.Ready {
 		return cli.Hint(fault.New("backup", fault.Unreachable, "the mount does not serve: %s", self.Reason),
 			"dfsctl wait ready")
@@ -52,7 +52,7 @@ func (r *run) checkDir() error {
 }
 
 // takeSnapshot replaces the backup's snapshot, and opens it.
-func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
+func (r *backupRun) takeSnapshot(ctx context.Context) (s sourceSnapshot, err error) {
 	name := snapshotName(r.result.ID)
 	all, err := r.Client.Snapshots(ctx, "/")
 	if err != nil {
@@ -84,7 +84,7 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 	below := strings.TrimPrefix(r.Dir, top)
 	dir, ino, err := mounttab.OpenInDrive(r.status.Self.Mount, path.Join(shelf, name, below), false)
 	if err == nil && (ino == 0 || meta.Ino(ino).InSnapshot()) {
-		return snapshot{taken.Snapshot, dir}, nil
+		return sourceSnapshot{taken.Snapshot, dir}, nil
 	}
 	if err == nil {
 		dir.Close()
@@ -96,7 +96,7 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 }
 
 // checkUnchanged returns an error if somebody has replaced or deleted the snapshot.
-func (r *run) checkUnchanged(ctx context.Context, s snapshot) error {
+func (r *backupRun) checkUnchanged(ctx context.Context, s sourceSnapshot) error {
 	all, err := r.Client.Snapshots(ctx, "/")
 	if err != nil || slices.ContainsFunc(all.Snapshots, func(x admin.Snapshot) bool { return x.ID == s.ID }) {
 		return err

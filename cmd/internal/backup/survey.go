@@ -12,7 +12,7 @@ import (
 
 // survey collects the owners in a directory of the snapshot, and refuses incomplete restores. It leaves errors of
 // reading to restic.
-func (r *run) survey(ctx context.Context, snap snapshot, dir string, owners map[owner]bool) error {
+func (r *backupRun) survey(ctx context.Context, snap sourceSnapshot, dir string, owners map[ownerID]bool) error {
 	at := mounttab.PathOfOpen(snap.dir) + dir
 	addOwners(at, owners)
 	entries, _ := os.ReadDir(at)

@@ -28,7 +28,7 @@ func changeTime(info fs.FileInfo) time.Time { return info.ModTime() }
 
 // Only Linux saves and restores the attributes of the top directory.
 
-func attributesOf(*os.File) (*attributes, error) { return nil, nil }
-func closeToOthers(*os.File) error               { return nil }
-func closedToOthers(fs.FileInfo) bool            { return true }
-func (*attributes) put(*os.File) error           { return nil }
+func attributesOf(*os.File) (*dirAttributes, error) { return nil, nil }
+func closeToOthers(*os.File) error                  { return nil }
+func closedToOthers(fs.FileInfo) bool               { return true }
+func (*dirAttributes) put(*os.File) error           { return nil }

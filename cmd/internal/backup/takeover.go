@@ -21,7 +21,7 @@ import (
 // the older drive, so a backup that takes over a repository first offers to restore them.
 
 // takeOver precedes the first run to a repository that exists, and a person's run while data is unreadable.
-func (r *run) takeOver(ctx context.Context) error {
+func (r *backupRun) takeOver(ctx context.Context) error {
 	wanted := !r.recorded.Load() || (r.Ask != nil && r.status.Cluster.Unreadable != "")
 	if r.RestoreMissing != nil {
 		wanted = *r.RestoreMissing
@@ -45,16 +45,16 @@ func (r *run) takeOver(ctx context.Context) error {
 }
 
 // onlyWarns reports whether nobody can agree to a restore.
-func (r *run) onlyWarns() bool { return r.RestoreMissing == nil && r.Ask == nil }
+func (r *backupRun) onlyWarns() bool { return r.RestoreMissing == nil && r.Ask == nil }
 
-func (r *run) offerMissing(ctx context.Context) error {
+func (r *backupRun) offerMissing(ctx context.Context) error {
 	tool := *r.tool // a restore changes it
 	records, err := r.Client.Backups(ctx)
 	if err != nil {
 		return err
 	}
 
-	var all []saved
+	var all []resticSnapshot
 	if err := tool.read(ctx, &all, "snapshots"); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (r *run) offerMissing(ctx context.Context) error {
 
 	back := newRestoration(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
 		Repository: r.Repository, Progress: r.Restoring, Note: r.Note, Ask: r.Ask}, r.status)
-	back.settings, back.sameRun, err = tool.settingsOf(ctx, all, files)
+	back.savedSettings, back.sameRun, err = tool.settingsOf(ctx, all, files)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (r *run) offerMissing(ctx context.Context) error {
 
 // mayCure reports whether a run may have files that the drive cannot read. Snapshots and the trash keep such files
 // long after their removal, so for a run of this backup its own snapshot decides.
-func (r *run) mayCure(ctx context.Context, files saved, d damage) bool {
+func (r *backupRun) mayCure(ctx context.Context, files resticSnapshot, d damagedFiles) bool {
 	if !d.found {
 		return false
 	}
@@ -122,7 +122,9 @@ func (r *run) mayCure(ctx context.Context, files saved, d damage) bool {
 	return err != nil || own.found
 }
 
-func (r *run) restoreIfAgreed(ctx context.Context, back *restoration, tool *restic, files saved) (err error) {
+func (r *backupRun) restoreIfAgreed(
+	ctx context.Context, back *restoreRun, tool *resticRunner, files resticSnapshot,
+) (err error) {
 	agreed := r.RestoreMissing != nil
 	if !agreed && r.Ask != nil {
 		if agreed, err = back.agreesToMissing(ctx); err != nil {
@@ -148,29 +150,29 @@ func MissingText(files int64, folder string) string {
 }
 
 // recovered reports whether the drive may have gone back to an earlier state.
-func (r *run) recovered() bool { return r.status.Cluster.Epoch != "0" }
+func (r *backupRun) recovered() bool { return r.status.Cluster.Epoch != "0" }
 
 // newestRun returns the last run of this directory. An incomplete one counts only if it may be newer than the drive.
-func (r *run) newestRun(all []saved, records admin.Backups) (saved, bool) {
-	runs := slices.DeleteFunc(slices.Clone(all), func(s saved) bool {
+func (r *backupRun) newestRun(all []resticSnapshot, records admin.Backups) (resticSnapshot, bool) {
+	runs := slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool {
 		record, _ := Find(records, s.backup())
 		ours := s.tagged("dfs") && (s.source == r.source() || string(record.Path) == r.Dir)
 		return !ours || (s.tagged(incompleteTag) && (!r.recovered() || failedSince(record, s)))
 	})
 	if len(runs) == 0 {
-		return saved{}, false
+		return resticSnapshot{}, false
 	}
 	return slices.MinFunc(runs, newestFirst), true
 }
 
 // failedSince reports whether the drive knows of a failure after the start of a run. Both times are from one clock.
-func failedSince(record admin.Backup, s saved) bool {
+func failedSince(record admin.Backup, s resticSnapshot) bool {
 	return record.FailedAt != nil && record.FailedAt.After(s.Time)
 }
 
 // folderFor returns a new folder for the missing files of a run, or the one in which their restore was interrupted.
 // repeated says that the usual name is taken.
-func (r *run) folderFor(ctx context.Context, files saved) (_ string, repeated bool) {
+func (r *backupRun) folderFor(ctx context.Context, files resticSnapshot) (_ string, repeated bool) {
 	parent := r.Dir
 	shared, _ := r.Client.SharedFolders(ctx) // after an error, the restore itself refuses a shared folder
 	for _, f := range shared.Folders {
@@ -188,7 +190,7 @@ func (r *run) folderFor(ctx context.Context, files saved) (_ string, repeated bo
 }
 
 // isRestoreOf reports whether a folder has an interrupted restore of a run.
-func isRestoreOf(folder string, files saved) bool {
+func isRestoreOf(folder string, files resticSnapshot) bool {
 	_, err := os.Lstat(markOf(folder, files.ID))
 	return err == nil
 }

@@ -26,7 +26,7 @@ const (
 func folderOf(c *admin.Client) string { return filepath.Join(c.Data(), backups.Folder) }
 
 // mark notes that the run has begun. A backup matters more than its mark, so an error does not end it.
-func (r *run) mark() {
+func (r *backupRun) mark() {
 	if err := disk.Replace(r.folder(), r.result.ID+markSuffix, nil); err != nil {
 		r.Note("a crash during this run would not be recorded: " + err.Error())
 	}

@@ -47,30 +47,30 @@ var codes = map[fault.Kind]int{
 	fault.NameTooLong: Usage,
 }
 
-// Code is an error that is only an exit code, because its message was already printed.
-type Code int
+// ExitError is an error that is only an exit code, because its message was already printed.
+type ExitError int
 
-func (c Code) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
+func (e ExitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
 // Coded gives err its own exit code, whatever its kind. Coded of nil is nil.
 func Coded(err error, code int) error {
 	if err == nil {
 		return nil
 	}
-	return &coded{err, code}
+	return &codedError{err, code}
 }
 
-type coded struct {
+type codedError struct {
 	error
 	code int
 }
 
-func (c *coded) Unwrap() error { return c.error }
+func (c *codedError) Unwrap() error { return c.error }
 
 // ExitCode returns the exit code of err.
 func ExitCode(err error) int {
-	var c Code
-	var own *coded
+	var c ExitError
+	var own *codedError
 	switch {
 	case err == nil:
 		return OK
@@ -91,7 +91,7 @@ func Hint(err error, format string, args ...any) error { return fault.Advise(err
 // PrintError prints err for people, first the cause and last one next step. It prints nothing for a Code.
 // args are the user's arguments, which err may repeat.
 func PrintError(w io.Writer, program string, err error, args ...string) {
-	var c Code
+	var c ExitError
 	if err == nil || errors.As(err, &c) {
 		return
 	}
@@ -154,7 +154,7 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 	mark(root, &started)
 	ran, err := root.ExecuteContextC(ctx)
 	if err != nil && !started && fault.KindOf(err) == fault.Other {
-		var c Code
+		var c ExitError
 		if !errors.As(err, &c) {
 			err = Hint(AsUsage(err), "%s --help", ran.CommandPath())
 		}

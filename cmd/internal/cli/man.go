@@ -8,7 +8,7 @@ import (
 // manPage returns a program's page for man(1) in the language of roff. section is 1 for programs that all users need,
 // and 8 for those of the administrator.
 func manPage(m Manual, section int) string {
-	w := &roff{}
+	w := &roffWriter{}
 	name := m.Root.Path
 	w.line(`.TH "%s" %d "" "%s %s"`, strings.ToUpper(name), section, "dfs", Version)
 	w.line(".SH NAME")
@@ -51,9 +51,9 @@ func manPage(m Manual, section int) string {
 	return w.String()
 }
 
-type roff struct{ strings.Builder }
+type roffWriter struct{ strings.Builder }
 
-func (w *roff) line(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+func (w *roffWriter) line(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 
 // escape quotes text so that roff prints it unchanged.
 func escape(text string) string {
@@ -64,10 +64,10 @@ func escape(text string) string {
 	return text
 }
 
-func (w *roff) text(text string) { w.line("%s", escape(text)) }
+func (w *roffWriter) text(text string) { w.line("%s", escape(text)) }
 
 // prose writes a help text. Indented lines stay as they are, and the others become paragraphs.
-func (w *roff) prose(text string) {
+func (w *roffWriter) prose(text string) {
 	example := false
 	for line := range strings.Lines(strings.TrimRight(text, "\n") + "\n") {
 		line = strings.TrimRight(line, "\n")
@@ -86,7 +86,7 @@ func (w *roff) prose(text string) {
 	}
 }
 
-func (w *roff) command(c ManualEntry) {
+func (w *roffWriter) command(c ManualEntry) {
 	w.line(`.SS "%s"`, strings.ReplaceAll(escape(strings.TrimSuffix(c.Usage, " [flags]")), `"`, `\(dq`))
 	if c.Long == "" {
 		w.text(c.Short)
@@ -102,7 +102,7 @@ func (w *roff) command(c ManualEntry) {
 	}
 }
 
-func (w *roff) flags(flags []ManualFlag) {
+func (w *roffWriter) flags(flags []ManualFlag) {
 	for _, f := range flags {
 		name := "--" + f.Name
 		if f.Letter != "" {

@@ -17,18 +17,18 @@ const ManualName = "manual"
 // Manual is the output of ManualName.
 type Manual struct {
 	Schema    int           `json:"schema"`
-	ExitCodes []CodeMeaning `json:"exit_codes"`
+	ExitCodes []ExitCodeDoc `json:"exit_codes"`
 	Root      ManualEntry   `json:"root"`
 }
 
-// CodeMeaning is an exit code with a short description.
-type CodeMeaning struct {
+// ExitCodeDoc is an exit code with a short description.
+type ExitCodeDoc struct {
 	Code    int    `json:"code"`
 	Meaning string `json:"meaning"`
 }
 
 // meanings has the exit codes that all programs share.
-var meanings = []CodeMeaning{
+var meanings = []ExitCodeDoc{
 	{OK, "ok"}, {Failed, "failed"}, {Usage, "usage"}, {NotFound, "not found"}, {Refused, "refused"},
 	{TimedOut, "timed out"}, {Degraded, "degraded"}, {Conflict, "conflict"},
 }

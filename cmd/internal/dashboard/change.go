@@ -26,7 +26,7 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request, fn func(root *os
 	}
 	defer root.Close()
 	if name := inside(r); name == "." {
-		err = filepage.Refusal("that is the whole drive")
+		err = filepage.BadRequestError("that is the whole drive")
 	} else {
 		err = fn(root, name)
 	}
@@ -44,9 +44,9 @@ func (s *Server) move(w http.ResponseWriter, r *http.Request) {
 		to := filepage.RespellTarget(root, from, filepage.Relative(q.Get("to")))
 		switch {
 		case to == ".":
-			return filepage.Refusal("the new name is missing")
+			return filepage.BadRequestError("the new name is missing")
 		case strings.HasPrefix(to, from+"/"):
-			return filepage.Refusal("a folder cannot be moved into itself")
+			return filepage.BadRequestError("a folder cannot be moved into itself")
 		case to == from:
 			return nil
 		}
@@ -61,8 +61,8 @@ func (s *Server) move(w http.ResponseWriter, r *http.Request) {
 		err = carry.Move(r.Context(), root, from, staged, func() error {
 			return rename(root, staged, to, q.Has("replace"))
 		})
-		if why, is := errors.AsType[carry.Refusal](err); is {
-			return filepage.Refusal(why)
+		if why, is := errors.AsType[carry.RefusalError](err); is {
+			return filepage.BadRequestError(why)
 		}
 		return err
 	})
@@ -73,9 +73,9 @@ func rename(root *os.Root, from, to string, replace bool) error {
 	case !errors.Is(err, fs.ErrExist):
 		return err
 	case isDir(root, from) || isDir(root, to):
-		return filepage.Refusal("the name is taken, and folders are neither replaced nor merged")
+		return filepage.BadRequestError("the name is taken, and folders are neither replaced nor merged")
 	case leadsTo(root, from, to):
-		return filepage.Refusal("both names are the same file")
+		return filepage.BadRequestError("both names are the same file")
 	case !replace:
 		return err
 	}

@@ -28,12 +28,12 @@ import (
 //go:embed page
 var pages embed.FS
 
-// Command runs "dfsctl ARGS" and returns its exit code.
-type Command func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int
+// CommandFunc runs "dfsctl ARGS" and returns its exit code.
+type CommandFunc func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int
 
 // Options say what a Server shows. Command is required.
 type Options struct {
-	Command  Command
+	Command  CommandFunc
 	Mount    func() (string, error) // where the drive is mounted now; nil: the lab alone
 	Host     string                 // the name that was given to listen on
 	Password string                 // needed, beside the link, from other machines
@@ -41,10 +41,10 @@ type Options struct {
 	// Entered is called when a browser at an address opened a valid link: ok says whether it was let in. nil: no calls.
 	Entered func(ctx context.Context, from string, ok bool)
 
-	Files    func(context.Context) (Files, error) // the route of "dfsctl file"; required with Mount
-	Umask    fs.FileMode                          // for uploads by that route
-	DevPeers map[string]DevPeer                   // the other peers of a "dfsd dev", by name
-	Sample   string                               // the path of the file that Home shows until another is chosen
+	Files    func(context.Context) (FileTransfer, error) // the route of "dfsctl file"; required with Mount
+	Umask    fs.FileMode                                 // for uploads by that route
+	DevPeers map[string]DevPeer                          // the other peers of a "dfsd dev", by name
+	Sample   string                                      // the path of the file that Home shows until another is chosen
 }
 
 // DevPeer has the command lines that stop and start a peer. The page only shows them.
@@ -59,8 +59,8 @@ var ErrNoMount = fault.New("dashboard", fault.NotExist, "the drive is not mounte
 // Server serves the page. Its methods may be called concurrently.
 type Server struct {
 	o        Options
-	logins   *logins
-	feeds    *feeds
+	logins   *loginStore
+	feeds    *feedCache
 	commands chan struct{} // one token for each command that may run at once
 	files    *filepage.Handler
 	uploads  sync.RWMutex // each upload holds it for reading, so that Serve can wait for them

@@ -380,20 +380,20 @@ func TestASlowDaemon(t *testing.T) {
 		closed, cancel := context.WithCancel(t.Context())
 		cancel()
 		takes = time.Second
-		s.feeds.get(closed, topic{name: "status"}) // the next page does not get the error of this one
+		s.feeds.get(closed, feedTopic{name: "status"}) // the next page does not get the error of this one
 		for _, c := range []struct {
 			takes  time.Duration
 			health string
-			want   answer
+			want   commandResult
 		}{
-			{0, "healthy", answer{Out: "healthy"}},
-			{time.Hour, "healthy", answer{Code: 1, Err: "No answer within 10s."}},
-			{8 * time.Second, "unavailable", answer{Out: "unavailable"}},
-			{0, "degraded", answer{Out: "degraded"}},
+			{0, "healthy", commandResult{Out: "healthy"}},
+			{time.Hour, "healthy", commandResult{Code: 1, Err: "No answer within 10s."}},
+			{8 * time.Second, "unavailable", commandResult{Out: "unavailable"}},
+			{0, "degraded", commandResult{Out: "degraded"}},
 		} {
 			takes = c.takes
 			health = c.health
-			if got, _ := s.feeds.get(t.Context(), topic{name: "status"}); got != c.want {
+			if got, _ := s.feeds.get(t.Context(), feedTopic{name: "status"}); got != c.want {
 				t.Errorf("%v, want %v", got, c.want)
 			}
 			time.Sleep(5 * time.Second)

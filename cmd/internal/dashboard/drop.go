@@ -30,11 +30,11 @@ const (
 
 // drop stores a file in a new private folder with the layout of ?policy, ?copies and ?unit. The header Drive-Path of
 // the answer has its path, written as in a link.
-func (s *Server) drop(w http.ResponseWriter, r *http.Request, files Files) error {
+func (s *Server) drop(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
 	ctx := r.Context()
 	name := r.PathValue("name")
 	if name == "." || name == ".." || strings.ContainsAny(name, "/\x00"+string(filepath.Separator)) {
-		return filepage.Refusal("that is no name of a file")
+		return filepage.BadRequestError("that is no name of a file")
 	}
 
 	layout, err := dropLayout(r.URL.Query(), r.ContentLength)
@@ -68,15 +68,15 @@ func dropLayout(q url.Values, size int64) (string, error) {
 	copies, copiesErr := strconv.Atoi(q.Get("copies"))
 	switch {
 	case unitErr != nil || copiesErr != nil || strings.Contains(q.Get("policy"), "=") || size < 0:
-		return "", filepage.Refusal("a drop needs a policy, copies, a unit and a length")
+		return "", filepage.BadRequestError("a drop needs a policy, copies, a unit and a length")
 	case unit < largestUnit && size > unit*mostExtents:
-		return "", filepage.Refusal(fmt.Sprintf("that unit gives more than %d pieces", mostExtents))
+		return "", filepage.BadRequestError(fmt.Sprintf("that unit gives more than %d pieces", mostExtents))
 	}
 	return fmt.Sprintf("copies=%d,policy=%s,unit=%d", copies, q.Get("policy"), unit), nil
 }
 
 // dropFolder makes the folder of a drop at the top of the drive, or else in the one that setup gives each person.
-func (s *Server) dropFolder(ctx context.Context, files Files) (string, error) {
+func (s *Server) dropFolder(ctx context.Context, files FileTransfer) (string, error) {
 	dir := time.Now().Format("/drop-20060102-150405-") + strings.ToLower(rand.Text()[:4])
 	err := s.makePrivate(ctx, files, dir)
 	if !errors.Is(err, fault.Permission) {
@@ -91,7 +91,7 @@ func (s *Server) dropFolder(ctx context.Context, files Files) (string, error) {
 }
 
 // makePrivate makes a directory, and checks its mode, because a shared folder gives its group the owner's rights.
-func (s *Server) makePrivate(ctx context.Context, files Files, dir string) error {
+func (s *Server) makePrivate(ctx context.Context, files FileTransfer, dir string) error {
 	if err := files.MakePrivateDir(ctx, dir); err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (s *Server) makePrivate(ctx context.Context, files Files, dir string) error
 
 // removeEmpty removes the folder of a failed drop, also after the browser has gone. A daemon may still be removing the
 // draft in it. A folder with a file stays.
-func removeEmpty(ctx context.Context, files Files, dir string) {
+func removeEmpty(ctx context.Context, files FileTransfer, dir string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), silentAfter)
 	defer cancel()
 	for errors.Is(files.RemoveFile(ctx, dir), fault.NotEmpty) {
@@ -130,7 +130,7 @@ func (s *Server) doAt(ctx context.Context, name string, args ...string) (string,
 	args[slices.Index(args, "{}")] = full
 	a := s.do(ctx, args, "")
 	if a.Code != 0 {
-		return "", filepage.Refusal(a.Err)
+		return "", filepage.BadRequestError(a.Err)
 	}
 	return a.Out, nil
 }

@@ -33,7 +33,7 @@ func (f *countedFiles) GetFile(_ context.Context, _ string, use func(admin.FileE
 func serveFiles(t *testing.T, mode string) (page, *countedFiles) {
 	files := &countedFiles{}
 	return serve(t, Options{
-		Files: func(context.Context) (Files, error) { return files, nil },
+		Files: func(context.Context) (FileTransfer, error) { return files, nil },
 		Command: func(_ context.Context, args []string, _ io.Reader, out, _ io.Writer) int {
 			fmt.Fprintf(out, `{"mode":%q}`, mode)
 			return strings.Count(args[len(args)-1], "policy=wrong")

@@ -43,21 +43,21 @@ func (s *Server) full(link string) (string, error) {
 }
 
 // namesIn returns a value that changes whenever the names in a directory change.
-func (s *Server) namesIn(link string) answer {
+func (s *Server) namesIn(link string) commandResult {
 	name, err := url.PathUnescape(link)
 	if err != nil {
-		return answer{Code: 1, Err: err.Error()}
+		return commandResult{Code: 1, Err: err.Error()}
 	}
 	root, err := s.drive()
 	if err != nil {
-		return answer{Code: 1, Err: err.Error()}
+		return commandResult{Code: 1, Err: err.Error()}
 	}
 	defer root.Close()
 	info, err := root.Stat(filepage.Relative(name))
 	if err != nil {
-		return answer{Code: 1, Err: err.Error()}
+		return commandResult{Code: 1, Err: err.Error()}
 	}
-	return answer{Out: strconv.FormatInt(info.ModTime().UnixNano(), 10)}
+	return commandResult{Out: strconv.FormatInt(info.ModTime().UnixNano(), 10)}
 }
 
 // browse passes a request on to the page for files.

@@ -14,8 +14,8 @@ import (
 	"dfs/osmodel/trace"
 )
 
-// problem is a question to a simulator.
-type problem struct {
+// labRequest is a question to a simulator.
+type labRequest struct {
 	Kind       string            `json:"kind"`     // sched, mem, paging, banker, deadlock, ipc, classic; or list
 	Exercise   string            `json:"exercise"` // one of these three names the problem
 	Trace      *string           `json:"trace"`
@@ -26,8 +26,8 @@ type problem struct {
 	OnlyScenes bool              `json:"only_scenes"` // leaves out the picture and the texts of the steps
 }
 
-// solved is the simulator's answer: its document with the problem's table and a scene for each step.
-type solved struct {
+// labResponse is the simulator's answer: its document with the problem's table and a scene for each step.
+type labResponse struct {
 	Code    int             `json:"code"`
 	Err     string          `json:"err"`
 	Result  json.RawMessage `json:"result"`
@@ -50,32 +50,32 @@ var (
 )
 
 // args returns the arguments of the command, or an error text.
-func (p *problem) args() (args []string, wrong string) {
-	if p.Kind == "list" {
+func (r *labRequest) args() (args []string, wrong string) {
+	if r.Kind == "list" {
 		return []string{"sim", "list"}, ""
 	}
-	if !slices.Contains(labKinds, p.Kind) {
-		return nil, "no simulator " + p.Kind
+	if !slices.Contains(labKinds, r.Kind) {
+		return nil, "no simulator " + r.Kind
 	}
 
-	args = []string{"sim", p.Kind}
+	args = []string{"sim", r.Kind}
 	switch {
-	case p.Kind == "classic":
-		if !classicName.MatchString(p.Exercise) {
-			return nil, "no classic problem " + p.Exercise
+	case r.Kind == "classic":
+		if !classicName.MatchString(r.Exercise) {
+			return nil, "no classic problem " + r.Exercise
 		}
-		args = append(args, p.Exercise)
-	case p.Exercise != "":
-		args = append(args, "--exercise="+p.Exercise)
-	case p.Trace != nil:
+		args = append(args, r.Exercise)
+	case r.Exercise != "":
+		args = append(args, "--exercise="+r.Exercise)
+	case r.Trace != nil:
 		args = append(args, "--trace=-")
 	}
 
-	if p.Seed != nil {
-		args = append(args, "--seed="+strconv.FormatUint(*p.Seed, 10))
+	if r.Seed != nil {
+		args = append(args, "--seed="+strconv.FormatUint(*r.Seed, 10))
 	}
 	for _, name := range labFlags {
-		if v, ok := p.Flags[name]; ok {
+		if v, ok := r.Flags[name]; ok {
 			if !labValue.MatchString(v) {
 				return nil, "--" + name + ": letters, digits and commas"
 			}
@@ -83,7 +83,7 @@ func (p *problem) args() (args []string, wrong string) {
 		}
 	}
 
-	for name := range p.Flags {
+	for name := range r.Flags {
 		if !slices.Contains(labFlags, name) {
 			return nil, "no setting " + name
 		}
@@ -104,7 +104,7 @@ func text(w http.ResponseWriter, r *http.Request) {
 
 // lab runs a simulator of dfsctl.
 func (s *Server) lab(w http.ResponseWriter, r *http.Request) {
-	var p problem
+	var p labRequest
 	if !read(w, r, &p) {
 		return
 	}
@@ -121,7 +121,7 @@ func (s *Server) lab(w http.ResponseWriter, r *http.Request) {
 		problem = *p.Trace
 	}
 
-	a := solved{Line: append([]string{"dfsctl"}, args...)}
+	a := labResponse{Line: append([]string{"dfsctl"}, args...)}
 	more := []string{"--json"}
 	if p.Kind != "list" {
 		more = append(more, "--scenes")

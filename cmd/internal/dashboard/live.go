@@ -48,32 +48,32 @@ const (
 	mostWatched = 20               // documents in one stream
 )
 
-// feeds asks for each document at most once a second, however many pages watch it.
-type feeds struct {
+// feedCache asks for each document at most once a second, however many pages watch it.
+type feedCache struct {
 	s    *Server
 	seed maphash.Seed
 	mu   sync.Mutex
-	docs map[topic]*feed
+	docs map[feedTopic]*cachedFeed
 }
 
-// topic is a document: its name, and for some of them a part to which it is limited.
-type topic struct{ name, of string }
+// feedTopic is a document: its name, and for some of them a part to which it is limited.
+type feedTopic struct{ name, of string }
 
-type feed struct {
-	used time.Time // guarded by feeds.mu
+type cachedFeed struct {
+	used time.Time // guarded by feedCache.mu
 
 	mu     sync.Mutex
 	next   time.Time // not asked again before
-	answer answer
+	answer commandResult
 	sum    uint64
 }
 
-func newFeeds(s *Server) *feeds {
-	return &feeds{s: s, seed: maphash.MakeSeed(), docs: map[topic]*feed{}}
+func newFeeds(s *Server) *feedCache {
+	return &feedCache{s: s, seed: maphash.MakeSeed(), docs: map[feedTopic]*cachedFeed{}}
 }
 
 // topicOf reads a document as a page names it: NAME, keys:PREFIX or directory:PATH, the last written as in a link.
-func topicOf(text string) (t topic, ok bool) {
+func topicOf(text string) (t feedTopic, ok bool) {
 	t.name, t.of, ok = strings.Cut(text, ":")
 	if !ok {
 		return t, shown[t.name] != nil
@@ -82,14 +82,14 @@ func topicOf(text string) (t topic, ok bool) {
 }
 
 // feed returns the state of a document, and drops documents that no page shows any more.
-func (f *feeds) feed(t topic) *feed {
+func (f *feedCache) feed(t feedTopic) *cachedFeed {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(f.docs, func(_ topic, d *feed) bool { return now.Sub(d.used) > forgetAfter })
+	maps.DeleteFunc(f.docs, func(_ feedTopic, d *cachedFeed) bool { return now.Sub(d.used) > forgetAfter })
 	d := f.docs[t]
 	if d == nil {
-		d = &feed{}
+		d = &cachedFeed{}
 		f.docs[t] = d
 	}
 	d.used = now
@@ -97,7 +97,7 @@ func (f *feeds) feed(t topic) *feed {
 }
 
 // get returns the newest document and a number that changes with it.
-func (f *feeds) get(ctx context.Context, t topic) (answer, uint64) {
+func (f *feedCache) get(ctx context.Context, t feedTopic) (commandResult, uint64) {
 	d := f.feed(t)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -113,7 +113,7 @@ func (f *feeds) get(ctx context.Context, t topic) (answer, uint64) {
 	case ctx.Err() != nil: // the page was closed, which says nothing about the cluster
 		return d.answer, d.sum
 	case bounded.Err() != nil:
-		a = answer{Code: 1, Err: fmt.Sprintf("No answer within %v.", silentAfter)}
+		a = commandResult{Code: 1, Err: fmt.Sprintf("No answer within %v.", silentAfter)}
 	}
 
 	took := time.Since(began)
@@ -123,7 +123,7 @@ func (f *feeds) get(ctx context.Context, t topic) (answer, uint64) {
 	return d.answer, d.sum
 }
 
-func (f *feeds) ask(ctx context.Context, t topic) answer {
+func (f *feedCache) ask(ctx context.Context, t feedTopic) commandResult {
 	if t.name == directory {
 		return f.s.namesIn(t.of)
 	}
@@ -134,19 +134,19 @@ func (f *feeds) ask(ctx context.Context, t topic) answer {
 	return f.s.do(ctx, args, "")
 }
 
-// news is a document that has changed.
-type news struct {
+// feedUpdate is a document that has changed.
+type feedUpdate struct {
 	name string
-	answer
+	commandResult
 }
 
 // watch sends the document now and whenever it has changed, until ctx ends.
-func (f *feeds) watch(ctx context.Context, t topic, to chan<- news) {
+func (f *feedCache) watch(ctx context.Context, t feedTopic, to chan<- feedUpdate) {
 	for last, first := uint64(0), true; ; first = false {
 		if a, sum := f.get(ctx, t); first || sum != last {
 			last = sum
 			select {
-			case to <- news{t.name, a}:
+			case to <- feedUpdate{t.name, a}:
 			case <-ctx.Done():
 			}
 		}
@@ -157,8 +157,8 @@ func (f *feeds) watch(ctx context.Context, t topic, to chan<- news) {
 }
 
 // serve sends the documents that the page names, and each again whenever it has changed.
-func (f *feeds) serve(w http.ResponseWriter, r *http.Request) {
-	var topics []topic
+func (f *feedCache) serve(w http.ResponseWriter, r *http.Request) {
+	var topics []feedTopic
 	for _, text := range r.URL.Query()["doc"] {
 		t, ok := topicOf(text)
 		if !ok || len(topics) == mostWatched {
@@ -172,7 +172,7 @@ func (f *feeds) serve(w http.ResponseWriter, r *http.Request) {
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	defer cancel()
-	changed := make(chan news)
+	changed := make(chan feedUpdate)
 	for _, t := range topics {
 		watchers.Go(func() { f.watch(ctx, t, changed) })
 	}
@@ -186,7 +186,7 @@ func (f *feeds) serve(w http.ResponseWriter, r *http.Request) {
 		case <-ctx.Done():
 			return
 		case n := <-changed:
-			err = out.send(n.name, n.answer)
+			err = out.send(n.name, n.commandResult)
 		case <-beat.C:
 			err = out.send("beat", nil)
 		}
@@ -196,18 +196,18 @@ func (f *feeds) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// stream sends events to a browser, in the format of server-sent events.
-type stream struct {
+// eventStream sends events to a browser, in the format of server-sent events.
+type eventStream struct {
 	w io.Writer
 	c *http.ResponseController
 }
 
-func newStream(w http.ResponseWriter) *stream {
+func newStream(w http.ResponseWriter) *eventStream {
 	w.Header().Set("Content-Type", "text/event-stream")
-	return &stream{w, http.NewResponseController(w)}
+	return &eventStream{w, http.NewResponseController(w)}
 }
 
-func (s *stream) send(event string, doc any) error {
+func (s *eventStream) send(event string, doc any) error {
 	text, err := json.Marshal(doc)
 	if err == nil {
 		// a page that has stopped reading does not hold a command for ever
@@ -245,8 +245,8 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request) {
 
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	printed := &piped{out: out, stop: cancel}
-	errs := &limited{most: 64 << 10}
+	printed := &streamWriter{out: out, stop: cancel}
+	errs := &limitedBuffer{most: 64 << 10}
 	stderr := io.Writer(errs)
 	if q.Get("what") == "logs" { // the output of a task includes its standard error
 		stderr = printed
@@ -254,37 +254,37 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request) {
 
 	code := s.o.Command(ctx, args, strings.NewReader(""), printed, stderr)
 	_ = printed.send(len(printed.held))
-	_ = out.send("end", answer{Code: code, Err: strings.TrimSpace(errs.String())})
+	_ = out.send("end", commandResult{Code: code, Err: strings.TrimSpace(errs.String())})
 }
 
-// piped sends each piece that a command prints. The command ends when nobody reads any more.
-type piped struct {
-	out  *stream
+// streamWriter sends each piece that a command prints. The command ends when nobody reads any more.
+type streamWriter struct {
+	out  *eventStream
 	stop func()
 	held []byte // the start of a character whose other bytes are in the next piece
 }
 
-func (p *piped) Write(b []byte) (int, error) {
-	p.held = append(p.held, b...)
-	whole := len(p.held)
+func (w *streamWriter) Write(b []byte) (int, error) {
+	w.held = append(w.held, b...)
+	whole := len(w.held)
 	for i := max(0, whole-utf8.UTFMax+1); i < whole; i++ {
-		if !utf8.FullRune(p.held[i:]) {
+		if !utf8.FullRune(w.held[i:]) {
 			whole = i
 		}
 	}
-	if err := p.send(whole); err != nil {
-		p.stop()
+	if err := w.send(whole); err != nil {
+		w.stop()
 		return 0, err
 	}
 	return len(b), nil
 }
 
 // send sends the first n bytes that are held.
-func (p *piped) send(n int) error {
+func (w *streamWriter) send(n int) error {
 	if n == 0 {
 		return nil
 	}
-	text := strings.ToValidUTF8(string(p.held[:n]), "\uFFFD")
-	p.held = slices.Delete(p.held, 0, n)
-	return p.out.send("out", text)
+	text := strings.ToValidUTF8(string(w.held[:n]), "\uFFFD")
+	w.held = slices.Delete(w.held, 0, n)
+	return w.out.send("out", text)
 }

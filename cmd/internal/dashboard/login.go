@@ -19,20 +19,20 @@ const (
 	mostMisses   = 20 // wrong passwords for one link
 )
 
-// logins has the one-time links that have not been used yet, and the sessions of the browsers that have used one.
-type logins struct {
+// loginStore has the one-time links that have not been used yet, and the sessions of the browsers that have used one.
+type loginStore struct {
 	mu       sync.Mutex
-	links    map[[32]byte]*link // by the hash of the key
+	links    map[[32]byte]*loginLink // by the hash of the key
 	sessions map[[32]byte]time.Time
 }
 
-type link struct {
+type loginLink struct {
 	ends   time.Time
 	misses int
 }
 
-func newLogins() *logins {
-	return &logins{links: map[[32]byte]*link{}, sessions: map[[32]byte]time.Time{}}
+func newLogins() *loginStore {
+	return &loginStore{links: map[[32]byte]*loginLink{}, sessions: map[[32]byte]time.Time{}}
 }
 
 // Link returns the path of a link that lets one browser in, within ten minutes.
@@ -45,13 +45,13 @@ func (s *Server) Link() string {
 			delete(s.logins.links, k)
 		}
 	}
-	s.logins.links[sha256.Sum256([]byte(key))] = &link{ends: time.Now().Add(linkLasts)}
+	s.logins.links[sha256.Sum256([]byte(key))] = &loginLink{ends: time.Now().Add(linkLasts)}
 	return "/login/" + key
 }
 
 // open uses up the link with this key, and returns the secret of a new session. If needed is not "", password must
 // equal it; otherwise the secret is "". known reports whether the link was valid.
-func (d *logins) open(key, password, needed string) (secret string, known bool) {
+func (d *loginStore) open(key, password, needed string) (secret string, known bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	k := sha256.Sum256([]byte(key))
@@ -84,7 +84,7 @@ func (d *logins) open(key, password, needed string) (secret string, known bool) 
 	return secret, true
 }
 
-func (d *logins) hasSession(secret string) bool {
+func (d *loginStore) hasSession(secret string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	_, ok := d.sessions[sha256.Sum256([]byte(secret))]

@@ -12,8 +12,8 @@ import (
 	"dfs/cmd/internal/filepage"
 )
 
-// answer is the result of a command.
-type answer struct {
+// commandResult is the result of a command.
+type commandResult struct {
 	Code int    `json:"code"`
 	Out  string `json:"out"`
 	Err  string `json:"err"`
@@ -57,30 +57,30 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) {
 }
 
 // do runs a command. Only a few commands run at once, so do may have to wait.
-func (s *Server) do(ctx context.Context, args []string, in string) answer {
+func (s *Server) do(ctx context.Context, args []string, in string) commandResult {
 	select {
 	case s.commands <- struct{}{}:
 		defer func() { <-s.commands }()
 	case <-ctx.Done():
-		return answer{Code: 1, Err: "too much to do at once"}
+		return commandResult{Code: 1, Err: "too much to do at once"}
 	}
-	out := &limited{most: mostAnswer}
-	errs := &limited{most: 64 << 10}
+	out := &limitedBuffer{most: mostAnswer}
+	errs := &limitedBuffer{most: 64 << 10}
 	code := s.o.Command(ctx, args, strings.NewReader(in), out, errs)
 	if out.cut {
-		return answer{Code: 1, Err: "the answer is too long for this page; ask on the command line"}
+		return commandResult{Code: 1, Err: "the answer is too long for this page; ask on the command line"}
 	}
-	return answer{Code: code, Out: out.String(), Err: strings.TrimSpace(errs.String())}
+	return commandResult{Code: code, Out: out.String(), Err: strings.TrimSpace(errs.String())}
 }
 
-// limited keeps the first bytes that are written.
-type limited struct {
+// limitedBuffer keeps the first bytes that are written.
+type limitedBuffer struct {
 	bytes.Buffer
 	most int
 	cut  bool
 }
 
-func (l *limited) Write(p []byte) (int, error) {
+func (l *limitedBuffer) Write(p []byte) (int, error) {
 	if l.Len()+len(p) > l.most {
 		l.cut = true
 		return 0, errors.New("too long")

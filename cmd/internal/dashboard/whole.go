@@ -11,8 +11,9 @@ import (
 	"dfs/cmd/internal/filepage"
 )
 
-// Files is the route of "dfsctl file", which carries whole files with or without a mount. Paths begin with a slash.
-type Files interface {
+// FileTransfer is the route of "dfsctl file", which carries whole files with or without a mount. Paths begin with a
+// slash.
+type FileTransfer interface {
 	PutFile(ctx context.Context, ask admin.FileAsk, src io.Reader) error
 	GetFile(ctx context.Context, path string, use func(admin.FileEntry, io.Reader) error) error
 	RemoveFile(ctx context.Context, path string) error
@@ -20,7 +21,7 @@ type Files interface {
 }
 
 // withFiles returns the handler of a route that needs a session and Files.
-func (s *Server) withFiles(handle func(http.ResponseWriter, *http.Request, Files) error) http.Handler {
+func (s *Server) withFiles(handle func(http.ResponseWriter, *http.Request, FileTransfer) error) http.Handler {
 	return s.requireSession(func(w http.ResponseWriter, r *http.Request) {
 		s.uploads.RLock()
 		defer s.uploads.RUnlock()
@@ -35,7 +36,7 @@ func (s *Server) withFiles(handle func(http.ResponseWriter, *http.Request, Files
 }
 
 // getWhole sends a file as a download.
-func getWhole(w http.ResponseWriter, r *http.Request, files Files) error {
+func getWhole(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
 	name := path.Join("/", inside(r))
 	return files.GetFile(r.Context(), name, func(e admin.FileEntry, src io.Reader) error {
 		filepage.Announce(w, "application/octet-stream", "attachment", path.Base(name))
@@ -48,7 +49,7 @@ func getWhole(w http.ResponseWriter, r *http.Request, files Files) error {
 }
 
 // putWhole stores a file, unless its name is taken.
-func (s *Server) putWhole(w http.ResponseWriter, r *http.Request, files Files) error {
+func (s *Server) putWhole(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
 	ask := admin.FileAsk{Path: admin.Path(path.Join("/", inside(r))), Mode: 0o666 &^ s.o.Umask, Umask: s.o.Umask,
 		Size: max(r.ContentLength, 0)}
 	if err := files.PutFile(r.Context(), ask, r.Body); err != nil {

@@ -74,49 +74,49 @@ func Announce(w http.ResponseWriter, kind, how, name string) {
 }
 
 // download sends a file, or a part of one. With ?show it is shown in the browser, if it is of a kind without scripts.
-func (q *request) download() error {
-	f, info, err := q.openFile(q.name)
+func (pr *pageRequest) download() error {
+	f, info, err := pr.openFile(pr.name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	kind := q.shownAs(q.name)
+	kind := pr.shownAs(pr.name)
 	how := "inline"
-	if kind == "" || !q.r.URL.Query().Has("show") {
+	if kind == "" || !pr.r.URL.Query().Has("show") {
 		kind = "application/octet-stream"
 		how = "attachment"
 	}
-	Announce(q.w, kind, how, path.Base(q.name))
-	http.ServeContent(q.w, q.r, "", info.ModTime(), f)
+	Announce(pr.w, kind, how, path.Base(pr.name))
+	http.ServeContent(pr.w, pr.r, "", info.ModTime(), f)
 	return nil
 }
 
 // thumb sends the tile of a photo or a video, or with ?size=PIXELS a preview. It sends nothing if there can be none.
 // Opening the file proves the right to read it.
-func (q *request) thumb() error {
-	f, info, err := q.openFile(q.name)
+func (pr *pageRequest) thumb() error {
+	f, info, err := pr.openFile(pr.name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 
 	size := thumbnail.Tile
-	if text := q.query("size"); text != "" {
+	if text := pr.query("size"); text != "" {
 		pixels, err := strconv.Atoi(text)
 		if err != nil {
-			return Refusal("the size must be a number of pixels")
+			return BadRequestError("the size must be a number of pixels")
 		}
 		size = thumbnail.Preview(pixels)
 	}
 
-	small, err := q.thumbnails.Of(q.r.Context(), f, info, size)
+	small, err := pr.thumbnails.Of(pr.r.Context(), f, info, size)
 	if errors.Is(err, thumbnail.ErrNone) {
-		q.w.WriteHeader(http.StatusNoContent)
+		pr.w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
 	if err == nil {
-		q.w.Header().Set("Content-Type", "image/jpeg")
-		_, _ = q.w.Write(small)
+		pr.w.Header().Set("Content-Type", "image/jpeg")
+		_, _ = pr.w.Write(small)
 	}
 	return err
 }

@@ -37,8 +37,8 @@ var Assets embed.FS
 type Handler struct {
 	sorted     int // the most names of a directory that are sorted at once
 	looked     int // the most names at which a search looks
-	windows    windows
-	thumbnails *thumbnail.Maker
+	windows    windowCache
+	thumbnails *thumbnail.Generator
 	zips       chan struct{} // one token for each archive that is being sent
 }
 
@@ -48,8 +48,8 @@ func New() *Handler {
 		zips: make(chan struct{}, mostZips)}
 }
 
-// request is one request within its scope.
-type request struct {
+// pageRequest is one request within its scope.
+type pageRequest struct {
 	*Handler
 	Scope
 	w    http.ResponseWriter
@@ -59,26 +59,26 @@ type request struct {
 
 // routes has the handlers by method and first element of the path, each with the scopes that may use it.
 var routes = map[string]struct {
-	handle  func(*request) error
+	handle  func(*pageRequest) error
 	allowed func(Scope) bool
 }{
-	"GET entry":    {(*request).one, Scope.reads},
-	"GET file":     {(*request).download, Scope.reads},
-	"GET thumb":    {(*request).thumb, Scope.reads},
-	"GET list":     {(*request).list, Scope.lists},
-	"GET search":   {(*request).search, Scope.lists},
-	"GET zip":      {(*request).zip, Scope.lists},
-	"GET trash":    {(*request).trash, Scope.restores},
-	"GET versions": {(*request).versions, Scope.restores},
-	"GET earlier":  {(*request).earlier, Scope.restores},
-	"POST trash":   {(*request).restoreRemoved, Scope.restores},
-	"POST earlier": {(*request).restoreVersion, Scope.restores},
-	"GET saves":    {(*request).saves, Scope.restores},
-	"GET save":     {(*request).downloadSave, Scope.restores},
-	"POST save":    {(*request).restoreSave, Scope.restores},
-	"GET links":    {(*request).listLinks, Scope.shares},
-	"POST links":   {(*request).addLink, Scope.shares},
-	"DELETE links": {(*request).removeLink, Scope.shares},
+	"GET entry":    {(*pageRequest).one, Scope.reads},
+	"GET file":     {(*pageRequest).download, Scope.reads},
+	"GET thumb":    {(*pageRequest).thumb, Scope.reads},
+	"GET list":     {(*pageRequest).list, Scope.lists},
+	"GET search":   {(*pageRequest).search, Scope.lists},
+	"GET zip":      {(*pageRequest).zip, Scope.lists},
+	"GET trash":    {(*pageRequest).trash, Scope.restores},
+	"GET versions": {(*pageRequest).versions, Scope.restores},
+	"GET earlier":  {(*pageRequest).earlier, Scope.restores},
+	"POST trash":   {(*pageRequest).restoreRemoved, Scope.restores},
+	"POST earlier": {(*pageRequest).restoreVersion, Scope.restores},
+	"GET saves":    {(*pageRequest).saves, Scope.restores},
+	"GET save":     {(*pageRequest).downloadSave, Scope.restores},
+	"POST save":    {(*pageRequest).restoreSave, Scope.restores},
+	"GET links":    {(*pageRequest).listLinks, Scope.shares},
+	"POST links":   {(*pageRequest).addLink, Scope.shares},
+	"DELETE links": {(*pageRequest).removeLink, Scope.shares},
 }
 
 // Patterns returns the routes as patterns for an http.ServeMux, for a scope with Dashboard.
@@ -105,7 +105,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 		method = http.MethodGet
 	}
 
-	q := &request{Handler: h, Scope: s, w: w, r: r, name: Relative(name)}
+	q := &pageRequest{Handler: h, Scope: s, w: w, r: r, name: Relative(name)}
 	route, known := routes[method+" "+first]
 	switch {
 	case !below && first != "" && method == http.MethodGet:
@@ -143,24 +143,24 @@ func ServeAsset(w http.ResponseWriter, r *http.Request, name string) {
 	http.ServeFileFS(w, r, Assets, "page/"+name)
 }
 
-func (q *request) query(key string) string { return q.r.URL.Query().Get(key) }
+func (pr *pageRequest) query(key string) string { return pr.r.URL.Query().Get(key) }
 
 // answer sends a document. It returns no error, because a client that has gone cannot be told.
-func (q *request) answer(doc any) error {
-	q.w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(q.w).Encode(doc)
+func (pr *pageRequest) answer(doc any) error {
+	pr.w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(pr.w).Encode(doc)
 	return nil
 }
 
-// Refusal is a request that cannot be right. Its text is for the user.
-type Refusal string
+// BadRequestError is a request that cannot be right. Its text is for the user.
+type BadRequestError string
 
-func (r Refusal) Error() string { return string(r) }
+func (r BadRequestError) Error() string { return string(r) }
 
 // Refuse answers with the cause of err and a fitting status.
 func Refuse(w http.ResponseWriter, err error) {
 	code := http.StatusInternalServerError
-	switch _, refused := errors.AsType[Refusal](err); {
+	switch _, refused := errors.AsType[BadRequestError](err); {
 	case refused, errors.Is(err, fault.Invalid), oserr.Is(err, syscall.ENAMETOOLONG):
 		code = http.StatusBadRequest
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fault.NotExist), oserr.Is(err, syscall.ENOTDIR):

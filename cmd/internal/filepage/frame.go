@@ -65,7 +65,7 @@ func (h *Handler) Page(w http.ResponseWriter, r *http.Request, s Scope, dir stri
 	case r.Header.Get("Sec-Fetch-Dest") == "document" && !r.URL.Query().Has("after"):
 		parts["Deferred"] = true
 	default:
-		q := &request{Handler: h, Scope: s, r: r, name: dir}
+		q := &pageRequest{Handler: h, Scope: s, r: r, name: dir}
 		parts["Index"], err = q.index()
 		if err != nil {
 			return err
@@ -79,24 +79,24 @@ func (h *Handler) Page(w http.ResponseWriter, r *http.Request, s Scope, dir stri
 	return nil
 }
 
-// index is one page of a directory, as links.
-type index struct {
+// dirIndex is one page of a directory, as links.
+type dirIndex struct {
 	Rows []indexRow
 	More template.URL // the query of the next page
 }
 
 type indexRow struct{ Name, Href, Size, Time string }
 
-func (q *request) index() (x index, err error) {
-	here, err := q.openDir(q.name)
+func (pr *pageRequest) index() (x dirIndex, err error) {
+	here, err := pr.openDir(pr.name)
 	if err != nil {
 		return x, err
 	}
 	defer here.Close()
-	var l listing
-	err = q.readPage(here, &l, oneIndex)
+	var l dirListing
+	err = pr.readPage(here, &l, oneIndex)
 	for _, e := range l.Entries {
-		row := indexRow{Name: e.Name, Href: q.href(e.Path), Time: e.Time.UTC().Format(time.RFC3339)}
+		row := indexRow{Name: e.Name, Href: pr.href(e.Path), Time: e.Time.UTC().Format(time.RFC3339)}
 		if e.Dir {
 			row.Name, row.Href = row.Name+"/", row.Href+"/"
 		} else {

@@ -20,9 +20,9 @@ import (
 	"dfs/net/fault"
 )
 
-// place is a name of the scope as the daemon knows it. The daemon follows no symbolic links, and checks the rights of
-// its client.
-type place struct {
+// driveLocation is a name of the scope as the daemon knows it. The daemon follows no symbolic links, and checks the
+// rights of its client.
+type driveLocation struct {
 	client *admin.Client
 	path   string // in the drive
 	top    string // of the scope, in the drive
@@ -30,17 +30,17 @@ type place struct {
 }
 
 // locate finds a name in the drive. The last element of the name is followed only with follow.
-func (q *request) locate(follow bool) (p place, err error) {
-	dir := q.name
+func (pr *pageRequest) locate(follow bool) (p driveLocation, err error) {
+	dir := pr.name
 	base := ""
 	if !follow {
-		dir, base = path.Dir(q.name), path.Base(q.name)
+		dir, base = path.Dir(pr.name), path.Base(pr.name)
 	}
-	if dir, err = Resolve(q.Root, dir); err != nil {
+	if dir, err = Resolve(pr.Root, dir); err != nil {
 		return p, err
 	}
 
-	top, err := pathOf(q.Root)
+	top, err := pathOf(pr.Root)
 	if err != nil {
 		return p, err
 	}
@@ -57,15 +57,16 @@ func (q *request) locate(follow bool) (p place, err error) {
 	inside, err = m.Locate(inside)
 	whole, _ := mounttab.WholeDrive(mounts, m.Data)
 	through := "webdav"
-	if q.Dashboard {
+	if pr.Dashboard {
 		through = "dashboard"
 	}
 
 	client := admin.NewClient(m.Data)
-	if q.Account != nil {
-		client = admin.NewClientAs(q.r.Context(), m.Data, q.Account)
+	if pr.Account != nil {
+		client = admin.NewClientAs(pr.r.Context(), m.Data, pr.Account)
 	}
-	return place{client.Through(through), path.Join(inside, dir, base), path.Join("/", inside), whole.Point}, err
+	return driveLocation{client.Through(through), path.Join(inside, dir, base), path.Join("/", inside), whole.Point},
+		err
 }
 
 // below returns the path of name relative to dir, which is "" for dir itself. ok is false for other names.
@@ -74,8 +75,8 @@ func below(dir, name string) (rest string, ok bool) {
 	return strings.Trim(rest, "/"), ok
 }
 
-// removal is a name in the trash. A directory stands for everything that was in it.
-type removal struct {
+// trashEntry is a name in the trash. A directory stands for everything that was in it.
+type trashEntry struct {
 	ID      string    `json:"id"`
 	Name    string    `json:"name"` // relative to the listed directory
 	Path    string    `json:"path"` // as in entry
@@ -91,24 +92,24 @@ const mostRemoved = 2000 // entries of the trash that are read at once
 
 // trash sends the newest removals below a directory, and the rules of its trash. With ?rules it sends only those.
 // With ?brief it only counts temporary files and older versions.
-func (q *request) trash() error {
-	p, err := q.locate(true)
+func (pr *pageRequest) trash() error {
+	p, err := pr.locate(true)
 	if err != nil {
 		return err
 	}
 
-	ask := admin.TrashAsk{Path: admin.Path(p.path), Limit: mostRemoved, Brief: q.r.URL.Query().Has("brief")}
-	if q.r.URL.Query().Has("rules") {
+	ask := admin.TrashAsk{Path: admin.Path(p.path), Limit: mostRemoved, Brief: pr.r.URL.Query().Has("brief")}
+	if pr.r.URL.Query().Has("rules") {
 		ask.Limit = 1
 		ask.Shallow = true
 	}
 
-	l, err := p.client.ListTrash(q.r.Context(), ask)
+	l, err := p.client.ListTrash(pr.r.Context(), ask)
 	if err == nil && l.More && !ask.Shallow { // one large removal must not hide those of the directory itself
 		var own admin.TrashList
 		ask.Shallow = true
 		ask.Before = l.Entries[len(l.Entries)-1].ID
-		own, err = p.client.ListTrash(q.r.Context(), ask)
+		own, err = p.client.ListTrash(pr.r.Context(), ask)
 		l.Entries = append(l.Entries, own.Entries...)
 	}
 
@@ -118,14 +119,14 @@ func (q *request) trash() error {
 	} else if err != nil {
 		return err
 	}
-	return q.answer(map[string]any{"keep": l.Keep, "keep_least": l.KeepLeast, "more": l.More, "total": l.Total,
-		"hidden_temporary": l.Temporary, "hidden_versions": l.Older, "entries": q.removals(p.path, l.Entries)})
+	return pr.answer(map[string]any{"keep": l.Keep, "keep_least": l.KeepLeast, "more": l.More, "total": l.Total,
+		"hidden_temporary": l.Temporary, "hidden_versions": l.Older, "entries": pr.removals(p.path, l.Entries)})
 }
 
 // removals folds entries into their removed directories. The newest entry is first, so a directory precedes its names.
-func (q *request) removals(dir string, entries []admin.TrashEntry) []*removal {
-	tops := []*removal{}
-	topOf := map[string]*removal{}
+func (pr *pageRequest) removals(dir string, entries []admin.TrashEntry) []*trashEntry {
+	tops := []*trashEntry{}
+	topOf := map[string]*trashEntry{}
 	for _, e := range entries {
 		if e.Name != nil {
 			e.Path = string(e.Name)
@@ -137,7 +138,7 @@ func (q *request) removals(dir string, entries []admin.TrashEntry) []*removal {
 
 		top := topOf[path.Dir(name)]
 		if top == nil {
-			top = &removal{ID: e.ID, Name: cli.Printable(name), Path: escaped(path.Join(q.name, name)),
+			top = &trashEntry{ID: e.ID, Name: cli.Printable(name), Path: escaped(path.Join(pr.name, name)),
 				Dir: e.Type == "directory", Removed: e.Removed, Expires: e.Expires}
 			if e.Replaced {
 				top.Versions = 1 + e.Older
@@ -153,51 +154,51 @@ func (q *request) removals(dir string, entries []admin.TrashEntry) []*removal {
 	return tops
 }
 
-// outcome is the result of a restore, in sentences.
-type outcome struct {
+// restoreOutcome is the result of a restore, in sentences.
+type restoreOutcome struct {
 	Notes      []string `json:"notes"`
 	Incomplete bool     `json:"incomplete"`
 }
 
-func (o *outcome) note(applies bool, format string, args ...any) {
+func (o *restoreOutcome) note(applies bool, format string, args ...any) {
 	if applies {
 		o.Notes = append(o.Notes, fmt.Sprintf(format, args...))
 	}
 }
 
 // errTop refuses a restore of the top, which would make a name beside it and so outside of the scope.
-const errTop = Refusal("the top folder cannot be restored as a whole; restore the names in it")
+const errTop = BadRequestError("the top folder cannot be restored as a whole; restore the names in it")
 
 // otherName returns the path of the name ?as beside p, or "" if the request has none.
-func (q *request) otherName(p place) (admin.Path, error) {
-	as := q.query("as")
+func (pr *pageRequest) otherName(p driveLocation) (admin.Path, error) {
+	as := pr.query("as")
 	if as == "" {
 		return "", nil
 	}
 	if as != path.Base(Relative(as)) || as == "." || isHistory(as) || cluster.IsStaged(as) {
-		return "", Refusal("no file can have this name")
+		return "", BadRequestError("no file can have this name")
 	}
 	return admin.Path(path.Join(path.Dir(p.path), as)), nil
 }
 
 // restoreRemoved brings the entry ?id back from the trash. With ?as it gets that name, in the same directory.
-func (q *request) restoreRemoved() error {
-	if q.name == "." {
+func (pr *pageRequest) restoreRemoved() error {
+	if pr.name == "." {
 		return errTop
 	}
-	p, err := q.locate(false)
+	p, err := pr.locate(false)
 	if err != nil {
 		return err
 	}
 
-	ask := admin.TrashAsk{Path: admin.Path(p.path), ID: q.query("id")}
-	ask.To, err = q.otherName(p)
+	ask := admin.TrashAsk{Path: admin.Path(p.path), ID: pr.query("id")}
+	ask.To, err = pr.otherName(p)
 	if err != nil {
 		return err
 	}
 
-	r, err := p.client.RestoreTrash(q.r.Context(), ask)
-	if errors.Is(err, fault.Permission) && ask.To != "" && q.restoreSave() == nil { // a closed copy may be possible
+	r, err := p.client.RestoreTrash(pr.r.Context(), ask)
+	if errors.Is(err, fault.Permission) && ask.To != "" && pr.restoreSave() == nil { // a closed copy may be possible
 		return nil
 	}
 	if err != nil {
@@ -211,17 +212,17 @@ func (q *request) restoreRemoved() error {
 		return fs.ErrExist
 	}
 
-	o := outcome{Incomplete: r.Missing+r.Skipped > 0}
+	o := restoreOutcome{Incomplete: r.Missing+r.Skipped > 0}
 	o.note(true, "Restored %s.", cli.Printable(path.Base(r.Path)))
 	o.note(r.Narrowed, "Only those who could read it before may read it now.")
 	o.note(r.Skipped > 0, "Not restored: %s, taken or not yours.", cli.Count(r.Skipped, "name"))
 	o.note(r.Earlier > 0, "Left in the trash: %s removed earlier.", cli.Count(r.Earlier, "name"))
 	o.note(r.Missing > 0, "The trash had already dropped %s; look in the snapshots.", cli.Count(r.Missing, "name"))
-	return q.answer(o)
+	return pr.answer(o)
 }
 
-// version is a file or a folder in a snapshot. For a folder, Time is that of the snapshot.
-type version struct {
+// snapshotVersion is a file or a folder in a snapshot. For a folder, Time is that of the snapshot.
+type snapshotVersion struct {
 	Snapshot string    `json:"snapshot"` // its id
 	Name     string    `json:"name"`     // of the snapshot
 	Time     time.Time `json:"time"`
@@ -229,48 +230,48 @@ type version struct {
 }
 
 // versions sends the snapshots that have a folder, or the differing versions of a file. The newest is first.
-func (q *request) versions() error {
-	p, err := q.locate(true)
+func (pr *pageRequest) versions() error {
+	p, err := pr.locate(true)
 	if err != nil {
 		return err
 	}
-	doc, err := p.client.Snapshots(q.r.Context(), p.path)
+	doc, err := p.client.Snapshots(pr.r.Context(), p.path)
 	if err != nil && !errors.Is(err, fault.NotExist) {
 		return err
 	}
-	list := []version{}
+	list := []snapshotVersion{}
 	for _, v := range doc.Versions {
-		list = append(list, version{v.Snapshot.ID, cli.Printable(v.Snapshot.Name), v.Mtime, v.Size})
+		list = append(list, snapshotVersion{v.Snapshot.ID, cli.Printable(v.Snapshot.Name), v.Mtime, v.Size})
 	}
 	for _, s := range doc.Snapshots {
 		if _, has := below(string(s.Dir), p.path); has && !doc.File {
-			list = append(list, version{s.ID, cli.Printable(s.Name), s.Time, 0})
+			list = append(list, snapshotVersion{s.ID, cli.Printable(s.Name), s.Time, 0})
 		}
 	}
 	slices.Reverse(list)
-	return q.answer(map[string]any{"versions": list, "snapshots": len(doc.Snapshots)})
+	return pr.answer(map[string]any{"versions": list, "snapshots": len(doc.Snapshots)})
 }
 
 // findVersion finds the request's name in ?snapshot. That may be the snapshot of a directory above the scope.
-func (q *request) findVersion(follow bool) (p place, v admin.Version, err error) {
-	if p, err = q.locate(follow); err == nil && p.point == "" {
+func (pr *pageRequest) findVersion(follow bool) (p driveLocation, v admin.Version, err error) {
+	if p, err = pr.locate(follow); err == nil && p.point == "" {
 		err = errors.New("only a part of the drive is mounted here; use dfsctl snapshot restore on another machine")
 	}
 	if err == nil {
-		v, err = p.client.FindInSnapshot(q.r.Context(), p.path, q.query("snapshot"))
+		v, err = p.client.FindInSnapshot(pr.r.Context(), p.path, pr.query("snapshot"))
 	}
 	return p, v, err
 }
 
 // earlier sends a file as it is in ?snapshot, or the list of a folder with paths that are relative to it.
-func (q *request) earlier() error {
-	p, v, err := q.findVersion(true)
+func (pr *pageRequest) earlier() error {
+	p, v, err := pr.findVersion(true)
 	if err != nil {
 		return err
 	}
 
 	dir := string(v.At)
-	then := &request{Handler: q.Handler, Scope: Scope{History: true}, w: q.w, r: q.r, name: "."}
+	then := &pageRequest{Handler: pr.Handler, Scope: Scope{History: true}, w: pr.w, r: pr.r, name: "."}
 	send := then.list
 	if v.Type != "directory" {
 		then.name = path.Base(dir)
@@ -296,24 +297,24 @@ func (q *request) earlier() error {
 }
 
 // restoreVersion makes a name what it was in ?snapshot. The present version stays beside it.
-func (q *request) restoreVersion() error {
-	if q.name == "." {
+func (pr *pageRequest) restoreVersion() error {
+	if pr.name == "." {
 		return errTop
 	}
-	p, v, err := q.findVersion(false)
+	p, v, err := pr.findVersion(false)
 	if err != nil {
 		return err
 	}
 	local := func(name string) string { return filepath.Join(p.point+string(filepath.Separator), name) }
-	r, err := restore.Run(q.r.Context(), local(string(v.At)), local(p.path), restore.Options{InPlace: true,
+	r, err := restore.Run(pr.r.Context(), local(string(v.At)), local(p.path), restore.Options{InPlace: true,
 		Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"), Mount: p.point, Ino: v.Ino, Anchored: v.Anchored,
 		Excluded: v.Excluded})
 	if err != nil && r.Aside == "" {
 		return err
 	}
 
-	o := outcome{Incomplete: err != nil || r.Unreadable > 0}
-	o.note(err == nil, "Restored %s.", cli.Printable(path.Base(q.name)))
+	o := restoreOutcome{Incomplete: err != nil || r.Unreadable > 0}
+	o.note(err == nil, "Restored %s.", cli.Printable(path.Base(pr.name)))
 	if err != nil {
 		o.note(true, "The restore has failed: %s.", cause(err))
 	}
@@ -324,5 +325,5 @@ func (q *request) restoreVersion() error {
 	o.note(len(r.LeftAlone) > 0, "Folders that the snapshot leaves out stay as they are.")
 	o.note(r.Unreadable > 0, "Left out: %s that you may not read.", cli.Count(r.Unreadable, "file"))
 	o.note(len(r.Unset) > 0, "Some owners or other attributes could not be restored.")
-	return q.answer(o)
+	return pr.answer(o)
 }

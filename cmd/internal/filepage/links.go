@@ -6,8 +6,8 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// Link shares a file or a folder, or collects uploads.
-type Link struct {
+// ShareLink shares a file or a folder, or collects uploads.
+type ShareLink struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`          // relative to Scope.Root
 	URL       string    `json:"url,omitempty"` // known only when the link is made
@@ -16,70 +16,70 @@ type Link struct {
 	Protected bool      `json:"protected"` // by a password
 }
 
-// Links keeps the links of one login. The texts of its errors are shown to the user.
-type Links interface {
+// LinkStore keeps the links of one login. The texts of its errors are shown to the user.
+type LinkStore interface {
 	// Add gets a clean name that exists, and that leads through no symbolic link and no snapshot.
-	Add(name string, until time.Time, upload bool, password string) (Link, error)
-	List() ([]Link, error)
+	Add(name string, until time.Time, upload bool, password string) (ShareLink, error)
+	List() ([]ShareLink, error)
 	// Remove refuses the links of other logins.
 	Remove(id string) error
 }
 
 // listLinks sends the links to the request's name and to the names below it.
-func (q *request) listLinks() error {
-	name, err := Resolve(q.Root, q.name)
+func (pr *pageRequest) listLinks() error {
+	name, err := Resolve(pr.Root, pr.name)
 	if err != nil {
 		return err
 	}
-	all, err := q.Links.List()
+	all, err := pr.Links.List()
 	if err != nil {
 		return err
 	}
-	links := []Link{}
+	links := []ShareLink{}
 	for _, l := range all {
 		if rest, ok := below(name, l.Name); ok {
 			l.Name = cli.Printable(rest)
 			links = append(links, l)
 		}
 	}
-	return q.answer(links)
+	return pr.answer(links)
 }
 
 // addLink makes a link that ends at ?until. With ?upload it collects files. A body gives it a password.
-func (q *request) addLink() error {
-	name, err := Resolve(q.Root, q.name)
+func (pr *pageRequest) addLink() error {
+	name, err := Resolve(pr.Root, pr.name)
 	if err != nil {
 		return err
 	}
-	info, err := q.Root.Stat(name)
+	info, err := pr.Root.Stat(name)
 	if err != nil {
 		return err
 	}
 
-	upload := q.r.URL.Query().Has("upload")
-	password, posted := PostedPassword(q.r)
-	until, err := time.Parse(time.RFC3339, q.query("until"))
+	upload := pr.r.URL.Query().Has("upload")
+	password, posted := PostedPassword(pr.r)
+	until, err := time.Parse(time.RFC3339, pr.query("until"))
 	switch {
 	case err != nil || until.Before(time.Now()) || until.UTC().Year() > 9999:
-		return Refusal("the link needs an end in the future")
-	case password == "" && posted, q.r.URL.Query().Has("password"):
-		return Refusal("the password cannot be read; send it as a form in the body")
+		return BadRequestError("the link needs an end in the future")
+	case password == "" && posted, pr.r.URL.Query().Has("password"):
+		return BadRequestError("the password cannot be read; send it as a form in the body")
 	case InHistory(name):
-		return Refusal("snapshots and rescued files cannot be shared; restore or move the files first")
-	case upload && (q.ReadOnly || !info.IsDir()):
-		return Refusal("only a folder that you may change can collect uploads")
+		return BadRequestError("snapshots and rescued files cannot be shared; restore or move the files first")
+	case upload && (pr.ReadOnly || !info.IsDir()):
+		return BadRequestError("only a folder that you may change can collect uploads")
 	}
 
-	l, err := q.Links.Add(name, until, upload, password)
+	l, err := pr.Links.Add(name, until, upload, password)
 	if err != nil {
 		return err
 	}
-	return q.answer(l)
+	return pr.answer(l)
 }
 
-func (q *request) removeLink() error {
-	if err := q.Links.Remove(q.query("id")); err != nil {
+func (pr *pageRequest) removeLink() error {
+	if err := pr.Links.Remove(pr.query("id")); err != nil {
 		return err
 	}
-	return q.answer(struct{}{})
+	return pr.answer(struct{}{})
 }

@@ -17,8 +17,8 @@ import (
 // onePage is how many names of a directory are sent at once.
 const onePage = 500
 
-// entry is one name of a directory. Path is written for a link, so that names that are not UTF-8 survive.
-type entry struct {
+// dirEntry is one name of a directory. Path is written for a link, so that names that are not UTF-8 survive.
+type dirEntry struct {
 	Name   string    `json:"name"`
 	Path   string    `json:"path"`
 	Kind   string    `json:"kind"`             // file, dir, link, other
@@ -32,20 +32,20 @@ type entry struct {
 	Version string `json:"version,omitempty"` // of a file that a browser can show; it changes with the bytes
 }
 
-type listing struct {
-	Full    string  `json:"full,omitempty"` // for the command line
-	Entries []entry `json:"entries"`
-	Total   int     `json:"total"`          // names that match
-	More    string  `json:"more,omitempty"` // what to ask for the next ones
+type dirListing struct {
+	Full    string     `json:"full,omitempty"` // for the command line
+	Entries []dirEntry `json:"entries"`
+	Total   int        `json:"total"`          // names that match
+	More    string     `json:"more,omitempty"` // what to ask for the next ones
 
 	Stopped bool `json:"stopped,omitempty"` // a search has reached one of its limits
 	Unread  int  `json:"unread,omitempty"`  // directories that a search could not read
 }
 
 // describe returns the entry of a name whose directory is here. ok is false if the scope has no such name.
-func (s Scope) describe(here *os.Root, name string) (e entry, ok bool) {
+func (s Scope) describe(here *os.Root, name string) (e dirEntry, ok bool) {
 	base := path.Base(name)
-	e = entry{Name: cli.Printable(base), Path: escaped(name), Kind: "other"}
+	e = dirEntry{Name: cli.Printable(base), Path: escaped(name), Kind: "other"}
 	info, err := here.Lstat(base)
 	if err != nil {
 		return e, !errors.Is(err, fs.ErrNotExist)
@@ -108,32 +108,32 @@ func (s Scope) openDir(name string) (*os.Root, error) {
 }
 
 // inDirectory opens a directory, and answers with the document that fn makes of it.
-func (q *request) inDirectory(dir string, fn func(here *os.Root, l *listing) error) error {
-	here, err := q.openDir(dir)
+func (pr *pageRequest) inDirectory(dir string, fn func(here *os.Root, l *dirListing) error) error {
+	here, err := pr.openDir(dir)
 	if err != nil {
 		return err
 	}
 	defer here.Close()
-	l := listing{Entries: []entry{}}
-	if q.Dashboard {
-		l.Full = filepath.Join(q.Root.Name(), filepath.FromSlash(dir))
+	l := dirListing{Entries: []dirEntry{}}
+	if pr.Dashboard {
+		l.Full = filepath.Join(pr.Root.Name(), filepath.FromSlash(dir))
 	}
 	if err := fn(here, &l); err != nil {
 		return err
 	}
-	return q.answer(l)
+	return pr.answer(l)
 }
 
 // list sends one page of the names in a directory, in the order ?sort.
-func (q *request) list() error {
-	return q.inDirectory(q.name, func(here *os.Root, l *listing) error { return q.readPage(here, l, onePage) })
+func (pr *pageRequest) list() error {
+	return pr.inDirectory(pr.name, func(here *os.Root, l *dirListing) error { return pr.readPage(here, l, onePage) })
 }
 
 // readPage fills a listing with at most so many names behind ?after.
-func (q *request) readPage(here *os.Root, l *listing, most int) error {
-	after := rank(q.query("after"))
-	view := view{q.query("find"), order(q.query("sort")), Scope{History: q.History, Dashboard: q.Dashboard}}
-	sorted, err := q.windows.at(q.r.Context(), here, view, after, q.sorted)
+func (pr *pageRequest) readPage(here *os.Root, l *dirListing, most int) error {
+	after := sortKey(pr.query("after"))
+	view := listView{pr.query("find"), sortOrder(pr.query("sort")), Scope{History: pr.History, Dashboard: pr.Dashboard}}
+	sorted, err := pr.windows.at(pr.r.Context(), here, view, after, pr.sorted)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (q *request) readPage(here *os.Root, l *listing, most int) error {
 		l.More = "after=" + url.QueryEscape(string(ranks[len(ranks)-1]))
 	}
 	for _, r := range ranks {
-		if e, ok := q.describe(here, path.Join(q.name, r.name())); ok {
+		if e, ok := pr.describe(here, path.Join(pr.name, r.name())); ok {
 			l.Entries = append(l.Entries, e)
 		}
 	}
@@ -151,9 +151,9 @@ func (q *request) readPage(here *os.Root, l *listing, most int) error {
 }
 
 // one sends a list that has only the entry of the request's path, or none.
-func (q *request) one() error {
-	return q.inDirectory(path.Dir(q.name), func(here *os.Root, l *listing) error {
-		if e, ok := q.describe(here, q.name); ok {
+func (pr *pageRequest) one() error {
+	return pr.inDirectory(path.Dir(pr.name), func(here *os.Root, l *dirListing) error {
+		if e, ok := pr.describe(here, pr.name); ok {
 			l.Entries = append(l.Entries, e)
 			l.Total = 1
 		}

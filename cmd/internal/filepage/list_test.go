@@ -70,7 +70,7 @@ func (p page) link(target, name string) {
 }
 
 // listed returns a list, and the paths in it.
-func (p page) listed(address string) (l listing, paths []string) {
+func (p page) listed(address string) (l dirListing, paths []string) {
 	p.Helper()
 	code, text := p.ask(http.MethodGet, address)
 	if err := json.Unmarshal([]byte(text), &l); err != nil {
@@ -88,7 +88,7 @@ func TestOrderOfNames(t *testing.T) {
 		"ä1", "Ä2", "A\u03083", "B", "b",
 		"IMG_02.jpg", "IMG_2.jpg", "img_3.jpg", "IMG_10.jpg", "IMG_10a.jpg", "Łódź", "Maße", "Mast", "v1.9", "v1.10",
 		"ёж", "иск", "йод", "\xfe", "\xff", "._a"}
-	var last rank
+	var last sortKey
 	for _, text := range want {
 		name, dir := strings.CutSuffix(text, "/")
 		r := rankOf(name, dir)
@@ -186,7 +186,7 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ask := func(query string) (l listing) {
+	ask := func(query string) (l dirListing) {
 		_, text := p.ask(http.MethodGet, "/list/?"+query)
 		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > onePage {
 			t.Fatalf("%s: %d entries, %v", query, len(l.Entries), err)
@@ -241,7 +241,7 @@ func TestADirectoryWithAMillionNames(t *testing.T) {
 	seen := make(map[string]bool, n)
 	began := time.Now()
 	for more := ""; ; {
-		var l listing
+		var l dirListing
 		_, text := p.ask(http.MethodGet, "/list/?"+more)
 		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > onePage {
 			t.Fatalf("%s: %d entries, %v", more, len(l.Entries), err)

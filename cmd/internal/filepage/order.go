@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// rank is a name in a form that sorts as people expect: folders first, a Mac's "._" files last, letters whatever their
-// case and accents, and numbers by their value. The name itself follows the last zero byte, so that different names
-// have different ranks.
-type rank string
+// sortKey is a name in a form that sorts as people expect: folders first, a Mac's "._" files last, letters whatever
+// their case and accents, and numbers by their value. The name itself follows the last zero byte, so that different
+// names have different ranks.
+type sortKey string
 
-func rankOf(name string, dir bool) rank {
+func rankOf(name string, dir bool) sortKey {
 	b := append(make([]byte, 0, 2*len(name)+16), 'f')
 	if dir {
 		b[0] = 'd'
@@ -37,18 +37,18 @@ func rankOf(name string, dir bool) rank {
 		b = append(binary.BigEndian.AppendUint16(append(b, '0'), uint16(len(number))), number...)
 		rest = rest[n:]
 	}
-	return rank(append(append(b, 0), name...))
+	return sortKey(append(append(b, 0), name...))
 }
 
-func (r rank) name() string { return string(r[strings.LastIndexByte(string(r), 0)+1:]) }
+func (k sortKey) name() string { return string(k[strings.LastIndexByte(string(k), 0)+1:]) }
 
-// order is "newest", "oldest" or "largest". Every other one sorts by name.
-type order string
+// sortOrder is "newest", "oldest" or "largest". Every other one sorts by name.
+type sortOrder string
 
-func (o order) byName() bool { return o != "newest" && o != "oldest" && o != "largest" }
+func (o sortOrder) byName() bool { return o != "newest" && o != "oldest" && o != "largest" }
 
 // rank returns the rank in an order that is not by name. Folders stay first, and names decide between equals.
-func (o order) rank(e entry) rank {
+func (o sortOrder) rank(e dirEntry) sortKey {
 	key := uint64(e.Time.UnixMicro()) + 1<<63
 	switch {
 	case o == "newest":
@@ -59,21 +59,21 @@ func (o order) rank(e entry) rank {
 		key = ^uint64(e.Size)
 	}
 	r := rankOf(e.Name, e.Dir)
-	return r[:1] + rank(binary.BigEndian.AppendUint64(nil, key)) + r[1:]
+	return r[:1] + sortKey(binary.BigEndian.AppendUint64(nil, key)) + r[1:]
 }
 
-// view selects and sorts the names of a directory.
-type view struct {
+// listView selects and sorts the names of a directory.
+type listView struct {
 	find  string
-	order order
+	order sortOrder
 	scope Scope // only the fields that hide names
 }
 
-func (v view) rank(here *os.Root, name string, dir bool) rank {
+func (v listView) rank(here *os.Root, name string, dir bool) sortKey {
 	if v.order.byName() {
 		return rankOf(name, dir)
 	}
-	e := entry{Name: name, Dir: dir}
+	e := dirEntry{Name: name, Dir: dir}
 	if info, err := here.Lstat(name); err == nil {
 		e.Size = info.Size()
 		e.Time = info.ModTime()
@@ -84,21 +84,21 @@ func (v view) rank(here *os.Root, name string, dir bool) rank {
 // mostSorted is how many names of a directory are sorted at once. Memory does not grow beyond twice as many.
 const mostSorted = 20_000
 
-// window is a run of the sorted names in a directory that match a text.
-type window struct {
+// sortedWindow is a run of the sorted names in a directory that match a text.
+type sortedWindow struct {
 	dir   os.FileInfo // before it was read
-	view  view
-	after rank
-	ranks []rank // the first ones behind after
-	more  bool   // others follow
-	total int    // all names that match
-	large bool   // the directory has more names than a window
+	view  listView
+	after sortKey
+	ranks []sortKey // the first ones behind after
+	more  bool      // others follow
+	total int       // all names that match
+	large bool      // the directory has more names than a window
 	ends  time.Time
 }
 
 // readWindow reads a whole directory, and keeps the first names of a view that rank behind after.
-func readWindow(ctx context.Context, here *os.Root, v view, after rank, most int) (*window, error) {
-	w := &window{view: v, after: after}
+func readWindow(ctx context.Context, here *os.Root, v listView, after sortKey, most int) (*sortedWindow, error) {
+	w := &sortedWindow{view: v, after: after}
 	matches := matcher(v.find)
 	looked := 0
 	cut := func() {
@@ -132,7 +132,7 @@ func readWindow(ctx context.Context, here *os.Root, v view, after rank, most int
 }
 
 // page returns the first names behind after, and whether more follow. ok says that the window has them.
-func (w *window) page(after rank, most int) (ranks []rank, more, ok bool) {
+func (w *sortedWindow) page(after sortKey, most int) (ranks []sortKey, more, ok bool) {
 	at, found := slices.BinarySearch(w.ranks, after)
 	if found {
 		at++
@@ -146,19 +146,21 @@ const (
 	windowLasts = time.Minute // at least; a change within the clock tick of the one before it may go unnoticed
 )
 
-// windows keeps the newest windows of large directories, so that these are not read anew for each page.
-type windows struct {
+// windowCache keeps the newest windows of large directories, so that these are not read anew for each page.
+type windowCache struct {
 	mu   sync.Mutex
-	kept []*window
+	kept []*sortedWindow
 }
 
 // at returns a window that has the page behind after.
-func (ws *windows) at(ctx context.Context, here *os.Root, v view, after rank, most int) (*window, error) {
+func (c *windowCache) at(
+	ctx context.Context, here *os.Root, v listView, after sortKey, most int,
+) (*sortedWindow, error) {
 	dir, err := here.Stat(".")
 	if err != nil {
 		return nil, err
 	}
-	if w := ws.find(dir, v, after); w != nil {
+	if w := c.find(dir, v, after); w != nil {
 		return w, nil
 	}
 	began := time.Now()
@@ -166,23 +168,23 @@ func (ws *windows) at(ctx context.Context, here *os.Root, v view, after rank, mo
 	if err == nil && w.large {
 		w.dir = dir
 		w.ends = time.Now().Add(max(windowLasts, 20*time.Since(began)))
-		ws.mu.Lock()
-		defer ws.mu.Unlock()
-		ws.kept = append(ws.kept, w)
-		if len(ws.kept) > mostWindows {
-			ws.kept = slices.Delete(ws.kept, 0, 1)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.kept = append(c.kept, w)
+		if len(c.kept) > mostWindows {
+			c.kept = slices.Delete(c.kept, 0, 1)
 		}
 	}
 	return w, err
 }
 
-func (ws *windows) find(dir os.FileInfo, v view, after rank) *window {
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	ws.kept = slices.DeleteFunc(ws.kept, func(w *window) bool {
+func (c *windowCache) find(dir os.FileInfo, v listView, after sortKey) *sortedWindow {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.kept = slices.DeleteFunc(c.kept, func(w *sortedWindow) bool {
 		return time.Now().After(w.ends) || (os.SameFile(w.dir, dir) && changeOf(w.dir) != changeOf(dir))
 	})
-	for _, w := range ws.kept {
+	for _, w := range c.kept {
 		if _, _, ok := w.page(after, 1); ok && w.view == v && os.SameFile(w.dir, dir) {
 			return w
 		}

@@ -30,7 +30,7 @@ type Scope struct {
 	Shared     fs.FileInfo // if it is set, File must be this file
 	Until      time.Time   // the end of a link, for its visitors to read
 	Room       int64       // the bytes that an upload link still takes, likewise
-	Links      Links       // nil: nothing can be shared
+	Links      LinkStore   // nil: nothing can be shared
 	// Dashboard says that the user works on this machine. Lists then have its paths, special and unfinished files, and
 	// the targets of symbolic links. The routes are directly below Prefix.
 	Dashboard bool

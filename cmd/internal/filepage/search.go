@@ -36,88 +36,88 @@ func matcher(text string) func(name string) bool {
 }
 
 // search sends the names in a directory and below it that match a text. It follows no links.
-func (q *request) search() error {
-	ctx, cancel := context.WithTimeout(q.r.Context(), searchWithin)
+func (pr *pageRequest) search() error {
+	ctx, cancel := context.WithTimeout(pr.r.Context(), searchWithin)
 	defer cancel()
-	return q.inDirectory(q.name, func(_ *os.Root, l *listing) error {
-		f := finder{Scope: q.Scope, matches: matcher(q.query("find")), left: q.looked, l: l}
-		err := f.walk(ctx, q.name)
-		if o := order(q.query("sort")); !o.byName() {
-			slices.SortFunc(l.Entries, func(a, b entry) int { return cmp.Compare(o.rank(a), o.rank(b)) })
+	return pr.inDirectory(pr.name, func(_ *os.Root, l *dirListing) error {
+		f := nameSearch{Scope: pr.Scope, matches: matcher(pr.query("find")), left: pr.looked, l: l}
+		err := f.walk(ctx, pr.name)
+		if o := sortOrder(pr.query("sort")); !o.byName() {
+			slices.SortFunc(l.Entries, func(a, b dirEntry) int { return cmp.Compare(o.rank(a), o.rank(b)) })
 		}
 		return err
 	})
 }
 
-// finder is one search. It looks at the nearest directories first.
-type finder struct {
+// nameSearch is one search. It looks at the nearest directories first.
+type nameSearch struct {
 	Scope
 	matches func(name string) bool
-	l       *listing
+	l       *dirListing
 	left    int      // names at which it may still look
 	pending []string // directories
 	bytes   int      // in pending
 }
 
-func (f *finder) walk(ctx context.Context, top string) error {
-	if err := f.read(ctx, top); err != nil {
+func (s *nameSearch) walk(ctx context.Context, top string) error {
+	if err := s.read(ctx, top); err != nil {
 		return err
 	}
-	for len(f.pending) > 0 && !f.stops(ctx) {
-		dir := f.pending[0]
-		f.pending = f.pending[1:]
-		f.bytes = f.bytes - len(dir)
-		if err := f.read(ctx, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			f.l.Unread++
+	for len(s.pending) > 0 && !s.stops(ctx) {
+		dir := s.pending[0]
+		s.pending = s.pending[1:]
+		s.bytes = s.bytes - len(dir)
+		if err := s.read(ctx, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			s.l.Unread++
 		}
 	}
-	f.l.Total = len(f.l.Entries)
+	s.l.Total = len(s.l.Entries)
 	return nil
 }
 
 // stops is called where there is more to look at, and reports whether a limit forbids that.
-func (f *finder) stops(ctx context.Context) bool {
-	f.l.Stopped = f.l.Stopped || f.left <= 0 || f.bytes > mostPending || ctx.Err() != nil
-	return f.l.Stopped
+func (s *nameSearch) stops(ctx context.Context) bool {
+	s.l.Stopped = s.l.Stopped || s.left <= 0 || s.bytes > mostPending || ctx.Err() != nil
+	return s.l.Stopped
 }
 
 // read adds the matches in one directory, and notes its subdirectories.
-func (f *finder) read(ctx context.Context, dir string) error {
-	here, err := f.openDir(dir)
+func (s *nameSearch) read(ctx context.Context, dir string) error {
+	here, err := s.openDir(dir)
 	if err != nil {
 		return err
 	}
 	defer here.Close()
 
-	var found []rank
-	waited := len(f.pending)
+	var found []sortKey
+	waited := len(s.pending)
 	err = readNames(here, func(name string, isDir bool) bool {
-		if f.stops(ctx) {
+		if s.stops(ctx) {
 			return false
 		}
-		if f.hides(name) {
+		if s.hides(name) {
 			return true
 		}
 
-		f.left--
+		s.left--
 		if isDir {
 			below := path.Join(dir, name)
-			f.pending = append(f.pending, below)
-			f.bytes = f.bytes + len(below)
+			s.pending = append(s.pending, below)
+			s.bytes = s.bytes + len(below)
 		}
-		if f.matches(name) {
-			f.l.Stopped = len(f.l.Entries)+len(found) == onePage
-			if !f.l.Stopped {
+		if s.matches(name) {
+			s.l.Stopped = len(s.l.Entries)+len(found) == onePage
+			if !s.l.Stopped {
 				found = append(found, rankOf(name, isDir))
 			}
 		}
 		return true
 	})
-	slices.SortFunc(f.pending[waited:], func(a, b string) int { return cmp.Compare(rankOf(a, true), rankOf(b, true)) })
+	slices.SortFunc(s.pending[waited:], func(a, b string) int { return cmp.Compare(rankOf(a, true), rankOf(b, true)) })
 	slices.Sort(found)
 	for _, r := range found {
-		if e, ok := f.describe(here, path.Join(dir, r.name())); ok {
-			f.l.Entries = append(f.l.Entries, e)
+		if e, ok := s.describe(here, path.Join(dir, r.name())); ok {
+			s.l.Entries = append(s.l.Entries, e)
 		}
 	}
 	return err

@@ -33,41 +33,41 @@ var errSpecial = errors.New("a symbolic link or a special file")
 
 // zip sends a folder as an archive, or those of its paths that the parameters "only" name. It does not compress,
 // because most large files are compressed already.
-func (q *request) zip() error {
-	here, err := q.openDir(q.name)
+func (pr *pageRequest) zip() error {
+	here, err := pr.openDir(pr.name)
 	if err != nil {
 		return err
 	}
 	here.Close()
 
 	var names []string
-	for _, only := range q.r.URL.Query()["only"] {
-		name := Respell(q.Root, path.Join(q.name, Relative(only)))
-		if err := q.admit(path.Dir(name)); err != nil {
+	for _, only := range pr.r.URL.Query()["only"] {
+		name := Respell(pr.Root, path.Join(pr.name, Relative(only)))
+		if err := pr.admit(path.Dir(name)); err != nil {
 			return err
 		}
 		names = append(names, name)
 	}
 
 	select {
-	case q.zips <- struct{}{}:
-		defer func() { <-q.zips }()
+	case pr.zips <- struct{}{}:
+		defer func() { <-pr.zips }()
 	default:
-		http.Error(q.w, "too many folders are being downloaded; try again later", http.StatusTooManyRequests)
+		http.Error(pr.w, "too many folders are being downloaded; try again later", http.StatusTooManyRequests)
 		return nil
 	}
 
-	top := path.Base(Relative(q.Title + "/" + q.name))
+	top := path.Base(Relative(pr.Title + "/" + pr.name))
 	if top == "." {
 		top = "files"
 	}
-	Announce(q.w, "application/zip", "attachment", top+".zip")
-	if q.r.Method == http.MethodHead {
+	Announce(pr.w, "application/zip", "attachment", top+".zip")
+	if pr.r.Method == http.MethodHead {
 		return nil
 	}
 
-	out := bufio.NewWriterSize(q.w, zipChunk)
-	a := archive{q: q, to: zip.NewWriter(out), top: top, buffer: make([]byte, zipChunk)}
+	out := bufio.NewWriterSize(pr.w, zipChunk)
+	a := zipStream{q: pr, to: zip.NewWriter(out), top: top, buffer: make([]byte, zipChunk)}
 	// Readers that stream cannot find the end of a stored file whose size follows it.
 	plain, _ := flate.NewWriter(nil, flate.NoCompression)
 	a.to.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) {
@@ -94,9 +94,9 @@ func outermost(names []string) (kept []string) {
 	return kept
 }
 
-// archive is a zip file that is being sent.
-type archive struct {
-	q       *request
+// zipStream is a zip file that is being sent.
+type zipStream struct {
+	q       *pageRequest
 	to      *zip.Writer
 	top     string // the name of the request's folder in it
 	buffer  []byte
@@ -105,41 +105,41 @@ type archive struct {
 	missing strings.Builder // a line for each name that is left out
 }
 
-func (a *archive) write(names []string) (err error) {
+func (s *zipStream) write(names []string) (err error) {
 	if names == nil {
-		err = a.addBelow(a.q.name)
+		err = s.addBelow(s.q.name)
 	}
 	for i := 0; i < len(names) && err == nil; i++ {
-		err = a.add(names[i])
+		err = s.add(names[i])
 	}
-	if err == nil && a.missing.Len() > 0 {
+	if err == nil && s.missing.Len() > 0 {
 		var w io.Writer
-		if w, err = a.to.CreateHeader(&zip.FileHeader{Name: leftOut, Modified: time.Now()}); err == nil {
-			_, err = io.WriteString(w, a.missing.String())
+		if w, err = s.to.CreateHeader(&zip.FileHeader{Name: leftOut, Modified: time.Now()}); err == nil {
+			_, err = io.WriteString(w, s.missing.String())
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return a.to.Close()
+	return s.to.Close()
 }
 
 // add adds a file or a tree. It notes the names that it may not read, and those that are no files.
-func (a *archive) add(name string) error {
-	if base := path.Base(name); a.q.hides(base) || cluster.IsStaged(base) {
+func (s *zipStream) add(name string) error {
+	if base := path.Base(name); s.q.hides(base) || cluster.IsStaged(base) {
 		return nil
 	}
 
-	a.count = a.count + 1
-	a.paths = a.paths + len(name)
-	if a.count > mostZipped || a.paths > mostPaths {
+	s.count = s.count + 1
+	s.paths = s.paths + len(name)
+	if s.count > mostZipped || s.paths > mostPaths {
 		return errors.New("too many names")
 	}
 
-	info, err := a.q.Root.Lstat(name)
+	info, err := s.q.Root.Lstat(name)
 	if err == nil && info.IsDir() {
-		if _, err = a.create(name+"/", info); err == nil {
-			err = a.addBelow(name)
+		if _, err = s.create(name+"/", info); err == nil {
+			err = s.addBelow(name)
 		}
 		if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -147,11 +147,11 @@ func (a *archive) add(name string) error {
 	}
 
 	if err == nil && !info.Mode().IsRegular() {
-		to, wrong := a.q.Root.Stat(name)
-		wrong = cmp.Or(a.q.admit(name), wrong)
+		to, wrong := s.q.Root.Stat(name)
+		wrong = cmp.Or(s.q.admit(name), wrong)
 		unlisted := errors.Is(wrong, fs.ErrPermission) || errors.Is(wrong, fs.ErrNotExist) ||
 			(wrong == nil && !to.IsDir() && !to.Mode().IsRegular())
-		if unlisted && a.q.ReadOnly { // a guest learns no names that the lists hide
+		if unlisted && s.q.ReadOnly { // a guest learns no names that the lists hide
 			return nil
 		}
 		if wrong != nil || !to.Mode().IsRegular() {
@@ -160,39 +160,39 @@ func (a *archive) add(name string) error {
 	}
 
 	if err == nil {
-		err = a.addFile(name)
+		err = s.addFile(name)
 	}
 	if err == errSpecial || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintf(&a.missing, "%s: %s\r\n", cli.Printable(a.pathOf(name)), cause(err))
+		fmt.Fprintf(&s.missing, "%s: %s\r\n", cli.Printable(s.pathOf(name)), cause(err))
 		err = nil
 	}
-	return cmp.Or(err, a.q.r.Context().Err())
+	return cmp.Or(err, s.q.r.Context().Err())
 }
 
-func (a *archive) addBelow(dir string) error {
-	here, err := a.q.openDir(dir)
+func (s *zipStream) addBelow(dir string) error {
+	here, err := s.q.openDir(dir)
 	if err != nil {
 		return err
 	}
 	defer here.Close()
 	var failed error
 	err = readNames(here, func(base string, _ bool) bool {
-		failed = a.add(path.Join(dir, base))
+		failed = s.add(path.Join(dir, base))
 		return failed == nil
 	})
 	return cmp.Or(failed, err)
 }
 
-func (a *archive) addFile(name string) error {
-	f, info, err := a.q.openFile(name)
+func (s *zipStream) addFile(name string) error {
+	f, info, err := s.q.openFile(name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	w, err := a.create(name, info)
+	w, err := s.create(name, info)
 	var sent int64
 	if err == nil {
-		sent, err = io.CopyBuffer(w, io.LimitReader(f, info.Size()), a.buffer)
+		sent, err = io.CopyBuffer(w, io.LimitReader(f, info.Size()), s.buffer)
 	}
 	if err == nil && needsZip64(sent) != needsZip64(info.Size()) {
 		err = io.ErrUnexpectedEOF // the file has shrunk, so its header is wrong
@@ -204,24 +204,24 @@ func (a *archive) addFile(name string) error {
 }
 
 // pathOf returns the path of a name in the archive. On Windows, a backslash could lead out of the unpacked folder.
-func (a *archive) pathOf(name string) string {
-	return strings.ReplaceAll(a.top+"/"+strings.TrimPrefix(name, a.q.name+"/"), `\`, "%5C")
+func (s *zipStream) pathOf(name string) string {
+	return strings.ReplaceAll(s.top+"/"+strings.TrimPrefix(name, s.q.name+"/"), `\`, "%5C")
 }
 
-func (a *archive) create(name string, info fs.FileInfo) (io.Writer, error) {
-	h := &zip.FileHeader{Name: a.pathOf(name), Modified: info.ModTime()}
+func (s *zipStream) create(name string, info fs.FileInfo) (io.Writer, error) {
+	h := &zip.FileHeader{Name: s.pathOf(name), Modified: info.ModTime()}
 	h.SetMode(info.Mode() & (fs.ModeDir | fs.ModePerm))
 	if !info.IsDir() {
 		h.Method = zip.Deflate
 	}
 	if info.IsDir() || !needsZip64(info.Size()) {
-		return a.to.CreateHeader(h)
+		return s.to.CreateHeader(h)
 	}
 	// This field tells readers that stream that the sizes after the file have 64 bits. Package zip writes it only into
 	// the directory at the end, which must not have it twice.
 	zip64 := [20]byte{0: 1, 2: 16} // its id, its length, and two sizes that are not known yet
 	h.Extra = zip64[:]
-	w, err := a.to.CreateHeader(h)
+	w, err := s.to.CreateHeader(h)
 	h.Extra = h.Extra[len(zip64):]
 	return w, err
 }

@@ -16,9 +16,10 @@ import (
 	"dfs/net/clock"
 )
 
-// Kind is a kind of value. All flags and settings of one Kind take the same spellings, and commands and files see only
-// the plain one, which earlier releases read too. The zero Kind is text, such as a name, and is never changed.
-type Kind struct {
+// ValueKind is a kind of value. All flags and settings of one ValueKind take the same spellings, and commands and files
+// see only the plain one, which earlier releases read too. The zero ValueKind is text, such as a name, and is never
+// changed.
+type ValueKind struct {
 	name     string
 	synonyms map[string]string   // the plain spellings of keywords
 	plain    func(string) string // that of other texts; it leaves invalid ones to the parser
@@ -28,27 +29,29 @@ type Kind struct {
 
 // The kinds of values.
 var (
-	Size      = Kind{name: "size", valid: parses(ParseSize), inWords: SizeInWords}
-	Rate      = Kind{name: "rate", valid: parses(ParseRate), plain: plainRate, inWords: rateInWords}
-	Duration  = Kind{name: "duration", valid: parses(ParseDuration), inWords: clock.InWords}
+	Size      = ValueKind{name: "size", valid: parses(ParseSize), inWords: SizeInWords}
+	Rate      = ValueKind{name: "rate", valid: parses(ParseRate), plain: plainRate, inWords: rateInWords}
+	Duration  = ValueKind{name: "duration", valid: parses(ParseDuration), inWords: clock.InWords}
 	Timeout   = Duration.OrNoLimit("0")
-	TimeOfDay = Kind{name: "time of day", valid: parses(ParseTimeOfDay)}
-	Keyword   = Kind{name: "keyword", plain: Word}
+	TimeOfDay = ValueKind{name: "time of day", valid: parses(ParseTimeOfDay)}
+	Keyword   = ValueKind{name: "keyword", plain: Word}
 
 	// Retention says how long data is kept. It has no synonyms: see IsOff.
-	Retention = Kind{name: "retention", valid: Duration.valid, inWords: Duration.inWords}
+	Retention = ValueKind{name: "retention", valid: Duration.valid, inWords: Duration.inWords}
 
-	Switch    = Kind{name: "switch", plain: plainSwitch}
-	Hours     = Kind{name: "hours", valid: parses(clock.ParseHours), plain: plainHours, inWords: hoursInWords}
-	TextOrOff = Kind{name: "text"}.OrOff("off")
+	Switch    = ValueKind{name: "switch", plain: plainSwitch}
+	Hours     = ValueKind{name: "hours", valid: parses(clock.ParseHours), plain: plainHours, inWords: hoursInWords}
+	TextOrOff = ValueKind{name: "text"}.OrOff("off")
 )
 
-// KeywordBy returns a Kind of keywords whose plain spelling a function gives.
-func KeywordBy(plain func(string) string) Kind { return Kind{name: Keyword.name, plain: plain} }
+// KeywordBy returns a ValueKind of keywords whose plain spelling a function gives.
+func KeywordBy(plain func(string) string) ValueKind {
+	return ValueKind{name: Keyword.name, plain: plain}
+}
 
-// CountBy returns a Kind of whole numbers with units, which a function multiplies out.
-func CountBy(plain func(string) string) Kind {
-	k := Kind{name: "count", plain: func(text string) string { return plain(Ungrouped(text)) }}
+// CountBy returns a ValueKind of whole numbers with units, which a function multiplies out.
+func CountBy(plain func(string) string) ValueKind {
+	k := ValueKind{name: "count", plain: func(text string) string { return plain(Ungrouped(text)) }}
 	k.valid = parses(func(text string) (int, error) { return strconv.Atoi(k.plain(text)) })
 	return k
 }
@@ -60,19 +63,19 @@ func parses[T any](parse func(string) (T, error)) func(string) bool {
 	}
 }
 
-func (k Kind) String() string { return k.name }
+func (k ValueKind) String() string { return k.name }
 
-// OrOff returns a Kind in which the words of IsOff stand for plain.
-func (k Kind) OrOff(plain string) Kind {
+// OrOff returns a ValueKind in which the words of IsOff stand for plain.
+func (k ValueKind) OrOff(plain string) ValueKind {
 	k.name += " or off"
 	return k.With(plain, offWords...)
 }
 
-// OrOn returns a Kind in which the words of IsOn stand for plain.
-func (k Kind) OrOn(plain string) Kind { return k.With(plain, onWords...) }
+// OrOn returns a ValueKind in which the words of IsOn stand for plain.
+func (k ValueKind) OrOn(plain string) ValueKind { return k.With(plain, onWords...) }
 
-// OrNoLimit returns a Kind in which the words of IsNoLimit stand for plain. A time may also be forever or never.
-func (k Kind) OrNoLimit(plain string) Kind {
+// OrNoLimit returns a ValueKind in which the words of IsNoLimit stand for plain. A time may also be forever or never.
+func (k ValueKind) OrNoLimit(plain string) ValueKind {
 	if k.name == Duration.name {
 		k = k.With(plain, "forever", "for ever", "never")
 	}
@@ -80,8 +83,8 @@ func (k Kind) OrNoLimit(plain string) Kind {
 	return k.With(plain, noLimitWords...)
 }
 
-// With returns a Kind in which some words stand for plain.
-func (k Kind) With(plain string, words ...string) Kind {
+// With returns a ValueKind in which some words stand for plain.
+func (k ValueKind) With(plain string, words ...string) ValueKind {
 	k.synonyms = maps.Collect(maps.All(k.synonyms))
 	for _, w := range words {
 		k.synonyms[w] = plain
@@ -90,7 +93,7 @@ func (k Kind) With(plain string, words ...string) Kind {
 }
 
 // Respell returns the plain spelling of a text.
-func (k Kind) Respell(text string) string {
+func (k ValueKind) Respell(text string) string {
 	if plain, ok := k.synonyms[Word(text)]; ok {
 		return plain
 	}
@@ -101,7 +104,7 @@ func (k Kind) Respell(text string) string {
 }
 
 // InWords says how a valid text with a unit is understood. It returns "" for other texts.
-func (k Kind) InWords(text string) string {
+func (k ValueKind) InWords(text string) string {
 	if k.inWords == nil || !k.valid(text) {
 		return ""
 	}
@@ -128,36 +131,36 @@ func hoursInWords(text string) string {
 }
 
 // Flag defines a flag of this kind. The command parses the result, so that it chooses the exit code of a mistake.
-func (k Kind) Flag(f *pflag.FlagSet, name, value, usage string) *string {
+func (k ValueKind) Flag(f *pflag.FlagSet, name, value, usage string) *string {
 	text := f.String(name, value, usage)
 	k.Mark(f, name)
 	return text
 }
 
 // Mark gives this kind to flags that are defined already.
-func (k Kind) Mark(f *pflag.FlagSet, names ...string) {
+func (k ValueKind) Mark(f *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		flag := f.Lookup(name)
-		flag.Value = &kindValue{flag.Value, k}
+		flag.Value = &kindFlagValue{flag.Value, k}
 	}
 }
 
 // KindOf returns the kind of a flag, which may be nil.
-func KindOf(f *pflag.Flag) Kind {
+func KindOf(f *pflag.Flag) ValueKind {
 	if f != nil {
-		if v, ok := f.Value.(*kindValue); ok {
+		if v, ok := f.Value.(*kindFlagValue); ok {
 			return v.kind
 		}
 	}
-	return Kind{}
+	return ValueKind{}
 }
 
-type kindValue struct {
+type kindFlagValue struct {
 	pflag.Value
-	kind Kind
+	kind ValueKind
 }
 
-func (v *kindValue) Set(text string) error {
+func (v *kindFlagValue) Set(text string) error {
 	err := v.Value.Set(v.kind.Respell(text))
 	if err != nil && v.Type() == "bool" {
 		_, err = ParseSwitch(text) // its message lists the spellings
@@ -177,7 +180,7 @@ func MarkByType(c *cobra.Command) {
 			case t == "bool":
 				Switch.Mark(set, f.Name)
 			case slices.Contains([]string{"int", "int64", "uint", "uint64"}, t) && !slices.Contains(idFlags, f.Name):
-				Kind{name: "count", plain: Ungrouped}.Mark(set, f.Name)
+				ValueKind{name: "count", plain: Ungrouped}.Mark(set, f.Name)
 			}
 		})
 	}
@@ -190,13 +193,13 @@ func MarkByType(c *cobra.Command) {
 var needsUnit = regexp.MustCompile(`^[\d.,:]*[1-9][\d.,:]*$`)
 
 // isUnitOf reports whether two arguments are a number and its unit.
-func (k Kind) isUnitOf(unit, number string) bool {
+func (k ValueKind) isUnitOf(unit, number string) bool {
 	return k.valid != nil && needsUnit.MatchString(number) && Word(unit) != "" &&
 		!strings.ContainsAny(unit, "0123456789") && k.valid("1 "+unit)
 }
 
 // CutValue takes one value from the front of args. The shell may have divided it, as in 200 GB or 11 pm to 5 am.
-func (k Kind) CutValue(args []string) (value string, rest []string) {
+func (k ValueKind) CutValue(args []string) (value string, rest []string) {
 	for n := len(args); n > 1 && k.valid != nil; n-- {
 		if value = strings.Join(args[:n], " "); k.valid(value) || (n == 2 && k.isUnitOf(args[1], args[0])) {
 			return value, args[n:]

@@ -9,7 +9,7 @@ import (
 )
 
 // Moment is the kind of a time in the past: see ParsePast.
-var Moment = Kind{name: "moment", valid: parses(func(text string) (time.Time, error) {
+var Moment = ValueKind{name: "moment", valid: parses(func(text string) (time.Time, error) {
 	return ParsePast(text, time.Now())
 })}
 

@@ -12,8 +12,8 @@ import (
 	"dfs/cmd/internal/mounttab"
 )
 
-// choice is the peer that dfsctl has selected for a command, because the user has named none.
-type choice struct {
+// peerChoice is the peer that dfsctl has selected for a command, because the user has named none.
+type peerChoice struct {
 	find   func() (string, error)
 	byPath bool
 }
@@ -27,21 +27,21 @@ func Named(c *cobra.Command) bool { return c.Flags().Changed("data") || os.Geten
 // Choose records how to find the data directory of the peer for c. find runs at most once, and only if the command
 // calls Chosen.
 func Choose(c *cobra.Command, find func() (string, error)) {
-	c.SetContext(context.WithValue(c.Context(), choiceKey{}, choice{find: sync.OnceValues(find)}))
+	c.SetContext(context.WithValue(c.Context(), choiceKey{}, peerChoice{find: sync.OnceValues(find)}))
 }
 
 // ChooseMount selects the peer that serves m, unless the user has named a peer or an earlier mount has selected one.
 func ChooseMount(c *cobra.Command, m mounttab.Mount) {
-	if earlier, _ := c.Context().Value(choiceKey{}).(choice); !earlier.byPath {
+	if earlier, _ := c.Context().Value(choiceKey{}).(peerChoice); !earlier.byPath {
 		find := func() (string, error) { return m.Data, nil }
-		c.SetContext(context.WithValue(c.Context(), choiceKey{}, choice{find: find, byPath: true}))
+		c.SetContext(context.WithValue(c.Context(), choiceKey{}, peerChoice{find: find, byPath: true}))
 	}
 }
 
 // Chosen returns the data directory of the peer that the user or dfsctl has selected.
 func Chosen(c *cobra.Command) (string, error) {
 	if ctx := c.Context(); ctx != nil && !Named(c) {
-		if made, ok := ctx.Value(choiceKey{}).(choice); ok {
+		if made, ok := ctx.Value(choiceKey{}).(peerChoice); ok {
 			return made.find()
 		}
 	}

@@ -90,18 +90,18 @@ func (c *Config) capacityError(op string) error {
 		"give it a unit, such as 200G, or 0 for what is free")
 }
 
-// setting is one line of the table behind flags, variables, files and remembered settings.
-type setting struct {
-	name, text, usage string     // text is the default
-	flag              bool       // a switch
-	list              bool       // its flag may be repeated
-	kind              human.Kind // of its value, unless it is a switch
-	zero              string     // the meaning of 0, for answers
+// settingDef is one line of the table behind flags, variables, files and remembered settings.
+type settingDef struct {
+	name, text, usage string          // text is the default
+	flag              bool            // a switch
+	list              bool            // its flag may be repeated
+	kind              human.ValueKind // of its value, unless it is a switch
+	zero              string          // the meaning of 0, for answers
 	set               func(c *Config, text string) error
 }
 
 // settings of `dfsd up` and `dfsd join`, besides --data.
-var settings = []setting{
+var settings = []settingDef{
 	{name: "mount", usage: "where to mount the drive (on Windows a letter: X:)",
 		set: func(c *Config, s string) error { c.Mount = s; return nil }},
 	{name: "no-mount", flag: true, usage: "mount nothing, only serve the others",
@@ -203,7 +203,7 @@ var settings = []setting{
 }
 
 // respell returns the plain spelling of a value.
-func (s setting) respell(text string) string {
+func (s settingDef) respell(text string) string {
 	if s.flag {
 		return human.Switch.Respell(text)
 	}
@@ -312,15 +312,15 @@ func Flags(f *pflag.FlagSet) {
 	}
 }
 
-// Env reads an environment variable; os.LookupEnv outside tests.
-type Env func(string) (string, bool)
+// EnvLookup reads an environment variable; os.LookupEnv outside tests.
+type EnvLookup func(string) (string, bool)
 
 func variable(name string) string {
 	return "DFS_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
 // ResolveData returns the data directory, absolute: flag, DFS_DATA, the user's dfsd.toml, the default.
-func ResolveData(f *pflag.FlagSet, env Env) (string, error) {
+func ResolveData(f *pflag.FlagSet, env EnvLookup) (string, error) {
 	dir := ""
 	if flag := f.Lookup("data"); flag != nil && flag.Changed {
 		dir = flag.Value.String()
@@ -346,7 +346,7 @@ func ResolveData(f *pflag.FlagSet, env Env) (string, error) {
 
 // Resolve returns the configuration of the peer in data, and the settings to remember for later starts: those given by
 // flag or variable now, and earlier ones that these do not overrule.
-func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string, error) {
+func Resolve(data string, f *pflag.FlagSet, env EnvLookup) (Config, map[string]string, error) {
 	in, err := ReadSources(data, f, env)
 	if err != nil {
 		return Config{Data: data}, nil, err
@@ -356,7 +356,7 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 }
 
 // Config checks the settings, and returns the configuration.
-func (in *Sources) Config() (c Config, err error) {
+func (in *SettingSources) Config() (c Config, err error) {
 	data := in.data
 	c.Data = data
 	for _, s := range settings {
@@ -500,7 +500,7 @@ func parseTOML(path string, text []byte) (map[string]string, error) {
 		if name != written && raw[name] != nil {
 			return nil, fault.New("settings", fault.Invalid, "%s: %s and %s are the same setting", path, name, written)
 		}
-		if name != "data" && !slices.ContainsFunc(settings, func(s setting) bool { return s.name == name }) {
+		if name != "data" && !slices.ContainsFunc(settings, func(s settingDef) bool { return s.name == name }) {
 			return nil, fault.New("settings", fault.Invalid, "%s: there is no setting %q", path, name)
 		}
 		if array, is := v.([]any); is && name == "disk" {

@@ -56,7 +56,7 @@ func correctLine(line string) string {
 
 	name := strings.ReplaceAll(strings.ToLower(m[1]), "_", "-")
 	value := m[2]
-	i := slices.IndexFunc(settings, func(s setting) bool { return s.name == name })
+	i := slices.IndexFunc(settings, func(s settingDef) bool { return s.name == name })
 	switch {
 	case i < 0 && name != "data", value == "" && strings.Contains(line, "="), strings.HasPrefix(value, "#"):
 		return ""

@@ -29,18 +29,20 @@ var creationOnly = map[string]string{"copies": "dfsctl layout set DIR copies=N",
 // OnlyAtCreation reports whether only the creation of a cluster reads a setting.
 func OnlyAtCreation(name string) bool { return creationOnly[name] != "" }
 
-// Change is a request of `dfsd config`.
-type Change struct {
+// SettingsChange is a request of `dfsd config`.
+type SettingsChange struct {
 	Set   map[string]string
 	Unset []string
 }
 
 // Names returns the names of its settings.
-func (ch Change) Names() []string { return append(slices.Sorted(maps.Keys(ch.Set)), ch.Unset...) }
+func (ch SettingsChange) Names() []string {
+	return append(slices.Sorted(maps.Keys(ch.Set)), ch.Unset...)
+}
 
 // ParseChange reads pairs of name and value. Relative paths begin in the current directory.
-func ParseChange(args []string) (Change, error) {
-	ch := Change{Set: map[string]string{}}
+func ParseChange(args []string) (SettingsChange, error) {
+	ch := SettingsChange{Set: map[string]string{}}
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	Flags(f)
 	for len(args) > 0 {
@@ -91,7 +93,7 @@ func SettingInWords(name, text string) string {
 //
 // A value goes into the peer's dfsd.toml if a dfsd.toml has the setting, and otherwise into flagsFile. The user's
 // dfsd.toml stays as it is, because other peers may read it.
-func (in *Sources) Apply(ch Change) (Edits, error) {
+func (in *SettingSources) Apply(ch SettingsChange) (FileEdits, error) {
 	keepNumbers(ch.Set)
 	for _, name := range ch.Names() {
 		if err := in.mayChange(name, ch); err != nil {
@@ -129,11 +131,11 @@ func (in *Sources) Apply(ch Change) (Edits, error) {
 	kept.Old = cmp.Or(kept.Old, "{}")
 	kept.New = flagsText(in.kept)
 	in.file, err = parseTOML(in.filePath, []byte(file.New))
-	return slices.DeleteFunc(Edits{file, kept}, func(e Edit) bool { return e.Old == e.New }), err
+	return slices.DeleteFunc(FileEdits{file, kept}, func(e FileEdit) bool { return e.Old == e.New }), err
 }
 
 // mayChange checks one setting of a change by itself.
-func (in *Sources) mayChange(name string, ch Change) error {
+func (in *SettingSources) mayChange(name string, ch SettingsChange) error {
 	s, err := settingNamed(name)
 	if err != nil {
 		return err
@@ -229,25 +231,25 @@ func commentsIn(statement string) (all string) {
 	return all
 }
 
-// Edit replaces the text of a file with settings.
-type Edit struct {
+// FileEdit replaces the text of a file with settings.
+type FileEdit struct {
 	Path, Old, New string
 	Private        bool // the file gets a secret, so other users lose their access
 }
 
-// editOf returns an Edit that changes nothing yet. It follows links, such as that of the packages into /etc.
-func editOf(path string) (Edit, error) {
+// editOf returns a FileEdit that changes nothing yet. It follows links, such as that of the packages into /etc.
+func editOf(path string) (FileEdit, error) {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
 	text, err := os.ReadFile(path)
 	if err != nil && !missing(err) {
-		return Edit{}, fault.Because("settings", fault.Permission, err)
+		return FileEdit{}, fault.Because("settings", fault.Permission, err)
 	}
-	return Edit{Path: path, Old: string(text), New: string(text)}, nil
+	return FileEdit{Path: path, Old: string(text), New: string(text)}, nil
 }
 
-func (e Edit) write(text string) error {
+func (e FileEdit) write(text string) error {
 	mode := os.FileMode(0o600)
 	if info, err := os.Stat(e.Path); err == nil && !e.Private {
 		mode = info.Mode().Perm()
@@ -256,11 +258,11 @@ func (e Edit) write(text string) error {
 	return cli.Hint(fault.Because("settings", fault.Permission, err), "edit %s, then dfsd reload", e.Path)
 }
 
-// Edits store one or more changes.
-type Edits []Edit
+// FileEdits store one or more changes.
+type FileEdits []FileEdit
 
 // Do writes the files. After an error it restores them.
-func (all Edits) Do() error {
+func (all FileEdits) Do() error {
 	for _, e := range all {
 		if err := e.write(e.New); err != nil {
 			_ = all.Undo() // the first error says more
@@ -271,7 +273,7 @@ func (all Edits) Do() error {
 }
 
 // Undo restores the files, except those that somebody has changed since Do.
-func (all Edits) Undo() (err error) {
+func (all FileEdits) Undo() (err error) {
 	for _, e := range slices.Backward(all) {
 		if now, _ := os.ReadFile(e.Path); string(now) == e.New {
 			err = errors.Join(err, e.write(e.Old))

@@ -22,8 +22,8 @@ func TestReplaceStatementKeepsComments(t *testing.T) {
 
 func TestUndoKeepsALaterEdit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dfsd.toml")
-	first := Edits{{Path: path, Old: "a", New: "b"}}
-	later := Edits{{Path: path, Old: "b", New: "c"}}
+	first := FileEdits{{Path: path, Old: "a", New: "b"}}
+	later := FileEdits{{Path: path, Old: "b", New: "c"}}
 	if first.Do() != nil || later.Do() != nil || first.Undo() == nil || append(first, later...).Undo() != nil {
 		t.Error("only the last edit can be undone")
 	}

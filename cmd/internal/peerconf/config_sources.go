@@ -22,23 +22,23 @@ const (
 	FromDefault  = "default"
 )
 
-// Value is the text of a setting, and its source.
-type Value struct {
+// SettingValue is the text of a setting, and its source.
+type SettingValue struct {
 	Text   string `json:"value"`
 	Source string `json:"source"`
 	Where  string `json:"where,omitempty"` // the flag, the variable or the path
 }
 
-// Sources has the texts of a peer's settings, unchecked, from each place that may have some.
-type Sources struct {
+// SettingSources has the texts of a peer's settings, unchecked, from each place that may have some.
+type SettingSources struct {
 	data, filePath          string
 	given, file, user, kept map[string]string
 	givenBy                 map[string]string // flag or variable
 }
 
 // ReadSources reads the settings of the peer in data.
-func ReadSources(data string, f *pflag.FlagSet, env Env) (_ *Sources, err error) {
-	in := &Sources{data: data, filePath: filepath.Join(data, "dfsd.toml")}
+func ReadSources(data string, f *pflag.FlagSet, env EnvLookup) (_ *SettingSources, err error) {
+	in := &SettingSources{data: data, filePath: filepath.Join(data, "dfsd.toml")}
 	in.user, err = userFile()
 	if err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func outdatedBy(newer map[string]string) string {
 }
 
 // toKeep returns the settings to remember for later starts.
-func (in *Sources) toKeep() map[string]string {
+func (in *SettingSources) toKeep() map[string]string {
 	keep := maps.Clone(in.kept)
 	maps.Copy(keep, in.given)
 	keepNumbers(keep)
@@ -118,25 +118,25 @@ func (in *Sources) toKeep() map[string]string {
 }
 
 // value returns the value that wins, and the name of its source in errors.
-func (in *Sources) value(s setting) (v Value, from string) {
+func (in *SettingSources) value(s settingDef) (v SettingValue, from string) {
 	if text, ok := in.given[s.name]; ok {
 		if from = in.givenBy[s.name]; from == variable(s.name) {
-			return Value{text, FromVariable, from}, from
+			return SettingValue{text, FromVariable, from}, from
 		}
-		return Value{text, FromFlag, from}, from
+		return SettingValue{text, FromFlag, from}, from
 	}
 	if text, ok := in.file[s.name]; ok {
-		return Value{text, FromFile, in.filePath}, s.name + " in dfsd.toml"
+		return SettingValue{text, FromFile, in.filePath}, s.name + " in dfsd.toml"
 	}
 	if text, ok := in.user[s.name]; ok {
 		dir, _ := ConfigDir() // the file was read from there
-		return Value{text, FromFile, filepath.Join(dir, "dfsd.toml")}, s.name + " in the user's dfsd.toml"
+		return SettingValue{text, FromFile, filepath.Join(dir, "dfsd.toml")}, s.name + " in the user's dfsd.toml"
 	}
 	if text, ok := in.kept[s.name]; ok {
-		return Value{text, FromStored, filepath.Join(in.data, flagsFile)}, s.name + " in " + flagsFile
+		return SettingValue{text, FromStored, filepath.Join(in.data, flagsFile)}, s.name + " in " + flagsFile
 	}
 
-	v = Value{Text: s.text, Source: FromDefault}
+	v = SettingValue{Text: s.text, Source: FromDefault}
 	if s.flag {
 		v.Text = strconv.FormatBool(s.name == "allow-other" && os.Geteuid() == 0)
 	} else if s.name == "name" {
@@ -146,8 +146,8 @@ func (in *Sources) value(s setting) (v Value, from string) {
 }
 
 // Values returns the value of each setting.
-func (in *Sources) Values() map[string]Value {
-	all := map[string]Value{}
+func (in *SettingSources) Values() map[string]SettingValue {
+	all := map[string]SettingValue{}
 	for _, s := range settings {
 		all[s.name], _ = in.value(s)
 	}
@@ -160,8 +160,8 @@ func CheckSettingName(name string) error {
 	return err
 }
 
-func settingNamed(name string) (setting, error) {
-	nearest := slices.MinFunc(settings, func(a, b setting) int {
+func settingNamed(name string) (settingDef, error) {
+	nearest := slices.MinFunc(settings, func(a, b settingDef) int {
 		return cli.Slips(name, a.name) - cli.Slips(name,
 			b.name)
 	})
@@ -177,5 +177,5 @@ func settingNamed(name string) (setting, error) {
 	default:
 		err = cli.Hint(err, "to list the settings: dfsd config")
 	}
-	return setting{}, err
+	return settingDef{}, err
 }

@@ -37,7 +37,7 @@ func flags(t *testing.T, args ...string) *pflag.FlagSet {
 	return f
 }
 
-func env(pairs ...string) Env {
+func env(pairs ...string) EnvLookup {
 	return func(name string) (string, bool) {
 		for i := 0; i < len(pairs); i += 2 {
 			if pairs[i] == name {
@@ -232,7 +232,7 @@ func TestHomeInPaths(t *testing.T) {
 	write(t, filepath.Join(user, "dfsd.toml"), `data = "~/peer"`)
 	for _, c := range []struct {
 		args []string
-		env  Env
+		env  EnvLookup
 	}{{nil, env()}, {nil, env("DFS_DATA", "~/peer")}, {[]string{"--data=~/peer"}, env()}} {
 		if got, err := ResolveData(flags(t, c.args...), c.env); err != nil || got != data {
 			t.Errorf("data with %v: %s, %v", c.args, got, err)
@@ -269,7 +269,7 @@ func TestSettingsOfTheMachineOutliveItsData(t *testing.T) {
 // A capacity below 1 MiB is refused, unless the peer has run with it before.
 func TestTinyCapacity(t *testing.T) {
 	data := place(t)
-	check := func(what string, refused bool, e Env, args ...string) {
+	check := func(what string, refused bool, e EnvLookup, args ...string) {
 		t.Helper()
 		if _, _, err := Resolve(data, flags(t, args...), e); errors.Is(err, fault.Invalid) != refused {
 			t.Errorf("%s: %v", what, err)

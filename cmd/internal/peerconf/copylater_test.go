@@ -6,7 +6,7 @@ func TestCopyLaterIsRememberedUntilTakenBack(t *testing.T) {
 	data := place(t)
 	for _, x := range []struct {
 		args []string
-		env  Env
+		env  EnvLookup
 		want int64 // -1: refused
 	}{
 		{nil, env("DFS_COPY_LATER", "2M"), 2 << 20},

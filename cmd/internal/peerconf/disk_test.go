@@ -28,7 +28,7 @@ func TestDiskSettings(t *testing.T) {
 	home := filepath.Dir(data)
 	t.Chdir(home)
 	b, c := filepath.Join(home, "b,1"), filepath.Join(home, "c")
-	check := func(e Env, args []string, want ...admin.DiskAsk) map[string]string {
+	check := func(e EnvLookup, args []string, want ...admin.DiskAsk) map[string]string {
 		t.Helper()
 		cfg, keep, err := Resolve(data, flags(t, args...), e)
 		if err != nil || !slices.Equal(cfg.DiskList(), want) {

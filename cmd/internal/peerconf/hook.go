@@ -18,7 +18,7 @@ func Hook(text string) string {
 
 // HookSettings returns Data, Name and OnEvent for a start that has failed. Unlike Resolve, it skips the sources that it
 // cannot read. It looks into the data directory only if readData is set.
-func HookSettings(data string, readData bool, f *pflag.FlagSet, env Env) Config {
+func HookSettings(data string, readData bool, f *pflag.FlagSet, env EnvLookup) Config {
 	var file, old map[string]string
 	if readData {
 		file, _ = readTOML(filepath.Join(data, "dfsd.toml"))

@@ -14,8 +14,8 @@ import (
 )
 
 // mapSetting returns --map-user or --map-group.
-func mapSetting(k people.Kind) setting {
-	return setting{name: k.Setting(), list: true, kind: human.TextOrOff,
+func mapSetting(k people.Kind) settingDef {
+	return settingDef{name: k.Setting(), list: true, kind: human.TextOrOff,
 		usage: "HERE=DRIVE: give a " + string(k) + " of this machine another number on the drive, as in ann=1000; " +
 			"may be repeated",
 		set: func(c *Config, s string) error {

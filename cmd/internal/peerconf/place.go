@@ -105,20 +105,20 @@ func expandHome(path string) (string, error) {
 
 // Path defines a flag for the path of a file or directory. expandHome applies to it.
 func Path(f *pflag.FlagSet, name, value, usage string) *string {
-	f.Var((*path)(&value), name, usage)
+	f.Var((*pathValue)(&value), name, usage)
 	return &value
 }
 
-type path string
+type pathValue string
 
-var _ pflag.Value = (*path)(nil)
+var _ pflag.Value = (*pathValue)(nil)
 
-func (p *path) String() string { return string(*p) }
-func (p *path) Type() string   { return "string" }
+func (p *pathValue) String() string { return string(*p) }
+func (p *pathValue) Type() string   { return "string" }
 
-func (p *path) Set(s string) error {
+func (p *pathValue) Set(s string) error {
 	to, err := expandHome(s)
-	*p = path(to)
+	*p = pathValue(to)
 	return err
 }
 

@@ -15,7 +15,7 @@ import (
 
 // ExistingData is ResolveData for commands that need an existing peer. If the user has named none and has none, it
 // returns the data directory of the user's service or the machine's, if there is one.
-func ExistingData(f *pflag.FlagSet, env Env) (string, error) {
+func ExistingData(f *pflag.FlagSet, env EnvLookup) (string, error) {
 	data, err := ResolveData(f, env)
 	named, _ := env(variable("data"))
 	if service := cmp.Or(userService(), MachineService()); service != "" && named == "" && !f.Changed("data") &&

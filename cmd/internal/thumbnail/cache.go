@@ -4,8 +4,8 @@ import "sync"
 
 const keptCost = 200 // bytes of an entry without its picture
 
-// cache keeps the newest pictures. An empty one stands for ErrNone.
-type cache struct {
+// pictureCache keeps the newest pictures. An empty one stands for ErrNone.
+type pictureCache struct {
 	most int // bytes
 
 	mu    sync.Mutex
@@ -14,16 +14,16 @@ type cache struct {
 	bytes int
 }
 
-func newCache(most int) *cache { return &cache{most: most, kept: map[string][]byte{}} }
+func newCache(most int) *pictureCache { return &pictureCache{most: most, kept: map[string][]byte{}} }
 
-func (c *cache) get(key string) (picture []byte, known bool) {
+func (c *pictureCache) get(key string) (picture []byte, known bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	picture, known = c.kept[key]
 	return picture, known
 }
 
-func (c *cache) keep(key string, picture []byte) {
+func (c *pictureCache) keep(key string, picture []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, known := c.kept[key]; known {

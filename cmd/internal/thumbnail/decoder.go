@@ -26,8 +26,8 @@ const (
 	crashed     = 2               // the exit code of a Go program that panics, or gets no more memory
 )
 
-// order is the argument of a decoder.
-type order struct {
+// decodeOptions is the argument of a decoder.
+type decodeOptions struct {
 	size   Size
 	turned bool // the picture is upright, whatever its EXIF data says
 }
@@ -37,7 +37,7 @@ func init() {
 	if len(os.Args) == 0 || os.Args[0] != decoderName {
 		return
 	}
-	var o order
+	var o decodeOptions
 	err := confine()
 	if err == nil && len(os.Args) > 1 { // a server from before an update gives none
 		_, err = fmt.Sscan(os.Args[1], &o.size, &o.turned)
@@ -53,7 +53,7 @@ func init() {
 }
 
 // convert writes the thumbnail of a photo, or nothing if it can have none.
-func convert(to io.Writer, from io.Reader, o order) error {
+func convert(to io.Writer, from io.Reader, o decodeOptions) error {
 	var photo bytes.Buffer
 	size, format, err := image.DecodeConfig(io.TeeReader(from, &photo))
 	if pixels := int64(size.Width) * int64(size.Height); err != nil || pixels <= 0 || pixels > mostPixels {

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// format is a kind of file that only an installed program can decode. For a video it is the name of ffmpeg's demuxer.
-// None of these demuxers reads playlists.
-type format string
+// mediaFormat is a kind of file that only an installed program can decode. For a video it is the name of ffmpeg's
+// demuxer. None of these demuxers reads playlists.
+type mediaFormat string
 
 const (
-	heif     format = "heif" // HEIC and AVIF
-	mov      format = "mov"  // also MP4
-	matroska format = "matroska"
+	heif     mediaFormat = "heif" // HEIC and AVIF
+	mov      mediaFormat = "mov"  // also MP4
+	matroska mediaFormat = "matroska"
 )
 
 const (
@@ -44,7 +44,7 @@ func isHDR(png []byte) bool {
 var errCannotRun = errors.New("cannot run a decoder")
 
 // formatOf judges by the first bytes, because apps often give photos the wrong extension. It returns "" for all others.
-func formatOf(file io.ReaderAt) (format, error) {
+func formatOf(file io.ReaderAt) (mediaFormat, error) {
 	head := make([]byte, 64)
 	if _, err := file.ReadAt(head, 0); err != nil && err != io.EOF {
 		return "", err
@@ -68,7 +68,7 @@ func formatOf(file io.ReaderAt) (format, error) {
 }
 
 // command returns a command that turns its standard input into an upright PNG. A video passes the filters last.
-func (f format) command(size Size, filters string) []string {
+func (f mediaFormat) command(size Size, filters string) []string {
 	edge := size
 	primary := "-p"
 	if size == Tile {
@@ -85,16 +85,16 @@ func (f format) command(size Size, filters string) []string {
 		"-threads 1 -c:v png -pix_fmt rgb24 -compression_level 0 -f image2pipe pipe:1", f, edge, filters))
 }
 
-// span is a range of a file.
-type span struct{ at, length int64 }
+// byteRange is a range of a file.
+type byteRange struct{ at, length int64 }
 
 // needed returns the ranges that the first picture needs. Together they have at most mostRead bytes.
-func (f format) needed(file *io.SectionReader) (spans []span, err error) {
+func (f mediaFormat) needed(file *io.SectionReader) (spans []byteRange, err error) {
 	switch f {
 	case heif:
-		return []span{{0, min(file.Size(), mostRead)}}, nil
+		return []byteRange{{0, min(file.Size(), mostRead)}}, nil
 	case matroska:
-		return []span{{0, min(file.Size(), videoStart)}}, nil
+		return []byteRange{{0, min(file.Size(), videoStart)}}, nil
 	}
 
 	// The file is a row of boxes. Its index, "moov", may lie before or after its frames, "mdat".
@@ -119,7 +119,7 @@ func (f format) needed(file *io.SectionReader) (spans []span, err error) {
 		if kind != "moov" {
 			taken = min(taken, videoStart)
 		}
-		spans = append(spans, span{at, taken})
+		spans = append(spans, byteRange{at, taken})
 		seen[kind] = true
 		at = at + length
 		room = room - taken
@@ -129,9 +129,11 @@ func (f format) needed(file *io.SectionReader) (spans []span, err error) {
 
 // decodeOutside returns the output of the format's program, which is untrusted. It is empty if the program has failed.
 // If the program cannot be started, the error is ErrNone, and the log says why once.
-func (m *Maker) decodeOutside(ctx context.Context, f format, file *io.SectionReader, size Size) ([]byte, error) {
+func (g *Generator) decodeOutside(
+	ctx context.Context, f mediaFormat, file *io.SectionReader, size Size,
+) ([]byte, error) {
 	argv := f.command(size, "")
-	if last, failed := m.failed.Load(argv[0]); failed && time.Since(last.(time.Time)) < retryAfter {
+	if last, failed := g.failed.Load(argv[0]); failed && time.Since(last.(time.Time)) < retryAfter {
 		return nil, ErrNone
 	}
 
@@ -148,7 +150,7 @@ func (m *Maker) decodeOutside(ctx context.Context, f format, file *io.SectionRea
 		}
 	}
 	if f == heif && err == nil && len(picture) == 0 {
-		m.heifHint.Do(func() {
+		g.heifHint.Do(func() {
 			slog.Warn("heif-thumbnailer cannot read a photo; those of iOS 18 and later may need libheif 1.18 or newer")
 		})
 	}
@@ -156,7 +158,7 @@ func (m *Maker) decodeOutside(ctx context.Context, f format, file *io.SectionRea
 	if !errors.Is(err, errCannotRun) {
 		return picture, err
 	}
-	if _, told := m.failed.Swap(argv[0], time.Now()); !told {
+	if _, told := g.failed.Swap(argv[0], time.Now()); !told {
 		slog.Warn("some photos or videos get only an icon", "error", err)
 	}
 	return nil, ErrNone

@@ -21,7 +21,7 @@ const (
 
 // sandboxed runs a program in the sandbox of tasks, without the drive and the network. Its only input is a copy of
 // some ranges of a file. The output is nil if the program fails or exceeds a limit.
-func sandboxed(ctx context.Context, argv []string, file *io.SectionReader, spans []span) ([]byte, error) {
+func sandboxed(ctx context.Context, argv []string, file *io.SectionReader, spans []byteRange) ([]byte, error) {
 	input, err := sealedCopy(file, spans)
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func startSandbox(argv []string, input, output *os.File) (*jail.Sandbox, error) 
 }
 
 // sealedCopy returns a file in memory that nobody can change. It has holes outside the spans.
-func sealedCopy(file *io.SectionReader, spans []span) (*os.File, error) {
+func sealedCopy(file *io.SectionReader, spans []byteRange) (*os.File, error) {
 	fd, err := unix.MemfdCreate("input", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
 		return nil, os.NewSyscallError("memfd_create", err)

@@ -117,7 +117,7 @@ func TestOutsideDecodersKeepTheColours(t *testing.T) {
 func TestAnOutsideDecoderHasOnlyItsInput(t *testing.T) {
 	needSandbox(t)
 	run := func(ctx context.Context, argv ...string) ([]byte, error) {
-		return sandboxed(ctx, argv, io.NewSectionReader(strings.NewReader("photo"), 0, 5), []span{{0, 2}, {4, 1}})
+		return sandboxed(ctx, argv, io.NewSectionReader(strings.NewReader("photo"), 0, 5), []byteRange{{0, 2}, {4, 1}})
 	}
 	for script, want := range map[string]string{
 		"echo x >&0; echo x >/dev/stdin; cat /dev/stdin": "ph\x00\x00o",

@@ -28,6 +28,6 @@ func confine() error {
 	return nil
 }
 
-func sandboxed(_ context.Context, argv []string, _ *io.SectionReader, _ []span) ([]byte, error) {
+func sandboxed(_ context.Context, argv []string, _ *io.SectionReader, _ []byteRange) ([]byte, error) {
 	return nil, fmt.Errorf("%w: only Linux has the whole sandbox for %s", errCannotRun, argv[0])
 }

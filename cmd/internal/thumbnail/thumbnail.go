@@ -40,33 +40,33 @@ func Preview(pixels int) Size {
 // ErrNone says that this machine has no decoder for a file, or that the file is damaged or exceeds a limit.
 var ErrNone = errors.New("the file has no thumbnail")
 
-// Maker makes thumbnails and keeps the newest ones. Its methods may be called concurrently.
-type Maker struct {
+// Generator makes thumbnails and keeps the newest ones. Its methods may be called concurrently.
+type Generator struct {
 	decoders        chan struct{} // one token for each process
-	tiles, previews *cache        // apart, because one preview would displace dozens of tiles
+	tiles, previews *pictureCache // apart, because one preview would displace dozens of tiles
 	failed          sync.Map      // by program: the last time at which it could not be started
 	heifHint        sync.Once
 }
 
-// NewMaker returns a Maker.
-func NewMaker() *Maker {
-	return &Maker{decoders: make(chan struct{}, mostDecoders), tiles: newCache(keptTiles),
+// NewMaker returns a Generator.
+func NewMaker() *Generator {
+	return &Generator{decoders: make(chan struct{}, mostDecoders), tiles: newCache(keptTiles),
 		previews: newCache(keptPreviews)}
 }
 
 // Of returns the thumbnail of a file as JPEG. The file is open for reading, and info describes it.
-func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size) (small []byte, err error) {
+func (g *Generator) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size) (small []byte, err error) {
 	key := fmt.Sprintln(size, versionOf(f, info))
-	kept := m.previews
+	kept := g.previews
 	if size == Tile {
-		kept = m.tiles
+		kept = g.tiles
 	}
 
 	small, known := kept.get(key)
 	if !known {
 		select {
-		case m.decoders <- struct{}{}:
-			defer func() { <-m.decoders }()
+		case g.decoders <- struct{}{}:
+			defer func() { <-g.decoders }()
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -75,7 +75,7 @@ func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size)
 
 	if !known {
 		var other sync.WaitGroup // the caller's thread may act for an account, and a child of it could not give up root
-		other.Go(func() { small, err = m.render(ctx, io.NewSectionReader(f, 0, info.Size()), size) })
+		other.Go(func() { small, err = g.render(ctx, io.NewSectionReader(f, 0, info.Size()), size) })
 		other.Wait()
 		if err != nil {
 			return nil, err
@@ -91,7 +91,7 @@ func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size)
 
 // render returns neither bytes nor an error for a file that can never have a thumbnail. It goes on without its
 // client: the page repeats a slow request, which would otherwise start again and never finish.
-func (m *Maker) render(ctx context.Context, file *io.SectionReader, size Size) ([]byte, error) {
+func (g *Generator) render(ctx context.Context, file *io.SectionReader, size Size) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), decodeWithin)
 	defer cancel()
 	f, err := formatOf(file)
@@ -99,17 +99,17 @@ func (m *Maker) render(ctx context.Context, file *io.SectionReader, size Size) (
 	case err != nil, file.Size() > mostRead && (f == "" || f == heif):
 		return nil, err
 	case f == "":
-		return decode(ctx, file, order{size: size})
+		return decode(ctx, file, decodeOptions{size: size})
 	}
-	picture, err := m.decodeOutside(ctx, f, file, size)
+	picture, err := g.decodeOutside(ctx, f, file, size)
 	if err != nil || len(picture) == 0 {
 		return nil, err
 	}
-	return decode(ctx, bytes.NewReader(picture), order{size: size, turned: true})
+	return decode(ctx, bytes.NewReader(picture), decodeOptions{size: size, turned: true})
 }
 
 // decode runs this program as a decoder.
-func decode(ctx context.Context, photo io.Reader, o order) ([]byte, error) {
+func decode(ctx context.Context, photo io.Reader, o decodeOptions) ([]byte, error) {
 	c, err := decoder(ctx, o)
 	if err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func decode(ctx context.Context, photo io.Reader, o order) ([]byte, error) {
 	return small, err
 }
 
-func decoder(ctx context.Context, o order) (*exec.Cmd, error) {
+func decoder(ctx context.Context, o decodeOptions) (*exec.Cmd, error) {
 	program, err := self()
 	c := exec.CommandContext(ctx, program)
 	c.Args = []string{decoderName, fmt.Sprint(o.size, o.turned)}

@@ -65,12 +65,12 @@ func shows(t *testing.T, small []byte, want string, size image.Point) {
 	}
 }
 
-func of(t *testing.T, m *Maker, name string, photo []byte) ([]byte, error) {
+func of(t *testing.T, m *Generator, name string, photo []byte) ([]byte, error) {
 	must(t, os.WriteFile(name, photo, 0o600))
 	return ofFile(t, m, name, Tile)
 }
 
-func ofFile(t *testing.T, m *Maker, name string, size Size) ([]byte, error) {
+func ofFile(t *testing.T, m *Generator, name string, size Size) ([]byte, error) {
 	f, err := os.Open(name)
 	must(t, err)
 	defer f.Close()
@@ -108,7 +108,7 @@ func TestDamagedFilesHaveNoThumbnail(t *testing.T) {
 		}
 	}
 	unreadable := io.MultiReader(bytes.NewReader(photo[:40]), iotest.ErrReader(os.ErrClosed))
-	if _, err := decode(t.Context(), unreadable, order{}); !errors.Is(err, os.ErrClosed) {
+	if _, err := decode(t.Context(), unreadable, decodeOptions{}); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("a read error must not count as damage: %v", err)
 	}
 }
@@ -149,7 +149,7 @@ func photosWithProfile(t testing.TB) [][]byte {
 
 func TestPreviewsKeepTheirColoursAndDoNotGrow(t *testing.T) {
 	for _, photo := range photosWithProfile(t) {
-		preview, err := decode(t.Context(), bytes.NewReader(photo), order{size: Preview(1)})
+		preview, err := decode(t.Context(), bytes.NewReader(photo), decodeOptions{size: Preview(1)})
 		must(t, err)
 		shows(t, preview, "abcd", image.Pt(64, 32))
 		if !bytes.Contains(preview, someProfile) {

@@ -24,7 +24,7 @@ const (
 )
 
 // Report returns the present state of a folder. It touches neither side.
-func (s Store) Report(ctx context.Context, f Folder) Report {
+func (s FolderStore) Report(ctx context.Context, f Folder) Report {
 	ctx, cancel := context.WithTimeout(ctx, reportWithin)
 	defer cancel()
 	r, err := s.ask(ctx, f, "report", NoDecision)
@@ -38,7 +38,7 @@ func (s Store) Report(ctx context.Context, f Folder) Report {
 }
 
 // lastReport describes a folder without a keeper.
-func (s Store) lastReport(f Folder) (r Report) {
+func (s FolderStore) lastReport(f Folder) (r Report) {
 	_ = s.read(f.ID+reportExt, &r) // the next round finds it all again
 	r.Folder = f
 	r.Note = ""
@@ -52,13 +52,13 @@ func (s Store) lastReport(f Folder) (r Report) {
 }
 
 // Kept reports whether a process keeps a folder, or is about to.
-func (s Store) Kept(f Folder) bool {
+func (s FolderStore) Kept(f Folder) bool {
 	return s.Runner() != 0 || pidlock.Holder(s.path(f.ID+lockExt)) != 0
 }
 
 // Settle returns when all earlier changes of both sides have travelled, or the report says why not. The decision
 // applies if the folder is paused. If no process keeps the folder, this one does meanwhile.
-func (s Store) Settle(ctx context.Context, f Folder, d Decision) (Report, error) {
+func (s FolderStore) Settle(ctx context.Context, f Folder, d PauseDecision) (Report, error) {
 	var own sync.WaitGroup
 	defer own.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
@@ -89,7 +89,7 @@ func (s Store) Settle(ctx context.Context, f Folder, d Decision) (Report, error)
 }
 
 // Add begins to keep a folder. The caller has the store's lock, as for Change and Remove.
-func (s Store) Add(ctx context.Context, f Folder) error {
+func (s FolderStore) Add(ctx context.Context, f Folder) error {
 	pair, err := synced.New(f.Options())
 	if err == nil {
 		err = pair.Unite(ctx)
@@ -101,7 +101,7 @@ func (s Store) Add(ctx context.Context, f Folder) error {
 }
 
 // Change replaces the settings of a folder.
-func (s Store) Change(ctx context.Context, f Folder) error {
+func (s FolderStore) Change(ctx context.Context, f Folder) error {
 	lock, err := s.takeOver(ctx, f)
 	if err != nil {
 		return err
@@ -124,7 +124,7 @@ func (s Store) Change(ctx context.Context, f Folder) error {
 }
 
 // Remove forgets a folder. It reports whether it could also clear the pair's own files from both sides.
-func (s Store) Remove(ctx context.Context, f Folder) (cleared bool, err error) {
+func (s FolderStore) Remove(ctx context.Context, f Folder) (cleared bool, err error) {
 	lock, err := s.takeOver(ctx, f)
 	if err != nil {
 		return false, err
@@ -143,7 +143,7 @@ func (s Store) Remove(ctx context.Context, f Folder) (cleared bool, err error) {
 }
 
 // takeOver stops the keeper of a folder, and returns its lock.
-func (s Store) takeOver(ctx context.Context, f Folder) (*pidlock.Lock, error) {
+func (s FolderStore) takeOver(ctx context.Context, f Folder) (*pidlock.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, stopWithin)
 	defer cancel()
 	for {

@@ -28,25 +28,25 @@ const (
 	pollEvery    = time.Minute // between two scans where there are no events
 )
 
-// daemon is the peer whose mount has a folder. That peer may stop and start at any time.
-type daemon struct {
+// daemonClient is the peer whose mount has a folder. That peer may stop and start at any time.
+type daemonClient struct {
 	dir string
 
 	mu     sync.Mutex
 	client *admin.Client
 }
 
-var _ folder.DaemonClient = (*daemon)(nil)
+var _ folder.DaemonClient = (*daemonClient)(nil)
 
 // Options returns the options for the folder's pair.
 func (f Folder) Options() synced.Options {
 	return synced.Options{ID: f.ID, Ignore: f.Ignore, Local: folder.Local(f.Local),
-		Drive: folder.Drive(f.Drive, &daemon{dir: f.Drive}), Paths: []string{f.Local, f.Drive}}
+		Drive: folder.Drive(f.Drive, &daemonClient{dir: f.Drive}), Paths: []string{f.Local, f.Drive}}
 }
 
 // CheckDaemon fails unless the peer serves, and can answer this user's questions for writers.
 func (f Folder) CheckDaemon(ctx context.Context) error {
-	d := daemon{dir: f.Drive}
+	d := daemonClient{dir: f.Drive}
 	if _, err := d.Era(ctx); err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (f Folder) CheckDaemon(ctx context.Context) error {
 }
 
 // find returns the client, and the folder's path within the drive.
-func (d *daemon) find() (*admin.Client, string, error) {
+func (d *daemonClient) find() (*admin.Client, string, error) {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return nil, "", err
@@ -78,7 +78,7 @@ func (d *daemon) find() (*admin.Client, string, error) {
 	return d.client, inside, err
 }
 
-func (d *daemon) Era(ctx context.Context) (string, error) {
+func (d *daemonClient) Era(ctx context.Context) (string, error) {
 	client, _, err := d.find()
 	if err != nil {
 		return "", err
@@ -97,7 +97,7 @@ func (d *daemon) Era(ctx context.Context) (string, error) {
 	return synced.Era(st.Cluster.ID, st.Cluster.Epoch, st.Cluster.Losses), nil
 }
 
-func (d *daemon) Writers(ctx context.Context, paths []string) []error {
+func (d *daemonClient) Writers(ctx context.Context, paths []string) []error {
 	answers, err := d.writers(ctx, paths)
 	if err != nil { // not wrapped, because a missing socket is no missing file
 		err = errors.New("cannot ask for writers: " + fault.Text(err))
@@ -110,7 +110,7 @@ func (d *daemon) Writers(ctx context.Context, paths []string) []error {
 	return errs
 }
 
-func (d *daemon) Versions(ctx context.Context, paths []string) (versions []uint64) {
+func (d *daemonClient) Versions(ctx context.Context, paths []string) (versions []uint64) {
 	answers, _ := d.writers(ctx, paths) // files without a version are hashed
 	for _, a := range answers {
 		versions = append(versions, a.Written)
@@ -120,10 +120,10 @@ func (d *daemon) Versions(ctx context.Context, paths []string) (versions []uint6
 
 // SharedFolders is synced.Tree.SharedFolders for the drive's side, which need not exist.
 func (f Folder) SharedFolders(ctx context.Context) ([]string, error) {
-	return (&daemon{dir: f.Drive}).SharedFolders(ctx)
+	return (&daemonClient{dir: f.Drive}).SharedFolders(ctx)
 }
 
-func (d *daemon) SharedFolders(ctx context.Context) (dirs []string, err error) {
+func (d *daemonClient) SharedFolders(ctx context.Context) (dirs []string, err error) {
 	client, top, err := d.find()
 	if err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func (d *daemon) SharedFolders(ctx context.Context) (dirs []string, err error) {
 	return dirs, nil
 }
 
-func (d *daemon) writers(ctx context.Context, paths []string) ([]admin.Writing, error) {
+func (d *daemonClient) writers(ctx context.Context, paths []string) ([]admin.Writing, error) {
 	client, top, err := d.find()
 	if err != nil {
 		return nil, err
@@ -176,14 +176,14 @@ func writerError(w admin.Writing) error {
 	return errors.New(w.Reason)
 }
 
-// listener hears where to look. Paths are relative to the folder.
-type listener interface {
+// changeListener hears where to look. Paths are relative to the folder.
+type changeListener interface {
 	changed(path string)       // with all below it
 	rightsChanged(path string) // of a directory, or its other attributes
 }
 
 // follow passes the drive's events on until ctx ends. It reports the whole folder whenever events begin or end.
-func (d *daemon) follow(ctx context.Context, to listener) {
+func (d *daemonClient) follow(ctx context.Context, to changeListener) {
 	for delay := firstRetry; ; delay = min(2*delay, pollEvery) {
 		began := time.Now()
 		d.watch(ctx, to)
@@ -198,7 +198,7 @@ func (d *daemon) follow(ctx context.Context, to listener) {
 }
 
 // awaitDrive returns when the drive serves or ctx ends.
-func (d *daemon) awaitDrive(ctx context.Context) (wasOffline bool) {
+func (d *daemonClient) awaitDrive(ctx context.Context) (wasOffline bool) {
 	for delay := firstRetry; ; delay = min(2*delay, offlinePoll) {
 		if _, err := d.Era(ctx); err == nil || !clock.Sleep(ctx, delay) {
 			return delay > firstRetry
@@ -207,7 +207,7 @@ func (d *daemon) awaitDrive(ctx context.Context) (wasOffline bool) {
 }
 
 // watch returns at the first error.
-func (d *daemon) watch(ctx context.Context, to listener) {
+func (d *daemonClient) watch(ctx context.Context, to changeListener) {
 	if _, err := d.Era(ctx); err != nil {
 		return
 	}
@@ -234,7 +234,7 @@ func (d *daemon) watch(ctx context.Context, to listener) {
 	}
 }
 
-func passOn(e admin.FileEvent, top string, to listener) {
+func passOn(e admin.FileEvent, top string, to changeListener) {
 	report := to.changed
 	if e.Event == "change" && e.Type == "directory" {
 		report = to.rightsChanged

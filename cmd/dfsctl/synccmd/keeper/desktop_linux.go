@@ -34,10 +34,10 @@ func sessionBus() string {
 
 // announce shows each pause, new conflict and exposed file on the desktop, until ctx ends. The service may start before
 // the desktop, so a notice is tried again for as long as it is true.
-func (k *keeper) announce(ctx context.Context, bus string, told Report) {
+func (s *folderSyncer) announce(ctx context.Context, bus string, told Report) {
 	told.Cause = "" // a pause is shown again after each login, like exposed files
-	for delay := firstRetry; bus != "" && clock.Await(ctx, k.reported); {
-		now := *k.saved.Load()
+	for delay := firstRetry; bus != "" && clock.Await(ctx, s.reported); {
+		now := *s.saved.Load()
 		if now.State == synced.Offline {
 			now.Cause = told.Cause
 			now.Exposed = told.Exposed
@@ -48,7 +48,7 @@ func (k *keeper) announce(ctx context.Context, bus string, told Report) {
 			told = now
 			delay = firstRetry
 		} else if delay = min(2*delay, pollEvery); clock.Sleep(ctx, delay) {
-			clock.Wake(k.reported)
+			clock.Wake(s.reported)
 		}
 	}
 }

@@ -33,7 +33,8 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	k := &keeper{store: Store{t.TempDir()}, log: slog.New(slog.DiscardHandler), reported: make(chan struct{}, 1)}
+	k := &folderSyncer{store: FolderStore{t.TempDir()}, log: slog.New(slog.DiscardHandler),
+		reported: make(chan struct{}, 1)}
 	r := Report{Folder: Folder{Local: "/docs"}, PairReport: synced.PairReport{Conflicts: []string{"old"}}}
 	k.saved.Store(new(r))
 	go k.announce(t.Context(), bus, r)

@@ -1,7 +1,7 @@
 // Package keeper keeps a user's synced folders equal. It gives each synced.FolderPair its events, its timer and its
 // daemon.
 //
-// The Store is a directory with these files:
+// The FolderStore is a directory with these files:
 //
 //	ID.json    the settings of a folder
 //	ID.lock    held by the one process that keeps the folder

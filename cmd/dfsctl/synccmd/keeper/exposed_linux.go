@@ -27,7 +27,7 @@ func (f Folder) ExposedFiles(names []string) (list []Exposure) {
 
 	mounts, _ := mounttab.Mounts() // without them, all parents count
 	m, _, _ := mounttab.Containing(mounts, f.Drive)
-	dirs := map[string]Readers{}
+	dirs := map[string]AllowedReaders{}
 	for _, name := range names {
 		file := filepath.Join(f.Drive, fromJSON(name))
 		dir := filepath.Dir(file)

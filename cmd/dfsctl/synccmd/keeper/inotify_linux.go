@@ -28,12 +28,12 @@ const (
 	readPause = 10 * time.Millisecond // lets the kernel merge the events of a program's many writes
 )
 
-// treeWatch reports the changes in a local tree. A directory is reported after it has got its watch, so no change
+// treeWatcher reports the changes in a local tree. A directory is reported after it has got its watch, so no change
 // falls between the two. Directories for which the kernel has no watch left are reported at intervals.
-type treeWatch struct {
+type treeWatcher struct {
 	root    string
 	ignores func(dir string) bool
-	to      listener
+	to      changeListener
 	fd      int
 	events  *os.File // nil if the kernel has refused it
 	lacking atomic.Bool
@@ -46,8 +46,8 @@ type treeWatch struct {
 }
 
 // newTreeWatch returns a watch that begins with checkRoot.
-func newTreeWatch(root string, ignores func(string) bool, to listener) *treeWatch {
-	w := &treeWatch{root: root, ignores: ignores, to: to, dirs: map[int]string{}, unwatched: map[string]bool{}}
+func newTreeWatch(root string, ignores func(string) bool, to changeListener) *treeWatcher {
+	w := &treeWatcher{root: root, ignores: ignores, to: to, dirs: map[int]string{}, unwatched: map[string]bool{}}
 	var err error
 	w.fd, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err == nil {
@@ -57,7 +57,7 @@ func newTreeWatch(root string, ignores func(string) bool, to listener) *treeWatc
 }
 
 // note tells people why changes are noticed late, or is empty.
-func (w *treeWatch) note() string {
+func (w *treeWatcher) note() string {
 	if !w.lacking.Load() {
 		return ""
 	}
@@ -69,7 +69,7 @@ func (w *treeWatch) note() string {
 }
 
 // run reports events until ctx ends.
-func (w *treeWatch) run(ctx context.Context) {
+func (w *treeWatcher) run(ctx context.Context) {
 	var reading sync.WaitGroup
 	if w.events != nil {
 		reading.Go(func() { w.read(ctx) })
@@ -86,7 +86,7 @@ func (w *treeWatch) run(ctx context.Context) {
 	reading.Wait()
 }
 
-func (w *treeWatch) read(ctx context.Context) {
+func (w *treeWatcher) read(ctx context.Context) {
 	buffer := make([]byte, 256<<10)
 	for clock.Sleep(ctx, readPause) {
 		n, err := w.events.Read(buffer)
@@ -101,7 +101,7 @@ func (w *treeWatch) read(ctx context.Context) {
 	}
 }
 
-func (w *treeWatch) handle(wd int, mask uint32, name string) {
+func (w *treeWatcher) handle(wd int, mask uint32, name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	dir, known := w.dirs[wd]
@@ -135,7 +135,7 @@ func (w *treeWatch) handle(wd int, mask uint32, name string) {
 }
 
 // checkRoot starts again if the path leads to another directory than before. No event tells of a disk that is mounted.
-func (w *treeWatch) checkRoot() {
+func (w *treeWatcher) checkRoot() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var st unix.Stat_t
@@ -147,7 +147,7 @@ func (w *treeWatch) checkRoot() {
 }
 
 // poll reports the directories without a watch, and tries to give them one.
-func (w *treeWatch) poll() {
+func (w *treeWatcher) poll() {
 	w.checkRoot()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -160,7 +160,7 @@ func (w *treeWatch) poll() {
 }
 
 // renew replaces the watches of a tree, and reports it.
-func (w *treeWatch) renew(top string) {
+func (w *treeWatcher) renew(top string) {
 	for wd, dir := range w.dirs {
 		if Within(dir, top) {
 			_, _ = unix.InotifyRmWatch(w.fd, uint32(wd)) // it may be gone with its directory
@@ -172,7 +172,7 @@ func (w *treeWatch) renew(top string) {
 }
 
 // add watches a tree, without the file systems that are mounted in it.
-func (w *treeWatch) add(dir string) {
+func (w *treeWatcher) add(dir string) {
 	var st unix.Stat_t
 	whole := w.root + "/" + dir
 	if w.ignores(dir) || (unix.Lstat(whole, &st) == nil && uint64(st.Dev) != w.dev) {

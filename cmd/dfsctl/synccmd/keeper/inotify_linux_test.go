@@ -18,7 +18,7 @@ import (
 
 // rig is a watched tree, and its listener.
 type rig struct {
-	*treeWatch
+	*treeWatcher
 	t     *testing.T
 	heard sync.Map
 	news  chan struct{}
@@ -33,7 +33,7 @@ func (r *rig) changed(path string) {
 
 func newRig(t *testing.T) *rig {
 	r := &rig{t: t, news: make(chan struct{}, 1)}
-	r.treeWatch = newTreeWatch(t.TempDir(), func(string) bool { return false }, r)
+	r.treeWatcher = newTreeWatch(t.TempDir(), func(string) bool { return false }, r)
 	r.checkRoot()
 	r.heard.Clear()
 	return r

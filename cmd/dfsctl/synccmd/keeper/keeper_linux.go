@@ -24,13 +24,13 @@ const (
 	longRound    = 4 * time.Second // after which memory goes back to the system
 )
 
-// keeper runs the rounds of one folder.
-type keeper struct {
+// folderSyncer runs the rounds of one folder.
+type folderSyncer struct {
 	Folder
-	store  Store
+	store  FolderStore
 	log    *slog.Logger
 	pair   *synced.FolderPair
-	local  *treeWatch
+	local  *treeWatcher
 	hinted chan struct{}
 	turn   chan struct{}          // full while the loop or a command uses the pair
 	saved  atomic.Pointer[Report] // as in the store
@@ -39,16 +39,16 @@ type keeper struct {
 	reported chan struct{} // wakes announce
 }
 
-var _ listener = (*keeper)(nil)
+var _ changeListener = (*folderSyncer)(nil)
 
 // keep works until ctx ends or a command stops it. The caller has the folder's lock. Notices go to bus, if any.
-func (s Store) keep(ctx context.Context, id, bus string, log *slog.Logger) error {
+func (s FolderStore) keep(ctx context.Context, id, bus string, log *slog.Logger) error {
 	f, err := s.folder(id)
 	if err != nil {
 		return err
 	}
 
-	k := &keeper{Folder: f, store: s, log: log.With("folder", f.Local), hinted: make(chan struct{}, 1),
+	k := &folderSyncer{Folder: f, store: s, log: log.With("folder", f.Local), hinted: make(chan struct{}, 1),
 		turn: make(chan struct{}, 1), reported: make(chan struct{}, 1)}
 	k.pair, err = synced.New(f.Options())
 	if err != nil {
@@ -63,7 +63,7 @@ func (s Store) keep(ctx context.Context, id, bus string, log *slog.Logger) error
 	ctx, stop := context.WithCancel(ctx)
 	var parts sync.WaitGroup
 	parts.Go(func() { k.local.run(ctx) })
-	parts.Go(func() { (&daemon{dir: f.Drive}).follow(ctx, k) })
+	parts.Go(func() { (&daemonClient{dir: f.Drive}).follow(ctx, k) })
 	parts.Go(func() { k.loop(ctx) })
 	parts.Go(func() { k.announce(ctx, bus, last) })
 
@@ -74,22 +74,22 @@ func (s Store) keep(ctx context.Context, id, bus string, log *slog.Logger) error
 	return err
 }
 
-func (k *keeper) changed(path string) {
-	if k.pair.Hint(path) {
-		clock.Wake(k.hinted)
+func (s *folderSyncer) changed(path string) {
+	if s.pair.Hint(path) {
+		clock.Wake(s.hinted)
 	}
 }
 
 // rightsChanged may be a cure, or make a directory private. The rights of the top folder do not travel.
-func (k *keeper) rightsChanged(dir string) {
-	if dir != "." || k.saved.Load().State != synced.Equal {
-		k.changed(dir)
+func (s *folderSyncer) rightsChanged(dir string) {
+	if dir != "." || s.saved.Load().State != synced.Equal {
+		s.changed(dir)
 	} else {
-		clock.Wake(k.reported) // others may reach private files now
+		clock.Wake(s.reported) // others may reach private files now
 	}
 }
 
-func (k *keeper) loop(ctx context.Context) {
+func (s *folderSyncer) loop(ctx context.Context) {
 	due := time.NewTimer(statusWithin) // the first scan should follow the beginning of the drive's events
 	defer due.Stop()
 	for {
@@ -97,32 +97,32 @@ func (k *keeper) loop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-due.C:
-		case <-k.hinted:
+		case <-s.hinted:
 		}
 
-		k.awaitBurst(ctx)
-		if k.takeTurn(ctx) {
-			k.round(ctx)
-			<-k.turn
+		s.awaitBurst(ctx)
+		if s.takeTurn(ctx) {
+			s.round(ctx)
+			<-s.turn
 		}
-		due.Reset(time.Until(k.pair.Due()))
+		due.Reset(time.Until(s.pair.Due()))
 	}
 }
 
 // awaitBurst lets the events of one act, such as both ends of a rename, come into one round.
-func (k *keeper) awaitBurst(ctx context.Context) {
+func (s *folderSyncer) awaitBurst(ctx context.Context) {
 	for began := time.Now(); clock.Sleep(ctx, burstPause) && time.Since(began) < burstMax; {
 		select {
-		case <-k.hinted:
+		case <-s.hinted:
 		default:
 			return
 		}
 	}
 }
 
-func (k *keeper) takeTurn(ctx context.Context) bool {
+func (s *folderSyncer) takeTurn(ctx context.Context) bool {
 	select {
-	case k.turn <- struct{}{}:
+	case s.turn <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
@@ -130,40 +130,40 @@ func (k *keeper) takeTurn(ctx context.Context) bool {
 }
 
 // round returns the report after one round, which includes its error.
-func (k *keeper) round(ctx context.Context) Report {
+func (s *folderSyncer) round(ctx context.Context) Report {
 	began := time.Now()
-	k.local.checkRoot()
-	if k.pair.Round(ctx) == nil {
-		k.loaded.Store(true)
+	s.local.checkRoot()
+	if s.pair.Round(ctx) == nil {
+		s.loaded.Store(true)
 	}
 	if time.Since(began) > longRound {
 		debug.FreeOSMemory()
 	}
 
-	r := k.report()
+	r := s.report()
 	if ctx.Err() == nil {
-		k.save(r)
+		s.save(r)
 	}
 	return r
 }
 
 // settle carries out a decision, scans everything, and returns when no work is left that could be done soon.
-func (k *keeper) settle(ctx context.Context, d Decision) (r Report, err error) {
-	if !k.takeTurn(ctx) {
+func (s *folderSyncer) settle(ctx context.Context, d PauseDecision) (r Report, err error) {
+	if !s.takeTurn(ctx) {
 		return r, errStopped
 	}
 	defer func() {
-		<-k.turn
-		clock.Wake(k.hinted) // the loop needs a new timer
+		<-s.turn
+		clock.Wake(s.hinted) // the loop needs a new timer
 	}()
 
-	k.pair.Hint(".")
-	if err := k.decide(ctx, d); err != nil {
+	s.pair.Hint(".")
+	if err := s.decide(ctx, d); err != nil {
 		return r, err
 	}
 	for range settleRounds {
-		r = k.round(ctx)
-		next := time.Until(k.pair.Due())
+		r = s.round(ctx)
+		next := time.Until(s.pair.Due())
 		if (r.State != synced.Copying && (r.State != synced.Waiting || next > burstMax)) || !clock.Sleep(ctx, next) {
 			break
 		}
@@ -176,25 +176,25 @@ func (k *keeper) settle(ctx context.Context, d Decision) (r Report, err error) {
 }
 
 // decide ends a pause. A round must first show that there is one.
-func (k *keeper) decide(ctx context.Context, d Decision) error {
+func (s *folderSyncer) decide(ctx context.Context, d PauseDecision) error {
 	if d == NoDecision {
 		return nil
 	}
-	switch r := k.round(ctx); {
+	switch r := s.round(ctx); {
 	case r.State != synced.Paused:
 		return nil
 	case d == Keep && r.Cause != synced.RootMissing:
-		return k.pair.Keep(ctx)
+		return s.pair.Keep(ctx)
 	case d == Delete && r.Cause == synced.TooManyRemovals:
-		return k.pair.AllowRemovals()
+		return s.pair.AllowRemovals()
 	default:
 		return cli.Hint(fault.New("sync resume", fault.Refused, "--%s does not help: %s", d, r.Reason), "%s", r.Cure)
 	}
 }
 
-func (k *keeper) report() Report {
-	r := Report{Folder: k.Folder, PairReport: k.pair.Report(), Note: k.local.note()}
-	r.Cure = strings.ReplaceAll(r.Cure, " DIR", " "+cli.Quoted(k.Local))
+func (s *folderSyncer) report() Report {
+	r := Report{Folder: s.Folder, PairReport: s.pair.Report(), Note: s.local.note()}
+	r.Cure = strings.ReplaceAll(r.Cure, " DIR", " "+cli.Quoted(s.Local))
 	for i := range r.Stuck {
 		r.Stuck[i].Path = forJSON(r.Stuck[i].Path)
 	}
@@ -204,8 +204,8 @@ func (k *keeper) report() Report {
 	for i := range r.PrivateFiles {
 		r.PrivateFiles[i] = forJSON(r.PrivateFiles[i])
 	}
-	if !k.loaded.Load() {
-		r.Conflicts = k.saved.Load().Conflicts
+	if !s.loaded.Load() {
+		r.Conflicts = s.saved.Load().Conflicts
 	}
 	return r
 }
@@ -219,8 +219,8 @@ func forJSON(name string) string {
 }
 
 // save logs and stores the problems of a report if they have changed. Ordinary rounds write nothing.
-func (k *keeper) save(r Report) {
-	defer clock.Wake(k.reported)
+func (s *folderSyncer) save(r Report) {
+	defer clock.Wake(s.reported)
 	r.Files = 0
 	r.Done = synced.FileCount{}
 	r.Total = synced.FileCount{}
@@ -231,13 +231,13 @@ func (k *keeper) save(r Report) {
 		}
 	}
 
-	if last := k.saved.Swap(&r); reflect.DeepEqual(*last, r) ||
+	if last := s.saved.Swap(&r); reflect.DeepEqual(*last, r) ||
 		(last.State == synced.Offline && r.State == last.State) {
 		return
 	}
-	k.log.Info(strings.TrimSuffix(string(r.State)+": "+r.Reason, ": "), "unsent", r.StuckCount,
+	s.log.Info(strings.TrimSuffix(string(r.State)+": "+r.Reason, ": "), "unsent", r.StuckCount,
 		"conflicts", len(r.Conflicts))
-	if err := k.store.write(k.ID+reportExt, r); err != nil {
-		k.log.Warn("cannot save the report", "err", err)
+	if err := s.store.write(s.ID+reportExt, r); err != nil {
+		s.log.Warn("cannot save the report", "err", err)
 	}
 }

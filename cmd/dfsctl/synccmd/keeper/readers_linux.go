@@ -14,15 +14,15 @@ import (
 	"dfs/cluster/people/nss"
 )
 
-// Readers are the users besides this one and root who can enter a folder. The zero value means all users.
-type Readers struct {
+// AllowedReaders are the users besides this one and root who can enter a folder. The zero value means all users.
+type AllowedReaders struct {
 	Nobody bool
 	groups []uint32 // they must be in each of these
 	acl    bool     // an ACL decides
 }
 
 // ReadersOf judges a folder by itself and its parents up to top. A directory that cannot be examined keeps nobody out.
-func ReadersOf(dir, top string) (r Readers) {
+func ReadersOf(dir, top string) (r AllowedReaders) {
 	for ; ; dir = filepath.Dir(dir) {
 		var st unix.Stat_t
 		if unix.Stat(dir, &st) == nil {
@@ -40,7 +40,7 @@ func hasACL(path string) bool {
 }
 
 // Behind returns those who also get through a further directory.
-func (r Readers) Behind(mode fs.FileMode, gid uint32, acl bool) Readers {
+func (r AllowedReaders) Behind(mode fs.FileMode, gid uint32, acl bool) AllowedReaders {
 	switch {
 	case mode&0o001 != 0:
 	case mode&0o010 == 0, !acl && isOwnGroup(gid):
@@ -54,7 +54,7 @@ func (r Readers) Behind(mode fs.FileMode, gid uint32, acl bool) Readers {
 }
 
 // Narrow returns a mode with which a new folder of a group lets in nobody else.
-func (r Readers) Narrow(mode fs.FileMode, gid uint32) fs.FileMode {
+func (r AllowedReaders) Narrow(mode fs.FileMode, gid uint32) fs.FileMode {
 	switch {
 	case r.Nobody, r.acl, slices.ContainsFunc(r.groups, func(g uint32) bool { return g != gid }):
 		return mode & 0o700
@@ -64,7 +64,7 @@ func (r Readers) Narrow(mode fs.FileMode, gid uint32) fs.FileMode {
 	return mode
 }
 
-func (r Readers) String() string {
+func (r AllowedReaders) String() string {
 	var names []string
 	for _, gid := range r.groups {
 		name := strconv.Itoa(int(gid))

@@ -17,19 +17,19 @@ import (
 
 const lockAgain = 500 * time.Millisecond // while a command has a folder
 
-// settingsChanged is the listener for the store's directory.
-type settingsChanged chan struct{}
+// settingsListener is the listener for the store's directory.
+type settingsListener chan struct{}
 
-func (settingsChanged) rightsChanged(string) {}
+func (settingsListener) rightsChanged(string) {}
 
-func (c settingsChanged) changed(name string) {
+func (l settingsListener) changed(name string) {
 	if name == "." || strings.HasSuffix(name, settingsExt) {
-		clock.Wake(c)
+		clock.Wake(l)
 	}
 }
 
 // Run keeps all folders, also those that are added later, until ctx ends. It calls ready once it is the Runner.
-func (s Store) Run(ctx context.Context, log *slog.Logger, ready func()) error {
+func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 	if err := s.create(); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (s Store) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 
 	var parts sync.WaitGroup
 	defer parts.Wait()
-	changed := make(settingsChanged, 1)
+	changed := make(settingsListener, 1)
 	watch := newTreeWatch(s.Dir(), func(string) bool { return false }, changed)
 	watch.checkRoot()
 	parts.Go(func() { watch.run(ctx) })
@@ -79,7 +79,7 @@ func (s Store) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 	return nil
 }
 
-func (s Store) keepUntilRemoved(ctx context.Context, f Folder, log *slog.Logger) {
+func (s FolderStore) keepUntilRemoved(ctx context.Context, f Folder, log *slog.Logger) {
 	for pause := time.Duration(0); clock.Sleep(ctx, pause) && ctx.Err() == nil; {
 		if _, err := s.folder(f.ID); errors.Is(err, fs.ErrNotExist) {
 			return

@@ -9,33 +9,33 @@ import (
 	"dfs/net/localrpc"
 )
 
-// Decision is the user's answer to a pause.
-type Decision string
+// PauseDecision is the user's answer to a pause.
+type PauseDecision string
 
 // The decisions.
 const (
-	NoDecision Decision = ""
-	Keep       Decision = "keep"   // unite both sides
-	Delete     Decision = "delete" // let the removals happen
+	NoDecision PauseDecision = ""
+	Keep       PauseDecision = "keep"   // unite both sides
+	Delete     PauseDecision = "delete" // let the removals happen
 )
 
 var errStopped = fault.New("sync", fault.Unreachable, "the process that keeps the folder has ended")
 
 // serve answers commands. Their work goes on when they are interrupted.
-func (k *keeper) serve(ctx context.Context, stop func()) error {
-	l, err := localrpc.Listen(k.store.Dir(), k.ID+socketExt)
+func (s *folderSyncer) serve(ctx context.Context, stop func()) error {
+	l, err := localrpc.Listen(s.store.Dir(), s.ID+socketExt)
 	if err != nil {
 		return err
 	}
 
 	mux := http.NewServeMux()
-	for verb, answer := range map[string]func(Decision) (Report, error){
-		"report": func(Decision) (Report, error) { return k.report(), nil },
-		"settle": func(d Decision) (Report, error) { return k.settle(ctx, d) },
-		"stop":   func(Decision) (Report, error) { defer stop(); return k.report(), nil },
+	for verb, answer := range map[string]func(PauseDecision) (Report, error){
+		"report": func(PauseDecision) (Report, error) { return s.report(), nil },
+		"settle": func(d PauseDecision) (Report, error) { return s.settle(ctx, d) },
+		"stop":   func(PauseDecision) (Report, error) { defer stop(); return s.report(), nil },
 	} {
 		mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
-			var d Decision
+			var d PauseDecision
 			var doc Report
 			_, err := localrpc.Read(w, r, "sync", 1<<10, &d)
 			if err == nil {
@@ -51,7 +51,7 @@ func (k *keeper) serve(ctx context.Context, stop func()) error {
 }
 
 // ask sends one question to the keeper of a folder.
-func (s Store) ask(ctx context.Context, f Folder, verb string, d Decision) (r Report, err error) {
+func (s FolderStore) ask(ctx context.Context, f Folder, verb string, d PauseDecision) (r Report, err error) {
 	client := localrpc.NewClient(localrpc.Options{Host: "sync", Server: "sync service", AnswerMax: 64 << 20,
 		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, s.Dir(), f.ID+socketExt) }})
 	err = client.WithHeader("Connection", "close").Ask(ctx, verb, d, &r)

@@ -27,34 +27,34 @@ const (
 	editLock    = "edit.lock"
 )
 
-// Store has the synced folders of one user. It is not in ~/.config, which people copy to their other machines: two
-// machines must not share the id of a folder.
-type Store struct {
+// FolderStore has the synced folders of one user. It is not in ~/.config, which people copy to their other machines:
+// two machines must not share the id of a folder.
+type FolderStore struct {
 	StateHome string // the value of XDG_STATE_HOME that leads to it
 }
 
 // UserStore returns the store of this user, which need not exist.
-func UserStore() (Store, error) {
+func UserStore() (FolderStore, error) {
 	for _, dir := range []string{os.Getenv("XDG_STATE_HOME"), filepath.Join(os.Getenv("HOME"), ".local", "state")} {
 		if filepath.IsAbs(dir) {
-			return Store{dir}, nil
+			return FolderStore{dir}, nil
 		}
 	}
-	return Store{}, cli.Hint(fault.New("sync", fault.NotExist, "this user has no home directory"),
+	return FolderStore{}, cli.Hint(fault.New("sync", fault.NotExist, "this user has no home directory"),
 		"set HOME or XDG_STATE_HOME")
 }
 
 // Dir returns the directory with the store's files.
-func (s Store) Dir() string { return filepath.Join(s.StateHome, "dfs", "sync") }
+func (s FolderStore) Dir() string { return filepath.Join(s.StateHome, "dfs", "sync") }
 
-func (s Store) path(name string) string { return filepath.Join(s.Dir(), name) }
+func (s FolderStore) path(name string) string { return filepath.Join(s.Dir(), name) }
 
-func (s Store) create() error {
+func (s FolderStore) create() error {
 	return cli.Hint(disk.MkdirAll(s.Dir()), "make it writable, or set XDG_STATE_HOME")
 }
 
 // Folders returns the folders by their local paths. With an error it still returns those that it can read.
-func (s Store) Folders() (all []Folder, err error) {
+func (s FolderStore) Folders() (all []Folder, err error) {
 	entries, err := os.ReadDir(s.Dir())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -74,7 +74,7 @@ func (s Store) Folders() (all []Folder, err error) {
 	return all, err
 }
 
-func (s Store) folder(id string) (f Folder, err error) {
+func (s FolderStore) folder(id string) (f Folder, err error) {
 	err = s.read(id+settingsExt, &f)
 	if err == nil && (f.ID != id || !filepath.IsAbs(f.Local) || !filepath.IsAbs(f.Drive)) {
 		err = errors.New("these are not the settings of a synced folder")
@@ -85,7 +85,7 @@ func (s Store) folder(id string) (f Folder, err error) {
 	return f, cli.Hint(err, "remove that file, and repeat dfsctl sync add, which deletes nothing")
 }
 
-func (s Store) read(name string, doc any) error {
+func (s FolderStore) read(name string, doc any) error {
 	text, err := os.ReadFile(s.path(name))
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (s Store) read(name string, doc any) error {
 	return json.Unmarshal(text, doc)
 }
 
-func (s Store) write(name string, doc any) error {
+func (s FolderStore) write(name string, doc any) error {
 	text, err := json.Marshal(doc)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (s Store) write(name string, doc any) error {
 }
 
 // Lock keeps other commands from adding or removing folders.
-func (s Store) Lock() (*pidlock.Lock, error) {
+func (s FolderStore) Lock() (*pidlock.Lock, error) {
 	if err := s.create(); err != nil {
 		return nil, err
 	}
@@ -111,7 +111,9 @@ func (s Store) Lock() (*pidlock.Lock, error) {
 }
 
 // Runner returns the process that is in Run, or 0.
-func (s Store) Runner() int { return pidlock.Holder(s.path(runLock)) }
+func (s FolderStore) Runner() int { return pidlock.Holder(s.path(runLock)) }
 
 // RunnerIsOld reports whether the Runner is of 0.5.0, which an update of the programs leaves running.
-func (s Store) RunnerIsOld() bool { return s.Runner() != 0 && pidlock.Holder(s.path(notesLock)) == 0 }
+func (s FolderStore) RunnerIsOld() bool {
+	return s.Runner() != 0 && pidlock.Holder(s.path(notesLock)) == 0
+}

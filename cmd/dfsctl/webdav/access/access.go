@@ -17,23 +17,23 @@ import (
 	"dfs/cluster/admin"
 )
 
-// Kind says what a row allows.
-type Kind string
+// GrantKind says what a row allows.
+type GrantKind string
 
 // The kinds of rows. All but the first two are links.
 const (
-	Writer Kind = "read-write"
-	Reader Kind = "read-only"
-	Folder Kind = "folder"
-	File   Kind = "file"
-	Upload Kind = "upload"
+	Writer GrantKind = "read-write"
+	Reader GrantKind = "read-only"
+	Folder GrantKind = "folder"
+	File   GrantKind = "file"
+	Upload GrantKind = "upload"
 )
 
 // IsLogin reports whether a row of this kind has a name and a password.
-func (k Kind) IsLogin() bool { return k == Writer || k == Reader }
+func (k GrantKind) IsLogin() bool { return k == Writer || k == Reader }
 
 // IsLink reports whether a row of this kind has a secret address.
-func (k Kind) IsLink() bool { return k == Folder || k == File || k == Upload }
+func (k GrantKind) IsLink() bool { return k == Folder || k == File || k == Upload }
 
 // Sizes for upload links.
 const (
@@ -41,9 +41,9 @@ const (
 	FileCostMin  = 4 << 10 // so that the limit also bounds the number of files
 )
 
-// Row is a login or a link.
-type Row struct {
-	Kind    Kind       `json:"kind"`
+// Credential is a login or a link.
+type Credential struct {
+	Kind    GrantKind  `json:"kind"`
 	Name    string     `json:"name"`             // of a link: its id
 	Hash    string     `json:"hash,omitempty"`   // fast, because secrets are random and long; but see password.go
 	Path    admin.Path `json:"path"`             // absolute, so that a state directory opens nothing in another DIR
@@ -55,38 +55,38 @@ type Row struct {
 	Used    int64      `json:"used_bytes,omitempty"`
 }
 
-// Ended reports whether r is a link whose time is over.
-func (r Row) Ended(now time.Time) bool { return r.Kind.IsLink() && !now.Before(r.Until) }
+// Ended reports whether c is a link whose time is over.
+func (c Credential) Ended(now time.Time) bool { return c.Kind.IsLink() && !now.Before(c.Until) }
 
-// Below returns the name of r's path within a directory, if it lies there.
-func (r Row) Below(dir string) (name string, ok bool) {
-	name, err := filepath.Rel(dir, string(r.Path))
+// Below returns the name of c's path within a directory, if it lies there.
+func (c Credential) Below(dir string) (name string, ok bool) {
+	name, err := filepath.Rel(dir, string(c.Path))
 	return name, err == nil && filepath.IsLocal(name)
 }
 
-// Rows are the logins and links of a server.
-type Rows []Row
+// Grants are the logins and links of a server.
+type Grants []Credential
 
 // Login returns the login with this name and password. Phones capitalise names, so the case of the name is ignored.
-func (rows Rows) Login(name, password string) (Row, bool) {
+func (rows Grants) Login(name, password string) (Credential, bool) {
 	r, ok := rows.find(password)
 	return r, ok && r.Kind.IsLogin() && strings.EqualFold(r.Name, name)
 }
 
 // Link returns the link with this secret, even if it has ended or is Protected.
-func (rows Rows) Link(secret string) (Row, bool) {
+func (rows Grants) Link(secret string) (Credential, bool) {
 	r, ok := rows.find(secret)
 	return r, ok && r.Kind.IsLink()
 }
 
-func (rows Rows) find(secret string) (Row, bool) {
+func (rows Grants) find(secret string) (Credential, bool) {
 	sum := []byte(hash(secret))
 	for _, r := range rows {
 		if ofSecret, _, _ := strings.Cut(r.Hash, ":"); subtle.ConstantTimeCompare(sum, []byte(ofSecret)) == 1 {
 			return r, true
 		}
 	}
-	return Row{}, false
+	return Credential{}, false
 }
 
 func hash(secret string) string {

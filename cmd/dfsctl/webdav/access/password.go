@@ -58,14 +58,14 @@ func linkHash(secret, password string) (string, error) {
 	return hashWithPassword(secret, randomText(26), normalized(password))
 }
 
-// Protected reports whether r is a link with a password.
-func (r Row) Protected() bool { return strings.Contains(r.Hash, ":") }
+// Protected reports whether c is a link with a password.
+func (c Credential) Protected() bool { return strings.Contains(c.Hash, ":") }
 
 // OpensWith checks the password of a protected link. It is slow.
-func (r Row) OpensWith(secret, password string) bool {
+func (c Credential) OpensWith(secret, password string) bool {
 	matches := func(spelling string) bool {
-		sum, err := hashWithPassword(secret, strings.Split(r.Hash, ":")[1], spelling)
-		return err == nil && hmac.Equal([]byte(sum), []byte(r.Hash))
+		sum, err := hashWithPassword(secret, strings.Split(c.Hash, ":")[1], spelling)
+		return err == nil && hmac.Equal([]byte(sum), []byte(c.Hash))
 	}
 	password = normalized(password)
 	earlier := norm.NFC.String(password) // releases up to 0.7.0 used the compiler's table
@@ -74,8 +74,8 @@ func (r Row) OpensWith(secret, password string) bool {
 
 // Ticket returns the proof that a visitor has given the password of a protected link. Visitors do not know the salt, so
 // they cannot test passwords by making tickets.
-func (r Row) Ticket(secret string) string {
-	mac := hmac.New(sha256.New, []byte(r.Hash))
+func (c Credential) Ticket(secret string) string {
+	mac := hmac.New(sha256.New, []byte(c.Hash))
 	mac.Write([]byte(secret))
 	return hex.EncodeToString(mac.Sum(nil))
 }

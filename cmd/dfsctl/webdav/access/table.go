@@ -26,26 +26,26 @@ const (
 	lockWithin = time.Minute
 )
 
-// Table is the file of rows in a state directory.
-type Table struct {
+// GrantTable is the file of rows in a state directory.
+type GrantTable struct {
 	Dir  string
-	last atomic.Pointer[reading]
+	last atomic.Pointer[cachedTable]
 }
 
-type document struct {
-	Schema int  `json:"schema"`
-	Rows   Rows `json:"rows"`
+type tableFile struct {
+	Schema int    `json:"schema"`
+	Rows   Grants `json:"rows"`
 }
 
-// reading is one version of the file.
-type reading struct {
-	rows Rows
+// cachedTable is one version of the file.
+type cachedTable struct {
+	rows Grants
 	info fs.FileInfo
 	file *os.File // stays open, so that no later version gets its inode number
 }
 
-// Rows returns the present rows, which the caller must not change. A nil Table has none.
-func (t *Table) Rows() (Rows, error) {
+// Rows returns the present rows, which the caller must not change. A nil GrantTable has none.
+func (t *GrantTable) Rows() (Grants, error) {
 	if t == nil {
 		return nil, nil
 	}
@@ -70,12 +70,12 @@ func (t *Table) Rows() (Rows, error) {
 	return next.rows, nil
 }
 
-func read(name string) (*reading, error) {
+func read(name string) (*cachedTable, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	var doc document
+	var doc tableFile
 	info, err := f.Stat()
 	if err == nil {
 		err = json.NewDecoder(f).Decode(&doc)
@@ -87,11 +87,11 @@ func read(name string) (*reading, error) {
 		f.Close()
 		return nil, err
 	}
-	return &reading{doc.Rows, info, f}, nil
+	return &cachedTable{doc.Rows, info, f}, nil
 }
 
 // update changes the rows durably.
-func (t *Table) update(change func(Rows) (Rows, error)) error {
+func (t *GrantTable) update(change func(Grants) (Grants, error)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), lockWithin)
 	defer cancel()
 	lock, err := pidlock.TakeWithin(ctx, filepath.Join(t.Dir, "access.lock"))
@@ -108,7 +108,7 @@ func (t *Table) update(change func(Rows) (Rows, error)) error {
 		return err
 	}
 
-	text, err := json.MarshalIndent(document{schema, rows}, "", "  ")
+	text, err := json.MarshalIndent(tableFile{schema, rows}, "", "  ")
 	if err != nil {
 		return fault.Because("logins and links", fault.Invalid, err)
 	}
@@ -116,10 +116,10 @@ func (t *Table) update(change func(Rows) (Rows, error)) error {
 }
 
 // AddLogin stores a login, and returns its new password.
-func (t *Table) AddLogin(r Row) (password string, err error) {
+func (t *GrantTable) AddLogin(r Credential) (password string, err error) {
 	password = NewPassword()
 	r.Hash = hash(password)
-	return password, t.update(func(rows Rows) (Rows, error) {
+	return password, t.update(func(rows Grants) (Grants, error) {
 		if slices.ContainsFunc(rows, Named(r.Name)) {
 			return nil, fault.New("login", fault.Exist, "%s", r.Name)
 		}
@@ -128,13 +128,13 @@ func (t *Table) AddLogin(r Row) (password string, err error) {
 }
 
 // Named returns a test for the login with a name.
-func Named(name string) func(Row) bool {
-	return func(r Row) bool { return r.Kind.IsLogin() && strings.EqualFold(r.Name, name) }
+func Named(name string) func(Credential) bool {
+	return func(r Credential) bool { return r.Kind.IsLogin() && strings.EqualFold(r.Name, name) }
 }
 
-// AddLink stores a link, and returns its new id and secret. maker is the login that asks for it, or the zero Row.
-// The password may be "".
-func (t *Table) AddLink(r, maker Row, password string, now time.Time) (id, secret string, err error) {
+// AddLink stores a link, and returns its new id and secret. maker is the login that asks for it, or the zero
+// Credential. The password may be "".
+func (t *GrantTable) AddLink(r, maker Credential, password string, now time.Time) (id, secret string, err error) {
 	if r.Ended(now) {
 		return "", "", fault.New("link", fault.Invalid, "its end must be in the future")
 	}
@@ -147,14 +147,14 @@ func (t *Table) AddLink(r, maker Row, password string, now time.Time) (id, secre
 
 	r.Name = randomText(8)
 	r.Maker = maker.Name
-	return r.Name, secret, t.update(func(rows Rows) (Rows, error) {
-		if r.Maker != "" && !slices.ContainsFunc(rows, func(o Row) bool { return o.Hash == maker.Hash }) {
+	return r.Name, secret, t.update(func(rows Grants) (Grants, error) {
+		if r.Maker != "" && !slices.ContainsFunc(rows, func(o Credential) bool { return o.Hash == maker.Hash }) {
 			return nil, fault.New("link", fault.Refused, "the login has been removed")
 		}
-		rows = slices.DeleteFunc(rows, func(o Row) bool { return o.Ended(now.Add(-keepEnded)) })
-		sibling := func(o Row) bool { return o.Kind.IsLink() && o.Maker == r.Maker }
+		rows = slices.DeleteFunc(rows, func(o Credential) bool { return o.Ended(now.Add(-keepEnded)) })
+		sibling := func(o Credential) bool { return o.Kind.IsLink() && o.Maker == r.Maker }
 		if len(rows.Where(sibling)) >= linksMax {
-			rows = slices.DeleteFunc(rows, func(o Row) bool { return sibling(o) && o.Ended(now) })
+			rows = slices.DeleteFunc(rows, func(o Credential) bool { return sibling(o) && o.Ended(now) })
 		}
 		if len(rows.Where(sibling)) >= linksMax {
 			return nil, fault.New("link", fault.Refused, "there are %d already; remove some", linksMax)
@@ -164,15 +164,15 @@ func (t *Table) AddLink(r, maker Row, password string, now time.Time) (id, secre
 }
 
 // Where returns the rows that match.
-func (rows Rows) Where(match func(Row) bool) Rows {
-	return slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !match(r) })
+func (rows Grants) Where(match func(Credential) bool) Grants {
+	return slices.DeleteFunc(slices.Clone(rows), func(r Credential) bool { return !match(r) })
 }
 
 // Remove removes the rows that match, and the links that such logins have made. It returns both.
-func (t *Table) Remove(match func(Row) bool) (removed Rows, err error) {
-	err = t.update(func(rows Rows) (Rows, error) {
+func (t *GrantTable) Remove(match func(Credential) bool) (removed Grants, err error) {
+	err = t.update(func(rows Grants) (Grants, error) {
 		matched := rows.Where(match)
-		goes := func(r Row) bool { return match(r) || slices.ContainsFunc(matched, Named(r.Maker)) }
+		goes := func(r Credential) bool { return match(r) || slices.ContainsFunc(matched, Named(r.Maker)) }
 		removed = rows.Where(goes)
 		return slices.DeleteFunc(rows, goes), nil
 	})
@@ -181,9 +181,9 @@ func (t *Table) Remove(match func(Row) bool) (removed Rows, err error) {
 
 // Charge adds bytes, which may be negative, to the count of an upload link. It fails with fault.NotExist if the link
 // has been removed.
-func (t *Table) Charge(link Row, bytes int64) error {
-	return t.update(func(rows Rows) (Rows, error) {
-		at := slices.IndexFunc(rows, func(r Row) bool { return r.Hash == link.Hash })
+func (t *GrantTable) Charge(link Credential, bytes int64) error {
+	return t.update(func(rows Grants) (Grants, error) {
+		at := slices.IndexFunc(rows, func(r Credential) bool { return r.Hash == link.Hash })
 		if at < 0 {
 			return nil, fault.New("link", fault.NotExist, "%s", link.Name)
 		}
@@ -193,8 +193,8 @@ func (t *Table) Charge(link Row, bytes int64) error {
 }
 
 // Bind gives links their objects, by their hashes. A link whose object is "" ends now.
-func (t *Table) Bind(objects map[string]string, now time.Time) error {
-	return t.update(func(rows Rows) (Rows, error) {
+func (t *GrantTable) Bind(objects map[string]string, now time.Time) error {
+	return t.update(func(rows Grants) (Grants, error) {
 		for i, r := range rows {
 			if object, found := objects[r.Hash]; object != "" {
 				rows[i].Object = object

@@ -148,14 +148,14 @@ func Settings(t *testing.T) {
 	}
 }
 
-var sources = map[string]func(p peer, name, text string) error{
-	"flag": func(p peer, name, text string) error { return p.flags.Set(name, text) },
-	"variable": func(p peer, name, text string) error {
+var sources = map[string]func(p peerSettings, name, text string) error{
+	"flag": func(p peerSettings, name, text string) error { return p.flags.Set(name, text) },
+	"variable": func(p peerSettings, name, text string) error {
 		p.env["DFS_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_"))] = text
 		return nil
 	},
-	"dfsd.toml": peer.write,
-	"config set": func(p peer, name, text string) error {
+	"dfsd.toml": peerSettings.write,
+	"config set": func(p peerSettings, name, text string) error {
 		ch, err := peerconf.ParseChange(slices.Concat([]string{name}, strings.Fields(text), []string{"zone", "attic"}))
 		if err != nil {
 			return err
@@ -164,21 +164,21 @@ var sources = map[string]func(p peer, name, text string) error{
 	},
 }
 
-// peer has the sources of settings.
-type peer struct {
+// peerSettings has the sources of settings.
+type peerSettings struct {
 	data  string
 	flags *pflag.FlagSet
 	env   map[string]string
 }
 
-func newPeer(data string) peer {
-	p := peer{data, pflag.NewFlagSet("up", pflag.ContinueOnError), map[string]string{}}
+func newPeer(data string) peerSettings {
+	p := peerSettings{data, pflag.NewFlagSet("up", pflag.ContinueOnError), map[string]string{}}
 	peerconf.Flags(p.flags)
 	return p
 }
 
-func (p peer) lookup(name string) (string, bool) { return p.env[name], p.env[name] != "" }
+func (p peerSettings) lookup(name string) (string, bool) { return p.env[name], p.env[name] != "" }
 
-func (p peer) write(name, text string) error {
+func (p peerSettings) write(name, text string) error {
 	return os.WriteFile(filepath.Join(p.data, "dfsd.toml"), fmt.Appendf(nil, "%s = %q\n", name, text), 0o600)
 }
