@@ -101,7 +101,7 @@ func backupTree(t *testing.T, dir string) {
 }
 
 // restoreWithoutCluster ends the peers that still run, deletes all their data, and restores as the manual says.
-func restoreWithoutCluster(t *testing.T, c *harness.Cluster, env []string, repository string) harness.Tree {
+func restoreWithoutCluster(t *testing.T, c *harness.Cluster, env []string, repository string) harness.TreeDigest {
 	t.Helper()
 	c.KillAll()
 	for _, p := range c.Peers() {

@@ -18,11 +18,11 @@ import (
 type closedOff struct {
 	*harness.Cluster
 	t       *testing.T
-	behind  map[int]harness.Barrier
+	behind  map[int]harness.DialBarrier
 	written int
 }
 
-func newClosedOff(t *testing.T, n int, behind map[int]harness.Barrier) *closedOff {
+func newClosedOff(t *testing.T, n int, behind map[int]harness.DialBarrier) *closedOff {
 	c := harness.Start(t, n, harness.Options{Net: true, Copies: 3, Behind: behind})
 	return &closedOff{Cluster: c, t: t, behind: behind}
 }
@@ -83,7 +83,7 @@ func (c *closedOff) linked() {
 // dial has crashed. The long form restarts the machines in every order.
 func TestMachinesThatNobodyCanDial(t *testing.T) {
 	harness.Together(t)
-	c := newClosedOff(t, 3, map[int]harness.Barrier{2: harness.NAT, 3: harness.Firewall})
+	c := newClosedOff(t, 3, map[int]harness.DialBarrier{2: harness.NAT, 3: harness.Firewall})
 	c.everyoneWrites()
 	c.linked()
 	for i := range 6 { // peer 1 passes larger puts on as a holder, which is not counted as relayed
@@ -123,7 +123,7 @@ func TestMachinesThatNobodyCanDial(t *testing.T) {
 
 // When the machine that connects two others dies, another one takes its place.
 func TestRelaysAreReplaced(t *testing.T) {
-	c := newClosedOff(t, 5, map[int]harness.Barrier{3: harness.NAT, 4: harness.NAT, 5: harness.Firewall})
+	c := newClosedOff(t, 5, map[int]harness.DialBarrier{3: harness.NAT, 4: harness.NAT, 5: harness.Firewall})
 	c.everyoneWrites()
 	c.linked()
 	for range harness.Size(1, 4) {

@@ -24,7 +24,7 @@ func wantContent(t *testing.T, path string, seed uint64) {
 func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Net: true, Args: []string{"--listen", ":9001", "--plane", "off"},
-		Behind: map[int]harness.Barrier{2: harness.NAT, 3: harness.NAT}})
+		Behind: map[int]harness.DialBarrier{2: harness.NAT, 3: harness.NAT}})
 	server := c.Peer(1)
 	running := c.AddWithFlags("--no-store")
 	stopped := c.AddWithFlags("--no-store")

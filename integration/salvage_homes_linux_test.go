@@ -87,7 +87,7 @@ func TestSalvageOfTwoHistories(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	voter, second := c.Peer(1), c.Peer(2)
-	write := func(name string, n int) harness.Tree {
+	write := func(name string, n int) harness.TreeDigest {
 		for i := range n {
 			must(t, writeSynced(voter.Path(fmt.Sprint(name, i)), content(uint64(100*n+i), 50_000)))
 		}
@@ -110,7 +110,7 @@ func TestSalvageOfTwoHistories(t *testing.T) {
 
 	bothSides := func(w *wreck) {
 		data := w.data
-		for i, want := range []harness.Tree{photos, taxes} {
+		for i, want := range []harness.TreeDigest{photos, taxes} {
 			own, other := data[i], data[1-i]
 			w.want = want
 			w.data = []string{own}

@@ -29,7 +29,7 @@ import (
 type wreck struct {
 	*testing.T
 	data  []string
-	want  harness.Tree
+	want  harness.TreeDigest
 	stdin string
 }
 
@@ -43,7 +43,7 @@ func wreckOf(t *testing.T, c *harness.Cluster) *wreck {
 
 // details is harness.ReadTree with owners, mtimes, link counts and extended attributes, and with exact also ctimes. It
 // leaves out the top directory.
-func details(t *testing.T, dir string, exact bool) harness.Tree {
+func details(t *testing.T, dir string, exact bool) harness.TreeDigest {
 	t.Helper()
 	tree := harness.ReadTree(t, dir)
 	delete(tree, ".")

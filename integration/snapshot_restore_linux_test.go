@@ -59,7 +59,7 @@ replaced    saved
 }
 
 // detailedTree is ReadTree with everything else that a restore must bring back.
-func detailedTree(t *testing.T, dir string) harness.Tree {
+func detailedTree(t *testing.T, dir string) harness.TreeDigest {
 	t.Helper()
 	tree := harness.ReadTree(t, dir)
 	firstName := map[uint64]string{}

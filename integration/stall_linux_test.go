@@ -273,7 +273,7 @@ func (l *load) same(peers []*harness.Peer) {
 	l.t.Helper()
 	var work sync.WaitGroup
 	defer work.Wait()
-	want := harness.Tree{}
+	want := harness.TreeDigest{}
 	for name := range l.files {
 		want[name] = ""
 	}
@@ -282,7 +282,7 @@ func (l *load) same(peers []*harness.Peer) {
 		if err != nil {
 			l.t.Fatal(err)
 		}
-		got := harness.Tree{}
+		got := harness.TreeDigest{}
 		for _, e := range entries {
 			if strings.HasPrefix(e.Name(), l.tag) {
 				got[e.Name()] = ""

@@ -31,11 +31,11 @@ type Browser struct {
 
 	mu      sync.Mutex
 	last    int
-	waiting map[int]chan reply
+	waiting map[int]chan protocolMessage
 	errors  []string // exceptions and console errors of the page
 }
 
-type reply struct {
+type protocolMessage struct {
 	ID     int             `json:"id"`
 	Method string          `json:"method"`
 	Params json.RawMessage `json:"params"`
@@ -88,7 +88,7 @@ func Open(t *testing.T) *Browser {
 	theirIn.Close()
 	theirOut.Close()
 
-	b := &Browser{t: t, to: to, waiting: map[int]chan reply{}, ended: make(chan struct{})}
+	b := &Browser{t: t, to: to, waiting: map[int]chan protocolMessage{}, ended: make(chan struct{})}
 	go func() { b.listen(from); close(b.ended) }()
 	t.Cleanup(func() {
 		_ = b.try("", "Browser.close", nil, nil) // it may end before it answers
@@ -123,7 +123,7 @@ func (b *Browser) listen(from *os.File) {
 		if err != nil {
 			return
 		}
-		var m reply
+		var m protocolMessage
 		if json.Unmarshal(text[:len(text)-1], &m) != nil {
 			continue
 		}
@@ -148,10 +148,10 @@ func (b *Browser) Ask(session, method string, params, into any) {
 	}
 }
 
-// refusal is an error that Chromium answered.
-type refusal string
+// protocolError is an error that Chromium answered.
+type protocolError string
 
-func (r refusal) Error() string { return string(r) }
+func (e protocolError) Error() string { return string(e) }
 
 func (b *Browser) try(session, method string, params, into any) error {
 	if params == nil {
@@ -160,7 +160,7 @@ func (b *Browser) try(session, method string, params, into any) error {
 
 	b.mu.Lock()
 	b.last++
-	c := make(chan reply, 1)
+	c := make(chan protocolMessage, 1)
 	b.waiting[b.last] = c
 	ask := map[string]any{"id": b.last, "method": method, "params": params}
 	if session != "" {
@@ -178,7 +178,7 @@ func (b *Browser) try(session, method string, params, into any) error {
 	select {
 	case m := <-c:
 		if m.Error != nil {
-			return refusal(m.Error.Message)
+			return protocolError(m.Error.Message)
 		}
 		if into == nil {
 			return nil
@@ -239,7 +239,7 @@ func (b *Browser) Wait(what, expression string) {
 		if ok {
 			return
 		}
-		if _, refused := errors.AsType[refusal](err); err != nil && !refused {
+		if _, refused := errors.AsType[protocolError](err); err != nil && !refused {
 			b.t.Fatalf("%s: %v", what, err)
 		}
 		if time.Now().After(end) {

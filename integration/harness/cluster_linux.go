@@ -46,16 +46,16 @@ func healthyWithin() time.Duration {
 
 // Options of a cluster. The zero value is valid.
 type Options struct {
-	Data   string             // parent of the data directories (DIR/1, ...); "": the test's directory
-	DataOf func(n int) string // returns the data directory of peer n; nil: a directory in Data
-	Env    []string           // environment variables for the daemons, added to the test's
-	Args   []string           // flags for the first start of each peer, added to the harness's
-	Zones  []string           // of the first peers
-	Copies int                // 0: auto
-	From   string             // directory of the programs that the peers run, see Peer.From
-	Net    bool               // gives each peer a network namespace, see Net
-	Far    bool               // with Net: packets can be delayed and lost, see Cluster.Distance
-	Behind map[int]Barrier    // with Net: what keeps others from dialling a peer
+	Data   string              // parent of the data directories (DIR/1, ...); "": the test's directory
+	DataOf func(n int) string  // returns the data directory of peer n; nil: a directory in Data
+	Env    []string            // environment variables for the daemons, added to the test's
+	Args   []string            // flags for the first start of each peer, added to the harness's
+	Zones  []string            // of the first peers
+	Copies int                 // 0: auto
+	From   string              // directory of the programs that the peers run, see Peer.From
+	Net    bool                // gives each peer a network namespace, see Net
+	Far    bool                // with Net: packets can be delayed and lost, see Cluster.Distance
+	Behind map[int]DialBarrier // with Net: what keeps others from dialling a peer
 
 	Delay map[int]time.Duration // with Net: of the cables of single peers, in each direction
 

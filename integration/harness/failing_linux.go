@@ -24,8 +24,8 @@ var failingCalls = map[syscall.Errno][]uint32{
 	syscall.EIO:    {unix.SYS_READ, unix.SYS_PREAD64},
 }
 
-// Failing makes system calls of a peer's processes fail for some files.
-type Failing struct {
+// SyscallFaults makes system calls of a peer's processes fail for some files.
+type SyscallFaults struct {
 	errno syscall.Errno
 	match func(path string) bool
 	delay time.Duration // not 0: the calls do not fail, but begin so much later
@@ -34,14 +34,14 @@ type Failing struct {
 }
 
 // Hits returns how many calls have failed.
-func (f *Failing) Hits() int { return int(f.hits.Load()) }
+func (f *SyscallFaults) Hits() int { return int(f.hits.Load()) }
 
 // UpFailing is Up on a machine where the calls that can meet errno do so for every path that matches, except for the
 // first skip of these calls. That lasts as long as the processes of this start. A seccomp filter passes their calls to
 // the test, which answers them.
-func (p *Peer) UpFailing(errno syscall.Errno, skip int, match func(path string) bool) *Failing {
+func (p *Peer) UpFailing(errno syscall.Errno, skip int, match func(path string) bool) *SyscallFaults {
 	p.c.t.Helper()
-	f := &Failing{errno: errno, match: match}
+	f := &SyscallFaults{errno: errno, match: match}
 	f.skip.Store(int64(skip))
 	p.upWith(f)
 	return f
@@ -51,10 +51,10 @@ func (p *Peer) UpFailing(errno syscall.Errno, skip int, match func(path string) 
 // meanwhile loses that write.
 func (p *Peer) UpDelaying(delay time.Duration, match func(path string) bool) {
 	p.c.t.Helper()
-	p.upWith(&Failing{errno: syscall.ENOSPC, match: match, delay: delay})
+	p.upWith(&SyscallFaults{errno: syscall.ENOSPC, match: match, delay: delay})
 }
 
-func (p *Peer) upWith(f *Failing) {
+func (p *Peer) upWith(f *SyscallFaults) {
 	p.c.t.Helper()
 	done := make(chan error, 1)
 	go func() {
@@ -100,8 +100,8 @@ func notifyOf(calls []uint32) (int, error) {
 	return int(fd), nil
 }
 
-// notice is the kernel's struct seccomp_notif.
-type notice struct {
+// seccompNotif is the kernel's struct seccomp_notif.
+type seccompNotif struct {
 	id         uint64
 	pid, flags uint32
 	call, arch uint32
@@ -109,8 +109,8 @@ type notice struct {
 	args       [6]uint64
 }
 
-// verdict is the kernel's struct seccomp_notif_resp.
-type verdict struct {
+// seccompResponse is the kernel's struct seccomp_notif_resp.
+type seccompResponse struct {
 	id    uint64
 	_     int64
 	errno int32
@@ -118,7 +118,7 @@ type verdict struct {
 }
 
 // answer answers calls until no process has the filter any more.
-func (f *Failing) answer(listener int) {
+func (f *SyscallFaults) answer(listener int) {
 	defer unix.Close(listener)
 	var delayed sync.WaitGroup
 	defer delayed.Wait()
@@ -135,14 +135,14 @@ func (f *Failing) answer(listener int) {
 			continue
 		}
 
-		var n notice
+		var n seccompNotif
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV,
 			uintptr(unsafe.Pointer(&n)))
 		if errno != 0 {
 			continue // a signal has interrupted the call
 		}
 
-		v := verdict{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
+		v := seccompResponse{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 		send := func() {
 			unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&v)))
 		}
@@ -164,7 +164,7 @@ func (f *Failing) answer(listener int) {
 }
 
 // path returns the file of a call, or "" if its process is gone.
-func (n *notice) path() string {
+func (n *seccompNotif) path() string {
 	fd := n.args[0]
 	switch n.call {
 	case unix.SYS_MMAP:

@@ -11,22 +11,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// distance is what long cables do to the packets that a peer sends.
-type distance struct {
+// linkConditions is what long cables do to the packets that a peer sends.
+type linkConditions struct {
 	delay time.Duration
 	loss  float64 // share of the packets
 }
 
 // Distance delays every packet between two peers, in each direction, and drops a share of them. It needs Options.Far.
 func (c *Cluster) Distance(delay time.Duration, loss float64) {
-	c.net.distance.Store(&distance{delay, loss})
+	c.net.distance.Store(&linkConditions{delay, loss})
 }
 
 // Delay changes the delay of the host's cable, in each direction. The cable must have begun with a delay.
 func (h Host) Delay(d time.Duration) { h.net.lengths[h.n].Store(int64(d)) }
 
 // longCable is like cable, but this process carries the packets, because not every kernel can delay them (netem).
-func (n *Net) longCable(near space, nearName string, far space, farName, addr string) {
+func (n *Net) longCable(near netNamespace, nearName string, far netNamespace, farName, addr string) {
 	n.t.Helper()
 	var work sync.WaitGroup
 	n.t.Cleanup(work.Wait)
@@ -50,7 +50,7 @@ func (n *Net) longCable(near space, nearName string, far space, farName, addr st
 }
 
 // tap creates a network device whose packets are read from the returned file, and written to it.
-func (n *Net) tap(s space, name string) (f *os.File) {
+func (n *Net) tap(s netNamespace, name string) (f *os.File) {
 	n.t.Helper()
 	err := s.in(func() error {
 		device, err := unix.NewIfreq(name)

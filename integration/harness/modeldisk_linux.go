@@ -27,8 +27,8 @@ var (
 	SSD      = DiskModel{Seek: 50 * time.Microsecond, Flush: time.Millisecond, Rate: 500e6}
 )
 
-// DiskWork counts the requests of a ModelDisk.
-type DiskWork struct {
+// DiskStats counts the requests of a ModelDisk.
+type DiskStats struct {
 	Seeks, Flushes int64
 	Read, Written  int64         // bytes
 	Time           time.Duration // according to the model
@@ -45,7 +45,7 @@ type ModelDisk struct {
 	paced bool
 	began time.Time
 	trace io.Writer
-	work  DiskWork
+	work  DiskStats
 }
 
 // NewModelDisk creates and mounts a ModelDisk. It answers at once until Pace is called.
@@ -68,18 +68,18 @@ func (d *ModelDisk) Pace(on bool) {
 
 // Reset returns the work so far, and counts anew. Unless trace is nil, it gets a line for each further request: seconds
 // since Reset, kind, offset, bytes, milliseconds in the model, and "seek" or "-".
-func (d *ModelDisk) Reset(trace io.Writer) (work DiskWork) {
+func (d *ModelDisk) Reset(trace io.Writer) (work DiskStats) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	work = d.work
-	d.work = DiskWork{}
+	d.work = DiskStats{}
 	d.trace = trace
 	d.began = time.Now()
 	return work
 }
 
 // Work returns the work since Reset.
-func (d *ModelDisk) Work() DiskWork {
+func (d *ModelDisk) Work() DiskStats {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.work

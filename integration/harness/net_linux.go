@@ -24,26 +24,26 @@ const port = 9001
 // process, however it ends.
 type Net struct {
 	t      testing.TB
-	middle space   // the switch, with the ports p1, p2, ... for the peers
-	spaces []space // one for each peer
-	outers []space // for each peer, the one with the cable to the switch: its own, or that of its router
+	middle netNamespace   // the switch, with the ports p1, p2, ... for the peers
+	spaces []netNamespace // one for each peer
+	outers []netNamespace // for each peer, the one with the cable to the switch: its own, or that of its router
 
 	far      bool                  // the cables to the switch are long ones
 	delays   map[int]time.Duration // see Options.Delay
 	lengths  map[int]*atomic.Int64 // the present delay of each long cable, see Host.Delay
-	distance atomic.Pointer[distance]
+	distance atomic.Pointer[linkConditions]
 }
 
-// Barrier keeps others from dialling a peer that can dial them.
-type Barrier int
+// DialBarrier keeps others from dialling a peer that can dial them.
+type DialBarrier int
 
 const (
-	NAT      Barrier = iota + 1 // a router that translates addresses
-	Firewall                    // one that drops every connection from outside
+	NAT      DialBarrier = iota + 1 // a router that translates addresses
+	Firewall                        // one that drops every connection from outside
 )
 
-// space is a network namespace that exists while its descriptor is open.
-type space struct{ *os.File }
+// netNamespace is a network namespace that exists while its descriptor is open.
+type netNamespace struct{ *os.File }
 
 // NeedNet skips the test on machines that cannot create network namespaces.
 func NeedNet(t testing.TB) {
@@ -68,15 +68,15 @@ func newNet(t testing.TB) *Net {
 }
 
 // newSpace creates a network namespace.
-func (n *Net) newSpace() space {
+func (n *Net) newSpace() netNamespace {
 	n.t.Helper()
-	var made space
+	var made netNamespace
 	err := onThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return err
 		}
 		f, err := os.Open("/proc/thread-self/ns/net")
-		made = space{f}
+		made = netNamespace{f}
 		return err
 	})
 	if err != nil {
@@ -87,7 +87,7 @@ func (n *Net) newSpace() space {
 }
 
 // plug creates the namespace and the cable of one more peer, and returns its address.
-func (n *Net) plug(behind Barrier) string {
+func (n *Net) plug(behind DialBarrier) string {
 	n.t.Helper()
 	s := n.newSpace()
 	n.spaces = append(n.spaces, s)
@@ -128,7 +128,7 @@ func (n *Net) plug(behind Barrier) string {
 }
 
 // cable connects two namespaces. The far end gets an address.
-func (n *Net) cable(near space, nearName string, far space, farName, addr string) {
+func (n *Net) cable(near netNamespace, nearName string, far netNamespace, farName, addr string) {
 	n.t.Helper()
 	n.run(near, "ip", "link", "add", nearName, "type", "veth", "peer", "name", farName, "netns",
 		fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), far.Fd()))
@@ -136,7 +136,7 @@ func (n *Net) cable(near space, nearName string, far space, farName, addr string
 }
 
 // connect switches both ends of a cable on.
-func (n *Net) connect(near space, nearName string, far space, farName, addr string) {
+func (n *Net) connect(near netNamespace, nearName string, far netNamespace, farName, addr string) {
 	n.t.Helper()
 	n.run(near, "ip", "link", "set", nearName, "up")
 	n.run(far, "ip", "link", "set", "lo", "up")
@@ -145,7 +145,7 @@ func (n *Net) connect(near space, nearName string, far space, farName, addr stri
 }
 
 // run runs a program in a namespace.
-func (n *Net) run(s space, name string, args ...string) {
+func (n *Net) run(s netNamespace, name string, args ...string) {
 	n.t.Helper()
 	var out []byte
 	err := s.in(func() (err error) {
@@ -158,9 +158,9 @@ func (n *Net) run(s space, name string, args ...string) {
 }
 
 // in runs fn on a thread inside the namespace. Processes that fn starts are inside too.
-func (s space) in(fn func() error) error {
+func (n netNamespace) in(fn func() error) error {
 	return onThread(func() error {
-		if err := unix.Setns(int(s.Fd()), unix.CLONE_NEWNET); err != nil {
+		if err := unix.Setns(int(n.Fd()), unix.CLONE_NEWNET); err != nil {
 			return err
 		}
 		return fn()

@@ -74,13 +74,13 @@ func copyFile(from, to string, mode fs.FileMode) error {
 	return errors.Join(err, out.Chmod(mode), out.Close())
 }
 
-// Tree is the content of a directory: mode, size and hash of every name below it.
-type Tree map[string]string
+// TreeDigest is the content of a directory: mode, size and hash of every name below it.
+type TreeDigest map[string]string
 
 // ReadTree reads all files below dir.
-func ReadTree(t testing.TB, dir string) Tree {
+func ReadTree(t testing.TB, dir string) TreeDigest {
 	t.Helper()
-	tree := Tree{}
+	tree := TreeDigest{}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -124,7 +124,7 @@ func describe(path string, d fs.DirEntry) (string, error) {
 }
 
 // Same fails the test if got differs from want. It names at most ten differences.
-func Same(t testing.TB, what string, got, want Tree) {
+func Same(t testing.TB, what string, got, want TreeDigest) {
 	t.Helper()
 	var diffs []string
 	for name, w := range want {

@@ -61,7 +61,7 @@ func readBack(m *Machine, files []savedFile) error {
 // moment has the disks that a blackout would have left, and the files that must be on them.
 type moment struct {
 	name  string
-	disks []Backup
+	disks []DiskImage
 	saved []savedFile
 }
 

@@ -91,16 +91,16 @@ func rot(segment, id []byte) (found bool) {
 	return found
 }
 
-// Backup is a copy of all disks of a machine.
-type Backup struct {
+// DiskImage is a copy of all disks of a machine.
+type DiskImage struct {
 	dir      string
 	rebooted bool // the page cache is lost
 }
 
 // Backup copies the machine's disks at one moment, like a snapshot of a virtual machine.
-func (m *Machine) Backup() Backup {
+func (m *Machine) Backup() DiskImage {
 	synctest.Wait() // no goroutine runs until this one waits
-	return Backup{dir: m.copyDisks(1)}
+	return DiskImage{dir: m.copyDisks(1)}
 }
 
 // copyDisks may run in a goroutine of the daemon, which Failf must not end.
@@ -116,7 +116,7 @@ func (m *Machine) copyDisks(luck float64) (dir string) {
 }
 
 // Restore replaces the disks of a machine that is off. It uses the backup up.
-func (m *Machine) Restore(b Backup) {
+func (m *Machine) Restore(b DiskImage) {
 	m.home.Must(errors.Join(os.RemoveAll(m.dir), os.Rename(b.dir, m.dir)))
 	m.disks.Settle()
 	if b.rebooted {

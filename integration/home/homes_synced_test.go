@@ -151,7 +151,7 @@ var voterDies = event{"the only voter dies",
 
 // driveGoesBack restores all machines from backups of one moment. Only the laptops have the later work then.
 var driveGoesBack = event{"the drive goes back in time", always, func(s *story) {
-	var backups []Backup
+	var backups []DiskImage
 	for _, m := range s.members {
 		backups = append(backups, m.Backup())
 	}

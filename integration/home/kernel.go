@@ -18,8 +18,8 @@ import (
 // kernel keeps names and attributes for as long as the daemon allows. So a missing invalidation gives a stale answer.
 type kernel struct {
 	fs    *vfs.FS
-	names cache[dirent, meta.Ino]
-	attrs cache[meta.Ino, meta.Inode]
+	names answerCache[dirent, meta.Ino]
+	attrs answerCache[meta.Ino, meta.Inode]
 
 	mu   sync.Mutex
 	refs map[meta.Ino]int
@@ -81,18 +81,18 @@ func (k *kernel) NestedLately() bool                        { return false }
 func (k *kernel) Guard() coherence.Guard                    { return nil }
 func (k *kernel) Figures() mount.Stats                      { return mount.Stats{} }
 
-// cache keeps answers of the daemon. An answer that was on its way during a drop is not kept.
-type cache[K comparable, V any] struct {
+// answerCache keeps answers of the daemon. An answer that was on its way during a drop is not kept.
+type answerCache[K comparable, V any] struct {
 	mu      sync.Mutex
-	answers map[K]*answer[V]
+	answers map[K]*cachedAnswer[V]
 }
 
-type answer[V any] struct {
+type cachedAnswer[V any] struct {
 	value V
 	until time.Time
 }
 
-func (c *cache[K, V]) get(key K, ask func() (V, time.Duration, error)) (V, error) {
+func (c *answerCache[K, V]) get(key K, ask func() (V, time.Duration, error)) (V, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a := c.answers[key]; a != nil && time.Now().Before(a.until) {
@@ -100,27 +100,27 @@ func (c *cache[K, V]) get(key K, ask func() (V, time.Duration, error)) (V, error
 	}
 
 	if c.answers == nil {
-		c.answers = map[K]*answer[V]{}
+		c.answers = map[K]*cachedAnswer[V]{}
 	}
-	a := new(answer[V])
+	a := new(cachedAnswer[V])
 	c.answers[key] = a
 
 	c.mu.Unlock()
 	value, valid, err := ask()
 	c.mu.Lock()
 	if err == nil {
-		*a = answer[V]{value, time.Now().Add(valid)}
+		*a = cachedAnswer[V]{value, time.Now().Add(valid)}
 	}
 	return value, err
 }
 
-func (c *cache[K, V]) drop(key K) {
+func (c *answerCache[K, V]) drop(key K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.answers, key)
 }
 
-func (c *cache[K, V]) dropAll() {
+func (c *answerCache[K, V]) dropAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.answers)

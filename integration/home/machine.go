@@ -63,10 +63,10 @@ type Machine struct {
 	online          time.Time     // the end of the last waking
 
 	disks   *disktest.Driver
-	chance  *rand.Rand              // for Luck
-	boots   atomic.Int64            // power cuts so far
-	newest  atomic.Pointer[daemon]  // the last one that was started
-	flicker atomic.Pointer[flicker] // a power cut that is ending the newest daemon
+	chance  *rand.Rand                    // for Luck
+	boots   atomic.Int64                  // power cuts so far
+	newest  atomic.Pointer[daemon]        // the last one that was started
+	flicker atomic.Pointer[briefPowerCut] // a power cut that is ending the newest daemon
 }
 
 // Add starts a new machine and waits until it serves. It joins with a token of sponsor, or creates the drive if that is
@@ -212,13 +212,13 @@ func (m *Machine) isolate() {
 }
 
 // bury lets an isolated daemon end, and puts its files back as they were.
-func (m *Machine) bury(files Backup) {
+func (m *Machine) bury(files DiskImage) {
 	m.halt()
 	m.revive(files)
 }
 
 // revive prepares the machine for the successor of an isolated daemon.
-func (m *Machine) revive(files Backup) {
+func (m *Machine) revive(files DiskImage) {
 	m.host.Reset()
 	m.host.Move(m.side)
 	m.Restore(files)

@@ -17,14 +17,14 @@ import (
 
 // AfterPowerCut returns the disks that a power cut would leave at this moment. Each unsynced sector and name survives
 // with the chance luck. The machine goes on.
-func (m *Machine) AfterPowerCut(luck float64) Backup {
-	return Backup{dir: m.copyDisks(luck), rebooted: true}
+func (m *Machine) AfterPowerCut(luck float64) DiskImage {
+	return DiskImage{dir: m.copyDisks(luck), rebooted: true}
 }
 
 // CutPower switches the machines off at one moment. Their Luck says how much they lose.
 func (h *Home) CutPower(machines ...*Machine) {
 	synctest.Wait()
-	var left []Backup
+	var left []DiskImage
 	for _, m := range machines {
 		h.Logf("%s loses power, with a luck of %v", m, m.Luck)
 		m.isolate()
@@ -62,9 +62,9 @@ func (m *Machine) describe(c disk.Syscall) string {
 	return "the " + string(c.Op) + " of ." + strings.TrimPrefix(c.Path, m.dir)
 }
 
-// flicker is a power cut after which a machine starts by itself.
-type flicker struct {
-	left Backup
+// briefPowerCut is a power cut after which a machine starts by itself.
+type briefPowerCut struct {
+	left DiskImage
 	off  time.Duration
 }
 
@@ -80,7 +80,7 @@ func (m *Machine) CutPowerAt(due func(disk.Syscall) bool, off time.Duration) (di
 		failed = true
 		m.home.Logf("%s loses power before %s, with a luck of %v", m, m.describe(c), m.Luck)
 		m.isolate()
-		m.flicker.Store(&flicker{m.AfterPowerCut(m.Luck), off})
+		m.flicker.Store(&briefPowerCut{m.AfterPowerCut(m.Luck), off})
 		d.end()
 	})
 	return func() bool { stop(); return failed }

@@ -68,12 +68,12 @@ func (o Op) key() string {
 	return "names"
 }
 
-// named is the state of the three names. 0 means that there is no such name. A positive number is an inode, and a
+// dirState is the state of the three names. 0 means that there is no such name. A positive number is an inode, and a
 // negative one stands for the unknown inode of a create with unknown outcome.
-type named [3]int64
+type dirState [3]int64
 
 // step reports whether o can have this answer in state s, and returns the next state.
-func (s named) step(o Op) (bool, named) {
+func (s dirState) step(o Op) (bool, dirState) {
 	i := slices.Index(Names, o.Name)
 	there := s[i] != 0
 	was := s
@@ -121,7 +121,7 @@ func stepLog(s string, o Op) (bool, string) {
 func stepCounter(s int64, o Op) (bool, int64) { return !o.known() || o.N == s+1, s + 1 }
 
 var models = map[string]porcupine.Model{
-	"names":   model(named{}, named.step),
+	"names":   model(dirState{}, dirState.step),
 	"log":     model("", stepLog),
 	"counter": model(int64(0), stepCounter),
 }

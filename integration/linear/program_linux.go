@@ -36,8 +36,8 @@ type Program struct {
 	errs chan error
 }
 
-// order is the task of a program. It is passed in the environment.
-type order struct {
+// programSpec is the task of a program. It is passed in the environment.
+type programSpec struct {
 	Dir     string
 	Clients int
 	Seed    uint64
@@ -47,7 +47,7 @@ const orderVar = "LINEAR_PROGRAM"
 
 // Start runs a program in dir. The caller's TestMain must call Child.
 func Start(dir string, clients int, seed uint64) (*Program, error) {
-	arg, err := json.Marshal(order{dir, clients, seed})
+	arg, err := json.Marshal(programSpec{dir, clients, seed})
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func Child() {
 	if arg == "" {
 		return
 	}
-	var o order
+	var o programSpec
 	err := json.Unmarshal([]byte(arg), &o)
 	if err == nil {
 		w := &worker{dir: o.Dir}
@@ -124,7 +124,7 @@ type worker struct {
 	ids int
 }
 
-func (w *worker) run(o order) []Op {
+func (w *worker) run(o programSpec) []Op {
 	w.turn = map[string]*sync.RWMutex{}
 	for key := range models {
 		w.turn[key] = &sync.RWMutex{}

@@ -53,7 +53,7 @@ func run(only, homes string) error {
 	if err != nil {
 		return err
 	}
-	if sites = slices.DeleteFunc(sites, func(s site) bool { return !wanted.MatchString(s.name) }); len(sites) == 0 {
+	if sites = slices.DeleteFunc(sites, func(s syncSite) bool { return !wanted.MatchString(s.name) }); len(sites) == 0 {
 		return fmt.Errorf("no sync matches %q; names look like cluster/checkpoint/file.go:promote", only)
 	}
 

@@ -13,14 +13,14 @@ import (
 	"dfs/integration/rules"
 )
 
-// site is a place in the source that syncs.
-type site struct {
+// syncSite is a place in the source that syncs.
+type syncSite struct {
 	name string // file:function, and #n from the function's second sync on
 	dir  string
 	line int
 }
 
-func (s site) String() string { return fmt.Sprintf("%s (line %d)", s.name, s.line) }
+func (s syncSite) String() string { return fmt.Sprintf("%s (line %d)", s.name, s.line) }
 
 var (
 	storage     = regexp.MustCompile(`^(blockstore|cluster|fs)(/|$)`)
@@ -57,7 +57,7 @@ func unlessRemoved[F any](site string, sync F) F {
 `
 
 // findSites returns the syncs of a build for Linux, and the files that give each of them a switch.
-func findSites(root string) (all []site, files map[string][]byte, err error) {
+func findSites(root string) (all []syncSite, files map[string][]byte, err error) {
 	tree, err := rules.Tree(root)
 	if err != nil {
 		return nil, nil, err
@@ -90,7 +90,7 @@ func findSites(root string) (all []site, files map[string][]byte, err error) {
 }
 
 // addSwitches passes each sync in a file through unlessRemoved. All lines keep their numbers.
-func addSwitches(file string, source []byte) (sites []site, changed []byte, err error) {
+func addSwitches(file string, source []byte) (sites []syncSite, changed []byte, err error) {
 	positions := token.NewFileSet()
 	syntax, err := parser.ParseFile(positions, file, source, parser.SkipObjectResolution)
 	if err != nil {
@@ -110,7 +110,7 @@ func addSwitches(file string, source []byte) (sites []site, changed []byte, err 
 		}
 
 		from, to := positions.Position(sync.Pos()), positions.Position(sync.End())
-		s := site{name: file + ":" + function, dir: path.Dir(file), line: from.Line}
+		s := syncSite{name: file + ":" + function, dir: path.Dir(file), line: from.Line}
 		seen[function]++
 		if seen[function] > 1 {
 			s.name += fmt.Sprint("#", seen[function])

@@ -27,7 +27,7 @@ func TestListedSyncsExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name := range reasons() {
-		if !slices.ContainsFunc(sites, func(s site) bool { return s.name == name }) {
+		if !slices.ContainsFunc(sites, func(s syncSite) bool { return s.name == name }) {
 			t.Errorf("unnoticed.txt lists %s, which is no sync", name)
 		}
 	}

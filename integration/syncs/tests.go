@@ -11,14 +11,14 @@ import (
 	"regexp"
 )
 
-// tests builds and runs the tests of packages, with switches at their syncs.
-type tests struct {
+// testRunner builds and runs the tests of packages, with switches at their syncs.
+type testRunner struct {
 	dir   string          // has the overlay and the programs
 	sound map[string]bool // tests that have passed with all syncs
 }
 
-func newTests(dir string, files map[string][]byte) (*tests, error) {
-	t := &tests{dir, map[string]bool{}}
+func newTests(dir string, files map[string][]byte) (*testRunner, error) {
+	t := &testRunner{dir, map[string]bool{}}
 	replace := map[string]string{}
 	for name, source := range files {
 		replace[name] = t.at(name)
@@ -30,10 +30,10 @@ func newTests(dir string, files map[string][]byte) (*tests, error) {
 	return t, os.WriteFile(t.at("overlay"), overlay, 0o600)
 }
 
-func (t *tests) at(name string) string { return filepath.Join(t.dir, url.PathEscape(name)) }
+func (t *testRunner) at(name string) string { return filepath.Join(t.dir, url.PathEscape(name)) }
 
 // notice returns a test that needs a sync, or "". It tries the likely and cheap ones first.
-func (t *tests) notice(s site, homes string) (failed string, err error) {
+func (t *testRunner) notice(s syncSite, homes string) (failed string, err error) {
 	for _, try := range []struct{ pkg, pattern string }{
 		{s.dir, "^Test.*PowerCut"}, {s.dir, "^Test"}, {"integration/home", homes},
 	} {
@@ -48,7 +48,7 @@ func (t *tests) notice(s site, homes string) (failed string, err error) {
 var failure = regexp.MustCompile(`(?m)^(?:--- FAIL: |\trunning tests:\s+)(Test\w+)`)
 
 // without returns a test of a package that fails without a sync, and passes with it. It returns "" if all pass.
-func (t *tests) without(s site, pkg, pattern string) (string, error) {
+func (t *testRunner) without(s syncSite, pkg, pattern string) (string, error) {
 	program := t.at(pkg + ".test")
 	if _, err := os.Stat(program); err != nil {
 		build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", t.at("overlay"), "-o", program, "./"+pkg)

@@ -10,31 +10,31 @@ import (
 	"time"
 )
 
-// cost is the time of a stage or a test.
-type cost struct {
+// namedDuration is the time of a stage or a test.
+type namedDuration struct {
 	name string
 	time time.Duration
 }
 
-// costs records where the time of a run went.
-type costs struct {
+// timeReport records where the time of a run went.
+type timeReport struct {
 	began  time.Time
-	busy   time.Duration // of the machine, at the beginning
-	stages []cost        // processor time
-	tests  []cost        // time on the clock
+	busy   time.Duration   // of the machine, at the beginning
+	stages []namedDuration // processor time
+	tests  []namedDuration // time on the clock
 }
 
 // spend adds processor time to a stage.
-func (c *costs) spend(stage string, d time.Duration) {
-	if i := slices.IndexFunc(c.stages, func(s cost) bool { return s.name == stage }); i >= 0 {
-		c.stages[i].time += d
+func (r *timeReport) spend(stage string, d time.Duration) {
+	if i := slices.IndexFunc(r.stages, func(s namedDuration) bool { return s.name == stage }); i >= 0 {
+		r.stages[i].time += d
 	} else {
-		c.stages = append(c.stages, cost{stage, d})
+		r.stages = append(r.stages, namedDuration{stage, d})
 	}
 }
 
-func (c *costs) print(out io.Writer) {
-	list := func(title string, all []cost) {
+func (r *timeReport) print(out io.Writer) {
+	list := func(title string, all []namedDuration) {
 		if len(all) > 0 {
 			fmt.Fprintln(out, title)
 		}
@@ -42,16 +42,16 @@ func (c *costs) print(out io.Writer) {
 			fmt.Fprintf(out, "%7.0f s  %s\n", s.time.Seconds(), s.name)
 		}
 	}
-	slices.SortFunc(c.tests, func(a, b cost) int { return cmp.Compare(b.time, a.time) })
-	list("slowest tests:", c.tests[:min(len(c.tests), 10)])
-	rest := machineBusy() - c.busy
-	for _, s := range c.stages {
+	slices.SortFunc(r.tests, func(a, b namedDuration) int { return cmp.Compare(b.time, a.time) })
+	list("slowest tests:", r.tests[:min(len(r.tests), 10)])
+	rest := machineBusy() - r.busy
+	for _, s := range r.stages {
 		rest -= s.time
 	}
 	if rest > 0 {
-		c.spend("killed daemons, and all else on this machine", rest)
+		r.spend("killed daemons, and all else on this machine", rest)
 	}
-	list(fmt.Sprintf("processor time in %s, with compiling:", time.Since(c.began).Round(time.Second)), c.stages)
+	list(fmt.Sprintf("processor time in %s, with compiling:", time.Since(r.began).Round(time.Second)), r.stages)
 }
 
 // processorTime returns the time of an ended command, and of those descendants whose parents waited for them.

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// event is one line of `go test -json`.
-type event struct {
+// testEvent is one line of `go test -json`.
+type testEvent struct {
 	Action      string
 	Package     string
 	ImportPath  string // only in build output
@@ -22,12 +22,12 @@ type event struct {
 	Elapsed     float64 // duration in seconds, when a test ends
 }
 
-func (e event) took() time.Duration { return time.Duration(e.Elapsed * float64(time.Second)) }
+func (e testEvent) took() time.Duration { return time.Duration(e.Elapsed * float64(time.Second)) }
 
-// key names a test of a package. The package itself has the test "".
-type key struct{ pkg, test string }
+// testKey names a test of a package. The package itself has the test "".
+type testKey struct{ pkg, test string }
 
-func (k key) String() string {
+func (k testKey) String() string {
 	if k.test == "" {
 		return k.pkg
 	}
@@ -38,18 +38,18 @@ func (k key) String() string {
 // itself, unless it failed although none of them did.
 type collector struct {
 	mu         sync.Mutex // the watchdog runs beside the events
-	t          *totals
-	unfinished unfinished
-	output     map[key]*bytes.Buffer
-	parent     map[key]bool // has subtests
-	broken     map[key]bool // one of its subtests failed
-	gaps       map[key]bool // one of its subtests was skipped
+	t          *runTotals
+	unfinished runningTests
+	output     map[testKey]*bytes.Buffer
+	parent     map[testKey]bool // has subtests
+	broken     map[testKey]bool // one of its subtests failed
+	gaps       map[testKey]bool // one of its subtests was skipped
 	builds     map[string]*bytes.Buffer
 }
 
-func newCollector(t *totals) *collector {
-	return &collector{t: t, output: map[key]*bytes.Buffer{}, parent: map[key]bool{}, broken: map[key]bool{},
-		gaps: map[key]bool{}, builds: map[string]*bytes.Buffer{}, unfinished: unfinished{}}
+func newCollector(t *runTotals) *collector {
+	return &collector{t: t, output: map[testKey]*bytes.Buffer{}, parent: map[testKey]bool{}, broken: map[testKey]bool{},
+		gaps: map[testKey]bool{}, builds: map[string]*bytes.Buffer{}, unfinished: runningTests{}}
 }
 
 func (c *collector) read(r io.Reader) error {
@@ -57,7 +57,7 @@ func (c *collector) read(r io.Reader) error {
 	for {
 		line, err := lines.ReadBytes('\n')
 		if len(line) > 0 {
-			var e event
+			var e testEvent
 			if json.Unmarshal(line, &e) == nil && e.Action != "" {
 				c.take(e)
 			} else {
@@ -73,12 +73,12 @@ func (c *collector) read(r io.Reader) error {
 	}
 }
 
-func (c *collector) take(e event) {
+func (c *collector) take(e testEvent) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.unfinished.see(e)
 	c.t.progress.see(e)
-	k := key{e.Package, e.Test}
+	k := testKey{e.Package, e.Test}
 	switch e.Action {
 	case "run":
 		for up := parentOf(k); up.test != ""; up = parentOf(up) {
@@ -97,7 +97,7 @@ func (c *collector) take(e event) {
 	}
 }
 
-func (c *collector) end(k key, e event) {
+func (c *collector) end(k testKey, e testEvent) {
 	out := buffer(c.output, k).String()
 	delete(c.output, k)
 	if k.test == "" {
@@ -106,7 +106,7 @@ func (c *collector) end(k key, e event) {
 	}
 
 	if parentOf(k).test == "" {
-		c.t.costs.tests = append(c.t.costs.tests, cost{k.String(), e.took()})
+		c.t.costs.tests = append(c.t.costs.tests, namedDuration{k.String(), e.took()})
 	}
 
 	failed := c.t.failed
@@ -120,8 +120,8 @@ func (c *collector) end(k key, e event) {
 	case e.Action == "skip":
 		c.t.skip(k.String(), out)
 		top, _, _ := strings.Cut(k.test, "/")
-		c.gaps[key{k.pkg, top}] = true
-		c.gaps[key{pkg: k.pkg}] = true
+		c.gaps[testKey{k.pkg, top}] = true
+		c.gaps[testKey{pkg: k.pkg}] = true
 	default:
 		c.t.pass()
 		c.t.took(k.String(), e.took())
@@ -137,7 +137,7 @@ func (c *collector) end(k key, e event) {
 
 // endPackage counts a package that failed without a failed test: it did not build, it panicked, or it ran out of time.
 // It prints the output of tests that had not ended.
-func (c *collector) endPackage(k key, e event, out string) {
+func (c *collector) endPackage(k testKey, e testEvent, out string) {
 	if b := c.builds[e.FailedBuild]; b != nil {
 		out = b.String() + out
 	}
@@ -156,9 +156,9 @@ func (c *collector) endPackage(k key, e event, out string) {
 	}
 }
 
-func parentOf(k key) key {
+func parentOf(k testKey) testKey {
 	i := strings.LastIndexByte(k.test, '/')
-	return key{k.pkg, k.test[:max(i, 0)]}
+	return testKey{k.pkg, k.test[:max(i, 0)]}
 }
 
 func buffer[K comparable](m map[K]*bytes.Buffer, k K) *bytes.Buffer {

@@ -13,28 +13,28 @@ import (
 	"time"
 )
 
-// fuzzed is a package with fuzz targets.
-type fuzzed struct {
+// fuzzPackage is a package with fuzz targets.
+type fuzzPackage struct {
 	pkg, dir        string
 	targets         []string
 	program, corpus string
-	built           result
-	results         chan result // one for each target, in their order
+	built           commandResult
+	results         chan commandResult // one for each target, in their order
 }
 
 // step names one of the package's targets in the record.
-func (p *fuzzed) step(target string, o options) key {
+func (p *fuzzPackage) step(target string, o options) testKey {
 	return stepKey(fmt.Sprintf("fuzz %s.%s %s", p.pkg, target, o.fuzz))
 }
 
-type result struct {
+type commandResult struct {
 	out   []byte
 	err   error
 	spent time.Duration // processor time
 }
 
 // buildFuzzers builds a program in dir for each package with fuzz targets that the record lacks, beside the tests.
-func buildFuzzers(ctx, tests context.Context, o options, r *record, dir string) ([]*fuzzed, error) {
+func buildFuzzers(ctx, tests context.Context, o options, r *resumeLog, dir string) ([]*fuzzPackage, error) {
 	packages, err := fuzzTargets(ctx, o.packages)
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func buildFuzzers(ctx, tests context.Context, o options, r *record, dir string) 
 
 // fuzz runs every target for o.fuzz, and counts each as a test. A target uses one processor, so several packages run at
 // the same time. Tests that measure times must have ended.
-func fuzz(ctx context.Context, t *totals, o options, passed *record, packages []*fuzzed) {
+func fuzz(ctx context.Context, t *runTotals, o options, passed *resumeLog, packages []*fuzzPackage) {
 	slots := make(chan struct{}, runtime.NumCPU())
 	for _, p := range packages {
 		go func() {
@@ -74,7 +74,7 @@ func fuzz(ctx context.Context, t *totals, o options, passed *record, packages []
 	for _, p := range packages {
 		t.costs.spend("fuzzing", p.built.spent)
 		for _, name := range p.targets {
-			k := key{p.pkg, name}
+			k := testKey{p.pkg, name}
 			r := <-p.results
 			t.costs.spend("fuzzing", r.spent)
 			if r.err != nil && !onlyTimeIsUp(r.out) {
@@ -91,10 +91,10 @@ func fuzz(ctx context.Context, t *totals, o options, passed *record, packages []
 }
 
 // run runs the package's targets one after the other.
-func (p *fuzzed) run(ctx context.Context, o options) {
+func (p *fuzzPackage) run(ctx context.Context, o options) {
 	for _, name := range p.targets {
 		if p.built.err != nil {
-			p.results <- result{out: p.built.out, err: p.built.err}
+			p.results <- commandResult{out: p.built.out, err: p.built.err}
 			continue
 		}
 		cmd := command(ctx, p.program, "-test.run", "^$", "-test.fuzz", "^"+name+"$",
@@ -102,7 +102,7 @@ func (p *fuzzed) run(ctx context.Context, o options) {
 			"-test.fuzzcachedir", p.corpus)
 		cmd.Dir = p.dir
 		out, err := cmd.CombinedOutput()
-		p.results <- result{out, err, processorTime(cmd)}
+		p.results <- commandResult{out, err, processorTime(cmd)}
 	}
 }
 
@@ -118,7 +118,7 @@ func onlyTimeIsUp(out []byte) bool {
 
 // fuzzTargets finds all fuzz targets in the source files. Asking the tests themselves would link each of them once
 // more.
-func fuzzTargets(ctx context.Context, patterns []string) ([]*fuzzed, error) {
+func fuzzTargets(ctx context.Context, patterns []string) ([]*fuzzPackage, error) {
 	const files = `{{$p := .}}{{range .TestGoFiles}}{{$p.ImportPath}} {{$p.Dir}}/{{.}}
 {{end}}{{range .XTestGoFiles}}{{$p.ImportPath}} {{$p.Dir}}/{{.}}
 {{end}}`
@@ -127,7 +127,7 @@ func fuzzTargets(ctx context.Context, patterns []string) ([]*fuzzed, error) {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
 
-	var all []*fuzzed
+	var all []*fuzzPackage
 	for line := range strings.Lines(string(out)) {
 		pkg, file, ok := strings.Cut(strings.TrimSpace(line), " ")
 		if !ok {
@@ -139,7 +139,7 @@ func fuzzTargets(ctx context.Context, patterns []string) ([]*fuzzed, error) {
 		}
 		for _, found := range fuzzTarget.FindAllSubmatch(text, -1) {
 			if len(all) == 0 || all[len(all)-1].pkg != pkg {
-				all = append(all, &fuzzed{pkg: pkg, dir: filepath.Dir(file)})
+				all = append(all, &fuzzPackage{pkg: pkg, dir: filepath.Dir(file)})
 			}
 			p := all[len(all)-1]
 			p.targets = append(p.targets, string(found[1]))
@@ -147,7 +147,7 @@ func fuzzTargets(ctx context.Context, patterns []string) ([]*fuzzed, error) {
 	}
 
 	for _, p := range all {
-		p.results = make(chan result, len(p.targets))
+		p.results = make(chan commandResult, len(p.targets))
 	}
 	return all, nil
 }

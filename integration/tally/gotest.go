@@ -21,7 +21,7 @@ const heavy = "dfs/integration"
 func buildsPrograms(pkg string) bool { return strings.HasPrefix(pkg, heavy) && pkg != longest }
 
 // needsIdleCPU is a test that is skipped if anything runs beside it, also with a low priority.
-var needsIdleCPU = key{heavy, "TestTasksAvoidBusyPeers"}
+var needsIdleCPU = testKey{heavy, "TestTasksAvoidBusyPeers"}
 
 // longest starts first. Its tests run one at a time, and would otherwise leave a processor idle for minutes at the end.
 const longest = "dfs/integration/home"
@@ -66,7 +66,7 @@ func split(ctx context.Context, o options) [][]string {
 const leanTools = "env GOMAXPROCS=1 GOGC=off GOMEMLIMIT=768MiB"
 
 // test runs the tests of some packages with additional environment variables.
-func test(ctx context.Context, t *totals, o options, packages []string, env ...string) {
+func test(ctx context.Context, t *runTotals, o options, packages []string, env ...string) {
 	args := []string{"test", "-json", "-vet=off", "-timeout", o.timeout.String()}
 	if !cached(o) || o.stress > 0 || slices.ContainsFunc(packages, buildsPrograms) {
 		args = append(args, "-count=1")

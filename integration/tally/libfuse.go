@@ -29,8 +29,8 @@ func wantLibfuse() string {
 }
 
 // testLibfuse runs the tests of that build, if the patterns include the package and no test was selected by name.
-func testLibfuse(ctx context.Context, t *totals, o options, r *record, packages []string) {
-	step := key{windowsFront, "libfuse"}
+func testLibfuse(ctx context.Context, t *runTotals, o options, r *resumeLog, packages []string) {
+	step := testKey{windowsFront, "libfuse"}
 	if o.run != "" || !slices.Contains(packages, windowsFront) || r.has(step) {
 		return
 	}

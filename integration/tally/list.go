@@ -24,7 +24,7 @@ func (o *options) selectList(file string) error {
 		if len(fields) != 2 {
 			return fmt.Errorf("%s: want a package and a test in the line %q", file, line)
 		}
-		k := key{fields[0], fields[1]}
+		k := testKey{fields[0], fields[1]}
 		o.listed = append(o.listed, k)
 		names = append(names, k.test)
 		if !slices.Contains(o.packages, k.pkg) {
@@ -40,7 +40,7 @@ func (o *options) selectList(file string) error {
 }
 
 // failMissing fails the listed tests that have not ended. Otherwise a test would leave the list by being renamed.
-func (t *totals) failMissing(listed []key, ended map[key]bool) {
+func (t *runTotals) failMissing(listed []testKey, ended map[testKey]bool) {
 	for _, k := range listed {
 		if !ended[k] {
 			t.fail(k.String()+": is listed, but did not run", "")

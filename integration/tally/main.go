@@ -32,8 +32,8 @@ type options struct {
 	run       string
 	resume    string
 	byPackage bool
-	omit      []string // tests that need not run again
-	listed    []key    // tests that must run
+	omit      []string  // tests that need not run again
+	listed    []testKey // tests that must run
 	fuzz      time.Duration
 	timeout   time.Duration
 	stuck     time.Duration
@@ -111,7 +111,7 @@ func run(ctx context.Context, o options) int {
 }
 
 // runStressed goes on after a failure, because one long run should name all tests that fail by chance.
-func runStressed(ctx context.Context, t *totals, o options) {
+func runStressed(ctx context.Context, t *runTotals, o options) {
 	during, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() {
@@ -129,7 +129,7 @@ func runStressed(ctx context.Context, t *totals, o options) {
 	}
 }
 
-func runAll(ctx context.Context, t *totals, o options) {
+func runAll(ctx context.Context, t *runTotals, o options) {
 	programs, err := os.MkdirTemp("", "dfs-fuzz-")
 	if err != nil {
 		t.fail("directory for fuzz programs", err.Error()+"\n")
@@ -145,8 +145,8 @@ func runAll(ctx context.Context, t *totals, o options) {
 	}
 	defer r.report(t)
 
-	var checks []checked
-	var targets []*fuzzed
+	var checks []checkOutcome
+	var targets []*fuzzPackage
 	var meanwhile sync.WaitGroup
 	tests, endTests := context.WithCancel(ctx)
 	startChecks := sync.OnceFunc(func() {
@@ -158,8 +158,8 @@ func runAll(ctx context.Context, t *totals, o options) {
 		}
 	})
 
-	ended := map[key]bool{}
-	t.ended = func(k key) {
+	ended := map[testKey]bool{}
+	t.ended = func(k testKey) {
 		ended[k] = true
 		if k == needsIdleCPU { // the next tests run one at a time, and mostly wait
 			startChecks()
@@ -215,40 +215,40 @@ func lessCollection(o options, packages []string) []string {
 	return []string{"GOGC=400"}
 }
 
-// totals counts results, and prints those that people must see at once.
-type totals struct {
+// runTotals counts results, and prints those that people must see at once.
+type runTotals struct {
 	out            io.Writer
-	progress       *progress // nil: none is shown
+	progress       *progressDisplay // nil: none is shown
 	ci             bool
-	slow           time.Duration   // a test that passed after a longer time is printed at once; 0: none
-	ended          func(key)       // is told of each test that has ended
-	judged         func(key, bool) // is told of each package and top-level test whether all of it has passed
-	short          bool            // this is the short tier
+	slow           time.Duration       // a test that passed after a longer time is printed at once; 0: none
+	ended          func(testKey)       // is told of each test that has ended
+	judged         func(testKey, bool) // is told of each package and top-level test whether all of it has passed
+	short          bool                // this is the short tier
 	passed, failed int
 	failures       []string
 	causes         []string // of the failures
-	skips          []skipped
-	costs          costs
+	skips          []skippedTest
+	costs          timeReport
 }
 
-func newTotals(out io.Writer, ci bool) *totals {
-	return &totals{out: out, ci: ci, ended: func(key) {}, judged: func(key, bool) {},
-		costs: costs{began: time.Now(), busy: machineBusy()}}
+func newTotals(out io.Writer, ci bool) *runTotals {
+	return &runTotals{out: out, ci: ci, ended: func(testKey) {}, judged: func(testKey, bool) {},
+		costs: timeReport{began: time.Now(), busy: machineBusy()}}
 }
 
-func (t *totals) pass() {
+func (t *runTotals) pass() {
 	t.passed++
 	t.progress.counted(t.passed+t.failed, t.failed)
 }
 
 // took prints a slow test that has passed.
-func (t *totals) took(name string, d time.Duration) {
+func (t *runTotals) took(name string, d time.Duration) {
 	if t.slow > 0 && d > t.slow {
 		fmt.Fprintf(t.out, "passed %s %s\n", name, d.Round(time.Second))
 	}
 }
 
-func (t *totals) fail(name, output string) {
+func (t *runTotals) fail(name, output string) {
 	t.failed++
 	t.progress.counted(t.passed+t.failed, t.failed)
 	t.failures = append(t.failures, name)
@@ -271,7 +271,7 @@ func cause(output string) (lines string) {
 }
 
 // print prints the final counts and returns the exit code.
-func (t *totals) print() int {
+func (t *runTotals) print() int {
 	t.printSkips()
 	for i, f := range t.failures {
 		fmt.Fprintf(t.out, "failed  %s\n%s", f, t.causes[i])

@@ -19,10 +19,10 @@ const (
 	slowPackage = 15 * time.Second // a package that took longer gets a line of its own
 )
 
-// progress shows how far the run is. On a terminal it redraws one line, and in a log it adds a line now and then. All
-// other output goes through it, so that the two do not mix. Its lines never look like the final count. The methods of a
-// nil progress do nothing, except Write.
-type progress struct {
+// progressDisplay shows how far the run is. On a terminal it redraws one line, and in a log it adds a line now and
+// then. All other output goes through it, so that the two do not mix. Its lines never look like the final count. The
+// methods of a nil progress do nothing, except Write.
+type progressDisplay struct {
 	out      io.Writer
 	terminal bool
 	began    time.Time
@@ -34,8 +34,8 @@ type progress struct {
 	running        map[string]time.Time // by name, since when
 }
 
-func newProgress(out io.Writer, terminal bool) *progress {
-	return &progress{out: out, terminal: terminal, began: time.Now(), running: map[string]time.Time{}}
+func newProgress(out io.Writer, terminal bool) *progressDisplay {
+	return &progressDisplay{out: out, terminal: terminal, began: time.Now(), running: map[string]time.Time{}}
 }
 
 func isTerminal(f *os.File) bool {
@@ -44,7 +44,7 @@ func isTerminal(f *os.File) bool {
 }
 
 // Write prints whole lines above the progress.
-func (p *progress) Write(b []byte) (int, error) {
+func (p *progressDisplay) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.drawn {
@@ -55,7 +55,7 @@ func (p *progress) Write(b []byte) (int, error) {
 }
 
 // run shows the progress until ctx ends.
-func (p *progress) run(ctx context.Context) {
+func (p *progressDisplay) run(ctx context.Context) {
 	every := lineEvery
 	if p.terminal {
 		every = redrawEvery
@@ -72,7 +72,7 @@ func (p *progress) run(ctx context.Context) {
 	}
 }
 
-func (p *progress) show() {
+func (p *progressDisplay) show() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.terminal {
@@ -84,7 +84,7 @@ func (p *progress) show() {
 }
 
 // line names the test that has run longest, because that is the one to look at if the run hangs.
-func (p *progress) line() string {
+func (p *progressDisplay) line() string {
 	s := int(time.Since(p.began).Seconds())
 	text := fmt.Sprintf("%2d:%02d packages %d/%d, tests %d, failures %d", s/60, s%60, p.packages-p.left, p.packages,
 		p.tests, p.failed)
@@ -102,7 +102,7 @@ func (p *progress) line() string {
 	return text
 }
 
-func (p *progress) change(f func()) {
+func (p *progressDisplay) change(f func()) {
 	if p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -111,19 +111,23 @@ func (p *progress) change(f func()) {
 }
 
 // expect announces more packages.
-func (p *progress) expect(n int) { p.change(func() { p.packages, p.left = p.packages+n, p.left+n }) }
+func (p *progressDisplay) expect(n int) {
+	p.change(func() { p.packages, p.left = p.packages+n, p.left+n })
+}
 
 // counted sets the number of results so far.
-func (p *progress) counted(tests, failed int) { p.change(func() { p.tests, p.failed = tests, failed }) }
+func (p *progressDisplay) counted(tests, failed int) {
+	p.change(func() { p.tests, p.failed = tests, failed })
+}
 
 // begin notes that a test, check or fuzz target runs.
-func (p *progress) begin(name string) { p.change(func() { p.running[name] = time.Now() }) }
+func (p *progressDisplay) begin(name string) { p.change(func() { p.running[name] = time.Now() }) }
 
-func (p *progress) end(name string) { p.change(func() { delete(p.running, name) }) }
+func (p *progressDisplay) end(name string) { p.change(func() { delete(p.running, name) }) }
 
 // see follows the events of `go test`.
-func (p *progress) see(e event) {
-	name := key{e.Package, e.Test}.String()
+func (p *progressDisplay) see(e testEvent) {
+	name := testKey{e.Package, e.Test}.String()
 	ended := e.Action == "pass" || e.Action == "fail" || e.Action == "skip"
 	switch {
 	case p == nil, strings.Contains(e.Test, "/"):

@@ -21,7 +21,7 @@ func watch(t *testing.T, terminal bool, hangs time.Duration) string {
 		n.progress = p
 		p.expect(2)
 		c := newCollector(n)
-		for _, e := range []event{
+		for _, e := range []testEvent{
 			{Action: "run", Package: "dfs/a", Test: "TestA"},
 			{Action: "pass", Package: "dfs/a", Test: "TestA"},
 			{Action: "pass", Package: "dfs/a", Elapsed: 31},
@@ -34,7 +34,7 @@ func watch(t *testing.T, terminal bool, hangs time.Duration) string {
 		}
 		time.Sleep(hangs)
 		synctest.Wait()
-		c.take(event{Action: "fail", Package: "dfs/b", Test: "TestHangs/x"})
+		c.take(testEvent{Action: "fail", Package: "dfs/b", Test: "TestHangs/x"})
 		stop()
 		synctest.Wait()
 		n.print()

@@ -24,8 +24,8 @@ type testProgram struct {
 	tests          []string
 }
 
-// repeated is a test with the sums of its repetitions.
-type repeated struct {
+// repeatedTest is a test with the sums of its repetitions.
+type repeatedTest struct {
 	*testProgram
 	name        string
 	turns, runs int
@@ -34,7 +34,7 @@ type repeated struct {
 
 // repeat runs the tests on fake clocks again and again, until they have used o.repeat of processor time. All get the
 // same share, so the shortest run most often. A test counts once, and is not repeated after a failure.
-func repeat(ctx context.Context, t *totals, o options) {
+func repeat(ctx context.Context, t *runTotals, o options) {
 	dir, err := os.MkdirTemp("", "dfs-repeat-")
 	if err != nil {
 		t.fail("directory for test programs", err.Error()+"\n")
@@ -45,7 +45,7 @@ func repeat(ctx context.Context, t *totals, o options) {
 	tests := findOnFakeClocks(ctx, t, o, dir)
 	var spent time.Duration
 	for runs := 0; spent < o.repeat && len(tests) > 0 && ctx.Err() == nil; {
-		slices.SortFunc(tests, func(a, b *repeated) int { return cmp.Compare(a.spent, b.spent) })
+		slices.SortFunc(tests, func(a, b *repeatedTest) int { return cmp.Compare(a.spent, b.spent) })
 		next := tests[0]
 		count := 1 + int(turn*time.Duration(next.runs)/max(next.spent, time.Millisecond))
 		r := next.run(ctx, t, o, count)
@@ -70,7 +70,7 @@ func repeat(ctx context.Context, t *totals, o options) {
 
 // findOnFakeClocks builds the tests of the packages that import clocktest into dir, and runs each once to see whether
 // it uses a fake clock.
-func findOnFakeClocks(ctx context.Context, t *totals, o options, dir string) (found []*repeated) {
+func findOnFakeClocks(ctx context.Context, t *runTotals, o options, dir string) (found []*repeatedTest) {
 	const format = "{{.ImportPath}}\t{{.Dir}}\t{{.Imports}}{{.TestImports}}{{.XTestImports}}"
 	out, err := command(ctx, "go", append([]string{"list", "-f", format}, o.packages...)...).CombinedOutput()
 	if err != nil {
@@ -88,7 +88,7 @@ func findOnFakeClocks(ctx context.Context, t *totals, o options, dir string) (fo
 			t.fail(p.pkg, err.Error()+"\n")
 		}
 		for _, name := range p.tests {
-			test := &repeated{testProgram: p, name: name}
+			test := &repeatedTest{testProgram: p, name: name}
 			r := test.run(ctx, t, o, 1)
 			t.costs.spend("first runs", r.spent)
 			if r.err == nil && bytes.Contains(r.out, []byte(" "+clocktest.Attr+" ")) {
@@ -115,8 +115,8 @@ func (p *testProgram) build(ctx context.Context, o options) error {
 
 // run runs the test count times in one process, and reports a failure. The number of threads changes from turn to
 // turn, and with it the order of goroutines.
-func (r *repeated) run(ctx context.Context, t *totals, o options, count int) result {
-	name := key{r.pkg, r.name}.String()
+func (r *repeatedTest) run(ctx context.Context, t *runTotals, o options, count int) commandResult {
+	name := testKey{r.pkg, r.name}.String()
 	t.progress.begin(name)
 	defer t.progress.end(name)
 	threads := []string{"1", "2", "4"}[r.turns%3]
@@ -134,5 +134,5 @@ func (r *repeated) run(ctx context.Context, t *totals, o options, count int) res
 	r.turns++
 	r.runs += count
 	r.spent += processorTime(cmd)
-	return result{out, err, processorTime(cmd)}
+	return commandResult{out, err, processorTime(cmd)}
 }

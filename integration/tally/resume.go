@@ -10,22 +10,22 @@ import (
 	"strings"
 )
 
-// record is the file that lists what has passed, so that an interrupted or failed run can continue. Each line has a
+// resumeLog is the file that lists what has passed, so that an interrupted or failed run can continue. Each line has a
 // fingerprint of the sources, a package and a test. A line without a test stands for the whole package. A nil record
 // has no lines and keeps none.
-type record struct {
+type resumeLog struct {
 	path    string
 	tree    string            // the fingerprint of all lines, if packages have none of their own
 	sums    map[string]string // fingerprints, by package
-	earlier map[key]bool      // has passed in an earlier run with the same fingerprint
+	earlier map[testKey]bool  // has passed in an earlier run with the same fingerprint
 	err     error             // of the first change that has failed
 }
 
 // stepKey names a static check or a fuzz target.
-func stepKey(name string) key { return key{"step", name} }
+func stepKey(name string) testKey { return testKey{"step", name} }
 
 // openRecord reads the file o.resume. It returns nil if this run keeps no record.
-func openRecord(ctx context.Context, t *totals, o options, packages []string) (*record, error) {
+func openRecord(ctx context.Context, t *runTotals, o options, packages []string) (*resumeLog, error) {
 	if o.resume == "" || o.run != "" {
 		return nil, nil
 	}
@@ -35,7 +35,7 @@ func openRecord(ctx context.Context, t *totals, o options, packages []string) (*
 		return nil, err
 	}
 
-	r := &record{path: o.resume, sums: map[string]string{}, earlier: map[key]bool{}}
+	r := &resumeLog{path: o.resume, sums: map[string]string{}, earlier: map[testKey]bool{}}
 	if o.byPackage {
 		for _, pkg := range packages {
 			r.sums[pkg], err = fingerprint(ctx, pkg)
@@ -54,7 +54,7 @@ func openRecord(ctx context.Context, t *totals, o options, packages []string) (*
 		line, whole := strings.CutSuffix(line, "\n")
 		fields := strings.SplitN(line, " ", 3)
 		if whole && len(fields) == 3 && fields[0] == r.sum(fields[1]) {
-			r.earlier[key{fields[1], fields[2]}] = true
+			r.earlier[testKey{fields[1], fields[2]}] = true
 		}
 	}
 
@@ -65,12 +65,12 @@ func openRecord(ctx context.Context, t *totals, o options, packages []string) (*
 }
 
 // sum returns the fingerprint for the lines of a package, or "" if it gets no lines.
-func (r *record) sum(pkg string) string { return cmp.Or(r.tree, r.sums[pkg]) }
+func (r *resumeLog) sum(pkg string) string { return cmp.Or(r.tree, r.sums[pkg]) }
 
-func (r *record) has(k key) bool { return r != nil && r.earlier[k] }
+func (r *resumeLog) has(k testKey) bool { return r != nil && r.earlier[k] }
 
 // testsOf returns the tests of a package that need not run again.
-func (r *record) testsOf(pkg string) (tests []string) {
+func (r *resumeLog) testsOf(pkg string) (tests []string) {
 	if r == nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (r *record) testsOf(pkg string) (tests []string) {
 	return tests
 }
 
-func (r *record) add(k key) {
+func (r *resumeLog) add(k testKey) {
 	if r == nil || r.err != nil || r.sum(k.pkg) == "" {
 		return
 	}
@@ -96,7 +96,7 @@ func (r *record) add(k key) {
 }
 
 // forget removes the lines of a package.
-func (r *record) forget(pkg string) {
+func (r *resumeLog) forget(pkg string) {
 	if r == nil || r.err != nil {
 		return
 	}
@@ -112,7 +112,7 @@ func (r *record) forget(pkg string) {
 }
 
 // report prints the record's error, or says that tests were left out.
-func (r *record) report(t *totals) {
+func (r *resumeLog) report(t *runTotals) {
 	switch {
 	case r == nil:
 	case r.err != nil:
@@ -123,15 +123,15 @@ func (r *record) report(t *totals) {
 }
 
 // testRemaining runs those tests of some packages that the record lacks, and adds them as they pass.
-func testRemaining(ctx context.Context, t *totals, o options, r *record, packages []string) {
-	t.judged = func(k key, passed bool) {
+func testRemaining(ctx context.Context, t *runTotals, o options, r *resumeLog, packages []string) {
+	t.judged = func(k testKey, passed bool) {
 		if passed {
 			r.add(k)
 		} else if slices.Contains(t.failures, k.pkg) && ctx.Err() == nil {
 			r.forget(k.pkg) // no single test is to blame, so all must run again
 		}
 	}
-	defer func() { t.judged = func(key, bool) {} }()
+	defer func() { t.judged = func(testKey, bool) {} }()
 
 	var together []string
 	for _, pkg := range packages {
@@ -140,8 +140,8 @@ func testRemaining(ctx context.Context, t *totals, o options, r *record, package
 		switch {
 		case ctx.Err() != nil:
 			return
-		case r.has(key{pkg: pkg}):
-			t.progress.see(event{Action: "skip", Package: pkg})
+		case r.has(testKey{pkg: pkg}):
+			t.progress.see(testEvent{Action: "skip", Package: pkg})
 		case o.byPackage, len(alone.omit) > 0: // other packages may have tests with the same names
 			test(ctx, t, alone, []string{pkg}, lessCollection(o, packages)...)
 		default:

@@ -14,11 +14,11 @@ import (
 //go:embed skips.txt
 var acceptedSkips string
 
-// skipped is a test that did not run to its end.
-type skipped struct{ name, why string }
+// skippedTest is a test that did not run to its end.
+type skippedTest struct{ name, why string }
 
 // accepted reports whether CI accepts the skip.
-func (s skipped) accepted() bool {
+func (s skippedTest) accepted() bool {
 	if !testenv.All() && strings.HasSuffix(s.why, testenv.ForAll) {
 		return true
 	}
@@ -41,8 +41,8 @@ func reason(output string) string {
 	return strings.TrimSpace(output)
 }
 
-func (t *totals) skip(name, output string) {
-	s := skipped{name, reason(output)}
+func (t *runTotals) skip(name, output string) {
+	s := skippedTest{name, reason(output)}
 	if t.ci && !s.accepted() {
 		t.fail(name+": skipped for a reason that integration/tally/skips.txt does not list", output)
 		return
@@ -55,7 +55,7 @@ var otherTier = regexp.MustCompile(`(make [a-z-]+) runs it$`)
 
 // printSkips prints one line for each reason, because a machine without FUSE skips hundreds of tests. The tests of
 // other tiers share one line.
-func (t *totals) printSkips() {
+func (t *runTotals) printSkips() {
 	const named = 3
 	byReason := map[string][]string{}
 	byTarget := map[string]int{}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// step is one static check. It passes if the command succeeds and, with silent, prints nothing.
-type step struct {
+// staticCheck is one static check. It passes if the command succeeds and, with silent, prints nothing.
+type staticCheck struct {
 	name   string
 	env    []string
 	silent bool
@@ -19,7 +19,7 @@ type step struct {
 	args   []string
 }
 
-var steps = []step{
+var steps = []staticCheck{
 	{name: "gofmt", silent: true, args: []string{"gofmt", "-l", "."}},
 	{name: "vet linux", args: []string{"go", "vet", "./..."}},
 	{name: "vet windows", env: []string{"GOOS=windows", "CGO_ENABLED=0"}, args: []string{"go", "vet", "./..."}},
@@ -30,32 +30,32 @@ var steps = []step{
 		args: []string{"go", "tool", "staticcheck", "-tags", libfuseTag, windowsFront}},
 }
 
-// checked is the outcome of a step.
-type checked struct {
-	step
-	result
+// checkOutcome is the outcome of a step.
+type checkOutcome struct {
+	staticCheck
+	commandResult
 	missing string // the step was skipped for want of this
 }
 
 // check runs the steps that the record lacks.
-func check(ctx, tests context.Context, r *record) (all []checked) {
+func check(ctx, tests context.Context, r *resumeLog) (all []checkOutcome) {
 	for _, s := range steps {
 		if r.has(stepKey(s.name)) {
 			continue
 		}
-		c := checked{step: s}
+		c := checkOutcome{staticCheck: s}
 		if s.wants != nil {
 			c.missing = s.wants()
 		}
 		if c.missing == "" {
-			c.result = beside(ctx, tests, s.env, s.args...)
+			c.commandResult = beside(ctx, tests, s.env, s.args...)
 		}
 		all = append(all, c)
 	}
 	return all
 }
 
-func (c checked) count(t *totals, r *record) {
+func (c checkOutcome) count(t *runTotals, r *resumeLog) {
 	t.costs.spend(c.name, c.spent)
 	switch {
 	case c.missing != "":
@@ -75,9 +75,9 @@ var toolEnv = []string{"GOGC=600", "GOMEMLIMIT=3GiB"}
 // beside runs a command with the lowest priority until tests ends, so that the tests keep their times. If it has not
 // ended by then, it starts again with the usual priority: on a busy machine it would never end, and only root could
 // raise its priority. Go's build cache keeps the work that was done.
-func beside(ctx, tests context.Context, env []string, args ...string) result {
+func beside(ctx, tests context.Context, env []string, args ...string) commandResult {
 	var spent time.Duration
-	run := func(ctx context.Context, start func(*exec.Cmd) error) result {
+	run := func(ctx context.Context, start func(*exec.Cmd) error) commandResult {
 		var out bytes.Buffer
 		cmd := command(ctx, args[0], args[1:]...)
 		cmd.Env = slices.Concat(toolEnv, os.Environ(), env)
@@ -88,7 +88,7 @@ func beside(ctx, tests context.Context, env []string, args ...string) result {
 			err = cmd.Wait()
 		}
 		spent += processorTime(cmd)
-		return result{out.Bytes(), err, spent}
+		return commandResult{out.Bytes(), err, spent}
 	}
 	if r := run(tests, startLast); r.err == nil || tests.Err() == nil {
 		return r

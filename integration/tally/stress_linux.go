@@ -85,13 +85,13 @@ func childrenByParent() map[int][]int {
 	return children
 }
 
-// process has facts from proc_pid_status(5). It is zero for a process that has ended.
-type process struct {
+// processStatus has facts from proc_pid_status(5). It is zero for a process that has ended.
+type processStatus struct {
 	parent                    int
 	stopped, stopping, traced bool
 }
 
-func readProcess(pid int) (p process) {
+func readProcess(pid int) (p processStatus) {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	for line := range strings.Lines(string(status)) {
 		switch name, value, _ := strings.Cut(strings.TrimSpace(line), ":\t"); name {

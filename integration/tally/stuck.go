@@ -17,51 +17,51 @@ const (
 	watchEvery = time.Second
 )
 
-// unfinished has the packages, tests and subtests that have begun and not ended.
-type unfinished map[key]*begun
+// runningTests has the packages, tests and subtests that have begun and not ended.
+type runningTests map[testKey]*runningTest
 
-type begun struct {
+type runningTest struct {
 	age    time.Duration // for which it has not waited for other tests
 	paused bool          // it waits for its turn
 }
 
 // see follows the events of `go test`. Output is no progress, because a stuck test may go on logging.
-func (u unfinished) see(e event) {
-	k := key{e.Package, e.Test}
+func (t runningTests) see(e testEvent) {
+	k := testKey{e.Package, e.Test}
 	switch e.Action {
 	case "start", "run", "cont", "pause":
-		u[k] = &begun{paused: e.Action == "pause"}
+		t[k] = &runningTest{paused: e.Action == "pause"}
 	case "pass", "fail", "skip":
-		delete(u, k)
+		delete(t, k)
 		if k.test == "" { // after a panic, no event tells of the ends of its tests
-			maps.DeleteFunc(u, func(other key, _ *begun) bool { return other.pkg == k.pkg })
+			maps.DeleteFunc(t, func(other testKey, _ *runningTest) bool { return other.pkg == k.pkg })
 		}
 	}
 }
 
 // working returns those that wait neither for their turn nor for a subtest.
-func (u unfinished) working() unfinished {
-	running := maps.Clone(u)
-	maps.DeleteFunc(running, func(_ key, b *begun) bool { return b.paused })
+func (t runningTests) working() runningTests {
+	running := maps.Clone(t)
+	maps.DeleteFunc(running, func(_ testKey, b *runningTest) bool { return b.paused })
 	running.dropParents(running)
 	leaves := maps.Clone(running)
-	leaves.dropParents(u)
+	leaves.dropParents(t)
 
 	busy := map[string]bool{}
 	for k := range leaves {
 		busy[k.pkg] = true
 	}
 	// A test with paused subtests waits for their turn only while another test of its package works.
-	maps.DeleteFunc(running, func(k key, _ *begun) bool { return leaves[k] == nil && busy[k.pkg] })
+	maps.DeleteFunc(running, func(k testKey, _ *runningTest) bool { return leaves[k] == nil && busy[k.pkg] })
 	return running
 }
 
 // dropParents removes the packages and tests above the given ones.
-func (u unfinished) dropParents(of unfinished) {
+func (t runningTests) dropParents(of runningTests) {
 	for k := range of {
 		for k.test != "" {
 			k = parentOf(k)
-			delete(u, k)
+			delete(t, k)
 		}
 	}
 }
@@ -96,7 +96,7 @@ func (c *collector) age(limit time.Duration) (stuck []string, overdue bool) {
 	for k, b := range c.unfinished.working() {
 		if b.age < limit && b.age+watchEvery >= limit {
 			c.t.fail(k.String(), fmt.Sprintf("stuck: no end after %v; on a very slow machine, try STUCK=1h\n", limit))
-			c.broken[key{pkg: k.pkg}] = true
+			c.broken[testKey{pkg: k.pkg}] = true
 			stuck = append(stuck, k.pkg)
 		}
 		b.age += watchEvery

@@ -12,7 +12,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func collect(t *testing.T, ci bool, stream string) (*totals, string) {
+func collect(t *testing.T, ci bool, stream string) (*runTotals, string) {
 	t.Helper()
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
@@ -46,7 +46,7 @@ func TestLeavesAreCounted(t *testing.T) {
 {"Action":"skip","Package":"p","Test":"TestC"}
 {"Action":"fail","Package":"p"}
 `)
-	if n.passed != 2 || n.failed != 1 || !slices.Equal(n.skips, []skipped{{"p.TestC", "no disk"}}) {
+	if n.passed != 2 || n.failed != 1 || !slices.Equal(n.skips, []skippedTest{{"p.TestC", "no disk"}}) {
 		t.Errorf("passed %d, failed %d, skips %q", n.passed, n.failed, n.skips)
 	}
 	if !strings.Contains(text, "FAIL p.TestA/y\nthe reason\n") {
@@ -133,7 +133,7 @@ func TestSkipForLibfuseFailsInCI(t *testing.T) {
 
 func TestCIAcceptsOnlyListedSkips(t *testing.T) {
 	t.Setenv("DFS_ALL", "1")
-	for s, failed := range map[skipped]int{
+	for s, failed := range map[skippedTest]int{
 		{"dfs/integration/guest.TestMount", "takes an hour: make test-guest runs it"}: 0,
 		{"dfs/integration/guest.TestMount", "no disk"}:                                1,
 		{"dfs/fs/meta.TestMount", "takes an hour: make test-guest runs it"}:           1,

@@ -12,8 +12,8 @@ import (
 	"dfs/integration/bench/spent"
 )
 
-// saver overwrites numbered files with O_TRUNC.
-type saver struct {
+// saveProbe overwrites numbered files with O_TRUNC.
+type saveProbe struct {
 	dir  *os.File
 	data []byte
 	span time.Duration
@@ -28,7 +28,7 @@ func saves(dir, pace string, size int, span time.Duration) {
 	d, err := os.Open(dir)
 	die(err)
 	defer d.Close()
-	s := saver{d, make([]byte, size), span}
+	s := saveProbe{d, make([]byte, size), span}
 	fill(s.data, 1)
 	switch pace {
 	case "paused":
@@ -42,11 +42,11 @@ func saves(dir, pace string, size int, span time.Duration) {
 	}
 }
 
-func (s saver) save(file int) {
+func (s saveProbe) save(file int) {
 	die(os.WriteFile(filepath.Join(s.dir.Name(), strconv.Itoa(file)), s.data, 0o644))
 }
 
-func (s saver) saveEach(files int) int {
+func (s saveProbe) saveEach(files int) int {
 	for file := range files {
 		s.save(file)
 	}
@@ -54,14 +54,14 @@ func (s saver) saveEach(files int) int {
 }
 
 // repeat calls step for the time of the span, and returns the number of calls.
-func (s saver) repeat(step func(int)) (done int) {
+func (s saveProbe) repeat(step func(int)) (done int) {
 	for start := time.Now(); time.Since(start) < s.span; done++ {
 		step(done)
 	}
 	return done
 }
 
-func (s saver) paused() {
+func (s saveProbe) paused() {
 	const pause = 250 * time.Millisecond // longer than a mount delays a flush
 	s.save(0)
 	var waits []time.Duration
@@ -75,12 +75,12 @@ func (s saver) paused() {
 	fmt.Printf("save %.1f op/s\n", 1/waits[len(waits)/2].Seconds())
 }
 
-func (s saver) once() {
+func (s saveProbe) once() {
 	files := s.repeat(s.save)
 	s.measure(func() int { return s.saveEach(files) })
 }
 
-func (s saver) loop() {
+func (s saveProbe) loop() {
 	files := s.saveEach(20)
 	s.measure(func() int {
 		return s.repeat(func(i int) { s.save(i % files) })
@@ -88,7 +88,7 @@ func (s saver) loop() {
 }
 
 // measure includes a last sync in its time, because a close in a new directory leaves work behind.
-func (s saver) measure(work func() (saves int)) {
+func (s saveProbe) measure(work func() (saves int)) {
 	die(s.dir.Sync())
 	pids := strings.Fields(os.Getenv("PIDS"))
 	cpu := spent.Of(pids)

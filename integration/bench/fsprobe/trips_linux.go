@@ -19,9 +19,9 @@ const (
 	transactions = 10 // SQLite transactions, one after the other
 )
 
-// journey measures single operations on a mount whose machine is a round trip away from the others. It works in two
-// directories: another machine looks into one of them before each operation, and never into the other.
-type journey struct {
+// roundTripProbe measures single operations on a mount whose machine is a round trip away from the others. It works in
+// two directories: another machine looks into one of them before each operation, and never into the other.
+type roundTripProbe struct {
 	shared, own string
 	other       string // the shared directory on the other mount
 	rtt         time.Duration
@@ -30,7 +30,7 @@ type journey struct {
 // trips prints a line for each operation: its name and the round trips that it takes.
 func trips(mount, other string, rtt time.Duration) {
 	name := fmt.Sprintf("trips.%d", os.Getpid())
-	j := journey{filepath.Join(mount, name, "shared"), filepath.Join(mount, name, "own"),
+	j := roundTripProbe{filepath.Join(mount, name, "shared"), filepath.Join(mount, name, "own"),
 		filepath.Join(other, name, "shared"), rtt}
 	die(os.MkdirAll(j.shared, 0o755))
 	die(os.MkdirAll(j.own, 0o755))
@@ -87,36 +87,36 @@ func open(path string) *os.File {
 }
 
 // locks measures a lock and its release on a file.
-func (j journey) locks(kind string, f *os.File) {
+func (p roundTripProbe) locks(kind string, f *os.File) {
 	set := func(typ int16) func() {
 		return func() { die(unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: typ})) }
 	}
-	j.measure("lock"+kind, func() func() { set(unix.F_UNLCK)(); return set(unix.F_WRLCK) })
-	j.measure("unlock"+kind, func() func() { set(unix.F_WRLCK)(); return set(unix.F_UNLCK) })
+	p.measure("lock"+kind, func() func() { set(unix.F_UNLCK)(); return set(unix.F_WRLCK) })
+	p.measure("unlock"+kind, func() func() { set(unix.F_WRLCK)(); return set(unix.F_UNLCK) })
 }
 
 // measure prints the time of an operation. Other work on the machine makes some of them slower, so the third fastest
 // counts. prepare returns the operation for the next time.
-func (j journey) measure(name string, prepare func() (operation func())) {
+func (p roundTripProbe) measure(name string, prepare func() (operation func())) {
 	var times []time.Duration
 	for range tripTimes {
 		operation := prepare()
-		j.look()
+		p.look()
 		start := time.Now()
 		operation()
 		times = append(times, time.Since(start))
 	}
 	slices.Sort(times)
-	j.print(name, times[2])
+	p.print(name, times[2])
 }
 
-func (j journey) print(name string, took time.Duration) {
-	fmt.Printf("%s %.1f\n", name, float64(took)/float64(j.rtt))
+func (p roundTripProbe) print(name string, took time.Duration) {
+	fmt.Printf("%s %.1f\n", name, float64(took)/float64(p.rtt))
 }
 
 // look has the other machine look at everything in the shared directory.
-func (j journey) look() {
-	entries, err := os.ReadDir(j.other)
+func (p roundTripProbe) look() {
+	entries, err := os.ReadDir(p.other)
 	die(err)
 	for _, e := range entries {
 		_, err := e.Info()
@@ -125,13 +125,13 @@ func (j journey) look() {
 }
 
 // sqlite measures a transaction of SQLite with its rollback journal, in the own directory.
-func (j journey) sqlite() {
+func (p roundTripProbe) sqlite() {
 	program, err := exec.LookPath("sqlite3")
 	if err != nil {
 		return
 	}
 	run := func(text string) {
-		cmd := exec.Command(program, "-bail", filepath.Join(j.own, "db"))
+		cmd := exec.Command(program, "-bail", filepath.Join(p.own, "db"))
 		cmd.Stdin = strings.NewReader(text)
 		cmd.Stdout = os.Stderr
 		cmd.Stderr = os.Stderr
@@ -140,5 +140,5 @@ func (j journey) sqlite() {
 	run("create table t(n integer);")
 	start := time.Now()
 	run(strings.Repeat("insert into t values(1);\n", transactions))
-	j.print("sqlite_transaction_own", time.Since(start)/transactions)
+	p.print("sqlite_transaction_own", time.Since(start)/transactions)
 }

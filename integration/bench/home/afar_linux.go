@@ -15,7 +15,7 @@ const (
 )
 
 // startAfar starts a home whose laptop has a delay line. There is no delay until moveTo.
-func (t *trial) startAfar() (d drive, desktop, laptop *machine) {
+func (t *trial) startAfar() (d mountedDrive, desktop, laptop *machine) {
 	desktop = &machine{}
 	laptop = &machine{mbit: awayMbit, delay: awayTrip / 2}
 	d = t.startHome(&machine{}, desktop, laptop)
@@ -89,7 +89,7 @@ func smallFilesFromAfar(t *trial) {
 	}
 
 	read := func(dir string, trip time.Duration) (seconds, received float64) {
-		s := files{dir, count, 4000}
+		s := fileSet{dir, count, 4000}
 		d.storeOld(s)
 		laptop.moveTo(trip)
 		f := watch(laptop.host, s.bytes(), func() {
@@ -112,7 +112,7 @@ func seeksFromAfar(t *trial) {
 	const stride, size, call = 16 << 20, 512 << 10, 64 << 10
 	places := []int{5, 2, 8, 4, 1, 7, 3, 9, 6}
 	d, _, laptop := t.startAfar()
-	s := files{"film", 1, (len(places) + 1) * stride}
+	s := fileSet{"film", 1, (len(places) + 1) * stride}
 	d.storeOld(s)
 	laptop.moveTo(awayTrip)
 

@@ -13,7 +13,7 @@ import (
 
 // age takes snapshots of the image. After each it overwrites 1 % in random pages, and pauses. It returns the bytes
 // that the image has then.
-func (d drive) age(m *machine, image files, pause time.Duration) []byte {
+func (d mountedDrive) age(m *machine, image fileSet, pause time.Duration) []byte {
 	const page = 4096
 	t := d.t
 	path := filepath.Join(m.mount, image.names()[0])
@@ -84,7 +84,7 @@ func checks(t *trial) {
 	server, desktop := &machine{}, &machine{}
 	d := t.startHome(server, desktop, &machine{})
 	image := largeFile("image", 8)
-	small := files{"small", 256, 4000}
+	small := fileSet{"small", 256, 4000}
 	t.ctl(server, "scrub", "pause")
 	d.storeOld(small)
 	t.ctl(server, "layout", "convert", "--wait", filepath.Join(server.mount, small.dir))
@@ -94,7 +94,7 @@ func checks(t *trial) {
 	d.storeOld(image)
 	d.age(server, image, 0)
 
-	read := func(command, name string, s files) float64 {
+	read := func(command, name string, s fileSet) float64 {
 		a, b := t.meter(server, bytesRead), t.meter(desktop, bytesRead)
 		t.ctl(server, command, filepath.Join(server.mount, name))
 		return (a() + b()) / (2 * s.bytes()) // both copies are checked

@@ -13,9 +13,9 @@ func readsWithoutAES(t *trial) {
 	t.check(foreign.store(pc.mount))
 	d.durable(pc, foreign)
 
-	cost := map[files][]float64{}
+	cost := map[fileSet][]float64{}
 	for range 5 {
-		for _, s := range []files{own, foreign} {
+		for _, s := range []fileSet{own, foreign} {
 			t.evict(filepath.Join(board.mount, s.dir))
 			busy := t.meter(board, nanoseconds)
 			t.check(s.read(board.mount))

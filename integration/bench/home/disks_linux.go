@@ -30,7 +30,7 @@ func (t *trial) syncDisk(d *harness.ModelDisk) {
 }
 
 // count returns what the disk did during work, and saves its requests.
-func (t *trial) count(d *harness.ModelDisk, work func()) harness.DiskWork {
+func (t *trial) count(d *harness.ModelDisk, work func()) harness.DiskStats {
 	var trace bytes.Buffer
 	d.Reset(&trace)
 	work()
@@ -45,14 +45,14 @@ func streamOnDisk(t *trial) { diskTime(t, largeFile("film", 512), "GiB", 1<<30, 
 func photosOnDisk(t *trial) { diskTime(t, photos("photos", 100), "photo", photoSize, false) }
 func imageOnDisk(t *trial)  { diskTime(t, largeFile("image", 512), "GiB", 1<<30, true) }
 func editsOnDisk(t *trial) {
-	diskTime(t, files{"letters", scaled(200), 64 << 10}, "file", 64<<10, true)
+	diskTime(t, fileSet{"letters", scaled(200), 64 << 10}, "file", 64<<10, true)
 }
 
 // diskTime counts the work of the writer's disk until all is synced. dfs has three peers on hard disks. MooseFS does
 // not prefer the writer's disk, so it has two machines: then that disk gets all bytes, too.
-func diskTime(t *trial, s files, unit string, unitSize float64, overwrite bool) {
+func diskTime(t *trial, s fileSet, unit string, unitSize float64, overwrite bool) {
 	writer := t.withDisk(harness.HardDisk)
-	var d drive
+	var d mountedDrive
 	switch t.system {
 	case "ext4":
 		d.machines = []*machine{writer}

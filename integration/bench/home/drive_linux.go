@@ -64,8 +64,8 @@ func (t *trial) plugAll(machines []*machine) {
 	}
 }
 
-// drive is a file system that is mounted on several machines.
-type drive struct {
+// mountedDrive is a file system that is mounted on several machines.
+type mountedDrive struct {
 	t        *trial
 	machines []*machine
 	// lacking counts the extents or chunks of a file that have fewer good copies.
@@ -73,17 +73,17 @@ type drive struct {
 }
 
 // start runs the trial's system on the machines. The first one leads.
-func (t *trial) start(machines ...*machine) drive {
+func (t *trial) start(machines ...*machine) mountedDrive {
 	switch t.system {
 	case "sshfs":
 		t.startSSHFS(machines)
-		return drive{t: t, machines: machines}
+		return mountedDrive{t: t, machines: machines}
 	case "syncthing":
 		t.startSyncthing(machines)
-		return drive{t: t, machines: machines}
+		return mountedDrive{t: t, machines: machines}
 	case "moosefs":
 		t.startMooseFS(machines)
-		return drive{t, machines, t.lackingChunks}
+		return mountedDrive{t, machines, t.lackingChunks}
 	}
 
 	o := harness.Options{Net: true, From: t.programs(), Delay: delays(machines),
@@ -108,11 +108,11 @@ func (t *trial) start(machines ...*machine) drive {
 	}
 
 	c.WaitHealthy()
-	return drive{t, machines, t.lackingExtents}
+	return mountedDrive{t, machines, t.lackingExtents}
 }
 
 // startHome starts the home of docs/guide.md, and a laptop. Only the server votes.
-func (t *trial) startHome(server, desktop, laptop *machine) drive {
+func (t *trial) startHome(server, desktop, laptop *machine) mountedDrive {
 	laptop.laptop = true
 	d := t.start(server, desktop, laptop)
 	if server.peer != nil && server.peer.Status().Cluster.Voters != 1 {
@@ -132,7 +132,7 @@ func (t *trial) shorten(variable string, shipped, short time.Duration) time.Dura
 }
 
 // storeOld stores files on the second machine, and lists them on the first. No mount has them to itself afterwards.
-func (d drive) storeOld(s files) {
+func (d mountedDrive) storeOld(s fileSet) {
 	d.t.check(s.write(d.machines[1].mount))
 	d.durable(d.machines[1], s)
 	d.t.await("the files", func() bool {
@@ -163,7 +163,7 @@ func (t *trial) extents(m *machine, name string) []admin.Extent {
 }
 
 // held returns the bytes of the files that are stored on a peer.
-func (t *trial) held(m *machine, s files) (bytes float64) {
+func (t *trial) held(m *machine, s fileSet) (bytes float64) {
 	self := m.peer.Status().Self.ID
 	for _, name := range s.names() {
 		for _, e := range t.extents(m, name) {
@@ -186,7 +186,7 @@ func (t *trial) lackingExtents(m *machine, name string, copies int) (lacking int
 }
 
 // mkdir creates the directory of the files on the second machine if -old-dir asks for that.
-func (d drive) mkdir(s files) {
+func (d mountedDrive) mkdir(s fileSet) {
 	if *oldDir {
 		d.t.check(os.Mkdir(filepath.Join(d.machines[1].mount, s.dir), 0o755))
 		_, err := os.ReadDir(filepath.Join(d.machines[0].mount, s.dir)) // ends the delegation
@@ -195,14 +195,14 @@ func (d drive) mkdir(s files) {
 }
 
 // durable waits until dfs has synced all copies. MooseFS has no such call.
-func (d drive) durable(m *machine, s files) {
+func (d mountedDrive) durable(m *machine, s fileSet) {
 	if m.peer != nil {
 		d.t.ctl(m, "wait", "durable", filepath.Join(m.mount, s.dir), "--timeout", timeout.String())
 	}
 }
 
 // short counts the extents or chunks of the files that have fewer good copies now.
-func (d drive) short(m *machine, s files, copies int) (count int) {
+func (d mountedDrive) short(m *machine, s fileSet, copies int) (count int) {
 	for _, name := range s.names() {
 		count += d.lacking(m, name, copies)
 	}
@@ -210,7 +210,7 @@ func (d drive) short(m *machine, s files, copies int) (count int) {
 }
 
 // verify lifts the limits of the hardware, and checks bytes and copies. The reader should not have them in its cache.
-func (d drive) verify(reader *machine, copies int, sets ...files) {
+func (d mountedDrive) verify(reader *machine, copies int, sets ...fileSet) {
 	for _, m := range d.machines {
 		m.host.Shape(unshaped)
 		if m.disk != nil {

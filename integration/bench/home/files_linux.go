@@ -17,19 +17,19 @@ const (
 	callSize  = 1 << 20 // of each read and write
 )
 
-// files is a directory with files of one size. Their contents follow from their names.
-type files struct {
+// fileSet is a directory with files of one size. Their contents follow from their names.
+type fileSet struct {
 	dir         string
 	count, size int
 }
 
-func scaled(n int) int                    { return max(1, int(float64(n)**scale)) }
-func photos(dir string, count int) files  { return files{dir, scaled(count), photoSize} }
-func largeFile(dir string, mib int) files { return files{dir, 1, scaled(mib) << 20} }
+func scaled(n int) int                      { return max(1, int(float64(n)**scale)) }
+func photos(dir string, count int) fileSet  { return fileSet{dir, scaled(count), photoSize} }
+func largeFile(dir string, mib int) fileSet { return fileSet{dir, 1, scaled(mib) << 20} }
 
-func (s files) bytes() float64 { return float64(s.count) * float64(s.size) }
+func (s fileSet) bytes() float64 { return float64(s.count) * float64(s.size) }
 
-func (s files) names() (names []string) {
+func (s fileSet) names() (names []string) {
 	for i := range s.count {
 		names = append(names, fmt.Sprintf("%s/%04d", s.dir, i))
 	}
@@ -43,7 +43,7 @@ var noise = func() []byte {
 }()
 
 // content turns buf, a copy of noise, into the bytes of a file from off on. Each block of 512 bytes names its place.
-func (s files) content(buf []byte, name string, off int) []byte {
+func (s fileSet) content(buf []byte, name string, off int) []byte {
 	id := uint64(crc32.ChecksumIEEE([]byte(name))) << 32
 	for i := 0; i < min(len(buf), s.size-off); i += 512 {
 		binary.LittleEndian.PutUint64(buf[i:], id+uint64(off+i))
@@ -52,7 +52,7 @@ func (s files) content(buf []byte, name string, off int) []byte {
 }
 
 // each opens the files in turn, and closes each after use.
-func (s files) each(root string, flags int, use func(f *os.File, name string) error) error {
+func (s fileSet) each(root string, flags int, use func(f *os.File, name string) error) error {
 	for _, name := range s.names() {
 		f, err := os.OpenFile(filepath.Join(root, name), flags, 0o644)
 		if err != nil {
@@ -66,7 +66,7 @@ func (s files) each(root string, flags int, use func(f *os.File, name string) er
 }
 
 // blank creates the files, and fills them with zeros.
-func (s files) blank(root string) error {
+func (s fileSet) blank(root string) error {
 	if err := os.MkdirAll(filepath.Join(root, s.dir), 0o755); err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (s files) blank(root string) error {
 }
 
 // write creates the files like cp, or overwrites them in place. It does not sync.
-func (s files) write(root string) error {
+func (s fileSet) write(root string) error {
 	if err := os.MkdirAll(filepath.Join(root, s.dir), 0o755); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (s files) write(root string) error {
 }
 
 // store writes all files and then syncs them, because a close may return before the bytes have left the machine.
-func (s files) store(root string) error {
+func (s fileSet) store(root string) error {
 	if err := s.write(root); err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (s files) store(root string) error {
 }
 
 // readOne is read for one of the files.
-func (s files) readOne(root, name string) error {
+func (s fileSet) readOne(root, name string) error {
 	f, err := os.Open(filepath.Join(root, name))
 	if err != nil {
 		return err
@@ -108,9 +108,9 @@ func (s files) readOne(root, name string) error {
 }
 
 // read reads the files, and compares every byte.
-func (s files) read(root string) error { return s.each(root, os.O_RDONLY, s.comparer()) }
+func (s fileSet) read(root string) error { return s.each(root, os.O_RDONLY, s.comparer()) }
 
-func (s files) comparer() func(f *os.File, name string) error {
+func (s fileSet) comparer() func(f *os.File, name string) error {
 	got := make([]byte, callSize)
 	want := bytes.Clone(noise)
 	return func(f *os.File, name string) error {

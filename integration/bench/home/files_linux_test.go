@@ -9,7 +9,7 @@ import (
 
 func TestReadNoticesWrongBytes(t *testing.T) {
 	root := t.TempDir()
-	s := files{"photos", 2, 2 * callSize}
+	s := fileSet{"photos", 2, 2 * callSize}
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

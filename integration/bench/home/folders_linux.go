@@ -6,7 +6,7 @@ import (
 	"dfs/integration/harness"
 )
 
-var folderRows = []row{
+var folderRows = []benchmark{
 	{"old-hdd", "a laptop fills an old and a new folder on hard disks", nil, foldersOn(harness.HardDisk)},
 	{"old-mixed", "the same with the data directories on SSDs, and all files on hard disks", nil, foldersOnBoth},
 	{"old-ssd", "the same on SSDs alone", nil, foldersOn(harness.SSD)},
@@ -35,12 +35,12 @@ func foldersOnBoth(t *trial) {
 func fillFolders(t *trial, server, desktop *machine, disks ...*harness.ModelDisk) {
 	laptop := &machine{}
 	d := t.startHome(server, desktop, laptop)
-	d.storeOld(files{dir: "old"})
+	d.storeOld(fileSet{dir: "old"})
 	for _, disk := range disks {
 		t.syncDisk(disk)
 		disk.Pace(true)
 	}
-	sets := []files{{"old", scaled(500), 175_000}, {"new", scaled(500), 175_000}}
+	sets := []fileSet{{"old", scaled(500), 175_000}, {"new", scaled(500), 175_000}}
 	for _, s := range sets {
 		time.Sleep(settleTime)
 		work := t.count(disks[0], func() {

@@ -17,7 +17,7 @@ const (
 	ethernetHeader = 14
 )
 
-var letters = files{"letters", 3, 8000}
+var letters = fileSet{"letters", 3, 8000}
 
 // startIdle starts a home whose laptop has read some files. It returns the time that the laptop needs to become idle.
 func (t *trial) startIdle(server, laptop *machine) time.Duration {

@@ -13,20 +13,20 @@ import (
 	"dfs/integration/harness"
 )
 
-// flow is a transfer as one host sees it.
-type flow struct {
+// transferStats is a transfer as one host sees it.
+type transferStats struct {
 	rate           float64 // MB/s of useful bytes
 	sent, received float64 // for each useful byte
 }
 
 // watch measures work that moves so many useful bytes.
-func watch(h harness.Host, bytes float64, work func()) flow {
+func watch(h harness.Host, bytes float64, work func()) transferStats {
 	sentBefore, receivedBefore := h.Traffic()
 	began := time.Now()
 	work()
 	rate := bytes / 1e6 / time.Since(began).Seconds()
 	sent, received := h.Traffic()
-	return flow{rate, float64(sent-sentBefore) / bytes, float64(received-receivedBefore) / bytes}
+	return transferStats{rate, float64(sent-sentBefore) / bytes, float64(received-receivedBefore) / bytes}
 }
 
 // rawTCP measures one connection between two machines for about two seconds.
@@ -72,7 +72,7 @@ func rawTCP(t *trial) {
 
 // timeWrite measures how fast the files are stored, as the watched machine sees it. A rate without two copies is not
 // comparable, so missing ones are reported.
-func (d drive) timeWrite(writer, watched *machine, s files) (f flow, short float64) {
+func (d mountedDrive) timeWrite(writer, watched *machine, s fileSet) (f transferStats, short float64) {
 	d.mkdir(s)
 	f = watch(watched.host, s.bytes(), func() { d.t.check(s.store(writer.mount)) })
 	return f, float64(d.short(writer, s, 2))
@@ -103,14 +103,14 @@ func laptopReads(t *trial) {
 	t.report("bytes received for each byte", f.received)
 }
 
-func (d drive) shapeAll() {
+func (d mountedDrive) shapeAll() {
 	for _, m := range d.machines {
 		m.host.Shape(*mbit)
 	}
 }
 
 // withoutThird returns the rates at which one of two storing peers writes the sets.
-func (t *trial) withoutThird(sets []files) (rates []float64) {
+func (t *trial) withoutThird(sets []fileSet) (rates []float64) {
 	t.scope(func() {
 		a, b := &machine{mbit: *mbit}, &machine{mbit: *mbit}
 		d := t.start(a, b)
@@ -127,7 +127,7 @@ func (t *trial) withoutThird(sets []files) (rates []float64) {
 }
 
 // withThird writes the sets on the first of three machines, and compares the rates with those of withoutThird.
-func (d drive) withThird(sets []files, without []float64) {
+func (d mountedDrive) withThird(sets []fileSet, without []float64) {
 	for i, s := range sets {
 		f, short := d.timeWrite(d.machines[0], d.machines[2], s)
 		d.t.report(s.dir+": to the rate without it", f.rate/without[i])
@@ -139,7 +139,7 @@ func (d drive) withThird(sets []files, without []float64) {
 
 // besideSlowPeer reports the first photos of the new cluster separately, because it has not measured any link yet.
 func besideSlowPeer(t *trial) {
-	sets := []files{photos("photos", 12), largeFile("stream", 40)}
+	sets := []fileSet{photos("photos", 12), largeFile("stream", 40)}
 	without := t.withoutThird(sets)
 	a, b := &machine{mbit: *mbit}, &machine{mbit: *mbit}
 	d := t.start(a, b, &machine{mbit: *mbit / 10})
@@ -153,7 +153,7 @@ func besideSlowPeer(t *trial) {
 // besideFarPeer keeps two near copies with and without the far peer, which gets a third. If the programs have
 // --copy-later, it measures while the far peer fetches earlier photos.
 func besideFarPeer(t *trial) {
-	sets := []files{photos("photos", 12)}
+	sets := []fileSet{photos("photos", 12)}
 	without := t.withoutThird(sets)
 	near := []string{"--zone", "home"}
 	a, b := &machine{mbit: *mbit, flags: near}, &machine{mbit: *mbit, flags: near}
@@ -194,7 +194,7 @@ func conversion(t *trial) {
 	t.check(os.Mkdir(dir, 0o755))
 	t.ctl(a, "layout", "set", dir, "ec=2+1")
 
-	var sets []files
+	var sets []fileSet
 	var bytes float64
 	for i, m := range d.machines {
 		s := largeFile(fmt.Sprint("films/", i), 32)

@@ -47,8 +47,8 @@ var (
 	timeout  = flag.Duration("timeout", 30*time.Minute, "time limit of a trial")
 )
 
-// row is one workload on one kind of hardware.
-type row struct {
+// benchmark is one workload on one kind of hardware.
+type benchmark struct {
 	name, about string
 	others      []string // systems besides dfs; tcp and ext4 are limits for the row's first figure
 	measure     func(*trial)
@@ -57,9 +57,9 @@ type row struct {
 var rows = slices.Concat(hardwareRows, folderRows, costRows, paceRows, syncRows)
 
 // groups are names for several rows.
-var groups = map[string][]row{"old": folderRows, "cost": costRows, "pace": paceRows, "sync": syncRows}
+var groups = map[string][]benchmark{"old": folderRows, "cost": costRows, "pace": paceRows, "sync": syncRows}
 
-var hardwareRows = []row{
+var hardwareRows = []benchmark{
 	{"write", "a laptop writes photos to two servers", []string{"tcp", "moosefs"}, laptopWrites},
 	{"read", "a laptop reads a large file", []string{"tcp", "moosefs"}, laptopReads},
 	{"slow", "writes beside a third peer on a tenth of the link", nil, besideSlowPeer},
@@ -82,7 +82,7 @@ var hardwareRows = []row{
 var mounted, allOthers = []string{"sshfs", "moosefs"}, []string{"sshfs", "moosefs", "syncthing"}
 
 // costRows run in the home of docs/guide.md.
-var costRows = []row{
+var costRows = []benchmark{
 	{"idle", "an idle laptop", allOthers, idleLaptop},
 	{"idle-open", "an idle laptop with an open file and a shell in the drive", mounted, idleWithOpenFile},
 	{"idle-log", "an idle laptop while the server appends a line each second", allOthers, idleBesideLog},
@@ -100,7 +100,7 @@ var costRows = []row{
 var copiers = []string{"syncthing", "rsync"}
 
 // syncRows have a server, and a laptop with a synced folder.
-var syncRows = []row{
+var syncRows = []benchmark{
 	{"sync-save", "a document is saved in a synced folder", copiers, syncedSaves},
 	{"sync-move", "a synced folder of 20 photos is renamed", copiers, syncedRename},
 	{"sync-idle", "an idle laptop with a synced folder", []string{"syncthing"}, syncedIdle},
@@ -179,7 +179,7 @@ func compare(ctx context.Context) (failures error) {
 		}
 	}
 
-	var tables []*table
+	var tables []*resultTable
 	for _, r := range chosen {
 		order := slices.Concat(r.others, []string{"base", "dfs"})
 		if wanted["base"] && lacksFeature(*base, r) {
@@ -213,7 +213,7 @@ func compare(ctx context.Context) (failures error) {
 }
 
 // lacksFeature reports whether the programs in a directory are too old for a row.
-func lacksFeature(dir string, r row) bool {
+func lacksFeature(dir string, r benchmark) bool {
 	if r.name == "watch" {
 		help, _ := exec.Command(filepath.Join(dir, "dfsd"), "up", "--help").CombinedOutput()
 		return !strings.Contains(string(help), "--inotify")
@@ -221,17 +221,17 @@ func lacksFeature(dir string, r row) bool {
 	return strings.HasPrefix(r.name, "sync-") && !canSync(dir)
 }
 
-func runTogether(a, b row) bool {
+func runTogether(a, b benchmark) bool {
 	return slices.ContainsFunc(together, func(names []string) bool {
 		return slices.Contains(names, a.name) && slices.Contains(names, b.name)
 	})
 }
 
 // runRound adds one trial of each system to the tables.
-func runRound(ctx context.Context, tables []*table, round int) (failures error) {
+func runRound(ctx context.Context, tables []*resultTable, round int) (failures error) {
 	var running sync.WaitGroup
 	var mu sync.Mutex
-	run := func(results *table, system string) {
+	run := func(results *resultTable, system string) {
 		name := fmt.Sprint(results.row.name, ".", system, ".", round)
 		began := time.Now()
 		figures, err := spawnTrial(ctx, name)
@@ -243,7 +243,7 @@ func runRound(ctx context.Context, tables []*table, round int) (failures error) 
 		defer mu.Unlock()
 		if err != nil {
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", name, err))
-			figures = []figure{{Name: "FAILED in round", Value: float64(round), Headline: true}}
+			figures = []measurement{{Name: "FAILED in round", Value: float64(round), Headline: true}}
 		}
 		fmt.Fprintf(os.Stderr, "%s took %.0f s: %s %.4g\n", name, time.Since(began).Seconds(),
 			figures[0].Name, figures[0].Value)
@@ -267,7 +267,7 @@ func runRound(ctx context.Context, tables []*table, round int) (failures error) 
 }
 
 // findRows returns the rows in a list with commas, or all for an empty list.
-func findRows(list string) (found []row, err error) {
+func findRows(list string) (found []benchmark, err error) {
 	if list == "" {
 		return rows, nil
 	}
@@ -284,7 +284,7 @@ func findRows(list string) (found []row, err error) {
 			found = append(found, sized...)
 			continue
 		}
-		i := slices.IndexFunc(rows, func(r row) bool { return r.name == name })
+		i := slices.IndexFunc(rows, func(r benchmark) bool { return r.name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("there is no row %q; see -help", name)
 		}

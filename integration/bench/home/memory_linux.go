@@ -42,24 +42,24 @@ func removeGroups(dir string) {
 	}
 }
 
-// load is the use of memory and processor by a machine's processes.
-type load struct {
+// resourceUsage is the use of memory and processor by a machine's processes.
+type resourceUsage struct {
 	own, peak, mapped float64 // MiB: now, at most, and at most with mapped files
 	seconds           float64
 }
 
-// gauge follows the load of a machine across restarts, and moves its new processes into its control group.
-type gauge struct {
+// usageMonitor follows the load of a machine across restarts, and moves its new processes into its control group.
+type usageMonitor struct {
 	network, group string
 
 	mu    sync.Mutex
 	ticks map[string]float64 // by process
-	load  load
+	load  resourceUsage
 }
 
 // confine limits the memory of a machine, with its page cache, if the kernel allows that.
-func (t *trial) confine(m *machine) *gauge {
-	g := &gauge{network: t.networkOf(m), ticks: map[string]float64{}}
+func (t *trial) confine(m *machine) *usageMonitor {
+	g := &usageMonitor{network: t.networkOf(m), ticks: map[string]float64{}}
 	if prefix := groupPrefix(os.TempDir()); prefix != "" && os.Mkdir(prefix+m.peer.Name(), 0o755) == nil {
 		g.group = prefix + m.peer.Name()
 		t.check(os.WriteFile(g.group+"/memory.limit_in_bytes", fmt.Append(nil, memoryLimit), 0))
@@ -75,14 +75,14 @@ func (t *trial) confine(m *machine) *gauge {
 }
 
 // sample returns the load since the last reset.
-func (g *gauge) sample() load {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (m *usageMonitor) sample() resourceUsage {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 
 	var own, mapped float64
 	processes, _ := filepath.Glob("/proc/[0-9]*")
 	for _, p := range processes {
-		if in, _ := os.Readlink(p + "/ns/net"); in != g.network || p == "/proc/1" {
+		if in, _ := os.Readlink(p + "/ns/net"); in != m.network || p == "/proc/1" {
 			continue
 		}
 
@@ -93,37 +93,37 @@ func (g *gauge) sample() load {
 			continue // it has ended
 		}
 
-		if _, known := g.ticks[p]; !known && g.group != "" {
-			_ = os.WriteFile(g.group+"/cgroup.procs", []byte(filepath.Base(p)), 0) // it may have ended
+		if _, known := m.ticks[p]; !known && m.group != "" {
+			_ = os.WriteFile(m.group+"/cgroup.procs", []byte(filepath.Base(p)), 0) // it may have ended
 		}
 
 		user, _ := strconv.ParseFloat(fields[11], 64)
 		system, _ := strconv.ParseFloat(fields[12], 64)
-		g.load.seconds += (user + system - g.ticks[p]) / clockTicks
-		g.ticks[p] = user + system
-		anonymous, _ := counter{"status", "RssAnon:"}.read(p)
-		resident, _ := counter{"status", "VmRSS:"}.read(p)
+		m.load.seconds += (user + system - m.ticks[p]) / clockTicks
+		m.ticks[p] = user + system
+		anonymous, _ := procCounter{"status", "RssAnon:"}.read(p)
+		resident, _ := procCounter{"status", "VmRSS:"}.read(p)
 		own = own + anonymous/1024
 		mapped = mapped + resident/1024
 	}
 
-	g.load.own = own
-	g.load.peak = max(g.load.peak, own)
-	g.load.mapped = max(g.load.mapped, mapped)
-	return g.load
+	m.load.own = own
+	m.load.peak = max(m.load.peak, own)
+	m.load.mapped = max(m.load.mapped, mapped)
+	return m.load
 }
 
 // reset begins a new measurement, and returns the present memory.
-func (g *gauge) reset() float64 {
-	own := g.sample().own
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.load = load{}
+func (m *usageMonitor) reset() float64 {
+	own := m.sample().own
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.load = resourceUsage{}
 	return own
 }
 
 // exceeded reports whether the machine needed more memory than its limit.
-func (g *gauge) exceeded() bool {
-	kills, _ := counter{"memory.oom_control", "oom_kill "}.read(g.group)
-	return kills > 0 || g.sample().peak > memoryLimit>>20
+func (m *usageMonitor) exceeded() bool {
+	kills, _ := procCounter{"memory.oom_control", "oom_kill "}.read(m.group)
+	return kills > 0 || m.sample().peak > memoryLimit>>20
 }

@@ -61,7 +61,7 @@ func (t *trial) startMooseFS(machines []*machine) {
 	t.output(master, "mfssetgoal", fmt.Sprint(servers), master.mount)
 	t.await("the chunk servers", func() bool {
 		tries++
-		probe := files{fmt.Sprint("probe", tries), 1, 1}
+		probe := fileSet{fmt.Sprint("probe", tries), 1, 1}
 		return probe.store(master.mount) == nil && t.lackingChunks(master, probe.names()[0], servers) == 0
 	})
 	t.output(master, "mfssetgoal", "2", master.mount)

@@ -6,7 +6,7 @@ import (
 )
 
 // paceRows repeat the rows commit and save with pauses, so that calls share neither background work nor a warm file.
-var paceRows = []row{
+var paceRows = []benchmark{
 	{"commit-1", "SQLite (WAL) on the server, every second", []string{"ext4"}, commitsOnServer(60, time.Second)},
 	{"commit-30", "SQLite (WAL) on the server, every 30 s", []string{"ext4"}, commitsOnServer(6, 30*time.Second)},
 	{"save-1", "the laptop saves five documents, with pauses of 1 s", mounted, pacedSaves(time.Second)},
@@ -18,7 +18,7 @@ func pacedSaves(pause time.Duration) func(*trial) {
 	return func(t *trial) {
 		d, desktop, laptop := t.startAfar()
 		at := func(dir string, trip, pause time.Duration) (took []float64) {
-			s := files{dir, 5, letters.size}
+			s := fileSet{dir, 5, letters.size}
 			text := noise[1:][:letters.size]
 			d.storeOld(s)
 			laptop.moveTo(trip)

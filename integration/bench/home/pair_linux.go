@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// pair is a local folder of a laptop, which dfsctl sync, Syncthing or rsync keeps equal to a folder of a server.
-type pair struct {
+// syncPair is a local folder of a laptop, which dfsctl sync, Syncthing or rsync keeps equal to a folder of a server.
+type syncPair struct {
 	*trial
 	server, laptop *machine
 	local, remote  string
@@ -26,8 +26,8 @@ func canSync(dir string) bool {
 }
 
 // newPair prepares both machines. Nothing travels before begin.
-func (t *trial) newPair(mbit int) *pair {
-	p := &pair{trial: t, server: &machine{mbit: mbit}, laptop: &machine{mbit: mbit, laptop: true}}
+func (t *trial) newPair(mbit int) *syncPair {
+	p := &syncPair{trial: t, server: &machine{mbit: mbit}, laptop: &machine{mbit: mbit, laptop: true}}
 	switch all := []*machine{p.server, p.laptop}; t.system {
 	case "syncthing":
 		t.configureSyncthing(all)
@@ -50,7 +50,7 @@ func (t *trial) newPair(mbit int) *pair {
 }
 
 // begin makes the first copy, and returns its time without the start of Syncthing. The service keeps running.
-func (p *pair) begin() (took time.Duration) {
+func (p *syncPair) begin() (took time.Duration) {
 	names := p.names()
 	began := time.Now()
 	switch p.system {
@@ -71,7 +71,7 @@ func (p *pair) begin() (took time.Duration) {
 }
 
 // rsync carries the changes of one folder to the other, if it is the trial's system. The others need no command.
-func (p *pair) rsync(changed string) {
+func (p *syncPair) rsync(changed string) {
 	if p.system != "rsync" {
 		return
 	}
@@ -83,13 +83,13 @@ func (p *pair) rsync(changed string) {
 }
 
 // names lists the user's files on the laptop.
-func (p *pair) names() []string {
+func (p *syncPair) names() []string {
 	list := p.output(p.laptop, "find", p.local, "-path", p.local+"/.*", "-prune", "-o", "-type", "f", "-printf", `%P\0`)
 	return strings.FieldsFunc(list, func(r rune) bool { return r == 0 })
 }
 
 // awaitNames waits for files on the server. All three systems give a file its name when it is complete.
-func (p *pair) awaitNames(names []string) {
+func (p *syncPair) awaitNames(names []string) {
 	for _, name := range names {
 		for !exists(filepath.Join(p.remote, name)) { // the trial has a time limit
 			time.Sleep(100 * time.Millisecond)
@@ -103,12 +103,12 @@ func exists(path string) bool {
 }
 
 // verify compares both folders without the systems' own files.
-func (p *pair) verify() {
+func (p *syncPair) verify() {
 	p.output(p.laptop, "diff", "-rq", "--no-dereference", "-x", ".stfolder", "-x", ".dfs-sync*", p.local, p.remote)
 }
 
 // traffic returns a function that tells the bytes on the laptop's link since now.
-func (p *pair) traffic() func() float64 {
+func (p *syncPair) traffic() func() float64 {
 	sentBefore, receivedBefore := p.laptop.host.Traffic()
 	return func() float64 {
 		sent, received := p.laptop.host.Traffic()
@@ -117,8 +117,8 @@ func (p *pair) traffic() func() float64 {
 }
 
 // memory returns the MiB of the laptop's largest process with one of the names, from a line of its status.
-func (p *pair) memory(label string, programs ...string) (most float64) {
-	for thread, kib := range p.readCounters(p.laptop, counter{"status", label}) {
+func (p *syncPair) memory(label string, programs ...string) (most float64) {
+	for thread, kib := range p.readCounters(p.laptop, procCounter{"status", label}) {
 		if program, _ := os.Readlink(thread + "/exe"); slices.Contains(programs, filepath.Base(program)) {
 			most = max(most, kib/1024)
 		}

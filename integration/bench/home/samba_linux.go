@@ -50,39 +50,39 @@ func photosBySamba(t *trial) {
 	}
 }
 
-// samba is an smbd on the loopback of a machine.
-type samba struct {
+// sambaServer is an smbd on the loopback of a machine.
+type sambaServer struct {
 	t      *trial
 	server *machine
 	config string
 }
 
-func (t *trial) startSamba(m *machine, share string) samba {
+func (t *trial) startSamba(m *machine, share string) sambaServer {
 	smbd := harness.Need(t, "smbd", "samba samba-vfs-modules")
 	dir := t.TempDir()
-	smb := samba{t, m, harness.ConfigureSamba(t, dir, "root", share)}
+	smb := sambaServer{t, m, harness.ConfigureSamba(t, dir, "root", share)}
 	t.daemon(m, smbd, "--foreground", "--configfile", smb.config, "--log-basename", dir)
 	t.await("Samba", func() bool { return m.host.Do(smb.client("ls").Run) == nil })
 	return smb
 }
 
-func (smb samba) client(commands string) *exec.Cmd {
-	return exec.Command(harness.Need(smb.t, "smbclient", "smbclient"), "//127.0.0.1/home", "--configfile", smb.config,
+func (ss sambaServer) client(commands string) *exec.Cmd {
+	return exec.Command(harness.Need(ss.t, "smbclient", "smbclient"), "//127.0.0.1/home", "--configfile", ss.config,
 		"--user", "root%secret", "--command", commands)
 }
 
 // upload copies files from source into the share. It returns the processor time of the whole server without the client,
 // in nanoseconds. The client then waits in "notify", because the meter would miss an smbd that has ended.
-func (smb samba) upload(source string, s files) float64 {
-	t := smb.t
-	client := smb.client(fmt.Sprintf(`cd %s; prompt; mput *; cd ..; mkdir %[1]s.done; notify %[1]s.done`, s.dir))
+func (ss sambaServer) upload(source string, s fileSet) float64 {
+	t := ss.t
+	client := ss.client(fmt.Sprintf(`cd %s; prompt; mput *; cd ..; mkdir %[1]s.done; notify %[1]s.done`, s.dir))
 	client.Dir = filepath.Join(source, s.dir)
-	all := t.meter(smb.server, nanoseconds)
-	t.check(smb.server.host.Do(client.Start))
+	all := t.meter(ss.server, nanoseconds)
+	t.check(ss.server.host.Do(client.Start))
 	defer client.Wait()
 	defer client.Process.Kill()
 	t.await("the upload", func() bool {
-		_, err := os.Stat(filepath.Join(smb.server.mount, s.dir+".done"))
+		_, err := os.Stat(filepath.Join(ss.server.mount, s.dir+".done"))
 		return err == nil
 	})
 	time.Sleep(settleTime)

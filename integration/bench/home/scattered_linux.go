@@ -19,9 +19,9 @@ func scatteredReads(t *trial) {
 }
 
 // sampleThroughMap reads 2 KiB at random places of a large file, and returns the received MiB.
-func (t *trial) sampleThroughMap(d drive, laptop *machine) float64 {
+func (t *trial) sampleThroughMap(d mountedDrive, laptop *machine) float64 {
 	const samples, sample, size = 100, 2 << 10, 200 << 20
-	s := files{"samples", 1, size}
+	s := fileSet{"samples", 1, size}
 	d.storeOld(s)
 	random := rand.New(rand.NewPCG(1, 1))
 	want := bytes.Clone(noise)
@@ -42,9 +42,9 @@ func (t *trial) sampleThroughMap(d drive, laptop *machine) float64 {
 
 // insertTag makes room at the start of a song, as tag editors in Python do: they move its parts, the last one first,
 // and read each through a buffer of st_blksize. It returns the received bytes for each byte of the song.
-func (t *trial) insertTag(d drive, laptop *machine) float64 {
+func (t *trial) insertTag(d mountedDrive, laptop *machine) float64 {
 	const tag, part, size = 5000, 256 << 10, 30 << 20
-	s := files{"song", 1, size}
+	s := fileSet{"song", 1, size}
 	d.storeOld(s)
 	buffer := make([]byte, 1<<20)
 	move := func(f *os.File, _ string) error {

@@ -37,24 +37,24 @@ func (t *trial) converse(cmd *exec.Cmd) func(line, want string) {
 	}
 }
 
-// database is a connection to SQLite.
-type database struct {
+// sqliteSession is a connection to SQLite.
+type sqliteSession struct {
 	ask  func(line, want string)
 	rows int
 }
 
-func (db *database) commit() {
-	db.ask("insert into notes values (randomblob(200)); select changes();", "1")
-	db.rows++
+func (s *sqliteSession) commit() {
+	s.ask("insert into notes values (randomblob(200)); select changes();", "1")
+	s.rows++
 }
 
-func (db *database) query() { db.ask("select count(*) from notes;", fmt.Sprint(db.rows)) }
+func (s *sqliteSession) query() { s.ask("select count(*) from notes;", fmt.Sprint(s.rows)) }
 
 // withDatabase creates a database on one machine, uses it on another, and checks it on the first.
-func (t *trial) withDatabase(creator, user *machine, use func(*database)) {
+func (t *trial) withDatabase(creator, user *machine, use func(*sqliteSession)) {
 	harness.Need(t, "sqlite3", "sqlite3")
 	t.check(os.Mkdir(filepath.Join(creator.mount, "notes"), 0o755))
-	var db database
+	var db sqliteSession
 	session := func(m *machine, work func()) {
 		t.scope(func() {
 			db.ask = t.converse(exec.Command("sqlite3", "-bail", filepath.Join(m.mount, "notes", "db")))
@@ -84,7 +84,7 @@ func (t *trial) countFlushes(commits int, pause time.Duration) {
 	} else {
 		t.startHome(server, desktop, &machine{})
 	}
-	t.withDatabase(desktop, server, func(db *database) {
+	t.withDatabase(desktop, server, func(db *sqliteSession) {
 		t.syncDisk(server.disk)
 		work := t.count(server.disk, func() {
 			for range commits {
@@ -100,7 +100,7 @@ func (t *trial) countFlushes(commits int, pause time.Duration) {
 
 func databaseFromAfar(t *trial) {
 	_, desktop, laptop := t.startAfar()
-	t.withDatabase(desktop, laptop, func(db *database) {
+	t.withDatabase(desktop, laptop, func(db *sqliteSession) {
 		t.reportTrips(laptop, "round trips for a commit", db.commit)
 		t.reportTrips(laptop, "round trips for a query", db.query)
 	})

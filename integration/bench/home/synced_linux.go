@@ -15,7 +15,7 @@ import (
 const saves = 3 // for each median
 
 // saveDocument overwrites a file in one folder, and returns the seconds until the other folder has the bytes.
-func (p *pair) saveDocument(name, from, to string) float64 {
+func (p *syncPair) saveDocument(name, from, to string) float64 {
 	text := strings.Repeat(rand.Text(), 300)
 	p.check(os.WriteFile(filepath.Join(from, name), []byte(text), 0o644))
 	began := time.Now()
@@ -29,7 +29,7 @@ func (p *pair) saveDocument(name, from, to string) float64 {
 }
 
 // beginWith syncs some files, and waits until the service has done its first scan.
-func (p *pair) beginWith(s files) {
+func (p *syncPair) beginWith(s fileSet) {
 	p.check(s.write(p.local))
 	p.begin()
 	p.saveDocument("note", p.local, p.remote)
@@ -89,7 +89,7 @@ func syncedPhotos(t *trial) {
 	p.timeFirstCopy()
 }
 
-func (p *pair) timeFirstCopy() {
+func (p *syncPair) timeFirstCopy() {
 	carried := p.traffic()
 	p.headline("seconds", p.begin().Seconds())
 	p.report("MB on the link", carried()/1e6)
@@ -124,7 +124,7 @@ func syncedCrowd(t *trial) {
 }
 
 // addNotes moves a folder in, with 100 small files in each of its directories, and waits until the laptop is calm.
-func (p *pair) addNotes(folder string, dirs int) {
+func (p *syncPair) addNotes(folder string, dirs int) {
 	stage := p.TempDir()
 	for i := range dirs {
 		dir := filepath.Join(stage, fmt.Sprint(i/50), fmt.Sprint(i%50))
@@ -147,7 +147,7 @@ func (p *pair) addNotes(folder string, dirs int) {
 
 // costOfChange returns medians. Most of the time is a fixed wait, so the processor's time is given too. rsync has ended
 // before its counters can be read.
-func (p *pair) costOfChange() []figure {
+func (p *syncPair) costOfChange() []measurement {
 	var seconds, link, written, busy []float64
 	for range saves {
 		save := func() {
@@ -165,12 +165,12 @@ func (p *pair) costOfChange() []figure {
 		busy = append(busy, ns()/1e6)
 	}
 
-	cost := []figure{{Name: "seconds", Value: median(seconds)}, {Name: "kB on the link", Value: median(link)}}
+	cost := []measurement{{Name: "seconds", Value: median(seconds)}, {Name: "kB on the link", Value: median(link)}}
 	if written == nil {
 		return cost
 	}
-	return append(cost, figure{Name: "kB written", Value: median(written)},
-		figure{Name: "ms of a processor", Value: median(busy)})
+	return append(cost, measurement{Name: "kB written", Value: median(written)},
+		measurement{Name: "ms of a processor", Value: median(busy)})
 }
 
 func syncedIdle(t *trial) {

@@ -9,27 +9,27 @@ import (
 	"text/tabwriter"
 )
 
-// figure is one result of a trial.
-type figure struct {
+// measurement is one result of a trial.
+type measurement struct {
 	Name     string
 	Value    float64
 	Headline bool // belongs in the summary
 }
 
-// table collects the figures of one row.
-type table struct {
-	row       row
+// resultTable collects the figures of one row.
+type resultTable struct {
+	row       benchmark
 	systems   []string
 	names     []string
 	headlines []string                        // some of the names
 	values    map[string]map[string][]float64 // by name and system, one for each round
 }
 
-func newTable(r row, systems []string) *table {
-	return &table{row: r, systems: systems, values: map[string]map[string][]float64{}}
+func newTable(r benchmark, systems []string) *resultTable {
+	return &resultTable{row: r, systems: systems, values: map[string]map[string][]float64{}}
 }
 
-func (t *table) add(system string, figures []figure) {
+func (t *resultTable) add(system string, figures []measurement) {
 	for _, f := range figures {
 		if t.values[f.Name] == nil {
 			t.names = append(t.names, f.Name)
@@ -43,7 +43,7 @@ func (t *table) add(system string, figures []figure) {
 }
 
 // print writes the median of each figure and its range. The first figure is also divided by that of the limit.
-func (t *table) print(to io.Writer) {
+func (t *resultTable) print(to io.Writer) {
 	w := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
 	defer w.Flush()
 	fmt.Fprintf(w, "\n%s: %s\t%s\n", t.row.name, t.row.about, strings.Join(t.systems, "\t"))
@@ -72,11 +72,11 @@ func (t *table) print(to io.Writer) {
 }
 
 // printSummary writes the medians of the headlines as a table for docs/performance.md, which shows no older version.
-func printSummary(to io.Writer, tables []*table) {
+func printSummary(to io.Writer, tables []*resultTable) {
 	columns := []string{"dfs", "sshfs", "MooseFS", "Syncthing", "rsync", "ext4"}
 	columns = slices.DeleteFunc(columns, func(name string) bool {
 		name = strings.ToLower(name)
-		return !slices.ContainsFunc(tables, func(t *table) bool { return slices.Contains(t.systems, name) })
+		return !slices.ContainsFunc(tables, func(t *resultTable) bool { return slices.Contains(t.systems, name) })
 	})
 
 	head := "\n| | " + strings.Join(columns, " | ") + " |\n|---|" + strings.Repeat("--:|", len(columns)) + "\n"

@@ -6,14 +6,14 @@ import (
 )
 
 func TestSummaryHasMediansOfHeadlines(t *testing.T) {
-	results := newTable(row{about: "idle"}, []string{"moosefs", "base", "dfs"})
+	results := newTable(benchmark{about: "idle"}, []string{"moosefs", "base", "dfs"})
 	for _, flushes := range []float64{9e6, 336_960, 1} {
-		results.add("dfs", []figure{{"flushes", flushes, true}, {"packets", 7, false}, {"trips", 0.1549, true}})
+		results.add("dfs", []measurement{{"flushes", flushes, true}, {"packets", 7, false}, {"trips", 0.1549, true}})
 	}
-	results.add("base", []figure{{"flushes", 5, true}})
-	results.add("moosefs", []figure{{"flushes", 0, true}})
+	results.add("base", []measurement{{"flushes", 5, true}})
+	results.add("moosefs", []measurement{{"flushes", 0, true}})
 	var got strings.Builder
-	printSummary(&got, []*table{results})
+	printSummary(&got, []*resultTable{results})
 	const want = `
 | | dfs | MooseFS |
 |---|--:|--:|

@@ -17,7 +17,7 @@ import (
 const degraded = 6 // exit code
 
 // unplug stops a peer, and takes its hard disks away.
-func (a *archive) unplug(m *machine) {
+func (a *archiveDrive) unplug(m *machine) {
 	m.peer.Terminate()
 	for _, d := range a.disks[m] {
 		d.Unplug(a)
@@ -25,7 +25,7 @@ func (a *archive) unplug(m *machine) {
 }
 
 // absence lets the server run without its disks, until the drive has done all that it does about that.
-func (a *archive) absence() {
+func (a *archiveDrive) absence() {
 	a.unplug(a.server)
 	a.up(a.server, "--repair-after", grace.String())
 	a.measure("the absence", func() {
@@ -40,7 +40,7 @@ func (a *archive) absence() {
 	a.require(a.status().Cluster.Health != "healthy", "status tells of the absent disk")
 }
 
-func (a *archive) plugIn() {
+func (a *archiveDrive) plugIn() {
 	for _, d := range a.disks[a.server] {
 		d.Plug(a)
 	}
@@ -48,7 +48,7 @@ func (a *archive) plugIn() {
 }
 
 // awaitDisks waits until the server uses all its hard disks.
-func (a *archive) awaitDisks() {
+func (a *archiveDrive) awaitDisks() {
 	a.until("disks in use", func() bool {
 		list, err := a.server.peer.Admin.Disks(a.ctx, true)
 		return err == nil && len(list.Peers[0].Disks) > 1 &&
@@ -59,7 +59,7 @@ func (a *archive) awaitDisks() {
 // onlyUnverified matches the reason of a drive that lacks only the scrub, which has a step of its own.
 var onlyUnverified = regexp.MustCompile(`^the scrub of \S+ has yet to verify a returned disk[^;]*$`)
 
-func (a *archive) awaitHealth() bool {
+func (a *archiveDrive) awaitHealth() bool {
 	return a.until("a healthy drive", func() bool {
 		st := a.status()
 		return (st.Cluster.Health == "healthy" || onlyUnverified.MatchString(st.Cluster.Reason)) &&
@@ -68,7 +68,7 @@ func (a *archive) awaitHealth() bool {
 }
 
 // diskReturns has only 1 MiB for replacements meanwhile.
-func (a *archive) diskReturns() {
+func (a *archiveDrive) diskReturns() {
 	a.absence()
 	c := a.measure("until all copies count and the peers are idle", func() {
 		a.plugIn()
@@ -82,7 +82,7 @@ func (a *archive) diskReturns() {
 	a.check(a.readSample(sampleSize))
 }
 
-func (a *archive) diskReturnsAlone() {
+func (a *archiveDrive) diskReturnsAlone() {
 	a.absence()
 	a.desktop.peer.Terminate()
 	a.until("unreadable data in status", func() bool { return a.status().Repair.UnreadableBytes > 0 })
@@ -102,7 +102,7 @@ func (a *archive) diskReturnsAlone() {
 }
 
 // swapDisks gives up the hard disks of the machines. Before that it adds empty ones, and calls between.
-func (a *archive) swapDisks(between func(), machines ...*machine) {
+func (a *archiveDrive) swapDisks(between func(), machines ...*machine) {
 	old := map[string]*machine{}
 	for _, m := range machines {
 		for _, d := range a.disks[m] {
@@ -127,7 +127,7 @@ func (a *archive) swapDisks(between func(), machines ...*machine) {
 }
 
 // replaceDisk takes the rate between the first tenth and the last one, because the waits at both ends do not grow.
-func (a *archive) replaceDisk() {
+func (a *archiveDrive) replaceDisk() {
 	a.swapDisks(func() {}, a.server)
 	var rate float64
 	c := a.measure("until healthy", func() {
@@ -149,8 +149,8 @@ func (a *archive) replaceDisk() {
 }
 
 // largeLoss loses all files with the disks of two machines. Then a photo on the server's new disk rots.
-func (a *archive) largeLoss() {
-	photo := files{"photo", 1, photoSize}
+func (a *archiveDrive) largeLoss() {
+	photo := fileSet{"photo", 1, photoSize}
 	a.ctl(a.server, "layout", "set", a.server.mount, fmt.Sprintf("unit=%d,copies=%d", fullExtent, len(a.machines)))
 
 	var segment string
@@ -183,7 +183,7 @@ func (a *archive) largeLoss() {
 	a.require(photo.read(a.server.mount) == nil, "the photo can be read without the desktop")
 }
 
-func (a *archive) countLoss() {
+func (a *archiveDrive) countLoss() {
 	least := a.files.bytes()
 	list, err := a.server.peer.Admin.Disks(a.ctx, false)
 	a.check(err)
@@ -236,7 +236,7 @@ func (a *archive) countLoss() {
 	a.require(!found.More && float64(len(listed)*a.files.size) >= least, "fsck lists every file")
 }
 
-func (a *archive) fsck(code int, args ...string) (found admin.Fsck) {
+func (a *archiveDrive) fsck(code int, args ...string) (found admin.Fsck) {
 	out := a.command(a.server, code, append([]string{"fsck", "--json"}, args...)...)
 	a.require(json.Unmarshal(out, &found) == nil, "fsck prints its result")
 	return found

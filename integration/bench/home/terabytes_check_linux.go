@@ -13,13 +13,13 @@ import (
 	"dfs/cluster/admin"
 )
 
-func (a *archive) waitDurable() {
+func (a *archiveDrive) waitDurable() {
 	a.measure("the whole drive", func() { a.wait(a.server, "durable", a.server.mount) })
 	a.measure("the same on the desktop", func() { a.wait(a.desktop, "durable", a.desktop.mount) })
 }
 
 // chill empties the page cache of the hard disks.
-func (a *archive) chill() {
+func (a *archiveDrive) chill() {
 	for _, m := range a.machines {
 		for _, d := range a.disks[m] {
 			a.syncDisk(d)
@@ -28,7 +28,7 @@ func (a *archive) chill() {
 	}
 }
 
-func (a *archive) fullCheck() {
+func (a *archiveDrive) fullCheck() {
 	a.chill()
 	var found admin.Fsck
 	c := a.measure("the whole drive", func() { found = a.fsck(0) })
@@ -40,7 +40,7 @@ func (a *archive) fullCheck() {
 }
 
 // rottenIndex extrapolates only the reads of finished segments. A disk of any size has one that is not finished.
-func (a *archive) rottenIndex() {
+func (a *archiveDrive) rottenIndex() {
 	disk := a.disks[a.server][0]
 	list, err := a.server.peer.Admin.Disks(a.ctx, true)
 	a.check(err)
@@ -82,7 +82,7 @@ func (a *archive) rottenIndex() {
 }
 
 // timeOn returns the disk time of the requests for some files in a trace with names, and the size of these files.
-func (a *archive) timeOn(trace []byte, paths []string) (seconds, size float64) {
+func (a *archiveDrive) timeOn(trace []byte, paths []string) (seconds, size float64) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		a.check(err)
@@ -99,7 +99,7 @@ func (a *archive) timeOn(trace []byte, paths []string) (seconds, size float64) {
 }
 
 // readsInScrub lets the server resume a nightly pass over 8 TB, which sets its pace.
-func (a *archive) readsInScrub() {
+func (a *archiveDrive) readsInScrub() {
 	scrub := func() admin.ScrubPeer {
 		var all admin.Scrub
 		a.server.peer.CtlJSON(&all, "scrub", "status")

@@ -20,29 +20,29 @@ const (
 	sampleSize = 50     // files
 )
 
-func (a *archive) fillTiny(extents int) {
+func (a *archiveDrive) fillTiny(extents int) {
 	count := max(16, extents/1000) // large files fill faster
 	if chosen("loss") {
 		count = min(tinyFiles, extents/16)
 	}
-	a.fill(files{"archive", count, extents / count * blockstore.Size}, blockstore.Size)
+	a.fill(fileSet{"archive", count, extents / count * blockstore.Size}, blockstore.Size)
 	a.tell("TB that have so many extents of full size", float64(extents)*fullExtent/1e12)
 }
 
-func (a *archive) fillFull(extents int) {
+func (a *archiveDrive) fillFull(extents int) {
 	a.full = true
 	if *stripes {
 		extents *= 2 // a peer holds half of each
 	}
-	c := a.fill(files{"archive", extents * *diskCount, fullExtent}, fullExtent)
+	c := a.fill(fileSet{"archive", extents * *diskCount, fullExtent}, fullExtent)
 	a.plan("by the clock", c.seconds)
 	a.plan("of disk time", c.disk.Time.Seconds())
 }
 
 // fillNames gives contents to one file in 200.
-func (a *archive) fillNames(count int) {
+func (a *archiveDrive) fillNames(count int) {
 	const perDir, writers = 1000, 2
-	s := files{"archive", max(1, count/200), 4096}
+	s := fileSet{"archive", max(1, count/200), 4096}
 
 	a.measure("empty files", func() {
 		var running sync.WaitGroup
@@ -78,7 +78,7 @@ func touch(path string) error {
 }
 
 // fill stores the files, and returns the cost without stripes and snapshots.
-func (a *archive) fill(s files, unit int) cost {
+func (a *archiveDrive) fill(s fileSet, unit int) stepCost {
 	a.files = s
 	a.share = s.bytes()
 	dir := filepath.Join(a.server.mount, s.dir)
@@ -98,7 +98,7 @@ func (a *archive) fill(s files, unit int) cost {
 }
 
 // takeSnapshots writes the first block of one file in 500 again after each snapshot, which then shares the others.
-func (a *archive) takeSnapshots() {
+func (a *archiveDrive) takeSnapshots() {
 	names := a.files.names()
 	buf := bytes.Clone(noise[:blockstore.Size])
 	for n := range *history {
@@ -114,7 +114,7 @@ func (a *archive) takeSnapshots() {
 }
 
 // readSample compares files from all over the archive on the server, beginning with the last one.
-func (a *archive) readSample(count int) (err error) {
+func (a *archiveDrive) readSample(count int) (err error) {
 	names := a.files.names()
 	for i := len(names) - 1; i >= 0 && err == nil; i -= max(1, len(names)/count) {
 		err = a.files.readOne(a.server.mount, names[i])

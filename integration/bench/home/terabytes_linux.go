@@ -37,19 +37,19 @@ const (
 // kinds are the rows with a size, as in tiny:200000. Each fills one drive, which its steps share.
 var kinds = []struct {
 	name, about string
-	fill        func(*archive, int)
+	fill        func(*archiveDrive, int)
 	steps       []string
 }{
-	{"tiny", "extents of 512 bytes", (*archive).fillTiny, []string{"durable", "index", "back", "alone", "loss"}},
-	{"full", "extents of 4 MiB a disk", (*archive).fillFull,
+	{"tiny", "extents of 512 bytes", (*archiveDrive).fillTiny, []string{"durable", "index", "back", "alone", "loss"}},
+	{"full", "extents of 4 MiB a disk", (*archiveDrive).fillFull,
 		[]string{"fsck", "scrub", "index", "back", "alone", "replace"}},
-	{"files", "files, most of them empty", (*archive).fillNames, []string{"durable"}},
+	{"files", "files, most of them empty", (*archiveDrive).fillNames, []string{"durable"}},
 }
 
-var steps = map[string]func(*archive){
-	"durable": (*archive).waitDurable, "index": (*archive).rottenIndex, "back": (*archive).diskReturns,
-	"alone": (*archive).diskReturnsAlone, "loss": (*archive).largeLoss, "fsck": (*archive).fullCheck,
-	"scrub": (*archive).readsInScrub, "replace": (*archive).replaceDisk,
+var steps = map[string]func(*archiveDrive){
+	"durable": (*archiveDrive).waitDurable, "index": (*archiveDrive).rottenIndex, "back": (*archiveDrive).diskReturns,
+	"alone": (*archiveDrive).diskReturnsAlone, "loss": (*archiveDrive).largeLoss, "fsck": (*archiveDrive).fullCheck,
+	"scrub": (*archiveDrive).readsInScrub, "replace": (*archiveDrive).replaceDisk,
 }
 
 func chosen(step string) bool {
@@ -57,7 +57,7 @@ func chosen(step string) bool {
 }
 
 // sizedRow returns the row for a name like tiny:200000, or none if it lacks all chosen steps.
-func sizedRow(name string) ([]row, error) {
+func sizedRow(name string) ([]benchmark, error) {
 	for step := range strings.SplitSeq(*stepNames, ",") {
 		if step != "" && steps[step] == nil {
 			return nil, fmt.Errorf("there is no step %q; see -help", step)
@@ -73,9 +73,9 @@ func sizedRow(name string) ([]row, error) {
 		if len(todo) == 0 {
 			return nil, nil
 		}
-		return []row{{name, k.about, nil, func(t *trial) {
+		return []benchmark{{name, k.about, nil, func(t *trial) {
 			a := t.startArchive()
-			a.run("fill", func(a *archive) { k.fill(a, size) })
+			a.run("fill", func(a *archiveDrive) { k.fill(a, size) })
 			for _, step := range todo {
 				a.run(step, steps[step])
 			}
@@ -84,22 +84,22 @@ func sizedRow(name string) ([]row, error) {
 	return nil, fmt.Errorf("there is no row %q with %d disks; sizes begin at 16; see -help", name, *diskCount)
 }
 
-// archive is a drive of a server and a desktop, with all data on further hard disks. Stripes add a third machine.
-type archive struct {
+// archiveDrive is a drive of a server and a desktop, with all data on further hard disks. Stripes add a third machine.
+type archiveDrive struct {
 	*trial
 	machines        []*machine
 	server, desktop *machine
 	disks           map[*machine][]*harness.ModelDisk
-	gauges          []*gauge
+	gauges          []*usageMonitor
 
-	files files
+	files fileSet
 	full  bool    // the extents have their full size, so times can be extrapolated
 	share float64 // bytes of the files that the server holds
 	step  string
 }
 
-func (t *trial) startArchive() *archive {
-	a := &archive{trial: t, disks: map[*machine][]*harness.ModelDisk{}}
+func (t *trial) startArchive() *archiveDrive {
+	a := &archiveDrive{trial: t, disks: map[*machine][]*harness.ModelDisk{}}
 	for len(a.machines) < 2 || (*stripes && len(a.machines) < 3) {
 		// The data directory is as on an SSD. Files in memory would count against the limit.
 		m := &machine{home: harness.NewLoopDisk(t, "ext4", 32<<30).Dir}
@@ -119,7 +119,7 @@ func (t *trial) startArchive() *archive {
 	return a
 }
 
-func (a *archive) newDisks(m *machine) []*harness.ModelDisk {
+func (a *archiveDrive) newDisks(m *machine) []*harness.ModelDisk {
 	a.disks[m] = nil
 	for range *diskCount {
 		a.disks[m] = append(a.disks[m], harness.NewModelDisk(a, 64<<30, harness.HardDisk))
@@ -127,7 +127,7 @@ func (a *archive) newDisks(m *machine) []*harness.ModelDisk {
 	return a.disks[m]
 }
 
-func (a *archive) run(name string, step func(*archive)) {
+func (a *archiveDrive) run(name string, step func(*archiveDrive)) {
 	began := time.Now()
 	a.step = name
 	step(a)
@@ -135,13 +135,13 @@ func (a *archive) run(name string, step func(*archive)) {
 }
 
 // tell reports a figure, and prints it at once.
-func (a *archive) tell(name string, value float64) {
+func (a *archiveDrive) tell(name string, value float64) {
 	a.report(a.step+": "+name, value)
 	a.Logf("%s: %s: %.4g", a.step, name, value)
 }
 
 // require notes a wrong result or a missed time limit. The trial goes on, and only that of -bin fails.
-func (a *archive) require(ok bool, what string) bool {
+func (a *archiveDrive) require(ok bool, what string) bool {
 	if !ok {
 		a.tell("FAILED: "+what, 1)
 		if a.system != "base" {
@@ -152,7 +152,7 @@ func (a *archive) require(ok bool, what string) bool {
 }
 
 // until polls within the time limit, and reports whether it came true.
-func (a *archive) until(what string, done func() bool) bool {
+func (a *archiveDrive) until(what string, done func() bool) bool {
 	for end := time.Now().Add(*limit); !done(); time.Sleep(250 * time.Millisecond) {
 		if time.Now().After(end) {
 			a.Logf("status: %s; %+v", a.status().Cluster.Reason, a.status().Repair)
@@ -163,7 +163,7 @@ func (a *archive) until(what string, done func() bool) bool {
 }
 
 // command runs dfsctl within the time limit, and requires an exit code.
-func (a *archive) command(m *machine, code int, args ...string) []byte {
+func (a *archiveDrive) command(m *machine, code int, args ...string) []byte {
 	ctx, cancel := context.WithTimeout(a.ctx, *limit)
 	defer cancel()
 	var stderr bytes.Buffer
@@ -176,19 +176,19 @@ func (a *archive) command(m *machine, code int, args ...string) []byte {
 	return out
 }
 
-func (a *archive) wait(m *machine, what ...string) {
+func (a *archiveDrive) wait(m *machine, what ...string) {
 	a.command(m, 0, append([]string{"wait", "--timeout", "0"}, what...)...)
 }
 
-func (a *archive) status() admin.Status { return a.server.peer.Status() }
+func (a *archiveDrive) status() admin.Status { return a.server.peer.Status() }
 
-func (a *archive) up(m *machine, flags ...string) {
+func (a *archiveDrive) up(m *machine, flags ...string) {
 	m.peer.Up(flags...)
 	a.wait(m, "ready")
 }
 
 // settle waits until the log stands still and the peers are nearly idle, but no longer than most.
-func (a *archive) settle(most time.Duration) {
+func (a *archiveDrive) settle(most time.Duration) {
 	state := func() (index uint64, seconds float64) {
 		for _, g := range a.gauges {
 			seconds += g.sample().seconds
@@ -205,15 +205,15 @@ func (a *archive) settle(most time.Duration) {
 	a.Logf("%s: the peers are still busy", a.step)
 }
 
-// cost is that of one measurement.
-type cost struct {
+// stepCost is that of one measurement.
+type stepCost struct {
 	seconds  float64
-	disk     harness.DiskWork // of all the server's hard disks
-	received float64          // bytes, by the server
+	disk     harness.DiskStats // of all the server's hard disks
+	received float64           // bytes, by the server
 }
 
 // measure reports the time and the memory that work takes. With extents of full size, the disks are slow meanwhile.
-func (a *archive) measure(what string, work func()) (c cost) {
+func (a *archiveDrive) measure(what string, work func()) (c stepCost) {
 	var before []float64
 	for i, m := range a.machines {
 		before = append(before, a.gauges[i].reset())
@@ -227,16 +227,17 @@ func (a *archive) measure(what string, work func()) (c cost) {
 	received := a.server.peer.Received()
 	disk := a.diskWork()
 	work()
-	c = cost{time.Since(began).Seconds(), a.diskWork(), float64(a.server.peer.Received() - received)}
+	c = stepCost{time.Since(began).Seconds(), a.diskWork(), float64(a.server.peer.Received() - received)}
 	c.disk.Time -= disk.Time
 	c.disk.Read -= disk.Read
 	c.disk.Written -= disk.Written
 
-	var all load
+	var all resourceUsage
 	var further float64
 	for i, g := range a.gauges {
 		l := g.sample()
-		all = load{seconds: all.seconds + l.seconds, peak: max(all.peak, l.peak), mapped: max(all.mapped, l.mapped)}
+		all = resourceUsage{seconds: all.seconds + l.seconds, peak: max(all.peak, l.peak),
+			mapped: max(all.mapped, l.mapped)}
 		further = max(further, l.peak-before[i])
 		a.require(!g.exceeded(), "each peer stays below 1 GiB")
 	}
@@ -251,7 +252,7 @@ func (a *archive) measure(what string, work func()) (c cost) {
 	return c
 }
 
-func (a *archive) diskWork() (sum harness.DiskWork) {
+func (a *archiveDrive) diskWork() (sum harness.DiskStats) {
 	for _, d := range a.disks[a.server] {
 		w := d.Work()
 		sum.Time = sum.Time + w.Time
@@ -262,14 +263,14 @@ func (a *archive) diskWork() (sum harness.DiskWork) {
 }
 
 // plan extrapolates the seconds that the server's share took, for the manual's table.
-func (a *archive) plan(what string, seconds float64) {
+func (a *archiveDrive) plan(what string, seconds float64) {
 	for _, tb := range []float64{2, 8, 20} {
 		a.tell(fmt.Sprintf("E: hours %s for %.0f TB", what, tb), seconds*tb*1e12/a.share/3600)
 	}
 }
 
 // flip inverts one bit in a file, at a share of its size.
-func (a *archive) flip(path string, share float64) {
+func (a *archiveDrive) flip(path string, share float64) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	a.check(err)
 	info, err := f.Stat()
@@ -282,7 +283,7 @@ func (a *archive) flip(path string, share float64) {
 	a.check(errors.Join(err, f.Sync(), f.Close()))
 }
 
-func (a *archive) largest(paths []string) (path string) {
+func (a *archiveDrive) largest(paths []string) (path string) {
 	var most int64
 	for _, name := range paths {
 		if info, err := os.Stat(name); err == nil && info.Size() > most {

@@ -26,7 +26,7 @@ import (
 const trialVariable = "HOME_BENCH_TRIAL"
 
 // spawnTrial runs a trial in new namespaces. The kernel ends its processes and mounts with it.
-func spawnTrial(ctx context.Context, name string) (figures []figure, err error) {
+func spawnTrial(ctx context.Context, name string) (figures []measurement, err error) {
 	dir, err := os.MkdirTemp("", "dfs-home-")
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ type trial struct {
 	testing.TB
 	ctx          context.Context
 	name, system string
-	figures      []figure
+	figures      []measurement
 	cleanups     []func()
 	failed       atomic.Bool
 }
@@ -167,12 +167,12 @@ func (t *trial) check(err error) {
 }
 
 func (t *trial) report(name string, value float64) {
-	t.figures = append(t.figures, figure{Name: name, Value: value})
+	t.figures = append(t.figures, measurement{Name: name, Value: value})
 }
 
 // headline reports a figure that also belongs in the summary.
 func (t *trial) headline(name string, value float64) {
-	t.figures = append(t.figures, figure{Name: name, Value: value, Headline: true})
+	t.figures = append(t.figures, measurement{Name: name, Value: value, Headline: true})
 }
 
 // await polls until done, for at most two minutes.

@@ -21,7 +21,7 @@ const (
 )
 
 // filled returns a single peer with the files on its hard disk. The disk only counts, and the scrub is paused.
-func (t *trial) filled(s files, layout string) (drive, *machine) {
+func (t *trial) filled(s fileSet, layout string) (mountedDrive, *machine) {
 	m := t.withDisk(harness.HardDisk)
 	d := t.start(m)
 	t.ctl(m, "scrub", "pause")
@@ -34,8 +34,8 @@ func (t *trial) filled(s files, layout string) (drive, *machine) {
 }
 
 // manyExtents is filled with 4,800 extents.
-func (t *trial) manyExtents() (d drive, m *machine, s files, extents float64) {
-	s = files{"photos", scaled(300), 16 * extentSize}
+func (t *trial) manyExtents() (d mountedDrive, m *machine, s fileSet, extents float64) {
+	s = fileSet{"photos", scaled(300), 16 * extentSize}
 	d, m = t.filled(s, fmt.Sprint("unit=", extentSize))
 	return d, m, s, float64(harness.Copies(t, m.peer, s.dir, 1))
 }
@@ -61,7 +61,7 @@ func (t *trial) restart(m *machine) {
 	t.awaitQuiet(m.disk)
 }
 
-func (t *trial) reportSeeks(work harness.DiskWork, extents float64) {
+func (t *trial) reportSeeks(work harness.DiskStats, extents float64) {
 	t.report("seeks for each extent", float64(work.Seeks)/extents)
 	t.report("seeks", float64(work.Seeks))
 	t.report("MiB read", float64(work.Read)/(1<<20))

@@ -7,19 +7,19 @@ import (
 	"strings"
 )
 
-// counter is a number that the kernel keeps for each thread: its file in /proc, and the text before it.
-type counter struct{ file, label string }
+// procCounter is a number that the kernel keeps for each thread: its file in /proc, and the text before it.
+type procCounter struct{ file, label string }
 
 var (
-	wakeUps      = counter{"status", "\nvoluntary_ctxt_switches:"}
-	nanoseconds  = counter{"schedstat", ""} // on a processor
-	bytesRead    = counter{"io", "rchar:"}  // also from the page cache and from sockets
-	bytesWritten = counter{"io", "wchar:"}  // likewise; not through maps
+	wakeUps      = procCounter{"status", "\nvoluntary_ctxt_switches:"}
+	nanoseconds  = procCounter{"schedstat", ""} // on a processor
+	bytesRead    = procCounter{"io", "rchar:"}  // also from the page cache and from sockets
+	bytesWritten = procCounter{"io", "wchar:"}  // likewise; not through maps
 )
 
 // meter returns a function that tells how much a counter has grown for all processes of a machine. It misses the
 // threads that have ended.
-func (t *trial) meter(m *machine, c counter) func() float64 {
+func (t *trial) meter(m *machine, c procCounter) func() float64 {
 	before := t.readCounters(m, c)
 	return func() (sum float64) {
 		for thread, value := range t.readCounters(m, c) {
@@ -30,7 +30,7 @@ func (t *trial) meter(m *machine, c counter) func() float64 {
 }
 
 // read returns the counter in a directory. It fails if the thread has ended.
-func (c counter) read(dir string) (value float64, err error) {
+func (c procCounter) read(dir string) (value float64, err error) {
 	text, _ := os.ReadFile(filepath.Join(dir, c.file))
 	_, after, _ := strings.Cut(string(text), c.label)
 	_, err = fmt.Sscan(after, &value)
@@ -46,7 +46,7 @@ func (t *trial) networkOf(m *machine) (network string) {
 	return network
 }
 
-func (t *trial) readCounters(m *machine, c counter) map[string]float64 {
+func (t *trial) readCounters(m *machine, c procCounter) map[string]float64 {
 	network := t.networkOf(m)
 	threads, err := filepath.Glob("/proc/[0-9]*/task/*")
 	t.check(err)
