@@ -211,7 +211,7 @@ func TestDamageIsAMissAndIsMended(t *testing.T) {
 			case "doubt":
 				r.Doubt()
 			}
-			if r.sound(s) || (finder != "restart" && !clock.Closed(r.Doubted())) {
+			if r.sound(s) || (finder != "restart" && !clock.IsClosed(r.Doubted())) {
 				t.Errorf("%s, %s: it counts as sound, or nobody was told", name, finder)
 			}
 			must(t, r.keep(s))

@@ -82,7 +82,7 @@ type ExtentCipher struct {
 func (k Key) Extent(n KeyNumber, id blockstore.ID) (*ExtentCipher, error) {
 	own, err := hkdf.Expand(sha256.New, k[:], purpose+string(id[:]), 32)
 	if err != nil {
-		return nil, fault.Because("extent key", fault.Other, err)
+		return nil, fault.WrapKind("extent key", fault.Other, err)
 	}
 	x := &ExtentCipher{}
 	copy(x.place[:], id[:])
@@ -94,7 +94,7 @@ func (k Key) Extent(n KeyNumber, id blockstore.ID) (*ExtentCipher, error) {
 			x.aead, err = cipher.NewGCM(block)
 		}
 	}
-	return x, fault.Because("extent key", fault.Other, err)
+	return x, fault.WrapKind("extent key", fault.Other, err)
 }
 
 func (c *ExtentCipher) at(run uint32) {

@@ -86,7 +86,7 @@ const sector = 4096
 // Error gives a system error its fault kind, above all fault.NoSpace. Error of nil is nil.
 func Error(op string, err error) error {
 	if oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT) {
-		return fault.Because(op, fault.NoSpace, err)
+		return fault.WrapKind(op, fault.NoSpace, err)
 	}
 	return fault.Wrap(op, err)
 }

@@ -20,7 +20,7 @@ func Replace(dir, name string, data []byte) error { return ReplaceWithMode(dir, 
 // ReplaceWithMode is Replace for a file with other permissions.
 func ReplaceWithMode(dir, name string, data []byte, mode fs.FileMode) (err error) {
 	path := filepath.Join(dir, name)
-	defer func() { err = fault.Because("save "+path, fault.Other, err) }()
+	defer func() { err = fault.WrapKind("save "+path, fault.Other, err) }()
 	fresh := path + Unfinished + rand.Text()[:10] // several processes may replace one file
 	f, err := OpenFile(fresh, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
 	if err != nil {

@@ -152,7 +152,7 @@ func (s *Store) OrderScrub(order func() error) error {
 func (s *Store) forgetChange(d *openDisk) error {
 	d.note.mu.Lock()
 	defer d.note.mu.Unlock()
-	if clock.Closed(d.lost) { // the note may have a new reason
+	if clock.IsClosed(d.lost) { // the note may have a new reason
 		return nil
 	}
 	d.note.unsaved = false

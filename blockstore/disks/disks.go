@@ -347,7 +347,7 @@ func (s *Store) Failed() error {
 	case l.only != nil:
 		return l.only.Failed()
 	case len(l.usable) == 0:
-		return fault.Because("disks", fault.ReadOnly, errors.New("no disk works"))
+		return fault.WrapKind("disks", fault.ReadOnly, errors.New("no disk works"))
 	}
 	return nil
 }

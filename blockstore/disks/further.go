@@ -65,7 +65,7 @@ func (d ExtraDisk) Use(ctx context.Context, fn func() error) error {
 			ended = nil
 			late = time.After(hungAfter)
 		case <-late:
-			return fault.Because("disks", fault.EndOf(ctx), ctx.Err())
+			return fault.WrapKind("disks", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}
 }

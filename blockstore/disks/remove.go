@@ -80,8 +80,8 @@ func (s *Store) Remove(id string, force bool) error {
 		order.Force = force || begun.Force
 	} else if room := s.total(d).room; room+s.expendable() < order.Bytes {
 		return fault.Advise(fault.New(opRemove, fault.NoSpace,
-			"%s has %s, and this peer's other disks have room for %s", path, cluster.Bytes(order.Bytes),
-			cluster.Bytes(room)),
+			"%s has %s, and this peer's other disks have room for %s", path, cluster.FormatBytes(order.Bytes),
+			cluster.FormatBytes(room)),
 			"dfsctl disk add another disk; or make room with dfsctl trash empty or dfsctl snapshot remove; "+
 				"or move the data to other peers first, with dfsctl peer drain")
 	}
@@ -122,7 +122,7 @@ func (s *Store) drop(m *memberDisk, how string) {
 	s.members = slices.DeleteFunc(slices.Clone(s.members), func(o *memberDisk) bool { return o == m })
 	d := m.open
 	path := m.Path
-	if d != nil && !clock.Closed(d.lost) { // it has come back just now
+	if d != nil && !clock.IsClosed(d.lost) { // it has come back just now
 		s.o.OnChange(s.losses.Add(1))
 		close(d.lost)
 	}
@@ -257,7 +257,7 @@ func (s *Store) moveAll(
 	ctx context.Context, d *openDisk, wanted func() bool, move func(blockstore.ID) (*openDisk, error),
 ) (left int, err error) {
 	var after blockstore.ID
-	for wanted() && !clock.Closed(d.lost) {
+	for wanted() && !clock.IsClosed(d.lost) {
 		list, err := page(ctx, d.Store, after)
 		if err != nil || len(list) == 0 {
 			return left, err
@@ -400,7 +400,7 @@ func (s *Store) finish(ctx context.Context, d *openDisk) error {
 	s.admin.Lock()
 	defer s.admin.Unlock()
 	s.mu.Lock()
-	d.sealed = d.Removal != nil && d.writers == 0 && d.Usage().Live == 0 && !clock.Closed(d.lost)
+	d.sealed = d.Removal != nil && d.writers == 0 && d.Usage().Live == 0 && !clock.IsClosed(d.lost)
 	sealed := d.sealed
 	s.mu.Unlock()
 	if !sealed {
@@ -441,7 +441,7 @@ func (s *Store) retire(d *openDisk) bool {
 	d.busy.Lock()
 	defer d.busy.Unlock()
 	s.mu.Lock()
-	if clock.Closed(d.lost) {
+	if clock.IsClosed(d.lost) {
 		s.mu.Unlock()
 		return false
 	}

@@ -173,7 +173,7 @@ func (s *Store) keepRunning(ctx context.Context, m *memberDisk) {
 	defer m.busy.Unlock()
 	switch d := s.openOf(m); {
 	case d == nil || m == s.first:
-	case clock.Closed(d.lost):
+	case clock.IsClosed(d.lost):
 		d.halt()
 	case d.stop == nil:
 		ctx, cancel := context.WithCancel(ctx)
@@ -227,7 +227,7 @@ func (s *Store) check(d *openDisk) bool {
 	}
 
 	s.blame(d, d.Failed())
-	if d.doubted.Swap(false) && !clock.Closed(d.lost) {
+	if d.doubted.Swap(false) && !clock.IsClosed(d.lost) {
 		if err := d.probe(); err != nil && !scarce(err) {
 			s.lose(d, Failed, cause(err))
 		}
@@ -273,7 +273,7 @@ func (s *Store) blame(d *openDisk, err error) {
 // lose stops using a disk.
 func (s *Store) lose(d *openDisk, state DiskState, problem string) {
 	s.mu.Lock()
-	if clock.Closed(d.lost) || s.now.Load().only != nil {
+	if clock.IsClosed(d.lost) || s.now.Load().only != nil {
 		s.mu.Unlock()
 		return
 	}

@@ -95,7 +95,7 @@ func (d *openDisk) dropUnlessWhole(ctx context.Context, b blockstore.Extent) fun
 // putFresh puts extents that no disk has. They stay together if one disk has room for all.
 func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put putFunc) error {
 	if len(extents) == 0 {
-		return fault.Because("disks put", fault.Canceled, ctx.Err())
+		return fault.WrapKind("disks put", fault.Canceled, ctx.Err())
 	}
 
 	var patient, skipped bool
@@ -161,7 +161,7 @@ func (s *Store) putOn(ctx context.Context, d *openDisk, put putFunc, patient boo
 		case <-d.lost:
 			return errLost
 		case <-ctx.Done():
-			return fault.Because("disks put", fault.Canceled, ctx.Err())
+			return fault.WrapKind("disks put", fault.Canceled, ctx.Err())
 		case <-time.After(lookEvery / 4):
 			if !patient && d.stalled() {
 				return errStalled
@@ -185,7 +185,7 @@ func (s *Store) holders(ctx context.Context, id blockstore.ID) (all []*openDisk,
 // write calls fn, which changes d. It returns errLost if d is lost before or meanwhile, whatever fn has returned.
 func (s *Store) write(d *openDisk, fn func() error) error {
 	s.mu.Lock()
-	if d.sealed || clock.Closed(d.lost) {
+	if d.sealed || clock.IsClosed(d.lost) {
 		s.mu.Unlock()
 		return errLost
 	}
@@ -203,7 +203,7 @@ func (s *Store) write(d *openDisk, fn func() error) error {
 		d.promised.Store(max(d.promised.Load(), mark))
 	}
 	d.writers--
-	if clock.Closed(d.lost) {
+	if clock.IsClosed(d.lost) {
 		return errLost
 	}
 	return err
@@ -345,7 +345,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 			s.log.Warn("cannot note deleted blocks for a disk that is away; the sweep will find them", "err", err)
 		}
 	}
-	return fault.Because("disks delete", fault.Canceled, ctx.Err())
+	return fault.WrapKind("disks delete", fault.Canceled, ctx.Err())
 }
 
 // has returns the spans of which the disk has live blocks. It reads only the index.
@@ -372,7 +372,7 @@ func (s *Store) unlessLost(ctx context.Context, d *openDisk, fn func() error) (w
 		defer s.follow(ctx, d)()
 		select {
 		case <-ctx.Done():
-			return fault.Because("disks", fault.Canceled, ctx.Err())
+			return fault.WrapKind("disks", fault.Canceled, ctx.Err())
 		case err := <-done:
 			if !errors.Is(err, errLost) {
 				return err
@@ -412,7 +412,7 @@ func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, cont
 		}
 	}
 	if err := ctx.Err(); err != nil {
-		return fault.Because("disks sync", fault.Canceled, err)
+		return fault.WrapKind("disks sync", fault.Canceled, err)
 	}
 	return s.Failed()
 }

@@ -37,7 +37,7 @@ func For(data, parity int) (*Code, error) {
 	}
 	enc, err := reedsolomon.New(data, parity)
 	if err != nil {
-		return nil, fault.Because("erasure code", fault.Invalid, err)
+		return nil, fault.WrapKind("erasure code", fault.Invalid, err)
 	}
 	c, _ := codes.LoadOrStore(shape{data, parity}, &Code{data: data, parity: parity, enc: enc})
 	return c.(*Code), nil
@@ -45,7 +45,7 @@ func For(data, parity int) (*Code, error) {
 
 // Encode fills the parity shards, which come after the data shards. All have one length.
 func (c *Code) Encode(shards [][]byte) error {
-	return fault.Because("erasure encode", fault.Invalid, c.enc.Encode(shards))
+	return fault.WrapKind("erasure encode", fault.Invalid, c.enc.Encode(shards))
 }
 
 // Rebuild computes shard want from the others and leaves other absent shards absent. Absent shards are nil; at least
@@ -60,7 +60,7 @@ func (c *Code) Rebuild(shards [][]byte, want int) ([]byte, error) {
 	copy(work, shards)
 	work[want] = nil
 	if err := c.enc.ReconstructSome(work, required); err != nil {
-		return nil, fault.Because("erasure rebuild", fault.Invalid, err)
+		return nil, fault.WrapKind("erasure rebuild", fault.Invalid, err)
 	}
 	return work[want], nil
 }

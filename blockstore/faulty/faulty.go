@@ -98,7 +98,7 @@ func (s *Store) call(ctx context.Context, m Method, do func() error) (Rule, erro
 		select {
 		case <-r.Delay:
 		case <-ctx.Done():
-			return r, fault.Because("faulty "+m.String(), fault.Timeout, ctx.Err())
+			return r, fault.WrapKind("faulty "+m.String(), fault.Timeout, ctx.Err())
 		}
 	}
 

@@ -73,7 +73,7 @@ func New() *Store { return &Store{} }
 
 func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 	if err := ctx.Err(); err != nil {
-		return fault.Because("mem put", fault.Canceled, err)
+		return fault.WrapKind("mem put", fault.Canceled, err)
 	}
 	for _, b := range extents {
 		if err := b.Check(); err != nil {
@@ -120,7 +120,7 @@ func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums
 
 func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte) ([]blockstore.Sum, error) {
 	if err := ctx.Err(); err != nil {
-		return nil, fault.Because("mem get", fault.Canceled, err)
+		return nil, fault.WrapKind("mem get", fault.Canceled, err)
 	}
 	if err := span.Check(p); err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte) ([]bloc
 
 func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	if err := ctx.Err(); err != nil {
-		return fault.Because("mem delete", fault.Canceled, err)
+		return fault.WrapKind("mem delete", fault.Canceled, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,7 +167,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 
 func (s *Store) Sync(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
-		return fault.Because("mem sync", fault.Canceled, err)
+		return fault.WrapKind("mem sync", fault.Canceled, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -237,7 +237,7 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blocks
 	slices.SortFunc(items, func(a, b listedExtent) int { return bytes.Compare(a.id[:], b.id[:]) })
 	for _, i := range items {
 		if err := ctx.Err(); err != nil {
-			return fault.Because("mem list", fault.Canceled, err)
+			return fault.WrapKind("mem list", fault.Canceled, err)
 		}
 		if !fn(i.id, i.blocks) {
 			break

@@ -13,7 +13,7 @@ import (
 // Examine implements blockstore.Mender.
 func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.ExtentHealth, err error) {
 	if err := ctx.Err(); err != nil {
-		return c, fault.Because("mem examine", fault.Canceled, err)
+		return c, fault.WrapKind("mem examine", fault.Canceled, err)
 	}
 	s.mu.RLock()
 	e, known := s.extents[id]
@@ -40,7 +40,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Ext
 // Live returns the blocks of an extent that a Get should find.
 func (s *Store) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
 	if err := ctx.Err(); err != nil {
-		return nil, fault.Because("mem live", fault.Canceled, err)
+		return nil, fault.WrapKind("mem live", fault.Canceled, err)
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -50,7 +50,7 @@ func (s *Store) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error
 // Mend implements blockstore.Mender.
 func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	if err := ctx.Err(); err != nil {
-		return fault.Because("mem mend", fault.Canceled, err)
+		return fault.WrapKind("mem mend", fault.Canceled, err)
 	}
 	if err := p.Check(); err != nil {
 		return err

@@ -35,7 +35,7 @@ func TestSharedDiskCountsOnce(t *testing.T) {
 			peers = append(peers, p)
 		}
 		if got := SpaceOf(view(peers...), Layout{}).Free; got > c.want*gib || got < (c.want-1)*gib {
-			t.Errorf("%s: %s are free, want %d GiB", c.name, cluster.Bytes(got), c.want)
+			t.Errorf("%s: %s are free, want %d GiB", c.name, cluster.FormatBytes(got), c.want)
 		}
 	}
 }

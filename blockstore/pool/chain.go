@@ -212,7 +212,9 @@ func (h *chainHop) settle(arrived bool) {
 }
 
 // depends reports whether the holder lacks bytes that another one must forward.
-func (h *chainHop) depends() bool { return h.before != nil && !(clock.Closed(h.settled) && h.arrived) }
+func (h *chainHop) depends() bool {
+	return h.before != nil && !(clock.IsClosed(h.settled) && h.arrived)
+}
 
 // overdue waits until the holder before has failed, or this one is too late. It returns false if neither happens.
 func (h *chainHop) overdue(ctx context.Context) bool {

@@ -120,7 +120,7 @@ func hangs(op string) func(context.Context, string) error {
 	return func(ctx context.Context, o string) error {
 		if o == op {
 			<-ctx.Done()
-			return fault.Because(op, fault.Timeout, ctx.Err())
+			return fault.WrapKind(op, fault.Timeout, ctx.Err())
 		}
 		return nil
 	}

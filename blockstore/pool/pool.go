@@ -73,7 +73,7 @@ type Options struct {
 	Answers func(cluster.PeerID) bool
 
 	// Delay returns how long a peer, which may be this one, often takes to answer a ping. The time limits below are
-	// stretched by it (latency.Stretch). nil: no peer is slow.
+	// stretched by it (latency.ScaleTimeout). nil: no peer is slow.
 	Delay func(cluster.PeerID) time.Duration
 
 	// Named is called before the pool deletes strays: replicas that a failed put may have left on a peer. It reports
@@ -235,7 +235,7 @@ func target(w placement.Layout, v *cluster.View) int {
 func (p *Pool) reserveBytes(ctx context.Context, n int) (release func(), err error) {
 	weight := min(int64(n), p.o.Bytes)
 	if err := p.bytes.Acquire(ctx, weight); err != nil {
-		return nil, fault.Because("pool", fault.EndOf(ctx), err)
+		return nil, fault.WrapKind("pool", fault.KindOfContext(ctx), err)
 	}
 	return func() { p.bytes.Release(weight) }, nil
 }

@@ -191,12 +191,12 @@ func readError(ctx context.Context, causes []error) error {
 		}
 	}
 	if ctx.Err() != nil {
-		kind = fault.EndOf(ctx)
+		kind = fault.KindOfContext(ctx)
 	}
 	if len(causes) == 0 {
 		return fault.New("pool read", kind, "no replica is listed")
 	}
-	return fault.Because("pool read", kind, errors.Join(causes...))
+	return fault.WrapKind("pool read", kind, errors.Join(causes...))
 }
 
 // order sorts peers into the order in which to ask them. This peer comes first. Live peers come before suspect peers,

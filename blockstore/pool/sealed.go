@@ -153,7 +153,7 @@ func (d *replicaDecrypter) open(sealed []byte) bool {
 	return d.done
 }
 
-func changed(err error) error { return fault.Because("pool read", fault.Damaged, err) }
+func changed(err error) error { return fault.WrapKind("pool read", fault.Damaged, err) }
 
 // ReadStored is Read, but returns the blocks as the stores have them. Of a sealed extent these are whole runs,
 // encrypted and with their tags; it needs no key.

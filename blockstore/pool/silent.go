@@ -42,7 +42,7 @@ func (p *Pool) unlessSilent(ctx context.Context, peer cluster.PeerID) (context.C
 // silence returns err, or a fault.Timeout that says so if the request was given up because its peer is silent.
 func silence(ctx context.Context, err error) error {
 	if err != nil && context.Cause(ctx) == errSilent {
-		return fault.Because("given up", fault.Timeout, errSilent)
+		return fault.WrapKind("given up", fault.Timeout, errSilent)
 	}
 	return err
 }

@@ -23,12 +23,12 @@ func (p *Pool) slow(peer cluster.PeerID) bool {
 
 // stretch stretches a time limit for a request to peer.
 func (p *Pool) stretch(limit time.Duration, peer cluster.PeerID) time.Duration {
-	return latency.Stretch(limit, p.o.Delay(peer))
+	return latency.ScaleTimeout(limit, p.o.Delay(peer))
 }
 
 // whileMoving returns a context for a request to peer, which ends when the request has stood still for the patience.
 func (p *Pool) whileMoving(ctx context.Context, peer cluster.PeerID, patience time.Duration) (context.Context, func()) {
-	return progress.WithPatience(ctx, p.stretch(patience, peer))
+	return progress.WithIdleTimeout(ctx, p.stretch(patience, peer))
 }
 
 // whileAnswering returns a context for a get, and a function that releases it. The context ends after

@@ -27,7 +27,7 @@ func (n *near) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.Messa
 	if err != nil {
 		return err
 	}
-	return wire.Body{Fields: m.Append(nil)}.Into(reply)
+	return wire.Body{Fields: m.Append(nil)}.DecodeInto(reply)
 }
 
 // StartedSince detects a store that was restarted between a put and a sync, though the sync succeeds.

@@ -125,12 +125,12 @@ func (p *Pool) putShards(
 		picked, _, err := p.Policy(w, have).Pick(v, missing, s.Blocks, tried)
 		if err != nil || len(picked) < missing {
 			if last != nil && !errors.Is(last, fault.NoSpace) { // there were enough peers, but some are busy or silent
-				return giveUp(fault.Because("pool stripe", fault.Unreachable, last))
+				return giveUp(fault.WrapKind("pool stripe", fault.Unreachable, last))
 			}
 			few := fault.New("place", fault.NoSpace,
 				"%d+%d shards need as many peers; %d more can take one, %d are missing",
 				w.Data, w.Parity, len(picked), missing)
-			return giveUp(fault.Because("pool stripe", fault.NoSpace, errors.Join(few, last)))
+			return giveUp(fault.WrapKind("pool stripe", fault.NoSpace, errors.Join(few, last)))
 		}
 
 		tried = append(tried, picked...)
@@ -159,12 +159,12 @@ func (p *Pool) putShards(
 
 		last = errors.Join(errs...)
 		if ctx.Err() != nil {
-			return giveUp(fault.Because("pool stripe", fault.EndOf(ctx), last))
+			return giveUp(fault.WrapKind("pool stripe", fault.KindOfContext(ctx), last))
 		}
 	}
 
 	if slices.ContainsFunc(at, cluster.PeerID.IsZero) {
-		return giveUp(fault.Because("pool stripe", fault.Unreachable, last))
+		return giveUp(fault.WrapKind("pool stripe", fault.Unreachable, last))
 	}
 	return at, nil
 }
@@ -244,9 +244,9 @@ func lostShard(ctx context.Context, causes ...error) error {
 		}
 	}
 	if ctx.Err() != nil {
-		kind = fault.EndOf(ctx)
+		kind = fault.KindOfContext(ctx)
 	}
-	return fault.Because("pool read", kind, errors.Join(causes...))
+	return fault.WrapKind("pool read", kind, errors.Join(causes...))
 }
 
 // probablyDown reports whether a peer probably does not answer.
@@ -335,7 +335,7 @@ func (p *Pool) rebuild(ctx context.Context, s blockstore.Span, l placement.Locat
 
 	weight := min(int64(k)*s.Bytes(), p.o.Bytes)
 	if err := p.rebuilding.Acquire(ctx, weight); err != nil {
-		return fault.Because("pool rebuild", fault.EndOf(ctx), err)
+		return fault.WrapKind("pool rebuild", fault.KindOfContext(ctx), err)
 	}
 	defer p.rebuilding.Release(weight)
 	shards, err := p.gather(ctx, s, l, p.order(others), k, len(dst))

@@ -27,7 +27,7 @@ func (p *Pool) Sync(ctx context.Context, peers []cluster.PeerID) error {
 	if len(failed) == 0 {
 		return nil
 	}
-	return fault.Because("pool sync", fault.KindOf(failed[0]), errors.Join(failed...))
+	return fault.WrapKind("pool sync", fault.KindOf(failed[0]), errors.Join(failed...))
 }
 
 // SyncEach is Sync with one result for each peer, in the same order, for callers that can do without some of them.
@@ -107,7 +107,7 @@ func (p *Pool) syncLocations(
 			if kind == fault.ReadOnly { // one store has stopped, but the drive still takes writes
 				kind = fault.Unreachable
 			}
-			return failed, fault.Because("pool sync", kind, errors.Join(causes...))
+			return failed, fault.WrapKind("pool sync", kind, errors.Join(causes...))
 		}
 	}
 	return failed, nil
@@ -212,7 +212,7 @@ func (g *syncGroup) do(ctx context.Context, run func() error) error {
 	case <-t.done:
 		return t.err
 	case <-ctx.Done():
-		return fault.Because("wait for sync", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("wait for sync", fault.KindOfContext(ctx), ctx.Err())
 	case <-t.token:
 	}
 

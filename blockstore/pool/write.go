@@ -216,7 +216,7 @@ func (p *Pool) newID() (blockstore.ID, error) {
 	var id blockstore.ID
 	binary.BigEndian.PutUint64(id[:8], uint64(p.o.Now().UnixMilli())<<16)
 	if _, err := io.ReadFull(p.o.Random, id[6:]); err != nil {
-		return id, fault.Because("pool id", fault.Other, err)
+		return id, fault.WrapKind("pool id", fault.Other, err)
 	}
 	return id, nil
 }
@@ -267,7 +267,7 @@ func (p *Pool) place(
 		}
 	}
 	if slices.ContainsFunc(causes, func(err error) bool { return errors.Is(err, fault.Exist) }) {
-		return want, fault.Because("pool write", fault.Exist, errors.Join(causes...)) // an id was not unique
+		return want, fault.WrapKind("pool write", fault.Exist, errors.Join(causes...)) // an id was not unique
 	}
 	if !slices.ContainsFunc(drafts, func(d *pendingExtent) bool { return len(d.have) == 0 }) {
 		return want, nil
@@ -275,11 +275,11 @@ func (p *Pool) place(
 
 	kind := fault.Unreachable
 	if ctx.Err() != nil {
-		kind = fault.EndOf(ctx)
+		kind = fault.KindOfContext(ctx)
 	} else if onlyNoSpace(causes) {
 		kind = fault.NoSpace
 	}
-	return want, fault.Because("pool write", kind, errors.Join(causes...))
+	return want, fault.WrapKind("pool write", kind, errors.Join(causes...))
 }
 
 // pick chooses this round's peers for every draft that lacks replicas. It adds each draft's size to the load of the
@@ -493,9 +493,9 @@ func classifyError(caller, ours context.Context, err error) error {
 	case err == nil, err == errUnchained:
 		return err
 	case caller.Err() != nil:
-		return fault.Because("the caller stopped waiting", fault.Canceled, err)
+		return fault.WrapKind("the caller stopped waiting", fault.Canceled, err)
 	case ours.Err() != nil:
-		return fault.Because("the peer did not answer in time", fault.Timeout, err)
+		return fault.WrapKind("the peer did not answer in time", fault.Timeout, err)
 	}
 	return err
 }

@@ -218,7 +218,7 @@ func TestStraggler(t *testing.T) {
 						r.stores[1].extents[id] = data
 					}
 				})
-				return fault.Because("put", fault.Timeout, ctx.Err())
+				return fault.WrapKind("put", fault.Timeout, ctx.Err())
 			}
 			return nil
 		})

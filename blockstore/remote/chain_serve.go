@@ -65,20 +65,20 @@ func (s *chainServer) handle(
 	case kindPart:
 		defer body.Reuse()
 		var m partRequest
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return nil, err
 		}
 		m.ticket = m.ticket.from(from)
 		return &emptyReply{}, s.keep(&m)
 	case kindForward:
 		var m forwardRequest
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return nil, err
 		}
 		return &emptyReply{}, s.forward(ctx, &m)
 	case kindPutParts:
 		var m putPartsRequest
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return nil, err
 		}
 		return s.put(ctx, from, &m)
@@ -163,7 +163,7 @@ func (s *chainServer) await(ctx context.Context, a *incomingTransfer, n int) (in
 		case dropped:
 			return 0, fault.New("await part", fault.Timeout, "only %d of %d came", n, a.parts())
 		case !clock.Await(ctx, changed):
-			return 0, fault.Because("await part", fault.EndOf(ctx), ctx.Err())
+			return 0, fault.WrapKind("await part", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}
 }

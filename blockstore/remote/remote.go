@@ -57,7 +57,7 @@ func (s *Store) Peer() cluster.PeerID { return s.to }
 // call sends one request. It returns fault.Canceled if the context has ended already.
 func (s *Store) call(ctx context.Context, op string, req, reply message) error {
 	if err := ctx.Err(); err != nil {
-		return fault.Because(op, fault.Canceled, err)
+		return fault.WrapKind(op, fault.Canceled, err)
 	}
 	return fault.Wrap(op, s.caller.Call(ctx, s.to, req, reply))
 }
@@ -172,7 +172,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 		spans = spans[n:]
 	}
 	if err := ctx.Err(); err != nil {
-		return fault.Because("remote delete", fault.Canceled, err)
+		return fault.WrapKind("remote delete", fault.Canceled, err)
 	}
 	return nil
 }

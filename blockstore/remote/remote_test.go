@@ -44,7 +44,7 @@ func (l *loop) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Mess
 	if m.Kind() != reply.Kind() {
 		return fault.New("call", fault.Invalid, "kind %v", m.Kind())
 	}
-	return body.Into(reply)
+	return body.DecodeInto(reply)
 }
 
 func travel(m wire.Message) (wire.Body, error) {
@@ -247,7 +247,7 @@ func FuzzHandler(f *testing.F) {
 		for _, m := range []wire.Message{&putRequest{}, &putRequest{hard: true}, &getRequest{}, &deleteRequest{},
 			&syncRequest{}, &listRequest{}, &listReply{},
 			&blocksReply{most: 100}, &emptyReply{}} {
-			if m.Kind() != k || body.Into(m) != nil {
+			if m.Kind() != k || body.DecodeInto(m) != nil {
 				continue
 			}
 			again, err := travel(m)
@@ -262,7 +262,7 @@ func FuzzHandler(f *testing.F) {
 			case *putRequest:
 				x.hard = m.(*putRequest).hard
 			}
-			if err := again.Into(other); err != nil || !reflect.DeepEqual(m, other) {
+			if err := again.DecodeInto(other); err != nil || !reflect.DeepEqual(m, other) {
 				t.Fatalf("%#v decodes as %#v, %v", m, other, err)
 			}
 		}

@@ -39,7 +39,7 @@ func Handler(s blockstore.Store) peer.Handler {
 		case kindPut, kindHard:
 			m := putRequest{hard: kind == kindHard}
 			defer body.Reuse() // no store keeps the memory of a put
-			if err := body.Into(&m); err != nil {
+			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
 
@@ -50,19 +50,19 @@ func Handler(s blockstore.Store) peer.Handler {
 			return before, s.Put(ctx, m.extents...)
 		case kindGet:
 			var m getRequest
-			if err := body.Into(&m); err != nil {
+			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
 			return read(ctx, s, m)
 		case kindDelete:
 			var m deleteRequest
-			if err := body.Into(&m); err != nil {
+			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
 			return &emptyReply{}, s.Delete(ctx, m.spans...)
 		case kindSync:
 			var m syncRequest
-			if err := body.Into(&m); err != nil {
+			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
 			err := s.Sync(ctx)
@@ -72,7 +72,7 @@ func Handler(s blockstore.Store) peer.Handler {
 			return &emptyReply{}, nil
 		case kindList:
 			var m listRequest
-			if err := body.Into(&m); err != nil {
+			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
 			return listPage(ctx, s, m)

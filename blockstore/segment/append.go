@@ -36,7 +36,7 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 // take is Put; hard means that a sync follows.
 func (s *Store) take(ctx context.Context, extents []blockstore.Extent, hard bool) error {
 	if err := ctx.Err(); err != nil {
-		return fault.Because("segment put", fault.Canceled, err)
+		return fault.WrapKind("segment put", fault.Canceled, err)
 	}
 	for i := range extents {
 		if err := extents[i].Check(); err != nil {
@@ -141,7 +141,7 @@ func (s *Store) knows(b blockstore.Extent) (bool, error) {
 // Delete implements blockstore.Store. It appends one tombstone for each extent.
 func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	if err := ctx.Err(); err != nil {
-		return fault.Because("segment delete", fault.Canceled, err)
+		return fault.WrapKind("segment delete", fault.Canceled, err)
 	}
 	if err := s.delete(ctx, spans); err != nil {
 		return err
@@ -209,7 +209,7 @@ func (s *Store) append(ctx context.Context, op string, records []pendingRecord) 
 			return err
 		}
 		if records = records[n:]; len(records) > 0 && ctx.Err() != nil {
-			return fault.Because(op, fault.Canceled, ctx.Err())
+			return fault.WrapKind(op, fault.Canceled, ctx.Err())
 		}
 	}
 	return nil

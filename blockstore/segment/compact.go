@@ -101,7 +101,7 @@ func (s *Store) pacer() func(ctx context.Context, n int64) error {
 		owed += n
 		if owed < paceBytes || s.starved.Load() {
 			owed %= paceBytes
-			return fault.Because("segment compact", fault.Canceled, ctx.Err())
+			return fault.WrapKind("segment compact", fault.Canceled, ctx.Err())
 		}
 		wait := time.Duration(float64(owed) / float64(s.o.CompactBytes) * float64(time.Second))
 		wait = max(0, wait-time.Since(began))
@@ -109,7 +109,7 @@ func (s *Store) pacer() func(ctx context.Context, n int64) error {
 		began = time.Now().Add(wait)
 		select {
 		case <-ctx.Done():
-			return fault.Because("segment compact", fault.Canceled, ctx.Err())
+			return fault.WrapKind("segment compact", fault.Canceled, ctx.Err())
 		case <-s.o.After(wait):
 			return nil
 		}
@@ -119,7 +119,7 @@ func (s *Store) pacer() func(ctx context.Context, n int64) error {
 // Compact compacts the segment that is most worth it, at full speed. It reports whether there was one.
 func (s *Store) Compact(ctx context.Context) (bool, error) {
 	return s.compact(ctx, func(ctx context.Context, _ int64) error {
-		return fault.Because("segment compact", fault.Canceled, ctx.Err())
+		return fault.WrapKind("segment compact", fault.Canceled, ctx.Err())
 	})
 }
 

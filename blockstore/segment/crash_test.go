@@ -352,7 +352,7 @@ func TestFaults(t *testing.T) {
 
 // TestFaultsOfTheIndex does the same with the calls of the index's store.
 func TestFaultsOfTheIndex(t *testing.T) {
-	for _, err := range []error{syscall.EIO, fault.Because("kv commit", fault.NoSpace, syscall.ENOSPC)} {
+	for _, err := range []error{syscall.EIO, fault.WrapKind("kv commit", fault.NoSpace, syscall.ENOSPC)} {
 		for failAt := 1; ; failAt += testenv.ByTier(3, 1, 1) {
 			index := mem.New()
 			full := errors.Is(err, fault.NoSpace)

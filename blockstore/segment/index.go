@@ -102,7 +102,7 @@ func decodeEntry(b []byte) (*indexEntry, error) {
 		err = r.Done()
 	}
 	if err != nil {
-		return nil, fault.Because("segment index", fault.Corrupt, err)
+		return nil, fault.WrapKind("segment index", fault.Corrupt, err)
 	}
 
 	sound := e.blocks > 0 && e.blocks <= blockstore.MaxBlocks && e.offset >= 0 && e.offset%alignment == 0
@@ -235,7 +235,7 @@ func (s *Store) readPosition() (p streamPosition, victim uint64, err error) {
 	d := wire.NewReader(b)
 	p = streamPosition{d.Uint(), int64(d.Uint()), d.Uint()}
 	if err := d.Done(); err != nil {
-		return p, 0, fault.Because("segment index", fault.Corrupt, err)
+		return p, 0, fault.WrapKind("segment index", fault.Corrupt, err)
 	}
 
 	b, _, err = r.Get(victimKey)
@@ -244,7 +244,7 @@ func (s *Store) readPosition() (p streamPosition, victim uint64, err error) {
 	}
 	d = wire.NewReader(b)
 	victim = d.Uint()
-	return p, victim, fault.Because("segment index", fault.Corrupt, d.Done())
+	return p, victim, fault.WrapKind("segment index", fault.Corrupt, d.Done())
 }
 
 // each calls fn for every entry after the given id, in order. Entries in memory replace those in the index.
@@ -312,7 +312,7 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blocks
 		return fn(id, uint32(e.liveBytes()/blockstore.Size))
 	})
 	if canceled != nil {
-		return fault.Because("segment list", fault.Canceled, canceled)
+		return fault.WrapKind("segment list", fault.Canceled, canceled)
 	}
 	return err
 }

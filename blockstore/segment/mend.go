@@ -20,7 +20,7 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 
 	for range mendTries {
 		if err := ctx.Err(); err != nil {
-			return fault.Because(op, fault.Canceled, err)
+			return fault.WrapKind(op, fault.Canceled, err)
 		}
 
 		var rec *pendingRecord

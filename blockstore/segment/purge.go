@@ -66,7 +66,7 @@ func (s *Store) endActive() error {
 func (s *Store) remains(ctx context.Context, seg *segmentFile) (plain, dead bool, err error) {
 	_, _, err = s.scan(seg, 0, scanOptions{past: true}, func(r *scannedRecord) error {
 		if r.kind == kindTombstone || r.key != 0 {
-			return fault.Because("segment purge", fault.Canceled, ctx.Err())
+			return fault.WrapKind("segment purge", fault.Canceled, ctx.Err())
 		}
 		plain = true
 		e, err := s.lookup(r.extent)

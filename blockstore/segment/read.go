@@ -102,7 +102,7 @@ func (s *Store) withRecord(
 	var last *indexEntry
 	for {
 		if err := ctx.Err(); err != nil {
-			return fault.Because(op, fault.Canceled, err)
+			return fault.WrapKind(op, fault.Canceled, err)
 		}
 
 		e, err := s.lookup(id)
@@ -170,7 +170,7 @@ func (s *Store) read(
 // readAt fills b. Unreadable bytes count as rotten, because in both cases another replica is needed.
 func readAt(seg *segmentFile, b []byte, off int64) error {
 	if n, err := seg.file.ReadAt(b, off); n < len(b) {
-		return fault.Because("segment read", fault.Corrupt, err)
+		return fault.WrapKind("segment read", fault.Corrupt, err)
 	}
 	return nil
 }

@@ -123,7 +123,7 @@ func (s *Store) resumeReplay(from streamPosition) (streamPosition, error) {
 	reached := streamPosition{d.Uint(), int64(d.Uint()), d.Uint()}
 	unread := d.Uint32()
 	if err := d.Done(); err != nil {
-		return from, fault.Because("segment index", fault.Corrupt, err)
+		return from, fault.WrapKind("segment index", fault.Corrupt, err)
 	}
 	s.noted = true
 	s.unread = int(unread)

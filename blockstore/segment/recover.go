@@ -323,7 +323,7 @@ func (s *Store) scan(
 			return nil
 		}
 		if how.past {
-			err = fault.Because("segment scan", fault.Corrupt, err)
+			err = fault.WrapKind("segment scan", fault.Corrupt, err)
 		}
 		return disk.Error("segment scan", err)
 	}

@@ -202,7 +202,7 @@ func (s *SalvageStore) Get(_ context.Context, span blockstore.Span, p []byte) er
 	})
 
 	if err = errors.Join(err, bad); err != nil {
-		return fault.Because(op, fault.Other, err)
+		return fault.WrapKind(op, fault.Other, err)
 	}
 	if len(lacking) > 0 {
 		return fault.New(op, kind, "%v", span)

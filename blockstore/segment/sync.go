@@ -36,7 +36,7 @@ func (s *Store) sync(ctx context.Context, index bool) error {
 // syncThrough returns when the records up to the sequence number target are durable.
 func (s *Store) syncThrough(ctx context.Context, target uint64, index bool) error {
 	if err := ctx.Err(); err != nil {
-		return fault.Because("segment sync", fault.Canceled, err)
+		return fault.WrapKind("segment sync", fault.Canceled, err)
 	}
 
 	s.mu.Lock()
@@ -65,7 +65,7 @@ func (s *Store) syncThrough(ctx context.Context, target uint64, index bool) erro
 		}
 		s.mu.Lock()
 		if ctx.Err() != nil {
-			return fault.Because("segment sync", fault.Canceled, ctx.Err())
+			return fault.WrapKind("segment sync", fault.Canceled, ctx.Err())
 		}
 	}
 	return s.failed

@@ -90,7 +90,7 @@ func (t *Tracker) Look(now time.Time, members []WatchedPeer, g GraceTimes) (fact
 				facts = append(facts, Left(p.ID, since, false))
 			}
 		case p.State != cluster.Alive && p.State != cluster.Maintenance: // its replicas already do not count
-		case clock.Ahead(time.Unix(0, p.Known.Since), now):
+		case clock.IsFarAhead(time.Unix(0, p.Known.Since), now):
 			facts = append(facts, Left(p.ID, since, p.Known.Planned))
 		case missed >= min(steady, g.Vanished) && !now.Before(g.Due(p.Known)):
 			facts = append(facts, state.SetMember{ID: p.ID, Mask: state.SetState, State: cluster.Dead})

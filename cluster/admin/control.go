@@ -72,7 +72,7 @@ func (c *controlServer) mux(offered func(verbRoute) bool) http.Handler {
 		}
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		localrpc.Refuse(w, fault.New("control", fault.Unsupported, "this dfsd does not know %s %s", r.Method,
+		localrpc.WriteError(w, fault.New("control", fault.Unsupported, "this dfsd does not know %s %s", r.Method,
 			r.URL.Path))
 	})
 	serveProfiles(mux)
@@ -80,7 +80,7 @@ func (c *controlServer) mux(offered func(verbRoute) bool) http.Handler {
 }
 
 func readQuestion(w http.ResponseWriter, r *http.Request) (q requestBody, err error) {
-	more, err := localrpc.Read(w, r, "control", askMax, &q)
+	more, err := localrpc.ReadRequest(w, r, "control", askMax, &q)
 	if more {
 		err = fault.New("control", fault.Invalid, "one question a request")
 	}

@@ -24,11 +24,11 @@ func (c *Client) Serving(ctx context.Context) (SelfStatus, error) {
 
 func (c *controlServer) serving(w http.ResponseWriter, r *http.Request) {
 	if mount, ready := c.node.ReadyAt(); ready {
-		localrpc.Answer(w, SelfStatus{Ready: true, Mount: mount}, nil)
+		localrpc.WriteReply(w, SelfStatus{Ready: true, Mount: mount}, nil)
 		return
 	}
 	st, err := c.status(r.Context())
-	localrpc.Answer(w, st.Self, err)
+	localrpc.WriteReply(w, st.Self, err)
 }
 
 var statusVerb = describe(verbSpec[Status]{

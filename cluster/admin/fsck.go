@@ -47,7 +47,7 @@ type fsckLine struct {
 func (c *controlServer) fsckParts(w http.ResponseWriter, r *http.Request) {
 	q, err := readQuestion(w, r)
 	if err != nil {
-		localrpc.Refuse(w, err)
+		localrpc.WriteError(w, err)
 		return
 	}
 
@@ -69,7 +69,7 @@ func (c *controlServer) fsckParts(w http.ResponseWriter, r *http.Request) {
 	case begun:
 		lines.Encode(fsckLine{Kind: fault.KindOf(err), Error: err.Error()})
 	default:
-		localrpc.Refuse(w, err)
+		localrpc.WriteError(w, err)
 	}
 }
 
@@ -85,7 +85,7 @@ func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send fu
 	defer resp.Body.Close()
 
 	if resp.StatusCode != http.StatusOK {
-		if err := localrpc.RefusalOf("fsck", resp); fault.KindOf(err) != fault.Unsupported {
+		if err := localrpc.ReadError("fsck", resp); fault.KindOf(err) != fault.Unsupported {
 			return err
 		}
 		all, err := c.Fsck(ctx, path, quick)
@@ -99,7 +99,7 @@ func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send fu
 		var l fsckLine
 		switch err := lines.Decode(&l); {
 		case err != nil:
-			return c.rpc.Broken(ctx, "fsck", err)
+			return c.rpc.ExchangeError(ctx, "fsck", err)
 		case l.Error != "":
 			return fault.New("fsck", l.Kind, "%s", l.Error)
 		case l.Part == nil:

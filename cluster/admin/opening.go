@@ -30,7 +30,7 @@ func (s *Server) onceOpen(newHandler func() http.Handler) http.Handler {
 		default:
 		}
 		if onControlSocket(r) && r.URL.Path == routePrefix+servingVerb.name {
-			localrpc.Answer(w, SelfStatus{Reason: *s.opening.Load()}, nil)
+			localrpc.WriteReply(w, SelfStatus{Reason: *s.opening.Load()}, nil)
 			return
 		}
 		// The context shows that a client has left only once the body is read. The handler refuses a broken body.

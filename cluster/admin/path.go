@@ -32,7 +32,7 @@ func (p *Path) UnmarshalJSON(b []byte) error {
 	}
 	var raw pathBytes
 	if err := json.Unmarshal(b, &raw); err != nil {
-		return fault.Because("path", fault.Invalid, err)
+		return fault.WrapKind("path", fault.Invalid, err)
 	}
 	*p = Path(raw.Bytes)
 	return nil

@@ -27,11 +27,11 @@ func (c *Client) Goroutines(ctx context.Context) ([]byte, error) {
 func Fetch(ctx context.Context, address string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
-		return nil, fault.Because("fetch", fault.Invalid, err)
+		return nil, fault.WrapKind("fetch", fault.Invalid, err)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return nil, fault.Because("fetch", fault.Unreachable, err)
+		return nil, fault.WrapKind("fetch", fault.Unreachable, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {

@@ -62,7 +62,7 @@ func sweepSockets(dir string) {
 func ListenPublic(path string) (net.Listener, error) {
 	dir, name := filepath.Split(path)
 	if err := disk.MkdirAllPublic(dir); err != nil {
-		return nil, fault.Because("public socket", fault.Permission, err)
+		return nil, fault.WrapKind("public socket", fault.Permission, err)
 	}
 	sweepSockets(dir)
 	l, err := localrpc.Listen(dir, name)
@@ -71,7 +71,7 @@ func ListenPublic(path string) (net.Listener, error) {
 	}
 	if err := os.Chmod(path, 0o666); err != nil {
 		l.Close()
-		return nil, fault.Because("public socket", fault.Permission, err)
+		return nil, fault.WrapKind("public socket", fault.Permission, err)
 	}
 	return l, nil
 }
@@ -93,7 +93,7 @@ func (c *controlServer) publicHandler() http.Handler {
 		user, ok := r.Context().Value(userKey{}).(int)
 		if !ok || (user != 0 && user != os.Geteuid()) {
 			if err := permit(w, r, c.node, user); err != nil {
-				localrpc.Refuse(w, err)
+				localrpc.WriteError(w, err)
 				return
 			}
 		}
@@ -115,7 +115,7 @@ func permit(w http.ResponseWriter, r *http.Request, node Node, user int) error {
 
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, askMax))
 	if err != nil {
-		return fault.Because("control", fault.Invalid, err)
+		return fault.WrapKind("control", fault.Invalid, err)
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	q, err := readQuestion(w, r)

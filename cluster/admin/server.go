@@ -136,7 +136,7 @@ func (s *Server) serve() {
 	}
 
 	for _, srv := range servers {
-		localrpc.Bound(srv)
+		localrpc.LimitServer(srv)
 	}
 	go func() { s.ended <- localrpc.Serve(ctx, servers, listeners) }()
 }

@@ -98,7 +98,7 @@ func describe[D any](s verbSpec[D]) *verbSpec[D] {
 func (s *verbSpec[D]) serveQuestion(c *controlServer, w http.ResponseWriter, r *http.Request) {
 	q, err := readQuestion(w, r)
 	if err != nil {
-		localrpc.Refuse(w, err)
+		localrpc.WriteError(w, err)
 		return
 	}
 	if s.passive == nil || !s.passive(q) {
@@ -106,7 +106,7 @@ func (s *verbSpec[D]) serveQuestion(c *controlServer, w http.ResponseWriter, r *
 	}
 	doc, err := s.carry(c, r, q)
 	complete(&doc)
-	localrpc.Answer(w, doc, err)
+	localrpc.WriteReply(w, doc, err)
 }
 
 // carry answers a question. An administrative act needs the right role, and is remembered.
@@ -155,7 +155,7 @@ func (s *verbSpec[D]) ask(ctx context.Context, c *Client, q requestBody) (doc D,
 
 // send is like ask, but decodes the answer into doc, unless doc is nil.
 func (s *verbSpec[D]) send(ctx context.Context, c *Client, q requestBody, doc any) error {
-	err := c.rpc.Ask(ctx, s.name, q, doc)
+	err := c.rpc.PostJSON(ctx, s.name, q, doc)
 	if s.newer {
 		return adviseUpdate(err)
 	}

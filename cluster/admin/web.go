@@ -20,7 +20,7 @@ import (
 var dashboardText string
 
 var dashboard = template.Must(template.New("dashboard").Funcs(template.FuncMap{
-	"bytes": cluster.Bytes,
+	"bytes": cluster.FormatBytes,
 	"ms":    func(ns int64) string { return (time.Duration(ns)).Round(10 * time.Microsecond).String() },
 }).Parse(dashboardText))
 

@@ -256,7 +256,7 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 			admin.Plain(strings.Join(missed, ", "))))
 	}
 	if err == nil && (b.Every == 0 || b.Every >= int64(quietBelow) || before.State != admin.BackupGood) {
-		reg.Event("backup done", fmt.Sprintf("backup %s is complete, with %s", r.ID, cluster.Bytes(r.Bytes)))
+		reg.Event("backup done", fmt.Sprintf("backup %s is complete, with %s", r.ID, cluster.FormatBytes(r.Bytes)))
 	}
 	return err
 }

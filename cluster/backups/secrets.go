@@ -44,7 +44,7 @@ func (s SecretStore) save(id string, a admin.BackupAccess) error {
 	}
 	dir, name := filepath.Split(s.path(id))
 	if err := disk.Mkdir(dir); err != nil {
-		return fault.Because("save the password of the backup", fault.Other, err)
+		return fault.WrapKind("save the password of the backup", fault.Other, err)
 	}
 	return disk.Replace(dir, name, s.Cipher.Seal(nil, plain, []byte(name)))
 }
@@ -57,7 +57,7 @@ func (s SecretStore) load(id string) (a admin.BackupAccess, err error) {
 	if err == nil {
 		err = json.Unmarshal(raw, &a)
 	}
-	return a, fault.Advise(fault.Because("read the password of the backup", fault.Other, err),
+	return a, fault.Advise(fault.WrapKind("read the password of the backup", fault.Other, err),
 		"give it again: dfsctl backup run DIR --to REPOSITORY --every 24h --password-file FILE")
 }
 
@@ -65,8 +65,8 @@ func (s SecretStore) load(id string) (a admin.BackupAccess, err error) {
 func (s SecretStore) erase(id string) error {
 	for _, suffix := range []string{rulesSuffix, RunsSuffix} {
 		if err := disk.RemoveSynced(filepath.Join(s.Data, Folder, id+suffix)); err != nil {
-			return fault.Because("delete the retention of the backup", fault.Other, err)
+			return fault.WrapKind("delete the retention of the backup", fault.Other, err)
 		}
 	}
-	return fault.Because("delete the password of the backup", fault.Other, disk.RemoveSynced(s.path(id)))
+	return fault.WrapKind("delete the password of the backup", fault.Other, disk.RemoveSynced(s.path(id)))
 }

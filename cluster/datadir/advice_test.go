@@ -19,7 +19,7 @@ func TestDiskFailed(t *testing.T) {
 		{nil, fault.Other},
 		{fmt.Errorf("log: %w", syscall.EIO), fault.ReadOnly},
 		{fault.Wrap("log", syscall.EROFS), fault.ReadOnly},
-		{fault.Because("log", fault.NoSpace, syscall.ENOSPC), fault.NoSpace},
+		{fault.WrapKind("log", fault.NoSpace, syscall.ENOSPC), fault.NoSpace},
 		{fault.New("state", fault.ReadOnly, "tables cannot be written"), fault.ReadOnly},
 		{fault.New("start", fault.Busy, "port in use"), fault.Busy},
 	} {
@@ -27,7 +27,7 @@ func TestDiskFailed(t *testing.T) {
 			t.Errorf("%v became %v", c.err, got)
 		}
 	}
-	if got := Cause(fault.Wrap("a", fault.Because("b", fault.ReadOnly, syscall.EIO))); got != "input/output error" {
+	if got := Cause(fault.Wrap("a", fault.WrapKind("b", fault.ReadOnly, syscall.EIO))); got != "input/output error" {
 		t.Errorf("the cause is %q", got)
 	}
 }

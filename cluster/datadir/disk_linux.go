@@ -11,7 +11,7 @@ import (
 func freeSpace(dir string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fault.Because("free space of "+dir, fault.Other, err)
+		return 0, fault.WrapKind("free space of "+dir, fault.Other, err)
 	}
 	return free(&st), nil
 }

@@ -12,5 +12,5 @@ func freeSpace(dir string) (int64, error) {
 	if err == nil {
 		err = windows.GetDiskFreeSpaceEx(p, &free, nil, nil)
 	}
-	return int64(free), fault.Because("free space of "+dir, fault.Other, err)
+	return int64(free), fault.WrapKind("free space of "+dir, fault.Other, err)
 }

@@ -24,7 +24,7 @@ func (d *Dir) HasLeft() error {
 		return nil
 	}
 	if err != nil {
-		return fault.Because("data directory", fault.Permission, err)
+		return fault.WrapKind("data directory", fault.Permission, err)
 	}
 	if d.hasJournal() {
 		return fault.Advise(fault.New("start", fault.Refused, "the peer in %s has left cluster %s, and may have "+

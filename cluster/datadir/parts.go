@@ -69,7 +69,7 @@ func (d *Dir) readParts() (p partsRecord, marked bool, err error) {
 		return p, false, nil
 	}
 	if err != nil {
-		return p, false, fault.Because("data directory", fault.Permission, err)
+		return p, false, fault.WrapKind("data directory", fault.Permission, err)
 	}
 	if err := json.Unmarshal(text, &p); err != nil || p.Schema != 1 || p.Sum != p.sum() {
 		d.log.Warn("parts.json is damaged; it is replaced if all parts belong to this peer", "file",

@@ -68,7 +68,7 @@ func (d *Dir) SavePeers(members *roster.Roster) error {
 
 	text, err := json.Marshal(b)
 	if err != nil || len(b.Members) == 0 || bytes.Equal(text, d.peers) {
-		return fault.Because("members", fault.Other, err)
+		return fault.WrapKind("members", fault.Other, err)
 	}
 	if err := disk.Replace(d.Path, PeersFile, append(text, '\n')); err != nil {
 		return err

@@ -51,12 +51,12 @@ const (
 // The released functions.
 var (
 	Advise   = fault.Advise
-	Because  = fault.Because
-	EndOf    = fault.EndOf
+	Because  = fault.WrapKind
+	EndOf    = fault.KindOfContext
 	KindOf   = fault.KindOf
 	New      = fault.New
 	NextStep = fault.NextStep
-	Plain    = fault.Plain
+	Plain    = fault.WithoutAdvice
 	Text     = fault.Text
 	Wrap     = fault.Wrap
 )

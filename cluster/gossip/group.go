@@ -43,7 +43,7 @@ func (s *groupSession) DialAddressTimeout(to memberlist.Address, timeout time.Du
 func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
 	list, err := memberlist.Create(g.config(&groupSession{transport: g.transport}))
 	if err != nil {
-		return fault.Because("gossip", fault.Other, err)
+		return fault.WrapKind("gossip", fault.Other, err)
 	}
 
 	g.mu.Lock()

@@ -193,7 +193,7 @@ func (g *Gossip) checkedIn(id cluster.PeerID, m *checkInMessage) {
 func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
 	if kind == KindLoss {
 		var m deathNotice
-		err := body.Into(&m)
+		err := body.DecodeInto(&m)
 		if err == nil && g.OnStandby(g.o.Self) && g.isMember(m.peer) {
 			g.edit(m.peer, func(h *peerStatus) {
 				h.direct = false
@@ -205,7 +205,7 @@ func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, b
 	}
 
 	var m checkInMessage
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	g.checkedIn(from, &m)

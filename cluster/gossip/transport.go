@@ -113,7 +113,7 @@ func (t *transport) accept(conn net.Conn) {
 	}
 }
 
-func (t *transport) closed() bool { return clock.Closed(t.done) }
+func (t *transport) closed() bool { return clock.IsClosed(t.done) }
 
 // drain closes the streams and drops the packets that memberlist has not taken.
 func (t *transport) drain() {
@@ -165,7 +165,7 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 		if e == nil {
 			err = nil
 		} else if err != nil {
-			err = fault.Because("gossip send to "+id.Short(), fault.Unreachable, e)
+			err = fault.WrapKind("gossip send to "+id.Short(), fault.Unreachable, e)
 		}
 	}
 

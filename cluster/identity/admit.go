@@ -181,12 +181,12 @@ func (a *AdmissionServer) receive(c *tls.Conn, from string) (req JoinRequest, us
 	frames := wire.NewFrameReader(c, limits)
 	h, err := frames.Header()
 	if err != nil {
-		return req, 0, fault.Because("join", fault.Invalid, err)
+		return req, 0, fault.WrapKind("join", fault.Invalid, err)
 	}
 
 	body, err := frames.Body(h)
 	if err != nil {
-		return req, 0, fault.Because("join", fault.Invalid, err)
+		return req, 0, fault.WrapKind("join", fault.Invalid, err)
 	}
 	if h.Type != wire.Request || h.Kind != kindRequest {
 		return req, 0, fault.New("join", fault.Invalid, "%v of kind %v", h.Type, h.Kind)

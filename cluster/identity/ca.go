@@ -34,11 +34,11 @@ type CA struct {
 func NewCA(c ClusterID, now time.Time) (*CA, error) {
 	public, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fault.Because("new authority", fault.Other, err)
+		return nil, fault.WrapKind("new authority", fault.Other, err)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, caTemplate(c, now), caTemplate(c, now), public, key)
 	if err != nil {
-		return nil, fault.Because("new authority", fault.Other, err)
+		return nil, fault.WrapKind("new authority", fault.Other, err)
 	}
 	return LoadCA(der, key)
 }
@@ -97,7 +97,7 @@ func (ca *CA) Issue(key ed25519.PublicKey, now time.Time) ([]byte, error) {
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, leaf, ca.Cert, key, ca.key)
-	return der, fault.Because("issue certificate", fault.Other, err)
+	return der, fault.WrapKind("issue certificate", fault.Other, err)
 }
 
 // CAHash returns the hash that tokens contain: the SHA-256 of the authority's public key.
@@ -117,7 +117,7 @@ func serial() *big.Int {
 func parseCA(der []byte) (*x509.Certificate, ClusterID, error) {
 	root, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, ClusterID{}, fault.Because("authority", fault.Invalid, err)
+		return nil, ClusterID{}, fault.WrapKind("authority", fault.Invalid, err)
 	}
 	if _, ok := root.PublicKey.(ed25519.PublicKey); !ok || !root.IsCA || len(root.URIs) != 1 {
 		return nil, ClusterID{}, fault.New("authority", fault.Invalid, "not the certificate of one")
@@ -147,7 +147,7 @@ func verifyLeaf(
 		CurrentTime: within(now, leaf, ca),
 		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 	}); err != nil {
-		return cluster.PeerID{}, fault.Because("verify certificate", fault.Refused, err)
+		return cluster.PeerID{}, fault.WrapKind("verify certificate", fault.Refused, err)
 	}
 
 	key, ok := leaf.PublicKey.(ed25519.PublicKey)

@@ -17,11 +17,11 @@ const epochFile = "epoch.json"
 // SaveEpoch stores e as the epoch of the identity in dir. A crash leaves the old one or the new one.
 func SaveEpoch(dir string, e cluster.Epoch) error {
 	if e.IsZero() {
-		return fault.Because("save epoch", fault.Other, disk.RemoveSynced(filepath.Join(dir, epochFile)))
+		return fault.WrapKind("save epoch", fault.Other, disk.RemoveSynced(filepath.Join(dir, epochFile)))
 	}
 	text, err := json.Marshal(e)
 	if err != nil {
-		return fault.Because("save epoch", fault.Other, err)
+		return fault.WrapKind("save epoch", fault.Other, err)
 	}
 	return disk.Replace(dir, epochFile, append(text, '\n'))
 }

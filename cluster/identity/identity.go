@@ -62,7 +62,7 @@ func New(
 	}
 	root, err := x509.ParseCertificate(ca)
 	if err != nil {
-		return nil, fault.Because("identity: authority", fault.Invalid, err)
+		return nil, fault.WrapKind("identity: authority", fault.Invalid, err)
 	}
 	i := &Identity{Cluster: c, Name: name, Secret: secret, key: key, ca: root, now: now}
 	return i, i.Renew(leaf)
@@ -112,7 +112,7 @@ func (i *Identity) Verify(chain []*x509.Certificate) (cluster.PeerID, error) {
 func (i *Identity) Renew(leaf []byte) error {
 	cert, err := x509.ParseCertificate(leaf)
 	if err != nil {
-		return fault.Because("identity: certificate", fault.Invalid, err)
+		return fault.WrapKind("identity: certificate", fault.Invalid, err)
 	}
 	// An expired certificate is loaded too: a refusal by other peers explains more than a daemon that does not start.
 	id, err := verifyLeaf(i.ca, i.Cluster, cert, cert.NotBefore)

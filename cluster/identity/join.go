@@ -146,7 +146,7 @@ func joinFirst(
 	c, at, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (*tls.Conn, error) {
 		raw, err := o.Dial(ctx, at)
 		if err != nil {
-			return nil, fault.Because("connect", fault.Unreachable, err)
+			return nil, fault.WrapKind("connect", fault.Unreachable, err)
 		}
 		c, err := t.connect(ctx, raw, at, proto, o.Now)
 		if err != nil {
@@ -192,7 +192,7 @@ func ask(c *tls.Conn, t Token, key ed25519.PrivateKey, req JoinRequest) (JoinRep
 		return JoinReply{}, &refusalError{why: fault.Invalid, text: "a name or an address is too long"}
 	}
 	if _, err := c.Write(frame); err != nil {
-		return JoinReply{}, fault.Because("ask", fault.Unreachable, err)
+		return JoinReply{}, fault.WrapKind("ask", fault.Unreachable, err)
 	}
 	return readReply(c)
 }
@@ -215,7 +215,7 @@ func (t Token) connect(ctx context.Context, raw net.Conn, addr, proto string, no
 		if foreign != nil {
 			return nil, foreign
 		}
-		return nil, fault.Because("handshake", fault.Unreachable, err)
+		return nil, fault.WrapKind("handshake", fault.Unreachable, err)
 	}
 	return c, nil
 }
@@ -244,12 +244,12 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 	frames := wire.NewFrameReader(c, limits)
 	h, err := frames.Header()
 	if err != nil {
-		return reply, fault.Because("answer", fault.Unreachable, err)
+		return reply, fault.WrapKind("answer", fault.Unreachable, err)
 	}
 
 	body, err := frames.Body(h)
 	if err != nil {
-		return reply, fault.Because("answer", fault.Unreachable, err)
+		return reply, fault.WrapKind("answer", fault.Unreachable, err)
 	}
 
 	if h.Type == wire.Failure {

@@ -114,7 +114,7 @@ func (d Dir) Relock(on bool) error {
 	if on {
 		return nil
 	}
-	return fault.Because("unlock identity", fault.Permission, disk.RemoveSynced(filepath.Join(d.Path, lockFile)))
+	return fault.WrapKind("unlock identity", fault.Permission, disk.RemoveSynced(filepath.Join(d.Path, lockFile)))
 }
 
 // removeUnfinished deletes files that disk.Replace did not finish, because they may have secrets.
@@ -125,7 +125,7 @@ func (d Dir) removeUnfinished() error {
 			err = errors.Join(err, disk.Remove(path))
 		}
 		if err != nil {
-			return fault.Because("identity", fault.Permission, err)
+			return fault.WrapKind("identity", fault.Permission, err)
 		}
 	}
 	return nil
@@ -155,7 +155,7 @@ func (d Dir) replace(name string, plain []byte) error {
 			err = nil
 		}
 	}
-	return fault.Because("overwrite "+name, fault.Other, err)
+	return fault.WrapKind("overwrite "+name, fault.Other, err)
 }
 
 // save writes a secret, locked or plain as d says.
@@ -192,7 +192,7 @@ func (d Dir) read(name string) ([]byte, error) {
 // make creates the directory if necessary, and checks that it is private.
 func (d Dir) make() error {
 	if err := disk.MkdirAll(d.Path); err != nil {
-		return fault.Because("identity", fault.Other, err)
+		return fault.WrapKind("identity", fault.Other, err)
 	}
 	return checkPrivate(d.Path)
 }

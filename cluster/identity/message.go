@@ -131,7 +131,7 @@ func signedBytes(binding, claims []byte) []byte {
 // bindingOf returns a value that is unique to this connection.
 func bindingOf(s tls.ConnectionState) ([]byte, error) {
 	b, err := s.ExportKeyingMaterial("EXPORTER-dfs-join", nil, 32)
-	return b, fault.Because("join", fault.Other, err)
+	return b, fault.WrapKind("join", fault.Other, err)
 }
 
 // JoinReply is the cluster's answer to a new member.

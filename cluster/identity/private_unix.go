@@ -12,7 +12,7 @@ import (
 func checkPrivate(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
-		return fault.Because("identity", fault.Other, err)
+		return fault.WrapKind("identity", fault.Other, err)
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 {
 		return fault.New("identity", fault.Permission, "%s is open to others (mode %04o): chmod go= %s", path, mode,

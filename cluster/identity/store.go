@@ -54,7 +54,7 @@ func (d Dir) Key() (ed25519.PrivateKey, error) {
 		return key, err
 	}
 	if _, key, err = ed25519.GenerateKey(rand.Reader); err != nil {
-		return nil, fault.Because("identity", fault.Other, err)
+		return nil, fault.WrapKind("identity", fault.Other, err)
 	}
 	return key, d.saveKey(key)
 }
@@ -110,7 +110,7 @@ func (d Dir) saveCluster(i *Identity) error {
 	}
 	c, err := json.Marshal(clusterJSON{Schema: schema, ID: i.Cluster, Name: i.Name})
 	if err != nil {
-		return fault.Because("save identity", fault.Other, err)
+		return fault.WrapKind("save identity", fault.Other, err)
 	}
 	return disk.Replace(d.Path, clusterFile, append(c, '\n'))
 }
@@ -181,7 +181,7 @@ func (d Dir) Load(now func() time.Time) (*Identity, error) {
 
 	i, err := New(c.ID, c.Name, secret, key, ca, leaf, now)
 	if err != nil {
-		return nil, fault.Because("load identity from "+dir, fault.Corrupt, err)
+		return nil, fault.WrapKind("load identity from "+dir, fault.Corrupt, err)
 	}
 	i.Epoch = epoch
 	i.Encrypts.Store(c.Schema%2 == 0)
@@ -218,7 +218,7 @@ func (d Dir) loadCluster() (c clusterJSON, err error) {
 func (d Dir) saveKey(key ed25519.PrivateKey) error {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return fault.Because("save key", fault.Other, err)
+		return fault.WrapKind("save key", fault.Other, err)
 	}
 	return d.save(keyFile, pemOf(pemKey, der))
 }
@@ -276,7 +276,7 @@ func readFile(dir, name string) ([]byte, error) {
 		return nil, fault.New("load identity", fault.NotExist, "%s", path)
 	}
 	if err != nil {
-		return nil, fault.Because("load identity", fault.Other, err)
+		return nil, fault.WrapKind("load identity", fault.Other, err)
 	}
 
 	if err := checkPrivate(path); err != nil {
@@ -286,7 +286,7 @@ func readFile(dir, name string) ([]byte, error) {
 		return nil, corrupt(dir, name, nil)
 	}
 	b, err := os.ReadFile(path)
-	return b, fault.Because("load identity", fault.Other, err)
+	return b, fault.WrapKind("load identity", fault.Other, err)
 }
 
 // Password returns the password in a file of dir. It makes a new one if there is no file, or if a power cut has
@@ -294,7 +294,7 @@ func readFile(dir, name string) ([]byte, error) {
 func Password(dir, name string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fault.Because("password", fault.Permission, err)
+		return "", fault.WrapKind("password", fault.Permission, err)
 	}
 	if words := strings.TrimSpace(string(text)); words != "" {
 		return words, nil

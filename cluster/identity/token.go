@@ -144,7 +144,7 @@ func parseTokenFields(b []byte) (Token, error) {
 		t.Addrs = append(t.Addrs, r.String(tokenAddrMax))
 	}
 	if err := r.Done(); err != nil {
-		return Token{}, fault.Because("join token", fault.Invalid, err)
+		return Token{}, fault.WrapKind("join token", fault.Invalid, err)
 	}
 	return t, nil
 }

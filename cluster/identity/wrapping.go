@@ -20,15 +20,15 @@ func WrapFor(to ed25519.PublicKey, c ClusterID, generation uint32, key Secret) (
 	op := "wrap a key for peer " + cluster.IDOf(to).Short()
 	point, err := montgomery(to)
 	if err != nil {
-		return nil, fault.Because(op, fault.Invalid, err)
+		return nil, fault.WrapKind(op, fault.Invalid, err)
 	}
 	public, err := hpke.NewDHKEMPublicKey(point)
 	if err != nil {
-		return nil, fault.Because(op, fault.Invalid, err)
+		return nil, fault.WrapKind(op, fault.Invalid, err)
 	}
 	b, err := hpke.Seal(public, hpke.HKDFSHA256(), hpke.AES256GCM(), wrappingPlace(to, c, generation), key[:])
 	if err != nil {
-		return nil, fault.Because(op, fault.Invalid, err)
+		return nil, fault.WrapKind(op, fault.Invalid, err)
 	}
 	return append([]byte{wrapVersion}, b...), nil
 }
@@ -44,11 +44,11 @@ func (i *Identity) Unwrap(generation uint32, wrapped []byte) (Secret, error) {
 	hash := sha512.Sum512(i.key.Seed()) // its first half is the secret scalar of an ed25519 key (RFC 8032, 5.1.5)
 	scalar, err := ecdh.X25519().NewPrivateKey(hash[:32])
 	if err != nil {
-		return Secret{}, fault.Because(op, fault.Other, err)
+		return Secret{}, fault.WrapKind(op, fault.Other, err)
 	}
 	private, err := hpke.NewDHKEMPrivateKey(scalar)
 	if err != nil {
-		return Secret{}, fault.Because(op, fault.Other, err)
+		return Secret{}, fault.WrapKind(op, fault.Other, err)
 	}
 
 	place := wrappingPlace(i.PublicKey(), i.Cluster, generation)

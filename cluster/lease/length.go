@@ -20,7 +20,7 @@ const (
 // For returns the length of lease that a mount needs whose renewals meet this delay. A lease must outlast the two round
 // trips of a renewal, and a pause between two renewals. The longer the delays, the more they vary.
 func For(delay time.Duration) time.Duration {
-	return min(max(latency.Stretch(Length, delay), 7*delay-2*Length), Longest)
+	return min(max(latency.ScaleTimeout(Length, delay), 7*delay-2*Length), Longest)
 }
 
 // Span returns for how long a leader waits for a lease of this length. The margin grows faster than the lease: on a

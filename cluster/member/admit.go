@@ -75,7 +75,7 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 	}
 
 	if errors.Is(err, statelog.ErrFetching) {
-		err = fault.Because("join", fault.CutOff, err)
+		err = fault.WrapKind("join", fault.CutOff, err)
 	}
 	return key, expiry, left, err
 }
@@ -100,7 +100,7 @@ func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply i
 	}
 	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return admit(a.ID, v, f) })
 	if errors.Is(err, statelog.ErrFetching) {
-		err = fault.Because("join", fault.CutOff, err)
+		err = fault.WrapKind("join", fault.CutOff, err)
 	}
 	if err != nil {
 		return reply, err

@@ -19,7 +19,7 @@ func CatchingUp(c raft.CatchUpProgress) string {
 	if percent, known := c.Percent(); known {
 		return fmt.Sprintf("catching up, %d %%", percent)
 	}
-	return "catching up, " + cluster.Bytes(int64(c.Done)) + " so far"
+	return "catching up, " + cluster.FormatBytes(int64(c.Done)) + " so far"
 }
 
 // CatchUpPercent returns the same as a number for programs, or nil if it is unknown.

@@ -31,7 +31,7 @@ func (m *sendChangesRequest) fields(f *wire.FieldCodec) { wire.Bools(f, &m.Hold)
 func (mb *Membership) ServeSettle(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
 	error) {
 	var m sendChangesRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	mb.Settle(ctx, m.Hold)

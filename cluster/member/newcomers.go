@@ -35,7 +35,7 @@ func (e *NewcomerExchange) Serve(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
 	var m roster.NewcomersRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	return &roster.NewcomersReply{Peers: e.Roster.JoinedSince(m.Index)}, nil

@@ -32,10 +32,10 @@ func (mb *Membership) OutOfReach(v cluster.View) string {
 	if text := mb.catchingUp(); text != "" {
 		return text
 	}
-	if mb.Net.Unreached() > CalledWithin && quorate(v) {
+	if mb.Net.UnreachedFor() > CalledWithin && quorate(v) {
 		return closed(mb.Location.First())
 	}
-	return explain(suspecting(v, mb.Net.Silent), mb.State.Group.Status().Leader, mb.Net.Slowest())
+	return explain(suspecting(v, mb.Net.Silent), mb.State.Group.Status().Leader, mb.Net.SlowestDelay())
 }
 
 // suspecting returns v with the silent peers as suspects. Links notice a failure some seconds before gossip does.

@@ -53,7 +53,7 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 	body wire.Body) (wire.Message,
 	error) {
 	var m ReadmitRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 

@@ -194,7 +194,7 @@ func (mb *Membership) refuseLoss(p cluster.Peer, all, there RemovalEffect, r adm
 	}
 
 	return fault.Advise(fault.New("peer remove", fault.Refused, "%s holds %s that are %s%s",
-		p.Name, cluster.Bytes(int64(there.Only.Blocks)*blockstore.Size), where, files),
+		p.Name, cluster.FormatBytes(int64(there.Only.Blocks)*blockstore.Size), where, files),
 		"bring %s back; or give that up: dfsctl peer remove %s --force-lost", p.Name, p.Name)
 }
 

@@ -66,13 +66,13 @@ func (a *Admitter) reachableAddrs() []string {
 		if p.ID == a.ID.ID() || p.Seen != cluster.Alive || p.Role != cluster.Admin { // only admins admit
 			continue
 		}
-		if way, _ := a.Net.Way(p.ID); way > peer.Direct {
+		if way, _ := a.Net.ConnKindTo(p.ID); way > peer.Direct {
 			closed = append(closed, a.Addresses.Best(p.ID))
 		} else {
 			others = append(others, a.Addresses.Best(p.ID))
 		}
 	}
-	if a.Net.Closed() {
+	if a.Net.IsUndialable() {
 		return addr.Merge(others, own, closed)
 	}
 	return addr.Merge(own[:min(2, len(own))], others, own, closed)

@@ -124,8 +124,9 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doub
 			return cmp.Or(doubt, unverified, unhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
 		}
 		if !clock.Sleep(ctx, stage.CheckEvery) {
-			return "", fault.Advise(fault.New("peer remove", fault.EndOf(ctx), "another peer still checks its copies"),
-				"try again; or do not wait, with --force-lost")
+			return "",
+				fault.Advise(fault.New("peer remove", fault.KindOfContext(ctx), "another peer still checks its copies"),
+					"try again; or do not wait, with --force-lost")
 		}
 	}
 }

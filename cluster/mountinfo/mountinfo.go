@@ -29,7 +29,7 @@ type Mount struct {
 func Read(path string) ([]Mount, error) {
 	table, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fault.Because("mount table", fault.Unsupported, err)
+		return nil, fault.WrapKind("mount table", fault.Unsupported, err)
 	}
 	return Parse(string(table))
 }

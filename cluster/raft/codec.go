@@ -107,7 +107,7 @@ func (m *libraryMessage) Decode(b []byte) error {
 		return fault.New("raft message", fault.TooBig, "%d bytes", len(b))
 	}
 	if err := proto.Unmarshal(b, m.m); err != nil {
-		return fault.Because("raft message", fault.Invalid, err)
+		return fault.WrapKind("raft message", fault.Invalid, err)
 	}
 	if !sentToPeers[m.m.GetType()] {
 		return fault.New("raft message", fault.Invalid, "%v from a peer", m.m.GetType())
@@ -149,7 +149,7 @@ func readConfig(b []byte) (groupConfig, error) {
 	}
 	r := wire.NewReader(b)
 	if err := proto.Unmarshal(r.Bytes(64<<10), c.state); err != nil {
-		return c, fault.Because("raft config", fault.Invalid, err)
+		return c, fault.WrapKind("raft config", fault.Invalid, err)
 	}
 	c.peers = readPeers(r)
 	if r.Len() > 0 {
@@ -177,7 +177,7 @@ func readPeers(r *wire.Reader) (ids []cluster.PeerID) {
 func decodeChange(data []byte) (*pb.ConfChangeV2, []cluster.PeerID, error) {
 	cc := &pb.ConfChangeV2{}
 	if err := proto.Unmarshal(data, cc); err != nil {
-		return nil, nil, fault.Because("raft config", fault.Corrupt, err)
+		return nil, nil, fault.WrapKind("raft config", fault.Corrupt, err)
 	}
 	if len(cc.GetContext()) == 0 {
 		return cc, nil, nil

@@ -190,7 +190,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	conf, err := readConfig(log.Conf().Data)
 	if err != nil {
-		return nil, fault.Because("raft open", fault.Corrupt, err)
+		return nil, fault.WrapKind("raft open", fault.Corrupt, err)
 	}
 	if first, last := log.First(), log.Last(); o.Applied+1 < first || o.Applied > last {
 		return nil, fault.New("raft open", fault.Conflict, "the state of entry %d does not fit the log of %d to %d",
@@ -376,13 +376,13 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 	switch kind {
 	case kindRaft:
 		var m libraryMessage
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		return c.step(from, m.m)
 	case kindForward:
 		var m forwardedProposals
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.rouse(from)
@@ -390,14 +390,14 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 		return nil
 	case kindCopyTo:
 		var m copyAckRequest
-		err := body.Into(&m)
+		err := body.DecodeInto(&m)
 		if err == nil && from == c.leader {
 			c.shortcut.copyTo = m
 		}
 		return err
 	case kindConditions:
 		var m shortcutConditions
-		err := body.Into(&m)
+		err := body.DecodeInto(&m)
 		if err == nil && from == c.leader && m.term == c.term {
 			c.shortcut.conditions = &m
 		}

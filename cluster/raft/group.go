@@ -464,5 +464,5 @@ func (g *Group) abandon(w *proposalWaiter, seq *uint64, keepSending bool) {
 }
 
 func ended(op string, ctx context.Context) error {
-	return fault.Because(op, fault.EndOf(ctx), ctx.Err())
+	return fault.WrapKind(op, fault.KindOfContext(ctx), ctx.Err())
 }

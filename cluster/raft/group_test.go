@@ -413,7 +413,7 @@ func (r *replica) heldWithin(held chan time.Duration, step func()) bool {
 
 // TestInRealTime runs once outside the bubble, on real files.
 func TestInRealTime(t *testing.T) {
-	c := &peers{T: t, net: simnet.NewLoop(1)}
+	c := &peers{T: t, net: simnet.NewRealTimeNet(1)}
 	for i := range 3 {
 		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newJournal(),
 			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}
@@ -442,7 +442,7 @@ func BenchmarkPropose(b *testing.B) {
 	for _, at := range []int{1, 64} {
 		b.Run(fmt.Sprint(at), func(b *testing.B) {
 			t := &testing.T{}
-			c := &peers{T: t, net: simnet.NewLoop(1)}
+			c := &peers{T: t, net: simnet.NewRealTimeNet(1)}
 			for i := range 3 {
 				r := &replica{t: t, net: c.net, id: peerID(i), machine: newJournal(), session: uint64(i+1) << 32,
 					boot: time.Now().Add(-time.Hour)}

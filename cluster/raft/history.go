@@ -63,7 +63,7 @@ func (ml MergedLog) replay(ctx context.Context, m Machine, last uint64, applied 
 		}
 		applied(index)
 	}
-	return fault.Because("raft replay", fault.EndOf(ctx), ctx.Err())
+	return fault.WrapKind("raft replay", fault.KindOfContext(ctx), ctx.Err())
 }
 
 func (ml MergedLog) entry(index uint64) (Entry, bool) {

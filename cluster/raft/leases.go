@@ -64,25 +64,25 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 	switch kind {
 	case lease.KindReport:
 		var m lease.HolderReport
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.reported(from, m)
 	case lease.KindGrant:
 		var m lease.Grant
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.holder.Granted(c.now, m)
 	case lease.KindPrepared:
 		var m lease.PrepareAck
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.peerAckedPrepared(from, m)
 	case lease.KindHurry:
 		var m lease.ReleaseRequest
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.rouse(from)
@@ -92,7 +92,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 		}
 	case lease.KindRelease:
 		var m lease.ReleaseNotice
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.holder.Release(m)

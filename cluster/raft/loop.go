@@ -93,7 +93,7 @@ func (g *Group) prepare(ctx context.Context) error {
 		for _, e := range es {
 			out, err := decodeWAL(e)
 			if err != nil {
-				return fault.Because("raft replay", fault.Corrupt, err)
+				return fault.WrapKind("raft replay", fault.Corrupt, err)
 			}
 			if err := g.applyEntry(&out); err != nil {
 				return err
@@ -152,7 +152,7 @@ func (g *Group) loop(ctx, work context.Context) error {
 
 				last = at
 				resting = pause == Tick && g.core.Steady()
-				tick.Rest(resting)
+				tick.SetIdle(resting)
 			})
 			g.served.expire(g.o.Now())
 		case <-stopping:

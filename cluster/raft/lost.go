@@ -78,7 +78,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 		return err
 	}
 
-	pulling, cancel := progress.WithPatience(ctx, 5*time.Minute)
+	pulling, cancel := progress.WithIdleTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	from := append([]cluster.PeerID{at.Leader}, g.o.Members()...)
 	opened, err := g.pullFromAny(pulling, from, at.Index)
@@ -200,7 +200,7 @@ func Salvage(dir string) (r SalvagedLog, err error) {
 
 	conf, err := readConfig(r.Conf.Data)
 	if err != nil {
-		return r, fault.Because("log salvage", fault.Corrupt, err)
+		return r, fault.WrapKind("log salvage", fault.Corrupt, err)
 	}
 	for _, n := range append(conf.state.GetVoters(), conf.state.GetVotersOutgoing()...) {
 		r.Voters = append(r.Voters, byNumber(conf.peers, n)...)

@@ -43,7 +43,7 @@ func (c *Core) passOnMatch(m *pb.Message) {
 
 func (c *Core) receiveMatch(from cluster.PeerID, body wire.Body) error {
 	var m matchNotice
-	err := body.Into(&m)
+	err := body.DecodeInto(&m)
 	if _, known := c.names[m.peer]; err == nil && known && from == c.leader && m.term == c.term {
 		c.matches.synced[m.peer] = max(c.matches.synced[m.peer], m.index)
 	}

@@ -283,7 +283,7 @@ func (c *Core) watchSnapshots() {
 	c.balance.forget(c.answers)
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if pr.State == tracker.StateSnapshot &&
-			c.now-c.active[id] > latency.Stretch(snapSilence, c.delayOf(c.names[id])) {
+			c.now-c.active[id] > latency.ScaleTimeout(snapSilence, c.delayOf(c.names[id])) {
 			c.active[id] = c.now
 			c.view.snap = nil // the next follower pulls from a new snapshot
 			c.node.ReportSnapshot(id, etcd.SnapshotFailure)

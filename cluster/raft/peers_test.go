@@ -281,7 +281,7 @@ func peerID(n int) cluster.PeerID { return cluster.PeerID{0: byte(n + 1), 19: 7}
 
 // newPeers creates n replicas. The first is the only voter of the cluster, and the others know nothing yet.
 func newPeers(t *testing.T, n int) *peers {
-	c := &peers{T: t, net: simnet.NewLoop(1)}
+	c := &peers{T: t, net: simnet.NewRealTimeNet(1)}
 	for i := range n {
 		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newJournal(),
 			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}

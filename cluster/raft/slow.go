@@ -48,7 +48,7 @@ func (c *Core) measure() {
 
 // stretch stretches a time limit for work that needs the leader and a majority.
 func (c *Core) stretch(limit time.Duration) time.Duration {
-	return latency.Stretch(limit, c.pace.delay)
+	return latency.ScaleTimeout(limit, c.pace.delay)
 }
 
 // answers reports whether the leader has heard from a follower within that follower's election timeout. A resting
@@ -60,7 +60,7 @@ func (c *Core) answers(id uint64) bool {
 		limit = restSilence
 		at = at + extraSilence(s.standby)
 	}
-	return ok && c.now-at < latency.Stretch(limit, c.delayOf(c.names[id]))
+	return ok && c.now-at < latency.ScaleTimeout(limit, c.delayOf(c.names[id]))
 }
 
 // tickLibrary passes the time on to the consensus library. Its timeouts are fixed numbers of ticks, so on slow machines

@@ -231,7 +231,7 @@ func (m *snapshotChunk) SetPayload(p []byte) error {
 // serveOpen begins to send a snapshot.
 func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
 	var m snapshotOpenRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 
@@ -277,7 +277,7 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 // serveNext sends one chunk.
 func (g *Group) serveNext(_ context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
 	var m chunkRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 
@@ -396,9 +396,9 @@ func (g *Group) call(ctx context.Context, to cluster.PeerID, req, reply wire.Mes
 	for range chunkTries {
 		limit := chunkTime
 		if g.o.Delays != nil {
-			limit = latency.Stretch(limit, g.o.Delays.Delay(to))
+			limit = latency.ScaleTimeout(limit, g.o.Delays.Delay(to))
 		}
-		one, cancel := progress.WithPatience(ctx, limit)
+		one, cancel := progress.WithIdleTimeout(ctx, limit)
 		err = g.o.Transport.Call(one, to, req, reply)
 		cancel()
 		if !unanswered(err) || ctx.Err() != nil {
@@ -416,7 +416,7 @@ func unanswered(err error) bool {
 func (g *Group) rebuild(ctx context.Context) error {
 	conf, err := readConfig(g.log.Conf().Data)
 	if err != nil {
-		return fault.Because("raft open", fault.Corrupt, err)
+		return fault.WrapKind("raft open", fault.Corrupt, err)
 	}
 	g.o.Log.Info("state is being fetched", "index", g.log.First()-1)
 	opened, err := g.pullFromAny(ctx, conf.peers, g.log.First()-1)

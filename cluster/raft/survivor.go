@@ -124,7 +124,7 @@ func each(log *wal.Log, after uint64, fn func(*Entry) error) error {
 		for _, one := range es {
 			e, err := decodeWAL(one)
 			if err != nil {
-				return fault.Because("raft replay", fault.Corrupt, err)
+				return fault.WrapKind("raft replay", fault.Corrupt, err)
 			}
 			if err := fn(&e); err != nil {
 				return err

@@ -97,7 +97,7 @@ func openHistories(e *EpochManager) (*HistoryGuard, error) {
 		h.voters = note.Voters
 		h.spare = note.Spare
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, fault.Because("data directory", fault.Permission, err)
+		return nil, fault.WrapKind("data directory", fault.Permission, err)
 	}
 
 	e.Net.OnGreeting(h)
@@ -107,7 +107,7 @@ func openHistories(e *EpochManager) (*HistoryGuard, error) {
 
 // forgetStop lets the next start open its log.
 func forgetStop(data *datadir.Dir) error {
-	return fault.Because("data directory", fault.Permission, disk.RemoveSynced(data.At(stopFile)))
+	return fault.WrapKind("data directory", fault.Permission, disk.RemoveSynced(data.At(stopFile)))
 }
 
 // Greeting implements peer.Greeter.

@@ -90,15 +90,15 @@ func readNote(data, name string, note any) error {
 		return nil
 	}
 	if err != nil {
-		return fault.Because(name, fault.Permission, err)
+		return fault.WrapKind(name, fault.Permission, err)
 	}
-	return fault.Because(name, fault.Corrupt, json.Unmarshal(text, note))
+	return fault.WrapKind(name, fault.Corrupt, json.Unmarshal(text, note))
 }
 
 func writeNote(data, name string, note any) error {
 	text, err := json.Marshal(note)
 	if err != nil {
-		return fault.Because(name, fault.Other, err)
+		return fault.WrapKind(name, fault.Other, err)
 	}
 	return disk.Replace(data, name, append(text, '\n'))
 }

@@ -65,7 +65,7 @@ func (l *LogRepairer) readLost() error {
 		return nil
 	}
 	if err != nil {
-		return fault.Because("data directory", fault.Permission, err)
+		return fault.WrapKind("data directory", fault.Permission, err)
 	}
 	l.Lost.Store(true)
 	aside, err := raft.PutLogAside(l.Data.At("log"))

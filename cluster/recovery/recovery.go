@@ -96,10 +96,10 @@ func read(data string) (w recoveryRequest, asked bool, err error) {
 		return w, false, nil
 	}
 	if err != nil {
-		return w, false, fault.Because("recover", fault.Permission, err)
+		return w, false, fault.WrapKind("recover", fault.Permission, err)
 	}
 	if err := json.Unmarshal(text, &w); err != nil {
-		return w, false, fault.Because("recover: "+requestFile, fault.Corrupt, err)
+		return w, false, fault.WrapKind("recover: "+requestFile, fault.Corrupt, err)
 	}
 	return w, true, nil
 }
@@ -212,7 +212,7 @@ func (p *StoppedPeer) giveUp(w recoveryRequest, why error) error {
 }
 
 func forget(data string) error {
-	return fault.Because("recover", fault.Permission, disk.RemoveSynced(filepath.Join(data, requestFile)))
+	return fault.WrapKind("recover", fault.Permission, disk.RemoveSynced(filepath.Join(data, requestFile)))
 }
 
 // inspect determines where the new log will begin, and whether a recovery is possible at all.

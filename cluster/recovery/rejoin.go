@@ -89,7 +89,7 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fault.Because("rejoin", fault.Permission, err)
+		return false, fault.WrapKind("rejoin", fault.Permission, err)
 	}
 
 	var c rejoinRequest
@@ -127,7 +127,7 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 
 	r.Log.Warn("this peer rejoins the recovered cluster", "epoch", c.To, "aside", aside)
 	if err := disk.RemoveSynced(filepath.Join(r.Data, returnFile)); err != nil {
-		return false, fault.Because("rejoin", fault.Permission, err)
+		return false, fault.WrapKind("rejoin", fault.Permission, err)
 	}
 	return true, nil
 }
@@ -135,7 +135,7 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 // putAside moves the remaining parts, and creates an empty log with the same owner.
 func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 	if err := disk.MkdirAll(aside); err != nil {
-		return fault.Because("rejoin", fault.Permission, err)
+		return fault.WrapKind("rejoin", fault.Permission, err)
 	}
 
 	for _, part := range asideParts {
@@ -145,7 +145,7 @@ func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 			continue // an earlier start moved it
 		}
 		if err := disk.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fault.Because("rejoin", fault.Permission, err)
+			return fault.WrapKind("rejoin", fault.Permission, err)
 		}
 	}
 

@@ -66,7 +66,7 @@ func (a *OwnAddresses) Run(ctx context.Context, follow func(context.Context, fun
 // advertise returns the addresses of a peer that listens at listen on a machine with the addresses in "own".
 func advertise(given, listen string, own []netip.Addr) []string {
 	if given == "" {
-		return addr.Of(listen, own)
+		return addr.ForListener(listen, own)
 	}
 	if _, _, err := net.SplitHostPort(given); err == nil {
 		return []string{given}
@@ -87,7 +87,7 @@ func (a AddressBook) Best(id cluster.PeerID) string {
 	if id == a.Roster.Self {
 		return a.Own.First()
 	}
-	return portable(append([]string{a.Net.At(id)}, a.Roster.AddrsOf(id)...))
+	return portable(append([]string{a.Net.DialledAddr(id)}, a.Roster.AddrsOf(id)...))
 }
 
 // portable returns the first of addrs that means something on other machines, or "". A link-local address such as

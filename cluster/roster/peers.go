@@ -42,7 +42,7 @@ func (r *Roster) Storing() (ids []cluster.PeerID) {
 //	a leader that does not reach a member hands over to a peer that reaches more members without a relay.
 
 // NotDirect reports whether this peer reaches another one not at all, or only by way of a third one.
-func NotDirect(net *peer.Net, id cluster.PeerID) bool { return net.Silent(id) || net.Relayed(id) }
+func NotDirect(net *peer.Net, id cluster.PeerID) bool { return net.Silent(id) || net.IsRelayed(id) }
 
 // Answers reports whether net has a link to a peer that is not silent.
 func Answers(net *peer.Net, id cluster.PeerID) bool {

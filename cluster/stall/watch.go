@@ -134,7 +134,7 @@ func (m *DiskMonitor) stretch(limit time.Duration, others ...cluster.PeerID) tim
 	for _, id := range others {
 		delay = max(delay, m.o.Delay(id))
 	}
-	return latency.Stretch(limit, delay)
+	return latency.ScaleTimeout(limit, delay)
 }
 
 // age returns the age of a probe for the judge. It grows more slowly on a slow machine, where a probe also waits for
@@ -195,7 +195,7 @@ func witnesses(v cluster.View) []cluster.PeerID {
 
 // Serve answers another peer's request to probe this peer's disks.
 func (m *DiskMonitor) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
-	if err := body.Into(&probeMessage{}); err != nil {
+	if err := body.DecodeInto(&probeMessage{}); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, prompt)

@@ -65,7 +65,7 @@ func TestEveryStoreCallFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := dump(t, whole)
-	full := fault.Because("kv commit", fault.NoSpace, syscall.ENOSPC)
+	full := fault.WrapKind("kv commit", fault.NoSpace, syscall.ENOSPC)
 	for _, c := range []struct {
 		gathered, forGood bool
 		err               error

@@ -177,5 +177,5 @@ func corrupt(what string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fault.Because("state read "+what, fault.Corrupt, err)
+	return fault.WrapKind("state read "+what, fault.Corrupt, err)
 }

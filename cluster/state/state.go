@@ -161,7 +161,7 @@ func New(store kv.Store, o Options) (*Machine, error) {
 		d := wire.NewReader(v)
 		m.applied = d.Uint()
 		if err := d.Done(); err != nil {
-			return nil, fault.Because("state open", fault.Corrupt, err)
+			return nil, fault.WrapKind("state open", fault.Corrupt, err)
 		}
 	}
 

@@ -315,7 +315,7 @@ func TestPreparedEntries(t *testing.T) {
 
 func TestResultsKeepErrors(t *testing.T) {
 	for _, err := range []error{fault.New("op", fault.Loop, "d %d", 1),
-		fault.Because("op", fault.NoSpace, errors.New("cause")),
+		fault.WrapKind("op", fault.NoSpace, errors.New("cause")),
 		fault.Quota, errors.New("plain"), fault.New("op", fault.Busy, "%s", bytes.Repeat([]byte("é"), 900))} {
 		_, got := DecodeResult(EncodeResult([]byte("payload"), err))
 		if fault.KindOf(got) != fault.KindOf(err) || got == nil {

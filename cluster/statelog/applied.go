@@ -76,7 +76,7 @@ func (r *AppliedIndex) Wait(ctx context.Context, index uint64) error {
 			return nil
 		}
 		if !clock.Await(ctx, next) {
-			return fault.Because("wait for the log", fault.Timeout, ctx.Err())
+			return fault.WrapKind("wait for the log", fault.Timeout, ctx.Err())
 		}
 	}
 }

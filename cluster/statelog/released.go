@@ -59,7 +59,7 @@ func (g *ReleaseTracker) wait(ctx context.Context, enough func(lease.IndexSet) b
 			return nil
 		}
 		if !clock.Await(ctx, next) {
-			return fault.Because("wait for a release", fault.Timeout, ctx.Err())
+			return fault.WrapKind("wait for a release", fault.Timeout, ctx.Err())
 		}
 	}
 }

@@ -48,7 +48,7 @@ func (i *Session) Wait(ctx context.Context, s *Client) error {
 			return err
 		}
 		if !clock.Await(ctx, tick.C) {
-			return fault.Because("wait for a session", fault.Timeout, ctx.Err())
+			return fault.WrapKind("wait for a session", fault.Timeout, ctx.Err())
 		}
 	}
 }

@@ -27,7 +27,7 @@ func Watch(ctx context.Context, s Sleeper) error {
 func watch(ctx context.Context, s Sleeper) error {
 	bus, err := dbus.ConnectSystemBus(dbus.WithContext(ctx))
 	if err != nil {
-		return fault.Because("D-Bus", fault.Unsupported, err)
+		return fault.WrapKind("D-Bus", fault.Unsupported, err)
 	}
 	defer bus.Close()
 
@@ -36,7 +36,7 @@ func watch(ctx context.Context, s Sleeper) error {
 	bus.Signal(signals)
 	if err := bus.AddMatchSignalContext(ctx, dbus.WithMatchInterface(manager),
 		dbus.WithMatchMember(signal)); err != nil {
-		return fault.Because("logind", fault.Unsupported, err)
+		return fault.WrapKind("logind", fault.Unsupported, err)
 	}
 
 	lock, err := delay(ctx, at)
@@ -87,7 +87,7 @@ func delay(ctx context.Context, logind dbus.BusObject) (*os.File, error) {
 	err := logind.CallWithContext(ctx, manager+".Inhibit", 0, "sleep", "dfs", "save files and tell the other machines",
 		"delay").Store(&fd)
 	if err != nil {
-		return nil, fault.Because("logind", fault.Unsupported, err)
+		return nil, fault.WrapKind("logind", fault.Unsupported, err)
 	}
 	return os.NewFile(uintptr(fd), "sleep lock"), nil
 }

@@ -43,7 +43,7 @@ var callback = windows.NewCallback(func(watcher, event, _ uintptr) uintptr {
 // Watch tells s of suspensions until ctx ends.
 func Watch(ctx context.Context, s Sleeper) error {
 	if err := register.Find(); err != nil {
-		return fault.Because("power notices", fault.Unsupported, err)
+		return fault.WrapKind("power notices", fault.Unsupported, err)
 	}
 
 	var mu sync.Mutex // held while s is told
@@ -68,7 +68,7 @@ func Watch(ctx context.Context, s Sleeper) error {
 	var handle uintptr
 	code, _, _ := register.Call(byCallback, uintptr(unsafe.Pointer(recipient)), uintptr(unsafe.Pointer(&handle)))
 	if code != 0 {
-		return fault.Because("power notices", fault.Unsupported, windows.Errno(code))
+		return fault.WrapKind("power notices", fault.Unsupported, windows.Errno(code))
 	}
 
 	<-ctx.Done()

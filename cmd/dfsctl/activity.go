@@ -39,7 +39,7 @@ func activityText(w io.Writer, doc admin.Activity) {
 	}
 
 	fmt.Fprintln(w, "TIME\tREAD/S\tWRITTEN/S\tSENT/S\tRECEIVED/S\tOPERATIONS/S\tUSED\tFREE")
-	bytes := func(n float64) string { return cluster.Bytes(int64(n)) }
+	bytes := func(n float64) string { return cluster.FormatBytes(int64(n)) }
 	next := doc.Steps[0].Start
 	for _, s := range doc.Steps {
 		if s.Start.After(next) {
@@ -47,7 +47,7 @@ func activityText(w io.Writer, doc admin.Activity) {
 		}
 		next = s.Start.Add(time.Duration(doc.StepSeconds) * time.Second)
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%.1f\t%s\t%s\n", s.Start.Local().Format(time.TimeOnly), bytes(s.Read),
-			bytes(s.Written), bytes(s.Sent), bytes(s.Received), s.Operations, cluster.Bytes(s.UsedBytes),
-			cluster.Bytes(s.FreeBytes))
+			bytes(s.Written), bytes(s.Sent), bytes(s.Received), s.Operations, cluster.FormatBytes(s.UsedBytes),
+			cluster.FormatBytes(s.FreeBytes))
 	}
 }

@@ -62,7 +62,7 @@ func backupsText(w io.Writer, all []admin.Backup) {
 		next := "-"
 		if b.AgeSeconds != nil {
 			age = backups.Span(*b.AgeSeconds)
-			size = cluster.Bytes(b.Bytes)
+			size = cluster.FormatBytes(b.Bytes)
 		}
 		if b.Next != nil {
 			every = backups.Span(b.EverySeconds)

@@ -47,7 +47,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		view := newProgressLine(c.ErrOrStderr())
 		job := backup.RestoreJob{Snapshot: *id, Note: view.note, Ask: restoreQuestions(c),
 			Confirm: *confirm, ReplaceEmpty: *replace,
-			Progress: func(written int64) { view.show(cluster.Bytes(written) + " written") },
+			Progress: func(written int64) { view.show(cluster.FormatBytes(written) + " written") },
 			Access: func(ctx context.Context) (admin.BackupAccess, error) {
 				return backupAccess(ctx, c, *file, nil, false)
 			}}

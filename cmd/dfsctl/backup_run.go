@@ -98,7 +98,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 
 		view := newProgressLine(c.ErrOrStderr())
 		job.Progress = func(p admin.BackupProgress) { view.show(backupProgressText(p)) }
-		job.Restoring = func(written int64) { view.show(cluster.Bytes(written) + " written") }
+		job.Restoring = func(written int64) { view.show(cluster.FormatBytes(written) + " written") }
 		job.Note = view.note
 		job.Ask = restoreQuestions(c)
 
@@ -174,7 +174,7 @@ func typePassword(ctx context.Context, c *cobra.Command, op, question string, tw
 	tty := terminalOf(c.InOrStdin())
 	before, err := term.MakeRaw(int(tty.Fd()))
 	if err != nil {
-		return nil, fault.Because("terminal", fault.Other, err)
+		return nil, fault.WrapKind("terminal", fault.Other, err)
 	}
 	defer term.Restore(int(tty.Fd()), before)
 
@@ -211,7 +211,7 @@ func backupProgressText(p admin.BackupProgress) string {
 		return "preparing"
 	}
 	text := fmt.Sprintf("%.0f %%, %s of %s, %d of %d files", 100*float64(p.BytesDone)/float64(max(1, p.Bytes)),
-		cluster.Bytes(p.BytesDone), cluster.Bytes(p.Bytes), p.FilesDone, p.Files)
+		cluster.FormatBytes(p.BytesDone), cluster.FormatBytes(p.Bytes), p.FilesDone, p.Files)
 	if p.SecondsLeft > 0 {
 		text += ", " + backups.Span(float64(p.SecondsLeft)) + " left"
 	}
@@ -220,8 +220,8 @@ func backupProgressText(p admin.BackupProgress) string {
 
 func backupResultText(w io.Writer, r backup.Result) {
 	fmt.Fprintf(w, "backed up %s to %s: %s, %s; %d read, %s added\n", cli.Printable(string(r.Path)),
-		cli.Printable(string(r.Repository)), cli.Count(int(r.Files), "file"), cluster.Bytes(r.Bytes), r.FilesRead,
-		cluster.Bytes(r.AddedBytes))
+		cli.Printable(string(r.Repository)), cli.Count(int(r.Files), "file"), cluster.FormatBytes(r.Bytes), r.FilesRead,
+		cluster.FormatBytes(r.AddedBytes))
 	if r.EverySeconds > 0 {
 		fmt.Fprintf(w, "this peer repeats it at intervals of %s; dfsctl backup remove %s ends that\n",
 			clock.InWords(backups.Span(r.EverySeconds)), r.ID)

@@ -133,7 +133,7 @@ func (x *app) servePage(c *cobra.Command, address string, browse bool, o dashboa
 		o.Host, _, _ = net.SplitHostPort(address)
 		if at.IP.IsUnspecified() {
 			o.Host, _ = os.Hostname()
-			host = addr.Of(at.String(), addr.Own())[0] // few networks know the names of their machines
+			host = addr.ForListener(at.String(), addr.Own())[0] // few networks know the names of their machines
 		}
 
 		o.Password = strings.ToLower(rand.Text()[:12])
@@ -185,7 +185,7 @@ func listenForPage(c *cobra.Command, address string) (net.Listener, error) {
 		l, err = net.Listen("tcp", "127.0.0.1:0")
 	}
 	if err != nil {
-		return nil, cli.Hint(fault.Because(c.CommandPath(), fault.Invalid, err), "%s --listen HOST:PORT",
+		return nil, cli.Hint(fault.WrapKind(c.CommandPath(), fault.Invalid, err), "%s --listen HOST:PORT",
 			c.CommandPath())
 	}
 	return l, nil

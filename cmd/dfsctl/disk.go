@@ -87,7 +87,8 @@ func diskNote(d admin.Disk, now time.Time) string {
 }
 
 func movedText(d admin.Disk) string {
-	text := fmt.Sprintf("%s of %s moved", cluster.Bytes(d.MovedBytes), cluster.Bytes(d.MovedBytes+d.StoredBytes))
+	text := fmt.Sprintf("%s of %s moved", cluster.FormatBytes(d.MovedBytes),
+		cluster.FormatBytes(d.MovedBytes+d.StoredBytes))
 	if d.Problem != "" {
 		text += "; " + d.Problem
 	}
@@ -229,7 +230,7 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 		clock.Sleep(ctx, diskPoll)
 		doc, err := client.Disks(ctx, true)
 		if ctx.Err() != nil {
-			return d, cli.Hint(fault.New(op, fault.EndOf(ctx), "%s", movedText(d)),
+			return d, cli.Hint(fault.New(op, fault.KindOfContext(ctx), "%s", movedText(d)),
 				"the removal goes on; dfsctl disk list shows it")
 		}
 		if err != nil {

@@ -85,7 +85,7 @@ func followDrain(
 		}
 		if patience > 0 && time.Since(began) >= patience {
 			return d, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", d.Peer,
-				cluster.Bytes(d.HeldBytes)),
+				cluster.FormatBytes(d.HeldBytes)),
 				"dfsctl status; draining goes on")
 		}
 
@@ -108,8 +108,8 @@ func followDrain(
 		}
 		if time.Since(told) >= 5*time.Second {
 			told = time.Now()
-			fmt.Fprintf(w, "%s to be copied from %s%s; %s to be verified\n", cluster.Bytes(d.CopyBytes), d.Peer,
-				timeLeft(d.SecondsLeft), cluster.Bytes(d.HeldBytes))
+			fmt.Fprintf(w, "%s to be copied from %s%s; %s to be verified\n", cluster.FormatBytes(d.CopyBytes), d.Peer,
+				timeLeft(d.SecondsLeft), cluster.FormatBytes(d.HeldBytes))
 		}
 	}
 	return d, nil
@@ -126,7 +126,7 @@ func drainText(w io.Writer, d admin.Drain) {
 	default:
 		fmt.Fprintf(w, "%s is being emptied: it has %d extents, %s, of which %s are to be copied%s\n",
 			d.Peer, d.HeldExtents,
-			cluster.Bytes(d.HeldBytes), cluster.Bytes(d.CopyBytes), timeLeft(d.SecondsLeft))
+			cluster.FormatBytes(d.HeldBytes), cluster.FormatBytes(d.CopyBytes), timeLeft(d.SecondsLeft))
 	}
 }
 

@@ -49,7 +49,7 @@ counts once. Directories that you may not list are left out.`,
 }
 
 func sizesText(w io.Writer, doc admin.Sizes) {
-	fmt.Fprintf(w, "%s: %s used by %s\n", named(doc.Path, doc.Name), cluster.Bytes(doc.Used),
+	fmt.Fprintf(w, "%s: %s used by %s\n", named(doc.Path, doc.Name), cluster.FormatBytes(doc.Used),
 		cli.Count(int(doc.Files), "file"))
 	if len(doc.Entries) > 0 {
 		fmt.Fprintln(w, "USED\tSIZE\tFILES\tNAME")
@@ -68,7 +68,7 @@ func sizesText(w io.Writer, doc admin.Sizes) {
 		case e.Files == 0:
 			name += " (counted under another name)"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", cluster.Bytes(e.Used), cluster.Bytes(e.Bytes), e.Files, name)
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", cluster.FormatBytes(e.Used), cluster.FormatBytes(e.Bytes), e.Files, name)
 	}
 
 	if doc.More > 0 && len(doc.Entries) > 0 {

@@ -149,8 +149,8 @@ func encryptionLine(e admin.Encryption) string {
 	if stillSearching(e) {
 		return "encrypting older files: looking for them"
 	}
-	text := fmt.Sprintf("encrypting older files: %s done, %s left", cluster.Bytes(e.DoneBytes),
-		cluster.Bytes(e.LeftBytes))
+	text := fmt.Sprintf("encrypting older files: %s done, %s left", cluster.FormatBytes(e.DoneBytes),
+		cluster.FormatBytes(e.LeftBytes))
 	text += timeLeft(e.SecondsLeft)
 	if e.Note != "" {
 		text += "; " + e.Note

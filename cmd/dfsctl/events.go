@@ -80,7 +80,7 @@ func (x *app) eventsTest() *cobra.Command {
 			Schema int         `json:"schema"`
 			Event  admin.Event `json:"event"`
 		}{Schema: admin.Schema}
-		err := peerconf.UpClient(client.Data()).Ask(c.Context(), "test", *severity, &doc.Event)
+		err := peerconf.UpClient(client.Data()).PostJSON(c.Context(), "test", *severity, &doc.Event)
 		if errors.Is(err, fault.NotExist) {
 			return cli.Hint(fault.New("events test", fault.NotExist, "this peer has no hook, or is an older dfsd"),
 				"dfsd config set on-event COMMAND")

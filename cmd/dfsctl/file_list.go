@@ -76,7 +76,7 @@ func (l fileListing) print(w io.Writer) {
 	for _, e := range l.Entries {
 		size := e.Type
 		if e.Type == "file" {
-			size = cluster.Bytes(e.Size)
+			size = cluster.FormatBytes(e.Size)
 		}
 		modified := e.Mtime.Local().Format(time.DateTime)
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.Mode, size, modified, cli.Printable(string(e.Name)))

@@ -61,12 +61,12 @@ func withProgress(
 func copyProgress(done, total int64, spent time.Duration) string {
 	switch {
 	case total == 0 || done > total:
-		return cluster.Bytes(done)
+		return cluster.FormatBytes(done)
 	case done == total:
-		return cluster.Bytes(done) + ", waiting for the sync"
+		return cluster.FormatBytes(done) + ", waiting for the sync"
 	}
 	bar := cli.ProgressLine(total, total-done, spent)
-	return fmt.Sprintf("%s of %s  %s", cluster.Bytes(done), cluster.Bytes(total), bar)
+	return fmt.Sprintf("%s of %s  %s", cluster.FormatBytes(done), cluster.FormatBytes(total), bar)
 }
 
 type countingReader struct {

@@ -83,16 +83,16 @@ func runFsck(c *cobra.Command, client *admin.Client, path string, quick, all boo
 }
 
 func fsckProgress(p admin.FsckPart, spent time.Duration) string {
-	text := "checked " + cluster.Bytes(p.Checked)
+	text := "checked " + cluster.FormatBytes(p.Checked)
 	if p.Total > p.Checked {
-		text += " of " + cluster.Bytes(p.Total) + "  " + cli.ProgressLine(p.Total, p.Total-p.Checked, spent)
+		text += " of " + cluster.FormatBytes(p.Total) + "  " + cli.ProgressLine(p.Total, p.Total-p.Checked, spent)
 	}
 	return text
 }
 
 func fsckText(w io.Writer, doc admin.Fsck) {
 	fmt.Fprintf(w, "%s: %s, %s in %s: ", cli.Printable(doc.Path), cli.Count(int64(doc.Files), "file"),
-		cluster.Bytes(doc.Bytes), cli.Count(int64(doc.Extents), "extent"))
+		cluster.FormatBytes(doc.Bytes), cli.Count(int64(doc.Extents), "extent"))
 	if len(doc.Damaged) == 0 {
 		fmt.Fprint(w, "all can be read")
 	} else {

@@ -81,7 +81,7 @@ func (x *app) peerInfo() *cobra.Command {
 
 func storedText(p admin.PeerStatus) string {
 	if p.NoStore {
-		return cluster.Bytes(p.StoredBytes) + " of nothing (--no-store)"
+		return cluster.FormatBytes(p.StoredBytes) + " of nothing (--no-store)"
 	}
 	return human.UsedOf(p.StoredBytes, p.CapacityBytes)
 }
@@ -97,15 +97,15 @@ func infoText(w io.Writer, i admin.PeerInfo) {
 	}
 	fmt.Fprintf(w, "link\t%s\n", linkText(i.PeerStatus))
 	if i.Relayed > 0 {
-		fmt.Fprintf(w, "relayed here\t%s between it and others\n", cluster.Bytes(int64(i.Relayed)))
+		fmt.Fprintf(w, "relayed here\t%s between it and others\n", cluster.FormatBytes(int64(i.Relayed)))
 	}
 
 	fmt.Fprintf(w, "zone\t%s\n", dash(i.Zone))
 	fmt.Fprintf(w, "host\t%s\n", dash(i.Host))
 	fmt.Fprintf(w, "joined at\tlog index %d\n", i.Joined)
 	fmt.Fprintf(w, "stored\t%s\n", storedText(i.PeerStatus))
-	fmt.Fprintf(w, "replicas\t%d extents, %s\n", i.HeldExtents, cluster.Bytes(i.HeldBytes))
-	fmt.Fprintf(w, "only here\t%d extents, %s\n", i.OnlyExtents, cluster.Bytes(i.OnlyBytes))
+	fmt.Fprintf(w, "replicas\t%d extents, %s\n", i.HeldExtents, cluster.FormatBytes(i.HeldBytes))
+	fmt.Fprintf(w, "only here\t%d extents, %s\n", i.OnlyExtents, cluster.FormatBytes(i.OnlyBytes))
 
 	if i.RTTNS > 0 {
 		fmt.Fprintf(w, "round trip\t%s\n", time.Duration(i.RTTNS).Round(time.Microsecond))
@@ -233,10 +233,10 @@ func removalText(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
 
 	if kept := r.HeldBytes - r.LostBytes; kept > 0 {
 		fmt.Fprintf(w, "%s that it held have other replicas and are copied from there (dfsctl status)\n",
-			cluster.Bytes(kept))
+			cluster.FormatBytes(kept))
 	}
 	if r.LostExtents > 0 && r.State == "dead" {
-		fmt.Fprintf(w, "%s were on no other peer that is there\n", cluster.Bytes(r.LostBytes))
+		fmt.Fprintf(w, "%s were on no other peer that is there\n", cluster.FormatBytes(r.LostBytes))
 		for _, f := range r.Files {
 			fmt.Fprintf(w, "  %s\n", cli.Printable(f))
 		}

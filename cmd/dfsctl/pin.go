@@ -209,7 +209,7 @@ func pinsEnd(ctx context.Context, doc admin.Pins, stuck bool) (over bool, err er
 	case len(open) == 0:
 		return true, nil
 	case ctx.Err() != nil:
-		return true, cli.Hint(fault.New("pin", fault.EndOf(ctx), "%s is not complete yet", pinPath(open[0])),
+		return true, cli.Hint(fault.New("pin", fault.KindOfContext(ctx), "%s is not complete yet", pinPath(open[0])),
 			"dfsctl pin list; the fetching goes on")
 	case slices.ContainsFunc(open, mayHeal):
 		return false, nil
@@ -266,10 +266,10 @@ func pinsText(w io.Writer, doc admin.Pins) {
 	}
 	for _, p := range doc.Pins {
 		files := fmt.Sprint(p.Files)
-		bytes := cluster.Bytes(p.Bytes)
+		bytes := cluster.FormatBytes(p.Bytes)
 		if p.FilesHere < p.Files {
 			files = fmt.Sprintf("%d of %s", p.FilesHere, files)
-			bytes = cluster.Bytes(p.BytesHere) + " of " + bytes
+			bytes = cluster.FormatBytes(p.BytesHere) + " of " + bytes
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\n", pinPath(p), p.State, files, bytes, p.UID)
 	}
@@ -278,7 +278,7 @@ func pinsText(w io.Writer, doc admin.Pins) {
 		fmt.Fprintln(w, "this peer has no cache (dfsd config set cache SIZE)")
 	} else {
 		fmt.Fprintf(w, "cache: %s used, %s for pins\n", human.UsedOf(u.UsedBytes, u.SizeBytes),
-			cluster.Bytes(u.PinnedBytes))
+			cluster.FormatBytes(u.PinnedBytes))
 	}
 
 	for _, p := range doc.Pins {

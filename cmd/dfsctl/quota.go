@@ -243,7 +243,7 @@ func quotasOfText(w io.Writer, path string, doc admin.DirQuotas) {
 func dirQuotasText(w io.Writer, doc admin.DirQuotas) {
 	fmt.Fprintln(w, "DIRECTORY\tBYTES\tFILES")
 	for _, q := range doc.Directories {
-		bytes := cluster.Bytes(q.Bytes)
+		bytes := cluster.FormatBytes(q.Bytes)
 		files := fmt.Sprint(q.Files)
 		if q.MaxBytes != nil {
 			bytes = human.UsedOf(q.Bytes, *q.MaxBytes)

@@ -89,7 +89,7 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 				return r, c.Context().Err()
 			}
 			return r, cli.Hint(fault.New("rebalance start", fault.Timeout, "%s are still to be moved",
-				cluster.Bytes(r.LeftBytes)),
+				cluster.FormatBytes(r.LeftBytes)),
 				"dfsctl rebalance status; the moves continue")
 		}
 	}
@@ -97,7 +97,7 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 
 // progressOf returns the progress of a run as text.
 func progressOf(b admin.Balancing) string {
-	text := fmt.Sprintf("%s moved, %s left", cluster.Bytes(b.MovedBytes), cluster.Bytes(b.LeftBytes))
+	text := fmt.Sprintf("%s moved, %s left", cluster.FormatBytes(b.MovedBytes), cluster.FormatBytes(b.LeftBytes))
 	if b.State == admin.BalancingWaits {
 		return text + ", waits for repair"
 	}
@@ -118,7 +118,7 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	case plan && len(r.Moves) == 0:
 		fmt.Fprintln(w, "nothing would move")
 	case plan:
-		fmt.Fprintf(w, "%s would move%s\n", cluster.Bytes(r.LeftBytes), timeLeft(r.SecondsLeft))
+		fmt.Fprintf(w, "%s would move%s\n", cluster.FormatBytes(r.LeftBytes), timeLeft(r.SecondsLeft))
 	case r.State == admin.BalancingStopped:
 		fmt.Fprintln(w, `stopped: nothing moves by itself until "dfsctl rebalance start"`)
 	case r.State == admin.BalancingIdle:
@@ -132,7 +132,7 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	}
 	if !plan && r.Ended != nil {
 		took := r.Ended.Sub(*r.Began).Round(time.Second)
-		fmt.Fprintf(w, "last run: %s in %v, ended %s", cluster.Bytes(r.MovedBytes), took,
+		fmt.Fprintf(w, "last run: %s in %v, ended %s", cluster.FormatBytes(r.MovedBytes), took,
 			r.Ended.Local().Format(time.DateTime))
 		if r.Note != "" {
 			fmt.Fprintf(w, ": %s", r.Note)
@@ -158,7 +158,7 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	if len(r.Moves) > 0 {
 		fmt.Fprintln(w, "\nFROM\tTO\tEXTENTS\tBYTES")
 		for _, m := range r.Moves {
-			fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", m.From, m.To, m.Extents, cluster.Bytes(m.Bytes))
+			fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", m.From, m.To, m.Extents, cluster.FormatBytes(m.Bytes))
 		}
 	}
 }

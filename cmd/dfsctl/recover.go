@@ -162,7 +162,8 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	}
 
 	if r.LostExtents > 0 {
-		fmt.Fprintf(w, "%s exist only on unreachable peers: reading them would fail\n", cluster.Bytes(r.LostBytes))
+		fmt.Fprintf(w, "%s exist only on unreachable peers: reading them would fail\n",
+			cluster.FormatBytes(r.LostBytes))
 		for _, f := range r.Files {
 			fmt.Fprintf(w, "  %s\n", cli.Printable(f))
 		}
@@ -299,7 +300,7 @@ func rejoin(ctx context.Context, client *admin.Client, epoch string, yes bool, t
 		r, err := client.Rejoin(ctx, epoch, yes)
 		restarts := slices.Contains([]fault.Kind{fault.NotExist, fault.Unreachable, fault.Closed, fault.Busy},
 			fault.KindOf(err))
-		if !restarts || peerconf.UpClient(client.Data()).Ask(patience, "config", struct{}{}, &struct{}{}) != nil ||
+		if !restarts || peerconf.UpClient(client.Data()).PostJSON(patience, "config", struct{}{}, &struct{}{}) != nil ||
 			!clock.Sleep(patience, 100*time.Millisecond) {
 			return r, err
 		}

@@ -45,7 +45,7 @@ func (x *app) repair() *cobra.Command {
 			}
 			if r.ExtentsBelowTarget > 0 {
 				fmt.Fprintf(w, "below their copies: %d extents, %s", r.ExtentsBelowTarget,
-					cluster.Bytes(r.BytesBelowTarget))
+					cluster.FormatBytes(r.BytesBelowTarget))
 				if r.Running {
 					fmt.Fprint(w, ", being copied")
 				}

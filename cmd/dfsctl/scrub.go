@@ -90,7 +90,7 @@ func scrubText(w io.Writer, doc admin.Scrub) {
 			p.State = "resumes at " + p.Resumes.Local().Format("15:04")
 		}
 		total := max(p.Total, p.Looked) // the store may have grown since the pass began
-		verified := fmt.Sprintf("%s of %s", cluster.Bytes(p.Looked), cluster.Bytes(total))
+		verified := fmt.Sprintf("%s of %s", cluster.FormatBytes(p.Looked), cluster.FormatBytes(total))
 		ended := "-"
 		if !p.Ended.IsZero() {
 			ended = p.Ended.Local().Format(time.DateTime)

@@ -32,7 +32,7 @@ type servedDir struct {
 func (x *app) locateServed(arg string) (*servedDir, error) {
 	abs, err := filepath.Abs(arg)
 	if err != nil {
-		return nil, fault.Because("serve", fault.Invalid, err)
+		return nil, fault.WrapKind("serve", fault.Invalid, err)
 	}
 	mounts, err := x.mounts()
 	if err != nil {
@@ -91,7 +91,7 @@ func (x *app) findServed(arg string) (*servedDir, error) {
 			return d, fault.New("serve", fault.NotDir, "%s", cli.Printable(arg))
 		}
 	}
-	return d, cli.Hint(fault.Because("serve", fault.Other, err), "dfsctl status")
+	return d, cli.Hint(fault.WrapKind("serve", fault.Other, err), "dfsctl status")
 }
 
 // title returns the directory's own name.

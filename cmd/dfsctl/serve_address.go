@@ -57,7 +57,7 @@ func namesFirst(urls []string) []string {
 // review returns each HOST:PORT that the server's certificate covers, or all if it covers none. own has the addresses
 // of this machine.
 func (r serverRecord) review(own []netip.Addr, now time.Time) (covered, warnings []string) {
-	all := addr.Of(r.Listen, own)
+	all := addr.ForListener(r.Listen, own)
 	leaf := webdav.ReadCertificate(string(r.Certificate))
 	if leaf == nil {
 		return all, nil

@@ -89,7 +89,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 		}
 		entries, err := os.ReadDir(filepath.Join(config, "webdav"))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fault.Because("state directory", fault.Permission, err)
+			return nil, fault.WrapKind("state directory", fault.Permission, err)
 		}
 		states = nil
 		for _, e := range entries {
@@ -112,7 +112,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 
 		text, err := os.ReadFile(file)
 		if err = cmp.Or(err, json.Unmarshal(text, &s.serverRecord)); err != nil {
-			return nil, cli.Hint(fault.Because(cli.Printable(file), fault.Other, err), "restart that server")
+			return nil, cli.Hint(fault.WrapKind(cli.Printable(file), fault.Other, err), "restart that server")
 		}
 		all = append(all, s)
 	}

@@ -98,7 +98,7 @@ func (s *webdavServer) install(c *cobra.Command) error {
 
 	program, err := os.Executable()
 	if err != nil {
-		return fault.Because("service", fault.Other, err)
+		return fault.WrapKind("service", fault.Other, err)
 	}
 	dir, err := service.Dir()
 	if err != nil {
@@ -108,7 +108,7 @@ func (s *webdavServer) install(c *cobra.Command) error {
 	file := filepath.Join(dir, service.Unit)
 	earlier, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fault.Because("service", fault.Permission, err)
+		return fault.WrapKind("service", fault.Permission, err)
 	}
 
 	began := time.Now()

@@ -163,7 +163,7 @@ func (s *webdavServer) check() (err error) {
 		}
 		*file, err = filepath.Abs(*file)
 		if err != nil {
-			return fault.Because("serve", fault.Invalid, err)
+			return fault.WrapKind("serve", fault.Invalid, err)
 		}
 		if _, in := mounttab.Through(s.dir.places(), *file); in {
 			return cli.Hint(fault.New("serve", fault.Refused, "%s lies in the drive, where clients might read it",
@@ -172,7 +172,7 @@ func (s *webdavServer) check() (err error) {
 	}
 
 	err = os.MkdirAll(filepath.Join(s.state, "pending"), 0o700)
-	return cli.Hint(fault.Because("state directory", fault.Permission, err), "choose another --state")
+	return cli.Hint(fault.WrapKind("state directory", fault.Permission, err), "choose another --state")
 }
 
 func (s *webdavServer) lockFile() string { return filepath.Join(s.state, "lock") }
@@ -222,7 +222,7 @@ func readPassword(file string) (string, error) {
 		text, err = io.ReadAll(io.LimitReader(f, access.PasswordMax+1))
 	}
 	if err != nil { // without the file's name, which may be the password by mistake
-		return "", cli.Hint(fault.Because("password file", fault.Invalid, errors.Unwrap(err)),
+		return "", cli.Hint(fault.WrapKind("password file", fault.Invalid, errors.Unwrap(err)),
 			"give the path of a file after --password-file")
 	}
 	password := strings.TrimSpace(strings.TrimPrefix(string(text), "\uFEFF"))
@@ -274,7 +274,7 @@ func (s *webdavServer) run(c *cobra.Command) error {
 
 	l, err := net.Listen("tcp", s.listen)
 	if err != nil {
-		return cli.Hint(fault.Because("serve", fault.Other, err), "choose another --listen HOST:PORT")
+		return cli.Hint(fault.WrapKind("serve", fault.Other, err), "choose another --listen HOST:PORT")
 	}
 	defer l.Close()
 

@@ -188,10 +188,11 @@ Snapshots share their data, so several together may free more than the sum of ea
 		return x.answer(c, doc, func(w io.Writer) {
 			what := cli.Count(len(doc.Snapshots), "snapshot") + " of " + p.shown(admin.Path(p.path))
 			if doc.FreedBytes != nil {
-				fmt.Fprintf(w, "deleting %s would free %s, copies not counted\n", what, cluster.Bytes(*doc.FreedBytes))
+				fmt.Fprintf(w, "deleting %s would free %s, copies not counted\n", what,
+					cluster.FormatBytes(*doc.FreedBytes))
 				if doc.TrashBytes > 0 {
 					fmt.Fprintf(w, "%s of that is in the trash, which gives way when writes need the room\n",
-						cluster.Bytes(doc.TrashBytes))
+						cluster.FormatBytes(doc.TrashBytes))
 				}
 			} else {
 				fmt.Fprintf(w, "deleted %s; the space comes back in the background\n", what)
@@ -279,7 +280,7 @@ func snapshotsText(w io.Writer, st admin.Status) {
 
 	parts := []string{cli.Count(s.Count, "snapshot")}
 	if s.HeldBytes != nil && s.Count > 0 {
-		parts[0] += ", holding " + cluster.Bytes(*s.HeldBytes) + " of earlier data"
+		parts[0] += ", holding " + cluster.FormatBytes(*s.HeldBytes) + " of earlier data"
 		if st.Trash.Bytes > 0 {
 			parts[0] += ", files in the trash not counted"
 		}

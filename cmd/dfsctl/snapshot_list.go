@@ -81,7 +81,7 @@ func versionsText(w io.Writer, p drivePath, doc admin.Snapshots) {
 	}
 	for _, v := range doc.Versions {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(v.Snapshot.Name), v.Snapshot.ID, localTime(v.Mtime),
-			cluster.Bytes(v.Size), p.shown(v.At))
+			cluster.FormatBytes(v.Size), p.shown(v.At))
 	}
 }
 

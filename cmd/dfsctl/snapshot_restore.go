@@ -122,7 +122,8 @@ func restoreVersion(
 		Mount: p.point, Ino: v.Ino, Anchored: v.Anchored, SkipDamaged: skipDamaged, Progress: func(r restore.Result) {
 			if time.Since(told) >= 5*time.Second {
 				told = time.Now()
-				fmt.Fprintf(c.ErrOrStderr(), "%s, %s so far\n", cli.Count(r.Files, "file"), cluster.Bytes(r.Bytes))
+				fmt.Fprintf(c.ErrOrStderr(), "%s, %s so far\n", cli.Count(r.Files, "file"),
+					cluster.FormatBytes(r.Bytes))
 			}
 		}}
 
@@ -258,7 +259,7 @@ func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside stri
 
 func snapshotRestoredText(w io.Writer, doc snapshotRestoreResult) {
 	fmt.Fprintf(w, "restored %s from the snapshot %s: %s, %s\n", cli.Printable(string(doc.To)),
-		cli.Printable(doc.Snapshot.Name), cli.Count(doc.Files, "file"), cluster.Bytes(doc.Bytes))
+		cli.Printable(doc.Snapshot.Name), cli.Count(doc.Files, "file"), cluster.FormatBytes(doc.Bytes))
 	if doc.Narrowed {
 		narrowedText(w, cli.Printable(string(doc.To)))
 	}

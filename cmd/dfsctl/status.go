@@ -163,13 +163,14 @@ func statusText(w io.Writer, st admin.Status) {
 
 	fmt.Fprintln(w)
 	if s := st.Space; s != nil && st.Self.Ready {
-		fmt.Fprintf(w, "space for files: %s free, %s used\n", cluster.Bytes(s.FreeBytes), cluster.Bytes(s.UsedBytes))
+		fmt.Fprintf(w, "space for files: %s free, %s used\n", cluster.FormatBytes(s.FreeBytes),
+			cluster.FormatBytes(s.UsedBytes))
 	}
 
 	fmt.Fprintf(w, "copies %d", st.Cluster.Copies)
 	if st.Repair.ExtentsBelowTarget > 0 {
 		fmt.Fprintf(w, "; below their layout: %d extents, %s", st.Repair.ExtentsBelowTarget,
-			cluster.Bytes(st.Repair.BytesBelowTarget))
+			cluster.FormatBytes(st.Repair.BytesBelowTarget))
 		if st.Repair.Running {
 			fmt.Fprint(w, ", being copied")
 		}
@@ -189,7 +190,7 @@ func statusText(w io.Writer, st admin.Status) {
 		fmt.Fprint(w, "; rebalancing is stopped")
 	}
 	if st.PendingBytes > 0 {
-		fmt.Fprintf(w, "; waiting to be placed: %s", cluster.Bytes(st.PendingBytes))
+		fmt.Fprintf(w, "; waiting to be placed: %s", cluster.FormatBytes(st.PendingBytes))
 	}
 
 	switch e := st.Encryption; {

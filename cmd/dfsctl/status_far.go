@@ -13,7 +13,7 @@ import (
 func behindText(peers []admin.PeerStatus) (text string) {
 	for _, p := range peers {
 		if p.Far != nil && p.Far.BehindBytes > 0 {
-			text += fmt.Sprintf("; %s is %s behind", p.Name, cluster.Bytes(p.Far.BehindBytes))
+			text += fmt.Sprintf("; %s is %s behind", p.Name, cluster.FormatBytes(p.Far.BehindBytes))
 		}
 	}
 	return text
@@ -26,11 +26,11 @@ func farText(w io.Writer, st admin.Status, p admin.PeerStatus) {
 		return
 	}
 
-	fmt.Fprintf(w, "%s gets its copies later, at %s/s: ", p.Name, cluster.Bytes(f.BytesPerSecond))
+	fmt.Fprintf(w, "%s gets its copies later, at %s/s: ", p.Name, cluster.FormatBytes(f.BytesPerSecond))
 	if f.BehindBytes == 0 {
 		fmt.Fprint(w, "nothing waits")
 	} else {
-		fmt.Fprintf(w, "%s wait", cluster.Bytes(f.BehindBytes))
+		fmt.Fprintf(w, "%s wait", cluster.FormatBytes(f.BehindBytes))
 		if f.BehindSince != nil {
 			fmt.Fprintf(w, ", some since %s", f.BehindSince.Local().Format("2006-01-02 15:04"))
 		}
@@ -60,6 +60,6 @@ func farText(w io.Writer, st admin.Status, p admin.PeerStatus) {
 		if st.Cluster.FormatLevel < level.Programs {
 			layouts = "copies=1, zones=1 or ec"
 		}
-		fmt.Fprintf(w, "note: layouts with %s keep %s from %s\n", layouts, cluster.Bytes(f.ExcludedBytes), p.Name)
+		fmt.Fprintf(w, "note: layouts with %s keep %s from %s\n", layouts, cluster.FormatBytes(f.ExcludedBytes), p.Name)
 	}
 }

@@ -96,7 +96,7 @@ func converted(ctx context.Context, client *admin.Client, path string) (admin.Co
 			return doc, err
 		}
 		if !clock.Sleep(ctx, convertLook) {
-			return doc, fault.Because("convert", fault.Canceled, ctx.Err())
+			return doc, fault.WrapKind("convert", fault.Canceled, ctx.Err())
 		}
 	}
 }

@@ -147,10 +147,11 @@ func topText(w io.Writer, doc topReport) {
 			at := doc.Work.Peers[i]
 			tasks = fmt.Sprintf("%d of %d", len(at.Running), at.Slots)
 			busy = fmt.Sprintf("%.1f CPUs", at.Busy)
-			memory = cluster.Bytes(int64(at.Memory))
+			memory = cluster.FormatBytes(int64(at.Memory))
 		}
 
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d %%\t%-10s\t%s\t%s\t%s\n", p.Name, p.StateText(), cluster.Bytes(p.StoredBytes),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d %%\t%-10s\t%s\t%s\t%s\n", p.Name, p.StateText(),
+			cluster.FormatBytes(p.StoredBytes),
 			full, strings.Repeat("|", min(full, 100)/10), tasks, busy, memory)
 	}
 

@@ -184,7 +184,7 @@ func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(str
 	case l.More:
 		fmt.Fprintf(w, "the newest %d of %d entries from %s\n", len(l.Entries), l.Total, dir)
 	default:
-		fmt.Fprintf(w, "%s from %s, %s\n", entryCount(len(l.Entries)), dir, cluster.Bytes(l.Bytes))
+		fmt.Fprintf(w, "%s from %s, %s\n", entryCount(len(l.Entries)), dir, cluster.FormatBytes(l.Bytes))
 	}
 	if l.Keep == "off" {
 		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl trash keep %s 7d\n", shown(l.Path, nil))
@@ -196,9 +196,9 @@ func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(str
 	for _, e := range trashRows(l, unfolded) {
 		size := e.Type
 		if e.Type == "file" {
-			size = cluster.Bytes(e.Size)
+			size = cluster.FormatBytes(e.Size)
 		} else if e.below > 0 {
-			size = fmt.Sprintf("%s in %s", cluster.Bytes(e.bytes), entryCount(e.below))
+			size = fmt.Sprintf("%s in %s", cluster.FormatBytes(e.bytes), entryCount(e.below))
 		}
 		if e.Older > 0 {
 			size += fmt.Sprintf(", newest of %d", e.Older+1)
@@ -321,7 +321,7 @@ func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) stri
 	}
 
 	fmt.Fprintf(w, "restored %s: %s and %s, %s\n", shown(r.Path, r.Name), cli.Count(r.Files, "file"), directories,
-		cluster.Bytes(r.Bytes))
+		cluster.FormatBytes(r.Bytes))
 	if r.Narrowed {
 		narrowedText(w, shown(r.Path, r.Name))
 	}
@@ -367,7 +367,7 @@ and named, and the exit code is 6.`,
 		}
 
 		what := fmt.Sprintf("%s from %s, %s", entryCount(e.Entries), x.shownIn(client)(e.Path, nil),
-			cluster.Bytes(e.Bytes))
+			cluster.FormatBytes(e.Bytes))
 		if !e.Done && e.Entries > 0 {
 			return cli.Hint(fault.New("trash empty", fault.Refused, "this deletes %s, for good", what),
 				"the same command with --yes")
@@ -384,7 +384,7 @@ and named, and the exit code is 6.`,
 			}
 			if e.FarBytes > 0 {
 				fmt.Fprintf(w, "%s of it stay in the far copy until that has a newer state of the drive; "+
-					"dfsctl wait durable asks for one now\n", cluster.Bytes(e.FarBytes))
+					"dfsctl wait durable asks for one now\n", cluster.FormatBytes(e.FarBytes))
 			}
 			if e.Held.Count > 0 {
 				failedSavesText(w, e.Held, drivePath{point: x.mountPointOf(client)})
@@ -407,10 +407,10 @@ func trashText(w io.Writer, t admin.TrashStatus, now time.Time) {
 	case t.Keep == "off" && t.Entries == 0:
 		fmt.Fprintln(w, "the trash is off (dfsctl trash keep DIR 7d)")
 	case t.Keep == "off":
-		fmt.Fprintf(w, "trash: %s in %s; off at the top of the drive\n", cluster.Bytes(t.Bytes),
+		fmt.Fprintf(w, "trash: %s in %s; off at the top of the drive\n", cluster.FormatBytes(t.Bytes),
 			entryCount(int(t.Entries)))
 	default:
-		fmt.Fprintf(w, "trash: %s in %s, kept for %s\n", cluster.Bytes(t.Bytes), entryCount(int(t.Entries)),
+		fmt.Fprintf(w, "trash: %s in %s, kept for %s\n", cluster.FormatBytes(t.Bytes), entryCount(int(t.Entries)),
 			clock.InWords(t.Keep))
 	}
 

@@ -63,7 +63,7 @@ func versionsTable(w io.Writer, p drivePath, doc admin.FileVersions) {
 	fmt.Fprintf(w, "%s has %s\n", p.shown(doc.Path), cli.Count(doc.Total, "earlier version"))
 	fmt.Fprintln(w, "SAVED\tSIZE\tID\tKEPT")
 	if now := doc.Present; now != nil {
-		fmt.Fprintf(w, "%s\t%s\t-\tas the present file\n", localTime(now.Saved), cluster.Bytes(now.Size))
+		fmt.Fprintf(w, "%s\t%s\t-\tas the present file\n", localTime(now.Saved), cluster.FormatBytes(now.Size))
 	}
 
 	for _, v := range doc.Versions {
@@ -74,7 +74,7 @@ func versionsTable(w io.Writer, p drivePath, doc admin.FileVersions) {
 		if v.Snapshot != "" {
 			kept = append(kept, "in the snapshot "+cli.Printable(v.Snapshot))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", localTime(v.Saved), cluster.Bytes(v.Size), v.ID,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", localTime(v.Saved), cluster.FormatBytes(v.Size), v.ID,
 			strings.Join(kept, ", and "))
 	}
 	if older := doc.Total - len(doc.Versions); older > 0 {

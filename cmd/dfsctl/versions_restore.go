@@ -250,7 +250,7 @@ func (r restoreReport) filesTable(w io.Writer, doc admin.VersionsRestored) {
 		if f.New {
 			replaces = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", localTime(f.Version.Saved), cluster.Bytes(f.Version.Size),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", localTime(f.Version.Saved), cluster.FormatBytes(f.Version.Size),
 			sourceOf(f.Version), replaces, r.shown(f.Path))
 	}
 	if more := doc.Restored - len(rows); more > 0 {
@@ -317,11 +317,11 @@ func (r restoreReport) headline(w io.Writer, doc admin.VersionsRestored) {
 	switch {
 	case doc.Restored+doc.Directories > 0 && doc.Directory:
 		fmt.Fprintf(w, "%s %s of %s as of %s, %s%s\n", verb, restoredCount(doc), r.shown(doc.Path),
-			localTime(r.ask.At), cluster.Bytes(doc.Bytes), replacedText(doc))
+			localTime(r.ask.At), cluster.FormatBytes(doc.Bytes), replacedText(doc))
 	case doc.Restored > 0:
 		for _, f := range doc.Files { // a database may come with its journal
 			fmt.Fprintf(w, "%s %s from the %s: saved %s, %s\n", verb, r.shown(f.Path), sourceOf(f.Version),
-				localTime(f.Version.Saved), cluster.Bytes(f.Version.Size))
+				localTime(f.Version.Saved), cluster.FormatBytes(f.Version.Size))
 		}
 	case doc.Skipped > 0:
 		fmt.Fprintln(w, verb, "nothing")

@@ -83,7 +83,7 @@ func showConfig(c *cobra.Command, names []string) error {
 	var doc upsocket.Settings
 	var in *peerconf.SettingSources
 	if answers {
-		err = peerconf.UpClient(data).Ask(ctx, "config", struct{}{}, &doc)
+		err = peerconf.UpClient(data).PostJSON(ctx, "config", struct{}{}, &doc)
 	} else if in, err = storedSources(data); err == nil {
 		doc = upsocket.DescribeSettings(in.Values(), in, nil)
 	}

@@ -77,7 +77,7 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 	ask := upsocket.ChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: ch}
 	var done upsocket.ChangeOutcome
 	if answers {
-		err = peerconf.UpClient(data).Ask(ctx, "set", ask, &done)
+		err = peerconf.UpClient(data).PostJSON(ctx, "set", ask, &done)
 	} else {
 		done, err = changeStopped(ctx, data, ch)
 	}

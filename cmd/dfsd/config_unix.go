@@ -36,6 +36,6 @@ func becomeOwner(data string) error {
 		}
 	}
 
-	return fault.Because("config", fault.Permission, errors.Join(os.Setenv("HOME", home),
+	return fault.WrapKind("config", fault.Permission, errors.Join(os.Setenv("HOME", home),
 		os.Unsetenv("XDG_CONFIG_HOME"), syscall.Setgroups(groups), syscall.Setgid(group), syscall.Setuid(int(st.Uid))))
 }

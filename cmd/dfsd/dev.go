@@ -87,11 +87,11 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 		var err error
 		d.dir, err = filepath.Abs(*dir)
 		if err != nil {
-			return fault.Because("dev", fault.Invalid, err)
+			return fault.WrapKind("dev", fault.Invalid, err)
 		}
 		d.self, err = os.Executable()
 		if err != nil {
-			return fault.Because("dev", fault.Other, err)
+			return fault.WrapKind("dev", fault.Other, err)
 		}
 
 		if err := runStep(c.Context(), "the check of "+d.shown, devStep, d.prepareDir); err != nil {
@@ -163,7 +163,7 @@ func runStep(ctx context.Context, name string, limit time.Duration, step func(co
 	case <-ctx.Done():
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
-		return fault.Because("dev", fault.Canceled, ctx.Err())
+		return fault.WrapKind("dev", fault.Canceled, ctx.Err())
 	}
 	return fault.New("dev", fault.Timeout, "%s did not end within %s", name, limit)
 }
@@ -171,7 +171,7 @@ func runStep(ctx context.Context, name string, limit time.Duration, step func(co
 // prepareDir makes the directory. For a new drive, it checks that the directory can hold peers.
 func (d *devCluster) prepareDir(context.Context) error {
 	if err := os.MkdirAll(d.dir, 0o755); err != nil {
-		return fault.Because("dev", fault.Permission, err)
+		return fault.WrapKind("dev", fault.Permission, err)
 	}
 	if !d.isNew() {
 		return nil
@@ -283,7 +283,7 @@ func (d *devCluster) createToken(ctx context.Context, i int) (string, error) {
 // prepareData makes the data directory of peer i. Its trust also holds if the user starts that peer.
 func (d *devCluster) prepareData(i int) error {
 	if err := os.MkdirAll(d.data(i), 0o700); err != nil {
-		return fault.Because("dev", fault.Permission, err)
+		return fault.WrapKind("dev", fault.Permission, err)
 	}
 	if d.trust == nil {
 		return nil
@@ -323,7 +323,7 @@ func (d *devCluster) up(ctx context.Context, i int, token string) error {
 
 	logFile, err := os.OpenFile(d.log(i), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
-		return fault.Because("dev", fault.Permission, err)
+		return fault.WrapKind("dev", fault.Permission, err)
 	}
 	defer logFile.Close()
 
@@ -360,7 +360,7 @@ func startChild(cmd *exec.Cmd) (<-chan struct{}, error) {
 			cmd.Wait()
 		}
 	}()
-	return ended, fault.Because("dev", fault.Other, <-started)
+	return ended, fault.WrapKind("dev", fault.Other, <-started)
 }
 
 // await returns when peer i serves, or an error with the reason why it does not.
@@ -386,7 +386,7 @@ func (d *devCluster) await(ctx context.Context, i int) error {
 		if errors.Is(rerr, context.DeadlineExceeded) {
 			err = fault.New("dev", fault.Timeout, "peer %d was not ready after %s:\n%s", i, devReady, tail(d.log(i)))
 		} else if rerr != nil {
-			err = fault.Because("dev", fault.Canceled, rerr)
+			err = fault.WrapKind("dev", fault.Canceled, rerr)
 		}
 	}
 

@@ -108,7 +108,7 @@ func (d *devCluster) clearMountPoint(i int) error {
 
 	suffix := time.Now().Format(".saved-20060102-150405")
 	if err := os.Rename(point, point+suffix); err != nil {
-		return fault.Because("dev", fault.Permission, err)
+		return fault.WrapKind("dev", fault.Permission, err)
 	}
 
 	shown := cli.Printable(d.shownMnt(i))

@@ -30,7 +30,7 @@ func tellOfDisks(out io.Writer, cfg peerconf.Config) {
 // checkDisks returns the doctor's findings about the further disks. It asks the peer if that runs.
 func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found []checkResult) {
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
-		found = append(found, bad("disk", fault.NextStep(err), "%v", fault.Plain(err)))
+		found = append(found, bad("disk", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
 	}
 
 	var all []admin.Disk
@@ -52,8 +52,8 @@ func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found [
 			found = append(found, bad("disk", d.Advice(), "%s is out of use: %s", d.Path, d.Problem))
 		case d.Data:
 		case running:
-			found = append(found, good("disk", "%s of %s used at %s", cluster.Bytes(d.StoredBytes),
-				cluster.Bytes(d.CapacityBytes), d.Path))
+			found = append(found, good("disk", "%s of %s used at %s", cluster.FormatBytes(d.StoredBytes),
+				cluster.FormatBytes(d.CapacityBytes), d.Path))
 		default:
 			found = append(found, good("disk", "%s is there", d.Path))
 		}

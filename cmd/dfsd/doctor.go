@@ -175,7 +175,7 @@ func examine(ctx context.Context, cfg peerconf.Config) []checkResult {
 
 	if !running && cfg.Mount != "" {
 		if err := peerconf.CheckMount(cfg.Data, cfg.Mount, peerdir.HasIdentity(cfg.Data)); err != nil {
-			found = append(found, bad("mount", fault.NextStep(err), "%v", fault.Plain(err)))
+			found = append(found, bad("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
 		} else {
 			found = append(found, checkPoint(cfg.Mount))
 		}
@@ -277,7 +277,7 @@ func checkData(data string) checkResult {
 		err = tryFileSystem(peerconf.Existing(data))
 	}
 	if err != nil {
-		return bad("data", fault.NextStep(err), "%v", fault.Plain(err))
+		return bad("data", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 
 	info, err := os.Stat(data)
@@ -301,18 +301,18 @@ func checkDisk(data string) checkResult {
 	case err != nil:
 		return bad("disk", "choose another --data", "%v", err)
 	case free < diskMin:
-		return bad("disk", "free some space, or choose another --data", "%s free at %s", cluster.Bytes(free), dir)
+		return bad("disk", "free some space, or choose another --data", "%s free at %s", cluster.FormatBytes(free), dir)
 	}
-	return good("disk", "%s free at %s", cluster.Bytes(free), dir)
+	return good("disk", "%s free at %s", cluster.FormatBytes(free), dir)
 }
 
 // checkPort tries to listen as the peer would.
 func checkPort(ctx context.Context, name, addr string, udp bool) checkResult {
 	fix := fmt.Sprintf("end the program that has it, or dfsd up --%s HOST:0", name)
 	if udp {
-		port, err := peer.OpenPort(peer.SystemNetwork{}, addr)
+		port, err := peer.OpenListeners(peer.SystemNetwork{}, addr)
 		if err != nil {
-			return bad(name, fix, "%v", fault.Plain(err))
+			return bad(name, fix, "%v", fault.WithoutAdvice(err))
 		}
 		port.Close()
 		return good(name, "%s is free (TCP and UDP; a firewall must let both in)", addr)

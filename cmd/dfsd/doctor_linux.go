@@ -56,7 +56,7 @@ func tryFileSystem(dir string) error {
 
 func checkFUSE() checkResult {
 	if err := mount.Ready(); err != nil {
-		return bad("fuse", fault.NextStep(err), "%v", fault.Plain(err))
+		return bad("fuse", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 	note := "/dev/fuse opens; Linux " + kernelRelease()
 	if lacks := kernelLacks(kernelRelease()); len(lacks) > 0 {
@@ -117,7 +117,7 @@ func checkPoint(point string) checkResult {
 	}
 
 	if err := mount.Check(point); err != nil {
-		return bad("mount", fault.NextStep(err), "%v", fault.Plain(err))
+		return bad("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 	return good("mount", "%s is free", point)
 }
@@ -166,10 +166,10 @@ func checkMemory() checkResult {
 		return good("memory", "unknown")
 	}
 	if free < memoryMin {
-		return bad("memory", "end other programs: a peer needs about "+cluster.Bytes(memoryMin), "%s available",
-			cluster.Bytes(free))
+		return bad("memory", "end other programs: a peer needs about "+cluster.FormatBytes(memoryMin), "%s available",
+			cluster.FormatBytes(free))
 	}
-	return good("memory", "%s available", cluster.Bytes(free))
+	return good("memory", "%s available", cluster.FormatBytes(free))
 }
 
 func memoryAvailable() (int64, bool) {

@@ -27,7 +27,7 @@ func checkFUSE() checkResult {
 		return bad("fuse", "dfsd up --no-mount", "mounting needs Linux or Windows")
 	}
 	if err := mount.Ready(); err != nil {
-		return bad("winfsp", fault.NextStep(err), "%v", fault.Plain(err))
+		return bad("winfsp", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 	return good("winfsp", "installed")
 }
@@ -42,7 +42,7 @@ func checkClock() checkResult { return good("clock", "runs") }
 
 func checkPoint(point string) checkResult {
 	if err := mount.Check(point); err != nil {
-		return bad("mount", fault.NextStep(err), "%v", fault.Plain(err))
+		return bad("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 	return good("mount", "%s is free", point)
 }

@@ -71,7 +71,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 
 		point, err := filepath.Abs(args[1])
 		if err != nil {
-			return fault.Because("mount", fault.Invalid, err)
+			return fault.WrapKind("mount", fault.Invalid, err)
 		}
 
 		up := pflag.NewFlagSet("up", pflag.ContinueOnError)
@@ -90,7 +90,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 
 		// Check the values now, because a peer that runs without its mount is about to be stopped.
 		if err := up.Parse(settings); err != nil {
-			return fault.Because("mount", fault.Invalid, err)
+			return fault.WrapKind("mount", fault.Invalid, err)
 		}
 		if _, _, err := peerconf.Resolve(data, up, os.LookupEnv); err != nil || *fake {
 			return err
@@ -238,7 +238,7 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 		if known, err := manager.Properties(ctx); err == nil && known["LoadState"] == "loaded" {
 			up := upCommand()
 			if err := up.ParseFlags(args[1:]); err != nil {
-				return nil, fault.Because("mount", fault.Invalid, err)
+				return nil, fault.WrapKind("mount", fault.Invalid, err)
 			}
 			if _, keep, err := peerconf.Resolve(data, up.Flags(), os.LookupEnv); err != nil {
 				return nil, err
@@ -268,7 +268,7 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 func startDetached(data string, args []string) (<-chan error, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fault.Because("mount", fault.Other, err)
+		return nil, fault.WrapKind("mount", fault.Other, err)
 	}
 
 	path := filepath.Join(data, "up.log")
@@ -278,7 +278,7 @@ func startDetached(data string, args []string) (<-chan error, error) {
 	}
 	log, err := os.OpenFile(path, mode, 0o600)
 	if err != nil {
-		return nil, fault.Because("mount", fault.Permission, err)
+		return nil, fault.WrapKind("mount", fault.Permission, err)
 	}
 	defer log.Close()
 
@@ -288,7 +288,7 @@ func startDetached(data string, args []string) (<-chan error, error) {
 	cmd.Stderr = log
 	cmd.SysProcAttr = child.Detached()
 	if err := cmd.Start(); err != nil {
-		return nil, fault.Because("mount", fault.Other, err)
+		return nil, fault.WrapKind("mount", fault.Other, err)
 	}
 
 	ended := make(chan error, 1)

@@ -88,7 +88,7 @@ func (p *passphrasePrompter) askHidden(prompts []string) (text string, err error
 	if p.before == nil {
 		p.before, err = term.MakeRaw(int(p.tty.Fd()))
 		if err != nil {
-			return "", fault.Because("terminal", fault.Other, err)
+			return "", fault.WrapKind("terminal", fault.Other, err)
 		}
 		p.screen = term.NewTerminal(struct {
 			io.Reader
@@ -108,14 +108,14 @@ func (p *passphrasePrompter) askHidden(prompts []string) (text string, err error
 	select {
 	case err = <-answered:
 	case <-p.ctx.Done():
-		return "", fault.Because("passphrase", fault.Canceled, p.ctx.Err())
+		return "", fault.WrapKind("passphrase", fault.Canceled, p.ctx.Err())
 	}
 
 	switch {
 	case errors.Is(err, io.EOF): // Ctrl-C or Ctrl-D
 		return "", nil
 	case err != nil:
-		return "", fault.Because("terminal", fault.Other, err)
+		return "", fault.WrapKind("terminal", fault.Other, err)
 	case slices.ContainsFunc(answers, func(a string) bool { return a != answers[0] }):
 		return "", cli.Hint(fault.New("unlock", fault.Invalid, "the two passphrases differ"), "try again")
 	}
@@ -127,7 +127,7 @@ func (p *passphrasePrompter) askHidden(prompts []string) (text string, err error
 func readPassphrases(in io.Reader, wanted ...string) (all []unlockSecret, err error) {
 	text, err := io.ReadAll(io.LimitReader(in, int64(len(wanted)*lineMax+1)))
 	if err != nil {
-		return nil, fault.Because("standard input", fault.Other, err)
+		return nil, fault.WrapKind("standard input", fault.Other, err)
 	}
 	lines := strings.Split(string(keylock.Trim(text)), "\n")
 	if len(lines) > len(wanted) || len(text) > len(wanted)*lineMax {
@@ -154,7 +154,7 @@ func readLine(in io.Reader) (string, error) {
 			return string(keylock.Trim(line)), nil
 		}
 		if err != nil {
-			return "", fault.Because("standard input", fault.Other, err)
+			return "", fault.WrapKind("standard input", fault.Other, err)
 		}
 		line = append(line, b[:n]...)
 	}

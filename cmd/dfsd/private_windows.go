@@ -53,7 +53,7 @@ func checkOwners(data string) error {
 		return nil
 	}
 	if err := errors.Join(err1, err2); err != nil {
-		return fault.Because(op, fault.Permission, err)
+		return fault.WrapKind(op, fault.Permission, err)
 	}
 
 	paths := []string{data}

@@ -101,7 +101,7 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 	}
 
 	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", counted(r.Files, "file", "files"),
-		counted(r.Directories, "directory", "directories"), cluster.Bytes(r.Bytes), cli.Printable(to), result)
+		counted(r.Directories, "directory", "directories"), cluster.FormatBytes(r.Bytes), cli.Printable(to), result)
 	if !r.Changed.IsZero() {
 		fmt.Fprintf(w, "the last change in them is from %s\n", r.Changed.Local().Format(time.DateTime))
 	}
@@ -197,7 +197,7 @@ func (s *salvageProgress) show(p salvage.Progress) {
 	s.shown = now
 	line := string(p.Step)
 	if p.Step == salvage.Files {
-		line += fmt.Sprintf(": %s of %s", cluster.Bytes(p.Done), cluster.Bytes(p.Total))
+		line += fmt.Sprintf(": %s of %s", cluster.FormatBytes(p.Done), cluster.FormatBytes(p.Total))
 	}
 	if p.Total > 0 {
 		line += "  " + cli.ProgressLine(p.Total, p.Total-p.Done, now.Sub(s.began))

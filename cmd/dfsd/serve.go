@@ -92,7 +92,7 @@ func serveConfig(c *cobra.Command, supervised bool, ended func()) (cfg superviso
 		return cfg, fault.New("serve", fault.Invalid, "no configuration on standard input: %v", err)
 	}
 	if err := json.Unmarshal(line, &cfg); err != nil {
-		return cfg, fault.Because("serve", fault.Invalid, err)
+		return cfg, fault.WrapKind("serve", fault.Invalid, err)
 	}
 	// Owned by the process: it ends with standard input, and so with the supervisor.
 	go func() {

@@ -164,7 +164,7 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 		err = keepPrivate(data)
 	}
 	if err != nil {
-		return nil, cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
+		return nil, cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
 	}
 	if err := checkOwners(data); err != nil { // again, because others could add files until now
 		return nil, err

@@ -162,7 +162,7 @@ var packaged = []string{"/usr/lib/systemd", "/lib/systemd", "/usr/local/lib/syst
 func (s peerUnit) place(data string) error {
 	self, err := os.Executable()
 	if err != nil {
-		return fault.Because("service", fault.Other, err)
+		return fault.WrapKind("service", fault.Other, err)
 	}
 	dir, err := s.Dir()
 	if err != nil {
@@ -186,13 +186,13 @@ func (s peerUnit) placeUnit(dir, name, text string) error {
 	}
 
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fault.Because("service", fault.Permission, err)
+		return fault.WrapKind("service", fault.Permission, err)
 	}
 	err := os.WriteFile(path, []byte(text), 0o644)
 	if err == nil && !s.User { // dfsctl of other users finds the data directory in it
 		err = os.Chmod(path, 0o644)
 	}
-	return fault.Because("service", fault.Permission, err)
+	return fault.WrapKind("service", fault.Permission, err)
 }
 
 // forgetUnit deletes a unit that place has written, and no other.
@@ -205,7 +205,7 @@ func forgetUnit(path string) error {
 	if err == nil && strings.HasPrefix(string(text), first) {
 		err = os.Remove(path)
 	}
-	return fault.Because("service", fault.Permission, err)
+	return fault.WrapKind("service", fault.Permission, err)
 }
 
 // remove stops the service, and undoes place and "systemctl enable".

@@ -128,9 +128,9 @@ func withService(c *cobra.Command, do func(m *mgr.Mgr, s *mgr.Service) error) er
 
 func needsAdministrator(c *cobra.Command, err error) error {
 	if !errors.Is(err, os.ErrPermission) {
-		return fault.Because("service", fault.Other, err)
+		return fault.WrapKind("service", fault.Other, err)
 	}
-	return cli.Hint(fault.Because("service", fault.Permission, err),
+	return cli.Hint(fault.WrapKind("service", fault.Permission, err),
 		"%s, in a terminal that was opened as administrator", c.CommandPath())
 }
 
@@ -141,7 +141,7 @@ func installService(c *cobra.Command, token string) error {
 	}
 	self, err := os.Executable()
 	if err != nil {
-		return fault.Because("service", fault.Other, err)
+		return fault.WrapKind("service", fault.Other, err)
 	}
 
 	return withService(c, func(m *mgr.Mgr, s *mgr.Service) error {
@@ -183,7 +183,7 @@ func installService(c *cobra.Command, token string) error {
 				err = s.UpdateConfig(cfg)
 			}
 			if err != nil {
-				return fault.Because("service", fault.Other, err)
+				return fault.WrapKind("service", fault.Other, err)
 			}
 		}
 
@@ -197,7 +197,8 @@ func installService(c *cobra.Command, token string) error {
 			firewallRule("add", "dir=in", "action=allow", "program="+self, "profile=public", "remoteip=localsubnet"),
 			s.Start(),
 		); err != nil {
-			return cli.Hint(fault.Because("service", fault.Other, err), "look into %s", filepath.Join(data, serviceLog))
+			return cli.Hint(fault.WrapKind("service", fault.Other, err), "look into %s",
+				filepath.Join(data, serviceLog))
 		}
 
 		refused, err := awaitService(c, s, data, logged)
@@ -288,7 +289,7 @@ func stopService(s *mgr.Service) error {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	return fault.Because("service", fault.Other, err)
+	return fault.WrapKind("service", fault.Other, err)
 }
 
 func removeService(c *cobra.Command) error {
@@ -301,7 +302,7 @@ func removeService(c *cobra.Command) error {
 			return err
 		}
 		if err := errors.Join(s.Delete(), firewallRule("delete")); err != nil {
-			return fault.Because("service", fault.Other, err)
+			return fault.WrapKind("service", fault.Other, err)
 		}
 		fmt.Fprintln(c.OutOrStdout(),
 			"the service is stopped and does not start again; the peer's data and its membership stay")
@@ -316,11 +317,11 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 		if s != nil {
 			st, err := s.Query()
 			if err != nil {
-				return fault.Because("service", fault.Other, err)
+				return fault.WrapKind("service", fault.Other, err)
 			}
 			cfg, err := s.Config()
 			if err != nil {
-				return fault.Because("service", fault.Other, err)
+				return fault.WrapKind("service", fault.Other, err)
 			}
 			boot = cfg.StartType == mgr.StartAutomatic
 			state = map[svc.State]string{svc.Running: "active", svc.StartPending: "activating",

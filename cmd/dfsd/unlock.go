@@ -171,7 +171,7 @@ func readSecret(file, next string) (s unlockSecret, err error) {
 	text, err := io.ReadAll(io.LimitReader(f, secretMax+1))
 	switch {
 	case err != nil:
-		return s, fault.Because("unlock", fault.Invalid, err)
+		return s, fault.WrapKind("unlock", fault.Invalid, err)
 	case len(text) > secretMax:
 		return s, fault.New("unlock", fault.Invalid, "the key file %s has more than %d bytes", file, secretMax)
 	case len(keylock.Trim(text)) == 0:

@@ -200,7 +200,7 @@ func refuseSecondJoin(data string, cfg peerconf.Config, token string) error {
 // lockDataDir creates the data directory if it is missing, and locks it against a second `dfsd up`.
 func lockDataDir(c *cobra.Command, data string) (*pidlock.Lock, error) {
 	if err := makeData(data); err != nil {
-		return nil, cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
+		return nil, cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
 	}
 
 	path := filepath.Join(data, peerconf.UpLock)

@@ -24,7 +24,7 @@ func newDeadline() (func(time.Duration), error) {
 	var timer int32
 	if _, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_MONOTONIC, uintptr(unsafe.Pointer(&event)),
 		uintptr(unsafe.Pointer(&timer))); errno != 0 {
-		return nil, fault.Because("create timer", fault.Other, errno)
+		return nil, fault.WrapKind("create timer", fault.Other, errno)
 	}
 	return func(in time.Duration) {
 		at := unix.ItimerSpec{Value: unix.NsecToTimespec(in.Nanoseconds())}

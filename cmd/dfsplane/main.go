@@ -280,6 +280,6 @@ func serve(ctx context.Context, l net.Listener, h http.Handler, caller func(cont
 		ConnContext: caller,
 		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
-	localrpc.BoundTo(s, connsMax)
+	localrpc.LimitServerTo(s, connsMax)
 	return fault.Wrap("plane", localrpc.Serve(ctx, []*http.Server{s}, []net.Listener{l}))
 }

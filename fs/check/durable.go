@@ -167,7 +167,7 @@ func (d *durabilityCheck) noteChange(i *meta.Inode) {
 func (d *durabilityCheck) inode(ctx context.Context, top, i *meta.Inode) (bool, error) {
 	switch {
 	case ctx.Err() != nil:
-		return false, fault.Because("durable", fault.Timeout, ctx.Err())
+		return false, fault.WrapKind("durable", fault.Timeout, ctx.Err())
 	case i.DelegatedTo != 0 && !d.mounts.Current(*i):
 		return false, d.mounts.RecallBelow(ctx, *top)
 	case i.Type != meta.Dir:
@@ -196,7 +196,7 @@ func (d *durabilityCheck) shadows(ctx context.Context, dir meta.Inode) (bool, er
 		}
 		after = last
 	}
-	return false, fault.Because("durable", fault.Timeout, ctx.Err())
+	return false, fault.WrapKind("durable", fault.Timeout, ctx.Err())
 }
 
 // flushed reports whether all changes of a file are synced, and its name and map are safe.

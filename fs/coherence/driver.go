@@ -137,7 +137,7 @@ func NewDriver(applied uint64, o Options) *Driver {
 	o.CutOffAfter = cmp.Or(o.CutOffAfter, cutOffAfter)
 	o.RestAfter = max(cmp.Or(o.RestAfter, RestAfter), deliveredAfter)
 	if o.Stretch == nil {
-		o.Stretch = latency.Unstretched
+		o.Stretch = latency.Unscaled
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)

@@ -221,7 +221,7 @@ func await(ctx context.Context, changed <-chan struct{}, left time.Duration) err
 	case <-changed:
 	case <-t.C:
 	case <-ctx.Done():
-		return fault.Because("read metadata", fault.Timeout, ctx.Err())
+		return fault.WrapKind("read metadata", fault.Timeout, ctx.Err())
 	}
 	return nil
 }

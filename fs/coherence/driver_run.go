@@ -49,7 +49,7 @@ func (d *Driver) Run(ctx context.Context) error {
 			return nil
 		case <-d.work:
 			worked = true
-			tick.Rest(false)
+			tick.SetIdle(false)
 		case <-tick.C:
 			d.checkLease()
 			d.checkGuard()
@@ -57,7 +57,7 @@ func (d *Driver) Run(ctx context.Context) error {
 			d.dropAgain()
 			d.shortenNames(ctx, &senders)
 			d.watchUse(ctx, &senders)
-			tick.Rest(!worked && d.idle())
+			tick.SetIdle(!worked && d.idle())
 			worked = false
 		}
 

@@ -253,7 +253,7 @@ func New(below Metadata, coh CoherenceDriver, o Options) *Manager {
 		o.Now = time.Now
 	}
 	if o.Stretch == nil {
-		o.Stretch = latency.Unstretched
+		o.Stretch = latency.Unscaled
 	}
 
 	o.DelegatedMax = cmp.Or(o.DelegatedMax, delegatedMax)

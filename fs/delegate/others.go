@@ -86,7 +86,7 @@ func (a *recallAttempts) recall(ctx context.Context, m *Manager, session uint64,
 	}
 
 	if ctx.Err() != nil {
-		return fault.Because("recall", fault.Timeout, ctx.Err())
+		return fault.WrapKind("recall", fault.Timeout, ctx.Err())
 	}
 	return nil
 }

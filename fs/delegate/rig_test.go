@@ -155,7 +155,7 @@ func (l *log) Wait(ctx context.Context, done <-chan struct{}) error {
 	case <-died:
 		return fault.Closed
 	case <-ctx.Done():
-		return fault.Because("wait", fault.Timeout, ctx.Err())
+		return fault.WrapKind("wait", fault.Timeout, ctx.Err())
 	}
 }
 

@@ -150,7 +150,7 @@ func (l *townLog) Released(ctx context.Context, index uint64) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fault.Because("released", fault.Timeout, ctx.Err())
+			return fault.WrapKind("released", fault.Timeout, ctx.Err())
 		}
 	}
 }
@@ -164,7 +164,7 @@ func (l *townLog) reach(ctx context.Context) error {
 		cut := l.p.cut
 		w.mu.Unlock()
 		if ctx.Err() != nil {
-			return fault.Because("propose", fault.Timeout, ctx.Err())
+			return fault.WrapKind("propose", fault.Timeout, ctx.Err())
 		}
 		if slow {
 			w.nap(200 * time.Millisecond)

@@ -55,7 +55,7 @@ func (d Blocks) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) 
 	case !full:
 		return nil
 	case ctx.Err() != nil:
-		return fault.Because("wait for room", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("wait for room", fault.KindOfContext(ctx), ctx.Err())
 	}
 	return fault.New("write", fault.NoSpace, "the drive is full")
 }

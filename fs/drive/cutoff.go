@@ -113,7 +113,7 @@ func (d *Mount) watchCutOff() {
 	leader := d.Store.Group.Status().Leader
 	d.watchedIndex = d.Store.Applied.Index()
 	switch {
-	case !ok && !p.long && d.watchedIndex > before && (d.Net.Slow(leader) || d.Net.Streams(leader)):
+	case !ok && !p.long && d.watchedIndex > before && (d.Net.IsSlow(leader) || d.Net.IsStreaming(leader)):
 		d.Driver.CatchingUp() // the lease waits behind entries on a thin link
 	case p.Busy:
 		d.Driver.CatchingUp()

@@ -137,7 +137,7 @@ func (f *ClusterFlusher) Each(
 	errs := make([]error, len(peers))
 	var all sync.WaitGroup
 	for i, p := range peers {
-		ctx, cancel := progress.WithPatience(ctx, f.Net.Stretch(answerWithin))
+		ctx, cancel := progress.WithIdleTimeout(ctx, f.Net.ScaleTimeout(answerWithin))
 		all.Go(func() {
 			defer cancel()
 			errs[i] = fn(ctx, p)
@@ -159,7 +159,8 @@ func (f *ClusterFlusher) awaitSilence(ctx context.Context, p cluster.PeerID) {
 			continue
 		}
 		members := f.Roster.View()
-		if m := members.Find(p); m == nil || m.Seen == cluster.Dead || time.Since(heard) > f.Net.Stretch(silentWithin) {
+		if m := members.Find(p); m == nil || m.Seen == cluster.Dead ||
+			time.Since(heard) > f.Net.ScaleTimeout(silentWithin) {
 			return
 		}
 	}
@@ -170,7 +171,7 @@ func (f *ClusterFlusher) Serve(
 	ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
 	var m message.FlushRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	if m.Hold != 0 {
@@ -179,7 +180,7 @@ func (f *ClusterFlusher) Serve(
 		}
 	}
 
-	ctx, cancel := progress.WithPatience(ctx, f.Net.Stretch(answerWithin))
+	ctx, cancel := progress.WithIdleTimeout(ctx, f.Net.ScaleTimeout(answerWithin))
 	defer cancel()
 	return &message.FlushReply{}, f.flushHere(ctx, m)
 }
@@ -200,7 +201,7 @@ func (f *ClusterFlusher) flushHere(ctx context.Context, m message.FlushRequest) 
 			return err
 		}
 	default: // a hold cannot wait for a slow link, because it slows down all mounts and ends by itself
-		defer progress.Follow(ctx, f.Net.Moves)()
+		defer progress.Follow(ctx, f.Net.TransferCount)()
 	}
 
 	err := f.Mounted.FS.LogClosed(ctx)
@@ -230,7 +231,7 @@ func (f *ClusterFlusher) beginHold(hold uint64) error {
 
 	ops := f.Mounted.Delegations.WriteThrough()
 	files := f.Mounted.FS.WriteThrough()
-	late := time.AfterFunc(f.Net.Stretch(holdMax), func() { f.endHold(hold) })
+	late := time.AfterFunc(f.Net.ScaleTimeout(holdMax), func() { f.endHold(hold) })
 	f.holds[hold] = func() {
 		late.Stop()
 		files()

@@ -155,7 +155,7 @@ func (l *LogReplicaWaiter) follow(
 			clock.Sleep(ctx, pause)
 		}
 		if ctx.Err() != nil {
-			return false, fault.Because("wait for the log of another peer", fault.EndOf(ctx), ctx.Err())
+			return false, fault.WrapKind("wait for the log of another peer", fault.KindOfContext(ctx), ctx.Err())
 		}
 		s = l.Log.Status()
 	}

@@ -57,7 +57,7 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 			members := cluster.NewView(laptop, 1, []cluster.Peer{{Member: cluster.Member{ID: voter}},
 				{Member: cluster.Member{ID: second}, Stalled: c.stalled},
 				{Member: cluster.Member{ID: laptop, NoStore: true}}})
-			l := &LogReplicaWaiter{Log: laptopLog{status: s}, Stretch: latency.Unstretched,
+			l := &LogReplicaWaiter{Log: laptopLog{status: s}, Stretch: latency.Unscaled,
 				Members: func() cluster.View { return members },
 				Silent:  func(cluster.PeerID) bool { return after(c.silent) },
 				Loaded:  func(cluster.PeerID) bool { return c.loaded },
@@ -83,7 +83,7 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 // One late answer, long after a wait that was interrupted, does not let an fsync do without the second log.
 func TestInterruptedWaitIsNoStall(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		l := &LogReplicaWaiter{Stretch: latency.Unstretched}
+		l := &LogReplicaWaiter{Stretch: latency.Unscaled}
 		id := cluster.PeerID{2}
 		l.stuck(id, 9)
 		for i, c := range []struct {

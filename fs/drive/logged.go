@@ -134,7 +134,7 @@ func (c LogCarrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout
 			return err
 		}
 		if !clock.Sleep(ctx, securePoll) {
-			return fault.Because("wait for logged extents", fault.EndOf(ctx), ctx.Err())
+			return fault.WrapKind("wait for logged extents", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}
 	return nil

@@ -106,7 +106,7 @@ func (d *Mount) newDriver() *coherence.Driver {
 		Now:           clock.Boot,
 		WhenCutOff:    WhenCutOff(d.Config.WhenCutOff),
 		CutOffAfter:   d.Config.CutOff,
-		Stretch:       d.Net.Stretch,
+		Stretch:       d.Net.ScaleTimeout,
 		Early:         d.Config.Mount != "",
 		Log:           d.Log,
 	})
@@ -117,7 +117,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		Session: d.Store.Session.ID.Load(),
 		Journal: d.Journal,
 		Peer:    d.ID.ID(),
-		Stretch: d.Net.Stretch,
+		Stretch: d.Net.ScaleTimeout,
 		Recall:  d.Recalls.Recall,
 		Log:     d.Log,
 
@@ -148,7 +148,7 @@ func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
 	o.CatchUp = d.Store.CatchUp
 	o.Applied = d.Store.Machine.Applied
 	o.Leaving = d.leavingErr
-	o.Stretch = d.Net.Stretch
+	o.Stretch = d.Net.ScaleTimeout
 	o.Distance = d.distance
 	o.Room = d.Blocks.Blocks
 	o.DiskAway = d.Blocks.Blocks.diskAway

@@ -38,7 +38,7 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 			(kind == fault.NoSpace && (absent || wasAbsent))
 		restarts := func(p cluster.Peer) bool {
 			needed := (holders == nil && p.Counts()) || slices.Contains(holders, p.ID)
-			return needed && worthAwaiting(v, p) && d.Net.Broke(p.ID, limit)
+			return needed && worthAwaiting(v, p) && d.Net.BrokeWithin(p.ID, limit)
 		}
 
 		pause := restartPoll

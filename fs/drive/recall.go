@@ -88,7 +88,7 @@ func (r *Recaller) holderOf(session uint64) (who cluster.PeerID, err error) {
 // ServeRecall answers another mount's recall.
 func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
 	var m message.RecallRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 
@@ -112,7 +112,7 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 		return &message.RecallReply{}, nil
 	}
 
-	defer progress.Follow(ctx, d.Net.Moves)() // the file's bytes may wait behind those of others
+	defer progress.Follow(ctx, d.Net.TransferCount)() // the file's bytes may wait behind those of others
 	if m.InUse {
 		return &message.RecallReply{}, d.logDelegated(ctx, m.Session)
 	}

@@ -143,7 +143,7 @@ func (d *Mount) FlushToLeave(ctx context.Context) error {
 	d.FS.FlushAll(ctx)
 	what := d.Unrescued()
 	if bytes, _ := d.FS.Unsent(); bytes > 0 {
-		what = cluster.Bytes(bytes) + " of closed files"
+		what = cluster.FormatBytes(bytes) + " of closed files"
 	} else if files := d.stuckFiles(); files != "" {
 		what = "the last writes to " + files
 	} else if what == "" {

@@ -320,7 +320,7 @@ func (s *MetaStore) Wait(ctx context.Context, done <-chan struct{}) error {
 	case <-done:
 		return nil
 	case <-ctx.Done():
-		return statelog.Because(ctx, fault.Because("wait for the log", fault.Timeout, ctx.Err()))
+		return statelog.Because(ctx, fault.WrapKind("wait for the log", fault.Timeout, ctx.Err()))
 	}
 }
 

@@ -140,7 +140,7 @@ func (localLog) Wait(ctx context.Context, done <-chan struct{}) error {
 	case <-done:
 		return nil
 	case <-ctx.Done():
-		return fault.Because("wait for the log", fault.Timeout, ctx.Err())
+		return fault.WrapKind("wait for the log", fault.Timeout, ctx.Err())
 	}
 }
 

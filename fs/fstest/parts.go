@@ -76,7 +76,7 @@ func addPeers(o *vfs.Options) {
 		o.Leaving = func() error { return nil }
 	}
 	if o.Stretch == nil {
-		o.Stretch = latency.Unstretched
+		o.Stretch = latency.Unscaled
 	}
 	if o.Distance == nil {
 		o.Distance = func(cluster.PeerID) time.Duration { return 0 }

@@ -24,7 +24,7 @@ func (f osFile) Fallocate(what AllocMode, off, n int64) error {
 		case errors.Is(err, unix.EINTR):
 			continue
 		case errors.Is(err, unix.EOPNOTSUPP):
-			return fault.Because("fallocate", fault.Unsupported, err)
+			return fault.WrapKind("fallocate", fault.Unsupported, err)
 		}
 		return err
 	}

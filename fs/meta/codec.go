@@ -267,5 +267,5 @@ func corrupt(what string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fault.Because("meta read "+what, fault.Corrupt, err)
+	return fault.WrapKind("meta read "+what, fault.Corrupt, err)
 }

@@ -96,7 +96,7 @@ func (v *FullView) FragmentedWindows(
 // ahead, the extent counts as old. It reads this peer's clock, so no op may use it.
 func writtenAt(id blockstore.ID) time.Time {
 	t := time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16))
-	if clock.Ahead(t, time.Now()) {
+	if clock.IsFarAhead(t, time.Now()) {
 		return time.Time{}
 	}
 	return t

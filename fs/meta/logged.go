@@ -100,7 +100,7 @@ func (a *opApplier) keepLogged(op Commit) error {
 		return nil
 	}
 	if err := x.Check(); err != nil {
-		return fault.Because("commit", fault.Invalid, err)
+		return fault.WrapKind("commit", fault.Invalid, err)
 	}
 	i := slices.IndexFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == x.ID })
 	if i < 0 {

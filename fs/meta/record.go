@@ -156,7 +156,7 @@ func checkExtents(list []extent.Extent) error {
 		return fault.New("extents", fault.TooBig, "%d extents", len(list))
 	}
 	if err := extent.Map(list).Check(); err != nil {
-		return fault.Because("extents", fault.Invalid, err)
+		return fault.WrapKind("extents", fault.Invalid, err)
 	}
 
 	for _, e := range list {

@@ -13,7 +13,7 @@ func Account(name string) (sid string, err error) {
 	if name == "" {
 		self, err := windows.GetCurrentProcessToken().GetTokenUser()
 		if err != nil {
-			return "", fault.Because(op, fault.Other, err)
+			return "", fault.WrapKind(op, fault.Other, err)
 		}
 		return self.User.Sid.String(), nil
 	}

@@ -33,7 +33,7 @@ func Attach(point string, o AttachOptions) (fd int, err error) {
 func attachRoot(point string, o AttachOptions) (int, error) {
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return -1, fault.Because("open /dev/fuse", fault.Unsupported, err)
+		return -1, fault.WrapKind("open /dev/fuse", fault.Unsupported, err)
 	}
 
 	opts := fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0,default_permissions,max_read=%d", fd, o.MaxRead)
@@ -42,7 +42,7 @@ func attachRoot(point string, o AttachOptions) (int, error) {
 	}
 	if err := unix.Mount(o.Source, point, "fuse."+o.Subtype, unix.MS_NOSUID|unix.MS_NODEV, opts); err != nil {
 		unix.Close(fd)
-		return -1, fault.Because("mount "+point, kindOf(err), err)
+		return -1, fault.WrapKind("mount "+point, kindOf(err), err)
 	}
 	return fd, nil
 }
@@ -58,7 +58,7 @@ func attachHelper(point string, o AttachOptions) (int, error) {
 
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return -1, fault.Because("mount "+point, fault.Other, err)
+		return -1, fault.WrapKind("mount "+point, fault.Other, err)
 	}
 	defer unix.Close(pair[0])
 
@@ -96,7 +96,7 @@ func receiveFD(sock int) (int, error) {
 	oob := make([]byte, unix.CmsgSpace(4))
 	_, n, _, _, err := unix.Recvmsg(sock, b[:], oob, unix.MSG_CMSG_CLOEXEC)
 	if err != nil {
-		return -1, fault.Because("receive the device", fault.Other, err)
+		return -1, fault.WrapKind("receive the device", fault.Other, err)
 	}
 
 	msgs, err := unix.ParseSocketControlMessage(oob[:n])
@@ -135,7 +135,7 @@ func unmount(point string, force bool) error {
 		err = unix.Unmount(point, unix.UMOUNT_NOFOLLOW|unix.MNT_DETACH)
 	}
 	if err != nil && !errors.Is(err, unix.EINVAL) {
-		return fault.Because("unmount "+point, kindOf(err), err)
+		return fault.WrapKind("unmount "+point, kindOf(err), err)
 	}
 	return nil
 }
@@ -163,17 +163,17 @@ func Abort(point, device string) error {
 
 	err := os.WriteFile(abortFile(device), []byte("1"), 0)
 	if err == nil || os.Geteuid() != 0 {
-		return fault.Because("abort "+point, fault.Unsupported, err)
+		return fault.WrapKind("abort "+point, fault.Unsupported, err)
 	}
 
 	// A forced unmount aborts the connection first. Then it finds the mount busy, because fd is open there.
 	fd, err := unix.Open(point, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return fault.Because("abort "+point, kindOf(err), err)
+		return fault.WrapKind("abort "+point, kindOf(err), err)
 	}
 	defer unix.Close(fd)
 	if err := unix.Unmount(point, unix.UMOUNT_NOFOLLOW|unix.MNT_FORCE); err != unix.EBUSY {
-		return fault.Because("abort "+point, fault.Other, err)
+		return fault.WrapKind("abort "+point, fault.Other, err)
 	}
 	return nil
 }
@@ -206,7 +206,7 @@ func AbortCopies(device string, ended func() bool) {
 func Readahead(device string, bytes int) error {
 	name := "/sys/class/bdi/" + device + "/read_ahead_kb"
 	if err := os.WriteFile(name, fmt.Appendf(nil, "%d", bytes>>10), 0o644); err != nil {
-		return fault.Because("raise readahead", fault.Unsupported, err)
+		return fault.WrapKind("raise readahead", fault.Unsupported, err)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ var Failures = [...]syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EROFS, sy
 // Took counts one request of the kind with this number.
 func (m *RequestMeter) Took(number uint32, d time.Duration) {
 	if int(number) < len(m.kinds) {
-		m.kinds[number].Took(d)
+		m.kinds[number].Observe(d)
 	}
 }
 
@@ -64,7 +64,7 @@ func (m *RequestMeter) Figures() Stats {
 	}
 
 	for i := range m.kinds {
-		one := RequestKindStats{m.Names[i], m.kinds[i].Figures()}
+		one := RequestKindStats{m.Names[i], m.kinds[i].Stats()}
 		if one.Name == "" || one.Count() == 0 {
 			continue
 		}

@@ -39,7 +39,7 @@ func check(point string) error {
 	case os.IsNotExist(err):
 		return fault.New(op, fault.NotExist, "%s does not exist; create the directory first", point)
 	case err != nil:
-		return fault.Because(op, fault.Other, err)
+		return fault.WrapKind(op, fault.Other, err)
 	case !fi.IsDir():
 		return fault.New(op, fault.NotDir, "%s is not a directory", point)
 	case fi.Mode() == barredMode: // a daemon has died at that moment
@@ -48,7 +48,7 @@ func check(point string) error {
 
 	d, err := os.Open(point)
 	if err != nil {
-		return fault.Because(op, fault.Permission, err)
+		return fault.WrapKind(op, fault.Permission, err)
 	}
 	defer d.Close()
 	if names := namesWithFiles(d); len(names) > 0 {

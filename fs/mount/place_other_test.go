@@ -52,7 +52,7 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 		if !errors.Is(err, fault.NotEmpty) {
 			t.Fatalf("%d files: %v", i+1, err)
 		}
-		if more := strings.HasSuffix(fault.Plain(err).Error(), " and more: not empty"); more != (i == 3) {
+		if more := strings.HasSuffix(fault.WithoutAdvice(err).Error(), " and more: not empty"); more != (i == 3) {
 			t.Errorf("%d files: %v", i+1, err)
 		}
 		if i == 2 && !strings.Contains(err.Error(), `"a", "b\n", "c"`) {

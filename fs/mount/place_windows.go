@@ -17,7 +17,7 @@ func check(point string) error {
 	if letter, ok := Letter(point); ok {
 		drives, err := windows.GetLogicalDrives()
 		if err != nil {
-			return fault.Because(op, fault.Other, err)
+			return fault.WrapKind(op, fault.Other, err)
 		}
 		if drives&(1<<(letter[0]-'A')) != 0 {
 			return fault.New(op, fault.Busy, "%s is in use already", letter)

@@ -15,7 +15,7 @@ func SetReadOnly(point string, on bool) error {
 		attr = unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}
 	}
 	if err := unix.MountSetattr(unix.AT_FDCWD, point, 0, &attr); err != nil {
-		return fault.Because("mark "+point, kindOf(err), err)
+		return fault.WrapKind("mark "+point, kindOf(err), err)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func Ready() error {
 	case errors.Is(err, unix.ENOENT):
 		return fault.Advise(fault.New(op, fault.Unsupported, "there is no %s: this system has no FUSE", device), load)
 	case err != nil:
-		return fault.Advise(fault.Because(op, fault.Unsupported, err), load)
+		return fault.Advise(fault.WrapKind(op, fault.Unsupported, err), load)
 	case st.Mode&unix.S_IFMT != unix.S_IFCHR || unix.Major(st.Rdev) != 10 || unix.Minor(st.Rdev) != 229:
 		return fault.Advise(fault.New(op, fault.Unsupported, "%s is not the FUSE device", device), load)
 	}
@@ -60,7 +60,7 @@ func Try(point string) error {
 		return err
 	}
 	if err := Make(point); err != nil {
-		return fault.Because("mount", kindOf(err), err)
+		return fault.WrapKind("mount", kindOf(err), err)
 	}
 	defer os.Remove(point)
 

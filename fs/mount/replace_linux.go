@@ -86,7 +86,7 @@ func Replace(point string, covered *CoveredDir, o AttachOptions) (fd int, below 
 func replaceRoot(point string, o AttachOptions) (fd int, err error) {
 	dead, err := unix.Open(point, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return -1, fault.Because("mount "+point, kindOf(err), err)
+		return -1, fault.WrapKind("mount "+point, kindOf(err), err)
 	}
 	defer unix.Close(dead)
 
@@ -99,7 +99,7 @@ func replaceRoot(point string, o AttachOptions) (fd int, err error) {
 	err = unix.Unmount("/proc/self/fd/"+strconv.Itoa(dead), unix.MNT_DETACH)
 	if err != nil && err != unix.EINVAL {
 		unix.Close(fd)
-		return -1, fault.Because("unmount "+point, kindOf(err), err)
+		return -1, fault.WrapKind("unmount "+point, kindOf(err), err)
 	}
 	return fd, nil
 }

@@ -111,7 +111,7 @@ func (set *Set) inTurn(ctx context.Context, fn func() error) error {
 	case set.turn <- struct{}{}:
 		defer func() { <-set.turn }()
 	case <-ctx.Done():
-		return fault.Because("pin", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("pin", fault.KindOfContext(ctx), ctx.Err())
 	}
 	err := fn()
 	pending := 0

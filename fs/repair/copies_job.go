@@ -71,7 +71,8 @@ func (j *Jobs) raise(ctx context.Context) (raised, left int, err error) {
 func (j *Jobs) reportStuck() {
 	if below := j.c.Safety().Below.Bytes(); below > 0 {
 		j.rp.o.Log.Warn("the repair is stuck", "bytes", below)
-		j.c.Event("repair stuck", cluster.Bytes(below)+" cannot be copied: the other peers are too few, full or away")
+		j.c.Event("repair stuck",
+			cluster.FormatBytes(below)+" cannot be copied: the other peers are too few, full or away")
 	}
 }
 

@@ -194,7 +194,7 @@ func (s *Scrubber) due() bool {
 	if s.waits(*st) {
 		return false
 	}
-	if now := s.Now(); !st.Running && (now.Sub(st.Began) >= scrubEvery || clock.Ahead(st.Began, now)) {
+	if now := s.Now(); !st.Running && (now.Sub(st.Began) >= scrubEvery || clock.IsFarAhead(st.Began, now)) {
 		s.beginLocked()
 	}
 	return st.Running

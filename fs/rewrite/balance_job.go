@@ -156,7 +156,7 @@ func (b *balancer) begin(ctx context.Context) error {
 	run := state.BalanceStatus{Began: time.Now().UnixNano(), Left: plan.Left()}
 	if plan.Spread() > balance.StopSpread {
 		b.o.Event("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
-			100*plan.Spread(), cluster.Bytes(run.Left)))
+			100*plan.Spread(), cluster.FormatBytes(run.Left)))
 	}
 	return b.note(ctx, run)
 }
@@ -269,7 +269,8 @@ func (b *balancer) end(ctx context.Context, run state.BalanceStatus, apart float
 	took := time.Duration(run.Ended - run.Began).Round(time.Second)
 	b.log.Info("data was moved to even out the peers", "bytes", run.Moved, "took", took, "why it ended", why)
 	if run.Moved > 0 {
-		text := fmt.Sprintf("%s moved in %v: the fills of the peers differ by %.0f %%", cluster.Bytes(run.Moved), took,
+		text := fmt.Sprintf("%s moved in %v: the fills of the peers differ by %.0f %%", cluster.FormatBytes(run.Moved),
+			took,
 			100*apart)
 		if why != "" {
 			text += "; " + why

@@ -75,7 +75,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 	if run.Left == 0 {
 		if run.Done > 0 {
 			took := time.Duration(run.Ended - run.Began).Round(time.Second)
-			j.o.Event("encryption done", fmt.Sprintf("%s were encrypted in %v", cluster.Bytes(run.Done), took))
+			j.o.Event("encryption done", fmt.Sprintf("%s were encrypted in %v", cluster.FormatBytes(run.Done), took))
 		}
 		return job.Done, nil
 	}

@@ -145,12 +145,12 @@ func (r *journalReplay) Redo(_ context.Context, sessions []uint64, body []byte, 
 	rec, err := writeback.ReadReplay(body)
 	if err != nil {
 		r.refused++
-		return fault.Because("journal", fault.Corrupt, err)
+		return fault.WrapKind("journal", fault.Corrupt, err)
 	}
 
 	st, err := meta.NewView(r.Newest()).Stat(rec.Ino)
 	if errors.Is(err, fault.NotExist) {
-		return fault.Because("journal", fault.Stale, err)
+		return fault.WrapKind("journal", fault.Stale, err)
 	} else if err != nil {
 		return err
 	}

@@ -208,7 +208,7 @@ func (r *salvageRun) explain(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return fault.Advise(fault.New(op, fault.Canceled, "it was interrupted"), "%s", again)
 	case isFull(err):
-		return fault.Advise(fault.Because(op, fault.NoSpace, err),
+		return fault.Advise(fault.WrapKind(op, fault.NoSpace, err),
 			"%s with --to on a larger disk, or for one directory at a time with --only", again)
 	case fault.NextStep(err) == "":
 		return fault.Advise(err, "check the disk of %s; then %s", r.to.path, again)

@@ -139,7 +139,7 @@ func newSource(path string) (*sourceDir, error) {
 		s.info, err = os.Stat(path)
 	}
 	if errors.Is(err, fs.ErrPermission) {
-		return nil, fault.Advise(fault.Because(op, fault.Permission, err),
+		return nil, fault.Advise(fault.WrapKind(op, fault.Permission, err),
 			"run it as the owner of %s, or as root", path)
 	}
 	isPart := func(e fs.DirEntry) bool { return slices.Contains(parts, e.Name()) }
@@ -150,7 +150,7 @@ func newSource(path string) (*sourceDir, error) {
 		}
 	}
 	if err != nil {
-		return nil, fault.Advise(fault.Because(op+": no data directory", fault.NotExist, err),
+		return nil, fault.Advise(fault.WrapKind(op+": no data directory", fault.NotExist, err),
 			"name the directories that the peers had as --data")
 	}
 

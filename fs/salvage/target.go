@@ -88,7 +88,7 @@ func unusable(err error) error {
 	if errors.Is(err, fs.ErrPermission) || oserr.Is(err, syscall.EROFS) {
 		kind = fault.Permission
 	}
-	return fault.Advise(fault.Because(op+": --to", kind, err),
+	return fault.Advise(fault.WrapKind(op+": --to", kind, err),
 		"give --to a new or empty directory that you may write to")
 }
 

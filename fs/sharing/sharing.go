@@ -69,7 +69,7 @@ func (c *FolderConversion) eachUnconverted(
 	d := descent.Walker{List: v.List}
 	_, err = d.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
 		if ctx.Err() != nil || e.Inode.Follows(&c.Top) || (c.Top.Shared == 0 && e.Inode.Shared != c.Top.Ino) {
-			return true, fault.Because("shared", fault.Canceled, ctx.Err())
+			return true, fault.WrapKind("shared", fault.Canceled, ctx.Err())
 		}
 		return true, fn(&d, e)
 	})

@@ -98,7 +98,7 @@ func (c *TreeComparison) compare(ctx context.Context, path string, a, b meta.Ino
 		}
 
 		if ctx.Err() != nil {
-			return fault.Because("snapshot diff", fault.EndOf(ctx), ctx.Err())
+			return fault.WrapKind("snapshot diff", fault.KindOfContext(ctx), ctx.Err())
 		}
 
 		var sides [2]meta.Inode

@@ -218,7 +218,7 @@ func (pg *Purger) dropSnapshots(ctx context.Context, list []meta.Snapshot, held 
 			kind += " and those of users"
 		}
 		pg.Event("snapshots dropped", fmt.Sprintf("the drive is nearly full, so %s go early: "+
-			"%d up to %s, which hold %s", kind, len(list), newest.Format(time.RFC3339), cluster.Bytes(held)))
+			"%d up to %s, which hold %s", kind, len(list), newest.Format(time.RFC3339), cluster.FormatBytes(held)))
 	}
 	for _, s := range list {
 		_, err := pg.Propose(ctx, meta.DropSnapshot{Dir: s.Dir, Name: s.Name, Number: s.Number})

@@ -161,7 +161,7 @@ func expired(v *meta.FullView, now time.Time, uptime time.Duration) (due []meta.
 				}
 				if e.Expires() <= meta.Time(now.UnixNano()) {
 					due = append(due, e)
-				} else if !clock.Ahead(time.Unix(0, int64(e.Time)), now) {
+				} else if !clock.IsFarAhead(time.Unix(0, int64(e.Time)), now) {
 					going = false
 					break
 				}

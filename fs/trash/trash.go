@@ -112,7 +112,7 @@ func oldestFirst(
 			queues = append(queues, list)
 		}
 		if err == nil && ctx.Err() != nil {
-			err = fault.Because("trash", fault.EndOf(ctx), ctx.Err())
+			err = fault.WrapKind("trash", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}
 

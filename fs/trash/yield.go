@@ -94,7 +94,7 @@ func (pg *Purger) checkYields(members cluster.View) (barren []cluster.PeerID) {
 				pg.Event("trash",
 					fmt.Sprintf("deleting %s has brought no room on %s, so the trash and snapshots stay: "+
 						"a snapshot of its own file system (btrfs, ZFS) probably keeps the bytes, or another program "+
-						"fills the disk", cluster.Bytes(y.freed), p.Name))
+						"fills the disk", cluster.FormatBytes(y.freed), p.Name))
 			}
 		case age > yieldWithin:
 			delete(pg.yields, id)

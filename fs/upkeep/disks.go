@@ -45,7 +45,7 @@ func (sm *StoreMaintainer) outdated(
 
 // settled returns a view that is at least as new as the call, once nobody reads an older one.
 func (sm *StoreMaintainer) settled(ctx context.Context) (*meta.FullView, error) {
-	ctx, cancel := context.WithTimeout(ctx, sm.Net.Stretch(namedWithin))
+	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(namedWithin))
 	defer cancel()
 	_, v, err := sm.latest(ctx)
 	if err == nil {
@@ -54,7 +54,7 @@ func (sm *StoreMaintainer) settled(ctx context.Context) (*meta.FullView, error) 
 		}
 		v.Close()
 	}
-	return nil, fault.Because("read the newest state", fault.Busy, err)
+	return nil, fault.WrapKind("read the newest state", fault.Busy, err)
 }
 
 // RoomOfTrash returns the room that the trash can give on this peer. It uses no disk.
@@ -182,7 +182,7 @@ func (sm *StoreMaintainer) AddDisks(ctx context.Context, settings []disks.DiskSp
 	sm.disksAdded.Do(func() {
 		if err := sm.Blocks.Apply(settings); err != nil {
 			sm.Log.Error("a disk of --disk is not used", "err", err, "next", fault.NextStep(err))
-			sm.Events.Add("disk", "a disk of --disk is not used: "+fault.Plain(err).Error())
+			sm.Events.Add("disk", "a disk of --disk is not used: "+fault.WithoutAdvice(err).Error())
 		}
 	})
 }
@@ -198,7 +198,8 @@ func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, for
 		sm.audits.Store(d.ID, a)
 		defer sm.audits.CompareAndDelete(d.ID, a)
 		if err := a.Run(ctx); ctx.Err() != nil {
-			return fault.New("disk remove", fault.EndOf(ctx), "the other copies are not verified yet; the disk stays")
+			return fault.New("disk remove", fault.KindOfContext(ctx),
+				"the other copies are not verified yet; the disk stays")
 		} else if err != nil {
 			return fault.Advise(fault.New("disk remove", fault.Refused,
 				"%s, and may have the only copy of some data", disks.Describe(d.Path, d.State)),

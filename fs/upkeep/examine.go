@@ -67,7 +67,7 @@ func (sm *StoreMaintainer) ServeExamine(
 ) (wire.Message,
 	error) {
 	var m ExamineRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	return sm.examineHere(ctx, m)
@@ -122,7 +122,7 @@ func (sm *StoreMaintainer) askStore(ctx context.Context, p cluster.PeerID, m Exa
 	m.Once = m.Once && sm.Store.Machine.Level() >= level.NoSurprises
 	var reply ExamineReply
 	if err := sm.callPatiently(ctx, p, &m, &reply); err != nil {
-		return nil, fault.Because("examine", fault.Unreachable, err)
+		return nil, fault.WrapKind("examine", fault.Unreachable, err)
 	}
 	return &reply, nil
 }

@@ -74,7 +74,7 @@ func (sm *StoreMaintainer) ServeExamineMany(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
 	var m examineManyRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	return &examineManyReply{examineFirst(ctx, m.extents, sm.examineHere)}, ctx.Err()
@@ -133,7 +133,7 @@ func (sm *StoreMaintainer) askStoreMany(
 	}
 	var reply examineManyReply
 	if err := sm.callPatiently(ctx, p, &examineManyRequest{ids}, &reply); err != nil {
-		return nil, fault.Because("examine", fault.Unreachable, err)
+		return nil, fault.WrapKind("examine", fault.Unreachable, err)
 	}
 	if n := len(reply.answers); n == 0 || n > len(ids) {
 		return nil, fault.New("examine", fault.Invalid, "%d answers for %d extents", n, len(ids))

@@ -54,7 +54,7 @@ func (sm *StoreMaintainer) ServeGain(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
 	var m gainRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	bytes, useful, err := sm.Blocks.Gain(ctx, m.spans)
@@ -68,7 +68,7 @@ func (sm *StoreMaintainer) GainOn(
 	if sm.Store.Machine.Level() < level.WayBack {
 		return 0, nil, fault.New("gain", fault.Unsupported, "some peer runs an older version")
 	}
-	ctx, cancel := context.WithTimeout(ctx, sm.Net.Stretch(gainWithin))
+	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(gainWithin))
 	defer cancel()
 
 	var reply gainReply

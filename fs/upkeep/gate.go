@@ -94,7 +94,7 @@ func (sm *StoreMaintainer) Standing(ctx context.Context, p cluster.PeerID) (s me
 func (sm *StoreMaintainer) ServeStanding(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
-	if err := body.Into(&standingMessage{}); err != nil {
+	if err := body.DecodeInto(&standingMessage{}); err != nil {
 		return nil, err
 	}
 	doc, err := json.Marshal(sm.standingHere())
@@ -162,7 +162,7 @@ func (sm *StoreMaintainer) ServeAdopt(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
 	var m adoptRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	return &adoptReply{}, sm.Healer.Adopt(ctx, meta.MapEntry(m))

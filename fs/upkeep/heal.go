@@ -40,7 +40,7 @@ func (sm *StoreMaintainer) ServeSuspect(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
 	var m suspectRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	sm.Healer.Suspect(m.Extent, 0)

@@ -56,7 +56,7 @@ func (sm *StoreMaintainer) ServeLocate(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
 	var m locateRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	return &locateReply{sm.DisksOf(ctx, sm.ID.ID(), m.extents)}, nil

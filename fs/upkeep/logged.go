@@ -86,7 +86,7 @@ func (sm *StoreMaintainer) Hurry(ctx context.Context, p cluster.PeerID, id block
 }
 
 func (sm *StoreMaintainer) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, sm.Net.Stretch(confirmWithin))
+	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(confirmWithin))
 	defer cancel()
 	if time.Since(sm.storing.confirmed) > 2*trickleEvery {
 		sm.storing.inARow.Store(0)

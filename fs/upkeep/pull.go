@@ -50,7 +50,7 @@ func (sm *StoreMaintainer) ServePull(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
 	var m pullRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	if !m.From.Striped() && sm.indexed(ctx, sm.ID.ID(), m.Span.Extent).Len() == m.Span.Count {

@@ -120,7 +120,7 @@ func (p *plaintextPurger) load() (began int64, err error) {
 	if err == nil && json.Unmarshal(text, &d) != nil {
 		return 0, nil // it looks again
 	}
-	return d.Began, fault.Because("data directory", fault.Permission, err)
+	return d.Began, fault.WrapKind("data directory", fault.Permission, err)
 }
 
 func (p *plaintextPurger) save(began int64) error {

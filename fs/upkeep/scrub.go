@@ -82,7 +82,7 @@ func (sm *StoreMaintainer) distrust(what string, err error) error {
 	if errors.Is(err, fault.Corrupt) {
 		sm.Log.Error("a part of the data directory has rotted; the daemon restarts to rebuild it",
 			"what", what, "err", err)
-		sm.Quit(fault.Because(what+" has rotted", fault.Corrupt, err))
+		sm.Quit(fault.WrapKind(what+" has rotted", fault.Corrupt, err))
 	}
 	return err
 }

@@ -363,7 +363,7 @@ func (h *FileHistory) listNames(dir Version, at string) (names []string, _ error
 
 func (pl *restorePlanner) checkLimits(ctx context.Context, p pathHistory) error {
 	if ctx.Err() != nil {
-		return fault.Because("restore", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("restore", fault.KindOfContext(ctx), ctx.Err())
 	}
 	return checkSize(pl.plan.size(), p)
 }

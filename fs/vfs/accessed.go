@@ -65,7 +65,7 @@ func (a *pendingAtimes) forget(ctx context.Context, ino meta.Ino) error {
 	case <-sent:
 		return nil
 	case <-ctx.Done():
-		return fault.Because("vfs set times", fault.Timeout, ctx.Err())
+		return fault.WrapKind("vfs set times", fault.Timeout, ctx.Err())
 	}
 }
 

@@ -223,7 +223,7 @@ func (a *readAheadCache) begin(e extent.Extent, s stepKey, span blockstore.Span,
 
 	x := &fetchedStep{stepKey: s, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
 	started := a.tasks.start(func() {
-		ctx, cancel := progress.WithPatience(context.Background(), aheadWait)
+		ctx, cancel := progress.WithIdleTimeout(context.Background(), aheadWait)
 		defer cancel()
 		data := bufpool.Get(int(span.Bytes()))
 		x.err = a.blocks.Read(ctx, span, e.Location, data)
@@ -344,7 +344,7 @@ func (a *readAheadCache) read(
 		select {
 		case <-x.done:
 		case <-ctx.Done():
-			return got, fault.Because("vfs read", fault.Timeout, ctx.Err())
+			return got, fault.WrapKind("vfs read", fault.Timeout, ctx.Err())
 		}
 		if x.err != nil {
 			break // the caller reads the extent itself, and gets the error

@@ -102,7 +102,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 			if a, ok := f.lastKnown(ino); ok && refs == nil {
 				return a, nil
 			}
-			return Attr{}, fault.Because("vfs stat", fault.Stale, err)
+			return Attr{}, fault.WrapKind("vfs stat", fault.Stale, err)
 		}
 
 		if err == nil {
@@ -366,7 +366,7 @@ func (f *FS) truncate(
 // asStale turns fault.NotExist, which is about names, into fault.Stale: the inode is gone.
 func asStale(err error) error {
 	if errors.Is(err, fault.NotExist) {
-		return fault.Because("vfs", fault.Stale, err)
+		return fault.WrapKind("vfs", fault.Stale, err)
 	}
 	return err
 }

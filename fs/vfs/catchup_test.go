@@ -73,7 +73,7 @@ type healing struct {
 func (h *healing) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
 	h.rotten--
 	if h.rotten >= 0 {
-		return fault.Because("read", fault.Unreachable, fault.Corrupt)
+		return fault.WrapKind("read", fault.Unreachable, fault.Corrupt)
 	}
 	return h.Blocks.Read(ctx, s, l, p)
 }

@@ -238,7 +238,7 @@ func (f *FS) Uncopied() map[meta.Ino]string {
 
 // copyConflict returns when the copy has the bytes. A file that this mount has removed gets no copy.
 func (f *FS) copyConflict(ctx context.Context, c *conflictCopy) (err error) {
-	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
+	ctx, cancel := progress.WithIdleTimeout(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
 
 	if c.copy != 0 && !f.lostLastName(c.copy) {

@@ -196,7 +196,7 @@ func (c *rangeCopy) clone(ctx context.Context, fromOff, toOff, size int64) (done
 				continue
 			}
 		case errors.Is(err, fault.TooManyLinks):
-			err = fault.Because("vfs copy", fault.Unsupported, err)
+			err = fault.WrapKind("vfs copy", fault.Unsupported, err)
 		}
 		return done, asStale(err)
 	}

@@ -102,7 +102,7 @@ func (r *delegationRecaller) recall(ctx context.Context, f *FS, st meta.Inode) e
 
 	var moved atomic.Bool
 	patience := max(recallTry, (now-r.since)/8) // in the end long enough for the holder's reports
-	one, cancel := progress.WithPatience(progress.Observe(ctx, func() { moved.Store(true) }), patience)
+	one, cancel := progress.WithIdleTimeout(progress.Observe(ctx, func() { moved.Store(true) }), patience)
 	defer cancel()
 	err := f.o.Recall(one, st.DelegatedTo, st.Ino)
 	if moved.Load() {
@@ -126,7 +126,7 @@ func (r *delegationRecaller) recall(ctx context.Context, f *FS, st meta.Inode) e
 		f.o.Log.Info("recall of a file is slow; repeating it", "ino", st.Ino, "err", err)
 	}
 	if !clock.Sleep(ctx, pause) {
-		return fault.Because("vfs recall", fault.Timeout, ctx.Err())
+		return fault.WrapKind("vfs recall", fault.Timeout, ctx.Err())
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func (f *FS) flushNode(ctx context.Context, n *node, opts flushOptions) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("wait for a flush", fault.KindOfContext(ctx), ctx.Err())
 	}
 }
 

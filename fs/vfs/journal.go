@@ -116,7 +116,7 @@ func (f *FS) FileOf(r journal.Record) (meta.Ino, bool) {
 func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed bool) error {
 	r, err := writeback.ReadReplay(body)
 	if err != nil {
-		return fault.Because("journal", fault.Corrupt, err)
+		return fault.WrapKind("journal", fault.Corrupt, err)
 	}
 
 	var st meta.Inode
@@ -126,7 +126,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	})
 	if errors.Is(err, fault.NotExist) {
 		if !f.removedByOthers(r.Ino) {
-			return fault.Because("journal", fault.Stale, err)
+			return fault.WrapKind("journal", fault.Stale, err)
 		}
 		// The flush below rescues the bytes, and the journal has them until then.
 	} else if err != nil {

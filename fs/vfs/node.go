@@ -166,7 +166,7 @@ func await(ctx context.Context, signal <-chan struct{}) error {
 	case <-signal:
 		return nil
 	case <-ctx.Done():
-		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("wait for a flush", fault.KindOfContext(ctx), ctx.Err())
 	}
 }
 
@@ -190,7 +190,7 @@ func (n *node) takeTurn(ctx context.Context) error {
 	case n.turn <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return fault.Because("wait for a flush", fault.Timeout, ctx.Err())
+		return fault.WrapKind("wait for a flush", fault.Timeout, ctx.Err())
 	}
 }
 

@@ -21,7 +21,7 @@ func (p *noWritersPromise) inTurn(ctx context.Context, fn func() error) error {
 		defer func() { <-p.turn }()
 		return fn()
 	case <-ctx.Done():
-		return fault.Because("wait for the log", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("wait for the log", fault.KindOfContext(ctx), ctx.Err())
 	}
 }
 

@@ -95,7 +95,7 @@ func (f *FS) readOld(ctx context.Context, ino meta.Ino, b writeback.PartialBlock
 		clear(b.Block[b.Shown:])
 		switch {
 		case again && fault.KindOf(err) == fault.NotExist:
-			return fault.Because("vfs read", fault.Damaged, err)
+			return fault.WrapKind("vfs read", fault.Damaged, err)
 		case again, !errors.Is(err, fault.NotExist):
 			return err
 		}
@@ -113,7 +113,7 @@ func (f *FS) readOld(ctx context.Context, ino meta.Ino, b writeback.PartialBlock
 			return err
 		}
 		if now.Span != b.Span || !slices.Equal(now.Location.Peers, b.Location.Peers) {
-			return fault.Because("vfs read", fault.Conflict, err)
+			return fault.WrapKind("vfs read", fault.Conflict, err)
 		}
 	}
 }

@@ -112,7 +112,7 @@ func (pp *pagePusher) pushWith(ino meta.Ino, read func(context.Context, *node) (
 	}
 	defer n.endPush()
 
-	ctx, cancel := progress.WithPatience(wanted, aheadWait)
+	ctx, cancel := progress.WithIdleTimeout(wanted, aheadWait)
 	defer cancel()
 	err := pp.fs.o.Pusher.Push(ino, func() (int64, []byte, error) {
 		off, p, err := read(ctx, n)
@@ -225,6 +225,6 @@ func (n *node) blockPushes(ctx context.Context) (end func(), err error) {
 		return end, nil
 	case <-ctx.Done():
 		end()
-		return nil, fault.Because("wait for pages on their way to the kernel", fault.Timeout, ctx.Err())
+		return nil, fault.WrapKind("wait for pages on their way to the kernel", fault.Timeout, ctx.Err())
 	}
 }

@@ -192,7 +192,7 @@ func (a *quotaAccount) settleCrowded(ctx context.Context, try int) error {
 		return a.settle(ctx, nil)
 	}
 	if try > settleTries && !clock.Sleep(ctx, time.Millisecond) { // for writes that are under way
-		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("wait for a flush", fault.KindOfContext(ctx), ctx.Err())
 	}
 	err := a.settle(ctx, func(*fileCharge) bool { return true })
 	if try < settleTries { // the flushes of other files may have made room
@@ -257,7 +257,7 @@ func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool)
 	case a.turn <- struct{}{}:
 		defer func() { <-a.turn }()
 	case <-ctx.Done():
-		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("wait for a flush", fault.KindOfContext(ctx), ctx.Err())
 	}
 
 	type refund struct {

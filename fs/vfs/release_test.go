@@ -71,7 +71,7 @@ func (s *slow) Released(ctx context.Context, _ uint64) error {
 	case <-gate:
 		return nil
 	case <-ctx.Done():
-		return fault.Because("wait for a release", fault.Timeout, ctx.Err())
+		return fault.WrapKind("wait for a release", fault.Timeout, ctx.Err())
 	}
 }
 

@@ -145,7 +145,7 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, w placement.Layout, need in
 			return nil
 		}
 		if !clock.Sleep(ctx, statePoll) {
-			return fault.Because("wait for room", fault.EndOf(ctx), ctx.Err())
+			return fault.WrapKind("wait for room", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}
 }

@@ -34,7 +34,7 @@ func (f *FS) Run(ctx context.Context) error {
 			if ending { // an idle mount starts no goroutines
 				f.tasks.run(f.sendEnds)
 			}
-			ends.Rest(!ending && !f.delayed.any())
+			ends.SetIdle(!ending && !f.delayed.any())
 			f.delayed.flushDue()
 		case <-idle.C:
 			f.flushIdle(f.o.Now())

@@ -77,7 +77,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.ActionResult {
 		return f.place(ctx, t.n, a)
 	}
 
-	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
+	ctx, cancel := progress.WithIdleTimeout(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
 	switch a := t.next.(type) {
 	case writeback.QueryOutcome:
@@ -228,7 +228,7 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.ReadFileState) 
 
 	switch {
 	case errors.Is(err, fault.NotExist):
-		return writeback.ActionStopped{Err: fault.Because("vfs flush", fault.Stale, err), Gone: true}
+		return writeback.ActionStopped{Err: fault.WrapKind("vfs flush", fault.Stale, err), Gone: true}
 	case err != nil:
 		return writeback.ActionStopped{Err: err}
 	}

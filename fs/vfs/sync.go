@@ -34,7 +34,7 @@ func (f *FS) syncNode(ctx context.Context, n *node) error {
 	select {
 	case s.turn <- struct{}{}:
 	case <-ctx.Done():
-		return fault.Because("wait for an fsync", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("wait for an fsync", fault.KindOfContext(ctx), ctx.Err())
 	}
 	defer func() { <-s.turn }()
 
@@ -189,6 +189,6 @@ func (f *FS) findExtent(ctx context.Context, ino meta.Ino, e extent.Extent, fail
 				return nil
 			}
 		}
-		return fault.Because("vfs sync", fault.Damaged, missing)
+		return fault.WrapKind("vfs sync", fault.Damaged, missing)
 	})
 }

@@ -29,7 +29,7 @@ func (s *thin) Write(
 	const part = 64 << 10
 	for left := len(data); left > 0; left -= part {
 		if ctx.Err() != nil {
-			return nil, fault.Because("put", fault.Timeout, ctx.Err())
+			return nil, fault.WrapKind("put", fault.Timeout, ctx.Err())
 		}
 		s.turn <- struct{}{}
 		time.Sleep(part * time.Second / time.Duration(s.rate))

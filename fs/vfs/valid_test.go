@@ -373,7 +373,7 @@ func (p *pending) Read(ctx context.Context, o coherence.CachedObject, fn func(me
 	if o == coherence.Attr(p.ino) && p.hits < 2 {
 		p.hits++
 		if ctx.Err() != nil {
-			return 0, fault.Because("read metadata", fault.Timeout, ctx.Err())
+			return 0, fault.WrapKind("read metadata", fault.Timeout, ctx.Err())
 		}
 		if p.refs[p.ino] != 0 {
 			p.t.Error("it waits while it is counted")
@@ -414,7 +414,7 @@ func (r *restless) Read(
 		return 0, fault.New("read", fault.Other, "asked for ever")
 	}
 	if o.IsAttr() && ctx.Err() != nil {
-		return 0, fault.Because("read", fault.Timeout, ctx.Err())
+		return 0, fault.WrapKind("read", fault.Timeout, ctx.Err())
 	}
 	return r.SingleMount.Read(ctx, o, fn)
 }

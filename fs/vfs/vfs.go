@@ -321,7 +321,7 @@ func (f *FS) awaitNewest(ctx context.Context, fn func(meta.View) error) error {
 			return cut
 		}
 		if !clock.Sleep(ctx, statePoll) {
-			return fault.Because("wait for the state", fault.EndOf(ctx), ctx.Err())
+			return fault.WrapKind("wait for the state", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (f Filter) Page(
 			return s.page, e.Index, nil
 		}
 		if ctx.Err() != nil {
-			return nil, 0, fault.Because("watch", fault.Canceled, ctx.Err())
+			return nil, 0, fault.WrapKind("watch", fault.Canceled, ctx.Err())
 		}
 
 		switch e.Kind {

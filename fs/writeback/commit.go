@@ -162,7 +162,7 @@ func (f *File) answered(at EventContext, fl *Flush, a ProposeResult) FlushAction
 		return f.next(at, fl)
 	case errors.Is(err, fault.Stale) && !a.Gone: // all peers that stored an extent have left the cluster
 		unplaceAll(fl.parts)
-		err = fault.Because("vfs flush", fault.Conflict, err)
+		err = fault.WrapKind("vfs flush", fault.Conflict, err)
 	}
 
 	return f.fail(at, fl, err, a.Gone)

@@ -101,7 +101,7 @@ func powerFailsDuringLeave(s *story) {
 	s.members = s.allBut(m)
 	s.cutDuring(pick(s.dice, s.servers()...), func(*story) {
 		s.Await(m.Name+" has left", func() error {
-			if clock.Closed(m.stopped) {
+			if clock.IsClosed(m.stopped) {
 				return nil
 			}
 			return m.Ctl(func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) })

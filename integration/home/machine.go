@@ -82,8 +82,8 @@ func (h *Home) Add(w Hardware, sponsor *Machine) *Machine {
 func (h *Home) Build(w Hardware, sponsor *Machine) *Machine {
 	name := fmt.Sprint("m", len(h.machines)+1)
 	m := &Machine{Hardware: w, Name: name, home: h, dir: filepath.Join(h.dir, name), host: h.network.Add(w.Link)}
-	h.Logf("%s is new: %s, a further disk of %s, %d Mbit with %v, a clock %v ahead", m, cluster.Bytes(w.Capacity),
-		cluster.Bytes(w.Disk), w.Link.Rate/1e6, w.Link.Delay, w.Skew)
+	h.Logf("%s is new: %s, a further disk of %s, %d Mbit with %v, a clock %v ahead", m, cluster.FormatBytes(w.Capacity),
+		cluster.FormatBytes(w.Disk), w.Link.Rate/1e6, w.Link.Delay, w.Skew)
 	h.Must(os.MkdirAll(m.disk(), 0o700))
 	m.disks = disktest.NewDriver(m.dir)
 	m.chance = rand.New(rand.NewPCG(testenv.FirstSeed(), uint64(len(h.machines))))

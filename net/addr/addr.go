@@ -25,21 +25,21 @@ type Interface struct {
 	Bridge  bool // it connects other interfaces of this machine
 }
 
-// class orders interfaces by how likely other machines reach them.
-func (i Interface) class() int {
+// priority orders interfaces by how likely other machines reach them.
+func (i Interface) priority() int {
 	switch {
 	case i.Default && !i.Tunnel:
 		return 0
 	case i.Tunnel:
 		return 2
-	case i.Bridge || inner(i.Name):
+	case i.Bridge || isVirtualName(i.Name):
 		return 3
 	}
 	return 1
 }
 
-// inner reports whether an interface has the name of one that only leads to containers or virtual machines.
-func inner(name string) bool {
+// isVirtualName reports whether an interface has the name of one that only leads to containers or virtual machines.
+func isVirtualName(name string) bool {
 	return slices.ContainsFunc([]string{"docker", "br-", "virbr", "veth", "cni", "podman", "lxc", "lxd", "flannel",
 		"cali", "vmnet", "vboxnet", "bridge", "vEthernet"}, func(p string) bool { return strings.HasPrefix(name, p) })
 }
@@ -56,7 +56,7 @@ func Rank(all []Interface) []netip.Addr {
 	for _, i := range all {
 		for _, a := range i.Addrs {
 			if a = a.Unmap(); a.IsGlobalUnicast() {
-				found = append(found, rankedAddr{a, i.class()})
+				found = append(found, rankedAddr{a, i.priority()})
 			}
 		}
 	}
@@ -75,11 +75,11 @@ func Rank(all []Interface) []netip.Addr {
 }
 
 // Own returns the usable addresses of this machine, the most promising first.
-func Own() []netip.Addr { return Rank(interfaces()) }
+func Own() []netip.Addr { return Rank(listInterfaces()) }
 
-// Of returns the addresses, HOST:PORT, at which others reach a listener: its own, or one for each address in own if
-// it listens on all. There is always one at least.
-func Of(listen string, own []netip.Addr) []string {
+// ForListener returns the addresses, HOST:PORT, at which others reach a listener: its own, or one for each address in
+// own if it listens on all. There is always one at least.
+func ForListener(listen string, own []netip.Addr) []string {
 	host, port, err := net.SplitHostPort(listen)
 	ip, _ := netip.ParseAddr(host)
 	if err != nil || (host != "" && !ip.IsUnspecified()) {

@@ -42,11 +42,11 @@ func TestAListenerOnAllAddressesHasThemAll(t *testing.T) {
 		"127.0.0.1:9001": "127.0.0.1:9001",
 		"host-a:9001":    "host-a:9001",
 	} {
-		if got := strings.Join(Of(listen, own), " "); got != want {
+		if got := strings.Join(ForListener(listen, own), " "); got != want {
 			t.Errorf("%s: %s, want %s", listen, got, want)
 		}
 	}
-	if got := Of(":9001", nil); !slices.Equal(got, []string{"127.0.0.1:9001"}) {
+	if got := ForListener(":9001", nil); !slices.Equal(got, []string{"127.0.0.1:9001"}) {
 		t.Errorf("without a network: %v", got)
 	}
 }

@@ -23,7 +23,7 @@ func Follow(ctx context.Context, changed func([]netip.Addr)) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		report(ctx, events)
+		watchChanges(ctx, events)
 	}()
 
 	for clock.Await(ctx, events) {
@@ -36,8 +36,8 @@ func Follow(ctx context.Context, changed func([]netip.Addr)) {
 	<-done
 }
 
-// look sends an event now and then, until ctx ends.
-func look(ctx context.Context, events chan<- struct{}) {
+// pollChanges sends an event now and then, until ctx ends.
+func pollChanges(ctx context.Context, events chan<- struct{}) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for clock.Await(ctx, tick.C) {

@@ -10,11 +10,11 @@ import (
 	"dfs/net/clock"
 )
 
-// report sends an event when the kernel reports a change of interfaces, addresses or routes, until ctx ends.
-func report(ctx context.Context, events chan<- struct{}) {
-	socket, err := netlink()
+// watchChanges sends an event when the kernel reports a change of interfaces, addresses or routes, until ctx ends.
+func watchChanges(ctx context.Context, events chan<- struct{}) {
+	socket, err := openNetlink()
 	if err != nil {
-		look(ctx, events)
+		pollChanges(ctx, events)
 		return
 	}
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
@@ -25,14 +25,14 @@ func report(ctx context.Context, events chan<- struct{}) {
 	for {
 		_, err := socket.Read(b)
 		if err != nil && !errors.Is(err, unix.ENOBUFS) { // ENOBUFS: some reports are lost
-			look(ctx, events) // returns at once if ctx has ended
+			pollChanges(ctx, events) // returns at once if ctx has ended
 			return
 		}
 		clock.Wake(events)
 	}
 }
 
-func netlink() (*os.File, error) {
+func openNetlink() (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, err

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
-// interfaces returns the interfaces that are up, except loopback.
-func interfaces() []Interface {
+// listInterfaces returns the interfaces that are up, except loopback.
+func listInterfaces() []Interface {
 	all, err := net.Interfaces()
 	if err != nil {
 		return nil

@@ -19,19 +19,19 @@ type interfaceDetails struct {
 
 func readDetails() interfaceDetails {
 	k := interfaceDetails{map[string]bool{}, map[netip.Addr]bool{}}
-	for _, f := range lines("/proc/net/route") {
+	for _, f := range readFields("/proc/net/route") {
 		if len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
 			k.defaults[f[0]] = true
 		}
 	}
 
-	for _, f := range lines("/proc/net/ipv6_route") {
+	for _, f := range readFields("/proc/net/ipv6_route") {
 		if len(f) > 9 && f[1] == "00" && strings.Trim(f[0], "0") == "" && f[9] != "lo" {
 			k.defaults[f[9]] = true
 		}
 	}
 
-	for _, f := range lines("/proc/net/if_inet6") {
+	for _, f := range readFields("/proc/net/if_inet6") {
 		if len(f) < 6 {
 			continue
 		}
@@ -47,8 +47,8 @@ func readDetails() interfaceDetails {
 	return k
 }
 
-// lines returns the words of each line of a file.
-func lines(path string) (all [][]string) {
+// readFields returns the words of each line of a file.
+func readFields(path string) (all [][]string) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil

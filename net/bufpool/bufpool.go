@@ -20,8 +20,8 @@ const (
 
 var pools [maxShift - minShift + 1]sync.Pool // of *[]byte
 
-// class returns the pool for n bytes and the capacity of its buffers, or nil if such buffers are not kept.
-func class(n int) (pool *sync.Pool, capacity int) {
+// sizeClass returns the pool for n bytes and the capacity of its buffers, or nil if such buffers are not kept.
+func sizeClass(n int) (pool *sync.Pool, capacity int) {
 	if n <= 1<<(minShift-1) || n > Max {
 		return nil, n
 	}
@@ -36,16 +36,16 @@ func capacityOf(shift int) int { return 1<<shift + 1<<shift/64 }
 
 // Get returns n bytes with any contents.
 func Get(n int) []byte {
-	if b := Unused(n); b != nil {
+	if b := TryGet(n); b != nil {
 		return b
 	}
-	_, capacity := class(n)
+	_, capacity := sizeClass(n)
 	return make([]byte, n, capacity)
 }
 
-// Unused is Get, but returns nil instead of new memory.
-func Unused(n int) []byte {
-	if pool, _ := class(n); pool != nil {
+// TryGet is Get, but returns nil instead of new memory.
+func TryGet(n int) []byte {
+	if pool, _ := sizeClass(n); pool != nil {
 		if b, ok := pool.Get().(*[]byte); ok {
 			return (*b)[:n]
 		}
@@ -55,12 +55,12 @@ func Unused(n int) []byte {
 
 // Put gives back a buffer that Get has returned. Nothing may refer to it any more.
 func Put(b []byte) {
-	if pool, capacity := class(cap(b)); pool != nil && capacity == cap(b) {
+	if pool, capacity := sizeClass(cap(b)); pool != nil && capacity == cap(b) {
 		pool.Put(&b)
 	}
 }
 
-func with(n int, use func([]byte)) {
+func withBuffer(n int, use func([]byte)) {
 	b := Get(n)
 	defer Put(b)
 	use(b)

@@ -15,8 +15,8 @@ func TestBuffersHaveTheirLengthAndLittleMore(t *testing.T) {
 // An encrypted megabyte has 16 bytes more for every 4 KiB. It must not take the memory of two.
 func TestEncryptedBlocksFitIntoTheBufferOfPlainOnes(t *testing.T) {
 	for _, n := range []int{128 << 10, 1 << 20, 4 << 20} {
-		plain, _ := class(n)
-		if sealed, _ := class(n + n/256); sealed != plain || plain == nil {
+		plain, _ := sizeClass(n)
+		if sealed, _ := sizeClass(n + n/256); sealed != plain || plain == nil {
 			t.Errorf("%d bytes", n)
 		}
 	}
@@ -26,7 +26,7 @@ func TestBuffersAreUsedAgain(t *testing.T) {
 	for range 100 { // under the race detector a pool drops some
 		b := Get(1 << 20)
 		Put(b)
-		if again := Unused(1<<20 - 100); again != nil && &again[0] == &b[0] {
+		if again := TryGet(1<<20 - 100); again != nil && &again[0] == &b[0] {
 			return
 		}
 	}

@@ -27,7 +27,7 @@ var (
 func WithContiguous(n int, use func([]byte)) {
 	h := getHuge(n)
 	if h == nil {
-		with(n, use)
+		withBuffer(n, use)
 		return
 	}
 	defer hugePool.Put(h)

@@ -3,4 +3,4 @@
 package bufpool
 
 // WithContiguous lends n bytes with any contents until use returns. Only on Linux do they lie in a huge page.
-func WithContiguous(n int, use func([]byte)) { with(n, use) }
+func WithContiguous(n int, use func([]byte)) { withBuffer(n, use) }

@@ -72,7 +72,7 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 
 	for i := 0; i < len(b); {
 		r, size := utf8.DecodeRune(b[i:])
-		unit := escaped(b[i:])
+		unit := parseEscape(b[i:])
 		switch {
 		case unit >= 0xdc80 && unit <= 0xdcff:
 			if err := flush(i); err != nil {
@@ -81,7 +81,7 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 			out = append(out, byte(unit))
 			i += 6
 			from = i
-		case unit >= 0xd800 && unit < 0xdc00 && escaped(b[i+6:]) >= 0xdc00:
+		case unit >= 0xd800 && unit < 0xdc00 && parseEscape(b[i+6:]) >= 0xdc00:
 			i += 12 // two escapes for one character
 		case b[i] == '\\':
 			i += 2
@@ -102,8 +102,8 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// escaped returns the number of an escape such as \udce9 at the beginning of b, or -1.
-func escaped(b []byte) int {
+// parseEscape returns the number of an escape such as \udce9 at the beginning of b, or -1.
+func parseEscape(b []byte) int {
 	if len(b) < 6 || b[0] != '\\' || b[1] != 'u' {
 		return -1
 	}

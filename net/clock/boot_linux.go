@@ -40,7 +40,7 @@ func systemBoot(present time.Time) time.Duration {
 
 func sinceBoot(now time.Time) time.Duration {
 	if a := anchored.Load(); a != nil {
-		if boot, ok := a.after(now.Sub(a.at), time.Duration(now.UnixNano()-a.at.UnixNano())); ok {
+		if boot, ok := a.extrapolate(now.Sub(a.at), time.Duration(now.UnixNano()-a.at.UnixNano())); ok {
 			return boot
 		}
 	}
@@ -53,14 +53,14 @@ func sinceBoot(now time.Time) time.Duration {
 	}
 
 	boot, after := time.Duration(ts.Nano()), time.Now()
-	if monotonic(now) && after.Sub(now) < apartMax && after.Round(0).Sub(now.Round(0)).Abs() < apartMax {
+	if hasMonotonic(now) && after.Sub(now) < apartMax && after.Round(0).Sub(now.Round(0)).Abs() < apartMax {
 		anchored.Store(&bootAnchor{boot, after}) // the thread was not interrupted between the readings
 	}
 	return boot
 }
 
-// after returns CLOCK_BOOTTIME when the monotonic clock and the wall clock have advanced by so much. It returns false
-// if they disagree, or if the anchor is older than a second.
-func (a *bootAnchor) after(monotonic, wall time.Duration) (boot time.Duration, ok bool) {
+// extrapolate returns CLOCK_BOOTTIME when the monotonic clock and the wall clock have advanced by so much. It returns
+// false if they disagree, or if the anchor is older than a second.
+func (a *bootAnchor) extrapolate(monotonic, wall time.Duration) (boot time.Duration, ok bool) {
 	return a.boot + monotonic, 0 <= monotonic && monotonic < time.Second && (wall-monotonic).Abs() < apartMax
 }

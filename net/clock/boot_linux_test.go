@@ -30,14 +30,14 @@ func TestBootFollowsTheKernel(t *testing.T) {
 func TestAnchorIsNotUsedAfterASuspend(t *testing.T) {
 	const ms = time.Millisecond
 	a := bootAnchor{boot: time.Hour}
-	if boot, ok := a.after(5*ms, 5*ms+time.Microsecond); !ok || boot != time.Hour+5*ms {
+	if boot, ok := a.extrapolate(5*ms, 5*ms+time.Microsecond); !ok || boot != time.Hour+5*ms {
 		t.Errorf("%v, %v", boot, ok)
 	}
 	for name, c := range map[string][2]time.Duration{
 		"a suspend": {5 * ms, 6 * ms}, "a wall clock that was set back": {5 * ms, -time.Hour},
 		"an old anchor": {time.Second, time.Second}, "an anchor from the future": {-ms, -ms},
 	} {
-		if _, ok := a.after(c[0], c[1]); ok {
+		if _, ok := a.extrapolate(c[0], c[1]); ok {
 			t.Errorf("%s is not noticed", name)
 		}
 	}

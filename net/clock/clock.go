@@ -39,8 +39,8 @@ func Wake(c chan<- struct{}) {
 	}
 }
 
-// Closed reports whether c is closed. Nothing may be sent to c.
-func Closed(c <-chan struct{}) bool {
+// IsClosed reports whether c is closed. Nothing may be sent to c.
+func IsClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true

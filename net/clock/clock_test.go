@@ -90,7 +90,7 @@ func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
 		}{{0, false, 50}, {0, true, 100}, {0, true, 200}, {20, false, 250}, {45, true, 300}, {70, false, 370},
 			{0, false, 400}} {
 			time.Sleep(step.after * time.Millisecond)
-			tick.Rest(step.rest)
+			tick.SetIdle(step.rest)
 			if got := (<-tick.C).Sub(start); got != step.want*time.Millisecond {
 				t.Fatalf("a tick at %v instead of %d ms", got, step.want)
 			}

@@ -34,7 +34,7 @@ func NewTicker(ctx context.Context, every time.Duration) *Ticker {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.timer = time.AfterFunc(t.leftLocked(), t.tick)
+	t.timer = time.AfterFunc(t.untilNextTickLocked(), t.tick)
 	return t
 }
 
@@ -51,9 +51,9 @@ func Ticks(ctx context.Context, every time.Duration) func(yield func() bool) {
 	}
 }
 
-// Rest(true) makes the ticker skip every second tick (those at odd multiples of its period), so that an idle loop wakes
-// less often. Rest(false) ends that.
-func (t *Ticker) Rest(resting bool) {
+// SetIdle(true) makes the ticker skip every second tick (those at odd multiples of its period), so that an idle loop
+// wakes less often. SetIdle(false) ends that.
+func (t *Ticker) SetIdle(resting bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if resting == t.resting {
@@ -63,7 +63,7 @@ func (t *Ticker) Rest(resting bool) {
 	t.rearmLocked()
 }
 
-// SetPeriod changes the period, and ends a Rest. The next tick counts from the last one, so frequent changes cannot
+// SetPeriod changes the period, and ends a SetIdle. The next tick counts from the last one, so frequent changes cannot
 // put it off for ever.
 func (t *Ticker) SetPeriod(every time.Duration) {
 	t.mu.Lock()
@@ -84,13 +84,14 @@ func (t *Ticker) Slowed() bool {
 
 func (t *Ticker) rearmLocked() {
 	if t.timer != nil && t.timer.Stop() { // otherwise tick is about to set the timer
-		t.timer.Reset(t.leftLocked())
+		t.timer.Reset(t.untilNextTickLocked())
 	}
 }
 
-// leftLocked returns the time until the next multiple of the period that is at least a quarter of the period after the
-// last tick. A wall clock that is slowed down may show a moment before the last multiple, which must not tick twice.
-func (t *Ticker) leftLocked() time.Duration {
+// untilNextTickLocked returns the time until the next multiple of the period that is at least a quarter of the period
+// after the last tick. A wall clock that is slowed down may show a moment before the last multiple, which must not tick
+// twice.
+func (t *Ticker) untilNextTickLocked() time.Duration {
 	every := t.every
 	least := t.every / 4
 	if t.resting {
@@ -111,7 +112,7 @@ func (t *Ticker) tick() {
 		return
 	}
 	t.last = time.Now()
-	t.timer.Reset(t.leftLocked())
+	t.timer.Reset(t.untilNextTickLocked())
 	select {
 	case t.ticks <- t.last:
 	default:

@@ -2,8 +2,8 @@ package cluster
 
 import "strconv"
 
-// Bytes formats a number of bytes for people, in powers of ten: "1.2 GB".
-func Bytes(n int64) string {
+// FormatBytes formats a number of bytes for people, in powers of ten: "1.2 GB".
+func FormatBytes(n int64) string {
 	const units = "kMGTPE"
 	if n < 1000 {
 		return strconv.FormatInt(n, 10) + " B"

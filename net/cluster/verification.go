@@ -11,7 +11,7 @@ type Verification struct {
 
 // Text returns a line of progress.
 func (v *Verification) Text() string {
-	text := "verifying the remaining copies: " + Bytes(v.DoneBytes) + " of " + Bytes(v.TotalBytes)
+	text := "verifying the remaining copies: " + FormatBytes(v.DoneBytes) + " of " + FormatBytes(v.TotalBytes)
 	if v.Problem != "" {
 		text += "; " + v.Problem
 	}

@@ -43,7 +43,7 @@ const (
 	ageMax = 15 * time.Minute
 )
 
-func (b Beacon) append(p, key []byte) []byte {
+func (b Beacon) appendTo(p, key []byte) []byte {
 	start := len(p)
 	p = append(append(p, magic...), b.kind)
 	p = append(append(p, b.Cluster[:]...), b.Peer[:]...)
@@ -56,10 +56,10 @@ func (b Beacon) append(p, key []byte) []byte {
 		p = wire.AppendUint(wire.AppendBytes(p, a.Addr().AsSlice()), uint64(a.Port()))
 	}
 	p = wire.AppendInt(p, b.Sent.Unix())
-	return append(p, prove(p[start:], key)...)
+	return append(p, computeProof(p[start:], key)...)
 }
 
-func prove(text, key []byte) []byte {
+func computeProof(text, key []byte) []byte {
 	mac := hmac.New(sha256.New, key)
 	mac.Write(text)
 	return mac.Sum(nil)[:proofSize]
@@ -84,7 +84,7 @@ func decode(p, key []byte, now time.Time) (b Beacon, proven bool, err error) {
 	for range r.Count(addr.Max) {
 		ip, _ := netip.AddrFromSlice(r.Bytes(16))
 		n := r.Uint()
-		if r.Err() == nil && usable(ip) && n > 0 && n < 1<<16 {
+		if r.Err() == nil && isUsable(ip) && n > 0 && n < 1<<16 {
 			b.Addrs = append(b.Addrs, netip.AddrPortFrom(ip.Unmap(), uint16(n)))
 		}
 	}
@@ -97,17 +97,17 @@ func decode(p, key []byte, now time.Time) (b Beacon, proven bool, err error) {
 		return b, false, fault.New("beacon", fault.Invalid, "malformed")
 	}
 	b.Port = uint16(port)
-	proven = len(key) > 0 && hmac.Equal(prove(text, key), proof) && now.Sub(b.Sent).Abs() < ageMax
+	proven = len(key) > 0 && hmac.Equal(computeProof(text, key), proof) && now.Sub(b.Sent).Abs() < ageMax
 	return b, proven, nil
 }
 
-// usable reports whether a peer can have the address.
-func usable(ip netip.Addr) bool { return ip.IsValid() && !ip.IsUnspecified() && !ip.IsMulticast() }
+// isUsable reports whether a peer can have the address.
+func isUsable(ip netip.Addr) bool { return ip.IsValid() && !ip.IsUnspecified() && !ip.IsMulticast() }
 
-// at returns the addresses of a beacon from source, HOST:PORT, the most promising first.
-func (b Beacon) at(source netip.Addr) []string {
+// addresses returns the addresses of a beacon from source, HOST:PORT, the most promising first.
+func (b Beacon) addresses(source netip.Addr) []string {
 	var all []string
-	if b.Port != 0 && usable(source) {
+	if b.Port != 0 && isUsable(source) {
 		all = append(all, netip.AddrPortFrom(source, b.Port).String())
 	}
 	for _, a := range b.Addrs {

@@ -86,37 +86,37 @@ func (s *Service) Counts() PacketCounts {
 }
 
 // Nearby returns the peers that were heard in the last half minute, of all clusters, by name.
-func (s *Service) Nearby() []NearbyPeer { return s.table.all(time.Now()) }
+func (s *Service) Nearby() []NearbyPeer { return s.table.recent(time.Now()) }
 
 // Run sends and listens until ctx ends. Several processes of one machine may run at once. It returns an error when it
 // cannot open the port; a peer also works without beacons.
 func (s *Service) Run(ctx context.Context) error {
 	conn, err := listen(ctx, "udp4", s.o.Port)
 	if err != nil {
-		return fault.Because("discover", fault.Busy, err)
+		return fault.WrapKind("discover", fault.Busy, err)
 	}
 
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer conn.Close()
-	wg.Go(func() { s.listen(ctx, conn) })
+	wg.Go(func() { s.readLoop(ctx, conn) })
 
 	conn6, err := listen(ctx, "udp6", s.o.Port)
 	if err != nil {
 		conn6 = nil // a machine without IPv6
 	} else {
 		defer conn6.Close()
-		wg.Go(func() { s.listen(ctx, conn6) })
+		wg.Go(func() { s.readLoop(ctx, conn6) })
 	}
 
 	if s.o.Beacon != nil && len(s.o.Trackers) > 0 {
-		wg.Go(func() { s.every(ctx, func() { s.register(ctx, conn, conn6) }) }) // looking up a name may take long
+		wg.Go(func() { s.repeat(ctx, func() { s.register(ctx, conn, conn6) }) }) // looking up a name may take long
 	}
 
-	s.every(ctx, func() {
+	s.repeat(ctx, func() {
 		networks := s.o.Networks()
 		for _, n := range networks { // joining again each time covers new interfaces; joining twice does no harm
-			join(conn, conn6, n)
+			joinNetwork(conn, conn6, n)
 		}
 		if s.o.Beacon != nil {
 			s.send(ctx, networks, conn6)
@@ -125,9 +125,9 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
-// every calls fn now and then every Options.Every, until ctx ends. On standby it does so just often enough for the
+// repeat calls fn now and then every Options.Every, until ctx ends. On standby it does so just often enough for the
 // others to remember this peer.
-func (s *Service) every(ctx context.Context, fn func()) {
+func (s *Service) repeat(ctx context.Context, fn func()) {
 	tick := clock.NewTicker(ctx, s.o.Every)
 	defer tick.Stop()
 	for last := (time.Time{}); ; {
@@ -141,17 +141,17 @@ func (s *Service) every(ctx context.Context, fn func()) {
 	}
 }
 
-// packet returns this peer's beacon as a packet.
-func (s *Service) packet(kind byte) []byte {
+// encodeBeacon returns this peer's beacon as a packet.
+func (s *Service) encodeBeacon(kind byte) []byte {
 	b := s.o.Beacon()
 	b.kind = kind
 	b.Sent = time.Now()
-	return b.append(nil, s.o.Key)
+	return b.appendTo(nil, s.o.Key)
 }
 
 // send sends one beacon to each network.
 func (s *Service) send(ctx context.Context, networks []Network, conn6 *net.UDPConn) {
-	packet := s.packet(toAll)
+	packet := s.encodeBeacon(toAll)
 	for _, n := range networks {
 		if n.Zone != "" {
 			if conn6 != nil {
@@ -159,7 +159,7 @@ func (s *Service) send(ctx context.Context, networks []Network, conn6 *net.UDPCo
 			}
 			continue
 		}
-		conn, err := from(ctx, n.Addr)
+		conn, err := openSender(ctx, n.Addr)
 		if err != nil {
 			s.failed.Add(1)
 			continue
@@ -183,7 +183,7 @@ func (s *Service) write(conn net.PacketConn, packet []byte, to netip.AddrPort) {
 
 // register sends this peer's beacon to the trackers, from the socket that gets their answers.
 func (s *Service) register(ctx context.Context, conn, conn6 *net.UDPConn) {
-	packet := s.packet(register)
+	packet := s.encodeBeacon(register)
 	for _, tracker := range s.o.Trackers {
 		host, port, err := net.SplitHostPort(tracker)
 		if err != nil {
@@ -210,8 +210,8 @@ func (s *Service) register(ctx context.Context, conn, conn6 *net.UDPConn) {
 	}
 }
 
-// listen handles packets until conn is closed.
-func (s *Service) listen(ctx context.Context, conn *net.UDPConn) {
+// readLoop handles packets until conn is closed.
+func (s *Service) readLoop(ctx context.Context, conn *net.UDPConn) {
 	b := make([]byte, packetMax+1)
 	for {
 		n, source, err := conn.ReadFromUDPAddrPort(b)
@@ -222,15 +222,15 @@ func (s *Service) listen(ctx context.Context, conn *net.UDPConn) {
 			clock.Sleep(ctx, 10*time.Millisecond)
 			continue
 		}
-		for _, p := range s.handle(b[:n], netip.AddrPortFrom(source.Addr().Unmap(), source.Port()), time.Now()) {
-			s.write(conn, p.beacon.append(nil, s.o.Key), p.to)
+		for _, p := range s.handlePacket(b[:n], netip.AddrPortFrom(source.Addr().Unmap(), source.Port()), time.Now()) {
+			s.write(conn, p.beacon.appendTo(nil, s.o.Key), p.to)
 		}
 	}
 }
 
-// handle handles one packet from source, and returns the beacons to pass on.
-func (s *Service) handle(p []byte, source netip.AddrPort, now time.Time) []outgoingBeacon {
-	if !s.table.spend(now) {
+// handlePacket handles one packet from source, and returns the beacons to pass on.
+func (s *Service) handlePacket(p []byte, source netip.AddrPort, now time.Time) []outgoingBeacon {
+	if !s.table.takeToken(now) {
 		s.dropped.Add(1)
 		return nil
 	}
@@ -250,7 +250,7 @@ func (s *Service) handle(p []byte, source netip.AddrPort, now time.Time) []outgo
 		return nil
 	}
 
-	h := NearbyPeer{Beacon: b, At: b.at(source.Addr()), Proven: proven, When: now, from: source.String()}
+	h := NearbyPeer{Beacon: b, At: b.addresses(source.Addr()), Proven: proven, When: now, from: source.String()}
 	fresh, moved := s.table.add(h)
 	if !fresh {
 		s.dropped.Add(1)
@@ -271,7 +271,7 @@ func (s *Service) handle(p []byte, source netip.AddrPort, now time.Time) []outgo
 	if b.kind == relayed || self.Peer.IsZero() {
 		return nil
 	}
-	me := NearbyPeer{Beacon: self, At: self.at(netip.Addr{}), Proven: true, When: now}
+	me := NearbyPeer{Beacon: self, At: self.addresses(netip.Addr{}), Proven: true, When: now}
 	me.Sent = now
-	return s.tracker.hear(h, source, moved, append(s.table.all(now), me))
+	return s.tracker.handleBeacon(h, source, moved, append(s.table.recent(now), me))
 }

@@ -32,14 +32,14 @@ func peer(n byte) Beacon {
 }
 
 func TestBeaconRoundTrip(t *testing.T) {
-	p := beacon.append(nil, key)
+	p := beacon.appendTo(nil, key)
 	got, proven, err := decode(p, key, noon)
 	if err != nil || !proven || !reflect.DeepEqual(got, beacon) {
 		t.Errorf("%+v, %v, %v", got, proven, err)
 	}
-	if want := []string{"192.168.1.7:9001", "10.0.0.5:9001", "[fd00::5]:9001"}; !slices.Equal(got.at(lan.Addr()),
+	if want := []string{"192.168.1.7:9001", "10.0.0.5:9001", "[fd00::5]:9001"}; !slices.Equal(got.addresses(lan.Addr()),
 		want) {
-		t.Errorf("it is looked for at %v", got.at(lan.Addr()))
+		t.Errorf("it is looked for at %v", got.addresses(lan.Addr()))
 	}
 	for what, c := range map[string]struct {
 		key []byte
@@ -62,14 +62,14 @@ func TestBeaconRoundTrip(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add(beacon.append(nil, key))
+	f.Add(beacon.appendTo(nil, key))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		b, _, err := decode(p, key, noon)
 		if err != nil {
 			return
 		}
-		for _, a := range b.at(lan.Addr()) {
-			if at, err := netip.ParseAddrPort(a); err != nil || at.Port() == 0 || !usable(at.Addr()) {
+		for _, a := range b.addresses(lan.Addr()) {
+			if at, err := netip.ParseAddrPort(a); err != nil || at.Port() == 0 || !isUsable(at.Addr()) {
 				t.Errorf("%q", a)
 			}
 		}
@@ -81,14 +81,14 @@ func TestForgedBeaconsDoNoHarm(t *testing.T) {
 	var told []string
 	d := New(Options{Key: key, OnPeer: func(h NearbyPeer) { told = append(told, h.At[0]) }})
 	now := noon
-	d.handle(peer(3).append(nil, key), lan, now)
+	d.handlePacket(peer(3).appendTo(nil, key), lan, now)
 	for i := range 10_000 {
 		now = now.Add(time.Millisecond)
 		forged := Beacon{Peer: cluster.PeerID{byte(i >> 8), byte(i), 9}, Port: 1, kind: toAll, Sent: now}
 		if i%2 == 0 {
 			forged.Peer = cluster.PeerID{3}
 		}
-		if out := d.handle(forged.append(nil, []byte("guessed")), netip.MustParseAddrPort("10.6.6.6:1"),
+		if out := d.handlePacket(forged.appendTo(nil, []byte("guessed")), netip.MustParseAddrPort("10.6.6.6:1"),
 			now); out != nil {
 			t.Fatalf("it was answered: %+v", out)
 		}
@@ -100,8 +100,8 @@ func TestForgedBeaconsDoNoHarm(t *testing.T) {
 		t.Errorf("%d peers remembered", n)
 	}
 	// A stranger was first with the id of a member.
-	d.handle(peer(4).append(nil, []byte("guessed")), lan, now)
-	d.handle(peer(4).append(nil, key), lan, now)
+	d.handlePacket(peer(4).appendTo(nil, []byte("guessed")), lan, now)
+	d.handlePacket(peer(4).appendTo(nil, key), lan, now)
 	if !d.table.peers[cluster.PeerID{4}].Proven {
 		t.Error("a forged beacon keeps out the real one")
 	}
@@ -116,11 +116,11 @@ func TestTracker(t *testing.T) {
 		b.kind = register
 		b.Addrs = nil
 		b.Sent = now
-		for _, p := range d.handle(b.append(nil, key), from(n), now) {
+		for _, p := range d.handlePacket(b.appendTo(nil, key), from(n), now) {
 			if p.beacon.kind != relayed {
 				t.Errorf("sent on as kind %d", p.beacon.kind)
 			}
-			out = append(out, p.to.Addr().String()+" learns of "+p.beacon.at(netip.Addr{})[0])
+			out = append(out, p.to.Addr().String()+" learns of "+p.beacon.addresses(netip.Addr{})[0])
 		}
 		return out
 	}

@@ -70,36 +70,36 @@ func networkOf(n *net.IPNet) (Network, bool) {
 
 // listen opens the port for beacons and shares it with other listeners of the machine.
 func listen(ctx context.Context, network string, port uint16) (*net.UDPConn, error) {
-	conn, err := config(shared).ListenPacket(ctx, network, ":"+strconv.Itoa(int(port)))
+	conn, err := listenConfig(shared).ListenPacket(ctx, network, ":"+strconv.Itoa(int(port)))
 	if err != nil {
 		return nil, err
 	}
 	return conn.(*net.UDPConn), nil
 }
 
-// join subscribes to the group in a network. Errors are ignored: broadcast still works. conn6 may be nil.
-func join(conn, conn6 *net.UDPConn, n Network) {
+// joinNetwork subscribes to the group in a network. Errors are ignored: broadcast still works. conn6 may be nil.
+func joinNetwork(conn, conn6 *net.UDPConn, n Network) {
 	if n.Zone == "" {
-		control(conn, func(fd uintptr) { joinGroup(fd, group.As4(), n.Addr.As4()) })
+		withSocket(conn, func(fd uintptr) { joinGroup(fd, group.As4(), n.Addr.As4()) })
 	} else if conn6 != nil {
-		control(conn6, func(fd uintptr) { joinGroup6(fd, group6.As16(), n.index) })
+		withSocket(conn6, func(fd uintptr) { joinGroup6(fd, group6.As16(), n.index) })
 	}
 }
 
-func control(conn *net.UDPConn, set func(fd uintptr)) {
+func withSocket(conn *net.UDPConn, set func(fd uintptr)) {
 	if raw, err := conn.SyscallConn(); err == nil {
 		raw.Control(set)
 	}
 }
 
-// from opens a socket that sends, multicast included, through the interface with address addr.
-func from(ctx context.Context, addr netip.Addr) (net.PacketConn, error) {
+// openSender opens a socket that sends, multicast included, through the interface with address addr.
+func openSender(ctx context.Context, addr netip.Addr) (net.PacketConn, error) {
 	via := func(fd uintptr) error { return multicastVia(fd, addr.As4()) }
-	return config(via).ListenPacket(ctx, "udp4", netip.AddrPortFrom(addr, 0).String())
+	return listenConfig(via).ListenPacket(ctx, "udp4", netip.AddrPortFrom(addr, 0).String())
 }
 
-// config returns a ListenConfig that calls set on each socket before it is bound.
-func config(set func(fd uintptr) error) *net.ListenConfig {
+// listenConfig returns a ListenConfig that calls set on each socket before it is bound.
+func listenConfig(set func(fd uintptr) error) *net.ListenConfig {
 	return &net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		var failed error
 		if err := c.Control(func(fd uintptr) { failed = set(fd) }); err != nil {

@@ -39,8 +39,8 @@ type peerTable struct {
 	peers  map[cluster.PeerID]NearbyPeer
 }
 
-// spend reports whether another packet may be examined.
-func (t *peerTable) spend(now time.Time) bool {
+// takeToken reports whether another packet may be examined.
+func (t *peerTable) takeToken(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.tokens = min(packetsPerSecond, t.tokens+packetsPerSecond*now.Sub(t.at).Seconds())
@@ -65,7 +65,7 @@ func (t *peerTable) add(h NearbyPeer) (fresh, moved bool) {
 	case known && old.Proven && !h.Proven:
 		return false, false // a stranger uses a member's id
 	case known && old.Proven == h.Proven && h.When.Sub(old.When) < repeatAfter &&
-		(old.from != h.from || !news(old.At, h.At)):
+		(old.from != h.from || !hasNewAddr(old.At, h.At)):
 		return false, false
 	}
 
@@ -88,19 +88,19 @@ func (t *peerTable) add(h NearbyPeer) (fresh, moved bool) {
 	}
 
 	t.peers[h.Peer] = h
-	return true, !known || old.Proven != h.Proven || news(old.At, h.At)
+	return true, !known || old.Proven != h.Proven || hasNewAddr(old.At, h.At)
 }
 
-// news reports whether now has an address that was does not have. Addresses of a link (fe80::1%eth0) do not count: a
-// beacon that arrives over IPv6 has them, and the same one over IPv4 does not.
-func news(was, now []string) bool {
+// hasNewAddr reports whether now has an address that was does not have. Addresses of a link (fe80::1%eth0) do not
+// count: a beacon that arrives over IPv6 has them, and the same one over IPv4 does not.
+func hasNewAddr(was, now []string) bool {
 	return slices.ContainsFunc(now, func(a string) bool {
 		return !strings.Contains(a, "%") && !slices.Contains(was, a)
 	})
 }
 
-// all returns the peers that were heard lately, by name.
-func (t *peerTable) all(now time.Time) []NearbyPeer {
+// recent returns the peers that were heard lately, by name.
+func (t *peerTable) recent(now time.Time) []NearbyPeer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var all []NearbyPeer

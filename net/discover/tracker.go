@@ -31,9 +31,11 @@ type outgoingBeacon struct {
 	beacon Beacon
 }
 
-// hear returns what to send after a proven beacon h arrived from a socket. moved says that its peer is new or has other
-// addresses, and known are all members that were heard lately, this one included.
-func (t *tracker) hear(h NearbyPeer, from netip.AddrPort, moved bool, known []NearbyPeer) (out []outgoingBeacon) {
+// handleBeacon returns what to send after a proven beacon h arrived from a socket. moved says that its peer is new or
+// has other addresses, and known are all members that were heard lately, this one included.
+func (t *tracker) handleBeacon(
+	h NearbyPeer, from netip.AddrPort, moved bool, known []NearbyPeer,
+) (out []outgoingBeacon) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.members == nil {
@@ -49,7 +51,7 @@ func (t *tracker) hear(h NearbyPeer, from netip.AddrPort, moved bool, known []Ne
 	if moved {
 		for id, r := range t.members {
 			if id != h.Peer {
-				out = append(out, outgoingBeacon{r.from, passOn(h)})
+				out = append(out, outgoingBeacon{r.from, relayedBeacon(h)})
 			}
 		}
 	}
@@ -65,15 +67,15 @@ func (t *tracker) hear(h NearbyPeer, from netip.AddrPort, moved bool, known []Ne
 
 	for i := range min(n, len(known)) {
 		if k := known[(t.next+i)%len(known)]; k.Peer != h.Peer && k.Proven {
-			out = append(out, outgoingBeacon{from, passOn(k)})
+			out = append(out, outgoingBeacon{from, relayedBeacon(k)})
 		}
 	}
 	t.next += n
 	return out
 }
 
-// passOn returns the beacon of h for members in other networks.
-func passOn(h NearbyPeer) Beacon {
+// relayedBeacon returns the beacon of h for members in other networks.
+func relayedBeacon(h NearbyPeer) Beacon {
 	b := h.Beacon
 	b.kind = relayed
 	b.Port = 0

@@ -37,8 +37,8 @@ func CheckRoom(f *os.File, bytes int64) error {
 	return nil
 }
 
-// Attribute returns the bytes that a call like getxattr(2) gets, or none if there is no such attribute.
-func Attribute(get func([]byte) (int, error)) ([]byte, error) {
+// ReadAttribute returns the bytes that a call like getxattr(2) gets, or none if there is no such attribute.
+func ReadAttribute(get func([]byte) (int, error)) ([]byte, error) {
 	value := make([]byte, 512)
 	n, err := get(value)
 	if err == unix.ERANGE {
@@ -56,7 +56,7 @@ func Attribute(get func([]byte) (int, error)) ([]byte, error) {
 func Inherit(f, old *os.File, info fs.FileInfo) error {
 	fd := int(f.Fd())
 	oldPath := procPath(old)
-	names, err := Attribute(func(b []byte) (int, error) { return unix.Listxattr(oldPath, b) })
+	names, err := ReadAttribute(func(b []byte) (int, error) { return unix.Listxattr(oldPath, b) })
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func Inherit(f, old *os.File, info fs.FileInfo) error {
 		if !strings.HasPrefix(name, "user.") && name != accessACL {
 			continue
 		}
-		value, err := Attribute(func(b []byte) (int, error) { return unix.Getxattr(oldPath, name, b) })
+		value, err := ReadAttribute(func(b []byte) (int, error) { return unix.Getxattr(oldPath, name, b) })
 		if err == nil {
 			err = unix.Fsetxattr(fd, name, value, 0)
 		}
@@ -109,7 +109,7 @@ func Link(f, dir *os.File, base string) error {
 func procPath(f *os.File) string { return "/proc/self/fd/" + strconv.Itoa(int(f.Fd())) }
 
 func mayHaveDefaultACL(dir *os.File) bool {
-	value, err := Attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(dir.Fd()), defaultACL, b) })
+	value, err := ReadAttribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(dir.Fd()), defaultACL, b) })
 	return err != nil || len(value) > 0
 }
 

@@ -45,7 +45,7 @@ func Store(ctx context.Context, root *os.Root, name string, src io.Reader, o Opt
 		return 0, err
 	}
 
-	if _, err := d.takeRights(); err != nil {
+	if _, err := d.applyPermissions(); err != nil {
 		return 0, err
 	}
 	if err := CheckRoom(d.file, o.Size); err != nil {
@@ -85,7 +85,7 @@ type draftFile struct {
 	staged string // its present name, or ""
 }
 
-func (d *draftFile) stage() {
+func (d *draftFile) pickStagingName() {
 	d.staged = filepath.Join(filepath.Dir(d.name), cluster.UploadPrefix+rand.Text())
 }
 
@@ -96,22 +96,22 @@ func (d *draftFile) create() (err error) {
 	}
 	d.file, err = CreateUnnamed(d.dir, perm)
 	if errors.Is(err, errors.ErrUnsupported) {
-		d.stage()
+		d.pickStagingName()
 		d.file, err = d.root.OpenFile(d.staged, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 	}
 	return err
 }
 
-// takeRights gives the draft the rights of the file that it will replace, or else those of a new file.
-func (d *draftFile) takeRights() (replaces bool, err error) {
+// applyPermissions gives the draft the rights of the file that it will replace, or else those of a new file.
+func (d *draftFile) applyPermissions() (replaces bool, err error) {
 	info, err := d.root.Lstat(d.name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return false, d.takeNewMode()
+		return false, d.applyNewMode()
 	case err != nil:
 		return false, err
 	case d.o.Replace && d.o.BestEffort && info.Mode().Type() == fs.ModeSymlink:
-		return true, d.takeNewMode()
+		return true, d.applyNewMode()
 	case !info.Mode().IsRegular():
 		return false, ErrNotRegular
 	case !d.o.Replace:
@@ -120,8 +120,8 @@ func (d *draftFile) takeRights() (replaces bool, err error) {
 	return true, d.inherit()
 }
 
-// takeNewMode undoes the umask. It adds no right that the directory's default ACL has withheld.
-func (d *draftFile) takeNewMode() error {
+// applyNewMode undoes the umask. It adds no right that the directory's default ACL has withheld.
+func (d *draftFile) applyNewMode() error {
 	if d.o.UseUmask {
 		return nil
 	}
@@ -163,7 +163,7 @@ func (d *draftFile) inherit() error {
 
 // publish gives the synced draft its name.
 func (d *draftFile) publish() error {
-	replace, err := d.takeRights() // the copy and the sync may have taken long
+	replace, err := d.applyPermissions() // the copy and the sync may have taken long
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func (d *draftFile) publish() error {
 		if !replace {
 			return Link(d.file, d.dir, filepath.Base(d.name))
 		}
-		d.stage() // a link cannot replace a name
+		d.pickStagingName() // a link cannot replace a name
 		if err := Link(d.file, d.dir, filepath.Base(d.staged)); err != nil {
 			return err
 		}

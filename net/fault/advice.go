@@ -30,8 +30,8 @@ func NextStep(err error) string {
 	return ""
 }
 
-// Plain returns err without the advice around it.
-func Plain(err error) error {
+// WithoutAdvice returns err without the advice around it.
+func WithoutAdvice(err error) error {
 	for {
 		a, ok := err.(*advisedError)
 		if !ok {

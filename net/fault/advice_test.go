@@ -19,7 +19,7 @@ func TestAdvice(t *testing.T) {
 	if NextStep(err) != "" || NextStep(nil) != "" || Advise(nil, "x") != nil {
 		t.Error("advice where none was given")
 	}
-	if Plain(Advise(Advise(err, "a"), "b")) != err || Plain(err) != err {
+	if WithoutAdvice(Advise(Advise(err, "a"), "b")) != err || WithoutAdvice(err) != err {
 		t.Error("Plain left some advice")
 	}
 }

@@ -111,8 +111,8 @@ func New(op string, k Kind, format string, args ...any) error {
 	return &Error{Op: op, Kind: k, Detail: fmt.Sprintf(format, args...)}
 }
 
-// Because returns an error of kind k caused by err. Because of nil is nil.
-func Because(op string, k Kind, err error) error {
+// WrapKind returns an error of kind k caused by err. WrapKind of nil is nil.
+func WrapKind(op string, k Kind, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -127,8 +127,8 @@ func Wrap(op string, err error) error {
 	return &Error{Op: op, Kind: KindOf(err), Err: err}
 }
 
-// EndOf returns the kind of error for a context that has ended: Timeout or Canceled.
-func EndOf(ctx context.Context) Kind {
+// KindOfContext returns the kind of error for a context that has ended: Timeout or Canceled.
+func KindOfContext(ctx context.Context) Kind {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return Timeout
 	}

@@ -22,7 +22,7 @@ func Text(err error) string {
 		}
 	}
 	for k := Other; k < kinds; k++ {
-		if rest, ok := strings.CutSuffix(text, ": "+k.String()); ok && needless(k, rest) {
+		if rest, ok := strings.CutSuffix(text, ": "+k.String()); ok && isKindRedundant(k, rest) {
 			return Text(errors.New(rest)) // a cause that was formatted into the detail ends with its own kind
 		}
 	}
@@ -44,8 +44,8 @@ var (
 		`exceed|exists|which|wrong) `)
 )
 
-// needless reports whether the word for k adds nothing to the text before it.
-func needless(k Kind, before string) bool {
+// isKindRedundant reports whether the word for k adds nothing to the text before it.
+func isKindRedundant(k Kind, before string) bool {
 	if strings.HasSuffix(before, ": "+k.String()) { // an error of the system has the same words
 		return true
 	}

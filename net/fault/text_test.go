@@ -20,7 +20,7 @@ func TestTextHasNoStrayKind(t *testing.T) {
 		"socket: no daemon runs on /d":               New("socket", NotExist, "no daemon runs on /d"),
 		"stop: the peer belongs to another user":     New("stop", Permission, "the peer belongs to another user"),
 		"open: /f is not a directory":                New("open", NotDir, "/f is not a directory"),
-		"path: too long":                             Because("path", Invalid, errors.New("too long")),
+		"path: too long":                             WrapKind("path", Invalid, errors.New("too long")),
 		"up: is bad: mkdir /m: permission denied":    New("up", Permission, "is bad: %v", denied),
 		"up: /m is no use: stat: /m: is a directory": New("up", Refused, "/m is no use: %v", New("stat", IsDir, "/m")),
 

@@ -10,7 +10,7 @@ import (
 const (
 	// Usual is the longest delay for which the time limits of dfs are made.
 	Usual = 200 * time.Millisecond
-	// StretchMax is the most by which Stretch multiplies a time limit.
+	// StretchMax is the most by which ScaleTimeout multiplies a time limit.
 	StretchMax = 10
 
 	seconds = 16              // a DelayEstimator remembers so many seconds with measurements
@@ -18,9 +18,9 @@ const (
 	forget  = 3 * time.Minute // without measurements; longer than the stretched wait of a mount that is cut off
 )
 
-// Stretch returns a time limit for a machine or link with this delay. Up to the usual delay that is the limit itself.
-// Beyond, it grows in proportion.
-func Stretch(limit, delay time.Duration) time.Duration {
+// ScaleTimeout returns a time limit for a machine or link with this delay. Up to the usual delay that is the limit
+// itself. Beyond, it grows in proportion.
+func ScaleTimeout(limit, delay time.Duration) time.Duration {
 	if delay <= Usual {
 		return limit
 	}
@@ -28,8 +28,8 @@ func Stretch(limit, delay time.Duration) time.Duration {
 	return time.Duration(min(stretched, 1<<62))
 }
 
-// Unstretched is the default of options that stretch time limits.
-func Unstretched(limit time.Duration) time.Duration { return limit }
+// Unscaled is the default of options that stretch time limits.
+func Unscaled(limit time.Duration) time.Duration { return limit }
 
 // DelayEstimator estimates the delay that a machine or link often has. It ignores single pauses, however long: a
 // machine that was frozen once is not slow. The zero value is ready. Its methods may be called concurrently, with times
@@ -41,8 +41,8 @@ type DelayEstimator struct {
 	longest [seconds]time.Duration // of each second, the newest first
 }
 
-// Took records a delay that has ended now.
-func (d *DelayEstimator) Took(now, took time.Duration) {
+// Observe records a delay that has ended now.
+func (d *DelayEstimator) Observe(now, took time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch last := time.Duration(d.measured.Swap(int64(now))); {
@@ -60,8 +60,8 @@ func (d *DelayEstimator) Took(now, took time.Duration) {
 	d.estimate.Store(int64(min(sorted[seconds-often], StretchMax*Usual)))
 }
 
-// At returns the estimate. It is at most StretchMax times Usual.
-func (d *DelayEstimator) At(now time.Duration) time.Duration {
+// Estimate returns the estimate. It is at most StretchMax times Usual.
+func (d *DelayEstimator) Estimate(now time.Duration) time.Duration {
 	if now-time.Duration(d.measured.Load()) > forget {
 		return 0
 	}

@@ -9,11 +9,11 @@ func TestStretch(t *testing.T) {
 	for delay, want := range map[time.Duration]time.Duration{
 		0: time.Second, Usual: time.Second, 3 * Usual: 3 * time.Second, time.Hour: StretchMax * time.Second,
 	} {
-		if got := Stretch(time.Second, delay); got != want {
+		if got := ScaleTimeout(time.Second, delay); got != want {
 			t.Errorf("a delay of %v stretches a second to %v", delay, got)
 		}
 	}
-	if forever := 100 * 365 * 24 * time.Hour; Stretch(forever, time.Hour) < forever {
+	if forever := 100 * 365 * 24 * time.Hour; ScaleTimeout(forever, time.Hour) < forever {
 		t.Error("a long limit overflows")
 	}
 }
@@ -24,12 +24,12 @@ func TestDelayFollowsFrequentDelaysOnly(t *testing.T) {
 	answers := func(n int, took time.Duration) {
 		for range n {
 			now += max(took, 100*time.Millisecond)
-			d.Took(now, took)
+			d.Observe(now, took)
 		}
 	}
 	want := func(what string, delay time.Duration) {
 		t.Helper()
-		if got := d.At(now); got != delay {
+		if got := d.Estimate(now); got != delay {
 			t.Errorf("%s: %v instead of %v", what, got, delay)
 		}
 	}

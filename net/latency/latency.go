@@ -17,8 +17,8 @@ type Histogram struct {
 	slots [len(Steps) + 1]atomic.Uint64
 }
 
-// Took counts one request.
-func (h *Histogram) Took(d time.Duration) {
+// Observe counts one request.
+func (h *Histogram) Observe(d time.Duration) {
 	h.spent.Add(int64(d))
 	slot := 0
 	for slot < len(Steps) && d > Steps[slot] {
@@ -33,8 +33,8 @@ type Stats struct {
 	Slots [len(Steps) + 1]uint64 // requests by the time that they took
 }
 
-// Figures returns the counts until now.
-func (h *Histogram) Figures() Stats {
+// Stats returns the counts until now.
+func (h *Histogram) Stats() Stats {
 	f := Stats{Spent: time.Duration(h.spent.Load())}
 	for i := range h.slots {
 		f.Slots[i] = h.slots[i].Load()

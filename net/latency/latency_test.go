@@ -8,9 +8,9 @@ import (
 func TestRequestsFallIntoClasses(t *testing.T) {
 	var h Histogram
 	for _, d := range []time.Duration{0, Steps[0], Steps[0] + 1, time.Second, time.Minute} {
-		h.Took(d)
+		h.Observe(d)
 	}
-	f := h.Figures()
+	f := h.Stats()
 	if want := [len(Steps) + 1]uint64{2, 1, 0, 0, 1, 0, 1}; f.Slots != want || f.Count() != 5 ||
 		f.Spent != 2*Steps[0]+1+time.Second+time.Minute {
 		t.Errorf("%+v", f)

@@ -13,7 +13,7 @@ type accountKey struct{}
 // WithAccount is a part of a server's ConnContext. On Windows, whose users have no numbers, it records the client's
 // account for the audit. The account gives no rights: the pipe's access list decides who may ask.
 func WithAccount(ctx context.Context, c net.Conn) context.Context {
-	if sid := clientOf(c); sid != "" {
+	if sid := clientSID(c); sid != "" {
 		return context.WithValue(ctx, accountKey{}, sid)
 	}
 	return ctx

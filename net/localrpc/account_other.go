@@ -4,4 +4,4 @@ package localrpc
 
 import "net"
 
-func clientOf(net.Conn) string { return "" }
+func clientSID(net.Conn) string { return "" }

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// clientOf returns the SID of the user whose process has connected to a pipe, or "".
-func clientOf(c net.Conn) string {
+// clientSID returns the SID of the user whose process has connected to a pipe, or "".
+func clientSID(c net.Conn) string {
 	pipe, ok := c.(interface{ Fd() uintptr })
 	var pid uint32
 	if !ok || windows.GetNamedPipeClientProcessId(windows.Handle(pipe.Fd()), &pid) != nil {

@@ -53,16 +53,16 @@ func (c *Client) WithHeader(name, value string) *Client {
 	return &Client{c.o, c.http, http.Header{name: {value}}}
 }
 
-// Ask posts ask as JSON to /v1/VERB. It decodes the answer into doc, unless doc is nil.
-func (c *Client) Ask(ctx context.Context, verb string, ask, doc any) error {
+// PostJSON posts ask as JSON to /v1/VERB. It decodes the answer into doc, unless doc is nil.
+func (c *Client) PostJSON(ctx context.Context, verb string, ask, doc any) error {
 	body, err := json.Marshal(ask)
 	if err != nil {
-		return fault.Because(verb, fault.Invalid, err)
+		return fault.WrapKind(verb, fault.Invalid, err)
 	}
 	answer, _, err := c.Call(ctx, verb, http.MethodPost, "/v1/"+verb, body)
 	if err == nil && doc != nil {
 		if err = json.Unmarshal(answer, doc); err != nil {
-			return c.Broken(ctx, verb, err)
+			return c.ExchangeError(ctx, verb, err)
 		}
 	}
 	return err
@@ -76,11 +76,11 @@ func (c *Client) Call(ctx context.Context, op, method, path string, body []byte)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, nil, RefusalOf(op, resp)
+		return nil, nil, ReadError(op, resp)
 	}
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, c.o.AnswerMax))
 	if err != nil {
-		return nil, nil, c.Broken(ctx, op, err)
+		return nil, nil, c.ExchangeError(ctx, op, err)
 	}
 	return answer, resp.Header, nil
 }
@@ -89,18 +89,18 @@ func (c *Client) Call(ctx context.Context, op, method, path string, body []byte)
 func (c *Client) Send(ctx context.Context, op, method, path string, body []byte) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.o.Host+path, bytes.NewReader(body))
 	if err != nil {
-		return nil, fault.Because(op, fault.Invalid, err)
+		return nil, fault.WrapKind(op, fault.Invalid, err)
 	}
 	maps.Copy(req.Header, c.header)
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return nil, c.Broken(ctx, op, err)
+		return nil, c.ExchangeError(ctx, op, err)
 	}
 	return resp, nil
 }
 
-// Broken returns the error of an exchange that has ended with err, and without a whole answer.
-func (c *Client) Broken(ctx context.Context, op string, err error) error {
+// ExchangeError returns the error of an exchange that has ended with err, and without a whole answer.
+func (c *Client) ExchangeError(ctx context.Context, op string, err error) error {
 	dial, ok := errors.AsType[*fault.Error](err)
 	switch {
 	case ok && c.o.Explain != nil:
@@ -110,7 +110,7 @@ func (c *Client) Broken(ctx context.Context, op string, err error) error {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return fault.New(op, fault.Timeout, "the %s did not answer in time", cmp.Or(c.o.Slow, c.o.Server))
 	case ctx.Err() != nil:
-		return fault.Because(op, fault.Canceled, ctx.Err())
+		return fault.WrapKind(op, fault.Canceled, ctx.Err())
 	}
 	return fault.New(op, fault.Unreachable, "the %s ended before it answered", c.o.Server)
 }

@@ -46,13 +46,13 @@ func TestBytesOnTheWire(t *testing.T) {
 	const refused = `{"kind":%d,"op":"stat","detail":"/a: gone","next":"ls"}` + "\n"
 	sent := fault.Advise(&fault.Error{Op: "stat", Kind: fault.NotExist, Detail: "/a", Err: errors.New("gone")}, "ls")
 	w := httptest.NewRecorder()
-	Answer(w, nil, sent)
+	WriteReply(w, nil, sent)
 	if want := fmt.Sprintf(refused, fault.NotExist); w.Code != 422 || w.Body.String() != want {
 		t.Errorf("refusal %d %s, want %s", w.Code, w.Body, want)
 	}
 
 	c, requests := exchange(t, "HTTP/1.1 422 No\r\n\r\n"+w.Body.String())
-	err := c.WithHeader("Dfs-Through", "dashboard").Ask(t.Context(), "stat", map[string]string{"path": "/a"}, nil)
+	err := c.WithHeader("Dfs-Through", "dashboard").PostJSON(t.Context(), "stat", map[string]string{"path": "/a"}, nil)
 	if !errors.Is(err, fault.NotExist) || fault.NextStep(err) != "ls" || !strings.Contains(err.Error(), "/a: gone") {
 		t.Errorf("got %v, want %v", err, sent)
 	}
@@ -66,7 +66,7 @@ func TestBytesOnTheWire(t *testing.T) {
 func TestHalfAnAnswerHasAnUnknownOutcome(t *testing.T) {
 	for _, answer := range []string{"", "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{", "HTTP/1.1 200 OK\r\n\r\n{"} {
 		c, _ := exchange(t, answer)
-		if err := c.Ask(t.Context(), "stat", nil, new(any)); !errors.Is(err, fault.Unreachable) {
+		if err := c.PostJSON(t.Context(), "stat", nil, new(any)); !errors.Is(err, fault.Unreachable) {
 			t.Errorf("%q: %v", answer, err)
 		}
 	}
@@ -81,7 +81,7 @@ func TestRead(t *testing.T) {
 		`{"A":123456789}`: {err: fault.TooBig}, `{"A":1}        `: {err: fault.TooBig},
 	} {
 		r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body))
-		more, err := Read(httptest.NewRecorder(), r, "op", 10, &struct{ A int }{})
+		more, err := ReadRequest(httptest.NewRecorder(), r, "op", 10, &struct{ A int }{})
 		if more != want.more || !errors.Is(err, want.err) {
 			t.Errorf("%q: %v, %v; want %+v", body, more, err, want)
 		}

@@ -15,15 +15,15 @@ const (
 	idleMax   = 30 * time.Second
 )
 
-// Bound limits a server's connections, the time to send a question, and the idle time. When there are too many
+// LimitServer limits a server's connections, the time to send a question, and the idle time. When there are too many
 // connections, it closes the oldest one that is not being answered. A client with a question therefore gets through,
-// however many idle connections there are. Bound also makes a panic in s.Handler end the process.
-func Bound(s *http.Server) { BoundTo(s, connsMax) }
+// however many idle connections there are. LimitServer also makes a panic in s.Handler end the process.
+func LimitServer(s *http.Server) { LimitServerTo(s, connsMax) }
 
-// BoundTo is Bound with another limit for connections.
-func BoundTo(s *http.Server, conns int) {
+// LimitServerTo is LimitServer with another limit for connections.
+func LimitServerTo(s *http.Server, conns int) {
 	c := &connLimiter{max: conns}
-	s.ConnState = c.state
+	s.ConnState = c.onStateChange
 	s.Handler = crashOnPanic(s.Handler)
 	s.ReadHeaderTimeout = AskWithin
 	s.IdleTimeout = idleMax
@@ -38,14 +38,15 @@ type connLimiter struct {
 	asking  map[net.Conn]bool
 }
 
-func (c *connLimiter) state(conn net.Conn, s http.ConnState) {
-	if out := c.move(conn, s); out != nil {
+func (c *connLimiter) onStateChange(conn net.Conn, s http.ConnState) {
+	if out := c.updateState(conn, s); out != nil {
 		out.Close()
 	}
 }
 
-// move records the new state of conn. It returns the connection that must be closed for it, which may be conn itself.
-func (c *connLimiter) move(conn net.Conn, s http.ConnState) (out net.Conn) {
+// updateState records the new state of conn. It returns the connection that must be closed for it, which may be conn
+// itself.
+func (c *connLimiter) updateState(conn net.Conn, s http.ConnState) (out net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.asking == nil {
@@ -71,17 +72,20 @@ func (c *connLimiter) move(conn net.Conn, s http.ConnState) (out net.Conn) {
 }
 
 // LimitRequestTime wraps a handler of a server without a time limit for answers. The complete question must arrive
-// within a few seconds, whatever its path. A handler that needs longer calls Asked once it has read the question.
+// within a few seconds, whatever its path. A handler that needs longer calls ClearDeadline once it has read the
+// question.
 func LimitRequestTime(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		awaitAsk(w)
+		setRequestDeadline(w)
 		h.ServeHTTP(w, r)
 	})
 }
 
-func awaitAsk(w http.ResponseWriter) {
+func setRequestDeadline(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(AskWithin)) // fails only without deadlines
 }
 
-// Asked removes the time limit, because the question has been read.
-func Asked(w http.ResponseWriter) { _ = http.NewResponseController(w).SetReadDeadline(time.Time{}) }
+// ClearDeadline removes the time limit, because the question has been read.
+func ClearDeadline(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+}

@@ -12,22 +12,22 @@ func TestOldestIdleConnectionIsClosed(t *testing.T) {
 	type conn struct{ net.Conn }
 	c := &connLimiter{max: connsMax}
 	asking := &conn{}
-	c.move(asking, http.StateNew)
-	c.move(asking, http.StateActive)
+	c.updateState(asking, http.StateNew)
+	c.updateState(asking, http.StateActive)
 	var all []net.Conn
 	for range connsMax - 1 {
 		all = append(all, &conn{})
-		if out := c.move(all[len(all)-1], http.StateNew); out != nil {
+		if out := c.updateState(all[len(all)-1], http.StateNew); out != nil {
 			t.Fatal("a connection was closed too early")
 		}
 	}
-	c.move(all[0], http.StateActive)
-	c.move(all[0], http.StateIdle) // now the newest
+	c.updateState(all[0], http.StateActive)
+	c.updateState(all[0], http.StateIdle) // now the newest
 	for i := range 5 {
-		if out := c.move(&conn{}, http.StateNew); out != all[1+i] {
+		if out := c.updateState(&conn{}, http.StateNew); out != all[1+i] {
 			t.Fatalf("%d: not the oldest", i)
 		}
-		c.move(all[1+i], http.StateClosed)
+		c.updateState(all[1+i], http.StateClosed)
 	}
 	if n := len(c.waiting) + len(c.asking); n != connsMax || !c.asking[asking] {
 		t.Errorf("%d connections", n)

@@ -19,7 +19,7 @@ func TestPanicInARequestEndsTheProcess(t *testing.T) {
 			}
 			panic("a bug")
 		}))
-		Bound(s.Config)
+		LimitServer(s.Config)
 		s.Start()
 		for _, path := range []string{"/abort", "/bug"} {
 			if _, err := http.Get(s.URL + path); err == nil {

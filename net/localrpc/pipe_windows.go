@@ -43,7 +43,7 @@ func Listen(dir, name string) (net.Listener, error) {
 	path := filepath.Join(dir, name)
 	me, err := windows.GetCurrentProcessToken().GetTokenUser()
 	if err != nil {
-		return nil, fault.Because(op, fault.Other, err)
+		return nil, fault.WrapKind(op, fault.Other, err)
 	}
 
 	// An old note is overwritten: once deleted, its name stays taken while a client has it open.
@@ -53,12 +53,12 @@ func Listen(dir, name string) (net.Listener, error) {
 
 	note, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
-		return nil, fault.Because(op, fault.Permission, err)
+		return nil, fault.WrapKind(op, fault.Permission, err)
 	}
 	l, err := listenAndNote(note, me.User.Sid.String())
 	if err != nil {
 		os.Remove(path)
-		return nil, fault.Because(op, fault.Other, err)
+		return nil, fault.WrapKind(op, fault.Other, err)
 	}
 	return &socketListener{Listener: l, path: path}, nil
 }
@@ -126,7 +126,7 @@ func Dial(ctx context.Context, dir, name string) (net.Conn, error) {
 	defer cancel()
 	c, err := winio.DialPipeContext(ctx, pipe) // as an anonymous client, so the server cannot act in our name
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, noAnswer(dir) // a killed server has left the note
+		return nil, noAnswerError(dir) // a killed server has left the note
 	}
 	if err != nil {
 		return nil, dialError(dir, err)

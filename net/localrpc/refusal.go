@@ -20,16 +20,16 @@ type errorResponse struct {
 	Next   string     `json:"next,omitempty"` // advice
 }
 
-// Refuse answers a request with err. RefusalOf then returns the same kind, text and next step to the client.
-func Refuse(w http.ResponseWriter, err error) {
+// WriteError answers a request with err. ReadError then returns the same kind, text and next step to the client.
+func WriteError(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusUnprocessableEntity)
-	json.NewEncoder(w).Encode(newRefusal(err)) // an error means that the client has gone
+	json.NewEncoder(w).Encode(newErrorResponse(err)) // an error means that the client has gone
 }
 
-func newRefusal(err error) errorResponse {
+func newErrorResponse(err error) errorResponse {
 	f := errorResponse{Kind: fault.KindOf(err), Detail: err.Error(), Next: fault.NextStep(err)}
-	err = fault.Plain(err)
+	err = fault.WithoutAdvice(err)
 	if e, ok := err.(*fault.Error); ok {
 		f.Op = e.Op
 		f.Detail = e.Detail
@@ -45,9 +45,9 @@ func newRefusal(err error) errorResponse {
 	return f
 }
 
-// RefusalOf returns the error in an answer with a status other than 200. The argument op names the operation if the
+// ReadError returns the error in an answer with a status other than 200. The argument op names the operation if the
 // answer does not.
-func RefusalOf(op string, resp *http.Response) error {
+func ReadError(op string, resp *http.Response) error {
 	var f errorResponse
 	if err := json.NewDecoder(io.LimitReader(resp.Body, refusalMax)).Decode(&f); err != nil {
 		return fault.New(op, fault.Other, "the daemon answered %s", resp.Status)

@@ -13,10 +13,10 @@ import (
 	"dfs/net/fault"
 )
 
-// Read decodes the JSON body of r into ask, and reports whether more than white space follows. The body has at most
-// limit bytes, and must arrive within AskWithin. The answer may take any time. The parameter op begins the errors.
-func Read(w http.ResponseWriter, r *http.Request, op string, limit int64, ask any) (more bool, err error) {
-	awaitAsk(w)
+// ReadRequest decodes the JSON body of r into ask, and reports whether more than white space follows. The body has at
+// most limit bytes, and must arrive within AskWithin. The answer may take any time. The parameter op begins the errors.
+func ReadRequest(w http.ResponseWriter, r *http.Request, op string, limit int64, ask any) (more bool, err error) {
+	setRequestDeadline(w)
 	body := http.MaxBytesReader(w, r.Body, limit)
 	d := json.NewDecoder(body)
 	d.DisallowUnknownFields()
@@ -30,16 +30,16 @@ func Read(w http.ResponseWriter, r *http.Request, op string, limit int64, ask an
 		return false, fault.New(op, fault.TooBig, "a request has at most %d bytes", limit)
 	}
 	if err != nil {
-		return false, fault.Because(op, fault.Invalid, err)
+		return false, fault.WrapKind(op, fault.Invalid, err)
 	}
-	Asked(w)
+	ClearDeadline(w)
 	return len(bytes.TrimSpace(rest)) > 0, nil
 }
 
-// Answer sends doc as JSON, or a refusal if err is not nil.
-func Answer(w http.ResponseWriter, doc any, err error) {
+// WriteReply sends doc as JSON, or a refusal if err is not nil.
+func WriteReply(w http.ResponseWriter, doc any, err error) {
 	if err != nil {
-		Refuse(w, err)
+		WriteError(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

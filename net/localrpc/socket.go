@@ -39,9 +39,9 @@ func dialError(dir string, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		return fault.New("control socket", fault.Permission, "%s belongs to another user", dir)
 	}
-	return noAnswer(dir)
+	return noAnswerError(dir)
 }
 
-func noAnswer(dir string) error {
+func noAnswerError(dir string) error {
 	return fault.New("control socket", fault.Unreachable, "no daemon answers on %s", dir)
 }

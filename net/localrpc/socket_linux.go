@@ -14,8 +14,8 @@ import (
 // socketPathMax is the longest path that the kernel accepts for a unix socket, without the terminating zero.
 const socketPathMax = 107
 
-// shorten returns a name for dir/name that fits into a socket address. The name is valid until done is called.
-func shorten(dir, name string) (short string, done func(), err error) {
+// shortSocketPath returns a name for dir/name that fits into a socket address. The name is valid until done is called.
+func shortSocketPath(dir, name string) (short string, done func(), err error) {
 	path := filepath.Join(dir, name)
 	if len(path) <= socketPathMax {
 		return path, func() {}, nil
@@ -25,7 +25,7 @@ func shorten(dir, name string) (short string, done func(), err error) {
 		return "", nil, fault.New("control socket", fault.NotExist, "there is no directory %s", dir)
 	}
 	if err != nil {
-		return "", nil, fault.Because("control socket", fault.Other, err)
+		return "", nil, fault.WrapKind("control socket", fault.Other, err)
 	}
 	return fmt.Sprintf("/proc/self/fd/%d/%s", fd, name), func() { unix.Close(fd) }, nil
 }

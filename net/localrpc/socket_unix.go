@@ -17,23 +17,23 @@ import (
 func Listen(dir, name string) (net.Listener, error) {
 	path := filepath.Join(dir, name)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fault.Because("control socket", fault.Permission, err)
+		return nil, fault.WrapKind("control socket", fault.Permission, err)
 	}
 
-	short, done, err := shorten(dir, name)
+	short, done, err := shortSocketPath(dir, name)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 	l, err := net.Listen("unix", short)
 	if err != nil {
-		return nil, fault.Because("control socket", fault.Other, err)
+		return nil, fault.WrapKind("control socket", fault.Other, err)
 	}
 
 	// The directory has mode 0700. The socket's mode is set before a connection is accepted.
 	if err := os.Chmod(path, 0o600); err != nil {
 		l.Close()
-		return nil, fault.Because("control socket", fault.Permission, err)
+		return nil, fault.WrapKind("control socket", fault.Permission, err)
 	}
 	l.(*net.UnixListener).SetUnlinkOnClose(false) // its short name may refer to another file by then
 	return &socketListener{Listener: l, path: path}, nil
@@ -42,7 +42,7 @@ func Listen(dir, name string) (net.Listener, error) {
 // Dial connects to the unix socket called name in dir. It returns fault.NotExist when there is no socket,
 // fault.Unreachable when no process serves it, and fault.Permission.
 func Dial(ctx context.Context, dir, name string) (net.Conn, error) {
-	short, done, err := shorten(dir, name)
+	short, done, err := shortSocketPath(dir, name)
 	if err != nil {
 		return nil, err
 	}

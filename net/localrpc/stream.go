@@ -53,26 +53,26 @@ func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, ask any, a
 	w.Header().Set("Connection", "close")
 	w.Header().Set("Trailer", refusalTrailer)
 
-	awaitAsk(w)
+	setRequestDeadline(w)
 	rest, err := ReadHead(r.Body, limit, ask)
 	if err != nil {
-		Refuse(w, fault.Because("question", fault.Invalid, err))
+		WriteError(w, fault.WrapKind("question", fault.Invalid, err))
 		return
 	}
-	Asked(w)
+	ClearDeadline(w)
 
 	s := &Stream{Reader: rest, w: w}
 	err = answer(s)
 	switch {
 	case err == nil:
 	case s.begun:
-		text, _ := json.Marshal(newRefusal(err)) // it has only strings and a number
+		text, _ := json.Marshal(newErrorResponse(err)) // it has only strings and a number
 		w.Header().Set(refusalTrailer, base64.StdEncoding.EncodeToString(text))
 	default:
 		// A client that is still sending would see a broken pipe instead of the refusal, so let it hang up first.
-		Refuse(w, err)
+		WriteError(w, err)
 		_ = c.Flush()
-		awaitAsk(w)
+		setRequestDeadline(w)
 		_, _ = io.Copy(io.Discard, r.Body)
 	}
 }
@@ -82,7 +82,7 @@ func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, ask any, a
 func (c *Client) Stream(ctx context.Context, verb string, ask any, more io.Reader) (io.ReadCloser, error) {
 	head, err := json.Marshal(ask)
 	if err != nil {
-		return nil, fault.Because(verb, fault.Invalid, err)
+		return nil, fault.WrapKind(verb, fault.Invalid, err)
 	}
 
 	life, end := context.WithCancelCause(ctx)
@@ -91,7 +91,7 @@ func (c *Client) Stream(ctx context.Context, verb string, ask any, more io.Reade
 		body = io.MultiReader(body, cancelingReader{more, end})
 	}
 	s := &streamResponse{op: verb, end: end, broken: func(err error) error {
-		return c.Broken(ctx, verb, cmp.Or(context.Cause(life), err))
+		return c.ExchangeError(ctx, verb, cmp.Or(context.Cause(life), err))
 	}}
 
 	s.resp, err = c.exchange(life, verb, body)
@@ -99,7 +99,7 @@ func (c *Client) Stream(ctx context.Context, verb string, ask any, more io.Reade
 	case err != nil:
 		err = s.broken(err)
 	case s.resp.StatusCode != http.StatusOK:
-		err = RefusalOf(verb, s.resp)
+		err = ReadError(verb, s.resp)
 	default:
 		return s, nil
 	}

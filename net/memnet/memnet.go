@@ -63,7 +63,7 @@ func (h *Host) Addr(port uint16) string { return netip.AddrPortFrom(h.ip, port).
 func (h *Host) FreeAddr() string {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	return h.ephemeral().String()
+	return h.nextEphemeralAddr().String()
 }
 
 // Unplugged is the side of hosts that reach no other host.
@@ -94,7 +94,7 @@ func (h *Host) Reset() {
 	}
 }
 
-func (h *Host) reaches(to *Host) bool {
+func (h *Host) canReach(to *Host) bool {
 	return to == h || (to != nil && h.side == to.side && h.side != Unplugged)
 }
 
@@ -142,18 +142,18 @@ func (h *Host) bind(addr string) (netip.AddrPort, error) {
 	case err != nil || at.Addr() != h.ip:
 		return at, syscall.EADDRNOTAVAIL
 	case at.Port() == 0:
-		return h.ephemeral(), nil
+		return h.nextEphemeralAddr(), nil
 	}
 	return at, nil
 }
 
-func (h *Host) ephemeral() netip.AddrPort {
+func (h *Host) nextEphemeralAddr() netip.AddrPort {
 	h.lastPort++
 	return netip.AddrPortFrom(h.ip, h.lastPort|1<<15)
 }
 
-// unlocked runs wait without the network's mutex.
-func (n *Network) unlocked(wait func()) {
+// withoutLock runs wait without the network's mutex.
+func (n *Network) withoutLock(wait func()) {
 	n.mu.Unlock()
 	defer n.mu.Lock()
 	wait()
@@ -166,7 +166,7 @@ func (n *Network) await(s *clock.Signal, deadline time.Time) {
 	if !deadline.IsZero() {
 		late = time.After(time.Until(deadline))
 	}
-	n.unlocked(func() {
+	n.withoutLock(func() {
 		select {
 		case <-changed:
 		case <-late:
@@ -174,7 +174,7 @@ func (n *Network) await(s *clock.Signal, deadline time.Time) {
 	})
 }
 
-func passed(deadline time.Time) bool { return !deadline.IsZero() && time.Until(deadline) <= 0 }
+func isExpired(deadline time.Time) bool { return !deadline.IsZero() && time.Until(deadline) <= 0 }
 
 // Dial connects to a listener, which takes a round trip.
 func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -189,12 +189,12 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	to := n.find(at.Addr())
 	if to != nil {
 		trip := 2 * h.delay(to)
-		n.unlocked(func() { clock.Sleep(ctx, trip) })
+		n.withoutLock(func() { clock.Sleep(ctx, trip) })
 	}
 
-	for !h.reaches(to) && ctx.Err() == nil {
+	for !h.canReach(to) && ctx.Err() == nil {
 		moved := n.routes.C()
-		n.unlocked(func() { clock.Await(ctx, moved) })
+		n.withoutLock(func() { clock.Await(ctx, moved) })
 	}
 
 	if err = ctx.Err(); err == nil && to.listeners[at.Port()] == nil {

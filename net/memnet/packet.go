@@ -52,7 +52,7 @@ func (c *packetConn) ReadFrom(p []byte) (int, net.Addr, error) {
 		switch {
 		case c.closed:
 			return 0, nil, net.ErrClosed
-		case passed(c.readBy):
+		case isExpired(c.readBy):
 			return 0, nil, os.ErrDeadlineExceeded
 		case len(c.waiting) > 0:
 			first := c.waiting[0]
@@ -73,7 +73,7 @@ func (c *packetConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 	if c.closed {
 		return 0, net.ErrClosed
 	}
-	if to := n.find(at.Addr()); c.host.reaches(to) {
+	if to := n.find(at.Addr()); c.host.canReach(to) {
 		sent := packet{c.at, slices.Clone(p)}
 		time.AfterFunc(c.host.delay(to)+c.host.transmit(to, len(p)), func() { to.receive(at.Port(), sent) })
 	}

@@ -45,7 +45,7 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 func (l *listener) connect(from *Host) *conn {
 	there := &oneWayStream{from: from, to: l.host}
 	back := &oneWayStream{from: l.host, to: from}
-	near := &conn{net: from.net, local: from.ephemeral(), remote: l.at, in: back, out: there}
+	near := &conn{net: from.net, local: from.nextEphemeralAddr(), remote: l.at, in: back, out: there}
 	far := &conn{net: from.net, local: l.at, remote: near.local, in: there, out: back}
 	from.conns[near] = struct{}{}
 	l.host.conns[far] = struct{}{}
@@ -106,15 +106,15 @@ func (s *oneWayStream) end(err error) {
 	s.from.net.routes.Send()
 }
 
-func (s *oneWayStream) send() {
+func (s *oneWayStream) startDelivery() {
 	if !s.carrying {
 		s.carrying = true
-		time.AfterFunc(s.from.delay(s.to), s.carry)
+		time.AfterFunc(s.from.delay(s.to), s.deliver)
 	}
 }
 
-// carry lets the bytes in transit arrive, and ends when there are none.
-func (s *oneWayStream) carry() {
+// deliver lets the bytes in transit arrive, and ends when there are none.
+func (s *oneWayStream) deliver() {
 	n := s.from.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -125,14 +125,14 @@ func (s *oneWayStream) carry() {
 		case size == 0 && s.closing == nil:
 			s.carrying = false
 			return
-		case !s.from.reaches(s.to):
+		case !s.from.canReach(s.to):
 			n.await(&n.routes, time.Time{})
 		case size == 0:
 			s.closing()
 		default:
 			// A short wait costs more than it shows. The link stays reserved, so a later segment makes up for it.
 			if wait := s.from.transmit(s.to, size); wait >= time.Millisecond {
-				n.unlocked(func() { time.Sleep(wait) })
+				n.withoutLock(func() { time.Sleep(wait) })
 			}
 			if s.err == nil {
 				s.arrived = min(s.arrived+size, s.buffer.Len()) // Close may have discarded them
@@ -159,7 +159,7 @@ func (c *conn) Read(p []byte) (int, error) {
 		switch {
 		case c.closed:
 			return 0, net.ErrClosed
-		case passed(c.readBy):
+		case isExpired(c.readBy):
 			return 0, os.ErrDeadlineExceeded
 		case s.arrived > 0:
 			n := copy(p, s.buffer.Next(min(len(p), s.arrived)))
@@ -179,7 +179,7 @@ func (c *conn) Write(p []byte) (done int, _ error) {
 		switch {
 		case c.closed:
 			return done, net.ErrClosed
-		case passed(c.writeBy):
+		case isExpired(c.writeBy):
 			return done, os.ErrDeadlineExceeded
 		case s.err != nil:
 			return done, s.err
@@ -187,7 +187,7 @@ func (c *conn) Write(p []byte) (done int, _ error) {
 
 		n := min(len(p)-done, windowBytes-s.buffer.Len())
 		s.buffer.Write(p[done : done+n])
-		s.send()
+		s.startDelivery()
 		done += n
 		if done == len(p) {
 			return done, nil
@@ -215,7 +215,7 @@ func (c *conn) SetLinger(seconds int) error {
 
 func (c *conn) close() {
 	c.closed = true
-	if c.abortive && !c.out.from.reaches(c.out.to) {
+	if c.abortive && !c.out.from.canReach(c.out.to) {
 		c.out.buffer.Truncate(c.out.arrived)
 	}
 
@@ -229,7 +229,7 @@ func (c *conn) close() {
 	if c.in.closing != nil || c.out.err != nil { // nobody is left to tell
 		c.out.closing()
 	} else {
-		c.out.send()
+		c.out.startDelivery()
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"dfs/net/fault"
 )
 
-// accept accepts connections until the listener is closed.
-func (n *Net) accept(ctx context.Context, ln net.Listener) error {
+// acceptLoop accepts connections until the listener is closed.
+func (n *Net) acceptLoop(ctx context.Context, ln net.Listener) error {
 	for {
 		raw, err := ln.Accept()
 		if err != nil {
@@ -20,7 +20,7 @@ func (n *Net) accept(ctx context.Context, ln net.Listener) error {
 				return nil
 			}
 			if errors.Is(err, net.ErrClosed) {
-				return fault.Because("accept", fault.Closed, err)
+				return fault.WrapKind("accept", fault.Closed, err)
 			}
 			// Neither a lack of file descriptors nor an aborted connection is a reason to stop.
 			n.o.Log.Warn("accept", "err", err)
@@ -29,21 +29,21 @@ func (n *Net) accept(ctx context.Context, ln net.Listener) error {
 		}
 
 		s := &unidentifiedConn{conn: raw, host: hostOf(raw.RemoteAddr()), number: n.accepted.Add(1)}
-		n.enter(s)
-		if !n.own(func() { n.welcome(ctx, s) }) {
-			n.leave(s)
+		n.trackUnidentified(s)
+		if !n.spawn(func() { n.serveAccepted(ctx, s) }) {
+			n.untrackUnidentified(s)
 			raw.Close()
 		}
 	}
 }
 
-// welcome does the handshake and then starts the protocol that the caller chose.
-func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
-	defer n.leave(s)
+// serveAccepted does the handshake and then starts the protocol that the caller chose.
+func (n *Net) serveAccepted(ctx context.Context, s *unidentifiedConn) {
+	defer n.untrackUnidentified(s)
 	raw := s.conn
-	w := n.watched(raw)
+	w := n.newMonitoredConn(raw)
 	secure := tls.Server(w, n.server)
-	hctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
+	hctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.o.Handshake))
 	err := secure.HandshakeContext(hctx)
 	cancel()
 	if err != nil {
@@ -54,11 +54,11 @@ func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 
 	state := secure.ConnectionState()
 	if p := state.NegotiatedProtocol; p == JoinProtocol || p == JoinLaterProtocol {
-		n.join(ctx, secure)
+		n.serveJoin(ctx, secure)
 		return
 	}
-	if other, apart := otherEpoch(state.NegotiatedProtocol, n.o.Epoch); apart {
-		n.refuse(ctx, secure, other)
+	if other, apart := parseOtherEpoch(state.NegotiatedProtocol, n.o.Epoch); apart {
+		n.refuseOtherEpoch(ctx, secure, other)
 		return
 	}
 
@@ -67,16 +67,16 @@ func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 		raw.Close()
 		return
 	}
-	n.leave(s)
+	n.untrackUnidentified(s)
 
 	switch state.NegotiatedProtocol {
-	case inEpoch(protoBack, n.o.Epoch):
-		n.takeBack(secure, raw)
+	case protoForEpoch(protoBack, n.o.Epoch):
+		n.acceptDialBack(secure, raw)
 		return
-	case inEpoch(protoPass, n.o.Epoch):
-		n.takePass(ctx, secure, s, id)
+	case protoForEpoch(protoPass, n.o.Epoch):
+		n.servePass(ctx, secure, s, id)
 		return
-	case inEpoch(protoGossip, n.o.Epoch):
+	case protoForEpoch(protoGossip, n.o.Epoch):
 		s, err := n.newStream(secure, id)
 		if err != nil || n.onGossip == nil {
 			raw.Close()
@@ -86,17 +86,17 @@ func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 		return
 	}
 
-	c := newConn(n, secure, w, id, state.NegotiatedProtocol == inEpoch(protoBulk, n.o.Epoch), false)
+	c := newConn(n, secure, w, id, state.NegotiatedProtocol == protoForEpoch(protoBulk, n.o.Epoch), false)
 	c.number = s.number
-	c.way = s.wayTo(id)
+	c.way = s.connKind(id)
 	c.wire.relayed = c.way == Relayed
 	if c.way == Direct {
 		n.found.Store(true)
 	}
 
-	if n.admit(c) {
-		if l := n.known(id); l != nil {
-			l.control.hear()
+	if n.registerAccepted(c) {
+		if l := n.findLink(id); l != nil {
+			l.control.resetBackoff()
 		}
 		c.run(ctx)
 	} else {
@@ -104,8 +104,8 @@ func (n *Net) welcome(ctx context.Context, s *unidentifiedConn) {
 	}
 }
 
-// join passes a connection without a certificate to the admission handler, for a limited time.
-func (n *Net) join(ctx context.Context, c *tls.Conn) {
+// serveJoin passes a connection without a certificate to the admission handler, for a limited time.
+func (n *Net) serveJoin(ctx context.Context, c *tls.Conn) {
 	ctx, cancel := context.WithTimeout(ctx, n.o.JoinTime)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { c.NetConn().Close() })
@@ -115,11 +115,11 @@ func (n *Net) join(ctx context.Context, c *tls.Conn) {
 	c.Close()
 }
 
-// admit registers an accepted connection. A control connection replaces the sender's earlier one: the notices of that
-// one are handled or dropped before the first notice of the new one is handled. Connections are numbered in the order
-// in which they were accepted, which is the order of the dials. So admit recognizes and refuses an old connection
-// whose handshake ends late.
-func (n *Net) admit(c *conn) bool {
+// registerAccepted registers an accepted connection. A control connection replaces the sender's earlier one: the
+// notices of that one are handled or dropped before the first notice of the new one is handled. Connections are
+// numbered in the order in which they were accepted, which is the order of the dials. So admit recognizes and refuses
+// an old connection whose handshake ends late.
+func (n *Net) registerAccepted(c *conn) bool {
 	var close []*conn
 	n.mu.Lock()
 	ok := n.ctx != nil
@@ -150,21 +150,22 @@ func (n *Net) admit(c *conn) bool {
 	return ok
 }
 
-// enter registers a connection whose caller is not identified yet, and closes another one if there are too many.
-func (n *Net) enter(s *unidentifiedConn) {
+// trackUnidentified registers a connection whose caller is not identified yet, and closes another one if there are too
+// many.
+func (n *Net) trackUnidentified(s *unidentifiedConn) {
 	n.mu.Lock()
-	out := n.strangers.enter(s)
+	out := n.strangers.add(s)
 	n.mu.Unlock()
 	if out != nil {
 		out.conn.Close() // this also ends its welcome
 	}
 }
 
-// leave removes s once its caller is identified or the connection has ended.
-func (n *Net) leave(s *unidentifiedConn) {
+// untrackUnidentified removes s once its caller is identified or the connection has ended.
+func (n *Net) untrackUnidentified(s *unidentifiedConn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.strangers.leave(s)
+	n.strangers.remove(s)
 }
 
 func hostOf(a net.Addr) string {

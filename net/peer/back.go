@@ -70,8 +70,8 @@ func (t *ticketTable) redeem(k dialTicket, raw net.Conn) bool {
 	return ok
 }
 
-// void ends a ticket. It reports whether no connection has come for it.
-func (t *ticketTable) void(k dialTicket) bool {
+// cancel ends a ticket. It reports whether no connection has come for it.
+func (t *ticketTable) cancel(k dialTicket) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, open := t.all[k]
@@ -79,36 +79,37 @@ func (t *ticketTable) void(k dialTicket) bool {
 	return open
 }
 
-// caller returns the control connection that a peer has dialled, or nil. A peer that knows that it is hard to
+// inboundControl returns the control connection that a peer has dialled, or nil. A peer that knows that it is hard to
 // dial pings all the time, so a connection without bytes is dead or not needed.
-func (n *Net) caller(id cluster.PeerID) *conn {
+func (n *Net) inboundControl(id cluster.PeerID) *conn {
 	n.mu.Lock()
 	c := n.control[id]
 	n.mu.Unlock()
 	if c == nil || c.way == Relayed || c.ctx.Err() != nil ||
-		time.Duration(n.clock()-c.wire.heard.Load()) > n.Stretch(n.o.Silence) {
+		time.Duration(n.clock()-c.wire.heard.Load()) > n.ScaleTimeout(n.o.Silence) {
 		return nil
 	}
 	return c
 }
 
-// calls returns a channel that is closed when some peer has dialled a control connection.
-func (n *Net) calls() <-chan struct{} {
+// inboundSignal returns a channel that is closed when some peer has dialled a control connection.
+func (n *Net) inboundSignal() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.calling.C()
 }
 
-// askBack asks a peer to dial this one, and returns the TCP connection. The peer waits for the client's handshake.
-func (n *Net) askBack(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
-	c := n.caller(to)
+// requestDialBack asks a peer to dial this one, and returns the TCP connection. The peer waits for the client's
+// handshake.
+func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
+	c := n.inboundControl(to)
 	if c == nil {
 		return nil, fault.New("ask to dial", fault.Unreachable, "%s has no link to this peer", to.Short())
 	}
 
 	k, came := n.tickets.issue()
 	o, err := n.encode(wire.Header{Type: wire.Notice, Kind: kindDialMe}, &dialBackRequest{k})
-	if err == nil && !c.offer(o) {
+	if err == nil && !c.tryEnqueue(o) {
 		err = fault.New("ask to dial", fault.Busy, "the link of %s is busy", to.Short())
 	}
 
@@ -119,20 +120,20 @@ func (n *Net) askBack(ctx context.Context, to cluster.PeerID) (net.Conn, error) 
 		case <-c.ctx.Done():
 			err = fault.New("ask to dial", fault.Unreachable, "the link of %s ended", to.Short())
 		case <-ctx.Done():
-			err = fault.Because("ask to dial", fault.Timeout, ctx.Err())
+			err = fault.WrapKind("ask to dial", fault.Timeout, ctx.Err())
 		}
 	}
 
-	if !n.tickets.void(k) {
+	if !n.tickets.cancel(k) {
 		(<-came).Close()
 	}
 	return nil, err
 }
 
-// takeBack passes a connection that this peer asked for to the call that waits for it.
-func (n *Net) takeBack(c *tls.Conn, raw net.Conn) {
+// acceptDialBack passes a connection that this peer asked for to the call that waits for it.
+func (n *Net) acceptDialBack(c *tls.Conn, raw net.Conn) {
 	var k dialTicket
-	c.SetDeadline(time.Now().Add(n.Stretch(n.o.Handshake)))
+	c.SetDeadline(time.Now().Add(n.ScaleTimeout(n.o.Handshake)))
 	_, err := io.ReadFull(c, k[:])
 	c.SetDeadline(time.Time{})
 	if err != nil || !n.tickets.redeem(k, raw) {
@@ -140,9 +141,9 @@ func (n *Net) takeBack(c *tls.Conn, raw net.Conn) {
 	}
 }
 
-// lend dials the peer at the other end of c, which asked for it, and serves the connection.
-func (n *Net) lend(c *conn, m dialBackRequest) {
-	ctx, err := n.running()
+// handleDialBack dials the peer at the other end of c, which asked for it, and serves the connection.
+func (n *Net) handleDialBack(c *conn, m dialBackRequest) {
+	ctx, err := n.runContext()
 	if err != nil || c.way != Direct {
 		return
 	}
@@ -155,15 +156,15 @@ func (n *Net) lend(c *conn, m dialBackRequest) {
 		return
 	}
 
-	ok := n.own(func() {
+	ok := n.spawn(func() {
 		err := n.dialBack(ctx, s, c.wire.RemoteAddr().String(), m.dialTicket)
 		n.lending.Add(-1)
 		if err != nil {
 			n.o.Log.Debug("cannot dial a peer that asked for it", "peer", c.peer.Short(), "err", err)
 			return
 		}
-		n.enter(s)
-		n.welcome(ctx, s)
+		n.trackUnidentified(s)
+		n.serveAccepted(ctx, s)
 	})
 	if !ok {
 		n.lending.Add(-1)
@@ -172,14 +173,14 @@ func (n *Net) lend(c *conn, m dialBackRequest) {
 
 // dialBack opens the connection of s and shows the ticket.
 func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k dialTicket) error {
-	ctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
+	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.o.Handshake))
 	defer cancel()
 	raw, err := n.o.Network.Dial(ctx, addr)
 	if err != nil {
 		return err
 	}
 
-	c := tls.Client(raw, n.clientTLS(inEpoch(protoBack, n.o.Epoch), s.by))
+	c := tls.Client(raw, n.clientTLS(protoForEpoch(protoBack, n.o.Epoch), s.by))
 	if err = c.HandshakeContext(ctx); err == nil {
 		_, err = c.Write(k[:])
 	}

@@ -28,16 +28,17 @@ var (
 	errLeft     = fault.New("call", fault.Closed, "the connection was replaced before the request was sent")
 )
 
-// improve replaces the connections of a link once there is a better way than that of c, the control connection.
-func (s *connSlot) improve(ctx context.Context, c *conn) {
+// upgradeWhenPossible replaces the connections of a link once there is a better way than that of c, the control
+// connection.
+func (s *connSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
 	pings := betterFirst
 	next := time.NewTimer(time.Duration(pings) * s.net.o.Ping)
 	defer next.Stop()
 
 	for due := false; ; {
-		called := s.net.calls()
-		came := c.way == Relayed && s.net.caller(s.peer) != nil // now it can be asked to dial
-		if (due || came) && s.reachable(ctx, c.way-1) {
+		called := s.net.inboundSignal()
+		came := c.way == Relayed && s.net.inboundControl(s.peer) != nil // now it can be asked to dial
+		if (due || came) && s.isReachable(ctx, c.way-1) {
 			break
 		}
 
@@ -53,13 +54,13 @@ func (s *connSlot) improve(ctx context.Context, c *conn) {
 		}
 	}
 
-	c.leave(errBetter)
+	c.closeWhenIdle(errBetter)
 	// The other side keeps only one control connection, so the old one must end first.
 	for wait := holdFirst; !c.endsWithin(wait); wait = min(2*wait, holdLast) {
-		c.holdCalls(c.stretch(s.net.o.Quiet / 4)) // far less than a lease
+		c.holdCalls(c.scaleTimeout(s.net.o.Quiet / 4)) // far less than a lease
 	}
 
-	for _, q := range s.link.bulks() {
+	for _, q := range s.link.bulkSlots() {
 		q.retire(c.way)
 	}
 	s.peek()
@@ -75,14 +76,14 @@ func (s *connSlot) retire(way ConnKind) {
 	}
 	s.conn = nil
 	s.mu.Unlock()
-	old.leave(errBetter)
+	old.closeWhenIdle(errBetter)
 }
 
-// reachable reports whether a connection to the peer can be opened by the worst way given, or a better one.
-func (s *connSlot) reachable(ctx context.Context, worst ConnKind) bool {
-	ctx, cancel := context.WithTimeout(ctx, s.net.Stretch(s.net.o.Handshake))
+// isReachable reports whether a connection to the peer can be opened by the worst way given, or a better one.
+func (s *connSlot) isReachable(ctx context.Context, worst ConnKind) bool {
+	ctx, cancel := context.WithTimeout(ctx, s.net.ScaleTimeout(s.net.o.Handshake))
 	defer cancel()
-	raw, err := s.net.pass(ctx, s.peer, s.peer, worst)
+	raw, err := s.net.dialPass(ctx, s.peer, s.peer, worst)
 	if err != nil {
 		return false
 	}
@@ -90,23 +91,24 @@ func (s *connSlot) reachable(ctx context.Context, worst ConnKind) bool {
 	return true
 }
 
-func (l *link) bulks() (all []*connSlot) {
+func (l *link) bulkSlots() (all []*connSlot) {
 	for i := range l.bulk {
 		all = append(all, &l.bulk[i])
 	}
 	return append(all, &l.express)
 }
 
-// leave makes the connection close at the first moment without a call. It needs no time limit: each call has its own.
-func (c *conn) leave(why error) {
+// closeWhenIdle makes the connection close at the first moment without a call. It needs no time limit: each call has
+// its own.
+func (c *conn) closeWhenIdle(why error) {
 	c.mu.Lock()
 	c.leaving = why
-	c.unlockAndLeaveIfIdle()
+	c.unlockAndCloseIfIdle()
 }
 
-// cutLeaving ends the replaced bulk connections to or by a peer that has fallen silent. No control connection covers
-// them any more, so their calls would wait for Options.FrameTime.
-func (n *Net) cutLeaving(id cluster.PeerID) {
+// closeRetiredConns ends the replaced bulk connections to or by a peer that has fallen silent. No control connection
+// covers them any more, so their calls would wait for Options.FrameTime.
+func (n *Net) closeRetiredConns(id cluster.PeerID) {
 	n.mu.Lock()
 	all := slices.Collect(maps.Keys(n.conns))
 	n.mu.Unlock()
@@ -120,8 +122,8 @@ func (n *Net) cutLeaving(id cluster.PeerID) {
 	}
 }
 
-// unlockAndLeaveIfIdle ends the context before it releases mu, so that no call begins in between.
-func (c *conn) unlockAndLeaveIfIdle() {
+// unlockAndCloseIfIdle ends the context before it releases mu, so that no call begins in between.
+func (c *conn) unlockAndCloseIfIdle() {
 	why := c.leaving
 	if why == nil || c.callers > 0 {
 		c.mu.Unlock()
@@ -132,8 +134,8 @@ func (c *conn) unlockAndLeaveIfIdle() {
 	c.close(why)
 }
 
-// left reports whether the connection has ended to make way for another.
-func (c *conn) left() bool {
+// wasReplaced reports whether the connection has ended to make way for another.
+func (c *conn) wasReplaced() bool {
 	why := context.Cause(c.ctx)
 	return why == errBetter || why == errReplaced
 }
@@ -158,8 +160,8 @@ func (c *conn) endsWithin(limit time.Duration) bool {
 	return !clock.Await(c.ctx, timer.C)
 }
 
-// busy reports whether calls wait for answers.
-func (c *conn) busy() bool {
+// hasPendingCalls reports whether calls wait for answers.
+func (c *conn) hasPendingCalls() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.calls) > 0

@@ -21,8 +21,8 @@ import (
 func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
 	deadline, ok := ctx.Deadline() // of the handler
 	if !ok {
-		limit := latency.Stretch(n.o.CallTimeout, n.orCongested(n.Delay(to)))
-		bound := progress.WithPatience
+		limit := latency.ScaleTimeout(n.o.CallTimeout, n.effectiveDelay(n.Delay(to)))
+		bound := progress.WithIdleTimeout
 		deadline = time.Now().Add(limit)
 		if to == n.self {
 			bound = context.WithTimeout
@@ -43,9 +43,9 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 
 	var a callResult
 	if to == n.self {
-		a = n.askSelf(ctx, req)
+		a = n.callSelf(ctx, req)
 	} else {
-		a = n.link(to).ask(ctx, req, deadline)
+		a = n.link(to).roundTrip(ctx, req, deadline)
 	}
 
 	switch {
@@ -56,11 +56,11 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 	case a.kind != reply.Kind():
 		return fault.New("call", fault.Invalid, "answer of kind %v where %v was expected", a.kind, reply.Kind())
 	}
-	return a.body.Into(reply)
+	return a.body.DecodeInto(reply)
 }
 
-// ask sends a request on one of the connections and waits for the answer.
-func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a callResult) {
+// roundTrip sends a request on one of the connections and waits for the answer.
+func (l *link) roundTrip(ctx context.Context, req wire.Message, deadline time.Time) (a callResult) {
 	bulk := isBulk(req)
 	began := time.Now()
 	l.used.Store(true)
@@ -76,31 +76,31 @@ func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a
 	}
 
 	for again := true; again; again = a.err == errLeft {
-		a = l.askOnce(ctx, req, bulk, deadline)
+		a = l.roundTripOnce(ctx, req, bulk, deadline)
 	}
 	if bulk {
-		l.control.net.tallies.of(l.control.peer).asked(time.Since(began), a.err)
+		l.control.net.tallies.forPeer(l.control.peer).recordRequest(time.Since(began), a.err)
 	}
 	return a
 }
 
-func (l *link) askOnce(ctx context.Context, req wire.Message, bulk bool, deadline time.Time) callResult {
+func (l *link) roundTripOnce(ctx context.Context, req wire.Message, bulk bool, deadline time.Time) callResult {
 	if bulk {
-		if c := l.overtaking(ctx, req); c != nil {
-			return c.ask(ctx, req, deadline)
+		if c := l.expressConnFor(ctx, req); c != nil {
+			return c.roundTrip(ctx, req, deadline)
 		}
-		if c := l.open(req); c != nil {
-			return c.ask(ctx, req, deadline)
+		if c := l.liveConnFor(req); c != nil {
+			return c.roundTrip(ctx, req, deadline)
 		}
 	}
-	c, err := l.pipe(bulk).get(ctx)
+	c, err := l.pickSlot(bulk).get(ctx)
 	if err != nil {
 		return callResult{err: err}
 	}
 	if bulk { // large requests may have waited for the same dial
-		c = cmp.Or(l.overtaking(ctx, req), c)
+		c = cmp.Or(l.expressConnFor(ctx, req), c)
 	}
-	return c.ask(ctx, req, deadline)
+	return c.roundTrip(ctx, req, deadline)
 }
 
 // Send sends notices on the control connection, at once if no frame waits before them. It drops them when the
@@ -124,7 +124,7 @@ func (n *Net) Send(to cluster.PeerID, ms ...wire.Message) {
 
 	var piece *outgoingFrame // small notices that are sent together
 	flush := func() {
-		if piece != nil && !c.post(piece) {
+		if piece != nil && !c.trySend(piece) {
 			n.o.Log.Debug("notice dropped", "peer", to.Short(), "kind", piece.header.Kind)
 		}
 		piece = nil
@@ -168,10 +168,10 @@ func (c *conn) beginCall(ctx context.Context, done chan callResult) (id uint64, 
 	}
 	defer c.mu.Unlock()
 	switch {
-	case c.leaving != nil && c.left():
+	case c.leaving != nil && c.wasReplaced():
 		return 0, errLeft
 	case c.calls == nil:
-		return 0, c.broken(context.Cause(c.ctx))
+		return 0, c.brokenCallError(context.Cause(c.ctx))
 	}
 	c.lastID++
 	c.callers++
@@ -183,11 +183,11 @@ func (c *conn) endCall(id uint64) {
 	c.mu.Lock()
 	delete(c.calls, id)
 	c.callers--
-	c.unlockAndLeaveIfIdle()
+	c.unlockAndCloseIfIdle()
 }
 
-// ask sends a request on this connection and waits for the answer.
-func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) callResult {
+// roundTrip sends a request on this connection and waits for the answer.
+func (c *conn) roundTrip(ctx context.Context, req wire.Message, deadline time.Time) callResult {
 	done := make(chan callResult, 1)
 	id, err := c.beginCall(ctx, done)
 	if err != nil {
@@ -195,7 +195,7 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) ca
 	}
 	defer c.endCall(id)
 
-	o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: req.Kind(), ID: id, Wait: waitUntil(deadline)}, req)
+	o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: req.Kind(), ID: id, Wait: millisUntil(deadline)}, req)
 	if err == nil {
 		c.link.sending.Add(o.bytes)
 		defer c.link.sending.Add(-o.bytes)
@@ -207,7 +207,7 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) ca
 
 	select {
 	case a := <-done:
-		c.reclaim(o)
+		c.reclaimPayload(o)
 		if a.err == nil && c.bulk {
 			progress.Report(ctx)
 		}
@@ -216,37 +216,37 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) ca
 	}
 
 	if cancel, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindCancel, ID: id}, nil); err == nil {
-		c.offer(cancel)
+		c.tryEnqueue(cancel)
 	}
-	c.reclaim(o)
+	c.reclaimPayload(o)
 	return callResult{err: contextError(ctx)}
 }
 
-// waitUntil returns the milliseconds left until the deadline, rounded up.
-func waitUntil(deadline time.Time) uint32 {
+// millisUntil returns the milliseconds left until the deadline, rounded up.
+func millisUntil(deadline time.Time) uint32 {
 	left := (time.Until(deadline) + time.Millisecond - 1) / time.Millisecond
 	return uint32(min(max(left, 1), math.MaxUint32))
 }
 
 // contextError returns the error of a call whose context has ended.
 func contextError(ctx context.Context) error {
-	return fault.Because("call", wire.FaultOf(ctx.Err()), ctx.Err())
+	return fault.WrapKind("call", wire.FaultOf(ctx.Err()), ctx.Err())
 }
 
 // handle finds the handler for a request and calls it.
 func (n *Net) handle(ctx context.Context, from cluster.PeerID, r receivedNotice) (wire.Message, error) {
 	if r.kind == kindRelayQuery {
-		return n.meets(r.body)
+		return n.answerRelayQuery(r.body)
 	}
 	h := n.handler(r.kind)
 	if h == nil {
-		return nil, unserved(r.kind)
+		return nil, unservedError(r.kind)
 	}
 	return h(ctx, from, r.kind, r.body)
 }
 
-// notify handles a notice. It can only log an error, because the sender does not wait for an answer.
-func (n *Net) notify(ctx context.Context, from cluster.PeerID, r receivedNotice) {
+// handleNotice handles a notice. It can only log an error, because the sender does not wait for an answer.
+func (n *Net) handleNotice(ctx context.Context, from cluster.PeerID, r receivedNotice) {
 	if _, err := n.handle(ctx, from, r); err != nil {
 		n.o.Log.Debug("notice failed", "peer", from.Short(), "kind", r.kind, "err", err)
 	}

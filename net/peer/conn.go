@@ -113,18 +113,19 @@ func newConn(n *Net, t *tls.Conn, w *monitoredConn, peer cluster.PeerID, bulk, d
 		c.noticeRoom = semaphore.NewWeighted(noticeBytes)
 		c.serving = map[uint64]context.CancelFunc{}
 	}
-	w.tally = n.tallies.of(peer)
+	w.tally = n.tallies.forPeer(peer)
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	return c
 }
 
 // close ends the connection with err as the cause, without waiting. The first cause remains.
 func (c *conn) close(err error) {
-	if c.link != nil && c.ctx.Err() == nil && !silent(err) { // before the calls return, whose callers may ask for it
+	// Before the calls return, whose callers may ask for it.
+	if c.link != nil && c.ctx.Err() == nil && !isSilenceError(err) {
 		c.link.broke.Store(c.net.clock())
 	}
 	c.end(err)
-	if t, ok := c.wire.Conn.(interface{ SetLinger(int) error }); ok && silent(err) {
+	if t, ok := c.wire.Conn.(interface{ SetLinger(int) error }); ok && isSilenceError(err) {
 		_ = t.SetLinger(0) // discard bytes that the system would still deliver: the link was given up
 	}
 	c.wire.Conn.Close()
@@ -137,31 +138,31 @@ func (c *conn) run(ctx context.Context) {
 	defer stop()
 
 	var wg sync.WaitGroup
-	wg.Go(c.write)
+	wg.Go(c.runWriter)
 	if !c.dialled {
 		wg.Go(c.handleNotices)
 	}
 
-	c.close(c.read())
+	c.close(c.readLoop())
 	wg.Wait()
 	if !c.dialled {
 		close(c.noticesDone)
 	}
 
 	cause := context.Cause(c.ctx)
-	c.net.remove(c)
+	c.net.removeConn(c)
 	c.mu.Lock()
 	calls := c.calls
 	c.calls = nil
 	c.mu.Unlock()
 	for _, call := range calls {
-		call.done <- callResult{err: c.broken(cause)}
+		call.done <- callResult{err: c.brokenCallError(cause)}
 	}
 	c.net.o.Log.Debug("link ended", "peer", c.peer.Short(), "bulk", c.bulk, "dialled", c.dialled, "err", cause)
 }
 
-// broken returns the error of calls that were cut off by the end of the connection. It contains the cause as text,
-// because the kind of the cause describes the link, not the call.
-func (c *conn) broken(cause error) error {
+// brokenCallError returns the error of calls that were cut off by the end of the connection. It contains the cause as
+// text, because the kind of the cause describes the link, not the call.
+func (c *conn) brokenCallError(cause error) error {
 	return fault.New("call", fault.Unreachable, "%s: %v", c.peer.Short(), cause)
 }

@@ -21,7 +21,7 @@ func TestSilenceFollowsTheDelay(t *testing.T) {
 		c.pinged.Store(1)
 		c.lastPing.Store(int64(test.last))
 		c.delay.Store(int64(test.delay))
-		if end := 1 + int64(test.limit); c.judge(end) != nil || !silent(c.judge(end+1)) {
+		if end := 1 + int64(test.limit); c.checkTimeouts(end) != nil || !isSilenceError(c.checkTimeouts(end+1)) {
 			t.Errorf("%+v: the link does not end at the limit", test)
 		}
 	}

@@ -23,7 +23,7 @@ var errLost = fault.New("dial", fault.Canceled, "another address answered first"
 // addrs returns the addresses of a peer. The one that answered last comes first, if the peer still has it.
 func (n *Net) addrs(to cluster.PeerID) []string {
 	addrs := n.o.Addrs(to)
-	l := n.known(to)
+	l := n.findLink(to)
 	if l == nil {
 		return addrs
 	}
@@ -54,13 +54,13 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 			return c, err
 		}
 		clock.Wake(found)
-		c.tls, c.wire, err = n.secure(ctx, raw, config)
+		c.tls, c.wire, err = n.clientHandshake(ctx, raw, config)
 		return c, err
 	}, func(c securedConn) { c.wire.Conn.Close() })
 	if at == "" {
 		return nil, nil, mostInformative(errs)
 	}
-	if l := n.known(want); l != nil {
+	if l := n.findLink(want); l != nil {
 		l.at.Store(at)
 	}
 	return c.tls, c.wire, nil
@@ -70,20 +70,20 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 // an address that does not answer.
 func mostInformative(errs []error) error {
 	for _, err := range errs {
-		if refused(err) || isCertDateError(err) {
+		if isCertRefused(err) || isCertDateError(err) {
 			return err
 		}
 	}
 	return errs[0]
 }
 
-// At returns the address at which a peer answers now, or "" if it was not dialled there.
-func (n *Net) At(id cluster.PeerID) string {
-	l := n.known(id)
+// DialledAddr returns the address at which a peer answers now, or "" if it was not dialled there.
+func (n *Net) DialledAddr(id cluster.PeerID) string {
+	l := n.findLink(id)
 	if l == nil {
 		return ""
 	}
-	if w, _ := n.Way(id); w != Direct {
+	if w, _ := n.ConnKindTo(id); w != Direct {
 		return ""
 	}
 	at, _ := l.at.Load().(string)

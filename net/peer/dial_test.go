@@ -36,7 +36,7 @@ func TestAPeerIsFoundAtOneOfItsAddresses(t *testing.T) {
 	if took := time.Since(start); took < addr.Stagger {
 		t.Errorf("the call took %v: the silent address was not tried", took)
 	}
-	if at := nets[0].At(nets[1].self); at != good {
+	if at := nets[0].DialledAddr(nets[1].self); at != good {
 		t.Errorf("it answers at %q, want %q", at, good)
 	}
 	if got := nets[0].addrs(nets[1].self); !slices.Equal(got, []string{good, silent.Addr().String(), other}) {

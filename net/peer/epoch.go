@@ -31,16 +31,16 @@ const (
 	otherEpochBytes     = 64 << 10         // the most that is read from such a peer at a time
 )
 
-// inEpoch returns the name of proto in epoch e.
-func inEpoch(proto string, e cluster.Epoch) string {
+// protoForEpoch returns the name of proto in epoch e.
+func protoForEpoch(proto string, e cluster.Epoch) string {
 	if e.IsZero() {
 		return proto
 	}
 	return proto + "#" + e.String()
 }
 
-// otherEpoch returns the epoch of a caller that offered proto for a control connection, if it is not e.
-func otherEpoch(proto string, e cluster.Epoch) (other cluster.Epoch, ok bool) {
+// parseOtherEpoch returns the epoch of a caller that offered proto for a control connection, if it is not e.
+func parseOtherEpoch(proto string, e cluster.Epoch) (other cluster.Epoch, ok bool) {
 	name, text, later := strings.Cut(proto, "#")
 	if later {
 		var err error
@@ -77,8 +77,8 @@ type otherEpochPeers struct {
 	all map[cluster.PeerID]OtherEpochPeer
 }
 
-// answered records a peer's answer to a call.
-func (a *otherEpochPeers) answered(p OtherEpochPeer) {
+// recordAnswer records a peer's answer to a call.
+func (a *otherEpochPeers) recordAnswer(p OtherEpochPeer) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	p.Heard = time.Now()
@@ -88,15 +88,15 @@ func (a *otherEpochPeers) answered(p OtherEpochPeer) {
 	a.all[p.Peer] = p
 }
 
-// called records a peer of epoch e that has called. It keeps an earlier answer of the same epoch, which says more.
-func (a *otherEpochPeers) called(id cluster.PeerID, e cluster.Epoch) {
+// recordCall records a peer of epoch e that has called. It keeps an earlier answer of the same epoch, which says more.
+func (a *otherEpochPeers) recordCall(id cluster.PeerID, e cluster.Epoch) {
 	a.mu.Lock()
 	old, known := a.all[id]
 	a.mu.Unlock()
 	if !known || !old.Epoch.Same(e) {
 		old = OtherEpochPeer{Peer: id, Epoch: e}
 	}
-	a.answered(old)
+	a.recordAnswer(old)
 }
 
 func (a *otherEpochPeers) forget(id cluster.PeerID) {
@@ -165,14 +165,14 @@ func (n *Net) otherEpochTLS(members *tls.Config, proto string) *tls.Config {
 	c := members.Clone()
 	c.NextProtos = []string{proto}
 	c.VerifyConnection = func(s tls.ConnectionState) error {
-		_, err := n.prove(s.PeerCertificates)
+		_, err := n.verifyChain(s.PeerCertificates)
 		return err
 	}
 	return c
 }
 
-// prove returns the peer of this cluster that a certificate chain identifies.
-func (n *Net) prove(chain []*x509.Certificate) (cluster.PeerID, error) {
+// verifyChain returns the peer of this cluster that a certificate chain identifies.
+func (n *Net) verifyChain(chain []*x509.Certificate) (cluster.PeerID, error) {
 	id, err := n.o.Identity.Verify(chain)
 	if err == nil && id == n.self {
 		err = fault.New("handshake", fault.Refused, "this is our own identity: another peer runs on a copy of our data")
@@ -180,15 +180,15 @@ func (n *Net) prove(chain []*x509.Certificate) (cluster.PeerID, error) {
 	return id, err
 }
 
-// refuse tells a caller of another epoch which epoch this is, and ends the connection.
-func (n *Net) refuse(ctx context.Context, c *tls.Conn, other cluster.Epoch) {
+// refuseOtherEpoch tells a caller of another epoch which epoch this is, and ends the connection.
+func (n *Net) refuseOtherEpoch(ctx context.Context, c *tls.Conn, other cluster.Epoch) {
 	defer c.NetConn().Close()
-	id, err := n.prove(c.ConnectionState().PeerCertificates)
+	id, err := n.verifyChain(c.ConnectionState().PeerCertificates)
 	if err != nil {
 		return
 	}
 
-	n.apart.called(id, other)
+	n.apart.recordCall(id, other)
 	m := &epochMessage{epoch: n.o.Epoch, member: n.o.Allowed(id)}
 	stop := context.AfterFunc(ctx, func() { c.NetConn().Close() })
 	defer stop()
@@ -211,22 +211,22 @@ func (n *Net) refuse(ctx context.Context, c *tls.Conn, other cluster.Epoch) {
 // handleOtherEpoch handles the notice kindOtherEpoch and returns the cause for ending the connection.
 func (n *Net) handleOtherEpoch(from cluster.PeerID, body wire.Body) error {
 	var m epochMessage
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return err
 	}
-	n.apart.answered(OtherEpochPeer{Peer: from, Epoch: m.epoch, Answered: true, Member: m.member, Answer: m.answer})
+	n.apart.recordAnswer(OtherEpochPeer{Peer: from, Epoch: m.epoch, Answered: true, Member: m.member, Answer: m.answer})
 	return &epochError{n.o.Epoch, m.epoch}
 }
 
-// dialled records the result of a control dial. A version without epochs does not know the names of later protocols.
-// It answers with the alert that the standard library sends for internal errors.
-func (n *Net) dialled(to cluster.PeerID, err error) {
+// recordDialResult records the result of a control dial. A version without epochs does not know the names of later
+// protocols. It answers with the alert that the standard library sends for internal errors.
+func (n *Net) recordDialResult(to cluster.PeerID, err error) {
 	var op *net.OpError
 	switch {
 	case err == nil:
 		n.apart.forget(to)
 	case !n.o.Epoch.IsZero() && errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(),
 		"internal error"):
-		n.apart.answered(OtherEpochPeer{Peer: to, Older: true})
+		n.apart.recordAnswer(OtherEpochPeer{Peer: to, Older: true})
 	}
 }

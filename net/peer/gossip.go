@@ -25,11 +25,11 @@ type gossipStream struct {
 
 // DialGossip opens a gossip stream to a peer.
 func (n *Net) DialGossip(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
+	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.o.Handshake))
 	defer cancel()
-	l, err := n.open(ctx, to, protoGossip, Direct, Relayed)
+	l, err := n.openConn(ctx, to, protoGossip, Direct, Relayed)
 	if err != nil {
-		return nil, fault.Because("dial gossip", fault.Unreachable, err)
+		return nil, fault.WrapKind("dial gossip", fault.Unreachable, err)
 	}
 	return n.openStream(l.tls, to)
 }
@@ -46,21 +46,21 @@ func (n *Net) openStream(c *tls.Conn, id cluster.PeerID) (net.Conn, error) {
 
 // newStream registers a stream, and closes the peer's oldest one if there are too many.
 func (n *Net) newStream(c *tls.Conn, id cluster.PeerID) (*gossipStream, error) {
-	s := &gossipStream{Conn: c, in: n.recorded(c), net: n, peer: id}
+	s := &gossipStream{Conn: c, in: n.teeToRecord(c), net: n, peer: id}
 	var oldest *gossipStream
 	n.mu.Lock()
 	if n.ctx == nil {
 		n.mu.Unlock()
 		return nil, fault.New("gossip stream", fault.Closed, "transport stopped")
 	}
-	s.stop = context.AfterFunc(n.ctx, s.cut)
+	s.stop = context.AfterFunc(n.ctx, s.abort)
 	n.gossip[id] = append(n.gossip[id], s)
 	if len(n.gossip[id]) > gossipPerPeer {
 		oldest = n.gossip[id][0]
 	}
 	n.mu.Unlock()
 	if oldest != nil {
-		oldest.cut()
+		oldest.abort()
 	}
 	return s, nil
 }
@@ -69,12 +69,12 @@ func (n *Net) newStream(c *tls.Conn, id cluster.PeerID) (*gossipStream, error) {
 func (s *gossipStream) Read(p []byte) (int, error) { return s.in.Read(p) }
 
 // Close sends TLS's closing message, for which it waits no longer than TLS allows, and closes the stream.
-func (s *gossipStream) Close() error { return s.end(s.Conn.Close) }
+func (s *gossipStream) Close() error { return s.closeOnce(s.Conn.Close) }
 
-// cut closes the stream at once.
-func (s *gossipStream) cut() { s.end(s.Conn.(*tls.Conn).NetConn().Close) }
+// abort closes the stream at once.
+func (s *gossipStream) abort() { s.closeOnce(s.Conn.(*tls.Conn).NetConn().Close) }
 
-func (s *gossipStream) end(close func() error) error {
+func (s *gossipStream) closeOnce(close func() error) error {
 	err := net.ErrClosed
 	s.once.Do(func() {
 		s.stop()

@@ -51,11 +51,11 @@ func (c *conn) postGreeting(g greeting) {
 		c.close(err)
 		return
 	}
-	c.post(o) // a new connection has room for it
+	c.trySend(o) // a new connection has room for it
 }
 
-// greeted handles the notice kindGreeting. An error ends the connection.
-func (c *conn) greeted(g greeting) error {
+// handleGreeting handles the notice kindGreeting. An error ends the connection.
+func (c *conn) handleGreeting(g greeting) error {
 	answer, err := c.net.greeter.Greeted(c.peer, g)
 	if !c.dialled {
 		c.postGreeting(answer)

@@ -23,7 +23,7 @@ import (
 type link struct {
 	control  connSlot
 	bulk     [bulkConns]connSlot
-	express  connSlot      // a further bulk pipe; see link.overtaking
+	express  connSlot      // a further bulk pipe; see link.expressConnFor
 	turn     atomic.Uint32 // selects the next bulk pipe
 	rtt      atomic.Int64  // smoothed round-trip time in nanoseconds
 	least    atomic.Int64  // see Net.Distance
@@ -34,9 +34,9 @@ type link struct {
 	sending  atomic.Int64  // bytes of their requests
 	payloads atomic.Int64  // bytes of their payloads, also while they wait for a dial
 	fetching atomic.Int64  // bytes of their answers that have begun to arrive
-	fetched  atomic.Uint64 // see Net.Fetched
-	external atomic.Bool   // see Net.External
-	broke    atomic.Int64  // see Net.Broke; clock
+	fetched  atomic.Uint64 // see Net.FetchedBytes
+	external atomic.Bool   // see Net.IsExternal
+	broke    atomic.Int64  // see Net.BrokeWithin; clock
 }
 
 // connSlot keeps one connection to a peer. It dials when a call or notice needs the connection, and again after the
@@ -65,7 +65,7 @@ func (n *Net) link(to cluster.PeerID) *link {
 	if l == nil {
 		l = &link{}
 		l.control = connSlot{net: n, peer: to, link: l}
-		for _, p := range l.bulks() {
+		for _, p := range l.bulkSlots() {
 			*p = connSlot{net: n, peer: to, link: l, lead: &l.control}
 		}
 		n.links[to] = l
@@ -73,8 +73,8 @@ func (n *Net) link(to cluster.PeerID) *link {
 	return l
 }
 
-// known returns the link to a peer, or nil.
-func (n *Net) known(id cluster.PeerID) *link {
+// findLink returns the link to a peer, or nil.
+func (n *Net) findLink(id cluster.PeerID) *link {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.links[id]
@@ -92,9 +92,9 @@ type LinkState struct {
 	BadCertDates bool // or because its certificate is not valid now by this machine's clock
 }
 
-// refused reports whether the other side has refused our certificate. The standard library returns that as a TLS
+// isCertRefused reports whether the other side has refused our certificate. The standard library returns that as a TLS
 // alert.
-func refused(err error) bool {
+func isCertRefused(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate")
 }
@@ -105,17 +105,17 @@ func isCertDateError(err error) bool {
 	return errors.As(err, &invalid) && invalid.Reason == x509.Expired
 }
 
-// Way returns how a peer is reached, and the relay if there is one; 0 without a link.
-func (n *Net) Way(to cluster.PeerID) (w ConnKind, by cluster.PeerID) {
-	l := n.known(to)
+// ConnKindTo returns how a peer is reached, and the relay if there is one; 0 without a link.
+func (n *Net) ConnKindTo(to cluster.PeerID) (w ConnKind, by cluster.PeerID) {
+	l := n.findLink(to)
 	if l == nil {
 		return 0, by
 	}
-	return l.control.way()
+	return l.control.connKind()
 }
 
-// way is Net.Way for the connection of one pipe.
-func (s *connSlot) way() (w ConnKind, by cluster.PeerID) {
+// connKind is Net.ConnKindTo for the connection of one pipe.
+func (s *connSlot) connKind() (w ConnKind, by cluster.PeerID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn == nil || s.conn.ctx.Err() != nil {
@@ -124,23 +124,23 @@ func (s *connSlot) way() (w ConnKind, by cluster.PeerID) {
 	return s.conn.way, s.conn.by
 }
 
-// Broke reports whether a connection to a peer has ended, or dials have begun to fail, within the given time. A restart
-// of its daemon looks like that. A link that falls silent does not count.
-func (n *Net) Broke(to cluster.PeerID, within time.Duration) bool {
-	l := n.known(to)
+// BrokeWithin reports whether a connection to a peer has ended, or dials have begun to fail, within the given time. A
+// restart of its daemon looks like that. A link that falls silent does not count.
+func (n *Net) BrokeWithin(to cluster.PeerID, within time.Duration) bool {
+	l := n.findLink(to)
 	return l != nil && l.broke.Load() != 0 && time.Duration(n.clock()-l.broke.Load()) < within
 }
 
-// Relayed reports whether a peer is reached by way of a third one.
-func (n *Net) Relayed(to cluster.PeerID) bool {
-	w, _ := n.Way(to)
+// IsRelayed reports whether a peer is reached by way of a third one.
+func (n *Net) IsRelayed(to cluster.PeerID) bool {
+	w, _ := n.ConnKindTo(to)
 	return w == Relayed
 }
 
-// External reports whether a peer is reached over a network, and not by loopback. Before the first connection, its
+// IsExternal reports whether a peer is reached over a network, and not by loopback. Before the first connection, its
 // addresses decide.
-func (n *Net) External(to cluster.PeerID) bool {
-	if l := n.known(to); l != nil && l.rtt.Load() != 0 {
+func (n *Net) IsExternal(to cluster.PeerID) bool {
+	if l := n.findLink(to); l != nil && l.rtt.Load() != 0 {
 		return l.external.Load()
 	}
 	return !slices.ContainsFunc(n.o.Addrs(to), func(text string) bool {
@@ -167,7 +167,7 @@ func (n *Net) Links() []LinkState {
 		s := LinkState{Peer: p.peer, RTT: time.Duration(l.rtt.Load()), Fails: p.fails, Err: p.failed}
 		s.Up = p.conn != nil && p.conn.ctx.Err() == nil
 		p.mu.Unlock()
-		s.Refused = !s.Up && refused(s.Err)
+		s.Refused = !s.Up && isCertRefused(s.Err)
 		s.BadCertDates = !s.Up && isCertDateError(s.Err)
 		states = append(states, s)
 	}
@@ -175,23 +175,24 @@ func (n *Net) Links() []LinkState {
 	return states
 }
 
-// pipe returns the pipe for a call.
-func (l *link) pipe(bulk bool) *connSlot {
+// pickSlot returns the pipe for a call.
+func (l *link) pickSlot(bulk bool) *connSlot {
 	if !bulk {
 		return &l.control
 	}
 	return &l.bulk[l.turn.Add(1)%bulkConns]
 }
 
-// open returns a live connection for a bulk request, or nil if the request must wait for a dial. To open a connection
-// takes several round trips. Meanwhile another bulk connection serves, and the control connection for little bytes.
-func (l *link) open(req wire.Message) *conn {
+// liveConnFor returns a live connection for a bulk request, or nil if the request must wait for a dial. To open a
+// connection takes several round trips. Meanwhile another bulk connection serves, and the control connection for little
+// bytes.
+func (l *link) liveConnFor(req wire.Message) *conn {
 	control := l.control.peek()
 	if control == nil {
 		return nil
 	}
 	for range l.bulk {
-		if c := l.pipe(true).peek(); c != nil {
+		if c := l.pickSlot(true).peek(); c != nil {
 			return c
 		}
 	}
@@ -201,9 +202,9 @@ func (l *link) open(req wire.Message) *conn {
 	return nil
 }
 
-// overtaking returns the express connection if req is brief and the others may be full, or else nil. The request that
-// loads the link begins the dial, because a handshake is slow once the link is full.
-func (l *link) overtaking(ctx context.Context, req wire.Message) *conn {
+// expressConnFor returns the express connection if req is brief and the others may be full, or else nil. The request
+// that loads the link begins the dial, because a handshake is slow once the link is full.
+func (l *link) expressConnFor(ctx context.Context, req wire.Message) *conn {
 	if l.payloads.Load() < loadBytes || l.control.peek() == nil {
 		return nil
 	}
@@ -237,14 +238,14 @@ func (s *connSlot) get(ctx context.Context) (*conn, error) {
 		}
 	}
 
-	c, dial, briefly, err := s.look()
+	c, dial, briefly, err := s.connOrDial()
 	if c != nil || err != nil {
 		return c, err
 	}
 
 	var limit <-chan time.Time
 	if briefly {
-		timer := time.NewTimer(latency.Stretch(redialWait, s.net.orCongested(s.link.delay())))
+		timer := time.NewTimer(latency.ScaleTimeout(redialWait, s.net.effectiveDelay(s.link.delay())))
 		defer timer.Stop()
 		limit = timer.C
 	}
@@ -261,25 +262,25 @@ func (s *connSlot) get(ctx context.Context) (*conn, error) {
 	case s.conn != nil && s.conn.ctx.Err() == nil:
 		return s.conn, nil
 	case s.failed != nil:
-		return nil, unreachable(s.peer, s.failed)
-	case s.conn == nil || s.conn.left():
+		return nil, unreachableError(s.peer, s.failed)
+	case s.conn == nil || s.conn.wasReplaced():
 		return nil, errLeft
 	}
-	return nil, unreachable(s.peer, context.Cause(s.conn.ctx))
+	return nil, unreachableError(s.peer, context.Cause(s.conn.ctx))
 }
 
-// look returns the live connection, or the dial to wait for and whether to wait only briefly, or an error. It
+// connOrDial returns the live connection, or the dial to wait for and whether to wait only briefly, or an error. It
 // starts a dial if there is none. It also dials for a live bulk connection if the control connection has changed its
 // relay, because the old relay could die unnoticed. It does so once for each change, or every call might dial.
-func (s *connSlot) look() (c *conn, dial <-chan struct{}, briefly bool, err error) {
-	ctx, err := s.net.running()
+func (s *connSlot) connOrDial() (c *conn, dial <-chan struct{}, briefly bool, err error) {
+	ctx, err := s.net.runContext()
 	if err != nil {
 		return nil, nil, false, err
 	}
 	var pinged ConnKind
 	var by cluster.PeerID
 	if s.lead != nil {
-		pinged, by = s.lead.way()
+		pinged, by = s.lead.connKind()
 	}
 
 	s.mu.Lock()
@@ -291,10 +292,10 @@ func (s *connSlot) look() (c *conn, dial <-chan struct{}, briefly bool, err erro
 
 	if s.dial == nil {
 		if s.net.clock() < s.after {
-			return nil, nil, false, unreachable(s.peer, s.failed)
+			return nil, nil, false, unreachableError(s.peer, s.failed)
 		}
 		done := make(chan struct{})
-		if !s.net.own(func() { s.connect(ctx, done) }) {
+		if !s.net.spawn(func() { s.connect(ctx, done) }) {
 			return nil, nil, false, fault.New("transport", fault.Closed, "stopped")
 		}
 		s.dial = done
@@ -302,19 +303,19 @@ func (s *connSlot) look() (c *conn, dial <-chan struct{}, briefly bool, err erro
 		s.wanted = by
 	}
 	// A bulk connection falls silent with its control connection. That one is up again, so this dial will succeed.
-	revived := s.lead != nil && silent(s.failed)
+	revived := s.lead != nil && isSilenceError(s.failed)
 	return nil, s.dial, (s.fails > 0 && !revived) || live, nil
 }
 
 // peek returns the live connection or nil. Like get, it starts a dial if necessary.
 func (s *connSlot) peek() *conn {
-	c, _, _, _ := s.look()
+	c, _, _, _ := s.connOrDial()
 	return c
 }
 
 // connect dials once, wakes the waiting calls and runs the connection.
 func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
-	limit := latency.Stretch(s.net.o.Handshake, s.net.orCongested(s.link.delay()))
+	limit := latency.ScaleTimeout(s.net.o.Handshake, s.net.effectiveDelay(s.link.delay()))
 	hctx, cancel := context.WithTimeout(ctx, limit)
 	c, err := s.handshake(hctx)
 	cancel()
@@ -324,8 +325,8 @@ func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
 		// The server checks our certificate after our side of the handshake has ended: only its first answer proves
 		// that it has accepted us.
 		up := make(chan struct{})
-		c.pong = s.measure(sync.OnceFunc(func() { close(up) }))
-		if !s.net.own(func() { c.run(ctx); s.lost(c) }) {
+		c.pong = s.newPongHandler(sync.OnceFunc(func() { close(up) }))
+		if !s.net.spawn(func() { c.run(ctx); s.handleConnEnd(c) }) {
 			c.close(fault.New("link", fault.Closed, "transport stopped"))
 			err = context.Cause(c.ctx)
 		} else {
@@ -343,7 +344,7 @@ func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
 	cancel()
 
 	if s.lead == nil {
-		s.net.dialled(s.peer, err) // before the waiting calls return, whose callers may ask for it
+		s.net.recordDialResult(s.peer, err) // before the waiting calls return, whose callers may ask for it
 	}
 
 	s.mu.Lock()
@@ -354,7 +355,7 @@ func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
 		s.fails = 0
 		s.failed = nil
 		if s.lead == nil {
-			s.net.tallies.of(s.peer).opened.Add(1)
+			s.net.tallies.forPeer(s.peer).opened.Add(1)
 		}
 	} else {
 		if !live {
@@ -370,10 +371,10 @@ func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
 	close(done)
 
 	if live && err == nil {
-		old.leave(errReplaced)
+		old.closeWhenIdle(errReplaced)
 	}
 	if s.lead == nil && err == nil && c.way > Direct {
-		s.net.own(func() { s.improve(ctx, c) })
+		s.net.spawn(func() { s.upgradeWhenPossible(ctx, c) })
 	}
 	if err != nil {
 		s.net.o.Log.Debug("dial failed", "peer", s.peer.Short(), "err", err)
@@ -386,10 +387,10 @@ func (s *connSlot) backOff(err error) { // with mu held
 	s.after = s.net.clock() + int64(s.net.o.backoff(s.fails))
 }
 
-// lost handles the end of a connection. If the peer fell silent, that counts as a failed dial, because the next dial
-// would hang too.
-func (s *connSlot) lost(c *conn) {
-	if !silent(context.Cause(c.ctx)) {
+// handleConnEnd handles the end of a connection. If the peer fell silent, that counts as a failed dial, because the
+// next dial would hang too.
+func (s *connSlot) handleConnEnd(c *conn) {
+	if !isSilenceError(context.Cause(c.ctx)) {
 		return
 	}
 	s.mu.Lock()
@@ -397,24 +398,24 @@ func (s *connSlot) lost(c *conn) {
 		s.backOff(context.Cause(c.ctx))
 	}
 	s.mu.Unlock()
-	for _, q := range s.link.bulks() {
-		q.cut(context.Cause(c.ctx))
+	for _, q := range s.link.bulkSlots() {
+		q.closeConn(context.Cause(c.ctx))
 	}
 	if s.lead == nil {
-		s.net.cutLeaving(s.peer)
+		s.net.closeRetiredConns(s.peer)
 	}
 }
 
-// hear ends the back-off, because the peer has just shown that it is alive.
-func (s *connSlot) hear() {
+// resetBackoff ends the back-off, because the peer has just shown that it is alive.
+func (s *connSlot) resetBackoff() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.after = 0
 	s.link.used.Store(true) // if the peer has restarted or moved, this side's connection is dead
 }
 
-// cut ends a bulk connection whose control connection has died.
-func (s *connSlot) cut(err error) {
+// closeConn ends a bulk connection whose control connection has died.
+func (s *connSlot) closeConn(err error) {
 	s.mu.Lock()
 	c := s.conn
 	s.mu.Unlock()
@@ -432,7 +433,7 @@ func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 		var cancel context.CancelFunc
 		ctx, cancel = s.lead.untilSilent(ctx)
 		defer cancel()
-		way, _ := s.lead.way()
+		way, _ := s.lead.connKind()
 		proto = protoBulk
 		worst = max(way, Inbound)
 		if way == Relayed { // pings through a relay would not notice the death of a direct connection
@@ -440,7 +441,7 @@ func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 		}
 	}
 
-	l, err := s.net.open(ctx, s.peer, proto, best, worst)
+	l, err := s.net.openConn(ctx, s.peer, proto, best, worst)
 	if err != nil {
 		return nil, err
 	}
@@ -457,7 +458,7 @@ func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 	}
 
 	c.greet() // before watch can ping
-	if !s.net.add(c) {
+	if !s.net.addConn(c) {
 		l.raw().Close()
 		return nil, fault.New("dial", fault.Closed, "transport stopped")
 	}
@@ -475,23 +476,23 @@ func (s *connSlot) untilSilent(ctx context.Context) (context.Context, context.Ca
 		return ctx, cancel
 	}
 	stop := context.AfterFunc(c.ctx, func() {
-		if silent(context.Cause(c.ctx)) {
+		if isSilenceError(context.Cause(c.ctx)) {
 			cancel()
 		}
 	})
 	return ctx, func() { stop(); cancel() }
 }
 
-// measure returns a function to call for each answer to a ping, with the clock time at which the ping was sent. That
-// function updates the round-trip time and then calls first.
-func (s *connSlot) measure(first func()) func(sent int64) {
+// newPongHandler returns a function to call for each answer to a ping, with the clock time at which the ping was sent.
+// That function updates the round-trip time and then calls first.
+func (s *connSlot) newPongHandler(first func()) func(sent int64) {
 	var least int64 // of this connection alone, because a machine may have moved since the last one
 	return func(sent int64) {
 		if s.lead == nil {
 			now := s.net.clock()
 			took := max(now-sent, 1)
-			s.link.pings.Took(time.Duration(now), time.Duration(took))
-			least = nextLeast(least, took)
+			s.link.pings.Observe(time.Duration(now), time.Duration(took))
+			least = nextMinRTT(least, took)
 			s.link.least.Store(least)
 			if old := s.link.rtt.Load(); old != 0 {
 				took = max(old+(took-old)/8, 1)
@@ -502,14 +503,14 @@ func (s *connSlot) measure(first func()) func(sent int64) {
 	}
 }
 
-// unreachable returns the error of a call that found no link. It contains the cause as text, because the kind of the
-// cause describes the link, not the call.
-func unreachable(peer cluster.PeerID, cause error) error {
+// unreachableError returns the error of a call that found no link. It contains the cause as text, because the kind of
+// the cause describes the link, not the call.
+func unreachableError(peer cluster.PeerID, cause error) error {
 	return fault.New("call", fault.Unreachable, "%s: %v", peer.Short(), cause)
 }
 
-// nextLeast follows shorter round trips at once, and longer ones by a hundredth with each ping.
-func nextLeast(least, took int64) int64 {
+// nextMinRTT follows shorter round trips at once, and longer ones by a hundredth with each ping.
+func nextMinRTT(least, took int64) int64 {
 	if least == 0 {
 		return took
 	}

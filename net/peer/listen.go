@@ -27,12 +27,12 @@ func ListenError(flag, addr string, err error) error {
 			"choose another %s, with a port above 1023", flag)
 	}
 	return fault.Advise(fault.New("listen", fault.Busy, "%s %s: another program listens there (%v)", flag, addr,
-		cause(err)),
+		systemCause(err)),
 		"choose another port, for instance %s %s", flag, net.JoinHostPort(host, "0"))
 }
 
-// cause returns the system's error without the operations around it.
-func cause(err error) error {
+// systemCause returns the system's error without the operations around it.
+func systemCause(err error) error {
 	if e, ok := errors.AsType[syscall.Errno](err); ok {
 		return e
 	}

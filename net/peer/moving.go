@@ -62,7 +62,7 @@ func (c *conn) watchFlow() {
 		if f.ticks >= crawlTicks {
 			id = idCrawling
 		}
-		c.noteFlow(id)
+		c.recordFlow(id)
 		c.sendReceipt(id)
 	}
 
@@ -96,12 +96,12 @@ func (c *conn) watchFlow() {
 func (c *conn) pingIsQueued() bool {
 	pinged := c.pinged.Load()
 	moved := c.wire.tally.moved.Load()
-	return !c.bulk && pinged != 0 && time.Duration(moved-pinged) >= c.stretch(c.net.o.Quiet)/4 &&
-		c.net.lately(moved, c.net.o.Quiet)
+	return !c.bulk && pinged != 0 && time.Duration(moved-pinged) >= c.scaleTimeout(c.net.o.Quiet)/4 &&
+		c.net.isRecent(moved, c.net.o.Quiet)
 }
 
-// lately reports whether a time of Net.clock is set, and less than limit ago.
-func (n *Net) lately(at int64, limit time.Duration) bool {
+// isRecent reports whether a time of Net.clock is set, and less than limit ago.
+func (n *Net) isRecent(at int64, limit time.Duration) bool {
 	return at != 0 && time.Duration(n.clock()-at) < limit
 }
 
@@ -115,8 +115,8 @@ func (c *conn) lastMoved() int64 {
 	return last
 }
 
-// noteFlow records idArriving or idCrawling, for either direction.
-func (c *conn) noteFlow(id uint64) {
+// recordFlow records idArriving or idCrawling, for either direction.
+func (c *conn) recordFlow(id uint64) {
 	now := c.net.clock()
 	c.moved.Store(now)
 	if c.bulk {
@@ -134,13 +134,13 @@ func (c *conn) sendReceipt(id uint64) {
 		return
 	}
 	if o, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindBusy, ID: id}, nil); err == nil {
-		c.post(o)
+		c.trySend(o)
 	}
 }
 
 func (c *conn) readReceipt(id uint64) {
 	if id >= idCrawling {
-		c.noteFlow(id)
+		c.recordFlow(id)
 		return
 	}
 	c.mu.Lock()
@@ -162,48 +162,48 @@ func (c *conn) withReceipts(ctx context.Context, id uint64) context.Context {
 	})
 }
 
-// congested reports whether a link of this peer has lately been full.
-func (n *Net) congested() bool { return n.lately(n.crawled.Load(), congestedFor) }
+// isCongested reports whether a link of this peer has lately been full.
+func (n *Net) isCongested() bool { return n.isRecent(n.crawled.Load(), congestedFor) }
 
-// loaded reports whether the link may be full. The first burst on a link that has become thin stops all its connections
-// for seconds, before any frame is seen to crawl.
-func (l *link) loaded() bool {
+// isLoaded reports whether the link may be full. The first burst on a link that has become thin stops all its
+// connections for seconds, before any frame is seen to crawl.
+func (l *link) isLoaded() bool {
 	n := l.control.net
-	return l.sending.Load()+l.fetching.Load() >= loadBytes || n.congested() || n.lately(n.queued.Load(), queuedFor)
+	return l.sending.Load()+l.fetching.Load() >= loadBytes || n.isCongested() || n.isRecent(n.queued.Load(), queuedFor)
 }
 
-// Loaded reports whether the link to a peer is up and may be full. Silent then proves little. If the peer is dead, the
-// link ends after five times Options.Silence.
-func (n *Net) Loaded(id cluster.PeerID) bool {
-	l := n.known(id)
-	if l == nil || !l.loaded() {
+// IsLoaded reports whether the link to a peer is up and may be full. Silent then proves little. If the peer is dead,
+// the link ends after five times Options.Silence.
+func (n *Net) IsLoaded(id cluster.PeerID) bool {
+	l := n.findLink(id)
+	if l == nil || !l.isLoaded() {
 		return false
 	}
-	way, _ := l.control.way()
+	way, _ := l.control.connKind()
 	return way != 0
 }
 
-// Streams reports whether a peer has just sent many bytes of messages, so that its next ones may wait behind others.
-// Small messages can fill a link while no frame crawls and pings stay fast.
-func (n *Net) Streams(id cluster.PeerID) bool {
-	return n.known(id) != nil && n.lately(n.tallies.of(id).streamed.Load(), streamFor)
+// IsStreaming reports whether a peer has just sent many bytes of messages, so that its next ones may wait behind
+// others. Small messages can fill a link while no frame crawls and pings stay fast.
+func (n *Net) IsStreaming(id cluster.PeerID) bool {
+	return n.findLink(id) != nil && n.isRecent(n.tallies.forPeer(id).streamed.Load(), streamFor)
 }
 
-// orCongested returns the delay by which the limits of a connection grow, given the measured one.
-func (n *Net) orCongested(delay time.Duration) time.Duration {
-	if n.congested() {
+// effectiveDelay returns the delay by which the limits of a connection grow, given the measured one.
+func (n *Net) effectiveDelay(delay time.Duration) time.Duration {
+	if n.isCongested() {
 		return max(delay, congestedDelay)
 	}
 	return delay
 }
 
-// Moves returns a counter that rises while blocks or snapshots move between this peer and any other. It is for
+// TransferCount returns a counter that rises while blocks or snapshots move between this peer and any other. It is for
 // progress.Follow, where work waits for transfers that it has not started.
-func (n *Net) Moves() uint64 { return n.moves.Load() }
+func (n *Net) TransferCount() uint64 { return n.moves.Load() }
 
-// Fetched returns how many bytes of answers have arrived on bulk connections, from one peer and from all.
-func (n *Net) Fetched(id cluster.PeerID) (own, all uint64) {
-	if l := n.known(id); l != nil {
+// FetchedBytes returns how many bytes of answers have arrived on bulk connections, from one peer and from all.
+func (n *Net) FetchedBytes(id cluster.PeerID) (own, all uint64) {
+	if l := n.findLink(id); l != nil {
 		own = l.fetched.Load()
 	}
 	return own, n.fetched.Load()

@@ -76,7 +76,7 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 		})
 	run(t, nets...)
 	var conns []*conn
-	for _, p := range nets[0].link(nets[1].self).bulks() {
+	for _, p := range nets[0].link(nets[1].self).bulkSlots() {
 		eventually(t, "a bulk connection opens", func() bool { return p.peek() != nil })
 		conns = append(conns, p.peek())
 	}
@@ -90,7 +90,7 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 			done <- err
 		}()
 	}
-	eventually(t, "the link is full", nets[0].congested)
+	eventually(t, "the link is full", nets[0].isCongested)
 	cancel()
 	for range calls {
 		if err := <-done; !errors.Is(err, fault.Canceled) {
@@ -99,7 +99,7 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 	}
 	b.released.Store(true)
 	for _, c := range conns {
-		if a := c.ask(t.Context(), blob{[]byte{1}}, time.Now().Add(patience)); a.err != nil {
+		if a := c.roundTrip(t.Context(), blob{[]byte{1}}, time.Now().Add(patience)); a.err != nil {
 			t.Fatal(a.err)
 		}
 	}

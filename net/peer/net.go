@@ -27,7 +27,7 @@ import (
 // A single small call costs two system calls, one TLS record and two switches between goroutines in each direction.
 // Many calls at once cost less each, because a connection's writer flushes only when its queue is empty. A small
 // notice costs the sender one system call and no switch. It costs the receiver two system calls, and no switch if its
-// kind is Prompt. Only TLS copies payloads.
+// kind is HandleInline. Only TLS copies payloads.
 //
 // Locks, in order; none is held during network operations:
 //
@@ -64,11 +64,11 @@ type Net struct {
 
 	accepted atomic.Uint64 // connections accepted so far; numbers them in order
 	looked   atomic.Int64  // when watch last checked the connections; clock
-	slowest  atomic.Int64  // see Slowest
+	slowest  atomic.Int64  // see SlowestDelay
 	crawled  atomic.Int64  // when a frame last crawled, see idCrawling; clock
 	queued   atomic.Int64  // when a ping last waited behind bulk bytes; clock
-	moves    atomic.Uint64 // see Moves
-	fetched  atomic.Uint64 // see Fetched
+	moves    atomic.Uint64 // see TransferCount
+	fetched  atomic.Uint64 // see FetchedBytes
 	lending  atomic.Int32  // dials in progress for peers that asked for them
 	found    atomic.Bool   // some member has dialled this peer
 	sought   atomic.Int64  // when a member last used a connection that it had not dialled; clock
@@ -129,11 +129,13 @@ func (n *Net) Serve(lo, hi wire.Kind, h Handler) {
 	n.routes = append(n.routes, handlerRoute{lo, hi, h})
 }
 
-// Prompt makes the goroutine that reads notices of kinds lo..hi also handle them. Their handlers must take only
+// HandleInline makes the goroutine that reads notices of kinds lo..hi also handle them. Their handlers must take only
 // microseconds, because the connection is not read meanwhile. Call it before Run.
-func (n *Net) Prompt(lo, hi wire.Kind) { n.prompts = append(n.prompts, handlerRoute{lo: lo, hi: hi}) }
+func (n *Net) HandleInline(lo, hi wire.Kind) {
+	n.prompts = append(n.prompts, handlerRoute{lo: lo, hi: hi})
+}
 
-func (n *Net) isPrompt(k wire.Kind) bool {
+func (n *Net) isInline(k wire.Kind) bool {
 	return slices.ContainsFunc(n.prompts, func(r handlerRoute) bool { return r.lo <= k && k <= r.hi })
 }
 
@@ -198,11 +200,11 @@ func (n *Net) Run(ctx context.Context) error {
 	ln := n.ln
 	n.mu.Unlock()
 
-	n.own(func() { n.watch(ctx) })
-	n.own(func() { n.serveSelf(ctx) })
+	n.spawn(func() { n.watchConns(ctx) })
+	n.spawn(func() { n.serveSelf(ctx) })
 	stop := context.AfterFunc(ctx, func() { ln.Close() })
 	defer stop()
-	err := n.accept(ctx, ln)
+	err := n.acceptLoop(ctx, ln)
 
 	n.mu.Lock()
 	n.ctx = nil
@@ -214,8 +216,8 @@ func (n *Net) Run(ctx context.Context) error {
 	return err
 }
 
-// own runs f in a goroutine that Run waits for. If Run is not running, it does not run f and returns false.
-func (n *Net) own(f func()) bool {
+// spawn runs f in a goroutine that Run waits for. If Run is not running, it does not run f and returns false.
+func (n *Net) spawn(f func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.ctx == nil {
@@ -225,8 +227,8 @@ func (n *Net) own(f func()) bool {
 	return true
 }
 
-// running returns the context of Run, or an error that says why there is none.
-func (n *Net) running() (context.Context, error) {
+// runContext returns the context of Run, or an error that says why there is none.
+func (n *Net) runContext() (context.Context, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
@@ -264,7 +266,7 @@ func (n *Net) Recheck() {
 	}
 	for _, s := range streams {
 		if !n.o.Allowed(s.peer) {
-			s.cut()
+			s.abort()
 		}
 	}
 
@@ -274,7 +276,7 @@ func (n *Net) Recheck() {
 
 // RTT returns the smoothed round-trip time of the control link to a peer.
 func (n *Net) RTT(to cluster.PeerID) time.Duration {
-	l := n.known(to)
+	l := n.findLink(to)
 	if l == nil {
 		return 0
 	}
@@ -284,16 +286,16 @@ func (n *Net) RTT(to cluster.PeerID) time.Duration {
 // Distance returns about the shortest recent round trip to a peer, or zero if none was measured. Unlike RTT, it does
 // not grow when the machines are only busy.
 func (n *Net) Distance(to cluster.PeerID) time.Duration {
-	l := n.known(to)
+	l := n.findLink(to)
 	if l == nil {
 		return 0
 	}
 	return time.Duration(l.least.Load())
 }
 
-// Unreached returns how long this peer has been listening without a call from any member, or 0 once a member has
+// UnreachedFor returns how long this peer has been listening without a call from any member, or 0 once a member has
 // called.
-func (n *Net) Unreached() time.Duration {
+func (n *Net) UnreachedFor() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.ctx == nil || len(n.newest) > 0 {
@@ -305,8 +307,8 @@ func (n *Net) Unreached() time.Duration {
 // clock returns the time since New, never 0.
 func (n *Net) clock() int64 { return int64(time.Since(n.started)) + 1 }
 
-// add registers a running connection. It returns false when the Net is closing.
-func (n *Net) add(c *conn) bool {
+// addConn registers a running connection. It returns false when the Net is closing.
+func (n *Net) addConn(c *conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.ctx == nil {
@@ -316,7 +318,7 @@ func (n *Net) add(c *conn) bool {
 	return true
 }
 
-func (n *Net) remove(c *conn) {
+func (n *Net) removeConn(c *conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.conns, c)

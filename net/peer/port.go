@@ -14,8 +14,8 @@ type Listeners struct {
 // portTries bounds the search for a port 0. The kernel chooses for TCP only, and its choice may be in use for UDP.
 const portTries = 16
 
-// OpenPort listens on addr with TCP and UDP. For port 0 it chooses a port that is free for both.
-func OpenPort(on Network, addr string) (*Listeners, error) {
+// OpenListeners listens on addr with TCP and UDP. For port 0 it chooses a port that is free for both.
+func OpenListeners(on Network, addr string) (*Listeners, error) {
 	_, number, _ := net.SplitHostPort(addr)
 	for try := 1; ; try++ {
 		streams, err := on.Listen(addr)

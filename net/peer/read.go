@@ -12,9 +12,9 @@ import (
 	"dfs/net/wire"
 )
 
-// read receives frames until the connection ends, and returns the cause.
-func (c *conn) read() error {
-	r := bufio.NewReaderSize(c.net.recorded(c.tls), bufferBytes)
+// readLoop receives frames until the connection ends, and returns the cause.
+func (c *conn) readLoop() error {
+	r := bufio.NewReaderSize(c.net.teeToRecord(c.tls), bufferBytes)
 	frames := wire.NewFrameReader(r, c.net.o.Limits)
 	for {
 		if r.Buffered() == 0 {
@@ -46,8 +46,8 @@ func (c *conn) read() error {
 	}
 }
 
-// recorded returns r, and copies all bytes read to Options.Record.
-func (n *Net) recorded(r io.Reader) io.Reader {
+// teeToRecord returns r, and copies all bytes read to Options.Record.
+func (n *Net) teeToRecord(r io.Reader) io.Reader {
 	if n.o.Record == nil {
 		return r
 	}
@@ -107,13 +107,13 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 	case h.Kind == kindOtherEpoch && c.dialled:
 		return c.net.handleOtherEpoch(c.peer, body)
 	case h.Kind == kindGreeting && c.net.greeter != nil:
-		return c.greeted(body.Fields)
+		return c.handleGreeting(body.Fields)
 	case h.Kind == kindDialMe && c.dialled:
 		var m dialBackRequest
-		if err := body.Into(&m); err != nil {
+		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
-		c.net.lend(c, m)
+		c.net.handleDialBack(c, m)
 	case h.Kind == kindPacket && !c.dialled && c.net.onPacket != nil:
 		c.net.onPacket(c.peer, body.Fields)
 	case h.Kind == kindBusy:
@@ -122,16 +122,16 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 	case c.dialled || c.bulk:
 		return fault.New("link", fault.Invalid, "notice on the wrong connection")
 	default:
-		c.receive(receivedNotice{kind: h.Kind, body: body})
+		c.dispatchNotice(receivedNotice{kind: h.Kind, body: body})
 	}
 	return nil
 }
 
-// receive handles a notice at once if its kind is prompt and no other notice waits. Otherwise it queues the notice,
-// or drops it when the queue is full.
-func (c *conn) receive(n receivedNotice) {
-	if c.net.isPrompt(n.kind) && c.unhandled.Load() == 0 && c.first() {
-		c.net.notify(c.ctx, c.peer, n)
+// dispatchNotice handles a notice at once if its kind is prompt and no other notice waits. Otherwise it queues the
+// notice, or drops it when the queue is full.
+func (c *conn) dispatchNotice(n receivedNotice) {
+	if c.net.isInline(n.kind) && c.unhandled.Load() == 0 && c.prevNoticesHandled() {
+		c.net.handleNotice(c.ctx, c.peer, n)
 		return
 	}
 	if !c.noticeRoom.TryAcquire(n.bytes()) {
@@ -149,9 +149,9 @@ func (c *conn) receive(n receivedNotice) {
 	}
 }
 
-// first reports whether all notices of the sender's previous connection are handled.
-func (c *conn) first() bool {
-	return c.after == nil || clock.Closed(c.after)
+// prevNoticesHandled reports whether all notices of the sender's previous connection are handled.
+func (c *conn) prevNoticesHandled() bool {
+	return c.after == nil || clock.IsClosed(c.after)
 }
 
 // handleNotices handles notices one by one, after those of the sender's previous connection.
@@ -164,7 +164,7 @@ func (c *conn) handleNotices() {
 		case <-c.ctx.Done():
 			return
 		case n := <-c.notices:
-			c.net.notify(c.ctx, c.peer, n)
+			c.net.handleNotice(c.ctx, c.peer, n)
 			c.unhandled.Add(-1)
 			c.noticeRoom.Release(n.bytes())
 		}
@@ -181,17 +181,17 @@ func (c *conn) readRequest(frames *wire.FrameReader, h wire.Header) error {
 	}
 
 	bytes := int64(h.Fields + h.Payload)
-	if err := c.waitForTurn(bytes); err != nil {
+	if err := c.acquireHandlerSlot(bytes); err != nil {
 		return err
 	}
 
 	body, err := frames.Body(h)
 	if err != nil {
-		c.endTurn(bytes)
+		c.releaseHandlerSlot(bytes)
 		return err
 	}
-	if !c.net.own(func() { c.serve(h, body, bytes) }) {
-		c.endTurn(bytes)
+	if !c.net.spawn(func() { c.serveRequest(h, body, bytes) }) {
+		c.releaseHandlerSlot(bytes)
 		return fault.New("link", fault.Closed, "transport stopped")
 	}
 	return nil
@@ -200,22 +200,22 @@ func (c *conn) readRequest(frames *wire.FrameReader, h wire.Header) error {
 // answerPing answers a ping. One answer may wait for room without the reader, which has receipts to read meanwhile.
 func (c *conn) answerPing(id uint64) error {
 	o, err := c.net.encode(wire.Header{Type: wire.Reply, Kind: kindPing, ID: id}, nil)
-	if err != nil || c.post(o) {
+	if err != nil || c.trySend(o) {
 		return err
 	}
 	if c.pongWaits.Swap(true) {
 		return c.enqueue(c.ctx, o)
 	}
-	c.net.own(func() {
+	c.net.spawn(func() {
 		defer c.pongWaits.Store(false)
 		_ = c.enqueue(c.ctx, o) // fails only with the connection
 	})
 	return nil
 }
 
-// waitForTurn waits until another request of so many bytes may be handled. Meanwhile no frame is read, not even a
-// ping, so it regularly tells the peer that this side is alive.
-func (c *conn) waitForTurn(bytes int64) error {
+// acquireHandlerSlot waits until another request of so many bytes may be handled. Meanwhile no frame is read, not even
+// a ping, so it regularly tells the peer that this side is alive.
+func (c *conn) acquireHandlerSlot(bytes int64) error {
 	select {
 	case c.handlers <- struct{}{}:
 		if c.memory.TryAcquire(bytes) {
@@ -252,20 +252,20 @@ func (c *conn) waitForTurn(bytes int64) error {
 			return err
 		case <-tick.C:
 			if o, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindBusy}, nil); err == nil {
-				c.offer(o)
+				c.tryEnqueue(o)
 			}
 		}
 	}
 }
 
-func (c *conn) endTurn(bytes int64) {
+func (c *conn) releaseHandlerSlot(bytes int64) {
 	c.memory.Release(bytes)
 	<-c.handlers
 }
 
-// serve handles one request and sends the answer.
-func (c *conn) serve(h wire.Header, body wire.Body, bytes int64) {
-	defer c.endTurn(bytes)
+// serveRequest handles one request and sends the answer.
+func (c *conn) serveRequest(h wire.Header, body wire.Body, bytes int64) {
+	defer c.releaseHandlerSlot(bytes)
 	wait := time.Duration(h.Wait) * time.Millisecond
 	wait = cmp.Or(wait, c.net.o.CallTimeout)
 	ctx, cancel := context.WithTimeout(c.ctx, wait)
@@ -303,6 +303,6 @@ func (n *Net) encodeAnswer(h wire.Header, reply wire.Message, err error) (*outgo
 	return n.encode(wire.Header{Type: wire.Failure, Kind: h.Kind, ID: h.ID}, &wire.ErrorReply{For: h.Kind, Err: err})
 }
 
-func unserved(k wire.Kind) error {
+func unservedError(k wire.Kind) error {
 	return fault.New("serve", fault.Unsupported, "kind %v", k)
 }

@@ -54,45 +54,45 @@ func (m *relayAnswer) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &m.rtt)
 }
 
-// meets answers the question of a peer that looks for a relay.
-func (n *Net) meets(body wire.Body) (wire.Message, error) {
+// answerRelayQuery answers the question of a peer that looks for a relay.
+func (n *Net) answerRelayQuery(body wire.Body) (wire.Message, error) {
 	var m relayQuery
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	c := n.near(m.with)
-	linked := c != nil || n.caller(m.with) != nil
+	c := n.unrelayedControl(m.with)
+	linked := c != nil || n.inboundControl(m.with) != nil
 	return &relayAnswer{linked: linked, rtt: n.RTT(m.with)}, nil
 }
 
-// near returns this side's control connection to a peer that answers, or nil. A relayed one does not count.
-func (n *Net) near(id cluster.PeerID) *conn {
-	l := n.known(id)
+// unrelayedControl returns this side's control connection to a peer that answers, or nil. A relayed one does not count.
+func (n *Net) unrelayedControl(id cluster.PeerID) *conn {
+	l := n.findLink(id)
 	if l == nil {
 		return nil
 	}
 	l.control.mu.Lock()
 	c := l.control.conn
 	l.control.mu.Unlock()
-	if c == nil || c.way == Relayed || c.ctx.Err() != nil || n.late(c) {
+	if c == nil || c.way == Relayed || c.ctx.Err() != nil || n.isPingOverdue(c) {
 		return nil
 	}
 	return c
 }
 
-// through returns a TCP connection to a peer by way of a third one, which has a link with it. It prefers the relay of
-// the control connection, because that one is pinged.
-func (n *Net) through(ctx context.Context, to cluster.PeerID) (net.Conn, cluster.PeerID, error) {
+// dialViaRelay returns a TCP connection to a peer by way of a third one, which has a link with it. It prefers the relay
+// of the control connection, because that one is pinged.
+func (n *Net) dialViaRelay(ctx context.Context, to cluster.PeerID) (net.Conn, cluster.PeerID, error) {
 	err := fault.New("relay", fault.Unreachable, "no member has links with both")
 	relays := n.relaysTo(ctx, to)
-	_, pinged := n.Way(to)
+	_, pinged := n.ConnKindTo(to)
 	for i, by := range toFront(relays, pinged) {
 		turn := ctx
 		end := func() {}
 		if i == 0 && len(relays) > 1 { // a relay that hangs must leave time for the next
-			turn, end = context.WithTimeout(ctx, n.Stretch(answerTime))
+			turn, end = context.WithTimeout(ctx, n.ScaleTimeout(answerTime))
 		}
-		raw, e := n.pass(turn, by, to, Inbound)
+		raw, e := n.dialPass(turn, by, to, Inbound)
 		end()
 		if e == nil {
 			return raw, by, nil
@@ -114,7 +114,7 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	}
 	var all []relayCandidate
 	for _, id := range ids {
-		if c := n.near(id); c != nil && id != to {
+		if c := n.unrelayedControl(id); c != nil && id != to {
 			all = append(all, relayCandidate{c, n.RTT(id)})
 		}
 	}
@@ -124,16 +124,16 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	slices.SortFunc(all, nearest)
 	all = all[:min(len(all), askedMax)]
 
-	deadline := time.Now().Add(n.Stretch(askedTime))
+	deadline := time.Now().Add(n.ScaleTimeout(askedTime))
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	var asking sync.WaitGroup
 	for i := range all {
 		asking.Go(func() {
 			var m relayAnswer
-			a := all[i].conn.ask(ctx, &relayQuery{to}, deadline)
+			a := all[i].conn.roundTrip(ctx, &relayQuery{to}, deadline)
 			if a.err == nil {
-				a.err = a.body.Into(&m)
+				a.err = a.body.DecodeInto(&m)
 			}
 			all[i].rtt += m.rtt
 			if a.err != nil || !m.linked {
@@ -151,9 +151,10 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	return found
 }
 
-// pass returns a TCP connection that by serves itself, or passes on to another member. It reaches by without a relay.
-func (n *Net) pass(ctx context.Context, by, to cluster.PeerID, worst ConnKind) (net.Conn, error) {
-	l, err := n.open(ctx, by, protoPass, Direct, worst)
+// dialPass returns a TCP connection that by serves itself, or passes on to another member. It reaches by without a
+// relay.
+func (n *Net) dialPass(ctx context.Context, by, to cluster.PeerID, worst ConnKind) (net.Conn, error) {
+	l, err := n.openConn(ctx, by, protoPass, Direct, worst)
 	if err != nil {
 		return nil, err
 	}
@@ -182,23 +183,23 @@ const (
 	passed        = 1
 )
 
-// takePass serves a connection for protoPass that another member has opened.
-func (n *Net) takePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, from cluster.PeerID) {
+// servePass serves a connection for protoPass that another member has opened.
+func (n *Net) servePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, from cluster.PeerID) {
 	var to cluster.PeerID
-	c.SetDeadline(time.Now().Add(n.Stretch(n.o.Handshake)))
+	c.SetDeadline(time.Now().Add(n.ScaleTimeout(n.o.Handshake)))
 	_, err := io.ReadFull(c, to[:])
 	if err == nil && to == n.self {
 		if _, err = c.Write([]byte{passed}); err == nil {
 			c.SetDeadline(time.Time{})
 			own := &unidentifiedConn{conn: s.conn, host: s.host, number: s.number, by: from}
-			n.enter(own)
-			n.welcome(ctx, own)
+			n.trackUnidentified(own)
+			n.serveAccepted(ctx, own)
 			return
 		}
 	}
 
 	if err == nil {
-		err = n.relay(ctx, c, s.conn, from, to)
+		err = n.relayConn(ctx, c, s.conn, from, to)
 	}
 	if err != nil {
 		n.o.Log.Debug("nothing relayed", "from", from.Short(), "to", to.Short(), "err", err)
@@ -206,17 +207,17 @@ func (n *Net) takePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, fr
 	s.conn.Close()
 }
 
-// relay connects from, at the other end of c, with another member until one of them ends the connection.
-func (n *Net) relay(ctx context.Context, c *tls.Conn, raw net.Conn, from, to cluster.PeerID) error {
-	t := n.traffic.begin(from, to, raw)
-	defer t.end()
-	far, err := n.reach(ctx, to)
+// relayConn connects from, at the other end of c, with another member until one of them ends the connection.
+func (n *Net) relayConn(ctx context.Context, c *tls.Conn, raw net.Conn, from, to cluster.PeerID) error {
+	t := n.traffic.register(from, to, raw)
+	defer t.unregister()
+	far, err := n.dialRelayTarget(ctx, to)
 	if err != nil {
 		c.Write([]byte{refusedToPass})
 		return err
 	}
 	defer far.Close()
-	if !t.with(far) {
+	if !t.addEnd(far) {
 		return fault.New("relay", fault.Busy, "too many connections")
 	}
 
@@ -226,7 +227,7 @@ func (n *Net) relay(ctx context.Context, c *tls.Conn, raw net.Conn, from, to clu
 	c.SetDeadline(time.Time{})
 	n.o.Log.Debug("relaying", "from", from.Short(), "to", to.Short())
 
-	defer context.AfterFunc(ctx, t.cut)()
+	defer context.AfterFunc(ctx, t.closeEnds)()
 	var both sync.WaitGroup
 	both.Go(func() { t.copy(far, raw) })
 	both.Go(func() { t.copy(raw, far) })
@@ -234,13 +235,13 @@ func (n *Net) relay(ctx context.Context, c *tls.Conn, raw net.Conn, from, to clu
 	return nil
 }
 
-// reach returns a TCP connection that a member serves for somebody else. It does not look for a member to which there
-// is no link.
-func (n *Net) reach(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
-	if !n.o.Allowed(to) || (n.near(to) == nil && n.caller(to) == nil) {
+// dialRelayTarget returns a TCP connection that a member serves for somebody else. It does not look for a member to
+// which there is no link.
+func (n *Net) dialRelayTarget(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
+	if !n.o.Allowed(to) || (n.unrelayedControl(to) == nil && n.inboundControl(to) == nil) {
 		return nil, fault.New("relay", fault.Unreachable, "no link with %s", to.Short())
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.Stretch(n.o.Handshake))
+	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.o.Handshake))
 	defer cancel()
-	return n.pass(ctx, to, to, Inbound)
+	return n.dialPass(ctx, to, to, Inbound)
 }

@@ -66,7 +66,7 @@ func newTwoRelays(t *testing.T) *twoRelays {
 
 // pinged returns the relay of the control connection.
 func (r *twoRelays) pinged() cluster.PeerID {
-	_, by := r.link.control.way()
+	_, by := r.link.control.connKind()
 	return by
 }
 
@@ -93,7 +93,7 @@ func (r *twoRelays) changeRelay() {
 // settled returns all bulk connections, once they have the relay of the control connection.
 func (r *twoRelays) settled() (all []*conn) {
 	r.Helper()
-	for _, p := range r.link.bulks() {
+	for _, p := range r.link.bulkSlots() {
 		var c *conn
 		eventually(r.T, "both connections have one relay", func() bool {
 			c, _ = p.get(r.Context())
@@ -193,7 +193,7 @@ func TestReplacedBulkConnectionEndsWithSilence(t *testing.T) {
 				r.changeRelay()
 				current := r.settled()
 
-				r.from.link(ids[who]).control.cut(errSilent)
+				r.from.link(ids[who]).control.closeConn(errSilent)
 				select {
 				case err := <-answer:
 					if !errors.Is(err, fault.Unreachable) {

@@ -15,9 +15,9 @@ const (
 	restTicks = 5  // all resting control links of a peer together get one ping in so many ticks
 )
 
-// restFor returns the time between two pings of a resting connection, if this peer has so many links. The other side
-// closes a connection that is silent for Options.Idle.
-func (o *Options) restFor(bulk bool, links int) time.Duration {
+// idlePingInterval returns the time between two pings of a resting connection, if this peer has so many links. The
+// other side closes a connection that is silent for Options.Idle.
+func (o *Options) idlePingInterval(bulk bool, links int) time.Duration {
 	longest := o.Idle * 2 / 3
 	if bulk {
 		return longest
@@ -25,23 +25,23 @@ func (o *Options) restFor(bulk bool, links int) time.Duration {
 	return min(time.Duration(links)*restTicks*o.Ping, longest)
 }
 
-// due reports whether a connection that this side has dialled is pinged at this tick.
-func (c *conn) due(now int64, links int) bool {
+// isPingDue reports whether a connection that this side has dialled is pinged at this tick.
+func (c *conn) isPingDue(now int64, links int) bool {
 	n := c.net
 	l := c.link
 	rested := time.Duration(now - c.lastSent.Load())
 	if c.bulk {
-		return rested >= n.o.restFor(true, links) || (rested >= bulkPingEvery*n.o.Ping && c.busy())
+		return rested >= n.o.idlePingInterval(true, links) || (rested >= bulkPingEvery*n.o.Ping && c.hasPendingCalls())
 	}
 
 	if c.pings.Load() >= newPings && n.o.Standby(c.peer) {
-		return l.asking.Load() > 0 || rested >= n.o.restFor(true, links)
+		return l.asking.Load() > 0 || rested >= n.o.idlePingInterval(true, links)
 	}
 
 	used := l.used.Swap(false) || l.asking.Load() > 0
-	slow := max(time.Duration(c.lastPing.Load()), l.pings.At(time.Duration(now))) > latency.Usual
-	// A peer that others cannot dial shows them by its pings that they may ask it to dial, see Net.caller.
+	slow := max(time.Duration(c.lastPing.Load()), l.pings.Estimate(time.Duration(now))) > latency.Usual
+	// A peer that others cannot dial shows them by its pings that they may ask it to dial, see Net.inboundControl.
 	needed := c.way != Direct || n.maybeUndialable(now)
-	return used || slow || needed || c.pings.Load() < newPings || rested >= n.o.restFor(false, links) ||
+	return used || slow || needed || c.pings.Load() < newPings || rested >= n.o.idlePingInterval(false, links) ||
 		n.o.Doubted(c.peer)
 }

@@ -24,7 +24,7 @@ func TestWhichLinksRest(t *testing.T) {
 		"one could not dial":  func(c *conn) { c.net.sought.Store(now - 1) },
 		"doubted":             func(c *conn) { c.net.o.Doubted = func(cluster.PeerID) bool { return true } },
 		"its turn has come":   func(c *conn) { c.lastSent.Store(now - int64(5*time.Second)) },
-		"the peer has called": func(c *conn) { c.link.control.hear() },
+		"the peer has called": func(c *conn) { c.link.control.resetBackoff() },
 	} {
 		n := New(Options{Identity: newIdentity(t, "self", map[cluster.PeerID]bool{})})
 		n.found.Store(true)
@@ -32,7 +32,7 @@ func TestWhichLinksRest(t *testing.T) {
 		c.pings.Store(newPings)
 		c.lastSent.Store(now - int64(4*time.Second))
 		wake(c)
-		if c.due(now, 10) != (name != "") {
+		if c.isPingDue(now, 10) != (name != "") {
 			t.Errorf("%q: pinged: %v", name, name == "")
 		}
 	}
@@ -42,11 +42,11 @@ func TestRestingLinksShareTheirPings(t *testing.T) {
 	o := Options{}.withDefaults()
 	for links := 1; links < 1000; links++ {
 		for _, bulk := range []bool{false, true} {
-			if rest := o.restFor(bulk, links); rest+o.Handshake >= o.Idle {
+			if rest := o.idlePingInterval(bulk, links); rest+o.Handshake >= o.Idle {
 				t.Fatalf("%d links rest for %v, and are closed after %v", links, rest, o.Idle)
 			}
 		}
-		if rate := float64(links) / o.restFor(false, links).Seconds(); links <= 40 && rate != 2 {
+		if rate := float64(links) / o.idlePingInterval(false, links).Seconds(); links <= 40 && rate != 2 {
 			t.Errorf("%d links: %v pings a second", links, rate)
 		}
 	}

@@ -7,10 +7,10 @@ import (
 	"dfs/net/wire"
 )
 
-// askSelf is ask for a call to this peer itself, without a network. The message is still encoded, checked against its
+// callSelf is ask for a call to this peer itself, without a network. The message is still encoded, checked against its
 // limits and decoded, so that a call to self behaves like any other.
-func (n *Net) askSelf(ctx context.Context, req wire.Message) callResult {
-	if _, err := n.running(); err != nil {
+func (n *Net) callSelf(ctx context.Context, req wire.Message) callResult {
+	if _, err := n.runContext(); err != nil {
 		return callResult{err: err}
 	}
 	o, err := n.encode(wire.Header{Type: wire.Request, Kind: req.Kind()}, req)
@@ -18,10 +18,10 @@ func (n *Net) askSelf(ctx context.Context, req wire.Message) callResult {
 		return callResult{err: err}
 	}
 
-	r := o.received(req.Kind())
+	r := o.asReceived(req.Kind())
 	done := make(chan callResult, 1)
-	if !n.own(func() { done <- n.serveCall(ctx, r) }) {
-		_, err := n.running()
+	if !n.spawn(func() { done <- n.serveSelfCall(ctx, r) }) {
+		_, err := n.runContext()
 		return callResult{err: err}
 	}
 	select {
@@ -32,9 +32,9 @@ func (n *Net) askSelf(ctx context.Context, req wire.Message) callResult {
 	return callResult{err: contextError(ctx)}
 }
 
-// serveCall is serve for a call to self.
-func (n *Net) serveCall(ctx context.Context, r receivedNotice) callResult {
-	run, err := n.running()
+// serveSelfCall is serve for a call to self.
+func (n *Net) serveSelfCall(ctx context.Context, r receivedNotice) callResult {
+	run, err := n.runContext()
 	if err != nil {
 		return callResult{err: err}
 	}
@@ -56,12 +56,12 @@ func (n *Net) serveCall(ctx context.Context, r receivedNotice) callResult {
 		}
 		return callResult{err: f.Err}
 	}
-	a := o.received(o.header.Kind)
+	a := o.asReceived(o.header.Kind)
 	return callResult{kind: a.kind, body: a.body}
 }
 
-// received returns the message as another peer would receive it, with a copy of the payload.
-func (o *outgoingFrame) received(kind wire.Kind) receivedNotice {
+// asReceived returns the message as another peer would receive it, with a copy of the payload.
+func (o *outgoingFrame) asReceived(kind wire.Kind) receivedNotice {
 	return receivedNotice{kind: kind,
 		body: wire.Body{Fields: o.frame[wire.HeaderBytes:], Payload: bytes.Join(o.payload, nil)}}
 }
@@ -74,7 +74,7 @@ func (n *Net) sendSelf(h wire.Header, m wire.Message) {
 		return
 	}
 	select {
-	case n.toSelf <- o.received(h.Kind):
+	case n.toSelf <- o.asReceived(h.Kind):
 	default:
 		n.o.Log.Debug("notice dropped", "kind", h.Kind)
 	}
@@ -87,7 +87,7 @@ func (n *Net) serveSelf(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case r := <-n.toSelf:
-			n.notify(ctx, n.self, r)
+			n.handleNotice(ctx, n.self, r)
 		}
 	}
 }

@@ -265,11 +265,11 @@ func TestOwnPauseIsExcused(t *testing.T) {
 		later := c.net.clock() + int64(time.Hour)
 		c.writing.Store(0) // the writer may still send the call's frame
 		c.pinged.Store(1)
-		if err := c.judge(later); !silent(err) {
+		if err := c.checkTimeouts(later); !isSilenceError(err) {
 			t.Errorf("an hour without an answer: %v", err)
 		}
 		c.resetSilence(later)
-		if err := c.judge(later); err != nil {
+		if err := c.checkTimeouts(later); err != nil {
 			t.Errorf("excused: %v", err)
 		}
 	}
@@ -329,7 +329,7 @@ func TestUnreached(t *testing.T) {
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	run(t, nets...)
 	mustCall(t, nets[0], nets[1])
-	if nets[0].Unreached() <= 0 || nets[1].Unreached() != 0 {
-		t.Errorf("caller: %v, called peer: %v", nets[0].Unreached(), nets[1].Unreached())
+	if nets[0].UnreachedFor() <= 0 || nets[1].UnreachedFor() != 0 {
+		t.Errorf("caller: %v, called peer: %v", nets[0].UnreachedFor(), nets[1].UnreachedFor())
 	}
 }

@@ -308,10 +308,10 @@ func TestUnidentifiedConnsAreClosedFairly(t *testing.T) {
 	for i := range 10 {
 		s := &unidentifiedConn{host: fmt.Sprint("quiet ", i)}
 		quiet = append(quiet, s)
-		c.enter(s)
+		c.add(s)
 	}
 	for i := range 10 * strangersMax {
-		c.enter(&unidentifiedConn{host: fmt.Sprint("loud ", i%7)})
+		c.add(&unidentifiedConn{host: fmt.Sprint("loud ", i%7)})
 		if len(c) > strangersMax || c.count("loud 3") > strangersAddr {
 			t.Fatalf("%d strangers, %d of one", len(c), c.count("loud 3"))
 		}
@@ -320,8 +320,8 @@ func TestUnidentifiedConnsAreClosedFairly(t *testing.T) {
 		if c.oldest(s.host) != s {
 			t.Errorf("%s was pushed out", s.host)
 		}
-		c.leave(s)
-		c.leave(s)
+		c.remove(s)
+		c.remove(s)
 	}
 	if len(c) != strangersMax-len(quiet) {
 		t.Errorf("%d left", len(c))

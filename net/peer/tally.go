@@ -22,22 +22,22 @@ type TrafficStats struct {
 	Unanswered     uint64        // other such requests: the peer was out of reach, or too slow
 }
 
-// peerCounters collects the Figures of one peer. Its methods may be called concurrently.
+// peerCounters collects the TrafficStats of one peer. Its methods may be called concurrently.
 type peerCounters struct {
 	sent, received, relayed, opened, unanswered atomic.Uint64
 	blocks                                      latency.Histogram
 	moved                                       atomic.Int64 // the latest conn.moved of its bulk connections
-	streamed                                    atomic.Int64 // see Net.Streams
+	streamed                                    atomic.Int64 // see Net.IsStreaming
 }
 
-// asked counts a request for blocks. An error that the other peer returned is an answer, too.
-func (c *peerCounters) asked(took time.Duration, err error) {
+// recordRequest counts a request for blocks. An error that the other peer returned is an answer, too.
+func (c *peerCounters) recordRequest(took time.Duration, err error) {
 	switch fault.KindOf(err) {
 	case fault.Canceled: // nobody waits for it any more
 	case fault.Unreachable, fault.Timeout:
 		c.unanswered.Add(1)
 	default:
-		c.blocks.Took(took)
+		c.blocks.Observe(took)
 	}
 }
 
@@ -47,7 +47,7 @@ type counterTable struct {
 	all map[cluster.PeerID]*peerCounters
 }
 
-func (t *counterTable) of(id cluster.PeerID) *peerCounters {
+func (t *counterTable) forPeer(id cluster.PeerID) *peerCounters {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	one := t.all[id]
@@ -74,15 +74,15 @@ func (t *counterTable) recheck(allowed func(cluster.PeerID) bool) {
 	}
 }
 
-// Figures returns the figures of all peers, by id.
-func (n *Net) Figures() []TrafficStats {
+// TrafficStats returns the figures of all peers, by id.
+func (n *Net) TrafficStats() []TrafficStats {
 	n.tallies.mu.Lock()
 	defer n.tallies.mu.Unlock()
 	out := make([]TrafficStats, 0, len(n.tallies.all))
 	for id, t := range n.tallies.all {
 		out = append(out, TrafficStats{
 			Peer: id, Sent: t.sent.Load(), Received: t.received.Load(), Relayed: t.relayed.Load(),
-			Reconnects: max(t.opened.Load(), 1) - 1, Blocks: t.blocks.Figures(), Unanswered: t.unanswered.Load(),
+			Reconnects: max(t.opened.Load(), 1) - 1, Blocks: t.blocks.Stats(), Unanswered: t.unanswered.Load(),
 		})
 	}
 	slices.SortFunc(out, func(a, b TrafficStats) int { return a.Peer.Compare(b.Peer) })

@@ -19,7 +19,7 @@ func (m blocks) Decode([]byte) error    { return nil }
 
 // figuresOf returns what from has counted for to.
 func figuresOf(from, to *Net) (f TrafficStats) {
-	for _, f := range from.Figures() {
+	for _, f := range from.TrafficStats() {
 		if f.Peer == to.self {
 			return f
 		}
@@ -45,7 +45,7 @@ func TestTrafficBetweenPeersIsCounted(t *testing.T) {
 		t.Errorf("the answering side: %+v", f)
 	}
 
-	nets[0].known(nets[1].self).control.cut(errors.New("the test cuts it"))
+	nets[0].findLink(nets[1].self).control.closeConn(errors.New("the test cuts it"))
 	mustCall(t, nets[0], nets[1])
 	if f := figuresOf(nets[0], nets[1]); f.Reconnects != 1 {
 		t.Errorf("after a cut: %+v", f)
@@ -56,11 +56,11 @@ func TestTrafficBetweenPeersIsCounted(t *testing.T) {
 	if err := nets[0].Call(t.Context(), cluster.PeerID{1}, blocks(""), nil); err == nil {
 		t.Fatal("a stranger answered")
 	}
-	if f := nets[0].Figures()[0]; f.Unanswered != 1 || f.Blocks.Count() != 0 {
+	if f := nets[0].TrafficStats()[0]; f.Unanswered != 1 || f.Blocks.Count() != 0 {
 		t.Errorf("a peer that does not answer: %+v", f)
 	}
 	nets[0].tallies.recheck(func(id cluster.PeerID) bool { return id != cluster.PeerID{1} })
-	if all := nets[0].Figures(); len(all) != 1 || all[0].Blocks.Count() != 1 || all[0].Unanswered != 0 {
+	if all := nets[0].TrafficStats(); len(all) != 1 || all[0].Blocks.Count() != 1 || all[0].Unanswered != 0 {
 		t.Errorf("after the stranger is no member: %+v", all)
 	}
 }

@@ -24,7 +24,7 @@ const (
 	JoinLaterProtocol = "dfs-join/2"
 )
 
-func (n *Net) tlsBase() *tls.Config {
+func (n *Net) baseTLSConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion:                  tls.VersionTLS13,
 		SessionTicketsDisabled:      true, // so that every handshake shows certificates
@@ -34,15 +34,15 @@ func (n *Net) tlsBase() *tls.Config {
 
 // serverTLS selects the configuration by the one protocol that the client must offer.
 func (n *Net) serverTLS() *tls.Config {
-	joins := n.tlsBase()
-	members := n.tlsBase()
+	joins := n.baseTLSConfig()
+	members := n.baseTLSConfig()
 	getCert := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return n.o.Identity.Certificate(), nil }
 	joins.GetCertificate = getCert
 	members.GetCertificate = getCert
 	joins.NextProtos = []string{JoinProtocol, JoinLaterProtocol}
 
 	for _, proto := range []string{protoControl, protoBulk, protoGossip, protoBack, protoPass} {
-		members.NextProtos = append(members.NextProtos, inEpoch(proto, n.o.Epoch))
+		members.NextProtos = append(members.NextProtos, protoForEpoch(proto, n.o.Epoch))
 	}
 	members.ClientAuth = tls.RequireAnyClientCert
 	members.VerifyConnection = func(s tls.ConnectionState) error {
@@ -50,13 +50,13 @@ func (n *Net) serverTLS() *tls.Config {
 		return err
 	}
 
-	base := n.tlsBase()
+	base := n.baseTLSConfig()
 	base.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if len(hello.SupportedProtos) != 1 {
 			return nil, fault.New("handshake", fault.Invalid, "%d protocols offered", len(hello.SupportedProtos))
 		}
 		proto := hello.SupportedProtos[0]
-		_, apart := otherEpoch(proto, n.o.Epoch)
+		_, apart := parseOtherEpoch(proto, n.o.Epoch)
 		switch {
 		case slices.Contains(joins.NextProtos, proto) && n.onJoin != nil:
 			return joins, nil
@@ -72,7 +72,7 @@ func (n *Net) serverTLS() *tls.Config {
 
 // clientTLS returns the configuration for a link to one peer; the zero id accepts any member.
 func (n *Net) clientTLS(proto string, want cluster.PeerID) *tls.Config {
-	c := n.tlsBase()
+	c := n.baseTLSConfig()
 	c.NextProtos = []string{proto}
 	c.InsecureSkipVerify = true // host names do not matter here; VerifyConnection checks the identity
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -96,7 +96,7 @@ func (n *Net) clientTLS(proto string, want cluster.PeerID) *tls.Config {
 
 // identify returns the member that a certificate chain identifies.
 func (n *Net) identify(chain []*x509.Certificate) (cluster.PeerID, error) {
-	id, err := n.prove(chain)
+	id, err := n.verifyChain(chain)
 	if err != nil {
 		return id, err
 	}

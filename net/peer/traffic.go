@@ -53,8 +53,8 @@ func pairOf(a, b cluster.PeerID) [2]cluster.PeerID {
 	return [2]cluster.PeerID{a, b}
 }
 
-// begin registers a connection between two peers, and closes an older one if there are too many.
-func (t *relayTable) begin(a, b cluster.PeerID, end net.Conn) *relayedConn {
+// register registers a connection between two peers, and closes an older one if there are too many.
+func (t *relayTable) register(a, b cluster.PeerID, end net.Conn) *relayedConn {
 	p := &relayedConn{in: t, pair: pairOf(a, b), ends: []net.Conn{end}}
 	t.mu.Lock()
 	if t.pairs == nil {
@@ -75,7 +75,7 @@ func (t *relayTable) begin(a, b cluster.PeerID, end net.Conn) *relayedConn {
 	t.mu.Unlock()
 
 	if out != nil {
-		out.cut()
+		out.closeEnds()
 	}
 	return p
 }
@@ -96,7 +96,7 @@ func (t *relayTable) recheck(allowed func(cluster.PeerID) bool) {
 	t.mu.Unlock()
 	for _, p := range conns {
 		if !allowed(p.pair[0]) || !allowed(p.pair[1]) {
-			p.cut()
+			p.closeEnds()
 		}
 	}
 }
@@ -121,16 +121,16 @@ func (n *Net) Relays() []RelayStats {
 	return all
 }
 
-// with adds the second end. It returns false if the passage was cut meanwhile.
-func (p *relayedConn) with(end net.Conn) bool {
+// addEnd adds the second end. It returns false if the passage was cut meanwhile.
+func (p *relayedConn) addEnd(end net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ends = append(p.ends, end)
 	return !p.done
 }
 
-// cut closes both ends.
-func (p *relayedConn) cut() {
+// closeEnds closes both ends.
+func (p *relayedConn) closeEnds() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.done = true
@@ -139,7 +139,7 @@ func (p *relayedConn) cut() {
 	}
 }
 
-func (p *relayedConn) end() {
+func (p *relayedConn) unregister() {
 	p.in.mu.Lock()
 	defer p.in.mu.Unlock()
 	p.in.conns = slices.DeleteFunc(p.in.conns, func(o *relayedConn) bool { return o == p })
@@ -154,10 +154,10 @@ func (p *relayedConn) copy(to, from net.Conn) {
 		n, err := from.Read(b)
 		if n > 0 {
 			p.bytes.Add(uint64(n))
-			time.Sleep(pace.after(int64(n), time.Now()))
+			time.Sleep(pace.delayFor(int64(n), time.Now()))
 			to.SetDeadline(time.Now().Add(relayedIdle))
 			if _, werr := to.Write(b[:n]); werr != nil {
-				p.cut()
+				p.closeEnds()
 				return
 			}
 		}
@@ -166,9 +166,9 @@ func (p *relayedConn) copy(to, from net.Conn) {
 			continue
 		}
 		if c, ok := to.(*net.TCPConn); err == io.EOF && ok && c.CloseWrite() == nil {
-			time.AfterFunc(relayedLast, p.cut)
+			time.AfterFunc(relayedLast, p.closeEnds)
 		} else {
-			p.cut()
+			p.closeEnds()
 		}
 		return
 	}
@@ -177,8 +177,8 @@ func (p *relayedConn) copy(to, from net.Conn) {
 // ratePacer keeps one direction of a connection below relayedRate.
 type ratePacer struct{ free time.Time } // when the bytes so far would have passed at that rate
 
-// after returns how long to wait with the next n bytes.
-func (p *ratePacer) after(n int64, now time.Time) time.Duration {
+// delayFor returns how long to wait with the next n bytes.
+func (p *ratePacer) delayFor(n int64, now time.Time) time.Duration {
 	const jump = time.Second * relayedJump / relayedRate
 	if early := now.Add(-jump); p.free.Before(early) {
 		p.free = early

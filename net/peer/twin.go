@@ -9,16 +9,16 @@ import (
 	"dfs/net/fault"
 )
 
-// twinWithin is how long Twin waits for an address to accept a connection. It delays the start of a machine whose
+// twinWithin is how long FindTwin waits for an address to accept a connection. It delays the start of a machine whose
 // former address is silent.
 const twinWithin = 500 * time.Millisecond
 
-// Twin returns the one of addrs at which another process proves that it has this peer's identity, or "". Call it before
-// Listen, so that this process cannot be the one that answers.
-func (n *Net) Twin(ctx context.Context, addrs []string) string {
+// FindTwin returns the one of addrs at which another process proves that it has this peer's identity, or "". Call it
+// before Listen, so that this process cannot be the one that answers.
+func (n *Net) FindTwin(ctx context.Context, addrs []string) string {
 	ctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
 	defer cancel()
-	config := n.clientTLS(inEpoch(protoGossip, n.o.Epoch), n.self)
+	config := n.clientTLS(protoForEpoch(protoGossip, n.o.Epoch), n.self)
 	config.VerifyConnection = func(s tls.ConnectionState) error { // the usual check refuses this peer's own identity
 		id, err := n.o.Identity.Verify(s.PeerCertificates)
 		if err == nil && id != n.self {

@@ -20,8 +20,8 @@ type unidentifiedConn struct {
 	by     cluster.PeerID // the member at the other end of the TCP connection, if the stranger did not dial this peer
 }
 
-// wayTo returns how the stranger with this id reached this peer.
-func (s *unidentifiedConn) wayTo(id cluster.PeerID) ConnKind {
+// connKind returns how the stranger with this id reached this peer.
+func (s *unidentifiedConn) connKind(id cluster.PeerID) ConnKind {
 	switch s.by {
 	case cluster.PeerID{}:
 		return Direct
@@ -31,21 +31,21 @@ func (s *unidentifiedConn) wayTo(id cluster.PeerID) ConnKind {
 	return Relayed
 }
 
-// enter adds s and returns the stranger that must be closed to make room, if any.
-func (c *unidentifiedConns) enter(s *unidentifiedConn) (out *unidentifiedConn) {
+// add adds s and returns the stranger that must be closed to make room, if any.
+func (c *unidentifiedConns) add(s *unidentifiedConn) (out *unidentifiedConn) {
 	switch {
 	case c.count(s.host) >= strangersAddr:
 		out = c.oldest(s.host)
 	case len(*c) >= strangersMax:
 		out = c.oldest(c.busiestHost())
 	}
-	c.leave(out)
+	c.remove(out)
 	*c = append(*c, s)
 	return out
 }
 
-// leave removes s if it is present.
-func (c *unidentifiedConns) leave(s *unidentifiedConn) {
+// remove removes s if it is present.
+func (c *unidentifiedConns) remove(s *unidentifiedConn) {
 	if i := slices.Index(*c, s); i >= 0 {
 		*c = slices.Delete(*c, i, i+1)
 	}

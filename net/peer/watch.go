@@ -15,8 +15,8 @@ import (
 	"dfs/net/wire"
 )
 
-// watch checks every connection at each tick. It pings, and closes connections that are dead, stuck or idle.
-func (n *Net) watch(ctx context.Context) {
+// watchConns checks every connection at each tick. It pings, and closes connections that are dead, stuck or idle.
+func (n *Net) watchConns(ctx context.Context) {
 	tick := clock.NewTicker(ctx, n.o.Ping)
 	defer tick.Stop()
 	var conns []*conn
@@ -49,11 +49,11 @@ func (n *Net) watch(ctx context.Context) {
 			if !c.dialled && c.way != Direct {
 				n.sought.Store(now)
 			}
-			if err := c.judge(now); err != nil {
+			if err := c.checkTimeouts(now); err != nil {
 				n.o.Log.Info("link given up", "peer", c.peer.Short(), "bulk", c.bulk, "err", err)
 				c.close(err)
 				lost = true
-			} else if c.dialled && (all || c.due(now, links)) {
+			} else if c.dialled && (all || c.isPingDue(now, links)) {
 				c.ping()
 			}
 		}
@@ -70,21 +70,21 @@ func (n *Net) watch(ctx context.Context) {
 
 // maybeUndialable reports whether some members may be unable to dial this peer: none has done so yet, or one has lately
 // used a connection that came by another way.
-func (n *Net) maybeUndialable(now int64) bool { return !n.found.Load() || n.closed(now) }
+func (n *Net) maybeUndialable(now int64) bool { return !n.found.Load() || n.wasUndialable(now) }
 
-func (n *Net) closed(now int64) bool {
+func (n *Net) wasUndialable(now int64) bool {
 	sought := n.sought.Load()
 	return sought != 0 && time.Duration(now-sought) < soughtFor
 }
 
-// Closed reports whether some member could not dial this peer in the last minute.
-func (n *Net) Closed() bool { return n.closed(n.clock()) }
+// IsUndialable reports whether some member could not dial this peer in the last minute.
+func (n *Net) IsUndialable() bool { return n.wasUndialable(n.clock()) }
 
 // Silent reports whether a peer has not answered a ping for longer than Options.Quiet, or cannot be reached at all. A
 // caller that can do without the peer need not wait for it. A wrong guess does no harm: the link is closed only after
 // Options.Silence. A peer that was never called is not silent, and one whose link rests may not be found silent yet.
 func (n *Net) Silent(id cluster.PeerID) bool {
-	l := n.known(id)
+	l := n.findLink(id)
 	if l == nil || id == n.self {
 		return false
 	}
@@ -94,7 +94,7 @@ func (n *Net) Silent(id cluster.PeerID) bool {
 	c := p.conn
 	fails := p.fails
 	now := n.clock()
-	slow := p.dial != nil && time.Duration(now-p.began) > latency.Stretch(n.o.Quiet, n.orCongested(l.delay()))
+	slow := p.dial != nil && time.Duration(now-p.began) > latency.ScaleTimeout(n.o.Quiet, n.effectiveDelay(l.delay()))
 	p.mu.Unlock()
 	stopped := time.Duration(now-n.looked.Load()) > n.o.Quiet/2+n.o.Ping // this process was stopped, not the peer
 
@@ -105,20 +105,20 @@ func (n *Net) Silent(id cluster.PeerID) bool {
 	if stopped {
 		return false
 	}
-	return n.late(c)
+	return n.isPingOverdue(c)
 }
 
-// late reports whether the other side of a connection has not answered a ping for longer than Options.Quiet.
-func (n *Net) late(c *conn) bool {
+// isPingOverdue reports whether the other side of a connection has not answered a ping for longer than Options.Quiet.
+func (n *Net) isPingOverdue(c *conn) bool {
 	pinged := c.pinged.Load()
-	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.lastAlive())) > c.stretch(n.o.Quiet)
+	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.lastAlive())) > c.scaleTimeout(n.o.Quiet)
 }
 
 // lastAlive returns the time of the last sign that the other side is there. On a full link a ping may be lost again and
 // again. So bytes on the bulk connections count too, but only for FrameTime, because this connection alone may be dead.
 func (c *conn) lastAlive() int64 {
 	own := max(c.wire.heard.Load(), c.progress.Load())
-	if !c.dialled || !c.link.loaded() {
+	if !c.dialled || !c.link.isLoaded() {
 		return own
 	}
 	return max(own, min(c.wire.tally.moved.Load(), own+int64(c.net.o.FrameTime)))
@@ -133,7 +133,7 @@ func (c *conn) ping() {
 	c.lastSent.Store(now)
 	c.pings.Add(1)
 	if o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: kindPing}, nil); err == nil {
-		c.post(o) // a ping that does not fit into the queue counts as unanswered
+		c.trySend(o) // a ping that does not fit into the queue counts as unanswered
 	}
 }
 
@@ -150,10 +150,10 @@ func (c *conn) resetSilence(now int64) {
 // errSilent is the cause for closing a link whose other side does not answer.
 var errSilent = fault.New("link", fault.Timeout, "the peer does not answer")
 
-func silent(err error) bool { return errors.Is(err, errSilent) }
+func isSilenceError(err error) bool { return errors.Is(err, errSilent) }
 
-// judge returns the reason to close c now, or nil.
-func (c *conn) judge(now int64) error {
+// checkTimeouts returns the reason to close c now, or nil.
+func (c *conn) checkTimeouts(now int64) error {
 	since := func(t int64) time.Duration {
 		if t == 0 {
 			return 0
@@ -171,22 +171,22 @@ func (c *conn) judge(now int64) error {
 
 	o := &c.net.o
 	heard := c.wire.heard.Load()
-	frameTime := c.stretch(o.FrameTime)
+	frameTime := c.scaleTimeout(o.FrameTime)
 	switch {
 	case moving(c.reading.Load(), heard) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not arrive in time")
 	case moving(c.writing.Load(), max(c.progress.Load(), c.moved.Load())) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not leave in time")
-	case !c.dialled && since(max(heard, c.progress.Load())) > c.stretch(o.Idle):
+	case !c.dialled && since(max(heard, c.progress.Load())) > c.scaleTimeout(o.Idle):
 		return fault.New("link", fault.Timeout, "idle")
 	}
 
 	if pinged := c.pinged.Load(); c.dialled && pinged != 0 {
 		// The last ping counts, too. Otherwise a link that has just become slow would be closed after each measurement.
 		last := time.Duration(c.lastPing.Load())
-		limit := max(c.stretch(o.Silence), latency.Stretch(o.Silence, last))
-		if c.link.loaded() {
-			limit = max(limit, latency.Stretch(o.Silence, congestedDelay))
+		limit := max(c.scaleTimeout(o.Silence), latency.ScaleTimeout(o.Silence, last))
+		if c.link.isLoaded() {
+			limit = max(limit, latency.ScaleTimeout(o.Silence, congestedDelay))
 		}
 		if c.bulk {
 			limit = frameTime

@@ -35,7 +35,7 @@ type monitoredConn struct {
 	rest []byte
 }
 
-func (n *Net) watched(raw net.Conn) *monitoredConn {
+func (n *Net) newMonitoredConn(raw net.Conn) *monitoredConn {
 	w := &monitoredConn{Conn: raw, net: n}
 	if s, ok := raw.(syscall.Conn); ok && canWriteNow {
 		w.raw, _ = s.SyscallConn()
@@ -54,7 +54,7 @@ func (c *monitoredConn) Read(p []byte) (n int, err error) {
 	if n > 0 {
 		c.heard.Store(c.net.clock())
 		c.received.Add(uint64(n))
-		c.passed(n, true)
+		c.countBytes(n, true)
 		if c.fetched != nil {
 			c.fetched.Add(uint64(n))
 			c.net.fetched.Add(uint64(n))
@@ -63,8 +63,8 @@ func (c *monitoredConn) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// passed counts bytes for the other peer's figures.
-func (c *monitoredConn) passed(n int, received bool) {
+// countBytes counts bytes for the other peer's figures.
+func (c *monitoredConn) countBytes(n int, received bool) {
 	if c.tally == nil { // the handshake has no owner yet
 		return
 	}
@@ -80,7 +80,7 @@ func (c *monitoredConn) passed(n int, received bool) {
 
 // Write implements net.Conn.
 func (c *monitoredConn) Write(p []byte) (int, error) {
-	c.passed(len(p), false)
+	c.countBytes(len(p), false)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,7 +113,7 @@ func (c *monitoredConn) Write(p []byte) (int, error) {
 func (c *monitoredConn) spillUntil(done <-chan struct{}) {
 	c.spillMu.Lock()
 	defer c.spillMu.Unlock()
-	if !clock.Closed(done) {
+	if !clock.IsClosed(done) {
 		c.spill.Store(true)
 		_ = c.SetWriteDeadline(time.Unix(1, 0)) // fails only on a closed connection
 	}
@@ -130,11 +130,11 @@ func (c *monitoredConn) endSpill() bool {
 	return was
 }
 
-// prompt reports whether now may be called.
-func (c *monitoredConn) prompt() bool { return c.raw != nil }
+// canWriteNow reports whether now may be called.
+func (c *monitoredConn) canWriteNow() bool { return c.raw != nil }
 
-// now runs write, during which Write never waits. It reports whether bytes are left for drain.
-func (c *monitoredConn) now(write func() error) (left bool, err error) {
+// withoutBlocking runs write, during which Write never waits. It reports whether bytes are left for drain.
+func (c *monitoredConn) withoutBlocking(write func() error) (left bool, err error) {
 	c.hurry.Store(true)
 	err = write()
 	c.hurry.Store(false)

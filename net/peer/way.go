@@ -51,7 +51,7 @@ type connKindCache struct {
 	last map[cluster.PeerID]ConnKind
 }
 
-func (c *connKindCache) found(to cluster.PeerID, w ConnKind) {
+func (c *connKindCache) record(to cluster.PeerID, w ConnKind) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.last == nil {
@@ -60,8 +60,8 @@ func (c *connKindCache) found(to cluster.PeerID, w ConnKind) {
 	c.last[to] = w
 }
 
-// to returns the last way to a peer; 0 if it was never reached.
-func (c *connKindCache) to(id cluster.PeerID) ConnKind {
+// lastKind returns the last way to a peer; 0 if it was never reached.
+func (c *connKindCache) lastKind(id cluster.PeerID) ConnKind {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.last[id]
@@ -99,23 +99,23 @@ type dialResult struct {
 	err error
 }
 
-// open opens a connection to a peer for one protocol, by the first of the ways from best to worst that leads there.
-func (n *Net) open(ctx context.Context, to cluster.PeerID, proto string, best, worst ConnKind) (openedConn, error) {
+// openConn opens a connection to a peer for one protocol, by the first of the ways from best to worst that leads there.
+func (n *Net) openConn(ctx context.Context, to cluster.PeerID, proto string, best, worst ConnKind) (openedConn, error) {
 	o := &dialAttempt{net: n, to: to, best: best, worst: worst, found: make(chan struct{}, 1),
 		ended: make(chan dialResult)}
-	o.config = once(n.clientTLS(inEpoch(proto, n.o.Epoch), to))
+	o.config = firstHandshakeOnly(n.clientTLS(protoForEpoch(proto, n.o.Epoch), to))
 	defer o.trying.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	l, err := o.run(ctx)
 	if err == nil {
-		n.paths.found(to, l.way)
+		n.paths.record(to, l.way)
 	}
 	return l, err
 }
 
 func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
-	last := a.net.paths.to(a.to)
+	last := a.net.paths.lastKind(a.to)
 	afar := last > Direct
 	ask := backAfter
 	search := relayAfter
@@ -131,37 +131,37 @@ func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 	defer back.Stop()
 	defer relay.Stop()
 
-	called := a.net.calls()
-	a.begin(ctx, a.best)
+	called := a.net.inboundSignal()
+	a.start(ctx, a.best)
 	for {
 		select {
 		case <-ctx.Done():
 			if a.errs[Direct] == nil {
-				a.errs[Direct] = fault.Because("no answer", fault.Timeout, ctx.Err())
+				a.errs[Direct] = fault.WrapKind("no answer", fault.Timeout, ctx.Err())
 			}
-			return openedConn{}, a.failure()
+			return openedConn{}, a.bestError()
 		case <-a.found:
 			if !afar { // one of the two machines is busy: the other ways would not be faster
 				back.Reset(answerTime)
 				relay.Reset(answerTime)
 			}
 		case <-called:
-			called = a.net.calls()
-			if a.net.caller(a.to) != nil {
-				a.begin(ctx, Inbound)
+			called = a.net.inboundSignal()
+			if a.net.inboundControl(a.to) != nil {
+				a.start(ctx, Inbound)
 			}
 		case <-back.C:
-			a.begin(ctx, Inbound)
+			a.start(ctx, Inbound)
 		case <-relay.C:
-			a.begin(ctx, Relayed)
+			a.start(ctx, Relayed)
 		case e := <-a.ended:
 			if e.err == nil {
 				return e.openedConn, nil
 			}
 			a.running[e.way] = false
 			a.errs[e.way] = e.err
-			if !a.next(ctx) && a.best != Relayed { // with only this way, a relay is known to exist: search again
-				return openedConn{}, a.failure()
+			if !a.startNext(ctx) && a.best != Relayed { // with only this way, a relay is known to exist: search again
+				return openedConn{}, a.bestError()
 			}
 			if e.way == Relayed {
 				relay.Reset(relayAgain)
@@ -170,28 +170,28 @@ func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 	}
 }
 
-// next begins the next way if every better one has failed. It returns false when all have failed.
-func (a *dialAttempt) next(ctx context.Context) bool {
+// startNext begins the next way if every better one has failed. It returns false when all have failed.
+func (a *dialAttempt) startNext(ctx context.Context) bool {
 	for w := a.best; w <= a.worst; w++ {
 		if a.running[w] {
 			return true
 		}
 		if a.errs[w] == nil {
-			a.begin(ctx, w)
+			a.start(ctx, w)
 			return true
 		}
 	}
 	return false
 }
 
-// begin tries one way, unless it is being tried or not allowed.
-func (a *dialAttempt) begin(ctx context.Context, w ConnKind) {
+// start tries one way, unless it is being tried or not allowed.
+func (a *dialAttempt) start(ctx context.Context, w ConnKind) {
 	if a.running[w] || w < a.best || w > a.worst {
 		return
 	}
 	a.running[w] = true
 	a.trying.Go(func() {
-		l, err := a.try(ctx, w)
+		l, err := a.dialBy(ctx, w)
 		l.way = w
 		select {
 		case a.ended <- dialResult{l, err}:
@@ -203,32 +203,32 @@ func (a *dialAttempt) begin(ctx context.Context, w ConnKind) {
 	})
 }
 
-func (a *dialAttempt) try(ctx context.Context, w ConnKind) (l openedConn, err error) {
+func (a *dialAttempt) dialBy(ctx context.Context, w ConnKind) (l openedConn, err error) {
 	var raw net.Conn
 	switch w {
 	case Direct:
 		l.tls, l.wire, err = a.net.dial(ctx, a.net.addrs(a.to), a.config, a.to, a.found)
 		return l, err
 	case Inbound:
-		raw, err = a.net.askBack(ctx, a.to)
+		raw, err = a.net.requestDialBack(ctx, a.to)
 	case Relayed:
-		raw, l.by, err = a.net.through(ctx, a.to)
+		raw, l.by, err = a.net.dialViaRelay(ctx, a.to)
 	}
 	if err != nil {
 		return l, err
 	}
-	l.tls, l.wire, err = a.net.secure(ctx, raw, a.config)
+	l.tls, l.wire, err = a.net.clientHandshake(ctx, raw, a.config)
 	return l, err
 }
 
-// failure returns the error that explains most.
-func (a *dialAttempt) failure() error {
+// bestError returns the error that explains most.
+func (a *dialAttempt) bestError() error {
 	return mostInformative(slices.DeleteFunc(slices.Clone(a.errs[:]), func(err error) bool { return err == nil }))
 }
 
-// once returns a configuration with which only one handshake succeeds. The other side takes the newest control
-// connection for the link, so of several handshakes with one peer all but the first must fail.
-func once(c *tls.Config) *tls.Config {
+// firstHandshakeOnly returns a configuration with which only one handshake succeeds. The other side takes the newest
+// control connection for the link, so of several handshakes with one peer all but the first must fail.
+func firstHandshakeOnly(c *tls.Config) *tls.Config {
 	verify := c.VerifyConnection
 	var proved atomic.Bool
 	c.VerifyConnection = func(s tls.ConnectionState) error {
@@ -243,9 +243,11 @@ func once(c *tls.Config) *tls.Config {
 	return c
 }
 
-// secure does the client's handshake. It closes raw after an error.
-func (n *Net) secure(ctx context.Context, raw net.Conn, config *tls.Config) (*tls.Conn, *monitoredConn, error) {
-	w := n.watched(raw)
+// clientHandshake does the client's handshake. It closes raw after an error.
+func (n *Net) clientHandshake(
+	ctx context.Context, raw net.Conn, config *tls.Config,
+) (*tls.Conn, *monitoredConn, error) {
+	w := n.newMonitoredConn(raw)
 	secure := tls.Client(w, config)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		raw.Close()

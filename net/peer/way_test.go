@@ -54,7 +54,7 @@ func awaitLink(t testing.TB, from, to *Net) {
 
 // wayTo returns how n reaches a peer, 0 without a link.
 func (n *Net) wayTo(to *Net) ConnKind {
-	w, _ := n.Way(to.self)
+	w, _ := n.ConnKindTo(to.self)
 	return w
 }
 
@@ -155,7 +155,7 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 		run(t, all...)
 		awaitLink(t, all[2], all[1])
 		opened.Store(true)
-		c, err := all[2].link(all[1].self).pipe(true).get(t.Context())
+		c, err := all[2].link(all[1].self).pickSlot(true).get(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -176,13 +176,13 @@ func TestAnotherRelayTakesOver(t *testing.T) {
 		awaitLink(t, all[2], all[0])
 		awaitLink(t, all[2], all[1])
 		mustCall(t, all[2], all[3])
-		_, by := all[2].Way(all[3].self)
+		_, by := all[2].ConnKindTo(all[3].self)
 		relay := slices.IndexFunc(all, func(n *Net) bool { return n.self == by })
 		stops[relay]()
 		start := time.Now()
 		mustCall(t, all[2], all[3])
 		t.Logf("relay %d stopped, the next call came through after %v", relay, time.Since(start))
-		if _, err := all[2].pass(t.Context(), all[1-relay].self, all[relay].self, Inbound); err == nil {
+		if _, err := all[2].dialPass(t.Context(), all[1-relay].self, all[relay].self, Inbound); err == nil {
 			t.Error("a connection was relayed to the stopped peer")
 		}
 		r := all[1-relay].Relays() // at the start it may also have connected the other relay
@@ -232,7 +232,7 @@ func TestARelayHasLimits(t *testing.T) {
 		near, far := net.Pipe()
 		t.Cleanup(func() { far.Close() })
 		ends = append(ends, far)
-		tr.begin(a, b, near)
+		tr.register(a, b, near)
 	}
 	begin(a, c)
 	for range relayedPair + 1 {
@@ -249,11 +249,11 @@ func TestARelayHasLimits(t *testing.T) {
 
 	now := time.Unix(0, 0)
 	var p ratePacer
-	if d := p.after(relayedJump, now); d != 0 {
+	if d := p.delayFor(relayedJump, now); d != 0 {
 		t.Errorf("a first megabyte waits for %v", d)
 	}
 	for range 10 {
-		now = now.Add(p.after(relayedRate/10, now))
+		now = now.Add(p.delayFor(relayedRate/10, now))
 	}
 	if d := now.Sub(time.Unix(0, 0)); d < 990*time.Millisecond || d > 1010*time.Millisecond {
 		t.Errorf("the bytes of a second take %v", d)

@@ -22,7 +22,7 @@ func (n *Net) WhoIsAt(ctx context.Context, at string) (cluster.PeerID, error) {
 
 	var id cluster.PeerID
 	var stranger error
-	config := n.clientTLS(inEpoch(protoGossip, n.o.Epoch), id)
+	config := n.clientTLS(protoForEpoch(protoGossip, n.o.Epoch), id)
 	config.VerifyConnection = func(s tls.ConnectionState) error {
 		id, stranger = n.identify(s.PeerCertificates)
 		return stranger

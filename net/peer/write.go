@@ -64,7 +64,7 @@ func (c *conn) send(ctx context.Context, o *outgoingFrame) error {
 		o.payload = nil
 		o.done = nil
 	}
-	if c.post(o) {
+	if c.trySend(o) {
 		return nil
 	}
 	return c.enqueue(ctx, o)
@@ -88,7 +88,7 @@ func (c *conn) enqueue(ctx context.Context, o *outgoingFrame) error {
 		c.room.Release(o.bytes)
 	}
 	if c.ctx.Err() != nil {
-		return c.broken(context.Cause(c.ctx))
+		return c.brokenCallError(context.Cause(c.ctx))
 	}
 	return contextError(ctx)
 }
@@ -101,8 +101,8 @@ func (c *conn) waitForRoom(ctx context.Context, bytes int64) bool {
 	return c.room.Acquire(ctx, bytes) == nil
 }
 
-// offer is enqueue without waiting. It reports whether there was room.
-func (c *conn) offer(o *outgoingFrame) bool {
+// tryEnqueue is enqueue without waiting. It reports whether there was room.
+func (c *conn) tryEnqueue(o *outgoingFrame) bool {
 	if c.ctx.Err() != nil || !c.room.TryAcquire(o.bytes) {
 		return false
 	}
@@ -117,19 +117,19 @@ func (c *conn) offer(o *outgoingFrame) bool {
 	}
 }
 
-// post is offer, but writes a small frame itself if no frame waits before it, because a switch to the writer's
+// trySend is offer, but writes a small frame itself if no frame waits before it, because a switch to the writer's
 // goroutine costs more than the write. It never waits: the writer sends the bytes that the system does not accept at
 // once.
-func (c *conn) post(o *outgoingFrame) bool {
-	if o.bytes > promptMax || len(o.payload) > 0 || !c.wire.prompt() || c.waiting.Load() > 0 || !c.turn.TryLock() {
-		return c.offer(o)
+func (c *conn) trySend(o *outgoingFrame) bool {
+	if o.bytes > promptMax || len(o.payload) > 0 || !c.wire.canWriteNow() || c.waiting.Load() > 0 || !c.turn.TryLock() {
+		return c.tryEnqueue(o)
 	}
 	defer c.turn.Unlock()
 	if c.waiting.Load() > 0 || c.ctx.Err() != nil {
-		return c.offer(o)
+		return c.tryEnqueue(o)
 	}
 
-	left, err := c.wire.now(func() error {
+	left, err := c.wire.withoutBlocking(func() error {
 		_, err := c.tls.Write(o.frame)
 		return err
 	})
@@ -138,14 +138,14 @@ func (c *conn) post(o *outgoingFrame) bool {
 		return false
 	}
 	if left {
-		c.offer(&outgoingFrame{}) // wakes the writer; there is room, because no frame was waiting
+		c.tryEnqueue(&outgoingFrame{}) // wakes the writer; there is room, because no frame was waiting
 	}
 	return true
 }
 
-// reclaim returns once o's payload is no longer read. If the writer is sending the payload, reclaim waits for
+// reclaimPayload returns once o's payload is no longer read. If the writer is sending the payload, reclaim waits for
 // reclaimTime, and then makes it write the rest into memory. The connection stays, because other calls need it.
-func (c *conn) reclaim(o *outgoingFrame) {
+func (c *conn) reclaimPayload(o *outgoingFrame) {
 	if o.done == nil || o.state.CompareAndSwap(queued, abandoned) {
 		return
 	}
@@ -160,15 +160,15 @@ func (c *conn) reclaim(o *outgoingFrame) {
 	<-o.done
 }
 
-// write sends queued frames until the connection ends. It flushes when the queue is empty.
-func (c *conn) write() {
+// runWriter sends queued frames until the connection ends. It flushes when the queue is empty.
+func (c *conn) runWriter() {
 	w := bufio.NewWriterSize(c.tls, bufferBytes)
 	err := c.writeLoop(w)
 	c.close(err)
 	for {
 		select {
 		case o := <-c.out:
-			c.finish(o)
+			c.releaseFrame(o)
 		default:
 			// A sender may have checked ctx already and still add a frame to the queue. It finds room there, and no
 			// goroutine will read the frame. Only frames with payloads matter then, and reclaim handles those.
@@ -226,7 +226,7 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 
 		c.writing.Store(c.net.clock())
 		err := c.writeFrame(w, o)
-		c.finish(o)
+		c.releaseFrame(o)
 		if err == nil && o.done != nil && c.wire.endSpill() {
 			err = c.wire.drain() // before the next frame, which could be spilled too
 		}
@@ -261,8 +261,8 @@ func (c *conn) writeFrame(w *bufio.Writer, o *outgoingFrame) error {
 	return nil
 }
 
-// finish releases o's room and payload.
-func (c *conn) finish(o *outgoingFrame) {
+// releaseFrame releases o's room and payload.
+func (c *conn) releaseFrame(o *outgoingFrame) {
 	c.room.Release(o.bytes)
 	if o.done != nil {
 		close(o.done)

@@ -1,6 +1,6 @@
 // Package progress gives work a time limit that assumes no rate: the work may take long, but must not stand still.
 //
-// The code that waits makes a context with WithPatience. The code that sees bytes move, on a link or a disk, calls
+// The code that waits makes a context with WithIdleTimeout. The code that sees bytes move, on a link or a disk, calls
 // Report with that context or one derived from it. net/peer carries the reports of a handler to its caller.
 package progress
 
@@ -86,8 +86,8 @@ func Repeat(first time.Duration, check func() time.Duration) (stop func()) {
 	}
 }
 
-// WithPatience is context.WithTimeout, but each report starts the time again. The context's Deadline is a day later.
-func WithPatience(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+// WithIdleTimeout is context.WithTimeout, but each report starts the time again. The context's Deadline is a day later.
+func WithIdleTimeout(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
 	began := time.Now()
 	life, end := context.WithCancelCause(ctx)
 	p := &idleTimeoutContext{life: life, deadline: began.Add(patience).Add(longest)}
@@ -106,8 +106,8 @@ func WithPatience(ctx context.Context, patience time.Duration) (context.Context,
 	return p, func() { stop(); end(nil) }
 }
 
-// idleTimeoutContext is the context of WithPatience. Value hides life, because derived contexts would attach themselves
-// to it, and end with context.Canceled. They use AfterFunc and Err instead.
+// idleTimeoutContext is the context of WithIdleTimeout. Value hides life, because derived contexts would attach
+// themselves to it, and end with context.Canceled. They use AfterFunc and Err instead.
 type idleTimeoutContext struct {
 	observedContext
 	life     context.Context

@@ -10,9 +10,9 @@ import (
 
 func TestPatienceEndsOnlyAStandstill(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		outer, cancel := WithPatience(t.Context(), time.Second)
+		outer, cancel := WithIdleTimeout(t.Context(), time.Second)
 		defer cancel()
-		inner, cancel := WithPatience(outer, time.Minute)
+		inner, cancel := WithIdleTimeout(outer, time.Minute)
 		defer cancel()
 		derived, cancel := context.WithCancel(inner)
 		defer cancel()
@@ -34,7 +34,7 @@ func TestProgressDoesNotExtendADeadline(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		fixed, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		ctx, cancel := WithPatience(fixed, time.Second)
+		ctx, cancel := WithIdleTimeout(fixed, time.Second)
 		defer cancel()
 		began := time.Now()
 		defer Follow(ctx, func() uint64 { return uint64(time.Since(began)) })()

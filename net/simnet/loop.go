@@ -30,9 +30,9 @@ type RealTimeNet struct {
 	rng     *rand.Rand
 }
 
-// NewLoop returns a network without peers, delays or losses. The seed draws delays and losses.
-func NewLoop(seed uint64) *RealTimeNet {
-	return &RealTimeNet{ports: map[cluster.PeerID]*Endpoint{}, links: newLinks(),
+// NewRealTimeNet returns a network without peers, delays or losses. The seed draws delays and losses.
+func NewRealTimeNet(seed uint64) *RealTimeNet {
+	return &RealTimeNet{ports: map[cluster.PeerID]*Endpoint{}, links: newLinkFaults(),
 		rng: rand.New(rand.NewPCG(seed, seed))}
 }
 
@@ -71,15 +71,15 @@ func (n *RealTimeNet) Isolate(id cluster.PeerID) {
 func (n *RealTimeNet) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.links = newLinks()
+	n.links = newLinkFaults()
 }
 
-// pass decides whether a message arrives, where, and after which delay.
-func (n *RealTimeNet) pass(from, to cluster.PeerID) (at *Endpoint, delay time.Duration, ok bool) {
+// route decides whether a message arrives, where, and after which delay.
+func (n *RealTimeNet) route(from, to cluster.PeerID) (at *Endpoint, delay time.Duration, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	at = n.ports[to]
-	if at == nil || !n.links.open(from, to) || (n.weather.Loss > 0 && n.rng.Float64() < n.weather.Loss) {
+	if at == nil || !n.links.isOpen(from, to) || (n.weather.Loss > 0 && n.rng.Float64() < n.weather.Loss) {
 		return nil, 0, false
 	}
 	return at, n.weather.delay(n.rng), true
@@ -137,8 +137,8 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	return nil
 }
 
-// begin runs fn in a goroutine that Run waits for. It returns false if the port is not running.
-func (e *Endpoint) begin(fn func(context.Context)) bool {
+// spawn runs fn in a goroutine that Run waits for. It returns false if the port is not running.
+func (e *Endpoint) spawn(fn func(context.Context)) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.ctx == nil || e.ctx.Err() != nil {
@@ -162,8 +162,8 @@ func (e *Endpoint) awaitRun(ctx context.Context) bool {
 	}
 }
 
-// running returns the context of Run, or nil if the port is not running.
-func (e *Endpoint) running() context.Context {
+// runContext returns the context of Run, or nil if the port is not running.
+func (e *Endpoint) runContext() context.Context {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.ctx == nil || e.ctx.Err() != nil {
@@ -189,15 +189,15 @@ func (e *Endpoint) Send(to cluster.PeerID, ms ...wire.Message) {
 }
 
 func (e *Endpoint) send(to cluster.PeerID, m wire.Message) {
-	at, delay, ok := e.loop.pass(e.id, to)
-	if !ok || e.running() == nil {
+	at, delay, ok := e.loop.route(e.id, to)
+	if !ok || e.runContext() == nil {
 		return
 	}
 	body := encode(m)
-	if check(m.Kind(), body) != nil {
+	if checkSize(m.Kind(), body) != nil {
 		return
 	}
-	queue := at.queue(e.id)
+	queue := at.queueFrom(e.id)
 	if queue == nil {
 		return
 	}
@@ -207,8 +207,8 @@ func (e *Endpoint) send(to cluster.PeerID, m wire.Message) {
 	}
 }
 
-// queue returns the queue for notices from one sender to e, or nil if e is not running.
-func (e *Endpoint) queue(from cluster.PeerID) chan queuedNotice {
+// queueFrom returns the queue for notices from one sender to e, or nil if e is not running.
+func (e *Endpoint) queueFrom(from cluster.PeerID) chan queuedNotice {
 	e.mu.Lock()
 	queue, known := e.inbox[from]
 	e.mu.Unlock()
@@ -216,7 +216,7 @@ func (e *Endpoint) queue(from cluster.PeerID) chan queuedNotice {
 		return queue
 	}
 	queue = make(chan queuedNotice, noticesMax)
-	ok := e.begin(func(ctx context.Context) { e.drain(ctx, from, queue) })
+	ok := e.spawn(func(ctx context.Context) { e.deliverNotices(ctx, from, queue) })
 	if !ok {
 		return nil
 	}
@@ -229,7 +229,7 @@ func (e *Endpoint) queue(from cluster.PeerID) chan queuedNotice {
 	return queue
 }
 
-func (e *Endpoint) drain(ctx context.Context, from cluster.PeerID, queue chan queuedNotice) {
+func (e *Endpoint) deliverNotices(ctx context.Context, from cluster.PeerID, queue chan queuedNotice) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -259,23 +259,23 @@ func (e *Endpoint) Call(ctx context.Context, to cluster.PeerID, req, reply wire.
 		defer cancel()
 	}
 	if !e.awaitRun(ctx) {
-		return ended(ctx)
+		return contextError(ctx)
 	}
 
 	calling, cancel := context.WithCancel(ctx)
 	defer cancel()
-	own := e.running()
+	own := e.runContext()
 	if own == nil {
-		return unreachable(to)
+		return unreachableError(to)
 	}
 	defer context.AfterFunc(own, cancel)()
 
-	a := e.ask(calling, to, req)
+	a := e.roundTrip(calling, to, req)
 	switch {
 	case ctx.Err() != nil:
-		return ended(ctx)
+		return contextError(ctx)
 	case calling.Err() != nil: // this port was stopped
-		return unreachable(to)
+		return unreachableError(to)
 	case a.err != nil:
 		return a.err
 	case reply == nil:
@@ -283,18 +283,18 @@ func (e *Endpoint) Call(ctx context.Context, to cluster.PeerID, req, reply wire.
 	case a.kind != reply.Kind():
 		return fault.New(op, fault.Invalid, "answer of kind %v where %v was expected", a.kind, reply.Kind())
 	}
-	return a.body.Into(reply)
+	return a.body.DecodeInto(reply)
 }
 
-// ask delivers a request and returns the answer.
-func (e *Endpoint) ask(ctx context.Context, to cluster.PeerID, req wire.Message) callResult {
-	at, delay, ok := e.loop.pass(e.id, to)
+// roundTrip delivers a request and returns the answer.
+func (e *Endpoint) roundTrip(ctx context.Context, to cluster.PeerID, req wire.Message) callResult {
+	at, delay, ok := e.loop.route(e.id, to)
 	if !ok || !at.awaitRun(ctx) {
-		return callResult{err: unreachable(to)}
+		return callResult{err: unreachableError(to)}
 	}
 
 	body := encode(req)
-	if err := check(req.Kind(), body); err != nil {
+	if err := checkSize(req.Kind(), body); err != nil {
 		return callResult{err: err}
 	}
 	if !clock.Sleep(ctx, delay) {
@@ -302,30 +302,30 @@ func (e *Endpoint) ask(ctx context.Context, to cluster.PeerID, req wire.Message)
 	}
 
 	answers := make(chan callResult, 1)
-	ok = at.begin(func(serving context.Context) {
+	ok = at.spawn(func(serving context.Context) {
 		deadline, _ := ctx.Deadline()
 		handling, cancel := context.WithDeadline(serving, deadline)
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
-		answers <- at.answer(handling, e.id, req.Kind(), body)
+		answers <- at.serveRequest(handling, e.id, req.Kind(), body)
 	})
 	if !ok {
-		return callResult{err: unreachable(to)}
+		return callResult{err: unreachableError(to)}
 	}
 
 	select {
 	case <-ctx.Done():
 		return callResult{err: ctx.Err()}
 	case a := <-answers:
-		if _, delay, ok = e.loop.pass(to, e.id); !ok || at.running() == nil {
-			return callResult{err: unreachable(to)}
+		if _, delay, ok = e.loop.route(to, e.id); !ok || at.runContext() == nil {
+			return callResult{err: unreachableError(to)}
 		}
 		clock.Sleep(ctx, delay)
 		return a
 	}
 }
 
-func (e *Endpoint) answer(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) callResult {
+func (e *Endpoint) serveRequest(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) callResult {
 	handle := e.handler(kind)
 	if handle == nil {
 		return callResult{err: fault.New(op, fault.Unsupported, "kind %v", kind)}
@@ -333,7 +333,7 @@ func (e *Endpoint) answer(ctx context.Context, from cluster.PeerID, kind wire.Ki
 	m, err := handle(ctx, from, kind, body)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return callResult{err: fault.Because(op, fault.Timeout, err)}
+		return callResult{err: fault.WrapKind(op, fault.Timeout, err)}
 	case err != nil:
 		return callResult{err: fault.New(op, fault.KindOf(err), "%s", err)}
 	}
@@ -341,11 +341,11 @@ func (e *Endpoint) answer(ctx context.Context, from cluster.PeerID, kind wire.Ki
 		return callResult{kind: kind}
 	}
 	body = encode(m)
-	return callResult{kind: m.Kind(), body: body, err: check(m.Kind(), body)}
+	return callResult{kind: m.Kind(), body: body, err: checkSize(m.Kind(), body)}
 }
 
-// check returns fault.TooBig for a message that a real link would refuse.
-func check(kind wire.Kind, body wire.Body) error {
+// checkSize returns fault.TooBig for a message that a real link would refuse.
+func checkSize(kind wire.Kind, body wire.Body) error {
 	limit := wire.DefaultLimits(kind)
 	if len(body.Fields) > limit.Fields || len(body.Payload) > limit.Payload {
 		return fault.New(op, fault.TooBig, "kind %v: %d+%d bytes", kind, len(body.Fields), len(body.Payload))
@@ -353,9 +353,11 @@ func check(kind wire.Kind, body wire.Body) error {
 	return nil
 }
 
-func unreachable(to cluster.PeerID) error { return fault.New(op, fault.Unreachable, "%s", to.Short()) }
+func unreachableError(to cluster.PeerID) error {
+	return fault.New(op, fault.Unreachable, "%s", to.Short())
+}
 
-// ended returns the fault for the way ctx ended.
-func ended(ctx context.Context) error {
-	return fault.Because(op, fault.EndOf(ctx), ctx.Err())
+// contextError returns the fault for the way ctx ended.
+func contextError(ctx context.Context) error {
+	return fault.WrapKind(op, fault.KindOfContext(ctx), ctx.Err())
 }

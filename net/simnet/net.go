@@ -28,9 +28,9 @@ type VirtualNet struct {
 	last map[direction]time.Duration
 }
 
-// NewNet returns a network without delays or losses. rng draws both; no other goroutine may use it.
-func NewNet(rng *rand.Rand) *VirtualNet {
-	return &VirtualNet{rng: rng, links: newLinks(), last: map[direction]time.Duration{}}
+// NewVirtualNet returns a network without delays or losses. rng draws both; no other goroutine may use it.
+func NewVirtualNet(rng *rand.Rand) *VirtualNet {
+	return &VirtualNet{rng: rng, links: newLinkFaults(), last: map[direction]time.Duration{}}
 }
 
 // SetConditions sets how all links treat notices from now on.
@@ -48,12 +48,12 @@ func (n *VirtualNet) Up(id cluster.PeerID) { delete(n.links.down, id) }
 // Heal opens every link that was Cut.
 func (n *VirtualNet) Heal() { n.links.cut = map[direction]bool{} }
 
-// Open reports whether a message from one peer would reach the other.
-func (n *VirtualNet) Open(from, to cluster.PeerID) bool { return n.links.open(from, to) }
+// IsOpen reports whether a message from one peer would reach the other.
+func (n *VirtualNet) IsOpen(from, to cluster.PeerID) bool { return n.links.isOpen(from, to) }
 
 // Send starts the delivery of a notice, or drops it.
 func (n *VirtualNet) Send(now time.Duration, from, to cluster.PeerID, m wire.Message) {
-	if !n.links.open(from, to) || (n.weather.Loss > 0 && n.rng.Float64() < n.weather.Loss) {
+	if !n.links.isOpen(from, to) || (n.weather.Loss > 0 && n.rng.Float64() < n.weather.Loss) {
 		return
 	}
 	at := max(now+n.weather.delay(n.rng), n.last[direction{from, to}])
@@ -65,7 +65,7 @@ func (n *VirtualNet) Send(now time.Duration, from, to cluster.PeerID, m wire.Mes
 func (n *VirtualNet) Due() (at time.Duration, ok bool) {
 	for {
 		e, ok := n.events.Peek()
-		if !ok || n.links.open(e.What.From, e.What.To) {
+		if !ok || n.links.isOpen(e.What.From, e.What.To) {
 			return e.At, ok
 		}
 		n.events.Pop()

@@ -40,11 +40,11 @@ type linkFaults struct {
 	down map[cluster.PeerID]bool
 }
 
-func newLinks() linkFaults {
+func newLinkFaults() linkFaults {
 	return linkFaults{cut: map[direction]bool{}, down: map[cluster.PeerID]bool{}}
 }
 
-func (l linkFaults) open(from, to cluster.PeerID) bool {
+func (l linkFaults) isOpen(from, to cluster.PeerID) bool {
 	return !l.down[from] && !l.down[to] && !l.cut[direction{from, to}]
 }
 

@@ -35,7 +35,7 @@ var a, b, c = cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 func inLoop(t *testing.T, serve func(p *simnet.Endpoint, id cluster.PeerID),
 	fn func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint)) {
 	clocktest.Run(t, func(t *testing.T) {
-		loop := simnet.NewLoop(1)
+		loop := simnet.NewRealTimeNet(1)
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
 		ports := map[cluster.PeerID]*simnet.Endpoint{}
@@ -58,7 +58,7 @@ func TestCallsAreAnswered(t *testing.T) {
 			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body,
 		) (wire.Message, error) {
 			var m number
-			if err := body.Into(&m); err != nil {
+			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
 			if m.n == 13 {
@@ -106,7 +106,7 @@ func TestNoticesKeepTheirOrder(t *testing.T) {
 			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body,
 		) (wire.Message, error) {
 			var m number
-			if err := body.Into(&m); err != nil {
+			if err := body.DecodeInto(&m); err != nil {
 				t.Error(err)
 			}
 			mu.Lock()
@@ -145,7 +145,7 @@ func TestNoticesKeepTheirOrder(t *testing.T) {
 func TestNetIsDeterministic(t *testing.T) {
 	history := func() (events []string) {
 		rng := rand.New(rand.NewPCG(7, 7))
-		net := simnet.NewNet(rng)
+		net := simnet.NewVirtualNet(rng)
 		net.SetConditions(simnet.LinkConditions{Min: 1, Max: 100, Loss: 0.05})
 		ids := []cluster.PeerID{a, b, c}
 		now := time.Duration(0)
@@ -179,7 +179,7 @@ var _ peer.Transport = (*simnet.Endpoint)(nil)
 
 func TestLoopIsATransport(t *testing.T) {
 	peertest.Run(t, func(t *testing.T, n int) []peertest.Member {
-		loop := simnet.NewLoop(1)
+		loop := simnet.NewRealTimeNet(1)
 		var all []peertest.Member
 		for i := range n {
 			id := cluster.PeerID{byte(i + 1)}

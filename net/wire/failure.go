@@ -24,7 +24,7 @@ func (e *ErrorReply) Kind() Kind { return e.For }
 
 // Append encodes kind, operation and detail, the last two cut to their limits.
 func (e *ErrorReply) Append(b []byte) []byte {
-	kind, op, detail := parts(e.Err)
+	kind, op, detail := errorParts(e.Err)
 	b = AppendUint(b, uint64(kind))
 	b = AppendString(b, op[:min(len(op), failedOpMax)])
 	return AppendString(b, detail[:min(len(detail), failedDetailMax)])
@@ -59,7 +59,7 @@ func FaultOf(err error) fault.Kind {
 	return fault.Other
 }
 
-func parts(err error) (kind fault.Kind, op, detail string) {
+func errorParts(err error) (kind fault.Kind, op, detail string) {
 	var e *fault.Error
 	if !errors.As(err, &e) {
 		return FaultOf(err), "remote", err.Error()

@@ -94,12 +94,12 @@ func Encode(b []byte, h Header, m Message, limit Limit) (frame []byte, payload [
 	if err := limit.check(h); err != nil {
 		return b[:start], nil, err
 	}
-	h.put(b[start:])
+	h.writeTo(b[start:])
 	return b, payload, nil
 }
 
-// put writes h over the first HeaderBytes of b. The rest of b must be the fields.
-func (h Header) put(b []byte) {
+// writeTo writes h over the first HeaderBytes of b. The rest of b must be the fields.
+func (h Header) writeTo(b []byte) {
 	copy(b, magic[:])
 	b[2] = version
 	b[3] = byte(h.Type)
@@ -182,7 +182,7 @@ func (f *FrameReader) Body(h Header) (Body, error) {
 
 // readPayload prefers memory that Reuse has given back. It is allocated already, so it needs no steps.
 func readPayload(r io.Reader, n int) ([]byte, error) {
-	b := bufpool.Unused(n)
+	b := bufpool.TryGet(n)
 	if b == nil {
 		return readSteps(r, n, bufpool.Get)
 	}

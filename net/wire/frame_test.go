@@ -101,12 +101,13 @@ func TestFrameRoundTrip(t *testing.T) {
 			switch want := s.m.(type) {
 			case *note:
 				var got note
-				if err := body.Into(&got); err != nil || fmt.Sprint(got) != fmt.Sprint(*want) {
+				if err := body.DecodeInto(&got); err != nil || fmt.Sprint(got) != fmt.Sprint(*want) {
 					t.Errorf("%s %d: %v, %v, want %v", name, i, got, err, *want)
 				}
 			case *blob:
 				var got blob
-				if err := body.Into(&got); err != nil || got.Name != want.Name || !bytes.Equal(got.Parts[0], big) {
+				if err := body.DecodeInto(&got); err != nil || got.Name != want.Name ||
+					!bytes.Equal(got.Parts[0], big) {
 					t.Errorf("%s %d: payload differs, %v", name, i, err)
 				}
 			}
@@ -173,7 +174,7 @@ func TestErrorsKeepKindOperationAndDetail(t *testing.T) {
 		text string
 	}{
 		{fault.New("segment put", fault.NoSpace, "disk %s", "a"), fault.NoSpace, "segment put: disk a: no space"},
-		{fault.Because("x", fault.Corrupt, io.ErrUnexpectedEOF), fault.Corrupt, "x: unexpected EOF: corrupt"},
+		{fault.WrapKind("x", fault.Corrupt, io.ErrUnexpectedEOF), fault.Corrupt, "x: unexpected EOF: corrupt"},
 		{fmt.Errorf("plain"), fault.Other, "remote: plain: failed"},
 		{context.DeadlineExceeded, fault.Timeout, "remote: context deadline exceeded: timed out"},
 		{fmt.Errorf("so: %w", context.Canceled), fault.Canceled, "remote: so: context canceled: canceled"},

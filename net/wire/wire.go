@@ -73,8 +73,8 @@ func (b *Body) Reuse() {
 	}
 }
 
-// Into decodes the body into m, payload included.
-func (b Body) Into(m Message) error {
+// DecodeInto decodes the body into m, payload included.
+func (b Body) DecodeInto(m Message) error {
 	if err := m.Decode(b.Fields); err != nil {
 		return err
 	}

@@ -57,5 +57,5 @@ func NewClient(data string) *Client {
 // Ask sends the request verb, such as "task/info", and decodes the answer into doc. An error has the fault.Kind that
 // the sidecar gave it. After fault.Timeout or fault.Unreachable, the request may or may not have been carried out.
 func (c *Client) Ask(ctx context.Context, verb string, ask, doc any) error {
-	return c.rpc.Ask(ctx, verb, ask, doc)
+	return c.rpc.PostJSON(ctx, verb, ask, doc)
 }

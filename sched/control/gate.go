@@ -76,7 +76,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 			return nil
 		}
 		if err != nil {
-			return fault.Because("plane protocol", fault.Other, err)
+			return fault.WrapKind("plane protocol", fault.Other, err)
 		}
 
 		c, out := in.enter(conn)

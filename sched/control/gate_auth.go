@@ -38,7 +38,7 @@ func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, 
 	raw.SetReadDeadline(time.Now().Add(idleGate))
 	first, err := in.Peek(1)
 	if err != nil {
-		return nil, nil, fault.Because("plane", fault.Other, err)
+		return nil, nil, fault.WrapKind("plane", fault.Other, err)
 	}
 
 	conn := net.Conn(peekedConn{raw, in})
@@ -59,7 +59,7 @@ func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, 
 	bound, cancel := context.WithTimeout(ctx, greetWithin)
 	defer cancel()
 	if err := secure.HandshakeContext(bound); err != nil {
-		return nil, nil, fault.Because("plane", fault.Other, err)
+		return nil, nil, fault.WrapKind("plane", fault.Other, err)
 	}
 
 	if chain := secure.ConnectionState().PeerCertificates; len(chain) > 0 && !who.known {

@@ -57,7 +57,7 @@ func (r *messageReader) read(known, holds bool) (clientMessage, error) {
 	}
 	first, err := r.in.Peek(1)
 	if err != nil {
-		return clientMessage{}, fault.Because("plane", fault.Other, err)
+		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
 	}
 
 	if !r.begun {
@@ -87,7 +87,7 @@ func (r *messageReader) readFrame(most int64) ([]byte, error) {
 	var head [4]byte
 	r.conn.SetReadDeadline(time.Now().Add(partWithin))
 	if _, err := io.ReadFull(r.in, head[:]); err != nil {
-		return nil, fault.Because("plane", fault.Other, err)
+		return nil, fault.WrapKind("plane", fault.Other, err)
 	}
 
 	size := int64(binary.BigEndian.Uint32(head[:]))
@@ -131,7 +131,7 @@ func (r *messageReader) readBody(size int64) (body []byte, err error) {
 // object ends the connection: so no web page can send messages inside an HTTP request.
 func (r *messageReader) readText(most int) (clientMessage, error) {
 	if err := r.skip(); err != nil {
-		return clientMessage{}, fault.Because("plane", fault.Other, err)
+		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
 	}
 
 	parts := 0
@@ -153,7 +153,7 @@ func (r *messageReader) readText(most int) (clientMessage, error) {
 	case errors.Is(err, errTooLong):
 		return clientMessage{}, tooLong(int64(most)+1, int64(most))
 	case err != nil:
-		return clientMessage{}, fault.Because("plane", fault.Other, err)
+		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
 	}
 	return parse(body)[0], nil
 }

@@ -26,12 +26,12 @@ func handle[A, D any](mux *http.ServeMux, path string, fn func(context.Context, 
 func handleUpTo[A, D any](mux *http.ServeMux, path string, most int64, fn func(context.Context, A) (D, error)) {
 	handleRaw(mux, path, func(w http.ResponseWriter, r *http.Request) {
 		var a A
-		if _, err := localrpc.Read(w, r, "plane", most, &a); err != nil {
-			localrpc.Refuse(w, err)
+		if _, err := localrpc.ReadRequest(w, r, "plane", most, &a); err != nil {
+			localrpc.WriteError(w, err)
 			return
 		}
 		doc, err := fn(r.Context(), a)
-		localrpc.Answer(w, doc, err)
+		localrpc.WriteReply(w, doc, err)
 	})
 }
 

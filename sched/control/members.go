@@ -42,13 +42,14 @@ func (s *Service) Members(group string) http.Handler {
 	handle(allowed, "proc/list", s.processes.listOwn)
 	handle(allowed, "proc/signal", s.processes.signalOwn)
 	allowed.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		localrpc.Refuse(w, fault.Advise(notForMembers("anything but their own tasks"), "the same command with sudo"))
+		localrpc.WriteError(w, fault.Advise(notForMembers("anything but their own tasks"),
+			"the same command with sudo"))
 	})
 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id := identityOf(r.Context())
 		if err := checkGroup(id, group); err != nil {
-			localrpc.Refuse(w, err)
+			localrpc.WriteError(w, err)
 			return
 		}
 		owner := plane.MemberOwner(s.submitter.ids.Users.Drive(id.UID))
@@ -138,7 +139,7 @@ func (s *taskSubmitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error
 			return a, fault.New("task input", fault.Invalid, "%q is not an absolute path on the drive", name)
 		}
 		if err := s.readable(identityOf(ctx), name); err != nil {
-			return a, fault.Advise(fault.Because("task input", fault.Refused, err), "name an input that you can read")
+			return a, fault.Advise(fault.WrapKind("task input", fault.Refused, err), "name an input that you can read")
 		}
 	}
 	return a, nil

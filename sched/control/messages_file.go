@@ -103,7 +103,7 @@ func (d fileMessages) put(ctx context.Context, f *messageFields) (map[string]any
 func putMounted(ctx context.Context, mount, name string, data []byte) error {
 	root, err := os.OpenRoot(mount)
 	if err != nil {
-		return fault.Because("plane file", fault.Unreachable, err)
+		return fault.WrapKind("plane file", fault.Unreachable, err)
 	}
 	defer root.Close()
 
@@ -146,7 +146,7 @@ func (d fileMessages) get(ctx context.Context, f *messageFields) (map[string]any
 func getMounted(mount, name string) ([]byte, error) {
 	root, err := os.OpenRoot(mount)
 	if err != nil {
-		return nil, fault.Because("plane file", fault.Unreachable, err)
+		return nil, fault.WrapKind("plane file", fault.Unreachable, err)
 	}
 	defer root.Close()
 

@@ -29,7 +29,7 @@ func askRemote[A, D any](ctx context.Context, log stateClient, peer, verb string
 
 	ask, err := json.Marshal(a)
 	if err != nil {
-		return doc, fault.Because("task "+verb, fault.Invalid, err)
+		return doc, fault.WrapKind("task "+verb, fault.Invalid, err)
 	}
 
 	answer, err := log.Relay(ctx, peer, link.SidecarVerb+verb, ask)

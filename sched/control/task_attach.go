@@ -24,8 +24,8 @@ type Attach struct {
 // An interim answer tells it that it is being watched.
 func (t *taskHandler) attach(w http.ResponseWriter, r *http.Request) {
 	var a Attach
-	if _, err := localrpc.Read(w, r, "plane", askMax, &a); err != nil {
-		localrpc.Refuse(w, err)
+	if _, err := localrpc.ReadRequest(w, r, "plane", askMax, &a); err != nil {
+		localrpc.WriteError(w, err)
 		return
 	}
 
@@ -33,7 +33,7 @@ func (t *taskHandler) attach(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusContinue)
 	<-r.Context().Done()
 	t.cancelIfKilled(r.Context(), a, start)
-	localrpc.Answer(w, Done{Schema: Schema}, nil)
+	localrpc.WriteReply(w, Done{Schema: Schema}, nil)
 }
 
 // cancelIfKilled cancels the unfinished tasks if process a.PID dies within diesWithin. The end of its request proves

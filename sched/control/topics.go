@@ -92,5 +92,5 @@ func waitError(ctx context.Context) error {
 	if ctx.Err() == context.DeadlineExceeded {
 		return fault.New("wait", fault.Timeout, "")
 	}
-	return fault.Because("wait", fault.Canceled, ctx.Err())
+	return fault.WrapKind("wait", fault.Canceled, ctx.Err())
 }

@@ -68,7 +68,7 @@ func newSharedReads(log stateClient) *readCoalescer {
 func (q *readCoalescer) ask(ctx context.Context, topic string, a plane.Ask) (plane.Reply, error) {
 	q.mu.Lock()
 	x := q.last[topic]
-	if before := x; x == nil || clock.Closed(x.begun) {
+	if before := x; x == nil || clock.IsClosed(x.begun) {
 		x = &sharedRead{begun: make(chan struct{}), ended: make(chan struct{})}
 		q.last[topic] = x
 		go q.run(context.WithoutCancel(ctx), topic, a, x, before) // it ends within opWithin after the one before

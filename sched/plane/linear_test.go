@@ -53,7 +53,7 @@ type peers struct {
 }
 
 func newPeers(t *testing.T) *peers {
-	c := &peers{t: t, net: simnet.NewLoop(1)}
+	c := &peers{t: t, net: simnet.NewRealTimeNet(1)}
 	for i := range 3 {
 		r := &replica{id: cluster.PeerID{0: byte(i + 1)}, disk: disktest.NewMemory(), boot: time.Now().Add(-time.Hour),
 			session: uint64(i+1) << 32}

@@ -144,7 +144,7 @@ func load(tx stateReader, k []byte, r encodable) (bool, error) {
 		return false, err
 	}
 	if err := decode(b, r); err != nil {
-		return false, fault.Because("plane read", fault.Corrupt, err)
+		return false, fault.WrapKind("plane read", fault.Corrupt, err)
 	}
 	return true, nil
 }

@@ -378,5 +378,5 @@ func (r Reply) Table() (*proc.Table, error) {
 		next = max(next, p.PID+1)
 	}
 	t, err := proc.Restore(proc.Options{}, next, all)
-	return t, fault.Because("processes", fault.Corrupt, err)
+	return t, fault.WrapKind("processes", fault.Corrupt, err)
 }

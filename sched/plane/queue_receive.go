@@ -91,7 +91,7 @@ func (m *stateMutator) next(q *Queue, o *Receive) (k []byte, msg Message, ok boo
 // message decodes a stored message.
 func (m *stateMutator) message(b []byte) (msg Message) {
 	if err := decode(b, &msg); err != nil {
-		m.fail(fault.Because("plane read", fault.Corrupt, err))
+		m.fail(fault.WrapKind("plane read", fault.Corrupt, err))
 	}
 	return msg
 }

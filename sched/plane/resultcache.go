@@ -100,7 +100,7 @@ func (m *stateMutator) reuseResult(s *Schedule, t *Task) bool {
 
 // fresh reports whether a result is young enough. Since level.Safety, one that was stored by a wrong clock is not.
 func (m *stateMutator) fresh(x cachedResult, s *Schedule) bool {
-	if !clock.Ahead(time.Unix(0, x.At), time.Unix(0, m.c.Time)) {
+	if !clock.IsFarAhead(time.Unix(0, x.At), time.Unix(0, m.c.Time)) {
 		return m.c.Time-x.At < s.Fresh
 	}
 	return !m.reached(level.Safety)

@@ -177,7 +177,7 @@ func each[T any, P interface {
 
 		x := P(new(T))
 		if bad = decode(v, x); bad != nil {
-			bad = fault.Because("plane read", fault.Corrupt, bad)
+			bad = fault.WrapKind("plane read", fault.Corrupt, bad)
 			return false
 		}
 		return fn(x)

@@ -121,7 +121,7 @@ func startInterpreter(binary string) (*workerProcess, error) {
 	if err != nil {
 		to.Close()
 		from.Close()
-		return nil, fault.Because("worker", fault.Unsupported, err)
+		return nil, fault.WrapKind("worker", fault.Unsupported, err)
 	}
 
 	go func() { // it ends with the process, which quit ends

@@ -218,7 +218,7 @@ func (p *Process) Resize(size Size) error {
 	if screen == nil {
 		return nil
 	}
-	return fault.Because("runner resize", fault.Closed, resizeTerminal(screen, size))
+	return fault.WrapKind("runner resize", fault.Closed, resizeTerminal(screen, size))
 }
 
 // CPU returns the CPU time of all processes of the attempt so far.

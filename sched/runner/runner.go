@@ -66,7 +66,7 @@ func New(o Options) (*Runner, error) {
 	default:
 		self, err := os.Executable()
 		if err != nil {
-			return nil, fault.Because("runner", fault.Unsupported, err)
+			return nil, fault.WrapKind("runner", fault.Unsupported, err)
 		}
 		o.Binary = self
 	}

@@ -14,7 +14,7 @@ import (
 func openTerminal(size Size) (ours, theirs *os.File, err error) {
 	ours, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
-		return nil, nil, fault.Because("terminal", fault.Unsupported, err)
+		return nil, nil, fault.WrapKind("terminal", fault.Unsupported, err)
 	}
 
 	var number int
@@ -33,7 +33,7 @@ func openTerminal(size Size) (ours, theirs *os.File, err error) {
 	}
 	if err != nil {
 		ours.Close()
-		return nil, nil, fault.Because("terminal", fault.Unsupported, err)
+		return nil, nil, fault.WrapKind("terminal", fault.Unsupported, err)
 	}
 	return ours, theirs, nil
 }

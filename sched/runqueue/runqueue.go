@@ -64,7 +64,7 @@ func New(o Options) (*Queue, error) {
 
 	q, err := discipline.New(o.Discipline)
 	if err != nil {
-		return nil, fault.Because("queue", fault.Invalid, err)
+		return nil, fault.WrapKind("queue", fault.Invalid, err)
 	}
 	return &Queue{o: o, start: o.Now(), q: q, tasks: map[string]*taskEntry{}}, nil
 }
@@ -94,7 +94,7 @@ func (q *Queue) Push(t Task) error {
 	now := q.nowLocked()
 	it := discipline.Item{ID: t.ID, Seq: q.seq, Arrival: now, Burst: burst, Priority: t.Priority}
 	if err := discipline.Validate(q.o.Discipline.Name, it); err != nil {
-		return fault.Because("queue push", fault.Invalid, err)
+		return fault.WrapKind("queue push", fault.Invalid, err)
 	}
 
 	q.seq++
@@ -175,12 +175,12 @@ func (q *Queue) Switch(o discipline.Options) error {
 	defer q.mu.Unlock()
 	next, err := discipline.New(o)
 	if err != nil {
-		return fault.Because("queue switch", fault.Invalid, err)
+		return fault.WrapKind("queue switch", fault.Invalid, err)
 	}
 
 	for _, e := range q.tasks {
 		if err := discipline.Validate(o.Name, e.Item); err != nil {
-			return fault.Because("queue switch", fault.Invalid, fmt.Errorf("%s: %w", o.Name, err))
+			return fault.WrapKind("queue switch", fault.Invalid, fmt.Errorf("%s: %w", o.Name, err))
 		}
 	}
 

@@ -98,5 +98,5 @@ func (x *registryConn) send(verb string, marks ...Mark) (answer bool, err error)
 	if err = json.NewEncoder(x.conn).Encode(registryRequest{verb, marks}); err == nil {
 		err = x.in.Decode(&answer)
 	}
-	return answer, fault.Because("dfsd dev", fault.Unreachable, err)
+	return answer, fault.WrapKind("dfsd dev", fault.Unreachable, err)
 }

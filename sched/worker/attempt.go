@@ -31,7 +31,7 @@ type localAttempt struct {
 	grace      *time.Duration // between TERM and KILL; nil: the task's own setting
 }
 
-func (a *localAttempt) isDone() bool { return clock.Closed(a.done) }
+func (a *localAttempt) isDone() bool { return clock.IsClosed(a.done) }
 
 // reconcile compares the attempts that run on this machine with the list of attempts in the replicated state. It starts
 // the listed attempts of this peer's session, stops the cancelled ones, and kills attempts that are not listed.

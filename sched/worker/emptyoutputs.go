@@ -32,7 +32,7 @@ func (l *emptyOutputList) open(path string) error {
 	l.names = map[string]bool{}
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fault.Because("task output", fault.Other, err)
+		return fault.WrapKind("task output", fault.Other, err)
 	}
 	text = text[:bytes.LastIndexByte(text, '\n')+1] // a crash may have cut the last line
 	for line := range strings.Lines(string(text)) {
@@ -79,12 +79,12 @@ func (l *emptyOutputList) rewriteLocked() error {
 		err = os.Rename(fresh, l.path)
 	}
 	if err != nil {
-		return fault.Because("task output", fault.NoSpace, err)
+		return fault.WrapKind("task output", fault.NoSpace, err)
 	}
 
 	f, err := os.OpenFile(l.path, os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
-		return fault.Because("task output", fault.Other, err)
+		return fault.WrapKind("task output", fault.Other, err)
 	}
 
 	if l.file != nil {

@@ -167,7 +167,7 @@ func (o *outputStore) readAt(f io.ReaderAt, name string, b []byte, from int64) (
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		return fault.Because("task output", fault.Other, err)
+		return fault.WrapKind("task output", fault.Other, err)
 	}
 
 	first, err := firstByte(f)

@@ -57,7 +57,7 @@ type outputStore struct {
 func (o *outputStore) open() error {
 	o.live = map[string]*Output{}
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
-		return fault.Because("task output", fault.Other, err)
+		return fault.WrapKind("task output", fault.Other, err)
 	}
 	return o.empty.open(o.dir + ".silent")
 }
@@ -99,7 +99,7 @@ func (o *outputStore) file(name string) (*os.File, *crypt.LocalCipher, error) {
 
 	f, err := os.OpenFile(filepath.Join(o.dir, name), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
-		return nil, nil, fault.Because("task output", fault.NoSpace, err)
+		return nil, nil, fault.WrapKind("task output", fault.NoSpace, err)
 	}
 	return f, cipher, nil
 }
@@ -190,7 +190,7 @@ func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 
 	framed := append(binary.BigEndian.AppendUint32([]byte{stream}, uint32(len(b))), b...)
 	if _, err = o.f.WriteAt(framed, o.size); err != nil { // after a partial write, the next piece overwrites it
-		return fault.Because("task output", fault.NoSpace, err)
+		return fault.WrapKind("task output", fault.NoSpace, err)
 	}
 	o.size += int64(len(framed))
 	return nil

@@ -55,7 +55,7 @@ func makeAttemptDir(j *Job, mount string, token uint64) error {
 
 	parent := filepath.Join(mount, path.Dir(out))
 	if err := os.MkdirAll(parent, mode); err != nil {
-		return fault.Because("task output", fault.Other, err)
+		return fault.WrapKind("task output", fault.Other, err)
 	}
 
 	entries, err := os.ReadDir(parent)
@@ -66,7 +66,7 @@ func makeAttemptDir(j *Job, mount string, token uint64) error {
 	}
 
 	j.Out = attemptDir(out, j.Task.ID, token)
-	return fault.Because("task output", fault.Other, errors.Join(err, os.Mkdir(filepath.Join(mount, j.Out), mode)))
+	return fault.WrapKind("task output", fault.Other, errors.Join(err, os.Mkdir(filepath.Join(mount, j.Out), mode)))
 }
 
 // publish moves the files of a successful attempt into the output directory, and removes the files of a failed attempt.

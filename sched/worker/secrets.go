@@ -75,7 +75,7 @@ func (w *Worker) secretPath(name string) string {
 func (w *Worker) SaveSecret(s Secret) (name string, err error) {
 	name = rand.Text()
 	if err := os.MkdirAll(filepath.Dir(w.secretPath(name)), 0o700); err != nil {
-		return "", fault.Because("confidential task", fault.Other, err)
+		return "", fault.WrapKind("confidential task", fault.Other, err)
 	}
 	return name, w.writeSecret(name, s)
 }
@@ -96,7 +96,7 @@ func (w *Worker) Secret(name string) (s Secret, err error) {
 	if err == nil {
 		err = json.Unmarshal(b, &s)
 	}
-	return s, fault.Because("confidential task", fault.Corrupt, err)
+	return s, fault.WrapKind("confidential task", fault.Corrupt, err)
 }
 
 // DeleteSecret removes the secret with a name.
@@ -121,7 +121,7 @@ func (w *Worker) SecretsOlderThan(age time.Duration) (names []string) {
 func (w *Worker) writeSecret(name string, s Secret) error {
 	b, err := json.Marshal(s)
 	if err != nil {
-		return fault.Because("confidential task", fault.Invalid, err)
+		return fault.WrapKind("confidential task", fault.Invalid, err)
 	}
 
 	cipher, err := w.o.Cipher(context.Background())

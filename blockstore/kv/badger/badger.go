@@ -240,7 +240,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 		err = syncLastRecord(dir)
 	}
 	if err != nil {
-		return nil, fault.Because("kv open "+dir, kindOf(err), err)
+		return nil, fault.WrapKind("kv open "+dir, kindOf(err), err)
 	}
 
 	reverted, err := files.trimLogs()
@@ -256,7 +256,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 	}
 	db, err := bdg.OpenManaged(tuning)
 	if err != nil {
-		return nil, fault.Because("kv open "+dir, kindOf(err), err)
+		return nil, fault.WrapKind("kv open "+dir, kindOf(err), err)
 	}
 	if log.lostTable.Load() {
 		db.Close()

@@ -147,7 +147,7 @@ func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint6
 		case <-gen.log.flushFailed:
 			return gen.log.flushError()
 		case <-ctx.Done():
-			return fault.Because("kv flush", fault.Timeout, ctx.Err())
+			return fault.WrapKind("kv flush", fault.Timeout, ctx.Err())
 		}
 	}
 }

@@ -37,14 +37,14 @@ func (o *Options) encrypted(dir string) (bool, error) {
 		return o.wantsKey(), nil
 	}
 	if err != nil {
-		return false, fault.Because("kv open", kindOf(err), err)
+		return false, fault.WrapKind("kv open", kindOf(err), err)
 	}
 	defer f.Close()
 	b := make([]byte, registryNonce+len(registryText))
 	if _, err := f.ReadAt(b, 0); errors.Is(err, io.EOF) {
 		return false, fault.Wrap("kv open", corrupt(f.Name()+" is cut short"))
 	} else if err != nil {
-		return false, fault.Because("kv open", kindOf(err), err)
+		return false, fault.WrapKind("kv open", kindOf(err), err)
 	}
 	return string(b[registryNonce:]) != registryText, nil
 }

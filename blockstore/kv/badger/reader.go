@@ -87,11 +87,11 @@ func (r *reader) Get(key []byte) (_ []byte, _ bool, err error) {
 		return nil, false, nil
 	}
 	if err != nil {
-		return nil, false, fault.Because("kv get", kindOf(err), err)
+		return nil, false, fault.WrapKind("kv get", kindOf(err), err)
 	}
 	v, err := item.ValueCopy([]byte{})
 	if err != nil {
-		return nil, false, fault.Because("kv get", kindOf(err), err)
+		return nil, false, fault.WrapKind("kv get", kindOf(err), err)
 	}
 	return v, true, nil
 }
@@ -124,7 +124,7 @@ func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 			return nil
 		})
 		if err != nil {
-			return fault.Because("kv scan", kindOf(err), err)
+			return fault.WrapKind("kv scan", kindOf(err), err)
 		}
 	}
 	return nil

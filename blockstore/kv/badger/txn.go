@@ -80,7 +80,7 @@ func (t *txn) Commit() error {
 	}
 	if err := t.write(gen, newest); err != nil {
 		if k := fault.KindOf(err); k == fault.Other {
-			err = fault.Because("kv commit", kindOf(err), err)
+			err = fault.WrapKind("kv commit", kindOf(err), err)
 		}
 		if fault.KindOf(err) != fault.TooBig {
 			s.mu.Lock()

@@ -32,10 +32,10 @@ func (s *Store) Verify() error {
 		return fault.New("kv verify", fault.Closed, "%s", s.dir)
 	}
 	if err := gen.log.compactions.check(); err != nil {
-		return fault.Because("kv verify "+gen.dir, kindOf(err), err)
+		return fault.WrapKind("kv verify "+gen.dir, kindOf(err), err)
 	}
 	if err := verifyOpen(gen.db.Opts()); err != nil {
-		return fault.Because("kv verify "+gen.dir, kindOf(err), err)
+		return fault.WrapKind("kv verify "+gen.dir, kindOf(err), err)
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func corrupt(what string) error { return fault.New("check", fault.Corrupt, "%s",
 func recoverAsError(op string, err *error) {
 	if r := recover(); r != nil {
 		cause := fmt.Errorf("%v", r)
-		*err = fault.Because(op, kindOf(cause), cause)
+		*err = fault.WrapKind(op, kindOf(cause), cause)
 	}
 }
 
@@ -144,7 +144,7 @@ func readRegistry(o bdg.Options) (*bdg.KeyRegistry, error) {
 	}
 	r, err := bdg.OpenKeyRegistry(bdg.KeyRegistryOptions{Dir: o.Dir, ReadOnly: true, EncryptionKey: o.EncryptionKey})
 	if errors.Is(err, bdg.ErrEncryptionKeyMismatch) { // Open tells another key from damage
-		err = fault.Because(bdg.KeyRegistryFileName, fault.Corrupt, err)
+		err = fault.WrapKind(bdg.KeyRegistryFileName, fault.Corrupt, err)
 	}
 	return r, err
 }

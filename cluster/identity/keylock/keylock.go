@@ -56,7 +56,7 @@ func (k Key) Open(name string, sealed []byte) ([]byte, error) {
 		return nil, fault.New("open "+name, fault.Corrupt, "%d bytes", len(sealed))
 	}
 	plain, err := k.aead().Open(nil, sealed[:n], sealed[n:], []byte(name))
-	return plain, fault.Because("open "+name, fault.Corrupt, err)
+	return plain, fault.WrapKind("open "+name, fault.Corrupt, err)
 }
 
 func (k Key) aead() cipher.AEAD {
@@ -110,7 +110,7 @@ const (
 // Decode reads slots. It returns fault.Corrupt or, for slots of a later version, fault.Unsupported.
 func Decode(text []byte) (s Slots, err error) {
 	if err := json.Unmarshal(text, &s); err != nil {
-		return s, fault.Because("slots", fault.Corrupt, err)
+		return s, fault.WrapKind("slots", fault.Corrupt, err)
 	}
 	if s.Schema != 1 {
 		return s, fault.New("slots", fault.Unsupported, "they were written by a newer version")

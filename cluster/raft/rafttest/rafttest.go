@@ -69,7 +69,8 @@ func (a *Counts) Add(b Counts) {
 
 // New returns a cluster without replicas. It reports a broken rule to fail, and runs no event after that.
 func New(rng *rand.Rand, fail func(format string, args ...any)) *Cluster {
-	c := &Cluster{Rand: rng, Net: simnet.NewNet(rng), History: map[uint64]string{}, fail: fail, trace: sha256.New()}
+	c := &Cluster{Rand: rng, Net: simnet.NewVirtualNet(rng), History: map[uint64]string{}, fail: fail,
+		trace: sha256.New()}
 	c.snapshot = []int64{16 << 20, 400 << 10, 80 << 10, 1}[rng.IntN(4)] // as heavy as 2000, 50, 10 and no entries
 	c.far = rng.IntN(3) != 0
 	c.Net.SetConditions(simnet.LinkConditions{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond, Loss: 0.01})

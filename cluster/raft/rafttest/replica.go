@@ -383,7 +383,7 @@ func (r *Replica) install(in *raft.SnapshotInstall) bool {
 	c := r.c
 	for _, from := range append([]*Replica{c.replica(in.From)}, c.Replicas...) {
 		if from == r || from.Epoch != r.Epoch || from.Core == nil || from.Through < in.Index ||
-			!c.Net.Open(from.ID, r.ID) || !c.Net.Open(r.ID, from.ID) {
+			!c.Net.IsOpen(from.ID, r.ID) || !c.Net.IsOpen(r.ID, from.ID) {
 			continue
 		}
 		r.host.Unprepared()

@@ -276,7 +276,7 @@ func blank(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
 // replay adds the records of a segment to the log.
 func (l *Log) replay(seg *segment, records []locatedRecord) error {
-	corrupt := func(err error) error { return fault.Because("log replay", fault.Corrupt, err) }
+	corrupt := func(err error) error { return fault.WrapKind("log replay", fault.Corrupt, err) }
 	h, err := readHead(records[0].payload)
 	if err != nil || h.seq != seg.seq {
 		return corrupt(fault.New("head", fault.Corrupt, "segment %d: %v", seg.seq, err))

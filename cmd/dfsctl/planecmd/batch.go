@@ -109,7 +109,7 @@ func (x *Commands) setScripts(c *cobra.Command, tasks []control.BatchTask) {
 func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, err error) {
 	text, err := io.ReadAll(in)
 	if err != nil {
-		return b, fault.Because("task batch", fault.Other, err)
+		return b, fault.WrapKind("task batch", fault.Other, err)
 	}
 
 	b.Programs = map[string][]byte{}
@@ -186,7 +186,7 @@ func eachObject(text []byte, fn func(json.RawMessage) error) error {
 		if next := bytes.TrimLeft(text[d.InputOffset():], " \t\r\n"); !array && len(next) > 0 && next[0] == '[' {
 			array = true
 			if _, err := d.Token(); err != nil {
-				return fault.Because("task batch", fault.Invalid, err)
+				return fault.WrapKind("task batch", fault.Invalid, err)
 			}
 			continue
 		}

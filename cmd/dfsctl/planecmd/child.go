@@ -55,7 +55,7 @@ func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...stri
 	case errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist):
 		return fault.New("run", fault.NotExist, "%s", command[0])
 	}
-	return fault.Because("run "+command[0], fault.Other, err)
+	return fault.WrapKind("run "+command[0], fault.Other, err)
 }
 
 // planeAskAfter is like planeAsk, but sends the request even after Ctrl-C.

@@ -49,7 +49,7 @@ func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err 
 		command = args[:at]
 		list, err = os.ReadFile(args[at+1])
 	}
-	return command, parseList(string(list)), fault.Because("list of inputs", fault.Other, err)
+	return command, parseList(string(list)), fault.WrapKind("list of inputs", fault.Other, err)
 }
 
 // parseList returns the lines of a text that are not blank. A list with zero bytes, as from "find -print0", is divided

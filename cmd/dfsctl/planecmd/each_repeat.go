@@ -74,7 +74,7 @@ func parseNumbers(text string, count int) (numbers []int, err error) {
 	if file, ok := strings.CutPrefix(text, "@"); ok {
 		content, err := os.ReadFile(file)
 		if err != nil {
-			return nil, fault.Because("--numbers", fault.Other, err)
+			return nil, fault.WrapKind("--numbers", fault.Other, err)
 		}
 		text = string(content)
 	}

@@ -93,7 +93,7 @@ func input(c *cobra.Command, arg string, limit int64) ([]byte, error) {
 		return []byte(arg), nil
 	}
 	b, err := io.ReadAll(io.LimitReader(c.InOrStdin(), limit+1))
-	return b, fault.Because("standard input", fault.Other, err)
+	return b, fault.WrapKind("standard input", fault.Other, err)
 }
 
 // raw prints b unchanged, and adds a newline if b does not end with one.

@@ -110,7 +110,7 @@ func (x *Commands) setScript(c *cobra.Command, ask *control.TaskAsk, file string
 func (x *Commands) drivePath(c *cobra.Command, ask *control.TaskAsk, name string) (string, error) {
 	abs, err := filepath.Abs(name)
 	if err != nil {
-		return "", fault.Because("run", fault.Invalid, err)
+		return "", fault.WrapKind("run", fault.Invalid, err)
 	}
 
 	mounts, err := x.Mounts()

@@ -219,7 +219,7 @@ func program(path string) ([]byte, error) {
 	case errors.Is(err, os.ErrNotExist):
 		return nil, fault.New("run", fault.NotExist, "%s does not exist", cli.Printable(path))
 	case err != nil:
-		return nil, fault.Because("run", fault.Other, err)
+		return nil, fault.WrapKind("run", fault.Other, err)
 	case len(b) == 0:
 		return nil, fault.New("run", fault.Invalid, "%s is empty", path)
 	case len(b) > plane.ProgramMax:

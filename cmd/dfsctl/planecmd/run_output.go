@@ -215,7 +215,7 @@ func writePieces(c *cobra.Command, ps []worker.Piece) error {
 			w = c.ErrOrStderr()
 		}
 		if _, err := w.Write(p.Data); err != nil {
-			return fault.Because("output", fault.Other, err)
+			return fault.WrapKind("output", fault.Other, err)
 		}
 	}
 	return nil
@@ -229,7 +229,7 @@ func showEnd(c *cobra.Command, t control.TaskInfo, printResult bool) error {
 	}
 	if t.State == "done" && printResult {
 		_, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", t.Result)
-		return fault.Because("output", fault.Other, err)
+		return fault.WrapKind("output", fault.Other, err)
 	}
 	return nil
 }

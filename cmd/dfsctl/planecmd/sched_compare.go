@@ -64,7 +64,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		results := compareTasks(ps, o)
 		doc, err := simcmd.NewComparison(results, o)
 		if err != nil {
-			return fault.Because(c.CommandPath(), fault.Invalid, err)
+			return fault.WrapKind(c.CommandPath(), fault.Invalid, err)
 		}
 
 		if *svg != "" {

@@ -237,7 +237,7 @@ const eventsShown = 30
 
 func redundancyText(w io.Writer, d redundancyResult) {
 	if d.Lost > 0 {
-		fmt.Fprintf(w, "%s of data are lost\n", cluster.Bytes(d.Lost))
+		fmt.Fprintf(w, "%s of data are lost\n", cluster.FormatBytes(d.Lost))
 	} else {
 		fmt.Fprintln(w, "nothing is lost")
 	}
@@ -246,8 +246,9 @@ func redundancyText(w io.Writer, d redundancyResult) {
 	fmt.Fprintf(w, "full\t%.0f %% the emptiest, %.0f %% on average, %.0f %% the fullest\n", d.Fill.Least, d.Fill.Mean,
 		d.Fill.Most)
 	fmt.Fprintf(w, "written to disks\t%s repaired, %s rebalanced, %s new, %s erasure-coded\n",
-		cluster.Bytes(d.Traffic.Repaired), cluster.Bytes(d.Traffic.Rebalanced), cluster.Bytes(d.Traffic.Written),
-		cluster.Bytes(d.Traffic.Converted))
+		cluster.FormatBytes(d.Traffic.Repaired), cluster.FormatBytes(d.Traffic.Rebalanced),
+		cluster.FormatBytes(d.Traffic.Written),
+		cluster.FormatBytes(d.Traffic.Converted))
 	if r := d.Repair; r != nil {
 		fmt.Fprintf(w, "deaths\t%d; all data had its copies again after %s on average, %s at most\n", d.Deaths,
 			days(r.Mean), days(r.Most))

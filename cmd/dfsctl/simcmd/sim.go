@@ -144,7 +144,7 @@ func simulate(s simulator) *cobra.Command {
 func simFault(c *cobra.Command, err error) error {
 	if _, ok := errors.AsType[*trace.Error](err); ok || fault.KindOf(err) == fault.Other {
 		op := strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ") // the message begins with the program's name
-		return cli.Hint(fault.Because(op, fault.Invalid, err), "%s --help", c.CommandPath())
+		return cli.Hint(fault.WrapKind(op, fault.Invalid, err), "%s --help", c.CommandPath())
 	}
 	return err
 }
@@ -200,7 +200,7 @@ func readTraceFile(c *cobra.Command, name string) (string, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		return "", fault.New(c.CommandPath(), fault.NotExist, "%s", name)
 	} else if err != nil {
-		return "", fault.Because(c.CommandPath(), fault.Other, err)
+		return "", fault.WrapKind(c.CommandPath(), fault.Other, err)
 	}
 	defer file.Close()
 	return trace.Text(file)
@@ -330,7 +330,7 @@ func WritePicture(c *cobra.Command, name string, p *draw.Picture) error {
 	if err == nil {
 		err = os.WriteFile(name, b.Bytes(), 0o644)
 	}
-	return fault.Because(c.CommandPath(), fault.Other, err)
+	return fault.WrapKind(c.CommandPath(), fault.Other, err)
 }
 
 func listCommand() *cobra.Command {

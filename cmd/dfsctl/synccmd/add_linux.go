@@ -240,6 +240,8 @@ func printAmounts(w io.Writer, plan *synced.SyncPreview) {
 	for _, m := range plan.Ignored {
 		fmt.Fprintf(w, "  ignored:\t%s matches %s\n", cli.Printable(m.Pattern), cli.Count(m.Files, "file"))
 	}
-	amount := func(a synced.FileCount) string { return cli.Count(a.Files, "file") + ", " + cluster.Bytes(a.Bytes) }
+	amount := func(a synced.FileCount) string {
+		return cli.Count(a.Files, "file") + ", " + cluster.FormatBytes(a.Bytes)
+	}
 	fmt.Fprintf(w, "  to the drive:\t%s\n  to this machine:\t%s\n", amount(plan.Upload), amount(plan.Download))
 }

@@ -69,7 +69,7 @@ func (c invocation) settle(f keeper.Folder, d keeper.PauseDecision) (keeper.Repo
 	if c.store.Kept(f) {
 		next = "the copying goes on; dfsctl sync list shows it"
 	}
-	return r, cli.Hint(fault.New("sync", fault.EndOf(ctx), "%s is not equal yet", shown(f.Local)), "%s", next)
+	return r, cli.Hint(fault.New("sync", fault.KindOfContext(ctx), "%s is not equal yet", shown(f.Local)), "%s", next)
 }
 
 func (c invocation) showProgress(ctx context.Context, f keeper.Folder) {
@@ -97,7 +97,7 @@ func progressText(r keeper.Report) string {
 		return "looking for changes"
 	}
 	return fmt.Sprintf("%d of %s, %s of %s", r.Done.Files, cli.Count(r.Total.Files, "file"),
-		cluster.Bytes(r.Done.Bytes), cluster.Bytes(r.Total.Bytes))
+		cluster.FormatBytes(r.Done.Bytes), cluster.FormatBytes(r.Total.Bytes))
 }
 
 func printReport(w io.Writer, r keeper.Report) {

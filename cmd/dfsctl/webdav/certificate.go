@@ -50,7 +50,7 @@ func (c *Certificate) Load() (fingerprint string, err error) {
 		}
 	}
 	if err != nil {
-		return "", fault.Because("certificate", fault.Invalid, err)
+		return "", fault.WrapKind("certificate", fault.Invalid, err)
 	}
 	return certificate.Fingerprint(c.current.Load()), nil
 }

@@ -51,19 +51,19 @@ func spaceOf(dir *os.File) (available, used uint64, err error) {
 }
 
 func propertiesOf(f *os.File) ([]byte, error) {
-	return drafts.Attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(f.Fd()), propertiesAttr, b) })
+	return drafts.ReadAttribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(f.Fd()), propertiesAttr, b) })
 }
 
 // propertiesAt is propertiesOf without the cost of opening the file. It does not follow a link.
 func propertiesAt(dir *os.File, base string) ([]byte, error) {
-	return drafts.Attribute(func(b []byte) (int, error) {
+	return drafts.ReadAttribute(func(b []byte) (int, error) {
 		return unix.Lgetxattr(pathOf(dir)+"/"+base, propertiesAttr, b)
 	})
 }
 
 // identityOf returns meta.IdentityXattr, or "" if the drive has no identities yet.
 func identityOf(f *os.File) (string, error) {
-	id, err := drafts.Attribute(func(b []byte) (int, error) {
+	id, err := drafts.ReadAttribute(func(b []byte) (int, error) {
 		return unix.Fgetxattr(int(f.Fd()), meta.IdentityXattr, b)
 	})
 	return string(id), err

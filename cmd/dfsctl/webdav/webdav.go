@@ -75,7 +75,7 @@ func New(o Options) *Server {
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	// Clients that do not trust the certificate would fill the error log. Only HTTP/1.1 is offered: see DESIGN.md.
 	server := &http.Server{Handler: s, ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug)}
-	localrpc.BoundTo(server, connsMax)
+	localrpc.LimitServerTo(server, connsMax)
 	server.ReadHeaderTimeout = askWithin
 	if s.o.TLS != nil {
 		l = tls.NewListener(batchListener{l}, s.o.TLS)
@@ -104,7 +104,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	})
 
 	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		return fault.Because("webdav", fault.Other, err)
+		return fault.WrapKind("webdav", fault.Other, err)
 	}
 	return nil
 }

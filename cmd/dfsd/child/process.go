@@ -146,7 +146,7 @@ func (p Process) Once(ctx context.Context) (code int, err error) {
 	case errors.Is(err, exec.ErrWaitDelay), ctx.Err() != nil:
 		return 0, nil
 	case err != nil:
-		return 1, fault.Because("start "+p.Name, fault.Other, err)
+		return 1, fault.WrapKind("start "+p.Name, fault.Other, err)
 	}
 	return 0, nil
 }

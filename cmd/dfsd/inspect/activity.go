@@ -42,7 +42,7 @@ func (o *Observer) counters() activityCounters {
 	for _, k := range f.Kinds {
 		c.operations += k.Count()
 	}
-	for _, link := range o.Net.Figures() {
+	for _, link := range o.Net.TrafficStats() {
 		c.sent = c.sent + link.Sent
 		c.received = c.received + link.Received
 	}

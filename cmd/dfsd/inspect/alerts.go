@@ -51,7 +51,7 @@ func (a *AlertReceipts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, 
 		return sent, nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, a.Net.Stretch(receiptsWithin))
+	ctx, cancel := context.WithTimeout(ctx, a.Net.ScaleTimeout(receiptsWithin))
 	defer cancel()
 
 	peers := byRank(a.Roster.View())

@@ -52,7 +52,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 				s.Path = admin.Path(d.Path(e.Name))
 				doc.Directories = append(doc.Directories, s)
 			}
-			return !onlyTop, fault.Because("settings", fault.Canceled, ctx.Err())
+			return !onlyTop, fault.WrapKind("settings", fault.Canceled, ctx.Err())
 		})
 		return err
 	})

@@ -33,7 +33,7 @@ func (m *disksMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, dis
 
 // ServeDisks answers KindDisks.
 func (o *Observer) ServeDisks(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
-	if err := body.Into(&disksMessage{}); err != nil {
+	if err := body.DecodeInto(&disksMessage{}); err != nil {
 		return nil, err
 	}
 	doc, err := json.Marshal(o.disksHere())
@@ -93,7 +93,7 @@ func (o *Observer) disksThere(ctx context.Context, p cluster.Peer) admin.PeerDis
 		return doc
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, o.Net.Stretch(disksWithin))
+	ctx, cancel := context.WithTimeout(ctx, o.Net.ScaleTimeout(disksWithin))
 	defer cancel()
 	var said disksMessage
 	var list []admin.Disk

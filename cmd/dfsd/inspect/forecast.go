@@ -157,9 +157,9 @@ func (r dataRisk) headline() string {
 
 func (r dataRisk) amount(bytes int64) string {
 	if r.bounds {
-		return "up to " + cluster.Bytes(bytes)
+		return "up to " + cluster.FormatBytes(bytes)
 	}
-	return cluster.Bytes(bytes)
+	return cluster.FormatBytes(bytes)
 }
 
 // caveat says why a failure may cost more data than lost, as a clause of a sentence, or returns "".

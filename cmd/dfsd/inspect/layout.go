@@ -143,7 +143,7 @@ func taken(ctx context.Context, v *meta.FullView, ino meta.Ino) (bytes, stored i
 		}
 		off = m[len(m)-1].End()
 		if ctx.Err() != nil {
-			return 0, 0, fault.Because("layout", fault.Canceled, ctx.Err())
+			return 0, 0, fault.WrapKind("layout", fault.Canceled, ctx.Err())
 		}
 	}
 }
@@ -180,7 +180,7 @@ func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.I
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
 		for after, more := meta.DirCursor(0), true; more; {
 			if err := ctx.Err(); err != nil {
-				return shut, fault.Because("layout", fault.Canceled, err)
+				return shut, fault.WrapKind("layout", fault.Canceled, err)
 			}
 
 			v, err := in.Store.NewestImage()

@@ -11,7 +11,7 @@ import (
 
 // linkOf describes for people how this peer reaches another one: the way, and the name of the relay if there is one.
 func linkOf(net *peer.Net, members *roster.Roster, id cluster.PeerID) (link, relay string) {
-	way, by := net.Way(id)
+	way, by := net.ConnKindTo(id)
 	if way == peer.Relayed {
 		relay = members.NameOf(by)
 	}
@@ -67,7 +67,7 @@ func relayMetrics(net *peer.Net, members *roster.Roster) (all []admin.Metric) {
 
 // linkMetrics returns the metrics of the traffic between this peer and the others.
 func linkMetrics(net *peer.Net, members *roster.Roster) (all []admin.Metric) {
-	for _, f := range net.Figures() {
+	for _, f := range net.TrafficStats() {
 		label := peerLabels(f.Peer, members.NameOf(f.Peer))
 		count := func(name, help string, n uint64) {
 			all = append(all, admin.Metric{Name: name, Help: help, Counter: true, Labels: label, Value: float64(n)})

@@ -112,7 +112,7 @@ func (in *Inspector) ungranted(
 			return t, nil
 		}
 		if session := t.Held[at].Owner.Session; session != in.Session.ID.Load() && !silent[session] {
-			short, cancel := context.WithTimeout(ctx, in.Net.Stretch(reservationWithin))
+			short, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(reservationWithin))
 			silent[session] = in.ask(short, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
 			cancel()
 		}

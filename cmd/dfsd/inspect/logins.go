@@ -104,7 +104,7 @@ func (l *LoginExchange) own() loginsDoc {
 // learn takes the logins of any peer, and the register of an admin.
 func (l *LoginExchange) learn(from cluster.PeerID, m loginsMessage) (theirs loginsDoc, err error) {
 	if err := json.Unmarshal(m.Doc, &theirs); err != nil {
-		return theirs, fault.Because("logins", fault.Invalid, err)
+		return theirs, fault.WrapKind("logins", fault.Invalid, err)
 	}
 	if sender, ok := l.Roster.Member(from); !ok || sender.Role != cluster.Admin {
 		theirs.Register = nil
@@ -120,7 +120,7 @@ func (l *LoginExchange) ServeLogins(
 	_ context.Context, from cluster.PeerID, _ wire.Kind, b wire.Body,
 ) (wire.Message, error) {
 	var m loginsMessage
-	if err := b.Into(&m); err != nil {
+	if err := b.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	own := l.own()
@@ -137,7 +137,7 @@ func (l *LoginExchange) exchange(ctx context.Context, all bool) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, l.Net.Stretch(loginsWithin))
+	ctx, cancel := context.WithTimeout(ctx, l.Net.ScaleTimeout(loginsWithin))
 	defer cancel()
 
 	var calls sync.WaitGroup

@@ -138,7 +138,7 @@ func (in *Inspector) catchUp(ctx context.Context) {
 	if in.Store.Group.Status().Leader.IsZero() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, in.Net.Stretch(catchUpWithin))
+	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(catchUpWithin))
 	defer cancel()
 	_ = in.Store.Barrier(ctx)
 }
@@ -161,11 +161,11 @@ func (in *Inspector) ask(ctx context.Context, i meta.Inode) error {
 	if err := in.needVoters("ask another machine for its changes"); err != nil {
 		return err
 	}
-	one, cancel := progress.WithPatience(ctx, in.Net.Stretch(catchUpWithin))
+	one, cancel := progress.WithIdleTimeout(ctx, in.Net.ScaleTimeout(catchUpWithin))
 	defer cancel()
 	_ = in.Recall(one, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
 	if !clock.Sleep(ctx, askAgain) {
-		return fault.Because("look at inode", fault.Timeout, ctx.Err())
+		return fault.WrapKind("look at inode", fault.Timeout, ctx.Err())
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.Dri
 
 // askAdmins returns the answers of the other admins by rank, with nil for a missing one.
 func (l *LoginExchange) askAdmins(ctx context.Context, name string) []*loginsDoc {
-	ctx, cancel := context.WithTimeout(ctx, l.Net.Stretch(loginsWithin))
+	ctx, cancel := context.WithTimeout(ctx, l.Net.ScaleTimeout(loginsWithin))
 	defer cancel()
 	admins := slices.DeleteFunc(byRank(l.Roster.View()), func(p cluster.Peer) bool {
 		return p.Role != cluster.Admin || p.ID == l.Roster.Self

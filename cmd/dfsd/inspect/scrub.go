@@ -42,7 +42,7 @@ func (m *scrubResponse) fields(f *wire.FieldCodec) { wire.Bytes(f, &m.Doc, scrub
 
 func (s scrubService) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
 	var m scrubRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	doc, err := s.scrubHere(m.Verb)

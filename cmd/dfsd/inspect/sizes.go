@@ -33,7 +33,7 @@ func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes
 	case in.adding <- struct{}{}:
 		defer func() { <-in.adding }()
 	case <-ctx.Done():
-		return admin.Sizes{}, fault.Because("du", fault.Canceled, ctx.Err())
+		return admin.Sizes{}, fault.WrapKind("du", fault.Canceled, ctx.Err())
 	}
 
 	v, err := in.Store.NewestImage()
@@ -144,7 +144,7 @@ func (s *sizeCounter) enter(ctx context.Context, dir pendingInode) error {
 func (s *sizeCounter) list(ctx context.Context, dir pendingInode) error {
 	for after := meta.DirCursor(0); ; {
 		if ctx.Err() != nil {
-			return fault.Because("du", fault.Canceled, ctx.Err())
+			return fault.WrapKind("du", fault.Canceled, ctx.Err())
 		}
 		list, err := s.v.Entries(dir.ino, after, sizesPage)
 		for i := range list {

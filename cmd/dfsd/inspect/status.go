@@ -387,7 +387,7 @@ func (o *Observer) Ready() (bool, string) {
 		if text := member.CatchingUp(g.CatchUp); text != "" {
 			return false, text
 		}
-		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.Net.Unreached() > member.CalledWithin) {
+		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.Net.UnreachedFor() > member.CalledWithin) {
 			return false, "starting: " + o.Members.OutOfReach(v)
 		}
 		return false, "starting"
@@ -461,7 +461,8 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 		return admin.Degraded, fmt.Sprintf("%d of %d voters", s.Cluster.Voters, s.Cluster.VotersTarget)
 	case s.Repair.CrowdedBytes > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:
 		return admin.Degraded,
-			cluster.Bytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone" + fullPeers(v)
+			cluster.FormatBytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone" +
+				fullPeers(v)
 	case s.Repair.ExtentsBelowTarget > 0:
 		return admin.Degraded, fmt.Sprintf("%d extents are below their copies%s", s.Repair.ExtentsBelowTarget,
 			fullPeers(v)+fewStoring(&v))

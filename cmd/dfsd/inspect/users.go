@@ -54,7 +54,7 @@ func (m *openersResponse) fields(f *wire.FieldCodec) {
 func (in *Inspector) ServeUsers(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
 	error) {
 	var m openersRequest
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	return &openersResponse{in.usersHere(m.Ino)}, nil

@@ -45,7 +45,7 @@ func (m *writersMessage) fields(f *wire.FieldCodec) {
 func (in *Inspector) ServeWriters(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
 	error) {
 	var m writersMessage
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	open, unflushed, err := in.writtenHere(m.Inos)

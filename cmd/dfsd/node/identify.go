@@ -143,7 +143,7 @@ func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
 
 // openPort takes this peer's port, and holds it until the peer ends.
 func (n *Node) openPort() (err error) {
-	n.port, err = peer.OpenPort(n.cfg.Machine.Network, n.cfg.Listen)
+	n.port, err = peer.OpenListeners(n.cfg.Machine.Network, n.cfg.Listen)
 	if err == nil {
 		n.cfg.Listen = n.port.Addr()
 	}

@@ -42,7 +42,7 @@ func (n *Node) newLeadership(repairer *repair.Repairer) *leaderDuties {
 		Holdings: n.Membership.Holdings, Levels: n.levels, Verifier: n.upkeep, Absences: n.absences,
 		VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
 	l.mounts = &drive.LeaderDuties{Log: n.log, Store: n.store, Roster: n.roster,
-		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry), Stretch: n.net.Stretch}
+		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry), Stretch: n.net.ScaleTimeout}
 	l.leads(0, false)
 	return l
 }

@@ -82,7 +82,7 @@ func (n *Node) open(ctx context.Context) error {
 // prepareData checks the settings, and does the work on the data directory that needs all its parts closed.
 func (n *Node) prepareData() (err error) {
 	if err := disk.MkdirAll(n.cfg.Data); err != nil {
-		return fault.Because("data directory", fault.Permission, err)
+		return fault.WrapKind("data directory", fault.Permission, err)
 	}
 	if err := drive.CanMount(n.cfg.mount()); err != nil {
 		return err

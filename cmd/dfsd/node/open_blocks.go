@@ -44,7 +44,7 @@ func (n *Node) openBlocks(ctx context.Context) (err error) {
 // reachesDirectly reports whether id is another member, and no relay is in between.
 func (n *Node) reachesDirectly(id cluster.PeerID) bool {
 	_, member := n.roster.Member(id)
-	return member && id != n.id.ID() && !n.net.Relayed(id)
+	return member && id != n.id.ID() && !n.net.IsRelayed(id)
 }
 
 // diskOptions configures the block store. The end of ctx stops a rebuild for which the opening waits.
@@ -89,10 +89,10 @@ func (n *Node) newPool() *pool.Pool {
 		Intact:  lateBinding{n}.intact,
 		Ask:     lateBinding{n}.askToPull,
 		Silent:  func(id cluster.PeerID) bool { return n.net.Silent(id) || n.roster.Stalled(id) },
-		Loaded:  func(id cluster.PeerID) bool { return n.net.Loaded(id) && !n.roster.Stalled(id) },
-		Relayed: n.net.Relayed,
-		Linked:  func(id cluster.PeerID) bool { return n.store.Machine.Level() >= level.Homes && n.net.External(id) },
-		Fetched: n.net.Fetched,
+		Loaded:  func(id cluster.PeerID) bool { return n.net.IsLoaded(id) && !n.roster.Stalled(id) },
+		Relayed: n.net.IsRelayed,
+		Linked:  func(id cluster.PeerID) bool { return n.store.Machine.Level() >= level.Homes && n.net.IsExternal(id) },
+		Fetched: n.net.FetchedBytes,
 		Answers: func(id cluster.PeerID) bool { return roster.Answers(n.net, id) },
 		Delay:   n.net.Delay,
 		OnBad:   lateBinding{n}.badReplica,

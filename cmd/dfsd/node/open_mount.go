@@ -14,7 +14,7 @@ func (n *Node) openMount() (err error) {
 	n.cache = cache.Open(cache.Options{Dir: n.data.At("cache"), Size: n.cfg.Cache,
 		Key: crypt.CacheKey(n.id.LocalKey()), Spare: n.data.SpareForCache, Log: n.log})
 	n.logs = &drive.LogReplicaWaiter{Log: n.store.Group, Members: n.roster.View, TailOf: n.epochs.TailOf,
-		Silent: n.net.Silent, Loaded: n.net.Loaded, CutOff: n.store.CutOff.Err, Stretch: n.net.Stretch}
+		Silent: n.net.Silent, Loaded: n.net.IsLoaded, CutOff: n.store.CutOff.Err, Stretch: n.net.ScaleTimeout}
 
 	p := drive.MountDeps{
 		Config: n.cfg.mount(), Early: n.early, ID: n.id, Data: n.data, Log: n.log, Events: n.events, Net: n.net,

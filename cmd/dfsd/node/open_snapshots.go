@@ -15,7 +15,7 @@ func (n *Node) openSnapshots() {
 		IDs: n.cfg.IDs, Counter: &snapshot.SizeCounter{View: n.store.NewestImage, Changes: &n.store.History},
 		Stores: lateBinding{n},
 		Taker: &snapshot.Taker{Mounts: flushes, View: n.store.NewestImage, Apply: n.store.Apply,
-			Members: n.roster.Storing, Sync: n.pool.Sync, Stretch: n.net.Stretch}}
+			Members: n.roster.Storing, Sync: n.pool.Sync, Stretch: n.net.ScaleTimeout}}
 }
 
 func (n *Node) snapshotJobs() []job.Job {

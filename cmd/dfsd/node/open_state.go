@@ -85,7 +85,7 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 	n.state.StayBehind(group)
 	n.store = &drive.MetaStore{Log: n.log, Leaving: lateBinding{n}.leaving, Client: &statelog.Client{
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleaseTracker{},
-		Applied: statelog.NewApplied(m.Applied(), group.ReadIndex, lateBinding{n}.advice, n.net.Stretch),
+		Applied: statelog.NewApplied(m.Applied(), group.ReadIndex, lateBinding{n}.advice, n.net.ScaleTimeout),
 		CutOff:  statelog.NewCutOff(lateBinding{n}.cutOff),
 	}}
 	return nil
@@ -164,7 +164,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	case err != nil:
 		return nil, n.data.Unreadable("log", err)
 	}
-	n.net.Prompt(wire.KindRaft, wire.KindLease+15)
+	n.net.HandleInline(wire.KindRaft, wire.KindLease+15)
 	return group, nil
 }
 

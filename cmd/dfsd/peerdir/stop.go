@@ -52,7 +52,7 @@ func ForgetStop(data string) { _ = os.Remove(filepath.Join(data, stopFile)) }
 func (s StopReport) Unsent() string {
 	switch {
 	case s.Bytes > 0:
-		return cluster.Bytes(s.Bytes) + " of closed files"
+		return cluster.FormatBytes(s.Bytes) + " of closed files"
 	case s.Changes > 0:
 		return "the last changes of names and files"
 	}

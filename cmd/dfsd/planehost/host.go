@@ -102,7 +102,7 @@ var (
 func New(parts Deps) (*Host, error) {
 	p := &Host{Deps: parts, local: plane.NewLocal(), near: control.NewClient(parts.Data.Path),
 		armed: make(chan struct{}, 1), unrecorded: make(chan struct{}, 1), fresh: clock.Boot(),
-		slowest: parts.Net.Slowest}
+		slowest: parts.Net.SlowestDelay}
 	return p, p.readAlarms()
 }
 
@@ -119,7 +119,7 @@ func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Liste
 	}
 
 	s := &http.Server{Handler: link.Serve(p)}
-	localrpc.BoundTo(s, planeConns)
+	localrpc.LimitServerTo(s, planeConns)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(l) }()
 

@@ -19,7 +19,7 @@ const (
 
 // stretch lengthens a time of a session. These times are made for twice the usual delay.
 func (p *Host) stretch(d time.Duration) time.Duration {
-	return min(latency.Stretch(d, p.slowest()/2), plane.TTLMax)
+	return min(latency.ScaleTimeout(d, p.slowest()/2), plane.TTLMax)
 }
 
 // ofMachine reports whether id is a session that a machine renews.

@@ -183,7 +183,7 @@ func (s *machineState) readPeer(ctx context.Context) (err error) {
 	}
 
 	var doc upsocket.Settings
-	if err := peerconf.UpClient(s.data).Ask(ctx, "config", struct{}{}, &doc); err != nil {
+	if err := peerconf.UpClient(s.data).PostJSON(ctx, "config", struct{}{}, &doc); err != nil {
 		return err
 	}
 	s.settings = map[string]string{}
@@ -256,7 +256,7 @@ func (s *machineState) statFolders(names []string) error {
 		if info, err := os.Lstat(filepath.Join(s.mount, name)); err == nil {
 			s.folders[name] = folderOf(info)
 		} else if !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.ENOTDIR) {
-			return fault.Because("setup", fault.Other, err)
+			return fault.WrapKind("setup", fault.Other, err)
 		}
 	}
 	return nil
@@ -272,7 +272,7 @@ func (s *machineState) readAccounts() (people.IDs, error) {
 	users, usersErr := os.ReadFile("/etc/passwd")
 	groups, groupsErr := os.ReadFile("/etc/group")
 	s.accounts, s.groups = parseAccounts(ids.Local(true).Users, string(users), string(groups))
-	return ids, fault.Because("accounts", fault.Other, errors.Join(usersErr, groupsErr))
+	return ids, fault.WrapKind("accounts", fault.Other, errors.Join(usersErr, groupsErr))
 }
 
 // parseAccounts completes logins from the texts of /etc/passwd and /etc/group.

@@ -108,7 +108,7 @@ func (p *planner) chooseDisk() {
 		return
 	}
 	for _, x := range p.places {
-		text += fmt.Sprintf("  %s (%s free)\n", x.data, cluster.Bytes(x.free))
+		text += fmt.Sprintf("  %s (%s free)\n", x.data, cluster.FormatBytes(x.free))
 		if err := p.checkData(x.data, false); err != nil { // it may have the drive that the user takes for lost
 			text += "    " + strings.TrimPrefix(fault.Text(err), "setup: ") + "\n"
 		}

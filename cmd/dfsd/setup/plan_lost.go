@@ -185,7 +185,7 @@ func (p *planner) sayLoss(bytes int64, files []string) {
 		p.say("The machines that answer have all data of the files that they know.")
 		return
 	}
-	p.say("%s exist only on machines that do not answer, as in:", cluster.Bytes(bytes))
+	p.say("%s exist only on machines that do not answer, as in:", cluster.FormatBytes(bytes))
 	for _, name := range files {
 		p.say("  %s", cli.Printable(name))
 	}
@@ -220,7 +220,8 @@ func (p *planner) planRemoval() {
 	}
 
 	for _, r := range atRisk {
-		p.say("\nNo surviving machine has %s of the data that was on %s, as in:", cluster.Bytes(r.LostBytes), r.Name)
+		p.say("\nNo surviving machine has %s of the data that was on %s, as in:", cluster.FormatBytes(r.LostBytes),
+			r.Name)
 		for _, name := range r.Files {
 			p.say("  %s", cli.Printable(name))
 		}

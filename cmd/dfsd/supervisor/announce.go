@@ -160,7 +160,7 @@ func (s *Supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	if below := st.Repair.BytesBelowTarget; below > 0 && st.Cluster.Copies > 1 && !s.cfg.NoStore &&
 		s.cfg.CopyLater == 0 {
 		line += fmt.Sprintf("; raising copies %d -> %d for %s", st.Cluster.Copies-1, st.Cluster.Copies,
-			cluster.Bytes(below))
+			cluster.FormatBytes(below))
 	}
 
 	fmt.Fprintln(s.out, line)
@@ -176,7 +176,7 @@ func (s *Supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	if need, room := roomForCopies(st, storing); need > room {
 		fmt.Fprintf(s.out, "warning: the further copies need up to %s, and there is room for %s. When that is used, "+
 			"writes to the drive fail.\nnext: dfsctl disk add DIR; or dfsd config set capacity SIZE, or "+
-			"dfsd config set no-store true\n", cluster.Bytes(need), cluster.Bytes(room))
+			"dfsd config set no-store true\n", cluster.FormatBytes(need), cluster.FormatBytes(room))
 	}
 	if len(storing) == 2 && st.Cluster.FormatLevel < level.Homes { // --vote does not work yet
 		for _, p := range storing {
@@ -236,7 +236,7 @@ func (s *Supervisor) place(st admin.Status) (lines string) {
 	}
 	if s.cfg.CopyLater > 0 {
 		lines += fmt.Sprintf("this peer gets its copies later, at %s/s; to change that: %s\n",
-			cluster.Bytes(s.cfg.CopyLater), s.howToSet("copy-later", "0"))
+			cluster.FormatBytes(s.cfg.CopyLater), s.howToSet("copy-later", "0"))
 	}
 	return lines
 }

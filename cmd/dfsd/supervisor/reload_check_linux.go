@@ -76,7 +76,7 @@ func ReloadCheckCommands() []*cobra.Command {
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var running reloadCheckRequest
 		if err := json.NewDecoder(c.InOrStdin()).Decode(&running); err != nil {
-			return fault.Because(checkName, fault.Invalid, err)
+			return fault.WrapKind(checkName, fault.Invalid, err)
 		}
 		var v reloadVerdict
 		if err := running.judge(c); err != nil {
@@ -134,5 +134,5 @@ func checkNewAddress(from, to string) error {
 	if _, port, _ := net.SplitHostPort(from); errors.Is(err, syscall.EADDRINUSE) && strings.HasSuffix(to, ":"+port) {
 		return nil // the server itself has the port
 	}
-	return fault.Because("reload", fault.Invalid, err)
+	return fault.WrapKind("reload", fault.Invalid, err)
 }

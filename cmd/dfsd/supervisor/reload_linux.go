@@ -148,7 +148,7 @@ func (r *reloader) execute() error {
 	}
 	defer b.Mount.Close()
 	b.Failure = r.pass(b.Program, b).Error()
-	return fault.Because("reload", fault.Other, r.pass("/proc/self/exe", b))
+	return fault.WrapKind("reload", fault.Other, r.pass("/proc/self/exe", b))
 }
 
 // startedAs returns the path by which this program was started. An update may change the target of a link there.
@@ -206,10 +206,10 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 	var b reloadHandover
 	f := os.NewFile(uintptr(fd), "baton")
 	if err := errors.Join(json.NewDecoder(f).Decode(&b), f.Close()); err != nil {
-		return true, fault.Because("reload", fault.Other, err)
+		return true, fault.WrapKind("reload", fault.Other, err)
 	}
 	if err := b.setFlags(unix.FD_CLOEXEC); err != nil {
-		return true, fault.Because("reload", fault.Other, err)
+		return true, fault.WrapKind("reload", fault.Other, err)
 	}
 
 	cfg, err := reloadedSettings(c, b.Config)

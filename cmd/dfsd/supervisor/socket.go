@@ -21,7 +21,7 @@ func (s *Supervisor) answer(ctx, listening context.Context, h *hook.Hook) {
 	})
 	s.reloader.routes(ctx, mux)
 	server := &http.Server{Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx }}
-	localrpc.Bound(server)
+	localrpc.LimitServer(server)
 	l, err := localrpc.Listen(s.cfg.Data, peerconf.UpSocket)
 	if err == nil {
 		err = localrpc.Serve(listening, []*http.Server{server}, []net.Listener{l})
@@ -35,11 +35,11 @@ func handle[Request, Doc any](mux *http.ServeMux, verb string, answer func(conte
 	mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
 		var ask Request
 		var doc Doc
-		_, err := localrpc.Read(w, r, verb, 32<<10, &ask)
+		_, err := localrpc.ReadRequest(w, r, verb, 32<<10, &ask)
 		if err == nil {
 			doc, err = answer(r.Context(), ask)
 		}
 		w.Header().Set("Connection", "close")
-		localrpc.Answer(w, doc, err)
+		localrpc.WriteReply(w, doc, err)
 	})
 }

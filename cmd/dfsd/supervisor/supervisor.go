@@ -90,7 +90,7 @@ func New(c *cobra.Command, cfg peerconf.Config, store StoreFunc, log *slog.Logge
 	var err error
 	s.self, err = os.Executable()
 	if err != nil {
-		return nil, fault.Because("start", fault.Other, err)
+		return nil, fault.WrapKind("start", fault.Other, err)
 	}
 
 	if cfg.Plane == "off" {

@@ -20,7 +20,7 @@ const (
 	sticky = 0o1000
 )
 
-var errDenied = fault.Advise(fault.Because("path", fault.Permission, fs.ErrPermission),
+var errDenied = fault.Advise(fault.WrapKind("path", fault.Permission, fs.ErrPermission),
 	"use a path for which the daemon's user has the right")
 
 // visitFor is visit with the rights that ask names.

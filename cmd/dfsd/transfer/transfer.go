@@ -81,7 +81,7 @@ func (s *FileService) admit(ctx context.Context) error {
 // visit runs fn for a request. The context of fn ends with the request or the visit.
 func (s *FileService) visit(request context.Context, fn func(context.Context, requestFS) error) error {
 	if err := s.slots.Acquire(request, 1); err != nil {
-		return fault.Because("file", fault.EndOf(request), err)
+		return fault.WrapKind("file", fault.KindOfContext(request), err)
 	}
 	defer s.slots.Release(1)
 	if err := s.admit(request); err != nil {

@@ -35,7 +35,7 @@ func ReportFailure(data string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	failure := StartFailure{fault.Text(err), fault.NextStep(err)}
-	_ = peerconf.UpClient(data).Ask(ctx, "failed", failure, nil) // it is logged
+	_ = peerconf.UpClient(data).PostJSON(ctx, "failed", failure, nil) // it is logged
 }
 
 // Reload reloads the peer that runs in data. It returns fault.Refused if the peer needs a restart instead.
@@ -49,7 +49,7 @@ func Reload(ctx context.Context, out io.Writer, data string) error {
 		return NeedsRestart(data, "the running version cannot reload")
 	}
 	ask := ReloadRequest{time.Now().UnixNano()}
-	if err := peerconf.UpClient(data).Ask(ctx, "reload", ask, nil); err != nil {
+	if err := peerconf.UpClient(data).PostJSON(ctx, "reload", ask, nil); err != nil {
 		return err
 	}
 	return AwaitReload(ctx, out, data, ask)
@@ -59,7 +59,7 @@ func Reload(ctx context.Context, out io.Writer, data string) error {
 func AwaitReload(ctx context.Context, out io.Writer, data string, ask ReloadRequest) error {
 	var done ReloadOutcome
 	for {
-		err := peerconf.UpClient(data).Ask(ctx, "reloaded", ask, &done)
+		err := peerconf.UpClient(data).PostJSON(ctx, "reloaded", ask, &done)
 		switch {
 		case err == nil && done.Serves:
 			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s\n", cli.Printable(data), done.Version)

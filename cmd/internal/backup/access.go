@@ -142,7 +142,7 @@ func Password(ctx context.Context, file string) (password []byte, err error) {
 			password, err = io.ReadAll(io.LimitReader(f, passwordMax+1))
 		}
 		if err != nil {
-			return nil, fault.Because("password file", fault.Invalid, err)
+			return nil, fault.WrapKind("password file", fault.Invalid, err)
 		}
 	case command != "":
 		c := exec.CommandContext(ctx, "/bin/sh", "-c", command)
@@ -151,7 +151,7 @@ func Password(ctx context.Context, file string) (password []byte, err error) {
 		}
 		c.Stderr = os.Stderr
 		if password, err = c.Output(); err != nil {
-			return nil, fault.Because("RESTIC_PASSWORD_COMMAND", fault.Invalid, err)
+			return nil, fault.WrapKind("RESTIC_PASSWORD_COMMAND", fault.Invalid, err)
 		}
 	case os.Getenv("RESTIC_PASSWORD") != "":
 		return []byte(os.Getenv("RESTIC_PASSWORD")), nil

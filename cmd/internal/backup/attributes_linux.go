@@ -32,7 +32,7 @@ func attributesOf(dir *os.File) (*dirAttributes, error) {
 			a.Xattrs[name] = append([]byte{}, buf[:max(n, 0)]...)
 		}
 	}
-	return a, fault.Because(cli.Printable(dir.Name()), fault.Other, err)
+	return a, fault.WrapKind(cli.Printable(dir.Name()), fault.Other, err)
 }
 
 // closeToOthers gives a directory to this user alone, and removes the ACL that new files would inherit.
@@ -52,7 +52,7 @@ func closeToOthers(dir *os.File) error {
 			err = unix.Removexattr(at, name)
 		}
 	}
-	return cli.Hint(fault.Because(cli.Printable(dir.Name()), fault.Permission, err), "give a directory of your own")
+	return cli.Hint(fault.WrapKind(cli.Printable(dir.Name()), fault.Permission, err), "give a directory of your own")
 }
 
 // put gives a directory the attributes. As in restic, only root restores the owner.

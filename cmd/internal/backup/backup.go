@@ -236,7 +236,7 @@ func checkPeer(st admin.Status) error {
 // lock keeps a second run from replacing the snapshot that this one reads.
 func (r *backupRun) lock(ctx context.Context) (unlock func(), err error) {
 	if err := os.MkdirAll(r.folder(), 0o700); err != nil {
-		return nil, fault.Because("backup", fault.Other, err)
+		return nil, fault.WrapKind("backup", fault.Other, err)
 	}
 	path := filepath.Join(r.folder(), r.result.ID+lockSuffix)
 	l, err := pidlock.Take(path)

@@ -70,7 +70,7 @@ func (r *resticRunner) read(ctx context.Context, doc any, args ...string) error 
 	if _, err := once.call(ctx, nil, nil, append(args, "--no-lock", "--quiet", "--json")...); err != nil {
 		return err
 	}
-	return fault.Because("restic "+args[0], fault.Other, json.Unmarshal(text.Bytes(), doc))
+	return fault.WrapKind("restic "+args[0], fault.Other, json.Unmarshal(text.Bytes(), doc))
 }
 
 // settingsOf returns the settings that the run of files has stored. Otherwise it returns those of the same backup that

@@ -52,6 +52,6 @@ func (r *resticRunner) check(ctx context.Context) error {
 	if causeOf(err) != causeOther {
 		return err
 	}
-	return failed(causeCheck, cli.Hint(fault.Because(causeCheck, fault.Other, errors.New(out.lastWords())),
+	return failed(causeCheck, cli.Hint(fault.WrapKind(causeCheck, fault.Other, errors.New(out.lastWords())),
 		"restic check shows all errors; if packs are missing, restic rebuild-index lets the next run copy them again"))
 }

@@ -55,7 +55,7 @@ func (r *backupRun) afterFullDisk(ctx context.Context, full error) error {
 		outcome = "The data of this run stays (" + fault.Text(err) + "). To free it, if restic check passes: " +
 			"restic -r " + cli.Quoted(string(r.Repository)) + " prune --max-repack-size 0"
 	}
-	return failed(causeFull, cli.Hint(fmt.Errorf("%w. %s", fault.Plain(full), outcome),
+	return failed(causeFull, cli.Hint(fmt.Errorf("%w. %s", fault.WithoutAdvice(full), outcome),
 		"leave large files out with --exclude, or make room there; restic forget --prune removes old backups"))
 }
 

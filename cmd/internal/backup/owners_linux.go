@@ -91,7 +91,7 @@ func (r *restoreRun) translateBelow(ctx context.Context, dir string, seen map[ui
 func (r *restoreRun) translateTree(ctx context.Context, path string, seen map[uint64]bool) error {
 	f, err := rightsOf(path)
 	if err != nil {
-		return fault.Because(cli.Printable(path), fault.Other, err)
+		return fault.WrapKind(cli.Printable(path), fault.Other, err)
 	}
 	switch ino := linkedInode(f); {
 	case seen[ino]:
@@ -106,7 +106,7 @@ func (r *restoreRun) translateTree(ctx context.Context, path string, seen map[ui
 	if err != nil {
 		return err
 	}
-	return fault.Because(cli.Printable(path), fault.Other, r.translateFile(path, f))
+	return fault.WrapKind(cli.Printable(path), fault.Other, r.translateFile(path, f))
 }
 
 func (r *restoreRun) translateFile(path string, f fileRights) error {

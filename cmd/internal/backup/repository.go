@@ -66,7 +66,7 @@ func ParseRepository(flag, text string) (Repository, error) {
 	}
 
 	abs, err := filepath.Abs(text)
-	return Repository(abs), fault.Because(flag, fault.Invalid, err)
+	return Repository(abs), fault.WrapKind(flag, fault.Invalid, err)
 }
 
 func (r Repository) local() bool { return filepath.IsAbs(string(r)) }
@@ -158,7 +158,7 @@ func (r Repository) checkLocal(mayCreate, sure bool) (create bool, err error) {
 
 	path := string(r)
 	if _, err := os.Stat(filepath.Join(path, "config")); !errors.Is(err, fs.ErrNotExist) {
-		return false, failed(causeOpen, cli.Hint(fault.Because("backup", fault.Other, err), "check %s", r))
+		return false, failed(causeOpen, cli.Hint(fault.WrapKind("backup", fault.Other, err), "check %s", r))
 	}
 	if !mayCreate {
 		return false, r.errMissing("")

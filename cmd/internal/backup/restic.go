@@ -246,7 +246,7 @@ func (r *resticRunner) call(
 	case errors.As(err, &exit):
 		return out, r.explain(exit.ExitCode(), cmp.Or(out.lastWords(), exit.String()), out)
 	}
-	return out, failed(causeProgram, fault.Because("start restic", fault.Other, err))
+	return out, failed(causeProgram, fault.WrapKind("start restic", fault.Other, err))
 }
 
 func (r *resticRunner) run(ctx context.Context, c *exec.Cmd) error {
@@ -269,7 +269,7 @@ func (r *resticRunner) explain(code int, words string, out *resticOutput) error 
 		return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(words, s) })
 	}
 	because := func(cause string, kind fault.Kind, next string) error {
-		return failed(cause, cli.Hint(fault.Because("restic", kind, errors.New(words)), "%s", next))
+		return failed(cause, cli.Hint(fault.WrapKind("restic", kind, errors.New(words)), "%s", next))
 	}
 
 	full := fullText.MatchString(words)
@@ -277,7 +277,7 @@ func (r *resticRunner) explain(code int, words string, out *resticOutput) error 
 	unopened := has("unable to open config file", "unable to open repository", "create repository at")
 	switch {
 	case code == exitIncomplete:
-		return failed(causeIncomplete, cli.Hint(fault.Because("the backup is incomplete", fault.Other,
+		return failed(causeIncomplete, cli.Hint(fault.WrapKind("the backup is incomplete", fault.Other,
 			errors.New(cmp.Or(out.unreadable(), words))),
 			"try again while all peers run, as a user who may read the files; "+
 				"replace or remove the damaged ones, which dfsctl fsck finds"))

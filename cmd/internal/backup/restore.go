@@ -150,7 +150,7 @@ func (r *restoreRun) checkTarget() error {
 	if (err == nil && (len(entries) == 0 || r.resumed != "")) || errors.Is(err, os.ErrNotExist) {
 		return nil
 	} else if err != nil {
-		return cli.Hint(fault.Because(opRestore, fault.Invalid, err), "give a new or empty directory")
+		return cli.Hint(fault.WrapKind(opRestore, fault.Invalid, err), "give a new or empty directory")
 	}
 	if empty := onlyFolders(r.target(), emptyDepth); empty && r.ReplaceEmpty {
 		return nil
@@ -214,7 +214,7 @@ func (r *restoreRun) find(ctx context.Context) (tool *resticRunner, files restic
 	r.savedSettings, r.sameRun, err = tool.settingsOf(ctx, all, files)
 	switch {
 	case err != nil:
-		err = cli.Hint(fault.Wrap("the settings of the backup cannot be read", fault.Plain(err)),
+		err = cli.Hint(fault.Wrap("the settings of the backup cannot be read", fault.WithoutAdvice(err)),
 			"try again; for the files alone: restic restore %.8s --target DIR", files.ID)
 	case r.Schema == 0:
 		r.Note("this backup has only files: set layouts, trash times, quotas, schedules and the top's mode by hand")
@@ -236,7 +236,7 @@ func (r *restoreRun) fill(ctx context.Context, tool *resticRunner, files resticS
 
 	dir, _, err := mounttab.OpenInDrive(r.self.Mount, r.Dir, true)
 	if err != nil {
-		return fault.Because(opRestore, fault.Other, err)
+		return fault.WrapKind(opRestore, fault.Other, err)
 	}
 	defer dir.Close()
 	before, err := attributesOf(dir)
@@ -271,7 +271,8 @@ func (r *restoreRun) fill(ctx context.Context, tool *resticRunner, files resticS
 		err = fault.New(opRestore, fault.Canceled, "it was interrupted")
 	}
 	if err != nil {
-		return cli.Hint(fault.Wrap("the restore is incomplete, and some files may lack bytes", fault.Plain(err)),
+		return cli.Hint(fault.Wrap("the restore is incomplete, and some files may lack bytes",
+			fault.WithoutAdvice(err)),
 			"repeat the command to go on; until then %s is closed to other users", cli.Quoted(r.target()))
 	}
 
@@ -296,7 +297,7 @@ func (r *restoreRun) claim(dir *os.File) error {
 		return fault.New(opRestore, fault.NotEmpty, "another restore has begun in %s", cli.Printable(r.target()))
 	}
 	if err == nil && r.ReplaceEmpty {
-		return fault.Because("remove the empty folders", fault.Other, removeEmptyFolders(dir, emptyDepth))
+		return fault.WrapKind("remove the empty folders", fault.Other, removeEmptyFolders(dir, emptyDepth))
 	}
 	return err
 }
@@ -348,7 +349,7 @@ func (r *restoreRun) putFiles(ctx context.Context, tool *resticRunner, files res
 // lock keeps a second restore from finding the same directory empty.
 func (r *restoreRun) lock() (unlock func(), err error) {
 	if err := os.MkdirAll(folderOf(r.Client), 0o700); err != nil {
-		return nil, fault.Because(opRestore, fault.Other, err)
+		return nil, fault.WrapKind(opRestore, fault.Other, err)
 	}
 	l, err := pidlock.Take(filepath.Join(folderOf(r.Client), "restoring"))
 	if errors.Is(err, fault.Busy) {

@@ -31,7 +31,7 @@ func (s *runSize) String() string {
 	if s == nil {
 		return "unknown size"
 	}
-	return cli.Count(int(s.Files), "file") + ", " + cluster.Bytes(s.Bytes)
+	return cli.Count(int(s.Files), "file") + ", " + cluster.FormatBytes(s.Bytes)
 }
 
 // halfOf reports whether s is known to have at most half of the files of an earlier run.

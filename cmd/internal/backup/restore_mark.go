@@ -59,7 +59,7 @@ func markIncomplete(ctx context.Context, mark string, work func() error) error {
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
 	if err != nil {
-		return fault.Because(opRestore, fault.Other, err)
+		return fault.WrapKind(opRestore, fault.Other, err)
 	}
 	// After a failure the next restore takes more files for changed ones, which is safe.
 	renew := func(ahead time.Duration) { _ = os.Chtimes(mark, time.Time{}, time.Now().Add(ahead)) }
@@ -79,7 +79,7 @@ func markIncomplete(ctx context.Context, mark string, work func() error) error {
 	}
 
 	if err := os.Remove(mark); !errors.Is(err, os.ErrNotExist) {
-		return fault.Because(opRestore, fault.Other, err)
+		return fault.WrapKind(opRestore, fault.Other, err)
 	}
 	return nil
 }
@@ -92,7 +92,7 @@ func checkRemains(mark, mount string, shortened map[string]bool) error {
 	top, err := os.Stat(dir)
 	left, markErr := os.Lstat(mark)
 	if err = errors.Join(err, markErr); err != nil {
-		return fault.Because(opRestore, fault.Other, err)
+		return fault.WrapKind(opRestore, fault.Other, err)
 	}
 
 	if !closedToOthers(top) {
@@ -102,7 +102,7 @@ func checkRemains(mark, mount string, shortened map[string]bool) error {
 
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || path == dir || path == mark {
-			return fault.Because(opRestore, fault.Other, err)
+			return fault.WrapKind(opRestore, fault.Other, err)
 		}
 		if e.IsDir() && filepath.Dir(path) == mount && meta.IsLostFound(e.Name()) {
 			return fs.SkipDir // after a power cut, the peer itself puts restic's last bytes there
@@ -119,7 +119,7 @@ func checkRemains(mark, mount string, shortened map[string]bool) error {
 		if err == nil && e.IsDir() && info.Mode()&0o100 == 0 && os.Geteuid() > 0 { // entering needs a chmod
 			return fs.SkipDir
 		}
-		return fault.Because(opRestore, fault.Other, err)
+		return fault.WrapKind(opRestore, fault.Other, err)
 	})
 }
 

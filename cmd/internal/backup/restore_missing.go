@@ -139,7 +139,8 @@ func (r *restoreRun) checkRoom(ctx context.Context) error {
 		return err
 	}
 	return cli.Hint(fault.New(opRestore, fault.NoSpace, "the files need %s, and the drive has room for %s",
-		cluster.Bytes(r.missing.Bytes), cluster.Bytes(st.Space.FreeBytes)), "make room, and repeat the command")
+		cluster.FormatBytes(r.missing.Bytes), cluster.FormatBytes(st.Space.FreeBytes)),
+		"make room, and repeat the command")
 }
 
 // removeRemains empties the folder of an interrupted restore of missing files. Other files may be missing by now, and

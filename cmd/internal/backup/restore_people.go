@@ -61,7 +61,7 @@ func (r *restoreRun) planOwners(ctx context.Context, tool *resticRunner, files r
 		top.UID, top.GID = int(m.number(userOf(top.UID))), int(m.number(groupOf(top.GID)))
 		changed, err := changedACLs(top.Xattrs, m.number)
 		if err != nil {
-			return fault.Because("the ACL of the top directory", fault.Invalid, err)
+			return fault.WrapKind("the ACL of the top directory", fault.Invalid, err)
 		}
 		maps.Copy(top.Xattrs, changed)
 	}

@@ -41,7 +41,7 @@ func (r *backupRun) checkDir() error {
 		return cli.Hint(fault.New("backup", fault.NotDir, "%s is not a directory", cli.Printable(r.Dir)),
 			"give a directory")
 	case err != nil:
-		return fault.Because("backup", fault.Other, err)
+		return fault.WrapKind("backup", fault.Other, err)
 	}
 	dir.Close()
 	if meta.Ino(ino).InSnapshot() {
@@ -89,7 +89,7 @@ func (r *backupRun) takeSnapshot(ctx context.Context) (s sourceSnapshot, err err
 	if err == nil {
 		dir.Close()
 	} else if !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.ENOTDIR) {
-		return s, fault.Because("backup", fault.Other, err)
+		return s, fault.WrapKind("backup", fault.Other, err)
 	}
 	return s, cli.Hint(fault.New("backup", fault.Conflict, "a real entry %s hides the snapshots", cli.Printable(shelf)),
 		"rename it")

@@ -40,7 +40,7 @@ func (r *backupRun) takeOver(ctx context.Context) error {
 	r.Note("No new backup was made. To make one without restoring, add --restore-missing=false, " +
 		"or --restore no to dfsd setup.")
 	// Without its cause, because a full drive is no full repository.
-	plain := fault.Because("backup", fault.KindOf(err), errors.New(fault.Text(err)))
+	plain := fault.WrapKind("backup", fault.KindOf(err), errors.New(fault.Text(err)))
 	return cli.Hint(plain, "%s", cmp.Or(fault.NextStep(err), "repeat the command"))
 }
 

@@ -25,7 +25,7 @@ import (
 func New(hosts []string, now, until time.Time) (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return tls.Certificate{}, fault.Because("certificate", fault.Other, err)
+		return tls.Certificate{}, fault.WrapKind("certificate", fault.Other, err)
 	}
 
 	about := &x509.Certificate{
@@ -42,7 +42,7 @@ func New(hosts []string, now, until time.Time) (tls.Certificate, error) {
 
 	chain, err := signOnce(about, &key.PublicKey)
 	if err != nil {
-		return tls.Certificate{}, fault.Because("certificate", fault.Other, err)
+		return tls.Certificate{}, fault.WrapKind("certificate", fault.Other, err)
 	}
 	return tls.Certificate{Certificate: chain, PrivateKey: key}, nil
 }

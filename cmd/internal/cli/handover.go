@@ -49,7 +49,7 @@ func LeavingLine(ctx context.Context, client *admin.Client, peer string) string 
 		return "everything is copied; waiting for the other peers to take over"
 	}
 
-	line := "copying to other peers: " + cluster.Bytes(d.CopyBytes) + " left"
+	line := "copying to other peers: " + cluster.FormatBytes(d.CopyBytes) + " left"
 	if s := st.Repair.SecondsLeft; s != nil {
 		line += ", " + time.Duration(*s*float64(time.Second)).Round(time.Second).String()
 	}

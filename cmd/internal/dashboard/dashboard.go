@@ -129,7 +129,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		s.awaitUploads()
 		return nil
 	}
-	return fault.Because("window", fault.Other, err)
+	return fault.WrapKind("window", fault.Other, err)
 }
 
 // awaitUploads gives interrupted uploads time to delete their partial files. It does not wait for a drive that hangs.

@@ -33,7 +33,7 @@ func inside(r *http.Request) string { return filepage.Relative(r.PathValue("path
 func (s *Server) full(link string) (string, error) {
 	name, err := url.PathUnescape(link)
 	if err != nil {
-		return "", fault.Because("open "+link, fault.Invalid, err)
+		return "", fault.WrapKind("open "+link, fault.Invalid, err)
 	}
 	point, err := s.o.Mount()
 	if errors.Is(err, ErrNoMount) {

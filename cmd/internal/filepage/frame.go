@@ -100,7 +100,7 @@ func (pr *pageRequest) index() (x dirIndex, err error) {
 		if e.Dir {
 			row.Name, row.Href = row.Name+"/", row.Href+"/"
 		} else {
-			row.Size = cluster.Bytes(e.Size)
+			row.Size = cluster.FormatBytes(e.Size)
 		}
 		x.Rows = append(x.Rows, row)
 	}

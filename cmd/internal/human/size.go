@@ -87,7 +87,7 @@ func SizeInWords(s string) string {
 // a short number: 100G is "100 GiB", and 100GB is "100 GB".
 func Limit(n int64) string {
 	const digitsMax = 4
-	text := cluster.Bytes(n)
+	text := cluster.FormatBytes(n)
 	fewest := digitsMax + 1
 	for _, unit := range slices.Concat(decimalUnits, binaryUnits) {
 		x := math.Round(float64(n)/bytesIn(unit)*100) / 100
@@ -106,7 +106,7 @@ func UsedOf(used, limit int64) string { return Used(used, limit) + " of " + Limi
 
 // Used formats a usage in units of the same kind as its Limit.
 func Used(used, limit int64) string {
-	text := cluster.Bytes(used)
+	text := cluster.FormatBytes(used)
 	most := Limit(limit)
 	for _, unit := range binaryUnits {
 		if strings.HasSuffix(most, "iB") && float64(used) >= bytesIn(unit) {

@@ -21,7 +21,7 @@ import (
 func Mounts() ([]Mount, error) {
 	table, err := os.ReadFile(mountinfo.Self)
 	if err != nil {
-		return nil, fault.Because("mounts", fault.Other, err)
+		return nil, fault.WrapKind("mounts", fault.Other, err)
 	}
 	return ParseMounts(table), nil
 }
@@ -51,9 +51,9 @@ func boundPath(m Mount) (string, error) {
 	case unix.ENODATA:
 		err = fault.New(op, fault.Unsupported, "the daemon is too old to tell its place in the drive")
 	case unix.EACCES:
-		err = fault.Because(op, fault.Permission, err)
+		err = fault.WrapKind(op, fault.Permission, err)
 	default:
-		err = fault.Because(op, fault.Other, err)
+		err = fault.WrapKind(op, fault.Other, err)
 	}
 	return "", cli.Hint(err, "%s", next)
 }
@@ -63,7 +63,7 @@ func boundPath(m Mount) (string, error) {
 func Detach(point string) error {
 	all, err := mountinfo.Read(mountinfo.Self)
 	if err != nil {
-		return fault.Because("unmount "+point, fault.Other, err)
+		return fault.WrapKind("unmount "+point, fault.Other, err)
 	}
 
 	for _, m := range slices.Backward(all) {
@@ -86,5 +86,5 @@ func Detach(point string) error {
 	}
 	// A user other than root always gets EPERM from the system call. Only fusermount3 knows the cause then.
 	cause := cmp.Or(strings.TrimSpace(string(out)), "fusermount3: "+failure.Error())
-	return fault.Because("unmount "+point, fault.Other, fmt.Errorf("%w; %s", err, cause))
+	return fault.WrapKind("unmount "+point, fault.Other, fmt.Errorf("%w; %s", err, cause))
 }

@@ -341,7 +341,7 @@ func ResolveData(f *pflag.FlagSet, env EnvLookup) (string, error) {
 		return "", fault.Wrap("data", err)
 	}
 	abs, err := filepath.Abs(dir)
-	return abs, fault.Because("data", fault.Invalid, err)
+	return abs, fault.WrapKind("data", fault.Invalid, err)
 }
 
 // Resolve returns the configuration of the peer in data, and the settings to remember for later starts: those given by
@@ -437,7 +437,7 @@ func absFile(path string) (string, error) {
 	if err == nil {
 		path, err = filepath.Abs(path)
 	}
-	return path, fault.Because("unlock-file", fault.Invalid, err)
+	return path, fault.WrapKind("unlock-file", fault.Invalid, err)
 }
 
 // absMount makes a mount point absolute; a drive letter is so by itself.
@@ -483,7 +483,7 @@ func readTOML(path string) (map[string]string, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fault.Because("settings", fault.Permission, err)
+		return nil, fault.WrapKind("settings", fault.Permission, err)
 	}
 	return parseTOML(path, text)
 }
@@ -541,7 +541,7 @@ func Remembered(data string) (map[string]string, error) {
 		return values, nil
 	}
 	if err != nil {
-		return nil, fault.Because("remembered flags", fault.Permission, err)
+		return nil, fault.WrapKind("remembered flags", fault.Permission, err)
 	}
 	if err := json.Unmarshal(text, &values); err != nil {
 		return nil, cli.Hint(fault.New("remembered flags", fault.Corrupt, "%s", filepath.Join(data, flagsFile)),
@@ -557,7 +557,7 @@ func Remember(data string, values map[string]string) error {
 	if old, err := os.ReadFile(path); err == nil && string(old) == text {
 		return nil
 	}
-	return fault.Because("remember flags", fault.Permission, disk.Replace(data, flagsFile, []byte(text)))
+	return fault.WrapKind("remember flags", fault.Permission, disk.Replace(data, flagsFile, []byte(text)))
 }
 
 func flagsText(values map[string]string) string {
@@ -568,7 +568,7 @@ func flagsText(values map[string]string) string {
 // Forget removes the settings remembered for data, if there are any.
 func Forget(data string) error {
 	if err := os.Remove(filepath.Join(data, flagsFile)); !errors.Is(err, fs.ErrNotExist) {
-		return fault.Because("forget flags", fault.Permission, err)
+		return fault.WrapKind("forget flags", fault.Permission, err)
 	}
 	return nil
 }

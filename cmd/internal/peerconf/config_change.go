@@ -244,7 +244,7 @@ func editOf(path string) (FileEdit, error) {
 	}
 	text, err := os.ReadFile(path)
 	if err != nil && !missing(err) {
-		return FileEdit{}, fault.Because("settings", fault.Permission, err)
+		return FileEdit{}, fault.WrapKind("settings", fault.Permission, err)
 	}
 	return FileEdit{Path: path, Old: string(text), New: string(text)}, nil
 }
@@ -255,7 +255,7 @@ func (e FileEdit) write(text string) error {
 		mode = info.Mode().Perm()
 	}
 	err := disk.ReplaceWithMode(filepath.Dir(e.Path), filepath.Base(e.Path), []byte(text), mode)
-	return cli.Hint(fault.Because("settings", fault.Permission, err), "edit %s, then dfsd reload", e.Path)
+	return cli.Hint(fault.WrapKind("settings", fault.Permission, err), "edit %s, then dfsd reload", e.Path)
 }
 
 // FileEdits store one or more changes.

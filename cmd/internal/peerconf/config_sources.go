@@ -91,7 +91,7 @@ func absolute(name, text string, f *pflag.FlagSet) (string, error) {
 		return givenDisks(f, text)
 	case name == "mount":
 		point, err := absMount(text)
-		return point, fault.Because("mount", fault.Invalid, err)
+		return point, fault.WrapKind("mount", fault.Invalid, err)
 	case name == "unlock-file":
 		return absFile(text)
 	}

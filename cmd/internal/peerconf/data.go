@@ -76,7 +76,7 @@ func CheckFresh(data, mount string) error {
 		return nil
 	}
 	if err != nil {
-		return cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
+		return cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
 	}
 
 	foreign := ""
@@ -149,12 +149,12 @@ func PendingToken(data string) (string, error) {
 	if missing(err) {
 		return "", nil
 	}
-	return strings.TrimSpace(string(text)), fault.Because("token", fault.Permission, err)
+	return strings.TrimSpace(string(text)), fault.WrapKind("token", fault.Permission, err)
 }
 
 // LeaveToken makes the first `dfsd up` in data join a cluster with token.
 func LeaveToken(data, token string) error {
-	return fault.Because("token", fault.Permission, disk.Replace(data, TokenFile, []byte(token+"\n")))
+	return fault.WrapKind("token", fault.Permission, disk.Replace(data, TokenFile, []byte(token+"\n")))
 }
 
 // StartCommand returns the command that starts the peer in data. It asks for the passphrase if nothing else unlocks the

@@ -50,7 +50,7 @@ func ParseDisk(text, base string) (d admin.DiskAsk, err error) {
 		dir = filepath.Join(base, dir)
 	}
 	d.Path, err = filepath.Abs(dir)
-	return d, fault.Because("disk", fault.Invalid, err)
+	return d, fault.WrapKind("disk", fault.Invalid, err)
 }
 
 // splitDisk cuts the size off DIR:SIZE. With letters, the colon of a drive letter belongs to DIR, and a letter alone

@@ -82,5 +82,5 @@ func LastError(program, log string) error {
 	if why == "" || next == "" {
 		return nil
 	}
-	return cli.Hint(fault.Because("service", fault.Other, errors.New(why)), "%s", next)
+	return cli.Hint(fault.WrapKind("service", fault.Other, errors.New(why)), "%s", next)
 }

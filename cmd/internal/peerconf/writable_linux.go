@@ -19,5 +19,5 @@ func writable(dir string) error {
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
 		return fault.New("data directory", fault.Permission, "%s is not writable for this user", dir)
 	}
-	return fault.Because("data directory", fault.Permission, err)
+	return fault.WrapKind("data directory", fault.Permission, err)
 }

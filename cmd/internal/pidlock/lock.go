@@ -22,7 +22,7 @@ type Lock struct{ f *os.File }
 func Take(path string) (*Lock, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fault.Because("lock", fault.Permission, err)
+		return nil, fault.WrapKind("lock", fault.Permission, err)
 	}
 	if err := lockFile(f); err != nil {
 		f.Close()
@@ -32,7 +32,7 @@ func Take(path string) (*Lock, error) {
 		_, err = f.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
 		if err != nil {
 			f.Close()
-			return nil, fault.Because("lock", fault.Other, err)
+			return nil, fault.WrapKind("lock", fault.Other, err)
 		}
 	}
 	return &Lock{f}, nil

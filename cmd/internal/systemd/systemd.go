@@ -124,7 +124,7 @@ func (s Service) Install(ctx context.Context, file, text string) error {
 	if err == nil {
 		err = os.WriteFile(file, []byte(text), 0o644)
 	}
-	err = fault.Because("service", fault.Permission, err)
+	err = fault.WrapKind("service", fault.Permission, err)
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", s.Unit}, {"restart", s.Unit}} {
 		if err == nil {
 			_, err = s.Ask(ctx, args...)
@@ -139,7 +139,7 @@ func (s Service) Remove(ctx context.Context, file string) error {
 		return cli.Hint(err, "%s", s.Log())
 	}
 	if err := os.Remove(file); err != nil {
-		return fault.Because("service", fault.Permission, err)
+		return fault.WrapKind("service", fault.Permission, err)
 	}
 	_, err := s.Ask(ctx, "daemon-reload")
 	return err

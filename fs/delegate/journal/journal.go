@@ -128,7 +128,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 		o.Max = defaultMax
 	}
 	if err := disk.MkdirAll(dir); err != nil {
-		return nil, nil, fault.Because("journal", fault.KindOf(err), err)
+		return nil, nil, fault.WrapKind("journal", fault.KindOf(err), err)
 	}
 	if o.Boot == nil {
 		o.Boot = disk.BootOf
@@ -148,7 +148,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 		b, err := os.ReadFile(path)
 		info, serr := os.Stat(path)
 		if err = cmp.Or(err, serr); err != nil {
-			return nil, nil, fault.Because("journal", fault.KindOf(err), err)
+			return nil, nil, fault.WrapKind("journal", fault.KindOf(err), err)
 		}
 
 		s, boot, rs, ok := parse(b)
@@ -201,7 +201,7 @@ func (j *Journal) path(n int) string { return filepath.Join(j.dir, fmt.Sprintf("
 func (j *Journal) names() (ns []int, err error) {
 	es, err := os.ReadDir(j.dir)
 	if err != nil {
-		return nil, fault.Because("journal", fault.KindOf(err), err)
+		return nil, fault.WrapKind("journal", fault.KindOf(err), err)
 	}
 	for _, e := range es {
 		if s, ok := strings.CutPrefix(e.Name(), "journal."); ok {
@@ -339,7 +339,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	b := j.encode(kind, parts)
 	if err := cmp.Or(f.f.WriteAll(f.size, b), j.syncIfSealed(f.f)); err != nil {
 		_ = f.f.Truncate(f.size) // if this fails, the next record overwrites it
-		return Ticket{}, fault.Because("journal", kindOf(err), err)
+		return Ticket{}, fault.WrapKind("journal", kindOf(err), err)
 	}
 
 	f.size += int64(len(b))
@@ -401,7 +401,7 @@ func (j *Journal) current() (*journalFile, error) {
 	path := j.path(j.next)
 	f, err := disk.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR)
 	if err != nil {
-		return nil, fault.Because("journal", kindOf(err), err)
+		return nil, fault.WrapKind("journal", kindOf(err), err)
 	}
 
 	boot := bootSum(j.boot)
@@ -411,7 +411,7 @@ func (j *Journal) current() (*journalFile, error) {
 	if err := cmp.Or(f.WriteAll(0, header(j.session, boot)), j.syncIfSealed(disk.Dir(j.dir))); err != nil {
 		f.Close()
 		disk.Remove(path)
-		return nil, fault.Because("journal", kindOf(err), err)
+		return nil, fault.WrapKind("journal", kindOf(err), err)
 	}
 
 	j.next++
@@ -425,7 +425,7 @@ func (j *Journal) current() (*journalFile, error) {
 // empty removes all records of the only file. None of them may be live. The caller holds mu.
 func (j *Journal) empty(f *journalFile) error {
 	if err := f.f.Truncate(headLen); err != nil {
-		return fault.Because("journal", kindOf(err), err)
+		return fault.WrapKind("journal", kindOf(err), err)
 	}
 	j.size -= f.size - headLen
 	f.size = headLen

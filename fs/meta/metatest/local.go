@@ -53,7 +53,7 @@ func (l *Local) At(index uint64) (meta.View, error) { return meta.NewView(l.Mach
 // Apply implements meta.Store.
 func (l *Local) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	if err := ctx.Err(); err != nil {
-		return meta.Result{}, fault.Because("apply", fault.Canceled, err)
+		return meta.Result{}, fault.WrapKind("apply", fault.Canceled, err)
 	}
 	raw, err := l.Propose(meta.Encode(op))
 	if err != nil {

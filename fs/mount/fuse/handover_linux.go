@@ -30,7 +30,7 @@ func (s *Server) HandOver(ctx context.Context, settle func(context.Context) erro
 	for within := quietFirst; ; within *= 2 {
 		h, err := s.loop.halt()
 		if err != nil {
-			return fault.Because("stop reading requests", fault.Other, err)
+			return fault.WrapKind("stop reading requests", fault.Other, err)
 		}
 
 		if err = s.quiesce(ctx, h, within, settle); err == nil {

@@ -161,7 +161,7 @@ func (s *Server) expireListings() error {
 		return nil
 	}
 	if err := mount.Device(s.dup).ExpireListings(s.raw.listed); err != nil && !errors.Is(err, mount.ErrEnded) {
-		return fault.Because("expire listings", fault.Other, err)
+		return fault.WrapKind("expire listings", fault.Other, err)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (u unreleased) Apply(ctx context.Context, op meta.Op) (meta.Result, error) 
 	}
 	u.done <- op
 	<-ctx.Done()
-	return meta.Result{}, fault.Because("change", fault.Canceled, ctx.Err())
+	return meta.Result{}, fault.WrapKind("change", fault.Canceled, ctx.Err())
 }
 
 // keeping gives every answer a long validity.

@@ -159,7 +159,7 @@ func (s *Server) notified(op string, err error) error {
 	if s.ended() {
 		return nil
 	}
-	return fault.Because(op, fault.Other, err)
+	return fault.WrapKind(op, fault.Other, err)
 }
 
 // ended reports whether the connection has ended.
@@ -181,7 +181,7 @@ func (s *Server) ExpireNames() error {
 	}
 	// Holding mu during this call is harmless, because the kernel answers within microseconds.
 	if err := s.kernel.ExpireNames(); err != nil && !errors.Is(err, mount.ErrEnded) {
-		return fault.Because("expire names", fault.Other, err)
+		return fault.WrapKind("expire names", fault.Other, err)
 	}
 	return nil
 }

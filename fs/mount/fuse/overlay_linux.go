@@ -62,7 +62,7 @@ func (r *rawFS) renameWhiteout(ctx *requestCtx, in *fuse.RenameIn, oldName, newN
 	dir := meta.Ino(in.NodeId)
 	err := r.fs.RenameAs(ctx, r.callerOf(&in.InHeader), dir, oldName, meta.Ino(in.Newdir), newName, in.Flags)
 	if fault.KindOf(err) == fault.Unsupported { // the format level is too low; EINVAL means "no such flag"
-		return fault.Because("rename", fault.Invalid, err)
+		return fault.WrapKind("rename", fault.Invalid, err)
 	}
 	if err != nil {
 		return err

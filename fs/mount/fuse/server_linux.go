@@ -113,7 +113,7 @@ func mountAnew(point string, last previousMount, fs *vfs.FS, o Options) (*Server
 	if err != nil {
 		s.closeUnused()
 		_ = mount.Detach(point, true)
-		return nil, fault.Because("mount "+point, fault.Other, err)
+		return nil, fault.WrapKind("mount "+point, fault.Other, err)
 	}
 
 	if o.Holder != nil {

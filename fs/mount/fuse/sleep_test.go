@@ -32,7 +32,7 @@ type awayBlocks struct {
 
 func (b awayBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
 	if !clock.Await(ctx, b.back) {
-		return fault.Because("read", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("read", fault.KindOfContext(ctx), ctx.Err())
 	}
 	return b.BlockPool.Read(ctx, s, l, p)
 }

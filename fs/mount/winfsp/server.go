@@ -97,7 +97,7 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options)
 	}
 
 	giveUp()
-	return nil, cmp.Or(s.err, fault.Because("mount "+point, fault.Canceled, ctx.Err()),
+	return nil, cmp.Or(s.err, fault.WrapKind("mount "+point, fault.Canceled, ctx.Err()),
 		fault.New("mount "+point, fault.Other, "the driver removed the drive at once"))
 }
 

@@ -17,7 +17,7 @@ func (t *fsTree) Denied(name string) (bits uint16, err error) {
 		path := fmt.Sprintf("/proc/self/fd/%d/%s", dir, base) // an open would cost the drive further requests
 		get := func(b []byte) (int, error) { return unix.Lgetxattr(path, meta.AccessACL, b) }
 		return again(func() (err error) {
-			value, err = drafts.Attribute(get)
+			value, err = drafts.ReadAttribute(get)
 			return err
 		})
 	})

@@ -58,7 +58,7 @@ func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) er
 		m.mu.Unlock()
 		if waits {
 			if err := m.awaitConfirmed(ctx); err != nil {
-				return fault.Because("vfs read", fault.CutOff, err)
+				return fault.WrapKind("vfs read", fault.CutOff, err)
 			}
 		}
 	}

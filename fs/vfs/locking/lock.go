@@ -220,7 +220,7 @@ func (m *Manager) newRequest(
 		case <-interrupt:
 			return nil, interrupted()
 		case <-ctx.Done():
-			return nil, fault.Because("vfs lock", fault.EndOf(ctx), ctx.Err())
+			return nil, fault.WrapKind("vfs lock", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}
 }
@@ -325,7 +325,7 @@ func (m *Manager) await(ctx context.Context, a *lockRequest, interrupt <-chan st
 	case <-interrupt:
 		err = interrupted()
 	case <-over:
-		err = fault.Because("vfs lock", fault.EndOf(ctx), ctx.Err())
+		err = fault.WrapKind("vfs lock", fault.KindOfContext(ctx), ctx.Err())
 	}
 
 	if interrupt == nil { // otherwise the end of ctx asks for an answer at once, and Tick withdraws the request

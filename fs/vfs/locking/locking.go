@@ -124,6 +124,6 @@ func await(ctx context.Context, signal <-chan struct{}) error {
 	case <-signal:
 		return nil
 	case <-ctx.Done():
-		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("wait for a flush", fault.KindOfContext(ctx), ctx.Err())
 	}
 }

@@ -96,7 +96,7 @@ func (m *Manager) awaitConfirmed(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		case <-ctx.Done():
-			return fault.Because("wait for locks", fault.EndOf(ctx), ctx.Err())
+			return fault.WrapKind("wait for locks", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}
 }

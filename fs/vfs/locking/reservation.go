@@ -142,7 +142,7 @@ func (rt *reservationTable) get(ctx context.Context, k reservationKey) (*reserva
 		select {
 		case <-over:
 		case <-ctx.Done():
-			return nil, fault.Because("vfs lock", fault.EndOf(ctx), ctx.Err())
+			return nil, fault.WrapKind("vfs lock", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}
 }

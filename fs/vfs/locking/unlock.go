@@ -175,7 +175,7 @@ func (m *Manager) sendUnlocks(ctx context.Context) error {
 	case m.sending <- struct{}{}:
 		defer func() { <-m.sending }()
 	case <-ctx.Done():
-		return fault.Because("vfs lock", fault.EndOf(ctx), ctx.Err())
+		return fault.WrapKind("vfs lock", fault.KindOfContext(ctx), ctx.Err())
 	}
 
 	for {

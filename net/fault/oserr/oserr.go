@@ -15,7 +15,7 @@ import (
 
 // Is reports whether err is one of the named errors, or this system's error of the same meaning.
 func Is(err error, names ...syscall.Errno) bool {
-	for no := range numbers(names) {
+	for no := range equivalentErrnos(names) {
 		if errors.Is(err, no) {
 			return true
 		}
@@ -25,7 +25,7 @@ func Is(err error, names ...syscall.Errno) bool {
 
 // InText is Is for an error that a library has turned into text.
 func InText(text string, names ...syscall.Errno) bool {
-	for no := range numbers(names) {
+	for no := range equivalentErrnos(names) {
 		if strings.Contains(text, no.Error()) {
 			return true
 		}
@@ -33,7 +33,7 @@ func InText(text string, names ...syscall.Errno) bool {
 	return false
 }
 
-func numbers(names []syscall.Errno) iter.Seq[syscall.Errno] {
+func equivalentErrnos(names []syscall.Errno) iter.Seq[syscall.Errno] {
 	return func(yield func(syscall.Errno) bool) {
 		for _, name := range names {
 			if !yield(name) {

@@ -73,7 +73,7 @@ type transportGroup struct {
 	arrived chan struct{}
 }
 
-func start(t *testing.T, make_ TransportFactory, n int) *transportGroup {
+func startGroup(t *testing.T, make_ TransportFactory, n int) *transportGroup {
 	g := &transportGroup{
 		T: t, all: make_(t, n),
 		blocked: make(chan struct{}, 1000), ended: make(chan error, 1000), release: make(chan struct{}),
@@ -110,7 +110,7 @@ func (g *transportGroup) handleText(
 	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body,
 ) (wire.Message, error) {
 	var m TextMessage
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 
@@ -157,7 +157,7 @@ func (g *transportGroup) handleBlob(
 	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body,
 ) (wire.Message, error) {
 	var m BlobMessage
-	if err := body.Into(&m); err != nil {
+	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	p := m.Parts[0]
@@ -197,7 +197,7 @@ func (g *transportGroup) await(event string, c <-chan struct{}) {
 }
 
 func testCall(t *testing.T, make TransportFactory) {
-	g := start(t, make, 3)
+	g := startGroup(t, make, 3)
 	for from := range g.all {
 		for to := range g.all {
 			g.mustCall(from, to)
@@ -209,7 +209,7 @@ func testCall(t *testing.T, make TransportFactory) {
 }
 
 func testCallSelf(t *testing.T, make TransportFactory) {
-	g := start(t, make, 1)
+	g := startGroup(t, make, 1)
 	g.mustCall(0, 0)
 	sent := []byte("payload")
 	var got BlobMessage
@@ -225,7 +225,7 @@ func testCallSelf(t *testing.T, make TransportFactory) {
 }
 
 func testErrors(t *testing.T, make TransportFactory) {
-	g := start(t, make, 2)
+	g := startGroup(t, make, 2)
 	for k := fault.Other; k <= fault.Damaged; k++ {
 		_, err := g.call(0, 1, "fail because of this", uint64(k))
 		if !errors.Is(err, k) || !strings.Contains(err.Error(), "because of this") {
@@ -236,7 +236,7 @@ func testErrors(t *testing.T, make TransportFactory) {
 }
 
 func testPayloads(t *testing.T, make TransportFactory) {
-	g := start(t, make, 2)
+	g := startGroup(t, make, 2)
 	for _, n := range []int{0, 1, 511, 512, 16<<10 - 1, 16 << 10, 16<<10 + 1, 64<<10 + 1, 1 << 20, 4 << 20} {
 		p := bytes.Repeat([]byte("0123456789abcdef."), n/17+1)[:n]
 		var got BlobMessage
@@ -251,9 +251,9 @@ func testPayloads(t *testing.T, make TransportFactory) {
 }
 
 func testTooBig(t *testing.T, make TransportFactory) {
-	g := start(t, make, 2)
+	g := startGroup(t, make, 2)
 	g.mustCall(0, 1)
-	err := g.all[0].Call(g.ctx(), g.all[1].ID, &BlobMessage{Parts: [][]byte{make64()}}, &BlobMessage{})
+	err := g.all[0].Call(g.ctx(), g.all[1].ID, &BlobMessage{Parts: [][]byte{oversizedPayload()}}, &BlobMessage{})
 	if !errors.Is(err, fault.TooBig) {
 		t.Errorf("request: %v, want TooBig", err)
 	}
@@ -264,10 +264,10 @@ func testTooBig(t *testing.T, make TransportFactory) {
 	g.mustCall(0, 1)
 }
 
-func make64() []byte { return make([]byte, 64<<20) }
+func oversizedPayload() []byte { return make([]byte, 64<<20) }
 
 func testConcurrent(t *testing.T, make TransportFactory) {
-	g := start(t, make, 3)
+	g := startGroup(t, make, 3)
 	var wg sync.WaitGroup
 	for worker := range 24 {
 		wg.Go(func() {
@@ -294,7 +294,7 @@ func testConcurrent(t *testing.T, make TransportFactory) {
 }
 
 func testOutOfOrder(t *testing.T, make_ TransportFactory) {
-	g := start(t, make_, 2)
+	g := startGroup(t, make_, 2)
 	slow := make(chan error, 20)
 	for range 20 {
 		go func() {
@@ -317,7 +317,7 @@ func testOutOfOrder(t *testing.T, make_ TransportFactory) {
 // testNotices never has more notices in flight than any transport's queue must hold, so none may be lost. It checks
 // their order and number.
 func testNotices(t *testing.T, make TransportFactory) {
-	g := start(t, make, 2)
+	g := startGroup(t, make, 2)
 	g.mustCall(0, 1)
 
 	const batches, batch = 20, 50
@@ -346,7 +346,7 @@ func testNotices(t *testing.T, make TransportFactory) {
 }
 
 func testCancel(t *testing.T, make_ TransportFactory) {
-	g := start(t, make_, 2)
+	g := startGroup(t, make_, 2)
 	g.mustCall(0, 1)
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -372,7 +372,7 @@ func testCancel(t *testing.T, make_ TransportFactory) {
 }
 
 func testDeadline(t *testing.T, make TransportFactory) {
-	g := start(t, make, 2)
+	g := startGroup(t, make, 2)
 	g.mustCall(0, 1)
 	for _, to := range g.all {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Millisecond)
@@ -390,7 +390,7 @@ func testDeadline(t *testing.T, make TransportFactory) {
 }
 
 func testHandlersDeadline(t *testing.T, make TransportFactory) {
-	g := start(t, make, 2)
+	g := startGroup(t, make, 2)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
 	for _, to := range g.all {
@@ -409,7 +409,7 @@ func testHandlersDeadline(t *testing.T, make TransportFactory) {
 }
 
 func testUnknownPeer(t *testing.T, make TransportFactory) {
-	g := start(t, make, 1)
+	g := startGroup(t, make, 1)
 	stranger := cluster.PeerID{1, 2, 3}
 	if err := g.all[0].Call(g.ctx(), stranger, &TextMessage{}, nil); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("%v, want Unreachable", err)
@@ -421,7 +421,7 @@ func testUnknownPeer(t *testing.T, make TransportFactory) {
 }
 
 func testUnservedKind(t *testing.T, make TransportFactory) {
-	g := start(t, make, 2)
+	g := startGroup(t, make, 2)
 	for _, to := range g.all {
 		if err := g.all[0].Call(g.ctx(), to.ID, &unservedMessage{}, nil); !errors.Is(err, fault.Unsupported) {
 			t.Errorf("%v, want Unsupported", err)
@@ -436,7 +436,7 @@ func (*unservedMessage) Kind() wire.Kind        { return wire.KindAdmin }
 func (*unservedMessage) Append(b []byte) []byte { return b }
 
 func testStoppedPeer(t *testing.T, make_ TransportFactory) {
-	g := start(t, make_, 2)
+	g := startGroup(t, make_, 2)
 	g.mustCall(0, 1)
 
 	done := make(chan error, 1)
@@ -460,7 +460,7 @@ func testStoppedPeer(t *testing.T, make_ TransportFactory) {
 }
 
 func testStoppedCaller(t *testing.T, make_ TransportFactory) {
-	g := start(t, make_, 2)
+	g := startGroup(t, make_, 2)
 	g.mustCall(0, 1)
 
 	done := make(chan error, 1)
@@ -485,7 +485,7 @@ func testStoppedCaller(t *testing.T, make_ TransportFactory) {
 }
 
 func testRunEndsHandlers(t *testing.T, make_ TransportFactory) {
-	g := start(t, make_, 2)
+	g := startGroup(t, make_, 2)
 	go g.call(0, 1, "block", 0)
 	g.await("the handler begins", g.blocked)
 	g.stop[1]()
@@ -497,7 +497,7 @@ func testRunEndsHandlers(t *testing.T, make_ TransportFactory) {
 }
 
 func testWrongReply(t *testing.T, make TransportFactory) {
-	g := start(t, make, 2)
+	g := startGroup(t, make, 2)
 	for _, to := range g.all {
 		if err := g.all[0].Call(g.ctx(), to.ID, &TextMessage{Verb: "blob"}, &TextMessage{}); !errors.Is(err,
 			fault.Invalid) {
@@ -509,7 +509,7 @@ func testWrongReply(t *testing.T, make TransportFactory) {
 // testPayloadIsReusable cancels calls at different moments and overwrites their payloads. With the race detector it
 // proves that no payload is read after Call has returned.
 func testPayloadIsReusable(t *testing.T, make_ TransportFactory) {
-	g := start(t, make_, 2)
+	g := startGroup(t, make_, 2)
 	p := make([]byte, 4<<20)
 	for i := range 8 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(i*i)*200*time.Microsecond)

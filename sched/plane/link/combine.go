@@ -92,7 +92,7 @@ func (c *opCombiner) propose(ctx context.Context, op plane.Op) (plane.Result, er
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return plane.Result{}, fault.New("plane", fault.Timeout, "the cluster did not answer in time")
 		}
-		return plane.Result{}, fault.Because("plane", fault.Canceled, ctx.Err())
+		return plane.Result{}, fault.WrapKind("plane", fault.Canceled, ctx.Err())
 	}
 }
 

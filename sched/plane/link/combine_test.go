@@ -31,7 +31,7 @@ func (s *slow) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	select {
 	case <-time.After(10 * time.Millisecond):
 	case <-ctx.Done():
-		return plane.Result{}, fault.Because("plane", fault.Canceled, ctx.Err())
+		return plane.Result{}, fault.WrapKind("plane", fault.Canceled, ctx.Err())
 	}
 	switch op.(type) {
 	case *plane.FinishAll, *plane.SubmitAll:

@@ -137,7 +137,7 @@ func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 	defer resp.Body.Close()
 
 	if resp.StatusCode != http.StatusOK {
-		return localrpc.RefusalOf("plane news", resp)
+		return localrpc.ReadError("plane news", resp)
 	}
 
 	lines := bufio.NewScanner(resp.Body)
@@ -145,7 +145,7 @@ func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 	for lines.Scan() {
 		var i changeNotice
 		if err := json.Unmarshal(lines.Bytes(), &i); err != nil {
-			return fault.Because("plane news", fault.Invalid, err)
+			return fault.WrapKind("plane news", fault.Invalid, err)
 		}
 		if i.All {
 			fn(nil)
@@ -153,5 +153,5 @@ func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 			fn(i.Topics)
 		}
 	}
-	return r.rpc.Broken(ctx, "plane", lines.Err())
+	return r.rpc.ExchangeError(ctx, "plane", lines.Err())
 }

@@ -112,5 +112,5 @@ func (r *Remote) localKey(ctx context.Context) (k localKeyAnswer, err error) {
 		}
 		return k, nil
 	}
-	return k, localrpc.RefusalOf("local key", resp)
+	return k, localrpc.ReadError("local key", resp)
 }

@@ -26,13 +26,13 @@ func Serve(l Daemon) http.Handler {
 		mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyMax))
 			if err != nil {
-				localrpc.Refuse(w, fault.Because("plane", fault.TooBig, err))
+				localrpc.WriteError(w, fault.WrapKind("plane", fault.TooBig, err))
 				return
 			}
-			localrpc.Asked(w)
+			localrpc.ClearDeadline(w)
 			out, err := answer(w, r, body)
 			if err != nil {
-				localrpc.Refuse(w, err)
+				localrpc.WriteError(w, err)
 				return
 			}
 			w.Write(out) // an error means that the client has gone
@@ -85,7 +85,7 @@ func Serve(l Daemon) http.Handler {
 	})
 	mux.HandleFunc("GET /self", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, l.Self()) })
 	mux.HandleFunc("GET /news", func(w http.ResponseWriter, r *http.Request) {
-		localrpc.Asked(w)
+		localrpc.ClearDeadline(w)
 		news(w, r, l)
 	})
 	if h, ok := l.(Holder); ok {

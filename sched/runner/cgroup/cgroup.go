@@ -80,5 +80,5 @@ func Settle(controllers ...string) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return nil // it was not delegated to this user
 	}
-	return fault.Because("control group", fault.Unsupported, err)
+	return fault.WrapKind("control group", fault.Unsupported, err)
 }

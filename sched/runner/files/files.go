@@ -62,7 +62,7 @@ func Open(dir string, binds []Bind) (*BindTree, error) {
 		root, err := openRoot(b.Host)
 		if err != nil {
 			t.Close()
-			return nil, fault.Because("files", fault.NotExist, err)
+			return nil, fault.WrapKind("files", fault.NotExist, err)
 		}
 		b.Inside = path.Clean("/" + b.Inside)
 		t.mounts = append(t.mounts, openBind{b, root})

@@ -169,7 +169,7 @@ func (h cgroupHierarchy) make(memory int64, processes int) (*controlGroup, error
 
 	if err := errors.Join(errs...); err != nil {
 		g.remove()
-		return nil, fault.Because("jail group", fault.Unsupported, err)
+		return nil, fault.WrapKind("jail group", fault.Unsupported, err)
 	}
 	return g, nil
 }

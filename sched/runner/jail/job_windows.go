@@ -20,7 +20,7 @@ type jobObject struct{ handle windows.Handle }
 func newJob(memory int64, processes int) (*jobObject, error) {
 	handle, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
-		return nil, fault.Because("jail job", fault.Unsupported, err)
+		return nil, fault.WrapKind("jail job", fault.Unsupported, err)
 	}
 
 	limits := windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION{JobMemoryLimit: uintptr(memory)}
@@ -38,7 +38,7 @@ func newJob(memory int64, processes int) (*jobObject, error) {
 		uintptr(unsafe.Pointer(&limits)), uint32(unsafe.Sizeof(limits)))
 	if err != nil {
 		windows.CloseHandle(handle)
-		return nil, fault.Because("jail job", fault.Unsupported, err)
+		return nil, fault.WrapKind("jail job", fault.Unsupported, err)
 	}
 	return &jobObject{handle}, nil
 }
@@ -198,6 +198,6 @@ func Confine(_ []Bind, memory int64, _ *Identity, _ *uint32) error {
 		return err
 	}
 	own = j
-	return fault.Because("jail memory", fault.Unsupported,
+	return fault.WrapKind("jail memory", fault.Unsupported,
 		windows.AssignProcessToJobObject(j.handle, windows.CurrentProcess()))
 }

@@ -132,7 +132,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 	if lack := prereq.Essentials(localMachine{}); lack.Problem != "" && !passing(err) && !b.bare {
 		err = fmt.Errorf("%w; probably %v", err, lack)
 	}
-	return fault.Because("sandbox", fault.Unsupported, err)
+	return fault.WrapKind("sandbox", fault.Unsupported, err)
 }
 
 // connectorsEarly lets tests start connectors as in a dynamic binary.

@@ -61,12 +61,12 @@ func Start(_ string, s Spec, p Pipes) (*Sandbox, error) {
 
 	own, err := os.MkdirTemp("", "dfs-task")
 	if err != nil {
-		return nil, fault.Because(op, fault.Unsupported, err)
+		return nil, fault.WrapKind(op, fault.Unsupported, err)
 	}
 	b := &Sandbox{dir: own, ended: make(chan struct{})}
 	if err := b.start(s, p); err != nil {
 		os.RemoveAll(own)
-		return nil, fault.Because(op, fault.Unsupported, err)
+		return nil, fault.WrapKind(op, fault.Unsupported, err)
 	}
 	go b.wait() // it ends with the sandbox
 	return b, nil

@@ -92,7 +92,7 @@ func switchUser(i *Identity) error {
 	for _, err := range []error{syscall.Setgroups(groups), syscall.Setresgid(gid, gid, gid),
 		syscall.Setresuid(uid, uid, uid)} {
 		if err != nil {
-			return fault.Because("jail user", fault.Unsupported, err)
+			return fault.WrapKind("jail user", fault.Unsupported, err)
 		}
 	}
 	return unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0) // the change of the user has cleared it
@@ -115,19 +115,19 @@ func Confine(binds []Bind, memory int64, as *Identity, umask *uint32) error {
 	debug.SetMemoryLimit(memory)
 	limit := uint64(mapped + memory)
 	if err := unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: limit, Max: limit}); err != nil {
-		return fault.Because("jail memory", fault.Unsupported, err)
+		return fault.WrapKind("jail memory", fault.Unsupported, err)
 	}
 	unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{})
 
 	if err := landlock.V6.BestEffort().Restrict(bindRules(binds)...); err != nil {
-		return fault.Because("jail landlock", fault.Unsupported, err)
+		return fault.WrapKind("jail landlock", fault.Unsupported, err)
 	}
 	if err := switchUser(as); err != nil {
 		return err
 	}
 
 	if err := filter(interpreterCalls); err != nil && err != unix.ENOSYS && err != unix.EINVAL {
-		return fault.Because("jail seccomp", fault.Unsupported, err)
+		return fault.WrapKind("jail seccomp", fault.Unsupported, err)
 	}
 	return nil
 }

@@ -155,7 +155,7 @@ func (c *Conn) Read() (Message, error) {
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&m); err != nil {
-		return Message{}, fault.Because("talk", fault.Invalid, err)
+		return Message{}, fault.WrapKind("talk", fault.Invalid, err)
 	}
 	if d.More() || m.count() != 1 {
 		return Message{}, fault.New("talk", fault.Invalid, "a line holds one message of one sort")
@@ -195,7 +195,7 @@ func (m Message) count() int {
 func (c *Conn) Write(m Message) error {
 	line, err := json.Marshal(m)
 	if err != nil {
-		return fault.Because("talk", fault.Invalid, err)
+		return fault.WrapKind("talk", fault.Invalid, err)
 	}
 	_, err = c.w.Write(append(line, '\n'))
 	return err

@@ -37,16 +37,16 @@ func (s *folderSyncer) serve(ctx context.Context, stop func()) error {
 		mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
 			var d PauseDecision
 			var doc Report
-			_, err := localrpc.Read(w, r, "sync", 1<<10, &d)
+			_, err := localrpc.ReadRequest(w, r, "sync", 1<<10, &d)
 			if err == nil {
 				doc, err = answer(d)
 			}
-			localrpc.Answer(w, doc, err)
+			localrpc.WriteReply(w, doc, err)
 		})
 	}
 
 	server := &http.Server{Handler: mux}
-	localrpc.Bound(server)
+	localrpc.LimitServer(server)
 	return localrpc.Serve(ctx, []*http.Server{server}, []net.Listener{l})
 }
 
@@ -54,7 +54,7 @@ func (s *folderSyncer) serve(ctx context.Context, stop func()) error {
 func (s FolderStore) ask(ctx context.Context, f Folder, verb string, d PauseDecision) (r Report, err error) {
 	client := localrpc.NewClient(localrpc.Options{Host: "sync", Server: "sync service", AnswerMax: 64 << 20,
 		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, s.Dir(), f.ID+socketExt) }})
-	err = client.WithHeader("Connection", "close").Ask(ctx, verb, d, &r)
+	err = client.WithHeader("Connection", "close").PostJSON(ctx, verb, d, &r)
 	return r, err
 }
 

@@ -45,7 +45,7 @@ func Lookup(text string) (*Account, error) {
 		}
 		further, err := nss.GroupIDs(u)
 		if err != nil {
-			return nil, fault.Because("account", fault.Other, err)
+			return nil, fault.WrapKind("account", fault.Other, err)
 		}
 		words = append([]string{u.Uid, u.Gid}, further...)
 	}

@@ -31,7 +31,7 @@ func (a *Account) Do(fn func() error) error {
 		err = unix.Setgroups(a.groups) // unlike syscall.Setgroups, for this thread alone
 	}
 	if err != nil {
-		return fault.Because("change of account", fault.Other, err)
+		return fault.WrapKind("change of account", fault.Other, err)
 	}
 
 	defer func() {
@@ -42,7 +42,7 @@ func (a *Account) Do(fn func() error) error {
 	}()
 
 	if err := errors.Join(setGroup(a.groups[0]), setUser(a.uid), checkPowerless()); err != nil {
-		return fault.Because("change of account", fault.Other, err)
+		return fault.WrapKind("change of account", fault.Other, err)
 	}
 	return fn()
 }

@@ -62,7 +62,7 @@ func (t *GrantTable) Rows() (Grants, error) {
 
 	next, err := read(name)
 	if err != nil {
-		return nil, cli.Hint(fault.Because("logins and links", fault.Other, err), "check %s", cli.Printable(name))
+		return nil, cli.Hint(fault.WrapKind("logins and links", fault.Other, err), "check %s", cli.Printable(name))
 	}
 	if old := t.last.Swap(next); old != nil {
 		old.file.Close()
@@ -110,7 +110,7 @@ func (t *GrantTable) update(change func(Grants) (Grants, error)) error {
 
 	text, err := json.MarshalIndent(tableFile{schema, rows}, "", "  ")
 	if err != nil {
-		return fault.Because("logins and links", fault.Invalid, err)
+		return fault.WrapKind("logins and links", fault.Invalid, err)
 	}
 	return disk.Replace(t.Dir, fileName, append(text, '\n'))
 }

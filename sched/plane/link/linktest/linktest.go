@@ -197,7 +197,7 @@ func (p *Peer) Lose(answers int) {
 // reach returns an error if the peer cannot reach the cluster.
 func (p *Peer) reach(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
-		return fault.Because("log", fault.Timeout, err)
+		return fault.WrapKind("log", fault.Timeout, err)
 	}
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
