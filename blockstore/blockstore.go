@@ -172,9 +172,9 @@ type Lister interface {
 
 // OwnerReader is implemented by stores that can return an extent's note, for fs/repair.
 type OwnerReader interface {
-	// NoteOf returns the note an extent was put with and how many blocks it had then. It fails with fault.NotExist or
+	// OwnerOf returns the note an extent was put with and how many blocks it had then. It fails with fault.NotExist or
 	// fault.Corrupt.
-	NoteOf(ctx context.Context, id ID) (n ExtentOwner, blocks uint32, err error)
+	OwnerOf(ctx context.Context, id ID) (n ExtentOwner, blocks uint32, err error)
 }
 
 // Usage is the space that a store takes, and its limit, in bytes.

@@ -34,7 +34,7 @@ func (p *RepairPatch) Check() error {
 	n := int(p.Set.Len())
 	sealed := p.Key != 0
 	if n == 0 || p.Blocks > MaxBlocks || len(p.Set.Minus(blockset.Of(0, p.Blocks))) > 0 ||
-		(sealed && p.Set.Whole(RunBlocks, p.Blocks).Len() != p.Set.Len()) ||
+		(sealed && p.Set.RoundOut(RunBlocks, p.Blocks).Len() != p.Set.Len()) ||
 		int64(len(p.Data)) != BytesOf(uint32(n), sealed) || len(p.Sums) != n {
 		return fault.New("mend", fault.Invalid, "%d of %d blocks of extent %v in %d bytes",
 			n, p.Blocks, p.ID, len(p.Data))

@@ -62,13 +62,13 @@ func (s Span) Runs(total uint32) Span {
 	return s
 }
 
-// Sealed reports whether a Get of s into so many bytes asks for sealed blocks, which are longer.
-func (s Span) Sealed(bytes int) bool { return int64(bytes) != s.Bytes() }
+// IsSealed reports whether a Get of s into so many bytes asks for sealed blocks, which are longer.
+func (s Span) IsSealed(bytes int) bool { return int64(bytes) != s.Bytes() }
 
 // CheckRead returns fault.Invalid unless a Get of s into p asks for what the extent has: whole runs if it is sealed.
 // Without this check a reader that does not know of the encryption would take the ciphertext for the file's bytes.
 func (s Span) CheckRead(p []byte, total uint32, sealed bool) error {
-	if s.Sealed(len(p)) != sealed {
+	if s.IsSealed(len(p)) != sealed {
 		return fault.New("get", fault.Invalid, "%v into %d bytes, and the extent is encrypted: %t", s, len(p), sealed)
 	}
 	if sealed && s != s.Runs(total) {

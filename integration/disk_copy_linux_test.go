@@ -52,7 +52,7 @@ func TestFileSystemIsKnownOnAnotherDevice(t *testing.T) {
 			other := harness.NewLoopDisk(t, kind, 400<<20) // it takes the free loop device
 			d.Plug(t)
 			same, another := disk.MediumOf(d.Dir), disk.MediumOf(other.Dir)
-			if same.OtherFileSystem(before) || !another.OtherFileSystem(before) {
+			if same.IsOtherFileSystem(before) || !another.IsOtherFileSystem(before) {
 				t.Errorf("%+v became %+v; another one is %+v", before, same, another)
 			}
 		})

@@ -140,7 +140,7 @@ func logHas(t *testing.T, p *harness.Peer, text string) (bool, error) {
 	if err := os.CopyFS(copied, os.DirFS(filepath.Join(p.Data, "log"))); err != nil {
 		return false, err // a segment was deleted meanwhile
 	}
-	log, err := raft.OpenSurvivor(copied, id.Cluster.String(), id.ID(), crypt.NewLocal(id.LocalKey()))
+	log, err := raft.OpenSurvivor(copied, id.Cluster.String(), id.ID(), crypt.NewLocalCipher(id.LocalKey()))
 	if err != nil {
 		return false, err // the copy may be torn
 	}

@@ -78,11 +78,12 @@ func (s Set) Minus(t Set) Set {
 	return out
 }
 
-// And returns the blocks that are in both sets.
-func (s Set) And(t Set) Set { return s.Minus(s.Minus(t)) }
+// Intersect returns the blocks that are in both sets.
+func (s Set) Intersect(t Set) Set { return s.Minus(s.Minus(t)) }
 
-// Whole returns the blocks of s and all others of the same units: those of unit blocks each, the last one up to limit.
-func (s Set) Whole(unit, limit uint32) Set {
+// RoundOut returns the blocks of s and all others of the same units: those of unit blocks each, the last one up to
+// limit.
+func (s Set) RoundOut(unit, limit uint32) Set {
 	var out Set
 	for _, r := range s {
 		r.First -= r.First % unit
@@ -96,8 +97,8 @@ func (s Set) Whole(unit, limit uint32) Set {
 	return out
 }
 
-// Meets reports whether any block of r is in s.
-func (s Set) Meets(r Run) bool {
+// Overlaps reports whether any block of r is in s.
+func (s Set) Overlaps(r Run) bool {
 	return slices.ContainsFunc(s, func(x Run) bool { return x.First < r.End && r.First < x.End })
 }
 

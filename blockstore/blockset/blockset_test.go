@@ -45,7 +45,7 @@ func TestModel(t *testing.T) {
 		for _, c := range []struct {
 			got  Set
 			want uint64
-		}{{a.Union(b), bits(a) | bits(b)}, {a.Minus(b), bits(a) &^ bits(b)}, {a.And(b), bits(a) & bits(b)}} {
+		}{{a.Union(b), bits(a) | bits(b)}, {a.Minus(b), bits(a) &^ bits(b)}, {a.Intersect(b), bits(a) & bits(b)}} {
 			check(t, c.got)
 			if bits(c.got) != c.want {
 				t.Fatalf("%v, %v: %v", a, b, c.got)
@@ -59,17 +59,17 @@ func TestModel(t *testing.T) {
 				whole |= bits(Set{{from, min(from+unit, limit)}})
 			}
 		}
-		check(t, a.Whole(unit, limit))
-		if bits(a.Whole(unit, limit)) != whole {
-			t.Fatalf("%v in units of %d: %v", a, unit, a.Whole(unit, limit))
+		check(t, a.RoundOut(unit, limit))
+		if bits(a.RoundOut(unit, limit)) != whole {
+			t.Fatalf("%v in units of %d: %v", a, unit, a.RoundOut(unit, limit))
 		}
 		first := rng.Uint32N(limit)
 		r := Run{first, first + 1 + rng.Uint32N(limit-first)}
 		mask := bits(Set{r})
-		if a.Meets(r) != (bits(a)&mask != 0) || a.Covers(r) != (bits(a)&mask == mask) {
-			t.Fatalf("%v against %v: meets %v, covers %v", a, r, a.Meets(r), a.Covers(r))
+		if a.Overlaps(r) != (bits(a)&mask != 0) || a.Covers(r) != (bits(a)&mask == mask) {
+			t.Fatalf("%v against %v: meets %v, covers %v", a, r, a.Overlaps(r), a.Covers(r))
 		}
-		if want := (Set)(a.And(Of(0, first))).Len(); a.Rank(first) != want {
+		if want := (Set)(a.Intersect(Of(0, first))).Len(); a.Rank(first) != want {
 			t.Fatalf("%v: rank of %d is %d, want %d", a, first, a.Rank(first), want)
 		}
 		rd := wire.NewReader(a.Append(nil))

@@ -57,7 +57,7 @@ type Cache struct {
 
 	mu       sync.Mutex
 	extents  map[blockstore.ID]*extentEntry
-	reads    map[*cachedSpan]int // see countLocked
+	reads    map[*cachedSpan]int // see countReadLocked
 	ranks    [firm + 1]evictionTier
 	bytes    int64 // of all pieces
 	pieces   int
@@ -105,13 +105,13 @@ func Open(o Options) *Cache {
 			continue
 		}
 		c.serial = max(c.serial, p.serial)
-		if len(c.overlapLocked(p.span)) > 0 {
+		if len(c.overlappingLocked(p.span)) > 0 {
 			twice = append(twice, p)
 		} else {
 			c.insertLocked(p)
 		}
 	}
-	c.remove(twice)
+	c.removeFiles(twice)
 	return c
 }
 
@@ -128,7 +128,7 @@ func (c *Cache) Run(ctx context.Context) error {
 	}
 	var workers sync.WaitGroup
 	defer workers.Wait()
-	workers.Go(func() { c.warm(ctx) })
+	workers.Go(func() { c.readAheadLoop(ctx) })
 	workers.Go(func() { c.storeQueued(ctx) })
 
 	doubt := clock.Boot() + doubtEvery
@@ -136,7 +136,7 @@ func (c *Cache) Run(ctx context.Context) error {
 		c.trim()
 		if now := clock.Boot(); now >= doubt {
 			doubt = now + doubtEvery
-			c.Doubt()
+			c.ReverifyAll()
 		}
 	}
 	return nil
@@ -147,10 +147,10 @@ func (c *Cache) Run(ctx context.Context) error {
 func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 	var few [2]*cachedSpan
 	c.mu.Lock()
-	pieces := append(few[:0], c.overlapLocked(s)...)
+	pieces := append(few[:0], c.overlappingLocked(s)...)
 	present, _ := coverage(pieces, s)
 	if present == s.Count && present > 0 && s.Bytes() < coldBytes {
-		c.countLocked(pieces[0])
+		c.countReadLocked(pieces[0])
 	}
 	if e := c.extents[s.Extent]; e != nil && e.place != nil && e.rank != written {
 		c.ranks[e.rank].order.MoveToFront(e.place)
@@ -162,9 +162,9 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 	}
 
 	for _, p := range pieces {
-		part := common(p.span, s)
-		if err := c.read(p, part, within(dst, s, part)); err != nil {
-			c.distrust(p, err)
+		part := intersect(p.span, s)
+		if err := c.readPiece(p, part, sliceOfSpan(dst, s, part)); err != nil {
+			c.handleReadError(p, err)
 			return false
 		}
 	}
@@ -175,9 +175,9 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 // Add stores blocks that were missed and then read from other peers, if there is room. It does not sync them.
 func (c *Cache) Add(s blockstore.Span, data []byte) {
 	c.missed.Add(s.Bytes())
-	fresh, _ := c.claim(s, idle)
+	fresh, _ := c.reserve(s, idle)
 	for _, p := range fresh {
-		c.finish(p, 0, c.write(p, within(data, s, p.span)))
+		c.finishWrite(p, 0, c.writePiece(p, sliceOfSpan(data, s, p.span)))
 	}
 }
 
@@ -197,24 +197,24 @@ func (c *Cache) Usage() Usage {
 		Evicted: c.evicted.Load(), Damaged: c.damaged.Load(), Failed: c.failed.Load()}
 }
 
-// overlapLocked returns the pieces that have blocks of s, as a part of the index.
-func (c *Cache) overlapLocked(s blockstore.Span) []*cachedSpan {
+// overlappingLocked returns the pieces that have blocks of s, as a part of the index.
+func (c *Cache) overlappingLocked(s blockstore.Span) []*cachedSpan {
 	e := c.extents[s.Extent]
 	if e == nil {
 		return nil
 	}
-	from := e.after(s.First)
+	from := e.searchPiece(s.First)
 	to := from
-	for to < len(e.pieces) && e.pieces[to].span.First < end(s) {
+	for to < len(e.pieces) && e.pieces[to].span.First < spanEnd(s) {
 		to++
 	}
 	return e.pieces[from:to]
 }
 
-// after returns the position of the first piece that ends after the beginning of a block.
-func (e *extentEntry) after(block uint32) int {
+// searchPiece returns the position of the first piece that ends after the beginning of a block.
+func (e *extentEntry) searchPiece(block uint32) int {
 	i, _ := slices.BinarySearchFunc(e.pieces, block, func(p *cachedSpan, b uint32) int {
-		return cmp.Compare(end(p.span)-1, b)
+		return cmp.Compare(spanEnd(p.span)-1, b)
 	})
 	return i
 }
@@ -222,7 +222,7 @@ func (e *extentEntry) after(block uint32) int {
 // coverage returns how many blocks of s the pieces have, and how many of these are sound. The caller holds Cache.mu.
 func coverage(pieces []*cachedSpan, s blockstore.Span) (present, sound uint32) {
 	for _, p := range pieces {
-		n := common(p.span, s).Count
+		n := intersect(p.span, s).Count
 		if p.writing == nil {
 			present += n
 		}
@@ -233,16 +233,16 @@ func coverage(pieces []*cachedSpan, s blockstore.Span) (present, sound uint32) {
 	return present, sound
 }
 
-func end(s blockstore.Span) uint32 { return s.First + s.Count }
+func spanEnd(s blockstore.Span) uint32 { return s.First + s.Count }
 
-// common returns the blocks that two overlapping spans share.
-func common(a, b blockstore.Span) blockstore.Span {
+// intersect returns the blocks that two overlapping spans share.
+func intersect(a, b blockstore.Span) blockstore.Span {
 	first := max(a.First, b.First)
-	return blockstore.Span{Extent: a.Extent, First: first, Count: min(end(a), end(b)) - first}
+	return blockstore.Span{Extent: a.Extent, First: first, Count: min(spanEnd(a), spanEnd(b)) - first}
 }
 
-// within returns the bytes of part in data, which has those of whole.
-func within(data []byte, whole, part blockstore.Span) []byte {
+// sliceOfSpan returns the bytes of part in data, which has those of whole.
+func sliceOfSpan(data []byte, whole, part blockstore.Span) []byte {
 	return data[int(part.First-whole.First)*blockstore.Size:][:part.Bytes()]
 }
 

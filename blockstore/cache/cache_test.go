@@ -69,7 +69,7 @@ func (r *rig) has(s blockstore.Span) bool {
 }
 
 func (r *rig) keep(s blockstore.Span) error {
-	return r.Keep(r.t.Context(), s, func(_ context.Context, s blockstore.Span, dst []byte) error {
+	return r.Ensure(r.t.Context(), s, func(_ context.Context, s blockstore.Span, dst []byte) error {
 		r.fetched.Add(int64(s.Count))
 		copy(dst, truth(s))
 		return nil
@@ -207,11 +207,11 @@ func TestDamageIsAMissAndIsMended(t *testing.T) {
 				r.restart(1 << 20)
 				r.Hold(s.Extent)
 			case "look":
-				must(t, r.DoubtChanged(t.Context()))
+				must(t, r.ReverifyChanged(t.Context()))
 			case "doubt":
-				r.Doubt()
+				r.ReverifyAll()
 			}
-			if r.sound(s) || (finder != "restart" && !clock.IsClosed(r.Doubted())) {
+			if r.sound(s) || (finder != "restart" && !clock.IsClosed(r.Unverified())) {
 				t.Errorf("%s, %s: it counts as sound, or nobody was told", name, finder)
 			}
 			must(t, r.keep(s))
@@ -231,12 +231,12 @@ func TestKeepFetchesOnlyMissingBlocks(t *testing.T) {
 		t.Error("an extent without a hold was fetched")
 	}
 	r.Hold(s.Extent)
-	err := r.Keep(t.Context(), s, func(context.Context, blockstore.Span, []byte) error { return fault.Unreachable })
+	err := r.Ensure(t.Context(), s, func(context.Context, blockstore.Span, []byte) error { return fault.Unreachable })
 	if present, _ := r.Has(s); err != fault.Unreachable || present != 10 {
 		t.Errorf("a failed fetch: %v, %d blocks", err, present)
 	}
 	must(t, r.keep(s))
-	r.Doubt()
+	r.ReverifyAll()
 	must(t, r.keep(s))
 	if r.fetched.Load() != 20 || !r.sound(s) {
 		t.Errorf("%d blocks were fetched", r.fetched.Load())
@@ -303,7 +303,7 @@ func TestForeignNamesAreLeftAlone(t *testing.T) {
 			b[rnd.IntN(len(b))] = "0123456789abcdefF."[rnd.IntN(18)]
 		}
 		p, ok := parseName(string(b))
-		if (ok && (p.name() != string(b) || p.span.Count == 0 || end(p.span) > blockstore.MaxBlocks)) ||
+		if (ok && (p.name() != string(b) || p.span.Count == 0 || spanEnd(p.span) > blockstore.MaxBlocks)) ||
 			(!ok && string(b) == good) {
 			t.Fatalf("%s: %+v, %v", b, p, ok)
 		}

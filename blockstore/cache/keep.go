@@ -22,15 +22,15 @@ import (
 func (c *Cache) Has(s blockstore.Span) (present, sound uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return coverage(c.overlapLocked(s), s)
+	return coverage(c.overlappingLocked(s), s)
 }
 
 // FetchFunc fills dst with the blocks of s from the peers.
 type FetchFunc func(ctx context.Context, s blockstore.Span, dst []byte) error
 
-// Keep makes all blocks of s sound. It reads those that are present, and fetches those that are missing or damaged. It
-// does nothing if the extent has no hold. Errors: those of fetch and of the disk, ErrFull and ErrDiskFull.
-func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch FetchFunc) error {
+// Ensure makes all blocks of s sound. It reads those that are present, and fetches those that are missing or damaged.
+// It does nothing if the extent has no hold. Errors: those of fetch and of the disk, ErrFull and ErrDiskFull.
+func (c *Cache) Ensure(ctx context.Context, s blockstore.Span, fetch FetchFunc) error {
 	for {
 		c.mu.Lock()
 		e := c.extents[s.Extent]
@@ -39,7 +39,7 @@ func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch FetchFunc) er
 		if held && e.holds > 0 {
 			evict = written
 		}
-		pieces := slices.Clone(c.overlapLocked(s))
+		pieces := slices.Clone(c.overlappingLocked(s))
 		_, sound := coverage(pieces, s)
 		c.mu.Unlock()
 
@@ -48,18 +48,18 @@ func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch FetchFunc) er
 		}
 
 		for _, p := range pieces {
-			if err := c.check(ctx, p); err != nil {
+			if err := c.verifyPiece(ctx, p); err != nil {
 				return err
 			}
 		}
 
-		fresh, err := c.claim(s, evict)
+		fresh, err := c.reserve(s, evict)
 		for _, p := range fresh {
 			var checked int64
 			if err == nil {
-				checked, err = c.fill(ctx, p, fetch)
+				checked, err = c.fetchPiece(ctx, p, fetch)
 			}
-			c.finish(p, checked, err)
+			c.finishWrite(p, checked, err)
 		}
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
@@ -67,25 +67,25 @@ func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch FetchFunc) er
 	}
 }
 
-// fill fetches, writes and syncs a new piece. For checked see piece.
-func (c *Cache) fill(ctx context.Context, p *cachedSpan, fetch FetchFunc) (checked int64, err error) {
+// fetchPiece fetches, writes and syncs a new piece. For checked see piece.
+func (c *Cache) fetchPiece(ctx context.Context, p *cachedSpan, fetch FetchFunc) (checked int64, err error) {
 	data := bufpool.Get(int(p.span.Bytes()))
 	defer bufpool.Put(data)
 	if err := fetch(ctx, p.span, data); err != nil {
 		return 0, err
 	}
-	if err := c.write(p, data); err != nil {
+	if err := c.writePiece(p, data); err != nil {
 		return 0, err
 	}
-	if err := c.sync(p); err != nil {
+	if err := c.syncPiece(p); err != nil {
 		c.failed.Add(1)
-		return 0, disk.Error("cache", err)
+		return 0, disk.WrapError("cache", err)
 	}
-	return c.modified(p)
+	return c.modTime(p)
 }
 
-// check makes a piece sound, or drops it if it is damaged.
-func (c *Cache) check(ctx context.Context, p *cachedSpan) error {
+// verifyPiece makes a piece sound, or drops it if it is damaged.
+func (c *Cache) verifyPiece(ctx context.Context, p *cachedSpan) error {
 	c.mu.Lock()
 	writing := p.writing
 	c.mu.Unlock()
@@ -102,34 +102,34 @@ func (c *Cache) check(ctx context.Context, p *cachedSpan) error {
 
 	data := bufpool.Get(int(p.span.Bytes()))
 	defer bufpool.Put(data)
-	checked, err := c.modified(p)
+	checked, err := c.modTime(p)
 	if err == nil {
-		err = c.sync(p)
+		err = c.syncPiece(p)
 	}
 	if err == nil {
-		err = c.read(p, p.span, data)
+		err = c.readPiece(p, p.span, data)
 	}
 	if err != nil {
-		if c.distrust(p, err) {
+		if c.handleReadError(p, err) {
 			return nil
 		}
-		return disk.Error("cache", err)
+		return disk.WrapError("cache", err)
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.markLocked(p, checked)
+	c.markVerifiedLocked(p, checked)
 	return nil
 }
 
-func (c *Cache) markLocked(p *cachedSpan, checked int64) {
+func (c *Cache) markVerifiedLocked(p *cachedSpan, checked int64) {
 	p.checked = checked
 	c.unsynced = c.unsynced || checked != 0
 }
 
-// distrust is called when p could not be read, and reports whether it has left the cache. It stays unless the error
-// proves damage: the process may only lack file descriptors.
-func (c *Cache) distrust(p *cachedSpan, err error) (gone bool) {
+// handleReadError is called when p could not be read, and reports whether it has left the cache. It stays unless the
+// error proves damage: the process may only lack file descriptors.
+func (c *Cache) handleReadError(p *cachedSpan, err error) (gone bool) {
 	damage := errors.Is(err, fault.Corrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) ||
 		oserr.Is(err, syscall.EIO)
 
@@ -148,7 +148,7 @@ func (c *Cache) distrust(p *cachedSpan, err error) (gone bool) {
 	c.damaged.Add(1)
 	c.warn("a file of the cache cannot be read; its bytes come from the other peers", err)
 	if damage {
-		c.remove([]*cachedSpan{p})
+		c.removeFiles([]*cachedSpan{p})
 	}
 	if wasSound {
 		clock.Wake(c.doubted)
@@ -175,16 +175,16 @@ func (c *Cache) Sync(ctx context.Context) error {
 
 	err := disk.Dir(c.o.Dir).Sync()
 	if err != nil {
-		c.Doubt()
+		c.ReverifyAll()
 	}
-	return disk.Error("cache", err)
+	return disk.WrapError("cache", err)
 }
 
-// Doubted returns a channel that gets a value after pieces have ceased to be sound. It is for one receiver.
-func (c *Cache) Doubted() <-chan struct{} { return c.doubted }
+// Unverified returns a channel that gets a value after pieces have ceased to be sound. It is for one receiver.
+func (c *Cache) Unverified() <-chan struct{} { return c.doubted }
 
-// Doubt makes Keep read every piece again.
-func (c *Cache) Doubt() {
+// ReverifyAll makes Ensure read every piece again.
+func (c *Cache) ReverifyAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range c.extents {
@@ -195,8 +195,8 @@ func (c *Cache) Doubt() {
 	clock.Wake(c.doubted)
 }
 
-// DoubtChanged is Doubt for the pieces whose files were removed or written by others. It reads no file.
-func (c *Cache) DoubtChanged(ctx context.Context) error {
+// ReverifyChanged is ReverifyAll for the pieces whose files were removed or written by others. It reads no file.
+func (c *Cache) ReverifyChanged(ctx context.Context) error {
 	sound := map[*cachedSpan]int64{}
 	c.mu.Lock()
 	for _, e := range c.extents {
@@ -212,7 +212,7 @@ func (c *Cache) DoubtChanged(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if now, _ := c.modified(p); now != checked { // Keep meets the same error
+		if now, _ := c.modTime(p); now != checked { // Keep meets the same error
 			c.mu.Lock()
 			p.checked = 0
 			c.mu.Unlock()

@@ -57,26 +57,26 @@ func parseName(name string) (p *cachedSpan, ok bool) {
 	p = &cachedSpan{serial: binary.BigEndian.Uint64(b), cipher: crypt.KeyNumber(b[28]), span: blockstore.Span{
 		Extent: blockstore.ID(b[8:24]), First: uint32(binary.BigEndian.Uint16(b[24:])),
 		Count: uint32(binary.BigEndian.Uint16(b[26:]))}}
-	return p, p.span.Count > 0 && end(p.span) <= blockstore.MaxBlocks && p.serial < 1<<63 && p.name() == name
+	return p, p.span.Count > 0 && spanEnd(p.span) <= blockstore.MaxBlocks && p.serial < 1<<63 && p.name() == name
 }
 
-// room returns the bytes that s takes on the disk.
-func (s *cachedSpan) room() int64 { return Room(s.span) }
+// diskBytes returns the bytes that s takes on the disk.
+func (s *cachedSpan) diskBytes() int64 { return DiskBytes(s.span) }
 
-// Room returns the bytes of the cache that the blocks of s take at least.
-func Room(s blockstore.Span) int64 {
+// DiskBytes returns the bytes of the cache that the blocks of s take at least.
+func DiskBytes(s blockstore.Span) int64 {
 	return (blockstore.SealedBytes(s.Count) + pageBytes - 1) / pageBytes * pageBytes
 }
 
 func (c *Cache) cipherOf(p *cachedSpan, name string) (*crypt.ExtentCipher, error) {
 	sum := sha256.Sum256([]byte(name))
-	return c.o.Key.Extent(p.cipher, blockstore.ID(sum[:16]))
+	return c.o.Key.ExtentCipher(p.cipher, blockstore.ID(sum[:16]))
 }
 
 func (c *Cache) pathOf(p *cachedSpan) string { return filepath.Join(c.o.Dir, p.name()) }
 
-// read decrypts a part of p into dst.
-func (c *Cache) read(p *cachedSpan, part blockstore.Span, dst []byte) error {
+// readPiece decrypts a part of p into dst.
+func (c *Cache) readPiece(p *cachedSpan, part blockstore.Span, dst []byte) error {
 	name := p.name()
 	x, err := c.cipherOf(p, name)
 	if err != nil {
@@ -97,7 +97,7 @@ func (c *Cache) read(p *cachedSpan, part blockstore.Span, dst []byte) error {
 	defer bufpool.Put(b)
 
 	if cold, can := f.(disk.UncachedReader); can && n >= coldBytes { // the kernel caches the decrypted bytes
-		if sealed, ok := cold.ReadCold(b, off, n); ok {
+		if sealed, ok := cold.ReadUncached(b, off, n); ok {
 			return x.Open(dst, part, sealed)
 		}
 	}
@@ -107,8 +107,8 @@ func (c *Cache) read(p *cachedSpan, part blockstore.Span, dst []byte) error {
 	return x.Open(dst, part, b[:n])
 }
 
-// write creates the file of p.
-func (c *Cache) write(p *cachedSpan, data []byte) error {
+// writePiece creates the file of p.
+func (c *Cache) writePiece(p *cachedSpan, data []byte) error {
 	x, err := c.cipherOf(p, p.name())
 	if err != nil {
 		return err
@@ -133,11 +133,11 @@ func (c *Cache) write(p *cachedSpan, data []byte) error {
 		c.failed.Add(1)
 		c.warn("cannot write to the cache; reads use the other peers", err)
 	}
-	return disk.Error("cache", err)
+	return disk.WrapError("cache", err)
 }
 
-// sync makes the file of p durable. It drops the file's pages, because nobody has asked for them.
-func (c *Cache) sync(p *cachedSpan) error {
+// syncPiece makes the file of p durable. It drops the file's pages, because nobody has asked for them.
+func (c *Cache) syncPiece(p *cachedSpan) error {
 	f, err := disk.Dir(c.o.Dir).Open(p.name(), false)
 	if err != nil {
 		return err
@@ -145,8 +145,8 @@ func (c *Cache) sync(p *cachedSpan) error {
 	return errors.Join(f.Refresh(), f.Close())
 }
 
-// modified returns the modification time of the file of p, which is never 0.
-func (c *Cache) modified(p *cachedSpan) (int64, error) {
+// modTime returns the modification time of the file of p, which is never 0.
+func (c *Cache) modTime(p *cachedSpan) (int64, error) {
 	info, err := os.Stat(c.pathOf(p))
 	if err != nil {
 		return 0, err
@@ -154,8 +154,8 @@ func (c *Cache) modified(p *cachedSpan) (int64, error) {
 	return info.ModTime().UnixNano() | 1, nil
 }
 
-// remove deletes the files of pieces that are not in the index. The next Open finds a file that stays.
-func (c *Cache) remove(pieces []*cachedSpan) {
+// removeFiles deletes the files of pieces that are not in the index. The next Open finds a file that stays.
+func (c *Cache) removeFiles(pieces []*cachedSpan) {
 	for _, p := range pieces {
 		if err := disk.Dir(c.o.Dir).Remove(p.name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			c.warn("cannot remove a file of the cache", err)

@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Reasons why Keep finds no room. Both are fault.NoSpace.
+// Reasons why Ensure finds no room. Both are fault.NoSpace.
 var (
 	ErrFull     = fault.New("cache", fault.NoSpace, "pinned files fill it")
 	ErrDiskFull = fault.New("cache", fault.NoSpace, "its disk is nearly full")
@@ -33,25 +33,25 @@ type evictionTier struct {
 
 // Hold protects the blocks of an extent from eviction, including those that come later, until Release is called as
 // often.
-func (c *Cache) Hold(id blockstore.ID) { c.hold(id, 1, 0) }
+func (c *Cache) Hold(id blockstore.ID) { c.adjustHolds(id, 1, 0) }
 
 // Release ends one Hold.
-func (c *Cache) Release(id blockstore.ID) { c.hold(id, -1, 0) }
+func (c *Cache) Release(id blockstore.ID) { c.adjustHolds(id, -1, 0) }
 
 // HoldLoosely is like Hold, but the blocks give way to extents with a Hold, and to AddWritten. Doubted tells of that.
-func (c *Cache) HoldLoosely(id blockstore.ID) { c.hold(id, 0, 1) }
+func (c *Cache) HoldLoosely(id blockstore.ID) { c.adjustHolds(id, 0, 1) }
 
 // ReleaseLoose ends one HoldLoosely.
-func (c *Cache) ReleaseLoose(id blockstore.ID) { c.hold(id, 0, -1) }
+func (c *Cache) ReleaseLoose(id blockstore.ID) { c.adjustHolds(id, 0, -1) }
 
-func (c *Cache) hold(id blockstore.ID, holds, looseHolds int) {
+func (c *Cache) adjustHolds(id blockstore.ID, holds, looseHolds int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entryLocked(id)
 	e.holds = e.holds + holds
 	e.looseHolds = e.looseHolds + looseHolds
 	e.awaited = 0
-	c.placeLocked(e)
+	c.rerankLocked(e)
 }
 
 // Capacity returns how many bytes the cache can have now. A full disk makes that less than Options.Size.
@@ -72,10 +72,10 @@ func (c *Cache) BeginEvicting() {
 		if c.bytes <= c.o.Size {
 			break
 		}
-		victims = c.emptyLocked(e, victims)
+		victims = c.evictExtentLocked(e, victims)
 	}
 	c.mu.Unlock()
-	c.remove(victims)
+	c.removeFiles(victims)
 }
 
 // trim evicts extents while the disk is too full.
@@ -85,22 +85,22 @@ func (c *Cache) trim() {
 	c.expireLocked()
 	victims := c.evictLocked(-spare, 0, idle)
 	c.mu.Unlock()
-	c.remove(victims)
+	c.removeFiles(victims)
 }
 
-// claim makes room for the blocks of s that are in no piece, and returns new pieces for them. The caller must write
+// reserve makes room for the blocks of s that are in no piece, and returns new pieces for them. The caller must write
 // each of them and call finish. It evicts extents up to the given rank.
-func (c *Cache) claim(s blockstore.Span, evict evictionRank) (fresh []*cachedSpan, err error) {
+func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedSpan, err error) {
 	spare := c.o.Spare()
 	c.mu.Lock()
 	c.expireLocked()
-	c.busyLocked(s.Extent, 1)
+	c.addBusyLocked(s.Extent, 1)
 
 	var need int64
-	for _, gap := range gaps(c.overlapLocked(s), s) {
+	for _, gap := range findGaps(c.overlappingLocked(s), s) {
 		p := &cachedSpan{span: gap, cipher: ownCipher, writing: make(chan struct{})}
 		fresh = append(fresh, p)
-		need = need + p.room()
+		need = need + p.diskBytes()
 	}
 
 	var evictable int64
@@ -128,18 +128,18 @@ func (c *Cache) claim(s blockstore.Span, evict evictionRank) (fresh []*cachedSpa
 	for _, p := range fresh {
 		c.serial++
 		p.serial = c.serial
-		c.busyLocked(s.Extent, 1)
+		c.addBusyLocked(s.Extent, 1)
 		c.insertLocked(p)
 	}
 
-	c.busyLocked(s.Extent, -1)
+	c.addBusyLocked(s.Extent, -1)
 	c.mu.Unlock()
-	c.remove(victims)
+	c.removeFiles(victims)
 	return fresh, err
 }
 
-// gaps returns the parts of s that are in none of the pieces.
-func gaps(pieces []*cachedSpan, s blockstore.Span) (list []blockstore.Span) {
+// findGaps returns the parts of s that are in none of the pieces.
+func findGaps(pieces []*cachedSpan, s blockstore.Span) (list []blockstore.Span) {
 	at := s.First
 	upTo := func(block uint32) {
 		if block > at {
@@ -148,26 +148,26 @@ func gaps(pieces []*cachedSpan, s blockstore.Span) (list []blockstore.Span) {
 	}
 	for _, p := range pieces {
 		upTo(p.span.First)
-		at = end(p.span)
+		at = spanEnd(p.span)
 	}
-	upTo(end(s))
+	upTo(spanEnd(s))
 	return list
 }
 
-// finish ends the writing of a piece from claim. After an error the piece is dropped. For checked see piece.
-func (c *Cache) finish(p *cachedSpan, checked int64, err error) {
+// finishWrite ends the writing of a piece from claim. After an error the piece is dropped. For checked see piece.
+func (c *Cache) finishWrite(p *cachedSpan, checked int64, err error) {
 	c.mu.Lock()
 	if err != nil {
 		c.dropLocked(p)
 	}
 	gone := p.gone
-	c.markLocked(p, checked)
+	c.markVerifiedLocked(p, checked)
 	close(p.writing)
 	p.writing = nil
-	c.busyLocked(p.span.Extent, -1)
+	c.addBusyLocked(p.span.Extent, -1)
 	c.mu.Unlock()
 	if gone {
-		c.remove([]*cachedSpan{p})
+		c.removeFiles([]*cachedSpan{p})
 	}
 }
 
@@ -177,7 +177,7 @@ func (c *Cache) evictLocked(bytes int64, pieces int, upTo evictionRank) (victims
 	goal := c.bytes - max(0, bytes)
 	for r := idle; c.evicting && r <= upTo; r++ {
 		for order := &c.ranks[r].order; order.Len() > 0 && (c.bytes > goal || c.pieces+pieces > c.piecesMax); {
-			victims = c.emptyLocked(order.Back().Value.(*extentEntry), victims)
+			victims = c.evictExtentLocked(order.Back().Value.(*extentEntry), victims)
 			if r == loose {
 				clock.Wake(c.doubted)
 			}
@@ -186,7 +186,7 @@ func (c *Cache) evictLocked(bytes int64, pieces int, upTo evictionRank) (victims
 	return victims
 }
 
-func (c *Cache) emptyLocked(e *extentEntry, victims []*cachedSpan) []*cachedSpan {
+func (c *Cache) evictExtentLocked(e *extentEntry, victims []*cachedSpan) []*cachedSpan {
 	c.evicted.Add(e.bytes)
 	victims = append(victims, e.pieces...)
 	for len(e.pieces) > 0 {
@@ -204,17 +204,17 @@ func (c *Cache) entryLocked(id blockstore.ID) *extentEntry {
 	return e
 }
 
-func (c *Cache) busyLocked(id blockstore.ID, change int) {
+func (c *Cache) addBusyLocked(id blockstore.ID, change int) {
 	e := c.entryLocked(id)
 	e.busy += change
-	c.placeLocked(e)
+	c.rerankLocked(e)
 }
 
 func (c *Cache) insertLocked(p *cachedSpan) {
 	e := c.entryLocked(p.span.Extent)
-	e.pieces = slices.Insert(e.pieces, e.after(p.span.First), p)
+	e.pieces = slices.Insert(e.pieces, e.searchPiece(p.span.First), p)
 	c.pieces++
-	c.growLocked(e, p.room())
+	c.growLocked(e, p.diskBytes())
 }
 
 // dropLocked takes p out of the index, and reports whether it was there.
@@ -224,10 +224,10 @@ func (c *Cache) dropLocked(p *cachedSpan) bool {
 	}
 	p.gone = true
 	e := c.extents[p.span.Extent]
-	i := e.after(p.span.First)
+	i := e.searchPiece(p.span.First)
 	e.pieces = slices.Delete(e.pieces, i, i+1)
 	c.pieces--
-	c.growLocked(e, -p.room())
+	c.growLocked(e, -p.diskBytes())
 	return true
 }
 
@@ -235,11 +235,11 @@ func (c *Cache) growLocked(e *extentEntry, bytes int64) {
 	e.bytes += bytes
 	c.bytes += bytes
 	c.ranks[e.rank].bytes += bytes
-	c.placeLocked(e)
+	c.rerankLocked(e)
 }
 
-// placeLocked makes an entry the most recently used one of its rank, or forgets it if it has neither pieces nor holds.
-func (c *Cache) placeLocked(e *extentEntry) {
+// rerankLocked makes an entry the most recently used one of its rank, or forgets it if it has neither pieces nor holds.
+func (c *Cache) rerankLocked(e *extentEntry) {
 	if e.place != nil {
 		c.ranks[e.rank].order.Remove(e.place)
 		e.place = nil

@@ -15,8 +15,8 @@ const (
 	hotQueue = 16  // pieces that wait to be read ahead; further ones are not
 )
 
-// countLocked counts a small read of p.
-func (c *Cache) countLocked(p *cachedSpan) {
+// countReadLocked counts a small read of p.
+func (c *Cache) countReadLocked(p *cachedSpan) {
 	if p.span.Bytes() < coldBytes {
 		return
 	}
@@ -32,8 +32,8 @@ func (c *Cache) countLocked(p *cachedSpan) {
 	}
 }
 
-// warm reads hot pieces ahead until ctx ends. Even starting such a read takes too long for a Read.
-func (c *Cache) warm(ctx context.Context) {
+// readAheadLoop reads hot pieces ahead until ctx ends. Even starting such a read takes too long for a Read.
+func (c *Cache) readAheadLoop(ctx context.Context) {
 	for {
 		select {
 		case p := <-c.hot:
@@ -42,7 +42,7 @@ func (c *Cache) warm(ctx context.Context) {
 				continue
 			}
 			if h, can := f.(disk.PageCacheHinter); can {
-				h.Warm(0, p.room())
+				h.ReadAhead(0, p.diskBytes())
 			}
 			f.Close()
 		case <-ctx.Done():

@@ -29,7 +29,7 @@ type queuedWrite struct {
 func queueCost(s blockstore.Span) int64 { return max(queuedMin, s.Bytes()) }
 
 // AddWritten stores a new extent that this peer has written and that a pin is about to hold, if there is room. It only
-// copies the data, which Run then writes. It evicts as much as Keep would for a Hold, or for a loose one.
+// copies the data, which Run then writes. It evicts as much as Ensure would for a Hold, or for a loose one.
 func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, loosely bool) {
 	if !c.enterQueue(ctx, queueCost(s)) {
 		return // the pin fetches the blocks
@@ -40,7 +40,7 @@ func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, 
 		evict = idle
 	}
 	// The claim cannot be left to Run. Keep might come first, and would then depend on the network.
-	fresh, _ := c.claim(s, evict)
+	fresh, _ := c.reserve(s, evict)
 	if len(fresh) == 0 {
 		c.queueRoom.Release(queueCost(s))
 		return
@@ -74,7 +74,7 @@ func (c *Cache) storeQueued(ctx context.Context) {
 	for ctx.Err() == nil || len(c.queue) > 0 {
 		select {
 		case q := <-c.queue:
-			c.finish(q.piece, 0, c.write(q.piece, q.data))
+			c.finishWrite(q.piece, 0, c.writePiece(q.piece, q.data))
 			bufpool.Put(q.data)
 			c.queueRoom.Release(queueCost(q.piece.span))
 		case <-ctx.Done():
@@ -90,6 +90,6 @@ func (c *Cache) expireLocked() {
 			return
 		}
 		e.awaited = 0
-		c.placeLocked(e)
+		c.rerankLocked(e)
 	}
 }

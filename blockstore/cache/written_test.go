@@ -30,7 +30,7 @@ func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 		write(saved, false)
 		write(stray, false)
 		r.add(read)
-		if r.keep(oversized) != ErrFull || !r.has(saved) || !r.has(stray) || len(r.Doubted()) == 0 {
+		if r.keep(oversized) != ErrFull || !r.has(saved) || !r.has(stray) || len(r.Unverified()) == 0 {
 			t.Error("written extents do not come before loose holds and reads")
 		}
 		r.Hold(saved.Extent)

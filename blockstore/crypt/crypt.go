@@ -78,8 +78,8 @@ type ExtentCipher struct {
 	nonce [12]byte // ends with the number of the run
 }
 
-// Extent returns the cipher of an extent. k is the data key of n.
-func (k Key) Extent(n KeyNumber, id blockstore.ID) (*ExtentCipher, error) {
+// ExtentCipher returns the cipher of an extent. k is the data key of n.
+func (k Key) ExtentCipher(n KeyNumber, id blockstore.ID) (*ExtentCipher, error) {
 	own, err := hkdf.Expand(sha256.New, k[:], purpose+string(id[:]), 32)
 	if err != nil {
 		return nil, fault.WrapKind("extent key", fault.Other, err)
@@ -97,7 +97,7 @@ func (k Key) Extent(n KeyNumber, id blockstore.ID) (*ExtentCipher, error) {
 	return x, fault.WrapKind("extent key", fault.Other, err)
 }
 
-func (c *ExtentCipher) at(run uint32) {
+func (c *ExtentCipher) selectRun(run uint32) {
 	binary.BigEndian.PutUint32(c.place[16:], run)
 	binary.BigEndian.PutUint32(c.nonce[8:], run)
 }
@@ -109,7 +109,7 @@ func (c *ExtentCipher) Seal(sealed, plain []byte) []blockstore.Sum {
 	sums := make([]blockstore.Sum, 0, len(plain)/blockstore.Size)
 	for run := uint32(0); len(plain) > 0; run++ {
 		n := min(len(plain), runBytes)
-		c.at(run)
+		c.selectRun(run)
 		out := c.aead.Seal(sealed[:0], c.nonce[:], plain[:n], c.place[:])
 		for i := range n / blockstore.Size {
 			sums = append(sums, blockstore.SumOf(blockstore.BlockOf(out, i, true)))
@@ -131,7 +131,7 @@ func (c *ExtentCipher) Open(plain []byte, s blockstore.Span, sealed []byte) erro
 			return fault.New("decrypt", fault.Invalid, "%d bytes are left for run %d of %v", n, run, s.Extent)
 		}
 
-		c.at(run)
+		c.selectRun(run)
 		into := plain
 		part := skip > 0 || len(plain) < n-blockstore.TagBytes
 		if part {

@@ -26,7 +26,7 @@ func plainOf(blocks int) []byte {
 
 func cipherOf(t testing.TB, k Key, n KeyNumber, id blockstore.ID) *ExtentCipher {
 	t.Helper()
-	x, err := k.Extent(n, id)
+	x, err := k.ExtentCipher(n, id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestRing(t *testing.T) {
 	var mu sync.Mutex
 	keys := map[uint32]Key{}
 	fail := error(nil)
-	r := NewRing(func() (map[uint32]Key, error) {
+	r := NewKeyRing(func() (map[uint32]Key, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		out := map[uint32]Key{}
@@ -143,7 +143,7 @@ func TestRing(t *testing.T) {
 		mu.Lock()
 		keys[g] = Key{byte(g)}
 		mu.Unlock()
-		r.Changed()
+		r.Invalidate()
 	}
 	for g := uint32(1); g < 4; g++ {
 		add(g)
@@ -164,7 +164,7 @@ func TestRing(t *testing.T) {
 		t.Errorf("an unknown key: %v", err)
 	}
 	fail = errors.New("on purpose")
-	r.Changed()
+	r.Invalidate()
 	if _, _, err := r.Current(); !errors.Is(err, fail) {
 		t.Errorf("keys that cannot be read: %v", err)
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // LocalCipher encrypts records that only this peer reads, with XChaCha20-Poly1305. It can always decrypt them, but new
-// records stay plain until Begin. A nil LocalCipher encrypts nothing. It is safe for concurrent use.
+// records stay plain until Enable. A nil LocalCipher encrypts nothing. It is safe for concurrent use.
 type LocalCipher struct {
 	aead cipher.AEAD
 	on   atomic.Bool
@@ -26,12 +26,12 @@ const LocalExtra = chacha20poly1305.NonceSizeX + chacha20poly1305.Overhead
 
 // DatabaseKey returns the key for a database that encrypts itself. peer is the peer's key for local data
 // (identity.Identity.LocalKey).
-func DatabaseKey(peer Key) Key { return derived(peer, "database") }
+func DatabaseKey(peer Key) Key { return deriveKey(peer, "database") }
 
 // CacheKey returns the key for the cache of other peers' blocks. peer is the peer's key for local data.
-func CacheKey(peer Key) Key { return derived(peer, "cache") }
+func CacheKey(peer Key) Key { return deriveKey(peer, "cache") }
 
-func derived(peer Key, use string) Key {
+func deriveKey(peer Key, use string) Key {
 	b, err := hkdf.Expand(sha256.New, peer[:], "dfs "+use, len(peer))
 	if err != nil {
 		panic(err) // only for invalid lengths; 32 is valid
@@ -39,9 +39,9 @@ func derived(peer Key, use string) Key {
 	return Key(b)
 }
 
-// NewLocal returns the cipher for records. peer is the peer's key for local data.
-func NewLocal(peer Key) *LocalCipher {
-	k := derived(peer, "records")
+// NewLocalCipher returns the cipher for records. peer is the peer's key for local data.
+func NewLocalCipher(peer Key) *LocalCipher {
+	k := deriveKey(peer, "records")
 	aead, err := chacha20poly1305.NewX(k[:])
 	if err != nil {
 		panic(err) // only for invalid key lengths; 32 is valid
@@ -49,11 +49,11 @@ func NewLocal(peer Key) *LocalCipher {
 	return &LocalCipher{aead: aead}
 }
 
-// Begin makes On return true.
-func (l *LocalCipher) Begin() { l.on.Store(true) }
+// Enable makes On return true.
+func (l *LocalCipher) Enable() { l.on.Store(true) }
 
-// On reports whether new records must be encrypted.
-func (l *LocalCipher) On() bool { return l != nil && l.on.Load() }
+// Enabled reports whether new records must be encrypted.
+func (l *LocalCipher) Enabled() bool { return l != nil && l.on.Load() }
 
 // Seal appends the encrypted plain to dst. Open needs the same place, which tells the record from all others of this
 // peer. plain and dst must not overlap.

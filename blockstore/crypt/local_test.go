@@ -14,12 +14,12 @@ import (
 )
 
 func TestLocalRecords(t *testing.T) {
-	l, again := NewLocal(Key{1}), NewLocal(Key{1})
-	if off := l.On() || (*LocalCipher)(nil).On(); off {
+	l, again := NewLocalCipher(Key{1}), NewLocalCipher(Key{1})
+	if off := l.Enabled() || (*LocalCipher)(nil).Enabled(); off {
 		t.Error("records are encrypted before Begin")
 	}
-	l.Begin()
-	if !l.On() {
+	l.Enable()
+	if !l.Enabled() {
 		t.Error("records are not encrypted after Begin")
 	}
 	plain, place := []byte("a name"), []byte("entry 7")
@@ -44,7 +44,7 @@ func TestLocalRecords(t *testing.T) {
 		"changed":      {l, changed, place, fault.Corrupt},
 		"moved":        {l, one, []byte("entry 8"), fault.Corrupt},
 		"short":        {l, one[:20], place, fault.Corrupt},
-		"another peer": {NewLocal(Key{2}), one, place, fault.Corrupt},
+		"another peer": {NewLocalCipher(Key{2}), one, place, fault.Corrupt},
 		"no key":       {nil, one, place, fault.Refused},
 	} {
 		if _, err := c.l.Open(nil, c.sealed, c.place); !errors.Is(err, c.want) {
@@ -59,7 +59,7 @@ func TestLocalFormat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := NewLocal(Key{1, 2, 3}).Open(nil, sealed, []byte("p")); err != nil || string(got) != "dfs" {
+	if got, err := NewLocalCipher(Key{1, 2, 3}).Open(nil, sealed, []byte("p")); err != nil || string(got) != "dfs" {
 		t.Errorf("%q, %v", got, err)
 	}
 }
@@ -69,7 +69,7 @@ const goldenLocal = "ca03e5416e3c5ecdde0937c29a9f77170000000000000001a35d587bb96
 func BenchmarkLocal(b *testing.B) {
 	for _, n := range []int{100, 4096, 1 << 20} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			l := NewLocal(Key{1})
+			l := NewLocalCipher(Key{1})
 			plain := make([]byte, n)
 			out := []byte(nil)
 			b.SetBytes(int64(n))
@@ -83,7 +83,7 @@ func BenchmarkLocal(b *testing.B) {
 // A virtual machine that is restored with its memory has the same LocalCipher twice. If its kernel is not told of that,
 // it also gets the same random bytes twice.
 func TestNoncesDifferAfterARestore(t *testing.T) {
-	running := NewLocal(Key{1})
+	running := NewLocalCipher(Key{1})
 	nonces := map[string]bool{}
 	for range 2 {
 		cryptotest.SetGlobalRandom(t, 1)

@@ -20,11 +20,13 @@ type KeyRing struct {
 	loaded  uint64 // value of changes that keys covers
 }
 
-// NewRing returns a ring that gets all keys of the cluster from load when it needs them.
-func NewRing(load func() (map[uint32]Key, error)) *KeyRing { return &KeyRing{load: load, changes: 1} }
+// NewKeyRing returns a ring that gets all keys of the cluster from load when it needs them.
+func NewKeyRing(load func() (map[uint32]Key, error)) *KeyRing {
+	return &KeyRing{load: load, changes: 1}
+}
 
-// Changed says that the cluster may have a new key.
-func (r *KeyRing) Changed() {
+// Invalidate says that the cluster may have a new key.
+func (r *KeyRing) Invalidate() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.changes++

@@ -21,7 +21,7 @@ func Acquire(dir string) (*Lock, error) {
 	if err != nil {
 		return nil, fault.Wrap("lock directory", err)
 	}
-	return take(f, true)
+	return lockOrClose(f, true)
 }
 
 // Release gives the lock back. Releasing twice is no error.
@@ -41,11 +41,11 @@ func Share(path string) (*Lock, error) {
 	if err != nil {
 		return nil, fault.Wrap("lock directory", err)
 	}
-	return take(f, false)
+	return lockOrClose(f, false)
 }
 
-// take locks f, or closes it.
-func take(f *os.File, exclusive bool) (*Lock, error) {
+// lockOrClose locks f, or closes it.
+func lockOrClose(f *os.File, exclusive bool) (*Lock, error) {
 	busy, err := lock(f, exclusive)
 	if err != nil {
 		f.Close()

@@ -11,7 +11,7 @@ import (
 
 // Damaged files move into a numbered directory inside their own directory, which may be a mount point.
 const (
-	damagedPrefix = "damaged-" // DropAsides removes these
+	damagedPrefix = "damaged-" // DropQuarantined removes these
 	keptPrefix    = "kept-"    // only a person removes these
 )
 
@@ -22,7 +22,7 @@ type quarantineDir struct {
 	kept   bool
 }
 
-func asidesOf(dir string) (all []quarantineDir, err error) {
+func listQuarantineDirs(dir string) (all []quarantineDir, err error) {
 	entries, err := ReadOnlyDir(dir).Entries()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -39,35 +39,37 @@ func asidesOf(dir string) (all []quarantineDir, err error) {
 	return all, err
 }
 
-// Asides returns the paths of the directories with files that were put aside in dir, the oldest first.
-func Asides(dir string) (paths []string) {
-	all, _ := asidesOf(dir) // a directory that cannot be listed offers none
+// QuarantineDirs returns the paths of the directories with files that were put aside in dir, the oldest first.
+func QuarantineDirs(dir string) (paths []string) {
+	all, _ := listQuarantineDirs(dir) // a directory that cannot be listed offers none
 	for _, a := range all {
 		paths = append(paths, a.path)
 	}
 	return paths
 }
 
-// HasDamaged reports whether DropAsides has anything to remove in dir.
+// HasDamaged reports whether DropQuarantined has anything to remove in dir.
 func HasDamaged(dir string) bool {
-	all, _ := asidesOf(dir)
+	all, _ := listQuarantineDirs(dir)
 	return slices.ContainsFunc(all, func(a quarantineDir) bool { return !a.kept })
 }
 
-// PutAside moves files or directories of dir into a new directory there, in the given order, and returns its path. It
+// Quarantine moves files or directories of dir into a new directory there, in the given order, and returns its path. It
 // does nothing if there are no names.
-func PutAside(dir string, names ...string) (string, error) {
-	return moveAside(dir, damagedPrefix, names)
+func Quarantine(dir string, names ...string) (string, error) {
+	return moveToQuarantine(dir, damagedPrefix, names)
 }
 
-// KeepAside is PutAside for files that nothing will replace. DropAsides leaves them.
-func KeepAside(dir string, names ...string) (string, error) { return moveAside(dir, keptPrefix, names) }
+// QuarantineForGood is Quarantine for files that nothing will replace. DropQuarantined leaves them.
+func QuarantineForGood(dir string, names ...string) (string, error) {
+	return moveToQuarantine(dir, keptPrefix, names)
+}
 
-func moveAside(dir, prefix string, names []string) (string, error) {
+func moveToQuarantine(dir, prefix string, names []string) (string, error) {
 	const op = "put aside"
-	all, err := asidesOf(dir)
+	all, err := listQuarantineDirs(dir)
 	if err != nil || len(names) == 0 {
-		return "", Error(op, err)
+		return "", WrapError(op, err)
 	}
 
 	number := 1
@@ -76,7 +78,7 @@ func moveAside(dir, prefix string, names []string) (string, error) {
 	}
 	to := filepath.Join(dir, prefix+strconv.Itoa(number))
 	if err := Mkdir(to); err != nil {
-		return "", Error(op, err)
+		return "", WrapError(op, err)
 	}
 
 	for _, name := range names {
@@ -85,30 +87,31 @@ func moveAside(dir, prefix string, names []string) (string, error) {
 			err = errors.Join(Dir(to).Sync(), Dir(dir).Sync())
 		}
 		if err != nil {
-			return "", Error(op, err)
+			return "", WrapError(op, err)
 		}
 	}
 	return to, nil
 }
 
-// DropAsides removes the files that PutAside has moved. Call it only when their replacement is complete and synced.
-func DropAsides(dir string) error {
-	return eachDamaged(dir, func(a quarantineDir) error { return RemoveAll(a.path) })
+// DropQuarantined removes the files that Quarantine has moved. Call it only when their replacement is complete and
+// synced.
+func DropQuarantined(dir string) error {
+	return forEachDamaged(dir, func(a quarantineDir) error { return RemoveAll(a.path) })
 }
 
-// KeepAsides protects the files that PutAside has moved so far from DropAsides.
-func KeepAsides(dir string) error {
-	return eachDamaged(dir, func(a quarantineDir) error {
+// KeepQuarantined protects the files that Quarantine has moved so far from DropQuarantined.
+func KeepQuarantined(dir string) error {
+	return forEachDamaged(dir, func(a quarantineDir) error {
 		return Rename(a.path, filepath.Join(dir, keptPrefix+strconv.Itoa(a.number)))
 	})
 }
 
-func eachDamaged(dir string, fn func(quarantineDir) error) error {
-	all, err := asidesOf(dir)
+func forEachDamaged(dir string, fn func(quarantineDir) error) error {
+	all, err := listQuarantineDirs(dir)
 	for _, a := range all {
 		if err == nil && !a.kept {
 			err = errors.Join(fn(a), Dir(dir).Sync())
 		}
 	}
-	return Error("damaged files", err)
+	return WrapError("damaged files", err)
 }

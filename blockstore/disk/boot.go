@@ -11,8 +11,8 @@ type MountID string
 // crash.
 const UnknownBoot MountID = ""
 
-// Lasted reports whether this is certainly the same mount as was, so that nothing written since is lost.
-func (m MountID) Lasted(was MountID) bool { return m != UnknownBoot && m == was }
+// SameAs reports whether this is certainly the same mount as was, so that nothing written since is lost.
+func (m MountID) SameAs(was MountID) bool { return m != UnknownBoot && m == was }
 
 // MountPin proves that a mount has lasted, on kernels that reuse the ids of mounts. While a process keeps a directory
 // open, the kernel keeps its mount, and gives the id to no other. So two daemons that get the same MountPin from their
@@ -25,5 +25,5 @@ type MountPin struct {
 
 var trusted atomic.Pointer[MountPin]
 
-// Trust makes BootOf use p. The process that made p must outlive this one.
-func Trust(p MountPin) { trusted.Store(&p) }
+// TrustPin makes MountIDOf use p. The process that made p must outlive this one.
+func TrustPin(p MountPin) { trusted.Store(&p) }

@@ -9,27 +9,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BootOf returns the current Boot of the file system that contains dir. Before Linux 6.8 it is UnknownBoot, unless dir
-// is on the mount of a trusted MountPin: older kernels may reuse the id of a mount that has ended, and a disk that was
-// unplugged and came back would pass for the same mount. A private mount namespace counts as another mount too; that
-// costs a replay.
-func BootOf(dir string) MountID {
-	if d := DriverOf(dir); d != nil {
-		return d.Boot()
+// MountIDOf returns the current MountID of the file system that contains dir. Before Linux 6.8 it is UnknownBoot,
+// unless dir is on the mount of a trusted MountPin: older kernels may reuse the id of a mount that has ended, and a
+// disk that was unplugged and came back would pass for the same mount. A private mount namespace counts as another
+// mount too; that costs a replay.
+func MountIDOf(dir string) MountID {
+	if d := InterceptorOf(dir); d != nil {
+		return d.MountID()
 	}
-	return bootOf(dir, trusted.Load(), unix.Statx)
+	return mountIDOf(dir, trusted.Load(), unix.Statx)
 }
 
-// KernelRun returns the random id that the kernel drew at its start, or "" if it is unknown.
-func KernelRun() string {
+// KernelBootID returns the random id that the kernel drew at its start, or "" if it is unknown.
+func KernelBootID() string {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(id))
 }
 
-func bootOf(
+func mountIDOf(
 	dir string, pin *MountPin, statx func(dirfd int, path string, flags, mask int, x *unix.Statx_t) error,
 ) MountID {
-	kernel := KernelRun()
+	kernel := KernelBootID()
 	if kernel == "" {
 		return UnknownBoot
 	}

@@ -11,7 +11,7 @@ import (
 // Only an id that is never reused tells a mount from a later one.
 func TestBootNeedsUniqueMountID(t *testing.T) {
 	answer := func(mask uint32, id uint64, err error) MountID {
-		return bootOf("/", nil, func(_ int, _ string, _, _ int, x *unix.Statx_t) error {
+		return mountIDOf("/", nil, func(_ int, _ string, _, _ int, x *unix.Statx_t) error {
 			x.Mask = mask
 			x.Mnt_id = id
 			return err
@@ -23,15 +23,15 @@ func TestBootNeedsUniqueMountID(t *testing.T) {
 		"before Linux 5.8": answer(basic, 0, nil),
 		"no answer":        answer(0, 0, unix.EIO),
 	} {
-		if b != UnknownBoot || b.Lasted(b) {
+		if b != UnknownBoot || b.SameAs(b) {
 			t.Errorf("%s: %q", name, b)
 		}
 	}
 	one := answer(basic|unix.STATX_MNT_ID_UNIQUE, 31, nil)
-	if one == UnknownBoot || !one.Lasted(one) {
+	if one == UnknownBoot || !one.SameAs(one) {
 		t.Errorf("a unique id gives %q", one)
 	}
-	if other := answer(basic|unix.STATX_MNT_ID_UNIQUE, 32, nil); other.Lasted(one) {
+	if other := answer(basic|unix.STATX_MNT_ID_UNIQUE, 32, nil); other.SameAs(one) {
 		t.Errorf("two mounts are both %q", one)
 	}
 }
@@ -55,14 +55,14 @@ func TestPinProvesThatAMountLasted(t *testing.T) {
 		must(unix.Mount("none", dir, "tmpfs", 0, ""))
 	}
 	with := func(p MountPin) MountID {
-		return bootOf(dir, &p, func(fd int, path string, flags, mask int, x *unix.Statx_t) error {
+		return mountIDOf(dir, &p, func(fd int, path string, flags, mask int, x *unix.Statx_t) error {
 			return unix.Statx(fd, path, flags, mask&^unix.STATX_MNT_ID_UNIQUE, x)
 		})
 	}
 
 	pin, release := PinMount(dir)
 	first := with(pin)
-	if !with(pin).Lasted(first) {
+	if !with(pin).SameAs(first) {
 		t.Errorf("the pinned mount has not lasted: %q", first)
 	}
 	if b := with(MountPin{Mount: pin.Mount}); b != UnknownBoot {
@@ -76,7 +76,7 @@ func TestPinProvesThatAMountLasted(t *testing.T) {
 	replug() // the kernel may use the first id again
 	pin, release = PinMount(dir)
 	defer release()
-	if b := with(pin); b == UnknownBoot || b.Lasted(first) {
+	if b := with(pin); b == UnknownBoot || b.SameAs(first) {
 		t.Errorf("the first mount was %q, and a new one with a new pin is %q", first, b)
 	}
 }

@@ -36,8 +36,8 @@ func pinByLock(dir string) (p MountPin, release func()) {
 	return p, release
 }
 
-// bootByLock is BootOf for a MountPin of pinByLock.
-func bootByLock(dir string, p *MountPin) MountID {
+// mountIDByLock is MountIDOf for a MountPin of pinByLock.
+func mountIDByLock(dir string, p *MountPin) MountID {
 	if p == nil || p.Dir == "" || FileSystemOf(dir) != FileSystemOf(p.Dir) {
 		return UnknownBoot
 	}

@@ -10,14 +10,14 @@ import (
 func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
 	dir := t.TempDir()
 	pin, release := pinByLock(dir)
-	was := bootByLock(dir, &pin)
-	if !bootByLock(dir, &pin).Lasted(was) {
+	was := mountIDByLock(dir, &pin)
+	if !mountIDByLock(dir, &pin).SameAs(was) {
 		t.Fatalf("the boot %q has not lasted", was)
 	}
-	if bootByLock(dir, nil) != UnknownBoot {
+	if mountIDByLock(dir, nil) != UnknownBoot {
 		t.Error("a boot is known without a pin")
 	}
-	if runtime.GOOS == "linux" && bootByLock("/proc", &pin) != UnknownBoot {
+	if runtime.GOOS == "linux" && mountIDByLock("/proc", &pin) != UnknownBoot {
 		t.Error("a boot is known outside the pin's file system")
 	}
 	files := t.TempDir() // the files as a disk has them that comes back
@@ -26,7 +26,7 @@ func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := bootByLock(dir, &MountPin{Dir: files, Token: pin.Token}); got != UnknownBoot {
+	if got := mountIDByLock(dir, &MountPin{Dir: files, Token: pin.Token}); got != UnknownBoot {
 		t.Errorf("boot %q without the lock", got)
 	}
 	release()
@@ -35,7 +35,7 @@ func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
 	}
 	next, release := pinByLock(dir)
 	defer release()
-	if bootByLock(dir, &pin).Lasted(was) || bootByLock(dir, &next).Lasted(was) {
+	if mountIDByLock(dir, &pin).SameAs(was) || mountIDByLock(dir, &next).SameAs(was) {
 		t.Error("the boot has lasted under another holder of the lock")
 	}
 }
@@ -49,8 +49,8 @@ func TestBootIsKnownWithAPin(t *testing.T) {
 		t.Skip("Linux before 5.8 does not tell the id of a mount")
 	}
 	defer trusted.Store(trusted.Load())
-	Trust(pin)
-	if was := BootOf(dir); !BootOf(dir).Lasted(was) {
+	TrustPin(pin)
+	if was := MountIDOf(dir); !MountIDOf(dir).SameAs(was) {
 		t.Errorf("the boot %q has not lasted", was)
 	}
 }

@@ -4,11 +4,12 @@ import "golang.org/x/sys/unix"
 
 var _ UncachedReader = file{}
 
-// ReadCold implements UncachedReader. It needs cachestat(2), which Linux has since 6.5.
-func (f file) ReadCold(b []byte, off int64, n int) (data []byte, ok bool) {
+// ReadUncached implements UncachedReader. It needs cachestat(2), which Linux has since 6.5.
+func (f file) ReadUncached(b []byte, off int64, n int) (data []byte, ok bool) {
 	var in unix.Cachestat_t
 	err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &in, 0)
-	if err != nil || in.Dirty+in.Writeback > 0 || int(in.Cache)*unix.Getpagesize() > n/2 || DriverOf(f.Name()) != nil {
+	if err != nil || in.Dirty+in.Writeback > 0 || int(in.Cache)*unix.Getpagesize() > n/2 ||
+		InterceptorOf(f.Name()) != nil {
 		return nil, false
 	}
 	// O_DIRECT belongs to the open file, so the other readers and the writer of f cannot share it.

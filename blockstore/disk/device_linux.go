@@ -14,7 +14,7 @@ import (
 // returns nil if there is none, as with ZFS and NFS.
 func devicesOf(dir string) []string {
 	var st unix.Stat_t
-	if DriverOf(dir) != nil || unix.Stat(dir, &st) != nil {
+	if InterceptorOf(dir) != nil || unix.Stat(dir, &st) != nil {
 		return nil
 	}
 	dev := uint64(st.Dev)
@@ -25,7 +25,7 @@ func devicesOf(dir string) []string {
 		}
 		dev = uint64(st.Rdev)
 	}
-	return withLower(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(dev), unix.Minor(dev)))
+	return withLowerDevices(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(dev), unix.Minor(dev)))
 }
 
 // mountOf returns the source and the type of the file system that is mounted at or above dir.
@@ -60,25 +60,26 @@ func poolOf(dir string) string {
 	return ""
 }
 
-// withLower returns a device, the disk of which it is a partition, and the devices of which it consists.
-func withLower(device string) []string {
+// withLowerDevices returns a device, the disk of which it is a partition, and the devices of which it consists.
+func withLowerDevices(device string) []string {
 	device, err := filepath.EvalSymlinks(device)
 	if err != nil {
 		return nil
 	}
 	all := []string{device}
 	if _, err := os.Stat(filepath.Join(device, "partition")); err == nil {
-		return append(all, withLower(filepath.Dir(device))...)
+		return append(all, withLowerDevices(filepath.Dir(device))...)
 	}
 	parts, _ := os.ReadDir(filepath.Join(device, "slaves"))
 	for _, part := range parts {
-		all = append(all, withLower(filepath.Join(device, "slaves", part.Name()))...)
+		all = append(all, withLowerDevices(filepath.Join(device, "slaves", part.Name()))...)
 	}
 	return all
 }
 
-// activityOf reads the counters of the devices of devicesOf. The kernel's Documentation/block/stat.rst describes them.
-func activityOf(devices []string) (a deviceActivity) {
+// readActivity reads the counters of the devices of devicesOf. The kernel's Documentation/block/stat.rst describes
+// them.
+func readActivity(devices []string) (a deviceActivity) {
 	const readSectors, writeSectors, inFlight, discards = 2, 6, 8, 11
 	for i, device := range devices {
 		text, _ := os.ReadFile(filepath.Join(device, "stat")) // a device that is gone makes no progress

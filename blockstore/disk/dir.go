@@ -69,11 +69,11 @@ func (f file) WriteAll(off int64, parts ...[]byte) error {
 	for _, p := range parts {
 		n += int64(len(p))
 	}
-	return callOn(f.File, OpWrite, off, n).do(func() error { return writeParts(f.File, off, parts) })
+	return fileCall(f.File, OpWrite, off, n).do(func() error { return writeParts(f.File, off, parts) })
 }
 
 func (f file) ReadAt(p []byte, off int64) (n int, err error) {
-	err = callOn(f.File, OpRead, off, int64(len(p))).do(func() error {
+	err = fileCall(f.File, OpRead, off, int64(len(p))).do(func() error {
 		n, err = f.readAt(p, off)
 		return err
 	})
@@ -81,7 +81,7 @@ func (f file) ReadAt(p []byte, off int64) (n int, err error) {
 }
 
 func (f file) Truncate(size int64) error {
-	return callOn(f.File, OpResize, size, 0).do(func() error { return f.File.Truncate(size) })
+	return fileCall(f.File, OpResize, size, 0).do(func() error { return f.File.Truncate(size) })
 }
 
 func (f file) Allocate(size int64) error {
@@ -89,28 +89,28 @@ func (f file) Allocate(size int64) error {
 	if err != nil || now >= size {
 		return err
 	}
-	return callOn(f.File, OpResize, size, 0).do(func() error { return allocate(f.File, now, size) })
+	return fileCall(f.File, OpResize, size, 0).do(func() error { return allocate(f.File, now, size) })
 }
 
 func (f file) Sync() error {
-	return callOn(f.File, OpSync, 0, 0).do(func() error { return syncData(f.File) })
+	return fileCall(f.File, OpSync, 0, 0).do(func() error { return syncData(f.File) })
 }
 
 func (f file) Refresh() error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return callOn(f.File, OpForget, 0, 0).do(func() error { return forget(f.File) })
+	return fileCall(f.File, OpForget, 0, 0).do(func() error { return dropPageCache(f.File) })
 }
 
-// Warm implements PageCacheHinter.
-func (f file) Warm(off, n int64) { willNeed(f.File, off, n) }
+// ReadAhead implements PageCacheHinter.
+func (f file) ReadAhead(off, n int64) { willNeed(f.File, off, n) }
 
-// Begin implements PageCacheHinter.
-func (f file) Begin(off, n int64) { beginWrite(f.File, off, n) }
+// StartWriteback implements PageCacheHinter.
+func (f file) StartWriteback(off, n int64) { beginWrite(f.File, off, n) }
 
-// Forget implements PageCacheHinter.
-func (f file) Forget(off, n int64) { dontNeed(f.File, off, n) }
+// DropPages implements PageCacheHinter.
+func (f file) DropPages(off, n int64) { dontNeed(f.File, off, n) }
 
 // writeEach writes the parts one by one.
 func writeEach(w io.WriterAt, off int64, parts [][]byte) error {

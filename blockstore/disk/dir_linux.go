@@ -10,7 +10,7 @@ import (
 )
 
 func allocate(f *os.File, now, size int64) error {
-	err := again(func() error { return unix.Fallocate(int(f.Fd()), 0, now, size-now) })
+	err := retryOnEINTR(func() error { return unix.Fallocate(int(f.Fd()), 0, now, size-now) })
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
 		return f.Truncate(size)
 	}
@@ -20,7 +20,7 @@ func allocate(f *os.File, now, size int64) error {
 // syncData syncs f. It fails for a removed file: its bytes go when the process ends, so syncing them promises
 // nothing.
 func syncData(f *os.File) error {
-	err := confirmed(f, func() error { return unix.Fdatasync(int(f.Fd())) })
+	err := syncConfirmed(f, func() error { return unix.Fdatasync(int(f.Fd())) })
 	var st unix.Stat_t
 	if err == nil {
 		err = unix.Fstat(int(f.Fd()), &st)
@@ -31,21 +31,21 @@ func syncData(f *os.File) error {
 	return err
 }
 
-// confirmed runs a sync of f, and repeats it if the file system has stopped meanwhile. ext4 stops when its disk is
+// syncConfirmed runs a sync of f, and repeats it if the file system has stopped meanwhile. ext4 stops when its disk is
 // unplugged. A sync that is under way may then succeed although its bytes are lost, and only later calls fail.
-func confirmed(f *os.File, sync func() error) error {
-	if err := again(sync); err != nil {
+func syncConfirmed(f *os.File, sync func() error) error {
+	if err := retryOnEINTR(sync); err != nil {
 		return err
 	}
 	if _, err := unix.Fgetxattr(int(f.Fd()), "user.dfs.absent", nil); errors.Is(err, unix.EIO) {
-		return again(sync)
+		return retryOnEINTR(sync)
 	}
 	return nil
 }
 
-// forget drops the clean pages of f. Some file systems keep no pages; that is no error.
-func forget(f *os.File) error {
-	err := again(func() error { return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) })
+// dropPageCache drops the clean pages of f. Some file systems keep no pages; that is no error.
+func dropPageCache(f *os.File) error {
+	err := retryOnEINTR(func() error { return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) })
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
 		return nil
 	}
@@ -53,11 +53,11 @@ func forget(f *os.File) error {
 }
 
 func willNeed(f *os.File, off, n int64) {
-	_ = again(func() error { return unix.Fadvise(int(f.Fd()), off, n, unix.FADV_WILLNEED) })
+	_ = retryOnEINTR(func() error { return unix.Fadvise(int(f.Fd()), off, n, unix.FADV_WILLNEED) })
 }
 
 func beginWrite(f *os.File, off, n int64) {
-	_ = again(func() error { return unix.SyncFileRange(int(f.Fd()), off, n, unix.SYNC_FILE_RANGE_WRITE) })
+	_ = retryOnEINTR(func() error { return unix.SyncFileRange(int(f.Fd()), off, n, unix.SYNC_FILE_RANGE_WRITE) })
 }
 
 // dontNeed widens the range to whole pages: the system ignores pages that the range covers only in part.
@@ -66,10 +66,10 @@ func dontNeed(f *os.File, off, n int64) {
 	end := (off + n + page - 1) &^ (page - 1)
 	off &^= page - 1
 	n = end - off
-	_ = again(func() error { return unix.Fadvise(int(f.Fd()), off, n, unix.FADV_DONTNEED) })
+	_ = retryOnEINTR(func() error { return unix.Fadvise(int(f.Fd()), off, n, unix.FADV_DONTNEED) })
 }
 
-func again(call func() error) error {
+func retryOnEINTR(call func() error) error {
 	for {
 		if err := call(); !errors.Is(err, unix.EINTR) {
 			return err

@@ -6,12 +6,13 @@ import "os"
 
 func allocate(f *os.File, _, size int64) error { return f.Truncate(size) }
 
-func syncData(f *os.File) error { return confirmed(f, f.Sync) }
+func syncData(f *os.File) error { return syncConfirmed(f, f.Sync) }
 
-func confirmed(_ *os.File, sync func() error) error { return sync() }
+func syncConfirmed(_ *os.File, sync func() error) error { return sync() }
 
-// forget does nothing: there is no portable call. Here only the sums of the data reveal that a failed sync lost it.
-func forget(*os.File) error { return nil }
+// dropPageCache does nothing: there is no portable call. Here only the sums of the data reveal that a failed sync lost
+// it.
+func dropPageCache(*os.File) error { return nil }
 
 func writeParts(f *os.File, off int64, parts [][]byte) error { return writeEach(f, off, parts) }
 

@@ -26,7 +26,7 @@ func create(t *testing.T) *os.File {
 }
 
 func TestFullDiskOfWindows(t *testing.T) {
-	if err := Error("write", &os.PathError{Err: windows.ERROR_DISK_FULL}); !errors.Is(err, fault.NoSpace) {
+	if err := WrapError("write", &os.PathError{Err: windows.ERROR_DISK_FULL}); !errors.Is(err, fault.NoSpace) {
 		t.Errorf("%v is not a lack of space", err)
 	}
 }
@@ -34,7 +34,7 @@ func TestFullDiskOfWindows(t *testing.T) {
 func TestHeldFileIsWaitedFor(t *testing.T) {
 	f := create(t)
 	calls := 0
-	err := whileHeld(func() error {
+	err := retryWhileBusy(func() error {
 		calls++
 		if calls == 3 {
 			f.Close()

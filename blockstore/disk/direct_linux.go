@@ -18,7 +18,7 @@ var _ DirectReader = file{}
 
 // ReadDirect implements DirectReader.
 func (f file) ReadDirect(p []byte, off int64) bool {
-	if DriverOf(f.Name()) != nil {
+	if InterceptorOf(f.Name()) != nil {
 		return false
 	}
 	// The file's name may lead to another disk by now.

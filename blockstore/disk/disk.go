@@ -56,35 +56,35 @@ type File interface {
 // PageCacheHinter is implemented by files whose share of the page cache can be advised on. A hint promises nothing and
 // loses nothing: the next Sync reports a disk error that a hint ran into.
 type PageCacheHinter interface {
-	Warm(off, n int64)   // start reading this range: it will be needed soon
-	Begin(off, n int64)  // start writing this range out, before a Sync waits for it
-	Forget(off, n int64) // drop the written pages of this range: it will not be needed soon
+	ReadAhead(off, n int64)      // start reading this range: it will be needed soon
+	StartWriteback(off, n int64) // start writing this range out, before a Sync waits for it
+	DropPages(off, n int64)      // drop the written pages of this range: it will not be needed soon
 }
 
 // WritebackWaiter is implemented by files that can wait for the writes of Begin.
 type WritebackWaiter interface {
 	File
 	PageCacheHinter
-	// Await waits while this range is being written out, if the system can tell. That makes nothing durable. An error
-	// means that written bytes of the file are lost, as after a failed Sync.
-	Await(off, n int64) error
+	// AwaitWriteback waits while this range is being written out, if the system can tell. That makes nothing durable.
+	// An error means that written bytes of the file are lost, as after a failed Sync.
+	AwaitWriteback(off, n int64) error
 }
 
 // UncachedReader is implemented by files that can be read past the page cache.
 type UncachedReader interface {
-	// ReadCold reads n bytes at off from the disk into a part of b, which has Slack more, and returns that part. ok is
-	// false if ReadAt must read them: they are in the page cache, the system cannot do that, or the read has failed.
-	ReadCold(b []byte, off int64, n int) (data []byte, ok bool)
+	// ReadUncached reads n bytes at off from the disk into a part of b, which has Slack more, and returns that part. ok
+	// is false if ReadAt must read them: they are in the page cache, the system cannot do that, or the read has failed.
+	ReadUncached(b []byte, off int64, n int) (data []byte, ok bool)
 }
 
-// Slack is the room that ReadCold needs to align the buffer, and both ends of the range.
+// Slack is the room that ReadUncached needs to align the buffer, and both ends of the range.
 const Slack = 3 * sector
 
 // sector is a multiple of the alignment that disks demand for reads past the page cache.
 const sector = 4096
 
-// Error gives a system error its fault kind, above all fault.NoSpace. Error of nil is nil.
-func Error(op string, err error) error {
+// WrapError gives a system error its fault kind, above all fault.NoSpace. WrapError of nil is nil.
+func WrapError(op string, err error) error {
 	if oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT) {
 		return fault.WrapKind(op, fault.NoSpace, err)
 	}

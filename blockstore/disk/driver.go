@@ -15,8 +15,8 @@ type Interceptor interface {
 	Root() string
 	// Begin comes before each call, and may wait. Its error fails the call. Otherwise end gets the call's result.
 	Begin(Syscall) (end func(error), err error)
-	// Boot replaces BootOf.
-	Boot() MountID
+	// MountID replaces MountIDOf.
+	MountID() MountID
 	// Free returns an upper limit of the free bytes in a directory.
 	Free(dir string) int64
 }
@@ -75,8 +75,8 @@ func Attach(d Interceptor) (detach func()) {
 	}
 }
 
-// DriverOf returns the driver of a path, or nil.
-func DriverOf(path string) Interceptor {
+// InterceptorOf returns the driver of a path, or nil.
+func InterceptorOf(path string) Interceptor {
 	for _, d := range attached() {
 		if rest, ok := strings.CutPrefix(path, d.Root()); ok && (rest == "" || os.IsPathSeparator(rest[0])) {
 			return d
@@ -87,7 +87,7 @@ func DriverOf(path string) Interceptor {
 
 // do makes the system call that s describes.
 func (s Syscall) do(call func() error) error {
-	d := DriverOf(s.Path)
+	d := InterceptorOf(s.Path)
 	if d == nil {
 		return call()
 	}
@@ -100,6 +100,6 @@ func (s Syscall) do(call func() error) error {
 	return err
 }
 
-func callOn(f *os.File, op Op, off, n int64) Syscall {
+func fileCall(f *os.File, op Op, off, n int64) Syscall {
 	return Syscall{Op: op, Path: f.Name(), File: f, Off: off, N: n}
 }

@@ -23,8 +23,8 @@ type SerialNumbers struct {
 	USB  string `json:"usb,omitempty"`  // of the stick or the enclosure
 }
 
-// same compares the most reliable number that both have. Without one, they are different kinds of devices.
-func (n SerialNumbers) same(b SerialNumbers) bool {
+// isSameDevice compares the most reliable number that both have. Without one, they are different kinds of devices.
+func (n SerialNumbers) isSameDevice(b SerialNumbers) bool {
 	switch {
 	case n.ATA != "" && b.ATA != "":
 		return n.ATA == b.ATA
@@ -34,31 +34,31 @@ func (n SerialNumbers) same(b SerialNumbers) bool {
 	return n.USB != "" && n.USB == b.USB
 }
 
-// NewDevices counts the devices of m that an earlier medium is known to lack.
-func (m MediumID) NewDevices(earlier MediumID) (n int) {
+// CountNewDevices counts the devices of m that an earlier medium is known to lack.
+func (m MediumID) CountNewDevices(earlier MediumID) (n int) {
 	for _, d := range m.Devices {
-		if len(earlier.Devices) > 0 && !slices.ContainsFunc(earlier.Devices, d.same) {
+		if len(earlier.Devices) > 0 && !slices.ContainsFunc(earlier.Devices, d.isSameDevice) {
 			n++
 		}
 	}
 	return n
 }
 
-// OtherFileSystem reports whether m is known to be another file system than an earlier one, or a clone of it.
-func (m MediumID) OtherFileSystem(earlier MediumID) bool {
+// IsOtherFileSystem reports whether m is known to be another file system than an earlier one, or a clone of it.
+func (m MediumID) IsOtherFileSystem(earlier MediumID) bool {
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
-	cloned := len(m.Devices) > 0 && m.NewDevices(earlier) == len(m.Devices)
+	cloned := len(m.Devices) > 0 && m.CountNewDevices(earlier) == len(m.Devices)
 	return cloned || differ(m.FileSystem, earlier.FileSystem) || differ(m.UUID, earlier.UUID)
 }
 
-// Completed returns m with the serials that an earlier look at the same medium has seen, and this one has missed.
-func (m MediumID) Completed(earlier MediumID) MediumID {
-	if len(earlier.Devices) == 0 || m.NewDevices(earlier) > 0 || m.OtherFileSystem(earlier) {
+// MergedWith returns m with the serials that an earlier look at the same medium has seen, and this one has missed.
+func (m MediumID) MergedWith(earlier MediumID) MediumID {
+	if len(earlier.Devices) == 0 || m.CountNewDevices(earlier) > 0 || m.IsOtherFileSystem(earlier) {
 		return m
 	}
 	all := slices.Clone(earlier.Devices)
 	for _, d := range m.Devices {
-		i := slices.IndexFunc(all, d.same)
+		i := slices.IndexFunc(all, d.isSameDevice)
 		if i < 0 { // a further disk in the same enclosure
 			all = append(all, d)
 			continue

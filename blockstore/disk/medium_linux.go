@@ -15,7 +15,7 @@ import (
 
 // MediumOf identifies the medium of dir. It needs no privileges.
 func MediumOf(dir string) (m MediumID) {
-	if DriverOf(dir) != nil {
+	if InterceptorOf(dir) != nil {
 		return m
 	}
 	if devices := devicesOf(dir); len(devices) > 0 {
@@ -29,7 +29,7 @@ func MediumOf(dir string) (m MediumID) {
 func mediumAt(root, device string) MediumID {
 	m := MediumID{UUID: udevProperties(root, device)["ID_FS_UUID"]}
 	for _, member := range btrfsMembers(root, device) {
-		for _, lower := range withLower(member) {
+		for _, lower := range withLowerDevices(member) {
 			if s := serialsOf(root, lower); s != (SerialNumbers{}) && !slices.Contains(m.Devices, s) {
 				m.Devices = append(m.Devices, s)
 			}
@@ -50,7 +50,7 @@ func btrfsMembers(root, device string) []string {
 
 // serialsOf returns zero for a partition, and for a device without hardware of its own.
 func serialsOf(root, device string) (s SerialNumbers) {
-	if attribute(device, "partition") != "" {
+	if readSysfs(device, "partition") != "" {
 		return s
 	}
 	// If udev cannot ask the disk, it puts the enclosure's number into the same property.
@@ -59,12 +59,12 @@ func serialsOf(root, device string) (s SerialNumbers) {
 	}
 	s.Unit = cmp.Or(
 		scsiSerial(device),
-		attribute(device, "serial"),        // virtio
-		attribute(device, "device/serial"), // NVMe and memory cards
+		readSysfs(device, "serial"),        // virtio
+		readSysfs(device, "device/serial"), // NVMe and memory cards
 	)
 	for dir := device; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if attribute(dir, "idVendor") != "" { // the nearest USB device; those above it are hubs
-			s.USB = attribute(dir, "serial")
+		if readSysfs(dir, "idVendor") != "" { // the nearest USB device; those above it are hubs
+			s.USB = readSysfs(dir, "serial")
 			break
 		}
 	}
@@ -82,8 +82,8 @@ func scsiSerial(device string) string {
 	return printable(string(page[header:end]))
 }
 
-// attribute returns the text of a file in sysfs, or "".
-func attribute(dir, name string) string {
+// readSysfs returns the text of a file in sysfs, or "".
+func readSysfs(dir, name string) string {
 	text, _ := os.ReadFile(filepath.Join(dir, name))
 	return printable(string(text))
 }
@@ -100,7 +100,7 @@ func printable(text string) string {
 
 // udevProperties reads udev's record of a device. Containers usually have none.
 func udevProperties(root, device string) map[string]string {
-	text, _ := os.ReadFile(filepath.Join(root, "run/udev/data", "b"+attribute(device, "dev")))
+	text, _ := os.ReadFile(filepath.Join(root, "run/udev/data", "b"+readSysfs(device, "dev")))
 	properties := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		if property, is := strings.CutPrefix(strings.TrimSpace(line), "E:"); is {

@@ -77,9 +77,9 @@ func TestMediumOverSeveralStarts(t *testing.T) {
 		{"a stick", []SerialNumbers{{USB: "stick"}}, 1},
 	} {
 		now := MediumID{Devices: c.devices}
-		if got := now.NewDevices(known); got != c.fresh {
+		if got := now.CountNewDevices(known); got != c.fresh {
 			t.Errorf("%s: %d new devices", c.name, got)
 		}
-		known = now.Completed(known)
+		known = now.MergedWith(known)
 	}
 }

@@ -19,5 +19,5 @@ func syncDir(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(confirmed(f, func() error { return f.Sync() }), f.Close())
+	return errors.Join(syncConfirmed(f, func() error { return f.Sync() }), f.Close())
 }

@@ -18,9 +18,9 @@ const (
 	heldPause  = 20 * time.Millisecond
 )
 
-// whileHeld repeats call for heldWithin while a file seems to be open elsewhere. An open target of a rename is reported
-// as a missing right.
-func whileHeld(call func() error) error {
+// retryWhileBusy repeats call for heldWithin while a file seems to be open elsewhere. An open target of a rename is
+// reported as a missing right.
+func retryWhileBusy(call func() error) error {
 	for end := time.Now().Add(heldWithin); ; time.Sleep(heldPause) {
 		if err := call(); !oserr.Is(err, syscall.EBUSY, syscall.EACCES) || time.Now().After(end) {
 			return err
@@ -34,7 +34,7 @@ func rename(from, to string) error {
 	target, err2 := windows.UTF16PtrFromString(to)
 	err := errors.Join(err1, err2)
 	if err == nil {
-		err = whileHeld(func() error {
+		err = retryWhileBusy(func() error {
 			return windows.MoveFileEx(source, target, windows.MOVEFILE_REPLACE_EXISTING|windows.MOVEFILE_WRITE_THROUGH)
 		})
 	}
@@ -44,7 +44,7 @@ func rename(from, to string) error {
 	return nil
 }
 
-func remove(path string) error { return whileHeld(func() error { return os.Remove(path) }) }
+func remove(path string) error { return retryWhileBusy(func() error { return os.Remove(path) }) }
 
 // OpenShared opens a file for reading, and lets others remove it meanwhile.
 func OpenShared(path string) (*os.File, error) {

@@ -39,8 +39,8 @@ func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
 	must(t, disk.MkdirAll(dir))
 	step("f", "none", "old", func() error { return disk.Replace(dir, "f", []byte("old")) })
 	step("f", "old", "new", func() error { return disk.Replace(dir, "f", []byte("new")) })
-	step("damaged-1/f", "none", "new", func() error { _, err := disk.PutAside(dir, "f"); return err })
-	step("kept-1/f", "none", "new", func() error { return disk.KeepAsides(dir) })
+	step("damaged-1/f", "none", "new", func() error { _, err := disk.Quarantine(dir, "f"); return err })
+	step("kept-1/f", "none", "new", func() error { return disk.KeepQuarantined(dir) })
 	step("kept-1/f", "new", "none", func() error { return disk.RemoveSynced(dir + "/kept-1/f") })
 	for _, sync := range []func(disk.File) error{disk.File.Sync, disk.File.Refresh} {
 		step("g", "none", "new", func() error {

@@ -15,9 +15,9 @@ type deviceActivity struct {
 	queued  bool   // it has requests
 }
 
-// advanced reports whether the requests of a file system have come closer to their end since an earlier sample. They
+// hasAdvanced reports whether the requests of a file system have come closer to their end since an earlier sample. They
 // may wait behind reads, or behind the requests of another partition. But these also go on beside a frozen file system.
-func (a deviceActivity) advanced(before deviceActivity, frozen bool) bool {
+func (a deviceActivity) hasAdvanced(before deviceActivity, frozen bool) bool {
 	return a.written > before.written || (a.all > before.all && a.queued && !frozen)
 }
 
@@ -53,8 +53,8 @@ func (w *WatchedDir) Progress() uint64 {
 		}
 
 		if devices := m.devices.Load(); devices != nil {
-			now := activityOf(*devices)
-			if m.last != (deviceActivity{}) && now.advanced(m.last, frozen) {
+			now := readActivity(*devices)
+			if m.last != (deviceActivity{}) && now.hasAdvanced(m.last, frozen) {
 				m.count++
 			}
 			m.last = now

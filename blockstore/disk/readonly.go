@@ -22,7 +22,7 @@ func (ReadOnlyDir) Sync() error              { return syscall.EROFS }
 
 // Entries returns all entries of the directory, in no order.
 func (d ReadOnlyDir) Entries() ([]fs.DirEntry, error) {
-	f, err := openUntouched(string(d))
+	f, err := openNoAtime(string(d))
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (d ReadOnlyDir) Names() (names []string, err error) {
 
 // Open implements Disk. It creates no file.
 func (d ReadOnlyDir) Open(name string, _ bool) (File, error) {
-	f, err := openUntouched(filepath.Join(string(d), name))
+	f, err := openNoAtime(filepath.Join(string(d), name))
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (d ReadOnlyDir) Open(name string, _ bool) (File, error) {
 
 // ReadAll returns the bytes of a small file.
 func (d ReadOnlyDir) ReadAll(name string) ([]byte, error) {
-	f, err := openUntouched(filepath.Join(string(d), name))
+	f, err := openNoAtime(filepath.Join(string(d), name))
 	if err != nil {
 		return nil, err
 	}
@@ -76,12 +76,12 @@ func (d ReadOnlyDir) ReadFile(name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	b := make([]byte, min(size, limit))
-	return b, ReadAround(f, b, 0)
+	return b, ReadSkippingBadPages(f, b, 0)
 }
 
-// ReadAround fills b from off, which is the start of a page. Pages for which the disk reports EIO become zeros, so the
-// caller must verify the bytes.
-func ReadAround(f io.ReaderAt, b []byte, off int64) error {
+// ReadSkippingBadPages fills b from off, which is the start of a page. Pages for which the disk reports EIO become
+// zeros, so the caller must verify the bytes.
+func ReadSkippingBadPages(f io.ReaderAt, b []byte, off int64) error {
 	if _, err := f.ReadAt(b, off); !oserr.Is(err, syscall.EIO) {
 		return err
 	}
@@ -102,7 +102,7 @@ type readOnlyFile struct{ File }
 func (readOnlyFile) Sync() error    { return syscall.EROFS }
 func (readOnlyFile) Refresh() error { return nil }
 
-func openUntouched(path string) (*os.File, error) {
+func openNoAtime(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|keepAccessTime, 0)
 	if oserr.Is(err, syscall.EPERM) { // only the owner may use the flag
 		return os.Open(path)

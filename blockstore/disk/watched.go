@@ -46,11 +46,11 @@ func (w *WatchedDir) Sync() error {
 	return w.Dir.Sync()
 }
 
-// Waiting returns for how long writes or syncs have been in progress without one of them returning.
-func (w *WatchedDir) Waiting() time.Duration { return max(w.writes.waiting(), w.syncs.waiting()) }
+// WriteWait returns for how long writes or syncs have been in progress without one of them returning.
+func (w *WatchedDir) WriteWait() time.Duration { return max(w.writes.waiting(), w.syncs.waiting()) }
 
-// Reading is Waiting for reads. Those that the page cache answers can hide one that hangs.
-func (w *WatchedDir) Reading() time.Duration { return w.reads.waiting() }
+// ReadWait is WriteWait for reads. Those that the page cache answers can hide one that hangs.
+func (w *WatchedDir) ReadWait() time.Duration { return w.reads.waiting() }
 
 type watchedFile struct {
 	file
@@ -75,10 +75,10 @@ func (f watchedFile) Allocate(size int64) error {
 	return f.file.Allocate(size)
 }
 
-func (f watchedFile) Begin(off, n int64) {
+func (f watchedFile) StartWriteback(off, n int64) {
 	f.w.writes.begin()
 	defer f.w.writes.end()
-	f.file.Begin(off, n)
+	f.file.StartWriteback(off, n)
 }
 
 func (f watchedFile) ReadAt(p []byte, off int64) (int, error) {
@@ -148,5 +148,5 @@ func (w *WatchedDir) Probe() error {
 	if _, err := w.probe.WriteAt(make([]byte, sector), 0); err != nil {
 		return err
 	}
-	return callOn(w.probe, OpSync, 0, 0).do(func() error { return syncProbe(w.probe) })
+	return fileCall(w.probe, OpSync, 0, 0).do(func() error { return syncProbe(w.probe) })
 }

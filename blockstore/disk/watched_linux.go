@@ -10,11 +10,13 @@ import (
 // directory that does not exist: the kernel waits for the thaw before it looks for the name.
 func (d Dir) AwaitThaw() { _ = unix.Rmdir(d.path("await-thaw")) }
 
-func (f watchedFile) ReadCold(b []byte, off int64, n int) ([]byte, bool) {
+func (f watchedFile) ReadUncached(b []byte, off int64, n int) ([]byte, bool) {
 	f.w.reads.begin()
 	defer f.w.reads.end()
-	return f.file.ReadCold(b, off, n)
+	return f.file.ReadUncached(b, off, n)
 }
 
 // syncProbe is syncData for a file without a name.
-func syncProbe(f *os.File) error { return again(func() error { return unix.Fdatasync(int(f.Fd())) }) }
+func syncProbe(f *os.File) error {
+	return retryOnEINTR(func() error { return unix.Fdatasync(int(f.Fd())) })
+}

@@ -11,5 +11,5 @@ func syncProbe(f *os.File) error { return f.Sync() }
 
 // The counters of devices are known only on Linux.
 
-func devicesOf(string) []string          { return nil }
-func activityOf([]string) deviceActivity { return deviceActivity{} }
+func devicesOf(string) []string            { return nil }
+func readActivity([]string) deviceActivity { return deviceActivity{} }

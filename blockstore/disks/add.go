@@ -20,9 +20,9 @@ import (
 
 const opAdd = "disk"
 
-// examine returns the identity of the store in a directory that is to become a disk, or zero if it has none. It refuses
-// a directory that cannot be a disk of the peer whose first store is own.
-func (o *Options) examine(path string, own segment.Identity) (id segment.Identity, err error) {
+// checkCandidate returns the identity of the store in a directory that is to become a disk, or zero if it has none. It
+// refuses a directory that cannot be a disk of the peer whose first store is own.
+func (o *Options) checkCandidate(path string, own segment.Identity) (id segment.Identity, err error) {
 	if !filepath.IsAbs(path) || !utf8.ValidString(path) || strings.ContainsFunc(path, unicode.IsControl) {
 		return id, fault.New(opAdd, fault.Invalid, "%q: the path must be absolute, and printable UTF-8", path)
 	}
@@ -35,27 +35,27 @@ func (o *Options) examine(path string, own segment.Identity) (id segment.Identit
 		return id, fault.Advise(fault.New(opAdd, fault.NotExist, "there is no directory %s", path),
 			"mount the disk, and create the directory on it")
 	case err != nil:
-		return id, unusable(path, err)
+		return id, unusableError(path, err)
 	case !info.IsDir():
 		return id, fault.Advise(fault.New(opAdd, fault.Invalid, "%s is not a directory", path),
 			"mount the disk, and name a directory on it")
 	}
 
-	if err := o.checkOutside(path); err != nil {
+	if err := o.checkNotNested(path); err != nil {
 		return id, err
 	}
 
-	id, err = identify(path)
+	id, err = readIdentity(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return segment.Identity{}, nil
 	case errors.Is(err, fault.Conflict):
-		if used, uerr := segment.Used(filepath.Join(path, Folder)); uerr == nil && !used {
+		if used, uerr := segment.HasSegments(filepath.Join(path, Folder)); uerr == nil && !used {
 			return segment.Identity{}, nil // its creation was interrupted
 		}
-		return id, unusable(path, err)
+		return id, unusableError(path, err)
 	case err != nil:
-		return id, unusable(path, err)
+		return id, unusableError(path, err)
 	case id.Owner != own.Owner || id.Cluster != own.Cluster:
 		err = fault.New(opAdd, fault.Conflict, "%s has the data of another peer (%.7s)", path, id.Owner)
 		member := ""
@@ -65,7 +65,7 @@ func (o *Options) examine(path string, own segment.Identity) (id segment.Identit
 		return id, fault.Advise(err, "choose another directory; if that peer is lost, get its files: %s",
 			SalvageAdvice([]string{path}, member, "~/saved"))
 	case id.Store == own.Store:
-		return id, isCopy(path, o.Data)
+		return id, copyError(path, o.Data)
 	}
 	return id, nil
 }
@@ -81,11 +81,11 @@ func SalvageAdvice(disks []string, member, to string) string {
 	return fmt.Sprintf("dfsd stop --data %s; %s %[1]s --to %[3]s; then start the peer again", member, salvage, to)
 }
 
-// checkOutside refuses a directory in a folder that a peer may delete or put aside as a whole.
-func (o *Options) checkOutside(path string) error {
+// checkNotNested refuses a directory in a folder that a peer may delete or put aside as a whole.
+func (o *Options) checkNotNested(path string) error {
 	dir, err := filepath.EvalSymlinks(path)
 	if err != nil {
-		return unusable(path, err)
+		return unusableError(path, err)
 	}
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		switch parent := filepath.Dir(dir); filepath.Base(dir) {
@@ -105,16 +105,16 @@ func (o *Options) checkOutside(path string) error {
 	return nil
 }
 
-func unusable(path string, err error) error {
+func unusableError(path string, err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return fault.Advise(fault.New(opAdd, fault.Permission, "the peer may not use %s", path),
 			"give that directory to the user who runs dfsd")
 	}
-	return fault.Advise(fault.New(opAdd, fault.Refused, "%s cannot be used: %s", path, cause(err)),
+	return fault.Advise(fault.New(opAdd, fault.Refused, "%s cannot be used: %s", path, rootCauseText(err)),
 		"check the disk, and that it is mounted for writing")
 }
 
-func isCopy(path, of string) error {
+func copyError(path, of string) error {
 	return fault.Advise(fault.New(opAdd, fault.Conflict, "%s is a copy of the disk %s, which is in use", path, of),
 		"to use it as a new disk: rm -r %s", filepath.Join(path, Folder))
 }
@@ -137,7 +137,7 @@ func (o *Options) checkShared(at DiskSpec, others []string) error {
 
 // Check returns an error if Apply would refuse a new disk. It changes nothing, and needs no peer in o.Data.
 func Check(o Options, settings []DiskSpec) error {
-	o = o.filled()
+	o = o.withDefaults()
 	l, err := readList(o.Data)
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func Check(o Options, settings []DiskSpec) error {
 	}
 
 	for _, at := range settings {
-		id, err := o.examine(at.Path, own)
+		id, err := o.checkCandidate(at.Path, own)
 		if err == nil && id == (segment.Identity{}) {
 			err = o.checkShared(at, others)
 		}
@@ -182,13 +182,13 @@ func (s *Store) Apply(settings []DiskSpec) error {
 
 	for _, at := range settings {
 		var err error
-		switch m, known := s.at(at.Path), slices.Contains(s.given, at); {
+		switch m, known := s.memberAt(at.Path), slices.Contains(s.given, at); {
 		case known && m == nil:
 			s.log.Warn("a disk in the settings was removed or moved, and is ignored; dfsctl disk add uses it again",
 				"dir", at.Path)
 		case known:
 		case m != nil && m != s.first: // it may be away
-			err = s.update(m, func(e *listEntry) { e.Limit = at.Limit })
+			err = s.updateEntry(m, func(e *listEntry) { e.Limit = at.Limit })
 		default:
 			err = s.add(at)
 		}
@@ -200,13 +200,13 @@ func (s *Store) Apply(settings []DiskSpec) error {
 
 	if !slices.Equal(applied, s.given) {
 		s.given = applied
-		errs = append(errs, s.save(nil))
+		errs = append(errs, s.saveList(nil))
 	}
 	return errors.Join(errs...)
 }
 
-// at returns the disk with a path, or nil.
-func (s *Store) at(path string) *memberDisk {
+// memberAt returns the disk with a path, or nil.
+func (s *Store) memberAt(path string) *memberDisk {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.members {
@@ -229,21 +229,21 @@ func (s *Store) Add(at DiskSpec) (string, error) {
 }
 
 func (s *Store) add(at DiskSpec) error {
-	if s.at(at.Path) == s.first {
+	if s.memberAt(at.Path) == s.first {
 		return fault.Advise(fault.New(opAdd, fault.Invalid, "%s is the data directory, which stores data already",
 			at.Path), "its size is set with dfsd config set capacity SIZE")
 	}
 
-	id, err := s.o.examine(at.Path, s.Identity())
+	id, err := s.o.checkCandidate(at.Path, s.Identity())
 	if err != nil {
 		return err
 	}
 
-	members := s.all()
+	members := s.allMembers()
 	if i := slices.IndexFunc(members, func(m *memberDisk) bool { return m.id == id.Store }); i >= 0 {
-		return s.addAgain(members[i], at)
+		return s.readdDisk(members[i], at)
 	}
-	if s.at(at.Path) != nil {
+	if s.memberAt(at.Path) != nil {
 		return fault.Advise(fault.New(opAdd, fault.Conflict, "%s does not have the data of the disk that was there",
 			at.Path), "mount that disk; if it is gone for good: dfsctl disk remove %s, then add the new one", at.Path)
 	}
@@ -265,23 +265,23 @@ func (s *Store) add(at DiskSpec) error {
 		rand.Read(id.Store[:])
 	}
 
-	return s.addNew(s.newMember(listEntry{Store: id.Store, DiskSpec: at}), create)
+	return s.addNewDisk(s.newMember(listEntry{Store: id.Store, DiskSpec: at}), create)
 }
 
-// addNew opens a disk that is not in the list, and enters it. It gets data only once the list is saved.
-func (s *Store) addNew(m *memberDisk, create bool) error {
+// addNewDisk opens a disk that is not in the list, and enters it. It gets data only once the list is saved.
+func (s *Store) addNewDisk(m *memberDisk, create bool) error {
 	d, err := s.openAt(m, m.DiskSpec, create)
 	if err != nil {
-		_ = disk.RemoveAll(s.home(m.id)) // it has only an index
-		return unusable(m.Path, err)
+		_ = disk.RemoveAll(s.stateDir(m.id)) // it has only an index
+		return unusableError(m.Path, err)
 	}
 
-	s.judge(d, true)
+	s.detectChange(d, true)
 	if s.o.BeforeAdd != nil {
 		err = s.o.BeforeAdd()
 	}
 	if err == nil {
-		err = s.save(func(all []listEntry) []listEntry { return append(all, m.listEntry) })
+		err = s.saveList(func(all []listEntry) []listEntry { return append(all, m.listEntry) })
 	}
 	if err != nil {
 		return errors.Join(err, d.Store.Close())
@@ -307,8 +307,8 @@ func (s *Store) addNew(m *memberDisk, create bool) error {
 	return nil
 }
 
-// addAgain is add for a directory that has the store of m.
-func (s *Store) addAgain(m *memberDisk, at DiskSpec) error {
+// readdDisk is add for a directory that has the store of m.
+func (s *Store) readdDisk(m *memberDisk, at DiskSpec) error {
 	s.mu.Lock()
 	d := m.open
 	usable := m.state == OK
@@ -321,27 +321,27 @@ func (s *Store) addAgain(m *memberDisk, at DiskSpec) error {
 	if usable && d != nil {
 		if info, err := os.Stat(filepath.Join(at.Path, Folder, stampFile)); err != nil ||
 			!os.SameFile(info, d.stampFile) {
-			return isCopy(at.Path, path)
+			return copyError(at.Path, path)
 		}
 		at.Path = path // the other one is a link or a bind mount
 	}
 
 	s.mu.Lock()
-	s.placeLocked(m, at.Path)
+	s.setPathLocked(m, at.Path)
 	m.reopen = !usable
 	s.mu.Unlock()
-	if err := s.update(m, func(e *listEntry) {
+	if err := s.updateEntry(m, func(e *listEntry) {
 		e.Limit = at.Limit
 		e.Removal = nil
 	}); err != nil {
 		return err
 	}
 
-	s.look(m)
+	s.pollDisk(m)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m.state != OK {
-		return unusable(at.Path, errors.New(m.problem))
+		return unusableError(at.Path, errors.New(m.problem))
 	}
 	m.problem = ""
 	return nil

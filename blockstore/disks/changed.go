@@ -48,20 +48,21 @@ func (m *changeMarker) isSet(home string) bool {
 	return m.unsaved || !errors.Is(err, fs.ErrNotExist)
 }
 
-// noteChange records a reason for judge, and reports whether that is durable. The disk must open all the same.
-func (s *Store) noteChange(m *memberDisk) bool {
-	err := m.note.set(s.home(m.id))
+// markChanged records a reason for judge, and reports whether that is durable. The disk must open all the same.
+func (s *Store) markChanged(m *memberDisk) bool {
+	err := m.note.set(s.stateDir(m.id))
 	if err != nil {
 		s.log.Warn("cannot note that a disk needs a scrub", "err", err)
 	}
 	return err == nil
 }
 
-// NoteLost records the disks that have failed or are beyond their grace time, because a restart would forget that.
-func (s *Store) NoteLost() (err error) {
-	for _, m := range s.all() {
+// RecordLostDisks records the disks that have failed or are beyond their grace time, because a restart would forget
+// that.
+func (s *Store) RecordLostDisks() (err error) {
+	for _, m := range s.allMembers() {
 		if s.isLost(m) {
-			err = errors.Join(err, m.note.set(s.home(m.id)), s.NoteAbsent())
+			err = errors.Join(err, m.note.set(s.stateDir(m.id)), s.RecordAbsentDisks())
 		}
 	}
 	return err
@@ -80,23 +81,23 @@ func (s *Store) isLost(m *memberDisk) bool {
 	return m.state == Failed || (m.open != nil && m.open.Failed() != nil)
 }
 
-// judge decides whether a disk that was just opened may have changed. added says that a person has named it. Its note
-// is set already if it has needed a new index, or was lost before a restart.
-func (s *Store) judge(d *openDisk, added bool) {
-	home := s.home(d.id)
+// detectChange decides whether a disk that was just opened may have changed. added says that a person has named it. Its
+// note is set already if it has needed a new index, or was lost before a restart.
+func (s *Store) detectChange(d *openDisk, added bool) {
+	home := s.stateDir(d.id)
 	known := s.knownMedium(d.memberDisk)
 	now := s.o.Medium(d.dir)
 	noted := true
 	switch {
 	case d.Usage().Live == 0:
-		_ = s.forgetChange(d) // a note that stays costs only a scrub
-	case added, s.isLost(d.memberDisk), now.NewDevices(known) > 0, d.note.isSet(home):
+		_ = s.clearChangeMark(d) // a note that stays costs only a scrub
+	case added, s.isLost(d.memberDisk), now.CountNewDevices(known) > 0, d.note.isSet(home):
 		s.log.Info("a disk may have changed, and is unverified until a scrub has read it", "dir", d.dir)
 		d.changed.Store(true)
-		noted = s.noteChange(d.memberDisk)
+		noted = s.markChanged(d.memberDisk)
 	}
 
-	now = now.Completed(known)
+	now = now.MergedWith(known)
 	if !noted || reflect.DeepEqual(now, known) {
 		return
 	}
@@ -107,7 +108,7 @@ func (s *Store) judge(d *openDisk, added bool) {
 
 // knownMedium returns zero if the record is absent or damaged.
 func (s *Store) knownMedium(m *memberDisk) (known disk.MediumID) {
-	text, err := os.ReadFile(filepath.Join(s.home(m.id), mediumFile))
+	text, err := os.ReadFile(filepath.Join(s.stateDir(m.id), mediumFile))
 	if err != nil || json.Unmarshal(text, &known) != nil {
 		return disk.MediumID{}
 	}
@@ -124,7 +125,7 @@ func saveMedium(home string, m disk.MediumID) error {
 
 // isCopied reports whether the store of m in path is on another file system than at its last opening.
 func (s *Store) isCopied(m *memberDisk, path string) bool {
-	return s.o.Medium(filepath.Join(path, Folder)).OtherFileSystem(s.knownMedium(m))
+	return s.o.Medium(filepath.Join(path, Folder)).IsOtherFileSystem(s.knownMedium(m))
 }
 
 // MayHaveChanged reports whether a disk in use waits for OrderScrub.
@@ -142,14 +143,14 @@ func (s *Store) OrderScrub(order func() error) error {
 		if err := order(); err != nil {
 			return err
 		}
-		if err := s.forgetChange(d); err != nil {
+		if err := s.clearChangeMark(d); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) forgetChange(d *openDisk) error {
+func (s *Store) clearChangeMark(d *openDisk) error {
 	d.note.mu.Lock()
 	defer d.note.mu.Unlock()
 	if clock.IsClosed(d.lost) { // the note may have a new reason
@@ -157,5 +158,5 @@ func (s *Store) forgetChange(d *openDisk) error {
 	}
 	d.note.unsaved = false
 	d.changed.Store(false)
-	return disk.RemoveSynced(filepath.Join(s.home(d.id), changedFile))
+	return disk.RemoveSynced(filepath.Join(s.stateDir(d.id), changedFile))
 }

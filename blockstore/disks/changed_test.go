@@ -55,8 +55,8 @@ func TestWhichDisksMayHaveChanged(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.fill()
-	home, firstHome := r.home(r.at(r.b).id), r.home(r.first.id)
-	fail := func() { r.lose(r.openOf(r.at(r.b)), Failed, "a test") }
+	home, firstHome := r.stateDir(r.memberAt(r.b).id), r.stateDir(r.first.id)
+	fail := func() { r.loseDisk(r.openOf(r.memberAt(r.b)), Failed, "a test") }
 	for _, c := range []struct {
 		name    string
 		changed bool
@@ -102,7 +102,7 @@ func TestWhichDisksMayHaveChanged(t *testing.T) {
 	} {
 		c.play()
 		r.lookAtAll()
-		if !r.Whole() || r.MayHaveChanged() != c.changed {
+		if !r.AllDisksInUse() || r.MayHaveChanged() != c.changed {
 			t.Fatalf("%s: changed is %v: %+v", c.name, r.MayHaveChanged(), r.Disks())
 		}
 		must(t, r.OrderScrub(func() error { return nil }))

@@ -7,9 +7,9 @@ import (
 	"dfs/blockstore/segment"
 )
 
-// Descriptors returns how many files a peer's disks keep open once they are full. It counts the first disk, the listed
-// ones, and those that the settings add. It changes nothing.
-func Descriptors(first DiskSpec, further []DiskSpec, free func(dir string) int64) (n int64) {
+// CountDescriptors returns how many files a peer's disks keep open once they are full. It counts the first disk, the
+// listed ones, and those that the settings add. It changes nothing.
+func CountDescriptors(first DiskSpec, further []DiskSpec, free func(dir string) int64) (n int64) {
 	limits := map[string]int64{filepath.Join(first.Path, "blocks"): first.Limit}
 	l, _ := readList(first.Path) // Check reports the error
 	for _, e := range l.Disks {

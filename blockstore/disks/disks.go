@@ -77,7 +77,7 @@ type Options struct {
 	Medium func(dir string) disk.MediumID // default disk.MediumOf
 }
 
-func (o Options) filled() Options {
+func (o Options) withDefaults() Options {
 	o.First.Log = cmp.Or(o.First.Log, slog.New(slog.DiscardHandler))
 	if o.Allow == nil {
 		o.Allow = func(string) error { return nil }
@@ -197,7 +197,7 @@ const openWithin = 20 * time.Second
 
 // Open opens the first store and the further disks of the list. Only the first store must succeed.
 func Open(o Options) (*Store, error) {
-	o = o.filled()
+	o = o.withDefaults()
 	s := &Store{o: o, log: o.First.Log, kick: make(chan struct{}, 1), chores: make(chan struct{}, 1)}
 	l, err := readList(o.Data)
 	if err != nil {
@@ -220,7 +220,7 @@ func Open(o Options) (*Store, error) {
 
 	var all sync.WaitGroup
 	for _, m := range s.members[1:] {
-		all.Go(func() { s.look(m) }) // Close waits for a late one
+		all.Go(func() { s.pollDisk(m) }) // Close waits for a late one
 	}
 	done := make(chan struct{})
 	go func() { all.Wait(); close(done) }()
@@ -244,7 +244,7 @@ func (s *Store) openFirst() error {
 		}
 		return s.first
 	}
-	o.OnNewIndex = func(id segment.Identity) { s.noteChange(identified(id)) }
+	o.OnNewIndex = func(id segment.Identity) { s.markChanged(identified(id)) }
 
 	store, err := segment.Open(dir, o)
 	if err != nil {
@@ -256,7 +256,7 @@ func (s *Store) openFirst() error {
 		return errors.Join(err, store.Close())
 	}
 
-	s.judge(d, false)
+	s.detectChange(d, false)
 	s.first.open = d
 	s.first.state = OK
 	s.measure(d)
@@ -265,11 +265,11 @@ func (s *Store) openFirst() error {
 
 func (s *Store) newMember(e listEntry) *memberDisk {
 	return &memberDisk{id: e.Store, listEntry: e, wake: make(chan struct{}, 1),
-		missed: &missedDeletes{dir: s.home(e.Store)}}
+		missed: &missedDeletes{dir: s.stateDir(e.Store)}}
 }
 
-// home returns the directory in which the data directory keeps what it knows of a disk.
-func (s *Store) home(id storeID) string { return filepath.Join(s.o.Data, "disks", id.String()) }
+// stateDir returns the directory in which the data directory keeps what it knows of a disk.
+func (s *Store) stateDir(id storeID) string { return filepath.Join(s.o.Data, "disks", id.String()) }
 
 // publishLocked makes calls use the members as they are now.
 func (s *Store) publishLocked() {
@@ -292,8 +292,8 @@ func (s *Store) publishLocked() {
 	s.now.Store(l)
 }
 
-// all returns the members.
-func (s *Store) all() []*memberDisk {
+// allMembers returns the members.
+func (s *Store) allMembers() []*memberDisk {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return append([]*memberDisk(nil), s.members...)
@@ -306,13 +306,13 @@ func (s *Store) Identity() segment.Identity { return s.first.open.Identity() }
 // may be gone although both calls have succeeded.
 func (s *Store) Losses() uint64 { return s.losses.Load() }
 
-// Whole reports whether all disks are in use.
-func (s *Store) Whole() bool { return len(s.now.Load().out) == 0 }
+// AllDisksInUse reports whether all disks are in use.
+func (s *Store) AllDisksInUse() bool { return len(s.now.Load().out) == 0 }
 
-// Awaits reports whether a disk is missing, and its grace time is not over. A disk whose index is being rebuilt is
-// awaited for longer, unless that would delay the repair of another one.
-func (s *Store) Awaits() bool {
-	if s.Whole() {
+// IsAwaitingDisk reports whether a disk is missing, and its grace time is not over. A disk whose index is being rebuilt
+// is awaited for longer, unless that would delay the repair of another one.
+func (s *Store) IsAwaitingDisk() bool {
+	if s.AllDisksInUse() {
 		return false
 	}
 	s.mu.Lock()
@@ -322,7 +322,7 @@ func (s *Store) Awaits() bool {
 		switch {
 		case !s.repairAtLocked(m).IsZero():
 			return true
-		case m.state != Failed && s.rebuildsLocked(m):
+		case m.state != Failed && s.isRebuildingLocked(m):
 			rebuilds = true
 		case m.state != OK:
 			lost = true
@@ -355,11 +355,11 @@ func (s *Store) Failed() error {
 // Close syncs and closes all stores. Run must have returned.
 func (s *Store) Close() error {
 	if !s.closing.Swap(true) {
-		_ = s.NoteLost() // the data directory may be the disk that has failed
+		_ = s.RecordLostDisks() // the data directory may be the disk that has failed
 	}
 
 	var closing sync.WaitGroup
-	members := s.all()
+	members := s.allMembers()
 	errs := make([]error, len(members))
 	for i, m := range members[1:] {
 		closing.Go(func() {

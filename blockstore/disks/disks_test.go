@@ -21,7 +21,7 @@ import (
 
 const limit = 256 << 20
 
-// rig is a peer's store with two further disks, b and c. Nothing runs in the background: tests call look and doChores.
+// rig is a peer's store with two further disks, b and c. Nothing runs in the background: tests call look and runMoves.
 type rig struct {
 	*Store
 	t       *testing.T
@@ -122,8 +122,8 @@ func (r *rig) count(path string) int { return int(r.info(path).Stored / (20 * bl
 
 func (r *rig) lookAtAll() {
 	for range 2 {
-		for _, m := range r.Store.all() {
-			r.look(m)
+		for _, m := range r.Store.allMembers() {
+			r.pollDisk(m)
 		}
 	}
 }
@@ -163,7 +163,8 @@ func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
 	away := r.unmount(r.b)
 	r.lookAtAll()
 	r.lacks(share)
-	if _, now, _ := r.Measure(); now != before-limit || r.Losses() != 1 || r.info(r.b).State != Missing || !r.Awaits() {
+	if _, now, _ := r.Measure(); now != before-limit || r.Losses() != 1 || r.info(r.b).State != Missing ||
+		!r.IsAwaitingDisk() {
 		t.Errorf("capacity %d of %d, %d losses, %+v", now, before, r.Losses(), r.info(r.b))
 	}
 	r.fill()
@@ -176,7 +177,7 @@ func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
 		t.Errorf("the empty mount point has got %v", left)
 	}
 	r.later.Store(int64(time.Hour))
-	if r.Awaits() {
+	if r.IsAwaitingDisk() {
 		t.Error("the disk is awaited after its grace time")
 	}
 	if left, err := r.Purge(t.Context()); err != nil || left == 0 {
@@ -201,7 +202,7 @@ func TestReturnedDiskCatchesUp(t *testing.T) {
 	r.unsound.Store(true)
 	r.move(away, r.b)
 	r.lookAtAll()
-	r.doChores(ctx)
+	r.runMoves(ctx)
 	r.lacks(0) // it may be the last copy
 	must(t, r.Put(ctx, again))
 	if r.count(r.b) != len(gone)-2 { // another disk has two of them
@@ -209,7 +210,7 @@ func TestReturnedDiskCatchesUp(t *testing.T) {
 	}
 	r.reopen()
 	r.unsound.Store(false)
-	if !r.doChores(ctx) {
+	if !r.runMoves(ctx) {
 		t.Error("work is left")
 	}
 	if left := r.lacking(); len(left) != 1 || left[0].ID != freed.ID {
@@ -315,11 +316,11 @@ func TestFailedDisk(t *testing.T) {
 		r.all = append(r.all, storetest.Extent(n, 20))
 		must(t, r.Put(ctx, r.all[len(r.all)-1]))
 	}
-	r.lose(r.openOf(r.at(r.b)), Failed, syscall.EIO.Error())
+	r.loseDisk(r.openOf(r.memberAt(r.b)), Failed, syscall.EIO.Error())
 	must(t, r.Sync(ctx))
 	r.lookAtAll()
 	r.lacks(1)
-	if r.Losses() != 1 || r.Awaits() || r.Failed() != nil ||
+	if r.Losses() != 1 || r.IsAwaitingDisk() || r.Failed() != nil ||
 		r.Usage().Live > int64(len(r.all)-synced)*20*blockstore.Size {
 		t.Errorf("%d losses, %v: %+v", r.Losses(), r.Failed(), r.Disks())
 	}
@@ -328,7 +329,7 @@ func TestFailedDisk(t *testing.T) {
 	}
 	must(t, r.Remove(r.info(r.b).ID, false))
 	r.lacks(1)
-	if used, err := segment.Used(filepath.Join(r.b, Folder)); err != nil || !used {
+	if used, err := segment.HasSegments(filepath.Join(r.b, Folder)); err != nil || !used {
 		t.Errorf("the files of a disk that was given up are gone: %v", err)
 	}
 	_, err := r.Add(DiskSpec{r.b, limit})
@@ -339,17 +340,17 @@ func TestFailedDisk(t *testing.T) {
 func TestHungDiskIsLost(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	d := r.openOf(r.at(r.b))
+	d := r.openOf(r.memberAt(r.b))
 	release := make(chan struct{})
 	defer close(release)
-	wait := r.unlessLost(t.Context(), d, func() error { <-release; return nil })
+	wait := r.startUnlessLost(t.Context(), d, func() error { <-release; return nil })
 	d.looking.Add(1)
 	var hangs map[*openDisk]hangState
 	for range hangLooks + 1 {
-		if !r.Whole() {
+		if !r.AllDisksInUse() {
 			t.Fatal("it was lost too early")
 		}
-		hangs = r.loseHung(hangs)
+		hangs = r.loseHungDisks(hangs)
 	}
 	if i := r.info(r.b); i.State != Missing || r.info(r.c).State != OK {
 		t.Fatalf("%+v", r.Disks())
@@ -371,13 +372,13 @@ func TestRemoval(t *testing.T) {
 	must(t, r.Delete(ctx, partly...))
 	live := r.Usage().Live
 	must(t, r.Remove(r.info(r.b).ID, false))
-	d := r.openOf(r.at(r.b))
-	list, err := page(ctx, d.Store, blockstore.ID{})
+	d := r.openOf(r.memberAt(r.b))
+	list, err := listPage(ctx, d.Store, blockstore.ID{})
 	must(t, err)
-	_, err = r.copy(ctx, d, list[0].id, false) // the process ends before the old copy is deleted
+	_, err = r.copyExtent(ctx, d, list[0].id, false) // the process ends before the old copy is deleted
 	must(t, err)
 	r.reopen()
-	if !r.doChores(ctx) || r.Usage().Live != live {
+	if !r.runMoves(ctx) || r.Usage().Live != live {
 		t.Fatalf("%d of %d bytes: %+v", r.Usage().Live, live, r.Disks())
 	}
 	r.reopen()
@@ -386,7 +387,7 @@ func TestRemoval(t *testing.T) {
 	if left, _ := os.ReadDir(r.b); len(left) > 0 || len(r.Disks()) != 2 {
 		t.Errorf("%v is left: %+v", left, r.Disks())
 	}
-	if note, blocks, err := r.NoteOf(ctx, list[0].id); err != nil || blocks != 20 || note.Session != 3 {
+	if note, blocks, err := r.OwnerOf(ctx, list[0].id); err != nil || blocks != 20 || note.Session != 3 {
 		t.Errorf("the note of a moved extent: %+v, %d blocks, %v", note, blocks, err)
 	}
 	r.o.First.Capacity = r.info(r.o.Data).Stored + 1<<17
@@ -408,11 +409,11 @@ func TestRemovalWaitsForRottenExtent(t *testing.T) {
 	must(t, errors.Join(err, f.Close()))
 	id := r.info(r.b).ID
 	must(t, r.Remove(id, false))
-	if r.doChores(ctx) || r.count(r.b) != 1 || r.bad.Load() == 0 || r.info(r.b).Problem == "" {
+	if r.runMoves(ctx) || r.count(r.b) != 1 || r.bad.Load() == 0 || r.info(r.b).Problem == "" {
 		t.Fatalf("%+v", r.Disks())
 	}
 	must(t, r.Remove(id, true))
-	if !r.doChores(ctx) || r.Usage().Live < (60*20-blockstore.RunBlocks)*blockstore.Size {
+	if !r.runMoves(ctx) || r.Usage().Live < (60*20-blockstore.RunBlocks)*blockstore.Size {
 		t.Errorf("%+v", r.Disks())
 	}
 }

@@ -14,8 +14,8 @@ type ExtraDisk struct {
 	d *openDisk
 }
 
-// Further returns the further disks that take new data. It uses none of them.
-func (s *Store) Further() (all []ExtraDisk) {
+// ExtraDisks returns the further disks that take new data. It uses none of them.
+func (s *Store) ExtraDisks() (all []ExtraDisk) {
 	for _, d := range s.now.Load().usable {
 		if d.memberDisk != s.first && s.removalOf(d) == nil {
 			all = append(all, ExtraDisk{s, d})
@@ -32,7 +32,7 @@ func (d ExtraDisk) Mark() uint64 { return d.d.Mark() }
 
 // Room returns how many bytes a file may take without stopping compaction. Blocks leave some of them free.
 func (d ExtraDisk) Room() (int64, error) {
-	left, err := d.d.Left()
+	left, err := d.d.DiskLeft()
 	return left + ownReserve/2, err
 }
 
@@ -42,8 +42,8 @@ func (d ExtraDisk) Use(ctx context.Context, fn func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		var err error // it may come from another disk, so this one is not blamed for it
-		if lost := d.s.write(d.d, func() error {
-			if err = d.d.inPlace(); err == nil {
+		if lost := d.s.writeToDisk(d.d, func() error {
+			if err = d.d.checkInPlace(); err == nil {
 				err = fn()
 			}
 			return nil

@@ -25,7 +25,7 @@ func TestNoDiskInsideAnother(t *testing.T) {
 		}
 	}
 	must(t, r.Remove(r.info(r.b).ID, false))
-	if !r.doChores(t.Context()) {
+	if !r.runMoves(t.Context()) {
 		t.Fatalf("%+v", r.Disks())
 	}
 	if left, _ := os.ReadDir(filepath.Dir(inner)); len(left) != 1 || !left[0].IsDir() {
@@ -39,7 +39,7 @@ func TestMissedDeletesAreCanceled(t *testing.T) {
 	r := newRig(t)
 	ctx := t.Context()
 	r.fill()
-	r.lose(r.first.open, Failed, "a test")
+	r.loseDisk(r.first.open, Failed, "a test")
 	for _, b := range r.all {
 		must(t, r.Delete(ctx, whole(b)))
 	}
@@ -47,20 +47,20 @@ func TestMissedDeletesAreCanceled(t *testing.T) {
 	r.reopen()
 	must(t, r.Remove(r.info(r.b).ID, false))
 	must(t, r.Remove(r.info(r.c).ID, false))
-	r.doChores(ctx)
-	list, err := page(ctx, r.first.open.Store, [16]byte{})
+	r.runMoves(ctx)
+	list, err := listPage(ctx, r.first.open.Store, [16]byte{})
 	must(t, err)
 	if len(list) < 3 || len(r.Disks()) != 1 {
 		t.Fatalf("%d extents: %+v", len(list), r.Disks())
 	}
-	must(t, r.Keep(ctx, list[0].id))
+	must(t, r.CancelDeletes(ctx, list[0].id))
 	for _, b := range r.all {
 		if b.ID == list[1].id {
 			must(t, r.Put(ctx, b))
 		}
 	}
 	r.unsound.Store(false)
-	r.doChores(ctx)
+	r.runMoves(ctx)
 	r.lacks(len(r.all) - 2)
 }
 
@@ -76,7 +76,7 @@ func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
 	must(t, r.Put(ctx, r.lacking()...))
 	_, err := r.Add(DiskSpec{away, limit})
 	must(t, err)
-	if !r.doChores(ctx) || r.Usage().Live != live {
+	if !r.runMoves(ctx) || r.Usage().Live != live {
 		t.Errorf("%d bytes are stored, want %d", r.Usage().Live, live)
 	}
 	r.lacks(0)
@@ -87,7 +87,7 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 	r := newRig(t)
 	ctx := t.Context()
 	b := storetest.Extent(1, 20)
-	from := r.Store.all()[1].open
+	from := r.Store.allMembers()[1].open
 	r.all = append(r.all, b)
 	heal := func(first, end uint32) error {
 		return from.Mend(ctx, blockstore.RepairPatch{ID: b.ID, Blocks: 20, Set: blockset.Of(first, end-first),
@@ -97,11 +97,11 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 	must(t, heal(0, 10))
 	must(t, r.Remove(r.info(r.b).ID, false))
 	_, err := r.moveAll(ctx, from, func() bool { return true }, func(id blockstore.ID) (*openDisk, error) {
-		to, err := r.copy(ctx, from, id, false)
+		to, err := r.copyExtent(ctx, from, id, false)
 		return to, errors.Join(err, heal(10, 20))
 	})
 	must(t, err)
-	if !r.doChores(ctx) || len(r.Disks()) != 2 {
+	if !r.runMoves(ctx) || len(r.Disks()) != 2 {
 		t.Fatalf("%+v", r.Disks())
 	}
 	r.lacks(0)
@@ -111,8 +111,8 @@ func TestRemovalWithoutRoomNamesTheTrash(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.fill()
-	r.lose(r.openOf(r.at(r.c)), Missing, "a test")
-	r.lose(r.first.open, Failed, "a test")
+	r.loseDisk(r.openOf(r.memberAt(r.c)), Missing, "a test")
+	r.loseDisk(r.first.open, Failed, "a test")
 	if err := r.Remove(r.info(r.b).ID, false); !strings.Contains(fault.NextStep(err), "dfsctl trash empty") {
 		t.Errorf("the refusal: %v", err)
 	}

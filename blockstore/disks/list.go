@@ -79,8 +79,9 @@ func readList(data string) (l diskList, err error) {
 	return l, nil
 }
 
-// Listed returns the further disks of a peer that does not run. Each is OK if it is in its directory, or else Missing.
-func Listed(data string) ([]DiskInfo, error) {
+// ListOffline returns the further disks of a peer that does not run. Each is OK if it is in its directory, or else
+// Missing.
+func ListOffline(data string) ([]DiskInfo, error) {
 	l, err := readList(data)
 	var all []DiskInfo
 	for _, e := range l.Disks {
@@ -96,15 +97,15 @@ func Listed(data string) ([]DiskInfo, error) {
 
 // IDAt returns the ID of the disk in a directory, or "".
 func IDAt(path string) string {
-	id, err := identify(path)
+	id, err := readIdentity(path)
 	if err != nil {
 		return ""
 	}
 	return storeID(id.Store).String()
 }
 
-// save writes the list as edit changes it, and leaves the members as they are. admin is held.
-func (s *Store) save(edit func([]listEntry) []listEntry) error {
+// saveList writes the list as edit changes it, and leaves the members as they are. admin is held.
+func (s *Store) saveList(edit func([]listEntry) []listEntry) error {
 	l := diskList{Schema: 1, Given: s.given, Disks: []listEntry{}}
 	s.mu.Lock()
 	for _, m := range s.members[1:] {
@@ -118,12 +119,12 @@ func (s *Store) save(edit func([]listEntry) []listEntry) error {
 	if err == nil {
 		err = disk.Replace(s.o.Data, ListFile, append(text, '\n'))
 	}
-	return disk.Error("save the list of disks", err)
+	return disk.WrapError("save the list of disks", err)
 }
 
-// update changes the entry of m, first on disk. admin is held.
-func (s *Store) update(m *memberDisk, change func(*listEntry)) error {
-	err := s.save(func(all []listEntry) []listEntry {
+// updateEntry changes the entry of m, first on disk. admin is held.
+func (s *Store) updateEntry(m *memberDisk, change func(*listEntry)) error {
+	err := s.saveList(func(all []listEntry) []listEntry {
 		for i := range all {
 			if all[i].Store == m.id {
 				change(&all[i])

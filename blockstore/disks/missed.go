@@ -128,7 +128,7 @@ func (m *missedDeletes) addRun(f disk.File, list []blockstore.Span) error {
 	if len(list) == 0 {
 		return nil
 	}
-	slices.SortFunc(list, byExtent)
+	slices.SortFunc(list, compareByExtent)
 	at := m.end()
 	if err := writeSpans(f, at, list); err != nil {
 		return errors.Join(err, f.Truncate(at)) // a span outside of the runs could not be canceled
@@ -163,7 +163,7 @@ func (m *missedDeletes) load(store *segment.Store) error {
 	case err != nil:
 		return err
 	default:
-		if err := m.withFileLocked(func(f disk.File) error { return m.filter(store, f) }); err != nil {
+		if err := m.withFileLocked(func(f disk.File) error { return m.compactIntoRuns(store, f) }); err != nil {
 			return err
 		}
 		m.due.Store(true)
@@ -173,15 +173,15 @@ func (m *missedDeletes) load(store *segment.Store) error {
 	return nil
 }
 
-// filter turns freedFile into runs, and removes keptFile. It works in place, so it needs no room. An interruption may
-// repeat or lose some deletes.
-func (m *missedDeletes) filter(store *segment.Store, f disk.File) error {
+// compactIntoRuns turns freedFile into runs, and removes keptFile. It works in place, so it needs no room. An
+// interruption may repeat or lose some deletes.
+func (m *missedDeletes) compactIntoRuns(store *segment.Store, f disk.File) error {
 	b, err := os.ReadFile(filepath.Join(m.dir, keptFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	kept, intact := decodeSpans(b)
-	slices.SortFunc(kept, byExtent)
+	slices.SortFunc(kept, compareByExtent)
 
 	size, err := f.Size()
 	for at := int64(0); intact && at < size && err == nil; {
@@ -197,7 +197,7 @@ func (m *missedDeletes) filter(store *segment.Store, f disk.File) error {
 			if err != nil {
 				return err
 			}
-			if len(live.And(blockset.Of(s.First, s.Count))) > 0 && len(spansOf(kept, s.Extent)) == 0 {
+			if len(live.Intersect(blockset.Of(s.First, s.Count))) > 0 && len(spansOf(kept, s.Extent)) == 0 {
 				own = append(own, s)
 			}
 		}
@@ -213,11 +213,11 @@ func (m *missedDeletes) filter(store *segment.Store, f disk.File) error {
 	return disk.RemoveSynced(filepath.Join(m.dir, keptFile))
 }
 
-func byExtent(a, b blockstore.Span) int { return bytes.Compare(a.Extent[:], b.Extent[:]) }
+func compareByExtent(a, b blockstore.Span) int { return bytes.Compare(a.Extent[:], b.Extent[:]) }
 
 // spansOf returns the part of a sorted list that is about an extent.
 func spansOf(sorted []blockstore.Span, id blockstore.ID) []blockstore.Span {
-	first, _ := slices.BinarySearchFunc(sorted, blockstore.Span{Extent: id}, byExtent)
+	first, _ := slices.BinarySearchFunc(sorted, blockstore.Span{Extent: id}, compareByExtent)
 	end := first
 	for end < len(sorted) && sorted[end].Extent == id {
 		end++
@@ -227,7 +227,7 @@ func spansOf(sorted []blockstore.Span, id blockstore.ID) []blockstore.Span {
 
 func (r sortedRun) mayHave(id blockstore.ID) bool {
 	s := blockstore.Span{Extent: id}
-	return byExtent(r.low, s) <= 0 && byExtent(s, r.high) <= 0
+	return compareByExtent(r.low, s) <= 0 && compareByExtent(s, r.high) <= 0
 }
 
 // find returns the deletes of an extent that are not canceled, and their offsets. If the file is damaged, a search may
@@ -249,7 +249,7 @@ func (m *missedDeletes) find(f disk.File, id blockstore.ID) (list []blockstore.S
 			continue
 		}
 		first := sort.Search(int((r.end-r.at)/spanBytes), func(i int) bool {
-			return byExtent(read(r.at+int64(i)*spanBytes), blockstore.Span{Extent: id}) >= 0
+			return compareByExtent(read(r.at+int64(i)*spanBytes), blockstore.Span{Extent: id}) >= 0
 		})
 		for at := r.at + int64(first)*spanBytes; at < r.end; at += spanBytes {
 			if s := read(at); s.Extent != id {
@@ -275,14 +275,14 @@ func (m *missedDeletes) cancelAll(f disk.File) error {
 	return err
 }
 
-// keep cancels the deletes of an extent, which is about to be stored on the disk again. If there are any, it first
+// cancel cancels the deletes of an extent, which is about to be stored on the disk again. If there are any, it first
 // passes them to before, unless that is nil.
-func (m *missedDeletes) keep(id blockstore.ID, before func([]blockstore.Span) error) error {
-	return m.keepAll([]blockstore.ID{id}, before)
+func (m *missedDeletes) cancel(id blockstore.ID, before func([]blockstore.Span) error) error {
+	return m.cancelMany([]blockstore.ID{id}, before)
 }
 
-// keepAll is keep for many extents, with one sync.
-func (m *missedDeletes) keepAll(ids []blockstore.ID, before func([]blockstore.Span) error) error {
+// cancelMany is keep for many extents, with one sync.
+func (m *missedDeletes) cancelMany(ids []blockstore.ID, before func([]blockstore.Span) error) error {
 	if !m.due.Load() {
 		return nil
 	}
@@ -309,7 +309,7 @@ func (m *missedDeletes) keepAll(ids []blockstore.ID, before func([]blockstore.Sp
 		}
 
 		if changed && (failed != nil || f.Sync() != nil) { // the next call would take them for canceled
-			return disk.Error("disks put", m.cancelAll(f))
+			return disk.WrapError("disks put", m.cancelAll(f))
 		}
 		return nil
 	})
@@ -333,13 +333,13 @@ func (m *missedDeletes) pending(
 		if err != nil {
 			return nil, 0, err
 		}
-		left = append(left, spans(s.Extent, live.And(blockset.Of(s.First, s.Count)))...)
+		left = append(left, spansFromSet(s.Extent, live.Intersect(blockset.Of(s.First, s.Count)))...)
 	}
 	return left, next, err
 }
 
-// carryOut deletes the given spans, as far as they are among the deletes, and were not kept meanwhile.
-func (m *missedDeletes) carryOut(ctx context.Context, store *segment.Store, list []blockstore.Span) error {
+// apply deletes the given spans, as far as they are among the deletes, and were not kept meanwhile.
+func (m *missedDeletes) apply(ctx context.Context, store *segment.Store, list []blockstore.Span) error {
 	for part := range slices.Chunk(list, listStep) {
 		if err := m.withFile(func(f disk.File) error {
 			var due []blockstore.Span
@@ -349,8 +349,8 @@ func (m *missedDeletes) carryOut(ctx context.Context, store *segment.Store, list
 					return err
 				}
 				for _, x := range found {
-					both := blockset.Of(s.First, s.Count).And(blockset.Of(x.First, x.Count))
-					due = append(due, spans(s.Extent, both)...)
+					both := blockset.Of(s.First, s.Count).Intersect(blockset.Of(x.First, x.Count))
+					due = append(due, spansFromSet(s.Extent, both)...)
 				}
 			}
 			return store.Delete(ctx, due...)
@@ -361,8 +361,8 @@ func (m *missedDeletes) carryOut(ctx context.Context, store *segment.Store, list
 	return nil
 }
 
-// forget syncs the deletes that were carried out, and forgets all.
-func (m *missedDeletes) forget(ctx context.Context, store *segment.Store) error {
+// finishCatchUp syncs the deletes that were carried out, and forgets all.
+func (m *missedDeletes) finishCatchUp(ctx context.Context, store *segment.Store) error {
 	if err := store.Sync(ctx); err != nil {
 		return err
 	}

@@ -15,10 +15,10 @@ import (
 // missAll deletes all extents while disk b is out of use. It returns those on b, and the folder with b's files.
 func (r *rig) missAll() (onB []listedExtent, dir string) {
 	r.fill()
-	d := r.openOf(r.at(r.b))
-	onB, err := page(r.t.Context(), d.Store, blockstore.ID{})
+	d := r.openOf(r.memberAt(r.b))
+	onB, err := listPage(r.t.Context(), d.Store, blockstore.ID{})
 	must(r.t, err)
-	r.lose(d, Failed, "a test")
+	r.loseDisk(d, Failed, "a test")
 	for i := range r.all {
 		must(r.t, r.Delete(r.t.Context(), whole(r.all[i*7%len(r.all)])))
 	}
@@ -45,12 +45,12 @@ func TestMissedDeletesComeInPages(t *testing.T) {
 		if len(list) > missedPage.Max() {
 			t.Errorf("%d spans at once", len(list))
 		}
-		must(t, r.Keep(t.Context(), onB[1].id, onB[5].id, onB[len(onB)-1].id))
+		must(t, r.CancelDeletes(t.Context(), onB[1].id, onB[5].id, onB[len(onB)-1].id))
 		return true, drop(list)
 	}
 	r.reopen()
 	r.reopen()
-	r.doChores(t.Context())
+	r.runMoves(t.Context())
 	r.lacks(len(r.all) - 4)
 }
 
@@ -60,9 +60,9 @@ func TestRotInMissedDeletesHidesNoneFromKeep(t *testing.T) {
 	onB, dir := r.missAll()
 	r.reopen()
 	rotMissedDelete(t, dir, len(onB)/2)
-	must(t, r.Keep(t.Context(), onB[0].id))
+	must(t, r.CancelDeletes(t.Context(), onB[0].id))
 	r.reopen()
-	r.doChores(t.Context())
+	r.runMoves(t.Context())
 	r.lacks(len(r.all) - len(onB))
 }
 
@@ -71,17 +71,17 @@ func TestReturningDiskDeletesLater(t *testing.T) {
 	r := newRig(t)
 	ctx := t.Context()
 	r.fill()
-	r.lose(r.openOf(r.at(r.b)), Missing, "a test")
+	r.loseDisk(r.openOf(r.memberAt(r.b)), Missing, "a test")
 	onB := r.lacking()
-	must(t, r.NoteAbsent())
+	must(t, r.RecordAbsentDisks())
 	r.o.Reclaims = true
 	r.reopen()
 	must(t, r.Delete(ctx, whole(onB[2]), whole(onB[1]), whole(onB[0])))
 	must(t, r.Put(ctx, onB[2]))
-	r.doChores(ctx)
+	r.runMoves(ctx)
 	r.lacks(0)
 	r.Returning()()
-	r.doChores(ctx)
+	r.runMoves(ctx)
 	r.lacks(2)
 }
 
@@ -93,15 +93,15 @@ func TestLossOfADiskOutlastsARestart(t *testing.T) {
 	r.o.Grace = time.Hour
 	r.reopen()
 	for _, state := range []DiskState{Failed, Missing} { // the second one is within its grace time
-		r.lose(r.openOf(r.at(r.c)), Missing, "a test") // its grace time does not cover the other disk
-		r.lose(r.openOf(r.at(r.b)), state, "a test")
-		must(t, errors.Join(r.NoteAbsent(), r.NoteLost()))
+		r.loseDisk(r.openOf(r.memberAt(r.c)), Missing, "a test") // its grace time does not cover the other disk
+		r.loseDisk(r.openOf(r.memberAt(r.b)), state, "a test")
+		must(t, errors.Join(r.RecordAbsentDisks(), r.RecordLostDisks()))
 		r.reopen()
 		if r.MayHaveChanged() != (state == Failed) {
 			t.Errorf("%s: MayHaveChanged is %v", state, r.MayHaveChanged())
 		}
 		must(t, r.OrderScrub(func() error { return nil }))
 		r.Returning()()
-		r.doChores(t.Context())
+		r.runMoves(t.Context())
 	}
 }

@@ -20,16 +20,16 @@ const ownReserve = 32 << 20
 
 const stampFile = "stamp"
 
-// identify returns the identity of the store in a disk's directory. It returns fs.ErrNotExist if there is none, and
+// readIdentity returns the identity of the store in a disk's directory. It returns fs.ErrNotExist if there is none, and
 // changes nothing.
-func identify(path string) (segment.Identity, error) {
+func readIdentity(path string) (segment.Identity, error) {
 	return segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(path, Folder)))
 }
 
 // openAt opens the store of m, which is in path, or creates it there.
 func (s *Store) openAt(m *memberDisk, at DiskSpec, create bool) (*openDisk, error) {
 	dir := filepath.Join(at.Path, Folder)
-	home := s.home(m.id)
+	home := s.stateDir(m.id)
 	d := &openDisk{memberDisk: m, dir: dir, watched: &disk.WatchedDir{Dir: disk.Dir(dir)},
 		fileSystem: disk.FileSystemOf(at.Path), lost: make(chan struct{})}
 
@@ -40,7 +40,7 @@ func (s *Store) openAt(m *memberDisk, at DiskSpec, create bool) (*openDisk, erro
 	o.Free = func() (int64, error) { return s.o.Free(at.Path) }
 	o.Log = s.log.With("disk", at.Path)
 	o.OnReplay = func(p segment.ReplayProgress) bool { return s.onReplay(m, p) }
-	o.OnNewIndex = func(segment.Identity) { s.noteChange(m) }
+	o.OnNewIndex = func(segment.Identity) { s.markChanged(m) }
 	o.Capacity = s.initialCapacity(at)
 	if d.fileSystem != s.first.open.fileSystem {
 		o.Reserve = ownReserve
@@ -58,7 +58,7 @@ func (s *Store) openAt(m *memberDisk, at DiskSpec, create bool) (*openDisk, erro
 		}
 	}
 
-	err := d.restamp(home, o.Index)
+	err := d.renewStamp(home, o.Index)
 	if err != nil {
 		return nil, err
 	}
@@ -74,9 +74,9 @@ func (s *Store) openAt(m *memberDisk, at DiskSpec, create bool) (*openDisk, erro
 	return d, nil
 }
 
-// restamp writes a new random stamp to the disk and beside its index. If the old stamps differ, the index was last used
-// with a clone of the disk, and is removed: the store then rebuilds it.
-func (d *openDisk) restamp(home, index string) error {
+// renewStamp writes a new random stamp to the disk and beside its index. If the old stamps differ, the index was last
+// used with a clone of the disk, and is removed: the store then rebuilds it.
+func (d *openDisk) renewStamp(home, index string) error {
 	lock, err := d.watched.Lock() // a copy of the data directory must not disturb the peer that runs
 	if err != nil {
 		return err
@@ -124,9 +124,9 @@ func (d *openDisk) restamp(home, index string) error {
 	return disk.Replace(home, stampFile, []byte(d.stamp))
 }
 
-// inPlace returns fault.NotExist if the disk's directory has lost the open store. The page cache answers it, and
+// checkInPlace returns fault.NotExist if the disk's directory has lost the open store. The page cache answers it, and
 // the access time stays, so a sleeping disk does not wake up.
-func (d *openDisk) inPlace() error {
+func (d *openDisk) checkInPlace() error {
 	path := filepath.Join(d.dir, stampFile)
 	info, err := os.Stat(path)
 	var stamp []byte
@@ -151,12 +151,12 @@ func (d *openDisk) probe() error {
 
 // close ends the store's background work and closes it. busy is held.
 func (d *openDisk) close() error {
-	d.halt()
+	d.stopBackground()
 	return d.Store.Close()
 }
 
-// halt ends the store's background work. busy is held.
-func (d *openDisk) halt() {
+// stopBackground ends the store's background work. busy is held.
+func (d *openDisk) stopBackground() {
 	if d.stop != nil {
 		d.stop()
 		d.stop = nil

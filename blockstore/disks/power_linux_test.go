@@ -28,7 +28,7 @@ func rigWithPlug(t *testing.T) (r *rig, cut func()) {
 func TestRemovalOutlastsAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
 	must(t, r.Remove(r.info(r.b).ID, false))
-	r.doChores(t.Context())
+	r.runMoves(t.Context())
 	cut()
 	if left, _ := os.ReadDir(r.b); len(left) > 0 || len(r.Disks()) != 2 {
 		t.Errorf("the disk has %v: %+v", left, r.Disks())
@@ -38,7 +38,7 @@ func TestRemovalOutlastsAPowerCut(t *testing.T) {
 
 func TestRescueOutlastsAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
-	r.lose(r.openOf(r.at(r.b)), Failed, "a test")
+	r.loseDisk(r.openOf(r.memberAt(r.b)), Failed, "a test")
 	for _, b := range r.all {
 		must(t, r.Rescue(t.Context(), b.ID))
 	}
@@ -50,7 +50,7 @@ func TestRescueOutlastsAPowerCut(t *testing.T) {
 
 func TestEachKindOfSyncOutlastsAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
-	keep := func(s *Store, ctx context.Context) error { return s.Keep(ctx, r.all[len(r.all)-1].ID) }
+	keep := func(s *Store, ctx context.Context) error { return s.CancelDeletes(ctx, r.all[len(r.all)-1].ID) }
 	for i, sync := range []func(*Store, context.Context) error{(*Store).SyncPatiently, keep} {
 		r.all = append(r.all, storetest.Extent(uint64(100+i), 20))
 		must(t, r.Put(t.Context(), r.all[len(r.all)-1]))
@@ -64,7 +64,7 @@ func TestEachKindOfSyncOutlastsAPowerCut(t *testing.T) {
 func TestIndexOutlastsAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
 	r.reopen()
-	witness := filepath.Join(r.home(r.at(r.b).id), "index", "witness")
+	witness := filepath.Join(r.stateDir(r.memberAt(r.b).id), "index", "witness")
 	must(t, os.WriteFile(witness, nil, 0o600))
 	cut()
 	must(t, os.Remove(witness))
@@ -73,17 +73,17 @@ func TestIndexOutlastsAPowerCut(t *testing.T) {
 func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
 	ctx := t.Context()
-	d := r.openOf(r.at(r.b))
-	list, err := page(ctx, d.Store, blockstore.ID{})
+	d := r.openOf(r.memberAt(r.b))
+	list, err := listPage(ctx, d.Store, blockstore.ID{})
 	must(t, err)
-	r.lose(d, Failed, "a test")
+	r.loseDisk(d, Failed, "a test")
 	for _, b := range r.all {
 		must(t, r.Delete(ctx, whole(b)))
 	}
 	r.reopen()
-	must(t, r.Keep(ctx, list[0].id))
+	must(t, r.CancelDeletes(ctx, list[0].id))
 	cut()
-	r.doChores(ctx)
+	r.runMoves(ctx)
 	cut()
 	r.lacks(len(r.all) - 1)
 }
@@ -92,11 +92,11 @@ func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 func TestExtentKeptByAnOldVersionOutlastsAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
 	onB, dir := r.missAll()
-	must(t, r.at(r.b).missed.withFile(disk.File.Sync))
+	must(t, r.memberAt(r.b).missed.withFile(disk.File.Sync))
 	must(t, os.WriteFile(filepath.Join(dir, keptFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}), 0o600))
 	r.reopen()
 	cut()
-	r.doChores(t.Context())
+	r.runMoves(t.Context())
 	r.lacks(len(r.all) - 1)
 }
 
@@ -106,9 +106,9 @@ func TestKeepAmongDamagedDeletesOutlastsAPowerCut(t *testing.T) {
 	onB, dir := r.missAll()
 	r.reopen()
 	rotMissedDelete(t, dir, len(onB)/2)
-	must(t, r.Keep(t.Context(), onB[0].id))
+	must(t, r.CancelDeletes(t.Context(), onB[0].id))
 	cut()
-	r.doChores(t.Context())
+	r.runMoves(t.Context())
 	r.lacks(len(r.all) - len(onB))
 }
 

@@ -21,38 +21,38 @@ var (
 
 // Get implements blockstore.Store.
 func (s *Store) Get(ctx context.Context, span blockstore.Span, p []byte) error {
-	return s.read(ctx, span.Extent, func(d *segment.Store) error { return d.Get(ctx, span, p) })
+	return s.readFromAny(ctx, span.Extent, func(d *segment.Store) error { return d.Get(ctx, span, p) })
 }
 
 // GetRaw implements blockstore.RawReader.
 func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums []blockstore.Sum) error {
-	return s.read(ctx, span.Extent, func(d *segment.Store) error { return d.GetRaw(ctx, span, p, sums) })
+	return s.readFromAny(ctx, span.Extent, func(d *segment.Store) error { return d.GetRaw(ctx, span, p, sums) })
 }
 
 // Lend implements blockstore.BlockLender.
 func (s *Store) Lend(
 	ctx context.Context, span blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
 ) error {
-	return s.read(ctx, span.Extent, func(d *segment.Store) error { return d.Lend(ctx, span, p, use) })
+	return s.readFromAny(ctx, span.Extent, func(d *segment.Store) error { return d.Lend(ctx, span, p, use) })
 }
 
-// NoteOf implements blockstore.OwnerReader.
-func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.ExtentOwner, blocks uint32, err error) {
-	err = s.read(ctx, id, func(d *segment.Store) (err error) {
-		n, blocks, err = d.NoteOf(ctx, id)
+// OwnerOf implements blockstore.OwnerReader.
+func (s *Store) OwnerOf(ctx context.Context, id blockstore.ID) (n blockstore.ExtentOwner, blocks uint32, err error) {
+	err = s.readFromAny(ctx, id, func(d *segment.Store) (err error) {
+		n, blocks, err = d.OwnerOf(ctx, id)
 		return err
 	})
 	return n, blocks, err
 }
 
-// read calls fn for each disk until it succeeds. A failed disk is asked last, and only for a synced extent: a writer
-// reads its extents back to find out whether a lost disk has taken them.
-func (s *Store) read(ctx context.Context, id blockstore.ID, fn func(*segment.Store) error) error {
+// readFromAny calls fn for each disk until it succeeds. A failed disk is asked last, and only for a synced extent: a
+// writer reads its extents back to find out whether a lost disk has taken them.
+func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segment.Store) error) error {
 	for {
 		moves := s.moves.Load()
 		l := s.now.Load()
 		if l.only != nil {
-			l.usable[0].noteUse()
+			l.usable[0].markUsed()
 			return fn(l.only)
 		}
 
@@ -60,10 +60,10 @@ func (s *Store) read(ctx context.Context, id blockstore.ID, fn func(*segment.Sto
 		for _, d := range l.usable {
 			switch err := fn(d.Store); {
 			case err == nil:
-				d.noteUse()
+				d.markUsed()
 				return nil
 			case !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Closed):
-				s.blame(d, err)
+				s.handleDiskError(d, err)
 				worst = err
 			}
 		}
@@ -83,8 +83,8 @@ func (s *Store) read(ctx context.Context, id blockstore.ID, fn func(*segment.Sto
 	}
 }
 
-// each calls fn for all usable disks. It calls reset and begins again if an extent may have moved meanwhile.
-func (s *Store) each(reset func(), fn func(*openDisk) error) error {
+// forEachUsable calls fn for all usable disks. It calls reset and begins again if an extent may have moved meanwhile.
+func (s *Store) forEachUsable(reset func(), fn func(*openDisk) error) error {
 	for {
 		moves := s.moves.Load()
 		l := s.now.Load()
@@ -102,22 +102,22 @@ func (s *Store) each(reset func(), fn func(*openDisk) error) error {
 
 // Live returns the blocks of an extent that the usable disks have, according to their indexes.
 func (s *Store) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
-	return s.union(ctx, id, (*segment.Store).Live)
+	return s.unionOverDisks(ctx, id, (*segment.Store).Live)
 }
 
 // Safe returns the live blocks that survive a crash of the machine.
 func (s *Store) Safe(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
-	return s.union(ctx, id, (*segment.Store).Safe)
+	return s.unionOverDisks(ctx, id, (*segment.Store).Safe)
 }
 
-func (s *Store) union(
+func (s *Store) unionOverDisks(
 	ctx context.Context, id blockstore.ID,
 	ask func(*segment.Store, context.Context, blockstore.ID) (blockset.Set, error),
 ) (all blockset.Set, err error) {
 	if only := s.now.Load().only; only != nil {
 		return ask(only, ctx, id)
 	}
-	err = s.each(func() { all = nil }, func(d *openDisk) error {
+	err = s.forEachUsable(func() { all = nil }, func(d *openDisk) error {
 		set, err := ask(d.Store, ctx, id)
 		all = all.Union(set)
 		return err
@@ -131,7 +131,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (all blockstore.E
 	if only := s.now.Load().only; only != nil {
 		return only.Examine(ctx, id)
 	}
-	err = s.each(func() { all = blockstore.ExtentHealth{} }, func(d *openDisk) error {
+	err = s.forEachUsable(func() { all = blockstore.ExtentHealth{} }, func(d *openDisk) error {
 		c, err := d.Examine(ctx, id)
 		if len(c.Bad) > 0 {
 			d.doubted.Store(true)
@@ -158,8 +158,8 @@ type listedExtent struct {
 // listStep is the number of extents that are listed at once.
 const listStep = 1024
 
-// page returns the next extents of a store, at most listStep.
-func page(ctx context.Context, store *segment.Store, after blockstore.ID) (list []listedExtent, err error) {
+// listPage returns the next extents of a store, at most listStep.
+func listPage(ctx context.Context, store *segment.Store, after blockstore.ID) (list []listedExtent, err error) {
 	err = store.List(ctx, after, func(id blockstore.ID, blocks uint32) bool {
 		list = append(list, listedExtent{id, blocks})
 		return len(list) < listStep
@@ -174,8 +174,8 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstor
 	}
 	for {
 		var all []listedExtent
-		err := s.each(func() { all = nil }, func(d *openDisk) error {
-			list, err := page(ctx, d.Store, after)
+		err := s.forEachUsable(func() { all = nil }, func(d *openDisk) error {
+			list, err := listPage(ctx, d.Store, after)
 			all = append(all, list...)
 			return err
 		})
@@ -193,15 +193,15 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstor
 	}
 }
 
-// Unread returns the number of pages that the disks could not read when they were opened.
-func (s *Store) Unread() (pages int) {
+// UnreadPages returns the number of pages that the disks could not read when they were opened.
+func (s *Store) UnreadPages() (pages int) {
 	for _, d := range s.now.Load().usable {
-		pages += d.Unread()
+		pages += d.UnreadPages()
 	}
 	return pages
 }
 
 // VerifyIndex reads all indexes from the disk and checks their sums; see segment.Store.VerifyIndex.
 func (s *Store) VerifyIndex() error {
-	return s.each(func() {}, func(d *openDisk) error { return d.VerifyIndex() })
+	return s.forEachUsable(func() {}, func(d *openDisk) error { return d.VerifyIndex() })
 }

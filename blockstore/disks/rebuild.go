@@ -27,8 +27,8 @@ func (s *Store) onReplay(m *memberDisk, p segment.ReplayProgress) bool {
 	return true
 }
 
-// rebuildsLocked reports whether the index of a disk is being rebuilt. A disk that hangs meanwhile is missing.
-func (s *Store) rebuildsLocked(m *memberDisk) bool {
+// isRebuildingLocked reports whether the index of a disk is being rebuilt. A disk that hangs meanwhile is missing.
+func (s *Store) isRebuildingLocked(m *memberDisk) bool {
 	return m.rebuild != nil && s.o.Now().Sub(m.rebuild.at) < hangLooks*lookEvery
 }
 

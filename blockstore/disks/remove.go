@@ -47,7 +47,7 @@ func (s *Store) Remove(id string, force bool) error {
 	s.admin.Lock()
 	defer s.admin.Unlock()
 
-	members := s.all()
+	members := s.allMembers()
 	i := slices.IndexFunc(members, func(m *memberDisk) bool { return storeID(m.id).String() == id })
 	switch {
 	case i < 0:
@@ -69,7 +69,7 @@ func (s *Store) Remove(id string, force bool) error {
 		if err := s.unlist(m); err != nil {
 			return err
 		}
-		s.drop(m, "was given up")
+		s.dropMember(m, "was given up")
 		return nil
 	}
 
@@ -78,14 +78,14 @@ func (s *Store) Remove(id string, force bool) error {
 	if begun != nil {
 		order.Bytes = begun.Bytes
 		order.Force = force || begun.Force
-	} else if room := s.total(d).room; room+s.expendable() < order.Bytes {
+	} else if room := s.totalSpace(d).room; room+s.expendable() < order.Bytes {
 		return fault.Advise(fault.New(opRemove, fault.NoSpace,
 			"%s has %s, and this peer's other disks have room for %s", path, cluster.FormatBytes(order.Bytes),
 			cluster.FormatBytes(room)),
 			"dfsctl disk add another disk; or make room with dfsctl trash empty or dfsctl snapshot remove; "+
 				"or move the data to other peers first, with dfsctl peer drain")
 	}
-	if err := s.update(m, func(e *listEntry) { e.Removal = order }); err != nil {
+	if err := s.updateEntry(m, func(e *listEntry) { e.Removal = order }); err != nil {
 		return err
 	}
 	clock.Wake(s.chores)
@@ -99,8 +99,8 @@ func (s *Store) expendable() int64 {
 	return s.o.Expendable()
 }
 
-// RemovalWaits reports whether the removal of a disk waits for room on the others.
-func (s *Store) RemovalWaits() bool {
+// RemovalNeedsRoom reports whether the removal of a disk waits for room on the others.
+func (s *Store) RemovalNeedsRoom() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.members, func(m *memberDisk) bool {
@@ -110,13 +110,13 @@ func (s *Store) RemovalWaits() bool {
 
 // unlist saves the list without a disk. admin is held.
 func (s *Store) unlist(m *memberDisk) error {
-	return s.save(func(all []listEntry) []listEntry {
+	return s.saveList(func(all []listEntry) []listEntry {
 		return slices.DeleteFunc(all, func(e listEntry) bool { return e.Store == m.id })
 	})
 }
 
-// drop forgets an unlisted disk, and closes it if it is still open. admin is held.
-func (s *Store) drop(m *memberDisk, how string) {
+// dropMember forgets an unlisted disk, and closes it if it is still open. admin is held.
+func (s *Store) dropMember(m *memberDisk, how string) {
 	s.mu.Lock()
 	m.dropped = true
 	s.members = slices.DeleteFunc(slices.Clone(s.members), func(o *memberDisk) bool { return o == m })
@@ -130,8 +130,8 @@ func (s *Store) drop(m *memberDisk, how string) {
 	s.mu.Unlock()
 
 	_ = s.unlessHung(m, func() error {
-		s.look(m)
-		return disk.RemoveAll(s.home(m.id))
+		s.pollDisk(m)
+		return disk.RemoveAll(s.stateDir(m.id))
 	})
 
 	s.log.Info("a disk "+how, "dir", path)
@@ -143,7 +143,7 @@ func (s *Store) drop(m *memberDisk, how string) {
 func (s *Store) moveLoop(ctx context.Context) {
 	for {
 		var again <-chan time.Time
-		if !s.doChores(ctx) {
+		if !s.runMoves(ctx) {
 			again = time.After(moveAgain)
 		}
 		select {
@@ -155,12 +155,12 @@ func (s *Store) moveLoop(ctx context.Context) {
 	}
 }
 
-// doChores makes one attempt at all work between disks, and reports whether none is left.
-func (s *Store) doChores(ctx context.Context) (done bool) {
+// runMoves makes one attempt at all work between disks, and reports whether none is left.
+func (s *Store) runMoves(ctx context.Context) (done bool) {
 	done = true
 	for _, d := range s.now.Load().usable {
 		if d.missed.due.Load() {
-			if err := s.tidy(ctx, d); err != nil && ctx.Err() == nil && !errors.Is(err, fault.Busy) {
+			if err := s.dropOutdated(ctx, d); err != nil && ctx.Err() == nil && !errors.Is(err, fault.Busy) {
 				s.log.Warn("cannot delete the outdated copies on a disk", "dir", d.dir, "err", err)
 			}
 			done = done && !d.missed.due.Load()
@@ -169,9 +169,9 @@ func (s *Store) doChores(ctx context.Context) (done bool) {
 		if s.removalOf(d) == nil {
 			continue
 		}
-		err := s.empty(ctx, d)
+		err := s.evacuate(ctx, d)
 		if err == nil {
-			err = s.finish(ctx, d)
+			err = s.finishRemoval(ctx, d)
 		}
 
 		s.mu.Lock()
@@ -179,7 +179,7 @@ func (s *Store) doChores(ctx context.Context) (done bool) {
 		if d.state == OK && ctx.Err() == nil {
 			d.problem = ""
 			if err != nil && d.Removal != nil {
-				d.problem = cause(err)
+				d.problem = rootCauseText(err)
 			}
 		}
 		s.mu.Unlock()
@@ -187,10 +187,10 @@ func (s *Store) doChores(ctx context.Context) (done bool) {
 	return done
 }
 
-// tidy deletes the extents on a returned disk that were made again on another disk while it was away, and those that
-// were freed, as far as Options.Outdated permits.
-func (s *Store) tidy(ctx context.Context, d *openDisk) error {
-	if time.Now().Before(d.tidyAt) || s.returning(d) {
+// dropOutdated deletes the extents on a returned disk that were made again on another disk while it was away, and those
+// that were freed, as far as Options.Outdated permits.
+func (s *Store) dropOutdated(ctx context.Context, d *openDisk) error {
+	if time.Now().Before(d.tidyAt) || s.isReturning(d) {
 		return nil
 	}
 
@@ -205,7 +205,7 @@ func (s *Store) tidy(ctx context.Context, d *openDisk) error {
 		}
 		all, err := s.o.Outdated(ctx, pending, func(list []blockstore.Span) error {
 			dropped = dropped || len(list) > 0
-			return s.write(d, func() error { return d.missed.carryOut(ctx, d.Store, list) })
+			return s.writeToDisk(d, func() error { return d.missed.apply(ctx, d.Store, list) })
 		})
 		if err != nil {
 			return err
@@ -224,23 +224,23 @@ func (s *Store) tidy(ctx context.Context, d *openDisk) error {
 	}
 	defer func() { s.o.OnChange(s.losses.Load()) }()
 	_, err := s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*openDisk, error) {
-		return s.twin(ctx, d, id)
+		return s.findOtherCopy(ctx, d, id)
 	})
 	if err != nil || !done {
 		return err
 	}
-	return d.missed.forget(ctx, d.Store)
+	return d.missed.finishCatchUp(ctx, d.Store)
 }
 
-// empty moves all extents off a disk, as long as its removal is wanted.
-func (s *Store) empty(ctx context.Context, d *openDisk) error {
+// evacuate moves all extents off a disk, as long as its removal is wanted.
+func (s *Store) evacuate(ctx context.Context, d *openDisk) error {
 	wanted := func() bool { return s.removalOf(d) != nil }
 	left, err := s.moveAll(ctx, d, wanted, func(id blockstore.ID) (*openDisk, error) {
-		if to, err := s.twin(ctx, d, id); to != nil || err != nil {
+		if to, err := s.findOtherCopy(ctx, d, id); to != nil || err != nil {
 			return to, err
 		}
 		order := s.removalOf(d)
-		return s.copy(ctx, d, id, order != nil && order.Force)
+		return s.copyExtent(ctx, d, id, order != nil && order.Force)
 	})
 	switch {
 	case errors.Is(err, fault.NoSpace):
@@ -258,7 +258,7 @@ func (s *Store) moveAll(
 ) (left int, err error) {
 	var after blockstore.ID
 	for wanted() && !clock.IsClosed(d.lost) {
-		list, err := page(ctx, d.Store, after)
+		list, err := listPage(ctx, d.Store, after)
 		if err != nil || len(list) == 0 {
 			return left, err
 		}
@@ -280,7 +280,7 @@ func (s *Store) moveAll(
 				left++
 				continue
 			}
-			moved[to] = append(moved[to], spans(x.id, live)...)
+			moved[to] = append(moved[to], spansFromSet(x.id, live)...)
 			bytes += int(x.blocks) * blockstore.Size
 			if bytes >= moveBytes {
 				break
@@ -299,14 +299,14 @@ func (s *Store) moveAll(
 	return 0, nil
 }
 
-// twin returns another disk that has a good copy of all blocks that d has of an extent, or nil.
-func (s *Store) twin(ctx context.Context, d *openDisk, id blockstore.ID) (*openDisk, error) {
+// findOtherCopy returns another disk that has a good copy of all blocks that d has of an extent, or nil.
+func (s *Store) findOtherCopy(ctx context.Context, d *openDisk, id blockstore.ID) (*openDisk, error) {
 	holders, err := s.holders(ctx, id)
 	for _, other := range holders {
 		if other == d || s.removalOf(other) != nil {
 			continue
 		}
-		if err := other.missed.keep(id, nil); err != nil {
+		if err := other.missed.cancel(id, nil); err != nil {
 			return nil, err
 		}
 		live, err := d.Live(ctx, id)
@@ -320,9 +320,9 @@ func (s *Store) twin(ctx context.Context, d *openDisk, id blockstore.ID) (*openD
 	return nil, err
 }
 
-// copy copies an extent from d to another disk, which it returns. If some blocks are bad, it reports them and returns
-// nil. With force, or if they are bad everywhere, it copies the good blocks, and returns d if there are none.
-func (s *Store) copy(ctx context.Context, d *openDisk, id blockstore.ID, force bool) (*openDisk, error) {
+// copyExtent copies an extent from d to another disk, which it returns. If some blocks are bad, it reports them and
+// returns nil. With force, or if they are bad everywhere, it copies the good blocks, and returns d if there are none.
+func (s *Store) copyExtent(ctx context.Context, d *openDisk, id blockstore.ID, force bool) (*openDisk, error) {
 	p, c, err := d.Export(ctx, id)
 	if err != nil {
 		return nil, err
@@ -332,7 +332,7 @@ func (s *Store) copy(ctx context.Context, d *openDisk, id blockstore.ID, force b
 		if s.o.First.OnBad != nil {
 			s.o.First.OnBad(id)
 		}
-		lost := s.o.Lost != nil && len(c.Bad.And(c.Live).Minus(s.o.Lost(id))) == 0
+		lost := s.o.Lost != nil && len(c.Bad.Intersect(c.Live).Minus(s.o.Lost(id))) == 0
 		d.doubted.Store(true)
 		if !force && !lost {
 			return nil, nil
@@ -342,7 +342,7 @@ func (s *Store) copy(ctx context.Context, d *openDisk, id blockstore.ID, force b
 		return d, nil
 	}
 
-	return s.place(id, []*openDisk{d}, func(to *openDisk) error {
+	return s.placeExtent(id, []*openDisk{d}, func(to *openDisk) error {
 		before, err := to.Live(ctx, id)
 		if err == nil {
 			err = to.mend(ctx, p)
@@ -355,18 +355,18 @@ func (s *Store) copy(ctx context.Context, d *openDisk, id blockstore.ID, force b
 		if err != nil {
 			return err
 		}
-		if err := to.Delete(ctx, spans(id, p.Set.Minus(live).Minus(before))...); err != nil {
+		if err := to.Delete(ctx, spansFromSet(id, p.Set.Minus(live).Minus(before))...); err != nil {
 			return err
 		}
 		// Mend does not revive blocks that this disk has deleted from an earlier copy.
-		if now, err := to.Live(ctx, id); err != nil || len(p.Set.And(live).Minus(now)) > 0 {
+		if now, err := to.Live(ctx, id); err != nil || len(p.Set.Intersect(live).Minus(now)) > 0 {
 			return errors.Join(fault.New("disks move", fault.Conflict, "another disk has an older part of %v", id), err)
 		}
 		return nil
 	})
 }
 
-func spans(id blockstore.ID, set blockset.Set) (all []blockstore.Span) {
+func spansFromSet(id blockstore.ID, set blockset.Set) (all []blockstore.Span) {
 	for _, r := range set {
 		all = append(all, blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First})
 	}
@@ -375,7 +375,7 @@ func spans(id blockstore.ID, set blockset.Set) (all []blockstore.Span) {
 
 // handOver syncs the disk that has got some blocks, reads them back, and then deletes them from their old one.
 func (s *Store) handOver(ctx context.Context, from, to *openDisk, blocks []blockstore.Span) error {
-	if err := s.write(to, func() error { return to.Sync(ctx) }); err != nil {
+	if err := s.writeToDisk(to, func() error { return to.Sync(ctx) }); err != nil {
 		return err
 	}
 	for i, b := range blocks {
@@ -385,18 +385,18 @@ func (s *Store) handOver(ctx context.Context, from, to *openDisk, blocks []block
 		if c, err := to.Examine(ctx, b.Extent); err != nil {
 			return err
 		} else if slices.ContainsFunc(spansOf(blocks, b.Extent), func(x blockstore.Span) bool {
-			return c.Bad.Meets(blockset.Run{First: x.First, End: x.First + x.Count})
+			return c.Bad.Overlaps(blockset.Run{First: x.First, End: x.First + x.Count})
 		}) {
 			to.doubted.Store(true)
 			return fault.New("disks move", fault.Corrupt, "the new copy of %v in %s is bad", b.Extent, to.dir)
 		}
 	}
 	s.moves.Add(1)
-	return s.write(from, func() error { return from.Delete(ctx, blocks...) })
+	return s.writeToDisk(from, func() error { return from.Delete(ctx, blocks...) })
 }
 
-// finish closes and drops a disk if it is empty and its removal is still wanted. It deletes the disk's folder.
-func (s *Store) finish(ctx context.Context, d *openDisk) error {
+// finishRemoval closes and drops a disk if it is empty and its removal is still wanted. It deletes the disk's folder.
+func (s *Store) finishRemoval(ctx context.Context, d *openDisk) error {
 	s.admin.Lock()
 	defer s.admin.Unlock()
 	s.mu.Lock()
@@ -407,7 +407,7 @@ func (s *Store) finish(ctx context.Context, d *openDisk) error {
 		return nil
 	}
 
-	rest, err := page(ctx, d.Store, blockstore.ID{})
+	rest, err := listPage(ctx, d.Store, blockstore.ID{})
 	if err == nil && len(rest) == 0 {
 		err = s.unlist(d.memberDisk)
 	}
@@ -418,12 +418,12 @@ func (s *Store) finish(ctx context.Context, d *openDisk) error {
 		return err
 	}
 
-	if s.retire(d) && d.inPlace() == nil {
+	if s.closeEmptied(d) && d.checkInPlace() == nil {
 		if err := removeStore(d.dir); err != nil {
 			s.log.Warn("cannot delete the empty store of a removed disk", "dir", d.dir, "err", err)
 		}
 	}
-	s.drop(d.memberDisk, "was removed")
+	s.dropMember(d.memberDisk, "was removed")
 	return nil
 }
 
@@ -436,8 +436,8 @@ func removeStore(dir string) error {
 	return errors.Join(err, disk.RemoveSynced(dir))
 }
 
-// retire closes an empty disk without counting it as lost. It reports whether that has succeeded.
-func (s *Store) retire(d *openDisk) bool {
+// closeEmptied closes an empty disk without counting it as lost. It reports whether that has succeeded.
+func (s *Store) closeEmptied(d *openDisk) bool {
 	d.busy.Lock()
 	defer d.busy.Unlock()
 	s.mu.Lock()
@@ -464,11 +464,11 @@ func (s *Store) Rescue(ctx context.Context, id blockstore.ID) error {
 		if live, err := s.Live(ctx, id); err != nil || len(safe.Minus(live)) == 0 {
 			return err
 		}
-		to, err := s.copy(ctx, d, id, true)
+		to, err := s.copyExtent(ctx, d, id, true)
 		if err != nil || to == d {
 			return err
 		}
-		return s.write(to, func() error { return to.Sync(ctx) })
+		return s.writeToDisk(to, func() error { return to.Sync(ctx) })
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 func (s *Store) Returning() (end func()) {
 	var back []*openDisk
 	for _, d := range s.now.Load().usable {
-		if s.returning(d) {
+		if s.isReturning(d) {
 			back = append(back, d)
 		}
 	}
@@ -27,13 +27,13 @@ func (s *Store) Returning() (end func()) {
 	}
 }
 
-func (s *Store) returning(d *openDisk) bool {
+func (s *Store) isReturning(d *openDisk) bool {
 	return s.o.Reclaims && d.missed.due.Load() && !d.reclaimed.Load()
 }
 
-// NoteAbsent makes the disks that are out of use count as Returning when they are back, even after a restart that comes
-// before their first missed delete.
-func (s *Store) NoteAbsent() (err error) {
+// RecordAbsentDisks makes the disks that are out of use count as Returning when they are back, even after a restart
+// that comes before their first missed delete.
+func (s *Store) RecordAbsentDisks() (err error) {
 	for _, m := range s.now.Load().out {
 		err = errors.Join(err, m.missed.add(nil))
 	}

@@ -64,7 +64,7 @@ func (s *Store) measure(d *openDisk) {
 	u := d.Usage()
 	allowance := d.Allowance()
 	now := diskSpace{capacity: u.Capacity, live: u.Live, excess: max(0, u.Live-u.Capacity)}
-	if left, err := d.Left(); err == nil {
+	if left, err := d.DiskLeft(); err == nil {
 		left -= allowance
 		now.left = min(max(0, left), 1<<61)
 		now.capacity = min(now.capacity, u.Disk+now.left)
@@ -94,9 +94,9 @@ func (d *openDisk) space() diskSpace {
 	return now
 }
 
-// total adds up the disks that take new data, without one that may be nil. Disks on one file system share its free
+// totalSpace adds up the disks that take new data, without one that may be nil. Disks on one file system share its free
 // space, and the data of disks that are being removed needs room on the others.
-func (s *Store) total(without *openDisk) (sum diskSpace) {
+func (s *Store) totalSpace(without *openDisk) (sum diskSpace) {
 	type fileSystemShare struct{ room, most int64 }
 	shares := map[string]fileSystemShare{}
 	var moving int64
@@ -144,14 +144,14 @@ func (s *Store) removalOf(d *openDisk) *removalOrder {
 // waits for a further disk.
 func (s *Store) Measure() (stored, capacity, reserve int64) {
 	s.measure(s.first.open)
-	sum := s.total(nil)
+	sum := s.totalSpace(nil)
 	capacity = max(sum.capacity, sum.live, 1) // other peers take 0 for unknown
 	return sum.live, capacity, max(0, capacity-sum.live-sum.room) + sum.excess
 }
 
 // Allowance returns how much of the reserve of the last Measure saves may borrow, with the part that they have taken.
 func (s *Store) Allowance() int64 {
-	sum := s.total(nil)
+	sum := s.totalSpace(nil)
 	return max(0, sum.lendable+sum.excess)
 }
 
@@ -162,8 +162,8 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 		useful = make([]bool, len(spans))
 	}
 	reset()
-	err = s.each(reset, func(d *openDisk) error {
-		gain, here, err := d.Gain(ctx, spans)
+	err = s.forEachUsable(reset, func(d *openDisk) error {
+		gain, here, err := d.PredictGain(ctx, spans)
 		bytes += gain
 		for i, is := range here {
 			useful[i] = useful[i] || is
@@ -221,7 +221,7 @@ func (s *Store) Disks() []DiskInfo {
 				i.State = Missing
 			}
 			i.Copied = m.problem == copied && m.rebuild == nil
-			i.Rebuilds = s.rebuildsLocked(m)
+			i.Rebuilds = s.isRebuildingLocked(m)
 			if i.Rebuilds {
 				i.Problem = "its index is being rebuilt: " + m.rebuild.String()
 				i.RepairAt = time.Time{}
@@ -230,7 +230,7 @@ func (s *Store) Disks() []DiskInfo {
 			i.State = Removing
 		case d.Failed() != nil:
 			i.State = Failed
-			i.Problem = cause(d.Failed())
+			i.Problem = rootCauseText(d.Failed())
 		default:
 			now := d.space()
 			i.Stored = now.live
@@ -239,7 +239,7 @@ func (s *Store) Disks() []DiskInfo {
 			if i.Shares == "" {
 				fileSystems[d.fileSystem] = m.Path
 			}
-			i.Hangs = d.hangs()
+			i.Hangs = d.isHanging()
 			if i.Hangs {
 				i.Problem = noAnswer
 			}

@@ -11,8 +11,8 @@ import (
 // person looks at.
 const inUseFor = 30 * time.Second
 
-// Usable returns the number of disks that work.
-func (s *Store) Usable() int { return len(s.now.Load().usable) }
+// UsableCount returns the number of disks that work.
+func (s *Store) UsableCount() int { return len(s.now.Load().usable) }
 
 // DiskOf returns the number of the usable disk that has an extent, or 0 if none has. Directories in one file system
 // share a number. It serves only to spread reads: the numbers change when a disk comes or goes.
@@ -44,4 +44,4 @@ func (s *Store) InUse(disk int) bool {
 	return false
 }
 
-func (d *openDisk) noteUse() { d.usedAt.Store(time.Now().UnixNano()) }
+func (d *openDisk) markUsed() { d.usedAt.Store(time.Now().UnixNano()) }

@@ -10,7 +10,7 @@ import (
 	"dfs/net/cluster"
 )
 
-var kernelRun = sync.OnceValue(disk.KernelRun)
+var kernelRun = sync.OnceValue(disk.KernelBootID)
 
 // Volumes describes the file systems that take new data, as of the last Measure. Cloned machines have equal ids of
 // hosts, devices and file systems. So an ID also depends on the run of the kernel, and without that there is none.

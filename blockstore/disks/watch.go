@@ -54,14 +54,14 @@ func (s *Store) Run(ctx context.Context) error {
 		now := map[*memberDisk]bool{}
 		if s.now.Load().only == nil {
 			again = time.After(lookEvery)
-			for _, m := range s.all() {
+			for _, m := range s.allMembers() {
 				now[m] = true
 				if !watched[m] {
-					parts.Go(func() { s.watch(ctx, m) })
+					parts.Go(func() { s.watchDisk(ctx, m) })
 				}
 			}
 			watched = now
-			hangs = s.loseHung(hangs)
+			hangs = s.loseHungDisks(hangs)
 		}
 
 		select {
@@ -82,9 +82,9 @@ type hangState struct {
 	rested   int    // looks since that has changed
 }
 
-// loseHung counts another look, and loses the disks that have stood still for hangLooks. It counts instead of reading
-// the clock, because this process may have been stopped meanwhile.
-func (s *Store) loseHung(before map[*openDisk]hangState) map[*openDisk]hangState {
+// loseHungDisks counts another look, and loses the disks that have stood still for hangLooks. It counts instead of
+// reading the clock, because this process may have been stopped meanwhile.
+func (s *Store) loseHungDisks(before map[*openDisk]hangState) map[*openDisk]hangState {
 	after := map[*openDisk]hangState{}
 	for _, d := range s.now.Load().usable {
 		if d.watched == nil { // package stall watches the data directory
@@ -96,7 +96,7 @@ func (s *Store) loseHung(before map[*openDisk]hangState) map[*openDisk]hangState
 		}
 
 		var still int32
-		waiting := max(d.watched.Waiting(), d.watched.Reading())
+		waiting := max(d.watched.WriteWait(), d.watched.ReadWait())
 		if waiting >= lookEvery || (h.looking%2 == 1 && h.looking == before[d].looking) {
 			h.looks = before[d].looks + 1
 			h.progress = d.watched.Progress()
@@ -109,23 +109,25 @@ func (s *Store) loseHung(before map[*openDisk]hangState) map[*openDisk]hangState
 		d.overdue.Store(still >= wakeLooks || (still >= tellLooks && h.rested-h.looks < restLooks))
 		after[d] = h
 		if still >= hangLooks {
-			s.lose(d, Missing, noAnswer)
+			s.loseDisk(d, Missing, noAnswer)
 		}
 	}
 	return after
 }
 
-// stalled reports whether writes should do without the disk if they can.
-func (d *openDisk) stalled() bool { return d.still.Load() >= avoidLooks }
+// isStalled reports whether writes should do without the disk if they can.
+func (d *openDisk) isStalled() bool { return d.still.Load() >= avoidLooks }
 
-// hangs reports whether people should know that the disk does not answer.
-func (d *openDisk) hangs() bool { return d.overdue.Load() }
+// isHanging reports whether people should know that the disk does not answer.
+func (d *openDisk) isHanging() bool { return d.overdue.Load() }
 
-// Hangs reports whether a disk does not answer, and is not lost yet.
-func (s *Store) Hangs() bool { return slices.ContainsFunc(s.now.Load().usable, (*openDisk).hangs) }
+// AnyDiskHangs reports whether a disk does not answer, and is not lost yet.
+func (s *Store) AnyDiskHangs() bool {
+	return slices.ContainsFunc(s.now.Load().usable, (*openDisk).isHanging)
+}
 
-// follow reports the progress of a disk to ctx, until stop is called. A nil disk is the first one.
-func (s *Store) follow(ctx context.Context, d *openDisk) (stop func()) {
+// followProgress reports the progress of a disk to ctx, until stop is called. A nil disk is the first one.
+func (s *Store) followProgress(ctx context.Context, d *openDisk) (stop func()) {
 	w, _ := s.o.First.Disk.(*disk.WatchedDir)
 	if d != nil && d.watched != nil {
 		w = d.watched
@@ -136,19 +138,19 @@ func (s *Store) follow(ctx context.Context, d *openDisk) (stop func()) {
 	return progress.Follow(ctx, w.Progress)
 }
 
-// watch looks at a disk regularly, and runs its store, until ctx ends or the disk is dropped.
-func (s *Store) watch(ctx context.Context, m *memberDisk) {
+// watchDisk looks at a disk regularly, and runs its store, until ctx ends or the disk is dropped.
+func (s *Store) watchDisk(ctx context.Context, m *memberDisk) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for s.look(m) {
+		for s.pollDisk(m) {
 			s.keepRunning(ctx, m)
 			select {
 			case <-ctx.Done():
 				m.busy.Lock()
 				defer m.busy.Unlock()
 				if d := s.openOf(m); d != nil {
-					d.halt()
+					d.stopBackground()
 				}
 				return
 			case <-m.wake:
@@ -174,7 +176,7 @@ func (s *Store) keepRunning(ctx context.Context, m *memberDisk) {
 	switch d := s.openOf(m); {
 	case d == nil || m == s.first:
 	case clock.IsClosed(d.lost):
-		d.halt()
+		d.stopBackground()
 	case d.stop == nil:
 		ctx, cancel := context.WithCancel(ctx)
 		var running sync.WaitGroup
@@ -183,12 +185,12 @@ func (s *Store) keepRunning(ctx context.Context, m *memberDisk) {
 	}
 }
 
-// look checks a disk once. It closes a disk that is gone, and opens one that is back. It returns false once the disk is
-// not in the list.
-func (s *Store) look(m *memberDisk) bool {
+// pollDisk checks a disk once. It closes a disk that is gone, and opens one that is back. It returns false once the
+// disk is not in the list.
+func (s *Store) pollDisk(m *memberDisk) bool {
 	m.busy.Lock()
 	defer m.busy.Unlock()
-	if d := s.openOf(m); d != nil && !s.check(d) {
+	if d := s.openOf(m); d != nil && !s.checkOpenDisk(d) {
 		s.mu.Lock()
 		m.open = nil
 		s.publishLocked()
@@ -203,33 +205,34 @@ func (s *Store) look(m *memberDisk) bool {
 	dropped := m.dropped
 	s.mu.Unlock()
 	if closed && !dropped && !s.closing.Load() {
-		s.takeUp(m)
+		s.tryOpen(m)
 	}
 	return !dropped
 }
 
-// check examines an open disk, and reports whether it stays open. A failed disk stays open while it can be read.
-func (s *Store) check(d *openDisk) bool {
+// checkOpenDisk examines an open disk, and reports whether it stays open. A failed disk stays open while it can be
+// read.
+func (s *Store) checkOpenDisk(d *openDisk) bool {
 	d.looking.Add(1)
 	defer d.looking.Add(1)
 	if d.memberDisk == s.first {
-		s.blame(d, d.Failed())
+		s.handleDiskError(d, d.Failed())
 		return true
 	}
 
-	switch err := d.inPlace(); {
+	switch err := d.checkInPlace(); {
 	case errors.Is(err, fault.NotExist):
-		s.lose(d, Missing, "it was unmounted or removed")
+		s.loseDisk(d, Missing, "it was unmounted or removed")
 		return false
-	case err != nil && !scarce(err):
-		s.lose(d, Failed, cause(err))
+	case err != nil && !isResourceShortage(err):
+		s.loseDisk(d, Failed, rootCauseText(err))
 		return false
 	}
 
-	s.blame(d, d.Failed())
+	s.handleDiskError(d, d.Failed())
 	if d.doubted.Swap(false) && !clock.IsClosed(d.lost) {
-		if err := d.probe(); err != nil && !scarce(err) {
-			s.lose(d, Failed, cause(err))
+		if err := d.probe(); err != nil && !isResourceShortage(err) {
+			s.loseDisk(d, Failed, rootCauseText(err))
 		}
 	}
 
@@ -239,15 +242,15 @@ func (s *Store) check(d *openDisk) bool {
 	return !d.dropped && (d.state == OK || (d.state == Failed && !d.reopen))
 }
 
-// scarce reports whether err comes from a lack of space, memory or file descriptors, or from another program that has
-// the file open. Such an error says nothing about a disk.
-func scarce(err error) bool {
-	return errors.Is(disk.Error("", err), fault.NoSpace) ||
+// isResourceShortage reports whether err comes from a lack of space, memory or file descriptors, or from another
+// program that has the file open. Such an error says nothing about a disk.
+func isResourceShortage(err error) bool {
+	return errors.Is(disk.WrapError("", err), fault.NoSpace) ||
 		oserr.Is(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EBUSY)
 }
 
-// cause returns the text of the innermost error.
-func cause(err error) string {
+// rootCauseText returns the text of the innermost error.
+func rootCauseText(err error) string {
 	for errors.Unwrap(err) != nil {
 		err = errors.Unwrap(err)
 	}
@@ -258,20 +261,20 @@ func cause(err error) string {
 	return err.Error()
 }
 
-// blame takes the error of a call to a disk. The disk is lost if its store has stopped, and probed if it may be the
-// cause.
-func (s *Store) blame(d *openDisk, err error) {
+// handleDiskError takes the error of a call to a disk. The disk is lost if its store has stopped, and probed if it may
+// be the cause.
+func (s *Store) handleDiskError(d *openDisk, err error) {
 	switch kind := fault.KindOf(err); {
 	case err == nil:
 	case d.Failed() != nil:
-		s.lose(d, Failed, cause(d.Failed()))
+		s.loseDisk(d, Failed, rootCauseText(d.Failed()))
 	case kind == fault.Other || kind == fault.Corrupt:
 		d.doubted.Store(true)
 	}
 }
 
-// lose stops using a disk.
-func (s *Store) lose(d *openDisk, state DiskState, problem string) {
+// loseDisk stops using a disk.
+func (s *Store) loseDisk(d *openDisk, state DiskState, problem string) {
 	s.mu.Lock()
 	if clock.IsClosed(d.lost) || s.now.Load().only != nil {
 		s.mu.Unlock()
@@ -291,10 +294,10 @@ func (s *Store) lose(d *openDisk, state DiskState, problem string) {
 	s.mu.Unlock()
 
 	clock.Wake(d.wake)
-	s.tellLost(path, state, problem)
+	s.reportLost(path, state, problem)
 }
 
-func (s *Store) tellLost(path string, state DiskState, problem string) {
+func (s *Store) reportLost(path string, state DiskState, problem string) {
 	text := Describe(path, state) + ": " + problem
 	s.log.Error("a disk is out of use", "what", text)
 	s.o.Tell(text, path)
@@ -311,10 +314,10 @@ func Describe(path string, state DiskState) string {
 	return "disk " + path + " is missing"
 }
 
-// takeUp opens a disk if it is there. busy is held.
+// tryOpen opens a disk if it is there. busy is held.
 //
 // Only a start or a person opens a copy of the disk. It may still be growing, and opening would cut off its end.
-func (s *Store) takeUp(m *memberDisk) {
+func (s *Store) tryOpen(m *memberDisk) {
 	s.mu.Lock()
 	at := m.DiskSpec
 	was := m.state
@@ -327,9 +330,9 @@ func (s *Store) takeUp(m *memberDisk) {
 	m.reopen = false
 	s.mu.Unlock()
 
-	path, state, problem := s.find(m)
+	path, state, problem := s.locateDisk(m)
 	if path != "" && !starting && !added && s.isCopied(m, path) {
-		_ = m.note.set(s.home(m.id)) // for the next start; each look tries again
+		_ = m.note.set(s.stateDir(m.id)) // for the next start; each look tries again
 		path = ""
 		state = Missing
 		problem = copied
@@ -347,10 +350,10 @@ func (s *Store) takeUp(m *memberDisk) {
 			return // the peer stops, or the disk was given up
 		} else if err != nil {
 			state = Failed
-			problem = cause(err)
+			problem = rootCauseText(err)
 			retry = s.o.Now().Add(retryIn)
 		} else {
-			s.judge(d, added)
+			s.detectChange(d, added)
 		}
 	}
 
@@ -372,12 +375,12 @@ func (s *Store) takeUp(m *memberDisk) {
 		s.publishLocked()
 		s.mu.Unlock()
 		if state != was && !late {
-			s.tellLost(at.Path, state, problem)
+			s.reportLost(at.Path, state, problem)
 		}
 		return
 	}
 
-	s.placeLocked(m, path)
+	s.setPathLocked(m, path)
 	m.open = d
 	m.state = OK
 	m.problem = ""
@@ -393,8 +396,8 @@ func (s *Store) takeUp(m *memberDisk) {
 	}
 }
 
-// placeLocked records where a disk was found. A disk that was expected there gets the old place in exchange.
-func (s *Store) placeLocked(m *memberDisk, path string) {
+// setPathLocked records where a disk was found. A disk that was expected there gets the old place in exchange.
+func (s *Store) setPathLocked(m *memberDisk, path string) {
 	for _, other := range s.members[1:] {
 		if other != m && other.Path == path {
 			other.Path = m.Path
@@ -403,9 +406,9 @@ func (s *Store) placeLocked(m *memberDisk, path string) {
 	m.Path = path
 }
 
-// find returns the directory that has a disk, or "" and the reason. Disks may have swapped their mount points, so it
-// also looks into the directories of the others.
-func (s *Store) find(m *memberDisk) (path string, state DiskState, problem string) {
+// locateDisk returns the directory that has a disk, or "" and the reason. Disks may have swapped their mount points, so
+// it also looks into the directories of the others.
+func (s *Store) locateDisk(m *memberDisk) (path string, state DiskState, problem string) {
 	s.mu.Lock()
 	own := m.Path
 	var others []string
@@ -416,12 +419,12 @@ func (s *Store) find(m *memberDisk) (path string, state DiskState, problem strin
 	}
 	s.mu.Unlock()
 
-	id, err := identify(own)
+	id, err := readIdentity(own)
 	if err == nil && id.Store == m.id {
 		return own, OK, ""
 	}
 	if i := slices.IndexFunc(others, func(p string) bool {
-		id, err := identify(p)
+		id, err := readIdentity(p)
 		return err == nil && id.Store == m.id
 	}); i >= 0 {
 		return others[i], OK, ""
@@ -431,7 +434,7 @@ func (s *Store) find(m *memberDisk) (path string, state DiskState, problem strin
 	case errors.Is(err, fs.ErrNotExist):
 		return "", Missing, notThere
 	case err != nil:
-		return "", Failed, cause(err)
+		return "", Failed, rootCauseText(err)
 	case id.Owner != s.o.First.Owner:
 		return "", Missing, "the disk of another peer is in its place"
 	}

@@ -42,14 +42,14 @@ func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) err
 
 func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putFunc) error {
 	if l := s.now.Load(); l.only != nil && !s.first.missed.due.Load() {
-		l.usable[0].noteUse()
-		defer s.follow(ctx, nil)()
+		l.usable[0].markUsed()
+		defer s.followProgress(ctx, nil)()
 		return put(l.only, ctx, extents...)
 	}
 
 	var fresh []blockstore.Extent
 	for _, b := range extents {
-		known, err := s.putAgain(ctx, b, put)
+		known, err := s.putOnHolder(ctx, b, put)
 		if err != nil {
 			return err
 		}
@@ -60,18 +60,18 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putFun
 	return s.putFresh(ctx, fresh, put)
 }
 
-// putAgain puts an extent on the disk that has it already, and reports whether there is one.
-func (s *Store) putAgain(ctx context.Context, b blockstore.Extent, put putFunc) (known bool, err error) {
+// putOnHolder puts an extent on the disk that has it already, and reports whether there is one.
+func (s *Store) putOnHolder(ctx context.Context, b blockstore.Extent, put putFunc) (known bool, err error) {
 	holders, err := s.holders(ctx, b.ID)
 	if err != nil {
 		return false, err
 	}
 	for _, d := range holders {
-		err := s.write(d, func() error {
-			if err := d.missed.keep(b.ID, d.dropUnlessWhole(ctx, b)); err != nil {
+		err := s.writeToDisk(d, func() error {
+			if err := d.missed.cancel(b.ID, d.dropUnlessWhole(ctx, b)); err != nil {
 				return err
 			}
-			return s.putOn(ctx, d, put, true, b)
+			return s.putOnDisk(ctx, d, put, true, b)
 		})
 		if !errors.Is(err, errLost) {
 			return true, err
@@ -101,18 +101,18 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 	var patient, skipped bool
 	store := func(d *openDisk) error {
 		for _, b := range extents {
-			if err := d.missed.keep(b.ID, nil); err != nil {
+			if err := d.missed.cancel(b.ID, nil); err != nil {
 				return err
 			}
 		}
-		err := s.putOn(ctx, d, put, patient, extents...)
+		err := s.putOnDisk(ctx, d, put, patient, extents...)
 		skipped = skipped || err == errStalled
 		return err
 	}
 
-	_, err := s.place(extents[0].ID, nil, store)
+	_, err := s.placeExtent(extents[0].ID, nil, store)
 	if patient = err != nil && skipped; patient { // only a stalled disk is left, which may be waking up
-		_, err = s.place(extents[0].ID, nil, store)
+		_, err = s.placeExtent(extents[0].ID, nil, store)
 	}
 
 	if !errors.Is(err, fault.NoSpace) || len(extents) == 1 {
@@ -126,14 +126,16 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 	return nil
 }
 
-// putOn puts extents on one disk. If a further disk hangs, it returns when ctx ends or the disk is lost, and unless it
-// is patient, when the disk is stalled. The write gets its own copy of the bytes, because the caller may reuse them.
-func (s *Store) putOn(ctx context.Context, d *openDisk, put putFunc, patient bool, extents ...blockstore.Extent) error {
-	defer s.follow(ctx, d)()
+// putOnDisk puts extents on one disk. If a further disk hangs, it returns when ctx ends or the disk is lost, and unless
+// it is patient, when the disk is stalled. The write gets its own copy of the bytes, because the caller may reuse them.
+func (s *Store) putOnDisk(
+	ctx context.Context, d *openDisk, put putFunc, patient bool, extents ...blockstore.Extent,
+) error {
+	defer s.followProgress(ctx, d)()
 	if d.watched == nil {
 		return put(d.Store, ctx, extents...)
 	}
-	if !patient && d.stalled() {
+	if !patient && d.isStalled() {
 		return errStalled
 	}
 
@@ -163,7 +165,7 @@ func (s *Store) putOn(ctx context.Context, d *openDisk, put putFunc, patient boo
 		case <-ctx.Done():
 			return fault.WrapKind("disks put", fault.Canceled, ctx.Err())
 		case <-time.After(lookEvery / 4):
-			if !patient && d.stalled() {
+			if !patient && d.isStalled() {
 				return errStalled
 			}
 		}
@@ -172,7 +174,7 @@ func (s *Store) putOn(ctx context.Context, d *openDisk, put putFunc, patient boo
 
 // holders returns the usable disks that have blocks of an extent.
 func (s *Store) holders(ctx context.Context, id blockstore.ID) (all []*openDisk, err error) {
-	err = s.each(func() { all = nil }, func(d *openDisk) error {
+	err = s.forEachUsable(func() { all = nil }, func(d *openDisk) error {
 		live, err := d.Live(ctx, id)
 		if len(live) > 0 {
 			all = append(all, d)
@@ -182,8 +184,8 @@ func (s *Store) holders(ctx context.Context, id blockstore.ID) (all []*openDisk,
 	return all, err
 }
 
-// write calls fn, which changes d. It returns errLost if d is lost before or meanwhile, whatever fn has returned.
-func (s *Store) write(d *openDisk, fn func() error) error {
+// writeToDisk calls fn, which changes d. It returns errLost if d is lost before or meanwhile, whatever fn has returned.
+func (s *Store) writeToDisk(d *openDisk, fn func() error) error {
 	s.mu.Lock()
 	if d.sealed || clock.IsClosed(d.lost) {
 		s.mu.Unlock()
@@ -192,9 +194,9 @@ func (s *Store) write(d *openDisk, fn func() error) error {
 	d.writers++
 	s.mu.Unlock()
 
-	d.noteUse()
+	d.markUsed()
 	err := fn()
-	s.blame(d, err)
+	s.handleDiskError(d, err)
 	mark := d.Mark()
 
 	s.mu.Lock()
@@ -209,16 +211,16 @@ func (s *Store) write(d *openDisk, fn func() error) error {
 	return err
 }
 
-// place calls store with one disk after the other, until one takes an extent, and returns that disk. It does not try
-// the disks in avoid.
-func (s *Store) place(id blockstore.ID, avoid []*openDisk, store func(*openDisk) error) (*openDisk, error) {
+// placeExtent calls store with one disk after the other, until one takes an extent, and returns that disk. It does not
+// try the disks in avoid.
+func (s *Store) placeExtent(id blockstore.ID, avoid []*openDisk, store func(*openDisk) error) (*openDisk, error) {
 	var full, other error
 	for {
-		d := s.choose(id, avoid)
+		d := s.chooseDisk(id, avoid)
 		if d == nil {
 			break
 		}
-		err := s.write(d, func() error { return store(d) })
+		err := s.writeToDisk(d, func() error { return store(d) })
 		switch fault.KindOf(err) {
 		case fault.Invalid, fault.Corrupt, fault.Exist, fault.Canceled:
 			return nil, err
@@ -241,9 +243,9 @@ func (s *Store) place(id blockstore.ID, avoid []*openDisk, store func(*openDisk)
 	return nil, fault.New("disks put", fault.NoSpace, "no disk takes new data")
 }
 
-// choose returns the disk for a new extent, or nil. A disk's chance is proportional to its room, so that all become
+// chooseDisk returns the disk for a new extent, or nil. A disk's chance is proportional to its room, so that all become
 // full at the same time. The extent's ID is the random number. Disks whose writes hang come last.
-func (s *Store) choose(id blockstore.ID, avoid []*openDisk) *openDisk {
+func (s *Store) chooseDisk(id blockstore.ID, avoid []*openDisk) *openDisk {
 	var candidates []*openDisk
 	var upTo []float64 // sum of the weights
 	total := 0.0
@@ -255,7 +257,7 @@ func (s *Store) choose(id blockstore.ID, avoid []*openDisk) *openDisk {
 			continue
 		}
 		total++
-		if d.watched == nil || d.watched.Waiting() < 2*lookEvery {
+		if d.watched == nil || d.watched.WriteWait() < 2*lookEvery {
 			total += float64(d.measured.Load().room)
 		}
 		candidates = append(candidates, d)
@@ -279,7 +281,7 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 		return err
 	}
 	for _, d := range holders {
-		err := s.write(d, func() error { return d.mend(ctx, p) })
+		err := s.writeToDisk(d, func() error { return d.mend(ctx, p) })
 		if errors.Is(err, errLost) { // the patch may be only a part of what is missing now
 			return fault.New("disks mend", fault.Conflict, "the disk of extent %v was lost", p.ID)
 		}
@@ -288,26 +290,26 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 		}
 	}
 	if len(holders) == 0 {
-		_, err = s.place(p.ID, nil, func(d *openDisk) error { return d.mend(ctx, p) })
+		_, err = s.placeExtent(p.ID, nil, func(d *openDisk) error { return d.mend(ctx, p) })
 	}
 	return err
 }
 
 func (d *openDisk) mend(ctx context.Context, p blockstore.RepairPatch) error {
-	if err := d.missed.keep(p.ID, nil); err != nil {
+	if err := d.missed.cancel(p.ID, nil); err != nil {
 		return err
 	}
 	return d.Mend(ctx, p)
 }
 
-// Keep cancels the deletes of extents that returned disks have not carried out yet, and syncs the store. A disk that is
-// still Returning needs no cancellation: Options.Outdated is asked about its deletes only afterwards.
-func (s *Store) Keep(ctx context.Context, ids ...blockstore.ID) error {
-	if err := s.each(func() {}, func(d *openDisk) error {
-		if s.returning(d) {
+// CancelDeletes cancels the deletes of extents that returned disks have not carried out yet, and syncs the store. A
+// disk that is still Returning needs no cancellation: Options.Outdated is asked about its deletes only afterwards.
+func (s *Store) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
+	if err := s.forEachUsable(func() {}, func(d *openDisk) error {
+		if s.isReturning(d) {
 			return nil
 		}
-		return d.missed.keepAll(ids, nil)
+		return d.missed.cancelMany(ids, nil)
 	}); err != nil {
 		return err
 	}
@@ -317,23 +319,23 @@ func (s *Store) Keep(ctx context.Context, ids ...blockstore.ID) error {
 // Delete implements blockstore.Store. A disk that is away or Returning deletes the blocks later.
 func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	if only := s.now.Load().only; only != nil {
-		defer s.follow(ctx, nil)()
+		defer s.followProgress(ctx, nil)()
 		return only.Delete(ctx, spans...)
 	}
 
 	for again := true; again; { // an extent that is being moved may reach another disk meanwhile
 		again = false
-		err := s.each(func() {}, func(d *openDisk) error {
-			own, err := d.has(ctx, spans)
+		err := s.forEachUsable(func() {}, func(d *openDisk) error {
+			own, err := d.liveSpans(ctx, spans)
 			if err != nil || len(own) == 0 {
 				return err
 			}
-			if s.returning(d) && d.missed.add(own) == nil {
+			if s.isReturning(d) && d.missed.add(own) == nil {
 				return nil
 			}
 			again = true
 			// A delete that is left behind could hit a later put of the same extent.
-			return s.unlessLost(context.WithoutCancel(ctx), d, func() error { return d.Delete(ctx, own...) })()
+			return s.startUnlessLost(context.WithoutCancel(ctx), d, func() error { return d.Delete(ctx, own...) })()
 		})
 		if err != nil {
 			return err
@@ -348,28 +350,28 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	return fault.WrapKind("disks delete", fault.Canceled, ctx.Err())
 }
 
-// has returns the spans of which the disk has live blocks. It reads only the index.
-func (d *openDisk) has(ctx context.Context, spans []blockstore.Span) (own []blockstore.Span, err error) {
+// liveSpans returns the spans of which the disk has live blocks. It reads only the index.
+func (d *openDisk) liveSpans(ctx context.Context, spans []blockstore.Span) (own []blockstore.Span, err error) {
 	for _, span := range spans {
 		live, err := d.Live(ctx, span.Extent)
 		if err != nil {
 			return nil, err
 		}
 		end := uint32(min(uint64(span.First)+uint64(span.Count), blockstore.MaxBlocks))
-		if span.First < end && live.Meets(blockset.Run{First: span.First, End: end}) {
+		if span.First < end && live.Overlaps(blockset.Run{First: span.First, End: end}) {
 			own = append(own, span)
 		}
 	}
 	return own, nil
 }
 
-// unlessLost starts fn, a call to d, and returns a function that waits for its result. That result is nil once d is
-// lost, and then fn may never return. The wait also ends with ctx.
-func (s *Store) unlessLost(ctx context.Context, d *openDisk, fn func() error) (wait func() error) {
+// startUnlessLost starts fn, a call to d, and returns a function that waits for its result. That result is nil once d
+// is lost, and then fn may never return. The wait also ends with ctx.
+func (s *Store) startUnlessLost(ctx context.Context, d *openDisk, fn func() error) (wait func() error) {
 	done := make(chan error, 1)
-	go func() { done <- s.write(d, fn) }()
+	go func() { done <- s.writeToDisk(d, fn) }()
 	return func() error {
-		defer s.follow(ctx, d)()
+		defer s.followProgress(ctx, d)()
 		select {
 		case <-ctx.Done():
 			return fault.WrapKind("disks", fault.Canceled, ctx.Err())
@@ -394,15 +396,15 @@ func (s *Store) SyncPatiently(ctx context.Context) error {
 func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, context.Context) error) error {
 	l := s.now.Load()
 	if l.only != nil {
-		defer s.follow(ctx, nil)()
+		defer s.followProgress(ctx, nil)()
 		return syncDisk(l.only, ctx)
 	}
 
 	var waits []func() error
 	for _, d := range l.usable {
 		// A stalled disk may have only puts that went on to another one.
-		if synced := d.SyncedThrough(); d.Mark() > synced && (!d.stalled() || d.promised.Load() > synced) {
-			waits = append(waits, s.unlessLost(ctx, d, func() error { return syncDisk(d.Store, ctx) }))
+		if synced := d.SyncedThrough(); d.Mark() > synced && (!d.isStalled() || d.promised.Load() > synced) {
+			waits = append(waits, s.startUnlessLost(ctx, d, func() error { return syncDisk(d.Store, ctx) }))
 		}
 	}
 
@@ -419,7 +421,7 @@ func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, cont
 
 // Purge is segment.Store.Purge. A disk that is away counts as one segment with plain extents.
 func (s *Store) Purge(ctx context.Context) (left int, err error) {
-	err = s.each(func() { left++ }, func(d *openDisk) error {
+	err = s.forEachUsable(func() { left++ }, func(d *openDisk) error {
 		n, err := d.Purge(ctx)
 		left += n
 		return err

@@ -27,8 +27,8 @@ type shape struct{ data, parity int }
 
 var codes sync.Map // *Code by shape: users need at most a few hundred shapes, and each costs a small matrix
 
-// For returns the code for these numbers of data and parity shards, or fault.Invalid.
-func For(data, parity int) (*Code, error) {
+// CodeFor returns the code for these numbers of data and parity shards, or fault.Invalid.
+func CodeFor(data, parity int) (*Code, error) {
 	if c, ok := codes.Load(shape{data, parity}); ok {
 		return c.(*Code), nil
 	}

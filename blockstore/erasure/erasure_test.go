@@ -15,7 +15,7 @@ import (
 // stripe returns random data shards and their parity.
 func stripe(t testing.TB, data, parity, size int) (*Code, [][]byte) {
 	t.Helper()
-	c, err := For(data, parity)
+	c, err := CodeFor(data, parity)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestRebuildFromAnyShards(t *testing.T) {
 
 // Parity is stored on disks, so a later version of the library must compute the same.
 func TestParityIsStable(t *testing.T) {
-	c, err := For(4, 2)
+	c, err := CodeFor(4, 2)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func TestParityIsStable(t *testing.T) {
 
 func TestInvalidShapes(t *testing.T) {
 	for _, s := range []shape{{0, 1}, {2, -1}, {200, 100}} {
-		if _, err := For(s.data, s.parity); !errors.Is(err, fault.Invalid) {
+		if _, err := CodeFor(s.data, s.parity); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%v: %v", s, err)
 		}
 	}

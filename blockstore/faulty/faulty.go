@@ -73,8 +73,8 @@ func (s *Store) Calls(m Method) int {
 	return s.calls[m]
 }
 
-// next counts a call and returns the first rule that applies to it.
-func (s *Store) next(m Method) Rule {
+// nextRule counts a call and returns the first rule that applies to it.
+func (s *Store) nextRule(m Method) Rule {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls[m]++
@@ -90,7 +90,7 @@ func (s *Store) next(m Method) Rule {
 
 // call runs do as the next rule of m demands.
 func (s *Store) call(ctx context.Context, m Method, do func() error) (Rule, error) {
-	r := s.next(m)
+	r := s.nextRule(m)
 	if r.First != nil {
 		r.First()
 	}
@@ -144,7 +144,7 @@ func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums
 			return raw.GetRaw(ctx, span, p, sums)
 		}
 		err := s.inner.Get(ctx, span, p)
-		copy(sums, blockstore.SumsOf(p, span.Count, span.Sealed(len(p))))
+		copy(sums, blockstore.SumsOf(p, span.Count, span.IsSealed(len(p))))
 		return err
 	})
 	if at := (r.Flip - 1) * blockstore.Size; err == nil && r.Flip > 0 && at < len(p) {

@@ -38,24 +38,24 @@ type storedExtent struct {
 	key  uint32
 }
 
-// at returns the position of a block in data. In a sealed extent the block must begin a run.
-func (e storedExtent) at(block uint32) int64 { return blockstore.BytesOf(block, e.key != 0) }
+// offsetOf returns the position of a block in data. In a sealed extent the block must begin a run.
+func (e storedExtent) offsetOf(block uint32) int64 { return blockstore.BytesOf(block, e.key != 0) }
 
 func (e storedExtent) block(b uint32) []byte { return blockstore.BlockOf(e.data, int(b), e.key != 0) }
 
 // readable returns the blocks that a Get finds: the live ones, and in a sealed extent the rest of their runs.
 func (e storedExtent) readable() blockset.Set {
 	if e.key == 0 {
-		return e.alive()
+		return e.liveBlocks()
 	}
-	return e.alive().Whole(blockstore.RunBlocks, uint32(len(e.sums)))
+	return e.liveBlocks().RoundOut(blockstore.RunBlocks, uint32(len(e.sums)))
 }
 
-func (e storedExtent) live() int64 {
-	return int64(e.alive().Len()) * blockstore.Size
+func (e storedExtent) liveBytes() int64 {
+	return int64(e.liveBlocks().Len()) * blockstore.Size
 }
 
-func (e storedExtent) alive() blockset.Set {
+func (e storedExtent) liveBlocks() blockset.Set {
 	return blockset.Of(0, uint32(len(e.sums))).Minus(e.dead).Minus(e.lost)
 }
 
@@ -105,7 +105,7 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 }
 
 func (s *Store) Get(ctx context.Context, span blockstore.Span, p []byte) error {
-	sums, err := s.get(ctx, span, p)
+	sums, err := s.readBlocks(ctx, span, p)
 	if err != nil {
 		return err
 	}
@@ -113,12 +113,12 @@ func (s *Store) Get(ctx context.Context, span blockstore.Span, p []byte) error {
 }
 
 func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums []blockstore.Sum) error {
-	stored, err := s.get(ctx, span, p)
+	stored, err := s.readBlocks(ctx, span, p)
 	copy(sums, stored)
 	return err
 }
 
-func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte) ([]blockstore.Sum, error) {
+func (s *Store) readBlocks(ctx context.Context, span blockstore.Span, p []byte) ([]blockstore.Sum, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fault.WrapKind("mem get", fault.Canceled, err)
 	}
@@ -137,7 +137,7 @@ func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte) ([]bloc
 	if err := span.CheckRead(p, uint32(len(e.sums)), e.key != 0); err != nil {
 		return nil, err
 	}
-	copy(p, e.data[e.at(span.First):])
+	copy(p, e.data[e.offsetOf(span.First):])
 	return e.sums[span.First:end], nil
 }
 
@@ -152,14 +152,14 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 		if !known {
 			continue
 		}
-		s.live -= e.live()
+		s.live -= e.liveBytes()
 		end := uint32(min(uint64(span.First)+uint64(span.Count), uint64(len(e.sums))))
 		e.dead = e.dead.Add(blockset.Run{First: min(span.First, end), End: end})
-		if len(e.alive()) == 0 {
+		if len(e.liveBlocks()) == 0 {
 			delete(s.extents, span.Extent)
 			continue
 		}
-		s.live += e.live()
+		s.live += e.liveBytes()
 		s.extents[span.Extent] = e
 	}
 	return nil
@@ -198,7 +198,7 @@ func (s *Store) Crash() {
 	s.live = 0
 	for id, e := range s.synced {
 		s.extents[id] = e
-		s.live += e.live()
+		s.live += e.liveBytes()
 	}
 	s.puts = s.through
 }
@@ -217,7 +217,7 @@ func (s *Store) Rot(id blockstore.ID, block uint32) {
 func (s *Store) Lose(id blockstore.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.live -= s.extents[id].live()
+	s.live -= s.extents[id].liveBytes()
 	delete(s.extents, id)
 }
 
@@ -230,7 +230,7 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blocks
 	s.mu.RLock()
 	for id, e := range s.extents {
 		if bytes.Compare(id[:], after[:]) > 0 {
-			items = append(items, listedExtent{id, uint32(e.live() / blockstore.Size)})
+			items = append(items, listedExtent{id, uint32(e.liveBytes() / blockstore.Size)})
 		}
 	}
 	s.mu.RUnlock()
@@ -246,8 +246,8 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blocks
 	return nil
 }
 
-// NoteOf implements blockstore.OwnerReader.
-func (s *Store) NoteOf(_ context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
+// OwnerOf implements blockstore.OwnerReader.
+func (s *Store) OwnerOf(_ context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	e, known := s.extents[id]

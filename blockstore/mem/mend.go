@@ -22,7 +22,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Ext
 		return c, nil
 	}
 
-	c = blockstore.ExtentHealth{Blocks: uint32(len(e.sums)), Live: e.alive(), Note: e.note, Noted: true,
+	c = blockstore.ExtentHealth{Blocks: uint32(len(e.sums)), Live: e.liveBlocks(), Note: e.note, Noted: true,
 		Key: e.key}
 	for _, run := range e.readable() {
 		for b := run.First; b < run.End; b++ {
@@ -32,7 +32,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Ext
 		}
 	}
 	if e.key != 0 {
-		c.Bad = c.Bad.Whole(blockstore.RunBlocks, c.Blocks)
+		c.Bad = c.Bad.RoundOut(blockstore.RunBlocks, c.Blocks)
 	}
 	return c, nil
 }
@@ -44,7 +44,7 @@ func (s *Store) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.extents[id].alive(), nil
+	return s.extents[id].liveBlocks(), nil
 }
 
 // Mend implements blockstore.Mender.
@@ -72,7 +72,7 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 			p.ID, len(e.sums), e.key, p.Blocks, p.Key)
 	}
 
-	s.live -= e.live()
+	s.live -= e.liveBytes()
 	e.data = bytes.Clone(e.data)
 	e.sums = slices.Clone(e.sums)
 	at := 0
@@ -80,16 +80,16 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	for _, run := range p.Set {
 		n := run.End - run.First
 		size := blockstore.BytesOf(n, p.Key != 0)
-		copy(e.data[e.at(run.First):], data[:size])
+		copy(e.data[e.offsetOf(run.First):], data[:size])
 		copy(e.sums[run.First:], p.Sums[at:at+int(n)])
 		at = at + int(n)
 		data = data[size:]
 	}
 
 	e.lost = e.lost.Minus(p.Set)
-	if len(e.alive()) > 0 {
+	if len(e.liveBlocks()) > 0 {
 		s.extents[p.ID] = e
 	}
-	s.live += e.live()
+	s.live += e.liveBytes()
 	return nil
 }

@@ -14,7 +14,7 @@ const (
 
 // Append appends w's stored form to b. An explicit default is stored like the default.
 func (w Layout) Append(b []byte) []byte {
-	w = w.plain()
+	w = w.normalized()
 	format := byte(layoutFormat)
 	if w.CommitClose {
 		format = layoutCommitClose
@@ -51,7 +51,7 @@ const sealedBit = 1 << 7
 
 // Append appends l's stored form to b.
 func (l Location) Append(b []byte) []byte {
-	if l.Sealed() {
+	if l.IsSealed() {
 		b = append(b, l.Data|sealedBit, l.Parity)
 	} else {
 		b = append(b, l.Data, l.Parity)
@@ -60,7 +60,7 @@ func (l Location) Append(b []byte) []byte {
 	for _, id := range l.Peers {
 		b = append(b, id[:]...)
 	}
-	if l.Sealed() {
+	if l.IsSealed() {
 		b = wire.AppendUint(wire.AppendUint(b, uint64(l.Key)), uint64(l.Blocks))
 	}
 	return b

@@ -7,9 +7,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// Divided returns v with the room of each file system divided among the peers that store on it, as evenly as their
-// limits allow. It is for sums and promises. Policies do not use it, because one peer may take all the room.
-func Divided(v cluster.View) cluster.View {
+// WithSharedRoomDivided returns v with the room of each file system divided among the peers that store on it, as evenly
+// as their limits allow. It is for sums and promises. Policies do not use it, because one peer may take all the room.
+func WithSharedRoomDivided(v cluster.View) cluster.View {
 	type volumeShare struct {
 		cluster.Volume
 		peer *cluster.Peer
@@ -20,7 +20,7 @@ func Divided(v cluster.View) cluster.View {
 	for i := range v.Peers {
 		p := &v.Peers[i]
 		for _, volume := range p.Volumes {
-			if volume.ID != 0 && takes(p) {
+			if volume.ID != 0 && takesNewExtents(p) {
 				byVolume[volume.ID] = append(byVolume[volume.ID], volumeShare{volume, p})
 			}
 		}

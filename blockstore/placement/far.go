@@ -12,16 +12,16 @@ import (
 
 func copiesLater(p cluster.Peer) bool { return p.CopyLater > 0 }
 
-// Near returns v without its far peers. The result may share its peers with v.
-func Near(v cluster.View) cluster.View {
+// WithoutFar returns v without its far peers. The result may share its peers with v.
+func WithoutFar(v cluster.View) cluster.View {
 	if i := slices.IndexFunc(v.Peers, copiesLater); i >= 0 && v.Far(v.Peers[i].ID) {
 		v.Peers = slices.DeleteFunc(slices.Clone(v.Peers), copiesLater)
 	}
 	return v
 }
 
-// AllNear returns v so that policies may choose far peers, too.
-func AllNear(v cluster.View) cluster.View {
+// TreatFarAsNear returns v so that policies may choose far peers, too.
+func TreatFarAsNear(v cluster.View) cluster.View {
 	v.Peers = slices.Clone(v.Peers)
 	for i := range v.Peers {
 		v.Peers[i].CopyLater = 0
@@ -29,17 +29,19 @@ func AllNear(v cluster.View) cluster.View {
 	return v
 }
 
-// Takes reports whether a peer, near or far, is present and has room for an extent.
-func Takes(p *cluster.Peer, blocks uint32) bool { return p != nil && filter(p, blocks, 1, nil) == "" }
-
-// OwnReplica reports whether this peer is far, and should keep a replica of an extent that it writes. Otherwise the
-// bytes would cross its line again.
-func OwnReplica(v cluster.View, w Layout, blocks uint32) bool {
-	return v.Far(v.Self) && Takes(v.Find(v.Self), blocks) && slices.Contains(JudgeOf(v).FarFor(w.Goal()), v.Self)
+// CanTake reports whether a peer, near or far, is present and has room for an extent.
+func CanTake(p *cluster.Peer, blocks uint32) bool {
+	return p != nil && whyIneligible(p, blocks, 1, nil) == ""
 }
 
-// Far returns the far members, also the absent ones. The caller must not change the list.
-func (j *SafetyJudge) Far() []cluster.PeerID { return j.far }
+// KeepsOwnReplica reports whether this peer is far, and should keep a replica of an extent that it writes. Otherwise
+// the bytes would cross its line again.
+func KeepsOwnReplica(v cluster.View, w Layout, blocks uint32) bool {
+	return v.Far(v.Self) && CanTake(v.Find(v.Self), blocks) && slices.Contains(JudgeOf(v).FarFor(w.Goal()), v.Self)
+}
+
+// FarMembers returns the far members, also the absent ones. The caller must not change the list.
+func (j *SafetyJudge) FarMembers() []cluster.PeerID { return j.far }
 
 // FarFor returns Far, or nothing if the goal keeps data from the far members: it asks for one copy or for one zone.
 // They get no place in a stripe either; see Location.Far.
@@ -52,7 +54,7 @@ func (j *SafetyJudge) FarFor(g RedundancyGoal) []cluster.PeerID {
 
 // NeedsFar reports whether the near members are too few for the replicas of a goal, so that far ones stand in.
 func (j *SafetyJudge) NeedsFar(g RedundancyGoal) bool {
-	return len(j.far) > 0 && len(j.awaited) < Target(Layout{Copies: g.Copies}, len(j.awaited)+len(j.far))
+	return len(j.far) > 0 && len(j.awaited) < TargetCopies(Layout{Copies: g.Copies}, len(j.awaited)+len(j.far))
 }
 
 // FarAmong returns those of the peers that are far, and should have data with a goal.

@@ -23,9 +23,9 @@ const (
 // ErrorsMax is the default of Options.MaxErrors.
 const ErrorsMax = 0.5
 
-// filter returns the reason why peer cannot take an extent of blocks, or "" if it can. A suspect peer can: one lost
-// probe is no failure, and policies choose it only when there are not enough others.
-func filter(peer *cluster.Peer, blocks uint32, maxErrors float64, avoid []cluster.PeerID) string {
+// whyIneligible returns the reason why peer cannot take an extent of blocks, or "" if it can. A suspect peer can: one
+// lost probe is no failure, and policies choose it only when there are not enough others.
+func whyIneligible(peer *cluster.Peer, blocks uint32, maxErrors float64, avoid []cluster.PeerID) string {
 	switch {
 	case slices.Contains(avoid, peer.ID):
 		return FilterAvoid

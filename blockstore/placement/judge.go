@@ -30,8 +30,8 @@ type SafetyJudge struct {
 	far []cluster.PeerID // see Far
 }
 
-// NewJudge returns the judge of a cluster with these members.
-func NewJudge(members []cluster.Member) *SafetyJudge {
+// NewSafetyJudge returns the judge of a cluster with these members.
+func NewSafetyJudge(members []cluster.Member) *SafetyJudge {
 	j := &SafetyJudge{members: make(map[cluster.PeerID]*cluster.Member, len(members))}
 	hosts := map[string]int{}
 	zones := map[string]int{}
@@ -78,7 +78,7 @@ func JudgeOf(v cluster.View) *SafetyJudge {
 	for i := range v.Peers {
 		members[i] = v.Peers[i].Member
 	}
-	return NewJudge(members)
+	return NewSafetyJudge(members)
 }
 
 // WithAbsent returns the judge for promises to the user. It asks for as many copies as if the members that were
@@ -91,12 +91,14 @@ func (j *SafetyJudge) WithAbsent() *SafetyJudge {
 
 // Target returns the number of replicas that a layout asks of the near members.
 func (j *SafetyJudge) Target(l Layout) int {
-	n := Target(l, j.size)
+	n := TargetCopies(l, j.size)
 	return max(min(n, len(j.awaited)), n-len(j.far))
 }
 
-// TooFew reports whether the members cannot hold the replicas of a layout, even when the dead ones are back.
-func (j *SafetyJudge) TooFew(l Layout) bool { return len(j.awaited) < j.WithAbsent().Target(l) }
+// HasTooFewMembers reports whether the members cannot hold the replicas of a layout, even when the dead ones are back.
+func (j *SafetyJudge) HasTooFewMembers(l Layout) bool {
+	return len(j.awaited) < j.WithAbsent().Target(l)
+}
 
 // NeedsDrained reports whether data must not be written anew, because a drained member has a piece of it, and the
 // others are too few to keep it as safe.
@@ -107,8 +109,8 @@ func (j *SafetyJudge) NeedsDrained(l Layout, at Location) bool {
 			drained++
 		}
 	}
-	worth := drained + len(j.find(at.Peers)) // in replicas
-	if at.Striped() {
+	worth := drained + len(j.countingMembers(at.Peers)) // in replicas
+	if at.IsStriped() {
 		worth -= int(at.Data) - 1
 	}
 	return drained > 0 && len(j.all) < min(worth, j.Target(l))
@@ -126,11 +128,11 @@ func (j *SafetyJudge) NamesSafe(l Layout, logs []cluster.PeerID) bool {
 	return have >= 2 || j.Target(l) < 2
 }
 
-// Members returns the number of members whose replicas count.
-func (j *SafetyJudge) Members() int { return len(j.all) }
+// MemberCount returns the number of members whose replicas count.
+func (j *SafetyJudge) MemberCount() int { return len(j.all) }
 
-// Zones returns the number of zones that these members are in.
-func (j *SafetyJudge) Zones() int { return len(j.zones) }
+// ZoneCount returns the number of zones that these members are in.
+func (j *SafetyJudge) ZoneCount() int { return len(j.zones) }
 
 // Counts reports whether the replicas on a peer count.
 func (j *SafetyJudge) Counts(id cluster.PeerID) bool { return j.members[id] != nil }
@@ -160,7 +162,7 @@ func (v Verdict) Spare() int { return v.Have + v.Far - v.Need }
 
 // Verdict judges data with a goal, whose pieces are on the given peers.
 func (j *SafetyJudge) Verdict(g RedundancyGoal, peers []cluster.PeerID) Verdict {
-	holders := j.find(peers)
+	holders := j.countingMembers(peers)
 	v := Verdict{Have: len(holders), Want: j.Target(Layout{Copies: g.Copies}), Need: 1}
 	v.Far = len(j.FarAmong(g, peers))
 	if !g.Version {
@@ -176,8 +178,8 @@ func (j *SafetyJudge) Verdict(g RedundancyGoal, peers []cluster.PeerID) Verdict 
 		return v
 	}
 
-	s, candidates := j.spread(g)
-	set := s.best(holders, v.Want)
+	s, candidates := j.spreadRuleFor(g)
+	set := s.leastCrowded(holders, v.Want)
 	for range v.Want {
 		at, to := s.bestSwap(set, candidates)
 		if to == nil {
@@ -190,17 +192,19 @@ func (j *SafetyJudge) Verdict(g RedundancyGoal, peers []cluster.PeerID) Verdict 
 	return v
 }
 
-// Relief returns a crowded piece of data that lacks none, and the members that would be a better place for it. There
-// are none if nothing is crowded.
-func (j *SafetyJudge) Relief(g RedundancyGoal, peers []cluster.PeerID) (from cluster.PeerID, to []cluster.PeerID) {
+// FindUncrowdingMove returns a crowded piece of data that lacks none, and the members that would be a better place for
+// it. There are none if nothing is crowded.
+func (j *SafetyJudge) FindUncrowdingMove(
+	g RedundancyGoal, peers []cluster.PeerID,
+) (from cluster.PeerID, to []cluster.PeerID) {
 	v := j.Verdict(g, peers)
 	if v.Crowded == 0 {
 		return from, nil
 	}
 
-	s, candidates := j.spread(g)
-	holders := j.find(peers)
-	set := s.best(holders, v.Want)
+	s, candidates := j.spreadRuleFor(g)
+	holders := j.countingMembers(peers)
+	set := s.leastCrowded(holders, v.Want)
 	at, _ := s.bestSwap(set, candidates)
 	crowded := set[at]
 	rest := slices.Delete(set, at, at+1)
@@ -214,10 +218,10 @@ func (j *SafetyJudge) Relief(g RedundancyGoal, peers []cluster.PeerID) (from clu
 	return crowded.ID, to
 }
 
-// Best returns n of the given peers that count, chosen so that they are as far apart as possible.
-func (j *SafetyJudge) Best(g RedundancyGoal, peers []cluster.PeerID, n int) (ids []cluster.PeerID) {
-	s, _ := j.spread(g)
-	for _, m := range s.best(j.find(peers), n) {
+// MostSpread returns n of the given peers that count, chosen so that they are as far apart as possible.
+func (j *SafetyJudge) MostSpread(g RedundancyGoal, peers []cluster.PeerID, n int) (ids []cluster.PeerID) {
+	s, _ := j.spreadRuleFor(g)
+	for _, m := range s.leastCrowded(j.countingMembers(peers), n) {
 		ids = append(ids, m.ID)
 	}
 	return ids
@@ -231,16 +235,16 @@ func (j *SafetyJudge) Weakens(g RedundancyGoal, before, after []cluster.PeerID) 
 		now.Far < was.Far
 }
 
-// Crowding returns a function that tells the crowding of a piece on a member, if the other pieces are on the peers in
-// rest.
-func (j *SafetyJudge) Crowding(g RedundancyGoal, rest []cluster.PeerID) func(*cluster.Member) Crowding {
-	s, _ := j.spread(g)
-	others := j.find(rest)
+// CrowdingFunc returns a function that tells the crowding of a piece on a member, if the other pieces are on the peers
+// in rest.
+func (j *SafetyJudge) CrowdingFunc(g RedundancyGoal, rest []cluster.PeerID) func(*cluster.Member) Crowding {
+	s, _ := j.spreadRuleFor(g)
+	others := j.countingMembers(rest)
 	return func(m *cluster.Member) Crowding { return s.crowding(others, m) }
 }
 
-// find returns the members among peers that count.
-func (j *SafetyJudge) find(peers []cluster.PeerID) []*cluster.Member {
+// countingMembers returns the members among peers that count.
+func (j *SafetyJudge) countingMembers(peers []cluster.PeerID) []*cluster.Member {
 	found := make([]*cluster.Member, 0, len(peers))
 	for _, id := range peers {
 		if m := j.members[id]; m != nil {
@@ -250,13 +254,13 @@ func (j *SafetyJudge) find(peers []cluster.PeerID) []*cluster.Member {
 	return found
 }
 
-// spread returns the rule for a goal, and the members that may serve it.
-func (j *SafetyJudge) spread(g RedundancyGoal) (spreadRule, []*cluster.Member) {
+// spreadRuleFor returns the rule for a goal, and the members that may serve it.
+func (j *SafetyJudge) spreadRuleFor(g RedundancyGoal) (spreadRule, []*cluster.Member) {
 	s := spreadRule{hosts: len(j.hosts), zones: len(j.zones)}
 	switch {
 	case g.Parity > 0:
-		s.perHost = limit(g, j.hosts)
-		s.perZone = limit(g, j.zones)
+		s.perHost = shardsPerDomainMax(g, j.hosts)
+		s.perZone = shardsPerDomainMax(g, j.zones)
 	case int(g.Zones) > s.zones && j.awaitedZones > s.zones:
 		s.zones = min(int(g.Zones), j.awaitedZones)
 		return s, j.awaited
@@ -266,8 +270,8 @@ func (j *SafetyJudge) spread(g RedundancyGoal) (spreadRule, []*cluster.Member) {
 	return s, j.all
 }
 
-// best returns n of the holders in a new slice. No swap with another holder would make them less crowded.
-func (s spreadRule) best(holders []*cluster.Member, n int) []*cluster.Member {
+// leastCrowded returns n of the holders in a new slice. No swap with another holder would make them less crowded.
+func (s spreadRule) leastCrowded(holders []*cluster.Member, n int) []*cluster.Member {
 	set := slices.Clone(holders[:min(n, len(holders))])
 	for len(holders) > n {
 		at, to := s.bestSwap(set, holders)

@@ -68,8 +68,8 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// In random clusters, following Relief ends with a content judge. Where each machine is in one zone, the result is the
-// best of all placements, and the policy finds such a one at once.
+// In random clusters, following FindUncrowdingMove ends with a content judge. Where each machine is in one zone, the
+// result is the best of all placements, and the policy finds such a one at once.
 func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 	for seed := range testenv.Seeds(t, 2000) {
 		r := rng(seed)
@@ -95,7 +95,7 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 			on = append(on, id(i+1))
 		}
 		for moves := 0; !j.Verdict(g, on).Safe(); moves++ {
-			from, to := j.Relief(g, on)
+			from, to := j.FindUncrowdingMove(g, on)
 			if len(to) == 0 || moves > 4*n {
 				t.Fatalf("seed %d: %v in %v: no end after %d moves", seed, w, places, moves)
 			}

@@ -7,9 +7,10 @@ import (
 	"dfs/net/fault"
 )
 
-// Keep chooses which n holders keep their replicas when an extent has too many. It chooses only peers that are present
-// and whose replicas count (cluster.Member.Counts). It returns fault.Unreachable if there are fewer than n of them.
-func Keep(p Policy, v cluster.View, holders []cluster.PeerID, n int) ([]cluster.PeerID, error) {
+// ChooseKeepers chooses which n holders keep their replicas when an extent has too many. It chooses only peers that are
+// present and whose replicas count (cluster.Member.Counts). It returns fault.Unreachable if there are fewer than n of
+// them.
+func ChooseKeepers(p Policy, v cluster.View, holders []cluster.PeerID, n int) ([]cluster.PeerID, error) {
 	peers := slices.DeleteFunc(slices.Clone(v.Peers), func(p cluster.Peer) bool {
 		return !slices.Contains(holders, p.ID) || !p.Counts() || !p.Available()
 	})

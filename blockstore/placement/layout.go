@@ -40,8 +40,8 @@ func (l Layout) Unit() uint32 {
 	return l.UnitBlocks
 }
 
-// Striped reports whether l asks for erasure coding.
-func (l Layout) Striped() bool { return l.Parity > 0 }
+// IsStriped reports whether l asks for erasure coding.
+func (l Layout) IsStriped() bool { return l.Parity > 0 }
 
 // Redundancy is the part of a layout that determines how many failures data survives.
 type Redundancy struct{ Copies, Data, Parity uint8 }
@@ -60,15 +60,15 @@ func (l Layout) As(r Redundancy) Layout {
 // Replicas returns the number of replicas that l asks for; 0 is auto. An extent that is to become a stripe survives
 // as many failures before that as afterwards.
 func (l Layout) Replicas() uint8 {
-	if l.Striped() {
+	if l.IsStriped() {
 		return l.Parity + 1
 	}
 	return l.Copies
 }
 
-// Target returns the number of replicas that an extent should have in a cluster of so many members. An explicit
+// TargetCopies returns the number of replicas that an extent should have in a cluster of so many members. An explicit
 // number may exceed the members: the extent is then degraded until more join.
-func Target(l Layout, members int) int {
+func TargetCopies(l Layout, members int) int {
 	if n := l.Replicas(); n > 0 {
 		return int(n)
 	}
@@ -99,7 +99,7 @@ func (l Layout) With(text string) (Layout, error) {
 			return Layout{}, err
 		}
 	}
-	return l.plain(), nil
+	return l.normalized(), nil
 }
 
 func (l *Layout) set(key, value string) error {
@@ -109,7 +109,7 @@ func (l *Layout) set(key, value string) error {
 
 	switch key {
 	case "copies":
-		n, ok := number(value, 1, MaxCopies)
+		n, ok := parseBounded(value, 1, MaxCopies)
 		if !ok && value != "auto" {
 			return bad(fmt.Sprintf("auto or 1 to %d", MaxCopies))
 		}
@@ -128,7 +128,7 @@ func (l *Layout) set(key, value string) error {
 		}
 		l.UnitBlocks = blocks
 	case "zones":
-		n, ok := number(value, 0, MaxZones)
+		n, ok := parseBounded(value, 0, MaxZones)
 		if !ok {
 			return bad(fmt.Sprintf("0 to %d", MaxZones))
 		}
@@ -140,8 +140,8 @@ func (l *Layout) set(key, value string) error {
 		l.CommitClose = value == "close"
 	case "ec":
 		data, parity, _ := strings.Cut(value, "+")
-		d, ok1 := number(data, 2, MaxData)
-		p, ok2 := number(parity, 1, MaxParity)
+		d, ok1 := parseBounded(data, 2, MaxData)
+		p, ok2 := parseBounded(parity, 1, MaxParity)
 		if !ok1 || !ok2 {
 			return bad(fmt.Sprintf("DATA+PARITY, for instance 4+2, with 2 to %d and 1 to %d", MaxData, MaxParity))
 		}
@@ -175,8 +175,8 @@ func (l Layout) String() string {
 	return b.String()
 }
 
-// plain returns l with explicit defaults replaced by zero.
-func (l Layout) plain() Layout {
+// normalized returns l with explicit defaults replaced by zero.
+func (l Layout) normalized() Layout {
 	if l.Policy == Balanced {
 		l.Policy = ""
 	}
@@ -188,14 +188,14 @@ func (l Layout) plain() Layout {
 
 // check returns fault.Invalid unless ParseLayout could have returned l.
 func (l Layout) check() error {
-	if l.valid() {
+	if l.isValid() {
 		return nil
 	}
 	return l.checkText()
 }
 
-// valid is a fast form of checkText, because every read of an inode calls it.
-func (l Layout) valid() bool {
+// isValid is a fast form of checkText, because every read of an inode calls it.
+func (l Layout) isValid() bool {
 	coded := l.Copies == 0 && l.Data >= 2 && l.Data <= MaxData && l.Parity >= 1 && l.Parity <= MaxParity
 	copied := l.Copies <= MaxCopies && l.Data == 0 && l.Parity == 0
 	return (coded || copied) && l.Zones <= MaxZones && l.UnitBlocks < blockstore.MaxBlocks &&
@@ -210,7 +210,7 @@ func (l Layout) checkText() error {
 	return err
 }
 
-func number(s string, lo, hi uint64) (uint8, bool) {
+func parseBounded(s string, lo, hi uint64) (uint8, bool) {
 	n, err := strconv.ParseUint(s, 10, 8)
 	return uint8(n), err == nil && n >= lo && n <= hi
 }

@@ -89,7 +89,7 @@ func TestTarget(t *testing.T) {
 		copies        uint8
 		members, want int
 	}{{0, 0, 1}, {0, 1, 1}, {0, 2, 2}, {0, 5, 2}, {3, 1, 3}, {1, 5, 1}} {
-		if got := Target(Layout{Copies: c.copies}, c.members); got != c.want {
+		if got := TargetCopies(Layout{Copies: c.copies}, c.members); got != c.want {
 			t.Errorf("copies %d of %d members: %d, want %d", c.copies, c.members, got, c.want)
 		}
 	}
@@ -137,7 +137,7 @@ func TestSoundIsCheckText(t *testing.T) {
 		if rng.IntN(2) == 0 {
 			w.UnitBlocks = uint32(rng.IntN(blockstore.MaxBlocks + 3))
 		}
-		if got, want := w.valid(), w.checkText() == nil; got != want {
+		if got, want := w.isValid(), w.checkText() == nil; got != want {
 			t.Fatalf("%+v: sound %v, by text %v", w, got, want)
 		} else if got {
 			sound++

@@ -30,7 +30,7 @@ func TestPeerInMaintenanceGetsOnlyWhatWouldBeLessSafe(t *testing.T) {
 		{"the data can wait", SpareMaintenance(peers("garage")), 3, false},
 	} {
 		for _, name := range []PolicyName{Balanced, LeastStored, LowestLatency, LocalFirst} {
-			got, why, err := For(name, rng(1)).Pick(c.v, c.copies, 8, nil)
+			got, why, err := PolicyFor(name, rng(1)).Pick(c.v, c.copies, 8, nil)
 			if err != nil || slices.Contains(got, id(1)) != c.gets || (why[0].Filter == FilterMaintenance) == c.gets {
 				t.Errorf("%s, %s: %v, %+v, %v", c.name, name, got, why[0], err)
 			}

@@ -29,29 +29,29 @@ type Location struct {
 	Far []cluster.PeerID `json:",omitempty"`
 }
 
-// Sealed reports whether the extent is encrypted.
-func (l Location) Sealed() bool { return l.Key != 0 }
+// IsSealed reports whether the extent is encrypted.
+func (l Location) IsSealed() bool { return l.Key != 0 }
 
-// At returns the location of one replica or shard, to read it alone.
-func (l Location) At(peer cluster.PeerID) Location {
+// OnPeer returns the location of one replica or shard, to read it alone.
+func (l Location) OnPeer(peer cluster.PeerID) Location {
 	return Location{Data: 1, Peers: []cluster.PeerID{peer}, Key: l.Key, Blocks: l.Blocks}
 }
 
-// Stored returns the blocks that must be read to get those of s. For a plain extent that is s. An encrypted extent is
-// read in runs of blockstore.RunBlocks blocks, so s is widened to whole runs.
-func (l Location) Stored(s blockstore.Span) blockstore.Span {
-	if l.Sealed() {
+// StoredSpan returns the blocks that must be read to get those of s. For a plain extent that is s. An encrypted extent
+// is read in runs of blockstore.RunBlocks blocks, so s is widened to whole runs.
+func (l Location) StoredSpan(s blockstore.Span) blockstore.Span {
+	if l.IsSealed() {
 		return s.Runs(l.Blocks)
 	}
 	return s
 }
 
-// Striped reports whether the extent is a shard of a stripe.
-func (l Location) Striped() bool { return l.Parity > 0 }
+// IsStriped reports whether the extent is a shard of a stripe.
+func (l Location) IsStriped() bool { return l.Parity > 0 }
 
 // Holders returns the peers that hold the extent's own blocks: those of all replicas, or the one peer of the shard.
 func (l Location) Holders(id blockstore.ID) []cluster.PeerID {
-	if !l.Striped() {
+	if !l.IsStriped() {
 		return l.Peers
 	}
 	if i := ShardNumber(id); i < len(l.Peers) {

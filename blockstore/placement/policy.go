@@ -28,9 +28,9 @@ func (l Layout) Options(have []cluster.PeerID) Options {
 	return Options{Name: l.PolicyName(), Goal: l.GoalOf(Location{Data: l.Data, Parity: l.Parity}), Have: have}
 }
 
-// For returns the policy called name; "" and unknown names mean Balanced. Every Pick draws from rng, so a Policy is
-// safe for concurrent use only if rng is.
-func For(name PolicyName, rng *rand.Rand) Policy { return New(Options{Name: name}, rng) }
+// PolicyFor returns the policy called name; "" and unknown names mean Balanced. Every Pick draws from rng, so a Policy
+// is safe for concurrent use only if rng is.
+func PolicyFor(name PolicyName, rng *rand.Rand) Policy { return New(Options{Name: name}, rng) }
 
 // New returns the policy that o describes. It draws from rng.
 func New(o Options, rng *rand.Rand) Policy {
@@ -47,9 +47,9 @@ var _ Policy = (*scoringPolicy)(nil)
 
 // Pick filters the peers and then fills the n places one by one. For each place it considers only the best class of the
 // peers left: alive before suspect, then the least Crowding, then no maintenance, then no relay in between, then a peer
-// so large that it needs a replica of everything (largeRoom), then a fast link. From that class it compares Candidates
-// random members by score. Hosts and zones are preferences, so peers that all share one host still get replicas; the
-// filters always hold.
+// so large that it needs a replica of everything (largePeerThreshold), then a fast link. From that class it compares
+// Candidates random members by score. Hosts and zones are preferences, so peers that all share one host still get
+// replicas; the filters always hold.
 func (p *scoringPolicy) Pick(
 	v cluster.View, n int, blocks uint32, avoid []cluster.PeerID,
 ) ([]cluster.PeerID, Explanation, error) {
@@ -58,7 +58,7 @@ func (p *scoringPolicy) Pick(
 	var left []int // indexes in v.Peers that are eligible and not chosen yet
 	for i := range v.Peers {
 		peer := &v.Peers[i]
-		why[i] = PeerEvaluation{Peer: peer.ID, Filter: filter(peer, blocks, p.MaxErrors, avoid)}
+		why[i] = PeerEvaluation{Peer: peer.ID, Filter: whyIneligible(peer, blocks, p.MaxErrors, avoid)}
 		if peer.CopyLater > 0 && v.Far(peer.ID) {
 			why[i].Filter = FilterFar
 		}
@@ -74,13 +74,13 @@ func (p *scoringPolicy) Pick(
 	}
 
 	used := p.holders(&v)
-	apart := p.spread(v)
-	large := p.largeRoom(&v, left, n, blocks)
+	apart := p.spreadRule(v)
+	large := p.largePeerThreshold(&v, left, n, blocks)
 	var picked []cluster.PeerID
 	for len(picked) < n && len(left) > 0 {
-		chosen := p.local(&v, left, used)
+		chosen := p.pickLocal(&v, left, used)
 		if chosen < 0 {
-			chosen = p.draw(p.preferFast(&v, preferLarge(&v, best(&v, left, used, apart), large)), why)
+			chosen = p.pickOfRandomFew(p.preferFast(&v, preferLarge(&v, bestClass(&v, left, used, apart), large)), why)
 		}
 		why[chosen].Chosen = true
 		picked = append(picked, v.Peers[chosen].ID)
@@ -96,9 +96,9 @@ func (p *scoringPolicy) Pick(
 	return picked, why, nil
 }
 
-// local returns the index of this peer if the policy puts the first copy here and left contains this peer, or else
+// pickLocal returns the index of this peer if the policy puts the first copy here and left contains this peer, or else
 // -1.
-func (p *scoringPolicy) local(v *cluster.View, left []int, used []*cluster.Member) int {
+func (p *scoringPolicy) pickLocal(v *cluster.View, left []int, used []*cluster.Member) int {
 	if p.Name != LocalFirst || len(used) > 0 {
 		return -1
 	}
@@ -118,8 +118,9 @@ func (p *scoringPolicy) preferFast(v *cluster.View, class []int) []int {
 	return slices.DeleteFunc(class, slow)
 }
 
-// draw compares Candidates random members of class and returns the one with the lowest score. It shuffles class.
-func (p *scoringPolicy) draw(class []int, why Explanation) int {
+// pickOfRandomFew compares Candidates random members of class and returns the one with the lowest score. It shuffles
+// class.
+func (p *scoringPolicy) pickOfRandomFew(class []int, why Explanation) int {
 	chosen := -1
 	for k := range min(Candidates, len(class)) {
 		at := k + p.rng.IntN(len(class)-k)
@@ -131,8 +132,8 @@ func (p *scoringPolicy) draw(class []int, why Explanation) int {
 	return chosen
 }
 
-// best returns the members of left that are in the best class, in a new slice.
-func best(v *cluster.View, left []int, used []*cluster.Member, apart spreadRule) []int {
+// bestClass returns the members of left that are in the best class, in a new slice.
+func bestClass(v *cluster.View, left []int, used []*cluster.Member, apart spreadRule) []int {
 	class := func(i int) int {
 		peer := &v.Peers[i]
 		c := int(apart.crowding(used, &peer.Member)) << 2
@@ -173,12 +174,12 @@ func (p *scoringPolicy) holders(v *cluster.View) (list []*cluster.Member) {
 	return list
 }
 
-// spread returns the rule that keeps the chosen peers apart. For replicas, which every write places, it need not know
-// what the members offer: if they offer nothing better, all of them are equally crowded.
-func (p *scoringPolicy) spread(v cluster.View) spreadRule {
+// spreadRule returns the rule that keeps the chosen peers apart. For replicas, which every write places, it need not
+// know what the members offer: if they offer nothing better, all of them are equally crowded.
+func (p *scoringPolicy) spreadRule(v cluster.View) spreadRule {
 	if p.Goal.Parity == 0 {
 		return spreadRule{hosts: math.MaxInt, zones: cmp.Or(int(p.Goal.Zones), math.MaxInt)}
 	}
-	s, _ := JudgeOf(v).spread(p.Goal)
+	s, _ := JudgeOf(v).spreadRuleFor(p.Goal)
 	return s
 }

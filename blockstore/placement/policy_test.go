@@ -60,7 +60,7 @@ func TestEachFilterHasItsReason(t *testing.T) {
 	} {
 		p := healthy(1)
 		c.change(&p)
-		got, why, err := For(Balanced, rng(1)).Pick(view(p), 1, 8, nil)
+		got, why, err := PolicyFor(Balanced, rng(1)).Pick(view(p), 1, 8, nil)
 		if why[0].Filter != c.want {
 			t.Errorf("filter %q, want %q", why[0].Filter, c.want)
 		}
@@ -68,7 +68,7 @@ func TestEachFilterHasItsReason(t *testing.T) {
 			t.Errorf("%q: picked %v, error %v", c.want, got, err)
 		}
 	}
-	_, why, err := For(Balanced, rng(1)).Pick(view(healthy(1)), 1, 8, []cluster.PeerID{id(1)})
+	_, why, err := PolicyFor(Balanced, rng(1)).Pick(view(healthy(1)), 1, 8, []cluster.PeerID{id(1)})
 	if why[0].Filter != FilterAvoid || !errors.Is(err, fault.NoSpace) {
 		t.Error(why, err)
 	}
@@ -91,7 +91,7 @@ func TestPoliciesFollowTheirNames(t *testing.T) {
 		{LocalFirst, []cluster.Peer{slow, fine}, 3},
 		{"", []cluster.Peer{full, slow, fine}, 3},
 	} {
-		if got := pick(t, For(c.name, rng(1)), view(c.peers...), 1); got[0] != id(c.want) {
+		if got := pick(t, PolicyFor(c.name, rng(1)), view(c.peers...), 1); got[0] != id(c.want) {
 			t.Errorf("%s: %v, want %v", c.name, got[0], id(c.want))
 		}
 	}
@@ -102,12 +102,12 @@ func TestDistinctHostsBeforeScore(t *testing.T) {
 	b.Host = a.Host
 	c.Stored = 90 * gib
 	for seed := range uint64(20) {
-		got := pick(t, For(LeastStored, rng(seed)), view(a, b, c), 2)
+		got := pick(t, PolicyFor(LeastStored, rng(seed)), view(a, b, c), 2)
 		if !slices.Contains(got, c.ID) {
 			t.Fatalf("both copies on one host: %v", got)
 		}
 	}
-	if got := pick(t, For(LeastStored, rng(1)), view(a, b, c), 3); len(got) != 3 {
+	if got := pick(t, PolicyFor(LeastStored, rng(1)), view(a, b, c), 3); len(got) != 3 {
 		t.Errorf("want all three when three are asked for: %v", got)
 	}
 }
@@ -117,7 +117,7 @@ func TestOneMachineStillGetsItsCopies(t *testing.T) {
 	a.Host = "h"
 	b.Host = "h"
 	c.Host = "h"
-	if got := pick(t, For(Balanced, rng(1)), view(a, b, c), 2); len(got) != 2 {
+	if got := pick(t, PolicyFor(Balanced, rng(1)), view(a, b, c), 2); len(got) != 2 {
 		t.Error(got)
 	}
 }
@@ -154,12 +154,12 @@ func TestZones(t *testing.T) {
 func TestAliveBeforeSuspect(t *testing.T) {
 	a, b, c := healthy(1), healthy(2), healthy(3)
 	a.Seen = cluster.Suspect
-	if got := pick(t, For(LocalFirst, rng(1)), view(b, c, a), 3); !slices.Contains(got, a.ID) {
+	if got := pick(t, PolicyFor(LocalFirst, rng(1)), view(b, c, a), 3); !slices.Contains(got, a.ID) {
 		t.Errorf("a suspect peer is taken when nothing else is left: %v", got)
 	}
 	b.Stored = 90 * gib
 	c.Stored = 90 * gib
-	if got := pick(t, For(LeastStored, rng(1)), view(a, b, c), 2); slices.Contains(got, a.ID) {
+	if got := pick(t, PolicyFor(LeastStored, rng(1)), view(a, b, c), 2); slices.Contains(got, a.ID) {
 		t.Errorf("a suspect peer was preferred: %v", got)
 	}
 }
@@ -176,7 +176,7 @@ func TestRelayedPeersOnlyForAnotherHost(t *testing.T) {
 		a.Host = p.hosts[0]
 		b.Host = p.hosts[1]
 		c.Host = p.hosts[2]
-		if got := pick(t, For(LeastStored, rng(1)), view(a, b, c), 2); slices.Contains(got, a.ID) != p.want {
+		if got := pick(t, PolicyFor(LeastStored, rng(1)), view(a, b, c), 2); slices.Contains(got, a.ID) != p.want {
 			t.Errorf("hosts %v: %v", p.hosts, got)
 		}
 	}
@@ -249,7 +249,7 @@ func TestSharesEvenOut(t *testing.T) {
 		peers = append(peers, p)
 	}
 	v := view(peers...)
-	p := For(Balanced, rng(7))
+	p := PolicyFor(Balanced, rng(7))
 	for range 1000 {
 		for _, id := range pick(t, p, v, 2) {
 			v.Find(id).Stored += 4 << 20
@@ -258,7 +258,7 @@ func TestSharesEvenOut(t *testing.T) {
 	low := 1.0
 	high := 0.0
 	for i := range v.Peers {
-		low, high = min(low, share(&v.Peers[i])), max(high, share(&v.Peers[i]))
+		low, high = min(low, usedShare(&v.Peers[i])), max(high, usedShare(&v.Peers[i]))
 	}
 	if high-low > 0.10 {
 		t.Errorf("shares from %.2f to %.2f", low, high)
@@ -273,7 +273,7 @@ func TestLeastStoredCountsBytes(t *testing.T) {
 	a.Stored = gib
 	b.Stored = gib
 	large.Stored = 2 * gib
-	p := For(LeastStored, rng(1))
+	p := PolicyFor(LeastStored, rng(1))
 	for _, copies := range []int{1, 2} {
 		if got := pick(t, p, view(a, b, large), copies); slices.Contains(got, large.ID) {
 			t.Errorf("the peer with the most data got one of %d copies", copies)
@@ -291,7 +291,7 @@ func TestWritersAtOnceSpread(t *testing.T) {
 		fast := healthy(1)
 		fast.Latency = 900 * time.Microsecond
 		v := view(fast, healthy(2), healthy(3), healthy(4), healthy(5))
-		p := For(name, rng(3))
+		p := PolicyFor(name, rng(3))
 		v.Self = cluster.PeerID{} // this peer is not among them
 		for range 100 {
 			v.Find(pick(t, p, v, 1)[0]).InFlight += 4 << 20
@@ -319,7 +319,7 @@ func TestLocalCopyUntilPeerIsFuller(t *testing.T) {
 		}
 		return n
 	}
-	balanced := For(Balanced, rng(5))
+	balanced := PolicyFor(Balanced, rng(5))
 	for _, c := range []struct {
 		stored, inFlight int64
 		all              bool
@@ -341,7 +341,7 @@ func TestBalancedSpreadsOverSimilarPeers(t *testing.T) {
 	// the first is this peer
 	v.Peers[0].Latency = 50 * time.Microsecond
 	v.Peers[1].Latency = 1500 * time.Microsecond
-	p := For(Balanced, rng(1))
+	p := PolicyFor(Balanced, rng(1))
 	for range 100 {
 		for _, id := range pick(t, p, v, 2) {
 			v.Find(id).Stored += 4 << 20

@@ -30,8 +30,8 @@ type RepairNeed struct {
 	Crowded  bool             // it has all pieces, but too close together
 }
 
-// Missing describes the repair of data with a goal, of which each of the peers has so many bytes.
-func (j *SafetyJudge) Missing(g RedundancyGoal, peers []cluster.PeerID, bytes int64) RepairNeed {
+// RepairNeedOf describes the repair of data with a goal, of which each of the peers has so many bytes.
+func (j *SafetyJudge) RepairNeedOf(g RedundancyGoal, peers []cluster.PeerID, bytes int64) RepairNeed {
 	v := j.Verdict(g, peers)
 	m := RepairNeed{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
 	tooWide := g.Parity > 0 && v.Want > len(j.all) // replicas take the place of its shards
@@ -41,7 +41,7 @@ func (j *SafetyJudge) Missing(g RedundancyGoal, peers []cluster.PeerID, bytes in
 		}
 	}
 	if v.Crowded > 0 {
-		_, m.To = j.Relief(g, peers)
+		_, m.To = j.FindUncrowdingMove(g, peers)
 		m.Pieces = v.Crowded
 		m.Crowded = true
 	} else if tooWide {
@@ -52,9 +52,9 @@ func (j *SafetyJudge) Missing(g RedundancyGoal, peers []cluster.PeerID, bytes in
 	return m
 }
 
-// Repaired returns v as repair would leave it, and the part of the list that would not fit. Peers whose room is not
-// Known take any amount. Data that no present peer has is left out.
-func Repaired(v cluster.View, list []RepairNeed) (_ cluster.View, left []RepairNeed) {
+// SimulateRepair returns v as repair would leave it, and the part of the list that would not fit. Peers whose room is
+// not IsRoomKnown take any amount. Data that no present peer has is left out.
+func SimulateRepair(v cluster.View, list []RepairNeed) (_ cluster.View, left []RepairNeed) {
 	v.Peers = slices.Clone(v.Peers)
 	choices := func(a, b RepairNeed) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }
 	for _, m := range slices.SortedStableFunc(slices.Values(list), choices) {
@@ -86,7 +86,7 @@ func (n *RepairNeed) place(v *cluster.View) bool {
 	most := int64(0)
 	for _, id := range n.To {
 		p := v.Find(id)
-		if !Known(p) {
+		if !IsRoomKnown(p) {
 			need -= each
 			continue
 		}
@@ -119,8 +119,9 @@ func (n *RepairNeed) place(v *cluster.View) bool {
 	return above(min(each, largestExtent)) >= need
 }
 
-// Known reports whether p's last report shows all the room that it has. It does not if p or one of its disks is away.
-func Known(p *cluster.Peer) bool {
+// IsRoomKnown reports whether p's last report shows all the room that it has. It does not if p or one of its disks is
+// away.
+func IsRoomKnown(p *cluster.Peer) bool {
 	return p.Available() && p.Capacity > 0 && !p.DiskAway &&
 		(p.Trouble == "" || strings.HasPrefix(p.Trouble, NearlyFull))
 }

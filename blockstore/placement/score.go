@@ -25,16 +25,16 @@ const (
 
 // scorer returns p's score function for v; lower is better. It computes the usual latency of v once.
 func (p *scoringPolicy) scorer(v *cluster.View) func(*cluster.Peer) float64 {
-	usual := usualLatency(v)
+	usual := baselineLatency(v)
 	switch p.Name {
 	case LeastStored:
 		return func(peer *cluster.Peer) float64 { return float64(peer.Stored + peer.InFlight) }
 	case LowestLatency:
-		return func(peer *cluster.Peer) float64 { return expected(peer, usual).Seconds() }
+		return func(peer *cluster.Peer) float64 { return expectedWriteTime(peer, usual).Seconds() }
 	}
 	return func(peer *cluster.Peer) float64 {
-		slower := max(0, expected(peer, usual).Seconds()/usual.Seconds()/similarLatency-1)
-		score := share(peer) + latencyWeight*slower/(slower+1)
+		slower := max(0, expectedWriteTime(peer, usual).Seconds()/usual.Seconds()/similarLatency-1)
+		score := usedShare(peer) + latencyWeight*slower/(slower+1)
 		if len(p.Have) == 0 && peer.ID == v.Self {
 			score -= localWeight
 		}
@@ -42,12 +42,12 @@ func (p *scoringPolicy) scorer(v *cluster.View) func(*cluster.Peer) float64 {
 	}
 }
 
-// share returns the used share of the peer's capacity, 0 to 1, including bytes in flight.
-func share(p *cluster.Peer) float64 { return float64(p.Stored+p.InFlight) / float64(p.Capacity) }
+// usedShare returns the used share of the peer's capacity, 0 to 1, including bytes in flight.
+func usedShare(p *cluster.Peer) float64 { return float64(p.Stored+p.InFlight) / float64(p.Capacity) }
 
-// expected returns the expected duration of a write to p, behind the bytes in flight. A peer without a measured
-// latency counts as fast as the fastest, so that it gets measured.
-func expected(p *cluster.Peer, usual time.Duration) time.Duration {
+// expectedWriteTime returns the expected duration of a write to p, behind the bytes in flight. A peer without a
+// measured latency counts as fast as the fastest, so that it gets measured.
+func expectedWriteTime(p *cluster.Peer, usual time.Duration) time.Duration {
 	latency := p.Latency
 	if latency <= 0 {
 		latency = usual
@@ -55,9 +55,9 @@ func expected(p *cluster.Peer, usual time.Duration) time.Duration {
 	return time.Duration(float64(latency) * (1 + float64(p.InFlight)/queueBytes))
 }
 
-// usualLatency returns the latency of the fastest measured peer, or a guess. It ignores this peer, whose writes do
+// baselineLatency returns the latency of the fastest measured peer, or a guess. It ignores this peer, whose writes do
 // not cross the network.
-func usualLatency(v *cluster.View) time.Duration {
+func baselineLatency(v *cluster.View) time.Duration {
 	var known []time.Duration
 	for _, p := range v.Peers {
 		if p.Latency > 0 && p.ID != v.Self {

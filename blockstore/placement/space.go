@@ -29,17 +29,17 @@ const NearlyFull = "its disk is nearly full"
 // Room returns how many more bytes p takes, according to its last report. It is negative if p has too many.
 func Room(p *cluster.Peer) int64 { return p.Capacity - p.Reserve - p.Stored }
 
-// Lacks reports whether p has reported that it has no room for so many bytes. A peer whose disk has failed reports no
-// room either, but it is not full: it is like a peer that is away.
-func Lacks(p *cluster.Peer, bytes int64) bool {
+// LacksRoom reports whether p has reported that it has no room for so many bytes. A peer whose disk has failed reports
+// no room either, but it is not full: it is like a peer that is away.
+func LacksRoom(p *cluster.Peer, bytes int64) bool {
 	return Room(p) < bytes && (p.Trouble == "" || strings.HasPrefix(p.Trouble, NearlyFull))
 }
 
-// Full reports whether full peers alone prevent the replicas that w asks for, or the zones that it names. That is so if
-// the members could meet w better with empty disks, even if all absent members came back. isFull is called only for
+// IsFull reports whether full peers alone prevent the replicas that w asks for, or the zones that it names. That is so
+// if the members could meet w better with empty disks, even if all absent members came back. isFull is called only for
 // peers that are present with all their disks.
-func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
-	near := Near(*v)
+func IsFull(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
+	near := WithoutFar(*v)
 	v = &near
 	members := 0
 	full := 0
@@ -56,7 +56,7 @@ func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 		}
 	}
 
-	copies := min(Target(w, members), members)
+	copies := min(TargetCopies(w, members), members)
 	if full == 0 || members-full < copies || w.Zones < 2 {
 		return members-full < copies
 	}
@@ -75,7 +75,9 @@ func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 }
 
 // SpaceOf returns the space of the peers in v under the layout w. Peers that are away, leaving or far take nothing.
-func SpaceOf(v cluster.View, w Layout) DriveSpace { return spaceOf(Near(Divided(v)), w, largestExtent) }
+func SpaceOf(v cluster.View, w Layout) DriveSpace {
+	return spaceOf(WithoutFar(WithSharedRoomDivided(v)), w, largestExtent)
+}
 
 // spaceOf is SpaceOf for extents of at most grain bytes.
 func spaceOf(v cluster.View, w Layout, grain int64) DriveSpace {
@@ -88,15 +90,15 @@ func spaceOf(v cluster.View, w Layout, grain int64) DriveSpace {
 		}
 	}
 
-	copies := Target(w, members)
+	copies := TargetCopies(w, members)
 	var s DriveSpace
-	s.Writable = writable(v, w, copies, grain)
+	s.Writable = writableBytes(v, w, copies, grain)
 	s.Writable -= s.Writable / (int64(w.Unit())*blockstore.Size + recordBytes) * recordBytes
 	s.Free = s.Writable
 
 	used := stored / int64(max(1, min(copies, members)))
-	if shards, rooms := int(w.Data)+int(w.Parity), roomsOf(&v, 0); w.Striped() && shards <= len(rooms) {
-		if free := int64(w.Data) * fitting(rooms, shards); free > s.Free {
+	if shards, rooms := int(w.Data)+int(w.Parity), roomsOf(&v, 0); w.IsStriped() && shards <= len(rooms) {
+		if free := int64(w.Data) * bytesThatFit(rooms, shards); free > s.Free {
 			used = int64(w.Data) * stored / int64(shards)
 			s.Free = free
 		}
@@ -105,15 +107,15 @@ func spaceOf(v cluster.View, w Layout, grain int64) DriveSpace {
 	return s
 }
 
-// takes reports whether new extents go to p.
-func takes(p *cluster.Peer) bool {
-	return p.Available() && filter(p, 0, 1, nil) == "" && Room(p) > p.InFlight
+// takesNewExtents reports whether new extents go to p.
+func takesNewExtents(p *cluster.Peer) bool {
+	return p.Available() && whyIneligible(p, 0, 1, nil) == "" && Room(p) > p.InFlight
 }
 
 // roomsOf returns the room of each peer that takes new extents, without so many bytes, in ascending order.
 func roomsOf(v *cluster.View, without int64) (rooms []int64) {
 	for i := range v.Peers {
-		if p := &v.Peers[i]; takes(p) {
+		if p := &v.Peers[i]; takesNewExtents(p) {
 			rooms = append(rooms, max(0, Room(p)-p.InFlight-without))
 		}
 	}
@@ -121,11 +123,11 @@ func roomsOf(v *cluster.View, without int64) (rooms []int64) {
 	return rooms
 }
 
-// writable returns how many bytes can be written with so many copies before a write finds the drive Full.
-func writable(v cluster.View, w Layout, copies int, grain int64) int64 {
+// writableBytes returns how many bytes can be written with so many copies before a write finds the drive IsFull.
+func writableBytes(v cluster.View, w Layout, copies int, grain int64) int64 {
 	rooms := roomsOf(&v, 0)
 	copies = min(copies, len(rooms))
-	if copies == 0 || Full(&v, w, func(p *cluster.Peer) bool { return Lacks(p, p.InFlight+1) }) {
+	if copies == 0 || IsFull(&v, w, func(p *cluster.Peer) bool { return LacksRoom(p, p.InFlight+1) }) {
 		return 0
 	}
 
@@ -135,12 +137,12 @@ func writable(v cluster.View, w Layout, copies int, grain int64) int64 {
 	}
 
 	rooms = roomsOf(&v, grain)
-	likely := fitting(rooms, copies)
+	likely := bytesThatFit(rooms, copies)
 	if w.Policy.ignoresCapacity() {
-		likely = min(likely, fitting(rooms[:len(rooms)-copies+1], 1)/int64(copies))
+		likely = min(likely, bytesThatFit(rooms[:len(rooms)-copies+1], 1)/int64(copies))
 	}
-	if grouped(&v) && (copies > 2 || w.Zones > 1 || w.Policy == LocalFirst) {
-		likely = min(likely, forecast(v, w, copies, grain, likely))
+	if isPartlyGrouped(&v) && (copies > 2 || w.Zones > 1 || w.Policy == LocalFirst) {
+		likely = min(likely, simulateFill(v, w, copies, grain, likely))
 		if w.Zones > 1 {
 			return likely
 		}
@@ -148,9 +150,9 @@ func writable(v cluster.View, w Layout, copies int, grain int64) int64 {
 	return max(certain, likely)
 }
 
-// fitting returns how many bytes fit into rooms if each byte needs copies in that many different rooms. A large enough
-// room takes one copy of everything, and the other copies must fit into the rest. rooms is in ascending order.
-func fitting(rooms []int64, copies int) int64 {
+// bytesThatFit returns how many bytes fit into rooms if each byte needs copies in that many different rooms. A large
+// enough room takes one copy of everything, and the other copies must fit into the rest. rooms is in ascending order.
+func bytesThatFit(rooms []int64, copies int) int64 {
 	var sum int64
 	for _, r := range rooms {
 		sum += r
@@ -163,13 +165,13 @@ func fitting(rooms []int64, copies int) int64 {
 	return most
 }
 
-// grouped reports whether some of the peers that take extents share a machine or a zone, but not all of them.
-func grouped(v *cluster.View) bool {
+// isPartlyGrouped reports whether some of the peers that take extents share a machine or a zone, but not all of them.
+func isPartlyGrouped(v *cluster.View) bool {
 	n := 0
 	hosts := map[string]bool{}
 	zones := map[string]bool{}
 	for i := range v.Peers {
-		if p := &v.Peers[i]; takes(p) {
+		if p := &v.Peers[i]; takesNewExtents(p) {
 			n = n + 1
 			zones[p.Zone] = true
 			if p.Host == "" {
@@ -185,15 +187,15 @@ func grouped(v *cluster.View) bool {
 // forecastSteps is the number of parts in which forecast places the data.
 const forecastSteps = 64
 
-// forecast fills the peers of v as the policy of w would, with at most so many bytes, and returns how many have fitted.
-// Keeping copies apart matters more to a policy than using all room, and no formula says how much that leaves unused.
-// Real writes draw other random numbers, so the result is lowered by an eighth.
-func forecast(v cluster.View, w Layout, copies int, grain, most int64) (placed int64) {
+// simulateFill fills the peers of v as the policy of w would, with at most so many bytes, and returns how many have
+// fitted. Keeping copies apart matters more to a policy than using all room, and no formula says how much that leaves
+// unused. Real writes draw other random numbers, so the result is lowered by an eighth.
+func simulateFill(v cluster.View, w Layout, copies int, grain, most int64) (placed int64) {
 	v.Peers = slices.Clone(v.Peers)
 	var avoid []cluster.PeerID
 	for i := range v.Peers {
 		p := &v.Peers[i]
-		if !takes(p) {
+		if !takesNewExtents(p) {
 			avoid = append(avoid, p.ID)
 		}
 		p.Stored = p.Stored + p.InFlight
@@ -202,7 +204,7 @@ func forecast(v cluster.View, w Layout, copies int, grain, most int64) (placed i
 	}
 
 	policy := New(Options{Name: w.PolicyName(), Goal: w.Goal()}, rand.New(rand.NewPCG(1, 1)))
-	for placed < most && !Full(&v, w, func(p *cluster.Peer) bool { return Lacks(p, blockstore.Size) }) {
+	for placed < most && !IsFull(&v, w, func(p *cluster.Peer) bool { return LacksRoom(p, blockstore.Size) }) {
 		picked, _, _ := policy.Pick(v, copies, 1, avoid)
 		if len(picked) < copies {
 			break

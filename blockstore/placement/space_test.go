@@ -106,7 +106,7 @@ func TestFitting(t *testing.T) {
 			}
 			want++
 		}
-		if got := fitting(slices.Sorted(slices.Values(rooms)), copies); got != want {
+		if got := bytesThatFit(slices.Sorted(slices.Values(rooms)), copies); got != want {
 			t.Fatalf("%d copies into %v: %d, want %d", copies, rooms, got, want)
 		}
 	}

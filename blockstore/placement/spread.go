@@ -16,7 +16,7 @@ type RedundancyGoal struct {
 
 // Goal returns the goal of replicas under l. Data that is to become a stripe is spread like one.
 func (l Layout) Goal() RedundancyGoal {
-	if l.Striped() {
+	if l.IsStriped() {
 		return RedundancyGoal{Copies: l.Replicas()}
 	}
 	return RedundancyGoal{Copies: l.Copies, Zones: l.Zones}
@@ -24,7 +24,7 @@ func (l Layout) Goal() RedundancyGoal {
 
 // GoalOf returns the goal of data at a location in a file with the layout l.
 func (l Layout) GoalOf(at Location) RedundancyGoal {
-	if at.Striped() {
+	if at.IsStriped() {
 		return RedundancyGoal{Data: at.Data, Parity: at.Parity}
 	}
 	return l.Goal()
@@ -40,8 +40,8 @@ const (
 	overloadHost                      // likewise for the machine
 )
 
-// Worse reports whether c has a weakness that before does not have.
-func (c Crowding) Worse(before Crowding) bool { return c&^before != 0 }
+// IsWorseThan reports whether c has a weakness that before does not have.
+func (c Crowding) IsWorseThan(before Crowding) bool { return c&^before != 0 }
 
 // spreadRule is the rule by which replicas or shards are kept apart.
 type spreadRule struct {
@@ -56,16 +56,16 @@ func sameHost(a, b *cluster.Member) bool { return (a.Host == b.Host && a.Host !=
 
 // crowding returns the crowding of a piece on m, if the other pieces are on rest.
 func (s spreadRule) crowding(rest []*cluster.Member, m *cluster.Member) (c Crowding) {
-	if n := count(rest, m, sameZone); n > 0 {
-		if distinct(rest, sameZone) < s.zones {
+	if n := countSame(rest, m, sameZone); n > 0 {
+		if countDistinct(rest, sameZone) < s.zones {
 			c |= sharesZone
 		}
 		if s.perZone > 0 && n >= s.perZone {
 			c |= overloadZone
 		}
 	}
-	if n := count(rest, m, sameHost); n > 0 {
-		if distinct(rest, sameHost) < s.hosts {
+	if n := countSame(rest, m, sameHost); n > 0 {
+		if countDistinct(rest, sameHost) < s.hosts {
 			c |= sharesHost
 		}
 		if s.perHost > 0 && n >= s.perHost {
@@ -97,8 +97,8 @@ func (s spreadRule) bestSwap(set, candidates []*cluster.Member) (at int, to *clu
 	return at, to
 }
 
-// count returns how many members of list are in the same machine or zone as m.
-func count(list []*cluster.Member, m *cluster.Member, same func(a, b *cluster.Member) bool) (n int) {
+// countSame returns how many members of list are in the same machine or zone as m.
+func countSame(list []*cluster.Member, m *cluster.Member, same func(a, b *cluster.Member) bool) (n int) {
 	for _, o := range list {
 		if same(o, m) {
 			n++
@@ -107,19 +107,20 @@ func count(list []*cluster.Member, m *cluster.Member, same func(a, b *cluster.Me
 	return n
 }
 
-// distinct returns the number of machines or zones in list.
-func distinct(list []*cluster.Member, same func(a, b *cluster.Member) bool) (n int) {
+// countDistinct returns the number of machines or zones in list.
+func countDistinct(list []*cluster.Member, same func(a, b *cluster.Member) bool) (n int) {
 	for i, m := range list {
-		if count(list[:i], m, same) == 0 {
+		if countSame(list[:i], m, same) == 0 {
 			n++
 		}
 	}
 	return n
 }
 
-// limit returns the most shards of a stripe that one machine or zone may have, so that the stripe survives its loss.
-// sizes has the number of members in each. If they do not allow such a stripe, there is no limit, and it returns 0.
-func limit(g RedundancyGoal, sizes []int) int {
+// shardsPerDomainMax returns the most shards of a stripe that one machine or zone may have, so that the stripe survives
+// its loss. sizes has the number of members in each. If they do not allow such a stripe, there is no limit, and it
+// returns 0.
+func shardsPerDomainMax(g RedundancyGoal, sizes []int) int {
 	room := 0
 	for _, n := range sizes {
 		room += min(n, int(g.Parity))

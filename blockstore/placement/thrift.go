@@ -10,10 +10,10 @@ import (
 // ignoresCapacity reports whether the policy may fill all other peers before it uses the largest ones.
 func (n PolicyName) ignoresCapacity() bool { return n == LeastStored || n == LowestLatency }
 
-// largeRoom returns the room from which a peer must get one of the n replicas of a new extent, or 0 if no peer must.
-// Such a peer has more room than the others can match. So each extent without a replica on it would shrink the drive by
-// more than its own size. left has the indexes of the eligible peers.
-func (p *scoringPolicy) largeRoom(v *cluster.View, left []int, n int, blocks uint32) int64 {
+// largePeerThreshold returns the room from which a peer must get one of the n replicas of a new extent, or 0 if no peer
+// must. Such a peer has more room than the others can match. So each extent without a replica on it would shrink the
+// drive by more than its own size. left has the indexes of the eligible peers.
+func (p *scoringPolicy) largePeerThreshold(v *cluster.View, left []int, n int, blocks uint32) int64 {
 	bytes := int64(blocks) * blockstore.Size
 	var sum, most int64
 	for _, i := range left {
@@ -29,7 +29,7 @@ func (p *scoringPolicy) largeRoom(v *cluster.View, left []int, n int, blocks uin
 		rooms[k] = Room(&v.Peers[i]) - v.Peers[i].InFlight
 	}
 	slices.Sort(rooms)
-	return max(1, rooms[len(rooms)-n], min(most, fitting(rooms, n)-bytes+1))
+	return max(1, rooms[len(rooms)-n], min(most, bytesThatFit(rooms, n)-bytes+1))
 }
 
 // preferLarge returns the peers of class that have at least the given room, or class itself if there are none.

@@ -43,7 +43,7 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 			if written < promised {
 				bytes = min(bytes, promised-written)
 			}
-			if Full(&v, w, func(p *cluster.Peer) bool { return Lacks(p, bytes) }) {
+			if IsFull(&v, w, func(p *cluster.Peer) bool { return LacksRoom(p, bytes) }) {
 				break
 			}
 			picked, _, err := policy.Pick(v, int(w.Replicas()), uint32(bytes/blockstore.Size), nil)

@@ -30,14 +30,14 @@ type putSample struct {
 	at    time.Time
 }
 
-func (s *putSample) add(next putSample) {
+func (s *putSample) update(next putSample) {
 	if next.bytes*similarSize >= s.bytes || next.at.Sub(s.at) > sampleLife {
 		*s = next
 	}
 }
 
-// expect returns the longest time that the sample suggests for a put of so many bytes, if it suggests any.
-func (s putSample) expect(bytes int64, now time.Time) (time.Duration, bool) {
+// expectedTime returns the longest time that the sample suggests for a put of so many bytes, if it suggests any.
+func (s putSample) expectedTime(bytes int64, now time.Time) (time.Duration, bool) {
 	if s.bytes*similarSize < bytes || now.Sub(s.at) > sampleLife {
 		return 0, false
 	}
@@ -67,45 +67,47 @@ func (p *Pool) putUnlessSlow(
 		if took < p.o.PutTimeout && !silent {
 			return silentPoll
 		}
-		stands := silent || took-time.Duration(moved.Load()) >= p.stretch(patience, peer)
-		if p.bypass(peer, spares(), bytes, took, stands) {
+		stands := silent || took-time.Duration(moved.Load()) >= p.scaleTimeout(patience, peer)
+		if p.decideBypass(peer, spares(), bytes, took, stands) {
 			cancel(errBypassed)
 			return 0
 		}
 		return bypassPoll
 	})()
 
-	ctx, letGo := p.unlessSilent(ctx, peer)
+	ctx, letGo := p.cancelWhenGone(ctx, peer)
 	defer letGo()
-	err := p.put(ctx, peer, store, ds, withSync, copyPatience)
+	err := p.putDrafts(ctx, peer, store, ds, withSync, copyPatience)
 	if fault.KindOf(err) == fault.Canceled && context.Cause(ctx) == errBypassed {
 		return errBypassed
 	}
-	return silence(ctx, err)
+	return explainSilence(ctx, err)
 }
 
-// bypass decides whether a put is given up for one of the spares, and records that. A spare without a sample counts as
-// fast if any other peer is, because that shows that this peer's own link is not the cause.
-func (p *Pool) bypass(peer cluster.PeerID, spares []cluster.PeerID, bytes int64, took time.Duration, stands bool) bool {
+// decideBypass decides whether a put is given up for one of the spares, and records that. A spare without a sample
+// counts as fast if any other peer is, because that shows that this peer's own link is not the cause.
+func (p *Pool) decideBypass(
+	peer cluster.PeerID, spares []cluster.PeerID, bytes int64, took time.Duration, stands bool,
+) bool {
 	now := p.o.Now()
 	answers := func(id cluster.PeerID) bool { return !p.o.Silent(id) }
 	onlySilent := stands && !answers(peer) && slices.ContainsFunc(spares, answers) // then even a slow spare is better
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.slowLocked(peer, now) && !stands {
+	if p.isSlowLinkLocked(peer, now) && !stands {
 		return false // it was chosen although it is slow, because the drive needs its room
 	}
 
 	anyFast := false
 	for id, g := range p.gauges {
-		expected, known := g.sample.expect(bytes, now)
+		expected, known := g.sample.expectedTime(bytes, now)
 		anyFast = anyFast || (id != peer && id != p.o.Self && known && took > muchSlower*expected)
 	}
 
 	for _, id := range spares {
 		g := p.gaugeLocked(id)
-		expected, known := g.sample.expect(bytes, now)
+		expected, known := g.sample.expectedTime(bytes, now)
 		faster := stands || (known && took > muchSlower*expected) || (!known && anyFast)
 		if onlySilent || (faster && now.Sub(g.bypassed) >= bypassedFor) {
 			p.gaugeLocked(peer).bypassed = now
@@ -115,9 +117,9 @@ func (p *Pool) bypass(peer cluster.PeerID, spares []cluster.PeerID, bytes int64,
 	return false
 }
 
-// spares returns peers that could take over from peer without making a draft less safe, or nil unless each draft has
-// one. A peer is bypassed only once for a draft.
-func (p *Pool) spares(
+// findSpares returns peers that could take over from peer without making a draft less safe, or nil unless each draft
+// has one. A peer is bypassed only once for a draft.
+func (p *Pool) findSpares(
 	v cluster.View, w *placement.Layout, peer cluster.PeerID, ds []*pendingExtent,
 ) (all []cluster.PeerID) {
 	if w == nil || len(v.Peers) == 0 {
@@ -129,7 +131,7 @@ func (p *Pool) spares(
 		slices.SortFunc(others, cluster.PeerID.Compare)
 		others = slices.Compact(others)
 		avoid := slices.Concat(d.have, d.next, d.failed, d.slow)
-		picked, _, err := p.Policy(*w, others).Pick(v, 1, span(d).Count, avoid)
+		picked, _, err := p.Policy(*w, others).Pick(v, 1, spanOf(d).Count, avoid)
 		if err != nil || slices.Contains(d.slow, peer) || !v.Find(picked[0]).Available() {
 			return nil
 		}

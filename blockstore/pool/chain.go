@@ -57,8 +57,8 @@ type chainHop struct {
 
 var _ blockstore.SyncPutter = (*chainHop)(nil)
 
-// overLink returns the store of a peer that answers and takes chains and probes, or nil.
-func (p *Pool) overLink(peer *cluster.Peer) *remote.Store {
+// remoteStoreOf returns the store of a peer that answers and takes chains and probes, or nil.
+func (p *Pool) remoteStoreOf(peer *cluster.Peer) *remote.Store {
 	if peer == nil || peer.ID == p.o.Self || !peer.Available() || p.o.Linked == nil || !p.o.Linked(peer.ID) {
 		return nil
 	}
@@ -66,8 +66,8 @@ func (p *Pool) overLink(peer *cluster.Peer) *remote.Store {
 	return store
 }
 
-// chains joins peers that get the same drafts, and returns their hops.
-func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*pendingExtent) map[cluster.PeerID]*chainHop {
+// buildChains joins peers that get the same drafts, and returns their hops.
+func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingExtent) map[cluster.PeerID]*chainHop {
 	type chainCandidate struct {
 		*cluster.Peer
 		store *remote.Store
@@ -75,7 +75,7 @@ func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*pendingExtent
 	var left []chainCandidate
 	for id, ds := range byPeer {
 		if peer := v.Find(id); bytesOf(ds) >= chainBytes {
-			if store := p.overLink(peer); store != nil {
+			if store := p.remoteStoreOf(peer); store != nil {
 				left = append(left, chainCandidate{peer, store})
 			}
 		}
@@ -95,7 +95,7 @@ func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*pendingExtent
 		for _, next := range left[1:] {
 			// A restricted peer does not forward, because it could then spoil the replicas of others.
 			if last.Role == cluster.Admin && slices.Equal(ds, byPeer[next.ID]) &&
-				!p.rests(forwardRoute{last.ID, next.ID}) {
+				!p.isBackedOff(forwardRoute{last.ID, next.ID}) {
 				last = next
 				stores = append(stores, next.store)
 			} else {
@@ -146,7 +146,7 @@ func (p *Pool) putInChain(
 ) error {
 	if h != nil {
 		err := p.putUnlessSlow(ctx, peer, h, ds, withSync, func() []cluster.PeerID {
-			if h.depends() {
+			if h.needsForwarding() {
 				return nil
 			}
 			return spares()
@@ -176,7 +176,7 @@ func (h *chainHop) put(caller context.Context, hard bool) error {
 	})
 	if h.before != nil {
 		wg.Go(func() {
-			if h.overdue(ctx) {
+			if h.awaitOverdue(ctx) {
 				cancel(errUnchained)
 			}
 		})
@@ -190,10 +190,10 @@ func (h *chainHop) put(caller context.Context, hard bool) error {
 	wg.Wait()
 
 	if h.before != nil && (h.arrived || caller.Err() == nil) {
-		h.judgeRoute()
+		h.recordRouteResult()
 	}
 
-	if answered || (caller.Err() != nil && !h.depends()) {
+	if answered || (caller.Err() != nil && !h.needsForwarding()) {
 		return err
 	}
 	h.pool.o.Log.Debug("a chain of puts has failed", "peer", h.peer.Short(), "err", context.Cause(ctx))
@@ -211,21 +211,22 @@ func (h *chainHop) settle(arrived bool) {
 	})
 }
 
-// depends reports whether the holder lacks bytes that another one must forward.
-func (h *chainHop) depends() bool {
+// needsForwarding reports whether the holder lacks bytes that another one must forward.
+func (h *chainHop) needsForwarding() bool {
 	return h.before != nil && !(clock.IsClosed(h.settled) && h.arrived)
 }
 
-// overdue waits until the holder before has failed, or this one is too late. It returns false if neither happens.
-func (h *chainHop) overdue(ctx context.Context) bool {
+// awaitOverdue waits until the holder before has failed, or this one is too late. It returns false if neither happens.
+func (h *chainHop) awaitOverdue(ctx context.Context) bool {
 	if !clock.Await(ctx, h.before.settled) {
 		return false
 	}
-	return (!h.before.arrived || clock.Sleep(ctx, h.before.took+h.pool.stretch(lateLimit, h.peer))) && h.depends()
+	return (!h.before.arrived || clock.Sleep(ctx, h.before.took+h.pool.scaleTimeout(lateLimit, h.peer))) &&
+		h.needsForwarding()
 }
 
-// judgeRoute records how the route to a settled hop has served.
-func (h *chainHop) judgeRoute() {
+// recordRouteResult records how the route to a settled hop has served.
+func (h *chainHop) recordRouteResult() {
 	p := h.pool
 	r := forwardRoute{h.before.peer, h.peer}
 	now := h.pool.o.Now()
@@ -246,7 +247,7 @@ func (h *chainHop) judgeRoute() {
 	}
 }
 
-func (p *Pool) rests(r forwardRoute) bool {
+func (p *Pool) isBackedOff(r forwardRoute) bool {
 	now := p.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()

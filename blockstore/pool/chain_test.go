@@ -34,7 +34,9 @@ func newMesh(n int) *mesh {
 	m.rig = newRig(n, 1, func(o *Options) {
 		o.Linked = func(cluster.PeerID) bool { return !m.old }
 		o.Store = func(id cluster.PeerID) blockstore.Store {
-			return remote.New(meshEnd{m, 0}, id, remote.Options{OnStart: func(start uint64) { m.Started(id, start) }})
+			return remote.New(meshEnd{m, 0}, id, remote.Options{OnStart: func(start uint64) {
+				m.RecordStart(id, start)
+			}})
 		}
 	})
 	m.peers[0].NoStore = true
@@ -47,7 +49,7 @@ func newMesh(n int) *mesh {
 // start starts or restarts a peer. A restart ends the requests in progress.
 func (m *mesh) start(i int) {
 	direct := func(cluster.PeerID) bool { return !m.relayed }
-	h := remote.Chained(remote.Handler(m.stores[i]), meshEnd{m, i}, direct)
+	h := remote.WithChains(remote.Handler(m.stores[i]), meshEnd{m, i}, direct)
 	life, stop := context.WithCancel(context.Background())
 	m.handlers[i].Store(peer.Handler(
 		func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
@@ -180,11 +182,11 @@ func TestFullHolderStillForwards(t *testing.T) {
 func TestRestartAfterForwardedPutIsNoticed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := newMesh(3)
-		before := m.Moment()
+		before := m.RestartMark()
 		m.photo(t, 2)
 		m.start(2)
 		err := m.Sync(t.Context(), m.ids[1:])
-		if err != nil || m.StartedSince(m.ids[1], before) || !m.StartedSince(m.ids[2], before) {
+		if err != nil || m.RestartedSince(m.ids[1], before) || !m.RestartedSince(m.ids[2], before) {
 			t.Error("the writer does not know which store has restarted:", err)
 		}
 	})

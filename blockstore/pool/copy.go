@@ -23,7 +23,8 @@ type CopyRequest struct {
 
 func (r CopyRequest) check() error {
 	s := r.Span
-	if s.First != 0 || s.Count == 0 || s.Count > blockstore.MaxBlocks || (r.From.Sealed() && s.Count != r.From.Blocks) {
+	if s.First != 0 || s.Count == 0 || s.Count > blockstore.MaxBlocks ||
+		(r.From.IsSealed() && s.Count != r.From.Blocks) {
 		return fault.New("pool copy", fault.Invalid, "not a whole extent: %+v", s)
 	}
 	return nil
@@ -43,13 +44,13 @@ func (p *Pool) Copy(
 		return err
 	}
 	if p.o.Ask != nil && to != p.o.Self && s.Bytes() >= pullFrom {
-		err := p.ask(ctx, to, o)
+		err := p.requestPull(ctx, to, o)
 		if err == nil || ctx.Err() != nil || errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Exist) {
 			return fault.Wrap("pool copy", err)
 		}
 		p.o.Log.Debug("a peer did not read its copy by itself", "peer", to.Short(), "err", err)
 	}
-	return p.copy(ctx, o, to, false)
+	return p.copyThrough(ctx, o, to, false)
 }
 
 // Pull copies an extent into this peer's own store, and syncs it. The peer that asked has not seen the put, so it could
@@ -58,11 +59,12 @@ func (p *Pool) Pull(ctx context.Context, o CopyRequest) error {
 	if err := o.check(); err != nil {
 		return err
 	}
-	return p.copy(ctx, o, p.o.Self, true)
+	return p.copyThrough(ctx, o, p.o.Self, true)
 }
 
-// ask makes a peer pull an extent. The bytes count as in flight to it, but the time says nothing about its store.
-func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o CopyRequest) (err error) {
+// requestPull makes a peer pull an extent. The bytes count as in flight to it, but the time says nothing about its
+// store.
+func (p *Pool) requestPull(ctx context.Context, to cluster.PeerID, o CopyRequest) (err error) {
 	bytes := o.Span.Bytes()
 	p.mu.Lock()
 	g := p.gaugeLocked(to)
@@ -77,20 +79,20 @@ func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o CopyRequest) (err e
 		}
 	}()
 
-	ctx, cancel := p.whileMoving(ctx, to, pullPatience)
+	ctx, cancel := p.withIdleTimeout(ctx, to, pullPatience)
 	defer cancel()
-	ctx, letGo := p.unlessSilent(ctx, to)
+	ctx, letGo := p.cancelWhenGone(ctx, to)
 	defer letGo()
 	return p.o.Ask(ctx, to, o)
 }
 
-func (p *Pool) copy(ctx context.Context, o CopyRequest, to cluster.PeerID, hard bool) error {
+func (p *Pool) copyThrough(ctx context.Context, o CopyRequest, to cluster.PeerID, hard bool) error {
 	store := p.o.Store(to)
 	if store == nil {
 		return unknownPeer(to)
 	}
 	s := o.Span
-	sealed := o.From.Sealed()
+	sealed := o.From.IsSealed()
 	release, err := p.reserveBytes(ctx, int(s.Bytes()))
 	if err != nil {
 		return err
@@ -104,8 +106,8 @@ func (p *Pool) copy(ctx context.Context, o CopyRequest, to cluster.PeerID, hard 
 
 	b := blockstore.Extent{ID: s.Extent, Data: data, Sums: blockstore.SumsOf(data, s.Count, sealed), Note: o.Note,
 		Key: o.From.Key}
-	ctx, letGo := p.unlessSilent(ctx, to)
+	ctx, letGo := p.cancelWhenGone(ctx, to)
 	defer letGo()
 	err = p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{b}, hard, copyPatience)
-	return fault.Wrap("pool copy", silence(ctx, err))
+	return fault.Wrap("pool copy", explainSilence(ctx, err))
 }

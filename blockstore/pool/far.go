@@ -24,7 +24,7 @@ func (p *Pool) readCopy(ctx context.Context, o CopyRequest, to cluster.PeerID, d
 	}
 
 	rate := v.Find(to).CopyLater
-	sealed := o.From.Sealed()
+	sealed := o.From.IsSealed()
 	blocks := uint32(min(rate/slicesPerSecond/blockstore.Size, blockstore.MaxBlocks))
 	blocks = max(1, blocks/blockstore.RunBlocks) * blockstore.RunBlocks
 
@@ -44,19 +44,19 @@ func (p *Pool) readCopy(ctx context.Context, o CopyRequest, to cluster.PeerID, d
 
 // readShardOrFar is readShard with the far copies of the stripe. This peer's own comes first, and the others last.
 func (p *Pool) readShardOrFar(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	if l.HasFarCopy(s.Extent, p.o.Self) && p.get(ctx, p.o.Self, s, dst) == nil {
+	if l.HasFarCopy(s.Extent, p.o.Self) && p.getFrom(ctx, p.o.Self, s, dst) == nil {
 		return nil
 	}
 	err := p.readShard(ctx, s, l, dst)
 	for i := 0; i < len(l.Far) && err != nil; i++ {
 		if v := p.o.View(); l.HasFarCopy(s.Extent, l.Far[i]) && v.Find(l.Far[i]) != nil {
-			err = lostShard(ctx, err, p.readWhole(ctx, s, l.Far[i:i+1], dst, blockstore.Store.Get))
+			err = lostShardError(ctx, err, p.readWhole(ctx, s, l.Far[i:i+1], dst, blockstore.Store.Get))
 		}
 	}
 	return err
 }
 
-// Written returns when an extent was written, by the clock of its writer.
-func Written(id blockstore.ID) time.Time {
+// WriteTimeOf returns when an extent was written, by the clock of its writer.
+func WriteTimeOf(id blockstore.ID) time.Time {
 	return time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16))
 }

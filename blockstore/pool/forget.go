@@ -44,17 +44,17 @@ type pendingDelete struct {
 // DESIGN.md). It tries each deletion a few times; the sweep finds the rest. It returns when ctx has ended.
 func (p *Pool) Run(ctx context.Context) error {
 	for range clock.Ticks(ctx, time.Second) {
-		p.forgetDue(ctx)
-		p.prune()
+		p.deleteDue(ctx)
+		p.pruneGauges()
 	}
 	return nil
 }
 
-// Forget makes Run delete a span at its peers. The caller wrote the span and did not commit it, or knows that it is
-// orphaned.
-func (p *Pool) Forget(s blockstore.Span, peers ...cluster.PeerID) {
+// DeleteLater makes Run delete a span at its peers. The caller wrote the span and did not commit it, or knows that it
+// is orphaned.
+func (p *Pool) DeleteLater(s blockstore.Span, peers ...cluster.PeerID) {
 	for _, peer := range peers {
-		p.forgetLater(peer, s, blockstore.ExtentOwner{})
+		p.queueOrphan(peer, s, blockstore.ExtentOwner{})
 	}
 }
 
@@ -67,7 +67,7 @@ func (p *Pool) Discard(s blockstore.Span, n blockstore.ExtentOwner, peers []clus
 	}
 }
 
-func (p *Pool) forgetLater(peer cluster.PeerID, s blockstore.Span, n blockstore.ExtentOwner) {
+func (p *Pool) queueOrphan(peer cluster.PeerID, s blockstore.Span, n blockstore.ExtentOwner) {
 	p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, n}, peer: peer, due: p.o.Now().Add(p.o.ForgetAfter)})
 }
 
@@ -80,8 +80,8 @@ func (p *Pool) queueDelete(f pendingDelete) {
 	p.forget = append(p.forget, f)
 }
 
-// forgetDue deletes the strays that are due. A failed deletion is due again after twice the time.
-func (p *Pool) forgetDue(ctx context.Context) {
+// deleteDue deletes the strays that are due. A failed deletion is due again after twice the time.
+func (p *Pool) deleteDue(ctx context.Context) {
 	now := p.o.Now()
 	due := map[cluster.PeerID][]pendingDelete{}
 	p.mu.Lock()
@@ -97,13 +97,13 @@ func (p *Pool) forgetDue(ctx context.Context) {
 	p.mu.Unlock()
 
 	for peer, all := range due {
-		p.forgetAt(ctx, peer, all, now)
+		p.deleteOnPeer(ctx, peer, all, now)
 	}
 }
 
-func (p *Pool) forgetAt(ctx context.Context, peer cluster.PeerID, all []pendingDelete, now time.Time) {
+func (p *Pool) deleteOnPeer(ctx context.Context, peer cluster.PeerID, all []pendingDelete, now time.Time) {
 	for fs := range slices.Chunk(all, forgetBatch) {
-		free, err := p.unreferenced(ctx, fs, now)
+		free, err := p.filterUnreferenced(ctx, fs, now)
 		spans := make([]blockstore.Span, len(free))
 		for i, f := range free {
 			spans[i] = f.Span
@@ -125,9 +125,11 @@ func (p *Pool) forgetAt(ctx context.Context, peer cluster.PeerID, all []pendingD
 	}
 }
 
-// unreferenced returns the strays whose extents are in no file's map. It queues the other strays for a later check.
-// With an error it returns all strays.
-func (p *Pool) unreferenced(ctx context.Context, fs []pendingDelete, now time.Time) (free []pendingDelete, err error) {
+// filterUnreferenced returns the strays whose extents are in no file's map. It queues the other strays for a later
+// check. With an error it returns all strays.
+func (p *Pool) filterUnreferenced(
+	ctx context.Context, fs []pendingDelete, now time.Time,
+) (free []pendingDelete, err error) {
 	var asked []OrphanReplica
 	for _, f := range fs {
 		if f.Note.Ino != 0 { // without a note the caller has checked already

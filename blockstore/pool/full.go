@@ -21,7 +21,7 @@ const (
 )
 
 // WriteStrict is like Write, but fails with fault.NoSpace if full peers alone prevent the replicas or the zones that w
-// asks for (placement.Full). It still makes fewer replicas while peers are away.
+// asks for (placement.IsFull). It still makes fewer replicas while peers are away.
 func (p *Pool) WriteStrict(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
 ) ([]WrittenExtent, error) {
@@ -30,7 +30,7 @@ func (p *Pool) WriteStrict(
 
 // viewFor is View with the room that the loan of ctx adds.
 func (p *Pool) viewFor(ctx context.Context) cluster.View {
-	return placement.Lending(p.View(), blockstore.LoanOf(ctx))
+	return placement.WithLoan(p.View(), blockstore.LoanOf(ctx))
 }
 
 // awaitRoom waits a moment if a peer has refused drafts of so many bytes although it reports room for them, or if they
@@ -39,7 +39,7 @@ func (p *Pool) awaitRoom(ctx context.Context, drafts []*pendingExtent, bytes int
 	v := p.viewFor(ctx)
 	hasRoom := func(id cluster.PeerID) bool {
 		peer := v.Find(id)
-		return peer != nil && !placement.Lacks(peer, bytes)
+		return peer != nil && !placement.LacksRoom(peer, bytes)
 	}
 	hopeful := func(d *pendingExtent) bool { return d.early || slices.ContainsFunc(d.full, hasRoom) }
 	if !slices.ContainsFunc(drafts, hopeful) || !clock.Sleep(ctx, roomPoll) {
@@ -53,11 +53,12 @@ func (p *Pool) awaitRoom(ctx context.Context, drafts []*pendingExtent, bytes int
 	return true
 }
 
-// markEarly marks the drafts if a peer seems too small for them and has not reported yet, because only reports count
-// further disks. v must be the view that places them: a later one may have the report, and show no reason to wait.
-func markEarly(v *cluster.View, drafts []*pendingExtent) {
+// markUnreported marks the drafts if a peer seems too small for them and has not reported yet, because only reports
+// count further disks. v must be the view that places them: a later one may have the report, and show no reason to
+// wait.
+func markUnreported(v *cluster.View, drafts []*pendingExtent) {
 	for i := range v.Peers {
-		if p := &v.Peers[i]; unreported(p) && placement.Lacks(p, bytesOf(drafts)) {
+		if p := &v.Peers[i]; isUnreported(p) && placement.LacksRoom(p, bytesOf(drafts)) {
 			for _, d := range drafts {
 				d.early = true
 			}
@@ -65,34 +66,36 @@ func markEarly(v *cluster.View, drafts []*pendingExtent) {
 	}
 }
 
-// unreported reports whether p is starting, and has not reported its disks yet.
-func unreported(p *cluster.Peer) bool {
+// isUnreported reports whether p is starting, and has not reported its disks yet.
+func isUnreported(p *cluster.Peer) bool {
 	starting := p.Seen == cluster.Suspect || (p.Seen == cluster.Alive && p.Surveying)
 	return starting && !p.NoStore && p.Stored == 0
 }
 
-// Full reports whether the peers' reports leave no room for the replicas of an extent of so many bytes. perhaps also
+// IsFull reports whether the peers' reports leave no room for the replicas of an extent of so many bytes. perhaps also
 // counts this pool's recent writes, which the reports may or may not include.
-func (p *Pool) Full(ctx context.Context, w placement.Layout, bytes int64) (certainly, perhaps bool) {
+func (p *Pool) IsFull(ctx context.Context, w placement.Layout, bytes int64) (certainly, perhaps bool) {
 	v := p.viewFor(ctx)
-	return placement.Full(&v, w, func(p *cluster.Peer) bool { return lacks(p, bytes) }),
-		placement.Full(&v, w, func(p *cluster.Peer) bool { return lacks(p, bytes+p.InFlight) })
+	return placement.IsFull(&v, w, func(p *cluster.Peer) bool { return lacksRoom(p, bytes) }),
+		placement.IsFull(&v, w, func(p *cluster.Peer) bool { return lacksRoom(p, bytes+p.InFlight) })
 }
 
-// Scarce reports whether so many bytes cannot be promised: the drive is perhaps Full, if shared disks count once.
-func (p *Pool) Scarce(ctx context.Context, w placement.Layout, bytes int64) bool {
-	v := placement.Divided(p.viewFor(ctx))
-	return placement.Full(&v, w, func(p *cluster.Peer) bool { return lacks(p, bytes+p.InFlight) })
+// IsScarce reports whether so many bytes cannot be promised: the drive is perhaps IsFull, if shared disks count once.
+func (p *Pool) IsScarce(ctx context.Context, w placement.Layout, bytes int64) bool {
+	v := placement.WithSharedRoomDivided(p.viewFor(ctx))
+	return placement.IsFull(&v, w, func(p *cluster.Peer) bool { return lacksRoom(p, bytes+p.InFlight) })
 }
 
-func lacks(p *cluster.Peer, bytes int64) bool { return placement.Lacks(p, bytes) && !unreported(p) }
+func lacksRoom(p *cluster.Peer, bytes int64) bool {
+	return placement.LacksRoom(p, bytes) && !isUnreported(p)
+}
 
 // checkRoom returns fault.NoSpace if full peers alone keep a draft from meeting the layout w.
 func checkRoom(v *cluster.View, drafts []*pendingExtent, w placement.Layout) error {
 	for _, d := range drafts {
-		bytes := span(d).Bytes()
-		if placement.Full(v, w, func(p *cluster.Peer) bool {
-			return !slices.Contains(d.have, p.ID) && (placement.Lacks(p, bytes) || slices.Contains(d.full, p.ID))
+		bytes := spanOf(d).Bytes()
+		if placement.IsFull(v, w, func(p *cluster.Peer) bool {
+			return !slices.Contains(d.have, p.ID) && (placement.LacksRoom(p, bytes) || slices.Contains(d.full, p.ID))
 		}) {
 			return fault.New("pool write", fault.NoSpace, "too few peers have room for the copies of %d bytes", bytes)
 		}
@@ -101,7 +104,7 @@ func checkRoom(v *cluster.View, drafts []*pendingExtent, w placement.Layout) err
 }
 
 // trustReports lowers the bytes in flight in v, so that they alone make no peer too full for so many more bytes. They
-// are counted twice for a moment (see Reported). A peer that is really full refuses the put.
+// are counted twice for a moment (see RecordReport). A peer that is really full refuses the put.
 func trustReports(v *cluster.View, bytes int64) {
 	for i := range v.Peers {
 		p := &v.Peers[i]

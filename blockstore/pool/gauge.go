@@ -72,15 +72,15 @@ func (p *Pool) Stats(peer cluster.PeerID) PeerStats {
 	return p.gaugeLocked(peer).stats(p.o.Now())
 }
 
-// Reported records how many stored bytes peer reports. The bytes of a finished write count as in flight until the
+// RecordReport records how many stored bytes peer reports. The bytes of a finished write count as in flight until the
 // reported number has changed twice, because the first new report may be older than the write. Repeated calls with the
 // same number do no harm.
-func (p *Pool) Reported(peer cluster.PeerID, stored int64) {
+func (p *Pool) RecordReport(peer cluster.PeerID, stored int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if g := p.gaugeLocked(peer); g.reported != stored {
 		g.reported = stored
-		g.turn(p.o.Now())
+		g.rotateReport(p.o.Now())
 	}
 }
 
@@ -113,8 +113,8 @@ func (p *Pool) View() cluster.View {
 	return v
 }
 
-// prune removes the gauges of former members.
-func (p *Pool) prune() {
+// pruneGauges removes the gauges of former members.
+func (p *Pool) pruneGauges() {
 	v := p.o.View()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -140,29 +140,30 @@ func (p *Pool) gaugeLocked(peer cluster.PeerID) *peerGauge {
 
 func (g *peerGauge) stats(now time.Time) PeerStats {
 	if now.Sub(g.reportedAt) > reportMax {
-		g.turn(now)
+		g.rotateReport(now)
 	}
-	return PeerStats{Put: g.write.v, Get: g.read.v, Errors: g.decayed(now), InFlight: g.sending + g.sent[0] + g.sent[1]}
+	return PeerStats{Put: g.write.v, Get: g.read.v, Errors: g.errorRate(now),
+		InFlight: g.sending + g.sent[0] + g.sent[1]}
 }
 
-func (g *peerGauge) turn(now time.Time) {
+func (g *peerGauge) rotateReport(now time.Time) {
 	g.sent = [2]int64{0, g.sent[0]}
 	g.reportedAt = now
 }
 
-// decayed returns the current error rate.
-func (g *peerGauge) decayed(now time.Time) float64 {
+// errorRate returns the current error rate.
+func (g *peerGauge) errorRate(now time.Time) float64 {
 	return g.errors * math.Exp2(-now.Sub(g.errorsAt).Seconds()/errorHalf.Seconds())
 }
 
-// done records the outcome of a request that moved so many bytes in d, for the average m.
-func (g *peerGauge) done(m *movingAverage, d time.Duration, bytes int64, err error, now time.Time) {
-	d = max(1, time.Duration(float64(d)/scale(bytes)))
+// recordOutcome records the outcome of a request that moved so many bytes in d, for the average m.
+func (g *peerGauge) recordOutcome(m *movingAverage, d time.Duration, bytes int64, err error, now time.Time) {
+	d = max(1, time.Duration(float64(d)/sizeFactor(bytes)))
 	bad := 0.0
 	switch {
 	case err == nil:
 		m.add(d, now)
-	case failure(err):
+	case isPeerFailure(err):
 		bad = 1
 	case fault.KindOf(err) == fault.Canceled:
 		if d > m.v {
@@ -174,15 +175,15 @@ func (g *peerGauge) done(m *movingAverage, d time.Duration, bytes int64, err err
 	default:
 		return // the peer has answered, though with an error
 	}
-	g.errors = (1-ewma)*g.decayed(now) + ewma*bad
+	g.errors = (1-ewma)*g.errorRate(now) + ewma*bad
 	g.errorsAt = now
 }
 
-// scale returns how many times longer a transfer of so many bytes takes than an empty one.
-func scale(bytes int64) float64 { return 1 + float64(bytes)/plainBytes }
+// sizeFactor returns how many times longer a transfer of so many bytes takes than an empty one.
+func sizeFactor(bytes int64) float64 { return 1 + float64(bytes)/plainBytes }
 
-// failure reports whether err indicates a problem of the peer. A full disk or a missing extent does not.
-func failure(err error) bool {
+// isPeerFailure reports whether err indicates a problem of the peer. A full disk or a missing extent does not.
+func isPeerFailure(err error) bool {
 	switch fault.KindOf(err) {
 	case fault.NotExist, fault.Corrupt, fault.NoSpace, fault.Exist, fault.Canceled:
 		return false
@@ -204,9 +205,9 @@ func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (done func(error)) {
 		g.sending -= bytes
 		if err == nil {
 			g.sent[0] += bytes
-			g.sample.add(putSample{bytes, now.Sub(start), now})
+			g.sample.update(putSample{bytes, now.Sub(start), now})
 		}
-		g.done(&g.write, now.Sub(start), bytes, err, now)
+		g.recordOutcome(&g.write, now.Sub(start), bytes, err, now)
 	}
 }
 
@@ -225,6 +226,6 @@ func (p *Pool) startGet(peer cluster.PeerID, s blockstore.Span) (done func(error
 		defer p.mu.Unlock()
 		g.reading--
 		p.intake.add(after-before, now.Sub(start), now)
-		g.done(&g.read, now.Sub(start), s.Bytes(), err, now)
+		g.recordOutcome(&g.read, now.Sub(start), s.Bytes(), err, now)
 	}
 }

@@ -48,9 +48,9 @@ func (p *Pool) watchInflow(peer cluster.PeerID) inflowWatch {
 	return inflowWatch{p, peer, now, now, own, all, own}
 }
 
-// queued reports whether the get is late only because this peer's own link is full. A second request would then make
+// isQueued reports whether the get is late only because this peer's own link is full. A second request would then make
 // all reads slower.
-func (w *inflowWatch) queued() bool {
+func (w *inflowWatch) isQueued() bool {
 	p := w.pool
 	now := w.pool.o.Now()
 	own, all := p.o.Fetched(w.peer)
@@ -58,7 +58,7 @@ func (w *inflowWatch) queued() bool {
 		w.seen = own
 		w.moved = now
 	}
-	if all-w.all < flowBytes || own-w.own > queueLimit || now.Sub(w.moved) > p.stretch(pauseLimit, w.peer) {
+	if all-w.all < flowBytes || own-w.own > queueLimit || now.Sub(w.moved) > p.scaleTimeout(pauseLimit, w.peer) {
 		return false
 	}
 	p.mu.Lock()

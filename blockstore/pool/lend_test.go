@@ -57,7 +57,7 @@ func TestRotInLentBlocksIsReported(t *testing.T) {
 			x := pieces[0]
 			got := make([]byte, len(data))
 			stores[r.ids[bad]].rot = rot
-			err = r.Read(t.Context(), x.Span, x.Location.At(r.ids[bad]), got)
+			err = r.Read(t.Context(), x.Span, x.Location.OnPeer(r.ids[bad]), got)
 			if rot == nil {
 				if err != nil || !bytes.Equal(got, data) || len(reported) > 0 {
 					t.Errorf("no rot at peer %d: %v, %d reports", bad, err, len(reported))

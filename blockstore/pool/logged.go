@@ -29,22 +29,24 @@ func MayBeLogged(id blockstore.ID) bool { return id[loggedAt] == loggedMark }
 // logged extents.
 const loggedRoom = 64 << 20
 
-// Seal encrypts data as one extent for the log, and chooses the peers that are to hold it. It sends nothing. The result
-// is nil unless the cluster encrypts, and healthy peers with ample room meet the layout w. In all other cases only a
-// put can tell what becomes of the bytes.
-func (p *Pool) Seal(data []byte, note blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, WrittenExtent) {
-	sealer, err := p.sealer()
+// SealForLog encrypts data as one extent for the log, and chooses the peers that are to hold it. It sends nothing. The
+// result is nil unless the cluster encrypts, and healthy peers with ample room meet the layout w. In all other cases
+// only a put can tell what becomes of the bytes.
+func (p *Pool) SealForLog(
+	data []byte, note blockstore.ExtentOwner, w placement.Layout,
+) (*blockstore.Extent, WrittenExtent) {
+	sealer, err := p.newSealer()
 	if err != nil || sealer.number == 0 || len(data) > int(w.Unit())*blockstore.Size || w.Unit() == 1 {
 		return nil, WrittenExtent{}
 	}
 	defer sealer.close()
 
 	v := p.View()
-	peers, _, err := p.Policy(w, nil).Pick(v, target(w, &v), uint32(len(data)/blockstore.Size), nil)
+	peers, _, err := p.Policy(w, nil).Pick(v, targetCopies(w, &v), uint32(len(data)/blockstore.Size), nil)
 	if err != nil || !placement.JudgeOf(v).Verdict(w.Goal(), peers).Safe() ||
 		slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
 			peer := v.Find(id)
-			return !peer.Available() || peer.Trouble != "" || placement.Lacks(peer, loggedRoom)
+			return !peer.Available() || peer.Trouble != "" || placement.LacksRoom(peer, loggedRoom)
 		}) {
 		return nil, WrittenExtent{}
 	}
@@ -57,17 +59,17 @@ func (p *Pool) Seal(data []byte, note blockstore.ExtentOwner, w placement.Layout
 	}
 
 	x.ID[loggedAt] = loggedMark
-	if sealer.fill(x) != nil {
+	if sealer.sealAndSum(x) != nil {
 		return nil, WrittenExtent{}
 	}
 	x.Data = slices.Clone(x.Data) // the sealer takes its memory back
-	return x, WrittenExtent{Span: span(d), Location: locationOf(x, peers)}
+	return x, WrittenExtent{Span: spanOf(d), Location: locationOf(x, peers)}
 }
 
 // readLogged fills dst with whole runs of a logged extent, and reports whether the state had them. If the state cannot
 // be read, the peers may still have the extent.
 func (p *Pool) readLogged(s blockstore.Span, l placement.Location, dst []byte) bool {
-	if p.o.Logged == nil || !MayBeLogged(s.Extent) || !l.Sealed() || l.Striped() {
+	if p.o.Logged == nil || !MayBeLogged(s.Extent) || !l.IsSealed() || l.IsStriped() {
 		return false
 	}
 	x, err := p.o.Logged.Logged(s.Extent)

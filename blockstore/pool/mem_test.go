@@ -17,7 +17,7 @@ import (
 
 // ring returns the keys of a cluster with so many generations.
 func ring(generations uint32) KeySource {
-	return crypt.NewRing(func() (map[uint32]crypt.Key, error) {
+	return crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
 		keys := map[uint32]crypt.Key{}
 		for g := range generations {
 			keys[g+1] = crypt.Key{byte(g + 1)}
@@ -31,7 +31,7 @@ func ring(generations uint32) KeySource {
 func TestEncrypted(t *testing.T) {
 	stores := map[cluster.PeerID]*mem.Store{}
 	keys := map[uint32]crypt.Key{1: {1}}
-	both := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
+	both := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
 	r := newRig(2, 1, func(o *Options) {
 		o.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
 		o.Keys = both
@@ -46,7 +46,7 @@ func TestEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 	keys[2] = crypt.Key{2}
-	both.Changed()
+	both.Invalidate()
 	if more, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2}); err != nil ||
 		more[0].Location.Key/2 != 2 || !bytes.Equal(r.whole(t, more), data) {
 		t.Fatalf("with the next key: %+v, %v", more, err)
@@ -71,12 +71,12 @@ func TestEncrypted(t *testing.T) {
 	if !bytes.Equal(r.whole(t, pieces), data) {
 		t.Fatal("a forged replica was believed")
 	}
-	if err := r.Read(t.Context(), x.Span, x.Location.At(first), make([]byte, len(data))); fault.KindOf(err) !=
+	if err := r.Read(t.Context(), x.Span, x.Location.OnPeer(first), make([]byte, len(data))); fault.KindOf(err) !=
 		fault.Damaged {
 		t.Fatalf("only the forged replica is left: %v", err)
 	}
 	delete(keys, 1)
-	lost := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
+	lost := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
 	r.o.Keys = lost
 	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, len(data))); fault.KindOf(err) != fault.Refused {
 		t.Fatalf("the key is lost: %v", err)
@@ -87,7 +87,7 @@ func TestEncrypted(t *testing.T) {
 func TestBuffers(t *testing.T) {
 	for blocks := uint32(1); blocks <= blockstore.MaxBlocks; blocks += 7 {
 		n := blockstore.SealedBytes(blocks)
-		b, release := buffer(n)
+		b, release := borrowBuffer(n)
 		if int64(len(b)) != n || cap(b) != len(b) {
 			t.Fatalf("%d blocks: %d bytes, capacity %d, want %d", blocks, len(b), cap(b), n)
 		}

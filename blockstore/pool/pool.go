@@ -197,7 +197,7 @@ func New(o Options) *Pool {
 func (p *Pool) Plan(w placement.Layout, blocks uint32) ([]cluster.PeerID, placement.Explanation, error) {
 	v := p.View()
 	p.markSlow(v)
-	return p.Policy(w, nil).Pick(v, target(w, &v), blocks, nil)
+	return p.Policy(w, nil).Pick(v, targetCopies(w, &v), blocks, nil)
 }
 
 // Delete removes blocks at one peer. It is no error if the peer does not have them.
@@ -206,7 +206,7 @@ func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.
 	if store == nil {
 		return unknownPeer(peer)
 	}
-	ctx, cancel := p.whileMoving(ctx, peer, p.o.PutTimeout)
+	ctx, cancel := p.withIdleTimeout(ctx, peer, p.o.PutTimeout)
 	defer cancel()
 	return fault.Wrap("pool delete", store.Delete(ctx, s...))
 }
@@ -219,15 +219,15 @@ func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Polic
 	return placement.New(w.Options(have), rng)
 }
 
-// target returns the number of replicas that the layout w asks for, given the near members in v.
-func target(w placement.Layout, v *cluster.View) int {
+// targetCopies returns the number of replicas that the layout w asks for, given the near members in v.
+func targetCopies(w placement.Layout, v *cluster.View) int {
 	members := 0
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Near() || (p.Counts() && !v.Far(p.ID)) {
 			members++
 		}
 	}
-	return placement.Target(w, members)
+	return placement.TargetCopies(w, members)
 }
 
 // reserveBytes reserves n bytes of the budget Options.Bytes, or the whole budget if n is larger. It returns a function

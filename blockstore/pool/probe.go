@@ -39,7 +39,7 @@ func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) 
 	}
 
 	v := p.View()
-	need := target(w, &v)
+	need := targetCopies(w, &v)
 	var stores []*remote.Store
 	for i := range v.Peers {
 		peer := &v.Peers[i]
@@ -48,7 +48,7 @@ func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) 
 		}
 		if peer.ID == p.o.Self {
 			need = max(1, need-1)
-		} else if store := p.overLink(peer); store != nil {
+		} else if store := p.remoteStoreOf(peer); store != nil {
 			stores = append(stores, store)
 		}
 	}
@@ -171,10 +171,10 @@ func (p *Pool) markSlow(v cluster.View) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range v.Peers {
-		v.Peers[i].Slow = p.slowLocked(v.Peers[i].ID, now)
+		v.Peers[i].Slow = p.isSlowLinkLocked(v.Peers[i].ID, now)
 	}
 }
 
-func (p *Pool) slowLocked(id cluster.PeerID, now time.Time) bool {
+func (p *Pool) isSlowLinkLocked(id cluster.PeerID, now time.Time) bool {
 	return p.gaugeLocked(id).slowLink && now.Sub(p.probing.wrote) <= probeLife
 }

@@ -33,7 +33,7 @@ func (p *Pool) Read(ctx context.Context, s blockstore.Span, l placement.Location
 	if int64(len(dst)) != s.Bytes() || s.Count == 0 {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
 	}
-	if l.Sealed() {
+	if l.IsSealed() {
 		return p.readSealed(ctx, s, l, dst)
 	}
 	return p.ReadStored(ctx, s, l, dst)
@@ -41,17 +41,17 @@ func (p *Pool) Read(ctx context.Context, s blockstore.Span, l placement.Location
 
 // readWhole reads the whole span from one replica.
 func (p *Pool) readWhole(ctx context.Context, s blockstore.Span, from []cluster.PeerID, dst []byte, by getFunc) error {
-	peers := p.order(from)
+	peers := p.sortForRead(from)
 	var causes []error
 	if len(peers) > 0 && peers[0] == p.o.Self {
-		err := p.getBy(ctx, by, p.o.Self, s, dst)
+		err := p.getWith(ctx, by, p.o.Self, s, dst)
 		if err == nil {
 			return nil
 		}
 		causes = append(causes, err)
 		peers = peers[1:]
 	}
-	return p.race(ctx, by, peers, s, dst, causes)
+	return p.hedgedGet(ctx, by, peers, s, dst, causes)
 }
 
 // getResult is the result of one get in a race.
@@ -60,10 +60,10 @@ type getResult struct {
 	into []byte
 }
 
-// race asks peers, best first, until one gives a good answer. It asks the next peer when a get fails, or has run for
-// hedgeDelay and is not merely queued. Only one get at a time writes to dst; a parallel get has a buffer of its own.
-// race returns when every get that it started has returned. causes are the errors of earlier attempts.
-func (p *Pool) race(
+// hedgedGet asks peers, best first, until one gives a good answer. It asks the next peer when a get fails, or has run
+// for hedgeDelay and is not merely queued. Only one get at a time writes to dst; a parallel get has a buffer of its
+// own. hedgedGet returns when every get that it started has returned. causes are the errors of earlier attempts.
+func (p *Pool) hedgedGet(
 	ctx context.Context, by getFunc, peers []cluster.PeerID, s blockstore.Span, dst []byte, causes []error,
 ) error {
 	raceCtx, cancel := context.WithCancel(ctx)
@@ -108,13 +108,13 @@ func (p *Pool) race(
 		}
 		hedge.Reset(delay)
 		last = p.watchInflow(peer)
-		go func() { answers <- getResult{p.getBy(raceCtx, by, peer, s, into), into} }() // the loop below waits for it
+		go func() { answers <- getResult{p.getWith(raceCtx, by, peer, s, into), into} }() // the loop below waits for it
 	}
 
 	for ask(); running > 0; {
 		select {
 		case <-hedge.C:
-			if last.queued() {
+			if last.isQueued() {
 				hedge.Reset(hedgeMin)
 			} else {
 				ask()
@@ -150,26 +150,26 @@ func (p *Pool) race(
 func (p *Pool) hedgeDelay(peer cluster.PeerID, s blockstore.Span) time.Duration {
 	now := p.o.Now()
 	p.mu.Lock()
-	usual := float64(p.gaugeLocked(peer).read.decayed(now)) * scale(s.Bytes())
+	usual := float64(p.gaugeLocked(peer).read.decayed(now)) * sizeFactor(s.Bytes())
 	p.mu.Unlock()
 	return max(hedgeMin, time.Duration(3*usual))
 }
 
-// get reads from one peer and reports a missing or rotten replica.
-func (p *Pool) get(ctx context.Context, peer cluster.PeerID, s blockstore.Span, into []byte) error {
-	return p.getBy(ctx, blockstore.Store.Get, peer, s, into)
+// getFrom reads from one peer and reports a missing or rotten replica.
+func (p *Pool) getFrom(ctx context.Context, peer cluster.PeerID, s blockstore.Span, into []byte) error {
+	return p.getWith(ctx, blockstore.Store.Get, peer, s, into)
 }
 
 // getFunc is Store.Get, or a function with the same errors.
 type getFunc func(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error
 
-func (p *Pool) getBy(ctx context.Context, by getFunc, peer cluster.PeerID, s blockstore.Span, into []byte) error {
+func (p *Pool) getWith(ctx context.Context, by getFunc, peer cluster.PeerID, s blockstore.Span, into []byte) error {
 	store := p.o.Store(peer)
 	if store == nil {
 		return unknownPeer(peer)
 	}
 	done := p.startGet(peer, s)
-	getCtx, cancel := p.whileAnswering(ctx, peer)
+	getCtx, cancel := p.withGetTimeout(ctx, peer)
 	defer cancel()
 	err := classifyError(ctx, getCtx, by(store, getCtx, s, into))
 	done(err)
@@ -199,10 +199,10 @@ func readError(ctx context.Context, causes []error) error {
 	return fault.WrapKind("pool read", kind, errors.Join(causes...))
 }
 
-// order sorts peers into the order in which to ask them. This peer comes first. Live peers come before suspect peers,
-// and these before all others. Within each class, near peers come before far ones, direct links before relayed links,
-// and fast peers before slow peers. No peer is left out, because the view may be wrong.
-func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
+// sortForRead sorts peers into the order in which to ask them. This peer comes first. Live peers come before suspect
+// peers, and these before all others. Within each class, near peers come before far ones, direct links before relayed
+// links, and fast peers before slow peers. No peer is left out, because the view may be wrong.
+func (p *Pool) sortForRead(peers []cluster.PeerID) []cluster.PeerID {
 	if len(peers) == 0 || len(peers) == 1 || peers[0] == p.o.Self {
 		return peers // the common case must cost nothing; if this peer's replica fails, any order will do
 	}

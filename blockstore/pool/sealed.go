@@ -30,8 +30,8 @@ func (noKeys) Key(n crypt.KeyNumber) (k crypt.Key, err error) {
 	return k, fault.New("data key", fault.Refused, "the extent is encrypted with key %d, and this pool has no keys", n)
 }
 
-// buffer returns n bytes with any contents, and a function that gives them back.
-func buffer(n int64) (b []byte, release func()) {
+// borrowBuffer returns n bytes with any contents, and a function that gives them back.
+func borrowBuffer(n int64) (b []byte, release func()) {
 	whole := bufpool.Get(int(n))
 	return whole[:n:n], func() { bufpool.Put(whole) }
 }
@@ -52,7 +52,7 @@ type extentSealer struct {
 	releases []func()
 }
 
-func (p *Pool) sealer() (*extentSealer, error) {
+func (p *Pool) newSealer() (*extentSealer, error) {
 	n, k, err := p.o.Keys.Current()
 	return &extentSealer{number: n, key: k}, fault.Wrap("pool write", err)
 }
@@ -64,17 +64,17 @@ func (s *extentSealer) close() {
 	}
 }
 
-// fill completes b, which has plain data: it encrypts the data if the cluster does so, and computes the sums.
-func (s *extentSealer) fill(b *blockstore.Extent) error {
+// sealAndSum completes b, which has plain data: it encrypts the data if the cluster does so, and computes the sums.
+func (s *extentSealer) sealAndSum(b *blockstore.Extent) error {
 	if s.number == 0 {
 		b.Sums = blockstore.Sums(b.Data)
 		return nil
 	}
-	x, err := s.key.Extent(s.number, b.ID)
+	x, err := s.key.ExtentCipher(s.number, b.ID)
 	if err != nil {
 		return err
 	}
-	sealed, release := buffer(blockstore.SealedBytes(uint32(len(b.Data) / blockstore.Size)))
+	sealed, release := borrowBuffer(blockstore.SealedBytes(uint32(len(b.Data) / blockstore.Size)))
 	s.releases = append(s.releases, release)
 	b.Sums = x.Seal(sealed, b.Data)
 	b.Data = sealed
@@ -88,35 +88,35 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 	if err != nil {
 		return fault.Wrap("pool read", err)
 	}
-	x, err := key.Extent(crypt.KeyNumber(l.Key), s.Extent)
+	x, err := key.ExtentCipher(crypt.KeyNumber(l.Key), s.Extent)
 	if err != nil {
 		return err
 	}
 
-	whole := l.Stored(s)
-	sealed, release := buffer(blockstore.SealedBytes(whole.Count))
+	whole := l.StoredSpan(s)
+	sealed, release := borrowBuffer(blockstore.SealedBytes(whole.Count))
 	defer release()
 	if p.readLogged(whole, l, sealed) && x.Open(dst, s, sealed) == nil {
 		return nil
 	}
 
 	o := replicaDecrypter{x: x, span: s, dst: dst}
-	if err := p.readStored(ctx, whole, l, sealed, o.get); o.done {
+	if err := p.readStoredWith(ctx, whole, l, sealed, o.get); o.done {
 		return nil
 	} else if err != nil {
 		return err
 	}
 
-	if err = x.Open(dst, s, sealed); err == nil || l.Striped() {
-		return changed(err)
+	if err = x.Open(dst, s, sealed); err == nil || l.IsStriped() {
+		return tamperedError(err)
 	}
 	// The blocks match their sums but not their tags. So somebody has changed this replica, and another may be good.
 	for _, peer := range l.Peers {
-		if p.readReplicas(ctx, whole, l.At(peer), sealed) == nil && x.Open(dst, s, sealed) == nil {
+		if p.readReplicas(ctx, whole, l.OnPeer(peer), sealed) == nil && x.Open(dst, s, sealed) == nil {
 			return nil
 		}
 	}
-	return changed(err)
+	return tamperedError(err)
 }
 
 // replicaDecrypter decrypts the runs of a replica where the store has them. The tags prove more than the sums do, so it
@@ -137,7 +137,7 @@ func (d *replicaDecrypter) get(store blockstore.Store, ctx context.Context, s bl
 		return store.Get(ctx, s, into)
 	}
 	return lender.Lend(ctx, s, into, func(sealed []byte, sums []blockstore.Sum) error {
-		if d.open(sealed) {
+		if d.decrypt(sealed) {
 			return nil
 		}
 		copy(into, sealed)
@@ -145,15 +145,15 @@ func (d *replicaDecrypter) get(store blockstore.Store, ctx context.Context, s bl
 	})
 }
 
-// open decrypts sealed unless another answer was good, and reports whether dst has the blocks.
-func (d *replicaDecrypter) open(sealed []byte) bool {
+// decrypt decrypts sealed unless another answer was good, and reports whether dst has the blocks.
+func (d *replicaDecrypter) decrypt(sealed []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.done = d.done || d.x.Open(d.dst, d.span, sealed) == nil
 	return d.done
 }
 
-func changed(err error) error { return fault.WrapKind("pool read", fault.Damaged, err) }
+func tamperedError(err error) error { return fault.WrapKind("pool read", fault.Damaged, err) }
 
 // ReadStored is Read, but returns the blocks as the stores have them. Of a sealed extent these are whole runs,
 // encrypted and with their tags; it needs no key.
@@ -166,17 +166,19 @@ func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, l placement.Lo
 
 // readReplicas is ReadStored without a look for a logged extent.
 func (p *Pool) readReplicas(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	return p.readStored(ctx, s, l, dst, blockstore.Store.Get)
+	return p.readStoredWith(ctx, s, l, dst, blockstore.Store.Get)
 }
 
-// readStored uses the given getter for its first try with replicas.
-func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte, by getFunc) error {
-	if s.Count == 0 || s != l.Stored(s) || int64(len(dst)) != blockstore.BytesOf(s.Count, l.Sealed()) {
+// readStoredWith uses the given getter for its first try with replicas.
+func (p *Pool) readStoredWith(
+	ctx context.Context, s blockstore.Span, l placement.Location, dst []byte, by getFunc,
+) error {
+	if s.Count == 0 || s != l.StoredSpan(s) || int64(len(dst)) != blockstore.BytesOf(s.Count, l.IsSealed()) {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
 	}
 
 	var err error
-	if l.Striped() {
+	if l.IsStriped() {
 		err = p.readShardOrFar(ctx, s, l, dst)
 	} else {
 		err = p.readWhole(ctx, s, l.Peers, dst, by)
@@ -188,11 +190,11 @@ func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Lo
 	// Replicas that are rotten in different places still contain every block. Halve the span until the rotten
 	// blocks are isolated. Each halving costs two more reads, so a block that is really lost costs at most 26.
 	unit := uint32(1)
-	if l.Sealed() {
+	if l.IsSealed() {
 		unit = blockstore.RunBlocks
 	}
 	if s.Count <= unit {
-		if l.Sealed() && !l.Striped() && p.assemble(ctx, s, l.Peers, dst) {
+		if l.IsSealed() && !l.IsStriped() && p.assembleRun(ctx, s, l.Peers, dst) {
 			return nil
 		}
 		return err
@@ -203,15 +205,15 @@ func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Lo
 	left.Count = (s.Count/2 + unit - 1) / unit * unit
 	right.First = s.First + left.Count
 	right.Count = s.Count - left.Count
-	at := blockstore.BytesOf(left.Count, l.Sealed())
+	at := blockstore.BytesOf(left.Count, l.IsSealed())
 	if err = p.readReplicas(ctx, left, l, dst[:at:at]); err == nil {
 		err = p.readReplicas(ctx, right, l, dst[at:])
 	}
 	return err
 }
 
-// assemble reads one run, each block from any replica in which it is good, and reports whether it has all of them.
-func (p *Pool) assemble(ctx context.Context, s blockstore.Span, peers []cluster.PeerID, dst []byte) bool {
+// assembleRun reads one run, each block from any replica in which it is good, and reports whether it has all of them.
+func (p *Pool) assembleRun(ctx context.Context, s blockstore.Span, peers []cluster.PeerID, dst []byte) bool {
 	good := make([]bool, s.Count)
 	missing := len(good)
 	for _, peer := range peers {
@@ -221,7 +223,7 @@ func (p *Pool) assemble(ctx context.Context, s blockstore.Span, peers []cluster.
 		}
 		data := make([]byte, len(dst))
 		sums := make([]blockstore.Sum, s.Count)
-		getCtx, cancel := p.whileAnswering(ctx, peer)
+		getCtx, cancel := p.withGetTimeout(ctx, peer)
 		err := store.GetRaw(getCtx, s, data, sums)
 		cancel()
 		for i := range good {
@@ -241,8 +243,8 @@ func (p *Pool) Verify(ctx context.Context, s blockstore.Span, l placement.Locati
 	if p.Awaits(s.Extent, peer) {
 		return nil
 	}
-	s = l.Stored(s)
-	b, release := buffer(blockstore.BytesOf(s.Count, l.Sealed()))
+	s = l.StoredSpan(s)
+	b, release := borrowBuffer(blockstore.BytesOf(s.Count, l.IsSealed()))
 	defer release()
-	return fault.Wrap(fmt.Sprintf("verify at %s", peer.Short()), p.readReplicas(ctx, s, l.At(peer), b))
+	return fault.Wrap(fmt.Sprintf("verify at %s", peer.Short()), p.readReplicas(ctx, s, l.OnPeer(peer), b))
 }

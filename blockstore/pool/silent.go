@@ -16,21 +16,21 @@ const (
 
 var errSilent = fault.New("pool", fault.Timeout, "the peer does not answer")
 
-// gone reports whether a peer is silent, and no full link explains that.
-func (p *Pool) gone(peer cluster.PeerID) bool { return p.o.Silent(peer) && !p.o.Loaded(peer) }
+// isGone reports whether a peer is silent, and no full link explains that.
+func (p *Pool) isGone(peer cluster.PeerID) bool { return p.o.Silent(peer) && !p.o.Loaded(peer) }
 
-// unlessSilent returns a context that ends when ctx ends or peer is gone, and a function that releases it.
-func (p *Pool) unlessSilent(ctx context.Context, peer cluster.PeerID) (context.Context, func()) {
+// cancelWhenGone returns a context that ends when ctx ends or peer is gone, and a function that releases it.
+func (p *Pool) cancelWhenGone(ctx context.Context, peer cluster.PeerID) (context.Context, func()) {
 	if peer == p.o.Self {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	if p.gone(peer) {
+	if p.isGone(peer) {
 		cancel(errSilent)
 		return ctx, func() {}
 	}
 	stop := progress.Repeat(silentFirst, func() time.Duration {
-		if p.gone(peer) {
+		if p.isGone(peer) {
 			cancel(errSilent)
 			return 0
 		}
@@ -39,8 +39,8 @@ func (p *Pool) unlessSilent(ctx context.Context, peer cluster.PeerID) (context.C
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-// silence returns err, or a fault.Timeout that says so if the request was given up because its peer is silent.
-func silence(ctx context.Context, err error) error {
+// explainSilence returns err, or a fault.Timeout that says so if the request was given up because its peer is silent.
+func explainSilence(ctx context.Context, err error) error {
 	if err != nil && context.Cause(ctx) == errSilent {
 		return fault.WrapKind("given up", fault.Timeout, errSilent)
 	}

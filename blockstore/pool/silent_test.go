@@ -123,7 +123,7 @@ func TestAnsweringPeerIsNotDead(t *testing.T) {
 
 func TestRelayedPeersAreAskedLast(t *testing.T) {
 	r := newRig(3, 1, func(o *Options) { o.Relayed = func(id cluster.PeerID) bool { return id == cluster.PeerID{2} } })
-	if got := r.order([]cluster.PeerID{r.ids[1], r.ids[2]}); got[0] != r.ids[2] {
+	if got := r.sortForRead([]cluster.PeerID{r.ids[1], r.ids[2]}); got[0] != r.ids[2] {
 		t.Error(got)
 	}
 	if v := r.View(); !v.Find(r.ids[1]).Relayed || v.Find(r.ids[2]).Relayed {
@@ -134,7 +134,7 @@ func TestRelayedPeersAreAskedLast(t *testing.T) {
 func TestSilentPeersAreAskedLast(t *testing.T) {
 	r := newRig(3, 1)
 	r.silent.Store(true)
-	if got := r.order([]cluster.PeerID{r.ids[1], r.ids[2]}); got[0] != r.ids[2] {
+	if got := r.sortForRead([]cluster.PeerID{r.ids[1], r.ids[2]}); got[0] != r.ids[2] {
 		t.Error(got)
 	}
 }

@@ -16,31 +16,34 @@ const (
 	pullPatience = 10 * time.Minute // the receiver has limits of its own, and older versions report no progress
 )
 
-// slow reports whether a peer or its link is slower than the time limits assume.
-func (p *Pool) slow(peer cluster.PeerID) bool {
+// isSlow reports whether a peer or its link is slower than the time limits assume.
+func (p *Pool) isSlow(peer cluster.PeerID) bool {
 	return p.o.Delay(peer) > latency.Usual || p.o.Loaded(peer)
 }
 
-// stretch stretches a time limit for a request to peer.
-func (p *Pool) stretch(limit time.Duration, peer cluster.PeerID) time.Duration {
+// scaleTimeout stretches a time limit for a request to peer.
+func (p *Pool) scaleTimeout(limit time.Duration, peer cluster.PeerID) time.Duration {
 	return latency.ScaleTimeout(limit, p.o.Delay(peer))
 }
 
-// whileMoving returns a context for a request to peer, which ends when the request has stood still for the patience.
-func (p *Pool) whileMoving(ctx context.Context, peer cluster.PeerID, patience time.Duration) (context.Context, func()) {
-	return progress.WithIdleTimeout(ctx, p.stretch(patience, peer))
+// withIdleTimeout returns a context for a request to peer, which ends when the request has stood still for the
+// patience.
+func (p *Pool) withIdleTimeout(
+	ctx context.Context, peer cluster.PeerID, patience time.Duration,
+) (context.Context, func()) {
+	return progress.WithIdleTimeout(ctx, p.scaleTimeout(patience, peer))
 }
 
-// whileAnswering returns a context for a get, and a function that releases it. The context ends after
+// withGetTimeout returns a context for a get, and a function that releases it. The context ends after
 // Options.GetTimeout, unless the peer is slow or still answers pings. Giving up would then gain nothing, because a late
 // get does not keep a read from asking other replicas.
-func (p *Pool) whileAnswering(ctx context.Context, peer cluster.PeerID) (context.Context, func()) {
+func (p *Pool) withGetTimeout(ctx context.Context, peer cluster.PeerID) (context.Context, func()) {
 	if peer == p.o.Self { // the other replicas are asked only afterwards
-		return context.WithTimeout(ctx, p.stretch(p.o.GetTimeout, peer))
+		return context.WithTimeout(ctx, p.scaleTimeout(p.o.GetTimeout, peer))
 	}
-	ctx, cancel := p.whileMoving(ctx, peer, p.o.GetTimeout+lastPatience)
+	ctx, cancel := p.withIdleTimeout(ctx, peer, p.o.GetTimeout+lastPatience)
 	stop := progress.Repeat(p.o.GetTimeout, func() time.Duration {
-		if p.slow(peer) || (p.o.Answers(peer) && !p.o.Silent(peer)) {
+		if p.isSlow(peer) || (p.o.Answers(peer) && !p.o.Silent(peer)) {
 			return p.o.GetTimeout
 		}
 		cancel()

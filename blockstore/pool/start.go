@@ -4,7 +4,7 @@ import "dfs/net/cluster"
 
 // A store that loses power loses its unsynced extents, but its next sync succeeds anyway. To reveal that, each answer
 // of a store contains a number that changes whenever the store starts (remote.Options.OnStart). After a sync, the
-// caller asks StartedSince whether the store has restarted since the put.
+// caller asks RestartedSince whether the store has restarted since the put.
 
 // restartTracker records which run of each peer's store answered last. Guarded by Pool.mu.
 type restartTracker struct {
@@ -13,16 +13,16 @@ type restartTracker struct {
 	restarted map[cluster.PeerID]uint64 // value of count at the peer's last restart
 }
 
-// Moment returns a number for the present moment, never 0. Take it before a put, and pass it to StartedSince after
-// the sync.
-func (p *Pool) Moment() uint64 {
+// RestartMark returns a number for the present moment, never 0. Take it before a put, and pass it to RestartedSince
+// after the sync.
+func (p *Pool) RestartMark() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.starts.count + 1
 }
 
-// Started records which run of a peer's store has answered a put or a sync.
-func (p *Pool) Started(peer cluster.PeerID, start uint64) {
+// RecordStart records which run of a peer's store has answered a put or a sync.
+func (p *Pool) RecordStart(peer cluster.PeerID, start uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &p.starts
@@ -33,9 +33,9 @@ func (p *Pool) Started(peer cluster.PeerID, start uint64) {
 	s.last[peer] = start
 }
 
-// StartedSince reports whether a peer's store was restarted since a Moment, as far as its answers show. Extents that
-// were put before and not synced may be lost then. Call it after a sync.
-func (p *Pool) StartedSince(peer cluster.PeerID, moment uint64) bool {
+// RestartedSince reports whether a peer's store was restarted since a RestartMark, as far as its answers show. Extents
+// that were put before and not synced may be lost then. Call it after a sync.
+func (p *Pool) RestartedSince(peer cluster.PeerID, moment uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.starts.restarted[peer] >= moment

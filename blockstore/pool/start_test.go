@@ -30,12 +30,12 @@ func (n *near) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.Messa
 	return wire.Body{Fields: m.Append(nil)}.DecodeInto(reply)
 }
 
-// StartedSince detects a store that was restarted between a put and a sync, though the sync succeeds.
+// RestartedSince detects a store that was restarted between a put and a sync, though the sync succeeds.
 func TestRestartedStoreIsDetected(t *testing.T) {
 	there := &near{remote.Handler(mem.New())}
 	var p *Pool
 	id := cluster.PeerID{2}
-	store := remote.New(there, id, remote.Options{OnStart: func(start uint64) { p.Started(id, start) }})
+	store := remote.New(there, id, remote.Options{OnStart: func(start uint64) { p.RecordStart(id, start) }})
 	v := cluster.NewView(cluster.PeerID{1}, 1, []cluster.Peer{{Member: cluster.Member{ID: id, Capacity: 1 << 30}}})
 	p = New(Options{Self: cluster.PeerID{1}, View: func() cluster.View { return v },
 		Store: func(cluster.PeerID) blockstore.Store { return store }})
@@ -47,7 +47,7 @@ func TestRestartedStoreIsDetected(t *testing.T) {
 			}
 		}
 		restart(c.before)
-		at := p.Moment()
+		at := p.RestartMark()
 		if _, err := p.Write(t.Context(), blocks(3, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +56,7 @@ func TestRestartedStoreIsDetected(t *testing.T) {
 			t.Fatal(err)
 		}
 		// the answers do not show which of the two it was
-		if anew := p.StartedSince(id, at); anew != (c.before || c.between) {
+		if anew := p.RestartedSince(id, at); anew != (c.before || c.between) {
 			t.Errorf("round %d: started anew is %v", i, anew)
 		}
 	}

@@ -34,7 +34,7 @@ type Stripe struct {
 //
 // After an error Run deletes the written shards. The error is fault.NoSpace when fewer peers than shards can take
 // one, and fault.Unreachable when too many of those did not answer. If the caller does not commit the shards to a map,
-// it must call Forget. The peers in relieved are asked even if they are full; see placement.Relieved.
+// it must call DeleteLater. The peers in relieved are asked even if they are full; see placement.AssumeRoomOn.
 func (p *Pool) WriteStripe(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, relieved ...cluster.PeerID,
 ) (s Stripe, err error) {
@@ -42,7 +42,7 @@ func (p *Pool) WriteStripe(
 	n := int(w.Data) + int(w.Parity)
 	size := len(data) / max(k, 1)
 	whole := size > 0 && size*k == len(data) && size%blockstore.Size == 0
-	if !w.Striped() || !whole || size > blockstore.MaxBlocks*blockstore.Size {
+	if !w.IsStriped() || !whole || size > blockstore.MaxBlocks*blockstore.Size {
 		return s, fault.New("pool stripe", fault.Invalid, "%d bytes for %d+%d", len(data), w.Data, w.Parity)
 	}
 
@@ -52,7 +52,7 @@ func (p *Pool) WriteStripe(
 	}
 	defer release()
 
-	code, err := erasure.For(k, int(w.Parity))
+	code, err := erasure.CodeFor(k, int(w.Parity))
 	if err != nil {
 		return s, err
 	}
@@ -61,7 +61,7 @@ func (p *Pool) WriteStripe(
 		return s, err
 	}
 
-	sealer, err := p.sealer()
+	sealer, err := p.newSealer()
 	if err != nil {
 		return s, err
 	}
@@ -72,7 +72,7 @@ func (p *Pool) WriteStripe(
 	for i := range k {
 		b := &extents[i]
 		*b = blockstore.Extent{ID: placement.ShardOf(id, i), Data: data[i*size : (i+1)*size : (i+1)*size], Note: note}
-		if err := sealer.fill(b); err != nil {
+		if err := sealer.sealAndSum(b); err != nil {
 			return s, err
 		}
 		shards[i] = b.Data
@@ -107,7 +107,7 @@ func (p *Pool) putShards(
 	giveUp := func(err error) ([]cluster.PeerID, error) {
 		for i := range shards {
 			for _, peer := range tried {
-				p.forgetLater(peer, s.span(i), shards[i].Note)
+				p.queueOrphan(peer, s.span(i), shards[i].Note)
 			}
 		}
 		return nil, err
@@ -121,7 +121,7 @@ func (p *Pool) putShards(
 			break
 		}
 
-		v := placement.Relieved(placement.SpareMaintenance(p.View()), relieved)
+		v := placement.AssumeRoomOn(placement.SpareMaintenance(p.View()), relieved)
 		picked, _, err := p.Policy(w, have).Pick(v, missing, s.Blocks, tried)
 		if err != nil || len(picked) < missing {
 			if last != nil && !errors.Is(last, fault.NoSpace) { // there were enough peers, but some are busy or silent
@@ -180,10 +180,10 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 		return unknownPeer(peer)
 	}
 
-	ctx, letGo := p.unlessSilent(ctx, peer)
+	ctx, letGo := p.cancelWhenGone(ctx, peer)
 	defer letGo()
 	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{b}, true, copyPatience); err != nil {
-		return silence(ctx, err)
+		return explainSilence(ctx, err)
 	}
 
 	if p.o.Intact != nil {
@@ -191,11 +191,11 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 		if err == nil && good.Len() != s.Count {
 			err = fault.New("read back on "+peer.Short(), fault.Corrupt, "%v is not whole", s.Extent)
 		}
-		return silence(ctx, err)
+		return explainSilence(ctx, err)
 	}
 
 	back := make([]byte, len(b.Data))
-	if err := p.get(ctx, peer, s, back); err != nil {
+	if err := p.getFrom(ctx, peer, s, back); err != nil {
 		return err
 	}
 	if !bytes.Equal(back, b.Data) {
@@ -210,7 +210,7 @@ func (p *Pool) readShard(ctx context.Context, s blockstore.Span, l placement.Loc
 	var causes []error
 	holder := l.Holders(s.Extent)
 	direct := len(holder) == 1 && !holder[0].IsZero()
-	if !direct || !p.probablyDown(holder[0]) {
+	if !direct || !p.isProbablyDown(holder[0]) {
 		err := fault.New("pool read", fault.NotExist, "no peer has shard %d", placement.ShardNumber(s.Extent))
 		if direct {
 			var done bool
@@ -222,16 +222,16 @@ func (p *Pool) readShard(ctx context.Context, s blockstore.Span, l placement.Loc
 		causes = append(causes, err)
 	}
 
-	err := p.rebuild(ctx, s, l, dst)
+	err := p.rebuildShard(ctx, s, l, dst)
 	if err == nil || !direct {
-		return lostShard(ctx, append(causes, err)...)
+		return lostShardError(ctx, append(causes, err)...)
 	}
-	return lostShard(ctx, err, p.get(ctx, holder[0], s, dst)) // the peer may answer after all
+	return lostShardError(ctx, err, p.getFrom(ctx, holder[0], s, dst)) // the peer may answer after all
 }
 
-// lostShard returns the error of a read for which every attempt has failed, or nil if the last cause is nil. The kind
-// is fault.Damaged unless a peer that did not answer might have the blocks.
-func lostShard(ctx context.Context, causes ...error) error {
+// lostShardError returns the error of a read for which every attempt has failed, or nil if the last cause is nil. The
+// kind is fault.Damaged unless a peer that did not answer might have the blocks.
+func lostShardError(ctx context.Context, causes ...error) error {
 	if causes[len(causes)-1] == nil {
 		return nil
 	}
@@ -249,8 +249,8 @@ func lostShard(ctx context.Context, causes ...error) error {
 	return fault.WrapKind("pool read", kind, errors.Join(causes...))
 }
 
-// probablyDown reports whether a peer probably does not answer.
-func (p *Pool) probablyDown(id cluster.PeerID) bool {
+// isProbablyDown reports whether a peer probably does not answer.
+func (p *Pool) isProbablyDown(id cluster.PeerID) bool {
 	if id == p.o.Self {
 		return false
 	}
@@ -265,14 +265,14 @@ func (p *Pool) readDirect(
 	ctx context.Context, holder cluster.PeerID, s blockstore.Span, l placement.Location, dst []byte,
 ) (done bool, err error) {
 	if holder == p.o.Self {
-		err := p.get(ctx, holder, s, dst)
+		err := p.getFrom(ctx, holder, s, dst)
 		return err == nil, err
 	}
 
 	getCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	got := make(chan error, 1)
-	go func() { got <- p.get(getCtx, holder, s, dst) }() // the code below waits for it, because the caller owns dst
+	go func() { got <- p.getFrom(getCtx, holder, s, dst) }() // the code below waits for it, because the caller owns dst
 
 	late := time.NewTimer(shardPatience * p.hedgeDelay(holder, s))
 	defer late.Stop()
@@ -282,7 +282,7 @@ func (p *Pool) readDirect(
 			return err == nil, err
 		case <-late.C:
 		}
-		if !flow.queued() {
+		if !flow.isQueued() {
 			break
 		}
 	}
@@ -291,7 +291,7 @@ func (p *Pool) readDirect(
 	defer stop()
 	built := make(chan error, 1)
 	own := make([]byte, len(dst))
-	go func() { built <- p.rebuild(buildCtx, s, l, own) }()
+	go func() { built <- p.rebuildShard(buildCtx, s, l, own) }()
 	select {
 	case err := <-got:
 		if err == nil {
@@ -300,11 +300,11 @@ func (p *Pool) readDirect(
 			return true, nil
 		}
 		if berr := <-built; berr != nil {
-			return true, lostShard(ctx, err, berr)
+			return true, lostShardError(ctx, err, berr)
 		}
 	case berr := <-built:
 		if berr != nil {
-			return true, lostShard(ctx, berr, <-got)
+			return true, lostShardError(ctx, berr, <-got)
 		}
 		cancel()
 		<-got
@@ -313,9 +313,9 @@ func (p *Pool) readDirect(
 	return true, nil
 }
 
-// rebuild fills dst with blocks of a shard from the same blocks of as many other shards as there are data shards. It
-// first asks the peers that should answer first, and then others for those that fail or are late.
-func (p *Pool) rebuild(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
+// rebuildShard fills dst with blocks of a shard from the same blocks of as many other shards as there are data shards.
+// It first asks the peers that should answer first, and then others for those that fail or are late.
+func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
 	k := int(l.Data)
 	want := placement.ShardNumber(s.Extent)
 	var others []cluster.PeerID
@@ -328,7 +328,7 @@ func (p *Pool) rebuild(ctx context.Context, s blockstore.Span, l placement.Locat
 	if len(others) < k || want >= len(l.Peers) {
 		return fault.New("pool rebuild", fault.NotExist, "%d other shards, %d are needed", len(others), k)
 	}
-	code, err := erasure.For(k, int(l.Parity))
+	code, err := erasure.CodeFor(k, int(l.Parity))
 	if err != nil {
 		return err
 	}
@@ -338,7 +338,7 @@ func (p *Pool) rebuild(ctx context.Context, s blockstore.Span, l placement.Locat
 		return fault.WrapKind("pool rebuild", fault.KindOfContext(ctx), err)
 	}
 	defer p.rebuilding.Release(weight)
-	shards, err := p.gather(ctx, s, l, p.order(others), k, len(dst))
+	shards, err := p.gatherShards(ctx, s, l, p.sortForRead(others), k, len(dst))
 	if err != nil {
 		return err
 	}
@@ -351,8 +351,9 @@ func (p *Pool) rebuild(ctx context.Context, s blockstore.Span, l placement.Locat
 	return nil
 }
 
-// gather reads the blocks of s, which have so many bytes, from k of the other shards and returns them by shard number.
-func (p *Pool) gather(
+// gatherShards reads the blocks of s, which have so many bytes, from k of the other shards and returns them by shard
+// number.
+func (p *Pool) gatherShards(
 	ctx context.Context, s blockstore.Span, l placement.Location, peers []cluster.PeerID, k, bytes int,
 ) ([][]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -384,7 +385,7 @@ func (p *Pool) gather(
 			x := shardResult{shard: i, data: make([]byte, bytes)}
 			of := s
 			of.Extent = placement.ShardOf(s.Extent, i)
-			x.err = p.get(ctx, peer, of, x.data)
+			x.err = p.getFrom(ctx, peer, of, x.data)
 			answers <- x
 		}()
 	}

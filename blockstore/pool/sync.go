@@ -89,7 +89,7 @@ func (p *Pool) syncLocations(
 	peers = slices.Compact(peers)
 
 	errs := each(ctx, peers)
-	p.awaitStalled(ctx, locations, peers, errs)
+	p.retryStalledSyncs(ctx, locations, peers, errs)
 	var causes []error
 	for i, err := range errs {
 		if err != nil {
@@ -113,10 +113,12 @@ func (p *Pool) syncLocations(
 	return failed, nil
 }
 
-// awaitStalled repeats the syncs that were given up because of a stalled disk or a slow link, if a location depends on
-// them. The disk may answer in a moment, and the fsync would otherwise fail. errs has the result for each of peers, and
-// is updated.
-func (p *Pool) awaitStalled(ctx context.Context, locations []placement.Location, peers []cluster.PeerID, errs []error) {
+// retryStalledSyncs repeats the syncs that were given up because of a stalled disk or a slow link, if a location
+// depends on them. The disk may answer in a moment, and the fsync would otherwise fail. errs has the result for each of
+// peers, and is updated.
+func (p *Pool) retryStalledSyncs(
+	ctx context.Context, locations []placement.Location, peers []cluster.PeerID, errs []error,
+) {
 	if errors.Join(errs...) == nil {
 		return
 	}
@@ -136,9 +138,9 @@ func (p *Pool) awaitStalled(ctx context.Context, locations []placement.Location,
 		peer := v.Find(id)
 		store := p.o.Store(id)
 		if needed[id] && errors.Is(errs[i], fault.Timeout) && peer != nil && store != nil &&
-			(peer.Stalled || p.slow(id) || !p.o.Silent(id)) {
+			(peer.Stalled || p.isSlow(id) || !p.o.Silent(id)) {
 			wg.Go(func() {
-				ctx, cancel := p.whileMoving(ctx, id, lastPatience)
+				ctx, cancel := p.withIdleTimeout(ctx, id, lastPatience)
 				defer cancel()
 				errs[i] = fault.Wrap("pool sync of "+id.Short(), store.Sync(ctx))
 			})
@@ -165,17 +167,17 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	}
 	p.mu.Unlock()
 
-	ctx, letGo := p.unlessSilent(ctx, peer)
+	ctx, letGo := p.cancelWhenGone(ctx, peer)
 	defer letGo()
 	defer progress.Follow(ctx, g.moves.Load)()
-	return silence(ctx, g.do(ctx, func() error {
+	return explainSilence(ctx, g.do(ctx, func() error {
 		// Other callers share this sync, so it must not end when the caller that runs it gives up.
 		shared := progress.Observe(context.WithoutCancel(ctx), func() { g.moves.Add(1) })
-		ctx, cancel := p.whileMoving(shared, peer, p.o.SyncTimeout+spinUp)
+		ctx, cancel := p.withIdleTimeout(shared, peer, p.o.SyncTimeout+spinUp)
 		defer cancel()
-		ctx, letGo := p.unlessSilent(ctx, peer)
+		ctx, letGo := p.cancelWhenGone(ctx, peer)
 		defer letGo()
-		return silence(ctx, classifyError(shared, ctx, store.Sync(ctx)))
+		return explainSilence(ctx, classifyError(shared, ctx, store.Sync(ctx)))
 	}))
 }
 

@@ -86,13 +86,13 @@ func (p *Pool) WriteTo(
 		return WrittenExtent{}, err
 	}
 	defer release()
-	sealer, err := p.sealer()
+	sealer, err := p.newSealer()
 	if err != nil {
 		return WrittenExtent{}, err
 	}
 	defer sealer.close()
 
-	drafts, err := p.cut(nil, data, note, blockstore.MaxBlocks, sealer)
+	drafts, err := p.splitIntoExtents(nil, data, note, blockstore.MaxBlocks, sealer)
 	if err != nil {
 		return WrittenExtent{}, err
 	}
@@ -101,11 +101,11 @@ func (p *Pool) WriteTo(
 	d.next = peers
 	if failed := p.putAll(ctx, p.View(), drafts, nil, true); len(failed) > 0 {
 		for _, peer := range d.tried {
-			p.forgetLater(peer, span(d), note)
+			p.queueOrphan(peer, spanOf(d), note)
 		}
 		return WrittenExtent{}, fault.Wrap("pool write", errors.Join(failed...))
 	}
-	return WrittenExtent{Span: span(d), Location: locationOf(&d.extent, slices.Clone(peers))}, nil
+	return WrittenExtent{Span: spanOf(d), Location: locationOf(&d.extent, slices.Clone(peers))}, nil
 }
 
 // writeMode distinguishes Write, WriteStrict, WriteSynced and WriteKeepingFree.
@@ -135,7 +135,7 @@ func (p *Pool) write(
 		return nil, err
 	}
 	defer release()
-	sealer, err := p.sealer()
+	sealer, err := p.newSealer()
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (p *Pool) write(
 
 	drafts := make([]*pendingExtent, 0, len(data))
 	for i, d := range data {
-		if drafts, err = p.cut(drafts, d, notes[i], w.Unit(), sealer); err != nil {
+		if drafts, err = p.splitIntoExtents(drafts, d, notes[i], w.Unit(), sealer); err != nil {
 			return nil, err
 		}
 	}
@@ -152,10 +152,10 @@ func (p *Pool) write(
 	}
 
 	p.compareLinks(ctx, w, bytes)
-	want, err := p.place(ctx, drafts, w, m)
+	want, err := p.placeReplicas(ctx, drafts, w, m)
 	for left := roomWait; left > 0 && m.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
 		p.awaitRoom(ctx, drafts, int64(bytes)); left -= roomPoll {
-		want, err = p.place(ctx, drafts, w, m)
+		want, err = p.placeReplicas(ctx, drafts, w, m)
 	}
 
 	pieces := make([][]WrittenExtent, len(data))
@@ -167,7 +167,7 @@ func (p *Pool) write(
 			off = 0
 		}
 
-		s := span(d)
+		s := spanOf(d)
 		pieces[i] = append(pieces[i], WrittenExtent{off, s, locationOf(&d.extent, d.have), len(d.have) < want})
 		off += s.Bytes()
 
@@ -175,7 +175,7 @@ func (p *Pool) write(
 		// second delete.
 		for _, peer := range d.tried {
 			if err != nil || !slices.Contains(d.have, peer) {
-				p.forgetLater(peer, s, d.extent.Note)
+				p.queueOrphan(peer, s, d.extent.Note)
 				if slices.Contains(d.slow, peer) {
 					due := p.o.Now().Add(lateMax)
 					p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, d.extent.Note}, peer: peer, due: due})
@@ -190,9 +190,9 @@ func (p *Pool) write(
 	return pieces, nil
 }
 
-// cut divides data into extents of at most unit blocks, and appends them to drafts. It encrypts the extents if the
-// cluster uses encryption. Otherwise the extents share the memory of data.
-func (p *Pool) cut(
+// splitIntoExtents divides data into extents of at most unit blocks, and appends them to drafts. It encrypts the
+// extents if the cluster uses encryption. Otherwise the extents share the memory of data.
+func (p *Pool) splitIntoExtents(
 	drafts []*pendingExtent, data []byte, note blockstore.ExtentOwner, unit uint32, sealer *extentSealer,
 ) ([]*pendingExtent, error) {
 	for first := 0; first < len(data); first += int(unit) * blockstore.Size {
@@ -203,7 +203,7 @@ func (p *Pool) cut(
 		}
 		d := &pendingExtent{extent: blockstore.Extent{ID: id, Data: data[first:end:end], Note: note}}
 		d.extent.Note.Off += int64(first)
-		if err := sealer.fill(&d.extent); err != nil {
+		if err := sealer.sealAndSum(&d.extent); err != nil {
 			return nil, err
 		}
 		drafts = append(drafts, d)
@@ -221,17 +221,17 @@ func (p *Pool) newID() (blockstore.ID, error) {
 	return id, nil
 }
 
-// place stores the new extents (drafts) on peers. It returns the number of replicas that the layout w asks for, even if
-// it has made fewer. It works in rounds. Each round chooses peers for the missing replicas and sends to them. It fails
-// if an extent has no replica at all after the last round.
-func (p *Pool) place(
+// placeReplicas stores the new extents (drafts) on peers. It returns the number of replicas that the layout w asks for,
+// even if it has made fewer. It works in rounds. Each round chooses peers for the missing replicas and sends to them.
+// It fails if an extent has no replica at all after the last round.
+func (p *Pool) placeReplicas(
 	ctx context.Context, drafts []*pendingExtent, w placement.Layout, m writeMode,
 ) (want int, err error) {
 	var causes []error
 	for try := 0; ; try++ {
 		v := p.viewFor(ctx)
 		if m.strict {
-			markEarly(&v, drafts)
+			markUnreported(&v, drafts)
 			if err := checkRoom(&v, drafts, w); err != nil {
 				return want, err
 			}
@@ -245,7 +245,7 @@ func (p *Pool) place(
 		}
 
 		var anyChosen bool
-		if want, anyChosen, err = p.pick(v, drafts, w, m); err != nil {
+		if want, anyChosen, err = p.pickPeers(v, drafts, w, m); err != nil {
 			causes = append(causes, err)
 		}
 		if !anyChosen {
@@ -282,13 +282,13 @@ func (p *Pool) place(
 	return want, fault.WrapKind("pool write", kind, errors.Join(causes...))
 }
 
-// pick chooses this round's peers for every draft that lacks replicas. It adds each draft's size to the load of the
-// chosen peers in v, so that the following drafts spread over other peers. It returns the number of replicas that the
-// layout w asks for, and whether it has chosen any peer. If it found no peer for some draft, the error says why.
-func (p *Pool) pick(
+// pickPeers chooses this round's peers for every draft that lacks replicas. It adds each draft's size to the load of
+// the chosen peers in v, so that the following drafts spread over other peers. It returns the number of replicas that
+// the layout w asks for, and whether it has chosen any peer. If it found no peer for some draft, the error says why.
+func (p *Pool) pickPeers(
 	v cluster.View, drafts []*pendingExtent, w placement.Layout, m writeMode,
 ) (want int, anyChosen bool, err error) {
-	want = target(w, &v)
+	want = targetCopies(w, &v)
 	p.demoteBypassed(v)
 	p.markSlow(v)
 	first := p.Policy(w, nil)
@@ -309,11 +309,11 @@ func (p *Pool) pick(
 		}
 		blocks := uint32(len(d.extent.Sums))
 		if m.strict {
-			trustReports(&v, span(d).Bytes())
+			trustReports(&v, spanOf(d).Bytes())
 		}
 
 		picked, _, e := policy.Pick(v, n, blocks, slices.Concat(d.have, d.failed))
-		if p.forgive(v, w, d.have, picked) {
+		if p.forgiveErrors(v, w, d.have, picked) {
 			picked, _, e = policy.Pick(v, n, blocks, slices.Concat(d.have, d.failed))
 		}
 		if e != nil && len(d.have) == 0 { // no replica yet, so also accept peers with many recent errors
@@ -328,8 +328,8 @@ func (p *Pool) pick(
 			picked, _, e = policy.Pick(v, n, blocks, d.failed)
 		}
 		if e != nil && len(d.have) == 0 && m.strict { // no near peer takes it
-			picked, _, e = policy.Pick(placement.AllNear(v), n, blocks, d.failed)
-		} else if len(d.tried) == 0 && placement.OwnReplica(v, w, blocks) {
+			picked, _, e = policy.Pick(placement.TreatFarAsNear(v), n, blocks, d.failed)
+		} else if len(d.tried) == 0 && placement.KeepsOwnReplica(v, w, blocks) {
 			picked = append(picked, v.Self)
 		}
 
@@ -346,9 +346,9 @@ func (p *Pool) pick(
 	return want, anyChosen, err
 }
 
-// forgive clears the recent errors of the peers in v that seem well again, if an extent would be unsafe with only the
-// holders that it has and the picked ones. It reports whether it has cleared any.
-func (p *Pool) forgive(v cluster.View, w placement.Layout, have, picked []cluster.PeerID) bool {
+// forgiveErrors clears the recent errors of the peers in v that seem well again, if an extent would be unsafe with only
+// the holders that it has and the picked ones. It reports whether it has cleared any.
+func (p *Pool) forgiveErrors(v cluster.View, w placement.Layout, have, picked []cluster.PeerID) bool {
 	back := func(q cluster.Peer) bool {
 		return q.Errors > placement.ErrorsMax && q.Trouble == "" && (q.Seen == cluster.Alive || p.o.Answers(q.ID))
 	}
@@ -383,18 +383,18 @@ func (p *Pool) putAll(
 		onlyChoice[peer] = isOnlyChoice(v, peer, ds)
 	}
 
-	hops := p.chains(v, byPeer)
+	hops := p.buildChains(v, byPeer)
 	var mu sync.Mutex // guards the drafts and the list of failures
 	var wg sync.WaitGroup
 	one := func(peer cluster.PeerID, ds []*pendingExtent) {
 		var err error
 		if onlyChoice[peer] && hops[peer] == nil {
-			err = p.put(ctx, peer, p.o.Store(peer), ds, withSync, lastPatience)
+			err = p.putDrafts(ctx, peer, p.o.Store(peer), ds, withSync, lastPatience)
 		} else {
 			spares := func() []cluster.PeerID {
 				mu.Lock()
 				defer mu.Unlock()
-				return p.spares(v, w, peer, ds)
+				return p.findSpares(v, w, peer, ds)
 			}
 			err = p.putInChain(ctx, hops[peer], peer, ds, withSync, spares)
 		}
@@ -450,8 +450,8 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*pendingExtent) bool
 	})
 }
 
-// put sends drafts to one peer. It fails if the request stands still for the patience.
-func (p *Pool) put(
+// putDrafts sends drafts to one peer. It fails if the request stands still for the patience.
+func (p *Pool) putDrafts(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*pendingExtent, withSync bool,
 	patience time.Duration,
 ) error {
@@ -470,7 +470,7 @@ func (p *Pool) putExtents(
 	withSync bool, patience time.Duration,
 ) error {
 	done := p.startPut(peer, bytes)
-	putCtx, cancel := p.whileMoving(ctx, peer, patience)
+	putCtx, cancel := p.withIdleTimeout(ctx, peer, patience)
 	defer cancel()
 	var err error
 	if withSync {
@@ -500,7 +500,7 @@ func classifyError(caller, ours context.Context, err error) error {
 	return err
 }
 
-func span(d *pendingExtent) blockstore.Span {
+func spanOf(d *pendingExtent) blockstore.Span {
 	return blockstore.Span{Extent: d.extent.ID, Count: uint32(len(d.extent.Sums))}
 }
 

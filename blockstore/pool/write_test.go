@@ -98,7 +98,7 @@ func TestWriteRefuses(t *testing.T) {
 func TestDataForStripeIsReplicatedFirst(t *testing.T) {
 	r := newRig(5, 1)
 	x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{Data: 4, Parity: 2})
-	if err != nil || x[0].Degraded || x[0].Location.Striped() || len(x[0].Location.Peers) != 3 {
+	if err != nil || x[0].Degraded || x[0].Location.IsStriped() || len(x[0].Location.Peers) != 3 {
 		t.Fatalf("%+v %v", x, err)
 	}
 }
@@ -269,7 +269,7 @@ func TestForgottenExtentsAreDeleted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.Forget(x[0].Span, x[0].Location.Peers...)
+		r.DeleteLater(x[0].Span, x[0].Location.Peers...)
 		time.Sleep(2 * time.Minute)
 		if r.stores[0].len() != 0 || r.forgetting() != 0 {
 			t.Error("still there after retries")
@@ -351,12 +351,12 @@ func TestInFlightUntilReported(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(1, 1)
 		inFlight := func() int64 { return r.Stats(r.ids[0]).InFlight }
-		r.Reported(r.ids[0], 1000)
+		r.RecordReport(r.ids[0], 1000)
 		if _, err := r.Write(t.Context(), blocks(2, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 			t.Fatal(err)
 		}
 		for _, c := range []struct{ report, want int64 }{{1000, 1024}, {1500, 1024}, {1500, 1024}, {2024, 0}} {
-			r.Reported(r.ids[0], c.report)
+			r.RecordReport(r.ids[0], c.report)
 			if inFlight() != c.want {
 				t.Errorf("report %d: %d in flight, want %d", c.report, inFlight(), c.want)
 			}

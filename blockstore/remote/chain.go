@@ -23,7 +23,7 @@ type Chain struct {
 
 // NewChain returns the chain from the peer self through the stores, or nil if the extents do not fit into one request.
 func NewChain(self cluster.PeerID, stores []*Store, extents []blockstore.Extent) *Chain {
-	if fitting(extents) < len(extents) {
+	if countFitting(extents) < len(extents) {
 		return nil
 	}
 	m := putRequest{extents: extents}
@@ -37,12 +37,12 @@ func NewChain(self cluster.PeerID, stores []*Store, extents []blockstore.Extent)
 	return &Chain{self, stores, t, append(m.Payload(), fields)}
 }
 
-// at returns the transfer as store i knows it.
-func (c *Chain) at(i int) chainTransfer {
+// transferAt returns the transfer as store i knows it.
+func (c *Chain) transferAt(i int) chainTransfer {
 	t := c.first
-	t.ticket = t.ticket.from(c.self)
+	t.ticket = t.ticket.scopedTo(c.self)
 	for _, s := range c.stores[:i] {
-		t.ticket = t.ticket.from(s.to)
+		t.ticket = t.ticket.scopedTo(s.to)
 		t.further--
 	}
 	return t
@@ -51,7 +51,8 @@ func (c *Chain) at(i int) chainTransfer {
 // Feed brings the bytes into the memory of holder i. Unless that is the first one, it depends on Feed(i-1).
 func (c *Chain) Feed(ctx context.Context, i int) error {
 	if i > 0 {
-		return c.stores[i-1].call(ctx, "remote forward", &forwardRequest{c.at(i - 1), c.stores[i].to}, &emptyReply{})
+		return c.stores[i-1].call(ctx, "remote forward", &forwardRequest{c.transferAt(i - 1), c.stores[i].to},
+			&emptyReply{})
 	}
 	n := -1
 	return c.stores[0].sendParts(ctx, c.first, c.data, func(context.Context) (int, error) { n++; return n, nil })
@@ -59,7 +60,7 @@ func (c *Chain) Feed(ctx context.Context, i int) error {
 
 // Put is Store.Put at store i, or PutSynced if hard is set, with the bytes that Feed brings. The store itself answers.
 func (c *Chain) Put(ctx context.Context, i int, hard bool) error {
-	return c.stores[i].store(ctx, "remote put", &putPartsRequest{c.at(i), hard})
+	return c.stores[i].callAndReportStart(ctx, "remote put", &putPartsRequest{c.transferAt(i), hard})
 }
 
 // sendParts sends all parts of t, in the order in which next names them. It does not read data after its return.
@@ -78,7 +79,7 @@ func (s *Store) sendParts(
 		}
 
 		for ; open >= w.parts() || len(answers) > 0; open-- {
-			w.answered(<-answers)
+			w.adjust(<-answers)
 		}
 		if ctx.Err() == nil {
 			s.window.Store(int64(w.extra))
@@ -89,7 +90,7 @@ func (s *Store) sendParts(
 		full := open >= w.parts()
 		began := time.Now()
 		from, to := t.bounds(i)
-		m := &partRequest{t, uint32(i), between(data, from, to)}
+		m := &partRequest{t, uint32(i), sliceRange(data, from, to)}
 		calls.Go(func() error {
 			defer func() { answers <- partRoundTrip{time.Since(began), parts, full} }()
 			return s.call(ctx, "remote part", m, &emptyReply{})
@@ -98,8 +99,8 @@ func (s *Store) sendParts(
 	return calls.Wait()
 }
 
-// between returns a range of the concatenation of data, without a copy.
-func between(data [][]byte, from, to int) (out [][]byte) {
+// sliceRange returns a range of the concatenation of data, without a copy.
+func sliceRange(data [][]byte, from, to int) (out [][]byte) {
 	for _, p := range data {
 		if from < len(p) && to > 0 {
 			out = append(out, p[max(from, 0):min(to, len(p))])

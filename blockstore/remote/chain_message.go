@@ -16,9 +16,9 @@ const partBytes = 64 << 10
 // transferID names a transfer.
 type transferID [16]byte
 
-// from returns the name under which a receiver keeps the parts that sender has sent under t. So no third peer can add
-// parts to a transfer, even if it knows the name.
-func (t transferID) from(sender cluster.PeerID) transferID {
+// scopedTo returns the name under which a receiver keeps the parts that sender has sent under t. So no third peer can
+// add parts to a transfer, even if it knows the name.
+func (t transferID) scopedTo(sender cluster.PeerID) transferID {
 	sum := sha256.Sum256(slices.Concat(t[:], sender[:]))
 	return transferID(sum[:len(t)])
 }
@@ -103,8 +103,8 @@ func (*putPartsRequest) Kind() wire.Kind          { return kindPutParts }
 func (m *putPartsRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
 func (m *putPartsRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
 
-// Awaits implements peer.DependentRequest.
-func (m *putPartsRequest) Awaits() int64 { return int64(m.bytes()) }
+// AwaitedBytes implements peer.DependentRequest.
+func (m *putPartsRequest) AwaitedBytes() int64 { return int64(m.bytes()) }
 
 func (m *putPartsRequest) list(f *wire.FieldCodec) {
 	m.chainTransfer.list(f)

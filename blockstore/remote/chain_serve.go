@@ -25,9 +25,9 @@ const (
 
 var errIndirect = fault.New("forward", fault.Refused, "no direct link to the next holder")
 
-// Chained returns h, which must be a Handler, with the requests of a Chain. It forwards parts with caller, to the
+// WithChains returns h, which must be a Handler, with the requests of a Chain. It forwards parts with caller, to the
 // peers for which direct returns true.
-func Chained(h peer.Handler, caller peer.Caller, direct func(cluster.PeerID) bool) peer.Handler {
+func WithChains(h peer.Handler, caller peer.Caller, direct func(cluster.PeerID) bool) peer.Handler {
 	return (&chainServer{store: h, caller: caller, direct: direct,
 		arrivals: map[chainTransfer]*incomingTransfer{}}).handle
 }
@@ -68,8 +68,8 @@ func (s *chainServer) handle(
 		if err := body.DecodeInto(&m); err != nil {
 			return nil, err
 		}
-		m.ticket = m.ticket.from(from)
-		return &emptyReply{}, s.keep(&m)
+		m.ticket = m.ticket.scopedTo(from)
+		return &emptyReply{}, s.storePart(&m)
 	case kindForward:
 		var m forwardRequest
 		if err := body.DecodeInto(&m); err != nil {
@@ -86,10 +86,10 @@ func (s *chainServer) handle(
 	return s.store(ctx, from, kind, body)
 }
 
-func (s *chainServer) keep(m *partRequest) error {
+func (s *chainServer) storePart(m *partRequest) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a, err := s.findLocked(m.chainTransfer)
+	a, err := s.findOrCreateLocked(m.chainTransfer)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (s *chainServer) keep(m *partRequest) error {
 }
 
 func (s *chainServer) forward(ctx context.Context, m *forwardRequest) error {
-	a, err := s.use(m.chainTransfer, kindForward)
+	a, err := s.acquire(m.chainTransfer, kindForward)
 	if err != nil {
 		return err
 	}
@@ -123,20 +123,20 @@ func (s *chainServer) forward(ctx context.Context, m *forwardRequest) error {
 			return 0, errIndirect
 		}
 		n++
-		return s.await(ctx, a, n)
+		return s.awaitPart(ctx, a, n)
 	}
 	return to.(*Store).sendParts(ctx, onward, [][]byte{a.data}, next)
 }
 
 func (s *chainServer) put(ctx context.Context, from cluster.PeerID, m *putPartsRequest) (message, error) {
-	a, err := s.use(m.chainTransfer, kindPutParts)
+	a, err := s.acquire(m.chainTransfer, kindPutParts)
 	if err != nil {
 		return nil, err
 	}
 	defer s.release(a)
 
 	for n := range a.parts() {
-		if _, err := s.await(ctx, a, n); err != nil {
+		if _, err := s.awaitPart(ctx, a, n); err != nil {
 			return nil, err
 		}
 		progress.Report(ctx)
@@ -149,8 +149,8 @@ func (s *chainServer) put(ctx context.Context, from cluster.PeerID, m *putPartsR
 	return s.store(ctx, from, (&putRequest{hard: m.hard}).Kind(), body)
 }
 
-// await returns the number of the part that arrives after n others.
-func (s *chainServer) await(ctx context.Context, a *incomingTransfer, n int) (int, error) {
+// awaitPart returns the number of the part that arrives after n others.
+func (s *chainServer) awaitPart(ctx context.Context, a *incomingTransfer, n int) (int, error) {
 	for {
 		s.mu.Lock()
 		order := a.order
@@ -168,8 +168,8 @@ func (s *chainServer) await(ctx context.Context, a *incomingTransfer, n int) (in
 	}
 }
 
-// findLocked returns the arrival of t. It makes one if there is none.
-func (s *chainServer) findLocked(t chainTransfer) (*incomingTransfer, error) {
+// findOrCreateLocked returns the arrival of t. It makes one if there is none.
+func (s *chainServer) findOrCreateLocked(t chainTransfer) (*incomingTransfer, error) {
 	if a := s.arrivals[t]; a != nil {
 		return a, nil
 	}
@@ -193,11 +193,11 @@ func (s *chainServer) findLocked(t chainTransfer) (*incomingTransfer, error) {
 	return a, nil
 }
 
-// use begins a request for t. Unless it fails, release must follow.
-func (s *chainServer) use(t chainTransfer, kind wire.Kind) (*incomingTransfer, error) {
+// acquire begins a request for t. Unless it fails, release must follow.
+func (s *chainServer) acquire(t chainTransfer, kind wire.Kind) (*incomingTransfer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a, err := s.findLocked(t)
+	a, err := s.findOrCreateLocked(t)
 	if err != nil {
 		return nil, err
 	}

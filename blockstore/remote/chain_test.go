@@ -24,7 +24,7 @@ func chainTo(h peer.Handler, writer byte) *Chain {
 
 func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		h := Chained(Handler(mem.New()), nil, nil)
+		h := WithChains(Handler(mem.New()), nil, nil)
 		for i := range arrivalsMax + 1 {
 			if err := chainTo(h, 1).Feed(t.Context(), 0); errors.Is(err, fault.Busy) != (i == arrivalsMax) {
 				t.Fatalf("abandoned transfer %d: %v", i, err)
@@ -42,7 +42,7 @@ func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
 
 func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		c := chainTo(Chained(Handler(mem.New()), nil, nil), 3)
+		c := chainTo(WithChains(Handler(mem.New()), nil, nil), 3)
 		if err := errors.Join(c.Feed(t.Context(), 0), c.Put(t.Context(), 0, false)); !errors.Is(err, fault.Timeout) {
 			t.Error(err)
 		}
@@ -50,7 +50,7 @@ func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
 }
 
 func TestBadRequestsOfChains(t *testing.T) {
-	h := Chained(Handler(mem.New()), nil, nil)
+	h := WithChains(Handler(mem.New()), nil, nil)
 	call := func(m message) error { return safe{h}.Call(context.Background(), cluster.PeerID{2}, m, &emptyReply{}) }
 	small := chainTransfer{payload: 1}
 	one := [][]byte{{0}}

@@ -62,8 +62,8 @@ func (s *Store) call(ctx context.Context, op string, req, reply message) error {
 	return fault.Wrap(op, s.caller.Call(ctx, s.to, req, reply))
 }
 
-// store sends a request that changes or syncs the store, and reports the store's start to OnStart.
-func (s *Store) store(ctx context.Context, op string, req message) error {
+// callAndReportStart sends a request that changes or syncs the store, and reports the store's start to OnStart.
+func (s *Store) callAndReportStart(ctx context.Context, op string, req message) error {
 	var reply storedReply
 	err := s.call(ctx, op, req, &reply)
 	if err == nil {
@@ -86,8 +86,8 @@ func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) err
 // bytesMax is the most bytes in one put: those of the longest extent, sealed. Many small sealed extents have more tags.
 var bytesMax = int(blockstore.SealedBytes(blockstore.MaxBlocks))
 
-// fitting returns how many of the extents fit into one put.
-func fitting(extents []blockstore.Extent) int {
+// countFitting returns how many of the extents fit into one put.
+func countFitting(extents []blockstore.Extent) int {
 	n := 0
 	blocks := 0
 	bytes := 0
@@ -107,9 +107,9 @@ func (s *Store) put(ctx context.Context, hard bool, extents []blockstore.Extent)
 	}
 
 	for len(extents) > 0 {
-		n := fitting(extents)
+		n := countFitting(extents)
 		m := &putRequest{extents: extents[:n], hard: hard && n == len(extents)}
-		if err := s.store(ctx, "remote put", m); err != nil {
+		if err := s.callAndReportStart(ctx, "remote put", m); err != nil {
 			return err
 		}
 		extents = extents[n:]
@@ -147,7 +147,7 @@ func (s *Store) Lend(
 	}
 
 	reply := &blocksReply{most: span.Count}
-	req := &getRequest{span: span, sealed: span.Sealed(len(p))}
+	req := &getRequest{span: span, sealed: span.IsSealed(len(p))}
 	if err := s.call(ctx, "remote get", req, reply); err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 }
 
 func (s *Store) Sync(ctx context.Context) error {
-	return s.store(ctx, "remote sync", &syncRequest{})
+	return s.callAndReportStart(ctx, "remote sync", &syncRequest{})
 }
 
 // pageExtents is the number of extents in a full page of a list.

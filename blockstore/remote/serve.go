@@ -53,7 +53,7 @@ func Handler(s blockstore.Store) peer.Handler {
 			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
-			return read(ctx, s, m)
+			return serveGet(ctx, s, m)
 		case kindDelete:
 			var m deleteRequest
 			if err := body.DecodeInto(&m); err != nil {
@@ -75,14 +75,15 @@ func Handler(s blockstore.Store) peer.Handler {
 			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
-			return listPage(ctx, s, m)
+			return serveList(ctx, s, m)
 		}
 		return nil, fault.New("remote serve", fault.Unsupported, "kind %v", kind)
 	}
 }
 
-// read leaves the verification to the reader if the store can. Otherwise it computes the sums of the verified blocks.
-func read(ctx context.Context, s blockstore.Store, req getRequest) (wire.Message, error) {
+// serveGet leaves the verification to the reader if the store can. Otherwise it computes the sums of the verified
+// blocks.
+func serveGet(ctx context.Context, s blockstore.Store, req getRequest) (wire.Message, error) {
 	span := req.span
 	m := &pooledBlocksReply{blocksReply{data: bufpool.Get(int(blockstore.BytesOf(span.Count, req.sealed)))}}
 	if raw, can := s.(blockstore.RawReader); can {
@@ -96,7 +97,7 @@ func read(ctx context.Context, s blockstore.Store, req getRequest) (wire.Message
 	return m, nil
 }
 
-func listPage(ctx context.Context, s blockstore.Store, m listRequest) (wire.Message, error) {
+func serveList(ctx context.Context, s blockstore.Store, m listRequest) (wire.Message, error) {
 	l, can := s.(blockstore.Lister)
 	if !can {
 		return nil, fault.New("remote serve", fault.Unsupported, "this store does not list")

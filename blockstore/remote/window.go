@@ -24,8 +24,8 @@ type partRoundTrip struct {
 	full  bool // it filled that window
 }
 
-// answered moves the window one step towards the size at which the part would have been just in time.
-func (w *sendWindow) answered(t partRoundTrip) {
+// adjust moves the window one step towards the size at which the part would have been just in time.
+func (w *sendWindow) adjust(t partRoundTrip) {
 	took := max(t.took, 1)
 	if w.fastest == 0 || took < w.fastest {
 		w.fastest = took

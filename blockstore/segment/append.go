@@ -26,15 +26,15 @@ type pendingRecord struct {
 	hard   bool        // a sync follows
 }
 
-func (r pendingRecord) bulk() bool { return r.header.size() >= bulkBytes }
+func (r pendingRecord) isBulk() bool { return r.header.size() >= bulkBytes }
 
 // Put implements blockstore.Store. It writes chunks of about 8 MiB. Large extents may wait for the disk.
 func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
-	return s.take(ctx, extents, false)
+	return s.checkAndPut(ctx, extents, false)
 }
 
-// take is Put; hard means that a sync follows.
-func (s *Store) take(ctx context.Context, extents []blockstore.Extent, hard bool) error {
+// checkAndPut is Put; hard means that a sync follows.
+func (s *Store) checkAndPut(ctx context.Context, extents []blockstore.Extent, hard bool) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind("segment put", fault.Canceled, err)
 	}
@@ -57,7 +57,7 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
 
@@ -74,7 +74,7 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 		}
 		mine[b.ID] = b.Sums
 
-		known, err := s.knows(b)
+		known, err := s.isStored(b)
 		if err != nil {
 			return err
 		}
@@ -102,12 +102,12 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 	if err := s.checkRoom(need, use); err != nil {
 		return err
 	}
-	return s.append(ctx, "segment put", records)
+	return s.appendRecords(ctx, "segment put", records)
 }
 
-// knows reports whether b is stored already. It returns fault.Exist when other bytes are stored under its ID. It
+// isStored reports whether b is stored already. It returns fault.Exist when other bytes are stored under its ID. It
 // cannot compare blocks that compaction has dropped.
-func (s *Store) knows(b blockstore.Extent) (bool, error) {
+func (s *Store) isStored(b blockstore.Extent) (bool, error) {
 	e, err := s.lookup(b.ID)
 	if err != nil || e == nil {
 		return false, err
@@ -128,7 +128,7 @@ func (s *Store) knows(b blockstore.Extent) (bool, error) {
 	}
 
 	at := 0
-	for _, r := range e.held() {
+	for _, r := range e.heldBlocks() {
 		n := int(r.End - r.First)
 		if !slices.Equal(sums[at:at+n], b.Sums[r.First:r.End]) {
 			return false, other
@@ -152,7 +152,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
 
@@ -176,7 +176,7 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 			continue
 		}
 
-		newly := dead[id].And(e.alive())
+		newly := dead[id].Intersect(e.liveBlocks())
 		if len(newly) == 0 {
 			continue
 		}
@@ -184,7 +184,7 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 			from: e.segment},
 			set: newly, next: e.without(newly), before: e})
 	}
-	return s.append(ctx, "segment delete", records)
+	return s.appendRecords(ctx, "segment delete", records)
 }
 
 // without returns e with more dead blocks, or nil if none is left alive.
@@ -197,11 +197,11 @@ func (e *indexEntry) without(dead blockset.Set) *indexEntry {
 	return &next
 }
 
-// append writes records to the end of the stream and then puts them into effect. appendMu is held. Records written
-// before a failure remain.
-func (s *Store) append(ctx context.Context, op string, records []pendingRecord) error {
+// appendRecords writes records to the end of the stream and then puts them into effect. appendMu is held. Records
+// written before a failure remain.
+func (s *Store) appendRecords(ctx context.Context, op string, records []pendingRecord) error {
 	for len(records) > 0 {
-		if err := s.roll(); err != nil {
+		if err := s.rollIfFull(); err != nil {
 			return err
 		}
 		n, err := s.appendChunk(op, records)
@@ -238,7 +238,7 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 		if len(r.data) > 0 {
 			parts = append(parts, r.data)
 		}
-		if rest := r.header.size() - r.header.dataAt() - r.header.dataLen(); rest > 0 {
+		if rest := r.header.size() - r.header.dataOffset() - r.header.dataLen(); rest > 0 {
 			parts = append(parts, make([]byte, rest))
 		}
 
@@ -249,28 +249,28 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 		size += r.header.size()
 	}
 
-	if err := s.write(seg, at, size, records[:n], parts); err != nil {
+	if err := s.writeAtEnd(seg, at, size, records[:n], parts); err != nil {
 		// The next append overwrites these bytes. If part of them remains behind it, replay ignores that part,
 		// because its sequence numbers go back.
 		s.mu.Lock()
 		s.seq = seq
 		s.mu.Unlock()
-		return 0, disk.Error(op, err)
+		return 0, disk.WrapError(op, err)
 	}
 
 	for i := range records[:n] {
-		s.writeBehind.wrote(seg, records[i].header.offset, records[i].header.size())
+		s.writeBehind.add(seg, records[i].header.offset, records[i].header.size())
 		seg.draft.add(&records[i].header, records[i].set, listMax(s.segmentBytes.Load()))
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.seq = seq
-	s.grewLocked(seg, size)
+	s.addSizeLocked(seg, size)
 	for i := range records[:n] {
 		r := &records[i]
-		s.setLocked(r.header.extent, r.before, r.next)
-		if r.bulk() {
+		s.setEntryLocked(r.header.extent, r.before, r.next)
+		if r.isBulk() {
 			s.rhythm.bulk = time.Now()
 		}
 		if r.header.kind == kindTombstone {
@@ -282,31 +282,31 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 	return n, nil
 }
 
-// write writes size bytes at the end of seg. For a small put that is synced at once, it also writes zeros behind
+// writeAtEnd writes size bytes at the end of seg. For a small put that is synced at once, it also writes zeros behind
 // them.
-func (s *Store) write(seg *segmentFile, at, size int64, records []pendingRecord, parts [][]byte) error {
-	if slices.ContainsFunc(records, pendingRecord.bulk) {
+func (s *Store) writeAtEnd(seg *segmentFile, at, size int64, records []pendingRecord, parts [][]byte) error {
+	if slices.ContainsFunc(records, pendingRecord.isBulk) {
 		return s.writeBulk(seg, at, size, parts)
 	}
 	if records[0].hard && size < bulkBytes {
 		err := seg.ahead.WriteAll(seg.file, s.segmentBytes.Load(), at, parts...)
-		if err == nil || fault.KindOf(disk.Error("", err)) != fault.NoSpace {
+		if err == nil || fault.KindOf(disk.WrapError("", err)) != fault.NoSpace {
 			return err
 		}
 	}
 	return seg.file.WriteAll(at, parts...)
 }
 
-func (s *Store) grewLocked(seg *segmentFile, n int64) {
+func (s *Store) addSizeLocked(seg *segmentFile, n int64) {
 	seg.size += n
 	s.diskBytes += n
 	s.unsynced += n
 }
 
-// setLocked makes next the entry of id and updates the accounts.
-func (s *Store) setLocked(id blockstore.ID, before, next *indexEntry) {
+// setEntryLocked makes next the entry of id and updates the accounts.
+func (s *Store) setEntryLocked(id blockstore.ID, before, next *indexEntry) {
 	s.pending[id] = next
-	s.entries.set(id)
+	s.entries.invalidate(id)
 	s.accountLocked(before, -1)
 	s.accountLocked(next, +1)
 }
@@ -319,26 +319,26 @@ func (s *Store) accountLocked(e *indexEntry, sign int64) {
 		seg.live += sign * e.neededBytes()
 		s.liveBytes += sign * e.liveBytes()
 		if sign < 0 && float64(seg.live) < mostAlive*float64(seg.size) {
-			s.wakeLocked()
+			s.wakeCompactorLocked()
 		}
 	}
 }
 
-func (s *Store) wakeLocked() { clock.Wake(s.kick) }
+func (s *Store) wakeCompactorLocked() { clock.Wake(s.kick) }
 
 const suffix = ".seg"
 
 func segmentName(n uint64) string { return fmt.Sprintf("%016x%s", n, suffix) }
 
-func segmentNumber(name string) (uint64, bool) {
+func parseSegmentName(name string) (uint64, bool) {
 	text, is := strings.CutSuffix(name, suffix)
 	n, err := strconv.ParseUint(text, 16, 64)
 	return n, is && err == nil && n > 0 && segmentName(n) == name
 }
 
-// roll starts a new segment if there is none or the last one is full. It syncs the last one first, so that only the
-// last segment can ever be torn. appendMu is held.
-func (s *Store) roll() error {
+// rollIfFull starts a new segment if there is none or the last one is full. It syncs the last one first, so that only
+// the last segment can ever be torn. appendMu is held.
+func (s *Store) rollIfFull() error {
 	s.mu.Lock()
 	full := s.active == nil || s.active.size >= s.segmentBytes.Load()
 	s.mu.Unlock()
@@ -357,7 +357,7 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 		end := s.active.size
 		s.mu.Unlock()
 		if err := s.active.ahead.Trim(s.active.file, end); err != nil {
-			return disk.Error("segment create", err)
+			return disk.WrapError("segment create", err)
 		}
 		if err := s.syncLast(); err != nil {
 			return err
@@ -370,7 +370,7 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 	number++
 	f, err := s.disk.Open(segmentName(number), true)
 	if err != nil {
-		return disk.Error("segment create", err)
+		return disk.WrapError("segment create", err)
 	}
 	if err := s.disk.Sync(); err != nil {
 		f.Close()
@@ -386,7 +386,7 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 	defer s.mu.Unlock()
 	s.segments[number] = seg
 	s.active = seg
-	s.safeLocked(streamPosition{segment: number})
-	s.wakeLocked()
+	s.advanceSafeLocked(streamPosition{segment: number})
+	s.wakeCompactorLocked()
 	return nil
 }

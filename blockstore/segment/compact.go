@@ -28,7 +28,7 @@ const paceBytes = 1 << 20
 
 // compactLoop compacts whenever a segment has become worth it.
 func (s *Store) compactLoop(ctx context.Context) {
-	pace := s.pacer()
+	pace := s.newCompactionPacer()
 	// tidied is the newest record when tidying last ended
 	tidying := false
 	tidied := uint64(math.MaxUint64)
@@ -58,7 +58,7 @@ func (s *Store) compactLoop(ctx context.Context) {
 		case <-s.o.After(lookEvery):
 			if s.Mark() == newest && newest != tidied {
 				tidying = true
-				if err := s.tidy(); err != nil {
+				if err := s.markUntidySegments(); err != nil {
 					s.o.Log.Error("segment: compaction", "err", err)
 				}
 			}
@@ -72,15 +72,16 @@ func (s *Store) compactLoop(ctx context.Context) {
 	}
 }
 
-// tidy marks segments for compaction if a store at rest has more than a tenth of dead bytes. That happens when data
-// has become stripes: its old replicas lie between the shards. A busy store would only copy blocks that die soon.
-func (s *Store) tidy() error {
+// markUntidySegments marks segments for compaction if a store at rest has more than a tenth of dead bytes. That happens
+// when data has become stripes: its old replicas lie between the shards. A busy store would only copy blocks that die
+// soon.
+func (s *Store) markUntidySegments() error {
 	s.mu.Lock()
 	var needed int64
 	for _, seg := range s.segments {
 		needed += seg.live
 	}
-	worth := s.worthCompacting(needed, s.diskBytes)
+	worth := s.isWorthCompacting(needed, s.diskBytes)
 	for _, seg := range s.segments {
 		seg.untidy = worth && float64(seg.live) < mostAlive*float64(seg.size)
 	}
@@ -92,9 +93,9 @@ func (s *Store) tidy() error {
 	return nil
 }
 
-// pacer returns a function to call after each n copied bytes. Now and then it waits for the rest of the time that the
-// copied bytes may take.
-func (s *Store) pacer() func(ctx context.Context, n int64) error {
+// newCompactionPacer returns a function to call after each n copied bytes. Now and then it waits for the rest of the
+// time that the copied bytes may take.
+func (s *Store) newCompactionPacer() func(ctx context.Context, n int64) error {
 	owed := int64(0)
 	began := time.Now()
 	return func(ctx context.Context, n int64) error {
@@ -153,14 +154,14 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 		s.release(victim)
 		return true, err
 	}
-	return true, s.retire(victim)
+	return true, s.retireSegment(victim)
 }
 
 // markIfUnreadable marks a segment that could not be read, so that compaction leaves its records where they are.
 func (s *Store) markIfUnreadable(seg *segmentFile, err error) error {
 	if errors.Is(err, fault.Corrupt) {
 		s.mu.Lock()
-		s.doneLocked(seg)
+		s.clearVictimLocked(seg)
 		seg.stuck = true
 		seg.spent = seg.live == 0
 		s.mu.Unlock()
@@ -177,7 +178,7 @@ func (s *Store) reportUnread(victim *segmentFile) {
 	if left == 0 {
 		return
 	}
-	err := s.each(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
+	err := s.forEachEntry(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
 		if e.segment == victim.number {
 			s.o.OnBad(id)
 		}
@@ -191,10 +192,10 @@ func (s *Store) reportUnread(victim *segmentFile) {
 // retireActive starts a new segment when the last one is mostly dead or withholds room, so that it can be compacted.
 func (s *Store) retireActive() error {
 	most := s.compactableBytes()
-	left, _ := s.Left() // after an error, nothing is compactable
+	left, _ := s.DiskLeft() // after an error, nothing is compactable
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
 
@@ -215,11 +216,11 @@ func (s *Store) withholdsRoomLocked(left int64) bool {
 	seg := s.active
 	full := s.segmentBytes.Load()
 	short := min(left, s.belowCapacityLocked())-s.Allowance() < full-seg.size+largestExtent
-	return short && s.worthCompacting(seg.live+seg.tombstones, seg.size)
+	return short && s.isWorthCompacting(seg.live+seg.tombstones, seg.size)
 }
 
-// worthCompacting reports whether over a tenth of size bytes is not needed, and that is more than a trifle.
-func (s *Store) worthCompacting(needed, size int64) bool {
+// isWorthCompacting reports whether over a tenth of size bytes is not needed, and that is more than a trifle.
+func (s *Store) isWorthCompacting(needed, size int64) bool {
 	return float64(needed) < mostAlive*float64(size) && size-needed >= s.segmentBytes.Load()/256
 }
 
@@ -227,7 +228,7 @@ func (s *Store) worthCompacting(needed, size int64) bool {
 // interrupted.
 func (s *Store) chooseVictim() *segmentFile {
 	most := s.compactableBytes()
-	left, err := s.Left()
+	left, err := s.DiskLeft()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.o.Capacity; c > 0 {
@@ -278,8 +279,8 @@ func (s *Store) emptiestLocked(share float64, most int64) (best *segmentFile) {
 	return best
 }
 
-// doneLocked records that compaction moves no more records out of seg.
-func (s *Store) doneLocked(seg *segmentFile) {
+// clearVictimLocked records that compaction moves no more records out of seg.
+func (s *Store) clearVictimLocked(seg *segmentFile) {
 	if s.victim == seg.number {
 		s.victim = 0
 	}
@@ -308,7 +309,7 @@ func (s *Store) copyNeeded(ctx context.Context, victim *segmentFile, r *scannedR
 		if err != nil || e == nil || e.segment != victim.number || e.offset != r.offset {
 			return 0, err // deleted or moved
 		}
-		rec, err := s.moved(victim, r, e)
+		rec, err := s.newMoveRecord(victim, r, e)
 		if errors.Is(err, fault.Corrupt) { // it stays where it is, and so does the segment
 			s.o.OnBad(r.extent)
 			return 0, nil
@@ -323,16 +324,16 @@ func (s *Store) copyNeeded(ctx context.Context, victim *segmentFile, r *scannedR
 	}
 }
 
-// moved returns the record for e's live blocks. It copies them with their stored sums, so that rotten blocks remain
-// detectable, and reports them.
-func (s *Store) moved(victim *segmentFile, r *scannedRecord, e *indexEntry) (*pendingRecord, error) {
+// newMoveRecord returns the record for e's live blocks. It copies them with their stored sums, so that rotten blocks
+// remain detectable, and reports them.
+func (s *Store) newMoveRecord(victim *segmentFile, r *scannedRecord, e *indexEntry) (*pendingRecord, error) {
 	if s.compactableBytes() == 0 {
 		return nil, fault.New("segment compact", fault.NoSpace, "others have filled the disk meanwhile")
 	}
 
-	held := e.held()
-	alive := e.alive()
-	left := e.readable()
+	held := e.heldBlocks()
+	alive := e.liveBlocks()
+	left := e.readableBlocks()
 	_, sums, err := r.decodeMeta(r.meta)
 	if err != nil {
 		return nil, err
@@ -355,7 +356,7 @@ func (s *Store) moved(victim *segmentFile, r *scannedRecord, e *indexEntry) (*pe
 		own := sums[first : first+n]
 		rec.sums = append(rec.sums, own...)
 		part := rec.data[at : at+int(r.lenOf(n))]
-		sound, err := s.readTwice(victim, part, r.offset+r.dataAt()+r.lenOf(first), own)
+		sound, err := s.readVerified(victim, part, r.offset+r.dataOffset()+r.lenOf(first), own)
 		if err != nil {
 			return nil, err
 		}
@@ -371,13 +372,13 @@ func (s *Store) moved(victim *segmentFile, r *scannedRecord, e *indexEntry) (*pe
 	return rec, nil
 }
 
-// readTwice fills b and reports whether it matches its sums. If it does not, it reads b again from the disk: the old
+// readVerified fills b and reports whether it matches its sums. If it does not, it reads b again from the disk: the old
 // record is about to be removed, so a single misread would become permanent rot.
-func (s *Store) readTwice(seg *segmentFile, b []byte, off int64, sums []blockstore.Sum) (sound bool, err error) {
+func (s *Store) readVerified(seg *segmentFile, b []byte, off int64, sums []blockstore.Sum) (sound bool, err error) {
 	if err := readAt(seg, b, off); err != nil || blockstore.Verify(b, sums) == nil {
 		return err == nil, err
 	}
-	s.forget(seg, off, int64(len(b)))
+	s.dropPageCache(seg, off, int64(len(b)))
 	err = readAt(seg, b, off)
 	return err == nil && blockstore.Verify(b, sums) == nil, err
 }
@@ -386,21 +387,21 @@ func (s *Store) readTwice(seg *segmentFile, b []byte, off int64, sums []blocksto
 func (s *Store) appendMove(ctx context.Context, rec *pendingRecord) (bool, error) {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return false, err
 	}
 	e, err := s.lookup(rec.header.extent)
 	if err != nil || !sameEntry(e, rec.before) {
 		return false, err
 	}
-	return true, s.append(ctx, "segment compact", []pendingRecord{*rec})
+	return true, s.appendRecords(ctx, "segment compact", []pendingRecord{*rec})
 }
 
 // copyTombstone copies a tombstone as long as the record that it deletes is on disk.
 func (s *Store) copyTombstone(ctx context.Context, victim *segmentFile, r *scannedRecord) (int64, error) {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return 0, err
 	}
 
@@ -419,20 +420,20 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segmentFile, r *scann
 		return 0, err
 	}
 	rec := pendingRecord{header: r.recordHeader, set: r.set, before: e, next: e}
-	rec.header.note = r.writtenAt().note() // the extent may have been put again since
-	if err := s.append(ctx, "segment compact", []pendingRecord{rec}); err != nil {
+	rec.header.note = r.writtenAt().asOwner() // the extent may have been put again since
+	if err := s.appendRecords(ctx, "segment compact", []pendingRecord{rec}); err != nil {
 		return 0, err
 	}
 	return rec.header.size(), nil
 }
 
-// retire removes a segment whose live records have all been moved and synced, and releases the caller's reference. If
-// live records are left, the scan could not read them, and the segment stays.
-func (s *Store) retire(victim *segmentFile) error {
+// retireSegment removes a segment whose live records have all been moved and synced, and releases the caller's
+// reference. If live records are left, the scan could not read them, and the segment stays.
+func (s *Store) retireSegment(victim *segmentFile) error {
 	s.mu.Lock()
 	if left := victim.live; left != 0 {
 		victim.stuck = true
-		s.doneLocked(victim)
+		s.clearVictimLocked(victim)
 		s.mu.Unlock()
 		s.release(victim)
 		return fault.New("segment compact", fault.Corrupt, "segment %d: %d live bytes cannot be read", victim.number,
@@ -444,14 +445,14 @@ func (s *Store) retire(victim *segmentFile) error {
 	victim.idle = idle
 	victim.refs-- // the store's reference
 	s.diskBytes -= victim.size
-	s.doneLocked(victim)
+	s.clearVictimLocked(victim)
 	s.toRemove = victim.number
 	s.mu.Unlock()
 
 	s.release(victim)
 	<-idle // current readers finish after one read each
 	if err := victim.file.Close(); err != nil {
-		return disk.Error("segment compact", err)
+		return disk.WrapError("segment compact", err)
 	}
 	return s.removeRetired()
 }
@@ -467,7 +468,7 @@ func (s *Store) removeRetired() error {
 	}
 	s.removeList(number)
 	if err := s.disk.Remove(segmentName(number)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return disk.Error("segment compact", err)
+		return disk.WrapError("segment compact", err)
 	}
 	if err := s.disk.Sync(); err != nil {
 		return s.fail(err)

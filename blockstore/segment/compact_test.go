@@ -54,7 +54,7 @@ func TestCompactionUnderLoad(t *testing.T) {
 			mine := map[blockstore.ID]blockstore.Extent{}
 			p := make([]byte, blockstore.SealedBytes(20))
 			for i := range 400 {
-				b := storetest.Any(rng, uint64(w)<<40|uint64(i)<<20|rng.Uint64N(1<<20), 1+rng.IntN(20))
+				b := storetest.RandomExtent(rng, uint64(w)<<40|uint64(i)<<20|rng.Uint64N(1<<20), 1+rng.IntN(20))
 				if err := s.Put(ctx, b); err != nil {
 					t.Error(err)
 					return
@@ -140,7 +140,7 @@ func TestCompactionKeepsRot(t *testing.T) {
 	filler := storetest.Extent(2, 20)
 	ok(t, s.Put(ctx, b, filler))
 	h := recordHeader{held: 8}
-	d.Flip(segmentName(1), h.dataAt()+3*512, 0)
+	d.Flip(segmentName(1), h.dataOffset()+3*512, 0)
 	ok(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
 	if did, err := s.Compact(ctx); !did || err != nil {
@@ -184,9 +184,9 @@ func (f misreadFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-func (misreadFile) Warm(_, _ int64)  {}
-func (misreadFile) Begin(_, _ int64) {}
-func (f misreadFile) Forget(off, n int64) {
+func (misreadFile) ReadAhead(_, _ int64)      {}
+func (misreadFile) StartWriteback(_, _ int64) {}
+func (f misreadFile) DropPages(off, n int64) {
 	if off <= f.d.at && f.d.at < off+n {
 		f.d.at = 0
 	}
@@ -202,7 +202,7 @@ func TestCompactionRetriesMisread(t *testing.T) {
 	ok(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
 	ok(t, s.Delete(ctx, all(filler)))
 	h := recordHeader{held: 8}
-	d.at = h.dataAt() + 3*blockstore.Size
+	d.at = h.dataOffset() + 3*blockstore.Size
 	if did, err := s.Compact(ctx); !did || err != nil || exists(t, d, segmentName(1)) {
 		t.Fatal(did, err)
 	}

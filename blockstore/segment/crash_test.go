@@ -90,7 +90,7 @@ func readBlock(s *Store, b blockstore.Extent, i int) (right bool, err error) {
 	sealed := b.Key != 0
 	if sealed {
 		live, err := s.Live(ctx, b.ID)
-		if err == nil && !live.Meets(blockset.Run{First: x.First, End: x.First + 1}) {
+		if err == nil && !live.Overlaps(blockset.Run{First: x.First, End: x.First + 1}) {
 			err = fault.New("live", fault.NotExist, "%v", x)
 		}
 		if err != nil {
@@ -134,7 +134,7 @@ func (o *oracle) step(rng *rand.Rand, s *Store, n int) error {
 	case d < 9 || len(o.ids) == 0:
 		var all []blockstore.Extent
 		for range 1 + rng.IntN(3) {
-			all = append(all, storetest.Any(rng, uint64(n)<<32+rng.Uint64N(1<<30), 1+rng.IntN(12)))
+			all = append(all, storetest.RandomExtent(rng, uint64(n)<<32+rng.Uint64N(1<<30), 1+rng.IntN(12)))
 		}
 		if len(o.ids) > 0 && rng.IntN(3) == 0 {
 			all = append(all, any())
@@ -281,7 +281,7 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		names, err := d.Names()
 		ok(t, err)
 		page.name = names[rng.IntN(len(names))]
-		if _, is := segmentNumber(page.name); !is {
+		if _, is := parseSegmentName(page.name); !is {
 			page.name = ""
 		}
 		page.from = rng.Int64N(8) * 4096
@@ -305,16 +305,16 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		}
 		var later []blockstore.Extent
 		for i := range 10 {
-			b := storetest.Any(rng, 1<<60+uint64(i), 1+rng.IntN(12))
+			b := storetest.RandomExtent(rng, 1<<60+uint64(i), 1+rng.IntN(12))
 			ok(t, s.Put(ctx, b))
 			later = append(later, b)
 		}
 		ok(t, s.Sync(ctx))
-		if s.Unread() > 0 {
+		if s.UnreadPages() > 0 {
 			unread++
 		}
 		back()
-		if s.Unread() == 0 || rng.IntN(2) == 0 { // otherwise the page is still unreadable
+		if s.UnreadPages() == 0 || rng.IntN(2) == 0 { // otherwise the page is still unreadable
 			page.name = ""
 		}
 		if s, err = Open("", options()); err != nil {

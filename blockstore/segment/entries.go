@@ -12,14 +12,14 @@ type entryCache struct {
 	moves uint64 // counts calls of set: an entry read from the index before such a call may be outdated
 }
 
-// set removes the entry of id, because it has changed.
-func (c *entryCache) set(id blockstore.ID) {
+// invalidate removes the entry of id, because it has changed.
+func (c *entryCache) invalidate(id blockstore.ID) {
 	c.moves++
 	delete(c.known, id)
 }
 
-// learn stores the entry of id from the index, unless an entry has changed since moves was read.
-func (c *entryCache) learn(id blockstore.ID, e *indexEntry, moves uint64) {
+// add stores the entry of id from the index, unless an entry has changed since moves was read.
+func (c *entryCache) add(id blockstore.ID, e *indexEntry, moves uint64) {
 	if c.moves != moves {
 		return
 	}

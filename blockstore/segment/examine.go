@@ -44,14 +44,14 @@ func (f *examinedBlocks) block(b uint32) ([]byte, blockstore.Sum, bool) {
 func (s *Store) examine(
 	seg *segmentFile, id blockstore.ID, e *indexEntry,
 ) (c blockstore.ExtentHealth, f examinedBlocks) {
-	c = blockstore.ExtentHealth{Blocks: e.blocks, Live: e.alive()}
+	c = blockstore.ExtentHealth{Blocks: e.blocks, Live: e.liveBlocks()}
 	h := e.header()
-	s.forget(seg, e.offset, h.size())
+	s.dropPageCache(seg, e.offset, h.size())
 
 	direct := s.directReader(seg)
-	readable := e.readable()
+	readable := e.readableBlocks()
 	read := func(b []byte, off int64) bool { return direct(b, off) || readAt(seg, b, off) == nil }
-	b := make([]byte, h.dataAt()+h.lenOf(readable.Len()))
+	b := make([]byte, h.dataOffset()+h.lenOf(readable.Len()))
 	head := b[:headerSize+h.metaLen()]
 	atOnce := readable.Len() == h.held && direct(b, e.offset)
 	if !atOnce && !read(head, e.offset) {
@@ -59,7 +59,7 @@ func (s *Store) examine(
 		return c, f
 	}
 
-	got, all, err := s.readHead(head, id, e)
+	got, all, err := s.decodeHead(head, id, e)
 	if got.extent == id {
 		c.Note = got.note
 		c.Noted = true
@@ -70,14 +70,14 @@ func (s *Store) examine(
 		return c, f
 	}
 
-	held := e.held()
-	f = examinedBlocks{set: readable, data: b[h.dataAt():], sealed: e.sealed}
+	held := e.heldBlocks()
+	f = examinedBlocks{set: readable, data: b[h.dataOffset():], sealed: e.sealed}
 	at := 0
 	for _, run := range f.set {
 		first := held.Rank(run.First)
 		n := run.End - run.First
 		part := f.data[at : at+int(h.lenOf(n))]
-		from := e.offset + h.dataAt() + h.lenOf(first)
+		from := e.offset + h.dataOffset() + h.lenOf(first)
 		whole := atOnce || read(part, from)
 
 		for i := range int(n) {
@@ -96,7 +96,7 @@ func (s *Store) examine(
 	}
 
 	if e.sealed {
-		c.Bad = c.Bad.Whole(blockstore.RunBlocks, e.blocks)
+		c.Bad = c.Bad.RoundOut(blockstore.RunBlocks, e.blocks)
 	}
 	return c, f
 }
@@ -112,9 +112,9 @@ func (s *Store) directReader(seg *segmentFile) func(b []byte, off int64) bool {
 	return func([]byte, int64) bool { return false }
 }
 
-// readHead checks that b is the head of the record that e refers to, and returns the header and sums. If only the
+// decodeHead checks that b is the head of the record that e refers to, and returns the header and sums. If only the
 // runs or sums are rotten, it returns the header with the error.
-func (s *Store) readHead(b []byte, id blockstore.ID, e *indexEntry) (recordHeader, []blockstore.Sum, error) {
+func (s *Store) decodeHead(b []byte, id blockstore.ID, e *indexEntry) (recordHeader, []blockstore.Sum, error) {
 	h, err := decodeHeader(s.id.Store, b)
 	if err != nil {
 		return recordHeader{}, nil, err
@@ -132,7 +132,7 @@ func (s *Store) readHead(b []byte, id blockstore.ID, e *indexEntry) (recordHeade
 // Live returns the blocks of an extent that a Get should find, according to the index.
 func (s *Store) Live(ctx context.Context, id blockstore.ID) (live blockset.Set, err error) {
 	err = s.withRecord(ctx, "segment live", id, func(_ *segmentFile, e *indexEntry) error {
-		live = e.alive()
+		live = e.liveBlocks()
 		return nil
 	})
 	return live, err

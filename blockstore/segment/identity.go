@@ -57,14 +57,14 @@ func IdentityOf(dir string) (Identity, error) {
 	return id, err
 }
 
-// Used reports whether dir contains a segment.
-func Used(dir string) (bool, error) {
+// HasSegments reports whether dir contains a segment.
+func HasSegments(dir string) (bool, error) {
 	names, err := disk.Dir(dir).Names()
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil
 	}
 	return slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, suffix) }),
-		disk.Error("segment", err)
+		disk.WrapError("segment", err)
 }
 
 // readIdentity returns the identity in the files, and the names of files to rewrite. It returns fault.Conflict if no
@@ -80,7 +80,7 @@ func readIdentity(d disk.Disk) (id Identity, lost []string, err error) {
 			continue
 		}
 		if err != nil {
-			return id, nil, disk.Error("segment open", err)
+			return id, nil, disk.WrapError("segment open", err)
 		}
 
 		one, err := parseIdentity(text)
@@ -122,8 +122,8 @@ func readSmall(d disk.Disk, name string) (string, error) {
 	return string(b[:n]), errors.Join(err, f.Close())
 }
 
-// identify returns the directory's identity, and gives an empty directory a new one.
-func identify(d disk.Disk, o Options) (Identity, error) {
+// loadOrCreateIdentity returns the directory's identity, and gives an empty directory a new one.
+func loadOrCreateIdentity(d disk.Disk, o Options) (Identity, error) {
 	id, lost, err := readIdentity(d)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -155,7 +155,7 @@ func (id Identity) write(d disk.Disk, names ...string) error {
 	for _, name := range names {
 		f, err := d.Open(name, true)
 		if err != nil {
-			return disk.Error("segment open", err)
+			return disk.WrapError("segment open", err)
 		}
 		if err = f.Truncate(0); err == nil {
 			err = f.WriteAll(0, []byte(id.text()))
@@ -168,7 +168,7 @@ func (id Identity) write(d disk.Disk, names ...string) error {
 			err = d.Sync()
 		}
 		if err != nil {
-			return disk.Error("segment open", err)
+			return disk.WrapError("segment open", err)
 		}
 	}
 	return nil
@@ -181,7 +181,7 @@ func newIdentity(d disk.Disk, o Options) (Identity, error) {
 
 	names, err := d.Names()
 	if err != nil {
-		return Identity{}, disk.Error("segment open", err)
+		return Identity{}, disk.WrapError("segment open", err)
 	}
 	if slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, suffix) }) {
 		return Identity{}, fault.New("segment open", fault.Conflict,

@@ -31,14 +31,18 @@ func (e *indexEntry) coveredBlocks() blockset.Set {
 	return e.kept
 }
 
-// held returns the blocks in the record.
-func (e *indexEntry) held() blockset.Set { return stored(e.coveredBlocks(), e.blocks, e.sealed) }
+// heldBlocks returns the blocks in the record.
+func (e *indexEntry) heldBlocks() blockset.Set {
+	return storedBlocks(e.coveredBlocks(), e.blocks, e.sealed)
+}
 
-// alive returns the blocks that were not deleted.
-func (e *indexEntry) alive() blockset.Set { return e.coveredBlocks().Minus(e.dead) }
+// liveBlocks returns the blocks that were not deleted.
+func (e *indexEntry) liveBlocks() blockset.Set { return e.coveredBlocks().Minus(e.dead) }
 
-// readable returns the blocks that a Get would find.
-func (e *indexEntry) readable() blockset.Set { return stored(e.alive(), e.blocks, e.sealed) }
+// readableBlocks returns the blocks that a Get would find.
+func (e *indexEntry) readableBlocks() blockset.Set {
+	return storedBlocks(e.liveBlocks(), e.blocks, e.sealed)
+}
 
 func (e *indexEntry) liveBytes() int64 {
 	held := e.blocks
@@ -56,7 +60,7 @@ func (e *indexEntry) neededBytes() int64 {
 	case e.liveBytes() == 0:
 		return 0
 	case len(e.dead) > 0:
-		h.held = e.readable().Len()
+		h.held = e.readableBlocks().Len()
 	}
 	return h.size()
 }
@@ -65,7 +69,7 @@ func (e *indexEntry) neededBytes() int64 {
 func (e *indexEntry) header() recordHeader {
 	h := recordHeader{held: e.blocks}
 	if e.kept != nil {
-		h.held = e.held().Len()
+		h.held = e.heldBlocks().Len()
 		h.runs = uint32(len(e.kept))
 	}
 	if e.sealed {
@@ -77,7 +81,7 @@ func (e *indexEntry) header() recordHeader {
 // sealedBit is set next to the blocks of a sealed extent.
 const sealedBit = 1 << 14
 
-func (e *indexEntry) append(b []byte) []byte {
+func (e *indexEntry) appendTo(b []byte) []byte {
 	b = wire.AppendUint(b, e.segment)
 	b = wire.AppendUint(b, uint64(e.offset)/alignment)
 	blocks := uint64(e.blocks)
@@ -152,17 +156,17 @@ func (s *Store) lookup(id blockstore.ID) (*indexEntry, error) {
 		return e, nil
 	}
 
-	e, err := s.look(id)
+	e, err := s.readIndexEntry(id)
 	if err == nil && e != nil {
 		s.mu.Lock()
-		s.entries.learn(id, e, moves)
+		s.entries.add(id, e, moves)
 		s.mu.Unlock()
 	}
 	return e, err
 }
 
-// look returns the entry of id in the index, or nil.
-func (s *Store) look(id blockstore.ID) (*indexEntry, error) {
+// readIndexEntry returns the entry of id in the index, or nil.
+func (s *Store) readIndexEntry(id blockstore.ID) (*indexEntry, error) {
 	r := s.index.At(newest)
 	defer r.Close()
 	b, found, err := r.Get(entryKey(id))
@@ -173,9 +177,9 @@ func (s *Store) look(id blockstore.ID) (*indexEntry, error) {
 	return e, s.reportBadIndex(err)
 }
 
-// flush writes changes to the index, and the stream position that they reach. It uses transactions of limited size.
-// The last one contains the position, so an interrupted flush is replayed.
-func (s *Store) flush(c entryChanges, to streamPosition, victim uint64) error {
+// flushIndex writes changes to the index, and the stream position that they reach. It uses transactions of limited
+// size. The last one contains the position, so an interrupted flush is replayed.
+func (s *Store) flushIndex(c entryChanges, to streamPosition, victim uint64) error {
 	if err := s.flushInventory(); err != nil {
 		return err
 	}
@@ -189,7 +193,7 @@ func (s *Store) flush(c entryChanges, to streamPosition, victim uint64) error {
 		if e := c[id]; e == nil {
 			err = x.Delete(entryKey(id))
 		} else {
-			v := e.append(nil)
+			v := e.appendTo(nil)
 			size += len(v)
 			err = x.Set(entryKey(id), v)
 		}
@@ -247,8 +251,8 @@ func (s *Store) readPosition() (p streamPosition, victim uint64, err error) {
 	return p, victim, fault.WrapKind("segment index", fault.Corrupt, d.Done())
 }
 
-// each calls fn for every entry after the given id, in order. Entries in memory replace those in the index.
-func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *indexEntry) bool) error {
+// forEachEntry calls fn for every entry after the given id, in order. Entries in memory replace those in the index.
+func (s *Store) forEachEntry(after blockstore.ID, fn func(id blockstore.ID, e *indexEntry) bool) error {
 	s.mu.Lock()
 	over := maps.Clone(s.flushing)
 	maps.Copy(over, s.pending)
@@ -305,7 +309,7 @@ func (s *Store) each(after blockstore.ID, fn func(id blockstore.ID, e *indexEntr
 
 func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blockstore.ID, blocks uint32) bool) error {
 	var canceled error
-	err := s.each(after, func(id blockstore.ID, e *indexEntry) bool {
+	err := s.forEachEntry(after, func(id blockstore.ID, e *indexEntry) bool {
 		if canceled = ctx.Err(); canceled != nil {
 			return false
 		}

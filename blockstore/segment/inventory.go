@@ -55,7 +55,7 @@ func (s *Store) checkInventory() error {
 		if n >= last || seg.size <= known[n] {
 			continue
 		}
-		if _, listed := known[n]; !listed || !s.headerUnreadable(seg, known[n]) {
+		if _, listed := known[n]; !listed || !s.isHeaderUnreadable(seg, known[n]) {
 			return fault.New("segment index", fault.Corrupt, "%s has come back", segmentName(n))
 		}
 		seg.hidden = seg.size - known[n]
@@ -63,8 +63,8 @@ func (s *Store) checkInventory() error {
 	return nil
 }
 
-// headerUnreadable reports whether the disk answers EIO for the header at an offset, or for the sums that follow it.
-func (s *Store) headerUnreadable(seg *segmentFile, at int64) bool {
+// isHeaderUnreadable reports whether the disk answers EIO for the header at an offset, or for the sums that follow it.
+func (s *Store) isHeaderUnreadable(seg *segmentFile, at int64) bool {
 	w := &fileWindow{file: seg.file, size: seg.size}
 	if at+headerSize > seg.size {
 		return false
@@ -101,7 +101,7 @@ func (s *Store) takeInventory() error {
 // flushInventory writes the changes of the inventory. Call it before the index forgets any extent.
 func (s *Store) flushInventory() error {
 	for numbers := range slices.Chunk(slices.Sorted(maps.Keys(s.unlisted)), flushBytes/128) {
-		if err := s.listSegments(numbers); err != nil {
+		if err := s.writeInventory(numbers); err != nil {
 			return err
 		}
 	}
@@ -109,7 +109,7 @@ func (s *Store) flushInventory() error {
 	return nil
 }
 
-func (s *Store) listSegments(numbers []uint64) (err error) {
+func (s *Store) writeInventory(numbers []uint64) (err error) {
 	x := s.index.Begin(s.index.Newest() + 1)
 	defer x.Close()
 	for _, n := range numbers {
@@ -129,11 +129,11 @@ func (s *Store) listSegments(numbers []uint64) (err error) {
 // lostRecords is more than the number of records that the index can lag behind the stream.
 const lostRecords = 1 << 32
 
-// leaveLost makes sure that a lost end of the stream can be put back. The stream had reached the given position. It
-// continues in a later segment, with higher sequence numbers.
-func (s *Store) leaveLost(reached streamPosition) error {
+// skipLostRecords makes sure that a lost end of the stream can be put back. The stream had reached the given position.
+// It continues in a later segment, with higher sequence numbers.
+func (s *Store) skipLostRecords(reached streamPosition) error {
 	s.seq = max(s.seq, reached.seq)
-	if s.reaches(reached) {
+	if s.streamReaches(reached) {
 		return nil
 	}
 	s.seq += lostRecords
@@ -155,7 +155,7 @@ func (s *Store) failIfRemoved() {
 		return // that proves nothing
 	}
 	for _, name := range names {
-		if n, is := segmentNumber(name); is {
+		if n, is := parseSegmentName(name); is {
 			delete(unseen, n)
 		}
 	}

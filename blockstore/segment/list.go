@@ -88,7 +88,7 @@ func decodeList(id Identity, number uint64, b []byte, fn func(*scannedRecord) er
 		var err error
 		r.set, err = blockset.Read(d, min(r.blocks, blockstore.MaxBlocks))
 		r.runs = uint32(len(r.set))
-		if err != nil || d.Err() != nil || !r.sound() || !r.holds(r.set) {
+		if err != nil || d.Err() != nil || !r.isValid() || !r.matchesRuns(r.set) {
 			return errList
 		}
 		if err := fn(&r); err != nil {
@@ -195,7 +195,8 @@ func (s *Store) removeList(number uint64) {
 func (s *Store) removeStaleLists(names []string) {
 	for _, name := range names {
 		stem, isList := strings.CutSuffix(name, listSuffix)
-		if n, is := segmentNumber(stem + suffix); is && isList && (s.segments[n] == nil || s.segments[n] == s.active) {
+		if n, is := parseSegmentName(stem + suffix); is && isList &&
+			(s.segments[n] == nil || s.segments[n] == s.active) {
 			s.removeList(n)
 		}
 	}

@@ -25,14 +25,14 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 
 		var rec *pendingRecord
 		err := s.withRecord(ctx, op, p.ID, func(seg *segmentFile, e *indexEntry) error {
-			rec = s.patched(seg, e, p)
+			rec = s.patchedRecord(seg, e, p)
 			return nil
 		})
 		if err != nil {
 			return err
 		}
 		if rec == nil { // the extent is unknown, or its segment is lost
-			if rec, err = s.remade(p); err != nil {
+			if rec, err = s.recordFromPatch(p); err != nil {
 				return err
 			}
 		}
@@ -48,21 +48,21 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	return fault.New(op, fault.Conflict, "extent %v keeps changing", p.ID)
 }
 
-// remade returns the record for an extent whose old record, if any, is lost.
-func (s *Store) remade(p blockstore.RepairPatch) (*pendingRecord, error) {
+// recordFromPatch returns the record for an extent whose old record, if any, is lost.
+func (s *Store) recordFromPatch(p blockstore.RepairPatch) (*pendingRecord, error) {
 	before, err := s.lookup(p.ID)
 	if err != nil {
 		return nil, err
 	}
 	set := p.Set
 	if before != nil {
-		set = before.mended(set)
+		set = before.liveAfterPatch(set)
 	}
 	return newRecord(p, p.Note, set, &examinedBlocks{}, before), nil
 }
 
-// patched returns the record that replaces e's.
-func (s *Store) patched(seg *segmentFile, e *indexEntry, p blockstore.RepairPatch) *pendingRecord {
+// patchedRecord returns the record that replaces e's.
+func (s *Store) patchedRecord(seg *segmentFile, e *indexEntry, p blockstore.RepairPatch) *pendingRecord {
 	c, own := s.examine(seg, p.ID, e)
 	if own.sums == nil {
 		c.Live = nil // without sums no block can be trusted
@@ -71,13 +71,13 @@ func (s *Store) patched(seg *segmentFile, e *indexEntry, p blockstore.RepairPatc
 	if c.Noted {
 		note = c.Note
 	}
-	return newRecord(p, note, c.Live.Union(e.mended(p.Set)), &own, e)
+	return newRecord(p, note, c.Live.Union(e.liveAfterPatch(p.Set)), &own, e)
 }
 
-// mended returns the blocks of a patch that are alive once it is applied. Deleted ones stay deleted, also those that a
-// sealed extent's record still holds, or no longer is about.
-func (e *indexEntry) mended(patch blockset.Set) blockset.Set {
-	return e.alive().And(patch).Union(patch.Minus(e.held()))
+// liveAfterPatch returns the blocks of a patch that are alive once it is applied. Deleted ones stay deleted, also those
+// that a sealed extent's record still holds, or no longer is about.
+func (e *indexEntry) liveAfterPatch(patch blockset.Set) blockset.Set {
+	return e.liveBlocks().Intersect(patch).Union(patch.Minus(e.heldBlocks()))
 }
 
 // newRecord returns a record about the blocks in set. It takes their bytes from p, and those that p lacks from own.
@@ -95,7 +95,7 @@ func newRecord(
 	}
 
 	patch := examinedBlocks{set: p.Set, data: p.Data, sums: p.Sums, sealed: sealed}
-	for _, run := range stored(set, p.Blocks, sealed) {
+	for _, run := range storedBlocks(set, p.Blocks, sealed) {
 		for b := run.First; b < run.End; b++ {
 			block, sum, ok := patch.block(b)
 			if !ok {
@@ -117,7 +117,7 @@ func newRecord(
 func (s *Store) appendMended(ctx context.Context, op string, rec *pendingRecord) (bool, error) {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return false, err
 	}
 
@@ -137,7 +137,7 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *pendingRecord)
 		return false, err
 	}
 
-	if err := s.append(ctx, op, []pendingRecord{*rec}); err != nil {
+	if err := s.appendRecords(ctx, op, []pendingRecord{*rec}); err != nil {
 		return false, err
 	}
 	s.retryCompaction(e)
@@ -153,7 +153,7 @@ func (s *Store) retryCompaction(e *indexEntry) {
 	defer s.mu.Unlock()
 	if seg := s.segments[e.segment]; seg != nil && seg.stuck {
 		seg.stuck = false
-		s.wakeLocked()
+		s.wakeCompactorLocked()
 	}
 }
 

@@ -42,7 +42,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 	extents := map[blockstore.ID]blockstore.Extent{}
 	var ids []blockstore.ID
 	for i := range 40 {
-		b := storetest.Any(rng, uint64(i+1), 1+rng.IntN(64))
+		b := storetest.RandomExtent(rng, uint64(i+1), 1+rng.IntN(64))
 		ok(t, s.Put(ctx, b))
 		extents[b.ID] = b
 		ids = append(ids, b.ID)
@@ -74,7 +74,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 				!c.Noted || c.Note != b.Note {
 				t.Fatalf("flip %d, %s: %+v, %v", n, what, c, err)
 			}
-			for _, r := range stored(live, uint32(len(b.Sums)), b.Key != 0) {
+			for _, r := range storedBlocks(live, uint32(len(b.Sums)), b.Key != 0) {
 				want := bytesOf(b, r)
 				p := make([]byte, len(want))
 				if err := s.Get(ctx, blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First},
@@ -108,9 +108,9 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 func flip(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *indexEntry) (bad blockset.Set) {
 	t.Helper()
 	h := e.header()
-	live := e.alive()
+	live := e.liveBlocks()
 	at := rng.Int64N(headerSize + int64(h.metaLen()))
-	bad = stored(live, e.blocks, e.sealed)
+	bad = storedBlocks(live, e.blocks, e.sealed)
 	if rng.IntN(3) > 0 {
 		i := rng.Uint32N(live.Len())
 		for _, r := range live {
@@ -118,9 +118,9 @@ func flip(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *indexEntry) (bad 
 				i -= n
 				continue
 			}
-			bad = stored(blockset.Of(r.First+i, 1), e.blocks, e.sealed)
-			rank := e.held().Rank(r.First + i)
-			at = h.dataAt() + h.lenOf(rank-rank%8) + int64(rank%8)*blockstore.Size + rng.Int64N(blockstore.Size)
+			bad = storedBlocks(blockset.Of(r.First+i, 1), e.blocks, e.sealed)
+			rank := e.heldBlocks().Rank(r.First + i)
+			at = h.dataOffset() + h.lenOf(rank-rank%8) + int64(rank%8)*blockstore.Size + rng.Int64N(blockstore.Size)
 			break
 		}
 	}
@@ -144,7 +144,7 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 		ok(t, f.WriteAll(to, p))
 	}
 	h := recordHeader{held: 4}
-	misdirect(h.size()+h.dataAt(), h.dataAt(), 512) // writes a's first block over b's
+	misdirect(h.size()+h.dataOffset(), h.dataOffset(), 512) // writes a's first block over b's
 	c, err := s.Examine(ctx, b.ID)
 	ok(t, err)
 	if !slices.Equal(c.Bad, blockset.Of(0, 1)) {

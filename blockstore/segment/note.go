@@ -9,12 +9,12 @@ import (
 
 var _ blockstore.OwnerReader = (*Store)(nil)
 
-// NoteOf implements blockstore.OwnerReader. It reads the header of the extent's record.
-func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.ExtentOwner, blocks uint32, err error) {
+// OwnerOf implements blockstore.OwnerReader. It reads the header of the extent's record.
+func (s *Store) OwnerOf(ctx context.Context, id blockstore.ID) (n blockstore.ExtentOwner, blocks uint32, err error) {
 	const op = "segment note"
 	err = s.withRecord(ctx, op, id, func(seg *segmentFile, e *indexEntry) (err error) {
 		blocks = e.blocks
-		n, err = s.readNote(seg, id, e)
+		n, err = s.readOwner(seg, id, e)
 		return err
 	})
 	if err == nil && blocks == 0 { // there is no record
@@ -23,7 +23,7 @@ func (s *Store) NoteOf(ctx context.Context, id blockstore.ID) (n blockstore.Exte
 	return n, blocks, err
 }
 
-func (s *Store) readNote(seg *segmentFile, id blockstore.ID, e *indexEntry) (blockstore.ExtentOwner, error) {
+func (s *Store) readOwner(seg *segmentFile, id blockstore.ID, e *indexEntry) (blockstore.ExtentOwner, error) {
 	b := make([]byte, headerSize)
 	if err := readAt(seg, b, e.offset); err != nil {
 		return blockstore.ExtentOwner{}, err

@@ -37,7 +37,7 @@ type inFlightRange struct {
 func (s *Store) writePaced(f disk.WritebackWaiter, at, size int64, parts [][]byte) error {
 	p := &s.pace
 	for end := at + size; at < end; {
-		to := min(end, wholePages(at+p.slice))
+		to := min(end, roundDownToPage(at+p.slice))
 		if err := p.makeRoom(f, to-at); err != nil {
 			return s.fail(err) // like a failed sync
 		}
@@ -46,7 +46,7 @@ func (s *Store) writePaced(f disk.WritebackWaiter, at, size int64, parts [][]byt
 		if err := f.WriteAll(at, slice...); err != nil {
 			return err
 		}
-		if off, n := beginPages(f, at, to); n > 0 {
+		if off, n := startWriteback(f, at, to); n > 0 {
 			p.queue = append(p.queue, inFlightRange{off, n, time.Now()})
 			p.queued = p.queued + n
 		}
@@ -70,19 +70,19 @@ func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
 		p.queue = p.queue[1:]
 		p.queued = p.queued - b.n
 		asked := time.Now()
-		if err := f.Await(b.off, b.n); err != nil {
+		if err := f.AwaitWriteback(b.off, b.n); err != nil {
 			return err
 		}
-		p.learn(b, asked, time.Now())
+		p.adjustSlice(b, asked, time.Now())
 	}
 	return nil
 }
 
-// learn adjusts the slice after a wait for b. It counts only the time since the range before b was finished.
+// adjustSlice adjusts the slice after a wait for b. It counts only the time since the range before b was finished.
 //
 // Behind the requests of other programs, ranges finish in bunches: the first one seems slow, and the next one fast.
 // Holding back would then only give the disk away. So a slice may take a part of the time that the first one has lost.
-func (p *writePacer) learn(b inFlightRange, asked, now time.Time) {
+func (p *writePacer) adjustSlice(b inFlightRange, asked, now time.Time) {
 	took := min(now.Sub(b.at), now.Sub(p.finished))
 	waited := now.Sub(asked) >= noWait
 	limit := max(sliceTime, p.took/crowded)

@@ -18,12 +18,12 @@ import (
 	"dfs/net/fault"
 )
 
-// queueDisk writes the ranges of Begin in order, on a fake clock.
+// queueDisk writes the ranges of StartWriteback in order, on a fake clock.
 type queueDisk struct {
 	disk.Disk
 	rate   time.Duration // bytes a second
 	behind time.Duration // each range first waits so long for other programs
-	err    error         // of Await
+	err    error         // of AwaitWriteback
 	dirErr error         // of a sync of the directory
 
 	free      time.Time
@@ -54,10 +54,10 @@ func (d *queueDisk) Open(name string, create bool) (disk.File, error) {
 
 func (d *queueDisk) Sync() error { return cmp.Or(d.dirErr, d.Disk.Sync()) }
 
-func (queueFile) Warm(_, _ int64)   {}
-func (queueFile) Forget(_, _ int64) {}
+func (queueFile) ReadAhead(_, _ int64) {}
+func (queueFile) DropPages(_, _ int64) {}
 
-func (f queueFile) Begin(off, n int64) {
+func (f queueFile) StartWriteback(off, n int64) {
 	d := f.d
 	wait := max(time.Until(d.free), d.behind) + time.Duration(n)*time.Second/d.rate
 	d.free = time.Now().Add(wait)
@@ -69,7 +69,7 @@ func (f queueFile) Begin(off, n int64) {
 	d.head = off + n
 }
 
-func (f queueFile) Await(off, _ int64) error {
+func (f queueFile) AwaitWriteback(off, _ int64) error {
 	<-time.After(time.Until(f.d.done[off]))
 	return f.d.err
 }

@@ -24,7 +24,7 @@ type writeTimes struct {
 	syncTook time.Duration
 }
 
-func (t *writeTimes) streaming() bool {
+func (t *writeTimes) isStreaming() bool {
 	return time.Since(t.bulk) < min(lullFactor*t.syncTook, lullMax)
 }
 
@@ -44,7 +44,7 @@ func (s *Store) postponeSync(ctx context.Context) {
 func (s *Store) waitInStream(ctx context.Context, limit time.Duration, more func() bool) {
 	for began := time.Now(); time.Since(began) < limit; {
 		s.mu.Lock()
-		wait := s.rhythm.streaming() && more()
+		wait := s.rhythm.isStreaming() && more()
 		s.mu.Unlock()
 		if !wait || !clock.Sleep(ctx, patientPoll) {
 			return
@@ -63,7 +63,7 @@ func (s *Store) syncLast() error {
 	if s.syncing == nil && s.failed == nil { // of two syncs at the same time, only one gets the disk's error
 		s.synced = s.seq
 		s.unsynced = 0
-		s.safeLocked(streamPosition{segment: s.active.number, offset: s.active.size})
+		s.advanceSafeLocked(streamPosition{segment: s.active.number, offset: s.active.size})
 		s.rhythm.rolled = began
 		s.rhythm.syncTook = time.Since(began)
 	}

@@ -27,7 +27,7 @@ func (s *Store) Purge(ctx context.Context) (left int, err error) {
 	for _, seg := range all {
 		if err == nil {
 			var plain, dead bool
-			plain, dead, err = s.remains(ctx, seg)
+			plain, dead, err = s.findPlainExtents(ctx, seg)
 			if plain {
 				left++
 			}
@@ -41,7 +41,7 @@ func (s *Store) Purge(ctx context.Context) (left int, err error) {
 	}
 
 	s.mu.Lock()
-	s.wakeLocked()
+	s.wakeCompactorLocked()
 	s.mu.Unlock()
 	return left, err
 }
@@ -50,7 +50,7 @@ func (s *Store) Purge(ctx context.Context) (left int, err error) {
 func (s *Store) endActive() error {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -62,8 +62,9 @@ func (s *Store) endActive() error {
 	return s.nextSegment()
 }
 
-// remains reports whether seg has plain extents, and whether any of them was deleted or moved, at least in part.
-func (s *Store) remains(ctx context.Context, seg *segmentFile) (plain, dead bool, err error) {
+// findPlainExtents reports whether seg has plain extents, and whether any of them was deleted or moved, at least in
+// part.
+func (s *Store) findPlainExtents(ctx context.Context, seg *segmentFile) (plain, dead bool, err error) {
 	_, _, err = s.scan(seg, 0, scanOptions{past: true}, func(r *scannedRecord) error {
 		if r.kind == kindTombstone || r.key != 0 {
 			return fault.WrapKind("segment purge", fault.Canceled, ctx.Err())
@@ -71,7 +72,7 @@ func (s *Store) remains(ctx context.Context, seg *segmentFile) (plain, dead bool
 		plain = true
 		e, err := s.lookup(r.extent)
 		dead = dead || (err == nil &&
-			(e == nil || e.segment != seg.number || e.offset != r.offset || e.alive().Len() < r.held))
+			(e == nil || e.segment != seg.number || e.offset != r.offset || e.liveBlocks().Len() < r.held))
 		return err
 	})
 	return plain, dead, err

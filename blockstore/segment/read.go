@@ -31,17 +31,17 @@ func (s *Store) Lend(
 	ctx context.Context, span blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
 ) error {
 	return s.withSpan(ctx, span, p, func(seg *segmentFile, e *indexEntry) error {
-		if s.lendCold(seg, span, e, len(p), use) {
+		if s.lendUncached(seg, span, e, len(p), use) {
 			return nil
 		}
-		return s.read(seg, span, e, p, func(sums []blockstore.Sum) error { return use(p, sums) })
+		return s.readSpan(seg, span, e, p, func(sums []blockstore.Sum) error { return use(p, sums) })
 	})
 }
 
-// lendCold reports whether use has accepted n bytes that were read past the page cache. If use refuses them, the caller
-// reads them again through the page cache before it reports rot. After a disk failure, the page cache may have good
-// bytes that the disk lacks.
-func (s *Store) lendCold(
+// lendUncached reports whether use has accepted n bytes that were read past the page cache. If use refuses them, the
+// caller reads them again through the page cache before it reports rot. After a disk failure, the page cache may have
+// good bytes that the disk lacks.
+func (s *Store) lendUncached(
 	seg *segmentFile, span blockstore.Span, e *indexEntry, n int, use func([]byte, []blockstore.Sum) error,
 ) (accepted bool) {
 	f, can := seg.file.(disk.UncachedReader)
@@ -52,10 +52,10 @@ func (s *Store) lendCold(
 	if err != nil {
 		return false
 	}
-	first := e.held().Rank(span.First)
+	first := e.heldBlocks().Rank(span.First)
 	h := e.header()
 	bufpool.WithContiguous(n+disk.Slack, func(b []byte) {
-		data, ok := f.ReadCold(b, e.offset+h.dataAt()+h.lenOf(first), n)
+		data, ok := f.ReadUncached(b, e.offset+h.dataOffset()+h.lenOf(first), n)
 		accepted = ok && use(data, sums[first:first+span.Count]) == nil
 	})
 	return accepted
@@ -64,7 +64,7 @@ func (s *Store) lendCold(
 // get fills p and passes the sums of its blocks to done.
 func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte, done func([]blockstore.Sum) error) error {
 	return s.withSpan(ctx, span, p, func(seg *segmentFile, e *indexEntry) error {
-		return s.read(seg, span, e, p, done)
+		return s.readSpan(seg, span, e, p, done)
 	})
 }
 
@@ -80,7 +80,7 @@ func (s *Store) withSpan(
 	want := blockset.Run{First: span.First, End: span.First + span.Count}
 	found := false
 	err := s.withRecord(ctx, op, span.Extent, func(seg *segmentFile, e *indexEntry) error {
-		if found = e.readable().Covers(want); !found {
+		if found = e.readableBlocks().Covers(want); !found {
 			return nil
 		}
 		if err := span.CheckRead(p, e.blocks, e.sealed); err != nil {
@@ -116,7 +116,7 @@ func (s *Store) withRecord(
 		if seg == nil {
 			last = e
 			if s.isClosed() {
-				return s.usable()
+				return s.checkUsable()
 			}
 			continue
 		}
@@ -127,18 +127,18 @@ func (s *Store) withRecord(
 	}
 }
 
-func (s *Store) isClosed() bool { return fault.KindOf(s.usable()) == fault.Closed }
+func (s *Store) isClosed() bool { return fault.KindOf(s.checkUsable()) == fault.Closed }
 
 // wholeBytes is the largest size of a record that is read in one piece when its sums are needed too.
 const wholeBytes = 64 << 10
 
-func (s *Store) read(
+func (s *Store) readSpan(
 	seg *segmentFile, span blockstore.Span, e *indexEntry, p []byte, done func([]blockstore.Sum) error,
 ) error {
-	s.warm(seg, span, e)
-	first := e.held().Rank(span.First)
+	s.queueReadAhead(seg, span, e)
+	first := e.heldBlocks().Rank(span.First)
 	h := e.header()
-	at := e.offset + h.dataAt() + h.lenOf(first)
+	at := e.offset + h.dataOffset() + h.lenOf(first)
 
 	sums, cached := s.sums.get(recordAddr{e.segment, e.offset})
 	if !cached && h.size() <= wholeBytes {
@@ -175,15 +175,15 @@ func readAt(seg *segmentFile, b []byte, off int64) error {
 	return nil
 }
 
-// forget drops a range from the page cache, where the system supports that, so that the next read comes from the
+// dropPageCache drops a range from the page cache, where the system supports that, so that the next read comes from the
 // disk. It does nothing for the last segment, nor after the disk has failed: bytes that could not be written, or can
 // no longer be read, may exist only in the page cache.
-func (s *Store) forget(seg *segmentFile, off, n int64) {
+func (s *Store) dropPageCache(seg *segmentFile, off, n int64) {
 	s.mu.Lock()
 	keep := seg == s.active || s.failed != nil
 	s.mu.Unlock()
 	if f, can := seg.file.(disk.PageCacheHinter); can && !keep {
-		f.Forget(off, n)
+		f.DropPages(off, n)
 	}
 }
 
@@ -200,9 +200,9 @@ func (s *Store) readSums(seg *segmentFile, id blockstore.ID, e *indexEntry) ([]b
 	return s.decodeSums(b, id, e)
 }
 
-// decodeSums returns only the sums from readHead, and caches them.
+// decodeSums returns only the sums from decodeHead, and caches them.
 func (s *Store) decodeSums(b []byte, id blockstore.ID, e *indexEntry) ([]blockstore.Sum, error) {
-	_, sums, err := s.readHead(b, id, e)
+	_, sums, err := s.decodeHead(b, id, e)
 	if err == nil {
 		s.sums.add(recordAddr{e.segment, e.offset}, sums)
 	}

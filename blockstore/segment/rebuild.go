@@ -45,8 +45,9 @@ type replayMeter struct {
 	began, told, logged time.Time
 }
 
-// newMeter returns the meter of a replay from a position. A rebuild is reported at once, others only if they last.
-func (s *Store) newMeter(from streamPosition) *replayMeter {
+// newReplayMeter returns the meter of a replay from a position. A rebuild is reported at once, others only if they
+// last.
+func (s *Store) newReplayMeter(from streamPosition) *replayMeter {
 	now := time.Now()
 	m := &replayMeter{o: &s.o, total: s.diskBytes, began: now, told: now}
 	for n, seg := range s.segments {
@@ -62,8 +63,8 @@ func (s *Store) newMeter(from streamPosition) *replayMeter {
 	return m
 }
 
-// reach notes that so many bytes are done. It returns ErrStopped if the replay must stop.
-func (m *replayMeter) reach(done int64) error {
+// advance notes that so many bytes are done. It returns ErrStopped if the replay must stop.
+func (m *replayMeter) advance(done int64) error {
 	if time.Since(m.told) < tellEvery {
 		return nil
 	}
@@ -97,18 +98,18 @@ func (s *Store) saveReplay(at, reached streamPosition) error {
 	}
 
 	s.noted = true
-	err := s.commit(func(x kv.Txn) error { return x.Set(replayKey, note) })
+	err := s.commitToIndex(func(x kv.Txn) error { return x.Set(replayKey, note) })
 	if err == nil {
 		err = s.takeInventory()
 	}
 	if err == nil {
-		err = s.flush(s.pending, at, s.victim)
+		err = s.flushIndex(s.pending, at, s.victim)
 	}
 	if err == nil {
 		s.pending = entryChanges{}
 		err = s.persistReplay()
 	}
-	return unlessFull(err)
+	return ignoreNoSpace(err)
 }
 
 // resumeReplay takes over the findings of an unfinished replay. It returns how far the stream is known to have reached.
@@ -139,7 +140,7 @@ func (s *Store) endReplay() error {
 		return nil
 	}
 	s.o.Log.Info("segment: the index is rebuilt")
-	return unlessFull(s.commit(func(x kv.Txn) error { return x.Delete(replayKey) }))
+	return ignoreNoSpace(s.commitToIndex(func(x kv.Txn) error { return x.Delete(replayKey) }))
 }
 
 func (s *Store) persistReplay() error {
@@ -149,7 +150,7 @@ func (s *Store) persistReplay() error {
 	return nil
 }
 
-func (s *Store) commit(change func(kv.Txn) error) error {
+func (s *Store) commitToIndex(change func(kv.Txn) error) error {
 	x := s.index.Begin(s.index.Newest() + 1)
 	defer x.Close()
 	if err := change(x); err != nil {
@@ -158,8 +159,8 @@ func (s *Store) commit(change func(kv.Txn) error) error {
 	return x.Commit()
 }
 
-// unlessFull drops the error of an index without room. The store must open all the same.
-func unlessFull(err error) error {
+// ignoreNoSpace drops the error of an index without room. The store must open all the same.
+func ignoreNoSpace(err error) error {
 	if errors.Is(err, fault.NoSpace) {
 		return nil
 	}

@@ -36,8 +36,8 @@ func fillSegments(t testing.TB, d disk.Disk, first, n int) {
 // entriesOf returns the index of a store, and closes it.
 func entriesOf(t *testing.T, s *Store) map[blockstore.ID]string {
 	all := map[blockstore.ID]string{}
-	ok(t, s.each(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
-		all[id] = string(e.append(nil))
+	ok(t, s.forEachEntry(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
+		all[id] = string(e.appendTo(nil))
 		return true
 	}))
 	ok(t, s.Close())
@@ -127,7 +127,7 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 			t.Error("the rebuilt index differs")
 		}
 		once("the rebuild")
-		r := NewRemains(mem.New())
+		r := NewSalvageStore(mem.New())
 		found := 0
 		r.OnExtent = func(blockstore.ID, blockstore.ExtentOwner) { found++ }
 		ok(t, r.Add(ctx, counted, func(_ string, err error) { ok(t, err) }))
@@ -245,7 +245,7 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 		}
 		d.cut()
 		o.KV, o.Disk = index.CloneAt(index.version), onRead(d, func(name string) {
-			if n, is := segmentNumber(name); is && n <= 5 {
+			if n, is := parseSegmentName(name); is && n <= 5 {
 				t.Fatalf("%s is read again", name)
 			}
 		})
@@ -281,8 +281,9 @@ func TestResumedRebuildKeepsItsFindings(t *testing.T) {
 		d.name = segmentName(1)
 		d.to = page
 		s := open(t, "", stopHalfway(o))
-		if s.Unread() == 0 || s.segments[1].hidden == 0 || s.segments[8] != nil || s.Mark() < lostRecords {
-			t.Errorf("%d unread pages; the stream continues in segment %d at %d", s.Unread(), s.active.number, s.Mark())
+		if s.UnreadPages() == 0 || s.segments[1].hidden == 0 || s.segments[8] != nil || s.Mark() < lostRecords {
+			t.Errorf("%d unread pages; the stream continues in segment %d at %d", s.UnreadPages(), s.active.number,
+				s.Mark())
 		}
 	})
 }
@@ -296,7 +297,7 @@ func FuzzList(f *testing.F) {
 		for _, list := range [][]byte{b, encodeList([16]byte{}, b)} {
 			_ = decodeList(Identity{}, 1, list, func(r *scannedRecord) error {
 				e := indexEntry{segment: 1, offset: r.offset, blocks: r.blocks, kept: r.set, sealed: r.key != 0}
-				_, err := decodeEntry(e.append(nil))
+				_, err := decodeEntry(e.appendTo(nil))
 				ok(t, err)
 				return nil
 			})

@@ -63,19 +63,19 @@ func (h *recordHeader) writtenAt() recordAddr {
 	return recordAddr{h.segment, h.offset}
 }
 
-// note encodes a for the note of a copied tombstone.
-func (a recordAddr) note() blockstore.ExtentOwner {
+// asOwner encodes a for the note of a copied tombstone.
+func (a recordAddr) asOwner() blockstore.ExtentOwner {
 	return blockstore.ExtentOwner{Session: a.segment, Off: a.offset}
 }
 
-func (a recordAddr) before(q recordAddr) bool {
+func (a recordAddr) isBefore(q recordAddr) bool {
 	return a.segment < q.segment || (a.segment == q.segment && a.offset < q.offset)
 }
 
 func (h *recordHeader) metaLen() int { return int(h.runs)*8 + int(h.held)*4 }
 
-// dataAt returns the offset of the blocks from the start of the record.
-func (h *recordHeader) dataAt() int64 {
+// dataOffset returns the offset of the blocks from the start of the record.
+func (h *recordHeader) dataOffset() int64 {
 	at := headerSize + int64(h.metaLen())
 	if h.key != 0 {
 		return at
@@ -90,12 +90,12 @@ func (h *recordHeader) dataLen() int64 { return h.lenOf(h.held) }
 func (h *recordHeader) lenOf(n uint32) int64 { return blockstore.BytesOf(n, h.key != 0) }
 
 // size returns the length of the record.
-func (h *recordHeader) size() int64 { return aligned(h.dataAt() + h.dataLen()) }
+func (h *recordHeader) size() int64 { return aligned(h.dataOffset() + h.dataLen()) }
 
-// stored returns the blocks whose bytes belong to those in set: in a sealed extent, all of their runs.
-func stored(set blockset.Set, blocks uint32, sealed bool) blockset.Set {
+// storedBlocks returns the blocks whose bytes belong to those in set: in a sealed extent, all of their runs.
+func storedBlocks(set blockset.Set, blocks uint32, sealed bool) blockset.Set {
 	if sealed {
-		return set.Whole(blockstore.RunBlocks, blocks)
+		return set.RoundOut(blockstore.RunBlocks, blocks)
 	}
 	return set
 }
@@ -107,7 +107,7 @@ func aligned(n int64) int64 { return (n + alignment - 1) &^ (alignment - 1) }
 func (h *recordHeader) encode(store [16]byte, set blockset.Set, sums []blockstore.Sum) []byte {
 	h.runs = uint32(len(set))
 	h.held = uint32(len(sums))
-	b := make([]byte, h.dataAt())
+	b := make([]byte, h.dataOffset())
 	le := binary.LittleEndian
 
 	meta := b[headerSize : headerSize+h.metaLen()]
@@ -172,15 +172,15 @@ func decodeHeader(store [16]byte, b []byte) (h recordHeader, err error) {
 	if b[4] != format || flags != 0 {
 		return h, fault.New("segment header", fault.Unsupported, "format %d, flags %x", b[4], flags)
 	}
-	if !h.sound() {
+	if !h.isValid() {
 		return h, fault.New("segment header", fault.Corrupt, "kind %d: %d blocks, %d held, %d runs", h.kind, h.blocks,
 			h.held, h.runs)
 	}
 	return h, nil
 }
 
-// sound reports whether the numbers of h fit its kind.
-func (h *recordHeader) sound() bool {
+// isValid reports whether the numbers of h fit its kind.
+func (h *recordHeader) isValid() bool {
 	sound := h.blocks > 0 && h.blocks <= blockstore.MaxBlocks && h.held <= h.blocks && h.runs <= runsMax
 	switch h.kind {
 	case kindPut:
@@ -195,9 +195,9 @@ func (h *recordHeader) sound() bool {
 	return sound
 }
 
-// holds reports whether the record has as many blocks as its runs need.
-func (h *recordHeader) holds(set blockset.Set) bool {
-	return h.kind != kindMove || h.runs == 0 || stored(set, h.blocks, h.key != 0).Len() == h.held
+// matchesRuns reports whether the record has as many blocks as its runs need.
+func (h *recordHeader) matchesRuns(set blockset.Set) bool {
+	return h.kind != kindMove || h.runs == 0 || storedBlocks(set, h.blocks, h.key != 0).Len() == h.held
 }
 
 // decodeMeta returns the runs (nil: all blocks) and sums that follow h.
@@ -220,7 +220,7 @@ func (h *recordHeader) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, 
 		at += 8
 	}
 
-	if !h.holds(set) {
+	if !h.matchesRuns(set) {
 		return nil, nil, fault.New("segment header", fault.Corrupt, "extent %v holds %d blocks", h.extent, h.held)
 	}
 	sums := make([]blockstore.Sum, h.held)

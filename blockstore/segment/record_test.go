@@ -20,8 +20,8 @@ func TestHeader(t *testing.T) {
 		blocks: 60, from: 8}
 	set := blockset.Set{{First: 0, End: 30}, {First: 50, End: 60}}
 	enc := h.encode(storeID, set, b.Sums)
-	if int64(len(enc)) != h.dataAt() || h.size() != h.dataAt()+40*512 || h.dataAt()%alignment != 0 {
-		t.Fatalf("%d bytes encoded, data at %d, size %d", len(enc), h.dataAt(), h.size())
+	if int64(len(enc)) != h.dataOffset() || h.size() != h.dataOffset()+40*512 || h.dataOffset()%alignment != 0 {
+		t.Fatalf("%d bytes encoded, data at %d, size %d", len(enc), h.dataOffset(), h.size())
 	}
 	got, err := decodeHeader(storeID, enc)
 	if err != nil || got != h {
@@ -77,8 +77,8 @@ func FuzzSegmentHeader(f *testing.F) {
 			return
 		}
 		if h.size() <= 0 || h.size()%alignment != 0 ||
-			h.dataAt() > headerSize+8*runsMax+4*blockstore.MaxBlocks+alignment {
-			t.Fatalf("size %d, data at %d", h.size(), h.dataAt())
+			h.dataOffset() > headerSize+8*runsMax+4*blockstore.MaxBlocks+alignment {
+			t.Fatalf("size %d, data at %d", h.size(), h.dataOffset())
 		}
 		if len(b) < headerSize+h.metaLen() {
 			return
@@ -100,16 +100,16 @@ func FuzzSegmentHeader(f *testing.F) {
 
 // FuzzEntry does the same for entries of the index.
 func FuzzEntry(f *testing.F) {
-	f.Add((&indexEntry{segment: 3, offset: 640, blocks: 20, dead: blockset.Set{{First: 2, End: 5}}}).append(nil))
+	f.Add((&indexEntry{segment: 3, offset: 640, blocks: 20, dead: blockset.Set{{First: 2, End: 5}}}).appendTo(nil))
 	f.Add((&indexEntry{segment: 3, blocks: 20, kept: blockset.Set{{First: 0, End: 9}},
-		dead: blockset.Set{{First: 2, End: 5}}}).append(nil))
+		dead: blockset.Set{{First: 2, End: 5}}}).appendTo(nil))
 	f.Add([]byte("00\x00\x00\x0100")) // more blocks than an extent can have
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := decodeEntry(b)
 		if err != nil {
 			return
 		}
-		if again, err := decodeEntry(e.append(nil)); err != nil || again.segment != e.segment ||
+		if again, err := decodeEntry(e.appendTo(nil)); err != nil || again.segment != e.segment ||
 			again.offset != e.offset {
 			t.Fatalf("%+v becomes %+v, %v", e, again, err)
 		}

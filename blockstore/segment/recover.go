@@ -15,8 +15,9 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// recover opens the segments and updates the index to the end of the stream. It rebuilds an index that is not valid.
-func (s *Store) recover() error {
+// recoverIndex opens the segments and updates the index to the end of the stream. It rebuilds an index that is not
+// valid.
+func (s *Store) recoverIndex() error {
 	if err := s.openSegments(); err != nil {
 		return err
 	}
@@ -30,7 +31,7 @@ func (s *Store) recover() error {
 	if err == nil {
 		reached, err = s.resumeReplay(from)
 	}
-	if err == nil && !s.reaches(from) {
+	if err == nil && !s.streamReaches(from) {
 		err = fault.New("segment index", fault.Corrupt, "it knows more than the segments hold")
 	}
 	if err == nil {
@@ -77,16 +78,16 @@ func (s *Store) catchUp(from, reached streamPosition, victim uint64) error {
 		s.active.draft = recordListBuilder{from: s.active.size, to: s.active.size}
 	}
 
-	if err := s.leaveLost(reached); err != nil {
+	if err := s.skipLostRecords(reached); err != nil {
 		return err
 	}
-	if err := s.leaveUnread(); err != nil {
+	if err := s.skipUnreadPages(); err != nil {
 		return err
 	}
 	if err := s.takeInventory(); err != nil {
 		return err
 	}
-	if err := s.count(); err != nil {
+	if err := s.countLiveBytes(); err != nil {
 		return err
 	}
 
@@ -108,7 +109,7 @@ func (s *Store) catchUp(from, reached streamPosition, victim uint64) error {
 func (s *Store) mayHaveSegments() bool {
 	names, err := s.disk.Names()
 	return err != nil || slices.ContainsFunc(names, func(name string) bool {
-		_, is := segmentNumber(name)
+		_, is := parseSegmentName(name)
 		return is
 	})
 }
@@ -116,24 +117,24 @@ func (s *Store) mayHaveSegments() bool {
 func (s *Store) openSegments() error {
 	names, err := s.disk.Names()
 	if err != nil {
-		return disk.Error("segment open", err)
+		return disk.WrapError("segment open", err)
 	}
 
 	for _, name := range names {
-		n, is := segmentNumber(name)
+		n, is := parseSegmentName(name)
 		if !is {
 			continue
 		}
 		f, err := s.disk.Open(name, false)
 		if err != nil {
-			return disk.Error("segment open", err)
+			return disk.WrapError("segment open", err)
 		}
 
 		seg := &segmentFile{number: n, file: f, refs: 1}
 		s.segments[n] = seg
 		seg.size, err = f.Size()
 		if err != nil {
-			return disk.Error("segment open", err)
+			return disk.WrapError("segment open", err)
 		}
 		s.diskBytes += seg.size
 		if s.active == nil || n > s.active.number {
@@ -142,12 +143,13 @@ func (s *Store) openSegments() error {
 	}
 
 	s.removeStaleLists(names)
-	return s.settle()
+	return s.refreshLastSegment()
 }
 
-// settle makes sure that the store sees the bytes on disk. A killed process may have created the last segment without
-// syncing its name, or written to it without a sync. After a failed sync its bytes may exist only in the page cache.
-func (s *Store) settle() error {
+// refreshLastSegment makes sure that the store sees the bytes on disk. A killed process may have created the last
+// segment without syncing its name, or written to it without a sync. After a failed sync its bytes may exist only in
+// the page cache.
+func (s *Store) refreshLastSegment() error {
 	if s.active == nil {
 		return nil
 	}
@@ -160,15 +162,15 @@ func (s *Store) settle() error {
 		size, err = s.active.file.Size()
 	}
 	if err != nil {
-		return disk.Error("segment open", err)
+		return disk.WrapError("segment open", err)
 	}
 	s.diskBytes += size - s.active.size
 	s.active.size = size
 	return nil
 }
 
-// reaches reports whether the stream extends to p, which was synced before p was stored.
-func (s *Store) reaches(p streamPosition) bool {
+// streamReaches reports whether the stream extends to p, which was synced before p was stored.
+func (s *Store) streamReaches(p streamPosition) bool {
 	if p == (streamPosition{}) {
 		return true
 	}
@@ -181,7 +183,7 @@ func (s *Store) reaches(p streamPosition) bool {
 
 // replay applies every record after from to the index. It saves its position now and then, and when it is stopped.
 func (s *Store) replay(from, reached streamPosition) error {
-	m := s.newMeter(from)
+	m := s.newReplayMeter(from)
 	saved := time.Now()
 	done := m.first
 	for _, n := range slices.Sorted(maps.Keys(s.segments)) {
@@ -201,14 +203,14 @@ func (s *Store) replay(from, reached streamPosition) error {
 		}
 
 		err := s.replaySegment(s.segments[n], at.offset, func(r *scannedRecord) error {
-			if err := m.reach(done + r.offset - at.offset); err != nil {
+			if err := m.advance(done + r.offset - at.offset); err != nil {
 				return err
 			}
-			return s.apply(r)
+			return s.applyRecord(r)
 		})
 		done += s.segments[n].size - at.offset
 		if err == nil {
-			err = m.reach(done) // the segment may have had no records
+			err = m.advance(done) // the segment may have had no records
 		}
 
 		if errors.Is(err, ErrStopped) {
@@ -246,9 +248,9 @@ func (s *Store) replaySegment(seg *segmentFile, start int64, apply func(*scanned
 	return s.clearTorn(seg, end, torn)
 }
 
-// leaveUnread makes sure that nothing is written near unreadable pages. The stream continues in a new segment, with
+// skipUnreadPages makes sure that nothing is written near unreadable pages. The stream continues in a new segment, with
 // higher sequence numbers than any record in those pages can have.
-func (s *Store) leaveUnread() error {
+func (s *Store) skipUnreadPages() error {
 	if s.unread == 0 {
 		return nil
 	}
@@ -257,9 +259,9 @@ func (s *Store) leaveUnread() error {
 	return s.nextSegment()
 }
 
-// Unread returns how many pages were unreadable when the store was opened. If there are any, the store may lack
+// UnreadPages returns how many pages were unreadable when the store was opened. If there are any, the store may lack
 // extents that it had, and have blocks that were deleted.
-func (s *Store) Unread() int { return s.unread }
+func (s *Store) UnreadPages() int { return s.unread }
 
 // clearTorn clears the headers of torn records, because a later replay would accept them once another segment is the
 // last. It also cuts off the bytes after the end of the last segment.
@@ -269,13 +271,13 @@ func (s *Store) clearTorn(seg *segmentFile, end int64, torn []int64) error {
 			continue
 		}
 		if err := seg.file.WriteAll(at, make([]byte, headerSize)); err != nil {
-			return disk.Error("segment open", err)
+			return disk.WrapError("segment open", err)
 		}
 		s.mended = true
 	}
 	if seg == s.active && end < seg.size {
 		if err := seg.file.Truncate(end); err != nil {
-			return disk.Error("segment open", err)
+			return disk.WrapError("segment open", err)
 		}
 		s.diskBytes -= seg.size - end
 		seg.size = end
@@ -325,7 +327,7 @@ func (s *Store) scan(
 		if how.past {
 			err = fault.WrapKind("segment scan", fault.Corrupt, err)
 		}
-		return disk.Error("segment scan", err)
+		return disk.WrapError("segment scan", err)
 	}
 
 	passedHeader := func(at int64, err error) error {
@@ -374,11 +376,11 @@ func (s *Store) scan(
 
 		if how.whole && h.held > 0 {
 			data = slices.Grow(data[:0], int(h.dataLen()))[:h.dataLen()]
-			missing, err := readPages(seg.file, data, at+h.dataAt(), h.key != 0, passed)
+			missing, err := readPages(seg.file, data, at+h.dataOffset(), h.key != 0, passed)
 			if err != nil {
 				return end, torn, err
 			}
-			if !matches(data, sums, missing, h.key != 0) { // torn
+			if !matchesSums(data, sums, missing, h.key != 0) { // torn
 				torn = append(torn, at)
 				at += h.size()
 				continue
@@ -427,8 +429,8 @@ func blockAt(i int, sealed bool) uint32 {
 	return uint32(i/run*blockstore.RunBlocks + min(i%run/blockstore.Size, blockstore.RunBlocks-1))
 }
 
-// matches reports whether all blocks of data except the missing ones match their sums.
-func matches(data []byte, sums []blockstore.Sum, missing blockset.Set, sealed bool) bool {
+// matchesSums reports whether all blocks of data except the missing ones match their sums.
+func matchesSums(data []byte, sums []blockstore.Sum, missing blockset.Set, sealed bool) bool {
 	for _, r := range blockset.Of(0, uint32(len(sums))).Minus(missing) {
 		for b := r.First; b < r.End; b++ {
 			if blockstore.SumOf(blockstore.BlockOf(data, int(b), sealed)) != sums[b] {
@@ -439,9 +441,9 @@ func matches(data []byte, sums []blockstore.Sum, missing blockset.Set, sealed bo
 	return true
 }
 
-// apply applies r to the index. It ignores records whose sequence number goes back, because they remain from failed
-// writes.
-func (s *Store) apply(r *scannedRecord) error {
+// applyRecord applies r to the index. It ignores records whose sequence number goes back, because they remain from
+// failed writes.
+func (s *Store) applyRecord(r *scannedRecord) error {
 	if r.seq <= s.seq {
 		return nil
 	}
@@ -456,39 +458,39 @@ func (s *Store) apply(r *scannedRecord) error {
 		}
 	case kindTombstone:
 		e, err := s.lookup(r.extent)
-		if err != nil || e == nil || !(recordAddr{e.segment, e.offset}).before(r.writtenAt()) {
+		if err != nil || e == nil || !(recordAddr{e.segment, e.offset}).isBefore(r.writtenAt()) {
 			return err
 		}
-		next = e.without(r.set.And(e.coveredBlocks()))
+		next = e.without(r.set.Intersect(e.coveredBlocks()))
 	}
 
 	s.pending[r.extent] = next
-	s.entries.set(r.extent)
+	s.entries.invalidate(r.extent)
 	if len(s.pending) >= pendingMax {
 		// The position stays: if this opening is interrupted, the next one replays all of it again.
-		return s.flushUnplaced()
+		return s.flushKeepingPosition()
 	}
 	return nil
 }
 
-// flushUnplaced writes the pending changes to the index without changing its position.
-func (s *Store) flushUnplaced() error {
+// flushKeepingPosition writes the pending changes to the index without changing its position.
+func (s *Store) flushKeepingPosition() error {
 	from, _, err := s.readPosition()
 	if err != nil {
 		return err
 	}
-	if err := s.flush(s.pending, from, s.victim); err != nil {
+	if err := s.flushIndex(s.pending, from, s.victim); err != nil {
 		return err
 	}
 	s.pending = entryChanges{}
 	return nil
 }
 
-// count walks over the index once. It counts the live bytes of each segment, and drops entries whose segment is gone.
-// (Compaction had dropped their deletes after the last flush of the index.)
-func (s *Store) count() error {
+// countLiveBytes walks over the index once. It counts the live bytes of each segment, and drops entries whose segment
+// is gone. (Compaction had dropped their deletes after the last flush of the index.)
+func (s *Store) countLiveBytes() error {
 	lost := entryChanges{}
-	err := s.each(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
+	err := s.forEachEntry(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
 		seg := s.segments[e.segment]
 		h := e.header()
 		if seg == nil || e.offset+h.size() > seg.size {

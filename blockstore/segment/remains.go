@@ -38,8 +38,8 @@ type salvagedSegment struct {
 
 var _ blockstore.Store = (*SalvageStore)(nil)
 
-// NewRemains returns an empty SalvageStore. index must be empty, and is for it alone.
-func NewRemains(index kv.Store) *SalvageStore { return &SalvageStore{index: index} }
+// NewSalvageStore returns an empty SalvageStore. index must be empty, and is for it alone.
+func NewSalvageStore(index kv.Store) *SalvageStore { return &SalvageStore{index: index} }
 
 // ReadIdentity is IdentityOf for any disk.
 func ReadIdentity(d disk.Disk) (Identity, error) {
@@ -60,7 +60,7 @@ func (s *SalvageStore) Add(ctx context.Context, d disk.Disk, done func(name stri
 	slices.Sort(names)
 	id, _ := ReadIdentity(d) // without it, each segment tells its own
 	for _, name := range names {
-		number, is := segmentNumber(name)
+		number, is := parseSegmentName(name)
 		if !is {
 			continue
 		}
@@ -91,7 +91,7 @@ func (s *SalvageStore) addSegment(
 		return skipped, nil
 	}
 	if id == (Identity{}) {
-		if id, skipped = identityIn(seg); skipped != nil {
+		if id, skipped = recoverIdentity(seg); skipped != nil {
 			return skipped, nil
 		}
 	}
@@ -113,7 +113,8 @@ func (s *SalvageStore) addSegment(
 		}
 		e := indexEntry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: rec.set,
 			sealed: rec.key != 0}
-		err = x.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], place), uint64(e.offset)), e.append(nil))
+		err = x.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], place), uint64(e.offset)),
+			e.appendTo(nil))
 		pending++
 		if err == nil && pending%indexBatch == 0 {
 			err = x.Commit()
@@ -146,9 +147,9 @@ func (s *SalvageStore) addSegment(
 	return skipped, x.Commit()
 }
 
-// identityIn returns an identity under which the first record of seg is valid. Only the CRC of a store's id enters
+// recoverIdentity returns an identity under which the first record of seg is valid. Only the CRC of a store's id enters
 // the sums of its headers, and a CRC can be computed backwards. So the result works like the lost identity.
-func identityIn(seg *segmentFile) (id Identity, err error) {
+func recoverIdentity(seg *segmentFile) (id Identity, err error) {
 	b := make([]byte, headerSize)
 	if err := readAt(seg, b, 0); err != nil {
 		return id, err
@@ -194,7 +195,7 @@ func (s *SalvageStore) Get(_ context.Context, span blockstore.Span, p []byte) er
 		if e, bad = decodeEntry(v); bad != nil {
 			return false
 		}
-		if span.CheckRead(p, e.blocks, e.sealed) == nil && len(e.held().And(lacking)) > 0 {
+		if span.CheckRead(p, e.blocks, e.sealed) == nil && len(e.heldBlocks().Intersect(lacking)) > 0 {
 			kind = fault.Corrupt
 			lacking = s.segments[binary.BigEndian.Uint32(k[len(span.Extent):])].fill(span, p, e, lacking)
 		}
@@ -217,7 +218,7 @@ func (s salvagedSegment) fill(span blockstore.Span, p []byte, e *indexEntry, lac
 		return lacking
 	}
 	defer f.Close()
-	e.dead = e.coveredBlocks().Minus(stored(lacking, e.blocks, e.sealed)) // examine reads only live blocks
+	e.dead = e.coveredBlocks().Minus(storedBlocks(lacking, e.blocks, e.sealed)) // examine reads only live blocks
 	_, read := s.reader.examine(&segmentFile{number: s.number, file: f}, span.Extent, e)
 	for _, run := range lacking {
 		for b := run.First; b < run.End; b++ {

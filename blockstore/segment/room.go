@@ -38,7 +38,7 @@ func FilesFor(bytes, capacity int64) int64 { return bytes/segmentBytes(0, capaci
 func Measure(dir string) (files, bytes int64) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
-		_, is := segmentNumber(e.Name())
+		_, is := parseSegmentName(e.Name())
 		if info, err := e.Info(); is && err == nil {
 			files = files + 1
 			bytes = bytes + info.Size()
@@ -47,10 +47,10 @@ func Measure(dir string) (files, bytes int64) {
 	return files, bytes
 }
 
-// Left returns how many bytes of the disk puts may still use. That is the free space minus Options.Reserve, and minus
-// one segment, which compaction needs to free any space. The result is negative if other programs have filled the disk
-// further.
-func (s *Store) Left() (int64, error) {
+// DiskLeft returns how many bytes of the disk puts may still use. That is the free space minus Options.Reserve, and
+// minus one segment, which compaction needs to free any space. The result is negative if other programs have filled the
+// disk further.
+func (s *Store) DiskLeft() (int64, error) {
 	if s.o.Free == nil {
 		return math.MaxInt64, nil
 	}
@@ -61,7 +61,7 @@ func (s *Store) Left() (int64, error) {
 // Room returns how many more bytes of blocks the store takes in large extents. That includes the space which compaction
 // frees when it is needed. A put may be refused until then. It also includes the Allowance.
 func (s *Store) Room() (int64, error) {
-	room, err := s.Left()
+	room, err := s.DiskLeft()
 	if err != nil || room < -s.o.Reserve/2 { // there may be no room to compact
 		return 0, err
 	}
@@ -79,9 +79,9 @@ func (s *Store) Room() (int64, error) {
 	return max(0, room-room/64), nil // checksums and the tags of encryption take 1.2 %
 }
 
-// Gain predicts by how much the deletion of spans would raise the Room of a full store. Dead bytes count only in
+// PredictGain predicts by how much the deletion of spans would raise the Room of a full store. Dead bytes count only in
 // segments that are worth a compaction. useful says which spans lie in such segments.
-func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64, useful []bool, err error) {
+func (s *Store) PredictGain(ctx context.Context, spans []blockstore.Span) (bytes int64, useful []bool, err error) {
 	dying := map[uint64]int64{}              // bytes, by segment
 	homes := make([]*indexEntry, len(spans)) // nil: the store lacks the extent
 	after := map[blockstore.ID]*indexEntry{}
@@ -100,7 +100,7 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 		end := uint32(min(uint64(span.First)+uint64(span.Count), blockstore.MaxBlocks))
 		run := blockset.Set{}.Add(blockset.Run{First: min(span.First, end), End: end})
 		next := *e
-		next.dead = e.coveredBlocks().Minus(e.alive().Minus(run))
+		next.dead = e.coveredBlocks().Minus(e.liveBlocks().Minus(run))
 		dying[e.segment] += e.neededBytes() - next.neededBytes()
 		after[span.Extent] = &next
 		homes[i] = e
@@ -110,7 +110,7 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 	s.mu.Lock()
 	for number, dead := range dying {
 		if seg := s.segments[number]; seg != nil {
-			gains[number] = s.compactedLocked(seg, seg.live-dead) - s.compactedLocked(seg, seg.live)
+			gains[number] = s.reclaimableLocked(seg, seg.live-dead) - s.reclaimableLocked(seg, seg.live)
 			bytes += gains[number]
 		}
 	}
@@ -123,11 +123,11 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 	return bytes - bytes/64, useful, nil // as in Room
 }
 
-// compactedLocked returns the bytes that a full store frees in a segment of which so many are alive.
-func (s *Store) compactedLocked(seg *segmentFile, live int64) int64 {
+// reclaimableLocked returns the bytes that a full store frees in a segment of which so many are alive.
+func (s *Store) reclaimableLocked(seg *segmentFile, live int64) int64 {
 	worth := float64(live) < mostAlive*float64(seg.size)
 	if seg == s.active {
-		worth = s.worthCompacting(live+seg.tombstones, seg.size)
+		worth = s.isWorthCompacting(live+seg.tombstones, seg.size)
 	}
 	if seg.stuck || !worth {
 		return 0
@@ -138,7 +138,7 @@ func (s *Store) compactedLocked(seg *segmentFile, live int64) int64 {
 // countFreed lets a full file system count a removed segment at once, because puts may wait for its room.
 func (s *Store) countFreed() {
 	d, can := s.disk.(interface{ CountFreed() error })
-	if room, err := s.Left(); !can || err != nil || (room > s.segmentBytes.Load() && !s.starved.Load()) {
+	if room, err := s.DiskLeft(); !can || err != nil || (room > s.segmentBytes.Load() && !s.starved.Load()) {
 		return
 	}
 	if err := d.CountFreed(); err != nil {
@@ -184,7 +184,7 @@ func (s *Store) checkRoom(need int64, use roomUse) error {
 	if need == 0 {
 		return nil
 	}
-	left, err := s.Left()
+	left, err := s.DiskLeft()
 	if err != nil {
 		return fault.Wrap("segment put", err)
 	}
@@ -211,6 +211,6 @@ func (s *Store) checkRoom(need int64, use roomUse) error {
 	}
 
 	s.starved.Store(true)
-	s.wakeLocked()
+	s.wakeCompactorLocked()
 	return err
 }

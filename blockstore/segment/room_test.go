@@ -105,7 +105,7 @@ func TestSavesBorrowTheAllowanceButNotTheRoomOfCompaction(t *testing.T) {
 	}
 	fill(0, 3*capacity/16)
 	fill(blockstore.Borrows, 2*capacity/16)
-	if note, _, err := s.NoteOf(ctx, storetest.Extent(n-1, blocks).ID); err != nil || note.Off != 0 {
+	if note, _, err := s.OwnerOf(ctx, storetest.Extent(n-1, blocks).ID); err != nil || note.Off != 0 {
 		t.Errorf("the stored note is %+v (%v)", note, err)
 	}
 }
@@ -127,7 +127,7 @@ func TestGainPredictsTheRoom(t *testing.T) {
 		}
 		before, err := s.Room()
 		ok(t, err)
-		gain, useful, err := s.Gain(ctx, spans)
+		gain, useful, err := s.PredictGain(ctx, spans)
 		ok(t, err)
 
 		ok(t, s.Delete(ctx, spans...))

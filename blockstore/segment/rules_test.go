@@ -197,15 +197,15 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 				e := places[b.ID]
 				h := e.header()
 				unread := func(from, to int64) bool { return e.segment == segment && from < d.to && to > d.from }
-				if unread(e.offset, e.offset+h.dataAt()) {
-					if s.Unread() == 0 {
+				if unread(e.offset, e.offset+h.dataOffset()) {
+					if s.UnreadPages() == 0 {
 						t.Errorf("page %d of segment %d: nothing is said", at/page, segment)
 					}
 					continue
 				}
 				bad := false
 				for i := range uint32(len(b.Sums)) {
-					from := e.offset + h.dataAt() + int64(i)*blockstore.Size
+					from := e.offset + h.dataOffset() + int64(i)*blockstore.Size
 					lost := unread(from, from+blockstore.Size)
 					bad = bad || lost
 					err := s.Get(ctx, blockstore.Span{Extent: b.ID, First: i, Count: 1}, make([]byte, blockstore.Size))
@@ -368,8 +368,8 @@ func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
 	d.to = page
 	for round := range 2 {
 		m.Cut(nil)
-		if s = open(t, "", o); get(s, b) == nil || (s.Unread() > 0) != (round == 0) {
-			t.Fatalf("opening %d: %d unread pages, %v", round, s.Unread(), get(s, b))
+		if s = open(t, "", o); get(s, b) == nil || (s.UnreadPages() > 0) != (round == 0) {
+			t.Fatalf("opening %d: %d unread pages, %v", round, s.UnreadPages(), get(s, b))
 		}
 		_, err := s.Compact(ctx)
 		ok(t, err)

@@ -30,8 +30,8 @@
 // its progress and saves its position (rebuild.go).
 //
 // A power cut can leave records half written (torn), but only records that were not synced. Replay skips a torn record,
-// and applies the whole records after it. It also skips pages that the disk cannot read, and counts them: see Unread.
-// Finally, opening walks over the index to count the live bytes, at about a million extents a second.
+// and applies the whole records after it. It also skips pages that the disk cannot read, and counts them: see
+// UnreadPages. Finally, opening walks over the index to count the live bytes, at about a million extents a second.
 //
 // # Space
 //
@@ -158,7 +158,7 @@ type Options struct {
 	Lends bool
 }
 
-func (o Options) filled() Options {
+func (o Options) withDefaults() Options {
 	o.SyncEvery = cmp.Or(o.SyncEvery, time.Second)
 	if o.CompactBytes == 0 {
 		o.CompactBytes = 64 << 20
@@ -283,7 +283,7 @@ var (
 // already, and fault.Conflict when dir belongs to another store or cluster or has lost its identity. It changes
 // nothing then.
 func Open(dir string, o Options) (*Store, error) {
-	s := &Store{o: o.filled(), segments: map[uint64]*segmentFile{}, kick: make(chan struct{}, 1),
+	s := &Store{o: o.withDefaults(), segments: map[uint64]*segmentFile{}, kick: make(chan struct{}, 1),
 		pending: entryChanges{}, flushing: entryChanges{}, pace: writePacer{slice: sliceFirst}}
 	s.sums = newSumCache(s.o.SumsBytes)
 	s.heat = newReadCounter()
@@ -307,9 +307,9 @@ func (s *Store) open(dir string) (err error) {
 
 	s.lock, err = s.disk.Lock()
 	if err != nil {
-		return disk.Error("segment open", err)
+		return disk.WrapError("segment open", err)
 	}
-	s.id, err = identify(s.disk, s.o)
+	s.id, err = loadOrCreateIdentity(s.disk, s.o)
 	if err != nil {
 		return err
 	}
@@ -323,10 +323,10 @@ func (s *Store) open(dir string) (err error) {
 		}
 	}
 
-	if err := s.recover(); err != nil || s.o.KV != nil {
+	if err := s.recoverIndex(); err != nil || s.o.KV != nil {
 		return err
 	}
-	if err := disk.DropAsides(index); err != nil {
+	if err := disk.DropQuarantined(index); err != nil {
 		s.o.Log.Warn("segment: cannot remove the damaged index that was replaced", "err", err)
 	}
 	return nil
@@ -396,7 +396,7 @@ func (s *Store) Close() error {
 	s.failed = fault.New("segment", fault.Closed, "store is closed")
 	s.mu.Unlock()
 	if seg := s.active; seg != nil {
-		err = errors.Join(err, disk.Error("segment close", seg.ahead.Trim(seg.file, seg.size)))
+		err = errors.Join(err, disk.WrapError("segment close", seg.ahead.Trim(seg.file, seg.size)))
 	}
 	return errors.Join(err, s.closeFiles())
 }
@@ -450,14 +450,14 @@ func (s *Store) release(seg *segmentFile) error {
 // Failed returns the error of a failed sync, after which the store takes no more changes, or nil. Its extents can
 // still be read as far as the disk allows.
 func (s *Store) Failed() error {
-	if err := s.usable(); fault.KindOf(err) != fault.Closed {
+	if err := s.checkUsable(); fault.KindOf(err) != fault.Closed {
 		return err
 	}
 	return nil
 }
 
-// usable returns the reason why the store takes no changes, or nil.
-func (s *Store) usable() error {
+// checkUsable returns the reason why the store takes no changes, or nil.
+func (s *Store) checkUsable() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.failed

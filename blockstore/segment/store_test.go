@@ -92,7 +92,7 @@ func TestIdentity(t *testing.T) {
 			bad := bytes.Clone(text)
 			bad[at] ^= 1 << (at % 8)
 			ok(t, os.WriteFile(filepath.Join(dir, name), bad, 0o600))
-			one, err := identify(disk.Dir(dir), Options{}.filled())
+			one, err := loadOrCreateIdentity(disk.Dir(dir), Options{}.withDefaults())
 			if err != nil || one != id {
 				t.Fatalf("%s, byte %d: %v, %v", name, at, one, err)
 			}
@@ -168,7 +168,7 @@ func TestRot(t *testing.T) {
 		span  blockstore.Span
 		other blockstore.Span // still readable; Count 0: none
 	}{
-		{"a block of a small record", h.dataAt() + 2*512 + 5, blockstore.Span{Extent: small.ID, First: 2, Count: 1},
+		{"a block of a small record", h.dataOffset() + 2*512 + 5, blockstore.Span{Extent: small.ID, First: 2, Count: 1},
 			blockstore.Span{Extent: small.ID, First: 3, Count: 1}},
 		{"its header", 70, blockstore.Span{Extent: small.ID, First: 3, Count: 1},
 			blockstore.Span{Extent: large.ID, First: 0, Count: 1000}},

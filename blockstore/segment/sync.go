@@ -20,7 +20,7 @@ func (s *Store) Sync(ctx context.Context) error { return s.sync(ctx, false) }
 
 // PutSynced implements blockstore.SyncPutter.
 func (s *Store) PutSynced(ctx context.Context, b ...blockstore.Extent) error {
-	if err := s.take(ctx, b, true); err != nil {
+	if err := s.checkAndPut(ctx, b, true); err != nil {
 		return err
 	}
 	return s.sync(ctx, false)
@@ -104,7 +104,7 @@ func (s *Store) syncOnce(index bool) error {
 	took := time.Since(began)
 
 	if err == nil && index {
-		later = s.flush(s.flushing, to, victim)
+		later = s.flushIndex(s.flushing, to, victim)
 	}
 	s.release(seg)
 
@@ -112,7 +112,7 @@ func (s *Store) syncOnce(index bool) error {
 		err = later
 	}
 	if err != nil || later != nil {
-		s.keepFlushing()
+		s.restoreUnflushed()
 	}
 	if err != nil {
 		return s.fail(err)
@@ -124,7 +124,7 @@ func (s *Store) syncOnce(index bool) error {
 	if fresh {
 		s.rhythm.syncTook = took
 	}
-	s.safeLocked(to)
+	s.advanceSafeLocked(to)
 	if index && later == nil {
 		s.flushing = entryChanges{}
 		s.indexed = to.seq
@@ -132,8 +132,9 @@ func (s *Store) syncOnce(index bool) error {
 	return nil
 }
 
-// safeLocked records that all records before a place are on disk. Syncs may end in a different order than they began.
-func (s *Store) safeLocked(to streamPosition) {
+// advanceSafeLocked records that all records before a place are on disk. Syncs may end in a different order than they
+// began.
+func (s *Store) advanceSafeLocked(to streamPosition) {
 	if to.segment > s.safe.segment || (to.segment == s.safe.segment && to.offset > s.safe.offset) {
 		s.safe = to
 	}
@@ -145,15 +146,15 @@ func (s *Store) Safe(ctx context.Context, id blockstore.ID) (live blockset.Set, 
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if e.segment < s.safe.segment || (e.segment == s.safe.segment && e.offset < s.safe.offset) {
-			live = e.alive()
+			live = e.liveBlocks()
 		}
 		return nil
 	})
 	return live, err
 }
 
-// keepFlushing restores changes that could not be written to the index, so that reads still find them.
-func (s *Store) keepFlushing() {
+// restoreUnflushed restores changes that could not be written to the index, so that reads still find them.
+func (s *Store) restoreUnflushed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.Copy(s.flushing, s.pending)
@@ -180,7 +181,7 @@ func (s *Store) Run(ctx context.Context) error {
 
 	var loops sync.WaitGroup
 	loops.Go(func() { s.compactLoop(ctx) })
-	loops.Go(func() { s.warmLoop(ctx) })
+	loops.Go(func() { s.readAheadLoop(ctx) })
 	loops.Go(func() { s.persistLoop(ctx) })
 	loops.Go(func() { s.completeList(ctx) })
 

@@ -37,8 +37,8 @@ func newReadCounter() *readCounter {
 	return &readCounter{reads: map[blockstore.ID]*list.Element{}, order: list.New()}
 }
 
-// read counts a read and reports whether the extent should be read ahead now.
-func (h *readCounter) read(id blockstore.ID) bool {
+// countRead counts a read and reports whether the extent should be read ahead now.
+func (h *readCounter) countRead(id blockstore.ID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	el := h.reads[id]
@@ -65,22 +65,22 @@ type hotRecord struct {
 	n int64
 }
 
-// warm queues e's record for read-ahead if small reads return to it often.
-func (s *Store) warm(seg *segmentFile, span blockstore.Span, e *indexEntry) {
+// queueReadAhead queues e's record for read-ahead if small reads return to it often.
+func (s *Store) queueReadAhead(seg *segmentFile, span blockstore.Span, e *indexEntry) {
 	h := e.header()
 	data := h.dataLen()
-	if data < warmBytes || span.Bytes() >= warmBytes || !s.heat.read(span.Extent) {
+	if data < warmBytes || span.Bytes() >= warmBytes || !s.heat.countRead(span.Extent) {
 		return
 	}
 	select {
-	case s.hot <- hotRecord{recordAddr{seg.number, e.offset + h.dataAt()}, data}:
+	case s.hot <- hotRecord{recordAddr{seg.number, e.offset + h.dataOffset()}, data}:
 	default:
 	}
 }
 
-// warmLoop reads hot records ahead until ctx ends. Even starting a read of that size takes milliseconds, which is too
-// long for a Get.
-func (s *Store) warmLoop(ctx context.Context) {
+// readAheadLoop reads hot records ahead until ctx ends. Even starting a read of that size takes milliseconds, which is
+// too long for a Get.
+func (s *Store) readAheadLoop(ctx context.Context) {
 	for {
 		select {
 		case r := <-s.hot:
@@ -98,6 +98,6 @@ func (s *Store) readAhead(r hotRecord) {
 	}
 	defer s.release(seg)
 	if f, can := seg.file.(disk.PageCacheHinter); can {
-		f.Warm(r.offset, r.n)
+		f.ReadAhead(r.offset, r.n)
 	}
 }

@@ -25,9 +25,9 @@ func (d warmDisk) Open(name string, create bool) (disk.File, error) {
 	return warmFile{f, d.warmed}, err
 }
 
-func (f warmFile) Warm(_, n int64)   { *f.warmed += n }
-func (f warmFile) Begin(_, _ int64)  {}
-func (f warmFile) Forget(_, n int64) { *f.warmed -= n }
+func (f warmFile) ReadAhead(_, n int64)      { *f.warmed += n }
+func (f warmFile) StartWriteback(_, _ int64) {}
+func (f warmFile) DropPages(_, n int64)      { *f.warmed -= n }
 
 // Records written in bulk leave the page cache once enough others have been written after them. No other record does.
 func TestBulkWritesLeavePageCache(t *testing.T) {
@@ -84,7 +84,7 @@ func TestReadAhead(t *testing.T) {
 	}
 	h := newReadCounter()
 	for i := range 10 * hotReads * (hotMax + 1) {
-		if n := i % (hotMax + 1); h.read(blockstore.ID{byte(n >> 8), byte(n)}) {
+		if n := i % (hotMax + 1); h.countRead(blockstore.ID{byte(n >> 8), byte(n)}) {
 			t.Fatal("scattered reads made an extent hot")
 		}
 	}

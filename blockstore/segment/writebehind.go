@@ -19,22 +19,22 @@ func (s *Store) writeBulk(seg *segmentFile, at, size int64, parts [][]byte) erro
 	}
 	err := seg.file.WriteAll(at, parts...)
 	if f, can := seg.file.(disk.PageCacheHinter); can && err == nil {
-		beginPages(f, at, at+size)
+		startWriteback(f, at, at+size)
 	}
 	return err
 }
 
-// beginPages starts to write out the pages that a write from one offset to another has filled, and returns their range.
-// The next record changes the last page again, and a hard disk would have to go back for it.
-func beginPages(f disk.PageCacheHinter, from, to int64) (off, n int64) {
-	off = wholePages(from)
-	if n = wholePages(to) - off; n > 0 {
-		f.Begin(off, n)
+// startWriteback starts to write out the pages that a write from one offset to another has filled, and returns their
+// range. The next record changes the last page again, and a hard disk would have to go back for it.
+func startWriteback(f disk.PageCacheHinter, from, to int64) (off, n int64) {
+	off = roundDownToPage(from)
+	if n = roundDownToPage(to) - off; n > 0 {
+		f.StartWriteback(off, n)
 	}
 	return off, n
 }
 
-func wholePages(bytes int64) int64 { return bytes &^ int64(os.Getpagesize()-1) }
+func roundDownToPage(bytes int64) int64 { return bytes &^ int64(os.Getpagesize()-1) }
 
 // writeBehindQueue tracks records that were written in bulk. It drops them from the page cache once writeBehindBytes of
 // later ones have been written: data that is read again soon comes from the memory of the mount that wrote it, not from
@@ -49,8 +49,8 @@ type bulkRecord struct {
 	off, n int64
 }
 
-// wrote records a write of n bytes at off.
-func (b *writeBehindQueue) wrote(seg *segmentFile, off, n int64) {
+// add records a write of n bytes at off.
+func (b *writeBehindQueue) add(seg *segmentFile, off, n int64) {
 	if _, can := seg.file.(disk.PageCacheHinter); !can || n < bulkBytes {
 		return
 	}
@@ -60,6 +60,6 @@ func (b *writeBehindQueue) wrote(seg *segmentFile, off, n int64) {
 		old := b.records[0]
 		b.records = b.records[1:]
 		b.bytes -= old.n
-		old.seg.file.(disk.PageCacheHinter).Forget(old.off, old.n)
+		old.seg.file.(disk.PageCacheHinter).DropPages(old.off, old.n)
 	}
 }

@@ -69,7 +69,7 @@ func (m *Model) Check(t testing.TB, s blockstore.Store) {
 	for id, b := range m.Extents {
 		live := m.Live[id]
 		if b.Key != 0 {
-			runsAre(t, s, b, func(run int) bool {
+			checkRuns(t, s, b, func(run int) bool {
 				from := min(run*blockstore.RunBlocks, len(live))
 				return slices.Contains(live[from:min(from+blockstore.RunBlocks, len(live))], true)
 			})
@@ -105,7 +105,7 @@ func (m *Model) Step(t testing.TB, rng *rand.Rand, s blockstore.Store, maxBlocks
 	case d < 5:
 		var all []blockstore.Extent
 		for range 1 + rng.IntN(4) {
-			all = append(all, Any(rng, rng.Uint64(), 1+rng.IntN(maxBlocks)))
+			all = append(all, RandomExtent(rng, rng.Uint64(), 1+rng.IntN(maxBlocks)))
 		}
 		if b, some := pick(); some && rng.IntN(4) == 0 {
 			all = append(all, b)

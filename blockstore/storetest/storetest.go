@@ -38,8 +38,8 @@ func Sealed(n uint64, blocks int) blockstore.Extent {
 	return b
 }
 
-// Any is Extent or Sealed.
-func Any(rng *rand.Rand, n uint64, blocks int) blockstore.Extent {
+// RandomExtent is Extent or Sealed.
+func RandomExtent(rng *rand.Rand, n uint64, blocks int) blockstore.Extent {
 	if rng.IntN(2) == 0 {
 		return Sealed(n, blocks)
 	}
@@ -51,8 +51,8 @@ func Any(rng *rand.Rand, n uint64, blocks int) blockstore.Extent {
 func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
 	sample := open(t)
 	lacks := map[string]bool{
-		"list": !is[blockstore.Lister](sample), "usage": !is[blockstore.UsageReporter](sample),
-		"raw": !is[blockstore.RawReader](sample), "note": !is[blockstore.OwnerReader](sample),
+		"list": !implements[blockstore.Lister](sample), "usage": !implements[blockstore.UsageReporter](sample),
+		"raw": !implements[blockstore.RawReader](sample), "note": !implements[blockstore.OwnerReader](sample),
 	}
 
 	for _, c := range []struct {
@@ -85,14 +85,14 @@ func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
 	}
 }
 
-func is[I any](s blockstore.Store) bool {
+func implements[I any](s blockstore.Store) bool {
 	_, ok := s.(I)
 	return ok
 }
 
 var ctx = context.Background()
 
-func ok(t *testing.T, err error) {
+func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -106,17 +106,17 @@ func wantKind(t *testing.T, err error, k fault.Kind) {
 	}
 }
 
-// has checks blocks [first, first+count) of b byte by byte.
-func has(t *testing.T, s blockstore.Store, b blockstore.Extent, first, count int) {
+// wantBlocks checks blocks [first, first+count) of b byte by byte.
+func wantBlocks(t *testing.T, s blockstore.Store, b blockstore.Extent, first, count int) {
 	t.Helper()
 	p := make([]byte, count*blockstore.Size)
-	ok(t, s.Get(ctx, span(b, first, count), p))
+	must(t, s.Get(ctx, span(b, first, count), p))
 	if !bytes.Equal(p, b.Data[first*blockstore.Size:(first+count)*blockstore.Size]) {
 		t.Fatalf("blocks %d+%d of %v have other bytes", first, count, b.ID)
 	}
 }
 
-func lacks(t *testing.T, s blockstore.Store, b blockstore.Extent, first, count int) {
+func wantMissing(t *testing.T, s blockstore.Store, b blockstore.Extent, first, count int) {
 	t.Helper()
 	wantKind(t, s.Get(ctx, span(b, first, count), make([]byte, count*blockstore.Size)), fault.NotExist)
 }
@@ -128,33 +128,33 @@ func span(b blockstore.Extent, first, count int) blockstore.Span {
 func testSizes(t *testing.T, s blockstore.Store) {
 	for i, blocks := range []int{1, 2, 7, 8, 9, 127, 128, 129, 2048, blockstore.MaxBlocks - 1, blockstore.MaxBlocks} {
 		b := Extent(uint64(i+1), blocks)
-		ok(t, s.Put(ctx, b))
-		has(t, s, b, 0, blocks)
-		ok(t, s.Sync(ctx))
-		has(t, s, b, 0, blocks)
-		has(t, s, b, blocks-1, 1)
+		must(t, s.Put(ctx, b))
+		wantBlocks(t, s, b, 0, blocks)
+		must(t, s.Sync(ctx))
+		wantBlocks(t, s, b, 0, blocks)
+		wantBlocks(t, s, b, blocks-1, 1)
 	}
 }
 
 func testSpans(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 40)
-	ok(t, s.Put(ctx, b))
+	must(t, s.Put(ctx, b))
 	for first := range 40 {
 		for count := 1; first+count <= 40; count += 3 {
-			has(t, s, b, first, count)
+			wantBlocks(t, s, b, first, count)
 		}
 	}
-	lacks(t, s, b, 0, 41)
-	lacks(t, s, b, 40, 1)
-	lacks(t, s, b, 39, 2)
+	wantMissing(t, s, b, 0, 41)
+	wantMissing(t, s, b, 40, 1)
+	wantMissing(t, s, b, 39, 2)
 }
 
 func testAbsent(t *testing.T, s blockstore.Store) {
-	lacks(t, s, Extent(1, 1), 0, 1)
-	ok(t, s.Delete(ctx, span(Extent(1, 1), 0, 1)))
-	ok(t, s.Delete(ctx))
-	ok(t, s.Put(ctx))
-	ok(t, s.Sync(ctx))
+	wantMissing(t, s, Extent(1, 1), 0, 1)
+	must(t, s.Delete(ctx, span(Extent(1, 1), 0, 1)))
+	must(t, s.Delete(ctx))
+	must(t, s.Put(ctx))
+	must(t, s.Sync(ctx))
 }
 
 func testInvalid(t *testing.T, s blockstore.Store) {
@@ -170,31 +170,31 @@ func testInvalid(t *testing.T, s blockstore.Store) {
 			t.Errorf("%s: %v, want invalid", name, err)
 		}
 	}
-	lacks(t, s, b, 0, 1)
-	ok(t, s.Put(ctx, b))
+	wantMissing(t, s, b, 0, 1)
+	must(t, s.Put(ctx, b))
 	wantKind(t, s.Get(ctx, span(b, 0, 1), make([]byte, 511)), fault.Invalid)
 	wantKind(t, s.Get(ctx, span(b, 0, 0), nil), fault.Invalid)
 	big := blockstore.Span{Extent: b.ID, First: 1<<32 - 1, Count: 2}
 	wantKind(t, s.Get(ctx, big, make([]byte, 2*blockstore.Size)), fault.Invalid)
-	ok(t, s.Delete(ctx, big)) // these blocks do not exist
-	has(t, s, b, 0, 2)
+	must(t, s.Delete(ctx, big)) // these blocks do not exist
+	wantBlocks(t, s, b, 0, 2)
 }
 
 func testAgain(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 20)
-	ok(t, s.Put(ctx, b))
-	ok(t, s.Put(ctx, b))
-	ok(t, s.Put(ctx, b, b))
+	must(t, s.Put(ctx, b))
+	must(t, s.Put(ctx, b))
+	must(t, s.Put(ctx, b, b))
 	other := Extent(2, 20)
 	other.ID = b.ID
 	wantKind(t, s.Put(ctx, other), fault.Exist)
 	longer := Extent(1, 21)
 	longer.ID = b.ID
 	wantKind(t, s.Put(ctx, longer), fault.Exist)
-	ok(t, s.Sync(ctx))
+	must(t, s.Sync(ctx))
 	wantKind(t, s.Put(ctx, other), fault.Exist)
-	ok(t, s.Put(ctx, b))
-	has(t, s, b, 0, 20)
+	must(t, s.Put(ctx, b))
+	wantBlocks(t, s, b, 0, 20)
 }
 
 func testMismatch(t *testing.T, s blockstore.Store) {
@@ -202,16 +202,16 @@ func testMismatch(t *testing.T, s blockstore.Store) {
 	b.Sums = slices.Clone(b.Sums)
 	b.Sums[4]++
 	wantKind(t, s.Put(ctx, b), fault.Corrupt)
-	lacks(t, s, b, 0, 1)
+	wantMissing(t, s, b, 0, 1)
 }
 
 func testOwnership(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 3)
 	mine := blockstore.Extent{ID: b.ID, Data: bytes.Clone(b.Data), Sums: slices.Clone(b.Sums)}
-	ok(t, s.Put(ctx, mine))
+	must(t, s.Put(ctx, mine))
 	clear(mine.Data)
 	clear(mine.Sums)
-	has(t, s, b, 0, 3)
+	wantBlocks(t, s, b, 0, 3)
 }
 
 func testMany(t *testing.T, s blockstore.Store) {
@@ -219,56 +219,56 @@ func testMany(t *testing.T, s blockstore.Store) {
 	for i := range 500 {
 		all = append(all, Extent(uint64(i), 1+i%5))
 	}
-	ok(t, s.Put(ctx, all...))
-	ok(t, s.Sync(ctx))
+	must(t, s.Put(ctx, all...))
+	must(t, s.Sync(ctx))
 
 	var spans []blockstore.Span
 	for i, b := range all {
-		has(t, s, b, 0, len(b.Sums))
+		wantBlocks(t, s, b, 0, len(b.Sums))
 		if i%2 == 0 {
 			spans = append(spans, span(b, 0, len(b.Sums)))
 		}
 	}
 
-	ok(t, s.Delete(ctx, spans...))
+	must(t, s.Delete(ctx, spans...))
 	for i, b := range all {
 		if i%2 == 0 {
-			lacks(t, s, b, 0, 1)
+			wantMissing(t, s, b, 0, 1)
 		} else {
-			has(t, s, b, 0, len(b.Sums))
+			wantBlocks(t, s, b, 0, len(b.Sums))
 		}
 	}
 }
 
 func testPartialDelete(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 10)
-	ok(t, s.Put(ctx, b))
-	ok(t, s.Delete(ctx, span(b, 3, 2)))
-	lacks(t, s, b, 3, 1)
-	lacks(t, s, b, 4, 1)
-	lacks(t, s, b, 0, 10)
-	lacks(t, s, b, 2, 2)
-	has(t, s, b, 0, 3)
-	has(t, s, b, 5, 5)
-	ok(t, s.Delete(ctx, span(b, 2, 4), span(b, 9, 100))) // overlapping, and beyond the end
-	has(t, s, b, 0, 2)
-	has(t, s, b, 6, 3)
-	lacks(t, s, b, 2, 1)
-	lacks(t, s, b, 9, 1)
-	ok(t, s.Put(ctx, b)) // the same bytes again
-	has(t, s, b, 6, 3)
+	must(t, s.Put(ctx, b))
+	must(t, s.Delete(ctx, span(b, 3, 2)))
+	wantMissing(t, s, b, 3, 1)
+	wantMissing(t, s, b, 4, 1)
+	wantMissing(t, s, b, 0, 10)
+	wantMissing(t, s, b, 2, 2)
+	wantBlocks(t, s, b, 0, 3)
+	wantBlocks(t, s, b, 5, 5)
+	must(t, s.Delete(ctx, span(b, 2, 4), span(b, 9, 100))) // overlapping, and beyond the end
+	wantBlocks(t, s, b, 0, 2)
+	wantBlocks(t, s, b, 6, 3)
+	wantMissing(t, s, b, 2, 1)
+	wantMissing(t, s, b, 9, 1)
+	must(t, s.Put(ctx, b)) // the same bytes again
+	wantBlocks(t, s, b, 6, 3)
 }
 
 func testWholeDelete(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 6)
-	ok(t, s.Put(ctx, b))
-	ok(t, s.Delete(ctx, span(b, 0, 4)))
-	ok(t, s.Sync(ctx))
-	ok(t, s.Delete(ctx, span(b, 4, 2)))
-	lacks(t, s, b, 0, 1)
-	lacks(t, s, b, 5, 1)
-	ok(t, s.Put(ctx, b)) // deleted, so it can be stored again
-	has(t, s, b, 0, 6)
+	must(t, s.Put(ctx, b))
+	must(t, s.Delete(ctx, span(b, 0, 4)))
+	must(t, s.Sync(ctx))
+	must(t, s.Delete(ctx, span(b, 4, 2)))
+	wantMissing(t, s, b, 0, 1)
+	wantMissing(t, s, b, 5, 1)
+	must(t, s.Put(ctx, b)) // deleted, so it can be stored again
+	wantBlocks(t, s, b, 0, 6)
 }
 
 func testList(t *testing.T, s blockstore.Store) {
@@ -278,7 +278,7 @@ func testList(t *testing.T, s blockstore.Store) {
 		blocks uint32
 	}
 	list := func(after blockstore.ID, most int) (out []listedExtent) {
-		ok(t, l.List(ctx, after, func(id blockstore.ID, blocks uint32) bool {
+		must(t, l.List(ctx, after, func(id blockstore.ID, blocks uint32) bool {
 			out = append(out, listedExtent{id, blocks})
 			return len(out) < most
 		}))
@@ -290,10 +290,10 @@ func testList(t *testing.T, s blockstore.Store) {
 	}
 
 	a, b, c, d := Extent(1, 3), Extent(2, 1), Extent(3, 8), Extent(4, 2)
-	ok(t, s.Put(ctx, c, a))
-	ok(t, s.Sync(ctx))
-	ok(t, s.Put(ctx, d, b))
-	ok(t, s.Delete(ctx, span(b, 0, 1), span(c, 2, 3)))
+	must(t, s.Put(ctx, c, a))
+	must(t, s.Sync(ctx))
+	must(t, s.Put(ctx, d, b))
+	must(t, s.Delete(ctx, span(b, 0, 1), span(c, 2, 3)))
 	want := []listedExtent{{a.ID, 3}, {c.ID, 5}, {d.ID, 2}}
 	if got := list(blockstore.ID{}, 99); !slices.Equal(got, want) {
 		t.Fatalf("list %v, want %v", got, want)
@@ -306,7 +306,7 @@ func testList(t *testing.T, s blockstore.Store) {
 		t.Fatalf("two of the list %v, want %v", got, want[:2])
 	}
 
-	ok(t, s.Sync(ctx))
+	must(t, s.Sync(ctx))
 	if got := list(blockstore.ID{}, 99); !slices.Equal(got, want) {
 		t.Fatalf("list after a sync %v, want %v", got, want)
 	}
@@ -327,17 +327,17 @@ func testUsage(t *testing.T, s blockstore.Store) {
 
 	live(0)
 	a, b := Extent(1, 10), Extent(2, 5)
-	ok(t, s.Put(ctx, a, b))
+	must(t, s.Put(ctx, a, b))
 	live(15)
-	ok(t, s.Put(ctx, a))
+	must(t, s.Put(ctx, a))
 	live(15)
 
-	ok(t, s.Delete(ctx, span(a, 2, 3)))
+	must(t, s.Delete(ctx, span(a, 2, 3)))
 	live(12)
-	ok(t, s.Delete(ctx, span(a, 2, 3)))
+	must(t, s.Delete(ctx, span(a, 2, 3)))
 	live(12)
-	ok(t, s.Sync(ctx))
-	ok(t, s.Delete(ctx, span(a, 0, 10)))
+	must(t, s.Sync(ctx))
+	must(t, s.Delete(ctx, span(a, 0, 10)))
 	live(5)
 }
 
@@ -345,15 +345,15 @@ func testRaw(t *testing.T, s blockstore.Store) {
 	raw := s.(blockstore.RawReader)
 	for _, n := range []int{20, 1000} {
 		b := Extent(uint64(n), n)
-		ok(t, s.Put(ctx, b))
+		must(t, s.Put(ctx, b))
 		for _, first := range []int{0, 3} {
 			p, sums := make([]byte, 9*blockstore.Size), make([]blockstore.Sum, 9)
-			ok(t, raw.GetRaw(ctx, span(b, first, 9), p, sums))
+			must(t, raw.GetRaw(ctx, span(b, first, 9), p, sums))
 			if !slices.Equal(sums, b.Sums[first:first+9]) || blockstore.Verify(p, sums) != nil {
 				t.Fatalf("blocks %d+9 of %d: other bytes or sums", first, n)
 			}
 		}
-		ok(t, s.Delete(ctx, span(b, 4, 1)))
+		must(t, s.Delete(ctx, span(b, 4, 1)))
 		wantKind(t, raw.GetRaw(ctx, span(b, 3, 9), make([]byte, 9*blockstore.Size), make([]blockstore.Sum, 9)),
 			fault.NotExist)
 	}
@@ -361,7 +361,7 @@ func testRaw(t *testing.T, s blockstore.Store) {
 
 func testCanceled(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 1)
-	ok(t, s.Put(ctx, b))
+	must(t, s.Put(ctx, b))
 	done, cancel := context.WithCancel(ctx)
 	cancel()
 	for name, err := range map[string]error{
@@ -374,7 +374,7 @@ func testCanceled(t *testing.T, s blockstore.Store) {
 			t.Errorf("%s: %v, want canceled", name, err)
 		}
 	}
-	has(t, s, b, 0, 1)
+	wantBlocks(t, s, b, 0, 1)
 }
 
 func testConcurrent(t *testing.T, s blockstore.Store) {
@@ -412,7 +412,7 @@ func testConcurrent(t *testing.T, s blockstore.Store) {
 	}
 
 	wg.Wait()
-	has(t, s, shared, 0, 16)
+	wantBlocks(t, s, shared, 0, 16)
 }
 
 // A sealed extent is read by whole runs, and a run can be read until its last block is deleted.
@@ -422,11 +422,11 @@ func testSealed(t *testing.T, s blockstore.Store) {
 		all = append(all, Sealed(uint64(blocks), blocks))
 	}
 	plain := Extent(5000, 16)
-	ok(t, s.Put(ctx, append(all, plain)...))
-	ok(t, s.Put(ctx, all...))
+	must(t, s.Put(ctx, append(all, plain)...))
+	must(t, s.Put(ctx, all...))
 
 	for _, b := range all {
-		runsAre(t, s, b, func(int) bool { return true })
+		checkRuns(t, s, b, func(int) bool { return true })
 		for _, wrong := range []struct{ first, count, bytes int }{
 			{0, len(b.Sums), len(b.Sums) * blockstore.Size}, {0, 1, blockstore.Size},
 		} {
@@ -440,24 +440,24 @@ func testSealed(t *testing.T, s blockstore.Store) {
 	wantKind(t, s.Get(ctx, span(b, 0, 7), make([]byte, blockstore.SealedBytes(7))), fault.Invalid)
 	wantKind(t, s.Get(ctx, span(b, 4, 8), make([]byte, blockstore.SealedBytes(8))), fault.Invalid)
 
-	ok(t, s.Delete(ctx, span(b, 1, 7), span(b, 8, 8), span(b, 16, 4)))
-	runsAre(t, s, b, func(run int) bool { return run != 1 })
-	ok(t, s.Put(ctx, b)) // again: deleted blocks stay deleted
-	ok(t, s.Delete(ctx, span(b, 20, 1)))
-	runsAre(t, s, b, func(run int) bool { return run == 0 })
-	ok(t, s.Delete(ctx, span(b, 0, 1)))
-	runsAre(t, s, b, func(int) bool { return false })
+	must(t, s.Delete(ctx, span(b, 1, 7), span(b, 8, 8), span(b, 16, 4)))
+	checkRuns(t, s, b, func(run int) bool { return run != 1 })
+	must(t, s.Put(ctx, b)) // again: deleted blocks stay deleted
+	must(t, s.Delete(ctx, span(b, 20, 1)))
+	checkRuns(t, s, b, func(run int) bool { return run == 0 })
+	must(t, s.Delete(ctx, span(b, 0, 1)))
+	checkRuns(t, s, b, func(int) bool { return false })
 
 	odd := Extent(21, 21)
 	odd.ID = b.ID
-	ok(t, s.Put(ctx, b))
+	must(t, s.Put(ctx, b))
 	wantKind(t, s.Put(ctx, odd), fault.Exist)
 	odd.Key = b.Key
 	wantKind(t, s.Put(ctx, odd), fault.Invalid)
 }
 
-// runsAre checks which runs of a sealed extent can be read, and that they have their bytes.
-func runsAre(t testing.TB, s blockstore.Store, b blockstore.Extent, there func(run int) bool) {
+// checkRuns checks which runs of a sealed extent can be read, and that they have their bytes.
+func checkRuns(t testing.TB, s blockstore.Store, b blockstore.Extent, there func(run int) bool) {
 	t.Helper()
 	const run = blockstore.RunBlocks
 	for first := 0; first < len(b.Sums); first += run {
@@ -480,14 +480,14 @@ func runsAre(t testing.TB, s blockstore.Store, b blockstore.Extent, there func(r
 func testNote(t *testing.T, s blockstore.Store) {
 	n := s.(blockstore.OwnerReader)
 	b := Extent(5, 6)
-	ok(t, s.Put(ctx, b))
-	ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 0, Count: 3}))
-	note, blocks, err := n.NoteOf(ctx, b.ID)
+	must(t, s.Put(ctx, b))
+	must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 0, Count: 3}))
+	note, blocks, err := n.OwnerOf(ctx, b.ID)
 	if err != nil || note != b.Note || blocks != 6 {
 		t.Fatalf("%+v of %d blocks, %v", note, blocks, err)
 	}
-	ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 0, Count: 6}))
-	if _, _, err := n.NoteOf(ctx, b.ID); fault.KindOf(err) != fault.NotExist {
+	must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 0, Count: 6}))
+	if _, _, err := n.OwnerOf(ctx, b.ID); fault.KindOf(err) != fault.NotExist {
 		t.Fatalf("deleted: %v", err)
 	}
 }
@@ -495,9 +495,9 @@ func testNote(t *testing.T, s blockstore.Store) {
 // A put with a sync stores the extents, and refuses the same input as Put.
 func testPutSynced(t *testing.T, s blockstore.Store) {
 	b, c := Extent(1, 3), Extent(2, 1)
-	ok(t, blockstore.PutSynced(ctx, s, b, c))
+	must(t, blockstore.PutSynced(ctx, s, b, c))
 	p := make([]byte, len(b.Data))
-	ok(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 3}, p))
+	must(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 3}, p))
 	if !bytes.Equal(p, b.Data) {
 		t.Error("other bytes")
 	}

@@ -79,7 +79,7 @@ func registries(t *testing.T, at uint32) (a, b *Registry, events *[]string) {
 			Member:  func(cluster.PeerID) (cluster.Member, bool) { return cluster.Member{}, true },
 			Serving: func() bool { return true },
 			Event:   func(kind, _ string, _ ...any) { *events = append(*events, kind) },
-			Secrets: SecretStore{t.TempDir(), crypt.NewLocal(crypt.NewKey())},
+			Secrets: SecretStore{t.TempDir(), crypt.NewLocalCipher(crypt.NewKey())},
 			Expected: func(missed []string) []string {
 				return slices.DeleteFunc(missed, func(name string) bool { return name == "laptop" })
 			},

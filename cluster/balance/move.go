@@ -69,7 +69,7 @@ func (p *Plan) receiver(e Extent, giver int) int {
 	gives := &p.view.Peers[giver]
 	rest := slices.DeleteFunc(slices.Concat(e.Holders, e.Others),
 		func(id cluster.PeerID) bool { return id == gives.ID })
-	crowding := p.judge.Crowding(e.Goal, rest)
+	crowding := p.judge.CrowdingFunc(e.Goal, rest)
 	from := &p.loads[giver]
 	before := crowding(&gives.Member)
 	after := from.over(from.stored - e.Bytes)
@@ -87,7 +87,7 @@ func (p *Plan) receiver(e Extent, giver int) int {
 			continue
 		}
 		c := crowding(&peer.Member)
-		if c.Worse(before) {
+		if c.IsWorseThan(before) {
 			continue
 		}
 		if over := l.over(l.stored); best < 0 || c < bestCrowd || (c == bestCrowd && over < least) {

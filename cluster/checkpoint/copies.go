@@ -203,7 +203,7 @@ func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
 		r.Close()
 		switch {
 		case lost(r.Header) && alone:
-			to, err := disk.KeepAside(d.Dir(), fileName)
+			to, err := disk.QuarantineForGood(d.Dir(), fileName)
 			sv.o.Log.Warn("the checkpoint on a disk is newer than the state, and is put aside", "to", to, "err", err)
 			return err
 		case !lost(r.Header) && r.Owner == sv.o.Owner:

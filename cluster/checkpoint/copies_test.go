@@ -100,7 +100,7 @@ func TestCopyThatIsNewerThanTheStateIsKept(t *testing.T) {
 		r.apply(index)
 		r.RenewCopies(t.Context())
 	}
-	kept := disk.Asides(dir)
+	kept := disk.QuarantineDirs(dir)
 	if len(kept) != 1 {
 		t.Fatalf("put aside: %v", kept)
 	}

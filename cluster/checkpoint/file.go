@@ -90,7 +90,7 @@ func Open(path string, cipher *crypt.LocalCipher) (*Reader, error) {
 		return nil, fault.New("checkpoint", fault.NotExist, "%s", path)
 	}
 	if err != nil {
-		return nil, disk.Error("checkpoint", err)
+		return nil, disk.WrapError("checkpoint", err)
 	}
 	r := &Reader{f: f, cipher: cipher}
 	if err := r.readHead(); err != nil {
@@ -172,7 +172,7 @@ func (r *Reader) fill(b []byte) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return r.damaged("is cut short")
 	}
-	return disk.Error("checkpoint", err)
+	return disk.WrapError("checkpoint", err)
 }
 
 func (r *Reader) damaged(how string) error {
@@ -202,7 +202,7 @@ func writeFresh(
 	dir string, h Header, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
 ) error {
 	if err := disk.MkdirAll(dir); err != nil {
-		return disk.Error("checkpoint", err)
+		return disk.WrapError("checkpoint", err)
 	}
 	return writeFreshIn(dir, h, cipher, next, room)
 }
@@ -213,10 +213,10 @@ func writeFreshIn(
 ) error {
 	f, err := disk.Dir(dir).Open(freshName, true)
 	if err != nil {
-		return disk.Error("checkpoint", err)
+		return disk.WrapError("checkpoint", err)
 	}
 	w := frameWriter{f: f, room: room}
-	err = disk.Error("checkpoint", errors.Join(w.all(h, cipher, next), f.Close()))
+	err = disk.WrapError("checkpoint", errors.Join(w.all(h, cipher, next), f.Close()))
 	if err == nil {
 		_, err = Verify(filepath.Join(dir, freshName), cipher)
 	}
@@ -273,7 +273,7 @@ func (w *frameWriter) frame(payload []byte) error {
 		return err
 	}
 	if h, ok := w.f.(disk.PageCacheHinter); ok { // otherwise one large sync at the end would delay the syncs of the log
-		h.Begin(w.at, size)
+		h.StartWriteback(w.at, size)
 	}
 
 	w.at += size
@@ -284,7 +284,7 @@ func (w *frameWriter) frame(payload []byte) error {
 // promote makes the fresh file the checkpoint.
 func promote(dir string) error {
 	if err := disk.Rename(filepath.Join(dir, freshName), Path(dir)); err != nil {
-		return disk.Error("checkpoint", err)
+		return disk.WrapError("checkpoint", err)
 	}
-	return disk.Error("checkpoint", errors.Join(disk.Dir(dir).Sync(), disk.Dir(filepath.Dir(dir)).Sync()))
+	return disk.WrapError("checkpoint", errors.Join(disk.Dir(dir).Sync(), disk.Dir(filepath.Dir(dir)).Sync()))
 }

@@ -32,14 +32,14 @@ func anyRoom(int64) error { return nil }
 func TestEveryDamageIsFound(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		dir := t.TempDir()
-		cipher := crypt.NewLocal(crypt.Key{1})
+		cipher := crypt.NewLocalCipher(crypt.Key{1})
 		head := Header{Owner: "peer", Index: 7, Encrypted: encrypted}
 		must(t, writeFresh(dir, head, cipher, chunks("a secret name", "another"), anyRoom))
 		must(t, promote(dir))
 		if got, err := Verify(Path(dir), cipher); err != nil || got != head {
 			t.Fatalf("%+v, %v", got, err)
 		}
-		if _, err := Verify(Path(dir), crypt.NewLocal(crypt.Key{2})); errors.Is(err, fault.Refused) != encrypted {
+		if _, err := Verify(Path(dir), crypt.NewLocalCipher(crypt.Key{2})); errors.Is(err, fault.Refused) != encrypted {
 			t.Errorf("encrypted %v, with another key: %v", encrypted, err)
 		}
 		whole, err := os.ReadFile(Path(dir))

@@ -34,7 +34,7 @@ func (sv *Saver) lostEntries() func(Header) bool {
 func (sv *Saver) findKept(ctx context.Context, d Disk, c *diskCopy) error {
 	var kept string
 	if err := d.Use(ctx, func() error {
-		if all := disk.Asides(d.Dir()); len(all) > 0 {
+		if all := disk.QuarantineDirs(d.Dir()); len(all) > 0 {
 			kept = all[len(all)-1]
 		}
 		return nil

@@ -48,8 +48,8 @@ type Options struct {
 	Drain func() error
 	// SyncLog is raft.Group.SyncUpTo. A checkpoint must not be ahead of the log.
 	SyncLog func(index uint64) error
-	// Parts are directories with files that disk.PutAside has moved. These go once the peer serves, and its state and a
-	// new checkpoint are synced and verified.
+	// Parts are directories with files that disk.Quarantine has moved. These go once the peer serves, and its state and
+	// a new checkpoint are synced and verified.
 	Parts []string
 	// Disks returns the further disks that get a copy of the checkpoint. It is called only while the peer serves.
 	Disks func() []Disk
@@ -108,10 +108,10 @@ func (sv *Saver) Open(last uint64) error {
 	r.Close()
 
 	if r.Owner == sv.o.Owner && r.Index > last {
-		move := disk.PutAside
+		move := disk.Quarantine
 		alone := sv.o.Alone()
 		if alone { // nothing else has the later changes
-			move = disk.KeepAside
+			move = disk.QuarantineForGood
 		}
 		to, err := move(sv.o.Dir, fileName)
 		if err == nil {
@@ -230,7 +230,7 @@ func (sv *Saver) lacking() bool {
 	return sv.o.Serves() && (sv.index.Load() == 0 || sv.stalePlain() || sv.damaged.Load() || sv.Problem() != nil)
 }
 
-func (sv *Saver) stalePlain() bool { return sv.plain.Load() && sv.o.Cipher.On() }
+func (sv *Saver) stalePlain() bool { return sv.plain.Load() && sv.o.Cipher.Enabled() }
 
 // renew writes a checkpoint of the newest state, and then removes the damaged parts that it replaces.
 func (sv *Saver) renew(ctx context.Context, asked bool) error {
@@ -298,7 +298,7 @@ func (sv *Saver) write(ctx context.Context) error {
 }
 
 func (sv *Saver) head(index uint64) Header {
-	return Header{Owner: sv.o.Owner, Index: index, Encrypted: sv.o.Cipher.On()}
+	return Header{Owner: sv.o.Owner, Index: index, Encrypted: sv.o.Cipher.Enabled()}
 }
 
 func (sv *Saver) promote(h Header) error {
@@ -342,7 +342,7 @@ func (sv *Saver) dropDamaged() {
 		if !disk.HasDamaged(dir) {
 			continue
 		}
-		if err := disk.DropAsides(dir); err != nil { // the next start tries again
+		if err := disk.DropQuarantined(dir); err != nil { // the next start tries again
 			sv.o.Log.Warn("cannot remove damaged files that were replaced", "dir", dir, "err", err)
 		} else {
 			sv.o.Log.Info("damaged files are replaced, and were removed", "dir", dir)

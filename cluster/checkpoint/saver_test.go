@@ -32,7 +32,7 @@ func newRig(t *testing.T, dir string) *rig {
 	must(t, err)
 	r := &rig{t: t, part: t.TempDir(), free: 1 << 30}
 	r.Saver = NewSaver(m, Options{
-		Dir: dir, Owner: "me", Cipher: crypt.NewLocal(crypt.Key{1}), Log: slog.New(slog.DiscardHandler),
+		Dir: dir, Owner: "me", Cipher: crypt.NewLocalCipher(crypt.Key{1}), Log: slog.New(slog.DiscardHandler),
 		Verify: func() error { return r.rot }, Free: func() (int64, error) { return r.free, nil }, Spare: 1 << 20,
 		Serves: func() bool { return !r.starting }, Alone: func() bool { return true }, Parts: []string{r.part},
 		SyncLog: func(uint64) error { return r.unsynced },
@@ -128,7 +128,7 @@ func TestStateStaysUntilTheWholeSnapshotIsHere(t *testing.T) {
 
 func TestDamagedPartGoesOnlyAfterItsReplacement(t *testing.T) {
 	r := newRig(t, t.TempDir())
-	moves := map[string]func(string, ...string) (string, error){"a": disk.PutAside, "b": disk.KeepAside}
+	moves := map[string]func(string, ...string) (string, error){"a": disk.Quarantine, "b": disk.QuarantineForGood}
 	for name, move := range moves {
 		must(t, os.WriteFile(filepath.Join(r.part, name), nil, 0o600))
 		_, err := move(r.part, name)
@@ -140,13 +140,13 @@ func TestDamagedPartGoesOnlyAfterItsReplacement(t *testing.T) {
 	must(t, r.renew(t.Context(), true))
 	r.starting = false
 	r.rot = fault.Corrupt
-	if r.Scrub(t.Context()) == nil || len(disk.Asides(r.part)) != 2 {
-		t.Fatalf("only %v are left", disk.Asides(r.part))
+	if r.Scrub(t.Context()) == nil || len(disk.QuarantineDirs(r.part)) != 2 {
+		t.Fatalf("only %v are left", disk.QuarantineDirs(r.part))
 	}
 	r.rot = nil
 	must(t, r.Scrub(t.Context()))
-	if disk.HasDamaged(r.part) || len(disk.Asides(r.part)) != 1 {
-		t.Fatalf("%v are left", disk.Asides(r.part))
+	if disk.HasDamaged(r.part) || len(disk.QuarantineDirs(r.part)) != 1 {
+		t.Fatalf("%v are left", disk.QuarantineDirs(r.part))
 	}
 }
 
@@ -159,7 +159,7 @@ func TestDamagedOrPlainCheckpointIsReplaced(t *testing.T) {
 	if r.has(1).Encrypted || r.Encrypted() {
 		t.Fatal("encrypted too early")
 	}
-	r.o.Cipher.Begin()
+	r.o.Cipher.Enable()
 	must(t, r.Scrub(t.Context()))
 	if !r.has(1).Encrypted || !r.Encrypted() {
 		t.Fatal("still plain")
@@ -176,7 +176,7 @@ func TestCheckpointBeyondTheLogIsKeptAside(t *testing.T) {
 	r.apply(5)
 	must(t, r.Scrub(t.Context()))
 	r.has(5)
-	if head, err := Verify(Path(disk.Asides(dir)[0]), nil); err != nil || head.Index != 9 {
+	if head, err := Verify(Path(disk.QuarantineDirs(dir)[0]), nil); err != nil || head.Index != 9 {
 		t.Fatalf("%+v, %v", head, err)
 	}
 }

@@ -67,9 +67,9 @@ func (d *Dir) BelongTo(id *identity.Identity) {
 }
 
 func cipherOf(id *identity.Identity) *crypt.LocalCipher {
-	c := crypt.NewLocal(id.LocalKey())
+	c := crypt.NewLocalCipher(id.LocalKey())
 	if id.Encrypts.Load() {
-		c.Begin()
+		c.Enable()
 	}
 	return c
 }

@@ -64,7 +64,7 @@ func (d *Dir) ForgetLost() error {
 // the recovered cluster lacks, so it stays.
 func (d *Dir) Recovered() error {
 	for _, part := range []string{"log", "state", CheckpointDir} {
-		if err := disk.KeepAsides(d.At(part)); err != nil {
+		if err := disk.KeepQuarantined(d.At(part)); err != nil {
 			return err
 		}
 	}

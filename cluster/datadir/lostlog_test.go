@@ -16,7 +16,7 @@ func TestRecoveryKeepsDamagedParts(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(d.At(part), "old"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := disk.PutAside(d.At(part), "old"); err != nil {
+		if _, err := disk.Quarantine(d.At(part), "old"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -24,7 +24,7 @@ func TestRecoveryKeepsDamagedParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, part := range parts {
-		if err := disk.DropAsides(d.At(part)); err != nil || len(disk.Asides(d.At(part))) != 1 {
+		if err := disk.DropQuarantined(d.At(part)); err != nil || len(disk.QuarantineDirs(d.At(part))) != 1 {
 			t.Errorf("the damaged %s was not kept: %v", part, err)
 		}
 	}

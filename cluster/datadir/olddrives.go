@@ -30,7 +30,7 @@ func PutAside(data, name string, stay []string) (string, error) {
 		err = disk.MkdirAll(half)
 	}
 	if err != nil {
-		return "", disk.Error(op, err)
+		return "", disk.WrapError(op, err)
 	}
 
 	var parts []string
@@ -43,7 +43,7 @@ func PutAside(data, name string, stay []string) (string, error) {
 	if moved, err := moveParts(parts, data, half); err != nil {
 		_, back := moveParts(parts[:moved], half, data)
 		_ = disk.Remove(half) // fails unless it is empty
-		return "", fault.Advise(disk.Error(op, errors.Join(err, back)),
+		return "", fault.Advise(disk.WrapError(op, errors.Join(err, back)),
 			"remove the cause and try again, or join with another --data")
 	}
 
@@ -52,7 +52,7 @@ func PutAside(data, name string, stay []string) (string, error) {
 		err = cmp.Or(disk.Rename(half, whole), disk.Dir(filepath.Dir(whole)).Sync())
 	}
 	if err != nil {
-		return "", disk.Error(op, err)
+		return "", disk.WrapError(op, err)
 	}
 	return whole, nil
 }

@@ -217,7 +217,7 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 		return err
 	}
 
-	used, err := segment.Used(d.At("blocks"))
+	used, err := segment.HasSegments(d.At("blocks"))
 	key, kerr := d.Identity().Key()
 	if err = errors.Join(err, kerr); err != nil {
 		return err

@@ -24,7 +24,7 @@ const (
 // FreeSpace returns the free bytes of the file system of dir.
 func FreeSpace(dir string) (int64, error) {
 	free, err := freeSpace(dir)
-	if d := disk.DriverOf(dir); d != nil {
+	if d := disk.InterceptorOf(dir); d != nil {
 		free = min(free, d.Free(dir))
 	}
 	return free, err

@@ -15,7 +15,7 @@ import (
 
 // NewRing returns the data keys of the cluster. They are read from the state, and unwrapped.
 func NewRing(id *identity.Identity, s *statelog.Client) *crypt.KeyRing {
-	return crypt.NewRing(func() (keys map[uint32]crypt.Key, err error) {
+	return crypt.NewKeyRing(func() (keys map[uint32]crypt.Key, err error) {
 		err = s.Facts(func(v state.View) (err error) {
 			keys, err = keyring.DataKeys(id, v)
 			return err

@@ -232,7 +232,7 @@ func (p *PresenceReporter) hint(own roster.PeerHints) {
 			p.Roster.Found(id, h.Report.Addrs()...)
 		}
 		if h.Reports > 0 {
-			p.Pool.Reported(id, h.Report.Stored)
+			p.Pool.RecordReport(id, h.Report.Stored)
 		}
 		if id == p.ID {
 			own.Work = h.Report.Work // as the other peers know it

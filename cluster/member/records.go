@@ -84,7 +84,7 @@ func (r *RecordUpdater) RenewCertificate() error {
 
 // EncryptLocalData begins to encrypt the data that only this peer reads, once the cluster has a data key.
 func (r *RecordUpdater) EncryptLocalData() error {
-	if r.Data.Cipher.On() {
+	if r.Data.Cipher.Enabled() {
 		r.Data.StateTried.Store(true) // below, or when the state was opened
 		return nil
 	}
@@ -103,7 +103,7 @@ func (r *RecordUpdater) EncryptLocalData() error {
 		return fault.Wrap("encrypt local data", err)
 	}
 
-	r.Data.Cipher.Begin()
+	r.Data.Cipher.Enable()
 	if err := r.Disk.Encrypt(); err != nil { // the next start does it
 		r.Log.Warn("this peer's state is not encrypted yet; dfsd reload does that", "err", err)
 		r.Events.Add("state not encrypted yet", "run dfsd reload on this machine for that")

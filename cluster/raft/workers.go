@@ -109,7 +109,7 @@ func (g *Group) forget(c *compactionJob) error {
 		return err
 	}
 
-	encrypts := g.o.Cipher.On()
+	encrypts := g.o.Cipher.Enabled()
 	plain, err := g.log.Plain()
 	if err != nil {
 		return err

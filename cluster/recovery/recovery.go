@@ -145,7 +145,7 @@ func (p *StoppedPeer) Finish() (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	survivor, err := raft.OpenSurvivor(p.dir("log"), id.Cluster.String(), id.ID(), crypt.NewLocal(id.LocalKey()))
+	survivor, err := raft.OpenSurvivor(p.dir("log"), id.Cluster.String(), id.ID(), crypt.NewLocalCipher(id.LocalKey()))
 	if err != nil {
 		return false, p.giveUp(w, err)
 	}

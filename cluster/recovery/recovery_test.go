@@ -83,8 +83,8 @@ func newHome(t *testing.T, tokens int) *home {
 
 // cipher returns a new cipher, as each start makes one. It encrypts.
 func (h *home) cipher() *crypt.LocalCipher {
-	c := crypt.NewLocal(h.id.LocalKey())
-	c.Begin()
+	c := crypt.NewLocalCipher(h.id.LocalKey())
+	c.Enable()
 	return c
 }
 

@@ -154,7 +154,7 @@ func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 	}
 	for _, dir := range []string{aside, r.Data} {
 		if err := disk.Dir(dir).Sync(); err != nil {
-			return disk.Error("rejoin", err)
+			return disk.WrapError("rejoin", err)
 		}
 	}
 

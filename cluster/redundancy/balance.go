@@ -46,7 +46,7 @@ func (w *simulation) walk(p *balance.Plan) {
 		if e.lost {
 			continue
 		}
-		if !e.location.Striped() {
+		if !e.location.IsStriped() {
 			w.choose(e, balance.Extent{Bytes: e.bytes, Holders: e.location.Peers})
 			continue
 		}

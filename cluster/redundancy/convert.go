@@ -11,7 +11,7 @@ import (
 
 // convertIn schedules a walk that makes stripes, unless one is scheduled already or no layout asks for stripes.
 func (w *simulation) convertIn(d time.Duration) {
-	if w.converting || !w.Layout.Striped() {
+	if w.converting || !w.Layout.IsStriped() {
 		return
 	}
 	w.converting = true

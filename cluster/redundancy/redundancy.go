@@ -125,10 +125,10 @@ func Run(c Config) (Result, error) {
 // holders returns on how many peers an extent is finally stored, and how many bytes each of them stores for a byte of
 // data.
 func holders(w placement.Layout, members int) (n int, each float64) {
-	if shards := int(w.Data) + int(w.Parity); w.Striped() && shards <= members {
+	if shards := int(w.Data) + int(w.Parity); w.IsStriped() && shards <= members {
 		return shards, 1 / float64(w.Data)
 	}
-	return min(placement.Target(w, members), members), 1
+	return min(placement.TargetCopies(w, members), members), 1
 }
 
 // idOf returns the identity of peer number n. Identities sort like the numbers.

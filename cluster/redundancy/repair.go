@@ -43,8 +43,8 @@ func (w *simulation) state(e *extent, members int) (have, want int, again bool) 
 			have++
 		}
 	}
-	if !e.location.Striped() {
-		return have, min(placement.Target(w.Layout, members), members), false
+	if !e.location.IsStriped() {
+		return have, min(placement.TargetCopies(w.Layout, members), members), false
 	}
 	return have, len(e.location.Peers), len(e.location.Peers) > members
 }
@@ -64,11 +64,11 @@ func (w *simulation) list() {
 	members := w.counting()
 	if few := int(w.Layout.Data)+int(w.Layout.Parity) > members; few != w.few {
 		w.few = few
-		if few && w.Layout.Striped() {
+		if few && w.Layout.IsStriped() {
 			w.note("%d peers are too few for %d+%d shards: data becomes %d copies again, as far as there is room",
 				members,
-				w.Layout.Data, w.Layout.Parity, min(placement.Target(w.Layout, members), members))
-		} else if !few && w.Layout.Striped() {
+				w.Layout.Data, w.Layout.Parity, min(placement.TargetCopies(w.Layout, members), members))
+		} else if !few && w.Layout.IsStriped() {
 			w.convertIn(striping.Every)
 		}
 	}
@@ -185,9 +185,9 @@ func (w *simulation) repair(e *extent) (bytes int64, do func()) {
 	}
 
 	bytes = int64(len(picked)) * e.bytes // a shard is rebuilt from as many others as the data has
-	striped := e.location.Striped()
+	striped := e.location.IsStriped()
 	return bytes, func() {
-		if e.lost || e.location.Striped() != striped { // it has become a stripe meanwhile
+		if e.lost || e.location.IsStriped() != striped { // it has become a stripe meanwhile
 			return
 		}
 		for _, id := range picked {
@@ -207,7 +207,7 @@ func (w *simulation) repair(e *extent) (bytes int64, do func()) {
 func (w *simulation) replace(e *extent, id cluster.PeerID) {
 	i := slices.IndexFunc(e.location.Peers, func(old cluster.PeerID) bool {
 		p := w.peer(old)
-		return p == nil || (!p.Counts() && (e.location.Striped() || w.gone[old] || p.State == cluster.Draining))
+		return p == nil || (!p.Counts() && (e.location.IsStriped() || w.gone[old] || p.State == cluster.Draining))
 	})
 	if i < 0 {
 		e.location.Peers = append(e.location.Peers, id)
@@ -219,7 +219,7 @@ func (w *simulation) replace(e *extent, id cluster.PeerID) {
 
 // unstripe turns an extent into replicas if its stripe has more shards than there are members.
 func (w *simulation) unstripe(e *extent) (bytes int64, do func()) {
-	want := min(placement.Target(w.Layout, w.counting()), w.counting())
+	want := min(placement.TargetCopies(w.Layout, w.counting()), w.counting())
 	picked, _, err := w.policy(w.Layout, nil).Pick(placement.KeepFree(w.members), want, blocks(e.bytes), nil)
 	if err != nil || len(picked) < want {
 		return 0, nil
@@ -245,10 +245,10 @@ func (w *simulation) thin() {
 	members := w.counting()
 	for _, e := range w.extents {
 		have, want, _ := w.state(e, members)
-		if e.lost || e.location.Striped() || have <= want {
+		if e.lost || e.location.IsStriped() || have <= want {
 			continue
 		}
-		keep, err := placement.Keep(w.policy(w.Layout, nil), w.members, e.location.Peers, want)
+		keep, err := placement.ChooseKeepers(w.policy(w.Layout, nil), w.members, e.location.Peers, want)
 		if err != nil {
 			continue
 		}

@@ -340,7 +340,7 @@ func (w *simulation) write(bytes, each int64) {
 	for ; bytes >= each; bytes -= each {
 		self := w.members.Peers[w.rng.IntN(len(w.members.Peers))].ID
 		v := cluster.View{Self: self, Peers: w.members.Peers}
-		want := placement.Target(w.Layout, w.counting())
+		want := placement.TargetCopies(w.Layout, w.counting())
 		picked, _, err := w.policy(w.Layout, nil).Pick(v, want, blocks(each), nil)
 		if err != nil {
 			w.note("no room for new data")

@@ -23,8 +23,8 @@ const (
 
 // Disk is the disk of one part of the data directory.
 type Disk interface {
-	// Waiting returns for how long ordinary writes have been waiting. It must not block.
-	Waiting() time.Duration
+	// WriteWait returns for how long ordinary writes have been waiting. It must not block.
+	WriteWait() time.Duration
 	// Progress returns a counter that rises while the disk works, for any program. It must not block.
 	Progress() uint64
 	// AwaitThaw waits while the file system is frozen, and does not use the disk.
@@ -275,7 +275,7 @@ func (p *diskProber) look(doubt bool) int {
 	}
 
 	select {
-	case p.jobs <- probeJob{write: doubt || p.age > 0 || p.disk.Waiting() >= suspicious}:
+	case p.jobs <- probeJob{write: doubt || p.age > 0 || p.disk.WriteWait() >= suspicious}:
 	default:
 	}
 	return p.age

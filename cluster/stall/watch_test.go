@@ -36,7 +36,7 @@ func (d *drive) hang(length time.Duration) {
 	time.AfterFunc(length, func() { d.change(func() { d.writes = time.Time{} }) })
 }
 
-func (d *drive) Waiting() (t time.Duration) {
+func (d *drive) WriteWait() (t time.Duration) {
 	d.change(func() {
 		if !d.writes.IsZero() {
 			t = time.Since(d.writes)

@@ -24,8 +24,8 @@ const (
 // Fits reports whether data in a layout is stored as want asks, apart from the number of replicas. sparse says that it
 // is in a stripe of which too little is used.
 func Fits(want placement.Layout, is placement.Location, sparse bool) bool {
-	if !want.Striped() || !is.Striped() {
-		return want.Striped() == is.Striped()
+	if !want.IsStriped() || !is.IsStriped() {
+		return want.IsStriped() == is.IsStriped()
 	}
 	return is.Data == want.Data && is.Parity == want.Parity && !sparse
 }
@@ -112,7 +112,7 @@ func (p *Collector[P]) Rest(awaited bool) (list []PendingStripe[P]) {
 // is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again. It also waits for
 // absent members without which the shards would be crowded. A member in maintenance counts as absent.
 func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32) ([]cluster.PeerID, error) {
-	v = placement.SpareMaintenance(placement.Near(v))
+	v = placement.SpareMaintenance(placement.WithoutFar(v))
 	shards := int(w.Data) + int(w.Parity)
 	picked, _, err := p.Pick(v, shards, blocks, nil)
 

@@ -40,7 +40,7 @@ func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found [
 		st, _ := admin.NewClient(cfg.Data).Status(ctx) // checkPeer reports the error
 		all = st.Self.Disks
 	} else {
-		listed, _ := disks.Listed(cfg.Data) // peerdir.CheckNewDisks has reported the error
+		listed, _ := disks.ListOffline(cfg.Data) // peerdir.CheckNewDisks has reported the error
 		for _, i := range listed {
 			all = append(all, inspect.DiskOf(i))
 		}

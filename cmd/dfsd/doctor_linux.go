@@ -208,7 +208,8 @@ func judgeFiles(cfg peerconf.Config, limit uint64) checkResult {
 			bytes, _ := datadir.FreeSpace(peerconf.Existing(dir)) // other checks report the error
 			return bytes
 		}
-		need += uint64(disks.Descriptors(disks.DiskSpec{Path: cfg.Data, Limit: cfg.Capacity}, peerdir.DiskSettings(cfg),
+		need += uint64(disks.CountDescriptors(disks.DiskSpec{Path: cfg.Data, Limit: cfg.Capacity},
+			peerdir.DiskSettings(cfg),
 			free))
 	}
 

@@ -75,7 +75,7 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 	}
 
 	dirs := []string{cfg.Data}
-	further, _ := disks.Listed(cfg.Data) // checkDisks reports the error
+	further, _ := disks.ListOffline(cfg.Data) // checkDisks reports the error
 	for _, d := range further {
 		dirs = append(dirs, d.Path)
 	}

@@ -96,7 +96,7 @@ func describeOldDrive(c *cobra.Command, old string) {
 	if locked, _ := peerdir.Identity(old).Locked(); locked {
 		say("Keep its passphrase or key file. The next drive has no lock on this machine until you run dfsd lock.")
 	}
-	further, _ := disks.Listed(old) // salvage reports a damaged list
+	further, _ := disks.ListOffline(old) // salvage reports a damaged list
 	for _, d := range further {
 		say("%s belongs to it too. To use that disk for another drive, add a new folder on it.",
 			filepath.Join(d.Path, disks.Folder))

@@ -52,7 +52,7 @@ func serveCommand() *cobra.Command {
 			return err
 		}
 
-		disk.Trust(cfg.Pin)
+		disk.TrustPin(cfg.Pin)
 		boundHeap(ctx, os.LookupEnv)
 		cfg.Version = cli.Version
 		cfg.KeepMount = *supervised

@@ -29,7 +29,7 @@ type Checker struct {
 // naming a member that has left, but nothing is missing then.
 func WithoutReplaced(e extent.Extent, w placement.Layout, v *cluster.View) extent.Extent {
 	now := slices.DeleteFunc(slices.Clone(e.Location.Peers), func(id cluster.PeerID) bool { return v.Find(id) == nil })
-	if !e.Location.Striped() && len(now) >= placement.Target(w, Storing(v)) {
+	if !e.Location.IsStriped() && len(now) >= placement.TargetCopies(w, Storing(v)) {
 		e.Location.Peers = now
 	}
 	return e

@@ -234,7 +234,7 @@ func (d *durabilityCheck) piece(ctx context.Context, i *meta.Inode, e extent.Ext
 	peers := make([]byte, 0, 256)
 	for k, id := range e.Location.Peers {
 		away := false
-		if list := d.missed[id]; list != nil && !e.Location.Striped() { // shards are on disk before a file names them
+		if list := d.missed[id]; list != nil && !e.Location.IsStriped() { // shards are on disk before a file names them
 			if away, err = list.has(i.Ino); err != nil {
 				return false, err
 			}
@@ -267,7 +267,7 @@ func (d *durabilityCheck) piece(ctx context.Context, i *meta.Inode, e extent.Ext
 
 // matters reports whether the replicas on a peer have a part in verdicts.
 func matters(j *placement.SafetyJudge, id cluster.PeerID) bool {
-	return j.Counts(id) || slices.Contains(j.Far(), id)
+	return j.Counts(id) || slices.Contains(j.FarMembers(), id)
 }
 
 // confirms reports whether the peer at place k of e's location has its replica or shard. It asks only peers that have
@@ -289,7 +289,7 @@ func (d *durabilityCheck) confirms(ctx context.Context, e extent.Extent, k int) 
 		return true
 	}
 
-	if e.Location.Striped() {
+	if e.Location.IsStriped() {
 		span.Extent = placement.ShardOf(span.Extent, k)
 	}
 	if h.Seen == cluster.Dead {
@@ -303,7 +303,7 @@ func (d *durabilityCheck) confirms(ctx context.Context, e extent.Extent, k int) 
 // layout, but it may never come back. answers takes a place of the location.
 func stranded(e extent.Extent, answers func(k int) bool) bool {
 	need := 1
-	if e.Location.Striped() {
+	if e.Location.IsStriped() {
 		need = int(e.Location.Data)
 	}
 	for k := range e.Location.Peers {
@@ -329,7 +329,7 @@ func unsafeBecause(j *placement.SafetyJudge, w placement.Layout, e extent.Extent
 	}
 
 	pieces := "copies"
-	if e.Location.Striped() {
+	if e.Location.IsStriped() {
 		pieces = "shards"
 	}
 	switch v := j.Verdict(w.GoalOf(e.Location), holders); {

@@ -23,7 +23,7 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 	covers := func(s *meta.FarState) bool {
 		return s != nil && (d.changed < s.Index || (f.Current && s == f.Newest()))
 	}
-	if err != nil || !slices.ContainsFunc(d.judge.Far(), func(id cluster.PeerID) bool {
+	if err != nil || !slices.ContainsFunc(d.judge.FarMembers(), func(id cluster.PeerID) bool {
 		return !covers(f.On(id)) || !f.On(id).WholeOn(id)
 	}) {
 		return err == nil, err
@@ -33,7 +33,8 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 	joinedLater := func(id cluster.PeerID) bool { // it has all that it can get: the old bytes of s have left the home
 		return len(s.Holders) > 0 && f.On(id) == nil && d.Store.Safety().Late[id].Extents == 0
 	}
-	if !f.Wanted && !f.Current && (!covers(s) || len(s.Gapped) > 0 || slices.ContainsFunc(d.judge.Far(), joinedLater)) {
+	if !f.Wanted && !f.Current &&
+		(!covers(s) || len(s.Gapped) > 0 || slices.ContainsFunc(d.judge.FarMembers(), joinedLater)) {
 		_, _ = d.Store.Apply(ctx, meta.RequestFarState{}) // the caller asks again
 	}
 	return false, nil
@@ -42,9 +43,9 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 // lateShard reports whether e is in a stripe, and a far peer lacks its copy.
 func (d *durabilityCheck) lateShard(ctx context.Context, e extent.Extent) bool {
 	lacks := func(id cluster.PeerID) bool {
-		far := extent.Extent{Span: e.Span, Location: e.Location.At(id)}
+		far := extent.Extent{Span: e.Span, Location: e.Location.OnPeer(id)}
 		return !slices.Contains(e.Location.Far, id) || !d.confirms(ctx, far, 0)
 	}
-	return e.Location.Striped() && d.Store.Machine.Level() >= level.Programs &&
-		slices.ContainsFunc(d.judge.Far(), lacks)
+	return e.Location.IsStriped() && d.Store.Machine.Level() >= level.Programs &&
+		slices.ContainsFunc(d.judge.FarMembers(), lacks)
 }

@@ -271,7 +271,7 @@ func (f *fsckRun) judge(ctx context.Context, p filePiece, members *cluster.View,
 		}
 	}
 
-	if lost = lost.And(kept); len(lost) > 0 || kept.Len() == p.Span.Count {
+	if lost = lost.Intersect(kept); len(lost) > 0 || kept.Len() == p.Span.Count {
 		f.out.Bad += bad
 	}
 	for _, r := range lost {
@@ -308,7 +308,7 @@ func (f *fsckRun) note(x *checkedFile, r DamagedRange) {
 
 // extent returns the blocks of e that no answering peer has, and counts the bad replicas.
 func (f *fsckRun) extent(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
-	if e.Location.Striped() {
+	if e.Location.IsStriped() {
 		return f.shard(ctx, e, bad)
 	}
 	lost = blockset.Of(e.Span.First, e.Span.Count)
@@ -320,7 +320,7 @@ func (f *fsckRun) extent(ctx context.Context, e extent.Extent, bad *uint64) (los
 		} else if len(lacks) > 0 {
 			*bad++
 		}
-		lost = lost.And(lacks)
+		lost = lost.Intersect(lacks)
 	}
 	return lost, state
 }
@@ -350,18 +350,18 @@ func (f *fsckRun) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost
 		}
 
 		for n := range lacking {
-			both := lacking[n].And(more)
+			both := lacking[n].Intersect(more)
 			lacking[n] = lacking[n].Union(more)
 			more = both
 		}
 		lacking = append(lacking, more)
 	}
-	return lost.And(lacking[spare]), state
+	return lost.Intersect(lacking[spare]), state
 }
 
 // whole returns e with the peers that have its own blocks, as if they were replicas.
 func (f *fsckRun) whole(e extent.Extent) extent.Extent {
-	if !e.Location.Striped() {
+	if !e.Location.IsStriped() {
 		return e
 	}
 	peers := slices.Clone(e.Holders())
@@ -376,7 +376,7 @@ func (f *fsckRun) whole(e extent.Extent) extent.Extent {
 
 // planRebuild plans the questions about the other shards, if e is a shard that lacks blocks.
 func (f *fsckRun) planRebuild(ctx context.Context, e extent.Extent) {
-	if !e.Location.Striped() {
+	if !e.Location.IsStriped() {
 		return
 	}
 	if lost, _ := f.extent(ctx, f.whole(e), new(uint64)); len(lost) > 0 {

@@ -72,7 +72,7 @@ func StateOf(has *upkeep.ExamineReply, span blockstore.Span) string {
 	switch {
 	case has == nil:
 		return Unreachable
-	case len(want.And(has.Bad)) > 0:
+	case len(want.Intersect(has.Bad)) > 0:
 		return Rotten
 	case len(want.Minus(has.Live)) > 0:
 		return Missing

@@ -36,7 +36,7 @@ const (
 // AwaitReports implements vfs.RoomChecker.
 func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int64) {
 	for range reportedWithin / reportPoll {
-		if certainly, perhaps := d.Full(ctx, w, bytes); certainly == perhaps || !clock.Sleep(ctx, reportPoll) {
+		if certainly, perhaps := d.IsFull(ctx, w, bytes); certainly == perhaps || !clock.Sleep(ctx, reportPoll) {
 			return
 		}
 	}
@@ -45,10 +45,10 @@ func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int6
 // AwaitRoom implements vfs.RoomChecker.
 func (d Blocks) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
 	bytes = min(bytes, blockstore.MaxBlocks*blockstore.Size)
-	full, _ := d.Full(ctx, w, bytes)
+	full, _ := d.IsFull(ctx, w, bytes)
 	room := d.waiter(ctx, w, int(bytes))
 	for full && room.Await(ctx) {
-		full, _ = d.Full(ctx, w, bytes)
+		full, _ = d.IsFull(ctx, w, bytes)
 	}
 
 	switch {
@@ -69,7 +69,7 @@ func (d Blocks) diskAway(l placement.Location) bool {
 
 func (d Blocks) waiter(ctx context.Context, w placement.Layout, bytes int) *trash.RoomWaiter {
 	loan := blockstore.LoanOf(ctx)
-	coming := func() bool { return d.Store.roomIsComing(placement.Lending(d.View(), loan), w, int64(bytes)) }
+	coming := func() bool { return d.Store.roomIsComing(placement.WithLoan(d.View(), loan), w, int64(bytes)) }
 	return &trash.RoomWaiter{View: d.Store.NewestImage, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
 		Layout: w, Bytes: bytes, Loan: loan, Coming: coming}
 }
@@ -86,7 +86,7 @@ func (d Blocks) Write(
 
 	first := ctx
 	if blockstore.LoanOf(ctx) > 0 { // a full peer must not lend while others have room
-		if plain := blockstore.WithLoan(ctx, 0); !d.Scarce(plain, w, int64(len(p))) {
+		if plain := blockstore.WithLoan(ctx, 0); !d.IsScarce(plain, w, int64(len(p))) {
 			first = plain
 		}
 	}

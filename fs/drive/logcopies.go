@@ -55,7 +55,7 @@ type logLag struct {
 // needs. Like the sync of the bytes, it does without peers that are away, stalled or far.
 func (l *LogReplicaWaiter) SecureNames(ctx context.Context, index uint64, w placement.Layout) error {
 	j := placement.JudgeOf(l.Members()).WithAbsent()
-	_, err := l.await(ctx, index, j.Far(), func(logs []cluster.PeerID) bool { return j.NamesSafe(w, logs) })
+	_, err := l.await(ctx, index, j.FarMembers(), func(logs []cluster.PeerID) bool { return j.NamesSafe(w, logs) })
 	return err
 }
 

@@ -52,7 +52,7 @@ func (c LogCarrier) Seal(
 		return nil, extent.Extent{}
 	}
 
-	x, piece := c.Pool.Seal(data, note, w)
+	x, piece := c.Pool.SealForLog(data, note, w)
 	if awaited && slices.ContainsFunc(piece.Location.Peers, c.Logs.skips) {
 		return nil, extent.Extent{}
 	}
@@ -85,7 +85,7 @@ func (c LogCarrier) logMeets(w placement.Layout) (meets, awaited bool) {
 // layout w. Any other mount may call that fsync, and any storing peer may answer first.
 func secondLogMeets(members cluster.View, w placement.Layout, voter cluster.PeerID) bool {
 	j := placement.JudgeOf(members)
-	return j.Counts(voter) && j.Members() > 1 && j.Target(w) == 2 &&
+	return j.Counts(voter) && j.MemberCount() > 1 && j.Target(w) == 2 &&
 		!slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
 			return p.ID != voter && j.Counts(p.ID) && !j.Verdict(w.Goal(), []cluster.PeerID{voter, p.ID}).Safe()
 		})

@@ -77,7 +77,7 @@ func (s *MetaStore) RootCopies(members int) int {
 	now := s.Image(0)
 	defer now.Close()
 	root, _ := now.Stat(meta.Root) // without a state, the layout is the default
-	return max(1, placement.Target(root.Layout, members))
+	return max(1, placement.TargetCopies(root.Layout, members))
 }
 
 // Safety judges all data.

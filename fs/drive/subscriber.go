@@ -48,7 +48,7 @@ func (f *LogSubscriber) Applied(e state.AppliedEntry) {
 				f.Mounted.FS.Locks().SessionEnded(session)
 			}
 			if what.DataKeys {
-				f.Keys.Changed()
+				f.Keys.Invalidate()
 			}
 			if what.Members || what.Absences {
 				if err := f.Members.ReadMembers(); err != nil {
@@ -105,7 +105,7 @@ func (f *LogSubscriber) OnPrepared(id uint64) {
 func (f *LogSubscriber) OnReset(index uint64) {
 	f.entry = nil
 	f.Store.Session.Snapshots.Add(1)
-	f.Keys.Changed()
+	f.Keys.Invalidate()
 	f.Claims.Reset()
 
 	if err := f.Members.ReadMembers(); err != nil {

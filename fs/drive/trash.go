@@ -39,7 +39,9 @@ func (s *MetaStore) roomIsComing(members cluster.View, w placement.Layout, bytes
 	v := s.Image(0)
 	defer v.Close()
 	members, freeing := s.Forecast.Members(members, v)
-	return freeing && !placement.Full(&members, w, func(p *cluster.Peer) bool { return placement.Lacks(p, bytes) })
+	return freeing && !placement.IsFull(&members, w, func(p *cluster.Peer) bool {
+		return placement.LacksRoom(p, bytes)
+	})
 }
 
 // BeginTrash gives a new drive its rule for the trash. With keep 0 it has none, like a drive that was updated.

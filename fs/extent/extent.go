@@ -74,7 +74,7 @@ func (e Extent) Same(o Extent) bool {
 // Continues reports whether e follows o both in the file and in one replicated extent, so that one read gets both.
 func (e Extent) Continues(o Extent) bool {
 	return e.Span.Extent == o.Span.Extent && e.Span.First == o.Span.First+o.Span.Count && e.Off == o.End() &&
-		o.Tail == 0 && !e.Location.Striped() && e.Location.Equal(o.Location)
+		o.Tail == 0 && !e.Location.IsStriped() && e.Location.Equal(o.Location)
 }
 
 // Floor rounds off down to a block boundary.

@@ -160,15 +160,15 @@ func (b *Blocks) Restart() {
 	b.cuts++
 }
 
-// Moment implements vfs.BlockPool.
-func (b *Blocks) Moment() uint64 {
+// RestartMark implements vfs.BlockPool.
+func (b *Blocks) RestartMark() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.cuts + 1
 }
 
-// StartedSince implements vfs.BlockPool.
-func (b *Blocks) StartedSince(_ cluster.PeerID, moment uint64) bool {
+// RestartedSince implements vfs.BlockPool.
+func (b *Blocks) RestartedSince(_ cluster.PeerID, moment uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.cuts >= moment

@@ -146,6 +146,6 @@ type ampleRoom struct{}
 
 var _ vfs.RoomChecker = ampleRoom{}
 
-func (ampleRoom) Scarce(context.Context, placement.Layout, int64) bool     { return false }
+func (ampleRoom) IsScarce(context.Context, placement.Layout, int64) bool   { return false }
 func (ampleRoom) AwaitReports(context.Context, placement.Layout, int64)    {}
 func (ampleRoom) AwaitRoom(context.Context, placement.Layout, int64) error { return nil }

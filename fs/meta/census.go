@@ -123,7 +123,7 @@ func (c *HistogramCache) sameSafety(v *FullView) (bool, error) {
 		if goal.Parity > 0 && len(peers) > verdict.Want { // stripes with a far copy
 			return true
 		}
-		return !verdict.Safe() || verdict.Far < len(j.Far()) || leftover(verdict, peers)
+		return !verdict.Safe() || verdict.Far < len(j.FarMembers()) || leftover(verdict, peers)
 	}), err
 }
 

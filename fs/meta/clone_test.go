@@ -84,7 +84,7 @@ func (w *world) replace() {
 	next := old
 	peers := old.Location.Peers
 	how := w.r.IntN(3)
-	if old.Location.Striped() {
+	if old.Location.IsStriped() {
 		how = 2
 	}
 	switch how {

@@ -52,7 +52,7 @@ var keepFarOnlyOp = describe(opSpec[KeepFarOnly]{
 
 func (a *opApplier) judge() (*placement.SafetyJudge, error) {
 	members, err := state.NewView(a.tx).Members()
-	return placement.NewJudge(members), err
+	return placement.NewSafetyJudge(members), err
 }
 
 func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
@@ -90,7 +90,7 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 func (a *opApplier) leaveToFar(n *loadedInode, rec mapRecord, j *placement.SafetyJudge) error {
 	have, err := a.wholeCopies(rec)
 	far := rec.farFor(j)
-	if err != nil || len(j.Far()) == 0 || len(without(far, have)) > 0 {
+	if err != nil || len(j.FarMembers()) == 0 || len(without(far, have)) > 0 {
 		return err
 	}
 
@@ -100,7 +100,7 @@ func (a *opApplier) leaveToFar(n *loadedInode, rec mapRecord, j *placement.Safet
 		if err != nil {
 			return err
 		}
-		next.Location = s.Location().At(far[0])
+		next.Location = s.Location().OnPeer(far[0])
 	}
 
 	next.goal = farOnlyGoal
@@ -118,7 +118,7 @@ func (a *opApplier) leaveToFar(n *loadedInode, rec mapRecord, j *placement.Safet
 // although the near peers have all other data. That also decides for shared blocks, whose records are unknown.
 func (v *FullView) OnlyInFarStates() (func(MapEntry) bool, error) {
 	members, err := state.NewView(v.r).Members()
-	far := placement.NewJudge(members).Far()
+	far := placement.NewSafetyJudge(members).FarMembers()
 	var near []cluster.PeerID
 	for _, m := range members {
 		if m.State != cluster.Dead && m.State != cluster.Lost && !slices.Contains(far, m.ID) {

@@ -107,5 +107,5 @@ func (a *opApplier) farWithout(s Stripe) ([]cluster.PeerID, error) {
 		return nil, err
 	}
 	j, err := a.judge()
-	return without(j.Far(), s.Far), err
+	return without(j.FarMembers(), s.Far), err
 }

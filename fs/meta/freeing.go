@@ -75,7 +75,7 @@ func (f *FreeingForecast) CountMissing(j *placement.SafetyJudge) error {
 			byPeers[set] = append(byPeers[set], len(f.Missing))
 		}
 		f.missing[string(key)] = len(f.Missing)
-		f.Missing = append(f.Missing, j.Missing(g, peers, int64(blocks)*blockstore.Size))
+		f.Missing = append(f.Missing, j.RepairNeedOf(g, peers, int64(blocks)*blockstore.Size))
 	}
 	err := eachBucket(f.v.r, func(b replicaBucket) { add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks) })
 	if err == nil {

@@ -67,7 +67,7 @@ func (b replicaBucket) state(members []cluster.PeerID) (have, want int) {
 			have++
 		}
 	}
-	return have, placement.Target(placement.Layout{Copies: b.goal.Copies}, len(members))
+	return have, placement.TargetCopies(placement.Layout{Copies: b.goal.Copies}, len(members))
 }
 
 // bucketKey returns the key of a bucket. Zones and the mark of versions come last, and only if they are needed.

@@ -19,7 +19,7 @@ func (v *FullView) StripesGoFar() (bool, error) {
 // farFor returns the far members that should have the bytes of rec.
 func (rec mapRecord) farFor(j *placement.SafetyJudge) []cluster.PeerID {
 	if rec.striped() {
-		return j.Far()
+		return j.FarMembers()
 	}
 	return j.FarFor(rec.goal)
 }
@@ -41,7 +41,7 @@ func (v *FullView) waitsFor(far cluster.PeerID, rec mapRecord) (bool, error) {
 
 // addFar counts data that the members in far should have, and that the given peers have.
 func (s *SafetySummary) addFar(j *placement.SafetyJudge, far, peers []cluster.PeerID, a DataAmount) {
-	if len(far) < len(j.Far()) {
+	if len(far) < len(j.FarMembers()) {
 		s.KeptNear.plus(a)
 	}
 	for _, id := range far {

@@ -107,7 +107,7 @@ func (a *opApplier) keepLogged(op Commit) error {
 		return fault.New("commit", fault.Invalid, "no piece names the logged extent %v", x.ID)
 	}
 	at := op.Extents[i].Location
-	if !at.Sealed() || at.Key != x.Key || int(at.Blocks) != len(x.Sums) {
+	if !at.IsSealed() || at.Key != x.Key || int(at.Blocks) != len(x.Sums) {
 		return fault.New("commit", fault.Invalid, "the logged extent %v does not fit its location", x.ID)
 	}
 

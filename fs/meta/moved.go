@@ -68,7 +68,7 @@ func (a *opApplier) arrive(n, from, to *loadedInode) error {
 	if err := a.adopt(n, n.afterMove(to.Layout, inherits), nil); err != nil {
 		return err
 	}
-	if from == to || n.Layout.Failures() <= to.Layout.Failures() {
+	if from == to || n.Layout.ToleratedFailures() <= to.Layout.ToleratedFailures() {
 		return nil
 	}
 	// The entries of "to" may be about to follow it to a weaker layout, and n must not be taken for one of them.
@@ -148,14 +148,14 @@ func (a *opApplier) raiseGoals(n *loadedInode, off int64, left *int) (more bool,
 
 	*left -= len(list)
 	goal := n.Layout.Goal()
-	failures := n.Layout.Failures()
+	failures := n.Layout.ToleratedFailures()
 	weak := false
 	for _, rec := range list {
 		switch {
 		case cs.doomed(rec) || rec.Inline != "":
 		case rec.striped():
 			weak = weak || int(rec.Location.Parity) < failures
-		case rec.goal != goal && (placement.Layout{Copies: rec.goal.Copies}).Failures() <= failures:
+		case rec.goal != goal && (placement.Layout{Copies: rec.goal.Copies}).ToleratedFailures() <= failures:
 			if err := a.setGoal(n, rec, goal); err != nil {
 				return false, err
 			}
@@ -174,7 +174,7 @@ func (a *opApplier) raiseGoals(n *loadedInode, off int64, left *int) (more bool,
 // spared reports whether an entry keeps its layout although its directory has got another one. A file with several
 // names may be in a safer directory, too, and an entry that has arrived or was set since the change was not meant.
 func (a *opApplier) spared(n, dir *loadedInode) (bool, error) {
-	if dir.Layout.Failures() >= n.Layout.Failures() {
+	if dir.Layout.ToleratedFailures() >= n.Layout.ToleratedFailures() {
 		return false, nil
 	}
 	if n.linked() {

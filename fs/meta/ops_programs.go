@@ -270,7 +270,7 @@ func levelOfExtents(list []extent.Extent) uint32 {
 		switch {
 		case e.Inline != "":
 			return level.Inline
-		case e.Location.Sealed():
+		case e.Location.IsSealed():
 			lowest = level.Sealed
 		}
 	}

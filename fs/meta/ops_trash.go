@@ -67,7 +67,7 @@ const (
 type RequestRoom struct {
 	Layout placement.Layout
 	Time   Time
-	Loan   int64 // since level.Everyday: see placement.Lending
+	Loan   int64 // since level.Everyday: see placement.WithLoan
 }
 
 func (SetTrash) kind() *opKind { return setTrashOp }

@@ -81,7 +81,7 @@ func (a *opApplier) packSmallOne(op PackSmallFiles, p PackedPiece) (packed bool,
 
 	have := rec.Location.Peers
 	if rec.striped() || len(have) != len(op.Location.Peers) || len(without(have, op.Location.Peers)) > 0 ||
-		(rec.Location.Sealed() && !op.Location.Sealed()) {
+		(rec.Location.IsSealed() && !op.Location.IsSealed()) {
 		return false, nil
 	}
 
@@ -108,7 +108,7 @@ type PackCandidate struct {
 // small notes rec if it is alone in its extent and its file is small, or if it is in a sparse pack. Only encrypted
 // packs count as sparse, because a store frees the blocks of a plain one singly.
 func (u *conversionFinder) small(rec mapRecord) error {
-	if rec.Span.Count > SmallBlocks || u.file.Layout.Striped() || u.file.Layout.Unit() < packBlocks {
+	if rec.Span.Count > SmallBlocks || u.file.Layout.IsStriped() || u.file.Layout.Unit() < packBlocks {
 		return nil
 	}
 
@@ -155,7 +155,7 @@ func (u *conversionFinder) liveOf(id blockstore.ID) (uint32, error) {
 // AloneInPack reports whether e is a small part of a shared extent that no other record names. Such a part can be
 // written anew without taking more room.
 func (v *FullView) AloneInPack(e extent.Extent) (bool, error) {
-	if e.Span.Count > SmallBlocks || e.Location.Striped() {
+	if e.Span.Count > SmallBlocks || e.Location.IsStriped() {
 		return false, nil
 	}
 	names, err := v.names(mapRecord{Extent: e, shared: true})

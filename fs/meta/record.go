@@ -167,8 +167,9 @@ func checkExtents(list []extent.Extent) error {
 		if l.Data != 1 || l.Parity != 0 {
 			return fault.New("extents", fault.Unsupported, "layout %d+%d", l.Data, l.Parity)
 		}
-		if last := e.Span.First + e.Span.Count; (l.Sealed() && (last > l.Blocks || l.Blocks > blockstore.MaxBlocks)) ||
-			(!l.Sealed() && l.Blocks != 0) {
+		if last := e.Span.First + e.Span.Count; (l.IsSealed() &&
+			(last > l.Blocks || l.Blocks > blockstore.MaxBlocks)) ||
+			(!l.IsSealed() && l.Blocks != 0) {
 			return fault.New("extents", fault.Invalid, "%v ends at %d of %d blocks", e.Span.Extent, last, l.Blocks)
 		}
 		if len(l.Peers) == 0 || len(sortPeers(slices.Clone(l.Peers))) != len(l.Peers) {

@@ -139,7 +139,8 @@ func (a *opApplier) follow(n, dir *loadedInode, was []placement.Redundancy, move
 		if err := a.adopt(n, n.afterMove(dir.Layout, inherits), left); err != nil {
 			return err
 		}
-		inherits = inherits && n.Layout.Failures() > dir.Layout.Failures() // dir's layout was also set since
+		// dir's layout was also set since
+		inherits = inherits && n.Layout.ToleratedFailures() > dir.Layout.ToleratedFailures()
 	}
 
 	now := n.Layout.Redundancy()

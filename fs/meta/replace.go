@@ -206,7 +206,7 @@ func checkKept(list []extent.Extent, old []mapRecord) error {
 
 	for _, e := range list {
 		same := spans[e.Span.Extent]
-		if len(same) > 0 && same[0].Location.Striped() {
+		if len(same) > 0 && same[0].Location.IsStriped() {
 			return fault.New("replace", fault.Invalid, "%v is a shard", e.Span.Extent)
 		}
 		if find(same, e) >= 0 {

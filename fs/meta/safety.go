@@ -15,7 +15,7 @@ func (v *FullView) Judge() (*placement.SafetyJudge, error) {
 		if err != nil {
 			return nil, err
 		}
-		v.judge = placement.NewJudge(members)
+		v.judge = placement.NewSafetyJudge(members)
 	}
 	return v.judge, nil
 }
@@ -56,7 +56,7 @@ func (v *FullView) Safety() (s SafetySummary, err error) {
 		return s, err
 	}
 
-	far := j.Far()
+	far := j.FarMembers()
 	if copied, err := v.StripesGoFar(); err != nil {
 		return s, err
 	} else if !copied {

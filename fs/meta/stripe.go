@@ -29,7 +29,7 @@ type Stripe struct {
 // Location returns the location of extents in s.
 func (s *Stripe) Location() placement.Location {
 	l := placement.Location{Data: s.Data, Parity: s.Parity, Peers: s.Peers, Far: s.Far, Key: s.Key}
-	if l.Sealed() {
+	if l.IsSealed() {
 		l.Blocks = s.Blocks
 	}
 	return l
@@ -150,7 +150,7 @@ func decodeStripe(id blockstore.ID, b []byte) (Stripe, error) {
 }
 
 // striped reports whether rec names a span of a shard.
-func (rec mapRecord) striped() bool { return rec.Location.Striped() }
+func (rec mapRecord) striped() bool { return rec.Location.IsStriped() }
 
 // noPeer is the peer under which the named blocks of a stripe are counted: once, wherever the shards are.
 var noPeer = []cluster.PeerID{{}}
@@ -483,7 +483,7 @@ func (v *FullView) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
 // locate adds the peers of the stripes to the striped extents of m, because the records of files do not have them.
 func (v *FullView) locate(m extent.Map) error {
 	for i := range m {
-		if !m[i].Location.Striped() {
+		if !m[i].Location.IsStriped() {
 			continue
 		}
 		s, ok, err := v.Stripe(m[i].Span.Extent)

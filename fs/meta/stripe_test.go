@@ -155,7 +155,7 @@ func TestFilesShareAStripe(t *testing.T) {
 		}
 		for _, e := range m {
 			holder := s.Peers[placement.ShardNumber(e.Span.Extent)]
-			if !e.Location.Striped() || len(e.Location.Peers) != 3 || e.Holders()[0] != holder {
+			if !e.Location.IsStriped() || len(e.Location.Peers) != 3 || e.Holders()[0] != holder {
 				t.Errorf("%+v", e)
 			}
 		}

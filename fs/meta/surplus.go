@@ -31,7 +31,7 @@ func surplus(
 	}
 	n = v.Have - v.Want - v.Far
 	for _, id := range holders {
-		if (slices.Contains(leave, id) && !j.Counts(id)) || slices.Contains(j.Far(), id) {
+		if (slices.Contains(leave, id) && !j.Counts(id)) || slices.Contains(j.FarMembers(), id) {
 			n++
 		}
 	}

@@ -21,7 +21,7 @@ func (v *FullView) Unencrypted(
 
 		next = WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
 		rec, err := decodeRecord(next.End, b)
-		if err != nil || rec.Location.Sealed() {
+		if err != nil || rec.Location.IsSealed() {
 			return err == nil, err
 		}
 
@@ -43,7 +43,7 @@ func (u *conversionFinder) plain(rec mapRecord) (ConvertiblePiece, bool, error) 
 		return ConvertiblePiece{}, false, nil
 	}
 	m := extent.Map{rec.Extent}
-	if err := u.v.locate(m); err != nil || m[0].Location.Sealed() {
+	if err := u.v.locate(m); err != nil || m[0].Location.IsSealed() {
 		return ConvertiblePiece{}, false, err
 	}
 	names, err := u.v.names(rec)

@@ -146,14 +146,14 @@ func (u *conversionFinder) look(rec mapRecord) error {
 		return nil
 	}
 
-	u.found.Plain = u.found.Plain || (!rec.striped() && !rec.Location.Sealed())
+	u.found.Plain = u.found.Plain || (!rec.striped() && !rec.Location.IsSealed())
 	if rec.goal.Version { // a stripe or a pack would take it to the far peers
 		return nil
 	}
 
 	want := u.file.Layout
 	// what becomes a stripe keeps the replicas that it has
-	miscounted := !want.Striped() && rec.goal != u.goal
+	miscounted := !want.IsStriped() && rec.goal != u.goal
 	fits, err := u.fits(rec)
 	if err != nil {
 		return err
@@ -208,7 +208,7 @@ func (u *conversionFinder) rewritable(rec mapRecord) (piece *ConvertiblePiece, y
 // fits reports whether rec is stored as the file's layout asks, apart from the number of replicas.
 func (u *conversionFinder) fits(rec mapRecord) (bool, error) {
 	sparse := false
-	if u.file.Layout.Striped() && rec.striped() {
+	if u.file.Layout.IsStriped() && rec.striped() {
 		s, ok, err := u.v.Stripe(rec.Span.Extent)
 		if err != nil || !ok {
 			return false, err

@@ -39,13 +39,15 @@ func (v *FullView) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err er
 	if err != nil {
 		return p, err
 	}
-	near := slices.DeleteFunc(slices.Clone(stay), func(id cluster.PeerID) bool { return slices.Contains(j.Far(), id) })
+	near := slices.DeleteFunc(slices.Clone(stay), func(id cluster.PeerID) bool {
+		return slices.Contains(j.FarMembers(), id)
+	})
 	err = eachBucket(v.r, func(b replicaBucket) {
 		if !slices.ContainsFunc(b.peers, func(id cluster.PeerID) bool { return slices.Contains(gone, id) }) {
 			return
 		}
 		p.Held.add(b)
-		p.TooFew = p.TooFew || (b.goal != farOnlyGoal && j.TooFew(placement.Layout{Copies: b.goal.Copies}))
+		p.TooFew = p.TooFew || (b.goal != farOnlyGoal && j.HasTooFewMembers(placement.Layout{Copies: b.goal.Copies}))
 
 		have, want := b.state(stay)
 		offered := len(stay)
@@ -78,7 +80,7 @@ func (v *FullView) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err er
 		}
 
 		p.Held.plus(b.lacking(going))
-		p.TooFew = p.TooFew || j.TooFew(placement.Layout{Data: b.data, Parity: b.parity})
+		p.TooFew = p.TooFew || j.HasTooFewMembers(placement.Layout{Data: b.data, Parity: b.parity})
 		have, want := b.state(stay)
 		if !b.readable(stay) {
 			p.Only.plus(b.lacking(int(b.data))) // nothing of it can be read, or only the shards on the remaining peers

@@ -51,8 +51,8 @@ func (v *FullView) Repairs(
 		case rec.farOnly():
 		case !rec.striped():
 			s.Verdict = j.Verdict(rec.goal, l.Peers)
-		case int(l.Data)+int(l.Parity) > j.Members() || needsFarCopy(rec):
-			want := min(int(l.Parity)+1, j.Members())
+		case int(l.Data)+int(l.Parity) > j.MemberCount() || needsFarCopy(rec):
+			want := min(int(l.Parity)+1, j.MemberCount())
 			s.Verdict = placement.Verdict{Have: want - 1, Want: want, Need: int(l.Data), Repairable: true}
 		}
 		if !s.Safe() {
@@ -74,10 +74,10 @@ func (v *FullView) Repairs(
 func (s *Stripe) repairs(j *placement.SafetyJudge) (list []UnderReplicated) {
 	goal := placement.RedundancyGoal{Data: s.Data, Parity: s.Parity}
 	verdict := j.Verdict(goal, s.Peers)
-	if verdict.Safe() || len(s.Peers) > j.Members() || s.needsFarCopy(j) {
+	if verdict.Safe() || len(s.Peers) > j.MemberCount() || s.needsFarCopy(j) {
 		return nil
 	}
-	crowded, _ := j.Relief(goal, s.Peers)
+	crowded, _ := j.FindUncrowdingMove(goal, s.Peers)
 	for i, p := range s.Peers {
 		if !j.Counts(p) || p == crowded {
 			list = append(list, UnderReplicated{Ino: Striped, Extent: s.Shard(i), Goal: goal, Verdict: verdict})

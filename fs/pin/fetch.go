@@ -71,7 +71,7 @@ func (set *Set) fetchAll(ctx context.Context) {
 		case <-again:
 			again = nil
 			_ = set.inTurn(ctx, func() error { set.retry(false); return nil })
-		case <-set.o.Cache.Doubted():
+		case <-set.o.Cache.Unverified():
 			_ = set.inTurn(ctx, func() error { set.retry(true); return nil })
 		case <-ctx.Done():
 		}
@@ -142,9 +142,10 @@ func (set *Set) fetch(ctx context.Context, tries []*fetchAttempt) {
 			}
 			for _, e := range m {
 				all.Go(func() error {
-					fail(set.o.Cache.Keep(ctx, e.Span, func(ctx context.Context, s blockstore.Span, dst []byte) error {
-						return set.o.Fetch(ctx, s, e.Location, dst)
-					}))
+					fail(set.o.Cache.Ensure(ctx, e.Span,
+						func(ctx context.Context, s blockstore.Span, dst []byte) error {
+							return set.o.Fetch(ctx, s, e.Location, dst)
+						}))
 					return nil
 				})
 			}

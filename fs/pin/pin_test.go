@@ -76,7 +76,7 @@ func (r *rig) saveState(context.Context) error {
 
 func (r *rig) restart(size int64) {
 	r.stop()
-	r.Set = Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocal(crypt.Key{1}),
+	r.Set = Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocalCipher(crypt.Key{1}),
 		Cache: cache.Open(cache.Options{Dir: filepath.Join(r.dir, "cache"), Size: size}), View: r.view,
 		RightsOf: func(Pin) Rights { return others{} }, Log: slog.New(slog.DiscardHandler),
 		Touched: &r.touched, SaveState: r.saveState,

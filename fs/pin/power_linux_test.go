@@ -17,7 +17,7 @@ func TestCompletePinOutlastsAPowerCut(t *testing.T) {
 	r.expect("fetched", Complete)
 	late := r.extent(0).Span // stands for a piece that the background has not synced yet
 	r.o.Cache.Hold(late.Extent)
-	must(t, r.o.Cache.Keep(t.Context(), late, func(context.Context, blockstore.Span, []byte) error { return nil }))
+	must(t, r.o.Cache.Ensure(t.Context(), late, func(context.Context, blockstore.Span, []byte) error { return nil }))
 	_, err := r.List(t.Context(), all)
 	must(t, err)
 	m.MustBeDurable()

@@ -270,7 +270,7 @@ func (t *pinnedTree) clear() {
 
 func (t *pinnedTree) hold(spans []blockstore.Span, fits bool) {
 	for _, s := range spans {
-		t.need += cache.Room(s)
+		t.need += cache.DiskBytes(s)
 		if fits {
 			t.set.o.Cache.Hold(s.Extent)
 		} else {
@@ -281,7 +281,7 @@ func (t *pinnedTree) hold(spans []blockstore.Span, fits bool) {
 
 func (t *pinnedTree) release(spans []blockstore.Span) {
 	for _, s := range spans {
-		t.need -= cache.Room(s)
+		t.need -= cache.DiskBytes(s)
 		if t.fits {
 			t.set.o.Cache.Release(s.Extent)
 		} else {

@@ -214,7 +214,7 @@ func TestObstaclesToReplacingAMember(t *testing.T) {
 		r := newRig(t, c.peers)
 		ino := r.file("f", c.layout)
 		r.mustWrite(ino, 0, blocks(2048, 2))
-		if c.layout.Striped() {
+		if c.layout.IsStriped() {
 			r.convert(ino)
 		}
 		r.quiet()

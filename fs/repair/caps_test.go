@@ -96,7 +96,7 @@ func TestConversionReachesAllClones(t *testing.T) {
 	}
 	for i, ino := range inos {
 		r.same(ino, blocks(10, byte(i%10)))
-		if !r.extents(ino)[0].Location.Striped() {
+		if !r.extents(ino)[0].Location.IsStriped() {
 			t.Errorf("file %d has replicas", i)
 		}
 	}

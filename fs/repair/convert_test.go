@@ -65,7 +65,7 @@ func TestFilesBecomeStripes(t *testing.T) {
 	}
 	for _, ino := range inos {
 		for _, e := range r.extents(ino) {
-			if !e.Location.Striped() {
+			if !e.Location.IsStriped() {
 				t.Fatalf("inode %d has %+v", ino, e)
 			}
 		}
@@ -110,7 +110,7 @@ func TestConversionLeavesAlone(t *testing.T) {
 		t.Fatalf("a stripe for 4 KiB: %+v %v", done, err)
 	}
 	r.convert(plain, ec)
-	if r.extents(plain)[0].Location.Striped() || !r.extents(ec)[0].Location.Striped() {
+	if r.extents(plain)[0].Location.IsStriped() || !r.extents(ec)[0].Location.IsStriped() {
 		t.Fatal("the wrong file was converted")
 	}
 }
@@ -152,7 +152,7 @@ func TestConversionThatFails(t *testing.T) {
 			r.setAway(false, r.ids...)
 			for ino := range want {
 				for _, e := range r.extents(ino) {
-					if e.Location.Striped() {
+					if e.Location.IsStriped() {
 						t.Fatalf("inode %d names %+v", ino, e)
 					}
 				}

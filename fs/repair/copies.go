@@ -178,7 +178,7 @@ func (rp *Repairer) plansFor(v *meta.FullView, below []meta.UnderReplicated) (_ 
 
 // RaiseSome copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
 func (rp *Repairer) RaiseSome(ctx context.Context, plans []CopyPlan) (raised int) {
-	since := rp.o.Pool.Moment()
+	since := rp.o.Pool.RestartMark()
 	width := int64(min(max(len(rp.o.Members().Peers)/peersPerCopyBytes, 1), widest))
 	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
 	var taken shardTargets
@@ -186,7 +186,7 @@ func (rp *Repairer) RaiseSome(ctx context.Context, plans []CopyPlan) (raised int
 	EachCopy(len(plans), size, func(i int) {
 		p := &plans[i]
 		p.Err = rp.copy(ctx, p, &taken)
-		if rp.metDamage(p.Extent, p.Err) && !p.Extent.Location.Striped() {
+		if rp.metDamage(p.Extent, p.Err) && !p.Extent.Location.IsStriped() {
 			p.Err = rp.raiseRemains(ctx, p)
 		}
 	})
@@ -241,7 +241,7 @@ func (rp *Repairer) copy(ctx context.Context, p *CopyPlan, taken *shardTargets) 
 
 	note := blockstore.ExtentOwner{Ino: uint64(p.Ino), Off: p.Extent.Off, Time: int64(file.Mtime)}
 	e := p.Extent
-	if e.Location.Striped() { // there are too few peers for its stripe
+	if e.Location.IsStriped() { // there are too few peers for its stripe
 		return rp.rewrite(ctx, p, note, file)
 	}
 
@@ -351,7 +351,7 @@ func (rp *Repairer) rewrite(ctx context.Context, p *CopyPlan, note blockstore.Ex
 	}
 
 	var picked []cluster.PeerID
-	if !e.Location.Striped() {
+	if !e.Location.IsStriped() {
 		if err := rp.mayRewrite(p, file.Layout); err != nil {
 			return err
 		}
@@ -385,7 +385,7 @@ func (rp *Repairer) rewrite(ctx context.Context, p *CopyPlan, note blockstore.Ex
 	data := make([]byte, e.Span.Bytes())
 	var lost blockset.Set
 	err := rp.o.Pool.Read(ctx, e.Span, e.Location, data)
-	if rp.metDamage(e, err) && e.Location.Striped() {
+	if rp.metDamage(e, err) && e.Location.IsStriped() {
 		lost, err = rp.o.Gate.readRemains(ctx, e, data)
 	}
 	if err != nil {
@@ -431,7 +431,7 @@ func (rp *Repairer) mayRewrite(p *CopyPlan, w placement.Layout) error {
 func (rp *Repairer) spareLine(p *CopyPlan, members cluster.View) error {
 	p.far = slices.DeleteFunc(p.far, func(id cluster.PeerID) bool {
 		far := members.Find(id) // a full one would keep the near peers from their replicas for ever
-		return !far.Counts() || (far.Available() && placement.Lacks(far, p.Extent.Span.Bytes()))
+		return !far.Counts() || (far.Available() && placement.LacksRoom(far, p.Extent.Span.Bytes()))
 	})
 	if p.urgent && len(p.far) > 0 {
 		return errOverLine

@@ -57,8 +57,8 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 // store were not counted, even if the restart came long before them. Such a failure does not mean that the repair is
 // stuck.
 func (j *Jobs) raise(ctx context.Context) (raised, left int, err error) {
-	since := j.rp.o.Pool.Moment()
-	restarted := func(p cluster.Peer) bool { return j.rp.o.Pool.StartedSince(p.ID, since) }
+	since := j.rp.o.Pool.RestartMark()
+	restarted := func(p cluster.Peer) bool { return j.rp.o.Pool.RestartedSince(p.ID, since) }
 	raised, left, err = j.rp.Raise(ctx)
 	if left == 0 || err != nil || !slices.ContainsFunc(j.rp.o.Members().Peers, restarted) {
 		return raised, left, err

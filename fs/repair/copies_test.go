@@ -47,7 +47,7 @@ func TestRaiseLiftsOneCopyToTwo(t *testing.T) {
 	r.setAway(false, r.ids[0])
 	r.quiet()
 	r.exact(ino)
-	note, blocks, err := r.stores[1].NoteOf(ctx, r.extents(ino)[0].Span.Extent)
+	note, blocks, err := r.stores[1].OwnerOf(ctx, r.extents(ino)[0].Span.Extent)
 	if err != nil || note.Ino != uint64(ino) || blocks != 9 {
 		t.Fatalf("the copy is noted as %+v, %d blocks, %v", note, blocks, err)
 	}
@@ -182,7 +182,7 @@ func TestPiecesAreRewritten(t *testing.T) {
 			t.Fatalf("%+v", e)
 		}
 		copied := e.Span.Extent == before[1].Span.Extent // the piece that was written as a whole extent
-		if n, _, err := r.stores[1].NoteOf(ctx, e.Span.Extent); err != nil ||
+		if n, _, err := r.stores[1].OwnerOf(ctx, e.Span.Extent); err != nil ||
 			(n.Session != 1 && !copied) || n.Off != e.Off {
 			t.Fatalf("noted as %+v, %v: the sweep needs the file and session", n, err)
 		}
@@ -321,10 +321,10 @@ func TestRaiseWithALongerCopyInTheWay(t *testing.T) {
 func TestCopyOnARestartedPeerDoesNotCount(t *testing.T) {
 	r, ino, data := lonely(t, 4)
 	r.setAway(false, r.ids[1])
-	r.pool.Started(r.ids[1], 1)
+	r.pool.RecordStart(r.ids[1], 1)
 	r.faults[1].Set(faulty.Rule{Method: faulty.Sync, First: func() {
 		r.stores[1].Crash()
-		r.pool.Started(r.ids[1], 2)
+		r.pool.RecordStart(r.ids[1], 2)
 	}})
 	if raised, left := r.raise(); raised != 0 || left != 1 {
 		t.Fatalf("raised %d, left %d", raised, left)

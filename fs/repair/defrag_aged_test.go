@@ -23,7 +23,7 @@ const imagePages = 128
 
 // newImage returns an encrypted drive with the file "image".
 func newImage(t *testing.T) (*yesterday, meta.Ino) {
-	ring := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
+	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
 	y := newYesterday(newRigWith(t, 2, ring))
 	y.set("image", two, 0, blocks(imagePages*blockstore.RunBlocks, 1))
 	return y, y.files["image"]

@@ -39,7 +39,7 @@ func (r *rig) encrypt(may func() error) (walks int) {
 // same bytes. Nothing plain is left on any peer, and what was shared before is shared after.
 func TestOldDataIsEncrypted(t *testing.T) {
 	var sealed atomic.Bool
-	ring := crypt.NewRing(func() (map[uint32]crypt.Key, error) {
+	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
 		if !sealed.Load() {
 			return nil, nil
 		}
@@ -88,7 +88,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	before := held()
 
 	sealed.Store(true)
-	ring.Changed()
+	ring.Invalidate()
 	if n, err := r.Plain(ctx); err != nil || n == 0 {
 		t.Fatalf("%d bytes are plain, %v", n, err)
 	}
@@ -108,7 +108,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	r.quiet()
 	for _, ino := range inos {
 		for _, e := range r.extents(ino) {
-			if !e.Location.Sealed() {
+			if !e.Location.IsSealed() {
 				t.Errorf("inode %d is plain at %d", ino, e.Off)
 			}
 		}
@@ -126,7 +126,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 // A shared extent that was freed while its other files were still to follow is not named again.
 func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 	var sealed atomic.Bool
-	ring := crypt.NewRing(func() (map[uint32]crypt.Key, error) {
+	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
 		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[sealed.Load()], nil
 	})
 	r := newRigWith(t, 2, ring)
@@ -137,7 +137,7 @@ func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 	r.settle()
 	r.do(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
 	sealed.Store(true)
-	ring.Changed()
+	ring.Invalidate()
 	var followed atomic.Bool
 	r.before = func(op meta.Op) {
 		if x, ok := op.(meta.ReplaceShared); ok && x.Again && !followed.Swap(true) {

@@ -56,7 +56,7 @@ func (f *farLinks) to(p *cluster.Peer) *farLink {
 func (rp *Repairer) send(ctx context.Context, o pool.CopyRequest, to cluster.PeerID) error {
 	members := rp.o.Members()
 	p := members.Find(to)
-	if !placement.Takes(p, o.Span.Count) {
+	if !placement.CanTake(p, o.Span.Count) {
 		return takesNothing(to)
 	}
 
@@ -79,7 +79,7 @@ func takesNothing(id cluster.PeerID) error {
 // allTake returns an error unless each of the far peers can take so many blocks now.
 func (rp *Repairer) allTake(far []cluster.PeerID, blocks uint32) error {
 	for _, id := range far {
-		if members := rp.o.Members(); !placement.Takes(members.Find(id), blocks) {
+		if members := rp.o.Members(); !placement.CanTake(members.Find(id), blocks) {
 			return takesNothing(id)
 		}
 	}
@@ -104,7 +104,7 @@ func (rp *Repairer) CopyFar(
 	if len(far) == 0 {
 		return nil
 	}
-	since := rp.o.Pool.Moment()
+	since := rp.o.Pool.RestartMark()
 	errs := make([]error, len(pieces))
 	EachCopy(len(pieces), func(i int) int64 { return pieces[i].Span.Bytes() }, func(i int) {
 		x := &pieces[i]
@@ -119,7 +119,7 @@ func (rp *Repairer) CopyFar(
 	err := errors.Join(append(errs, rp.syncFar(ctx, far, since))...)
 	if err != nil {
 		for _, x := range pieces {
-			rp.o.Pool.Forget(x.Span, x.Location.Peers...)
+			rp.o.Pool.DeleteLater(x.Span, x.Location.Peers...)
 		}
 	}
 	return err
@@ -171,7 +171,7 @@ func (rp *Repairer) StripeHolders(w placement.Layout, pieces []meta.ConvertibleP
 func (rp *Repairer) SendStripe(
 	ctx context.Context, s *meta.Stripe, note blockstore.ExtentOwner, far ...cluster.PeerID,
 ) error {
-	since := rp.o.Pool.Moment()
+	since := rp.o.Pool.RestartMark()
 	for _, id := range far {
 		for i := range int(s.Data) {
 			e := s.Shard(i)

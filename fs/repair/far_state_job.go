@@ -53,7 +53,7 @@ func (j *Jobs) keepFarStates(ctx context.Context) error {
 	if f.Current || (!f.Wanted && time.Since(time.Unix(0, int64(f.Last))).Abs() < farStateEvery) {
 		return nil
 	}
-	far := Present(members, placement.JudgeOf(members).Far())
+	far := Present(members, placement.JudgeOf(members).FarMembers())
 	switch s := f.Unfinished(); {
 	case len(far) == 0 || (s == nil && len(f.List) > 1):
 		return nil

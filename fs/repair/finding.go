@@ -59,7 +59,7 @@ func (h *Healer) report(s *suspectExtent, pieces []meta.MapEntry, bad blockset.S
 	}
 
 	state := Missing
-	if len(bad.And(c.Bad)) > 0 {
+	if len(bad.Intersect(c.Bad)) > 0 {
 		state = Rotten
 	}
 	h.mu.Lock()
@@ -88,7 +88,7 @@ func (h *Healer) noteUnreadable(s *suspectExtent, e extent.Extent, bad, gone, aw
 // countedByOthers reports whether e is parity, and the peers of all data shards are there to count their own losses.
 func (h *Healer) countedByOthers(e extent.Extent) bool {
 	l := e.Location
-	if !l.Striped() || placement.ShardNumber(e.Span.Extent) < int(l.Data) {
+	if !l.IsStriped() || placement.ShardNumber(e.Span.Extent) < int(l.Data) {
 		return false
 	}
 	there := NotDead(h.Members())
@@ -99,7 +99,7 @@ func (h *Healer) countedByOthers(e extent.Extent) bool {
 func (h *Healer) reportDamage(s *suspectExtent, pieces []meta.MapEntry, gone blockset.Set) {
 	var list []ReplicaFinding
 	for _, k := range pieces {
-		for _, r := range gone.And(blocksOf(k.Extent)) {
+		for _, r := range gone.Intersect(blocksOf(k.Extent)) {
 			list = append(list, ReplicaFinding{State: Damaged, Ino: k.Ino, Extent: s.id, Blocks: r.End - r.First,
 				Off: k.Extent.Off + int64(r.First-k.Extent.Span.First)*blockstore.Size})
 		}
@@ -126,7 +126,7 @@ func (h *Healer) tell(s *suspectExtent, state FindingState, pieces []meta.MapEnt
 
 	f := ReplicaFinding{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
 	for _, k := range pieces {
-		if here := bad.And(blocksOf(k.Extent)); len(here) > 0 {
+		if here := bad.Intersect(blocksOf(k.Extent)); len(here) > 0 {
 			f.Ino = k.Ino
 			f.Off = k.Extent.Off + int64(here[0].First-k.Extent.Span.First)*blockstore.Size
 			break

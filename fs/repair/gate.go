@@ -68,7 +68,7 @@ func Present(members cluster.View, ids []cluster.PeerID) []cluster.PeerID {
 // at returns what a peer holds for r: the extent itself, or another shard of its stripe.
 func (r *DropRequest) at(p cluster.PeerID) extent.Extent {
 	e := r.Extent
-	if i := slices.Index(e.Location.Peers, p); i >= 0 && e.Location.Striped() {
+	if i := slices.Index(e.Location.Peers, p); i >= 0 && e.Location.IsStriped() {
 		e.Span.Extent = placement.ShardOf(e.Span.Extent, i)
 	}
 	return e
@@ -84,7 +84,7 @@ func (r *DropRequest) suffices() bool {
 // them has all blocks, apart from those that are bad everywhere. Bad copies are reported to their peers, which heal
 // them from the copies that are to go, or report the damage.
 func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
-	since := d.Pool.Moment()
+	since := d.Pool.RestartMark()
 	c := dropCheckRound{DropCheck: d}
 	size := func(i int) int64 { // a peer reads the whole extent
 		return int64(max(list[i].Extent.Span.Count, list[i].Extent.Location.Blocks)) * blockstore.Size
@@ -100,7 +100,7 @@ func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
 	}
 
 	for i, err := range d.Pool.SyncEach(ctx, peers) {
-		if err == nil && !d.Pool.StartedSince(peers[i], since) {
+		if err == nil && !d.Pool.RestartedSince(peers[i], since) {
 			continue
 		}
 		err = fault.New("verify", fault.Unreachable, "%s could not sync its copies", d.name(peers[i]))
@@ -208,7 +208,7 @@ func (c *dropCheckRound) badEverywhere(ctx context.Context, r *DropRequest, bad 
 		}
 	}
 
-	if !e.Location.Striped() {
+	if !e.Location.IsStriped() {
 		e.Location.Peers = peers
 	}
 	// A shard may be rebuilt, and a sealed run may be put together from copies that have different bad blocks.

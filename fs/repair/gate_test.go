@@ -74,7 +74,7 @@ func (diskAway) AllDisks(context.Context, cluster.PeerID) error {
 }
 
 func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
-	sealed := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
+	sealed := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
 	for name, c := range map[string]struct {
 		rotten uint32 // in the copy that is to go; the other has block 2 rotten
 		change func(*rig, *repair.DropCheck)
@@ -105,7 +105,7 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 // Several files of a pack are damaged, and its only holder is drained.
 func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 	for _, all := range []map[uint32]crypt.Key{nil, {1: {1}}} {
-		r := newRigWith(t, 1, crypt.NewRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
+		r := newRigWith(t, 1, crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
 		s := withSmall(r, 64, placement.Layout{Copies: 1})
 		r.quiet()
 		done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40,
@@ -152,7 +152,7 @@ type returned struct {
 	blockstore.Mender
 }
 
-func (returned) Keep(context.Context, ...blockstore.ID) error { return nil }
+func (returned) CancelDeletes(context.Context, ...blockstore.ID) error { return nil }
 
 func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 	for _, c := range []struct {
@@ -234,7 +234,7 @@ func (r *rig) unreadable(ino meta.Ino, want []byte) (lost []int64) {
 
 func TestDamagedStripeBecomesReplicas(t *testing.T) {
 	for _, all := range []map[uint32]crypt.Key{nil, {1: {1}}} {
-		r := newRigWith(t, 3, crypt.NewRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
+		r := newRigWith(t, 3, crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
 		ino := r.file("f", twoAndOne)
 		data := blocks(1024, 1)
 		r.mustWrite(ino, 0, data)

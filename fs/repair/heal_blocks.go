@@ -112,7 +112,7 @@ func (h *Healer) awaits(v *meta.FullView, s *suspectExtent) (bool, error) {
 func (h *Healer) mayBePartial(
 	v *meta.FullView, s *suspectExtent, c blockstore.ExtentHealth, piece meta.MapEntry,
 ) (bool, error) {
-	if l := piece.Extent.Location; c.Noted || s.sought || l.Sealed() || l.Striped() {
+	if l := piece.Extent.Location; c.Noted || s.sought || l.IsSealed() || l.IsStriped() {
 		return false, nil
 	}
 	h.reading.Lock()
@@ -124,7 +124,7 @@ func (h *Healer) mayBePartial(
 func isCounted(v *meta.FullView, k meta.MapEntry) (bool, error) {
 	shared, err := v.Shared(k.Extent.Span.Extent)
 	return slices.ContainsFunc(shared, func(x meta.PeerBlocks) bool {
-		return len(x.Blocks.And(blocksOf(k.Extent))) > 0
+		return len(x.Blocks.Intersect(blocksOf(k.Extent))) > 0
 	}), err
 }
 
@@ -192,7 +192,7 @@ func (h *Healer) sharedPieces(
 			e.Off += c.Note.Off &^ blockstore.Gathered
 		}
 		for _, x := range shared {
-			if x.Blocks.Meets(r) {
+			if x.Blocks.Overlaps(r) {
 				e.Location.Peers = append(e.Location.Peers, x.Peer)
 			}
 		}
@@ -209,7 +209,7 @@ func byHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Run {
 		var finer []blockset.Run
 		for _, r := range list {
 			whole := blockset.Set{r}
-			finer = append(append(finer, whole.And(x.Blocks)...), whole.Minus(x.Blocks)...)
+			finer = append(append(finer, whole.Intersect(x.Blocks)...), whole.Minus(x.Blocks)...)
 		}
 		list = finer
 	}
@@ -255,9 +255,9 @@ func blocksOf(e extent.Extent) blockset.Set { return blockset.Of(e.Span.First, e
 
 // within returns the blocks to read and mend for those in bad that belong to e: in a sealed extent, whole runs.
 func within(bad blockset.Set, e extent.Extent) blockset.Set {
-	bad = bad.And(blocksOf(e))
-	if l := e.Location; l.Sealed() {
-		return bad.Whole(blockstore.RunBlocks, l.Blocks)
+	bad = bad.Intersect(blocksOf(e))
+	if l := e.Location; l.IsSealed() {
+		return bad.RoundOut(blockstore.RunBlocks, l.Blocks)
 	}
 	return bad
 }
@@ -294,7 +294,7 @@ func (g *fetchedBlocks) patch(
 	for _, first := range slices.Sorted(maps.Keys(g.runs)) {
 		p.Data = append(p.Data, g.runs[first]...)
 	}
-	p.Sums = blockstore.SumsOf(p.Data, p.Set.Len(), l.Sealed())
+	p.Sums = blockstore.SumsOf(p.Data, p.Set.Len(), l.IsSealed())
 	return p
 }
 
@@ -327,7 +327,7 @@ func (h *Healer) others(l placement.Location) placement.Location {
 
 // leaveOut returns l without some peers. The shards of a stripe keep their numbers.
 func leaveOut(l placement.Location, out func(cluster.PeerID) bool) placement.Location {
-	if l.Striped() {
+	if l.IsStriped() {
 		l.Peers = slices.Clone(l.Peers)
 		l.Far = slices.DeleteFunc(slices.Clone(l.Far), out)
 		for i := range l.Peers {
@@ -350,10 +350,10 @@ func gatherRun(
 	id blockstore.ID, l, all placement.Location, r blockset.Run, g *fetchedBlocks,
 ) (gone blockset.Set, err error) {
 	s := blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First}
-	b := make([]byte, blockstore.BytesOf(s.Count, l.Sealed()))
+	b := make([]byte, blockstore.BytesOf(s.Count, l.IsSealed()))
 	err = read(ctx, s, l, b)
 	unit := uint32(1)
-	if l.Sealed() {
+	if l.IsSealed() {
 		unit = blockstore.RunBlocks
 		if s.Count <= unit && errors.Is(err, fault.Corrupt) {
 			err = read(ctx, s, all, b)
@@ -420,7 +420,7 @@ func (h *Healer) retire(
 		return again, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
 	}
 
-	if pieces[0].Extent.Location.Striped() {
+	if pieces[0].Extent.Location.IsStriped() {
 		if err := h.MoveShard(ctx, pieces[0].Extent); err != nil {
 			return again, err // readers rebuild the shard meanwhile
 		}
@@ -435,8 +435,8 @@ func (h *Healer) retire(
 
 	for _, k := range all {
 		l := h.others(k.Extent.Location)
-		span := l.Stored(k.Extent.Span)
-		if err := h.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.Sealed()))); err != nil {
+		span := l.StoredSpan(k.Extent.Span)
+		if err := h.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.IsSealed()))); err != nil {
 			return again, err
 		}
 		if err := withdraw(ctx, h.Propose, h.Self, k); err != nil {

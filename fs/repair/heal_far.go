@@ -34,6 +34,6 @@ func (h *Healer) spoilsFarState(v *meta.FullView, s *suspectExtent, pieces []met
 	}
 	old, err := v.OnlyInFarStates()
 	return slices.ContainsFunc(pieces, func(k meta.MapEntry) bool {
-		return old(k) && len(lost.And(blocksOf(k.Extent))) > 0
+		return old(k) && len(lost.Intersect(blocksOf(k.Extent))) > 0
 	}), err
 }

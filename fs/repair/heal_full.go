@@ -25,7 +25,7 @@ func (h *Healer) rebuildsInVain(ctx context.Context, e extent.Extent) bool {
 	h.mu.Lock()
 	full := now.Before(h.fullUntil)
 	h.mu.Unlock()
-	if !full || !e.Location.Striped() || h.Elsewhere == nil {
+	if !full || !e.Location.IsStriped() || h.Elsewhere == nil {
 		return false
 	}
 

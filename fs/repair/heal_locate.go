@@ -22,7 +22,7 @@ func suspectOf(k meta.MapEntry) *suspectExtent {
 
 // isWhole reports whether a piece is known to be all of its extent. Only sealed extents have their length in the map.
 func isWhole(k meta.MapEntry) bool {
-	return k.Extent.Location.Sealed() && k.Extent.Span.Count == k.Extent.Location.Blocks
+	return k.Extent.Location.IsSealed() && k.Extent.Span.Count == k.Extent.Location.Blocks
 }
 
 // locate finds the pieces that suspects have in their files. It reads a file's map at most once for all of them.

@@ -185,7 +185,8 @@ func TestTheLastGoodCopyIsNeverLost(t *testing.T) {
 	mine := slices.Index(r.ids, e.Location.Peers[0])
 	other := slices.Index(r.ids, e.Location.Peers[1])
 	id := e.Span.Extent
-	lost := e.Location.Stored(blockstore.Span{Extent: id, First: 9, Count: 1}) // an encrypted run is lost as a whole
+	// An encrypted run is lost as a whole.
+	lost := e.Location.StoredSpan(blockstore.Span{Extent: id, First: 9, Count: 1})
 	w := newWard(r, mine)
 	r.stores[mine].Rot(id, 3)
 	r.stores[mine].Rot(id, 9)

@@ -42,7 +42,7 @@ func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 		t.Run(holder, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				x := &removedFiles{}
-				x.ring = crypt.NewRing(func() (map[uint32]crypt.Key, error) {
+				x.ring = crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
 					return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[x.sealed.Load()], nil
 				})
 				x.yesterday = newYesterday(newRigWith(t, 3, x.ring))
@@ -88,9 +88,9 @@ func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 
 func (x *removedFiles) encrypted() {
 	x.sealed.Store(true)
-	x.ring.Changed()
+	x.ring.Invalidate()
 	x.encrypt(func() error { return nil })
-	x.all("encrypted", func(_ meta.Inode, e extent.Extent) bool { return e.Location.Sealed() })
+	x.all("encrypted", func(_ meta.Inode, e extent.Extent) bool { return e.Location.IsSealed() })
 }
 
 func (x *removedFiles) converted() {
@@ -100,7 +100,7 @@ func (x *removedFiles) converted() {
 		if n.Blocks <= meta.SmallBlocks {
 			small[e.Span.Extent] = true
 		}
-		return e.Location.Striped() == n.Layout.Striped()
+		return e.Location.IsStriped() == n.Layout.IsStriped()
 	})
 	if len(small) != 1 {
 		x.t.Errorf("the small files are in %d extents", len(small))

@@ -150,7 +150,7 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 // lateRound sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
 func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 	members := j.c.Roster()
-	far := placement.JudgeOf(members).Far()
+	far := placement.JudgeOf(members).FarMembers()
 	awaited := 0
 	for _, p := range members.Peers {
 		if p.Awaited() && p.CopyLater == 0 {
@@ -278,7 +278,7 @@ func (l *lateCopyPass) step(ctx context.Context) error {
 		if s := l.found[0]; s.Born >= l.state && l.state != l.stalled.Load() {
 			l.deferred = true
 			l.records.Add(placeOf(s))
-		} else if time.Since(pool.Written(s.Extent.Span.Extent)).Abs() < lateAfter {
+		} else if time.Since(pool.WriteTimeOf(s.Extent.Span.Extent)).Abs() < lateAfter {
 			l.records.Add(placeOf(s))
 		} else {
 			batch = append(batch, placeOf(s))
@@ -350,7 +350,7 @@ func (l *lateCopyPass) copyBatch(ctx context.Context, batch []meta.WalkPosition)
 	for i := range plans {
 		plans[i].late = l.to.ID
 	}
-	striped := func(p CopyPlan) bool { return p.Extent.Location.Striped() }
+	striped := func(p CopyPlan) bool { return p.Extent.Location.IsStriped() }
 	inStripes := slices.DeleteFunc(slices.Clone(plans), func(p CopyPlan) bool { return !striped(p) })
 	plans = slices.DeleteFunc(plans, striped)
 	l.RaiseSome(ctx, plans)

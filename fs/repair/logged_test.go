@@ -50,7 +50,7 @@ func (s indexed) Put(ctx context.Context, b ...blockstore.Extent) error {
 
 // writeLogged is like write, but the commit carries the bytes if the pool allows that.
 func (r *rig) writeLogged(ino meta.Ino, off int64, data []byte) (meta.Result, error) {
-	x, piece := r.pool.Seal(data, blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session},
+	x, piece := r.pool.SealForLog(data, blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session},
 		r.stat(ino).Layout)
 	if x == nil {
 		return r.write(ino, off, data)
@@ -75,7 +75,7 @@ func (r *rig) logged() []meta.LoggedExtentInfo {
 // withLogged returns a rig with a file of one logged extent, and its two peers. Neither is the rig's first.
 func withLogged(t *testing.T) (r *rig, ino meta.Ino, data []byte, holders []cluster.PeerID) {
 	keys := func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil }
-	r = newRigWith(t, 5, crypt.NewRing(keys))
+	r = newRigWith(t, 5, crypt.NewKeyRing(keys))
 	ino = r.file("f", placement.Layout{Copies: 2})
 	data = blocks(11, 1)
 	r.setAway(true, r.ids[0])
@@ -166,7 +166,7 @@ func TestWritesThatAreNotLogged(t *testing.T) {
 	r, _, data, _ := withLogged(t)
 	expect := func(why string, w placement.Layout) {
 		t.Helper()
-		if x, _ := r.pool.Seal(data[:blockstore.Size], blockstore.ExtentOwner{}, w); x != nil {
+		if x, _ := r.pool.SealForLog(data[:blockstore.Size], blockstore.ExtentOwner{}, w); x != nil {
 			t.Errorf("logged with %s", why)
 		}
 	}

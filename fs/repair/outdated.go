@@ -243,7 +243,7 @@ func Unnamed(
 			return nil, nil, err
 		}
 		for _, k := range list {
-			if s := k.Extent.Span; asked[s.Extent].Meets(blockset.Run{First: s.First, End: s.First + s.Count}) {
+			if s := k.Extent.Span; asked[s.Extent].Overlaps(blockset.Run{First: s.First, End: s.First + s.Count}) {
 				named = append(named, k)
 				found.add(s)
 			}

@@ -163,7 +163,7 @@ func TestSmallFilesArePacked(t *testing.T) {
 
 func TestSparsePacksAreRewritten(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		keys := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
+		keys := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
 		s := withSmall(newRigWith(t, 2, keys), 32, two)
 		s.walk()
 		inos := s.inos()

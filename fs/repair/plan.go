@@ -73,7 +73,7 @@ func FindDropping(v *meta.FullView, id cluster.PeerID, plans map[blockstore.ID][
 // piece would pass for the extent itself.
 func (p *CopyPlan) Whole(shared []meta.PeerBlocks) bool {
 	span := p.Extent.Span
-	if l := p.Extent.Location; l.Sealed() && span.Count != l.Blocks {
+	if l := p.Extent.Location; l.IsSealed() && span.Count != l.Blocks {
 		return false
 	}
 	if len(shared) == 0 {
@@ -139,7 +139,7 @@ func (rp *Repairer) Discard(p *CopyPlan) {
 		return // the map may already name the extent with its new replica; if not, the sweep finds it
 	}
 	for _, e := range p.Next {
-		rp.o.Pool.Forget(e.Span, e.Location.Peers...)
+		rp.o.Pool.DeleteLater(e.Span, e.Location.Peers...)
 	}
 }
 
@@ -157,7 +157,7 @@ func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, since uint64) ma
 
 	synced := map[cluster.PeerID]bool{}
 	for i, err := range rp.o.Pool.SyncEach(ctx, peers) {
-		synced[peers[i]] = err == nil && !rp.o.Pool.StartedSince(peers[i], since)
+		synced[peers[i]] = err == nil && !rp.o.Pool.RestartedSince(peers[i], since)
 	}
 	return synced
 }

@@ -17,8 +17,9 @@ import (
 type ReclaimableStore interface {
 	IndexedStore
 	Examine(context.Context, blockstore.ID) (blockstore.ExtentHealth, error)
-	// Keep makes sure that no earlier delete or power cut removes the blocks that the store has of some extents now.
-	Keep(context.Context, ...blockstore.ID) error
+	// CancelDeletes makes sure that no earlier delete or power cut removes the blocks that the store has of some
+	// extents now.
+	CancelDeletes(context.Context, ...blockstore.ID) error
 }
 
 // ReplicaReclaimer undoes the work of HoldingChecker for a disk that has come back. It enters this peer in the maps
@@ -143,7 +144,7 @@ func (r *ReplicaReclaimer) reclaim(ctx context.Context, plans []*CopyPlan) error
 		ids[i] = p.Extent.Span.Extent
 		pieces[i] = meta.MapEntry{Ino: p.Ino, Extent: p.Extent}
 	}
-	if err := r.Store.Keep(ctx, ids...); err != nil {
+	if err := r.Store.CancelDeletes(ctx, ids...); err != nil {
 		return err
 	}
 	for i, err := range inBatches(pieces, func(part []meta.MapEntry) error { return r.name(ctx, part) }) {

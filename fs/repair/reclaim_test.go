@@ -20,8 +20,8 @@ type returning struct {
 	kept int
 }
 
-func (*returning) Delete(context.Context, ...blockstore.Span) error { return nil }
-func (s *returning) Keep(context.Context, ...blockstore.ID) error   { s.kept++; return nil }
+func (*returning) Delete(context.Context, ...blockstore.Span) error        { return nil }
+func (s *returning) CancelDeletes(context.Context, ...blockstore.ID) error { s.kept++; return nil }
 
 func (s *returning) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
 	c, err := s.Examine(ctx, id)

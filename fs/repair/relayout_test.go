@@ -17,7 +17,7 @@ func (r *rig) copiesOf(ino meta.Ino) (least, most int) {
 	least = placement.MaxCopies
 	for _, e := range r.extents(ino) {
 		n := len(e.Location.Peers)
-		if e.Location.Striped() {
+		if e.Location.IsStriped() {
 			n = 0
 		}
 		least, most = min(least, n), max(most, n)
@@ -57,8 +57,8 @@ func TestDataFollowsTheLayout(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.quiet()
-		copies := placement.Target(w, 6)
-		if w.Striped() {
+		copies := placement.TargetCopies(w, 6)
+		if w.IsStriped() {
 			copies = 0
 		}
 		for _, ino := range inos {
@@ -66,7 +66,7 @@ func TestDataFollowsTheLayout(t *testing.T) {
 				t.Fatalf("%s: inode %d has %d to %d replicas, want %d", text, ino, least, most, copies)
 			}
 			for _, e := range r.extents(ino) {
-				if w.Striped() && (e.Location.Data != w.Data || e.Location.Parity != w.Parity) {
+				if w.IsStriped() && (e.Location.Data != w.Data || e.Location.Parity != w.Parity) {
 					t.Fatalf("%s: inode %d is in stripes of %d+%d", text, ino, e.Location.Data, e.Location.Parity)
 				}
 			}
@@ -100,7 +100,7 @@ func TestClonesShareAStripe(t *testing.T) {
 	}
 	r.convert(inos[:2]...)
 	for _, ino := range inos {
-		if r.extents(ino)[0].Location.Striped() {
+		if r.extents(ino)[0].Location.IsStriped() {
 			t.Fatal("a part of the files was converted, and would take more space than before")
 		}
 	}
@@ -108,7 +108,7 @@ func TestClonesShareAStripe(t *testing.T) {
 	r.quiet()
 	first := r.extents(a)[0].Span
 	for _, ino := range inos {
-		if e := r.extents(ino)[0]; !e.Location.Striped() || e.Span != first {
+		if e := r.extents(ino)[0]; !e.Location.IsStriped() || e.Span != first {
 			t.Fatalf("inode %d names %v, the first file %v", ino, e.Span, first)
 		}
 	}

@@ -91,7 +91,7 @@ func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 	if err != nil {
 		return err
 	}
-	if l := k.Extent.Location; c.Blocks == 0 && !l.Sealed() && !l.Striped() {
+	if l := k.Extent.Location; c.Blocks == 0 && !l.IsSealed() && !l.IsStriped() {
 		c.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
 	}
 
@@ -109,7 +109,7 @@ func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 // missing block. Halving the run would take thousands of reads for each extent that is lost completely.
 func (h *Healer) atGaps(ctx context.Context, e extent.Extent, l placement.Location, r blockset.Run) []blockset.Run {
 	whole := blockset.Set{r}
-	if r.End-r.First == 1 || (l.Sealed() && r.End-r.First <= blockstore.RunBlocks) {
+	if r.End-r.First == 1 || (l.IsSealed() && r.End-r.First <= blockstore.RunBlocks) {
 		return whole
 	}
 
@@ -119,7 +119,7 @@ func (h *Healer) atGaps(ctx context.Context, e extent.Extent, l placement.Locati
 			continue
 		}
 		id := e.Span.Extent
-		if l.Striped() {
+		if l.IsStriped() {
 			id = placement.ShardOf(id, i)
 		}
 		if good, err := h.Intact(ctx, p, id); err == nil { // otherwise the next try asks again
@@ -201,7 +201,7 @@ func neverStored(e extent.Extent, peers []cluster.PeerID) extent.Extent {
 	rand.Read(e.Span.Extent[6:]) // the bytes before are its time
 	e.Span.First = 0
 	e.Location = placement.Location{Data: 1, Peers: peers, Key: e.Location.Key}
-	if e.Location.Sealed() {
+	if e.Location.IsSealed() {
 		e.Location.Blocks = e.Span.Count
 	}
 	return e

@@ -49,10 +49,10 @@ type Pool interface {
 	WriteStripe(ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
 		relieved ...cluster.PeerID) (pool.Stripe, error)
 	SyncEach(ctx context.Context, peers []cluster.PeerID) []error
-	Moment() uint64
-	StartedSince(peer cluster.PeerID, moment uint64) bool // then it may have lost unsynced bytes
+	RestartMark() uint64
+	RestartedSince(peer cluster.PeerID, moment uint64) bool // then it may have lost unsynced bytes
 	// Deletes, in the background, extents that no map will ever name.
-	Forget(s blockstore.Span, peers ...cluster.PeerID)
+	DeleteLater(s blockstore.Span, peers ...cluster.PeerID)
 }
 
 // Options are the options of a Repairer.

@@ -87,7 +87,7 @@ func newRigWith(t *testing.T, peers int, keys pool.KeySource) *rig {
 func keys(t *testing.T) pool.KeySource {
 	sealed := testenv.Seed(t)%2 == 0
 	t.Log("encrypted:", sealed)
-	return crypt.NewRing(func() (map[uint32]crypt.Key, error) {
+	return crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
 		if !sealed {
 			return nil, nil
 		}
@@ -518,7 +518,7 @@ func (r *rig) exact(inos ...meta.Ino) {
 		want := map[blockstore.ID]blockset.Set{} // files may share blocks
 		for _, ino := range inos {
 			for _, e := range r.extents(ino) {
-				if e.Location.Striped() {
+				if e.Location.IsStriped() {
 					e = r.shardAt(e, id)
 				}
 				if !slices.Contains(e.Holders(), id) {
@@ -544,8 +544,8 @@ func (r *rig) exact(inos ...meta.Ino) {
 
 // stored reads an extent from one store, as it is there.
 func stored(s blockstore.Store, e extent.Extent) ([]byte, error) {
-	span := e.Location.Stored(e.Span)
-	b := make([]byte, blockstore.BytesOf(span.Count, e.Location.Sealed()))
+	span := e.Location.StoredSpan(e.Span)
+	b := make([]byte, blockstore.BytesOf(span.Count, e.Location.IsSealed()))
 	return b, s.Get(ctx, span, b)
 }
 

@@ -25,7 +25,7 @@ func (s *Scrubber) waits(st ScrubState) bool {
 
 // rateOf returns the highest rate of a pass in bytes a second.
 func (s *Scrubber) rateOf(st ScrubState) int64 {
-	fast := scrubFast * int64(max(1, s.Disks.Usable()))
+	fast := scrubFast * int64(max(1, s.Disks.UsableCount()))
 	if st.Fast {
 		return fast
 	}

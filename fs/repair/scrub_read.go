@@ -10,7 +10,7 @@ import (
 
 // ScrubDisks is disks.Store.
 type ScrubDisks interface {
-	Usable() int
+	UsableCount() int
 	DiskOf(context.Context, blockstore.ID) int
 	InUse(disk int) bool
 }

@@ -20,7 +20,7 @@ import (
 
 type idleDisk struct{}
 
-func (idleDisk) Usable() int                               { return 1 }
+func (idleDisk) UsableCount() int                          { return 1 }
 func (idleDisk) DiskOf(context.Context, blockstore.ID) int { return 0 }
 func (idleDisk) InUse(int) bool                            { return false }
 
@@ -35,7 +35,7 @@ type heads struct {
 
 const extentTime = 8300*time.Microsecond + fullExtent*time.Second/150e6
 
-func (h *heads) Usable() int                                    { return len(h.turns) }
+func (h *heads) UsableCount() int                               { return len(h.turns) }
 func (h *heads) DiskOf(_ context.Context, id blockstore.ID) int { return int(id[2]) % len(h.turns) }
 func (h *heads) InUse(int) bool                                 { return h.inUse }
 

@@ -263,7 +263,7 @@ func TestDefragmentationAddsNoSpaceToASnapshot(t *testing.T) {
 
 func TestDataOfSnapshotsIsEncryptedAndStriped(t *testing.T) {
 	var sealed atomic.Bool
-	ring := crypt.NewRing(func() (map[uint32]crypt.Key, error) {
+	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
 		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[sealed.Load()], nil
 	})
 	y := newYesterday(newRigWith(t, 4, ring))
@@ -275,13 +275,13 @@ func TestDataOfSnapshotsIsEncryptedAndStriped(t *testing.T) {
 	y.check()
 	y.convert()
 	sealed.Store(true)
-	ring.Changed()
+	ring.Invalidate()
 	y.encrypt(func() error { return nil })
 	y.convert()
 	y.check()
 	for _, ino := range old {
 		for _, e := range y.extents(ino) {
-			if !e.Location.Sealed() || e.Location.Striped() != y.stat(ino).Layout.Striped() {
+			if !e.Location.IsSealed() || e.Location.IsStriped() != y.stat(ino).Layout.IsStriped() {
 				t.Errorf("inode %x has %+v", ino, e)
 			}
 		}
@@ -348,7 +348,7 @@ func TestHealedReplicasOutliveTheirSharing(t *testing.T) {
 
 // A move copies only the shared part of a plain extent, so the live rest must not follow it.
 func TestTheLiveRestOfAnExtentDoesNotFollowItsShadow(t *testing.T) {
-	plain := crypt.NewRing(func() (map[uint32]crypt.Key, error) { return nil, nil })
+	plain := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return nil, nil })
 	y := newYesterday(newRigWith(t, 2, plain))
 	for _, n := range []int{40, 20} {
 		for i := range 8 {

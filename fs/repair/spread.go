@@ -26,7 +26,7 @@ func (rp *Repairer) findRelief(p *CopyPlan) error {
 		return nil
 	}
 	members := rp.o.Members()
-	from, to := placement.JudgeOf(members).Relief(p.Goal, p.Extent.Location.Peers)
+	from, to := placement.JudgeOf(members).FindUncrowdingMove(p.Goal, p.Extent.Location.Peers)
 	if len(to) == 0 || !slices.Contains(p.Extent.Holders(), from) {
 		return fault.New("spread", fault.Unreachable, "no member is a better place")
 	}

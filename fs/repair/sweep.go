@@ -155,7 +155,7 @@ func (s *OrphanSweeper) readNotes(ctx context.Context, part []storedExtent) (lis
 			continue
 		}
 		x := pool.OrphanReplica{Span: blockstore.Span{Extent: stored.id}}
-		x.Note, x.Span.Count, err = s.Store.NoteOf(ctx, stored.id)
+		x.Note, x.Span.Count, err = s.Store.OwnerOf(ctx, stored.id)
 		switch {
 		case err == nil:
 			list = append(list, x)

@@ -243,11 +243,11 @@ func (b blind) List(ctx context.Context, after blockstore.ID, fn func(blockstore
 	return b.list
 }
 
-func (b blind) NoteOf(ctx context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
+func (b blind) OwnerOf(ctx context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
 	if b.note != nil {
 		return blockstore.ExtentOwner{}, 0, b.note
 	}
-	return b.SweepableStore.NoteOf(ctx, id)
+	return b.SweepableStore.OwnerOf(ctx, id)
 }
 
 // If a part of the store, or the state, cannot be read, the pass returns an error and deletes nothing.

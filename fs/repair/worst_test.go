@@ -67,7 +67,7 @@ func TestShrinkingBelowTheStripe(t *testing.T) {
 	r.join()
 	r.convert(inos...)
 	r.quiet()
-	if !r.extents(inos[0])[0].Location.Striped() {
+	if !r.extents(inos[0])[0].Location.IsStriped() {
 		t.Fatal("the files did not become stripes again with six peers")
 	}
 	r.eachTwo(func() { r.sameAll(want) })
@@ -220,7 +220,7 @@ func TestATenthStaysFreeWhenStripesAreGivenUp(t *testing.T) {
 	r.elect()
 	r.quiet()
 	for _, e := range r.extents(ino) {
-		if on := e.Location.Peers; e.Location.Striped() || slices.Contains(on, r.ids[0]) {
+		if on := e.Location.Peers; e.Location.IsStriped() || slices.Contains(on, r.ids[0]) {
 			t.Errorf("%v lies on %v, and %v has too little room", e.Span, on, r.ids[0])
 		}
 	}

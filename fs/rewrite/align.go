@@ -179,7 +179,7 @@ func (rw *Rewriter) alignments(
 			return nil, err
 		}
 		if len(have) < len(next) { // its layout asks for fewer
-			if next, err = placement.Keep(rw.o.Pick(file.Layout, nil), members, next, len(have)); err != nil {
+			if next, err = placement.ChooseKeepers(rw.o.Pick(file.Layout, nil), members, next, len(have)); err != nil {
 				continue
 			}
 		}

@@ -202,7 +202,7 @@ func (c *conversionRun) add(ctx context.Context, found meta.ConversionWork) erro
 
 	var replicate []meta.ConvertiblePiece
 	for _, u := range found.Pieces {
-		if !u.Layout.Striped() {
+		if !u.Layout.IsStriped() {
 			if u.Names == 1 {
 				replicate = append(replicate, u)
 			}
@@ -279,7 +279,7 @@ func (c *conversionRun) replicate(ctx context.Context, list []meta.ConvertiblePi
 	view := c.Rewriter.o.Members()
 	members := counted(&view)
 	for i, u := range list {
-		want := placement.Target(u.Layout, members)
+		want := placement.TargetCopies(u.Layout, members)
 		plans[i].UnderReplicated = meta.UnderReplicated{Ino: u.Ino, Extent: u.Extent}
 		plans[i].Want = want
 		plans[i].Have = min(want, members) - 1
@@ -427,6 +427,6 @@ func (rw *Rewriter) readPieces(
 
 func (rw *Rewriter) forgetStripe(s *meta.Stripe) {
 	for i, p := range s.Peers {
-		rw.o.Pool.Forget(s.Shard(i).Span, append(slices.Clone(s.Far), p)...)
+		rw.o.Pool.DeleteLater(s.Shard(i).Span, append(slices.Clone(s.Far), p)...)
 	}
 }

@@ -25,7 +25,7 @@ func (rw *Rewriter) checkRivals(pieces []meta.ConvertiblePiece) error {
 		if err != nil && !errors.Is(err, fault.NotExist) {
 			return err
 		}
-		if len(now) > 0 && now[0].Location.Striped() && now[0].Span.Extent != u.Extent.Span.Extent {
+		if len(now) > 0 && now[0].Location.IsStriped() && now[0].Span.Extent != u.Extent.Span.Extent {
 			return errOvertaken
 		}
 	}

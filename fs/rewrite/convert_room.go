@@ -32,7 +32,7 @@ func (rw *Rewriter) findRoom(
 	shard := striping.Shard(load.Blocks, w)
 	freed := map[cluster.PeerID]uint32{}
 	for i, u := range load.Pieces {
-		if e := u.Extent; !e.Location.Striped() && (i == 0 || e.Span != load.Pieces[i-1].Extent.Span) {
+		if e := u.Extent; !e.Location.IsStriped() && (i == 0 || e.Span != load.Pieces[i-1].Extent.Span) {
 			for _, id := range e.Location.Peers {
 				freed[id] += e.Span.Count
 			}
@@ -48,7 +48,7 @@ func (rw *Rewriter) findRoom(
 	}
 
 	fits := func(peers []cluster.PeerID) error {
-		_, err := striping.Peers(rw.o.Pick(w, nil), placement.Relieved(members, peers), w, shard)
+		_, err := striping.Peers(rw.o.Pick(w, nil), placement.AssumeRoomOn(members, peers), w, shard)
 		return err
 	}
 	if err = fits(relieved); errors.Is(err, fault.NoSpace) {

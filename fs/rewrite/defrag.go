@@ -200,7 +200,7 @@ func (rw *Rewriter) crowded(ino meta.Ino, off int64) (w defragWindow, todo []def
 		if err != nil {
 			return w, nil, err
 		}
-		picked, _, err := policy.Pick(members, placement.Target(layout, counted(&members)), layout.Unit(), nil)
+		picked, _, err := policy.Pick(members, placement.TargetCopies(layout, counted(&members)), layout.Unit(), nil)
 		far, away := rw.repairer.FarHolders(layout, run)
 		peers := append(picked, far...)
 		if err == nil && away == nil && mayReplace(members, layout, run, peers) && s.fits(members, peers) {
@@ -233,7 +233,7 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s defragStretch
 
 	note := blockstore.ExtentOwner{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
 		Time: int64(file.Mtime)}
-	since := rw.o.Pool.Moment()
+	since := rw.o.Pool.RestartMark()
 	pieces, err := rw.writeInstead(ctx, old, data, note, file.Layout)
 	if err != nil {
 		return err
@@ -317,10 +317,10 @@ func (rw *Rewriter) readAll(ctx context.Context, m extent.Map, data []byte) erro
 // mayReplace reports whether new replicas on the given peers are as safe as each piece of old, as far as w asks.
 func mayReplace(members cluster.View, w placement.Layout, old extent.Map, peers []cluster.PeerID) bool {
 	judge := placement.JudgeOf(members)
-	want := placement.Target(w, judge.Members())
+	want := placement.TargetCopies(w, judge.MemberCount())
 	return !slices.ContainsFunc(old, func(e extent.Extent) bool {
 		was := e.Location.Peers
 		return len(peers) < min(len(was), want) || judge.NeedsDrained(w, e.Location) ||
-			(!e.Location.Striped() && judge.Weakens(w.Goal(), was, peers))
+			(!e.Location.IsStriped() && judge.Weakens(w.Goal(), was, peers))
 	})
 }

@@ -35,7 +35,7 @@ func readWindow(v *meta.FullView, ino meta.Ino, off int64) (w defragWindow, err 
 		return w, err
 	}
 	w.pieces = slices.DeleteFunc(all, func(e extent.Extent) bool {
-		return e.Off < off || e.End() > off+meta.WindowBytes || e.Location.Striped() || e.Inline != ""
+		return e.Off < off || e.End() > off+meta.WindowBytes || e.Location.IsStriped() || e.Inline != ""
 	})
 	w.seams, err = v.Seams(ino, off, meta.WindowBytes)
 	return w, err
@@ -102,7 +102,7 @@ func (w *defragWindow) priceOf(v *meta.FullView, m extent.Map) (rewriteCost, err
 	kept, err := v.Cloned(m)
 	for _, e := range m.Joined() {
 		var blocks uint32
-		if e.Location.Sealed() && w.seamAt(e.Off) {
+		if e.Location.IsSealed() && w.seamAt(e.Off) {
 			blocks += (blockstore.RunBlocks - e.Span.First%blockstore.RunBlocks) % blockstore.RunBlocks
 		}
 		if end := e.Span.First + e.Span.Count; end < e.Location.Blocks && w.seamAt(e.End()) {

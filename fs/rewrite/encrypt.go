@@ -82,7 +82,7 @@ func (e *encryptionRun) add(ctx context.Context, list []meta.ConvertiblePiece) e
 	e.done.Found += len(list)
 	var packed, single []meta.ConvertiblePiece
 	for _, u := range list {
-		if u.Layout.Striped() && u.Names == 1 {
+		if u.Layout.IsStriped() && u.Names == 1 {
 			packed = append(packed, u)
 		} else {
 			single = append(single, u)
@@ -160,7 +160,7 @@ func (e *encryptionRun) renewSome(ctx context.Context, list []meta.ConvertiblePi
 		all = append(all, r)
 	}
 
-	since := e.Rewriter.o.Pool.Moment()
+	since := e.Rewriter.o.Pool.RestartMark()
 	size := func(i int) int64 { return all[i].Extent.Span.Bytes() }
 	repair.EachCopy(len(all), size, func(i int) { all[i].Err = e.write(ctx, all[i]) })
 	var plans []repair.CopyPlan
@@ -244,7 +244,7 @@ func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
 	r.Written(note.Session, pieces, old.Off, old.Tail)
 	members := e.Rewriter.o.Members()
 	for _, x := range pieces {
-		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.Sealed() {
+		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.IsSealed() {
 			e.repairer.Discard(&r.CopyPlan)
 			return fault.New("encrypt", fault.Unreachable, "fewer peers are available than it has now")
 		}

@@ -153,7 +153,7 @@ func (rw *Rewriter) packSmall(ctx context.Context, l *pendingPack) (int, error) 
 	r, err := rw.o.ProposeUnder(ctx, note.Session,
 		meta.PackSmallFiles{Span: x.Span, Location: x.Location, Pieces: pieces})
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
-		rw.o.Pool.Forget(x.Span, l.peers...) // after other errors the outcome is unknown, and the sweep decides
+		rw.o.Pool.DeleteLater(x.Span, l.peers...) // after other errors the outcome is unknown, and the sweep decides
 	}
 	switch {
 	case err != nil:
@@ -183,7 +183,7 @@ func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (
 
 // haveRoom returns an error unless each peer answers and may take so many blocks without using its reserve.
 func (rw *Rewriter) haveRoom(peers []cluster.PeerID, blocks uint32) error {
-	view := placement.SpareMaintenance(placement.KeepFree(placement.AllNear(rw.o.Members())))
+	view := placement.SpareMaintenance(placement.KeepFree(placement.TreatFarAsNear(rw.o.Members())))
 	for _, id := range peers {
 		var others []cluster.PeerID
 		for _, p := range view.Peers {
@@ -211,7 +211,7 @@ func (rw *Rewriter) writeTo(
 
 	for _, id := range peers {
 		if err := rw.o.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
-			rw.o.Pool.Forget(x.Span, peers...)
+			rw.o.Pool.DeleteLater(x.Span, peers...)
 			return x, err
 		}
 	}

@@ -87,7 +87,8 @@ func (rw *Rewriter) thinAll(
 // thinning returns the plan that drops the surplus replicas of s.
 func (rw *Rewriter) thinning(members cluster.View, s meta.UnderReplicated, file meta.Inode) repair.CopyPlan {
 	next := s.Extent
-	keep, err := placement.Keep(rw.o.Pick(file.Layout, nil), placement.Near(members), next.Location.Peers, s.Want)
+	keep, err := placement.ChooseKeepers(rw.o.Pick(file.Layout, nil), placement.WithoutFar(members),
+		next.Location.Peers, s.Want)
 	if err == nil {
 		next.Location.Peers, err = stayApart(members, s.Goal, next.Location.Peers, keep)
 	}
@@ -109,7 +110,7 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 			}
 			stay := p.Next[0].Location.Peers
 			if !judge.NeedsFar(p.Goal) { // the near replicas suffice, so only a far one that is newly named is verified
-				stay = repair.Without(stay, repair.Without(judge.Far(), p.New))
+				stay = repair.Without(stay, repair.Without(judge.FarMembers(), p.New))
 			}
 			return p, []*repair.DropRequest{repair.ReleaseOf(p.Extent, stay...)}
 		})
@@ -142,7 +143,7 @@ func stayApart(
 	if all := slices.Concat(chosen, far); !judge.Weakens(g, holders, all) {
 		return all, nil
 	}
-	best := judge.Best(g, holders, len(chosen))
+	best := judge.MostSpread(g, holders, len(chosen))
 	if slices.ContainsFunc(best, func(id cluster.PeerID) bool { return !members.Find(id).Available() }) {
 		return nil, fault.New("thin", fault.Unreachable, "the replica in another machine or zone is not there")
 	}

@@ -160,7 +160,7 @@ func (s *surplusRemover) walked(thinned int) job.StepResult {
 
 // well reports whether all near members are there, and repair has nothing to do that it can do.
 func (s *surplusRemover) well(v cluster.View) bool {
-	if slices.ContainsFunc(placement.Near(v).Peers, func(p cluster.Peer) bool {
+	if slices.ContainsFunc(placement.WithoutFar(v).Peers, func(p cluster.Peer) bool {
 		return !p.NoStore && (p.Seen != cluster.Alive || p.State == cluster.Dead || ails(&p))
 	}) {
 		return false

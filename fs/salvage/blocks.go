@@ -38,7 +38,7 @@ func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveVi
 		return nil, err
 	}
 
-	remains := segment.NewRemains(index)
+	remains := segment.NewSalvageStore(index)
 	progress := Progress{Step: Blocks}
 	stores := r.stores()
 	for _, dir := range stores {
@@ -75,7 +75,7 @@ func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveVi
 			Self:       self,
 			View:       func() cluster.View { return cluster.View{} },
 			Store:      func(cluster.PeerID) blockstore.Store { return remains },
-			Keys:       crypt.NewRing(func() (map[uint32]crypt.Key, error) { return keys, nil }),
+			Keys:       crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil }),
 			Logged:     d.view,
 			GetTimeout: 24 * time.Hour, // a failing disk is slow, and there is no other
 		})}, nil
@@ -107,8 +107,8 @@ func (r *salvageRun) dataKeys(m *scratchState) map[uint32]crypt.Key {
 // that the cluster has given up, and that are still on a disk.
 func anywhere(e extent.Extent) placement.Location {
 	l := e.Location
-	if !l.Striped() {
-		return l.At(self)
+	if !l.IsStriped() {
+		return l.OnPeer(self)
 	}
 	l.Peers = make([]cluster.PeerID, int(l.Data)+int(l.Parity))
 	l.Far = nil
@@ -133,7 +133,7 @@ func (r *extentReader) read(
 
 	err := r.pool.Read(ctx, e.Span, anywhere(e), p)
 	unit := uint32(1)
-	if e.Location.Sealed() {
+	if e.Location.IsSealed() {
 		unit = blockstore.RunBlocks
 	}
 	first := e.Span.First / unit

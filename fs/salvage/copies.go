@@ -23,7 +23,7 @@ func (r *salvageRun) findCopies() {
 		} else if !errors.Is(err, fault.NotExist) {
 			r.report.note("the checkpoint in %s is not used: %s", dir, fault.Text(err))
 		}
-		for _, aside := range disk.Asides(dir) {
+		for _, aside := range disk.QuarantineDirs(dir) {
 			r.report.note(otherMetadata, aside)
 		}
 	}

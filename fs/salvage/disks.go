@@ -55,7 +55,7 @@ func (r *salvageRun) furtherStores() (dirs []string) {
 
 	var listed []disks.DiskInfo
 	for _, s := range r.peers {
-		own, err := disks.Listed(s.path)
+		own, err := disks.ListOffline(s.path)
 		if err != nil {
 			r.report.note("the list of disks in %s cannot be read; name each disk as an argument", s.path)
 		}

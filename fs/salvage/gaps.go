@@ -55,7 +55,7 @@ type gappedReader struct {
 }
 
 func (r gappedReader) check(from, to []byte, err error) error {
-	if err != nil || !slices.ContainsFunc(r.of.gaps, func(g badger.LostKeyRange) bool { return g.Meets(from, to) }) {
+	if err != nil || !slices.ContainsFunc(r.of.gaps, func(g badger.LostKeyRange) bool { return g.Overlaps(from, to) }) {
 		return err
 	}
 	r.of.touched++

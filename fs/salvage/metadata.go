@@ -107,7 +107,7 @@ func (r *salvageRun) noteOthers(m *scratchState, older []*sourceDir) {
 	}
 
 	for _, s := range r.peers {
-		for _, dir := range append(recovery.Aside(s.path), disk.Asides(s.at("checkpoint"))...) {
+		for _, dir := range append(recovery.Aside(s.path), disk.QuarantineDirs(s.at("checkpoint"))...) {
 			r.report.note(otherMetadata, dir)
 		}
 	}
@@ -199,7 +199,7 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 
 // openLogs opens the log of s, and those that were put aside in it.
 func (r *salvageRun) openLogs(s *sourceDir) (logs []*wal.ReadOnlyLog) {
-	for i, dir := range append([]string{s.at("log")}, disk.Asides(s.at("log"))...) {
+	for i, dir := range append([]string{s.at("log")}, disk.QuarantineDirs(s.at("log"))...) {
 		l, err := wal.OpenReadOnly(disk.ReadOnlyDir(dir), s.cipher())
 		switch {
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -230,13 +230,13 @@ func (r *salvageRun) bases(sources []*sourceDir) (all []replayBase) {
 		path := checkpoint.Path(s.at("checkpoint"))
 		add(s, path, r.restore)
 		add(s, path+".new", r.restore) // it may be whole
-		for _, dir := range disk.Asides(s.at("state")) {
+		for _, dir := range disk.QuarantineDirs(s.at("state")) {
 			add(s, dir, r.copyState)
 		}
 	}
 	all = append(all, replayBase{"the log", func(m *scratchState) error { return r.openState(m, crypt.NewKey()) }})
 	for _, s := range sources {
-		for _, dir := range append([]string{s.at("state")}, disk.Asides(s.at("state"))...) {
+		for _, dir := range append([]string{s.at("state")}, disk.QuarantineDirs(s.at("state"))...) {
 			add(s, dir, r.patchState)
 		}
 	}

@@ -60,7 +60,7 @@ func (s *sourceDir) cipher() *crypt.LocalCipher {
 	if s.keys == nil {
 		return nil
 	}
-	return crypt.NewLocal(s.keys.LocalKey())
+	return crypt.NewLocalCipher(s.keys.LocalKey())
 }
 
 func (s *sourceDir) release() {

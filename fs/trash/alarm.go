@@ -164,7 +164,7 @@ func (s *SizeEstimator) lacksRoomForCopies(v *meta.FullView, members cluster.Vie
 	if settled(members) { // only then does the trash give way to a repair
 		members = s.AsFree(members, v)
 	}
-	_, left := placement.Repaired(members, f.Missing)
+	_, left := placement.SimulateRepair(members, f.Missing)
 	return slices.ContainsFunc(left, func(m placement.RepairNeed) bool { return m.Pieces <= len(m.To) }), nil
 }
 

@@ -81,7 +81,7 @@ func (c *evictionChooser) begin(earlier map[cluster.PeerID]int64) (coming map[cl
 	c.utmost = map[trialScope]deletionOutcome{}
 	c.silent = map[cluster.PeerID]bool{}
 	for _, p := range c.members.Peers {
-		if !placement.Known(&p) {
+		if !placement.IsRoomKnown(&p) {
 			continue
 		}
 		if err := c.countFreed(p.ID); err != nil {

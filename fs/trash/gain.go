@@ -22,7 +22,7 @@ func (c *evictionChooser) compacted(ctx context.Context, f *meta.FreeingForecast
 	o := deletionOutcome{maps.Clone(f.Bytes), f.Missing}
 	for _, p := range c.members.Peers {
 		spans := f.Spans[p.ID]
-		full := placement.Known(&p) && placement.Room(&p) < max(p.Capacity/lowShare, extentBytes)
+		full := placement.IsRoomKnown(&p) && placement.Room(&p) < max(p.Capacity/lowShare, extentBytes)
 		if c.gain == nil || c.silent[p.ID] || !full || len(spans) == 0 {
 			continue
 		}

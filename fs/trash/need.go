@@ -53,7 +53,7 @@ func (o deletionOutcome) repaired(members cluster.View) (cluster.View, []placeme
 	for i := range members.Peers {
 		members.Peers[i].Stored -= o.freed[members.Peers[i].ID]
 	}
-	return placement.Repaired(members, o.missing)
+	return placement.SimulateRepair(members, o.missing)
 }
 
 // roomGoal reports whether an outcome is good enough.
@@ -85,7 +85,7 @@ func (pg *Purger) needs(members cluster.View) (list []roomNeed) {
 		return cmp.Or(cmp.Compare(b.Loan, a.Loan), cmp.Compare(a.Layout.Unit(), b.Layout.Unit()))
 	}
 	for _, w := range slices.SortedFunc(maps.Keys(pg.wanted), smallFirst) {
-		if n := needOfWrite(placement.Lending(members, w.Loan), w.Layout, pg.streak); n.goal(deletionOutcome{}) {
+		if n := needOfWrite(placement.WithLoan(members, w.Loan), w.Layout, pg.streak); n.goal(deletionOutcome{}) {
 			delete(pg.wanted, w) // if another write takes the room, it asks again
 		} else {
 			n.write = &w
@@ -98,7 +98,7 @@ func (pg *Purger) needs(members cluster.View) (list []roomNeed) {
 	}
 
 	for _, p := range members.Peers {
-		if p.Waits&cluster.DiskRemovalWaits != 0 && placement.Known(&p) && placement.Room(&p) < 0 {
+		if p.Waits&cluster.DiskRemovalWaits != 0 && placement.IsRoomKnown(&p) && placement.Room(&p) < 0 {
 			list = append(list, needOfDiskRemoval(p))
 		}
 	}
@@ -107,15 +107,15 @@ func (pg *Purger) needs(members cluster.View) (list []roomNeed) {
 
 // settled reports whether all near members that store are there, with all their disks, and have checked them.
 func settled(members cluster.View) bool {
-	return !slices.ContainsFunc(placement.Near(members).Peers, func(p cluster.Peer) bool {
-		return p.Counts() && (!placement.Known(&p) || p.Surveying)
+	return !slices.ContainsFunc(placement.WithoutFar(members).Peers, func(p cluster.Peer) bool {
+		return p.Counts() && (!placement.IsRoomKnown(&p) || p.Surveying)
 	})
 }
 
 // full reports whether too few peers have some room for the copies of w.
 func full(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) bool {
-	return placement.Full(&members, w, func(p *cluster.Peer) bool {
-		return placement.Known(p) && placement.Room(p) < room(p)
+	return placement.IsFull(&members, w, func(p *cluster.Peer) bool {
+		return placement.IsRoomKnown(p) && placement.Room(p) < room(p)
 	})
 }
 
@@ -200,7 +200,7 @@ func lackOfState(members cluster.View, freed map[cluster.PeerID]int64) int64 {
 		lack := datadir.GrowReserve + crampedSlack - p.StateFree
 		if p.StateFree == 0 {
 			lack = 0
-		} else if placement.Known(&p) && placement.Room(&p) <= 0 { // otherwise it has its blocks on further disks
+		} else if placement.IsRoomKnown(&p) && placement.Room(&p) <= 0 { // otherwise it has its blocks on further disks
 			lack -= freed[p.ID]
 		}
 		if p.Voter {

@@ -139,7 +139,7 @@ func countFrom(
 		again, err := shared.Add(v, st)
 		c.again += again
 		bytes += bytesOf(st)
-		if from > 0 && (len(shared) > 0 || st.Layout.Striped()) { // it may share blocks or stripes with earlier files
+		if from > 0 && (len(shared) > 0 || st.Layout.IsStriped()) { // it may share blocks or stripes with earlier files
 			c.drift += bytesOf(st)
 		}
 		return errors.Join(err, f.File(st))
@@ -287,11 +287,11 @@ func (s *SizeEstimator) AsFree(members cluster.View, v *meta.FullView) cluster.V
 // Limit returns the most bytes that removals can put into the trash: the size of the drive under the root's
 // layout. It returns 1 if files have filled the drive, and 0 while a member or a disk is away.
 func (s *SizeEstimator) Limit(members cluster.View, v *meta.FullView, root placement.Layout) int64 {
-	members = placement.Near(s.AsFree(members, v))
+	members = placement.WithoutFar(s.AsFree(members, v))
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
 		p := &members.Peers[i]
-		if p.Counts() && !placement.Known(p) {
+		if p.Counts() && !placement.IsRoomKnown(p) {
 			return 0
 		}
 		p.Errors = 0

@@ -42,7 +42,7 @@ func (l *lowCapacities) note(members cluster.View, now time.Duration) {
 		l.began = now
 	}
 	for _, p := range members.Peers {
-		if low, noted := l.periods[0][p.ID]; placement.Known(&p) && (!noted || capacityOf(&p) < low) {
+		if low, noted := l.periods[0][p.ID]; placement.IsRoomKnown(&p) && (!noted || capacityOf(&p) < low) {
 			l.periods[0][p.ID] = capacityOf(&p)
 		}
 	}
@@ -86,7 +86,7 @@ func (pg *Purger) checkYields(members cluster.View) (barren []cluster.PeerID) {
 		switch p, age := members.Find(id), pg.running-y.at; {
 		case p == nil || age > barrenFor:
 			delete(pg.yields, id)
-		case !placement.Known(p):
+		case !placement.IsRoomKnown(p):
 		case y.barren(p):
 			barren = append(barren, id)
 			if age >= yieldLate && !y.told {

@@ -21,7 +21,7 @@ import (
 
 // disksChanged is the store's OnChange: a disk was lost or has come back, so the store is surveyed again.
 func (sm *StoreMaintainer) disksChanged(losses uint64) {
-	sm.Pool.Started(sm.ID.ID(), losses)
+	sm.Pool.RecordStart(sm.ID.ID(), losses)
 	sm.Claims.Survey()
 	sm.changed.Store(true)
 	sm.changes.Add(1)
@@ -95,7 +95,7 @@ func (sm *StoreMaintainer) reclaim(ctx context.Context) error {
 		}
 
 		sm.takeBack(ctx)
-		if err := errors.Join(sm.Blocks.NoteLost(), sm.verifyReturned()); err != nil {
+		if err := errors.Join(sm.Blocks.RecordLostDisks(), sm.verifyReturned()); err != nil {
 			sm.Log.Warn("cannot note whether a returned disk is verified", "err", err)
 		}
 		if !sm.Unverified() && sm.Healer.Health().Waiting == 0 {
@@ -230,7 +230,7 @@ func (sm *StoreMaintainer) perhapsOnLostDisk(
 
 	below, _, _, belowErr := v.Repairs(at, repair.WalkStep)
 	for _, s := range below {
-		if l := s.Extent.Location; s.Have < s.Want && !l.Striped() && !slices.Contains(l.Peers, sm.ID.ID()) {
+		if l := s.Extent.Location; s.Have < s.Want && !l.IsStriped() && !slices.Contains(l.Peers, sm.ID.ID()) {
 			held = append(held, meta.MapEntry{Ino: s.Ino, Extent: s.Extent})
 		}
 	}
@@ -249,7 +249,7 @@ const troubleMax = 100
 // DiskTrouble names the disks that are out of use or hang, or returns "". A peer with a single disk reports that as the
 // stop of its block store.
 func (sm *StoreMaintainer) DiskTrouble() string {
-	if sm.Blocks.Whole() && !sm.Blocks.Hangs() {
+	if sm.Blocks.AllDisksInUse() && !sm.Blocks.AnyDiskHangs() {
 		return ""
 	}
 	out := slices.DeleteFunc(sm.Blocks.Disks(), func(d disks.DiskInfo) bool {

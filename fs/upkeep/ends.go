@@ -21,7 +21,7 @@ const (
 func (sm *StoreMaintainer) endChecker() *repair.FileEndChecker {
 	return &repair.FileEndChecker{Self: sm.ID.ID(), View: sm.Store.NewestImage, Store: sm.Blocks,
 		Propose: sm.Store.Apply,
-		Recall:  sm.Recall, Whole: func() bool { return sm.Blocks.Whole() && sm.Blocks.Unread() == 0 }}
+		Recall:  sm.Recall, Whole: func() bool { return sm.Blocks.AllDisksInUse() && sm.Blocks.UnreadPages() == 0 }}
 }
 
 // CutLostEnds shortens the files whose ends a power cut has taken. It is called before this peer serves, so that these

@@ -83,7 +83,7 @@ func (sm *StoreMaintainer) readFromMembers(
 			l.Peers[i] = cluster.PeerID{}
 		}
 	}
-	if !l.Striped() {
+	if !l.IsStriped() {
 		l.Peers = slices.DeleteFunc(l.Peers, cluster.PeerID.IsZero)
 		if len(l.Peers) == 0 {
 			return fault.New("heal", fault.Damaged, "no other member has %v", s.Extent)

@@ -127,7 +127,7 @@ func (d *MissedDeletions) delete(ctx context.Context, spans []blockstore.Span) e
 	u := d.u
 	spans = slices.DeleteFunc(slices.Clone(spans), func(s blockstore.Span) bool {
 		live, _ := u.Blocks.Live(ctx, s.Extent)
-		return !live.Meets(blockset.Run{First: s.First, End: s.First + s.Count})
+		return !live.Overlaps(blockset.Run{First: s.First, End: s.First + s.Count})
 	})
 	if len(spans) == 0 {
 		return nil

@@ -85,7 +85,7 @@ func (p *plaintextPurger) purge(ctx context.Context, began int64) error {
 // localDataEncrypted reports whether nothing is plain in the state, its checkpoint, the log, the journal and the data
 // of tasks.
 func (p *plaintextPurger) localDataEncrypted() bool {
-	if !p.Data.Cipher.On() {
+	if !p.Data.Cipher.Enabled() {
 		return false
 	}
 	if j := p.mounted.Journal; j != nil {

@@ -27,9 +27,9 @@ func (sm *StoreMaintainer) sparingOtherHistories(latest latestFunc) latestFunc {
 
 // noCheckpointAside returns an error if a further disk keeps a checkpoint that was newer than the state.
 func (sm *StoreMaintainer) noCheckpointAside(ctx context.Context) error {
-	for _, d := range sm.Blocks.Further() {
+	for _, d := range sm.Blocks.ExtraDisks() {
 		if err := d.Use(ctx, func() error {
-			if aside := disk.Asides(d.Dir()); len(aside) > 0 {
+			if aside := disk.QuarantineDirs(d.Dir()); len(aside) > 0 {
 				return fault.New("sweep", fault.Busy, "%s may name orphaned extents; remove it once nobody needs it",
 					aside[0])
 			}

@@ -40,11 +40,11 @@ func TestSweepSparesOtherHistories(t *testing.T) {
 	expect("before the comparison", fault.Busy)
 	confirmed = true
 	expect("after it", goesOn)
-	dir := store.Further()[0].Dir()
+	dir := store.ExtraDisks()[0].Dir()
 	if err := os.WriteFile(checkpoint.Path(dir), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := disk.KeepAside(dir, "state"); err != nil {
+	if _, err := disk.QuarantineForGood(dir, "state"); err != nil {
 		t.Fatal(err)
 	}
 	expect("with a newer checkpoint", fault.Busy)

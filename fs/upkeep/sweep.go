@@ -60,8 +60,8 @@ func (sm *StoreMaintainer) sweep(ctx context.Context) error {
 			}
 		}
 
-		aside := slices.Concat(recovery.Aside(sm.Data.Path), disk.Asides(sm.Data.At("log")),
-			disk.Asides(sm.Data.At(datadir.CheckpointDir)))
+		aside := slices.Concat(recovery.Aside(sm.Data.Path), disk.QuarantineDirs(sm.Data.At("log")),
+			disk.QuarantineDirs(sm.Data.At(datadir.CheckpointDir)))
 		if len(aside) > 0 {
 			sm.Log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
 				"remove it once nobody needs it", aside[0])

@@ -119,8 +119,8 @@ func (sm *StoreMaintainer) verifyReturned() error {
 
 	n, _ := sm.loadUnverified()
 	exists := sm.scrubOwed.Load()
-	st := sm.Scrubber.State()                                  // these three in this order
-	settled := sm.Healer.Pending() == 0 && !sm.Blocks.Awaits() // an awaited disk returns without a new order
+	st := sm.Scrubber.State()                                          // these three in this order
+	settled := sm.Healer.Pending() == 0 && !sm.Blocks.IsAwaitingDisk() // an awaited disk returns without a new order
 	changes := sm.changes.Load() + 1
 	damaged := n.passes == 0 || n.passes > st.Passes+2 // this or scrubFile
 	if exists && (damaged || (changes != sm.steadyAt && st.Ever != n.settled)) {
@@ -156,9 +156,9 @@ type unreadStore struct {
 	u *StoreMaintainer
 }
 
-// Keep implements repair.ReclaimableStore.
-func (s unreadStore) Keep(ctx context.Context, ids ...blockstore.ID) error {
-	return errors.Join(s.u.noteUnverified(), s.Store.Keep(ctx, ids...))
+// CancelDeletes implements repair.ReclaimableStore.
+func (s unreadStore) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
+	return errors.Join(s.u.noteUnverified(), s.Store.CancelDeletes(ctx, ids...))
 }
 
 // reclaimUnread runs one pass of the Reclaimer. It must not overlap with verifyReturned.

@@ -131,8 +131,8 @@ func Open(p Dependencies, o disks.Options) (_ *StoreMaintainer, err error) {
 		return nil, err
 	}
 
-	u.held.holding = !u.Blocks.Whole()
-	u.Pool.Started(u.ID.ID(), u.Blocks.Losses())
+	u.held.holding = !u.Blocks.AllDisksInUse()
+	u.Pool.RecordStart(u.ID.ID(), u.Blocks.Losses())
 	u.Gate = &repair.DropCheck{Holders: u, Pool: u.Pool, Members: u.Roster.View, Indexed: u.indexed,
 		Confirm: confirmLoss}
 	u.Healer = u.newHealer()
@@ -155,7 +155,7 @@ func (sm *StoreMaintainer) newClaims() *repair.HoldingChecker {
 		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return sm.Blocks.Live(ctx, id) },
 		Propose: sm.Store.Apply,
 		Damaged: sm.damaged,
-		Wait:    func() bool { return sm.Blocks.Awaits() },
+		Wait:    func() bool { return sm.Blocks.IsAwaitingDisk() },
 		Refused: sm.storer.Refused,
 
 		Returning: func() bool { return sm.Blocks.Returning() != nil },
@@ -188,7 +188,7 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 	var syncing time.Time // time of the next attempt
 	present := 0          // number of peers that answered at the last tick
 
-	if sm.Blocks.Unread() > 0 { // the lost records may name any extent
+	if sm.Blocks.UnreadPages() > 0 { // the lost records may name any extent
 		sm.Claims.Reset()
 	}
 	for range clock.Ticks(ctx, stage.CheckEvery) {
@@ -239,9 +239,9 @@ func (sm *StoreMaintainer) verify(ctx context.Context) bool {
 
 	v := repair.StartupVerifier{Self: sm.ID.ID(), View: sm.Store.NewestImage, Store: sm.Blocks, Propose: sm.Store.Apply,
 		Damaged: sm.damaged}
-	if !sm.Blocks.Whole() { // the disk may come back with the last copy
+	if !sm.Blocks.AllDisksInUse() { // the disk may come back with the last copy
 		v.Elsewhere = elsewhere(sm.Roster.View(), sm.Holds)
-		if err := sm.Blocks.NoteAbsent(); err != nil {
+		if err := sm.Blocks.RecordAbsentDisks(); err != nil {
 			sm.Log.Warn("cannot note that a disk is away", "err", err)
 		}
 	}

@@ -110,7 +110,7 @@ func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.La
 		return
 	}
 
-	since := f.blocks.Moment()
+	since := f.blocks.RestartMark()
 	data := make([][]byte, len(some))
 	notes := make([]blockstore.ExtentOwner, len(some))
 	for i, t := range some {

@@ -29,7 +29,7 @@ func (f *FS) inline(ino meta.Ino, a writeback.PlacePayloads) (p writeback.PlaceR
 	e := extent.InInode(rand.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
 	p.Payloads = [][]extent.Extent{{e}}
 	p.Notes = []blockstore.ExtentOwner{f.note(ino, a.Payloads[0], a.Session)}
-	p.Since = f.blocks.Moment()
+	p.Since = f.blocks.RestartMark()
 	return p, true
 }
 

@@ -35,7 +35,8 @@ func (f *FS) carry(n *node, a writeback.PlacePayloads) (p writeback.PlaceResult,
 
 	n.logged.Store(&a.Layout)
 	return writeback.PlaceResult{
-		Payloads: [][]extent.Extent{{e}}, Notes: []blockstore.ExtentOwner{note}, Since: f.blocks.Moment(), Logged: x,
+		Payloads: [][]extent.Extent{{e}}, Notes: []blockstore.ExtentOwner{note}, Since: f.blocks.RestartMark(),
+		Logged: x,
 	}, true
 }
 

@@ -15,8 +15,8 @@ import (
 // RoomChecker tells from the peers' reports whether they can store bytes. Peers that are away never make the drive
 // full. The room includes the loan of the context (blockstore.WithLoan).
 type RoomChecker interface {
-	// Scarce reports whether the peers may be too full for so many more bytes. It does not wait.
-	Scarce(ctx context.Context, w placement.Layout, bytes int64) bool
+	// IsScarce reports whether the peers may be too full for so many more bytes. It does not wait.
+	IsScarce(ctx context.Context, w placement.Layout, bytes int64) bool
 	// AwaitReports waits a moment if recent writes, which the reports may still lack, decide whether they are.
 	AwaitReports(ctx context.Context, w placement.Layout, bytes int64)
 	// AwaitRoom returns fault.NoSpace if they are too full, and the trash does not give way.
@@ -58,7 +58,7 @@ func (f *FS) needRoom(ctx context.Context, h *openHandle, off, size int64) (clai
 
 	w := f.layoutOf(n.ino)
 	need := roomFor(size)
-	ample := func(ctx context.Context) bool { return !f.o.Room.Scarce(ctx, w, f.claimed()) }
+	ample := func(ctx context.Context) bool { return !f.o.Room.IsScarce(ctx, w, f.claimed()) }
 	if !refused && f.claims.grantIf(need, func() bool { return ample(ctx) }) {
 		return need, nil
 	}
@@ -134,7 +134,7 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, w placement.Layout, need in
 		}
 
 		fits := func() bool {
-			if f.o.Room.Scarce(ctx, w, f.accepted()) {
+			if f.o.Room.IsScarce(ctx, w, f.accepted()) {
 				return unbuffered == 0 && c.turns.CompareAndSwap(turn, turn+1)
 			}
 			c.turns.Add(1)

@@ -247,7 +247,7 @@ func (f *FS) place(ctx context.Context, n *node, a writeback.PlacePayloads) writ
 
 	p := writeback.PlaceResult{
 		Payloads: make([][]extent.Extent, len(a.Payloads)), Notes: make([]blockstore.ExtentOwner, len(a.Payloads)),
-		Since: f.blocks.Moment(),
+		Since: f.blocks.RestartMark(),
 	}
 
 	puts := make([]func() error, len(a.Payloads))

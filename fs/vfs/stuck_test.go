@@ -54,14 +54,14 @@ func runTight(t *testing.T, test func(*testing.T, *tight)) {
 	})
 }
 
-func (d *tight) Scarce(ctx context.Context, _ placement.Layout, bytes int64) bool {
+func (d *tight) IsScarce(ctx context.Context, _ placement.Layout, bytes int64) bool {
 	return bytes > d.reports.Load()+min(blockstore.LoanOf(ctx), d.allowance.Load())
 }
 
 func (d *tight) AwaitReports(context.Context, placement.Layout, int64) {}
 
 func (d *tight) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
-	if d.Scarce(ctx, w, bytes) {
+	if d.IsScarce(ctx, w, bytes) {
 		return fault.NoSpace
 	}
 	return nil

@@ -84,8 +84,8 @@ func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
 	return f.o.SecureNames(ctx, f.o.Applied(), st.Layout)
 }
 
-// sync syncs the extents at the given locations. The parameter "since" is a timestamp (Syncer.Moment) from before the
-// extents were stored. The result lists the peers that did not sync, and those that have restarted after that
+// sync syncs the extents at the given locations. The parameter "since" is a timestamp (Syncer.RestartMark) from before
+// the extents were stored. The result lists the peers that did not sync, and those that have restarted after that
 // timestamp.
 func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o writeback.SyncOutcome, err error) {
 	o.Failed, err = f.blocks.Sync(ctx, at, false)
@@ -94,7 +94,7 @@ func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o
 	}
 	for _, l := range at {
 		for _, p := range l.Peers {
-			if f.blocks.StartedSince(p, since) && !slices.Contains(o.Restarted, p) {
+			if f.blocks.RestartedSince(p, since) && !slices.Contains(o.Restarted, p) {
 				o.Restarted = append(o.Restarted, p)
 			}
 		}
@@ -153,7 +153,7 @@ func (f *FS) findExtents(ctx context.Context, st meta.Inode, failed []cluster.Pe
 
 		var reads []func() error
 		for _, e := range m {
-			if !seen[e.Span.Extent] && !e.Location.Striped() && e.Inline == "" {
+			if !seen[e.Span.Extent] && !e.Location.IsStriped() && e.Inline == "" {
 				seen[e.Span.Extent] = true
 				reads = append(reads, func() error { return f.findExtent(ctx, st.Ino, e, failed) })
 			}

@@ -33,7 +33,7 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	}
 
 	need := roomFor(int64(st.Blocks) * blockstore.Size)
-	scarce := func() bool { return f.o.Room.Scarce(ctx, st.Layout, need) }
+	scarce := func() bool { return f.o.Room.IsScarce(ctx, st.Layout, need) }
 	if st.Size > meta.FallbackMax { // without room for both texts, the save would only wait until the old one goes
 		return !f.o.Cramped() && (!scarce() || f.o.WithoutTrash(st.Layout).Writable >= need)
 	}

@@ -43,7 +43,7 @@ func TestATightLoopOfSavesIsNotFlushedEachTime(t *testing.T) {
 // fullOfTrash is a drive on which each write gets its room from the trash.
 type fullOfTrash struct{}
 
-func (fullOfTrash) Scarce(context.Context, placement.Layout, int64) bool     { return true }
+func (fullOfTrash) IsScarce(context.Context, placement.Layout, int64) bool   { return true }
 func (fullOfTrash) AwaitReports(context.Context, placement.Layout, int64)    {}
 func (fullOfTrash) AwaitRoom(context.Context, placement.Layout, int64) error { return nil }
 

@@ -110,11 +110,12 @@ type Syncer interface {
 	// succeeds as long as one peer of each location has synced. The result "failed" lists the peers that did not sync.
 	// Only a patient Sync waits for a silent peer whose link may merely be full.
 	Sync(ctx context.Context, at []placement.Location, patient bool) (failed []cluster.PeerID, err error)
-	// Moment returns the current time, as a timestamp that is never 0. Its purpose is to be passed to StartedSince
-	// later. StartedSince reports whether a peer has restarted after that timestamp, according to the peer's latest
-	// answer. A restarted peer may have lost extents that it received earlier, even if a later Sync succeeds.
-	Moment() uint64
-	StartedSince(peer cluster.PeerID, moment uint64) bool
+	// RestartMark returns the current time, as a timestamp that is never 0. Its purpose is to be passed to
+	// RestartedSince later. RestartedSince reports whether a peer has restarted after that timestamp, according to the
+	// peer's latest answer. A restarted peer may have lost extents that it received earlier, even if a later Sync
+	// succeeds.
+	RestartMark() uint64
+	RestartedSince(peer cluster.PeerID, moment uint64) bool
 }
 
 // Coherence decides which state may answer a request, and whether the kernel may cache the answer.

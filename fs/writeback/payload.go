@@ -26,7 +26,7 @@ type flushPart struct {
 	extents     []extent.Extent     // nil until placed
 	samePayload []*flushPart        // parts that were placed in the same payload, including this one
 	session     uint64              // the session in which the part was placed
-	since       uint64              // timestamp (vfs.Syncer.Moment) from before the part was placed
+	since       uint64              // timestamp (vfs.Syncer.RestartMark) from before the part was placed
 	committed   bool
 }
 
@@ -221,7 +221,7 @@ func unplaceAll(parts []*flushPart) {
 // bytes that are stored in the inode, because both are on disk once they are committed.
 func Locations(at []placement.Location, es ...extent.Extent) []placement.Location {
 	for _, e := range es {
-		if !e.Location.Striped() && e.Inline == "" {
+		if !e.Location.IsStriped() && e.Inline == "" {
 			at = withLocation(at, e.Location)
 		}
 	}

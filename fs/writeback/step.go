@@ -133,7 +133,7 @@ type (
 	PlaceResult struct {
 		Payloads [][]extent.Extent        // each payload's extents, with offsets from its start; nil if it failed
 		Notes    []blockstore.ExtentOwner // for each payload, the note that was stored with its extents
-		Since    uint64                   // vfs.Syncer.Moment from before the extents were stored
+		Since    uint64                   // vfs.Syncer.RestartMark from before the extents were stored
 		Err      error
 		// Logged is set if no peer was asked. The commit must carry this extent, which counts as synced then.
 		Logged *blockstore.Extent
@@ -456,7 +456,7 @@ func (fl *Flush) locations() (at []placement.Location) {
 	return at
 }
 
-// since returns the earliest timestamp (vfs.Syncer.Moment) at which a part of the flush was stored.
+// since returns the earliest timestamp (vfs.Syncer.RestartMark) at which a part of the flush was stored.
 func (fl *Flush) since() (since uint64) {
 	for _, x := range fl.parts {
 		if len(x.extents) > 0 {

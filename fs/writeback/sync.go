@@ -7,7 +7,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// earlier returns the earlier of two timestamps (see vfs.Syncer.Moment). It ignores an argument that is 0.
+// earlier returns the earlier of two timestamps (see vfs.Syncer.RestartMark). It ignores an argument that is 0.
 func earlier(a, b uint64) uint64 {
 	if a == 0 || b == 0 {
 		return a + b

@@ -76,10 +76,10 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	s.session = binary.BigEndian.Uint64(b[:]) | 1
 	var err error
 	key := crypt.Key{1}
-	cipher := crypt.NewLocal(key)
-	cipher.Begin()
+	cipher := crypt.NewLocalCipher(key)
+	cipher.Enable()
 	s.kv, err = badger.Open(filepath.Join(dir, "state"), badger.Options{
-		Log: log, MemtableBytes: 1 << 20, Key: (*[32]byte)(&key), Encrypt: cipher.On,
+		Log: log, MemtableBytes: 1 << 20, Key: (*[32]byte)(&key), Encrypt: cipher.Enabled,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
@@ -118,7 +118,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		Self:  s.self.ID,
 		View:  func() cluster.View { return cluster.NewView(s.self.ID, 1, members) },
 		Store: func(id cluster.PeerID) blockstore.Store { return stores[id] },
-		Keys:  crypt.NewRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: key}, nil }),
+		Keys:  crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: key}, nil }),
 
 		Logged: s,
 	})
@@ -347,7 +347,7 @@ func (d data) Seal(p []byte, n blockstore.ExtentOwner, w placement.Layout) (*blo
 	if len(p)/blockstore.Size%2 == 1 {
 		return nil, extent.Extent{}
 	}
-	x, piece := d.Pool.Seal(p, n, w)
+	x, piece := d.Pool.SealForLog(p, n, w)
 	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 

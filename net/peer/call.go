@@ -71,8 +71,8 @@ func (l *link) roundTrip(ctx context.Context, req wire.Message, deadline time.Ti
 	l.payloads.Add(payload)
 	defer l.payloads.Add(-payload)
 	if w, ok := req.(DependentRequest); ok {
-		l.sending.Add(w.Awaits())
-		defer l.sending.Add(-w.Awaits())
+		l.sending.Add(w.AwaitedBytes())
+		defer l.sending.Add(-w.AwaitedBytes())
 	}
 
 	for again := true; again; again = a.err == errLeft {

@@ -30,7 +30,7 @@ type Caller interface {
 
 // DependentRequest is a request whose answer waits for bytes that the caller sends in other requests, perhaps to
 // another peer. They count as load of the link (Net.IsLoaded).
-type DependentRequest interface{ Awaits() (bytes int64) }
+type DependentRequest interface{ AwaitedBytes() (bytes int64) }
 
 // BriefRequest is a bulk request that may move few bytes, also in its answer. If so, it overtakes large requests.
 type BriefRequest interface{ Brief() bool }

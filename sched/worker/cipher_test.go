@@ -19,7 +19,7 @@ import (
 // what it stored before.
 func TestTasksAreEncrypted(t *testing.T) {
 	dir := t.TempDir()
-	cipher := crypt.NewLocal(crypt.Key{1})
+	cipher := crypt.NewLocalCipher(crypt.Key{1})
 	open := func(c *crypt.LocalCipher) *Worker {
 		t.Helper()
 		w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.LocalCipher, error) { return c, nil }})
@@ -43,7 +43,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 			t.Fatal(err)
 		}
 		names = append(names, name)
-		cipher.Begin()
+		cipher.Enable()
 	}
 	old := 0
 	found := false
@@ -61,7 +61,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 	if err != nil || found || old != 2 {
 		t.Errorf("the new text is on the disk: %v; the old one is in %d files, %v", found, old, err)
 	}
-	w = open(crypt.NewLocal(crypt.Key{1})) // after a restart
+	w = open(crypt.NewLocalCipher(crypt.Key{1})) // after a restart
 	for task, text := range []string{"an old text", "a new text"} {
 		ps, next, _, err := w.Read(t.Context(), uint64(task), 1, 0)
 		if err != nil || len(ps) != 2 || string(ps[0].Data) != text || ps[1].Stream != Stderr ||
@@ -75,7 +75,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 			t.Errorf("%s: %+v, %v", text, s, err)
 		}
 	}
-	w = open(crypt.NewLocal(crypt.Key{2}))
+	w = open(crypt.NewLocalCipher(crypt.Key{2}))
 	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("output, with another key: %v", err)
 	}

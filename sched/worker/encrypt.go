@@ -43,7 +43,7 @@ func (w *Worker) encryptOlder(ctx context.Context) {
 	for pause := time.Duration(0); clock.Sleep(ctx, pause); {
 		pause = encryptEvery
 		cipher, err := w.o.Cipher(ctx)
-		if err != nil || !cipher.On() {
+		if err != nil || !cipher.Enabled() {
 			continue // the daemon is not there yet, or does not encrypt
 		}
 

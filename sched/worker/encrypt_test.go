@@ -26,7 +26,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	cipher := crypt.NewLocal(crypt.Key{1})
+	cipher := crypt.NewLocalCipher(crypt.Key{1})
 	text := []byte("an old text")
 	w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.LocalCipher, error) { return cipher, nil }})
 	must(w.outputs.open())
@@ -75,7 +75,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 		t.Fatalf("%d plain files and %d reads: this test shows nothing", n, len(before[0]))
 	}
 
-	cipher.Begin()
+	cipher.Enable()
 	if left, err := w.outputs.encryptAll(t.Context(), cipher); left != 1 || err != nil || plainFiles() != 2 {
 		t.Errorf("%d attempts are left, and %d plain files, %v", left, plainFiles(), err)
 	}
@@ -94,7 +94,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	if s, err := w.Secret(name); err != nil || s.Spec.Command[0] != string(text) {
 		t.Errorf("the secret is %+v, %v", s, err)
 	}
-	cipher = crypt.NewLocal(crypt.Key{2})
+	cipher = crypt.NewLocalCipher(crypt.Key{2})
 	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("with another key: %v", err)
 	}

@@ -183,7 +183,7 @@ func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 		}
 	}
 
-	if o.cipher.On() {
+	if o.cipher.Enabled() {
 		b = o.cipher.Seal(nil, b, pieceAssocData(o.name, o.size, stream))
 		stream |= encrypted
 	}

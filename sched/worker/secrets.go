@@ -136,7 +136,7 @@ func (w *Worker) writeSecret(name string, s Secret) error {
 
 // storeSecret writes the file of a secret whose JSON is b. The caller holds w.secrets.
 func (w *Worker) storeSecret(name string, b []byte, cipher *crypt.LocalCipher) error {
-	if cipher.On() {
+	if cipher.Enabled() {
 		b = cipher.Seal([]byte{secretMark}, b, secretAssocData(name))
 	}
 	return disk.Replace(filepath.Dir(w.secretPath(name)), filepath.Base(w.secretPath(name)), b)

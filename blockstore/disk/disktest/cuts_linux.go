@@ -25,8 +25,8 @@ func Attach(t testing.TB, root string) Machine {
 	return Machine{d, t}
 }
 
-// Left returns a new directory with the files that a power cut would leave now.
-func (m Machine) Left(luck SurvivalOdds) string {
+// FilesAfterCut returns a new directory with the files that a power cut would leave now.
+func (m Machine) FilesAfterCut(luck SurvivalOdds) string {
 	dir, err := os.MkdirTemp("", "dfs-left-") // t.TempDir may be below the root
 	if err == nil {
 		m.t.Cleanup(func() { os.RemoveAll(dir) })
@@ -40,7 +40,7 @@ func (m Machine) Left(luck SurvivalOdds) string {
 
 // CutPower lets stop close all files, and then puts back those that were durable before.
 func (m Machine) CutPower(stop func()) {
-	left := m.Left(SurvivalOdds{})
+	left := m.FilesAfterCut(SurvivalOdds{})
 	stop()
 	m.Settle()
 	m.Reboot()
@@ -54,7 +54,7 @@ func (m Machine) CutEverywhere(change func(), check func(left string, done bool)
 	chance := testenv.PCG(m.t, 1, 1)
 	cut := func(done bool) {
 		for i := range 11 {
-			check(m.Left(SurvivalOdds{float64(i) / 10, chance}), done)
+			check(m.FilesAfterCut(SurvivalOdds{float64(i) / 10, chance}), done)
 		}
 	}
 	remove := m.Before(func(c disk.Syscall) error {

@@ -202,7 +202,7 @@ func TestShortWrite(t *testing.T) {
 		ok(t, err)
 		ok(t, f.Truncate(0))
 		err = f.WriteAll(0, make([]byte, 20), make([]byte, 10))
-		if fault.KindOf(disk.Error("write", err)) != fault.NoSpace {
+		if fault.KindOf(disk.WrapError("write", err)) != fault.NoSpace {
 			t.Fatal(err)
 		}
 		sizes = append(sizes, len(content(t, f)))

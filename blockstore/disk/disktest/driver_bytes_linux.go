@@ -42,7 +42,7 @@ func (w unsyncedWrite) sectors() iter.Seq2[int64, []byte] {
 	}
 }
 
-func (d *Driver) changeBytes(c disk.Syscall) error {
+func (d *Driver) recordWrite(c disk.Syscall) error {
 	info, err := c.File.Stat()
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (d *Driver) changeBytes(c disk.Syscall) error {
 		w.end = w.size
 		w.shrinks = c.Off < w.size
 	}
-	if err := d.grow(c.Path, size-w.size); err != nil {
+	if err := d.takeSpace(c.Path, size-w.size); err != nil {
 		return err
 	}
 
@@ -105,8 +105,8 @@ func (d *Driver) failSync(file *os.File) {
 	}
 }
 
-// forget reveals the losses of failed syncs.
-func (d *Driver) forget(file *os.File) error {
+// dropLostWrites reveals the losses of failed syncs.
+func (d *Driver) dropLostWrites(file *os.File) error {
 	f := d.files[idOf(file.Stat())]
 	if f == nil {
 		return nil

@@ -46,14 +46,14 @@ func NewDriver(root string) *Driver {
 // Root implements disk.Interceptor.
 func (d *Driver) Root() string { return d.root }
 
-// Boot implements disk.Interceptor.
-func (d *Driver) Boot() disk.MountID {
+// MountID implements disk.Interceptor.
+func (d *Driver) MountID() disk.MountID {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.boot
 }
 
-// Reboot changes the result of Boot.
+// Reboot changes the result of MountID.
 func (d *Driver) Reboot() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,8 +97,8 @@ func (d *Driver) Free(path string) int64 {
 	return math.MaxInt64
 }
 
-// grow takes room for a file, or returns some if bytes is negative.
-func (d *Driver) grow(path string, bytes int64) error {
+// takeSpace takes room for a file, or returns some if bytes is negative.
+func (d *Driver) takeSpace(path string, bytes int64) error {
 	for dir, free := range d.free {
 		if Within(path, dir) {
 			if bytes > free {
@@ -156,23 +156,23 @@ func (d *Driver) record(c disk.Syscall) error {
 	case disk.OpOpen:
 		f, err := os.Open(c.Path)
 		if err != nil {
-			d.changeNames(c.Path)
+			d.recordNameChange(c.Path)
 			return nil
 		}
 		defer f.Close()
 		if c.Flags&os.O_TRUNC != 0 {
-			return d.changeBytes(disk.Syscall{Op: disk.OpResize, Path: c.Path, File: f})
+			return d.recordWrite(disk.Syscall{Op: disk.OpResize, Path: c.Path, File: f})
 		}
 	case disk.OpWrite, disk.OpResize:
-		return d.changeBytes(c)
+		return d.recordWrite(c)
 	case disk.OpSync:
 		d.syncBytes(c.File)
 	case disk.OpForget:
-		return d.forget(c.File)
+		return d.dropLostWrites(c.File)
 	case disk.OpMkdir:
-		d.changeNames(c.Path)
+		d.recordNameChange(c.Path)
 	case disk.OpRename:
-		d.changeNames(c.Path, c.To)
+		d.recordNameChange(c.Path, c.To)
 	case disk.OpRemove:
 		d.removeTree(c.Path)
 	case disk.OpSyncDir:
@@ -187,8 +187,8 @@ func (d *Driver) removeTree(path string) {
 		d.removeTree(filepath.Join(path, e.Name()))
 	}
 	if info, err := os.Stat(path); err == nil {
-		_ = d.grow(path, -info.Size())
-		d.changeNames(path)
+		_ = d.takeSpace(path, -info.Size())
+		d.recordNameChange(path)
 	}
 }
 

@@ -27,7 +27,7 @@ func (c nameChange) close() {
 	}
 }
 
-func (d *Driver) changeNames(paths ...string) {
+func (d *Driver) recordNameChange(paths ...string) {
 	var c nameChange
 	for _, path := range paths {
 		if parent, err := os.Open(filepath.Dir(path)); err == nil {

@@ -155,7 +155,7 @@ func (f *faultyFile) Refresh() error { return f.sync(Refresh, f.f.Refresh) }
 func (f *faultyFile) sync(op Op, call func() error) error {
 	if err := f.d.fail(op, f.name); err != nil {
 		if m, ok := f.f.(*memFile); ok {
-			m.lose()
+			m.loseDirtySectors()
 		}
 		return err
 	}

@@ -65,14 +65,14 @@ func (m *Memory) Cut(rng *rand.Rand) {
 			i = m.safe[n]
 		}
 		if i != nil {
-			after[n] = i.survivor(rng)
+			after[n] = i.afterPowerLoss(rng)
 		}
 	}
 	m.now, m.safe = after, maps.Clone(after)
 }
 
-// survivor returns the file as it is after a loss of power.
-func (i *inode) survivor(rng *rand.Rand) *inode {
+// afterPowerLoss returns the file as it is after a loss of power.
+func (i *inode) afterPowerLoss(rng *rand.Rand) *inode {
 	size := len(i.disk)
 	if n := len(i.now); n != size {
 		low := min(size, n)
@@ -211,7 +211,7 @@ func (f *memFile) WriteAll(off int64, parts ...[]byte) error {
 	for _, p := range parts {
 		f.i.grow(off + int64(len(p)))
 		copy(f.i.now[off:], p)
-		f.i.touch(off, off+int64(len(p)))
+		f.i.markDirty(off, off+int64(len(p)))
 		off += int64(len(p))
 	}
 	return nil
@@ -224,11 +224,11 @@ func (i *inode) grow(size int64) {
 		return
 	}
 	i.now = append(i.now, make([]byte, size-was)...)
-	i.touch(was, min(size, int64(len(i.disk))))
+	i.markDirty(was, min(size, int64(len(i.disk))))
 }
 
-// touch marks the sectors of [from, to) as dirty.
-func (i *inode) touch(from, to int64) {
+// markDirty marks the sectors of [from, to) as dirty.
+func (i *inode) markDirty(from, to int64) {
 	for s := from / Sector; s*Sector < to; s++ {
 		i.dirty[int(s)] = true
 	}
@@ -285,8 +285,8 @@ func (i *inode) sync() {
 	clear(i.dirty)
 }
 
-// lose models a failed sync: the dirty sectors are not written, and no later sync will write them.
-func (f *memFile) lose() {
+// loseDirtySectors models a failed sync: the dirty sectors are not written, and no later sync will write them.
+func (f *memFile) loseDirtySectors() {
 	if f.lock() != nil {
 		return
 	}

@@ -44,7 +44,7 @@ type Options struct {
 	// values and some 20 bytes a pair together. A larger one is fault.TooBig. Memory grows with it.
 	MemtableBytes int64
 
-	// Boot identifies the current boot of the machine and mount of the directory's file system; nil is disk.BootOf.
+	// Boot identifies the current boot of the machine and mount of the directory's file system; nil is disk.MountIDOf.
 	// With disk.UnknownBoot every unclean stop counts as a crash of the machine.
 	Boot func(dir string) disk.MountID
 
@@ -111,7 +111,7 @@ func Open(dir string, o Options) (*Store, error) {
 		return nil, fault.Wrap("kv open", err)
 	}
 	if o.Boot == nil {
-		o.Boot = disk.BootOf
+		o.Boot = disk.MountIDOf
 	}
 
 	lock, err := dirlock.Acquire(dir)
@@ -137,7 +137,7 @@ func (s *Store) open() error {
 		return err
 	}
 
-	encrypted, err := s.options.encrypted(current)
+	encrypted, err := s.options.isEncrypted(current)
 	if err != nil {
 		return err
 	}
@@ -150,11 +150,11 @@ func (s *Store) open() error {
 	}
 
 	s.gen, err = openGeneration(current, s.options, encrypted)
-	if errors.Is(err, bdg.ErrEncryptionKeyMismatch) && s.otherKey() {
+	if errors.Is(err, bdg.ErrEncryptionKeyMismatch) && s.hasOtherKey() {
 		return fault.New("kv open", fault.Refused, "%s is encrypted with another key", s.dir)
 	}
 	if err == nil && encrypted {
-		err = s.markKey()
+		err = s.writeKeyMark()
 	}
 	if err != nil {
 		return err
@@ -187,31 +187,31 @@ func (s *Store) pickGeneration() (string, error) {
 
 	var numbers []int
 	for _, e := range entries {
-		if n, err := strconv.Atoi(e.Name()); err == nil && e.IsDir() && e.Name() == filepath.Base(s.numbered(n)) {
+		if n, err := strconv.Atoi(e.Name()); err == nil && e.IsDir() && e.Name() == filepath.Base(s.generationDir(n)) {
 			numbers = append(numbers, n)
 		}
 	}
 	if len(numbers) == 0 {
-		return s.numbered(1), nil
+		return s.generationDir(1), nil
 	}
 
 	slices.Sort(numbers)
 	last := len(numbers) - 1
 	if numbers[last]-numbers[0] > generationsApart {
 		err := fault.New("kv open", fault.Other, "both %s and %s may be the store",
-			s.numbered(numbers[0]), s.numbered(numbers[last]))
+			s.generationDir(numbers[0]), s.generationDir(numbers[last]))
 		return "", fault.Advise(err, "move the one that dfs has not made out of %s", s.dir)
 	}
 
 	for _, n := range numbers[:last] {
-		if err := os.RemoveAll(s.numbered(n)); err != nil {
+		if err := os.RemoveAll(s.generationDir(n)); err != nil {
 			return "", fault.Wrap("kv open", err)
 		}
 	}
-	return s.numbered(numbers[last]), nil
+	return s.generationDir(numbers[last]), nil
 }
 
-func (s *Store) numbered(n int) string { return filepath.Join(s.dir, fmt.Sprintf("%06d", n)) }
+func (s *Store) generationDir(n int) string { return filepath.Join(s.dir, fmt.Sprintf("%06d", n)) }
 
 func openGeneration(dir string, o Options, encrypted bool) (gen *generation, err error) {
 	if gen, err = openWith(dir, o, encrypted, func(*bdg.Options) {}); err == nil {
@@ -229,7 +229,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 	log.compactions.dir = dir
 	log.compactions.running = map[int]*runningCompaction{}
 	defer recoverAsError("kv open "+dir, &err)
-	tuning := tuned(dir, o.MemtableBytes, log)
+	tuning := tunedOptions(dir, o.MemtableBytes, log)
 	if encrypted {
 		tuning = withKey(tuning, *o.Key)
 	}
@@ -265,7 +265,7 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 
 	_ = log.compactions.check() // reads the manifest while that is easy; the first compaction tries again
 	return &generation{
-		db: db, log: log, dir: dir, refs: 1, readers: map[uint64]int{}, gaps: newGaps(db.MaxVersion()),
+		db: db, log: log, dir: dir, refs: 1, readers: map[uint64]int{}, gaps: newDeadRangeSet(db.MaxVersion()),
 		encrypted: encrypted,
 	}, nil
 }
@@ -336,9 +336,9 @@ func (s *Store) Wipe() error {
 	if err != nil {
 		return fault.Wrap("kv wipe", err)
 	}
-	next, err := s.openEmpty(s.numbered(n + 1))
+	next, err := s.openEmpty(s.generationDir(n + 1))
 	if err != nil { // the next opening must not take the new directory for a completed wipe
-		return errors.Join(err, fault.Wrap("kv wipe", os.RemoveAll(s.numbered(n+1))))
+		return errors.Join(err, fault.Wrap("kv wipe", os.RemoveAll(s.generationDir(n+1))))
 	}
 
 	old := s.gen
@@ -359,7 +359,7 @@ func (s *Store) openEmpty(dir string) (*generation, error) {
 		return nil, err
 	}
 	if encrypted {
-		err = s.markKey()
+		err = s.writeKeyMark()
 	}
 	if err = errors.Join(err, disk.Dir(dir).Sync()); err != nil {
 		return nil, errors.Join(fault.Wrap("kv wipe", err), gen.close())
@@ -430,7 +430,7 @@ func (gen *generation) close() error {
 	}
 }
 
-// PutAside moves the store in dir into a directory of disk.PutAside, so that Open makes an empty one. It returns that
+// PutAside moves the store in dir into a directory of disk.Quarantine, so that Open makes an empty one. It returns that
 // directory, or "" if there is no store. It returns fault.Busy while the store is open.
 func PutAside(dir string) (aside string, err error) {
 	entries, err := os.ReadDir(dir)
@@ -451,6 +451,6 @@ func PutAside(dir string) (aside string, err error) {
 			names = append(names, e.Name())
 		}
 	}
-	aside, err = disk.PutAside(dir, names...)
+	aside, err = disk.Quarantine(dir, names...)
 	return aside, errors.Join(err, lock.Release())
 }

@@ -24,7 +24,7 @@ import (
 // lossFile marks a database that has lost a table in a compaction.
 const lossFile = "INCOMPLETE"
 
-var errLoss = corrupt("a compaction could not write a table, and has lost its keys")
+var errLoss = corruptError("a compaction could not write a table, and has lost its keys")
 
 // compactionTracker follows the compactions of one database through badger's log messages.
 type compactionTracker struct {
@@ -47,8 +47,8 @@ type runningCompaction struct {
 	ended  chan struct{}
 }
 
-// hear takes a message of badger. It is called by the goroutine that compacts.
-func (c *compactionTracker) hear(format string, v []any) {
+// handleLogMessage takes a message of badger. It is called by the goroutine that compacts.
+func (c *compactionTracker) handleLogMessage(format string, v []any) {
 	built := strings.HasPrefix(format, "[%d] LOG Compact. Added %d keys.")
 	done := strings.HasPrefix(format, "[Compactor: %d] Compaction for level: %d DONE")
 	if !built && !done && !strings.HasPrefix(format, "[Compactor: %d] LOG Compact FAILED") {
@@ -61,7 +61,8 @@ func (c *compactionTracker) hear(format string, v []any) {
 	one := c.running[id]
 	if built {
 		if one == nil {
-			one = &runningCompaction{blind: c.readLocked() != nil && c.manifest == nil, ended: make(chan struct{})}
+			one = &runningCompaction{blind: c.readManifestLocked() != nil && c.manifest == nil,
+				ended: make(chan struct{})}
 			c.running[id] = one
 		}
 		if keys, _ := v[1].(uint64); keys > 0 {
@@ -103,7 +104,7 @@ func (c *compactionTracker) checkLocked() error {
 	if c.lost.Load() {
 		return errLoss
 	}
-	if err := c.readLocked(); err != nil {
+	if err := c.readManifestLocked(); err != nil {
 		return err
 	}
 
@@ -137,9 +138,9 @@ func (c *compactionTracker) checkLocked() error {
 	return errors.Join(errLoss, err, disk.Dir(c.dir).Sync())
 }
 
-// readLocked reads the new records of the manifest. A manifest that was rewritten tells nothing about the compactions
-// that have begun before.
-func (c *compactionTracker) readLocked() error {
+// readManifestLocked reads the new records of the manifest. A manifest that was rewritten tells nothing about the
+// compactions that have begun before.
+func (c *compactionTracker) readManifestLocked() error {
 	f, err := os.Open(filepath.Join(c.dir, bdg.ManifestFilename))
 	if err != nil {
 		return err
@@ -162,7 +163,7 @@ func (c *compactionTracker) readLocked() error {
 
 	for len(b) >= recordHeader && int64(binary.BigEndian.Uint32(b)) <= int64(len(b)-recordHeader) {
 		n := recordHeader + int(binary.BigEndian.Uint32(b))
-		if created, deleted := changesOf(b[recordHeader:n]); deleted > 0 {
+		if created, deleted := parseChangeSet(b[recordHeader:n]); deleted > 0 {
 			c.recorded = append(c.recorded, len(created))
 		}
 		b = b[n:]
@@ -182,9 +183,9 @@ func (c *compactionTracker) readLocked() error {
 	return nil
 }
 
-// changesOf returns the tables that a pb.ManifestChangeSet creates, and how many it deletes. Each change is a short
-// message of numbers, which begins with the table's number. The operation follows, unless it is a creation.
-func changesOf(b []byte) (created []uint64, deleted int) {
+// parseChangeSet returns the tables that a pb.ManifestChangeSet creates, and how many it deletes. Each change is a
+// short message of numbers, which begins with the table's number. The operation follows, unless it is a creation.
+func parseChangeSet(b []byte) (created []uint64, deleted int) {
 	const deletion = "\x10\x01"
 	for len(b) >= 3 && b[1] > 0 && 2+int(b[1]) <= len(b) {
 		change := b[2 : 2+int(b[1])]

@@ -41,14 +41,14 @@ func Copy(from, to string) (closed bool, err error) {
 		err = os.MkdirAll(target, 0o700)
 	}
 	if err != nil {
-		return false, disk.Error(op, err)
+		return false, disk.WrapError(op, err)
 	}
 
 	// The copy has no BOOT, so Open keeps the logs of memtables. After a crash of the machine a log may have lost its
 	// end unnoticed. The oldest log is then still right as far as it goes, but later ones are not.
 	was, err := disk.ReadOnlyDir(from).ReadFile("BOOT", 1<<10)
 	closed = errors.Is(err, os.ErrNotExist)
-	allLogs := closed || disk.BootOf(from).Lasted(disk.MountID(was))
+	allLogs := closed || disk.MountIDOf(from).SameAs(disk.MountID(was))
 
 	hasLog := false
 	slices.Sort(files)
@@ -60,12 +60,12 @@ func Copy(from, to string) (closed bool, err error) {
 			hasLog = true
 		}
 		if err := copySparse(source, file, target); err != nil {
-			return false, disk.Error(op, err)
+			return false, disk.WrapError(op, err)
 		}
 	}
 
 	if err := copySparse(disk.ReadOnlyDir(from), "KEY", to); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return false, disk.Error(op, err)
+		return false, disk.WrapError(op, err)
 	}
 	return closed, nil
 }
@@ -91,7 +91,7 @@ func copySparse(from disk.Disk, name, to string) error {
 	zeros := make([]byte, 256<<10)
 	for at := int64(0); at < size && err == nil; at += int64(len(chunk)) {
 		b := chunk[:min(int64(len(chunk)), size-at)]
-		if err = disk.ReadAround(in, b, at); err == nil && !bytes.Equal(b, zeros[:len(b)]) {
+		if err = disk.ReadSkippingBadPages(in, b, at); err == nil && !bytes.Equal(b, zeros[:len(b)]) {
 			_, err = out.WriteAt(b, at)
 		}
 	}

@@ -34,7 +34,7 @@ func (s *Store) dropUnsynced(dir string) error {
 	if err != nil {
 		return fault.Wrap("kv open", err)
 	}
-	if s.boot.Lasted(disk.MountID(was)) {
+	if s.boot.SameAs(disk.MountID(was)) {
 		return nil // the process stopped but the machine did not: the page cache has all writes
 	}
 	logs, err := filesOf(dir, ".mem")

@@ -193,7 +193,7 @@ func TestEveryByteIsVerified(t *testing.T) {
 		files := killedImage(t, o)
 		dir := t.TempDir()
 		rng := testenv.PCG(t, 3, 4)
-		tuning := tuned(dir, o.MemtableBytes, nil)
+		tuning := tunedOptions(dir, o.MemtableBytes, nil)
 		if o.Key != nil {
 			tuning = withKey(tuning, *o.Key)
 		}

@@ -36,7 +36,7 @@ func (s *Store) Flush(ctx context.Context) error {
 
 	switch {
 	case r.gen == nil:
-		return r.closed()
+		return r.checkUsable()
 	case broken != nil:
 		return broken
 	case durable:
@@ -46,23 +46,23 @@ func (s *Store) Flush(ctx context.Context) error {
 	if err := s.checkSpace(); err != nil {
 		return err
 	}
-	if err := r.gen.fill(ctx, newest); err != nil {
+	if err := r.gen.fillMemtable(ctx, newest); err != nil {
 		return fault.Wrap("kv flush", err)
 	}
 	return s.awaitDurable(ctx, r.gen, newest)
 }
 
-// fill writes to the memtable until badger starts a new one. It writes at a version that is committed already, so
-// that no table claims a later version than it holds.
-func (gen *generation) fill(ctx context.Context, version uint64) error {
-	before, err := gen.memtable()
+// fillMemtable writes to the memtable until badger starts a new one. It writes at a version that is committed already,
+// so that no table claims a later version than it holds.
+func (gen *generation) fillMemtable(ctx context.Context, version uint64) error {
+	before, err := gen.activeMemtable()
 	if err != nil {
 		return err
 	}
 
 	value := make([]byte, fillBytes)
 	for {
-		now, err := gen.memtable()
+		now, err := gen.activeMemtable()
 		if err != nil || now != before {
 			return err
 		}
@@ -101,7 +101,7 @@ func (gen *generation) limitPayload(version uint64) error {
 		return nil
 	}
 
-	now, err := gen.memtable()
+	now, err := gen.activeMemtable()
 	if err != nil {
 		return nil // the limit only saves memory
 	}
@@ -115,11 +115,11 @@ func (gen *generation) limitPayload(version uint64) error {
 	if p.checked < payloadMax {
 		return nil
 	}
-	return gen.fill(context.Background(), version)
+	return gen.fillMemtable(context.Background(), version)
 }
 
-// memtable returns the file name of the memtable that badger writes to.
-func (gen *generation) memtable() (newest string, err error) {
+// activeMemtable returns the file name of the memtable that badger writes to.
+func (gen *generation) activeMemtable() (newest string, err error) {
 	names, err := filesOf(gen.dir, ".mem")
 	if len(names) > 0 {
 		newest = names[len(names)-1]
@@ -154,7 +154,7 @@ func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint6
 
 // commitAt commits b and waits for the result.
 func (gen *generation) commitAt(b *bdg.Txn, version uint64) error {
-	return gen.idle.during(func() error { return gen.commitAwake(b, version) })
+	return gen.idle.whileAwake(func() error { return gen.commitAwake(b, version) })
 }
 
 // commitAwake is commitAt for a database that is not paused. Badger makes a commit wait for room in its memtables, for

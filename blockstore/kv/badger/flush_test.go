@@ -137,7 +137,7 @@ func TestLargeValuesAreFlushedEarly(t *testing.T) {
 	const valueBytes = 32 << 10
 	const versions = (payloadMax + 2*payloadStep) / valueBytes
 	s := open(t, t.TempDir(), Options{})
-	first, err := s.gen.memtable()
+	first, err := s.gen.activeMemtable()
 	value := func(v uint64) string { return fmt.Sprintf("%0*d", valueBytes, v) }
 	for v := uint64(1); v <= versions && err == nil; v++ {
 		txn := s.Begin(v)
@@ -146,7 +146,7 @@ func TestLargeValuesAreFlushedEarly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if last, err := s.gen.memtable(); err != nil || last == first {
+	if last, err := s.gen.activeMemtable(); err != nil || last == first {
 		t.Errorf("the memtable is still %s: %v", last, err)
 	}
 	for v := uint64(1); v <= versions; v++ {

@@ -31,8 +31,8 @@ type deadRange struct {
 	from, to []byte
 }
 
-// newGaps returns the empty set of gaps for a store at version newest.
-func newGaps(newest uint64) *deadRangeSet { return &deadRangeSet{min: gapMin, newest: newest} }
+// newDeadRangeSet returns the empty set of gaps for a store at version newest.
+func newDeadRangeSet(newest uint64) *deadRangeSet { return &deadRangeSet{min: gapMin, newest: newest} }
 
 // searchLocked returns the index of the first gap that ends at or after key.
 func (s *deadRangeSet) searchLocked(key []byte) int {
@@ -52,9 +52,9 @@ func (s *deadRangeSet) next(key []byte, version uint64) deadRange {
 	return deadRange{}
 }
 
-// learn records a gap that a reader of version has found. It ignores the gap if a newer version was committed since,
+// record records a gap that a reader of version has found. It ignores the gap if a newer version was committed since,
 // because that may have set a key in it.
-func (s *deadRangeSet) learn(from, to []byte, version uint64) {
+func (s *deadRangeSet) record(from, to []byte, version uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if version != s.newest || bytes.Compare(from, to) >= 0 {
@@ -92,14 +92,14 @@ func (s *deadRangeSet) commit(version uint64, own tree.Tree) {
 	s.newest = version
 	own.Ascend(nil, func(key, value []byte) bool {
 		if value != nil {
-			s.endLocked(key)
+			s.cutAtLocked(key)
 		}
 		return len(s.known) > 0
 	})
 }
 
-// endLocked cuts the gap around key, if any, so that it ends before key. A later scan finds the rest again.
-func (s *deadRangeSet) endLocked(key []byte) {
+// cutAtLocked cuts the gap around key, if any, so that it ends before key. A later scan finds the rest again.
+func (s *deadRangeSet) cutAtLocked(key []byte) {
 	i := s.searchLocked(key)
 	if i < len(s.known) && bytes.Equal(s.known[i].to, key) {
 		i++

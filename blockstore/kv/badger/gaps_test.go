@@ -145,9 +145,9 @@ func TestOldReaderRecordsNoGap(t *testing.T) {
 
 // The number of remembered gaps is limited.
 func TestGapsAreLimited(t *testing.T) {
-	g := newGaps(0)
+	g := newDeadRangeSet(0)
 	for i := range 2 * gapsMax {
-		g.learn(fmt.Appendf(nil, "q%d", i), fmt.Appendf(nil, "q%d+", i), 0)
+		g.record(fmt.Appendf(nil, "q%d", i), fmt.Appendf(nil, "q%d+", i), 0)
 	}
 	if len(g.known) != gapsMax {
 		t.Errorf("%d are known", len(g.known))

@@ -36,8 +36,8 @@ func (r *idlePauser) start(gen *generation, spare func() error) {
 	r.timer = time.AfterFunc(idleAfter, r.pauseIfIdle)
 }
 
-// during runs a write, with badger's goroutines running.
-func (r *idlePauser) during(write func() error) error {
+// whileAwake runs a write, with badger's goroutines running.
+func (r *idlePauser) whileAwake(write func() error) error {
 	r.mu.Lock()
 	r.writers++
 	if r.resumeLocked() {
@@ -79,7 +79,7 @@ func (r *idlePauser) pauseIfIdle() {
 	if r.timer == nil || r.paused != nil || r.gen.log.flushError() != nil {
 		return
 	}
-	if r.written || r.writers > 0 || r.gen.working() || !r.fillLocked() {
+	if r.written || r.writers > 0 || r.gen.hasPendingWork() || !r.ensureEntryLocked() {
 		r.written = false
 		r.timer.Reset(idleAfter)
 		return
@@ -88,9 +88,9 @@ func (r *idlePauser) pauseIfIdle() {
 	_ = r.paused.PrepareIncremental() // stops the goroutines, and then refuses a memtable with entries
 }
 
-// fillLocked makes sure that the memtable has an entry, unless the whole database is empty. Otherwise
+// ensureEntryLocked makes sure that the memtable has an entry, unless the whole database is empty. Otherwise
 // PrepareIncremental would go on to compact all tables.
-func (r *idlePauser) fillLocked() bool {
+func (r *idlePauser) ensureEntryLocked() bool {
 	if r.filled {
 		return true
 	}
@@ -105,8 +105,8 @@ func (r *idlePauser) fillLocked() bool {
 	return r.filled
 }
 
-// working reports whether badger has a memtable to flush or tables to compact.
-func (gen *generation) working() bool {
+// hasPendingWork reports whether badger has a memtable to flush or tables to compact.
+func (gen *generation) hasPendingWork() bool {
 	for _, level := range gen.db.Levels() {
 		if level.Score >= 1 {
 			return true

@@ -27,8 +27,8 @@ const (
 	registryText  = "Hello Badger"
 )
 
-// encrypted reports whether the database in dir is encrypted. A new one is encrypted if that is wanted.
-func (o *Options) encrypted(dir string) (bool, error) {
+// isEncrypted reports whether the database in dir is encrypted. A new one is encrypted if that is wanted.
+func (o *Options) isEncrypted(dir string) (bool, error) {
 	if o.Key == nil {
 		return false, nil
 	}
@@ -42,7 +42,7 @@ func (o *Options) encrypted(dir string) (bool, error) {
 	defer f.Close()
 	b := make([]byte, registryNonce+len(registryText))
 	if _, err := f.ReadAt(b, 0); errors.Is(err, io.EOF) {
-		return false, fault.Wrap("kv open", corrupt(f.Name()+" is cut short"))
+		return false, fault.Wrap("kv open", corruptError(f.Name()+" is cut short"))
 	} else if err != nil {
 		return false, fault.WrapKind("kv open", kindOf(err), err)
 	}
@@ -56,30 +56,30 @@ const keyName = "KEY"
 // keyFile records which key encrypts the store. Badger does not tell another key from a damaged file.
 func (s *Store) keyFile() string { return filepath.Join(s.dir, keyName) }
 
-func (s *Store) markKey() error {
-	mark := markOf(*s.options.Key)
+func (s *Store) writeKeyMark() error {
+	mark := keyMarkOf(*s.options.Key)
 	if is, err := os.ReadFile(s.keyFile()); err == nil && bytes.Equal(is, mark) {
 		return nil
 	}
 	return fault.Wrap("kv open", disk.Replace(s.dir, keyName, mark))
 }
 
-// otherKey reports whether the store is encrypted with another key. A damaged mark proves nothing.
-func (s *Store) otherKey() bool {
+// hasOtherKey reports whether the store is encrypted with another key. A damaged mark proves nothing.
+func (s *Store) hasOtherKey() bool {
 	is, err := os.ReadFile(s.keyFile())
-	return err == nil && len(is) == markBytes && bytes.Equal(is, summed(is[:markBytes-crc32.Size])) &&
-		!bytes.Equal(is, markOf(*s.options.Key))
+	return err == nil && len(is) == markBytes && bytes.Equal(is, appendChecksum(is[:markBytes-crc32.Size])) &&
+		!bytes.Equal(is, keyMarkOf(*s.options.Key))
 }
 
 const markBytes = 8 + crc32.Size
 
-// markOf returns the beginning of the key's hash, and a checksum.
-func markOf(key [32]byte) []byte {
+// keyMarkOf returns the beginning of the key's hash, and a checksum.
+func keyMarkOf(key [32]byte) []byte {
 	h := sha256.Sum256(append([]byte("dfs mark of a key"), key[:]...))
-	return summed(h[:markBytes-crc32.Size])
+	return appendChecksum(h[:markBytes-crc32.Size])
 }
 
-func summed(b []byte) []byte {
+func appendChecksum(b []byte) []byte {
 	sum := crc32.ChecksumIEEE(b)
 	return append(bytes.Clone(b), byte(sum>>24), byte(sum>>16), byte(sum>>8), byte(sum))
 }
@@ -91,7 +91,7 @@ func (s *Store) encryptOld(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	next, err := s.encrypted(old, old.db.MaxVersion())
+	next, err := s.copyEncrypted(old, old.db.MaxVersion())
 	if cerr := old.close(); cerr != nil {
 		return "", fault.Wrap("kv close", cerr)
 	}
@@ -120,7 +120,7 @@ func (s *Store) Encrypt() error {
 
 	switch {
 	case r.gen == nil:
-		return r.closed()
+		return r.checkUsable()
 	case broken != nil:
 		return broken
 	case r.gen.encrypted || !s.options.wantsKey():
@@ -131,14 +131,14 @@ func (s *Store) Encrypt() error {
 			size>>20)
 	}
 
-	dir, err := s.encrypted(r.gen, min(floor, r.version))
+	dir, err := s.copyEncrypted(r.gen, min(floor, r.version))
 	if err != nil {
 		return err
 	}
 
 	next, err := openGeneration(dir, s.options, true)
 	if err == nil {
-		err = s.markKey()
+		err = s.writeKeyMark()
 	}
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(dir))
@@ -157,15 +157,15 @@ func (s *Store) Encrypt() error {
 	return s.releaseLocked(old)
 }
 
-// encrypted copies a generation into the next one, which is encrypted, and returns that one's directory. Versions below
-// floor are left out, as SetFloor allows. A crash leaves the whole copy or none.
-func (s *Store) encrypted(old *generation, floor uint64) (string, error) {
+// copyEncrypted copies a generation into the next one, which is encrypted, and returns that one's directory. Versions
+// below floor are left out, as SetFloor allows. A crash leaves the whole copy or none.
+func (s *Store) copyEncrypted(old *generation, floor uint64) (string, error) {
 	n, err := strconv.Atoi(filepath.Base(old.dir))
 	if err != nil {
 		return "", fault.Wrap("kv encrypt", err)
 	}
 
-	next := s.numbered(n + 1)
+	next := s.generationDir(n + 1)
 	fresh := next + ".new"
 	err = os.RemoveAll(fresh)
 	if err == nil {
@@ -202,7 +202,9 @@ func (s *Store) copyTo(dir string, from *generation, floor uint64) error {
 			all := from.db.NewStreamAt(newest)
 			all.NumGo = 1
 			all.Send = w.Write
-			all.KeyToList = func(key []byte, it *bdg.Iterator) (*pb.KVList, error) { return versions(key, it, floor) }
+			all.KeyToList = func(key []byte, it *bdg.Iterator) (*pb.KVList, error) {
+				return visibleVersions(key, it, floor)
+			}
 			err = all.Orchestrate(context.Background())
 		}
 		if err == nil {
@@ -217,8 +219,8 @@ func (s *Store) copyTo(dir string, from *generation, floor uint64) error {
 // deleted is badger's mark of an entry that deletes its key.
 const deleted = 1
 
-// versions returns the versions of a key that a reader may see from floor on, the newest first.
-func versions(key []byte, it *bdg.Iterator, floor uint64) (*pb.KVList, error) {
+// visibleVersions returns the versions of a key that a reader may see from floor on, the newest first.
+func visibleVersions(key []byte, it *bdg.Iterator, floor uint64) (*pb.KVList, error) {
 	list := &pb.KVList{}
 	for ; it.Valid() && bytes.Equal(it.Item().Key(), key); it.Next() {
 		item := it.Item()

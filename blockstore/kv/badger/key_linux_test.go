@@ -36,7 +36,7 @@ func TestEncryptedCopyIsNotUsedAfterAFailedSync(t *testing.T) {
 func TestPowerCutDuringEncryptionLeavesAGeneration(t *testing.T) {
 	m := plainStore(t)
 	m.Before(func(disk.Syscall) error {
-		if tables, _ := filepath.Glob(m.Left(disktest.SurvivalOdds{}) + "/00000[12]/*.sst"); len(tables) == 0 {
+		if tables, _ := filepath.Glob(m.FilesAfterCut(disktest.SurvivalOdds{}) + "/00000[12]/*.sst"); len(tables) == 0 {
 			t.Error("no table is left")
 		}
 		return nil

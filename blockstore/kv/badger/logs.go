@@ -75,7 +75,7 @@ func (c *tableCatalog) scanLog(name string, complete bool) (end int64, damaged b
 		return 0, false, err
 	}
 
-	end, err = c.lastTxn(bufio.NewReaderSize(f, 64<<10), info.Size())
+	end, err = c.findLastTxnEnd(bufio.NewReaderSize(f, 64<<10), info.Size())
 	if err != nil || !complete {
 		return end, false, err
 	}
@@ -92,9 +92,9 @@ func (c *tableCatalog) scanLog(name string, complete bool) (end int64, damaged b
 	return end, damaged, nil
 }
 
-// lastTxn reads a log of size bytes up to the first entry that is not valid, and returns the end of the last
+// findLastTxnEnd reads a log of size bytes up to the first entry that is not valid, and returns the end of the last
 // transaction before that entry.
-func (c *tableCatalog) lastTxn(r *bufio.Reader, size int64) (end int64, err error) {
+func (c *tableCatalog) findLastTxnEnd(r *bufio.Reader, size int64) (end int64, err error) {
 	if size < logHeader {
 		return 0, nil
 	}

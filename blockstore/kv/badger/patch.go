@@ -22,8 +22,8 @@ import (
 // an old value. A nil To means that there is no upper end.
 type LostKeyRange struct{ From, To []byte }
 
-// Meets reports whether the gap has keys in the range [from, to]. A nil to means that there is no upper end.
-func (r LostKeyRange) Meets(from, to []byte) bool {
+// Overlaps reports whether the gap has keys in the range [from, to]. A nil to means that there is no upper end.
+func (r LostKeyRange) Overlaps(from, to []byte) bool {
 	return (to == nil || bytes.Compare(r.From, to) <= 0) && (r.To == nil || bytes.Compare(from, r.To) <= 0)
 }
 
@@ -44,8 +44,8 @@ func Patch(dir string, key [32]byte) (gaps []LostKeyRange, err error) {
 	}
 
 	dir = filepath.Dir(manifests[0])
-	o := tuned(dir, 0, nil)
-	if encrypted, err := (&Options{Key: &key}).encrypted(dir); err != nil {
+	o := tunedOptions(dir, 0, nil)
+	if encrypted, err := (&Options{Key: &key}).isEncrypted(dir); err != nil {
 		return nil, err
 	} else if encrypted {
 		o = withKey(o, key)
@@ -61,7 +61,7 @@ func Patch(dir string, key [32]byte) (gaps []LostKeyRange, err error) {
 		p.key, err = c.key(t.KeyID)
 		if err == nil {
 			p.compressed = t.Compression == options.Snappy
-			err = p.table(table.NewFilename(id, dir))
+			err = p.patchTable(table.NewFilename(id, dir))
 		}
 		if err != nil {
 			return nil, fault.Wrap(op+" "+table.IDToFilename(id), err)
@@ -80,7 +80,7 @@ type tablePatcher struct {
 	limit      int64 // bytes of an expanded block
 }
 
-func (p *tablePatcher) table(name string) error {
+func (p *tablePatcher) patchTable(name string) error {
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (p *tablePatcher) table(name string) error {
 
 	index, err := readIndex(f)
 	if err == nil {
-		index, err = decrypted(index, p.key)
+		index, err = decrypt(index, p.key)
 	}
 	if err != nil {
 		return err
@@ -104,11 +104,11 @@ func (p *tablePatcher) table(name string) error {
 		if _, err := f.ReadAt(raw, int64(at.Offset())); err != nil {
 			return err
 		}
-		if p.sound(raw) {
+		if p.isIntact(raw) {
 			continue
 		}
 
-		if !p.flipBack(raw) {
+		if !p.fixFlippedBit(raw) {
 			if raw = p.emptyBlock(at.KeyBytes(), len(raw)); raw == nil {
 				return fault.New("block", fault.Corrupt, "it is too short to be replaced")
 			}
@@ -137,23 +137,23 @@ func callersKey(stored []byte) []byte {
 	}
 }
 
-func (p *tablePatcher) sound(raw []byte) bool {
-	b, err := decrypted(raw, p.key)
+func (p *tablePatcher) isIntact(raw []byte) bool {
+	b, err := decrypt(raw, p.key)
 	if err == nil && p.compressed {
-		b, err = expanded(b, min(p.limit, 1<<20))
+		b, err = decompress(b, min(p.limit, 1<<20))
 	}
 	return err == nil && verifyBlock(b) == nil
 }
 
-// flipBack corrects one flipped bit in raw, and reports whether that has made the block sound.
-func (p *tablePatcher) flipBack(raw []byte) bool {
+// fixFlippedBit corrects one flipped bit in raw, and reports whether that has made the block sound.
+func (p *tablePatcher) fixFlippedBit(raw []byte) bool {
 	p.flips--
 	if p.flips < 0 || len(raw) > flipBytesMax {
 		return false
 	}
 	for bit := range 8 * len(raw) {
 		raw[bit/8] ^= 1 << (bit % 8)
-		if p.sound(raw) {
+		if p.isIntact(raw) {
 			return true
 		}
 		raw[bit/8] ^= 1 << (bit % 8)

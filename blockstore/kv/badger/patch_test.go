@@ -57,7 +57,7 @@ func TestPatchOfACopy(t *testing.T) {
 			for i := range keys {
 				v, _, err := r.Get(name(i))
 				check(err)
-				if slices.ContainsFunc(gaps, func(g LostKeyRange) bool { return g.Meets(name(i), name(i)) }) {
+				if slices.ContainsFunc(gaps, func(g LostKeyRange) bool { return g.Overlaps(name(i), name(i)) }) {
 					lost++
 				} else if string(v) != string(name(i*i)) {
 					t.Fatalf("key %d has %q", i, v)

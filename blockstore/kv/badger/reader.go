@@ -51,7 +51,7 @@ func (r *reader) view() *bdg.Txn {
 	return r.txn
 }
 
-func (r *reader) closed() error {
+func (r *reader) checkUsable() error {
 	if r.gen == nil {
 		return fault.New("kv read", fault.Closed, "%s", r.store.dir)
 	}
@@ -61,9 +61,9 @@ func (r *reader) closed() error {
 	return nil
 }
 
-// withoutMemtable is deferred by reads. Badger panics in them once it has failed to create a memtable; the read then
-// returns that failure. Any other panic goes on.
-func (r *reader) withoutMemtable(err *error) {
+// recoverMemtablePanic is deferred by reads. Badger panics in them once it has failed to create a memtable; the read
+// then returns that failure. Any other panic goes on.
+func (r *reader) recoverMemtablePanic(err *error) {
 	cause := recover()
 	if cause == nil {
 		return
@@ -78,10 +78,10 @@ func (r *reader) withoutMemtable(err *error) {
 }
 
 func (r *reader) Get(key []byte) (_ []byte, _ bool, err error) {
-	if err := r.closed(); err != nil {
+	if err := r.checkUsable(); err != nil {
 		return nil, false, err
 	}
-	defer r.withoutMemtable(&err)
+	defer r.recoverMemtablePanic(&err)
 	item, err := r.view().Get(storedKey(key))
 	if errors.Is(err, bdg.ErrKeyNotFound) {
 		return nil, false, nil
@@ -97,7 +97,7 @@ func (r *reader) Get(key []byte) (_ []byte, _ bool, err error) {
 }
 
 func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
-	if err := r.closed(); err != nil {
+	if err := r.checkUsable(); err != nil {
 		return err
 	}
 
@@ -108,7 +108,7 @@ func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 		return nil // every key with the prefix comes before from
 	}
 
-	w, err := r.walk(prefix, from)
+	w, err := r.newIterator(prefix, from)
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func syncTablesFirst(manifest *os.File) error {
 	}
 
 	dir := filepath.Dir(manifest.Name())
-	created, _ := changesOf(last)
+	created, _ := parseChangeSet(last)
 	for _, id := range created {
 		if err := syncTable(table.NewFilename(id, dir)); err != nil {
 			return err

@@ -17,8 +17,8 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// tuned returns badger's options for an index of small values that is never synced.
-func tuned(dir string, memtableBytes int64, log bdg.Logger) bdg.Options {
+// tunedOptions returns badger's options for an index of small values that is never synced.
+func tunedOptions(dir string, memtableBytes int64, log bdg.Logger) bdg.Options {
 	o := bdg.DefaultOptions(dir).
 		WithSyncWrites(false).
 		WithDetectConflicts(false). // one writer
@@ -73,7 +73,7 @@ type badgerLogger struct {
 }
 
 func (l *badgerLogger) Errorf(format string, v ...any) {
-	text := line(format, v)
+	text := formatLine(format, v)
 	if strings.HasPrefix(text, "CHECKSUM_MISMATCH") || strings.HasPrefix(text, "Ignoring table") {
 		l.lostTable.Store(true)
 	}
@@ -95,8 +95,8 @@ func (l *badgerLogger) failFlush(text string) (first bool) {
 
 // Warningf logs a warning, but for debugging only if it is advice about the caches: their sizes are chosen on purpose.
 func (l *badgerLogger) Warningf(format string, v ...any) {
-	l.compactions.hear(format, v)
-	text := line(format, v)
+	l.compactions.handleLogMessage(format, v)
+	text := formatLine(format, v)
 	to := slog.LevelWarn
 	if strings.Contains(text, "cache might be too small") || strings.HasPrefix(text, "Cache life expectancy") {
 		to = slog.LevelDebug
@@ -104,10 +104,12 @@ func (l *badgerLogger) Warningf(format string, v ...any) {
 	l.log.Log(context.Background(), to, "badger", "text", text)
 }
 
-func (l *badgerLogger) Infof(format string, v ...any)  { l.log.Debug("badger", "text", line(format, v)) }
-func (l *badgerLogger) Debugf(format string, v ...any) { l.compactions.hear(format, v) }
+func (l *badgerLogger) Infof(format string, v ...any) {
+	l.log.Debug("badger", "text", formatLine(format, v))
+}
+func (l *badgerLogger) Debugf(format string, v ...any) { l.compactions.handleLogMessage(format, v) }
 
-func line(format string, v []any) string { return strings.TrimSpace(fmt.Sprintf(format, v...)) }
+func formatLine(format string, v []any) string { return strings.TrimSpace(fmt.Sprintf(format, v...)) }
 
 // flushError returns the error that keeps badger from writing its tables, or that has lost one, or nil.
 func (l *badgerLogger) flushError() error {

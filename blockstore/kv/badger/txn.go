@@ -78,7 +78,7 @@ func (t *txn) Commit() error {
 	if err := s.checkSpace(); err != nil {
 		return err
 	}
-	if err := t.write(gen, newest); err != nil {
+	if err := t.writeToBadger(gen, newest); err != nil {
 		if k := fault.KindOf(err); k == fault.Other {
 			err = fault.WrapKind("kv commit", kindOf(err), err)
 		}
@@ -131,8 +131,8 @@ func (o *Options) checkSpace(more int64) error {
 	return nil
 }
 
-// write commits through badger, which puts all entries of a transaction into one memtable or none.
-func (t *txn) write(gen *generation, newest uint64) (err error) {
+// writeToBadger commits through badger, which puts all entries of a transaction into one memtable or none.
+func (t *txn) writeToBadger(gen *generation, newest uint64) (err error) {
 	if err := gen.limitPayload(newest); err != nil {
 		return err
 	}

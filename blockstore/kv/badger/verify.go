@@ -63,8 +63,8 @@ func verifyOpen(o bdg.Options) error {
 	return nil
 }
 
-// corrupt returns the error for damage that a check has proved in bytes which were read without an error.
-func corrupt(what string) error { return fault.New("check", fault.Corrupt, "%s", what) }
+// corruptError returns the error for damage that a check has proved in bytes which were read without an error.
+func corruptError(what string) error { return fault.New("check", fault.Corrupt, "%s", what) }
 
 // recoverAsError turns a panic into an error. It cannot catch the panics of badger's own goroutines.
 func recoverAsError(op string, err *error) {
@@ -114,7 +114,7 @@ func readCatalog(o bdg.Options) (c *tableCatalog, err error) {
 func (c *tableCatalog) key(id uint64) ([]byte, error) {
 	k, err := c.keys.DataKey(id)
 	if err != nil || c.encrypted != (k != nil) { // DataKey only looks into a map
-		return nil, corrupt("its key is not in " + bdg.KeyRegistryFileName)
+		return nil, corruptError("its key is not in " + bdg.KeyRegistryFileName)
 	}
 	return k.GetData(), nil
 }
@@ -139,8 +139,8 @@ func readRegistry(o bdg.Options) (*bdg.KeyRegistry, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if err == nil && (len(b) < head || !wholeRecords(b[head:])) {
-		return nil, corrupt(bdg.KeyRegistryFileName + " does not match its sums")
+	if err == nil && (len(b) < head || !hasWholeRecords(b[head:])) {
+		return nil, corruptError(bdg.KeyRegistryFileName + " does not match its sums")
 	}
 	r, err := bdg.OpenKeyRegistry(bdg.KeyRegistryOptions{Dir: o.Dir, ReadOnly: true, EncryptionKey: o.EncryptionKey})
 	if errors.Is(err, bdg.ErrEncryptionKeyMismatch) { // Open tells another key from damage
@@ -149,8 +149,8 @@ func readRegistry(o bdg.Options) (*bdg.KeyRegistry, error) {
 	return r, err
 }
 
-// wholeRecords reports whether b consists of records that are not empty and match their sums.
-func wholeRecords(b []byte) bool {
+// hasWholeRecords reports whether b consists of records that are not empty and match their sums.
+func hasWholeRecords(b []byte) bool {
 	for len(b) > 0 {
 		if len(b) < recordHeader {
 			return false
@@ -176,8 +176,8 @@ func manifestError(name string, err error) error {
 		return rerr
 	}
 	records, ok := bytes.CutPrefix(b, []byte(manifestMagic))
-	if !ok || !wholeRecords(bytes.TrimPrefix(records, make([]byte, recordHeader))) { // the first may be empty
-		return corrupt(bdg.ManifestFilename + " does not match its sums")
+	if !ok || !hasWholeRecords(bytes.TrimPrefix(records, make([]byte, recordHeader))) { // the first may be empty
+		return corruptError(bdg.ManifestFilename + " does not match its sums")
 	}
 	return err
 }
@@ -190,7 +190,7 @@ func (c *tableCatalog) readManifest(o bdg.Options) error {
 		if tables, err := filesOf(o.Dir, ".sst"); len(tables) == 0 {
 			return err // a new database
 		}
-		return corrupt(bdg.ManifestFilename + " is missing")
+		return corruptError(bdg.ManifestFilename + " is missing")
 	}
 	if err != nil {
 		return err
@@ -208,8 +208,8 @@ func (c *tableCatalog) readManifest(o bdg.Options) error {
 	}
 	last := b[:recordHeader]
 	rest := b[recordHeader:]
-	if wrongLength(rest) {
-		return corrupt("a record of " + bdg.ManifestFilename + " has a wrong length")
+	if hasWrongLength(rest) {
+		return corruptError("a record of " + bdg.ManifestFilename + " has a wrong length")
 	}
 
 	c.tables = manifest.Tables
@@ -220,8 +220,8 @@ func (c *tableCatalog) readManifest(o bdg.Options) error {
 // emptyManifest is the size of a new manifest: its magic number and an empty record.
 const emptyManifest = 8 + recordHeader
 
-// wrongLength reports whether b begins with a whole record that is shorter than its header says.
-func wrongLength(b []byte) bool {
+// hasWrongLength reports whether b begins with a whole record that is shorter than its header says.
+func hasWrongLength(b []byte) bool {
 	if len(b) < recordHeader {
 		return false
 	}

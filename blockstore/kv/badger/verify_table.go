@@ -20,14 +20,14 @@ import (
 )
 
 // errSum is the error of bytes that do not match their sum, or whose length cannot be right.
-var errSum = corrupt("a checksum does not match")
+var errSum = corruptError("a checksum does not match")
 
 // verifyTable checks the sums of a table's index and of all its blocks. A plain table has no key. Badger's own check
 // panics at some damage, and takes blocks and indexes from the caches.
 func verifyTable(name string, key []byte, c options.CompressionType) error {
 	f, err := disk.OpenShared(name) // a compaction may remove the table meanwhile
 	if errors.Is(err, fs.ErrNotExist) {
-		return corrupt("the table is missing")
+		return corruptError("the table is missing")
 	}
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func verifyTable(name string, key []byte, c options.CompressionType) error {
 
 	index, err := readIndex(f)
 	if err == nil {
-		index, err = decrypted(index, key)
+		index, err = decrypt(index, key)
 	}
 	if err != nil {
 		return err
@@ -51,14 +51,14 @@ func verifyTable(name string, key []byte, c options.CompressionType) error {
 		}
 		raw = slices.Grow(raw[:0], int(at.Len()))[:at.Len()]
 		if _, err := f.ReadAt(raw, int64(at.Offset())); errors.Is(err, io.EOF) {
-			return corrupt("the table is cut short")
+			return corruptError("the table is cut short")
 		} else if err != nil {
 			return err
 		}
 
-		b, err := decrypted(raw, key)
+		b, err := decrypt(raw, key)
 		if err == nil && c == options.Snappy {
-			b, err = expanded(b, int64(blocks.UncompressedSize()))
+			b, err = decompress(b, int64(blocks.UncompressedSize()))
 		}
 		if err == nil {
 			err = verifyBlock(b)
@@ -130,8 +130,8 @@ func verifySum(b, sum []byte) error {
 	return nil
 }
 
-// decrypted decrypts a block or an index, which ends with its nonce. Without a key it returns b.
-func decrypted(b, key []byte) ([]byte, error) {
+// decrypt decrypts a block or an index, which ends with its nonce. Without a key it returns b.
+func decrypt(b, key []byte) ([]byte, error) {
 	if key == nil {
 		return b, nil
 	}
@@ -142,8 +142,8 @@ func decrypted(b, key []byte) ([]byte, error) {
 	return y.XORBlockAllocate(b[:n], key, b[n:])
 }
 
-// expanded decompresses a block to at most limit bytes. A damaged block may claim 4 GiB.
-func expanded(b []byte, limit int64) ([]byte, error) {
+// decompress decompresses a block to at most limit bytes. A damaged block may claim 4 GiB.
+func decompress(b []byte, limit int64) ([]byte, error) {
 	if n, err := s2.DecodedLen(b); err != nil || int64(n) > limit {
 		return nil, errSum
 	}

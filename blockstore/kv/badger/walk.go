@@ -19,9 +19,9 @@ type liveIterator struct {
 	dead   []byte    // first key of the current run of dead entries
 }
 
-// walk returns a walk that starts at from, which must have the prefix.
-func (r *reader) walk(prefix, from []byte) (_ *liveIterator, err error) {
-	defer r.withoutMemtable(&err)
+// newIterator returns a walk that starts at from, which must have the prefix.
+func (r *reader) newIterator(prefix, from []byte) (_ *liveIterator, err error) {
+	defer r.recoverMemtablePanic(&err)
 	return &liveIterator{
 		r: r, prefix: prefix, at: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
 		it: r.view().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
@@ -40,7 +40,7 @@ func (l *liveIterator) next() *bdg.Item {
 		live := !older && !item.IsDeletedOrExpired()
 		switch {
 		case live:
-			l.learn(dead, key)
+			l.recordDeadRun(dead, key)
 		case dead == 0:
 			l.dead = append(l.dead[:0], l.at...)
 		}
@@ -52,7 +52,7 @@ func (l *liveIterator) next() *bdg.Item {
 		}
 		dead++
 	}
-	l.learn(dead, prefixEnd(l.prefix))
+	l.recordDeadRun(dead, prefixEnd(l.prefix))
 	return nil
 }
 
@@ -75,9 +75,9 @@ func (l *liveIterator) step() {
 	l.begun = true
 }
 
-// learn records the run of dead entries that ends before to, if it is long enough.
-func (l *liveIterator) learn(dead int, to []byte) {
+// recordDeadRun records the run of dead entries that ends before to, if it is long enough.
+func (l *liveIterator) recordDeadRun(dead int, to []byte) {
 	if g := l.r.gen.gaps; dead >= g.min && to != nil {
-		g.learn(l.dead, to, l.r.version)
+		g.record(l.dead, to, l.r.version)
 	}
 }

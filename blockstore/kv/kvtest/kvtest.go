@@ -48,26 +48,26 @@ func Run(t *testing.T, open func(t *testing.T) kv.Store) {
 	}
 }
 
-func ok(t *testing.T, err error) {
+func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-// put commits version with the pairs given; an empty value deletes.
-func put(t *testing.T, s kv.Store, version uint64, pairs ...string) {
+// commitPairs commits version with the pairs given; an empty value deletes.
+func commitPairs(t *testing.T, s kv.Store, version uint64, pairs ...string) {
 	t.Helper()
 	x := s.Begin(version)
 	defer x.Close()
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i+1] == "" {
-			ok(t, x.Delete([]byte(pairs[i])))
+			must(t, x.Delete([]byte(pairs[i])))
 		} else {
-			ok(t, x.Set([]byte(pairs[i]), []byte(pairs[i+1])))
+			must(t, x.Set([]byte(pairs[i]), []byte(pairs[i+1])))
 		}
 	}
-	ok(t, x.Commit())
+	must(t, x.Commit())
 }
 
 // dump returns the result of a scan as "k=v k=v", and checks that Get agrees.
@@ -80,7 +80,7 @@ func dump(t *testing.T, r kv.Reader, prefix, from string) string {
 	if from != "" {
 		f = []byte(from)
 	}
-	ok(t, r.Scan([]byte(prefix), f, func(k, v []byte) bool {
+	must(t, r.Scan([]byte(prefix), f, func(k, v []byte) bool {
 		pairs = append(pairs, pair{string(k), string(v)})
 		return true
 	}))
@@ -97,7 +97,7 @@ func dump(t *testing.T, r kv.Reader, prefix, from string) string {
 	return out
 }
 
-func want(t *testing.T, r kv.Reader, what string) {
+func wantContents(t *testing.T, r kv.Reader, what string) {
 	t.Helper()
 	if got := dump(t, r, "", ""); got != what {
 		t.Fatalf("found %q, want %q", got, what)
@@ -108,7 +108,7 @@ func wantAt(t *testing.T, s kv.Store, version uint64, what string) {
 	t.Helper()
 	r := s.At(version)
 	defer r.Close()
-	want(t, r, what)
+	wantContents(t, r, what)
 }
 
 func testEmpty(t *testing.T, s kv.Store) {
@@ -125,25 +125,25 @@ func testEmpty(t *testing.T, s kv.Store) {
 }
 
 func testOwnWrites(t *testing.T, s kv.Store) {
-	put(t, s, 1, "a", "1", "b", "1")
+	commitPairs(t, s, 1, "a", "1", "b", "1")
 	x := s.Begin(2)
 	defer x.Close()
-	ok(t, x.Set([]byte("c"), []byte("2")))
-	ok(t, x.Set([]byte("a"), []byte("2")))
-	ok(t, x.Delete([]byte("b")))
-	ok(t, x.Delete([]byte("never")))
-	want(t, x, "a=2 c=2")
+	must(t, x.Set([]byte("c"), []byte("2")))
+	must(t, x.Set([]byte("a"), []byte("2")))
+	must(t, x.Delete([]byte("b")))
+	must(t, x.Delete([]byte("never")))
+	wantContents(t, x, "a=2 c=2")
 	wantAt(t, s, 2, "a=1 b=1")
-	ok(t, x.Set([]byte("b"), []byte("3")))
-	want(t, x, "a=2 b=3 c=2")
-	ok(t, x.Commit())
+	must(t, x.Set([]byte("b"), []byte("3")))
+	wantContents(t, x, "a=2 b=3 c=2")
+	must(t, x.Commit())
 	wantAt(t, s, 2, "a=2 b=3 c=2")
 }
 
 func testVersions(t *testing.T, s kv.Store) {
-	put(t, s, 3, "a", "3")
-	put(t, s, 5, "a", "5", "b", "5")
-	put(t, s, 9, "a", "")
+	commitPairs(t, s, 3, "a", "3")
+	commitPairs(t, s, 5, "a", "5", "b", "5")
+	commitPairs(t, s, 9, "a", "")
 	for _, c := range []struct {
 		version uint64
 		what    string
@@ -155,30 +155,31 @@ func testVersions(t *testing.T, s kv.Store) {
 	}
 	future := s.At(1 << 40) // reads the newest version of the moment it was made
 	defer future.Close()
-	put(t, s, 10, "a", "10")
-	want(t, future, "b=5")
+	commitPairs(t, s, 10, "a", "10")
+	wantContents(t, future, "b=5")
 }
 
 func testFloor(t *testing.T, s kv.Store) {
-	put(t, s, 1, "a", "1", "b", "1")
+	commitPairs(t, s, 1, "a", "1", "b", "1")
 	held := s.At(1)
 	defer held.Close()
 	for v := uint64(2); v <= 40; v++ {
-		put(t, s, v, "a", fmt.Sprint(v))
+		commitPairs(t, s, v, "a", fmt.Sprint(v))
 	}
 	s.SetFloor(30)
 	s.SetFloor(20) // a lower floor changes nothing
 	wantAt(t, s, 30, "a=30 b=1")
 	wantAt(t, s, 35, "a=35 b=1")
-	want(t, held, "a=1 b=1") // readable until it is closed
-	s.SetFloor(1000)         // above the newest version
+	wantContents(t, held, "a=1 b=1") // readable until it is closed
+	s.SetFloor(1000)                 // above the newest version
 	wantAt(t, s, 1000, "a=40 b=1")
-	put(t, s, 41, "a", "41")
+	commitPairs(t, s, 41, "a", "41")
 	wantAt(t, s, 1000, "a=41 b=1")
 }
 
 func testScan(t *testing.T, s kv.Store) {
-	put(t, s, 1, "a", "1", "b", "2", "ba", "3", "bb", "4", "bb\x00", "5", "c", "6", "\xff", "7", "\xff\xff", "8")
+	commitPairs(t, s, 1, "a", "1", "b", "2", "ba", "3", "bb", "4", "bb\x00", "5", "c", "6", "\xff", "7", "\xff\xff",
+		"8")
 	r := s.At(1)
 	defer r.Close()
 	for _, c := range []struct{ prefix, from, what string }{
@@ -197,48 +198,48 @@ func testScan(t *testing.T, s kv.Store) {
 	}
 
 	n := 0
-	ok(t, r.Scan(nil, nil, func(k, v []byte) bool { n++; return n < 3 }))
+	must(t, r.Scan(nil, nil, func(k, v []byte) bool { n++; return n < 3 }))
 	if n != 3 {
 		t.Errorf("a scan told to stop after 3 called %d times", n)
 	}
 
 	// A scan's callback may call Get and Scan of the same reader.
-	ok(t, r.Scan([]byte("a"), nil, func(k, v []byte) bool {
+	must(t, r.Scan([]byte("a"), nil, func(k, v []byte) bool {
 		if got, found, err := r.Get([]byte("c")); err != nil || !found || string(got) != "6" {
 			t.Errorf("Get inside a scan: %q, %v, %v", got, found, err)
 		}
-		ok(t, r.Scan([]byte("b"), nil, func(k, v []byte) bool { return true }))
+		must(t, r.Scan([]byte("b"), nil, func(k, v []byte) bool { return true }))
 		return true
 	}))
 }
 
 func testScanMerges(t *testing.T, s kv.Store) {
-	put(t, s, 1, "b", "1", "d", "1", "f", "1")
+	commitPairs(t, s, 1, "b", "1", "d", "1", "f", "1")
 	x := s.Begin(2)
 	defer x.Close()
 	for _, k := range []string{"a", "c", "d", "g"} {
-		ok(t, x.Set([]byte(k), []byte("2")))
+		must(t, x.Set([]byte(k), []byte("2")))
 	}
-	ok(t, x.Delete([]byte("b")))
-	ok(t, x.Delete([]byte("e")))
-	ok(t, x.Set([]byte("e"), []byte("3"))) // set again after its delete
-	ok(t, x.Set([]byte("h"), []byte("3")))
-	ok(t, x.Delete([]byte("h")))
-	want(t, x, "a=2 c=2 d=2 e=3 f=1 g=2")
+	must(t, x.Delete([]byte("b")))
+	must(t, x.Delete([]byte("e")))
+	must(t, x.Set([]byte("e"), []byte("3"))) // set again after its delete
+	must(t, x.Set([]byte("h"), []byte("3")))
+	must(t, x.Delete([]byte("h")))
+	wantContents(t, x, "a=2 c=2 d=2 e=3 f=1 g=2")
 	if got := dump(t, x, "", "d"); got != "d=2 e=3 f=1 g=2" {
 		t.Fatalf("from d: %q", got)
 	}
-	ok(t, x.Commit())
+	must(t, x.Commit())
 	wantAt(t, s, 2, "a=2 c=2 d=2 e=3 f=1 g=2")
 }
 
 func testAbandoned(t *testing.T, s kv.Store) {
-	put(t, s, 1, "a", "1")
+	commitPairs(t, s, 1, "a", "1")
 	x := s.Begin(2)
-	ok(t, x.Set([]byte("a"), []byte("2")))
+	must(t, x.Set([]byte("a"), []byte("2")))
 	x.Close()
 	wantAt(t, s, 2, "a=1")
-	put(t, s, 2, "b", "2")
+	commitPairs(t, s, 2, "b", "2")
 	wantAt(t, s, 2, "a=1 b=2")
 }
 
@@ -246,8 +247,8 @@ func testLimits(t *testing.T, s kv.Store) {
 	x := s.Begin(1)
 	defer x.Close()
 	key, value := make([]byte, kv.MaxKey), make([]byte, kv.MaxValue)
-	ok(t, x.Set(key, value))
-	ok(t, x.Set([]byte{1}, nil))
+	must(t, x.Set(key, value))
+	must(t, x.Set([]byte{1}, nil))
 
 	for _, c := range []struct {
 		key, value int
@@ -258,7 +259,7 @@ func testLimits(t *testing.T, s kv.Store) {
 		}
 	}
 
-	ok(t, x.Commit())
+	must(t, x.Commit())
 	r := s.At(1)
 	defer r.Close()
 	if v, found, err := r.Get(key); err != nil || !found || len(v) != kv.MaxValue {
@@ -270,10 +271,10 @@ func testLimits(t *testing.T, s kv.Store) {
 }
 
 func testCommitOrder(t *testing.T, s kv.Store) {
-	put(t, s, 5, "a", "5")
+	commitPairs(t, s, 5, "a", "5")
 	for _, v := range []uint64{0, 4, 5} {
 		x := s.Begin(v)
-		ok(t, x.Set([]byte("a"), []byte("again")))
+		must(t, x.Set([]byte("a"), []byte("again")))
 		if err := x.Commit(); fault.KindOf(err) != fault.Invalid {
 			t.Errorf("commit of %d after 5: %v, want invalid", v, err)
 		}
@@ -283,8 +284,8 @@ func testCommitOrder(t *testing.T, s kv.Store) {
 }
 
 func testEmptyCommit(t *testing.T, s kv.Store) {
-	put(t, s, 1, "a", "1")
-	put(t, s, 7)
+	commitPairs(t, s, 1, "a", "1")
+	commitPairs(t, s, 7)
 	if n := s.Newest(); n != 7 {
 		t.Fatalf("Newest %d, want 7", n)
 	}
@@ -299,13 +300,13 @@ func testEmptyCommit(t *testing.T, s kv.Store) {
 func testCopies(t *testing.T, s kv.Store) {
 	x := s.Begin(1)
 	k, v := []byte("a"), []byte("1")
-	ok(t, x.Set(k, v))
+	must(t, x.Set(k, v))
 	k[0], v[0] = 'x', 'x'
-	ok(t, x.Commit())
+	must(t, x.Commit())
 	x.Close()
 	r := s.At(1)
 	got, _, err := r.Get([]byte("a"))
-	ok(t, err)
+	must(t, err)
 	got[0] = 'y'
 	r.Close()
 	wantAt(t, s, 1, "a=1")
@@ -345,9 +346,9 @@ func testConcurrent(t *testing.T, s kv.Store) {
 	for v := uint64(1); v <= versions; v++ {
 		x := s.Begin(v)
 		for k := range keys {
-			ok(t, x.Set(fmt.Appendf(nil, "%02d", k), fmt.Append(nil, v)))
+			must(t, x.Set(fmt.Appendf(nil, "%02d", k), fmt.Append(nil, v)))
 		}
-		ok(t, x.Commit())
+		must(t, x.Commit())
 		x.Close()
 	}
 
@@ -360,29 +361,29 @@ func testLarge(t *testing.T, s kv.Store) {
 	const n, size = 8000, 200
 	x := s.Begin(1)
 	for i := range n {
-		ok(t, x.Set(fmt.Appendf(nil, "key %09d of a length that is usual", i), make([]byte, size)))
+		must(t, x.Set(fmt.Appendf(nil, "key %09d of a length that is usual", i), make([]byte, size)))
 	}
-	ok(t, x.Commit())
+	must(t, x.Commit())
 	x.Close()
 	r := s.At(1)
 	defer r.Close()
 	got := 0
-	ok(t, r.Scan(nil, nil, func(k, v []byte) bool { got++; return len(v) == size }))
+	must(t, r.Scan(nil, nil, func(k, v []byte) bool { got++; return len(v) == size }))
 	if got != n {
 		t.Fatalf("%d keys, want %d", got, n)
 	}
 }
 
 func testWipe(t *testing.T, s kv.Store) {
-	put(t, s, 50, "a", "1", "b", "2")
-	ok(t, s.Wipe())
+	commitPairs(t, s, 50, "a", "1", "b", "2")
+	must(t, s.Wipe())
 	if n := s.Newest(); n != 0 {
 		t.Fatalf("Newest %d after Wipe", n)
 	}
 	wantAt(t, s, 50, "")
-	put(t, s, 7, "c", "3") // a wiped store accepts lower versions than before
+	commitPairs(t, s, 7, "c", "3") // a wiped store accepts lower versions than before
 	wantAt(t, s, 7, "c=3")
-	put(t, s, 80, "c", "4")
+	commitPairs(t, s, 80, "c", "4")
 	wantAt(t, s, 60, "c=3")
 	if re, can := s.(Reopener); can {
 		s = re.Reopen(t)
@@ -393,8 +394,8 @@ func testWipe(t *testing.T, s kv.Store) {
 
 func testReopen(t *testing.T, s kv.Store) {
 	re := s.(Reopener)
-	put(t, s, 3, "a", "3")
-	put(t, s, 8, "a", "8", "b", "8")
+	commitPairs(t, s, 3, "a", "3")
+	commitPairs(t, s, 8, "a", "8", "b", "8")
 	s = re.Reopen(t)
 	if n := s.Newest(); n != 8 {
 		t.Fatalf("Newest %d, want 8", n)
@@ -404,14 +405,14 @@ func testReopen(t *testing.T, s kv.Store) {
 	if d := s.Durable(); d != 8 {
 		t.Fatalf("Durable %d after a clean stop at 8", d)
 	}
-	put(t, s, 9, "b", "")
+	commitPairs(t, s, 9, "b", "")
 	wantAt(t, s, 9, "a=8")
 }
 
 func testDurable(t *testing.T, s kv.Store) {
 	last := s.Durable()
 	for v := uint64(1); v <= 50; v++ {
-		put(t, s, v, "a", fmt.Sprint(v))
+		commitPairs(t, s, v, "a", fmt.Sprint(v))
 		d := s.Durable()
 		if d < last || d > v {
 			t.Fatalf("Durable %d at %d, was %d", d, v, last)

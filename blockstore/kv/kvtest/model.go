@@ -25,7 +25,7 @@ func (m *model) at(version uint64) map[string]string {
 	}
 }
 
-func text(of map[string]string, prefix, from string) string {
+func formatScan(of map[string]string, prefix, from string) string {
 	var out []string
 	for _, k := range slices.Sorted(maps.Keys(of)) {
 		if strings.HasPrefix(k, prefix) && k >= from {
@@ -64,13 +64,13 @@ func testModel(t *testing.T, s kv.Store) {
 			from = prefix + "1"
 		}
 
-		if got, want := dump(t, r, prefix, from), text(of, prefix, from); got != want {
+		if got, want := dump(t, r, prefix, from), formatScan(of, prefix, from); got != want {
 			t.Fatalf("%s, scan(%q, %q):\n got %s\nwant %s", what, prefix, from, got, want)
 		}
 
 		k := key()
 		v, found, err := r.Get([]byte(k))
-		ok(t, err)
+		must(t, err)
 		if want, has := of[k]; has != found || string(v) != want {
 			t.Fatalf("%s, Get(%q) = %q, %v; want %q, %v", what, k, v, found, want, has)
 		}
@@ -86,10 +86,10 @@ func testModel(t *testing.T, s kv.Store) {
 			for range rng.IntN(8) {
 				k, v := key(), fmt.Sprint(step, "-", rng.IntN(100))
 				if rng.IntN(3) == 0 {
-					ok(t, x.Delete([]byte(k)))
+					must(t, x.Delete([]byte(k)))
 					delete(next, k)
 				} else {
-					ok(t, x.Set([]byte(k), []byte(v)))
+					must(t, x.Set([]byte(k), []byte(v)))
 					next[k] = v
 				}
 				if rng.IntN(4) == 0 {
@@ -98,7 +98,7 @@ func testModel(t *testing.T, s kv.Store) {
 			}
 
 			if rng.IntN(5) > 0 {
-				ok(t, x.Commit())
+				must(t, x.Commit())
 				for uint64(len(m.versions)) < version {
 					m.versions = append(m.versions, nil)
 				}

@@ -10,9 +10,9 @@ type SourceLog interface {
 	SyncUpTo(index uint64) error
 }
 
-// StayBehind keeps each transaction from the store below until log has synced it, because that store may make it
+// GateOnLog keeps each transaction from the store below until log has synced it, because that store may make it
 // durable at any moment. Only a full buffer, a large transaction, Drain, Flush and Close wait for such a sync.
-func (s *Store) StayBehind(log SourceLog) {
+func (s *Store) GateOnLog(log SourceLog) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	s.log = log

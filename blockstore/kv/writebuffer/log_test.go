@@ -21,7 +21,7 @@ func TestStoreBelowStaysBehindTheLog(t *testing.T) {
 	below := mem.New()
 	log := &lateLog{synced: 2}
 	s := New(below, Options{FlushVersions: 2, MaxVersions: 10, LargeBytes: 500})
-	s.StayBehind(log)
+	s.GateOnLog(log)
 	commit := func(times, bytes int) (err error) {
 		for range times {
 			s.SetFloor(s.Newest())

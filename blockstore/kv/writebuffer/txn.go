@@ -18,11 +18,11 @@ type reader struct {
 // Get implements kv.Reader.
 func (r *reader) Get(key []byte) ([]byte, bool, error) {
 	v, buffered := r.buffered.Get(key)
-	return r.found(key, v, buffered)
+	return r.resolve(key, v, buffered)
 }
 
-// found returns the buffered value of key, or else the one below.
-func (r *reader) found(key, v []byte, buffered bool) ([]byte, bool, error) {
+// resolve returns the buffered value of key, or else the one below.
+func (r *reader) resolve(key, v []byte, buffered bool) ([]byte, bool, error) {
 	switch {
 	case !buffered:
 		return r.getBelow(key)
@@ -75,7 +75,7 @@ var _ kv.Txn = (*txn)(nil)
 // Get implements kv.Reader.
 func (t *txn) Get(key []byte) ([]byte, bool, error) {
 	v, buffered := t.edit.Get(key)
-	return t.found(key, v, buffered)
+	return t.resolve(key, v, buffered)
 }
 
 // Scan implements kv.Reader.

@@ -217,7 +217,7 @@ func (s *Store) commit(base, drops uint64, c bufferedTxn) error {
 		}
 	}
 	if large {
-		if err := s.write(c.version, withWrites(tree.Tree{}, c.writes)); err != nil {
+		if err := s.writeBelow(c.version, withWrites(tree.Tree{}, c.writes)); err != nil {
 			return err
 		}
 	}
@@ -299,9 +299,9 @@ func (s *Store) flush(keep int) error {
 	n := 0
 	// Call drop only once, because each call rebuilds the trees of all remaining transactions. This loop runs often
 	// while a log is replayed, because the floor does not move then.
-	defer func() { s.drop(n) }()
+	defer func() { s.dropOldest(n) }()
 	for n < len(buffered) && (len(buffered)-n > keep || bytes > s.o.MaxBytes/2) {
-		if err := s.write(buffered[n].version, withWrites(tree.Tree{}, buffered[n].writes)); err != nil {
+		if err := s.writeBelow(buffered[n].version, withWrites(tree.Tree{}, buffered[n].writes)); err != nil {
 			return err
 		}
 		bytes -= buffered[n].bytes
@@ -326,15 +326,15 @@ func (s *Store) writeMerged() error {
 		last := s.buffered[n-1]
 		s.mu.Unlock()
 		// last.cumulative includes the writes of the buffered transactions before it
-		if err := s.write(last.version, last.cumulative); err != nil {
+		if err := s.writeBelow(last.version, last.cumulative); err != nil {
 			return err
 		}
-		s.drop(n)
+		s.dropOldest(n)
 	}
 }
 
-// write commits one transaction to the store below.
-func (s *Store) write(version uint64, writes tree.Tree) error {
+// writeBelow commits one transaction to the store below.
+func (s *Store) writeBelow(version uint64, writes tree.Tree) error {
 	if err := s.log.SyncUpTo(version); err != nil {
 		return err
 	}
@@ -359,8 +359,8 @@ func (s *Store) write(version uint64, writes tree.Tree) error {
 	return x.Commit()
 }
 
-// drop removes the first n buffered transactions, which have been written below.
-func (s *Store) drop(n int) {
+// dropOldest removes the first n buffered transactions, which have been written below.
+func (s *Store) dropOldest(n int) {
 	if n == 0 {
 		return
 	}

@@ -4,12 +4,12 @@ import (
 	"dfs/blockstore/disk"
 )
 
-// PutAside moves the segments of the log in d, which must not be open, into a directory of disk.PutAside, and returns
+// PutAside moves the segments of the log in d, which must not be open, into a directory of disk.Quarantine, and returns
 // that directory. The log is then empty and keeps its owner. A log that is empty already is only cleared.
 func PutAside(d disk.Dir) (aside string, err error) {
 	names, err := segmentsOf(d)
 	if err != nil {
-		return "", disk.Error("log put aside", err)
+		return "", disk.WrapError("log put aside", err)
 	}
 	r, err := Salvage(d, nil)
 	if err != nil {
@@ -18,7 +18,7 @@ func PutAside(d disk.Dir) (aside string, err error) {
 	if r.Last == 0 && r.Term == 0 && Verify(d) == nil {
 		return "", Discard(d)
 	}
-	return disk.PutAside(string(d), names...)
+	return disk.Quarantine(string(d), names...)
 }
 
 // Renew makes the log in d, which must not be open and may be damaged, begin after base. The new segment is on the disk
@@ -27,7 +27,7 @@ func PutAside(d disk.Dir) (aside string, err error) {
 func Renew(d disk.Dir, base LogPosition, hard HardState, conf Conf) (aside string, err error) {
 	names, err := segmentsOf(d)
 	if err != nil {
-		return "", disk.Error("log renew", err)
+		return "", disk.WrapError("log renew", err)
 	}
 
 	l := &Log{disk: d, o: Options{SegmentBytes: renewedBytes}, hard: hard, conf: conf}
@@ -47,7 +47,7 @@ func Renew(d disk.Dir, base LogPosition, hard HardState, conf Conf) (aside strin
 	if err != nil {
 		return "", err
 	}
-	return disk.PutAside(string(d), names...)
+	return disk.Quarantine(string(d), names...)
 }
 
 // renewedBytes is the size of the segment that Renew makes. Later segments have the size of the log's options.

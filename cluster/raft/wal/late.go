@@ -73,7 +73,7 @@ func (u *unsyncedRecords) syncLocked() error {
 		return u.failed
 	}
 	if err := written.seg.file.Sync(); err != nil {
-		u.failed = disk.Error("log sync", err)
+		u.failed = disk.WrapError("log sync", err)
 		return u.failed
 	}
 	u.mu.Lock()

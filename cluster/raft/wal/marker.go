@@ -33,7 +33,7 @@ func (l *Log) MarkSynced() error {
 	}
 
 	if err := seg.file.WriteAll(seg.end, rec); err != nil {
-		l.broken = disk.Error("log marker", err)
+		l.broken = disk.WrapError("log marker", err)
 		return l.broken
 	}
 	seg.end += int64(len(rec))
@@ -113,7 +113,7 @@ func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
 
 	names, err := segmentsOf(d)
 	if err != nil {
-		return r, disk.Error("log salvage", err)
+		return r, disk.WrapError("log salvage", err)
 	}
 
 	for _, name := range names {
@@ -122,7 +122,7 @@ func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
 			if errors.Is(err, fault.Corrupt) {
 				continue
 			}
-			return r, disk.Error("log salvage", err)
+			return r, disk.WrapError("log salvage", err)
 		}
 
 		for off := int64(0); off+headerBytes <= int64(len(b)); {
@@ -193,5 +193,5 @@ func Discard(d disk.Disk) error {
 	if err == nil {
 		err = d.Sync()
 	}
-	return disk.Error("log discard", err)
+	return disk.WrapError("log discard", err)
 }

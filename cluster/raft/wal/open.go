@@ -32,7 +32,7 @@ func Open(d disk.Disk, id string, o Options) (*Log, error) {
 
 	lock, err := d.Lock()
 	if err != nil {
-		return nil, disk.Error("log open", err)
+		return nil, disk.WrapError("log open", err)
 	}
 
 	l := &Log{disk: d, lock: lock, o: o}
@@ -49,7 +49,7 @@ func Open(d disk.Disk, id string, o Options) (*Log, error) {
 func (l *Log) open(id string) error {
 	names, err := segmentsOf(l.disk)
 	if err != nil {
-		return disk.Error("log open", err)
+		return disk.WrapError("log open", err)
 	}
 
 	if err := l.checkID(id, len(names) > 0); err != nil {
@@ -66,7 +66,7 @@ func (l *Log) open(id string) error {
 	}
 	// The previous process may have ended after creating a segment and before syncing its name.
 	if err := l.disk.Sync(); err != nil {
-		return disk.Error("log sync", err)
+		return disk.WrapError("log sync", err)
 	}
 	l.evictLocked() // no other goroutine knows the log yet
 	return nil
@@ -88,7 +88,7 @@ func readID(d disk.Disk) (id string, lost []string, err error) {
 		one, err := readIDFile(d, name)
 		switch {
 		case err != nil:
-			return "", nil, disk.Error("log id", err)
+			return "", nil, disk.WrapError("log id", err)
 		case one == "":
 			lost = append(lost, name)
 		case id == "":
@@ -134,7 +134,7 @@ func (l *Log) checkID(id string, used bool) error {
 	for _, name := range lost { // one after the other, so that one is intact at any moment
 		f, err := l.disk.Open(name, true)
 		if err != nil {
-			return disk.Error("log id", err)
+			return disk.WrapError("log id", err)
 		}
 		if err = f.Truncate(0); err == nil {
 			err = f.WriteAll(0, out)
@@ -147,7 +147,7 @@ func (l *Log) checkID(id string, used bool) error {
 			err = l.disk.Sync()
 		}
 		if err != nil {
-			return disk.Error("log id", err)
+			return disk.WrapError("log id", err)
 		}
 	}
 	return nil
@@ -171,7 +171,7 @@ func readUpTo(f disk.File, limit int64) ([]byte, error) {
 func (l *Log) load(name string, newest bool) error {
 	f, err := l.disk.Open(name, false)
 	if err != nil {
-		return disk.Error("log read", err)
+		return disk.WrapError("log read", err)
 	}
 
 	if newest {
@@ -183,7 +183,7 @@ func (l *Log) load(name string, newest bool) error {
 	}
 	if err != nil {
 		f.Close()
-		return disk.Error("log read", err)
+		return disk.WrapError("log read", err)
 	}
 
 	seq, err := parseName(name)
@@ -200,9 +200,9 @@ func (l *Log) load(name string, newest bool) error {
 	case len(records) == 0: // the power failed while the segment was created, so it contains no promises
 		f.Close()
 		if err := l.disk.Remove(name); err != nil {
-			return disk.Error("log read", err)
+			return disk.WrapError("log read", err)
 		}
-		return disk.Error("log read", l.disk.Sync())
+		return disk.WrapError("log read", l.disk.Sync())
 	}
 
 	size := int64(len(b))
@@ -223,7 +223,7 @@ func (l *Log) load(name string, newest bool) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	return disk.Error("log repair", err)
+	return disk.WrapError("log repair", err)
 }
 
 func parseName(name string) (uint64, error) {

@@ -200,7 +200,7 @@ func (s *segment) read(off int64, n int, c *crypt.LocalCipher) (Entry, error) {
 	if _, err := s.file.ReadAt(b, off); errors.Is(err, io.EOF) {
 		return Entry{}, fault.New("log read", fault.Corrupt, "segment %d is cut short", s.seq)
 	} else if err != nil {
-		return Entry{}, disk.Error("log read", err)
+		return Entry{}, disk.WrapError("log read", err)
 	}
 	rec, ok := parse(b, recordPosition{s.seq, off})
 	if !ok || (rec.kind != kindEntry && rec.kind != kindSecret) {

@@ -110,7 +110,7 @@ func (l *Log) addEntries(entries []Entry) error {
 		k := kindEntry
 		size := len(e.Data) + 24
 		payload := func(p []byte) []byte { return appendEntry(p, e) }
-		if e.Kind == l.o.Secret && len(e.Data) > 0 && l.o.Cipher.On() {
+		if e.Kind == l.o.Secret && len(e.Data) > 0 && l.o.Cipher.Enabled() {
 			k = kindSecret
 			size = size + crypt.LocalExtra
 			payload = func(p []byte) []byte { return appendSecret(p, e, l.o.Cipher) }
@@ -167,7 +167,7 @@ func (l *Log) shows(k recordKind, e Entry) bool {
 // Plain reports whether the log still has plain data from before it began to encrypt. No such data is in the newest
 // segment then, so Compact can delete all of it.
 func (l *Log) Plain() (bool, error) {
-	if !l.o.Cipher.On() || !slices.ContainsFunc(l.segs, func(s *segment) bool { return s.plain }) {
+	if !l.o.Cipher.Enabled() || !slices.ContainsFunc(l.segs, func(s *segment) bool { return s.plain }) {
 		return false, nil
 	}
 	if l.broken == nil && l.segs[len(l.segs)-1].plain {
@@ -196,7 +196,7 @@ func (l *Log) write() error {
 		return nil
 	}
 	if err := seg.ahead.WriteAll(seg.file, seg.size, seg.end, l.buf); err != nil {
-		return disk.Error("log write", err)
+		return disk.WrapError("log write", err)
 	}
 	seg.end += int64(len(l.buf))
 	l.late.wrote(writePosition{seg, seg.synced, l.last()}, writePosition{seg, seg.end, l.last() + uint64(len(l.fresh))})
@@ -285,7 +285,7 @@ func (l *Log) cut(base LogPosition, reset bool, need int64) error {
 
 	file, err := l.disk.Open(segmentName(h.seq), true)
 	if err != nil {
-		return disk.Error("log create", err)
+		return disk.WrapError("log create", err)
 	}
 	seg := &segment{seq: h.seq, base: base, file: file, size: size, end: int64(len(rec)), synced: int64(len(rec))}
 	l.segs = append(l.segs, seg)
@@ -303,7 +303,7 @@ func (l *Log) cut(base LogPosition, reset bool, need int64) error {
 	if err == nil {
 		err = l.disk.Sync()
 	}
-	return disk.Error("log create", err)
+	return disk.WrapError("log create", err)
 }
 
 // Compact deletes the segments whose entries are all up to index. Conf is the configuration as of index or later, but
@@ -365,11 +365,11 @@ func (l *Log) remove(segs []*segment) error {
 	for _, s := range segs {
 		s.file.Close()
 		if err := l.disk.Remove(segmentName(s.seq)); err != nil {
-			return disk.Error("log remove", err)
+			return disk.WrapError("log remove", err)
 		}
 		// One by one: a directory may persist removals in any order until it is synced.
 		if err := l.disk.Sync(); err != nil {
-			return disk.Error("log sync", err)
+			return disk.WrapError("log sync", err)
 		}
 	}
 	return nil

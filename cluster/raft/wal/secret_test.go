@@ -16,7 +16,7 @@ import (
 // needs no key for everything else.
 func TestALogBecomesEncrypted(t *testing.T) {
 	d := disktest.NewMemory()
-	o := Options{SegmentBytes: 4 << 10, CacheBytes: 1, Cipher: crypt.NewLocal(crypt.Key{1})}
+	o := Options{SegmentBytes: 4 << 10, CacheBytes: 1, Cipher: crypt.NewLocalCipher(crypt.Key{1})}
 	open := func() *Log {
 		t.Helper()
 		l, err := Open(d, "me", o)
@@ -32,7 +32,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 		{4, 3, 0, []byte{}}}
 	l := open()
 	mustSave(t, l, one(1, 0, "an old name"))
-	o.Cipher.Begin()
+	o.Cipher.Enable()
 	mustSave(t, l, one(2, 0, "a new name"), one(3, 1, "a member"), one(4, 0, ""))
 	if got := contents(t, l); !same(got, want) {
 		t.Fatalf("before the restart: %v", got)
@@ -54,13 +54,14 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	if err := Verify(d); err != nil {
 		t.Errorf("verify: %v", err)
 	}
-	for name, other := range map[string]*crypt.LocalCipher{"another key": crypt.NewLocal(crypt.Key{2}), "no key": nil} {
+	for name, other := range map[string]*crypt.LocalCipher{"another key": crypt.NewLocalCipher(crypt.Key{2}),
+		"no key": nil} {
 		if _, err := Open(d, "me", Options{Cipher: other}); !errors.Is(err, fault.Refused) ||
 			errors.Is(err, fault.Corrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	o.Cipher = crypt.NewLocal(crypt.Key{1})
+	o.Cipher = crypt.NewLocalCipher(crypt.Key{1})
 	l = open()
 	defer func() { l.Close() }()
 	if got := contents(t, l); !same(got, want) {
@@ -69,7 +70,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	if plain, err := l.Plain(); plain || err != nil {
 		t.Errorf("a log that does not encrypt yet has no old data: %v, %v", plain, err)
 	}
-	o.Cipher.Begin()
+	o.Cipher.Enable()
 	for range 2 {
 		if plain, err := l.Plain(); !plain || err != nil {
 			t.Errorf("the log has plain data: %v, %v", plain, err)

@@ -27,8 +27,8 @@ func entries(lo, hi, term uint64) []Entry {
 var small = Options{SegmentBytes: 4 << 10, CacheBytes: 2 << 10, Cipher: encrypting(1), Secret: 1}
 
 func encrypting(key byte) *crypt.LocalCipher {
-	c := crypt.NewLocal(crypt.Key{key})
-	c.Begin()
+	c := crypt.NewLocalCipher(crypt.Key{key})
+	c.Enable()
 	return c
 }
 

@@ -22,7 +22,7 @@ func (o *Observer) desktopsNote(v cluster.View) string {
 // zoneAdvice advises one zone for the desktops, if they can hold all copies of a file and that zone would prevent it.
 func zoneAdvice(v cluster.View, l placement.Layout) string {
 	servers, desktops := serversAndDesktops(v)
-	if len(servers) == 0 || l.Striped() || !canHoldAll(desktops, servers, l) {
+	if len(servers) == 0 || l.IsStriped() || !canHoldAll(desktops, servers, l) {
 		return ""
 	}
 
@@ -78,5 +78,5 @@ func canHoldAll(desktops, servers []cluster.Member, l placement.Layout) bool {
 	for _, m := range desktops {
 		ids = append(ids, m.ID)
 	}
-	return placement.NewJudge(slices.Concat(servers, desktops)).Verdict(l.Goal(), ids).Safe()
+	return placement.NewSafetyJudge(slices.Concat(servers, desktops)).Verdict(l.Goal(), ids).Safe()
 }

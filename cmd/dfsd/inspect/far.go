@@ -14,13 +14,13 @@ import (
 
 // farStatus returns how far a peer is behind, or nil if it is not far.
 func (o *Observer) farStatus(p cluster.Peer) *admin.FarStatus {
-	if p.CopyLater == 0 || !slices.Contains(placement.JudgeOf(o.Roster.View()).Far(), p.ID) {
+	if p.CopyLater == 0 || !slices.Contains(placement.JudgeOf(o.Roster.View()).FarMembers(), p.ID) {
 		return nil
 	}
 	safety := o.Store.Safety()
 	s := &admin.FarStatus{BytesPerSecond: p.CopyLater, BehindBytes: safety.Late[p.ID].Bytes(),
 		ExcludedBytes: safety.KeptNear.Bytes()}
-	s.Full = s.BehindBytes > 0 && placement.Lacks(&p, min(s.BehindBytes, blockstore.MaxBlocks*blockstore.Size))
+	s.Full = s.BehindBytes > 0 && placement.LacksRoom(&p, min(s.BehindBytes, blockstore.MaxBlocks*blockstore.Size))
 	if s.BehindBytes > 0 && p.BehindSince != 0 {
 		s.BehindSince = new(time.Unix(0, p.BehindSince).UTC())
 	}
@@ -91,7 +91,7 @@ func farTrouble(peers []admin.PeerStatus) string {
 
 // keepsNear reports whether there are far peers, and data with the layout w will not be on them in the end.
 func (in *Inspector) keepsNear(j *placement.SafetyJudge, w placement.Layout) bool {
-	becomesStripes := w.Striped() && int(w.Data)+int(w.Parity) <= j.Members()
+	becomesStripes := w.IsStriped() && int(w.Data)+int(w.Parity) <= j.MemberCount()
 	stripesStay := in.Machine.Level() < level.Programs
-	return len(j.Far()) > 0 && ((becomesStripes && stripesStay) || len(j.FarFor(w.Goal())) == 0)
+	return len(j.FarMembers()) > 0 && ((becomesStripes && stripesStay) || len(j.FarFor(w.Goal())) == 0)
 }

@@ -84,7 +84,7 @@ func planDrop(f meta.FarStates, id cluster.PeerID, members cluster.View) (doc ad
 func (s *Snapshotter) farStatesAndRisk(ctx context.Context, silent []string) (f meta.FarStates, _ string, _ error) {
 	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
 	var sound []cluster.PeerID
-	for _, p := range placement.Near(s.Roster.View()).Peers {
+	for _, p := range placement.WithoutFar(s.Roster.View()).Peers {
 		if h := hints[p.ID]; serves(&p) && !slices.Contains(silent, p.Name) && !h.Surveying && h.Bad+h.Damaged == 0 {
 			if now, err := s.Stores.Standing(ctx, p.ID); err == nil && !now.Unverified {
 				sound = append(sound, p.ID)

@@ -84,8 +84,8 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	}
 
 	judge := placement.JudgeOf(in.Roster.View())
-	p := planOf(w, judge.Members())
-	if far := len(judge.Far()); !in.keepsNear(judge, w) {
+	p := planOf(w, judge.MemberCount())
+	if far := len(judge.FarMembers()); !in.keepsNear(judge, w) {
 		p.Space = p.Space + float64(far)
 		p.Failures = p.Failures + far
 	}
@@ -150,8 +150,9 @@ func taken(ctx context.Context, v *meta.FullView, ino meta.Ino) (bytes, stored i
 
 // planOf returns the cost of w for each byte in a cluster with this number of peers.
 func planOf(w placement.Layout, members int) admin.LayoutPlan {
-	copies := max(1, min(placement.Target(w, members), members))
-	if !w.Striped() || int(w.Data)+int(w.Parity) > members { // too few peers for a stripe, so the data stays replicated
+	copies := max(1, min(placement.TargetCopies(w, members), members))
+	// too few peers for a stripe, so the data stays replicated
+	if !w.IsStriped() || int(w.Data)+int(w.Parity) > members {
 		return admin.LayoutPlan{Space: float64(copies), Failures: copies - 1, Repair: 1}
 	}
 	k := float64(w.Data)

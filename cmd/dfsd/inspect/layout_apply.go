@@ -23,7 +23,7 @@ func (in *Inspector) ApplyLayouts(ctx context.Context, path string) (admin.Conve
 	}
 	files := []meta.Ino{} // nil would convert the whole drive
 	_, err = in.below(ctx, top, func(i meta.Inode, _ bool) {
-		if i.Type == meta.File && i.Layout.Striped() {
+		if i.Type == meta.File && i.Layout.IsStriped() {
 			files = append(files, i.Ino)
 		}
 	})

@@ -217,7 +217,7 @@ var typeText = map[meta.InodeType]string{
 func (in *Inspector) layoutOf(w placement.Layout) admin.Layout {
 	return admin.Layout{
 		Note:       in.unfulfilled(w),
-		Copies:     placement.Target(w, len(in.Roster.Storing())),
+		Copies:     placement.TargetCopies(w, len(in.Roster.Storing())),
 		UnitBlocks: int(w.Unit()),
 		Policy:     string(w.PolicyName()),
 		Zones:      int(w.Zones),
@@ -231,8 +231,8 @@ func (in *Inspector) layoutOf(w placement.Layout) admin.Layout {
 // layout is accepted anyway, because more members may join.
 func (in *Inspector) unfulfilled(w placement.Layout) string {
 	judge := placement.JudgeOf(in.Roster.View())
-	all := judge.Members()
-	far := len(judge.Far())
+	all := judge.MemberCount()
+	far := len(judge.FarMembers())
 	var notes []string
 	if in.keepsNear(judge, w) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
@@ -241,11 +241,12 @@ func (in *Inspector) unfulfilled(w placement.Layout) string {
 		notes = append(notes, fmt.Sprintf("%s can hold %d of %d copies: what is written stays degraded until more join",
 			peerCount(all+far), all+far, want))
 	}
-	if want := int(w.Data) + int(w.Parity); w.Striped() && want > all {
+	if want := int(w.Data) + int(w.Parity); w.IsStriped() && want > all {
 		notes = append(notes, fmt.Sprintf("%s cannot hold %d shards: what is written stays replicated until more join",
 			peerCount(all), want))
 	}
-	if want, zones := int(w.Zones), placement.JudgeOf(placement.AllNear(in.Roster.View())).Zones(); want > zones {
+	if want, zones := int(w.Zones), placement.JudgeOf(placement.TreatFarAsNear(in.Roster.View())).ZoneCount(); want >
+		zones {
 		notes = append(notes, fmt.Sprintf("the peers lie in %d of %d zones: copies share zones until others join",
 			zones, want))
 	}
@@ -388,13 +389,13 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			if e.Inline != "" {
 				x.Replicas = in.everywhere()
 			}
-			if e.Location.Striped() {
+			if e.Location.IsStriped() {
 				x.Data = int(e.Location.Data)
 			}
 
 			for k, p := range e.Location.Peers {
 				id := e.Span.Extent
-				if e.Location.Striped() {
+				if e.Location.IsStriped() {
 					id = placement.ShardOf(id, k)
 				}
 				if peers[p] == nil {

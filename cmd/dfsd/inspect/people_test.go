@@ -38,7 +38,7 @@ func TestTakenNumbersRingOnce(t *testing.T) {
 }
 
 func TestDamagedRegisterMovesAside(t *testing.T) {
-	f := RegisterFile{Dir: t.TempDir(), Cipher: crypt.NewLocal(crypt.Key{}), Log: slog.New(slog.DiscardHandler)}
+	f := RegisterFile{Dir: t.TempDir(), Cipher: crypt.NewLocalCipher(crypt.Key{}), Log: slog.New(slog.DiscardHandler)}
 	path := filepath.Join(f.Dir, peopleFile)
 	if err := os.WriteFile(path, []byte("rotten"), 0o600); err != nil {
 		t.Fatal(err)

@@ -59,7 +59,7 @@ func (p *Pinner) Pin(ctx context.Context, ask admin.PinAsk) (admin.Pins, error) 
 	switch {
 	case ask.Do == admin.PinList:
 	case ask.Do == admin.PinCheck && owner:
-		p.Cache.Doubt()
+		p.Cache.ReverifyAll()
 	case ask.Do == admin.PinCheck:
 		err = fault.Advise(fault.New("pin", fault.Permission, "a check reads the pins of all users"),
 			"the same command with sudo")
@@ -123,7 +123,7 @@ func (p *Pinner) describe(ctx context.Context, match func(pin.Pin) bool) (admin.
 	list, err := p.Pins.List(ctx, match)
 	if err == nil && slices.ContainsFunc(list, func(s pin.Status) bool { return s.Whole() }) {
 		doc.Note = p.catchUp(ctx)
-		if err = p.Cache.DoubtChanged(ctx); err == nil {
+		if err = p.Cache.ReverifyChanged(ctx); err == nil {
 			list, err = p.Pins.List(ctx, match)
 		}
 	} else if err == nil && len(list) > 0 && p.cutOff() {

@@ -147,7 +147,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Cluster.SlowMount = slowMount(v, g, hints[g.Leader])
 	}
 
-	divided := placement.Divided(v)
+	divided := placement.WithSharedRoomDivided(v)
 	for i, p := range v.Peers {
 		if p.ID == o.ID.ID() {
 			s.Self.Name = p.Name

@@ -167,6 +167,6 @@ func TestWakingDiskIsNoFault(t *testing.T) {
 		time.Sleep(150 * time.Second)
 		waking.Store(int64(50 * time.Second))
 		a.write("last", content(4))
-		b.until("a longer wait is reported", b.upkeep.Blocks.Hangs)
+		b.until("a longer wait is reported", b.upkeep.Blocks.AnyDiskHangs)
 	})
 }

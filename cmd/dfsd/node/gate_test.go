@@ -126,10 +126,10 @@ func (p *parting) rot(l *live) {
 func (l *live) unplug() (plug func()) {
 	store := filepath.Join(l.cfg.Disks[0].Path, disks.Folder)
 	must(l.t, os.Rename(store, store+".away"))
-	l.until("it misses the disk", func() bool { return !l.upkeep.Blocks.Whole() })
+	l.until("it misses the disk", func() bool { return !l.upkeep.Blocks.AllDisksInUse() })
 	return func() {
 		must(l.t, os.Rename(store+".away", store))
-		l.until("it has the disk", l.upkeep.Blocks.Whole)
+		l.until("it has the disk", l.upkeep.Blocks.AllDisksInUse)
 	}
 }
 
@@ -156,7 +156,7 @@ func (p *parting) await(copies int, blocks uint32) {
 
 // end ends the goer's membership by a command.
 func (p *parting) end(blocks uint32, command func() error) {
-	if !p.keeper.upkeep.Blocks.Whole() {
+	if !p.keeper.upkeep.Blocks.AllDisksInUse() {
 		if err := command(); !errors.Is(err, fault.Refused) {
 			p.t.Fatalf("while the other copies are on a missing disk: %v", err)
 		}

@@ -60,7 +60,7 @@ func (l lateBinding) burst() (began time.Time, open bool) {
 
 func (l lateBinding) checkpointDisks() (all []checkpoint.Disk) {
 	if l.n.store.Machine.Level() >= level.Homes {
-		for _, d := range l.n.upkeep.Blocks.Further() {
+		for _, d := range l.n.upkeep.Blocks.ExtraDisks() {
 			all = append(all, d)
 		}
 	}
@@ -104,7 +104,7 @@ func (l lateBinding) unsent(r *admin.Rejoin) {
 // them.
 
 func (l lateBinding) ownBlocks() blockstore.Store                  { return l.n.upkeep.Blocks }
-func (l lateBinding) storeStarted(id cluster.PeerID, start uint64) { l.n.pool.Started(id, start) }
+func (l lateBinding) storeStarted(id cluster.PeerID, start uint64) { l.n.pool.RecordStart(id, start) }
 
 func (l lateBinding) badReplica(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
 	l.n.upkeep.OnBad(p, s, k)

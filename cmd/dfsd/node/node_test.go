@@ -138,10 +138,10 @@ func (l *live) holds(path string, want []byte) bool {
 
 // readHere reads an extent from this peer's own store.
 func (l *live) readHere(e extent.Extent, b []byte) error {
-	if !e.Location.Sealed() {
+	if !e.Location.IsSealed() {
 		return l.upkeep.Blocks.Get(l.t.Context(), e.Span, b)
 	}
-	whole := e.Location.Stored(e.Span)
+	whole := e.Location.StoredSpan(e.Span)
 	number := crypt.KeyNumber(e.Location.Key)
 	sealed := make([]byte, blockstore.SealedBytes(whole.Count))
 	if err := l.upkeep.Blocks.Get(l.t.Context(), whole, sealed); err != nil {
@@ -149,7 +149,7 @@ func (l *live) readHere(e extent.Extent, b []byte) error {
 	}
 	key, err := l.keys.Key(number)
 	must(l.t, err)
-	x, err := key.Extent(number, e.Span.Extent)
+	x, err := key.ExtentCipher(number, e.Span.Extent)
 	must(l.t, err)
 	return x.Open(b, e.Span, sealed)
 }

@@ -37,7 +37,8 @@ func (n *Node) openBlocks(ctx context.Context) (err error) {
 	}
 	may := roster.RoleChecker{Roster: n.roster}
 	n.net.Serve(wire.KindBlock, wire.KindRecall-1,
-		remote.Guard(remote.Chained(remote.Handler(n.upkeep.Blocks), n.net, n.reachesDirectly), may.Changes, may.Admin))
+		remote.Guard(remote.WithChains(remote.Handler(n.upkeep.Blocks), n.net, n.reachesDirectly), may.Changes,
+			may.Admin))
 	return nil
 }
 

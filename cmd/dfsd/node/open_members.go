@@ -99,7 +99,7 @@ func (n *Node) openGossip() error {
 	n.presence = &member.PresenceReporter{
 		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: n.events, Data: n.data, State: n.store.Client,
 		Roster: n.roster, Location: n.location, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
-		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.Awaits, Round: n.round,
+		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.IsAwaitingDisk, Round: n.round,
 		Trash: n.upkeep.RoomOfTrash,
 	}
 

@@ -82,7 +82,7 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 		return err
 	}
 
-	n.state.StayBehind(group)
+	n.state.GateOnLog(group)
 	n.store = &drive.MetaStore{Log: n.log, Leaving: lateBinding{n}.leaving, Client: &statelog.Client{
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleaseTracker{},
 		Applied: statelog.NewApplied(m.Applied(), group.ReadIndex, lateBinding{n}.advice, n.net.ScaleTimeout),

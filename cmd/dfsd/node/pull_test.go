@@ -19,7 +19,7 @@ func TestAPeerPullsACopyFromAnother(t *testing.T) {
 		must(t, a.upkeep.AskToPull(t.Context(), c.id.ID(),
 			pool.CopyRequest{Span: x.Span, Note: note, From: x.Location}))
 		must(t, a.pool.Verify(t.Context(), x.Span, x.Location, c.id.ID()))
-		if got, _, err := c.upkeep.Blocks.NoteOf(t.Context(), x.Span.Extent); err != nil || got != note {
+		if got, _, err := c.upkeep.Blocks.OwnerOf(t.Context(), x.Span.Extent); err != nil || got != note {
 			t.Errorf("its note is %+v, %v", got, err)
 		}
 	})

@@ -170,7 +170,7 @@ func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
 		}()
 		state := filepath.Join(b.data, "state")
 		if _, why := n.Ready(); !strings.Contains(why, "dfsd salvage") || !disk.HasDamaged(state) {
-			t.Fatalf("it says %q, and has put %v aside", why, disk.Asides(state))
+			t.Fatalf("it says %q, and has put %v aside", why, disk.QuarantineDirs(state))
 		}
 		up(t, a.data, a.samePort)
 		b = &live{Node: n, t: t}

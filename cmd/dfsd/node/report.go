@@ -42,7 +42,7 @@ func (n *Node) waits() (w cluster.Waits) {
 	if n.store.WaitsForRoom() {
 		w |= cluster.MetadataWaits
 	}
-	if n.upkeep.Blocks.RemovalWaits() {
+	if n.upkeep.Blocks.RemovalNeedsRoom() {
 		w |= cluster.DiskRemovalWaits
 	}
 	if n.mounted.FS != nil && n.mounted.FS.AnyStuck() {

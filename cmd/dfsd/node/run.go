@@ -217,7 +217,7 @@ func (n *Node) planCopies(stopped time.Time) (lastStep func()) {
 
 // finishCopies writes the last state to the further disks. The blocks are synced first, in case the time runs out.
 func (n *Node) finishCopies(stopped time.Time) {
-	if len(n.upkeep.Blocks.Further()) == 0 {
+	if len(n.upkeep.Blocks.ExtraDisks()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), stopped.Add(copiesWithin))

@@ -108,7 +108,7 @@ func New(parts Deps) (*Host, error) {
 
 // LocalKey implements link.Holder.
 func (p *Host) LocalKey() (key [32]byte, encrypts bool) {
-	return p.ID.LocalKey(), p.Data.Cipher.On()
+	return p.ID.LocalKey(), p.Data.Cipher.Enabled()
 }
 
 // Run serves the sidecar and handles expired alarms, until ctx ends. listen works like localrpc.Listen.

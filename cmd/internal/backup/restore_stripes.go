@@ -27,7 +27,7 @@ func (r *restoreRun) striped(ctx context.Context) bool {
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	return err != nil || slices.ContainsFunc(tree.Directories, func(d admin.DirSettings) bool {
 		w, err := placement.ParseLayout(d.Layout)
-		return err == nil && w.Striped()
+		return err == nil && w.IsStriped()
 	})
 }
 

@@ -118,7 +118,7 @@ func (c *Config) ownPaths() (all []string, err error) {
 		}
 	}
 
-	var added struct{ Disks []disks.DiskSpec } // disks.Listed would wake them
+	var added struct{ Disks []disks.DiskSpec } // disks.ListOffline would wake them
 	text, err := os.ReadFile(filepath.Join(c.Data, disks.ListFile))
 	if err == nil {
 		err = json.Unmarshal(text, &added)

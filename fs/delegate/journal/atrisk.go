@@ -32,7 +32,7 @@ func (j *Journal) AtRisk() (map[uint64]string, error) {
 		}
 
 		text, _ := os.ReadFile(j.atRiskPath(ino))
-		if j.o.Cipher.On() {
+		if j.o.Cipher.Enabled() {
 			text, _ = j.o.Cipher.Open(nil, text, []byte(atRiskPrefix))
 		}
 		paths[ino] = strings.Trim(string(text), "\x00")
@@ -57,7 +57,7 @@ func (j *Journal) SetAtRisk(paths map[uint64]string) error {
 }
 
 func (j *Journal) markAtRisk(ino uint64, path []byte) error {
-	if j.o.Cipher.On() {
+	if j.o.Cipher.Enabled() {
 		path = j.o.Cipher.Seal(nil, path, []byte(atRiskPrefix))
 	}
 	f, err := disk.OpenFile(j.atRiskPath(ino), os.O_WRONLY|os.O_CREATE|os.O_TRUNC)

@@ -14,22 +14,23 @@ import (
 // A journal begins to encrypt while it is written. It then shows no new names, and only its own key opens it.
 func TestAJournalBecomesEncrypted(t *testing.T) {
 	dir := t.TempDir()
-	o := Options{Boot: on("this"), Cipher: crypt.NewLocal(crypt.Key{1})}
+	o := Options{Boot: on("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
 	j, _ := mustOpen(t, dir, 7, o)
 	add(t, j, 1, "an old name")
-	o.Cipher.Begin()
+	o.Cipher.Enable()
 	add(t, j, 2, "a new name")
 	add(t, j, 3, "")
 	b, err := os.ReadFile(filepath.Join(dir, "journal.00000000"))
 	if err != nil || !bytes.Contains(b, []byte("an old name")) || bytes.Contains(b, []byte("a new name")) {
 		t.Errorf("on disk: %q, %v", b, err)
 	}
-	for name, other := range map[string]*crypt.LocalCipher{"another key": crypt.NewLocal(crypt.Key{2}), "no key": nil} {
+	for name, other := range map[string]*crypt.LocalCipher{"another key": crypt.NewLocalCipher(crypt.Key{2}),
+		"no key": nil} {
 		if _, _, err := Open(dir, 8, Options{Boot: on("this"), Cipher: other}); !errors.Is(err, fault.Refused) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	o.Cipher = crypt.NewLocal(crypt.Key{1})
+	o.Cipher = crypt.NewLocalCipher(crypt.Key{1})
 	_, left := mustOpen(t, dir, 8, o)
 	if len(left) != 1 || len(left[0].Records) != 3 {
 		t.Fatalf("left %v", left)
@@ -44,10 +45,10 @@ func TestAJournalBecomesEncrypted(t *testing.T) {
 // Plain records leave the disk once they do not count any more, also if nothing else is written.
 func TestPurge(t *testing.T) {
 	dir := t.TempDir()
-	o := Options{Boot: on("this"), Cipher: crypt.NewLocal(crypt.Key{1})}
+	o := Options{Boot: on("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
 	j, _ := mustOpen(t, dir, 7, o)
 	old := add(t, j, 1, "an old name")
-	o.Cipher.Begin()
+	o.Cipher.Enable()
 	purge := func(want bool) {
 		t.Helper()
 		left, err := j.Purge()

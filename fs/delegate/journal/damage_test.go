@@ -41,7 +41,7 @@ func TestDamagedFileIsNeverDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 		var kept []byte
-		for _, aside := range disk.Asides(dir) {
+		for _, aside := range disk.QuarantineDirs(dir) {
 			kept, _ = os.ReadFile(filepath.Join(aside, filepath.Base(j.path(0))))
 		}
 		if reported != x.damaged || bytes.Equal(kept, b) != x.damaged {

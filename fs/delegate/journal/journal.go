@@ -76,7 +76,7 @@ type Leftover struct {
 type Options struct {
 	Max int64 // bytes of all files; default 256 MiB
 
-	// Boot returns the boot of the machine that the journal's directory lies on; nil means disk.BootOf. With
+	// Boot returns the boot of the machine that the journal's directory lies on; nil means disk.MountIDOf. With
 	// disk.UnknownBoot every unclean stop counts as a crash of the machine: files are ignored unless they were closed.
 	Boot func(dir string) disk.MountID
 
@@ -131,7 +131,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 		return nil, nil, fault.WrapKind("journal", fault.KindOf(err), err)
 	}
 	if o.Boot == nil {
-		o.Boot = disk.BootOf
+		o.Boot = disk.MountIDOf
 	}
 
 	j := &Journal{dir: dir, o: o, boot: o.Boot(dir), session: session, unsealed: map[string]uint64{},
@@ -293,12 +293,12 @@ func (j *Journal) Damaged() []string {
 	return slices.Clone(j.damaged)
 }
 
-// Forget deletes the journals of earlier sessions. Damaged files move into a directory of disk.KeepAside instead, and
-// those with Leftover.Gaps stay for a rescue.
+// Forget deletes the journals of earlier sessions. Damaged files move into a directory of disk.QuarantineForGood
+// instead, and those with Leftover.Gaps stay for a rescue.
 func (j *Journal) Forget() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	_, err := disk.KeepAside(j.dir, j.damaged...)
+	_, err := disk.QuarantineForGood(j.dir, j.damaged...)
 	errs := []error{err}
 	for _, p := range j.old {
 		if _, keep := j.unsealed[p]; keep {
@@ -352,7 +352,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 // encode returns a record. It is valid until the next call. The caller holds mu.
 func (j *Journal) encode(kind byte, parts [][]byte) []byte {
 	b := append(j.buf[:0], 0, 0, 0, 0, 0, 0, 0, 0, kind)
-	if j.o.Cipher.On() {
+	if j.o.Cipher.Enabled() {
 		plain := j.plain[:0]
 		for _, p := range parts {
 			plain = append(plain, p...)

@@ -82,7 +82,7 @@ func TestMarksOfRiskOutlastAPowerCut(t *testing.T) {
 		if err := j.SetAtRisk(map[uint64]string{ino: "/letter"}); err != nil {
 			t.Fatal(err)
 		}
-		next, _ := mustOpen(t, m.Left(disktest.SurvivalOdds{}), 8, Options{})
+		next, _ := mustOpen(t, m.FilesAfterCut(disktest.SurvivalOdds{}), 8, Options{})
 		marks, err := next.AtRisk()
 		if _, marked := marks[ino]; err != nil || !marked || len(marks) != 1 {
 			t.Errorf("the marks are %v, want only inode %d: %v", marks, ino, err)

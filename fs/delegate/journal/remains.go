@@ -14,7 +14,7 @@ import (
 // because a copy of dir, or another mount of its disk, looks like that too. Leftover.Gaps then says that later records
 // may be missing. damaged says that there are bytes which cannot be read; no record after them is returned.
 func Remains(dir string, cipher *crypt.LocalCipher) (left []Leftover, damaged bool, err error) {
-	j := &Journal{dir: dir, o: Options{Cipher: cipher}, boot: disk.BootOf(dir)}
+	j := &Journal{dir: dir, o: Options{Cipher: cipher}, boot: disk.MountIDOf(dir)}
 	names, err := disk.ReadOnlyDir(dir).Names()
 	if err != nil {
 		return nil, false, err

@@ -60,7 +60,7 @@ func (r *Remote) Cipher() *Cipher { return &Cipher{r: r} }
 func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 	c.mu.Lock()
 	local := c.local
-	fresh := local.On() || (local != nil && clock.Boot()-c.asked < keyFresh)
+	fresh := local.Enabled() || (local != nil && clock.Boot()-c.asked < keyFresh)
 	c.mu.Unlock()
 	if fresh {
 		return local, nil
@@ -82,10 +82,10 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 	}
 
 	if local == nil {
-		local = crypt.NewLocal(crypt.Key(k.Key))
+		local = crypt.NewLocalCipher(crypt.Key(k.Key))
 	}
 	if k.Encrypts {
-		local.Begin()
+		local.Enable()
 	}
 
 	c.mu.Lock()

@@ -39,8 +39,8 @@ func TestTheDaemonHasTheKey(t *testing.T) {
 			defer func() { s.Close(); <-ended }()
 			cipher := Dial(dir).Cipher()
 			local, err := cipher.Local(t.Context())
-			if err != nil || local.On() != c.on {
-				t.Fatalf("encrypts: %v, %v", local.On(), err)
+			if err != nil || local.Enabled() != c.on {
+				t.Fatalf("encrypts: %v, %v", local.Enabled(), err)
 			}
 			if _, has := c.daemon.(Holder); !has {
 				if local != nil {
@@ -48,7 +48,7 @@ func TestTheDaemonHasTheKey(t *testing.T) {
 				}
 				return
 			}
-			sealed := crypt.NewLocal(crypt.Key{7}).Seal(nil, []byte("text"), nil)
+			sealed := crypt.NewLocalCipher(crypt.Key{7}).Seal(nil, []byte("text"), nil)
 			if b, err := local.Open(nil, sealed, nil); err != nil || string(b) != "text" {
 				t.Errorf("another key: %v", err)
 			}
