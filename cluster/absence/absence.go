@@ -43,8 +43,8 @@ func (g GraceTimes) Due(a state.Absence) time.Time {
 	return due
 }
 
-// Left returns the fact that a member went away at a time. The zero time means that it is back.
-func Left(id cluster.PeerID, since time.Time, planned bool) state.Fact {
+// AbsenceFact returns the fact that a member went away at a time. The zero time means that it is back.
+func AbsenceFact(id cluster.PeerID, since time.Time, planned bool) state.Fact {
 	a := state.Absence{Peer: id, Planned: planned}
 	if !since.IsZero() {
 		a.Since = since.UnixNano()
@@ -65,11 +65,11 @@ type Tracker struct {
 	silent map[cluster.PeerID]time.Time
 }
 
-// Forget starts all counts again, because nobody could be heard for a while.
-func (t *Tracker) Forget() { t.silent = nil }
+// Reset starts all counts again, because nobody could be heard for a while.
+func (t *Tracker) Reset() { t.silent = nil }
 
-// Look returns the facts that must be logged now. members has all members except the leader itself.
-func (t *Tracker) Look(now time.Time, members []WatchedPeer, g GraceTimes) (facts []state.Fact) {
+// Check returns the facts that must be logged now. members has all members except the leader itself.
+func (t *Tracker) Check(now time.Time, members []WatchedPeer, g GraceTimes) (facts []state.Fact) {
 	silent := map[cluster.PeerID]time.Time{}
 	for _, p := range members {
 		if p.There {
@@ -87,11 +87,11 @@ func (t *Tracker) Look(now time.Time, members []WatchedPeer, g GraceTimes) (fact
 		switch {
 		case p.Known.Since == 0:
 			if missed >= min(notice, g.Vanished) {
-				facts = append(facts, Left(p.ID, since, false))
+				facts = append(facts, AbsenceFact(p.ID, since, false))
 			}
 		case p.State != cluster.Alive && p.State != cluster.Maintenance: // its replicas already do not count
 		case clock.IsFarAhead(time.Unix(0, p.Known.Since), now):
-			facts = append(facts, Left(p.ID, since, p.Known.Planned))
+			facts = append(facts, AbsenceFact(p.ID, since, p.Known.Planned))
 		case missed >= min(steady, g.Vanished) && !now.Before(g.Due(p.Known)):
 			facts = append(facts, state.SetMember{ID: p.ID, Mask: state.SetState, State: cluster.Dead})
 		}

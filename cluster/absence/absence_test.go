@@ -37,7 +37,7 @@ func play(
 ) (dead time.Duration) {
 	for d := time.Duration(0); d <= last; d += time.Second {
 		p.There = there(d)
-		for _, f := range w.Look(from.Add(d), []WatchedPeer{*p}, Default) {
+		for _, f := range w.Check(from.Add(d), []WatchedPeer{*p}, Default) {
 			switch f := f.(type) {
 			case state.SetAbsence:
 				p.Known = f.Absence // no maintenance is announced for this member
@@ -91,16 +91,16 @@ func TestAbsenceIsLoggedOnce(t *testing.T) {
 	for _, s := range []cluster.State{cluster.Dead, cluster.Lost, cluster.Draining} {
 		w := &Tracker{}
 		p := WatchedPeer{ID: cluster.PeerID{1}, State: s, Known: state.Absence{Since: 1}}
-		w.Look(now, []WatchedPeer{p}, Default)
-		if facts := w.Look(now.Add(time.Hour), []WatchedPeer{p}, Default); facts != nil {
+		w.Check(now, []WatchedPeer{p}, Default)
+		if facts := w.Check(now.Add(time.Hour), []WatchedPeer{p}, Default); facts != nil {
 			t.Errorf("%v: %v", s, facts)
 		}
 	}
 	w := &Tracker{}
 	p := WatchedPeer{ID: cluster.PeerID{1}, Known: state.Absence{Until: 7}}
-	w.Look(now, []WatchedPeer{p}, Default)
-	want := []state.Fact{Left(p.ID, now, false)}
-	if facts := w.Look(now.Add(notice), []WatchedPeer{p}, Default); !reflect.DeepEqual(facts, want) {
+	w.Check(now, []WatchedPeer{p}, Default)
+	want := []state.Fact{AbsenceFact(p.ID, now, false)}
+	if facts := w.Check(now.Add(notice), []WatchedPeer{p}, Default); !reflect.DeepEqual(facts, want) {
 		t.Errorf("a silent member in maintenance: %v", facts)
 	}
 }

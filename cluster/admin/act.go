@@ -27,8 +27,8 @@ func flagIf(set bool, flag string) string {
 	return ""
 }
 
-// Plain replaces everything in users' text that could control a terminal or break a line.
-func Plain(s string) string {
+// Printable replaces everything in users' text that could control a terminal or break a line.
+func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
 			return r
@@ -37,9 +37,9 @@ func Plain(s string) string {
 	}, s)
 }
 
-// permits returns an error if this machine's role does not permit an act. The log decides the same. But here the reason
-// is known, and who may do it.
-func (c *controlServer) permits(ctx context.Context, a adminAction, q requestBody) error {
+// checkRole returns an error if this machine's role does not permit an act. The log decides the same. But here the
+// reason is known, and who may do it.
+func (c *controlServer) checkRole(ctx context.Context, a adminAction, q requestBody) error {
 	role, admins := c.node.Rank()
 	if role == "admin" {
 		return nil

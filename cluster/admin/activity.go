@@ -27,7 +27,7 @@ type ActivityStep struct {
 
 const lastDay = "day" // the text of a question for the last day
 
-var activityVerb = describe(verbSpec[Activity]{
+var activityVerb = registerVerb(verbSpec[Activity]{
 	name: "activity", access: everybody,
 	answer: func(r verbRequest) (Activity, error) { return r.node.Activity(r.ctx, r.Text == lastDay) },
 })
@@ -37,5 +37,5 @@ func (c *Client) Activity(ctx context.Context, day bool) (Activity, error) {
 	if day {
 		q.Text = lastDay
 	}
-	return activityVerb.ask(ctx, c, q)
+	return activityVerb.call(ctx, c, q)
 }

@@ -18,7 +18,7 @@ type Found struct {
 // findMax limits the addresses of one question. A token has three.
 const findMax = 16
 
-var findMembersVerb = describe(verbSpec[[]Found]{
+var findMembersVerb = registerVerb(verbSpec[[]Found]{
 	name: "find",
 	answer: func(r verbRequest) ([]Found, error) {
 		if len(r.Addrs) == 0 || len(r.Addrs) > findMax {
@@ -29,5 +29,5 @@ var findMembersVerb = describe(verbSpec[[]Found]{
 })
 
 func (c *Client) FindMembers(ctx context.Context, addrs []string) ([]Found, error) {
-	return findMembersVerb.ask(ctx, c, requestBody{Addrs: addrs})
+	return findMembersVerb.call(ctx, c, requestBody{Addrs: addrs})
 }

@@ -8,8 +8,8 @@ type SentAlerts struct {
 	Receipts []string `json:"receipts"` // of their hooks and the later ones
 }
 
-var sentAlertsVerb = describe(verbSpec[SentAlerts]{name: "sent-alerts", answer: plain(Node.SentAlerts)})
+var sentAlertsVerb = registerVerb(verbSpec[SentAlerts]{name: "sent-alerts", answer: withoutArgs(Node.SentAlerts)})
 
 func (c *Client) SentAlerts(ctx context.Context) (SentAlerts, error) {
-	return sentAlertsVerb.ask(ctx, c, requestBody{})
+	return sentAlertsVerb.call(ctx, c, requestBody{})
 }

@@ -42,11 +42,11 @@ func ResultOf(err error) string {
 	if errors.As(err, &e) {
 		text = strings.TrimPrefix(text, e.Op+": ") // the act says what was asked for
 	}
-	return Plain(text)
+	return Printable(text)
 }
 
-// record remembers an act that was asked for on the control socket.
-func (c *controlServer) record(r *http.Request, a adminAction, err error) {
+// recordAction remembers an act that was asked for on the control socket.
+func (c *controlServer) recordAction(r *http.Request, a adminAction, err error) {
 	c.node.Record(Act{Who: requester(r), What: a.what, On: a.on, Result: ResultOf(err)})
 }
 
@@ -61,7 +61,7 @@ func requester(r *http.Request) string {
 	if by := r.Header.Get(through); by != "" {
 		who += ", " + by
 	}
-	return Plain(who)
+	return Printable(who)
 }
 
 // UserName returns the name and the id of a user of this machine.
@@ -73,14 +73,15 @@ func UserName(uid int) string {
 	return id
 }
 
-var recordVerb = describe(verbSpec[noReply]{
+var recordVerb = registerVerb(verbSpec[noReply]{
 	name: "record",
 	answer: func(r verbRequest) (noReply, error) {
 		a := r.Act
 		if a == nil {
 			return nil, fault.New("record", fault.Invalid, "which act?")
 		}
-		r.node.Record(Act{Who: Plain(a.Who), What: Plain(a.What), On: Plain(a.On), Result: Plain(a.Result)})
+		r.node.Record(Act{Who: Printable(a.Who), What: Printable(a.What), On: Printable(a.On),
+			Result: Printable(a.Result)})
 		return nil, nil
 	},
 })
@@ -98,13 +99,13 @@ func (c *Client) Through(program string) *Client {
 	return &Client{c.data, c.rpc.WithHeader(through, program)}
 }
 
-var auditVerb = describe(verbSpec[Audit]{name: "audit", answer: plain(Node.Audit)})
+var auditVerb = registerVerb(verbSpec[Audit]{name: "audit", answer: withoutArgs(Node.Audit)})
 
 func (c *Client) Audit(ctx context.Context) (Audit, error) {
-	return auditVerb.ask(ctx, c, requestBody{})
+	return auditVerb.call(ctx, c, requestBody{})
 }
 
-var enteredVerb = describe(verbSpec[noReply]{
+var enteredVerb = registerVerb(verbSpec[noReply]{
 	name: "entered", whenRemoved: always,
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "dashboard login", on: q.Text, own: true}, true

@@ -123,8 +123,8 @@ type backupRequest struct {
 	Snapshots bool `json:"snapshots,omitempty"`
 }
 
-// act returns the administrative act in a question about backups, if there is one.
-func (r *backupRequest) act() (adminAction, bool) {
+// action returns the administrative act in a question about backups, if there is one.
+func (r *backupRequest) action() (adminAction, bool) {
 	switch {
 	case r == nil:
 		return adminAction{}, false
@@ -143,13 +143,13 @@ func (r *backupRequest) act() (adminAction, bool) {
 func backupMetrics(all []BackupStatus) (ms []Metric) {
 	troubled := 0.0
 	for _, b := range all {
-		troubled += one(b.InTrouble())
+		troubled += boolToFloat(b.InTrouble())
 		labels := []MetricLabel{{"backup", b.ID}, {"name", b.Peer}}
 		ms = append(ms,
 			Metric{Name: "dfs_backup_failures", Help: "Failed runs of the backup since its last good one.",
 				Labels: labels, Value: float64(b.Failures)},
 			Metric{Name: "dfs_backup_overdue", Help: "1 while the backup is older than its schedule allows.",
-				Labels: labels, Value: one(b.State == BackupOverdue)})
+				Labels: labels, Value: boolToFloat(b.State == BackupOverdue)})
 		if b.AgeSeconds != nil {
 			ms = append(ms, Metric{Name: "dfs_backup_age_seconds", Help: "Age of the files in the last good backup.",
 				Labels: labels, Value: *b.AgeSeconds})
@@ -160,16 +160,16 @@ func backupMetrics(all []BackupStatus) (ms []Metric) {
 }
 
 // The type of the answer depends on the question.
-var backupVerb = describe(verbSpec[any]{
+var backupVerb = registerVerb(verbSpec[any]{
 	name: "backup", passive: always,
-	act: func(q requestBody) (adminAction, bool) { return q.Backup.act() },
+	act: func(q requestBody) (adminAction, bool) { return q.Backup.action() },
 	// No run succeeds on a removed peer, so its owner must be able to end the schedule.
 	whenRemoved: func(q requestBody) bool { return q.Backup.Set == nil },
 	answer: func(r verbRequest) (any, error) {
 		switch ask := r.Backup; {
 		case ask == nil:
 			all, err := r.node.Backups(r.ctx)
-			complete(&all)
+			fillServerFields(&all)
 			return all, err
 		case ask.Snapshots:
 			return r.node.SnapshotStatus(), nil

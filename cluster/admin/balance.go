@@ -61,7 +61,7 @@ type RebalanceMove struct {
 	Bytes   int64  `json:"bytes"`
 }
 
-var rebalanceVerb = describe(verbSpec[Rebalance]{
+var rebalanceVerb = registerVerb(verbSpec[Rebalance]{
 	name: "rebalance",
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "rebalance " + q.Text}, q.Text == RebalanceStart || q.Text == RebalanceStop
@@ -70,5 +70,5 @@ var rebalanceVerb = describe(verbSpec[Rebalance]{
 })
 
 func (c *Client) Rebalance(ctx context.Context, verb string) (Rebalance, error) {
-	return rebalanceVerb.ask(ctx, c, requestBody{Text: verb})
+	return rebalanceVerb.call(ctx, c, requestBody{Text: verb})
 }

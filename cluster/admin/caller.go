@@ -11,8 +11,8 @@ type Caller struct {
 	Groups []uint32 // the first one and the further ones
 }
 
-// Ordinary reports whether c is neither root nor the user of this process.
-func (c Caller) Ordinary() bool { return c.UID != 0 && int(c.UID) != os.Geteuid() }
+// IsOrdinary reports whether c is neither root nor the user of this process.
+func (c Caller) IsOrdinary() bool { return c.UID != 0 && int(c.UID) != os.Geteuid() }
 
 // groupsKey is the key for the client's groups in the context of a request.
 type groupsKey struct{}

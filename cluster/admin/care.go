@@ -40,7 +40,7 @@ type Maintenance struct {
 	Late   bool          `json:"late,omitempty"`  // of the answer: its copies are already being made elsewhere
 }
 
-var maintenanceVerb = describe(verbSpec[Maintenance]{
+var maintenanceVerb = registerVerb(verbSpec[Maintenance]{
 	name: "maintenance",
 	act: func(q requestBody) (adminAction, bool) {
 		if q.Care == nil {
@@ -57,10 +57,10 @@ var maintenanceVerb = describe(verbSpec[Maintenance]{
 })
 
 func (c *Client) MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance, error) {
-	return maintenanceVerb.ask(ctx, c, requestBody{Care: &ask})
+	return maintenanceVerb.call(ctx, c, requestBody{Care: &ask})
 }
 
-var drainVerb = describe(verbSpec[Drain]{
+var drainVerb = registerVerb(verbSpec[Drain]{
 	name: "drain",
 	act: func(q requestBody) (adminAction, bool) {
 		switch {
@@ -80,5 +80,5 @@ var drainVerb = describe(verbSpec[Drain]{
 })
 
 func (c *Client) DrainPeer(ctx context.Context, ask Drain) (Drain, error) {
-	return drainVerb.ask(ctx, c, requestBody{Drain: &ask})
+	return drainVerb.call(ctx, c, requestBody{Drain: &ask})
 }

@@ -60,11 +60,11 @@ type controlServer struct {
 
 // privateHandler serves the socket in the data directory.
 func (c *controlServer) privateHandler() http.Handler {
-	return c.mux(func(verbRoute) bool { return true })
+	return c.newMux(func(verbRoute) bool { return true })
 }
 
-// mux serves the offered verbs and the profiles.
-func (c *controlServer) mux(offered func(verbRoute) bool) http.Handler {
+// newMux serves the offered verbs and the profiles.
+func (c *controlServer) newMux(offered func(verbRoute) bool) http.Handler {
 	mux := http.NewServeMux()
 	for path, v := range routes {
 		if offered(v) {
@@ -79,7 +79,7 @@ func (c *controlServer) mux(offered func(verbRoute) bool) http.Handler {
 	return mux
 }
 
-func readQuestion(w http.ResponseWriter, r *http.Request) (q requestBody, err error) {
+func readRequestBody(w http.ResponseWriter, r *http.Request) (q requestBody, err error) {
 	more, err := localrpc.ReadRequest(w, r, "control", askMax, &q)
 	if more {
 		err = fault.New("control", fault.Invalid, "one question a request")

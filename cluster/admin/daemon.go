@@ -9,12 +9,12 @@ import (
 	"dfs/net/localrpc"
 )
 
-var servingVerb = describe(verbSpec[SelfStatus]{name: "serving", serve: (*controlServer).serving})
+var servingVerb = registerVerb(verbSpec[SelfStatus]{name: "serving", serve: (*controlServer).handleServing})
 
 // Serving returns the daemon's Status.Self; while it is ready, perhaps only the fields Ready and Mount. Unlike Status,
 // it can be called all the time, because it does not disturb an unused peer.
 func (c *Client) Serving(ctx context.Context) (SelfStatus, error) {
-	self, err := servingVerb.ask(ctx, c, requestBody{})
+	self, err := servingVerb.call(ctx, c, requestBody{})
 	if errors.Is(err, fault.Unsupported) { // an earlier version
 		st, err := c.Status(ctx)
 		return st.Self, err
@@ -22,7 +22,7 @@ func (c *Client) Serving(ctx context.Context) (SelfStatus, error) {
 	return self, err
 }
 
-func (c *controlServer) serving(w http.ResponseWriter, r *http.Request) {
+func (c *controlServer) handleServing(w http.ResponseWriter, r *http.Request) {
 	if mount, ready := c.node.ReadyAt(); ready {
 		localrpc.WriteReply(w, SelfStatus{Ready: true, Mount: mount}, nil)
 		return
@@ -31,16 +31,16 @@ func (c *controlServer) serving(w http.ResponseWriter, r *http.Request) {
 	localrpc.WriteReply(w, st.Self, err)
 }
 
-var statusVerb = describe(verbSpec[Status]{
+var statusVerb = registerVerb(verbSpec[Status]{
 	name: "status", access: everybody,
 	answer: func(r verbRequest) (Status, error) { return r.status(r.ctx) },
 })
 
 func (c *Client) Status(ctx context.Context) (Status, error) {
-	return statusVerb.ask(ctx, c, requestBody{})
+	return statusVerb.call(ctx, c, requestBody{})
 }
 
-var unmountVerb = describe(verbSpec[noReply]{
+var unmountVerb = registerVerb(verbSpec[noReply]{
 	name: "unmount", passive: always,
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.Unmount(r.ctx) },
 })
@@ -49,7 +49,7 @@ func (c *Client) Unmount(ctx context.Context) error {
 	return unmountVerb.send(ctx, c, requestBody{}, nil)
 }
 
-var stopVerb = describe(verbSpec[noReply]{
+var stopVerb = registerVerb(verbSpec[noReply]{
 	name: "stop", passive: always,
 	answer: func(r verbRequest) (noReply, error) {
 		r.stop()

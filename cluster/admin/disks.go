@@ -81,17 +81,17 @@ func (d Disk) Advice() string {
 	return "check it and mount it again, or give it up: dfsctl disk remove " + d.Path
 }
 
-var disksVerb = describe(verbSpec[Disks]{
+var disksVerb = registerVerb(verbSpec[Disks]{
 	name: "disks", access: everybody,
 	answer: func(r verbRequest) (Disks, error) { return r.node.Disks(r.ctx, r.Quick) },
 })
 
 func (c *Client) Disks(ctx context.Context, here bool) (Disks, error) {
-	return disksVerb.ask(ctx, c, requestBody{Quick: here})
+	return disksVerb.call(ctx, c, requestBody{Quick: here})
 }
 
-// withDiskAsk returns an answer that checks the DiskAsk, and passes it to a method.
-func withDiskAsk(method func(Node, context.Context, DiskAsk) (Disk, error)) func(verbRequest) (Disk, error) {
+// withDiskRequest returns an answer that checks the DiskAsk, and passes it to a method.
+func withDiskRequest(method func(Node, context.Context, DiskAsk) (Disk, error)) func(verbRequest) (Disk, error) {
 	return func(r verbRequest) (doc Disk, err error) {
 		if r.Disk.Path == "" || r.Disk.Bytes < 0 {
 			return doc, fault.New("disk", fault.Invalid, "a path is needed, and a size is not negative")
@@ -100,32 +100,32 @@ func withDiskAsk(method func(Node, context.Context, DiskAsk) (Disk, error)) func
 	}
 }
 
-var addDiskVerb = describe(verbSpec[Disk]{
+var addDiskVerb = registerVerb(verbSpec[Disk]{
 	name: "disk-add", whenRemoved: always,
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "disk add", on: q.Disk.Path, own: true}, true
 	},
-	answer: withDiskAsk(Node.AddDisk),
+	answer: withDiskRequest(Node.AddDisk),
 })
 
 func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
-	return addDiskVerb.ask(ctx, c, requestBody{Disk: ask})
+	return addDiskVerb.call(ctx, c, requestBody{Disk: ask})
 }
 
-var removeDiskVerb = describe(verbSpec[Disk]{
+var removeDiskVerb = registerVerb(verbSpec[Disk]{
 	name: "disk-remove", whenRemoved: always,
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"), on: q.Disk.Path, own: true},
 			true
 	},
-	answer: withDiskAsk(Node.RemoveDisk),
+	answer: withDiskRequest(Node.RemoveDisk),
 })
 
 func (c *Client) RemoveDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
-	return removeDiskVerb.ask(ctx, c, requestBody{Disk: ask})
+	return removeDiskVerb.call(ctx, c, requestBody{Disk: ask})
 }
 
-var capacityVerb = describe(verbSpec[noReply]{
+var capacityVerb = registerVerb(verbSpec[noReply]{
 	name:   "capacity",
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RaiseCapacity(r.ctx, r.Disk.Bytes) },
 })

@@ -2,9 +2,9 @@ package admin
 
 import "reflect"
 
-// complete fills the fields of a document that a Node leaves to the server: the schema, and the bytes of paths that are
-// not UTF-8.
-func complete[D any](doc *D) {
+// fillServerFields fills the fields of a document that a Node leaves to the server: the schema, and the bytes of paths
+// that are not UTF-8.
+func fillServerFields[D any](doc *D) {
 	if v := reflect.ValueOf(doc).Elem(); v.Kind() == reflect.Struct && v.FieldByName("Schema").IsValid() {
 		v.FieldByName("Schema").SetInt(Schema)
 	}

@@ -25,7 +25,7 @@ type Encryption struct {
 	Restart []string `json:"restart,omitempty"`
 }
 
-var encryptVerb = describe(verbSpec[Encryption]{
+var encryptVerb = registerVerb(verbSpec[Encryption]{
 	name: "encrypt",
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "cluster encrypt" + flagIf(q.Yes, "--rotate")}, true
@@ -34,5 +34,5 @@ var encryptVerb = describe(verbSpec[Encryption]{
 })
 
 func (c *Client) Encrypt(ctx context.Context, rotate bool) (Encryption, error) {
-	return encryptVerb.ask(ctx, c, requestBody{Yes: rotate})
+	return encryptVerb.call(ctx, c, requestBody{Yes: rotate})
 }

@@ -19,7 +19,7 @@ type StateDropped struct {
 	Peers  []string  `json:"peers"` // names of the far peers that had one, and have none now
 }
 
-var dropStateVerb = describe(verbSpec[StateDropped]{
+var dropStateVerb = registerVerb(verbSpec[StateDropped]{
 	name: "drop-state", newer: true,
 	act: func(q requestBody) (adminAction, bool) {
 		ask := q.DropState
@@ -29,5 +29,5 @@ var dropStateVerb = describe(verbSpec[StateDropped]{
 })
 
 func (c *Client) DropFarState(ctx context.Context, ask DropStateAsk) (StateDropped, error) {
-	return dropStateVerb.ask(ctx, c, requestBody{DropState: ask})
+	return dropStateVerb.call(ctx, c, requestBody{DropState: ask})
 }

@@ -40,9 +40,9 @@ type FileEntry struct {
 	Mtime time.Time     `json:"mtime"`
 }
 
-// transfer returns the handler of a verb that takes over the connection. No kernel checks the rights to its files, so
-// such a verb belongs on the private socket.
-func transfer(answer func(Node, context.Context, FileAsk, FileStream) error) verbHandler {
+// streamHandler returns the handler of a verb that takes over the connection. No kernel checks the rights to its files,
+// so such a verb belongs on the private socket.
+func streamHandler(answer func(Node, context.Context, FileAsk, FileStream) error) verbHandler {
 	return func(c *controlServer, w http.ResponseWriter, r *http.Request) {
 		var ask FileAsk
 		localrpc.ServeStream(w, r, askMax, &ask, func(s *localrpc.Stream) error {
@@ -51,7 +51,8 @@ func transfer(answer func(Node, context.Context, FileAsk, FileStream) error) ver
 	}
 }
 
-var putFileVerb = describe(verbSpec[noReply]{name: "file-put", access: privateSocket, serve: transfer(Node.PutFile)})
+var putFileVerb = registerVerb(verbSpec[noReply]{name: "file-put", access: privateSocket,
+	serve: streamHandler(Node.PutFile)})
 
 // PutFile stores src as a file, and returns when it is synced. After an error of src nothing is stored.
 func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error {
@@ -62,9 +63,9 @@ func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error 
 	return answer.Close()
 }
 
-var getFileVerb = describe(verbSpec[FileEntry]{
+var getFileVerb = registerVerb(verbSpec[FileEntry]{
 	name: "file-get", access: privateSocket,
-	serve: transfer(func(n Node, ctx context.Context, ask FileAsk, t FileStream) error {
+	serve: streamHandler(func(n Node, ctx context.Context, ask FileAsk, t FileStream) error {
 		return n.GetFile(ctx, ask, t, func(e FileEntry) error {
 			head, err := json.Marshal(e)
 			if err == nil {
@@ -95,9 +96,9 @@ func (c *Client) FetchFile(ctx context.Context, ask FileAsk, use func(FileEntry,
 	return use(e, rest)
 }
 
-var listFilesVerb = describe(verbSpec[[]FileEntry]{
+var listFilesVerb = registerVerb(verbSpec[[]FileEntry]{
 	name: "file-list", access: privateSocket,
-	serve: transfer(func(n Node, ctx context.Context, ask FileAsk, t FileStream) error {
+	serve: streamHandler(func(n Node, ctx context.Context, ask FileAsk, t FileStream) error {
 		entries, err := n.ListFiles(ctx, string(ask.Path))
 		if err != nil {
 			return err
@@ -118,9 +119,10 @@ func (c *Client) ListFiles(ctx context.Context, path string) (entries []FileEntr
 
 // nameVerb describes a verb that changes one name.
 func nameVerb(name string, change func(Node, context.Context, string) error) *verbSpec[noReply] {
-	return describe(verbSpec[noReply]{name: name, access: privateSocket, answer: func(r verbRequest) (noReply, error) {
-		return nil, change(r.node, r.ctx, r.path())
-	}})
+	return registerVerb(verbSpec[noReply]{name: name, access: privateSocket,
+		answer: func(r verbRequest) (noReply, error) {
+			return nil, change(r.node, r.ctx, r.path())
+		}})
 }
 
 var removeFileVerb = nameVerb("file-remove", Node.RemoveFile)

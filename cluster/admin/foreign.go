@@ -7,20 +7,20 @@ import (
 	"strings"
 )
 
-// Foreign returns the HTTP status and the reason for which a request is refused, or 0. After DNS rebinding, a browser
-// sends a host name as Host, never an address. A page of another site sends its own Origin. The argument own is the
-// HOST or HOST:PORT that the server was told to listen on.
-func Foreign(r *http.Request, own string) (code int, why string) {
+// CheckForeign returns the HTTP status and the reason for which a request is refused, or 0. After DNS rebinding, a
+// browser sends a host name as Host, never an address. A page of another site sends its own Origin. The argument own is
+// the HOST or HOST:PORT that the server was told to listen on.
+func CheckForeign(r *http.Request, own string) (code int, why string) {
 	switch {
-	case !knowsHost(r.Host, own):
+	case !isKnownHost(r.Host, own):
 		return http.StatusMisdirectedRequest, "this address is not served under that name"
-	case !sameOrigin(r.Header.Get("Origin"), r.Host):
+	case !isSameOrigin(r.Header.Get("Origin"), r.Host):
 		return http.StatusForbidden, "foreign origin"
 	}
 	return 0, ""
 }
 
-func knowsHost(hostport, own string) bool {
+func isKnownHost(hostport, own string) bool {
 	host := hostOf(hostport)
 	if host == "localhost" || net.ParseIP(host) != nil {
 		return true
@@ -35,7 +35,7 @@ func hostOf(hostport string) string {
 	return strings.Trim(hostport, "[]")
 }
 
-func sameOrigin(origin, host string) bool {
+func isSameOrigin(origin, host string) bool {
 	if origin == "" {
 		return true
 	}

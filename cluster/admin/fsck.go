@@ -44,8 +44,8 @@ type fsckLine struct {
 	Error string     `json:"error,omitempty"`
 }
 
-func (c *controlServer) fsckParts(w http.ResponseWriter, r *http.Request) {
-	q, err := readQuestion(w, r)
+func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) {
+	q, err := readRequestBody(w, r)
 	if err != nil {
 		localrpc.WriteError(w, err)
 		return
@@ -55,7 +55,7 @@ func (c *controlServer) fsckParts(w http.ResponseWriter, r *http.Request) {
 	lines := json.NewEncoder(w)
 	begun := false
 	err = c.node.FsckParts(r.Context(), q.path(), q.Quick, func(p FsckPart) error {
-		complete(&p.Fsck)
+		fillServerFields(&p.Fsck)
 		begun = true
 		if err := lines.Encode(fsckLine{Part: &p}); err != nil {
 			return err
@@ -73,7 +73,7 @@ func (c *controlServer) fsckParts(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-var fsckPartsVerb = describe(verbSpec[fsckLine]{name: "fsck-parts", serve: (*controlServer).fsckParts})
+var fsckPartsVerb = registerVerb(verbSpec[fsckLine]{name: "fsck-parts", serve: (*controlServer).handleFsckParts})
 
 // FsckParts is Node.FsckParts. An older daemon answers with one part, which has at most DamagedMax files.
 func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error {

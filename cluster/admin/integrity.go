@@ -105,7 +105,7 @@ type Event struct {
 	Number uint64 `json:"number,omitempty"` // the same on all peers; 0 until they know of it
 }
 
-var scrubVerb = describe(verbSpec[Scrub]{
+var scrubVerb = registerVerb(verbSpec[Scrub]{
 	name: "scrub", whenRemoved: always,
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
@@ -114,25 +114,25 @@ var scrubVerb = describe(verbSpec[Scrub]{
 })
 
 func (c *Client) Scrub(ctx context.Context, verb string) (Scrub, error) {
-	return scrubVerb.ask(ctx, c, requestBody{Text: verb})
+	return scrubVerb.call(ctx, c, requestBody{Text: verb})
 }
 
-var fsckVerb = describe(verbSpec[Fsck]{
+var fsckVerb = registerVerb(verbSpec[Fsck]{
 	name:   "fsck",
 	answer: func(r verbRequest) (Fsck, error) { return r.node.Fsck(r.ctx, r.path(), r.Quick) },
 })
 
 func (c *Client) Fsck(ctx context.Context, path string, quick bool) (Fsck, error) {
-	return fsckVerb.ask(ctx, c, requestBody{Path: Path(path), Quick: quick})
+	return fsckVerb.call(ctx, c, requestBody{Path: Path(path), Quick: quick})
 }
 
-var eventsVerb = describe(verbSpec[Events]{
+var eventsVerb = registerVerb(verbSpec[Events]{
 	name: "events", passive: always,
 	answer: func(r verbRequest) (Events, error) { return r.node.Events(r.ctx, r.After) },
 })
 
 func (c *Client) Events(ctx context.Context, after uint64) (Events, error) {
-	e, err := eventsVerb.ask(ctx, c, requestBody{After: after})
+	e, err := eventsVerb.call(ctx, c, requestBody{After: after})
 	for i, ev := range e.Events {
 		if ev.Severity == "" { // the daemon is older
 			e.Events[i].Severity = SeverityOf(ev.Kind, ev.Text)

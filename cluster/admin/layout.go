@@ -29,47 +29,48 @@ type LayoutPlan struct {
 	Repair   float64 `json:"repair"`   // bytes read to restore one lost byte
 }
 
-func convertAct(q requestBody) (adminAction, bool) {
+func convertAction(q requestBody) (adminAction, bool) {
 	return adminAction{what: "layout convert", on: q.path(), own: true}, true
 }
 
-var convertVerb = describe(verbSpec[Conversion]{name: "convert", act: convertAct, answer: withPath(Node.ConvertLayout)})
+var convertVerb = registerVerb(verbSpec[Conversion]{name: "convert", act: convertAction,
+	answer: withPath(Node.ConvertLayout)})
 
 func (c *Client) ConvertLayout(ctx context.Context, path string) (Conversion, error) {
-	return convertVerb.ask(ctx, c, requestBody{Path: Path(path)})
+	return convertVerb.call(ctx, c, requestBody{Path: Path(path)})
 }
 
-var applyLayoutsVerb = describe(verbSpec[Conversion]{
-	name: "apply-layouts", act: convertAct,
+var applyLayoutsVerb = registerVerb(verbSpec[Conversion]{
+	name: "apply-layouts", act: convertAction,
 	answer: withPath(Node.ApplyLayouts),
 })
 
 func (c *Client) ApplyLayouts(ctx context.Context, path string) (Conversion, error) {
-	return applyLayoutsVerb.ask(ctx, c, requestBody{Path: Path(path)})
+	return applyLayoutsVerb.call(ctx, c, requestBody{Path: Path(path)})
 }
 
-var conversionVerb = describe(verbSpec[Conversion]{name: "conversion", answer: withPath(Node.Conversion)})
+var conversionVerb = registerVerb(verbSpec[Conversion]{name: "conversion", answer: withPath(Node.Conversion)})
 
 func (c *Client) Conversion(ctx context.Context, path string) (Conversion, error) {
-	return conversionVerb.ask(ctx, c, requestBody{Path: Path(path)})
+	return conversionVerb.call(ctx, c, requestBody{Path: Path(path)})
 }
 
-var planLayoutVerb = describe(verbSpec[LayoutPlan]{
+var planLayoutVerb = registerVerb(verbSpec[LayoutPlan]{
 	name: "planlayout", access: fileOwner,
 	answer: func(r verbRequest) (LayoutPlan, error) { return r.node.PlanLayout(r.ctx, r.path(), r.Text) },
 })
 
 func (c *Client) PlanLayout(ctx context.Context, path, text string) (LayoutPlan, error) {
-	return planLayoutVerb.ask(ctx, c, requestBody{Path: Path(path), Text: text})
+	return planLayoutVerb.call(ctx, c, requestBody{Path: Path(path), Text: text})
 }
 
-var layoutVerb = describe(verbSpec[Layout]{name: "layout", access: fileOwner, answer: withPath(Node.Layout)})
+var layoutVerb = registerVerb(verbSpec[Layout]{name: "layout", access: fileOwner, answer: withPath(Node.Layout)})
 
 func (c *Client) Layout(ctx context.Context, path string) (Layout, error) {
-	return layoutVerb.ask(ctx, c, requestBody{Path: Path(path)})
+	return layoutVerb.call(ctx, c, requestBody{Path: Path(path)})
 }
 
-var setLayoutVerb = describe(verbSpec[Layout]{
+var setLayoutVerb = registerVerb(verbSpec[Layout]{
 	name: "setlayout", access: checkedByNode,
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "layout set " + q.Text, on: q.path(), own: true, routine: true, instead: ownLayout},
@@ -79,7 +80,7 @@ var setLayoutVerb = describe(verbSpec[Layout]{
 })
 
 func (c *Client) SetLayout(ctx context.Context, path, text string) (Layout, error) {
-	return setLayoutVerb.ask(ctx, c, requestBody{Path: Path(path), Text: text})
+	return setLayoutVerb.call(ctx, c, requestBody{Path: Path(path), Text: text})
 }
 
 // ownLayout is how a user sets the layout of a directory without the daemon's control socket.

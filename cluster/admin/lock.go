@@ -40,8 +40,8 @@ type Lock struct {
 	Session string `json:"session"`
 }
 
-var locksVerb = describe(verbSpec[Locks]{name: "locks", access: fileOwner, answer: withPath(Node.Locks)})
+var locksVerb = registerVerb(verbSpec[Locks]{name: "locks", access: fileOwner, answer: withPath(Node.Locks)})
 
 func (c *Client) Locks(ctx context.Context, path string) (Locks, error) {
-	return locksVerb.ask(ctx, c, requestBody{Path: Path(path)})
+	return locksVerb.call(ctx, c, requestBody{Path: Path(path)})
 }

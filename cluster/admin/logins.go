@@ -18,8 +18,9 @@ type Logins struct {
 	Groups map[uint32]string `json:"groups,omitempty"` // the names of the drive's numbers
 }
 
-var loginsVerb = describe(verbSpec[Logins]{name: "logins", access: everybody, answer: plain(Node.CompareLogins)})
+var loginsVerb = registerVerb(verbSpec[Logins]{name: "logins", access: everybody,
+	answer: withoutArgs(Node.CompareLogins)})
 
 func (c *Client) CompareLogins(ctx context.Context) (Logins, error) {
-	return loginsVerb.ask(ctx, c, requestBody{})
+	return loginsVerb.call(ctx, c, requestBody{})
 }

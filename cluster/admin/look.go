@@ -73,16 +73,16 @@ type FileEvent struct {
 	Ino      uint64    `json:"ino,omitempty"`
 }
 
-var sizesVerb = describe(verbSpec[Sizes]{
+var sizesVerb = registerVerb(verbSpec[Sizes]{
 	name: "du", access: checkedByNode, newer: true,
 	answer: func(r verbRequest) (Sizes, error) { return r.node.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax)) },
 })
 
 func (c *Client) Sizes(ctx context.Context, path string, top int) (Sizes, error) {
-	return sizesVerb.ask(ctx, c, requestBody{Path: Path(path), Top: top})
+	return sizesVerb.call(ctx, c, requestBody{Path: Path(path), Top: top})
 }
 
-var watchVerb = describe(verbSpec[FileEvents]{
+var watchVerb = registerVerb(verbSpec[FileEvents]{
 	name: "watch", access: checkedByNode, newer: true,
 	passive: func(q requestBody) bool { return q.Watch != nil && q.Watch.Passive },
 	answer: func(r verbRequest) (FileEvents, error) {
@@ -94,5 +94,5 @@ var watchVerb = describe(verbSpec[FileEvents]{
 })
 
 func (c *Client) Watch(ctx context.Context, ask WatchAsk) (FileEvents, error) {
-	return watchVerb.ask(ctx, c, requestBody{Watch: &ask})
+	return watchVerb.call(ctx, c, requestBody{Watch: &ask})
 }

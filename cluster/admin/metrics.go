@@ -52,9 +52,9 @@ func (c metricsCollector) Collect(out chan<- prometheus.Metric) {
 
 func statusMetrics(st Status) []Metric {
 	ms := []Metric{
-		{Name: "dfs_ready", Help: "1 while this mount serves reads and writes.", Value: one(st.Self.Ready)},
+		{Name: "dfs_ready", Help: "1 while this mount serves reads and writes.", Value: boolToFloat(st.Self.Ready)},
 		{Name: "dfs_healthy", Help: "1 while the cluster is healthy in this peer's view.",
-			Value: one(st.Cluster.Health == Healthy)},
+			Value: boolToFloat(st.Cluster.Health == Healthy)},
 		{Name: "dfs_extents_below_target", Help: "Extents that lack a copy, a machine or a zone.",
 			Value: float64(st.Repair.ExtentsBelowTarget)},
 		{Name: "dfs_bytes_below_target", Help: "Bytes that lack a copy, a machine or a zone.",
@@ -71,13 +71,14 @@ func statusMetrics(st Status) []Metric {
 				Help: "Bytes that wait for a peer with --copy-later."})
 		}
 		if p.Optional() { // alerts on the usual series must not fire for it
-			ms = append(ms, Metric{Name: "dfs_no_store_peer_alive", Labels: labels, Value: one(p.State == "alive"),
-				Help: "dfs_peer_alive for a peer that neither stores nor votes."})
+			ms = append(ms, Metric{Name: "dfs_no_store_peer_alive", Labels: labels,
+				Value: boolToFloat(p.State == "alive"),
+				Help:  "dfs_peer_alive for a peer that neither stores nor votes."})
 			continue
 		}
 		ms = append(ms,
 			Metric{Name: "dfs_peer_alive", Help: "1 while the peer is alive in this peer's view.", Labels: labels,
-				Value: one(p.State == "alive")},
+				Value: boolToFloat(p.State == "alive")},
 			Metric{Name: "dfs_peer_stored_bytes", Help: "Bytes of extents the peer keeps.", Labels: labels,
 				Value: float64(p.StoredBytes)},
 			Metric{Name: "dfs_peer_capacity_bytes", Help: "Bytes the peer offers.", Labels: labels,
@@ -95,7 +96,7 @@ func PeerLabels(id, name string, own ...MetricLabel) []MetricLabel {
 	return append(own, MetricLabel{"peer_id", id}, MetricLabel{"peer_name", name})
 }
 
-func one(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -23,8 +23,8 @@ type NearbyPeer struct {
 	Proven    bool     `json:"proven"` // a member of this cluster
 }
 
-var nearbyVerb = describe(verbSpec[Nearby]{name: "nearby", access: everybody, answer: plain(Node.Nearby)})
+var nearbyVerb = registerVerb(verbSpec[Nearby]{name: "nearby", access: everybody, answer: withoutArgs(Node.Nearby)})
 
 func (c *Client) Nearby(ctx context.Context) (Nearby, error) {
-	return nearbyVerb.ask(ctx, c, requestBody{})
+	return nearbyVerb.call(ctx, c, requestBody{})
 }

@@ -10,13 +10,14 @@ import (
 	"dfs/net/localrpc"
 )
 
-// Opening says why the peer is not open yet. Until Run, Client.Serving returns that reason, and other questions wait.
-func (s *Server) Opening(reason string) {
+// SetOpening says why the peer is not open yet. Until Run, Client.Serving returns that reason, and other questions
+// wait.
+func (s *Server) SetOpening(reason string) {
 	s.opening.Store(&reason)
 	s.begin.Do(s.serve)
 }
 
-// IsOpening reports whether this answer of Client.Serving comes from Server.Opening.
+// IsOpening reports whether this answer of Client.Serving comes from Server.SetOpening.
 func (s SelfStatus) IsOpening() bool { return !s.Ready && s.ID == "" && s.Reason != "" }
 
 // onceOpen returns a handler that delays requests until Run has the node, which newHandler needs.

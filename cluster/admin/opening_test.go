@@ -21,7 +21,7 @@ func TestOpeningPeerTellsItsProgress(t *testing.T) {
 	waited := make(chan error, 1)
 	go func() { _, err := client.Status(t.Context()); waited <- err }()
 	for _, reason := range []string{"1 %", "2 %"} {
-		s.Opening(reason)
+		s.SetOpening(reason)
 		if self, err := client.Serving(t.Context()); err != nil || !self.IsOpening() || self.Reason != reason {
 			t.Fatalf("%+v, %v", self, err)
 		}

@@ -55,16 +55,16 @@ type PeerInfo struct {
 	Batched     bool   `json:"log_batched,omitempty"` // on the leader: it rests, and gets the log in batches
 }
 
-var peerInfoVerb = describe(verbSpec[PeerInfo]{
+var peerInfoVerb = registerVerb(verbSpec[PeerInfo]{
 	name: "peer", access: everybody,
 	answer: func(r verbRequest) (PeerInfo, error) { return r.node.PeerInfo(r.ctx, r.Text) },
 })
 
 func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
-	return peerInfoVerb.ask(ctx, c, requestBody{Text: peer})
+	return peerInfoVerb.call(ctx, c, requestBody{Text: peer})
 }
 
-var removePeerVerb = describe(verbSpec[Removal]{
+var removePeerVerb = registerVerb(verbSpec[Removal]{
 	name: "remove", whenRemoved: always,
 	act: func(q requestBody) (adminAction, bool) {
 		if q.Remove == nil || q.Remove.DryRun {
@@ -82,10 +82,10 @@ var removePeerVerb = describe(verbSpec[Removal]{
 })
 
 func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error) {
-	return removePeerVerb.ask(ctx, c, requestBody{Remove: &ask})
+	return removePeerVerb.call(ctx, c, requestBody{Remove: &ask})
 }
 
-var leaveVerb = describe(verbSpec[noReply]{
+var leaveVerb = registerVerb(verbSpec[noReply]{
 	name: "leave", whenRemoved: always,
 	act:    func(requestBody) (adminAction, bool) { return adminAction{what: "leave", own: true, last: true}, true },
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.Leave(r.ctx) },

@@ -24,13 +24,14 @@ type People struct {
 
 const peoplePerAsk = 250 // they fit into askMax
 
-var peopleVerb = describe(verbSpec[People]{name: "people", access: everybody, newer: true, answer: plain(Node.People)})
+var peopleVerb = registerVerb(verbSpec[People]{name: "people", access: everybody, newer: true,
+	answer: withoutArgs(Node.People)})
 
 func (c *Client) People(ctx context.Context) (People, error) {
-	return peopleVerb.ask(ctx, c, requestBody{})
+	return peopleVerb.call(ctx, c, requestBody{})
 }
 
-var rememberPeopleVerb = describe(verbSpec[noReply]{
+var rememberPeopleVerb = registerVerb(verbSpec[noReply]{
 	name: "people-remember", newer: true,
 	act:    func(requestBody) (adminAction, bool) { return adminAction{what: "people remember"}, true },
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
@@ -45,7 +46,7 @@ func (c *Client) RememberPeople(ctx context.Context, all []Person) error {
 	return nil
 }
 
-var forgetPersonVerb = describe(verbSpec[noReply]{
+var forgetPersonVerb = registerVerb(verbSpec[noReply]{
 	name: "people-forget", newer: true,
 	act:    func(q requestBody) (adminAction, bool) { return adminAction{what: "people forget", on: q.Text}, true },
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.ForgetPerson(r.ctx, r.Text) },

@@ -62,7 +62,7 @@ type Pin struct {
 	Unreadable int64  `json:"unreadable"` // files and directories that are left out for lack of rights
 }
 
-var pinVerb = describe(verbSpec[Pins]{
+var pinVerb = registerVerb(verbSpec[Pins]{
 	name: "pin", access: checkedByNode,
 	answer: func(r verbRequest) (Pins, error) {
 		if r.Pin == nil {
@@ -73,5 +73,5 @@ var pinVerb = describe(verbSpec[Pins]{
 })
 
 func (c *Client) Pin(ctx context.Context, ask PinAsk) (Pins, error) {
-	return pinVerb.ask(ctx, c, requestBody{Pin: &ask})
+	return pinVerb.call(ctx, c, requestBody{Pin: &ask})
 }

@@ -88,11 +88,11 @@ func withUser(ctx context.Context, c net.Conn) context.Context {
 // publicHandler serves the public socket. It passes all requests of root and of this daemon's user. For other users,
 // the access of the verb decides.
 func (c *controlServer) publicHandler() http.Handler {
-	h := c.mux(func(v verbRoute) bool { return v.access != privateSocket })
+	h := c.newMux(func(v verbRoute) bool { return v.access != privateSocket })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, ok := r.Context().Value(userKey{}).(int)
 		if !ok || (user != 0 && user != os.Geteuid()) {
-			if err := permit(w, r, c.node, user); err != nil {
+			if err := checkAccess(w, r, c.node, user); err != nil {
 				localrpc.WriteError(w, err)
 				return
 			}
@@ -101,8 +101,8 @@ func (c *controlServer) publicHandler() http.Handler {
 	})
 }
 
-// permit returns an error unless a user may send the request. It leaves the request's body unread.
-func permit(w http.ResponseWriter, r *http.Request, node Node, user int) error {
+// checkAccess returns an error unless a user may send the request. It leaves the request's body unread.
+func checkAccess(w http.ResponseWriter, r *http.Request, node Node, user int) error {
 	v := routes[r.URL.Path] // an unknown route is left to the peer's owner
 	if v.access == checkedByNode && user >= 0 {
 		return nil
@@ -118,7 +118,7 @@ func permit(w http.ResponseWriter, r *http.Request, node Node, user int) error {
 		return fault.WrapKind("control", fault.Invalid, err)
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	q, err := readQuestion(w, r)
+	q, err := readRequestBody(w, r)
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	if err != nil || (v.access == everybody && q.Path == "") {
 		return err

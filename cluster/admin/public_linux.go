@@ -19,15 +19,15 @@ func UserOf(c net.Conn) (user int, groups []uint32) {
 		_ = raw.Control(func(fd uintptr) { // after an error the user stays unknown
 			if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
 				user = int(cred.Uid)
-				groups = append(furtherGroups(fd), cred.Gid)
+				groups = append(supplementaryGroups(fd), cred.Gid)
 			}
 		})
 	}
 	return user, groups
 }
 
-// furtherGroups returns the supplementary groups that the other end had when it connected.
-func furtherGroups(fd uintptr) []uint32 {
+// supplementaryGroups returns the supplementary groups that the other end had when it connected.
+func supplementaryGroups(fd uintptr) []uint32 {
 	for size := uint32(256); ; {
 		groups := make([]uint32, size/4)
 		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_PEERGROUPS,

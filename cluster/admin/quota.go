@@ -62,13 +62,13 @@ func FullQuotasText(n int) string {
 	return fmt.Sprintf("the quotas of %d directories are full or nearly full (dfsctl quota list)", n)
 }
 
-var quotasVerb = describe(verbSpec[DirQuotas]{name: "quotas", access: fileOwner, answer: withPath(Node.Quotas)})
+var quotasVerb = registerVerb(verbSpec[DirQuotas]{name: "quotas", access: fileOwner, answer: withPath(Node.Quotas)})
 
 func (c *Client) Quotas(ctx context.Context, path string) (DirQuotas, error) {
-	return quotasVerb.ask(ctx, c, requestBody{Path: Path(path)})
+	return quotasVerb.call(ctx, c, requestBody{Path: Path(path)})
 }
 
-var setQuotaVerb = describe(verbSpec[DirQuotas]{
+var setQuotaVerb = registerVerb(verbSpec[DirQuotas]{
 	name: "setquota",
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "quota set " + q.Quota.String(), on: q.path()}, true
@@ -77,5 +77,5 @@ var setQuotaVerb = describe(verbSpec[DirQuotas]{
 })
 
 func (c *Client) SetQuota(ctx context.Context, path string, l QuotaLimits) (DirQuotas, error) {
-	return setQuotaVerb.ask(ctx, c, requestBody{Path: Path(path), Quota: l})
+	return setQuotaVerb.call(ctx, c, requestBody{Path: Path(path), Quota: l})
 }

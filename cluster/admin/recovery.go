@@ -95,7 +95,7 @@ func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r
 // OpenWarning returns lines for people that name the Open files. There must be some.
 func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe(0) }
 
-var recoverVerb = describe(verbSpec[Recovery]{
+var recoverVerb = registerVerb(verbSpec[Recovery]{
 	name: "recover", whenRemoved: always,
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "cluster recover", own: true, last: true}, q.Yes // all admins may be lost
@@ -104,10 +104,10 @@ var recoverVerb = describe(verbSpec[Recovery]{
 })
 
 func (c *Client) Recover(ctx context.Context, yes bool) (Recovery, error) {
-	return recoverVerb.ask(ctx, c, requestBody{Yes: yes})
+	return recoverVerb.call(ctx, c, requestBody{Yes: yes})
 }
 
-var rejoinVerb = describe(verbSpec[Rejoin]{
+var rejoinVerb = registerVerb(verbSpec[Rejoin]{
 	name: "rejoin", whenRemoved: always,
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "cluster rejoin", on: q.Text, own: true, last: true}, q.Yes
@@ -116,5 +116,5 @@ var rejoinVerb = describe(verbSpec[Rejoin]{
 })
 
 func (c *Client) Rejoin(ctx context.Context, epoch string, yes bool) (Rejoin, error) {
-	return rejoinVerb.ask(ctx, c, requestBody{Text: epoch, Yes: yes})
+	return rejoinVerb.call(ctx, c, requestBody{Text: epoch, Yes: yes})
 }

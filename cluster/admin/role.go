@@ -13,7 +13,7 @@ type PeerRole struct {
 	Role   string `json:"role"`
 }
 
-var setRoleVerb = describe(verbSpec[PeerRole]{
+var setRoleVerb = registerVerb(verbSpec[PeerRole]{
 	name: "role",
 	act: func(q requestBody) (adminAction, bool) {
 		if q.Role == nil {
@@ -30,5 +30,5 @@ var setRoleVerb = describe(verbSpec[PeerRole]{
 })
 
 func (c *Client) SetRole(ctx context.Context, ask PeerRole) (PeerRole, error) {
-	return setRoleVerb.ask(ctx, c, requestBody{Role: &ask})
+	return setRoleVerb.call(ctx, c, requestBody{Role: &ask})
 }

@@ -34,7 +34,7 @@ type Server struct {
 	started time.Time
 	node    Node // set by Run
 
-	opening atomic.Pointer[string] // see Opening
+	opening atomic.Pointer[string] // see SetOpening
 	open    chan struct{}          // closed when node is set
 	begin   sync.Once              // calls serve
 	end     func()                 // set by serve

@@ -63,16 +63,16 @@ func (a ShareAsk) command() string {
 	return fmt.Sprint("shared add --group ", a.GID)
 }
 
-var sharedFoldersVerb = describe(verbSpec[SharedFolders]{
+var sharedFoldersVerb = registerVerb(verbSpec[SharedFolders]{
 	name: "shared-list", access: checkedByNode, newer: true,
-	answer: plain(Node.SharedFolders),
+	answer: withoutArgs(Node.SharedFolders),
 })
 
 func (c *Client) SharedFolders(ctx context.Context) (SharedFolders, error) {
-	return sharedFoldersVerb.ask(ctx, c, requestBody{})
+	return sharedFoldersVerb.call(ctx, c, requestBody{})
 }
 
-var shareVerb = describe(verbSpec[Sharing]{
+var shareVerb = registerVerb(verbSpec[Sharing]{
 	name: "share", newer: true,
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: q.Share.command(), on: q.path()}, !q.Share.DryRun
@@ -81,5 +81,5 @@ var shareVerb = describe(verbSpec[Sharing]{
 })
 
 func (c *Client) Share(ctx context.Context, path string, ask ShareAsk) (Sharing, error) {
-	return shareVerb.ask(ctx, c, requestBody{Path: Path(path), Share: ask})
+	return shareVerb.call(ctx, c, requestBody{Path: Path(path), Share: ask})
 }

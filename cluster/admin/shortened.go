@@ -10,7 +10,7 @@ type Shortened struct {
 	Files  []Path `json:"files"` // in the status: the first ones that the Caller may see
 }
 
-var acceptVerb = describe(verbSpec[Shortened]{
+var acceptVerb = registerVerb(verbSpec[Shortened]{
 	name: "accept", newer: true,
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "repair accept", on: q.path()}, q.Yes
@@ -19,5 +19,5 @@ var acceptVerb = describe(verbSpec[Shortened]{
 })
 
 func (c *Client) AcceptShortened(ctx context.Context, path string, yes bool) (Shortened, error) {
-	return acceptVerb.ask(ctx, c, requestBody{Path: Path(path), Yes: yes})
+	return acceptVerb.call(ctx, c, requestBody{Path: Path(path), Yes: yes})
 }

@@ -132,16 +132,16 @@ func (r snapshotRequest) name(i int) string {
 	return ""
 }
 
-// snapshotAct returns the act of a subcommand of `dfsctl snapshot`.
-func snapshotAct(q requestBody, command string, args ...string) adminAction {
+// snapshotAction returns the act of a subcommand of `dfsctl snapshot`.
+func snapshotAction(q requestBody, command string, args ...string) adminAction {
 	what := strings.Join(append([]string{"snapshot", command}, args...), " ")
 	what += flagIf(q.Snapshot.Replace, "--replace") + flagIf(q.Snapshot.DryRun, "--dry-run")
 	return adminAction{what: strings.TrimSpace(what), on: q.path(), routine: true}
 }
 
-var createSnapshotVerb = describe(verbSpec[SnapshotTaken]{
+var createSnapshotVerb = registerVerb(verbSpec[SnapshotTaken]{
 	name: "createsnapshot", access: checkedByNode, newer: true,
-	act: func(q requestBody) (adminAction, bool) { return snapshotAct(q, "create", q.Snapshot.Names...), true },
+	act: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "create", q.Snapshot.Names...), true },
 	answer: func(r verbRequest) (SnapshotTaken, error) {
 		return r.node.CreateSnapshot(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.Replace)
 	},
@@ -149,12 +149,12 @@ var createSnapshotVerb = describe(verbSpec[SnapshotTaken]{
 
 func (c *Client) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (SnapshotTaken, error) {
 	ask := snapshotRequest{Names: []string{name}, Replace: replace}
-	return createSnapshotVerb.ask(ctx, c, requestBody{Path: Path(dir), Snapshot: ask})
+	return createSnapshotVerb.call(ctx, c, requestBody{Path: Path(dir), Snapshot: ask})
 }
 
-var deleteSnapshotsVerb = describe(verbSpec[SnapshotsDeleted]{
+var deleteSnapshotsVerb = registerVerb(verbSpec[SnapshotsDeleted]{
 	name: "deletesnapshots", access: checkedByNode, newer: true,
-	act: func(q requestBody) (adminAction, bool) { return snapshotAct(q, "delete", q.Snapshot.Names...), true },
+	act: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "delete", q.Snapshot.Names...), true },
 	answer: func(r verbRequest) (SnapshotsDeleted, error) {
 		return r.node.DeleteSnapshots(r.ctx, r.path(), r.Snapshot.Names, r.Snapshot.DryRun)
 	},
@@ -164,32 +164,32 @@ func (c *Client) DeleteSnapshots(
 	ctx context.Context, dir string, names []string, dryRun bool,
 ) (SnapshotsDeleted, error) {
 	ask := snapshotRequest{Names: names, DryRun: dryRun}
-	return deleteSnapshotsVerb.ask(ctx, c, requestBody{Path: Path(dir), Snapshot: ask})
+	return deleteSnapshotsVerb.call(ctx, c, requestBody{Path: Path(dir), Snapshot: ask})
 }
 
-var scheduleVerb = describe(verbSpec[SnapshotSchedule]{
+var scheduleVerb = registerVerb(verbSpec[SnapshotSchedule]{
 	name: "schedule", newer: true,
-	act: func(q requestBody) (adminAction, bool) { return snapshotAct(q, "schedule", q.Text), true },
+	act: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "schedule", q.Text), true },
 	answer: func(r verbRequest) (SnapshotSchedule, error) {
 		return r.node.ScheduleSnapshots(r.ctx, r.path(), r.Text)
 	},
 })
 
 func (c *Client) ScheduleSnapshots(ctx context.Context, dir, keep string) (SnapshotSchedule, error) {
-	return scheduleVerb.ask(ctx, c, requestBody{Path: Path(dir), Text: keep})
+	return scheduleVerb.call(ctx, c, requestBody{Path: Path(dir), Text: keep})
 }
 
-var excludeVerb = describe(verbSpec[SnapshotExclusion]{
+var excludeVerb = registerVerb(verbSpec[SnapshotExclusion]{
 	name: "exclude", newer: true,
-	act: func(q requestBody) (adminAction, bool) { return snapshotAct(q, "exclude"), true },
+	act: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "exclude"), true },
 	answer: func(r verbRequest) (SnapshotExclusion, error) {
 		return r.node.ExcludeFromSchedules(r.ctx, r.path(), false)
 	},
 })
 
-var includeVerb = describe(verbSpec[SnapshotExclusion]{
+var includeVerb = registerVerb(verbSpec[SnapshotExclusion]{
 	name: "include", newer: true,
-	act: func(q requestBody) (adminAction, bool) { return snapshotAct(q, "include"), true },
+	act: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "include"), true },
 	answer: func(r verbRequest) (SnapshotExclusion, error) {
 		return r.node.ExcludeFromSchedules(r.ctx, r.path(), true)
 	},
@@ -200,19 +200,19 @@ func (c *Client) ExcludeFromSchedules(ctx context.Context, dir string, undo bool
 	if undo {
 		verb = includeVerb
 	}
-	return verb.ask(ctx, c, requestBody{Path: Path(dir)})
+	return verb.call(ctx, c, requestBody{Path: Path(dir)})
 }
 
-var snapshotsVerb = describe(verbSpec[Snapshots]{
+var snapshotsVerb = registerVerb(verbSpec[Snapshots]{
 	name: "snapshots", access: checkedByNode, newer: true,
 	answer: withPath(Node.Snapshots),
 })
 
 func (c *Client) Snapshots(ctx context.Context, path string) (Snapshots, error) {
-	return snapshotsVerb.ask(ctx, c, requestBody{Path: Path(path)})
+	return snapshotsVerb.call(ctx, c, requestBody{Path: Path(path)})
 }
 
-var findInSnapshotVerb = describe(verbSpec[Version]{
+var findInSnapshotVerb = registerVerb(verbSpec[Version]{
 	name: "findinsnapshot", access: checkedByNode, newer: true,
 	answer: func(r verbRequest) (Version, error) {
 		return r.node.FindInSnapshot(r.ctx, r.path(), r.Snapshot.name(0))
@@ -221,10 +221,10 @@ var findInSnapshotVerb = describe(verbSpec[Version]{
 
 func (c *Client) FindInSnapshot(ctx context.Context, path, name string) (Version, error) {
 	ask := snapshotRequest{Names: []string{name}}
-	return findInSnapshotVerb.ask(ctx, c, requestBody{Path: Path(path), Snapshot: ask})
+	return findInSnapshotVerb.call(ctx, c, requestBody{Path: Path(path), Snapshot: ask})
 }
 
-var diffSnapshotsVerb = describe(verbSpec[SnapshotDiff]{
+var diffSnapshotsVerb = registerVerb(verbSpec[SnapshotDiff]{
 	name: "diffsnapshots", access: checkedByNode, newer: true,
 	answer: func(r verbRequest) (SnapshotDiff, error) {
 		return r.node.DiffSnapshots(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.name(1), r.Snapshot.After)
@@ -233,5 +233,5 @@ var diffSnapshotsVerb = describe(verbSpec[SnapshotDiff]{
 
 func (c *Client) DiffSnapshots(ctx context.Context, path, a, b string, after *Path) (SnapshotDiff, error) {
 	ask := snapshotRequest{Names: []string{a, b}, After: after}
-	return diffSnapshotsVerb.ask(ctx, c, requestBody{Path: Path(path), Snapshot: ask})
+	return diffSnapshotsVerb.call(ctx, c, requestBody{Path: Path(path), Snapshot: ask})
 }

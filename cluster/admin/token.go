@@ -27,7 +27,7 @@ type Token struct {
 // String keeps the secret out of logs.
 func (t Token) String() string { return "token " + t.ID }
 
-var createTokenVerb = describe(verbSpec[Token]{
+var createTokenVerb = registerVerb(verbSpec[Token]{
 	name:    "token",
 	created: func(t Token) string { return t.ID },
 	act: func(q requestBody) (adminAction, bool) {
@@ -45,16 +45,16 @@ var createTokenVerb = describe(verbSpec[Token]{
 })
 
 func (c *Client) CreateToken(ctx context.Context, a TokenAsk) (Token, error) {
-	return createTokenVerb.ask(ctx, c, requestBody{Token: &a})
+	return createTokenVerb.call(ctx, c, requestBody{Token: &a})
 }
 
-var tokensVerb = describe(verbSpec[[]Token]{name: "tokens", answer: plain(Node.Tokens)})
+var tokensVerb = registerVerb(verbSpec[[]Token]{name: "tokens", answer: withoutArgs(Node.Tokens)})
 
 func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
-	return tokensVerb.ask(ctx, c, requestBody{})
+	return tokensVerb.call(ctx, c, requestBody{})
 }
 
-var revokeTokenVerb = describe(verbSpec[noReply]{
+var revokeTokenVerb = registerVerb(verbSpec[noReply]{
 	name:   "revoke",
 	act:    func(q requestBody) (adminAction, bool) { return adminAction{what: "token revoke", on: q.Text}, true },
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RevokeToken(r.ctx, r.Text) },

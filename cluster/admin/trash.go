@@ -147,8 +147,8 @@ type TrashStatus struct {
 	GaveWay   *time.Time `json:"gave_way,omitempty"`   // when entries last went early because space was short
 }
 
-// withTrashAsk returns an answer that checks the TrashAsk, and passes it to a method.
-func withTrashAsk[D any](method func(Node, context.Context, TrashAsk) (D, error)) func(verbRequest) (D, error) {
+// withTrashRequest returns an answer that checks the TrashAsk, and passes it to a method.
+func withTrashRequest[D any](method func(Node, context.Context, TrashAsk) (D, error)) func(verbRequest) (D, error) {
 	return func(r verbRequest) (doc D, err error) {
 		if r.Trash == nil || r.Trash.Path == "" {
 			return doc, fault.New("trash", fault.Invalid, "which path?")
@@ -157,13 +157,13 @@ func withTrashAsk[D any](method func(Node, context.Context, TrashAsk) (D, error)
 	}
 }
 
-var listTrashVerb = describe(verbSpec[TrashList]{
+var listTrashVerb = registerVerb(verbSpec[TrashList]{
 	name: "trash-list", access: checkedByNode,
-	answer: withTrashAsk(Node.ListTrash),
+	answer: withTrashRequest(Node.ListTrash),
 })
 
 func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error) {
-	l, err := listTrashVerb.ask(ctx, c, requestBody{Trash: &ask})
+	l, err := listTrashVerb.call(ctx, c, requestBody{Trash: &ask})
 	if ask.Brief && fault.KindOf(err) == fault.Invalid { // an older daemon refuses the field
 		ask.Brief = false
 		return c.ListTrash(ctx, ask)
@@ -171,7 +171,7 @@ func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
 	return l, err
 }
 
-var restoreTrashVerb = describe(verbSpec[Restored]{
+var restoreTrashVerb = registerVerb(verbSpec[Restored]{
 	name: "trash-restore", access: checkedByNode,
 	act: func(q requestBody) (adminAction, bool) {
 		if q.Trash == nil {
@@ -179,14 +179,14 @@ var restoreTrashVerb = describe(verbSpec[Restored]{
 		}
 		return adminAction{what: "trash restore", on: string(q.Trash.Path), own: true}, true
 	},
-	answer: withTrashAsk(Node.RestoreTrash),
+	answer: withTrashRequest(Node.RestoreTrash),
 })
 
 func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error) {
-	return restoreTrashVerb.ask(ctx, c, requestBody{Trash: &ask})
+	return restoreTrashVerb.call(ctx, c, requestBody{Trash: &ask})
 }
 
-var emptyTrashVerb = describe(verbSpec[Emptied]{
+var emptyTrashVerb = registerVerb(verbSpec[Emptied]{
 	name: "trash-empty", access: checkedByNode,
 	act: func(q requestBody) (adminAction, bool) {
 		if q.Trash == nil {
@@ -194,9 +194,9 @@ var emptyTrashVerb = describe(verbSpec[Emptied]{
 		}
 		return adminAction{what: "trash empty", on: string(q.Trash.Path), own: true}, q.Trash.Yes
 	},
-	answer: withTrashAsk(Node.EmptyTrash),
+	answer: withTrashRequest(Node.EmptyTrash),
 })
 
 func (c *Client) EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error) {
-	return emptyTrashVerb.ask(ctx, c, requestBody{Trash: &ask})
+	return emptyTrashVerb.call(ctx, c, requestBody{Trash: &ask})
 }

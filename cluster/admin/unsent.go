@@ -42,11 +42,11 @@ func (u UnsentFiles) Describe(most int) string {
 	return strings.Join(lines, "\n")
 }
 
-var unsentVerb = describe(verbSpec[UnsentFiles]{name: "unsent", answer: plain(Node.UnsentFiles)})
+var unsentVerb = registerVerb(verbSpec[UnsentFiles]{name: "unsent", answer: withoutArgs(Node.UnsentFiles)})
 
 // UnsentFiles asks the daemon. The result is Unsure if that does not run, is older, or cannot tell.
 func (c *Client) UnsentFiles(ctx context.Context) UnsentFiles {
-	u, err := unsentVerb.ask(ctx, c, requestBody{})
+	u, err := unsentVerb.call(ctx, c, requestBody{})
 	if err != nil {
 		return UnsentFiles{Unsure: true}
 	}

@@ -40,24 +40,24 @@ type User struct {
 	Mode    string `json:"mode"`    // r, w or rw
 }
 
-var sessionsVerb = describe(verbSpec[Sessions]{name: "sessions", answer: plain(Node.Sessions)})
+var sessionsVerb = registerVerb(verbSpec[Sessions]{name: "sessions", answer: withoutArgs(Node.Sessions)})
 
 func (c *Client) Sessions(ctx context.Context) (Sessions, error) {
-	return sessionsVerb.ask(ctx, c, requestBody{})
+	return sessionsVerb.call(ctx, c, requestBody{})
 }
 
-var evictVerb = describe(verbSpec[Session]{
+var evictVerb = registerVerb(verbSpec[Session]{
 	name:   "evict",
 	act:    func(q requestBody) (adminAction, bool) { return adminAction{what: "session evict", on: q.Text}, true },
 	answer: func(r verbRequest) (Session, error) { return r.node.EvictSession(r.ctx, r.Text, r.Yes) },
 })
 
 func (c *Client) EvictSession(ctx context.Context, id string, yes bool) (Session, error) {
-	return evictVerb.ask(ctx, c, requestBody{Text: id, Yes: yes})
+	return evictVerb.call(ctx, c, requestBody{Text: id, Yes: yes})
 }
 
-var usersVerb = describe(verbSpec[Users]{name: "users", access: fileOwner, answer: withPath(Node.Users)})
+var usersVerb = registerVerb(verbSpec[Users]{name: "users", access: fileOwner, answer: withPath(Node.Users)})
 
 func (c *Client) Users(ctx context.Context, path string) (Users, error) {
-	return usersVerb.ask(ctx, c, requestBody{Path: Path(path)})
+	return usersVerb.call(ctx, c, requestBody{Path: Path(path)})
 }

@@ -52,8 +52,8 @@ type verbRequest struct {
 	ctx context.Context
 }
 
-// plain returns an answer that calls a method without arguments.
-func plain[D any](method func(Node, context.Context) (D, error)) func(verbRequest) (D, error) {
+// withoutArgs returns an answer that calls a method without arguments.
+func withoutArgs[D any](method func(Node, context.Context) (D, error)) func(verbRequest) (D, error) {
 	return func(r verbRequest) (D, error) { return method(r.node, r.ctx) }
 }
 
@@ -81,22 +81,22 @@ const routePrefix = "/v1/"
 // routes has the verbs by the paths of their URLs.
 var routes = map[string]verbRoute{}
 
-// describe registers a verb.
-func describe[D any](s verbSpec[D]) *verbSpec[D] {
+// registerVerb registers a verb.
+func registerVerb[D any](s verbSpec[D]) *verbSpec[D] {
 	path := routePrefix + s.name
 	if _, taken := routes[path]; taken {
 		panic("admin: two verbs have the name " + s.name)
 	}
 	if s.serve == nil {
-		s.serve = s.serveQuestion
+		s.serve = s.serveRequest
 	}
 	routes[path] = verbRoute{s.name, s.access, s.serve}
 	return &s
 }
 
-// serveQuestion reads one question, and writes one answer.
-func (s *verbSpec[D]) serveQuestion(c *controlServer, w http.ResponseWriter, r *http.Request) {
-	q, err := readQuestion(w, r)
+// serveRequest reads one question, and writes one answer.
+func (s *verbSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *http.Request) {
+	q, err := readRequestBody(w, r)
 	if err != nil {
 		localrpc.WriteError(w, err)
 		return
@@ -104,13 +104,13 @@ func (s *verbSpec[D]) serveQuestion(c *controlServer, w http.ResponseWriter, r *
 	if s.passive == nil || !s.passive(q) {
 		defer c.node.Attend(r.Context())()
 	}
-	doc, err := s.carry(c, r, q)
-	complete(&doc)
+	doc, err := s.execute(c, r, q)
+	fillServerFields(&doc)
 	localrpc.WriteReply(w, doc, err)
 }
 
-// carry answers a question. An administrative act needs the right role, and is remembered.
-func (s *verbSpec[D]) carry(c *controlServer, r *http.Request, q requestBody) (doc D, err error) {
+// execute answers a question. An administrative act needs the right role, and is remembered.
+func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, q requestBody) (doc D, err error) {
 	ctx := r.Context()
 	a := adminAction{}
 	acts := false
@@ -121,13 +121,13 @@ func (s *verbSpec[D]) carry(c *controlServer, r *http.Request, q requestBody) (d
 		return s.answer(verbRequest{q, c, ctx})
 	}
 
-	a.what = Plain(a.what)
-	a.on = Plain(a.on)
+	a.what = Printable(a.what)
+	a.on = Printable(a.on)
 	if a.last {
-		c.record(r, a, nil) // afterwards nothing can be recorded here
+		c.recordAction(r, a, nil) // afterwards nothing can be recorded here
 	}
 
-	err = c.permits(ctx, a, q)
+	err = c.checkRole(ctx, a, q)
 	if err == nil && (s.whenRemoved == nil || !s.whenRemoved(q)) {
 		err = c.node.RemovedErr()
 	}
@@ -140,15 +140,15 @@ func (s *verbSpec[D]) carry(c *controlServer, r *http.Request, q requestBody) (d
 
 	recorded := a.last && err == nil
 	notable := s.notable != nil && s.notable(doc)
-	exempt := a.routine && CallerOf(ctx).Ordinary() && !notable
+	exempt := a.routine && CallerOf(ctx).IsOrdinary() && !notable
 	if !recorded && !exempt {
-		c.record(r, a, err)
+		c.recordAction(r, a, err)
 	}
 	return doc, err
 }
 
-// ask sends q to the daemon, and returns its answer. Errors keep the kind that they had in the daemon.
-func (s *verbSpec[D]) ask(ctx context.Context, c *Client, q requestBody) (doc D, err error) {
+// call sends q to the daemon, and returns its answer. Errors keep the kind that they had in the daemon.
+func (s *verbSpec[D]) call(ctx context.Context, c *Client, q requestBody) (doc D, err error) {
 	err = s.send(ctx, c, q, &doc)
 	return doc, err
 }

@@ -134,8 +134,8 @@ type FolderChange struct {
 	Joined  int       `json:"joined,omitempty"` // the number of further, earlier changes for which it stands
 }
 
-// withVersionAsk returns an answer that checks the VersionAsk, and passes it to a method.
-func withVersionAsk[D any](method func(Node, context.Context, VersionAsk) (D, error)) func(verbRequest) (D, error) {
+// withVersionRequest returns an answer that checks the VersionAsk, and passes it to a method.
+func withVersionRequest[D any](method func(Node, context.Context, VersionAsk) (D, error)) func(verbRequest) (D, error) {
 	return func(r verbRequest) (doc D, err error) {
 		if r.Version.Path == "" {
 			return doc, fault.New("versions", fault.Invalid, "which path?")
@@ -144,44 +144,44 @@ func withVersionAsk[D any](method func(Node, context.Context, VersionAsk) (D, er
 	}
 }
 
-var versionsVerb = describe(verbSpec[FileVersions]{
+var versionsVerb = registerVerb(verbSpec[FileVersions]{
 	name: "versions", access: checkedByNode, newer: true,
-	answer: withVersionAsk(Node.Versions),
+	answer: withVersionRequest(Node.Versions),
 })
 
 func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, error) {
-	return versionsVerb.ask(ctx, c, requestBody{Version: ask})
+	return versionsVerb.call(ctx, c, requestBody{Version: ask})
 }
 
-var sourcesVerb = describe(verbSpec[Sources]{
+var sourcesVerb = registerVerb(verbSpec[Sources]{
 	name: "version-sources", access: checkedByNode, newer: true,
-	answer: withVersionAsk(Node.Sources),
+	answer: withVersionRequest(Node.Sources),
 })
 
 func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
-	return sourcesVerb.ask(ctx, c, requestBody{Version: ask})
+	return sourcesVerb.call(ctx, c, requestBody{Version: ask})
 }
 
-var readVersionVerb = describe(verbSpec[VersionPart]{
+var readVersionVerb = registerVerb(verbSpec[VersionPart]{
 	name: "version-read", access: checkedByNode, newer: true,
-	answer: withVersionAsk(Node.ReadVersion),
+	answer: withVersionRequest(Node.ReadVersion),
 })
 
 func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error) {
-	return readVersionVerb.ask(ctx, c, requestBody{Version: ask})
+	return readVersionVerb.call(ctx, c, requestBody{Version: ask})
 }
 
-var restoreVersionsVerb = describe(verbSpec[VersionsRestored]{
+var restoreVersionsVerb = registerVerb(verbSpec[VersionsRestored]{
 	name: "version-restore", access: checkedByNode, newer: true,
 	act: func(q requestBody) (adminAction, bool) {
 		return adminAction{what: "restore", on: string(q.Version.Path), own: true, routine: true}, !q.Version.DryRun
 	},
 	notable: func(doc VersionsRestored) bool { return doc.Replaced > 0 },
-	answer:  withVersionAsk(Node.RestoreVersions),
+	answer:  withVersionRequest(Node.RestoreVersions),
 })
 
 func (c *Client) RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error) {
-	return restoreVersionsVerb.ask(ctx, c, requestBody{Version: ask})
+	return restoreVersionsVerb.call(ctx, c, requestBody{Version: ask})
 }
 
 // VersionSource is a Client or a Node.

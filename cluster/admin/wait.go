@@ -18,13 +18,13 @@ const (
 
 const waitPoll = 100 * time.Millisecond
 
-var durableVerb = describe(verbSpec[bool]{name: "durable", access: fileOwner, answer: withPath(Node.Durable)})
+var durableVerb = registerVerb(verbSpec[bool]{name: "durable", access: fileOwner, answer: withPath(Node.Durable)})
 
 func (c *Client) Durable(ctx context.Context, path string) (bool, error) {
-	return durableVerb.ask(ctx, c, requestBody{Path: Path(path)})
+	return durableVerb.call(ctx, c, requestBody{Path: Path(path)})
 }
 
-var waitVerb = describe(verbSpec[noReply]{
+var waitVerb = registerVerb(verbSpec[noReply]{
 	name: "wait", access: everybody,
 	answer: func(r verbRequest) (noReply, error) { return nil, r.wait(r.ctx, r.requestBody) },
 })
@@ -47,7 +47,7 @@ func (c *controlServer) wait(ctx context.Context, q requestBody) error {
 	tick := time.NewTicker(waitPoll)
 	defer tick.Stop()
 	for why, next := "", ""; ; {
-		ok, reason, advice, err := c.holds(ctx, q)
+		ok, reason, advice, err := c.checkCondition(ctx, q)
 		if why == "" || ctx.Err() == nil { // an interrupted try does not know the reason
 			why = reason
 			next = advice
@@ -69,9 +69,9 @@ func (c *controlServer) wait(ctx context.Context, q requestBody) error {
 	}
 }
 
-// holds reports whether the condition in q is true. If not, why gives the reason. The result next is the command to
-// run if the condition will not become true by itself.
-func (c *controlServer) holds(ctx context.Context, q requestBody) (ok bool, why, next string, err error) {
+// checkCondition reports whether the condition in q is true. If not, why gives the reason. The result next is the
+// command to run if the condition will not become true by itself.
+func (c *controlServer) checkCondition(ctx context.Context, q requestBody) (ok bool, why, next string, err error) {
 	if q.Text == WaitDurable {
 		if ok, err = c.node.Durable(ctx, string(q.Path)); errors.Is(err, fault.Busy) { // as just after a join
 			return false, fault.Text(err), fault.NextStep(err), nil
@@ -86,15 +86,16 @@ func (c *controlServer) holds(ctx context.Context, q requestBody) (ok bool, why,
 	case err != nil:
 		return false, err.Error(), "", err
 	case q.Text == WaitReady:
-		return s.Self.Ready, joined("the mount does not serve yet", s.Self.Reason), s.Self.Next, nil
+		return s.Self.Ready, joinReason("the mount does not serve yet", s.Self.Reason), s.Self.Next, nil
 	case q.Text == WaitHealthy:
-		return s.Cluster.Health == Healthy, joined("the cluster is "+s.Cluster.Health, s.Cluster.Reason), s.Self.Next,
+		return s.Cluster.Health == Healthy, joinReason("the cluster is "+s.Cluster.Health, s.Cluster.Reason),
+			s.Self.Next,
 			nil
 	}
 	return false, "", "", fault.New("wait", fault.Invalid, "%q: wait for ready, healthy or durable PATH", q.Text)
 }
 
-func joined(a, b string) string {
+func joinReason(a, b string) string {
 	if a == "" {
 		return b
 	}

@@ -31,12 +31,12 @@ func (s *Server) webHandler() http.Handler {
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), &metricsCollector{s})
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
-	mux.HandleFunc("GET /health", s.health)
-	mux.HandleFunc("GET /{$}", s.page)
-	return s.guard(mux)
+	mux.HandleFunc("GET /health", s.handleHealth)
+	mux.HandleFunc("GET /{$}", s.handlePage)
+	return s.requireAuth(mux)
 }
 
-func (s *Server) page(w http.ResponseWriter, r *http.Request) {
+func (s *Server) handlePage(w http.ResponseWriter, r *http.Request) {
 	st, err := s.status(r.Context())
 	if err != nil {
 		http.Error(w, fault.Text(err), http.StatusServiceUnavailable)
@@ -52,8 +52,8 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// health answers 200 while reads and writes work here, even if the cluster is degraded, and 503 otherwise.
-func (s *Server) health(w http.ResponseWriter, r *http.Request) {
+// handleHealth answers 200 while reads and writes work here, even if the cluster is degraded, and 503 otherwise.
+func (s *Server) handleHealth(w http.ResponseWriter, r *http.Request) {
 	st, err := s.status(r.Context())
 	doc := map[string]any{"schema": Schema, "health": st.Cluster.Health, "reason": st.Cluster.Reason,
 		"ready": st.Self.Ready}
@@ -66,10 +66,10 @@ func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 	json.NewEncoder(w).Encode(doc)
 }
 
-// guard refuses foreign requests, and clients of other machines without the password.
-func (s *Server) guard(next http.Handler) http.Handler {
+// requireAuth refuses foreign requests, and clients of other machines without the password.
+func (s *Server) requireAuth(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if code, why := Foreign(r, s.o.HTTP); code != 0 {
+		if code, why := CheckForeign(r, s.o.HTTP); code != 0 {
 			http.Error(w, why, code)
 			return
 		}

@@ -5,8 +5,8 @@ import (
 	"context"
 )
 
-// AllOf combines the pages of a Where.
-func AllOf(page func(from int64) (Where, error)) (Where, error) {
+// MergeWherePages combines the pages of a Where.
+func MergeWherePages(page func(from int64) (Where, error)) (Where, error) {
 	all, err := page(0)
 	for err == nil && all.Next > 0 {
 		var more Where
@@ -27,19 +27,19 @@ func AllOf(page func(from int64) (Where, error)) (Where, error) {
 	return all, nil
 }
 
-var whereVerb = describe(verbSpec[Where]{
+var whereVerb = registerVerb(verbSpec[Where]{
 	name: "where", access: fileOwner,
 	answer: func(r verbRequest) (Where, error) { return r.node.WhereFrom(r.ctx, r.path(), r.From) },
 })
 
 func (c *Client) Where(ctx context.Context, path string) (Where, error) {
-	return AllOf(func(from int64) (Where, error) {
-		return whereVerb.ask(ctx, c, requestBody{Path: Path(path), From: from})
+	return MergeWherePages(func(from int64) (Where, error) {
+		return whereVerb.call(ctx, c, requestBody{Path: Path(path), From: from})
 	})
 }
 
-var statVerb = describe(verbSpec[FileStat]{name: "stat", access: fileOwner, answer: withPath(Node.Stat)})
+var statVerb = registerVerb(verbSpec[FileStat]{name: "stat", access: fileOwner, answer: withPath(Node.Stat)})
 
 func (c *Client) Stat(ctx context.Context, path string) (FileStat, error) {
-	return statVerb.ask(ctx, c, requestBody{Path: Path(path)})
+	return statVerb.call(ctx, c, requestBody{Path: Path(path)})
 }

@@ -22,7 +22,7 @@ const (
 	WriterFailed  = "failed"
 )
 
-var writersVerb = describe(verbSpec[[]Writing]{
+var writersVerb = registerVerb(verbSpec[[]Writing]{
 	name: "writers", access: checkedByNode, newer: true,
 	answer: func(r verbRequest) ([]Writing, error) {
 		paths := make([]string, len(r.Paths))
@@ -37,7 +37,7 @@ var writersVerb = describe(verbSpec[[]Writing]{
 func (c *Client) Writers(ctx context.Context, paths []string) (all []Writing, err error) {
 	for {
 		asked := fittingPaths(paths)
-		answers, err := writersVerb.ask(ctx, c, requestBody{Paths: asked})
+		answers, err := writersVerb.call(ctx, c, requestBody{Paths: asked})
 		if err != nil {
 			return nil, err
 		}

@@ -83,7 +83,7 @@ func (reg *Registry) records() (all []state.Backup, err error) {
 	return all, err
 }
 
-func (reg *Registry) record(id string) (state.Backup, error) {
+func (reg *Registry) findRecord(id string) (state.Backup, error) {
 	all, err := reg.records()
 	if err != nil {
 		return state.Backup{}, err
@@ -96,14 +96,14 @@ func (reg *Registry) record(id string) (state.Backup, error) {
 
 // ownRecord is record for the backups that this peer makes.
 func (reg *Registry) ownRecord(id string) (state.Backup, error) {
-	b, err := reg.record(id)
+	b, err := reg.findRecord(id)
 	if err == nil && b.Peer != reg.Self {
 		err = fault.New("backup", fault.Refused, "another peer makes %s", id)
 	}
 	return b, err
 }
 
-func (reg *Registry) change(ctx context.Context, c state.BackupChange, b state.Backup) error {
+func (reg *Registry) propose(ctx context.Context, c state.BackupChange, b state.Backup) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeWithin)
 	defer cancel()
 	_, err := reg.Propose(ctx, state.SetBackup{Change: c, Backup: b})
@@ -121,7 +121,7 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	if b.Peer == reg.Self {
 		rules = reg.Secrets.rules(idText(b.ID))
 	}
-	doc := admin.Backup{BackupStatus: judge(b, rules, peer, now), Path: admin.Path(b.Dir),
+	doc := admin.Backup{BackupStatus: statusOf(b, rules, peer, now), Path: admin.Path(b.Dir),
 		Repository: admin.Path(b.Repository), Here: b.Peer == reg.Self, Files: b.Files, Bytes: b.Bytes}
 	if !member && !doc.Here && b.Every > 0 { // its peer was removed, so no run will come
 		doc.State = admin.BackupOverdue
@@ -187,7 +187,7 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 			return doc, err
 		}
 	}
-	if err := reg.change(ctx, state.BackupDefined, b); err != nil {
+	if err := reg.propose(ctx, state.BackupDefined, b); err != nil {
 		return doc, err
 	}
 
@@ -199,7 +199,7 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 	if err != nil {
 		return doc, err
 	}
-	b, err = reg.record(id)
+	b, err = reg.findRecord(id)
 	return reg.describe(b, time.Now()), err
 }
 
@@ -219,29 +219,30 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 	}
 
 	now := time.Now()
-	reg.note(b.ID, r, now)
+	reg.rememberReport(b.ID, r, now)
 	if r.Progress != nil {
 		return nil
 	}
 
 	if r.Pause != "" {
-		if err := reg.pause(r.ID, r.Pause); err != nil {
+		if err := reg.pauseRetention(r.ID, r.Pause); err != nil {
 			return err
 		}
 	}
 	if r.Retention {
 		if r.Cause != "" {
-			reg.Event(eventKept, fmt.Sprintf("backup %s is good, but old runs stay: %s", r.ID, admin.Plain(r.Cause)))
+			reg.Event(eventKept, fmt.Sprintf("backup %s is good, but old runs stay: %s", r.ID,
+				admin.Printable(r.Cause)))
 		}
 		return nil
 	}
 
 	before := reg.describe(b, now).BackupStatus
 	if r.Cause != "" {
-		cause := admin.Plain(r.Cause)
-		err := reg.change(ctx, state.BackupFailed, state.Backup{ID: b.ID, Failed: now.UnixNano(), Cause: cause})
+		cause := admin.Printable(r.Cause)
+		err := reg.propose(ctx, state.BackupFailed, state.Backup{ID: b.ID, Failed: now.UnixNano(), Cause: cause})
 		if cause != b.Cause { // the retries of a schedule would repeat the event
-			reg.Event("backup failed", fmt.Sprintf("backup %s failed: %s; %s", r.ID, cause, LastGood(before)))
+			reg.Event("backup failed", fmt.Sprintf("backup %s failed: %s; %s", r.ID, cause, DescribeLastGood(before)))
 		}
 		return err
 	}
@@ -249,11 +250,11 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 	if r.Taken.IsZero() {
 		return fault.New("backup", fault.Invalid, "a report without a result")
 	}
-	err = reg.change(ctx, state.BackupGood, state.Backup{ID: b.ID, Good: r.Taken.UnixNano(),
+	err = reg.propose(ctx, state.BackupGood, state.Backup{ID: b.ID, Good: r.Taken.UnixNano(),
 		Took: int64(max(0, now.Sub(r.Taken))), Files: r.Files, Bytes: r.Bytes})
 	if missed := reg.Expected(r.Missed); err == nil && len(missed) > 0 {
 		reg.Event("snapshot incomplete", fmt.Sprintf("backup %s may lack the newest changes of %s", r.ID,
-			admin.Plain(strings.Join(missed, ", "))))
+			admin.Printable(strings.Join(missed, ", "))))
 	}
 	if err == nil && (b.Every == 0 || b.Every >= int64(quietBelow) || before.State != admin.BackupGood) {
 		reg.Event("backup done", fmt.Sprintf("backup %s is complete, with %s", r.ID, cluster.FormatBytes(r.Bytes)))
@@ -261,8 +262,8 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 	return err
 }
 
-// note remembers the parts of a report that stay on this peer.
-func (reg *Registry) note(id state.BackupID, r admin.BackupReport, now time.Time) {
+// rememberReport remembers the parts of a report that stay on this peer.
+func (reg *Registry) rememberReport(id state.BackupID, r admin.BackupReport, now time.Time) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	if reg.news == nil {
@@ -271,16 +272,16 @@ func (reg *Registry) note(id state.BackupID, r admin.BackupReport, now time.Time
 	if r.Progress != nil {
 		r.Detail = reg.news[id].detail
 	}
-	reg.news[id] = lastReport{at: now, progress: r.Progress, detail: admin.Plain(r.Detail)}
+	reg.news[id] = lastReport{at: now, progress: r.Progress, detail: admin.Printable(r.Detail)}
 }
 
 // RemoveBackup implements admin.Node.
 func (reg *Registry) RemoveBackup(ctx context.Context, id string) error {
 	reg.changing.Lock()
 	defer reg.changing.Unlock()
-	b, err := reg.record(id)
+	b, err := reg.findRecord(id)
 	if err == nil {
-		err = reg.change(ctx, state.BackupRemoved, state.Backup{ID: b.ID})
+		err = reg.propose(ctx, state.BackupRemoved, state.Backup{ID: b.ID})
 	}
 	if err != nil {
 		return err
@@ -296,24 +297,27 @@ func (reg *Registry) RemoveBackup(ctx context.Context, id string) error {
 func (reg *Registry) Jobs() []job.Job {
 	return []job.Job{
 		{Name: "overdue backups", Failure: "cannot report an overdue backup", Every: checkEvery, Level: level.Safety,
-			Step: func(ctx context.Context) (job.StepResult, error) { return job.Done, reg.remind(ctx, time.Now()) }},
+			Step: func(ctx context.Context) (job.StepResult, error) {
+				return job.Done, reg.reportOverdue(ctx, time.Now())
+			}},
 		{Name: "passwords of backups", Failure: "cannot delete the password of a removed backup", Every: checkEvery,
 			Level: level.Safety, EveryPeer: true,
 			Step: func(ctx context.Context) (job.StepResult, error) { return job.Done, reg.eraseUnused(ctx) }},
 	}
 }
 
-// remind adds one event for each backup that has become overdue.
-func (reg *Registry) remind(ctx context.Context, now time.Time) error {
+// reportOverdue adds one event for each backup that has become overdue.
+func (reg *Registry) reportOverdue(ctx context.Context, now time.Time) error {
 	all, err := reg.records()
 	for _, b := range all {
-		if b.Reminded || !overdue(b, now) {
+		if b.Reminded || !isOverdue(b, now) {
 			continue
 		}
-		switch err := reg.change(ctx, state.BackupReminded, state.Backup{ID: b.ID, Good: b.Good}); {
+		switch err := reg.propose(ctx, state.BackupReminded, state.Backup{ID: b.ID, Good: b.Good}); {
 		case job.Count(ctx, err) == nil:
 			s := reg.describe(b, now).BackupStatus
-			reg.Event("backup overdue", fmt.Sprintf("backup %s by %s is overdue: %s", s.ID, s.Peer, LastGood(s)))
+			reg.Event("backup overdue", fmt.Sprintf("backup %s by %s is overdue: %s", s.ID, s.Peer,
+				DescribeLastGood(s)))
 		case !errors.Is(err, fault.Conflict) && !errors.Is(err, fault.NotExist):
 			return err
 		}
@@ -325,7 +329,7 @@ func (reg *Registry) remind(ctx context.Context, now time.Time) error {
 func (reg *Registry) eraseUnused(ctx context.Context) error {
 	reg.changing.Lock()
 	defer reg.changing.Unlock()
-	ids := Scheduled(reg.Secrets.Data)
+	ids := ScheduledIDs(reg.Secrets.Data)
 	if len(ids) == 0 || !reg.Serving() {
 		return nil
 	}

@@ -41,12 +41,12 @@ func TestSchedules(t *testing.T) {
 		"wrong clock": {state.Backup{Good: ago(-300 * day)}, admin.BackupOverdue, 0},
 	} {
 		x.b.Every = int64(day)
-		if s := judge(x.b, admin.BackupRules{}, "a", now); s.State != x.state || s.Next.Sub(now) != x.next {
+		if s := statusOf(x.b, admin.BackupRules{}, "a", now); s.State != x.state || s.Next.Sub(now) != x.next {
 			t.Errorf("%s: %s, next in %v; want %s, %v", name, s.State, s.Next.Sub(now), x.state, x.next)
 		}
 	}
-	s := judge(state.Backup{Good: ago(400 * day)}, admin.BackupRules{}, "a", now)
-	if s.State != admin.BackupGood || s.Next != nil || LastGood(s) != "the last good one is 400d old" {
+	s := statusOf(state.Backup{Good: ago(400 * day)}, admin.BackupRules{}, "a", now)
+	if s.State != admin.BackupGood || s.Next != nil || DescribeLastGood(s) != "the last good one is 400d old" {
 		t.Errorf("without a schedule: %+v", s)
 	}
 }
@@ -119,28 +119,28 @@ func TestLifeOfABackup(t *testing.T) {
 
 	failure := admin.BackupReport{ID: id, Cause: "why", Detail: "/photos/x"}
 	later := time.Now().Add(2 * day)
-	must(a.ReportBackup(ctx, failure), a.ReportBackup(ctx, failure), b.remind(ctx, time.Now()))
+	must(a.ReportBackup(ctx, failure), a.ReportBackup(ctx, failure), b.reportOverdue(ctx, time.Now()))
 	all, err := b.Backups(ctx)
 	if s := all.Backups[0]; err != nil || s.State != admin.BackupFailed || s.Failures != 2 || s.Detail != "" || s.Here {
 		t.Errorf("after two failures, elsewhere: %+v, %v", s, err)
 	}
-	must(b.remind(ctx, later), a.remind(ctx, later))
+	must(b.reportOverdue(ctx, later), a.reportOverdue(ctx, later))
 	must(a.ReportBackup(ctx, admin.BackupReport{ID: id, Taken: time.Now()}))
 	if s := b.BackupStatus()[0]; s.State != admin.BackupGood || s.Failures != 0 || s.Cause != "" {
 		t.Errorf("after a good run: %+v", s)
 	}
-	must(b.remind(ctx, later))
+	must(b.reportOverdue(ctx, later))
 	want := []string{"backup failed", "backup overdue", "backup done", "backup overdue"}
 	if !slices.Equal(*events, want) {
 		t.Errorf("events %q, want %q", *events, want)
 	}
 
 	must(a.eraseUnused(t.Context()))
-	if len(Scheduled(a.Secrets.Data)) != 1 {
+	if len(ScheduledIDs(a.Secrets.Data)) != 1 {
 		t.Error("the secrets of a schedule are gone")
 	}
 	must(b.RemoveBackup(ctx, id), a.eraseUnused(t.Context()))
-	if len(Scheduled(a.Secrets.Data)) != 0 {
+	if len(ScheduledIDs(a.Secrets.Data)) != 0 {
 		t.Error("the secrets outlive the schedule")
 	}
 	if err := a.ReportBackup(ctx, failure); !errors.Is(err, fault.NotExist) {
@@ -151,8 +151,8 @@ func TestLifeOfABackup(t *testing.T) {
 func TestBackupsWaitForAllPeers(t *testing.T) {
 	a, _, _ := registries(t, level.Safety-1)
 	if _, err := a.SetBackup(t.Context(), plan); !errors.Is(err, fault.Unsupported) ||
-		Scheduled(a.Secrets.Data) != nil {
-		t.Errorf("%v, with the secrets %v", err, Scheduled(a.Secrets.Data))
+		ScheduledIDs(a.Secrets.Data) != nil {
+		t.Errorf("%v, with the secrets %v", err, ScheduledIDs(a.Secrets.Data))
 	}
 }
 
@@ -186,14 +186,14 @@ func TestATimeOfDayGivesOneRunEachDay(t *testing.T) {
 			t.Fatal(err)
 		}
 		first := time.Date(2030, 1, 1, 12, 0, 0, 0, place)
-		last := timeAfter(first, day, at)
-		if wait := last.Sub(first); wait <= 0 || wait > day || timeAfter(first, 7*day, at).Sub(last) != 6*day {
+		last := nextDueAfter(first, day, at)
+		if wait := last.Sub(first); wait <= 0 || wait > day || nextDueAfter(first, 7*day, at).Sub(last) != 6*day {
 			t.Errorf("%s: the second run is at %v", zone, last)
 		}
 		for range 365 {
 			b := state.Backup{Every: int64(day), Good: last.Add(time.Minute).UnixNano()}
 			next := nextRun(b, at, last).In(place)
-			if (next.Sub(last)-day).Abs() > time.Hour || overdue(b, next) {
+			if (next.Sub(last)-day).Abs() > time.Hour || isOverdue(b, next) {
 				t.Fatalf("%s: %v follows %v", zone, next, last)
 			}
 			last = next

@@ -16,8 +16,8 @@ const (
 	clocksApart = 10 * time.Minute
 )
 
-// believed returns a recorded time, or the year 1970 if it is far in the future.
-func believed(ns int64, now time.Time) time.Time {
+// plausibleTime returns a recorded time, or the year 1970 if it is far in the future.
+func plausibleTime(ns int64, now time.Time) time.Time {
 	if t := time.Unix(0, ns); t.Sub(now) <= clocksApart {
 		return t.UTC()
 	}
@@ -27,9 +27,9 @@ func believed(ns int64, now time.Time) time.Time {
 // nextRun returns when a schedule wants its next run, which is now if it has missed one.
 func nextRun(b state.Backup, at string, now time.Time) time.Time {
 	every := time.Duration(b.Every)
-	next := timeAfter(believed(b.Good, now).In(now.Location()), every, at).UTC()
+	next := nextDueAfter(plausibleTime(b.Good, now).In(now.Location()), every, at).UTC()
 	if b.Failures > 0 {
-		next = believed(b.Failed, now).Add(min(retryMin<<min(b.Failures-1, 16), retryMax, every))
+		next = plausibleTime(b.Failed, now).Add(min(retryMin<<min(b.Failures-1, 16), retryMax, every))
 	}
 	if (b.Good == 0 && b.Failures == 0) || next.Before(now) {
 		return now.UTC()
@@ -37,19 +37,19 @@ func nextRun(b state.Backup, at string, now time.Time) time.Time {
 	return next
 }
 
-// overdue reports whether a schedule should have completed a newer run. It needs no news from the peer that makes the
+// isOverdue reports whether a schedule should have completed a newer run. It needs no news from the peer that makes the
 // backup. The grace allows for a run that begins late, and takes twice as long as the last one.
-func overdue(b state.Backup, now time.Time) bool {
+func isOverdue(b state.Backup, now time.Time) bool {
 	every := time.Duration(b.Every)
-	age := min(now.Sub(believed(b.Good, now)), now.Sub(believed(b.Since, now)))
+	age := min(now.Sub(plausibleTime(b.Good, now)), now.Sub(plausibleTime(b.Since, now)))
 	return every > 0 && age-every > every/4+2*time.Duration(b.Took)+retryMin
 }
 
-// judge returns the status of a backup that the named peer makes.
-func judge(b state.Backup, rules admin.BackupRules, peer string, now time.Time) admin.BackupStatus {
+// statusOf returns the status of a backup that the named peer makes.
+func statusOf(b state.Backup, rules admin.BackupRules, peer string, now time.Time) admin.BackupStatus {
 	s := admin.BackupStatus{ID: idText(b.ID), Peer: peer, State: admin.BackupNone,
 		EverySeconds: time.Duration(b.Every).Seconds(), Failures: int(b.Failures), Cause: b.Cause}
-	if good := believed(b.Good, now); good.UnixNano() != 0 {
+	if good := plausibleTime(b.Good, now); good.UnixNano() != 0 {
 		s.State = admin.BackupGood
 		s.LastGood = &good
 		s.AgeSeconds = new(max(0, now.Sub(good).Seconds()))
@@ -62,22 +62,22 @@ func judge(b state.Backup, rules admin.BackupRules, peer string, now time.Time) 
 		s.Next = new(nextRun(b, rules.At, now))
 		s.BackupRules = rules
 	}
-	if overdue(b, now) {
+	if isOverdue(b, now) {
 		s.State = admin.BackupOverdue
 	}
 	return s
 }
 
-// LastGood tells people the age of the last good run.
-func LastGood(s admin.BackupStatus) string {
+// DescribeLastGood tells people the age of the last good run.
+func DescribeLastGood(s admin.BackupStatus) string {
 	if s.AgeSeconds == nil {
 		return "there is no good one yet"
 	}
-	return fmt.Sprintf("the last good one is %s old", Span(*s.AgeSeconds))
+	return fmt.Sprintf("the last good one is %s old", FormatAge(*s.AgeSeconds))
 }
 
-// Span formats a time for people, with at most two units: "45s", "3h20m", "2d4h".
-func Span(seconds float64) string {
+// FormatAge formats a time for people, with at most two units: "45s", "3h20m", "2d4h".
+func FormatAge(seconds float64) string {
 	n := int64(seconds)
 	units := []struct {
 		name    string

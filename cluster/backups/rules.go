@@ -55,24 +55,24 @@ func (s SecretStore) saveRules(id string, r admin.BackupRules) error {
 	return disk.Replace(filepath.Join(s.Data, Folder), id+rulesSuffix, raw)
 }
 
-// pause stops the retention of a schedule until a person resumes it.
-func (reg *Registry) pause(id, cause string) error {
+// pauseRetention stops the retention of a schedule until a person resumes it.
+func (reg *Registry) pauseRetention(id, cause string) error {
 	reg.changing.Lock()
 	defer reg.changing.Unlock()
 	r := reg.Secrets.rules(id)
 	if r.Keep == 0 || r.Paused != "" {
 		return nil
 	}
-	r.Paused = admin.Plain(cause)
+	r.Paused = admin.Printable(cause)
 	reg.Event(eventKept, fmt.Sprintf("backup %s removes no old runs, because %s; see dfsctl backup list", id, r.Paused))
 	return reg.Secrets.saveRules(id, r)
 }
 
 const eventKept = "backup not thinned"
 
-// timeAfter returns when the run after one at the given time is due. A time of day only brings that forward, so peers
-// that do not know it can still tell when the backup is overdue.
-func timeAfter(last time.Time, every time.Duration, at string) time.Time {
+// nextDueAfter returns when the run after one at the given time is due. A time of day only brings that forward, so
+// peers that do not know it can still tell when the backup is overdue.
+func nextDueAfter(last time.Time, every time.Duration, at string) time.Time {
 	hour, err := time.Parse(AtLayout, at)
 	if err != nil || every%day != 0 {
 		return last.Add(every)

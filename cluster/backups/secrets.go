@@ -24,8 +24,8 @@ type SecretStore struct {
 	Cipher *crypt.LocalCipher
 }
 
-// Scheduled returns the ids of the backups whose secrets are in a data directory.
-func Scheduled(data string) (ids []string) {
+// ScheduledIDs returns the ids of the backups whose secrets are in a data directory.
+func ScheduledIDs(data string) (ids []string) {
 	entries, _ := os.ReadDir(filepath.Join(data, Folder)) // a schedule that cannot run becomes overdue
 	for _, e := range entries {
 		if id, ok := strings.CutSuffix(e.Name(), secretSuffix); ok {

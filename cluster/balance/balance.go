@@ -104,8 +104,8 @@ func (p *Plan) setGoals(distinct int64) {
 	}
 }
 
-// over returns how far a peer with that many bytes is above its goal, as a share of its capacity.
-func (l *peerLoad) over(stored int64) float64 { return float64(stored-l.goal) / float64(l.capacity) }
+// excess returns how far a peer with that many bytes is above its goal, as a share of its capacity.
+func (l *peerLoad) excess(stored int64) float64 { return float64(stored-l.goal) / float64(l.capacity) }
 
 // Spread returns the difference in fill between the peers that are farthest above and farthest below their goals. If
 // all can reach their goals, it is the difference between the fullest and the emptiest peer.
@@ -114,15 +114,15 @@ func (p *Plan) Spread() float64 {
 	high := 0.0
 	for i := range p.loads {
 		if l := &p.loads[i]; l.in {
-			low = min(low, l.over(l.stored))
-			high = max(high, l.over(l.stored))
+			low = min(low, l.excess(l.stored))
+			high = max(high, l.excess(l.stored))
 		}
 	}
 	return high - low
 }
 
-// Left returns how many bytes still have to move.
-func (p *Plan) Left() (bytes int64) {
+// BytesLeft returns how many bytes still have to move.
+func (p *Plan) BytesLeft() (bytes int64) {
 	for i := range p.loads {
 		if l := &p.loads[i]; l.in {
 			bytes += max(0, l.goal-l.stored)

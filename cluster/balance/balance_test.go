@@ -83,7 +83,7 @@ func TestANewPeerGetsItsShareOfAllData(t *testing.T) {
 	if apart := c.plan().Spread(); apart < 0.59 || apart > 0.61 {
 		t.Errorf("%v apart", apart)
 	}
-	if left := c.plan().Left(); left < 1790*mib || left > 1800*mib {
+	if left := c.plan().BytesLeft(); left < 1790*mib || left > 1800*mib {
 		t.Errorf("%d MiB left", left/mib)
 	}
 	if n := c.walk(t); n < 445 || n > 455 {
@@ -260,7 +260,7 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 func TestWatch(t *testing.T) {
 	var w Trigger
 	at := func(minute int, apart, rest float64) bool {
-		return w.Look(time.Unix(0, 0).Add(time.Duration(minute)*time.Minute), apart, rest, StartAfter)
+		return w.Observe(time.Unix(0, 0).Add(time.Duration(minute)*time.Minute), apart, rest, StartAfter)
 	}
 	for i, c := range []struct {
 		minute      int

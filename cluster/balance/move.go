@@ -42,7 +42,7 @@ func (p *Plan) Move(e Extent) (from, to cluster.PeerID, ok bool) {
 		return from, to, false
 	}
 
-	taker := p.receiver(e, giver)
+	taker := p.pickReceiver(e, giver)
 	if taker < 0 {
 		return from, to, false
 	}
@@ -63,16 +63,16 @@ func (p *Plan) Undo(e Extent, from, to cluster.PeerID) {
 	}
 }
 
-// receiver returns the peer that is farthest below its goal among those that may get e from giver, or -1 if there is
-// none.
-func (p *Plan) receiver(e Extent, giver int) int {
+// pickReceiver returns the peer that is farthest below its goal among those that may get e from giver, or -1 if there
+// is none.
+func (p *Plan) pickReceiver(e Extent, giver int) int {
 	gives := &p.view.Peers[giver]
 	rest := slices.DeleteFunc(slices.Concat(e.Holders, e.Others),
 		func(id cluster.PeerID) bool { return id == gives.ID })
 	crowding := p.judge.CrowdingFunc(e.Goal, rest)
 	from := &p.loads[giver]
 	before := crowding(&gives.Member)
-	after := from.over(from.stored - e.Bytes)
+	after := from.excess(from.stored - e.Bytes)
 
 	best := -1
 	least := 0.0
@@ -80,7 +80,7 @@ func (p *Plan) receiver(e Extent, giver int) int {
 	for i := range p.loads {
 		l := &p.loads[i]
 		peer := &p.view.Peers[i]
-		if !l.in || l.stored >= l.goal || l.stored+e.Bytes > l.most || l.over(l.stored+e.Bytes) > after {
+		if !l.in || l.stored >= l.goal || l.stored+e.Bytes > l.most || l.excess(l.stored+e.Bytes) > after {
 			continue
 		}
 		if slices.Contains(e.Holders, peer.ID) || slices.Contains(e.Others, peer.ID) {
@@ -90,7 +90,7 @@ func (p *Plan) receiver(e Extent, giver int) int {
 		if c.IsWorseThan(before) {
 			continue
 		}
-		if over := l.over(l.stored); best < 0 || c < bestCrowd || (c == bestCrowd && over < least) {
+		if over := l.excess(l.stored); best < 0 || c < bestCrowd || (c == bestCrowd && over < least) {
 			best = i
 			least = over
 			bestCrowd = c

@@ -38,7 +38,7 @@ type diskCopySet struct {
 	busy    sync.Map // the directories that are being written, perhaps by a call that Disk.Use has abandoned
 	problem atomic.Pointer[error]
 	source  atomic.Pointer[Reader] // the checkpoint, while it is being copied
-	kept    atomic.Pointer[string] // see RolledBack
+	kept    atomic.Pointer[string] // see RollbackDir
 	first   int64                  // the earliest Header.Taken of this run's copies; 0: there is none yet
 }
 
@@ -62,11 +62,11 @@ type diskCopy struct {
 	burst time.Time     // the beginning of the latest burst at the last attempt
 	err   error         // of the last attempt
 	retry time.Duration // the pause after err
-	kept  string        // see RolledBack
+	kept  string        // see RollbackDir
 }
 
-// due reports whether the disk needs a copy of the state at an index. daily says that it may be woken for that.
-func (c *diskCopy) due(now time.Time, index uint64, daily bool) bool {
+// isDue reports whether the disk needs a copy of the state at an index. daily says that it may be woken for that.
+func (c *diskCopy) isDue(now time.Time, index uint64, daily bool) bool {
 	since := now.Sub(c.tried).Abs() // the clock may have been set back
 	if c.err != nil && c.retry < copyIdle && since >= c.retry {
 		return true
@@ -129,7 +129,7 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on copyMode) {
 	for _, d := range disks {
 		c := sv.copies.on[d]
 		daily := on == atStop || (open && !c.burst.Equal(burst))
-		due := func() bool { return on == always || c.due(now, sv.Applied(), daily) }
+		due := func() bool { return on == always || c.isDue(now, sv.Applied(), daily) }
 		if due() {
 			c.burst = burst
 		}
@@ -160,7 +160,7 @@ func (sv *Saver) renewCopy(
 	if !c.read && due() {
 		head, err := sv.findCopy(ctx, d)
 		if err == nil {
-			err = sv.findKept(ctx, d, c)
+			err = sv.findRollbackDir(ctx, d, c)
 		}
 		if err != nil {
 			return err
@@ -170,7 +170,7 @@ func (sv *Saver) renewCopy(
 		c.tried = time.Unix(0, head.Taken)
 		c.err = nil
 	} else if c.kept != "" {
-		_ = sv.findKept(ctx, d, c) // after an error the finding stands
+		_ = sv.findRollbackDir(ctx, d, c) // after an error the finding stands
 	}
 
 	if !due() {
@@ -191,7 +191,7 @@ func (sv *Saver) renewCopy(
 // the state moves aside: the data directory was restored from a backup, and no other peer has the later changes.
 func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
 	var head Header
-	lost := sv.lostEntries()
+	lost := sv.lostEntriesTest()
 	alone := sv.o.Alone()
 	err := d.Use(ctx, func() error {
 		r, err := Open(Path(d.Dir()), sv.o.Cipher)
@@ -244,7 +244,7 @@ func (sv *Saver) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, 
 			return fault.New("checkpoint", fault.Busy, "an earlier write to the disk has not returned")
 		}
 		defer sv.copies.busy.Delete(d.Dir())
-		if err := writeFreshIn(d.Dir(), head, sv.o.Cipher, r.Next, room); err != nil {
+		if err := writeTempIn(d.Dir(), head, sv.o.Cipher, r.Next, room); err != nil {
 			return err
 		}
 		return promote(d.Dir())

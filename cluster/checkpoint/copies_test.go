@@ -119,7 +119,7 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 	returned := *d
 	r.o.Disks = func() []Disk { return []Disk{&returned} }
 	r.RenewCopies(t.Context())
-	if r.RolledBack() != "" {
+	if r.RollbackDir() != "" {
 		t.Fatal("a copy of this run counts as a rollback")
 	}
 	r, _ = rigWithDisk(t, d.dir)
@@ -127,12 +127,12 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 	r.apply(12)
 	r.RenewCopies(t.Context())
 	r.RenewCopies(t.Context())
-	if head, err := Verify(Path(r.RolledBack()), r.o.Cipher); err != nil || head.Index != 9 || r.problems != 1 {
+	if head, err := Verify(Path(r.RollbackDir()), r.o.Cipher); err != nil || head.Index != 9 || r.problems != 1 {
 		t.Fatalf("%+v, %v; told %d times", head, err, r.problems)
 	}
-	must(t, os.RemoveAll(r.RolledBack()))
+	must(t, os.RemoveAll(r.RollbackDir()))
 	r.renewCopies(t.Context(), time.Now(), whenDue)
-	if r.RolledBack() != "" {
+	if r.RollbackDir() != "" {
 		t.Error("the finding outlasts its directory")
 	}
 }

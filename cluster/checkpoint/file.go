@@ -64,12 +64,12 @@ func (h Header) encode() []byte {
 	return append(wire.AppendBool(wire.AppendUint(b, h.Index), h.Encrypted), taken...)
 }
 
-// place returns the associated data of an encrypted chunk.
-func (h Header) place(frame uint64) []byte {
+// associatedData returns the associated data of an encrypted chunk.
+func (h Header) associatedData(frame uint64) []byte {
 	return wire.AppendUint(wire.AppendUint([]byte("checkpoint "), h.Index), frame)
 }
 
-func sum(frame uint64, payload []byte) uint32 {
+func frameChecksum(frame uint64, payload []byte) uint32 {
 	return crc32.Update(crc32.Checksum(binary.LittleEndian.AppendUint64(nil, frame), castagnoli), castagnoli, payload)
 }
 
@@ -101,7 +101,7 @@ func Open(path string, cipher *crypt.LocalCipher) (*Reader, error) {
 }
 
 func (r *Reader) readHead() error {
-	b, err := r.frame()
+	b, err := r.readFrame()
 	if err != nil {
 		return err
 	}
@@ -126,8 +126,8 @@ func (r *Reader) Next() ([]byte, error) {
 		return nil, nil
 	}
 
-	place := r.place(r.frames)
-	b, err := r.frame()
+	place := r.associatedData(r.frames)
+	b, err := r.readFrame()
 	if err != nil {
 		return nil, err
 	}
@@ -145,37 +145,37 @@ func (r *Reader) Next() ([]byte, error) {
 	return b, nil
 }
 
-func (r *Reader) frame() ([]byte, error) {
+func (r *Reader) readFrame() ([]byte, error) {
 	var header [frameHeader]byte
-	if err := r.fill(header[:]); err != nil {
+	if err := r.readFull(header[:]); err != nil {
 		return nil, err
 	}
 
 	n := binary.LittleEndian.Uint32(header[:])
 	if n > payloadMax {
-		return nil, r.damaged("has a wrong length")
+		return nil, r.corruptError("has a wrong length")
 	}
 	b := make([]byte, n)
-	if err := r.fill(b); err != nil {
+	if err := r.readFull(b); err != nil {
 		return nil, err
 	}
 
-	if binary.LittleEndian.Uint32(header[4:]) != sum(r.frames, b) {
-		return nil, r.damaged("does not match its sum")
+	if binary.LittleEndian.Uint32(header[4:]) != frameChecksum(r.frames, b) {
+		return nil, r.corruptError("does not match its sum")
 	}
 	r.frames++
 	return b, nil
 }
 
-func (r *Reader) fill(b []byte) error {
+func (r *Reader) readFull(b []byte) error {
 	_, err := io.ReadFull(r.f, b)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return r.damaged("is cut short")
+		return r.corruptError("is cut short")
 	}
 	return disk.WrapError("checkpoint", err)
 }
 
-func (r *Reader) damaged(how string) error {
+func (r *Reader) corruptError(how string) error {
 	return fault.New("checkpoint", fault.Corrupt, "%s: frame %d %s", r.f.Name(), r.frames, how)
 }
 
@@ -196,19 +196,19 @@ func Verify(path string, cipher *crypt.LocalCipher) (Header, error) {
 	}
 }
 
-// writeFresh writes the chunks from next to freshName in dir, syncs them, and verifies them on the disk. It calls room
+// writeTemp writes the chunks from next to freshName in dir, syncs them, and verifies them on the disk. It calls room
 // before it writes more bytes. After an error the file is gone.
-func writeFresh(
+func writeTemp(
 	dir string, h Header, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
 ) error {
 	if err := disk.MkdirAll(dir); err != nil {
 		return disk.WrapError("checkpoint", err)
 	}
-	return writeFreshIn(dir, h, cipher, next, room)
+	return writeTempIn(dir, h, cipher, next, room)
 }
 
-// writeFreshIn is writeFresh for a directory that must exist, because its disk may not be mounted.
-func writeFreshIn(
+// writeTempIn is writeTemp for a directory that must exist, because its disk may not be mounted.
+func writeTempIn(
 	dir string, h Header, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
 ) error {
 	f, err := disk.Dir(dir).Open(freshName, true)
@@ -216,18 +216,18 @@ func writeFreshIn(
 		return disk.WrapError("checkpoint", err)
 	}
 	w := frameWriter{f: f, room: room}
-	err = disk.WrapError("checkpoint", errors.Join(w.all(h, cipher, next), f.Close()))
+	err = disk.WrapError("checkpoint", errors.Join(w.writeAll(h, cipher, next), f.Close()))
 	if err == nil {
 		_, err = Verify(filepath.Join(dir, freshName), cipher)
 	}
 	if err != nil {
-		removeFresh(dir)
+		removeTemp(dir)
 	}
 	return err
 }
 
-// removeFresh removes an unfinished checkpoint. If that fails, the next attempt overwrites it.
-func removeFresh(dir string) { disk.Remove(filepath.Join(dir, freshName)) }
+// removeTemp removes an unfinished checkpoint. If that fails, the next attempt overwrites it.
+func removeTemp(dir string) { disk.Remove(filepath.Join(dir, freshName)) }
 
 // frameWriter writes the frames of one file.
 type frameWriter struct {
@@ -237,13 +237,13 @@ type frameWriter struct {
 	frames uint64
 }
 
-func (w *frameWriter) all(h Header, cipher *crypt.LocalCipher, next func() ([]byte, error)) error {
+func (w *frameWriter) writeAll(h Header, cipher *crypt.LocalCipher, next func() ([]byte, error)) error {
 	if err := w.f.Truncate(0); err != nil {
 		return err
 	}
 
 	for b := h.encode(); len(b) > 0; {
-		err := w.frame(b)
+		err := w.writeFrame(b)
 		if err == nil {
 			b, err = next()
 		}
@@ -251,24 +251,24 @@ func (w *frameWriter) all(h Header, cipher *crypt.LocalCipher, next func() ([]by
 			return err
 		}
 		if len(b) > 0 && h.Encrypted {
-			b = cipher.Seal(nil, b, h.place(w.frames))
+			b = cipher.Seal(nil, b, h.associatedData(w.frames))
 		}
 	}
 
-	if err := w.frame(nil); err != nil {
+	if err := w.writeFrame(nil); err != nil {
 		return err
 	}
 	return w.f.Refresh()
 }
 
-func (w *frameWriter) frame(payload []byte) error {
+func (w *frameWriter) writeFrame(payload []byte) error {
 	size := int64(frameHeader + len(payload))
 	if err := w.room(size); err != nil {
 		return err
 	}
 
 	header := binary.LittleEndian.AppendUint32(nil, uint32(len(payload)))
-	header = binary.LittleEndian.AppendUint32(header, sum(w.frames, payload))
+	header = binary.LittleEndian.AppendUint32(header, frameChecksum(w.frames, payload))
 	if err := w.f.WriteAll(w.at, header, payload); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ func TestPowerCutLeavesAWholeCheckpoint(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	write := func(index uint64) {
 		dir := filepath.Join(m.Root(), "checkpoint")
-		must(t, writeFresh(dir, Header{Owner: "peer", Index: index}, nil, chunks("a name"), anyRoom))
+		must(t, writeTemp(dir, Header{Owner: "peer", Index: index}, nil, chunks("a name"), anyRoom))
 		must(t, promote(dir))
 	}
 	write(1)

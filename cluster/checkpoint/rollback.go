@@ -9,19 +9,19 @@ import (
 // A rollback of the system, or a restored backup, replaces the data directory but not the further disks. Their copies
 // of the checkpoint then prove the loss, and have the names of the lost files.
 
-// RolledBack returns a directory on a further disk with metadata that the state has lost, or "". It does so until a
+// RollbackDir returns a directory on a further disk with metadata that the state has lost, or "". It does so until a
 // person removes that directory.
-func (sv *Saver) RolledBack() string {
+func (sv *Saver) RollbackDir() string {
 	if kept := sv.copies.kept.Load(); kept != nil {
 		return *kept
 	}
 	return ""
 }
 
-// lostEntries returns a function that reports whether a copy has entries that the data directory has lost. The log uses
-// their indexes again, so the copy of an earlier run is compared with the log's end at the start. diskCopySet.mu is
-// held.
-func (sv *Saver) lostEntries() func(Header) bool {
+// lostEntriesTest returns a function that reports whether a copy has entries that the data directory has lost. The log
+// uses their indexes again, so the copy of an earlier run is compared with the log's end at the start. diskCopySet.mu
+// is held.
+func (sv *Saver) lostEntriesTest() func(Header) bool {
 	applied := sv.Applied()
 	first := sv.copies.first
 	return func(h Header) bool {
@@ -30,8 +30,8 @@ func (sv *Saver) lostEntries() func(Header) bool {
 	}
 }
 
-// findKept updates c.kept, and reports a new finding.
-func (sv *Saver) findKept(ctx context.Context, d Disk, c *diskCopy) error {
+// findRollbackDir updates c.kept, and reports a new finding.
+func (sv *Saver) findRollbackDir(ctx context.Context, d Disk, c *diskCopy) error {
 	var kept string
 	if err := d.Use(ctx, func() error {
 		if all := disk.QuarantineDirs(d.Dir()); len(all) > 0 {

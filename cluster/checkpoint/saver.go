@@ -133,8 +133,8 @@ func (sv *Saver) Open(last uint64) error {
 // Checkpointed implements raft.Checkpointer.
 func (sv *Saver) Checkpointed() uint64 { return max(sv.index.Load(), sv.waived.Load()) }
 
-// AskCheckpoint implements raft.Checkpointer.
-func (sv *Saver) AskCheckpoint() { clock.Wake(sv.asked) }
+// RequestCheckpoint implements raft.Checkpointer.
+func (sv *Saver) RequestCheckpoint() { clock.Wake(sv.asked) }
 
 // Index returns the index of the checkpoint, or 0 if there is none that can be used.
 func (sv *Saver) Index() uint64 { return sv.index.Load() }
@@ -153,7 +153,7 @@ func (sv *Saver) Encrypted() bool { return !sv.plain.Load() && !sv.damaged.Load(
 // Run verifies the checkpoint, and then writes new ones as they are needed, until ctx ends. A failure is no reason to
 // stop the peer: see Problem.
 func (sv *Saver) Run(ctx context.Context) error {
-	sv.check(ctx)
+	sv.verifyFile(ctx)
 	var copier sync.WaitGroup
 	defer copier.Wait()
 	copier.Go(func() { sv.runCopies(ctx) })
@@ -169,9 +169,9 @@ func (sv *Saver) Run(ctx context.Context) error {
 		case <-tick.C:
 			looks = looks + 1
 			pause = pause - 1
-			sv.follow(ctx, looks%flushLooks == 0)
+			sv.followLog(ctx, looks%flushLooks == 0)
 		}
-		if pause <= 0 && (asked || sv.lacking()) {
+		if pause <= 0 && (asked || sv.needsCheckpoint()) {
 			if sv.renew(ctx, asked) != nil {
 				pause = retryLooks
 			}
@@ -180,9 +180,9 @@ func (sv *Saver) Run(ctx context.Context) error {
 	}
 }
 
-// follow keeps the files of the state close to the log if the cluster has no other member. An entry that they lack has
-// its only copy in the log.
-func (sv *Saver) follow(ctx context.Context, flush bool) {
+// followLog keeps the files of the state close to the log if the cluster has no other member. An entry that they lack
+// has its only copy in the log.
+func (sv *Saver) followLog(ctx context.Context, flush bool) {
 	applied := sv.Applied()
 	if applied == sv.followed && (!flush || sv.Durable() >= applied) {
 		return
@@ -202,15 +202,15 @@ func (sv *Saver) follow(ctx context.Context, flush bool) {
 
 // Scrub reads the whole checkpoint, and replaces it if it is missing or cannot be read.
 func (sv *Saver) Scrub(ctx context.Context) error {
-	sv.check(ctx)
-	if !sv.lacking() {
+	sv.verifyFile(ctx)
+	if !sv.needsCheckpoint() {
 		return nil
 	}
 	return sv.renew(ctx, false)
 }
 
-// check gives up a checkpoint that cannot be read. The file stays until a new one replaces it.
-func (sv *Saver) check(ctx context.Context) {
+// verifyFile gives up a checkpoint that cannot be read. The file stays until a new one replaces it.
+func (sv *Saver) verifyFile(ctx context.Context) {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
 	r, err := Open(Path(sv.o.Dir), sv.o.Cipher)
@@ -225,12 +225,12 @@ func (sv *Saver) check(ctx context.Context) {
 	}
 }
 
-// lacking reports whether a new checkpoint is needed although the log has not asked for one.
-func (sv *Saver) lacking() bool {
-	return sv.o.Serves() && (sv.index.Load() == 0 || sv.stalePlain() || sv.damaged.Load() || sv.Problem() != nil)
+// needsCheckpoint reports whether a new checkpoint is needed although the log has not asked for one.
+func (sv *Saver) needsCheckpoint() bool {
+	return sv.o.Serves() && (sv.index.Load() == 0 || sv.needsEncryption() || sv.damaged.Load() || sv.Problem() != nil)
 }
 
-func (sv *Saver) stalePlain() bool { return sv.plain.Load() && sv.o.Cipher.Enabled() }
+func (sv *Saver) needsEncryption() bool { return sv.plain.Load() && sv.o.Cipher.Enabled() }
 
 // renew writes a checkpoint of the newest state, and then removes the damaged parts that it replaces.
 func (sv *Saver) renew(ctx context.Context, asked bool) error {
@@ -238,7 +238,7 @@ func (sv *Saver) renew(ctx context.Context, asked bool) error {
 	defer sv.mu.Unlock()
 	replaces := sv.damaged.Load() && sv.o.Serves()
 	applied := sv.Applied()
-	if applied == 0 || (applied == sv.index.Load() && !sv.lacking()) {
+	if applied == 0 || (applied == sv.index.Load() && !sv.needsCheckpoint()) {
 		return nil
 	}
 
@@ -247,7 +247,7 @@ func (sv *Saver) renew(ctx context.Context, asked bool) error {
 		err = sv.Flush(ctx)
 	}
 	if err == nil {
-		err = sv.write(ctx)
+		err = sv.writeCheckpoint(ctx)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -258,15 +258,15 @@ func (sv *Saver) renew(ctx context.Context, asked bool) error {
 		sv.waived.Store(applied)
 	}
 
-	sv.report(err)
+	sv.reportProblem(err)
 	if err == nil && replaces {
 		sv.dropDamaged()
 	}
 	return err
 }
 
-func (sv *Saver) write(ctx context.Context) error {
-	if err := sv.room(sv.o.Spare)(sv.Size() / 2); err != nil { // the size includes dead entries
+func (sv *Saver) writeCheckpoint(ctx context.Context) error {
+	if err := sv.roomCheck(sv.o.Spare)(sv.Size() / 2); err != nil { // the size includes dead entries
 		return err
 	}
 
@@ -274,13 +274,13 @@ func (sv *Saver) write(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	head := sv.head(s.Index())
-	err = writeFresh(sv.o.Dir, head, sv.o.Cipher, func() ([]byte, error) {
+	head := sv.newHeader(s.Index())
+	err = writeTemp(sv.o.Dir, head, sv.o.Cipher, func() ([]byte, error) {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		return s.Next()
-	}, sv.room(sv.o.Spare))
+	}, sv.roomCheck(sv.o.Spare))
 	s.Close()
 
 	if err == nil {
@@ -290,14 +290,14 @@ func (sv *Saver) write(ctx context.Context) error {
 		err = sv.o.Verify()
 	}
 	if err != nil {
-		removeFresh(sv.o.Dir)
+		removeTemp(sv.o.Dir)
 		return err
 	}
 
 	return sv.promote(head)
 }
 
-func (sv *Saver) head(index uint64) Header {
+func (sv *Saver) newHeader(index uint64) Header {
 	return Header{Owner: sv.o.Owner, Index: index, Encrypted: sv.o.Cipher.Enabled()}
 }
 
@@ -313,8 +313,8 @@ func (sv *Saver) promote(h Header) error {
 	return nil
 }
 
-// room returns a function that refuses to use the last spare bytes of the disk.
-func (sv *Saver) room(spare int64) func(more int64) error {
+// roomCheck returns a function that refuses to use the last spare bytes of the disk.
+func (sv *Saver) roomCheck(spare int64) func(more int64) error {
 	return func(more int64) error {
 		free, err := sv.o.Free()
 		if err == nil && free < spare+more {
@@ -325,7 +325,7 @@ func (sv *Saver) room(spare int64) func(more int64) error {
 	}
 }
 
-func (sv *Saver) report(err error) {
+func (sv *Saver) reportProblem(err error) {
 	if err == nil {
 		if sv.problem.Swap(nil) != nil {
 			sv.o.Log.Info("the metadata has its second copy again")
@@ -355,8 +355,8 @@ func (sv *Saver) dropDamaged() {
 func (sv *Saver) Restore(index uint64, next func() ([]byte, error)) error {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
-	head := sv.head(index)
-	if err := writeFresh(sv.o.Dir, head, sv.o.Cipher, next, sv.room(sv.o.SpareLeast)); err != nil {
+	head := sv.newHeader(index)
+	if err := writeTemp(sv.o.Dir, head, sv.o.Cipher, next, sv.roomCheck(sv.o.SpareLeast)); err != nil {
 		return err
 	}
 	if sv.o.OnReplace != nil {

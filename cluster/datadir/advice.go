@@ -12,23 +12,23 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// BeyondRepair is the error of a peer whose metadata no start can restore.
-func (d *Dir) BeyondRepair(format string, args ...any) error {
+// BeyondRepairError is the error of a peer whose metadata no start can restore.
+func (d *Dir) BeyondRepairError(format string, args ...any) error {
 	return fault.Advise(fault.New("data directory", fault.Corrupt, format, args...),
-		"restore %s from a backup; or save the files with %s", d.Path, d.AdviceSalvage())
+		"restore %s from a backup; or save the files with %s", d.Path, d.SalvageCommand())
 }
 
-// AdviceSalvage returns the command that saves the files of this directory.
-func (d *Dir) AdviceSalvage() string { return "dfsd salvage " + d.Path + " --to DIR" }
+// SalvageCommand returns the command that saves the files of this directory.
+func (d *Dir) SalvageCommand() string { return "dfsd salvage " + d.Path + " --to DIR" }
 
-// Unreadable adds the next step to an error that keeps a part from being opened, and that is not damage.
-func (d *Dir) Unreadable(part string, err error) error {
+// AdviseUnreadable adds the next step to an error that keeps a part from being opened, and that is not damage.
+func (d *Dir) AdviseUnreadable(part string, err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
 	is := func(no syscall.Errno) bool { return oserr.Is(err, no) || oserr.InText(err.Error(), no) }
 	denied := errors.Is(err, fs.ErrPermission) || is(syscall.EACCES)
-	switch at := d.At(part); {
+	switch at := d.PartPath(part); {
 	case is(syscall.EIO) && part == "state":
 		return fault.Advise(err, "look for errors of the disk (dmesg); if only a sector is bad: mv %s %s.bad, and "+
 			"dfsd up rebuilds it", at, at)
@@ -47,23 +47,23 @@ func (d *Dir) Unreadable(part string, err error) error {
 	return fault.Advise(err, "nothing is damaged: remove the cause, then dfsd up")
 }
 
-// StartOver is the advice to a peer that is no longer a member.
-func (d *Dir) StartOver() string {
+// RejoinAdvice is the advice to a peer that is no longer a member.
+func (d *Dir) RejoinAdvice() string {
 	if HasOldDrives(d.Path) {
-		return d.StartOverKeeping()
+		return d.RejoinKeepingAdvice()
 	}
 	return fmt.Sprintf("rm -r %s, then dfsd join TOKEN --data %s", d.Path, d.Path)
 }
 
-// StartOverKeeping is StartOver for a peer that may have the newest files: it was removed before it had sent them, or
-// the others were restored from older backups.
-func (d *Dir) StartOverKeeping() string {
+// RejoinKeepingAdvice is RejoinAdvice for a peer that may have the newest files: it was removed before it had sent
+// them, or the others were restored from older backups.
+func (d *Dir) RejoinKeepingAdvice() string {
 	return fmt.Sprintf("%s, which keeps its files for dfsd salvage; then dfsd join TOKEN --data %s",
-		AdviceAside(d.Path), d.Path)
+		PutAsideCommand(d.Path), d.Path)
 }
 
-// Cause returns the text of the innermost error.
-func Cause(err error) string {
+// RootCause returns the text of the innermost error.
+func RootCause(err error) string {
 	for {
 		next := errors.Unwrap(err)
 		if next == nil {
@@ -73,9 +73,9 @@ func Cause(err error) string {
 	}
 }
 
-// DiskFailed adds the kind ReadOnly to an error that ends this peer because of a failed disk. A restart does not help
-// then.
-func (d *Dir) DiskFailed(err error) error {
+// WrapDiskFailure adds the kind ReadOnly to an error that ends this peer because of a failed disk. A restart does not
+// help then.
+func (d *Dir) WrapDiskFailure(err error) error {
 	if oserr.Is(err, syscall.EIO, syscall.EROFS, syscall.ENXIO) && !errors.Is(err, fault.ReadOnly) {
 		return &fault.Error{Op: "disk", Kind: fault.ReadOnly, Detail: "the disk of " + d.Path + " has failed", Err: err}
 	}

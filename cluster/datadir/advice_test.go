@@ -23,11 +23,12 @@ func TestDiskFailed(t *testing.T) {
 		{fault.New("state", fault.ReadOnly, "tables cannot be written"), fault.ReadOnly},
 		{fault.New("start", fault.Busy, "port in use"), fault.Busy},
 	} {
-		if got := n.DiskFailed(c.err); fault.KindOf(got) != c.want || (got == nil) != (c.err == nil) {
+		if got := n.WrapDiskFailure(c.err); fault.KindOf(got) != c.want || (got == nil) != (c.err == nil) {
 			t.Errorf("%v became %v", c.err, got)
 		}
 	}
-	if got := Cause(fault.Wrap("a", fault.WrapKind("b", fault.ReadOnly, syscall.EIO))); got != "input/output error" {
+	if got := RootCause(fault.Wrap("a", fault.WrapKind("b", fault.ReadOnly, syscall.EIO))); got !=
+		"input/output error" {
 		t.Errorf("the cause is %q", got)
 	}
 }

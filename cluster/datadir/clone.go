@@ -19,7 +19,7 @@ func (d *Dir) RefuseClone(ctx context.Context, net *peer.Net) error {
 			return fault.Advise(fault.New("start", fault.Refused,
 				"%s at %s has the same identity: this machine was cloned, or its data directory copied", m.Name, at),
 				"to add this machine: %s; to move the peer here: dfsd stop there, then start it here",
-				d.StartOver())
+				d.RejoinAdvice())
 		}
 	}
 	return nil

@@ -53,15 +53,15 @@ func New(path string, lock keylock.Key, existing bool, log *slog.Logger) *Dir {
 
 // Identity returns the directory of this peer's identity.
 func (d *Dir) Identity() identity.Dir {
-	return identity.Dir{Path: d.At("identity"), Lock: d.Lock}
+	return identity.Dir{Path: d.PartPath("identity"), Lock: d.Lock}
 }
 
-// At returns the path of a part.
-func (d *Dir) At(part string) string { return filepath.Join(d.Path, part) }
+// PartPath returns the path of a part.
+func (d *Dir) PartPath(part string) string { return filepath.Join(d.Path, part) }
 
-// BelongTo sets the peer that owns the directory. Data that only this peer reads is encrypted from now on, if the peer
+// SetOwner sets the peer that owns the directory. Data that only this peer reads is encrypted from now on, if the peer
 // has begun with that.
-func (d *Dir) BelongTo(id *identity.Identity) {
+func (d *Dir) SetOwner(id *identity.Identity) {
 	d.id = id
 	d.Cipher = cipherOf(id)
 }

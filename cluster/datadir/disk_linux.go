@@ -13,8 +13,8 @@ func freeSpace(dir string) (int64, error) {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, fault.WrapKind("free space of "+dir, fault.Other, err)
 	}
-	return free(&st), nil
+	return freeBytes(&st), nil
 }
 
-// free returns the free bytes in st, which counts in fragments. They may be smaller than blocks.
-func free(st *unix.Statfs_t) int64 { return int64(st.Bavail) * cmp.Or(st.Frsize, st.Bsize) }
+// freeBytes returns the free bytes in st, which counts in fragments. They may be smaller than blocks.
+func freeBytes(st *unix.Statfs_t) int64 { return int64(st.Bavail) * cmp.Or(st.Frsize, st.Bsize) }

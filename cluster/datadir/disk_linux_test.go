@@ -15,7 +15,7 @@ func TestFreeSpaceIsCountedInFragments(t *testing.T) {
 		{unix.Statfs_t{Bsize: 1 << 20, Frsize: 4096, Bavail: 1000}, 4096000}, // NFS and 9p recommend large reads
 		{unix.Statfs_t{Bsize: 4096, Bavail: 1000}, 4096000},                  // some FUSE file systems leave it out
 	} {
-		if got := free(&c.st); got != c.want {
+		if got := freeBytes(&c.st); got != c.want {
 			t.Errorf("blocks of %d, fragments of %d: %d bytes are free, not %d", c.st.Bsize, c.st.Frsize, got, c.want)
 		}
 	}

@@ -17,9 +17,9 @@ func (d *Dir) MarkLeft() error {
 	return fault.Wrap("leave", disk.Replace(d.Path, leftFile, []byte(d.id.Name+"\n")))
 }
 
-// HasLeft refuses the data directory of a peer that has left its cluster.
-func (d *Dir) HasLeft() error {
-	name, err := os.ReadFile(d.At(leftFile))
+// RefuseIfLeft refuses the data directory of a peer that has left its cluster.
+func (d *Dir) RefuseIfLeft() error {
+	name, err := os.ReadFile(d.PartPath(leftFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -28,16 +28,16 @@ func (d *Dir) HasLeft() error {
 	}
 	if d.hasJournal() {
 		return fault.Advise(fault.New("start", fault.Refused, "the peer in %s has left cluster %s, and may have "+
-			"unsent files", d.Path, strings.TrimSpace(string(name))), "%s", d.StartOverKeeping())
+			"unsent files", d.Path, strings.TrimSpace(string(name))), "%s", d.RejoinKeepingAdvice())
 	}
 	return fault.Advise(fault.New("start", fault.Refused,
 		"the peer in %s has left cluster %s; its data is with the others",
-		d.Path, strings.TrimSpace(string(name))), "%s", d.StartOver())
+		d.Path, strings.TrimSpace(string(name))), "%s", d.RejoinAdvice())
 }
 
 // hasJournal reports whether a mount has left anything in the journal, whose records go once they are sent.
 func (d *Dir) hasJournal() bool {
-	entries, _ := os.ReadDir(d.At("journal")) // a peer without a mount has none
+	entries, _ := os.ReadDir(d.PartPath("journal")) // a peer without a mount has none
 	return len(entries) > 0
 }
 
@@ -55,7 +55,7 @@ const (
 
 // Departure returns the recorded progress, or Staying if none can be read.
 func (d *Dir) Departure() Departure {
-	text, _ := os.ReadFile(d.At(leavingFile))
+	text, _ := os.ReadFile(d.PartPath(leavingFile))
 	return Departure(text)
 }
 

@@ -20,23 +20,25 @@ type lostLogRecord struct {
 	Rejoin bool      `json:"rejoin,omitempty"` // a person moved the log aside, to rejoin a recovered cluster
 }
 
-// Awaits describes the event that a peer without a log waits for.
-func (l lostLogRecord) Awaits() string {
+// WaitReason describes the event that a peer without a log waits for.
+func (l lostLogRecord) WaitReason() string {
 	if l.Rejoin {
 		return "this peer rejoins: it waits for the state of the recovered cluster"
 	}
 	return "its log is lost; it waits for the others to admit it again"
 }
 
-// NoteLost makes the next start put the log aside.
-func (d *Dir) NoteLost(cause error) error { return d.writeLost(lostLogRecord{Why: cause.Error()}) }
-
-// NoteRejoin is NoteLost for a log that was moved aside.
-func (d *Dir) NoteRejoin(cause error) error {
-	return d.writeLost(lostLogRecord{Why: cause.Error(), Rejoin: true})
+// MarkLogLost makes the next start put the log aside.
+func (d *Dir) MarkLogLost(cause error) error {
+	return d.writeLostLog(lostLogRecord{Why: cause.Error()})
 }
 
-func (d *Dir) writeLost(l lostLogRecord) error {
+// MarkRejoin is MarkLogLost for a log that was moved aside.
+func (d *Dir) MarkRejoin(cause error) error {
+	return d.writeLostLog(lostLogRecord{Why: cause.Error(), Rejoin: true})
+}
+
+func (d *Dir) writeLostLog(l lostLogRecord) error {
 	l.Schema = 1
 	l.Since = time.Now().UTC()
 	text, err := json.Marshal(l)
@@ -46,27 +48,27 @@ func (d *Dir) writeLost(l lostLogRecord) error {
 	return disk.Replace(d.Path, LostFile, append(text, '\n'))
 }
 
-// LostNote reads the reason why the log was lost. If the note cannot be read, it returns the zero value.
-func (d *Dir) LostNote() (l lostLogRecord) {
-	text, err := os.ReadFile(d.At(LostFile))
+// ReadLostLog reads the reason why the log was lost. If the note cannot be read, it returns the zero value.
+func (d *Dir) ReadLostLog() (l lostLogRecord) {
+	text, err := os.ReadFile(d.PartPath(LostFile))
 	if err != nil || json.Unmarshal(text, &l) != nil {
 		return lostLogRecord{}
 	}
 	return l
 }
 
-// ForgetLost records that this peer has a log again.
-func (d *Dir) ForgetLost() error {
-	return fault.Wrap("data directory", disk.RemoveSynced(d.At(LostFile)))
+// ClearLogLost records that this peer has a log again.
+func (d *Dir) ClearLogLost() error {
+	return fault.Wrap("data directory", disk.RemoveSynced(d.PartPath(LostFile)))
 }
 
-// Recovered is called when the cluster has restarted from this peer. Metadata that was put aside may have changes that
-// the recovered cluster lacks, so it stays.
-func (d *Dir) Recovered() error {
+// FinishRecovery is called when the cluster has restarted from this peer. Metadata that was put aside may have changes
+// that the recovered cluster lacks, so it stays.
+func (d *Dir) FinishRecovery() error {
 	for _, part := range []string{"log", "state", CheckpointDir} {
-		if err := disk.KeepQuarantined(d.At(part)); err != nil {
+		if err := disk.KeepQuarantined(d.PartPath(part)); err != nil {
 			return err
 		}
 	}
-	return d.ForgetLost()
+	return d.ClearLogLost()
 }

@@ -13,18 +13,19 @@ func TestRecoveryKeepsDamagedParts(t *testing.T) {
 	d := &Dir{Path: t.TempDir()}
 	parts := []string{"log", "state", CheckpointDir}
 	for _, part := range parts {
-		if err := os.MkdirAll(filepath.Join(d.At(part), "old"), 0o700); err != nil {
+		if err := os.MkdirAll(filepath.Join(d.PartPath(part), "old"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := disk.Quarantine(d.At(part), "old"); err != nil {
+		if _, err := disk.Quarantine(d.PartPath(part), "old"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := d.Recovered(); err != nil {
+	if err := d.FinishRecovery(); err != nil {
 		t.Fatal(err)
 	}
 	for _, part := range parts {
-		if err := disk.DropQuarantined(d.At(part)); err != nil || len(disk.QuarantineDirs(d.At(part))) != 1 {
+		if err := disk.DropQuarantined(d.PartPath(part)); err != nil ||
+			len(disk.QuarantineDirs(d.PartPath(part))) != 1 {
 			t.Errorf("the damaged %s was not kept: %v", part, err)
 		}
 	}

@@ -17,8 +17,8 @@ func HasMounted(data, point string) bool {
 	return err == nil && string(text) == point
 }
 
-// NoteMount records a successful mount.
-func NoteMount(data, point string) error {
+// RecordMount records a successful mount.
+func RecordMount(data, point string) error {
 	if HasMounted(data, point) {
 		return nil
 	}

@@ -62,7 +62,7 @@ func PutAside(data, name string, stay []string) (string, error) {
 func moveParts(parts []string, from, to string) (int, error) {
 	for i, part := range parts {
 		target := filepath.Join(to, part)
-		for isThere(target) {
+		for pathExists(target) {
 			target += ".again"
 		}
 		if err := disk.Rename(filepath.Join(from, part), target); err != nil {
@@ -72,20 +72,20 @@ func moveParts(parts []string, from, to string) (int, error) {
 	return len(parts), nil
 }
 
-// HalfAside returns an error if PutAside was interrupted in data.
-func HalfAside(data string) error {
-	if !isThere(filepath.Join(data, halfAside)) {
+// RefuseIfHalfAside returns an error if PutAside was interrupted in data.
+func RefuseIfHalfAside(data string) error {
+	if !pathExists(filepath.Join(data, halfAside)) {
 		return nil
 	}
 	return fault.Advise(fault.New("start", fault.Refused, "the old drive in %s is only partly put aside", data),
-		"%s --yes", AdviceAside(data))
+		"%s --yes", PutAsideCommand(data))
 }
 
-// AdviceAside returns the command that frees data for another drive, and deletes nothing.
-func AdviceAside(data string) string { return "dfsd leave --put-aside --data " + data }
+// PutAsideCommand returns the command that frees data for another drive, and deletes nothing.
+func PutAsideCommand(data string) string { return "dfsd leave --put-aside --data " + data }
 
 // HasOldDrives reports whether deleting data would also delete drives that were put aside.
-func HasOldDrives(data string) bool { return isThere(filepath.Join(data, OldDrives)) }
+func HasOldDrives(data string) bool { return pathExists(filepath.Join(data, OldDrives)) }
 
 // OldDrivesIn returns the data directories of the drives that were put aside in data.
 func OldDrivesIn(data string) (dirs []string) {
@@ -96,7 +96,7 @@ func OldDrivesIn(data string) (dirs []string) {
 	return dirs
 }
 
-func isThere(path string) bool {
+func pathExists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
 }

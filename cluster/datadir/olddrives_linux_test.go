@@ -28,7 +28,7 @@ func oldDrive(t *testing.T) (data string) {
 
 func countParts(dir string) (n int) {
 	for _, name := range oldParts {
-		if isThere(filepath.Join(dir, name)) {
+		if pathExists(filepath.Join(dir, name)) {
 			n++
 		}
 	}
@@ -43,11 +43,11 @@ func TestPowerCutWhileADriveIsPutAside(t *testing.T) {
 		}
 	}
 	disktest.Attach(t, data).CutEverywhere(func() { put(data) }, func(left string, done bool) {
-		if !done && (HalfAside(left) != nil || countParts(left) == len(oldParts)) {
+		if !done && (RefuseIfHalfAside(left) != nil || countParts(left) == len(oldParts)) {
 			put(left)
 		}
 		here, there := countParts(left), countParts(filepath.Join(left, OldDrives, "old"))
-		if here != 0 || there != len(oldParts) || HalfAside(left) != nil || !isThere(left+"/up.lock") {
+		if here != 0 || there != len(oldParts) || RefuseIfHalfAside(left) != nil || !pathExists(left+"/up.lock") {
 			t.Errorf("done %v: %d parts are in place, and %d aside", done, here, there)
 		}
 	})
@@ -61,14 +61,15 @@ func TestDriveStaysWholeIfAPartCannotMove(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := PutAside(data, "old", nil); err == nil || countParts(data) != len(oldParts) || HalfAside(data) != nil {
+	if _, err := PutAside(data, "old", nil); err == nil || countParts(data) != len(oldParts) ||
+		RefuseIfHalfAside(data) != nil {
 		t.Errorf("%v, with %d parts in place", err, countParts(data))
 	}
 }
 
 func TestNoAdviceDeletesUnsentFiles(t *testing.T) {
 	data := oldDrive(t)
-	for _, text := range []string{Farewell(data), fault.NextStep(Left(data))} {
+	for _, text := range []string{FarewellText(data), fault.NextStep(RefuseIfLeft(data))} {
 		if strings.Contains(text, "rm -r") || !strings.Contains(text, "--put-aside") {
 			t.Error(text)
 		}

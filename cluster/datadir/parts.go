@@ -43,7 +43,7 @@ type partsRecord struct {
 	rotten bool // the file exists but is damaged
 }
 
-func (p partsRecord) sum() string {
+func (p partsRecord) checksum() string {
 	return fmt.Sprintf("%08x", crc32.Checksum([]byte(p.Peer.String()+p.Store), crc32.MakeTable(crc32.Castagnoli)))
 }
 
@@ -52,7 +52,7 @@ type PartMismatchError struct{ error }
 
 func (m *PartMismatchError) Unwrap() error { return m.error }
 
-func misfits(next, format string, args ...any) error {
+func newMismatchError(next, format string, args ...any) error {
 	return &PartMismatchError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s", next)}
 }
 
@@ -64,16 +64,16 @@ func HasPeerData(data string) bool {
 
 // readParts returns the contents of partsFile. marked is false if no peer has lived here yet.
 func (d *Dir) readParts() (p partsRecord, marked bool, err error) {
-	text, err := os.ReadFile(d.At(partsFile))
+	text, err := os.ReadFile(d.PartPath(partsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, false, nil
 	}
 	if err != nil {
 		return p, false, fault.WrapKind("data directory", fault.Permission, err)
 	}
-	if err := json.Unmarshal(text, &p); err != nil || p.Schema != 1 || p.Sum != p.sum() {
+	if err := json.Unmarshal(text, &p); err != nil || p.Schema != 1 || p.Sum != p.checksum() {
 		d.log.Warn("parts.json is damaged; it is replaced if all parts belong to this peer", "file",
-			d.At(partsFile))
+			d.PartPath(partsFile))
 		return partsRecord{rotten: true}, true, nil // every part must be there and name its owner itself
 	}
 	return p, true, nil
@@ -82,7 +82,7 @@ func (d *Dir) readParts() (p partsRecord, marked bool, err error) {
 // MarkParts records that all parts exist. A part that is missing later was deleted.
 func (d *Dir) MarkParts(store segment.Identity) error {
 	want := partsRecord{Schema: 1, Peer: d.id.ID(), Store: storeText(store)}
-	want.Sum = want.sum()
+	want.Sum = want.checksum()
 	if p, marked, err := d.readParts(); err != nil || (marked && p == want) {
 		return err
 	}
@@ -95,11 +95,11 @@ func (d *Dir) MarkParts(store segment.Identity) error {
 
 func storeText(id segment.Identity) string { return hex.EncodeToString(id.Store[:]) }
 
-// anew is the advice if a part is missing that this peer cannot rebuild. It deletes nothing, because the other
-// parts may be the only copy of some files.
-func (d *Dir) anew(p cluster.PeerID) string {
-	if Alone(d.Path) {
-		return "put it back; or save the files, which no other peer has: " + d.AdviceSalvage()
+// missingPartAdvice is the advice if a part is missing that this peer cannot rebuild. It deletes nothing, because the
+// other parts may be the only copy of some files.
+func (d *Dir) missingPartAdvice(p cluster.PeerID) string {
+	if WasOnlyMember(d.Path) {
+		return "put it back; or save the files, which no other peer has: " + d.SalvageCommand()
 	}
 	return fmt.Sprintf(
 		"put it back; or give this peer up: mv %[1]s %[1]s.old, dfsd join TOKEN --data %[1]s, and "+
@@ -114,25 +114,26 @@ func (d *Dir) CheckParts() error {
 		return err
 	}
 	if marked && !p.rotten && p.Peer != self {
-		return misfits(fmt.Sprintf("put the identity of %s back into %s", p.Peer.Short(), d.At("identity")),
+		return newMismatchError(fmt.Sprintf("put the identity of %s back into %s", p.Peer.Short(),
+			d.PartPath("identity")),
 			"%s is the directory of peer %s, but the identity in it is that of %s", d.Path, p.Peer.Short(),
 			self.Short())
 	}
 
-	name, owner, err := raft.OwnerOf(d.At("log"))
+	name, owner, err := raft.OwnerOf(d.PartPath("log"))
 	switch {
 	case err != nil:
 		return err
 	case owner.IsZero() && marked:
-		return misfits(d.anew(self),
+		return newMismatchError(d.missingPartAdvice(self),
 			"the log of peer %s is missing from %s: it may have voted, and without its log it would not know how",
-			self.Short(), d.At("log"))
+			self.Short(), d.PartPath("log"))
 	case !owner.IsZero() && owner != self:
-		return misfits("put each peer's log back into its own data directory",
-			"%s is the log of peer %s, and this is peer %s", d.At("log"), owner.Short(), self.Short())
+		return newMismatchError("put each peer's log back into its own data directory",
+			"%s is the log of peer %s, and this is peer %s", d.PartPath("log"), owner.Short(), self.Short())
 	case !owner.IsZero() && name != d.id.Cluster.String():
-		return misfits("put the log back that belongs here",
-			"%s is a log of another cluster: %s, and this peer is of %s", d.At("log"), name, d.id.Cluster)
+		return newMismatchError("put the log back that belongs here",
+			"%s is a log of another cluster: %s, and this peer is of %s", d.PartPath("log"), name, d.id.Cluster)
 	}
 
 	return d.checkBlocks(p, marked)
@@ -140,11 +141,12 @@ func (d *Dir) CheckParts() error {
 
 func (d *Dir) checkBlocks(p partsRecord, marked bool) error {
 	self := d.id.ID()
-	store, err := segment.IdentityOf(d.At("blocks"))
+	store, err := segment.IdentityOf(d.PartPath("blocks"))
 	if errors.Is(err, fault.NotExist) {
 		if marked {
-			return misfits(d.anew(self), "the blocks of peer %s (store %.8s) are missing from %s", self.Short(),
-				p.Store, d.At("blocks"))
+			return newMismatchError(d.missingPartAdvice(self), "the blocks of peer %s (store %.8s) are missing from %s",
+				self.Short(),
+				p.Store, d.PartPath("blocks"))
 		}
 		return nil
 	}
@@ -155,14 +157,16 @@ func (d *Dir) checkBlocks(p partsRecord, marked bool) error {
 	const next = "put each peer's blocks back into its own data directory"
 	switch {
 	case store.Cluster != d.id.Cluster:
-		return misfits(next, "%s are blocks of another cluster: %s, and this peer is of %s",
-			d.At("blocks"), identity.ClusterID(store.Cluster), d.id.Cluster)
+		return newMismatchError(next, "%s are blocks of another cluster: %s, and this peer is of %s",
+			d.PartPath("blocks"), identity.ClusterID(store.Cluster), d.id.Cluster)
 	case store.Owner != "" && store.Owner != self.String():
-		return misfits(next, "%s are the blocks of peer %.7s, and this is peer %s", d.At("blocks"), store.Owner,
+		return newMismatchError(next, "%s are the blocks of peer %.7s, and this is peer %s", d.PartPath("blocks"),
+			store.Owner,
 			self.Short())
 	case marked && !p.rotten && storeText(store) != p.Store:
-		return misfits(d.anew(self), "%s is store %.8s, but peer %s keeps its blocks in store %.8s",
-			d.At("blocks"), storeText(store), self.Short(), p.Store)
+		return newMismatchError(d.missingPartAdvice(self),
+			"%s is store %.8s, but peer %s keeps its blocks in store %.8s",
+			d.PartPath("blocks"), storeText(store), self.Short(), p.Store)
 	}
 	return nil
 }
@@ -179,15 +183,16 @@ func (d *Dir) CheckState(m *state.Machine) error {
 	case err != nil:
 		return err
 	case g.ClusterID != d.id.Cluster:
-		return misfits("put the state back that belongs here, or rm -r "+d.At("state")+
+		return newMismatchError("put the state back that belongs here, or rm -r "+d.PartPath("state")+
 			": it is made anew from the log",
-			"%s is the state of another cluster: %s, and this peer is of %s", d.At("state"), identity.ClusterID(
+			"%s is the state of another cluster: %s, and this peer is of %s", d.PartPath("state"), identity.ClusterID(
 				g.ClusterID), d.id.Cluster)
 	case len(g.WrappedKey) > 0:
 		// The secret has no sum of its own. With a wrong one, this peer and the others would take each other for dead.
 		if _, err := identity.UnwrapKey(d.id.Secret, d.id.Cluster, g.WrappedKey); err != nil {
-			file := filepath.Join(d.At("identity"), "secret")
-			return misfits("restore it from a backup; if no identity is locked, every other peer has the same file",
+			file := filepath.Join(d.PartPath("identity"), "secret")
+			return newMismatchError(
+				"restore it from a backup; if no identity is locked, every other peer has the same file",
 				"%s is damaged: it is not the secret of this cluster", file)
 		}
 	}
@@ -198,7 +203,7 @@ func (d *Dir) CheckState(m *state.Machine) error {
 // of that cluster. It refuses to delete anything if a peer has lived here.
 func (d *Dir) RemoveUnfinishedPeer() error {
 	if d.existing {
-		return misfits("put the directory back; or dfsd join TOKEN --data "+d.Path+" with a new token",
+		return newMismatchError("put the directory back; or dfsd join TOKEN --data "+d.Path+" with a new token",
 			"the peer that lived in %s is gone from there", d.Path)
 	}
 
@@ -207,30 +212,32 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 		return err
 	}
 	if marked {
-		what := cmp.Or(d.Identity().Missing(), "its identity")
-		return misfits(d.anew(p.Peer), "%s is the directory of peer %s, but %s is missing from %s",
-			d.Path, p.Peer.Short(), what, d.At("identity"))
+		what := cmp.Or(d.Identity().MissingFile(), "its identity")
+		return newMismatchError(d.missingPartAdvice(p.Peer),
+			"%s is the directory of peer %s, but %s is missing from %s",
+			d.Path, p.Peer.Short(), what, d.PartPath("identity"))
 	}
 
-	_, owner, err := raft.OwnerOf(d.At("log"))
+	_, owner, err := raft.OwnerOf(d.PartPath("log"))
 	if err != nil || owner.IsZero() {
 		return err
 	}
 
-	used, err := segment.HasSegments(d.At("blocks"))
+	used, err := segment.HasSegments(d.PartPath("blocks"))
 	key, kerr := d.Identity().Key()
 	if err = errors.Join(err, kerr); err != nil {
 		return err
 	}
 	if used || owner != cluster.IDOf(key.Public().(ed25519.PublicKey)) {
-		return misfits("put it back; or mv "+d.Path+" "+d.Path+".old",
+		return newMismatchError("put it back; or mv "+d.Path+" "+d.Path+".old",
 			"%s holds the log of peer %s, but no identity", d.Path,
 			owner.Short())
 	}
 
 	d.log.Info("clearing away a cluster that was never finished", "data", d.Path)
-	return errors.Join(disk.RemoveAll(d.At("log")), disk.RemoveAll(d.At("state")), disk.RemoveAll(d.At(CheckpointDir)),
-		disk.RemoveAll(d.At("blocks")))
+	return errors.Join(disk.RemoveAll(d.PartPath("log")), disk.RemoveAll(d.PartPath("state")),
+		disk.RemoveAll(d.PartPath(CheckpointDir)),
+		disk.RemoveAll(d.PartPath("blocks")))
 }
 
 const guardEvery = 500 * time.Millisecond
@@ -241,7 +248,7 @@ func (d *Dir) GuardParts(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, guardEvery)
 	defer tick.Stop()
 	for {
-		if err := d.InPlace(); err != nil {
+		if err := d.CheckInPlace(); err != nil {
 			return err
 		}
 		if !clock.Await(ctx, tick.C) {
@@ -250,19 +257,20 @@ func (d *Dir) GuardParts(ctx context.Context) error {
 	}
 }
 
-// InPlace returns a misfit if a part was deleted or replaced since the first check.
-func (d *Dir) InPlace() error {
+// CheckInPlace returns a misfit if a part was deleted or replaced since the first check.
+func (d *Dir) CheckInPlace() error {
 	for _, place := range []string{partsFile, filepath.Join("log", "id"), filepath.Join("blocks", "ID"), "state",
 		"identity"} {
-		info, err := os.Stat(d.At(place))
+		info, err := os.Stat(d.PartPath(place))
 		old := d.places[place]
 		switch {
 		case err == nil && old == nil:
 			d.places[place] = info
 		case err == nil && !os.SameFile(old, info):
-			return misfits(d.anew(d.id.ID()), "%s was replaced under this peer", d.At(place))
+			return newMismatchError(d.missingPartAdvice(d.id.ID()), "%s was replaced under this peer",
+				d.PartPath(place))
 		case errors.Is(err, fs.ErrNotExist) && old != nil:
-			return misfits(d.anew(d.id.ID()), "%s was removed under this peer", d.At(place))
+			return newMismatchError(d.missingPartAdvice(d.id.ID()), "%s was removed under this peer", d.PartPath(place))
 		}
 	}
 	return nil

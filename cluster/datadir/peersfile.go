@@ -35,7 +35,7 @@ type knownMember struct {
 
 // ReadPeers returns the members in the peers file; none if there is no readable peers file.
 func (d *Dir) ReadPeers() (ms []cluster.Member) {
-	text, err := os.ReadFile(d.At(PeersFile))
+	text, err := os.ReadFile(d.PartPath(PeersFile))
 	var b peersFileContent
 	if err == nil {
 		err = json.Unmarshal(text, &b)
@@ -54,7 +54,7 @@ func (d *Dir) ReadPeers() (ms []cluster.Member) {
 // SavePeers writes the peers file if it is out of date.
 func (d *Dir) SavePeers(members *roster.Roster) error {
 	b := peersFileContent{Schema: 1}
-	all := members.Everyone()
+	all := members.PeersToDial()
 	slices.SortFunc(all, cluster.PeerID.Compare)
 	for _, id := range all {
 		m, _ := members.Member(id) // a newcomer has no name yet

@@ -33,7 +33,7 @@ func RemovalOf(data string) *Removal {
 // SetRemoval records a removal. nil forgets it.
 func (d *Dir) SetRemoval(r *Removal) error {
 	if r == nil {
-		return disk.RemoveSynced(d.At(removalFile))
+		return disk.RemoveSynced(d.PartPath(removalFile))
 	}
 	text, _ := json.Marshal(r) // plain data
 	return disk.Replace(d.Path, removalFile, append(text, '\n'))

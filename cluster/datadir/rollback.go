@@ -2,8 +2,8 @@ package datadir
 
 import "fmt"
 
-// RolledBack tells people that this directory has lost changes, and how they get them from the metadata in kept.
-func (d *Dir) RolledBack(kept string) string {
+// RollbackAdvice tells people that this directory has lost changes, and how they get them from the metadata in kept.
+func (d *Dir) RollbackAdvice(kept string) string {
 	return fmt.Sprintf("the data directory was replaced by an older copy, so newer files are missing; to get them: "+
 		"dfsd stop, dfsd salvage %s --metadata-from %s --to DIR; then remove that kept folder", d.Path, kept)
 }

@@ -32,14 +32,14 @@ func FreeSpace(dir string) (int64, error) {
 
 // Free returns the free bytes on the disk of a part of the data directory.
 func (d *Dir) Free(part string) (int64, error) {
-	if free, err := FreeSpace(d.At(part)); err == nil {
+	if free, err := FreeSpace(d.PartPath(part)); err == nil {
 		return free, nil
 	}
 	return FreeSpace(d.Path)
 }
 
-// HasRoom refuses to start a peer that would soon stop again because its disk is full.
-func (d *Dir) HasRoom() error {
+// CheckStartRoom refuses to start a peer that would soon stop again because its disk is full.
+func (d *Dir) CheckStartRoom() error {
 	for _, part := range []string{"state", "log"} {
 		free, err := d.Free(part)
 		if err != nil {
@@ -48,14 +48,14 @@ func (d *Dir) HasRoom() error {
 		if free < StartReserve {
 			return fault.New("start", fault.NoSpace,
 				"the disk of %s has %d MiB left, and log and state need %d MiB: make room",
-				d.At(part), free>>20, StartReserve>>20)
+				d.PartPath(part), free>>20, StartReserve>>20)
 		}
 	}
 	return nil
 }
 
-// RoomOfState returns the free bytes on the disks of log and state, the smaller number of the two; 0: unknown.
-func (d *Dir) RoomOfState() int64 {
+// FreeForState returns the free bytes on the disks of log and state, the smaller number of the two; 0: unknown.
+func (d *Dir) FreeForState() int64 {
 	state, err := d.Free("state")
 	log, lerr := d.Free("log")
 	if err != nil || lerr != nil {
@@ -64,22 +64,22 @@ func (d *Dir) RoomOfState() int64 {
 	return max(1, min(state, log))
 }
 
-// Scarce reports whether this peer's log should be as short as possible.
-func (d *Dir) Scarce() bool {
-	free := d.RoomOfState()
+// IsLowOnSpace reports whether this peer's log should be as short as possible.
+func (d *Dir) IsLowOnSpace() bool {
+	free := d.FreeForState()
 	return free > 0 && free < DiskReserve
 }
 
-// Offer returns the default capacity at the start. A new peer is refused if its disk is too small. A peer with data
-// starts, however full its disk has become.
-func (d *Dir) Offer() (int64, error) {
+// DefaultCapacity returns the default capacity at the start. A new peer is refused if its disk is too small. A peer
+// with data starts, however full its disk has become.
+func (d *Dir) DefaultCapacity() (int64, error) {
 	free, err := FreeSpace(d.Path)
 	if err != nil {
 		return 0, fault.Wrap("capacity", err)
 	}
 
 	var held int64
-	err = filepath.WalkDir(d.At("blocks"), func(_ string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(d.PartPath("blocks"), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return nil // files that were deleted meanwhile take no space
 		}
@@ -89,7 +89,7 @@ func (d *Dir) Offer() (int64, error) {
 		return nil
 	})
 
-	_, fresh := os.Stat(d.At("blocks"))
+	_, fresh := os.Stat(d.PartPath("blocks"))
 	if have := free + held; have < 2*DiskReserve && errors.Is(fresh, fs.ErrNotExist) {
 		return 0, fault.New("capacity", fault.NoSpace,
 			"%d MiB are free at %s; a new peer needs %d MiB, for its log, its state and data: choose another --data",
@@ -100,7 +100,7 @@ func (d *Dir) Offer() (int64, error) {
 
 // CheckRoom returns fault.NoSpace if the disk of a data directory is too full for its peer to start.
 func CheckRoom(data string) error {
-	if err := (&Dir{Path: data}).HasRoom(); errors.Is(err, fault.NoSpace) {
+	if err := (&Dir{Path: data}).CheckStartRoom(); errors.Is(err, fault.NoSpace) {
 		return err
 	}
 	return nil

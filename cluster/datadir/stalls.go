@@ -49,8 +49,8 @@ func (s *StallMonitor) Run(ctx context.Context) error {
 // WatchDisks creates the watch of the disks, which begins with its run.
 func (d *Dir) WatchDisks(members *roster.Roster, levels level.Source, net *peer.Net) {
 	s := &StallMonitor{
-		Entries: &disk.WatchedDir{Dir: disk.Dir(d.At("log"))},
-		Blocks:  &disk.WatchedDir{Dir: disk.Dir(d.At("blocks"))},
+		Entries: &disk.WatchedDir{Dir: disk.Dir(d.PartPath("log"))},
+		Blocks:  &disk.WatchedDir{Dir: disk.Dir(d.PartPath("blocks"))},
 		roster:  members, log: d.log,
 	}
 	s.DiskMonitor = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: levels,

@@ -19,14 +19,14 @@ type StateStore struct {
 // OpenState opens the store of the replicated state, which belongs to a peer.
 func (d *Dir) OpenState(id *identity.Identity) (*StateStore, error) {
 	key := [32]byte(crypt.DatabaseKey(id.LocalKey()))
-	disk, err := badger.Open(d.At("state"), badger.Options{
+	disk, err := badger.Open(d.PartPath("state"), badger.Options{
 		Log: d.log, Free: func() (int64, error) { return d.Free("state") }, Spare: StateReserve,
 		Key: &key, Encrypt: id.Encrypts.Load,
 	})
 	if errors.Is(err, fault.Refused) {
-		err = misfits("put the state back that belongs here, or the identity that belongs to it",
+		err = newMismatchError("put the state back that belongs here, or the identity that belongs to it",
 			"%s is encrypted with another key than that of peer %s of cluster %s, whose identity is here",
-			d.At("state"), id.ID().Short(), id.Cluster)
+			d.PartPath("state"), id.ID().Short(), id.Cluster)
 	}
 	if err != nil {
 		return nil, err

@@ -33,12 +33,12 @@ func (e *List) Add(kind, text string, pairs ...any) {
 		}
 		ev.With[fmt.Sprint(pairs[i])] = fmt.Sprint(pairs[i+1])
 	}
-	e.keep(ev)
+	e.addToRing(ev)
 	e.outbox.offer(ev)
 }
 
-// heard adds a shared event. This peer's own events are already listed, unless they are from before its start.
-func (e *List) heard(ev admin.Event) {
+// addShared adds a shared event. This peer's own events are already listed, unless they are from before its start.
+func (e *List) addShared(ev admin.Event) {
 	e.mu.Lock()
 	for i, old := range e.ring {
 		if old.Number == 0 && old.Kind == ev.Kind && old.Time.Equal(ev.Time) {
@@ -49,10 +49,10 @@ func (e *List) heard(ev admin.Event) {
 		}
 	}
 	e.mu.Unlock()
-	e.keep(ev)
+	e.addToRing(ev)
 }
 
-func (e *List) keep(ev admin.Event) {
+func (e *List) addToRing(ev admin.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.next++

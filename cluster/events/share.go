@@ -99,16 +99,16 @@ func (b *Sharer) Run(ctx context.Context) error {
 				b.Log.Warn("cannot keep the names of files in an event", "err", err)
 			}
 		case <-tick.C:
-			seen = b.hear(seen, began)
+			seen = b.readShared(seen, began)
 		}
 
-		for len(waiting) > 0 && b.Levels.Level() >= level.Absences && b.tell(ctx, waiting[0]) {
+		for len(waiting) > 0 && b.Levels.Level() >= level.Absences && b.proposeEvent(ctx, waiting[0]) {
 			waiting = waiting[1:]
 		}
 	}
 }
 
-func (b *Sharer) tell(ctx context.Context, e admin.Event) bool {
+func (b *Sharer) proposeEvent(ctx context.Context, e admin.Event) bool {
 	ctx, cancel := context.WithTimeout(ctx, shareWithin)
 	defer cancel()
 	_, err := b.State.Propose(ctx,
@@ -116,11 +116,11 @@ func (b *Sharer) tell(ctx context.Context, e admin.Event) bool {
 	return err == nil
 }
 
-// hear adds the logged events after the given number, and returns the number of the last one. It also prints the
+// readShared adds the logged events after the given number, and returns the number of the last one. It also prints the
 // events of other peers that are newer than the given time.
-func (b *Sharer) hear(after uint64, began time.Time) uint64 {
+func (b *Sharer) readShared(after uint64, began time.Time) uint64 {
 	var all []state.Notice
-	err := b.State.Facts(func(v state.View) (err error) {
+	err := b.State.ReadFacts(func(v state.View) (err error) {
 		all, err = v.Notices(after)
 		return err
 	})
@@ -146,7 +146,7 @@ func (b *Sharer) hear(after uint64, began time.Time) uint64 {
 		if e.Peer == b.Self {
 			event.With = b.Paths.take(event)
 		}
-		b.Events.heard(event)
+		b.Events.addShared(event)
 	}
 	return after
 }

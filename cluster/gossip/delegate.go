@@ -26,7 +26,7 @@ var (
 func (d memberlistDelegate) NodeMeta(limit int) []byte {
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
-	return d.g.report.fit(limit)
+	return d.g.report.encodeWithin(limit)
 }
 
 // NotifyAlive refuses nodes that are not members.
@@ -41,13 +41,13 @@ func (d memberlistDelegate) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-func (d memberlistDelegate) NotifyJoin(n *memberlist.Node)   { d.note(n, true) }
-func (d memberlistDelegate) NotifyUpdate(n *memberlist.Node) { d.note(n, true) }
-func (d memberlistDelegate) NotifyLeave(n *memberlist.Node)  { d.note(n, false) }
+func (d memberlistDelegate) NotifyJoin(n *memberlist.Node)   { d.recordNode(n, true) }
+func (d memberlistDelegate) NotifyUpdate(n *memberlist.Node) { d.recordNode(n, true) }
+func (d memberlistDelegate) NotifyLeave(n *memberlist.Node)  { d.recordNode(n, false) }
 
-func (d memberlistDelegate) note(n *memberlist.Node, up bool) {
+func (d memberlistDelegate) recordNode(n *memberlist.Node, up bool) {
 	if id, err := cluster.ParsePeerID(n.Name); err == nil && !d.stay.over.Load() {
-		d.g.note(id, up, n.Meta)
+		d.g.recordStatus(id, up, n.Meta)
 	}
 }
 
@@ -55,7 +55,7 @@ func (d memberlistDelegate) AckPayload() []byte { return nil }
 
 func (d memberlistDelegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, _ []byte) {
 	if id, err := cluster.ParsePeerID(n.Name); err == nil {
-		d.g.pong(id, rtt)
+		d.g.recordAnswer(id, rtt)
 	}
 }
 

@@ -128,7 +128,7 @@ func New(o Options) (*Gossip, error) {
 func (g *Gossip) dial(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
 	conn, err := g.o.Dial(ctx, to)
 	if err == nil {
-		g.pong(to, 0)
+		g.recordAnswer(to, 0)
 	}
 	return conn, err
 }
@@ -143,7 +143,7 @@ func (g *Gossip) Close() { g.transport.Shutdown() }
 // take.
 func (g *Gossip) Accept(conn net.Conn, from cluster.PeerID) {
 	if g.OnStandby(g.o.Self) { // that member does not know it
-		g.edit(from, func(h *peerStatus) { h.owed = true })
+		g.editStatus(from, func(h *peerStatus) { h.owed = true })
 		conn.Close()
 		return
 	}
@@ -155,7 +155,7 @@ func (g *Gossip) Accept(conn net.Conn, from cluster.PeerID) {
 
 // Receive takes a packet that another peer's Options.Link has sent. It never blocks.
 func (g *Gossip) Receive(from cluster.PeerID, packet []byte) {
-	g.transport.take(packet, &net.UDPAddr{IP: syntheticIP(from), Port: 1})
+	g.transport.deliverPacket(packet, &net.UDPAddr{IP: syntheticIP(from), Port: 1})
 }
 
 // Run gossips until ctx ends, and then tells the others that this peer stops; it remains a member. Run keeps trying
@@ -169,7 +169,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wg.Go(func() { g.notify(ctx) })
+	wg.Go(func() { g.notifyLoop(ctx) })
 
 	for {
 		if err := g.stayInGroup(ctx, &wg); err != nil || !g.awaitStandby(ctx, false) {
@@ -179,10 +179,10 @@ func (g *Gossip) Run(ctx context.Context) error {
 	}
 }
 
-// Returning makes Run end without telling the others, because this peer's next daemon follows at once.
-func (g *Gossip) Returning() { g.returning.Store(true) }
+// SkipLeave makes Run end without telling the others, because this peer's next daemon follows at once.
+func (g *Gossip) SkipLeave() { g.returning.Store(true) }
 
-func (g *Gossip) config(s *groupSession) *memberlist.Config {
+func (g *Gossip) memberlistConfig(s *groupSession) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = g.o.Self.String()
 	c.Transport = s
@@ -222,10 +222,10 @@ func (g *Gossip) SetReport(r Report) {
 		(r.Bad > 0) != (old.Bad > 0) || r.DiskTrouble != old.DiskTrouble || r.Unverified != old.Unverified {
 		clock.Wake(g.urgent)
 	}
-	if g.standby && !r.alike(g.report) {
+	if g.standby && !r.equalExceptLoad(g.report) {
 		g.checkInWithAllLocked()
 	}
-	if r != g.report && !(r.near(g.report) && time.Since(g.reported) < driftRounds*g.o.Refresh) {
+	if r != g.report && !(r.differsLittle(g.report) && time.Since(g.reported) < driftRounds*g.o.Refresh) {
 		g.report = r
 		g.fresh = true
 		g.reported = time.Now()
@@ -249,8 +249,8 @@ func (g *Gossip) Join(peers ...cluster.PeerID) int {
 	return n
 }
 
-// announce sends the report whenever it has changed.
-func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
+// announceLoop sends the report whenever it has changed.
+func (g *Gossip) announceLoop(ctx context.Context, list *memberlist.Memberlist) {
 	tick := clock.NewTicker(ctx, g.o.Refresh)
 	defer tick.Stop()
 	for {
@@ -270,16 +270,16 @@ func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
 	}
 }
 
-// rejoin tries to reach members that do not answer: first all of them, some at once, then a random one at each
+// rejoinLoop tries to reach members that do not answer: first all of them, some at once, then a random one at each
 // interval.
-func (g *Gossip) rejoin(ctx context.Context) {
-	lost := g.lost()
+func (g *Gossip) rejoinLoop(ctx context.Context) {
+	lost := g.lostMembers()
 	rand.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
 	var wg sync.WaitGroup
 	for i := range min(len(lost), joinsAtOnce) {
 		wg.Go(func() {
 			for k := i; k < len(lost) && ctx.Err() == nil; k += joinsAtOnce {
-				if !g.alive(lost[k]) {
+				if !g.isAlive(lost[k]) {
 					g.Join(lost[k])
 				}
 			}
@@ -287,8 +287,8 @@ func (g *Gossip) rejoin(ctx context.Context) {
 	}
 	wg.Wait()
 
-	every(ctx, g.o.Refresh, func() {
-		if lost := g.lost(); len(lost) > 0 {
+	runEvery(ctx, g.o.Refresh, func() {
+		if lost := g.lostMembers(); len(lost) > 0 {
 			g.Join(lost[rand.IntN(len(lost))])
 		}
 	})
@@ -299,15 +299,15 @@ const joinsAtOnce = 8
 
 func (g *Gossip) isMember(id cluster.PeerID) bool { return slices.Contains(g.o.Members(), id) }
 
-// lost returns the members that do not answer.
-func (g *Gossip) lost() []cluster.PeerID {
+// lostMembers returns the members that do not answer.
+func (g *Gossip) lostMembers() []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(g.o.Members()), func(id cluster.PeerID) bool {
-		return id == g.o.Self || g.alive(id)
+		return id == g.o.Self || g.isAlive(id)
 	})
 }
 
-// notify calls OnChange, looks for new suspect peers and starts check-ins, until ctx ends.
-func (g *Gossip) notify(ctx context.Context) {
+// notifyLoop calls OnChange, looks for new suspect peers and starts check-ins, until ctx ends.
+func (g *Gossip) notifyLoop(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	tick := clock.NewTicker(ctx, g.o.Probe)
@@ -317,7 +317,7 @@ func (g *Gossip) notify(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			g.suspect()
+			g.markSuspects()
 			g.startCheckIns(ctx, &calls)
 		case <-g.owed:
 			g.startCheckIns(ctx, &calls)
@@ -327,10 +327,10 @@ func (g *Gossip) notify(ctx context.Context) {
 	}
 }
 
-func (g *Gossip) change() { clock.Wake(g.changed) }
+func (g *Gossip) signalChange() { clock.Wake(g.changed) }
 
-// every calls fn at once and then every d, until ctx ends.
-func every(ctx context.Context, d time.Duration, fn func()) {
+// runEvery calls fn at once and then every d, until ctx ends.
+func runEvery(ctx context.Context, d time.Duration, fn func()) {
 	tick := clock.NewTicker(ctx, d)
 	defer tick.Stop()
 	for {

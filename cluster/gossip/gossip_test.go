@@ -287,7 +287,7 @@ func TestStrangersAreIgnored(t *testing.T) {
 			noKey.Join(a.id, b.id)
 		}
 		for _, c := range []*testPeer{a, b} {
-			if _, ok := c.Hints()[noMember.id]; ok || c.alive(noMember.id) {
+			if _, ok := c.Hints()[noMember.id]; ok || c.isAlive(noMember.id) {
 				t.Error("a hint comes from a non-member")
 			}
 			if c.Hints()[noKey.id].Seen != cluster.Dead {

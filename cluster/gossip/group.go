@@ -41,7 +41,7 @@ func (s *groupSession) DialAddressTimeout(to memberlist.Address, timeout time.Du
 
 // stayInGroup takes part in memberlist's group until ctx ends or a standby begins. Its goroutines end in wg.
 func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
-	list, err := memberlist.Create(g.config(&groupSession{transport: g.transport}))
+	list, err := memberlist.Create(g.memberlistConfig(&groupSession{transport: g.transport}))
 	if err != nil {
 		return fault.WrapKind("gossip", fault.Other, err)
 	}
@@ -52,8 +52,8 @@ func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
 
 	inGroup, leave := context.WithCancel(ctx)
 	defer leave()
-	wg.Go(func() { g.announce(inGroup, list) })
-	wg.Go(func() { g.rejoin(inGroup) })
+	wg.Go(func() { g.announceLoop(inGroup, list) })
+	wg.Go(func() { g.rejoinLoop(inGroup) })
 	standby := g.awaitStandby(ctx, true)
 	leave()
 

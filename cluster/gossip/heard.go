@@ -37,7 +37,7 @@ func (g *Gossip) Hints() map[cluster.PeerID]Hint {
 	for _, id := range members {
 		hint := Hint{Seen: cluster.Dead}
 		if h := g.heard[id]; h != nil {
-			hint = Hint{Seen: h.seen(), Since: h.since, RTT: h.rtt, Report: h.report, Reports: h.reports}
+			hint = Hint{Seen: h.state(), Since: h.since, RTT: h.rtt, Report: h.report, Reports: h.reports}
 		}
 		if id == g.o.Self {
 			hint.Seen = cluster.Alive
@@ -48,7 +48,7 @@ func (g *Gossip) Hints() map[cluster.PeerID]Hint {
 	return hints
 }
 
-func (s *peerStatus) seen() cluster.State {
+func (s *peerStatus) state() cluster.State {
 	switch {
 	case s.slow, s.direct:
 		return cluster.Alive
@@ -62,26 +62,26 @@ func (s *peerStatus) seen() cluster.State {
 
 // update makes a change, and reports whether the peer is in another state then.
 func (s *peerStatus) update(now time.Time, change func()) bool {
-	was := s.seen()
+	was := s.state()
 	change()
-	if s.seen() == was {
+	if s.state() == was {
 		return false
 	}
 	s.since = now
 	return true
 }
 
-func (g *Gossip) alive(id cluster.PeerID) bool {
+func (g *Gossip) isAlive(id cluster.PeerID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	h := g.heard[id]
 	return h != nil && (h.up || h.standby)
 }
 
-// note records whether a peer is up, and its report.
-func (g *Gossip) note(id cluster.PeerID, up bool, meta []byte) {
+// recordStatus records whether a peer is up, and its report.
+func (g *Gossip) recordStatus(id cluster.PeerID, up bool, meta []byte) {
 	report, err := decodeReport(meta)
-	g.edit(id, func(h *peerStatus) {
+	g.editStatus(id, func(h *peerStatus) {
 		if h.up != up {
 			h.up = up
 			h.answered = time.Now()
@@ -102,8 +102,8 @@ func (g *Gossip) note(id cluster.PeerID, up bool, meta []byte) {
 	})
 }
 
-// edit changes the hints about a peer, under mu.
-func (g *Gossip) edit(id cluster.PeerID, change func(*peerStatus)) {
+// editStatus changes the hints about a peer, under mu.
+func (g *Gossip) editStatus(id cluster.PeerID, change func(*peerStatus)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	h := g.heard[id]
@@ -112,7 +112,7 @@ func (g *Gossip) edit(id cluster.PeerID, change func(*peerStatus)) {
 		g.heard[id] = h
 	}
 	h.update(time.Now(), func() { change(h) })
-	g.change()
+	g.signalChange()
 	if h.owed || len(g.losses) > 0 {
 		clock.Wake(g.owed)
 	}
@@ -125,8 +125,8 @@ func (s *peerStatus) setReport(r Report) {
 	}
 }
 
-// pong records an answer of a peer, and the round-trip time if that was measured.
-func (g *Gossip) pong(id cluster.PeerID, rtt time.Duration) {
+// recordAnswer records an answer of a peer, and the round-trip time if that was measured.
+func (g *Gossip) recordAnswer(id cluster.PeerID, rtt time.Duration) {
 	g.mu.Lock()
 	h := g.heard[id]
 	if h == nil {
@@ -141,12 +141,12 @@ func (g *Gossip) pong(id cluster.PeerID, rtt time.Duration) {
 	}
 	g.mu.Unlock()
 	if changed {
-		g.change()
+		g.signalChange()
 	}
 }
 
-// suspect marks peers that have not answered this peer's probes for some rounds, and forgets former members.
-func (g *Gossip) suspect() {
+// markSuspects marks peers that have not answered this peer's probes for some rounds, and forgets former members.
+func (g *Gossip) markSuspects() {
 	members := map[cluster.PeerID]bool{}
 	slow := map[cluster.PeerID]bool{}
 	for _, id := range g.o.Members() {
@@ -178,6 +178,6 @@ func (g *Gossip) suspect() {
 
 	g.mu.Unlock()
 	if changed {
-		g.change()
+		g.signalChange()
 	}
 }

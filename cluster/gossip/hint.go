@@ -55,8 +55,8 @@ type Report struct {
 	Laggard uint64 // from the leader: PeerID.Raft of a mount for which changes keep waiting; 0: none
 }
 
-// alike reports whether two reports differ only in load and free space.
-func (r Report) alike(old Report) bool {
+// equalExceptLoad reports whether two reports differ only in load and free space.
+func (r Report) equalExceptLoad(old Report) bool {
 	r.Free = old.Free
 	r.Capacity = old.Capacity
 	r.Reserve = old.Reserve
@@ -68,14 +68,14 @@ func (r Report) alike(old Report) bool {
 	return r == old
 }
 
-// near reports whether two reports differ only in load and free space, and by little.
-func (r Report) near(old Report) bool {
+// differsLittle reports whether two reports differ only in load and free space, and by little.
+func (r Report) differsLittle(old Report) bool {
 	bytes := func(a, b int64) bool { return max(a, b)-min(a, b) <= max(0, min(a, b))/200 }
 	load := func(a, b float64) bool { return max(a, b)-min(a, b) <= 0.05 }
 	room := func(r Report) int64 { return r.Capacity - r.Reserve - r.Stored }
 	volume := func(a, b cluster.Volume) bool { return a.ID == b.ID && bytes(a.Room, b.Room) && bytes(a.Left, b.Left) }
 
-	return r.alike(old) && bytes(r.Free, old.Free) && bytes(room(r), room(old)) &&
+	return r.equalExceptLoad(old) && bytes(r.Free, old.Free) && bytes(room(r), room(old)) &&
 		bytes(r.Allowance, old.Allowance) && slices.EqualFunc(r.Volumes[:], old.Volumes[:], volume) &&
 		bytes(int64(r.Work.Memory), int64(old.Work.Memory)) && load(r.Load, old.Load) &&
 		load(float64(r.Work.Busy)/1000, float64(old.Work.Busy)/1000)
@@ -149,7 +149,7 @@ const reportFormat = 1
 // fieldsMax is an upper bound of the number of fields in a report.
 const fieldsMax = 60
 
-func (r Report) append(b []byte) []byte {
+func (r Report) appendTo(b []byte) []byte {
 	b = append(b, reportFormat)
 	b = wire.AppendString(b, r.Addr[:min(len(r.Addr), addrMax)])
 	b = wire.AppendString(b, r.Version[:min(len(r.Version), versionMax)])
@@ -195,14 +195,15 @@ func (r Report) append(b []byte) []byte {
 	return wire.AppendUint(b, r.Laggard)
 }
 
-// fit encodes the report in at most limit bytes. If need be, it leaves out the volumes, and then further addresses.
-func (r Report) fit(limit int) []byte {
-	if b := r.append(nil); len(b) <= limit {
+// encodeWithin encodes the report in at most limit bytes. If need be, it leaves out the volumes, and then further
+// addresses.
+func (r Report) encodeWithin(limit int) []byte {
+	if b := r.appendTo(nil); len(b) <= limit {
 		return b
 	}
 	r.Volumes = cluster.Volumes{}
 	for i := len(r.Others) - 1; ; i-- {
-		b := r.append(nil)
+		b := r.appendTo(nil)
 		if len(b) <= limit {
 			return b
 		}

@@ -29,10 +29,10 @@ func TestReportRoundTrip(t *testing.T) {
 			Synced: math.MaxUint64, Misses: math.MaxUint64,
 		},
 	} {
-		if got, err := decodeReport(r.append(nil)); err != nil || got != r {
+		if got, err := decodeReport(r.appendTo(nil)); err != nil || got != r {
 			t.Errorf("%+v, %v, want %+v", got, err, r)
 		}
-		if got, err := decodeReport(append(r.append(nil), "a later format's field"...)); err != nil || got != r {
+		if got, err := decodeReport(append(r.appendTo(nil), "a later format's field"...)); err != nil || got != r {
 			t.Errorf("with more behind it: %+v, %v", got, err)
 		}
 	}
@@ -41,7 +41,7 @@ func TestReportRoundTrip(t *testing.T) {
 // The report of a peer with an older version lacks fields.
 func TestOlderReportIsAccepted(t *testing.T) {
 	r := Report{Addr: "h:1", Stored: 5, Free: 7, Trouble: "its disk is full"}
-	b := r.append(nil)
+	b := r.appendTo(nil)
 	if got, err := decodeReport(b[:len(b)-10]); err != nil || got != r { // without NoLeader and what follows
 		t.Errorf("%+v, %v, want %+v", got, err, r)
 	}
@@ -58,7 +58,7 @@ func TestReportFits(t *testing.T) {
 		Free: math.MaxInt64, Trouble: strings.Repeat("t", 1000), Misses: math.MaxUint64, Level: math.MaxUint32,
 		Secrecy: math.MaxUint8, Unreadable: math.MaxUint64,
 	}
-	b := r.append(nil)
+	b := r.appendTo(nil)
 	if len(b) > 512 {
 		t.Errorf("%d bytes", len(b))
 	}
@@ -72,11 +72,11 @@ func TestAddressesOfAReport(t *testing.T) {
 	addrs := strings.Fields("192.168.1.5:9001 [fd00::5]:9001 172.17.0.1:9001")
 	r := Report{Version: "v1"}
 	r.SetAddrs(addrs)
-	got, err := decodeReport(r.fit(512))
+	got, err := decodeReport(r.encodeWithin(512))
 	if err != nil || !slices.Equal(got.Addrs(), addrs) {
 		t.Errorf("%q, %v", got.Addrs(), err)
 	}
-	got, err = decodeReport(r.fit(len(r.append(nil)) - 1))
+	got, err = decodeReport(r.encodeWithin(len(r.appendTo(nil)) - 1))
 	if err != nil || !slices.Equal(got.Addrs(), addrs[:2]) || got.Version != "v1" {
 		t.Errorf("with a byte less: %q, %v", got.Addrs(), err)
 	}
@@ -95,7 +95,7 @@ func TestMadeUpAddressesAreLocalAndDistinct(t *testing.T) {
 
 // FuzzReport checks that every decoded report has valid values and fits when encoded again.
 func FuzzReport(f *testing.F) {
-	f.Add(Report{Addr: "h:1", Stored: 5}.append(nil))
+	f.Add(Report{Addr: "h:1", Stored: 5}.appendTo(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := decodeReport(b)
 		if err != nil {
@@ -105,7 +105,7 @@ func FuzzReport(f *testing.F) {
 			!(r.Errors >= 0 && r.Errors <= 1) || !(r.Load >= 0) {
 			t.Errorf("%+v", r)
 		}
-		if again := r.fit(512); again == nil || len(again) > 512 {
+		if again := r.encodeWithin(512); again == nil || len(again) > 512 {
 			t.Errorf("%d bytes", len(again))
 		}
 	})

@@ -43,7 +43,7 @@ func (w *logWriter) Write(line []byte) (int, error) {
 		!slices.ContainsFunc(usual, func(part string) bool { return strings.Contains(text, part) }) {
 		level = slog.LevelInfo
 	}
-	if level == slog.LevelInfo && !w.may() {
+	if level == slog.LevelInfo && !w.allowLine() {
 		level = slog.LevelDebug
 	}
 	if _, after, ok := strings.Cut(text, "memberlist: "); ok {
@@ -53,8 +53,8 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// may counts a line and reports whether the limit allows it.
-func (w *logWriter) may() bool {
+// allowLine counts a line and reports whether the limit allows it.
+func (w *logWriter) allowLine() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()

@@ -32,7 +32,7 @@ const (
 type Links interface {
 	Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error
 	Send(to cluster.PeerID, ms ...wire.Message)
-	Silent(cluster.PeerID) bool
+	IsSilent(cluster.PeerID) bool
 }
 
 // SetStandby begins or ends this peer's standby, and tells all members. It does not block.
@@ -120,7 +120,7 @@ func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
 	}
 
 	for _, id := range watched {
-		silent := g.o.Links.Silent(id)
+		silent := g.o.Links.IsSilent(id)
 		g.mu.Lock()
 		if h := g.heard[id]; h != nil && !h.calling && (h.owed || silent || g.checkInIsDue(h)) {
 			h.calling = true
@@ -160,12 +160,12 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	for range checkInTries {
 		var reply checkInMessage
 		if g.o.Links.Call(call, id, g.ownCheckIn(), &reply) == nil {
-			g.checkedIn(id, &reply)
+			g.recordCheckIn(id, &reply)
 			return
 		}
 	}
 
-	g.edit(id, func(h *peerStatus) {
+	g.editStatus(id, func(h *peerStatus) {
 		if ctx.Err() == nil && !h.answered.After(began) {
 			h.direct = false
 			h.standby = false
@@ -179,8 +179,8 @@ func (g *Gossip) ownCheckIn() *checkInMessage {
 	return &checkInMessage{g.standby || g.leaving, g.report}
 }
 
-func (g *Gossip) checkedIn(id cluster.PeerID, m *checkInMessage) {
-	g.edit(id, func(h *peerStatus) {
+func (g *Gossip) recordCheckIn(id cluster.PeerID, m *checkInMessage) {
+	g.editStatus(id, func(h *peerStatus) {
 		h.standby = m.standby
 		h.direct = m.standby || g.standby || !h.up
 		h.answered = time.Now()
@@ -195,7 +195,7 @@ func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, b
 		var m deathNotice
 		err := body.DecodeInto(&m)
 		if err == nil && g.OnStandby(g.o.Self) && g.isMember(m.peer) {
-			g.edit(m.peer, func(h *peerStatus) {
+			g.editStatus(m.peer, func(h *peerStatus) {
 				h.direct = false
 				h.standby = false
 				h.owed = true
@@ -208,7 +208,7 @@ func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, b
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	g.checkedIn(from, &m)
+	g.recordCheckIn(from, &m)
 	return g.ownCheckIn(), nil
 }
 
@@ -220,7 +220,7 @@ type checkInMessage struct {
 
 func (*checkInMessage) Kind() wire.Kind { return KindCheckIn }
 func (m *checkInMessage) Append(b []byte) []byte {
-	return m.report.append(wire.AppendBool(b, m.standby))
+	return m.report.appendTo(wire.AppendBool(b, m.standby))
 }
 
 func (m *checkInMessage) Decode(b []byte) (err error) {

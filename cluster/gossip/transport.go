@@ -86,12 +86,12 @@ func (t *transport) receive() {
 			}
 			continue
 		}
-		t.take(slices.Clone(b[:n]), from)
+		t.deliverPacket(slices.Clone(b[:n]), from)
 	}
 }
 
-// take passes a packet to memberlist, or drops it.
-func (t *transport) take(b []byte, from net.Addr) {
+// deliverPacket passes a packet to memberlist, or drops it.
+func (t *transport) deliverPacket(b []byte, from net.Addr) {
 	if len(b) >= packetMax || t.closed() {
 		return
 	}

@@ -53,8 +53,8 @@ type AdmissionOptions struct {
 	Told func(from string, req JoinRequest, err error)
 }
 
-// NewAdmission returns an AdmissionServer.
-func NewAdmission(o AdmissionOptions) *AdmissionServer {
+// NewAdmissionServer returns an AdmissionServer.
+func NewAdmissionServer(o AdmissionOptions) *AdmissionServer {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -67,8 +67,8 @@ func NewAdmission(o AdmissionOptions) *AdmissionServer {
 
 // Serve does one exchange on a connection whose handshake has ended. It does not close the connection.
 func (a *AdmissionServer) Serve(ctx context.Context, c *tls.Conn) {
-	from := host(c.RemoteAddr())
-	quiet := a.limiter.wait(from, a.o.Now()) > 0 // the log has enough warnings about this address
+	from := hostOf(c.RemoteAddr())
+	quiet := a.limiter.waitTime(from, a.o.Now()) > 0 // the log has enough warnings about this address
 	req, reply, err := a.exchange(ctx, c, from)
 
 	log := a.o.Log.With("from", from, "token", req.TokenID.String(), "name", req.Name)
@@ -86,7 +86,7 @@ func (a *AdmissionServer) Serve(ctx context.Context, c *tls.Conn) {
 	}
 
 	c.SetWriteDeadline(time.Now().Add(a.o.Patience))
-	if err := answer(c, reply, err); err != nil {
+	if err := writeReply(c, reply, err); err != nil {
 		log.Debug("join: cannot send the answer", "err", err)
 		return
 	}
@@ -108,8 +108,8 @@ const (
 // opOlder marks the refusal of a joiner whose version is too old for the cluster.
 const opOlder = "join a newer cluster"
 
-// old refuses a joiner that does not support the cluster's format level.
-func (a *AdmissionServer) old(req JoinRequest) error {
+// checkLevel refuses a joiner that does not support the cluster's format level.
+func (a *AdmissionServer) checkLevel(req JoinRequest) error {
 	if a.o.Level == nil || req.Level >= a.o.Level() {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (a *AdmissionServer) old(req JoinRequest) error {
 // encrypts is the ID of the frame of a reply with JoinReply.Encrypts.
 const encrypts = 1
 
-func answer(c net.Conn, reply JoinReply, err error) error {
+func writeReply(c net.Conn, reply JoinReply, err error) error {
 	h := wire.Header{Type: wire.Reply, Kind: kindReply}
 	if reply.Encrypts {
 		h.ID = encrypts
@@ -131,7 +131,7 @@ func answer(c net.Conn, reply JoinReply, err error) error {
 		m = &wire.ErrorReply{For: kindRequest, Err: err}
 	}
 
-	frame, _, err := wire.Encode(nil, h, m, wire.Limits(limits).For(h.Type, h.Kind))
+	frame, _, err := wire.Encode(nil, h, m, wire.Limits(messageLimits).For(h.Type, h.Kind))
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func answer(c net.Conn, reply JoinReply, err error) error {
 func (a *AdmissionServer) exchange(
 	ctx context.Context, c *tls.Conn, from string,
 ) (req JoinRequest, reply JoinReply, err error) {
-	if wait := a.limiter.wait(from, a.o.Now()); wait > 0 {
+	if wait := a.limiter.waitTime(from, a.o.Now()); wait > 0 {
 		return req, reply, fault.New("join", fault.Busy,
 			"too many failed attempts from %s: wait %v, then try again with a fresh token", from,
 			wait.Round(time.Second))
@@ -150,9 +150,9 @@ func (a *AdmissionServer) exchange(
 
 	usesLeft := 0
 	c.SetReadDeadline(time.Now().Add(a.o.Patience))
-	if req, usesLeft, err = a.receive(c, from); err != nil {
+	if req, usesLeft, err = a.receiveRequest(c, from); err != nil {
 		if !errors.Is(err, fault.CutOff) {
-			a.limiter.failed(from, a.o.Now())
+			a.limiter.recordFailure(from, a.o.Now())
 		}
 		return req, reply, err
 	}
@@ -162,7 +162,7 @@ func (a *AdmissionServer) exchange(
 			"this cluster was recovered from a lost majority, and the dfs on the machine that joins is too old "+
 				"to know of that: update it there, then join again")
 	}
-	if err := a.old(req); err != nil {
+	if err := a.checkLevel(req); err != nil {
 		return req, reply, err
 	}
 
@@ -170,15 +170,15 @@ func (a *AdmissionServer) exchange(
 	reply.Epoch = a.o.Epoch
 	// a used-up token; other errors are passed on, or a member that asks again would be told to get another token
 	if usesLeft == 0 && errors.Is(err, fault.Refused) {
-		a.limiter.failed(from, a.o.Now())
+		a.limiter.recordFailure(from, a.o.Now())
 		err = fault.New("join", fault.Quota, "token %v is used up", req.TokenID)
 	}
 	return req, reply, err
 }
 
-// receive reads a request and verifies its proofs.
-func (a *AdmissionServer) receive(c *tls.Conn, from string) (req JoinRequest, usesLeft int, err error) {
-	frames := wire.NewFrameReader(c, limits)
+// receiveRequest reads a request and verifies its proofs.
+func (a *AdmissionServer) receiveRequest(c *tls.Conn, from string) (req JoinRequest, usesLeft int, err error) {
+	frames := wire.NewFrameReader(c, messageLimits)
 	h, err := frames.Header()
 	if err != nil {
 		return req, 0, fault.WrapKind("join", fault.Invalid, err)
@@ -201,17 +201,17 @@ func (a *AdmissionServer) receive(c *tls.Conn, from string) (req JoinRequest, us
 	}
 	req.Level = max(uint32(min(h.ID, math.MaxUint32)), level.First)
 
-	binding, err := bindingOf(c.ConnectionState())
+	binding, err := channelBinding(c.ConnectionState())
 	if err != nil {
 		return req, 0, err
 	}
-	usesLeft, err = a.check(&req, &m, binding)
-	req.Addr = reachable(req.Addr, from)
+	usesLeft, err = a.verifyProofs(&req, &m, binding)
+	req.Addr = reachableAddr(req.Addr, from)
 	return req, usesLeft, err
 }
 
-// check verifies the proofs of a request against the token it names.
-func (a *AdmissionServer) check(req *JoinRequest, m *signedRequest, binding []byte) (usesLeft int, err error) {
+// verifyProofs verifies the proofs of a request against the token it names.
+func (a *AdmissionServer) verifyProofs(req *JoinRequest, m *signedRequest, binding []byte) (usesLeft int, err error) {
 	key, expiry, usesLeft, err := a.o.Admitter.TokenKey(req.TokenID)
 	want := proofOf(key, binding, m.claims)
 	switch {
@@ -232,8 +232,8 @@ func (a *AdmissionServer) check(req *JoinRequest, m *signedRequest, binding []by
 	return usesLeft, nil
 }
 
-// reachable replaces an unspecified host in addr with the address that the joiner came from.
-func reachable(addr, from string) string {
+// reachableAddr replaces an unspecified host in addr with the address that the joiner came from.
+func reachableAddr(addr, from string) string {
 	h, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return addr
@@ -244,7 +244,7 @@ func reachable(addr, from string) string {
 	return addr
 }
 
-func host(a net.Addr) string {
+func hostOf(a net.Addr) string {
 	h, _, err := net.SplitHostPort(a.String())
 	if err != nil {
 		return a.String()
@@ -264,8 +264,8 @@ func (r *refusalError) Error() string { return "join: " + r.text }
 
 func (r *refusalError) Unwrap() []error { return []error{fault.Refused, r.why} }
 
-// refusalOf turns a member's error into a refusal, unless the error reports a problem of that member.
-func refusalOf(err error) (*refusalError, bool) {
+// asRefusal turns a member's error into a refusal, unless the error reports a problem of that member.
+func asRefusal(err error) (*refusalError, bool) {
 	var e *fault.Error
 	if !errors.As(err, &e) {
 		return nil, false

@@ -45,7 +45,7 @@ func NewCA(c ClusterID, now time.Time) (*CA, error) {
 
 func caTemplate(c ClusterID, now time.Time) *x509.Certificate {
 	return &x509.Certificate{
-		SerialNumber:                serial(),
+		SerialNumber:                randomSerial(),
 		Subject:                     pkix.Name{CommonName: "dfs " + c.Name(), SerialNumber: c.String()},
 		NotBefore:                   now.Add(-skew),
 		NotAfter:                    now.Add(caLife),
@@ -88,7 +88,7 @@ func (ca *CA) Issue(key ed25519.PublicKey, now time.Time) ([]byte, error) {
 	}
 	id := cluster.IDOf(key)
 	leaf := &x509.Certificate{
-		SerialNumber: serial(),
+		SerialNumber: randomSerial(),
 		Subject:      pkix.Name{CommonName: id.String()},
 		NotBefore:    ca.Cert.NotBefore,
 		NotAfter:     now.Add(leafLife),
@@ -106,7 +106,7 @@ func CAHash(cert *x509.Certificate) (hash [32]byte, ok bool) {
 	return sha256.Sum256(key), ok
 }
 
-func serial() *big.Int {
+func randomSerial() *big.Int {
 	var b [16]byte
 	rand.Read(b[:])
 	b[0] &= 0x7f
@@ -144,7 +144,7 @@ func verifyLeaf(
 	roots.AddCert(&root)
 	if _, err := leaf.Verify(x509.VerifyOptions{
 		Roots:       roots,
-		CurrentTime: within(now, leaf, ca),
+		CurrentTime: clampToValidity(now, leaf, ca),
 		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 	}); err != nil {
 		return cluster.PeerID{}, fault.WrapKind("verify certificate", fault.Refused, err)
@@ -166,10 +166,10 @@ func verifyLeaf(
 	return id, nil
 }
 
-// within returns now, moved to the start or end of leaf's validity if it misses that by no more than skew. A
+// clampToValidity returns now, moved to the start or end of leaf's validity if it misses that by no more than skew. A
 // start that is the authority's may be missed by half of a certificate's life, because the founder's clock may have
 // been ahead, and no renewal changes that start.
-func within(now time.Time, leaf, ca *x509.Certificate) time.Time {
+func clampToValidity(now time.Time, leaf, ca *x509.Certificate) time.Time {
 	early := skew
 	if leaf.NotBefore.Equal(ca.NotBefore) {
 		early = leafLife / 2

@@ -15,7 +15,7 @@ const CopyLaterNeedsUpdate = "--copy-later works only after all peers are update
 // RefuseCopyLater returns an Admitter's answer to a JoinRequest.CopyLater that it does not accept.
 func RefuseCopyLater(why string) error { return fault.New(opCopyLater, fault.Refused, "%s", why) }
 
-// copyLaterRefusal returns the error for the user, for an error that satisfies refusesFlag.
+// copyLaterRefusal returns the error for the user, for an error that satisfies isFlagRefusal.
 func copyLaterRefusal(err error) error {
 	if !errors.Is(err, fault.Unsupported) {
 		err = &refusalError{why: fault.Unsupported,

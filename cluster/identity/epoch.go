@@ -35,7 +35,7 @@ func loadEpoch(dir string) (e cluster.Epoch, err error) {
 		return e, err
 	}
 	if err := json.Unmarshal(raw, &e); err != nil || e.IsZero() {
-		return e, corrupt(dir, epochFile, err)
+		return e, corruptError(dir, epochFile, err)
 	}
 	return e, nil
 }

@@ -17,13 +17,13 @@ var ParseTokenFields = parseTokenFields
 
 // FrameFor returns the frame that a holder of the token would send on c.
 func FrameFor(c *tls.Conn, t Token, key []byte, req JoinRequest) ([]byte, error) {
-	binding, err := bindingOf(c.ConnectionState())
+	binding, err := channelBinding(c.ConnectionState())
 	if err != nil {
 		return nil, err
 	}
 	req.TokenID = t.ID
 	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: kindRequest},
-		prove(&req, t.Key(), key, binding), limits(kindRequest))
+		signRequest(&req, t.Key(), key, binding), messageLimits(kindRequest))
 	return frame, err
 }
 
@@ -48,7 +48,7 @@ func EncodeRequest(r JoinRequest) []byte { return (&signedRequest{claims: r.appe
 
 // Accept handles a reply as a joiner does.
 func Accept(t Token, r JoinReply, key ed25519.PrivateKey, now func() time.Time) (*Identity, error) {
-	return t.accept(r, key, now)
+	return t.acceptReply(r, key, now)
 }
 
 // JoinAsBefore joins like a version without epochs.

@@ -130,9 +130,10 @@ func (i *Identity) Renew(leaf []byte) error {
 // RenewAt returns when a new certificate is due: a third of a certificate's life before the current one ends.
 func (i *Identity) RenewAt() time.Time { return i.cert.Load().Leaf.NotAfter.Add(-leafLife / 3) }
 
-// Due reports whether a new certificate is due: after RenewAt, or if the current one is not valid yet and a new one
-// would be. Old versions made certificates valid only from the time of issue, by a clock that may have been ahead.
-func (i *Identity) Due() bool {
+// NeedsRenewal reports whether a new certificate is due: after RenewAt, or if the current one is not valid yet and a
+// new one would be. Old versions made certificates valid only from the time of issue, by a clock that may have been
+// ahead.
+func (i *Identity) NeedsRenewal() bool {
 	now := i.now()
 	from := i.cert.Load().Leaf.NotBefore
 	return !now.Before(i.RenewAt()) || (now.Before(from) && from.After(i.ca.NotBefore))

@@ -199,20 +199,20 @@ func TestRenewReplacesTheCertificate(t *testing.T) {
 	if due := i.RenewAt(); due.Before(noon.Add(240*24*time.Hour)) || due.After(noon.Add(250*24*time.Hour)) {
 		t.Errorf("due at %v", due)
 	}
-	if i.Due() {
+	if i.NeedsRenewal() {
 		t.Error("a new one is due")
 	}
 	c.set(noon.Add(-time.Hour))
-	if i.Due() {
+	if i.NeedsRenewal() {
 		t.Error("a new one is due that would not be valid sooner")
 	}
 	c.set(noon)
-	if err := i.Renew(from(t, ca, i.PublicKey(), noon.Add(time.Hour)).Raw); err != nil || !i.Due() {
+	if err := i.Renew(from(t, ca, i.PublicKey(), noon.Add(time.Hour)).Raw); err != nil || !i.NeedsRenewal() {
 		t.Errorf("one that is not valid yet is kept: %v", err)
 	}
 	before := i.Certificate()
 	c.set(i.RenewAt())
-	if !i.Due() {
+	if !i.NeedsRenewal() {
 		t.Error("none is due when it should be")
 	}
 	if err := i.Renew(issue(t, ca, i.PublicKey(), c.now()).Raw); err != nil {

@@ -43,12 +43,12 @@ func Join(
 ) (*Identity, JoinReply, error) {
 	i, reply, err := join(ctx, t, key, req, o)
 	switch {
-	case req.CopyLater > 0 && refusesFlag(err):
+	case req.CopyLater > 0 && isFlagRefusal(err):
 		err = copyLaterRefusal(err)
-	case req.Vote != cluster.VoteAuto && refusesFlag(err):
+	case req.Vote != cluster.VoteAuto && isFlagRefusal(err):
 		err = voteRefusal(err)
-	case req.NoStore && refusesFlag(err):
-		err = fault.Advise(olderCluster(err),
+	case req.NoStore && isFlagRefusal(err):
+		err = fault.Advise(noStoreRefusal(err),
 			"install the newest dfs on every peer of the cluster, or join without --no-store")
 	case errors.Is(err, fault.Busy):
 		err = fault.Advise(err, "wait, then try again")
@@ -164,9 +164,9 @@ func joinFirst(
 		req.Addr = o.Addr(c.LocalAddr())
 	}
 
-	reply, err := ask(c, t, key, req)
+	reply, err := sendRequest(c, t, key, req)
 	if err == nil {
-		i, err = t.accept(reply, key, o.Now)
+		i, err = t.acceptReply(reply, key, o.Now)
 	}
 	if err != nil {
 		return nil, reply, at, []error{err}
@@ -179,15 +179,15 @@ func joinFirst(
 	return i, reply, at, nil
 }
 
-// ask sends the request on a connection to a member, and returns the reply.
-func ask(c *tls.Conn, t Token, key ed25519.PrivateKey, req JoinRequest) (JoinReply, error) {
-	binding, err := bindingOf(c.ConnectionState())
+// sendRequest sends the request on a connection to a member, and returns the reply.
+func sendRequest(c *tls.Conn, t Token, key ed25519.PrivateKey, req JoinRequest) (JoinReply, error) {
+	binding, err := channelBinding(c.ConnectionState())
 	if err != nil {
 		return JoinReply{}, err
 	}
 
 	h := wire.Header{Type: wire.Request, Kind: kindRequest, ID: uint64(req.Level)}
-	frame, _, err := wire.Encode(nil, h, prove(&req, t.Key(), key, binding), limits(kindRequest))
+	frame, _, err := wire.Encode(nil, h, signRequest(&req, t.Key(), key, binding), messageLimits(kindRequest))
 	if err != nil {
 		return JoinReply{}, &refusalError{why: fault.Invalid, text: "a name or an address is too long"}
 	}
@@ -207,7 +207,7 @@ func (t Token) connect(ctx context.Context, raw net.Conn, addr, proto string, no
 		InsecureSkipVerify:     true, // host names do not matter here; VerifyConnection checks the pinned authority
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(s tls.ConnectionState) error {
-			foreign = t.pinned(s.PeerCertificates, addr, now())
+			foreign = t.verifyPinnedCA(s.PeerCertificates, addr, now())
 			return foreign
 		},
 	})
@@ -220,8 +220,8 @@ func (t Token) connect(ctx context.Context, raw net.Conn, addr, proto string, no
 	return c, nil
 }
 
-// pinned checks that chain ends with the authority whose hash is in the token.
-func (t Token) pinned(chain []*x509.Certificate, addr string, now time.Time) error {
+// verifyPinnedCA checks that chain ends with the authority whose hash is in the token.
+func (t Token) verifyPinnedCA(chain []*x509.Certificate, addr string, now time.Time) error {
 	stranger := func(why string) error {
 		return &refusalError{why: fault.Conflict, text: fmt.Sprintf(
 			"the server at %s does not belong to the token's cluster (%s); nothing was sent to it: "+
@@ -241,7 +241,7 @@ func (t Token) pinned(chain []*x509.Certificate, addr string, now time.Time) err
 }
 
 func readReply(c *tls.Conn) (reply JoinReply, err error) {
-	frames := wire.NewFrameReader(c, limits)
+	frames := wire.NewFrameReader(c, messageLimits)
 	h, err := frames.Header()
 	if err != nil {
 		return reply, fault.WrapKind("answer", fault.Unreachable, err)
@@ -268,7 +268,7 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 		if e != nil && e.Op == opOlder {
 			return reply, &refusalError{why: fault.Unsupported, text: e.Detail}
 		}
-		if r, ok := refusalOf(f.Err); ok {
+		if r, ok := asRefusal(f.Err); ok {
 			return reply, r
 		}
 		return reply, f.Err
@@ -282,8 +282,8 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 	return reply, err
 }
 
-// accept checks that a reply matches the request and returns the identity in it.
-func (t Token) accept(r JoinReply, key ed25519.PrivateKey, now func() time.Time) (*Identity, error) {
+// acceptReply checks that a reply matches the request and returns the identity in it.
+func (t Token) acceptReply(r JoinReply, key ed25519.PrivateKey, now func() time.Time) (*Identity, error) {
 	root, c, err := parseCA(r.CA)
 	if err != nil {
 		return nil, err

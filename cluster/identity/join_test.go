@@ -97,7 +97,7 @@ func newClusterAtLevel(t *testing.T, epoch cluster.Epoch, needs uint32) *testClu
 	c := &testCluster{clock: &clock{t: noon}, tokens: map[identity.TokenID]*stored{}}
 	c.Identity, c.ca = create(t, c.now)
 	c.members = []cluster.Member{{ID: c.ID(), Key: c.PublicKey(), Name: "first"}}
-	admission := identity.NewAdmission(identity.AdmissionOptions{
+	admission := identity.NewAdmissionServer(identity.AdmissionOptions{
 		Admitter: c, Epoch: epoch, Level: func() uint32 { return needs }, Now: c.now,
 	})
 	c.net = peer.New(peer.Options{Identity: c.Identity, Epoch: epoch,

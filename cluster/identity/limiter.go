@@ -18,8 +18,8 @@ type failureLimiter struct {
 
 const limiterAddrs = 1024
 
-// wait returns how long addr must wait before its next attempt; zero means that it need not wait.
-func (l *failureLimiter) wait(addr string, now time.Time) time.Duration {
+// waitTime returns how long addr must wait before its next attempt; zero means that it need not wait.
+func (l *failureLimiter) waitTime(addr string, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	times := l.failures[addr]
@@ -29,23 +29,23 @@ func (l *failureLimiter) wait(addr string, now time.Time) time.Duration {
 	return max(times[0].Add(l.window).Sub(now), 0)
 }
 
-// failed records a failure.
-func (l *failureLimiter) failed(addr string, now time.Time) {
+// recordFailure records a failure.
+func (l *failureLimiter) recordFailure(addr string, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failures == nil {
 		l.failures = map[string][]time.Time{}
 	}
 	if _, known := l.failures[addr]; !known && len(l.failures) >= limiterAddrs {
-		l.forgetLocked(now)
+		l.evictLocked(now)
 	}
 	times := append(l.failures[addr], now)
 	l.failures[addr] = slices.Clone(times[max(len(times)-l.most, 0):])
 }
 
-// forgetLocked makes room. It removes every address whose failures are older than the window, or else the one whose
+// evictLocked makes room. It removes every address whose failures are older than the window, or else the one whose
 // last failure is oldest.
-func (l *failureLimiter) forgetLocked(now time.Time) {
+func (l *failureLimiter) evictLocked(now time.Time) {
 	oldest := ""
 	at := now
 	for addr, times := range l.failures {

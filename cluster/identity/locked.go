@@ -34,12 +34,12 @@ var secrets = []string{keyFile, secretFile}
 
 // Locked reports whether a passphrase or a key file is needed to load the identity.
 func (d Dir) Locked() (bool, error) {
-	locked, _, err := d.condition()
+	locked, _, err := d.lockState()
 	return locked, err
 }
 
-// condition reports whether any of the secrets is locked, and whether any is plain.
-func (d Dir) condition() (locked, plain bool, err error) {
+// lockState reports whether any of the secrets is locked, and whether any is plain.
+func (d Dir) lockState() (locked, plain bool, err error) {
 	for _, name := range secrets {
 		raw, err := readFile(d.Path, name)
 		if errors.Is(err, fault.NotExist) {
@@ -77,7 +77,7 @@ func (d Dir) Slots() (keylock.Slots, error) {
 
 // SaveSlots replaces the slots. Any slots before must have held the same key, or no file may be locked.
 func (d Dir) SaveSlots(s keylock.Slots) error {
-	if err := d.make(); err != nil {
+	if err := d.ensureDir(); err != nil {
 		return err
 	}
 	return disk.Replace(d.Path, lockFile, s.Encode())
@@ -101,10 +101,10 @@ func (d Dir) Relock(on bool) error {
 			continue
 		}
 		if err == nil {
-			raw, err = d.read(name)
+			raw, err = d.readSecret(name)
 		}
 		if err == nil {
-			err = next.replace(name, raw)
+			err = next.replaceSecret(name, raw)
 		}
 		if err != nil {
 			return err
@@ -131,9 +131,9 @@ func (d Dir) removeUnfinished() error {
 	return nil
 }
 
-// replace writes a secret, and overwrites the earlier file, which would stay readable in the free blocks of the disk.
-// Some file systems and disks keep its blocks nevertheless.
-func (d Dir) replace(name string, plain []byte) error {
+// replaceSecret writes a secret, and overwrites the earlier file, which would stay readable in the free blocks of the
+// disk. Some file systems and disks keep its blocks nevertheless.
+func (d Dir) replaceSecret(name string, plain []byte) error {
 	var old disk.File
 	if runtime.GOOS != "windows" { // which does not rename over an open file
 		old, _ = disk.OpenFile(filepath.Join(d.Path, name), os.O_WRONLY)
@@ -142,7 +142,7 @@ func (d Dir) replace(name string, plain []byte) error {
 		defer old.Close()
 	}
 
-	if err := d.save(name, plain); err != nil || old == nil {
+	if err := d.saveSecret(name, plain); err != nil || old == nil {
 		return err
 	}
 
@@ -158,16 +158,16 @@ func (d Dir) replace(name string, plain []byte) error {
 	return fault.WrapKind("overwrite "+name, fault.Other, err)
 }
 
-// save writes a secret, locked or plain as d says.
-func (d Dir) save(name string, plain []byte) error {
+// saveSecret writes a secret, locked or plain as d says.
+func (d Dir) saveSecret(name string, plain []byte) error {
 	if !d.Lock.IsZero() {
 		plain = pem.EncodeToMemory(&pem.Block{Type: pemLocked, Bytes: d.Lock.Seal(name, plain)})
 	}
 	return disk.Replace(d.Path, name, plain)
 }
 
-// read returns the plain contents of a secret, whether it is locked or not.
-func (d Dir) read(name string) ([]byte, error) {
+// readSecret returns the plain contents of a secret, whether it is locked or not.
+func (d Dir) readSecret(name string) ([]byte, error) {
 	raw, err := readFile(d.Path, name)
 	if err != nil {
 		return nil, err
@@ -184,13 +184,13 @@ func (d Dir) read(name string) ([]byte, error) {
 
 	plain, err := d.Lock.Open(name, sealed)
 	if err != nil {
-		return nil, corrupt(d.Path, name, err)
+		return nil, corruptError(d.Path, name, err)
 	}
 	return plain, nil
 }
 
-// make creates the directory if necessary, and checks that it is private.
-func (d Dir) make() error {
+// ensureDir creates the directory if necessary, and checks that it is private.
+func (d Dir) ensureDir() error {
 	if err := disk.MkdirAll(d.Path); err != nil {
 		return fault.WrapKind("identity", fault.Other, err)
 	}

@@ -108,8 +108,8 @@ func (m *signedRequest) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, m.sig[:])
 }
 
-// prove adds the proofs that the sender of the claims holds the token and the key, on this connection.
-func prove(r *JoinRequest, tokenKey [32]byte, key ed25519.PrivateKey, binding []byte) *signedRequest {
+// signRequest adds the proofs that the sender of the claims holds the token and the key, on this connection.
+func signRequest(r *JoinRequest, tokenKey [32]byte, key ed25519.PrivateKey, binding []byte) *signedRequest {
 	m := &signedRequest{claims: r.append(nil)}
 	m.proof = proofOf(tokenKey[:], binding, m.claims)
 	copy(m.sig[:], ed25519.Sign(key, signedBytes(binding, m.claims)))
@@ -128,8 +128,8 @@ func signedBytes(binding, claims []byte) []byte {
 	return append(append([]byte("dfs join key 1"), binding...), claims...)
 }
 
-// bindingOf returns a value that is unique to this connection.
-func bindingOf(s tls.ConnectionState) ([]byte, error) {
+// channelBinding returns a value that is unique to this connection.
+func channelBinding(s tls.ConnectionState) ([]byte, error) {
 	b, err := s.ExportKeyingMaterial("EXPORTER-dfs-join", nil, 32)
 	return b, fault.WrapKind("join", fault.Other, err)
 }
@@ -205,8 +205,8 @@ func memberFields(f *wire.FieldCodec, m *cluster.Member) {
 	wire.Uints(f, &m.Joined)
 }
 
-// limits returns the limits of the exchange: a stranger may send one small request.
-func limits(k wire.Kind) wire.Limit {
+// messageLimits returns the limits of the exchange: a stranger may send one small request.
+func messageLimits(k wire.Kind) wire.Limit {
 	switch k {
 	case kindRequest:
 		return wire.Limit{Fields: 4096}

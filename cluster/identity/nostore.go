@@ -19,9 +19,9 @@ func RefuseNoStore(behind string) error {
 // NoStoreNeedsUpdate begins each refusal of --no-store.
 const NoStoreNeedsUpdate = "--no-store works only after all peers are updated"
 
-// refusesFlag reports whether a cluster has refused a request because of NoStore, CopyLater or Vote. A member that
+// isFlagRefusal reports whether a cluster has refused a request because of NoStore, CopyLater or Vote. A member that
 // does not know the field finds more bytes than it expects.
-func refusesFlag(err error) bool {
+func isFlagRefusal(err error) bool {
 	var r *refusalError
 	if !errors.As(err, &r) {
 		return false
@@ -29,8 +29,8 @@ func refusesFlag(err error) bool {
 	return r.ofFlag || (r.why == fault.Invalid && strings.Contains(r.text, "trailing bytes"))
 }
 
-// olderCluster returns the error for the user, for an error that satisfies refusesFlag.
-func olderCluster(err error) error {
+// noStoreRefusal returns the error for the user, for an error that satisfies isFlagRefusal.
+func noStoreRefusal(err error) error {
 	if errors.Is(err, fault.Unsupported) {
 		return err
 	}

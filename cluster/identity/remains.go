@@ -47,7 +47,7 @@ func (r SalvageReader) Epoch() (e cluster.Epoch, known bool) {
 func (r SalvageReader) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key, error)) (*Identity, error) {
 	var lock keylock.Key
 	plain := func(name string) ([]byte, error) {
-		raw, err := r.file(name)
+		raw, err := r.readFile(name)
 		sealed := lockedBytes(raw)
 		if sealed == nil {
 			return raw, err
@@ -55,7 +55,7 @@ func (r SalvageReader) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key
 
 		if lock.IsZero() {
 			var slots keylock.Slots
-			if raw, err = r.file(lockFile); err == nil {
+			if raw, err = r.readFile(lockFile); err == nil {
 				slots, err = keylock.Decode(raw)
 			}
 			if err == nil {
@@ -79,7 +79,7 @@ func (r SalvageReader) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key
 	parsed, err := x509.ParsePKCS8PrivateKey(raw)
 	key, ok := parsed.(ed25519.PrivateKey)
 	if !ok {
-		return nil, corrupt(r.Path, keyFile, err)
+		return nil, corruptError(r.Path, keyFile, err)
 	}
 
 	i := &Identity{Cluster: c, Name: c.Name(), key: key}
@@ -90,7 +90,7 @@ func (r SalvageReader) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key
 	return i, nil
 }
 
-func (r SalvageReader) file(name string) ([]byte, error) {
+func (r SalvageReader) readFile(name string) ([]byte, error) {
 	raw, err := r.Read(name, fileMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.New("load identity", fault.NotExist, "%s in %s", name, r.Path)

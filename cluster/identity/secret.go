@@ -59,7 +59,7 @@ const (
 	wrapDataPurpose = "dfs data key"
 )
 
-func wrapper(s Secret, purpose string) cipher.AEAD {
+func newWrapAEAD(s Secret, purpose string) cipher.AEAD {
 	block, err := aes.NewCipher(s.derive(purpose))
 	if err != nil {
 		panic(err) // only for invalid key lengths; 32 is valid
@@ -74,7 +74,7 @@ func wrapper(s Secret, purpose string) cipher.AEAD {
 // WrapKey encrypts the authority's private key under the cluster's secret: AES-256-GCM with a random nonce, bound to
 // the cluster's id.
 func WrapKey(s Secret, c ClusterID, key ed25519.PrivateKey) []byte {
-	return wrapper(s, wrapPurpose).Seal([]byte{wrapVersion}, nil, key.Seed(), c[:])
+	return newWrapAEAD(s, wrapPurpose).Seal([]byte{wrapVersion}, nil, key.Seed(), c[:])
 }
 
 // UnwrapKey is the inverse of WrapKey. It returns fault.Refused when the secret or the cluster is a different one.
@@ -82,7 +82,7 @@ func UnwrapKey(s Secret, c ClusterID, wrapped []byte) (ed25519.PrivateKey, error
 	if len(wrapped) == 0 || wrapped[0] != wrapVersion {
 		return nil, fault.New("unwrap key", fault.Unsupported, "%d bytes of an unknown version", len(wrapped))
 	}
-	seed, err := wrapper(s, wrapPurpose).Open(nil, nil, wrapped[1:], c[:])
+	seed, err := newWrapAEAD(s, wrapPurpose).Open(nil, nil, wrapped[1:], c[:])
 	if err != nil {
 		return nil, fault.New("unwrap key", fault.Refused, "it was wrapped with another cluster's secret")
 	}
@@ -95,7 +95,7 @@ func UnwrapKey(s Secret, c ClusterID, wrapped []byte) (ed25519.PrivateKey, error
 // WrapDataKey encrypts a key for the cluster's data under s, like WrapKey. s is the wrapping key, or the cluster's
 // secret if there is none. The result is bound to the cluster's id and to the data key's generation.
 func WrapDataKey(s Secret, c ClusterID, generation uint32, key [32]byte) []byte {
-	return wrapper(s, wrapDataPurpose).Seal([]byte{wrapVersion}, nil, key[:], dataKeyPlace(c, generation))
+	return newWrapAEAD(s, wrapDataPurpose).Seal([]byte{wrapVersion}, nil, key[:], dataKeyBinding(c, generation))
 }
 
 // UnwrapDataKey is the inverse of WrapDataKey. It returns fault.Refused when the secret, the cluster or the generation
@@ -104,7 +104,7 @@ func UnwrapDataKey(s Secret, c ClusterID, generation uint32, wrapped []byte) (ke
 	if len(wrapped) == 0 || wrapped[0] != wrapVersion {
 		return key, fault.New("unwrap data key", fault.Unsupported, "%d bytes of an unknown version", len(wrapped))
 	}
-	b, err := wrapper(s, wrapDataPurpose).Open(nil, nil, wrapped[1:], dataKeyPlace(c, generation))
+	b, err := newWrapAEAD(s, wrapDataPurpose).Open(nil, nil, wrapped[1:], dataKeyBinding(c, generation))
 	if err != nil || len(b) != len(key) {
 		return key, fault.New("unwrap data key", fault.Refused,
 			"the key of generation %d was wrapped with another secret than that in identity/", generation)
@@ -112,6 +112,6 @@ func UnwrapDataKey(s Secret, c ClusterID, generation uint32, wrapped []byte) (ke
 	return [32]byte(b), nil
 }
 
-func dataKeyPlace(c ClusterID, generation uint32) []byte {
+func dataKeyBinding(c ClusterID, generation uint32) []byte {
 	return binary.BigEndian.AppendUint32(c[:], generation)
 }

@@ -46,7 +46,7 @@ func Key(dir string) (ed25519.PrivateKey, error) { return Dir{Path: dir}.Key() }
 
 // Key returns the peer's private key. It makes the directory and the key if they do not exist.
 func (d Dir) Key() (ed25519.PrivateKey, error) {
-	if err := d.make(); err != nil {
+	if err := d.ensureDir(); err != nil {
 		return nil, err
 	}
 	key, err := d.loadKey()
@@ -65,7 +65,7 @@ func (i *Identity) Save(dir string) error { return Dir{Path: dir}.Save(i) }
 // Save writes an identity. A crash leaves the old one or the new one. It returns fault.Refused if the directory is
 // locked and d is not.
 func (d Dir) Save(i *Identity) error {
-	if err := d.make(); err != nil {
+	if err := d.ensureDir(); err != nil {
 		return err
 	}
 	if locked, err := d.Locked(); err != nil || (locked && d.Lock.IsZero()) {
@@ -78,7 +78,7 @@ func (d Dir) Save(i *Identity) error {
 	if err := SaveEpoch(d.Path, i.Epoch); err != nil {
 		return err
 	}
-	if err := d.save(secretFile, []byte(text.EncodeToString(i.Secret[:])+"\n")); err != nil {
+	if err := d.saveSecret(secretFile, []byte(text.EncodeToString(i.Secret[:])+"\n")); err != nil {
 		return err
 	}
 
@@ -86,8 +86,8 @@ func (d Dir) Save(i *Identity) error {
 		name string
 		data []byte
 	}{
-		{caFile, pemOf(pemCert, i.ca.Raw)},
-		{certFile, pemOf(pemCert, i.cert.Load().Certificate[0])},
+		{caFile, encodePEM(pemCert, i.ca.Raw)},
+		{certFile, encodePEM(pemCert, i.cert.Load().Certificate[0])},
 	} {
 		if err := disk.Replace(d.Path, f.name, f.data); err != nil {
 			return err
@@ -122,8 +122,8 @@ func (d Dir) MarkNewer(i *Identity) error {
 	return d.saveCluster(i)
 }
 
-// Missing returns the name of the one file that the identity lacks, and "" if it lacks none or several.
-func (d Dir) Missing() string {
+// MissingFile returns the name of the one file that the identity lacks, and "" if it lacks none or several.
+func (d Dir) MissingFile() string {
 	var lacks []string
 	for _, name := range []string{keyFile, secretFile, caFile, certFile, clusterFile} {
 		if _, err := os.Stat(filepath.Join(d.Path, name)); errors.Is(err, fs.ErrNotExist) {
@@ -155,13 +155,13 @@ func (d Dir) Load(now func() time.Time) (*Identity, error) {
 	}
 
 	var secret Secret
-	raw, err := d.read(secretFile)
+	raw, err := d.readSecret(secretFile)
 	if err != nil {
 		return nil, err
 	}
 	b, err := text.DecodeString(string(bytes.TrimSpace(raw)))
 	if err != nil || len(b) != len(secret) {
-		return nil, corrupt(dir, secretFile, nil)
+		return nil, corruptError(dir, secretFile, nil)
 	}
 	copy(secret[:], b)
 
@@ -207,7 +207,7 @@ func (d Dir) loadCluster() (c clusterJSON, err error) {
 	j := json.NewDecoder(bytes.NewReader(raw))
 	j.DisallowUnknownFields()
 	if err := j.Decode(&c); err != nil {
-		return c, corrupt(d.Path, clusterFile, err)
+		return c, corruptError(d.Path, clusterFile, err)
 	}
 	if c.Schema < 1 || c.Schema > 4 {
 		return c, fault.New("load identity", fault.Unsupported, "%s was written by a newer version", clusterFile)
@@ -220,11 +220,11 @@ func (d Dir) saveKey(key ed25519.PrivateKey) error {
 	if err != nil {
 		return fault.WrapKind("save key", fault.Other, err)
 	}
-	return d.save(keyFile, pemOf(pemKey, der))
+	return d.saveSecret(keyFile, encodePEM(pemKey, der))
 }
 
 func (d Dir) loadKey() (ed25519.PrivateKey, error) {
-	raw, err := d.read(keyFile)
+	raw, err := d.readSecret(keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -235,16 +235,16 @@ func (d Dir) loadKey() (ed25519.PrivateKey, error) {
 
 	key, err := x509.ParsePKCS8PrivateKey(der)
 	if err != nil {
-		return nil, corrupt(d.Path, keyFile, err)
+		return nil, corruptError(d.Path, keyFile, err)
 	}
 	k, ok := key.(ed25519.PrivateKey)
 	if !ok {
-		return nil, corrupt(d.Path, keyFile, nil)
+		return nil, corruptError(d.Path, keyFile, nil)
 	}
 	return k, nil
 }
 
-func pemOf(kind string, der []byte) []byte {
+func encodePEM(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
@@ -259,12 +259,12 @@ func loadPEM(dir, name, kind string) ([]byte, error) {
 func parsePEM(dir, name, kind string, raw []byte) ([]byte, error) {
 	block, _ := pem.Decode(raw)
 	if block == nil || block.Type != kind {
-		return nil, corrupt(dir, name, nil)
+		return nil, corruptError(dir, name, nil)
 	}
 	return block.Bytes, nil
 }
 
-func corrupt(dir, name string, err error) error {
+func corruptError(dir, name string, err error) error {
 	return &fault.Error{Op: "load identity", Kind: fault.Corrupt, Detail: filepath.Join(dir, name), Err: err}
 }
 
@@ -283,7 +283,7 @@ func readFile(dir, name string) ([]byte, error) {
 		return nil, err
 	}
 	if info.Size() > fileMax {
-		return nil, corrupt(dir, name, nil)
+		return nil, corruptError(dir, name, nil)
 	}
 	b, err := os.ReadFile(path)
 	return b, fault.WrapKind("load identity", fault.Other, err)

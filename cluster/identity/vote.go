@@ -17,7 +17,7 @@ func RefuseVote(behind string) error {
 	return fault.New(opVote, fault.Refused, "%s: %s", VoteNeedsUpdate, behind)
 }
 
-// voteRefusal returns the error for the user, for an error that satisfies refusesFlag.
+// voteRefusal returns the error for the user, for an error that satisfies isFlagRefusal.
 func voteRefusal(err error) error {
 	if !errors.Is(err, fault.Unsupported) {
 		err = &refusalError{why: fault.Unsupported, text: VoteNeedsUpdate + ": the one that answered runs an older dfs"}

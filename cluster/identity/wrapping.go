@@ -18,7 +18,7 @@ import (
 // peer.
 func WrapFor(to ed25519.PublicKey, c ClusterID, generation uint32, key Secret) ([]byte, error) {
 	op := "wrap a key for peer " + cluster.IDOf(to).Short()
-	point, err := montgomery(to)
+	point, err := toX25519(to)
 	if err != nil {
 		return nil, fault.WrapKind(op, fault.Invalid, err)
 	}
@@ -26,7 +26,7 @@ func WrapFor(to ed25519.PublicKey, c ClusterID, generation uint32, key Secret) (
 	if err != nil {
 		return nil, fault.WrapKind(op, fault.Invalid, err)
 	}
-	b, err := hpke.Seal(public, hpke.HKDFSHA256(), hpke.AES256GCM(), wrappingPlace(to, c, generation), key[:])
+	b, err := hpke.Seal(public, hpke.HKDFSHA256(), hpke.AES256GCM(), wrappingKeyBinding(to, c, generation), key[:])
 	if err != nil {
 		return nil, fault.WrapKind(op, fault.Invalid, err)
 	}
@@ -51,7 +51,7 @@ func (i *Identity) Unwrap(generation uint32, wrapped []byte) (Secret, error) {
 		return Secret{}, fault.WrapKind(op, fault.Other, err)
 	}
 
-	place := wrappingPlace(i.PublicKey(), i.Cluster, generation)
+	place := wrappingKeyBinding(i.PublicKey(), i.Cluster, generation)
 	b, err := hpke.Open(private, hpke.HKDFSHA256(), hpke.AES256GCM(), place, wrapped[1:])
 	if err != nil || len(b) != len(Secret{}) {
 		return Secret{}, fault.New(op, fault.Refused,
@@ -60,13 +60,13 @@ func (i *Identity) Unwrap(generation uint32, wrapped []byte) (Secret, error) {
 	return Secret(b), nil
 }
 
-func wrappingPlace(to ed25519.PublicKey, c ClusterID, generation uint32) []byte {
+func wrappingKeyBinding(to ed25519.PublicKey, c ClusterID, generation uint32) []byte {
 	return binary.BigEndian.AppendUint32(slices.Concat([]byte("dfs wrapping key 1"), c[:], to), generation)
 }
 
-// montgomery returns the X25519 key that has the same secret scalar as an ed25519 key: u = (1+y)/(1-y) modulo 2^255-19
+// toX25519 returns the X25519 key that has the same secret scalar as an ed25519 key: u = (1+y)/(1-y) modulo 2^255-19
 // (RFC 7748, 4.1). The key is public, so the time that the arithmetic takes reveals nothing.
-func montgomery(key ed25519.PublicKey) (*ecdh.PublicKey, error) {
+func toX25519(key ed25519.PublicKey) (*ecdh.PublicKey, error) {
 	if len(key) != ed25519.PublicKeySize {
 		return nil, fault.New("public key", fault.Invalid, "%d bytes", len(key))
 	}

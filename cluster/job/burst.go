@@ -52,11 +52,11 @@ func (b *DailyBurst) State() BurstState {
 	return b.state
 }
 
-// Open reports whether the work may run now.
-func (b *DailyBurst) Open() bool { return b.Left() > 0 }
+// IsOpen reports whether the work may run now.
+func (b *DailyBurst) IsOpen() bool { return b.TimeLeft() > 0 }
 
-// Left returns for how long the work may still run.
-func (b *DailyBurst) Left() time.Duration { return b.Hours.Length - b.State().Ran }
+// TimeLeft returns for how long the work may still run.
+func (b *DailyBurst) TimeLeft() time.Duration { return b.Hours.Length - b.State().Ran }
 
 // Next returns the beginning of the next burst.
 func (b *DailyBurst) Next() time.Time {
@@ -64,9 +64,9 @@ func (b *DailyBurst) Next() time.Time {
 	return next
 }
 
-// Needs returns the time until so much work is done, with the pauses between the bursts.
-func (b *DailyBurst) Needs(work time.Duration) time.Duration {
-	left := b.Left()
+// TimeToFinish returns the time until so much work is done, with the pauses between the bursts.
+func (b *DailyBurst) TimeToFinish(work time.Duration) time.Duration {
+	left := b.TimeLeft()
 	if work <= left {
 		return work
 	}

@@ -38,7 +38,7 @@ func TestBurstMakesUpForMissedHours(t *testing.T) {
 		var open []int
 		for minute := x.from * 60; minute <= x.to*60; minute++ {
 			now = time.Date(2025, 1, x.day, 0, minute, 0, 0, time.UTC)
-			if b.Open() && minute < x.to*60 {
+			if b.IsOpen() && minute < x.to*60 {
 				open = append(open, now.Hour())
 			}
 		}
@@ -47,7 +47,7 @@ func TestBurstMakesUpForMissedHours(t *testing.T) {
 		}
 	}
 	for work, want := range map[time.Duration]time.Duration{1: 3, 3: 5, 4: 27} { // from midnight
-		if got := b.Needs(work * time.Hour); got != want*time.Hour {
+		if got := b.TimeToFinish(work * time.Hour); got != want*time.Hour {
 			t.Errorf("%d hours of work need %v", work, got)
 		}
 	}

@@ -30,7 +30,7 @@ type Yielder struct {
 // ctx.
 func (y *Yielder) Yield(ctx context.Context, began time.Time) error {
 	until := time.Now().Add(min(yieldShare*time.Since(began), yieldMax))
-	for y.Busy() && time.Now().Before(until) {
+	for y.IsBusy() && time.Now().Before(until) {
 		if !clock.Sleep(ctx, min(busyLook, time.Until(until))) {
 			break
 		}
@@ -38,8 +38,8 @@ func (y *Yielder) Yield(ctx context.Context, began time.Time) error {
 	return ctx.Err()
 }
 
-// Busy reports whether programs are busy.
-func (y *Yielder) Busy() bool {
+// IsBusy reports whether programs are busy.
+func (y *Yielder) IsBusy() bool {
 	if y.Requests == nil {
 		return false
 	}

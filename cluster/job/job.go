@@ -3,8 +3,8 @@
 //
 //   - Leadership: steps run on the leader, one at a time for each job. A step's context ends with the leader's term.
 //   - Format level: no step runs before all members know the ops that it proposes.
-//   - Pace: the StepResult of a step sets the pause before the next one. Within a step, Rest limits the share of the
-//     processor, a RateLimiter the bytes per second, and a Yielder lets programs go first.
+//   - Pace: the StepResult of a step sets the pause before the next one. Within a step, Throttle limits the share of
+//     the processor, a RateLimiter the bytes per second, and a Yielder lets programs go first.
 //   - Resumption: a step finds its work in the replicated state, so it may be interrupted at any time. Each term begins
 //     without memory of earlier ones, and a new leader goes on where the state says.
 //   - Cost: after its first walk, a job visits only the DirtySet that have changed.
@@ -57,12 +57,12 @@ type StepResult int
 const (
 	Done      StepResult = iota // nothing is left: no pause
 	More                        // work may be left: Job.Pause
-	Fruitless                   // a search found no work that is possible: as long as Rest, and at least Job.Pause
+	Fruitless                   // a search found no work that is possible: as long as Throttle, and at least Job.Pause
 	Retry                       // Job.Pause, doubled for each Retry in a row before
 )
 
-// pause returns the pause after a step. last is the pause before it if that followed a Retry, or else 0.
-func (j *Job) pause(r StepResult, took, last time.Duration) (d time.Duration) {
+// pauseAfter returns the pause after a step. last is the pause before it if that followed a Retry, or else 0.
+func (j *Job) pauseAfter(r StepResult, took, last time.Duration) (d time.Duration) {
 	switch r {
 	case More:
 		d = j.Pause
@@ -91,8 +91,8 @@ type Runner struct {
 	end  context.CancelFunc
 }
 
-// Lead ends the steps of the last term, and says whether this peer leads in the next one. It does not wait.
-func (r *Runner) Lead(leading bool) {
+// SetLeading ends the steps of the last term, and says whether this peer leads in the next one. It does not wait.
+func (r *Runner) SetLeading(leading bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.term != nil {
@@ -108,12 +108,12 @@ func (r *Runner) Lead(leading bool) {
 func (r *Runner) Run(ctx context.Context, jobs ...Job) {
 	var all sync.WaitGroup
 	for _, j := range jobs {
-		all.Go(func() { r.run(r.counting(ctx, &j), &j) })
+		all.Go(func() { r.runJob(r.withWorkCounter(ctx, &j), &j) })
 	}
 	all.Wait()
 }
 
-func (r *Runner) run(ctx context.Context, j *Job) {
+func (r *Runner) runJob(ctx context.Context, j *Job) {
 	if j.Every == 0 && !j.EveryPeer {
 		j.Every = Often
 	}
@@ -133,7 +133,7 @@ func (r *Runner) run(ctx context.Context, j *Job) {
 	if j.EveryPeer {
 		for wait(ctx) {
 			if j.Level == 0 || r.Levels.Level() >= j.Level {
-				r.step(ctx, j)
+				r.runStep(ctx, j)
 			} else {
 				clock.Sleep(ctx, Often)
 			}
@@ -146,14 +146,14 @@ func (r *Runner) run(ctx context.Context, j *Job) {
 		term := r.term
 		r.mu.Unlock()
 		if term != nil {
-			r.lead(ctx, term, j, wait)
+			r.runTerm(ctx, term, j, wait)
 		}
 	}
 }
 
-// lead runs the steps of a job until the term or the runner ends.
-func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Context) bool) {
-	ctx, cancel := context.WithCancel(r.counting(term, j))
+// runTerm runs the steps of a job until the term or the runner ends.
+func (r *Runner) runTerm(runner, term context.Context, j *Job, wait func(context.Context) bool) {
+	ctx, cancel := context.WithCancel(r.withWorkCounter(term, j))
 	defer cancel()
 	defer context.AfterFunc(runner, cancel)()
 	if j.Begin != nil {
@@ -169,8 +169,8 @@ func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Co
 		}
 
 		began := time.Now()
-		result := r.step(ctx, j)
-		pause := j.pause(result, time.Since(began), backOff)
+		result := r.runStep(ctx, j)
+		pause := j.pauseAfter(result, time.Since(began), backOff)
 		backOff = 0
 		switch result {
 		case Done:
@@ -183,7 +183,7 @@ func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Co
 	}
 }
 
-func (r *Runner) step(ctx context.Context, j *Job) StepResult {
+func (r *Runner) runStep(ctx context.Context, j *Job) StepResult {
 	result, err := j.Step(ctx)
 	if err != nil && ctx.Err() == nil {
 		r.Log.Warn(j.Failure, "job", j.Name, "err", err)

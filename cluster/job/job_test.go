@@ -78,7 +78,7 @@ func TestWhenStepsRun(t *testing.T) {
 		}
 		expect("a follower", "peer")
 		p.serving.Store(false)
-		p.Lead(true)
+		p.SetLeading(true)
 		expect("a leader that starts", "early peer")
 		p.serving.Store(true)
 		expect("it serves", "plain early change peer")
@@ -86,7 +86,7 @@ func TestWhenStepsRun(t *testing.T) {
 		expect("the level has risen", "plain early level peer")
 		p.index.Store(2)
 		expect("the log has moved", "plain early level change peer")
-		p.Lead(true)
+		p.SetLeading(true)
 		expect("another term", "plain early level change peer")
 		p.index.Store(0)
 		expect("it has no state", "peer")
@@ -107,7 +107,7 @@ func TestAStepEndsWithItsTerm(t *testing.T) {
 			leading        bool
 			begun, running int32
 		}{{true, 1, 1}, {false, 1, 0}, {true, 2, 1}, {true, 3, 1}} {
-			p.Lead(c.leading)
+			p.SetLeading(c.leading)
 			pass()
 			if begun.Load() != c.begun || running.Load() != c.running {
 				t.Errorf("term %d: begun %d times, %d steps run", i, begun.Load(), running.Load())
@@ -139,7 +139,7 @@ func TestResultsSetThePauses(t *testing.T) {
 				}
 				return r, err
 			}})
-		p.Lead(true)
+		p.SetLeading(true)
 		pass()
 		p.stop()
 		if !slices.Equal(pauses, want) {

@@ -35,8 +35,8 @@ func (s *DirtySet[P]) Add(p P) {
 	s.set[p] = struct{}{}
 }
 
-// Forget makes the next walk cover everything.
-func (s *DirtySet[P]) Forget() {
+// MarkAll makes the next walk cover everything.
+func (s *DirtySet[P]) MarkAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.set = nil

@@ -19,8 +19,8 @@ type progressSample struct {
 	left int64
 }
 
-// Look takes a measurement.
-func (m *ProgressMeter) Look(now time.Time, left int64) {
+// Observe takes a measurement.
+func (m *ProgressMeter) Observe(now time.Time, left int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if left == 0 {

@@ -20,14 +20,14 @@ func TestMeter(t *testing.T) {
 		}
 	}
 	check("nothing to do", 0, -1)
-	p.Look(now, 1000)
+	p.Observe(now, 1000)
 	check("just begun", 0, -1)
-	p.Look(now.Add(10*time.Second), 800)
+	p.Observe(now.Add(10*time.Second), 800)
 	check("a fifth is done", 200, 40)
-	p.Look(now.Add(11*time.Second), 1800)
+	p.Observe(now.Add(11*time.Second), 1800)
 	check("more was lost", 200, -1)
-	p.Look(now.Add(12*time.Second), 900)
+	p.Observe(now.Add(12*time.Second), 900)
 	check("half of all", 1100, 1)
-	p.Look(now.Add(13*time.Second), 0)
+	p.Observe(now.Add(13*time.Second), 0)
 	check("all is done", 0, -1)
 }

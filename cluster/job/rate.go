@@ -10,9 +10,9 @@ import (
 
 const restShare = 9 // a walk rests for this multiple of the time that it has worked
 
-// Rest pauses after work that began at the given time, so that the work takes a tenth of a core. It returns the error
-// of ctx.
-func Rest(ctx context.Context, began time.Time) error {
+// Throttle pauses after work that began at the given time, so that the work takes a tenth of a core. It returns the
+// error of ctx.
+func Throttle(ctx context.Context, began time.Time) error {
 	clock.Sleep(ctx, restShare*time.Since(began))
 	return ctx.Err()
 }

@@ -16,14 +16,14 @@ func Count(ctx context.Context, outcome error) error {
 	return outcome
 }
 
-// counting returns the context for the steps of a job.
-func (r *Runner) counting(ctx context.Context, j *Job) context.Context {
+// withWorkCounter returns the context for the steps of a job.
+func (r *Runner) withWorkCounter(ctx context.Context, j *Job) context.Context {
 	count, _ := r.work.LoadOrStore(j.Name, new(atomic.Int64))
 	return context.WithValue(ctx, workCounterKey{}, count)
 }
 
-// Work returns the pieces of work of all jobs, by their names. It tells tests whether they have reached a job.
-func (r *Runner) Work() map[string]int64 {
+// WorkCounts returns the pieces of work of all jobs, by their names. It tells tests whether they have reached a job.
+func (r *Runner) WorkCounts() map[string]int64 {
 	work := map[string]int64{}
 	for name, count := range r.work.Range {
 		work[name.(string)] = count.(*atomic.Int64).Load()

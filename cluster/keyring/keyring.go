@@ -8,9 +8,9 @@ import (
 	"dfs/cluster/state"
 )
 
-// Wrapping returns the key under which a state has the data keys. Generation 0 is the cluster's secret.
-func Wrapping(id *identity.Identity, v state.View) (generation uint32, key identity.Secret, err error) {
-	if generation, err = v.Wrapping(); err != nil || generation == 0 {
+// WrappingKey returns the key under which a state has the data keys. Generation 0 is the cluster's secret.
+func WrappingKey(id *identity.Identity, v state.View) (generation uint32, key identity.Secret, err error) {
+	if generation, err = v.WrappingGeneration(); err != nil || generation == 0 {
 		return 0, id.Secret, err
 	}
 	wrapped, err := v.WrappingKeyOf(id.ID())
@@ -22,7 +22,7 @@ func Wrapping(id *identity.Identity, v state.View) (generation uint32, key ident
 
 // DataKeys returns all data keys of a state by their generations.
 func DataKeys(id *identity.Identity, v state.View) (map[uint32]crypt.Key, error) {
-	_, under, err := Wrapping(id, v)
+	_, under, err := WrappingKey(id, v)
 	if err != nil {
 		return nil, err
 	}

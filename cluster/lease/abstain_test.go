@@ -7,10 +7,10 @@ func TestAbstainingMountDelaysNothing(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(5, nil), nil)
+	h.SetAcked(NewIndexSet(5, nil), nil)
 	h.Abstain(true)
 	grant(t, tab, h, id(1), 0, 5)
-	if _, due := h.Report(0); due {
+	if _, due := h.NextReport(0); due {
 		t.Error("the report is repeated at once")
 	}
 	tab.Committed(0, 8, 1)
@@ -18,7 +18,7 @@ func TestAbstainingMountDelaysNothing(t *testing.T) {
 		t.Fatalf("released %+v of 8, and the holder is %v", r, h.State(0))
 	}
 	h.Abstain(false)
-	h.Acked(NewSeen(8, nil), nil)
+	h.SetAcked(NewIndexSet(8, nil), nil)
 	grant(t, tab, h, id(1), moment, 8)
 	if h.State(moment) != Held {
 		t.Fatalf("the holder is %v", h.State(moment))

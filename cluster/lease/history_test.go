@@ -43,10 +43,10 @@ func (w *simulation) elect(removedLately bool) {
 	if w.tab != nil {
 		w.past = append(w.past[max(0, len(w.past)-1):], w.tab)
 	}
-	w.tab = NewTable(w.now, members, removedLately)
+	w.tab = NewHolderTable(w.now, members, removedLately)
 	w.own = w.commit + 1
 	if !w.long {
-		w.tab.Limited(w.now, Length)
+		w.tab.LimitApplied(w.now, Length)
 	}
 	for i, h := range w.holders {
 		if !w.deaf[i] {
@@ -61,21 +61,21 @@ func (w *simulation) vary() {
 	i := w.rng.IntN(len(w.holders))
 	switch n := w.rng.IntN(100); {
 	case n < 5:
-		tab.Needs(id(byte(i)), time.Duration(w.rng.Int64N(int64(Longest))*w.rng.Int64N(2)))
+		tab.SetNeededLength(id(byte(i)), time.Duration(w.rng.Int64N(int64(Longest))*w.rng.Int64N(2)))
 	case n < 8:
 		w.deaf[i] = !w.deaf[i]
 		if !w.deaf[i] {
 			w.holders[i].LeaderChanged()
 		}
 	case n < 50 && tab.limit == 0:
-		tab.Limited(w.now, w.limit)
+		tab.LimitApplied(w.now, w.limit)
 	case n < 50 && tab.proposed == w.limit:
-		tab.Limited(w.now, w.limit)
+		tab.LimitApplied(w.now, w.limit)
 	case n < 50 && tab.proposed != 0:
 		w.limit = tab.proposed // committed, and not applied yet
 	}
 	if limit, wanted := tab.NextLimit(w.now); wanted {
-		tab.ProposedLimit(limit)
+		tab.LimitProposed(limit)
 	}
 }
 
@@ -91,8 +91,8 @@ func (w *simulation) step() {
 		w.stuck[i] = !w.stuck[i]
 	case 2:
 		i := w.rng.IntN(len(w.holders))
-		w.holders[i].Installed(w.commit)
-		w.seen[i] = NewSeen(w.commit, nil)
+		w.holders[i].SnapshotInstalled(w.commit)
+		w.seen[i] = NewIndexSet(w.commit, nil)
 	}
 	if w.long {
 		w.vary()
@@ -103,18 +103,18 @@ func (w *simulation) step() {
 	}
 	for i, h := range w.holders {
 		if h.State(w.now) == Lost && w.rng.IntN(4) == 0 {
-			w.seen[i] = NewSeen(w.commit, nil) // the caches are dropped
-			h.Acked(w.seen[i], nil)
+			w.seen[i] = NewIndexSet(w.commit, nil) // the caches are dropped
+			h.SetAcked(w.seen[i], nil)
 			h.Rejoin()
 		}
 		if !w.stuck[i] && !w.deaf[i] && w.rng.IntN(2) == 0 && w.seen[i].Prefix < w.commit {
 			w.take(i)
-			h.Acked(w.seen[i], nil)
+			h.SetAcked(w.seen[i], nil)
 		}
-		if r, due := h.Report(w.now); due && !w.deaf[i] {
+		if r, due := h.NextReport(w.now); due && !w.deaf[i] {
 			w.later(func() {
 				if w.tab == tab {
-					tab.Reported(w.now, id(byte(i)), r)
+					tab.HandleReport(w.now, id(byte(i)), r)
 				}
 			})
 		}
@@ -123,17 +123,17 @@ func (w *simulation) step() {
 		at := w.commit
 		w.later(func() {
 			if w.tab == tab {
-				tab.Confirmed(w.now, n, at)
+				tab.RoundConfirmed(w.now, n, at)
 			}
 		})
 	}
 	for _, l := range tab.TakeGrants() {
 		h := w.holders[l.To[0]]
-		w.later(func() { h.Granted(w.now, l.Grant) })
+		w.later(func() { h.HandleGrant(w.now, l.Grant) })
 	}
 	released, _ := tab.Released()
 	for _, h := range w.holders {
-		w.later(func() { h.Release(ReleaseNotice{released}) })
+		w.later(func() { h.HandleRelease(ReleaseNotice{released}) })
 	}
 	for range len(w.mail)*2/3 + 1 {
 		if len(w.mail) > 0 {
@@ -191,9 +191,9 @@ func TestHistories(t *testing.T) {
 			}
 		}
 		for range 3 { // every kernel is stuck for good: after one lease no change waits for them
-			w.now += Span(Length)
+			w.now += LeaderWait(Length)
 			if w.long {
-				w.now += Span(Longest)
+				w.now += LeaderWait(Longest)
 			}
 			w.tab.Committed(w.now, max(w.commit, w.own), w.own)
 			pass(w.tab, w.now, w.commit)

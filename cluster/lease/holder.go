@@ -55,10 +55,10 @@ func NewHolder(mounted bool, first uint64) *Holder {
 	return h
 }
 
-// Acked records the changes that the kernel has acknowledged. If note is not nil, it is sent once, with the next report
-// (see HolderReport.Note). If both the changes and the note are the same as before, no extra report becomes due: the
-// note travels with the next renewal.
-func (h *Holder) Acked(seen IndexSet, note []byte) {
+// SetAcked records the changes that the kernel has acknowledged. If note is not nil, it is sent once, with the next
+// report (see HolderReport.Note). If both the changes and the note are the same as before, no extra report becomes due:
+// the note travels with the next renewal.
+func (h *Holder) SetAcked(seen IndexSet, note []byte) {
 	repeated := note != nil && bytes.Equal(note, h.lastNote) &&
 		seen.Prefix == h.seen.Prefix && slices.Equal(seen.Above, h.seen.Above)
 	h.seen = seen
@@ -75,7 +75,9 @@ func (h *Holder) Acked(seen IndexSet, note []byte) {
 // Tick is called at each tick of the caller's clock. Ticks jitter, so a tick may come just before Renew has passed, and
 // the renewal would then wait for the next tick. To avoid that, Tick makes a renewal due once three quarters of Renew
 // have passed.
-func (h *Holder) Tick(now time.Duration) { h.renewEarly = now-h.lastRenewal >= h.period()-Renew/4 }
+func (h *Holder) Tick(now time.Duration) {
+	h.renewEarly = now-h.lastRenewal >= h.reportInterval()-Renew/4
+}
 
 // Abstain(true) makes the holder ask for no lease and no renewal, because it cannot apply changes for now and every
 // change would wait for it. A present lease runs out. Abstain(false) ends that.
@@ -90,10 +92,10 @@ func (h *Holder) LeaderChanged() {
 	clear(h.sent)
 }
 
-// Prepared returns the message that announces the acknowledgement of an uncommitted entry and of all entries before it.
-// It returns false without a lease. Send the message to the leader of the entry's term.
-func (h *Holder) Prepared(now time.Duration, index, term uint64) (PrepareAck, bool) {
-	h.check(now)
+// AnnouncePrepared returns the message that announces the acknowledgement of an uncommitted entry and of all entries
+// before it. It returns false without a lease. Send the message to the leader of the entry's term.
+func (h *Holder) AnnouncePrepared(now time.Duration, index, term uint64) (PrepareAck, bool) {
+	h.checkExpiry(now)
 	if h.state != Held {
 		return PrepareAck{}, false
 	}
@@ -102,18 +104,19 @@ func (h *Holder) Prepared(now time.Duration, index, term uint64) (PrepareAck, bo
 	return PrepareAck{Lease: h.lease, Index: index, Term: term}, true
 }
 
-// Acknowledged reports whether the holder has the lease with this number, and has acknowledged all entries up to index.
-func (h *Holder) Acknowledged(now time.Duration, lease, index uint64) bool {
+// HasAcknowledged reports whether the holder has the lease with this number, and has acknowledged all entries up to
+// index.
+func (h *Holder) HasAcknowledged(now time.Duration, lease, index uint64) bool {
 	return h.State(now) == Held && h.lease == lease && h.seen.Prefix >= index
 }
 
-// Report returns the report that is due now, if any. The caller must send it to the leader. It must not call Report
-// while no leader is known.
-func (h *Holder) Report(now time.Duration) (HolderReport, bool) {
-	h.check(now)
+// NextReport returns the report that is due now, if any. The caller must send it to the leader. It must not call
+// NextReport while no leader is known.
+func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
+	h.checkExpiry(now)
 
 	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
-	renew := h.renewEarly || now-h.lastRenewal >= h.period() || (h.Waking() && h.dirty)
+	renew := h.renewEarly || now-h.lastRenewal >= h.reportInterval() || (h.IsWaking() && h.dirty)
 	again := h.seen.Prefix > h.released.Prefix && now-h.lastReport >= Resend
 	// A peer without a mount, or one that rests, delays no release. So it need not report its progress early.
 	leases := h.mounted && h.state != Resting
@@ -158,14 +161,14 @@ func (h *Holder) Report(now time.Duration) (HolderReport, bool) {
 	return r, true
 }
 
-// Granted handles the leader's answer to a renewal.
-func (h *Holder) Granted(now time.Duration, g Grant) {
-	h.Release(ReleaseNotice{g.Released})
+// HandleGrant handles the leader's answer to a renewal.
+func (h *Holder) HandleGrant(now time.Duration, g Grant) {
+	h.HandleRelease(ReleaseNotice{g.Released})
 	if g.Lease != h.lease || h.state == Lost || h.state == Resting {
 		return
 	}
 	if g.Refused {
-		h.lose()
+		h.loseLease()
 		return
 	}
 
@@ -178,40 +181,41 @@ func (h *Holder) Granted(now time.Duration, g Grant) {
 		h.until = until
 	}
 
-	h.check(now)
+	h.checkExpiry(now)
 	if h.state == Joining && h.until > now {
 		h.state = Held
 	}
 }
 
-// Release records the changes that the leader has released. Messages may be late or from earlier leaders: a released
-// change stays released.
-func (h *Holder) Release(r ReleaseNotice) { h.released = h.released.union(r.Released) }
+// HandleRelease records the changes that the leader has released. Messages may be late or from earlier leaders: a
+// released change stays released.
+func (h *Holder) HandleRelease(r ReleaseNotice) { h.released = h.released.union(r.Released) }
 
 // Released returns the changes known to be released.
 func (h *Holder) Released() IndexSet { return h.released }
 
-// Installed records that a snapshot at index replaced the state. Any object may have changed, so the holder loses its
-// lease. A mount that rests, or still waits for its first grant, also becomes Lost.
-func (h *Holder) Installed(index uint64) {
+// SnapshotInstalled records that a snapshot at index replaced the state. Any object may have changed, so the holder
+// loses its lease. A mount that rests, or still waits for its first grant, also becomes Lost.
+func (h *Holder) SnapshotInstalled(index uint64) {
 	if h.state == Held || (h.state != Lost && h.mounted) {
-		h.lose()
+		h.loseLease()
 	}
-	h.seen = NewSeen(index, nil)
+	h.seen = NewIndexSet(index, nil)
 }
 
-// Undone records that uncommitted entries were removed from this peer's log, because a snapshot will replace them. This
-// holder may have announced such entries with Prepared, so the leader may release them while this mount still shows the
-// old state. Therefore the holder loses its lease if it has announced a higher index than Acked has recorded.
-func (h *Holder) Undone() {
+// EntriesUndone records that uncommitted entries were removed from this peer's log, because a snapshot will replace
+// them. This holder may have announced such entries with Prepared, so the leader may release them while this mount
+// still shows the old state. Therefore the holder loses its lease if it has announced a higher index than SetAcked has
+// recorded.
+func (h *Holder) EntriesUndone() {
 	if h.state == Held && h.everPrepared > h.seen.Prefix {
-		h.lose()
+		h.loseLease()
 	}
 }
 
 // State returns the state at now. Held becomes Lost when the lease runs out.
 func (h *Holder) State(now time.Duration) State {
-	h.check(now)
+	h.checkExpiry(now)
 	return h.state
 }
 
@@ -239,13 +243,13 @@ func (h *Holder) Resign() {
 	h.LeaderChanged()
 }
 
-func (h *Holder) check(now time.Duration) {
+func (h *Holder) checkExpiry(now time.Duration) {
 	if h.state == Held && now >= h.until {
-		h.lose()
+		h.loseLease()
 	}
 }
 
-func (h *Holder) lose() {
+func (h *Holder) loseLease() {
 	h.lostEnd = h.until
 	h.seenAtLoss = h.seen
 	h.state = Lost

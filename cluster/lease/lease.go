@@ -31,7 +31,8 @@
 // must keep its kernel from caching the old state again. So it delays requests about the changed objects until the
 // change is released, or until a new leader replaces the entry.
 //
-// A mount that is not used drops its caches and gives up its lease (Holder.Rest). Its next request takes a new one.
+// A mount that is not used drops its caches and gives up its lease (Holder.EnterIdle). Its next request takes a new
+// one.
 //
 // # Length of a lease
 //
@@ -94,12 +95,12 @@ func (s IndexSet) Has(index uint64) bool {
 func (s IndexSet) union(t IndexSet) IndexSet {
 	all := append(slices.Clone(s.Above), t.Above...)
 	slices.Sort(all)
-	return NewSeen(max(s.Prefix, t.Prefix), slices.Compact(all))
+	return NewIndexSet(max(s.Prefix, t.Prefix), slices.Compact(all))
 }
 
-// NewSeen returns the set of all indexes up to prefix, and of those in the slice. The slice must be sorted and without
-// repeats. NewSeen takes ownership of it.
-func NewSeen(prefix uint64, above []uint64) IndexSet {
+// NewIndexSet returns the set of all indexes up to prefix, and of those in the slice. The slice must be sorted and
+// without repeats. NewIndexSet takes ownership of it.
+func NewIndexSet(prefix uint64, above []uint64) IndexSet {
 	n := 0
 	for n < len(above) && above[n] <= prefix+1 {
 		prefix = max(prefix, above[n])
@@ -111,9 +112,9 @@ func NewSeen(prefix uint64, above []uint64) IndexSet {
 	return IndexSet{Prefix: prefix, Above: above}
 }
 
-// appendSeen encodes the set with at most aboveMax indexes beyond the prefix. A later message carries the remaining
+// appendIndexSet encodes the set with at most aboveMax indexes beyond the prefix. A later message carries the remaining
 // indexes.
-func appendSeen(b []byte, s IndexSet) []byte {
+func appendIndexSet(b []byte, s IndexSet) []byte {
 	above := s.Above[:min(len(s.Above), aboveMax)]
 	b = wire.AppendUint(b, s.Prefix)
 	b = wire.AppendUint(b, uint64(len(above)))
@@ -125,9 +126,9 @@ func appendSeen(b []byte, s IndexSet) []byte {
 	return b
 }
 
-func seenField(f *wire.FieldCodec, s *IndexSet) { wire.Field(f, s, appendSeen, readSeen) }
+func indexSetField(f *wire.FieldCodec, s *IndexSet) { wire.Field(f, s, appendIndexSet, readIndexSet) }
 
-func readSeen(r *wire.Reader) IndexSet {
+func readIndexSet(r *wire.Reader) IndexSet {
 	s := IndexSet{Prefix: r.Uint()}
 	n := r.Count(aboveMax)
 	last := s.Prefix
@@ -199,7 +200,7 @@ func (m *HolderReport) Decode(b []byte) error { return wire.ReadKnownFields(b, m
 func (m *HolderReport) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Lease, &m.Seq)
 	wire.Bools(f, &m.Holding)
-	seenField(f, &m.Seen)
+	indexSetField(f, &m.Seen)
 	wire.Bytes(f, &m.Note, noteMax)
 	if f.More(m.Batches) {
 		wire.Bools(f, &m.Batches)
@@ -218,7 +219,7 @@ func (m *Grant) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields
 func (m *Grant) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Lease, &m.Seq)
 	wire.Bools(f, &m.Refused)
-	seenField(f, &m.Released)
+	indexSetField(f, &m.Released)
 	if f.More(m.Extra != 0) {
 		extra := uint64(m.Extra)
 		wire.Uints(f, &extra)
@@ -232,7 +233,7 @@ func (m *ReleaseNotice) Append(b []byte) []byte { return wire.AppendFields(b, m.
 // Decode implements wire.Message.
 func (m *ReleaseNotice) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *ReleaseNotice) fields(f *wire.FieldCodec) { seenField(f, &m.Released) }
+func (m *ReleaseNotice) fields(f *wire.FieldCodec) { indexSetField(f, &m.Released) }
 
 // Append implements wire.Message.
 func (m *PrepareAck) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }

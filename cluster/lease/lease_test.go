@@ -19,7 +19,7 @@ const (
 func pass(tab *HolderTable, now time.Duration, commit uint64) {
 	tab.Tick(now)
 	if n, ok := tab.NextRound(now); ok {
-		tab.Confirmed(now, n, commit)
+		tab.RoundConfirmed(now, n, commit)
 	}
 }
 
@@ -31,17 +31,17 @@ func grant(
 ) []OutgoingGrant {
 	t.Helper()
 	h.LeaderChanged()
-	r, due := h.Report(now)
+	r, due := h.NextReport(now)
 	if !due {
 		t.Fatal("no report due after a change of leader")
 	}
-	tab.Reported(now, who, r)
+	tab.HandleReport(now, who, r)
 	if n, ok := tab.NextRound(now); ok {
-		tab.Confirmed(now, n, commit)
+		tab.RoundConfirmed(now, n, commit)
 	}
 	letters := tab.TakeGrants()
 	for _, l := range letters {
-		h.Granted(now, l.Grant)
+		h.HandleGrant(now, l.Grant)
 	}
 	return letters
 }
@@ -50,7 +50,7 @@ func TestReleaseWaitsForHolder(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(5, nil), nil)
+	h.SetAcked(NewIndexSet(5, nil), nil)
 	grant(t, tab, h, id(1), 0, 5)
 	if s := h.State(0); s != Held {
 		t.Fatalf("state %v after a grant", s)
@@ -59,9 +59,9 @@ func TestReleaseWaitsForHolder(t *testing.T) {
 	if r, _ := tab.Released(); r.Prefix != 5 {
 		t.Fatalf("released %+v while the holder has seen 5 of 8", r)
 	}
-	h.Acked(NewSeen(6, []uint64{8}), nil)
-	r, _ := h.Report(moment)
-	tab.Reported(moment, id(1), r)
+	h.SetAcked(NewIndexSet(6, []uint64{8}), nil)
+	r, _ := h.NextReport(moment)
+	tab.HandleReport(moment, id(1), r)
 	if got, _ := tab.Released(); !reflect.DeepEqual(got, IndexSet{6, []uint64{8}}) {
 		t.Fatalf("released %+v, want the prefix 6 and, by itself, 8", got)
 	}
@@ -71,7 +71,7 @@ func TestSilentHolderDelaysReleaseForOneLease(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(1, nil), nil)
+	h.SetAcked(NewIndexSet(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
 	tab.Committed(moment, 2, 1)
 	pass(tab, h.Until()+time.Millisecond, 2)
@@ -99,7 +99,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(1, nil), nil)
+	h.SetAcked(NewIndexSet(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
 	tab.Committed(0, 2, 1)
 	now := time.Duration(0)
@@ -126,7 +126,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 			t.Fatalf("%+v of %d is released: the others wait for a mount that acknowledges no change", r, commit)
 		}
 	}
-	h.Acked(NewSeen(5, nil), nil)
+	h.SetAcked(NewIndexSet(5, nil), nil)
 	if l := grant(t, tab, h, id(1), now, 5); len(l) != 1 || h.State(now) != Held {
 		t.Fatalf("not granted once it has caught up: %+v, %v", l, h.State(now))
 	}
@@ -136,7 +136,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 func TestStuckJoinerDelaysOneRelease(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(5, nil), nil)
+	h.SetAcked(NewIndexSet(5, nil), nil)
 	now := time.Duration(0)
 	tab.Committed(now, 6, 1)
 	grant(t, tab, h, id(1), now, 6)
@@ -159,15 +159,15 @@ func TestOldLeaseIsRefused(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(1, nil), nil)
+	h.SetAcked(NewIndexSet(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
 	pass(tab, ages, 1) // the leader has dropped the lease
-	tab.Reported(ages, id(1), HolderReport{Lease: 1, Seq: 9, Holding: true, Seen: NewSeen(1, nil)})
+	tab.HandleReport(ages, id(1), HolderReport{Lease: 1, Seq: 9, Holding: true, Seen: NewIndexSet(1, nil)})
 	if l := tab.TakeGrants(); len(l) != 0 {
 		t.Fatalf("letters %+v by a leader that may have been replaced", l)
 	}
 	n, _ := tab.NextRound(ages)
-	tab.Confirmed(ages, n, 1)
+	tab.RoundConfirmed(ages, n, 1)
 	letters := tab.TakeGrants()
 	if len(letters) != 1 || !letters[0].Grant.Refused {
 		t.Fatalf("letters %+v, want a refusal", letters)
@@ -178,7 +178,7 @@ func TestJoinerIsGrantedOnceCaughtUp(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(6, nil), nil)
+	h.SetAcked(NewIndexSet(6, nil), nil)
 	if l := grant(t, tab, h, id(1), 0, 7); len(l) != 0 {
 		t.Fatalf("granted at 6 of 7: %+v", l)
 	}
@@ -186,7 +186,7 @@ func TestJoinerIsGrantedOnceCaughtUp(t *testing.T) {
 	if r, _ := tab.Released(); r.Prefix != 6 && r.Prefix != 7 {
 		t.Fatalf("released %+v: the joiner is in the wait set", r)
 	}
-	h.Acked(NewSeen(8, nil), nil)
+	h.SetAcked(NewIndexSet(8, nil), nil)
 	if l := grant(t, tab, h, id(1), moment, 8); len(l) != 1 {
 		t.Fatalf("not granted after catching up: %+v", l)
 	}
@@ -196,11 +196,11 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 	for _, removedLately := range []bool{false, true} {
 		tab := shortTable(0, []cluster.PeerID{id(1), id(2)}, removedLately)
 		tab.Committed(0, 4, 2)
-		tab.Reported(0, id(1), HolderReport{Lease: 1, Holding: true, Seen: NewSeen(4, nil)})
+		tab.HandleReport(0, id(1), HolderReport{Lease: 1, Holding: true, Seen: NewIndexSet(4, nil)})
 		if r, _ := tab.Released(); r.Prefix != 0 {
 			t.Fatal("released before every member reported")
 		}
-		tab.Reported(0, id(2), HolderReport{})
+		tab.HandleReport(0, id(2), HolderReport{})
 		if r, _ := tab.Released(); (r.Prefix == 4) == removedLately {
 			t.Fatalf("removedLately=%v: released %+v after every member reported", removedLately, r)
 		}
@@ -213,7 +213,7 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 
 func TestNoGrantBeforeFirstEntryOfTerm(t *testing.T) {
 	tab := shortTable(0, nil, false)
-	tab.Reported(0, id(1), HolderReport{Lease: 1, Seq: 1, Seen: NewSeen(9, nil)})
+	tab.HandleReport(0, id(1), HolderReport{Lease: 1, Seq: 1, Seen: NewIndexSet(9, nil)})
 	if _, ok := tab.NextRound(0); ok {
 		t.Fatal("a round before the own-term entry is committed")
 	}
@@ -221,14 +221,14 @@ func TestNoGrantBeforeFirstEntryOfTerm(t *testing.T) {
 
 func TestGrantCountsFromSendingOfRenewal(t *testing.T) {
 	h := NewHolder(true, 7)
-	r, _ := h.Report(moment)
-	h.Granted(3*moment/2, Grant{Lease: 7, Seq: r.Seq})
+	r, _ := h.NextReport(moment)
+	h.HandleGrant(3*moment/2, Grant{Lease: 7, Seq: r.Seq})
 	if h.Until() != moment+Length {
 		t.Fatalf("until %v", h.Until())
 	}
 	late := NewHolder(true, 7)
-	r, _ = late.Report(0)
-	late.Granted(moment+Length, Grant{Lease: 7, Seq: r.Seq})
+	r, _ = late.NextReport(0)
+	late.HandleGrant(moment+Length, Grant{Lease: 7, Seq: r.Seq})
 	if late.State(moment+Length) == Held {
 		t.Fatal("a grant that arrives after its own end was taken")
 	}
@@ -284,26 +284,26 @@ func FuzzPrepared(f *testing.F) {
 // Changes that a kernel acknowledges early count once they are committed, if the holder has that lease.
 func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	h := NewHolder(true, 7)
-	if _, ok := h.Prepared(moment, 6, 2); ok {
+	if _, ok := h.AnnouncePrepared(moment, 6, 2); ok {
 		t.Fatal("Prepared succeeds without a lease")
 	}
-	h.Acked(NewSeen(5, nil), nil)
-	r, _ := h.Report(moment)
-	h.Granted(moment, Grant{Lease: 7, Seq: r.Seq})
+	h.SetAcked(NewIndexSet(5, nil), nil)
+	r, _ := h.NextReport(moment)
+	h.HandleGrant(moment, Grant{Lease: 7, Seq: r.Seq})
 	a := id(1)
 	table := shortTable(0, []cluster.PeerID{a}, false)
 	table.Committed(moment, 5, 5)
-	table.Reported(moment, a, r)
+	table.HandleReport(moment, a, r)
 	round, _ := table.NextRound(moment)
 	early := func(index uint64) {
-		e, ok := h.Prepared(moment, index, 2)
+		e, ok := h.AnnouncePrepared(moment, index, 2)
 		if !ok || e != (PrepareAck{Lease: 7, Index: index, Term: 2}) {
 			t.Fatalf("%+v, %v", e, ok)
 		}
-		table.Prepared(moment, a, e)
+		table.HandlePrepareAck(moment, a, e)
 	}
 	early(6)
-	table.Confirmed(moment, round, 5)
+	table.RoundConfirmed(moment, round, 5)
 	table.Committed(moment, 6, 5)
 	if seen, _ := table.Released(); seen.Prefix != 5 {
 		t.Fatalf("Prepared of a holder without a grant counts: %+v", seen)
@@ -312,21 +312,21 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	if seen, _ := table.Released(); seen.Prefix != 6 {
 		t.Fatalf("released beyond what is committed: %+v", seen)
 	}
-	table.Prepared(moment, a, PrepareAck{Lease: 6, Index: 9, Term: 2})
+	table.HandlePrepareAck(moment, a, PrepareAck{Lease: 6, Index: 9, Term: 2})
 	table.Committed(moment, 9, 5)
 	if seen, _ := table.Released(); seen.Prefix != 7 {
 		t.Fatalf("Prepared of an old lease counts: %+v", seen)
 	}
 	// The leader knows already: the holder repeats its report only if the release does not come.
-	h.Acked(NewSeen(7, nil), nil)
-	if r, due := h.Report(moment + 1); due {
+	h.SetAcked(NewIndexSet(7, nil), nil)
+	if r, due := h.NextReport(moment + 1); due {
 		t.Fatalf("%+v", r)
 	}
-	if _, due := h.Report(moment + Resend); !due {
+	if _, due := h.NextReport(moment + Resend); !due {
 		t.Fatal("no repeated report although the release did not come")
 	}
 	h.LeaderChanged()
-	if r, due := h.Report(moment + Resend); !due || r.Seen.Prefix != 7 {
+	if r, due := h.NextReport(moment + Resend); !due || r.Seen.Prefix != 7 {
 		t.Fatalf("a new leader is told %+v", r)
 	}
 }
@@ -350,19 +350,19 @@ func TestSnapshotCountsOnceCachesAreDropped(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(5, nil), nil)
+	h.SetAcked(NewIndexSet(5, nil), nil)
 	grant(t, tab, h, id(1), 0, 5)
 	tab.Committed(0, 9, 1)
-	h.Installed(9)
-	h.Acked(NewSeen(9, nil), nil)
-	r, _ := h.Report(moment)
-	tab.Reported(moment, id(1), r)
+	h.SnapshotInstalled(9)
+	h.SetAcked(NewIndexSet(9, nil), nil)
+	r, _ := h.NextReport(moment)
+	tab.HandleReport(moment, id(1), r)
 	if got, _ := tab.Released(); got.Prefix != 5 {
 		t.Fatalf("released %+v while the kernel may know the state of 5", got)
 	}
 	h.Rejoin()
-	r, _ = h.Report(moment)
-	tab.Reported(moment, id(1), r)
+	r, _ = h.NextReport(moment)
+	tab.HandleReport(moment, id(1), r)
 	if got, _ := tab.Released(); got.Prefix != 9 {
 		t.Fatalf("released %+v after the caches were dropped", got)
 	}
@@ -378,15 +378,15 @@ func TestUndonePreparedChangeEndsLease(t *testing.T) {
 		tab := shortTable(0, nil, false)
 		tab.Committed(0, 5, 1)
 		h := NewHolder(true, 1)
-		h.Acked(NewSeen(5, nil), nil)
+		h.SetAcked(NewIndexSet(5, nil), nil)
 		grant(t, tab, h, id(1), 0, 5)
 		if c.early > 0 {
-			if _, ok := h.Prepared(0, c.early, 1); !ok {
+			if _, ok := h.AnnouncePrepared(0, c.early, 1); !ok {
 				t.Fatal("no lease")
 			}
 		}
-		h.Acked(NewSeen(c.acked, nil), nil)
-		h.Undone()
+		h.SetAcked(NewIndexSet(c.acked, nil), nil)
+		h.EntriesUndone()
 		if h.State(0) != c.want {
 			t.Errorf("announced %d early, has %d: %v, want %v", c.early, c.acked, h.State(0), c.want)
 		}
@@ -397,20 +397,20 @@ func TestNewLeaderWaitsForMountWithoutLeaseButWithCaches(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(5, nil), nil)
+	h.SetAcked(NewIndexSet(5, nil), nil)
 	grant(t, tab, h, id(1), 0, 5)
-	h.Installed(9)
+	h.SnapshotInstalled(9)
 	next := shortTable(moment, []cluster.PeerID{id(1)}, false)
 	next.Committed(moment, 9, 6)
 	h.LeaderChanged()
-	r, _ := h.Report(moment)
-	next.Reported(moment, id(1), r)
+	r, _ := h.NextReport(moment)
+	next.HandleReport(moment, id(1), r)
 	if got, _ := next.Released(); got.Prefix > 5 {
 		t.Fatalf("released %+v while the kernel may know the state of 5", got)
 	}
 	h.Rejoin()
-	r, _ = h.Report(moment)
-	next.Reported(moment, id(1), r)
+	r, _ = h.NextReport(moment)
+	next.HandleReport(moment, id(1), r)
 	if got, _ := next.Released(); got.Prefix != 9 {
 		t.Fatalf("released %+v after the caches were dropped", got)
 	}
@@ -420,7 +420,7 @@ func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 10_000, 1)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(5, nil), nil)
+	h.SetAcked(NewIndexSet(5, nil), nil)
 	if l := grant(t, tab, h, id(1), 0, 10_000); len(l) != 0 {
 		t.Fatalf("granted: %+v", l)
 	}
@@ -428,7 +428,7 @@ func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
 	if r, _ := tab.Released(); r.Prefix != 10_001 {
 		t.Fatalf("released %+v: the others wait for a peer that is far behind", r)
 	}
-	h.Acked(NewSeen(10_001, nil), nil)
+	h.SetAcked(NewIndexSet(10_001, nil), nil)
 	if l := grant(t, tab, h, id(1), moment, 10_001); len(l) != 1 {
 		t.Fatal("not granted once it has caught up")
 	}
@@ -438,7 +438,7 @@ func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
 func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 	tab := shortTable(0, []cluster.PeerID{id(1)}, false)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(5, nil), nil)
+	h.SetAcked(NewIndexSet(5, nil), nil)
 	tab.Committed(0, 5, 5)
 	grant(t, tab, h, id(1), 0, 5)
 	tab.Committed(moment, 6, 5)
@@ -454,7 +454,7 @@ func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 	if _, again := tab.NextRound(ages + 2*Resend); !again {
 		t.Fatal("not asked again after an answer was lost")
 	}
-	tab.Confirmed(ages+3*Resend, n, 6)
+	tab.RoundConfirmed(ages+3*Resend, n, 6)
 	if r, _ := tab.Released(); r.Prefix != 6 {
 		t.Fatalf("released %+v after a quorum confirmed", r)
 	}
@@ -468,11 +468,11 @@ func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 		t.Fatalf("waits for %v, %v", holders, ok)
 	}
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(7, nil), nil)
+	h.SetAcked(NewIndexSet(7, nil), nil)
 	if l := grant(t, tab, h, id(1), 0, 7); len(l) != 0 {
 		t.Fatalf("granted at 7, and 8 may be released: %+v", l)
 	}
-	h.Acked(NewSeen(8, nil), nil)
+	h.SetAcked(NewIndexSet(8, nil), nil)
 	if l := grant(t, tab, h, id(1), moment, 7); len(l) != 1 {
 		t.Fatalf("not granted at 8: %+v", l)
 	}
@@ -494,13 +494,13 @@ func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	h := NewHolder(true, 1)
-	h.Acked(NewSeen(7, nil), nil)
-	h.Granted(0, grant(t, tab, h, id(1), 0, 7)[0].Grant)
-	if _, ok := h.Prepared(0, 8, 2); !ok {
+	h.SetAcked(NewIndexSet(7, nil), nil)
+	h.HandleGrant(0, grant(t, tab, h, id(1), 0, 7)[0].Grant)
+	if _, ok := h.AnnouncePrepared(0, 8, 2); !ok {
 		t.Fatal("no lease")
 	}
 	h.LeaderChanged()
-	h.Undone()
+	h.EntriesUndone()
 	if h.State(0) != Lost {
 		t.Error("the mount still answers")
 	}
@@ -509,17 +509,17 @@ func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
 // A tick that comes a moment too early for a renewal still renews. Other events do not.
 func TestRenewalsStayWithTicks(t *testing.T) {
 	h := NewHolder(true, 1)
-	h.Report(0)
+	h.NextReport(0)
 	h.Tick(Renew / 2)
 	const early = Renew - time.Millisecond
-	if r, due := h.Report(early); due {
+	if r, due := h.NextReport(early); due {
 		t.Errorf("a report between two ticks: %+v", r)
 	}
 	h.Tick(early)
-	if r, _ := h.Report(early); r.Seq != 2 {
+	if r, _ := h.NextReport(early); r.Seq != 2 {
 		t.Errorf("no renewal at the tick: %+v", r)
 	}
-	if r, due := h.Report(early); due {
+	if r, due := h.NextReport(early); due {
 		t.Errorf("a second report: %+v", r)
 	}
 }
@@ -527,19 +527,19 @@ func TestRenewalsStayWithTicks(t *testing.T) {
 // A new note is sent at once. A repeated note waits for the renewal, unless the kernel has acknowledged more.
 func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 	h := NewHolder(true, 1)
-	h.Release(ReleaseNotice{NewSeen(9, nil)})
-	h.Report(0)
+	h.HandleRelease(ReleaseNotice{NewIndexSet(9, nil)})
+	h.NextReport(0)
 	for _, step := range []struct {
 		seen uint64
 		note string
 		due  bool
 	}{{5, "a", true}, {5, "b", true}, {6, "b", true}, {6, "b", false}} {
-		h.Acked(NewSeen(step.seen, nil), []byte(step.note))
-		if r, due := h.Report(1); due != step.due || (due && string(r.Note) != step.note) {
+		h.SetAcked(NewIndexSet(step.seen, nil), []byte(step.note))
+		if r, due := h.NextReport(1); due != step.due || (due && string(r.Note) != step.note) {
 			t.Errorf("%+v: due %v, %+v", step, due, r)
 		}
 	}
-	if r, _ := h.Report(Renew); string(r.Note) != "b" {
+	if r, _ := h.NextReport(Renew); string(r.Note) != "b" {
 		t.Errorf("the renewal lacks the note: %+v", r)
 	}
 }
@@ -547,20 +547,20 @@ func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 // The table tells when no further renewal is to be expected, and when a lease needs watching.
 func TestHasAllRenewalsAndSteady(t *testing.T) {
 	tab := shortTable(0, nil, false)
-	if tab.Steady(0) {
+	if tab.IsSteady(0) {
 		t.Error("calm before the first commit")
 	}
 	tab.Committed(0, 1, 1)
 	for n := range byte(2) {
 		h := NewHolder(true, 1)
-		h.Acked(NewSeen(1, nil), nil)
+		h.SetAcked(NewIndexSet(1, nil), nil)
 		grant(t, tab, h, id(n+1), 0, 1)
 	}
-	if !tab.Steady(Renew) || tab.Steady(Length-2*Renew) {
-		t.Errorf("calm with fresh leases: %v, with ending ones: %v", tab.Steady(Renew), tab.Steady(Length-2*Renew))
+	if !tab.IsSteady(Renew) || tab.IsSteady(Length-2*Renew) {
+		t.Errorf("calm with fresh leases: %v, with ending ones: %v", tab.IsSteady(Renew), tab.IsSteady(Length-2*Renew))
 	}
 	for n := range byte(2) {
-		tab.Reported(Renew, id(n+1), HolderReport{Lease: 1, Seq: 2, Holding: true, Seen: NewSeen(1, nil)})
+		tab.HandleReport(Renew, id(n+1), HolderReport{Lease: 1, Seq: 2, Holding: true, Seen: NewIndexSet(1, nil)})
 		if tab.HasAllRenewals() != (n == 1) {
 			t.Errorf("after %d of 2 renewals all ask: %v", n+1, tab.HasAllRenewals())
 		}

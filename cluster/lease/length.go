@@ -17,15 +17,15 @@ const (
 	lowerAfter = 10 * time.Second // the limit is lowered only so long after its last change, to keep the log quiet
 )
 
-// For returns the length of lease that a mount needs whose renewals meet this delay. A lease must outlast the two round
-// trips of a renewal, and a pause between two renewals. The longer the delays, the more they vary.
-func For(delay time.Duration) time.Duration {
+// LengthFor returns the length of lease that a mount needs whose renewals meet this delay. A lease must outlast the two
+// round trips of a renewal, and a pause between two renewals. The longer the delays, the more they vary.
+func LengthFor(delay time.Duration) time.Duration {
 	return min(max(latency.ScaleTimeout(Length, delay), 7*delay-2*Length), Longest)
 }
 
-// Span returns for how long a leader waits for a lease of this length. The margin grows faster than the lease: on a
-// slow machine, the guard and replies to the kernel are late too.
-func Span(length time.Duration) time.Duration { return length + Slack + (length-Length)/2 }
+// LeaderWait returns for how long a leader waits for a lease of this length. The margin grows faster than the lease: on
+// a slow machine, the guard and replies to the kernel are late too.
+func LeaderWait(length time.Duration) time.Duration { return length + Slack + (length-Length)/2 }
 
 // lengthLimits is the part of a HolderTable that knows how long leases may be. No lease is longer than the limit in the
 // log.
@@ -37,11 +37,11 @@ type lengthLimits struct {
 	needs    map[cluster.PeerID]time.Duration
 }
 
-// Limited records the limit in the log. The first call must come after this leader has applied an entry of its own
-// term. It shortens the hold-off. Later calls report that the limit of ProposedLimit is applied.
-func (t *HolderTable) Limited(now, limit time.Duration) {
+// LimitApplied records the limit in the log. The first call must come after this leader has applied an entry of its own
+// term. It shortens the hold-off. Later calls report that the limit of LimitProposed is applied.
+func (t *HolderTable) LimitApplied(now, limit time.Duration) {
 	if t.limit == 0 {
-		t.holdOff = t.elected + Span(limit)
+		t.holdOff = t.elected + LeaderWait(limit)
 	}
 	t.limit = limit
 	t.proposed = 0
@@ -49,8 +49,8 @@ func (t *HolderTable) Limited(now, limit time.Duration) {
 	t.advance(now)
 }
 
-// Needs records the length of lease that a peer should get from now on, as far as the limit allows.
-func (t *HolderTable) Needs(id cluster.PeerID, length time.Duration) {
+// SetNeededLength records the length of lease that a peer should get from now on, as far as the limit allows.
+func (t *HolderTable) SetNeededLength(id cluster.PeerID, length time.Duration) {
 	if length <= Length {
 		delete(t.needs, id)
 	} else {
@@ -59,7 +59,7 @@ func (t *HolderTable) Needs(id cluster.PeerID, length time.Duration) {
 }
 
 // NextLimit returns the limit that the leader should append to the log now, if any. If it does, it must call
-// ProposedLimit before any other method. The entry must be of this term, or never be committed.
+// LimitProposed before any other method. The entry must be of this term, or never be committed.
 func (t *HolderTable) NextLimit(now time.Duration) (limit time.Duration, wanted bool) {
 	if t.limit == 0 || t.proposed != 0 {
 		return 0, false
@@ -71,15 +71,15 @@ func (t *HolderTable) NextLimit(now time.Duration) (limit time.Duration, wanted 
 		end = max(end, h.end)
 	}
 	// The next leader may be elected at once, and waits only for the new limit.
-	return limit, limit > t.limit || (limit < t.limit && now-t.changed >= lowerAfter && end <= now+Span(limit))
+	return limit, limit > t.limit || (limit < t.limit && now-t.changed >= lowerAfter && end <= now+LeaderWait(limit))
 }
 
-// ProposedLimit records that the leader has appended the result of NextLimit.
-func (t *HolderTable) ProposedLimit(limit time.Duration) { t.proposed = limit }
+// LimitProposed records that the leader has appended the result of NextLimit.
+func (t *HolderTable) LimitProposed(limit time.Duration) { t.proposed = limit }
 
-// length returns the length of the next lease of a peer. A higher limit counts when it is committed, and a lower one as
-// soon as it may be.
-func (t *HolderTable) length(id cluster.PeerID) time.Duration {
+// nextLength returns the length of the next lease of a peer. A higher limit counts when it is committed, and a lower
+// one as soon as it may be.
+func (t *HolderTable) nextLength(id cluster.PeerID) time.Duration {
 	length := min(t.needs[id], t.limit)
 	if t.proposed != 0 {
 		length = min(length, t.proposed)
@@ -87,5 +87,5 @@ func (t *HolderTable) length(id cluster.PeerID) time.Duration {
 	return max(length, Length)
 }
 
-// end returns when a holder's lease is over. Until the end of the hold-off it may be that of an earlier leader.
-func (t *HolderTable) end(h *holderEntry) time.Duration { return max(h.end, t.holdOff) }
+// leaseEnd returns when a holder's lease is over. Until the end of the hold-off it may be that of an earlier leader.
+func (t *HolderTable) leaseEnd(h *holderEntry) time.Duration { return max(h.end, t.holdOff) }

@@ -9,8 +9,8 @@ import (
 
 // shortTable returns the table of a leader whose log allows no long leases.
 func shortTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
-	tab := NewTable(now, members, removedLately)
-	tab.Limited(now, Length)
+	tab := NewHolderTable(now, members, removedLately)
+	tab.LimitApplied(now, Length)
 	return tab
 }
 
@@ -20,55 +20,55 @@ func TestLongLeaseWaitsForTheLimit(t *testing.T) {
 	slow := NewHolder(true, 1)
 	fast := NewHolder(true, 1)
 	tab.Committed(0, 1, 1)
-	slow.Acked(IndexSet{Prefix: 1}, nil)
-	fast.Acked(IndexSet{Prefix: 1}, nil)
+	slow.SetAcked(IndexSet{Prefix: 1}, nil)
+	fast.SetAcked(IndexSet{Prefix: 1}, nil)
 	const need = 5 * Length / 2
-	tab.Needs(id(1), need)
+	tab.SetNeededLength(id(1), need)
 	grant(t, tab, slow, id(1), 0, 1)
 	limit, wanted := tab.NextLimit(0)
 	if !wanted || limit != 3*Length {
 		t.Fatalf("the next limit is %v, %v", limit, wanted)
 	}
-	tab.ProposedLimit(limit)
+	tab.LimitProposed(limit)
 	grant(t, tab, slow, id(1), 0, 1)
 	if slow.Until() != Length {
 		t.Errorf("a lease of %v before the limit is committed", slow.Until())
 	}
-	tab.Limited(0, limit)
+	tab.LimitApplied(0, limit)
 	grant(t, tab, slow, id(1), 0, 1)
 	grant(t, tab, fast, id(2), 0, 1)
 	if slow.Until() != need || fast.Until() != Length {
 		t.Errorf("leases of %v and %v", slow.Until(), fast.Until())
 	}
-	pass(tab, Span(Length)+1, 1)
-	if !tab.Holds(id(1)) || tab.Holds(id(2)) {
+	pass(tab, LeaderWait(Length)+1, 1)
+	if !tab.IsHolder(id(1)) || tab.IsHolder(id(2)) {
 		t.Error("the leader must wait for the long lease alone")
 	}
-	pass(tab, Span(need)+1, 1)
-	if tab.Holds(id(1)) {
+	pass(tab, LeaderWait(need)+1, 1)
+	if tab.IsHolder(id(1)) {
 		t.Error("the long lease does not end")
 	}
 }
 
 // The limit goes down only when the next leader, which waits for the lower limit, would outwait every lease.
 func TestLimitOutlastsLongLeases(t *testing.T) {
-	tab := NewTable(0, nil, false)
+	tab := NewHolderTable(0, nil, false)
 	h := NewHolder(true, 1)
-	tab.Limited(0, Longest)
+	tab.LimitApplied(0, Longest)
 	tab.Committed(0, 1, 1)
-	h.Acked(IndexSet{Prefix: 1}, nil)
-	tab.Needs(id(1), Longest)
+	h.SetAcked(IndexSet{Prefix: 1}, nil)
+	tab.SetNeededLength(id(1), Longest)
 	grant(t, tab, h, id(1), ages, 1)
-	tab.Needs(id(1), Length)
-	from := ages + Span(Longest) - Span(Length)
+	tab.SetNeededLength(id(1), Length)
+	from := ages + LeaderWait(Longest) - LeaderWait(Length)
 	if limit, wanted := tab.NextLimit(from - 1); wanted {
 		t.Errorf("the limit falls to %v under a long lease", limit)
 	}
 	if limit, wanted := tab.NextLimit(from); !wanted || limit != Length {
 		t.Errorf("the next limit is %v, %v", limit, wanted)
 	}
-	tab.ProposedLimit(Length)
-	tab.Needs(id(1), Longest)
+	tab.LimitProposed(Length)
+	tab.SetNeededLength(id(1), Longest)
 	grant(t, tab, h, id(1), 2*ages, 1)
 	if h.Until() > 2*ages+Length {
 		t.Error("a long lease although the lower limit may be committed")
@@ -79,16 +79,16 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 // holds for a mount that has reported once.
 func TestHoldOffFollowsTheLimit(t *testing.T) {
 	for limit, wait := range map[time.Duration]time.Duration{
-		0: Span(Longest), Length: 770 * time.Millisecond, 3 * Length: Span(3 * Length),
+		0: LeaderWait(Longest), Length: 770 * time.Millisecond, 3 * Length: LeaderWait(3 * Length),
 	} {
 		for _, reports := range []bool{false, true} {
-			tab := NewTable(0, []cluster.PeerID{id(1)}, false)
+			tab := NewHolderTable(0, []cluster.PeerID{id(1)}, false)
 			if reports {
-				tab.Reported(0, id(1), HolderReport{Lease: 1, Holding: true})
+				tab.HandleReport(0, id(1), HolderReport{Lease: 1, Holding: true})
 			}
 			tab.Committed(0, 1, 1)
 			if limit != 0 {
-				tab.Limited(0, limit)
+				tab.LimitApplied(0, limit)
 			}
 			for _, now := range []time.Duration{wait, wait + 1} {
 				pass(tab, now, 1)
@@ -103,9 +103,9 @@ func TestHoldOffFollowsTheLimit(t *testing.T) {
 // A holder that has told a new leader that it has no lease must not get one from the old leader afterwards.
 func TestGrantOfAnEarlierLeaderIsIgnored(t *testing.T) {
 	h := NewHolder(true, 1)
-	r, _ := h.Report(0)
+	r, _ := h.NextReport(0)
 	h.LeaderChanged()
-	h.Granted(moment, Grant{Lease: r.Lease, Seq: r.Seq, Extra: Length})
+	h.HandleGrant(moment, Grant{Lease: r.Lease, Seq: r.Seq, Extra: Length})
 	if h.State(moment) != Joining {
 		t.Errorf("the lease is %v", h.State(moment))
 	}

@@ -8,9 +8,9 @@ const (
 	StandbyReport = 18 * time.Second
 )
 
-// Rest gives up a held lease until Rejoin. The mount must have stopped its answers and dropped every cache. Its reports
-// are then those of a peer without a mount, so no change waits for it.
-func (h *Holder) Rest() {
+// EnterIdle gives up a held lease until Rejoin. The mount must have stopped its answers and dropped every cache. Its
+// reports are then those of a peer without a mount, so no change waits for it.
+func (h *Holder) EnterIdle() {
 	if h.state != Held {
 		return
 	}
@@ -20,15 +20,15 @@ func (h *Holder) Rest() {
 	clear(h.sent)
 }
 
-// Disturb ends a rest like the loss of a lease. Call it when this peer could not get a lease at once.
-func (h *Holder) Disturb() {
+// AbortIdle ends a rest like the loss of a lease. Call it when this peer could not get a lease at once.
+func (h *Holder) AbortIdle() {
 	if h.state == Resting {
-		h.lose()
+		h.loseLease()
 	}
 }
 
-// Waking reports whether a rest has ended, and the first grant has not arrived yet.
-func (h *Holder) Waking() bool { return h.waking && h.state == Joining }
+// IsWaking reports whether a rest has ended, and the first grant has not arrived yet.
+func (h *Holder) IsWaking() bool { return h.waking && h.state == Joining }
 
 // WantBatches sets HolderReport.Batches. A change is reported at once.
 func (h *Holder) WantBatches(on bool) {
@@ -43,11 +43,11 @@ func (h *Holder) SetStandby(on, eager bool) {
 	h.eager = eager
 }
 
-// Unused reports whether no mount has a lease or asks for one.
-func (t *HolderTable) Unused() bool { return t.ready && len(t.holders) == 0 && len(t.renewals) == 0 }
+// IsUnused reports whether no mount has a lease or asks for one.
+func (t *HolderTable) IsUnused() bool { return t.ready && len(t.holders) == 0 && len(t.renewals) == 0 }
 
-// period returns the time between two regular reports.
-func (h *Holder) period() time.Duration {
+// reportInterval returns the time between two regular reports.
+func (h *Holder) reportInterval() time.Duration {
 	if h.standby {
 		return StandbyReport
 	}

@@ -15,7 +15,7 @@ import (
 // The HolderTable is not stored. So a new leader does not know which mounts have leases from earlier leaders, and at
 // first it releases no change. This period is the hold-off. It ends when every member has entered the wait set, or has
 // reported that it needs no lease. It also ends when all leases of earlier terms have run out. The limit in the log
-// says how long that takes (Limited).
+// says how long that takes (LimitApplied).
 //
 // It is not enough that a mount reports having no lease yet. A report has no term, so if this peer also led an earlier
 // term, a grant from then may have crossed the report. A member that needs no lease accepts no such grant, and its next
@@ -42,7 +42,7 @@ type HolderTable struct {
 	released     IndexSet
 	out          []OutgoingGrant
 	releasedGrew bool // more indexes were released since the last call of HolderTable.Released
-	lapsed       bool // since the last call of HolderTable.Lapsed, a lease or the hold-off has ended
+	lapsed       bool // since the last call of HolderTable.TakeLapsed, a lease or the hold-off has ended
 }
 
 // joinLag is how many entries a mount may lag behind the log when it becomes a holder. A mount that lags further gets
@@ -81,13 +81,13 @@ type OutgoingGrant struct {
 	Grant Grant
 }
 
-// NewTable returns the table of a leader that was elected now. The list of members must have all peers that may hold a
-// lease of an earlier term. removedLately says that a member was removed so recently that it may still hold a lease. A
-// removed member never reports, so the table then waits for the whole hold-off.
-func NewTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
+// NewHolderTable returns the table of a leader that was elected now. The list of members must have all peers that may
+// hold a lease of an earlier term. removedLately says that a member was removed so recently that it may still hold a
+// lease. A removed member never reports, so the table then waits for the whole hold-off.
+func NewHolderTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
 	t := &HolderTable{
 		lengthLimits: lengthLimits{elected: now, needs: map[cluster.PeerID]time.Duration{}},
-		holdOff:      now + Span(Longest),
+		holdOff:      now + LeaderWait(Longest),
 		unreported:   map[cluster.PeerID]bool{},
 		holders:      map[cluster.PeerID]*holderEntry{},
 		rounds:       map[uint64]quorumRound{},
@@ -113,9 +113,9 @@ func (t *HolderTable) Committed(now time.Duration, index, termIndex uint64) {
 	t.advance(now)
 }
 
-// Reported handles a mount's Report. It records the changes that the mount has acknowledged, and queues a requested
+// HandleReport handles a mount's Report. It records the changes that the mount has acknowledged, and queues a requested
 // renewal for the next quorum round.
-func (t *HolderTable) Reported(now time.Duration, from cluster.PeerID, r HolderReport) {
+func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, r HolderReport) {
 	defer t.advance(now)
 	h := t.holders[from]
 	if r.Lease == 0 { // the peer has no mount: it has given up any lease
@@ -157,26 +157,26 @@ func (t *HolderTable) Reported(now time.Duration, from cluster.PeerID, r HolderR
 		return
 	}
 
-	length := t.length(from)
+	length := t.nextLength(from)
 	if h.seen.Prefix < h.missing && now-h.since > Budget+length-Length {
 		t.stuck[from] = h.seen.Prefix
 		return // The mount is stuck. Without a renewal, it delays changes only until its lease ends.
 	}
-	h.end = max(h.end, now+Span(length))
+	h.end = max(h.end, now+LeaderWait(length))
 	t.renewals[from] = renewalRequest{lease: r.Lease, seq: r.Seq, length: length}
 }
 
-// Prepared records that a mount has acknowledged all entries up to e.Index, which may not be committed yet. The caller
-// must have checked that the entry at e.Index is of this leader's term, and so is in the leader's log.
-func (t *HolderTable) Prepared(now time.Duration, from cluster.PeerID, e PrepareAck) {
+// HandlePrepareAck records that a mount has acknowledged all entries up to e.Index, which may not be committed yet. The
+// caller must have checked that the entry at e.Index is of this leader's term, and so is in the leader's log.
+func (t *HolderTable) HandlePrepareAck(now time.Duration, from cluster.PeerID, e PrepareAck) {
 	if h := t.holders[from]; h != nil && h.lease == e.Lease && h.granted {
-		h.seen = h.seen.union(NewSeen(e.Index, nil))
+		h.seen = h.seen.union(NewIndexSet(e.Index, nil))
 		t.advance(now)
 	}
 }
 
-// Lacks reports whether id is a holder that has not acknowledged everything up to index.
-func (t *HolderTable) Lacks(id cluster.PeerID, index uint64) bool {
+// LacksAck reports whether id is a holder that has not acknowledged everything up to index.
+func (t *HolderTable) LacksAck(id cluster.PeerID, index uint64) bool {
 	h := t.holders[id]
 	return h != nil && h.seen.Prefix < index
 }
@@ -199,19 +199,19 @@ func (t *HolderTable) AllowShortcut(index uint64) (holders []AwaitedHolder, ok b
 	}
 	t.shortcut = max(t.shortcut, index)
 	for _, id := range ids {
-		if t.Lacks(id, index) {
+		if t.LacksAck(id, index) {
 			holders = append(holders, AwaitedHolder{id, t.holders[id].lease})
 		}
 	}
 	return holders, true
 }
 
-// Holds reports whether a peer is a holder, so that releases wait for it.
-func (t *HolderTable) Holds(id cluster.PeerID) bool { return t.holders[id] != nil }
+// IsHolder reports whether a peer is a holder, so that releases wait for it.
+func (t *HolderTable) IsHolder(id cluster.PeerID) bool { return t.holders[id] != nil }
 
 // NextRound returns the number of a quorum round to begin now, if one is needed. In a round, a quorum confirms that
 // this peer still leads. The caller starts the round as a read-index request of Raft under that number, and passes the
-// answer to HolderTable.Confirmed. A round that gets no answer is eventually forgotten.
+// answer to HolderTable.RoundConfirmed. A round that gets no answer is eventually forgotten.
 func (t *HolderTable) NextRound(now time.Duration) (number uint64, wanted bool) {
 	if t.termIndex == 0 || (len(t.renewals) == 0 && !t.mustConfirm(now)) {
 		return 0, false
@@ -228,10 +228,10 @@ func (t *HolderTable) NextRound(now time.Duration) (number uint64, wanted bool) 
 	return t.round, true
 }
 
-// Urgent reports whether the next quorum round must begin at once. Normally a round waits a little, so that it answers
-// the renewals of all mounts together. It is urgent if a lease or the hold-off has ended, or if a mount waits for its
-// first grant or for a refusal.
-func (t *HolderTable) Urgent(now time.Duration) bool {
+// IsRoundUrgent reports whether the next quorum round must begin at once. Normally a round waits a little, so that it
+// answers the renewals of all mounts together. It is urgent if a lease or the hold-off has ended, or if a mount waits
+// for its first grant or for a refusal.
+func (t *HolderTable) IsRoundUrgent(now time.Duration) bool {
 	if t.mustConfirm(now) {
 		return true
 	}
@@ -256,8 +256,8 @@ func (t *HolderTable) HasAllRenewals() bool {
 	return true
 }
 
-// Steady reports whether the hold-off is over, and every lease has at least half of its length left.
-func (t *HolderTable) Steady(now time.Duration) bool {
+// IsSteady reports whether the hold-off is over, and every lease has at least half of its length left.
+func (t *HolderTable) IsSteady(now time.Duration) bool {
 	for _, h := range t.holders {
 		if h.end-now < Length/2 {
 			return false
@@ -283,16 +283,16 @@ func (t *HolderTable) mustConfirm(now time.Duration) bool {
 		return true
 	}
 	for _, h := range t.holders {
-		if over(t.end(h)) {
+		if over(t.leaseEnd(h)) {
 			return true
 		}
 	}
 	return false
 }
 
-// Confirmed records the answer to a round: a quorum has confirmed this leader. index is the commit index at the start
-// of the round.
-func (t *HolderTable) Confirmed(now time.Duration, number, index uint64) {
+// RoundConfirmed records the answer to a round: a quorum has confirmed this leader. index is the commit index at the
+// start of the round.
+func (t *HolderTable) RoundConfirmed(now time.Duration, number, index uint64) {
 	r, known := t.rounds[number]
 	if !known {
 		return
@@ -341,9 +341,9 @@ func (t *HolderTable) Released() (seen IndexSet, grown bool) {
 	return t.released, grown
 }
 
-// Lapsed reports whether the leader should look for peers without a lease. It returns true once after a lease has
+// TakeLapsed reports whether the leader should look for peers without a lease. It returns true once after a lease has
 // expired, and once when a new leader first knows all holders.
-func (t *HolderTable) Lapsed() bool {
+func (t *HolderTable) TakeLapsed() bool {
 	was := t.lapsed
 	t.lapsed = false
 	return was
@@ -363,9 +363,9 @@ func (t *HolderTable) drop(id cluster.PeerID) {
 	}
 }
 
-// Unseen returns the index from which a peer without a lease cannot have shown any change of another mount. A change is
-// shown only after its release, which waits for every holder. It returns 0 if the peer may have a lease.
-func (t *HolderTable) Unseen(id cluster.PeerID) uint64 {
+// FirstUnseen returns the index from which a peer without a lease cannot have shown any change of another mount. A
+// change is shown only after its release, which waits for every holder. It returns 0 if the peer may have a lease.
+func (t *HolderTable) FirstUnseen(id cluster.PeerID) uint64 {
 	if !t.ready || t.holders[id] != nil {
 		return 0
 	}
@@ -380,9 +380,9 @@ func (s IndexSet) highest() uint64 {
 	return s.Prefix
 }
 
-// Behind returns the holders that have not acknowledged every committed change, for status reports and to find a stuck
-// mount.
-func (t *HolderTable) Behind() []cluster.PeerID {
+// LaggingHolders returns the holders that have not acknowledged every committed change, for status reports and to find
+// a stuck mount.
+func (t *HolderTable) LaggingHolders() []cluster.PeerID {
 	var ids []cluster.PeerID
 	for id, h := range t.holders {
 		if h.seen.Prefix < t.commit {
@@ -396,7 +396,7 @@ func (t *HolderTable) Behind() []cluster.PeerID {
 // advance drops holders whose lease is certainly over and releases the changes that all others have acknowledged.
 func (t *HolderTable) advance(now time.Duration) {
 	for id, h := range t.holders {
-		if t.confirmedAt > t.end(h) {
+		if t.confirmedAt > t.leaseEnd(h) {
 			t.drop(id)
 			t.lapsed = true
 			continue
@@ -423,7 +423,7 @@ func (t *HolderTable) advance(now time.Duration) {
 	for _, h := range t.holders {
 		sets = append(sets, h.seen)
 	}
-	next := NewSeen(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonAbove(sets))
+	next := NewIndexSet(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonAbove(sets))
 	next = next.union(t.released)
 	if next.Prefix > t.released.Prefix || len(next.Above) != len(t.released.Above) {
 		t.released = next

@@ -11,7 +11,7 @@ func TestUnseen(t *testing.T) {
 	table := shortTable(0, []cluster.PeerID{a, b, dead}, false)
 	check := func(when string, id cluster.PeerID, want uint64) {
 		t.Helper()
-		if got := table.Unseen(id); got != want {
+		if got := table.FirstUnseen(id); got != want {
 			t.Errorf("%s: %d, want %d", when, got, want)
 		}
 	}
@@ -19,17 +19,17 @@ func TestUnseen(t *testing.T) {
 	check("it may have a lease of the last term", dead, 0)
 	now := Length
 	renew := func(id cluster.PeerID, seen IndexSet) {
-		table.Reported(now, id, HolderReport{Lease: 1, Seq: uint64(now), Holding: true, Seen: seen})
+		table.HandleReport(now, id, HolderReport{Lease: 1, Seq: uint64(now), Holding: true, Seen: seen})
 	}
 	confirm := func() {
 		round, _ := table.NextRound(now)
-		table.Confirmed(now, round, 20)
+		table.RoundConfirmed(now, round, 20)
 	}
 	table.Committed(now, 20, 10)
-	renew(a, NewSeen(20, nil))
-	renew(b, NewSeen(12, []uint64{15}))
+	renew(a, NewIndexSet(20, nil))
+	renew(b, NewIndexSet(12, []uint64{15}))
 	now += Slack + 1
-	renew(a, NewSeen(20, nil))
+	renew(a, NewIndexSet(20, nil))
 	confirm()
 	check("it has never reported in this term", dead, 11)
 	check("it has a lease", b, 0)

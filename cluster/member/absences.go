@@ -75,25 +75,25 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 			return nil
 		}
 		if time.Since(looked) > stage.StoppedAfter || !a.Leading.Load() {
-			watch.Forget() // this process was stopped and heard nobody, so the next term counts anew
+			watch.Reset() // this process was stopped and heard nobody, so the next term counts anew
 			who = memberWatch{}
 		}
 
 		if a.Levels.Level() < level.Absences {
 			continue
 		}
-		known, err := a.Known()
+		known, err := a.Recorded()
 		if err != nil {
 			continue // the state is being fetched
 		}
 
 		var facts []state.Fact
 		if own := known[a.Self]; own.Since != 0 && a.Started.Load() && clock.Boot() > time.Duration(a.asleep.Load()) {
-			facts = append(facts, absence.Left(a.Self, time.Time{}, false))
+			facts = append(facts, absence.AbsenceFact(a.Self, time.Time{}, false))
 		}
 		if a.Leading.Load() {
-			facts = append(facts, watch.Look(time.Now(), a.others(known), a.Grace)...)
-			for _, n := range who.look(a.Roster.View().Peers, known) {
+			facts = append(facts, watch.Check(time.Now(), a.otherMembers(known), a.Grace)...)
+			for _, n := range who.detectChanges(a.Roster.View().Peers, known) {
 				a.Events.Add(n.kind, n.text)
 			}
 		}
@@ -126,17 +126,17 @@ func (a *AbsenceTracker) propose(ctx context.Context, facts []state.Fact) {
 	}
 }
 
-// Known returns the absences that the log records.
-func (a *AbsenceTracker) Known() (known map[cluster.PeerID]state.Absence, err error) {
-	err = a.State.Facts(func(v state.View) (err error) {
+// Recorded returns the absences that the log records.
+func (a *AbsenceTracker) Recorded() (known map[cluster.PeerID]state.Absence, err error) {
+	err = a.State.ReadFacts(func(v state.View) (err error) {
 		known, err = v.Absences()
 		return err
 	})
 	return known, err
 }
 
-// others returns the other members in the form that package absence needs.
-func (a *AbsenceTracker) others(known map[cluster.PeerID]state.Absence) (all []absence.WatchedPeer) {
+// otherMembers returns the other members in the form that package absence needs.
+func (a *AbsenceTracker) otherMembers(known map[cluster.PeerID]state.Absence) (all []absence.WatchedPeer) {
 	match := a.Group.Status().Match
 	for _, p := range a.Roster.View().Peers {
 		if p.ID != a.Self {
@@ -152,7 +152,7 @@ func (a *AbsenceTracker) others(known map[cluster.PeerID]state.Absence) (all []a
 func (a *AbsenceTracker) Leave() {
 	a.Ending.Go(func() {
 		within := statelog.EndWithin
-		if a.voteMoves() {
+		if a.mayMoveVote() {
 			within = handOverWithin
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), within)
@@ -165,7 +165,7 @@ func (a *AbsenceTracker) recordPlannedAbsence(ctx context.Context) (ok bool) {
 	if a.Levels.Level() < level.Absences {
 		return false
 	}
-	f := absence.Left(a.Self, time.Now(), true)
+	f := absence.AbsenceFact(a.Self, time.Now(), true)
 	if _, err := a.State.Propose(ctx, f); err != nil {
 		a.Log.Info("cannot tell the others that this peer was stopped", "err", err)
 		return false
@@ -173,8 +173,8 @@ func (a *AbsenceTracker) recordPlannedAbsence(ctx context.Context) (ok bool) {
 	return true
 }
 
-// maintain keeps the copies of a member as they are for this time, even if the member is away. 0 ends that.
-func (a *AbsenceTracker) maintain(ctx context.Context, p cluster.Peer, last time.Duration) error {
+// setMaintenance keeps the copies of a member as they are for this time, even if the member is away. 0 ends that.
+func (a *AbsenceTracker) setMaintenance(ctx context.Context, p cluster.Peer, last time.Duration) error {
 	next := state.Absence{Peer: p.ID}
 	if last > 0 {
 		next.Until = time.Now().Add(last).UnixNano()
@@ -185,7 +185,7 @@ func (a *AbsenceTracker) maintain(ctx context.Context, p cluster.Peer, last time
 
 // Describe adds to each peer what is known of its absence.
 func (a *AbsenceTracker) Describe(peers []admin.PeerStatus) {
-	known, err := a.Known()
+	known, err := a.Recorded()
 	if err != nil {
 		return
 	}

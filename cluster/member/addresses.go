@@ -27,7 +27,7 @@ func (mb *Membership) FindMembers(ctx context.Context, addrs []string) (found []
 	var failures []string
 	for i, at := range addrs {
 		if errs[i] != nil {
-			failures = append(failures, fmt.Sprintf("%s (%s)", admin.Plain(at), detailOf(errs[i])))
+			failures = append(failures, fmt.Sprintf("%s (%s)", admin.Printable(at), detailOf(errs[i])))
 			continue
 		}
 		sightings[ids[i]] = append(sightings[ids[i]], at)
@@ -42,10 +42,10 @@ func (mb *Membership) FindMembers(ctx context.Context, addrs []string) (found []
 	}
 
 	for id, at := range sightings {
-		mb.Roster.Sighted(id, at)
+		mb.Roster.RecordSighting(id, at)
 		mb.Log.Info("a member was found", "name", mb.Roster.NameOf(id), "at", strings.Join(at, " "))
 	}
-	mb.CallAll()
+	mb.DialAll()
 	return found, nil
 }
 
@@ -70,8 +70,9 @@ func (mb *Membership) AddressAdvice() string {
 	expected := slices.DeleteFunc(mb.Roster.View().Peers, func(p cluster.Peer) bool {
 		return p.ID == mb.ID.ID() || p.Optional()
 	})
-	answers := func(p cluster.Peer) bool { return !mb.Net.Silent(p.ID) }
-	if len(expected) == 0 || slices.ContainsFunc(expected, answers) || mb.Refusal() != "" || mb.HeldBack() != "" {
+	answers := func(p cluster.Peer) bool { return !mb.Net.IsSilent(p.ID) }
+	if len(expected) == 0 || slices.ContainsFunc(expected, answers) || mb.ExplainRefusal() != "" ||
+		mb.HeldBack() != "" {
 		return ""
 	}
 	return admin.NewAddressesAdvice

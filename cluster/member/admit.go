@@ -66,11 +66,11 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 		return nil
 	}
 
-	if err = a.State.Facts(find); errors.Is(err, fault.NotExist) { // another peer may have made the token just now
+	if err = a.State.ReadFacts(find); errors.Is(err, fault.NotExist) { // another peer may have made the token just now
 		ctx, cancel := context.WithTimeout(context.Background(), tokenWait)
 		defer cancel()
 		if err = a.State.Applied.CatchUp(ctx); err == nil {
-			err = a.State.Facts(find)
+			err = a.State.ReadFacts(find)
 		}
 	}
 
@@ -96,9 +96,9 @@ func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply i
 		}
 	}
 	if req.Vote != cluster.VoteAuto && a.State.Machine.Level() < level.Homes {
-		return reply, identity.RefuseVote(heldBack(a.Levels))
+		return reply, identity.RefuseVote(whyLevelHeldBack(a.Levels))
 	}
-	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return admit(a.ID, v, f) })
+	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return newAdmitFact(a.ID, v, f) })
 	if errors.Is(err, statelog.ErrFetching) {
 		err = fault.WrapKind("join", fault.CutOff, err)
 	}
@@ -112,7 +112,7 @@ func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply i
 	}
 
 	reply = identity.JoinReply{CA: a.ID.CA(), Cluster: a.ID.Cluster, Name: a.ID.Name, Secret: a.ID.Secret, Self: self}
-	err = a.State.Facts(func(v state.View) (err error) {
+	err = a.State.ReadFacts(func(v state.View) (err error) {
 		keys, err := v.DataKeys()
 		if err != nil {
 			return err

@@ -30,23 +30,25 @@ type BeaconService struct {
 // beaconsAgain is how long run waits after it could not open the port.
 const beaconsAgain = 30 * time.Second
 
-// NewBeacons returns the beacons of a peer with the given name and trackers. With off it sends and hears none.
-func NewBeacons(id *identity.Identity, name string, at roster.AddressBook, trackers []string, off bool) *BeaconService {
+// NewBeaconService returns the beacons of a peer with the given name and trackers. With off it sends and hears none.
+func NewBeaconService(
+	id *identity.Identity, name string, at roster.AddressBook, trackers []string, off bool,
+) *BeaconService {
 	own := at.Own
-	nb := &BeaconService{id: id, log: own.Log, name: name, off: off || onLoopback(own.Listen)}
+	nb := &BeaconService{id: id, log: own.Log, name: name, off: off || isLoopback(own.Listen)}
 	nb.discover = discover.New(discover.Options{
 		Key:      identity.BeaconKey(id.Secret),
 		Trackers: trackers,
 		Log:      nb.log,
 		Networks: func() []discover.Network { return reachedFrom(own.Listen, discover.Interfaces()) },
-		Beacon:   func() discover.Beacon { return nb.beacon(own.Given, own.Addrs()) },
-		OnPeer:   func(h discover.NearbyPeer) { at.Roster.Sighted(h.Peer, h.At) },
+		Beacon:   func() discover.Beacon { return nb.ownBeacon(own.Given, own.Addrs()) },
+		OnPeer:   func(h discover.NearbyPeer) { at.Roster.RecordSighting(h.Peer, h.At) },
 	})
 	return nb
 }
 
-// beacon describes this peer, which has the addresses addrs.
-func (s *BeaconService) beacon(advertised string, addrs []string) discover.Beacon {
+// ownBeacon describes this peer, which has the addresses addrs.
+func (s *BeaconService) ownBeacon(advertised string, addrs []string) discover.Beacon {
 	b := discover.Beacon{Cluster: s.id.Cluster, Peer: s.id.ID(), Name: s.id.Name, PeerName: s.name}
 	for _, a := range addrs {
 		if at, err := netip.ParseAddrPort(a); err == nil {
@@ -60,8 +62,8 @@ func (s *BeaconService) beacon(advertised string, addrs []string) discover.Beaco
 	return b
 }
 
-// onLoopback reports whether only this machine reaches a listener.
-func onLoopback(listen string) bool {
+// isLoopback reports whether only this machine reaches a listener.
+func isLoopback(listen string) bool {
 	host, _, _ := net.SplitHostPort(listen)
 	ip, err := netip.ParseAddr(host)
 	return host == "localhost" || (err == nil && ip.IsLoopback())

@@ -21,13 +21,13 @@ type LeaderCandidates struct {
 	Pool     *pool.Pool
 }
 
-// Fit reports whether a peer may get the leadership.
-func (c *LeaderCandidates) Fit(id cluster.PeerID) bool {
+// MayLead reports whether a peer may get the leadership.
+func (c *LeaderCandidates) MayLead(id cluster.PeerID) bool {
 	v := c.Roster.View()
 	p := v.Find(id)
-	known, err := c.Absences.Known()
-	if p == nil || err != nil || !voters.StoresAtOnce(&p.Member) || roster.NotDirect(c.Net, id) ||
-		!fitToLead(p, c.Roster.AllHints()[id], known[id], time.Now()) {
+	known, err := c.Absences.Recorded()
+	if p == nil || err != nil || !voters.StoresAtOnce(&p.Member) || roster.LacksDirectLink(c.Net, id) ||
+		!isFitToLead(p, c.Roster.AllHints()[id], known[id], time.Now()) {
 		return false
 	}
 
@@ -37,23 +37,23 @@ func (c *LeaderCandidates) Fit(id cluster.PeerID) bool {
 			others = append(others, c.Pool.Stats(o.ID).Put)
 		}
 	}
-	return !slow(c.Pool.Stats(id).Put, others)
+	return !isMuchSlower(c.Pool.Stats(id).Put, others)
 }
 
-// fitToLead reports whether a peer is well and will stay, also by its absence in the log.
-func fitToLead(p *cluster.Peer, h roster.PeerHints, a state.Absence, now time.Time) bool {
-	return wellAndStaying(p, h) && a.Since == 0 && a.Until <= now.UnixNano()
+// isFitToLead reports whether a peer is well and will stay, also by its absence in the log.
+func isFitToLead(p *cluster.Peer, h roster.PeerHints, a state.Absence, now time.Time) bool {
+	return isWellAndStaying(p, h) && a.Since == 0 && a.Until <= now.UnixNano()
 }
 
-// wellAndStaying reports whether a peer has no problem, reaches all others, and is not expected to go.
-func wellAndStaying(p *cluster.Peer, h roster.PeerHints) bool {
+// isWellAndStaying reports whether a peer has no problem, reaches all others, and is not expected to go.
+func isWellAndStaying(p *cluster.Peer, h roster.PeerHints) bool {
 	well := p.Seen == cluster.Alive && p.Trouble == "" && !h.NoLeader && h.Misses == 0
 	return well && p.State == cluster.Alive && !p.InMaintenance
 }
 
-// slow reports whether a peer takes clearly longer for a write than the fastest of the others. As the leader, a peer
-// with a slow disk or at another place would delay everybody. Zero means not measured.
-func slow(own time.Duration, others []time.Duration) bool {
+// isMuchSlower reports whether a peer takes clearly longer for a write than the fastest of the others. As the leader, a
+// peer with a slow disk or at another place would delay everybody. Zero means not measured.
+func isMuchSlower(own time.Duration, others []time.Duration) bool {
 	others = slices.DeleteFunc(slices.Clone(others), func(d time.Duration) bool { return d == 0 })
 	return len(others) > 0 && own > 3*slices.Min(others)+5*time.Millisecond
 }

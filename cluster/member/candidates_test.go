@@ -29,7 +29,7 @@ func TestWhoIsFitToLead(t *testing.T) {
 		{name: "cut off from a member", hint: roster.PeerHints{Misses: 1}},
 		{name: "cut off from the leader", hint: roster.PeerHints{NoLeader: true}},
 	} {
-		if got := fitToLead(&c.peer, c.hint, c.away, now); got != c.want {
+		if got := isFitToLead(&c.peer, c.hint, c.away, now); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
@@ -40,7 +40,7 @@ func TestWhoIsFitToLead(t *testing.T) {
 		want   bool
 	}{{10 * ms, nil, false}, {0, []time.Duration{ms}, false}, {6 * ms, []time.Duration{ms, 0}, false},
 		{12 * ms, []time.Duration{10 * ms, 11 * ms}, false}, {50 * ms, []time.Duration{ms, 60 * ms}, true}} {
-		if got := slow(c.own, c.others); got != c.want {
+		if got := isMuchSlower(c.own, c.others); got != c.want {
 			t.Errorf("%v beside %v: %v", c.own, c.others, got)
 		}
 	}

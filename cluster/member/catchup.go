@@ -7,12 +7,12 @@ import (
 	"dfs/net/cluster"
 )
 
-// catchingUp describes the progress of a peer that lacks much of the log: after it joined, was away, or started with an
-// old state. Otherwise it returns "".
-func (mb *Membership) catchingUp() string { return CatchingUp(mb.State.Group.Status().CatchUp) }
+// catchUpText describes the progress of a peer that lacks much of the log: after it joined, was away, or started with
+// an old state. Otherwise it returns "".
+func (mb *Membership) catchUpText() string { return CatchUpText(mb.State.Group.Status().CatchUp) }
 
-// CatchingUp describes the progress of catching up for people, or returns "" if there is none.
-func CatchingUp(c raft.CatchUpProgress) string {
+// CatchUpText describes the progress of catching up for people, or returns "" if there is none.
+func CatchUpText(c raft.CatchUpProgress) string {
 	if !c.Active {
 		return ""
 	}

@@ -18,7 +18,7 @@ func TestCatchingUp(t *testing.T) {
 		{raft.CatchUpProgress{Active: true, Done: 9 << 20, Total: 8 << 20}, "catching up, 99 %"},
 		{raft.CatchUpProgress{Active: true, Done: 3 << 20}, "catching up, 3.1 MB so far"},
 	} {
-		if got := CatchingUp(c.CatchUpProgress); got != c.want {
+		if got := CatchUpText(c.CatchUpProgress); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.CatchUpProgress, got, c.want)
 		}
 	}

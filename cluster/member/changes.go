@@ -22,9 +22,9 @@ type memberState struct {
 // userEvent is an event for people.
 type userEvent struct{ kind, text string }
 
-// look returns what has happened since the last look, by the names of the members. The first look returns nothing:
-// somebody else was the leader before.
-func (c *memberWatch) look(members []cluster.Peer, away map[cluster.PeerID]state.Absence) (news []userEvent) {
+// detectChanges returns what has happened since the last look, by the names of the members. The first look returns
+// nothing: somebody else was the leader before.
+func (c *memberWatch) detectChanges(members []cluster.Peer, away map[cluster.PeerID]state.Absence) (news []userEvent) {
 	now := map[cluster.PeerID]memberState{}
 	for _, p := range members {
 		was, known := c.seen[p.ID]

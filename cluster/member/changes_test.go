@@ -40,7 +40,7 @@ func TestPeopleAreToldWhoComesAndGoes(t *testing.T) {
 		{[]cluster.Peer{peer("a"), peer("c")}, nil,
 			[]userEvent{{"peer returned", "c is back after a long absence: its copies count again"}}},
 	} {
-		if got := c.look(step.members, step.away); !slices.Equal(got, step.want) {
+		if got := c.detectChanges(step.members, step.away); !slices.Equal(got, step.want) {
 			t.Errorf("%v, want %v", got, step.want)
 		}
 	}

@@ -25,7 +25,7 @@ func CheckCopyLater(ctx context.Context, l *roster.LevelTracker, zone string) er
 // whyNotFar says why a peer in a zone may not get its copies later, or returns "".
 func whyNotFar(l *roster.LevelTracker, id cluster.PeerID, zone string) string {
 	if l.Now.Level() < level.Homes {
-		return identity.CopyLaterNeedsUpdate + ": " + heldBack(l)
+		return identity.CopyLaterNeedsUpdate + ": " + whyLevelHeldBack(l)
 	}
 	why := "--copy-later needs another peer that stores data at once"
 	for _, p := range l.Roster.View().Peers {

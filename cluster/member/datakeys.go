@@ -16,7 +16,7 @@ import (
 // NewRing returns the data keys of the cluster. They are read from the state, and unwrapped.
 func NewRing(id *identity.Identity, s *statelog.Client) *crypt.KeyRing {
 	return crypt.NewKeyRing(func() (keys map[uint32]crypt.Key, err error) {
-		err = s.Facts(func(v state.View) (err error) {
+		err = s.ReadFacts(func(v state.View) (err error) {
 			keys, err = keyring.DataKeys(id, v)
 			return err
 		})
@@ -51,7 +51,7 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.RewrapKeys, 
 		return f, err
 	}
 
-	f.Generation, err = v.Wrapping()
+	f.Generation, err = v.WrappingGeneration()
 	if err != nil {
 		return f, err
 	}
@@ -98,9 +98,9 @@ func checkRewrap(id *identity.Identity, f state.RewrapKeys, keys map[uint32]cryp
 	return nil
 }
 
-// admit returns the fact that admits a member, with its copy of the wrapping key if the cluster has one.
-func admit(id *identity.Identity, v state.View, f state.AdmitMember) (state.Fact, error) {
-	generation, key, err := keyring.Wrapping(id, v)
+// newAdmitFact returns the fact that admits a member, with its copy of the wrapping key if the cluster has one.
+func newAdmitFact(id *identity.Identity, v state.View, f state.AdmitMember) (state.Fact, error) {
+	generation, key, err := keyring.WrappingKey(id, v)
 	if err != nil || generation == 0 {
 		return f, err
 	}
@@ -110,19 +110,19 @@ func admit(id *identity.Identity, v state.View, f state.AdmitMember) (state.Fact
 
 // renewKeys replaces keys that are due. Only the leader calls it.
 func renewKeys(ctx context.Context, id *identity.Identity, s *statelog.Client) error {
-	_, err := s.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return dueKeys(id, v) })
+	_, err := s.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return dueKeysFact(id, v) })
 	return err
 }
 
-// dueKeys returns the fact that replaces keys that a removed peer knows, or that gives a wrapping key to a cluster
+// dueKeysFact returns the fact that replaces keys that a removed peer knows, or that gives a wrapping key to a cluster
 // whose data keys are still wrapped under its secret. It returns nil if nothing is due.
-func dueKeys(id *identity.Identity, v state.View) (state.Fact, error) {
+func dueKeysFact(id *identity.Identity, v state.View) (state.Fact, error) {
 	if due, err := v.NextDataKey(); err != nil {
 		return nil, err
 	} else if due != 0 {
 		return NewDataKey(id, v)
 	}
-	if generation, err := v.Wrapping(); err != nil || generation != 0 {
+	if generation, err := v.WrappingGeneration(); err != nil || generation != 0 {
 		return nil, err
 	}
 	if now, err := v.Level(); err != nil || now < level.Wrapping {
@@ -134,9 +134,10 @@ func dueKeys(id *identity.Identity, v state.View) (state.Fact, error) {
 	return rewrap(id, v, false)
 }
 
-// Inlines returns a function that reports whether tiny files may live in their inodes. Their bytes are then in the log
-// and the state of every peer. So if the cluster encrypts, they stay in extents until this peer's state is encrypted.
-func Inlines(levels level.Source, keys *crypt.KeyRing, encrypted func() bool) func() bool {
+// InlinePolicy returns a function that reports whether tiny files may live in their inodes. Their bytes are then in the
+// log and the state of every peer. So if the cluster encrypts, they stay in extents until this peer's state is
+// encrypted.
+func InlinePolicy(levels level.Source, keys *crypt.KeyRing, encrypted func() bool) func() bool {
 	return func() bool {
 		if levels.Level() < level.Inline {
 			return false

@@ -36,7 +36,7 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 	}
 	nothingIsDue := func() {
 		t.Helper()
-		if f, err := dueKeys(id, view()); f != nil || err != nil {
+		if f, err := dueKeysFact(id, view()); f != nil || err != nil {
 			t.Fatalf("%T is due, %v", f, err)
 		}
 	}
@@ -49,7 +49,7 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 	before, err := keyring.DataKeys(id, view())
 	must(t, err)
 	apply(state.SetLevel{Level: level.Wrapping}, nil)
-	apply(dueKeys(id, view()))
+	apply(dueKeysFact(id, view()))
 	nothingIsDue()
 	id.Secret = identity.NewSecret() // it opens nothing any more
 	if after, err := keyring.DataKeys(id, view()); err != nil || len(before) != 2 || !maps.Equal(before, after) {

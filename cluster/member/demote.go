@@ -27,19 +27,21 @@ func (m *sendChangesRequest) Append(b []byte) []byte    { return wire.AppendFiel
 func (m *sendChangesRequest) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
 func (m *sendChangesRequest) fields(f *wire.FieldCodec) { wire.Bools(f, &m.Hold) }
 
-// ServeSettle answers a request to send all changes.
-func (mb *Membership) ServeSettle(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
+// ServeSendChanges answers a request to send all changes.
+func (mb *Membership) ServeSendChanges(
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+) (wire.Message,
 	error) {
 	var m sendChangesRequest
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	mb.Settle(ctx, m.Hold)
+	mb.SendChanges(ctx, m.Hold)
 	return &m, nil
 }
 
-// Settle sends all changes. With hold it refuses new ones for settleHold, and without it accepts them again.
-func (mb *Membership) Settle(ctx context.Context, hold bool) {
+// SendChanges sends all changes. With hold it refuses new ones for settleHold, and without it accepts them again.
+func (mb *Membership) SendChanges(ctx context.Context, hold bool) {
 	until := time.Duration(0)
 	if hold {
 		until = clock.Boot() + settleHold
@@ -50,8 +52,8 @@ func (mb *Membership) Settle(ctx context.Context, hold bool) {
 	}
 }
 
-// settled makes a member send its changes before it gets a role with fewer rights.
-func (mb *Membership) settled(ctx context.Context, p cluster.Peer, role cluster.Role) {
+// flushBeforeDemotion makes a member send its changes before it gets a role with fewer rights.
+func (mb *Membership) flushBeforeDemotion(ctx context.Context, p cluster.Peer, role cluster.Role) {
 	if role <= p.Role || p.Seen != cluster.Alive {
 		return
 	}
@@ -59,7 +61,7 @@ func (mb *Membership) settled(ctx context.Context, p cluster.Peer, role cluster.
 	defer cancel()
 	ask := sendChangesRequest{Hold: role == cluster.Reader}
 	if p.ID == mb.ID.ID() {
-		mb.Settle(ctx, ask.Hold)
+		mb.SendChanges(ctx, ask.Hold)
 		return
 	}
 	if err := mb.Net.Call(ctx, p.ID, &ask, &sendChangesRequest{}); err != nil {

@@ -22,7 +22,7 @@ const (
 // depart records that this peer stops or sleeps. In a cluster with a spare, it then waits until another member has the
 // only vote, unless none can take it. The leaders move the vote, in setVoters.
 func (a *AbsenceTracker) depart(ctx context.Context) {
-	if !a.recordPlannedAbsence(ctx) || !a.voteMoves() {
+	if !a.recordPlannedAbsence(ctx) || !a.mayMoveVote() {
 		return
 	}
 
@@ -36,7 +36,7 @@ func (a *AbsenceTracker) depart(ctx context.Context) {
 	clock.Wake(a.Moving)
 
 	for had := false; ; had = true {
-		s, err := a.situation()
+		s, err := a.voteSituation()
 		switch {
 		case err != nil || len(s.Log.Voters) > 2:
 			return
@@ -59,8 +59,8 @@ func (a *AbsenceTracker) depart(ctx context.Context) {
 // called between rounds, which complete a slow move.
 func (l *LeaderDuties) MoveVote(ctx context.Context) {
 	for range stage.CheckEvery / handOverPoll {
-		s, err := l.Absences.situation()
-		if err != nil || !l.Absences.voteMoves() || (len(s.Log.Voters) == 1 && (s.Left == 0 || s.Heir() == nil)) {
+		s, err := l.Absences.voteSituation()
+		if err != nil || !l.Absences.mayMoveVote() || (len(s.Log.Voters) == 1 && (s.Left == 0 || s.Heir() == nil)) {
 			return
 		}
 		if s.Log.Applied >= s.Log.Commit { // otherwise a new leader may not know yet that the old one leaves
@@ -72,8 +72,8 @@ func (l *LeaderDuties) MoveVote(ctx context.Context) {
 	}
 }
 
-// voteMoves reports whether a stop or a sleep may move a vote now.
-func (a *AbsenceTracker) voteMoves() bool {
+// mayMoveVote reports whether a stop or a sleep may move a vote now.
+func (a *AbsenceTracker) mayMoveVote() bool {
 	if !voters.HasSpare(a.Roster.View().Peers) {
 		return false
 	}
@@ -81,10 +81,10 @@ func (a *AbsenceTracker) voteMoves() bool {
 	return len(st.Voters) == 2 || (len(st.Voters) == 1 && !st.Leader.IsZero())
 }
 
-// situation returns the facts that decide where the only vote belongs.
-func (a *AbsenceTracker) situation() (voters.LeaderView, error) {
+// voteSituation returns the facts that decide where the only vote belongs.
+func (a *AbsenceTracker) voteSituation() (voters.LeaderView, error) {
 	s := voters.LeaderView{Peers: a.Roster.View().Peers, Log: a.Group.Status()}
-	err := a.State.Facts(func(v state.View) (err error) {
+	err := a.State.ReadFacts(func(v state.View) (err error) {
 		s.AwayFrom, err = v.AwayFrom()
 		return err
 	})
@@ -97,24 +97,25 @@ func (a *AbsenceTracker) situation() (voters.LeaderView, error) {
 
 // HasHeir reports whether this peer has the only vote, and another would take it if this one stopped now.
 func (a *AbsenceTracker) HasHeir() bool {
-	s, err := a.situation()
+	s, err := a.voteSituation()
 	s.Left = s.Log.Commit
 	return err == nil && s.Heir() != nil
 }
 
-// VoteWithheld is voters.LeaderView.Withheld.
+// VoteWithheld is voters.LeaderView.WhyWithheld.
 func (a *AbsenceTracker) VoteWithheld() string {
-	s, _ := a.situation() // without a state, nobody is away
-	return s.Withheld()
+	s, _ := a.voteSituation() // without a state, nobody is away
+	return s.WhyWithheld()
 }
 
-// Unready names a member that runs and should be able to take the only vote, but is absent by the log, or returns "".
-func (a *AbsenceTracker) Unready() string {
+// UnreadyHeir names a member that runs and should be able to take the only vote, but is absent by the log, or returns
+// "".
+func (a *AbsenceTracker) UnreadyHeir() string {
 	peers := a.Roster.View().Peers
 	if !voters.HasSpare(peers) {
 		return ""
 	}
-	known, _ := a.Known()
+	known, _ := a.Recorded()
 	for _, p := range peers {
 		if known[p.ID].Since != 0 && p.Seen == cluster.Alive && voters.MayInherit(&p.Member) {
 			return p.Name

@@ -53,16 +53,16 @@ func (l *LeaderDuties) NewTerm(leading bool) {
 	l.readmits = map[cluster.PeerID]*readmission{}
 }
 
-// Reported records up to which index a member has acknowledged changes, and whether it has changes to send.
-func (l *LeaderDuties) Reported(from cluster.PeerID, acked uint64, unsent bool) {
+// RecordReport records up to which index a member has acknowledged changes, and whether it has changes to send.
+func (l *LeaderDuties) RecordReport(from cluster.PeerID, acked uint64, unsent bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.acked[from] = acked
 	l.hasUnsent[from] = unsent
 }
 
-// HearAnew starts to measure the absence of each voter again.
-func (l *LeaderDuties) HearAnew() {
+// ResetAbsences starts to measure the absence of each voter again.
+func (l *LeaderDuties) ResetAbsences() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ledSince = time.Now()
@@ -74,11 +74,11 @@ func (l *LeaderDuties) Follow() {
 	l.Levels.Since = time.Time{}
 }
 
-// Round does the short tasks once, and passes their errors to warn.
-func (l *LeaderDuties) Round(ctx context.Context, warn func(what string, err error)) {
+// RunRound does the short tasks once, and passes their errors to warn.
+func (l *LeaderDuties) RunRound(ctx context.Context, warn func(what string, err error)) {
 	warn("leadership is not handed over", l.handOver(ctx))
 	warn("voters are not as they should be", l.setVoters(ctx))
-	warn("a witness keeps the leadership", l.leaveLeadToServer(ctx))
+	warn("a witness keeps the leadership", l.passLeadToStoringVoter(ctx))
 	warn("members that leave cannot go yet", l.RemoveLeavers(ctx))
 	warn("the format level is not raised", l.Levels.Raise(ctx, time.Now(), l.State.Propose))
 	warn("keys that a removed peer may know are not replaced yet", renewKeys(ctx, l.ID, l.State))

@@ -32,7 +32,7 @@ func (s *MaintenanceService) MaintainPeer(ctx context.Context, ask admin.Mainten
 	if err != nil {
 		return ask, err
 	}
-	if err := s.Absences.maintain(ctx, p, ask.For); err != nil {
+	if err := s.Absences.setMaintenance(ctx, p, ask.For); err != nil {
 		return ask, err
 	}
 
@@ -81,13 +81,13 @@ func (s *MaintenanceService) DrainPeer(ctx context.Context, ask admin.Drain) (ad
 		return ask, fault.Advise(fault.New(op, fault.Unsupported, "some peers run a dfs that cannot drain"),
 			"dfsctl status")
 	default:
-		if err := s.Members.Declare(ctx, p.ID, next); err != nil {
+		if err := s.Members.ProposeState(ctx, p.ID, next); err != nil {
 			return ask, err
 		}
 		p.State = next
 	}
 
-	all, _, err := s.Holdings.Without(p.ID)
+	all, _, err := s.Holdings.EffectOfRemoval(p.ID)
 	ask.TooFewPeers = all.TooFew && p.State == cluster.Draining && !p.NoStore
 	if p.Drains() {
 		p.State = cluster.Draining

@@ -73,7 +73,7 @@ func NewMembership(p Dependencies) *Membership {
 func (mb *Membership) ReadMembers() error {
 	var ms []cluster.Member
 	var absences map[cluster.PeerID]state.Absence
-	err := mb.State.Facts(func(v state.View) (err error) {
+	err := mb.State.ReadFacts(func(v state.View) (err error) {
 		if ms, err = v.Members(); err == nil {
 			absences, err = v.Absences()
 		}
@@ -111,8 +111,8 @@ type FarOffer = admin.FarOffer
 
 // DataLocator tells which data depends on which member. The file system knows that.
 type DataLocator interface {
-	// Without returns the effect of removing a member if all others remain, and if only the present ones do.
-	Without(id cluster.PeerID) (all, there RemovalEffect, err error)
+	// EffectOfRemoval returns the effect of removing a member if all others remain, and if only the present ones do.
+	EffectOfRemoval(id cluster.PeerID) (all, there RemovalEffect, err error)
 	// FilesLostWith returns the paths of up to limit files that would lose data with a member.
 	FilesLostWith(id cluster.PeerID, limit int) ([]string, error)
 	// LostWithout returns the data that only the members in gone have, and the paths of up to limit of its files.

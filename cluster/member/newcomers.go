@@ -71,7 +71,7 @@ func (e *NewcomerExchange) peerToAsk() (who cluster.PeerID, ok bool) {
 	var others []cluster.PeerID
 	for _, id := range e.Roster.IDs() {
 		switch {
-		case id == e.Self || e.Net.Silent(id):
+		case id == e.Self || e.Net.IsSilent(id):
 		case id == lead:
 			return id, true
 		default:

@@ -25,7 +25,7 @@ func AwaitNoStore(ctx context.Context, l *roster.LevelTracker) error {
 	if awaitLevel(ctx, l, level.Safety) || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	err := fault.New("start", fault.Refused, "%s: %s", identity.NoStoreNeedsUpdate, heldBack(l))
+	err := fault.New("start", fault.Refused, "%s: %s", identity.NoStoreNeedsUpdate, whyLevelHeldBack(l))
 	return fault.Advise(err, "install the newest dfs on every peer, or do without: dfsd config set no-store false")
 }
 
@@ -41,6 +41,6 @@ func awaitLevel(ctx context.Context, l *roster.LevelTracker, want uint32) bool {
 	return true
 }
 
-func heldBack(l *roster.LevelTracker) string {
+func whyLevelHeldBack(l *roster.LevelTracker) string {
 	return cmp.Or(l.HeldBack(), "the leader has not noticed that yet")
 }

@@ -11,8 +11,8 @@ import (
 func TestTheReturnOfAPeerThatStoresNothingIsOrdinary(t *testing.T) {
 	var w memberWatch
 	laptop := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}, State: cluster.Dead, NoStore: true}}
-	w.look([]cluster.Peer{laptop}, map[cluster.PeerID]state.Absence{laptop.ID: {Since: 1}})
-	if news := w.look([]cluster.Peer{laptop}, nil); len(news) != 1 || news[0].kind != "peer back" {
+	w.detectChanges([]cluster.Peer{laptop}, map[cluster.PeerID]state.Absence{laptop.ID: {Since: 1}})
+	if news := w.detectChanges([]cluster.Peer{laptop}, nil); len(news) != 1 || news[0].kind != "peer back" {
 		t.Errorf("%+v", news)
 	}
 }

@@ -16,30 +16,32 @@ import (
 // once.
 const CalledWithin = 5 * time.Second
 
-// OutOfReach explains to people why this peer, with the view v, has no majority of voters, or does not know yet that it
-// has one.
-func (mb *Membership) OutOfReach(v cluster.View) string {
+// ExplainNoQuorum explains to people why this peer, with the view v, has no majority of voters, or does not know yet
+// that it has one.
+func (mb *Membership) ExplainNoQuorum(v cluster.View) string {
 	if why := mb.HeldBack(); why != "" {
 		return why
 	}
-	if why := mb.Refusal(); why != "" {
+	if why := mb.ExplainRefusal(); why != "" {
 		return why
 	}
 	if why := mb.WaitsFor(mb.State.Group.Status()); why != "" {
 		return why
 	}
 
-	if text := mb.catchingUp(); text != "" {
+	if text := mb.catchUpText(); text != "" {
 		return text
 	}
-	if mb.Net.UnreachedFor() > CalledWithin && quorate(v) {
-		return closed(mb.Location.First())
+	if mb.Net.UnreachedFor() > CalledWithin && othersHaveQuorum(v) {
+		return closedPortText(mb.Location.First())
 	}
-	return explain(suspecting(v, mb.Net.Silent), mb.State.Group.Status().Leader, mb.Net.SlowestDelay())
+	return explainWithLeader(withSilentAsSuspect(v, mb.Net.IsSilent), mb.State.Group.Status().Leader,
+		mb.Net.SlowestDelay())
 }
 
-// suspecting returns v with the silent peers as suspects. Links notice a failure some seconds before gossip does.
-func suspecting(v cluster.View, silent func(cluster.PeerID) bool) cluster.View {
+// withSilentAsSuspect returns v with the silent peers as suspects. Links notice a failure some seconds before gossip
+// does.
+func withSilentAsSuspect(v cluster.View, silent func(cluster.PeerID) bool) cluster.View {
 	v.Peers = slices.Clone(v.Peers)
 	for i, p := range v.Peers {
 		if p.Seen == cluster.Alive && silent(p.ID) {
@@ -49,9 +51,10 @@ func suspecting(v cluster.View, silent func(cluster.PeerID) bool) cluster.View {
 	return v
 }
 
-// explain is like OutOfReach, for a peer that may know a leader, and has measured this delay of machines and links.
-func explain(v cluster.View, leader cluster.PeerID, delay time.Duration) string {
-	text := OutOfReach(v)
+// explainWithLeader is like ExplainNoQuorum, for a peer that may know a leader, and has measured this delay of machines
+// and links.
+func explainWithLeader(v cluster.View, leader cluster.PeerID, delay time.Duration) string {
+	text := ExplainNoQuorum(v)
 	if text != noLeader {
 		return text
 	}
@@ -67,15 +70,15 @@ func explain(v cluster.View, leader cluster.PeerID, delay time.Duration) string 
 
 const noLeader = "the voters are there, and have not agreed on a leader yet that this peer can reach"
 
-// closed reports that others cannot reach a peer that reaches them.
-func closed(addr string) string {
+// closedPortText reports that others cannot reach a peer that reaches them.
+func closedPortText(addr string) string {
 	_, port, _ := net.SplitHostPort(addr)
 	return fmt.Sprintf("nobody reaches this peer at %s: open TCP and UDP port %s", addr, port)
 }
 
-// quorate reports whether enough other peers are present to elect a leader, which then calls this peer: most of the
-// voters, or most of the other members while no voter is known.
-func quorate(v cluster.View) bool {
+// othersHaveQuorum reports whether enough other peers are present to elect a leader, which then calls this peer: most
+// of the voters, or most of the other members while no voter is known.
+func othersHaveQuorum(v cluster.View) bool {
 	known := slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Voter })
 	all := 0
 	there := 0
@@ -95,8 +98,8 @@ func quorate(v cluster.View) bool {
 	return others && there > all/2
 }
 
-// OutOfReach explains to people why a peer with this view has no majority of voters.
-func OutOfReach(v cluster.View) string {
+// ExplainNoQuorum explains to people why a peer with this view has no majority of voters.
+func ExplainNoQuorum(v cluster.View) string {
 	var missing []string
 	all := 0
 	counting := 0
@@ -129,11 +132,11 @@ func OutOfReach(v cluster.View) string {
 		}
 		return text
 	}
-	return fmt.Sprintf("%s not answer, and %d of the %d voters are needed", doNot(missing), need, all)
+	return fmt.Sprintf("%s not answer, and %d of the %d voters are needed", namesWithVerb(missing), need, all)
 }
 
-// doNot returns the beginning of a sentence: some peers do not ...
-func doNot(names []string) string {
+// namesWithVerb returns the beginning of a sentence: some peers do not ...
+func namesWithVerb(names []string) string {
 	if len(names) == 1 {
 		return names[0] + " does"
 	}

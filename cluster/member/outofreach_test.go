@@ -34,7 +34,7 @@ func TestMessagesWithoutAMajority(t *testing.T) {
 		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), peer("c", true, alive), peer("d", true, alive)},
 			"the voters are there, and have not agreed on a leader yet that this peer can reach"},
 	} {
-		if got := OutOfReach(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
+		if got := ExplainNoQuorum(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
 			t.Errorf("said %q, not %q", got, c.want)
 		}
 	}
@@ -46,7 +46,7 @@ func TestSilentVoterIsNoElection(t *testing.T) {
 	v := cluster.NewView(a, 1, []cluster.Peer{
 		{Member: cluster.Member{ID: a, Name: "a"}}, {Member: cluster.Member{ID: b, Name: "b"}, Voter: true},
 	})
-	got := explain(suspecting(v, func(id cluster.PeerID) bool { return id == b }), b, 0)
+	got := explainWithLeader(withSilentAsSuspect(v, func(id cluster.PeerID) bool { return id == b }), b, 0)
 	if !strings.HasPrefix(got, "b has the only vote and does not answer") || v.Find(b).Seen != cluster.Alive {
 		t.Errorf("said %q of %+v", got, v)
 	}
@@ -76,11 +76,11 @@ func TestClosedPortIsDetected(t *testing.T) {
 			}
 			peers = append(peers, p)
 		}
-		if got := quorate(cluster.NewView(cluster.PeerID{'a'}, 1, peers)); got != c.want {
+		if got := othersHaveQuorum(cluster.NewView(cluster.PeerID{'a'}, 1, peers)); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
-	if got := closed(
+	if got := closedPortText(
 		"192.0.2.7:9001"); got != "nobody reaches this peer at 192.0.2.7:9001: open TCP and UDP port 9001" {
 		t.Error(got)
 	}
@@ -112,7 +112,7 @@ func TestExplainNamesTheLeader(t *testing.T) {
 		v := cluster.NewView(a, 1, []cluster.Peer{
 			voter('a', cluster.Alive), voter('b', c.seen), voter('c', cluster.Alive),
 		})
-		if got := explain(v, c.leader, c.delay); got != c.want {
+		if got := explainWithLeader(v, c.leader, c.delay); got != c.want {
 			t.Errorf("%q instead of %q", got, c.want)
 		}
 	}

@@ -19,8 +19,8 @@ const handOverAfter = time.Second
 // the peers report.
 const handAgain = 10 * time.Second
 
-// missed counts for misses, with a view and a test for silence. A firewall may let gossip pass but no links.
-func missed(v cluster.View, silent func(cluster.PeerID) bool) (count uint64) {
+// countMissed counts for misses, with a view and a test for silence. A firewall may let gossip pass but no links.
+func countMissed(v cluster.View, silent func(cluster.PeerID) bool) (count uint64) {
 	for _, p := range v.Peers {
 		if p.ID != v.Self && (p.Seen == cluster.Suspect || (p.Seen == cluster.Alive && silent(p.ID))) {
 			count++
@@ -37,7 +37,9 @@ func (l *LeaderDuties) handOver(ctx context.Context) error {
 	}
 
 	now := time.Now()
-	to, ok := l.handTo(st, l.Roster.AllHints(), func(id cluster.PeerID) bool { return roster.NotDirect(l.Net, id) },
+	to, ok := l.pickNextLeader(st, l.Roster.AllHints(), func(id cluster.PeerID) bool {
+		return roster.LacksDirectLink(l.Net, id)
+	},
 		now)
 	if !ok {
 		return nil
@@ -48,8 +50,11 @@ func (l *LeaderDuties) handOver(ctx context.Context) error {
 	return l.State.Group.Transfer(ctx, to)
 }
 
-// handTo decides whether to hand over, and to whom. It remembers for how long each member has been without this leader.
-func (l *LeaderDuties) handTo(st raft.Status, all map[cluster.PeerID]roster.PeerHints, silent func(cluster.PeerID) bool,
+// pickNextLeader decides whether to hand over, and to whom. It remembers for how long each member has been without this
+// leader.
+func (l *LeaderDuties) pickNextLeader(st raft.Status, all map[cluster.PeerID]roster.PeerHints, silent func(
+	cluster.PeerID,
+) bool,
 	now time.Time) (to cluster.PeerID, ok bool) {
 	since := map[cluster.PeerID]time.Time{}
 	long := false

@@ -59,16 +59,16 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 		l := &LeaderDuties{}
 		now := time.Unix(1, 0)
 		for _, at := range []time.Duration{0, handOverAfter - 1} {
-			if to, ok := l.handTo(st, all, silent, now.Add(at)); ok {
+			if to, ok := l.pickNextLeader(st, all, silent, now.Add(at)); ok {
 				t.Errorf("%s: handed over to %d after %v", c.name, to[0], at)
 			}
 		}
-		if to, ok := l.handTo(st, all, silent, now.Add(handOverAfter)); ok != (c.want != 0) ||
+		if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverAfter)); ok != (c.want != 0) ||
 			(ok && to != pid(c.want)) {
 			t.Errorf("%s: handed over to %d (%v), not %d", c.name, to[0], ok, c.want)
 		}
-		l.handTo(st, all, func(cluster.PeerID) bool { return false }, now.Add(handOverAfter))
-		if to, ok := l.handTo(st, all, silent, now.Add(handOverAfter+1)); ok {
+		l.pickNextLeader(st, all, func(cluster.PeerID) bool { return false }, now.Add(handOverAfter))
+		if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverAfter+1)); ok {
 			t.Errorf("%s: what was over counts: handed over to %d", c.name, to[0])
 		}
 	}
@@ -83,10 +83,10 @@ func TestNoSecondHandOverAtOnce(t *testing.T) {
 	silent := func(id cluster.PeerID) bool { return id == pid(3) }
 	now := time.Unix(1000, 0)
 	l := &LeaderDuties{handed: now, noLeaderSince: map[cluster.PeerID]time.Time{pid(3): now}}
-	if to, ok := l.handTo(st, all, silent, now.Add(handAgain-1)); ok {
+	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handAgain-1)); ok {
 		t.Errorf("handed over to %d", to[0])
 	}
-	if to, ok := l.handTo(st, all, silent, now.Add(handAgain)); !ok || to != pid(2) {
+	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handAgain)); !ok || to != pid(2) {
 		t.Errorf("handed over to %d (%v), not 2", to[0], ok)
 	}
 }
@@ -99,7 +99,7 @@ func TestMissedMembers(t *testing.T) {
 	}
 	v := cluster.NewView(pid(1), 1, peers)
 	for want, silent := range map[uint64][]cluster.PeerID{1: nil, 2: pids(1, 3, 4, 5), 3: pids(2, 3)} {
-		if got := missed(v, func(id cluster.PeerID) bool { return slices.Contains(silent, id) }); got != want {
+		if got := countMissed(v, func(id cluster.PeerID) bool { return slices.Contains(silent, id) }); got != want {
 			t.Errorf("%d are missed where %d are silent, not %d", got, len(silent), want)
 		}
 	}

@@ -81,16 +81,16 @@ func (p *PresenceReporter) publish() {
 	awaits := p.Awaits() // before the measurement, which may lack a disk that is just coming back
 	own := p.Report()
 	if self, _ := p.Roster.Member(p.ID); own.Trouble == "" && !self.NoStore && !awaits {
-		p.tellFull(own.Capacity-own.Reserve-own.Stored+p.Trash(), own.Capacity)
+		p.reportFull(own.Capacity-own.Reserve-own.Stored+p.Trash(), own.Capacity)
 	}
-	p.tellTrouble(own.Trouble) // last, because the log may be a file on a disk that does not answer
+	p.reportTrouble(own.Trouble) // last, because the log may be a file on a disk that does not answer
 }
 
 // Report measures this peer's condition now, and gives it to the gossip and the roster.
 func (p *PresenceReporter) Report() roster.PeerHints {
 	p.updating.Lock()
 	defer p.updating.Unlock()
-	own := p.own()
+	own := p.measureSelf()
 	report := gossip.Report{
 		Free:     own.Free,
 		Trouble:  own.Trouble,
@@ -102,8 +102,8 @@ func (p *PresenceReporter) Report() roster.PeerHints {
 		Capacity: own.Capacity,
 		Reserve:  own.Reserve,
 		Load:     own.Load / float64(runtime.NumCPU()),
-		NoLeader: p.noLeader(),
-		Misses:   p.misses(),
+		NoLeader: p.lacksLeader(),
+		Misses:   p.countMisses(),
 		Work:     own.Work,
 		Level:    level.Newest,
 		Secrecy:  own.Secrecy,
@@ -122,26 +122,26 @@ func (p *PresenceReporter) Report() roster.PeerHints {
 
 	report.SetAddrs(p.Location.Addrs())
 	p.Gossip.SetReport(report)
-	p.hint(own)
+	p.updateRoster(own)
 	return own
 }
 
-// own measures this peer's condition.
-func (p *PresenceReporter) own() roster.PeerHints {
+// measureSelf measures this peer's condition.
+func (p *PresenceReporter) measureSelf() roster.PeerHints {
 	h := p.Measure()
 	h.Version = p.Version
 	h.Seen = cluster.Alive
 	h.Load = machine.Load()
-	h.Free = p.Data.RoomOfState()
-	h.Trouble = p.trouble(h.Free)
+	h.Free = p.Data.FreeForState()
+	h.Trouble = p.describeTrouble(h.Free)
 	h.Stalled = p.Data.Stalls.Stalled(p.ID)
 	return h
 }
 
-// noLeader reports whether this peer does not reach the leader without a relay, or knows of none.
-func (p *PresenceReporter) noLeader() bool {
+// lacksLeader reports whether this peer does not reach the leader without a relay, or knows of none.
+func (p *PresenceReporter) lacksLeader() bool {
 	lead := p.State.Group.Status().Leader
-	return p.Started.Load() && lead != p.ID && (lead.IsZero() || roster.NotDirect(p.Net, lead))
+	return p.Started.Load() && lead != p.ID && (lead.IsZero() || roster.LacksDirectLink(p.Net, lead))
 }
 
 // laggard returns gossip.Report.Laggard.
@@ -153,21 +153,21 @@ func (p *PresenceReporter) laggard() uint64 {
 	return id.Raft()
 }
 
-// misses counts the members that others can hear and this peer cannot reach. Voters report the number, because they may
-// be asked to lead these members.
-func (p *PresenceReporter) misses() uint64 {
+// countMisses counts the members that others can hear and this peer cannot reach. Voters report the number, because
+// they may be asked to lead these members.
+func (p *PresenceReporter) countMisses() uint64 {
 	v := p.Roster.View()
 	self := v.Find(v.Self)
-	return missed(v, func(id cluster.PeerID) bool {
+	return countMissed(v, func(id cluster.PeerID) bool {
 		if self != nil && self.Voter {
 			p.Net.Send(id)
 		}
-		return roster.NotDirect(p.Net, id)
+		return roster.LacksDirectLink(p.Net, id)
 	})
 }
 
-// tellTrouble logs a problem of this peer when it begins and when it ends.
-func (p *PresenceReporter) tellTrouble(now string) {
+// reportTrouble logs a problem of this peer when it begins and when it ends.
+func (p *PresenceReporter) reportTrouble(now string) {
 	was := p.troubled
 	p.troubled, _, _ = strings.Cut(now, ":") // the details change all the time
 	switch kind := "disk"; {
@@ -181,8 +181,8 @@ func (p *PresenceReporter) tellTrouble(now string) {
 	}
 }
 
-// tellFull reports when this peer's room for data runs out, and when it has room again.
-func (p *PresenceReporter) tellFull(room, capacity int64) {
+// reportFull reports when this peer's room for data runs out, and when it has room again.
+func (p *PresenceReporter) reportFull(room, capacity int64) {
 	was := p.full
 	p.full = isFull(was, room, capacity)
 	switch {
@@ -196,10 +196,10 @@ func (p *PresenceReporter) tellFull(room, capacity int64) {
 	}
 }
 
-// trouble describes this peer's present problem, or returns "". free is the room on the disk of the state.
-func (p *PresenceReporter) trouble(free int64) string {
+// describeTrouble describes this peer's present problem, or returns "". free is the room on the disk of the state.
+func (p *PresenceReporter) describeTrouble(free int64) string {
 	if err := p.Failed(); err != nil {
-		return "its block store has stopped: " + datadir.Cause(err)
+		return "its block store has stopped: " + datadir.RootCause(err)
 	}
 	if p.Data.Stalls.Verdict() != stall.Well {
 		return "its " + datadir.NoAnswer
@@ -210,26 +210,26 @@ func (p *PresenceReporter) trouble(free int64) string {
 	return ""
 }
 
-// Heard updates the roster from the newest reports.
-func (p *PresenceReporter) Heard() {
+// UpdateHints updates the roster from the newest reports.
+func (p *PresenceReporter) UpdateHints() {
 	p.updating.Lock()
 	defer p.updating.Unlock()
-	p.hint(p.own())
+	p.updateRoster(p.measureSelf())
 }
 
 // Refresh renews the hints that are old because of a standby or a start.
 func (p *PresenceReporter) Refresh(ctx context.Context) {
 	if p.Gossip.Refresh(ctx) {
-		p.Heard()
+		p.UpdateHints()
 	}
 }
 
-// hint updates the roster from the newest reports, and from this peer's own condition.
-func (p *PresenceReporter) hint(own roster.PeerHints) {
+// updateRoster updates the roster from the newest reports, and from this peer's own condition.
+func (p *PresenceReporter) updateRoster(own roster.PeerHints) {
 	all := map[cluster.PeerID]roster.PeerHints{}
 	for id, h := range p.Gossip.Hints() {
 		if h.Report.Addr != "" && id != p.ID {
-			p.Roster.Found(id, h.Report.Addrs()...)
+			p.Roster.SetReportedAddrs(id, h.Report.Addrs()...)
 		}
 		if h.Reports > 0 {
 			p.Pool.RecordReport(id, h.Report.Stored)

@@ -91,9 +91,9 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 	}
 }
 
-// unadmitted returns the members that must leave the configuration before they can be readmitted, and records which of
-// them have left.
-func (l *LeaderDuties) unadmitted(st raft.Status) (out []cluster.PeerID) {
+// pendingReadmissions returns the members that must leave the configuration before they can be readmitted, and records
+// which of them have left.
+func (l *LeaderDuties) pendingReadmissions(st raft.Status) (out []cluster.PeerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, r := range l.readmits {

@@ -58,12 +58,12 @@ func (r *RecordUpdater) Run(ctx context.Context) error {
 // longer than its certificate lasts can return without help.
 func (r *RecordUpdater) RenewCertificate() error {
 	const op = "renew certificate"
-	if !r.ID.Due() {
+	if !r.ID.NeedsRenewal() {
 		return nil
 	}
 
 	var leaf []byte
-	err := r.State.Facts(func(v state.View) error {
+	err := r.State.ReadFacts(func(v state.View) error {
 		ca, err := Authority(r.ID, v)
 		if err != nil {
 			return err

@@ -61,7 +61,7 @@ func (mb *Membership) RemovedError() error {
 	mb.markLeft()
 	return fault.Advise(fault.New("membership", fault.Refused,
 		"this peer was removed from %s: its data is copied from the other peers", mb.ID.Name),
-		"%s", mb.Data.StartOverKeeping())
+		"%s", mb.Data.RejoinKeepingAdvice())
 }
 
 // Refusers returns the names of members that refuse this peer because they do not know it as a member. They may be
@@ -71,8 +71,8 @@ func (mb *Membership) Refusers() []string {
 	return mb.matchingWhileIsolated(func(l peer.LinkState) bool { return l.Refused })
 }
 
-// CallAll opens a link to every member that has none, because only the caller learns of a refusal.
-func (mb *Membership) CallAll() {
+// DialAll opens a link to every member that has none, because only the caller learns of a refusal.
+func (mb *Membership) DialAll() {
 	for _, id := range mb.Roster.IDs() {
 		if id != mb.ID.ID() {
 			mb.Net.Send(id)
@@ -97,15 +97,16 @@ func (mb *Membership) matchingWhileIsolated(match func(peer.LinkState) bool) (na
 	return names
 }
 
-// Refusal explains why this peer and the members refuse each other; "" if they do not. To a refused peer, a wrong clock
-// looks like a removal. The message names the clock first, because the remedy for a removal deletes this peer's data.
-func (mb *Membership) Refusal() string {
+// ExplainRefusal explains why this peer and the members refuse each other; "" if they do not. To a refused peer, a
+// wrong clock looks like a removal. The message names the clock first, because the remedy for a removal deletes this
+// peer's data.
+func (mb *Membership) ExplainRefusal() string {
 	if who := mb.Refusers(); len(who) > 0 {
 		return RefusedText(who, mb.ID.Name, time.Now())
 	}
 	if who := mb.matchingWhileIsolated(func(l peer.LinkState) bool { return l.BadCertDates }); len(who) > 0 {
 		return fmt.Sprintf("a clock is wrong: here it is %s, and the certificate of %s is not valid then",
-			onClock(time.Now()), strings.Join(who, " and of "))
+			formatTime(time.Now()), strings.Join(who, " and of "))
 	}
 	return ""
 }
@@ -118,7 +119,7 @@ func RefusedText(by []string, from string, now time.Time) string {
 	}
 	return fmt.Sprintf(
 		"%s no longer %s this peer for a member of %s: a clock is wrong (here it is %s), or it was removed",
-		strings.Join(by, " and "), verb, from, onClock(now))
+		strings.Join(by, " and "), verb, from, formatTime(now))
 }
 
-func onClock(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

@@ -55,7 +55,7 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	}
 
 	survivors := absentHolders(mb.Roster.View(), append(alsoLost, p.ID)) // first, because one may rejoin meanwhile
-	all, there, err := mb.Holdings.Without(p.ID)
+	all, there, err := mb.Holdings.EffectOfRemoval(p.ID)
 	if err != nil {
 		return r, err
 	}
@@ -74,7 +74,7 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 
 	switch {
 	case ask.Cancel:
-		return r, mb.keep(ctx, p)
+		return r, mb.cancelRemoval(ctx, p)
 	case p.ID == mb.ID.ID():
 		return r, fault.Advise(fault.New(op, fault.Refused, "%s is this peer", p.Name), "dfsd leave --data %s",
 			mb.Data.Path)
@@ -150,7 +150,7 @@ func lackingDisk(
 		h := hints[p.ID]
 		if all.Held.Extents > 0 && p.ID != id && p.Seen != cluster.Dead && h.DiskTrouble != "" &&
 			(h.Surveying || h.Bad > 0) {
-			return p.Name + ": " + admin.Plain(h.DiskTrouble)
+			return p.Name + ": " + admin.Printable(h.DiskTrouble)
 		}
 	}
 	return ""
@@ -168,7 +168,7 @@ func awaitsSurvey(
 
 // refuseWithoutDisk returns an error if a living member must stay because of lackingDisk.
 func (mb *Membership) refuseWithoutDisk(id cluster.PeerID) error {
-	all, _, _ := mb.Holdings.Without(id) // the leader checks again
+	all, _, _ := mb.Holdings.EffectOfRemoval(id) // the leader checks again
 	lacking := lackingDisk(mb.Roster.View(), mb.Roster.AllHints(), id, all)
 	if lacking == "" {
 		return nil
@@ -203,7 +203,7 @@ func (mb *Membership) Leave(ctx context.Context) error {
 	members := mb.Roster.View()
 	if !roster.OthersAcceptData(&members, mb.ID.ID()) {
 		return fault.Advise(fault.New("leave", fault.Refused, "no other member is there to keep the data"),
-			"%s", adviceWithoutHeir(members, mb.Data.Path))
+			"%s", noHeirAdvice(members, mb.Data.Path))
 	}
 	if !mb.Redone() {
 		return fault.Advise(fault.New("leave", fault.Refused,
@@ -224,12 +224,12 @@ func (mb *Membership) Leave(ctx context.Context) error {
 	return err
 }
 
-// adviceWithoutHeir returns the next step for a peer whose data nobody takes. Only the last member may delete its data
+// noHeirAdvice returns the next step for a peer whose data nobody takes. Only the last member may delete its data
 // directory, because the others may need its vote and its copies.
-func adviceWithoutHeir(v cluster.View, data string) string {
+func noHeirAdvice(v cluster.View, data string) string {
 	if len(v.Peers) == 1 {
 		if datadir.HasOldDrives(data) {
-			return "start another peer; or " + datadir.AdviceAside(data)
+			return "start another peer; or " + datadir.PutAsideCommand(data)
 		}
 		return "start another peer; or give the data up: end dfsd, then rm -r " + data
 	}
@@ -241,10 +241,10 @@ func adviceWithoutHeir(v cluster.View, data string) string {
 	return "add a machine that stores data: dfsctl token create"
 }
 
-// LeavingErr returns the reason why programs cannot change anything here: this peer leaves, is not ready yet, or
+// ReadOnlyErr returns the reason why programs cannot change anything here: this peer leaves, is not ready yet, or
 // is a reader.
 // Otherwise it returns nil.
-func (mb *Membership) LeavingErr() error {
+func (mb *Membership) ReadOnlyErr() error {
 	if mb.leaving.Load() || mb.Declared.Load() {
 		return errLeaving
 	}
@@ -269,8 +269,8 @@ type stallDetector struct {
 	since time.Time
 }
 
-// over reports whether the remaining amount has not decreased for patience. 0 means no limit.
-func (s *stallDetector) over(now time.Time, left uint64, patience time.Duration) bool {
+// isStalled reports whether the remaining amount has not decreased for patience. 0 means no limit.
+func (s *stallDetector) isStalled(now time.Time, left uint64, patience time.Duration) bool {
 	if s.since.IsZero() || left < s.left {
 		s.since = now
 	}
@@ -278,17 +278,19 @@ func (s *stallDetector) over(now time.Time, left uint64, patience time.Duration)
 	return patience > 0 && now.Sub(s.since) >= patience
 }
 
-// stalled reports whether nothing was done with the data of a leaving member for patience.
-func (mb *Membership) stalled(ctx context.Context, id cluster.PeerID, s *stallDetector, patience time.Duration) bool {
-	if patience > 0 && mb.verifying(ctx, id) {
+// isLeaveStalled reports whether nothing was done with the data of a leaving member for patience.
+func (mb *Membership) isLeaveStalled(
+	ctx context.Context, id cluster.PeerID, s *stallDetector, patience time.Duration,
+) bool {
+	if patience > 0 && mb.isVerifying(ctx, id) {
 		*s = stallDetector{}
 	}
 
 	over := func() bool {
-		all, _, err := mb.Holdings.Without(id)
-		return err == nil && s.over(time.Now(), all.Less.Extents, patience)
+		all, _, err := mb.Holdings.EffectOfRemoval(id)
+		return err == nil && s.isStalled(time.Now(), all.Less.Extents, patience)
 	}
-	if !over() || (s.left > 0 && mb.copying(ctx)) {
+	if !over() || (s.left > 0 && mb.isLeaderCopying(ctx)) {
 		return false
 	}
 	// A long batch may just have ended, and this peer may not have its result yet.
@@ -301,7 +303,7 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 	if err := mb.refuseWithoutDisk(id); err != nil {
 		return err
 	}
-	if err := mb.Declare(ctx, id, cluster.Lost); err != nil {
+	if err := mb.ProposeState(ctx, id, cluster.Lost); err != nil {
 		return err
 	}
 
@@ -314,7 +316,7 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 	defer tick.Stop()
 	var slow stallDetector
 	for {
-		m, ok, err := mb.Fact(id)
+		m, ok, err := mb.LookupMember(id)
 		switch {
 		case id == mb.ID.ID() && len(mb.Refusers()) > 0:
 			return nil // the others closed their links before this peer heard of the removal
@@ -329,7 +331,7 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 
 		select {
 		case <-tick.C:
-			if !mb.stalled(ctx, id, &slow, patience) {
+			if !mb.isLeaveStalled(ctx, id, &slow, patience) {
 				continue
 			}
 		case <-ctx.Done():
@@ -338,11 +340,11 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		// The removal has stalled or was canceled. The member must stay, also if ctx has ended.
 		back, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		all, _, err := mb.Holdings.Without(id)
+		all, _, err := mb.Holdings.EffectOfRemoval(id)
 		ask, asked := context.WithTimeout(back, time.Second) // a silent member must not use up the time
 		verified := mb.verification(ask, id)
 		asked()
-		if derr := mb.Declare(back, id, cluster.Alive); derr != nil {
+		if derr := mb.ProposeState(back, id, cluster.Alive); derr != nil {
 			return errors.Join(err, derr)
 		}
 
@@ -370,28 +372,28 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 
 // ForgetCanceledLeave clears this peer's request to leave if the state, which must be recent, says that it stays.
 func (mb *Membership) ForgetCanceledLeave() {
-	if m, ok, _ := mb.Fact(mb.ID.ID()); ok && m.State != cluster.Lost {
+	if m, ok, _ := mb.LookupMember(mb.ID.ID()); ok && m.State != cluster.Lost {
 		mb.Data.SetDeparture(datadir.Staying)
 	}
 }
 
-// keep cancels the removal of a member.
-func (mb *Membership) keep(ctx context.Context, p cluster.Peer) error {
+// cancelRemoval cancels the removal of a member.
+func (mb *Membership) cancelRemoval(ctx context.Context, p cluster.Peer) error {
 	if p.State != cluster.Lost {
 		return fault.New("peer remove", fault.Invalid, "%s is not being removed", p.Name)
 	}
-	return mb.Declare(ctx, p.ID, cluster.Alive)
+	return mb.ProposeState(ctx, p.ID, cluster.Alive)
 }
 
-// Declare logs the state of a member.
-func (mb *Membership) Declare(ctx context.Context, id cluster.PeerID, s cluster.State) error {
+// ProposeState logs the state of a member.
+func (mb *Membership) ProposeState(ctx context.Context, id cluster.PeerID, s cluster.State) error {
 	_, err := mb.State.Propose(ctx, state.SetMember{ID: id, Mask: state.SetState, State: s})
 	return err
 }
 
-// Fact returns a member from the local state, if it exists.
-func (mb *Membership) Fact(id cluster.PeerID) (m cluster.Member, ok bool, err error) {
-	err = mb.State.Facts(func(v state.View) (err error) {
+// LookupMember returns a member from the local state, if it exists.
+func (mb *Membership) LookupMember(id cluster.PeerID) (m cluster.Member, ok bool, err error) {
+	err = mb.State.ReadFacts(func(v state.View) (err error) {
 		m, err = v.Member(id)
 		return err
 	})
@@ -411,19 +413,19 @@ type leavingMember struct {
 	index uint64    // index of a state that says so
 }
 
-// over reports whether a live member has finished. By its own report it knows that it must leave, so that it refuses
-// new changes, and has no pending ones. Its report also covers Membership.Unverified.
-func (f leavingMember) over(now time.Time, acked uint64, owes bool) bool {
+// hasFinished reports whether a live member has finished. By its own report it knows that it must leave, so that it
+// refuses new changes, and has no pending ones. Its report also covers Membership.AwaitsVerification.
+func (f leavingMember) hasFinished(now time.Time, acked uint64, owes bool) bool {
 	return now.Sub(f.since) >= leaveAfter && acked >= f.index && !owes
 }
 
-// leavers returns the Lost members that have finished. Dead members need not.
-func (l *LeaderDuties) leavers(now time.Time) (all []cluster.Peer) {
+// finishedLeavers returns the Lost members that have finished. Dead members need not.
+func (l *LeaderDuties) finishedLeavers(now time.Time) (all []cluster.Peer) {
 	members := l.Roster.View()
 	lost := slices.DeleteFunc(members.Peers, func(p cluster.Peer) bool { return p.State != cluster.Lost })
 	dead := make([]bool, len(lost))
 	for i, p := range lost {
-		dead[i] = p.Seen == cluster.Dead && !roster.Answers(l.Net, p.ID)
+		dead[i] = p.Seen == cluster.Dead && !roster.IsResponsive(l.Net, p.ID)
 	}
 
 	// Read after the members, so that this state includes everything that the members' reports refer to.
@@ -445,7 +447,7 @@ func (l *LeaderDuties) leavers(now time.Time) (all []cluster.Peer) {
 			acked = f.index
 			owes = false
 		}
-		if f.over(now, acked, owes) {
+		if f.hasFinished(now, acked, owes) {
 			all = append(all, p)
 		}
 	}
@@ -456,7 +458,7 @@ func (l *LeaderDuties) leavers(now time.Time) (all []cluster.Peer) {
 
 // RemoveLeavers removes the Lost members on which nothing depends any more. Only the leader calls it.
 func (l *LeaderDuties) RemoveLeavers(ctx context.Context) error {
-	leavers := l.leavers(time.Now())
+	leavers := l.finishedLeavers(time.Now())
 	if len(leavers) == 0 {
 		return nil
 	}
@@ -470,14 +472,14 @@ func (l *LeaderDuties) RemoveLeavers(ctx context.Context) error {
 			continue
 		}
 
-		all, there, err := l.Holdings.Without(p.ID)
+		all, there, err := l.Holdings.EffectOfRemoval(p.ID)
 		if err != nil {
 			return err
 		}
 
 		v := l.Roster.View()
 		hints := l.Roster.AllHints()
-		if !released(all, there, l.leavesFor(p.ID, time.Now())) || lackingDisk(v, hints, p.ID, all) != "" ||
+		if !mayLeave(all, there, l.leavingDuration(p.ID, time.Now())) || lackingDisk(v, hints, p.ID, all) != "" ||
 			awaitsSurvey(v, hints, p.ID, all) || (!VerifiesItself(&p) && !l.Verifier.Verified(p.ID)) {
 			continue
 		}
@@ -490,8 +492,8 @@ func (l *LeaderDuties) RemoveLeavers(ctx context.Context) error {
 	return nil
 }
 
-// leavesFor returns for how long this leader has known that a member is leaving.
-func (l *LeaderDuties) leavesFor(id cluster.PeerID, now time.Time) time.Duration {
+// leavingDuration returns for how long this leader has known that a member is leaving.
+func (l *LeaderDuties) leavingDuration(id cluster.PeerID, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return now.Sub(l.leavingMembers[id].since)
@@ -500,8 +502,8 @@ func (l *LeaderDuties) leavesFor(id cluster.PeerID, now time.Time) time.Duration
 // waitForSilent is how long a leaving member waits for absent members that could take copies.
 const waitForSilent = 10 * time.Second
 
-// released reports whether a member may go. All its data must have enough copies elsewhere. If absent members do not
+// mayLeave reports whether a member may go. All its data must have enough copies elsewhere. If absent members do not
 // come back soon, as many copies as the present members can hold are enough. The absent ones get theirs later.
-func released(all, there RemovalEffect, waited time.Duration) bool {
+func mayLeave(all, there RemovalEffect, waited time.Duration) bool {
 	return all.Less.Extents == 0 || (waited >= waitForSilent && there.Less.Extents == 0 && there.Only.Extents == 0)
 }

@@ -24,7 +24,7 @@ func TestFarewell(t *testing.T) {
 		{time.Hour, 6, false, false},
 		{time.Hour, 7, true, false},
 	} {
-		if got := f.over(now.Add(c.after), c.acked, c.owes); got != c.want {
+		if got := f.hasFinished(now.Add(c.after), c.acked, c.owes); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
@@ -44,7 +44,7 @@ func TestConditionsForLeaving(t *testing.T) {
 		{some, some, time.Hour, false},
 		{some, lost, time.Hour, false},
 	} {
-		if got := released(c.all, c.there, c.waited); got != c.want {
+		if got := mayLeave(c.all, c.there, c.waited); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
@@ -59,11 +59,11 @@ func TestAStall(t *testing.T) {
 		want  bool
 	}{{0, 9, false}, {50 * time.Second, 8, false}, {100 * time.Second, 8, false}, {110 * time.Second, 8, true},
 		{120 * time.Second, 20, true}, {130 * time.Second, 15, false}} {
-		if got := s.over(now.Add(c.after), c.left, time.Minute); got != c.want {
+		if got := s.isStalled(now.Add(c.after), c.left, time.Minute); got != c.want {
 			t.Errorf("look %d: %v", i, got)
 		}
 	}
-	if s.over(now.Add(time.Hour), 8, 0) {
+	if s.isStalled(now.Add(time.Hour), 8, 0) {
 		t.Error("a wait without a bound ends")
 	}
 }
@@ -77,7 +77,7 @@ func TestOnlyTheLastMemberIsToldToDeleteItsData(t *testing.T) {
 		"start nas, then try again":                                       {self, nas, laptop},
 		"add a machine that stores data: dfsctl token create":             {self, laptop},
 	} {
-		if got := adviceWithoutHeir(cluster.NewView(self.ID, 1, peers), "d"); got != want {
+		if got := noHeirAdvice(cluster.NewView(self.ID, 1, peers), "d"); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
@@ -89,7 +89,7 @@ func TestTheLastMemberIsNotToldToDeleteOldDrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	self := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}}}
-	got := adviceWithoutHeir(cluster.NewView(self.ID, 1, []cluster.Peer{self}), data)
+	got := noHeirAdvice(cluster.NewView(self.ID, 1, []cluster.Peer{self}), data)
 	if strings.Contains(got, "rm -r") {
 		t.Error(got)
 	}

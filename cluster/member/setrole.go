@@ -33,36 +33,36 @@ func (a *Admitter) SetRole(ctx context.Context, ask admin.PeerRole) (admin.PeerR
 		return ask, err
 	}
 
-	if err := a.agreedRoles(op); err != nil {
+	if err := a.checkRolesSupported(op); err != nil {
 		return ask, err
 	}
 
 	if role != cluster.Admin { // a refused change must not make a mount read-only
-		err := a.State.Facts(func(v state.View) error {
+		err := a.State.ReadFacts(func(v state.View) error {
 			all, err := v.Members()
 			if err != nil {
 				return err
 			}
-			return keepsAdmin(all, p.ID)
+			return checkAdminRemains(all, p.ID)
 		})
 		if err != nil {
 			return ask, fault.Advise(err, "dfsctl peer list")
 		}
 	}
 
-	a.Members.settled(ctx, p, role)
+	a.Members.flushBeforeDemotion(ctx, p, role)
 	if _, err := a.State.Propose(ctx, state.SetRole{ID: p.ID, Role: role}); err != nil {
-		if role == cluster.Reader && denied(err) { // the state here was older than the log
-			a.Members.settled(ctx, p, cluster.User)
+		if role == cluster.Reader && isDefiniteRefusal(err) { // the state here was older than the log
+			a.Members.flushBeforeDemotion(ctx, p, cluster.User)
 		}
 		return ask, fault.Advise(err, "dfsctl peer list")
 	}
 	return admin.PeerRole{Peer: p.Name, Role: role.String()}, nil
 }
 
-// keepsAdmin returns fault.Refused if no admin is left when a member loses that role. The log refuses that only while
-// there are other members, but nobody could give a lone one its role back.
-func keepsAdmin(all []cluster.Member, id cluster.PeerID) error {
+// checkAdminRemains returns fault.Refused if no admin is left when a member loses that role. The log refuses that only
+// while there are other members, but nobody could give a lone one its role back.
+func checkAdminRemains(all []cluster.Member, id cluster.PeerID) error {
 	loses := slices.IndexFunc(all, func(m cluster.Member) bool { return m.ID == id && m.Role == cluster.Admin })
 	if loses < 0 || slices.ContainsFunc(all, func(m cluster.Member) bool {
 		return m.ID != id && m.Role == cluster.Admin && m.State != cluster.Lost && m.State != cluster.Dead
@@ -72,14 +72,14 @@ func keepsAdmin(all []cluster.Member, id cluster.PeerID) error {
 	return fault.New("role", fault.Refused, "%s is the last admin: make another member one first", all[loses].Name)
 }
 
-// denied reports whether the log refused a change. After other errors it may still carry it out.
-func denied(err error) bool {
+// isDefiniteRefusal reports whether the log refused a change. After other errors it may still carry it out.
+func isDefiniteRefusal(err error) bool {
 	definite := []fault.Kind{fault.Refused, fault.Permission, fault.NotExist, fault.Invalid}
 	return slices.Contains(definite, fault.KindOf(err))
 }
 
-// agreedRoles returns an error while some member does not know roles.
-func (a *Admitter) agreedRoles(op string) error {
+// checkRolesSupported returns an error while some member does not know roles.
+func (a *Admitter) checkRolesSupported(op string) error {
 	if a.State.Machine.Level() >= level.Roles {
 		return nil
 	}

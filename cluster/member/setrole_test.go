@@ -20,10 +20,10 @@ func TestTheLastAdminStays(t *testing.T) {
 		{[]cluster.Member{admin}, true}, {[]cluster.Member{admin, dead}, true}, {[]cluster.Member{admin, user}, true},
 		{[]cluster.Member{admin, user, other}, false},
 	} {
-		if err := keepsAdmin(c.all, pid(1)); errors.Is(err, fault.Refused) != c.refused {
+		if err := checkAdminRemains(c.all, pid(1)); errors.Is(err, fault.Refused) != c.refused {
 			t.Errorf("%+v: %v", c.all, err)
 		}
-		if err := keepsAdmin(c.all, pid(3)); err != nil {
+		if err := checkAdminRemains(c.all, pid(3)); err != nil {
 			t.Errorf("a user becomes a reader: %v", err)
 		}
 	}

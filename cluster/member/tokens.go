@@ -35,7 +35,7 @@ func (a *Admitter) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin.T
 		}
 	}
 	if role != cluster.Admin {
-		if err := a.agreedRoles("token create"); err != nil {
+		if err := a.checkRolesSupported("token create"); err != nil {
 			return admin.Token{}, err
 		}
 	}
@@ -52,7 +52,7 @@ func (a *Admitter) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin.T
 		return admin.Token{}, err
 	}
 
-	out := tokenOf(stored)
+	out := toAdminToken(stored)
 	out.Text = t.Text()
 	return out, nil
 }
@@ -80,11 +80,11 @@ func (a *Admitter) reachableAddrs() []string {
 
 // Tokens implements admin.Node.
 func (a *Admitter) Tokens(context.Context) (out []admin.Token, err error) {
-	err = a.State.Facts(func(v state.View) error {
+	err = a.State.ReadFacts(func(v state.View) error {
 		all, err := v.Tokens()
 		for _, t := range all {
-			if !t.Dead(time.Now().UnixNano()) {
-				out = append(out, tokenOf(t))
+			if !t.IsDead(time.Now().UnixNano()) {
+				out = append(out, toAdminToken(t))
 			}
 		}
 		return err
@@ -92,7 +92,7 @@ func (a *Admitter) Tokens(context.Context) (out []admin.Token, err error) {
 	return out, err
 }
 
-func tokenOf(t state.Token) admin.Token {
+func toAdminToken(t state.Token) admin.Token {
 	return admin.Token{ID: identity.TokenID(t.ID).String(), Expires: time.Unix(0, t.Expiry).UTC(),
 		Uses: max(usesLeft(t), 0), Role: t.Role.String()}
 }

@@ -20,8 +20,8 @@ import (
 type CopyVerifier interface {
 	// Verified reports whether this peer has had all data of a leaving member verified on the remaining ones.
 	Verified(id cluster.PeerID) bool
-	// Standing asks a member. It returns fault.Unsupported until all peers are updated.
-	Standing(ctx context.Context, id cluster.PeerID) (StoreCondition, error)
+	// StoreCondition asks a member. It returns fault.Unsupported until all peers are updated.
+	StoreCondition(ctx context.Context, id cluster.PeerID) (StoreCondition, error)
 }
 
 // StoreCondition is a member's answer about its store. Its hints say some of the same, but may be out of date.
@@ -40,37 +40,38 @@ type StoreCondition struct {
 // finished.
 func VerifiesItself(p *cluster.Peer) bool { return p.Seen != cluster.Dead && p.Level >= level.Homes }
 
-// Unverified reports whether this peer is to leave, and the other members have not verified all its data yet.
-func (mb *Membership) Unverified() bool {
+// AwaitsVerification reports whether this peer is to leave, and the other members have not verified all its data yet.
+func (mb *Membership) AwaitsVerification() bool {
 	return mb.Declared.Load() && !mb.Verifier.Verified(mb.ID.ID())
 }
 
-// Copied reports whether a member's data has as many other copies as all members, or the present ones, can hold.
-func Copied(all, there RemovalEffect) bool { return released(all, there, waitForSilent) }
+// IsFullyCopied reports whether a member's data has as many other copies as all members, or the present ones, can hold.
+func IsFullyCopied(all, there RemovalEffect) bool { return mayLeave(all, there, waitForSilent) }
 
 // verification returns how far the data of a leaving member is verified, or nil if that is unknown or has not begun.
 func (mb *Membership) verification(ctx context.Context, id cluster.PeerID) *cluster.Verification {
-	s, err := mb.Verifier.Standing(ctx, id)
+	s, err := mb.Verifier.StoreCondition(ctx, id)
 	if err != nil || s.Leaving == nil {
 		return nil
 	}
-	s.Leaving.Problem = admin.Plain(s.Leaving.Problem)
+	s.Leaving.Problem = admin.Printable(s.Leaving.Problem)
 	return s.Leaving
 }
 
-// verifying reports whether the data of a leaving member is being verified or healed.
-func (mb *Membership) verifying(ctx context.Context, id cluster.PeerID) bool {
+// isVerifying reports whether the data of a leaving member is being verified or healed.
+func (mb *Membership) isVerifying(ctx context.Context, id cluster.PeerID) bool {
 	v := mb.verification(ctx, id)
 	return v != nil && !v.Done && (v.Problem == "" || v.Healing)
 }
 
-// copying reports whether the leader may be in the middle of a batch of copies, which takes long on a slow link.
-func (mb *Membership) copying(ctx context.Context) bool {
+// isLeaderCopying reports whether the leader may be in the middle of a batch of copies, which takes long on a slow
+// link.
+func (mb *Membership) isLeaderCopying(ctx context.Context) bool {
 	leader := mb.State.Group.Status().Leader
 	if leader.IsZero() {
 		return false
 	}
-	s, err := mb.Verifier.Standing(ctx, leader)
+	s, err := mb.Verifier.StoreCondition(ctx, leader)
 	return s.Copying || errors.Is(err, fault.Unsupported)
 }
 
@@ -86,7 +87,7 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 			continue
 		}
 		asking.Go(func() {
-			s, err := mb.Verifier.Standing(ctx, p.ID)
+			s, err := mb.Verifier.StoreCondition(ctx, p.ID)
 			mu.Lock()
 			defer mu.Unlock()
 
@@ -113,7 +114,7 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 // awaitSurveys waits until the other members know which copies they lack. It reads no blocks, because a dead member
 // may be stolen. It returns why that member may have the last copies of something although the maps deny it, or "".
 func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doubt string, err error) {
-	all, _, err := mb.Holdings.Without(id)
+	all, _, err := mb.Holdings.EffectOfRemoval(id)
 	if err != nil || all.Held.Extents == 0 {
 		return "", err
 	}
@@ -121,7 +122,7 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doub
 		v := mb.Roster.View()
 		hints, unverified := mb.freshHints(ctx)
 		if doubt = lackingDisk(v, hints, id, all); doubt != "" || !awaitsSurvey(v, hints, id, all) {
-			return cmp.Or(doubt, unverified, unhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
+			return cmp.Or(doubt, unverified, describeUnhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
 		}
 		if !clock.Sleep(ctx, stage.CheckEvery) {
 			return "",
@@ -131,8 +132,8 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doub
 	}
 }
 
-// unhealed names a living member with bad copies that an absent one might heal, or returns "".
-func unhealed(v cluster.View, hints map[cluster.PeerID]roster.PeerHints) string {
+// describeUnhealed names a living member with bad copies that an absent one might heal, or returns "".
+func describeUnhealed(v cluster.View, hints map[cluster.PeerID]roster.PeerHints) string {
 	for _, p := range v.Peers {
 		if h := hints[p.ID]; p.Seen != cluster.Dead && h.Bad > h.Damaged {
 			return p.Name + " has bad copies that are not healed yet"

@@ -15,7 +15,7 @@ type failingVerifier struct {
 	kind fault.Kind
 }
 
-func (v failingVerifier) Standing(context.Context, cluster.PeerID) (StoreCondition, error) {
+func (v failingVerifier) StoreCondition(context.Context, cluster.PeerID) (StoreCondition, error) {
 	return StoreCondition{}, fault.New("ask a peer", v.kind, "a test")
 }
 

@@ -15,13 +15,13 @@ import (
 
 // setVoters makes the consensus configuration match the members. Package voters makes the decisions.
 func (l *LeaderDuties) setVoters(ctx context.Context) error {
-	s, err := l.Absences.situation()
+	s, err := l.Absences.voteSituation()
 	st := s.Log
 	if err != nil || !st.Leading || st.Joint {
 		return err
 	}
 
-	if out := l.unadmitted(st); len(out) > 0 {
+	if out := l.pendingReadmissions(st); len(out) > 0 {
 		// The change may pass through a state with two voters. They tolerate no fewer failures than three voters of
 		// which one is silent.
 		return l.State.Group.SetMembers(ctx, without(st.Voters, out), without(st.Learners, out))
@@ -34,15 +34,15 @@ func (l *LeaderDuties) setVoters(ctx context.Context) error {
 	l.mu.Unlock()
 	hints := l.Roster.AllHints()
 	s.Well = func(p *cluster.Peer) bool {
-		return p.ID != st.Self && wellAndStaying(p, hints[p.ID]) && !roster.NotDirect(l.Net, p.ID)
+		return p.ID != st.Self && isWellAndStaying(p, hints[p.ID]) && !roster.LacksDirectLink(l.Net, p.ID)
 	}
 
-	vote, learn := l.voting.Look(s)
+	vote, learn := l.voting.Plan(s)
 	if len(vote) == 0 { // nobody can take over yet, and a new member never could without the log
 		vote, learn = st.Voters, without(learn, st.Voters)
 	}
 
-	if voters.Same(vote, st.Voters) && voters.Same(learn, st.Learners) {
+	if voters.SameSet(vote, st.Voters) && voters.SameSet(learn, st.Learners) {
 		if !st.Changing {
 			return nil
 		}
@@ -56,9 +56,9 @@ func (l *LeaderDuties) setVoters(ctx context.Context) error {
 	return nil // the next leader completes the change
 }
 
-// leaveLeadToServer passes a witness's leadership to a voter that stores, because rewritten data goes through the
+// passLeadToStoringVoter passes a witness's leadership to a voter that stores, because rewritten data goes through the
 // leader.
-func (l *LeaderDuties) leaveLeadToServer(ctx context.Context) error {
+func (l *LeaderDuties) passLeadToStoringVoter(ctx context.Context) error {
 	self, _ := l.Roster.Member(l.ID.ID())
 	if self.Vote != cluster.VoteYes || voters.StoresAtOnce(&self) || time.Since(l.handed) < handAgain {
 		return nil
@@ -67,7 +67,7 @@ func (l *LeaderDuties) leaveLeadToServer(ctx context.Context) error {
 	st := l.State.Group.Status()
 	v := l.Roster.View()
 	hints := l.Roster.AllHints()
-	known, err := l.Absences.Known()
+	known, err := l.Absences.Recorded()
 	if err != nil || !st.Leading || st.Joint || len(st.Voters) < 3 {
 		return err
 	}
@@ -76,7 +76,7 @@ func (l *LeaderDuties) leaveLeadToServer(ctx context.Context) error {
 		p := v.Find(id)
 		m := st.Match[id]
 		if p != nil && voters.StoresAtOnce(&p.Member) && m.Recent && m.Match+voters.LagMax >= st.Commit &&
-			fitToLead(p, hints[id], known[id], time.Now()) && !roster.NotDirect(l.Net, id) {
+			isFitToLead(p, hints[id], known[id], time.Now()) && !roster.LacksDirectLink(l.Net, id) {
 			l.handed = time.Now()
 			l.Log.Info("handing leadership over to a voter that stores data", "to", p.Name)
 			return l.State.Group.Transfer(ctx, id)
@@ -91,6 +91,6 @@ func AwaitVote(ctx context.Context, l *roster.LevelTracker) error {
 	if awaitLevel(ctx, l, level.Homes) || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	err := fault.New("start", fault.Refused, "%s: %s", identity.VoteNeedsUpdate, heldBack(l))
+	err := fault.New("start", fault.Refused, "%s: %s", identity.VoteNeedsUpdate, whyLevelHeldBack(l))
 	return fault.Advise(err, "install the newest dfs on every peer, or do without: dfsd config set vote auto")
 }

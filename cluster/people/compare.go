@@ -41,11 +41,11 @@ type Fix struct {
 func (reg NumberRegister) Compare(machines []MachineLogins) (conflicts []Conflict, fixes []Fix) {
 	var split []Conflict
 	for _, k := range []Kind{User, Group} {
-		t := newTable(k, machines, reg)
+		t := newNumberTable(k, machines, reg)
 		conflicts = append(conflicts, t.shared...)
 		split = append(split, t.split...)
 		for i, m := range machines {
-			if f, needed := t.fix(m, t.accounts[i]); needed {
+			if f, needed := t.settingFor(m, t.accounts[i]); needed {
 				fixes = append(fixes, f)
 			}
 		}
@@ -60,8 +60,8 @@ type account struct {
 	machine string
 }
 
-// who names the person, and also the account if a map gives it another name on the drive.
-func (a account) who() string {
+// displayName names the person, and also the account if a map gives it another name on the drive.
+func (a account) displayName() string {
 	if a.person == a.Name {
 		return a.Name
 	}
@@ -96,7 +96,7 @@ type numberTable struct {
 	shared, split []Conflict
 }
 
-func newTable(k Kind, machines []MachineLogins, reg NumberRegister) *numberTable {
+func newNumberTable(k Kind, machines []MachineLogins, reg NumberRegister) *numberTable {
 	t := &numberTable{kind: k, number: map[string]uint32{}, person: map[uint32]string{}, invented: map[string]bool{}}
 	used := map[uint32]bool{}
 	for _, m := range machines {
@@ -108,7 +108,7 @@ func newTable(k Kind, machines []MachineLogins, reg NumberRegister) *numberTable
 
 	all := slices.Concat(t.accounts...)
 	t.findConflicts(all)
-	t.remember(reg, all)
+	t.addRegistered(reg, all)
 
 	for _, a := range all {
 		if t.number[a.person] == 0 && t.person[a.Drive] == "" {
@@ -119,7 +119,7 @@ func newTable(k Kind, machines []MachineLogins, reg NumberRegister) *numberTable
 	free := uint32(firstFree)
 	for _, a := range all {
 		for ; t.number[a.person] == 0; free++ {
-			if !used[free] && t.person[free] == "" && mappable(free) {
+			if !used[free] && t.person[free] == "" && isMappable(free) {
 				t.number[a.person] = free
 				t.person[free] = a.person
 				t.invented[a.person] = true
@@ -137,7 +137,8 @@ func (t *numberTable) findConflicts(all []account) {
 			byNumber[a.Drive] = a
 		} else if first.person != a.person {
 			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Text: fmt.Sprintf(
-				"%s %d is %s on %s and %s on %s", t.kind, a.Drive, first.who(), first.machine, a.who(), a.machine)})
+				"%s %d is %s on %s and %s on %s", t.kind, a.Drive, first.displayName(), first.machine, a.displayName(),
+				a.machine)})
 		}
 		if first, ok := byPerson[a.person]; !ok {
 			byPerson[a.person] = a
@@ -148,8 +149,8 @@ func (t *numberTable) findConflicts(all []account) {
 	}
 }
 
-// remember enters the people of reg, and adds the conflicts with those who have no account.
-func (t *numberTable) remember(reg NumberRegister, all []account) {
+// addRegistered enters the people of reg, and adds the conflicts with those who have no account.
+func (t *numberTable) addRegistered(reg NumberRegister, all []account) {
 	for _, r := range reg {
 		if r.Kind == t.kind && r.Name != "" {
 			t.person[r.Number] = r.Name
@@ -168,7 +169,7 @@ func (t *numberTable) remember(reg NumberRegister, all []account) {
 	for _, a := range all {
 		if was := t.person[a.Drive]; was != "" && !present[a.Drive] {
 			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Former: was,
-				Text: fmt.Sprintf("%s %d was %s and is %s on %s", t.kind, a.Drive, was, a.who(), a.machine)})
+				Text: fmt.Sprintf("%s %d was %s and is %s on %s", t.kind, a.Drive, was, a.displayName(), a.machine)})
 		}
 		if had := t.number[a.person]; had != 0 && !present[had] {
 			t.split = append(t.split, Conflict{Peer: a.machine, Former: a.person,
@@ -177,9 +178,9 @@ func (t *numberTable) remember(reg NumberRegister, all []account) {
 	}
 }
 
-// fix returns the setting that gives the accounts of m their numbers. It names all that need another number than their
-// own, because Parse might give the displaced ones the number of a third person.
-func (t *numberTable) fix(m MachineLogins, accounts []account) (_ Fix, needed bool) {
+// settingFor returns the setting that gives the accounts of m their numbers. It names all that need another number than
+// their own, because Parse might give the displaced ones the number of a third person.
+func (t *numberTable) settingFor(m MachineLogins, accounts []account) (_ Fix, needed bool) {
 	var apart, same, guesses []string
 	for _, a := range accounts {
 		p := Pair{a.Here, t.number[a.person], a.Alias}

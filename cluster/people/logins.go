@@ -47,15 +47,15 @@ func (l Logins) Equal(o Logins) bool {
 func (l Logins) Checked() Logins {
 	checked := func(list []Login) []Login {
 		return slices.DeleteFunc(slices.Clone(list[:min(len(list), loginsMax)]), func(l Login) bool {
-			return (l.Name != "" && !plainName(l.Name)) || (l.Alias != "" && !plainName(l.Alias)) ||
-				!mappable(l.Here) || !mappable(l.Drive)
+			return (l.Name != "" && !isPlainName(l.Name)) || (l.Alias != "" && !isPlainName(l.Alias)) ||
+				!isMappable(l.Here) || !isMappable(l.Drive)
 		})
 	}
 	return Logins{checked(l.Users), checked(l.Groups)}
 }
 
-// plainName reports whether a shell and Parse take a name as it is.
-func plainName(name string) bool {
+// isPlainName reports whether a shell and Parse take a name as it is.
+func isPlainName(name string) bool {
 	return name != "" && len(name) <= nameMax && name[0] != '-' && !strings.ContainsFunc(name, func(r rune) bool {
 		return !frozen.IsLetterOrDigit(r) && !strings.ContainsRune("._-@", r)
 	})
@@ -92,7 +92,7 @@ func (m *Map) logins(file string, wanted func(int) bool) (all []Login) {
 
 	for line := range strings.Lines(file) {
 		fields := strings.Split(line, ":")
-		if len(fields) < 4 || !plainName(fields[0]) || len(all) >= loginsMax {
+		if len(fields) < 4 || !isPlainName(fields[0]) || len(all) >= loginsMax {
 			continue
 		}
 		n, err := strconv.ParseUint(fields[2], 10, 32)

@@ -89,9 +89,9 @@ func Parse(k Kind, text string) (*Map, error) {
 		case slices.Contains(m.pairs, p):
 			continue
 		case m.drive[p.Here] != 0:
-			return nil, k.invalid("%q: this %s has the number %d already", one, k, m.drive[p.Here])
+			return nil, k.invalidError("%q: this %s has the number %d already", one, k, m.drive[p.Here])
 		case m.here[p.Drive] != 0:
-			return nil, k.invalid("%q: two %ss cannot have the number %d", one, k, p.Drive)
+			return nil, k.invalidError("%q: two %ss cannot have the number %d", one, k, p.Drive)
 		}
 		m.pairs = append(m.pairs, p)
 		m.drive[p.Here] = p.Drive
@@ -114,35 +114,35 @@ func Parse(k Kind, text string) (*Map, error) {
 
 func parsePair(k Kind, text string) (p Pair, err error) {
 	here, drive, _ := strings.Cut(text, "=")
-	if alias, number, ok := strings.Cut(drive, ":"); ok && plainName(alias) {
+	if alias, number, ok := strings.Cut(drive, ":"); ok && isPlainName(alias) {
 		p.Alias = alias
 		drive = number
 	}
 	if here == "" || drive == "" {
-		return p, k.invalid("%q is not HERE=DRIVE", text)
+		return p, k.invalidError("%q is not HERE=DRIVE", text)
 	}
-	p.Here, err = k.number(here)
+	p.Here, err = k.parseNumber(here)
 	if err != nil {
 		return p, err
 	}
 	if here == drive && here != decimal(p.Here) {
-		return p, k.invalid("%q changes nothing, because both names are those of this machine", text)
+		return p, k.invalidError("%q changes nothing, because both names are those of this machine", text)
 	}
-	p.Drive, err = k.number(drive)
+	p.Drive, err = k.parseNumber(drive)
 	return p, err
 }
 
-// number reads a number, or looks up a name.
-func (k Kind) number(text string) (uint32, error) {
+// parseNumber reads a number, or looks up a name.
+func (k Kind) parseNumber(text string) (uint32, error) {
 	n, err := strconv.ParseUint(text, 10, 32)
 	if err != nil {
 		n, err = strconv.ParseUint(k.lookup(text), 10, 32)
 	}
 	switch {
 	case err != nil:
-		return 0, k.invalid("this machine has no %s %q", k, text)
-	case !mappable(uint32(n)):
-		return 0, k.invalid("the number %d has the same meaning on all machines", n)
+		return 0, k.invalidError("this machine has no %s %q", k, text)
+	case !isMappable(uint32(n)):
+		return 0, k.invalidError("the number %d has the same meaning on all machines", n)
 	}
 	return uint32(n), nil
 }
@@ -159,13 +159,13 @@ func (k Kind) lookup(name string) string {
 	return ""
 }
 
-func (k Kind) invalid(format string, args ...any) error {
+func (k Kind) invalidError(format string, args ...any) error {
 	return fault.Advise(fault.New(string(k), fault.Invalid, format, args...),
 		"write a %s of this machine, then its number on the drive, as in --%s ann=1000", k, k.Setting())
 }
 
-// mappable excludes root, nobody, and the number that stands for none.
-func mappable(n uint32) bool { return n != 0 && n != 65534 && n != math.MaxUint32 }
+// isMappable excludes root, nobody, and the number that stands for none.
+func isMappable(n uint32) bool { return n != 0 && n != 65534 && n != math.MaxUint32 }
 
 func decimal(n uint32) string { return strconv.FormatUint(uint64(n), 10) }
 

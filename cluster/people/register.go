@@ -23,12 +23,12 @@ func compareNumbers(a, b NumberRecord) int {
 	return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Number, b.Number))
 }
 
-func (r NumberRecord) valid() bool {
-	return (r.Kind == User || r.Kind == Group) && mappable(r.Number) && (r.Name == "" || plainName(r.Name))
+func (r NumberRecord) isValid() bool {
+	return (r.Kind == User || r.Kind == Group) && isMappable(r.Number) && (r.Name == "" || isPlainName(r.Name))
 }
 
-// Account returns the name that the person has on a machine, or "" if no account there has both name and number.
-func (r NumberRecord) Account(m MachineLogins) string {
+// AccountOn returns the name that the person has on a machine, or "" if no account there has both name and number.
+func (r NumberRecord) AccountOn(m MachineLogins) string {
 	for _, a := range accountsOf(r.Kind, m) {
 		if a.person == r.Name && a.Drive == r.Number {
 			return a.Name
@@ -37,9 +37,9 @@ func (r NumberRecord) Account(m MachineLogins) string {
 	return ""
 }
 
-// Former reports whether none of the machines has the person's Account.
-func (r NumberRecord) Former(machines []MachineLogins) bool {
-	return !slices.ContainsFunc(machines, func(m MachineLogins) bool { return r.Account(m) != "" })
+// IsFormer reports whether none of the machines has the person's AccountOn.
+func (r NumberRecord) IsFormer(machines []MachineLogins) bool {
+	return !slices.ContainsFunc(machines, func(m MachineLogins) bool { return r.AccountOn(m) != "" })
 }
 
 // NumberRegister has the present and former people and groups of a drive: one record for each number, users first, in
@@ -49,7 +49,7 @@ type NumberRegister []NumberRecord
 // Merge returns the valid records of both. For one number, the higher version wins, and then the earlier record. So
 // peers reach the same result in any order.
 func (reg NumberRegister) Merge(other NumberRegister) NumberRegister {
-	all := slices.DeleteFunc(slices.Concat(reg, other), func(r NumberRecord) bool { return !r.valid() })
+	all := slices.DeleteFunc(slices.Concat(reg, other), func(r NumberRecord) bool { return !r.isValid() })
 	slices.SortFunc(all, func(a, b NumberRecord) int {
 		return cmp.Or(compareNumbers(a, b), cmp.Compare(b.Version, a.Version), cmp.Compare(a.Since, b.Since),
 			cmp.Compare(a.Name, b.Name))
@@ -68,7 +68,7 @@ func (reg NumberRegister) Merge(other NumberRegister) NumberRegister {
 func (reg NumberRegister) Add(k Kind, name string, number uint32, now time.Time) (NumberRegister, error) {
 	r := NumberRecord{Kind: k, Number: number, Name: name, Since: now.Unix()}
 	switch i, found := slices.BinarySearchFunc(reg, r, compareNumbers); {
-	case name == "", !r.valid(), found && reg[i].Name == name:
+	case name == "", !r.isValid(), found && reg[i].Name == name:
 		return reg, nil
 	case found && reg[i].Name != "":
 		return reg, fault.New("people", fault.Conflict, "%s %d belongs to %s, not %s", k, number, reg[i].Name, name)
@@ -102,9 +102,9 @@ func (reg NumberRegister) Forget(name string, machines []MachineLogins) (NumberR
 		if r.Name != name || name == "" {
 			continue
 		}
-		if i := slices.IndexFunc(machines, func(m MachineLogins) bool { return r.Account(m) != "" }); i >= 0 {
+		if i := slices.IndexFunc(machines, func(m MachineLogins) bool { return r.AccountOn(m) != "" }); i >= 0 {
 			err = fault.New("people", fault.Refused, "%s still has the %s %s", machines[i].Name, r.Kind,
-				r.Account(machines[i]))
+				r.AccountOn(machines[i]))
 			continue
 		}
 		r.Name = ""
@@ -120,5 +120,5 @@ func (reg NumberRegister) Forget(name string, machines []MachineLogins) (NumberR
 // Placeholder returns the name of an account that only keeps a number of its machine from new accounts.
 func Placeholder(here uint32) string { return "dfs-" + decimal(here) }
 
-// Ordinary reports whether a machine is likely to give a number to a new account.
-func Ordinary(here uint32) bool { return firstPerson <= here && here < firstFree }
+// IsOrdinary reports whether a machine is likely to give a number to a new account.
+func IsOrdinary(here uint32) bool { return firstPerson <= here && here < firstFree }

@@ -22,10 +22,10 @@ const (
 	flushMost  = 512 << 20
 )
 
-// flushDue reports whether a state of that many bytes should be flushed, so that the log before it can be cut and
+// isFlushDue reports whether a state of that many bytes should be flushed, so that the log before it can be cut and
 // need not be replayed. The argument log is the weight of the entries since the last flush. The argument keep is
 // Options.Keep: a shorter log needs more frequent flushes.
-func flushDue(log, state int64, keep uint64) bool {
+func isFlushDue(log, state int64, keep uint64) bool {
 	most := min(max(state, flushLeast), flushMost)
 	if keep > 0 {
 		most = min(most, int64(min(keep, 1<<20))*10*entryWeight)
@@ -45,14 +45,14 @@ type catchUpChooser struct {
 	sent  map[uint64]uint64 // followers installing a snapshot, with the index of the first one they were sent
 }
 
-func newBalance(log *wal.Log, least int64) catchUpChooser {
+func newCatchUpChooser(log *wal.Log, least int64) catchUpChooser {
 	least = cmp.Or(least, stateWeight)
 	return catchUpChooser{log: log, least: least, match: map[uint64]uint64{}, owed: map[uint64]uint64{},
 		sent: map[uint64]uint64{}}
 }
 
 // breakEven returns the index after which the log is cheaper for a follower than a snapshot.
-func (c *catchUpChooser) breakEven() uint64 { return c.log.Within(c.state+c.least, entryWeight) }
+func (c *catchUpChooser) breakEven() uint64 { return c.log.OldestWithin(c.state+c.least, entryWeight) }
 
 // reset clears the state of an earlier term.
 func (c *catchUpChooser) reset() {
@@ -61,9 +61,9 @@ func (c *catchUpChooser) reset() {
 	clear(c.sent)
 }
 
-// first returns the first log entry that the follower which sent m may see, or 0 for no restriction. The argument
-// applied is the newest entry that a snapshot can contain.
-func (c *catchUpChooser) first(node *etcd.RawNode, m *pb.Message, applied uint64) uint64 {
+// firstVisible returns the first log entry that the follower which sent m may see, or 0 for no restriction. The
+// argument applied is the newest entry that a snapshot can contain.
+func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied uint64) uint64 {
 	id := m.GetFrom()
 	refused := m.GetReject()
 	if m.GetType() == pb.MsgAppResp && !refused {
@@ -122,20 +122,20 @@ func (c *catchUpChooser) withholds(m *pb.Message) bool {
 	return false
 }
 
-// forget removes silent followers. They are assessed again when they return.
-func (c *catchUpChooser) forget(answers func(id uint64) bool) {
+// forgetSilent removes silent followers. They are assessed again when they return.
+func (c *catchUpChooser) forgetSilent(answers func(id uint64) bool) {
 	silent := func(id, _ uint64) bool { return !answers(id) }
 	maps.DeleteFunc(c.owed, silent)
 	maps.DeleteFunc(c.sent, silent)
 }
 
-// StateSize tells the core the approximate size of a snapshot in bytes.
-func (c *Core) StateSize(bytes int64) { c.balance.state = bytes }
+// SetStateSize tells the core the approximate size of a snapshot in bytes.
+func (c *Core) SetStateSize(bytes int64) { c.balance.state = bytes }
 
-// needed returns the index up to which the log may be cut without harm to followers that are catching up. A follower
+// cutLimit returns the index up to which the log may be cut without harm to followers that are catching up. A follower
 // catches up while it installs a snapshot or receives entries. If the log were cut after this index, the follower would
 // need another snapshot, and might never finish while others write.
-func (c *Core) needed() uint64 {
+func (c *Core) cutLimit() uint64 {
 	needed := c.applied
 	if !c.leading {
 		return needed
@@ -144,7 +144,7 @@ func (c *Core) needed() uint64 {
 		needed = min(needed, at)
 	}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
-		if id != c.id && pr.State == tracker.StateReplicate && c.answers(id) {
+		if id != c.id && pr.State == tracker.StateReplicate && c.isResponsive(id) {
 			needed = min(needed, pr.Match)
 		}
 	})

@@ -44,12 +44,12 @@ type idlePeer struct {
 
 	standby, eager bool          // see lease.HolderReport
 	seen           uint64        // it has reported on the entries up to this index
-	asked          uint64        // see AskForReports
+	asked          uint64        // see RequestReports
 	askedAt        time.Duration // since then seen is below asked
 }
 
-// noteRest records at the leader whether a peer rests.
-func (c *Core) noteRest(from cluster.PeerID, r lease.HolderReport) {
+// recordIdleReport records at the leader whether a peer rests.
+func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	id := from.Raft()
 	s := c.sleepers.all[id]
 	if s != nil && ((s.batches && !r.Batches) || (s.standby && !r.Standby)) {
@@ -76,39 +76,40 @@ func (c *Core) noteRest(from cluster.PeerID, r lease.HolderReport) {
 	s.seen = r.Seen.Prefix
 }
 
-// rouse makes the leader serve a resting peer like any other for a while, because that peer waits for something.
-func (c *Core) rouse(id cluster.PeerID) {
+// servePromptly makes the leader serve a resting peer like any other for a while, because that peer waits for
+// something.
+func (c *Core) servePromptly(id cluster.PeerID) {
 	if s := c.sleepers.all[id.Raft()]; s != nil && s.batches {
 		s.prompt = c.now + lease.RestReport
 		c.out.Send = append(c.out.Send, c.takeDelayed(id, nil)...)
 	}
 }
 
-// dormant returns the record of a learner that needs few messages now, or nil. While the members change, the leader
-// must know at each moment which peers answer.
-func (c *Core) dormant(id uint64) *idlePeer {
+// dormantLearner returns the record of a learner that needs few messages now, or nil. While the members change, the
+// leader must know at each moment which peers answer.
+func (c *Core) dormantLearner(id uint64) *idlePeer {
 	s := c.sleepers.all[id]
-	if s == nil || !s.batches || c.change != nil || !c.learns(id) ||
+	if s == nil || !s.batches || c.change != nil || !c.isLearner(id) ||
 		c.now-s.reported >= restSilence+extraSilence(s.standby) {
 		return nil
 	}
 	return s
 }
 
-// patient reports whether a peer's delayed messages may wait for its next heartbeat.
-func (c *Core) patient(id uint64) bool {
+// mayDelay reports whether a peer's delayed messages may wait for its next heartbeat.
+func (c *Core) mayDelay(id uint64) bool {
 	s := c.sleepers.all[id]
 	return s != nil && s.batches && c.now >= s.prompt
 }
 
-// batched reports whether a peer's entries are delayed, too.
-func (c *Core) batched(id uint64) bool {
-	s := c.dormant(id)
-	return s != nil && c.patient(id) && (len(c.conf.state.GetVoters()) >= batchVoters || (s.standby && c.logHasCopy()))
+// getsBatches reports whether a peer's entries are delayed, too.
+func (c *Core) getsBatches(id uint64) bool {
+	s := c.dormantLearner(id)
+	return s != nil && c.mayDelay(id) && (len(c.conf.state.GetVoters()) >= batchVoters || (s.standby && c.logHasCopy()))
 }
 
-// noteUrgent finds the urgent ones among the leader's new entries.
-func (c *Core) noteUrgent(es []*pb.Entry) {
+// recordUrgent finds the urgent ones among the leader's new entries.
+func (c *Core) recordUrgent(es []*pb.Entry) {
 	if len(c.sleepers.all) == 0 || c.o.Rests == nil {
 		return
 	}
@@ -124,8 +125,8 @@ func (c *Core) noteUrgent(es []*pb.Entry) {
 	}
 }
 
-// sendToSleeper sends, holds or drops m if its receiver asks for batches. It returns false if m takes the usual way.
-func (c *Core) sendToSleeper(to cluster.PeerID, m *pb.Message) (done bool) {
+// sendToIdlePeer sends, holds or drops m if its receiver asks for batches. It returns false if m takes the usual way.
+func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (done bool) {
 	s := c.sleepers.all[m.GetTo()]
 	if s == nil || !s.batches {
 		return false
@@ -133,8 +134,8 @@ func (c *Core) sendToSleeper(to cluster.PeerID, m *pb.Message) (done bool) {
 
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
-		dormant := c.dormant(m.GetTo()) != nil
-		if dormant && c.now >= s.prompt && c.now-s.beaten < c.beatFor(s)-Tick {
+		dormant := c.dormantLearner(m.GetTo()) != nil
+		if dormant && c.now >= s.prompt && c.now-s.beaten < c.heartbeatInterval(s)-Tick {
 			return true
 		}
 		if dormant && s.standby { // the answer to its next report may be a whole period later
@@ -147,10 +148,10 @@ func (c *Core) sendToSleeper(to cluster.PeerID, m *pb.Message) (done bool) {
 		owed := s.told < max(c.sleepers.urgent, s.reads)
 		s.told = min(m.GetCommit(), m.GetIndex()+uint64(len(m.GetEntries())))
 		if owed {
-			c.post(to, m)
+			c.sendNow(to, m)
 			return true
 		}
-		if c.batched(m.GetTo()) {
+		if c.getsBatches(m.GetTo()) {
 			c.addToBatch(to, m)
 			return true
 		}
@@ -162,7 +163,7 @@ func (c *Core) sendToSleeper(to cluster.PeerID, m *pb.Message) (done bool) {
 func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 	w := c.delayedFor(to)
 	if w.app != nil && w.app.GetIndex()+uint64(len(w.app.GetEntries())) != m.GetIndex() { // the library repeats entries
-		c.post(to, m)
+		c.sendNow(to, m)
 		return
 	}
 

@@ -26,9 +26,9 @@ type busiestTracker struct {
 	counts map[cluster.PeerID]uint64 // proposals at the last look
 }
 
-// look compares the proposals since the last look. It returns the peer that should lead instead of this one. The given
-// function reports whether a peer is fit to lead.
-func (b *busiestTracker) look(
+// pickLeader compares the proposals since the last look. It returns the peer that should lead instead of this one. The
+// given function reports whether a peer is fit to lead.
+func (b *busiestTracker) pickLeader(
 	now time.Duration, st Status, may func(cluster.PeerID) bool,
 ) (to cluster.PeerID, ok bool) {
 	if !st.Leading {
@@ -74,7 +74,7 @@ func (b *busiestTracker) look(
 func (g *Group) FollowBusiest(ctx context.Context, may func(cluster.PeerID) bool) error {
 	var b busiestTracker
 	for clock.Sleep(ctx, busyEvery) {
-		to, ok := b.look(g.o.Now(), g.Status(), may)
+		to, ok := b.pickLeader(g.o.Now(), g.Status(), may)
 		if !ok {
 			continue
 		}

@@ -57,14 +57,14 @@ func TestWhoShouldLead(t *testing.T) {
 		may := func(p cluster.PeerID) bool { return p != id(c.unfit) }
 		var b busiestTracker
 		counts(0)
-		if to, ok := b.look(time.Hour, st, may); ok {
+		if to, ok := b.pickLeader(time.Hour, st, may); ok {
 			t.Errorf("%s: %d leads at once", c.name, to[0])
 		}
 		counts(1)
-		if to, _ := b.look(time.Hour+c.after, st, may); to[0] != c.want {
+		if to, _ := b.pickLeader(time.Hour+c.after, st, may); to[0] != c.want {
 			t.Errorf("%s: %d should lead, not %d", c.name, to[0], c.want)
 		}
-		if to, ok := b.look(time.Hour+c.after+busyEvery, st, may); ok {
+		if to, ok := b.pickLeader(time.Hour+c.after+busyEvery, st, may); ok {
 			t.Errorf("%s: %d should lead for what it wrote earlier", c.name, to[0])
 		}
 	}

@@ -5,8 +5,8 @@ package raft
 type Checkpointer interface {
 	// Checkpointed returns the index up to which the second copy allows the log to be cut.
 	Checkpointed() uint64
-	// AskCheckpoint makes Checkpointed rise to Applied in the background.
-	AskCheckpoint()
+	// RequestCheckpoint makes Checkpointed rise to Applied in the background.
+	RequestCheckpoint()
 }
 
 // A checkpoint is due when the log since the last one weighs as much as the state. So checkpoints cost each entry the
@@ -16,8 +16,8 @@ const (
 	checkpointLeast = 32 << 20
 )
 
-// checkpointDue is flushDue for checkpoints.
-func checkpointDue(log, state int64, keep uint64) bool {
+// isCheckpointDue is isFlushDue for checkpoints.
+func isCheckpointDue(log, state int64, keep uint64) bool {
 	most := max(state, checkpointLeast)
 	if keep > 0 {
 		most = min(most, int64(min(keep, 1<<20))*10*checkpointEntry)
@@ -40,8 +40,8 @@ func (g *Group) holdForCheckpoint(c *compactionJob, plain bool) {
 	}
 
 	since := g.log.Weight(at, checkpointEntry) - g.log.Weight(max(at, applied), checkpointEntry)
-	if plain || at+1 < g.log.First() || checkpointDue(since, size, g.o.Keep) {
-		m.AskCheckpoint()
+	if plain || at+1 < g.log.First() || isCheckpointDue(since, size, g.o.Keep) {
+		m.RequestCheckpoint()
 	}
 	c.to = min(c.to, at)
 	c.most = min(c.most, at)

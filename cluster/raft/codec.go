@@ -69,8 +69,9 @@ func readProposals(b []byte) ([]Proposal, error) {
 	return ps, r.Done()
 }
 
-// limitEntry returns an entry that sets the limit of leases: no proposals, and then the limit. It needs level.Safety.
-func limitEntry(limit time.Duration) []byte { return wire.AppendUint([]byte{0}, uint64(limit)) }
+// newLimitEntry returns an entry that sets the limit of leases: no proposals, and then the limit. It needs
+// level.Safety.
+func newLimitEntry(limit time.Duration) []byte { return wire.AppendUint([]byte{0}, uint64(limit)) }
 
 func isLimitEntry(b []byte) bool { return len(b) > 1 && b[0] == 0 }
 
@@ -130,7 +131,7 @@ type groupConfig struct {
 	limit time.Duration    // no lease is longer than this, or than lease.Length
 }
 
-func (c groupConfig) append(b []byte) []byte {
+func (c groupConfig) appendTo(b []byte) []byte {
 	state, err := proto.MarshalOptions{Deterministic: true}.Marshal(c.state)
 	if err != nil {
 		panic(err)

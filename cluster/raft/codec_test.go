@@ -16,7 +16,7 @@ func FuzzMessages(f *testing.F) {
 	f.Add(appendProposals(nil, []Proposal{{Session: 1, Seq: 2, Low: 1, Time: -5, Body: []byte("body")}}))
 	f.Add((&libraryMessage{&pb.Message{Type: pb.MsgApp.Enum(), From: new(uint64(1)),
 		Entries: []*pb.Entry{{Data: []byte("x")}}}}).Append(nil))
-	f.Add(groupConfig{state: &pb.ConfState{Voters: []uint64{1}}, peers: []cluster.PeerID{{1}}}.append(nil))
+	f.Add(groupConfig{state: &pb.ConfState{Voters: []uint64{1}}, peers: []cluster.PeerID{{1}}}.appendTo(nil))
 	f.Add((&snapshotOpenReply{id: 1, index: 2, term: 3, conf: []byte("c")}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, m := range []wire.Message{&libraryMessage{}, &forwardedProposals{}, &snapshotOpenRequest{},
@@ -29,7 +29,7 @@ func FuzzMessages(f *testing.F) {
 			}
 		}
 		if c, err := readConfig(b); err == nil {
-			if _, err := readConfig(c.append(nil)); err != nil {
+			if _, err := readConfig(c.appendTo(nil)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -45,7 +45,7 @@ func TestBootstrapEntryMakesItsConfiguration(t *testing.T) {
 		t.Fatal(e, err)
 	}
 	c, err := readConfig(conf)
-	if err != nil || c.state.Voters[0] != self.Raft() || !bytes.Equal(c.append(nil), conf) {
+	if err != nil || c.state.Voters[0] != self.Raft() || !bytes.Equal(c.appendTo(nil), conf) {
 		t.Fatal(c, err)
 	}
 }

@@ -209,14 +209,14 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		o: o, id: o.Self.Raft(), log: log, view: v, now: now,
 		conf: conf, applied: start, confAt: start, names: map[uint64]cluster.PeerID{},
 		holder:         lease.NewHolder(o.Mounted, o.Lease),
-		removed:        now - lease.Span(lease.Longest),
-		balance:        newBalance(log, o.SnapshotWeight),
+		removed:        now - lease.LeaderWait(lease.Longest),
+		balance:        newCatchUpChooser(log, o.SnapshotWeight),
 		accepted:       map[proposalKey]struct{}{},
 		active:         map[uint64]time.Duration{},
 		roundHeartbeat: map[uint64]time.Duration{},
 		heard:          map[uint64]time.Duration{},
 		hard:           hard,
-		changes:        unsavedChangesOf(log),
+		changes:        findUnsavedChanges(log),
 		handed:         start,
 		origin:         map[uint64]cluster.PeerID{},
 		awaitedBy:      map[cluster.PeerID][]uint64{},
@@ -224,16 +224,16 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		hurried:        map[cluster.PeerID]bool{},
 
 		proposed: map[cluster.PeerID]uint64{},
-		matches:  newMatches(),
+		matches:  newMatchTracker(),
 		late:     lateSyncState{settled: log.Last()},
 		rest:     idleState{began: now, dozed: -1},
 		sleepers: idlePeers{all: map[uint64]*idlePeer{}},
 	}
 
-	c.learn(conf.peers...)
-	c.learn(o.Self)
+	c.registerPeers(conf.peers...)
+	c.registerPeers(o.Self)
 	c.kernelAcked.Prefix = o.Applied
-	if c.removals() {
+	if c.logHasRemoval() {
 		c.removed = now
 	}
 
@@ -261,7 +261,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	}
 
 	c.campaignAlone()
-	c.observe()
+	c.observeLeader()
 	return c, nil
 }
 
@@ -275,9 +275,9 @@ func (c *Core) campaignAlone() {
 	}
 }
 
-// removals reports whether the log still contains the removal of a peer. That peer may hold a lease from before its
-// removal.
-func (c *Core) removals() bool {
+// logHasRemoval reports whether the log still contains the removal of a peer. That peer may hold a lease from before
+// its removal.
+func (c *Core) logHasRemoval() bool {
 	for i := c.log.First(); i <= c.log.Last(); i++ {
 		if kind, ok := c.log.Kind(i); !ok || pb.EntryType(kind) != pb.EntryConfChangeV2 {
 			continue
@@ -287,21 +287,21 @@ func (c *Core) removals() bool {
 			return true
 		}
 		cc, _, err := decodeChange(es[0].Data)
-		if err != nil || removes(cc) {
+		if err != nil || removesPeer(cc) {
 			return true
 		}
 	}
 	return false
 }
 
-func removes(cc *pb.ConfChangeV2) bool {
+func removesPeer(cc *pb.ConfChangeV2) bool {
 	return slices.ContainsFunc(cc.GetChanges(), func(s *pb.ConfChangeSingle) bool {
 		return s.GetType() == pb.ConfChangeRemoveNode
 	})
 }
 
-// learn maps the consensus library's peer numbers to full identities.
-func (c *Core) learn(ids ...cluster.PeerID) {
+// registerPeers maps the consensus library's peer numbers to full identities.
+func (c *Core) registerPeers(ids ...cluster.PeerID) {
 	for _, id := range ids {
 		c.names[id.Raft()] = id
 	}
@@ -311,11 +311,11 @@ func (c *Core) learn(ids ...cluster.PeerID) {
 func (c *Core) Tick(now time.Duration) {
 	c.now = now
 	c.ticks++
-	c.measure()
+	c.measureDelay()
 	c.tickLibrary()
 	c.holder.Tick(now)
 
-	c.forgetLeader()
+	c.forgetSilentLeader()
 	c.sendDue()
 	c.retryRounds()
 	c.watchSnapshots()
@@ -329,22 +329,22 @@ func (c *Core) Tick(now time.Duration) {
 	c.refused = false
 }
 
-// Steady reports whether the caller may skip the next tick, and call Tick twice at the following one. That halves the
-// wake-ups of an idle peer. It is allowed while no proposal or write is in progress, heartbeats arrive on time, and no
-// lease is near its end.
-func (c *Core) Steady() bool {
+// MaySkipTick reports whether the caller may skip the next tick, and call Tick twice at the following one. That halves
+// the wake-ups of an idle peer. It is allowed while no proposal or write is in progress, heartbeats arrive on time, and
+// no lease is near its end.
+func (c *Core) MaySkipTick() bool {
 	if len(c.window) > 0 || len(c.queue) > 0 || len(c.writing) > 0 || c.change != nil {
 		return false
 	}
 	if c.leading {
-		return c.table.Steady(c.now)
+		return c.table.IsSteady(c.now)
 	}
 	return !c.leader.IsZero() && c.ticks-c.heartbeatTick <= 2*heartbeatTicks
 }
 
-// redundantHeartbeat reports whether the heartbeat m can be left out. Each ReadIndex round also sends heartbeats, so a
-// follower that has just got one of those needs no periodic heartbeat.
-func (c *Core) redundantHeartbeat(m *pb.Message) bool {
+// isRedundantHeartbeat reports whether the heartbeat m can be left out. Each ReadIndex round also sends heartbeats, so
+// a follower that has just got one of those needs no periodic heartbeat.
+func (c *Core) isRedundantHeartbeat(m *pb.Message) bool {
 	if m.GetType() != pb.MsgHeartbeat {
 		return false
 	}
@@ -356,11 +356,11 @@ func (c *Core) redundantHeartbeat(m *pb.Message) bool {
 	return ok && c.now-at < (heartbeatTicks+1)*Tick
 }
 
-// forgetLeader clears a leader that has been silent for two election timeouts. A voter campaigns earlier. A replica
-// without a vote would otherwise keep the last known leader for ever.
-func (c *Core) forgetLeader() {
+// forgetSilentLeader clears a leader that has been silent for two election timeouts. A voter campaigns earlier. A
+// replica without a vote would otherwise keep the last known leader for ever.
+func (c *Core) forgetSilentLeader() {
 	silent := time.Duration(c.ticks-c.heartbeatTick) * Tick
-	if !c.leading && !c.leader.IsZero() && silent > c.stretch(2*electionTicks*Tick) {
+	if !c.leading && !c.leader.IsZero() && silent > c.scaleTimeout(2*electionTicks*Tick) {
 		_ = c.node.ForgetLeader() // it fails only when the library manages the leases
 	}
 }
@@ -369,7 +369,7 @@ func (c *Core) forgetLeader() {
 // notice.
 func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, body wire.Body) error {
 	c.now = now
-	if kind != kindRaft && c.shuns(from) {
+	if kind != kindRaft && c.isShunned(from) {
 		return nil
 	}
 
@@ -379,14 +379,14 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
-		return c.step(from, m.m)
+		return c.stepLibrary(from, m.m)
 	case kindForward:
 		var m forwardedProposals
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
-		c.rouse(from)
-		c.enqueue(from, c.filter(from, m.ps))
+		c.servePromptly(from)
+		c.enqueue(from, c.filterProposals(from, m.ps))
 		return nil
 	case kindCopyTo:
 		var m copyAckRequest
@@ -408,18 +408,18 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 	return c.receiveLease(from, kind, body)
 }
 
-func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
+func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 	if m.GetFrom() != from.Raft() || m.GetTo() != c.id {
 		return fault.New("raft message", fault.Invalid, "from %x to %x", m.GetFrom(), m.GetTo())
 	}
-	if leads(m) && !c.mayLead(from) {
+	if isLeaderMessage(m) && !c.mayLead(from) {
 		return fault.New("raft message", fault.Permission, "%s may not lead", from.Short())
 	}
-	if c.winTie(m) || (m.GetTerm() <= c.term && c.shuns(from)) {
+	if c.winTie(m) || (m.GetTerm() <= c.term && c.isShunned(from)) {
 		return nil
 	}
 
-	c.learn(from)
+	c.registerPeers(from)
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
 		if from == c.leader {
@@ -437,8 +437,8 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 		if err != nil {
 			return err
 		}
-		c.learn(conf.peers...)
-		if c.installing() { // the leader has repeated its offer; the running installation will do
+		c.registerPeers(conf.peers...)
+		if c.isInstalling() { // the leader has repeated its offer; the running installation will do
 			return nil
 		}
 		// A change of members is still being applied. The library would install the snapshot's members at once, and
@@ -449,19 +449,19 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 
 		c.snapFrom = from
 		c.snapSize = snapshotSize(m)
-		c.lag.see(c.applied, m.GetSnapshot().GetMetadata().GetIndex())
+		c.lag.observe(c.applied, m.GetSnapshot().GetMetadata().GetIndex())
 	case pb.MsgTimeoutNow:
 		c.takeOver = electionBid{m, c.now}
 	case pb.MsgApp:
-		c.lag.see(c.applied, m.GetCommit())
+		c.lag.observe(c.applied, m.GetCommit())
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
 		c.heard[m.GetFrom()] = c.now
 		if m.GetReject() {
-			c.rouse(from)
+			c.servePromptly(from)
 		}
 		if c.leading {
-			c.view.from = c.balance.first(c.node, m, c.applied)
-			c.passOnMatch(m)
+			c.view.from = c.balance.firstVisible(c.node, m, c.applied)
+			c.forwardMatch(m)
 		}
 	}
 
@@ -470,8 +470,8 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 	return nil
 }
 
-// leads reports whether only leaders and candidates send messages of m's type.
-func leads(m *pb.Message) bool {
+// isLeaderMessage reports whether only leaders and candidates send messages of m's type.
+func isLeaderMessage(m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap, pb.MsgTimeoutNow, pb.MsgReadIndexResp, pb.MsgVote, pb.MsgPreVote:
 		return true
@@ -489,8 +489,8 @@ func (c *Core) mayLead(id cluster.PeerID) bool {
 		slices.Contains(c.conf.state.GetVotersOutgoing(), id.Raft())
 }
 
-// installing reports whether a snapshot is being fetched and installed.
-func (c *Core) installing() bool {
+// isInstalling reports whether a snapshot is being fetched and installed.
+func (c *Core) isInstalling() bool {
 	return slices.ContainsFunc(c.writing, func(w *LogWrite) bool { return w.Install != nil })
 }
 
@@ -502,21 +502,21 @@ func (c *Core) Persisted(now time.Duration, w *LogWrite) {
 		c.conf = in.conf
 		c.applied = in.Index
 		c.confAt = in.Index
-		c.learn(in.conf.peers...)
+		c.registerPeers(in.conf.peers...)
 		if in.conf.limit > lease.Length { // the snapshot may hide a removal, and a long lease outlasts an election
 			c.removed = now
 		}
-		c.kernelAcked = lease.NewSeen(max(in.Index, c.kernelAcked.Prefix), nil)
+		c.kernelAcked = lease.NewIndexSet(max(in.Index, c.kernelAcked.Prefix), nil)
 		c.emptyEntries = nil
-		c.holder.Installed(c.kernelAcked.Prefix)
+		c.holder.SnapshotInstalled(c.kernelAcked.Prefix)
 	}
 
-	c.wrote(&w.Batch)
-	c.savedChanges(&w.Batch)
-	c.respond(w.responses)
+	c.recordSaved(&w.Batch)
+	c.confChangesSaved(&w.Batch)
+	c.deliverResponses(w.responses)
 }
 
-func (c *Core) respond(ms []*pb.Message) {
+func (c *Core) deliverResponses(ms []*pb.Message) {
 	for _, m := range ms {
 		if m.GetTo() == c.id {
 			_ = c.node.Step(m)
@@ -529,7 +529,7 @@ func (c *Core) respond(ms []*pb.Message) {
 func (c *Core) send(m *pb.Message) {
 	c.changes.conceal(m)
 	to, ok := c.names[m.GetTo()]
-	if !ok || c.balance.withholds(m) || c.redundantHeartbeat(m) || c.repeatedHeartbeat(m) {
+	if !ok || c.balance.withholds(m) || c.isRedundantHeartbeat(m) || c.isRepeatedHeartbeat(m) {
 		return
 	}
 
@@ -544,10 +544,10 @@ func (c *Core) send(m *pb.Message) {
 		setSnapshotSize(m, c.balance.state)
 	}
 
-	if !c.holdUntilSynced(m) && !c.sendToSleeper(to, m) && !c.delayIfNotUrgent(to, m) {
-		c.post(to, m)
+	if !c.holdUntilSynced(m) && !c.sendToIdlePeer(to, m) && !c.delayIfNotUrgent(to, m) {
+		c.sendNow(to, m)
 	}
-	c.noteLogged(m)
+	c.recordLogged(m)
 }
 
 // Applied reports that the machine contains the entries of a, and that their results are filled in.
@@ -558,7 +558,7 @@ func (c *Core) Applied(now time.Duration, a *ApplyBatch) {
 		c.applyOne(&a.Entries[i])
 	}
 
-	c.respond(a.responses)
+	c.deliverResponses(a.responses)
 	if c.confAt != confAt {
 		c.retryTakeOver()
 	}
@@ -582,7 +582,7 @@ func (c *Core) applyOne(e *Entry) {
 		if p.Session != c.o.Session || i >= len(e.Results) {
 			continue
 		}
-		n, ok := c.find(p.Seq)
+		n, ok := c.findInFlight(p.Seq)
 		if !ok {
 			continue
 		}
@@ -593,7 +593,7 @@ func (c *Core) applyOne(e *Entry) {
 	}
 }
 
-func (c *Core) find(seq uint64) (int, bool) {
+func (c *Core) findInFlight(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(c.window, seq, func(p *pendingProposal, seq uint64) int {
 		return int(int64(p.p.Seq) - int64(seq))
 	})
@@ -608,7 +608,7 @@ func (c *Core) SnapshotOpened(now time.Duration, index uint64) {
 		return // too late; the consensus library will ask again
 	}
 	c.view.snap = &pb.Snapshot{
-		Data: c.conf.append(nil),
+		Data: c.conf.appendTo(nil),
 		Metadata: &pb.SnapshotMetadata{
 			Index: new(index), Term: new(term),
 			ConfState: proto.Clone(c.conf.state).(*pb.ConfState),
@@ -623,4 +623,4 @@ func (c *Core) SnapshotPulled(now time.Duration, by cluster.PeerID) {
 }
 
 // Conf returns the configuration as of the newest applied entry. Compaction of the log needs it.
-func (c *Core) Conf() wal.Conf { return wal.Conf{Index: c.applied, Data: c.conf.append(nil)} }
+func (c *Core) Conf() wal.Conf { return wal.Conf{Index: c.applied, Data: c.conf.appendTo(nil)} }

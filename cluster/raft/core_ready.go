@@ -13,15 +13,15 @@ import (
 
 // Next returns the actions to carry out now.
 func (c *Core) Next() Effects {
-	c.observe()
+	c.observeLeader()
 	c.takeShortcut()
 	c.flushQueue()
 	c.startRounds()
 	c.exchangeLeases()
 
 	for c.node.HasReady() {
-		c.ready(c.node.Ready())
-		c.observe()
+		c.handleReady(c.node.Ready())
+		c.observeLeader()
 		c.flushQueue()
 		c.startRounds()
 		c.exchangeLeases()
@@ -29,9 +29,9 @@ func (c *Core) Next() Effects {
 
 	c.sendConditions()
 	c.completeReleased()
-	c.prepare()
+	c.prepareNext()
 	c.syncIfDue()
-	c.out.Wake = c.wake()
+	c.out.Wake = c.nextWake()
 	if c.view.want {
 		c.view.want = false
 		c.out.Snapshot = true
@@ -43,31 +43,31 @@ func (c *Core) Next() Effects {
 	return out
 }
 
-func (c *Core) ready(rd etcd.Ready) {
+func (c *Core) handleReady(rd etcd.Ready) {
 	for _, rs := range rd.ReadStates {
-		c.confirmed(string(rs.RequestCtx), rs.Index)
+		c.roundConfirmed(string(rs.RequestCtx), rs.Index)
 	}
 	for _, m := range rd.Messages {
 		switch m.GetTo() {
 		case etcd.LocalAppendThread:
-			c.write(m)
+			c.queueWrite(m)
 		case etcd.LocalApplyThread:
-			c.apply(m)
+			c.queueApply(m)
 		default:
 			c.send(m)
 		}
 	}
-	if c.changes.within(c.hard.Commit) {
+	if c.changes.anyUpTo(c.hard.Commit) {
 		c.saveCommit()
 	}
 }
 
-// write turns the library's request to store entries and hard state into a Write effect.
-func (c *Core) write(m *pb.Message) {
+// queueWrite turns the library's request to store entries and hard state into a Write effect.
+func (c *Core) queueWrite(m *pb.Message) {
 	w := &LogWrite{responses: m.GetResponses(), tick: c.ticks}
 	w.Batch.Entries = toWAL(m.GetEntries())
 	c.changes.append(m.GetEntries())
-	c.appended(m.GetEntries())
+	c.entriesAppended(m.GetEntries())
 
 	votes := false
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
@@ -98,17 +98,17 @@ func (c *Core) write(m *pb.Message) {
 		conf.state = s.GetMetadata().GetConfState()
 		at := wal.LogPosition{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 		w.Batch.Base = &at
-		w.Batch.Conf = &wal.Conf{Index: at.Index, Data: conf.append(nil)}
+		w.Batch.Conf = &wal.Conf{Index: at.Index, Data: conf.appendTo(nil)}
 
 		c.handed = max(c.handed, at.Index)
 		c.tail = nil
 		c.dropPrepared()
 		// The snapshot contains the dropped entry, which may be released before the snapshot is installed.
-		c.holder.Undone()
+		c.holder.EntriesUndone()
 		w.Install = &SnapshotInstall{Index: at.Index, Term: at.Term, From: c.snapFrom, Bytes: c.snapSize, conf: conf}
 	}
 
-	c.handOut(w, votes)
+	c.emitWrite(w, votes)
 }
 
 // respondAfterWrites sends responses once the pending writes are on disk, without a write of their own. A new commit
@@ -118,11 +118,11 @@ func (c *Core) respondAfterWrites(responses []*pb.Message) {
 		c.writing[n-1].responses = append(c.writing[n-1].responses, responses...)
 		return
 	}
-	c.respond(responses)
+	c.deliverResponses(responses)
 }
 
-// apply turns committed entries into an Apply effect.
-func (c *Core) apply(m *pb.Message) {
+// queueApply turns committed entries into an Apply effect.
+func (c *Core) queueApply(m *pb.Message) {
 	a := &ApplyBatch{responses: m.GetResponses(), Entries: make([]Entry, 0, len(m.GetEntries()))}
 	for _, e := range m.GetEntries() {
 		out, err := decodeEntry(e.GetIndex(), e.GetType(), e.GetData())
@@ -157,14 +157,14 @@ func decodeEntry(index uint64, kind pb.EntryType, data []byte) (e Entry, err err
 	return e, err
 }
 
-// observe records the current leader and the commit index.
-func (c *Core) observe() {
+// observeLeader records the current leader and the commit index.
+func (c *Core) observeLeader() {
 	st := c.node.BasicStatus()
 	leading := st.RaftState == etcd.StateLeader
 	term := st.GetTerm()
 	leader := c.names[st.Lead]
 	c.commit = st.GetCommit()
-	c.lag.see(c.applied, c.commit)
+	c.lag.observe(c.applied, c.commit)
 
 	if leading != c.leading || leader != c.leader || term != c.term {
 		c.leaderChanged(term, leader, leading)
@@ -214,14 +214,14 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		c.acked = 0
 		c.preparedLogged = false
 		c.heartbeatTick = c.ticks
-		c.matches = newMatches()
+		c.matches = newMatchTracker()
 	}
 
 	if fresh {
-		removedLately := c.now-c.removed < lease.Span(lease.Longest)
+		removedLately := c.now-c.removed < lease.LeaderWait(lease.Longest)
 		c.pace.limited = false
 		c.laggards = laggardTracker{mounts: map[cluster.PeerID]ackLateness{}}
-		c.table = lease.NewTable(c.now, c.conf.peers, removedLately)
+		c.table = lease.NewHolderTable(c.now, c.conf.peers, removedLately)
 	}
 
 	if !leading {
@@ -232,7 +232,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		c.holder.LeaderChanged()
 		for _, p := range c.window { // proposals sent to the previous leader may be lost
 			p.next = c.now
-			p.retry = c.stretch(retryFirst)
+			p.retry = c.scaleTimeout(retryFirst)
 		}
 		c.sendDue()
 		c.retryRounds()

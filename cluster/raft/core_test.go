@@ -31,7 +31,7 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 		m.From = new(leader.Raft())
 		m.To = new(self.Raft())
 		m.Term = new(uint64(2))
-		if err := c.step(leader, m); err != nil {
+		if err := c.stepLibrary(leader, m); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 { // entries are applied after they are written
@@ -55,7 +55,7 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 	snapshot := func() *pb.Message {
 		state := &pb.ConfState{Voters: []uint64{leader.Raft()}, Learners: []uint64{self.Raft()}}
 		return &pb.Message{Type: pb.MsgSnap.Enum(), Snapshot: &pb.Snapshot{
-			Data:     groupConfig{state: state, peers: []cluster.PeerID{self, leader}}.append(nil),
+			Data:     groupConfig{state: state, peers: []cluster.PeerID{self, leader}}.appendTo(nil),
 			Metadata: &pb.SnapshotMetadata{Index: new(uint64(10)), Term: new(uint64(2)), ConfState: state},
 		}}
 	}
@@ -80,10 +80,10 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 		t.Fatal(err)
 	}
 	state := &pb.ConfState{Voters: []uint64{self.Raft()}}
-	err = c.step(leader, &pb.Message{
+	err = c.stepLibrary(leader, &pb.Message{
 		Type: pb.MsgSnap.Enum(), From: new(leader.Raft()), To: new(self.Raft()), Term: new(uint64(2)),
 		Snapshot: &pb.Snapshot{
-			Data:     groupConfig{state: state, peers: []cluster.PeerID{self}, limit: lease.Longest}.append(nil),
+			Data:     groupConfig{state: state, peers: []cluster.PeerID{self}, limit: lease.Longest}.appendTo(nil),
 			Metadata: &pb.SnapshotMetadata{Index: new(uint64(10)), Term: new(uint64(2)), ConfState: state},
 		},
 	})
@@ -92,7 +92,7 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 	}
 	var now time.Duration
 	for ; !c.Released().Has(11); now += Tick { // the first entry of its own term
-		if now > 2*lease.Span(lease.Longest) {
+		if now > 2*lease.LeaderWait(lease.Longest) {
 			t.Fatal("nothing is released")
 		}
 		c.Tick(now)
@@ -107,7 +107,7 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 			c.Applied(now, a)
 		}
 	}
-	if now < lease.Span(lease.Longest) {
+	if now < lease.LeaderWait(lease.Longest) {
 		t.Errorf("an entry was released after %v", now)
 	}
 }

@@ -39,11 +39,11 @@ func (c *Core) delayedFor(to cluster.PeerID) *delayedMessages {
 	n := slices.IndexFunc(c.delayed, func(w *delayedMessages) bool { return w.to == to })
 	if n < 0 {
 		n = len(c.delayed)
-		c.delayed = append(c.delayed, &delayedMessages{to: to, due: c.now + c.holdFor(to.Raft())})
+		c.delayed = append(c.delayed, &delayedMessages{to: to, due: c.now + c.maxDelayFor(to.Raft())})
 	}
 
 	w := c.delayed[n]
-	if !c.patient(to.Raft()) {
+	if !c.mayDelay(to.Raft()) {
 		w.due = min(w.due, c.now+MaxDelay)
 	}
 	if len(c.awaitedBy[to]) > 0 {
@@ -94,15 +94,15 @@ func (c *Core) Flush(now time.Duration) {
 		if w.due > now {
 			continue
 		}
-		if w.app != nil && c.leading && c.table.Lacks(w.to, c.commit) {
+		if w.app != nil && c.leading && c.table.LacksAck(w.to, c.commit) {
 			delete(c.acksEarly, w.to) // it did not acknowledge early, so stop delaying its commit index
 		}
 		c.out.Send = append(c.out.Send, c.takeDelayed(w.to, nil)...)
 	}
 }
 
-// post sends m after the delayed messages for its receiver.
-func (c *Core) post(to cluster.PeerID, m *pb.Message) {
+// sendNow sends m after the delayed messages for its receiver.
+func (c *Core) sendNow(to cluster.PeerID, m *pb.Message) {
 	c.out.Send = append(c.out.Send, c.takeDelayed(to, m)...)
 	c.out.Send = append(c.out.Send, OutgoingMessage{to, &libraryMessage{m}})
 }
@@ -111,10 +111,10 @@ func (c *Core) post(to cluster.PeerID, m *pb.Message) {
 func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgApp:
-		if len(m.GetEntries()) > 0 || !c.leading || c.changing() {
+		if len(m.GetEntries()) > 0 || !c.leading || c.isChangingMembers() {
 			return false
 		}
-		if c.table.Lacks(to, m.GetCommit()) && !(c.acksEarly[to] && c.soloEntry == m.GetCommit()) {
+		if c.table.LacksAck(to, m.GetCommit()) && !(c.acksEarly[to] && c.soloEntry == m.GetCommit()) {
 			return false
 		}
 
@@ -137,14 +137,14 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 	return true
 }
 
-// changing reports whether the membership is about to change or has just changed. The other peers must learn of the
-// commit immediately. If this leader died before that, they might be unable to continue without it.
-func (c *Core) changing() bool {
+// isChangingMembers reports whether the membership is about to change or has just changed. The other peers must learn
+// of the commit immediately. If this leader died before that, they might be unable to continue without it.
+func (c *Core) isChangingMembers() bool {
 	return c.change != nil || len(c.conf.state.GetVotersOutgoing()) > 0 || c.confAt == c.commit
 }
 
-// wake returns the time for the next Flush, or 0 for never.
-func (c *Core) wake() (at time.Duration) {
+// nextWake returns the time for the next Flush, or 0 for never.
+func (c *Core) nextWake() (at time.Duration) {
 	at = c.nextLeaseRound
 	for _, w := range c.delayed {
 		if at == 0 || w.due < at {

@@ -25,9 +25,9 @@ func Fingerprint(ps []Proposal) uint64 {
 // EntryID identifies one entry of a log. The zero value is no entry.
 type EntryID struct{ Index, Term, Fingerprint uint64 }
 
-// PrintAt returns the EntryID of an entry, which need not be committed, or zero if the log cannot supply the entry. It
-// may be called at any time.
-func (g *Group) PrintAt(index uint64) EntryID {
+// EntryIDAt returns the EntryID of an entry, which need not be committed, or zero if the log cannot supply the entry.
+// It may be called at any time.
+func (g *Group) EntryIDAt(index uint64) EntryID {
 	es, err := g.log.Entries(index, index+1, 0)
 	if err != nil {
 		return EntryID{}
@@ -39,12 +39,12 @@ func (g *Group) PrintAt(index uint64) EntryID {
 	return EntryID{index, es[0].Term, Fingerprint(e.Proposals)}
 }
 
-// Unapplied calls fn for the committed entries with proposals that Run will replay. Call it before Run.
-func (g *Group) Unapplied(fn func(index uint64, ps []Proposal)) error {
+// ForEachUnapplied calls fn for the committed entries with proposals that Run will replay. Call it before Run.
+func (g *Group) ForEachUnapplied(fn func(index uint64, ps []Proposal)) error {
 	if g.core == nil { // the state will be fetched
 		return nil
 	}
-	return each(g.log, g.o.Machine.Applied(), func(e *Entry) error {
+	return forEachEntry(g.log, g.o.Machine.Applied(), func(e *Entry) error {
 		if len(e.Proposals) > 0 && e.Index <= g.core.commit {
 			fn(e.Index, e.Proposals)
 		}
@@ -52,12 +52,14 @@ func (g *Group) Unapplied(fn func(index uint64, ps []Proposal)) error {
 	})
 }
 
-// shuns reports whether this peer leads, and lacks entries that another peer has applied. Then it is either deposed,
-// or was restored from a backup, and the other peer would take new entries for the continuation of its own. So the
-// leader sends that peer nothing, and accepts only the news of a later term from it.
-func (c *Core) shuns(id cluster.PeerID) bool { return c.leading && c.o.Ahead != nil && c.o.Ahead(id) }
+// isShunned reports whether this peer leads, and lacks entries that another peer has applied. Then it is either
+// deposed, or was restored from a backup, and the other peer would take new entries for the continuation of its own. So
+// the leader sends that peer nothing, and accepts only the news of a later term from it.
+func (c *Core) isShunned(id cluster.PeerID) bool {
+	return c.leading && c.o.Ahead != nil && c.o.Ahead(id)
+}
 
 // withoutShunned removes the messages to shunned peers.
 func (c *Core) withoutShunned(all []OutgoingMessage) []OutgoingMessage {
-	return slices.DeleteFunc(all, func(o OutgoingMessage) bool { return c.shuns(o.To) })
+	return slices.DeleteFunc(all, func(o OutgoingMessage) bool { return c.isShunned(o.To) })
 }

@@ -16,12 +16,12 @@ type stateFlusher struct {
 	due     chan struct{} // one slot
 }
 
-func newFlusher(m StateFlusher, flushed func(), log *slog.Logger) *stateFlusher {
+func newStateFlusher(m StateFlusher, flushed func(), log *slog.Logger) *stateFlusher {
 	return &stateFlusher{machine: m, flushed: flushed, log: log, due: make(chan struct{}, 1)}
 }
 
-// ask requests a flush, unless one is already requested.
-func (f *stateFlusher) ask() { clock.Wake(f.due) }
+// request requests a flush, unless one is already requested.
+func (f *stateFlusher) request() { clock.Wake(f.due) }
 
 // run flushes on request until ctx ends.
 func (f *stateFlusher) run(ctx context.Context) error {
@@ -39,9 +39,9 @@ func (f *stateFlusher) run(ctx context.Context) error {
 	return nil
 }
 
-// measure records the size of the machine's state and the index up to which it is durable. It is safe for concurrent
-// use.
-func (g *Group) measure() {
+// measureState records the size of the machine's state and the index up to which it is durable. It is safe for
+// concurrent use.
+func (g *Group) measureState() {
 	g.durable.Store(g.o.Machine.Durable())
 	if g.flusher != nil {
 		g.size.Store(g.flusher.machine.Size())

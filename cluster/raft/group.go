@@ -131,7 +131,7 @@ type Group struct {
 	over      chan error  // one slot: ends the loop
 	encrypted atomic.Bool // see Encrypted
 
-	pause  atomic.Int64  // see Core.Pause
+	pause  atomic.Int64  // see Core.TickInterval
 	repace chan struct{} // one slot: pause has changed
 
 	// The following fields are only used in a turn. A turn passes the events in the inbox to the core. Only one turn
@@ -171,7 +171,7 @@ func Open(o Options) (*Group, error) {
 	if d == nil {
 		d = disk.Dir(o.Dir)
 	}
-	log, err := wal.Open(d, owner(o.Cluster, o.Self),
+	log, err := wal.Open(d, ownerText(o.Cluster, o.Self),
 		wal.Options{SegmentBytes: o.SegmentBytes, CacheBytes: o.CacheBytes, Cipher: o.Cipher, Secret: proposals})
 	if err != nil {
 		return nil, err
@@ -183,26 +183,26 @@ func Open(o Options) (*Group, error) {
 		over:    make(chan error, 1),
 		repace:  make(chan struct{}, 1),
 		syncDue: make(chan struct{}, 1),
-		writer:  newJobs[writeJob](),
-		applier: newJobs[applyJob](),
+		writer:  newJobQueue[writeJob](),
+		applier: newJobQueue[applyJob](),
 		closed:  make(chan struct{}),
 		waiters: map[uint64]*proposalWaiter{},
 		reads:   map[uint64]chan uint64{},
 		changes: map[uint64]chan error{},
 	}
 	g.pause.Store(int64(Tick))
-	g.inbox = newInbox(g.turn)
+	g.inbox = newEventQueue(g.runTurn)
 	if m, ok := o.Machine.(StateFlusher); ok {
-		g.flusher = newFlusher(m, g.measure, o.Log)
+		g.flusher = newStateFlusher(m, g.measureState, o.Log)
 	}
 
-	if err := g.begin(); err != nil {
+	if err := g.createCore(); err != nil {
 		log.Close()
 		return nil, err
 	}
 
-	o.Transport.Serve(wire.KindRaft, kindLast, g.handle)
-	o.Transport.Serve(wire.KindLease, wire.KindLease+15, g.handle)
+	o.Transport.Serve(wire.KindRaft, kindLast, g.handleMessage)
+	o.Transport.Serve(wire.KindLease, wire.KindLease+15, g.handleMessage)
 	return g, nil
 }
 
@@ -212,8 +212,8 @@ func (g *Group) Abandon() error {
 	return fault.Wrap("raft", g.log.Close())
 }
 
-// owner returns the text by which a log identifies its owner.
-func owner(cluster string, self cluster.PeerID) string { return cluster + "/" + self.String() }
+// ownerText returns the text by which a log identifies its owner.
+func ownerText(cluster string, self cluster.PeerID) string { return cluster + "/" + self.String() }
 
 // OwnerOf returns the cluster and the peer to which the log in dir belongs. Both are empty if there is no log or the
 // log does not name an owner. OwnerOf changes nothing.
@@ -227,8 +227,8 @@ func OwnerOf(dir string) (name string, peer cluster.PeerID, err error) {
 	return name, peer, err
 }
 
-// begin creates the core, unless the state must be fetched first.
-func (g *Group) begin() (err error) {
+// createCore creates the core, unless the state must be fetched first.
+func (g *Group) createCore() (err error) {
 	if g.o.Bootstrap && g.log.Last() == 0 {
 		entry, conf := Bootstrap(g.o.Self)
 		err := g.log.Save(wal.Batch{
@@ -241,7 +241,7 @@ func (g *Group) begin() (err error) {
 		}
 	}
 
-	if g.o.Lost || g.stateless() {
+	if g.o.Lost || g.lacksState() {
 		return nil
 	}
 	if applied, last := g.o.Machine.Applied(), g.log.Last(); applied > last {
@@ -271,16 +271,18 @@ func (g *Group) begin() (err error) {
 	return err
 }
 
-// stateless reports whether the machine is empty and the log no longer has its first entry.
-func (g *Group) stateless() bool { return g.o.Machine.Applied() == 0 && g.log.First() > 1 }
+// lacksState reports whether the machine is empty and the log no longer has its first entry.
+func (g *Group) lacksState() bool { return g.o.Machine.Applied() == 0 && g.log.First() > 1 }
 
-// handle processes messages from other peers.
-func (g *Group) handle(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
+// handleMessage processes messages from other peers.
+func (g *Group) handleMessage(
+	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body,
+) (wire.Message, error) {
 	switch kind {
 	case kindSnapOpen:
-		return g.serveOpen(ctx, from, body)
+		return g.serveSnapshotOpen(ctx, from, body)
 	case kindSnapNext:
-		return g.serveNext(ctx, from, body)
+		return g.serveChunk(ctx, from, body)
 	}
 	g.inbox.offer(func() {
 		if err := g.core.Receive(g.now, from, kind, body); err != nil {
@@ -337,10 +339,10 @@ type UnknownOutcomeError struct {
 func (u *UnknownOutcomeError) Error() string { return u.Err.Error() }
 func (u *UnknownOutcomeError) Unwrap() error { return u.Err }
 
-// Renew begins a new session after the current one has ended. The op "first" opens the new session. Proposals
-// that are not applied yet end with fault.Ended. Renew returns when that op is applied here. If ctx ends before that,
-// the error is an *UnknownOutcomeError, and the op is still sent.
-func (g *Group) Renew(ctx context.Context, session uint64, first []byte) (result []byte, err error) {
+// RenewSession begins a new session after the current one has ended. The op "first" opens the new session. Proposals
+// that are not applied yet end with fault.Ended. RenewSession returns when that op is applied here. If ctx ends before
+// that, the error is an *UnknownOutcomeError, and the op is still sent.
+func (g *Group) RenewSession(ctx context.Context, session uint64, first []byte) (result []byte, err error) {
 	// Wait until the applier has reported all applied entries to the core. Otherwise a proposal that was applied just
 	// before the session ended would be reported as ended.
 	heard := make(chan struct{})
@@ -378,7 +380,7 @@ func (g *Group) propose(ctx context.Context, p proposeArgs) (uint64, []byte, err
 	select {
 	case g.slots <- struct{}{}:
 	case <-ctx.Done():
-		return 0, nil, ended(op, ctx)
+		return 0, nil, contextError(op, ctx)
 	case <-g.closed:
 		return 0, nil, fault.New(op, fault.Closed, "")
 	}
@@ -388,7 +390,7 @@ func (g *Group) propose(ctx context.Context, p proposeArgs) (uint64, []byte, err
 	g.inbox.post(func() {
 		var err error
 		if p.renew != 0 {
-			g.core.Renew(g.now, p.renew)
+			g.core.RenewSession(g.now, p.renew)
 		}
 
 		if p.session != 0 && p.session != g.core.o.Session {
@@ -403,25 +405,27 @@ func (g *Group) propose(ctx context.Context, p proposeArgs) (uint64, []byte, err
 		}
 		g.waiters[seq] = w
 	})
-	return g.await(ctx, p, w, &seq)
+	return g.awaitOutcome(ctx, p, w, &seq)
 }
 
-// await waits for the outcome of p. seq points to the proposal's sequence number. That number is set in a turn (the
-// handling of one event; see the package comment), so it may be read only in a turn.
-func (g *Group) await(ctx context.Context, p proposeArgs, w *proposalWaiter, seq *uint64) (uint64, []byte, error) {
+// awaitOutcome waits for the outcome of p. seq points to the proposal's sequence number. That number is set in a turn
+// (the handling of one event; see the package comment), so it may be read only in a turn.
+func (g *Group) awaitOutcome(
+	ctx context.Context, p proposeArgs, w *proposalWaiter, seq *uint64,
+) (uint64, []byte, error) {
 	const op = "propose"
 	var out ProposalOutcome
 	select {
 	case out = <-w.applied:
 	case <-ctx.Done():
-		g.abandon(w, seq, p.keepSending)
+		g.abandonWait(w, seq, p.keepSending)
 		if p.keepSending {
-			return 0, nil, &UnknownOutcomeError{ended(op, ctx), func(ctx context.Context) ([]byte, error) {
-				_, result, err := g.await(ctx, p, w, seq)
+			return 0, nil, &UnknownOutcomeError{contextError(op, ctx), func(ctx context.Context) ([]byte, error) {
+				_, result, err := g.awaitOutcome(ctx, p, w, seq)
 				return result, err
 			}}
 		}
-		return 0, nil, ended(op, ctx)
+		return 0, nil, contextError(op, ctx)
 	case <-g.closed:
 		return 0, nil, fault.New(op, fault.Closed, "")
 	}
@@ -430,7 +434,7 @@ func (g *Group) await(ctx context.Context, p proposeArgs, w *proposalWaiter, seq
 		return 0, nil, fault.New(op, fault.Ended, "")
 	}
 	if !p.release {
-		g.abandon(w, seq, false)
+		g.abandonWait(w, seq, false)
 		return out.Index, out.Result, nil
 	}
 
@@ -438,17 +442,17 @@ func (g *Group) await(ctx context.Context, p proposeArgs, w *proposalWaiter, seq
 	case <-w.released:
 		return out.Index, out.Result, nil
 	case <-ctx.Done():
-		g.abandon(w, seq, false)
-		return 0, nil, ended(op, ctx)
+		g.abandonWait(w, seq, false)
+		return 0, nil, contextError(op, ctx)
 	case <-g.closed:
 		return 0, nil, fault.New(op, fault.Closed, "")
 	}
 }
 
-// abandon records that the caller of w has stopped waiting. If the proposal is not applied yet, keepSending decides
+// abandonWait records that the caller of w has stopped waiting. If the proposal is not applied yet, keepSending decides
 // whether it is sent again. Even if it is not, a copy that was sent earlier may still be applied. For seq, see
-// Group.await.
-func (g *Group) abandon(w *proposalWaiter, seq *uint64, keepSending bool) {
+// Group.awaitOutcome.
+func (g *Group) abandonWait(w *proposalWaiter, seq *uint64, keepSending bool) {
 	g.inbox.post(func() {
 		w.gone = true
 		switch {
@@ -463,6 +467,6 @@ func (g *Group) abandon(w *proposalWaiter, seq *uint64, keepSending bool) {
 	})
 }
 
-func ended(op string, ctx context.Context) error {
+func contextError(op string, ctx context.Context) error {
 	return fault.WrapKind(op, fault.KindOfContext(ctx), ctx.Err())
 }

@@ -101,7 +101,7 @@ func TestRenew(t *testing.T) {
 		time.Sleep(time.Second)
 		renewed := make(chan error, 1)
 		go func() {
-			_, err := r.Renew(context.Background(), 4711, []byte("opened"))
+			_, err := r.RenewSession(context.Background(), 4711, []byte("opened"))
 			renewed <- err
 		}()
 		for range 2 {
@@ -137,7 +137,7 @@ func TestRenewGoesOnWithoutAWaiter(t *testing.T) {
 		c.net.Isolate(r.id)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := r.Renew(ctx, 4711, []byte("opened")); !errors.Is(err, fault.Timeout) {
+		if _, err := r.RenewSession(ctx, 4711, []byte("opened")); !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
 		c.net.Heal()
@@ -162,7 +162,7 @@ func TestRenewLosesNoResult(t *testing.T) {
 				return
 			}
 			go func() {
-				_, err := r.Renew(context.Background(), 4711, []byte("opened"))
+				_, err := r.RenewSession(context.Background(), 4711, []byte("opened"))
 				renewed <- err
 			}()
 			time.Sleep(time.Second)

@@ -327,8 +327,8 @@ func TestLeasesAndReleases(t *testing.T) {
 		}
 		r0, r1 := c.all[0], c.all[1]
 		acked := func(r *replica, index uint64) {
-			r.KernelAcked(lease.NewSeen(index, nil))
-			r.Note([]byte("note"))
+			r.KernelAcked(lease.NewIndexSet(index, nil))
+			r.SendNote([]byte("note"))
 		}
 		for i, r := range c.all {
 			if !r.heldWithin(held[i], func() { acked(r, r.Status().Applied) }) {

@@ -19,8 +19,8 @@ type MergedLog struct {
 	logs []*wal.ReadOnlyLog // the most recent first
 }
 
-// NewHistory returns the history in logs. It does not close them.
-func NewHistory(logs []*wal.ReadOnlyLog) MergedLog {
+// NewMergedLog returns the history in logs. It does not close them.
+func NewMergedLog(logs []*wal.ReadOnlyLog) MergedLog {
 	return MergedLog{slices.SortedStableFunc(slices.Values(logs), func(a, b *wal.ReadOnlyLog) int {
 		return cmp.Or(cmp.Compare(b.Last().Term, a.Last().Term), cmp.Compare(b.Last().Index, a.Last().Index))
 	})}
@@ -54,7 +54,7 @@ func (ml MergedLog) Replay(ctx context.Context, m Machine, applied func(index ui
 
 func (ml MergedLog) replay(ctx context.Context, m Machine, last uint64, applied func(index uint64)) error {
 	for index := m.Applied() + 1; ctx.Err() == nil; index++ {
-		e, ok := ml.entry(index)
+		e, ok := ml.provenEntry(index)
 		if !ok || index > last {
 			return nil
 		}
@@ -66,12 +66,12 @@ func (ml MergedLog) replay(ctx context.Context, m Machine, last uint64, applied 
 	return fault.WrapKind("raft replay", fault.KindOfContext(ctx), ctx.Err())
 }
 
-func (ml MergedLog) entry(index uint64) (Entry, bool) {
+func (ml MergedLog) provenEntry(index uint64) (Entry, bool) {
 	// One leader wrote all entries of a term, in one sequence. So an entry belongs to the history if it has the term of
 	// an entry of the history at the same or a later index.
 	var proven []uint64
 	for i, l := range ml.logs {
-		next := l.From(index)
+		next := l.FirstFrom(index)
 		if next.Index == 0 || (i > 0 && next.Index > l.Commit && !slices.Contains(proven, next.Term)) {
 			continue
 		}

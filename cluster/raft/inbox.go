@@ -16,7 +16,7 @@ type eventQueue struct {
 	busy bool // a goroutine works
 }
 
-func newInbox(run func([]func())) *eventQueue {
+func newEventQueue(run func([]func())) *eventQueue {
 	b := &eventQueue{run: run}
 	b.idle.L = &b.mu
 	return b
@@ -38,7 +38,7 @@ func (q *eventQueue) add(fn func(), bounded bool) {
 		q.mu.Unlock()
 		return
 	}
-	q.work()
+	q.runQueued()
 }
 
 // start opens the inbox, with first as the first event.
@@ -46,7 +46,7 @@ func (q *eventQueue) start(first func()) {
 	q.mu.Lock()
 	q.fns = append([]func(){first}, q.fns...)
 	q.open = true
-	q.work()
+	q.runQueued()
 }
 
 // stop ends the work. Events posted later never run.
@@ -59,8 +59,8 @@ func (q *eventQueue) stop() {
 	}
 }
 
-// work runs the queued events. The caller holds mu, and work releases it.
-func (q *eventQueue) work() {
+// runQueued runs the queued events. The caller holds mu, and work releases it.
+func (q *eventQueue) runQueued() {
 	q.busy = true
 	defer func() {
 		q.busy = false

@@ -10,7 +10,7 @@ type jobQueue[T any] struct {
 	ready chan struct{} // one slot
 }
 
-func newJobs[T any]() *jobQueue[T] {
+func newJobQueue[T any]() *jobQueue[T] {
 	return &jobQueue[T]{ready: make(chan struct{}, 1)}
 }
 
@@ -24,8 +24,8 @@ func (j *jobQueue[T]) push(t T) {
 	}
 }
 
-// take waits for jobs and returns all of them. It returns nil once done is closed and the queue is empty.
-func (j *jobQueue[T]) take(done <-chan struct{}) []T {
+// takeAll waits for jobs and returns all of them. It returns nil once done is closed and the queue is empty.
+func (j *jobQueue[T]) takeAll(done <-chan struct{}) []T {
 	for {
 		j.mu.Lock()
 		list := j.list

@@ -35,7 +35,7 @@ type ackLateness struct {
 func (c *Core) watchLaggards() {
 	l := &c.laggards
 	l.awaited = slices.DeleteFunc(l.awaited, func(id cluster.PeerID) bool {
-		if c.table.Lacks(id, l.index) {
+		if c.table.LacksAck(id, l.index) {
 			return false
 		}
 		l.record(id, c.now)
@@ -48,7 +48,7 @@ func (c *Core) watchLaggards() {
 		for _, id := range c.conf.peers {
 			switch {
 			case slices.Contains(c.awaitedBy[id], l.index): // its own change
-			case c.table.Lacks(id, l.index):
+			case c.table.LacksAck(id, l.index):
 				l.awaited = append(l.awaited, id)
 			default:
 				l.record(id, c.now)
@@ -73,12 +73,12 @@ func (l *laggardTracker) record(id cluster.PeerID, now time.Duration) {
 	l.mounts[id] = m
 }
 
-// laggard returns the one with the longest waits, or the zero id.
-func (c *Core) laggard() (worst cluster.PeerID) {
+// worstLaggard returns the one with the longest waits, or the zero id.
+func (c *Core) worstLaggard() (worst cluster.PeerID) {
 	all := c.laggards.mounts
 	for _, id := range c.conf.peers {
 		m := all[id]
-		if m.score >= laggardScore && c.now-m.at < laggardMemory && c.table.Holds(id) && m.wait > all[worst].wait {
+		if m.score >= laggardScore && c.now-m.at < laggardMemory && c.table.IsHolder(id) && m.wait > all[worst].wait {
 			worst = id
 		}
 	}

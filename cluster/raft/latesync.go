@@ -45,7 +45,7 @@ type lateSyncState struct {
 // isBystander reports whether no configuration in this peer's log needs its disk.
 func (c *Core) isBystander() bool {
 	settled := c.applied >= c.late.settled && len(c.changes) == 0 && len(c.conf.state.GetVotersOutgoing()) == 0
-	return settled && c.learns(c.id) && len(c.conf.state.GetVoters()) >= BystanderVoters &&
+	return settled && c.isLearner(c.id) && len(c.conf.state.GetVoters()) >= BystanderVoters &&
 		c.o.StoresNothing != nil && c.o.StoresNothing()
 }
 
@@ -60,8 +60,8 @@ func (c *Core) maySyncLater() bool {
 	return c.isBystander() && c.holder.State(c.now) == lease.Held
 }
 
-// handOut adds a write to the effects. votes says that it changes the term or the vote.
-func (c *Core) handOut(w *LogWrite, votes bool) {
+// emitWrite adds a write to the effects. votes says that it changes the term or the vote.
+func (c *Core) emitWrite(w *LogWrite, votes bool) {
 	s := &c.late
 	if w.Install != nil {
 		s.settled = max(s.settled, w.Install.Index)
@@ -82,8 +82,8 @@ func (c *Core) handOut(w *LogWrite, votes bool) {
 	c.out.Write = append(c.out.Write, w)
 }
 
-// wrote is called when the log has saved b.
-func (c *Core) wrote(b *wal.Batch) {
+// recordSaved is called when the log has saved b.
+func (c *Core) recordSaved(b *wal.Batch) {
 	s := &c.late
 	switch {
 	case b.SyncLater:
@@ -136,7 +136,7 @@ func (c *Core) sendHeld(held **pb.Message) {
 	*held = nil
 	if m != nil && m.GetTerm() == c.term {
 		c.acked = max(c.acked, m.GetIndex())
-		c.post(c.names[m.GetTo()], m)
+		c.sendNow(c.names[m.GetTo()], m)
 	}
 }
 

@@ -18,8 +18,8 @@ func (c *Core) KernelAcked(now time.Duration, seen lease.IndexSet) {
 	c.updateHolder()
 }
 
-// Note attaches a note of at most 48 KiB to this peer's next report. The leader gets it in Effects.Reports.
-func (c *Core) Note(now time.Duration, note []byte) {
+// SendNote attaches a note of at most 48 KiB to this peer's next report. The leader gets it in Effects.Reports.
+func (c *Core) SendNote(now time.Duration, note []byte) {
 	c.now = now
 	c.note = note
 	c.updateHolder()
@@ -48,14 +48,14 @@ func (c *Core) updateHolder() {
 
 	all := append(slices.Clone(c.kernelAcked.Above), c.emptyEntries...)
 	slices.Sort(all)
-	seen := lease.NewSeen(c.kernelAcked.Prefix, slices.Compact(all))
+	seen := lease.NewIndexSet(c.kernelAcked.Prefix, slices.Compact(all))
 	for len(c.emptyEntries) > 0 && c.emptyEntries[0] <= seen.Prefix {
 		c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, min(seen.Prefix, c.emptyEntries[0]))
 		c.emptyEntries = c.emptyEntries[1:]
 	}
 
 	c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, seen.Prefix)
-	c.holder.Acked(seen, c.note)
+	c.holder.SetAcked(seen, c.note)
 	c.note = nil
 }
 
@@ -67,13 +67,13 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
-		c.reported(from, m)
+		c.handleReport(from, m)
 	case lease.KindGrant:
 		var m lease.Grant
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
-		c.holder.Granted(c.now, m)
+		c.holder.HandleGrant(c.now, m)
 	case lease.KindPrepared:
 		var m lease.PrepareAck
 		if err := body.DecodeInto(&m); err != nil {
@@ -85,7 +85,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
-		c.rouse(from)
+		c.servePromptly(from)
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 		if c.leading {
 			c.hurried[from] = true
@@ -95,7 +95,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
-		c.holder.Release(m)
+		c.holder.HandleRelease(m)
 		c.rest.answered = c.now
 	default:
 		return fault.New("raft message", fault.Invalid, "kind %s", kind)
@@ -103,36 +103,36 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 	return nil
 }
 
-// reported handles a peer's report at the leader.
-func (c *Core) reported(from cluster.PeerID, r lease.HolderReport) {
+// handleReport handles a peer's report at the leader.
+func (c *Core) handleReport(from cluster.PeerID, r lease.HolderReport) {
 	if !c.leading || !slices.Contains(c.conf.peers, from) {
 		return
 	}
-	c.noteRest(from, r)
-	c.table.Reported(c.now, from, r)
+	c.recordIdleReport(from, r)
+	c.table.HandleReport(c.now, from, r)
 	if len(r.Note) > 0 {
 		c.out.Reports = append(c.out.Reports, PeerNote{from, r.Note})
 	}
 	if r.Seq == 0 && from != c.o.Self {
-		released := c.released() // first, because it may send and remove the delayed messages for this peer
+		released := c.collectReleased() // first, because it may send and remove the delayed messages for this peer
 		c.delayedFor(from).release = &lease.ReleaseNotice{Released: released}
 	}
 }
 
-// released returns the released entries according to the lease table. It tells every peer if there are new ones.
-func (c *Core) released() lease.IndexSet {
+// collectReleased returns the released entries according to the lease table. It tells every peer if there are new ones.
+func (c *Core) collectReleased() lease.IndexSet {
 	seen, grown := c.table.Released()
 	if grown {
-		c.broadcast(seen)
+		c.broadcastRelease(seen)
 	}
 	return seen
 }
 
-// broadcast tells every peer which entries are released. The message goes out at once to a peer that proposed one of
-// these entries, or that sent Hurry. For other peers it is delayed (see MaxDelay).
-func (c *Core) broadcast(seen lease.IndexSet) {
+// broadcastRelease tells every peer which entries are released. The message goes out at once to a peer that proposed
+// one of these entries, or that sent Hurry. For other peers it is delayed (see MaxDelay).
+func (c *Core) broadcastRelease(seen lease.IndexSet) {
 	m := &lease.ReleaseNotice{Released: seen}
-	c.holder.Release(*m)
+	c.holder.HandleRelease(*m)
 	for _, id := range c.conf.peers {
 		if id == c.o.Self {
 			continue
@@ -150,12 +150,12 @@ func (c *Core) broadcast(seen lease.IndexSet) {
 // releases.
 func (c *Core) exchangeLeases() {
 	c.holder.State(c.now)
-	c.watchRest()
+	c.updateIdle()
 
 	if !c.leader.IsZero() {
-		if r, due := c.holder.Report(c.now); due {
+		if r, due := c.holder.NextReport(c.now); due {
 			if c.leading {
-				c.reported(c.o.Self, r)
+				c.handleReport(c.o.Self, r)
 			} else {
 				c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &r})
 			}
@@ -166,35 +166,35 @@ func (c *Core) exchangeLeases() {
 		return
 	}
 
-	c.renewAll()
-	if c.table.Lapsed() {
+	c.startRenewalRound()
+	if c.table.TakeLapsed() {
 		c.out.Lapsed = true
 	}
 
 	for _, l := range c.table.TakeGrants() {
 		if l.To == c.o.Self {
-			c.holder.Granted(c.now, l.Grant)
+			c.holder.HandleGrant(c.now, l.Grant)
 		} else {
 			c.out.Send = append(c.out.Send, OutgoingMessage{l.To, &l.Grant})
 		}
 	}
-	c.released()
+	c.collectReleased()
 }
 
 // renewalWait is how long a renewal waits for the renewals of other mounts. All peers renew at about the same moment
 // (clock.Ticker).
 const renewalWait = 10 * time.Millisecond
 
-// renewAll begins a round, in which a quorum confirms that this peer still leads. The leader grants the waiting
-// renewals after that confirmation. A round costs a heartbeat to every peer, so renewAll waits briefly until the
-// renewals of all mounts can share one round.
-func (c *Core) renewAll() {
+// startRenewalRound begins a round, in which a quorum confirms that this peer still leads. The leader grants the
+// waiting renewals after that confirmation. A round costs a heartbeat to every peer, so startRenewalRound waits briefly
+// until the renewals of all mounts can share one round.
+func (c *Core) startRenewalRound() {
 	gap := min(time.Duration(len(c.conf.peers))*time.Millisecond, Tick)
 	if c.termIndex == 0 {
 		return
 	}
 
-	waking := c.now < c.sleepers.waking && c.table.Urgent(c.now)
+	waking := c.now < c.sleepers.waking && c.table.IsRoundUrgent(c.now)
 	if waking {
 		gap = min(gap, wakeGap)
 	}
@@ -205,7 +205,7 @@ func (c *Core) renewAll() {
 		return
 	}
 
-	if c.table.HasRenewals() && !c.table.HasAllRenewals() && !c.table.Urgent(c.now) {
+	if c.table.HasRenewals() && !c.table.HasAllRenewals() && !c.table.IsRoundUrgent(c.now) {
 		if c.nextLeaseRound == 0 {
 			c.nextLeaseRound = c.now + renewalWait
 		}
@@ -298,8 +298,8 @@ func (c *Core) beginRound(r *readRound) {
 	c.node.ReadIndex(ctx)
 }
 
-// confirmed handles the answer to a round.
-func (c *Core) confirmed(ctx string, index uint64) {
+// roundConfirmed handles the answer to a round.
+func (c *Core) roundConfirmed(ctx string, index uint64) {
 	n := slices.IndexFunc(c.rounds, func(r *readRound) bool { return r.ctx == ctx })
 	if n < 0 {
 		return
@@ -308,7 +308,7 @@ func (c *Core) confirmed(ctx string, index uint64) {
 	r := c.rounds[n]
 	c.rounds = slices.Delete(c.rounds, n, n+1)
 	if r.lease > 0 && c.leading && r.term == c.term {
-		c.table.Confirmed(c.now, r.lease, index)
+		c.table.RoundConfirmed(c.now, r.lease, index)
 	}
 	for _, token := range r.tokens {
 		c.out.Reads = append(c.out.Reads, ReadIndexResult{token, max(index, c.shortcut.promised)})

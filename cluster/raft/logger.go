@@ -17,19 +17,21 @@ func (l libraryLogger) write(level slog.Level, text string) {
 	l.log.Log(context.Background(), level, text)
 }
 
-func (l libraryLogger) on(level slog.Level) bool { return l.log.Enabled(context.Background(), level) }
+func (l libraryLogger) enabled(level slog.Level) bool {
+	return l.log.Enabled(context.Background(), level)
+}
 
 func (l libraryLogger) Debug(...any)          {}
 func (l libraryLogger) Debugf(string, ...any) {}
 
 func (l libraryLogger) Info(v ...any) {
-	if l.on(slog.LevelDebug) {
+	if l.enabled(slog.LevelDebug) {
 		l.write(slog.LevelDebug, fmt.Sprint(v...))
 	}
 }
 
 func (l libraryLogger) Infof(f string, v ...any) {
-	if l.on(slog.LevelDebug) {
+	if l.enabled(slog.LevelDebug) {
 		l.write(slog.LevelDebug, fmt.Sprintf(f, v...))
 	}
 }

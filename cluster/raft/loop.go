@@ -25,7 +25,7 @@ func (g *Group) Run(ctx context.Context) error {
 	defer close(g.closed)
 	defer g.served.clear()
 
-	err := g.prepare(ctx)
+	err := g.loadState(ctx)
 	if err == nil {
 		g.begun = g.core.applied
 		var wg sync.WaitGroup
@@ -37,9 +37,9 @@ func (g *Group) Run(ctx context.Context) error {
 			})
 		}
 
-		run(g.write)
+		run(g.writeLoop)
 		run(g.syncLate)
-		run(g.apply)
+		run(g.applyLoop)
 		if g.flusher != nil {
 			run(g.flusher.run)
 		}
@@ -64,24 +64,24 @@ func (g *Group) Run(ctx context.Context) error {
 	return fault.Wrap("raft", err)
 }
 
-// prepare fetches the state if there is none, and applies entries up to the index at which the core begins.
-func (g *Group) prepare(ctx context.Context) error {
+// loadState fetches the state if there is none, and applies entries up to the index at which the core begins.
+func (g *Group) loadState(ctx context.Context) error {
 	if g.core == nil {
-		fetch := g.rebuild
+		fetch := g.fetchState
 		if g.o.Lost {
 			fetch = g.readmit
 		}
 		if err := fetch(ctx); err != nil {
 			return err
 		}
-		if err := g.begin(); err != nil {
+		if err := g.createCore(); err != nil {
 			return err
 		}
 	}
 
 	m := g.o.Machine
-	g.measure()
-	g.core.StateSize(g.size.Load())
+	g.measureState()
+	g.core.SetStateSize(g.size.Load())
 	g.lastReported = m.Applied()
 
 	// The core begins at the index of the log's configuration, so the machine must get there first.
@@ -134,7 +134,7 @@ func (g *Group) loop(ctx, work context.Context) error {
 			g.inbox.post(func() {
 				switch {
 				case pause != Tick:
-					g.core.Doze(g.now)
+					g.core.SlowTick(g.now)
 					ticks += int(pause/Tick) - 1
 				case resting && at.Sub(last) > Tick*3/2:
 					g.core.Tick(g.now)
@@ -151,7 +151,7 @@ func (g *Group) loop(ctx, work context.Context) error {
 				}
 
 				last = at
-				resting = pause == Tick && g.core.Steady()
+				resting = pause == Tick && g.core.MaySkipTick()
 				tick.SetIdle(resting)
 			})
 			g.served.expire(g.o.Now())
@@ -160,7 +160,7 @@ func (g *Group) loop(ctx, work context.Context) error {
 			timer := time.NewTimer(stopTransfer)
 			defer timer.Stop()
 			patience = timer.C
-			g.inbox.post(g.leave)
+			g.inbox.post(g.beginShutdown)
 		case <-patience:
 			return nil
 		case <-work.Done():
@@ -171,26 +171,26 @@ func (g *Group) loop(ctx, work context.Context) error {
 	}
 }
 
-// leave begins the shutdown. It gives up the lease, and hands over leadership if another voter can take it.
-func (g *Group) leave() {
+// beginShutdown begins the shutdown. It gives up the lease, and hands over leadership if another voter can take it.
+func (g *Group) beginShutdown() {
 	g.core.Resign(g.now)
-	g.carryOut(g.core.Next())
+	g.runEffects(g.core.Next())
 	if voters, _ := g.core.Members(); !g.core.leading || len(voters) < 2 {
-		g.end(nil)
+		g.endLoop(nil)
 	}
 	g.leaving = true
 }
 
-// end makes the loop return.
-func (g *Group) end(err error) {
+// endLoop makes the loop return.
+func (g *Group) endLoop(err error) {
 	select {
 	case g.over <- err:
 	default:
 	}
 }
 
-// turn runs the queued events for the core and carries out their effects. One turn runs at a time.
-func (g *Group) turn(fns []func()) {
+// runTurn runs the queued events for the core and carries out their effects. One turn runs at a time.
+func (g *Group) runTurn(fns []func()) {
 	defer func() {
 		if p := recover(); p != nil {
 			cp, ok := p.(libraryPanic)
@@ -202,7 +202,7 @@ func (g *Group) turn(fns []func()) {
 			if strings.HasPrefix(cp.text, beyondLog) {
 				err = &RolledBackError{err}
 			}
-			g.end(err)
+			g.endLoop(err)
 		}
 	}()
 
@@ -214,17 +214,17 @@ func (g *Group) turn(fns []func()) {
 		fn()
 	}
 
-	if g.leaving && g.core.leading && !g.core.Transferring() {
+	if g.leaving && g.core.leading && !g.core.IsTransferring() {
 		_ = g.core.Transfer(g.now, cluster.PeerID{}) // to the voter with the longest log, if any answers
 	}
-	g.carryOut(g.core.Next())
+	g.runEffects(g.core.Next())
 	if g.leaving && !g.core.leading && !g.core.leader.IsZero() {
-		g.end(nil) // the new leader already knows that it need not wait for this peer's lease
+		g.endLoop(nil) // the new leader already knows that it need not wait for this peer's lease
 	}
 }
 
-// carryOut performs the core's effects.
-func (g *Group) carryOut(e Effects) {
+// runEffects performs the core's effects.
+func (g *Group) runEffects(e Effects) {
 	for _, w := range e.Write {
 		g.writer.push(writeJob{write: w})
 	}
@@ -255,7 +255,7 @@ func (g *Group) carryOut(e Effects) {
 	if e.Snapshot && !g.opening { // the core asks repeatedly
 		g.opening = true
 		g.applier.push(applyJob{open: func(s Snapshot, index uint64) {
-			g.served.put(s, index, g.o.Now())
+			g.served.add(s, index, g.o.Now())
 			g.inbox.post(func() {
 				g.opening = false
 				g.core.SnapshotOpened(g.now, index)
@@ -302,8 +302,8 @@ func (g *Group) carryOut(e Effects) {
 		g.o.OnLapse()
 	}
 
-	g.tellHooks()
-	if pause := int64(g.core.Pause()); g.pause.Swap(pause) != pause {
+	g.callHooks()
+	if pause := int64(g.core.TickInterval()); g.pause.Swap(pause) != pause {
 		clock.Wake(g.repace)
 	}
 
@@ -325,7 +325,7 @@ func (g *Group) send(letters []OutgoingMessage) {
 		for _, l := range letters {
 			if l.To != to {
 				others = append(others, l)
-			} else if !g.repeats.tooSoon(l, g.o.Now) {
+			} else if !g.repeats.isTooSoon(l, g.o.Now) {
 				ms = append(ms, l.Message)
 			}
 		}
@@ -334,8 +334,8 @@ func (g *Group) send(letters []OutgoingMessage) {
 	}
 }
 
-// tellHooks calls the hooks whose subject has changed.
-func (g *Group) tellHooks() {
+// callHooks calls the hooks whose subject has changed.
+func (g *Group) callHooks() {
 	seen := g.core.Released()
 	if g.o.OnReleased != nil && (seen.Prefix != g.released.Prefix || !slices.Equal(seen.Above, g.released.Above)) {
 		g.o.OnReleased(seen)
@@ -354,7 +354,7 @@ func (g *Group) tellHooks() {
 	g.state = state
 	g.until = until
 
-	if on := g.core.Standby(); on != g.standby && g.o.OnStandby != nil {
+	if on := g.core.OnStandby(); on != g.standby && g.o.OnStandby != nil {
 		g.standby = on
 		g.o.OnStandby(on)
 	}

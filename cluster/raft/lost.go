@@ -133,9 +133,9 @@ type LogSummary struct {
 	Peers       []cluster.PeerID // voters and learners
 }
 
-// SpanOf reads the log in o.Dir. It returns the errors of Open that concern the log alone.
-func SpanOf(o Options) (LogSummary, error) {
-	log, err := wal.Open(disk.Dir(o.Dir), owner(o.Cluster, o.Self),
+// SummarizeLog reads the log in o.Dir. It returns the errors of Open that concern the log alone.
+func SummarizeLog(o Options) (LogSummary, error) {
+	log, err := wal.Open(disk.Dir(o.Dir), ownerText(o.Cluster, o.Self),
 		wal.Options{SegmentBytes: o.SegmentBytes, Cipher: o.Cipher, Secret: proposals})
 	if err != nil {
 		return LogSummary{}, err
@@ -155,14 +155,14 @@ func ReplayRemains(dir string, cipher *crypt.LocalCipher, m Machine, all bool) (
 	}
 	defer log.Close()
 
-	history := NewHistory([]*wal.ReadOnlyLog{log})
+	history := NewMergedLog([]*wal.ReadOnlyLog{log})
 	last = log.Commit
 	if all {
 		last = history.Last()
 	}
 
 	for index := m.Applied() + 1; index <= last; index++ {
-		e, ok := history.entry(index)
+		e, ok := history.provenEntry(index)
 		if !ok {
 			break
 		}
@@ -189,7 +189,7 @@ func Salvage(dir string) (r SalvagedLog, err error) {
 		if cc, peers, err := decodeChange(e.Data); err == nil {
 			for _, c := range cc.GetChanges() {
 				if c.GetType() == pb.ConfChangeAddNode {
-					added = append(added, byNumber(peers, c.GetNodeId())...)
+					added = append(added, peersWithNumber(peers, c.GetNodeId())...)
 				}
 			}
 		}
@@ -203,13 +203,13 @@ func Salvage(dir string) (r SalvagedLog, err error) {
 		return r, fault.WrapKind("log salvage", fault.Corrupt, err)
 	}
 	for _, n := range append(conf.state.GetVoters(), conf.state.GetVotersOutgoing()...) {
-		r.Voters = append(r.Voters, byNumber(conf.peers, n)...)
+		r.Voters = append(r.Voters, peersWithNumber(conf.peers, n)...)
 	}
-	r.Voters = sorted(append(r.Voters, added...))
+	r.Voters = sortedIDs(append(r.Voters, added...))
 	return r, nil
 }
 
-func byNumber(ids []cluster.PeerID, n uint64) []cluster.PeerID {
+func peersWithNumber(ids []cluster.PeerID, n uint64) []cluster.PeerID {
 	for _, id := range ids {
 		if id.Raft() == n {
 			return []cluster.PeerID{id}
@@ -218,12 +218,13 @@ func byNumber(ids []cluster.PeerID, n uint64) []cluster.PeerID {
 	return nil
 }
 
-// Renew replaces the log in dir with one that begins after the state of index, which must be durable. It is for a peer
-// that is the only voter. Such a peer has made no promises to others beyond its state. Renew returns the directory to
-// which the old segments have moved.
-func Renew(dir string, self cluster.PeerID, index uint64, r SalvagedLog) (aside string, err error) {
+// RestartLog replaces the log in dir with one that begins after the state of index, which must be durable. It is for a
+// peer that is the only voter. Such a peer has made no promises to others beyond its state. RestartLog returns the
+// directory to which the old segments have moved.
+func RestartLog(dir string, self cluster.PeerID, index uint64, r SalvagedLog) (aside string, err error) {
 	_, conf := Bootstrap(self)
 	term := max(r.Term, 1)
-	return wal.Renew(disk.Dir(dir), wal.LogPosition{Index: index, Term: term}, wal.HardState{Term: term, Commit: index},
+	return wal.RestartAfter(disk.Dir(dir), wal.LogPosition{Index: index, Term: term},
+		wal.HardState{Term: term, Commit: index},
 		wal.Conf{Index: index, Data: conf})
 }

@@ -21,10 +21,12 @@ type matchTracker struct {
 	proposed map[cluster.PeerID]uint64 // at the leader: the newest entry with a proposal of each follower
 }
 
-func newMatches() matchTracker { return matchTracker{map[uint64]uint64{}, map[cluster.PeerID]uint64{}} }
+func newMatchTracker() matchTracker {
+	return matchTracker{map[uint64]uint64{}, map[cluster.PeerID]uint64{}}
+}
 
-// passOnMatch sends a follower's acknowledgement to the distant proposers whose entries that follower lacked so far.
-func (c *Core) passOnMatch(m *pb.Message) {
+// forwardMatch sends a follower's acknowledgement to the distant proposers whose entries that follower lacked so far.
+func (c *Core) forwardMatch(m *pb.Message) {
 	if m.GetType() != pb.MsgAppResp || m.GetReject() || m.GetTerm() != c.term ||
 		len(c.conf.state.GetVoters()) != 1 || !c.hasShortcuts() {
 		return
@@ -78,7 +80,7 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 		return reached >= index || ctx.Err() != nil
 	}}
 	g.inbox.post(func() {
-		g.core.rouse(peer)
+		g.core.servePromptly(peer)
 		g.watches = append(g.watches, w)
 	})
 	defer context.AfterFunc(ctx, func() { g.inbox.post(func() {}) })() // a turn calls met

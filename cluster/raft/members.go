@@ -36,8 +36,8 @@ const stepRetry = 2 * time.Second
 func (c *Core) SetMembers(now time.Duration, voters, learners []cluster.PeerID) (token uint64, err error) {
 	const op = "set members"
 	c.now = now
-	voters = sorted(voters)
-	learners = sorted(learners)
+	voters = sortedIDs(voters)
+	learners = sortedIDs(learners)
 	switch {
 	case !c.leading:
 		return 0, fault.New(op, fault.NotLeader, "%s leads", c.leader.Short())
@@ -54,8 +54,8 @@ func (c *Core) SetMembers(now time.Duration, voters, learners []cluster.PeerID) 
 	return c.tokens, nil
 }
 
-// sorted returns the ids in order, without duplicates.
-func sorted(ids []cluster.PeerID) []cluster.PeerID {
+// sortedIDs returns the ids in order, without duplicates.
+func sortedIDs(ids []cluster.PeerID) []cluster.PeerID {
 	ids = slices.Clone(ids)
 	slices.SortFunc(ids, cluster.PeerID.Compare)
 	return slices.Compact(ids)
@@ -75,11 +75,11 @@ func (c *Core) advanceChange() {
 	if c.change == nil || !c.leading || len(c.conf.state.GetVotersOutgoing()) > 0 {
 		return
 	}
-	if c.change.underWay && c.now-c.change.sent < c.stretch(stepRetry) {
+	if c.change.underWay && c.now-c.change.sent < c.scaleTimeout(stepRetry) {
 		return
 	}
 
-	steps, hand := c.steps()
+	steps, hand := c.nextConfSteps()
 	switch {
 	case !hand.IsZero():
 		c.node.TransferLeader(hand.Raft())
@@ -90,7 +90,7 @@ func (c *Core) advanceChange() {
 		cc := &pb.ConfChangeV2{
 			Transition: pb.ConfChangeTransitionJointImplicit.Enum(),
 			Changes:    steps,
-			Context:    appendPeers(nil, sorted(append(peers, c.change.learners...))),
+			Context:    appendPeers(nil, sortedIDs(append(peers, c.change.learners...))),
 		}
 		if len(steps) == 1 {
 			cc.Transition = pb.ConfChangeTransitionAuto.Enum()
@@ -98,12 +98,12 @@ func (c *Core) advanceChange() {
 		c.change.underWay = true
 		c.change.sent = c.now
 		_ = c.node.ProposeConfChange(cc)
-	case c.reached() && !c.changes.within(c.commit): // the others have been told
+	case c.isChangeComplete() && !c.changes.anyUpTo(c.commit): // the others have been told
 		c.endChange(nil)
 	}
 }
 
-// steps returns the changes that are possible now.
+// nextConfSteps returns the changes that are possible now.
 //
 // A leader never removes its own vote. It would step down before the remaining voters know that they may continue
 // without it. They would still need its vote in an election, and it would refuse because its log is longer. So if this
@@ -112,7 +112,7 @@ func (c *Core) advanceChange() {
 //
 // A leader also never creates a configuration whose majority is absent. No peer could change such a configuration
 // again.
-func (c *Core) steps() (steps []*pb.ConfChangeSingle, hand cluster.PeerID) {
+func (c *Core) nextConfSteps() (steps []*pb.ConfChangeSingle, hand cluster.PeerID) {
 	add := func(kind pb.ConfChangeType, id cluster.PeerID) {
 		steps = append(steps, &pb.ConfChangeSingle{Type: kind.Enum(), NodeId: new(id.Raft())})
 	}
@@ -176,8 +176,8 @@ func (c *Core) steps() (steps []*pb.ConfChangeSingle, hand cluster.PeerID) {
 	return steps, cluster.PeerID{}
 }
 
-// reached reports whether the configuration is the requested one.
-func (c *Core) reached() bool {
+// isChangeComplete reports whether the configuration is the requested one.
+func (c *Core) isChangeComplete() bool {
 	voters, learners := c.Members()
 	return slices.Equal(voters, c.change.voters) && slices.Equal(learners, c.change.learners)
 }
@@ -187,7 +187,7 @@ func (c *Core) reached() bool {
 func (c *Core) progress() map[uint64]tracker.Progress {
 	all := map[uint64]tracker.Progress{}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
-		pr.RecentActive = id == c.id || c.answers(id)
+		pr.RecentActive = id == c.id || c.isResponsive(id)
 		all[id] = pr
 	})
 	return all
@@ -209,13 +209,13 @@ func (c *Core) Members() (voters, learners []cluster.PeerID) {
 
 // reconfigure applies a committed change of the configuration.
 func (c *Core) reconfigure(e *Entry) {
-	c.learn(e.peers...)
+	c.registerPeers(e.peers...)
 	c.confAt = e.Index
 	c.conf.state = c.node.ApplyConfChange(e.change)
 	if c.change != nil {
 		c.change.underWay = false
 	}
-	if removes(e.change) {
+	if removesPeer(e.change) {
 		c.removed = c.now
 	}
 
@@ -228,13 +228,14 @@ func (c *Core) reconfigure(e *Entry) {
 		return slices.Contains(state.Voters, n) || slices.Contains(state.VotersOutgoing, n) ||
 			slices.Contains(state.Learners, n) || slices.Contains(state.LearnersNext, n)
 	}
-	c.conf.peers = slices.DeleteFunc(sorted(known), func(id cluster.PeerID) bool { return !member(id) })
+	c.conf.peers = slices.DeleteFunc(sortedIDs(known), func(id cluster.PeerID) bool { return !member(id) })
 }
 
 // retryTakeOver repeats the leader's recent request to take over. The library ignores the request until this peer has
 // applied the change that gives it a vote, and the log would stand still until the leader gives up.
 func (c *Core) retryTakeOver() {
-	if m := c.takeOver.m; m != nil && m.GetTerm() == c.term && c.now-c.takeOver.at < c.stretch(electionTicks*Tick) {
+	if m := c.takeOver.m; m != nil && m.GetTerm() == c.term &&
+		c.now-c.takeOver.at < c.scaleTimeout(electionTicks*Tick) {
 		_ = c.node.Step(m)
 	}
 	c.takeOver = electionBid{}
@@ -255,7 +256,7 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 		for _, id := range c.conf.peers {
 			pr, ok := progress[id.Raft()]
 			votes := slices.Contains(c.conf.state.Voters, id.Raft())
-			if ok && votes && id != c.o.Self && pr.RecentActive && pr.Match >= best && !c.stalled(id) {
+			if ok && votes && id != c.o.Self && pr.RecentActive && pr.Match >= best && !c.isStalled(id) {
 				to = id
 				best = pr.Match
 			}
@@ -272,15 +273,16 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 	return nil
 }
 
-// Transferring reports whether a Transfer is in progress. The consensus library gives it up after an election timeout.
-func (c *Core) Transferring() bool { return c.node.BasicStatus().LeadTransferee != etcd.None }
+// IsTransferring reports whether a Transfer is in progress. The consensus library gives it up after an election
+// timeout.
+func (c *Core) IsTransferring() bool { return c.node.BasicStatus().LeadTransferee != etcd.None }
 
 // watchSnapshots gives up on followers that no longer pull their snapshot.
 func (c *Core) watchSnapshots() {
 	if !c.leading {
 		return
 	}
-	c.balance.forget(c.answers)
+	c.balance.forgetSilent(c.isResponsive)
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if pr.State == tracker.StateSnapshot &&
 			c.now-c.active[id] > latency.ScaleTimeout(snapSilence, c.delayOf(c.names[id])) {
@@ -302,7 +304,7 @@ func Bootstrap(self cluster.PeerID) (entry []byte, conf []byte) {
 		panic(err)
 	}
 	c := groupConfig{state: &pb.ConfState{Voters: []uint64{self.Raft()}}, peers: []cluster.PeerID{self}}
-	return entry, c.append(nil)
+	return entry, c.appendTo(nil)
 }
 
 // Status is a replica's state at one moment.
@@ -333,7 +335,7 @@ type Status struct {
 type ReplicaProgress struct {
 	Match   uint64
 	Recent  bool   // it answered within the last election timeout, or the last seconds if it rests
-	Unseen  uint64 // see lease.HolderTable.Unseen
+	Unseen  uint64 // see lease.HolderTable.FirstUnseen
 	Rests   bool   // it reports regularly, but needs no lease
 	Batched bool   // it gets the log in batches
 }
@@ -353,14 +355,15 @@ func (c *Core) Status(now time.Duration) Status {
 	}
 
 	s.Changing = c.change != nil
-	s.Behind = c.table.Behind()
-	s.Laggard = c.laggard()
+	s.Behind = c.table.LaggingHolders()
+	s.Laggard = c.worstLaggard()
 	s.Holders, s.HoldersKnown = c.table.Holders()
 	s.Proposed = maps.Clone(c.proposed)
 	s.Match = map[cluster.PeerID]ReplicaProgress{}
 	for id, pr := range c.progress() {
 		peer := c.names[id]
-		s.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.table.Unseen(peer), c.rests(peer), c.batched(id)}
+		s.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.table.FirstUnseen(peer), c.isPeerIdle(peer),
+			c.getsBatches(id)}
 	}
 	return s
 }

@@ -30,7 +30,7 @@ func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 		{b, 3, 1}, {a, 3, 0}, // not open yet: it belongs to the first peer that uses it
 		{a, 9, 0}, // the leader's own
 	} {
-		if got := len(c.filter(x.from, []Proposal{{Session: x.session, Seq: 1}})); got != x.want {
+		if got := len(c.filterProposals(x.from, []Proposal{{Session: x.session, Seq: 1}})); got != x.want {
 			t.Errorf("%d proposals of peer %d in session %d, want %d", got, x.from[0], x.session, x.want)
 		}
 	}
@@ -46,10 +46,10 @@ func TestStrangersToLeadershipAreNotFollowed(t *testing.T) {
 		conf: groupConfig{state: &pb.ConfState{}}}
 	for n := range pb.MessageType_name {
 		m := &pb.Message{Type: pb.MessageType(n).Enum(), From: new(peer.Raft()), To: new(self.Raft())}
-		if !leads(m) {
+		if !isLeaderMessage(m) {
 			continue
 		}
-		if err := c.step(peer, m); !errors.Is(err, fault.Permission) {
+		if err := c.stepLibrary(peer, m); !errors.Is(err, fault.Permission) {
 			t.Errorf("%v: %v", m.GetType(), err)
 		}
 	}

@@ -15,9 +15,9 @@ import (
 // term, which identify the entry and all entries before it. The leader uses the report only if its log has the same
 // entry.
 
-// appended is called with the entries that are about to be written to the log. It discards the prepared entry if they
-// replace it, and remembers the last of them as the candidate for Core.prepare.
-func (c *Core) appended(es []*pb.Entry) {
+// entriesAppended is called with the entries that are about to be written to the log. It discards the prepared entry if
+// they replace it, and remembers the last of them as the candidate for Core.prepareNext.
+func (c *Core) entriesAppended(es []*pb.Entry) {
 	if len(es) == 0 {
 		return
 	}
@@ -41,7 +41,7 @@ func (c *Core) recordProposers(es []*pb.Entry) {
 		return
 	}
 
-	c.noteUrgent(es)
+	c.recordUrgent(es)
 	if es[0].GetIndex() == c.commit+1 && len(es) == 1 {
 		c.soloEntry = c.commit + 1
 	}
@@ -78,10 +78,10 @@ func (c *Core) dropPrepared() {
 	c.out.Drop = true
 }
 
-// prepare asks the state machine, by a Prepare effect, to prepare the entry that is being written. It does so only if
-// that entry is the next one to apply. The leader normally prepares nothing. It prepares an entry only if a distant
+// prepareNext asks the state machine, by a Prepare effect, to prepare the entry that is being written. It does so only
+// if that entry is the next one to apply. The leader normally prepares nothing. It prepares an entry only if a distant
 // proposer counts the acknowledgements of that entry itself (shortcut.go).
-func (c *Core) prepare() {
+func (c *Core) prepareNext() {
 	e := c.tail
 	c.tail = nil
 	if e == nil || e.GetIndex() != c.handed+1 || e.GetTerm() != c.term {
@@ -113,8 +113,8 @@ func (c *Core) KernelAckedPrepared(now time.Duration, id uint64) {
 	}
 }
 
-// noteLogged sends the report on the prepared entry, if m is the library's first acknowledgement of that entry.
-func (c *Core) noteLogged(m *pb.Message) {
+// recordLogged sends the report on the prepared entry, if m is the library's first acknowledgement of that entry.
+func (c *Core) recordLogged(m *pb.Message) {
 	e := c.prepared
 	if e == nil || c.preparedLogged || m.GetType() != pb.MsgAppResp || m.GetReject() {
 		return
@@ -132,7 +132,7 @@ func (c *Core) sendPrepared() {
 	if !e.kernelAcked || (!c.preparedLogged && !c.leading) || c.leader.IsZero() {
 		return
 	}
-	m, ok := c.holder.Prepared(c.now, e.Index, e.Term)
+	m, ok := c.holder.AnnouncePrepared(c.now, e.Index, e.Term)
 	switch {
 	case !ok:
 	case c.leading:
@@ -148,9 +148,9 @@ func (c *Core) sendPrepared() {
 // such reports when it counts the acknowledgements of its own proposal (shortcut.go).
 func (c *Core) peerAckedPrepared(from cluster.PeerID, e lease.PrepareAck) {
 	if !c.leading {
-		c.heardPrepared(from, e)
+		c.recordPrepareAck(from, e)
 	} else if e.Term == c.term {
 		c.acksEarly[from] = true
-		c.table.Prepared(c.now, from, e)
+		c.table.HandlePrepareAck(c.now, from, e)
 	}
 }

@@ -29,9 +29,9 @@ type lagTracker struct {
 	from, to uint64
 }
 
-// see records the applied and the committed index. A catch-up begins when more than catchUp entries are missing, and
-// ends when few are. It does not wait for zero, because a busy log always grows.
-func (l *lagTracker) see(applied, committed uint64) {
+// observe records the applied and the committed index. A catch-up begins when more than catchUp entries are missing,
+// and ends when few are. It does not wait for zero, because a busy log always grows.
+func (l *lagTracker) observe(applied, committed uint64) {
 	l.to = max(l.to, committed)
 	missing := l.to - min(applied, l.to)
 	if !l.on && missing > catchUp {
@@ -41,7 +41,7 @@ func (l *lagTracker) see(applied, committed uint64) {
 	l.on = l.on && missing > catchUp/10
 }
 
-func (l *lagTracker) catchUp(applied uint64) CatchUpProgress {
+func (l *lagTracker) progress(applied uint64) CatchUpProgress {
 	if !l.on {
 		return CatchUpProgress{}
 	}
@@ -61,7 +61,7 @@ func (p *pullProgress) begin() {
 
 func (p *pullProgress) end() { p.active.Store(false) }
 
-func (p *pullProgress) catchUp() CatchUpProgress {
+func (p *pullProgress) progress() CatchUpProgress {
 	return CatchUpProgress{Active: p.active.Load(), Done: uint64(p.done.Load()), Total: uint64(p.total.Load())}
 }
 

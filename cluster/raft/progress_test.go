@@ -17,8 +17,8 @@ func TestLag(t *testing.T) {
 		{200_850, 200_900, -1},
 		{200_900, 201_800, -1}, // the usual distance of a follower
 	} {
-		l.see(c.applied, c.committed)
-		got := l.catchUp(c.applied)
+		l.observe(c.applied, c.committed)
+		got := l.progress(c.applied)
 		percent, known := got.Percent()
 		if got.Active != (c.percent >= 0) || (got.Active && (!known || percent != c.percent)) {
 			t.Errorf("applied %d of %d: %+v, %d %%, want %d", c.applied, c.committed, got, percent, c.percent)

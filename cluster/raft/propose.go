@@ -23,15 +23,16 @@ func (c *Core) Propose(now time.Duration, wallTime int64, body []byte) (seq uint
 	c.seq++
 	p := &pendingProposal{
 		p:    Proposal{Session: c.o.Session, Seq: c.seq, Time: wallTime, Body: body},
-		next: now, retry: c.stretch(retryFirst),
+		next: now, retry: c.scaleTimeout(retryFirst),
 	}
 	c.window = append(c.window, p)
 	return c.seq, nil
 }
 
-// Renew begins another session, because the previous one has ended. Proposals of the previous session that are not
-// applied by now will never be applied. The session number must be new, and its first proposal must open the session.
-func (c *Core) Renew(now time.Duration, session uint64) {
+// RenewSession begins another session, because the previous one has ended. Proposals of the previous session that are
+// not applied by now will never be applied. The session number must be new, and its first proposal must open the
+// session.
+func (c *Core) RenewSession(now time.Duration, session uint64) {
 	c.now = now
 	for _, p := range c.window {
 		c.out.Applied = append(c.out.Applied, ProposalOutcome{Seq: p.p.Seq, Ended: true})
@@ -43,7 +44,7 @@ func (c *Core) Renew(now time.Duration, session uint64) {
 // Withdraw stops sending a proposal whose caller no longer waits. It reports whether the proposal was still in
 // progress. A proposal that was already sent may still be applied.
 func (c *Core) Withdraw(seq uint64) bool {
-	n, ok := c.find(seq)
+	n, ok := c.findInFlight(seq)
 	if ok {
 		c.window = slices.Delete(c.window, n, n+1)
 	}
@@ -79,7 +80,7 @@ func (c *Core) sendDue() {
 		}
 
 		p.next = c.now + p.retry + min(time.Duration(queued/largeBytes)*time.Second, 2*retryMax)
-		p.retry = min(2*p.retry, c.stretch(retryMax))
+		p.retry = min(2*p.retry, c.scaleTimeout(retryMax))
 		p.p.Low = c.window[0].p.Seq
 
 		if len(due) == batchMax || sum+len(p.p.Body) > batchSum {
@@ -91,8 +92,8 @@ func (c *Core) sendDue() {
 	flush()
 }
 
-// filter returns those of a peer's proposals that may enter the log, and records which peer sent them.
-func (c *Core) filter(from cluster.PeerID, ps []Proposal) []Proposal {
+// filterProposals returns those of a peer's proposals that may enter the log, and records which peer sent them.
+func (c *Core) filterProposals(from cluster.PeerID, ps []Proposal) []Proposal {
 	return slices.DeleteFunc(ps, func(p Proposal) bool {
 		if c.o.Knows != nil && !c.o.Knows(p.Body) {
 			c.o.Log.Warn("proposal skipped: this version of dfs does not know it; update this machine", "peer",
@@ -106,7 +107,7 @@ func (c *Core) filter(from cluster.PeerID, ps []Proposal) []Proposal {
 				return true
 			}
 		}
-		if !c.owns(from, p) {
+		if !c.ownsSession(from, p) {
 			c.o.Log.Warn("proposal skipped: its session belongs to another peer", "peer", from.Short())
 			return true
 		}
@@ -115,9 +116,9 @@ func (c *Core) filter(from cluster.PeerID, ps []Proposal) []Proposal {
 	})
 }
 
-// owns reports whether the session of p belongs to the peer that sent p. It asks the state machine only until a
+// ownsSession reports whether the session of p belongs to the peer that sent p. It asks the state machine only until a
 // proposal of the session has been accepted. From then on c.origin has the owner.
-func (c *Core) owns(from cluster.PeerID, p Proposal) bool {
+func (c *Core) ownsSession(from cluster.PeerID, p Proposal) bool {
 	if owner, known := c.origin[p.Session]; known {
 		return owner == from
 	}

@@ -18,16 +18,16 @@ const (
 	TwoHistories
 )
 
-// Relate compares two stopped logs of one epoch.
-func Relate(a, b *wal.ReadOnlyLog) HistoryRelation {
-	logs := NewHistory([]*wal.ReadOnlyLog{a, b}).logs
+// CompareLogs compares two stopped logs of one epoch.
+func CompareLogs(a, b *wal.ReadOnlyLog) HistoryRelation {
+	logs := NewMergedLog([]*wal.ReadOnlyLog{a, b}).logs
 	winner := logs[0]
 	loser := logs[1]
 	end := min(a.Last().Index, b.Last().Index)
 	found := Unproven
 
-	for at := loser.From(1); at.Index != 0 && at.Index <= end; at = loser.From(at.Index + 1) {
-		other := winner.From(at.Index)
+	for at := loser.FirstFrom(1); at.Index != 0 && at.Index <= end; at = loser.FirstFrom(at.Index + 1) {
+		other := winner.FirstFrom(at.Index)
 		if other.Index == at.Index && other.Term != at.Term {
 			if at.Index <= loser.Commit {
 				return TwoHistories

@@ -25,8 +25,8 @@ type largeAppend struct {
 	at          time.Duration
 }
 
-// tooSoon reports whether l repeats the last large append to its peer within a second.
-func (r *repeatFilter) tooSoon(l OutgoingMessage, now func() time.Duration) bool {
+// isTooSoon reports whether l repeats the last large append to its peer within a second.
+func (r *repeatFilter) isTooSoon(l OutgoingMessage, now func() time.Duration) bool {
 	m, ok := l.Message.(*libraryMessage)
 	if !ok || m.m.GetType() != pb.MsgApp {
 		return false

@@ -17,9 +17,9 @@ type conditionWaiter struct {
 	done chan struct{}
 }
 
-// ask runs fn in a turn and returns when it has run. It returns fault.Timeout, fault.Canceled or fault.Closed; fn may
-// still run after such an error.
-func (g *Group) ask(ctx context.Context, fn func()) error {
+// runInTurn runs fn in a turn and returns when it has run. It returns fault.Timeout, fault.Canceled or fault.Closed; fn
+// may still run after such an error.
+func (g *Group) runInTurn(ctx context.Context, fn func()) error {
 	done := make(chan struct{})
 	g.inbox.post(func() {
 		fn()
@@ -29,7 +29,7 @@ func (g *Group) ask(ctx context.Context, fn func()) error {
 	case <-done:
 		return nil
 	case <-ctx.Done():
-		return ended("raft", ctx)
+		return contextError("raft", ctx)
 	case <-g.closed:
 		return fault.New("raft", fault.Closed, "")
 	}
@@ -42,13 +42,13 @@ func (g *Group) Status() Status {
 	case <-g.closed:
 	default:
 		if !g.looping.Load() {
-			return g.early()
+			return g.statusBeforeCore()
 		}
-		_ = g.ask(context.Background(), func() {
+		_ = g.runInTurn(context.Background(), func() {
 			s := g.core.Status(g.now)
 			// the machine's index is more recent, because the core hears of applied entries in batches
-			s.CatchUp = g.core.lag.catchUp(max(s.Applied, g.o.Machine.Applied()))
-			if p := g.pulling.catchUp(); p.Active {
+			s.CatchUp = g.core.lag.progress(max(s.Applied, g.o.Machine.Applied()))
+			if p := g.pulling.progress(); p.Active {
 				s.CatchUp = p
 			}
 			g.mu.Lock()
@@ -62,16 +62,16 @@ func (g *Group) Status() Status {
 	return g.status
 }
 
-// early returns the status before the core runs, while the state is being fetched or the log replayed.
-func (g *Group) early() Status {
+// statusBeforeCore returns the status before the core runs, while the state is being fetched or the log replayed.
+func (g *Group) statusBeforeCore() Status {
 	s := Status{Self: g.o.Self, First: g.log.First(), Last: g.log.Last(), Applied: g.o.Machine.Applied()}
-	s.CatchUp = g.pulling.catchUp()
-	if s.CatchUp.Active || g.stateless() { // without a state nothing is replayed
+	s.CatchUp = g.pulling.progress()
+	if s.CatchUp.Active || g.lacksState() { // without a state nothing is replayed
 		return s
 	}
 	var way lagTracker
-	way.see(g.opened, s.Last)
-	s.CatchUp = way.catchUp(s.Applied)
+	way.observe(g.opened, s.Last)
+	s.CatchUp = way.progress(s.Applied)
 	return s
 }
 
@@ -93,7 +93,7 @@ func (g *Group) ReadIndex(ctx context.Context) (uint64, error) {
 			delete(g.reads, token)
 			g.core.CancelRead(token)
 		})
-		return 0, ended(op, ctx)
+		return 0, contextError(op, ctx)
 	case <-g.closed:
 		return 0, fault.New(op, fault.Closed, "")
 	}
@@ -109,7 +109,7 @@ func (g *Group) SetMembers(ctx context.Context, voters, learners []cluster.PeerI
 	ch := make(chan error, 1)
 	var token uint64
 	var refused error
-	err := g.ask(ctx, func() {
+	err := g.runInTurn(ctx, func() {
 		token, refused = g.core.SetMembers(g.now, voters, learners)
 		if refused == nil {
 			g.changes[token] = ch
@@ -124,7 +124,7 @@ func (g *Group) SetMembers(ctx context.Context, voters, learners []cluster.PeerI
 		return err
 	case <-ctx.Done():
 		g.inbox.post(func() { delete(g.changes, token) })
-		return ended("set members", ctx)
+		return contextError("set members", ctx)
 	case <-g.closed:
 		return fault.New("set members", fault.Closed, "")
 	}
@@ -136,13 +136,13 @@ func (g *Group) SetMembers(ctx context.Context, voters, learners []cluster.PeerI
 func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
 	w := &conditionWaiter{done: make(chan struct{})}
 	var refused error
-	err := g.ask(ctx, func() {
+	err := g.runInTurn(ctx, func() {
 		if refused = g.core.Transfer(g.now, to); refused != nil {
 			return
 		}
 		tries := 1
 		w.met = func() bool {
-			if g.core.leading && !g.core.Transferring() { // given up: the other peer was not ready
+			if g.core.leading && !g.core.IsTransferring() { // given up: the other peer was not ready
 				tries++
 				if tries > transferTries || g.core.Transfer(g.now, to) != nil {
 					refused = fault.New("transfer", fault.Timeout, "%s did not take over", to.Short())
@@ -162,7 +162,7 @@ func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
 		return refused
 	case <-ctx.Done():
 		g.inbox.post(func() { w.gone = true })
-		return ended("transfer", ctx)
+		return contextError("transfer", ctx)
 	case <-g.closed:
 		return fault.New("transfer", fault.Closed, "")
 	}
@@ -184,13 +184,13 @@ func (g *Group) KernelAcked(seen lease.IndexSet) {
 	g.inbox.post(func() { g.core.KernelAcked(g.now, seen) })
 }
 
-// Note attaches a note of at most 48 KiB to this peer's next report to the leader. The note may be lost.
-func (g *Group) Note(note []byte) {
+// SendNote attaches a note of at most 48 KiB to this peer's next report to the leader. The note may be lost.
+func (g *Group) SendNote(note []byte) {
 	// offer drops the note if the inbox is full; otherwise notes would pile up while the core is not running
-	g.inbox.offer(func() { g.core.Note(g.now, note) })
+	g.inbox.offer(func() { g.core.SendNote(g.now, note) })
 }
 
-// Rejoin asks for a new lease after Rest, or after OnLease(0) once every cache has been dropped.
+// Rejoin asks for a new lease after EnterIdle, or after OnLease(0) once every cache has been dropped.
 func (g *Group) Rejoin() {
 	g.inbox.post(func() {
 		g.core.Rejoin(g.now)

@@ -45,38 +45,38 @@ type idleState struct {
 	needed   time.Duration // the last time at which a standby was ruled out
 
 	beaten  time.Duration // when the leader's last heartbeat arrived
-	dozed   time.Duration // the last call of Doze
+	dozed   time.Duration // the last call of SlowTick
 	greeted []uint64      // followers that got a heartbeat of that call
 }
 
-// Rest gives up the lease until Rejoin. The mount must have stopped its answers and dropped every cache. If this peer
-// loses touch with the leader meanwhile, the lease counts as lost.
-func (c *Core) Rest(now time.Duration) {
+// EnterIdle gives up the lease until Rejoin. The mount must have stopped its answers and dropped every cache. If this
+// peer loses touch with the leader meanwhile, the lease counts as lost.
+func (c *Core) EnterIdle(now time.Duration) {
 	c.now = now
 	c.rest.answered = now
 	c.holder.State(now)
-	c.holder.Rest()
+	c.holder.EnterIdle()
 }
 
-// Attend adds n to the number of callers that need every entry at once. It reports whether this peer may lack changes
-// because it rests.
-func (c *Core) Attend(now time.Duration, n int) (rested bool) {
+// AddWatchers adds n to the number of callers that need every entry at once. It reports whether this peer may lack
+// changes because it rests.
+func (c *Core) AddWatchers(now time.Duration, n int) (rested bool) {
 	c.now = now
 	c.rest.attended += n
-	return c.resting() || c.holder.Waking()
+	return c.isIdle() || c.holder.IsWaking()
 }
 
-// Pause returns the time between two ticks. If it is longer than Tick, the caller may call Doze at that pace instead of
-// Tick. The result can change with each Next.
-func (c *Core) Pause() time.Duration {
+// TickInterval returns the time between two ticks. If it is longer than Tick, the caller may call SlowTick at that pace
+// instead of Tick. The result can change with each Next.
+func (c *Core) TickInterval() time.Duration {
 	switch {
 	case !c.rest.batches || len(c.window) > 0:
 		return Tick
-	case c.learns(c.id):
+	case c.isLearner(c.id):
 		return lease.RestReport
-	case c.stretch(Tick) != Tick:
+	case c.scaleTimeout(Tick) != Tick:
 		return Tick
-	case c.leading && c.table.Unused() && c.change == nil && !c.Transferring():
+	case c.leading && c.table.IsUnused() && c.change == nil && !c.IsTransferring():
 		return dozeFor
 	case !c.leading && c.now-c.rest.beaten < 2*dozeFor: // later it counts single ticks towards an election
 		return dozeFor
@@ -84,10 +84,11 @@ func (c *Core) Pause() time.Duration {
 	return Tick
 }
 
-// Doze is Tick after a longer Pause. A voter makes up for the skipped ticks, so that elections keep their timing.
-func (c *Core) Doze(now time.Duration) {
+// SlowTick is Tick after a longer TickInterval. A voter makes up for the skipped ticks, so that elections keep their
+// timing.
+func (c *Core) SlowTick(now time.Duration) {
 	c.now = now
-	if !c.learns(c.id) {
+	if !c.isLearner(c.id) {
 		for range min(now-max(c.rest.dozed, c.rest.beaten)+Tick/2, dozeFor)/Tick - 1 {
 			c.ticks++
 			c.tickLibrary()
@@ -98,8 +99,8 @@ func (c *Core) Doze(now time.Duration) {
 	c.Tick(now)
 }
 
-// repeatedHeartbeat reports whether the ticks of one Doze have made an earlier heartbeat like m.
-func (c *Core) repeatedHeartbeat(m *pb.Message) bool {
+// isRepeatedHeartbeat reports whether the ticks of one SlowTick have made an earlier heartbeat like m.
+func (c *Core) isRepeatedHeartbeat(m *pb.Message) bool {
 	if c.now != c.rest.dozed || m.GetType() != pb.MsgHeartbeat || len(m.GetContext()) > 0 {
 		return false
 	}
@@ -110,56 +111,57 @@ func (c *Core) repeatedHeartbeat(m *pb.Message) bool {
 	return false
 }
 
-func (c *Core) resting() bool {
+func (c *Core) isIdle() bool {
 	if c.o.Mounted {
 		return c.holder.State(c.now) == lease.Resting
 	}
 	return c.o.Rests != nil && c.now-c.rest.began >= c.o.Rests.Unmounted() && !c.rest.resigned
 }
 
-// watchRest ends a rest when this peer could not get a lease at once. The mount then asks for one, and so notices that
+// updateIdle ends a rest when this peer could not get a lease at once. The mount then asks for one, and so notices that
 // it is cut off as early as a mount in use.
-func (c *Core) watchRest() {
-	resting := c.resting()
-	if resting && !c.inTouch() {
-		c.holder.Disturb()
+func (c *Core) updateIdle() {
+	resting := c.isIdle()
+	if resting && !c.isInTouch() {
+		c.holder.AbortIdle()
 		resting = false
 	}
 	c.rest.batches = resting && c.rest.attended == 0 && c.o.Rests != nil && c.o.Rests.Batches()
 	c.holder.WantBatches(c.rest.batches)
-	c.watchStandby()
+	c.updateStandby()
 }
 
-// inTouch reports whether the leader answers this peer's reports, and this peer can follow its log.
-func (c *Core) inTouch() bool {
-	if c.leader.IsZero() || c.installing() || (c.o.Stalls != nil && c.o.Stalls.LogStalled()) {
+// isInTouch reports whether the leader answers this peer's reports, and this peer can follow its log.
+func (c *Core) isInTouch() bool {
+	if c.leader.IsZero() || c.isInstalling() || (c.o.Stalls != nil && c.o.Stalls.LogStalled()) {
 		return false
 	}
-	return c.leading || c.now-c.rest.answered < c.restLimit(c.rest.standby)
+	return c.leading || c.now-c.rest.answered < c.idleSilenceLimit(c.rest.standby)
 }
 
-// learns reports whether a peer is a member without a vote.
-func (c *Core) learns(id uint64) bool { return slices.Contains(c.conf.state.GetLearners(), id) }
+// isLearner reports whether a peer is a member without a vote.
+func (c *Core) isLearner(id uint64) bool { return slices.Contains(c.conf.state.GetLearners(), id) }
 
-// Rest gives up this peer's lease until Rejoin, see Core.Rest. After it has returned, OnLease reports no end of that
-// lease any more, but it may report a loss.
-func (g *Group) Rest() {
-	_ = g.ask(context.Background(), func() { g.core.Rest(g.now) }) // it fails only when the group has stopped
+// EnterIdle gives up this peer's lease until Rejoin, see Core.EnterIdle. After it has returned, OnLease reports no end
+// of that lease any more, but it may report a loss.
+func (g *Group) EnterIdle() {
+	// It fails only when the group has stopped.
+	_ = g.runInTurn(context.Background(), func() { g.core.EnterIdle(g.now) })
 }
 
-// Attend makes this peer get every entry at once, until end is called. If the peer has rested, Attend first calls
-// catchUp. If that fails, the rest ends.
-func (g *Group) Attend(catchUp func() error) (end func()) {
+// FollowPromptly makes this peer get every entry at once, until end is called. If the peer has rested, FollowPromptly
+// first calls catchUp. If that fails, the rest ends.
+func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 	if !g.looping.Load() {
 		return func() {}
 	}
 	rested := make(chan bool, 1)
-	err := g.ask(context.Background(), func() { rested <- g.core.Attend(g.now, 1) })
+	err := g.runInTurn(context.Background(), func() { rested <- g.core.AddWatchers(g.now, 1) })
 	if err == nil && <-rested && catchUp() != nil {
 		// met after the hooks have run
 		w := &conditionWaiter{met: func() bool { return true }, done: make(chan struct{})}
 		g.inbox.post(func() {
-			g.core.holder.Disturb()
+			g.core.holder.AbortIdle()
 			g.watches = append(g.watches, w)
 		})
 		select {
@@ -167,14 +169,14 @@ func (g *Group) Attend(catchUp func() error) (end func()) {
 		case <-g.closed:
 		}
 	}
-	return func() { g.inbox.post(func() { g.core.Attend(g.now, -1) }) }
+	return func() { g.inbox.post(func() { g.core.AddWatchers(g.now, -1) }) }
 }
 
-// rests reports whether a peer has just told this leader that it needs no lease.
-func (c *Core) rests(id cluster.PeerID) bool {
+// isPeerIdle reports whether a peer has just told this leader that it needs no lease.
+func (c *Core) isPeerIdle(id cluster.PeerID) bool {
 	s := c.sleepers.all[id.Raft()]
-	if s == nil || (s.seen < s.asked && c.now-max(s.askedAt, s.reported) >= c.restLimit(false)) {
+	if s == nil || (s.seen < s.asked && c.now-max(s.askedAt, s.reported) >= c.idleSilenceLimit(false)) {
 		return false
 	}
-	return c.now-s.reported < c.restLimit(s.standby)
+	return c.now-s.reported < c.idleSilenceLimit(s.standby)
 }

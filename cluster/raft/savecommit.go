@@ -27,7 +27,7 @@ func (g *Group) SaveCommit(ctx context.Context) error {
 	case <-w.done:
 		return nil
 	case <-ctx.Done():
-		return ended("save the commit index", ctx)
+		return contextError("save the commit index", ctx)
 	case <-g.closed:
 		return fault.New("save the commit index", fault.Closed, "")
 	}
@@ -39,7 +39,7 @@ func (c *Core) saveCommit() *LogWrite {
 		w := &LogWrite{tick: c.ticks}
 		w.Batch.Hard = new(c.hard)
 		c.unsaved = false
-		c.handOut(w, false)
+		c.emitWrite(w, false)
 	}
 	if len(c.writing) == 0 {
 		return nil
@@ -51,7 +51,7 @@ func (c *Core) saveCommit() *LogWrite {
 // a commit is saved at once, and a leader tells nobody of it before. DESIGN.md has the reason.
 type unsavedConfChanges []uint64
 
-func unsavedChangesOf(log *wal.Log) (u unsavedConfChanges) {
+func findUnsavedChanges(log *wal.Log) (u unsavedConfChanges) {
 	for i := max(log.Hard().Commit+1, log.First()); i <= log.Last(); i++ {
 		if kind, _ := log.Kind(i); pb.EntryType(kind) == pb.EntryConfChangeV2 {
 			u = append(u, i)
@@ -70,27 +70,28 @@ func (u *unsavedConfChanges) append(entries []*pb.Entry) {
 	}
 }
 
-// within reports whether a commit index includes one of the changes.
-func (u unsavedConfChanges) within(commit uint64) bool { return len(u) > 0 && u[0] <= commit }
+// anyUpTo reports whether a commit index includes one of the changes.
+func (u unsavedConfChanges) anyUpTo(commit uint64) bool { return len(u) > 0 && u[0] <= commit }
 
 // conceal lowers the commit index of a message, so that it includes none of the changes.
 func (u unsavedConfChanges) conceal(m *pb.Message) {
-	if u.within(m.GetCommit()) {
+	if u.anyUpTo(m.GetCommit()) {
 		m.Commit = new(u[0] - 1)
 	}
 }
 
-// savedChanges is called when b is written. A leader then sends the commit index that it has concealed.
-func (c *Core) savedChanges(b *wal.Batch) {
-	if b.Hard == nil || b.Lazy || !c.changes.within(b.Hard.Commit) {
+// confChangesSaved is called when b is written. A leader then sends the commit index that it has concealed.
+func (c *Core) confChangesSaved(b *wal.Batch) {
+	if b.Hard == nil || b.Lazy || !c.changes.anyUpTo(b.Hard.Commit) {
 		return
 	}
 	c.changes = slices.DeleteFunc(c.changes, func(index uint64) bool { return index <= b.Hard.Commit })
 	st := c.node.BasicStatus()
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if to, known := c.names[id]; known && id != c.id && st.RaftState == etcd.StateLeader {
-			c.post(to, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(c.id), To: new(id), Term: new(st.GetTerm()),
-				Commit: new(min(pr.Match, b.Hard.Commit))})
+			c.sendNow(to,
+				&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(c.id), To: new(id), Term: new(st.GetTerm()),
+					Commit: new(min(pr.Match, b.Hard.Commit))})
 		}
 	})
 	c.advanceChange()

@@ -89,7 +89,7 @@ func (c *Core) sendConditions() {
 	if o == nil {
 		return
 	}
-	if !c.leading || c.holder.Released().Has(o.index) || c.changing() {
+	if !c.leading || c.holder.Released().Has(o.index) || c.isChangingMembers() {
 		c.shortcut.offered = nil
 		return
 	}
@@ -100,7 +100,7 @@ func (c *Core) sendConditions() {
 	}
 
 	t := &shortcutConditions{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
-	if !c.table.Lacks(c.o.Self, o.index) {
+	if !c.table.LacksAck(c.o.Self, o.index) {
 		var holders []lease.AwaitedHolder
 		holders, t.releases = c.table.AllowShortcut(o.index)
 		for _, h := range holders {
@@ -131,8 +131,8 @@ func (c *Core) copyPrepared(m lease.PrepareAck) {
 	}
 }
 
-// heardPrepared records a copy of another follower's acknowledgement.
-func (c *Core) heardPrepared(from cluster.PeerID, m lease.PrepareAck) {
+// recordPrepareAck records a copy of another follower's acknowledgement.
+func (c *Core) recordPrepareAck(from cluster.PeerID, m lease.PrepareAck) {
 	if c.shortcut.heard == nil || len(c.shortcut.heard) > 2*shortcutPeersMax { // forget peers that have left
 		c.shortcut.heard = map[uint64]lease.PrepareAck{}
 	}
@@ -154,7 +154,7 @@ func (c *Core) takeShortcut() {
 		return
 	}
 
-	if c.commit < t.index && !t.stepped && c.majority(t) {
+	if c.commit < t.index && !t.stepped && c.hasMajority(t) {
 		t.stepped = true
 		// Tell the library of the commit with the message that the leader will send anyway.
 		_ = c.node.Step(&pb.Message{
@@ -164,14 +164,14 @@ func (c *Core) takeShortcut() {
 	}
 	owes := func(h leaseHolder) bool { return c.lacksAck(t, h) }
 	if c.applied >= t.index && t.releases && !slices.ContainsFunc(t.holders, owes) {
-		c.holder.Release(lease.ReleaseNotice{Released: lease.NewSeen(t.index, nil)})
+		c.holder.HandleRelease(lease.ReleaseNotice{Released: lease.NewIndexSet(t.index, nil)})
 		c.shortcut.conditions = nil
 	}
 }
 
-// majority reports whether a majority of the voters has synced the entry. The caller has checked that the leader and
+// hasMajority reports whether a majority of the voters has synced the entry. The caller has checked that the leader and
 // this peer have synced it.
-func (c *Core) majority(t *shortcutConditions) bool {
+func (c *Core) hasMajority(t *shortcutConditions) bool {
 	n := 0
 	for _, v := range t.voters {
 		if m := c.shortcut.heard[v]; v == c.id || v == c.leader.Raft() || (m.Term == t.term && m.Index >= t.index) {
@@ -184,7 +184,7 @@ func (c *Core) majority(t *shortcutConditions) bool {
 // lacksAck reports whether the proposer still waits for a holder's acknowledgement of the entry.
 func (c *Core) lacksAck(t *shortcutConditions, h leaseHolder) bool {
 	if h.peer == c.id {
-		return !c.holder.Acknowledged(c.now, h.lease, t.index)
+		return !c.holder.HasAcknowledged(c.now, h.lease, t.index)
 	}
 	m := c.shortcut.heard[h.peer]
 	return m.Lease != h.lease || m.Term != t.term || m.Index < t.index

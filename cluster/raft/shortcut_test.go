@@ -19,7 +19,7 @@ func (r *replica) mount(far bool) {
 	r.o.Far = func(cluster.PeerID) bool { return far }
 	r.o.OnApplied = func(index uint64) {
 		g := r.Group
-		time.AfterFunc(slow, func() { g.KernelAcked(lease.NewSeen(index, nil)) })
+		time.AfterFunc(slow, func() { g.KernelAcked(lease.NewIndexSet(index, nil)) })
 	}
 	r.o.OnPrepared = func(id uint64) {
 		g := r.Group

@@ -62,7 +62,7 @@ func TestSimulationNoticesBrokenLateSyncs(t *testing.T) {
 				s.Break = rule
 				s.expect = func(text string) { fault += text }
 				s.After(time.Second, s.members)
-				s.Until(*simFor)
+				s.RunUntil(*simFor)
 				if strings.Contains(fault, want) {
 					t.Logf("seed %d: %s", seed, fault)
 					return

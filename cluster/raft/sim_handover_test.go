@@ -43,7 +43,7 @@ func beginHandOver(t *testing.T, seed uint64) *sim {
 	holder := 0
 	s.Net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	s.giveOnlyVote(func() int { return holder })
-	s.Until(3 * time.Second)
+	s.RunUntil(3 * time.Second)
 	holder = 1
 	return s
 }
@@ -52,9 +52,9 @@ func beginHandOver(t *testing.T, seed uint64) *sim {
 func (s *sim) nextMessage() {
 	at, ok := s.Net.Due()
 	for ; !ok; at, ok = s.Net.Due() {
-		s.Until(s.Now + 100*time.Microsecond)
+		s.RunUntil(s.Now + 100*time.Microsecond)
 	}
-	s.Until(at)
+	s.RunUntil(at)
 }
 
 // TestSimulationOfAHandOver causes a fault after each message of a hand-over. No commit may be lost, and both replicas
@@ -86,9 +86,9 @@ func TestSimulationOfAHandOver(t *testing.T) {
 						t.Fatal("an undisturbed hand-over waits for a time limit")
 					}
 					fault(s, s.all[0], s.all[1])
-					s.Until(s.Now + 3*time.Second)
+					s.RunUntil(s.Now + 3*time.Second)
 					s.Calm()
-					s.Until(s.Now + 12*time.Second)
+					s.RunUntil(s.Now + 12*time.Second)
 					s.whole()
 					if !s.handedOver() {
 						t.Fatalf("the vote has not moved after a fault at message %d", messages)
@@ -103,7 +103,7 @@ func TestSimulationOfAHandOver(t *testing.T) {
 func TestHeirRemembersItsVote(t *testing.T) {
 	s := beginHandOver(t, *simSeed)
 	s.Quiet = true
-	s.Until(s.Now + 500*time.Millisecond)
+	s.RunUntil(s.Now + 500*time.Millisecond)
 	if !s.handedOver() {
 		t.Fatal("the vote has not moved")
 	}
@@ -111,7 +111,7 @@ func TestHeirRemembersItsVote(t *testing.T) {
 	s.all[0].Crash(false)
 	heir.Crash(true)
 	heir.Start()
-	s.Until(s.Now + 5*time.Second)
+	s.RunUntil(s.Now + 5*time.Second)
 	if st := heir.Core.Status(heir.Clock()); !st.Leading {
 		t.Errorf("it waits for the voters %v", st.Voters)
 	}

@@ -25,19 +25,19 @@ func TestSimulationOfALostMajority(t *testing.T) {
 			s := newSim(t, seed)
 			s.After(0, s.Disturb)
 			s.After(time.Second, s.members)
-			s.Until(*simFor / 4)
+			s.RunUntil(*simFor / 4)
 			survivor := s.loseMajority()
 			if survivor == nil {
 				t.Skip("no replica had the whole state at that moment")
 			}
 			recovered++
-			s.Until(*simFor / 2)
+			s.RunUntil(*simFor / 2)
 			for _, r := range s.all {
 				if r != survivor {
 					s.After(s.Between(0, 5*time.Second), r.Start)
 				}
 			}
-			s.Until(*simFor * 3 / 4)
+			s.RunUntil(*simFor * 3 / 4)
 			last := uint64(0)
 			for index, bodies := range s.History {
 				if index < raft.RecoveryIndexGap && bodies != "" {
@@ -52,7 +52,7 @@ func TestSimulationOfALostMajority(t *testing.T) {
 					s.After(s.Between(0, 3*time.Second), r.rejoin)
 				}
 			}
-			s.Until(*simFor)
+			s.RunUntil(*simFor)
 			s.calm()
 		})
 	}
@@ -104,7 +104,7 @@ func (s *sim) loseMajority() *simReplica {
 		at := wal.LogPosition{Index: last.Index + raft.RecoveryIndexGap, Term: term + 1}
 		r.machine.applied, r.machine.durable = at.Index, at.Index
 		r.kept = r.machine.clone()
-		if err := left.Begin(at); err != nil {
+		if err := left.RestartAfter(at); err != nil {
 			s.failf("replica %d: %v", r.N, err)
 		}
 		if err := left.Close(); err != nil {
@@ -135,6 +135,6 @@ func (r *simReplica) rejoin() {
 // calm ends all faults, and checks that all replicas recover.
 func (s *sim) calm() {
 	s.Calm()
-	s.Until(s.Now + 40*time.Second)
+	s.RunUntil(s.Now + 40*time.Second)
 	s.whole()
 }

@@ -107,7 +107,7 @@ func (r *simReplica) Applied(e *raft.Entry) {
 // ack makes the kernel acknowledge all entries up to index.
 func (r *simReplica) ack(index uint64) {
 	r.acked = index
-	r.Core.KernelAcked(r.Clock(), lease.NewSeen(index, nil))
+	r.Core.KernelAcked(r.Clock(), lease.NewIndexSet(index, nil))
 }
 
 // ackPrepared makes the kernel acknowledge the prepared entry, once it has acknowledged all earlier ones.
@@ -146,7 +146,7 @@ func (r *simReplica) applied(index uint64) {
 		s.counts.Shortcuts++
 	}
 	if other := s.all[s.Rand.IntN(len(s.all))]; other.Core != nil && other.Epoch == r.Epoch {
-		if other.Core.Pause() != raft.Tick && (s.Quiet || s.Rand.IntN(10) != 0) { // each read ends a batch
+		if other.Core.TickInterval() != raft.Tick && (s.Quiet || s.Rand.IntN(10) != 0) { // each read ends a batch
 			return
 		}
 		other.After(0, func() { other.reads[other.Core.ReadIndex(other.Clock())] = index })

@@ -62,10 +62,10 @@ func TestSimulationWithRests(t *testing.T) {
 					case s.Rand.IntN(3) == 0:
 						r.After(0, r.rest)
 					}
-					if r.Core != nil && r.Core.Pause() == lease.RestReport {
+					if r.Core != nil && r.Core.TickInterval() == lease.RestReport {
 						batched++
 					}
-					if r.Core != nil && r.Core.Standby() {
+					if r.Core != nil && r.Core.OnStandby() {
 						standby++
 					}
 				}
@@ -87,7 +87,7 @@ func (r *simReplica) state() lease.State {
 	return state
 }
 
-func (r *simReplica) rest() { r.Core.Rest(r.Clock()) }
+func (r *simReplica) rest() { r.Core.EnterIdle(r.Clock()) }
 
 func (r *simReplica) wake() {
 	if r.state() == lease.Resting {
@@ -108,14 +108,14 @@ func restingLearnerOf(t *testing.T, voters int) (s *sim, leader, learner *simRep
 	for _, r := range s.all {
 		ids = append(ids, r.ID)
 	}
-	s.Until(time.Second)
+	s.RunUntil(time.Second)
 	s.askLeaders(map[int][]cluster.PeerID{0: ids}, voters)
-	s.Until(5 * time.Second)
+	s.RunUntil(5 * time.Second)
 	leader, learner = s.all[0], s.all[4]
 	learner.After(0, learner.rest)
-	s.Until(s.Now + 3*time.Second)
+	s.RunUntil(s.Now + 3*time.Second)
 	if m := leader.seenBy(learner); m.Batched != (voters > 1) || !m.Rests ||
-		learner.Core.Pause() != lease.RestReport {
+		learner.Core.TickInterval() != lease.RestReport {
 		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.state())
 	}
 	return s, leader, learner
@@ -133,7 +133,7 @@ func (r *simReplica) commit(body string) (index uint64) {
 		seq, _ := r.Core.Propose(r.Clock(), int64(s.Now), []byte(body))
 		r.bodies[seq] = body
 	})
-	for began := s.Now; s.told[body] == 0; s.Until(s.Now + time.Millisecond) {
+	for began := s.Now; s.told[body] == 0; s.RunUntil(s.Now + time.Millisecond) {
 		if s.Now-began > lease.Length/2 {
 			s.failf("%q has waited for a lease to end", body)
 		}
@@ -159,12 +159,12 @@ func TestRestingLearnerGetsBatches(t *testing.T) {
 	if steps == 0 || steps > 10 {
 		t.Errorf("it got 100 entries in %d steps", steps)
 	}
-	s.Until(s.Now + lease.RestReport + 100*time.Millisecond)
+	s.RunUntil(s.Now + lease.RestReport + 100*time.Millisecond)
 	if learner.Through != index {
 		t.Errorf("a second later it has applied %d of %d", learner.Through, index)
 	}
 	index = leader.commit("urgent00")
-	s.Until(s.Now + 30*time.Millisecond)
+	s.RunUntil(s.Now + 30*time.Millisecond)
 	if learner.Through != index {
 		t.Errorf("it has applied %d, and %d is urgent", learner.Through, index)
 	}
@@ -176,12 +176,12 @@ func TestRestingLearnerWakesAtOnce(t *testing.T) {
 		index := leader.commit(fmt.Sprint(n, "x"))
 		learner.After(0, learner.wake)
 		// Its simulated disk and kernel take up to 45 ms. A regular renewal would come after 100 ms.
-		s.Until(s.Now + 70*time.Millisecond)
+		s.RunUntil(s.Now + 70*time.Millisecond)
 		if learner.state() != lease.Held || learner.acked < index {
 			t.Fatalf("it is %v, and has acknowledged %d of %d", learner.state(), learner.acked, index)
 		}
 		learner.After(0, learner.rest)
-		s.Until(s.Now + s.Between(time.Second, 3*time.Second))
+		s.RunUntil(s.Now + s.Between(time.Second, 3*time.Second))
 	}
 }
 
@@ -192,14 +192,15 @@ func TestRestingVotersElect(t *testing.T) {
 		r.After(0, r.rest)
 	}
 	term := leader.Core.Status(leader.Clock()).Term
-	s.Until(s.Now + 20*time.Second)
+	s.RunUntil(s.Now + 20*time.Second)
 	for _, r := range s.all {
-		if st := r.Core.Status(r.Clock()); st.Term != term || st.Lease != lease.Resting || r.Core.Pause() == raft.Tick {
-			t.Fatalf("replica %d is %v, and pauses for %v: %v", r.N, st.Lease, r.Core.Pause(), st)
+		if st := r.Core.Status(r.Clock()); st.Term != term || st.Lease != lease.Resting ||
+			r.Core.TickInterval() == raft.Tick {
+			t.Fatalf("replica %d is %v, and pauses for %v: %v", r.N, st.Lease, r.Core.TickInterval(), st)
 		}
 	}
 	leader.Crash(false)
-	s.Until(s.Now + 2200*time.Millisecond)
+	s.RunUntil(s.Now + 2200*time.Millisecond)
 	if st := s.all[1].Core.Status(s.all[1].Clock()); st.Term == term {
 		t.Fatalf("no election has begun: %v", st)
 	}
@@ -210,12 +211,12 @@ func TestRestingLearnerIsCutOff(t *testing.T) {
 	s, leader, learner := restingLearner(t)
 	s.Net.Cut(learner.ID, leader.ID) // it still hears the leader
 	leader.commit("x")
-	s.Until(s.Now + 7*time.Second)
+	s.RunUntil(s.Now + 7*time.Second)
 	if m := leader.seenBy(learner); learner.state() != lease.Joining || m.Recent || m.Rests {
 		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.state())
 	}
 	s.Net.Heal()
-	s.Until(s.Now + time.Second)
+	s.RunUntil(s.Now + time.Second)
 	if learner.state() != lease.Held {
 		t.Fatalf("the learner is %v", learner.state())
 	}
@@ -227,20 +228,20 @@ func TestLearnerOnStandby(t *testing.T) {
 	for _, reason := range []string{"none", "eager", "asked", "urgent00"} {
 		s, leader, learner := restingLearner(t)
 		*s.Rests.(*simRests) = simRests{standby: true, eager: reason == "eager"}
-		s.Until(s.Now + 3*lease.StandbyReport + 3*time.Second)
+		s.RunUntil(s.Now + 3*lease.StandbyReport + 3*time.Second)
 		s.Net.Cut(leader.ID, learner.ID)
 		index := leader.commit(reason)
 		if reason == "asked" {
-			leader.After(0, func() { leader.Core.AskForReports(leader.Clock(), index) })
+			leader.After(0, func() { leader.Core.RequestReports(leader.Clock(), index) })
 		}
-		s.Until(s.Now + time.Second/2)
+		s.RunUntil(s.Now + time.Second/2)
 		s.Net.Heal()
-		s.Until(s.Now + 3*time.Second)
+		s.RunUntil(s.Now + 3*time.Second)
 		if (learner.Through == index) != (reason != "none") {
 			t.Errorf("%s: it has applied %d of %d", reason, learner.Through, index)
 		}
-		s.Until(s.Now + lease.StandbyReport)
-		if m := leader.seenBy(learner); learner.Through != index || !learner.Core.Standby() || !m.Recent || !m.Rests {
+		s.RunUntil(s.Now + lease.StandbyReport)
+		if m := leader.seenBy(learner); learner.Through != index || !learner.Core.OnStandby() || !m.Recent || !m.Rests {
 			t.Errorf("%s: the leader knows %+v, and the learner is %v", reason, m, learner.state())
 		}
 	}
@@ -253,18 +254,18 @@ func TestOnlyOtherLogOnStandby(t *testing.T) {
 	for _, r := range s.all[1:4] {
 		s.Net.Cut(leader.ID, r.ID)
 	}
-	s.Until(s.Now + 3*lease.StandbyReport + 3*time.Second)
-	if !learner.Core.Standby() {
+	s.RunUntil(s.Now + 3*lease.StandbyReport + 3*time.Second)
+	if !learner.Core.OnStandby() {
 		t.Fatalf("the learner is %v", learner.state())
 	}
 	s.Net.Cut(leader.ID, learner.ID)
 	index := leader.commit("entry")
-	s.Until(s.Now + time.Second/2)
+	s.RunUntil(s.Now + time.Second/2)
 	s.Net.Heal()
 	for _, r := range s.all[1:4] {
 		s.Net.Cut(leader.ID, r.ID)
 	}
-	s.Until(s.Now + 3*time.Second)
+	s.RunUntil(s.Now + 3*time.Second)
 	if learner.Through != index {
 		t.Errorf("it has applied %d of %d", learner.Through, index)
 	}

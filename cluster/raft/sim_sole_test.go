@@ -17,7 +17,7 @@ func TestSimulationOfASoleVoter(t *testing.T) {
 			s.giveOnlyVote(func() int { return int(min(s.Now, *simFor) / (15 * time.Second)) })
 			s.After(time.Second, s.Disturb)
 			for s.Now < *simFor {
-				s.Until(s.Now + 5*time.Millisecond)
+				s.RunUntil(s.Now + 5*time.Millisecond)
 				for _, r := range s.all {
 					if r.Core != nil {
 						matches += r.CheckMatches()
@@ -26,7 +26,7 @@ func TestSimulationOfASoleVoter(t *testing.T) {
 				ahead += s.releasedAhead()
 			}
 			s.Calm()
-			s.Until(s.Now + 30*time.Second)
+			s.RunUntil(s.Now + 30*time.Second)
 			s.whole()
 		})
 	}

@@ -118,7 +118,7 @@ func (s *sim) failf(format string, args ...any) {
 func (s *sim) run() {
 	s.After(0, s.Disturb)
 	s.After(time.Second, s.members)
-	s.Until(*simFor)
+	s.RunUntil(*simFor)
 	s.calm()
 }
 

@@ -33,8 +33,8 @@ func (c *Core) delayOf(id cluster.PeerID) time.Duration {
 	return c.o.Delays.Delay(id)
 }
 
-// measure finds the delay on which this peer depends. A slow minority slows only itself.
-func (c *Core) measure() {
+// measureDelay finds the delay on which this peer depends. A slow minority slows only itself.
+func (c *Core) measureDelay() {
 	delays := make([]time.Duration, 0, 8)
 	for _, v := range c.conf.state.GetVoters() {
 		delays = append(delays, c.delayOf(c.names[v]))
@@ -46,17 +46,17 @@ func (c *Core) measure() {
 	}
 }
 
-// stretch stretches a time limit for work that needs the leader and a majority.
-func (c *Core) stretch(limit time.Duration) time.Duration {
+// scaleTimeout stretches a time limit for work that needs the leader and a majority.
+func (c *Core) scaleTimeout(limit time.Duration) time.Duration {
 	return latency.ScaleTimeout(limit, c.pace.delay)
 }
 
-// answers reports whether the leader has heard from a follower within that follower's election timeout. A resting
+// isResponsive reports whether the leader has heard from a follower within that follower's election timeout. A resting
 // learner is asked seldom, and has longer.
-func (c *Core) answers(id uint64) bool {
+func (c *Core) isResponsive(id uint64) bool {
 	at, ok := c.heard[id]
 	limit := electionTicks * Tick
-	if s := c.dormant(id); s != nil {
+	if s := c.dormantLearner(id); s != nil {
 		limit = restSilence
 		at = at + extraSilence(s.standby)
 	}
@@ -70,7 +70,7 @@ func (c *Core) tickLibrary() {
 		c.campaignAlone()
 	}
 
-	tick := c.stretch(Tick)
+	tick := c.scaleTimeout(Tick)
 	if tick == Tick {
 		c.pace.ticked = c.now
 		c.node.Tick()
@@ -93,10 +93,10 @@ func (c *Core) adaptLeases() {
 		return
 	}
 	for _, id := range c.conf.peers {
-		c.table.Needs(id, lease.For(max(c.pace.delay, c.delayOf(id))))
+		c.table.SetNeededLength(id, lease.LengthFor(max(c.pace.delay, c.delayOf(id))))
 	}
-	if limit, wanted := c.table.NextLimit(c.now); wanted && c.node.Propose(limitEntry(limit)) == nil {
-		c.table.ProposedLimit(limit)
+	if limit, wanted := c.table.NextLimit(c.now); wanted && c.node.Propose(newLimitEntry(limit)) == nil {
+		c.table.LimitProposed(limit)
 	}
 }
 
@@ -108,6 +108,6 @@ func (c *Core) applyLimit(e *Entry) {
 	}
 	if c.leading && c.termIndex > 0 && e.Index >= c.termIndex && (e.limit != 0 || !c.pace.limited) {
 		c.pace.limited = true
-		c.table.Limited(c.now, max(c.conf.limit, lease.Length))
+		c.table.LimitApplied(c.now, max(c.conf.limit, lease.Length))
 	}
 }

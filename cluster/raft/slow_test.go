@@ -17,13 +17,13 @@ func steadySim(t *testing.T, seed uint64) *sim {
 	cryptotest.SetGlobalRandom(t, seed)
 	s := newSim(t, seed)
 	s.Net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
-	s.Until(time.Second)
+	s.RunUntil(time.Second)
 	var all []cluster.PeerID
 	for _, r := range s.all {
 		all = append(all, r.ID)
 	}
 	s.askLeaders(map[int][]cluster.PeerID{0: all}, len(all))
-	s.Until(5 * time.Second)
+	s.RunUntil(5 * time.Second)
 	return s
 }
 
@@ -54,14 +54,14 @@ func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
 			r.SetDelay(other.ID, 2*time.Second)
 		}
 	}
-	s.Until(s.Now + time.Second)
+	s.RunUntil(s.Now + time.Second)
 	s.Net.SetConditions(simnet.LinkConditions{Min: 500 * time.Millisecond, Max: time.Second})
 	before := s.Counts
 	released := s.counts.Released
 	last := s.all[len(s.all)-1]
 	token := last.Core.ReadIndex(last.Clock())
 	last.reads[token] = 0
-	s.Until(s.Now + 20*time.Second)
+	s.RunUntil(s.Now + 20*time.Second)
 	if s.Counts.Elections != before.Elections || s.Counts.LostLeases != before.LostLeases {
 		t.Errorf("%+v became %+v", before, s.Counts)
 	}
@@ -81,7 +81,7 @@ func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 		for _, r := range s.all {
 			old.SetDelay(r.ID, 2*time.Second)
 		}
-		s.Until(s.Now + 5*time.Second)
+		s.RunUntil(s.Now + 5*time.Second)
 		if _, until := old.Core.Lease(old.Clock()); until-old.Clock() < lease.Longest-lease.Length {
 			t.Fatalf("the lease lasts for %v", until-old.Clock())
 		}
@@ -89,7 +89,7 @@ func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 			for _, r := range s.all {
 				old.SetDelay(r.ID, 0)
 			}
-			s.Until(s.Now + 2*lease.Span(lease.Longest))
+			s.RunUntil(s.Now + 2*lease.LeaderWait(lease.Longest))
 		}
 		for _, r := range s.all[1:] {
 			s.Net.Cut(old.ID, r.ID)
@@ -97,13 +97,13 @@ func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 			r.Crash(true)
 			r.Start()
 		}
-		s.Until(s.Now + time.Second/2)
+		s.RunUntil(s.Now + time.Second/2)
 		released := s.counts.Released
-		s.Until(s.Now + 5*time.Second)
+		s.RunUntil(s.Now + 5*time.Second)
 		if (s.counts.Released == released) != slow {
 			t.Errorf("slow %v: %d changes were released within five seconds", slow, s.counts.Released-released)
 		}
-		s.Until(s.Now + lease.Span(lease.Longest))
+		s.RunUntil(s.Now + lease.LeaderWait(lease.Longest))
 		if s.counts.Released == released {
 			t.Error("no change is released")
 		}

@@ -49,8 +49,8 @@ type servedSnapshot struct {
 	ended bool
 }
 
-// put adds a snapshot for the first peer that asks.
-func (s *servedSnapshots) put(snap Snapshot, index uint64, now time.Duration) *servedSnapshot {
+// add adds a snapshot for the first peer that asks.
+func (s *servedSnapshots) add(snap Snapshot, index uint64, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.open) >= servedMax {
@@ -137,8 +137,8 @@ func (e *servedSnapshot) close() {
 	}
 }
 
-// chunk returns chunk n, or nil at the end. The previous chunk may be requested again.
-func (e *servedSnapshot) chunk(n uint64) ([]byte, error) {
+// readChunk returns chunk n, or nil at the end. The previous chunk may be requested again.
+func (e *servedSnapshot) readChunk(n uint64) ([]byte, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
@@ -228,8 +228,8 @@ func (m *snapshotChunk) SetPayload(p []byte) error {
 	return nil
 }
 
-// serveOpen begins to send a snapshot.
-func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
+// serveSnapshotOpen begins to send a snapshot.
+func (g *Group) serveSnapshotOpen(ctx context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
 	var m snapshotOpenRequest
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
@@ -238,11 +238,11 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 	e := g.served.claim(from, m.min, g.o.Now())
 	if e == nil {
 		opened := make(chan *servedSnapshot, 1)
-		g.applier.push(applyJob{open: func(s Snapshot, index uint64) { opened <- g.served.put(s, index, g.o.Now()) }})
+		g.applier.push(applyJob{open: func(s Snapshot, index uint64) { opened <- g.served.add(s, index, g.o.Now()) }})
 		select {
 		case <-opened:
 		case <-ctx.Done():
-			return nil, ended("snapshot", ctx)
+			return nil, contextError("snapshot", ctx)
 		}
 		if e = g.served.claim(from, m.min, g.o.Now()); e == nil {
 			return nil, fault.New("snapshot", fault.NotExist, "of entry %d or later", m.min)
@@ -251,7 +251,7 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 
 	reply := &snapshotOpenReply{id: e.id, index: e.index}
 	var err error
-	asked := g.ask(ctx, func() {
+	asked := g.runInTurn(ctx, func() {
 		g.core.SnapshotPulled(g.now, from)
 		reply.term, err = g.log.Term(e.index)
 		if err != nil {
@@ -261,7 +261,7 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 			err = fault.New("snapshot", fault.Conflict, "the configuration changed since entry %d", e.index)
 			return
 		}
-		reply.conf = g.core.conf.append(nil)
+		reply.conf = g.core.conf.appendTo(nil)
 	})
 
 	if asked != nil {
@@ -274,8 +274,8 @@ func (g *Group) serveOpen(ctx context.Context, from cluster.PeerID, body wire.Bo
 	return reply, nil
 }
 
-// serveNext sends one chunk.
-func (g *Group) serveNext(_ context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
+// serveChunk sends one chunk.
+func (g *Group) serveChunk(_ context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
 	var m chunkRequest
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
@@ -286,7 +286,7 @@ func (g *Group) serveNext(_ context.Context, from cluster.PeerID, body wire.Body
 		return nil, fault.New("snapshot", fault.Stale, "snapshot %d", m.id)
 	}
 
-	b, err := e.chunk(m.n)
+	b, err := e.readChunk(m.n)
 	if err != nil {
 		g.served.drop(e)
 		return nil, err
@@ -298,9 +298,9 @@ func (g *Group) serveNext(_ context.Context, from cluster.PeerID, body wire.Body
 	return &snapshotChunk{m.n, b}, nil
 }
 
-// fetch installs a snapshot of at least in.Index into the machine. It asks the peer that offered the snapshot, and
-// then all others. It tries until it succeeds, ctx ends, or the machine itself fails.
-func (g *Group) fetch(ctx context.Context, in *SnapshotInstall) error {
+// fetchSnapshot installs a snapshot of at least in.Index into the machine. It asks the peer that offered the snapshot,
+// and then all others. It tries until it succeeds, ctx ends, or the machine itself fails.
+func (g *Group) fetchSnapshot(ctx context.Context, in *SnapshotInstall) error {
 	from := append([]cluster.PeerID{in.From}, in.conf.peers...)
 	g.pulling.total.Store(in.Bytes)
 	opened, err := g.pullFromAny(ctx, from, in.Index)
@@ -317,7 +317,7 @@ func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, least ui
 			if id == g.o.Self || id.IsZero() {
 				continue
 			}
-			opened, broken, err := g.pull(ctx, id, least)
+			opened, broken, err := g.pullSnapshot(ctx, id, least)
 			if broken || err == nil {
 				return opened, err
 			}
@@ -333,12 +333,12 @@ func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, least ui
 	}
 }
 
-// pull installs one peer's snapshot. The result broken means that the machine failed, not the peer.
-func (g *Group) pull(
+// pullSnapshot installs one peer's snapshot. The result broken means that the machine failed, not the peer.
+func (g *Group) pullSnapshot(
 	ctx context.Context, from cluster.PeerID, least uint64,
 ) (opened *snapshotOpenReply, broken bool, err error) {
 	opened = &snapshotOpenReply{}
-	if err := g.call(ctx, from, &snapshotOpenRequest{least}, opened); err != nil {
+	if err := g.callWithRetries(ctx, from, &snapshotOpenRequest{least}, opened); err != nil {
 		return nil, false, err
 	}
 	if opened.index < least {
@@ -361,10 +361,10 @@ func (g *Group) pull(
 		// A new pull would begin with the first chunk, so waiting for the peer is worth the time that it would lose.
 		for end := g.o.Now() + min(invested, pulledIdle); ; {
 			began := g.o.Now()
-			if lost = g.call(ctx, from, &chunkRequest{opened.id, n}, &chunk); lost == nil {
+			if lost = g.callWithRetries(ctx, from, &chunkRequest{opened.id, n}, &chunk); lost == nil {
 				invested += g.o.Now() - began
 			}
-			if !unanswered(lost) || g.o.Now()+chunkAgain > end || !clock.Sleep(ctx, chunkAgain) {
+			if !isUnanswered(lost) || g.o.Now()+chunkAgain > end || !clock.Sleep(ctx, chunkAgain) {
 				break
 			}
 		}
@@ -391,8 +391,8 @@ func (g *Group) pull(
 	return opened, false, nil
 }
 
-// call sends one request of a pull, and repeats it a few times.
-func (g *Group) call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) (err error) {
+// callWithRetries sends one request of a pull, and repeats it a few times.
+func (g *Group) callWithRetries(ctx context.Context, to cluster.PeerID, req, reply wire.Message) (err error) {
 	for range chunkTries {
 		limit := chunkTime
 		if g.o.Delays != nil {
@@ -401,19 +401,19 @@ func (g *Group) call(ctx context.Context, to cluster.PeerID, req, reply wire.Mes
 		one, cancel := progress.WithIdleTimeout(ctx, limit)
 		err = g.o.Transport.Call(one, to, req, reply)
 		cancel()
-		if !unanswered(err) || ctx.Err() != nil {
+		if !isUnanswered(err) || ctx.Err() != nil {
 			return err
 		}
 	}
 	return err
 }
 
-func unanswered(err error) bool {
+func isUnanswered(err error) bool {
 	return err != nil && (fault.KindOf(err) == fault.Timeout || fault.KindOf(err) == fault.Unreachable)
 }
 
-// rebuild fetches the state for a log that no longer has its first entry.
-func (g *Group) rebuild(ctx context.Context) error {
+// fetchState fetches the state for a log that no longer has its first entry.
+func (g *Group) fetchState(ctx context.Context) error {
 	conf, err := readConfig(g.log.Conf().Data)
 	if err != nil {
 		return fault.WrapKind("raft open", fault.Corrupt, err)

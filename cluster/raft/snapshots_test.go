@@ -15,10 +15,10 @@ func (noSnapshot) Close() {}
 func TestPulledSnapshotStaysOpen(t *testing.T) {
 	var s servedSnapshots
 	puller := cluster.PeerID{1}
-	s.put(noSnapshot{}, 1, 0)
+	s.add(noSnapshot{}, 1, 0)
 	pulled := s.claim(puller, 1, 0)
 	for i := range 3 * servedMax {
-		s.put(noSnapshot{}, uint64(i), time.Duration(i+1))
+		s.add(noSnapshot{}, uint64(i), time.Duration(i+1))
 	}
 	if s.find(pulled.id, puller, time.Second) != pulled || len(s.open) != servedMax {
 		t.Errorf("it is closed, or too many are open: %d", len(s.open))

@@ -20,13 +20,13 @@ const (
 	laggedTicks = 200 // otherwise it does so only if its write lasts for this time after the commit
 )
 
-func (c *Core) stalled(id cluster.PeerID) bool { return c.o.Stalls != nil && c.o.Stalls.Stalled(id) }
+func (c *Core) isStalled(id cluster.PeerID) bool { return c.o.Stalls != nil && c.o.Stalls.Stalled(id) }
 
 // watchDisk gives up the lease and the leadership while this peer's disk hangs. The heartbeats continue, so no other
 // peer would take over by itself. The lease goes first, or the next leader would wait for this peer's mount.
 func (c *Core) watchDisk() {
 	c.holder.Abstain(c.o.Stalls != nil && c.o.Stalls.LogStalled())
-	if !c.leading || (!c.overtaken() && !c.stalled(c.o.Self)) || c.Transferring() {
+	if !c.leading || (!c.isOvertaken() && !c.isStalled(c.o.Self)) || c.IsTransferring() {
 		return
 	}
 	if c.Transfer(c.now, cluster.PeerID{}) == nil {
@@ -34,10 +34,10 @@ func (c *Core) watchDisk() {
 	}
 }
 
-// overtaken reports whether the leader still writes entries that the others have committed long ago. If all disks are
+// isOvertaken reports whether the leader still writes entries that the others have committed long ago. If all disks are
 // slow, another leader would be no better, and its election would wait for the disks too. Ticks do not count the time
 // for which this process was stopped.
-func (c *Core) overtaken() bool {
+func (c *Core) isOvertaken() bool {
 	for _, w := range c.writing {
 		if len(w.Batch.Entries) == 0 {
 			continue

@@ -11,9 +11,9 @@ import (
 // Standby is the deepest rest, for a learner on which no data depends. Its reports, heartbeats and batches are
 // lease.StandbyReport apart. DESIGN.md has the reasons.
 
-// restLimit is restSilence for slow machines and links, and for a standby.
-func (c *Core) restLimit(standby bool) time.Duration {
-	return c.stretch(restSilence) + extraSilence(standby)
+// idleSilenceLimit is restSilence for slow machines and links, and for a standby.
+func (c *Core) idleSilenceLimit(standby bool) time.Duration {
+	return c.scaleTimeout(restSilence) + extraSilence(standby)
 }
 
 func extraSilence(standby bool) time.Duration {
@@ -23,11 +23,11 @@ func extraSilence(standby bool) time.Duration {
 	return 0
 }
 
-// watchStandby begins and ends this peer's standby.
-func (c *Core) watchStandby() {
+// updateStandby begins and ends this peer's standby.
+func (c *Core) updateStandby() {
 	r := &c.rest
 	var may, eager bool
-	if r.batches && c.learns(c.id) && len(c.window) == 0 {
+	if r.batches && c.isLearner(c.id) && len(c.window) == 0 {
 		may, eager = c.o.Rests.Standby()
 	}
 	if !may {
@@ -42,12 +42,12 @@ func (c *Core) watchStandby() {
 	c.holder.SetStandby(on, on && eager)
 }
 
-// Standby reports whether this peer is on standby.
-func (c *Core) Standby() bool { return c.rest.standby }
+// OnStandby reports whether this peer is on standby.
+func (c *Core) OnStandby() bool { return c.rest.standby }
 
-// beatFor returns the time between two heartbeats for a dormant learner. Each takes the learner's batch along, and
-// reveals a lost one.
-func (c *Core) beatFor(s *idlePeer) time.Duration {
+// heartbeatInterval returns the time between two heartbeats for a dormant learner. Each takes the learner's batch
+// along, and reveals a lost one.
+func (c *Core) heartbeatInterval(s *idlePeer) time.Duration {
 	lacks := s.seen < max(c.sleepers.urgent, s.asked) || (s.seen < c.commit && (s.eager || !c.logHasCopy()))
 	if s.standby && !lacks {
 		return lease.StandbyReport
@@ -55,8 +55,8 @@ func (c *Core) beatFor(s *idlePeer) time.Duration {
 	return lease.RestReport
 }
 
-// holdFor returns the longest delay of a message for a peer.
-func (c *Core) holdFor(id uint64) time.Duration {
+// maxDelayFor returns the longest delay of a message for a peer.
+func (c *Core) maxDelayFor(id uint64) time.Duration {
 	if s := c.sleepers.all[id]; s != nil && s.standby && !s.eager {
 		return lease.StandbyReport
 	}
@@ -67,13 +67,13 @@ func (c *Core) holdFor(id uint64) time.Duration {
 func (c *Core) logHasCopy() bool {
 	return slices.ContainsFunc(c.conf.peers, func(id cluster.PeerID) bool {
 		s := c.sleepers.all[id.Raft()]
-		return id != c.o.Self && (s == nil || !s.standby) && c.answers(id.Raft())
+		return id != c.o.Self && (s == nil || !s.standby) && c.isResponsive(id.Raft())
 	})
 }
 
-// AskForReports makes the leader serve the peers on standby like other resting peers, until they have reported on the
+// RequestReports makes the leader serve the peers on standby like other resting peers, until they have reported on the
 // entries up to index.
-func (c *Core) AskForReports(now time.Duration, index uint64) {
+func (c *Core) RequestReports(now time.Duration, index uint64) {
 	c.now = now
 	for _, s := range c.sleepers.all {
 		if s.seen >= s.asked {
@@ -83,7 +83,7 @@ func (c *Core) AskForReports(now time.Duration, index uint64) {
 	}
 }
 
-// AskForReports calls Core.AskForReports. It does not wait.
-func (g *Group) AskForReports(index uint64) {
-	g.inbox.post(func() { g.core.AskForReports(g.now, index) })
+// RequestReports calls Core.RequestReports. It does not wait.
+func (g *Group) RequestReports(index uint64) {
+	g.inbox.post(func() { g.core.RequestReports(g.now, index) })
 }

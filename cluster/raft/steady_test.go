@@ -29,19 +29,19 @@ func newLoneCore(t *testing.T) *Core {
 func TestFollowerIsSteadyWhileItHearsTheLeader(t *testing.T) {
 	c := newLoneCore(t)
 	leader := cluster.PeerID{2}
-	if c.Steady() {
+	if c.MaySkipTick() {
 		t.Error("calm without a leader")
 	}
 	beat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(leader.Raft()), To: new(c.id), Term: new(uint64(1))}
-	if err := c.step(leader, beat); err != nil {
+	if err := c.stepLibrary(leader, beat); err != nil {
 		t.Fatal(err)
 	}
 	for _, w := range c.Next().Write {
 		c.Persisted(0, w)
 	}
 	for n := range electionTicks / 2 {
-		if want := n <= 2*heartbeatTicks; c.Steady() != want {
-			t.Errorf("%d ticks after a heartbeat calm is %v", n, c.Steady())
+		if want := n <= 2*heartbeatTicks; c.MaySkipTick() != want {
+			t.Errorf("%d ticks after a heartbeat calm is %v", n, c.MaySkipTick())
 		}
 		c.Tick(time.Duration(n) * Tick)
 	}
@@ -52,7 +52,7 @@ func TestRoundReplacesHeartbeat(t *testing.T) {
 	c := newLoneCore(t)
 	a := cluster.PeerID{2}
 	b := cluster.PeerID{3}
-	c.learn(a, b)
+	c.registerPeers(a, b)
 	for _, step := range []struct {
 		ticks time.Duration
 		to    cluster.PeerID

@@ -36,7 +36,7 @@ type SurvivorLog struct {
 // OpenSurvivor opens the log in dir, which must not be open. The cipher is that of Options. It returns the errors of
 // Open.
 func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalCipher) (*SurvivorLog, error) {
-	log, err := wal.Open(disk.Dir(dir), owner(cluster, self), wal.Options{Cipher: cipher, Secret: proposals})
+	log, err := wal.Open(disk.Dir(dir), ownerText(cluster, self), wal.Options{Cipher: cipher, Secret: proposals})
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (s *SurvivorLog) Check(m Machine) error {
 	}
 
 	knower, asks := m.(OpRecognizer)
-	return s.each(applied, func(e *Entry) error {
+	return s.forEachEntry(applied, func(e *Entry) error {
 		for _, p := range e.Proposals {
 			if asks && !knower.Knows(p.Body) {
 				return fault.Advise(fault.New(op, fault.Unsupported, "entry %d was written by a newer dfs", e.Index),
@@ -83,7 +83,7 @@ func (s *SurvivorLog) Check(m Machine) error {
 
 // Replay applies to m every entry that it lacks.
 func (s *SurvivorLog) Replay(m Machine) error {
-	return s.each(m.Applied(), func(e *Entry) error {
+	return s.forEachEntry(m.Applied(), func(e *Entry) error {
 		if len(e.Proposals) == 0 {
 			return nil
 		}
@@ -100,7 +100,7 @@ func (g *Group) Find(match func(body []byte) bool) (bool, error) { return findIn
 
 func findIn(log *wal.Log, match func(body []byte) bool) (bool, error) {
 	found := errors.New("found")
-	err := each(log, 0, func(e *Entry) error {
+	err := forEachEntry(log, 0, func(e *Entry) error {
 		if slices.ContainsFunc(e.Proposals, func(p Proposal) bool { return match(p.Body) }) {
 			return found
 		}
@@ -112,10 +112,12 @@ func findIn(log *wal.Log, match func(body []byte) bool) (bool, error) {
 	return false, err
 }
 
-func (s *SurvivorLog) each(after uint64, fn func(*Entry) error) error { return each(s.log, after, fn) }
+func (s *SurvivorLog) forEachEntry(after uint64, fn func(*Entry) error) error {
+	return forEachEntry(s.log, after, fn)
+}
 
-// each calls fn for every entry whose index is above the given one.
-func each(log *wal.Log, after uint64, fn func(*Entry) error) error {
+// forEachEntry calls fn for every entry whose index is above the given one.
+func forEachEntry(log *wal.Log, after uint64, fn func(*Entry) error) error {
 	for next, last := max(after+1, log.First()), log.Last(); next <= last; {
 		es, err := log.Entries(next, last+1, applyBytes)
 		if err != nil {
@@ -135,10 +137,10 @@ func each(log *wal.Log, after uint64, fn func(*Entry) error) error {
 	return nil
 }
 
-// Begin replaces the log with one that begins after the given mark, in the mark's term, with this peer as the only
-// voter. The state of at.Index must be on disk, because the old log is deleted. The replacement is atomic: a crash
+// RestartAfter replaces the log with one that begins after the given mark, in the mark's term, with this peer as the
+// only voter. The state of at.Index must be on disk, because the old log is deleted. The replacement is atomic: a crash
 // leaves either the old log or the new one.
-func (s *SurvivorLog) Begin(at wal.LogPosition) error {
+func (s *SurvivorLog) RestartAfter(at wal.LogPosition) error {
 	_, conf := Bootstrap(s.self)
 	return s.log.Save(wal.Batch{
 		Base: &at,
@@ -176,13 +178,13 @@ func tailOf(log *wal.Log) (t LogTail) {
 	return t
 }
 
-// Alone returns the entries that this log has and the survivor of epoch e lacked. It returns their number, and the
-// time at which the first of them was proposed. More means that the log was compacted, and that there were others.
-func (g *Group) Alone(e cluster.Epoch) (entries uint64, more bool, since time.Time) {
-	return aloneIn(g.log, e)
+// EntriesBeyond returns the entries that this log has and the survivor of epoch e lacked. It returns their number, and
+// the time at which the first of them was proposed. More means that the log was compacted, and that there were others.
+func (g *Group) EntriesBeyond(e cluster.Epoch) (entries uint64, more bool, since time.Time) {
+	return entriesBeyond(g.log, e)
 }
 
-func aloneIn(log *wal.Log, e cluster.Epoch) (entries uint64, more bool, since time.Time) {
+func entriesBeyond(log *wal.Log, e cluster.Epoch) (entries uint64, more bool, since time.Time) {
 	first := log.Last() + 1
 	for first > 1 {
 		term, err := log.Term(first - 1)

@@ -42,7 +42,7 @@ func TestAloneAfterCompaction(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		entries, more, since := aloneIn(log, cluster.Epoch{Index: 5, Term: 2})
+		entries, more, since := entriesBeyond(log, cluster.Epoch{Index: 5, Term: 2})
 		if entries != c.entries || more != c.more || since.IsZero() != (entries == 0) || (entries > 0 && !since.Equal(
 			time.Unix(0, 7))) {
 			t.Errorf("%s: %d entries, more %v, since %v", c.what, entries, more, since)

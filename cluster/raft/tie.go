@@ -36,6 +36,7 @@ func (c *Core) winTie(m *pb.Message) bool {
 // isTie reports whether m asks for a pre-vote at the same time as this peer, and has no better claim.
 func (c *Core) isTie(m *pb.Message) bool {
 	own := c.bid.m
-	return m.GetType() == pb.MsgPreVote && own != nil && c.now-c.bid.at < c.stretch(tieWithin) && m.GetFrom() < c.id &&
+	return m.GetType() == pb.MsgPreVote && own != nil && c.now-c.bid.at < c.scaleTimeout(tieWithin) &&
+		m.GetFrom() < c.id &&
 		m.GetTerm() == own.GetTerm() && m.GetLogTerm() == own.GetLogTerm() && m.GetIndex() == own.GetIndex()
 }

@@ -30,10 +30,10 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 		{"a second tie", lower, 0, 0, true, true},
 	} {
 		c := newLoneCore(t)
-		c.learn(test.from)
+		c.registerPeers(test.from)
 		if test.again {
 			c.send(preVote(c.id, test.from.Raft(), 0))
-			if err := c.step(test.from, preVote(test.from.Raft(), c.id, 0)); err != nil {
+			if err := c.stepLibrary(test.from, preVote(test.from.Raft(), c.id, 0)); err != nil {
 				t.Fatal(err)
 			}
 			c.now += electionTicks * Tick
@@ -41,7 +41,7 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 		c.send(preVote(c.id, test.from.Raft(), 0))
 		c.now = c.now + test.after
 		c.out = Effects{}
-		if err := c.step(test.from, preVote(test.from.Raft(), c.id, test.index)); err != nil {
+		if err := c.stepLibrary(test.from, preVote(test.from.Raft(), c.id, test.index)); err != nil {
 			t.Fatal(err)
 		}
 		first := c.Next()

@@ -32,7 +32,7 @@ func (s *libraryStorage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 func (s *libraryStorage) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
 	es, err := s.log.Entries(lo, hi, max)
 	if err != nil {
-		return nil, s.unavailable(lo, err)
+		return nil, s.toLibraryError(lo, err)
 	}
 	out := make([]*pb.Entry, len(es))
 	for i, e := range es {
@@ -41,7 +41,7 @@ func (s *libraryStorage) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-func (s *libraryStorage) unavailable(lo uint64, err error) error {
+func (s *libraryStorage) toLibraryError(lo uint64, err error) error {
 	switch {
 	case !errors.Is(err, fault.NotExist):
 		return err
@@ -55,7 +55,7 @@ func (s *libraryStorage) unavailable(lo uint64, err error) error {
 func (s *libraryStorage) Term(i uint64) (uint64, error) {
 	term, err := s.log.Term(i)
 	if err != nil {
-		return 0, s.unavailable(i, err)
+		return 0, s.toLibraryError(i, err)
 	}
 	return term, nil
 }

@@ -23,34 +23,34 @@ type compactionJob struct {
 // compact marks the log as synced, and deletes entries that neither this machine nor a reasonably slow follower needs.
 func (g *Group) compact() {
 	g.applier.push(applyJob{check: true}) // for the next compaction
-	g.core.StateSize(g.size.Load())
+	g.core.SetStateSize(g.size.Load())
 
 	durable := g.durable.Load()
 	applied := g.core.applied
 	most := min(durable, applied)
-	g.writer.push(writeJob{compact: &compactionJob{min(most, g.keepFrom(applied)), most, g.core.Conf()}})
+	g.writer.push(writeJob{compact: &compactionJob{min(most, g.compactLimit(applied)), most, g.core.Conf()}})
 
 	unflushed := g.log.Weight(durable, entryWeight) - g.log.Weight(max(durable, applied), entryWeight)
-	if g.flusher != nil && flushDue(unflushed, g.size.Load(), g.o.Keep) {
-		g.flusher.ask()
+	if g.flusher != nil && isFlushDue(unflushed, g.size.Load(), g.o.Keep) {
+		g.flusher.request()
 	}
 }
 
-// keepFrom returns the index up to which the log may be cut. Later entries are kept for followers that are catching up
-// or were away for a while.
-func (g *Group) keepFrom(applied uint64) uint64 {
+// compactLimit returns the index up to which the log may be cut. Later entries are kept for followers that are catching
+// up or were away for a while.
+func (g *Group) compactLimit(applied uint64) uint64 {
 	behind := func(n uint64) uint64 { return applied - min(applied, n) }
-	needed := max(g.core.needed(), behind(holdMost))
+	needed := max(g.core.cutLimit(), behind(holdMost))
 	if g.o.Keep > 0 {
 		return min(behind(g.o.Keep), needed)
 	}
 	return min(max(g.core.balance.breakEven(), behind(keepMost)), behind(keepLeast), needed)
 }
 
-// write is the goroutine that persists. It syncs all waiting writes together.
-func (g *Group) write(ctx context.Context) error {
+// writeLoop is the goroutine that persists. It syncs all waiting writes together.
+func (g *Group) writeLoop(ctx context.Context) error {
 	for {
-		list := g.writer.take(ctx.Done())
+		list := g.writer.takeAll(ctx.Done())
 		if list == nil {
 			return nil
 		}
@@ -80,7 +80,7 @@ func (g *Group) write(ctx context.Context) error {
 				if err := flush(); err != nil {
 					return err
 				}
-				if err := g.forget(c); err != nil {
+				if err := g.runCompaction(c); err != nil {
 					return err
 				}
 				continue
@@ -89,7 +89,7 @@ func (g *Group) write(ctx context.Context) error {
 				if err := flush(); err != nil {
 					return err
 				}
-				if err := g.install(ctx, job.write.Install); err != nil {
+				if err := g.awaitInstall(ctx, job.write.Install); err != nil {
 					return err
 				}
 			}
@@ -104,19 +104,19 @@ func (g *Group) write(ctx context.Context) error {
 	}
 }
 
-func (g *Group) forget(c *compactionJob) error {
+func (g *Group) runCompaction(c *compactionJob) error {
 	if err := g.log.MarkSynced(); err != nil {
 		return err
 	}
 
 	encrypts := g.o.Cipher.Enabled()
-	plain, err := g.log.Plain()
+	plain, err := g.log.HasPlainData()
 	if err != nil {
 		return err
 	}
 	g.encrypted.Store(encrypts && !plain)
 	if plain && g.flusher != nil {
-		g.flusher.ask() // unencrypted entries can be deleted only after the state is flushed
+		g.flusher.request() // unencrypted entries can be deleted only after the state is flushed
 	}
 
 	g.holdForCheckpoint(c, plain)
@@ -131,7 +131,7 @@ func (g *Group) forget(c *compactionJob) error {
 		return g.log.Compact(c.most, c.conf)
 	}
 	if g.log.Size() > g.o.KeepBytes {
-		return g.log.Compact(min(c.most, g.log.Within(g.o.KeepBytes/2, 0)), c.conf)
+		return g.log.Compact(min(c.most, g.log.OldestWithin(g.o.KeepBytes/2, 0)), c.conf)
 	}
 	return nil
 }
@@ -139,8 +139,8 @@ func (g *Group) forget(c *compactionJob) error {
 // Encrypted reports whether all proposals in the log on disk are known to be encrypted.
 func (g *Group) Encrypted() bool { return g.encrypted.Load() }
 
-// install makes the applier fetch a snapshot, and waits for it.
-func (g *Group) install(ctx context.Context, in *SnapshotInstall) error {
+// awaitInstall makes the applier fetch a snapshot, and waits for it.
+func (g *Group) awaitInstall(ctx context.Context, in *SnapshotInstall) error {
 	done := make(chan error, 1)
 	g.applier.push(applyJob{install: in, done: done})
 	select {
@@ -163,13 +163,13 @@ type applyJob struct {
 	done    chan error
 }
 
-// apply is the goroutine that owns the machine.
-func (g *Group) apply(ctx context.Context) error {
+// applyLoop is the goroutine that owns the machine.
+func (g *Group) applyLoop(ctx context.Context) error {
 	through := g.begun  // newest entry that was handed out
 	defer g.unprepare() // a prepared entry holds the machine's store open
 
 	for {
-		list := g.applier.take(ctx.Done())
+		list := g.applier.takeAll(ctx.Done())
 		if list == nil {
 			return nil
 		}
@@ -189,7 +189,7 @@ func (g *Group) apply(ctx context.Context) error {
 			case job.drop:
 				g.unprepare()
 			case job.check:
-				g.measure() // not after each entry, because it looks at every table
+				g.measureState() // not after each entry, because it looks at every table
 			case job.prepare != nil:
 				g.prepareEntry(job.prepare, through)
 			case job.open != nil:
@@ -200,7 +200,7 @@ func (g *Group) apply(ctx context.Context) error {
 				job.open(s, max(through, s.Index()))
 			case job.install != nil:
 				g.unprepare()
-				err := g.fetch(ctx, job.install)
+				err := g.fetchSnapshot(ctx, job.install)
 				if err == nil {
 					through = job.install.Index
 				}

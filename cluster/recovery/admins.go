@@ -31,13 +31,13 @@ func (l *loggedRoles) add(index uint64, ps []raft.Proposal) {
 		fact, _ := state.Decode(p.Body) // a malformed one changes nothing
 		switch f := fact.(type) {
 		case state.Genesis:
-			noteRole(l.admitted, f.First.ID, true)
+			recordRole(l.admitted, f.First.ID, true)
 		case state.CreateToken:
-			noteRole(l.tokens, f.Token.ID, f.Token.Role == cluster.Admin)
+			recordRole(l.tokens, f.Token.ID, f.Token.Role == cluster.Admin)
 		case state.AdmitMember:
-			noteRole(l.admitted, f.Member.ID, l.tokens[f.Token])
+			recordRole(l.admitted, f.Member.ID, l.tokens[f.Token])
 		case state.AdmitWithKey:
-			noteRole(l.admitted, f.Member.ID, l.tokens[f.Token])
+			recordRole(l.admitted, f.Member.ID, l.tokens[f.Token])
 		case state.SetRole:
 			l.demoted[f.ID] = l.demoted[f.ID] || f.Role != cluster.Admin
 		case state.RemoveMember:
@@ -46,7 +46,7 @@ func (l *loggedRoles) add(index uint64, ps []raft.Proposal) {
 	}
 }
 
-func noteRole[K comparable](admins map[K]bool, key K, isAdmin bool) {
+func recordRole[K comparable](admins map[K]bool, key K, isAdmin bool) {
 	was, known := admins[key]
 	admins[key] = isAdmin && (was || !known)
 }
@@ -55,7 +55,7 @@ func noteRole[K comparable](admins map[K]bool, key K, isAdmin bool) {
 // is empty, it has the peers file, which has no roles.
 func (e *EpochManager) knowsAsAdmin(id cluster.PeerID) bool {
 	replayed := e.State.Machine.Applied() >= e.roles.last
-	m, inState, _ := e.Members.Fact(id)
+	m, inState, _ := e.Members.LookupMember(id)
 	switch {
 	case replayed:
 		return inState && m.Role == cluster.Admin

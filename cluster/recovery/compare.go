@@ -42,8 +42,8 @@ type ownHistory struct {
 	whole  bool // replay has all chapters, because the state had none
 }
 
-// expect adds the entries that unapplied lists to replay.
-func (h *ownHistory) expect(unapplied func(func(uint64, []raft.Proposal)) error) error {
+// addUnapplied adds the entries that unapplied lists to replay.
+func (h *ownHistory) addUnapplied(unapplied func(func(uint64, []raft.Proposal)) error) error {
 	tip, err := h.tip()
 	if err != nil {
 		return err
@@ -73,8 +73,8 @@ func (h *ownHistory) tipOf(v state.View) (state.HistoryRange, error) {
 	return tip, err
 }
 
-// logged reports whether the log has the last entry of a chapter.
-func (h *ownHistory) logged(c state.HistoryRange) bool {
+// logHasEnd reports whether the log has the last entry of a chapter.
+func (h *ownHistory) logHasEnd(c state.HistoryRange) bool {
 	p := h.printAt(c.Last)
 	return p.Index != 0 && p.Fingerprint == c.LastPrint
 }
@@ -105,7 +105,7 @@ func (h *ownHistory) compare(g historyGreeting) (historyRelation, error) {
 	}
 
 	// Only the log knows the inside of a chapter. It has no stale entry before one that is committed.
-	if h.logged(own) {
+	if h.logHasEnd(own) {
 		if p := h.printAt(g.tip.Last); p.Index != 0 && p.Fingerprint != g.tip.LastPrint {
 			return different, nil
 		}

@@ -45,7 +45,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, historyGreetin
 		}
 	}
 	h := &ownHistory{machine: m, printAt: func(i uint64) raft.EntryID { return log[i] }}
-	if err := h.expect(func(each func(uint64, []raft.Proposal)) error {
+	if err := h.addUnapplied(func(each func(uint64, []raft.Proposal)) error {
 		for i, ps := range committed {
 			each(m.Applied()+uint64(i)+1, ps)
 		}

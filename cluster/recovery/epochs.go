@@ -82,7 +82,7 @@ func OpenEpochs(p Dependencies) (_ *EpochManager, err error) {
 func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, told *events.List, log *slog.Logger) error {
 	open := func(id *identity.Identity) (kv.Store, error) { return data.OpenState(id) }
 	p := StoppedPeer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
-		Begun: func() error { return errors.Join(data.Recovered(), forgetStop(data)) },
+		Begun: func() error { return errors.Join(data.FinishRecovery(), clearDivergence(data)) },
 		Dropped: func(why error) {
 			told.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
 		}}
@@ -92,19 +92,19 @@ func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, told *events.Li
 	}
 
 	r := Rejoiner{Data: data.Path, Lock: data.Lock, Log: log,
-		Lost: func(why error) error { return errors.Join(data.NoteRejoin(why), forgetStop(data)) }}
+		Lost: func(why error) error { return errors.Join(data.MarkRejoin(why), clearDivergence(data)) }}
 	done, err := r.Finish()
 	if done {
-		told.Add("rejoined", "this machine rejoins the drive; once you miss no file, delete "+data.At(asideDir)+
+		told.Add("rejoined", "this machine rejoins the drive; once you miss no file, delete "+data.PartPath(asideDir)+
 			" to free its space")
 	}
 	return err
 }
 
-// again stores a request with ask and ends this daemon. The supervisor starts the next one, which carries out the
-// request. Nothing is stored if this daemon cannot end yet.
-func (e *EpochManager) again(ask func() error) error {
-	if !e.Exit.Possible() {
+// restartAfter stores a request with ask and ends this daemon. The supervisor starts the next one, which carries out
+// the request. Nothing is stored if this daemon cannot end yet.
+func (e *EpochManager) restartAfter(ask func() error) error {
+	if !e.Exit.CanQuit() {
 		return fault.New("recover", fault.Busy, "this peer is only just starting")
 	}
 	if err := ask(); err != nil {
@@ -143,17 +143,17 @@ func (e *EpochManager) Recover(ctx context.Context, yes bool) (r admin.Recovery,
 	}
 
 	r.Rival = e.RecoveredWithout()
-	r.Different = e.Histories.names(e.Histories.different())
-	r.Restored = e.Histories.restored()
-	if err := e.loss(&r, gone, stay); err != nil {
+	r.Different = e.Histories.names(e.Histories.differentPeers())
+	r.Restored = e.Histories.restoredPeer()
+	if err := e.addLoss(&r, gone, stay); err != nil {
 		return r, err
 	}
 
-	r.Refused, r.Next = judge(self, others)
-	if by := e.firstRecovery(ctx); by != "" {
+	r.Refused, r.Next = whyNotRecover(self, others)
+	if by := e.adminOfLaterEpoch(ctx); by != "" {
 		r.Refused = "the drive was recovered already, and goes on with " + by
 		r.Next = cmp.Or(e.Advice(), adviceRejoin)
-	} else if best := newest(self, others); r.Next == adviceRecoverOn(best) {
+	} else if best := newestSurvivor(self, others); r.Next == adviceRecoverOn(best) {
 		r.Newest = best.name
 	}
 
@@ -161,23 +161,23 @@ func (e *EpochManager) Recover(ctx context.Context, yes bool) (r admin.Recovery,
 		return r, nil
 	}
 
-	err = e.again(func() error {
+	err = e.restartAfter(func() error {
 		e.Log.Warn("restarting the cluster from this peer", "without", strings.Join(r.Unreachable, ", "))
-		return Ask(e.Data.Path, givenUp...)
+		return StoreRequest(e.Data.Path, givenUp...)
 	})
 	r.Begun = err == nil
 	return r, err
 }
 
-// firstRecovery returns the name of an admin that answers from a later epoch, or "". Other members cannot prevent a
+// adminOfLaterEpoch returns the name of an admin that answers from a later epoch, or "". Other members cannot prevent a
 // recovery, because any peer could invent an epoch.
-func (e *EpochManager) firstRecovery(ctx context.Context) string {
-	if len(e.later()) == 0 {
+func (e *EpochManager) adminOfLaterEpoch(ctx context.Context) string {
+	if len(e.laterEpochMembers()) == 0 {
 		return ""
 	}
 	asked := time.Now()
 	e.callOtherEpochs(ctx, asked)
-	for _, a := range e.later() {
+	for _, a := range e.laterEpochMembers() {
 		if !a.Heard.Before(asked) && e.knowsAsAdmin(a.Peer) {
 			return e.nameOf(a.Peer)
 		}
@@ -185,8 +185,8 @@ func (e *EpochManager) firstRecovery(ctx context.Context) string {
 	return ""
 }
 
-// loss adds to r the data that would have no copy if only the peers in stay survived.
-func (e *EpochManager) loss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
+// addLoss adds to r the data that would have no copy if only the peers in stay survived.
+func (e *EpochManager) addLoss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
 	only, files, err := e.Members.Holdings.LostWithout(gone, stay, member.LossPaths)
 	if errors.Is(err, statelog.ErrFetching) {
 		r.Unread = true
@@ -211,8 +211,8 @@ type surveyedMember struct {
 	logSummary
 }
 
-// judge returns why the cluster must not be recovered from self, and what to do instead; "" if it may be.
-func judge(self surveyedMember, others []surveyedMember) (refused, next string) {
+// whyNotRecover returns why the cluster must not be recovered from self, and what to do instead; "" if it may be.
+func whyNotRecover(self surveyedMember, others []surveyedMember) (refused, next string) {
 	if self.leader != "" {
 		next = "dfsctl status"
 		for _, o := range others {
@@ -229,7 +229,7 @@ func judge(self surveyedMember, others []surveyedMember) (refused, next string) 
 	voters := 0
 	there := 0
 	var names []string
-	best := newest(self, others)
+	best := newestSurvivor(self, others)
 	for _, o := range append([]surveyedMember{self}, others...) {
 		switch {
 		case o.answers && o.leader != "":
@@ -258,8 +258,8 @@ func judge(self surveyedMember, others []surveyedMember) (refused, next string) 
 	return "", ""
 }
 
-// newest returns the survivor with the newest changes. Among equals it prefers self.
-func newest(self surveyedMember, others []surveyedMember) surveyedMember {
+// newestSurvivor returns the survivor with the newest changes. Among equals it prefers self.
+func newestSurvivor(self surveyedMember, others []surveyedMember) surveyedMember {
 	best := self
 	for _, o := range others {
 		if o.answers && !o.stateless && o.newerThan(best.logSummary) {
@@ -271,8 +271,8 @@ func newest(self surveyedMember, others []surveyedMember) surveyedMember {
 
 func adviceRecoverOn(m surveyedMember) string { return adviceRecover + ", on " + m.name }
 
-// apart returns the members of other epochs that were heard lately.
-func (e *EpochManager) apart() []peer.OtherEpochPeer {
+// otherEpochMembers returns the members of other epochs that were heard lately.
+func (e *EpochManager) otherEpochMembers() []peer.OtherEpochPeer {
 	return slices.DeleteFunc(e.Net.OtherEpochPeers(), func(a peer.OtherEpochPeer) bool {
 		_, ok := e.Roster.Member(a.Peer)
 		return !ok
@@ -288,10 +288,10 @@ func (e *EpochManager) OtherEpochProblems() map[cluster.PeerID]string {
 		return nil
 	}
 
-	for _, id := range e.Histories.different() {
+	for _, id := range e.Histories.differentPeers() {
 		words[id] = fmt.Sprintf("%s is refused: it has a different history; `%s` there", e.nameOf(id), adviceRejoin)
 	}
-	for _, a := range e.apart() {
+	for _, a := range e.otherEpochMembers() {
 		name := e.nameOf(a.Peer)
 		switch {
 		case a.Older:
@@ -309,8 +309,8 @@ func (e *EpochManager) OtherEpochProblems() map[cluster.PeerID]string {
 	return words
 }
 
-// tell logs changes among the members of other epochs.
-func (e *EpochManager) tell() {
+// reportOtherEpochs logs changes among the members of other epochs.
+func (e *EpochManager) reportOtherEpochs() {
 	words := e.OtherEpochProblems()
 
 	e.mu.Lock()

@@ -63,7 +63,7 @@ func TestConditionsForARecovery(t *testing.T) {
 			see("a", 9, 2, func(w *surveyedMember) { w.logless = true }),
 			[]surveyedMember{see("b", 0, 0, gone)}, "", ""},
 	} {
-		refused, next := judge(c.self, c.others)
+		refused, next := whyNotRecover(c.self, c.others)
 		if (refused == "") != (c.refused == "") || !strings.Contains(refused, c.refused) || !strings.Contains(next,
 			c.next) {
 			t.Errorf("%s: %q, next %q; want %q and %q", c.what, refused, next, c.refused, c.next)
@@ -102,8 +102,9 @@ func TestWhenAMajorityIsHopeless(t *testing.T) {
 		{time.Minute, view(alive), false, false},
 	} {
 		now = now.Add(step.after)
-		if tell := a.look(step.v, now, time.Minute); tell != step.tell || a.long(now, time.Minute) != step.long {
-			t.Errorf("step %d: told %v, long %v", i, tell, a.long(now, time.Minute))
+		if tell := a.observe(step.v, now, time.Minute); tell != step.tell ||
+			a.hasLasted(now, time.Minute) != step.long {
+			t.Errorf("step %d: told %v, long %v", i, tell, a.hasLasted(now, time.Minute))
 		}
 	}
 }
@@ -113,16 +114,16 @@ func TestNoRequestWhileTheDaemonStarts(t *testing.T) {
 	e := &EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{Exit: &stage.ExitSwitch{}}}}
 	asked := 0
 	ask := func() error { asked++; return nil }
-	if err := e.again(ask); !errors.Is(err, fault.Busy) || asked != 0 {
+	if err := e.restartAfter(ask); !errors.Is(err, fault.Busy) || asked != 0 {
 		t.Errorf("%v, asked %d times", err, asked)
 	}
 	var why error
 	e.Exit.Set(func(err error) { why = err })
-	if err := e.again(ask); err != nil || asked != 1 || !errors.Is(why, ErrAgain) {
+	if err := e.restartAfter(ask); err != nil || asked != 1 || !errors.Is(why, ErrAgain) {
 		t.Errorf("%v, asked %d times, ended with %v", err, asked, why)
 	}
 	why = nil
-	if err := e.again(func() error { return fault.NoSpace }); !errors.Is(err, fault.NoSpace) || why != nil {
+	if err := e.restartAfter(func() error { return fault.NoSpace }); !errors.Is(err, fault.NoSpace) || why != nil {
 		t.Errorf("%v, ended with %v", err, why)
 	}
 }

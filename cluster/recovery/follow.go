@@ -22,8 +22,8 @@ func (e *EpochManager) Follow(ctx context.Context) error {
 	for clock.Await(ctx, e.outdated) {
 		if _, ok := e.mayFollow(ctx); ok && clock.Sleep(ctx, confirmAfter) {
 			if to, ok := e.mayFollow(ctx); ok {
-				err := e.again(func() error {
-					_, err := askToRejoin(e.Data.Path, e.ID.Epoch, to, true)
+				err := e.restartAfter(func() error {
+					_, err := requestRejoin(e.Data.Path, e.ID.Epoch, to, true)
 					return err
 				})
 				if err == nil {
@@ -49,8 +49,8 @@ func (e *EpochManager) mayFollow(ctx context.Context) (_ cluster.Epoch, ok bool)
 	return to, ok
 }
 
-// inviter returns the recovering peer among the members of later epochs, and its invitation.
-func inviter(later []peer.OtherEpochPeer) (by cluster.PeerID, i rejoinInvitation, ok bool) {
+// findInviter returns the recovering peer among the members of later epochs, and its invitation.
+func findInviter(later []peer.OtherEpochPeer) (by cluster.PeerID, i rejoinInvitation, ok bool) {
 	for _, a := range later {
 		if wire.ReadKnownFields([]byte(a.Answer), i.fields) == nil {
 			return a.Peer, i, true
@@ -65,7 +65,7 @@ func (e *EpochManager) signOfMistake(others []surveyedMember) string {
 	if e.hasUndone() {
 		return "an earlier rejoin was undone here"
 	}
-	_, invited, _ := inviter(e.later())
+	_, invited, _ := findInviter(e.laterEpochMembers())
 	for _, o := range others {
 		if o.answers && slices.Contains(invited.givenUp, o.id) {
 			return o.name + " was given up as lost, but still runs"
@@ -76,7 +76,7 @@ func (e *EpochManager) signOfMistake(others []surveyedMember) string {
 
 // doubtOfInviter tells people why the recovering peer is not known to be an admin, or returns "".
 func (e *EpochManager) doubtOfInviter() string {
-	by, _, ok := inviter(e.later())
+	by, _, ok := findInviter(e.laterEpochMembers())
 	switch {
 	case !ok:
 		return "the machine that recovered the drive is off, or its dfs is older"
@@ -86,9 +86,9 @@ func (e *EpochManager) doubtOfInviter() string {
 	return ""
 }
 
-// obstacle tells people why this peer does not make the rejoin r by itself, or returns "".
-func (e *EpochManager) obstacle(r admin.Rejoin, mistake string) string {
-	_, invited, _ := inviter(e.later())
+// rejoinObstacle tells people why this peer does not make the rejoin r by itself, or returns "".
+func (e *EpochManager) rejoinObstacle(r admin.Rejoin, mistake string) string {
+	_, invited, _ := findInviter(e.laterEpochMembers())
 	switch {
 	case slices.Contains(invited.givenUp, e.ID.ID()):
 		return "it was given up as lost"
@@ -109,7 +109,7 @@ func (e *EpochManager) obstacle(r admin.Rejoin, mistake string) string {
 // historyInDoubt reports whether the recovering peer has answered, without confirming this peer's history. Terms and
 // indexes do not prove that, because a voter that was restored from a backup uses them again.
 func (e *EpochManager) historyInDoubt() bool {
-	_, invited, ok := inviter(e.later())
+	_, invited, ok := findInviter(e.laterEpochMembers())
 	tip, err := e.Histories.own.tip()
 	return ok && (err != nil || tip.First == 0 || invited.contains != tip)
 }
@@ -117,15 +117,15 @@ func (e *EpochManager) historyInDoubt() bool {
 // hasUndone reports whether this peer has returned from a later epoch, or cannot tell.
 func (e *EpochManager) hasUndone() bool {
 	var note rejoinRecord
-	return readNote(e.Data.Path, rejoinedFile, &note) != nil || note.Highest > e.ID.Epoch.Number
+	return readJSONFile(e.Data.Path, rejoinedFile, &note) != nil || note.Highest > e.ID.Epoch.Number
 }
 
 // hasFollowed reports whether this peer has come to its epoch by itself, and has met no newer drive since.
 func (e *EpochManager) hasFollowed() bool {
 	var note rejoinRecord
-	if readNote(e.Data.Path, rejoinedFile, &note) != nil || !note.ByItself || !note.To.Same(e.ID.Epoch) {
+	if readJSONFile(e.Data.Path, rejoinedFile, &note) != nil || !note.ByItself || !note.To.Same(e.ID.Epoch) {
 		return false
 	}
 	isRival := func(a peer.OtherEpochPeer) bool { return a.Epoch.Number >= e.ID.Epoch.Number }
-	return !slices.ContainsFunc(e.apart(), isRival) && len(e.Histories.different()) == 0
+	return !slices.ContainsFunc(e.otherEpochMembers(), isRival) && len(e.Histories.differentPeers()) == 0
 }

@@ -24,7 +24,7 @@ func TestASurvivorWithWorkOfItsOwnWaitsForAPerson(t *testing.T) {
 	} {
 		for _, r := range rejoins {
 			r.Doubt = lesser
-			if got := e.obstacle(r, ""); !strings.Contains(got, want) {
+			if got := e.rejoinObstacle(r, ""); !strings.Contains(got, want) {
 				t.Errorf("%+v: the obstacle is %q, want %q", r, got, want)
 			}
 		}

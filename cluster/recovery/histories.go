@@ -70,20 +70,20 @@ var _ peer.Greeter = (*HistoryGuard)(nil)
 
 // openHistories returns the histories of e, which greet each new connection.
 func openHistories(e *EpochManager) (*HistoryGuard, error) {
-	h := &HistoryGuard{e: e, own: ownHistory{machine: e.State.Machine, printAt: e.State.Group.PrintAt},
+	h := &HistoryGuard{e: e, own: ownHistory{machine: e.State.Machine, printAt: e.State.Group.EntryIDAt},
 		wake: make(chan struct{}, 1), others: map[cluster.PeerID]peerComparison{}}
 
 	unapplied := func(expect func(uint64, []raft.Proposal)) error {
-		return e.State.Group.Unapplied(func(index uint64, ps []raft.Proposal) {
+		return e.State.Group.ForEachUnapplied(func(index uint64, ps []raft.Proposal) {
 			e.roles.add(index, ps)
 			expect(index, ps)
 		})
 	}
-	if err := h.own.expect(unapplied); err != nil {
-		return nil, e.Data.Unreadable("log", err)
+	if err := h.own.addUnapplied(unapplied); err != nil {
+		return nil, e.Data.AdviseUnreadable("log", err)
 	}
 
-	text, err := os.ReadFile(e.Data.At(stopFile))
+	text, err := os.ReadFile(e.Data.PartPath(stopFile))
 	h.stopped = err == nil
 	if h.stopped {
 		var note divergenceRecord
@@ -105,16 +105,17 @@ func openHistories(e *EpochManager) (*HistoryGuard, error) {
 	return h, nil
 }
 
-// forgetStop lets the next start open its log.
-func forgetStop(data *datadir.Dir) error {
-	return fault.WrapKind("data directory", fault.Permission, disk.RemoveSynced(data.At(stopFile)))
+// clearDivergence lets the next start open its log.
+func clearDivergence(data *datadir.Dir) error {
+	return fault.WrapKind("data directory", fault.Permission, disk.RemoveSynced(data.PartPath(stopFile)))
 }
 
 // Greeting implements peer.Greeter.
-func (h *HistoryGuard) Greeting() []byte { return h.describe(historyGreeting{}) }
+func (h *HistoryGuard) Greeting() []byte { return h.encodeGreeting(historyGreeting{}) }
 
-// describe completes and encodes g. If the state cannot be read, it returns nothing, which the other side refuses.
-func (h *HistoryGuard) describe(g historyGreeting) []byte {
+// encodeGreeting completes and encodes g. If the state cannot be read, it returns nothing, which the other side
+// refuses.
+func (h *HistoryGuard) encodeGreeting(g historyGreeting) []byte {
 	var err error
 	g.tip, err = h.own.tip()
 	if err != nil {
@@ -152,7 +153,7 @@ func (h *HistoryGuard) Greeted(from cluster.PeerID, b []byte) (answer []byte, er
 		err = errDifferent
 	}
 	if !c.answer {
-		answer = h.describe(historyGreeting{answer: true, differs: err != nil})
+		answer = h.encodeGreeting(historyGreeting{answer: true, differs: err != nil})
 	}
 	return answer, err
 }
@@ -162,11 +163,11 @@ func (h *HistoryGuard) Ahead(id cluster.PeerID) bool {
 	h.mu.Lock()
 	c := h.others[id]
 	h.mu.Unlock()
-	return c.standing == different || (c.standing == ahead && !h.own.logged(c.tip))
+	return c.standing == different || (c.standing == ahead && !h.own.logHasEnd(c.tip))
 }
 
-// with returns the members of one standing.
-func (h *HistoryGuard) with(s historyRelation) map[cluster.PeerID]peerComparison {
+// peersWith returns the members of one standing.
+func (h *HistoryGuard) peersWith(s historyRelation) map[cluster.PeerID]peerComparison {
 	h.mu.Lock()
 	all := maps.Clone(h.others)
 	h.mu.Unlock()
@@ -176,8 +177,8 @@ func (h *HistoryGuard) with(s historyRelation) map[cluster.PeerID]peerComparison
 	return all
 }
 
-func (h *HistoryGuard) different() []cluster.PeerID {
-	return slices.Collect(maps.Keys(h.with(different)))
+func (h *HistoryGuard) differentPeers() []cluster.PeerID {
+	return slices.Collect(maps.Keys(h.peersWith(different)))
 }
 
 // Run compares again with the peers that are ahead or different, and stops or releases this peer.
@@ -186,7 +187,7 @@ func (h *HistoryGuard) Run(ctx context.Context) error {
 	var majority outvotedAdmins
 	for {
 		longer := h.compareAgain()
-		others := h.different()
+		others := h.differentPeers()
 		for _, id := range slices.Concat(longer, others) {
 			h.e.Net.Greet(id)
 		}
@@ -195,12 +196,12 @@ func (h *HistoryGuard) Run(ctx context.Context) error {
 		switch {
 		case h.stopped && len(h.admins(others)) == 0:
 			h.e.Log.Info("the other peers have this peer's history again")
-			return h.e.again(func() error { return forgetStop(h.e.Data) })
+			return h.e.restartAfter(func() error { return clearDivergence(h.e.Data) })
 		case !h.stopped && st.Applied >= st.Commit && majority.mustStop(st.Voters, h.admins(others)):
-			return h.e.again(func() error { return h.noteStop(others, st.Voters) })
+			return h.e.restartAfter(func() error { return h.recordDivergence(others, st.Voters) })
 		}
 
-		marked = st.Leading && slices.ContainsFunc(longer, h.Ahead) && (marked || h.mark(ctx))
+		marked = st.Leading && slices.ContainsFunc(longer, h.Ahead) && (marked || h.beginHistoryRange(ctx))
 		if len(longer)+len(others) == 0 {
 			clock.Await(ctx, h.wake)
 		} else {
@@ -214,7 +215,7 @@ func (h *HistoryGuard) Run(ctx context.Context) error {
 
 // compareAgain judges the peers that were ahead, because this one may have caught up. It returns those that still are.
 func (h *HistoryGuard) compareAgain() (longer []cluster.PeerID) {
-	for id, old := range h.with(ahead) {
+	for id, old := range h.peersWith(ahead) {
 		c := old
 		c.standing, _ = h.own.compare(c.historyGreeting)
 		if c.standing == ahead { // also after an error
@@ -229,9 +230,9 @@ func (h *HistoryGuard) compareAgain() (longer []cluster.PeerID) {
 	return longer
 }
 
-// mark begins a new chapter, and changes nothing else. A leader that was set back while it ran only seems to be behind.
-// The chapter gives the others their proof. A leader that was merely deposed cannot commit it.
-func (h *HistoryGuard) mark(ctx context.Context) bool {
+// beginHistoryRange begins a new chapter, and changes nothing else. A leader that was set back while it ran only seems
+// to be behind. The chapter gives the others their proof. A leader that was merely deposed cannot commit it.
+func (h *HistoryGuard) beginHistoryRange(ctx context.Context) bool {
 	if h.e.State.Machine.Level() < level.Homes {
 		return false
 	}
@@ -274,7 +275,7 @@ func (o *outvotedAdmins) mustStop(voters, admins []cluster.PeerID) bool {
 	return false
 }
 
-func (h *HistoryGuard) noteStop(others, voting []cluster.PeerID) error {
+func (h *HistoryGuard) recordDivergence(others, voting []cluster.PeerID) error {
 	h.e.Log.Error("stopping: other peers have a different history", "peers", strings.Join(h.names(others), ", "))
 	text, err := json.Marshal(divergenceRecord{Schema: 1, Peers: h.admins(others), Voters: voting,
 		Spare: voters.HasSpare(h.e.Roster.View().Peers)})
@@ -295,9 +296,9 @@ func (h *HistoryGuard) names(ids []cluster.PeerID) (names []string) {
 // Stopped reports whether this daemon does not open its log because of a different history.
 func (h *HistoryGuard) Stopped() bool { return h.stopped }
 
-// restored returns the name of the peer that was set back, or "" if that is unknown. Only a majority can begin a second
-// history, so it is the only voter. But if the vote moves with each stop, both sides may have it.
-func (h *HistoryGuard) restored() string {
+// restoredPeer returns the name of the peer that was set back, or "" if that is unknown. Only a majority can begin a
+// second history, so it is the only voter. But if the vote moves with each stop, both sides may have it.
+func (h *HistoryGuard) restoredPeer() string {
 	if len(h.voters) != 1 || h.spare {
 		return ""
 	}
@@ -320,16 +321,16 @@ func (h *HistoryGuard) Confirmed() bool {
 	if h.e.State.Machine.Level() < level.Homes || len(h.e.State.Group.Status().Voters) >= 3 {
 		return true
 	}
-	agree := h.with(contained)
+	agree := h.peersWith(contained)
 	return !slices.ContainsFunc(h.e.Roster.View().Peers, func(p cluster.Peer) bool {
 		_, ok := agree[p.ID]
 		return !ok && !p.NoStore && p.ID != h.e.ID.ID()
 	})
 }
 
-// serving returns the names of the admins that have just reported a different history and a leader.
-func (h *HistoryGuard) serving() []string {
-	others := h.with(different)
+// servingRivals returns the names of the admins that have just reported a different history and a leader.
+func (h *HistoryGuard) servingRivals() []string {
+	others := h.peersWith(different)
 	maps.DeleteFunc(others, func(_ cluster.PeerID, c peerComparison) bool {
 		return !c.serves || time.Since(c.heard) > surveyWithin
 	})
@@ -339,7 +340,7 @@ func (h *HistoryGuard) serving() []string {
 // problem explains why a different history keeps this peer from serving, and returns the command that helps. Both are
 // "" if there is no such problem.
 func (h *HistoryGuard) problem() (why, next string) {
-	others := h.admins(h.different())
+	others := h.admins(h.differentPeers())
 	if len(others) == 0 {
 		return "", ""
 	}
@@ -349,8 +350,8 @@ func (h *HistoryGuard) problem() (why, next string) {
 	}
 
 	why = fmt.Sprintf("this peer and %s have different histories, as after the restore of %s from a backup",
-		strings.Join(h.names(others), ", "), cmp.Or(h.restored(), "a machine"))
-	if len(h.serving()) > 0 {
+		strings.Join(h.names(others), ", "), cmp.Or(h.restoredPeer(), "a machine"))
+	if len(h.servingRivals()) > 0 {
 		return why + ": the others go on, and `" + adviceRejoin + "` puts this peer's history aside", adviceRejoin
 	}
 	why += ": both are kept; "

@@ -32,8 +32,8 @@ func (e *EpochManager) Rejoin(ctx context.Context, epoch string, yes bool) (admi
 	if err != nil || !yes {
 		return r, err
 	}
-	err = e.again(func() (err error) {
-		r.Aside, err = AskToRejoin(e.Data.Path, e.ID.Epoch, to)
+	err = e.restartAfter(func() (err error) {
+		r.Aside, err = RequestRejoin(e.Data.Path, e.ID.Epoch, to)
 		return err
 	})
 	r.Begun = err == nil
@@ -52,7 +52,7 @@ func (e *EpochManager) previewRejoin(ctx context.Context, prefix string) (r admi
 	r.To = to.String()
 	r.Recovered = to.Number > e.ID.Epoch.Number
 	if to.Number < e.ID.Epoch.Number {
-		r.Followers = e.linked()
+		r.Followers = e.linkedNames()
 	}
 
 	var others []surveyedMember
@@ -63,13 +63,13 @@ func (e *EpochManager) previewRejoin(ctx context.Context, prefix string) (r admi
 	var since time.Time
 	r.Missed = to.Number > e.ID.Epoch.Number+1
 	if !r.Missed {
-		r.Entries, r.More, since = e.State.Group.Alone(to)
+		r.Entries, r.More, since = e.State.Group.EntriesBeyond(to)
 	}
 	if e.OwnLog.Lost.Load() { // its state may still have changes that the other drive lacks
 		r.More = e.State.Machine.Applied() > to.Index
 	}
 
-	r.Different = len(e.Histories.different()) > 0
+	r.Different = len(e.Histories.differentPeers()) > 0
 	if r.Different { // terms and indexes say nothing then
 		r.Entries = 0
 		r.More = true
@@ -85,13 +85,13 @@ func (e *EpochManager) previewRejoin(ctx context.Context, prefix string) (r admi
 		r.More = r.More || (r.Entries == 0 && e.historyInDoubt())
 		mistake := e.signOfMistake(others)
 		r.Doubt = cmp.Or(mistake, e.doubtOfInviter())
-		r.Obstacle = e.obstacle(r, mistake)
+		r.Obstacle = e.rejoinObstacle(r, mistake)
 	}
 	return r, to, nil
 }
 
-// linked returns the names of the members that are connected to this peer, and so share its epoch.
-func (e *EpochManager) linked() (names []string) {
+// linkedNames returns the names of the members that are connected to this peer, and so share its epoch.
+func (e *EpochManager) linkedNames() (names []string) {
 	for _, l := range e.Net.Links() {
 		if l.Up {
 			names = append(names, e.nameOf(l.Peer))
@@ -106,8 +106,8 @@ func (e *EpochManager) linked() (names []string) {
 func (e *EpochManager) driveToRejoin(ctx context.Context, prefix string) (to cluster.Epoch, by []string, err error) {
 	asked := time.Now()
 	e.callOtherEpochs(ctx, asked)
-	if why, _ := e.Histories.problem(); why != "" && len(e.apart()) == 0 {
-		if by = e.Histories.serving(); len(by) == 0 {
+	if why, _ := e.Histories.problem(); why != "" && len(e.otherEpochMembers()) == 0 {
+		if by = e.Histories.servingRivals(); len(by) == 0 {
 			return to, nil, fault.Advise(fault.New("rejoin", fault.Refused, "no peer serves the other history now"),
 				"start the other peers, run %s on one of them, and try again", adviceRecover)
 		}
@@ -116,13 +116,14 @@ func (e *EpochManager) driveToRejoin(ctx context.Context, prefix string) (to clu
 		}
 	}
 
-	others := otherDrives{own: e.ID.Epoch, apart: e.apart(), holders: e.holders(), asked: asked, name: e.nameOf,
+	others := otherDrives{own: e.ID.Epoch, apart: e.otherEpochMembers(), holders: e.holderNames(), asked: asked,
+		name:      e.nameOf,
 		startOver: e.adviceRemoved()}
 	return others.choose(prefix)
 }
 
-// holders returns the names of the members that keep this peer from serving.
-func (e *EpochManager) holders() (names []string) {
+// holderNames returns the names of the members that keep this peer from serving.
+func (e *EpochManager) holderNames() (names []string) {
 	e.mu.Lock()
 	held := slices.Clone(e.held)
 	e.mu.Unlock()
@@ -139,17 +140,17 @@ func (e *EpochManager) callOtherEpochs(ctx context.Context, asked time.Time) {
 	defer cancel()
 	silent := func() bool {
 		heard := map[cluster.PeerID]bool{}
-		for id, c := range e.Histories.with(different) {
+		for id, c := range e.Histories.peersWith(different) {
 			heard[id] = !c.heard.Before(asked)
 		}
-		for _, a := range e.apart() {
+		for _, a := range e.otherEpochMembers() {
 			heard[a.Peer] = !a.Heard.Before(asked) && a.Answered
 		}
 		return slices.Contains(slices.Collect(maps.Values(heard)), false)
 	}
 
 	for silent() {
-		e.Members.CallAll()
+		e.Members.DialAll()
 		if !clock.Sleep(ctx, heldLook) {
 			return
 		}
@@ -164,16 +165,16 @@ func (e *EpochManager) CountAgain(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statelog.OpenWithin)
 	defer cancel()
-	if err := e.Members.Declare(ctx, e.ID.ID(), cluster.Alive); err != nil {
+	if err := e.Members.ProposeState(ctx, e.ID.ID(), cluster.Alive); err != nil {
 		e.Log.Warn("this peer's replicas do not count yet", "err", err)
 		return
 	}
 	e.Log.Info("this peer's replicas count again")
 }
 
-// later returns the members that belong to a later epoch than this peer.
-func (e *EpochManager) later() []peer.OtherEpochPeer {
-	return slices.DeleteFunc(e.apart(), func(a peer.OtherEpochPeer) bool {
+// laterEpochMembers returns the members that belong to a later epoch than this peer.
+func (e *EpochManager) laterEpochMembers() []peer.OtherEpochPeer {
+	return slices.DeleteFunc(e.otherEpochMembers(), func(a peer.OtherEpochPeer) bool {
 		return a.Epoch.Number <= e.ID.Epoch.Number
 	})
 }
@@ -182,9 +183,9 @@ func (e *EpochManager) later() []peer.OtherEpochPeer {
 // drive with its old data. So it first calls the others. If they refuse it, it waits until it rejoins.
 // So does a peer that a different history has stopped.
 func (e *EpochManager) Hold(ctx context.Context) {
-	e.askFirst(ctx)
+	e.callAllOnce(ctx)
 	for first := true; ; first = false {
-		by := e.later()
+		by := e.laterEpochMembers()
 
 		e.mu.Lock()
 		for _, a := range by {
@@ -207,14 +208,14 @@ func (e *EpochManager) Hold(ctx context.Context) {
 			return
 		}
 
-		if _, _, invited := inviter(by); invited {
+		if _, _, invited := findInviter(by); invited {
 			clock.Wake(e.outdated)
 		} else if len(by) == 0 || !first { // a member that has only called may still invite this peer
 			e.announceHold()
 		}
 
 		clock.Sleep(ctx, heldEvery)
-		e.Members.CallAll()
+		e.Members.DialAll()
 	}
 }
 
@@ -232,11 +233,11 @@ func (e *EpochManager) announceHold() {
 	e.Events.Add(event, why)
 }
 
-// askFirst calls every other member, and waits for a moment until each has answered or failed.
-func (e *EpochManager) askFirst(ctx context.Context) {
+// callAllOnce calls every other member, and waits for a moment until each has answered or failed.
+func (e *EpochManager) callAllOnce(ctx context.Context) {
 	late, cancel := context.WithTimeout(ctx, heldFirst)
 	defer cancel()
-	e.Members.CallAll()
+	e.Members.DialAll()
 	for late.Err() == nil {
 		open := 0
 		for _, l := range e.Net.Links() {
@@ -264,7 +265,7 @@ func (e *EpochManager) leftBehindBy() []peer.OtherEpochPeer {
 	held := slices.Clone(e.held)
 	e.mu.Unlock()
 	if len(held) == 0 && e.State.Group.Status().Leader.IsZero() {
-		return e.later()
+		return e.laterEpochMembers()
 	}
 	return held
 }

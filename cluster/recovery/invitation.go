@@ -42,7 +42,7 @@ func (i *rejoinInvitation) fields(f *wire.FieldCodec) {
 // readRecovered lets this peer invite the survivors, if its epoch has begun here.
 func (e *EpochManager) readRecovered() {
 	var note recoveryRecord
-	if err := readNote(e.Data.Path, recoveredFile, &note); err != nil {
+	if err := readJSONFile(e.Data.Path, recoveredFile, &note); err != nil {
 		e.Log.Warn("no survivor will rejoin by itself", "err", err)
 	} else if !note.Epoch.IsZero() && note.Epoch.Same(e.ID.Epoch) {
 		e.recovered.Store(&note)
@@ -80,11 +80,11 @@ func (e *EpochManager) GiveUp(ids []cluster.PeerID) error {
 	slices.SortFunc(note.GivenUp, cluster.PeerID.Compare)
 	note.GivenUp = slices.Compact(note.GivenUp)
 	e.recovered.Store(&note)
-	return writeNote(e.Data.Path, recoveredFile, note)
+	return writeJSONFile(e.Data.Path, recoveredFile, note)
 }
 
-// readNote decodes a file of the data directory. It leaves note unchanged if there is none.
-func readNote(data, name string, note any) error {
+// readJSONFile decodes a file of the data directory. It leaves note unchanged if there is none.
+func readJSONFile(data, name string, note any) error {
 	text, err := os.ReadFile(filepath.Join(data, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -95,7 +95,7 @@ func readNote(data, name string, note any) error {
 	return fault.WrapKind(name, fault.Corrupt, json.Unmarshal(text, note))
 }
 
-func writeNote(data, name string, note any) error {
+func writeJSONFile(data, name string, note any) error {
 	text, err := json.Marshal(note)
 	if err != nil {
 		return fault.WrapKind(name, fault.Other, err)

@@ -22,8 +22,8 @@ type majorityOutage struct {
 	told  bool
 }
 
-// look records the present state. It returns true once, when people should be told.
-func (o *majorityOutage) look(v cluster.View, now time.Time, after time.Duration) (tell bool) {
+// observe records the present state. It returns true once, when people should be told.
+func (o *majorityOutage) observe(v cluster.View, now time.Time, after time.Duration) (tell bool) {
 	if self := v.Find(v.Self); self != nil && self.Optional() { // more likely, this machine is the one that is away
 		*o = majorityOutage{}
 		return false
@@ -47,21 +47,21 @@ func (o *majorityOutage) look(v cluster.View, now time.Time, after time.Duration
 		o.since = now
 	}
 
-	tell = o.long(now, after) && !o.told
+	tell = o.hasLasted(now, after) && !o.told
 	o.told = o.told || tell
 	return tell
 }
 
-// long reports whether the outage has lasted for adviseRecoveryAfter.
-func (o *majorityOutage) long(now time.Time, after time.Duration) bool {
+// hasLasted reports whether the outage has lasted for adviseRecoveryAfter.
+func (o *majorityOutage) hasLasted(now time.Time, after time.Duration) bool {
 	return !o.since.IsZero() && now.Sub(o.since) >= after
 }
 
 // Watch checks whether a majority can come back by itself, and looks for members of other epochs.
 func (e *EpochManager) Watch() {
 	e.watchRemoval()
-	e.tell()
-	if len(e.later()) > 0 {
+	e.reportOtherEpochs()
+	if len(e.laterEpochMembers()) > 0 {
 		clock.Wake(e.outdated)
 	}
 
@@ -72,12 +72,12 @@ func (e *EpochManager) Watch() {
 	takeTurns := want == 1 && voters.HasSpare(v.Peers)
 
 	e.mu.Lock()
-	tell := e.away.look(v, time.Now(), after)
-	e.majorityLongAway = e.away.long(time.Now(), after) && !takeTurns
+	tell := e.away.observe(v, time.Now(), after)
+	e.majorityLongAway = e.away.hasLasted(time.Now(), after) && !takeTurns
 	e.mu.Unlock()
 
 	if tell && len(e.leftBehindBy()) == 0 {
-		why := member.OutOfReach(v)
+		why := member.ExplainNoQuorum(v)
 		e.Log.Error("most voters are away", "why", why, "if they are lost for good", adviceRecover)
 		e.Events.Add("majority away", why+"; "+outageAdvice(v, runtime.GOOS))
 	}

@@ -51,8 +51,8 @@ type LogRepairer struct {
 	nonce uint64      // of this start
 }
 
-// OpenOwnLog finds out whether the log is lost. Call it before the log is opened.
-func OpenOwnLog(l LocalPeer) (*LogRepairer, error) {
+// OpenLogRepairer finds out whether the log is lost. Call it before the log is opened.
+func OpenLogRepairer(l LocalPeer) (*LogRepairer, error) {
 	o := &LogRepairer{LocalPeer: l, nonce: statelog.Random()}
 	return o, o.readLost()
 }
@@ -60,7 +60,7 @@ func OpenOwnLog(l LocalPeer) (*LogRepairer, error) {
 // readLost checks whether the log was put aside and this peer is not readmitted yet. Then it does the same with the
 // present log, which may be the rest of the old one or half of a new one.
 func (l *LogRepairer) readLost() error {
-	_, err := os.Stat(l.Data.At(datadir.LostFile))
+	_, err := os.Stat(l.Data.PartPath(datadir.LostFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -68,19 +68,19 @@ func (l *LogRepairer) readLost() error {
 		return fault.WrapKind("data directory", fault.Permission, err)
 	}
 	l.Lost.Store(true)
-	aside, err := raft.PutLogAside(l.Data.At("log"))
+	aside, err := raft.PutLogAside(l.Data.PartPath("log"))
 	if aside != "" {
 		l.Log.Warn("the log was put aside", "to", aside)
 	}
-	return l.Data.Unreadable("log", err)
+	return l.Data.AdviseUnreadable("log", err)
 }
 
-// Lose handles a rotten log. It first applies the entries that can still be read to the state m. If this peer is the
-// only voter and the state then includes every entry, the log begins anew from the state, because no other peer was
-// promised anything. If there are other voters, the log is put aside, and this peer neither votes nor answers until a
-// leader has readmitted it.
-func (l *LogRepairer) Lose(m *state.Machine, cause error) error {
-	dir := l.Data.At("log")
+// HandleCorruption handles a rotten log. It first applies the entries that can still be read to the state m. If this
+// peer is the only voter and the state then includes every entry, the log begins anew from the state, because no other
+// peer was promised anything. If there are other voters, the log is put aside, and this peer neither votes nor answers
+// until a leader has readmitted it.
+func (l *LogRepairer) HandleCorruption(m *state.Machine, cause error) error {
+	dir := l.Data.PartPath("log")
 	left, err := raft.Salvage(dir)
 	if err == nil {
 		_, err = raft.ReplayRemains(dir, l.Data.Cipher, m, false)
@@ -100,7 +100,7 @@ func (l *LogRepairer) Lose(m *state.Machine, cause error) error {
 		err = m.Flush(context.Background())
 	}
 	if err != nil {
-		return l.Data.Unreadable("log", fault.Wrap("mend the log", err))
+		return l.Data.AdviseUnreadable("log", fault.Wrap("mend the log", err))
 	}
 
 	if !alone {
@@ -112,13 +112,14 @@ func (l *LogRepairer) Lose(m *state.Machine, cause error) error {
 	}
 	applied := m.Applied()
 	if applied < need || applied == 0 {
-		return l.Data.BeyondRepair("the log has rotted (%v), the state is only that of entry %d of %d, and no other "+
-			"voter has the entries between", cause, applied, need)
+		return l.Data.BeyondRepairError(
+			"the log has rotted (%v), the state is only that of entry %d of %d, and no other "+
+				"voter has the entries between", cause, applied, need)
 	}
 
-	aside, err := raft.Renew(dir, l.ID.ID(), applied, left)
+	aside, err := raft.RestartLog(dir, l.ID.ID(), applied, left)
 	if err != nil {
-		return l.Data.Unreadable("log", err)
+		return l.Data.AdviseUnreadable("log", err)
 	}
 	l.Log.Error("the log has rotted; a new one begins from the state, and the last changes may be lost", "index",
 		applied, "aside", aside, "err", cause)
@@ -132,7 +133,7 @@ func (l *LogRepairer) votesAlone(m *state.Machine, left raft.SalvagedLog) (alone
 	r, index := m.At(0)
 	defer r.Close()
 	if index == 0 {
-		return datadir.Alone(l.Data.Path), 0, nil
+		return datadir.WasOnlyMember(l.Data.Path), 0, nil
 	}
 	members, err := state.NewView(r).Members()
 	others = len(members) - 1
@@ -148,7 +149,7 @@ func (l *LogRepairer) votesAlone(m *state.Machine, left raft.SalvagedLog) (alone
 }
 
 func (l *LogRepairer) discard(cause error) error {
-	if err := l.Data.NoteLost(cause); err != nil {
+	if err := l.Data.MarkLogLost(cause); err != nil {
 		return err
 	}
 	l.Log.Error(
@@ -175,16 +176,16 @@ func (l *LogRepairer) Run(ctx context.Context, g *raft.Group) error {
 
 	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), readmitWithin)
 	defer cancel()
-	if _, asked := l.Ask(asking); asked != nil {
+	if _, asked := l.RequestReadmission(asking); asked != nil {
 		l.Log.Warn("no leader readmits this peer; the next start tries the log again", "err", asked)
 		return ErrAgain
 	}
-	return errors.Join(ErrAgain, l.Data.NoteLost(err))
+	return errors.Join(ErrAgain, l.Data.MarkLogLost(err))
 }
 
 // Readmitted is called when the new log is on disk.
 func (l *LogRepairer) Readmitted() error {
-	if err := l.Data.ForgetLost(); err != nil {
+	if err := l.Data.ClearLogLost(); err != nil {
 		return err
 	}
 	l.Lost.Store(false)
@@ -192,10 +193,10 @@ func (l *LogRepairer) Readmitted() error {
 	return nil
 }
 
-// Ask asks all members, until one is the leader and agrees.
-func (l *LogRepairer) Ask(ctx context.Context) (raft.Readmission, error) {
+// RequestReadmission asks all members, until one is the leader and agrees.
+func (l *LogRepairer) RequestReadmission(ctx context.Context) (raft.Readmission, error) {
 	last := error(fault.New("readmit", fault.Unreachable, "no other member is known"))
-	for _, id := range l.Roster.Everyone() {
+	for _, id := range l.Roster.PeersToDial() {
 		if id == l.ID.ID() {
 			continue
 		}
@@ -224,10 +225,10 @@ func (l *LogRepairer) WaitsFor(g raft.Status) string {
 	case g.CatchUp.Active:
 		return ""
 	case l.Lost.Load():
-		return l.Data.LostNote().Awaits() + "; start them, or if most voters have lost theirs: " + adviceRecover
+		return l.Data.ReadLostLog().WaitReason() + "; start them, or if most voters have lost theirs: " + adviceRecover
 	case g.Applied == 0 && g.First > 1:
 		return "fetching the state from the others, but none sends it yet: start them, or if none has it: " +
-			l.Data.AdviceSalvage()
+			l.Data.SalvageCommand()
 	}
 	return ""
 }

@@ -60,10 +60,10 @@ type recoveryRequest struct {
 	GivenUp []cluster.PeerID `json:"given_up,omitempty"`
 }
 
-// Ask makes the next start of the peer in data restart its cluster. The members in givenUp will not rejoin by
+// StoreRequest makes the next start of the peer in data restart its cluster. The members in givenUp will not rejoin by
 // themselves.
-func Ask(data string, givenUp ...cluster.PeerID) error {
-	return write(data, recoveryRequest{Schema: 1, Asked: time.Now().UTC(), Boot: bootID(), GivenUp: givenUp})
+func StoreRequest(data string, givenUp ...cluster.PeerID) error {
+	return writeRequest(data, recoveryRequest{Schema: 1, Asked: time.Now().UTC(), Boot: bootID(), GivenUp: givenUp})
 }
 
 // askedWithin is the age up to which a request is carried out. The daemon that stored it ends within seconds.
@@ -78,9 +78,9 @@ func bootID() string {
 	return strings.TrimSpace(string(id))
 }
 
-// current returns an error if the request is not meant for a start at the time now. The lost peers may be back by then,
-// and no peer can be asked before the recovery.
-func (w recoveryRequest) current(now time.Time, boot string) error {
+// checkCurrent returns an error if the request is not meant for a start at the time now. The lost peers may be back by
+// then, and no peer can be asked before the recovery.
+func (w recoveryRequest) checkCurrent(now time.Time, boot string) error {
 	if now.Sub(w.Asked).Abs() > askedWithin || (w.Boot != "" && w.Boot != boot) {
 		return fault.New("recover", fault.Refused, "the request of %s is too old: the lost peers may be back",
 			w.Asked.Format(time.RFC3339))
@@ -88,9 +88,9 @@ func (w recoveryRequest) current(now time.Time, boot string) error {
 	return nil
 }
 
-func write(data string, w recoveryRequest) error { return writeNote(data, requestFile, w) }
+func writeRequest(data string, w recoveryRequest) error { return writeJSONFile(data, requestFile, w) }
 
-func read(data string) (w recoveryRequest, asked bool, err error) {
+func readRequest(data string) (w recoveryRequest, asked bool, err error) {
 	text, err := os.ReadFile(filepath.Join(data, requestFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return w, false, nil
@@ -118,8 +118,8 @@ type StoppedPeer struct {
 	cut func(after string) error // for tests: ends the process after a step
 }
 
-// step reports the name of a finished step.
-func (p *StoppedPeer) step(name string) error {
+// stepDone reports the name of a finished step.
+func (p *StoppedPeer) stepDone(name string) error {
 	if p.cut == nil {
 		return nil
 	}
@@ -130,14 +130,14 @@ func (p *StoppedPeer) step(name string) error {
 // request, or if the request was dropped; the log then gives the reason. After an error, the next start must continue
 // the recovery.
 func (p *StoppedPeer) Finish() (done bool, err error) {
-	w, asked, err := read(p.Data)
+	w, asked, err := readRequest(p.Data)
 	if err != nil || !asked {
 		return false, err
 	}
 
 	if w.From == 0 {
-		if err := w.current(time.Now(), bootID()); err != nil {
-			return false, p.giveUp(w, err)
+		if err := w.checkCurrent(time.Now(), bootID()); err != nil {
+			return false, p.dropRequest(w, err)
 		}
 	}
 
@@ -147,7 +147,7 @@ func (p *StoppedPeer) Finish() (done bool, err error) {
 	}
 	survivor, err := raft.OpenSurvivor(p.dir("log"), id.Cluster.String(), id.ID(), crypt.NewLocalCipher(id.LocalKey()))
 	if err != nil {
-		return false, p.giveUp(w, err)
+		return false, p.dropRequest(w, err)
 	}
 	defer func() {
 		if cerr := survivor.Close(); err == nil {
@@ -157,32 +157,32 @@ func (p *StoppedPeer) Finish() (done bool, err error) {
 
 	if w.From == 0 {
 		if err := p.inspect(survivor, id, &w); err != nil {
-			return false, p.giveUp(w, err)
+			return false, p.dropRequest(w, err)
 		}
 	}
-	if err := p.step("inspect"); err != nil {
+	if err := p.stepDone("inspect"); err != nil {
 		return false, err
 	}
 
-	applied, err := p.advance(survivor, id, w)
+	applied, err := p.advanceState(survivor, id, w)
 	if err == nil {
-		err = p.step("advance")
+		err = p.stepDone("advance")
 	}
 	if err == nil {
-		err = survivor.Begin(wal.LogPosition{Index: applied, Term: w.Term})
+		err = survivor.RestartAfter(wal.LogPosition{Index: applied, Term: w.Term})
 	}
 	if err == nil {
-		err = p.step("begin")
+		err = p.stepDone("begin")
 	}
 
 	if err == nil {
 		err = identity.SaveEpoch(p.dir("identity"), w.Epoch)
 	}
 	if err == nil {
-		err = p.step("epoch")
+		err = p.stepDone("epoch")
 	}
 	if err == nil && len(w.GivenUp) > 0 { // older versions did not say whom they gave up
-		err = writeNote(p.Data, recoveredFile, recoveryRecord{Schema: 1, Epoch: w.Epoch, GivenUp: w.GivenUp})
+		err = writeJSONFile(p.Data, recoveredFile, recoveryRecord{Schema: 1, Epoch: w.Epoch, GivenUp: w.GivenUp})
 	}
 	if err == nil && p.Begun != nil {
 		err = p.Begun()
@@ -193,13 +193,13 @@ func (p *StoppedPeer) Finish() (done bool, err error) {
 
 	p.Log.Warn("the cluster restarts from this peer in a new epoch", "epoch", w.Epoch, "entries", w.Epoch.Index,
 		"now at", applied)
-	return true, forget(p.Data)
+	return true, removeRequest(p.Data)
 }
 
 func (p *StoppedPeer) dir(name string) string { return filepath.Join(p.Data, name) }
 
-// giveUp drops a request of which nothing has been carried out.
-func (p *StoppedPeer) giveUp(w recoveryRequest, why error) error {
+// dropRequest drops a request of which nothing has been carried out.
+func (p *StoppedPeer) dropRequest(w recoveryRequest, why error) error {
 	if w.From != 0 {
 		return why
 	}
@@ -208,16 +208,16 @@ func (p *StoppedPeer) giveUp(w recoveryRequest, why error) error {
 	if p.Dropped != nil {
 		p.Dropped(why)
 	}
-	return forget(p.Data)
+	return removeRequest(p.Data)
 }
 
-func forget(data string) error {
+func removeRequest(data string) error {
 	return fault.WrapKind("recover", fault.Permission, disk.RemoveSynced(filepath.Join(data, requestFile)))
 }
 
 // inspect determines where the new log will begin, and whether a recovery is possible at all.
 func (p *StoppedPeer) inspect(s *raft.SurvivorLog, id *identity.Identity, w *recoveryRequest) error {
-	m, close, err := p.open(id)
+	m, close, err := p.openState(id)
 	if err != nil {
 		return err
 	}
@@ -236,10 +236,10 @@ func (p *StoppedPeer) inspect(s *raft.SurvivorLog, id *identity.Identity, w *rec
 	w.Epoch = id.Epoch.Next(max(last.Index, m.Applied()), last.Term, time.Now())
 	w.From = max(last.Index, m.Applied()) + raft.RecoveryIndexGap
 	w.Term = term + 1
-	return write(p.Data, *w)
+	return writeRequest(p.Data, *w)
 }
 
-func (p *StoppedPeer) open(id *identity.Identity) (m *state.Machine, close func() error, err error) {
+func (p *StoppedPeer) openState(id *identity.Identity) (m *state.Machine, close func() error, err error) {
 	store, err := p.State(id)
 	if err != nil {
 		return nil, nil, err
@@ -251,11 +251,11 @@ func (p *StoppedPeer) open(id *identity.Identity) (m *state.Machine, close func(
 	return m, store.Close, nil
 }
 
-// advance applies entries up to the beginning of the new log. It returns that index once the state is on disk.
-func (p *StoppedPeer) advance(
+// advanceState applies entries up to the beginning of the new log. It returns that index once the state is on disk.
+func (p *StoppedPeer) advanceState(
 	s *raft.SurvivorLog, id *identity.Identity, w recoveryRequest,
 ) (applied uint64, err error) {
-	m, close, err := p.open(id)
+	m, close, err := p.openState(id)
 	if err != nil {
 		return 0, err
 	}
@@ -264,10 +264,10 @@ func (p *StoppedPeer) advance(
 		err = s.Replay(m)
 	}
 	if err == nil {
-		err = p.step("replay")
+		err = p.stepDone("replay")
 	}
 	if err == nil {
-		err = startEpoch(m, id.ID(), w.From, func() error { return p.step("fact") })
+		err = startEpoch(m, id.ID(), w.From, func() error { return p.stepDone("fact") })
 	}
 
 	if cerr := close(); err == nil {
@@ -278,7 +278,7 @@ func (p *StoppedPeer) advance(
 	}
 
 	// Close flushes the state. Opening it again shows which part has reached the disk.
-	if m, close, err = p.open(id); err != nil {
+	if m, close, err = p.openState(id); err != nil {
 		return 0, err
 	}
 	applied = m.Applied()
@@ -298,11 +298,11 @@ func (p *StoppedPeer) advance(
 // the other members dead and end the sessions of all daemons. The entries go only into the state, and the log begins
 // after them.
 func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() error) error {
-	if err := promote(m, self, from); err != nil {
+	if err := promoteToAdmin(m, self, from); err != nil {
 		return err
 	}
 
-	members, sessions, err := present(m)
+	members, sessions, err := membersAndSessions(m)
 	if err != nil {
 		return err
 	}
@@ -326,11 +326,11 @@ func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() 
 	if len(facts) == 0 && m.Applied() >= from {
 		return nil
 	}
-	return enter(m, from, append([]state.Fact{own}, facts...), step)
+	return applyFacts(m, from, append([]state.Fact{own}, facts...), step)
 }
 
-// present returns the members and sessions in the state.
-func present(m *state.Machine) ([]cluster.Member, []state.Session, error) {
+// membersAndSessions returns the members and sessions in the state.
+func membersAndSessions(m *state.Machine) ([]cluster.Member, []state.Session, error) {
 	r, _ := m.At(0)
 	defer r.Close()
 	members, err := state.NewView(r).Members()
@@ -341,12 +341,12 @@ func present(m *state.Machine) ([]cluster.Member, []state.Session, error) {
 	return members, sessions, err
 }
 
-// promote makes this peer an admin if it is not one, because it will be the only voter, and voters must be admins. The
-// state accepts a change of roles only from an admin. So promote applies the change in a session of one of the lost
-// admins. startEpoch ends that session afterwards. The other survivors decide themselves whether they follow the new
-// epoch.
-func promote(m *state.Machine, self cluster.PeerID, from uint64) error {
-	members, sessions, err := present(m)
+// promoteToAdmin makes this peer an admin if it is not one, because it will be the only voter, and voters must be
+// admins. The state accepts a change of roles only from an admin. So promote applies the change in a session of one of
+// the lost admins. startEpoch ends that session afterwards. The other survivors decide themselves whether they follow
+// the new epoch.
+func promoteToAdmin(m *state.Machine, self cluster.PeerID, from uint64) error {
+	members, sessions, err := membersAndSessions(m)
 	if err != nil {
 		return err
 	}
@@ -362,11 +362,13 @@ func promote(m *state.Machine, self cluster.PeerID, from uint64) error {
 			as.Incarnation = max(as.Incarnation, s.Incarnation+1)
 		}
 	}
-	return enter(m, from, []state.Fact{as, state.SetRole{ID: self, Role: cluster.Admin}}, func() error { return nil })
+	return applyFacts(m, from, []state.Fact{as, state.SetRole{ID: self, Role: cluster.Admin}}, func() error {
+		return nil
+	})
 }
 
-// enter applies facts from index from on, in a session that the first of them opens.
-func enter(m *state.Machine, from uint64, facts []state.Fact, step func() error) error {
+// applyFacts applies facts from index from on, in a session that the first of them opens.
+func applyFacts(m *state.Machine, from uint64, facts []state.Fact, step func() error) error {
 	session := rand.Uint64() | 1
 	now := time.Now().UnixNano()
 	for i, f := range facts {

@@ -152,7 +152,7 @@ func (h *home) recovered(tokens int, last uint64) {
 	if id.Epoch.Number != 1 || id.Epoch.Index != last {
 		h.Fatalf("epoch %+v, the log ended at %d", id.Epoch, last)
 	}
-	if _, asked, err := read(h.data); asked || err != nil {
+	if _, asked, err := readRequest(h.data); asked || err != nil {
 		h.Fatalf("the request is still there: %v", err)
 	}
 	h.view(func(m *state.Machine, v state.View) {
@@ -205,7 +205,7 @@ func TestInterruptedRecovery(t *testing.T) {
 				last := h.last()
 				old := t.TempDir()
 				h.must(os.CopyFS(filepath.Join(old, "state"), os.DirFS(filepath.Join(h.data, "state"))))
-				h.must(Ask(h.data))
+				h.must(StoreRequest(h.data))
 				done, err := h.peer(func(step string) error {
 					if step == at {
 						return errCut
@@ -236,7 +236,7 @@ func TestRecoveryReplaysLog(t *testing.T) {
 	h := newHome(t, 5)
 	last := h.last()
 	h.must(os.RemoveAll(filepath.Join(h.data, "state")))
-	h.must(Ask(h.data))
+	h.must(StoreRequest(h.data))
 	if done, err := h.peer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
@@ -253,7 +253,7 @@ func TestRecoveryFromAUser(t *testing.T) {
 		propose(state.SetRole{ID: h.id.ID(), Role: cluster.User})
 	})
 	last := h.last()
-	h.must(Ask(h.data))
+	h.must(StoreRequest(h.data))
 	if done, err := h.peer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
@@ -264,7 +264,7 @@ func TestRecoveryFromAUser(t *testing.T) {
 func TestImpossibleRecoveryChangesNothing(t *testing.T) {
 	h := newHome(t, 5)
 	last := h.last()
-	h.must(Ask(h.data))
+	h.must(StoreRequest(h.data))
 	p := h.peer(nil)
 	p.State = func(*identity.Identity) (kv.Store, error) {
 		return nil, fault.New("kv open", fault.Corrupt, "a table is damaged")
@@ -272,7 +272,7 @@ func TestImpossibleRecoveryChangesNothing(t *testing.T) {
 	if done, err := p.Finish(); done || err != nil {
 		t.Fatal(done, err)
 	}
-	if _, asked, err := read(h.data); asked || err != nil {
+	if _, asked, err := readRequest(h.data); asked || err != nil {
 		t.Fatalf("the request is still there: %v", err)
 	}
 	if now := h.last(); now != last {
@@ -289,7 +289,7 @@ func TestInterruptedRejoin(t *testing.T) {
 	for _, fails := range []int{0, 1} {
 		h := newHome(t, 5)
 		last := h.last()
-		aside, err := AskToRejoin(h.data, h.id.Epoch, to)
+		aside, err := RequestRejoin(h.data, h.id.Epoch, to)
 		h.must(err)
 		lost := 0
 		r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler), Lost: func(error) error {
@@ -314,7 +314,7 @@ func TestInterruptedRejoin(t *testing.T) {
 		if err != nil || !id.Epoch.Same(to) || id.Epoch.Index != 7 || h.last() != 0 {
 			t.Fatalf("epoch %+v, log up to %d, %v", id.Epoch, h.last(), err)
 		}
-		if dirs := Aside(h.data); len(dirs) != 1 || dirs[0] != aside {
+		if dirs := AsideDirs(h.data); len(dirs) != 1 || dirs[0] != aside {
 			t.Fatalf("%v, want %s", dirs, aside)
 		}
 		h.data = aside
@@ -338,7 +338,7 @@ func (h *home) dropped(p *StoppedPeer, epoch cluster.Epoch) {
 	if done, err := p.Finish(); done || err != nil {
 		h.Fatal(done, err)
 	}
-	if _, asked, err := read(h.data); asked || err != nil || said == nil {
+	if _, asked, err := readRequest(h.data); asked || err != nil || said == nil {
 		h.Fatalf("the request is still there: %v; told %v", err, said)
 	}
 	id, err := h.identity().Load(nil)
@@ -351,14 +351,14 @@ func (h *home) dropped(p *StoppedPeer, epoch cluster.Epoch) {
 func TestPeerWithoutStateIsNoSurvivor(t *testing.T) {
 	h := newHome(t, 1)
 	to := cluster.Epoch{}.Next(7, 2, time.Now())
-	_, err := AskToRejoin(h.data, h.id.Epoch, to)
+	_, err := RequestRejoin(h.data, h.id.Epoch, to)
 	h.must(err)
 	r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler),
 		Lost: func(error) error { return nil }}
 	if done, err := r.Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
-	h.must(Ask(h.data))
+	h.must(StoreRequest(h.data))
 	h.dropped(h.peer(nil), to)
 }
 
@@ -368,7 +368,7 @@ func TestLogWithoutGenesisIsNoSurvivor(t *testing.T) {
 	h.must(os.RemoveAll(filepath.Join(h.data, "log")))
 	h.must(os.RemoveAll(filepath.Join(h.data, "state")))
 	h.live(3, func(propose func(state.Fact)) { propose(state.OpenSession{Peer: h.id.ID(), Incarnation: 1}) })
-	h.must(Ask(h.data))
+	h.must(StoreRequest(h.data))
 	h.dropped(h.peer(nil), cluster.Epoch{})
 }
 
@@ -382,7 +382,7 @@ func TestOldRequestIsDropped(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := newHome(t, 1)
 			w.Schema = 1
-			h.must(write(h.data, w))
+			h.must(writeRequest(h.data, w))
 			h.dropped(h.peer(nil), cluster.Epoch{})
 		})
 	}
@@ -392,15 +392,15 @@ func TestOldRequestIsDropped(t *testing.T) {
 func TestBegunRecoveryDoesNotExpire(t *testing.T) {
 	h := newHome(t, 1)
 	last := h.last()
-	h.must(Ask(h.data))
+	h.must(StoreRequest(h.data))
 	if _, err := h.peer(func(string) error { return errCut }).Finish(); !errors.Is(err, errCut) {
 		t.Fatal(err)
 	}
-	w, _, err := read(h.data)
+	w, _, err := readRequest(h.data)
 	h.must(err)
 	w.Asked = w.Asked.Add(-time.Hour)
 	w.Boot = "another"
-	h.must(write(h.data, w))
+	h.must(writeRequest(h.data, w))
 	if done, err := h.peer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
@@ -415,7 +415,7 @@ func TestRejoinCanBeTakenBackByHand(t *testing.T) {
 		h := newHome(t, 5)
 		last := h.last()
 		h.must(identity.SaveEpoch(filepath.Join(h.data, "identity"), own))
-		aside, err := AskToRejoin(h.data, own, own.Next(7, 2, time.Now()))
+		aside, err := RequestRejoin(h.data, own, own.Next(7, 2, time.Now()))
 		h.must(err)
 		r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler),
 			Lost: func(error) error { return nil }}

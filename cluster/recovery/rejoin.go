@@ -19,7 +19,7 @@ import (
 )
 
 // A peer from an epoch before a recovery has its own log and state, which may contain data that no other peer has. It
-// can become a member of the recovered cluster on request (AskToRejoin), or by itself (Follow). Its log, state and
+// can become a member of the recovered cluster on request (RequestRejoin), or by itself (Follow). Its log, state and
 // journal are then moved aside unchanged, and the peer continues like one that has lost its log. Its blocks stay in
 // place, because the recovered state names most of them. No block is swept while a moved log exists, because that log
 // may name the others.
@@ -51,20 +51,20 @@ type rejoinRecord struct {
 	ByItself bool          `json:"by_itself,omitempty"`
 }
 
-// AskToRejoin makes the next start of the peer in data move its log aside, and join the cluster in the epoch to. It
+// RequestRejoin makes the next start of the peer in data move its log aside, and join the cluster in the epoch to. It
 // returns the directory to which the log will be moved.
-func AskToRejoin(data string, from, to cluster.Epoch) (aside string, err error) {
-	return askToRejoin(data, from, to, false)
+func RequestRejoin(data string, from, to cluster.Epoch) (aside string, err error) {
+	return requestRejoin(data, from, to, false)
 }
 
-func askToRejoin(data string, from, to cluster.Epoch, byItself bool) (aside string, err error) {
+func requestRejoin(data string, from, to cluster.Epoch, byItself bool) (aside string, err error) {
 	c := rejoinRequest{Schema: 1, To: to, Same: from.Same(to), ByItself: byItself,
 		Aside: "epoch-" + from.String() + "-" + time.Now().UTC().Format("20060102T150405")}
-	return filepath.Join(data, asideDir, c.Aside), writeNote(data, returnFile, c)
+	return filepath.Join(data, asideDir, c.Aside), writeJSONFile(data, returnFile, c)
 }
 
-// Aside returns the directories in data that contain logs and states moved aside.
-func Aside(data string) (dirs []string) {
+// AsideDirs returns the directories in data that contain logs and states moved aside.
+func AsideDirs(data string) (dirs []string) {
 	all, _ := os.ReadDir(filepath.Join(data, asideDir)) // usually there are none
 	for _, e := range all {
 		if e.IsDir() {
@@ -103,10 +103,10 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 	}
 
 	var last rejoinRecord
-	_ = readNote(r.Data, rejoinedFile, &last) // a damaged one is replaced
+	_ = readJSONFile(r.Data, rejoinedFile, &last) // a damaged one is replaced
 	note := rejoinRecord{Schema: 1, To: c.To, Highest: max(last.Highest, id.Epoch.Number, c.To.Number),
 		ByItself: c.ByItself}
-	if err := writeNote(r.Data, rejoinedFile, note); err != nil {
+	if err := writeJSONFile(r.Data, rejoinedFile, note); err != nil {
 		return false, err
 	}
 

@@ -41,8 +41,8 @@ func (e *EpochManager) RemovedErr() error {
 	return errRemoved
 }
 
-// Removal tells people why RemovedErr refuses changes, or returns "".
-func (e *EpochManager) Removal() string {
+// RemovalText tells people why RemovedErr refuses changes, or returns "".
+func (e *EpochManager) RemovalText() string {
 	e.watchRemoval() // Watch runs only once this peer has served
 	if r := e.removal.stops.Load(); r != nil {
 		return e.describeRemoval(r)
@@ -52,7 +52,7 @@ func (e *EpochManager) Removal() string {
 
 // CannotRejoin reports whether the recovered drive no longer has this peer as a member.
 func (e *EpochManager) CannotRejoin() bool {
-	return e.RemovedErr() != nil || slices.ContainsFunc(e.later(), hasRemoved)
+	return e.RemovedErr() != nil || slices.ContainsFunc(e.laterEpochMembers(), hasRemoved)
 }
 
 func (e *EpochManager) describeRemoval(r *datadir.Removal) string {
@@ -68,7 +68,7 @@ func (e *EpochManager) watchRemoval() {
 
 	before := r.known
 	if r.known == nil {
-		r.known = e.heardRemoval()
+		r.known = e.reportedRemoval()
 	} else if e.isVoid(r.known) {
 		r.known = nil
 	}
@@ -98,11 +98,11 @@ func (e *EpochManager) watchRemoval() {
 	}
 }
 
-// heardRemoval returns the removal that an admin has just reported, or nil. Other peers do not count, because any peer
-// can recover a drive of its own. Nor does the drive that this peer has left behind by a recovery.
-func (e *EpochManager) heardRemoval() *datadir.Removal {
+// reportedRemoval returns the removal that an admin has just reported, or nil. Other peers do not count, because any
+// peer can recover a drive of its own. Nor does the drive that this peer has left behind by a recovery.
+func (e *EpochManager) reportedRemoval() *datadir.Removal {
 	own := e.ID.Epoch
-	for _, a := range e.apart() {
+	for _, a := range e.otherEpochMembers() {
 		if !hasRemoved(a) || a.Epoch.Number < own.Number || !e.knowsAsAdmin(a.Peer) {
 			continue
 		}
@@ -119,7 +119,7 @@ func (e *EpochManager) heardRemoval() *datadir.Removal {
 // isVoid reports whether a person has overruled a removal: one side has rejoined, or this one has removed the other.
 func (e *EpochManager) isVoid(r *datadir.Removal) bool {
 	replayed := e.State.Machine.Applied() > r.Index // an earlier state may not know the admin yet
-	_, isMember, err := e.Members.Fact(r.By)
+	_, isMember, err := e.Members.LookupMember(r.By)
 	linked := slices.ContainsFunc(e.Net.Links(), func(l peer.LinkState) bool { return l.Peer == r.By && l.Up })
 	return linked || !r.Epoch.Same(e.ID.Epoch) || (replayed && err == nil && !isMember)
 }

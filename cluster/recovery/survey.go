@@ -57,8 +57,8 @@ func (w *logSummary) Decode(b []byte) error {
 	return r.Err()
 }
 
-// own returns this peer's description.
-func (e *EpochManager) own() logSummary {
+// ownLogSummary returns this peer's description.
+func (e *EpochManager) ownLogSummary() logSummary {
 	st := e.State.Group.Status()
 	there, err := HasDrive(e.State.Machine, e.State.Group)
 	if err != nil {
@@ -67,7 +67,7 @@ func (e *EpochManager) own() logSummary {
 	}
 
 	w := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(),
-		held: len(e.holders()) > 0 || e.Histories.Stopped()}
+		held: len(e.holderNames()) > 0 || e.Histories.Stopped()}
 	if w.logless { // its state has all that it knows
 		w.tail = raft.LogTail{Last: e.State.Machine.Applied()}
 	}
@@ -81,7 +81,7 @@ func (e *EpochManager) own() logSummary {
 
 // ServeLogSummary describes this peer's log to a peer that looks for the best survivor.
 func (e *EpochManager) ServeLogSummary(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
-	w := e.own()
+	w := e.ownLogSummary()
 	return &w, nil
 }
 
@@ -93,7 +93,7 @@ func (e *EpochManager) survey(ctx context.Context, v cluster.View) (self surveye
 	var asked sync.WaitGroup
 	others = make([]surveyedMember, 0, len(v.Peers))
 	// A peer that starts without a leader may not know yet that it was admitted.
-	self = surveyedMember{id: e.ID.ID(), name: e.Name, answers: true, logSummary: e.own()}
+	self = surveyedMember{id: e.ID.ID(), name: e.Name, answers: true, logSummary: e.ownLogSummary()}
 	for _, p := range v.Peers {
 		if p.ID == self.id {
 			self.name = p.Name

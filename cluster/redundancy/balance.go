@@ -12,32 +12,32 @@ const walksMax = 8 // limit for one run
 func (w *simulation) newPlan() *balance.Plan {
 	distinct := int64(0)
 	for _, e := range w.extents {
-		distinct += e.each()
+		distinct += e.bytesPerHolder()
 	}
 	return balance.NewPlan(w.members, distinct)
 }
 
-// lookAtFills starts balancing if the peers have been unequally full for long enough. It schedules the next look only
+// checkFills starts balancing if the peers have been unequally full for long enough. It schedules the next look only
 // if that can matter.
-func (w *simulation) lookAtFills() {
+func (w *simulation) checkFills() {
 	p := w.newPlan()
-	if w.level.Look(w.time(), p.Spread(), w.rest, balance.StartAfter) {
-		w.level.Forget()
+	if w.level.Observe(w.time(), p.Spread(), w.rest, balance.StartAfter) {
+		w.level.Reset()
 		w.walks = 0
-		w.walk(p)
+		w.startBalanceWalk(p)
 		return
 	}
-	if w.level.Counts() && !w.looking {
+	if w.level.IsPending() && !w.looking {
 		w.looking = true
-		w.at(w.now+balance.StartAfter, func() {
+		w.schedule(w.now+balance.StartAfter, func() {
 			w.looking = false
-			w.work()
+			w.startNextCopy()
 		})
 	}
 }
 
-// walk shows all extents to a plan, and carries out the moves.
-func (w *simulation) walk(p *balance.Plan) {
+// startBalanceWalk shows all extents to a plan, and carries out the moves.
+func (w *simulation) startBalanceWalk(p *balance.Plan) {
 	w.plan = p
 	w.moved = 0
 	w.walks++
@@ -47,29 +47,30 @@ func (w *simulation) walk(p *balance.Plan) {
 			continue
 		}
 		if !e.location.IsStriped() {
-			w.choose(e, balance.Extent{Bytes: e.bytes, Holders: e.location.Peers})
+			w.planMove(e, balance.Extent{Bytes: e.bytes, Holders: e.location.Peers})
 			continue
 		}
 		others := slices.Clone(e.location.Peers)
 		for i := range e.location.Peers {
-			item := balance.Extent{Bytes: e.each(), Holders: e.location.Peers[i : i+1 : i+1], Others: others}
-			if to, ok := w.choose(e, item); ok {
+			item := balance.Extent{Bytes: e.bytesPerHolder(), Holders: e.location.Peers[i : i+1 : i+1], Others: others}
+			if to, ok := w.planMove(e, item); ok {
 				others = append(others, to)
 			}
 		}
 	}
-	w.work()
+	w.startNextCopy()
 }
 
-// grain is the difference in fill that is due to the size of simulated extents. Real extents are much smaller.
-func (w *simulation) grain() float64 {
+// fillGranularity is the difference in fill that is due to the size of simulated extents. Real extents are much
+// smaller.
+func (w *simulation) fillGranularity() float64 {
 	if len(w.extents) == 0 {
 		return 0
 	}
-	return 2 * float64(w.extents[len(w.extents)-1].each()) / float64(w.Capacity)
+	return 2 * float64(w.extents[len(w.extents)-1].bytesPerHolder()) / float64(w.Capacity)
 }
 
-func (w *simulation) choose(e *extent, item balance.Extent) (to cluster.PeerID, ok bool) {
+func (w *simulation) planMove(e *extent, item balance.Extent) (to cluster.PeerID, ok bool) {
 	from, to, ok := w.plan.Move(item)
 	if ok {
 		w.moves = append(w.moves, moveJob{e, from, to, item})
@@ -77,11 +78,12 @@ func (w *simulation) choose(e *extent, item balance.Extent) (to cluster.PeerID, 
 	return to, ok
 }
 
-// walked is called after a walk. It starts another one, unless all peers are equally full or nothing has moved.
-func (w *simulation) walked() {
+// finishBalanceWalk is called after a walk. It starts another one, unless all peers are equally full or nothing has
+// moved.
+func (w *simulation) finishBalanceWalk() {
 	p := w.newPlan()
-	if p.Spread() > max(balance.StopSpread, w.grain()) && w.moved > 0 && w.walks < walksMax {
-		w.walk(p)
+	if p.Spread() > max(balance.StopSpread, w.fillGranularity()) && w.moved > 0 && w.walks < walksMax {
+		w.startBalanceWalk(p)
 		return
 	}
 	w.plan = nil
@@ -89,12 +91,13 @@ func (w *simulation) walked() {
 	w.r.Rests++
 }
 
-// move returns how to move a replica or shard, and how many bytes that copies. It returns nil if the part can no longer
-// move.
-func (w *simulation) move(m moveJob) (bytes int64, do func()) {
+// prepareMove returns how to move a replica or shard, and how many bytes that copies. It returns nil if the part can no
+// longer move.
+func (w *simulation) prepareMove(m moveJob) (bytes int64, do func()) {
 	may := func() bool {
 		to := w.peer(m.to)
-		return !m.extent.lost && m.extent.each() == m.item.Bytes && slices.Contains(m.extent.location.Peers, m.from) &&
+		return !m.extent.lost && m.extent.bytesPerHolder() == m.item.Bytes &&
+			slices.Contains(m.extent.location.Peers, m.from) &&
 			!slices.Contains(m.extent.location.Peers, m.to) && to != nil && to.State == cluster.Alive &&
 			to.Seen == cluster.Alive
 	}
@@ -106,8 +109,8 @@ func (w *simulation) move(m moveJob) (bytes int64, do func()) {
 			return
 		}
 		m.extent.location.Peers[slices.Index(m.extent.location.Peers, m.from)] = m.to
-		w.store(m.from, -m.item.Bytes)
-		w.store(m.to, m.item.Bytes)
+		w.addStored(m.from, -m.item.Bytes)
+		w.addStored(m.to, m.item.Bytes)
 		w.r.Traffic.Balanced += m.item.Bytes
 		w.moved++
 	}

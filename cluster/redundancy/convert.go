@@ -9,13 +9,13 @@ import (
 	"dfs/net/fault"
 )
 
-// convertIn schedules a walk that makes stripes, unless one is scheduled already or no layout asks for stripes.
-func (w *simulation) convertIn(d time.Duration) {
+// scheduleConvert schedules a walk that makes stripes, unless one is scheduled already or no layout asks for stripes.
+func (w *simulation) scheduleConvert(d time.Duration) {
 	if w.converting || !w.Layout.IsStriped() {
 		return
 	}
 	w.converting = true
-	w.at(w.now+d, func() {
+	w.schedule(w.now+d, func() {
 		w.converting = false
 		w.convert()
 	})
@@ -24,7 +24,7 @@ func (w *simulation) convertIn(d time.Duration) {
 // convert walks over all extents, and makes stripes of those that have been quiet for long enough. It schedules the
 // next walk if some were too young, or could not be converted.
 func (w *simulation) convert() {
-	if int(w.Layout.Data)+int(w.Layout.Parity) > w.counting() {
+	if int(w.Layout.Data)+int(w.Layout.Parity) > w.countingMembers() {
 		return // list schedules a walk once there are enough members
 	}
 
@@ -34,18 +34,18 @@ func (w *simulation) convert() {
 	young := false
 	for _, e := range w.extents {
 		switch {
-		case e.lost || w.disks(e) == 0 || striping.Fits(w.Layout, e.location, false):
-		case !striping.OldEnough(e.written, before):
+		case e.lost || w.survivingDisks(e) == 0 || striping.Fits(w.Layout, e.location, false):
+		case !striping.IsOldEnough(e.written, before):
 			young = true
 		default:
-			if full, any := collector.Put(w.Layout, blocks(e.bytes), e); any {
+			if full, any := collector.Put(w.Layout, blocksOf(e.bytes), e); any {
 				loads = append(loads, full)
 			}
 		}
 	}
 
-	if loads = append(loads, collector.Rest(false)...); len(loads) > 0 {
-		defer w.changed()
+	if loads = append(loads, collector.Remaining(false)...); len(loads) > 0 {
+		defer w.membersChanged()
 	}
 
 	for _, load := range loads {
@@ -53,14 +53,14 @@ func (w *simulation) convert() {
 		case err == nil:
 			continue
 		case fault.KindOf(err) == fault.NoSpace: // the next stripe would fail, too
-			w.convertIn(stuckAgain)
+			w.scheduleConvert(stuckAgain)
 			return
 		}
 		young = true
 	}
 
 	if young {
-		w.convertIn(striping.Every)
+		w.scheduleConvert(striping.Every)
 	}
 }
 
@@ -72,20 +72,20 @@ func (w *simulation) makeStripe(load striping.PendingStripe[*extent]) error {
 		bytes += e.bytes
 	}
 
-	picked, err := striping.Peers(w.policy(load.Layout, nil), w.members, load.Layout,
-		blocks(bytes/int64(load.Layout.Data)))
+	picked, err := striping.PickPeers(w.policy(load.Layout, nil), w.members, load.Layout,
+		blocksOf(bytes/int64(load.Layout.Data)))
 	if err != nil {
 		return err
 	}
 
 	for _, e := range load.Pieces {
 		for _, id := range e.location.Peers {
-			w.store(id, -e.each())
+			w.addStored(id, -e.bytesPerHolder())
 		}
 		e.location = placement.Location{Data: load.Layout.Data, Parity: load.Layout.Parity, Peers: slices.Clone(picked)}
 		for _, id := range picked {
-			w.store(id, e.each())
-			w.r.Traffic.Converted += e.each()
+			w.addStored(id, e.bytesPerHolder())
+			w.r.Traffic.Converted += e.bytesPerHolder()
 		}
 	}
 	return nil

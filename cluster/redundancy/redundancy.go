@@ -112,19 +112,19 @@ func (c *Config) Check() error {
 
 // Run simulates a cluster to its end. Equal configurations have equal results.
 func Run(c Config) (Result, error) {
-	w, err := newWorld(c)
+	w, err := newSimulation(c)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := w.play(); err != nil {
+	if err := w.run(); err != nil {
 		return Result{}, err
 	}
 	return w.result(), nil
 }
 
-// holders returns on how many peers an extent is finally stored, and how many bytes each of them stores for a byte of
-// data.
-func holders(w placement.Layout, members int) (n int, each float64) {
+// storageShape returns on how many peers an extent is finally stored, and how many bytes each of them stores for a byte
+// of data.
+func storageShape(w placement.Layout, members int) (n int, each float64) {
 	if shards := int(w.Data) + int(w.Parity); w.IsStriped() && shards <= members {
 		return shards, 1 / float64(w.Data)
 	}
@@ -136,4 +136,4 @@ func idOf(n int) cluster.PeerID { return cluster.PeerID{0: byte(n >> 16), 1: byt
 
 func numberOf(id cluster.PeerID) int { return int(id[0])<<16 | int(id[1])<<8 | int(id[2]) }
 
-func random(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15)) }
+func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15)) }

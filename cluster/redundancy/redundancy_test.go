@@ -33,7 +33,7 @@ func usual(t *testing.T, peers int, layout string) Config {
 // that no peer has two parts of one extent, and that copies made by the cluster leave a tenth of each peer free.
 func play(t *testing.T, c Config) Result {
 	t.Helper()
-	w, err := newWorld(c)
+	w, err := newSimulation(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func play(t *testing.T, c Config) Result {
 		held := map[cluster.PeerID]int64{}
 		for _, e := range w.extents {
 			for i, id := range e.location.Peers {
-				held[id] += e.each()
+				held[id] += e.bytesPerHolder()
 				if slices.Contains(e.location.Peers[:i], id) {
 					t.Fatalf("%v: two parts of an extent are on p%d", w.now, numberOf(id))
 				}
@@ -66,7 +66,7 @@ func play(t *testing.T, c Config) Result {
 		}
 		full = now
 	}
-	if err := w.play(); err != nil {
+	if err := w.run(); err != nil {
 		t.Fatal(err)
 	}
 	return w.result()

@@ -23,23 +23,23 @@ type moveJob struct {
 	item     balance.Extent
 }
 
-// changed is called when members have joined, left or changed.
-func (w *simulation) changed() {
+// membersChanged is called when members have joined, left or changed.
+func (w *simulation) membersChanged() {
 	w.stale = true
-	w.work()
+	w.startNextCopy()
 }
 
-// counts reports whether the replicas and shards of a peer count.
-func (w *simulation) counts(id cluster.PeerID) bool {
+// peerCounts reports whether the replicas and shards of a peer count.
+func (w *simulation) peerCounts(id cluster.PeerID) bool {
 	p := w.peer(id)
 	return p != nil && p.Counts()
 }
 
-// state returns how many replicas or shards of e count, and how many there should be. again reports that e is a stripe
-// with more shards than there are members, so that it must become replicas again.
-func (w *simulation) state(e *extent, members int) (have, want int, again bool) {
+// partCounts returns how many replicas or shards of e count, and how many there should be. again reports that e is a
+// stripe with more shards than there are members, so that it must become replicas again.
+func (w *simulation) partCounts(e *extent, members int) (have, want int, again bool) {
 	for _, id := range e.location.Peers {
-		if w.counts(id) {
+		if w.peerCounts(id) {
 			have++
 		}
 	}
@@ -49,44 +49,44 @@ func (w *simulation) state(e *extent, members int) (have, want int, again bool) 
 	return have, len(e.location.Peers), len(e.location.Peers) > members
 }
 
-// lacks reports whether e needs repair.
-func (w *simulation) lacks(e *extent, members int) bool {
-	have, want, again := w.state(e, members)
+// needsRepair reports whether e needs repair.
+func (w *simulation) needsRepair(e *extent, members int) bool {
+	have, want, again := w.partCounts(e, members)
 	return !e.lost && (have < want || again)
 }
 
-// list finds the extents that lack replicas or shards, the most endangered first.
-func (w *simulation) list() {
+// listRepairs finds the extents that lack replicas or shards, the most endangered first.
+func (w *simulation) listRepairs() {
 	w.repairs = nil
 	w.stale = false
 	w.stuck = 0
 
-	members := w.counting()
+	members := w.countingMembers()
 	if few := int(w.Layout.Data)+int(w.Layout.Parity) > members; few != w.few {
 		w.few = few
 		if few && w.Layout.IsStriped() {
-			w.note("%d peers are too few for %d+%d shards: data becomes %d copies again, as far as there is room",
+			w.logf("%d peers are too few for %d+%d shards: data becomes %d copies again, as far as there is room",
 				members,
 				w.Layout.Data, w.Layout.Parity, min(placement.TargetCopies(w.Layout, members), members))
 		} else if !few && w.Layout.IsStriped() {
-			w.convertIn(striping.Every)
+			w.scheduleConvert(striping.Every)
 		}
 	}
 
 	for _, e := range w.extents {
-		if w.lacks(e, members) {
-			have, _, _ := w.state(e, members)
+		if w.needsRepair(e, members) {
+			have, _, _ := w.partCounts(e, members)
 			w.repairs = append(w.repairs, repairJob{e, have - int(max(1, e.location.Data))})
 		}
 	}
 	slices.SortStableFunc(w.repairs, func(a, b repairJob) int { return a.spare - b.spare })
 }
 
-// work starts the next copy if none is running. Repair comes before balancing.
-func (w *simulation) work() {
+// startNextCopy starts the next copy if none is running. Repair comes before balancing.
+func (w *simulation) startNextCopy() {
 	for !w.busy {
 		if w.stale {
-			w.list()
+			w.listRepairs()
 		}
 
 		var bytes int64
@@ -95,29 +95,29 @@ func (w *simulation) work() {
 		case len(w.repairs) > 0:
 			e := w.repairs[0].extent
 			w.repairs = w.repairs[1:]
-			bytes, do = w.repair(e)
-			if do == nil && w.lacks(e, w.counting()) {
+			bytes, do = w.prepareRepair(e)
+			if do == nil && w.needsRepair(e, w.countingMembers()) {
 				w.stuck++
 			}
-		case len(w.dead) > 0 && w.repaired():
+		case len(w.dead) > 0 && w.allRepaired():
 			for _, at := range w.dead {
 				w.r.Repairs = append(w.r.Repairs, w.now-at)
 			}
-			w.note("all data has its copies again, %s after the first death", short(w.now-w.dead[0]))
+			w.logf("all data has its copies again, %s after the first death", formatDuration(w.now-w.dead[0]))
 			w.dead = nil
 			continue
 		case len(w.moves) > 0:
 			m := w.moves[0]
 			w.moves = w.moves[1:]
-			bytes, do = w.move(m)
+			bytes, do = w.prepareMove(m)
 		case w.plan != nil:
-			w.walked()
+			w.finishBalanceWalk()
 			continue
 		default:
 			if w.stuck > 0 || w.told > 0 {
-				w.again()
+				w.scheduleRetry()
 			}
-			w.lookAtFills()
+			w.checkFills()
 			return
 		}
 
@@ -125,16 +125,16 @@ func (w *simulation) work() {
 			continue
 		}
 		w.busy = true
-		w.at(w.now+time.Duration(float64(bytes)/float64(w.Rate)*float64(time.Second)), func() {
+		w.schedule(w.now+time.Duration(float64(bytes)/float64(w.Rate)*float64(time.Second)), func() {
 			w.busy = false
 			do()
-			w.work()
+			w.startNextCopy()
 		})
 	}
 }
 
-// repaired reports whether the leader knows of all deaths and has nothing left to copy for them.
-func (w *simulation) repaired() bool {
+// allRepaired reports whether the leader knows of all deaths and has nothing left to copy for them.
+func (w *simulation) allRepaired() bool {
 	for id := range w.gone {
 		if p := w.peer(id); p != nil && p.State == cluster.Alive {
 			return false
@@ -143,30 +143,31 @@ func (w *simulation) repaired() bool {
 	return w.stuck == 0
 }
 
-// again schedules another attempt for extents that found no space.
-func (w *simulation) again() {
+// scheduleRetry schedules another attempt for extents that found no space.
+func (w *simulation) scheduleRetry() {
 	if w.stuck == 0 {
-		w.note("all extents have found room for their copies")
+		w.logf("all extents have found room for their copies")
 		w.told = 0
 		return
 	}
 	if w.stuck != w.told {
-		w.note("%d of %d extents find no room for all their copies", w.stuck, len(w.extents))
+		w.logf("%d of %d extents find no room for all their copies", w.stuck, len(w.extents))
 		w.told = w.stuck
 	}
 	if !w.retrying {
 		w.retrying = true
-		w.at(w.now+stuckAgain, func() { w.retrying = false; w.changed() })
+		w.schedule(w.now+stuckAgain, func() { w.retrying = false; w.membersChanged() })
 	}
 }
 
-// repair returns how to complete an extent, and how many bytes that copies. It returns nil if nothing can be done.
-func (w *simulation) repair(e *extent) (bytes int64, do func()) {
-	if !w.lacks(e, w.counting()) {
+// prepareRepair returns how to complete an extent, and how many bytes that copies. It returns nil if nothing can be
+// done.
+func (w *simulation) prepareRepair(e *extent) (bytes int64, do func()) {
+	if !w.needsRepair(e, w.countingMembers()) {
 		return 0, nil
 	}
 
-	have, want, again := w.state(e, w.counting())
+	have, want, again := w.partCounts(e, w.countingMembers())
 	if again {
 		return w.unstripe(e)
 	}
@@ -178,7 +179,8 @@ func (w *simulation) repair(e *extent) (bytes int64, do func()) {
 		}
 	}
 
-	picked, _, err := w.policy(w.Layout, stay).Pick(placement.KeepFree(w.members), want-have, blocks(e.each()),
+	picked, _, err := w.policy(w.Layout, stay).Pick(placement.KeepFree(w.members), want-have,
+		blocksOf(e.bytesPerHolder()),
 		e.location.Peers)
 	if err != nil {
 		return 0, nil
@@ -191,20 +193,20 @@ func (w *simulation) repair(e *extent) (bytes int64, do func()) {
 			return
 		}
 		for _, id := range picked {
-			if !w.counts(id) || slices.Contains(e.location.Peers, id) {
+			if !w.peerCounts(id) || slices.Contains(e.location.Peers, id) {
 				w.stale = true
 				continue
 			}
-			w.store(id, e.each())
-			w.r.Traffic.Repaired += e.each()
-			w.replace(e, id)
+			w.addStored(id, e.bytesPerHolder())
+			w.r.Traffic.Repaired += e.bytesPerHolder()
+			w.replaceHolder(e, id)
 		}
 	}
 }
 
-// replace names a new holder of e. It replaces one that does not count: any such shard, or a replica that is lost or on
-// a drained peer.
-func (w *simulation) replace(e *extent, id cluster.PeerID) {
+// replaceHolder names a new holder of e. It replaces one that does not count: any such shard, or a replica that is lost
+// or on a drained peer.
+func (w *simulation) replaceHolder(e *extent, id cluster.PeerID) {
 	i := slices.IndexFunc(e.location.Peers, func(old cluster.PeerID) bool {
 		p := w.peer(old)
 		return p == nil || (!p.Counts() && (e.location.IsStriped() || w.gone[old] || p.State == cluster.Draining))
@@ -213,14 +215,14 @@ func (w *simulation) replace(e *extent, id cluster.PeerID) {
 		e.location.Peers = append(e.location.Peers, id)
 		return
 	}
-	w.store(e.location.Peers[i], -e.each())
+	w.addStored(e.location.Peers[i], -e.bytesPerHolder())
 	e.location.Peers[i] = id
 }
 
 // unstripe turns an extent into replicas if its stripe has more shards than there are members.
 func (w *simulation) unstripe(e *extent) (bytes int64, do func()) {
-	want := min(placement.TargetCopies(w.Layout, w.counting()), w.counting())
-	picked, _, err := w.policy(w.Layout, nil).Pick(placement.KeepFree(w.members), want, blocks(e.bytes), nil)
+	want := min(placement.TargetCopies(w.Layout, w.countingMembers()), w.countingMembers())
+	picked, _, err := w.policy(w.Layout, nil).Pick(placement.KeepFree(w.members), want, blocksOf(e.bytes), nil)
 	if err != nil || len(picked) < want {
 		return 0, nil
 	}
@@ -229,22 +231,22 @@ func (w *simulation) unstripe(e *extent) (bytes int64, do func()) {
 			return
 		}
 		for _, id := range e.location.Peers {
-			w.store(id, -e.each())
+			w.addStored(id, -e.bytesPerHolder())
 		}
 		e.location = placement.Location{Data: 1, Peers: picked}
 		e.written = w.time()
 		for _, id := range picked {
-			w.store(id, e.bytes)
+			w.addStored(id, e.bytes)
 			w.r.Traffic.Repaired += e.bytes
 		}
 	}
 }
 
-// thin deletes surplus replicas of peers that have returned.
-func (w *simulation) thin() {
-	members := w.counting()
+// deleteSurplus deletes surplus replicas of peers that have returned.
+func (w *simulation) deleteSurplus() {
+	members := w.countingMembers()
 	for _, e := range w.extents {
-		have, want, _ := w.state(e, members)
+		have, want, _ := w.partCounts(e, members)
 		if e.lost || e.location.IsStriped() || have <= want {
 			continue
 		}
@@ -254,10 +256,10 @@ func (w *simulation) thin() {
 		}
 		for _, id := range e.location.Peers {
 			if !slices.Contains(keep, id) {
-				w.store(id, -e.bytes)
+				w.addStored(id, -e.bytes)
 			}
 		}
 		e.location.Peers = keep
 	}
-	w.changed()
+	w.membersChanged()
 }

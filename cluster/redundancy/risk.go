@@ -26,12 +26,12 @@ func Risk(c Config, runs int) (LossOdds, error) {
 	if err := c.Check(); err != nil {
 		return LossOdds{}, err
 	}
-	r := newRisks(c)
+	r := newRiskModel(c)
 	o := LossOdds{Runs: runs, Formula: r.formula()}
-	rng := random(c.Seed)
+	rng := newRand(c.Seed)
 	for range runs {
 		l := simulatedCluster{riskModel: r, masses: map[uint64]float64{}}
-		p := -math.Expm1(-l.play(rng))
+		p := -math.Expm1(-l.simulate(rng))
 		o.Simulated += p / float64(runs)
 		if p > 0 {
 			o.Close++
@@ -51,8 +51,8 @@ type riskModel struct {
 	extents float64
 }
 
-func newRisks(c Config) *riskModel {
-	n, each := holders(c.Layout, c.Peers)
+func newRiskModel(c Config) *riskModel {
+	n, each := storageShape(c.Layout, c.Peers)
 	data := c.Fill * float64(c.Capacity) * float64(c.Peers) / (float64(n) * each)
 	r := &riskModel{peers: float64(c.Peers), n: n, k: 1, rate: c.Failures, years: c.Years,
 		grace: float64(c.Grace.Vanished) / float64(Year), restore: data / float64(c.Rate) / Year.Seconds(),
@@ -61,7 +61,7 @@ func newRisks(c Config) *riskModel {
 		// The more stripes there are, the more probable it is that one of them is on exactly the peers that fail
 		// together.
 		r.k = int(c.Layout.Data)
-		r.extents = math.Ceil(data / (float64(striping.Room(c.Layout)) * blockstore.Size))
+		r.extents = math.Ceil(data / (float64(striping.BlocksMax(c.Layout)) * blockstore.Size))
 	}
 	return r
 }
@@ -96,23 +96,23 @@ type deadPeer struct {
 // negligible is the number of extents below which a group is forgotten.
 const negligible = 1e-9
 
-// play returns the expected number of losses.
-func (c *simulatedCluster) play(rng *rand.Rand) float64 {
+// simulate returns the expected number of losses.
+func (c *simulatedCluster) simulate(rng *rand.Rand) float64 {
 	if c.rate == 0 {
 		return 0
 	}
 	for now := 0.0; ; {
 		next := now + rng.ExpFloat64()/(c.rate*c.peers)
-		c.pass(now, min(next, c.years))
+		c.passTime(now, min(next, c.years))
 		if now = next; now >= c.years {
 			return c.hazard
 		}
-		c.die(now)
+		c.killPeer(now)
 	}
 }
 
-// die distributes the extents of a dead peer over the groups.
-func (c *simulatedCluster) die(now float64) {
+// killPeer distributes the extents of a dead peer over the groups.
+func (c *simulatedCluster) killPeer(now float64) {
 	used := uint64(0)
 	for _, d := range c.dead {
 		used |= d.bit
@@ -142,8 +142,8 @@ func (c *simulatedCluster) die(now float64) {
 	c.dead = append(c.dead, deadPeer{bit, now + c.grace})
 }
 
-// pass simulates a time without failures: missing parts are replaced, the most endangered extents first.
-func (c *simulatedCluster) pass(now, until float64) {
+// passTime simulates a time without failures: missing parts are replaced, the most endangered extents first.
+func (c *simulatedCluster) passTime(now, until float64) {
 	for now < until {
 		known := uint64(0)
 		step := until
@@ -155,16 +155,16 @@ func (c *simulatedCluster) pass(now, until float64) {
 			}
 		}
 
-		mask, lacks := c.next(known)
+		mask, lacks := c.nextToRepair(known)
 		if lacks == 0 { // nothing to do
-			c.add(step-now, c.critical(), c.critical())
+			c.addHazard(step-now, c.criticalShare(), c.criticalShare())
 			now = step
 			continue
 		}
 
 		work := c.masses[mask] * float64(lacks) * c.restore
 		done := min(1, (step-now)/max(work, math.SmallestNonzeroFloat64))
-		before := c.critical()
+		before := c.criticalShare()
 		part := c.masses[mask] * done
 		c.masses[mask] -= part
 		if done == 1 {
@@ -175,17 +175,17 @@ func (c *simulatedCluster) pass(now, until float64) {
 		}
 
 		took := min(step-now, work)
-		c.add(took, before, c.critical())
+		c.addHazard(took, before, c.criticalShare())
 		now += took
 		if done < 1 {
 			now = step
 		}
-		c.forget()
+		c.forgetRepaired()
 	}
 }
 
-// next returns the group that is repaired next, and how many replicas or shards each of its extents lacks.
-func (c *simulatedCluster) next(known uint64) (next uint64, lacks int) {
+// nextToRepair returns the group that is repaired next, and how many replicas or shards each of its extents lacks.
+func (c *simulatedCluster) nextToRepair(known uint64) (next uint64, lacks int) {
 	for mask := range c.masses {
 		if n := bits.OnesCount64(mask & known); n > lacks || (n == lacks && n > 0 && mask < next) {
 			next = mask
@@ -195,8 +195,8 @@ func (c *simulatedCluster) next(known uint64) (next uint64, lacks int) {
 	return next, lacks
 }
 
-// critical returns the share of extents that cannot lose anything more.
-func (c *simulatedCluster) critical() (sum float64) {
+// criticalShare returns the share of extents that cannot lose anything more.
+func (c *simulatedCluster) criticalShare() (sum float64) {
 	for _, mask := range slices.Sorted(maps.Keys(c.masses)) {
 		if bits.OnesCount64(mask) == c.n-c.k {
 			sum += c.masses[mask]
@@ -208,8 +208,8 @@ func (c *simulatedCluster) critical() (sum float64) {
 	return sum
 }
 
-// add adds the expected losses for a time in which the critical share changes linearly.
-func (c *simulatedCluster) add(took, before, after float64) {
+// addHazard adds the expected losses for a time in which the critical share changes linearly.
+func (c *simulatedCluster) addHazard(took, before, after float64) {
 	live := c.peers - float64(len(c.dead))
 	if (before == 0 && after == 0) || live < 1 {
 		return
@@ -220,8 +220,8 @@ func (c *simulatedCluster) add(took, before, after float64) {
 	c.hazard += took * (at(before) + 4*at((before+after)/2) + at(after)) / 6
 }
 
-// forget removes dead peers whose data is complete again.
-func (c *simulatedCluster) forget() {
+// forgetRepaired removes dead peers whose data is complete again.
+func (c *simulatedCluster) forgetRepaired() {
 	c.dead = slices.DeleteFunc(c.dead, func(d deadPeer) bool {
 		for mask := range c.masses {
 			if mask&d.bit != 0 {

@@ -7,5 +7,5 @@ var epoch = time.Unix(1, 0)
 
 func (w *simulation) time() time.Time { return epoch.Add(w.now) }
 
-// at schedules an event.
-func (w *simulation) at(t time.Duration, do func()) { w.queue.Add(max(t, w.now), do) }
+// schedule schedules an event.
+func (w *simulation) schedule(t time.Duration, do func()) { w.queue.Add(max(t, w.now), do) }

@@ -56,7 +56,7 @@ func (p EventParser) Read(words []string) (s ScenarioEvent, err error) {
 	return s, nil
 }
 
-// InOrder sorts steps by time. Steps at the same time keep their order.
-func InOrder(steps []ScenarioEvent) {
+// SortByTime sorts steps by time. Steps at the same time keep their order.
+func SortByTime(steps []ScenarioEvent) {
 	slices.SortStableFunc(steps, func(a, b ScenarioEvent) int { return int(min(max(a.At-b.At, -1), 1)) })
 }

@@ -38,10 +38,10 @@ type extent struct {
 	lost     bool
 }
 
-// each returns how many bytes each holder stores.
-func (e *extent) each() int64 { return e.bytes / int64(max(1, e.location.Data)) }
+// bytesPerHolder returns how many bytes each holder stores.
+func (e *extent) bytesPerHolder() int64 { return e.bytes / int64(max(1, e.location.Data)) }
 
-func blocks(bytes int64) uint32 { return uint32(min(math.MaxUint32, max(1, bytes/blockstore.Size))) }
+func blocksOf(bytes int64) uint32 { return uint32(min(math.MaxUint32, max(1, bytes/blockstore.Size))) }
 
 // simulation is the state of a cluster at one moment.
 type simulation struct {
@@ -83,11 +83,11 @@ type simulation struct {
 	check func() // called after each event; may be nil (for tests)
 }
 
-func newWorld(c Config) (*simulation, error) {
+func newSimulation(c Config) (*simulation, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	w := &simulation{Config: c, rng: random(c.Seed), known: map[cluster.PeerID]state.Absence{},
+	w := &simulation{Config: c, rng: newRand(c.Seed), known: map[cluster.PeerID]state.Absence{},
 		gone: map[cluster.PeerID]bool{}}
 	for range c.Peers {
 		w.join(0)
@@ -95,9 +95,9 @@ func newWorld(c Config) (*simulation, error) {
 	return w, nil
 }
 
-// play writes the data and simulates the time after that.
-func (w *simulation) play() error {
-	n, each := holders(w.Layout, w.Peers)
+// run writes the data and simulates the time after that.
+func (w *simulation) run() error {
+	n, each := storageShape(w.Layout, w.Peers)
 	total := w.Fill * float64(w.Capacity) * float64(w.Peers) / (float64(n) * each)
 	count := max(fillSteps, min(piecesEach*w.Peers, piecesMost)/n)
 	size := int64(total/float64(count)) / blockstore.Size * blockstore.Size
@@ -105,16 +105,16 @@ func (w *simulation) play() error {
 	if size > 0 {
 		for i := range fillSteps {
 			part := int64(count*(i+1)/fillSteps-count*i/fillSteps) * size
-			w.at(time.Duration(i)*fillEvery, func() { w.write(part, size) })
+			w.schedule(time.Duration(i)*fillEvery, func() { w.writeData(part, size) })
 		}
 	}
 
 	w.began = fillSteps * fillEvery
-	w.at(w.began, w.begin)
+	w.schedule(w.began, w.startStatistics)
 	end := w.began + time.Duration(w.Years*float64(Year))
 	for _, s := range w.Steps {
 		end = max(end, w.began+s.At+30*24*time.Hour)
-		w.at(w.began+s.At, func() { w.step(s) })
+		w.schedule(w.began+s.At, func() { w.applyEvent(s) })
 	}
 
 	for w.queue.Due(end) {
@@ -132,57 +132,57 @@ func (w *simulation) play() error {
 	return nil
 }
 
-// begin is called when the data is written. Statistics start there.
-func (w *simulation) begin() {
+// startStatistics is called when the data is written. Statistics start there.
+func (w *simulation) startStatistics() {
 	w.r.Traffic = Traffic{}
 	w.r.Log = nil
 	w.r.Rests = 0
-	w.nextDeath()
+	w.scheduleDeath()
 }
 
-// nextDeath schedules the next random failure of a peer.
-func (w *simulation) nextDeath() {
+// scheduleDeath schedules the next random failure of a peer.
+func (w *simulation) scheduleDeath() {
 	if w.Failures == 0 {
 		return
 	}
 	perYear := w.Failures * float64(len(w.members.Peers))
-	w.at(w.now+time.Duration(w.rng.ExpFloat64()/perYear*float64(Year)), func() {
+	w.schedule(w.now+time.Duration(w.rng.ExpFloat64()/perYear*float64(Year)), func() {
 		if len(w.members.Peers) > 1 {
-			w.die(&w.members.Peers[w.rng.IntN(len(w.members.Peers))])
+			w.killPeer(&w.members.Peers[w.rng.IntN(len(w.members.Peers))])
 		}
-		w.nextDeath()
+		w.scheduleDeath()
 	})
 }
 
-func (w *simulation) step(s ScenarioEvent) {
+func (w *simulation) applyEvent(s ScenarioEvent) {
 	p := w.peer(idOf(s.Peer))
 	if p == nil && s.Verb != Join && s.Verb != Write && s.Verb != Delete {
-		w.note("there is no p%d to %s", s.Peer, s.Verb)
+		w.logf("there is no p%d to %s", s.Peer, s.Verb)
 		return
 	}
 	switch s.Verb {
 	case Join:
 		w.join(s.Bytes)
-		w.note("p%d joins", w.last)
+		w.logf("p%d joins", w.last)
 	case Die:
-		w.die(p)
+		w.killPeer(p)
 	case Away, Stop:
-		w.note("p%d is away", s.Peer)
+		w.logf("p%d is away", s.Peer)
 		w.leave(p, s.Verb == Stop)
 	case Back:
-		w.note("p%d is back", s.Peer)
-		w.back(p)
+		w.logf("p%d is back", s.Peer)
+		w.returnPeer(p)
 	case Drain:
-		w.note("p%d is drained", s.Peer)
+		w.logf("p%d is drained", s.Peer)
 		p.State = cluster.Draining
 	case Write:
-		w.note("new data: %s", size(s.Bytes))
-		w.write(s.Bytes, max(s.Bytes/fillSteps, blockstore.Size))
+		w.logf("new data: %s", formatSize(s.Bytes))
+		w.writeData(s.Bytes, max(s.Bytes/fillSteps, blockstore.Size))
 	case Delete:
-		w.note("%s are deleted", size(s.Bytes))
-		w.remove(s.Bytes)
+		w.logf("%s are deleted", formatSize(s.Bytes))
+		w.deleteOldest(s.Bytes)
 	}
-	w.changed()
+	w.membersChanged()
 }
 
 // join adds an empty peer.
@@ -195,11 +195,11 @@ func (w *simulation) join(capacity int64) {
 		p.Zone = fmt.Sprint("zone", w.last%w.Zones)
 	}
 	w.members.Peers = append(w.members.Peers, p) // its id is the highest
-	w.place()
+	w.reindexMembers()
 }
 
-// place updates the index of all members.
-func (w *simulation) place() {
+// reindexMembers updates the index of all members.
+func (w *simulation) reindexMembers() {
 	w.places = slices.Repeat([]int{-1}, w.last+1)
 	for i := range w.members.Peers {
 		w.places[numberOf(w.members.Peers[i].ID)] = i
@@ -218,13 +218,13 @@ func (w *simulation) peer(id cluster.PeerID) *cluster.Peer {
 func (w *simulation) leave(p *cluster.Peer, planned bool) {
 	p.Seen = cluster.Dead
 	if planned {
-		w.apply(absence.Left(p.ID, w.time(), true))
+		w.apply(absence.AbsenceFact(p.ID, w.time(), true))
 	}
-	w.look()
+	w.checkAbsences()
 }
 
-// look lets the leader check which peers are away, and schedules the next check that can matter.
-func (w *simulation) look() {
+// checkAbsences lets the leader check which peers are away, and schedules the next check that can matter.
+func (w *simulation) checkAbsences() {
 	var away []absence.WatchedPeer
 	for i := range w.members.Peers {
 		if p := &w.members.Peers[i]; p.Seen == cluster.Dead {
@@ -232,7 +232,7 @@ func (w *simulation) look() {
 		}
 	}
 
-	for _, f := range w.watch.Look(w.time(), away, w.Grace) {
+	for _, f := range w.watch.Check(w.time(), away, w.Grace) {
 		w.apply(f)
 	}
 
@@ -252,7 +252,7 @@ func (w *simulation) look() {
 	}
 
 	if next > 0 {
-		w.at(next, w.look)
+		w.schedule(next, w.checkAbsences)
 	}
 }
 
@@ -264,24 +264,24 @@ func (w *simulation) apply(f state.Fact) {
 	case state.SetMember:
 		if p := w.peer(f.ID); p != nil && p.State != f.State {
 			p.State = f.State
-			w.note("p%d has been away for long: its copies no longer count", numberOf(f.ID))
-			w.changed()
+			w.logf("p%d has been away for long: its copies no longer count", numberOf(f.ID))
+			w.membersChanged()
 		}
 	}
 }
 
-// back returns a peer with all its data.
-func (w *simulation) back(p *cluster.Peer) {
+// returnPeer returns a peer with all its data.
+func (w *simulation) returnPeer(p *cluster.Peer) {
 	p.Seen = cluster.Alive
 	delete(w.known, p.ID)
 	if p.State == cluster.Dead {
 		p.State = cluster.Alive
 	}
-	w.at(w.now+thinCalm, w.thin)
+	w.schedule(w.now+thinCalm, w.deleteSurplus)
 }
 
-// die loses a peer and its disk.
-func (w *simulation) die(p *cluster.Peer) {
+// killPeer loses a peer and its disk.
+func (w *simulation) killPeer(p *cluster.Peer) {
 	id := p.ID
 	if w.gone[id] {
 		return
@@ -290,36 +290,36 @@ func (w *simulation) die(p *cluster.Peer) {
 	w.gone[id] = true
 	w.r.Deaths++
 	w.dead = append(w.dead, w.now)
-	w.note("p%d dies", numberOf(id))
+	w.logf("p%d dies", numberOf(id))
 
 	lost := int64(0)
 	for _, e := range w.extents {
 		if e.lost || !slices.Contains(e.location.Peers, id) {
 			continue
 		}
-		e.lost = w.disks(e) < int(max(1, e.location.Data))
+		e.lost = w.survivingDisks(e) < int(max(1, e.location.Data))
 		if e.lost {
 			lost += e.bytes
 		}
 	}
 	if lost > 0 {
 		w.r.Lost += lost
-		w.note("%s are lost", size(lost))
+		w.logf("%s are lost", formatSize(lost))
 	}
 
 	w.leave(p, false)
 	if w.Replace > 0 {
-		w.at(w.now+w.Replace, func() {
+		w.schedule(w.now+w.Replace, func() {
 			w.expel(id)
 			w.join(0)
-			w.note("p%d replaces p%d", w.last, numberOf(id))
-			w.changed()
+			w.logf("p%d replaces p%d", w.last, numberOf(id))
+			w.membersChanged()
 		})
 	}
 }
 
-// disks returns the number of disks that have a part of e, on peers that are present or may return.
-func (w *simulation) disks(e *extent) (n int) {
+// survivingDisks returns the number of disks that have a part of e, on peers that are present or may return.
+func (w *simulation) survivingDisks(e *extent) (n int) {
 	for _, id := range e.location.Peers {
 		if !w.gone[id] {
 			n++
@@ -332,37 +332,37 @@ func (w *simulation) disks(e *extent) (n int) {
 func (w *simulation) expel(id cluster.PeerID) {
 	w.members.Peers = slices.DeleteFunc(w.members.Peers, func(p cluster.Peer) bool { return p.ID == id })
 	delete(w.known, id)
-	w.place()
+	w.reindexMembers()
 }
 
-// write places new data, in extents of a size.
-func (w *simulation) write(bytes, each int64) {
+// writeData places new data, in extents of a size.
+func (w *simulation) writeData(bytes, each int64) {
 	for ; bytes >= each; bytes -= each {
 		self := w.members.Peers[w.rng.IntN(len(w.members.Peers))].ID
 		v := cluster.View{Self: self, Peers: w.members.Peers}
-		want := placement.TargetCopies(w.Layout, w.counting())
-		picked, _, err := w.policy(w.Layout, nil).Pick(v, want, blocks(each), nil)
+		want := placement.TargetCopies(w.Layout, w.countingMembers())
+		picked, _, err := w.policy(w.Layout, nil).Pick(v, want, blocksOf(each), nil)
 		if err != nil {
-			w.note("no room for new data")
+			w.logf("no room for new data")
 			break
 		}
 		e := &extent{bytes: each, location: placement.Location{Data: 1, Peers: picked}, written: w.time()}
 		for _, id := range picked {
-			w.store(id, each)
+			w.addStored(id, each)
 			w.r.Traffic.Written += each
 		}
 		w.extents = append(w.extents, e)
 	}
-	w.convertIn(striping.Every)
+	w.scheduleConvert(striping.Every)
 }
 
-// remove deletes the oldest data.
-func (w *simulation) remove(bytes int64) {
+// deleteOldest deletes the oldest data.
+func (w *simulation) deleteOldest(bytes int64) {
 	for ; bytes > 0 && len(w.extents) > 0; w.extents = w.extents[1:] {
 		e := w.extents[0]
 		bytes -= e.bytes
 		for _, id := range e.location.Peers {
-			w.store(id, -e.each())
+			w.addStored(id, -e.bytesPerHolder())
 		}
 		e.lost = true // for a move that has already begun
 	}
@@ -373,15 +373,15 @@ func (w *simulation) policy(layout placement.Layout, have []cluster.PeerID) plac
 	return placement.New(layout.Options(have), w.rng)
 }
 
-// store changes how many bytes a peer holds.
-func (w *simulation) store(id cluster.PeerID, bytes int64) {
+// addStored changes how many bytes a peer holds.
+func (w *simulation) addStored(id cluster.PeerID, bytes int64) {
 	if p := w.peer(id); p != nil {
 		p.Stored += bytes
 	}
 }
 
-// counting returns the number of members whose replicas count.
-func (w *simulation) counting() (n int) {
+// countingMembers returns the number of members whose replicas count.
+func (w *simulation) countingMembers() (n int) {
 	for i := range w.members.Peers {
 		if w.members.Peers[i].Counts() {
 			n++
@@ -404,17 +404,19 @@ func (w *simulation) result() Result {
 	return r
 }
 
-func (w *simulation) note(format string, args ...any) {
+func (w *simulation) logf(format string, args ...any) {
 	w.r.Log = append(w.r.Log, LogEntry{w.now - w.began, fmt.Sprintf(format, args...)})
 	if len(w.r.Log) > logMax {
 		w.r.Log = w.r.Log[1:]
 	}
 }
 
-// short writes a time in hours and minutes.
-func short(d time.Duration) string { return strings.TrimSuffix(d.Round(time.Minute).String(), "0s") }
+// formatDuration writes a time in hours and minutes.
+func formatDuration(d time.Duration) string {
+	return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
+}
 
-func size(bytes int64) string {
+func formatSize(bytes int64) string {
 	if bytes >= 1e12 {
 		return fmt.Sprintf("%.1f TB", float64(bytes)/1e12)
 	}

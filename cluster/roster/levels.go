@@ -32,7 +32,7 @@ var _ state.MemberLevels = (*Roster)(nil)
 
 // Understood implements state.MemberLevels.
 func (r *Roster) Understood() (lowest uint32, behind string) {
-	return understood(r.View().Peers)
+	return lowestSupported(r.View().Peers)
 }
 
 // HeldBack names the members that keep the cluster at an earlier level than this program's, or "".
@@ -58,7 +58,7 @@ type proposeFunc func(context.Context, state.Fact) ([]byte, error)
 func (l *LevelTracker) Raise(ctx context.Context, now time.Time, propose proposeFunc) error {
 	next, _ := l.Roster.Understood()
 	at := l.Now.Level()
-	if l.setBack(at) && now.Sub(l.warned) >= levelAgain {
+	if l.hasDowngraded(at) && now.Sub(l.warned) >= levelAgain {
 		l.warned = now
 		_, err := propose(ctx, state.SetLevel{Level: at})
 		return err
@@ -80,18 +80,18 @@ func (l *LevelTracker) Raise(ctx context.Context, now time.Time, propose propose
 	return err
 }
 
-// setBack reports whether a present member runs a version that does not support the cluster's level. All members
+// hasDowngraded reports whether a present member runs a version that does not support the cluster's level. All members
 // supported the level when it began, so such a member was downgraded. It would continue until it misreads something. An
 // op of the cluster's level stops it instead, with an error that says what to do.
-func (l *LevelTracker) setBack(at uint32) bool {
+func (l *LevelTracker) hasDowngraded(at uint32) bool {
 	return slices.ContainsFunc(l.Roster.View().Peers, func(p cluster.Peer) bool {
 		return p.Seen == cluster.Alive && p.Level > 0 && p.Level < at
 	})
 }
 
-// understood returns the highest level that all members support, and names the members that support less than this
+// lowestSupported returns the highest level that all members support, and names the members that support less than this
 // program. A member that was never heard counts as the first version.
-func understood(members []cluster.Peer) (lowest uint32, behind string) {
+func lowestSupported(members []cluster.Peer) (lowest uint32, behind string) {
 	lowest = level.Newest
 	var who []string
 	for _, p := range members {

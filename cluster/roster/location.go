@@ -22,8 +22,8 @@ type OwnAddresses struct {
 	own    atomic.Pointer[[]netip.Addr]
 }
 
-// NewLocation returns the location of a peer that listens at listen. given is the value of --advertise, or "".
-func NewLocation(given, listen string, log *slog.Logger) *OwnAddresses {
+// NewOwnAddresses returns the location of a peer that listens at listen. given is the value of --advertise, or "".
+func NewOwnAddresses(given, listen string, log *slog.Logger) *OwnAddresses {
 	l := &OwnAddresses{Given: given, Listen: listen, Log: log}
 	own := addr.Own()
 	l.own.Store(&own)
@@ -31,7 +31,7 @@ func NewLocation(given, listen string, log *slog.Logger) *OwnAddresses {
 }
 
 // Addrs returns this peer's addresses, HOST:PORT, the most promising first; one at least.
-func (a *OwnAddresses) Addrs() []string { return advertise(a.Given, a.Listen, *a.own.Load()) }
+func (a *OwnAddresses) Addrs() []string { return advertisedAddrs(a.Given, a.Listen, *a.own.Load()) }
 
 // First returns the most promising address.
 func (a *OwnAddresses) First() string { return a.Addrs()[0] }
@@ -63,8 +63,8 @@ func (a *OwnAddresses) Run(ctx context.Context, follow func(context.Context, fun
 	return nil
 }
 
-// advertise returns the addresses of a peer that listens at listen on a machine with the addresses in "own".
-func advertise(given, listen string, own []netip.Addr) []string {
+// advertisedAddrs returns the addresses of a peer that listens at listen on a machine with the addresses in "own".
+func advertisedAddrs(given, listen string, own []netip.Addr) []string {
 	if given == "" {
 		return addr.ForListener(listen, own)
 	}
@@ -87,12 +87,12 @@ func (a AddressBook) Best(id cluster.PeerID) string {
 	if id == a.Roster.Self {
 		return a.Own.First()
 	}
-	return portable(append([]string{a.Net.DialledAddr(id)}, a.Roster.AddrsOf(id)...))
+	return firstPortable(append([]string{a.Net.DialledAddr(id)}, a.Roster.AddrsOf(id)...))
 }
 
-// portable returns the first of addrs that means something on other machines, or "". A link-local address such as
+// firstPortable returns the first of addrs that means something on other machines, or "". A link-local address such as
 // fe80::1%eth0 names an interface of this machine.
-func portable(addrs []string) string {
+func firstPortable(addrs []string) string {
 	for _, a := range addrs {
 		if a != "" && !strings.Contains(a, "%") {
 			return a

@@ -21,11 +21,11 @@ func TestAdvertisedAddresses(t *testing.T) {
 		{"[fd00::1]", "[::]:9001", []string{"[fd00::1]:9001"}},
 		{"fd00::1", "[::]:9001", []string{"[fd00::1]:9001"}},
 	} {
-		if got := advertise(c.given, c.listen, own); !slices.Equal(got, c.want) {
+		if got := advertisedAddrs(c.given, c.listen, own); !slices.Equal(got, c.want) {
 			t.Errorf("%q, listening at %s: %v, want %v", c.given, c.listen, got, c.want)
 		}
 	}
-	l := NewLocation("", "[::]:9001", slog.New(slog.DiscardHandler))
+	l := NewOwnAddresses("", "[::]:9001", slog.New(slog.DiscardHandler))
 	l.own.Store(&own)
 	for from, want := range map[string]string{"172.17.0.1": "172.17.0.1:9001", "127.0.0.1": "192.168.1.5:9001"} {
 		if got := l.Towards(&net.TCPAddr{IP: net.ParseIP(from), Port: 40000}); got != want {
@@ -35,7 +35,7 @@ func TestAdvertisedAddresses(t *testing.T) {
 }
 
 func TestLinkLocalAddressesAreNotPassedOn(t *testing.T) {
-	if got := portable([]string{"", "[fe80::1%eth0]:9001", "10.9.0.1:9001"}); got != "10.9.0.1:9001" {
+	if got := firstPortable([]string{"", "[fe80::1%eth0]:9001", "10.9.0.1:9001"}); got != "10.9.0.1:9001" {
 		t.Errorf("got %q", got)
 	}
 }

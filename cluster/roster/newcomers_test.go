@@ -26,7 +26,7 @@ func TestNewcomersAreConnectedButNoMembers(t *testing.T) {
 	all := append(slices.Clone(old), cluster.Member{ID: pid(3), Addr: "c:3", Joined: 9})
 	away, there := New(pid(1), old), New(pid(2), nil)
 	there.SetMembers(12, all)
-	there.Found(pid(3), "new:3")
+	there.SetReportedAddrs(pid(3), "new:3")
 	if got := there.JoinedSince(9); len(got) > 0 {
 		t.Errorf("%+v have joined since", got)
 	}
@@ -35,7 +35,7 @@ func TestNewcomersAreConnectedButNoMembers(t *testing.T) {
 		t.Fatalf("%+v, want %+v", news, want)
 	}
 	away.Introduce(news)
-	if !away.IsMember(pid(3)) || !slices.Contains(away.Everyone(), pid(3)) {
+	if !away.IsMember(pid(3)) || !slices.Contains(away.PeersToDial(), pid(3)) {
 		t.Error("it is not talked to")
 	}
 	if at := away.AddrsOf(pid(3)); !slices.Equal(at, []string{"new:3"}) {

@@ -41,13 +41,15 @@ func (r *Roster) Storing() (ids []cluster.PeerID) {
 //	a recall goes by way of a third peer;
 //	a leader that does not reach a member hands over to a peer that reaches more members without a relay.
 
-// NotDirect reports whether this peer reaches another one not at all, or only by way of a third one.
-func NotDirect(net *peer.Net, id cluster.PeerID) bool { return net.Silent(id) || net.IsRelayed(id) }
+// LacksDirectLink reports whether this peer reaches another one not at all, or only by way of a third one.
+func LacksDirectLink(net *peer.Net, id cluster.PeerID) bool {
+	return net.IsSilent(id) || net.IsRelayed(id)
+}
 
-// Answers reports whether net has a link to a peer that is not silent.
-func Answers(net *peer.Net, id cluster.PeerID) bool {
+// IsResponsive reports whether net has a link to a peer that is not silent.
+func IsResponsive(net *peer.Net, id cluster.PeerID) bool {
 	return slices.ContainsFunc(net.Links(), func(l peer.LinkState) bool { return l.Peer == id && l.Up }) &&
-		!net.Silent(id)
+		!net.IsSilent(id)
 }
 
 // OthersAcceptData reports whether another member than id is present and accepts data.

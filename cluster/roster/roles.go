@@ -15,34 +15,34 @@ import (
 // The sender of a request is known by its certificate, and its role by the log; what it says of itself does not count.
 type RoleChecker struct{ Roster *Roster }
 
-// of returns a member's role. A member that this peer does not know yet gets neither all rights nor none: the log may
-// introduce it in a moment.
-func (r RoleChecker) of(id cluster.PeerID) cluster.Role {
+// roleOf returns a member's role. A member that this peer does not know yet gets neither all rights nor none: the log
+// may introduce it in a moment.
+func (r RoleChecker) roleOf(id cluster.PeerID) cluster.Role {
 	if m, ok := r.Roster.Member(id); ok {
 		return m.Role
 	}
 	return cluster.User
 }
 
-// Admin returns an error unless a peer has the role admin.
-func (r RoleChecker) Admin(from cluster.PeerID) error {
-	if role := r.of(from); role != cluster.Admin {
+// RequireAdmin returns an error unless a peer has the role admin.
+func (r RoleChecker) RequireAdmin(from cluster.PeerID) error {
+	if role := r.roleOf(from); role != cluster.Admin {
 		return fault.New("role", fault.Permission, "%s has the role %s, and only an admin may do that",
 			r.Roster.NameOf(from), role)
 	}
 	return nil
 }
 
-// Changes returns an error if a peer may only read.
-func (r RoleChecker) Changes(from cluster.PeerID) error {
-	if role := r.of(from); role > cluster.User {
+// RequireWriter returns an error if a peer may only read.
+func (r RoleChecker) RequireWriter(from cluster.PeerID) error {
+	if role := r.roleOf(from); role > cluster.User {
 		return fault.New("role", fault.ReadOnly, "%s has the role %s", r.Roster.NameOf(from), role)
 	}
 	return nil
 }
 
-// Only returns h for the peers for which check returns no error.
-func Only(check func(cluster.PeerID) error, h peer.Handler) peer.Handler {
+// Guarded returns h for the peers for which check returns no error.
+func Guarded(check func(cluster.PeerID) error, h peer.Handler) peer.Handler {
 	return func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
 		if err := check(from); err != nil {
 			return nil, err

@@ -63,7 +63,7 @@ type Roster struct {
 	absent  map[cluster.PeerID]state.Absence // a fact, too
 	voters  map[cluster.PeerID]bool
 	addrs   map[cluster.PeerID][]string // addresses from members' reports, newer than the facts
-	// see Sighted; they may be newer than a member's last report
+	// see RecordSighting; they may be newer than a member's last report
 	sightings map[cluster.PeerID][]string
 
 	hints   map[cluster.PeerID]PeerHints
@@ -143,7 +143,7 @@ func (r *Roster) Remember(peers []cluster.Member) {
 	for _, m := range peers {
 		if m.ID != r.Self {
 			r.Introduce([]Newcomer{{ID: m.ID, Addr: m.Addr}})
-			r.Found(m.ID, m.Addrs()...)
+			r.SetReportedAddrs(m.ID, m.Addrs()...)
 		}
 	}
 	r.mu.Lock()
@@ -169,7 +169,7 @@ func (r *Roster) JoinedSince(index uint64) (all []Newcomer) {
 	defer r.mu.Unlock()
 	for id, m := range r.members {
 		if m.Joined > index && len(all) < NewcomersMax {
-			all = append(all, Newcomer{ID: id, Addr: portable(r.addrsWith(id))})
+			all = append(all, Newcomer{ID: id, Addr: firstPortable(r.addrsLocked(id))})
 		}
 	}
 	return all
@@ -215,8 +215,8 @@ func (r *Roster) SetVoters(ids []cluster.PeerID) {
 	}
 }
 
-// Found records the addresses that a peer reports, or at which it was reached.
-func (r *Roster) Found(id cluster.PeerID, addrs ...string) {
+// SetReportedAddrs records the addresses that a peer reports, or at which it was reached.
+func (r *Roster) SetReportedAddrs(id cluster.PeerID, addrs ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m := r.members[id]; slices.Equal(m.Addrs(), addrs) {
@@ -243,8 +243,8 @@ func (r *Roster) AllHints() map[cluster.PeerID]PeerHints {
 // Stalled reports whether a member says that its disk does not answer, while others do.
 func (r *Roster) Stalled(id cluster.PeerID) bool { return r.AllHints()[id].Stalled }
 
-// Doubted reports whether gossip does not see a member alive, or the member reports trouble with its links.
-func (r *Roster) Doubted(id cluster.PeerID) bool {
+// IsDoubtful reports whether gossip does not see a member alive, or the member reports trouble with its links.
+func (r *Roster) IsDoubtful(id cluster.PeerID) bool {
 	h, known := r.AllHints()[id]
 	return !known || h.Seen != cluster.Alive || h.NoLeader || h.Misses > 0
 }
@@ -254,10 +254,10 @@ func (r *Roster) Doubted(id cluster.PeerID) bool {
 func (r *Roster) AddrsOf(id cluster.PeerID) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.addrsWith(id)
+	return r.addrsLocked(id)
 }
 
-func (r *Roster) addrsWith(id cluster.PeerID) []string { // with mu held
+func (r *Roster) addrsLocked(id cluster.PeerID) []string { // with mu held
 	m := r.members[id]
 	return addr.Merge(r.sightings[id], r.addrs[id], m.Addrs())
 }
@@ -319,9 +319,9 @@ func (r *Roster) View() cluster.View {
 	return cluster.NewView(r.Self, r.index, peers)
 }
 
-// Replicas returns how many replicas of all members wait for repair, and how many of them have no good replica
+// BadReplicas returns how many replicas of all members wait for repair, and how many of them have no good replica
 // anywhere.
-func (r *Roster) Replicas() (bad, damaged uint64) {
+func (r *Roster) BadReplicas() (bad, damaged uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, m := range r.members {
@@ -340,8 +340,8 @@ func (r *Roster) IDs() []cluster.PeerID {
 	return slices.Collect(maps.Keys(r.members))
 }
 
-// Everyone returns all peers to connect to: the members, and newcomers that the log has not named yet.
-func (r *Roster) Everyone() []cluster.PeerID {
+// PeersToDial returns all peers to connect to: the members, and newcomers that the log has not named yet.
+func (r *Roster) PeersToDial() []cluster.PeerID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.AppendSeq(slices.Collect(maps.Keys(r.members)), maps.Keys(r.newcomers))
@@ -356,8 +356,8 @@ func (r *Roster) NameOf(id cluster.PeerID) string {
 // sightingsMax is the number of addresses that a roster remembers from beacons of one peer.
 const sightingsMax = 4
 
-// Sighted notes addresses at which a member has proved its identity, by a beacon or a handshake.
-func (r *Roster) Sighted(id cluster.PeerID, at []string) {
+// RecordSighting notes addresses at which a member has proved its identity, by a beacon or a handshake.
+func (r *Roster) RecordSighting(id cluster.PeerID, at []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.members[id]; ok || r.newcomers[id] > 0 {

@@ -20,9 +20,9 @@ func pids(ns ...byte) (ids []cluster.PeerID) {
 // A beacon tells where a member may be, and never who is one.
 func TestSightings(t *testing.T) {
 	r := New(pid(1), []cluster.Member{{ID: pid(1)}, {ID: pid(2), Addr: "old:2"}})
-	r.Found(pid(2), "older:2")
-	r.Sighted(pid(2), []string{"new:2"})
-	r.Sighted(pid(3), []string{"new:3"})
+	r.SetReportedAddrs(pid(2), "older:2")
+	r.RecordSighting(pid(2), []string{"new:2"})
+	r.RecordSighting(pid(3), []string{"new:3"})
 	if got := r.AddrsOf(pid(2)); !slices.Equal(got, []string{"new:2", "older:2", "old:2"}) {
 		t.Errorf("a member is looked for at %v", got)
 	}
@@ -71,11 +71,11 @@ func TestTheRosterJoinsFactsAndHints(t *testing.T) {
 		t.Error("a hint made a member")
 	}
 	at := func(n byte) string { return strings.Join(r.AddrsOf(pid(n)), " ") }
-	r.Found(pid(2), "new:2", "other:2")
+	r.SetReportedAddrs(pid(2), "new:2", "other:2")
 	if at(2) != "new:2 other:2 b:2" || at(3) != "c:3" || at(9) != "" {
 		t.Errorf("%q %q %q", at(2), at(3), at(9))
 	}
-	r.Found(pid(2), "b:2")
+	r.SetReportedAddrs(pid(2), "b:2")
 	if at(2) != "b:2" {
 		t.Errorf("%q", at(2))
 	}

@@ -1,8 +1,8 @@
 package roster
 
-// Dispensable reports whether the cluster can do without this peer's prompt messages. The peer has no vote and no
+// IsDispensable reports whether the cluster can do without this peer's prompt messages. The peer has no vote and no
 // copies, and all voters and a near server are well.
-func (r *Roster) Dispensable() bool {
+func (r *Roster) IsDispensable() bool {
 	if self, _ := r.Member(r.Self); !self.NoStore {
 		return false
 	}

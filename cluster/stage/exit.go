@@ -18,8 +18,8 @@ func (e *ExitSwitch) Set(fail context.CancelCauseFunc) {
 	e.fail = fail
 }
 
-// Possible reports whether the daemon runs.
-func (e *ExitSwitch) Possible() bool {
+// CanQuit reports whether the daemon runs.
+func (e *ExitSwitch) CanQuit() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.fail != nil

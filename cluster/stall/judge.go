@@ -49,9 +49,9 @@ type stallJudge struct {
 	calm    int  // looks since a probe had the age stalledLooks
 }
 
-// look takes the age of the oldest probe, the age by which it is judged, and the part of that since the disk's last
+// update takes the age of the oldest probe, the age by which it is judged, and the part of that since the disk's last
 // progress. It returns the verdict.
-func (j *stallJudge) look(looks, age, still int) Verdict {
+func (j *stallJudge) update(looks, age, still int) Verdict {
 	if looks <= j.age { // that probe has returned
 		j.rounds = 0
 		j.shared = false
@@ -84,14 +84,15 @@ func (j *stallJudge) look(looks, age, still int) Verdict {
 	return j.verdict
 }
 
-// asks reports whether the other peers should probe their disks now. After the first seconds they are asked less often.
-func (j *stallJudge) asks() bool {
+// shouldAskPeers reports whether the other peers should probe their disks now. After the first seconds they are asked
+// less often.
+func (j *stallJudge) shouldAskPeers() bool {
 	return j.verdict != Stalled && j.age > 0 && (j.age < lateLooks || j.age%stalledLooks == 0)
 }
 
-// heard takes the result of a round: so many peers were asked, and so many of their disks were prompt. Half of them
-// are enough, because others may share this peer's disk.
-func (j *stallJudge) heard(asked, prompt int) {
+// recordRound takes the result of a round: so many peers were asked, and so many of their disks were prompt. Half of
+// them are enough, because others may share this peer's disk.
+func (j *stallJudge) recordRound(asked, prompt int) {
 	if prompt > 0 && 2*prompt >= asked {
 		j.rounds++
 	} else {

@@ -57,7 +57,8 @@ type DiskMonitor struct {
 
 // New returns a DiskMonitor. The caller must start Run, and pass requests of the kind Kind to Serve.
 func New(o Options) *DiskMonitor {
-	return &DiskMonitor{o: o, parts: [2]*diskProber{newPart(o.Log), newPart(o.Blocks)}, changed: make(chan struct{}, 1)}
+	return &DiskMonitor{o: o, parts: [2]*diskProber{newDiskProber(o.Log), newDiskProber(o.Blocks)},
+		changed: make(chan struct{}, 1)}
 }
 
 // Verdict returns the present condition of the disks.
@@ -96,17 +97,17 @@ func (m *DiskMonitor) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case r := <-answers:
-			j.heard(r.asked, r.prompt)
+			j.recordRound(r.asked, r.prompt)
 			answers = nil
 			continue
 		case <-tick.C:
 		}
 
 		doubt := j.verdict != Well || j.busy
-		log := m.parts[0].look(doubt)
-		blocks := m.parts[1].look(doubt)
+		log := m.parts[0].poll(doubt)
+		blocks := m.parts[1].poll(doubt)
 		looks := max(log, blocks)
-		now := j.look(looks, m.age(looks), m.age(max(m.parts[0].still, m.parts[1].still)))
+		now := j.update(looks, m.scaledAge(looks), m.scaledAge(max(m.parts[0].still, m.parts[1].still)))
 
 		m.logLate.Store(log > 0 && (now == Stalled || j.behind))
 		m.busy.Store(j.busy)
@@ -117,16 +118,16 @@ func (m *DiskMonitor) Run(ctx context.Context) error {
 
 		if j.age == 0 {
 			answers = nil // the round says nothing about the next wait
-		} else if answers == nil && j.asks() {
+		} else if answers == nil && j.shouldAskPeers() {
 			c := make(chan roundResult, 1)
 			answers = c
-			wg.Go(func() { c <- m.ask(ctx) })
+			wg.Go(func() { c <- m.askPeers(ctx) })
 		}
 	}
 }
 
-// stretch stretches a time limit by the longest delay of this peer and the given ones.
-func (m *DiskMonitor) stretch(limit time.Duration, others ...cluster.PeerID) time.Duration {
+// scaleTimeout stretches a time limit by the longest delay of this peer and the given ones.
+func (m *DiskMonitor) scaleTimeout(limit time.Duration, others ...cluster.PeerID) time.Duration {
 	if m.o.Delay == nil {
 		return limit
 	}
@@ -137,23 +138,23 @@ func (m *DiskMonitor) stretch(limit time.Duration, others ...cluster.PeerID) tim
 	return latency.ScaleTimeout(limit, delay)
 }
 
-// age returns the age of a probe for the judge. It grows more slowly on a slow machine, where a probe also waits for
-// the processor.
-func (m *DiskMonitor) age(looks int) int {
-	look := m.stretch(every)
+// scaledAge returns the age of a probe for the judge. It grows more slowly on a slow machine, where a probe also waits
+// for the processor.
+func (m *DiskMonitor) scaledAge(looks int) int {
+	look := m.scaleTimeout(every)
 	return int((time.Duration(looks)*every + look - 1) / look)
 }
 
-// ask makes some other peers probe their disks. It returns as soon as half of them were prompt.
-func (m *DiskMonitor) ask(ctx context.Context) (r roundResult) {
+// askPeers makes some other peers probe their disks. It returns as soon as half of them were prompt.
+func (m *DiskMonitor) askPeers(ctx context.Context) (r roundResult) {
 	if m.o.Levels.Level() < level.Safety {
 		return r
 	}
 
-	others := witnesses(m.o.View())
+	others := peersToAsk(m.o.View())
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, cancel := context.WithTimeout(ctx, m.stretch(askWithin, others...))
+	ctx, cancel := context.WithTimeout(ctx, m.scaleTimeout(askWithin, others...))
 	defer cancel()
 
 	answers := make(chan bool, len(others))
@@ -176,8 +177,8 @@ func (m *DiskMonitor) ask(ctx context.Context) (r roundResult) {
 	return r
 }
 
-// witnesses returns the peers to ask. Those on other machines come first, because they do not share this peer's disk.
-func witnesses(v cluster.View) []cluster.PeerID {
+// peersToAsk returns the peers to ask. Those on other machines come first, because they do not share this peer's disk.
+func peersToAsk(v cluster.View) []cluster.PeerID {
 	var far, near []cluster.PeerID
 	self := v.Find(v.Self)
 	for _, p := range v.Peers {
@@ -201,8 +202,8 @@ func (m *DiskMonitor) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 	ctx, cancel := context.WithTimeout(ctx, prompt)
 	defer cancel()
 	blocks := make(chan bool, 1)
-	go func() { blocks <- m.parts[1].answers(ctx) }()
-	log := m.parts[0].answers(ctx)
+	go func() { blocks <- m.parts[1].probeSucceeds(ctx) }()
+	log := m.parts[0].probeSucceeds(ctx)
 	return &probeMessage{prompt: <-blocks && log}, nil
 }
 
@@ -235,7 +236,9 @@ type probeJob struct {
 	result chan<- error // has room; nil: nobody waits
 }
 
-func newPart(d Disk) *diskProber { return &diskProber{disk: d, jobs: make(chan probeJob, 1), seen: -1} }
+func newDiskProber(d Disk) *diskProber {
+	return &diskProber{disk: d, jobs: make(chan probeJob, 1), seen: -1}
+}
 
 func (p *diskProber) run(ctx context.Context) {
 	for {
@@ -257,8 +260,8 @@ func (p *diskProber) run(ctx context.Context) {
 	}
 }
 
-// look begins the next job, and returns for how many looks no job has returned. With doubt the job is always a probe.
-func (p *diskProber) look(doubt bool) int {
+// poll begins the next job, and returns for how many looks no job has returned. With doubt the job is always a probe.
+func (p *diskProber) poll(doubt bool) int {
 	p.age++
 	if n := p.returned.Load(); n != p.seen {
 		p.seen = n
@@ -281,8 +284,8 @@ func (p *diskProber) look(doubt bool) int {
 	return p.age
 }
 
-// answers reports whether a probe succeeds before ctx ends.
-func (p *diskProber) answers(ctx context.Context) bool {
+// probeSucceeds reports whether a probe succeeds before ctx ends.
+func (p *diskProber) probeSucceeds(ctx context.Context) bool {
 	result := make(chan error, 1)
 	select {
 	case p.jobs <- probeJob{write: true, result: result}:

@@ -26,8 +26,8 @@ type SetAbsence struct {
 	Absence
 }
 
-func (SetAbsence) fact() byte    { return 10 }
-func (SetAbsence) level() uint32 { return level.Absences }
+func (SetAbsence) factNumber() byte { return 10 }
+func (SetAbsence) level() uint32    { return level.Absences }
 
 func (s *SetAbsence) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Mask)
@@ -60,7 +60,7 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 		return err
 	}
 	if !ok {
-		return noMember(f.Peer)
+		return noMemberError(f.Peer)
 	}
 
 	b, known, err := a.tx.Get(absenceKey(f.Peer))
@@ -69,7 +69,7 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 	}
 	next := storedAbsence{Absence: Absence{Peer: f.Peer}}
 	if known {
-		if err := corrupt("absence", wire.ReadFields(b, next.fields)); err != nil {
+		if err := wrapCorrupt("absence", wire.ReadFields(b, next.fields)); err != nil {
 			return err
 		}
 	}
@@ -117,10 +117,10 @@ func (v View) AwayFrom() (map[cluster.PeerID]uint64, error) {
 }
 
 func (v View) eachAbsence(fn func(storedAbsence)) error {
-	return v.each(absencePrefix, func(_, b []byte) error {
+	return v.scanPrefix(absencePrefix, func(_, b []byte) error {
 		var a storedAbsence
 		err := wire.ReadFields(b, a.fields)
 		fn(a)
-		return corrupt("absence", err)
+		return wrapCorrupt("absence", err)
 	})
 }

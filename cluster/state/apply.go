@@ -145,7 +145,7 @@ type entryApplier struct {
 // that only a later version of dfs knows the proposal.
 func (e *entryApplier) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
 	c := ProposalContext{Index: e.index, Op: n, Session: p.Session, Time: p.Time}
-	o := newOverlay(e.tx)
+	o := newProposalTx(e.tx)
 	s, known, err := readSession(o, p.Session)
 	if err != nil {
 		return nil, err
@@ -173,7 +173,7 @@ func (e *entryApplier) applyProposal(n uint32, p raft.Proposal) ([]byte, error) 
 	if o.storeErr != nil {
 		return nil, o.storeErr
 	}
-	if !Known(opErr) {
+	if !IsKnown(opErr) {
 		return nil, opErr
 	}
 	if opErr == nil && (e.writes+len(o.writes) > EntryWrites || e.bytes+o.bytes > EntryBytes) && n > 0 {
@@ -182,7 +182,7 @@ func (e *entryApplier) applyProposal(n uint32, p raft.Proposal) ([]byte, error) 
 
 	// A failed op changes nothing, so its writes are dropped.
 	if opErr != nil {
-		o = newOverlay(e.tx)
+		o = newProposalTx(e.tx)
 		changes = nil
 		e.showsEarlier = true
 	}
@@ -198,7 +198,7 @@ func (e *entryApplier) applyProposal(n uint32, p raft.Proposal) ([]byte, error) 
 
 	e.bytes += o.bytes
 	e.writes += len(o.writes)
-	e.keys = append(e.keys, o.sorted()...)
+	e.keys = append(e.keys, o.sortedKeys()...)
 	for _, ch := range changes {
 		ch.Session = p.Session
 		ch.Seq = p.Seq
@@ -218,7 +218,7 @@ func (e *entryApplier) dispatch(o *proposalTx, c ProposalContext, body []byte) (
 	}
 	part, ok := e.m.parts[tag]
 	if !ok {
-		return nil, nil, Newer("part %d of the state", tag)
+		return nil, nil, NewerVersionError("part %d of the state", tag)
 	}
 	payload, what, err := part.Apply(o, c, body[1:])
 	if err != nil || what == nil {

@@ -103,7 +103,7 @@ func (a *factApplier) apply(f Fact) ([]byte, error) {
 	case SetRole:
 		return a.setRole(f)
 	}
-	return nil, invalid("fact %T", f)
+	return nil, invalidError("fact %T", f)
 }
 
 func (a *factApplier) genesis(f Genesis) error {
@@ -116,7 +116,7 @@ func (a *factApplier) genesis(f Genesis) error {
 		return err
 	}
 	a.changed.Genesis = true
-	_, err := a.join(f.First, cluster.Admin)
+	_, err := a.addMember(f.First, cluster.Admin)
 	return err
 }
 
@@ -129,7 +129,7 @@ func (a *factApplier) admit(f AdmitWithKey) ([]byte, error) {
 	if known && old.State != cluster.Lost {
 		f.Member.Zone = old.Zone
 		f.Member.Capacity = old.Capacity
-		return a.save(f.Member, old)
+		return a.saveMember(f.Member, old)
 	}
 
 	role, err := a.useToken(f.Token)
@@ -139,7 +139,7 @@ func (a *factApplier) admit(f AdmitWithKey) ([]byte, error) {
 	if err := a.storeKeyCopy(f); err != nil {
 		return nil, err
 	}
-	return a.join(f.Member, role)
+	return a.addMember(f.Member, role)
 }
 
 // useToken lowers a token's remaining uses by one, and returns the role that it gives.
@@ -165,10 +165,10 @@ func (a *factApplier) useToken(id TokenID) (cluster.Role, error) {
 	return t.Role, a.tx.Set(tokenKey(id), wire.AppendFields(nil, t.fields))
 }
 
-// join makes m a new member.
-func (a *factApplier) join(m cluster.Member, role cluster.Role) ([]byte, error) {
+// addMember makes m a new member.
+func (a *factApplier) addMember(m cluster.Member, role cluster.Role) ([]byte, error) {
 	if len(m.Key) != 32 || cluster.IDOf(m.Key) != m.ID {
-		return nil, invalid("the key is not that of peer %s", m.ID)
+		return nil, invalidError("the key is not that of peer %s", m.ID)
 	}
 
 	v := View{r: a.tx}
@@ -182,7 +182,7 @@ func (a *factApplier) join(m cluster.Member, role cluster.Role) ([]byte, error) 
 
 	m.State = cluster.Alive
 	m.Joined = a.c.Index
-	b, err := a.save(m, cluster.Member{State: m.State, Joined: m.Joined, Key: m.Key, Role: role})
+	b, err := a.saveMember(m, cluster.Member{State: m.State, Joined: m.Joined, Key: m.Key, Role: role})
 	if err == nil {
 		now, err := DecodeMember(b)
 		a.changed.Admitted = &now
@@ -191,8 +191,8 @@ func (a *factApplier) join(m cluster.Member, role cluster.Role) ([]byte, error) 
 	return nil, err
 }
 
-// save stores m. It copies Key, State, Joined and Role from old, and makes the name unique.
-func (a *factApplier) save(m, old cluster.Member) ([]byte, error) {
+// saveMember stores m. It copies Key, State, Joined and Role from old, and makes the name unique.
+func (a *factApplier) saveMember(m, old cluster.Member) ([]byte, error) {
 	name, err := a.uniqueName(m.Name, m.ID)
 	if err != nil {
 		return nil, err
@@ -239,7 +239,7 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 		return nil, err
 	}
 	if !ok {
-		return nil, noMember(f.ID)
+		return nil, noMemberError(f.ID)
 	}
 
 	if f.Mask&SetName != 0 {
@@ -266,7 +266,7 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 	}
 	if f.Mask&SetVote != 0 {
 		if f.Vote > cluster.VoteNo {
-			return nil, invalid("vote %d", f.Vote)
+			return nil, invalidError("vote %d", f.Vote)
 		}
 		m.Vote = f.Vote
 	}
@@ -279,7 +279,7 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 
 	if f.Mask&SetState != 0 {
 		if f.State == cluster.Suspect || f.State > cluster.Lost {
-			return nil, invalid("%v is no fact about a member", f.State)
+			return nil, invalidError("%v is no fact about a member", f.State)
 		}
 		if f.State == cluster.Lost && m.State != cluster.Lost {
 			if err := a.checkNotLastAdmin(m); err != nil {
@@ -288,7 +288,7 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 		}
 		m.State = f.State
 	}
-	return a.save(m, m)
+	return a.saveMember(m, m)
 }
 
 func (a *factApplier) removeMember(f RemoveMember) error {
@@ -297,7 +297,7 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 		return err
 	}
 	if !ok {
-		return noMember(f.ID)
+		return noMemberError(f.ID)
 	}
 
 	v := View{r: a.tx}
@@ -344,7 +344,7 @@ func (a *factApplier) tokenCreate(f CreateToken) error {
 		if t.ID == f.Token.ID {
 			return fault.New("token create", fault.Exist, "%x", t.ID)
 		}
-		if t.Dead(a.c.Time) &&
+		if t.IsDead(a.c.Time) &&
 			(len(all) >= tokensMax || (t.Expiry != 0 && t.Expiry+expiredTokenRetention <= a.c.Time)) {
 			if err := a.tx.Delete(tokenKey(t.ID)); err != nil {
 				return err
@@ -440,10 +440,10 @@ func (a *factApplier) member(id cluster.PeerID) (cluster.Member, bool, error) {
 	return readMemberAt(a.tx, id)
 }
 
-func noMember(id cluster.PeerID) error {
+func noMemberError(id cluster.PeerID) error {
 	return fault.New("member", fault.NotExist, "%s is no member", id)
 }
 
-func invalid(format string, args ...any) error {
+func invalidError(format string, args ...any) error {
 	return fault.New("facts", fault.Invalid, format, args...)
 }

@@ -57,8 +57,8 @@ type SetBackup struct {
 	Backup
 }
 
-func (SetBackup) fact() byte    { return 18 }
-func (SetBackup) level() uint32 { return level.Safety }
+func (SetBackup) factNumber() byte { return 18 }
+func (SetBackup) level() uint32    { return level.Safety }
 
 func (s *SetBackup) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &s.Change)
@@ -125,7 +125,7 @@ func (a *factApplier) setBackup(f SetBackup) error {
 	case BackupRemoved:
 		return a.tx.Delete(backupKey(f.ID))
 	default:
-		return invalid("change %d of a backup", f.Change)
+		return invalidError("change %d of a backup", f.Change)
 	}
 	return a.tx.Set(backupKey(f.ID), wire.AppendFields(nil, b.fields))
 }
@@ -137,7 +137,7 @@ func (v View) Backup(id BackupID) (b Backup, known bool, err error) {
 		return Backup{}, false, err
 	}
 	err = wire.ReadFields(raw, b.fields)
-	return b, err == nil, corrupt("backup", err)
+	return b, err == nil, wrapCorrupt("backup", err)
 }
 
 // Backups returns the records of all backups, ordered by id.
@@ -145,7 +145,7 @@ func (v View) Backups() (all []Backup, err error) {
 	var failed error
 	err = v.r.Scan(backupPrefix, nil, func(_, raw []byte) bool {
 		var b Backup
-		failed = corrupt("backup", wire.ReadFields(raw, b.fields))
+		failed = wrapCorrupt("backup", wire.ReadFields(raw, b.fields))
 		all = append(all, b)
 		return failed == nil
 	})

@@ -19,8 +19,8 @@ type BalanceStatus struct {
 	Note  string
 }
 
-// Runs reports whether a run has begun and not ended.
-func (b BalanceStatus) Runs() bool { return b.Began != 0 && b.Ended == 0 }
+// IsRunning reports whether a run has begun and not ended.
+func (b BalanceStatus) IsRunning() bool { return b.Began != 0 && b.Ended == 0 }
 
 // Bits of SetBalancing.Mask.
 const (
@@ -34,8 +34,8 @@ type SetBalancing struct {
 	BalanceStatus
 }
 
-func (SetBalancing) fact() byte    { return 12 }
-func (SetBalancing) level() uint32 { return level.Balance }
+func (SetBalancing) factNumber() byte { return 12 }
+func (SetBalancing) level() uint32    { return level.Balance }
 
 func (s *SetBalancing) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Mask)
@@ -75,5 +75,5 @@ func (v View) Balancing() (BalanceStatus, error) {
 	}
 	var s BalanceStatus
 	err = wire.ReadFields(b, s.fields)
-	return s, corrupt("balancing", err)
+	return s, wrapCorrupt("balancing", err)
 }

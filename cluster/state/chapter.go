@@ -37,7 +37,7 @@ func (r *HistoryRange) Fields(f *wire.FieldCodec) {
 
 // Next returns the tip after the next entry with proposals.
 func (r HistoryRange) Next(index uint64, ps []raft.Proposal) HistoryRange {
-	if r.First == 0 && !slices.ContainsFunc(ps, beginsChapters) {
+	if r.First == 0 && !slices.ContainsFunc(ps, beginsHistory) {
 		return r
 	}
 
@@ -59,7 +59,7 @@ func (r HistoryRange) Next(index uint64, ps []raft.Proposal) HistoryRange {
 	return r
 }
 
-func beginsChapters(p raft.Proposal) bool {
+func beginsHistory(p raft.Proposal) bool {
 	if !isSetLevel(p.Body) {
 		return false
 	}
@@ -74,26 +74,26 @@ func (r HistoryRange) Continues(tip HistoryRange) bool {
 }
 
 // Tip returns the newest chapter.
-func (v View) Tip() (HistoryRange, error) { return v.chapterAt(tipKey) }
+func (v View) Tip() (HistoryRange, error) { return v.rangeAt(tipKey) }
 
 // Contains reports whether this state has the history that ends with another state's tip. If neither of two states
 // contains the tip of the other, they have different histories. Every state contains the zero HistoryRange.
 func (v View) Contains(tip HistoryRange) (bool, error) {
 	c, err := v.Tip()
 	if err == nil && c.First != tip.First {
-		c, err = v.chapterAt(chapterKey(tip.First))
+		c, err = v.rangeAt(historyRangeKey(tip.First))
 	}
 	return err == nil && c.Continues(tip), err
 }
 
-// chapterAt returns the chapter under a key, or the zero HistoryRange.
-func (v View) chapterAt(key []byte) (c HistoryRange, err error) {
+// rangeAt returns the chapter under a key, or the zero HistoryRange.
+func (v View) rangeAt(key []byte) (c HistoryRange, err error) {
 	b, ok, err := v.r.Get(key)
 	if err != nil || !ok {
 		return c, err
 	}
 	err = wire.ReadFields(b, c.Fields)
-	return c, corrupt("chapter", err)
+	return c, wrapCorrupt("chapter", err)
 }
 
 // extendHistory adds the entry to the chapters.
@@ -107,7 +107,7 @@ func (e *entryApplier) extendHistory(ps []raft.Proposal) error {
 		return nil
 	}
 	if old.First != 0 && old.First != tip.First {
-		if err := e.tx.Set(chapterKey(old.First), wire.AppendFields(nil, old.Fields)); err != nil {
+		if err := e.tx.Set(historyRangeKey(old.First), wire.AppendFields(nil, old.Fields)); err != nil {
 			return err
 		}
 	}

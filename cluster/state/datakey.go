@@ -21,8 +21,8 @@ type DataKey struct {
 // cluster has a wrapping key: then RewrapKeys adds data keys.
 type AddDataKey struct{ DataKey }
 
-func (AddDataKey) fact() byte    { return 13 }
-func (AddDataKey) level() uint32 { return level.Sealed }
+func (AddDataKey) factNumber() byte { return 13 }
+func (AddDataKey) level() uint32    { return level.Sealed }
 
 func (a *AddDataKey) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &a.Generation)
@@ -45,7 +45,7 @@ func (a *factApplier) addDataKey(f AddDataKey) error {
 		return fault.New("add data key", fault.Conflict, "generation %d, the next one is %d", f.Generation, next)
 	}
 	if len(f.Wrapped) == 0 {
-		return invalid("an empty data key")
+		return invalidError("an empty data key")
 	}
 	a.changed.DataKeys = true
 	if err := a.tx.Delete(dataKeyDueKey); err != nil {
@@ -75,9 +75,9 @@ func (v View) NextDataKey() (generation uint32, err error) {
 
 // DataKeys returns all data keys of the cluster, oldest first. There are none if it does not encrypt.
 func (v View) DataKeys() (all []DataKey, err error) {
-	err = v.each(dataKeyPrefix, func(k, b []byte) error {
+	err = v.scanPrefix(dataKeyPrefix, func(k, b []byte) error {
 		if len(k) != len(dataKeyPrefix)+4 {
-			return corrupt("data key", invalid("a key of %d bytes", len(k)))
+			return wrapCorrupt("data key", invalidError("a key of %d bytes", len(k)))
 		}
 		all = append(all, DataKey{binary.BigEndian.Uint32(k[len(dataKeyPrefix):]), append([]byte{}, b...)})
 		return nil

@@ -15,14 +15,14 @@ type EncryptionProgress struct {
 	Note  string
 }
 
-// Runs reports whether a run has begun and not ended.
-func (e EncryptionProgress) Runs() bool { return e.Began != 0 && e.Ended == 0 }
+// IsRunning reports whether a run has begun and not ended.
+func (e EncryptionProgress) IsRunning() bool { return e.Began != 0 && e.Ended == 0 }
 
 // SetEncryption changes the progress of the encryption.
 type SetEncryption struct{ EncryptionProgress }
 
-func (SetEncryption) fact() byte    { return 15 }
-func (SetEncryption) level() uint32 { return level.Encryption }
+func (SetEncryption) factNumber() byte { return 15 }
+func (SetEncryption) level() uint32    { return level.Encryption }
 
 func (e *EncryptionProgress) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &e.Began, &e.Ended, &e.Done, &e.Left)
@@ -41,5 +41,5 @@ func (v View) Encryption() (EncryptionProgress, error) {
 	}
 	var e EncryptionProgress
 	err = wire.ReadFields(b, e.fields)
-	return e, corrupt("encryption", err)
+	return e, wrapCorrupt("encryption", err)
 }

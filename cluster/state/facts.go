@@ -10,7 +10,7 @@ import (
 
 // Fact is one change of the facts. Encode returns the body of its proposal.
 type Fact interface {
-	fact() byte // number of the fact in the encoding; append-only
+	factNumber() byte // number of the fact in the encoding; append-only
 }
 
 // TokenID identifies a join token. It does not contain the secret.
@@ -74,7 +74,7 @@ type SetMember struct {
 	Zone     string
 	Host     string
 	Capacity int64
-	State    cluster.State // Alive, Draining, Maintenance, Dead or Lost
+	State    cluster.State // Alive, Draining, Maintenance, IsDead or Lost
 	Others   []string      // replaces the further addresses together with Addr
 	NoStore  bool
 	Vote     cluster.Vote
@@ -83,8 +83,8 @@ type SetMember struct {
 	CopyLater, BehindSince int64
 }
 
-// Dead reports whether t is used up or has expired. now is in UTC nanoseconds.
-func (t Token) Dead(now int64) bool { return t.Uses == 0 || (t.Expiry != 0 && t.Expiry <= now) }
+// IsDead reports whether t is used up or has expired. now is in UTC nanoseconds.
+func (t Token) IsDead(now int64) bool { return t.Uses == 0 || (t.Expiry != 0 && t.Expiry <= now) }
 
 // RemoveMember ends a membership and the member's sessions. It returns fault.NotExist if there is no such member, and
 // fault.Refused for the last one, and for the last admin.
@@ -167,7 +167,7 @@ func register[T Fact, P interface {
 	fields(*wire.FieldCodec)
 }]() {
 	var zero T
-	factCodecs[zero.fact()] = factCodec{
+	factCodecs[zero.factNumber()] = factCodec{
 		append: func(b []byte, f Fact) []byte { return wire.AppendFields(b, P(new(f.(T))).fields) },
 		read: func(d *wire.Reader) Fact {
 			var f T
@@ -178,13 +178,15 @@ func register[T Fact, P interface {
 }
 
 // Encode returns the body of a proposal.
-func Encode(f Fact) []byte { return factCodecs[f.fact()].append([]byte{TagFacts, f.fact()}, f) }
+func Encode(f Fact) []byte {
+	return factCodecs[f.factNumber()].append([]byte{TagFacts, f.factNumber()}, f)
+}
 
-// Decode is the inverse of Encode. It returns fault.Invalid, or a Newer for a fact of a later version.
+// Decode is the inverse of Encode. It returns fault.Invalid, or a NewerVersionError for a fact of a later version.
 func Decode(body []byte) (Fact, error) {
 	d := wire.NewReader(body)
 	if tag := d.Byte(); d.Err() == nil && tag != TagFacts {
-		return nil, invalid("tag %d is no fact", tag)
+		return nil, invalidError("tag %d is no fact", tag)
 	}
 	return decodeFact(d)
 }
@@ -196,7 +198,7 @@ func decodeFact(d *wire.Reader) (Fact, error) {
 	}
 	codec, ok := factCodecs[n]
 	if !ok {
-		return nil, Newer("fact %d", n)
+		return nil, NewerVersionError("fact %d", n)
 	}
 	f := codec.read(d)
 	if err := CheckNoNewerFields(d); err != nil {
@@ -207,17 +209,17 @@ func decodeFact(d *wire.Reader) (Fact, error) {
 
 // isOpenSession reports whether a body is an OpenSession, the only proposal that an unknown session may make.
 func isOpenSession(body []byte) bool {
-	return len(body) > 1 && body[0] == TagFacts && body[1] == OpenSession{}.fact()
+	return len(body) > 1 && body[0] == TagFacts && body[1] == OpenSession{}.factNumber()
 }
 
-func (Genesis) fact() byte      { return 1 }
-func (AdmitMember) fact() byte  { return 2 }
-func (SetMember) fact() byte    { return 3 }
-func (RemoveMember) fact() byte { return 4 }
-func (CreateToken) fact() byte  { return 5 }
-func (RevokeToken) fact() byte  { return 6 }
-func (OpenSession) fact() byte  { return 7 }
-func (EndSession) fact() byte   { return 8 }
+func (Genesis) factNumber() byte      { return 1 }
+func (AdmitMember) factNumber() byte  { return 2 }
+func (SetMember) factNumber() byte    { return 3 }
+func (RemoveMember) factNumber() byte { return 4 }
+func (CreateToken) factNumber() byte  { return 5 }
+func (RevokeToken) factNumber() byte  { return 6 }
+func (OpenSession) factNumber() byte  { return 7 }
+func (EndSession) factNumber() byte   { return 8 }
 
 func (g *Genesis) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, g.ClusterID[:])

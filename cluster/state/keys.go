@@ -57,7 +57,7 @@ var (
 	tipKey        = []byte{TagFacts, 'C'}
 )
 
-func chapterKey(first uint64) []byte {
+func historyRangeKey(first uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{TagFacts, 'c'}, first)
 }
 
@@ -71,9 +71,9 @@ func tokenKey(id TokenID) []byte { return append([]byte{TagFacts, 't'}, id[:]...
 
 func sessionKey(s uint64) []byte { return binary.BigEndian.AppendUint64([]byte{TagFacts, 's'}, s) }
 
-func resultsOf(s uint64) []byte { return binary.BigEndian.AppendUint64([]byte{TagFacts, 'r'}, s) }
+func resultPrefix(s uint64) []byte { return binary.BigEndian.AppendUint64([]byte{TagFacts, 'r'}, s) }
 
-func resultKey(s, seq uint64) []byte { return binary.BigEndian.AppendUint64(resultsOf(s), seq) }
+func resultKey(s, seq uint64) []byte { return binary.BigEndian.AppendUint64(resultPrefix(s), seq) }
 
 // numberAt returns the number after a key's two-byte prefix.
 func numberAt(k []byte) uint64 {

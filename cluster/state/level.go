@@ -14,16 +14,16 @@ import (
 // members support the new level (see Members).
 type SetLevel struct{ Level uint32 }
 
-func (SetLevel) fact() byte      { return 9 }
-func (f SetLevel) level() uint32 { return f.Level }
+func (SetLevel) factNumber() byte { return 9 }
+func (f SetLevel) level() uint32  { return f.Level }
 
 func (s *SetLevel) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Level)
 	switch {
 	case s.Level == 0:
-		f.Fail(invalid("level 0"))
+		f.Fail(invalidError("level 0"))
 	case s.Level > level.Newest:
-		f.Fail(Newer("format level %d", s.Level))
+		f.Fail(NewerVersionError("format level %d", s.Level))
 	}
 }
 
@@ -44,7 +44,7 @@ func (v View) Level() (uint32, error) {
 	}
 	d := wire.NewReader(b)
 	n := d.Uint32()
-	return n, corrupt("format level", d.Done())
+	return n, wrapCorrupt("format level", d.Done())
 }
 
 // LeveledPart is a Part whose ops, or fields of ops, were added in different format levels. LevelOf returns the lowest
@@ -76,7 +76,7 @@ func (m *Machine) loadLevel() error {
 	defer r.Close()
 	now, err := NewView(r).Level()
 	if err == nil && now > level.Newest {
-		err = Newer("format level %d", now)
+		err = NewerVersionError("format level %d", now)
 	}
 	if err == nil {
 		m.level.Store(now)
@@ -128,5 +128,5 @@ func (m *Machine) levelOf(body []byte) uint32 {
 
 // isSetLevel reports whether a body is a SetLevel.
 func isSetLevel(body []byte) bool {
-	return len(body) > 1 && body[0] == TagFacts && body[1] == SetLevel{}.fact()
+	return len(body) > 1 && body[0] == TagFacts && body[1] == SetLevel{}.factNumber()
 }

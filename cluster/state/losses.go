@@ -9,7 +9,7 @@ import (
 // attributes, so only this count tells a synced folder that it may have the last good copies.
 type CountLoss struct{}
 
-func (CountLoss) fact() byte               { return 20 }
+func (CountLoss) factNumber() byte         { return 20 }
 func (CountLoss) level() uint32            { return level.Everyday }
 func (*CountLoss) fields(*wire.FieldCodec) {}
 
@@ -28,5 +28,5 @@ func (v View) Losses() (n uint64, err error) {
 		return 0, err
 	}
 	err = wire.ReadFields(b, func(f *wire.FieldCodec) { wire.Uints(f, &n) })
-	return n, corrupt("losses", err)
+	return n, wrapCorrupt("losses", err)
 }

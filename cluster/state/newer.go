@@ -23,24 +23,24 @@ func (e *newerError) Error() string {
 
 func (*newerError) Unwrap() error { return fault.Unsupported }
 
-// Newer returns the error for a part of a proposal that only a later version of the program can have written. It does
-// not become the proposal's result, but stops the replica.
-func Newer(format string, args ...any) error {
+// NewerVersionError returns the error for a part of a proposal that only a later version of the program can have
+// written. It does not become the proposal's result, but stops the replica.
+func NewerVersionError(format string, args ...any) error {
 	return fault.Advise(&newerError{fmt.Sprintf(format, args...)}, "install the dfs that the others run, then dfsd up")
 }
 
 // CheckNoNewerFields ends the decoding of an op. It returns the error of d, if any. If bytes are left over, it returns
-// an error from Newer, because such bytes are a field that a later version has appended.
+// an error from NewerVersionError, because such bytes are a field that a later version has appended.
 func CheckNoNewerFields(d *wire.Reader) error {
 	if d.Err() == nil && d.Len() > 0 {
-		return Newer("a field of an op")
+		return NewerVersionError("a field of an op")
 	}
 	return d.Err()
 }
 
-// Known takes the error from decoding a proposal, and reports whether this version of dfs knows the proposal. It is
-// false only for an error from Newer.
-func Known(err error) bool {
+// IsKnown takes the error from decoding a proposal, and reports whether this version of dfs knows the proposal. It is
+// false only for an error from NewerVersionError.
+func IsKnown(err error) bool {
 	var n *newerError
 	return !errors.As(err, &n)
 }
@@ -58,7 +58,7 @@ func (m *Machine) Knows(body []byte) bool {
 	}
 	if body[0] == TagFacts {
 		_, err := decodeFact(wire.NewReader(body[1:]))
-		return Known(err)
+		return IsKnown(err)
 	}
 	part, ok := m.parts[body[0]]
 	if k, asks := part.(RecognizingPart); asks {

@@ -29,7 +29,7 @@ const Audit = "audit"
 // AddNotice adds a notice. The state machine assigns Seq.
 type AddNotice struct{ Notice }
 
-func (AddNotice) fact() byte { return 11 }
+func (AddNotice) factNumber() byte { return 11 }
 
 func (f AddNotice) level() uint32 {
 	if f.Kind == Audit {
@@ -72,7 +72,7 @@ func (a *factApplier) addNotice(f AddNotice) error {
 	if some {
 		d := wire.NewReader(b)
 		last = d.Uint()
-		if err := corrupt("number of the last event", d.Done()); err != nil {
+		if err := wrapCorrupt("number of the last event", d.Done()); err != nil {
 			return err
 		}
 	}
@@ -107,7 +107,7 @@ func (v View) notices(list noticeList, after uint64) (all []Notice, err error) {
 	var failed error
 	err = v.r.Scan(list.prefix, list.key(after+1), func(_, b []byte) bool {
 		var e Notice
-		failed = corrupt("event", wire.ReadFields(b, e.fields))
+		failed = wrapCorrupt("event", wire.ReadFields(b, e.fields))
 		all = append(all, e)
 		return failed == nil
 	})

@@ -8,7 +8,7 @@ import (
 // SetNoWriters sets Session.NoWriters of the proposer.
 type SetNoWriters struct{ On bool }
 
-func (SetNoWriters) fact() byte                   { return 19 }
+func (SetNoWriters) factNumber() byte             { return 19 }
 func (SetNoWriters) level() uint32                { return level.Programs }
 func (s *SetNoWriters) fields(f *wire.FieldCodec) { wire.Bools(f, &s.On) }
 

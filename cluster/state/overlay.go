@@ -22,9 +22,11 @@ type proposalTx struct {
 
 var _ Tx = (*proposalTx)(nil)
 
-func newOverlay(below Tx) *proposalTx { return &proposalTx{below: below, writes: map[string][]byte{}} }
+func newProposalTx(below Tx) *proposalTx {
+	return &proposalTx{below: below, writes: map[string][]byte{}}
+}
 
-func (t *proposalTx) fail(err error) error {
+func (t *proposalTx) recordErr(err error) error {
 	if err != nil && t.storeErr == nil {
 		t.storeErr = err
 	}
@@ -36,7 +38,7 @@ func (t *proposalTx) Get(key []byte) ([]byte, bool, error) {
 		return bytes.Clone(v), v != nil, nil
 	}
 	v, ok, err := t.below.Get(key)
-	return v, ok, t.fail(err)
+	return v, ok, t.recordErr(err)
 }
 
 func (t *proposalTx) Set(key, value []byte) error {
@@ -63,8 +65,8 @@ func (t *proposalTx) put(key, value []byte) error {
 	return nil
 }
 
-// sorted returns the keys of the writes in order. Many proposals never scan, so their keys are sorted only once.
-func (t *proposalTx) sorted() []string {
+// sortedKeys returns the keys of the writes in order. Many proposals never scan, so their keys are sorted only once.
+func (t *proposalTx) sortedKeys() []string {
 	const fewKeys = 32 // inserting them costs less than sorting all
 	if len(t.keys)-t.ordered > fewKeys {
 		slices.Sort(t.keys)
@@ -82,11 +84,11 @@ func (t *proposalTx) sorted() []string {
 // Scan merges the writes with the pairs below, in order.
 func (t *proposalTx) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	if len(t.writes) == 0 {
-		return t.fail(t.below.Scan(prefix, from, fn))
+		return t.recordErr(t.below.Scan(prefix, from, fn))
 	}
 
 	begin := string(prefix)
-	i, _ := slices.BinarySearch(t.sorted(), max(begin, string(from)))
+	i, _ := slices.BinarySearch(t.sortedKeys(), max(begin, string(from)))
 	mine := t.keys[i:]
 	left := func() bool { return len(mine) > 0 && strings.HasPrefix(mine[0], begin) }
 	going := true
@@ -114,12 +116,12 @@ func (t *proposalTx) Scan(prefix, from []byte, fn func(key, value []byte) bool) 
 	for err == nil && going && left() {
 		emit()
 	}
-	return t.fail(err)
+	return t.recordErr(err)
 }
 
 // flush copies the writes into the entry's transaction.
 func (t *proposalTx) flush() error {
-	for _, k := range t.sorted() {
+	for _, k := range t.sortedKeys() {
 		var err error
 		if v := t.writes[k]; v != nil {
 			err = t.below.Set([]byte(k), v)
@@ -127,7 +129,7 @@ func (t *proposalTx) flush() error {
 			err = t.below.Delete([]byte(k))
 		}
 		if err != nil {
-			return t.fail(err)
+			return t.recordErr(err)
 		}
 	}
 	return nil

@@ -31,7 +31,8 @@ type ProposalContext struct {
 type Part interface {
 	// Apply applies one proposal. body is the part after the tag; it comes from a peer and may contain any bytes. The
 	// subscribers receive change; nil means that the state did not change. An error becomes the proposal's result and
-	// undoes its writes. Two kinds of error stop the replica instead: a failure of tx itself, and an error from Newer.
+	// undoes its writes. Two kinds of error stop the replica instead: a failure of tx itself, and an error from
+	// NewerVersionError.
 	Apply(tx Tx, c ProposalContext, body []byte) (result []byte, change any, err error)
 
 	// Event reports a fact that has just changed, in the same transaction. An error undoes the fact's change.

@@ -17,8 +17,8 @@ type SetRole struct {
 	Role cluster.Role
 }
 
-func (SetRole) fact() byte    { return 14 }
-func (SetRole) level() uint32 { return level.Roles }
+func (SetRole) factNumber() byte { return 14 }
+func (SetRole) level() uint32    { return level.Roles }
 
 func (s *SetRole) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, s.ID[:])
@@ -34,14 +34,14 @@ func (f CreateToken) level() uint32 {
 
 func (a *factApplier) setRole(f SetRole) ([]byte, error) {
 	if f.Role > cluster.Reader {
-		return nil, invalid("role %d", f.Role)
+		return nil, invalidError("role %d", f.Role)
 	}
 	m, ok, err := a.member(f.ID)
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
-		return nil, noMember(f.ID)
+		return nil, noMemberError(f.ID)
 	}
 	if f.Role != cluster.Admin {
 		if err := a.checkNotLastAdmin(m); err != nil {
@@ -49,7 +49,7 @@ func (a *factApplier) setRole(f SetRole) ([]byte, error) {
 		}
 	}
 	m.Role = f.Role
-	return a.save(m, m)
+	return a.saveMember(m, m)
 }
 
 // checkNotLastAdmin returns fault.Refused if the other members would be left without an admin when m stops being one.

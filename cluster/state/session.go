@@ -38,7 +38,7 @@ func decodeSession(id uint64, v []byte) (Session, error) {
 	s := Session{ID: id, Peer: cluster.PeerID(d.Fixed(20)), Incarnation: d.Uint(), Opened: d.Uint(), Since: d.Int(),
 		Low: d.Uint()}
 	s.NoWriters = d.Len() > 0 && d.Bool()
-	return s, corrupt("session", d.Done())
+	return s, wrapCorrupt("session", d.Done())
 }
 
 func readSession(r kvReader, id uint64) (s Session, ok bool, err error) {
@@ -101,7 +101,7 @@ func dropResults(tx Tx, session, low, seq uint64) error {
 
 	var keys [][]byte
 	end := resultKey(session, seq)
-	err := tx.Scan(resultsOf(session), resultKey(session, low), func(k, _ []byte) bool {
+	err := tx.Scan(resultPrefix(session), resultKey(session, low), func(k, _ []byte) bool {
 		if bytes.Compare(k, end) >= 0 {
 			return false
 		}
@@ -172,8 +172,8 @@ func errSessionEnded(session uint64) error {
 	return fault.New("apply", fault.Ended, "session %x", session)
 }
 
-// corrupt returns the error for a stored value that does not decode.
-func corrupt(what string, err error) error {
+// wrapCorrupt returns the error for a stored value that does not decode.
+func wrapCorrupt(what string, err error) error {
 	if err == nil {
 		return nil
 	}

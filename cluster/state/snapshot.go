@@ -223,7 +223,7 @@ func (in *snapshotInstaller) begin() error {
 func (in *snapshotInstaller) writeChunk(c snapshotChunk) error {
 	for i, k := range c.keys {
 		if in.pairs >= installPairs {
-			if err := in.next(); err != nil {
+			if err := in.nextTx(); err != nil {
 				return err
 			}
 		}
@@ -235,11 +235,11 @@ func (in *snapshotInstaller) writeChunk(c snapshotChunk) error {
 	if c.last {
 		return nil
 	}
-	return in.next()
+	return in.nextTx()
 }
 
-// next commits the transaction and starts another, if there is a version left for it.
-func (in *snapshotInstaller) next() error {
+// nextTx commits the transaction and starts another, if there is a version left for it.
+func (in *snapshotInstaller) nextTx() error {
 	if in.version >= in.index {
 		return nil
 	}

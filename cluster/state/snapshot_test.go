@@ -199,7 +199,7 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 			want[string(k)] = fmt.Sprint(i)
 			_ = tx.Set(k, fmt.Append(nil, i))
 		}
-		o := newOverlay(tx)
+		o := newProposalTx(tx)
 		for i := range 12 {
 			k := key()
 			if r.IntN(2) == 0 {

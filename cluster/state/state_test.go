@@ -177,7 +177,7 @@ func TestProposalsAreAppliedExactlyOnce(t *testing.T) {
 	n := 0
 	r, _ := l.m.At(0)
 	defer r.Close()
-	_ = r.Scan(resultsOf(1), nil, func(_, _ []byte) bool { n++; return true })
+	_ = r.Scan(resultPrefix(1), nil, func(_, _ []byte) bool { n++; return true })
 	if n != 1 {
 		t.Fatalf("%d results are kept", n)
 	}

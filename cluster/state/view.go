@@ -29,19 +29,19 @@ func (v View) Genesis() (Genesis, error) {
 	if !ok {
 		return Genesis{}, fault.New("genesis", fault.NotExist, "the cluster has not begun")
 	}
-	f, err := decodeFact(wire.NewReader(append([]byte{Genesis{}.fact()}, b...)))
+	f, err := decodeFact(wire.NewReader(append([]byte{Genesis{}.factNumber()}, b...)))
 	if err != nil {
-		return Genesis{}, corrupt("genesis", err)
+		return Genesis{}, wrapCorrupt("genesis", err)
 	}
 	return f.(Genesis), nil
 }
 
 // Members returns all members, sorted by ID.
 func (v View) Members() (all []cluster.Member, err error) {
-	err = v.each(memberPrefix, func(_, b []byte) (err error) {
+	err = v.scanPrefix(memberPrefix, func(_, b []byte) (err error) {
 		m, err := DecodeMember(b)
 		all = append(all, m)
-		return corrupt("member", err)
+		return wrapCorrupt("member", err)
 	})
 	return all, err
 }
@@ -50,14 +50,14 @@ func (v View) Members() (all []cluster.Member, err error) {
 func (v View) Member(id cluster.PeerID) (cluster.Member, error) {
 	m, ok, err := readMemberAt(v.r, id)
 	if err == nil && !ok {
-		err = noMember(id)
+		err = noMemberError(id)
 	}
 	return m, err
 }
 
 // Tokens returns all tokens that were not revoked, sorted by ID. Used-up and expired ones are included.
 func (v View) Tokens() (all []Token, err error) {
-	err = v.each(tokenPrefix, func(_, b []byte) error {
+	err = v.scanPrefix(tokenPrefix, func(_, b []byte) error {
 		t, err := decodeToken(b)
 		all = append(all, t)
 		return err
@@ -79,12 +79,12 @@ func (v View) Token(id TokenID) (Token, error) {
 
 func decodeToken(b []byte) (t Token, err error) {
 	err = wire.ReadFields(b, t.fields)
-	return t, corrupt("token", err)
+	return t, wrapCorrupt("token", err)
 }
 
 // Sessions returns all sessions that have not ended, oldest first.
 func (v View) Sessions() (all []Session, err error) {
-	err = v.each(sessionPrefix, func(k, b []byte) error {
+	err = v.scanPrefix(sessionPrefix, func(k, b []byte) error {
 		s, err := decodeSession(numberAt(k), b)
 		all = append(all, s)
 		return err
@@ -102,7 +102,7 @@ func (v View) Session(id uint64) (Session, error) {
 	return s, err
 }
 
-func (v View) each(prefix []byte, fn func(k, b []byte) error) error {
+func (v View) scanPrefix(prefix []byte, fn func(k, b []byte) error) error {
 	var failed error
 	err := v.r.Scan(prefix, nil, func(k, b []byte) bool {
 		failed = fn(k, b)
@@ -120,5 +120,5 @@ func readMemberAt(r kvReader, id cluster.PeerID) (cluster.Member, bool, error) {
 		return cluster.Member{}, false, err
 	}
 	m, err := DecodeMember(b)
-	return m, err == nil, corrupt("member", err)
+	return m, err == nil, wrapCorrupt("member", err)
 }

@@ -34,8 +34,8 @@ type RewrapKeys struct {
 	Added      []byte    // the next data key; empty: none
 }
 
-func (RewrapKeys) fact() byte    { return 16 }
-func (RewrapKeys) level() uint32 { return level.Wrapping }
+func (RewrapKeys) factNumber() byte { return 16 }
+func (RewrapKeys) level() uint32    { return level.Wrapping }
 
 func (r *RewrapKeys) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &r.Generation)
@@ -55,8 +55,8 @@ type AdmitWithKey struct {
 	Wrapped    []byte // the new member's copy
 }
 
-func (AdmitWithKey) fact() byte      { return 17 }
-func (a AdmitWithKey) level() uint32 { return max(level.Wrapping, a.AdmitMember.level()) }
+func (AdmitWithKey) factNumber() byte { return 17 }
+func (a AdmitWithKey) level() uint32  { return max(level.Wrapping, a.AdmitMember.level()) }
 
 func (a *AdmitWithKey) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &a.Generation)
@@ -68,7 +68,7 @@ func keyCopyKey(id cluster.PeerID) []byte { return append(bytes.Clone(keyCopyPre
 
 // checkWrappingGeneration returns fault.Conflict unless the wrapping key has the given generation. 0 stands for no key.
 func (a *factApplier) checkWrappingGeneration(generation uint32) error {
-	now, err := View{r: a.tx}.Wrapping()
+	now, err := View{r: a.tx}.WrappingGeneration()
 	if err == nil && now != generation {
 		err = fault.New("wrapping key", fault.Conflict, "it has generation %d, not %d", now, generation)
 	}
@@ -85,7 +85,7 @@ func (a *factApplier) storeKeyCopy(f AdmitWithKey) error {
 
 func (a *factApplier) setWrapped(key, wrapped []byte) error {
 	if len(wrapped) == 0 {
-		return invalid("an empty key")
+		return invalidError("an empty key")
 	}
 	return a.tx.Set(key, bytes.Clone(wrapped))
 }
@@ -132,7 +132,7 @@ func (a *factApplier) rewrap(f RewrapKeys) error {
 // setKeyCopies replaces all copies of the wrapping key, also those of removed peers.
 func (a *factApplier) setKeyCopies(holders []KeyCopy) error {
 	var old [][]byte
-	err := View{r: a.tx}.each(keyCopyPrefix, func(k, _ []byte) error {
+	err := View{r: a.tx}.scanPrefix(keyCopyPrefix, func(k, _ []byte) error {
 		old = append(old, bytes.Clone(k))
 		return nil
 	})
@@ -149,14 +149,14 @@ func (a *factApplier) setKeyCopies(holders []KeyCopy) error {
 	return err
 }
 
-// Wrapping returns the generation of the wrapping key, or 0 if the cluster has none.
-func (v View) Wrapping() (generation uint32, err error) {
+// WrappingGeneration returns the generation of the wrapping key, or 0 if the cluster has none.
+func (v View) WrappingGeneration() (generation uint32, err error) {
 	b, ok, err := v.r.Get(wrappingKey)
 	if err != nil || !ok {
 		return 0, err
 	}
 	if len(b) != 4 {
-		return 0, corrupt("wrapping key", invalid("%d bytes", len(b)))
+		return 0, wrapCorrupt("wrapping key", invalidError("%d bytes", len(b)))
 	}
 	return binary.BigEndian.Uint32(b), nil
 }

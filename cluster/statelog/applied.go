@@ -23,8 +23,8 @@ type AppliedIndex struct {
 	Stretch func(time.Duration) time.Duration // lengthens time limits on slow machines and links
 }
 
-// NewApplied returns an Applied that begins at the given index.
-func NewApplied(
+// NewAppliedIndex returns an Applied that begins at the given index.
+func NewAppliedIndex(
 	at uint64, quorum func(context.Context) (uint64, error), advice func() string,
 	stretch func(time.Duration) time.Duration,
 ) *AppliedIndex {
@@ -48,8 +48,8 @@ func (r *AppliedIndex) CatchUp(ctx context.Context) error {
 	return nil
 }
 
-// Grow records that the log is applied up to at.
-func (r *AppliedIndex) Grow(at uint64) {
+// Advance records that the log is applied up to at.
+func (r *AppliedIndex) Advance(at uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if at > r.at {

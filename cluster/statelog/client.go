@@ -24,7 +24,7 @@ func (s *Client) ProposeKeys(ctx context.Context, decide func(state.View) (state
 	err error) {
 	for range keyTries {
 		var f state.Fact
-		err = s.Facts(func(v state.View) (err error) {
+		err = s.ReadFacts(func(v state.View) (err error) {
 			f, err = decide(v)
 			return err
 		})
@@ -60,8 +60,8 @@ type Client struct {
 // ErrFetching says that this peer has no state yet.
 var ErrFetching = fault.New("state", fault.Busy, "the state is being fetched from the others")
 
-// Facts calls fn with the newest members, tokens and sessions. It returns ErrFetching while there is no state.
-func (s *Client) Facts(fn func(state.View) error) error {
+// ReadFacts calls fn with the newest members, tokens and sessions. It returns ErrFetching while there is no state.
+func (s *Client) ReadFacts(fn func(state.View) error) error {
 	r, at := s.Machine.At(0)
 	defer r.Close()
 	if at == 0 {
@@ -72,7 +72,7 @@ func (s *Client) Facts(fn func(state.View) error) error {
 
 // Sessions returns the sessions that have not ended, oldest first.
 func (s *Client) Sessions() (all []state.Session, err error) {
-	err = s.Facts(func(v state.View) (err error) {
+	err = s.ReadFacts(func(v state.View) (err error) {
 		all, err = v.Sessions()
 		return err
 	})
@@ -82,15 +82,15 @@ func (s *Client) Sessions() (all []state.Session, err error) {
 // Propose sends a state.Fact through the log: an op about the cluster itself, such as its members, tokens or sessions.
 func (s *Client) Propose(ctx context.Context, f state.Fact) ([]byte, error) {
 	body := state.Encode(f)
-	return untilThereIsRoom(ctx, func() ([]byte, error) {
+	return retryWhileBusy(ctx, func() ([]byte, error) {
 		_, raw, err := s.Group.Propose(ctx, body)
 		return raw, err
 	})
 }
 
-// untilThereIsRoom calls the given function, which proposes a state.Fact, and returns the decoded result. It calls the
+// retryWhileBusy calls the given function, which proposes a state.Fact, and returns the decoded result. It calls the
 // function again after fault.Busy, which means that the log entry had no room for more changes.
-func untilThereIsRoom(ctx context.Context, propose func() ([]byte, error)) ([]byte, error) {
+func retryWhileBusy(ctx context.Context, propose func() ([]byte, error)) ([]byte, error) {
 	for {
 		raw, err := propose()
 		if err == nil {

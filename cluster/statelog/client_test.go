@@ -10,7 +10,7 @@ import (
 // A fact that did not fit into its entry is proposed again too, so a peer can start while others write much.
 func TestAFullEntryRefusesNoFact(t *testing.T) {
 	tries := 0
-	raw, err := untilThereIsRoom(t.Context(), func() ([]byte, error) {
+	raw, err := retryWhileBusy(t.Context(), func() ([]byte, error) {
 		tries++
 		if tries < 3 {
 			return state.EncodeResult(nil, fault.New("apply", fault.Busy, "full")), nil

@@ -9,7 +9,7 @@ import (
 )
 
 // CutOffGuard refuses changes while this peer is cut off, if the peer is configured that way. It refuses new changes at
-// once, and ends waiting ones when Look finds the peer cut off. A peer whose log has ended is cut off for good. It is
+// once, and ends waiting ones when Check finds the peer cut off. A peer whose log has ended is cut off for good. It is
 // safe for concurrent use.
 type CutOffGuard struct {
 	is     func() bool // the peer is cut off now
@@ -21,8 +21,8 @@ type CutOffGuard struct {
 	release context.CancelCauseFunc
 }
 
-// NewCutOff returns a CutOff that asks the given function whether the peer is cut off now.
-func NewCutOff(is func() bool) *CutOffGuard {
+// NewCutOffGuard returns a CutOff that asks the given function whether the peer is cut off now.
+func NewCutOffGuard(is func() bool) *CutOffGuard {
 	c := &CutOffGuard{is: is, why: fault.CutOff}
 	c.ctx, c.release = context.WithCancelCause(context.Background())
 	return c
@@ -41,8 +41,8 @@ func (c *CutOffGuard) Err() error {
 	return c.why
 }
 
-// Look ends waiting changes if the peer is cut off. They and later ones fail with why.
-func (c *CutOffGuard) Look(why error) {
+// Check ends waiting changes if the peer is cut off. They and later ones fail with why.
+func (c *CutOffGuard) Check(why error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.why = why
@@ -61,9 +61,9 @@ func (c *CutOffGuard) Close() {
 	c.release(errClosed)
 }
 
-// Within returns a context that ends when the peer is cut off, and a function that releases it. It fails if the peer is
-// already cut off.
-func (c *CutOffGuard) Within(ctx context.Context) (context.Context, func(), error) {
+// Context returns a context that ends when the peer is cut off, and a function that releases it. It fails if the peer
+// is already cut off.
+func (c *CutOffGuard) Context(ctx context.Context) (context.Context, func(), error) {
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
@@ -86,9 +86,9 @@ func (c *CutOffGuard) Within(ctx context.Context) (context.Context, func(), erro
 // cutOffError is the cause of a context that ended because the peer was cut off.
 type cutOffError struct{ error }
 
-// Because returns the error of a change made under a context from within: err, or the reason if the peer was cut off
-// meanwhile.
-func Because(ctx context.Context, err error) error {
+// CutOffCause returns the error of a change made under a context from within: err, or the reason if the peer was cut
+// off meanwhile.
+func CutOffCause(ctx context.Context, err error) error {
 	if short, ok := context.Cause(ctx).(cutOffError); ok && err != nil {
 		return short.error
 	}

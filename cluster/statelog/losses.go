@@ -27,7 +27,7 @@ func (s *Client) CountLoss(ctx context.Context) error {
 
 // Losses returns how often data was given up.
 func (s *Client) Losses() (n uint64, err error) {
-	err = s.Facts(func(v state.View) (err error) {
+	err = s.ReadFacts(func(v state.View) (err error) {
 		n, err = v.Losses()
 		return err
 	})

@@ -16,8 +16,8 @@ type ReleaseTracker struct {
 	next clock.Signal // signals that more indexes are released
 }
 
-// Open replaces the set, and wakes the callers that wait.
-func (g *ReleaseTracker) Open(seen lease.IndexSet) {
+// Set replaces the set, and wakes the callers that wait.
+func (g *ReleaseTracker) Set(seen lease.IndexSet) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.seen = seen

@@ -9,9 +9,9 @@ import (
 // refusedFor is the time for which a refused op counts as waiting for room. The leader needs some looks to make it.
 const refusedFor = 10 * time.Second
 
-// Grow must be asked before an op that takes space permanently. It refuses while the disks of log and state are nearly
-// full.
-func (s *Client) Grow(op string) error {
+// CheckRoom must be asked before an op that takes space permanently. It refuses while the disks of log and state are
+// nearly full.
+func (s *Client) CheckRoom(op string) error {
 	if !s.Cramped.Load() {
 		return nil
 	}

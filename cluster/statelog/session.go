@@ -40,7 +40,7 @@ func (i *Session) Wait(ctx context.Context, s *Client) error {
 	tick := time.NewTicker(SessionPoll)
 	defer tick.Stop()
 	for {
-		err := s.Facts(func(v state.View) error {
+		err := s.ReadFacts(func(v state.View) error {
 			_, err := v.Session(i.ID.Load())
 			return err
 		})

@@ -30,17 +30,17 @@ func Fits(want placement.Layout, is placement.Location, sparse bool) bool {
 	return is.Data == want.Data && is.Parity == want.Parity && !sparse
 }
 
-// OldEnough reports whether data is old enough to be converted. It is if it was written before the given time.
-func OldEnough(written, before time.Time) bool { return written.Before(before) }
+// IsOldEnough reports whether data is old enough to be converted. It is if it was written before the given time.
+func IsOldEnough(written, before time.Time) bool { return written.Before(before) }
 
-// Sparse reports whether less than half of a stripe is live, so that rewriting it is worth the cost. shard is the
+// IsSparse reports whether less than half of a stripe is live, so that rewriting it is worth the cost. shard is the
 // number of blocks in each of its data shards. The state refuses such stripes, so all versions must agree on this.
-func Sparse(live uint32, data uint8, shard uint32) bool {
+func IsSparse(live uint32, data uint8, shard uint32) bool {
 	return uint64(live)*2 < uint64(data)*uint64(shard)
 }
 
-// Shard returns the number of blocks in a shard of a stripe with so many blocks of data.
-func Shard(blocks uint32, w placement.Layout) uint32 {
+// ShardBlocks returns the number of blocks in a shard of a stripe with so many blocks of data.
+func ShardBlocks(blocks uint32, w placement.Layout) uint32 {
 	return uint32((uint64(blocks) + uint64(w.Data) - 1) / uint64(w.Data))
 }
 
@@ -77,7 +77,7 @@ func (p *Collector[P]) Put(w placement.Layout, blocks uint32, pieces ...P) (full
 	}
 
 	if len(l.Pieces) > 0 &&
-		(len(l.Pieces)+len(pieces) > MaxPieces || uint64(l.Blocks)+uint64(blocks) > uint64(Room(w))) {
+		(len(l.Pieces)+len(pieces) > MaxPieces || uint64(l.Blocks)+uint64(blocks) > uint64(BlocksMax(w))) {
 		full = *l
 		any = true
 		*l = PendingStripe[P]{Layout: w}
@@ -88,30 +88,30 @@ func (p *Collector[P]) Put(w placement.Layout, blocks uint32, pieces ...P) (full
 	return full, any
 }
 
-// Room returns the most blocks of data in a stripe. It is enough for any extent.
-func Room(w placement.Layout) uint32 {
+// BlocksMax returns the most blocks of data in a stripe. It is enough for any extent.
+func BlocksMax(w placement.Layout) uint32 {
 	return min(uint32(w.Data)*blockstore.MaxBlocks, max(blockstore.MaxBlocks, most/blockstore.Size))
 }
 
-// Rest returns the stripes that are not full and still worth their cost. If somebody waits for them, small ones are,
-// too.
-func (p *Collector[P]) Rest(awaited bool) (list []PendingStripe[P]) {
+// Remaining returns the stripes that are not full and still worth their cost. If somebody waits for them, small ones
+// are, too.
+func (p *Collector[P]) Remaining(awaited bool) (list []PendingStripe[P]) {
 	for w, l := range p.loads {
 		if len(l.Pieces) == 0 || (!awaited && int64(l.Blocks)*blockstore.Size < least) {
 			continue
 		}
 		// A few blocks would leave most data shards empty, and such a stripe is refused. They stay replicated.
-		if !Sparse(l.Blocks, w.Data, Shard(l.Blocks, w)) {
+		if !IsSparse(l.Blocks, w.Data, ShardBlocks(l.Blocks, w)) {
 			list = append(list, *l)
 		}
 	}
 	return list
 }
 
-// Peers chooses a peer for each shard of a stripe, with so many blocks in a shard. If too few can take one, the error
-// is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again. It also waits for
+// PickPeers chooses a peer for each shard of a stripe, with so many blocks in a shard. If too few can take one, the
+// error is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again. It also waits for
 // absent members without which the shards would be crowded. A member in maintenance counts as absent.
-func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32) ([]cluster.PeerID, error) {
+func PickPeers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32) ([]cluster.PeerID, error) {
 	v = placement.SpareMaintenance(placement.WithoutFar(v))
 	shards := int(w.Data) + int(w.Parity)
 	picked, _, err := p.Pick(v, shards, blocks, nil)

@@ -39,7 +39,7 @@ func TestFits(t *testing.T) {
 
 func TestOldEnough(t *testing.T) {
 	before := time.Unix(100, 0)
-	if !OldEnough(before.Add(-1), before) || OldEnough(before, before) || OldEnough(before.Add(1), before) {
+	if !IsOldEnough(before.Add(-1), before) || IsOldEnough(before, before) || IsOldEnough(before.Add(1), before) {
 		t.Error("only older data is ripe")
 	}
 }
@@ -60,13 +60,13 @@ func TestCollector(t *testing.T) {
 		sizes[i] = n
 		shapes[i] = Shape(w)
 		if full, any := p.Put(w, n, i); any {
-			if room := Room(w); full.Blocks+n <= room && len(full.Pieces) < MaxPieces {
+			if room := BlocksMax(w); full.Blocks+n <= room && len(full.Pieces) < MaxPieces {
 				t.Fatalf("%d blocks are full, with %d for %d", full.Blocks, room, n)
 			}
 			loads = append(loads, full)
 		}
 	}
-	loads = append(loads, p.Rest(true)...)
+	loads = append(loads, p.Remaining(true)...)
 	seen := map[int]bool{}
 	for _, l := range loads {
 		blocks := uint32(0)
@@ -77,8 +77,8 @@ func TestCollector(t *testing.T) {
 			seen[i] = true
 			blocks += sizes[i]
 		}
-		if blocks != l.Blocks || blocks > Room(l.Layout) || len(l.Pieces) > MaxPieces ||
-			Shard(blocks, l.Layout) > blockstore.MaxBlocks {
+		if blocks != l.Blocks || blocks > BlocksMax(l.Layout) || len(l.Pieces) > MaxPieces ||
+			ShardBlocks(blocks, l.Layout) > blockstore.MaxBlocks {
 			t.Fatalf("%d blocks in %d pieces for %v", blocks, len(l.Pieces), l.Layout)
 		}
 	}
@@ -98,7 +98,7 @@ func TestRest(t *testing.T) {
 	} {
 		var p Collector[int]
 		p.Put(fourAndTwo, c.blocks, 1)
-		if got := p.Rest(c.awaited); (len(got) == 1) != c.packs {
+		if got := p.Remaining(c.awaited); (len(got) == 1) != c.packs {
 			t.Errorf("%d blocks, awaited %v: %v", c.blocks, c.awaited, got)
 		}
 	}
@@ -112,7 +112,7 @@ func TestPeers(t *testing.T) {
 	}
 	pick := func() ([]cluster.PeerID, error) {
 		p := placement.New(placement.Options{}, rand.New(rand.NewPCG(1, 2)))
-		return Peers(p, cluster.NewView(peers[0].ID, 1, slices.Clone(peers)), fourAndTwo, 8)
+		return PickPeers(p, cluster.NewView(peers[0].ID, 1, slices.Clone(peers)), fourAndTwo, 8)
 	}
 	got, err := pick()
 	slices.SortFunc(got, cluster.PeerID.Compare)

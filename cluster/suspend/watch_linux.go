@@ -39,7 +39,7 @@ func watch(ctx context.Context, s Sleeper) error {
 		return fault.WrapKind("logind", fault.Unsupported, err)
 	}
 
-	lock, err := delay(ctx, at)
+	lock, err := takeDelayLock(ctx, at)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func watch(ctx context.Context, s Sleeper) error {
 
 			s.Wake()
 			lock.Close()
-			if lock, err = delay(ctx, at); err != nil {
+			if lock, err = takeDelayLock(ctx, at); err != nil {
 				return err
 			}
 		}
@@ -80,9 +80,9 @@ func fromLogind(ctx context.Context, bus *dbus.Conn, x *dbus.Signal) bool {
 	return err == nil && owner == x.Sender
 }
 
-// delay takes a lock of logind. It is held until the file is closed, and delays suspensions for some seconds at most.
-// NetworkScript knows it by its name.
-func delay(ctx context.Context, logind dbus.BusObject) (*os.File, error) {
+// takeDelayLock takes a lock of logind. It is held until the file is closed, and delays suspensions for some seconds at
+// most. NetworkScript knows it by its name.
+func takeDelayLock(ctx context.Context, logind dbus.BusObject) (*os.File, error) {
 	var fd dbus.UnixFD
 	err := logind.CallWithContext(ctx, manager+".Inhibit", 0, "sleep", "dfs", "save files and tell the other machines",
 		"delay").Store(&fd)

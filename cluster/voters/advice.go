@@ -14,7 +14,7 @@ const HomeMax = 5
 // Advice names the command that would let the cluster survive more, or returns "". It respects --vote no.
 func Advice(peers []cluster.Peer) string {
 	peers = slices.DeleteFunc(byAge(peers), func(p cluster.Peer) bool { return p.State == cluster.Lost })
-	switch _, want := electors(peers); {
+	switch _, want := voteCandidates(peers); {
 	case want == 1:
 		return soleAdvice(peers)
 	case len(peers) > HomeMax:
@@ -53,17 +53,17 @@ func soleAdvice(peers []cluster.Peer) string {
 
 	var partner, third string
 	if !HasSpare(peers) {
-		for _, p := range ranked(peers, wanted, server) {
+		for _, p := range withRanks(peers, wanted, server) {
 			if !p.Voter {
 				partner = p.Name
 			}
 		}
 	}
 
-	if len(ranked(peers, wanted, witness)) == 2 {
-		for _, p := range slices.Concat(ranked(peers, spare, emptySpare), ranked(peers, empty, empty)) {
+	if len(withRanks(peers, wanted, witness)) == 2 {
+		for _, p := range slices.Concat(withRanks(peers, spare, emptySpare), withRanks(peers, empty, empty)) {
 			// With only one copy of the data, three votes would not help.
-			storing := len(ranked(peers, wanted, server)) + len(ranked([]cluster.Peer{p}, spare, spare))
+			storing := len(withRanks(peers, wanted, server)) + len(withRanks([]cluster.Peer{p}, spare, spare))
 			if third == "" && storing >= 2 && p.Seen == cluster.Alive {
 				third = p.Name
 			}

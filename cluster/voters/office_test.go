@@ -103,11 +103,13 @@ func TestSpreadingTakesNoVoteFromAServer(t *testing.T) {
 		for range 30 {
 			l.Now = l.Now.Add(time.Minute)
 			l.Log.Self = l.Log.Voters[rng.IntN(count)]
-			next, _ := l.Look(l.LeaderView)
-			if Same(next, l.Log.Voters) {
+			next, _ := l.Plan(l.LeaderView)
+			if SameSet(next, l.Log.Voters) {
 				continue
 			}
-			if len(next) != count || slices.ContainsFunc(seen, func(v []cluster.PeerID) bool { return Same(v, next) }) {
+			if len(next) != count || slices.ContainsFunc(seen, func(v []cluster.PeerID) bool {
+				return SameSet(v, next)
+			}) {
 				t.Fatalf("seed %d: %v after %v", seed, next, seen)
 			}
 			l.Log.Voters = next

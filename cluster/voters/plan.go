@@ -18,8 +18,8 @@ import (
 // LagMax is how many entries a learner may lack and still become a voter, because a voter must not delay commits.
 const LagMax = 1000
 
-// plan decides who votes. absent lists the voters that have been away for long, and steady the members that may get a
-// vote only to spread the voters.
+// planVoters decides who votes. absent lists the voters that have been away for long, and steady the members that may
+// get a vote only to spread the voters.
 //
 // Only admins vote, and one that does not count (see rank) only if there is no other. So no commit waits for a far
 // member, and it does not lead.
@@ -31,15 +31,17 @@ const LagMax = 1000
 //
 // A majority of the new voters must be present. Otherwise the voters stay as they are, because the new configuration
 // could commit nothing, not even its own reversal. An empty result means that no change is possible yet.
-func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID) (voters, learners []cluster.PeerID) {
-	chosen, want := electors(remaining(peers, st))
+func planVoters(
+	peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID,
+) (voters, learners []cluster.PeerID) {
+	chosen, want := voteCandidates(remaining(peers, st))
 	var stay, able []cluster.PeerID // oldest first
 	for _, p := range chosen {
 		stay = append(stay, p.ID)
 		if slices.Contains(st.Voters, p.ID) {
 			voters = append(voters, p.ID)
 		}
-		if p.ID == st.Self || fit(p, st) {
+		if p.ID == st.Self || canBecomeVoter(p, st) {
 			able = append(able, p.ID)
 		}
 	}
@@ -82,11 +84,11 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 	switch away := len(without(voters, able...)); {
 	case len(voters) == 2 || (len(voters) > 0 && 2*away >= len(voters)):
 		voters = slices.Clone(st.Voters)
-	case len(voters) > 1 && Same(voters, st.Voters): // the only vote has its own rules, see LeaderView.Heir
-		if next, ok := promote(peers, voters, able, st.Self); ok {
+	case len(voters) > 1 && SameSet(voters, st.Voters): // the only vote has its own rules, see LeaderView.Heir
+		if next, ok := moveVoteToYes(peers, voters, able, st.Self); ok {
 			voters = next
 		} else if away == 0 {
-			voters = swap(peers, voters, without(able, without(able, steady...)...), st.Self)
+			voters = swapForSpread(peers, voters, without(able, without(able, steady...)...), st.Self)
 		}
 	}
 
@@ -110,7 +112,7 @@ func neededStandIns(peers []cluster.Peer, st raft.Status, counted, able []cluste
 
 	standIns := without(st.Voters, counted...)
 	for _, p := range remaining(peers, st) {
-		if slices.Contains(standIns, p.ID) && p.MayVote() && (p.ID == st.Self || fit(p, st)) {
+		if slices.Contains(standIns, p.ID) && p.MayVote() && (p.ID == st.Self || canBecomeVoter(p, st)) {
 			ids = append(ids, p.ID)
 		}
 	}
@@ -132,8 +134,10 @@ func remaining(peers []cluster.Peer, st raft.Status) []cluster.Peer {
 	})
 }
 
-// fit reports whether p can be made a voter now.
-func fit(p cluster.Peer, st raft.Status) bool { return p.Seen == cluster.Alive && keepsUp(p, st) }
+// canBecomeVoter reports whether p can be made a voter now.
+func canBecomeVoter(p cluster.Peer, st raft.Status) bool {
+	return p.Seen == cluster.Alive && keepsUp(p, st)
+}
 
 // keepsUp reports whether p answers the leader, and lacks few entries.
 func keepsUp(p cluster.Peer, st raft.Status) bool {
@@ -141,5 +145,5 @@ func keepsUp(p cluster.Peer, st raft.Status) bool {
 	return ok && m.Recent && m.Match+LagMax >= st.Commit && !p.Stalled
 }
 
-// Same reports whether two lists without repeats have the same peers.
-func Same(a, b []cluster.PeerID) bool { return len(a) == len(b) && len(without(a, b...)) == 0 }
+// SameSet reports whether two lists without repeats have the same peers.
+func SameSet(a, b []cluster.PeerID) bool { return len(a) == len(b) && len(without(a, b...)) == 0 }

@@ -118,8 +118,8 @@ func TestChoiceOfVoters(t *testing.T) {
 			peers = append([]cluster.Peer{p}, peers...)
 			st.Match[pid(n)] = m
 		}
-		voters, learners := plan(peers, st, pids(c.away...), nil)
-		if !Same(voters, pids(c.want...)) {
+		voters, learners := planVoters(peers, st, pids(c.away...), nil)
+		if !SameSet(voters, pids(c.want...)) {
 			t.Errorf("%s: %v vote", c.name, voters)
 		}
 		for _, n := range c.members {
@@ -156,12 +156,12 @@ func TestPlansAreSound(t *testing.T) {
 		if n := len(st.Voters); n == 0 || n == 2 || st.Voters[0] != st.Self {
 			continue
 		}
-		voters, learners := plan(peers, st, nil, nil)
+		voters, learners := planVoters(peers, st, nil, nil)
 		if len(voters) == 2 {
 			t.Fatalf("%015b: %v of %v", bits, voters, st.Voters)
 		}
 		away := func(id cluster.PeerID) bool { return id != st.Self && !st.Match[id].Recent }
-		if there := slices.DeleteFunc(slices.Clone(voters), away); !Same(voters, st.Voters) && len(voters) > 0 &&
+		if there := slices.DeleteFunc(slices.Clone(voters), away); !SameSet(voters, st.Voters) && len(voters) > 0 &&
 			2*len(there) <= len(voters) {
 			t.Fatalf("%015b: %v of %v, of whom only %v are there", bits, voters, st.Voters, there)
 		}
@@ -169,9 +169,9 @@ func TestPlansAreSound(t *testing.T) {
 			peers[i].State != cluster.Lost && !slices.Contains(voters, st.Self) {
 			t.Fatalf("%015b: the leader is dropped: %v", bits, voters)
 		}
-		if again, _ := plan(peers,
+		if again, _ := planVoters(peers,
 			raft.Status{Self: st.Self, Voters: voters, Learners: learners, Commit: st.Commit,
-				Match: st.Match}, nil, nil); len(voters) > 0 && !Same(again, voters) {
+				Match: st.Match}, nil, nil); len(voters) > 0 && !SameSet(again, voters) {
 			t.Fatalf("%015b: %v, then %v", bits, voters, again)
 		}
 	}

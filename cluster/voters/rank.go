@@ -49,8 +49,8 @@ func rankOf(m *cluster.Member) voteRank {
 // StoresAtOnce reports whether m runs with neither --no-store nor --copy-later.
 func StoresAtOnce(m *cluster.Member) bool { return !m.NoStore && m.CopyLater == 0 }
 
-// ranked returns the peers with the ranks from best to worst.
-func ranked(peers []cluster.Peer, best, worst voteRank) (those []cluster.Peer) {
+// withRanks returns the peers with the ranks from best to worst.
+func withRanks(peers []cluster.Peer, best, worst voteRank) (those []cluster.Peer) {
 	for i := range peers {
 		if r := rankOf(&peers[i].Member); best <= r && r <= worst {
 			those = append(those, peers[i])
@@ -60,18 +60,18 @@ func ranked(peers []cluster.Peer, best, worst voteRank) (those []cluster.Peer) {
 }
 
 // HasSpare reports whether an admin runs with --vote spare. Only then a stop or a sleep moves the only vote.
-func HasSpare(peers []cluster.Peer) bool { return len(ranked(peers, spare, emptySpare)) > 0 }
+func HasSpare(peers []cluster.Peer) bool { return len(withRanks(peers, spare, emptySpare)) > 0 }
 
 // MayInherit reports whether m takes the only vote from a holder that leaves, if the cluster has a spare.
 func MayInherit(m *cluster.Member) bool { return rankOf(m) <= emptySpare }
 
-// electors returns those of the peers that should get the votes, and how many of them should have one.
-func electors(peers []cluster.Peer) (chosen []cluster.Peer, want int) {
-	if chosen = ranked(peers, wanted, witness); cluster.VotersFor(len(chosen)) > 1 {
+// voteCandidates returns those of the peers that should get the votes, and how many of them should have one.
+func voteCandidates(peers []cluster.Peer) (chosen []cluster.Peer, want int) {
+	if chosen = withRanks(peers, wanted, witness); cluster.VotersFor(len(chosen)) > 1 {
 		return chosen, cluster.VotersFor(len(chosen))
 	}
 	for r := range never {
-		if chosen = ranked(peers, r, r); len(chosen) == 0 {
+		if chosen = withRanks(peers, r, r); len(chosen) == 0 {
 			continue
 		}
 		if r == far {
@@ -86,8 +86,8 @@ func electors(peers []cluster.Peer) (chosen []cluster.Peer, want int) {
 // better claim, each by its name and its flag.
 func Target(peers []cluster.Peer) (want int, standIns []string) {
 	alive := slices.DeleteFunc(slices.Clone(peers), func(p cluster.Peer) bool { return p.State == cluster.Dead })
-	chosen, want := electors(alive)
-	for _, p := range ranked(alive, wanted, last) {
+	chosen, want := voteCandidates(alive)
+	for _, p := range withRanks(alive, wanted, last) {
 		switch {
 		case !p.Voter || slices.ContainsFunc(chosen, func(c cluster.Peer) bool { return c.ID == p.ID }):
 		case p.NoStore:

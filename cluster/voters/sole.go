@@ -12,7 +12,7 @@ func (v *LeaderView) followsRanks() bool {
 		!slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Vote != cluster.VoteAuto && p.MayVote() }) {
 		return false
 	}
-	_, want := electors(remaining(v.Peers, v.Log))
+	_, want := voteCandidates(remaining(v.Peers, v.Log))
 	return want == 1
 }
 
@@ -37,7 +37,7 @@ func (v *LeaderView) Heir() *cluster.Peer {
 	for i := range peers {
 		p := &peers[i]
 		there := keepsUp(*p, v.Log) && !slices.Contains(v.Away, p.ID) // gossip hears of a return too late
-		if r := rankOf(&p.Member); r < bar && p.ID != v.Log.Self && there && v.strangerTo(p, v.Log.Self) == nil {
+		if r := rankOf(&p.Member); r < bar && p.ID != v.Log.Self && there && v.absentStranger(p, v.Log.Self) == nil {
 			heir = p
 			bar = r
 		}
@@ -45,11 +45,11 @@ func (v *LeaderView) Heir() *cluster.Peer {
 	return heir
 }
 
-// strangerTo returns a member that has been away since before p joined, and so keeps the holder from giving p the vote.
-// After its return it would refuse p until another member introduces them, and that one may be off by then.
+// absentStranger returns a member that has been away since before p joined, and so keeps the holder from giving p the
+// vote. After its return it would refuse p until another member introduces them, and that one may be off by then.
 //
 // Only a member with at least the holder's rank counts. A holder that is leaving or wants no vote waits for nobody.
-func (v *LeaderView) strangerTo(p *cluster.Peer, holder cluster.PeerID) *cluster.Peer {
+func (v *LeaderView) absentStranger(p *cluster.Peer, holder cluster.PeerID) *cluster.Peer {
 	i := slices.IndexFunc(v.Peers, func(p cluster.Peer) bool { return p.ID == holder })
 	if i < 0 || v.Peers[i].State == cluster.Lost || !MayInherit(&v.Peers[i].Member) {
 		return nil
@@ -63,13 +63,13 @@ func (v *LeaderView) strangerTo(p *cluster.Peer, holder cluster.PeerID) *cluster
 	return nil
 }
 
-// Withheld says which member cannot get the only vote because of an absent one, or returns "".
-func (v *LeaderView) Withheld() string {
+// WhyWithheld says which member cannot get the only vote because of an absent one, or returns "".
+func (v *LeaderView) WhyWithheld() string {
 	if len(v.Log.Voters) != 1 || !v.followsRanks() {
 		return ""
 	}
 	for _, p := range v.Peers {
-		if a := v.strangerTo(&p, v.Log.Voters[0]); a != nil && p.ID != v.Log.Voters[0] && MayInherit(&p.Member) {
+		if a := v.absentStranger(&p, v.Log.Voters[0]); a != nil && p.ID != v.Log.Voters[0] && MayInherit(&p.Member) {
 			return p.Name + " cannot take the vote until " + a.Name + " has been on once; if that machine is gone " +
 				"for good: dfsctl peer remove " + a.Name
 		}

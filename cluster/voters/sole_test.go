@@ -59,8 +59,8 @@ func TestVoteSettings(t *testing.T) {
 		s := homeOf(c.members, c.votes...)
 		s.Away = pids(c.away...)
 		s.Left = c.left
-		voters, learners := new(Planner).Look(s)
-		if !Same(voters, pids(c.want...)) || len(voters)+len(learners) != len(s.Peers) {
+		voters, learners := new(Planner).Plan(s)
+		if !SameSet(voters, pids(c.want...)) || len(voters)+len(learners) != len(s.Peers) {
 			t.Errorf("%s: %v vote, and %v learn", c.name, voters, learners)
 		}
 	}

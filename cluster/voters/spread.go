@@ -41,9 +41,9 @@ func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowdingScore)
 	return c
 }
 
-// best returns the first of the choices that leave the voters least crowded, or -1 if there is no choice. with returns
-// the voters for one of them.
-func best(peers []cluster.Peer, choices []cluster.PeerID, with func(cluster.PeerID) []cluster.PeerID) int {
+// leastCrowded returns the first of the choices that leave the voters least crowded, or -1 if there is no choice. with
+// returns the voters for one of them.
+func leastCrowded(peers []cluster.Peer, choices []cluster.PeerID, with func(cluster.PeerID) []cluster.PeerID) int {
 	at := -1
 	least := crowdingScore{}
 	for i, id := range choices {
@@ -59,7 +59,7 @@ func best(peers []cluster.Peer, choices []cluster.PeerID, with func(cluster.Peer
 func addBest(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]cluster.PeerID, bool) {
 	candidates = without(candidates, voters...)
 	with := func(id cluster.PeerID) []cluster.PeerID { return append(slices.Clone(voters), id) }
-	if i := best(peers, candidates, with); i >= 0 {
+	if i := leastCrowded(peers, candidates, with); i >= 0 {
 		return with(candidates[i]), true
 	}
 	return voters, false
@@ -72,16 +72,18 @@ func dropBest(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]clus
 	})
 	slices.Reverse(candidates)
 	with := func(id cluster.PeerID) []cluster.PeerID { return without(voters, id) }
-	if i := best(peers, candidates, with); i >= 0 {
+	if i := leastCrowded(peers, candidates, with); i >= 0 {
 		return with(candidates[i]), true
 	}
 	return voters, false
 }
 
-// promote moves one vote from a member without --vote yes to an able one with it, or returns false. A voter that is not
-// able gives its vote up first, and the leader last. While a voter is away, the able ones keep their votes: the drive
-// may then depend on each of them, and a member that has just returned may fail again.
-func promote(peers []cluster.Peer, voters, able []cluster.PeerID, leader cluster.PeerID) ([]cluster.PeerID, bool) {
+// moveVoteToYes moves one vote from a member without --vote yes to an able one with it, or returns false. A voter that
+// is not able gives its vote up first, and the leader last. While a voter is away, the able ones keep their votes: the
+// drive may then depend on each of them, and a member that has just returned may fail again.
+func moveVoteToYes(
+	peers []cluster.Peer, voters, able []cluster.PeerID, leader cluster.PeerID,
+) ([]cluster.PeerID, bool) {
 	var others []cluster.PeerID
 	for _, p := range byAge(peers) {
 		if p.Vote != cluster.VoteYes {
@@ -105,9 +107,9 @@ func promote(peers []cluster.Peer, voters, able []cluster.PeerID, leader cluster
 	return voters, false
 }
 
-// swap moves one vote to one of the candidates, if that spreads the voters better. The leader keeps its vote. Each swap
-// lowers the crowding, which depends on facts alone. So swaps come to an end, whoever leads.
-func swap(peers []cluster.Peer, voters, candidates []cluster.PeerID, leader cluster.PeerID) []cluster.PeerID {
+// swapForSpread moves one vote to one of the candidates, if that spreads the voters better. The leader keeps its vote.
+// Each swap lowers the crowding, which depends on facts alone. So swaps come to an end, whoever leads.
+func swapForSpread(peers []cluster.Peer, voters, candidates []cluster.PeerID, leader cluster.PeerID) []cluster.PeerID {
 	result := voters
 	least := crowdingOf(peers, voters)
 	for _, out := range slices.Backward(without(voters, leader)) {

@@ -42,7 +42,7 @@ func (l *leader) see(n byte, as cluster.State) {
 func (l *leader) pass(d time.Duration) {
 	for range 10 {
 		l.Now = l.Now.Add(d / 10)
-		if voters, _ := l.Look(l.LeaderView); !Same(voters, l.Log.Voters) {
+		if voters, _ := l.Plan(l.LeaderView); !SameSet(voters, l.Log.Voters) {
 			l.Log.Voters = voters
 			l.changes++
 		}
@@ -51,7 +51,7 @@ func (l *leader) pass(d time.Duration) {
 
 func (l *leader) want(t *testing.T, when string, changes int, votes ...byte) {
 	t.Helper()
-	if !Same(l.Log.Voters, pids(votes...)) || l.changes != changes {
+	if !SameSet(l.Log.Voters, pids(votes...)) || l.changes != changes {
 		var got []byte
 		for _, id := range l.Log.Voters {
 			got = append(got, id[0])
@@ -142,7 +142,7 @@ func TestSpreadingComesToRest(t *testing.T) {
 		for step := range 30 {
 			l.Now = l.Now.Add(time.Minute)
 			l.Log.Self = l.Log.Voters[rng.IntN(count)]
-			next, _ := l.Look(l.LeaderView)
+			next, _ := l.Plan(l.LeaderView)
 			if moved := len(without(next, l.Log.Voters...)); len(next) != count || moved > 1 ||
 				(moved > 0 && step > 5) ||
 				!slices.Contains(next, l.Log.Self) {

@@ -41,8 +41,8 @@ type LeaderView struct {
 	AwayFrom map[cluster.PeerID]uint64
 }
 
-// Look returns who should vote and who should learn. Without voters, no change is possible yet.
-func (planner *Planner) Look(s LeaderView) (voters, learners []cluster.PeerID) {
+// Plan returns who should vote and who should learn. Without voters, no change is possible yet.
+func (planner *Planner) Plan(s LeaderView) (voters, learners []cluster.PeerID) {
 	if !s.Began.Equal(planner.began) {
 		planner.began = s.Began
 		planner.away = nil
@@ -88,5 +88,5 @@ func (planner *Planner) Look(s LeaderView) (voters, learners []cluster.PeerID) {
 	if s.followsRanks() {
 		return s.planSole()
 	}
-	return plan(s.Peers, s.Log, absent, steady)
+	return planVoters(s.Peers, s.Log, absent, steady)
 }

@@ -61,16 +61,16 @@ func backupsText(w io.Writer, all []admin.Backup) {
 		every := "-"
 		next := "-"
 		if b.AgeSeconds != nil {
-			age = backups.Span(*b.AgeSeconds)
+			age = backups.FormatAge(*b.AgeSeconds)
 			size = cluster.FormatBytes(b.Bytes)
 		}
 		if b.Next != nil {
-			every = backups.Span(b.EverySeconds)
+			every = backups.FormatAge(b.EverySeconds)
 			next = "now"
 			if wait := time.Until(*b.Next); wait >= time.Second && b.Here {
-				next = "in " + backups.Span(wait.Seconds())
+				next = "in " + backups.FormatAge(wait.Seconds())
 			} else if wait >= time.Second { // only its own peer knows the time of day
-				next = "within " + backups.Span(wait.Seconds())
+				next = "within " + backups.FormatAge(wait.Seconds())
 			}
 		}
 
@@ -130,7 +130,7 @@ func backupLines(ctx context.Context, w io.Writer, client *admin.Client, all []a
 		if s.Failures > 0 {
 			fmt.Fprintf(w, "failed, because %s; ", s.Cause)
 		}
-		fmt.Fprint(w, backups.LastGood(s))
+		fmt.Fprint(w, backups.DescribeLastGood(s))
 		if s.Paused != "" {
 			fmt.Fprintf(w, "; it removes no old runs, because %s", s.Paused)
 		}

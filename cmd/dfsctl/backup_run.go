@@ -213,7 +213,7 @@ func backupProgressText(p admin.BackupProgress) string {
 	text := fmt.Sprintf("%.0f %%, %s of %s, %d of %d files", 100*float64(p.BytesDone)/float64(max(1, p.Bytes)),
 		cluster.FormatBytes(p.BytesDone), cluster.FormatBytes(p.Bytes), p.FilesDone, p.Files)
 	if p.SecondsLeft > 0 {
-		text += ", " + backups.Span(float64(p.SecondsLeft)) + " left"
+		text += ", " + backups.FormatAge(float64(p.SecondsLeft)) + " left"
 	}
 	return text
 }
@@ -224,7 +224,7 @@ func backupResultText(w io.Writer, r backup.Result) {
 		cluster.FormatBytes(r.AddedBytes))
 	if r.EverySeconds > 0 {
 		fmt.Fprintf(w, "this peer repeats it at intervals of %s; dfsctl backup remove %s ends that\n",
-			clock.InWords(backups.Span(r.EverySeconds)), r.ID)
+			clock.InWords(backups.FormatAge(r.EverySeconds)), r.ID)
 	}
 	if rules := backupRulesText(r.BackupRules); rules != "" {
 		fmt.Fprintln(w, "it", rules)

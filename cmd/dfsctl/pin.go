@@ -214,7 +214,7 @@ func pinsEnd(ctx context.Context, doc admin.Pins, stuck bool) (over bool, err er
 	case slices.ContainsFunc(open, mayHeal):
 		return false, nil
 	}
-	err = fmt.Errorf("%s is not complete: %s", pinPath(open[0]), admin.Plain(open[0].Problem))
+	err = fmt.Errorf("%s is not complete: %s", pinPath(open[0]), admin.Printable(open[0].Problem))
 	if open[0].Next != "" {
 		err = cli.Hint(err, "%s", open[0].Next)
 	}
@@ -246,7 +246,7 @@ func pinProgressText(first, now admin.Pin, took time.Duration) string {
 	}
 	text := now.State + ": " + backupProgressText(p)
 	if now.Problem != "" {
-		text += "; " + admin.Plain(now.Problem)
+		text += "; " + admin.Printable(now.Problem)
 	}
 	return text
 }
@@ -284,9 +284,9 @@ func pinsText(w io.Writer, doc admin.Pins) {
 	for _, p := range doc.Pins {
 		switch {
 		case p.Next != "":
-			fmt.Fprintf(w, "note: %s: %s (%s)\n", pinPath(p), admin.Plain(p.Problem), p.Next)
+			fmt.Fprintf(w, "note: %s: %s (%s)\n", pinPath(p), admin.Printable(p.Problem), p.Next)
 		case p.Problem != "":
-			fmt.Fprintf(w, "note: %s: %s\n", pinPath(p), admin.Plain(p.Problem))
+			fmt.Fprintf(w, "note: %s: %s\n", pinPath(p), admin.Printable(p.Problem))
 		}
 		if p.Unreadable > 0 {
 			fmt.Fprintf(w, "note: %s: left out, because the user may not read them: %d files or directories\n",

@@ -210,7 +210,7 @@ func restoreError(err error, from string, left restore.Leftovers) error {
 			next = "make room and try again; " + remove
 		}
 	}
-	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Plain(text)), "%s", next)
+	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Printable(text)), "%s", next)
 }
 
 // leftoversText describes the directories of other restores, and the step that frees their room.

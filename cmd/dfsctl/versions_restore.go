@@ -265,10 +265,10 @@ func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored, ask admin.
 		case s.Move != nil:
 			fmt.Fprintf(w, "%s %s\n", p.shown(s.Path), p.moveText(*s.Move))
 		case s.Cause == causeDropped || s.Cause == causeOtherTime:
-			fmt.Fprintf(w, "check %s: %s\n", p.shown(s.Path), admin.Plain(s.Reason))
+			fmt.Fprintf(w, "check %s: %s\n", p.shown(s.Path), admin.Printable(s.Reason))
 		default:
 			hints = append(hints, copyHint(s.Cause, ask.To != ""))
-			fmt.Fprintf(w, "skipped %s: %s\n", p.shown(s.Path), admin.Plain(s.Reason))
+			fmt.Fprintf(w, "skipped %s: %s\n", p.shown(s.Path), admin.Printable(s.Reason))
 		}
 	}
 

@@ -134,7 +134,7 @@ func trySandbox(ctx context.Context, weaker bool) ([]byte, error) {
 func checkRestic(ctx context.Context, data string) checkResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	for _, id := range backups.Scheduled(data) {
+	for _, id := range backups.ScheduledIDs(data) {
 		access, _ := admin.NewClient(data).BackupAccess(ctx, id) // without a daemon, PATH is searched
 		if _, err := backup.FindProgram(access.Program); err != nil {
 			return bad("backup", fault.NextStep(err), "this peer has a schedule of backups, and restic is missing")

@@ -71,7 +71,7 @@ func mountFlag(cfg peerconf.Config) string {
 // isMember returns the error of a join in a data directory that already belongs to a member, with next as the advice.
 // For a former member the error says that it has left.
 func isMember(data, token, next string) error {
-	if left := datadir.Left(data); left != nil {
+	if left := datadir.RefuseIfLeft(data); left != nil {
 		return cli.Coded(left, cli.Conflict)
 	}
 	return orPutAside(cli.Hint(ofCluster(data, token), "%s", next), data)

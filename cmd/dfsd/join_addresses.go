@@ -26,7 +26,7 @@ const findWithin = 30 * time.Second // time limit for a running daemon's answer
 // addressesFor returns the addresses in a token, if it is of the cluster that the peer in data belongs to.
 func addressesFor(data, token string) []string {
 	t, err := identity.ParseToken(token)
-	if err != nil || datadir.Left(data) != nil {
+	if err != nil || datadir.RefuseIfLeft(data) != nil {
 		return nil
 	}
 	if id, _, err := peerdir.Identity(data).Cluster(); err != nil || id != t.Cluster {

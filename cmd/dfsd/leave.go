@@ -61,7 +61,7 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 		}
 		if st.Self.Removed {
 			return cli.Hint(fault.New("leave", fault.Refused, "the drive has removed this machine already"),
-				"%s", datadir.AdviceAside(data))
+				"%s", datadir.PutAsideCommand(data))
 		}
 		if !*yes {
 			if err := mayLeave(c.Context(), client, st); err != nil {
@@ -94,7 +94,7 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 		if err := awaitStop(c.Context(), data); err != nil {
 			return err
 		}
-		fmt.Fprintf(c.OutOrStdout(), "to join a cluster again: %s\n", cli.PrintableText(datadir.StartOver(data)))
+		fmt.Fprintf(c.OutOrStdout(), "to join a cluster again: %s\n", cli.PrintableText(datadir.RejoinAdvice(data)))
 		return nil
 	}
 	return c
@@ -103,12 +103,12 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 // orPutAside adds the way out of a drive that is over to the next step of err, which may be nil.
 func orPutAside(err error, data string) error {
 	return cli.Hint(err, "%s; if this machine's drive is over for good: %s",
-		cmp.Or(fault.NextStep(err), "dfsctl status"), datadir.AdviceAside(data))
+		cmp.Or(fault.NextStep(err), "dfsctl status"), datadir.PutAsideCommand(data))
 }
 
 // unlessLeft returns err, unless an earlier request has made the peer leave. Then it says so, and stops the peer.
 func unlessLeft(c *cobra.Command, data string, err error) error {
-	text := datadir.Farewell(data)
+	text := datadir.FarewellText(data)
 	if text == "" {
 		return err
 	}

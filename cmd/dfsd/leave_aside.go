@@ -63,7 +63,7 @@ func mayPutAside(c *cobra.Command, data string, yes bool) error {
 	if err := mayControl("leave --put-aside", data); err != nil {
 		return err
 	}
-	if !peerdir.HasIdentity(data) && datadir.HalfAside(data) == nil {
+	if !peerdir.HasIdentity(data) && datadir.RefuseIfHalfAside(data) == nil {
 		return cli.Hint(fault.New("leave", fault.NotExist, "%s has no drive", data), findPeers)
 	}
 
@@ -80,7 +80,7 @@ func mayPutAside(c *cobra.Command, data string, yes bool) error {
 	u := client.UnsentFiles(c.Context())
 	fmt.Fprintln(c.OutOrStdout(), u.Describe(len(u.Paths)))
 	return cli.Hint(fault.New("leave", fault.Refused, "nothing has changed yet; this machine's part of the drive "+
-		"would move to %s", filepath.Join(data, datadir.OldDrives)), "%s --yes", datadir.AdviceAside(data))
+		"would move to %s", filepath.Join(data, datadir.OldDrives)), "%s --yes", datadir.PutAsideCommand(data))
 }
 
 // describeOldDrive names the files that only a drive which was put aside may have, and the way to get them.

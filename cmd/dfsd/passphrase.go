@@ -163,7 +163,7 @@ func readLine(in io.Reader) (string, error) {
 
 // setText tells which secret of a lock a command has set.
 func setText(before keylock.Slots, s unlockSecret) string {
-	if slices.Contains(before.Ways(), s.way) {
+	if slices.Contains(before.Methods(), s.way) {
 		return fmt.Sprintf("%s changed", s.way)
 	}
 	return fmt.Sprintf("%s set", s.way)

@@ -129,7 +129,7 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 		return err
 	}
 
-	cfg.Opening = server.Opening
+	cfg.Opening = server.SetOpening
 	d, err := newDaemon(ctx, cfg, log)
 	if err != nil {
 		server.Close()

@@ -107,7 +107,7 @@ peers of this machine have saved their files and handed their vote over. The pac
 // prepare stores in data the flags with which the service starts, and the token to join with. main is the process of a
 // service that already runs. undo restores what was stored before, and reports whether the peer can start with that.
 func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err error) {
-	if err := cmp.Or(peerconf.CheckData(data), datadir.HalfAside(data)); err != nil {
+	if err := cmp.Or(peerconf.CheckData(data), datadir.RefuseIfHalfAside(data)); err != nil {
 		return nil, err
 	}
 

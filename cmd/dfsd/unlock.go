@@ -119,7 +119,7 @@ func slotsOf(d identity.Dir) (keylock.Slots, error) {
 // insteadOfKeyFile is the next step if the key file of a locked identity is missing or empty.
 func insteadOfKeyFile(d identity.Dir, data string) string {
 	slots, err := d.Slots()
-	if err == nil && slices.Contains(slots.Ways(), keylock.Passphrase) {
+	if err == nil && slices.Contains(slots.Methods(), keylock.Passphrase) {
 		return fmt.Sprintf("put its contents back, or type the passphrase: dfsd up --data %s --unlock", data)
 	}
 	return "put its contents back from a copy, or start the service that has the credential " + credentialName +
@@ -130,7 +130,7 @@ func insteadOfKeyFile(d identity.Dir, data string) string {
 const anew = "remove the peer (dfsctl peer remove, on another one), move its data directory away and join again"
 
 func waysText(slots keylock.Slots) string {
-	if ways := slots.Ways(); len(ways) == 1 {
+	if ways := slots.Methods(); len(ways) == 1 {
 		return fmt.Sprintf("a %s", ways[0])
 	}
 	return "a passphrase or a key file"

@@ -81,7 +81,7 @@ func up(c *cobra.Command, token string) (err error) {
 
 	started := hook.WatchStart(c, data)
 	defer func() { started(err) }()
-	if err := cmp.Or(peerconf.CheckData(data), datadir.HalfAside(data)); err != nil {
+	if err := cmp.Or(peerconf.CheckData(data), datadir.RefuseIfHalfAside(data)); err != nil {
 		return err
 	}
 
@@ -190,7 +190,7 @@ func refuseSecondJoin(data string, cfg peerconf.Config, token string) error {
 		start += mountFlag(cfg)
 	}
 	start += " to start it, or join with another --data"
-	if datadir.Alone(data) && !datadir.HasOldDrives(data) {
+	if datadir.WasOnlyMember(data) && !datadir.HasOldDrives(data) {
 		start += fmt.Sprintf("; to give up that cluster and all its files: dfsd stop --data %s, rm -r %s, join again",
 			data, data)
 	}

@@ -86,7 +86,7 @@ func (c Checker) checkReports(ctx context.Context, f *drive.ClusterFlusher) erro
 		}
 	}
 	return cmp.Or(f.Each(ctx, doubtful, func(ctx context.Context, id cluster.PeerID) error {
-		if now, err := c.Upkeep.Standing(ctx, id); err == nil && now.Unverified {
+		if now, err := c.Upkeep.StoreCondition(ctx, id); err == nil && now.Unverified {
 			return fault.New("durable", fault.Busy, "%s has yet to report a returned disk", c.Roster.NameOf(id))
 		}
 		return nil

@@ -129,7 +129,7 @@ func NewCore(session, applied uint64) *Core {
 func (m *Core) Reset(index uint64) {
 	m.applied = index
 	m.barrier = index
-	m.acked = lease.NewSeen(index, nil)
+	m.acked = lease.NewIndexSet(index, nil)
 	m.ops = map[uint64]*pendingChange{}
 	m.order = nil
 	m.showEarlier = nil

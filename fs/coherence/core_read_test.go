@@ -48,7 +48,7 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 			t.Errorf("%s: the other mount's name: %+v, want the old state", name, d)
 		}
 		finish(m)
-		m.Release(lease.NewSeen(2, nil))
+		m.Release(lease.NewIndexSet(2, nil))
 		for _, obj := range objects {
 			if d := m.Read(obj); d != (ReadDecision{At: 2, Cache: true}) {
 				t.Errorf("%s: %v after the release: %+v", name, obj, d)

@@ -124,5 +124,5 @@ func addSeen(s lease.IndexSet, index uint64) lease.IndexSet {
 		return s
 	}
 	at, _ := slices.BinarySearch(s.Above, index)
-	return lease.NewSeen(s.Prefix, slices.Insert(slices.Clone(s.Above), at, index))
+	return lease.NewIndexSet(s.Prefix, slices.Insert(slices.Clone(s.Above), at, index))
 }

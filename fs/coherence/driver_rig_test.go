@@ -105,7 +105,7 @@ func drive(t *testing.T, o Options, epoch bool, test func(*bench)) {
 		o.Rejoin = func() { b.rejoins++ }
 		o.Acked = func(s lease.IndexSet) { b.acked = append(b.acked, s) }
 		b.Driver = NewDriver(4, o)
-		b.Released(lease.NewSeen(4, nil))
+		b.Released(lease.NewIndexSet(4, nil))
 		b.Attach(b.k, epoch, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)

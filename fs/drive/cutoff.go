@@ -53,7 +53,7 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	lost, cut := d.Driver.CutOff()
 	away := clock.Boot() - lost
 	p.long = cut
-	p.Why = d.Members.OutOfReach(d.Roster.View())
+	p.Why = d.Members.ExplainNoQuorum(d.Roster.View())
 	if d.Data.Stalls.Verdict() != stall.Well {
 		p.Why = "this peer's " + datadir.NoAnswer
 	}
@@ -98,7 +98,7 @@ func (d *Mount) watchCutOff() {
 	}
 	if !d.Started.Load() {
 		if d.Ending.Load() { // the last flush must not wait for an absent cluster
-			d.Store.CutOff.Look(fault.CutOff)
+			d.Store.CutOff.Check(fault.CutOff)
 		}
 		d.label(d.showsLastState())
 		return
@@ -131,9 +131,9 @@ func (d *Mount) watchCutOff() {
 		kind = fault.ReadOnly
 	}
 	if p.long {
-		d.Store.CutOff.Look(fault.New("change", kind, "%s; %s", p.Why, p.State))
+		d.Store.CutOff.Check(fault.New("change", kind, "%s; %s", p.Why, p.State))
 	} else {
-		d.Store.CutOff.Look(kind) // the peer may be cut off before the next call, and the kind decides on EROFS or EIO
+		d.Store.CutOff.Check(kind) // the peer may be cut off before the next call, and the kind decides on EROFS or EIO
 	}
 
 	d.label(p.long && kind == fault.ReadOnly)

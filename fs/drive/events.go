@@ -75,7 +75,7 @@ func (d *Mount) changesRefused(paths []string) {
 // machineOf names the peer of a session for people.
 func (d *Mount) machineOf(session uint64) string {
 	var s state.Session
-	err := d.Store.Facts(func(v state.View) (err error) {
+	err := d.Store.ReadFacts(func(v state.View) (err error) {
 		s, err = v.Session(session)
 		return err
 	})

@@ -61,7 +61,7 @@ func (f *ClusterFlusher) Hold(ctx context.Context, fn func() error) (missed []st
 	hold := rand.Uint64() | 1
 	began := time.Now()
 	defer func() {
-		heard := slices.DeleteFunc(peers, f.Net.Silent)
+		heard := slices.DeleteFunc(peers, f.Net.IsSilent)
 		f.askAll(context.WithoutCancel(ctx), heard, &message.FlushRequest{Hold: hold, End: true})
 	}()
 
@@ -97,7 +97,7 @@ func (f *ClusterFlusher) MayWrite() ([]cluster.PeerID, error) {
 }
 
 func (f *ClusterFlusher) peersWith(counts func(state.Session) bool) (peers []cluster.PeerID, err error) {
-	err = f.Store.Facts(func(v state.View) error {
+	err = f.Store.ReadFacts(func(v state.View) error {
 		sessions, err := v.Sessions()
 		for _, s := range sessions {
 			if counts(s) && !slices.Contains(peers, s.Peer) {
@@ -154,7 +154,7 @@ func (f *ClusterFlusher) Each(
 // awaitSilence returns when ctx ends, or p has been silent for a while, or is silent and taken for dead.
 func (f *ClusterFlusher) awaitSilence(ctx context.Context, p cluster.PeerID) {
 	for heard := time.Now(); clock.Sleep(ctx, silentLook); {
-		if !f.Net.Silent(p) {
+		if !f.Net.IsSilent(p) {
 			heard = time.Now()
 			continue
 		}
@@ -175,7 +175,7 @@ func (f *ClusterFlusher) Serve(
 		return nil, err
 	}
 	if m.Hold != 0 {
-		if err := (roster.RoleChecker{Roster: f.Roster}).Admin(from); err != nil {
+		if err := (roster.RoleChecker{Roster: f.Roster}).RequireAdmin(from); err != nil {
 			return nil, err
 		}
 	}

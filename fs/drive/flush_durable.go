@@ -49,7 +49,7 @@ func (f *ClusterFlusher) LogJournals(ctx context.Context) (failed map[cluster.Pe
 // CheckAbsent returns fault.Busy unless all peers in a result of LogJournals are silent now.
 func (f *ClusterFlusher) CheckAbsent(failed map[cluster.PeerID]error) error {
 	for p, err := range failed {
-		if !f.Net.Silent(p) {
+		if !f.Net.IsSilent(p) {
 			return fault.New("flush", fault.Busy, "%s may have unsent changes: %s", f.Roster.NameOf(p), fault.Text(err))
 		}
 	}
@@ -72,7 +72,7 @@ func (f *ClusterFlusher) LogDelegated(ctx context.Context) (logged []uint64) {
 
 	sessions := map[cluster.PeerID]uint64{}
 	for _, s := range holders {
-		if p, err := f.Mounted.Recalls.holderOf(s); err == nil && p != f.Self && !f.Net.Silent(p) {
+		if p, err := f.Mounted.Recalls.holderOf(s); err == nil && p != f.Self && !f.Net.IsSilent(p) {
 			sessions[p] = s
 		}
 	}

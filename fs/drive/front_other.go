@@ -30,7 +30,7 @@ func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 		return nil, err
 	}
 
-	if err := datadir.NoteMount(c.Data, c.Mount); err != nil {
+	if err := datadir.RecordMount(c.Data, c.Mount); err != nil {
 		log.Warn("cannot record the mount point; files there would prevent the next start", "err", err)
 	}
 	return s, nil

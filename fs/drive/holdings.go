@@ -19,8 +19,8 @@ type DataHoldings struct {
 
 var _ member.DataLocator = (*DataHoldings)(nil)
 
-// Without implements member.DataLocator.
-func (h *DataHoldings) Without(id cluster.PeerID) (all, there member.RemovalEffect, err error) {
+// EffectOfRemoval implements member.DataLocator.
+func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (all, there member.RemovalEffect, err error) {
 	v, err := h.Store.NewestImage()
 	if err != nil {
 		return all, there, err

@@ -53,13 +53,13 @@ func OpenMount(p MountDeps, files vfs.Options) (_ *Mount, err error) {
 	d := &Mount{MountDeps: p}
 	d.Driver = d.newDriver()
 	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: p.Pool, Store: p.Store}, Self: p.ID.ID(), Cache: p.Cache,
-		Silent: p.Net.Silent, CutOff: d.outOfPatience, newest: d.newest, retry: d.acrossOutages}
+		Silent: p.Net.IsSilent, CutOff: d.outOfPatience, newest: d.newest, retry: d.acrossOutages}
 	d.files = d.commonOptions(files)
 	if p.Config.Mount == "" {
 		return d, nil
 	}
 
-	d.Journal, d.undone, err = journal.Open(p.Data.At("journal"), p.Store.Session.ID.Load(),
+	d.Journal, d.undone, err = journal.Open(p.Data.PartPath("journal"), p.Store.Session.ID.Load(),
 		journal.Options{Cipher: p.Data.Cipher, Disabling: p.Early.ledger().Void})
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (d *Mount) newDriver() *coherence.Driver {
 		Hurry:         g.Hurry,
 		AckedPrepared: g.KernelAckedPrepared,
 		Rejoin:        g.Rejoin,
-		Rest:          g.Rest,
+		Rest:          g.EnterIdle,
 		RestAfter:     d.Config.RestAfter,
 		Unused:        d.unused,
 		Open:          d.opened,

@@ -66,12 +66,12 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 // return may need a page that the request keeps locked.
 func (d *Mount) waitsForLeader() bool {
 	leader := d.Store.Group.Status().Leader
-	return WhenCutOff(d.Config.WhenCutOff) == coherence.Wait && (leader.IsZero() || d.Net.Silent(leader))
+	return WhenCutOff(d.Config.WhenCutOff) == coherence.Wait && (leader.IsZero() || d.Net.IsSilent(leader))
 }
 
 // latelyOffline reports whether this mount is without its cluster, or was so a moment ago.
 func (d *Mount) latelyOffline() bool {
-	if !d.Driver.Serves() || d.Net.Silent(d.Store.Group.Status().Leader) {
+	if !d.Driver.Serves() || d.Net.IsSilent(d.Store.Group.Status().Leader) {
 		d.noteOffline()
 	}
 	return clock.Boot() < time.Duration(d.returnsBy.Load())

@@ -38,7 +38,7 @@ func (r *Recaller) Recall(ctx context.Context, session uint64, ino meta.Ino) err
 	}
 
 	m := &message.RecallRequest{Session: session, Ino: ino}
-	if r.Net.Silent(to) {
+	if r.Net.IsSilent(to) {
 		if bridge, ok := r.bridge(to); ok {
 			to = bridge
 			m.PassOn = true
@@ -50,7 +50,7 @@ func (r *Recaller) Recall(ctx context.Context, session uint64, ino meta.Ino) err
 // drainCloses implements locking.Options.DrainCloses.
 func (r *Recaller) drainCloses(ctx context.Context, session uint64, ino meta.Ino) error {
 	to, err := r.holderOf(session)
-	if err != nil || to == r.Self || r.Net.Silent(to) || r.Store.Machine.Level() < level.OnlyCopy {
+	if err != nil || to == r.Self || r.Net.IsSilent(to) || r.Store.Machine.Level() < level.OnlyCopy {
 		return err
 	}
 
@@ -63,7 +63,7 @@ func (r *Recaller) drainCloses(ctx context.Context, session uint64, ino meta.Ino
 
 // bridge returns a third peer through which the target may be reachable.
 func (r *Recaller) bridge(target cluster.PeerID) (cluster.PeerID, bool) {
-	fit := func(id cluster.PeerID) bool { return id != target && id != r.Self && !r.Net.Silent(id) }
+	fit := func(id cluster.PeerID) bool { return id != target && id != r.Self && !r.Net.IsSilent(id) }
 	if lead := r.Store.Group.Status().Leader; !lead.IsZero() && fit(lead) {
 		return lead, true
 	}
@@ -77,7 +77,7 @@ func (r *Recaller) bridge(target cluster.PeerID) (cluster.PeerID, bool) {
 
 // holderOf returns the peer of a session.
 func (r *Recaller) holderOf(session uint64) (who cluster.PeerID, err error) {
-	err = r.Store.Facts(func(v state.View) error {
+	err = r.Store.ReadFacts(func(v state.View) error {
 		s, err := v.Session(session)
 		who = s.Peer
 		return err

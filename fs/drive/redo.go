@@ -25,7 +25,8 @@ type replayCtxKey struct{}
 func (d *Mount) redo(ctx context.Context) error {
 	if files := d.Journal.Damaged(); len(files) > 0 {
 		const loss = "changes that were not synced before the last daemon died may be lost"
-		d.Log.Error("the journal is damaged, and is put aside: "+loss, "dir", d.Data.At("journal"), "files", files)
+		d.Log.Error("the journal is damaged, and is put aside: "+loss, "dir", d.Data.PartPath("journal"), "files",
+			files)
 		d.Events.Add("journal damaged", loss)
 	}
 
@@ -41,7 +42,7 @@ func (d *Mount) redo(ctx context.Context) error {
 	}
 
 	if err := d.Journal.Forget(); err != nil { // keep the files but do not replay them, because the state forbids it
-		d.Log.Warn("cannot delete redone journal files", "dir", d.Data.At("journal"), "err", err)
+		d.Log.Warn("cannot delete redone journal files", "dir", d.Data.PartPath("journal"), "err", err)
 	}
 	d.Early.unreplayed.Store(false)
 	return d.forgetJournals(ctx)

@@ -67,7 +67,7 @@ func (d *Mount) unused(ctx context.Context) bool {
 
 // Attend makes this peer's state as new as that of a mount in use, until end is called. It takes no lease.
 func (d *Mount) Attend(ctx context.Context) (end func()) {
-	return d.Store.Group.Attend(func() error {
+	return d.Store.Group.FollowPromptly(func() error {
 		short, cancel := context.WithTimeout(ctx, d.Store.Applied.Stretch(attendWithin))
 		defer cancel()
 		if err := d.Store.Applied.CatchUp(short); ctx.Err() == nil {

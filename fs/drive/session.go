@@ -50,7 +50,7 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	if slices.ContainsFunc(all, func(s state.Session) bool { return s.Peer == d.ID.ID() && s.Incarnation > i.Number }) {
 		return fault.Advise(fault.New("session", fault.Refused,
 			"another machine runs as this peer by now: the machine was cloned, or its data directory copied"),
-			"on the copy: %s", d.Data.StartOver())
+			"on the copy: %s", d.Data.RejoinAdvice())
 	}
 	if _, member := d.Roster.Member(d.ID.ID()); !member || time.Since(i.Asked) < statelog.OpenAgain {
 		return nil
@@ -69,7 +69,7 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	}
 
 	open := state.OpenSession{Peer: d.ID.ID(), Incarnation: i.Number}
-	raw, err := d.Store.Group.Renew(short, id, state.Encode(open))
+	raw, err := d.Store.Group.RenewSession(short, id, state.Encode(open))
 	if err == nil {
 		_, err = state.DecodeResult(raw)
 	}
@@ -153,7 +153,7 @@ var _ locking.SessionHistory = (*MetaStore)(nil)
 
 // SessionEnd implements locking.SessionHistory.
 func (s *MetaStore) SessionEnd(session uint64) (index uint64, silent bool, err error) {
-	err = s.Facts(func(v state.View) (err error) {
+	err = s.ReadFacts(func(v state.View) (err error) {
 		index, silent, err = v.SessionEnd(session)
 		return err
 	})

@@ -117,7 +117,7 @@ func (d *Mount) promiseNoWriters(ctx context.Context) {
 
 // setNoWriters implements vfs.Options.SetNoWriters.
 func (s *MetaStore) setNoWriters(ctx context.Context, on bool) error {
-	ctx, end, err := s.CutOff.Within(ctx)
+	ctx, end, err := s.CutOff.Context(ctx)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (s *MetaStore) setNoWriters(ctx context.Context, on bool) error {
 	if _, err = s.Propose(ctx, state.SetNoWriters{On: on}); errors.Is(err, fault.Ended) {
 		err = s.Session.Wait(ctx, s.Client) // a new session has promised nothing
 	}
-	return statelog.Because(ctx, err)
+	return statelog.CutOffCause(ctx, err)
 }
 
 // endWaits ends waiting requests until ctx ends or the machine has slept. Programs run again before logind says so, and

@@ -44,7 +44,7 @@ func (d *Mount) leavingErr() error {
 	if d.stop.refuses.Load() {
 		return errStopping
 	}
-	return d.Members.LeavingErr()
+	return d.Members.ReadOnlyErr()
 }
 
 // SealInTime seals the journal sealAfter after the end of ctx, whatever the rest of the stop waits for. Call end when

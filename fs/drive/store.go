@@ -141,7 +141,7 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 		return meta.Result{}, err
 	}
 
-	ctx, end, err := s.CutOff.Within(ctx)
+	ctx, end, err := s.CutOff.Context(ctx)
 	if err != nil {
 		return meta.Result{}, err
 	}
@@ -164,10 +164,10 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 		}
 
 		if on, ok := errors.AsType[*raft.UnknownOutcomeError](err); ok {
-			return res, s.unknownOutcome(statelog.Because(ctx, err), on, skips)
+			return res, s.unknownOutcome(statelog.CutOffCause(ctx, err), on, skips)
 		}
 		if !errors.Is(err, fault.Ended) {
-			return res, statelog.Because(ctx, err)
+			return res, statelog.CutOffCause(ctx, err)
 		}
 
 		if s.Session.Snapshots.Load() != skips {
@@ -177,7 +177,7 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 		}
 
 		if err := s.Session.Wait(ctx, s.Client); err != nil {
-			return res, statelog.Because(ctx, err)
+			return res, statelog.CutOffCause(ctx, err)
 		}
 		if onlySession != 0 {
 			return res, fault.New("change", fault.Conflict, "session %x has ended", onlySession)
@@ -196,7 +196,7 @@ const nobodyKnows = "this peer was away for so long that nobody knows whether it
 // proposed.
 func (s *MetaStore) unknownOutcome(why error, on *raft.UnknownOutcomeError, snapshotsBefore uint64) error {
 	return &meta.UnknownOutcome{Err: why, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
-		ctx, end, err := s.CutOff.Within(ctx)
+		ctx, end, err := s.CutOff.Context(ctx)
 		if err != nil {
 			return false, 0, err
 		}
@@ -204,7 +204,7 @@ func (s *MetaStore) unknownOutcome(why error, on *raft.UnknownOutcomeError, snap
 
 		raw, err := on.Wait(ctx)
 		if err != nil && !errors.Is(err, fault.Ended) {
-			return false, 0, statelog.Because(ctx, err)
+			return false, 0, statelog.CutOffCause(ctx, err)
 		}
 
 		var res meta.Result
@@ -223,7 +223,7 @@ func (s *MetaStore) Released(ctx context.Context, index uint64) error {
 	if s.Releases.Has(index) {
 		return nil
 	}
-	ctx, end, err := s.CutOff.Within(ctx)
+	ctx, end, err := s.CutOff.Context(ctx)
 	if err != nil {
 		return err
 	}
@@ -231,12 +231,12 @@ func (s *MetaStore) Released(ctx context.Context, index uint64) error {
 	if !s.Releases.Has(index) {
 		s.Group.Hurry()
 	}
-	return statelog.Because(ctx, s.Releases.Wait(ctx, index))
+	return statelog.CutOffCause(ctx, s.Releases.Wait(ctx, index))
 }
 
 // ReleasedUpTo returns when no mount reads a state older than index any more.
 func (s *MetaStore) ReleasedUpTo(ctx context.Context, index uint64) error {
-	ctx, end, err := s.CutOff.Within(ctx)
+	ctx, end, err := s.CutOff.Context(ctx)
 	if err != nil {
 		return err
 	}
@@ -244,7 +244,7 @@ func (s *MetaStore) ReleasedUpTo(ctx context.Context, index uint64) error {
 	if s.Releases.Prefix() < index {
 		s.Group.Hurry()
 	}
-	return statelog.Because(ctx, s.Releases.WaitUpTo(ctx, index))
+	return statelog.CutOffCause(ctx, s.Releases.WaitUpTo(ctx, index))
 }
 
 // CatchUp returns when everything that was committed before the call is applied here, and the last entry is released.
@@ -255,7 +255,7 @@ func (s *MetaStore) CatchUp(ctx context.Context) error { return s.catchUp(ctx, t
 func (s *MetaStore) Barrier(ctx context.Context) error { return s.catchUp(ctx, false) }
 
 func (s *MetaStore) catchUp(ctx context.Context, released bool) error {
-	ctx, end, err := s.CutOff.Within(ctx)
+	ctx, end, err := s.CutOff.Context(ctx)
 	if err != nil {
 		return err
 	}
@@ -266,7 +266,7 @@ func (s *MetaStore) catchUp(ctx context.Context, released bool) error {
 		err = s.Applied.Wait(ctx, index)
 	}
 	if err != nil || !released {
-		return statelog.Because(ctx, err)
+		return statelog.CutOffCause(ctx, err)
 	}
 	return s.Released(ctx, index)
 }
@@ -311,7 +311,7 @@ func (s *MetaStore) ApplyBatch(ctx context.Context, b meta.Batch) (failures []me
 
 // Wait implements delegate.Metadata.
 func (s *MetaStore) Wait(ctx context.Context, done <-chan struct{}) error {
-	ctx, end, err := s.CutOff.Within(ctx)
+	ctx, end, err := s.CutOff.Context(ctx)
 	if err != nil {
 		return err
 	}
@@ -320,7 +320,7 @@ func (s *MetaStore) Wait(ctx context.Context, done <-chan struct{}) error {
 	case <-done:
 		return nil
 	case <-ctx.Done():
-		return statelog.Because(ctx, fault.WrapKind("wait for the log", fault.Timeout, ctx.Err()))
+		return statelog.CutOffCause(ctx, fault.WrapKind("wait for the log", fault.Timeout, ctx.Err()))
 	}
 }
 
@@ -334,7 +334,7 @@ func (s *MetaStore) grows(op meta.Op) error {
 		return nil // a schedule drops an old snapshot only after it has taken the next
 	}
 	if meta.TraitsOf(op).Room == meta.NeedsRoom {
-		return s.Grow("meta")
+		return s.CheckRoom("meta")
 	}
 	return nil
 }

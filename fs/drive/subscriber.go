@@ -92,7 +92,7 @@ func (f *LogSubscriber) OnApplied(index uint64) {
 		f.Mounted.FS.Applied(cs...)
 		f.Mounted.notify(cs)
 	}
-	f.Store.Applied.Grow(index)
+	f.Store.Applied.Advance(index)
 }
 
 // OnPrepared is called after the next entry was prepared.
@@ -118,7 +118,7 @@ func (f *LogSubscriber) OnReset(index uint64) {
 	}
 
 	if session := f.Store.Session.ID.Load(); f.Mounted.FS != nil && f.Store.Session.Begun.Load() {
-		err := f.Store.Facts(func(v state.View) error { _, err := v.Session(session); return err })
+		err := f.Store.ReadFacts(func(v state.View) error { _, err := v.Session(session); return err })
 		if errors.Is(err, fault.NotExist) {
 			f.Mounted.FS.Locks().SessionEnded(session)
 		}
@@ -129,5 +129,5 @@ func (f *LogSubscriber) OnReset(index uint64) {
 	if f.Mounted.FS != nil {
 		f.Mounted.FS.Reset()
 	}
-	f.Store.Applied.Grow(index)
+	f.Store.Applied.Advance(index)
 }

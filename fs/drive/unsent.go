@@ -110,7 +110,7 @@ func (d *Mount) UnsentInMemory() bool {
 }
 
 func (d *Mount) countUnsent() (u delegate.UnsentCounts, err error) {
-	dir := d.Data.At("journal")
+	dir := d.Data.PartPath("journal")
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return u, nil // there was never a mount
 	}

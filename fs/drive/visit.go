@@ -62,10 +62,10 @@ func (d *Mount) watchVisit(ctx context.Context, session uint64) error {
 		switch {
 		case d.Store.Session.ID.Load() != session:
 			return fault.Advise(fault.New("file", fault.Ended, "this peer was away for too long"), "try again")
-		case leader == d.ID.ID() || (!leader.IsZero() && !d.Net.Silent(leader)):
+		case leader == d.ID.ID() || (!leader.IsZero() && !d.Net.IsSilent(leader)):
 			led = clock.Boot()
 		case clock.Boot()-led >= d.Driver.Patience():
-			err := fault.New("file", fault.CutOff, "%s", d.Members.OutOfReach(d.Roster.View()))
+			err := fault.New("file", fault.CutOff, "%s", d.Members.ExplainNoQuorum(d.Roster.View()))
 			return fault.Advise(err, "dfsctl status")
 		}
 	}

@@ -188,7 +188,7 @@ func levelOf(op Op) uint32 { return op.kind().level(op) }
 func Encode(op Op) []byte { return op.kind().append(append(make([]byte, 0, 64), tag), op) }
 
 // Decode is the inverse of Encode. It checks everything that needs no state. The error is fault.Invalid, or a
-// state.Newer.
+// state.NewerVersionError.
 func Decode(body []byte) (Op, error) {
 	if len(body) == 0 || body[0] != tag {
 		return nil, fault.New("decode op", fault.Invalid, "not a metadata op")
@@ -203,7 +203,7 @@ func decodeOp(b []byte) (Op, error) {
 		return nil, err
 	}
 	if kinds[n] == nil {
-		return nil, state.Newer("op %d", n)
+		return nil, state.NewerVersionError("op %d", n)
 	}
 	op := kinds[n].read(d)
 	if err := state.CheckNoNewerFields(d); err != nil {

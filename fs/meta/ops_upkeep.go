@@ -150,7 +150,7 @@ func readBatched(d *wire.Reader) (Op, error) { return decodeBatched(d.Bytes(batc
 func decodeBatched(b []byte) (Op, error) {
 	op, err := decodeOp(b)
 	if err == nil && op.kind().Route != Batched {
-		err = state.Newer("op %d in a batch", op.kind().number)
+		err = state.NewerVersionError("op %d in a batch", op.kind().number)
 	}
 	return op, err
 }

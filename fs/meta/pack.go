@@ -121,7 +121,7 @@ func (u *conversionFinder) small(rec mapRecord) error {
 		}
 	}
 
-	sparse := rec.shared && rec.Location.Blocks <= packBlocks && striping.Sparse(live, 1, rec.Location.Blocks)
+	sparse := rec.shared && rec.Location.Blocks <= packBlocks && striping.IsSparse(live, 1, rec.Location.Blocks)
 	if !sparse && (!tiny || live > rec.Span.Count) {
 		return nil
 	}

@@ -23,7 +23,7 @@ var (
 // Knows implements state.RecognizingPart.
 func (StatePart) Knows(body []byte) bool {
 	_, err := decodeOp(body)
-	return state.Known(err)
+	return state.IsKnown(err)
 }
 
 // LevelOf implements state.LeveledPart.

@@ -298,7 +298,7 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 }
 
 // Sparse reports whether less than half of s is live, so that rewriting it is worth the cost.
-func (s *Stripe) Sparse() bool { return striping.Sparse(s.Live, s.Data, s.Blocks) }
+func (s *Stripe) Sparse() bool { return striping.IsSparse(s.Live, s.Data, s.Blocks) }
 
 // member refuses a peer that is no member, or whose replicas do not count any more.
 func (a *opApplier) member(p cluster.PeerID) error {

@@ -188,7 +188,7 @@ func (u *conversionFinder) rewritable(rec mapRecord) (piece *ConvertiblePiece, y
 		u.known = true
 	}
 
-	if u.busy || !striping.OldEnough(writtenAt(rec.Span.Extent), u.before) {
+	if u.busy || !striping.IsOldEnough(writtenAt(rec.Span.Extent), u.before) {
 		return nil, true, nil
 	}
 	names, err := u.v.names(rec)

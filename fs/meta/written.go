@@ -94,8 +94,8 @@ func (h *HistoryWatcher) Applied(a state.AppliedEntry) {
 
 // Reset implements state.Subscriber.
 func (h *HistoryWatcher) Reset(uint64) {
-	h.keys.Forget()
-	h.Shadows.Forget()
+	h.keys.MarkAll()
+	h.Shadows.MarkAll()
 	h.layouts.Add(1)
 	h.n.Add(1)
 }

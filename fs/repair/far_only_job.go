@@ -15,10 +15,10 @@ import (
 func (j *Jobs) farOnlyJob() job.Job {
 	return job.Job{Name: "old bytes of far states", Failure: "old bytes of far states stay on the near peers",
 		Level: level.Programs, Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
-		Begin: j.Late.shadows.Forget, Step: func(ctx context.Context) (job.StepResult, error) {
+		Begin: j.Late.shadows.MarkAll, Step: func(ctx context.Context) (job.StepResult, error) {
 			err := j.rp.keepFarOnly(ctx, &j.Late.shadows)
 			if err != nil {
-				j.Late.shadows.Forget()
+				j.Late.shadows.MarkAll()
 			}
 			return retryAfter(err)
 		}}
@@ -72,7 +72,7 @@ func (rp *Repairer) judgeShadows(ctx context.Context, find func(*meta.FullView) 
 	}
 
 	if len(op.Leave)+len(op.Return) == 0 {
-		return job.Rest(ctx, began)
+		return job.Throttle(ctx, began)
 	}
 	_, err = rp.o.Propose(ctx, op)
 	return err

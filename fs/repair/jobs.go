@@ -28,7 +28,7 @@ type ClusterHooks struct {
 	Reports  func() []PeerReport              // the peers' latest reports in this term
 	Unseen   func() map[cluster.PeerID]uint64 // AbsentSession.Unseen of each member; 0 if it is not absent
 
-	AskForReports func(index uint64) // raft.Group.AskForReports
+	AskForReports func(index uint64) // raft.Group.RequestReports
 
 	Hold   func(context.Context, func() error) (missed []string, err error)         // drive.ClusterFlusher.Hold
 	Logged func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) // drive.LogReplicaWaiter.Await
@@ -76,7 +76,7 @@ func (j *Jobs) Jobs() []job.Job {
 
 func (j *Jobs) measure(ctx context.Context) (job.StepResult, error) {
 	left := j.c.Safety().Below.Bytes()
-	j.Progress.Look(time.Now(), left)
+	j.Progress.Observe(time.Now(), left)
 	if left == 0 {
 		return job.Done, nil
 	}

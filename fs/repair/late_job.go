@@ -64,12 +64,12 @@ func (f *FarBacklogs) Applied(e state.AppliedEntry) {
 		at, is := meta.PlaceOfKey(k)
 		if !is {
 			if meta.IsSnapshotKey(k) || state.IsMemberKey(k) {
-				f.shadows.Forget()
+				f.shadows.MarkAll()
 			}
 
 			if state.IsLevelKey(k) { // far peers may be owed the existing stripes now
 				for _, b := range f.by {
-					b.records.Forget()
+					b.records.MarkAll()
 				}
 			}
 			continue
@@ -87,7 +87,7 @@ func (f *FarBacklogs) Applied(e state.AppliedEntry) {
 // Reset implements state.Subscriber.
 func (f *FarBacklogs) Reset(uint64) {
 	f.keep(nil)
-	f.shadows.Forget()
+	f.shadows.MarkAll()
 }
 
 // keep forgets all peers but the given ones.
@@ -163,7 +163,7 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 		b := j.Late.of(id)
 		if b.awaited != awaited {
 			b.awaited = awaited
-			b.records.Forget()
+			b.records.MarkAll()
 			b.near = trash.NearVersionMarker{}
 		}
 
@@ -230,7 +230,7 @@ func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) err
 	l.to = to
 	if err := cmp.Or(l.step(ctx), ctx.Err()); err != nil {
 		b.pass = nil
-		b.records.Forget()
+		b.records.MarkAll()
 		return err
 	}
 
@@ -380,7 +380,7 @@ func (l *lateCopyPass) copyStripes(ctx context.Context, plans []CopyPlan) {
 		}
 		plans[i].Err = errs[id]
 		if errs[id] == nil {
-			l.shadows.Forget() // the op writes no record
+			l.shadows.MarkAll() // the op writes no record
 		}
 	}
 }

@@ -76,7 +76,7 @@ func (rp *Repairer) ReapOrphans(
 
 	newer, err := rp.o.View()
 	if err != nil {
-		rp.unjudged.Forget()
+		rp.unjudged.MarkAll()
 		return err
 	}
 	v.Close()
@@ -85,7 +85,7 @@ func (rp *Repairer) ReapOrphans(
 	if len(rp.orphans) == 0 {
 		rp.orphans, err = rp.nextOrphans(v, listed, all, mayBeOpen)
 		if err != nil {
-			rp.unjudged.Forget()
+			rp.unjudged.MarkAll()
 			return err
 		}
 		rp.orphansAt = v.Index()
@@ -115,7 +115,7 @@ func (rp *Repairer) waitFor(absent []AbsentSession, words []PeerReport) {
 		silent = append(silent, silentMount{a, w.Acked})
 	}
 	if len(silent) == 0 || !slices.Equal(silent, rp.silent) {
-		rp.unjudged.Forget()
+		rp.unjudged.MarkAll()
 	}
 	rp.silent = silent
 }

@@ -79,4 +79,4 @@ func (s OrphanSubscriber) Applied(e state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (s OrphanSubscriber) Reset(uint64) { s.Repairer.unjudged.Forget() }
+func (s OrphanSubscriber) Reset(uint64) { s.Repairer.unjudged.MarkAll() }

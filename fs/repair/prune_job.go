@@ -97,7 +97,7 @@ func (rp *Repairer) Prune(ctx context.Context, p *meta.HistoryPruner) error {
 		op, done, err := p.Next(v)
 		v.Close()
 		if err == nil && op.Empty() {
-			err = job.Rest(ctx, began)
+			err = job.Throttle(ctx, began)
 		}
 		for r := (meta.Result{More: !op.Empty()}); err == nil && r.More; {
 			r, err = rp.o.Propose(ctx, op)

@@ -20,7 +20,7 @@ const (
 
 // waits reports whether the pass has to wait for a person or for the next burst.
 func (s *Scrubber) waits(st ScrubState) bool {
-	return st.Paused || (!st.Fast && st.owed <= 0 && !s.Burst.Open())
+	return st.Paused || (!st.Fast && st.owed <= 0 && !s.Burst.IsOpen())
 }
 
 // rateOf returns the highest rate of a pass in bytes a second.
@@ -43,7 +43,7 @@ func (s *Scrubber) Outlook(st ScrubState) (rate int64, left time.Duration, resum
 	rate = s.rateOf(st)
 	left = time.Duration(max(0, st.Total-st.Looked)/rate) * time.Second
 	if !st.Fast {
-		left = s.Burst.Needs(max(left, time.Nanosecond))
+		left = s.Burst.TimeToFinish(max(left, time.Nanosecond))
 	}
 	if s.waits(st) {
 		resumes = s.Burst.Next()
@@ -62,7 +62,7 @@ func (s *Scrubber) GiveWay() {
 // others.
 func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Duration) {
 	inUse := s.Disks.InUse(disk)
-	open := s.Burst.Open()
+	open := s.Burst.IsOpen()
 	s.mu.Lock()
 	st := &s.state
 	asked := s.asked

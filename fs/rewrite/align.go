@@ -92,7 +92,7 @@ func (rw *Rewriter) eachShared(
 			return err
 		}
 
-		if !done && job.Rest(ctx, began) != nil {
+		if !done && job.Throttle(ctx, began) != nil {
 			return ctx.Err()
 		}
 	}

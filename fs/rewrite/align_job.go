@@ -33,13 +33,13 @@ func (a *replicaAligner) reset() {
 // pass walks if there may be such replicas. It does nothing while balancing runs, because its moves are incomplete.
 func (a *replicaAligner) pass(ctx context.Context, now time.Time) {
 	run, err := a.known()
-	if err != nil || run.Runs() || (a.done && a.ended == run.Ended) || now.Before(a.next) {
+	if err != nil || run.IsRunning() || (a.done && a.ended == run.Ended) || now.Before(a.next) {
 		return
 	}
 
 	n, left, err := a.align(ctx, func() error {
 		run, err := a.known()
-		if err == nil && (run.Runs() || !a.well()) {
+		if err == nil && (run.IsRunning() || !a.well()) {
 			err = fault.New("align", fault.Canceled, "data moves, or a peer is not well")
 		}
 		return err

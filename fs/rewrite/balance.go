@@ -132,7 +132,7 @@ func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
 			continue
 		}
 
-		if err := job.Rest(ctx, began); err != nil {
+		if err := job.Throttle(ctx, began); err != nil {
 			return err
 		}
 		for len(moves) > 0 {

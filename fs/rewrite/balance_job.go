@@ -46,7 +46,7 @@ func (j *Jobs) balanceJob() job.Job {
 		Name: "balancing", Every: min(balanceLook, b.calm/4), Level: level.Balance, Failure: "data is not moved",
 		Step: b.step,
 		Begin: func() {
-			b.watch.Forget()
+			b.watch.Reset()
 			b.walks = 0
 		},
 	}
@@ -56,10 +56,10 @@ func (b *balancer) step(ctx context.Context) (job.StepResult, error) {
 	known, err := b.Balancing()
 	switch {
 	case err != nil:
-	case known.Runs():
+	case known.IsRunning():
 		err = b.goOn(ctx, known)
 	case known.Held:
-		b.watch.Forget()
+		b.watch.Reset()
 	case known.Wanted || b.due(known):
 		err = b.begin(ctx)
 	}
@@ -72,7 +72,7 @@ func (j *Jobs) Balancing() (state.BalanceStatus, error) { return fact(j, state.V
 // StartBalancing asks the leader for a run, unless one goes on.
 func (j *Jobs) StartBalancing(ctx context.Context) error {
 	known, err := j.Balancing()
-	if err != nil || (known.Runs() && !known.Held) {
+	if err != nil || (known.IsRunning() && !known.Held) {
 		return err
 	}
 	return j.record(ctx, state.SetBalancing{Mask: state.SetWanted, BalanceStatus: state.BalanceStatus{Wanted: true}})
@@ -121,11 +121,11 @@ func (j *Jobs) Peers() cluster.View {
 // data may move anyway.
 func (b *balancer) due(known state.BalanceStatus) bool {
 	rest := float64(known.Rest) / 1000
-	if !b.watch.Look(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.calm) {
+	if !b.watch.Observe(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.calm) {
 		return false
 	}
 
-	b.watch.Forget() // the checks below count in the state, so they are not made every second
+	b.watch.Reset() // the checks below count in the state, so they are not made every second
 	if b.o.Repair.Due() || !b.settled() {
 		return false
 	}
@@ -151,9 +151,9 @@ func (b *balancer) begin(ctx context.Context) error {
 		return err
 	}
 
-	b.watch.Forget()
+	b.watch.Reset()
 	b.walks = 0
-	run := state.BalanceStatus{Began: time.Now().UnixNano(), Left: plan.Left()}
+	run := state.BalanceStatus{Began: time.Now().UnixNano(), Left: plan.BytesLeft()}
 	if plan.Spread() > balance.StopSpread {
 		b.o.Event("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
 			100*plan.Spread(), cluster.FormatBytes(run.Left)))
@@ -195,7 +195,7 @@ func (b *balancer) goOn(ctx context.Context, run state.BalanceStatus) error {
 	b.moved = false
 	b.before = b.Peers()
 	b.gained = map[cluster.PeerID]int64{}
-	left := plan.Left() + run.Moved
+	left := plan.BytesLeft() + run.Moved
 	note := func() error {
 		run.Left = max(0, left-run.Moved)
 		return b.note(ctx, run)
@@ -290,7 +290,7 @@ func (j *Jobs) SecondsToMove(bytes int64) *float64 {
 	rate := float64(j.rw.o.Rate)
 	if known, err := j.Balancing(); err == nil && known.Moved > 0 {
 		ended := cmp.Or(known.Ended, time.Now().UnixNano())
-		if took := time.Duration(ended - known.Began); took >= steadyRun || (known.Runs() && took > 0) {
+		if took := time.Duration(ended - known.Began); took >= steadyRun || (known.IsRunning() && took > 0) {
 			rate = float64(known.Moved) / took.Seconds()
 		}
 	}

@@ -48,7 +48,7 @@ func (c *ChangedPlaces) Applied(e state.AppliedEntry) {
 		switch what := change.What.(type) {
 		case *state.FactChanges:
 			if what.Level > 0 || what.DataKeys {
-				c.files.Forget()
+				c.files.MarkAll()
 			}
 		case *meta.Change:
 			for _, added := range what.Added {
@@ -62,14 +62,14 @@ func (c *ChangedPlaces) Applied(e state.AppliedEntry) {
 
 // Reset implements state.Subscriber.
 func (c *ChangedPlaces) Reset(uint64) {
-	c.windows.Forget()
-	c.files.Forget()
+	c.windows.MarkAll()
+	c.files.MarkAll()
 }
 
 // takeFiles begins a walk of Convert over a drive with so many extents. Its results are those of Take.
 func (c *ChangedPlaces) takeFiles(extents uint64) (files []meta.Ino, everything bool) {
 	if n := c.shares.Load(); n > 0 && n*extentsPerShare >= extents {
-		c.files.Forget()
+		c.files.MarkAll()
 	}
 	if files, everything = c.files.Take(cmp.Compare[meta.Ino]); everything {
 		c.shares.Store(0)

@@ -128,7 +128,7 @@ func (c *conversionRun) all(ctx context.Context) error {
 		})
 
 	if err != nil && everything {
-		changes.files.Forget()
+		changes.files.MarkAll()
 	} else if err != nil {
 		for _, ino := range todo {
 			changes.files.Add(ino)
@@ -308,7 +308,7 @@ func (c *conversionRun) rest(ctx context.Context) error {
 	if err := c.packRemainder(ctx); err != nil {
 		return err
 	}
-	for _, load := range c.collector.Rest(c.o.Files != nil) {
+	for _, load := range c.collector.Remaining(c.o.Files != nil) {
 		if err := c.beginStripe(ctx, load); err != nil {
 			return err
 		}
@@ -330,7 +330,7 @@ func (rw *Rewriter) makeStripe(
 		return 0, err
 	}
 
-	each := striping.Shard(load.Blocks, w)
+	each := striping.ShardBlocks(load.Blocks, w)
 	data := make([]byte, int64(w.Data)*int64(each)*blockstore.Size)
 	op := meta.MakeStripe{Pieces: rw.readPieces(ctx, pieces, data)}
 	if err := rw.checkRivals(pieces); err != nil {

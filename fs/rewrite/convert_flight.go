@@ -28,13 +28,13 @@ type stripeInFlight struct {
 // beginStripe begins to make a stripe. It returns an error only if the conversion cannot continue.
 func (c *conversionRun) beginStripe(ctx context.Context, load striping.PendingStripe[meta.ConvertiblePiece]) error {
 	w := load.Layout
-	shard := striping.Shard(load.Blocks, w)
+	shard := striping.ShardBlocks(load.Blocks, w)
 	f := &stripeInFlight{pieces: len(load.Pieces), done: make(chan error, 1),
 		bytes: (int64(w.Data) + int64(w.Parity)) * int64(shard) * blockstore.Size}
 
 	// On a full drive, stripes could take the last room from each other, so that none succeeds.
-	_, tight := striping.Peers(c.Rewriter.o.Pick(w, nil), c.Rewriter.o.Members(), w, flightStripes*shard)
-	alone := tight != nil || (c.o.Files == nil && c.courtesy.Busy())
+	_, tight := striping.PickPeers(c.Rewriter.o.Pick(w, nil), c.Rewriter.o.Members(), w, flightStripes*shard)
+	alone := tight != nil || (c.o.Files == nil && c.courtesy.IsBusy())
 	beside := flightBytes - f.bytes
 	if alone {
 		beside = 0

@@ -29,7 +29,7 @@ func (rw *Rewriter) findRoom(
 ) (relieved []cluster.PeerID, err error) {
 	w := load.Layout
 	members := rw.o.Members()
-	shard := striping.Shard(load.Blocks, w)
+	shard := striping.ShardBlocks(load.Blocks, w)
 	freed := map[cluster.PeerID]uint32{}
 	for i, u := range load.Pieces {
 		if e := u.Extent; !e.Location.IsStriped() && (i == 0 || e.Span != load.Pieces[i-1].Extent.Span) {
@@ -48,7 +48,7 @@ func (rw *Rewriter) findRoom(
 	}
 
 	fits := func(peers []cluster.PeerID) error {
-		_, err := striping.Peers(rw.o.Pick(w, nil), placement.AssumeRoomOn(members, peers), w, shard)
+		_, err := striping.PickPeers(rw.o.Pick(w, nil), placement.AssumeRoomOn(members, peers), w, shard)
 		return err
 	}
 	if err = fits(relieved); errors.Is(err, fault.NoSpace) {

@@ -83,7 +83,7 @@ func (rw *Rewriter) Defragment(
 	})
 
 	if err != nil {
-		changes.windows.Forget()
+		changes.windows.MarkAll()
 	}
 	return bytes, young, err
 }
@@ -105,7 +105,7 @@ func (rw *Rewriter) noteRestored(changes *ChangedPlaces) {
 	for ino := range changes.aside {
 		switch file, err := rw.stat(ino); {
 		case err == nil && file.Nlink > 0:
-			changes.windows.Forget()
+			changes.windows.MarkAll()
 			delete(changes.aside, ino)
 		case errors.Is(err, fault.NotExist) || errors.Is(err, fault.Stale):
 			delete(changes.aside, ino)

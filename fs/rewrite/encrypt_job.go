@@ -44,7 +44,7 @@ func (j *Jobs) BeginEncryption(ctx context.Context) error {
 // FoundPlain begins a run if a peer stored plain data after the last one: it did not know of the key yet.
 func (j *Jobs) FoundPlain(ctx context.Context) {
 	run, keys, err := j.Encryption()
-	if err == nil && keys > 0 && !run.Runs() && j.o.Levels.Level() >= level.Encryption {
+	if err == nil && keys > 0 && !run.IsRunning() && j.o.Levels.Level() >= level.Encryption {
 		err = j.BeginEncryption(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -55,7 +55,7 @@ func (j *Jobs) FoundPlain(ctx context.Context) {
 // encrypt encrypts the data that it finds in one walk. It ends the run when there was none.
 func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 	run, _, err := j.Encryption()
-	if err != nil || !run.Runs() {
+	if err != nil || !run.IsRunning() {
 		return job.Done, err
 	}
 	note := func() error { return j.record(ctx, state.SetEncryption{EncryptionProgress: run}) }

@@ -63,7 +63,7 @@ func walk[T any](
 		found, at, done, err = find(v, at)
 		v.Close()
 		if err == nil {
-			err = job.Rest(ctx, began)
+			err = job.Throttle(ctx, began)
 		}
 		if err == nil {
 			err = work(found)

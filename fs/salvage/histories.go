@@ -68,7 +68,7 @@ func (r *salvageRun) histories(ctx context.Context, sources []*sourceDir) (group
 // differ reports whether two sources provably have different histories. It loads their states only if their logs do
 // not tell.
 func (r *salvageRun) differ(ctx context.Context, a, b *comparedSource) (bool, error) {
-	if found := raft.Relate(a.log, b.log); found != raft.Unproven {
+	if found := raft.CompareLogs(a.log, b.log); found != raft.Unproven {
 		return found == raft.TwoHistories, ctx.Err()
 	}
 
@@ -102,7 +102,7 @@ func (r *salvageRun) loadSide(ctx context.Context, s *comparedSource) error {
 		return nil
 	}
 	s.loaded = true
-	own := raft.NewHistory([]*wal.ReadOnlyLog{s.log})
+	own := raft.NewMergedLog([]*wal.ReadOnlyLog{s.log})
 	for _, b := range r.bases([]*sourceDir{s.sourceDir}) {
 		m, err := r.advance(ctx, b, own.Last(), own.ReplayCommitted)
 		if m != nil && m.gaps == nil && err == nil {

@@ -107,7 +107,7 @@ func (r *salvageRun) noteOthers(m *scratchState, older []*sourceDir) {
 	}
 
 	for _, s := range r.peers {
-		for _, dir := range append(recovery.Aside(s.path), disk.QuarantineDirs(s.at("checkpoint"))...) {
+		for _, dir := range append(recovery.AsideDirs(s.path), disk.QuarantineDirs(s.at("checkpoint"))...) {
 			r.report.note(otherMetadata, dir)
 		}
 	}
@@ -149,7 +149,7 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 	for _, l := range logs {
 		defer l.Close()
 	}
-	history := raft.NewHistory(logs)
+	history := raft.NewMergedLog(logs)
 	sound = sound && copied <= history.Last()
 
 	for _, b := range r.bases(sources) {

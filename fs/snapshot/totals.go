@@ -59,7 +59,7 @@ func (c *SizeCounter) count(ctx context.Context) (job.StepResult, error) {
 	changed, everything := c.Changes.Shadows.Take(cmp.Compare[meta.Ino])
 	v, err := c.View()
 	if err != nil {
-		c.Changes.Shadows.Forget()
+		c.Changes.Shadows.MarkAll()
 		return job.Done, nil // the state is being fetched
 	}
 	defer v.Close()
@@ -71,7 +71,7 @@ func (c *SizeCounter) count(ctx context.Context) (job.StepResult, error) {
 	if err == nil {
 		c.counted = changes
 	} else {
-		c.Changes.Shadows.Forget()
+		c.Changes.Shadows.MarkAll()
 	}
 
 	if err != nil || len(all) == 0 {

@@ -210,7 +210,7 @@ func (r restoringStore) Apply(ctx context.Context, op meta.Op) (none meta.Result
 	done, err := r.pg.Propose(ctx, meta.RestoreFromTrash{Time: file.Time,
 		Names: []meta.RestoreTarget{{Key: r.entry.Key, To: meta.NameInDir{Dir: file.Dir, Name: file.Name}}}})
 	if names, _ := done.Restored(); err == nil && names == 0 {
-		r.pg.Changes.written.Forget() // the file may have another entry now
+		r.pg.Changes.written.MarkAll() // the file may have another entry now
 		err = fault.New("rescue", fault.Busy, "inode %d or its new name has just changed", r.entry.Ino)
 	}
 	return done, err

@@ -46,8 +46,8 @@ func (c *ChangedFiles) Applied(e state.AppliedEntry) {
 // Reset implements state.Subscriber.
 func (c *ChangedFiles) Reset(index uint64) {
 	defer c.applied.Store(index)
-	c.files.Forget()
-	c.written.Forget()
+	c.files.MarkAll()
+	c.written.MarkAll()
 }
 
 // writtenFiles are the files of the trash that were written after their last name was removed. They are temporary

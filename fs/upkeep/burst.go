@@ -65,6 +65,6 @@ func (sm *StoreMaintainer) saveProgress(name string, progress any) {
 
 // loadProgress reads a file of saveProgress, and reports whether it could.
 func (sm *StoreMaintainer) loadProgress(name string, progress any) bool {
-	text, err := os.ReadFile(sm.Data.At(name))
+	text, err := os.ReadFile(sm.Data.PartPath(name))
 	return err == nil && json.Unmarshal(text, progress) == nil
 }

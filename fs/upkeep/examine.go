@@ -141,7 +141,7 @@ func (sm *StoreMaintainer) callPatiently(ctx context.Context, p cluster.PeerID, 
 	ctx, cancel := context.WithTimeout(ctx, examineMax)
 	defer cancel()
 	watch := time.AfterFunc(examineLook, func() {
-		for ctx.Err() == nil && !sm.Net.Silent(p) && !sm.Roster.Stalled(p) &&
+		for ctx.Err() == nil && !sm.Net.IsSilent(p) && !sm.Roster.Stalled(p) &&
 			sm.Roster.AllHints()[p].DiskTrouble == "" {
 			clock.Sleep(ctx, examineLook)
 		}

@@ -56,7 +56,7 @@ func (sm *StoreMaintainer) indexed(ctx context.Context, p cluster.PeerID, id blo
 
 // AllDisks implements repair.PeerStores.
 func (sm *StoreMaintainer) AllDisks(ctx context.Context, p cluster.PeerID) error {
-	s, err := sm.Standing(ctx, p)
+	s, err := sm.StoreCondition(ctx, p)
 	if errors.Is(err, fault.Unsupported) {
 		s.DiskTrouble = sm.Roster.AllHints()[p].DiskTrouble
 		err = nil
@@ -75,8 +75,8 @@ func (m *standingMessage) Append(b []byte) []byte    { return wire.AppendFields(
 func (m *standingMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
 func (m *standingMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, standingMax) }
 
-// Standing implements member.CopyVerifier.
-func (sm *StoreMaintainer) Standing(ctx context.Context, p cluster.PeerID) (s member.StoreCondition, err error) {
+// StoreCondition implements member.CopyVerifier.
+func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID) (s member.StoreCondition, err error) {
 	if p == sm.ID.ID() {
 		return sm.standingHere(), nil
 	}

@@ -105,7 +105,7 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 	d.spans = nil
 	d.mu.Unlock()
 
-	if len(recovery.Aside(d.u.Data.Path)) > 0 { // another history may name them
+	if len(recovery.AsideDirs(d.u.Data.Path)) > 0 { // another history may name them
 		return nil
 	}
 

@@ -51,7 +51,7 @@ func (p *plaintextPurger) run(ctx context.Context) (err error) {
 		if run, err := p.encryption(); err == nil { // else the state is being fetched
 			purged := run.Began == 0 || run.Began == p.done
 			p.Encrypted.Store(local && purged)
-			if !purged && !run.Runs() {
+			if !purged && !run.IsRunning() {
 				if err := p.purge(ctx, run.Began); err != nil {
 					return err
 				}
@@ -97,14 +97,14 @@ func (p *plaintextPurger) localDataEncrypted() bool {
 			return false
 		}
 	}
-	_, noTasks := os.Stat(p.Data.At("tasks"))
-	_, noMark := os.Stat(filepath.Join(p.Data.At("tasks"), p.TasksMark))
+	_, noTasks := os.Stat(p.Data.PartPath("tasks"))
+	_, noMark := os.Stat(filepath.Join(p.Data.PartPath("tasks"), p.TasksMark))
 	return p.KV.Encrypted() && p.Checkpoints.Encrypted() && p.Store.Group.Encrypted() &&
 		(noMark == nil || errors.Is(noTasks, fs.ErrNotExist))
 }
 
 func (p *plaintextPurger) encryption() (run state.EncryptionProgress, err error) {
-	err = p.Store.Facts(func(v state.View) (err error) {
+	err = p.Store.ReadFacts(func(v state.View) (err error) {
 		run, err = v.Encryption()
 		return err
 	})
@@ -112,7 +112,7 @@ func (p *plaintextPurger) encryption() (run state.EncryptionProgress, err error)
 }
 
 func (p *plaintextPurger) load() (began int64, err error) {
-	text, err := os.ReadFile(p.Data.At(PurgedFile))
+	text, err := os.ReadFile(p.Data.PartPath(PurgedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}

@@ -65,7 +65,7 @@ func (sm *StoreMaintainer) VerifyMaps(ctx context.Context) error {
 	} else if err != nil { // the disk may have failed, and then the scrub must go on to report the lost replicas
 		sm.Log.Warn("scrub: cannot verify the block index", "err", err)
 	}
-	if err := raft.VerifyLog(sm.Data.At("log")); err != nil {
+	if err := raft.VerifyLog(sm.Data.PartPath("log")); err != nil {
 		return sm.distrust("the log", err)
 	}
 	_ = sm.Checkpoints.Scrub(ctx) // it reports its own failures, and the blocks must still be read

@@ -60,8 +60,8 @@ func (sm *StoreMaintainer) sweep(ctx context.Context) error {
 			}
 		}
 
-		aside := slices.Concat(recovery.Aside(sm.Data.Path), disk.QuarantineDirs(sm.Data.At("log")),
-			disk.QuarantineDirs(sm.Data.At(datadir.CheckpointDir)))
+		aside := slices.Concat(recovery.AsideDirs(sm.Data.Path), disk.QuarantineDirs(sm.Data.PartPath("log")),
+			disk.QuarantineDirs(sm.Data.PartPath(datadir.CheckpointDir)))
 		if len(aside) > 0 {
 			sm.Log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
 				"remove it once nobody needs it", aside[0])
@@ -102,7 +102,7 @@ func (sm *StoreMaintainer) sweep(ctx context.Context) error {
 
 // maySweep reports whether it is the time for the sweep, or the store is so full that it needs the room now.
 func (sm *StoreMaintainer) maySweep() bool {
-	if sm.Burst.Open() {
+	if sm.Burst.IsOpen() {
 		return true
 	}
 	stored, capacity, reserve := sm.Blocks.Measure()

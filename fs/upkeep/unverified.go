@@ -82,7 +82,7 @@ func (p *scrubPace) measure(st repair.ScrubState) {
 
 // loadUnverified returns zeros for the numbers that it cannot read, and whether the file may exist.
 func (sm *StoreMaintainer) loadUnverified() (n unverifiedRecord, exists bool) {
-	b, err := os.ReadFile(sm.Data.At(unverifiedFile))
+	b, err := os.ReadFile(sm.Data.PartPath(unverifiedFile))
 	_, _ = fmt.Sscan(string(b), &n.passes, &n.settled)
 	return n, !errors.Is(err, fs.ErrNotExist)
 }
@@ -145,7 +145,7 @@ func (sm *StoreMaintainer) verifyReturned() error {
 		return sm.saveUnverified(unverifiedRecord{n.passes, st.Ever})
 	}
 
-	err := disk.Remove(sm.Data.At(unverifiedFile))
+	err := disk.Remove(sm.Data.PartPath(unverifiedFile))
 	sm.scrubOwed.Store(err != nil)
 	return err
 }

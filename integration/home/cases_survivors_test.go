@@ -321,7 +321,7 @@ func (b *bereaved) undoneByHand() {
 	data := filepath.Join(disks.dir, "data")
 	for _, part := range []string{"log", "state", "checkpoint", "journal"} {
 		b.Must(os.RemoveAll(filepath.Join(data, part)))
-		err := os.Rename(filepath.Join(recovery.Aside(data)[0], part), filepath.Join(data, part))
+		err := os.Rename(filepath.Join(recovery.AsideDirs(data)[0], part), filepath.Join(data, part))
 		if !os.IsNotExist(err) {
 			b.Must(err)
 		}

@@ -59,7 +59,7 @@ type Options struct {
 	CallTimeout time.Duration // for calls and handlers without a deadline; default 5 s
 	Handshake   time.Duration // from connect to the first answer; default 5 s
 	Ping        time.Duration // between pings of a control link in use; default 100 ms
-	Quiet       time.Duration // a peer that does not answer a ping for so long is Silent; default 400 ms
+	Quiet       time.Duration // a peer that does not answer a ping for so long is IsSilent; default 400 ms
 	Silence     time.Duration // a control link that does not answer a ping for so long is closed; default 1 s
 	FrameTime   time.Duration // a frame of which no byte moves for so long ends its connection; default 15 s
 	Idle        time.Duration // an accepted connection that receives no bytes for so long is closed; default 30 s

@@ -92,7 +92,7 @@ func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 				case "doubt":
 					doubted.Store(true)
 				}
-				eventually(t, "the peer is silent", func() bool { return a.Silent(b.self) })
+				eventually(t, "the peer is silent", func() bool { return a.IsSilent(b.self) })
 			})
 		})
 	}

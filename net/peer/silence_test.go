@@ -172,7 +172,7 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 	addr := nets[1].Addr()
 	stop()
 	eventually(t, "calls fail", func() bool { return nets[0].Call(t.Context(), nets[1].self, kindAsk, nil) != nil })
-	eventually(t, "it is silent", func() bool { return nets[0].Silent(nets[1].self) })
+	eventually(t, "it is silent", func() bool { return nets[0].IsSilent(nets[1].self) })
 	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("%v, want Unreachable", err)
 	}
@@ -182,7 +182,7 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 	}
 	again.Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	run(t, again)
-	eventually(t, "it is not silent, although nobody calls it", func() bool { return !nets[0].Silent(again.self) })
+	eventually(t, "it is not silent, although nobody calls it", func() bool { return !nets[0].IsSilent(again.self) })
 	mustCall(t, nets[0], again)
 }
 
@@ -220,7 +220,7 @@ func TestHangingDialCountsAsSilence(t *testing.T) {
 		defer deaf.Close()
 		nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{deaf.Addr().String()} }
 		run(t, nets...)
-		if nets[0].Silent(nets[1].self) {
+		if nets[0].IsSilent(nets[1].self) {
 			t.Error("a peer that was never called counts as silent")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -228,7 +228,7 @@ func TestHangingDialCountsAsSilence(t *testing.T) {
 		if err := nets[0].Call(ctx, nets[1].self, kindAsk, nil); !errors.Is(err, fault.Timeout) {
 			t.Error(err)
 		}
-		eventually(t, "it is silent", func() bool { return nets[0].Silent(nets[1].self) })
+		eventually(t, "it is silent", func() bool { return nets[0].IsSilent(nets[1].self) })
 	})
 }
 

@@ -80,10 +80,10 @@ func (n *Net) wasUndialable(now int64) bool {
 // IsUndialable reports whether some member could not dial this peer in the last minute.
 func (n *Net) IsUndialable() bool { return n.wasUndialable(n.clock()) }
 
-// Silent reports whether a peer has not answered a ping for longer than Options.Quiet, or cannot be reached at all. A
+// IsSilent reports whether a peer has not answered a ping for longer than Options.Quiet, or cannot be reached at all. A
 // caller that can do without the peer need not wait for it. A wrong guess does no harm: the link is closed only after
 // Options.Silence. A peer that was never called is not silent, and one whose link rests may not be found silent yet.
-func (n *Net) Silent(id cluster.PeerID) bool {
+func (n *Net) IsSilent(id cluster.PeerID) bool {
 	l := n.findLink(id)
 	if l == nil || id == n.self {
 		return false

@@ -111,7 +111,7 @@ func decodeOp(b []byte) (Op, error) {
 		return nil, fault.New("decode op", fault.Invalid, "no op")
 	}
 	if int(b[0]) >= len(verbs) || verbs[b[0]] == nil {
-		return nil, state.Newer("op %d of the control plane", b[0])
+		return nil, state.NewerVersionError("op %d of the control plane", b[0])
 	}
 
 	op := verbs[b[0]]()

@@ -56,7 +56,7 @@ var (
 // Knows implements state.RecognizingPart.
 func (Part) Knows(body []byte) bool {
 	_, err := decodeOp(body)
-	return state.Known(err)
+	return state.IsKnown(err)
 }
 
 // leveledOp is implemented by ops that older versions may not understand, because the op or one of its fields was added

@@ -81,7 +81,7 @@ func (f *Fake) Status(context.Context) (admin.Status, error) {
 	return s, nil
 }
 
-func (f *Fake) find(op, path string) error {
+func (f *Fake) checkPath(op, path string) error {
 	if path != File {
 		return fault.New(op, fault.NotExist, "%s", path)
 	}
@@ -92,14 +92,14 @@ func (f *Fake) WhereFrom(_ context.Context, path string, _ int64) (admin.Where, 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return admin.Where{Path: path, Ino: 2, Size: 5, Layout: f.layout, Extents: []admin.Extent{{Blocks: 1,
-		ID: "00", Replicas: []admin.Replica{{Peer: f.status.Self.ID, State: "ok"}}}}}, f.find("where", path)
+		ID: "00", Replicas: []admin.Replica{{Peer: f.status.Self.ID, State: "ok"}}}}}, f.checkPath("where", path)
 }
 
 func (f *Fake) Stat(_ context.Context, path string) (admin.FileStat, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return admin.FileStat{Path: path, Ino: 2, Type: "file", Mode: "0644", UID: 65534, Nlink: 1, Size: 5, Blocks: 1,
-		Mtime: time.Unix(1, 0).UTC(), Ctime: time.Unix(1, 0).UTC(), Layout: f.layout}, f.find("stat", path)
+		Mtime: time.Unix(1, 0).UTC(), Ctime: time.Unix(1, 0).UTC(), Layout: f.layout}, f.checkPath("stat", path)
 }
 
 func (f *Fake) Layout(_ context.Context, path string) (admin.Layout, error) {
@@ -149,7 +149,7 @@ func (f *Fake) RevokeToken(_ context.Context, id string) error {
 func (f *Fake) Durable(_ context.Context, path string) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.durable, f.find("durable", path)
+	return f.durable, f.checkPath("durable", path)
 }
 
 func (f *Fake) Unmount(context.Context) error {
@@ -197,7 +197,7 @@ func (f *Fake) Locks(_ context.Context, path string) (admin.Locks, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if path != "" {
-		if err := f.find("locks", path); err != nil {
+		if err := f.checkPath("locks", path); err != nil {
 			return admin.Locks{}, err
 		}
 	}
@@ -235,7 +235,7 @@ func (f *Fake) EvictSession(ctx context.Context, id string, yes bool) (admin.Ses
 func (f *Fake) Users(_ context.Context, path string) (admin.Users, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.find("lsof", path); err != nil {
+	if err := f.checkPath("lsof", path); err != nil {
 		return admin.Users{}, err
 	}
 	return admin.Users{Path: path, Ino: 2, Open: []admin.User{{Peer: f.status.Self.ID, PID: 42, Program: "vi",

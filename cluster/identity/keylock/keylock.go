@@ -140,7 +140,7 @@ func (s Slots) Encode() []byte {
 func (s Slots) With(k Key, way UnlockMethod, secret []byte, cost Cost, now time.Time) Slots {
 	x := Slot{Way: way, Created: now.UTC().Truncate(time.Second), Salt: make([]byte, 16), Cost: cost}
 	rand.Read(x.Salt)
-	x.Key = x.wrapper(secret).Seal(string(way), k[:])
+	x.Key = x.wrappingKey(secret).Seal(string(way), k[:])
 	return Slots{List: append(s.Without(way).List, x)}
 }
 
@@ -149,8 +149,8 @@ func (s Slots) Without(way UnlockMethod) Slots {
 	return Slots{List: slices.DeleteFunc(slices.Clone(s.List), func(x Slot) bool { return x.Way == way })}
 }
 
-// Ways returns the ways that open the slots.
-func (s Slots) Ways() (list []UnlockMethod) {
+// Methods returns the ways that open the slots.
+func (s Slots) Methods() (list []UnlockMethod) {
 	for _, x := range s.List {
 		list = append(list, x.Way)
 	}
@@ -160,15 +160,15 @@ func (s Slots) Ways() (list []UnlockMethod) {
 // Open returns the key if a secret opens any slot, or else fault.Refused.
 func (s Slots) Open(secret []byte) (k Key, err error) {
 	for _, x := range s.List {
-		if b, err := x.wrapper(secret).Open(string(x.Way), x.Key); err == nil && len(b) == len(k) {
+		if b, err := x.wrappingKey(secret).Open(string(x.Way), x.Key); err == nil && len(b) == len(k) {
 			return Key(b), nil
 		}
 	}
 	return k, fault.New("unlock", fault.Refused, "none of the %d slots opens", len(s.List))
 }
 
-// wrapper returns the key that encrypts the slot's key.
-func (x Slot) wrapper(secret []byte) Key {
+// wrappingKey returns the key that encrypts the slot's key.
+func (x Slot) wrappingKey(secret []byte) Key {
 	return Key(argon2.IDKey(Trim(secret), x.Salt, x.Cost.Passes, x.Cost.KiB, x.Cost.Threads, 32))
 }
 

@@ -22,8 +22,8 @@ func TestEachWayOpens(t *testing.T) {
 	s = s.With(k, KeyFile, []byte{0, 1, 2, '\r', '\n', 3}, cheap, now)
 	s = s.With(k, Passphrase, []byte("second\n"), cheap, now)
 	s, err := Decode(s.Encode())
-	if err != nil || !slices.Equal(s.Ways(), []UnlockMethod{KeyFile, Passphrase}) {
-		t.Fatalf("the ways are %v, %v", s.Ways(), err)
+	if err != nil || !slices.Equal(s.Methods(), []UnlockMethod{KeyFile, Passphrase}) {
+		t.Fatalf("the ways are %v, %v", s.Methods(), err)
 	}
 	for _, good := range []string{"second", "second\n", "second\r\n", "\x00\x01\x02\r\n\x03",
 		"\x00\x01\x02\r\n\x03\n"} {

@@ -45,7 +45,7 @@ func Check(t *testing.T, o OpCodec) {
 	t.Helper()
 	byNumber := map[byte][]*opSample{}
 	for n := level.First; n <= level.Newest; n++ {
-		for _, s := range read(t, n) {
+		for _, s := range readSamples(t, n) {
 			o.check(t, s)
 			byNumber[s.body[1]] = append(byNumber[s.body[1]], s)
 		}
@@ -60,7 +60,7 @@ func Check(t *testing.T, o OpCodec) {
 		}
 	}
 	for n, all := range byNumber {
-		for path := range added(all) {
+		for path := range unsampledFields(all) {
 			t.Errorf("field %s of op %d is new: add a sample that has it to the file of its level", path, n)
 		}
 	}
@@ -79,8 +79,8 @@ func (o OpCodec) check(t *testing.T, s *opSample) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.now = parse(t, text)
-	if !same(s.was, s.now) {
+	s.now = parseJSON(t, text)
+	if !sameMeaning(s.was, s.now) {
 		t.Errorf("%x was %v, and is read as %v; a field that was renamed is renamed in testdata too", s.body, s.was,
 			s.now)
 	}
@@ -93,8 +93,8 @@ func (o OpCodec) check(t *testing.T, s *opSample) {
 	}
 }
 
-// read returns the samples of a level. There are none if the level adds nothing to this part.
-func read(t *testing.T, n uint32) (all []*opSample) {
+// readSamples returns the samples of a level. There are none if the level adds nothing to this part.
+func readSamples(t *testing.T, n uint32) (all []*opSample) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", fmt.Sprintf("level-%d", n)))
 	if os.IsNotExist(err) && n > level.First {
@@ -111,7 +111,7 @@ func read(t *testing.T, n uint32) (all []*opSample) {
 			continue
 		}
 		body, meaning, _ := strings.Cut(lines.Text(), " ")
-		s := &opSample{level: n, was: parse(t, []byte(meaning))}
+		s := &opSample{level: n, was: parseJSON(t, []byte(meaning))}
 		s.body, err = hex.DecodeString(body)
 		if err != nil || len(s.body) < 2 {
 			t.Fatalf("level %d: %q: %v", n, body, err)
@@ -121,7 +121,7 @@ func read(t *testing.T, n uint32) (all []*opSample) {
 	return all
 }
 
-func parse(t *testing.T, text []byte) (v any) {
+func parseJSON(t *testing.T, text []byte) (v any) {
 	t.Helper()
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber() // some numbers do not fit into a float64
@@ -131,8 +131,8 @@ func parse(t *testing.T, text []byte) (v any) {
 	return v
 }
 
-// same reports whether an op has kept its meaning. Fields that the old op did not have must be zero.
-func same(was, now any) bool {
+// sameMeaning reports whether an op has kept its meaning. Fields that the old op did not have must be zero.
+func sameMeaning(was, now any) bool {
 	switch was := was.(type) {
 	case map[string]any:
 		is, ok := now.(map[string]any)
@@ -143,9 +143,9 @@ func same(was, now any) bool {
 		}
 		for k, v := range is {
 			if old, there := was[k]; ok && there {
-				ok = same(old, v)
+				ok = sameMeaning(old, v)
 			} else {
-				ok = ok && zero(v)
+				ok = ok && isZero(v)
 			}
 		}
 		return ok
@@ -155,7 +155,7 @@ func same(was, now any) bool {
 			return false
 		}
 		for i := range is {
-			if !same(was[i], is[i]) {
+			if !sameMeaning(was[i], is[i]) {
 				return false
 			}
 		}
@@ -164,11 +164,11 @@ func same(was, now any) bool {
 	return reflect.DeepEqual(was, now)
 }
 
-func zero(v any) bool {
+func isZero(v any) bool {
 	switch v := v.(type) {
 	case map[string]any:
 		for _, x := range v {
-			if !zero(x) {
+			if !isZero(x) {
 				return false
 			}
 		}
@@ -179,22 +179,22 @@ func zero(v any) bool {
 	return v == nil || v == false || v == ""
 }
 
-// added returns the fields that are missing in some sample, and for which no later sample has a value.
-func added(all []*opSample) map[string]bool {
+// unsampledFields returns the fields that are missing in some sample, and for which no later sample has a value.
+func unsampledFields(all []*opSample) map[string]bool {
 	missing := map[string]bool{}
 	for _, s := range all {
-		fresh("", s.was, s.now, missing)
+		addNewFields("", s.was, s.now, missing)
 	}
 	for _, s := range all {
 		if s.level > level.First {
-			shown("", s.now, missing)
+			removeSetFields("", s.now, missing)
 		}
 	}
 	return missing
 }
 
-// fresh adds the paths of fields that are in now and not in was.
-func fresh(path string, was, now any, to map[string]bool) {
+// addNewFields adds the paths of fields that are in now and not in was.
+func addNewFields(path string, was, now any, to map[string]bool) {
 	switch now := now.(type) {
 	case map[string]any:
 		old, _ := was.(map[string]any)
@@ -202,30 +202,30 @@ func fresh(path string, was, now any, to map[string]bool) {
 			if _, there := old[k]; !there {
 				to[path+"."+k] = true
 			} else {
-				fresh(path+"."+k, old[k], v, to)
+				addNewFields(path+"."+k, old[k], v, to)
 			}
 		}
 	case []any:
 		old, _ := was.([]any)
 		for i := range min(len(old), len(now)) {
-			fresh(path, old[i], now[i], to)
+			addNewFields(path, old[i], now[i], to)
 		}
 	}
 }
 
-// shown removes the paths of fields that have a value in v.
-func shown(path string, v any, from map[string]bool) {
-	if !zero(v) {
+// removeSetFields removes the paths of fields that have a value in v.
+func removeSetFields(path string, v any, from map[string]bool) {
+	if !isZero(v) {
 		delete(from, path)
 	}
 	switch v := v.(type) {
 	case map[string]any:
 		for k, x := range v {
-			shown(path+"."+k, x, from)
+			removeSetFields(path+"."+k, x, from)
 		}
 	case []any:
 		for _, x := range v {
-			shown(path, x, from)
+			removeSetFields(path, x, from)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (r *Replica) syncLate() {
 	c := r.c
 	r.After(c.Between(0, 300*time.Millisecond), func() {
 		if c.Break != SkipSync {
-			r.ok("sync", r.log.Sync())
+			r.succeeded("sync", r.log.Sync())
 		}
 		r.After(c.Between(0, 300*time.Millisecond), func() { r.Core.Synced(r.Clock()) })
 	})

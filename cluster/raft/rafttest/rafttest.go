@@ -109,8 +109,8 @@ func (c *Cluster) failf(format string, args ...any) {
 	c.fail(format, args...)
 }
 
-// Until runs all events up to the time end.
-func (c *Cluster) Until(end time.Duration) {
+// RunUntil runs all events up to the time end.
+func (c *Cluster) RunUntil(end time.Duration) {
 	for !c.failed {
 		at, arrives := c.Net.Due()
 		switch {

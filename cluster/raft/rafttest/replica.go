@@ -100,8 +100,8 @@ func (r *Replica) OpenLog() (*wal.Log, error) {
 	return wal.Open(r.Disk, "sim", o)
 }
 
-// ok reports whether err is nil. Otherwise the run fails.
-func (r *Replica) ok(what string, err error) bool {
+// succeeded reports whether err is nil. Otherwise the run fails.
+func (r *Replica) succeeded(what string, err error) bool {
 	if err != nil {
 		r.c.failf("replica %d: %s: %v", r.N, what, err)
 	}
@@ -126,7 +126,7 @@ func (r *Replica) Start() {
 	r.term = 0
 
 	log, err := r.OpenLog()
-	if !r.ok("open", err) {
+	if !r.succeeded("open", err) {
 		return
 	}
 	r.log = log
@@ -151,7 +151,7 @@ func (r *Replica) Start() {
 		SnapshotWeight: c.snapshot, Far: func(cluster.PeerID) bool { return c.far }, Delays: r, Rests: c.Rests,
 		StoresNothing: func() bool { return r.StoresNothing },
 	}, log, r.Clock())
-	if !r.ok("start", err) {
+	if !r.succeeded("start", err) {
 		return
 	}
 
@@ -176,12 +176,12 @@ func (r *Replica) restore() bool {
 		return false
 	}
 	for i := max(r.machine.Applied()+1, log.First()); i <= log.Conf().Index && i <= log.Last(); i++ {
-		r.ok("replay", raft.Replay(log, i, r.machine))
+		r.succeeded("replay", raft.Replay(log, i, r.machine))
 	}
 	return true
 }
 
-func (r *Replica) save(b ...wal.Batch) { r.ok("save", r.log.Save(b...)) }
+func (r *Replica) save(b ...wal.Batch) { r.succeeded("save", r.log.Save(b...)) }
 
 // rebuild copies the state of any other running replica.
 func (r *Replica) rebuild() bool {
@@ -210,18 +210,18 @@ func (r *Replica) rebuild() bool {
 // copyState replaces the state with a snapshot of another replica.
 func (r *Replica) copyState(from *Replica) {
 	s, err := from.machine.Snapshot()
-	if !r.ok("snapshot", err) {
+	if !r.succeeded("snapshot", err) {
 		return
 	}
 	defer s.Close()
-	r.ok("restore", r.machine.Restore(max(from.Through, s.Index()), s.Next))
+	r.succeeded("restore", r.machine.Restore(max(from.Through, s.Index()), s.Next))
 	r.copied = r.machine.Applied()
 	r.flush()
 }
 
 func (r *Replica) flush() {
 	if r.c.Break != FlushAhead {
-		r.ok("sync", r.log.SyncUpTo(r.machine.Applied()))
+		r.succeeded("sync", r.log.SyncUpTo(r.machine.Applied()))
 	}
 	r.host.Flush()
 	r.durable = r.machine.Applied()
@@ -229,13 +229,13 @@ func (r *Replica) flush() {
 
 func (r *Replica) tick() {
 	r.After(raft.Tick, r.tick)
-	if pause := r.Core.Pause(); pause != raft.Tick {
+	if pause := r.Core.TickInterval(); pause != raft.Tick {
 		r.skipped += raft.Tick
 		if r.skipped >= pause {
 			r.resting = false
 			r.behind = false
 			r.skipped = 0
-			r.Core.Doze(r.Clock())
+			r.Core.SlowTick(r.Clock())
 		}
 		return
 	}
@@ -249,7 +249,7 @@ func (r *Replica) tick() {
 		r.Core.Tick(r.Clock())
 	}
 	r.Core.Tick(r.Clock())
-	r.resting = r.Core.Steady()
+	r.resting = r.Core.MaySkipTick()
 	r.behind = false
 
 	if st := r.Core.Status(r.Clock()); st.Leading && st.Term != r.term {
@@ -263,7 +263,7 @@ func (r *Replica) tick() {
 	if r.c.Rand.IntN(20) == 0 && !r.busy {
 		conf := r.Core.Conf()
 		if to := min(r.durable, conf.Index); to > 30 {
-			r.ok("compact", r.log.Compact(to-30, conf))
+			r.succeeded("compact", r.log.Compact(to-30, conf))
 		}
 	}
 }
@@ -410,7 +410,7 @@ func (r *Replica) apply(a *raft.ApplyBatch) {
 		if len(e.Proposals) > 0 && e.Index > r.machine.Applied() {
 			var err error
 			e.Results, err = r.machine.Apply(e.Index, e.Proposals)
-			if !r.ok("apply", err) {
+			if !r.succeeded("apply", err) {
 				return
 			}
 		}

@@ -7,7 +7,7 @@ import (
 // PutAside moves the segments of the log in d, which must not be open, into a directory of disk.Quarantine, and returns
 // that directory. The log is then empty and keeps its owner. A log that is empty already is only cleared.
 func PutAside(d disk.Dir) (aside string, err error) {
-	names, err := segmentsOf(d)
+	names, err := segmentNames(d)
 	if err != nil {
 		return "", disk.WrapError("log put aside", err)
 	}
@@ -21,18 +21,18 @@ func PutAside(d disk.Dir) (aside string, err error) {
 	return disk.Quarantine(string(d), names...)
 }
 
-// Renew makes the log in d, which must not be open and may be damaged, begin after base. The new segment is on the disk
-// before the old ones move aside, so a crash leaves a log that opens or can be renewed again. Renew returns the
-// directory with the old segments.
-func Renew(d disk.Dir, base LogPosition, hard HardState, conf Conf) (aside string, err error) {
-	names, err := segmentsOf(d)
+// RestartAfter makes the log in d, which must not be open and may be damaged, begin after base. The new segment is on
+// the disk before the old ones move aside, so a crash leaves a log that opens or can be renewed again. RestartAfter
+// returns the directory with the old segments.
+func RestartAfter(d disk.Dir, base LogPosition, hard HardState, conf Conf) (aside string, err error) {
+	names, err := segmentNames(d)
 	if err != nil {
 		return "", disk.WrapError("log renew", err)
 	}
 
 	l := &Log{disk: d, o: Options{SegmentBytes: renewedBytes}, hard: hard, conf: conf}
 	if n := len(names); n > 0 {
-		seq, err := parseName(names[n-1])
+		seq, err := parseSegmentName(names[n-1])
 		if err != nil {
 			return "", err
 		}
@@ -40,7 +40,7 @@ func Renew(d disk.Dir, base LogPosition, hard HardState, conf Conf) (aside strin
 	}
 
 	old := len(l.segs)
-	err = l.cut(base, true, 0)
+	err = l.beginSegment(base, true, 0)
 	for _, s := range l.segs[old:] {
 		s.file.Close()
 	}
@@ -50,5 +50,5 @@ func Renew(d disk.Dir, base LogPosition, hard HardState, conf Conf) (aside strin
 	return disk.Quarantine(string(d), names...)
 }
 
-// renewedBytes is the size of the segment that Renew makes. Later segments have the size of the log's options.
+// renewedBytes is the size of the segment that RestartAfter makes. Later segments have the size of the log's options.
 const renewedBytes = 256 << 10

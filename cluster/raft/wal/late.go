@@ -30,8 +30,8 @@ type writePosition struct {
 	last uint64 // the index of the newest entry
 }
 
-// wrote records a write between two positions.
-func (u *unsyncedRecords) wrote(from, to writePosition) {
+// recordWrite records a write between two positions.
+func (u *unsyncedRecords) recordWrite(from, to writePosition) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.written == u.synced {
@@ -91,8 +91,8 @@ func (l *Log) FirstUnsynced() uint64 {
 	return synced.last + 1
 }
 
-// noteSynced lets the next records state how far their segment is synced by now.
-func (l *Log) noteSynced() {
+// updateSyncedOffset lets the next records state how far their segment is synced by now.
+func (l *Log) updateSyncedOffset() {
 	if _, synced := l.late.positions(); synced.seg != nil {
 		synced.seg.synced = max(synced.seg.synced, synced.end)
 	}

@@ -19,7 +19,7 @@ func (l *Log) MarkSynced() error {
 		return l.broken
 	}
 
-	l.noteSynced()
+	l.updateSyncedOffset()
 	seg := l.segs[len(l.segs)-1]
 	if l.marked || len(l.buf) > 0 || seg.end != seg.synced {
 		return nil
@@ -44,7 +44,7 @@ func (l *Log) MarkSynced() error {
 // Verify reads all segments of the log in d from the disk, and checks every synced record. The log may be open.
 // Verify returns fault.Corrupt when a record is damaged.
 func Verify(d disk.Disk) error {
-	names, err := segmentsOf(d)
+	names, err := segmentNames(d)
 	for i, name := range names {
 		if err != nil {
 			break
@@ -52,7 +52,7 @@ func Verify(d disk.Disk) error {
 		// A segment may look damaged for a moment while it is written. A segment that is being deleted may be
 		// missing.
 		for range 3 {
-			if err = verifyOne(d, name, i == len(names)-1); !errors.Is(err, fault.Corrupt) {
+			if err = verifySegment(d, name, i == len(names)-1); !errors.Is(err, fault.Corrupt) {
 				break
 			}
 		}
@@ -60,7 +60,7 @@ func Verify(d disk.Disk) error {
 	return fault.Wrap("log verify", err)
 }
 
-func verifyOne(d disk.Disk, name string, newest bool) error {
+func verifySegment(d disk.Disk, name string, newest bool) error {
 	b, seq, err := readSegment(d, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -68,16 +68,16 @@ func verifyOne(d disk.Disk, name string, newest bool) error {
 	if err != nil {
 		return err
 	}
-	records, end := scan(b, seq)
+	records, end := scanRecords(b, seq)
 	// A segment that was the newest when it was listed also ends in zeros.
-	if damaged(b, seq, end) || (!newest && (len(records) == 0 || !blank(b[end:]))) {
+	if provesDamage(b, seq, end) || (!newest && (len(records) == 0 || !isAllZeros(b[end:]))) {
 		return fault.New("log read", fault.Corrupt, "segment %d at %d", seq, end)
 	}
 	return nil
 }
 
 func readSegment(d disk.Disk, name string) (b []byte, seq uint64, err error) {
-	if seq, err = parseName(name); err != nil {
+	if seq, err = parseSegmentName(name); err != nil {
 		return nil, 0, err
 	}
 	f, err := d.Open(name, false)
@@ -89,7 +89,7 @@ func readSegment(d disk.Disk, name string) (b []byte, seq uint64, err error) {
 	return b, seq, err
 }
 
-func segmentsOf(d disk.Disk) ([]string, error) {
+func segmentNames(d disk.Disk) ([]string, error) {
 	names, err := d.Names()
 	names = slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, ".log") })
 	slices.Sort(names)
@@ -111,7 +111,7 @@ func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
 		visit = func(Entry) {}
 	}
 
-	names, err := segmentsOf(d)
+	names, err := segmentNames(d)
 	if err != nil {
 		return r, disk.WrapError("log salvage", err)
 	}
@@ -126,30 +126,30 @@ func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
 		}
 
 		for off := int64(0); off+headerBytes <= int64(len(b)); {
-			rec, ok := parse(b[off:], recordPosition{seq, off})
+			rec, ok := parseRecord(b[off:], recordPosition{seq, off})
 			if !ok {
 				// Only the record of an entry can hide an entry.
-				if n := b[off : off+headerBytes]; !blank(n) &&
+				if n := b[off : off+headerBytes]; !isAllZeros(n) &&
 					(recordKind(n[16]) == kindEntry || recordKind(n[16]) > kindConf) {
 					r.Hole = true
 				}
 				off += align
 				continue
 			}
-			r.take(rec, visit)
+			r.addRecord(rec, visit)
 			off += rec.size
 		}
 	}
 	return r, nil
 }
 
-func (r *SalvageResult) take(rec record, each func(Entry)) {
+func (r *SalvageResult) addRecord(rec record, each func(Entry)) {
 	switch rec.kind {
 	case kindHead:
 		if h, err := readHead(rec.payload); err == nil {
 			r.Term = max(r.Term, h.hard.Term, h.base.Term)
 			r.Last = max(r.Last, h.base.Index)
-			r.configured(h.conf)
+			r.updateConf(h.conf)
 		}
 	case kindEntry, kindSecret:
 		if e, err := readEntry(rec.payload); err == nil {
@@ -171,12 +171,12 @@ func (r *SalvageResult) take(rec record, each func(Entry)) {
 	case kindConf:
 		d := wire.NewReader(rec.payload)
 		if c := readConf(d); d.Done() == nil {
-			r.configured(c)
+			r.updateConf(c)
 		}
 	}
 }
 
-func (r *SalvageResult) configured(c Conf) {
+func (r *SalvageResult) updateConf(c Conf) {
 	if c.Index >= r.Conf.Index && len(c.Data) > 0 {
 		r.Conf = c
 	}
@@ -184,7 +184,7 @@ func (r *SalvageResult) configured(c Conf) {
 
 // Discard deletes the segments of the log in d, which must not be open. The log is then empty and keeps its owner.
 func Discard(d disk.Disk) error {
-	names, err := segmentsOf(d)
+	names, err := segmentNames(d)
 	for _, name := range names {
 		if err == nil {
 			err = d.Remove(name)

@@ -47,7 +47,7 @@ func Open(d disk.Disk, id string, o Options) (*Log, error) {
 }
 
 func (l *Log) open(id string) error {
-	names, err := segmentsOf(l.disk)
+	names, err := segmentNames(l.disk)
 	if err != nil {
 		return disk.WrapError("log open", err)
 	}
@@ -56,13 +56,13 @@ func (l *Log) open(id string) error {
 		return err
 	}
 	for i, name := range names {
-		if err := l.load(name, i == len(names)-1); err != nil {
+		if err := l.loadSegment(name, i == len(names)-1); err != nil {
 			return err
 		}
 	}
 
 	if len(l.segs) == 0 {
-		return l.cut(LogPosition{}, true, 0)
+		return l.beginSegment(LogPosition{}, true, 0)
 	}
 	// The previous process may have ended after creating a segment and before syncing its name.
 	if err := l.disk.Sync(); err != nil {
@@ -113,7 +113,7 @@ func readIDFile(d disk.Disk, name string) (id string, err error) {
 		return "", err
 	}
 	b, err := readUpTo(f, 1<<10)
-	if rec, ok := parse(b, recordPosition{}); err == nil && ok {
+	if rec, ok := parseRecord(b, recordPosition{}); err == nil && ok {
 		id = string(rec.payload)
 	}
 	return id, err
@@ -166,9 +166,9 @@ func readUpTo(f disk.File, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// load replays one segment. The newest segment may contain records that were never synced, or whose sync failed. It
-// is therefore read from the disk itself, so that only durable records count.
-func (l *Log) load(name string, newest bool) error {
+// loadSegment replays one segment. The newest segment may contain records that were never synced, or whose sync failed.
+// It is therefore read from the disk itself, so that only durable records count.
+func (l *Log) loadSegment(name string, newest bool) error {
 	f, err := l.disk.Open(name, false)
 	if err != nil {
 		return disk.WrapError("log read", err)
@@ -186,15 +186,15 @@ func (l *Log) load(name string, newest bool) error {
 		return disk.WrapError("log read", err)
 	}
 
-	seq, err := parseName(name)
+	seq, err := parseSegmentName(name)
 	if err != nil {
 		f.Close()
 		return err
 	}
 
-	records, end := scan(b, seq)
+	records, end := scanRecords(b, seq)
 	switch {
-	case damaged(b, seq, end), !newest && len(records) == 0, !newest && !blank(b[end:]):
+	case provesDamage(b, seq, end), !newest && len(records) == 0, !newest && !isAllZeros(b[end:]):
 		f.Close()
 		return fault.New("log read", fault.Corrupt, "segment %d at %d", seq, end)
 	case len(records) == 0: // the power failed while the segment was created, so it contains no promises
@@ -212,7 +212,7 @@ func (l *Log) load(name string, newest bool) error {
 		return err
 	}
 
-	if !newest || blank(b[end:]) {
+	if !newest || isAllZeros(b[end:]) {
 		return nil
 	}
 	// New records will be written up to the old bytes after the end. The old bytes must never be taken for records
@@ -226,7 +226,7 @@ func (l *Log) load(name string, newest bool) error {
 	return disk.WrapError("log repair", err)
 }
 
-func parseName(name string) (uint64, error) {
+func parseSegmentName(name string) (uint64, error) {
 	var seq uint64
 	for _, c := range strings.TrimSuffix(name, ".log") {
 		d := strings.IndexRune("0123456789abcdef", c)
@@ -244,10 +244,10 @@ type locatedRecord struct {
 	off int64
 }
 
-// scan returns the valid records from the start of a segment, and the offset at which they end.
-func scan(b []byte, seq uint64) (records []locatedRecord, end int64) {
+// scanRecords returns the valid records from the start of a segment, and the offset at which they end.
+func scanRecords(b []byte, seq uint64) (records []locatedRecord, end int64) {
 	for {
-		rec, ok := parse(b[end:], recordPosition{seq, end})
+		rec, ok := parseRecord(b[end:], recordPosition{seq, end})
 		if !ok || (end == 0) != (rec.kind == kindHead) {
 			return records, end
 		}
@@ -256,23 +256,23 @@ func scan(b []byte, seq uint64) (records []locatedRecord, end int64) {
 	}
 }
 
-// damaged reports whether a record after end proves that the bytes at end had been synced.
-func damaged(b []byte, seq uint64, end int64) bool {
-	if blank(b[end:]) { // the usual case, and much faster than the search
+// provesDamage reports whether a record after end proves that the bytes at end had been synced.
+func provesDamage(b []byte, seq uint64, end int64) bool {
+	if isAllZeros(b[end:]) { // the usual case, and much faster than the search
 		return false
 	}
 	for off := end; off+headerBytes <= int64(len(b)); off += align {
 		if binary.LittleEndian.Uint64(b[off:]) == 0 {
 			continue
 		}
-		if rec, ok := parse(b[off:], recordPosition{seq, off}); ok && rec.synced > end {
+		if rec, ok := parseRecord(b[off:], recordPosition{seq, off}); ok && rec.synced > end {
 			return true
 		}
 	}
 	return false
 }
 
-func blank(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
+func isAllZeros(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
 // replay adds the records of a segment to the log.
 func (l *Log) replay(seg *segment, records []locatedRecord) error {
@@ -289,7 +289,7 @@ func (l *Log) replay(seg *segment, records []locatedRecord) error {
 		return fault.New("log replay", fault.Corrupt, "segment %d is missing", seg.seq-1)
 	// the older segments are obsolete, and their removal was interrupted
 	case first || h.reset || h.base.Index < l.base.Index:
-		if err := l.remove(l.segs[:len(l.segs)-1]); err != nil {
+		if err := l.removeSegments(l.segs[:len(l.segs)-1]); err != nil {
 			return err
 		}
 		l.segs = []*segment{seg}
@@ -310,7 +310,7 @@ func (l *Log) replay(seg *segment, records []locatedRecord) error {
 
 	l.hard, l.conf = h.hard, h.conf
 	for _, rec := range records[1:] {
-		if err := l.take(seg, rec); errors.Is(err, fault.Refused) {
+		if err := l.replayRecord(seg, rec); errors.Is(err, fault.Refused) {
 			return err // the log is sound, but this peer cannot read it
 		} else if err != nil {
 			return corrupt(err)
@@ -326,17 +326,17 @@ func (l *Log) replay(seg *segment, records []locatedRecord) error {
 	return nil
 }
 
-func (l *Log) take(seg *segment, rec locatedRecord) error {
+func (l *Log) replayRecord(seg *segment, rec locatedRecord) error {
 	switch rec.kind {
 	case kindEntry, kindSecret:
-		e, err := rec.entry(l.o.Cipher)
+		e, err := rec.decodeEntry(l.o.Cipher)
 		if err != nil {
 			return err
 		}
 		if e.Index != l.last()+1 {
 			return fault.New("entry", fault.Corrupt, "%d after %d", e.Index, l.last())
 		}
-		seg.plain = seg.plain || l.shows(rec.kind, e)
+		seg.plain = seg.plain || l.isExposed(rec.kind, e)
 		data := append([]byte{}, e.Data...) // a copy, so that the whole segment does not stay in memory
 		l.push(entrySlot{term: e.Term, seg: seg, off: rec.off, kind: e.Kind, size: uint32(len(data)), data: data})
 	case kindHard:

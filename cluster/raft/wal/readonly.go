@@ -37,9 +37,9 @@ type entryPosition struct {
 // tells the first segment that could not be read at all. The result is usable in any case, and must be closed.
 func OpenReadOnly(d disk.ReadOnlyDir, cipher *crypt.LocalCipher) (*ReadOnlyLog, error) {
 	l := &ReadOnlyLog{cipher: cipher}
-	names, first := segmentsOf(d)
+	names, first := segmentNames(d)
 	for _, name := range names {
-		if err := l.load(d, name); err != nil {
+		if err := l.loadSegment(d, name); err != nil {
 			l.Ragged = true
 			if first == nil {
 				first = err
@@ -49,8 +49,8 @@ func OpenReadOnly(d disk.ReadOnlyDir, cipher *crypt.LocalCipher) (*ReadOnlyLog, 
 	return l, first
 }
 
-func (l *ReadOnlyLog) load(d disk.ReadOnlyDir, name string) error {
-	seq, err := parseName(name)
+func (l *ReadOnlyLog) loadSegment(d disk.ReadOnlyDir, name string) error {
+	seq, err := parseSegmentName(name)
 	if err != nil {
 		return err
 	}
@@ -68,22 +68,22 @@ func (l *ReadOnlyLog) load(d disk.ReadOnlyDir, name string) error {
 
 	end := int64(0) // of the last valid record
 	for off := int64(0); off+headerBytes <= seg.size; {
-		rec, ok := parse(b[off:], recordPosition{seq, off})
+		rec, ok := parseRecord(b[off:], recordPosition{seq, off})
 		if !ok {
 			off += align
 			continue
 		}
 		l.Ragged = l.Ragged || off > end
-		l.take(seg, rec, off)
+		l.addRecord(seg, rec, off)
 		off += rec.size
 		end = off
 	}
 
-	l.Ragged = l.Ragged || end == 0 || end == seg.size || !blank(b[end:]) // a whole segment ends in zeros
+	l.Ragged = l.Ragged || end == 0 || end == seg.size || !isAllZeros(b[end:]) // a whole segment ends in zeros
 	return nil
 }
 
-func (l *ReadOnlyLog) take(seg *segment, rec record, off int64) {
+func (l *ReadOnlyLog) addRecord(seg *segment, rec record, off int64) {
 	switch rec.kind {
 	case kindHead:
 		h, err := readHead(rec.payload)
@@ -130,8 +130,8 @@ func (l *ReadOnlyLog) Last() LogPosition {
 	return l.known[len(l.known)-1].LogPosition
 }
 
-// From returns the first known entry at or after index, or zero.
-func (l *ReadOnlyLog) From(index uint64) LogPosition {
+// FirstFrom returns the first known entry at or after index, or zero.
+func (l *ReadOnlyLog) FirstFrom(index uint64) LogPosition {
 	if i := l.search(index); i < len(l.known) {
 		return l.known[i].LogPosition
 	}
@@ -145,7 +145,7 @@ func (l *ReadOnlyLog) Entry(index uint64) (Entry, error) {
 		return Entry{}, fault.New("log entry", fault.NotExist, "%d", index)
 	}
 	p := l.known[i]
-	return p.seg.read(p.off, p.size, l.cipher)
+	return p.seg.readEntryAt(p.off, p.size, l.cipher)
 }
 
 // Close closes the files.

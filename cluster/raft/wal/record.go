@@ -38,8 +38,8 @@ type recordPosition struct {
 	off int64
 }
 
-// sum returns the checksum of a record, header included.
-func (p recordPosition) sum(rec []byte) uint32 {
+// checksum returns the checksum of a record, header included.
+func (p recordPosition) checksum(rec []byte) uint32 {
 	var at [20]byte
 	binary.LittleEndian.PutUint64(at[0:], p.seq)
 	binary.LittleEndian.PutUint64(at[8:], uint64(p.off))
@@ -65,7 +65,7 @@ func appendRecord(b []byte, p recordPosition, synced int64, k recordKind, payloa
 	binary.LittleEndian.PutUint32(rec, uint32(len(rec)-headerBytes))
 	binary.LittleEndian.PutUint64(rec[8:], uint64(synced))
 	rec[16] = byte(k)
-	binary.LittleEndian.PutUint32(rec[4:], p.sum(rec))
+	binary.LittleEndian.PutUint32(rec[4:], p.checksum(rec))
 
 	for len(b)%align != start%align {
 		b = append(b, 0)
@@ -73,9 +73,9 @@ func appendRecord(b []byte, p recordPosition, synced int64, k recordKind, payloa
 	return b
 }
 
-// parse reads the record at the start of b, which holds the segment's bytes from p on. It returns false if there is
-// no valid record. The payload aliases b.
-func parse(b []byte, p recordPosition) (record, bool) {
+// parseRecord reads the record at the start of b, which holds the segment's bytes from p on. It returns false if there
+// is no valid record. The payload aliases b.
+func parseRecord(b []byte, p recordPosition) (record, bool) {
 	if len(b) < headerBytes {
 		return record{}, false
 	}
@@ -84,7 +84,7 @@ func parse(b []byte, p recordPosition) (record, bool) {
 		return record{}, false
 	}
 	rec := b[:headerBytes+n]
-	if binary.LittleEndian.Uint32(rec[4:]) != p.sum(rec) {
+	if binary.LittleEndian.Uint32(rec[4:]) != p.checksum(rec) {
 		return record{}, false
 	}
 
@@ -107,7 +107,7 @@ type segmentHead struct {
 	conf  Conf
 }
 
-func (h *segmentHead) append(b []byte) []byte {
+func (h *segmentHead) appendTo(b []byte) []byte {
 	b = wire.AppendString(b, magic)
 	b = wire.AppendUint(b, h.seq)
 	b = wire.AppendUint(b, h.base.Index)
@@ -151,26 +151,26 @@ func appendEntry(b []byte, e Entry) []byte {
 	return append(b, e.Data...)
 }
 
-// appendSecret is appendEntry with encrypted data.
-func appendSecret(b []byte, e Entry, c *crypt.LocalCipher) []byte {
+// appendEncryptedEntry is appendEntry with encrypted data.
+func appendEncryptedEntry(b []byte, e Entry, c *crypt.LocalCipher) []byte {
 	start := len(b)
 	data := e.Data
 	e.Data = nil
 	b = appendEntry(b, e)
-	return c.Seal(b, data, secretPlace(b[start:]))
+	return c.Seal(b, data, associatedData(b[start:]))
 }
 
-// secretPlace returns the associated data of an entry: it belongs to one index, term and kind.
-func secretPlace(description []byte) []byte { return append([]byte("log "), description...) }
+// associatedData returns the associated data of an entry: it belongs to one index, term and kind.
+func associatedData(description []byte) []byte { return append([]byte("log "), description...) }
 
-// entry decodes the entry in a record. Its data may alias the record. It returns fault.Refused if the data was
+// decodeEntry decodes the entry in a record. Its data may alias the record. It returns fault.Refused if the data was
 // encrypted with another key.
-func (r *record) entry(c *crypt.LocalCipher) (Entry, error) {
+func (r *record) decodeEntry(c *crypt.LocalCipher) (Entry, error) {
 	e, err := readEntry(r.payload)
 	if err != nil || r.kind != kindSecret {
 		return e, err
 	}
-	place := secretPlace(r.payload[:len(r.payload)-len(e.Data)])
+	place := associatedData(r.payload[:len(r.payload)-len(e.Data)])
 	e.Data, err = c.Open(nil, e.Data, place)
 	if err != nil { // the sum is right, so the bytes are, too
 		return Entry{}, fault.New("log entry", fault.Refused,
@@ -179,7 +179,7 @@ func (r *record) entry(c *crypt.LocalCipher) (Entry, error) {
 	return e, nil
 }
 
-// readEntry decodes the output of appendEntry or appendSecret, but decrypts nothing. Data aliases b.
+// readEntry decodes the output of appendEntry or appendEncryptedEntry, but decrypts nothing. Data aliases b.
 func readEntry(b []byte) (Entry, error) {
 	r := wire.NewReader(b)
 	e := Entry{Index: r.Uint(), Term: r.Uint(), Kind: r.Byte()}
@@ -193,8 +193,8 @@ func readEntry(b []byte) (Entry, error) {
 	return e, nil
 }
 
-// read returns the entry whose record is at off and has n bytes of data.
-func (s *segment) read(off int64, n int, c *crypt.LocalCipher) (Entry, error) {
+// readEntryAt returns the entry whose record is at off and has n bytes of data.
+func (s *segment) readEntryAt(off int64, n int, c *crypt.LocalCipher) (Entry, error) {
 	const varints = 10 + 10 + 1
 	b := make([]byte, min(int64(headerBytes+varints+n+crypt.LocalExtra+align), s.size-off))
 	if _, err := s.file.ReadAt(b, off); errors.Is(err, io.EOF) {
@@ -202,9 +202,9 @@ func (s *segment) read(off int64, n int, c *crypt.LocalCipher) (Entry, error) {
 	} else if err != nil {
 		return Entry{}, disk.WrapError("log read", err)
 	}
-	rec, ok := parse(b, recordPosition{s.seq, off})
+	rec, ok := parseRecord(b, recordPosition{s.seq, off})
 	if !ok || (rec.kind != kindEntry && rec.kind != kindSecret) {
 		return Entry{}, fault.New("log read", fault.Corrupt, "segment %d at %d", s.seq, off)
 	}
-	return rec.entry(c)
+	return rec.decodeEntry(c)
 }

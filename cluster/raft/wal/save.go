@@ -24,11 +24,11 @@ func (l *Log) Save(batches ...Batch) error {
 }
 
 func (l *Log) save(batches []Batch) error {
-	l.noteSynced()
+	l.updateSyncedOffset()
 	lazy := true
 	late := true
 	for _, b := range batches {
-		if err := l.add(b); err != nil {
+		if err := l.addBatch(b); err != nil {
 			return err
 		}
 		lazy = lazy && b.Lazy && len(b.Entries) == 0
@@ -39,7 +39,7 @@ func (l *Log) save(batches []Batch) error {
 		return nil
 	}
 	if late {
-		if err := l.write(); err != nil {
+		if err := l.writeBuffer(); err != nil {
 			return err
 		}
 		l.publish()
@@ -48,8 +48,8 @@ func (l *Log) save(batches []Batch) error {
 	return l.flush()
 }
 
-// add appends the records of a batch to the buffer. It begins new segments where necessary.
-func (l *Log) add(b Batch) error {
+// addBatch appends the records of a batch to the buffer. It begins new segments where necessary.
+func (l *Log) addBatch(b Batch) error {
 	if b.Hard != nil {
 		l.mu.Lock()
 		l.hard = *b.Hard
@@ -73,13 +73,13 @@ func (l *Log) add(b Batch) error {
 	default:
 		if b.Hard != nil {
 			h := *b.Hard
-			if _, _, err := l.put(kindHard, 32, func(p []byte) []byte { return appendHard(p, h) }); err != nil {
+			if _, _, err := l.addRecord(kindHard, 32, func(p []byte) []byte { return appendHard(p, h) }); err != nil {
 				return err
 			}
 		}
 		if b.Conf != nil {
 			c := *b.Conf
-			if _, _, err := l.put(kindConf, len(c.Data)+32,
+			if _, _, err := l.addRecord(kindConf, len(c.Data)+32,
 				func(p []byte) []byte { return appendConf(p, c) }); err != nil {
 				return err
 			}
@@ -103,7 +103,7 @@ func (l *Log) addEntries(entries []Entry) error {
 			return fault.New("log save", fault.Invalid, "entry %d after %d", e.Index, next-1)
 		}
 		if e.Index < next {
-			if err := l.replace(e.Index); err != nil {
+			if err := l.replaceFrom(e.Index); err != nil {
 				return err
 			}
 		}
@@ -113,15 +113,15 @@ func (l *Log) addEntries(entries []Entry) error {
 		if e.Kind == l.o.Secret && len(e.Data) > 0 && l.o.Cipher.Enabled() {
 			k = kindSecret
 			size = size + crypt.LocalExtra
-			payload = func(p []byte) []byte { return appendSecret(p, e, l.o.Cipher) }
+			payload = func(p []byte) []byte { return appendEncryptedEntry(p, e, l.o.Cipher) }
 		}
 
-		seg, off, err := l.put(k, size, payload)
+		seg, off, err := l.addRecord(k, size, payload)
 		if err != nil {
 			return err
 		}
 
-		seg.plain = seg.plain || l.shows(k, e)
+		seg.plain = seg.plain || l.isExposed(k, e)
 		data := e.Data
 		if data == nil {
 			data = []byte{} // nil means not cached
@@ -132,12 +132,12 @@ func (l *Log) addEntries(entries []Entry) error {
 	return nil
 }
 
-// put appends one record with at most size bytes of payload. If this segment is full, it begins a new one.
-func (l *Log) put(k recordKind, size int, payload func([]byte) []byte) (*segment, int64, error) {
+// addRecord appends one record with at most size bytes of payload. If this segment is full, it begins a new one.
+func (l *Log) addRecord(k recordKind, size int, payload func([]byte) []byte) (*segment, int64, error) {
 	seg := l.segs[len(l.segs)-1]
 	need := int64(headerBytes + size + align)
 	if seg.end+int64(len(l.buf))+need > seg.size {
-		if err := l.next(need); err != nil {
+		if err := l.nextSegment(need); err != nil {
 			return nil, 0, err
 		}
 		seg = l.segs[len(l.segs)-1]
@@ -147,8 +147,8 @@ func (l *Log) put(k recordKind, size int, payload func([]byte) []byte) (*segment
 	return seg, off, nil
 }
 
-// next begins a segment after the last entry. The segment has room for the given number of bytes.
-func (l *Log) next(need int64) error {
+// nextSegment begins a segment after the last entry. The segment has room for the given number of bytes.
+func (l *Log) nextSegment(need int64) error {
 	if err := l.flush(); err != nil {
 		return err
 	}
@@ -156,41 +156,41 @@ func (l *Log) next(need int64) error {
 	if n := len(l.slots); n > 0 {
 		base.Term = l.slots[n-1].term
 	}
-	return l.cut(base, false, need)
+	return l.beginSegment(base, false, need)
 }
 
-// shows reports whether an entry with data to encrypt is in a plain record.
-func (l *Log) shows(k recordKind, e Entry) bool {
+// isExposed reports whether an entry with data to encrypt is in a plain record.
+func (l *Log) isExposed(k recordKind, e Entry) bool {
 	return k == kindEntry && e.Kind == l.o.Secret && len(e.Data) > 0
 }
 
-// Plain reports whether the log still has plain data from before it began to encrypt. No such data is in the newest
-// segment then, so Compact can delete all of it.
-func (l *Log) Plain() (bool, error) {
+// HasPlainData reports whether the log still has plain data from before it began to encrypt. No such data is in the
+// newest segment then, so Compact can delete all of it.
+func (l *Log) HasPlainData() (bool, error) {
 	if !l.o.Cipher.Enabled() || !slices.ContainsFunc(l.segs, func(s *segment) bool { return s.plain }) {
 		return false, nil
 	}
 	if l.broken == nil && l.segs[len(l.segs)-1].plain {
-		l.broken = fault.Wrap("log cut", l.next(0))
+		l.broken = fault.Wrap("log cut", l.nextSegment(0))
 	}
 	return true, l.broken
 }
 
 // flush writes and syncs the buffer and the record written by MarkSynced. The entries can then be read.
 func (l *Log) flush() error {
-	if err := l.write(); err != nil {
+	if err := l.writeBuffer(); err != nil {
 		return err
 	}
 	if err := l.Sync(); err != nil {
 		return err
 	}
-	l.noteSynced()
+	l.updateSyncedOffset()
 	l.publish()
 	return nil
 }
 
-// write writes the buffer, and leaves all unsynced records to the next Sync.
-func (l *Log) write() error {
+// writeBuffer writes the buffer, and leaves all unsynced records to the next Sync.
+func (l *Log) writeBuffer() error {
 	seg := l.segs[len(l.segs)-1]
 	if len(l.buf) == 0 && seg.end == seg.synced {
 		return nil
@@ -199,7 +199,8 @@ func (l *Log) write() error {
 		return disk.WrapError("log write", err)
 	}
 	seg.end += int64(len(l.buf))
-	l.late.wrote(writePosition{seg, seg.synced, l.last()}, writePosition{seg, seg.end, l.last() + uint64(len(l.fresh))})
+	l.late.recordWrite(writePosition{seg, seg.synced, l.last()},
+		writePosition{seg, seg.end, l.last() + uint64(len(l.fresh))})
 	l.marked = false
 	return nil
 }
@@ -230,8 +231,8 @@ func (l *Log) evictLocked() {
 	}
 }
 
-// replace begins a segment at index. The saved entries from index on become obsolete.
-func (l *Log) replace(index uint64) error {
+// replaceFrom begins a segment at index. The saved entries from index on become obsolete.
+func (l *Log) replaceFrom(index uint64) error {
 	if err := l.flush(); err != nil {
 		return err
 	}
@@ -239,7 +240,7 @@ func (l *Log) replace(index uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := l.cut(LogPosition{index - 1, term}, false, 0); err != nil {
+	if err := l.beginSegment(LogPosition{index - 1, term}, false, 0); err != nil {
 		return err
 	}
 
@@ -261,7 +262,7 @@ func (l *Log) reset(base LogPosition) error {
 		return err
 	}
 	old := l.segs
-	if err := l.cut(base, true, 0); err != nil {
+	if err := l.beginSegment(base, true, 0); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -271,16 +272,16 @@ func (l *Log) reset(base LogPosition) error {
 	l.cachedBytes = 0
 	l.mu.Unlock()
 	l.segs = l.segs[len(old):]
-	return l.remove(old)
+	return l.removeSegments(old)
 }
 
-// cut begins a new segment after base. Every earlier segment must be synced.
-func (l *Log) cut(base LogPosition, reset bool, need int64) error {
+// beginSegment begins a new segment after base. Every earlier segment must be synced.
+func (l *Log) beginSegment(base LogPosition, reset bool, need int64) error {
 	h := segmentHead{base: base, reset: reset, hard: l.hard, conf: l.conf, seq: 1}
 	if n := len(l.segs); n > 0 {
 		h.seq = l.segs[n-1].seq + 1
 	}
-	rec := appendRecord(nil, recordPosition{h.seq, 0}, 0, kindHead, h.append)
+	rec := appendRecord(nil, recordPosition{h.seq, 0}, 0, kindHead, h.appendTo)
 	size := max(l.o.SegmentBytes, int64(len(rec))+need)
 
 	file, err := l.disk.Open(segmentName(h.seq), true)
@@ -313,7 +314,7 @@ func (l *Log) Compact(index uint64, conf Conf) error {
 		return l.broken
 	}
 
-	n := l.droppable(index)
+	n := l.droppableSegments(index)
 	if n == 0 {
 		return nil
 	}
@@ -341,15 +342,15 @@ func (l *Log) Compact(index uint64, conf Conf) error {
 	l.base = base
 	l.mu.Unlock()
 
-	if err := l.remove(old); err != nil {
+	if err := l.removeSegments(old); err != nil {
 		l.broken = fault.Wrap("log compact", err)
 	}
 	return l.broken
 }
 
-// droppable returns how many of the oldest segments can be deleted. The remaining log must begin at index at the
-// latest. No remaining segment may begin earlier than the first of them.
-func (l *Log) droppable(index uint64) int {
+// droppableSegments returns how many of the oldest segments can be deleted. The remaining log must begin at index at
+// the latest. No remaining segment may begin earlier than the first of them.
+func (l *Log) droppableSegments(index uint64) int {
 	least := ^uint64(0)
 	for n := len(l.segs) - 1; n > 0; n-- {
 		least = min(least, l.segs[n].base.Index)
@@ -360,8 +361,8 @@ func (l *Log) droppable(index uint64) int {
 	return 0
 }
 
-// remove deletes segments, oldest first, so that a power failure leaves no gap.
-func (l *Log) remove(segs []*segment) error {
+// removeSegments deletes segments, oldest first, so that a power failure leaves no gap.
+func (l *Log) removeSegments(segs []*segment) error {
 	for _, s := range segs {
 		s.file.Close()
 		if err := l.disk.Remove(segmentName(s.seq)); err != nil {

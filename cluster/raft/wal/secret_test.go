@@ -67,12 +67,12 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	if got := contents(t, l); !same(got, want) {
 		t.Errorf("after the restart: %v", got)
 	}
-	if plain, err := l.Plain(); plain || err != nil {
+	if plain, err := l.HasPlainData(); plain || err != nil {
 		t.Errorf("a log that does not encrypt yet has no old data: %v, %v", plain, err)
 	}
 	o.Cipher.Enable()
 	for range 2 {
-		if plain, err := l.Plain(); !plain || err != nil {
+		if plain, err := l.HasPlainData(); !plain || err != nil {
 			t.Errorf("the log has plain data: %v, %v", plain, err)
 		}
 	}
@@ -81,7 +81,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if plain, err := l.Plain(); plain || err != nil || onDisk(t, d, "an old name") {
+		if plain, err := l.HasPlainData(); plain || err != nil || onDisk(t, d, "an old name") {
 			t.Errorf("plain data was not deleted: %v, %v", plain, err)
 		}
 		if got := contents(t, l); !same(got, one(5, 0, "the latest name").Entries) {

@@ -203,7 +203,7 @@ func (l *Log) Entries(lo, hi, max uint64) ([]Entry, error) {
 
 		data := s.data
 		if data == nil && s.size > 0 {
-			e, err := s.seg.read(s.off, int(s.size), l.o.Cipher)
+			e, err := s.seg.readEntryAt(s.off, int(s.size), l.o.Cipher)
 			if err != nil {
 				return nil, err
 			}

@@ -391,12 +391,12 @@ func rebuilt(t *testing.T) *disktest.Memory {
 
 func FuzzRecord(f *testing.F) {
 	h := segmentHead{seq: 3, base: LogPosition{4, 2}, hard: HardState{2, 1, 3}, conf: Conf{4, []byte("c")}}
-	f.Add(appendRecord(nil, recordPosition{3, 0}, 0, kindHead, h.append))
+	f.Add(appendRecord(nil, recordPosition{3, 0}, 0, kindHead, h.appendTo))
 	f.Add(appendRecord(nil, recordPosition{3, 0}, 0, kindEntry,
 		func(b []byte) []byte { return appendEntry(b, Entry{5, 2, 0, []byte("x")}) }))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		records, end := scan(b, 3)
-		damaged(b, 3, end)
+		records, end := scanRecords(b, 3)
+		provesDamage(b, 3, end)
 		for _, rec := range records {
 			if int64(len(rec.payload)) > rec.size {
 				t.Fatal("payload beyond the record")

@@ -33,8 +33,8 @@ func (l *Log) weight(index uint64, each int64) int64 {
 	return bytes + int64(n-skip)*each
 }
 
-// Within returns the lowest index after which all entries together weigh at most limit.
-func (l *Log) Within(limit, each int64) uint64 {
+// OldestWithin returns the lowest index after which all entries together weigh at most limit.
+func (l *Log) OldestWithin(limit, each int64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	skip := sort.Search(len(l.slots), func(i int) bool { return l.weight(l.base.Index+uint64(i), each) <= limit })

@@ -32,7 +32,7 @@ func TestWeight(t *testing.T) {
 			if got := l.Weight(i, each); got != want {
 				t.Fatalf("%s: after %d of %d to %d: %d, want %d", when, i, l.First(), l.Last(), got, want)
 			}
-			if got := l.Within(want, each); got != i {
+			if got := l.OldestWithin(want, each); got != i {
 				t.Fatalf("%s: within %d: after %d, want %d", when, want, got, i)
 			}
 			if i < l.First() {

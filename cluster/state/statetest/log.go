@@ -55,7 +55,7 @@ func New(kvs kv.Store, parts map[byte]state.Part, members int, session uint64, n
 			facts = append(facts, state.AdmitMember{Token: token.ID, Member: Member(i)})
 		}
 	}
-	return l, l.record(facts...)
+	return l, l.proposeFacts(facts...)
 }
 
 // Member returns the i-th of the invented members.
@@ -68,10 +68,10 @@ func Member(i int) cluster.Member {
 // Join returns the same log for the daemon of another member, with a session of its own.
 func (l *Log) Join(session uint64, member int) (*Log, error) {
 	j := &Log{sharedLog: l.sharedLog, session: session}
-	return j, j.record(state.OpenSession{Peer: l.peers[member], Incarnation: session})
+	return j, j.proposeFacts(state.OpenSession{Peer: l.peers[member], Incarnation: session})
 }
 
-func (l *Log) record(facts ...state.Fact) error {
+func (l *Log) proposeFacts(facts ...state.Fact) error {
 	for _, f := range facts {
 		raw, err := l.Propose(state.Encode(f))
 		if err == nil {

@@ -228,7 +228,7 @@ func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.ScenarioE
 		}
 		steps = append(steps, s)
 	}
-	redundancy.InOrder(steps)
+	redundancy.SortByTime(steps)
 	return steps, nil
 }
 

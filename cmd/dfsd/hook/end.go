@@ -119,6 +119,6 @@ func WatchStart(c *cobra.Command, data string) (end func(error)) {
 		if trouble == "" && (c.Name() == "join" || term.IsTerminal(int(os.Stderr.Fd())) || peerdir.Runs(data)) {
 			return // a person reads the error
 		}
-		tell(c.Context(), trouble, "it cannot start: "+admin.Plain(fault.WithoutAdvice(err).Error()))
+		tell(c.Context(), trouble, "it cannot start: "+admin.Printable(fault.WithoutAdvice(err).Error()))
 	}
 }

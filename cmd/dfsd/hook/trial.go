@@ -28,7 +28,7 @@ func (h *Hook) try(ctx context.Context, e admin.Event) error {
 		return nil
 	}
 	why := strings.TrimSuffix(err.Error()+": "+strings.Join(strings.Fields(string(out)), " "), ": ")
-	return fault.Advise(fault.New("hook", fault.Other, "%s", admin.Plain(why)), "dfsd config set on-event COMMAND")
+	return fault.Advise(fault.New("hook", fault.Other, "%s", admin.Printable(why)), "dfsd config set on-event COMMAND")
 }
 
 // outputTail keeps the end of a command's output.

@@ -92,7 +92,7 @@ func (a *Auditor) share(ctx context.Context, e state.Notice) bool {
 // Audit implements admin.Node.
 func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	var all []state.Notice
-	err = a.store.Facts(func(v state.View) (err error) {
+	err = a.store.ReadFacts(func(v state.View) (err error) {
 		all, err = v.Audit()
 		return err
 	})
@@ -111,7 +111,7 @@ func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
 
 // Joined records that a machine used a token, or was refused.
 func (a *Auditor) Joined(from string, req identity.JoinRequest, err error) {
-	a.Record(admin.Act{Who: admin.Plain(req.Name + " at " + from), What: "join", On: req.TokenID.String(),
+	a.Record(admin.Act{Who: admin.Printable(req.Name + " at " + from), What: "join", On: req.TokenID.String(),
 		Result: admin.ResultOf(err)})
 }
 
@@ -119,13 +119,13 @@ func (a *Auditor) Joined(from string, req identity.JoinRequest, err error) {
 // them. Other users can only set that of their own directories. They must not fill the audit.
 func (a *Auditor) LayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) {
 	who := admin.Caller{UID: a.users.Here(c.UID)}
-	if who.Ordinary() {
+	if who.IsOrdinary() {
 		return
 	}
 	v := a.store.Image(0)
 	defer v.Close()
-	a.Record(admin.Act{Who: admin.UserName(int(who.UID)), What: admin.Plain("layout set " + text),
-		On: admin.Plain(dirPath(v, ino)), Result: admin.ResultOf(err)})
+	a.Record(admin.Act{Who: admin.UserName(int(who.UID)), What: admin.Printable("layout set " + text),
+		On: admin.Printable(dirPath(v, ino)), Result: admin.ResultOf(err)})
 }
 
 // dirPath returns the path of a directory, or its inode number if it cannot be found.

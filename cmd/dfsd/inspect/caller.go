@@ -28,7 +28,7 @@ func (in *Inspector) callerOf(ctx context.Context) driveUser {
 
 // actorOf returns the user whose rights limit an administrative request. The daemon's own user counts as root.
 func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) driveUser {
-	if c := admin.CallerOf(ctx); c.Ordinary() {
+	if c := admin.CallerOf(ctx); c.IsOrdinary() {
 		return newCaller(onDrive(ids, c), role)
 	}
 	return driveUser{}

@@ -114,7 +114,7 @@ func (c *ClockMonitor) peerLocked(id cluster.PeerID) *peerClock {
 func (c *ClockMonitor) askPeers(ctx context.Context, v cluster.View) {
 	var calls sync.WaitGroup
 	for _, p := range v.Peers {
-		answers := p.ID != v.Self && p.Level >= level.WayBack && p.Seen == cluster.Alive && !c.Net.Silent(p.ID)
+		answers := p.ID != v.Self && p.Level >= level.WayBack && p.Seen == cluster.Alive && !c.Net.IsSilent(p.ID)
 		if answers && c.beginQuestion(p.ID) {
 			calls.Go(func() { c.askPeer(ctx, p.ID) })
 		}

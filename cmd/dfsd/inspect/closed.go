@@ -52,7 +52,7 @@ func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino)
 	return closed, redone, nil
 }
 
-func (in *Inspector) silent(p cluster.PeerID) bool { return p != in.ID.ID() && in.Net.Silent(p) }
+func (in *Inspector) silent(p cluster.PeerID) bool { return p != in.ID.ID() && in.Net.IsSilent(p) }
 
 // redoneOn returns another peer's drive.Mount.Redone.
 func (in *Inspector) redoneOn(ctx context.Context, peer cluster.PeerID) (uint64, error) {
@@ -71,7 +71,7 @@ func (in *Inspector) peerOf(session uint64) (peer cluster.PeerID, err error) {
 	if session == 0 {
 		return peer, nil
 	}
-	err = in.Store.Facts(func(v state.View) error {
+	err = in.Store.ReadFacts(func(v state.View) error {
 		s, err := v.Session(session)
 		peer = s.Peer
 		return err

@@ -65,7 +65,7 @@ func (o *Observer) diskTrouble(p cluster.Peer) string {
 	case p.Seen == cluster.Dead:
 		return ""
 	}
-	return admin.Plain(o.Roster.AllHints()[p.ID].DiskTrouble)
+	return admin.Printable(o.Roster.AllHints()[p.ID].DiskTrouble)
 }
 
 // Disks implements admin.Node.
@@ -105,10 +105,10 @@ func (o *Observer) disksThere(ctx context.Context, p cluster.Peer) admin.PeerDis
 
 	for _, d := range list {
 		for _, text := range []*string{&d.ID, &d.Path, &d.State, &d.Problem, &d.Shares} {
-			*text = admin.Plain(*text)
+			*text = admin.Printable(*text)
 		}
 		if v := d.Verification; v != nil {
-			v.Problem = admin.Plain(v.Problem)
+			v.Problem = admin.Printable(v.Problem)
 		}
 		doc.Disks = append(doc.Disks, d)
 	}

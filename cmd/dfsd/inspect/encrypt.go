@@ -54,7 +54,7 @@ func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 		})
 	}
 
-	if err == nil && !known.Runs() && !(rotate && keys > 0) {
+	if err == nil && !known.IsRunning() && !(rotate && keys > 0) {
 		err = e.Jobs.BeginEncryption(ctx)
 	}
 	if err != nil {
@@ -72,16 +72,16 @@ func (e *Encrypter) Progress() admin.Encryption {
 	}
 
 	s.DataKey = uint32(keys)
-	s.Running = known.Runs()
+	s.Running = known.IsRunning()
 	s.DoneBytes = known.Done
 	s.LeftBytes = max(0, known.Left)
 	s.Began = moment(known.Began)
 	s.Ended = moment(known.Ended)
 	s.Note = known.Note
-	if took := time.Since(time.Unix(0, known.Began)); known.Runs() && known.Done > 0 && took > 0 {
+	if took := time.Since(time.Unix(0, known.Began)); known.IsRunning() && known.Done > 0 && took > 0 {
 		seconds := took.Seconds() / float64(known.Done) * float64(known.Left)
 		s.SecondsLeft = &seconds
-	} else if known.Runs() && known.Left > 0 && e.Rate > 0 {
+	} else if known.IsRunning() && known.Left > 0 && e.Rate > 0 {
 		seconds := float64(known.Left) / float64(e.Rate)
 		s.SecondsLeft = &seconds
 	}
@@ -90,7 +90,7 @@ func (e *Encrypter) Progress() admin.Encryption {
 	}
 
 	var absences map[cluster.PeerID]state.Absence
-	_ = e.Store.Facts(func(v state.View) (err error) { // without them, more peers count
+	_ = e.Store.ReadFacts(func(v state.View) (err error) { // without them, more peers count
 		absences, err = v.Absences()
 		return err
 	})
@@ -121,5 +121,5 @@ func mayHavePlain(run state.EncryptionProgress, s cluster.Secrecy, away, now int
 	case s.Has(cluster.SecrecyReported): // the report may be older than the run
 		return run.Done > 0 && run.Ended > 0 && now-run.Ended < int64(remainsReported)
 	}
-	return run.Runs() || cmp.Or(away, now)-run.Ended < int64(remainsGone)
+	return run.IsRunning() || cmp.Or(away, now)-run.Ended < int64(remainsGone)
 }

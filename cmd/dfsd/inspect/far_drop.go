@@ -86,7 +86,7 @@ func (s *Snapshotter) farStatesAndRisk(ctx context.Context, silent []string) (f 
 	var sound []cluster.PeerID
 	for _, p := range placement.WithoutFar(s.Roster.View()).Peers {
 		if h := hints[p.ID]; serves(&p) && !slices.Contains(silent, p.Name) && !h.Surveying && h.Bad+h.Damaged == 0 {
-			if now, err := s.Stores.Standing(ctx, p.ID); err == nil && !now.Unverified {
+			if now, err := s.Stores.StoreCondition(ctx, p.ID); err == nil && !now.Unverified {
 				sound = append(sound, p.ID)
 			}
 		}

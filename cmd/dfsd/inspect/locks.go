@@ -81,7 +81,7 @@ func (in *Inspector) locksOf(
 		return f, err
 	}
 
-	err = in.Store.Facts(func(facts state.View) error {
+	err = in.Store.ReadFacts(func(facts state.View) error {
 		for _, l := range t.Held {
 			x, err := lockOf(facts, l)
 			if err != nil {

@@ -20,7 +20,7 @@ func joinNotes(notes ...string) string {
 
 // asideNote names the metadata that a rejoin has moved aside. The data of its files stays until a person deletes it.
 func asideNote(data string) string {
-	dirs := recovery.Aside(data)
+	dirs := recovery.AsideDirs(data)
 	if len(dirs) == 0 {
 		return ""
 	}

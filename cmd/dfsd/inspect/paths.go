@@ -331,7 +331,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 
 // Where returns all pages of WhereFrom. It makes every peer read its replicas of every extent.
 func (in *Inspector) Where(ctx context.Context, path string) (admin.Where, error) {
-	return admin.AllOf(func(from int64) (admin.Where, error) { return in.WhereFrom(ctx, path, from) })
+	return admin.MergeWherePages(func(from int64) (admin.Where, error) { return in.WhereFrom(ctx, path, from) })
 }
 
 // Limits of one page of Where.

@@ -69,8 +69,9 @@ func (l *LoginExchange) People(context.Context) (admin.People, error) {
 	doc := admin.People{People: []admin.Person{}}
 	for _, r := range own.Register {
 		if r.Name != "" {
-			doc.People = append(doc.People, admin.Person{Kind: r.Kind, Name: r.Name, Former: r.Former(machines),
-				Number: l.IDs.Of(r.Kind).Here(r.Number), Account: r.Account(people.MachineLogins{Logins: own.Logins})})
+			doc.People = append(doc.People, admin.Person{Kind: r.Kind, Name: r.Name, Former: r.IsFormer(machines),
+				Number:  l.IDs.Of(r.Kind).Here(r.Number),
+				Account: r.AccountOn(people.MachineLogins{Logins: own.Logins})})
 		}
 	}
 	return doc, nil

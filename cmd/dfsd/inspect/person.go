@@ -101,7 +101,7 @@ func (l *LoginExchange) personHere(name string, own people.Logins) *mount.DriveU
 	if err != nil {
 		return nil
 	}
-	account, err := user.Lookup(r.Account(people.MachineLogins{Logins: own}))
+	account, err := user.Lookup(r.AccountOn(people.MachineLogins{Logins: own}))
 	if err != nil {
 		return nil
 	}

@@ -50,7 +50,7 @@ func (r pinRights) MayRead(v *meta.FullView, n meta.Inode) (bool, error) {
 func (p *Pinner) Pin(ctx context.Context, ask admin.PinAsk) (admin.Pins, error) {
 	who := admin.CallerOf(ctx)
 	at := path.Join("/", string(ask.Path))
-	owner := !who.Ordinary()
+	owner := !who.IsOrdinary()
 	match := func(q pin.Pin) bool {
 		return (ask.Path == "" || q.Path == at) && (q.UID == who.UID || (owner && ask.Do != admin.PinAdd))
 	}

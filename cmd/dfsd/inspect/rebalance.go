@@ -120,12 +120,12 @@ func (b *Balancer) Progress() (s admin.Balancing) {
 	case known.Held:
 		s.State = admin.BalancingStopped
 		s.LeftBytes = 0
-	case known.Runs() && b.Store.Safety().Repairable.Extents > 0:
+	case known.IsRunning() && b.Store.Safety().Repairable.Extents > 0:
 		s.State = admin.BalancingWaits
-	case known.Runs() || known.Wanted:
+	case known.IsRunning() || known.Wanted:
 		s.State = admin.BalancingRuns
 	}
-	if known.Runs() && !known.Held {
+	if known.IsRunning() && !known.Held {
 		s.SecondsLeft = b.Jobs.SecondsToMove(known.Left)
 	}
 	return s

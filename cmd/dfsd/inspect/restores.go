@@ -18,7 +18,7 @@ func (o *Observer) unfinishedRestores(ctx context.Context) (all []admin.Unfinish
 			continue
 		}
 		var r admin.UnfinishedRestore
-		if !admin.CallerOf(ctx).Ordinary() {
+		if !admin.CallerOf(ctx).IsOrdinary() {
 			r.Path = admin.Path(path.Dir(string(note.Mark)))
 			r.Command = note.Command
 		}

@@ -80,7 +80,7 @@ func checkSnapshotName(op, name string) error {
 		why = "is too long"
 	case name == "." || name == ".." || strings.Contains(name, "/"):
 		why = "cannot be the name of a directory"
-	case admin.Plain(name) != name:
+	case admin.Printable(name) != name:
 		why = "has characters that cannot be printed"
 	case strings.HasPrefix(name, "@") || strings.HasPrefix(name, "-"):
 		why = "begins with " + name[:1]

@@ -128,7 +128,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if number, _, err := o.Keys.Current(); err == nil {
 		s.Cluster.DataKey = number.Generation()
 	}
-	bad, damaged := o.Roster.Replicas()
+	bad, damaged := o.Roster.BadReplicas()
 	s.Repair.BadReplicas = int(bad)
 	s.Repair.DamagedReplicas = int(damaged)
 
@@ -186,7 +186,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.Self.Unmounted = o.Mounted.Unmounted.Load()
 	s.Self.Resting = o.Mounted.Driver.Resting()
 	if !s.Self.Ready {
-		s.Self.Reason = cmp.Or(o.Epochs.Removal(), o.Epochs.RecoveredWithout(), s.Self.Reason)
+		s.Self.Reason = cmp.Or(o.Epochs.RemovalText(), o.Epochs.RecoveredWithout(), s.Self.Reason)
 		s.Self.Next = o.Epochs.Advice()
 		s.Self.Advice = o.Members.AddressAdvice()
 		s.Self.Meanwhile = o.meanwhile(v)
@@ -203,14 +203,14 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 
 	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.Epochs.OtherEpochProblems())
 	uncopied := o.Upkeep.Checkpoints.CopyProblem()
-	switch names, unready := Surveying(v, hints), o.Absences.Unready(); {
+	switch names, unready := Surveying(v, hints), o.Absences.UnreadyHeir(); {
 	case s.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = names[0] + " is checking its copies after a start"
 	case o.Upkeep.Checkpoints.Problem() != nil && members == 1:
 		s.Cluster.Health = admin.Degraded
-		s.Cluster.Reason = "the metadata has no second copy: " + datadir.Cause(o.Upkeep.Checkpoints.Problem())
+		s.Cluster.Reason = "the metadata has no second copy: " + datadir.RootCause(o.Upkeep.Checkpoints.Problem())
 	case uncopied != nil && members == 1:
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = uncopied.Error()
@@ -222,7 +222,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Cluster.Reason = "moved files are getting the layouts of their directories"
 	}
 
-	if why := o.Members.Refusal(); why != "" {
+	if why := o.Members.ExplainRefusal(); why != "" {
 		s.Cluster.Reason = why
 	}
 	if s.Cluster.Health == admin.Unavailable {
@@ -240,7 +240,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	}
 	if problem, names := o.Mounted.HiddenFiles(); problem != "" {
 		degrade(problem)
-		if !admin.CallerOf(ctx).Ordinary() {
+		if !admin.CallerOf(ctx).IsOrdinary() {
 			s.HiddenFiles = names
 		}
 	}
@@ -250,8 +250,8 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if problem := o.Mounted.JournalProblem("this machine"); problem != "" {
 		degrade(problem)
 	}
-	if kept := o.Upkeep.Checkpoints.RolledBack(); kept != "" {
-		degrade(o.Data.RolledBack(kept))
+	if kept := o.Upkeep.Checkpoints.RollbackDir(); kept != "" {
+		degrade(o.Data.RollbackAdvice(kept))
 	}
 
 	return s, o.forecast(&s, v, hints)
@@ -264,13 +264,13 @@ func (o *Observer) meanwhile(v cluster.View) string {
 	for _, p := range v.Peers {
 		if p.Voter {
 			all++
-			if p.ID != v.Self && (p.Seen != cluster.Alive || o.Net.Silent(p.ID)) {
+			if p.ID != v.Self && (p.Seen != cluster.Alive || o.Net.IsSilent(p.ID)) {
 				silent++
 			}
 		}
 	}
 
-	if silent == 0 || all-silent > all/2 || o.Epochs.HeldBack() != "" || o.Members.Refusal() != "" {
+	if silent == 0 || all-silent > all/2 || o.Epochs.HeldBack() != "" || o.Members.ExplainRefusal() != "" {
 		return ""
 	}
 
@@ -340,7 +340,7 @@ func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, 
 	if err != nil {
 		return i, err
 	}
-	all, _, err := o.Holdings.Without(p.ID)
+	all, _, err := o.Holdings.EffectOfRemoval(p.ID)
 	if err != nil {
 		return i, err
 	}
@@ -371,7 +371,7 @@ func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, 
 
 // Ready reports whether this peer serves reads and writes now, and otherwise the reason.
 func (o *Observer) Ready() (bool, string) {
-	if why := o.Epochs.Removal(); why != "" {
+	if why := o.Epochs.RemovalText(); why != "" {
 		return false, why
 	}
 
@@ -384,18 +384,18 @@ func (o *Observer) Ready() (bool, string) {
 		if why := o.OwnLog.WaitsFor(g); why != "" {
 			return false, why
 		}
-		if text := member.CatchingUp(g.CatchUp); text != "" {
+		if text := member.CatchUpText(g.CatchUp); text != "" {
 			return false, text
 		}
 		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.Net.UnreachedFor() > member.CalledWithin) {
-			return false, "starting: " + o.Members.OutOfReach(v)
+			return false, "starting: " + o.Members.ExplainNoQuorum(v)
 		}
 		return false, "starting"
 	}
 
 	if o.Mounted.Config.Mount == "" {
 		if p := v.Find(g.Leader); p == nil || p.Seen == cluster.Dead {
-			return false, o.Members.OutOfReach(v)
+			return false, o.Members.ExplainNoQuorum(v)
 		}
 		return true, ""
 	}
@@ -418,7 +418,7 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 		return admin.Unavailable, s.Self.Reason
 	}
 	if s.Cluster.Leader == "" {
-		return admin.Unavailable, member.OutOfReach(v)
+		return admin.Unavailable, member.ExplainNoQuorum(v)
 	}
 
 	var away []string

@@ -248,7 +248,7 @@ func (in *Inspector) restorer() *versions.Restorer {
 // only for the files that it has locked: it will rescue its other bytes as late ones. A slow peer would not.
 func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
 	var sessions []state.Session
-	err := in.Store.Facts(func(v state.View) (err error) {
+	err := in.Store.ReadFacts(func(v state.View) (err error) {
 		sessions, err = v.Sessions()
 		return err
 	})

@@ -37,7 +37,7 @@ func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.F
 		in.watchedAt.Store(new(time.Now()))
 	}
 
-	ctx, end, err := in.Store.CutOff.Within(ctx)
+	ctx, end, err := in.Store.CutOff.Context(ctx)
 	if err != nil {
 		return doc, err
 	}
@@ -51,10 +51,10 @@ func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.F
 		added := in.Store.Recent.Added()
 		err := in.nextEvents(ctx, watch.Filter{Path: string(ask.Path), May: who.has}, &doc)
 		if err != nil || doc.Missed || len(doc.Events) > 0 {
-			return doc, statelog.Because(ctx, err)
+			return doc, statelog.CutOffCause(ctx, err)
 		}
 		if !clock.Await(wait, added) || !clock.Sleep(wait, watchPause) {
-			return doc, statelog.Because(ctx, ctx.Err())
+			return doc, statelog.CutOffCause(ctx, ctx.Err())
 		}
 	}
 }

@@ -65,12 +65,12 @@ func (in *Inspector) writtenHere(inos []meta.Ino) (open, unflushed []meta.Ino, e
 
 // Writers implements admin.Node.
 func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Writing, err error) {
-	ctx, end, err := in.Store.CutOff.Within(ctx)
+	ctx, end, err := in.Store.CutOff.Context(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	defer func() { err = statelog.Because(ctx, err) }()
+	defer func() { err = statelog.CutOffCause(ctx, err) }()
 	if err := in.Store.Barrier(ctx); err != nil { // a name may just have got another file
 		return nil, err
 	}

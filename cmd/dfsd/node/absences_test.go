@@ -123,7 +123,7 @@ func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
 		a := up(t, filepath.Join(t.TempDir(), "a"))
 		a.until("it is there", a.healthy)
 		planned := func() bool {
-			known, err := a.absences.Known()
+			known, err := a.absences.Recorded()
 			must(t, err)
 			return known[a.id.ID()].Planned
 		}

@@ -144,7 +144,7 @@ func (a *announcer) proposeUntilLogged(ctx context.Context, f state.Fact) error 
 // persist repeats a request to the cluster while it times out.
 func (a *announcer) persist(ctx context.Context, request func(context.Context) error) error {
 	for {
-		a.membership.CallAll() // a peer without a vote calls nobody by itself
+		a.membership.DialAll() // a peer without a vote calls nobody by itself
 		try, cancel := context.WithTimeout(ctx, 10*time.Second)
 		err := request(try)
 		cancel()
@@ -161,14 +161,14 @@ func (a *announcer) persist(ctx context.Context, request func(context.Context) e
 			}
 			return fault.Advise(fault.New("start", fault.Refused, "%s", member.RefusedText(who, a.id.Name, time.Now())),
 				"compare date -u here and there, set what is wrong and start again; if they agree: %s",
-				a.data.StartOverKeeping())
+				a.data.RejoinKeepingAdvice())
 		}
 
 		log := a.log
 		if next := a.membership.AddressAdvice(); next != "" {
 			log = log.With("next", next)
 		}
-		log.Warn("waiting for the cluster", "why", a.membership.OutOfReach(a.roster.View()), "err", err)
+		log.Warn("waiting for the cluster", "why", a.membership.ExplainNoQuorum(a.roster.View()), "err", err)
 	}
 }
 
@@ -228,7 +228,7 @@ func (a *announcer) setLevelAndKey(ctx context.Context) error {
 		return err
 	}
 	var firstKey state.Fact
-	if err := a.store.Facts(func(v state.View) (err error) {
+	if err := a.store.ReadFacts(func(v state.View) (err error) {
 		firstKey, err = member.NewDataKey(a.id, v)
 		return err
 	}); err != nil {

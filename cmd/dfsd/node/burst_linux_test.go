@@ -120,7 +120,7 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 		a.until("it makes up for the scrub", func() bool { return a.upkeep.Scrubber.State().Extents == 20 })
 		time.Sleep(4 * hour)
 		a.stop()
-		if up(t, a.data, server).upkeep.Burst.Open() {
+		if up(t, a.data, server).upkeep.Burst.IsOpen() {
 			t.Error("a restart repeats the burst")
 		}
 	})

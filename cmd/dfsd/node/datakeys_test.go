@@ -14,8 +14,8 @@ import (
 // keysNow returns the wrapping key in a peer's state, and the data keys as they are stored.
 func (l *live) keysNow() (generation uint32, key identity.Secret, stored []state.DataKey) {
 	l.t.Helper()
-	must(l.t, l.store.Facts(func(v state.View) (err error) {
-		if generation, key, err = keyring.Wrapping(l.id, v); err == nil {
+	must(l.t, l.store.ReadFacts(func(v state.View) (err error) {
+		if generation, key, err = keyring.WrappingKey(l.id, v); err == nil {
 			stored, err = v.DataKeys()
 		}
 		return err
@@ -62,7 +62,7 @@ func TestRetiredKeysOpenNothing(t *testing.T) {
 			return err == nil && r.Removed
 		})
 		a.until("it has replaced the keys", func() bool { g, _, _ := a.keysNow(); return g == 3 })
-		if a.store.Facts(func(v state.View) error { _, err := keyring.DataKeys(b.id, v); return err }) == nil {
+		if a.store.ReadFacts(func(v state.View) error { _, err := keyring.DataKeys(b.id, v); return err }) == nil {
 			t.Error("the removed peer's identity opens the data keys")
 		}
 		check(up(t, filepath.Join(dir, "c"), a.token()), 3)

@@ -55,7 +55,7 @@ func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
 		d := up(t, filepath.Join(t.TempDir(), "d"), a.token())
 		a.until("all is well", func() bool { return a.healthy() && a.sees(d, cluster.Alive)() })
 		d.stop()
-		must(t, a.Membership.Declare(t.Context(), d.id.ID(), cluster.Dead))
+		must(t, a.Membership.ProposeState(t.Context(), d.id.ID(), cluster.Dead))
 		c.until("it knows", func() bool { return c.stateOf(d) == cluster.Dead })
 		for _, name := range []string{"f", "g", "h"} {
 			c.write(name, content(7))

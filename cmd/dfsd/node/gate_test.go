@@ -284,7 +284,7 @@ func TestNoCopyIsGivenUpUnverified(t *testing.T) {
 					p.rot(p.goer)
 					giveUp(p, gateBlocks-blockstore.RunBlocks)
 					p.keeper.until("it reports that",
-						func() bool { _, n := p.keeper.roster.Replicas(); return n > 0 })
+						func() bool { _, n := p.keeper.roster.BadReplicas(); return n > 0 })
 				})
 			})
 		})
@@ -313,7 +313,7 @@ func TestDeadLeaverWithTheLastGoodCopiesStays(t *testing.T) {
 		p := newParting(t)
 		p.rot(p.keeper)
 		p.goer.stop()
-		must(t, p.keeper.Declare(t.Context(), p.goer.id.ID(), cluster.Lost))
+		must(t, p.keeper.ProposeState(t.Context(), p.goer.id.ID(), cluster.Lost))
 		p.keeper.until("the rot is found", func() bool { return p.keeper.upkeep.Healer.Health().Waiting > 0 })
 		if _, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
 			t.Fatalf("without --force-lost: %v", err)

@@ -17,7 +17,7 @@ import (
 // that are known without the state.
 func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	dir := n.data.Identity()
-	if err := n.data.HasLeft(); err != nil {
+	if err := n.data.RefuseIfLeft(); err != nil {
 		return nil, err
 	}
 
@@ -72,7 +72,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 		Name: n.cfg.name(), Zone: n.cfg.Zone, Host: n.cfg.Machine.ID, Capacity: n.cfg.Capacity, NoStore: n.cfg.NoStore,
 		CopyLater: n.cfg.CopyLater, Vote: n.cfg.Vote,
 	}, identity.JoinOptions{Dial: n.cfg.Machine.Network.Dial,
-		Addr: roster.NewLocation(n.cfg.Advertise, n.cfg.Listen, n.log).Towards})
+		Addr: roster.NewOwnAddresses(n.cfg.Advertise, n.cfg.Listen, n.log).Towards})
 	if err != nil {
 		return nil, err
 	}
@@ -111,15 +111,15 @@ func sameCluster(c *Config, id *identity.Identity) error {
 
 // listen creates the roster with the known members, and the transport to them.
 func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
-	n.data.BelongTo(n.id)
+	n.data.SetOwner(n.id)
 	n.roster = roster.New(n.id.ID(), known)
 	transport := peer.New(peer.Options{
 		Identity: n.id,
 		Network:  n.cfg.Machine.Network,
 		Addrs:    n.roster.AddrsOf,
 		Allowed:  n.roster.IsMember,
-		Members:  n.roster.Everyone,
-		Doubted:  n.roster.Doubted,
+		Members:  n.roster.PeersToDial,
+		Doubted:  n.roster.IsDoubtful,
 		Standby:  lateBinding{n}.linkOnStandby,
 		Epoch:    n.id.Epoch,
 		Log:      n.log,
@@ -136,7 +136,7 @@ func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
 	}
 
 	n.net = transport
-	n.location = roster.NewLocation(n.cfg.Advertise, n.cfg.Listen, n.log)
+	n.location = roster.NewOwnAddresses(n.cfg.Advertise, n.cfg.Listen, n.log)
 	_, err = n.net.ListenOn(n.port.Streams)
 	return err
 }

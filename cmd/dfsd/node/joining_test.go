@@ -56,7 +56,7 @@ func TestStatusOfAPeerWithoutState(t *testing.T) {
 		if s, err := n.Status(t.Context()); err != nil || s.Self.Name != "early" || s.Self.Ready {
 			t.Errorf("%+v, %v", s.Self, err)
 		}
-		if _, _, err := n.Fact(n.id.ID()); !errors.Is(err, fault.Busy) {
+		if _, _, err := n.LookupMember(n.id.ID()); !errors.Is(err, fault.Busy) {
 			t.Errorf("a member: %v", err)
 		}
 		if _, _, _, err := n.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.CutOff) ||

@@ -37,7 +37,7 @@ func (l lateBinding) followLog(o raft.Options) raft.Options {
 	o.OnReset = func(index uint64) { n.subscriber.OnReset(index) }
 	o.OnUnprepared = func() { n.mounted.Driver.Unprepared() }
 	o.OnFetched = l.catchingUp
-	o.OnReleased = func(s lease.IndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Open(s) }
+	o.OnReleased = func(s lease.IndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Set(s) }
 	o.OnLease = func(until time.Duration) { n.mounted.Driver.Leased(until) }
 	o.OnLeader = func(term uint64, leading bool) { n.lead.leads(term, leading) }
 	o.OnStandby = l.setStandby
@@ -55,7 +55,7 @@ func (l lateBinding) verifyState() error { return l.n.upkeep.VerifyState() }
 func (l lateBinding) syncLog(index uint64) error { return l.n.store.Group.SyncUpTo(index) }
 
 func (l lateBinding) burst() (began time.Time, open bool) {
-	return l.n.upkeep.Burst.State().Began, l.n.upkeep.Burst.Open()
+	return l.n.upkeep.Burst.State().Began, l.n.upkeep.Burst.IsOpen()
 }
 
 func (l lateBinding) checkpointDisks() (all []checkpoint.Disk) {
@@ -69,7 +69,7 @@ func (l lateBinding) checkpointDisks() (all []checkpoint.Disk) {
 
 // The metadata store asks whether it must refuse a change, and what the user can do then.
 
-func (l lateBinding) leaving() error { return l.n.Membership.LeavingErr() }
+func (l lateBinding) leaving() error { return l.n.Membership.ReadOnlyErr() }
 func (l lateBinding) cutOff() bool   { return l.n.mounted.CutOff() }
 func (l lateBinding) advice() string { return l.n.epochs.Advice() }
 
@@ -81,8 +81,8 @@ func (l lateBinding) Verified(id cluster.PeerID) bool { return l.n.upkeep.Verifi
 
 func (l lateBinding) giveUp(ids []cluster.PeerID) error { return l.n.epochs.GiveUp(ids) }
 
-func (l lateBinding) Standing(ctx context.Context, id cluster.PeerID) (member.StoreCondition, error) {
-	return l.n.upkeep.Standing(ctx, id)
+func (l lateBinding) StoreCondition(ctx context.Context, id cluster.PeerID) (member.StoreCondition, error) {
+	return l.n.upkeep.StoreCondition(ctx, id)
 }
 
 func (l lateBinding) flush(ctx context.Context) error { return l.n.mounted.FlushToLeave(ctx) }
@@ -145,5 +145,5 @@ func (l lateBinding) recall(ctx context.Context, session uint64, ino meta.Ino) e
 
 // Gossip announces new reports to the presence, which reads them from it.
 
-func (l lateBinding) heard()                      { l.n.presence.Heard() }
+func (l lateBinding) heard()                      { l.n.presence.UpdateHints() }
 func (l lateBinding) refresh(ctx context.Context) { l.n.presence.Refresh(ctx) }

@@ -65,7 +65,7 @@ func (l *leaderDuties) run(ctx context.Context) error {
 			l.moveVote(ctx)
 		case <-tick.C:
 			if time.Since(looked) > stage.StoppedAfter {
-				l.members.HearAnew() // this process was stopped and heard no session
+				l.members.ResetAbsences() // this process was stopped and heard no session
 				l.mounts.HearAnew()
 			}
 			looked = time.Now()
@@ -100,7 +100,7 @@ func (l *leaderDuties) round(ctx context.Context) {
 			l.log.Warn(what, "err", err)
 		}
 	}
-	l.members.Round(ctx, warn)
+	l.members.RunRound(ctx, warn)
 	l.mounts.Round(ctx, l.repairer, warn)
 }
 
@@ -109,7 +109,7 @@ func (l *leaderDuties) leads(_ uint64, leading bool) {
 	l.members.NewTerm(leading)
 	l.mounts.NewTerm()
 	l.leading.Store(leading)
-	l.jobs.Lead(leading)
+	l.jobs.SetLeading(leading)
 	if leading { // this may be the second half of a hand-over
 		clock.Wake(l.members.Absences.Moving)
 	}
@@ -121,6 +121,6 @@ func (l *leaderDuties) reported(from cluster.PeerID, b []byte) {
 	if err != nil {
 		return // a peer that has not begun yet reports nothing
 	}
-	l.members.Reported(from, note.Acked, note.Owes)
+	l.members.RecordReport(from, note.Acked, note.Owes)
 	l.mounts.Reported(from, note)
 }

@@ -35,7 +35,7 @@ func TestAPeerInMaintenanceGetsNoNewExtents(t *testing.T) {
 		}
 		b.until("it has a file", func() bool { return b.holds("/during9", content(8)) })
 		stripe := placement.Layout{Data: 2, Parity: 1}
-		_, err := striping.Peers(c.pool.Policy(stripe, nil), c.pool.View(), stripe, 1)
+		_, err := striping.PickPeers(c.pool.Policy(stripe, nil), c.pool.View(), stripe, 1)
 		if !errors.Is(err, fault.Unreachable) {
 			t.Errorf("a stripe that needs it does not wait: %v", err)
 		}

@@ -36,9 +36,9 @@ func TestBackByTheBookOfANewcomer(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		away, a, b := replaced(t)
 		a.stop()
-		text, err := os.ReadFile(b.Node.data.At(datadir.PeersFile))
+		text, err := os.ReadFile(b.Node.data.PartPath(datadir.PeersFile))
 		must(t, err)
-		must(t, os.WriteFile(away.Node.data.At(datadir.PeersFile), text, 0o600))
+		must(t, os.WriteFile(away.Node.data.PartPath(datadir.PeersFile), text, 0o600))
 		away = up(t, away.data)
 		away.until("it knows everybody", func() bool { return len(away.roster.IDs()) == 4 })
 	})

@@ -195,7 +195,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		events: events.NewList(), detach: disk.Attach(cfg.Machine.Disks)}
 	if err := n.open(ctx); err != nil {
 		defer n.detach()
-		return nil, n.data.DiskFailed(errors.Join(err, n.abandon()))
+		return nil, n.data.WrapDiskFailure(errors.Join(err, n.abandon()))
 	}
 	cfg.Holder.Answer(n.mounted)
 	return n, nil

@@ -89,7 +89,7 @@ func (n *Node) prepareData() (err error) {
 	}
 	n.given = n.cfg.Capacity
 	if n.cfg.Capacity == 0 {
-		n.cfg.Capacity, err = n.data.Offer()
+		n.cfg.Capacity, err = n.data.DefaultCapacity()
 		if err != nil {
 			return err
 		}
@@ -124,20 +124,20 @@ func (n *Node) serveOthers() {
 	n.net.Serve(upkeep.KindGain, upkeep.KindGain, n.upkeep.ServeGain)
 	n.net.Serve(upkeep.KindLocate, upkeep.KindLocate, n.upkeep.ServeLocate)
 	n.net.Serve(upkeep.KindStanding, upkeep.KindStanding, n.upkeep.ServeStanding)
-	n.net.Serve(upkeep.KindAdopt, upkeep.KindAdopt, roster.Only(may.Admin, n.upkeep.ServeAdopt))
+	n.net.Serve(upkeep.KindAdopt, upkeep.KindAdopt, roster.Guarded(may.RequireAdmin, n.upkeep.ServeAdopt))
 	n.net.Serve(member.KindReadmit, member.KindReadmit, n.lead.members.ServeReadmit)
 	n.net.Serve(recovery.KindLogSummary, recovery.KindLogSummary, n.epochs.ServeLogSummary)
 	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.introductions.Serve)
-	n.net.Serve(inspect.KindScrub, inspect.KindScrub, roster.Only(may.Admin, n.ServeScrub))
-	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Only(may.Admin, n.upkeep.ServePull))
-	n.net.Serve(member.KindSettle, member.KindSettle, roster.Only(may.Admin, n.Membership.ServeSettle))
+	n.net.Serve(inspect.KindScrub, inspect.KindScrub, roster.Guarded(may.RequireAdmin, n.ServeScrub))
+	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Guarded(may.RequireAdmin, n.upkeep.ServePull))
+	n.net.Serve(member.KindSettle, member.KindSettle, roster.Guarded(may.RequireAdmin, n.Membership.ServeSendChanges))
 	n.net.Serve(inspect.KindDisks, inspect.KindDisks, n.ServeDisks)
 	n.net.Serve(inspect.KindClock, inspect.KindClock, n.Clocks.ServeClock)
 	n.net.Serve(inspect.KindLogins, inspect.KindLogins, n.ServeLogins)
-	n.net.Serve(inspect.KindReceipts, inspect.KindReceipts, roster.Only(may.Admin, n.ServeReceipts))
+	n.net.Serve(inspect.KindReceipts, inspect.KindReceipts, roster.Guarded(may.RequireAdmin, n.ServeReceipts))
 	n.net.Serve(inspect.KindUsers, inspect.KindUsers, n.ServeUsers)
 	n.net.Serve(inspect.KindWriters, inspect.KindWriters, n.ServeWriters)
-	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Only(may.Changes, n.plane.ServeLocal))
+	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Guarded(may.RequireWriter, n.plane.ServeLocal))
 	n.net.Serve(planehost.KindLocalAsk, planehost.KindLocalAsk, n.plane.ServeLocal)
 	n.net.Serve(planehost.KindRelay, planehost.KindRelay, n.plane.ServeRelay)
 }

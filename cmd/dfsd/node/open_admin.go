@@ -14,7 +14,7 @@ import (
 // openAdmin creates the parts that answer requests, and the host of the control plane.
 func (n *Node) openAdmin() (err error) {
 	at := roster.AddressBook{Own: n.location, Roster: n.roster, Net: n.net}
-	n.BeaconService = member.NewBeacons(n.id, n.cfg.name(), at, n.cfg.Trackers, n.cfg.NoBeacon)
+	n.BeaconService = member.NewBeaconService(n.id, n.cfg.name(), at, n.cfg.Trackers, n.cfg.NoBeacon)
 	n.Admitter = &member.Admitter{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
 		Levels: n.levels, Net: n.net, Addresses: at}
 	n.MaintenanceService = &member.MaintenanceService{Members: n.Membership, Absences: n.absences,
@@ -30,7 +30,7 @@ func (n *Node) openAdmin() (err error) {
 		FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
 	}
 
-	pins := pin.Open(pin.Options{File: n.data.At("pins"), Cipher: n.data.Cipher, Cache: n.cache,
+	pins := pin.Open(pin.Options{File: n.data.PartPath("pins"), Cipher: n.data.Cipher, Cache: n.cache,
 		Touched: &n.store.Touched, View: n.store.NewestImage, RightsOf: n.Inspector.PinRights,
 		Fetch: n.mounted.Blocks.Fetch, SaveState: n.store.Group.SaveCommit, Log: n.log})
 	n.mounted.Blocks.Pins = pins

@@ -37,8 +37,8 @@ func (n *Node) openBlocks(ctx context.Context) (err error) {
 	}
 	may := roster.RoleChecker{Roster: n.roster}
 	n.net.Serve(wire.KindBlock, wire.KindRecall-1,
-		remote.Guard(remote.WithChains(remote.Handler(n.upkeep.Blocks), n.net, n.reachesDirectly), may.Changes,
-			may.Admin))
+		remote.Guard(remote.WithChains(remote.Handler(n.upkeep.Blocks), n.net, n.reachesDirectly), may.RequireWriter,
+			may.RequireAdmin))
 	return nil
 }
 
@@ -89,12 +89,12 @@ func (n *Node) newPool() *pool.Pool {
 		Named:   lateBinding{n}.named,
 		Intact:  lateBinding{n}.intact,
 		Ask:     lateBinding{n}.askToPull,
-		Silent:  func(id cluster.PeerID) bool { return n.net.Silent(id) || n.roster.Stalled(id) },
+		Silent:  func(id cluster.PeerID) bool { return n.net.IsSilent(id) || n.roster.Stalled(id) },
 		Loaded:  func(id cluster.PeerID) bool { return n.net.IsLoaded(id) && !n.roster.Stalled(id) },
 		Relayed: n.net.IsRelayed,
 		Linked:  func(id cluster.PeerID) bool { return n.store.Machine.Level() >= level.Homes && n.net.IsExternal(id) },
 		Fetched: n.net.FetchedBytes,
-		Answers: func(id cluster.PeerID) bool { return roster.Answers(n.net, id) },
+		Answers: func(id cluster.PeerID) bool { return roster.IsResponsive(n.net, id) },
 		Delay:   n.net.Delay,
 		OnBad:   lateBinding{n}.badReplica,
 		Log:     n.log,

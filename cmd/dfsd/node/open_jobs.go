@@ -33,17 +33,17 @@ func (n *Node) openJobs() {
 	c := repair.ClusterHooks{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.Snapshotter.Flushes.Hold, Logged: n.logs.Await,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen,
-		AskForReports: n.store.Group.AskForReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.GainOn}
+		AskForReports: n.store.Group.RequestReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.GainOn}
 	n.repairs = repair.NewJobs(repairer, c)
 
 	n.demand = &drive.DemandCounter{Mount: n.mounted}
 	n.rewrites = rewrite.NewJobs(rewrite.New(repairer), rewrite.Options{
-		ClusterHooks: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
+		ClusterHooks: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.ReadFacts, Propose: n.store.Propose,
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.demand.Requests,
 	})
 
-	n.Registry = &backups.Registry{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.Facts,
+	n.Registry = &backups.Registry{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.ReadFacts,
 		Propose: n.store.Propose,
 		Member:  n.roster.Member, Serving: n.started.Load, Event: n.events.Add, Expected: n.expectedPeers,
 		Secrets: backups.SecretStore{Data: n.data.Path, Cipher: n.data.Cipher}}
@@ -55,7 +55,7 @@ func (n *Node) runJobs(ctx context.Context) error {
 }
 
 // JobWork returns how much each job has worked in this daemon.
-func (n *Node) JobWork() map[string]int64 { return n.lead.jobs.Work() }
+func (n *Node) JobWork() map[string]int64 { return n.lead.jobs.WorkCounts() }
 
 func (n *Node) applyForJob(ctx context.Context, op meta.Op) (meta.Result, error) {
 	r, err := n.store.Apply(ctx, op)

@@ -82,7 +82,7 @@ func (n *Node) openGossip() error {
 		Self:     n.id.ID(),
 		Packets:  n.port.Packets,
 		Key:      n.epochs.Histories.GossipKey(),
-		Members:  n.roster.Everyone,
+		Members:  n.roster.PeersToDial,
 		Addrs:    n.roster.AddrsOf,
 		At:       n.net.DialledAddr,
 		Dial:     n.net.DialGossip,
@@ -106,7 +106,7 @@ func (n *Node) openGossip() error {
 	n.net.Serve(gossip.KindCheckIn, gossip.KindLoss, g.Serve)
 	n.net.OnGossip(g.Accept)
 	n.net.OnPacket(g.Receive)
-	n.net.OnJoin(identity.NewAdmission(identity.AdmissionOptions{
+	n.net.OnJoin(identity.NewAdmissionServer(identity.AdmissionOptions{
 		Admitter: n.Admitter, Epoch: n.id.Epoch, Level: n.levels.Needed, Log: n.log,
 		Told: n.Auditor.Joined,
 	}).Serve)

@@ -11,10 +11,10 @@ import (
 
 // openMount opens the cache and the mount. With a size of 0 the cache only deletes the files that it had.
 func (n *Node) openMount() (err error) {
-	n.cache = cache.Open(cache.Options{Dir: n.data.At("cache"), Size: n.cfg.Cache,
+	n.cache = cache.Open(cache.Options{Dir: n.data.PartPath("cache"), Size: n.cfg.Cache,
 		Key: crypt.CacheKey(n.id.LocalKey()), Spare: n.data.SpareForCache, Log: n.log})
 	n.logs = &drive.LogReplicaWaiter{Log: n.store.Group, Members: n.roster.View, TailOf: n.epochs.TailOf,
-		Silent: n.net.Silent, Loaded: n.net.IsLoaded, CutOff: n.store.CutOff.Err, Stretch: n.net.ScaleTimeout}
+		Silent: n.net.IsSilent, Loaded: n.net.IsLoaded, CutOff: n.store.CutOff.Err, Stretch: n.net.ScaleTimeout}
 
 	p := drive.MountDeps{
 		Config: n.cfg.mount(), Early: n.early, ID: n.id, Data: n.data, Log: n.log, Events: n.events, Net: n.net,
@@ -30,7 +30,7 @@ func (n *Node) openMount() (err error) {
 		Committing:   n.cfg.Machine.Committing,
 		Fragmented:   lateBinding{n}.fragmented,
 		FragmentsMax: rewrite.CrowdMax,
-		Inline:       member.Inlines(n.store.Machine, n.keys, n.state.Disk.Encrypted),
+		Inline:       member.InlinePolicy(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		SecureNames:  n.logs.SecureNames,
 		LayoutSet:    n.Auditor.LayoutSet,
 	})

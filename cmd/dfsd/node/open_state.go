@@ -27,12 +27,12 @@ import (
 // openState opens the log and the state. It replaces either if it is provably damaged. Any other error ends the start.
 func (n *Node) openState() (err error) {
 	n.session.ID.Store(statelog.RandomSession())
-	n.ownLog, err = recovery.OpenOwnLog(recovery.LocalPeer{ID: n.id, Data: n.data, Log: n.log, Events: n.events,
+	n.ownLog, err = recovery.OpenLogRepairer(recovery.LocalPeer{ID: n.id, Data: n.data, Log: n.log, Events: n.events,
 		Net: n.net, Roster: n.roster, Exit: &n.ExitSwitch})
 	if err != nil {
 		return err
 	}
-	if err := n.data.HasRoom(); err != nil {
+	if err := n.data.CheckStartRoom(); err != nil {
 		return err
 	}
 
@@ -46,7 +46,9 @@ func (n *Node) openState() (err error) {
 
 	var rot *recovery.CorruptLogError
 	if errors.As(err, &rot) {
-		if err = n.mendState(func(m *state.Machine) error { return n.ownLog.Lose(m, rot.Err) }); err == nil {
+		if err = n.mendState(func(m *state.Machine) error {
+			return n.ownLog.HandleCorruption(m, rot.Err)
+		}); err == nil {
 			err = n.tryState(true)
 		}
 	}
@@ -70,7 +72,7 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 	case errors.Is(err, fault.Corrupt):
 		return &unusableStateError{err}
 	case err != nil:
-		return n.data.Unreadable("state", err)
+		return n.data.AdviseUnreadable("state", err)
 	case m.Applied() == 0 && !mayBeEmpty:
 		return &unusableStateError{errNoState}
 	}
@@ -85,8 +87,8 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 	n.state.GateOnLog(group)
 	n.store = &drive.MetaStore{Log: n.log, Leaving: lateBinding{n}.leaving, Client: &statelog.Client{
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleaseTracker{},
-		Applied: statelog.NewApplied(m.Applied(), group.ReadIndex, lateBinding{n}.advice, n.net.ScaleTimeout),
-		CutOff:  statelog.NewCutOff(lateBinding{n}.cutOff),
+		Applied: statelog.NewAppliedIndex(m.Applied(), group.ReadIndex, lateBinding{n}.advice, n.net.ScaleTimeout),
+		CutOff:  statelog.NewCutOffGuard(lateBinding{n}.cutOff),
 	}}
 	return nil
 }
@@ -112,7 +114,8 @@ func (n *Node) openMachine() (_ *state.Machine, err error) {
 
 // logOptions returns the options that describe the files of the log.
 func (n *Node) logOptions() raft.Options {
-	o := raft.Options{Self: n.id.ID(), Cluster: n.id.Cluster.String(), Dir: n.data.At("log"), Cipher: n.data.Cipher}
+	o := raft.Options{Self: n.id.ID(), Cluster: n.id.Cluster.String(), Dir: n.data.PartPath("log"),
+		Cipher: n.data.Cipher}
 	if n.cfg.LogKeep > 0 {
 		o.SegmentBytes = keptSegment
 	}
@@ -145,14 +148,14 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 		Cipher:       files.Cipher,
 
 		Log:            n.log,
-		DiskNearlyFull: n.data.Scarce,
+		DiskNearlyFull: n.data.IsLowOnSpace,
 		Far:            links.far,
 		Delays:         links,
 		Rests:          rests,
 		StoresNothing:  func() bool { return n.cfg.NoStore && n.roster.StoresNothing() },
 		Lost:           n.ownLog.Lost.Load(),
-		Readmit:        n.ownLog.Ask,
-		Members:        n.roster.Everyone,
+		Readmit:        n.ownLog.RequestReadmission,
+		Members:        n.roster.PeersToDial,
 		Readmitted:     n.ownLog.Readmitted,
 	}))
 
@@ -162,7 +165,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	case errors.Is(err, fault.Conflict):
 		return nil, &unusableStateError{err}
 	case err != nil:
-		return nil, n.data.Unreadable("log", err)
+		return nil, n.data.AdviseUnreadable("log", err)
 	}
 	n.net.HandleInline(wire.KindRaft, wire.KindLease+15)
 	return group, nil

@@ -21,13 +21,13 @@ func TestTheBookKnowsBetterThanTheLogWhereOthersAre(t *testing.T) {
 		b.stop()
 		a.stop()
 		moved := up(t, a.data) // neither peer knows the other's present address
-		text, err := os.ReadFile(b.Node.data.At(datadir.PeersFile))
+		text, err := os.ReadFile(b.Node.data.PartPath(datadir.PeersFile))
 		must(t, err)
 		now := bytes.ReplaceAll(text, []byte(a.net.Addr()), []byte(moved.net.Addr()))
 		if bytes.Equal(now, text) {
 			t.Fatalf("%s is not in the peers file: %s", a.net.Addr(), text)
 		}
-		must(t, os.WriteFile(b.Node.data.At(datadir.PeersFile), now, 0o600))
+		must(t, os.WriteFile(b.Node.data.PartPath(datadir.PeersFile), now, 0o600))
 		up(t, b.data)
 	})
 }

@@ -32,14 +32,14 @@ func checkpointOwner(id *identity.Identity) string {
 // newSaver returns the saver of the machine's checkpoint.
 func (n *Node) newSaver(m *state.Machine) *checkpoint.Saver {
 	return checkpoint.NewSaver(m, checkpoint.Options{
-		Dir: n.data.At(datadir.CheckpointDir), Owner: checkpointOwner(n.id), Cipher: n.data.Cipher, Log: n.log,
+		Dir: n.data.PartPath(datadir.CheckpointDir), Owner: checkpointOwner(n.id), Cipher: n.data.Cipher, Log: n.log,
 		Free:  func() (int64, error) { return n.data.Free(datadir.CheckpointDir) },
 		Spare: datadir.GrowReserve, SpareLeast: datadir.StartReserve,
 		Serves: n.started.Load, Drain: n.state.Drain,
 		Alone:      func() bool { return storesAlone(m, n.id.ID()) },
-		Parts:      []string{n.data.At("state"), n.data.At("log")},
+		Parts:      []string{n.data.PartPath("state"), n.data.PartPath("log")},
 		OnProblem:  func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },
-		OnRollback: func(kept string) { n.events.Add("rolled back", n.data.RolledBack(kept)) },
+		OnRollback: func(kept string) { n.events.Add("rolled back", n.data.RollbackAdvice(kept)) },
 		Verify:     lateBinding{n}.verifyState,
 		SyncLog:    lateBinding{n}.syncLog,
 		Disks:      lateBinding{n}.checkpointDisks,
@@ -68,20 +68,20 @@ func (n *Node) rebuildState(why error) error {
 		return errors.Join(why, err)
 	}
 
-	log, err := raft.SpanOf(n.logOptions())
+	log, err := raft.SummarizeLog(n.logOptions())
 	rotten := errors.Is(err, fault.Corrupt)
 	if err != nil && !rotten {
-		return n.data.Unreadable("log", err)
+		return n.data.AdviseUnreadable("log", err)
 	}
 
-	path := checkpoint.Path(n.data.At(datadir.CheckpointDir))
+	path := checkpoint.Path(n.data.PartPath(datadir.CheckpointDir))
 	head, unfit := checkpoint.Verify(path, n.data.Cipher)
-	alone := (len(log.Peers) <= 1 && datadir.Alone(n.data.Path)) ||
+	alone := (len(log.Peers) <= 1 && datadir.WasOnlyMember(n.data.Path)) ||
 		(len(log.Peers) == 1 && len(n.data.ReadPeers()) == 0)
 	switch kind := fault.KindOf(unfit); {
 	case kind == fault.NotExist, kind == fault.Corrupt, kind == fault.Refused, kind == fault.Unsupported:
 	case unfit != nil:
-		return n.data.Unreadable(datadir.CheckpointDir, unfit)
+		return n.data.AdviseUnreadable(datadir.CheckpointDir, unfit)
 	case head.Owner != checkpointOwner(n.id):
 		unfit = fault.New("checkpoint", fault.Conflict, "it belongs to %s", head.Owner)
 	case !rotten && (head.Index+1 < log.First || (alone && head.Index > log.Last)):
@@ -90,15 +90,16 @@ func (n *Node) rebuildState(why error) error {
 	}
 
 	if wholeLog := log.First == 1 && log.Last > 0 && head.Index <= log.Last; unfit != nil && alone && !wholeLog {
-		return n.data.BeyondRepair("the state cannot be used (%v), nor can its second copy (%v), and no other peer "+
-			"has the metadata", why, unfit)
+		return n.data.BeyondRepairError(
+			"the state cannot be used (%v), nor can its second copy (%v), and no other peer "+
+				"has the metadata", why, unfit)
 	}
 	if why == errNoState && unfit != nil {
 		return nil // as on a peer that has just joined
 	}
 
 	if why != errNoState {
-		aside, err := badger.PutAside(n.data.At("state"))
+		aside, err := badger.PutAside(n.data.PartPath("state"))
 		if err != nil {
 			return errors.Join(why, err)
 		}
@@ -121,7 +122,7 @@ func (n *Node) mendState(fn func(*state.Machine) error) error {
 	}
 	store, err := n.data.OpenState(n.id)
 	if err != nil {
-		return n.data.Unreadable("state", err)
+		return n.data.AdviseUnreadable("state", err)
 	}
 	m, err := state.New(store, state.Options{Parts: stateParts(n.log), Log: n.log})
 	if err == nil {

@@ -104,7 +104,8 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 				}
 			}
 			must(t, a.upkeep.VerifyMaps(t.Context()))
-			_, err := checkpoint.Verify(checkpoint.Path(a.Node.data.At(datadir.CheckpointDir)), a.Node.data.Cipher)
+			_, err := checkpoint.Verify(checkpoint.Path(a.Node.data.PartPath(datadir.CheckpointDir)),
+				a.Node.data.Cipher)
 			if err != nil || disk.HasDamaged(filepath.Join(data, "state")) ||
 				disk.HasDamaged(filepath.Join(data, "log")) {
 				t.Fatalf("after harm %d, damage is left: %v", i, err)

@@ -20,15 +20,15 @@ func TestCertificatesAreRenewed(t *testing.T) {
 		b := up(t, filepath.Join(dir, "b"), a.token())
 
 		must(t, a.id.Renew(a.expired(a)))
-		a.until("it has a new certificate", func() bool { return !a.id.Due() })
+		a.until("it has a new certificate", func() bool { return !a.id.NeedsRenewal() })
 		a.until("the next start has it too", func() bool {
-			saved, err := identity.Load(a.Node.data.At("identity"), nil)
-			return err == nil && !saved.Due()
+			saved, err := identity.Load(a.Node.data.PartPath("identity"), nil)
+			return err == nil && !saved.NeedsRenewal()
 		})
 
 		b.stop()
 		must(t, b.id.Renew(a.expired(b)))
-		must(t, b.id.Save(b.Node.data.At("identity")))
+		must(t, b.id.Save(b.Node.data.PartPath("identity")))
 		up(t, b.data) // the others let it in
 	})
 }
@@ -36,7 +36,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 // expired returns a copy of p's certificate that has just expired.
 func (l *live) expired(p *live) (leaf []byte) {
 	l.t.Helper()
-	must(l.t, l.store.Facts(func(v state.View) error {
+	must(l.t, l.store.ReadFacts(func(v state.View) error {
 		ca, err := member.Authority(l.id, v)
 		if err != nil {
 			return err

@@ -231,7 +231,7 @@ func TestALeaveThatWasCutShortIsFinished(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		a, b, c := three(t)
 		c.write("f", content(5))
-		must(t, c.Declare(t.Context(), c.id.ID(), cluster.Lost))
+		must(t, c.ProposeState(t.Context(), c.id.ID(), cluster.Lost))
 		c.stop()
 		for _, x := range []*live{a, b} {
 			x.until("it is gone", x.hasNo(c))
@@ -249,7 +249,7 @@ func TestTheLeaderLeavesWhileAVoterIsAway(t *testing.T) {
 		}
 		b.stop()
 		a.until("it is seen as dead", a.sees(b, cluster.Dead))
-		must(t, a.Declare(t.Context(), a.id.ID(), cluster.Lost))
+		must(t, a.ProposeState(t.Context(), a.id.ID(), cluster.Lost))
 		c.until("it alone votes", func() bool { return c.voters() == 1 && c.store.Group.Status().Leading })
 		c.write("f", content(5))
 	})
@@ -262,10 +262,10 @@ func TestLeaveWaitsForPendingWrites(t *testing.T) {
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		commit := b.placeAlone("f")
-		must(t, a.Declare(t.Context(), b.id.ID(), cluster.Lost))
+		must(t, a.ProposeState(t.Context(), b.id.ID(), cluster.Lost))
 		must(t, a.lead.members.RemoveLeavers(t.Context())) // what its chores do anyway, but at once
 		commit()
-		b.until("nothing more is written there", func() bool { return errors.Is(b.LeavingErr(), fault.ReadOnly) })
+		b.until("nothing more is written there", func() bool { return errors.Is(b.ReadOnlyErr(), fault.ReadOnly) })
 		a.until("it has the file", func() bool { return a.holds("/f", content(4)) })
 		if err := b.end(); !errors.Is(err, fault.Refused) {
 			t.Errorf("%v, want that it was removed", err)
@@ -304,7 +304,7 @@ func TestARemovalIsTakenBack(t *testing.T) {
 		a, _, c := three(t)
 		c.writeAlone("f")
 		c.stop() // no other peer has it, so the member cannot leave
-		must(t, a.Declare(t.Context(), c.id.ID(), cluster.Lost))
+		must(t, a.ProposeState(t.Context(), c.id.ID(), cluster.Lost))
 		a.until("it is about to go",
 			func() bool { s, _ := a.Status(t.Context()); return strings.Contains(s.Cluster.Reason, "c is leaving") })
 		if _, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Cancel: true}); err != nil {
@@ -340,7 +340,7 @@ func TestLeavingPeerIsReadOnly(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		a, _, c := three(t)
 		for _, state := range []cluster.State{cluster.Alive, cluster.Lost, cluster.Alive} {
-			must(t, a.Declare(t.Context(), c.id.ID(), state))
+			must(t, a.ProposeState(t.Context(), c.id.ID(), state))
 			must(t, c.store.Applied.CatchUp(t.Context()))
 			var want error
 			if state == cluster.Lost {

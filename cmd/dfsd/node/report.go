@@ -59,7 +59,7 @@ func (n *Node) round(ctx context.Context) error {
 	n.mounted.Watch()
 	n.epochs.Watch()
 	note := n.mounted.Note(n.upkeep.Synced.Load(), n.upkeep.Dropped.Load(), n.Membership.Declared.Load())
-	note.Owes = note.Owes || n.Membership.Unverified()
-	n.store.Group.Note(note.Encode())
+	note.Owes = note.Owes || n.Membership.AwaitsVerification()
+	n.store.Group.SendNote(note.Encode())
 	return nil
 }

@@ -78,7 +78,7 @@ func TestRolesOfPeers(t *testing.T) {
 				t.Fatal(role, err)
 			}
 			b.until("it is a "+role, func() bool { return b.roster.Role().String() == role })
-			if err := b.LeavingErr(); errors.Is(err, fault.ReadOnly) != (role == "reader") {
+			if err := b.ReadOnlyErr(); errors.Is(err, fault.ReadOnly) != (role == "reader") {
 				t.Errorf("the mount of a %s: %v", role, err)
 			}
 		}
@@ -101,12 +101,12 @@ func TestRolesOfPeers(t *testing.T) {
 		if _, err := b.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: "reader"}); !errors.Is(err, fault.Refused) {
 			t.Errorf("the last admin became a reader: %v", err)
 		}
-		if err := b.LeavingErr(); err != nil {
+		if err := b.ReadOnlyErr(); err != nil {
 			t.Errorf("its mount after the refusal: %v", err)
 		}
 		for _, hold := range []bool{true, false} {
-			b.Settle(t.Context(), hold)
-			if (b.LeavingErr() != nil) != hold {
+			b.SendChanges(t.Context(), hold)
+			if (b.ReadOnlyErr() != nil) != hold {
 				t.Errorf("changes are held: %v, want %v", !hold, hold)
 			}
 		}

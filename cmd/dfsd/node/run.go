@@ -23,7 +23,7 @@ import (
 // the mount is gone, lease and leadership are given up, and everything is closed.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.detach()
-	return n.data.DiskFailed(n.runToEnd(clock.WithStandby(ctx, &n.standby)))
+	return n.data.WrapDiskFailure(n.runToEnd(clock.WithStandby(ctx, &n.standby)))
 }
 
 // Remainder describes the changes that a stop has not sent. It may be called during and after Run.
@@ -49,7 +49,7 @@ func (n *Node) runToEnd(ctx context.Context) error {
 
 	var strange *datadir.PartMismatchError
 	if err != nil && !errors.As(err, &strange) {
-		if gone := n.data.InPlace(); gone != nil { // err only tells how the loss was noticed
+		if gone := n.data.CheckInPlace(); gone != nil { // err only tells how the loss was noticed
 			n.log.Info("ended", "err", err)
 			err = gone
 		}
@@ -100,7 +100,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	chores.Run("jobs", n.runJobs)
 	chores.Run("busiest leads", func(ctx context.Context) error {
 		next := &member.LeaderCandidates{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
-		return n.store.Group.FollowBusiest(ctx, next.Fit)
+		return n.store.Group.FollowBusiest(ctx, next.MayLead)
 	})
 	chores.Run("audit", n.Auditor.Run)
 	chores.Run("activity", n.Observer.RecordActivity)
@@ -234,7 +234,7 @@ func (n *Node) resign() {
 	n.absences.Ending.Wait()
 	n.store.Group.Resign()
 	if n.mounted.PassesSession() {
-		n.presence.Gossip.Returning()
+		n.presence.Gossip.SkipLeave()
 		return // the session keeps the locks and the unlinked files for the next daemon
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndWithin)
@@ -252,7 +252,7 @@ func (n *Node) resign() {
 func (n *Node) spreadEnd(ctx context.Context) {
 	s := n.store.Group.Status()
 	others := slices.DeleteFunc(slices.Clone(s.Learners), func(id cluster.PeerID) bool {
-		return !s.Match[id].Recent || n.net.Silent(id)
+		return !s.Match[id].Recent || n.net.IsSilent(id)
 	})
 	if len(s.Voters) != 1 || len(others) == 0 {
 		return

@@ -17,7 +17,7 @@ func TestStartAfterTheClockWentBack(t *testing.T) {
 		a := up(t, t.TempDir())
 		a.started.Store(false) // from now on its chores do not touch sessions
 		ahead := uint64(time.Now().Add(time.Hour).UnixNano())
-		_, err := a.store.Group.Renew(t.Context(), statelog.RandomSession(),
+		_, err := a.store.Group.RenewSession(t.Context(), statelog.RandomSession(),
 			state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: ahead}))
 		must(t, err)
 		a.stop() // it ends the session that it knows, not the newer one
@@ -30,7 +30,7 @@ func TestAPeerIsToldOfItsClone(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		a := up(t, t.TempDir())
 		later := uint64(time.Now().Add(time.Hour).UnixNano())
-		_, err := a.store.Group.Renew(t.Context(), statelog.RandomSession(),
+		_, err := a.store.Group.RenewSession(t.Context(), statelog.RandomSession(),
 			state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: later}))
 		must(t, err)
 		err = a.end()

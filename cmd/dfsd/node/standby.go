@@ -9,7 +9,7 @@ import (
 func (l lateBinding) mayStandBy() (may, eager bool) {
 	n := l.n
 	pins, pending := n.Pinner.Pins.Counts()
-	return pending == 0 && n.started.Load() && n.store.Machine.Level() >= level.Programs && n.roster.Dispensable(),
+	return pending == 0 && n.started.Load() && n.store.Machine.Level() >= level.Programs && n.roster.IsDispensable(),
 		pins > 0 || n.Watched() || n.mounted.Echoes()
 }
 

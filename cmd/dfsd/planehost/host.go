@@ -247,7 +247,7 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 		return plane.Result{}, err
 	}
 	if plane.Grows(op) {
-		if err := p.State.Grow("plane"); err != nil {
+		if err := p.State.CheckRoom("plane"); err != nil {
 			return plane.Result{}, err
 		}
 	}

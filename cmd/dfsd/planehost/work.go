@@ -39,8 +39,8 @@ func (p *Host) ReportCapacity(_ context.Context, w plane.Report) error {
 	return nil
 }
 
-// Rest implements link.Rester.
-func (p *Host) Rest(ctx context.Context, w plane.Report) error {
+// Remaining implements link.Rester.
+func (p *Host) Remaining(ctx context.Context, w plane.Report) error {
 	p.noteAbilities(w)
 	return p.Worker.Rest(ctx, w, &p.hub)
 }
@@ -97,7 +97,7 @@ func (p *Host) ServeRelay(ctx context.Context, from cluster.PeerID, _ wire.Kind,
 	}
 	// the other verbs feed or signal a task, which needs the right to make changes
 	if verb != link.SidecarVerb+"output" {
-		if err := (roster.RoleChecker{Roster: p.Roster}).Changes(from); err != nil {
+		if err := (roster.RoleChecker{Roster: p.Roster}).RequireWriter(from); err != nil {
 			return nil, err
 		}
 	}

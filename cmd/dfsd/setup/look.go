@@ -116,7 +116,7 @@ func (r stateReader) lookAtService(ctx context.Context, s *machineState) error {
 
 // readDataDirectory completes the state of a peer that does not run.
 func (s *machineState) readDataDirectory() error {
-	if err := datadir.HalfAside(s.data); err != nil {
+	if err := datadir.RefuseIfHalfAside(s.data); err != nil {
 		return err
 	}
 

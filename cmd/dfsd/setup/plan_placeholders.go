@@ -22,7 +22,7 @@ func (s *machineState) readUnguarded(ctx context.Context, client *admin.Client) 
 		return nil
 	}
 	s.unguarded = slices.DeleteFunc(doc.People, func(x admin.Person) bool {
-		return x.Account != "" || !people.Ordinary(x.Number) || numberInUse(x)
+		return x.Account != "" || !people.IsOrdinary(x.Number) || numberInUse(x)
 	})
 	return err
 }

@@ -90,7 +90,7 @@ func hasStoppedMember(data string) bool {
 }
 
 func wasRemoved(data string) bool {
-	return datadir.Farewell(data) != "" || datadir.RemovalOf(data) != nil
+	return datadir.FarewellText(data) != "" || datadir.RemovalOf(data) != nil
 }
 
 // planKeptPeer precedes the questions for a new peer, whose defaults would leave the old one's data behind.

@@ -117,7 +117,7 @@ func (s *backupStarter) uncoverVersions(ctx context.Context) {
 
 // due returns the backups that should begin now. Without a schedule it does not disturb the daemon.
 func (s *backupStarter) due(ctx context.Context) (due []admin.Backup) {
-	if len(backups.Scheduled(s.client.Data())) == 0 {
+	if len(backups.ScheduledIDs(s.client.Data())) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, backupAskWithin)

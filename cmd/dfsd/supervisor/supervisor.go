@@ -299,7 +299,7 @@ func (s *Supervisor) remember() {
 // endMount unmounts the drive, in case the daemon has not. failed says that the peer has ended by itself while programs
 // may count on the drive. The mount then stays, unless the peer was removed from its cluster.
 func (s *Supervisor) endMount(failed bool) {
-	if !failed || datadir.Farewell(s.cfg.Data) != "" {
+	if !failed || datadir.FarewellText(s.cfg.Data) != "" {
 		peerdir.DetachOwn(s.cfg.Data, s.cfg.Mount, s.log)
 	} else if peerdir.OwnMounts(s.cfg.Data, s.cfg.Mount) > 0 {
 		s.log.Warn("the mount stays and gives errors, so that programs do not write to the local disk; "+

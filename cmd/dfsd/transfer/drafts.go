@@ -17,7 +17,7 @@ import (
 
 // Each draft has a record of the same name in the data directory, with the inode number of the draft's directory. So
 // this peer can remove exactly its own drafts after a crash.
-func (s *FileService) records() string { return s.drive.Data.At("uploads") }
+func (s *FileService) records() string { return s.drive.Data.PartPath("uploads") }
 
 // newDraft records and returns a name for a draft in dir.
 func (s *FileService) newDraft(dir meta.Ino) (string, error) {

@@ -62,7 +62,7 @@ func (s *FileService) admit(ctx context.Context) error {
 	role := s.drive.Roster.Role()
 	mount := s.drive.Config.Mount
 	switch {
-	case admin.CallerOf(ctx).Ordinary():
+	case admin.CallerOf(ctx).IsOrdinary():
 		err := fault.New("file", fault.Permission, "the peer of this machine belongs to another user")
 		return fault.Advise(err, "the same command with sudo")
 	case mount != "":

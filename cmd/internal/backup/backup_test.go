@@ -131,7 +131,7 @@ func FuzzText(f *testing.F) {
 	f.Add("s3:https://h/b")
 	f.Fuzz(func(t *testing.T, text string) {
 		out := readAll(text)
-		if shown := out.lastWords() + out.unreadable(); shown != admin.Plain(shown) {
+		if shown := out.lastWords() + out.unreadable(); shown != admin.Printable(shown) {
 			t.Errorf("%q is shown", shown)
 		}
 		absentDisk("/a", text, []mountinfo.Mount{{Point: "/"}})

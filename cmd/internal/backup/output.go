@@ -149,7 +149,7 @@ func (o *resticOutput) readError(line []byte) {
 // clean returns text of restic without secrets and control characters.
 func (o *resticOutput) clean(text string) string {
 	text = o.hide.Replace(text)
-	return admin.Plain(text[:min(len(text), textMax)])
+	return admin.Printable(text[:min(len(text), textMax)])
 }
 
 // lastWords returns the last messages on standard error.

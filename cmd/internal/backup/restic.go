@@ -166,7 +166,8 @@ func (r *resticRunner) markIncomplete(ctx context.Context, snapshot string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), openWithin)
 	defer cancel()
 	if _, err := r.callLocking(ctx, nil, nil, "tag", "--add="+incompleteTag, "--", snapshot); err != nil {
-		r.note("the incomplete snapshot " + admin.Plain(snapshot) + " is in the repository, and could not be tagged")
+		r.note("the incomplete snapshot " + admin.Printable(snapshot) +
+			" is in the repository, and could not be tagged")
 	}
 }
 

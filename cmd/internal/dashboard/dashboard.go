@@ -152,7 +152,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		// With no-referrer, browsers send the password form with "Origin: null", which is refused below.
 		h.Set("Referrer-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
-		if code, why := admin.Foreign(r, s.o.Host); code != 0 {
+		if code, why := admin.CheckForeign(r, s.o.Host); code != 0 {
 			http.Error(w, why, code)
 			return
 		}

@@ -64,9 +64,9 @@ func (s *sim) elect(p *peer) {
 		members = append(members, q.id)
 	}
 	l := &leader{p: p, term: term, taken: map[proposalID]bool{}}
-	l.table = lease.NewTable(p.clock(), members, false)
+	l.table = lease.NewHolderTable(p.clock(), members, false)
 	if s.o.Break == NoHoldOff {
-		l.table = lease.NewTable(p.clock(), nil, false)
+		l.table = lease.NewHolderTable(p.clock(), nil, false)
 	}
 
 	p.leads = l
@@ -231,7 +231,7 @@ func (l *leader) round(n uint64) {
 		commit = l.own
 	}
 	if s.o.Break == NoQuorumRound {
-		l.table.Confirmed(l.p.clock(), n, commit)
+		l.table.RoundConfirmed(l.p.clock(), n, commit)
 		return
 	}
 
@@ -247,7 +247,7 @@ func (l *leader) round(n uint64) {
 			s.send(q.n, l.p.n, func() {
 				yes++
 				if yes == len(s.peers)/2+1 && l.p.leads == l {
-					l.table.Confirmed(l.p.clock(), n, commit)
+					l.table.RoundConfirmed(l.p.clock(), n, commit)
 					l.act()
 				}
 			})

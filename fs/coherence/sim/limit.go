@@ -13,10 +13,10 @@ func (l *leader) learnLimit() {
 	s := l.p.s
 	limit := max(s.limit, lease.Length)
 	if !s.o.Long || s.o.Break == ShortHoldOff {
-		l.table.Limited(l.p.clock(), lease.Length)
+		l.table.LimitApplied(l.p.clock(), lease.Length)
 		return
 	}
-	s.after(s.between(0, 300*time.Millisecond), func() { l.table.Limited(l.p.clock(), limit) })
+	s.after(s.between(0, 300*time.Millisecond), func() { l.table.LimitApplied(l.p.clock(), limit) })
 }
 
 // varyLeases changes the length that some mount needs now and then, and logs the limits that the table asks for.
@@ -26,19 +26,20 @@ func (l *leader) varyLeases() {
 		return
 	}
 	if s.chance(20) {
-		l.table.Needs(s.peers[s.rng.IntN(len(s.peers))].id, s.between(0, lease.Longest)*time.Duration(s.rng.IntN(2)))
+		l.table.SetNeededLength(s.peers[s.rng.IntN(len(s.peers))].id,
+			s.between(0, lease.Longest)*time.Duration(s.rng.IntN(2)))
 	}
 	limit, wanted := l.table.NextLimit(l.p.clock())
 	if !wanted {
 		return
 	}
-	l.table.ProposedLimit(limit)
+	l.table.LimitProposed(limit)
 	s.after(s.between(0, s.commitSlow), func() {
 		if l.term != s.term || !s.majority(l.p, l.term) {
 			return
 		}
 		s.limit = limit
 		s.note("leases are limited to %v", limit)
-		s.after(s.between(0, s.commitSlow), func() { l.table.Limited(l.p.clock(), limit) })
+		s.after(s.between(0, s.commitSlow), func() { l.table.LimitApplied(l.p.clock(), limit) })
 	})
 }

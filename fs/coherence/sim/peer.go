@@ -212,7 +212,7 @@ func (p *peer) tellPrepared() {
 	if p.prepared == nil || p.preparedTold || !p.mount.AckedPrepared() || p.term != p.preparedBy.term {
 		return
 	}
-	e, ok := p.holder.Prepared(p.clock(), p.prepared.did.Index, p.preparedBy.term)
+	e, ok := p.holder.AnnouncePrepared(p.clock(), p.prepared.did.Index, p.preparedBy.term)
 	p.preparedTold = ok
 	if !ok {
 		return
@@ -220,7 +220,7 @@ func (p *peer) tellPrepared() {
 	l := p.preparedBy
 	p.s.send(p.n, l.p.n, func() {
 		if l.p.leads == l {
-			l.table.Prepared(l.p.clock(), p.id, e)
+			l.table.HandlePrepareAck(l.p.clock(), p.id, e)
 			l.act()
 		}
 	})
@@ -254,7 +254,7 @@ func (p *peer) install() {
 		}
 	}
 	p.applied = p.known
-	p.holder.Installed(p.applied)
+	p.holder.SnapshotInstalled(p.applied)
 	p.prepared = nil
 	if p.mount != nil {
 		p.mount.Reset(p.applied)
@@ -266,7 +266,7 @@ func (p *peer) install() {
 
 // granted processes the leader's reply to a renewal.
 func (p *peer) granted(g lease.Grant) {
-	p.holder.Granted(p.clock(), g)
+	p.holder.HandleGrant(p.clock(), g)
 	p.leased()
 	p.release(g.Released)
 }
@@ -317,7 +317,7 @@ func (p *peer) lose() {
 }
 
 func (p *peer) release(seen lease.IndexSet) {
-	p.holder.Release(lease.ReleaseNotice{Released: seen})
+	p.holder.HandleRelease(lease.ReleaseNotice{Released: seen})
 	if p.mount != nil {
 		p.mount.Release(p.holder.Released())
 	}
@@ -332,7 +332,7 @@ func (p *peer) run() {
 		p.pass()
 
 		now := p.clock()
-		seen := lease.NewSeen(p.applied, nil)
+		seen := lease.NewIndexSet(p.applied, nil)
 		if p.mount != nil {
 			p.leased()
 			if p.s.o.Break != NoHold && p.s.o.Break != WaitForLocks {
@@ -357,18 +357,18 @@ func (p *peer) run() {
 
 		if seen.Prefix != told.Prefix || !slices.Equal(seen.Above, told.Above) {
 			told = seen
-			p.holder.Acked(seen, nil)
+			p.holder.SetAcked(seen, nil)
 		}
 
 		p.takeShortcut()
 		if p.leader < 0 {
 			continue
 		}
-		if r, due := p.holder.Report(p.clock()); due {
+		if r, due := p.holder.NextReport(p.clock()); due {
 			to := p.s.peers[p.leader]
 			p.s.send(p.n, to.n, func() {
 				if l := to.leads; l != nil {
-					l.table.Reported(to.clock(), p.id, r)
+					l.table.HandleReport(to.clock(), p.id, r)
 					l.act()
 				}
 			})

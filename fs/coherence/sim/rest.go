@@ -62,7 +62,7 @@ func (p *peer) use() {
 
 // wake is Driver.Wake.
 func (p *peer) wake() {
-	for p.use(); p.s.o.Rests && p.holder.Waking(); p.pass() {
+	for p.use(); p.s.o.Rests && p.holder.IsWaking(); p.pass() {
 		p.s.waitFor(&p.look, time.Second)
 	}
 }
@@ -101,7 +101,7 @@ func (p *peer) watchUse() {
 	r := &p.rests
 	now := p.clock()
 	if p.leader < 0 {
-		p.holder.Disturb()
+		p.holder.AbortIdle()
 	}
 	// The real time before a rest is longer than any freeze that a lease survives.
 	frozen := now-r.looked > coherence.DeliverySlack
@@ -149,6 +149,6 @@ func (p *peer) beginRest() {
 	p.watched = 0
 	p.mount.Dropped()
 	p.holder.State(p.clock())
-	p.holder.Rest()
+	p.holder.EnterIdle()
 	p.s.open(&p.work)
 }

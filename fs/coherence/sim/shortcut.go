@@ -26,9 +26,9 @@ func (l *leader) offerShortcut() {
 }
 
 func (p *peer) takeShortcut() {
-	if t := p.shortcut; t.index > 0 && p.holder.Acknowledged(p.clock(), t.lease, t.index) {
+	if t := p.shortcut; t.index > 0 && p.holder.HasAcknowledged(p.clock(), t.lease, t.index) {
 		p.s.note("mount %d releases %d by a shortcut", p.n, t.index)
 		p.shortcut = releaseShortcut{}
-		p.release(lease.NewSeen(t.index, nil))
+		p.release(lease.NewIndexSet(t.index, nil))
 	}
 }

@@ -65,7 +65,7 @@ func mountLong(t *testing.T, o Options) *longMount {
 			return fs.Opened()
 		},
 	})
-	m.Released(lease.NewSeen(longStart, nil))
+	m.Released(lease.NewIndexSet(longStart, nil))
 	fs = d.BareOn(d.Meta, d.Blocks, m, vfs.Options{})
 	o.Guard = []string{"/proc/self/exe", guardArg}
 	o.link = func(l kernelConn) kernelConn { return countedLink{l, &m.expiries} }

@@ -60,7 +60,7 @@ func (s *sim) share() {
 	for _, m := range s.mounts {
 		m.look()
 		m.mountCoherence = &mountCoherence{
-			core: coherence.NewCore(m.session, at), begun: map[uint64]bool{}, released: lease.NewSeen(at, nil),
+			core: coherence.NewCore(m.session, at), begun: map[uint64]bool{}, released: lease.NewIndexSet(at, nil),
 		}
 		m.core.Leased()
 		m.core.Release(m.released)
@@ -160,7 +160,7 @@ func (m *mount) hearRelease() bool {
 	if acked <= m.released.Prefix {
 		return false
 	}
-	m.released = lease.NewSeen(acked, nil)
+	m.released = lease.NewIndexSet(acked, nil)
 	m.core.Release(m.released)
 	m.release()
 	return true

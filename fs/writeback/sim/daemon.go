@@ -121,7 +121,7 @@ func (d *daemon) keepSession() {
 		d.m.session = d.Session
 		d.m.note("mount %d: its session has ended", d.N)
 		d.m.file.MarkLate()
-		d.Core.Renew(d.Clock(), d.Session)
+		d.Core.RenewSession(d.Clock(), d.Session)
 	}
 	d.opening = d.propose(state.Encode(state.OpenSession{Peer: d.ID, Incarnation: d.Session}))
 }
@@ -221,7 +221,7 @@ func (d *daemon) acknowledge() {
 	m.sent = append(m.sent, m.core.Notifies()...)
 	acked := m.core.Acked()
 	if m.o.Break == AckEarly {
-		acked = lease.NewSeen(m.core.Applied(), nil)
+		acked = lease.NewIndexSet(m.core.Applied(), nil)
 	}
 	if acked.Prefix != d.reported.Prefix || len(acked.Above) != len(d.reported.Above) {
 		d.reported = acked

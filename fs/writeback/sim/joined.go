@@ -145,7 +145,7 @@ func (s *sim) beginJoined() {
 
 // stepJoined lets a moment pass. Then each running mount continues its program, one of its flushes, or its kernel.
 func (s *sim) stepJoined(program func(*mount)) {
-	s.cluster.Until(s.now + s.cluster.Between(0, 3*time.Millisecond))
+	s.cluster.RunUntil(s.now + s.cluster.Between(0, 3*time.Millisecond))
 	s.now = s.cluster.Now
 
 	for _, m := range s.mounts {

@@ -76,7 +76,7 @@ func Serve(l Daemon) http.Handler {
 			if err != nil {
 				return nil, err
 			}
-			return nil, rester.Rest(r.Context(), w)
+			return nil, rester.Remaining(r.Context(), w)
 		})
 	}
 
