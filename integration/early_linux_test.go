@@ -51,7 +51,7 @@ func mounted(t *testing.T, p *harness.Peer) {
 // mountedAs returns the device number of a peer's mount without asking its daemon.
 func mountedAs(t *testing.T, p *harness.Peer) string {
 	t.Helper()
-	at, err := mount.At(p.Mount)
+	at, err := mount.TopMountAt(p.Mount)
 	if err != nil || at == nil {
 		t.Fatalf("no mount at %s: %v", p.Mount, err)
 	}

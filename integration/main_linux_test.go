@@ -13,9 +13,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	fstest.Child()
+	fstest.RunIfChild()
 	linear.Child()
-	fstest.Apart()
+	fstest.IsolateMounts()
 	harness.ShortTier(TestTreeIsTheSameOnEveryMount, TestPeerDiesDuringACopy, TestJoiningRaisesCopies,
 		TestCopiesReachEveryZone, TestCrashedDaemonComesBack, TestFlippedBlocksAreRepaired, TestTrash,
 		TestCachedListingsAreFresh, TestDelegatedChangesAreSeenByOtherMounts, TestMountPointIsCreated)

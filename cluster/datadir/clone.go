@@ -9,7 +9,7 @@ import (
 
 // RefuseClone returns an error if this peer still runs where it ran when the data directory was last used. Then the
 // directory is a copy, and must not vote or take over the session of the original. A clone that cannot reach the
-// original is noticed later, see drive.Mount.KeepSession.
+// original is noticed later, see drive.Mount.RenewSessionIfEnded.
 func (d *Dir) RefuseClone(ctx context.Context, net *peer.Net) error {
 	for _, m := range d.ReadPeers() {
 		if m.ID != net.ID() {

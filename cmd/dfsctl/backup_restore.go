@@ -101,7 +101,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 			if doc.EverySeconds > 0 {
 				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s%s\n", adminCommand(st),
 					cli.Quoted(place), cli.Quoted(string(job.Repository)),
-					trash.KeepText(meta.TrashRetention(doc.EverySeconds)), backupFlagsText(doc.Options))
+					trash.FormatRetention(meta.TrashRetention(doc.EverySeconds)), backupFlagsText(doc.Options))
 			}
 		})
 	}

@@ -37,7 +37,7 @@ TIME it shows the setting.
 
 	c.Args = func(c *cobra.Command, args []string) error {
 		typed := strings.Join(args, " ")
-		if _, err := trash.ParseKeep(typed); err == nil {
+		if _, err := trash.ParseRetention(typed); err == nil {
 			if _, err := os.Lstat(args[0]); err != nil {
 				return cli.Hint(fault.New("trash keep", fault.Invalid, "DIR is missing"), "%s DIR %s", c.CommandPath(),
 					typed)
@@ -74,8 +74,8 @@ func keepSetting(typed string) (string, error) {
 	if strings.EqualFold(typed, "inherit") {
 		return "trash=inherit", nil
 	}
-	keep, err := trash.ParseKeep(typed)
-	return "trash=" + trash.KeepText(keep), err
+	keep, err := trash.ParseRetention(typed)
+	return "trash=" + trash.FormatRetention(keep), err
 }
 
 // bareMinutes matches a time in minutes that may have been meant as months.
@@ -87,7 +87,7 @@ func keepText(w io.Writer, dir, typed, rule string) {
 		fmt.Fprintf(w, "the trash is off in %s\n", cli.Printable(dir))
 		return
 	}
-	if keep, err := trash.ParseKeep(typed); err == nil && trash.KeepText(keep) == rule {
+	if keep, err := trash.ParseRetention(typed); err == nil && trash.FormatRetention(keep) == rule {
 		rule = typed
 	}
 	fmt.Fprintf(w, "files that are removed in %s are kept for %s\n", cli.Printable(dir), clock.InWords(rule))

@@ -28,7 +28,7 @@ func (d *devCluster) prepareMounts(ctx context.Context, n int) error {
 	if !d.noMount {
 		// Ctrl-C waits for the trial, which would otherwise leave its mount behind.
 		err := runStep(context.WithoutCancel(ctx), "a trial mount", devTrial, func(context.Context) error {
-			return mount.Try(peerconf.RealMount(filepath.Join(d.dir, ".trial")))
+			return mount.TryMount(peerconf.RealMount(filepath.Join(d.dir, ".trial")))
 		})
 		d.mounts = err == nil
 		if err != nil {
@@ -74,7 +74,7 @@ func (d *devCluster) mountFlag(i int) string {
 
 // inotifyFlags turns the events of peer i on. A value that the user has chosen stays.
 func (d *devCluster) inotifyFlags(i int) []string {
-	if !d.fileManagers || !d.mounts || echo.Check() != nil {
+	if !d.fileManagers || !d.mounts || echo.CheckSupport() != nil {
 		return nil
 	}
 	in, err := peerconf.ReadSources(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
@@ -102,7 +102,7 @@ func (d *devCluster) clearMountPoint(i int) error {
 	if entries, _ := os.ReadDir(point); len(entries) == 0 {
 		return nil
 	}
-	if err := mount.Check(point); err != nil && !errors.Is(err, fault.NotEmpty) {
+	if err := mount.CheckPoint(point); err != nil && !errors.Is(err, fault.NotEmpty) {
 		return nil // a link or another mount, which is left to the peer
 	}
 

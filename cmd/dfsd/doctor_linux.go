@@ -55,7 +55,7 @@ func tryFileSystem(dir string) error {
 }
 
 func checkFUSE() checkResult {
-	if err := mount.Ready(); err != nil {
+	if err := mount.CheckReady(); err != nil {
 		return bad("fuse", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 	note := "/dev/fuse opens; Linux " + kernelRelease()
@@ -116,7 +116,7 @@ func checkPoint(point string) checkResult {
 		return bad("mount", "choose another --mount", "%s cannot be made in %s", point, at)
 	}
 
-	if err := mount.Check(point); err != nil {
+	if err := mount.CheckPoint(point); err != nil {
 		return bad("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 	return good("mount", "%s is free", point)
@@ -142,7 +142,7 @@ func checkMounts(data string) checkResult {
 		}
 	}
 
-	if pid, point, found := mount.DeadAnywhere(data, strings.TrimPrefix(mounttab.FSType, "fuse.")); found {
+	if pid, point, found := mount.FindDead(data, strings.TrimPrefix(mounttab.FSType, "fuse.")); found {
 		return bad("mounts", "restart its container or service while the peer runs; see docs/containers.md",
 			"the volume %s of process %d (%s) belongs to a daemon that has ended", point, pid,
 			origin.Describe(uint32(pid)).Name)

@@ -26,7 +26,7 @@ func checkFUSE() checkResult {
 	if runtime.GOOS != "windows" {
 		return bad("fuse", "dfsd up --no-mount", "mounting needs Linux or Windows")
 	}
-	if err := mount.Ready(); err != nil {
+	if err := mount.CheckReady(); err != nil {
 		return bad("winfsp", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 	return good("winfsp", "installed")
@@ -41,7 +41,7 @@ func checkFiles(peerconf.Config) checkResult { return good("files", "no limit kn
 func checkClock() checkResult { return good("clock", "runs") }
 
 func checkPoint(point string) checkResult {
-	if err := mount.Check(point); err != nil {
+	if err := mount.CheckPoint(point); err != nil {
 		return bad("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 	return good("mount", "%s is free", point)

@@ -81,7 +81,7 @@ func newFake(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger)
 	dir := identity.Dir{Path: filepath.Join(cfg.Data, "identity"), Lock: cfg.Lock}
 	_, err := dir.Load(nil)
 	if cfg.Mount != "" {
-		if err := mount.Check(cfg.Mount); err != nil {
+		if err := mount.CheckPoint(cfg.Mount); err != nil {
 			return nil, err
 		}
 	}

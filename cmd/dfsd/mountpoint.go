@@ -43,7 +43,7 @@ func prepareMountPoint(cfg peerconf.Config, held bool, log *slog.Logger) error {
 	if _, err := os.Lstat(cfg.Mount); err == nil {
 		return nil // the peer reports errors when it checks the mount point again
 	}
-	if err := mount.Make(cfg.Mount); err != nil {
+	if err := mount.MakePoint(cfg.Mount); err != nil {
 		return cli.Hint(fault.New("mount point", fault.Permission, "%s cannot be made: %v", cfg.Mount, err),
 			"choose another --mount")
 	}

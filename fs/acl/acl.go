@@ -110,19 +110,19 @@ func (a ACL) Append(b []byte) []byte {
 	return b
 }
 
-// Trivial reports whether a mode can express all of a.
-func (a ACL) Trivial() bool { return len(a) == 3 }
+// IsTrivial reports whether a mode can express all of a.
+func (a ACL) IsTrivial() bool { return len(a) == 3 }
 
 // Mode returns the nine permission bits that equal a.
 func (a ACL) Mode() (mode uint32) {
-	for i, shift := range a.classes() {
+	for i, shift := range a.modeEntries() {
 		mode |= uint32(a[i].Perm) << shift
 	}
 	return mode
 }
 
-// classes returns the indexes of the entries that equal the bits of the mode, each with the shift of its bits.
-func (a ACL) classes() map[int]uint {
+// modeEntries returns the indexes of the entries that equal the bits of the mode, each with the shift of its bits.
+func (a ACL) modeEntries() map[int]uint {
 	at := map[int]uint{}
 	group := 0
 	for i, e := range a {
@@ -142,7 +142,7 @@ func (a ACL) classes() map[int]uint {
 // Chmod returns a after the file's mode was set to mode.
 func (a ACL) Chmod(mode uint32) ACL {
 	b := append(ACL(nil), a...)
-	for i, shift := range a.classes() {
+	for i, shift := range a.modeEntries() {
 		b[i].Perm = uint16(mode>>shift) & 7
 	}
 	return b
@@ -152,7 +152,7 @@ func (a ACL) Chmod(mode uint32) ACL {
 // list a. They grant only the permissions that both a and mode grant.
 func (a ACL) Inherit(mode uint32) (ACL, uint32) {
 	b := append(ACL(nil), a...)
-	for i, shift := range a.classes() {
+	for i, shift := range a.modeEntries() {
 		b[i].Perm &= uint16(mode>>shift) & 7
 	}
 	return b, b.Mode()

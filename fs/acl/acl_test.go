@@ -27,7 +27,7 @@ func TestReadBack(t *testing.T) {
 			t.Errorf("%v: %v, %v", a, got, err)
 		}
 	}
-	if !plain.Trivial() || rich.Trivial() {
+	if !plain.IsTrivial() || rich.IsTrivial() {
 		t.Error("Trivial is wrong")
 	}
 }
@@ -90,7 +90,7 @@ func TestInherit(t *testing.T) {
 		t.Errorf("%o: %v", mode, a)
 	}
 	a, mode = plain.Inherit(0o666)
-	if mode != 0o640 || !a.Trivial() {
+	if mode != 0o640 || !a.IsTrivial() {
 		t.Errorf("%o: %v", mode, a)
 	}
 }

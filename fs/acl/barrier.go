@@ -23,7 +23,7 @@ func (r RequiredRight) AsTightAs(old RequiredRight, exempt ...uint32) bool {
 	if !slices.Contains(exempt, r.UID) && !old.May(owner, old.Right) {
 		return false
 	}
-	return r.audience(r.Right).within(old.audience(old.Right), exempt...)
+	return r.holdersOf(r.Right).isSubsetOf(old.holdersOf(old.Right), exempt...)
 }
 
 // rightHolders is the users who have one right to a file, apart from its owner. Nothing is assumed about their groups.
@@ -32,7 +32,7 @@ type rightHolders struct {
 	others        bool
 }
 
-func (f *FilePerms) audience(right uint32) rightHolders {
+func (f *FilePerms) holdersOf(right uint32) rightHolders {
 	a := rightHolders{users: map[uint32]bool{}, groups: map[uint32]bool{}, others: f.Mode&right != 0}
 	inMask := f.Mode>>3&right != 0
 	if len(f.List) == 0 {
@@ -56,8 +56,8 @@ func (f *FilePerms) audience(right uint32) rightHolders {
 	return a
 }
 
-// within reports whether b has every user of a, whatever groups they are in. The exempt users do not count.
-func (h rightHolders) within(b rightHolders, exempt ...uint32) bool {
+// isSubsetOf reports whether b has every user of a, whatever groups they are in. The exempt users do not count.
+func (h rightHolders) isSubsetOf(b rightHolders, exempt ...uint32) bool {
 	anyGroupWillDo := b.others
 	for gid, has := range b.groups {
 		_, named := h.groups[gid]

@@ -46,14 +46,14 @@ func TestAudiencesAgreeWithAccessChecks(t *testing.T) {
 		var audiences []rightHolders
 		var readers []int
 		for _, f := range files {
-			audiences = append(audiences, f.audience(MayRead))
+			audiences = append(audiences, f.holdersOf(MayRead))
 			readers = append(readers, readersOf(f, users))
 		}
 
 		for a := range files {
 			for b := range files {
 				want := readers[a]&^readers[b] == 0
-				if audiences[a].within(audiences[b], exempt) != want {
+				if audiences[a].isSubsetOf(audiences[b], exempt) != want {
 					t.Fatalf("%+v within %+v, apart from user %d: want %v", files[a], files[b], exempt, want)
 				}
 			}

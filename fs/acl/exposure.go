@@ -22,8 +22,8 @@ func (p AccessPath) WiderThan(was AccessPath, user uint32) bool {
 
 func (p AccessPath) widerFor(right uint32, was AccessPath, user uint32) bool {
 	exempt := []uint32{0, was.File.UID, user}
-	now := p.barriers(right)
-	before := was.barriers(right)
+	now := p.requiredRights(right)
+	before := was.requiredRights(right)
 	if !now[0].AsTightAs(before[0], exempt...) {
 		return true
 	}
@@ -39,8 +39,8 @@ func (p AccessPath) widerFor(right uint32, was AccessPath, user uint32) bool {
 	return false
 }
 
-// barriers returns that of the file first.
-func (p AccessPath) barriers(right uint32) []RequiredRight {
+// requiredRights returns that of the file first.
+func (p AccessPath) requiredRights(right uint32) []RequiredRight {
 	list := []RequiredRight{{FilePerms: p.File, Right: right}}
 	for _, dir := range p.Way {
 		list = append(list, RequiredRight{FilePerms: dir, Right: MaySearch})

@@ -29,14 +29,14 @@ type Checker struct {
 // naming a member that has left, but nothing is missing then.
 func WithoutReplaced(e extent.Extent, w placement.Layout, v *cluster.View) extent.Extent {
 	now := slices.DeleteFunc(slices.Clone(e.Location.Peers), func(id cluster.PeerID) bool { return v.Find(id) == nil })
-	if !e.Location.IsStriped() && len(now) >= placement.TargetCopies(w, Storing(v)) {
+	if !e.Location.IsStriped() && len(now) >= placement.TargetCopies(w, CountStoring(v)) {
 		e.Location.Peers = now
 	}
 	return e
 }
 
-// Storing counts the members that do not run with --no-store.
-func Storing(v *cluster.View) (n int) {
+// CountStoring counts the members that do not run with --no-store.
+func CountStoring(v *cluster.View) (n int) {
 	for i := range v.Peers {
 		if !v.Peers[i].NoStore {
 			n++

@@ -26,14 +26,14 @@ type PendingChanges struct {
 // Durable reports whether a file, or everything below a directory, is as safe as its layout asks.
 func (c Checker) Durable(ctx context.Context, v *meta.FullView, top meta.Inode, m PendingChanges) (bool, error) {
 	if top.Ino == meta.Root {
-		return c.durableBy(ctx, v, top, m, (*durabilityCheck).wholeDrive)
+		return c.durableBy(ctx, v, top, m, (*durabilityCheck).wholeDriveDurable)
 	}
 	return c.DurableByWalk(ctx, v, top, m)
 }
 
 // DurableByWalk is Durable by a walk through the directories, which is slower for the root.
 func (c Checker) DurableByWalk(ctx context.Context, v *meta.FullView, top meta.Inode, m PendingChanges) (bool, error) {
-	return c.durableBy(ctx, v, top, m, (*durabilityCheck).tree)
+	return c.durableBy(ctx, v, top, m, (*durabilityCheck).treeDurable)
 }
 
 func (c Checker) durableBy(
@@ -43,26 +43,26 @@ func (c Checker) durableBy(
 	if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
 		return false, err // the files in a moved directory do not have its new layout yet
 	}
-	d := c.durability(v)
+	d := c.newDurabilityCheck(v)
 	d.mounts = m
 	return judge(d, ctx, top)
 }
 
-// tree is below with the far states, the snapshots and the trash.
-func (d *durabilityCheck) tree(ctx context.Context, top meta.Inode) (ok bool, err error) {
-	if ok, err = d.below(ctx, top); err != nil || !ok {
+// treeDurable is below with the far states, the snapshots and the trash.
+func (d *durabilityCheck) treeDurable(ctx context.Context, top meta.Inode) (ok bool, err error) {
+	if ok, err = d.durableBelow(ctx, top); err != nil || !ok {
 		return false, err
 	}
 	if ok, err = d.inFarState(ctx); err != nil || !ok {
 		return false, err
 	}
-	if ok, err = d.shadows(ctx, top); err != nil || !ok {
+	if ok, err = d.shadowsDurable(ctx, top); err != nil || !ok {
 		return false, err
 	}
 
 	err = filesInTrash(ctx, d.v, top, nil, func(_ string, st meta.Inode) (err error) {
 		if ok {
-			ok, err = d.below(ctx, st)
+			ok, err = d.durableBelow(ctx, st)
 		}
 		return err
 	})
@@ -100,7 +100,7 @@ type placementKey struct {
 
 const placingsMax = 1 << 12
 
-func (c Checker) durability(v *meta.FullView) *durabilityCheck {
+func (c Checker) newDurabilityCheck(v *meta.FullView) *durabilityCheck {
 	members := c.Roster.View()
 	missed := map[cluster.PeerID]*inoListCursor{}
 	for _, p := range members.Peers {
@@ -114,9 +114,9 @@ func (c Checker) durability(v *meta.FullView) *durabilityCheck {
 		known: verifiedCache{once: true}}
 }
 
-// logged reports whether enough peers have the log up to d.v. It waits for those that are present. If that wait fails,
-// the answer is no, and the caller may ask again.
-func (d *durabilityCheck) logged(ctx context.Context, enough func([]cluster.PeerID) bool) bool {
+// awaitLogCopies reports whether enough peers have the log up to d.v. It waits for those that are present. If that wait
+// fails, the answer is no, and the caller may ask again.
+func (d *durabilityCheck) awaitLogCopies(ctx context.Context, enough func([]cluster.PeerID) bool) bool {
 	ok, _ := d.Logs.Await(ctx, d.v.Index(), enough)
 	return ok
 }
@@ -124,7 +124,7 @@ func (d *durabilityCheck) logged(ctx context.Context, enough func([]cluster.Peer
 // namesSafe reports whether the names and maps of files with a layout are on enough peers.
 func (d *durabilityCheck) namesSafe(ctx context.Context, w placement.Layout) bool {
 	if g := w.Goal(); !d.sent && len(d.judge.FarFor(g)) > 0 {
-		d.sent = d.logged(ctx, func(logs []cluster.PeerID) bool { return d.judge.Verdict(g, logs).Late == 0 })
+		d.sent = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool { return d.judge.Verdict(g, logs).Late == 0 })
 		if !d.sent {
 			return false
 		}
@@ -132,7 +132,7 @@ func (d *durabilityCheck) namesSafe(ctx context.Context, w placement.Layout) boo
 	if d.named || d.judge.NamesSafe(w, nil) {
 		return true
 	}
-	d.named = d.logged(ctx, func(logs []cluster.PeerID) bool { return d.judge.NamesSafe(w, logs) })
+	d.named = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool { return d.judge.NamesSafe(w, logs) })
 	return d.named
 }
 
@@ -140,44 +140,47 @@ func (d *durabilityCheck) namesSafe(ctx context.Context, w placement.Layout) boo
 func (d *durabilityCheck) inlineSafe(ctx context.Context, w placement.Layout) bool {
 	g := w.Goal()
 	if !d.inlined[g] {
-		d.inlined[g] = d.logged(ctx, func(logs []cluster.PeerID) bool { return d.judge.Verdict(g, logs).Durable() })
+		d.inlined[g] = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
+			return d.judge.Verdict(g, logs).Durable()
+		})
 	}
 	return d.inlined[g]
 }
 
-// below reports whether a file, or everything below a directory, is durable.
-func (d *durabilityCheck) below(ctx context.Context, top meta.Inode) (bool, error) {
+// durableBelow reports whether a file, or everything below a directory, is durable.
+func (d *durabilityCheck) durableBelow(ctx context.Context, top meta.Inode) (bool, error) {
 	walk := descent.Walker{List: d.v.List}
 	return walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
-		d.noteChange(&e.Inode)
-		if ok, err := d.inode(ctx, &top, &e.Inode); err != nil || !ok {
+		d.recordChange(&e.Inode)
+		if ok, err := d.inodeDurable(ctx, &top, &e.Inode); err != nil || !ok {
 			return false, err
 		}
-		return d.pieces(ctx, &e.Inode)
+		return d.extentsDurable(ctx, &e.Inode)
 	})
 }
 
-func (d *durabilityCheck) noteChange(i *meta.Inode) {
+func (d *durabilityCheck) recordChange(i *meta.Inode) {
 	if len(d.judge.FarFor(i.Layout.Goal())) > 0 {
 		d.changed = max(d.changed, i.Changed)
 	}
 }
 
-// inode reports whether i, which is top or below it, is durable apart from its extents.
-func (d *durabilityCheck) inode(ctx context.Context, top, i *meta.Inode) (bool, error) {
+// inodeDurable reports whether i, which is top or below it, is durable apart from its extents.
+func (d *durabilityCheck) inodeDurable(ctx context.Context, top, i *meta.Inode) (bool, error) {
 	switch {
 	case ctx.Err() != nil:
 		return false, fault.WrapKind("durable", fault.Timeout, ctx.Err())
 	case i.DelegatedTo != 0 && !d.mounts.Current(*i):
 		return false, d.mounts.RecallBelow(ctx, *top)
 	case i.Type != meta.Dir:
-		return d.flushed(ctx, i)
+		return d.isFlushed(ctx, i)
 	}
 	return d.namesSafe(ctx, i.Layout), nil
 }
 
-// shadows reports whether the bytes that only snapshots hold are durable, of the files that were below a directory.
-func (d *durabilityCheck) shadows(ctx context.Context, dir meta.Inode) (bool, error) {
+// shadowsDurable reports whether the bytes that only snapshots hold are durable, of the files that were below a
+// directory.
+func (d *durabilityCheck) shadowsDurable(ctx context.Context, dir meta.Inode) (bool, error) {
 	if dir.Type != meta.Dir || dir.Ino.InSnapshot() {
 		return true, nil
 	}
@@ -187,10 +190,10 @@ func (d *durabilityCheck) shadows(ctx context.Context, dir meta.Inode) (bool, er
 			return err == nil, err
 		}
 		for _, i := range files {
-			if ok, err := d.flushed(ctx, &i); err != nil || !ok {
+			if ok, err := d.isFlushed(ctx, &i); err != nil || !ok {
 				return false, err
 			}
-			if ok, err := d.pieces(ctx, &i); err != nil || !ok {
+			if ok, err := d.extentsDurable(ctx, &i); err != nil || !ok {
 				return false, err
 			}
 		}
@@ -199,8 +202,8 @@ func (d *durabilityCheck) shadows(ctx context.Context, dir meta.Inode) (bool, er
 	return false, fault.WrapKind("durable", fault.Timeout, ctx.Err())
 }
 
-// flushed reports whether all changes of a file are synced, and its name and map are safe.
-func (d *durabilityCheck) flushed(ctx context.Context, i *meta.Inode) (bool, error) {
+// isFlushed reports whether all changes of a file are synced, and its name and map are safe.
+func (d *durabilityCheck) isFlushed(ctx context.Context, i *meta.Inode) (bool, error) {
 	if d.mounts.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
 		return false, nil
 	}
@@ -211,21 +214,21 @@ func (d *durabilityCheck) flushed(ctx context.Context, i *meta.Inode) (bool, err
 	return err == nil && len(peers) == 0, err
 }
 
-// pieces reports whether all extents of an inode are durable.
-func (d *durabilityCheck) pieces(ctx context.Context, i *meta.Inode) (bool, error) {
+// extentsDurable reports whether all extents of an inode are durable.
+func (d *durabilityCheck) extentsDurable(ctx context.Context, i *meta.Inode) (bool, error) {
 	if i.Type == meta.Dir || i.Size == 0 {
 		return true, nil
 	}
 	m, err := d.v.Extents(i.Ino, 0, i.Size)
 	ok := err == nil
 	for k := 0; ok && k < len(m); k++ {
-		ok, err = d.piece(ctx, i, m[k])
+		ok, err = d.extentDurable(ctx, i, m[k])
 	}
 	return ok, err
 }
 
-// piece reports whether an extent of a file is durable.
-func (d *durabilityCheck) piece(ctx context.Context, i *meta.Inode, e extent.Extent) (_ bool, err error) {
+// extentDurable reports whether an extent of a file is durable.
+func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e extent.Extent) (_ bool, err error) {
 	if e.Inline != "" {
 		return d.inlineSafe(ctx, i.Layout), nil
 	}
@@ -239,7 +242,7 @@ func (d *durabilityCheck) piece(ctx context.Context, i *meta.Inode, e extent.Ext
 				return false, err
 			}
 		}
-		has = append(has, !away && matters(d.judge, id) && d.confirms(ctx, e, k))
+		has = append(has, !away && countsInVerdict(d.judge, id) && d.confirmsCopy(ctx, e, k))
 		peers = wire.AppendBool(append(peers, id[:]...), has[k])
 	}
 
@@ -248,10 +251,10 @@ func (d *durabilityCheck) piece(ctx context.Context, i *meta.Inode, e extent.Ext
 			p := d.members.Find(e.Location.Peers[k])
 			return p != nil && p.Seen != cluster.Dead
 		}
-		if stranded(e, answers) {
+		if isStranded(e, answers) {
 			return false, nil
 		}
-		switch why := unsafeBecause(d.judge, i.Layout, e, func(k int) bool { return has[k] }); {
+		switch why := whyUnsafe(d.judge, i.Layout, e, func(k int) bool { return has[k] }); {
 		case why == notFarYet && i.InTrash():
 			return d.v.StaysNear(i.Ino, e.End())
 		case why != "":
@@ -262,17 +265,17 @@ func (d *durabilityCheck) piece(ctx context.Context, i *meta.Inode, e extent.Ext
 		}
 	}
 
-	return !d.lateShard(ctx, e), nil
+	return !d.lacksFarShard(ctx, e), nil
 }
 
-// matters reports whether the replicas on a peer have a part in verdicts.
-func matters(j *placement.SafetyJudge, id cluster.PeerID) bool {
+// countsInVerdict reports whether the replicas on a peer have a part in verdicts.
+func countsInVerdict(j *placement.SafetyJudge, id cluster.PeerID) bool {
 	return j.Counts(id) || slices.Contains(j.FarMembers(), id)
 }
 
-// confirms reports whether the peer at place k of e's location has its replica or shard. It asks only peers that have
-// bad or unverified replicas, or that have not checked their stores since they started.
-func (d *durabilityCheck) confirms(ctx context.Context, e extent.Extent, k int) bool {
+// confirmsCopy reports whether the peer at place k of e's location has its replica or shard. It asks only peers that
+// have bad or unverified replicas, or that have not checked their stores since they started.
+func (d *durabilityCheck) confirmsCopy(ctx context.Context, e extent.Extent, k int) bool {
 	id := e.Location.Peers[k]
 	span := e.Span
 	h := d.hints[id]
@@ -295,13 +298,13 @@ func (d *durabilityCheck) confirms(ctx context.Context, e extent.Extent, k int) 
 	if h.Seen == cluster.Dead {
 		return false
 	}
-	lacks, err := d.known.lacking(ctx, d.Upkeep, id, span, trusted)
+	lacks, err := d.known.missingBlocks(ctx, d.Upkeep, id, span, trusted)
 	return err == nil && len(lacks) == 0
 }
 
-// stranded reports whether too few of an extent's peers answer to restore it. A peer that is away still counts for the
-// layout, but it may never come back. answers takes a place of the location.
-func stranded(e extent.Extent, answers func(k int) bool) bool {
+// isStranded reports whether too few of an extent's peers answer to restore it. A peer that is away still counts for
+// the layout, but it may never come back. answers takes a place of the location.
+func isStranded(e extent.Extent, answers func(k int) bool) bool {
 	need := 1
 	if e.Location.IsStriped() {
 		need = int(e.Location.Data)
@@ -314,16 +317,16 @@ func stranded(e extent.Extent, answers func(k int) bool) bool {
 	return need > 0 && e.Inline == ""
 }
 
-// unsafeBecause says why an extent is not as safe as its file's layout asks, or returns "". has reports whether the
+// whyUnsafe says why an extent is not as safe as its file's layout asks, or returns "". has reports whether the
 // peer at a place of its location has the replica or shard.
-func unsafeBecause(j *placement.SafetyJudge, w placement.Layout, e extent.Extent, has func(k int) bool) string {
+func whyUnsafe(j *placement.SafetyJudge, w placement.Layout, e extent.Extent, has func(k int) bool) string {
 	if e.Inline != "" { // see inlineSafe
 		return ""
 	}
 
 	var holders []cluster.PeerID
 	for k, id := range e.Location.Peers {
-		if matters(j, id) && has(k) {
+		if countsInVerdict(j, id) && has(k) {
 			holders = append(holders, id)
 		}
 	}

@@ -24,14 +24,14 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 		return s != nil && (d.changed < s.Index || (f.Current && s == f.Newest()))
 	}
 	if err != nil || !slices.ContainsFunc(d.judge.FarMembers(), func(id cluster.PeerID) bool {
-		return !covers(f.On(id)) || !f.On(id).WholeOn(id)
+		return !covers(f.NewestOn(id)) || !f.NewestOn(id).IsCompleteOn(id)
 	}) {
 		return err == nil, err
 	}
 
 	s := f.Newest()
 	joinedLater := func(id cluster.PeerID) bool { // it has all that it can get: the old bytes of s have left the home
-		return len(s.Holders) > 0 && f.On(id) == nil && d.Store.Safety().Late[id].Extents == 0
+		return len(s.Holders) > 0 && f.NewestOn(id) == nil && d.Store.Safety().Late[id].Extents == 0
 	}
 	if !f.Wanted && !f.Current &&
 		(!covers(s) || len(s.Gapped) > 0 || slices.ContainsFunc(d.judge.FarMembers(), joinedLater)) {
@@ -40,11 +40,11 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// lateShard reports whether e is in a stripe, and a far peer lacks its copy.
-func (d *durabilityCheck) lateShard(ctx context.Context, e extent.Extent) bool {
+// lacksFarShard reports whether e is in a stripe, and a far peer lacks its copy.
+func (d *durabilityCheck) lacksFarShard(ctx context.Context, e extent.Extent) bool {
 	lacks := func(id cluster.PeerID) bool {
 		far := extent.Extent{Span: e.Span, Location: e.Location.OnPeer(id)}
-		return !slices.Contains(e.Location.Far, id) || !d.confirms(ctx, far, 0)
+		return !slices.Contains(e.Location.Far, id) || !d.confirmsCopy(ctx, far, 0)
 	}
 	return e.Location.IsStriped() && d.Store.Machine.Level() >= level.Programs &&
 		slices.ContainsFunc(d.judge.FarMembers(), lacks)

@@ -36,14 +36,14 @@ func (c Checker) DurableAt(
 	}
 
 	c.CatchUp(ctx)
-	failed, err := f.LogJournals(ctx)
+	failed, err := f.FlushJournals(ctx)
 	if err != nil {
 		return false, err
 	}
 
 	var logged []uint64
 	if path == "/" { // a smaller tree must not wait for other open files
-		logged = f.LogDelegated(ctx)
+		logged = f.FlushDelegated(ctx)
 	}
 
 	here := f.Mounted
@@ -53,7 +53,7 @@ func (c Checker) DurableAt(
 
 	mounts := PendingChanges{
 		Unflushed:   func(meta.Ino) bool { return false },
-		Current:     func(i meta.Inode) bool { return c.ours(i) || slices.Contains(logged, i.DelegatedTo) },
+		Current:     func(i meta.Inode) bool { return c.isOurs(i) || slices.Contains(logged, i.DelegatedTo) },
 		RecallBelow: func(ctx context.Context, top meta.Inode) error { return c.recallBelow(ctx, here, top) },
 	}
 	if here.FS != nil {
@@ -85,7 +85,7 @@ func (c Checker) checkReports(ctx context.Context, f *drive.ClusterFlusher) erro
 			doubtful = append(doubtful, p.ID)
 		}
 	}
-	return cmp.Or(f.Each(ctx, doubtful, func(ctx context.Context, id cluster.PeerID) error {
+	return cmp.Or(f.ForEachPeer(ctx, doubtful, func(ctx context.Context, id cluster.PeerID) error {
 		if now, err := c.Upkeep.StoreCondition(ctx, id); err == nil && now.Unverified {
 			return fault.New("durable", fault.Busy, "%s has yet to report a returned disk", c.Roster.NameOf(id))
 		}
@@ -93,7 +93,7 @@ func (c Checker) checkReports(ctx context.Context, f *drive.ClusterFlusher) erro
 	})...)
 }
 
-func (c Checker) ours(i meta.Inode) bool { return i.DelegatedTo == c.Store.Session.ID.Load() }
+func (c Checker) isOurs(i meta.Inode) bool { return i.DelegatedTo == c.Store.Session.ID.Load() }
 
 // recallBelow asks other mounts to end their delegations of top and below it. With one recall for each question, a wait
 // would walk the tree once for each delegation. It reads the newest state, since a recall brings new files to light and
@@ -106,7 +106,7 @@ func (c Checker) recallBelow(ctx context.Context, here *drive.Mount, top meta.In
 
 	walk := descent.Walker{List: func(dir meta.Ino, after meta.DirCursor, most int) ([]meta.Dentry, error) {
 		requests.Wait()
-		v, err := c.Store.NewestImage()
+		v, err := c.Store.NewestFullView()
 		if err != nil {
 			return nil, err
 		}
@@ -117,7 +117,7 @@ func (c Checker) recallBelow(ctx context.Context, here *drive.Mount, top meta.In
 
 	_, err := walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
 		i := e.Inode
-		if _, skip := silent.Load(i.DelegatedTo); i.DelegatedTo != 0 && !c.ours(i) && !skip {
+		if _, skip := silent.Load(i.DelegatedTo); i.DelegatedTo != 0 && !c.isOurs(i) && !skip {
 			turns <- struct{}{}
 			requests.Go(func() {
 				if here.Recalls.Recall(ctx, i.DelegatedTo, i.Ino) != nil {

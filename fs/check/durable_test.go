@@ -39,7 +39,7 @@ func TestWhyAnExtentIsUnsafe(t *testing.T) {
 			"is in a stripe with less parity than the layout asks for"},
 	} {
 		has := func(k int) bool { return x.at.Peers[k] != x.lacking }
-		got := unsafeBecause(judge, placement.Layout{Copies: x.copies}, extent.Extent{Location: x.at}, has)
+		got := whyUnsafe(judge, placement.Layout{Copies: x.copies}, extent.Extent{Location: x.at}, has)
 		if got != x.want {
 			t.Errorf("%+v without %v: %q", x.at, x.lacking.Short(), got)
 		}

@@ -12,9 +12,9 @@ import (
 // errNotDurable ends a scan.
 var errNotDurable = errors.New("not durable")
 
-// wholeDrive is tree for the root. It judges the same inodes by the same rules, but reads them in the order in which
-// they are stored. The histogram would answer sooner, but it does not know the present layouts of the files.
-func (d *durabilityCheck) wholeDrive(ctx context.Context, root meta.Inode) (bool, error) {
+// wholeDriveDurable is tree for the root. It judges the same inodes by the same rules, but reads them in the order in
+// which they are stored. The histogram would answer sooner, but it does not know the present layouts of the files.
+func (d *durabilityCheck) wholeDriveDurable(ctx context.Context, root meta.Inode) (bool, error) {
 	trash, err := d.v.Trash()
 	if err != nil {
 		return false, err
@@ -44,17 +44,17 @@ func (d *durabilityCheck) wholeDrive(ctx context.Context, root meta.Inode) (bool
 			file = nil
 			return nil
 		case i.Ino.IsShadow():
-			return note(d.flushed(ctx, i))
+			return note(d.isFlushed(ctx, i))
 		case earlier:
-			return note(d.inode(ctx, i, i))
+			return note(d.inodeDurable(ctx, i, i))
 		}
-		d.noteChange(i)
-		return note(d.inode(ctx, &root, i))
+		d.recordChange(i)
+		return note(d.inodeDurable(ctx, &root, i))
 	}, func(e extent.Extent) error {
 		if file == nil {
 			return nil
 		}
-		return note(d.piece(ctx, file, e))
+		return note(d.extentDurable(ctx, file, e))
 	})
 
 	if errors.Is(err, errNotDurable) {

@@ -105,14 +105,14 @@ func (c Checker) Fsck(ctx context.Context, path string, top meta.Inode, quick bo
 	f.skipDead()
 	counting.Go(func() { f.total.Store(int64(c.blocksBelow(ctx, top)) * blockstore.Size) })
 	err := c.eachFile(ctx, path, top, func(n pathNode, i meta.Inode, inTrash bool) error {
-		return f.add(ctx, &checkedFile{n, i.Ino, i.Layout, inTrash})
+		return f.addFile(ctx, &checkedFile{n, i.Ino, i.Layout, inTrash})
 	})
 
 	if err == nil {
 		err = f.checkBatch(ctx)
 	}
 	if err == nil {
-		f.report()
+		f.sendReport()
 	}
 	return cmp.Or(context.Cause(ctx), err)
 }
@@ -125,7 +125,7 @@ func (f *fsckRun) skipDead() {
 	}
 }
 
-func (f *fsckRun) report() {
+func (f *fsckRun) sendReport() {
 	f.out.Checked = f.done.Load()
 	f.out.Total = f.total.Load()
 	f.send(f.out)
@@ -134,12 +134,12 @@ func (f *fsckRun) report() {
 	f.outBytes = 0
 }
 
-// add adds the pieces of a file to the batch, and checks the batch whenever it is full.
-func (f *fsckRun) add(ctx context.Context, x *checkedFile) error {
+// addFile adds the pieces of a file to the batch, and checks the batch whenever it is full.
+func (f *fsckRun) addFile(ctx context.Context, x *checkedFile) error {
 	f.out.Files++
 	select {
 	case <-f.tick:
-		f.report()
+		f.sendReport()
 	default:
 	}
 
@@ -171,7 +171,7 @@ func (f *fsckRun) add(ctx context.Context, x *checkedFile) error {
 
 // mapFrom returns as many pieces of a file after an offset as fit into the batch.
 func (f *fsckRun) mapFrom(ino meta.Ino, off int64) (m extent.Map, next int64, more bool, err error) {
-	v := f.Store.Image(0)
+	v := f.Store.FullView(0)
 	defer v.Close()
 	if len(f.pieces) == 0 {
 		f.index = v.Index()
@@ -192,11 +192,11 @@ func (f *fsckRun) mapFrom(ino meta.Ino, off int64) (m extent.Map, next int64, mo
 func (f *fsckRun) checkBatch(ctx context.Context) error {
 	members := f.Roster.View()
 	for _, p := range f.pieces {
-		holders := f.whole(WithoutReplaced(p.Extent, p.layout, &members)).Location.Peers
+		holders := f.asReplicas(WithoutReplaced(p.Extent, p.layout, &members)).Location.Peers
 		left := p.Span.Bytes()
 		for i, id := range holders {
 			share := left / int64(len(holders)-i)
-			f.plan(id, p.Span, share)
+			f.planQuery(id, p.Span, share)
 			left -= share
 		}
 		f.done.Add(left)
@@ -215,7 +215,7 @@ func (f *fsckRun) checkBatch(ctx context.Context) error {
 	})
 
 	for _, p := range f.pieces {
-		if err := cmp.Or(f.judge(ctx, p, &members, catchUp, movesMax), ctx.Err()); err != nil {
+		if err := cmp.Or(f.judgePiece(ctx, p, &members, catchUp, movesMax), ctx.Err()); err != nil {
 			return err
 		}
 	}
@@ -237,22 +237,22 @@ func (f *fsckRun) awaitAnswers(ctx context.Context) {
 		case <-answered:
 			return
 		case <-f.tick:
-			f.report()
+			f.sendReport()
 		}
 	}
 }
 
-// judge notes the lost ranges of p that its file still has. Blocks that have left the map during the check were
+// judgePiece notes the lost ranges of p that its file still has. Blocks that have left the map during the check were
 // deleted, not lost, so their replicas do not count as bad. Blocks that have other peers now are judged there.
-func (f *fsckRun) judge(ctx context.Context, p filePiece, members *cluster.View, catchUp func(), moves int) error {
+func (f *fsckRun) judgePiece(ctx context.Context, p filePiece, members *cluster.View, catchUp func(), moves int) error {
 	var bad uint64
-	lost, state := f.extent(ctx, WithoutReplaced(p.Extent, p.layout, members), &bad)
+	lost, state := f.lostBlocks(ctx, WithoutReplaced(p.Extent, p.layout, members), &bad)
 	if len(lost) == 0 && bad == 0 {
 		return nil
 	}
 
 	catchUp()
-	v := f.Store.Image(0)
+	v := f.Store.FullView(0)
 	now, err := v.Extents(p.ino, p.Off, p.Span.Bytes())
 	v.Close()
 	if err != nil {
@@ -275,18 +275,18 @@ func (f *fsckRun) judge(ctx context.Context, p filePiece, members *cluster.View,
 		f.out.Bad += bad
 	}
 	for _, r := range lost {
-		f.note(p.checkedFile, DamagedRange{State: state, Bytes: int64(r.End-r.First) * blockstore.Size,
+		f.addDamage(p.checkedFile, DamagedRange{State: state, Bytes: int64(r.End-r.First) * blockstore.Size,
 			Offset: p.Off + int64(r.First-p.Span.First)*blockstore.Size})
 	}
 
 	for i := 0; i < len(moved) && err == nil; i++ {
-		err = f.judge(ctx, filePiece{p.checkedFile, moved[i]}, members, catchUp, moves-1)
+		err = f.judgePiece(ctx, filePiece{p.checkedFile, moved[i]}, members, catchUp, moves-1)
 	}
 	return err
 }
 
-// note adds a range to the next report.
-func (f *fsckRun) note(x *checkedFile, r DamagedRange) {
+// addDamage adds a range to the next report.
+func (f *fsckRun) addDamage(x *checkedFile, r DamagedRange) {
 	if x != f.last {
 		f.out.DamagedFiles++
 	}
@@ -302,19 +302,19 @@ func (f *fsckRun) note(x *checkedFile, r DamagedRange) {
 	d.Ranges = append(d.Ranges, r)
 	f.outBytes += rangeBytes
 	if reportBytes.Full(f.outBytes) {
-		f.report()
+		f.sendReport()
 	}
 }
 
-// extent returns the blocks of e that no answering peer has, and counts the bad replicas.
-func (f *fsckRun) extent(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
+// lostBlocks returns the blocks of e that no answering peer has, and counts the bad replicas.
+func (f *fsckRun) lostBlocks(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
 	if e.Location.IsStriped() {
-		return f.shard(ctx, e, bad)
+		return f.lostShardBlocks(ctx, e, bad)
 	}
 	lost = blockset.Of(e.Span.First, e.Span.Count)
 	state = "damaged"
 	for _, p := range e.Location.Peers {
-		lacks, answered := f.lacking(ctx, p, e.Span)
+		lacks, answered := f.missingBlocks(ctx, p, e.Span)
 		if !answered {
 			state = Unreachable
 		} else if len(lacks) > 0 {
@@ -325,11 +325,11 @@ func (f *fsckRun) extent(ctx context.Context, e extent.Extent, bad *uint64) (los
 	return lost, state
 }
 
-// shard returns the blocks of e, a shard of a stripe, that can neither be read nor rebuilt from the peers that answer.
-// It asks the other shards only if e lacks blocks.
-func (f *fsckRun) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
-	own := f.whole(e)
-	if lost, state = f.extent(ctx, own, bad); len(lost) == 0 {
+// lostShardBlocks returns the blocks of e, a shard of a stripe, that can neither be read nor rebuilt from the peers
+// that answer. It asks the other shards only if e lacks blocks.
+func (f *fsckRun) lostShardBlocks(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
+	own := f.asReplicas(e)
+	if lost, state = f.lostBlocks(ctx, own, bad); len(lost) == 0 {
 		return nil, state
 	}
 
@@ -344,7 +344,7 @@ func (f *fsckRun) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost
 		other := own
 		other.Span.Extent = placement.ShardOf(e.Span.Extent, i)
 		other.Location.Peers = []cluster.PeerID{p}
-		more, why := f.extent(ctx, other, bad)
+		more, why := f.lostBlocks(ctx, other, bad)
 		if why == Unreachable {
 			state = why
 		}
@@ -359,8 +359,8 @@ func (f *fsckRun) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost
 	return lost.Intersect(lacking[spare]), state
 }
 
-// whole returns e with the peers that have its own blocks, as if they were replicas.
-func (f *fsckRun) whole(e extent.Extent) extent.Extent {
+// asReplicas returns e with the peers that have its own blocks, as if they were replicas.
+func (f *fsckRun) asReplicas(e extent.Extent) extent.Extent {
 	if !e.Location.IsStriped() {
 		return e
 	}
@@ -379,10 +379,10 @@ func (f *fsckRun) planRebuild(ctx context.Context, e extent.Extent) {
 	if !e.Location.IsStriped() {
 		return
 	}
-	if lost, _ := f.extent(ctx, f.whole(e), new(uint64)); len(lost) > 0 {
+	if lost, _ := f.lostBlocks(ctx, f.asReplicas(e), new(uint64)); len(lost) > 0 {
 		for i, p := range e.Location.Peers {
 			e.Span.Extent = placement.ShardOf(e.Span.Extent, i)
-			f.plan(p, e.Span, 0)
+			f.planQuery(p, e.Span, 0)
 		}
 	}
 }

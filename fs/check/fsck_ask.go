@@ -44,8 +44,8 @@ type replicaReader struct {
 	planned map[cluster.PeerID][]*replicaQuery // those of batch that are not asked yet
 }
 
-// plan notes a question for askPlanned.
-func (rr *replicaReader) plan(p cluster.PeerID, s blockstore.Span, bytes int64) {
+// planQuery notes a question for askPlanned.
+func (rr *replicaReader) planQuery(p cluster.PeerID, s blockstore.Span, bytes int64) {
 	r := replicaKey{p, s.Extent}
 	q := rr.batch[r]
 	if _, away := rr.away.Load(p); away || rr.known.covers(p, s) || (q != nil && q.answered) {
@@ -69,10 +69,10 @@ func (rr *replicaReader) askPlanned(ctx context.Context) {
 	var all sync.WaitGroup
 	for p, list := range rr.planned {
 		all.Go(func() {
-			for _, stream := range rr.streams(ctx, p, list) {
+			for _, stream := range rr.splitIntoStreams(ctx, p, list) {
 				all.Go(func() {
 					for _, q := range stream {
-						rr.ask(ctx, q)
+						rr.runQuery(ctx, q)
 					}
 				})
 			}
@@ -82,8 +82,10 @@ func (rr *replicaReader) askPlanned(ctx context.Context) {
 	clear(rr.planned)
 }
 
-// streams divides the questions to a peer.
-func (rr *replicaReader) streams(ctx context.Context, p cluster.PeerID, list []*replicaQuery) map[byte][]*replicaQuery {
+// splitIntoStreams divides the questions to a peer.
+func (rr *replicaReader) splitIntoStreams(
+	ctx context.Context, p cluster.PeerID, list []*replicaQuery,
+) map[byte][]*replicaQuery {
 	ids := make([]blockstore.ID, len(list))
 	numbers := make([]byte, len(list))
 	for i, q := range list {
@@ -100,12 +102,12 @@ func (rr *replicaReader) streams(ctx context.Context, p cluster.PeerID, list []*
 	return streams
 }
 
-func (rr *replicaReader) ask(ctx context.Context, q *replicaQuery) {
+func (rr *replicaReader) runQuery(ctx context.Context, q *replicaQuery) {
 	defer rr.done.Add(q.bytes)
 	if _, away := rr.away.Load(q.peer); away {
 		return
 	}
-	has, err := rr.stores.Holds(ctx, q.peer, upkeep.ExamineRequest{Extent: q.extent, Quick: rr.quick})
+	has, err := rr.stores.ExamineAt(ctx, q.peer, upkeep.ExamineRequest{Extent: q.extent, Quick: rr.quick})
 	if err != nil {
 		rr.away.Store(q.peer, true)
 		return
@@ -117,9 +119,9 @@ func (rr *replicaReader) ask(ctx context.Context, q *replicaQuery) {
 	}
 }
 
-// lacking returns the blocks of s that are missing or rotten on a peer, and whether the peer has answered. It asks now
-// unless the question was planned.
-func (rr *replicaReader) lacking(
+// missingBlocks returns the blocks of s that are missing or rotten on a peer, and whether the peer has answered. It
+// asks now unless the question was planned.
+func (rr *replicaReader) missingBlocks(
 	ctx context.Context, p cluster.PeerID, s blockstore.Span,
 ) (_ blockset.Set, answered bool) {
 	r := replicaKey{p, s.Extent}
@@ -130,7 +132,7 @@ func (rr *replicaReader) lacking(
 			return nil, true
 		}
 		q = &replicaQuery{replicaKey: r, want: want}
-		rr.ask(ctx, q)
+		rr.runQuery(ctx, q)
 	}
 	return want.Minus(q.good), q.answered
 }

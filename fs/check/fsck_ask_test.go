@@ -20,7 +20,9 @@ type threeDisks struct {
 	crowded, reported atomic.Int64
 }
 
-func (s *threeDisks) Holds(_ context.Context, p cluster.PeerID, m upkeep.ExamineRequest) (*upkeep.ExamineReply, error) {
+func (s *threeDisks) ExamineAt(
+	_ context.Context, p cluster.PeerID, m upkeep.ExamineRequest,
+) (*upkeep.ExamineReply, error) {
 	disk := [2]byte{p[0], m.Extent[0] % 3}
 	if _, busy := s.busy.Swap(disk, true); busy {
 		s.crowded.Add(1)
@@ -49,11 +51,11 @@ func TestEachDiskReadsOneStream(t *testing.T) {
 		a := replicaReader{stores: s}
 		span := func(i byte) blockstore.Span { return blockstore.Span{Extent: blockstore.ID{i / 2}, Count: 1} }
 		for i := range byte(60) {
-			a.plan(pid(i%2), span(i), 1)
+			a.planQuery(pid(i%2), span(i), 1)
 		}
 		a.askPlanned(t.Context())
 		for i := range byte(60) {
-			if lacks, ok := a.lacking(t.Context(), pid(i%2), span(i)); !ok || len(lacks) > 0 != (i/2 == 7) {
+			if lacks, ok := a.missingBlocks(t.Context(), pid(i%2), span(i)); !ok || len(lacks) > 0 != (i/2 == 7) {
 				t.Errorf("replica %d lacks %v (%v)", i, lacks, ok)
 			}
 		}

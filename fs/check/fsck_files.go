@@ -30,7 +30,7 @@ type fileVisitor func(n pathNode, i meta.Inode, inTrash bool) error
 // eachFile visits the files below top, whose path is given, and those that were there.
 func (c Checker) eachFile(ctx context.Context, path string, top meta.Inode, visit fileVisitor) error {
 	walk := descent.Walker{List: func(dir meta.Ino, after meta.DirCursor, limit int) ([]meta.Dentry, error) {
-		v := c.Store.Image(0)
+		v := c.Store.FullView(0)
 		defer v.Close()
 		list, err := v.List(dir, after, limit)
 		return list, ignoreNotExist(err)
@@ -58,7 +58,7 @@ func (c Checker) eachFile(ctx context.Context, path string, top meta.Inode, visi
 // blocksBelow estimates the blocks of the files that eachFile visits. It returns 0 after an error.
 func (c Checker) blocksBelow(ctx context.Context, top meta.Inode) (blocks uint64) {
 	if top.Ino == meta.Root {
-		v := c.Store.Image(0)
+		v := c.Store.FullView(0)
 		defer v.Close()
 		all, _ := v.Usage()
 		return all.Blocks

@@ -20,7 +20,7 @@ func (c Checker) eachShadow(dir meta.Inode, visit fileVisitor) error {
 		return nil
 	}
 	for after := meta.Ino(0); ; {
-		v := c.Store.Image(0)
+		v := c.Store.FullView(0)
 		files, paths, last, err := nextShadows(v, dir.Ino, after)
 		v.Close()
 		for i := 0; i < len(files) && err == nil; i++ {
@@ -71,7 +71,7 @@ func wasBelow(path, top string) bool {
 // eachInTrash visits the files that were removed below a directory, and that only the trash keeps. It divides a large
 // trash into parts by the numbers of the inodes.
 func (c Checker) eachInTrash(ctx context.Context, dir meta.Inode, visit fileVisitor) error {
-	v := c.Store.Image(0)
+	v := c.Store.FullView(0)
 	t, err := v.Trash()
 	v.Close()
 	parts := meta.Ino(1)
@@ -87,7 +87,7 @@ func (c Checker) eachInTrash(ctx context.Context, dir meta.Inode, visit fileVisi
 func (c Checker) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(meta.Ino) bool, visit fileVisitor) error {
 	var paths []string
 	var inos []meta.Ino
-	v := c.Store.Image(0)
+	v := c.Store.FullView(0)
 	err := filesInTrash(ctx, v, dir, in, func(path string, st meta.Inode) error {
 		paths = append(paths, path)
 		inos = append(inos, st.Ino)
@@ -96,7 +96,7 @@ func (c Checker) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(me
 	v.Close()
 
 	for i := 0; i < len(inos) && err == nil; i++ {
-		v := c.Store.Image(0)
+		v := c.Store.FullView(0)
 		st, gone := v.Stat(inos[i])
 		v.Close()
 		err = ignoreNotExist(gone)

@@ -7,9 +7,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// Lost returns those of the files that have blocks which no member has, not even an absent one. It asks the members'
-// indexes, but only if data was ever given up and some copies may be missing now.
-func (c Checker) Lost(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, error) {
+// LostFiles returns those of the files that have blocks which no member has, not even an absent one. It asks the
+// members' indexes, but only if data was ever given up and some copies may be missing now.
+func (c Checker) LostFiles(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, error) {
 	if losses, err := c.Store.Losses(); err != nil || losses == 0 || !c.mayLackCopies() {
 		return nil, err
 	}
@@ -25,13 +25,13 @@ func (c Checker) Lost(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool,
 
 	f.skipDead()
 	for _, ino := range files {
-		if err := f.add(ctx, &checkedFile{ino: ino}); err != nil {
+		if err := f.addFile(ctx, &checkedFile{ino: ino}); err != nil {
 			return nil, err
 		}
 	}
 
 	err := f.checkBatch(ctx)
-	f.report()
+	f.sendReport()
 	return lost, err
 }
 

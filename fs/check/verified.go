@@ -23,7 +23,7 @@ type replicaKey struct {
 
 // extentExaminer is upkeep.StoreMaintainer.
 type extentExaminer interface {
-	Holds(context.Context, cluster.PeerID, upkeep.ExamineRequest) (*upkeep.ExamineReply, error)
+	ExamineAt(context.Context, cluster.PeerID, upkeep.ExamineRequest) (*upkeep.ExamineReply, error)
 }
 
 // verifiedCache remembers the good blocks of replicas during one walk. A peer examines an extent as a whole, and
@@ -34,9 +34,9 @@ type verifiedCache struct {
 	once       bool                        // see upkeep.ExamineRequest
 }
 
-// lacking returns the blocks of s that are missing or rotten on a peer. Such a result always comes from a new answer,
-// because the peer may have got the blocks since an earlier one.
-func (v *verifiedCache) lacking(
+// missingBlocks returns the blocks of s that are missing or rotten on a peer. Such a result always comes from a new
+// answer, because the peer may have got the blocks since an earlier one.
+func (v *verifiedCache) missingBlocks(
 	ctx context.Context, h extentExaminer, p cluster.PeerID, s blockstore.Span, quick bool,
 ) (blockset.Set, error) {
 	if v.covers(p, s) {
@@ -44,7 +44,7 @@ func (v *verifiedCache) lacking(
 	}
 	r := replicaKey{p, s.Extent}
 	v.forget(r)
-	has, err := h.Holds(ctx, p, upkeep.ExamineRequest{Extent: s.Extent, Quick: quick, Once: v.once})
+	has, err := h.ExamineAt(ctx, p, upkeep.ExamineRequest{Extent: s.Extent, Quick: quick, Once: v.once})
 	if err != nil {
 		return nil, err
 	}

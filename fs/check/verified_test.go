@@ -13,7 +13,7 @@ import (
 // uniformPeers give the same answer about every extent.
 type uniformPeers upkeep.ExamineReply
 
-func (u uniformPeers) Holds(context.Context, cluster.PeerID, upkeep.ExamineRequest) (*upkeep.ExamineReply, error) {
+func (u uniformPeers) ExamineAt(context.Context, cluster.PeerID, upkeep.ExamineRequest) (*upkeep.ExamineReply, error) {
 	return new(upkeep.ExamineReply(u)), nil
 }
 
@@ -27,7 +27,7 @@ func TestVerifiedKeepsPeersApartAndAsksAgainAboutDamage(t *testing.T) {
 		first, lacking uint32
 	}{{whole, 1, 0, 0}, {rotten, 2, 0, 0}, {rotten, 2, 8, 2}, {whole, 2, 8, 0}, {uniformPeers{}, 3, 0, 8}} {
 		s := blockstore.Span{First: c.first, Count: 8}
-		got, err := v.lacking(t.Context(), c.answer, cluster.PeerID{c.peer}, s, false)
+		got, err := v.missingBlocks(t.Context(), c.answer, cluster.PeerID{c.peer}, s, false)
 		if err != nil || got.Len() != c.lacking {
 			t.Errorf("step %d: %v, %v", i, got, err)
 		}

@@ -22,16 +22,16 @@ const (
 	Unreachable = "unreachable"
 )
 
-// Unsafe says for each extent of m why it is less safe than the layout asks, or has "" for it. state gives the state of
-// extent n at place k of its location, which Unsafe may change from OK to Writing.
-func (c Checker) Unsafe(
+// UnsafeReasons says for each extent of m why it is less safe than the layout asks, or has "" for it. state gives the
+// state of extent n at place k of its location, which UnsafeReasons may change from OK to Writing.
+func (c Checker) UnsafeReasons(
 	ctx context.Context, v *meta.FullView, layout placement.Layout, m extent.Map, state func(n, k int) *string,
 ) (reasons []string) {
-	d := c.durability(v)
+	d := c.newDurabilityCheck(v)
 	for n, e := range m {
-		why := unsafeBecause(d.judge, layout, e, func(k int) bool {
+		why := whyUnsafe(d.judge, layout, e, func(k int) bool {
 			s := state(n, k)
-			if !d.onItsWay(ctx, e, k) {
+			if !d.isInTransit(ctx, e, k) {
 				return *s == OK || *s == Unreachable
 			}
 			if *s == OK {
@@ -39,10 +39,10 @@ func (c Checker) Unsafe(
 			}
 			return false
 		})
-		if why == "" && stranded(e, func(k int) bool { return *state(n, k) == OK }) {
+		if why == "" && isStranded(e, func(k int) bool { return *state(n, k) == OK }) {
 			why = "depends on peers that do not answer"
 		}
-		if why == "" && d.lateShard(ctx, e) {
+		if why == "" && d.lacksFarShard(ctx, e) {
 			why = notFarYet
 		}
 		if e.Inline != "" && !d.inlineSafe(ctx, layout) {
@@ -54,14 +54,14 @@ func (c Checker) Unsafe(
 	return reasons
 }
 
-// onItsWay reports whether e is a logged extent that the peer at place k is not known to have, even in its log.
-func (d *durabilityCheck) onItsWay(ctx context.Context, e extent.Extent, k int) bool {
+// isInTransit reports whether e is a logged extent that the peer at place k is not known to have, even in its log.
+func (d *durabilityCheck) isInTransit(ctx context.Context, e extent.Extent, k int) bool {
 	id := e.Location.Peers[k]
 	if !d.Upkeep.Pool.Awaits(e.Span.Extent, id) {
 		return false
 	}
 	if _, asked := d.hasLog[id]; !asked {
-		d.hasLog[id] = d.logged(ctx, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
+		d.hasLog[id] = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
 	}
 	return !d.hasLog[id]
 }

@@ -24,12 +24,12 @@ const (
 	Evict
 )
 
-// locks reports whether a notify of this kind needs the kernel's lock of the directory. Such a notify waits for the
-// requests that hold the lock.
-func (k NotifyKind) locks() bool { return k == InvalEntry || k == InvalNames }
+// needsDirLock reports whether a notify of this kind needs the kernel's lock of the directory. Such a notify waits for
+// the requests that hold the lock.
+func (k NotifyKind) needsDirLock() bool { return k == InvalEntry || k == InvalNames }
 
 // Notify is one message for the kernel. The driver may send notifies in any order, and the kernel may take any time.
-// The driver calls Core.Begun just before it sends a notify, and Core.Done when the kernel has handled it.
+// The driver calls Core.NotifyBegun just before it sends a notify, and Core.NotifyDone when the kernel has handled it.
 type Notify struct {
 	ID   uint64
 	Kind NotifyKind
@@ -157,17 +157,17 @@ func (m *Core) Apply(cs ...meta.Change) {
 	}
 
 	for i := m.applied + 1; i < index; i++ {
-		m.acked = addSeen(m.acked, i) // these entries changed nothing
+		m.acked = withIndex(m.acked, i) // these entries changed nothing
 	}
 	m.applied = index
 
 	if o != nil {
 		m.prepared = nil
 		o.prepared = false
-		m.settle(o)
+		m.acknowledgeIfReady(o)
 		return
 	}
-	m.begin(&pendingChange{index: index}, cs)
+	m.beginChange(&pendingChange{index: index}, cs)
 }
 
 // Prepare records the changes of the next log entry before that entry is committed. Apply must follow, or Unprepare if
@@ -179,7 +179,7 @@ func (m *Core) Prepare(cs ...meta.Change) {
 		return
 	}
 	m.prepared = &pendingChange{index: cs[0].Index, prepared: true}
-	m.begin(m.prepared, cs)
+	m.beginChange(m.prepared, cs)
 }
 
 // AckedPrepared reports whether the prepared entry, and everything before it, is acknowledged.
@@ -200,20 +200,20 @@ func (m *Core) Unprepare() {
 			if n.returned {
 				delete(m.waiting, n.ID)
 			}
-			if n.Kind.locks() {
+			if n.Kind.needsDirLock() {
 				m.dirOf(n.Ino).pending--
 				m.prune(n.Ino)
 			}
 		}
 	}
 	m.showEarlier = slices.DeleteFunc(m.showEarlier, func(i uint64) bool { return i == o.index })
-	m.remove(o)
+	m.removeChange(o)
 }
 
-// begin records the changes of a log entry and queues their notifies.
-func (m *Core) begin(o *pendingChange, cs []meta.Change) {
+// beginChange records the changes of a log entry and queues their notifies.
+func (m *Core) beginChange(o *pendingChange, cs []meta.Change) {
 	for _, c := range cs {
-		m.add(o, c)
+		m.addChange(o, c)
 	}
 
 	if len(o.objects) > 0 || o.showsEarlier {
@@ -231,12 +231,12 @@ func (m *Core) begin(o *pendingChange, cs []meta.Change) {
 	if o.showsEarlier {
 		m.showEarlier = append(m.showEarlier, o.index)
 	}
-	m.settle(o)
+	m.acknowledgeIfReady(o)
 	m.skipUncached()
 }
 
-// add records one change and queues its notifies.
-func (m *Core) add(o *pendingChange, c meta.Change) {
+// addChange records one change and queues its notifies.
+func (m *Core) addChange(o *pendingChange, c meta.Change) {
 	o.showsEarlier = o.showsEarlier || c.ShowsEarlier
 	own := c.Session == m.session
 	if own && (c.Local || c.Batched) {
@@ -248,7 +248,7 @@ func (m *Core) add(o *pendingChange, c meta.Change) {
 	}
 
 	long := m.outdatesLongName(c)
-	if c.Local && !long && !m.beingAcquired(c.Attrs) {
+	if c.Local && !long && !m.isBeingAcquired(c.Attrs) {
 		if own {
 			m.addLocal(o, c)
 		}
@@ -264,14 +264,14 @@ func (m *Core) add(o *pendingChange, c meta.Change) {
 		if !own || d.Merged {
 			content[d.Ino] = true
 			o.bytes = append(o.bytes, d.Ino)
-			m.notify(o, Notify{Kind: InvalBytes, Ino: d.Ino})
+			m.queueNotify(o, Notify{Kind: InvalBytes, Ino: d.Ino})
 		}
 	}
 
 	for _, ino := range c.Attrs {
 		o.objects = append(o.objects, Attr(ino))
 		if !content[ino] {
-			m.notify(o, Notify{Kind: InvalAttr, Ino: ino})
+			m.queueNotify(o, Notify{Kind: InvalAttr, Ino: ino})
 		}
 	}
 
@@ -286,16 +286,16 @@ func (m *Core) add(o *pendingChange, c meta.Change) {
 		}
 		drop := Notify{Kind: InvalEntry, Ino: n.Dir, Name: n.Name, Own: own}
 		if long {
-			drop.files = [2]meta.Ino{n.Child, m.beforeRequest(n)}
+			drop.files = [2]meta.Ino{n.Child, m.markedBeforeRequest(n)}
 		}
-		m.notify(o, drop)
+		m.queueNotify(o, drop)
 	}
 
 	// Two names mean a rename. If it is an exchange, two inodes have moved.
 	if n := c.Names; !own && len(n) == 2 {
-		m.notify(o, Notify{Kind: Moved, Ino: n[0].Child})
+		m.queueNotify(o, Notify{Kind: Moved, Ino: n[0].Child})
 		if n[1].Child != n[0].Child {
-			m.notify(o, Notify{Kind: Moved, Ino: n[1].Child})
+			m.queueNotify(o, Notify{Kind: Moved, Ino: n[1].Child})
 		}
 	}
 }
@@ -316,7 +316,7 @@ func (m *Core) addLocal(o *pendingChange, c meta.Change) {
 		if !told[ino] {
 			told[ino] = true
 			o.objects = append(o.objects, Attr(ino))
-			m.notify(o, Notify{Kind: InvalAttr, Ino: ino})
+			m.queueNotify(o, Notify{Kind: InvalAttr, Ino: ino})
 		}
 	}
 }

@@ -15,9 +15,9 @@ import "dfs/fs/meta"
 // Long names stay. The kernel asks for the directory's attributes before it uses one, and that recalls the delegation.
 // The holder's changes of these names do cause notifies (outdatesLongName), for which the recall waits.
 
-// names is the object that stands for all names of a directory. It changes when another mount acquires the directory.
-// Only Clean uses it.
-func names(dir meta.Ino) CachedObject { return CachedObject{kind: every, ino: dir} }
+// allNames is the object that stands for all names of a directory. It changes when another mount acquires the
+// directory. Only IsClean uses it.
+func allNames(dir meta.Ino) CachedObject { return CachedObject{kind: every, ino: dir} }
 
 // addAcquired records that a mount has got the delegation of existing inodes (meta.AcquireDelegations). It marks the
 // inodes as changed, so that the delegation is released only after all earlier changes of them.
@@ -26,26 +26,26 @@ func (m *Core) addAcquired(o *pendingChange, acquired []meta.AcquiredInode, own 
 	for _, t := range acquired {
 		o.objects = append(o.objects, Attr(t.Ino))
 		if t.Dir {
-			o.objects = append(o.objects, List(t.Ino), names(t.Ino))
+			o.objects = append(o.objects, List(t.Ino), allNames(t.Ino))
 		} else {
 			o.objects = append(o.objects, Bytes(t.Ino))
 		}
 		if own {
 			continue
 		}
-		m.notify(o, Notify{Kind: InvalBytes, Ino: t.Ino})
+		m.queueNotify(o, Notify{Kind: InvalBytes, Ino: t.Ino})
 		if t.Dir {
-			m.notify(o, Notify{Kind: InvalNames, Ino: t.Ino})
+			m.queueNotify(o, Notify{Kind: InvalNames, Ino: t.Ino})
 		} else {
 			o.bytes = append(o.bytes, t.Ino)
-			m.notify(o, Notify{Kind: Moved, Ino: t.Ino}) // the holder's renames of the file will cause no notifies
+			m.queueNotify(o, Notify{Kind: Moved, Ino: t.Ino}) // the holder's renames of the file will cause no notifies
 		}
 	}
 }
 
-// beingAcquired reports whether the log entry that acquired one of the inodes is not released yet. Some kernel may then
-// still have the inode cached, so the holder's changes of it need notifies like any others.
-func (m *Core) beingAcquired(inos []meta.Ino) bool {
+// isBeingAcquired reports whether the log entry that acquired one of the inodes is not released yet. Some kernel may
+// then still have the inode cached, so the holder's changes of it need notifies like any others.
+func (m *Core) isBeingAcquired(inos []meta.Ino) bool {
 	for _, ino := range inos {
 		for _, i := range m.objects[Attr(ino)] {
 			if m.ops[i].acquires {
@@ -56,9 +56,9 @@ func (m *Core) beingAcquired(inos []meta.Ino) bool {
 	return false
 }
 
-// waited handles an InvalNames notify that has returned. It returns true if the kernel has no cached name of the
-// directory. Otherwise n is done when Tick finds that the names have timed out.
-func (m *Core) waited(n *pendingNotify) (done bool) {
+// namesBarrierDone handles an InvalNames notify that has returned. It returns true if the kernel has no cached name of
+// the directory. Otherwise n is done when Tick finds that the names have timed out.
+func (m *Core) namesBarrierDone(n *pendingNotify) (done bool) {
 	d := m.dirs[n.Ino]
 	n.returned = !n.obsolete && (d.until != 0 || d.late != 0)
 	return !n.returned

@@ -16,10 +16,10 @@ func acquire(index, session uint64) meta.Change {
 
 // step completes the notifies that are due now, and returns them.
 func step(m *Core) (ns []Notify) {
-	ns = m.Notifies()
+	ns = m.TakeNotifies()
 	for _, n := range ns {
-		m.Begun(n.ID)
-		m.Done(n.ID)
+		m.NotifyBegun(n.ID)
+		m.NotifyDone(n.ID)
 	}
 	return ns
 }
@@ -32,9 +32,9 @@ func has(ns []Notify, kind NotifyKind) bool {
 // that may be cached.
 func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 	m := leased(me, 1)
-	m.Named(dirD, NameValidity)
+	m.RecordCachedName(dirD, NameValidity)
 	m.Apply(acquire(2, other))
-	if m.Clean(Entry(dirD, "a")) || m.Clean(Attr(fileF)) || m.Clean(Bytes(fileF)) {
+	if m.IsClean(Entry(dirD, "a")) || m.IsClean(Attr(fileF)) || m.IsClean(Bytes(fileF)) {
 		t.Error("answers from before may be cached")
 	}
 	if ns := step(m); !has(ns, InvalNames) || !has(ns, InvalBytes) || !has(ns, Moved) || m.Acked().Has(2) {
@@ -50,7 +50,7 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 		t.Fatalf("acknowledged: %v, waiting: %v", m.Acked(), m.waiting)
 	}
 	m.Release(lease.NewIndexSet(2, nil))
-	if !m.Clean(Entry(dirD, "a")) {
+	if !m.IsClean(Entry(dirD, "a")) {
 		t.Error("answers may not be cached after the release")
 	}
 }
@@ -59,7 +59,7 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 // Then it is an ordinary change: it is neither acknowledged nor shown before they have.
 func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
 	m := leased(me, 0)
-	m.Named(dirD, NameValidity)
+	m.RecordCachedName(dirD, NameValidity)
 	change := func(index uint64) {
 		m.Apply(meta.Change{
 			Index: index, Session: other, Local: true,
@@ -79,7 +79,7 @@ func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
 	}
 	m.Release(lease.NewIndexSet(2, nil))
 	change(3)
-	if ns := m.Notifies(); !m.Acked().Has(3) || len(ns) > 0 {
+	if ns := m.TakeNotifies(); !m.Acked().Has(3) || len(ns) > 0 {
 		t.Errorf("after the release, a change causes %v; acknowledged: %v", ns, m.Acked())
 	}
 }
@@ -87,9 +87,9 @@ func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
 // Nobody has looked into the directory for a while.
 func TestQuietDirectoryIsAcquiredAtOnce(t *testing.T) {
 	m := leased(me, 0)
-	m.Named(dirD, NameValidity)
+	m.RecordCachedName(dirD, NameValidity)
 	for now := range 4 {
-		m.Named(dirE, time.Duration(now+1)*11*time.Second)
+		m.RecordCachedName(dirE, time.Duration(now+1)*11*time.Second)
 		m.Sweep(time.Duration(now+1) * 11 * time.Second)
 	}
 	m.Apply(acquire(1, other))

@@ -18,10 +18,10 @@ import (
 // validity.
 const contendedFor = 5 * time.Second
 
-func (d *dirState) contended() bool { return d.conflict || d.calmAt != 0 }
+func (d *dirState) isContended() bool { return d.conflict || d.calmAt != 0 }
 
-// cool counts the time since the last conflict.
-func (d *dirState) cool(now time.Duration) {
+// ageContention counts the time since the last conflict.
+func (d *dirState) ageContention(now time.Duration) {
 	switch {
 	case d.conflict:
 		d.conflict = false
@@ -32,17 +32,17 @@ func (d *dirState) cool(now time.Duration) {
 }
 
 // MayCacheNames reports whether a reply may allow the kernel to cache a name in the directory. Ask after the name was
-// read, and call Named before any other method.
+// read, and call RecordCachedName before any other method.
 func (m *Core) MayCacheNames(ino meta.Ino) bool {
 	// A pending notify may have to wait until the cached names time out. Another name would prolong that wait.
 	d := m.dirs[ino]
-	return d == nil || (d.pending == 0 && !d.contended() && !d.closed)
+	return d == nil || (d.pending == 0 && !d.isContended() && !d.closed)
 }
 
-// uncached reports whether the kernel has no valid name in the directory, and gets none from a reply on its way.
-func (m *Core) uncached(ino meta.Ino) bool {
+// isUncached reports whether the kernel has no valid name in the directory, and gets none from a reply on its way.
+func (m *Core) isUncached(ino meta.Ino) bool {
 	d := m.dirs[ino]
-	return d != nil && d.contended() && d.until == 0 && !d.hasLateNames()
+	return d != nil && d.isContended() && d.until == 0 && !d.hasLateNames()
 }
 
 // skipUncached marks the directories in which notifies are blocked (see Hold) as contended, and stops waiting for the
@@ -50,15 +50,15 @@ func (m *Core) uncached(ino meta.Ino) bool {
 func (m *Core) skipUncached() (skipped bool) {
 	var needless []*pendingNotify
 	for _, n := range m.waiting {
-		if d := m.dirs[n.Ino]; n.Kind.locks() && !n.obsolete && d.held > 0 {
+		if d := m.dirs[n.Ino]; n.Kind.needsDirLock() && !n.obsolete && d.held > 0 {
 			d.conflict = true
-			if m.uncached(n.Ino) {
+			if m.isUncached(n.Ino) {
 				needless = append(needless, n)
 			}
 		}
 	}
-	for _, n := range inOrder(needless) {
-		m.giveUp(n)
+	for _, n := range sortedByID(needless) {
+		m.abandonNotify(n)
 	}
 	return len(needless) > 0
 }

@@ -10,7 +10,7 @@ import (
 func contended(t *testing.T) (*Core, time.Duration) {
 	t.Helper()
 	m := leased(me, 0)
-	m.Named(dirD, NameValidity)
+	m.RecordCachedName(dirD, NameValidity)
 	m.Hold(dirD)
 	m.Apply(create(1, other, "a"))
 	finish(m, dirD)
@@ -22,7 +22,7 @@ func contended(t *testing.T) (*Core, time.Duration) {
 	if now < NameValidity+DeliverySlack {
 		t.Fatalf("acknowledged after %v, while a name is cached", now)
 	}
-	m.Free(dirD)
+	m.Unhold(dirD)
 	return m, now
 }
 
@@ -33,7 +33,7 @@ func TestOnlyTheFirstConflictWaits(t *testing.T) {
 	if sent := finish(m, dirD); len(sent) != 1 || !m.Acked().Has(2) {
 		t.Fatalf("a change of a locked directory: notifies %v, acknowledged %v", sent, m.Acked())
 	}
-	m.Free(dirD)
+	m.Unhold(dirD)
 	m.Apply(create(3, other, "c"))
 	finish(m, dirD)
 	if m.Acked().Has(3) {
@@ -42,7 +42,7 @@ func TestOnlyTheFirstConflictWaits(t *testing.T) {
 	if !m.Hold(dirD) || !m.Acked().Has(3) {
 		t.Fatalf("a lock after the change: acknowledged %v", m.Acked())
 	}
-	m.Free(dirD)
+	m.Unhold(dirD)
 	m.Apply(acquire(4, other))
 	step(m)
 	if !m.Acked().Has(4) {
@@ -58,7 +58,7 @@ func TestNamesAreCachedAgainAfterTheConflicts(t *testing.T) {
 	now += contendedFor / 2
 	m.Hold(dirD)
 	m.Apply(create(2, other, "b"))
-	m.Free(dirD)
+	m.Unhold(dirD)
 	m.Sweep(now)
 	m.Sweep(now + contendedFor)
 	if m.MayCacheNames(dirD) {
@@ -81,7 +81,7 @@ func TestChangesOfOthersAloneAreNoConflict(t *testing.T) {
 
 func TestConflictWaitsForNamesFromBeforeASnapshot(t *testing.T) {
 	m := leased(me, 0)
-	m.Named(dirD, NameValidity)
+	m.RecordCachedName(dirD, NameValidity)
 	m.Reset(0)
 	m.Sweep(NameValidity)
 	m.Hold(dirD)

@@ -46,8 +46,8 @@ func (b *dirBarrier) sweep(now time.Duration) {
 	b.closed = b.closed && b.hasLateNames()
 }
 
-// Listed records that a listing has allowed the kernel to cache names in dir.
-func (m *Core) Listed(dir meta.Ino, now time.Duration) {
+// RecordListing records that a listing has allowed the kernel to cache names in dir.
+func (m *Core) RecordListing(dir meta.Ino, now time.Duration) {
 	d := m.dirOf(dir)
 	d.sweeps = quietSweeps
 	d.sweptAt = now
@@ -66,11 +66,11 @@ func (m *Core) EndLookup(dir meta.Ino, now func() time.Duration) {
 	m.prune(dir)
 }
 
-// closeGate must precede the acknowledgement of a change whose names the kernel has not dropped.
-func (d *dirState) closeGate() { d.closed = d.hasLateNames() }
+// closeBarrier must precede the acknowledgement of a change whose names the kernel has not dropped.
+func (d *dirState) closeBarrier() { d.closed = d.hasLateNames() }
 
-// Closed reports whether obj is the attributes of a directory whose gate is closed.
-func (m *Core) Closed(obj CachedObject) bool {
+// IsBarrierClosed reports whether obj is the attributes of a directory whose gate is closed.
+func (m *Core) IsBarrierClosed(obj CachedObject) bool {
 	d := m.dirs[obj.ino]
 	return obj.kind == attr && d != nil && d.closed
 }

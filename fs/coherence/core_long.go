@@ -14,27 +14,28 @@ func (m *Core) UseMarks(marks *LongNameMarks) { m.marks = marks }
 // concurrently.
 func (m *Core) NameChanges() uint64 { return m.nameChanges.Load() }
 
-// Lengthen marks a file, and reports whether the kernel may get a long name of it. The name must have a short validity.
-// changes is the result of NameChanges from before the name was read.
+// GrantLongName marks a file, and reports whether the kernel may get a long name of it. The name must have a short
+// validity. changes is the result of NameChanges from before the name was read.
 //
-// Lengthen refuses if any name has changed since. So each change of a long name finds the mark when Core records it.
-func (m *Core) Lengthen(ino meta.Ino, name meta.NameInDir, changes uint64, now time.Duration) bool {
+// GrantLongName refuses if any name has changed since. So each change of a long name finds the mark when Core records
+// it.
+func (m *Core) GrantLongName(ino meta.Ino, name meta.NameInDir, changes uint64, now time.Duration) bool {
 	return changes == m.NameChanges() && m.requested[name.Dir] == nil && m.marks.set(ino, name, now)
 }
 
-// Request notes that the kernel has asked to link, remove or rename a file. The names are in the order of
+// BeginNameChange notes that the kernel has asked to link, remove or rename a file. The names are in the order of
 // meta.Change.Names. The kernel locks their directories, so each directory has one such request at most.
-func (m *Core) Request(names ...meta.NameInDir) {
+func (m *Core) BeginNameChange(names ...meta.NameInDir) {
 	request := make([]meta.NameChange, len(names))
 	for i, name := range names {
-		request[i] = meta.NameChange{Dir: name.Dir, Name: name.Name, Child: m.marks.at(name)}
+		request[i] = meta.NameChange{Dir: name.Dir, Name: name.Name, Child: m.marks.fileAt(name)}
 		m.requested[name.Dir] = request
 	}
 }
 
-// beforeRequest returns the marked file that had a name when the running request about it began, or 0. The kernel keeps
-// that name until the reply, even if the log already has the request's change and later ones.
-func (m *Core) beforeRequest(name meta.NameChange) meta.Ino {
+// markedBeforeRequest returns the marked file that had a name when the running request about it began, or 0. The kernel
+// keeps that name until the reply, even if the log already has the request's change and later ones.
+func (m *Core) markedBeforeRequest(name meta.NameChange) meta.Ino {
 	for _, requested := range m.requested[name.Dir] {
 		if sameName(requested, name) {
 			return requested.Child
@@ -45,8 +46,8 @@ func (m *Core) beforeRequest(name meta.NameChange) meta.Ino {
 
 func sameName(a, b meta.NameChange) bool { return a.Dir == b.Dir && a.Name == b.Name }
 
-// Replied undoes Request. It counts as a change, because under a delegation the log has the change only later.
-func (m *Core) Replied(names ...meta.NameInDir) {
+// EndNameChange undoes Request. It counts as a change, because under a delegation the log has the change only later.
+func (m *Core) EndNameChange(names ...meta.NameInDir) {
 	m.nameChanges.Add(1)
 	for _, name := range names {
 		delete(m.requested, name.Dir)
@@ -56,7 +57,7 @@ func (m *Core) Replied(names ...meta.NameInDir) {
 // outdatesLongName reports whether the kernel may keep a wrong long name unless it is notified of c. That also holds
 // for a change of this mount that has not come through the kernel, such as a restore.
 func (m *Core) outdatesLongName(c meta.Change) bool {
-	long := func(n meta.NameChange) bool { return m.marks.Has(n.Child) || m.beforeRequest(n) != 0 }
+	long := func(n meta.NameChange) bool { return m.marks.Has(n.Child) || m.markedBeforeRequest(n) != 0 }
 	if !slices.ContainsFunc(c.Names, long) {
 		return false
 	}
@@ -64,16 +65,16 @@ func (m *Core) outdatesLongName(c meta.Change) bool {
 	return c.Session != m.session || !(c.Batched || requested)
 }
 
-// giveUp stops waiting for a blocked notify, because the short names of its directory have timed out. If the name may
-// be a long one, the change waits for an Evict instead.
-func (m *Core) giveUp(n *pendingNotify) {
+// abandonNotify stops waiting for a blocked notify, because the short names of its directory have timed out. If the
+// name may be a long one, the change waits for an Evict instead.
+func (m *Core) abandonNotify(n *pendingNotify) {
 	for _, ino := range slices.Compact(n.files[:]) {
 		if m.marks.Has(ino) {
-			m.notify(n.op, Notify{Kind: Evict, Ino: ino, replaces: n.ID})
+			m.queueNotify(n.op, Notify{Kind: Evict, Ino: ino, replaces: n.ID})
 		}
 	}
-	m.complete(n)
+	m.completeNotify(n)
 }
 
-// Blocked reports whether the notify that an Evict replaces has still not returned. Otherwise the name is gone.
-func (m *Core) Blocked(evict Notify) bool { return m.waiting[evict.replaces] != nil }
+// IsBlocked reports whether the notify that an Evict replaces has still not returned. Otherwise the name is gone.
+func (m *Core) IsBlocked(evict Notify) bool { return m.waiting[evict.replaces] != nil }

@@ -7,10 +7,10 @@ import (
 	"dfs/fs/meta"
 )
 
-// notify queues n for the kernel; o is acknowledged only after n is done. Without a lease, the kernel's cache is empty,
-// so nothing needs to be dropped. A notify could even block then, behind a request that waits for the lease. So without
-// a lease, notifies are skipped. The kind Moved is an exception, because it stays inside the daemon.
-func (m *Core) notify(o *pendingChange, n Notify) {
+// queueNotify queues n for the kernel; o is acknowledged only after n is done. Without a lease, the kernel's cache is
+// empty, so nothing needs to be dropped. A notify could even block then, behind a request that waits for the lease. So
+// without a lease, notifies are skipped. The kind Moved is an exception, because it stays inside the daemon.
+func (m *Core) queueNotify(o *pendingChange, n Notify) {
 	if m.cacheEmpty && n.Kind != Moved {
 		return
 	}
@@ -19,29 +19,29 @@ func (m *Core) notify(o *pendingChange, n Notify) {
 	n.ID = m.lastID
 	o.open++
 	m.waiting[n.ID] = &pendingNotify{Notify: n, op: o}
-	if n.Kind.locks() {
+	if n.Kind.needsDirLock() {
 		m.dirOf(n.Ino).pending++
 	}
 	m.out = append(m.out, n)
 }
 
-// Notifies returns the queued notifies and empties the queue.
-func (m *Core) Notifies() []Notify {
+// TakeNotifies returns the queued notifies and empties the queue.
+func (m *Core) TakeNotifies() []Notify {
 	out := m.out
 	m.out = nil
 	return out
 }
 
-// Begun reports that a notify is about to be sent.
-func (m *Core) Begun(id uint64) {
+// NotifyBegun reports that a notify is about to be sent.
+func (m *Core) NotifyBegun(id uint64) {
 	if n := m.waiting[id]; n != nil {
 		n.begun = true
 		n.again = false
 	}
 }
 
-// Done reports that the kernel has acted on a notify.
-func (m *Core) Done(id uint64) {
+// NotifyDone reports that the kernel has acted on a notify.
+func (m *Core) NotifyDone(id uint64) {
 	n := m.waiting[id]
 	if n == nil {
 		return
@@ -54,15 +54,15 @@ func (m *Core) Done(id uint64) {
 		return
 	}
 
-	if n.Kind == InvalNames && !m.waited(n) {
+	if n.Kind == InvalNames && !m.namesBarrierDone(n) {
 		return
 	}
 	delete(m.waiting, id)
-	m.complete(n)
+	m.completeNotify(n)
 }
 
-// complete counts a notify as done for its op.
-func (m *Core) complete(n *pendingNotify) {
+// completeNotify counts a notify as done for its op.
+func (m *Core) completeNotify(n *pendingNotify) {
 	if n.obsolete {
 		return
 	}
@@ -71,22 +71,22 @@ func (m *Core) complete(n *pendingNotify) {
 	if n.returned {
 		delete(m.waiting, n.ID)
 	}
-	if n.Kind.locks() {
+	if n.Kind.needsDirLock() {
 		m.dirOf(n.Ino).pending--
 		m.prune(n.Ino)
 	}
 
 	n.op.open--
-	m.settle(n.op)
+	m.acknowledgeIfReady(n.op)
 }
 
-// Leased reports that there is a lease. From now on the kernel may cache answers.
-func (m *Core) Leased() { m.cacheEmpty = false }
+// LeaseGranted reports that there is a lease. From now on the kernel may cache answers.
+func (m *Core) LeaseGranted() { m.cacheEmpty = false }
 
-// Dropped reports that the lease was lost and the kernel's caches are empty. All applied changes are now acknowledged,
-// and later ones are acknowledged at once until the next lease. Only notifies of the kind Moved must still be done: a
-// rename that waits for the next lease keeps the inode that it has looked up.
-func (m *Core) Dropped() {
+// CachesDropped reports that the lease was lost and the kernel's caches are empty. All applied changes are now
+// acknowledged, and later ones are acknowledged at once until the next lease. Only notifies of the kind Moved must
+// still be done: a rename that waits for the next lease keeps the inode that it has looked up.
+func (m *Core) CachesDropped() {
 	m.cacheEmpty = true
 	for id, n := range m.waiting {
 		if n.Kind == Moved {
@@ -100,12 +100,12 @@ func (m *Core) Dropped() {
 
 	for _, d := range m.dirs {
 		*d = dirState{held: d.held, dirBarrier: d.dirBarrier}
-		d.closeGate()
+		d.closeBarrier()
 	}
 	m.out = slices.DeleteFunc(m.out, func(n Notify) bool { return n.Kind != Moved })
 	for _, i := range slices.Clone(m.order) {
 		if o := m.ops[i]; o != nil {
-			m.settle(o)
+			m.acknowledgeIfReady(o)
 		}
 	}
 }
@@ -119,8 +119,8 @@ func (m *Core) Hold(dirs ...meta.Ino) (work bool) {
 	return m.skipUncached() || len(m.out) > 0
 }
 
-// Free undoes one Hold.
-func (m *Core) Free(dirs ...meta.Ino) {
+// Unhold undoes one Hold.
+func (m *Core) Unhold(dirs ...meta.Ino) {
 	for _, ino := range dirs {
 		m.dirOf(ino).held--
 		m.prune(ino)
@@ -134,7 +134,7 @@ func (m *Core) Tick(now time.Duration) {
 	var over []*pendingNotify
 	for _, n := range m.waiting {
 		switch {
-		case !n.Kind.locks() || n.obsolete:
+		case !n.Kind.needsDirLock() || n.obsolete:
 		case !n.waits:
 			n.waits = true
 			n.since = now
@@ -143,15 +143,15 @@ func (m *Core) Tick(now time.Duration) {
 		}
 	}
 
-	for _, n := range inOrder(over) {
+	for _, n := range sortedByID(over) {
 		d := m.dirOf(n.Ino)
 		d.conflict = true
-		d.closeGate()
-		m.giveUp(n)
+		d.closeBarrier()
+		m.abandonNotify(n)
 	}
 }
 
-func inOrder(ns []*pendingNotify) []*pendingNotify {
+func sortedByID(ns []*pendingNotify) []*pendingNotify {
 	slices.SortFunc(ns, func(a, b *pendingNotify) int { return int(int64(a.ID - b.ID)) })
 	return ns
 }

@@ -18,20 +18,20 @@ type ReadQuery struct {
 	seen  uint64 // programs may have seen the state at this log index, so the answer must not be older
 }
 
-// Ask returns a question about obj.
-func Ask(obj CachedObject) *ReadQuery {
-	return &ReadQuery{about: obj.changed(), rest: obj.kind == rest, seen: obj.seen}
+// NewReadQuery returns a question about obj.
+func NewReadQuery(obj CachedObject) *ReadQuery {
+	return &ReadQuery{about: obj.changeKey(), rest: obj.kind == rest, seen: obj.seen}
 }
 
-// fixSince decides for which changes a question may have to wait, and stores the index of the last one in q.since. They
-// are the changes that exist when the question is first asked. A later change was not complete when the request began,
-// so the state before it is a valid answer. Without this limit, a request could wait for ever on an object that changes
-// all the time.
+// fixWaitLimit decides for which changes a question may have to wait, and stores the index of the last one in q.since.
+// They are the changes that exist when the question is first asked. A later change was not complete when the request
+// began, so the state before it is a valid answer. Without this limit, a request could wait for ever on an object that
+// changes all the time.
 //
 // Questions about a file's bytes or a single name have no such limit. They wait for the release of every change that
 // this mount has acknowledged. For bytes that is necessary: old bytes would stay in the kernel's cache, because an
 // acknowledged change causes no further invalidation. For a name it costs little, because one name seldom changes.
-func (m *Core) fixSince(q *ReadQuery) {
+func (m *Core) fixWaitLimit(q *ReadQuery) {
 	if q.asked {
 		return
 	}
@@ -59,7 +59,7 @@ func (m *Core) lastShown(ino meta.Ino) uint64 {
 }
 
 // Read answers a new question about one object.
-func (m *Core) Read(obj CachedObject) ReadDecision { return m.Answer(Ask(obj)) }
+func (m *Core) Read(obj CachedObject) ReadDecision { return m.Answer(NewReadQuery(obj)) }
 
 // Answer decides how to answer a question. Call it only under a lease, because without a lease this replica may lack
 // released changes.
@@ -68,7 +68,7 @@ func (m *Core) Read(obj CachedObject) ReadDecision { return m.Answer(Ask(obj)) }
 // after it has already dropped the file's pages for that change. So in this case Answer makes the kernel drop the pages
 // again.
 func (m *Core) Answer(q *ReadQuery) ReadDecision {
-	m.fixSince(q)
+	m.fixWaitLimit(q)
 	obj := q.about
 	if m.released.Prefix < m.barrier || m.applied < q.seen {
 		return ReadDecision{Wait: true}
@@ -110,17 +110,17 @@ func (m *Core) dropAgain(o *pendingChange, ino meta.Ino) {
 		}
 	}
 	if slices.Contains(o.bytes, ino) { // the op's notify for these pages has already ended, so send another
-		m.notify(o, Notify{Kind: InvalBytes, Ino: ino})
+		m.queueNotify(o, Notify{Kind: InvalBytes, Ino: ino})
 	}
 }
 
-// Clean reports whether every change of obj is acknowledged and released.
-func (m *Core) Clean(obj CachedObject) bool {
-	return len(m.objects[obj]) == 0 && (obj.kind != entry || len(m.objects[names(obj.ino)]) == 0)
+// IsClean reports whether every change of obj is acknowledged and released.
+func (m *Core) IsClean(obj CachedObject) bool {
+	return len(m.objects[obj]) == 0 && (obj.kind != entry || len(m.objects[allNames(obj.ino)]) == 0)
 }
 
-// Named records that a reply has allowed the kernel to cache a name in dir until the given time.
-func (m *Core) Named(dir meta.Ino, until time.Duration) {
+// RecordCachedName records that a reply has allowed the kernel to cache a name in dir until the given time.
+func (m *Core) RecordCachedName(dir meta.Ino, until time.Duration) {
 	d := m.dirOf(dir)
 	d.until = max(d.until, until)
 }
@@ -138,7 +138,7 @@ func (m *Core) dirOf(ino meta.Ino) *dirState {
 // names is recorded as cached. Sweep clears the last two when their time has passed.
 func (m *Core) prune(ino meta.Ino) {
 	d := m.dirs[ino]
-	if d != nil && d.held+d.lookups == 0 && d.pending == 0 && d.until == 0 && !d.contended() && !d.hasLateNames() {
+	if d != nil && d.held+d.lookups == 0 && d.pending == 0 && d.until == 0 && !d.isContended() && !d.hasLateNames() {
 		delete(m.dirs, ino)
 	}
 }
@@ -149,7 +149,7 @@ func (m *Core) Sweep(now time.Duration) {
 		if now > d.until+DeliverySlack {
 			d.until = 0
 		}
-		d.cool(now)
+		d.ageContention(now)
 		d.sweep(now)
 		m.prune(ino)
 	}

@@ -38,7 +38,7 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 		own.Batched = tc.batched
 		m.Apply(own, meta.Change{Index: 2, Session: other, Attrs: []meta.Ino{dirE},
 			Names: []meta.NameChange{{Dir: dirE, Name: "b"}}})
-		objects := []CachedObject{Attr(fileF), Bytes(fileF), Entry(dirD, "a"), List(dirD), Rest(dirD, 0)}
+		objects := []CachedObject{Attr(fileF), Bytes(fileF), Entry(dirD, "a"), List(dirD), ListRest(dirD, 0)}
 		for _, obj := range objects {
 			if d := m.Read(obj); d.At != 2 && (!d.Wait || obj == Bytes(fileF)) {
 				t.Errorf("%s: %v: %+v", name, obj, d)

@@ -6,9 +6,9 @@ import (
 	"dfs/cluster/lease"
 )
 
-// settle marks an op as acknowledged when its notifies are done and every earlier op on its objects is acknowledged.
-// Then it checks the ops that waited for this one.
-func (m *Core) settle(o *pendingChange) {
+// acknowledgeIfReady marks an op as acknowledged when its notifies are done and every earlier op on its objects is
+// acknowledged. Then it checks the ops that waited for this one.
+func (m *Core) acknowledgeIfReady(o *pendingChange) {
 	if !o.acked {
 		if o.open > 0 || !m.earlierAcked(o) {
 			return
@@ -19,7 +19,7 @@ func (m *Core) settle(o *pendingChange) {
 		return
 	}
 
-	m.acked = addSeen(m.acked, o.index)
+	m.acked = withIndex(m.acked, o.index)
 	var next []uint64
 	for _, obj := range o.objects {
 		for _, i := range m.objects[obj] {
@@ -33,14 +33,14 @@ func (m *Core) settle(o *pendingChange) {
 	if o.showsEarlier {
 		m.showEarlier = slices.DeleteFunc(m.showEarlier, func(i uint64) bool { return i == o.index })
 	}
-	m.forget(o)
+	m.removeIfReleased(o)
 	if len(m.showEarlier) > 0 {
 		next = append(next, m.showEarlier[0])
 	}
 
 	for _, i := range next {
 		if p := m.ops[i]; p != nil && !p.acked {
-			m.settle(p)
+			m.acknowledgeIfReady(p)
 		}
 	}
 }
@@ -64,15 +64,15 @@ func (m *Core) earlierAcked(o *pendingChange) bool {
 	return true
 }
 
-// forget removes an op that is acknowledged and released.
-func (m *Core) forget(o *pendingChange) {
+// removeIfReleased removes an op that is acknowledged and released.
+func (m *Core) removeIfReleased(o *pendingChange) {
 	if o.acked && !o.prepared && m.released.Has(o.index) {
-		m.remove(o)
+		m.removeChange(o)
 	}
 }
 
-// remove removes an op.
-func (m *Core) remove(o *pendingChange) {
+// removeChange removes an op.
+func (m *Core) removeChange(o *pendingChange) {
 	if m.ops[o.index] != o {
 		return
 	}
@@ -99,7 +99,7 @@ func (m *Core) Release(seen lease.IndexSet) {
 	}
 	for _, i := range slices.Clone(m.order) {
 		if o := m.ops[i]; o != nil {
-			m.forget(o)
+			m.removeIfReleased(o)
 		}
 	}
 }
@@ -118,8 +118,8 @@ func (m *Core) Floor() uint64 {
 	return min(m.order[0]-1, m.applied)
 }
 
-// addSeen returns s with index.
-func addSeen(s lease.IndexSet, index uint64) lease.IndexSet {
+// withIndex returns s with index.
+func withIndex(s lease.IndexSet, index uint64) lease.IndexSet {
 	if s.Has(index) {
 		return s
 	}

@@ -24,24 +24,24 @@ func create(index, session uint64, name string) meta.Change {
 // leased returns a mount that has a lease.
 func leased(session, applied uint64) *Core {
 	m := NewCore(session, applied)
-	m.Leased()
+	m.LeaseGranted()
 	return m
 }
 
 // finish completes every notify of m, except name notifies in the stuck directories. Those are returned.
 func finish(m *Core, stuck ...meta.Ino) (held []Notify) {
 	for {
-		ns := m.Notifies()
+		ns := m.TakeNotifies()
 		if len(ns) == 0 {
 			return held
 		}
 		for _, n := range ns {
-			m.Begun(n.ID)
+			m.NotifyBegun(n.ID)
 			if n.Kind == InvalEntry && len(stuck) > 0 && n.Ino == stuck[0] {
 				held = append(held, n)
 				continue
 			}
-			m.Done(n.ID)
+			m.NotifyDone(n.ID)
 		}
 	}
 }
@@ -89,15 +89,15 @@ func TestLockedDirectoryWithoutNamesDelaysNothing(t *testing.T) {
 			t.Fatalf("holdFirst=%v: the change waits for the directory", holdFirst)
 		}
 		for _, n := range stuck {
-			m.Done(n.ID)
+			m.NotifyDone(n.ID)
 		}
-		m.Free(dirD)
+		m.Unhold(dirD)
 	}
 }
 
 func TestConflictWaitsForValidities(t *testing.T) {
 	m := leased(me, 0)
-	m.Named(dirD, 250*time.Millisecond)
+	m.RecordCachedName(dirD, 250*time.Millisecond)
 	m.Hold(dirD)
 	m.Apply(create(1, other, "a"))
 	finish(m, dirD)
@@ -114,7 +114,7 @@ func TestConflictWaitsForValidities(t *testing.T) {
 
 func TestRenameMovesTheValidity(t *testing.T) {
 	m := leased(me, 0)
-	m.Named(dirD, 250*time.Millisecond)
+	m.RecordCachedName(dirD, 250*time.Millisecond)
 	m.Hold(dirD, dirE)
 	m.Apply(meta.Change{Index: 1, Session: me,
 		Names: []meta.NameChange{{Dir: dirD, Name: "a"}, {Dir: dirE, Name: "a"}}})
@@ -146,7 +146,7 @@ func TestNotifyThatDoesNotReturnIsGivenUp(t *testing.T) {
 func TestChangesOfAnObjectAreTakenInInOrder(t *testing.T) {
 	m := leased(me, 0)
 	m.Apply(create(1, other, "a"))
-	first := m.Notifies()
+	first := m.TakeNotifies()
 	m.Apply(create(2, other, "b"))
 	finish(m)
 	if m.Acked().Has(2) {
@@ -158,7 +158,7 @@ func TestChangesOfAnObjectAreTakenInInOrder(t *testing.T) {
 		t.Fatalf("acknowledged %+v: a change elsewhere must not wait", got)
 	}
 	for _, n := range first {
-		m.Done(n.ID)
+		m.NotifyDone(n.ID)
 	}
 	if m.Acked().Prefix != 3 {
 		t.Fatalf("acknowledged %+v", m.Acked())
@@ -168,12 +168,12 @@ func TestChangesOfAnObjectAreTakenInInOrder(t *testing.T) {
 func TestOldBytesReadDuringInvalidationAreDroppedAgain(t *testing.T) {
 	m := leased(me, 0)
 	m.Apply(meta.Change{Index: 1, Session: other, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
-	n := m.Notifies()[0]
-	m.Begun(n.ID)
+	n := m.TakeNotifies()[0]
+	m.NotifyBegun(n.ID)
 	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
 		t.Fatalf("%+v", d)
 	}
-	m.Done(n.ID)
+	m.NotifyDone(n.ID)
 	if m.Acked().Has(1) {
 		t.Fatal("acknowledged although old bytes were read meanwhile")
 	}
@@ -186,7 +186,7 @@ func TestOldBytesReadDuringInvalidationAreDroppedAgain(t *testing.T) {
 func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
 	m := leased(me, 0)
 	m.Apply(create(1, other, "a"))
-	held := m.Notifies()
+	held := m.TakeNotifies()
 	m.Apply(meta.Change{Index: 2, Session: other, Data: []meta.DataChange{{Ino: fileF}},
 		Attrs: []meta.Ino{fileF, dirD}})
 	finish(m)
@@ -194,7 +194,7 @@ func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
 		t.Fatalf("%+v", d)
 	}
 	for _, n := range held {
-		m.Done(n.ID)
+		m.NotifyDone(n.ID)
 	}
 	if m.Acked().Has(2) {
 		t.Fatal("acknowledged although old bytes were read after their invalidation")
@@ -209,7 +209,7 @@ func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
 func TestOldBytesBehindAnOwnChangeAreDroppedAgain(t *testing.T) {
 	m := leased(me, 0)
 	m.Apply(meta.Change{Index: 1, Session: me, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
-	own := m.Notifies()[0]
+	own := m.TakeNotifies()[0]
 	m.Apply(meta.Change{
 		Index: 2, Session: other, Data: []meta.DataChange{{Ino: fileF, Merged: true}}, Attrs: []meta.Ino{fileF},
 	})
@@ -217,7 +217,7 @@ func TestOldBytesBehindAnOwnChangeAreDroppedAgain(t *testing.T) {
 	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
 		t.Fatalf("%+v", d)
 	}
-	m.Done(own.ID)
+	m.NotifyDone(own.ID)
 	if m.Acked().Has(2) {
 		t.Fatal("acknowledged although old bytes were read after their invalidation")
 	}
@@ -232,7 +232,7 @@ func TestOwnChangesDropNoNamesOrPages(t *testing.T) {
 	m.Hold(dirD)
 	m.Apply(create(1, me, "a"))
 	m.Apply(meta.Change{Index: 2, Session: me, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
-	for _, n := range m.Notifies() {
+	for _, n := range m.TakeNotifies() {
 		if n.Kind != InvalAttr {
 			t.Fatalf("notify %+v for our own change", n)
 		}
@@ -271,14 +271,14 @@ func TestFloorIsTheLowestReadableIndex(t *testing.T) {
 func TestNoNotifiesWithoutALease(t *testing.T) {
 	m := NewCore(me, 0)
 	m.Apply(create(1, other, "a"))
-	if ns := m.Notifies(); len(ns) > 0 || !m.Acked().Has(1) {
+	if ns := m.TakeNotifies(); len(ns) > 0 || !m.Acked().Has(1) {
 		t.Fatalf("notifies %v before there is a lease; acknowledged %v", ns, m.Acked())
 	}
-	m.Leased()
+	m.LeaseGranted()
 	m.Apply(create(2, other, "b"))
-	m.Dropped()
+	m.CachesDropped()
 	m.Apply(create(3, other, "c"))
-	if ns := m.Notifies(); len(ns) > 0 || m.Acked().Prefix != 3 {
+	if ns := m.TakeNotifies(); len(ns) > 0 || m.Acked().Prefix != 3 {
 		t.Fatalf("notifies %v after the caches were dropped; acknowledged %v", ns, m.Acked())
 	}
 }
@@ -308,10 +308,10 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 	}
 	m.Apply(create(5, other, "a"))
 	if d := m.Read(obj); d != (ReadDecision{At: 5, Cache: true}) ||
-		m.Acked().Prefix != 5 || m.AckedPrepared() || len(m.Notifies()) > 0 {
+		m.Acked().Prefix != 5 || m.AckedPrepared() || len(m.TakeNotifies()) > 0 {
 		t.Fatalf("applied: %+v, acknowledged %+v", d, m.Acked())
 	}
-	if !m.Clean(obj) || len(m.ops) > 0 {
+	if !m.IsClean(obj) || len(m.ops) > 0 {
 		t.Fatal("the op was not removed")
 	}
 }
@@ -325,10 +325,10 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 	late := finish(m, dirD)
 	m.Unprepare()
 	for _, n := range late {
-		m.Done(n.ID)
+		m.NotifyDone(n.ID)
 	}
 	for _, obj := range []CachedObject{Entry(dirD, "a"), Attr(fileF), List(dirD)} {
-		if d := m.Read(obj); d != (ReadDecision{At: 4, Cache: true}) || !m.Clean(obj) {
+		if d := m.Read(obj); d != (ReadDecision{At: 4, Cache: true}) || !m.IsClean(obj) {
 			t.Fatalf("%v: %+v", obj, d)
 		}
 	}
@@ -369,13 +369,13 @@ func TestMoveOutlivesTheDropOfTheCaches(t *testing.T) {
 	m := leased(me, 4)
 	m.Apply(meta.Change{Index: 5, Session: other, Attrs: []meta.Ino{dirD},
 		Names: []meta.NameChange{{Dir: dirD, Name: "job", Child: fileF}, {Dir: dirD, Name: "taken", Child: fileF}}})
-	m.Dropped()
-	ns := m.Notifies()
+	m.CachesDropped()
+	ns := m.TakeNotifies()
 	if len(ns) != 1 || ns[0].Kind != Moved || ns[0].Ino != fileF || m.Acked().Has(5) {
 		t.Fatalf("notifies %v, acknowledged %v; want the rename to wait for its move alone", ns, m.Acked())
 	}
-	m.Begun(ns[0].ID)
-	m.Done(ns[0].ID)
+	m.NotifyBegun(ns[0].ID)
+	m.NotifyDone(ns[0].ID)
 	if !m.Acked().Has(5) {
 		t.Error("the rename is not acknowledged")
 	}

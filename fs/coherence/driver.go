@@ -66,7 +66,7 @@ type Options struct {
 
 	Stretch func(time.Duration) time.Duration // lengthens a wait on slow machines and links; may be nil
 
-	// Rest gives up the lease, see driver_rest.go; nil: the mount never rests. After Rest has returned, Driver.Leased
+	// Rest gives up the lease, see driver_rest.go; nil: the mount never rests. After Rest has returned, Driver.SetLease
 	// must get no end of that lease any more.
 	Rest      func()
 	RestAfter time.Duration // time without requests before a rest, at least a second; default RestAfter
@@ -121,7 +121,7 @@ type Driver struct {
 	dropAt       time.Duration // earliest time to drop them
 	stale        bool          // a read was answered without a lease since the caches were last dropped
 	noStaleUntil time.Duration // no answers without a lease before this time, because a lease is expected
-	hastyUntil   time.Duration // see Hasten
+	hastyUntil   time.Duration // see SkipLeaseWait
 	urgent       bool          // names and attributes must be dropped at once, before dropAt
 	validUntil   time.Duration // latest end of any validity given to the kernel under a guard
 	namesUntil   time.Duration // end of the validity of names that were cached under a guard, and cannot be expired
@@ -158,7 +158,7 @@ func NewDriver(applied uint64, o Options) *Driver {
 // names without a lock. Only such a kernel can have a guard; g is nil if there is none.
 func (d *Driver) Attach(k Kernel, canExpire bool, g Guard) {
 	if gated, ok := k.(BarrierKernel); ok {
-		gated.UseGates(d)
+		gated.UseBarriers(d)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -173,8 +173,8 @@ func (d *Driver) Attach(k Kernel, canExpire bool, g Guard) {
 	d.updateGuard()
 }
 
-// Renew sets the session that this mount's own changes carry from now on.
-func (d *Driver) Renew(session uint64) {
+// SetSession sets the session that this mount's own changes carry from now on.
+func (d *Driver) SetSession(session uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.core.session = session
@@ -188,10 +188,10 @@ func (d *Driver) Applied(cs ...meta.Change) {
 	d.core.Apply(cs...)
 	d.pushes.changed(cs)
 	if prepared {
-		d.recheck() // the release may have arrived before the entry was applied
+		d.wakeRequests() // the release may have arrived before the entry was applied
 	}
 	d.mu.Unlock()
-	d.follow()
+	d.dispatchNotifies()
 }
 
 // Prepared records the changes of the next log entry before that entry is committed. Applied or Unprepared must follow.
@@ -202,7 +202,7 @@ func (d *Driver) Prepared(id uint64, cs ...meta.Change) {
 	d.pushes.changed(cs)
 	d.id = id
 	d.mu.Unlock()
-	d.follow()
+	d.dispatchNotifies()
 }
 
 // Unprepared reports that the prepared entry will not be applied.
@@ -210,15 +210,16 @@ func (d *Driver) Unprepared() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.core.Unprepare()
-	d.recheck()
+	d.wakeRequests()
 }
 
-// follow handles the notifies of a new change: it sends those that cannot block, and wakes Run for the others.
-func (d *Driver) follow() {
+// dispatchNotifies handles the notifies of a new change: it sends those that cannot block, and wakes Run for the
+// others.
+func (d *Driver) dispatchNotifies() {
 	if d.notifyNow() {
 		d.wakeRun()
 	}
-	d.report()
+	d.reportAcks()
 }
 
 // notifyNow sends the notifies that cannot block, and reports whether others are left for Run. It skips inodes that the
@@ -230,19 +231,19 @@ func (d *Driver) notifyNow() (left bool) {
 
 	k := d.kernel
 	var attrs []Notify
-	for _, n := range d.core.Notifies() {
+	for _, n := range d.core.TakeNotifies() {
 		switch {
 		case k != nil && n.Kind == Moved:
-			d.core.Begun(n.ID)
+			d.core.NotifyBegun(n.ID)
 			// Report the move even if the kernel does not know the inode yet, because a rename may be about to look the
 			// inode up.
 			k.Moved(n.Ino)
-			d.core.Done(n.ID)
+			d.core.NotifyDone(n.ID)
 		case k == nil || (!k.Has(n.Ino) && d.pushes[n.Ino] == nil):
-			d.core.Begun(n.ID)
-			d.core.Done(n.ID)
+			d.core.NotifyBegun(n.ID)
+			d.core.NotifyDone(n.ID)
 		case n.Kind == InvalAttr:
-			d.core.Begun(n.ID)
+			d.core.NotifyBegun(n.ID)
 			attrs = append(attrs, n)
 		default:
 			d.due = append(d.due, n)
@@ -255,7 +256,7 @@ func (d *Driver) notifyNow() (left bool) {
 		told := k.InvalAttrNow(n.Ino)
 		d.mu.Lock()
 		if told {
-			d.core.Done(n.ID)
+			d.core.NotifyDone(n.ID)
 		} else {
 			d.due = append(d.due, n)
 		}
@@ -263,8 +264,8 @@ func (d *Driver) notifyNow() (left bool) {
 	return len(d.due) > 0 || d.drop
 }
 
-// report passes the acknowledged changes to the leader (Options.Acked), if there are new ones.
-func (d *Driver) report() {
+// reportAcks passes the acknowledged changes to the leader (Options.Acked), if there are new ones.
+func (d *Driver) reportAcks() {
 	d.reporting.Lock()
 	defer d.reporting.Unlock()
 	d.mu.Lock()
@@ -290,7 +291,7 @@ func (d *Driver) Reset(index uint64) {
 	if d.kernel != nil {
 		d.kernel.Moved(0)
 	}
-	d.lose()
+	d.loseLease()
 	d.mu.Unlock()
 	d.wakeRun()
 }
@@ -300,11 +301,11 @@ func (d *Driver) Released(seen lease.IndexSet) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.core.Release(seen)
-	d.recheck()
+	d.wakeRequests()
 }
 
-// recheck wakes waiting requests, which then check again.
-func (d *Driver) recheck() {
+// wakeRequests wakes waiting requests, which then check again.
+func (d *Driver) wakeRequests() {
 	d.changed.Send()
 }
 

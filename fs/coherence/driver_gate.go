@@ -6,8 +6,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// BarrierKernel is a Kernel that checks the mode of a directory before it uses a name in it. Attach calls UseGates.
-type BarrierKernel interface{ UseGates(DirBarriers) }
+// BarrierKernel is a Kernel that checks the mode of a directory before it uses a name in it. Attach calls UseBarriers.
+type BarrierKernel interface{ UseBarriers(DirBarriers) }
 
 // DirBarriers is the driver, as far as a BarrierKernel kernel uses it.
 type DirBarriers interface {
@@ -30,8 +30,8 @@ func (d *Driver) InheritListings(dirs []meta.Ino) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, dir := range dirs {
-		d.core.Listed(dir, d.o.Now())
-		d.core.dirOf(dir).closeGate()
+		d.core.RecordListing(dir, d.o.Now())
+		d.core.dirOf(dir).closeBarrier()
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 
 func TestGateWaitsForTheNamesOfALateListing(t *testing.T) {
 	for name, outdate := range map[string]func(*bench){
-		"lost lease":     func(b *bench) { b.Leased(0) },
+		"lost lease":     func(b *bench) { b.SetLease(0) },
 		"blocked notify": func(b *bench) { b.Applied(create(5, other, "a")) },
 		"next daemon":    func(b *bench) { b.InheritListings([]meta.Ino{dirD}) },
 	} {
@@ -32,7 +32,7 @@ func TestGateWaitsForTheNamesOfALateListing(t *testing.T) {
 					_, err := b.Read(pageCheck{b.t.Context()}, Attr(dirD), func(meta.View) error { return nil })
 					mode <- answer{err: err}
 				}()
-				if a := b.got(b.ask(Attr(dirD), 0)); a.valid > 0 || b.Clean(Attr(dirD)) {
+				if a := b.got(b.ask(Attr(dirD), 0)); a.valid > 0 || b.IsClean(Attr(dirD)) {
 					b.t.Error("a reply about the parent may let programs pass the gate")
 				}
 				time.Sleep(time.Second)

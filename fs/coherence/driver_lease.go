@@ -27,11 +27,11 @@ func (d *Driver) updateGuard() {
 	}
 }
 
-// Leased sets the end of the lease; 0 means that there is none.
-func (d *Driver) Leased(until time.Duration) {
+// SetLease sets the end of the lease; 0 means that there is none.
+func (d *Driver) SetLease(until time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.leased(until)
+	d.setLeaseLocked(until)
 }
 
 // Serve reports that the peer is ready to serve the mount. From now on leases count, including a lease that was granted
@@ -43,11 +43,11 @@ func (d *Driver) Serve() {
 	d.early = false
 	d.lostAt = now
 	if d.newest > now {
-		d.leased(d.newest)
+		d.setLeaseLocked(d.newest)
 	}
 }
 
-func (d *Driver) leased(until time.Duration) {
+func (d *Driver) setLeaseLocked(until time.Duration) {
 	d.newest = until
 	switch {
 	case until > 0 && d.early:
@@ -74,19 +74,19 @@ func (d *Driver) leased(until time.Duration) {
 			d.wakeRun()
 		}
 
-		d.core.Leased()
-		d.recheck()
+		d.core.LeaseGranted()
+		d.wakeRequests()
 	case until == 0 && (d.held || !d.drop):
-		d.lose()
+		d.loseLease()
 		d.wakeRun()
 	}
 }
 
-// lose stops all answers, and schedules the drop of the kernel's caches. The drop is delayed by DeliverySlack, so that
-// replies on their way arrive before it. On old kernels it is also delayed until the cached names have timed out.
-func (d *Driver) lose() {
+// loseLease stops all answers, and schedules the drop of the kernel's caches. The drop is delayed by DeliverySlack, so
+// that replies on their way arrive before it. On old kernels it is also delayed until the cached names have timed out.
+func (d *Driver) loseLease() {
 	if d.rest.phase >= asleep {
-		d.endRest(awake)
+		d.endIdle(awake)
 	}
 
 	if d.held || !d.drop {
@@ -105,7 +105,7 @@ func (d *Driver) lose() {
 	d.held = false
 	d.until = 0
 	d.drop = true
-	d.pushes.lose()
+	d.pushes.markAllStale()
 }
 
 // dropUrgently makes the kernel forget names and attributes as soon as the lease is lost. This matters after the daemon
@@ -118,18 +118,18 @@ func (d *Driver) dropUrgently() {
 	d.urgent = false
 	d.mu.Unlock()
 	if k != nil && urgent {
-		d.forget(k, d.mayExpire())
+		d.forgetAttrs(k, d.mayExpire())
 	}
 	if urgent && d.o.Lost != nil {
 		d.o.Lost()
 	}
 }
 
-// forget makes the kernel forget all attributes, and returns the inodes that the kernel knew. If epoch is true, it also
-// expires all names.
-func (d *Driver) forget(k Kernel, epoch bool) []meta.Ino {
+// forgetAttrs makes the kernel forget all attributes, and returns the inodes that the kernel knew. If epoch is true, it
+// also expires all names.
+func (d *Driver) forgetAttrs(k Kernel, epoch bool) []meta.Ino {
 	if epoch {
-		d.expire(k)
+		d.expireNames(k)
 	}
 
 	inos := k.Remembered()
@@ -155,16 +155,16 @@ func (d *Driver) forget(k Kernel, epoch bool) []meta.Ino {
 	return inos
 }
 
-func (d *Driver) expire(k Kernel) {
+func (d *Driver) expireNames(k Kernel) {
 	if err := k.ExpireNames(); err != nil {
 		d.o.Log.Warn("kernel refused to expire names", "err", err)
 	}
 }
 
-// revokeLong runs shortly before a lease ends without a renewal. It expires all names, as the guard does. It also drops
-// attributes, because programs can stat open files and working directories without a look-up. Later replies are not
-// cached beyond the lease (Validity).
-func (d *Driver) revokeLong(senders *sync.WaitGroup) {
+// revokeBeforeLeaseEnd runs shortly before a lease ends without a renewal. It expires all names, as the guard does. It
+// also drops attributes, because programs can stat open files and working directories without a look-up. Later replies
+// are not cached beyond the lease (Validity).
+func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	k := d.kernel
 	now := d.o.Now()
@@ -184,7 +184,7 @@ func (d *Driver) revokeLong(senders *sync.WaitGroup) {
 	}
 
 	if d.mayExpire() {
-		d.expire(k)
+		d.expireNames(k)
 	}
 
 	told := map[meta.Ino]bool{}
@@ -224,7 +224,7 @@ func (d *Driver) checkGuard() {
 	d.mu.Unlock()
 
 	if !guarded {
-		d.forget(k, d.mayExpire())
+		d.forgetAttrs(k, d.mayExpire())
 	}
 }
 
@@ -237,7 +237,7 @@ func (d *Driver) ForgetAll() {
 	d.dropAgainAt = d.o.Now() + deliveredAfter
 	d.mu.Unlock()
 	if k != nil {
-		d.forget(k, epoch)
+		d.forgetAttrs(k, epoch)
 	}
 }
 
@@ -248,9 +248,10 @@ func (d *Driver) LeaseUntil() (until time.Duration, ok bool) {
 	return d.until, d.held && d.o.Now() < d.until
 }
 
-// Lease returns the number of the current lease. One answer may need several reads, and the lease may be lost between
-// them. If Lease has changed at the end, the kernel must not cache the answer, whatever validities the reads returned.
-func (d *Driver) Lease() uint64 { return d.leases.Load() }
+// LeaseNumber returns the number of the current lease. One answer may need several reads, and the lease may be lost
+// between them. If LeaseNumber has changed at the end, the kernel must not cache the answer, whatever validities the
+// reads returned.
+func (d *Driver) LeaseNumber() uint64 { return d.leases.Load() }
 
 // CutOff reports whether the mount is cut off: it has had no lease for so long that operations no longer wait for one.
 // The first result is the time at which the last lease ended. A mount whose operations always wait is never cut off.
@@ -269,9 +270,9 @@ func (d *Driver) CatchingUp() {
 	d.lostAt = max(d.lostAt, d.o.Now())
 }
 
-// Patience returns how long operations wait for a lease. The default grows on slow machines and links, but a limit that
-// a person has chosen holds.
-func (d *Driver) Patience() time.Duration {
+// LeaseTimeout returns how long operations wait for a lease. The default grows on slow machines and links, but a limit
+// that a person has chosen holds.
+func (d *Driver) LeaseTimeout() time.Duration {
 	if d.o.CutOffAfter != cutOffAfter {
 		return d.o.CutOffAfter
 	}
@@ -282,9 +283,9 @@ func (d *Driver) Patience() time.Duration {
 // machine suspended, does not count: the mount could not try to get a lease.
 func (d *Driver) waitLeft(now time.Duration) time.Duration {
 	if d.rest.phase == asleep {
-		return d.Patience()
+		return d.LeaseTimeout()
 	}
-	left := d.lostAt + d.Patience() - now
+	left := d.lostAt + d.LeaseTimeout() - now
 	if d.lastTick > 0 && now-d.lastTick > stopped {
 		left = max(left, poll)
 	}
@@ -297,7 +298,7 @@ func (d *Driver) checkLease() {
 	defer d.mu.Unlock()
 	now := d.o.Now()
 	if d.held && now >= d.until {
-		d.lose()
+		d.loseLease()
 	}
 
 	if gap := now - d.lastTick; d.lastTick > 0 && gap > stopped {
@@ -327,7 +328,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 		return false
 	}
 	if k != nil {
-		d.dropPages(k, d.forget(k, epoch), senders)
+		d.dropPages(k, d.forgetAttrs(k, epoch), senders)
 	}
 
 	d.mu.Lock()
@@ -339,7 +340,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	if d.validUntil > 0 {
 		d.dropAgainAt = d.o.Now() + deliveredAfter
 	}
-	d.core.Dropped()
+	d.core.CachesDropped()
 	d.mu.Unlock()
 
 	d.o.Log.Info("the kernel's caches of this mount were dropped, because its lease had ended")
@@ -358,6 +359,6 @@ func (d *Driver) dropAgain() {
 	}
 	d.mu.Unlock()
 	if due && k != nil {
-		d.forget(k, d.mayExpire())
+		d.forgetAttrs(k, d.mayExpire())
 	}
 }

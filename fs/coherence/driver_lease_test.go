@@ -90,7 +90,7 @@ func TestRevokedLeaseEndsAtOnce(t *testing.T) {
 	drive(t, Options{WhenCutOff: Fail, CutOffAfter: time.Second}, true, func(b *bench) {
 		b.lease(2 * time.Second)
 		time.Sleep(100 * time.Millisecond)
-		b.Leased(0)
+		b.SetLease(0)
 		ch := b.ask(Attr(fileF), 0)
 		b.pending(ch, "the lease was revoked")
 		time.Sleep(time.Second)
@@ -175,8 +175,8 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 			b.Applied(create(5, other, "a"))
 			synctest.Wait()
 			b.k.heard()
-			b.Leased(0)
-			b.Leased(0)
+			b.SetLease(0)
+			b.SetLease(0)
 			b.lease(time.Second) // a late grant: there may be no answer before the caches are dropped
 			slack := DeliverySlack
 			if !expires {
@@ -263,7 +263,7 @@ func TestHastenedReadsNeedNoLease(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		ch := b.ask(Attr(fileF), 0)
 		b.pending(ch, "the lease may come back")
-		b.Hasten(time.Second)
+		b.SkipLeaseWait(time.Second)
 		if a := b.got(ch); a.err != nil || a.valid != 0 {
 			t.Fatalf("hastened: %+v", a)
 		}
@@ -273,7 +273,7 @@ func TestHastenedReadsNeedNoLease(t *testing.T) {
 		time.Sleep(time.Second)
 		ch = b.ask(Attr(fileF), 0)
 		b.pending(ch, "the haste is over")
-		b.Hasten(time.Second)
+		b.SkipLeaseWait(time.Second)
 		b.got(ch)
 	})
 }

@@ -25,13 +25,13 @@ type PruningKernel interface {
 
 // LongNameGranter is the driver, as far as a PruningKernel uses it.
 type LongNameGranter interface {
-	// NameChanges, Lengthen, Request and Replied are like the methods of Core. Lengthen also needs MayLengthen.
+	// NameChanges, Lengthen, Request and Replied are like the methods of Core. Lengthen also needs MayGrantLongName.
 	NameChanges() uint64
 	Lengthen(ino meta.Ino, name meta.NameInDir, changes uint64) bool
 	Request(names ...meta.NameInDir)
 	Replied(names ...meta.NameInDir)
-	// MayLengthen reports whether a guard would end a long validity that is given now, when the lease ends.
-	MayLengthen() bool
+	// MayGrantLongName reports whether a guard would end a long validity that is given now, when the lease ends.
+	MayGrantLongName() bool
 }
 
 // EvictWithin is how long the kernel may take to forget a pruned file. After that the file counts as in use.
@@ -44,19 +44,19 @@ func (d *Driver) NameChanges() uint64 { return d.core.NameChanges() }
 func (d *Driver) Lengthen(ino meta.Ino, name meta.NameInDir, changes uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.use()
+	d.markUsed()
 	now := d.o.Now()
-	return d.mayLengthen(now) && d.core.Lengthen(ino, name, changes, now)
+	return d.mayGrantLongName(now) && d.core.GrantLongName(ino, name, changes, now)
 }
 
-// MayLengthen implements LongNameGranter.
-func (d *Driver) MayLengthen() bool {
+// MayGrantLongName implements LongNameGranter.
+func (d *Driver) MayGrantLongName() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.mayLengthen(d.o.Now())
+	return d.mayGrantLongName(d.o.Now())
 }
 
-func (d *Driver) mayLengthen(now time.Duration) bool {
+func (d *Driver) mayGrantLongName(now time.Duration) bool {
 	return d.guarded && d.canExpire && d.held && d.until-now > GuardMargin
 }
 
@@ -64,14 +64,14 @@ func (d *Driver) mayLengthen(now time.Duration) bool {
 func (d *Driver) Request(names ...meta.NameInDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.core.Request(names...)
+	d.core.BeginNameChange(names...)
 }
 
 // Replied implements LongNameGranter.
 func (d *Driver) Replied(names ...meta.NameInDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.core.Replied(names...)
+	d.core.EndNameChange(names...)
 }
 
 // prune makes the kernel forget a file if it is marked, and reports whether the mark is gone. It tries several times,
@@ -97,7 +97,7 @@ func (d *Driver) evict(k Kernel, n Notify) error {
 
 	mayExpire := d.mayExpire()
 	d.mu.Lock()
-	blocked := d.core.Blocked(n)
+	blocked := d.core.IsBlocked(n)
 	d.mu.Unlock()
 	switch {
 	case !blocked:
@@ -131,7 +131,7 @@ func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 			inos = d.o.Open()
 		}
 
-		names := marks.beginEnds(inos)
+		names := marks.beginEnding(inos)
 		if all { // without a lease a directory may stay locked, so do as much as possible without its lock
 			for _, ino := range inos {
 				d.pruner.Prune(ino)
@@ -155,7 +155,7 @@ func (d *Driver) shortenEach(names []meta.NameChange) {
 		for _, name := range some {
 			ending.Go(func() {
 				if d.core.marks.Has(name.Child) && d.pruner.Shorten(name) {
-					d.core.marks.ended(name.Child)
+					d.core.marks.finishEnding(name.Child)
 				}
 			})
 		}

@@ -22,8 +22,8 @@ type NestingKernel interface {
 	InvalOwnEntry(dir meta.Ino, name string) error
 }
 
-// CanExpire sets whether all names may be expired. It must not be set on kernels that cannot do so.
-func (d *Driver) CanExpire(ok bool) {
+// SetCanExpire sets whether all names may be expired. It must not be set on kernels that cannot do so.
+func (d *Driver) SetCanExpire(ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.canExpire == ok {
@@ -48,7 +48,7 @@ func (d *Driver) mayExpire() bool {
 	ok := d.canExpire
 	d.mu.Unlock()
 	if n, is := k.(NestingKernel); is && ok && n.Nested() {
-		d.CanExpire(false)
+		d.SetCanExpire(false)
 		return false
 	}
 	return ok
@@ -68,7 +68,7 @@ func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
 	}
 
 	senders.Go(func() {
-		d.forget(k, false)
+		d.forgetAttrs(k, false)
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if d.namesUntil == until {

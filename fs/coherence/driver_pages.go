@@ -50,7 +50,7 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 		defer d.mu.Unlock()
 		if old.left[ino] {
 			old.open--
-			d.recheck()
+			d.wakeRequests()
 		}
 		delete(old.left, ino)
 	}
@@ -94,7 +94,7 @@ func (d *Driver) awaitCache(ctx context.Context, obj CachedObject) error {
 	}
 	for {
 		d.mu.Lock()
-		if !d.core.Closed(obj) && !slices.ContainsFunc(d.oldPages, func(o *oldPageSet) bool {
+		if !d.core.IsBarrierClosed(obj) && !slices.ContainsFunc(d.oldPages, func(o *oldPageSet) bool {
 			return o.left[obj.ino]
 		}) {
 			d.mu.Unlock()
@@ -102,7 +102,7 @@ func (d *Driver) awaitCache(ctx context.Context, obj CachedObject) error {
 		}
 		changed := d.changed.C()
 		d.mu.Unlock()
-		if err := await(ctx, changed, poll); err != nil {
+		if err := awaitChange(ctx, changed, poll); err != nil {
 			return err
 		}
 	}
@@ -122,7 +122,7 @@ func (d *Driver) AwaitFresh(ctx context.Context) error {
 		}
 		changed := d.changed.C()
 		d.mu.Unlock()
-		if err := await(ctx, changed, poll); err != nil {
+		if err := awaitChange(ctx, changed, poll); err != nil {
 			return err
 		}
 	}

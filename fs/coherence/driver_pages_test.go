@@ -31,7 +31,7 @@ func TestPagesOfALostLeaseAreNotRead(t *testing.T) {
 		go func() { done(b.Read(ctx, Attr(open), func(meta.View) error { return nil })) }()
 		go func() { done(b.ReadDelegated(ctx, Attr(open), func() error { return nil })) }()
 		expectCached := func(ino meta.Ino, want bool) {
-			if a := b.got(b.ask(Attr(ino), 0)); a.err != nil || (a.valid > 0) != want || b.Clean(Attr(ino)) != want {
+			if a := b.got(b.ask(Attr(ino), 0)); a.err != nil || (a.valid > 0) != want || b.IsClean(Attr(ino)) != want {
 				b.t.Errorf("inode %d: %+v, want cached: %v", ino, a, want)
 			}
 		}

@@ -18,9 +18,9 @@ import (
 func (d *Driver) Read(
 	ctx context.Context, obj CachedObject, fn func(meta.View) error,
 ) (valid time.Duration, err error) {
-	q := Ask(obj)
+	q := NewReadQuery(obj)
 	for {
-		view, cache, stale, err := d.view(ctx, q)
+		view, cache, stale, err := d.awaitView(ctx, q)
 		if err != nil {
 			return 0, err
 		}
@@ -29,7 +29,7 @@ func (d *Driver) Read(
 		if stale {
 			return 0, err
 		}
-		if valid, ok := d.validity(q.about, cache); ok {
+		if valid, ok := d.validityAfterRead(q.about, cache); ok {
 			if valid == 0 && err == nil {
 				err = d.awaitCache(ctx, obj)
 			}
@@ -47,12 +47,12 @@ func (d *Driver) ReadDelegated(
 	// The lease may have run out although d.held is true. That is checked only after fn, to save one reading of the
 	// clock.
 	held := d.held
-	d.use()
+	d.markUsed()
 	d.mu.Unlock()
 
 	for stale := false; ; held = false {
 		if !held {
-			if stale, err = d.lease(ctx, d.readWaitLeft); err != nil {
+			if stale, err = d.awaitLease(ctx, d.readWaitLeft); err != nil {
 				return 0, err
 			}
 		}
@@ -66,7 +66,7 @@ func (d *Driver) ReadDelegated(
 		now := d.o.Now()
 		leased := d.held && now < d.until
 		if leased && d.kernel != nil {
-			valid = d.grantValidity(obj.changed(), now)
+			valid = d.grantValidity(obj.changeKey(), now)
 		}
 		d.mu.Unlock()
 
@@ -96,18 +96,20 @@ func (d *Driver) InvalidateAttrs(ino meta.Ino) {
 // Ready waits for a lease, which every change needs. It returns fault.Timeout when ctx ends, and fault.CutOff when the
 // mount is cut off. Options that allow reads without a lease do not prevent that error.
 func (d *Driver) Ready(ctx context.Context) error {
-	stale, err := d.lease(ctx, d.waitLeft)
+	stale, err := d.awaitLease(ctx, d.waitLeft)
 	if err == nil && stale {
-		err = d.cutOff()
+		err = d.cutOffError()
 	}
 	return err
 }
 
-// lease waits for a lease. The result "stale" means that the mount has no lease, but answers reads anyway.
-func (d *Driver) lease(ctx context.Context, waitLeft func(now time.Duration) time.Duration) (stale bool, err error) {
+// awaitLease waits for a lease. The result "stale" means that the mount has no lease, but answers reads anyway.
+func (d *Driver) awaitLease(
+	ctx context.Context, waitLeft func(now time.Duration) time.Duration,
+) (stale bool, err error) {
 	for {
 		d.mu.Lock()
-		d.use()
+		d.markUsed()
 		now := d.o.Now()
 		if d.held && now < d.until {
 			d.mu.Unlock()
@@ -126,17 +128,17 @@ func (d *Driver) lease(ctx context.Context, waitLeft func(now time.Duration) tim
 		case d.o.WhenCutOff == Read:
 			return true, nil
 		default:
-			return false, d.cutOff()
+			return false, d.cutOffError()
 		}
-		if err := await(ctx, changed, left); err != nil {
+		if err := awaitChange(ctx, changed, left); err != nil {
 			return false, err
 		}
 	}
 }
 
-// Hasten makes reads do without a lease at once for the given time, if Options.WhenCutOff allows such reads at all.
-// Changes wait as before. A suspension of the machine counts for that time.
-func (d *Driver) Hasten(last time.Duration) {
+// SkipLeaseWait makes reads do without a lease at once for the given time, if Options.WhenCutOff allows such reads at
+// all. Changes wait as before. A suspension of the machine counts for that time.
+func (d *Driver) SkipLeaseWait(last time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.o.WhenCutOff == Read {
@@ -153,21 +155,21 @@ func (d *Driver) readWaitLeft(now time.Duration) time.Duration {
 	return d.waitLeft(now)
 }
 
-func (d *Driver) cutOff() error {
+func (d *Driver) cutOffError() error {
 	return fault.New("read metadata", fault.CutOff, "no lease for %v: this peer cannot reach a quorum",
-		d.Patience().Round(time.Millisecond))
+		d.LeaseTimeout().Round(time.Millisecond))
 }
 
-// view waits until q may be answered, and opens the view for the answer. The result "cache" says that the kernel may
-// cache the answer. The result "stale" says that the mount has no lease and answers anyway, so the view may be out of
-// date.
-func (d *Driver) view(ctx context.Context, q *ReadQuery) (v meta.View, cache, stale bool, err error) {
+// awaitView waits until q may be answered, and opens the view for the answer. The result "cache" says that the kernel
+// may cache the answer. The result "stale" says that the mount has no lease and answers anyway, so the view may be out
+// of date.
+func (d *Driver) awaitView(ctx context.Context, q *ReadQuery) (v meta.View, cache, stale bool, err error) {
 	for {
 		d.mu.Lock()
-		d.use()
+		d.markUsed()
 		now := d.o.Now()
 		leased := d.held && now < d.until
-		if leased && !d.stalePages(q.about) {
+		if leased && !d.hasStalePages(q.about) {
 			if dec := d.core.Answer(q); !dec.Wait {
 				// Open the view while mu is held. Otherwise Driver.Floor could meanwhile report that the state at
 				// dec.At is no longer needed, and that state could be discarded.
@@ -184,7 +186,7 @@ func (d *Driver) view(ctx context.Context, q *ReadQuery) (v meta.View, cache, st
 				at := d.core.Applied()
 				if at == 0 { // this peer has just joined; an empty drive would be a wrong answer
 					d.mu.Unlock()
-					return nil, false, false, d.cutOff()
+					return nil, false, false, d.cutOffError()
 				}
 				d.stale = true
 				v, err = d.o.Views(at)
@@ -203,18 +205,18 @@ func (d *Driver) view(ctx context.Context, q *ReadQuery) (v meta.View, cache, st
 			left = poll // do not answer without a lease yet: caches are being dropped, or a lease is expected
 		}
 		if left <= 0 {
-			return nil, false, false, d.cutOff()
+			return nil, false, false, d.cutOffError()
 		}
 
-		if err := await(ctx, changed, left); err != nil {
+		if err := awaitChange(ctx, changed, left); err != nil {
 			return nil, false, false, err
 		}
 	}
 }
 
-// await waits until the channel is closed or the duration has passed, but at most a second. If ctx ends first, it
+// awaitChange waits until the channel is closed or the duration has passed, but at most a second. If ctx ends first, it
 // returns an error.
-func await(ctx context.Context, changed <-chan struct{}, left time.Duration) error {
+func awaitChange(ctx context.Context, changed <-chan struct{}, left time.Duration) error {
 	t := time.NewTimer(min(left, time.Second))
 	defer t.Stop()
 	select {
@@ -226,16 +228,16 @@ func await(ctx context.Context, changed <-chan struct{}, left time.Duration) err
 	return nil
 }
 
-// validity returns how long the kernel may cache an answer about obj that was just read. It returns false if the lease
-// has ended since the read. Then the answer must not be given at all.
-func (d *Driver) validity(obj CachedObject, cache bool) (time.Duration, bool) {
+// validityAfterRead returns how long the kernel may cache an answer about obj that was just read. It returns false if
+// the lease has ended since the read. Then the answer must not be given at all.
+func (d *Driver) validityAfterRead(obj CachedObject, cache bool) (time.Duration, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.o.Now()
 	if !d.held || now >= d.until {
 		return 0, false
 	}
-	if !cache || !d.core.Clean(obj) || d.kernel == nil {
+	if !cache || !d.core.IsClean(obj) || d.kernel == nil {
 		return 0, true
 	}
 	return d.grantValidity(obj, now), true
@@ -244,8 +246,8 @@ func (d *Driver) validity(obj CachedObject, cache bool) (time.Duration, bool) {
 // grantValidity returns how long the kernel may cache an answer about obj that is given now, under the lease. The
 // caller holds mu.
 func (d *Driver) grantValidity(obj CachedObject, now time.Duration) time.Duration {
-	d.use()
-	if d.hasOldPages(obj) || d.core.Closed(obj) {
+	d.markUsed()
+	if d.hasOldPages(obj) || d.core.IsBarrierClosed(obj) {
 		return 0
 	}
 
@@ -255,17 +257,17 @@ func (d *Driver) grantValidity(obj CachedObject, now time.Duration) time.Duratio
 			return 0
 		}
 		valid = min(valid, NameValidity)
-		d.core.Named(obj.ino, now+valid)
+		d.core.RecordCachedName(obj.ino, now+valid)
 		if obj.kind == list {
-			d.core.Listed(obj.ino, now)
+			d.core.RecordListing(obj.ino, now)
 		}
 	}
 	return valid
 }
 
-// Clean reports whether every change of obj is acknowledged and released.
-func (d *Driver) Clean(obj CachedObject) bool {
+// IsClean reports whether every change of obj is acknowledged and released.
+func (d *Driver) IsClean(obj CachedObject) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.core.Clean(obj) && !d.stalePages(obj) && !d.hasOldPages(obj) && !d.core.Closed(obj)
+	return d.core.IsClean(obj) && !d.hasStalePages(obj) && !d.hasOldPages(obj) && !d.core.IsBarrierClosed(obj)
 }

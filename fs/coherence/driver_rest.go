@@ -47,21 +47,22 @@ type idleState struct {
 
 const doubledMax = 5 // see idleState.doubled
 
-// use notes a request. It ends a rest. The caller holds mu.
-func (d *Driver) use() {
+// markUsed notes a request. It ends a rest. The caller holds mu.
+func (d *Driver) markUsed() {
 	d.rest.used = true
 	if d.rest.phase == asleep {
-		d.endRest(called)
+		d.endIdle(called)
 		d.lostAt += d.o.Stretch(lease.Length) // a mount in use would have had its lease for so long
 		d.wakeRun()
 	}
 }
 
-// Use notes a use of the mount that reads no metadata. It ends a rest, and reports whether the lease is still missing.
-func (d *Driver) Use() (waking bool) {
+// MarkUsed notes a use of the mount that reads no metadata. It ends a rest, and reports whether the lease is still
+// missing.
+func (d *Driver) MarkUsed() (waking bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.use()
+	d.markUsed()
 	return d.rest.phase > asleep
 }
 
@@ -69,13 +70,13 @@ func (d *Driver) Use() (waking bool) {
 // the state may be old, and the kernel would not be told to drop written pages. The caller applies the rules for a
 // mount that is cut off.
 func (d *Driver) Wake(ctx context.Context) {
-	if d.Use() {
+	if d.MarkUsed() {
 		_ = d.Ready(ctx)
 	}
 }
 
-// endRest starts the wait for a lease, if the mount rests. The caller holds mu.
-func (d *Driver) endRest(next idlePhase) {
+// endIdle starts the wait for a lease, if the mount rests. The caller holds mu.
+func (d *Driver) endIdle(next idlePhase) {
 	if d.rest.phase == asleep {
 		d.lostAt = d.o.Now()
 		d.lastTick = d.lostAt
@@ -83,8 +84,8 @@ func (d *Driver) endRest(next idlePhase) {
 	d.rest.phase = next
 }
 
-// Resting reports whether the mount rests.
-func (d *Driver) Resting() bool {
+// IsIdle reports whether the mount rests.
+func (d *Driver) IsIdle() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.rest.phase == asleep
@@ -98,8 +99,8 @@ func (d *Driver) Serves() bool {
 	return (d.held && now < d.until) || d.rest.phase == asleep || (d.rest.phase > asleep && now < d.lostAt)
 }
 
-// Waking reports whether a request has ended a rest, and still waits for the lease.
-func (d *Driver) Waking() bool {
+// IsWaking reports whether a request has ended a rest, and still waits for the lease.
+func (d *Driver) IsWaking() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.rest.phase > asleep
@@ -130,7 +131,7 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 		r.tried = 0
 	}
 
-	if now-r.since < d.o.RestAfter<<r.doubled || !d.mayRest(now) {
+	if now-r.since < d.o.RestAfter<<r.doubled || !d.mayGoIdle(now) {
 		return
 	}
 
@@ -139,7 +140,7 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 	senders.Go(func() {
 		unused := d.o.Unused(ctx)
 		open := unused && d.anyOpen()
-		ok := unused && d.empty(ctx, k)
+		ok := unused && d.emptyKernelCache(ctx, k)
 
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -156,8 +157,8 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 
 func (d *Driver) anyOpen() bool { return d.o.Open != nil && len(d.o.Open()) > 0 }
 
-// mayRest reports whether the mount has a lease, and nothing is on its way to the kernel. The caller holds mu.
-func (d *Driver) mayRest(now time.Duration) bool {
+// mayGoIdle reports whether the mount has a lease, and nothing is on its way to the kernel. The caller holds mu.
+func (d *Driver) mayGoIdle(now time.Duration) bool {
 	if d.kernel == nil || !d.held || now >= d.until || d.dropAgainAt > 0 || len(d.pushes) > 0 {
 		return false
 	}
@@ -169,9 +170,9 @@ func (d *Driver) mayRest(now time.Duration) bool {
 	return true
 }
 
-// empty makes the kernel drop all attributes, pages and long names; the other names have timed out by now. It stops at
-// the first request, and reports whether it has finished.
-func (d *Driver) empty(ctx context.Context, k Kernel) (done bool) {
+// emptyKernelCache makes the kernel drop all attributes, pages and long names; the other names have timed out by now.
+// It stops at the first request, and reports whether it has finished.
+func (d *Driver) emptyKernelCache(ctx context.Context, k Kernel) (done bool) {
 	for _, ino := range k.Remembered() {
 		d.mu.Lock()
 		used := d.rest.used
@@ -183,16 +184,16 @@ func (d *Driver) empty(ctx context.Context, k Kernel) (done bool) {
 	return true
 }
 
-// followRest gives up the lease or asks for a new one, if that is due. Only Run calls it, so these calls keep their
-// order. It reports whether the mount rests now.
-func (d *Driver) followRest() (rests bool) {
+// advanceIdlePhase gives up the lease or asks for a new one, if that is due. Only Run calls it, so these calls keep
+// their order. It reports whether the mount rests now.
+func (d *Driver) advanceIdlePhase() (rests bool) {
 	d.mu.Lock()
 	r := &d.rest
 	was := d.rest.phase
 	switch {
 	case was == called:
 		r.phase = waking
-	case was == emptied && (r.used || !d.mayRest(d.o.Now())):
+	case was == emptied && (r.used || !d.mayGoIdle(d.o.Now())):
 		r.phase = awake
 	case was == emptied:
 		r.phase = asleep
@@ -202,7 +203,7 @@ func (d *Driver) followRest() (rests bool) {
 		d.newest = 0
 		d.validUntil = 0
 		d.due = nil
-		d.core.Dropped()
+		d.core.CachesDropped()
 		if d.guard != nil {
 			d.guard.Watch(0)
 		}
@@ -227,7 +228,7 @@ type pausableTicker struct {
 	stopped bool
 }
 
-func (t *pausableTicker) pause(ctx context.Context, on bool) {
+func (t *pausableTicker) setPaused(ctx context.Context, on bool) {
 	if on {
 		t.Stop()
 	} else if t.stopped {

@@ -36,7 +36,7 @@ func (b *restBench) pass(d time.Duration, rests bool, why string) {
 	b.t.Helper()
 	time.Sleep(d)
 	synctest.Wait()
-	if b.Resting() != rests {
+	if b.IsIdle() != rests {
 		b.t.Fatalf("resting is %v: %s", !rests, why)
 	}
 }
@@ -59,7 +59,7 @@ func TestUnusedMountRestsAndWakes(t *testing.T) {
 		}
 		ch := b.ask(Attr(fileF), 0)
 		b.pending(ch, "there is no lease")
-		if b.rejoins != 1 || !b.Serves() || !b.Waking() {
+		if b.rejoins != 1 || !b.Serves() || !b.IsWaking() {
 			t.Fatalf("%d new leases were asked for", b.rejoins)
 		}
 		b.lease(time.Hour)
@@ -105,7 +105,7 @@ func TestRestingMountIsCutOff(t *testing.T) {
 		driveRests(t, Options{RestAfter: time.Minute, CutOffAfter: 5 * time.Second}, func(b *restBench) {
 			b.pass(time.Hour, true, "it is unused")
 			if noticed {
-				b.Leased(0)
+				b.SetLease(0)
 				b.pass(time.Second, false, "it has lost touch")
 			}
 			ch := b.ask(Attr(fileF), 0)

@@ -124,7 +124,7 @@ func drive(t *testing.T, o Options, epoch bool, test func(*bench)) {
 func (b *bench) now() time.Duration { return time.Since(b.start) + time.Duration(b.away.Load()) }
 
 // lease grants a lease that ends after d.
-func (b *bench) lease(d time.Duration) { b.Leased(b.now() + d) }
+func (b *bench) lease(d time.Duration) { b.SetLease(b.now() + d) }
 
 // answer is the result of a Read.
 type answer struct {

@@ -15,7 +15,7 @@ func (d *Driver) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 		return d.holdLookup(dirs[0])
 	}
 	d.mu.Lock()
-	d.use()
+	d.markUsed()
 	work := d.core.Hold(dirs...)
 	d.mu.Unlock()
 	if work { // do not wake Run for every change of a name
@@ -24,7 +24,7 @@ func (d *Driver) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 	return func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.core.Free(dirs...)
+		d.core.Unhold(dirs...)
 	}
 }
 
@@ -36,7 +36,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	slots := make(chan struct{}, notifyMax)
 	quicks := make(chan struct{}, notifyMax)
 	tick := &pausableTicker{Ticker: clock.NewTicker(ctx, poll)}
-	defer tick.pause(ctx, true)
+	defer tick.setPaused(ctx, true)
 
 	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.
 	var jobs []func()
@@ -53,15 +53,15 @@ func (d *Driver) Run(ctx context.Context) error {
 		case <-tick.C:
 			d.checkLease()
 			d.checkGuard()
-			d.revokeLong(&senders)
+			d.revokeBeforeLeaseEnd(&senders)
 			d.dropAgain()
 			d.shortenNames(ctx, &senders)
 			d.watchUse(ctx, &senders)
-			tick.SetIdle(!worked && d.idle())
+			tick.SetIdle(!worked && d.hasNoWork())
 			worked = false
 		}
 
-		tick.pause(ctx, d.followRest())
+		tick.setPaused(ctx, d.advanceIdlePhase())
 		d.dropUrgently()
 		d.relieveGuard(&senders)
 		if d.dropCaches(&senders) {
@@ -69,35 +69,35 @@ func (d *Driver) Run(ctx context.Context) error {
 			quick = nil
 		}
 
-		for _, n := range d.notifies() {
+		for _, n := range d.takeDue() {
 			if n.Kind == InvalAttr {
 				quick = append(quick, n)
 			} else {
-				jobs = append(jobs, func() { d.send(n) })
+				jobs = append(jobs, func() { d.sendNotify(n) })
 			}
 		}
 
 		// This loop must never wait for the kernel. Only this loop can unblock a stuck notify, by noticing that the
 		// names have timed out or by ending the lease.
 		for len(jobs) > 0 && len(slots) < cap(slots) {
-			d.start(jobs[0], slots, &senders)
+			d.startSender(jobs[0], slots, &senders)
 			jobs = jobs[1:]
 		}
 		if batch := quick; len(batch) > 0 && len(quicks) < cap(quicks) {
 			quick = nil
-			d.start(func() {
+			d.startSender(func() {
 				for _, n := range batch {
-					d.send(n)
+					d.sendNotify(n)
 				}
 			}, quicks, &senders)
 		}
 
-		d.report()
+		d.reportAcks()
 	}
 }
 
-// idle reports whether the next two ticks would find nothing to do.
-func (d *Driver) idle() bool {
+// hasNoWork reports whether the next two ticks would find nothing to do.
+func (d *Driver) hasNoWork() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.drop || d.dropAgainAt > 0 || len(d.core.waiting) > 0 {
@@ -106,8 +106,8 @@ func (d *Driver) idle() bool {
 	return (d.held && d.until-d.o.Now() > GuardMargin+4*poll) || (!d.held && d.kernel == nil)
 }
 
-// start runs fn on a new goroutine that occupies a slot. Run waits for it.
-func (d *Driver) start(fn func(), slots chan struct{}, senders *sync.WaitGroup) {
+// startSender runs fn on a new goroutine that occupies a slot. Run waits for it.
+func (d *Driver) startSender(fn func(), slots chan struct{}, senders *sync.WaitGroup) {
 	slots <- struct{}{}
 	senders.Go(func() {
 		fn()
@@ -116,8 +116,8 @@ func (d *Driver) start(fn func(), slots chan struct{}, senders *sync.WaitGroup) 
 	})
 }
 
-// notifies returns the notifies that Run must send.
-func (d *Driver) notifies() []Notify {
+// takeDue returns the notifies that Run must send.
+func (d *Driver) takeDue() []Notify {
 	d.notifyNow() // requests and ticks may have queued notifies as well
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -126,15 +126,15 @@ func (d *Driver) notifies() []Notify {
 	return due
 }
 
-// send sends one notify and waits until the kernel has acted on it.
-func (d *Driver) send(n Notify) {
+// sendNotify sends one notify and waits until the kernel has acted on it.
+func (d *Driver) sendNotify(n Notify) {
 	d.mu.Lock()
 	k := d.kernel
-	d.core.Begun(n.ID)
+	d.core.NotifyBegun(n.ID)
 	d.mu.Unlock()
 
 	if k != nil {
-		if err := d.notify(k, n); err != nil {
+		if err := d.callKernel(k, n); err != nil {
 			// The change stays unacknowledged, which is safe. The leader waits until this mount's lease has ended, and
 			// the mount then drops its caches.
 			d.o.Log.Warn("kernel refused an invalidation", "ino", n.Ino, "name", n.Name, "err", err)
@@ -143,11 +143,11 @@ func (d *Driver) send(n Notify) {
 	}
 
 	d.mu.Lock()
-	d.core.Done(n.ID)
+	d.core.NotifyDone(n.ID)
 	d.mu.Unlock()
 }
 
-func (d *Driver) notify(k Kernel, n Notify) error {
+func (d *Driver) callKernel(k Kernel, n Notify) error {
 	switch n.Kind {
 	case InvalAttr:
 		return k.InvalInode(n.Ino, -1, 0)

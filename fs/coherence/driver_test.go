@@ -109,10 +109,10 @@ func TestListingOfABusyDirectoryEnds(t *testing.T) {
 		synctest.Wait()
 		ch := b.ask(List(dirD), 0)
 		b.pending(ch, "a change is not released")
-		if a := b.got(b.ask(Rest(dirD, 4), 0)); a.index != 4 || a.valid != 0 {
+		if a := b.got(b.ask(ListRest(dirD, 4), 0)); a.index != 4 || a.valid != 0 {
 			t.Fatalf("the rest of a listing: %+v", a)
 		}
-		later := b.ask(Rest(dirD, 5), 0)
+		later := b.ask(ListRest(dirD, 5), 0)
 		b.pending(later, "the beginning contains an unreleased change")
 		b.Applied(create(6, other, "b"))
 		synctest.Wait()
@@ -125,7 +125,7 @@ func TestListingOfABusyDirectoryEnds(t *testing.T) {
 		b.k.stuck["name 10 c"] = make(chan struct{})
 		b.Applied(create(7, other, "c"))
 		synctest.Wait()
-		ch = b.ask(Rest(dirD, 7), 0)
+		ch = b.ask(ListRest(dirD, 7), 0)
 		b.pending(ch, "a change in the beginning is not acknowledged")
 		close(b.k.stuck["name 10 c"])
 		synctest.Wait()

@@ -29,7 +29,7 @@ func TestNoLeaseCountsBeforeServe(t *testing.T) {
 // A lease that was lost or ended before Serve does not count after it.
 func TestServeIgnoresEndedLeases(t *testing.T) {
 	for _, lose := range []func(*bench){
-		func(b *bench) { b.Leased(0) },
+		func(b *bench) { b.SetLease(0) },
 		func(b *bench) { time.Sleep(3 * time.Second) },
 	} {
 		drive(t, Options{WhenCutOff: Wait, Early: true}, true, func(b *bench) {

@@ -50,10 +50,10 @@ const (
 	deliveredAfter = time.Second // every reply reaches the kernel within this time
 )
 
-// GuardDue decides what the guard does next. leaseEnd is the end of the newest lease that the guard knows; 0 means
+// NextGuardStep decides what the guard does next. leaseEnd is the end of the newest lease that the guard knows; 0 means
 // none. If the first result is true, the guard must expire all names now. The second result is the pause before the
-// guard calls GuardDue again.
-func GuardDue(now, leaseEnd time.Duration) (expire bool, wait time.Duration) {
+// guard calls NextGuardStep again.
+func NextGuardStep(now, leaseEnd time.Duration) (expire bool, wait time.Duration) {
 	switch begin := leaseEnd - GuardMargin; {
 	case leaseEnd == 0 || now > leaseEnd+GuardedValidity+deliveredAfter:
 		return false, guardIdle
@@ -64,9 +64,9 @@ func GuardDue(now, leaseEnd time.Duration) (expire bool, wait time.Duration) {
 	}
 }
 
-// MarksDue reports whether the guard must drop the attributes of the marked files, unless it has done so for this
+// MustDropMarks reports whether the guard must drop the attributes of the marked files, unless it has done so for this
 // lease. There may be many, so it does that once, when no reply is on its way any more.
-func MarksDue(now, leaseEnd time.Duration) bool {
+func MustDropMarks(now, leaseEnd time.Duration) bool {
 	return leaseEnd != 0 && now > leaseEnd+deliveredAfter
 }
 

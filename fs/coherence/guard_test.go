@@ -28,7 +28,7 @@ func TestGuardDue(t *testing.T) {
 		{"a reply with a long validity may be in flight", lease + GuardedValidity, lease, true, guardRepeat},
 		{"every validity has ended", lease + GuardedValidity + deliveredAfter + 1, lease, false, guardIdle},
 	} {
-		if expire, wait := GuardDue(c.now, c.lease); expire != c.expire || wait != c.wait {
+		if expire, wait := NextGuardStep(c.now, c.lease); expire != c.expire || wait != c.wait {
 			t.Errorf("%s: %v, %v", c.what, expire, wait)
 		}
 	}
@@ -38,11 +38,11 @@ func TestGuardDue(t *testing.T) {
 func TestGuardNoticesEveryLease(t *testing.T) {
 	const lease = time.Hour
 	for now := lease - GuardMargin; now < lease+2*GuardedValidity; now += poll {
-		if _, wait := GuardDue(now, lease); wait >= GuardMargin {
+		if _, wait := NextGuardStep(now, lease); wait >= GuardMargin {
 			t.Fatalf("%v after a lease it sleeps for %v", now-lease, wait)
 		}
 	}
-	if _, wait := GuardDue(lease, 0); wait >= GuardMargin {
+	if _, wait := NextGuardStep(lease, 0); wait >= GuardMargin {
 		t.Fatalf("before the first lease it sleeps for %v", wait)
 	}
 }
@@ -226,7 +226,7 @@ func TestNoLongValidityWithoutAGuard(t *testing.T) {
 func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 	guarded(t, func(b *bench, g *guard) {
 		b.lease(time.Second)
-		b.CanExpire(false)
+		b.SetCanExpire(false)
 		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != time.Second-DeliverySlack {
 			t.Fatalf("valid for %v", a.valid)
 		}
@@ -238,7 +238,7 @@ func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 		if g.lease() != 0 {
 			t.Fatalf("still watches %v at %v", g.lease(), b.now())
 		}
-		b.CanExpire(true)
+		b.SetCanExpire(true)
 		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != GuardedValidity || g.lease() != b.until {
 			t.Fatalf("valid for %v, and the guard watches %v of %v", a.valid, g.lease(), b.until)
 		}
@@ -249,10 +249,10 @@ func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 func TestMountInsideDelaysTheNextLease(t *testing.T) {
 	guarded(t, func(b *bench, _ *guard) {
 		b.lease(time.Second)
-		b.Leased(0)
+		b.SetLease(0)
 		synctest.Wait()
 		b.k.heard()
-		b.CanExpire(false)
+		b.SetCanExpire(false)
 		for _, c := range []struct {
 			pause  time.Duration
 			serves bool

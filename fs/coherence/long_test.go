@@ -22,16 +22,16 @@ func removal(session uint64) meta.Change {
 func TestNameThatMayHaveChangedStaysShort(t *testing.T) {
 	for what, meanwhile := range map[string]func(*Core){
 		"a change":          func(m *Core) { m.Apply(removal(other)) },
-		"a running request": func(m *Core) { m.Request(nameA) },
+		"a running request": func(m *Core) { m.BeginNameChange(nameA) },
 		"a request under a delegation": func(m *Core) {
-			m.Request(nameA)
-			m.Replied(nameA)
+			m.BeginNameChange(nameA)
+			m.EndNameChange(nameA)
 		},
 	} {
 		m := leased(me, 4)
 		changes := m.NameChanges()
 		meanwhile(m)
-		if m.Lengthen(fileF, nameA, changes, 0) || m.marks.Any() {
+		if m.GrantLongName(fileF, nameA, changes, 0) || m.marks.Any() {
 			t.Errorf("the name became long after %s", what)
 		}
 	}
@@ -52,10 +52,10 @@ func TestWhichChangesOfALongNameNeedANotify(t *testing.T) {
 		{"the same under a delegation", me, true, false, nameB, true},
 	} {
 		m := leased(me, 4)
-		m.Lengthen(fileF, nameA, 0, 0)
+		m.GrantLongName(fileF, nameA, 0, 0)
 		m.Hold(dirD)
-		m.Named(dirD, NameValidity)
-		m.Request(c.requested)
+		m.RecordCachedName(dirD, NameValidity)
+		m.BeginNameChange(c.requested)
 		change := removal(c.session)
 		change.Local = c.local
 		change.Batched = c.batched
@@ -70,25 +70,25 @@ func TestWhichChangesOfALongNameNeedANotify(t *testing.T) {
 func TestChangeEvictsTheFileOfAnUnansweredRequest(t *testing.T) {
 	for _, delegated := range []bool{false, true} {
 		m := leased(me, 4)
-		m.Lengthen(fileF, nameA, 0, 0)
-		m.Request(nameA)
+		m.GrantLongName(fileF, nameA, 0, 0)
+		m.BeginNameChange(nameA)
 		m.Hold(dirD)
 		m.Apply(removal(me))
 		later := create(6, other, nameA.Name)
 		later.Local = delegated
 		m.Apply(later)
 		var evicts []Notify
-		for _, n := range m.Notifies() {
+		for _, n := range m.TakeNotifies() {
 			if n.Kind == Evict {
 				evicts = append(evicts, n)
-			} else if !n.Kind.locks() {
-				m.Done(n.ID)
+			} else if !n.Kind.needsDirLock() {
+				m.NotifyDone(n.ID)
 			}
 		}
 		if len(evicts) != 1 || evicts[0].Ino != fileF || m.Acked().Has(6) {
 			t.Fatalf("delegated %v: evicts %v, acknowledged %v", delegated, evicts, m.Acked())
 		}
-		m.Done(evicts[0].ID)
+		m.NotifyDone(evicts[0].ID)
 		if !m.Acked().Has(6) {
 			t.Errorf("delegated %v: acknowledged only %v after the eviction", delegated, m.Acked())
 		}
@@ -129,7 +129,7 @@ func idleFor(d time.Duration) {
 func TestLongNamesNeedAGuardThatCanExpireThem(t *testing.T) {
 	for what, spoil := range map[string]func(*bench, *guard){
 		"without a guard":       func(_ *bench, g *guard) { g.working.Store(false) },
-		"with an inner mount":   func(b *bench, _ *guard) { b.CanExpire(false) },
+		"with an inner mount":   func(b *bench, _ *guard) { b.SetCanExpire(false) },
 		"at the end of a lease": func(b *bench, _ *guard) { b.lease(time.Second + GuardMargin) },
 	} {
 		withLongName(t, func(b *bench, _ *pruner, g *guard) {
@@ -153,7 +153,7 @@ func TestExpiryIsTheLastResortOfAConflict(t *testing.T) {
 			defer close(lock)
 			b.k.stuck["name 10 a"] = lock
 			p.locked.Store(true)
-			b.CanExpire(!c.nested)
+			b.SetCanExpire(!c.nested)
 			b.Hold(true, dirD)
 			b.Applied(removal(other))
 			idleFor(EvictWithin / 2)
@@ -171,8 +171,8 @@ func TestExpiryIsTheLastResortOfAConflict(t *testing.T) {
 func TestNewLeaseWaitsForLongNamesThatCannotBeExpired(t *testing.T) {
 	withLongName(t, func(b *bench, p *pruner, _ *guard) {
 		p.locked.Store(true)
-		b.CanExpire(false)
-		b.Leased(0)
+		b.SetCanExpire(false)
+		b.SetLease(0)
 		idleFor(time.Minute)
 		if b.rejoins != 0 {
 			t.Fatal("the mount asks for a lease although its kernel has a long name")
@@ -207,10 +207,10 @@ func TestMarkStaysIfItsNameEscapesTheExpiry(t *testing.T) {
 	} {
 		var m LongNameMarks
 		m.set(fileF, nameA, 0)
-		m.beginEnds(m.All())
+		m.beginEnding(m.All())
 		escape(&m)
-		m.ended(fileF)
-		if left := m.beginEnds(m.All()); len(left) != 1 || left[0].Name != nameB.Name {
+		m.finishEnding(fileF)
+		if left := m.beginEnding(m.All()); len(left) != 1 || left[0].Name != nameB.Name {
 			t.Errorf("after %s the long names are %v", what, left)
 		}
 	}

@@ -69,13 +69,13 @@ func (m *LongNameMarks) set(ino meta.Ino, name meta.NameInDir, now time.Duration
 
 	m.files[ino].granted = now
 	m.files[ino].sweeps = 0
-	m.place(ino, name)
+	m.setName(ino, name)
 	return true
 }
 
-// place sets the name of a marked file. The caller holds mu.
-func (m *LongNameMarks) place(ino meta.Ino, name meta.NameInDir) {
-	m.unplace(ino)
+// setName sets the name of a marked file. The caller holds mu.
+func (m *LongNameMarks) setName(ino meta.Ino, name meta.NameInDir) {
+	m.unsetName(ino)
 	m.files[ino].name = name
 	m.files[ino].ending = false
 	if m.names[name.Dir] == nil {
@@ -84,8 +84,8 @@ func (m *LongNameMarks) place(ino meta.Ino, name meta.NameInDir) {
 	m.names[name.Dir][name.Name] = ino
 }
 
-// unplace removes a marked file from m.names, unless another file has taken its place. The caller holds mu.
-func (m *LongNameMarks) unplace(ino meta.Ino) {
+// unsetName removes a marked file from m.names, unless another file has taken its place. The caller holds mu.
+func (m *LongNameMarks) unsetName(ino meta.Ino) {
 	name := m.files[ino].name
 	in := m.names[name.Dir]
 	if in[name.Name] == ino {
@@ -99,7 +99,7 @@ func (m *LongNameMarks) unplace(ino meta.Ino) {
 // remove removes the mark of a file, if it has one. The caller holds mu.
 func (m *LongNameMarks) remove(ino meta.Ino) {
 	if k := m.files[ino]; k != nil {
-		m.unplace(ino)
+		m.unsetName(ino)
 		k.erase()
 		delete(m.files, ino)
 		delete(m.revoked, ino)
@@ -120,10 +120,10 @@ func (m *LongNameMarks) Renamed(from, to meta.NameInDir, exchange bool) {
 	source := m.names[from.Dir][from.Name]
 	target := m.names[to.Dir][to.Name]
 	if source != 0 {
-		m.place(source, to)
+		m.setName(source, to)
 	}
 	if target != 0 && exchange {
-		m.place(target, from)
+		m.setName(target, from)
 	}
 }
 
@@ -134,8 +134,8 @@ func (m *LongNameMarks) Has(ino meta.Ino) bool {
 	return m.files[ino] != nil
 }
 
-// at returns the marked file that last had this long name, or 0. The kernel may have dropped the name since.
-func (m *LongNameMarks) at(name meta.NameInDir) meta.Ino {
+// fileAt returns the marked file that last had this long name, or 0. The kernel may have dropped the name since.
+func (m *LongNameMarks) fileAt(name meta.NameInDir) meta.Ino {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.names[name.Dir][name.Name]
@@ -176,8 +176,8 @@ func (m *LongNameMarks) Revoke(dir meta.Ino) (files []meta.Ino) {
 	return files
 }
 
-// beginEnds returns the long names of the given files and of the revoked ones, and notes that they are ending.
-func (m *LongNameMarks) beginEnds(inos []meta.Ino) (names []meta.NameChange) {
+// beginEnding returns the long names of the given files and of the revoked ones, and notes that they are ending.
+func (m *LongNameMarks) beginEnding(inos []meta.Ino) (names []meta.NameChange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, ino := range slices.AppendSeq(slices.Clip(inos), maps.Keys(m.revoked)) {
@@ -189,8 +189,8 @@ func (m *LongNameMarks) beginEnds(inos []meta.Ino) (names []meta.NameChange) {
 	return names
 }
 
-// ended reports that the kernel has expired a name that the last call of beginEnds has returned.
-func (m *LongNameMarks) ended(ino meta.Ino) {
+// finishEnding reports that the kernel has expired a name that the last call of beginEnding has returned.
+func (m *LongNameMarks) finishEnding(ino meta.Ino) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if k := m.files[ino]; k != nil && k.ending {

@@ -37,10 +37,10 @@ func Entry(dir meta.Ino, name string) CachedObject {
 // List is the set of names in a directory.
 func List(dir meta.Ino) CachedObject { return CachedObject{kind: list, ino: dir} }
 
-// Rest is the remainder of a listing whose first part was read at the index seen. The remainder may lack later changes,
-// so it does not wait for their release. But it is never read from a state before seen. Otherwise a renamed file could
-// be missing under both names.
-func Rest(dir meta.Ino, seen uint64) CachedObject {
+// ListRest is the remainder of a listing whose first part was read at the index seen. The remainder may lack later
+// changes, so it does not wait for their release. But it is never read from a state before seen. Otherwise a renamed
+// file could be missing under both names.
+func ListRest(dir meta.Ino, seen uint64) CachedObject {
 	return CachedObject{kind: rest, ino: dir, seen: seen}
 }
 
@@ -50,8 +50,8 @@ func Bytes(ino meta.Ino) CachedObject { return CachedObject{kind: content, ino: 
 // Ino returns the inode of the object; for a name, the directory.
 func (o CachedObject) Ino() meta.Ino { return o.ino }
 
-// changed returns the object under which changes are recorded.
-func (o CachedObject) changed() CachedObject {
+// changeKey returns the object under which changes are recorded.
+func (o CachedObject) changeKey() CachedObject {
 	if o.kind == rest {
 		o.kind = list
 		o.seen = 0

@@ -73,8 +73,8 @@ func (t pushTable) markStale(ino meta.Ino) {
 	}
 }
 
-// lose marks all pushes as stale when the lease is lost.
-func (t pushTable) lose() {
+// markAllStale marks all pushes as stale when the lease is lost.
+func (t pushTable) markAllStale() {
 	for _, on := range t {
 		for _, p := range on {
 			p.stale = true
@@ -83,9 +83,9 @@ func (t pushTable) lose() {
 	}
 }
 
-// stalePages reports whether obj is the attributes of a file for which the kernel is still getting pages that were read
-// under a lost lease. The caller holds mu.
-func (d *Driver) stalePages(obj CachedObject) bool {
+// hasStalePages reports whether obj is the attributes of a file for which the kernel is still getting pages that were
+// read under a lost lease. The caller holds mu.
+func (d *Driver) hasStalePages(obj CachedObject) bool {
 	return obj.kind == attr && slices.ContainsFunc(d.pushes[obj.ino], func(p *pagePush) bool { return p.late })
 }
 
@@ -107,7 +107,7 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 		return nil
 	}
 
-	d.use()
+	d.markUsed()
 	p := d.pushes.begin(ino)
 	d.mu.Unlock()
 	defer func() {
@@ -115,7 +115,7 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 		defer d.mu.Unlock()
 		d.pushes.end(ino, p)
 		if p.late {
-			d.recheck()
+			d.wakeRequests()
 		}
 	}()
 
@@ -150,7 +150,7 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 
 // mayPush reports whether the kernel may get bytes of ino now. The caller holds mu.
 func (d *Driver) mayPush(ino meta.Ino) bool {
-	return d.held && d.o.Now() < d.until && d.core.Clean(Bytes(ino))
+	return d.held && d.o.Now() < d.until && d.core.IsClean(Bytes(ino))
 }
 
 // forgetBytes makes the kernel drop a file's pages, including those that are in flight.

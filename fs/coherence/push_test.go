@@ -53,9 +53,9 @@ func TestOvertakenPushIsDropped(t *testing.T) {
 			b.Released(lease.NewIndexSet(5, nil))
 		},
 		"a change under way":    func(b *bench) { b.Prepared(1, changed(5)) },
-		"the lease's end":       func(b *bench) { b.Leased(0) },
+		"the lease's end":       func(b *bench) { b.SetLease(0) },
 		"another state":         func(b *bench) { b.Reset(9) },
-		"a lease lost and back": func(b *bench) { b.Leased(0); time.Sleep(time.Second); b.lease(2 * time.Second) },
+		"a lease lost and back": func(b *bench) { b.SetLease(0); time.Sleep(time.Second); b.lease(2 * time.Second) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			pushing(t, func(b *bench) {
@@ -127,7 +127,7 @@ func TestPagesThatLandAfterTheLeaseAreNeverRead(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() { ended <- b.Push(fileF, page) }()
 			synctest.Wait()
-			b.Leased(0)
+			b.SetLease(0)
 			b.Applied(changed(5))
 			b.Released(lease.NewIndexSet(5, nil))
 			time.Sleep(time.Second)
@@ -141,7 +141,7 @@ func TestPagesThatLandAfterTheLeaseAreNeverRead(t *testing.T) {
 			}
 			ch := b.ask(Attr(fileF), 0)
 			b.pending(ch, "the kernel is still getting old pages")
-			if b.Clean(Attr(fileF)) {
+			if b.IsClean(Attr(fileF)) {
 				t.Error("clean")
 			}
 			b.k.heard()

@@ -52,15 +52,16 @@ type changeCount struct {
 // recallBackoff says how long a directory is not acquired, because another mount has recalled it.
 type recallBackoff struct{ until, pause time.Duration }
 
-// delegation returns the state of an inode that was just acquired. The kernel may have cached its attributes.
-func (t *acquireState) delegation(x meta.AcquiredInode, now time.Duration) *delegation {
+// newDelegation returns the state of an inode that was just acquired. The kernel may have cached its attributes.
+func (t *acquireState) newDelegation(x meta.AcquiredInode, now time.Duration) *delegation {
 	return &delegation{
 		oldDir: true, unreleased: true, confirmed: true, cached: true, lastUsed: now, dir: t.dirOf[x.Ino],
 	}
 }
 
-// changed notes a change of a directory's names that went through the log. It reports whether to acquire the directory.
-func (t *acquireState) changed(dir meta.Ino, now time.Duration) bool {
+// recordChange notes a change of a directory's names that went through the log. It reports whether to acquire the
+// directory.
+func (t *acquireState) recordChange(dir meta.Ino, now time.Duration) bool {
 	h := t.changes[dir]
 	if h.changes == 0 || now-h.since > acquireWithin {
 		h = changeCount{since: now}
@@ -78,9 +79,9 @@ func (t *acquireState) mayAcquire(dir meta.Ino, now time.Duration) bool {
 	return dir != meta.Root && now >= t.backoff[dir].until
 }
 
-// noteRecall records a recall of ino, whose delegation is h. Neither ino nor its directory is acquired again for a
+// recordRecall records a recall of ino, whose delegation is h. Neither ino nor its directory is acquired again for a
 // while. Each recall makes this pause four times as long.
-func (t *acquireState) noteRecall(now time.Duration, ino meta.Ino, h *delegation) {
+func (t *acquireState) recordRecall(now time.Duration, ino meta.Ino, h *delegation) {
 	if h == nil {
 		return
 	}
@@ -101,8 +102,8 @@ func (t *acquireState) noteRecall(now time.Duration, ino meta.Ino, h *delegation
 	}
 }
 
-// size returns the number of inodes for the next op.
-func (t *acquireState) size(now time.Duration) int {
+// nextSize returns the number of inodes for the next op.
+func (t *acquireState) nextSize(now time.Duration) int {
 	if t.lastSize == 0 || now-t.last > acquireWalk {
 		t.lastSize = acquireFirst / 2
 	}
@@ -114,7 +115,7 @@ func (t *acquireState) size(now time.Duration) int {
 // proposeUninspected proposes an op without inspecting its inodes, because this mount has no delegations. The caller
 // holds mu, which proposeUninspected unlocks.
 func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
-	m.noteChange(op)
+	m.recordDirChanges(op)
 	m.acquiring.uninspected++
 	m.mu.Unlock()
 	defer func() {
@@ -128,14 +129,14 @@ func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below appl
 	return below(ctx, op)
 }
 
-// noteChange notes the directories whose names op changes through the log. The caller holds mu.
-func (m *Manager) noteChange(op meta.Op) {
-	if !meta.TraitsOf(op).Effect.OfNames() {
+// recordDirChanges notes the directories whose names op changes through the log. The caller holds mu.
+func (m *Manager) recordDirChanges(op meta.Op) {
+	if !meta.TraitsOf(op).Effect.ChangesNames() {
 		return
 	}
 	uses := meta.Touches(op)
 	for _, e := range append(uses.Old, uses.New) {
-		if e.Dir != 0 && m.acquiring.changed(e.Dir, m.now()) {
+		if e.Dir != 0 && m.acquiring.recordChange(e.Dir, m.now()) {
 			m.acquiring.want = e.Dir
 			m.acquiring.files = len(uses.Old) > 0
 			clock.Wake(m.acquireWanted)
@@ -152,8 +153,8 @@ func (m *Manager) mustLog(op meta.Op, t touchedInodes) bool {
 	return slices.ContainsFunc(t.inos, func(i meta.Ino) bool { return m.delegations[i].oldDir })
 }
 
-// acquire gets the wanted directories until ctx ends.
-func (m *Manager) acquire(ctx context.Context) {
+// acquireLoop gets the wanted directories until ctx ends.
+func (m *Manager) acquireLoop(ctx context.Context) {
 	for {
 		select {
 		case <-m.acquireWanted:
@@ -161,7 +162,7 @@ func (m *Manager) acquire(ctx context.Context) {
 			return
 		}
 
-		m.endFailed(ctx)
+		m.endFailedAcquire(ctx)
 		m.lock()
 		now := m.now()
 		dir := m.acquiring.want
@@ -169,7 +170,7 @@ func (m *Manager) acquire(ctx context.Context) {
 		m.acquiring.inFlight = true
 		m.mu.Unlock()
 
-		all := m.worthAcquiring(dir, files, now)
+		all := m.findCandidates(dir, files, now)
 		var err error
 		if len(all) > 0 {
 			err = m.acquireAll(ctx, all)
@@ -187,21 +188,21 @@ func (m *Manager) acquire(ctx context.Context) {
 		}
 		m.mu.Unlock()
 
-		if err != nil && ctx.Err() == nil && !refusesTakes(err) {
+		if err != nil && ctx.Err() == nil && !isAcquireRefused(err) {
 			m.o.Log.Info("a directory was not delegated", "ino", dir, "err", err)
 		}
 	}
 }
 
-// refusesTakes reports whether err means that the cluster does not know the op yet, or that the role of this machine
-// does not permit it.
-func refusesTakes(err error) bool {
+// isAcquireRefused reports whether err means that the cluster does not know the op yet, or that the role of this
+// machine does not permit it.
+func isAcquireRefused(err error) bool {
 	return errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission) || errors.Is(err, fault.ReadOnly)
 }
 
-// endFailed cleans up after a failed Acquire op. The log may have applied the op, although this mount never saw its
-// release. This mount cannot use such delegations, so endFailed ends them.
-func (m *Manager) endFailed(ctx context.Context) {
+// endFailedAcquire cleans up after a failed Acquire op. The log may have applied the op, although this mount never saw
+// its release. This mount cannot use such delegations, so endFailedAcquire ends them.
+func (m *Manager) endFailedAcquire(ctx context.Context) {
 	var inos []meta.Ino
 	m.lock()
 	if m.acquiring.failed {
@@ -215,7 +216,7 @@ func (m *Manager) endFailed(ctx context.Context) {
 	m.mu.Unlock()
 
 	for part := range slices.Chunk(inos, meta.ListMax) {
-		if err := m.endAll(ctx, part); err != nil {
+		if err := m.endDelegations(ctx, part); err != nil {
 			return // they end when another mount wants them
 		}
 	}
@@ -254,7 +255,7 @@ func (m *Manager) acquireAll(ctx context.Context, all []acquireCandidate) error 
 		m.mu.Unlock()
 		err = m.metadata.Wait(ctx, progress)
 	}
-	return err // if the op was applied anyway, its delegations last until a recall or endFailed
+	return err // if the op was applied anyway, its delegations last until a recall or endFailedAcquire
 }
 
 // recentlyRecalled reports whether another mount has lately recalled a directory or one above it.
@@ -281,10 +282,10 @@ func (m *Manager) recentlyRecalled(v *meta.FullView, dir meta.Ino, now time.Dura
 // acquireCandidate is an inode to acquire, and its directory.
 type acquireCandidate struct{ ino, dir meta.Ino }
 
-// worthAcquiring returns the inodes to acquire after changes in dir. That is dir itself and, if files is true,
-// everything below it. If a program seems to be walking through a tree, worthAcquiring adds the parent and the siblings
+// findCandidates returns the inodes to acquire after changes in dir. That is dir itself and, if files is true,
+// everything below it. If a program seems to be walking through a tree, findCandidates adds the parent and the siblings
 // of dir.
-func (m *Manager) worthAcquiring(dir meta.Ino, files bool, now time.Duration) (all []acquireCandidate) {
+func (m *Manager) findCandidates(dir meta.Ino, files bool, now time.Duration) (all []acquireCandidate) {
 	m.lock()
 	v := m.view()
 	m.mu.Unlock()
@@ -302,7 +303,7 @@ func (m *Manager) worthAcquiring(dir meta.Ino, files bool, now time.Duration) (a
 		return all
 	}
 
-	limit := m.acquiring.size(now)
+	limit := m.acquiring.nextSize(now)
 	walks := limit > acquireFirst || m.delegations[top.Parent] != nil
 	dirs := m.addCandidates(nil, &all, now, limit, top.Parent, top)
 	m.mu.Unlock()

@@ -170,7 +170,7 @@ func TestRemovalsSurviveACrash(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
 		r := newRig(t, dir)
-		must(t, r.m.Begin(t.Context(), r.log.Session()))
+		must(t, r.m.BeginJournal(t.Context(), r.log.Session()))
 		d := old(t, r.log.Local, 25)
 		tree := fstest.Paths(r.fs)
 		for i := 0; !r.m.Delegated(d); i++ {

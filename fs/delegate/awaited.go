@@ -29,12 +29,12 @@ func changesNameOrSize(op meta.Op) bool {
 	if s, is := op.(meta.SetAttr); is {
 		return s.Mask&meta.SetSize != 0
 	}
-	return meta.TraitsOf(op).Effect.OfNames()
+	return meta.TraitsOf(op).Effect.ChangesNames()
 }
 
-// besideLock reports whether op changes a name or shortens a file in a directory where a program holds an exclusive
+// isBesideLock reports whether op changes a name or shortens a file in a directory where a program holds an exclusive
 // lock. The caller must not hold mu.
-func (m *Manager) besideLock(op meta.Op) bool {
+func (m *Manager) isBesideLock(op meta.Op) bool {
 	if m.o.LockedIn == nil || !changesNameOrSize(op) {
 		return false
 	}
@@ -63,19 +63,19 @@ func (m *Manager) namesIfShortened(op meta.SetAttr) []meta.NameInDir {
 	return names
 }
 
-// record gives q its conditions, and writes it to the journal. index is that of its try. Without a lease the log may
+// journalOp gives q its conditions, and writes it to the journal. index is that of its try. Without a lease the log may
 // refuse q, so its caller must wait. The caller holds mu.
-func (m *Manager) record(q *queuedOp, index uint64) error {
+func (m *Manager) journalOp(q *queuedOp, index uint64) error {
 	q.sent = m.withConditions(q, index)
 	if err := m.appendToJournal(q); err != nil {
 		return err
 	}
-	if q.waits || m.leased() { // only now, because the disk may have stalled
+	if q.waits || m.hasLease() { // only now, because the disk may have stalled
 		return nil
 	}
 	q.waits = true
 	q.sent = m.withConditions(q, index)
-	if q.marked() {
+	if q.isAwaited() {
 		q.replaced = q.ticket
 		if err := m.appendToJournal(q); err != nil { // the first record has used up the op's number
 			m.o.Log.Warn("cannot mark a change in the journal; a crash may apply it although it fails", "err", err)
@@ -109,7 +109,7 @@ func (m *Manager) appendToJournal(q *queuedOp) (err error) {
 // during the wait.
 func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touchedInodes, error) {
 	for {
-		t, err := m.inspect(op)
+		t, err := m.inspectOp(op)
 		_, fills := m.numberOf(op) // then it comes before the undecided op, which waits for it
 		i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool { return slices.ContainsFunc(t.inos, u.changes) })
 		if err != nil || fills || i < 0 {
@@ -127,18 +127,18 @@ func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touchedInodes
 
 func (u undecidedOp) changes(ino meta.Ino) bool { return slices.Contains(u.inos, ino) }
 
-// conclude is called when the caller of an awaited op has stopped waiting, with the given error.
-func (m *Manager) conclude(ctx context.Context, l *localOp, err error) {
+// finishAwaited is called when the caller of an awaited op has stopped waiting, with the given error.
+func (m *Manager) finishAwaited(ctx context.Context, l *localOp, err error) {
 	m.lock()
 	if err == nil {
-		m.relabelAfter(l)
+		m.updateLastKnownAfter(l)
 	}
 	if i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool { return u.n == l.n }); i >= 0 {
 		m.undecided[i].failed = true
 	}
 	stale := m.staleAttrs(&l.queuedOp)
 	m.mu.Unlock()
-	m.invalidate(ctx, l.op, stale, err == nil)
+	m.invalidateAttrs(ctx, l.op, stale, err == nil)
 }
 
 // failedOn returns the number of the undecided op on ino whose call has failed, or 0. The caller holds mu.
@@ -170,7 +170,7 @@ func (m *Manager) uncoverAccepted(r kv.Reader) {
 	if len(m.undecided) == 0 || m.overlay.Len() == 0 {
 		return
 	}
-	logged, _, err := loggedIn(r, m.o.Session)
+	logged, _, err := loggedOpsTest(r, m.o.Session)
 	if err != nil {
 		return // the reader of r meets the same error
 	}

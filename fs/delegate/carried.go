@@ -10,8 +10,8 @@ import (
 // A small commit may carry its bytes (meta.Commit.Logged). If the log never applies it, neither the state nor a store
 // has them, and its copy must read them here.
 
-// Carried returns the extent of such a commit, or nil.
-func (m *Manager) Carried(id blockstore.ID) *blockstore.Extent {
+// CarriedExtent returns the extent of such a commit, or nil.
+func (m *Manager) CarriedExtent(id blockstore.ID) *blockstore.Extent {
 	m.lock()
 	defer m.mu.Unlock()
 	for _, x := range m.carried {
@@ -22,7 +22,7 @@ func (m *Manager) Carried(id blockstore.ID) *blockstore.Extent {
 	return nil
 }
 
-// offerCarried lets Carried find the bytes of the commits until end is called.
+// offerCarried lets CarriedExtent find the bytes of the commits until end is called.
 func (m *Manager) offerCarried(commits []meta.Commit) (end func()) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -40,7 +40,7 @@ func (m *Manager) offerCarried(commits []meta.Commit) (end func()) {
 	}
 }
 
-// OfferStranded lets Carried find the bytes of the commits in s until end is called.
+// OfferStranded lets CarriedExtent find the bytes of the commits in s until end is called.
 func (m *Manager) OfferStranded(s StrandedFile) (end func()) {
 	var commits []meta.Commit
 	for _, change := range s.Changes {

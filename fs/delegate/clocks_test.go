@@ -121,7 +121,7 @@ func TestCrashAfterTheCommitOfARecord(t *testing.T) {
 		must(t, err)
 		_, err = fs.Write(ctx, o.Handle, 0, []byte(later), false)
 		must(t, err)
-		r.m.Ending(ino) // so the commit is not journaled
+		r.m.MarkEnding(ino) // so the commit is not journaled
 		var left []journal.Leftover
 		r.log.mu.Lock()
 		r.log.after = func(op meta.Op) {

@@ -20,7 +20,7 @@ func (m *Manager) withRemoved(failures []meta.BatchFailure, n int, op func(int) 
 	for i := range n {
 		if len(failures) > 0 && failures[0].At == i {
 			all, failures = append(all, failures[0]), failures[1:]
-		} else if c, is := op(i).(meta.Commit); is && m.lost[c.Ino].Name != "" && m.namelessInLog(c.Ino) {
+		} else if c, is := op(i).(meta.Commit); is && m.lost[c.Ino].Name != "" && m.isNamelessInLog(c.Ino) {
 			all = append(all, meta.BatchFailure{At: i,
 				Err: fault.New("batch", fault.Stale, "inode %d was removed", c.Ino)})
 		}
@@ -28,8 +28,8 @@ func (m *Manager) withRemoved(failures []meta.BatchFailure, n int, op func(int) 
 	return all
 }
 
-func (m *Manager) namelessInLog(ino meta.Ino) bool {
-	return nameless(meta.NewView(m.metadata.Newest()), ino)
+func (m *Manager) isNamelessInLog(ino meta.Ino) bool {
+	return isNameless(meta.NewView(m.metadata.Newest()), ino)
 }
 
 // rescuedNames has the inodes that were created after all. Their later ops may come in further batches. Only the sender
@@ -47,20 +47,20 @@ type batchRescue struct {
 	commits map[meta.Ino][]meta.Commit
 }
 
-// keepRefused keeps the files of a late batch, whatever other mounts have done to them or their directories. The
+// rescueRefused keeps the files of a late batch, whatever other mounts have done to them or their directories. The
 // callers of these ops have been told of success. wait is passed to Options.Overtaken.
-func (m *Manager) keepRefused(ctx context.Context, refused []refusedOp, wait bool) {
+func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait bool) {
 	if m.o.Overtaken == nil || len(refused) == 0 {
 		return
 	}
 	if m.rescued.names == nil {
 		m.rescued = rescuedNames{map[meta.Ino]meta.NameInDir{}, map[meta.Ino]meta.NameInDir{}}
 	}
-	apply := func(op meta.Op) (meta.Result, error) { return m.applyPatiently(ctx, op) }
+	apply := func(op meta.Op) (meta.Result, error) { return m.applyWithRetries(ctx, op) }
 	k := batchRescue{m.rescued, m, apply, map[meta.Ino][]meta.Commit{}}
 	wanted := map[meta.Ino]meta.NameInDir{} // the last name of each inode that the log has refused
 	for _, r := range refused {
-		if err := k.keep(r); err != nil {
+		if err := k.rescueOp(r); err != nil {
 			m.o.Log.Error("a conflict copy lacks a change", "op", meta.Describe(r.op), "err", err)
 		}
 		if ino, name := nameGivenBy(r.op); ino != 0 && !r.awaited {
@@ -73,16 +73,16 @@ func (m *Manager) keepRefused(ctx context.Context, refused []refusedOp, wait boo
 	}
 
 	for ino, name := range wanted {
-		if m.o.Rescued != nil && k.names[ino] != name && !m.namelessInLog(ino) && !m.writtenElsewhere(ino) {
+		if m.o.Rescued != nil && k.names[ino] != name && !m.isNamelessInLog(ino) && !m.isWrittenElsewhere(ino) {
 			m.o.Rescued(ino, false)
 		}
 	}
 }
 
-// keep carries out a refused op in another place, or notes it for a copy.
-func (k *batchRescue) keep(r refusedOp) (err error) {
+// rescueOp carries out a refused op in another place, or notes it for a copy.
+func (k *batchRescue) rescueOp(r refusedOp) (err error) {
 	commit, writes := r.op.(meta.Commit)
-	if r.awaited && !(writes && placeIsGone(r.err) && k.has(commit.Ino)) {
+	if r.awaited && !(writes && placeIsGone(r.err) && k.isRescued(commit.Ino)) {
 		return nil // the caller is told, unless the file of a commit seems gone
 	}
 
@@ -92,7 +92,7 @@ func (k *batchRescue) keep(r refusedOp) (err error) {
 	case meta.Rename:
 		return k.rename(o)
 	case meta.Unlink:
-		if k.has(o.Ino) && k.asked[o.Ino] == (meta.NameInDir{Dir: o.Dir, Name: o.Name}) {
+		if k.isRescued(o.Ino) && k.asked[o.Ino] == (meta.NameInDir{Dir: o.Dir, Name: o.Name}) {
 			o.Dir = k.names[o.Ino].Dir
 			o.Name = k.names[o.Ino].Name
 			_, err = k.apply(o)
@@ -102,7 +102,7 @@ func (k *batchRescue) keep(r refusedOp) (err error) {
 		delete(k.asked, o.Ino) // the new name may be taken too, so the copy must stay
 	}
 
-	if placeIsGone(r.err) && slices.ContainsFunc(meta.Touches(r.op).Inos, k.has) {
+	if placeIsGone(r.err) && slices.ContainsFunc(meta.Touches(r.op).Inos, k.isRescued) {
 		_, r.err = k.apply(r.op)
 		err = r.err
 	}
@@ -113,7 +113,9 @@ func (k *batchRescue) keep(r refusedOp) (err error) {
 	return err
 }
 
-func (k *batchRescue) has(ino meta.Ino) bool { return k.names[ino].Dir != 0 && !k.m.namelessInLog(ino) }
+func (k *batchRescue) isRescued(ino meta.Ino) bool {
+	return k.names[ino].Dir != 0 && !k.m.isNamelessInLog(ino)
+}
 
 // placeIsGone reports whether an op has failed because others have removed its inode, or closed it to this peer.
 func placeIsGone(err error) bool {
@@ -129,7 +131,7 @@ func (k *batchRescue) create(op meta.Create, why error) (err error) {
 	switch {
 	case errors.Is(why, fault.Exist):
 		at.Name, _, err = meta.CreateConflictCopy(op, k.apply)
-	case k.has(op.Dir):
+	case k.isRescued(op.Dir):
 		_, err = k.apply(op)
 	case placeIsGone(why):
 		at, _, err = meta.CreateInLostFound(op, k.m, k.apply)
@@ -145,17 +147,17 @@ func (k *batchRescue) create(op meta.Create, why error) (err error) {
 
 // rename renames an inode that was created after all. If the new directory is gone, it stays in its present one.
 func (k *batchRescue) rename(op meta.Rename) error {
-	if !k.has(op.Ino) {
+	if !k.isRescued(op.Ino) {
 		return nil
 	}
 
 	k.asked[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
 	op.OldDir = k.names[op.Ino].Dir
 	op.OldName = k.names[op.Ino].Name
-	if k.m.namelessInLog(op.NewDir) {
+	if k.m.isNamelessInLog(op.NewDir) {
 		op.NewDir = op.OldDir
 	}
-	if !k.has(op.Over) { // outside a batch nothing would protect a replaced file that others have written to
+	if !k.isRescued(op.Over) { // outside a batch nothing would protect a replaced file that others have written to
 		op.Over = meta.Nothing
 	}
 
@@ -166,16 +168,16 @@ func (k *batchRescue) rename(op meta.Rename) error {
 	return err
 }
 
-// applyPatiently sends op to the log, past the queue. It waits while this mount is cut off, as just after a sleep.
-func (m *Manager) applyPatiently(ctx context.Context, op meta.Op) (meta.Result, error) {
+// applyWithRetries sends op to the log, past the queue. It waits while this mount is cut off, as just after a sleep.
+func (m *Manager) applyWithRetries(ctx context.Context, op meta.Op) (meta.Result, error) {
 	for {
 		r, err := m.withRecalls(m.metadata.ApplyUnreleased)(ctx, op)
 		if _, unknown := errors.AsType[*meta.UnknownOutcome](err); unknown { // no extent may be committed twice
 			return r, err
 		}
-		if ctx.Err() != nil || (!errors.Is(err, fault.CutOff) && (m.leased() || !errors.Is(err, fault.ReadOnly))) {
+		if ctx.Err() != nil || (!errors.Is(err, fault.CutOff) && (m.hasLease() || !errors.Is(err, fault.ReadOnly))) {
 			return r, err
 		}
-		pause(ctx)
+		pauseBeforeRetry(ctx)
 	}
 }

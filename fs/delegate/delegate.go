@@ -74,7 +74,7 @@ const (
 	oldestMax    = time.Second            // if the oldest op that is not applied is older, new ones wait
 	delegatedMax = 1 << 17                // maximum delegated inodes, some 100 bytes each
 	reserveCount = 8192                   // inode numbers reserved at once
-	beginOp      = 1                      // op number in the empty batch of Manager.Begin; real ops follow it
+	beginOp      = 1                      // op number in the empty batch of Manager.BeginJournal; real ops follow it
 )
 
 // Metadata is the replicated metadata below the Manager. All its ops go through the log, and its views have no overlay.
@@ -103,7 +103,7 @@ type CoherenceDriver interface {
 	ReadDelegated(ctx context.Context, obj coherence.CachedObject, fn func() error) (valid time.Duration, err error)
 	Ready(ctx context.Context) error
 	LeaseUntil() (until time.Duration, ok bool)
-	Lease() uint64
+	LeaseNumber() uint64
 	Wake(ctx context.Context)
 	AwaitFresh(ctx context.Context) error
 	// InvalidateAttrs makes the kernel drop an inode's attributes, including those in replies that are on their way.
@@ -111,7 +111,7 @@ type CoherenceDriver interface {
 	// ForgetAll makes the kernel drop all names and attributes.
 	ForgetAll()
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
-	Clean(obj coherence.CachedObject) bool
+	IsClean(obj coherence.CachedObject) bool
 }
 
 // Options are the options of a Manager. Session is required.
@@ -190,7 +190,7 @@ type Manager struct {
 	acquiring   acquireState
 	nextIno     meta.Ino // reserved inode numbers are [nextIno, endIno)
 	endIno      meta.Ino
-	begun       []uint64      // sessions for which Begin has succeeded
+	begun       []uint64      // sessions for which BeginJournal has succeeded
 	recalledAt  time.Duration // time of the last recall (see Manager.now); 0: never
 
 	carried []*blockstore.Extent // see carried.go; guarded by mu
@@ -241,8 +241,8 @@ type queuedOp struct {
 	replaced journal.Ticket // an earlier record with the same number: a placeholder, or op without its mark
 }
 
-// marked reports whether q is marked as awaited; see awaited.go.
-func (q *queuedOp) marked() bool { return meta.AsTried(q.sent).Awaited() }
+// isAwaited reports whether q is marked as awaited; see awaited.go.
+func (q *queuedOp) isAwaited() bool { return meta.AsConditional(q.sent).IsAwaited() }
 
 // New returns the Manager of a mount.
 func New(below Metadata, coh CoherenceDriver, o Options) *Manager {
@@ -267,11 +267,11 @@ func New(below Metadata, coh CoherenceDriver, o Options) *Manager {
 		last: beginOp, applied: beginOp,
 	}
 	m.ends.anyTrashed = make(chan struct{}, 1)
-	m.clear()
+	m.initTables()
 	return m
 }
 
-func (m *Manager) clear() {
+func (m *Manager) initTables() {
 	m.lost = map[meta.Ino]meta.LastKnownFile{}
 	m.delegations = map[meta.Ino]*delegation{}
 	m.busy = map[meta.Ino]int{}
@@ -309,11 +309,11 @@ func (m *Manager) lock() {
 	m.incoming = nil
 	m.incomingMu.Unlock()
 	for _, c := range incoming {
-		m.process(c)
+		m.processChange(c)
 	}
 }
 
-func (m *Manager) process(c meta.Change) {
+func (m *Manager) processChange(c meta.Change) {
 	if c.Session == m.session {
 		for _, ino := range c.Delegated {
 			if m.delegations[ino] == nil {
@@ -322,11 +322,11 @@ func (m *Manager) process(c meta.Change) {
 			m.delegations[ino].confirmed = true
 		}
 		for _, t := range c.Acquired {
-			m.addDelegation(t.Ino, m.acquiring.delegation(t, m.now()))
+			m.addDelegation(t.Ino, m.acquiring.newDelegation(t, m.now()))
 		}
 	}
 
-	m.retreed(c.Retreed)
+	m.noteQuotaChange(c.Retreed)
 	for _, ino := range c.Trashed {
 		if m.delegations[ino] != nil {
 			m.ends.trashed = append(m.ends.trashed, ino)
@@ -335,7 +335,7 @@ func (m *Manager) process(c meta.Change) {
 
 	for _, ino := range c.Ended {
 		if h := m.delegations[ino]; h != nil && !(h.ending && c.Session == m.session) {
-			m.keepLabel(ino, h)
+			m.keepLastKnown(ino, h)
 		}
 		delete(m.delegations, ino)
 	}
@@ -385,7 +385,7 @@ func (m *Manager) Reset() error {
 	}
 
 	for ino, h := range old {
-		m.keepLabel(ino, h)
+		m.keepLastKnown(ino, h)
 		if m.touched[ino] == 0 || m.delegations[ino] != nil {
 			continue
 		}
@@ -397,11 +397,11 @@ func (m *Manager) Reset() error {
 	return nil
 }
 
-// Begin records in the state that session has a journal. Normally, when a session ends, the extents that it has stored
-// but not committed are deleted. But a commit in the journal may still need them. So after Begin the extents are kept
-// until this daemon has no more use for the journal (End), or a later daemon has replayed it (Redo). Call Begin before
-// the first op, and again for each new session.
-func (m *Manager) Begin(ctx context.Context, session uint64) error {
+// BeginJournal records in the state that session has a journal. Normally, when a session ends, the extents that it has
+// stored but not committed are deleted. But a commit in the journal may still need them. So after BeginJournal the
+// extents are kept until this daemon has no more use for the journal (EndJournal), or a later daemon has replayed it
+// (Redo). Call BeginJournal before the first op, and again for each new session.
+func (m *Manager) BeginJournal(ctx context.Context, session uint64) error {
 	_, err := m.metadata.ApplyBatch(ctx, meta.Batch{For: session, Upto: beginOp, Peer: m.o.Peer, In: m.o.Session})
 	if err != nil {
 		return err
@@ -412,16 +412,16 @@ func (m *Manager) Begin(ctx context.Context, session uint64) error {
 	return nil
 }
 
-// Begun reports whether Begin has succeeded for session.
-func (m *Manager) Begun(session uint64) bool {
+// HasJournal reports whether BeginJournal has succeeded for session.
+func (m *Manager) HasJournal(session uint64) bool {
 	m.lock()
 	defer m.mu.Unlock()
 	return slices.Contains(m.begun, session)
 }
 
-// End undoes Begin for all sessions of this daemon. It does nothing if a later daemon would still have work to redo: an
-// op is not applied yet, or a record of the journal is still needed.
-func (m *Manager) End(ctx context.Context) error {
+// EndJournal undoes BeginJournal for all sessions of this daemon. It does nothing if a later daemon would still have
+// work to redo: an op is not applied yet, or a record of the journal is still needed.
+func (m *Manager) EndJournal(ctx context.Context) error {
 	m.lock()
 	begun := m.begun
 	left := m.last - m.applied
@@ -437,13 +437,13 @@ func (m *Manager) End(ctx context.Context) error {
 	return nil
 }
 
-// Renew switches to a new session after the old one has ended. The old session's delegations have ended with it. Ops
-// that are still queued will be sent nevertheless.
-func (m *Manager) Renew(session uint64) {
+// SetSession switches to a new session after the old one has ended. The old session's delegations have ended with it.
+// Ops that are still queued will be sent nevertheless.
+func (m *Manager) SetSession(session uint64) {
 	m.lock()
 	defer m.mu.Unlock()
 	for ino, h := range m.delegations {
-		m.keepLabel(ino, h)
+		m.keepLastKnown(ino, h)
 	}
 	m.session = session
 	m.delegations = map[meta.Ino]*delegation{}
@@ -453,10 +453,10 @@ func (m *Manager) Renew(session uint64) {
 func (m *Manager) Delegated(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.delegated(ino)
+	return m.isDelegatedLocked(ino)
 }
 
-func (m *Manager) delegated(ino meta.Ino) bool {
+func (m *Manager) isDelegatedLocked(ino meta.Ino) bool {
 	h := m.delegations[ino]
 	return h != nil && !h.ending && !h.unreleased && !m.replaying
 }
@@ -466,7 +466,7 @@ func (m *Manager) delegated(ino meta.Ino) bool {
 func (m *Manager) InNewDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.delegated(ino) && m.delegations[ino].newDir && m.leased()
+	return m.isDelegatedLocked(ino) && m.delegations[ino].newDir && m.hasLease()
 }
 
 // InOldDir reports whether ino is delegated and belongs to a directory that existed before this mount took it. A close
@@ -474,18 +474,18 @@ func (m *Manager) InNewDir(ino meta.Ino) bool {
 func (m *Manager) InOldDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.delegated(ino) && m.delegations[ino].oldDir
+	return m.isDelegatedLocked(ino) && m.delegations[ino].oldDir
 }
 
-// leased reports whether the mount may answer now.
-func (m *Manager) leased() bool {
+// hasLease reports whether the mount may answer now.
+func (m *Manager) hasLease() bool {
 	_, ok := m.coh.LeaseUntil()
 	return ok
 }
 
-// Ending notes that the delegation of ino is about to end. From now on ops on ino go through the log. The caller must
-// then call GiveUp, which ends the delegation.
-func (m *Manager) Ending(ino meta.Ino) {
+// MarkEnding notes that the delegation of ino is about to end. From now on ops on ino go through the log. The caller
+// must then call GiveUp, which ends the delegation.
+func (m *Manager) MarkEnding(ino meta.Ino) {
 	m.lock()
 	defer m.mu.Unlock()
 	if h := m.delegations[ino]; h != nil {

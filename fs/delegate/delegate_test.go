@@ -73,7 +73,7 @@ func TestCrashOfTheDaemonLosesNothing(t *testing.T) {
 		r := newRig(t, dir)
 		tree := r.own()
 		write(t, tree, "first", "")
-		if err := r.m.Begin(t.Context(), r.log.Session()); err != nil {
+		if err := r.m.BeginJournal(t.Context(), r.log.Session()); err != nil {
 			t.Fatal(err)
 		}
 		for round := range 3 {

@@ -44,7 +44,7 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 	// The repeated recall waits for it in awaitEnd.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.o.Stretch(endWithin))
 	defer cancel()
-	err = m.endAll(ctx, append([]meta.Ino{ino}, m.markEnding(next[:first], false)...))
+	err = m.endDelegations(ctx, append([]meta.Ino{ino}, m.claimForEnding(next[:first], false)...))
 	if len(next) > first {
 		select {
 		case m.ends.background <- next[first:]:
@@ -102,8 +102,8 @@ func (m *Manager) endInBackground(ctx context.Context) {
 		select {
 		case inos := <-m.ends.background:
 			for part := range slices.Chunk(inos, endLater) {
-				if claimed := m.markEnding(part, false); len(claimed) > 0 {
-					_ = m.endAll(ctx, claimed) // after an error they end when they are recalled
+				if claimed := m.claimForEnding(part, false); len(claimed) > 0 {
+					_ = m.endDelegations(ctx, claimed) // after an error they end when they are recalled
 				}
 			}
 		case <-ctx.Done():
@@ -116,7 +116,7 @@ func (m *Manager) endInBackground(ctx context.Context) {
 func (m *Manager) markRecalled(ino meta.Ino) (ours bool, err error) {
 	m.lock()
 	defer m.mu.Unlock()
-	m.acquiring.noteRecall(m.now(), ino, m.delegations[ino])
+	m.acquiring.recordRecall(m.now(), ino, m.delegations[ino])
 	if h := m.delegations[ino]; h != nil {
 		h.ending = true
 		return true, nil
@@ -173,7 +173,7 @@ func (m *Manager) neighbours(ino meta.Ino) (inos []meta.Ino) {
 		looks -= len(in)
 
 		for _, e := range in {
-			if busy := e.Inode.Type == meta.Dir && !m.idleDir(e.Inode.Ino); e.Inode.DelegatedTo == 0 || busy {
+			if busy := e.Inode.Type == meta.Dir && !m.isIdleDir(e.Inode.Ino); e.Inode.DelegatedTo == 0 || busy {
 				continue
 			}
 			inos = append(inos, e.Inode.Ino)
@@ -213,21 +213,21 @@ func (m *Manager) nearNumbers(ino meta.Ino) (inos []meta.Ino) {
 	return inos
 }
 
-// idleDir reports whether a directory is delegated and no program here seems to work in it.
-func (m *Manager) idleDir(dir meta.Ino) bool {
+// isIdleDir reports whether a directory is delegated and no program here seems to work in it.
+func (m *Manager) isIdleDir(dir meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
 	h := m.delegations[dir]
 	return h != nil && !h.ending && m.now()-h.lastUsed >= idleAfter
 }
 
-// markEnding selects those of inos whose delegations can end now, marks them as ending, and returns them. It returns
-// fewer than meta.ListMax. It skips inodes that are in use, and checks that only after setting the mark, so that no
-// local op can start between the check and the mark.
+// claimForEnding selects those of inos whose delegations can end now, marks them as ending, and returns them. It
+// returns fewer than meta.ListMax. It skips inodes that are in use, and checks that only after setting the mark, so
+// that no local op can start between the check and the mark.
 //
-// If applied is true, markEnding also skips inodes with queued ops. The goroutine of Run needs this: ending such a
+// If applied is true, claimForEnding also skips inodes with queued ops. The goroutine of Run needs this: ending such a
 // delegation waits for the queued ops, and only that goroutine sends them.
-func (m *Manager) markEnding(inos []meta.Ino, applied bool) (claimed []meta.Ino) {
+func (m *Manager) claimForEnding(inos []meta.Ino, applied bool) (claimed []meta.Ino) {
 	m.lock()
 	for _, ino := range inos {
 		h := m.delegations[ino]
@@ -262,8 +262,8 @@ func (m *Manager) markEnding(inos []meta.Ino, applied bool) (claimed []meta.Ino)
 	return claimed
 }
 
-// endAll sends the end of delegations to the log. If their inodes are too large for one op, it splits them.
-func (m *Manager) endAll(ctx context.Context, inos []meta.Ino) error {
+// endDelegations sends the end of delegations to the log. If their inodes are too large for one op, it splits them.
+func (m *Manager) endDelegations(ctx context.Context, inos []meta.Ino) error {
 	m.lock()
 	op := meta.EndDelegation{Session: m.session, Inos: inos}
 	m.ends.begin(inos)
@@ -275,7 +275,7 @@ func (m *Manager) endAll(ctx context.Context, inos []meta.Ino) error {
 	m.mu.Unlock()
 
 	if half := len(inos) / 2; half > 0 && errors.Is(err, fault.TooBig) {
-		return errors.Join(m.endAll(ctx, inos[:half]), m.endAll(ctx, inos[half:]))
+		return errors.Join(m.endDelegations(ctx, inos[:half]), m.endDelegations(ctx, inos[half:]))
 	}
 	return err
 }
@@ -284,11 +284,11 @@ func (m *Manager) endAll(ctx context.Context, inos []meta.Ino) error {
 // free.
 func (m *Manager) makeRoom(ctx context.Context) {
 	for part := range slices.Chunk(m.leastRecentlyUsed(), meta.ListMax-1) {
-		inos := m.markEnding(part, true)
+		inos := m.claimForEnding(part, true)
 		if len(inos) == 0 {
 			continue
 		}
-		if err := m.endAll(ctx, inos); err != nil {
+		if err := m.endDelegations(ctx, inos); err != nil {
 			m.o.Log.Info("delegations did not end; they end when another mount requests the inodes",
 				"inodes", len(inos), "err", err)
 			return

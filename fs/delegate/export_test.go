@@ -6,8 +6,10 @@ import (
 	"dfs/fs/meta"
 )
 
-// EndAll exports endAll for tests.
-func (m *Manager) EndAll(ctx context.Context, inos []meta.Ino) error { return m.endAll(ctx, inos) }
+// EndAll exports endDelegations for tests.
+func (m *Manager) EndAll(ctx context.Context, inos []meta.Ino) error {
+	return m.endDelegations(ctx, inos)
+}
 
 // ForgetLooks lets the mount take directories that others have just recalled.
 func (m *Manager) ForgetLooks() {

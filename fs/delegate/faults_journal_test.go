@@ -33,7 +33,7 @@ func TestClosedLogLeavesTheJournal(t *testing.T) {
 	}
 }
 
-// While a journal record counts, End leaves the session's journal in the state.
+// While a journal record counts, EndJournal leaves the session's journal in the state.
 func TestEndWaitsForTheJournal(t *testing.T) {
 	dir := t.TempDir()
 	r := newRig(t, dir)
@@ -45,17 +45,17 @@ func TestEndWaitsForTheJournal(t *testing.T) {
 	upto := func() uint64 {
 		v, _ := r.log.Newest()
 		defer v.Close()
-		n, err := meta.UptoOf(v, r.log.Session())
+		n, err := meta.LastAppliedOp(v, r.log.Session())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return n
 	}
-	if err := r.m.End(t.Context()); err != nil || upto() == 0 {
+	if err := r.m.EndJournal(t.Context()); err != nil || upto() == 0 {
 		t.Fatalf("ended while a record counts: %v", err)
 	}
 	r.j.Done(k)
-	if err := r.m.End(t.Context()); err != nil || upto() != 0 {
+	if err := r.m.EndJournal(t.Context()); err != nil || upto() != 0 {
 		t.Fatalf("not ended: %v", err)
 	}
 }

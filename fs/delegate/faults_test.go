@@ -78,7 +78,7 @@ func (r *rig) begun(t *testing.T) fstest.Tree {
 	t.Helper()
 	tree := r.own()
 	write(t, tree, "first", "")
-	if err := r.m.Begin(t.Context(), r.log.Session()); err != nil {
+	if err := r.m.BeginJournal(t.Context(), r.log.Session()); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.m.WaitLogged(t.Context()); err != nil {
@@ -97,9 +97,9 @@ func (r *rig) renew(session uint64) {
 	r.log.mu.Lock()
 	r.log.Local = next
 	r.log.mu.Unlock()
-	r.fs.Renew(session)
-	r.m.Renew(session)
-	if err := r.m.Begin(r.t.Context(), session); err != nil {
+	r.fs.RenewSession(session)
+	r.m.SetSession(session)
+	if err := r.m.BeginJournal(r.t.Context(), session); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -472,7 +472,7 @@ func TestClosedFileOutlastsAFullDrive(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if n := r.fs.Dirty(); n > 200 {
+		if n := r.fs.DirtyBytes(); n > 200 {
 			t.Errorf("%d bytes wait, including those of a removed file", n)
 		}
 		full.Store(false)

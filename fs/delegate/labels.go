@@ -15,8 +15,8 @@ import (
 // says whose they are. So each file in a new directory has a label, which outlasts the loss of its delegation. A file
 // that this mount has removed itself has a label without a name, and its bytes are not rescued.
 
-// relabel updates the label of the file that op has changed to st. The caller holds mu.
-func (m *Manager) relabel(op meta.Op, st *meta.Inode) {
+// updateLastKnown updates the label of the file that op has changed to st. The caller holds mu.
+func (m *Manager) updateLastKnown(op meta.Op, st *meta.Inode) {
 	h := m.delegations[st.Ino]
 	if h == nil || !h.newDir || st.Type != meta.File {
 		return
@@ -29,9 +29,9 @@ func (m *Manager) relabel(op meta.Op, st *meta.Inode) {
 	}
 }
 
-// relabelAfter updates the labels of all files of a local op. The caller holds mu.
-func (m *Manager) relabelAfter(l *localOp) {
-	m.relabel(l.op, &l.result.Inode)
+// updateLastKnownAfter updates the labels of all files of a local op. The caller holds mu.
+func (m *Manager) updateLastKnownAfter(l *localOp) {
+	m.updateLastKnown(l.op, &l.result.Inode)
 	for _, ino := range l.orphaned { // a rename has replaced it
 		if h := m.delegations[ino]; h != nil {
 			h.label.Name = ""
@@ -52,15 +52,15 @@ func nameGivenBy(op meta.Op) (meta.Ino, meta.NameInDir) {
 	return 0, meta.NameInDir{}
 }
 
-// keepLabel keeps the label of a delegation that is taken from this mount. The caller holds mu.
-func (m *Manager) keepLabel(ino meta.Ino, h *delegation) {
+// keepLastKnown keeps the label of a delegation that is taken from this mount. The caller holds mu.
+func (m *Manager) keepLastKnown(ino meta.Ino, h *delegation) {
 	if h.label.Name != "" {
 		m.lost[ino] = h.label
 	}
 }
 
-// forgetLabels drops the labels of lost files whose changes have all reached the log.
-func (m *Manager) forgetLabels() {
+// forgetLostFiles drops the labels of lost files whose changes have all reached the log.
+func (m *Manager) forgetLostFiles() {
 	m.lock()
 	inos := slices.Collect(maps.Keys(m.lost))
 	m.mu.Unlock()
@@ -92,37 +92,37 @@ func (m *Manager) Label(ino meta.Ino) meta.LastKnownFile {
 func (m *Manager) RemovedByOthers(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.lost[ino].Name != "" && nameless(m.view(), ino)
+	return m.lost[ino].Name != "" && isNameless(m.view(), ino)
 }
 
-// nameless reports whether ino is gone in v or has no name there. It closes v.
-func nameless(v *meta.FullView, ino meta.Ino) bool {
+// isNameless reports whether ino is gone in v or has no name there. It closes v.
+func isNameless(v *meta.FullView, ino meta.Ino) bool {
 	defer v.Close()
 	st, err := v.Stat(ino)
 	return v.Index() > 0 && (errors.Is(err, fault.NotExist) || (err == nil && st.Nlink == 0))
 }
 
-// readLabels restores the labels of the files that a journal writes to. It may no longer have the creation of a file.
-// Such a file gets a name by its number, and the owner in the Options.
-func (m *Manager) readLabels(left journal.Leftover, files FileReplayer, logged func(op uint64) bool) {
+// restoreLastKnown restores the labels of the files that a journal writes to. It may no longer have the creation of a
+// file. Such a file gets a name by its number, and the owner in the Options.
+func (m *Manager) restoreLastKnown(left journal.Leftover, files FileReplayer, logged func(op uint64) bool) {
 	m.lock()
 	defer m.mu.Unlock()
-	m.updateLabels(m.lost, left, files, logged)
+	m.replayLastKnown(m.lost, left, files, logged)
 }
 
-func (m *Manager) unknownLabel(ino meta.Ino) meta.LastKnownFile {
+func (m *Manager) placeholderLastKnown(ino meta.Ino) meta.LastKnownFile {
 	return meta.LastKnownFile{Name: fmt.Sprint("file-", ino), UID: m.o.UID, GID: m.o.GID, Size: meta.SizeMax}
 }
 
-// updateLabels applies the ops of a journal to labels, and deletes those of the files that they remove.
-func (m *Manager) updateLabels(
+// replayLastKnown applies the ops of a journal to labels, and deletes those of the files that they remove.
+func (m *Manager) replayLastKnown(
 	labels map[meta.Ino]meta.LastKnownFile, left journal.Leftover, files FileReplayer, logged func(op uint64) bool,
 ) {
 	links := map[meta.Ino]int{} // beyond the first name
 	change := func(ino meta.Ino, fn func(*meta.LastKnownFile)) {
 		l, known := labels[ino]
 		if !known {
-			l = m.unknownLabel(ino)
+			l = m.placeholderLastKnown(ino)
 		}
 		fn(&l)
 		labels[ino] = l
@@ -139,7 +139,7 @@ func (m *Manager) updateLabels(
 			continue
 		}
 
-		_, op := readDone(rec, logged)
+		_, op := readCompletedOp(rec, logged)
 		switch o := op.(type) {
 		case meta.Create:
 			labels[o.Ino] = meta.LastKnownFile{UID: o.UID, GID: o.GID}

@@ -198,7 +198,7 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var gone atomic.Bool
 		var fs *vfs.FS
-		refused := func(ino meta.Ino, err error) { fs.Refused(ino, err) }
+		refused := func(ino meta.Ino, err error) { fs.NoteRefused(ino, err) }
 		l, m, own, _, tree := built(t, func(c leased) delegate.CoherenceDriver { return between{c, &gone} },
 			delegate.Options{Refused: refused}, 0)
 		fs = own
@@ -297,7 +297,7 @@ func closedBesideALock(t *testing.T, first bool) {
 	if first {
 		overwrite(t, tree, "f", "closed", 0) // another program, without a lock
 	}
-	r.fs.Renew(r.log.Session())
+	r.fs.RenewSession(r.log.Session())
 	r.fs.FlushAll(t.Context())
 	if got := text(t, tree, "f"); got != "closed" {
 		t.Errorf("close succeeded, and the file has %q", got)

@@ -53,7 +53,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 		Session: l.Session(), Views: local.At, Now: func() time.Duration { return time.Hour },
 		Acked: func(lease.IndexSet) {}, Rejoin: func() {}, Hurry: func() { waits++; release() },
 	})
-	driver.Leased(2 * time.Hour)
+	driver.SetLease(2 * time.Hour)
 	m := delegate.New(l, driver, delegate.Options{Session: l.Session()})
 	l.Machine().Subscribe(both{follow{m}, driver})
 	fs := fstest.NewFS(l.Machine(), m, fstest.NewBlocks(), m, options(m, l.Session(), nil))

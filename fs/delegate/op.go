@@ -20,18 +20,18 @@ var _ meta.Store = (*Manager)(nil)
 // because there is no release to wait for. Otherwise op goes through the log, and Apply returns when it is released.
 // Errors come from the op, from Metadata or from CoherenceDriver.Ready.
 func (m *Manager) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return m.do(ctx, op, m.metadata.Apply)
+	return m.applyOp(ctx, op, m.metadata.Apply)
 }
 
 // ApplyUnreleased is Apply without the wait for the release.
 func (m *Manager) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return m.do(ctx, op, m.metadata.ApplyUnreleased)
+	return m.applyOp(ctx, op, m.metadata.ApplyUnreleased)
 }
 
 // ApplyUnder is like ApplyUnreleased, but the log refuses op if the given session has ended. An op on delegated inodes
 // ignores the session.
 func (m *Manager) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
-	return m.do(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return m.applyOp(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		return m.metadata.ApplyUnder(ctx, session, op)
 	})
 }
@@ -43,9 +43,9 @@ func (m *Manager) Released(ctx context.Context, index uint64) error {
 
 type applyFunc func(ctx context.Context, op meta.Op) (meta.Result, error)
 
-func (m *Manager) do(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
+func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
 	var ask recallAttempts
-	below = m.afterRemovals(m.withRecalls(below))
+	below = m.retryAfterRemovals(m.withRecalls(below))
 
 	if l, ok := op.(meta.Lock); ok { // the file's creation may still be queued, and must reach the log first
 		m.lock()
@@ -59,7 +59,7 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below applyFunc) (meta.Res
 
 	for {
 		admitted := m.metadata.Admit(op) == nil
-		locked := m.besideLock(op)
+		locked := m.isBesideLock(op)
 		m.lock()
 		if len(m.delegations) == 0 && m.overlay.Len() == 0 && len(m.undecided) == 0 && !m.acquiring.inFlight {
 			return m.proposeUninspected(ctx, op, below) // unlocks
@@ -67,7 +67,7 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below applyFunc) (meta.Res
 
 		t, err := m.inspectDecided(ctx, op)
 		if err != nil || !t.local {
-			return m.throughLog(ctx, op, t, err, below) // unlocks
+			return m.proposeThroughLog(ctx, op, t, err, below) // unlocks
 		}
 
 		c, commit := op.(meta.Commit)
@@ -76,14 +76,14 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below applyFunc) (meta.Res
 			return m.commitDirectly(ctx, c, t, below) // unlocks
 		}
 
-		if !admitted || !m.leased() || m.full() || m.nextIno == m.endIno {
+		if !admitted || !m.hasLease() || m.isQueueFull() || m.nextIno == m.endIno {
 			m.mu.Unlock()
-			if err := m.ready(ctx, op); err != nil {
+			if err := m.awaitLocalReady(ctx, op); err != nil {
 				return meta.Result{}, err
 			}
 			m.lock()
 			if t, err = m.inspectDecided(ctx, op); err != nil || !t.local {
-				return m.throughLog(ctx, op, t, err, below)
+				return m.proposeThroughLog(ctx, op, t, err, below)
 			}
 		}
 
@@ -95,9 +95,9 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below applyFunc) (meta.Res
 			if err := m.waitQueue(ctx); err != nil {
 				return meta.Result{}, err
 			}
-			return m.proposeAsItIs(ctx, op, below)
+			return m.forceThroughLog(ctx, op, below)
 		case err == errNotJournaled, err == errOvertaken:
-			return m.proposeAsItIs(ctx, op, below)
+			return m.forceThroughLog(ctx, op, below)
 		case errors.Is(err, fault.Delegated):
 			// The log has refused the op, because this mount lost its lease and one of the inodes is now delegated to
 			// another mount. Recall that delegation and start again.
@@ -123,36 +123,36 @@ func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touchedInodes,
 
 	var w *opWaiter
 	if l.waits {
-		w = m.waitLocked(l.n, l.n)
+		w = m.beginWaitLocked(l.n, l.n)
 	}
 
 	var stale []meta.Ino
-	if !l.marked() {
-		m.relabelAfter(&l)
+	if !l.isAwaited() {
+		m.updateLastKnownAfter(&l)
 		stale = m.staleAttrs(&l.queuedOp)
 	}
 	m.mu.Unlock()
 
-	m.invalidate(ctx, op, stale, !l.waits)
+	m.invalidateAttrs(ctx, op, stale, !l.waits)
 	if !l.waits {
 		return l.result, nil
 	}
 
 	err := m.awaitOutcome(ctx, op, w)
-	if l.marked() {
-		m.conclude(ctx, &l, err)
+	if l.isAwaited() {
+		m.finishAwaited(ctx, &l, err)
 	}
-	if overtaken(op, err) {
+	if isOvertaken(op, err) {
 		err = errOvertaken
 	}
 	return l.result, err
 }
 
-// overtaken reports whether the log has refused a local op only because another mount changed its inodes after the
+// isOvertaken reports whether the log has refused a local op only because another mount changed its inodes after the
 // try, or may have. The caller still waits, so the op may happen after that. The writer of a commit decides by itself.
 // An op that will fail again is repeated too: nobody has waited for the batch's release, so its refusal would reveal a
 // change that the mounts do not show yet.
-func overtaken(op meta.Op, err error) bool {
+func isOvertaken(op meta.Op, err error) bool {
 	if _, commit := op.(meta.Commit); commit || err == nil {
 		return false
 	}
@@ -163,19 +163,19 @@ func overtaken(op meta.Op, err error) bool {
 	return false
 }
 
-// proposeAsItIs sends op through the log, even if all its inodes are delegated.
-func (m *Manager) proposeAsItIs(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
+// forceThroughLog sends op through the log, even if all its inodes are delegated.
+func (m *Manager) forceThroughLog(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
 	m.lock()
 	t, err := m.inspectDecided(ctx, op)
 	t.local = false
-	return m.throughLog(ctx, op, t, err, below)
+	return m.proposeThroughLog(ctx, op, t, err, below)
 }
 
-// invalidate makes the kernel drop the attributes that a local op has changed. certain says that the op's request will
-// succeed. The reply to such a change of a name may do that for the parent directory.
-func (m *Manager) invalidate(ctx context.Context, op meta.Op, inos []meta.Ino, certain bool) {
+// invalidateAttrs makes the kernel drop the attributes that a local op has changed. certain says that the op's request
+// will succeed. The reply to such a change of a name may do that for the parent directory.
+func (m *Manager) invalidateAttrs(ctx context.Context, op meta.Op, inos []meta.Ino, certain bool) {
 	request, ok := ctx.(coherence.NameChangeRequest)
-	ok = ok && certain && meta.TraitsOf(op).Effect.OfNames()
+	ok = ok && certain && meta.TraitsOf(op).Effect.ChangesNames()
 	for _, ino := range inos {
 		if !ok || !request.ReplyInvalidates(ino) {
 			m.coh.InvalidateAttrs(ino)
@@ -215,9 +215,9 @@ type touchedInodes struct {
 	ending []meta.Ino // inodes whose delegation the op ends
 }
 
-// inspect returns the inodes that op touches. The caller holds mu. If a name does not exist, the op itself will report
-// that.
-func (m *Manager) inspect(op meta.Op) (t touchedInodes, err error) {
+// inspectOp returns the inodes that op touches. The caller holds mu. If a name does not exist, the op itself will
+// report that.
+func (m *Manager) inspectOp(op meta.Op) (t touchedInodes, err error) {
 	uses := meta.Touches(op)
 	t.inos = uses.Inos
 	t.ending = uses.Ending
@@ -225,7 +225,7 @@ func (m *Manager) inspect(op meta.Op) (t touchedInodes, err error) {
 		t.inos = append([]meta.Ino{uses.New.Dir}, t.inos...)
 	}
 
-	found, err := m.lookUp(uses.Old)
+	found, err := m.lookupNames(uses.Old)
 	if err != nil {
 		return t, err
 	}
@@ -258,7 +258,7 @@ func (m *Manager) inspect(op meta.Op) (t touchedInodes, err error) {
 
 	t.local = true
 	for _, ino := range t.inos {
-		t.local = t.local && m.delegated(ino) && m.busy[ino] == 0
+		t.local = t.local && m.isDelegatedLocked(ino) && m.busy[ino] == 0
 	}
 	return t, nil
 }
@@ -271,8 +271,8 @@ func (m *Manager) hasLevel(want uint32) bool {
 	return err == nil && now >= want
 }
 
-// lookUp returns the inodes of up to two names, or 0 for a name that does not exist.
-func (m *Manager) lookUp(names []meta.NameInDir) (found [2]meta.Ino, err error) {
+// lookupNames returns the inodes of up to two names, or 0 for a name that does not exist.
+func (m *Manager) lookupNames(names []meta.NameInDir) (found [2]meta.Ino, err error) {
 	if len(names) == 0 {
 		return found, nil
 	}
@@ -325,7 +325,7 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 	op := l.op
 	// A commit that fills a slot is accepted even if the queue is full, because the ops behind the slot are not sent
 	// until that commit arrives.
-	if m.full() && !l.fills {
+	if m.isQueueFull() && !l.fills {
 		return errFull
 	}
 
@@ -364,7 +364,7 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 	defer r.Close()
 	m.tries++
 	res, ch, err := m.overlay.Try(r, m.session, m.tries, op)
-	if m.nearQuota(ch, err) {
+	if m.isNearQuota(ch, err) {
 		return errNearQuota
 	}
 	if err != nil {
@@ -375,7 +375,7 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 		o.NotLast = true
 		op = o
 	}
-	if !l.fills && !commutes(op) {
+	if !l.fills && !commutesWithCommit(op) {
 		m.freeSlots(t.inos...)
 	}
 
@@ -383,7 +383,7 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 	l.result = res
 	l.inos = slices.Clone(ch.Attrs)
 	l.orphaned = slices.Clone(ch.Orphaned)
-	if m.record(&l.queuedOp, index) != nil {
+	if m.journalOp(&l.queuedOp, index) != nil {
 		return errNotJournaled
 	}
 	m.enqueue(l.queuedOp, ch, l.fills)
@@ -397,13 +397,13 @@ func (m *Manager) enqueue(q queuedOp, ch *meta.Change, fills bool) {
 	q.at = m.o.Now()
 
 	// Count the bytes that the op writes. They can far exceed the op's own size, as when a new file inherits an ACL.
-	keys, wrote := m.overlay.Written()
+	keys, wrote := m.overlay.LastTryWrites()
 	q.keys = keys
 	q.bytes = max(q.bytes, wrote)
-	if q.marked() {
+	if q.isAwaited() {
 		m.undecided = append(m.undecided, undecidedOp{n: q.n, inos: q.inos, keys: keys})
 	} else {
-		m.overlay.Keep()
+		m.overlay.AcceptLastTry()
 		for _, key := range keys {
 			m.wrote[key] = max(m.wrote[key], q.n)
 		}
@@ -450,9 +450,9 @@ func (m *Manager) enqueue(q queuedOp, ch *meta.Change, fills bool) {
 	m.freeSlots(ch.Gone...)
 
 	if c, ok := q.op.(meta.Commit); ok && fills {
-		m.fill(c.Ino, q)
+		m.fillSlot(c.Ino, q)
 	} else {
-		m.queueUp(q)
+		m.appendToQueue(q)
 	}
 }
 
@@ -460,9 +460,9 @@ func (m *Manager) enqueue(q queuedOp, ch *meta.Change, fills bool) {
 func (m *Manager) staleAttrs(q *queuedOp) (stale []meta.Ino) {
 	for _, ino := range q.inos {
 		switch h := m.delegations[ino]; {
-		case h == nil && q.marked(): // the delegation has ended during the wait
+		case h == nil && q.isAwaited(): // the delegation has ended during the wait
 			stale = append(stale, ino)
-		case h != nil && h.cached && (h.typ == meta.Dir || !knownToKernel(q.op)):
+		case h != nil && h.cached && (h.typ == meta.Dir || !isKnownToKernel(q.op)):
 			h.cached = h.typ == meta.Dir // the kernel may keep a part of them, see invalidate
 			stale = append(stale, ino)
 		}
@@ -470,8 +470,8 @@ func (m *Manager) staleAttrs(q *queuedOp) (stale []meta.Ino) {
 	return stale
 }
 
-// queueUp appends the newest op to the queue. The caller holds mu.
-func (m *Manager) queueUp(q queuedOp) {
+// appendToQueue appends the newest op to the queue. The caller holds mu.
+func (m *Manager) appendToQueue(q queuedOp) {
 	if len(m.queue) == 0 && m.last == m.applied+1 {
 		m.oldest = q.at
 	}
@@ -479,20 +479,20 @@ func (m *Manager) queueUp(q queuedOp) {
 	clock.Wake(m.work)
 }
 
-// knownToKernel reports whether the kernel knows that op changes a file's attributes, because it has asked for the
+// isKnownToKernel reports whether the kernel knows that op changes a file's attributes, because it has asked for the
 // change. The kernel then ignores the attributes in older replies by itself, and needs no invalidation.
-func knownToKernel(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Contents }
+func isKnownToKernel(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Contents }
 
-// throughLog proposes op, once the log has applied the queued ops on the same inodes. t and err are the results of
-// Manager.inspect. The caller holds mu, which throughLog unlocks.
-func (m *Manager) throughLog(
+// proposeThroughLog proposes op, once the log has applied the queued ops on the same inodes. t and err are the results
+// of Manager.inspectOp. The caller holds mu, which proposeThroughLog unlocks.
+func (m *Manager) proposeThroughLog(
 	ctx context.Context, op meta.Op, t touchedInodes, err error, below applyFunc,
 ) (meta.Result, error) {
 	if err != nil {
 		m.mu.Unlock()
 		return meta.Result{}, err
 	}
-	m.noteChange(op)
+	m.recordDirChanges(op)
 	// Give up the queue's placeholders (slots) for commits of these inodes. op may be such a commit. It would then wait
 	// for queued ops that its own placeholder holds back.
 	m.freeSlots(t.inos...)
@@ -513,7 +513,7 @@ func (m *Manager) throughLog(
 	defer func() {
 		m.lock()
 		defer m.mu.Unlock()
-		m.relabel(op, &r.Inode)
+		m.updateLastKnown(op, &r.Inode)
 		for _, ino := range t.inos {
 			m.busy[ino]--
 			if m.busy[ino] == 0 {
@@ -540,18 +540,19 @@ const directExtents = 256
 func (m *Manager) commitDirectly(
 	ctx context.Context, op meta.Commit, t touchedInodes, below applyFunc,
 ) (meta.Result, error) {
-	r, err := m.throughLog(ctx, op, t, nil, below)
+	r, err := m.proposeThroughLog(ctx, op, t, nil, below)
 	m.lock() // this also updates m.delegations, in case the delegation has ended meanwhile
 	defer m.mu.Unlock()
-	if err == nil && m.delegated(op.Ino) {
+	if err == nil && m.isDelegatedLocked(op.Ino) {
 		r.Index = 0
 		m.delegations[op.Ino].lastUsed = m.now()
 	}
 	return r, err
 }
 
-// ready waits until an op can be tried locally. That needs a lease, room in the queue, and reserved inode numbers.
-func (m *Manager) ready(ctx context.Context, op meta.Op) error {
+// awaitLocalReady waits until an op can be tried locally. That needs a lease, room in the queue, and reserved inode
+// numbers.
+func (m *Manager) awaitLocalReady(ctx context.Context, op meta.Op) error {
 	if err := m.coh.Ready(ctx); err != nil {
 		return err
 	}
@@ -562,7 +563,7 @@ func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 	for {
 		m.lock()
 		_, fills := m.numberOf(op)
-		full := m.full() && !fills
+		full := m.isQueueFull() && !fills
 		progress := m.progress.C()
 		numbers := m.nextIno < m.endIno
 		m.mu.Unlock()
@@ -573,7 +574,7 @@ func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 				return err
 			}
 		case !numbers:
-			if err := m.reserve(ctx); err != nil {
+			if err := m.reserveInodes(ctx); err != nil {
 				return err
 			}
 		default:
@@ -582,16 +583,17 @@ func (m *Manager) ready(ctx context.Context, op meta.Op) error {
 	}
 }
 
-// full reports whether new ops must wait, because the unapplied ops are too many or too large, or the oldest of them is
-// too old, or some are outdated. The caller holds mu.
-func (m *Manager) full() bool {
+// isQueueFull reports whether new ops must wait, because the unapplied ops are too many or too large, or the oldest of
+// them is too old, or some are outdated. The caller holds mu.
+func (m *Manager) isQueueFull() bool {
 	n := m.last - m.applied
 	return n >= queueMax || m.bytes >= bytesMax || (n > 0 && m.o.Now().Sub(m.oldest) >= oldestMax) ||
 		m.applied < m.outdated
 }
 
-// reserve reserves inode numbers. Two concurrent calls reserve two ranges, and the numbers of one range are wasted.
-func (m *Manager) reserve(ctx context.Context) error {
+// reserveInodes reserves inode numbers. Two concurrent calls reserve two ranges, and the numbers of one range are
+// wasted.
+func (m *Manager) reserveInodes(ctx context.Context) error {
 	r, err := m.metadata.ApplyUnreleased(ctx, meta.ReserveInos{Count: reserveCount})
 	if err != nil {
 		return err

@@ -36,13 +36,13 @@ func (m *Manager) checkOtherHolder(v meta.View, obj coherence.CachedObject) erro
 		return nil
 	}
 	st, err := v.Stat(obj.Ino())
-	if err != nil || st.DelegatedTo == 0 || !m.foreign(st.DelegatedTo) || !m.leased() {
+	if err != nil || st.DelegatedTo == 0 || !m.isOtherSession(st.DelegatedTo) || !m.hasLease() {
 		return nil // if Stat has failed, the caller's own read fails too
 	}
 	return &otherHolderError{st.DelegatedTo, st.Ino}
 }
 
-func (m *Manager) foreign(session uint64) bool {
+func (m *Manager) isOtherSession(session uint64) bool {
 	m.lock()
 	defer m.mu.Unlock()
 	return session != m.session
@@ -74,7 +74,7 @@ func (a *recallAttempts) recall(ctx context.Context, m *Manager, session uint64,
 			clock.Sleep(ctx, recallPoll)
 		case a.tries > 0:
 			pause := min(recallPoll, time.Millisecond<<min(a.tries-1, 5))
-			if !m.leased() {
+			if !m.hasLease() {
 				a.denials = coherence.DenialTracker{}
 			} else if err := a.denials.Add(ino, pause, m.o.Stretch); err != nil {
 				m.o.Log.Error("cannot recall a delegation", "err", err)
@@ -111,7 +111,7 @@ func (m *Manager) withRecalls(below applyFunc) applyFunc {
 // recallFor recalls the inodes of op that are delegated to other sessions.
 func (m *Manager) recallFor(ctx context.Context, ask *recallAttempts, op meta.Op) error {
 	m.lock()
-	t, err := m.inspect(op)
+	t, err := m.inspectOp(op)
 	m.mu.Unlock()
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func (m *Manager) recallAll(ctx context.Context, ask *recallAttempts, inos []met
 			v := meta.NewView(r, index)
 			st, err := v.Stat(ino)
 			v.Close()
-			if err != nil || st.DelegatedTo == 0 || !m.foreign(st.DelegatedTo) {
+			if err != nil || st.DelegatedTo == 0 || !m.isOtherSession(st.DelegatedTo) {
 				break
 			}
 			if err := ask.recall(ctx, m, st.DelegatedTo, ino); err != nil {

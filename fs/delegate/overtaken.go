@@ -30,8 +30,8 @@ type ConflictCopier interface {
 	CopyRecord(ctx context.Context, body []byte, rights bool, done func()) error
 }
 
-// owe journals a conflict copy until done is called. The kind of record exists since the given level.
-func (m *Manager) owe(kind byte, since uint32, body []byte) (done func()) {
+// journalCopy journals a conflict copy until done is called. The kind of record exists since the given level.
+func (m *Manager) journalCopy(kind byte, since uint32, body []byte) (done func()) {
 	j := m.o.Journal
 	if j == nil || m.Level() < since {
 		return func() {}
@@ -57,7 +57,7 @@ func (m *Manager) OwesCopies() bool { return m.copies.Load() > 0 }
 
 // copyOvertaken journals the refused commits of one file, and passes them to Options.Overtaken.
 func (m *Manager) copyOvertaken(ctx context.Context, file meta.LastKnownFile, commits []meta.Commit, wait bool) {
-	done := m.owe(kindOvertaken, level.Homes, m.encodeOvertaken(file, commits))
+	done := m.journalCopy(kindOvertaken, level.Homes, m.encodeOvertaken(file, commits))
 	end := m.offerCarried(commits)
 	m.o.Overtaken(ctx, file, commits, wait, func() {
 		end()
@@ -68,7 +68,7 @@ func (m *Manager) copyOvertaken(ctx context.Context, file meta.LastKnownFile, co
 // copyOutdated journals a record of an earlier daemon anew, because its copy may take longer than the replay.
 func (m *Manager) copyOutdated(ctx context.Context, files FileReplayer, body []byte, rights bool) {
 	if c, ok := files.(ConflictCopier); ok {
-		done := m.owe(kindOutdated, level.Programs, body)
+		done := m.journalCopy(kindOutdated, level.Programs, body)
 		if err := c.CopyRecord(ctx, body, rights, done); err != nil {
 			m.o.Log.Error("bytes dropped: the record of a conflict copy cannot be read", "err", err)
 			done()

@@ -64,7 +64,7 @@ func copyDespite(t *testing.T, event string) {
 
 	if event == "stop" {
 		r.stop()
-		must(t, r.m.End(ctx))
+		must(t, r.m.EndJournal(ctx))
 		must(t, r.j.Close())
 		away.Store(false)
 	} else {

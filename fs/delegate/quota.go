@@ -15,8 +15,8 @@ import (
 // errNearQuota says that only the log can tell whether a quota has room for an op.
 var errNearQuota = errors.New("a quota is nearly used up")
 
-// nearQuota reports whether the queued ops could change the outcome of a try. The caller holds mu.
-func (m *Manager) nearQuota(ch *meta.Change, err error) bool {
+// isNearQuota reports whether the queued ops could change the outcome of a try. The caller holds mu.
+func (m *Manager) isNearQuota(ch *meta.Change, err error) bool {
 	queued := int64(m.last - m.applied)
 	if err != nil {
 		return queued > 0 && errors.Is(err, fault.Quota)
@@ -26,12 +26,12 @@ func (m *Manager) nearQuota(ch *meta.Change, err error) bool {
 
 // waitQueue waits until the log has applied all earlier local ops.
 func (m *Manager) waitQueue(ctx context.Context) error {
-	_, last := m.reached()
+	_, last := m.opProgress()
 	return m.waitApplied(ctx, last)
 }
 
-// afterRemovals proposes an op again that a quota has refused, once the log has the queued removals.
-func (m *Manager) afterRemovals(below applyFunc) applyFunc {
+// retryAfterRemovals proposes an op again that a quota has refused, once the log has the queued removals.
+func (m *Manager) retryAfterRemovals(below applyFunc) applyFunc {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		r, err := below(ctx, op)
 		if !errors.Is(err, fault.Quota) || m.waitQueue(ctx) != nil {
@@ -41,9 +41,9 @@ func (m *Manager) afterRemovals(below applyFunc) applyFunc {
 	}
 }
 
-// retreed makes new local ops wait until the overlay is empty, if the log has given delegated inodes another quota.
-// Otherwise each op would pass the old number on to the next one. The caller holds mu.
-func (m *Manager) retreed(inos []meta.Ino) {
+// noteQuotaChange makes new local ops wait until the overlay is empty, if the log has given delegated inodes another
+// quota. Otherwise each op would pass the old number on to the next one. The caller holds mu.
+func (m *Manager) noteQuotaChange(inos []meta.Ino) {
 	if slices.ContainsFunc(inos, func(ino meta.Ino) bool { return m.touched[ino] != 0 }) {
 		m.outdated = m.last
 	}

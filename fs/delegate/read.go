@@ -34,7 +34,7 @@ func (m *Manager) Read(
 	var ask recallAttempts
 	for {
 		m.lock()
-		alone := m.delegated(obj.Ino())
+		alone := m.isDelegatedLocked(obj.Ino())
 		after := m.touched[obj.Ino()]
 		failed := m.failedOn(obj.Ino())
 		m.mu.Unlock()
@@ -69,12 +69,12 @@ func (m *Manager) Read(
 		keep := true
 		valid, err := m.coh.ReadDelegated(ctx, obj, func() error {
 			m.lock()
-			if !m.delegated(obj.Ino()) {
+			if !m.isDelegatedLocked(obj.Ino()) {
 				m.mu.Unlock()
 				return errEnded
 			}
 			v := m.view()
-			keep = !obj.IsAttr() || m.cacheable(obj.Ino())
+			keep = !obj.IsAttr() || m.mayCacheAttrs(obj.Ino())
 			m.mu.Unlock()
 			defer v.Close()
 			return fn(v)
@@ -97,8 +97,8 @@ func (m *Manager) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 	return m.coh.Hold(exclusive, dirs...)
 }
 
-// Lease implements the method of coherence.Driver.
-func (m *Manager) Lease() uint64 { return m.coh.Lease() }
+// LeaseNumber implements the method of coherence.Driver.
+func (m *Manager) LeaseNumber() uint64 { return m.coh.LeaseNumber() }
 
 // Wake implements vfs.Coherence.
 func (m *Manager) Wake(ctx context.Context) { m.coh.Wake(ctx) }
@@ -119,26 +119,26 @@ func (m *Manager) Push(ino meta.Ino, read func() (off int64, p []byte, err error
 	return fault.New("push", fault.Unsupported, "")
 }
 
-// Clean reports whether every change of obj is acknowledged and released. Changes of an inode that is delegated to this
-// mount need no release. So its names and bytes are always clean, and its attributes are clean if the kernel may cache
-// them.
-func (m *Manager) Clean(obj coherence.CachedObject) bool {
+// IsClean reports whether every change of obj is acknowledged and released. Changes of an inode that is delegated to
+// this mount need no release. So its names and bytes are always clean, and its attributes are clean if the kernel may
+// cache them.
+func (m *Manager) IsClean(obj coherence.CachedObject) bool {
 	m.lock()
 	defer m.mu.Unlock()
 	switch {
-	case m.delegated(obj.Ino()):
-		return !obj.IsAttr() || m.cacheable(obj.Ino())
+	case m.isDelegatedLocked(obj.Ino()):
+		return !obj.IsAttr() || m.mayCacheAttrs(obj.Ino())
 	case m.touched[obj.Ino()] != 0:
 		return false
 	}
-	return m.coh.Clean(obj)
+	return m.coh.IsClean(obj)
 }
 
-// cacheable reports whether the kernel may cache the attributes of the delegated inode ino. A file's attributes may be
-// cached if the queue has no op on the file, except its creation and atimes. A directory's attributes may always be
+// mayCacheAttrs reports whether the kernel may cache the attributes of the delegated inode ino. A file's attributes may
+// be cached if the queue has no op on the file, except its creation and atimes. A directory's attributes may always be
 // cached, because every path look-up needs them. A true result is remembered, so that a later local op can invalidate
 // the cached attributes. The caller holds mu.
-func (m *Manager) cacheable(ino meta.Ino) bool {
+func (m *Manager) mayCacheAttrs(ino meta.Ino) bool {
 	h := m.delegations[ino]
 	if h.typ == 0 {
 		v := m.view()

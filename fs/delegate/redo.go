@@ -33,8 +33,8 @@ type FileReplayer interface {
 	Redo(ctx context.Context, sessions []uint64, body []byte, changed bool) error
 }
 
-// Forget undoes the Begin of an earlier session. That session's journal will not be replayed any more.
-func (m *Manager) Forget(ctx context.Context, session uint64) error {
+// ForgetJournal undoes the BeginJournal of an earlier session. That session's journal will not be replayed any more.
+func (m *Manager) ForgetJournal(ctx context.Context, session uint64) error {
 	_, err := m.sendUntilDone(ctx, meta.Batch{For: session})
 	return err
 }
@@ -58,7 +58,7 @@ func (m *Manager) Redo(
 			continue
 		}
 
-		err := m.redo(ctx, left, files, skip)
+		err := m.redoJournal(ctx, left, files, skip)
 		if j := m.o.Journal; err == nil && j != nil && j.Live() > 0 {
 			err = j.Sync() // it has the bytes that could not be sent, and their old records are about to end
 		}
@@ -69,7 +69,7 @@ func (m *Manager) Redo(
 		}
 
 		if err == nil && !slices.Contains(rescues, left.Session) {
-			err = m.Forget(ctx, left.Session)
+			err = m.ForgetJournal(ctx, left.Session)
 		}
 		if err != nil {
 			return err
@@ -84,12 +84,12 @@ func (m *Manager) setReplaying(on bool) {
 	m.replaying = on
 }
 
-func (m *Manager) redo(
+func (m *Manager) redoJournal(
 	ctx context.Context, left journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
 ) error {
 	upto, sessions, err := m.journalProgress(left.Session)
 	for errors.Is(err, fault.Busy) && ctx.Err() == nil { // the state is being fetched
-		pause(ctx)
+		pauseBeforeRetry(ctx)
 		upto, sessions, err = m.journalProgress(left.Session)
 	}
 	if err != nil || upto == 0 { // 0: the session has ended cleanly
@@ -100,8 +100,8 @@ func (m *Manager) redo(
 		return err
 	}
 
-	left.Records = intoSlots(left.Records)
-	m.readLabels(left, files, func(n uint64) bool { return n <= upto })
+	left.Records = mergeSlots(left.Records)
+	m.restoreLastKnown(left, files, func(n uint64) bool { return n <= upto })
 	last := newestRecords(left, files)
 	changed, marked, err := m.changedSince(left, sessions, files)
 	if err != nil {
@@ -119,7 +119,7 @@ func (m *Manager) redo(
 	}
 
 	again := redoBatch{m: m, sessions: sessions, b: meta.Batch{For: left.Session, Upto: upto}}
-	if err := again.copySetbacks(ctx, left); err != nil {
+	if err := again.copyFailedOps(ctx, left); err != nil {
 		return err
 	}
 
@@ -137,12 +137,12 @@ func (m *Manager) redo(
 				continue
 			case n != again.b.Upto+1:
 				m.o.Log.Error("the journal has a gap; later changes are dropped", "after", again.b.Upto, "next", n)
-				m.notRedone(0)
+				m.reportNotRedone(0)
 				return again.send(ctx)
 			case err != nil:
-				err = again.leaveOut(ctx, n, err)
+				err = again.skipOp(ctx, n, err)
 			case only && changed[ino] && !marked:
-				err = again.leaveOut(ctx, n,
+				err = again.skipOp(ctx, n,
 					fault.New("redo", fault.Conflict, "%s was changed by another mount since", meta.Describe(op)))
 			default:
 				err = again.add(ctx, n, op, len(rec.Body))
@@ -171,10 +171,10 @@ func (m *Manager) redo(
 				return ctx.Err()
 			}
 			m.o.Log.Warn("a file closed before a crash was changed by another mount since", "err", err)
-			m.tooLate(ino)
+			m.reportTooLate(ino)
 		case fault.Corrupt:
 			m.o.Log.Error("bytes of a file closed before a crash cannot be read", "err", err)
-			m.notRedone(ino)
+			m.reportNotRedone(ino)
 		default:
 			if err != nil {
 				return err
@@ -192,27 +192,27 @@ func (m *Manager) redo(
 	return nil
 }
 
-// notAccepted reports that the log has refused an op from before the crash.
-func (m *Manager) notAccepted(op meta.Op, why error) {
+// reportRefused reports that the log has refused an op from before the crash.
+func (m *Manager) reportRefused(op meta.Op, why error) {
 	ino := meta.Touches(op).Overwrites
 	if rename, is := op.(meta.Rename); is && ino == meta.Nothing {
 		ino = rename.Ino
 	}
 	if ino != 0 && (errors.Is(why, fault.Conflict) || placeIsGone(why)) {
-		m.tooLate(ino)
+		m.reportTooLate(ino)
 	} else {
-		m.notRedone(ino)
+		m.reportNotRedone(ino)
 	}
 }
 
-func (m *Manager) tooLate(ino meta.Ino) {
+func (m *Manager) reportTooLate(ino meta.Ino) {
 	if m.o.TooLate != nil {
 		m.o.TooLate(ino)
 	}
 }
 
-// notRedone reports that a change of ino from before the crash is lost; 0: of any file.
-func (m *Manager) notRedone(ino meta.Ino) {
+// reportNotRedone reports that a change of ino from before the crash is lost; 0: of any file.
+func (m *Manager) reportNotRedone(ino meta.Ino) {
 	if m.o.NotRedone != nil {
 		m.o.NotRedone(ino)
 	}
@@ -281,7 +281,7 @@ func (m *Manager) journalProgress(journal uint64) (upto uint64, sessions []uint6
 	if index == 0 {
 		return 0, nil, fault.New("redo", fault.Busy, "there is no state")
 	}
-	if upto, err = meta.UptoOf(r, journal); err != nil {
+	if upto, err = meta.LastAppliedOp(r, journal); err != nil {
 		return 0, nil, err
 	}
 	// This daemon may have a new session by now, and an earlier one may have continued the journal.
@@ -320,16 +320,16 @@ func (m *Manager) sendUntilDone(ctx context.Context, b meta.Batch) (failures []m
 	for told := false; ; told = true {
 		failures, err = m.sendBatch(ctx, b)
 		switch {
-		case err == nil, ctx.Err() != nil, errors.Is(err, fault.Closed), permanent(err):
+		case err == nil, ctx.Err() != nil, errors.Is(err, fault.Closed), isPermanent(err):
 			return failures, err
 		case !told:
 			m.o.Log.Warn("changes of the last daemon are not in the log yet; trying again", "err", err)
 		}
-		pause(ctx)
+		pauseBeforeRetry(ctx)
 	}
 }
 
-func pause(ctx context.Context) { clock.Sleep(ctx, retryAfter) }
+func pauseBeforeRetry(ctx context.Context) { clock.Sleep(ctx, retryAfter) }
 
 // readOp returns the op of a record as the log gets it, so perhaps as a meta.ConditionalOp.
 func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
@@ -339,12 +339,12 @@ func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
 	return n, op, err
 }
 
-// readDone returns the op of a record without its conditions. It returns nil for an awaited op that is not logged,
-// because no program has seen it succeed.
-func readDone(rec journal.Record, logged func(op uint64) bool) (uint64, meta.Op) {
+// readCompletedOp returns the op of a record without its conditions. It returns nil for an awaited op that is not
+// logged, because no program has seen it succeed.
+func readCompletedOp(rec journal.Record, logged func(op uint64) bool) (uint64, meta.Op) {
 	n, op, _ := readOp(rec)
-	t := meta.AsTried(op)
-	if t.Awaited() && !logged(n) {
+	t := meta.AsConditional(op)
+	if t.IsAwaited() && !logged(n) {
 		return n, nil
 	}
 	return n, t.Op
@@ -404,10 +404,10 @@ func (a *redoBatch) add(ctx context.Context, n uint64, op meta.Op, bytes int) er
 	return nil
 }
 
-// leaveOut skips an op that cannot be read or must not be done any more.
-func (a *redoBatch) leaveOut(ctx context.Context, n uint64, why error) error {
+// skipOp skips an op that cannot be read or must not be done any more.
+func (a *redoBatch) skipOp(ctx context.Context, n uint64, why error) error {
 	a.m.o.Log.Error("skipped a change from before a crash", "err", why)
-	a.m.notRedone(0)
+	a.m.reportNotRedone(0)
 	if err := a.send(ctx); err != nil {
 		return err
 	}
@@ -430,13 +430,13 @@ func (a *redoBatch) send(ctx context.Context) error {
 func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
 	failures, err := a.m.sendUntilDone(ctx, b)
 	switch k := len(b.Ops) / 2; {
-	case permanent(err) && k > 0:
+	case isPermanent(err) && k > 0:
 		first := meta.Batch{For: b.For, Upto: b.Upto - uint64(len(b.Ops)-k), Ops: b.Ops[:k]}
 		if err := a.sendAndRescue(ctx, first); err != nil {
 			return err
 		}
 		return a.sendAndRescue(ctx, meta.Batch{For: b.For, Upto: b.Upto, Ops: b.Ops[k:]})
-	case permanent(err):
+	case isPermanent(err):
 		failures = []meta.BatchFailure{{Err: err}}
 	case err != nil:
 		return err
@@ -445,13 +445,13 @@ func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
 	var refused []refusedOp
 	for _, f := range a.m.withRemoved(failures, len(b.Ops), func(i int) meta.Op { return b.Ops[i] }) {
 		refused = append(refused, a.refusalOf(b.Ops[f.At], f.Err))
-		t := meta.AsTried(b.Ops[f.At])
-		if t.Awaited() {
+		t := meta.AsConditional(b.Ops[f.At])
+		if t.IsAwaited() {
 			continue
 		}
 		a.m.o.Log.Warn("a change from before a crash is no longer possible",
 			"op", meta.Describe(t.Op), "err", f.Err)
-		a.m.notAccepted(t.Op, f.Err)
+		a.m.reportRefused(t.Op, f.Err)
 	}
 
 	a.ops += len(b.Ops) - len(failures)
@@ -459,9 +459,9 @@ func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
 		return nil
 	}
 
-	a.m.keepRefused(ctx, refused, true)
+	a.m.rescueRefused(ctx, refused, true)
 	a.m.reportUndone(refused)
-	return a.m.settle(ctx, b.For, b.Upto)
+	return a.m.clearFailedOps(ctx, b.For, b.Upto)
 }
 
 // refusalOf describes an op of the journal that the log has refused.
@@ -470,7 +470,7 @@ func (a *redoBatch) refusalOf(sent meta.Op, err error) refusedOp {
 	if !knows {
 		return refusedOp{queuedOp{op: sent}, err, a.wasAwaited(sent)}
 	}
-	return refusedOp{queuedOp{op: t.Op}, err, t.Awaited()}
+	return refusedOp{queuedOp{op: t.Op}, err, t.IsAwaited()}
 }
 
 // wasAwaited reports whether op creates or writes a file in an old directory. Its caller was still waiting at the

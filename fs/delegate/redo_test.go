@@ -38,7 +38,7 @@ func TestRedoContinuesAfterAFailedFlush(t *testing.T) {
 			if err := next.j.Forget(); err != nil {
 				t.Fatal(err)
 			}
-			if err := next.m.Begin(t.Context(), next.log.Session()); err != nil {
+			if err := next.m.BeginJournal(t.Context(), next.log.Session()); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := next.other().Stat("later"); err != nil {
@@ -178,7 +178,7 @@ func TestNothingIsRedoneAfterACleanEnd(t *testing.T) {
 	r.fs.FlushAll(t.Context())
 	left := r.left(dir)
 	r.stop()
-	if err := r.m.End(t.Context()); err != nil {
+	if err := r.m.EndJournal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	next := r.successor("")
@@ -371,7 +371,7 @@ func TestClosedBytesAfterACut(t *testing.T) {
 	r := newRig(t, dir)
 	tree := r.own()
 	write(t, tree, "first", "")
-	must(t, r.m.Begin(t.Context(), r.log.Session()))
+	must(t, r.m.BeginJournal(t.Context(), r.log.Session()))
 	write(t, tree, "f", "closed")
 	st, _ := tree.Stat("f")
 	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
@@ -394,12 +394,12 @@ func TestCrashInATruncation(t *testing.T) {
 	r := newRig(t, dir)
 	tree := r.own()
 	write(t, tree, "f", "0123456789")
-	must(t, r.m.Begin(t.Context(), r.log.Session()))
+	must(t, r.m.BeginJournal(t.Context(), r.log.Session()))
 	r.fs.FlushAll(t.Context())
 	must(t, r.m.WaitLogged(t.Context()))
 	overwrite(t, tree, "f", "tail", 10) // the close is delayed
 	st, _ := tree.Stat("f")
-	r.m.Ending(meta.Ino(st.Ino)) // as Recall does: another mount looks at the file
+	r.m.MarkEnding(meta.Ino(st.Ino)) // as Recall does: another mount looks at the file
 	var left []journal.Leftover
 	r.log.mu.Lock()
 	r.log.after = func(op meta.Op) {

@@ -80,7 +80,7 @@ func (m mishap) play(t *testing.T, crashAt int) (crashed bool) {
 			time.Sleep(d)
 			synctest.Wait()
 			if len(remains) == 0 {
-				return err != nil || r.m.OwesCopies() || r.fs.JournalWaits() // as status asks
+				return err != nil || r.m.OwesCopies() || r.fs.JournalWaitsForRoom() // as status asks
 			}
 			r = r.successor(<-remains)
 			crashed = true

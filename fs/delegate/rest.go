@@ -15,7 +15,7 @@ func (m *Manager) GiveUpAll(ctx context.Context) (done bool) {
 	all := slices.Sorted(maps.Keys(m.delegations))
 	m.mu.Unlock()
 	for part := range slices.Chunk(all, meta.ListMax-1) {
-		if inos := m.markEnding(part, true); len(inos) > 0 && m.endAll(ctx, inos) != nil {
+		if inos := m.claimForEnding(part, true); len(inos) > 0 && m.endDelegations(ctx, inos) != nil {
 			return false
 		}
 	}

@@ -195,7 +195,7 @@ func (leased) Wake(context.Context)              {}
 func (leased) LeaseUntil() (time.Duration, bool) { return time.Hour, true }
 func (leased) InvalidateAttrs(meta.Ino)          {}
 func (leased) ForgetAll()                        {}
-func (leased) Lease() uint64                     { return 0 }
+func (leased) LeaseNumber() uint64               { return 0 }
 
 // follow passes on the changes of the log to a mount.
 type follow struct{ m *delegate.Manager }
@@ -481,7 +481,7 @@ func redo(t *testing.T, next *rig, left []journal.Leftover) {
 func (r *rig) redo(ctx context.Context, left []journal.Leftover) error {
 	kv, index := r.log.Newest()
 	v := meta.NewView(kv, index)
-	skip, err := vfs.Revoked(left, v)
+	skip, err := vfs.RevokedRecords(left, v)
 	v.Close()
 	if err != nil {
 		return err

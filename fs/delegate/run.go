@@ -29,10 +29,10 @@ func (m *Manager) Run(ctx context.Context) error {
 
 	var others sync.WaitGroup
 	defer others.Wait()
-	others.Go(func() { m.acquire(ctx) })
+	others.Go(func() { m.acquireLoop(ctx) })
 	others.Go(func() { m.endInBackground(ctx) })
 	others.Go(func() { m.endTrashed(ctx) })
-	others.Go(func() { m.flushClosed(ctx) })
+	others.Go(func() { m.flushClosedLoop(ctx) })
 
 	rush := false        // somebody waits for ops behind an empty slot
 	var awaited uint64   // nobody waits for a later op
@@ -51,15 +51,15 @@ func (m *Manager) Run(ctx context.Context) error {
 			if rush {
 				every = rushEvery
 			}
-			urgent, err := m.gather(ctx, every)
+			urgent, err := m.gatherOps(ctx, every)
 			if err == nil {
 				if urgent {
-					_, awaited = m.reached()
+					_, awaited = m.opProgress()
 				}
 
-				stopped, pause, err := m.send(sending, true)
+				stopped, pause, err := m.sendQueued(sending, true)
 				resume = time.Now().Add(pause)
-				applied, _ := m.reached()
+				applied, _ := m.opProgress()
 				rush = stopped && applied < awaited
 				if stopped {
 					m.stoppedAtSlot(rush)
@@ -83,7 +83,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		m.lock()
 		clear(m.slots.of) // no file is flushed any more
 		m.mu.Unlock()
-		_, _, err := m.send(sending, false)
+		_, _, err := m.sendQueued(sending, false)
 		if s := m.Status(); s.Queue > 0 {
 			m.o.Log.Error("changes made here are not in the log; they stay in the journal", "ops", s.Queue, "err", err)
 		}
@@ -91,16 +91,16 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 }
 
-// reached returns the numbers of the last op that the log has applied, and of the last local op.
-func (m *Manager) reached() (applied, last uint64) {
+// opProgress returns the numbers of the last op that the log has applied, and of the last local op.
+func (m *Manager) opProgress() (applied, last uint64) {
 	m.lock()
 	defer m.mu.Unlock()
 	return m.applied, m.last
 }
 
-// gather waits for more ops to join the batch. It returns at once, with urgent set, if a caller waits for the queued
+// gatherOps waits for more ops to join the batch. It returns at once, with urgent set, if a caller waits for the queued
 // ops. While an fsync is storing bytes, gather waits longer, so that the fsync's commit can join the batch.
-func (m *Manager) gather(ctx context.Context, every time.Duration) (urgent bool, err error) {
+func (m *Manager) gatherOps(ctx context.Context, every time.Duration) (urgent bool, err error) {
 	t := time.NewTimer(every)
 	defer t.Stop()
 	for waited := every; ; waited += batchEvery {
@@ -118,21 +118,21 @@ func (m *Manager) gather(ctx context.Context, every time.Duration) (urgent bool,
 	}
 }
 
-// Syncing announces an fsync. Batches are held back until its commit is queued, because a batch in flight would delay
-// that commit by up to two round trips. The caller must call end when the fsync returns.
-func (m *Manager) Syncing() (end func()) {
+// BeginFsync announces an fsync. Batches are held back until its commit is queued, because a batch in flight would
+// delay that commit by up to two round trips. The caller must call end when the fsync returns.
+func (m *Manager) BeginFsync() (end func()) {
 	m.syncing.Add(1)
 	return func() { m.syncing.Add(-1) }
 }
 
-// send sends the queued ops to the log, one batch at a time. It stops at an empty slot. After an error the rest stays
-// queued, and in the journal. If mayPause is set, it may leave the ops that come meanwhile, and return a pause.
-func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause time.Duration, err error) {
+// sendQueued sends the queued ops to the log, one batch at a time. It stops at an empty slot. After an error the rest
+// stays queued, and in the journal. If mayPause is set, it may leave the ops that come meanwhile, and return a pause.
+func (m *Manager) sendQueued(ctx context.Context, mayPause bool) (stopped bool, pause time.Duration, err error) {
 	if m.unsettled != nil {
 		return false, 0, m.unsettled
 	}
 	for most := meta.BatchMax; ; {
-		_, last := m.reached()
+		_, last := m.opProgress()
 		b, stopped := m.nextBatch(most)
 		if len(b) == 0 {
 			return stopped, 0, nil
@@ -146,7 +146,7 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 
 		began := time.Now()
 		failures, err := m.sendBatch(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
-		if permanent(err) && len(b) == 1 { // the log can never accept it
+		if isPermanent(err) && len(b) == 1 { // the log can never accept it
 			failures = []meta.BatchFailure{{Err: err}}
 			err = nil
 		}
@@ -167,23 +167,23 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 				return stopped, pause, nil
 			}
 			most = meta.BatchMax
-		case permanent(err):
-			m.putBack(b)
+		case isPermanent(err):
+			m.requeue(b)
 			most = len(b) / 2
 		default:
-			m.putBack(b)
+			m.requeue(b)
 			return false, 0, err
 		}
 	}
 }
 
-// permanent reports whether err means that the log will never accept this batch. It may accept parts of it.
-func permanent(err error) bool {
+// isPermanent reports whether err means that the log will never accept this batch. It may accept parts of it.
+func isPermanent(err error) bool {
 	kind := fault.KindOf(err)
 	return kind == fault.TooBig || kind == fault.Invalid
 }
 
-func (m *Manager) putBack(b []queuedOp) {
+func (m *Manager) requeue(b []queuedOp) {
 	m.lock()
 	defer m.mu.Unlock()
 	m.queue = append(b, m.queue...)
@@ -233,13 +233,13 @@ func (m *Manager) nextBatch(most int) (b []queuedOp, stopped bool) {
 // a waiting fsync sees the error. An op whose own caller is still waiting is not reported here: that caller gets the
 // error, and may try again. An error says that ctx or the log has ended.
 func (m *Manager) finishBatch(ctx context.Context, b []queuedOp, failures []meta.BatchFailure) error {
-	refused := m.refusals(b, failures)
-	late := m.refusals(b, m.withRemoved(failures, len(b), func(i int) meta.Op { return b[i].op }))
-	m.keepRefused(ctx, late, false) // a copy may wait for the queue, which only this goroutine sends
+	refused := m.refusedOps(b, failures)
+	late := m.refusedOps(b, m.withRemoved(failures, len(b), func(i int) meta.Op { return b[i].op }))
+	m.rescueRefused(ctx, late, false) // a copy may wait for the queue, which only this goroutine sends
 	m.reportUndone(refused)
 
 	if len(late) > 0 {
-		if err := m.settle(ctx, m.o.Session, b[len(b)-1].n); err != nil {
+		if err := m.clearFailedOps(ctx, m.o.Session, b[len(b)-1].n); err != nil {
 			m.unsettled = err
 			return err
 		}
@@ -262,8 +262,8 @@ func (m *Manager) finishBatch(ctx context.Context, b []queuedOp, failures []meta
 		}
 	}
 
-	m.drop(b, refused)
-	m.forgetLabels()
+	m.dropBatch(b, refused)
+	m.forgetLostFiles()
 	if len(refused) > 0 {
 		m.coh.ForgetAll() // the kernel has cached the effects of the refused ops
 	}
@@ -277,7 +277,7 @@ type refusedOp struct {
 	awaited bool // its own caller waits for it, or has got an error that stays true
 }
 
-func (m *Manager) refusals(b []queuedOp, failures []meta.BatchFailure) (refused []refusedOp) {
+func (m *Manager) refusedOps(b []queuedOp, failures []meta.BatchFailure) (refused []refusedOp) {
 	m.lock()
 	defer m.mu.Unlock()
 	awaited := map[uint64]bool{}
@@ -286,13 +286,13 @@ func (m *Manager) refusals(b []queuedOp, failures []meta.BatchFailure) (refused 
 	}
 	for _, f := range failures {
 		q := b[f.At]
-		refused = append(refused, refusedOp{q, f.Err, awaited[q.n] || q.marked()})
+		refused = append(refused, refusedOp{q, f.Err, awaited[q.n] || q.isAwaited()})
 	}
 	return refused
 }
 
-// drop removes an applied batch from the overlay and the journal, and wakes the callers that wait for its ops.
-func (m *Manager) drop(b []queuedOp, refused []refusedOp) {
+// dropBatch removes an applied batch from the overlay and the journal, and wakes the callers that wait for its ops.
+func (m *Manager) dropBatch(b []queuedOp, refused []refusedOp) {
 	m.lock()
 	defer m.mu.Unlock()
 	last := b[len(b)-1].n
@@ -315,7 +315,7 @@ func (m *Manager) drop(b []queuedOp, refused []refusedOp) {
 		if o, ok := q.op.(meta.Create); ok {
 			// The log has not delegated the new inode: the op was refused, or the directory's layout has changed.
 			if h := m.delegations[o.Ino]; h != nil && !h.confirmed {
-				m.keepLabel(o.Ino, h)
+				m.keepLastKnown(o.Ino, h)
 				delete(m.delegations, o.Ino)
 			}
 		}
@@ -376,8 +376,9 @@ type opWaiter struct {
 	err        error // the error of a refused op in the range
 }
 
-// waitLocked registers a caller that waits for the ops from one number to another, until endWait. The caller holds mu.
-func (m *Manager) waitLocked(from, upto uint64) *opWaiter {
+// beginWaitLocked registers a caller that waits for the ops from one number to another, until endWait. The caller holds
+// mu.
+func (m *Manager) beginWaitLocked(from, upto uint64) *opWaiter {
 	w := &opWaiter{from: from, upto: upto}
 	m.waits[w] = true
 	return w
@@ -395,7 +396,7 @@ func (m *Manager) endWait(w *opWaiter) error {
 // some of them.
 func (m *Manager) WaitLogged(ctx context.Context) error {
 	m.lock()
-	w := m.waitLocked(0, m.last)
+	w := m.beginWaitLocked(0, m.last)
 	m.mu.Unlock()
 	err := m.waitApplied(ctx, w.upto)
 	return cmp.Or(err, m.endWait(w))

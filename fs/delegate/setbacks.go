@@ -10,21 +10,22 @@ import (
 	"dfs/fs/meta"
 )
 
-// loggedIn returns a test for whether r has an op of a journal without a setback, and the number of its last op there.
-func loggedIn(r kv.Reader, session uint64) (logged func(op uint64) bool, upto uint64, err error) {
-	upto, err = meta.UptoOf(r, session)
+// loggedOpsTest returns a test for whether r has an op of a journal without a setback, and the number of its last op
+// there.
+func loggedOpsTest(r kv.Reader, session uint64) (logged func(op uint64) bool, upto uint64, err error) {
+	upto, err = meta.LastAppliedOp(r, session)
 	if err != nil {
 		return nil, 0, err
 	}
-	setbacks, err := meta.SetbacksOf(r, session)
+	setbacks, err := meta.FailedOpsOf(r, session)
 	return func(n uint64) bool {
 		return n <= upto && !slices.ContainsFunc(setbacks, func(s meta.FailedOp) bool { return s.Op == n })
 	}, upto, err
 }
 
-// settle removes the setbacks of a batch from the state, once their bytes are rescued or have records of their own.
-// After an error the ops must stay in the journal.
-func (m *Manager) settle(ctx context.Context, session, upto uint64) error {
+// clearFailedOps removes the setbacks of a batch from the state, once their bytes are rescued or have records of their
+// own. After an error the ops must stay in the journal.
+func (m *Manager) clearFailedOps(ctx context.Context, session, upto uint64) error {
 	if ctx.Err() != nil || m.Level() < level.Programs { // the end of ctx may have cut the rescue short
 		return ctx.Err()
 	}
@@ -32,11 +33,11 @@ func (m *Manager) settle(ctx context.Context, session, upto uint64) error {
 	return err
 }
 
-// copySetbacks rescues the bytes of a batch that an earlier daemon has not settled. That daemon may have begun the
+// copyFailedOps rescues the bytes of a batch that an earlier daemon has not settled. That daemon may have begun the
 // rescue, and no extent may be committed twice. So no op is carried out again, and all bytes are copied.
-func (a *redoBatch) copySetbacks(ctx context.Context, left journal.Leftover) error {
+func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) error {
 	r, _ := a.m.metadata.Newest()
-	setbacks, err := meta.SetbacksOf(r, left.Session)
+	setbacks, err := meta.FailedOpsOf(r, left.Session)
 	r.Close()
 	if err != nil || len(setbacks) == 0 {
 		return err
@@ -60,12 +61,12 @@ func (a *redoBatch) copySetbacks(ctx context.Context, left journal.Leftover) err
 		if err != nil || !has || (!s.Refused && !a.m.RemovedByOthers(c.Ino)) {
 			continue
 		}
-		if meta.AsTried(op).Awaited() {
+		if meta.AsConditional(op).IsAwaited() {
 			continue
 		}
 
 		refused = append(refused, a.refusalOf(op, s.Err()))
-		a.m.notAccepted(meta.AsTried(op).Op, s.Err())
+		a.m.reportRefused(meta.AsConditional(op).Op, s.Err())
 		if writes && !a.wasAwaited(op) {
 			commits[c.Ino] = append(commits[c.Ino], c)
 		}
@@ -78,5 +79,5 @@ func (a *redoBatch) copySetbacks(ctx context.Context, left journal.Leftover) err
 	}
 
 	a.m.reportUndone(refused)
-	return a.m.settle(ctx, left.Session, a.b.Upto)
+	return a.m.clearFailedOps(ctx, left.Session, a.b.Upto)
 }

@@ -129,7 +129,7 @@ func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
 		second := r.successor(dir)
 		synctest.Wait()
 		second.log.full = true
-		must(t, second.m.Begin(ctx, second.log.Session()))
+		must(t, second.m.BeginJournal(ctx, second.log.Session()))
 		redo(t, second, second.undone)
 		must(t, second.j.Forget())
 		if _, err := top.Stat("own/f.conflict-1"); err == nil {

@@ -27,19 +27,19 @@ type commitSlots struct {
 	flushWanted chan struct{}       // capacity 1: the sender has stopped at a slot, and a caller waits for later ops
 }
 
-// placeholder is the op in an empty slot. It changes nothing, and remains if no commit comes.
-func placeholder() meta.Op { return meta.SetAccessTimes{} }
+// placeholderOp is the op in an empty slot. It changes nothing, and remains if no commit comes.
+func placeholderOp() meta.Op { return meta.SetAccessTimes{} }
 
 // ReserveSlot reserves a slot in the queue for the next commit of ino, before all later ops. FreeSlot must follow when
 // the flush has ended, whether it succeeded or not. The result is 0 if there is no new slot.
 func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 	m.lock()
 	defer m.mu.Unlock()
-	if !m.delegated(ino) || m.slots.of[ino] != 0 {
+	if !m.isDelegatedLocked(ino) || m.slots.of[ino] != 0 {
 		return 0
 	}
 
-	q := queuedOp{n: m.last + 1, op: placeholder(), sent: placeholder(), slot: ino, at: m.o.Now()}
+	q := queuedOp{n: m.last + 1, op: placeholderOp(), sent: placeholderOp(), slot: ino, at: m.o.Now()}
 	if m.appendToJournal(&q) != nil {
 		return 0
 	}
@@ -47,7 +47,7 @@ func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 	m.bytes += q.bytes
 	m.last = q.n
 	m.slots.of[ino] = q.n
-	m.queueUp(q)
+	m.appendToQueue(q)
 	return q.n
 }
 
@@ -71,8 +71,8 @@ func (m *Manager) freeSlots(inos ...meta.Ino) {
 	}
 }
 
-// commutes reports whether a commit of the same file has the same effect before op as after it.
-func commutes(op meta.Op) bool { return meta.TraitsOf(op).Effect.OfNames() }
+// commutesWithCommit reports whether a commit of the same file has the same effect before op as after it.
+func commutesWithCommit(op meta.Op) bool { return meta.TraitsOf(op).Effect.ChangesNames() }
 
 // numberOf returns the number that op gets. A commit whose file has a slot gets the slot's number, and fills is true.
 // The caller holds mu.
@@ -83,8 +83,8 @@ func (m *Manager) numberOf(op meta.Op) (n uint64, fills bool) {
 	return m.last + 1, false
 }
 
-// fill puts the commit of a file into its slot. The caller holds mu.
-func (m *Manager) fill(ino meta.Ino, q queuedOp) {
+// fillSlot puts the commit of a file into its slot. The caller holds mu.
+func (m *Manager) fillSlot(ino meta.Ino, q queuedOp) {
 	i, _ := slices.BinarySearchFunc(m.queue, q.n, func(q queuedOp, n uint64) int { return cmp.Compare(q.n, n) })
 	was := m.queue[i]
 	q.at = was.at
@@ -97,7 +97,7 @@ func (m *Manager) fill(ino meta.Ino, q queuedOp) {
 
 // waitsForCommit reports whether the sender must wait for the commit in q. The caller holds mu.
 func (m *Manager) waitsForCommit(q queuedOp) bool {
-	return q.slot != 0 && m.slots.of[q.slot] == q.n && m.delegated(q.slot) && m.o.Now().Sub(q.at) < slotWait
+	return q.slot != 0 && m.slots.of[q.slot] == q.n && m.isDelegatedLocked(q.slot) && m.o.Now().Sub(q.at) < slotWait
 }
 
 // stoppedAtSlot is called when the sender has stopped at an empty slot. It makes the sender check the slot again soon.
@@ -109,8 +109,8 @@ func (m *Manager) stoppedAtSlot(rush bool) {
 	time.AfterFunc(slotWait/8, func() { clock.Wake(m.work) })
 }
 
-// flushClosed asks for the flush of closed files when somebody waits for it, until ctx ends.
-func (m *Manager) flushClosed(ctx context.Context) {
+// flushClosedLoop asks for the flush of closed files when somebody waits for it, until ctx ends.
+func (m *Manager) flushClosedLoop(ctx context.Context) {
 	for {
 		select {
 		case <-m.slots.flushWanted:
@@ -123,8 +123,8 @@ func (m *Manager) flushClosed(ctx context.Context) {
 	}
 }
 
-// intoSlots replaces each op in a journal by a later one with the same number, such as a placeholder by its commit.
-func intoSlots(records []journal.Record) []journal.Record {
+// mergeSlots replaces each op in a journal by a later one with the same number, such as a placeholder by its commit.
+func mergeSlots(records []journal.Record) []journal.Record {
 	at := map[uint64]int{}
 	in := make([]journal.Record, 0, len(records))
 	for _, rec := range records {

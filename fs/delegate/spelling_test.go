@@ -13,7 +13,7 @@ func TestSpellingOfQueuedNames(t *testing.T) {
 	r := newRig(t, t.TempDir())
 	tree := r.own()
 	write(t, tree, "Before", "")
-	own, err := r.fs.Entry(t.Context(), meta.Root, "own")
+	own, err := r.fs.NewestEntry(t.Context(), meta.Root, "own")
 	if err := errors.Join(err, r.m.WaitLogged(t.Context())); err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +24,7 @@ func TestSpellingOfQueuedNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{"éTÉ": "Été", "AFTER": "After", "BEFORE": ""} {
-		got, err := r.fs.Spelling(t.Context(), own.Ino, name)
+		got, err := r.fs.LookupSpelling(t.Context(), own.Ino, name)
 		if got != want || (want == "") != errors.Is(err, fault.NotExist) {
 			t.Errorf("%s is spelled %q (%v), want %q", name, got, err, want)
 		}

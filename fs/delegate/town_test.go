@@ -288,7 +288,7 @@ func (w *town) lead(ctx context.Context) {
 			w.mu.Lock()
 			p.end = now + lease.Length
 			w.mu.Unlock()
-			p.driver.Leased(now + lease.Length)
+			p.driver.SetLease(now + lease.Length)
 		}
 		w.release()
 		for _, p := range w.mounts {

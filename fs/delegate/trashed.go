@@ -42,8 +42,8 @@ func (m *Manager) awaitTrashed(ctx context.Context) []meta.Ino {
 func (m *Manager) endTrashed(ctx context.Context) {
 	for clock.Await(ctx, m.ends.anyTrashed) {
 		for part := range slices.Chunk(m.awaitTrashed(ctx), meta.ListMax-1) {
-			if claimed := m.markEnding(part, false); len(claimed) > 0 {
-				_ = m.endAll(ctx, claimed) // after an error they end when they are recalled
+			if claimed := m.claimForEnding(part, false); len(claimed) > 0 {
+				_ = m.endDelegations(ctx, claimed) // after an error they end when they are recalled
 			}
 		}
 	}

@@ -70,8 +70,8 @@ func (m *Manager) pathOf(v *meta.FullView, ino meta.Ino) string {
 	return fmt.Sprint("inode ", ino)
 }
 
-// writtenElsewhere reports whether the last bytes of a file have come from another peer.
-func (m *Manager) writtenElsewhere(ino meta.Ino) bool {
+// isWrittenElsewhere reports whether the last bytes of a file have come from another peer.
+func (m *Manager) isWrittenElsewhere(ino meta.Ino) bool {
 	v := meta.NewView(m.metadata.Newest())
 	defer v.Close()
 	st, err := v.Stat(ino)

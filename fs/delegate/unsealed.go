@@ -28,16 +28,16 @@ func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]Stran
 		return nil, fault.New("rescue", fault.Busy, "there is no state")
 	}
 
-	logged, upto, err := loggedIn(r, left.Session)
+	logged, upto, err := loggedOpsTest(r, left.Session)
 	if err != nil || upto == 0 { // 0: the session has ended cleanly, or its rescue is complete
 		return nil, err
 	}
 
-	all := append(uncommitted(left, logged), uncopied(left)...)
+	all := append(uncommittedFiles(left, logged), unfinishedCopies(left)...)
 	labels := map[meta.Ino]meta.LastKnownFile{}
 	for _, s := range all {
 		if st, err := v.Stat(s.Ino); err == nil {
-			l := m.unknownLabel(s.Ino)
+			l := m.placeholderLastKnown(s.Ino)
 			l.UID = st.UID
 			l.GID = st.GID
 			l.Size = st.Size
@@ -49,7 +49,7 @@ func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]Stran
 	}
 
 	inState := maps.Clone(labels)
-	m.updateLabels(labels, left, files, logged)
+	m.replayLastKnown(labels, left, files, logged)
 	for i, s := range all {
 		all[i].Label = cmp.Or(s.Label, labels[s.Ino])
 		if st, err := v.Stat(s.Ino); err == nil && st.Nlink > 0 { // its removal is lost, or it has a further name
@@ -60,9 +60,9 @@ func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]Stran
 	return slices.DeleteFunc(all, func(s StrandedFile) bool { return s.Label.Name == "" }), nil
 }
 
-// uncommitted collects the changes of each file. A record is revoked as soon as its commit is queued. So a commit that
-// is not logged keeps the record, whose bytes its peers may have lost.
-func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []StrandedFile) {
+// uncommittedFiles collects the changes of each file. A record is revoked as soon as its commit is queued. So a commit
+// that is not logged keeps the record, whose bytes its peers may have lost.
+func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (all []StrandedFile) {
 	type file struct {
 		StrandedFile
 		newest []writeback.JournalEntry // the record that is not revoked, if any
@@ -88,7 +88,7 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 				f.newest = nil
 			}
 		case KindOp:
-			n, op := readDone(rec, logged)
+			n, op := readCompletedOp(rec, logged)
 			switch o := op.(type) {
 			case meta.Commit:
 				if f := of(o.Ino); !logged(n) {
@@ -115,8 +115,8 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 	return all
 }
 
-// uncopied returns the conflict copies that were not finished.
-func uncopied(left journal.Leftover) (all []StrandedFile) {
+// unfinishedCopies returns the conflict copies that were not finished.
+func unfinishedCopies(left journal.Leftover) (all []StrandedFile) {
 	for i, rec := range owedCopies(left) {
 		s := StrandedFile{Key: len(left.Records) + i}
 		if rec.Kind == kindOutdated {

@@ -17,17 +17,17 @@ type UnsentCounts struct {
 // Any reports whether there may be such records.
 func (u UnsentCounts) Any() bool { return u.Ops+u.Files > 0 || u.Unknown }
 
-// UnsentIn counts the records in lefts that the state r lacks. The arguments files and skip are those of Redo.
-func UnsentIn(
+// CountUnsent counts the records in lefts that the state r lacks. The arguments files and skip are those of Redo.
+func CountUnsent(
 	r kv.Reader, lefts []journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
 ) (u UnsentCounts, err error) {
 	owed := map[meta.Ino]bool{}
 	for _, left := range lefts {
-		upto, err := meta.UptoOf(r, left.Session)
+		upto, err := meta.LastAppliedOp(r, left.Session)
 		if err != nil {
 			return u, err
 		}
-		setbacks, err := meta.SetbacksOf(r, left.Session)
+		setbacks, err := meta.FailedOpsOf(r, left.Session)
 		if err != nil {
 			return u, err
 		}

@@ -20,11 +20,11 @@ func (r *rig) unsent(dir string, boot disk.MountID) delegate.UnsentCounts {
 	kv, index := r.log.Newest()
 	v := meta.NewView(kv, index)
 	defer v.Close()
-	skip, err := vfs.Revoked(left, v)
+	skip, err := vfs.RevokedRecords(left, v)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	u, err := delegate.UnsentIn(kv, left, r.fs, skip)
+	u, err := delegate.CountUnsent(kv, left, r.fs, skip)
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -50,7 +50,7 @@ func TestXattrsAreSetHere(t *testing.T) {
 	must(err)
 	_, err = r.fs.Mkdir(ctx, vfs.Caller{}, own.Inode.Ino, "first", 0o755, nil) // reserves inode numbers
 	must(err)
-	must(r.m.Begin(ctx, r.log.Session()))
+	must(r.m.BeginJournal(ctx, r.log.Session()))
 	must(r.m.WaitLogged(ctx))
 	r.log.mu.Lock()
 	throughLog := r.log.throughLog

@@ -40,14 +40,14 @@ func (d *Walker) Run(top meta.Dentry, fn func(meta.Dentry) (bool, error)) (bool,
 			d.levels = append(d.levels, dirLevel{name: e.Name, dir: e.Inode.Ino})
 		}
 		var err error
-		if e, err = d.next(); err != nil || len(d.levels) == 0 {
+		if e, err = d.nextEntry(); err != nil || len(d.levels) == 0 {
 			return err == nil, err
 		}
 	}
 }
 
-// next returns the next entry, and leaves the directories that have no more.
-func (d *Walker) next() (e meta.Dentry, err error) {
+// nextEntry returns the next entry, and leaves the directories that have no more.
+func (d *Walker) nextEntry() (e meta.Dentry, err error) {
 	for ; len(d.levels) > 0; d.levels = d.levels[:len(d.levels)-1] {
 		l := &d.levels[len(d.levels)-1]
 		if len(l.read) == 0 {

@@ -46,7 +46,7 @@ func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int6
 func (d Blocks) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
 	bytes = min(bytes, blockstore.MaxBlocks*blockstore.Size)
 	full, _ := d.IsFull(ctx, w, bytes)
-	room := d.waiter(ctx, w, int(bytes))
+	room := d.newRoomWaiter(ctx, w, int(bytes))
 	for full && room.Await(ctx) {
 		full, _ = d.IsFull(ctx, w, bytes)
 	}
@@ -67,10 +67,10 @@ func (d Blocks) diskAway(l placement.Location) bool {
 	})
 }
 
-func (d Blocks) waiter(ctx context.Context, w placement.Layout, bytes int) *trash.RoomWaiter {
+func (d Blocks) newRoomWaiter(ctx context.Context, w placement.Layout, bytes int) *trash.RoomWaiter {
 	loan := blockstore.LoanOf(ctx)
 	coming := func() bool { return d.Store.roomIsComing(placement.WithLoan(d.View(), loan), w, int64(bytes)) }
-	return &trash.RoomWaiter{View: d.Store.NewestImage, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
+	return &trash.RoomWaiter{View: d.Store.NewestFullView, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
 		Layout: w, Bytes: bytes, Loan: loan, Coming: coming}
 }
 
@@ -97,7 +97,7 @@ func (d Blocks) Write(
 	}
 
 	if errors.Is(err, fault.NoSpace) {
-		room := d.waiter(ctx, w, len(p))
+		room := d.newRoomWaiter(ctx, w, len(p))
 		room.OnlyAsks = vfs.IsProbe(ctx)
 		for errors.Is(err, fault.NoSpace) && room.Await(ctx) {
 			pieces, err = write(ctx, p, n, w)
@@ -107,7 +107,7 @@ func (d Blocks) Write(
 	if err != nil {
 		return nil, err
 	}
-	return extents(pieces), nil
+	return piecesToExtents(pieces), nil
 }
 
 // WriteAll implements vfs.BlockPool.
@@ -120,12 +120,12 @@ func (d Blocks) WriteAll(
 	}
 	out := make([][]extent.Extent, len(pieces))
 	for i := range pieces {
-		out[i] = extents(pieces[i])
+		out[i] = piecesToExtents(pieces[i])
 	}
 	return out, nil
 }
 
-func extents(pieces []pool.WrittenExtent) []extent.Extent {
+func piecesToExtents(pieces []pool.WrittenExtent) []extent.Extent {
 	out := make([]extent.Extent, len(pieces))
 	for i, piece := range pieces {
 		out[i] = extent.Extent{Off: piece.Off, Span: piece.Span, Location: piece.Location}

@@ -23,7 +23,7 @@ const Forever = 10 * 365 * 24 * time.Hour
 func (d *Mount) CutOff() bool {
 	lost, cut := d.Driver.CutOff()
 	if d.Ending.Load() && WhenCutOff(d.Config.WhenCutOff) == coherence.Wait { // programs wait, but not the end
-		cut = !d.Driver.Serves() && clock.Boot()-lost >= d.Driver.Patience()
+		cut = !d.Driver.Serves() && clock.Boot()-lost >= d.Driver.LeaseTimeout()
 	}
 	return cut && d.FS != nil && (d.Started.Load() || d.Ending.Load())
 }
@@ -67,10 +67,10 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 
 	switch policy := WhenCutOff(d.Config.WhenCutOff); {
 	case policy == coherence.Wait:
-		p.long = away >= d.Driver.Patience()
+		p.long = away >= d.Driver.LeaseTimeout()
 		p.State = "operations wait"
 	case !p.long:
-		most := max(d.Config.patience(), d.Driver.Patience().Truncate(time.Second))
+		most := max(d.Config.cutOffTimeout(), d.Driver.LeaseTimeout().Truncate(time.Second))
 		p.State = "operations wait, for " + most.String() + " at most"
 	case policy == coherence.Read:
 		p.State = "the drive is read-only and shows what this peer last knew"
@@ -81,11 +81,11 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	return p, false
 }
 
-// patience is how long operations wait for the cluster, unless machines or links are slow.
-func (c Config) patience() time.Duration { return cmp.Or(c.CutOff, cutOffAfter) }
+// cutOffTimeout is how long operations wait for the cluster, unless machines or links are slow.
+func (c Config) cutOffTimeout() time.Duration { return cmp.Or(c.CutOff, cutOffAfter) }
 
-// outOfPatience is like CutOff, but also holds before this peer serves.
-func (d *Mount) outOfPatience() bool {
+// cutOffElapsed is like CutOff, but also holds before this peer serves.
+func (d *Mount) cutOffElapsed() bool {
 	_, cut := d.Driver.CutOff()
 	return cut
 }
@@ -100,7 +100,7 @@ func (d *Mount) watchCutOff() {
 		if d.Ending.Load() { // the last flush must not wait for an absent cluster
 			d.Store.CutOff.Check(fault.CutOff)
 		}
-		d.label(d.showsLastState())
+		d.setReadOnly(d.showsLastState())
 		return
 	}
 
@@ -136,15 +136,15 @@ func (d *Mount) watchCutOff() {
 		d.Store.CutOff.Check(kind) // the peer may be cut off before the next call, and the kind decides on EROFS or EIO
 	}
 
-	d.label(p.long && kind == fault.ReadOnly)
+	d.setReadOnly(p.long && kind == fault.ReadOnly)
 }
 
 // MarkedBriefly reports whether the mount is marked read-only and will not stay so. That of a reader stays.
 func (d *Mount) MarkedBriefly() bool { return d.labelled.Load() && d.Roster.Role() != cluster.Reader }
 
-// label marks the mount read-only in the kernel. If the kernel refuses that, because a program has a file open for
-// writing or this process is not root, only writes return the error.
-func (d *Mount) label(readOnly bool) {
+// setReadOnly marks the mount read-only in the kernel. If the kernel refuses that, because a program has a file open
+// for writing or this process is not root, only writes return the error.
+func (d *Mount) setReadOnly(readOnly bool) {
 	readOnly = readOnly || d.Roster.Role() == cluster.Reader
 	if readOnly == d.labelled.Load() || d.Config.Kernel != nil {
 		return

@@ -32,8 +32,8 @@ const (
 	redoing              // the last daemon's journal is being replayed
 )
 
-// Appear makes the drive appear, if c has a mount point. Requests wait until there is a Mount to answer them.
-func Appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (_ *EarlyMount, err error) {
+// MountEarly makes the drive appear, if c has a mount point. Requests wait until there is a Mount to answer them.
+func MountEarly(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (_ *EarlyMount, err error) {
 	e := &EarlyMount{served: make(chan struct{})}
 	if c.Mount == "" {
 		return e, nil
@@ -42,19 +42,19 @@ func Appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 	e.phase.Store(waiting)
 	e.unreplayed.Store(true)
 	if c.Kernel == nil {
-		e.server, err = appear(ctx, c, members, log)
+		e.server, err = mountFront(ctx, c, members, log)
 	}
 	return e, err
 }
 
-// Redone reports whether the mount has no journal of the last daemon left to replay.
-func (e *EarlyMount) Redone() bool { return !e.unreplayed.Load() }
+// Replayed reports whether the mount has no journal of the last daemon left to replay.
+func (e *EarlyMount) Replayed() bool { return !e.unreplayed.Load() }
 
 var errEarly = fault.New("change", fault.ReadOnly,
 	"this peer is starting, and the drive is read-only here until it has reached the others")
 
-// Changes returns the reason why programs cannot change anything yet, or nil.
-func (e *EarlyMount) Changes() error {
+// CheckWritable returns the reason why programs cannot change anything yet, or nil.
+func (e *EarlyMount) CheckWritable() error {
 	if e.phase.Load() == serving {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (d *Mount) cutOffErr() error {
 
 // showsLastState reports whether this peer waits for the cluster, and shows its last state meanwhile.
 func (d *Mount) showsLastState() bool {
-	return d.Early.phase.Load() == waiting && WhenCutOff(d.Config.WhenCutOff) == coherence.Read && d.outOfPatience()
+	return d.Early.phase.Load() == waiting && WhenCutOff(d.Config.WhenCutOff) == coherence.Read && d.cutOffElapsed()
 }
 
 // RemoveMount removes the mount of a peer that never ran. If another daemon follows, the mount stays for it.
@@ -110,7 +110,7 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 		if p.ended || d.HandedOver.Load() {
 			return nil, nil
 		}
-		return d.mount(ctx)
+		return d.attachFront(ctx)
 	}
 
 	var server Front
@@ -154,7 +154,7 @@ func (d *Mount) End(ctx context.Context, p *mountStage, err error) {
 		return
 	}
 
-	if s, ok := d.front().(disconnecter); ok && p.keep && failed(ctx, err) && !d.HandedOver.Load() {
+	if s, ok := d.front().(disconnecter); ok && p.keep && runFailed(ctx, err) && !d.HandedOver.Load() {
 		d.Unmounted.Store(true) // by this peer
 		d.succeeded.Store(true)
 		if err := s.Disconnect(); err != nil {
@@ -165,8 +165,8 @@ func (d *Mount) End(ctx context.Context, p *mountStage, err error) {
 	p.Stage.End()
 }
 
-// failed reports whether a run that returned err ended by itself, and not because ctx was canceled.
-func failed(ctx context.Context, err error) bool {
+// runFailed reports whether a run that returned err ended by itself, and not because ctx was canceled.
+func runFailed(ctx context.Context, err error) bool {
 	if ctx.Err() != nil {
 		return !errors.Is(context.Cause(ctx), context.Canceled)
 	}
@@ -177,7 +177,7 @@ func failed(ctx context.Context, err error) bool {
 // served: the rest of the journal would be replayed later, over newer changes.
 func (d *Mount) Serve(ctx context.Context) error {
 	d.Early.phase.Store(redoing)
-	if err := d.redo(ctx); err != nil {
+	if err := d.replayJournals(ctx); err != nil {
 		return fault.Wrap("redo what the last daemon had done", err)
 	}
 	if err := d.beginJournal(ctx); err != nil {

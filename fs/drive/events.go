@@ -26,8 +26,8 @@ type fileEventLimiter struct {
 	at map[meta.Ino]time.Time
 }
 
-// due reports whether an event about ino may be raised now, and records it.
-func (l *fileEventLimiter) due(ino meta.Ino) bool {
+// allow reports whether an event about ino may be raised now, and records it.
+func (l *fileEventLimiter) allow(ino meta.Ino) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.at, func(_ meta.Ino, at time.Time) bool { return time.Since(at) >= repeatAfter })
@@ -42,7 +42,7 @@ func (l *fileEventLimiter) due(ino meta.Ino) bool {
 func (d *Mount) databaseEvents() func(meta.Ino, lock.Lock) {
 	told := fileEventLimiter{at: map[meta.Ino]time.Time{}}
 	return func(ino meta.Ino, holder lock.Lock) {
-		if told.due(ino) {
+		if told.allow(ino) {
 			d.Events.Add("database in use", fmt.Sprintf("a database is open on %s (process %d), and works on one "+
 				"machine at a time; close it there, or share an SQLite database with PRAGMA journal_mode=DELETE",
 				d.machineOf(holder.Owner.Session), holder.PID), "file", d.pathOf(ino))
@@ -50,8 +50,8 @@ func (d *Mount) databaseEvents() func(meta.Ino, lock.Lock) {
 	}
 }
 
-// rescued raises the event for late changes that are kept under another name.
-func (d *Mount) rescued(ino meta.Ino, partial bool) {
+// reportRescued raises the event for late changes that are kept under another name.
+func (d *Mount) reportRescued(ino meta.Ino, partial bool) {
 	text := "while this machine was away, others changed or removed a file or folder that it had just written; " +
 		"its version is kept under another name, which dfsctl events shows on this machine"
 	if partial {
@@ -63,8 +63,8 @@ func (d *Mount) rescued(ino meta.Ino, partial bool) {
 // pathsPerEvent limits the size of an event.
 const pathsPerEvent = 100
 
-// changesRefused implements delegate.Options.Undone.
-func (d *Mount) changesRefused(paths []string) {
+// reportRefusedChanges implements delegate.Options.Undone.
+func (d *Mount) reportRefusedChanges(paths []string) {
 	for some := range slices.Chunk(paths, pathsPerEvent) {
 		d.Events.Add("changes refused", "while this machine was away, others changed files that it had just "+
 			"removed, renamed or changed; their changes stay, and dfsctl events shows the paths on this machine",
@@ -90,7 +90,7 @@ func (d *Mount) pathOf(ino meta.Ino) string { return d.pathOr(ino, "") }
 
 // pathOr is pathOf with a name for the case that the log has none.
 func (d *Mount) pathOr(ino meta.Ino, name string) string {
-	if v, err := d.Store.NewestImage(); err == nil {
+	if v, err := d.Store.NewestFullView(); err == nil {
 		defer v.Close()
 		if paths, err := v.Paths(ino); err == nil && paths[0] != "" {
 			return paths[0]

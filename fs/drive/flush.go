@@ -39,21 +39,21 @@ type ClusterFlusher struct {
 	holds map[uint64]func() // ends a hold of this mount
 }
 
-// All returns when the state of this peer has every change that a mount had answered before the call, apart from bytes
-// in open files. missed names the peers for which that is not certain.
-func (f *ClusterFlusher) All(ctx context.Context) (missed []string, err error) {
-	peers, err := f.Running()
+// FlushAll returns when the state of this peer has every change that a mount had answered before the call, apart from
+// bytes in open files. missed names the peers for which that is not certain.
+func (f *ClusterFlusher) FlushAll(ctx context.Context) (missed []string, err error) {
+	peers, err := f.RunningPeers()
 	if err != nil {
 		return nil, err
 	}
-	return f.flush(ctx, peers, 0)
+	return f.flushPeers(ctx, peers, 0)
 }
 
-// Hold is All, and then calls fn. Until fn returns, the mounts answer each change only when it is in the log. So if the
-// log has a change at some moment of fn, it also has all that were answered before that change began, on any mount.
-// If fn outlasts the hold, all peers are missed. Only admins may hold.
+// Hold is FlushAll, and then calls fn. Until fn returns, the mounts answer each change only when it is in the log. So
+// if the log has a change at some moment of fn, it also has all that were answered before that change began, on any
+// mount. If fn outlasts the hold, all peers are missed. Only admins may hold.
 func (f *ClusterFlusher) Hold(ctx context.Context, fn func() error) (missed []string, err error) {
-	peers, err := f.Running()
+	peers, err := f.RunningPeers()
 	if err != nil {
 		return nil, err
 	}
@@ -62,10 +62,10 @@ func (f *ClusterFlusher) Hold(ctx context.Context, fn func() error) (missed []st
 	began := time.Now()
 	defer func() {
 		heard := slices.DeleteFunc(peers, f.Net.IsSilent)
-		f.askAll(context.WithoutCancel(ctx), heard, &message.FlushRequest{Hold: hold, End: true})
+		f.sendToAll(context.WithoutCancel(ctx), heard, &message.FlushRequest{Hold: hold, End: true})
 	}()
 
-	if missed, err = f.flush(ctx, peers, hold); err != nil {
+	if missed, err = f.flushPeers(ctx, peers, hold); err != nil {
 		return nil, err
 	}
 	err = fn()
@@ -85,14 +85,14 @@ func (f *ClusterFlusher) missedAfter(held time.Duration, peers []cluster.PeerID,
 	return missed
 }
 
-// Running returns the peers with a session. The others have flushed when they stopped, or have been away for long.
-func (f *ClusterFlusher) Running() ([]cluster.PeerID, error) {
+// RunningPeers returns the peers with a session. The others have flushed when they stopped, or have been away for long.
+func (f *ClusterFlusher) RunningPeers() ([]cluster.PeerID, error) {
 	return f.peersWith(func(state.Session) bool { return true })
 }
 
-// MayWrite is Running without the peers that have promised to have no file open for writing. Only after a Barrier is it
-// certain that they have not taken that back.
-func (f *ClusterFlusher) MayWrite() ([]cluster.PeerID, error) {
+// PossibleWriters is RunningPeers without the peers that have promised to have no file open for writing. Only after a
+// Barrier is it certain that they have not taken that back.
+func (f *ClusterFlusher) PossibleWriters() ([]cluster.PeerID, error) {
 	return f.peersWith(func(s state.Session) bool { return !s.NoWriters })
 }
 
@@ -109,8 +109,10 @@ func (f *ClusterFlusher) peersWith(counts func(state.Session) bool) (peers []clu
 	return peers, err
 }
 
-func (f *ClusterFlusher) flush(ctx context.Context, peers []cluster.PeerID, hold uint64) (missed []string, err error) {
-	for i, err := range f.askAll(ctx, peers, &message.FlushRequest{Hold: hold}) {
+func (f *ClusterFlusher) flushPeers(
+	ctx context.Context, peers []cluster.PeerID, hold uint64,
+) (missed []string, err error) {
+	for i, err := range f.sendToAll(ctx, peers, &message.FlushRequest{Hold: hold}) {
 		if err != nil && ctx.Err() == nil {
 			missed = append(missed, f.Roster.NameOf(peers[i]))
 			f.Store.Log.Info("a mount has not flushed", "peer", missed[len(missed)-1], "err", err)
@@ -120,18 +122,18 @@ func (f *ClusterFlusher) flush(ctx context.Context, peers []cluster.PeerID, hold
 	return missed, f.Store.CatchUp(ctx)
 }
 
-func (f *ClusterFlusher) askAll(ctx context.Context, peers []cluster.PeerID, m *message.FlushRequest) []error {
-	return f.Each(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
+func (f *ClusterFlusher) sendToAll(ctx context.Context, peers []cluster.PeerID, m *message.FlushRequest) []error {
+	return f.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
 		if p == f.Self {
-			return f.flushHere(ctx, *m)
+			return f.flushLocal(ctx, *m)
 		}
 		return f.Net.Call(ctx, p, m, &message.FlushReply{})
 	})
 }
 
-// Each calls fn for all peers at once, and returns the results in their order. The context of a call ends when its peer
-// is silent, or after some seconds without progress.
-func (f *ClusterFlusher) Each(
+// ForEachPeer calls fn for all peers at once, and returns the results in their order. The context of a call ends when
+// its peer is silent, or after some seconds without progress.
+func (f *ClusterFlusher) ForEachPeer(
 	ctx context.Context, peers []cluster.PeerID, fn func(context.Context, cluster.PeerID) error,
 ) []error {
 	errs := make([]error, len(peers))
@@ -182,10 +184,10 @@ func (f *ClusterFlusher) Serve(
 
 	ctx, cancel := progress.WithIdleTimeout(ctx, f.Net.ScaleTimeout(answerWithin))
 	defer cancel()
-	return &message.FlushReply{}, f.flushHere(ctx, m)
+	return &message.FlushReply{}, f.flushLocal(ctx, m)
 }
 
-func (f *ClusterFlusher) flushHere(ctx context.Context, m message.FlushRequest) error {
+func (f *ClusterFlusher) flushLocal(ctx context.Context, m message.FlushRequest) error {
 	switch {
 	case f.Mounted.FS == nil && m.Owed:
 		return f.Mounted.CheckJournal()

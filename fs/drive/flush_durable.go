@@ -11,10 +11,10 @@ import (
 	"dfs/net/fault"
 )
 
-// LogJournals brings the changes in the journals of other mounts into this peer's state. Delegations do not show these
-// changes after a crash or a long pause. It returns the errors of the flushes that have failed, by peer.
-func (f *ClusterFlusher) LogJournals(ctx context.Context) (failed map[cluster.PeerID]error, err error) {
-	v, err := f.Store.NewestImage()
+// FlushJournals brings the changes in the journals of other mounts into this peer's state. Delegations do not show
+// these changes after a crash or a long pause. It returns the errors of the flushes that have failed, by peer.
+func (f *ClusterFlusher) FlushJournals(ctx context.Context) (failed map[cluster.PeerID]error, err error) {
+	v, err := f.Store.NewestFullView()
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,8 @@ func (f *ClusterFlusher) LogJournals(ctx context.Context) (failed map[cluster.Pe
 	}
 
 	failed = map[cluster.PeerID]error{}
-	for i, err := range f.askAll(ctx, peers, &message.FlushRequest{Owed: f.Store.Machine.Level() >= level.OnlyCopy}) {
+	for i, err := range f.sendToAll(ctx, peers,
+		&message.FlushRequest{Owed: f.Store.Machine.Level() >= level.OnlyCopy}) {
 		if err != nil {
 			failed[peers[i]] = err
 		}
@@ -46,7 +47,7 @@ func (f *ClusterFlusher) LogJournals(ctx context.Context) (failed map[cluster.Pe
 	return failed, nil
 }
 
-// CheckAbsent returns fault.Busy unless all peers in a result of LogJournals are silent now.
+// CheckAbsent returns fault.Busy unless all peers in a result of FlushJournals are silent now.
 func (f *ClusterFlusher) CheckAbsent(failed map[cluster.PeerID]error) error {
 	for p, err := range failed {
 		if !f.Net.IsSilent(p) {
@@ -56,15 +57,15 @@ func (f *ClusterFlusher) CheckAbsent(failed map[cluster.PeerID]error) error {
 	return nil
 }
 
-// LogDelegated asks the other mounts for all changes of their delegated inodes, also for bytes in open files. It
+// FlushDelegated asks the other mounts for all changes of their delegated inodes, also for bytes in open files. It
 // returns the sessions whose changes from before the call are now in this peer's state. The caller must recall the
 // delegations of all other sessions.
-func (f *ClusterFlusher) LogDelegated(ctx context.Context) (logged []uint64) {
-	v, err := f.Store.NewestImage()
+func (f *ClusterFlusher) FlushDelegated(ctx context.Context) (logged []uint64) {
+	v, err := f.Store.NewestFullView()
 	if err != nil {
 		return nil
 	}
-	holders, err := v.Holders()
+	holders, err := v.DelegationHolders()
 	v.Close()
 	if err != nil || f.Store.Machine.Level() < level.OnlyCopy {
 		return nil
@@ -72,13 +73,13 @@ func (f *ClusterFlusher) LogDelegated(ctx context.Context) (logged []uint64) {
 
 	sessions := map[cluster.PeerID]uint64{}
 	for _, s := range holders {
-		if p, err := f.Mounted.Recalls.holderOf(s); err == nil && p != f.Self && !f.Net.IsSilent(p) {
+		if p, err := f.Mounted.Recalls.peerOfSession(s); err == nil && p != f.Self && !f.Net.IsSilent(p) {
 			sessions[p] = s
 		}
 	}
 
 	peers := slices.Collect(maps.Keys(sessions))
-	for i, err := range f.Each(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
+	for i, err := range f.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
 		return f.Net.Call(ctx, p, &message.RecallRequest{Session: sessions[p], InUse: true}, &message.RecallReply{})
 	}) {
 		if err == nil {

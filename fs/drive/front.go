@@ -14,7 +14,7 @@ type Kernel interface {
 	Mount(*vfs.FS) Front
 }
 
-// Front is a mount of this peer's operating system. appear and answer create it; they are in front_windows.go and
+// Front is a mount of this peer's operating system. mountFront and answer create it; they are in front_windows.go and
 // front_other.go.
 type Front interface {
 	coherence.Kernel
@@ -41,11 +41,11 @@ func (d *Mount) notify(cs []meta.Change) {
 	}
 }
 
-// mount lets d.fs answer the drive's mount.
-func (d *Mount) mount(ctx context.Context) (s Front, err error) {
+// attachFront lets d.fs answer the drive's mount.
+func (d *Mount) attachFront(ctx context.Context) (s Front, err error) {
 	if k := d.Config.Kernel; k != nil {
 		s = k.Mount(d.FS)
-	} else if s, err = d.answer(ctx); err != nil {
+	} else if s, err = d.connectFront(ctx); err != nil {
 		return nil, err
 	}
 

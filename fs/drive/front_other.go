@@ -13,9 +13,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// appear makes the drive appear before there is a file system to answer with: requests wait.
-func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (Front, error) {
-	patience := c.patience()
+// mountFront makes the drive appear before there is a file system to answer with: requests wait.
+func mountFront(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (Front, error) {
+	patience := c.cutOffTimeout()
 	if WhenCutOff(c.WhenCutOff) == coherence.Wait {
 		patience = 0
 	}
@@ -36,8 +36,8 @@ func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 	return s, nil
 }
 
-// answer gives the mount its file system.
-func (d *Mount) answer(context.Context) (Front, error) {
+// connectFront gives the mount its file system.
+func (d *Mount) connectFront(context.Context) (Front, error) {
 	s := d.Early.server.(*fuse.Server)
 	s.Use(d.FS)
 	s.UseEvents(d.echoes)

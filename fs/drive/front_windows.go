@@ -14,11 +14,13 @@ import (
 
 var _ changeNotifier = (*winfsp.Server)(nil)
 
-// appear does nothing: cgofuse cannot mount before there is a file system.
-func appear(context.Context, Config, *roster.Roster, *slog.Logger) (Front, error) { return nil, nil }
+// mountFront does nothing: cgofuse cannot mount before there is a file system.
+func mountFront(context.Context, Config, *roster.Roster, *slog.Logger) (Front, error) {
+	return nil, nil
+}
 
-// answer makes the drive appear.
-func (d *Mount) answer(ctx context.Context) (Front, error) {
+// connectFront makes the drive appear.
+func (d *Mount) connectFront(ctx context.Context) (Front, error) {
 	var users []string
 	for _, name := range []string{d.Config.MountUser, ""} { // tasks and backups run as this process's user
 		sid, err := mount.Account(name)
@@ -29,7 +31,7 @@ func (d *Mount) answer(ctx context.Context) (Front, error) {
 	}
 
 	person, err := mount.ParsePerson(d.Config.MountAs)
-	if mount.NamesPerson(d.Config.MountAs) {
+	if mount.IsPersonName(d.Config.MountAs) {
 		person, err = d.FindPerson(ctx, d.Config.MountAs)
 	}
 	if err != nil {

@@ -21,14 +21,14 @@ var _ member.DataLocator = (*DataHoldings)(nil)
 
 // EffectOfRemoval implements member.DataLocator.
 func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (all, there member.RemovalEffect, err error) {
-	v, err := h.Store.NewestImage()
+	v, err := h.Store.NewestFullView()
 	if err != nil {
 		return all, there, err
 	}
 	defer v.Close()
 
 	without := func(stay []cluster.PeerID) (member.RemovalEffect, error) {
-		e, err := v.Without([]cluster.PeerID{id}, stay)
+		e, err := v.EffectOfRemoving([]cluster.PeerID{id}, stay)
 		return member.RemovalEffect{Held: member.DataAmount(e.Held), Only: member.DataAmount(e.Only),
 			Less: member.DataAmount(e.Less), TooFew: e.TooFew}, err
 	}
@@ -43,13 +43,13 @@ func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (all, there member.Rem
 
 // LostWithout implements member.DataLocator.
 func (h *DataHoldings) LostWithout(gone, stay []cluster.PeerID, limit int) (member.DataAmount, []string, error) {
-	v, err := h.Store.NewestImage()
+	v, err := h.Store.NewestFullView()
 	if err != nil {
 		return member.DataAmount{}, nil, err
 	}
 	defer v.Close()
 
-	e, err := v.Without(gone, stay)
+	e, err := v.EffectOfRemoving(gone, stay)
 	if err != nil || e.Only.Extents == 0 {
 		return member.DataAmount{}, nil, err
 	}
@@ -59,7 +59,7 @@ func (h *DataHoldings) LostWithout(gone, stay []cluster.PeerID, limit int) (memb
 
 // FarOffer implements member.DataLocator.
 func (h *DataHoldings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
-	v, err := h.Store.NewestImage()
+	v, err := h.Store.NewestFullView()
 	if err != nil {
 		return nil, err
 	}
@@ -72,12 +72,12 @@ func (h *DataHoldings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error)
 
 	s := &offers[len(offers)-1]
 	whole := slices.ContainsFunc(stay, func(id cluster.PeerID) bool { return slices.Contains(s.Stored, id) })
-	return &member.FarOffer{Time: s.Taken(), Snapshot: s.PublicName(), Gaps: !whole}, nil
+	return &member.FarOffer{Time: s.TakenAt(), Snapshot: s.PublicName(), Gaps: !whole}, nil
 }
 
 // FilesLostWith implements member.DataLocator.
 func (h *DataHoldings) FilesLostWith(id cluster.PeerID, limit int) (paths []string, err error) {
-	v, err := h.Store.NewestImage()
+	v, err := h.Store.NewestFullView()
 	if err != nil {
 		return nil, err
 	}
@@ -134,12 +134,12 @@ func (h *DataHoldings) RepairProblem(id cluster.PeerID) string {
 			continue
 		}
 		stay = append(stay, p.ID)
-		if Full(p) {
+		if IsFull(p) {
 			full = append(full, p.ID)
 		}
 	}
 
-	v := h.Store.Image(0)
+	v := h.Store.FullView(0)
 	defer v.Close()
 	worst, err := v.ObstacleWithout(id, stay, full)
 	if err != nil {
@@ -148,7 +148,7 @@ func (h *DataHoldings) RepairProblem(id cluster.PeerID) string {
 	return obstacles[worst]
 }
 
-// Full reports whether a peer lacks the room for a whole extent.
-func Full(p cluster.Peer) bool {
+// IsFull reports whether a peer lacks the room for a whole extent.
+func IsFull(p cluster.Peer) bool {
 	return p.Capacity > 0 && p.Capacity-p.Reserve-p.Stored < blockstore.MaxBlocks*blockstore.Size
 }

@@ -38,8 +38,8 @@ func (e *EarlyMount) ledger() *ledger.Ledger {
 	return nil
 }
 
-// giveUp ends the inherited mount. The daemon must end with the result.
-func (d *Mount) giveUp(why string) error {
+// abandonMount ends the inherited mount. The daemon must end with the result.
+func (d *Mount) abandonMount(why string) error {
 	d.Log.Error("the mount of the last daemon ends; programs that were using it get errors", "why", why)
 	d.Early.ledger().Void()
 	d.succeeded.Store(true)
@@ -52,34 +52,34 @@ func (d *Mount) PassesSession() bool {
 	return d.HandedOver.Load() || (d.succeeded.Load() && d.Early.ledger().Any(ledger.Lock))
 }
 
-// continues reports whether programs may have made changes through this mount under an earlier daemon.
-func (d *Mount) continues() bool {
+// continuesEarlierUse reports whether programs may have made changes through this mount under an earlier daemon.
+func (d *Mount) continuesEarlierUse() bool {
 	l := d.Early.ledger()
 	return l.Inherited() && !l.Any(ledger.Unserved)
 }
 
-// notRedone implements delegate.Options.NotRedone.
-func (d *Mount) notRedone(ino meta.Ino) {
-	if d.continues() {
+// noteNotReplayed implements delegate.Options.NotRedone.
+func (d *Mount) noteNotReplayed(ino meta.Ino) {
+	if d.continuesEarlierUse() {
 		vfs.NoteLoss(d.Early.ledger(), ino)
 	}
 }
 
-// tooLate implements delegate.Options.TooLate.
-func (d *Mount) tooLate(ino meta.Ino) {
-	if d.continues() {
+// noteTooLate implements delegate.Options.TooLate.
+func (d *Mount) noteTooLate(ino meta.Ino) {
+	if d.continuesEarlierUse() {
 		vfs.NoteRefusal(d.Early.ledger(), ino)
 	}
 }
 
-// inherit checks that the journal has all changes that the last daemon has confirmed to programs.
-func (d *Mount) inherit() error {
+// checkInheritedJournal checks that the journal has all changes that the last daemon has confirmed to programs.
+func (d *Mount) checkInheritedJournal() error {
 	if len(d.Journal.Damaged()) > 0 || slices.ContainsFunc(d.undone, func(l journal.Leftover) bool { return l.Gaps }) {
 		vfs.NoteLoss(d.Early.ledger(), 0)
-		return d.giveUp("its journal is not whole")
+		return d.abandonMount("its journal is not whole")
 	}
 
-	at, err := mount.At(d.Config.Mount)
+	at, err := mount.TopMountAt(d.Config.Mount)
 	d.labelled.Store(at != nil && slices.Contains(strings.Split(at.Options, ","), "ro"))
 	return err
 }
@@ -105,7 +105,7 @@ func (d *Mount) InheritLocks(ctx context.Context) error {
 		return nil
 	}
 
-	v, err := d.fetched(ctx)
+	v, err := d.awaitFullView(ctx)
 	if err != nil {
 		return err
 	}
@@ -116,9 +116,9 @@ func (d *Mount) InheritLocks(ctx context.Context) error {
 	case err != nil:
 		return err
 	case d.FS.Locks().Unrecoverable(held):
-		return d.giveUp("programs have lost their file locks")
+		return d.abandonMount("programs have lost their file locks")
 	case d.FS.Locks().Recover(held):
-		loss := d.lossOfLocks("its daemon was down")
+		loss := d.describeLockLoss("its daemon was down")
 		d.Log.Warn(loss)
 		d.Events.Add("locks lost", loss)
 	}
@@ -137,7 +137,7 @@ func (d *Mount) resume(ctx context.Context) error {
 	}
 	d.Early.server.(inheritableFront).KeepWaiting() // first, because the refusal of mapped pages is a loss, too
 	if l.Inherited() && !l.Valid() {
-		return d.giveUp("changes were lost with that daemon")
+		return d.abandonMount("changes were lost with that daemon")
 	}
 
 	d.reportEarlierLosses()
@@ -170,9 +170,9 @@ func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 		}
 	}
 
-	unsent := d.FS.HasSpools() || (d.continues() && d.Unsent() != (delegate.UnsentCounts{}))
+	unsent := d.FS.HasSpools() || (d.continuesEarlierUse() && d.Unsent() != (delegate.UnsentCounts{}))
 	if unsent || d.FS.Locks().Unrecoverable(nil) || !d.Early.ledger().Valid() {
-		return false, d.giveUp("its changes and locks cannot be restored while this peer is cut off")
+		return false, d.abandonMount("its changes and locks cannot be restored while this peer is cut off")
 	}
 	return true, nil
 }
@@ -182,7 +182,7 @@ func (d *Mount) PrepareHandOver(ctx context.Context) error {
 	if d.FS == nil || d.Unmounted.Load() {
 		return nil
 	}
-	err := d.settle(ctx)
+	err := d.flushForHandover(ctx)
 	if err != nil && (fault.KindOf(err) != fault.Busy || d.FS.AnyStuck()) { // programs may write on
 		return err
 	}
@@ -192,22 +192,22 @@ func (d *Mount) PrepareHandOver(ctx context.Context) error {
 	return nil
 }
 
-// settle flushes. It returns the reason why the next daemon could not inherit everything now, or nil.
-func (d *Mount) settle(ctx context.Context) error {
+// flushForHandover flushes. It returns the reason why the next daemon could not inherit everything now, or nil.
+func (d *Mount) flushForHandover(ctx context.Context) error {
 	if !d.Early.ledger().Valid() {
 		return fault.New("mount", fault.Unsupported, "it cannot outlive this daemon")
 	}
-	if !d.Early.Redone() {
+	if !d.Early.Replayed() {
 		return d.FS.Locks().CheckHandover() // programs have changed nothing yet
 	}
 
-	if d.owes() && !d.Driver.Serves() && d.Driver.Ready(ctx) != nil {
+	if d.hasUnsent() && !d.Driver.Serves() && d.Driver.Ready(ctx) != nil {
 		return fault.New("flush", fault.CutOff, "this peer is cut off, and has written bytes that are not stored yet")
 	}
 
 	locks := d.FS.Locks().CheckHandover()
-	flush := d.FS.Settle(ctx)
-	if files := d.stuckFiles(); files != "" {
+	flush := d.FS.PrepareHandover(ctx)
+	if files := d.describeStuckFiles(); files != "" {
 		flush = fault.New("flush", fault.Busy, "written bytes are not stored yet, in %s; %s", files, StuckAdvice)
 	}
 	return cmp.Or(locks, flush)
@@ -218,7 +218,7 @@ func (d *Mount) HandOver(ctx context.Context) error {
 	d.beginning.Lock()
 	defer d.beginning.Unlock()
 	if h, ok := d.front().(inheritableFront); ok && !d.Unmounted.Load() {
-		if err := h.HandOver(ctx, d.settle); err != nil {
+		if err := h.HandOver(ctx, d.flushForHandover); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,7 @@ type LeaderDuties struct {
 	SessionExpiry time.Duration                     // a session ends after this time of silence
 	Stretch       func(time.Duration) time.Duration // lengthens the shorter times on slow machines and links
 
-	settling time.Time // used only by Round: before that, commits are not settled again
+	settling time.Time // used only by RunRound: before that, commits are not settled again
 
 	mu          sync.Mutex
 	peerReports map[cluster.PeerID]repair.PeerReport // reports of the peers in this term
@@ -54,8 +54,8 @@ func (l *LeaderDuties) NewTerm() {
 	l.lapses = nil
 }
 
-// Reported processes a peer's report on the leader.
-func (l *LeaderDuties) Reported(from cluster.PeerID, w message.PeerReport) {
+// HandleReport processes a peer's report on the leader.
+func (l *LeaderDuties) HandleReport(from cluster.PeerID, w message.PeerReport) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.reportedAt[w.Session] = time.Now()
@@ -69,8 +69,8 @@ func (l *LeaderDuties) Reported(from cluster.PeerID, w message.PeerReport) {
 	}
 }
 
-// Round does the short tasks once, and passes their errors to warn.
-func (l *LeaderDuties) Round(ctx context.Context, repairer *repair.Repairer, warn func(what string, err error)) {
+// RunRound does the short tasks once, and passes their errors to warn.
+func (l *LeaderDuties) RunRound(ctx context.Context, repairer *repair.Repairer, warn func(what string, err error)) {
 	reports := l.AllReports()
 	view := l.Roster.View()
 	var absent []cluster.PeerID
@@ -89,9 +89,9 @@ func (l *LeaderDuties) Round(ctx context.Context, repairer *repair.Repairer, war
 	warn("cannot read the sessions", err)
 	l.EndDelegations(ctx, repairer)
 
-	lockers, over, err := l.lockers()
+	lockers, over, err := l.lockingSessions()
 	warn("locks cannot be read", err)
-	warn("sessions are not ended", l.expire(ctx, sessions, lockers))
+	warn("sessions are not ended", l.expireSessions(ctx, sessions, lockers))
 	warn("locks of ended sessions are not freed", repairer.EndLocks(ctx, over))
 }
 
@@ -106,16 +106,17 @@ func (l *LeaderDuties) Unseen() map[cluster.PeerID]uint64 {
 	return unseen
 }
 
-// HearAnew starts to measure each session's silence again.
-func (l *LeaderDuties) HearAnew() {
+// ResetSilence starts to measure each session's silence again.
+func (l *LeaderDuties) ResetSilence() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.reportedAt)
 	l.lapses = nil
 }
 
-// lost returns the sessions whose leases have certainly ended, so that their mounts answer nothing any more.
-func (l *LeaderDuties) lost(all []state.Session) (ids []uint64) {
+// leaselessSessions returns the sessions whose leases have certainly ended, so that their mounts answer nothing any
+// more.
+func (l *LeaderDuties) leaselessSessions(all []state.Session) (ids []uint64) {
 	st := l.Store.Group.Status()
 	if !st.HoldersKnown {
 		return nil
@@ -128,9 +129,9 @@ func (l *LeaderDuties) lost(all []state.Session) (ids []uint64) {
 	return ids
 }
 
-// lockers returns the sessions that have locks or wait for some. It also returns those of them that have ended, and
-// that had too many locks for one entry.
-func (l *LeaderDuties) lockers() (all, over []uint64, err error) {
+// lockingSessions returns the sessions that have locks or wait for some. It also returns those of them that have ended,
+// and that had too many locks for one entry.
+func (l *LeaderDuties) lockingSessions() (all, over []uint64, err error) {
 	r, at := l.Store.Machine.At(0) // both are read from one state, so a session that is missing in it never comes back
 	v := meta.NewView(r, at)
 	defer v.Close()
@@ -152,10 +153,10 @@ func (l *LeaderDuties) lockers() (all, over []uint64, err error) {
 	return all, over, err
 }
 
-// expire ends sessions that have been silent for long: earlier if they have or await locks, and earliest if others wait
-// for their locks.
-func (l *LeaderDuties) expire(ctx context.Context, all []state.Session, lockers []uint64) error {
-	over := l.lost(all)
+// expireSessions ends sessions that have been silent for long: earlier if they have or await locks, and earliest if
+// others wait for their locks.
+func (l *LeaderDuties) expireSessions(ctx context.Context, all []state.Session, lockers []uint64) error {
+	over := l.leaselessSessions(all)
 	for _, s := range all {
 		patience := l.SessionExpiry
 		if slices.Contains(lockers, s.ID) {
@@ -166,7 +167,7 @@ func (l *LeaderDuties) expire(ctx context.Context, all []state.Session, lockers 
 		ends := silent >= patience
 		if !ends && silent >= l.Stretch(waitedExpiry) && slices.Contains(over, s.ID) {
 			var err error
-			if ends, err = l.waitedFor(s.ID, over); err != nil {
+			if ends, err = l.hasLiveWaiter(s.ID, over); err != nil {
 				return err
 			}
 		}
@@ -181,9 +182,9 @@ func (l *LeaderDuties) expire(ctx context.Context, all []state.Session, lockers 
 	return nil
 }
 
-// waitedFor reports whether a live session waits for a lock of this one.
-func (l *LeaderDuties) waitedFor(session uint64, over []uint64) (bool, error) {
-	v := l.Store.Image(0)
+// hasLiveWaiter reports whether a live session waits for a lock of this one.
+func (l *LeaderDuties) hasLiveWaiter(session uint64, over []uint64) (bool, error) {
+	v := l.Store.FullView(0)
 	defer v.Close()
 	waiters, err := v.WaitersFor(session)
 	return slices.ContainsFunc(waiters, func(w uint64) bool { return !slices.Contains(over, w) }), err
@@ -205,12 +206,12 @@ func (l *LeaderDuties) lastReport(session uint64) time.Time {
 // silence may have begun lease.StandbyReport before its absence.
 func (l *LeaderDuties) ReportsOnOpenFiles() []repair.PeerReport {
 	members := l.Roster.View()
-	return withoutWaiting(l.AllReports(), &members, func(session uint64) bool {
+	return excuseStorelessPeers(l.AllReports(), &members, func(session uint64) bool {
 		return time.Since(l.lastReport(session)) >= l.Stretch(lockExpiry)+lease.StandbyReport
 	})
 }
 
-func withoutWaiting(
+func excuseStorelessPeers(
 	reports []repair.PeerReport, members *cluster.View, silentForLong func(session uint64) bool,
 ) []repair.PeerReport {
 	for i, r := range reports {

@@ -24,7 +24,7 @@ type leaseLapse struct{ began, silentSince time.Time }
 
 // EndDelegations ends the delegations of mounts that stay without a lease.
 func (l *LeaderDuties) EndDelegations(ctx context.Context, repairer *repair.Repairer) {
-	over, files, err := l.overDelegations()
+	over, files, err := l.expiredDelegations()
 	for _, op := range files {
 		if err == nil {
 			_, err = l.Store.ApplyUnreleased(ctx, op)
@@ -38,9 +38,9 @@ func (l *LeaderDuties) EndDelegations(ctx context.Context, repairer *repair.Repa
 	}
 }
 
-// overDelegations returns the sessions whose delegations must end: those whose grace is over, and ended sessions that
-// had too many delegations for one entry. It also returns the ops for the files that need no grace.
-func (l *LeaderDuties) overDelegations() (over []uint64, files []meta.EndDelegation, err error) {
+// expiredDelegations returns the sessions whose delegations must end: those whose grace is over, and ended sessions
+// that had too many delegations for one entry. It also returns the ops for the files that need no grace.
+func (l *LeaderDuties) expiredDelegations() (over []uint64, files []meta.EndDelegation, err error) {
 	// Both are read from one state, so a session that is missing in it has no valid delegation.
 	r, at := l.Store.Machine.At(0)
 	v := meta.NewView(r, at)
@@ -53,12 +53,14 @@ func (l *LeaderDuties) overDelegations() (over []uint64, files []meta.EndDelegat
 	if err != nil {
 		return nil, nil, err
 	}
-	holders, err := v.Holders()
+	holders, err := v.DelegationHolders()
 	if err != nil {
 		return nil, nil, err
 	}
 	// A resting mount may wake at any time, and keeps the delegations that it gets then.
-	lost := slices.DeleteFunc(l.lost(sessions), func(id uint64) bool { return !slices.Contains(holders, id) })
+	lost := slices.DeleteFunc(l.leaselessSessions(sessions), func(id uint64) bool {
+		return !slices.Contains(holders, id)
+	})
 	begun, over := l.noteLapses(lost)
 	for _, id := range begun {
 		inos, err := v.DelegatedUntilClose(id, meta.ListMax)

@@ -19,7 +19,9 @@ func TestRemovedFilesDoNotWaitForAnAbsentPeerThatStoresNothing(t *testing.T) {
 			p.Seen = cluster.Dead
 		}
 		reports := []repair.PeerReport{{Peer: p.ID, Session: 7, Acked: 5, Held: []meta.Ino{9}}}
-		got := withoutWaiting(reports, &cluster.View{Peers: []cluster.Peer{p}}, func(uint64) bool { return long })[0]
+		got := excuseStorelessPeers(reports, &cluster.View{Peers: []cluster.Peer{p}}, func(uint64) bool {
+			return long
+		})[0]
 		if current := got.Acked > 5; current != (noStore && away && long) || len(got.Held) != 1 {
 			t.Errorf("no store %v, away %v, for long %v: %+v", noStore, away, long, got)
 		}
@@ -42,10 +44,10 @@ func TestSilenceOfANewSessionDoesNotCountFromTheElection(t *testing.T) {
 		silent(0)
 		time.Sleep(lockExpiry)
 		silent(lockExpiry)
-		l.Reported(cluster.PeerID{1}, message.PeerReport{Session: session})
+		l.HandleReport(cluster.PeerID{1}, message.PeerReport{Session: session})
 		silent(0)
 		time.Sleep(time.Second)
-		l.HearAnew()
+		l.ResetSilence()
 		silent(0)
 	})
 }

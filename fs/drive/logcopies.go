@@ -97,7 +97,7 @@ func (l *LogReplicaWaiter) await(
 		if p.Awaited() && !slices.Contains(have, p.ID) && !slices.Contains(skip, p.ID) {
 			asked++
 			all.Go(func() {
-				has, err := l.follow(ctx, p.ID, index, s)
+				has, err := l.awaitPeer(ctx, p.ID, index, s)
 				answers <- answer{p.ID, has, err}
 			})
 		}
@@ -117,13 +117,14 @@ func (l *LogReplicaWaiter) await(
 	return false, err
 }
 
-// follow waits until a peer has synced the entry at index, or is away or stalled. s is from after that entry's commit.
-func (l *LogReplicaWaiter) follow(
+// awaitPeer waits until a peer has synced the entry at index, or is away or stalled. s is from after that entry's
+// commit.
+func (l *LogReplicaWaiter) awaitPeer(
 	ctx context.Context, id cluster.PeerID, index uint64, s raft.Status,
 ) (has bool, err error) {
 	term := s.Term
 	within := l.Stretch(logAskWithin)
-	for pause := time.Millisecond; !l.away(id); pause = min(2*pause, logLook) {
+	for pause := time.Millisecond; !l.isAway(id); pause = min(2*pause, logLook) {
 		var last uint64
 		if s.Leading {
 			short, cancel := context.WithTimeout(ctx, pause)
@@ -132,7 +133,7 @@ func (l *LogReplicaWaiter) follow(
 			has = last >= index
 		} else {
 			short, cancel := context.WithTimeout(ctx, within)
-			last, has, err = l.ask(short, id, index, term)
+			last, has, err = l.queryTail(short, id, index, term)
 			if short.Err() != nil {
 				within = min(2*within, l.Stretch(logStuckAfter))
 			}
@@ -146,8 +147,8 @@ func (l *LogReplicaWaiter) follow(
 			return false, cut
 		}
 		if s.Leader.IsZero() { // that is not the peer's fault
-			l.forget(id)
-		} else if l.stuck(id, last) {
+			l.clearLag(id)
+		} else if l.noteLag(id, last) {
 			return false, nil
 		}
 
@@ -160,13 +161,13 @@ func (l *LogReplicaWaiter) follow(
 		s = l.Log.Status()
 	}
 
-	l.forget(id)
+	l.clearLag(id)
 	return has, nil
 }
 
-// ask asks a peer whether it has synced the entry at index, which was committed in term or before. It does without the
-// answer if the leader passes on that peer's acknowledgement first.
-func (l *LogReplicaWaiter) ask(
+// queryTail asks a peer whether it has synced the entry at index, which was committed in term or before. It does
+// without the answer if the leader passes on that peer's acknowledgement first.
+func (l *LogReplicaWaiter) queryTail(
 	ctx context.Context, id cluster.PeerID, index, term uint64,
 ) (last uint64, has bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -187,23 +188,23 @@ func (l *LogReplicaWaiter) ask(
 	return tail.Last, tail.Last >= index && tail.Term >= term, err
 }
 
-// skips reports whether an fsync would do without the log of a peer now.
-func (l *LogReplicaWaiter) skips(id cluster.PeerID) bool {
+// wouldSkip reports whether an fsync would do without the log of a peer now.
+func (l *LogReplicaWaiter) wouldSkip(id cluster.PeerID) bool {
 	l.mu.Lock()
 	waited := l.lagging[id].waited
 	l.mu.Unlock()
-	return waited >= l.Stretch(logStuckAfter) || l.away(id)
+	return waited >= l.Stretch(logStuckAfter) || l.isAway(id)
 }
 
-func (l *LogReplicaWaiter) away(id cluster.PeerID) bool {
+func (l *LogReplicaWaiter) isAway(id cluster.PeerID) bool {
 	members := l.Members()
 	p := members.Find(id)
 	return p == nil || p.Stalled || ((p.Seen == cluster.Dead || l.Silent(id)) && !l.Loaded(id))
 }
 
-// stuck records the last entry of a log that lacks some, or 0 if that is unknown. It reports whether the log has
+// noteLag records the last entry of a log that lacks some, or 0 if that is unknown. It reports whether the log has
 // stalled. The record outlasts the call, so that only the first fsync waits for such a log.
-func (l *LogReplicaWaiter) stuck(id cluster.PeerID, last uint64) bool {
+func (l *LogReplicaWaiter) noteLag(id cluster.PeerID, last uint64) bool {
 	limit := l.Stretch(logStuckAfter)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -223,7 +224,7 @@ func (l *LogReplicaWaiter) stuck(id cluster.PeerID, last uint64) bool {
 	return false
 }
 
-func (l *LogReplicaWaiter) forget(id cluster.PeerID) {
+func (l *LogReplicaWaiter) clearLag(id cluster.PeerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.lagging, id)

@@ -85,13 +85,13 @@ func TestInterruptedWaitIsNoStall(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		l := &LogReplicaWaiter{Stretch: latency.Unscaled}
 		id := cluster.PeerID{2}
-		l.stuck(id, 9)
+		l.noteLag(id, 9)
 		for i, c := range []struct {
 			pause time.Duration
 			want  bool
 		}{{time.Hour, false}, {logStuckAfter, true}, {time.Hour, true}} {
 			time.Sleep(c.pause)
-			if l.stuck(id, 0) != c.want {
+			if l.noteLag(id, 0) != c.want {
 				t.Errorf("look %d: stalled should be %v", i, c.want)
 			}
 		}

@@ -47,27 +47,27 @@ func (c LogCarrier) Seal(
 		return nil, extent.Extent{}
 	}
 
-	meets, awaited := c.logMeets(w)
-	if n, err := c.logged(); err != nil || n >= meta.LoggedMax || !meets {
+	meets, awaited := c.logMeetsLayout(w)
+	if n, err := c.loggedBlocks(); err != nil || n >= meta.LoggedMax || !meets {
 		return nil, extent.Extent{}
 	}
 
 	x, piece := c.Pool.SealForLog(data, note, w)
-	if awaited && slices.ContainsFunc(piece.Location.Peers, c.Logs.skips) {
+	if awaited && slices.ContainsFunc(piece.Location.Peers, c.Logs.wouldSkip) {
 		return nil, extent.Extent{}
 	}
 	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 
-func (c LogCarrier) logged() (blocks uint64, err error) {
-	v := c.Store.Image(0)
+func (c LogCarrier) loggedBlocks() (blocks uint64, err error) {
+	v := c.Store.FullView(0)
 	defer v.Close()
 	return v.LoggedBlocks()
 }
 
-// logMeets reports whether the entries of an fsync are on enough disks for the layout w when it returns. awaited says
-// that this takes a log for which LogReplicaWaiter.SecureNames waits; otherwise the commit is enough.
-func (c LogCarrier) logMeets(w placement.Layout) (meets, awaited bool) {
+// logMeetsLayout reports whether the entries of an fsync are on enough disks for the layout w when it returns. awaited
+// says that this takes a log for which LogReplicaWaiter.SecureNames waits; otherwise the commit is enough.
+func (c LogCarrier) logMeetsLayout(w placement.Layout) (meets, awaited bool) {
 	s := c.Store.Group.Status()
 	members := c.Pool.View()
 	if s.Joint {
@@ -125,12 +125,12 @@ func everyMajority(self cluster.PeerID, voters []cluster.PeerID, enough func([]c
 // Secure implements vfs.LogCarrier. Like any fsync, it does without peers that are away or do not sync in time: this
 // peer's own log has the bytes.
 func (c LogCarrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
-	if meets, _ := c.logMeets(w); meets {
+	if meets, _ := c.logMeetsLayout(w); meets {
 		return nil
 	}
 
 	for end := time.Now().Add(secureWithin); time.Now().Before(end); {
-		if waits, err := c.awaited(ino); err != nil || !waits {
+		if waits, err := c.hasPendingStore(ino); err != nil || !waits {
 			return err
 		}
 		if !clock.Sleep(ctx, securePoll) {
@@ -140,9 +140,9 @@ func (c LogCarrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout
 	return nil
 }
 
-// awaited reports whether a peer that is present has yet to store a logged extent of a file.
-func (c LogCarrier) awaited(ino meta.Ino) (bool, error) {
-	v := c.Store.Image(0)
+// hasPendingStore reports whether a peer that is present has yet to store a logged extent of a file.
+func (c LogCarrier) hasPendingStore(ino meta.Ino) (bool, error) {
+	v := c.Store.FullView(0)
 	defer v.Close()
 	list, err := v.AllLogged()
 	members := c.Pool.View()
@@ -154,8 +154,8 @@ func (c LogCarrier) awaited(ino meta.Ino) (bool, error) {
 	}), err
 }
 
-// newest returns the newest state, with the changes that this mount has not sent yet.
-func (d *Mount) newest() (meta.View, error) {
+// newestView returns the newest state, with the changes that this mount has not sent yet.
+func (d *Mount) newestView() (meta.View, error) {
 	if d.Delegations == nil {
 		return d.Store.At(0)
 	}
@@ -166,21 +166,21 @@ var _ pool.LoggedExtents = (*Mount)(nil)
 
 // Logged implements pool.LoggedExtents.
 func (d *Mount) Logged(id blockstore.ID) (*blockstore.Extent, error) {
-	v, err := d.newest()
+	v, err := d.newestView()
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
 	x, err := v.Logged(id)
 	if x == nil && d.Delegations != nil {
-		x = d.Delegations.Carried(id)
+		x = d.Delegations.CarriedExtent(id)
 	}
 	return x, err
 }
 
 // Awaits implements pool.LoggedExtents.
 func (d *Mount) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
-	v, err := d.newest()
+	v, err := d.newestView()
 	if err != nil {
 		return false, err
 	}

@@ -28,13 +28,13 @@ type riskMarks struct {
 func (d *Mount) droppedEvents() func(meta.Ino, string, string) {
 	told := fileEventLimiter{at: map[meta.Ino]time.Time{}}
 	return func(ino meta.Ino, name, why string) {
-		if told.due(ino) {
-			d.writesLost(d.pathOr(ino, name), why)
+		if told.allow(ino) {
+			d.reportLostWrites(d.pathOr(ino, name), why)
 		}
 	}
 }
 
-func (d *Mount) writesLost(path, why string) {
+func (d *Mount) reportLostWrites(path, why string) {
 	d.Events.Add("writes lost", "the last writes to a file are lost, because "+why+
 		"; next: check the file, which dfsctl events names on this machine", "file", path)
 }
@@ -46,17 +46,17 @@ func (d *Mount) reportEarlierLosses() {
 		d.Log.Warn("cannot list the files whose bytes the last daemon had not stored", "err", err)
 	}
 
-	if !d.continues() { // otherwise this daemon has inherited all bytes
+	if !d.continuesEarlierUse() { // otherwise this daemon has inherited all bytes
 		lost, late := d.FS.LostFiles()
 		d.reportEarlierRefusals(late)
 		lost = slices.DeleteFunc(slices.Clone(lost), func(ino uint64) bool {
 			_, known := marked[ino]
-			return known || d.temporary(meta.Ino(ino))
+			return known || d.isTemporary(meta.Ino(ino))
 		})
 		lost = slices.AppendSeq(lost, maps.Keys(marked))
 		slices.Sort(lost)
 		for _, ino := range slices.Compact(lost) {
-			d.writesLost(d.pathOr(meta.Ino(ino), marked[ino]), "this peer stopped before it could store them")
+			d.reportLostWrites(d.pathOr(meta.Ino(ino), marked[ino]), "this peer stopped before it could store them")
 		}
 	}
 
@@ -71,12 +71,12 @@ func (d *Mount) reportEarlierLosses() {
 func (d *Mount) reportEarlierRefusals(files []uint64) {
 	var paths []string
 	for _, ino := range files {
-		if !d.temporary(meta.Ino(ino)) {
+		if !d.isTemporary(meta.Ino(ino)) {
 			paths = append(paths, d.pathOf(meta.Ino(ino)))
 		}
 	}
 	slices.Sort(paths)
-	d.changesRefused(paths)
+	d.reportRefusedChanges(paths)
 }
 
 // RunMarks keeps the files with stuck bytes marked, until ctx ends. They may wait for days, and meet a power cut.
@@ -86,7 +86,7 @@ func (d *Mount) RunMarks(ctx context.Context) error {
 	for clock.Await(ctx, tick.C) {
 		var files []meta.Ino
 		for _, f := range d.FS.StuckFiles() {
-			if f.AtRisk && !d.temporary(f.Ino) {
+			if f.AtRisk && !d.isTemporary(f.Ino) {
 				files = append(files, f.Ino)
 			}
 		}
@@ -98,7 +98,7 @@ func (d *Mount) RunMarks(ctx context.Context) error {
 // markAtRisk replaces the marks. Once a stop has done that, other calls change nothing.
 func (d *Mount) markAtRisk(files []meta.Ino, stop bool) {
 	paths := map[uint64]string{}
-	for ino, name := range d.FS.Uncopied() {
+	for ino, name := range d.FS.PendingCopies() {
 		paths[uint64(ino)] = name
 	}
 	for _, ino := range files {

@@ -59,7 +59,7 @@ type Mount struct {
 	stop  stopState
 	risks riskMarks
 
-	returnsBy atomic.Int64 // see latelyOffline
+	returnsBy atomic.Int64 // see wasRecentlyOffline
 
 	HandedOver atomic.Bool // the next daemon continues the mount, so this one leaves it and the session alone
 	succeeded  atomic.Bool // the mount has ended, and the next daemon makes a new one
@@ -109,14 +109,14 @@ type Config struct {
 // would break that file system.
 func (d *Mount) watchMounts() {
 	s := d.front()
-	if s != nil && s.CanExpire() && !d.Driver.Resting() {
-		d.Driver.CanExpire(!s.NestedLately())
+	if s != nil && s.CanExpire() && !d.Driver.IsIdle() {
+		d.Driver.SetCanExpire(!s.NestedLately())
 	}
 }
 
-// owes reports whether this mount has changes that are not in the log yet.
-func (d *Mount) owes() bool {
-	return !d.Early.Redone() || d.FS.AnyUnflushed() || d.Delegations.Status().Queue > 0
+// hasUnsent reports whether this mount has changes that are not in the log yet.
+func (d *Mount) hasUnsent() bool {
+	return !d.Early.Replayed() || d.FS.AnyUnflushed() || d.Delegations.Status().Queue > 0
 }
 
 // onLeaseLost is called when this mount's lease was lost.
@@ -126,12 +126,12 @@ func (d *Mount) onLeaseLost() {
 	}
 }
 
-// opened returns the files that programs have open in the mount.
-func (d *Mount) opened() []meta.Ino {
+// openFiles returns the files that programs have open in the mount.
+func (d *Mount) openFiles() []meta.Ino {
 	if d.FS == nil {
 		return nil
 	}
-	return d.FS.Opened()
+	return d.FS.OpenInodes()
 }
 
 // Figures tells what programs have asked of this mount.

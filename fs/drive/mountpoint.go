@@ -6,27 +6,27 @@ import (
 	"dfs/fs/mount/fuse"
 )
 
-// CanMount refuses a mount point that cannot be used, before a cluster is created or a token is used. It accepts a dead
-// mount of an earlier daemon, which mounting the drive removes.
-func CanMount(c Config) error {
+// CheckMountPoint refuses a mount point that cannot be used, before a cluster is created or a token is used. It accepts
+// a dead mount of an earlier daemon, which mounting the drive removes.
+func CheckMountPoint(c Config) error {
 	if c.Mount == "" || c.Kernel != nil {
 		return nil
 	}
-	if err := mount.Ready(); err != nil {
+	if err := mount.CheckReady(); err != nil {
 		return err
 	}
 	if _, err := mount.Account(c.MountUser); err != nil {
 		return err
 	}
 
-	at, err := mount.At(c.Mount)
+	at, err := mount.TopMountAt(c.Mount)
 	if err != nil {
 		return err
 	}
 	if at != nil && at.Type == "fuse."+fuse.Subtype && at.Source == c.Data {
 		return nil
 	}
-	return mount.CheckOver(c.Mount, datadir.HasMounted(c.Data, c.Mount))
+	return mount.CheckPointOver(c.Mount, datadir.HasMounted(c.Data, c.Mount))
 }
 
 // hiddenFileLister is a mount that may hide local files.

@@ -53,7 +53,7 @@ func OpenMount(p MountDeps, files vfs.Options) (_ *Mount, err error) {
 	d := &Mount{MountDeps: p}
 	d.Driver = d.newDriver()
 	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: p.Pool, Store: p.Store}, Self: p.ID.ID(), Cache: p.Cache,
-		Silent: p.Net.IsSilent, CutOff: d.outOfPatience, newest: d.newest, retry: d.acrossOutages}
+		Silent: p.Net.IsSilent, CutOff: d.cutOffElapsed, newest: d.newestView, retry: d.retryAcrossOutages}
 	d.files = d.commonOptions(files)
 	if p.Config.Mount == "" {
 		return d, nil
@@ -65,7 +65,7 @@ func OpenMount(p MountDeps, files vfs.Options) (_ *Mount, err error) {
 		return nil, err
 	}
 	if p.Early.ledger().Inherited() {
-		if err := d.inherit(); err != nil {
+		if err := d.checkInheritedJournal(); err != nil {
 			return nil, errors.Join(err, d.Close())
 		}
 	}
@@ -76,7 +76,7 @@ func OpenMount(p MountDeps, files vfs.Options) (_ *Mount, err error) {
 
 	d.Delegations = d.newDelegations()
 	d.FS = d.newFS()
-	p.Store.Forecast.Open = d.FS.Opened
+	p.Store.Forecast.Open = d.FS.OpenInodes
 	return d, nil
 }
 
@@ -100,8 +100,8 @@ func (d *Mount) newDriver() *coherence.Driver {
 		Rejoin:        g.Rejoin,
 		Rest:          g.EnterIdle,
 		RestAfter:     d.Config.RestAfter,
-		Unused:        d.unused,
-		Open:          d.opened,
+		Unused:        d.prepareIdle,
+		Open:          d.openFiles,
 		Lost:          d.onLeaseLost,
 		Now:           clock.Boot,
 		WhenCutOff:    WhenCutOff(d.Config.WhenCutOff),
@@ -121,17 +121,17 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		Recall:  d.Recalls.Recall,
 		Log:     d.Log,
 
-		NotRedone: d.notRedone,
-		TooLate:   d.tooLate,
-		Rescued:   d.rescued,
-		Undone:    d.changesRefused,
+		NotRedone: d.noteNotReplayed,
+		TooLate:   d.noteTooLate,
+		Rescued:   d.reportRescued,
+		Undone:    d.reportRefusedChanges,
 		UID:       d.Config.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),
 		GID:       d.Config.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))),
 
 		// A cycle: the file system is built on the delegations.
 		LockedIn: func(dir meta.Ino) bool { return d.FS.Locks().LockedIn(dir) },
 		InUse:    func(ino meta.Ino) bool { return d.FS.InUse(ino) },
-		Refused:  func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },
+		Refused:  func(ino meta.Ino, err error) { d.FS.NoteRefused(ino, err) },
 		Overtaken: func(ctx context.Context, file meta.LastKnownFile, cs []meta.Commit, wait bool, done func()) {
 			d.FS.Overtaken(ctx, file, cs, wait, done)
 		},
@@ -168,7 +168,7 @@ func (d *Mount) newFS() *vfs.FS {
 	o := d.files
 	o.Session = d.Store.Session.ID.Load()
 	o.Labels = d.Delegations
-	o.Rescued = d.rescued
+	o.Rescued = d.reportRescued
 	o.Proposer = d.Delegations
 	o.Delegations = d.Delegations
 	o.Pusher = d.Delegations
@@ -177,7 +177,7 @@ func (d *Mount) newFS() *vfs.FS {
 	o.Ledger = d.Early.ledger()
 	o.SetNoWriters = d.Store.setNoWriters
 	o.CutOff = d.cutOffErr
-	o.Cached = d.Blocks.cached
+	o.Cached = d.Blocks.isCached
 
 	o.Locks = locking.Options{
 		History: d.Store, MayReserve: d.mayReserve, DrainCloses: d.Recalls.drainCloses,

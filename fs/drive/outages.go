@@ -18,16 +18,16 @@ const (
 	waitPoll      = time.Second // with --when-cut-off wait, an outage may last for days
 )
 
-// acrossOutages runs a request for blocks, and repeats it while it fails and one of its holders may be restarting,
+// retryAcrossOutages runs a request for blocks, and repeats it while it fails and one of its holders may be restarting,
 // or this peer's network is gone and operations still wait. Without holders, it is a write that any storing peer may
 // take.
-func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, request func() error) error {
+func (d *Mount) retryAcrossOutages(ctx context.Context, holders []cluster.PeerID, request func() error) error {
 	err := request()
 	if err == nil {
 		return nil
 	}
 
-	limit := min(restartWithin, d.Config.patience())
+	limit := min(restartWithin, d.Config.cutOffTimeout())
 	wasAbsent := true // unknown for the first request
 	for began := clock.Boot(); err != nil; err = request() {
 		v := d.Pool.View()
@@ -49,8 +49,8 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 
 		waited := clock.Boot() - began
 		passing := (waited < limit && slices.ContainsFunc(v.Peers, restarts)) ||
-			(waited < d.Driver.Patience()+returnWithin && d.latelyOffline())
-		if !unanswered || !passing || d.Ending.Load() || d.outOfPatience() || !clock.Sleep(ctx, pause) {
+			(waited < d.Driver.LeaseTimeout()+returnWithin && d.wasRecentlyOffline())
+		if !unanswered || !passing || d.Ending.Load() || d.cutOffElapsed() || !clock.Sleep(ctx, pause) {
 			stores := func(p cluster.Peer) bool { return p.Counts() }
 			if kind == fault.NoSpace && absent && slices.ContainsFunc(v.Peers, stores) {
 				return fault.New("write", fault.Unreachable, "all peers that store are away")
@@ -69,8 +69,8 @@ func (d *Mount) waitsForLeader() bool {
 	return WhenCutOff(d.Config.WhenCutOff) == coherence.Wait && (leader.IsZero() || d.Net.IsSilent(leader))
 }
 
-// latelyOffline reports whether this mount is without its cluster, or was so a moment ago.
-func (d *Mount) latelyOffline() bool {
+// wasRecentlyOffline reports whether this mount is without its cluster, or was so a moment ago.
+func (d *Mount) wasRecentlyOffline() bool {
 	if !d.Driver.Serves() || d.Net.IsSilent(d.Store.Group.Status().Leader) {
 		d.noteOffline()
 	}

@@ -26,7 +26,7 @@ type MountBlocks struct {
 	Pins   PinSet // must be set before the first write, if there is a cache
 
 	newest func() (meta.View, error)
-	retry  func(context.Context, []cluster.PeerID, func() error) error // see Mount.acrossOutages
+	retry  func(context.Context, []cluster.PeerID, func() error) error // see Mount.retryAcrossOutages
 }
 
 var _ vfs.BlockPool = (*MountBlocks)(nil)
@@ -43,8 +43,8 @@ func (b *MountBlocks) Read(ctx context.Context, s blockstore.Span, l placement.L
 	return err
 }
 
-// cached reports whether the cache has all of s.
-func (b *MountBlocks) cached(s blockstore.Span) bool {
+// isCached reports whether the cache has all of s.
+func (b *MountBlocks) isCached(s blockstore.Span) bool {
 	if b.Cache == nil {
 		return false
 	}

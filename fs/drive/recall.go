@@ -32,14 +32,14 @@ type Recaller struct {
 // Recall implements vfs.Options.Recall. It sends the request to the peer whose session has the delegation. If that peer
 // is silent, recall sends the request through a third peer, in case only the direct connection is broken.
 func (r *Recaller) Recall(ctx context.Context, session uint64, ino meta.Ino) error {
-	to, err := r.holderOf(session)
+	to, err := r.peerOfSession(session)
 	if err != nil {
 		return err
 	}
 
 	m := &message.RecallRequest{Session: session, Ino: ino}
 	if r.Net.IsSilent(to) {
-		if bridge, ok := r.bridge(to); ok {
+		if bridge, ok := r.findRelay(to); ok {
 			to = bridge
 			m.PassOn = true
 		}
@@ -49,7 +49,7 @@ func (r *Recaller) Recall(ctx context.Context, session uint64, ino meta.Ino) err
 
 // drainCloses implements locking.Options.DrainCloses.
 func (r *Recaller) drainCloses(ctx context.Context, session uint64, ino meta.Ino) error {
-	to, err := r.holderOf(session)
+	to, err := r.peerOfSession(session)
 	if err != nil || to == r.Self || r.Net.IsSilent(to) || r.Store.Machine.Level() < level.OnlyCopy {
 		return err
 	}
@@ -61,8 +61,8 @@ func (r *Recaller) drainCloses(ctx context.Context, session uint64, ino meta.Ino
 	return r.Store.Barrier(ctx)
 }
 
-// bridge returns a third peer through which the target may be reachable.
-func (r *Recaller) bridge(target cluster.PeerID) (cluster.PeerID, bool) {
+// findRelay returns a third peer through which the target may be reachable.
+func (r *Recaller) findRelay(target cluster.PeerID) (cluster.PeerID, bool) {
 	fit := func(id cluster.PeerID) bool { return id != target && id != r.Self && !r.Net.IsSilent(id) }
 	if lead := r.Store.Group.Status().Leader; !lead.IsZero() && fit(lead) {
 		return lead, true
@@ -75,8 +75,8 @@ func (r *Recaller) bridge(target cluster.PeerID) (cluster.PeerID, bool) {
 	return cluster.PeerID{}, false
 }
 
-// holderOf returns the peer of a session.
-func (r *Recaller) holderOf(session uint64) (who cluster.PeerID, err error) {
+// peerOfSession returns the peer of a session.
+func (r *Recaller) peerOfSession(session uint64) (who cluster.PeerID, err error) {
 	err = r.Store.ReadFacts(func(v state.View) error {
 		s, err := v.Session(session)
 		who = s.Peer
@@ -93,7 +93,7 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 	}
 
 	if m.PassOn {
-		to, err := d.Recalls.holderOf(m.Session)
+		to, err := d.Recalls.peerOfSession(m.Session)
 		if err != nil {
 			return nil, err
 		}
@@ -114,13 +114,13 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 
 	defer progress.Follow(ctx, d.Net.TransferCount)() // the file's bytes may wait behind those of others
 	if m.InUse {
-		return &message.RecallReply{}, d.logDelegated(ctx, m.Session)
+		return &message.RecallReply{}, d.flushDelegated(ctx, m.Session)
 	}
 	return &message.RecallReply{}, d.FS.AnswerRecall(ctx, m.Ino)
 }
 
-// logDelegated brings as much into the log as a recall of each delegation would, but keeps the idle ones.
-func (d *Mount) logDelegated(ctx context.Context, session uint64) error {
+// flushDelegated brings as much into the log as a recall of each delegation would, but keeps the idle ones.
+func (d *Mount) flushDelegated(ctx context.Context, session uint64) error {
 	if !d.Started.Load() {
 		return fault.New("recall", fault.Busy, "this daemon is starting or stopping")
 	}
@@ -128,7 +128,7 @@ func (d *Mount) logDelegated(ctx context.Context, session uint64) error {
 		return err
 	}
 
-	v, err := d.Store.NewestImage()
+	v, err := d.Store.NewestFullView()
 	if err != nil {
 		return err
 	}

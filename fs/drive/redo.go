@@ -14,15 +14,16 @@ import (
 
 // beginJournal records this daemon's journal in the state.
 func (d *Mount) beginJournal(ctx context.Context) error {
-	return d.Delegations.Begin(ctx, d.Store.Session.ID.Load())
+	return d.Delegations.BeginJournal(ctx, d.Store.Session.ID.Load())
 }
 
 // replayCtxKey marks the context of a replay. It may create conflict copies, although programs cannot change names yet.
 type replayCtxKey struct{}
 
-// redo replays the changes that this peer's last daemon had journalled and not logged when it died. It waits for the
-// cluster. After an error the drive must not be served: the remaining changes would be replayed later, over newer ones.
-func (d *Mount) redo(ctx context.Context) error {
+// replayJournals replays the changes that this peer's last daemon had journalled and not logged when it died. It waits
+// for the cluster. After an error the drive must not be served: the remaining changes would be replayed later, over
+// newer ones.
+func (d *Mount) replayJournals(ctx context.Context) error {
 	if files := d.Journal.Damaged(); len(files) > 0 {
 		const loss = "changes that were not synced before the last daemon died may be lost"
 		d.Log.Error("the journal is damaged, and is put aside: "+loss, "dir", d.Data.PartPath("journal"), "files",
@@ -31,7 +32,7 @@ func (d *Mount) redo(ctx context.Context) error {
 	}
 
 	if len(d.undone) > 0 {
-		skip, err := d.revoked(ctx)
+		skip, err := d.revokedRecords(ctx)
 		if err != nil {
 			return err
 		}
@@ -48,20 +49,20 @@ func (d *Mount) redo(ctx context.Context) error {
 	return d.forgetJournals(ctx)
 }
 
-// revoked is vfs.Revoked for the journals of earlier daemons.
-func (d *Mount) revoked(ctx context.Context) (func(journal.Record) bool, error) {
-	v, err := d.fetched(ctx)
+// revokedRecords is vfs.RevokedRecords for the journals of earlier daemons.
+func (d *Mount) revokedRecords(ctx context.Context) (func(journal.Record) bool, error) {
+	v, err := d.awaitFullView(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
-	return vfs.Revoked(d.undone, v)
+	return vfs.RevokedRecords(d.undone, v)
 }
 
-// fetched returns the newest state, as soon as there is one.
-func (d *Mount) fetched(ctx context.Context) (*meta.FullView, error) {
+// awaitFullView returns the newest state, as soon as there is one.
+func (d *Mount) awaitFullView(ctx context.Context) (*meta.FullView, error) {
 	for {
-		v, err := d.Store.NewestImage()
+		v, err := d.Store.NewestFullView()
 		if !errors.Is(err, statelog.ErrFetching) || ctx.Err() != nil {
 			return v, err
 		}
@@ -77,7 +78,7 @@ func (d *Mount) forgetJournals(ctx context.Context) error {
 		return err
 	}
 
-	v, err := d.fetched(ctx)
+	v, err := d.awaitFullView(ctx)
 	if err != nil {
 		return err
 	}
@@ -87,7 +88,7 @@ func (d *Mount) forgetJournals(ctx context.Context) error {
 	for _, j := range all {
 		waits := slices.Contains(unsealed, j.Session) || slices.Contains(unsealed, j.In)
 		if err == nil && !waits && j.Peer == d.ID.ID() && j.Session != d.Store.Session.ID.Load() {
-			err = d.Delegations.Forget(ctx, j.Session)
+			err = d.Delegations.ForgetJournal(ctx, j.Session)
 		}
 	}
 	return err
@@ -97,7 +98,7 @@ func (d *Mount) forgetJournals(ctx context.Context) error {
 func (d *Mount) EndJournal() {
 	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndWithin)
 	defer cancel()
-	if err := d.Delegations.End(ctx); err != nil {
+	if err := d.Delegations.EndJournal(ctx); err != nil {
 		d.Log.Info("the journal is not closed in the state; the next start does it", "err", err)
 	}
 }

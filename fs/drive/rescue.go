@@ -23,7 +23,7 @@ func (d *Mount) RunRescue(ctx context.Context) error {
 	for pause := rescuePauseMin; ; pause = min(2*pause, rescuePauseMax) {
 		sessions, err := d.Journal.Unsealed()
 		for _, s := range sessions {
-			err = cmp.Or(err, d.rescue(ctx, s))
+			err = cmp.Or(err, d.rescueSession(ctx, s))
 		}
 		if err == nil || ctx.Err() != nil {
 			return nil
@@ -40,8 +40,8 @@ func (d *Mount) RunRescue(ctx context.Context) error {
 	}
 }
 
-// rescue handles one journal. The state knows it until the end, which keeps its extents from being swept.
-func (d *Mount) rescue(ctx context.Context, session uint64) error {
+// rescueSession handles one journal. The state knows it until the end, which keeps its extents from being swept.
+func (d *Mount) rescueSession(ctx context.Context, session uint64) error {
 	left, err := d.Journal.ReadUnsealed(session)
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (d *Mount) rescue(ctx context.Context, session uint64) error {
 	}
 
 	if err == nil {
-		err = d.Delegations.Forget(ctx, session)
+		err = d.Delegations.ForgetJournal(ctx, session)
 	}
 	if err == nil {
 		err = d.Journal.ForgetUnsealed(session)
@@ -75,18 +75,19 @@ func (d *Mount) rescue(ctx context.Context, session uint64) error {
 	return err
 }
 
-// Unrescued describes the files in the journal that wait for room or for a copy under another name, or returns "".
-func (d *Mount) Unrescued() string {
+// DescribeUnrescued describes the files in the journal that wait for room or for a copy under another name, or returns
+// "".
+func (d *Mount) DescribeUnrescued() string {
 	if d.FS == nil {
 		return ""
 	}
 	if sessions, err := d.Journal.Unsealed(); len(sessions) > 0 || err != nil {
 		return "files from before a power cut"
 	}
-	if d.Delegations.OwesCopies() || len(d.FS.Uncopied()) > 0 {
+	if d.Delegations.OwesCopies() || len(d.FS.PendingCopies()) > 0 {
 		return "conflict copies"
 	}
-	if d.FS.JournalWaits() {
+	if d.FS.JournalWaitsForRoom() {
 		return "closed files"
 	}
 	return ""

@@ -40,13 +40,13 @@ func (p IdlePolicy) Standby() (may, eager bool) { return p.May() }
 // several times a minute does without.
 func (IdlePolicy) StandbyAfter() time.Duration { return 20 * time.Second }
 
-// unused implements coherence.Options.Unused. The mount ends its delegations itself. If the leader ended them, the
+// prepareIdle implements coherence.Options.Unused. The mount ends its delegations itself. If the leader ended them, the
 // mount could wake just before that, and answer changes under a delegation that is about to end.
-func (d *Mount) unused(ctx context.Context) bool {
-	if d.FS == nil || !d.Started.Load() || !d.FS.Unused() {
+func (d *Mount) prepareIdle(ctx context.Context) bool {
+	if d.FS == nil || !d.Started.Load() || !d.FS.IsUnused() {
 		return false
 	}
-	if runtime.GOOS != "linux" && len(d.FS.Opened()) > 0 { // programs may watch open directories for changes
+	if runtime.GOOS != "linux" && len(d.FS.OpenInodes()) > 0 { // programs may watch open directories for changes
 		return false
 	}
 
@@ -57,7 +57,7 @@ func (d *Mount) unused(ctx context.Context) bool {
 		return true
 	}
 
-	for _, ino := range d.FS.Tracked() { // only a recall ends their delegations
+	for _, ino := range d.FS.TrackedFiles() { // only a recall ends their delegations
 		if d.FS.AnswerRecall(ctx, ino) != nil {
 			return false
 		}
@@ -77,17 +77,17 @@ func (d *Mount) Attend(ctx context.Context) (end func()) {
 	})
 }
 
-// watchRest wakes a resting mount when another mount has removed the last name of one of its open files.
-func (d *Mount) watchRest() {
-	if d.Driver.Resting() && !d.FS.Unused() {
-		d.Driver.Use()
+// watchIdle wakes a resting mount when another mount has removed the last name of one of its open files.
+func (d *Mount) watchIdle() {
+	if d.Driver.IsIdle() && !d.FS.IsUnused() {
+		d.Driver.MarkUsed()
 	}
 }
 
 // watchWaking keeps the requests of a waking mount from failing while it applies a long backlog. No change has waited
 // for the mount, so a slow machine may be far behind.
 func (d *Mount) watchWaking() {
-	if !d.Driver.Waking() {
+	if !d.Driver.IsWaking() {
 		return
 	}
 	if st := d.Store.Group.Status(); st.CatchUp.Active && st.Applied > d.caughtUp {

@@ -19,8 +19,9 @@ import (
 	"dfs/net/fault"
 )
 
-// KeepSession begins a new session when this one has ended. An error means that another process runs as the same peer.
-func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) error {
+// RenewSessionIfEnded begins a new session when this one has ended. An error means that another process runs as the
+// same peer.
+func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session uint64)) error {
 	if !d.Store.Session.Begun.Load() {
 		return nil
 	}
@@ -40,7 +41,7 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	if slices.ContainsFunc(all, func(s state.Session) bool { return s.ID == i.ID.Load() }) {
 		i.Asked = time.Time{}
 		d.regainLocks(short)
-		if journal && !d.Delegations.Begun(i.ID.Load()) {
+		if journal && !d.Delegations.HasJournal(i.ID.Load()) {
 			if err := d.beginJournal(short); err != nil {
 				d.Log.Warn("cannot register the journal yet", "err", err)
 			}
@@ -62,10 +63,10 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	i.Asked = time.Now()
 	i.ID.Store(id)
 	renewed(id)
-	d.Driver.Renew(id)
+	d.Driver.SetSession(id)
 	if d.FS != nil {
-		d.FS.Renew(id)
-		d.Delegations.Renew(id)
+		d.FS.RenewSession(id)
+		d.Delegations.SetSession(id)
 	}
 
 	open := state.OpenSession{Peer: d.ID.ID(), Incarnation: i.Number}
@@ -99,14 +100,14 @@ func (d *Mount) regainLocks(ctx context.Context) {
 	if lost.Why == nil {
 		return
 	}
-	loss := d.lossOfLocks("it was away")
-	files := d.namesOfLocked(lost.Files)
+	loss := d.describeLockLoss("it was away")
+	files := d.describeLockedFiles(lost.Files)
 	d.Log.Warn(loss, "why", lost.Why)
 	d.Events.Add("locks lost", loss, "files", files)
 }
 
-// namesOfLocked returns the paths of the first files, for the event "locks lost".
-func (d *Mount) namesOfLocked(files []meta.Ino) string {
+// describeLockedFiles returns the paths of the first files, for the event "locks lost".
+func (d *Mount) describeLockedFiles(files []meta.Ino) string {
 	const most = 10
 	var paths []string
 	for _, ino := range files[:min(len(files), most)] {
@@ -118,8 +119,8 @@ func (d *Mount) namesOfLocked(files []meta.Ino) string {
 	return strings.Join(paths, ", ")
 }
 
-// lossOfLocks returns the text of the event "locks lost".
-func (d *Mount) lossOfLocks(while string) string {
+// describeLockLoss returns the text of the event "locks lost".
+func (d *Mount) describeLockLoss(while string) string {
 	text := "programs on this machine have lost their file locks while " + while + "; restart them"
 	var names []string
 	for _, p := range d.FS.Locks().ReportFenced() {
@@ -136,7 +137,7 @@ func (d *Mount) lossOfLocks(while string) string {
 func (d *Mount) fenceEvents() func(origin.Process, meta.Ino) {
 	told := fileEventLimiter{at: map[meta.Ino]time.Time{}}
 	return func(p origin.Process, locked meta.Ino) {
-		if told.due(locked) {
+		if told.allow(locked) {
 			d.Events.Add("locks lost", fmt.Sprintf("%q (process %d) has lost a file lock, or bytes under it, and "+
 				"cannot change that file's folder; restart it", p.Name, p.ID), "file", d.pathOf(locked))
 		}
@@ -163,9 +164,9 @@ func (s *MetaStore) SessionEnd(session uint64) (index uint64, silent bool, err e
 // CanReclaim implements locking.SessionHistory.
 func (s *MetaStore) CanReclaim() bool { return s.Machine.Level() >= level.Homes }
 
-// Note returns this peer's report to the leader. It reads the mount's progress before the list of open files, so that
-// the list is complete as of that progress.
-func (d *Mount) Note(synced, dropped uint64, leaving bool) message.PeerReport {
+// LeaderReport returns this peer's report to the leader. It reads the mount's progress before the list of open files,
+// so that the list is complete as of that progress.
+func (d *Mount) LeaderReport(synced, dropped uint64, leaving bool) message.PeerReport {
 	w := message.PeerReport{Session: d.Store.Session.ID.Load(), Acked: d.Driver.Acked().Prefix,
 		Synced: synced, Confirmed: dropped, Mounted: d.FS != nil}
 	if d.FS != nil {
@@ -174,7 +175,7 @@ func (d *Mount) Note(synced, dropped uint64, leaving bool) message.PeerReport {
 			w.Held = nil
 			w.Many = true
 		}
-		w.Owes = leaving && (d.owes() || d.Unrescued() != "")
+		w.Owes = leaving && (d.hasUnsent() || d.DescribeUnrescued() != "")
 	}
 	return w
 }
@@ -183,7 +184,7 @@ func (d *Mount) Note(synced, dropped uint64, leaving bool) message.PeerReport {
 func (d *Mount) Watch() {
 	d.Store.Machine.SetFloor(d.Driver.Floor())
 	d.watchMounts()
-	d.watchRest()
+	d.watchIdle()
 	d.watchWaking()
 	d.watchCutOff()
 }

@@ -87,7 +87,7 @@ func (s *SuspendHandler) Wake() {
 }
 
 func (d *Mount) flushBeforeSleep(ctx context.Context) {
-	if !d.Started.Load() || !d.owes() {
+	if !d.Started.Load() || !d.hasUnsent() {
 		return
 	}
 
@@ -96,7 +96,7 @@ func (d *Mount) flushBeforeSleep(ctx context.Context) {
 		err = d.FS.LogAll(ctx)
 	}
 	if err != nil {
-		d.Log.Warn("some changes stay on this machine while it is suspended", "bytes", d.FS.Dirty(), "err", err)
+		d.Log.Warn("some changes stay on this machine while it is suspended", "bytes", d.FS.DirtyBytes(), "err", err)
 	}
 }
 
@@ -108,7 +108,7 @@ func (d *Mount) promiseNoWriters(ctx context.Context) {
 	case d.FS == nil:
 		err = d.Store.setNoWriters(ctx, true)
 	case d.Driver.Serves():
-		err = d.FS.PromiseNoWriters(ctx, d.owes)
+		err = d.FS.PromiseNoWriters(ctx, d.hasUnsent)
 	}
 	if err != nil {
 		d.Log.Info("cannot tell the others that no file is open for writing", "err", err)
@@ -132,7 +132,7 @@ func (s *MetaStore) setNoWriters(ctx context.Context, on bool) error {
 // must then wait for the network as usual. endWaits calls ready when the machine may be suspended.
 func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan struct{}, ready func()) {
 	defer ready()
-	defer d.Driver.Hasten(0)
+	defer d.Driver.SkipLeaseWait(0)
 	began := time.Now()
 	boot := clock.Boot()
 	for last, released := began, false; clock.Sleep(ctx, sleepPoll); {
@@ -143,11 +143,11 @@ func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan st
 		}
 
 		last = now
-		d.Driver.Hasten(hastenFor)
+		d.Driver.SkipLeaseWait(hastenFor)
 		var before time.Time
 		switch {
 		case WhenCutOff(d.Config.WhenCutOff) == coherence.Wait, !released && passed < sleepFlush:
-		case d.Driver.Serves() || d.outOfPatience(): // no request waits for the lease
+		case d.Driver.Serves() || d.cutOffElapsed(): // no request waits for the lease
 			before = now.Add(-leasedWait)
 		default:
 			before = now.Add(-unleasedWait)

@@ -79,7 +79,7 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 	return func() {
 		stopped()
 		sealing.Wait()
-		d.Remainder()
+		d.UnsentAtStop()
 		d.stop.mu.Lock()
 		defer d.stop.mu.Unlock()
 		d.stop.counts = false
@@ -87,9 +87,9 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 	}
 }
 
-// Remainder returns the outcome that the stop would have if the daemon ended now, and marks the files that would
+// UnsentAtStop returns the outcome that the stop would have if the daemon ended now, and marks the files that would
 // lose bytes.
-func (d *Mount) Remainder() UnsentAtStop {
+func (d *Mount) UnsentAtStop() UnsentAtStop {
 	s := &d.stop
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +98,7 @@ func (d *Mount) Remainder() UnsentAtStop {
 		queued := d.Delegations.Status()
 		bytes += queued.Bytes
 		s.last = UnsentAtStop{Bytes: bytes, Changes: max(d.Journal.Live(), queued.Queue)}
-		if !d.Early.Redone() {
+		if !d.Early.Replayed() {
 			u := d.Unsent()
 			s.last.Bytes = max(bytes, u.Bytes)
 			s.last.Changes = s.last.Changes + int(u.Ops+u.Files)
@@ -110,8 +110,8 @@ func (d *Mount) Remainder() UnsentAtStop {
 				atRisk = append(atRisk, meta.Ino(ino))
 			}
 		}
-		atRisk = slices.DeleteFunc(atRisk, d.temporary)
-		s.last.Lost = len(atRisk) + len(d.FS.Uncopied())
+		atRisk = slices.DeleteFunc(atRisk, d.isTemporary)
+		s.last.Lost = len(atRisk) + len(d.FS.PendingCopies())
 		d.markAtRisk(atRisk, true)
 	}
 
@@ -119,8 +119,8 @@ func (d *Mount) Remainder() UnsentAtStop {
 	return s.last
 }
 
-// temporary reports whether a file would have ended with the mount anyway.
-func (d *Mount) temporary(ino meta.Ino) bool {
+// isTemporary reports whether a file would have ended with the mount anyway.
+func (d *Mount) isTemporary(ino meta.Ino) bool {
 	v, err := d.Delegations.At(0)
 	if err != nil {
 		return false
@@ -141,10 +141,10 @@ func (d *Mount) FlushToLeave(ctx context.Context) error {
 	}
 
 	d.FS.FlushAll(ctx)
-	what := d.Unrescued()
+	what := d.DescribeUnrescued()
 	if bytes, _ := d.FS.Unsent(); bytes > 0 {
 		what = cluster.FormatBytes(bytes) + " of closed files"
-	} else if files := d.stuckFiles(); files != "" {
+	} else if files := d.describeStuckFiles(); files != "" {
 		what = "the last writes to " + files
 	} else if what == "" {
 		return nil

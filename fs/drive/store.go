@@ -42,18 +42,18 @@ var (
 )
 
 // At implements meta.Store.
-func (s *MetaStore) At(index uint64) (meta.View, error) { return s.Image(index), nil }
+func (s *MetaStore) At(index uint64) (meta.View, error) { return s.FullView(index), nil }
 
-// Image is At with the queries for background work. 0 is the newest state, even if it is empty.
-func (s *MetaStore) Image(index uint64) *meta.FullView {
+// FullView is At with the queries for background work. 0 is the newest state, even if it is empty.
+func (s *MetaStore) FullView(index uint64) *meta.FullView {
 	r, at := s.Machine.At(index)
 	return meta.NewView(r, at)
 }
 
-// NewestImage returns the newest state. While this peer is still fetching the state from other peers, its own copy is
-// empty. newest then returns fault.Busy, so that callers do not conclude that everything was deleted.
-func (s *MetaStore) NewestImage() (*meta.FullView, error) {
-	v := s.Image(0)
+// NewestFullView returns the newest state. While this peer is still fetching the state from other peers, its own copy
+// is empty. newest then returns fault.Busy, so that callers do not conclude that everything was deleted.
+func (s *MetaStore) NewestFullView() (*meta.FullView, error) {
+	v := s.FullView(0)
 	if v.Index() == 0 {
 		v.Close()
 		return nil, statelog.ErrFetching
@@ -63,7 +63,7 @@ func (s *MetaStore) NewestImage() (*meta.FullView, error) {
 
 // Usage returns the drive's usage; zero while it cannot be read.
 func (s *MetaStore) Usage() meta.Usage {
-	v := s.Image(0)
+	v := s.FullView(0)
 	defer v.Close()
 	u, err := v.Usage()
 	if err != nil {
@@ -74,7 +74,7 @@ func (s *MetaStore) Usage() meta.Usage {
 
 // RootCopies returns how many copies the root's layout asks for with this number of members, at least 1.
 func (s *MetaStore) RootCopies(members int) int {
-	now := s.Image(0)
+	now := s.FullView(0)
 	defer now.Close()
 	root, _ := now.Stat(meta.Root) // without a state, the layout is the default
 	return max(1, placement.TargetCopies(root.Layout, members))
@@ -82,7 +82,7 @@ func (s *MetaStore) RootCopies(members int) int {
 
 // Safety judges all data.
 func (s *MetaStore) Safety() meta.SafetySummary {
-	v := s.Image(0)
+	v := s.FullView(0)
 	defer v.Close()
 	sum, err := s.Census.Safety(v)
 	if err != nil {
@@ -135,7 +135,7 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 	propose func(context.Context, []byte) ([]byte, error)) (meta.Result, error) {
 	admit := s.Admit
 	if ctx.Value(replayCtxKey{}) != nil {
-		admit = s.grows
+		admit = s.checkRoom
 	}
 	if err := admit(op); err != nil {
 		return meta.Result{}, err
@@ -153,7 +153,7 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 		raw, err := propose(ctx, body)
 		var res meta.Result
 		if err == nil {
-			res, err = meta.ResultOf(raw)
+			res, err = meta.DecodeResult(raw)
 		}
 
 		// fault.Busy means that op was not applied, and may succeed a little later. Either its log entry had no room
@@ -209,7 +209,7 @@ func (s *MetaStore) unknownOutcome(why error, on *raft.UnknownOutcomeError, snap
 
 		var res meta.Result
 		if err == nil {
-			res, err = meta.ResultOf(raw)
+			res, err = meta.DecodeResult(raw)
 		}
 		if errors.Is(err, fault.Ended) && s.Session.Snapshots.Load() != snapshotsBefore {
 			return false, 0, fault.New("change", fault.Ended, nobodyKnows)
@@ -234,8 +234,8 @@ func (s *MetaStore) Released(ctx context.Context, index uint64) error {
 	return statelog.CutOffCause(ctx, s.Releases.Wait(ctx, index))
 }
 
-// ReleasedUpTo returns when no mount reads a state older than index any more.
-func (s *MetaStore) ReleasedUpTo(ctx context.Context, index uint64) error {
+// AwaitReleasedUpTo returns when no mount reads a state older than index any more.
+func (s *MetaStore) AwaitReleasedUpTo(ctx context.Context, index uint64) error {
 	ctx, end, err := s.CutOff.Context(ctx)
 	if err != nil {
 		return err
@@ -273,19 +273,19 @@ func (s *MetaStore) catchUp(ctx context.Context, released bool) error {
 
 // Admit implements delegate.Metadata.
 func (s *MetaStore) Admit(op meta.Op) error {
-	if s.Leaving != nil && renames(op) {
+	if s.Leaving != nil && changesNames(op) {
 		if err := s.Leaving(); err != nil {
 			return err
 		}
 	}
-	return s.grows(op)
+	return s.checkRoom(op)
 }
 
-// renames reports whether op changes names or extended attributes. While this peer is leaving the cluster, it must
+// changesNames reports whether op changes names or extended attributes. While this peer is leaving the cluster, it must
 // refuse all changes. MetaStore.Admit refuses these ops, and fs/vfs refuses the other kinds.
-func renames(op meta.Op) bool {
+func changesNames(op meta.Op) bool {
 	e := meta.TraitsOf(op).Effect
-	return e.OfNames() || e == meta.Xattrs
+	return e.ChangesNames() || e == meta.Xattrs
 }
 
 // Newest implements delegate.Metadata.
@@ -298,7 +298,7 @@ func (s *MetaStore) ApplyBatch(ctx context.Context, b meta.Batch) (failures []me
 	for {
 		_, raw, err := s.Group.ProposeApplied(ctx, 0, body)
 		if err == nil {
-			failures, err = meta.FailuresOf(raw)
+			failures, err = meta.DecodeBatchFailures(raw)
 		}
 		if !errors.Is(err, fault.Ended) {
 			return failures, err
@@ -324,12 +324,12 @@ func (s *MetaStore) Wait(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// BelowBytes returns how many bytes lack copies.
-func (s *MetaStore) BelowBytes() int64 { return s.Safety().Below.Bytes() }
+// UnderReplicatedBytes returns how many bytes lack copies.
+func (s *MetaStore) UnderReplicatedBytes() int64 { return s.Safety().Below.Bytes() }
 
-// grows refuses an op that takes space permanently while the disks of log and state are nearly full. The rest of the
-// space is for deletes. The block stores refuse file data earlier.
-func (s *MetaStore) grows(op meta.Op) error {
+// checkRoom refuses an op that takes space permanently while the disks of log and state are nearly full. The rest of
+// the space is for deletes. The block stores refuse file data earlier.
+func (s *MetaStore) checkRoom(op meta.Op) error {
 	if take, is := op.(meta.TakeSnapshot); is && take.Scheduled {
 		return nil // a schedule drops an old snapshot only after it has taken the next
 	}

@@ -92,13 +92,13 @@ func TestNamesAreRefusedFirst(t *testing.T) {
 		{meta.TakeSnapshot{}, true}, {meta.TakeSnapshot{Scheduled: true}, false}, {meta.DropSnapshot{}, false},
 	}
 	for _, o := range ops {
-		if err := s.grows(o.op); err != nil {
+		if err := s.checkRoom(o.op); err != nil {
 			t.Errorf("%T with room: %v", o.op, err)
 		}
 	}
 	s.Cramped.Store(true)
 	for _, o := range ops {
-		if err := s.grows(o.op); errors.Is(err, fault.NoSpace) != o.grow || (!o.grow && err != nil) {
+		if err := s.checkRoom(o.op); errors.Is(err, fault.NoSpace) != o.grow || (!o.grow && err != nil) {
 			t.Errorf("%T without room: %v", o.op, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // Trash returns the state of the trash; zero while it cannot be read.
 func (s *MetaStore) Trash() meta.TrashState {
-	v := s.Image(0)
+	v := s.FullView(0)
 	defer v.Close()
 	t, err := v.Trash()
 	if err != nil {
@@ -21,22 +21,22 @@ func (s *MetaStore) Trash() meta.TrashState {
 
 // SpaceWithoutTrash returns the space of the members under a layout. The trash counts as free.
 func (s *MetaStore) SpaceWithoutTrash(members cluster.View, w placement.Layout) placement.DriveSpace {
-	v := s.Image(0)
+	v := s.FullView(0)
 	defer v.Close()
 	return placement.SpaceOf(s.TrashSize.AsFree(members, v), w)
 }
 
 // shownSpace is like SpaceWithoutTrash, but shows a removal at once, before the peers report it.
 func (s *MetaStore) shownSpace(ctx context.Context, members cluster.View, w placement.Layout) placement.DriveSpace {
-	v := s.Image(0)
+	v := s.FullView(0)
 	defer v.Close()
 	members, _ = s.Forecast.Members(members, v)
-	return placement.SpaceOf(s.TrashSize.Now(ctx, v).AsFree(members, v), w)
+	return placement.SpaceOf(s.TrashSize.UpToDate(ctx, v).AsFree(members, v), w)
 }
 
 // roomIsComing reports whether deletions are under way, after which the members have room for a write.
 func (s *MetaStore) roomIsComing(members cluster.View, w placement.Layout, bytes int64) bool {
-	v := s.Image(0)
+	v := s.FullView(0)
 	defer v.Close()
 	members, freeing := s.Forecast.Members(members, v)
 	return freeing && !placement.IsFull(&members, w, func(p *cluster.Peer) bool {

@@ -31,7 +31,7 @@ func (d *Mount) CheckJournal() error {
 
 // JournalProblem says why changes stay in the journal, or returns "". The text calls this peer by the given name.
 func (d *Mount) JournalProblem(name string) string {
-	if files := d.Unrescued(); files != "" {
+	if files := d.DescribeUnrescued(); files != "" {
 		return files + " are only on " + name + ", until the drive and its quotas have room for them"
 	}
 	if d.FS == nil && d.Started.Load() { // the state is current, and nothing changes the journal
@@ -47,13 +47,13 @@ func (d *Mount) JournalProblem(name string) string {
 // file since. Removing it would then destroy that version, and it cannot be read here for a copy.
 const StuckAdvice = "make room on the drive, but keep these files"
 
-// stuckFiles names these files, or returns "".
-func (d *Mount) stuckFiles() string {
+// describeStuckFiles names these files, or returns "".
+func (d *Mount) describeStuckFiles() string {
 	var paths []string
 	for _, f := range d.FS.StuckFiles() {
 		paths = append(paths, d.pathOf(f.Ino))
 	}
-	return NameFiles(paths, len(paths))
+	return DescribeFiles(paths, len(paths))
 }
 
 // AtRisk returns the paths of the files with writes that neither the drive nor the journal has.
@@ -63,15 +63,15 @@ func (d *Mount) AtRisk() (paths []string) {
 	}
 	_, inos := d.FS.Unsent()
 	for _, ino := range inos {
-		if !d.temporary(ino) {
+		if !d.isTemporary(ino) {
 			paths = append(paths, d.pathOr(ino, d.Delegations.Label(ino).Name))
 		}
 	}
 	return paths
 }
 
-// NameFiles lists the first few paths for people, and counts the rest of all files.
-func NameFiles(paths []string, all int) string {
+// DescribeFiles lists the first few paths for people, and counts the rest of all files.
+func DescribeFiles(paths []string, all int) string {
 	const most = 10
 	var list []string
 	for _, p := range paths[:min(len(paths), most)] {
@@ -106,7 +106,7 @@ func (d *Mount) UnsentInMemory() bool {
 		return false
 	}
 	bytes, atRisk := d.FS.Unsent()
-	return bytes > 0 || len(atRisk) > 0 || d.Delegations.Status().Queue > 0 || len(d.FS.Uncopied()) > 0
+	return bytes > 0 || len(atRisk) > 0 || d.Delegations.Status().Queue > 0 || len(d.FS.PendingCopies()) > 0
 }
 
 func (d *Mount) countUnsent() (u delegate.UnsentCounts, err error) {
@@ -136,9 +136,9 @@ func (d *Mount) countUnsent() (u delegate.UnsentCounts, err error) {
 		return u, statelog.ErrFetching
 	}
 
-	skip, err := vfs.Revoked(lefts, v)
+	skip, err := vfs.RevokedRecords(lefts, v)
 	if err != nil {
 		return u, err
 	}
-	return delegate.UnsentIn(r, lefts, d.FS, skip) // needs no mount
+	return delegate.CountUnsent(r, lefts, d.FS, skip) // needs no mount
 }

@@ -19,10 +19,10 @@ const (
 	recallPoll = 20 * time.Millisecond  // before it repeats an op that met a delegation
 )
 
-// Visit lends fn a file system on a peer without a mount. It shows all changes that have returned before the call. It
-// has no lease, so fn must create files with Mknod, which asks for no delegation, and an open file does not outlast its
-// last name. The context of fn also ends when the peer is cut off. Nothing of a visit runs after it.
-func (d *Mount) Visit(ctx context.Context, fn func(context.Context, *vfs.FS) error) error {
+// WithTempFS lends fn a file system on a peer without a mount. It shows all changes that have returned before the call.
+// It has no lease, so fn must create files with Mknod, which asks for no delegation, and an open file does not outlast
+// its last name. The context of fn also ends when the peer is cut off. Nothing of a visit runs after it.
+func (d *Mount) WithTempFS(ctx context.Context, fn func(context.Context, *vfs.FS) error) error {
 	defer d.Attend(ctx)()
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -64,7 +64,7 @@ func (d *Mount) watchVisit(ctx context.Context, session uint64) error {
 			return fault.Advise(fault.New("file", fault.Ended, "this peer was away for too long"), "try again")
 		case leader == d.ID.ID() || (!leader.IsZero() && !d.Net.IsSilent(leader)):
 			led = clock.Boot()
-		case clock.Boot()-led >= d.Driver.Patience():
+		case clock.Boot()-led >= d.Driver.LeaseTimeout():
 			err := fault.New("file", fault.CutOff, "%s", d.Members.ExplainNoQuorum(d.Roster.View()))
 			return fault.Advise(err, "dfsctl status")
 		}
@@ -72,7 +72,7 @@ func (d *Mount) watchVisit(ctx context.Context, session uint64) error {
 	return nil
 }
 
-// visitStore is the metadata of a Visit. No kernel caches its answers, so it reads the newest state.
+// visitStore is the metadata of a WithTempFS. No kernel caches its answers, so it reads the newest state.
 type visitStore struct {
 	*MetaStore
 	life    context.Context
@@ -87,7 +87,7 @@ var (
 func (v *visitStore) Read(
 	_ context.Context, _ coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	now, err := v.NewestImage()
+	now, err := v.NewestFullView()
 	if err != nil {
 		return 0, err
 	}
@@ -96,9 +96,9 @@ func (v *visitStore) Read(
 }
 
 func (*visitStore) Hold(bool, ...meta.Ino) (end func()) { return func() {} }
-func (*visitStore) Clean(coherence.CachedObject) bool   { return true }
+func (*visitStore) IsClean(coherence.CachedObject) bool { return true }
 func (*visitStore) InvalidateAttrs(meta.Ino)            {}
-func (*visitStore) Lease() uint64                       { return 0 }
+func (*visitStore) LeaseNumber() uint64                 { return 0 }
 func (*visitStore) AwaitFresh(context.Context) error    { return nil }
 func (*visitStore) Wake(context.Context)                {}
 
@@ -120,13 +120,13 @@ func (v *visitStore) ApplyUnder(ctx context.Context, session uint64, op meta.Op)
 }
 
 func (v *visitStore) Released(ctx context.Context, index uint64) error {
-	ctx, cancel := v.within(ctx)
+	ctx, cancel := v.boundContext(ctx)
 	defer cancel()
 	return v.MetaStore.Released(ctx, index)
 }
 
-// within returns a context that also ends with the visit. Flushes in the background bring contexts of their own.
-func (v *visitStore) within(ctx context.Context) (context.Context, context.CancelFunc) {
+// boundContext returns a context that also ends with the visit. Flushes in the background bring contexts of their own.
+func (v *visitStore) boundContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(v.life, cancel)
 	return ctx, func() {
@@ -139,14 +139,14 @@ func (v *visitStore) within(ctx context.Context) (context.Context, context.Cance
 func (v *visitStore) propose(
 	ctx context.Context, op meta.Op, apply func(context.Context, meta.Op) (meta.Result, error),
 ) (meta.Result, error) {
-	ctx, cancel := v.within(ctx)
+	ctx, cancel := v.boundContext(ctx)
 	defer cancel()
 	for {
 		res, err := apply(ctx, op)
 		if !errors.Is(err, fault.Delegated) {
 			return res, err
 		}
-		for _, st := range v.delegated(op) {
+		for _, st := range v.delegatedInodes(op) {
 			one, cancel := context.WithTimeout(ctx, silentWithin)
 			_ = v.recalls.Recall(one, st.DelegatedTo, st.Ino) // the leader ends the delegations of a dead mount
 			cancel()
@@ -157,9 +157,9 @@ func (v *visitStore) propose(
 	}
 }
 
-// delegated returns the inodes of op that are delegated.
-func (v *visitStore) delegated(op meta.Op) (all []meta.Inode) {
-	now := v.Image(0)
+// delegatedInodes returns the inodes of op that are delegated.
+func (v *visitStore) delegatedInodes(op meta.Op) (all []meta.Inode) {
+	now := v.FullView(0)
 	defer now.Close()
 	note := func(st meta.Inode, err error) {
 		if err == nil && st.DelegatedTo != 0 {

@@ -22,7 +22,7 @@ type Extent struct {
 	// The rest of that block reads as zeros, whatever the store holds.
 	Tail uint16
 
-	// Inline has the bytes themselves, if they are in the inode and not on peers: see InInode.
+	// Inline has the bytes themselves, if they are in the inode and not on peers: see NewInline.
 	Inline string `json:",omitempty"`
 }
 
@@ -32,8 +32,8 @@ func (e Extent) Holders() []cluster.PeerID { return e.Location.Holders(e.Span.Ex
 // End returns the offset after the extent's last byte.
 func (e Extent) End() int64 { return e.Off + e.Span.Bytes() }
 
-// Shown returns the offset after the last valid byte: End, or the end of the Tail.
-func (e Extent) Shown() int64 {
+// ValidEnd returns the offset after the last valid byte: End, or the end of the Tail.
+func (e Extent) ValidEnd() int64 {
 	if e.Tail == 0 {
 		return e.End()
 	}

@@ -10,12 +10,12 @@ import (
 // InlineMax is the most bytes of a file that live in its inode. It is part of the format.
 const InlineMax = 256
 
-// InInode returns the extent of a file whose first block is in its inode: data, followed by zeros. No peer has to store
-// it, because every peer has the inode.
+// NewInline returns the extent of a file whose first block is in its inode: data, followed by zeros. No peer has to
+// store it, because every peer has the inode.
 //
 // Every extent needs an ID that changes when the file is overwritten. This ID consists of the salt and a hash of the
 // bytes. The inode stores only the salt, because the hash can be computed.
-func InInode(salt uint32, data string) Extent {
+func NewInline(salt uint32, data string) Extent {
 	var id blockstore.ID
 	binary.BigEndian.PutUint32(id[:], salt)
 	sum := sha256.Sum256(append(id[:4:4], data...))
@@ -23,7 +23,7 @@ func InInode(salt uint32, data string) Extent {
 	return Extent{Span: blockstore.Span{Extent: id, Count: 1}, Inline: data}
 }
 
-// Salt returns the salt of an extent from InInode.
+// Salt returns the salt of an extent from NewInline.
 func (e Extent) Salt() uint32 { return binary.BigEndian.Uint32(e.Span.Extent[:]) }
 
 // CopyInline fills p with the bytes of an inline extent from offset off on.

@@ -15,7 +15,7 @@ type Map []Extent
 // Insert adds e in place of the pieces below it. It returns the replaced pieces, clipped to e, in order.
 func (m Map) Insert(e Extent) (next Map, hidden []Extent) {
 	next, hidden = m.Remove(e.Off, e.Span.Bytes())
-	i := next.at(e.Off)
+	i := next.searchIndex(e.Off)
 	return slices.Insert(next, i, e), hidden
 }
 
@@ -26,7 +26,7 @@ func (m Map) Remove(off, n int64) (next Map, removed []Extent) {
 		return append(next, m...), nil
 	}
 
-	from, to := Floor(off), Ceil(end(off, n))
+	from, to := Floor(off), Ceil(saturatingEnd(off, n))
 	for _, e := range m {
 		if left, ok := e.Clip(e.Off, min(from, e.End())); ok {
 			next = append(next, left)
@@ -47,8 +47,8 @@ func (m Map) Slice(off, n int64) Map {
 		return nil
 	}
 	var s Map
-	to := end(off, n)
-	for _, e := range m[m.at(off):] {
+	to := saturatingEnd(off, n)
+	for _, e := range m[m.searchIndex(off):] {
 		if e.Off >= to {
 			break
 		}
@@ -62,7 +62,7 @@ func (m Map) Slice(off, n int64) Map {
 // Split returns m with no piece that crosses off, which is rounded down to a block boundary.
 func (m Map) Split(off int64) Map {
 	off = Floor(off)
-	i := m.at(off)
+	i := m.searchIndex(off)
 	if i == len(m) || m[i].Off >= off {
 		return slices.Clone(m)
 	}
@@ -109,7 +109,7 @@ func (m Map) Bytes() int64 {
 
 // Find returns the piece that holds the byte at off.
 func (m Map) Find(off int64) (Extent, bool) {
-	i := m.at(off)
+	i := m.searchIndex(off)
 	if i == len(m) || m[i].Off > off {
 		return Extent{}, false
 	}
@@ -144,13 +144,13 @@ func (m Map) Check() error {
 	return nil
 }
 
-// at returns the index of the first piece that ends after off.
-func (m Map) at(off int64) int {
+// searchIndex returns the index of the first piece that ends after off.
+func (m Map) searchIndex(off int64) int {
 	return sort.Search(len(m), func(i int) bool { return m[i].End() > off })
 }
 
-// end returns off+n, or the highest offset if that overflows.
-func end(off, n int64) int64 {
+// saturatingEnd returns off+n, or the highest offset if that overflows.
+func saturatingEnd(off, n int64) int64 {
 	if s := off + n; s >= off {
 		return s
 	}

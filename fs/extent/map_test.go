@@ -190,12 +190,12 @@ func FuzzMap(f *testing.F) {
 
 func TestShownEndsWithTheTail(t *testing.T) {
 	e := Extent{Off: 512, Span: blockstore.Span{Count: 2}}
-	if e.Shown() != 1536 {
-		t.Errorf("a whole extent shows bytes up to %d", e.Shown())
+	if e.ValidEnd() != 1536 {
+		t.Errorf("a whole extent shows bytes up to %d", e.ValidEnd())
 	}
 	e.Tail = 7
-	if e.Shown() != 1024+7 {
-		t.Errorf("an extent with a tail shows bytes up to %d", e.Shown())
+	if e.ValidEnd() != 1024+7 {
+		t.Errorf("an extent with a tail shows bytes up to %d", e.ValidEnd())
 	}
 }
 

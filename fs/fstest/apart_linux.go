@@ -17,18 +17,18 @@ import (
 
 const apartVar = "FSTEST_APART"
 
-// Apart starts this program again in its own mount namespace, if it has the permission. TestMain of a package that
-// mounts file systems must call it first.
+// IsolateMounts starts this program again in its own mount namespace, if it has the permission. TestMain of a package
+// that mounts file systems must call it first.
 //
 // A new mount namespace, of a sandbox or of unshare(1), gets a copy of every mount, and a file system ends only with
-// its last copy. So without Apart the tests of one package would find their drives and disks busy because of another
-// package.
-func Apart() {
+// its last copy. So without IsolateMounts the tests of one package would find their drives and disks busy because of
+// another package.
+func IsolateMounts() {
 	if os.Getenv(apartVar) != "" || !testenv.Has(testenv.Mounts) {
 		return
 	}
 	runtime.LockOSThread() // the namespace belongs to this thread; the thread that calls exec becomes the process
-	err := ownMounts()
+	err := unshareMounts()
 	if err == nil {
 		err = os.Setenv(apartVar, "1")
 	}
@@ -39,8 +39,8 @@ func Apart() {
 	os.Exit(1)
 }
 
-// ownMounts moves this thread to a new namespace and removes the mounts of other tests there.
-func ownMounts() error {
+// unshareMounts moves this thread to a new namespace and removes the mounts of other tests there.
+func unshareMounts() error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return err
 	}

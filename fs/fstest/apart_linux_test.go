@@ -16,11 +16,11 @@ const lookVar = "FSTEST_LOOK"
 
 // look prints whether this process sees a mount at point.
 func look(point string) {
-	at, err := mount.At(point)
+	at, err := mount.TopMountAt(point)
 	fmt.Println(at != nil, err)
 }
 
-// A program that has called Apart has no copies of others' mounts, so it does not keep them busy.
+// A program that has called IsolateMounts has no copies of others' mounts, so it does not keep them busy.
 func TestApart(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
 	point := t.TempDir()

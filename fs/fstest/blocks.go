@@ -181,15 +181,15 @@ func (b *Blocks) Drop(id blockstore.ID) {
 	delete(b.extents, id)
 }
 
-// Held returns the number of extents.
-func (b *Blocks) Held() int {
+// ExtentCount returns the number of extents.
+func (b *Blocks) ExtentCount() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.extents)
 }
 
-// Hard returns the number of writes that were synced, too.
-func (b *Blocks) Hard() int {
+// SyncedWrites returns the number of writes that were synced, too.
+func (b *Blocks) SyncedWrites() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.hard

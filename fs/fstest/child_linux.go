@@ -25,9 +25,9 @@ import (
 
 const childVar = "FSTEST_CHILD"
 
-// Child runs cases if this process was started for that, and then does not return. TestMain of a package that uses
+// RunIfChild runs cases if this process was started for that, and then does not return. TestMain of a package that uses
 // RunDir or RunRandom must call it first.
-func Child() {
+func RunIfChild() {
 	root := os.Getenv(childVar)
 	random := os.Getenv(randomVar)
 	var err error
@@ -88,10 +88,10 @@ func playIn(dir string, s Script) error {
 		return err
 	}
 
-	p := &scriptRunner{as: credentials, more: kernelVerbs}
+	p := &scriptRunner{as: setCredentials, more: kernelVerbs}
 	p.systemCalls = kernelCalls{p}
 	defer func() {
-		_ = unlimited()
+		_ = removeSizeLimit()
 		for _, m := range p.maps {
 			_ = unix.Munmap(m)
 		}
@@ -100,15 +100,15 @@ func playIn(dir string, s Script) error {
 	return p.play(s)
 }
 
-// RunDir runs the conformance cases in root. place names its file system. The caller's TestMain must call Child. RunDir
-// omits cases with an exception for place, and cases for which a function of except returns a reason. Without root it
-// skips cases that need another user.
+// RunDir runs the conformance cases in root. place names its file system. The caller's TestMain must call RunIfChild.
+// RunDir omits cases with an exception for place, and cases for which a function of except returns a reason. Without
+// root it skips cases that need another user.
 func RunDir(t *testing.T, place, root string, except ...func(name string) (why string)) {
 	c := &childProcess{root: root}
 	defer c.end()
 	for i, s := range scripts(t) {
 		excepts := func(why func(string) string) bool { return why(s.Name) != "" }
-		if !s.holds(place) || slices.ContainsFunc(except, excepts) {
+		if !s.appliesTo(place) || slices.ContainsFunc(except, excepts) {
 			continue
 		}
 		t.Run(s.Name, func(t *testing.T) {
@@ -122,9 +122,9 @@ func RunDir(t *testing.T, place, root string, except ...func(name string) (why s
 	}
 }
 
-// caseWait limits the time of one case.
-func caseWait() time.Duration {
-	if long() {
+// caseTimeout limits the time of one case.
+func caseTimeout() time.Duration {
+	if isLongRun() {
 		return time.Hour
 	}
 	return 5 * time.Minute // the race detector on a busy machine needs more than one
@@ -151,7 +151,7 @@ func (c *childProcess) play(t *testing.T, i int) error {
 		return err
 	}
 
-	wait := time.NewTimer(caseWait())
+	wait := time.NewTimer(caseTimeout())
 	defer wait.Stop()
 	select {
 	case line, there := <-c.lines:
@@ -170,7 +170,7 @@ func (c *childProcess) play(t *testing.T, i int) error {
 	case <-wait.C:
 		c.cmd.Process.Kill()
 		c.end()
-		return fmt.Errorf("not done after %v", caseWait())
+		return fmt.Errorf("not done after %v", caseTimeout())
 	}
 }
 

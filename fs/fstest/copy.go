@@ -32,9 +32,9 @@ func RunCopies(t *testing.T, open func(t *testing.T) Tree) {
 	}
 }
 
-func copier(t *testing.T, fs Tree, path string, f Flags) CopyableFile {
+func openCopyable(t *testing.T, fs Tree, path string, f Flags) CopyableFile {
 	t.Helper()
-	x, can := sparse(t, fs, path, f).(CopyableFile)
+	x, can := openSparse(t, fs, path, f).(CopyableFile)
 	if !can {
 		t.Fatalf("%s cannot be copied from", path)
 	}
@@ -52,15 +52,15 @@ func copyAll(src CopyableFile, dst File, off, at, n int64) (int64, error) {
 	}
 }
 
-// copied returns dst after n bytes of src were copied from the offset "off" to the offset "at".
-func copied(dst, src []byte, off, at, n int64) []byte {
+// withCopy returns dst after n bytes of src were copied from the offset "off" to the offset "at".
+func withCopy(dst, src []byte, off, at, n int64) []byte {
 	off = min(off, int64(len(src)))
 	n = min(n, int64(len(src))-off)
 	if n <= 0 {
 		return dst
 	}
 	from := slices.Clone(src[off : off+n])
-	dst = reaching(dst, at+n)
+	dst = extendedTo(dst, at+n)
 	copy(dst[at:], from)
 	return dst
 }
@@ -69,8 +69,8 @@ const large = 300_000 // too large to be copied byte by byte
 
 func testCopyRanges(t *testing.T, fs Tree) {
 	data := Bytes(1, large)
-	write(t, fs, "src", data)
-	src := copier(t, fs, "src", ReadOnly)
+	writeFile(t, fs, "src", data)
+	src := openCopyable(t, fs, "src", ReadOnly)
 	defer src.Close()
 
 	for _, before := range []int{0, 1000, large + 5000} {
@@ -83,119 +83,119 @@ func testCopyRanges(t *testing.T, fs Tree) {
 		} {
 			what := fmt.Sprintf("%d bytes from %d to %d of %d", c[2], c[0], c[1], before)
 			model := Bytes(2, before)
-			write(t, fs, "dst", model)
-			dst := copier(t, fs, "dst", Update)
+			writeFile(t, fs, "dst", model)
+			dst := openCopyable(t, fs, "dst", Update)
 
 			n, err := copyAll(src, dst, c[0], c[1], c[2])
-			ok(t, what, err)
+			must(t, what, err)
 			if want := max(0, min(c[2], large-c[0])); n != want {
 				t.Fatalf("%s: %d were copied, want %d", what, n, want)
 			}
 
-			model = copied(model, data, c[0], c[1], c[2])
-			same(t, what, readAll(t, dst), model)
-			ok(t, "close", dst.Close())
-			same(t, what+", closed", read(t, fs, "dst"), model)
-			same(t, "the source", read(t, fs, "src"), data)
+			model = withCopy(model, data, c[0], c[1], c[2])
+			wantBytes(t, what, readAll(t, dst), model)
+			must(t, "close", dst.Close())
+			wantBytes(t, what+", closed", readFile(t, fs, "dst"), model)
+			wantBytes(t, "the source", readFile(t, fs, "src"), data)
 		}
 	}
 }
 
 func testCopyDirty(t *testing.T, fs Tree) {
 	data := Bytes(1, large)
-	src, dst := copier(t, fs, "src", Fresh), copier(t, fs, "dst", Fresh)
+	src, dst := openCopyable(t, fs, "src", Fresh), openCopyable(t, fs, "dst", Fresh)
 	_, err := src.WriteAt(data, 0)
-	ok(t, "write", err)
+	must(t, "write", err)
 	_, err = dst.WriteAt(Bytes(2, 2*large), 0)
-	ok(t, "write", err)
+	must(t, "write", err)
 
 	n, err := copyAll(src, dst, 0, 1024, large)
 	if n != large || err != nil {
 		t.Fatalf("%d, %v", n, err)
 	}
-	want := copied(Bytes(2, 2*large), data, 0, 1024, large)
-	same(t, "at once", readAll(t, dst), want)
+	want := withCopy(Bytes(2, 2*large), data, 0, 1024, large)
+	wantBytes(t, "at once", readAll(t, dst), want)
 
 	_, err = src.WriteAt(Bytes(3, large), 0)
-	ok(t, "write", err)
-	ok(t, "close", src.Close())
-	ok(t, "close", dst.Close())
-	same(t, "the copy", read(t, fs, "dst"), want)
-	same(t, "the source", read(t, fs, "src"), Bytes(3, large))
+	must(t, "write", err)
+	must(t, "close", src.Close())
+	must(t, "close", dst.Close())
+	wantBytes(t, "the copy", readFile(t, fs, "dst"), want)
+	wantBytes(t, "the source", readFile(t, fs, "src"), Bytes(3, large))
 }
 
 func testCopyDiverges(t *testing.T, fs Tree) {
 	data := Bytes(1, large)
-	write(t, fs, "a", data)
+	writeFile(t, fs, "a", data)
 	for _, name := range []string{"b", "c"} {
-		src, dst := copier(t, fs, "a", ReadOnly), copier(t, fs, name, Fresh)
+		src, dst := openCopyable(t, fs, "a", ReadOnly), openCopyable(t, fs, name, Fresh)
 		_, err := copyAll(src, dst, 0, 0, large)
-		ok(t, "copy", err)
-		ok(t, "close", dst.Close())
-		ok(t, "close", src.Close())
+		must(t, "copy", err)
+		must(t, "close", dst.Close())
+		must(t, "close", src.Close())
 	}
 
-	a, b := copier(t, fs, "a", Update), copier(t, fs, "b", Update)
+	a, b := openCopyable(t, fs, "a", Update), openCopyable(t, fs, "b", Update)
 	_, err := a.WriteAt([]byte("here"), 100_000)
-	ok(t, "write", err)
-	ok(t, "sync", a.Sync())
-	same(t, "b", readAll(t, b), data)
-	ok(t, "punch", b.Fallocate(PunchKeep, 4096, 65536))
-	ok(t, "truncate", b.Truncate(200_000))
-	ok(t, "truncate", b.Truncate(large))
-	ok(t, "close", a.Close())
-	ok(t, "close", b.Close())
+	must(t, "write", err)
+	must(t, "sync", a.Sync())
+	wantBytes(t, "b", readAll(t, b), data)
+	must(t, "punch", b.Fallocate(PunchKeep, 4096, 65536))
+	must(t, "truncate", b.Truncate(200_000))
+	must(t, "truncate", b.Truncate(large))
+	must(t, "close", a.Close())
+	must(t, "close", b.Close())
 
 	want := slices.Clone(data)
 	copy(want[100_000:], "here")
-	same(t, "a", read(t, fs, "a"), want)
-	ok(t, "remove", fs.Remove("a"))
-	same(t, "c", read(t, fs, "c"), data)
+	wantBytes(t, "a", readFile(t, fs, "a"), want)
+	must(t, "remove", fs.Remove("a"))
+	wantBytes(t, "c", readFile(t, fs, "c"), data)
 	want = zeroed(zeroed(data, 4096, 65536), 200_000, large)
-	same(t, "b", read(t, fs, "b"), want)
+	wantBytes(t, "b", readFile(t, fs, "b"), want)
 }
 
 func testCopyHoles(t *testing.T, fs Tree) {
-	src, dst := copier(t, fs, "src", Fresh), copier(t, fs, "dst", Fresh)
+	src, dst := openCopyable(t, fs, "src", Fresh), openCopyable(t, fs, "dst", Fresh)
 	_, err := src.WriteAt(Bytes(1, 65536), 1<<20)
-	ok(t, "write", err)
-	ok(t, "truncate", src.Truncate(4<<20))
+	must(t, "write", err)
+	must(t, "truncate", src.Truncate(4<<20))
 	_, err = dst.WriteAt(Bytes(2, 2<<20), 0)
-	ok(t, "write", err)
+	must(t, "write", err)
 	n, err := copyAll(src, dst, 0, 0, 4<<20)
 	if n != 4<<20 || err != nil {
 		t.Fatalf("%d, %v", n, err)
 	}
-	same(t, "dst", readAll(t, dst), readAll(t, src))
-	ok(t, "close", src.Close())
-	ok(t, "close", dst.Close())
-	same(t, "dst", read(t, fs, "dst"), read(t, fs, "src"))
+	wantBytes(t, "dst", readAll(t, dst), readAll(t, src))
+	must(t, "close", src.Close())
+	must(t, "close", dst.Close())
+	wantBytes(t, "dst", readFile(t, fs, "dst"), readFile(t, fs, "src"))
 }
 
 func testCopyWithin(t *testing.T, fs Tree) {
 	data := Bytes(1, 2*large)
-	write(t, fs, "f", data)
-	f := copier(t, fs, "f", Update)
+	writeFile(t, fs, "f", data)
+	f := openCopyable(t, fs, "f", Update)
 	_, err := copyAll(f, f, 512, large+212, 270_000)
-	ok(t, "copy", err)
-	data = copied(data, data, 512, large+212, 270_000)
+	must(t, "copy", err)
+	data = withCopy(data, data, 512, large+212, 270_000)
 	_, err = copyAll(f, f, 4096, 2*large+4096, 200_000)
-	ok(t, "copy", err)
-	data = copied(data, data, 4096, 2*large+4096, 200_000)
-	same(t, "f", readAll(t, f), data)
+	must(t, "copy", err)
+	data = withCopy(data, data, 4096, 2*large+4096, 200_000)
+	wantBytes(t, "f", readAll(t, f), data)
 	_, err = f.CopyTo(f, 0, 100, 200)
-	want(t, "a range onto itself", err, fault.Invalid)
-	ok(t, "close", f.Close())
-	same(t, "f", read(t, fs, "f"), data)
+	wantKind(t, "a range onto itself", err, fault.Invalid)
+	must(t, "close", f.Close())
+	wantBytes(t, "f", readFile(t, fs, "f"), data)
 }
 
 func testBadCopies(t *testing.T, fs Tree) {
-	write(t, fs, "f", Bytes(1, 1000))
-	f, g := copier(t, fs, "f", ReadOnly), copier(t, fs, "g", Fresh)
+	writeFile(t, fs, "f", Bytes(1, 1000))
+	f, g := openCopyable(t, fs, "f", ReadOnly), openCopyable(t, fs, "g", Fresh)
 	_, err := f.CopyTo(g, 0, 1<<62, 10)
-	want(t, "beyond the largest file", err, fault.TooBig)
-	ok(t, "close", f.Close())
-	ok(t, "close", g.Close())
+	wantKind(t, "beyond the largest file", err, fault.TooBig)
+	must(t, "close", f.Close())
+	must(t, "close", g.Close())
 }
 
 func testModelCopies(t *testing.T, fs Tree) {
@@ -204,7 +204,7 @@ func testModelCopies(t *testing.T, fs Tree) {
 	var f [files]CopyableFile
 	var model [files][]byte
 	for i := range f {
-		f[i] = copier(t, fs, string(rune('a'+i)), Fresh)
+		f[i] = openCopyable(t, fs, string(rune('a'+i)), Fresh)
 	}
 
 	history := ""
@@ -227,10 +227,10 @@ func testModelCopies(t *testing.T, fs Tree) {
 				continue
 			}
 			_, err = copyAll(f[i], f[j], off, at, n)
-			model[j] = copied(model[j], model[i], off, at, n)
+			model[j] = withCopy(model[j], model[i], off, at, n)
 		case k < 7:
 			data := Bytes(r.Uint64(), int(n))
-			model[i] = reaching(model[i], off+n)
+			model[i] = extendedTo(model[i], off+n)
 			copy(model[i][off:], data)
 			_, err = f[i].WriteAt(data, off)
 		case k < 8:
@@ -240,11 +240,11 @@ func testModelCopies(t *testing.T, fs Tree) {
 			if off <= int64(len(model[i])) {
 				model[i] = slices.Clone(model[i][:off])
 			}
-			model[i] = reaching(model[i], off)
+			model[i] = extendedTo(model[i], off)
 			err = f[i].Truncate(off)
 		default:
-			ok(t, "close", f[i].Close())
-			f[i] = copier(t, fs, string(rune('a'+i)), Update)
+			must(t, "close", f[i].Close())
+			f[i] = openCopyable(t, fs, string(rune('a'+i)), Update)
 		}
 
 		if err != nil {
@@ -256,7 +256,7 @@ func testModelCopies(t *testing.T, fs Tree) {
 	}
 
 	for i := range f {
-		ok(t, "close", f[i].Close())
-		same(t, "at the end", read(t, fs, string(rune('a'+i))), model[i])
+		must(t, "close", f[i].Close())
+		wantBytes(t, "at the end", readFile(t, fs, string(rune('a'+i))), model[i])
 	}
 }

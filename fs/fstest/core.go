@@ -19,12 +19,12 @@ func RunCore(t *testing.T, fs *vfs.FS) {
 	for i, s := range scripts(t) {
 		dir := fmt.Sprint("case", i)
 		p := &scriptRunner{systemCalls: vfsCalls{vfsTree{fs}, dir}}
-		if !s.holds("core") || p.lacks(s) != "" ||
+		if !s.appliesTo("core") || p.unsupportedVerb(s) != "" ||
 			slices.ContainsFunc(s.steps, func(st scriptStep) bool { return st.as != nil }) {
 			continue
 		}
 		t.Run(s.Name, func(t *testing.T) {
-			ok(t, "mkdir", vfsTree{fs}.Mkdir(dir))
+			must(t, "mkdir", vfsTree{fs}.Mkdir(dir))
 			if err := p.play(s); err != nil {
 				t.Fatal(err)
 			}
@@ -41,7 +41,7 @@ type vfsCalls struct {
 
 var _ systemCalls = vfsCalls{}
 
-func (c vfsCalls) at(p string) string { return path.Join(c.dir, p) }
+func (c vfsCalls) fullPath(p string) string { return path.Join(c.dir, p) }
 
 // typeNames are the names of types in scripts.
 var typeNames = map[meta.InodeType]string{
@@ -57,9 +57,9 @@ func (c vfsCalls) open(p string, flags []string, mode uint32) (openFile, error) 
 		Sync: has("sync") || has("dsync"),
 	}
 
-	st, err := c.walk(c.at(p))
+	st, err := c.walk(c.fullPath(p))
 	if errors.Is(err, fault.NotExist) && has("creat") {
-		dir, name, err := c.parent(c.at(p))
+		dir, name, err := c.parent(c.fullPath(p))
 		if err != nil {
 			return nil, err
 		}
@@ -87,7 +87,7 @@ func (c vfsCalls) file(o vfs.OpenResult, ino meta.Ino, m vfs.OpenMode) openFile 
 }
 
 func (c vfsCalls) mkdir(p string, mode uint32) error {
-	dir, name, err := c.parent(c.at(p))
+	dir, name, err := c.parent(c.fullPath(p))
 	if err == nil {
 		_, err = c.fs.Mkdir(ctx, vfs.Caller{}, dir, name, mode, nil)
 	}
@@ -95,7 +95,7 @@ func (c vfsCalls) mkdir(p string, mode uint32) error {
 }
 
 func (c vfsCalls) mknod(p, kind string, mode, dev uint32) error {
-	dir, name, err := c.parent(c.at(p))
+	dir, name, err := c.parent(c.fullPath(p))
 	if err != nil {
 		return err
 	}
@@ -108,29 +108,29 @@ func (c vfsCalls) mknod(p, kind string, mode, dev uint32) error {
 	return errUsage("type %s", kind)
 }
 
-func (c vfsCalls) link(old, p string) error          { return c.Link(c.at(old), c.at(p)) }
-func (c vfsCalls) symlink(target, p string) error    { return c.Symlink(target, c.at(p)) }
-func (c vfsCalls) readlink(p string) (string, error) { return c.Readlink(c.at(p)) }
-func (c vfsCalls) unlink(p string) error             { return c.Remove(c.at(p)) }
-func (c vfsCalls) rmdir(p string) error              { return c.Rmdir(c.at(p)) }
-func (c vfsCalls) list(p string) ([]string, error)   { return c.List(c.at(p)) }
+func (c vfsCalls) link(old, p string) error          { return c.Link(c.fullPath(old), c.fullPath(p)) }
+func (c vfsCalls) symlink(target, p string) error    { return c.Symlink(target, c.fullPath(p)) }
+func (c vfsCalls) readlink(p string) (string, error) { return c.Readlink(c.fullPath(p)) }
+func (c vfsCalls) unlink(p string) error             { return c.Remove(c.fullPath(p)) }
+func (c vfsCalls) rmdir(p string) error              { return c.Rmdir(c.fullPath(p)) }
+func (c vfsCalls) list(p string) ([]string, error)   { return c.List(c.fullPath(p)) }
 func (c vfsCalls) truncate(p string, size int64) error {
-	return c.setNow(p, meta.SetAttr{Mask: meta.SetSize, Size: size})
+	return c.setAttrsNow(p, meta.SetAttr{Mask: meta.SetSize, Size: size})
 }
 func (c vfsCalls) chmod(p string, mode uint32) error {
-	return c.setNow(p, meta.SetAttr{Mask: meta.SetMode, Mode: mode})
+	return c.setAttrsNow(p, meta.SetAttr{Mask: meta.SetMode, Mode: mode})
 }
-func (c vfsCalls) setNow(p string, s meta.SetAttr) error {
+func (c vfsCalls) setAttrsNow(p string, s meta.SetAttr) error {
 	s.Time = meta.Time(time.Now().UnixNano())
-	return c.set(c.at(p), s)
+	return c.setAttrs(c.fullPath(p), s)
 }
 
 func (c vfsCalls) rename(old, p string, flags []string) error {
-	from, oldName, err := c.parent(c.at(old))
+	from, oldName, err := c.parent(c.fullPath(old))
 	if err != nil {
 		return err
 	}
-	to, name, err := c.parent(c.at(p))
+	to, name, err := c.parent(c.fullPath(p))
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (c vfsCalls) chown(p string, uid, gid int64) error {
 		s.Mask = s.Mask | meta.SetGID
 		s.GID = uint32(gid)
 	}
-	return c.setNow(p, s)
+	return c.setAttrsNow(p, s)
 }
 
 func (c vfsCalls) utimens(p string, atime, mtime timeArg) error {
@@ -172,11 +172,11 @@ func (c vfsCalls) utimens(p string, atime, mtime timeArg) error {
 	set(atime, meta.SetAtime, &s.Atime)
 	set(mtime, meta.SetMtime, &s.Mtime)
 	s.Time = meta.Time(now.UnixNano())
-	return c.set(c.at(p), s)
+	return c.setAttrs(c.fullPath(p), s)
 }
 
 func (c vfsCalls) stat(p string, _ bool) (statResult, error) {
-	st, err := c.walk(c.at(p))
+	st, err := c.walk(c.fullPath(p))
 	return attrsOf(st), err
 }
 

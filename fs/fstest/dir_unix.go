@@ -14,7 +14,7 @@ func Dir(root string) Tree { return osDir(root) }
 
 type osDir string
 
-func (d osDir) at(p string) string { return filepath.Join(string(d), p) }
+func (d osDir) fullPath(p string) string { return filepath.Join(string(d), p) }
 
 func (d osDir) Open(p string, f Flags) (File, error) {
 	flags := os.O_RDONLY
@@ -31,28 +31,28 @@ func (d osDir) Open(p string, f Flags) (File, error) {
 			flags |= bit
 		}
 	}
-	x, err := os.OpenFile(d.at(p), flags, 0o644)
+	x, err := os.OpenFile(d.fullPath(p), flags, 0o644)
 	if err != nil {
 		return nil, err
 	}
 	return osFile{x}, nil
 }
 
-func (d osDir) Mkdir(p string) error                { return os.Mkdir(d.at(p), 0o755) }
-func (d osDir) Symlink(target, p string) error      { return os.Symlink(target, d.at(p)) }
-func (d osDir) Readlink(p string) (string, error)   { return os.Readlink(d.at(p)) }
-func (d osDir) Link(old, p string) error            { return os.Link(d.at(old), d.at(p)) }
-func (d osDir) Remove(p string) error               { return syscall.Unlink(d.at(p)) }
-func (d osDir) Rmdir(p string) error                { return syscall.Rmdir(d.at(p)) }
-func (d osDir) Rename(old, p string) error          { return syscall.Rename(d.at(old), d.at(p)) }
-func (d osDir) Truncate(p string, size int64) error { return os.Truncate(d.at(p), size) }
-func (d osDir) Chmod(p string, perm uint32) error   { return syscall.Chmod(d.at(p), perm) }
+func (d osDir) Mkdir(p string) error                { return os.Mkdir(d.fullPath(p), 0o755) }
+func (d osDir) Symlink(target, p string) error      { return os.Symlink(target, d.fullPath(p)) }
+func (d osDir) Readlink(p string) (string, error)   { return os.Readlink(d.fullPath(p)) }
+func (d osDir) Link(old, p string) error            { return os.Link(d.fullPath(old), d.fullPath(p)) }
+func (d osDir) Remove(p string) error               { return syscall.Unlink(d.fullPath(p)) }
+func (d osDir) Rmdir(p string) error                { return syscall.Rmdir(d.fullPath(p)) }
+func (d osDir) Rename(old, p string) error          { return syscall.Rename(d.fullPath(old), d.fullPath(p)) }
+func (d osDir) Truncate(p string, size int64) error { return os.Truncate(d.fullPath(p), size) }
+func (d osDir) Chmod(p string, perm uint32) error   { return syscall.Chmod(d.fullPath(p), perm) }
 func (d osDir) Chtimes(p string, mtime int64) error {
-	return os.Chtimes(d.at(p), time.Unix(0, mtime), time.Unix(0, mtime))
+	return os.Chtimes(d.fullPath(p), time.Unix(0, mtime), time.Unix(0, mtime))
 }
 
 func (d osDir) Stat(p string) (Stat, error) {
-	fi, err := os.Lstat(d.at(p))
+	fi, err := os.Lstat(d.fullPath(p))
 	if err != nil {
 		return Stat{}, err
 	}
@@ -68,7 +68,7 @@ func osStat(fi os.FileInfo) Stat {
 }
 
 func (d osDir) List(p string) ([]string, error) {
-	x, err := os.Open(d.at(p))
+	x, err := os.Open(d.fullPath(p))
 	if err != nil {
 		return nil, err
 	}

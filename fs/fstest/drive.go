@@ -70,7 +70,7 @@ func (d *Drive) Remount(s meta.Store, b vfs.BlockPool, c vfs.Coherence, o vfs.Op
 	old.(*sessionMount).stop()
 	_, err := d.Meta.Apply(ctx, meta.EndDelegation{Session: session})
 	d.must(err)
-	d.must(old.(*sessionMount).delegations.End(ctx))
+	d.must(old.(*sessionMount).delegations.EndJournal(ctx))
 	d.FS = d.mount(localLog{Store: s, local: d.Meta}, b, c, o)
 	return d.FS
 }

@@ -103,8 +103,8 @@ func KindOf(err error) fault.Kind {
 	return fault.KindOf(err)
 }
 
-// want fails the test unless err is of one of the kinds k.
-func want(t *testing.T, what string, err error, k ...fault.Kind) {
+// wantKind fails the test unless err is of one of the kinds k.
+func wantKind(t *testing.T, what string, err error, k ...fault.Kind) {
 	t.Helper()
 	if err == nil {
 		t.Fatalf("%s: no error, want %v", what, k)
@@ -117,8 +117,8 @@ func want(t *testing.T, what string, err error, k ...fault.Kind) {
 	t.Fatalf("%s: %v, want %v", what, err, k)
 }
 
-// ok fails the test on an error.
-func ok(t *testing.T, what string, err error) {
+// must fails the test on an error.
+func must(t *testing.T, what string, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatalf("%s: %v", what, err)

@@ -11,8 +11,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	Child()
-	Apart()
+	RunIfChild()
+	IsolateMounts()
 	if point := os.Getenv(lookVar); point != "" {
 		look(point)
 		os.Exit(0)

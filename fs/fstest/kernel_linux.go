@@ -19,8 +19,8 @@ type kernelCalls struct{ p *scriptRunner }
 
 var _ systemCalls = kernelCalls{}
 
-// at splits a path. For @NAME/rel it returns the open directory NAME and rel.
-func (k kernelCalls) at(path string) (dir int, rel string) {
+// splitPath splits a path. For @NAME/rel it returns the open directory NAME and rel.
+func (k kernelCalls) splitPath(path string) (dir int, rel string) {
 	if !strings.HasPrefix(path, "@") {
 		return unix.AT_FDCWD, path
 	}
@@ -37,8 +37,8 @@ func (k kernelCalls) fd(name string) int {
 	return -1
 }
 
-// empty returns AT_EMPTY_PATH if the path stands for the open file itself.
-func empty(dir int, rel string) int {
+// emptyPathFlag returns AT_EMPTY_PATH if the path stands for the open file itself.
+func emptyPathFlag(dir int, rel string) int {
 	if dir != unix.AT_FDCWD && rel == "" {
 		return unix.AT_EMPTY_PATH
 	}
@@ -56,8 +56,8 @@ var openFlags = map[string]int{
 	"accmode": unix.O_ACCMODE, "async": unix.O_ASYNC, "noctty": unix.O_NOCTTY,
 }
 
-// bits returns the sum of named flags.
-func bits(of map[string]int, names []string) (sum int) {
+// sumFlags returns the sum of named flags.
+func sumFlags(of map[string]int, names []string) (sum int) {
 	for _, n := range names {
 		b, ok := of[n]
 		if !ok {
@@ -69,14 +69,14 @@ func bits(of map[string]int, names []string) (sum int) {
 }
 
 func (k kernelCalls) open(path string, flags []string, mode uint32) (openFile, error) {
-	dir, rel := k.at(path)
-	return opened(again(func() (int, error) {
-		return unix.Openat(dir, rel, bits(openFlags, flags)|unix.O_CLOEXEC, mode)
+	dir, rel := k.splitPath(path)
+	return newDescriptor(retryOnEINTR(func() (int, error) {
+		return unix.Openat(dir, rel, sumFlags(openFlags, flags)|unix.O_CLOEXEC, mode)
 	}))
 }
 
-// again repeats a call that was interrupted by a signal, because Go's scheduler sends signals.
-func again[T any](call func() (T, error)) (v T, err error) {
+// retryOnEINTR repeats a call that was interrupted by a signal, because Go's scheduler sends signals.
+func retryOnEINTR[T any](call func() (T, error)) (v T, err error) {
 	for {
 		if v, err = call(); err != unix.EINTR {
 			return v, err
@@ -84,7 +84,7 @@ func again[T any](call func() (T, error)) (v T, err error) {
 	}
 }
 
-func opened(fd int, err error) (openFile, error) {
+func newDescriptor(fd int, err error) (openFile, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func opened(fd int, err error) (openFile, error) {
 }
 
 func (k kernelCalls) mkdir(path string, mode uint32) error {
-	dir, rel := k.at(path)
+	dir, rel := k.splitPath(path)
 	return unix.Mkdirat(dir, rel, mode)
 }
 
@@ -104,35 +104,35 @@ var formats = map[string]uint32{
 }
 
 func (k kernelCalls) mknod(path, kind string, mode, dev uint32) error {
-	dir, rel := k.at(path)
+	dir, rel := k.splitPath(path)
 	return unix.Mknodat(dir, rel, formats[kind]|mode, int(dev))
 }
 
 func (k kernelCalls) link(old, path string) error {
-	from, oldRel := k.at(old)
-	to, rel := k.at(path)
-	return unix.Linkat(from, oldRel, to, rel, empty(from, oldRel))
+	from, oldRel := k.splitPath(old)
+	to, rel := k.splitPath(path)
+	return unix.Linkat(from, oldRel, to, rel, emptyPathFlag(from, oldRel))
 }
 
 func (k kernelCalls) symlink(target, path string) error {
-	dir, rel := k.at(path)
+	dir, rel := k.splitPath(path)
 	return unix.Symlinkat(target, dir, rel)
 }
 
 func (k kernelCalls) readlink(path string) (string, error) {
-	dir, rel := k.at(path)
+	dir, rel := k.splitPath(path)
 	b := make([]byte, 8192)
 	n, err := unix.Readlinkat(dir, rel, b)
 	return string(b[:max(n, 0)]), err
 }
 
 func (k kernelCalls) unlink(path string) error {
-	dir, rel := k.at(path)
+	dir, rel := k.splitPath(path)
 	return unix.Unlinkat(dir, rel, 0)
 }
 
 func (k kernelCalls) rmdir(path string) error {
-	dir, rel := k.at(path)
+	dir, rel := k.splitPath(path)
 	return unix.Unlinkat(dir, rel, unix.AT_REMOVEDIR)
 }
 
@@ -142,26 +142,26 @@ var renameFlags = map[string]int{
 }
 
 func (k kernelCalls) rename(old, path string, flags []string) error {
-	from, oldRel := k.at(old)
-	to, rel := k.at(path)
-	return unix.Renameat2(from, oldRel, to, rel, uint(bits(renameFlags, flags)))
+	from, oldRel := k.splitPath(old)
+	to, rel := k.splitPath(path)
+	return unix.Renameat2(from, oldRel, to, rel, uint(sumFlags(renameFlags, flags)))
 }
 
 func (k kernelCalls) truncate(path string, size int64) error {
-	_, err := again(func() (int, error) { return 0, unix.Truncate(path, size) })
+	_, err := retryOnEINTR(func() (int, error) { return 0, unix.Truncate(path, size) })
 	return err
 }
 
 func (k kernelCalls) chmod(path string, mode uint32) error {
-	dir, rel := k.at(path)
+	dir, rel := k.splitPath(path)
 	return unix.Fchmodat(dir, rel, mode, 0)
 }
 
 func (k kernelCalls) chown(path string, uid, gid int64) error { return k.chownat(path, uid, gid, 0) }
 
 func (k kernelCalls) chownat(path string, uid, gid int64, flags int) error {
-	dir, rel := k.at(path)
-	return unix.Fchownat(dir, rel, int(uid), int(gid), flags|empty(dir, rel))
+	dir, rel := k.splitPath(path)
+	return unix.Fchownat(dir, rel, int(uid), int(gid), flags|emptyPathFlag(dir, rel))
 }
 
 func timespec(s timeArg) unix.Timespec {
@@ -179,7 +179,7 @@ func (k kernelCalls) utimens(path string, atime, mtime timeArg) error {
 }
 
 func (k kernelCalls) utimensat(path string, atime, mtime timeArg, flags int) error {
-	dir, rel := k.at(path)
+	dir, rel := k.splitPath(path)
 	return unix.UtimesNanoAt(dir, rel, []unix.Timespec{timespec(atime), timespec(mtime)}, flags)
 }
 
@@ -188,14 +188,14 @@ func (k kernelCalls) stat(path string, follow bool) (statResult, error) {
 	if !follow {
 		flags = unix.AT_SYMLINK_NOFOLLOW
 	}
-	dir, rel := k.at(path)
+	dir, rel := k.splitPath(path)
 	return statx(dir, rel, flags)
 }
 
 func statx(dir int, rel string, flags int) (statResult, error) {
 	var st unix.Statx_t
-	_, err := again(func() (int, error) {
-		return 0, unix.Statx(dir, rel, flags|empty(dir, rel), unix.STATX_BASIC_STATS|unix.STATX_BTIME, &st)
+	_, err := retryOnEINTR(func() (int, error) {
+		return 0, unix.Statx(dir, rel, flags|emptyPathFlag(dir, rel), unix.STATX_BASIC_STATS|unix.STATX_BTIME, &st)
 	})
 	if err != nil {
 		return statResult{}, err
@@ -223,7 +223,7 @@ func (k kernelCalls) list(path string) ([]string, error) {
 	defer f.close()
 	var names []string
 	for {
-		list, err := entries(f.(*descriptor).fd, 32<<10)
+		list, err := getdents(f.(*descriptor).fd, 32<<10)
 		for _, e := range list {
 			if e.name != "." && e.name != ".." {
 				names = append(names, e.name)
@@ -243,10 +243,10 @@ type dirent struct {
 	kind byte
 }
 
-// entries calls getdents64(2) once, with a buffer of size bytes.
-func entries(fd, size int) (list []dirent, err error) {
+// getdents calls getdents64(2) once, with a buffer of size bytes.
+func getdents(fd, size int) (list []dirent, err error) {
 	buf := make([]byte, size)
-	n, err := again(func() (int, error) { return unix.Getdents(fd, buf) })
+	n, err := retryOnEINTR(func() (int, error) { return unix.Getdents(fd, buf) })
 	for buf = buf[:max(n, 0)]; len(buf) > 0; {
 		// Read each field by itself, because a unix.Dirent may be longer than the rest of the buffer.
 		word := binary.NativeEndian.Uint64
@@ -278,8 +278,8 @@ type descriptor struct{ fd int }
 
 var _ openFile = (*descriptor)(nil)
 
-// aligned returns n bytes with the alignment that O_DIRECT needs.
-func aligned(n int) []byte {
+// alignedBuffer returns n bytes with the alignment that O_DIRECT needs.
+func alignedBuffer(n int) []byte {
 	const page = 4096
 	b := make([]byte, n+page)
 	off := int(-uintptr(unsafe.Pointer(&b[0])) & (page - 1))
@@ -287,9 +287,9 @@ func aligned(n int) []byte {
 }
 
 func (d *descriptor) pread(n int, off int64) ([]byte, error) {
-	p := aligned(n)
+	p := alignedBuffer(n)
 	for got := 0; ; { // a large read(2) may be short; the last one returns nothing
-		k, err := again(func() (int, error) { return unix.Pread(d.fd, p[got:], off+int64(got)) })
+		k, err := retryOnEINTR(func() (int, error) { return unix.Pread(d.fd, p[got:], off+int64(got)) })
 		if err != nil || k == 0 || got+k == n {
 			if got > 0 && err != nil {
 				err = nil
@@ -301,26 +301,26 @@ func (d *descriptor) pread(n int, off int64) ([]byte, error) {
 }
 
 func (d *descriptor) pwrite(p []byte, off int64) (int, error) {
-	b := aligned(len(p))
+	b := alignedBuffer(len(p))
 	copy(b, p)
-	return again(func() (int, error) { return unix.Pwrite(d.fd, b, off) })
+	return retryOnEINTR(func() (int, error) { return unix.Pwrite(d.fd, b, off) })
 }
 
 func (d *descriptor) write(p []byte) (int, error) {
-	b := aligned(len(p))
+	b := alignedBuffer(len(p))
 	copy(b, p)
-	return again(func() (int, error) { return unix.Write(d.fd, b) })
+	return retryOnEINTR(func() (int, error) { return unix.Write(d.fd, b) })
 }
 
 func (d *descriptor) truncate(size int64) error {
-	_, err := again(func() (int, error) { return 0, unix.Ftruncate(d.fd, size) })
+	_, err := retryOnEINTR(func() (int, error) { return 0, unix.Ftruncate(d.fd, size) })
 	return err
 }
 
 func (d *descriptor) stat() (statResult, error) { return statx(d.fd, "", 0) }
 
 func (d *descriptor) sync() error {
-	_, err := again(func() (int, error) { return 0, unix.Fsync(d.fd) })
+	_, err := retryOnEINTR(func() (int, error) { return 0, unix.Fsync(d.fd) })
 	return err
 }
 
@@ -338,8 +338,8 @@ func (d *descriptor) close() error {
 	return nil
 }
 
-// credentials changes the credentials of the calling thread to ids until back is called.
-func credentials(ids []uint32) (back func(), err error) {
+// setCredentials changes the credentials of the calling thread to ids until back is called.
+func setCredentials(ids []uint32) (back func(), err error) {
 	if os.Getuid() != 0 {
 		return nil, unix.EPERM
 	}

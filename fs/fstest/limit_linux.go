@@ -10,16 +10,16 @@ import (
 
 // callSetlk is setlk NAME read|write|none set|cur|end START LEN. The lock belongs to this process, so it never
 // conflicts with another one of it.
-func callSetlk(fd int, a []string) (any, error) { return nil, record(fd, unix.F_SETLK, 0, a) }
+func callSetlk(fd int, a []string) (any, error) { return nil, setRecordLock(fd, unix.F_SETLK, 0, a) }
 
 // callOfdlk is ofdlk, a lock of the open file. It has the arguments of setlk and a PID, which must be 0.
 func callOfdlk(fd int, a []string) (any, error) {
-	return nil, record(fd, unix.F_OFD_SETLK, num32(a, 5), a)
+	return nil, setRecordLock(fd, unix.F_OFD_SETLK, uint32Arg(a, 5), a)
 }
 
 // callFlock is flock NAME sh|ex|un[,nb].
 func callFlock(fd int, a []string) (any, error) {
-	return nil, unix.Flock(fd, bits(flockBits, strings.Split(a[1], ",")))
+	return nil, unix.Flock(fd, sumFlags(flockBits, strings.Split(a[1], ",")))
 }
 
 var (
@@ -28,9 +28,9 @@ var (
 		"wrong": 64}
 )
 
-func record(fd, cmd int, pid uint32, a []string) error {
+func setRecordLock(fd, cmd int, pid uint32, a []string) error {
 	return unix.FcntlFlock(uintptr(fd), cmd, &unix.Flock_t{
-		Type: lockTypes[a[1]], Whence: int16(whences[a[2]]), Start: num(a, 3), Len: num(a, 4), Pid: int32(pid),
+		Type: lockTypes[a[1]], Whence: int16(whences[a[2]]), Start: intArg(a, 3), Len: intArg(a, 4), Pid: int32(pid),
 	})
 }
 
@@ -46,5 +46,5 @@ func limitSize(n uint64) error {
 	return unix.Setrlimit(unix.RLIMIT_FSIZE, &l)
 }
 
-// unlimited removes the limit of limitSize.
-func unlimited() error { return limitSize(math.MaxUint64) }
+// removeSizeLimit removes the limit of limitSize.
+func removeSizeLimit() error { return limitSize(math.MaxUint64) }

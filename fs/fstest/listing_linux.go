@@ -13,7 +13,7 @@ import (
 // changes other names between them. It returns "whole" if each file that existed all the time was listed exactly once.
 func callListing(p *scriptRunner, a []string) (any, error) {
 	dir := a[0]
-	n := int(num(a, 1))
+	n := int(intArg(a, 1))
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -22,7 +22,7 @@ func callListing(p *scriptRunner, a []string) (any, error) {
 
 	seen := map[string]int{}
 	for step := 0; ; step++ {
-		list, err := entries(fd, 4096)
+		list, err := getdents(fd, 4096)
 		if err != nil {
 			return nil, err
 		}
@@ -64,10 +64,10 @@ func churn(p *scriptRunner, dir string, n, step int) error {
 	return nil
 }
 
-// rest calls getdents64(2) with a buffer of size bytes until the end of the directory.
-func rest(fd, size int) (all []dirent, err error) {
+// remainingEntries calls getdents64(2) with a buffer of size bytes until the end of the directory.
+func remainingEntries(fd, size int) (all []dirent, err error) {
 	for {
-		list, err := entries(fd, size)
+		list, err := getdents(fd, size)
 		if err != nil || len(list) == 0 {
 			return all, err
 		}
@@ -85,7 +85,7 @@ func namesOf(list []dirent) []string {
 
 // callSteps is steps NAME SIZE. It lists an open directory with a buffer of SIZE bytes.
 func callSteps(p *scriptRunner, a []string) (any, error) {
-	list, err := rest(kernelCalls{p}.fd(a[0]), int(num(a, 1)))
+	list, err := remainingEntries(kernelCalls{p}.fd(a[0]), int(intArg(a, 1)))
 	names := namesOf(list)
 	slices.Sort(names)
 	return strings.Join(names, " "), err
@@ -105,7 +105,7 @@ func onDir(path string, call func(fd int) (any, error)) (any, error) {
 // as before.
 func callSeekdir(_ *scriptRunner, a []string) (any, error) {
 	return onDir(a[0], func(fd int) (any, error) {
-		all, err := rest(fd, 1024)
+		all, err := remainingEntries(fd, 1024)
 		if err != nil {
 			return nil, err
 		}
@@ -113,7 +113,7 @@ func callSeekdir(_ *scriptRunner, a []string) (any, error) {
 			if _, err := unix.Seek(fd, all[i].next, 0); err != nil {
 				return nil, err
 			}
-			list, err := rest(fd, 32<<10)
+			list, err := remainingEntries(fd, 32<<10)
 			if err != nil {
 				return nil, err
 			}
@@ -135,7 +135,7 @@ var dirTypes = map[byte]string{
 // they are equal.
 func callTypes(p *scriptRunner, a []string) (any, error) {
 	return onDir(a[0], func(fd int) (any, error) {
-		all, err := rest(fd, 1024)
+		all, err := remainingEntries(fd, 1024)
 		if err != nil {
 			return nil, err
 		}
@@ -158,7 +158,7 @@ func callEmpty(p *scriptRunner, a []string) (any, error) {
 	return onDir(a[0], func(fd int) (any, error) {
 		n := 0
 		for {
-			list, err := entries(fd, 1024)
+			list, err := getdents(fd, 1024)
 			if err != nil || len(list) == 0 {
 				return fmt.Sprint(n), err
 			}

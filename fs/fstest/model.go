@@ -27,14 +27,14 @@ func testModelFile(t *testing.T, fs Tree) {
 	r := newRand(t)
 	var model []byte
 	f, err := fs.Open("f", Fresh)
-	ok(t, "open", err)
+	must(t, "open", err)
 
 	history := ""
 	for range *stepsFlag {
 		step := ""
 		switch k := r.IntN(10); {
 		case k < 5:
-			off, n := offset(r), 1+r.IntN(3000)
+			off, n := randomOffset(r), 1+r.IntN(3000)
 			if r.IntN(20) == 0 {
 				n = 1 + r.IntN(300_000)
 			}
@@ -46,7 +46,7 @@ func testModelFile(t *testing.T, fs Tree) {
 			copy(model[off:], data)
 			_, err = f.WriteAt(data, int64(off))
 		case k < 6:
-			n := offset(r)
+			n := randomOffset(r)
 			step = fmt.Sprintf("truncate %d", n)
 			if n <= len(model) {
 				model = slices.Clone(model[:n])
@@ -64,24 +64,24 @@ func testModelFile(t *testing.T, fs Tree) {
 				f, err = fs.Open("f", Update)
 			}
 		default:
-			off, n := offset(r), 1+r.IntN(5000)
+			off, n := randomOffset(r), 1+r.IntN(5000)
 			step = fmt.Sprintf("read %d at %d", n, off)
 			p := make([]byte, n)
 			got, _ := f.ReadAt(p, int64(off))
 			want := model[min(off, len(model)):min(off+n, len(model))]
-			same(t, history+step, p[:got], want)
+			wantBytes(t, history+step, p[:got], want)
 		}
 		history += step + "; "
-		ok(t, history, err)
+		must(t, history, err)
 	}
 
-	same(t, history+"at the end", readAll(t, f), model)
-	ok(t, "close", f.Close())
-	same(t, history+"after closing", read(t, fs, "f"), model)
+	wantBytes(t, history+"at the end", readAll(t, f), model)
+	must(t, "close", f.Close())
+	wantBytes(t, history+"after closing", readFile(t, fs, "f"), model)
 }
 
-// offset returns a random offset, often near the border of a block or page.
-func offset(r *rand.Rand) int {
+// randomOffset returns a random offset, often near the border of a block or page.
+func randomOffset(r *rand.Rand) int {
 	switch r.IntN(4) {
 	case 0:
 		return r.IntN(40) * 512
@@ -99,7 +99,7 @@ func testModelTree(t *testing.T, fs Tree) {
 	files := map[string]string{} // path to content
 	dirs := []string{"a", "b", "a/c"}
 	for _, d := range dirs {
-		ok(t, "mkdir", fs.Mkdir(d))
+		must(t, "mkdir", fs.Mkdir(d))
 	}
 	pick := func() string { return fmt.Sprintf("%s/%d", dirs[r.IntN(len(dirs))], r.IntN(6)) }
 	for i := range *stepsFlag {
@@ -112,7 +112,7 @@ func testModelTree(t *testing.T, fs Tree) {
 		case 0, 1:
 			what = "write " + p
 			files[p] = fmt.Sprint(i)
-			write(t, fs, p, []byte(files[p]))
+			writeFile(t, fs, p, []byte(files[p]))
 		case 2:
 			what = "remove " + p
 			expect = there
@@ -132,25 +132,25 @@ func testModelTree(t *testing.T, fs Tree) {
 				_, err = fs.Stat(p)
 				expect = false
 			} else {
-				same(t, what, read(t, fs, p), []byte(old))
+				wantBytes(t, what, readFile(t, fs, p), []byte(old))
 			}
 		}
 
 		if expect {
-			ok(t, what, err)
+			must(t, what, err)
 		} else {
-			want(t, what, err, fault.NotExist)
+			wantKind(t, what, err, fault.NotExist)
 		}
 	}
 
 	var got []string
 	for _, d := range dirs {
 		names, err := fs.List(d)
-		ok(t, "list", err)
+		must(t, "list", err)
 		for _, n := range names {
 			if p := d + "/" + n; p != "a/c" {
 				got = append(got, p)
-				same(t, p, read(t, fs, p), []byte(files[p]))
+				wantBytes(t, p, readFile(t, fs, p), []byte(files[p]))
 			}
 		}
 	}

@@ -44,7 +44,7 @@ func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, o vfs.Option
 
 		LockedIn:    func(dir meta.Ino) bool { return m.fs.Locks().LockedIn(dir) },
 		InUse:       func(ino meta.Ino) bool { return m.fs.InUse(ino) },
-		Refused:     func(ino meta.Ino, err error) { m.fs.Refused(ino, err) },
+		Refused:     func(ino meta.Ino, err error) { m.fs.NoteRefused(ino, err) },
 		FlushClosed: func() { m.fs.FlushClosed() },
 		Overtaken: func(ctx context.Context, file meta.LastKnownFile, cs []meta.Commit, wait bool, done func()) {
 			m.fs.Overtaken(ctx, file, cs, wait, done)
@@ -69,7 +69,7 @@ func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, o vfs.Option
 	d.t.Cleanup(m.stop)
 
 	d.mounts.Store(o.Session, m)
-	d.must(m.delegations.Begin(ctx, o.Session))
+	d.must(m.delegations.BeginJournal(ctx, o.Session))
 	if !o.Ledger.Inherited() {
 		d.must(m.fs.Resume(ctx))
 	}

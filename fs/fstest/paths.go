@@ -138,7 +138,7 @@ func (t vfsTree) Rename(old, p string) error {
 	return err
 }
 
-func (t vfsTree) set(p string, s meta.SetAttr) error {
+func (t vfsTree) setAttrs(p string, s meta.SetAttr) error {
 	st, err := t.walk(p)
 	if err != nil {
 		return err
@@ -151,16 +151,17 @@ func (t vfsTree) set(p string, s meta.SetAttr) error {
 }
 
 func (t vfsTree) Truncate(p string, size int64) error {
-	return t.set(p, meta.SetAttr{Mask: meta.SetSize, Size: size, Time: 1})
+	return t.setAttrs(p, meta.SetAttr{Mask: meta.SetSize, Size: size, Time: 1})
 }
 
 func (t vfsTree) Chmod(p string, perm uint32) error {
-	return t.set(p, meta.SetAttr{Mask: meta.SetMode, Mode: perm, Time: meta.Time(time.Now().UnixNano())})
+	return t.setAttrs(p, meta.SetAttr{Mask: meta.SetMode, Mode: perm, Time: meta.Time(time.Now().UnixNano())})
 }
 
 func (t vfsTree) Chtimes(p string, mtime int64) error {
-	return t.set(p, meta.SetAttr{Mask: meta.SetMtime | meta.SetAtime, Mtime: meta.Time(mtime), Atime: meta.Time(mtime),
-		Time: meta.Time(time.Now().UnixNano())})
+	return t.setAttrs(p, meta.SetAttr{Mask: meta.SetMtime | meta.SetAtime, Mtime: meta.Time(mtime),
+		Atime: meta.Time(mtime),
+		Time:  meta.Time(time.Now().UnixNano())})
 }
 
 func (t vfsTree) Stat(p string) (Stat, error) {

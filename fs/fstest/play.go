@@ -96,9 +96,9 @@ type scriptVerb struct {
 // verbs are the calls that every system has. verbs_linux.go has those that need a kernel.
 var verbs = map[string]scriptVerb{
 	// Names.
-	"mkdir": {1, func(p *scriptRunner, a []string) (any, error) { return nil, p.mkdir(a[0], octal(a, 1, 0o755)) }},
+	"mkdir": {1, func(p *scriptRunner, a []string) (any, error) { return nil, p.mkdir(a[0], octalArg(a, 1, 0o755)) }},
 	"mknod": {2, func(p *scriptRunner, a []string) (any, error) {
-		return nil, p.mknod(a[0], a[1], octal(a, 2, 0o644), num32(a, 3))
+		return nil, p.mknod(a[0], a[1], octalArg(a, 2, 0o644), uint32Arg(a, 3))
 	}},
 	"link":     {2, func(p *scriptRunner, a []string) (any, error) { return nil, p.link(a[0], a[1]) }},
 	"linkmany": {3, callLinkmany},
@@ -121,12 +121,14 @@ var verbs = map[string]scriptVerb{
 		st, err := p.stat(a[0], false)
 		return st.fields(), err
 	}},
-	"same":     {2, callSame},
-	"chmod":    {2, func(p *scriptRunner, a []string) (any, error) { return nil, p.chmod(a[0], octal(a, 1, 0)) }},
-	"chown":    {3, func(p *scriptRunner, a []string) (any, error) { return nil, p.chown(a[0], num(a, 1), num(a, 2)) }},
-	"truncate": {2, func(p *scriptRunner, a []string) (any, error) { return nil, p.truncate(a[0], num(a, 1)) }},
+	"same":  {2, callSame},
+	"chmod": {2, func(p *scriptRunner, a []string) (any, error) { return nil, p.chmod(a[0], octalArg(a, 1, 0)) }},
+	"chown": {3, func(p *scriptRunner, a []string) (any, error) {
+		return nil, p.chown(a[0], intArg(a, 1), intArg(a, 2))
+	}},
+	"truncate": {2, func(p *scriptRunner, a []string) (any, error) { return nil, p.truncate(a[0], intArg(a, 1)) }},
 	"utimens": {3, func(p *scriptRunner, a []string) (any, error) {
-		return nil, p.utimens(a[0], stampOf(a[1]), stampOf(a[2]))
+		return nil, p.utimens(a[0], parseTimeArg(a[1]), parseTimeArg(a[2]))
 	}},
 	"tick":  {0, func(p *scriptRunner, _ []string) (any, error) { p.tick(time.Now()); return nil, nil }},
 	"note":  {3, callNote},
@@ -145,23 +147,23 @@ var verbs = map[string]scriptVerb{
 		delete(p.files, a[0])
 		return nil, f.close()
 	}},
-	"pread": {3, onFile(func(f openFile, a []string) (any, error) { return f.pread(int(num(a, 1)), num(a, 2)) })},
+	"pread": {3, onFile(func(f openFile, a []string) (any, error) { return f.pread(int(intArg(a, 1)), intArg(a, 2)) })},
 	"pwrite": {3, onFile(func(f openFile, a []string) (any, error) {
-		n, err := f.pwrite(data(a[1]), num(a, 2))
-		return wrote(n, len(data(a[1])), err)
+		n, err := f.pwrite(expandData(a[1]), intArg(a, 2))
+		return writeResult(n, len(expandData(a[1])), err)
 	})},
 	"put": {2, onFile(func(f openFile, a []string) (any, error) { // write(2)
-		n, err := f.write(data(a[1]))
-		return wrote(n, len(data(a[1])), err)
+		n, err := f.write(expandData(a[1]))
+		return writeResult(n, len(expandData(a[1])), err)
 	})},
-	"ftruncate": {2, onFile(func(f openFile, a []string) (any, error) { return nil, f.truncate(num(a, 1)) })},
+	"ftruncate": {2, onFile(func(f openFile, a []string) (any, error) { return nil, f.truncate(intArg(a, 1)) })},
 	"fsync":     {1, onFile(func(f openFile, a []string) (any, error) { return nil, f.sync() })},
 	"fstat": {1, onFile(func(f openFile, a []string) (any, error) {
 		st, err := f.stat()
 		return st.fields(), err
 	})},
 	"lseek": {3, onFile(func(f openFile, a []string) (any, error) {
-		at, err := f.seek(num(a, 1), a[2])
+		at, err := f.seek(intArg(a, 1), a[2])
 		return fmt.Sprint(at), err
 	})},
 }
@@ -169,7 +171,7 @@ var verbs = map[string]scriptVerb{
 // errUsage returns the error for an invalid script.
 func errUsage(format string, args ...any) error { return fmt.Errorf("script: "+format, args...) }
 
-func num(a []string, i int) int64 {
+func intArg(a []string, i int) int64 {
 	if i >= len(a) {
 		return 0
 	}
@@ -180,9 +182,9 @@ func num(a []string, i int) int64 {
 	return n
 }
 
-func num32(a []string, i int) uint32 { return uint32(num(a, i)) }
+func uint32Arg(a []string, i int) uint32 { return uint32(intArg(a, i)) }
 
-func octal(a []string, i int, otherwise uint32) uint32 {
+func octalArg(a []string, i int, otherwise uint32) uint32 {
 	if i >= len(a) {
 		return otherwise
 	}
@@ -193,8 +195,8 @@ func octal(a []string, i int, otherwise uint32) uint32 {
 	return uint32(n)
 }
 
-// stampOf parses "now", "omit", or seconds.nanoseconds.
-func stampOf(w string) timeArg {
+// parseTimeArg parses "now", "omit", or seconds.nanoseconds.
+func parseTimeArg(w string) timeArg {
 	if w == "now" || w == "omit" {
 		return timeArg{now: w == "now", omit: w == "omit"}
 	}
@@ -207,7 +209,7 @@ func stampOf(w string) timeArg {
 	return timeArg{at: time.Unix(s, ns)}
 }
 
-func wrote(n, of int, err error) (any, error) {
+func writeResult(n, of int, err error) (any, error) {
 	if err == nil && n < of {
 		return fmt.Sprint(n), nil
 	}
@@ -233,7 +235,7 @@ func onFile(fn func(f openFile, a []string) (any, error)) func(*scriptRunner, []
 }
 
 func callOpen(p *scriptRunner, a []string) (any, error) {
-	f, err := p.open(a[1], strings.Split(a[2], ","), octal(a, 3, 0o644))
+	f, err := p.open(a[1], strings.Split(a[2], ","), octalArg(a, 3, 0o644))
 	if err == nil {
 		p.files[a[0]] = f
 	}
@@ -245,20 +247,20 @@ func callWrite(p *scriptRunner, a []string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p := data(a[1]); len(p) > 0 {
+	if p := expandData(a[1]); len(p) > 0 {
 		_, err = f.pwrite(p, 0)
 	}
 	return nil, errors.Join(err, f.close())
 }
 
-func callRead(p *scriptRunner, a []string) (any, error) { return p.part(a[0], 1<<24, 0) }
+func callRead(p *scriptRunner, a []string) (any, error) { return p.readRange(a[0], 1<<24, 0) }
 
 // callPart is part PATH N OFF. It reads from a new open of the file.
 func callPart(p *scriptRunner, a []string) (any, error) {
-	return p.part(a[0], int(num(a, 1)), num(a, 2))
+	return p.readRange(a[0], int(intArg(a, 1)), intArg(a, 2))
 }
 
-func (sr *scriptRunner) part(path string, n int, off int64) ([]byte, error) {
+func (sr *scriptRunner) readRange(path string, n int, off int64) ([]byte, error) {
 	f, err := sr.open(path, []string{"rdonly"}, 0)
 	if err != nil {
 		return nil, err
@@ -300,12 +302,12 @@ func callNoted(p *scriptRunner, a []string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	now, then := number(st.fields()[a[2]]), number(p.notes[a[0]])
+	now, then := parseNumber(st.fields()[a[2]]), parseNumber(p.notes[a[0]])
 	return map[int]string{-1: "less", 0: "equal", 1: "greater"}[compare(now, then)], nil
 }
 
-// number parses a value for a comparison: seconds and nanoseconds.
-func number(v string) [2]int64 {
+// parseNumber parses a value for a comparison: seconds and nanoseconds.
+func parseNumber(v string) [2]int64 {
 	whole, frac, _ := strings.Cut(v, ".")
 	a, _ := strconv.ParseInt(whole, 10, 64)
 	b, _ := strconv.ParseInt(frac, 10, 64)
@@ -314,8 +316,8 @@ func number(v string) [2]int64 {
 
 func compare(a, b [2]int64) int { return slices.Compare(a[:], b[:]) }
 
-// lacks returns the first call of s that this player does not support, or "".
-func (sr *scriptRunner) lacks(s Script) string {
+// unsupportedVerb returns the first call of s that this player does not support, or "".
+func (sr *scriptRunner) unsupportedVerb(s Script) string {
 	for _, st := range s.steps {
 		if _, ok := sr.verb(st.verb); !ok {
 			return st.verb
@@ -376,7 +378,7 @@ func (sr *scriptRunner) step(st scriptStep) (err error) {
 	if !ok || len(st.args) < v.args {
 		return errUsage("unknown call, or too few arguments")
 	}
-	before, err := sr.snap(st.marks, func(m timestampMark) string { return m.before })
+	before, err := sr.statMarked(st.marks, func(m timestampMark) string { return m.before })
 	if err != nil {
 		return err
 	}
@@ -389,14 +391,16 @@ func (sr *scriptRunner) step(st scriptStep) (err error) {
 	}
 
 	got, err := v.call(sr, st.args)
-	if err := judge(got, err, st.wants); err != nil {
+	if err := checkResult(got, err, st.wants); err != nil {
 		return err
 	}
-	return sr.marked(st.marks, before)
+	return sr.checkMarks(st.marks, before)
 }
 
-// snap returns the attributes of the marked files, and waits until later changes get later timestamps.
-func (sr *scriptRunner) snap(marks []timestampMark, name func(timestampMark) string) (list []statResult, err error) {
+// statMarked returns the attributes of the marked files, and waits until later changes get later timestamps.
+func (sr *scriptRunner) statMarked(
+	marks []timestampMark, name func(timestampMark) string,
+) (list []statResult, err error) {
 	var last time.Time
 	for _, m := range marks {
 		a, err := sr.stat(name(m), false)
@@ -416,7 +420,7 @@ func (sr *scriptRunner) snap(marks []timestampMark, name func(timestampMark) str
 	return list, nil
 }
 
-func (sr *scriptRunner) marked(marks []timestampMark, before []statResult) error {
+func (sr *scriptRunner) checkMarks(marks []timestampMark, before []statResult) error {
 	for i, m := range marks {
 		a, err := sr.stat(m.after, false)
 		if err != nil {
@@ -444,8 +448,8 @@ func sorted(s string) string {
 	return string(b)
 }
 
-// judge compares a result with the expected one.
-func judge(got any, err error, wants []string) error {
+// checkResult compares a result with the expected one.
+func checkResult(got any, err error, wants []string) error {
 	if len(wants) == 1 && isErrno(wants[0]) {
 		if err == nil {
 			return fmt.Errorf("it succeeded")
@@ -470,9 +474,9 @@ func judge(got any, err error, wants []string) error {
 
 	switch got := got.(type) {
 	case map[string]string:
-		return judgeFields(got, wants)
+		return checkFields(got, wants)
 	case []byte:
-		if want := data(strings.Join(wants, " ")); !bytes.Equal(got, want) {
+		if want := expandData(strings.Join(wants, " ")); !bytes.Equal(got, want) {
 			return fmt.Errorf("%d bytes %s, want %d", len(got), shorten(strconv.Quote(string(got))), len(want))
 		}
 	case string:
@@ -485,7 +489,7 @@ func judge(got any, err error, wants []string) error {
 	return nil
 }
 
-func judgeFields(got map[string]string, wants []string) error {
+func checkFields(got map[string]string, wants []string) error {
 	for _, w := range wants {
 		key, want, _ := strings.Cut(w, ":")
 		have, there := got[key]
@@ -495,9 +499,9 @@ func judgeFields(got map[string]string, wants []string) error {
 		good := false
 		switch want[0] {
 		case '<':
-			good = compare(number(have), number(want[1:])) < 0
+			good = compare(parseNumber(have), parseNumber(want[1:])) < 0
 		case '>':
-			good = compare(number(have), number(want[1:])) > 0
+			good = compare(parseNumber(have), parseNumber(want[1:])) > 0
 		case '!':
 			good = have != want[1:]
 		default:
@@ -549,7 +553,7 @@ var kindNames = map[fault.Kind][]string{
 
 // callLinkmany is linkmany PATH DIR N. It gives a file the additional names 0 to N-1 in a directory.
 func callLinkmany(p *scriptRunner, a []string) (any, error) {
-	for i := range num(a, 2) {
+	for i := range intArg(a, 2) {
 		if err := p.link(a[0], fmt.Sprint(a[1], "/", i)); err != nil {
 			return nil, err
 		}

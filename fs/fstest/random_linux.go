@@ -36,7 +36,7 @@ const randomVar = "FSTEST_RANDOM"
 // RunRandom runs random operations on a few files and compares every result with byte arrays. The operations are reads,
 // writes, appends, truncations, writes through mappings, holes, copies, renames and reopenings. They use one of dirs at
 // a time. All dirs must show the same file system, in which close makes written bytes visible. The caller's TestMain
-// must call Child.
+// must call RunIfChild.
 func RunRandom(t *testing.T, ops int, dirs ...string) {
 	r := RandomHistory{Seed: testenv.Seed(t), Ops: ops, Dirs: dirs}
 	if *opsFlag > 0 {
@@ -50,7 +50,7 @@ func RunRandom(t *testing.T, ops int, dirs ...string) {
 	for n := range histories {
 		h := RandomHistory{Seed: r.Seed + uint64(n), Ops: r.Ops / histories}
 		sub := fmt.Sprintf("history-%d", n)
-		ok(t, "mkdir", os.Mkdir(filepath.Join(dirs[0], sub), 0o755))
+		must(t, "mkdir", os.Mkdir(filepath.Join(dirs[0], sub), 0o755))
 		for _, dir := range dirs {
 			h.Dirs = append(h.Dirs, filepath.Join(dir, sub))
 		}
@@ -128,7 +128,7 @@ func (r *randomRun) run() error {
 		left--
 		if left < 0 {
 			left = r.r.IntN(turnMax)
-			if err := r.turn(); err != nil {
+			if err := r.switchDir(); err != nil {
 				return fmt.Errorf("seed %d, turn before operation %d: %w", r.Seed, n, err)
 			}
 		}
@@ -136,12 +136,12 @@ func (r *randomRun) run() error {
 			return fmt.Errorf("seed %d, operation %d: %w", r.Seed, n, err)
 		}
 	}
-	return r.turn()
+	return r.switchDir()
 }
 
-// turn makes written bytes visible, switches to another directory, and checks some of the files there.
-func (r *randomRun) turn() error {
-	if err := r.leave(); err != nil {
+// switchDir makes written bytes visible, switches to another directory, and checks some of the files there.
+func (r *randomRun) switchDir() error {
+	if err := r.closeWriters(); err != nil {
 		return err
 	}
 
@@ -172,8 +172,8 @@ func (r *randomRun) turn() error {
 	return nil
 }
 
-// leave closes all files that are open for writing in the current directory, concurrently.
-func (r *randomRun) leave() error {
+// closeWriters closes all files that are open for writing in the current directory, concurrently.
+func (r *randomRun) closeWriters() error {
 	var closes sync.WaitGroup
 	errs := make([]error, 0, randomFiles)
 	for _, m := range r.files {
@@ -229,7 +229,7 @@ func (r *randomRun) reader(m *modelFile, name string) (f *os.File, err error) {
 }
 
 func (r *randomRun) offset(max int) int {
-	off := offset(r.r)
+	off := randomOffset(r.r)
 	if r.r.IntN(50) == 0 {
 		off = r.r.IntN(randomMax)
 	}
@@ -270,7 +270,7 @@ func (r *randomRun) step(n int) error {
 	switch k := r.r.IntN(100); {
 	case k < 32:
 		note("write %d at %d", size, off)
-		_, err = f.WriteAt(m.put(r.r.Uint64(), off, size), int64(off))
+		_, err = f.WriteAt(m.writeRandom(r.r.Uint64(), off, size), int64(off))
 	case k < 64:
 		note("read %d at %d", size, off)
 		return r.read(m, name, off, size)
@@ -286,8 +286,10 @@ func (r *randomRun) step(n int) error {
 		off = r.r.IntN(len(m.data))
 		size = min(size, len(m.data)-off)
 		note("map and write %d at %d", size, off)
-		p := m.put(r.r.Uint64(), off, size)
-		err = viaMap(f, off, size, unix.PROT_READ|unix.PROT_WRITE, r.r.IntN(8) == 0, func(at []byte) { copy(at, p) })
+		p := m.writeRandom(r.r.Uint64(), off, size)
+		err = withMapping(f, off, size, unix.PROT_READ|unix.PROT_WRITE, r.r.IntN(8) == 0, func(at []byte) {
+			copy(at, p)
+		})
 	case k < 85:
 		note("punch %d at %d", size, off)
 		err = m.punch(f, off, size)
@@ -341,8 +343,8 @@ func (m *modelFile) closeAll() (err error) {
 	return err
 }
 
-// put writes random bytes to the model and returns them.
-func (m *modelFile) put(seed uint64, off, size int) []byte {
+// writeRandom writes random bytes to the model and returns them.
+func (m *modelFile) writeRandom(seed uint64, off, size int) []byte {
 	p := Bytes(seed, size)
 	if grow := off + size - len(m.data); grow > 0 {
 		m.data = append(m.data, make([]byte, grow)...)
@@ -375,7 +377,7 @@ func (r *randomRun) read(m *modelFile, name string, off, size int) error {
 	}
 
 	if len(want) > 0 && r.r.IntN(4) == 0 {
-		if err := viaMap(f, off, len(want), unix.PROT_READ, false,
+		if err := withMapping(f, off, len(want), unix.PROT_READ, false,
 			func(p []byte) { got = bytes.Clone(p) }); err != nil {
 			return m.fail("map", err)
 		}
@@ -400,12 +402,12 @@ func (r *randomRun) append(m *modelFile, name string, size int) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(m.put(r.r.Uint64(), len(m.data), size))
+	_, err = f.Write(m.writeRandom(r.r.Uint64(), len(m.data), size))
 	return errors.Join(err, f.Close())
 }
 
-// viaMap maps [off, off+size) of a file as shared memory for call. With sync it calls msync afterwards.
-func viaMap(f *os.File, off, size, prot int, sync bool, call func(p []byte)) error {
+// withMapping maps [off, off+size) of a file as shared memory for call. With sync it calls msync afterwards.
+func withMapping(f *os.File, off, size, prot int, sync bool, call func(p []byte)) error {
 	page := os.Getpagesize()
 	from := off &^ (page - 1)
 	p, err := unix.Mmap(int(f.Fd()), int64(from), off+size-from, prot, unix.MAP_SHARED)

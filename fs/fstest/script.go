@@ -227,8 +227,8 @@ func split(line string) (words []string, err error) {
 
 var made = regexp.MustCompile(`@(\d+):(\d+)`)
 
-// data returns the bytes that a word stands for.
-func data(word string) []byte {
+// expandData returns the bytes that a word stands for.
+func expandData(word string) []byte {
 	return made.ReplaceAllFunc([]byte(word), func(m []byte) []byte {
 		parts := made.FindSubmatch(m)
 		seed, _ := strconv.ParseUint(string(parts[1]), 10, 64)
@@ -237,11 +237,11 @@ func data(word string) []byte {
 	})
 }
 
-// holds reports whether the case is to run at a place.
-func (s Script) holds(place string) bool {
-	return s.Not[place] == "" && (s.Not["quick"] == "" || long()) && (s.Not["short"] == "" || testenv.All()) &&
-		(s.Not["quick-kernel"] == "" || long() || (place == "core" && testenv.All()))
+// appliesTo reports whether the case is to run at a place.
+func (s Script) appliesTo(place string) bool {
+	return s.Not[place] == "" && (s.Not["quick"] == "" || isLongRun()) && (s.Not["short"] == "" || testenv.All()) &&
+		(s.Not["quick-kernel"] == "" || isLongRun() || (place == "core" && testenv.All()))
 }
 
-// long reports whether this is a long run.
-func long() bool { return os.Getenv("DFS_SOAK") != "" }
+// isLongRun reports whether this is a long run.
+func isLongRun() bool { return os.Getenv("DFS_SOAK") != "" }

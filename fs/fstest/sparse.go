@@ -62,11 +62,11 @@ func sparseCases(grain int64, allocates bool) []Case {
 	return cases
 }
 
-// sparse opens a file as SparseFile.
-func sparse(t *testing.T, fs Tree, path string, f Flags) SparseFile {
+// openSparse opens a file as SparseFile.
+func openSparse(t *testing.T, fs Tree, path string, f Flags) SparseFile {
 	t.Helper()
 	x, err := fs.Open(path, f)
-	ok(t, "open "+path, err)
+	must(t, "open "+path, err)
 	s, can := x.(SparseFile)
 	if !can {
 		t.Fatalf("%T does not support holes", x)
@@ -87,33 +87,33 @@ var states = []struct {
 	make func(t *testing.T, fs Tree, data []byte) SparseFile
 }{
 	{"flushed", func(t *testing.T, fs Tree, data []byte) SparseFile {
-		write(t, fs, "f", data)
-		return sparse(t, fs, "f", Update)
+		writeFile(t, fs, "f", data)
+		return openSparse(t, fs, "f", Update)
 	}},
 	{"dirty", func(t *testing.T, fs Tree, data []byte) SparseFile {
-		f := sparse(t, fs, "f", Fresh)
+		f := openSparse(t, fs, "f", Fresh)
 		_, err := f.WriteAt(data, 0)
-		ok(t, "write", err)
+		must(t, "write", err)
 		return f
 	}},
 	{"partly dirty", func(t *testing.T, fs Tree, data []byte) SparseFile {
-		write(t, fs, "f", data)
-		f := sparse(t, fs, "f", Update)
+		writeFile(t, fs, "f", data)
+		f := openSparse(t, fs, "f", Update)
 		for at := int64(300); at < int64(len(data)); at += 1700 {
 			p := data[at:min(at+600, int64(len(data)))]
 			for i := range p {
 				p[i] ^= 0x55
 			}
 			_, err := f.WriteAt(p, at)
-			ok(t, "write", err)
+			must(t, "write", err)
 		}
 		return f
 	}},
 }
 
-// eachCut changes ranges of a file in every state and compares its bytes with model: at once, after closing it, and
-// through another open. In the short tier, the states take turns.
-func eachCut(
+// forEachRange changes ranges of a file in every state and compares its bytes with model: at once, after closing it,
+// and through another open. In the short tier, the states take turns.
+func forEachRange(
 	t *testing.T, fs Tree, do func(f SparseFile, off, n int64) error, model func(data []byte, off, n int64) []byte,
 ) {
 	t.Helper()
@@ -126,19 +126,19 @@ func eachCut(
 			f := s.make(t, fs, data)
 
 			before, err := f.Stat()
-			ok(t, "stat", err)
-			ok(t, what, do(f, c[0], c[1]))
+			must(t, "stat", err)
+			must(t, what, do(f, c[0], c[1]))
 			data = model(data, c[0], c[1])
-			same(t, what, readAll(t, f), data)
+			wantBytes(t, what, readAll(t, f), data)
 			after, err := f.Stat()
-			ok(t, "stat", err)
+			must(t, "stat", err)
 			if after.Size != int64(len(data)) || after.Mtime < before.Mtime {
 				t.Fatalf("%s: %d bytes of %d, %d of %d", what, after.Size, after.Mtime, len(data), before.Mtime)
 			}
 
-			ok(t, "close", f.Close())
-			same(t, what+", closed", read(t, fs, "f"), data)
-			ok(t, "remove", fs.Remove("f"))
+			must(t, "close", f.Close())
+			wantBytes(t, what+", closed", readFile(t, fs, "f"), data)
+			must(t, "remove", fs.Remove("f"))
 		}
 	}
 }
@@ -150,46 +150,46 @@ func zeroed(data []byte, off, n int64) []byte {
 	return out
 }
 
-// reaching returns data extended to end.
-func reaching(data []byte, end int64) []byte {
+// extendedTo returns data extended to end.
+func extendedTo(data []byte, end int64) []byte {
 	return append(slices.Clone(data), make([]byte, max(0, end-int64(len(data))))...)
 }
 
 func testPunch(t *testing.T, fs Tree) {
-	eachCut(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(PunchKeep, off, n) }, zeroed)
+	forEachRange(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(PunchKeep, off, n) }, zeroed)
 }
 
 func testZero(t *testing.T, fs Tree) {
-	eachCut(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(ZeroKeep, off, n) }, zeroed)
-	eachCut(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(Zero, off, n) },
-		func(data []byte, off, n int64) []byte { return reaching(zeroed(data, off, n), off+n) })
+	forEachRange(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(ZeroKeep, off, n) }, zeroed)
+	forEachRange(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(Zero, off, n) },
+		func(data []byte, off, n int64) []byte { return extendedTo(zeroed(data, off, n), off+n) })
 }
 
 func testAllocate(t *testing.T, fs Tree) {
-	eachCut(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(AllocateKeep, off, n) },
+	forEachRange(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(AllocateKeep, off, n) },
 		func(data []byte, _, _ int64) []byte { return data })
-	eachCut(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(Allocate, off, n) },
-		func(data []byte, off, n int64) []byte { return reaching(data, off+n) })
+	forEachRange(t, fs, func(f SparseFile, off, n int64) error { return f.Fallocate(Allocate, off, n) },
+		func(data []byte, off, n int64) []byte { return extendedTo(data, off+n) })
 }
 
 func testPunchBeyond(t *testing.T, fs Tree) {
-	f := sparse(t, fs, "f", Fresh)
-	ok(t, "an empty file", f.Fallocate(PunchKeep, 0, 1<<20))
-	ok(t, "truncate", f.Truncate(777))
-	ok(t, "across the end", f.Fallocate(PunchKeep, 512, 1<<30))
+	f := openSparse(t, fs, "f", Fresh)
+	must(t, "an empty file", f.Fallocate(PunchKeep, 0, 1<<20))
+	must(t, "truncate", f.Truncate(777))
+	must(t, "across the end", f.Fallocate(PunchKeep, 512, 1<<30))
 	st, err := f.Stat()
-	ok(t, "stat", err)
+	must(t, "stat", err)
 	if st.Size != 777 || st.Blocks != 0 {
 		t.Fatalf("%d bytes in %d blocks", st.Size, st.Blocks)
 	}
-	ok(t, "close", f.Close())
+	must(t, "close", f.Close())
 }
 
-// blocks fails the test unless the file has the wanted number of blocks.
-func blocks(t *testing.T, what string, f File, want int64) {
+// wantBlocks fails the test unless the file has the wanted number of blocks.
+func wantBlocks(t *testing.T, what string, f File, want int64) {
 	t.Helper()
 	st, err := f.Stat()
-	ok(t, "stat", err)
+	must(t, "stat", err)
 	if int64(st.Blocks) != want {
 		t.Fatalf("%s: %d blocks, want %d", what, st.Blocks, want)
 	}
@@ -197,64 +197,64 @@ func blocks(t *testing.T, what string, f File, want int64) {
 
 func testPunchBlocks(t *testing.T, fs Tree, grain int64) {
 	per := grain / 512
-	f := sparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", Fresh)
 	_, err := f.WriteAt(Bytes(1, int(64*grain)), 0)
-	ok(t, "write", err)
-	ok(t, "sync", f.Sync())
-	blocks(t, "written", f, 64*per)
-	ok(t, "punch", f.Fallocate(PunchKeep, 8*grain, 16*grain))
-	blocks(t, "punched", f, 48*per)
-	ok(t, "punch", f.Fallocate(PunchKeep, 23*grain+1, 2*grain-2))
-	blocks(t, "punched without the edges", f, 48*per)
-	ok(t, "punch", f.Fallocate(PunchKeep, 9*grain+1, 100))
-	blocks(t, "punched in a hole", f, 48*per)
+	must(t, "write", err)
+	must(t, "sync", f.Sync())
+	wantBlocks(t, "written", f, 64*per)
+	must(t, "punch", f.Fallocate(PunchKeep, 8*grain, 16*grain))
+	wantBlocks(t, "punched", f, 48*per)
+	must(t, "punch", f.Fallocate(PunchKeep, 23*grain+1, 2*grain-2))
+	wantBlocks(t, "punched without the edges", f, 48*per)
+	must(t, "punch", f.Fallocate(PunchKeep, 9*grain+1, 100))
+	wantBlocks(t, "punched in a hole", f, 48*per)
 	_, err = f.WriteAt(Bytes(2, int(2*grain)), 9*grain)
-	ok(t, "write", err)
-	ok(t, "sync", f.Sync())
-	blocks(t, "written in the hole", f, 50*per)
-	ok(t, "truncate", f.Truncate(10*grain+1))
-	ok(t, "sync", f.Sync())
-	blocks(t, "truncated", f, 10*per)
-	ok(t, "punch", f.Fallocate(PunchKeep, 0, 1<<40))
-	blocks(t, "punched as a whole", f, 0)
-	ok(t, "close", f.Close())
+	must(t, "write", err)
+	must(t, "sync", f.Sync())
+	wantBlocks(t, "written in the hole", f, 50*per)
+	must(t, "truncate", f.Truncate(10*grain+1))
+	must(t, "sync", f.Sync())
+	wantBlocks(t, "truncated", f, 10*per)
+	must(t, "punch", f.Fallocate(PunchKeep, 0, 1<<40))
+	wantBlocks(t, "punched as a whole", f, 0)
+	must(t, "close", f.Close())
 }
 
 func testBlocks(t *testing.T, fs Tree, grain int64) {
 	per := grain / 512
-	f := sparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", Fresh)
 	put := func(off, n int64) {
 		t.Helper()
 		_, err := f.WriteAt(Bytes(uint64(off), int(n)), off)
-		ok(t, "write", err)
+		must(t, "write", err)
 	}
 
 	put(0, 4*grain)
 	put(0, 1)
-	ok(t, "sync", f.Sync())
-	blocks(t, "four", f, 4*per)
+	must(t, "sync", f.Sync())
+	wantBlocks(t, "four", f, 4*per)
 
 	put(grain, grain)
 	put(3*grain, 2*grain)
 	put(100*grain+5, 1)
 	put(100*grain+7, grain-7)
-	ok(t, "sync", f.Sync())
-	blocks(t, "two more", f, 6*per)
+	must(t, "sync", f.Sync())
+	wantBlocks(t, "two more", f, 6*per)
 
 	if grain == 512 { // other file systems allocate blocks later
 		put(2*grain, 2)
 		put(99*grain+100, grain)
-		blocks(t, "not flushed", f, 7*per)
+		wantBlocks(t, "not flushed", f, 7*per)
 		put(99*grain, 10*grain)
-		blocks(t, "not flushed", f, 15*per)
-		ok(t, "sync", f.Sync())
-		blocks(t, "flushed", f, 15*per)
+		wantBlocks(t, "not flushed", f, 15*per)
+		must(t, "sync", f.Sync())
+		wantBlocks(t, "flushed", f, 15*per)
 	}
-	ok(t, "close", f.Close())
+	must(t, "close", f.Close())
 }
 
 func testSeek(t *testing.T, fs Tree, grain int64) {
-	f := sparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", Fresh)
 	find := func(off int64, hole bool, want int64) {
 		t.Helper()
 		got, err := f.Find(off, hole)
@@ -269,42 +269,42 @@ func testSeek(t *testing.T, fs Tree, grain int64) {
 	find(0, false, -1)
 	find(0, true, -1)
 	_, err := f.WriteAt(Bytes(1, int(4*grain)), 16*grain)
-	ok(t, "write", err)
+	must(t, "write", err)
 	find(0, true, 0)
 	find(0, false, 16*grain)
 	find(17*grain+1, false, 17*grain+1)
 	find(16*grain, true, 20*grain)
 	find(20*grain, true, -1)
 
-	ok(t, "sync", f.Sync())
-	ok(t, "punch", f.Fallocate(PunchKeep, 17*grain, grain))
+	must(t, "sync", f.Sync())
+	must(t, "punch", f.Fallocate(PunchKeep, 17*grain, grain))
 	find(16*grain, true, 17*grain)
 	find(17*grain, false, 18*grain)
-	ok(t, "truncate", f.Truncate(19*grain+100))
+	must(t, "truncate", f.Truncate(19*grain+100))
 	find(18*grain, true, 19*grain+100)
 	find(19*grain+99, false, 19*grain+99)
 	find(19*grain+100, false, -1)
 
-	ok(t, "truncate", f.Truncate(40*grain))
+	must(t, "truncate", f.Truncate(40*grain))
 	find(20*grain, true, 20*grain)
 	find(20*grain, false, -1)
 	_, err = f.WriteAt([]byte("x"), 30*grain+1)
-	ok(t, "write", err)
+	must(t, "write", err)
 	find(20*grain, false, 30*grain)
 	find(30*grain, true, 31*grain)
-	ok(t, "close", f.Close())
+	must(t, "close", f.Close())
 }
 
 func testTebibyte(t *testing.T, fs Tree, grain int64) {
 	const size = int64(1) << 40
-	f := sparse(t, fs, "f", Fresh)
-	ok(t, "truncate", f.Truncate(size))
-	blocks(t, "empty", f, 0)
+	f := openSparse(t, fs, "f", Fresh)
+	must(t, "truncate", f.Truncate(size))
+	wantBlocks(t, "empty", f, 0)
 
 	_, err := f.WriteAt(Bytes(1, int(grain)), size/2)
-	ok(t, "write", err)
-	ok(t, "sync", f.Sync())
-	blocks(t, "with a block in it", f, grain/512)
+	must(t, "write", err)
+	must(t, "sync", f.Sync())
+	wantBlocks(t, "with a block in it", f, grain/512)
 	if at, err := f.Find(0, false); err != nil || at != size/2 {
 		t.Fatalf("the data is at %d, %v", at, err)
 	}
@@ -317,24 +317,24 @@ func testTebibyte(t *testing.T, fs Tree, grain int64) {
 		t.Fatalf("at the end: %d, %v", n, err)
 	}
 
-	ok(t, "punch", f.Fallocate(PunchKeep, 0, size))
-	blocks(t, "punched", f, 0)
+	must(t, "punch", f.Fallocate(PunchKeep, 0, size))
+	wantBlocks(t, "punched", f, 0)
 	if _, err := f.Find(0, false); KindOf(err) != fault.NotExist {
 		t.Fatalf("data: %v", err)
 	}
-	ok(t, "close", f.Close())
+	must(t, "close", f.Close())
 }
 
 func testDates(t *testing.T, fs Tree) {
-	write(t, fs, "f", Bytes(1, 10000))
+	writeFile(t, fs, "f", Bytes(1, 10000))
 	for _, what := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
 		for _, c := range [][2]int64{{0, 4096}, {0, 4096}, {100, 50}, {9000, 5000}} {
-			ok(t, "utimes", fs.Chtimes("f", 1e9))
-			f := sparse(t, fs, "f", Update)
-			ok(t, "fallocate", f.Fallocate(what, c[0], c[1]))
-			ok(t, "close", f.Close())
+			must(t, "utimes", fs.Chtimes("f", 1e9))
+			f := openSparse(t, fs, "f", Update)
+			must(t, "fallocate", f.Fallocate(what, c[0], c[1]))
+			must(t, "close", f.Close())
 			st, err := fs.Stat("f")
-			ok(t, "stat", err)
+			must(t, "stat", err)
 			if st.Mtime == 1e9 {
 				t.Fatalf("mode %d, %d bytes at %d: the mtime did not change", what, c[1], c[0])
 			}
@@ -343,35 +343,35 @@ func testDates(t *testing.T, fs Tree) {
 }
 
 func testBadRanges(t *testing.T, fs Tree) {
-	f := sparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", Fresh)
 	for _, what := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
-		want(t, "an empty range", f.Fallocate(what, 0, 0), fault.Invalid)
-		want(t, "before the start", f.Fallocate(what, -1, 10), fault.Invalid)
-		want(t, "less than nothing", f.Fallocate(what, 0, -1), fault.Invalid)
-		want(t, "too large", f.Fallocate(what, 1<<62, 1<<62), fault.TooBig)
+		wantKind(t, "an empty range", f.Fallocate(what, 0, 0), fault.Invalid)
+		wantKind(t, "before the start", f.Fallocate(what, -1, 10), fault.Invalid)
+		wantKind(t, "less than nothing", f.Fallocate(what, 0, -1), fault.Invalid)
+		wantKind(t, "too large", f.Fallocate(what, 1<<62, 1<<62), fault.TooBig)
 	}
-	ok(t, "close", f.Close())
+	must(t, "close", f.Close())
 }
 
 func testAllocateFree(t *testing.T, fs Tree) {
-	f := sparse(t, fs, "f", Fresh)
-	ok(t, "allocate", f.Fallocate(Allocate, 0, 10<<20))
-	ok(t, "allocate", f.Fallocate(AllocateKeep, 5<<20, 10<<20))
-	ok(t, "zero", f.Fallocate(Zero, 5<<20, 10<<20))
-	ok(t, "sync", f.Sync())
-	blocks(t, "allocated", f, 0)
-	ok(t, "close", f.Close())
+	f := openSparse(t, fs, "f", Fresh)
+	must(t, "allocate", f.Fallocate(Allocate, 0, 10<<20))
+	must(t, "allocate", f.Fallocate(AllocateKeep, 5<<20, 10<<20))
+	must(t, "zero", f.Fallocate(Zero, 5<<20, 10<<20))
+	must(t, "sync", f.Sync())
+	wantBlocks(t, "allocated", f, 0)
+	must(t, "close", f.Close())
 }
 
 func testModelSparse(t *testing.T, fs Tree) {
 	r := newRand(t)
 	var model []byte
-	f := sparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", Fresh)
 
 	history := ""
 	for range *stepsFlag {
 		var err error
-		off, n := int64(offset(r)), int64(1+r.IntN(9000))
+		off, n := int64(randomOffset(r)), int64(1+r.IntN(9000))
 		if r.IntN(3) == 0 {
 			off, n = off&^511, (n+511)&^511
 		}
@@ -380,32 +380,32 @@ func testModelSparse(t *testing.T, fs Tree) {
 		switch {
 		case k < 4:
 			data := Bytes(r.Uint64(), int(n))
-			model = reaching(model, off+n)
+			model = extendedTo(model, off+n)
 			copy(model[off:], data)
 			_, err = f.WriteAt(data, off)
 		case k < 5:
 			if off <= int64(len(model)) {
 				model = slices.Clone(model[:off])
 			}
-			model = reaching(model, off)
+			model = extendedTo(model, off)
 			err = f.Truncate(off)
 		case k < 7:
 			model = zeroed(model, off, n)
 			err = f.Fallocate(PunchKeep, off, n)
 		case k < 8:
-			model = reaching(zeroed(model, off, n), off+n)
+			model = extendedTo(zeroed(model, off, n), off+n)
 			err = f.Fallocate(Zero, off, n)
 		case k < 9:
 			model = zeroed(model, off, n)
 			err = f.Fallocate(ZeroKeep, off, n)
 		case k < 10:
-			model = reaching(model, off+n)
+			model = extendedTo(model, off+n)
 			err = f.Fallocate(Allocate, off, n)
 		case k < 11:
 			err = f.Sync()
 		default:
-			ok(t, "close", f.Close())
-			f = sparse(t, fs, "f", Update)
+			must(t, "close", f.Close())
+			f = openSparse(t, fs, "f", Update)
 		}
 
 		history += fmt.Sprintf("%d: %d at %d\n", k, n, off)
@@ -417,8 +417,8 @@ func testModelSparse(t *testing.T, fs Tree) {
 		}
 	}
 
-	ok(t, "close", f.Close())
-	same(t, "at the end", read(t, fs, "f"), model)
+	must(t, "close", f.Close())
+	wantBytes(t, "at the end", readFile(t, fs, "f"), model)
 }
 
 // Fallocate implements SparseFile.

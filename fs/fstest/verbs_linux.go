@@ -20,8 +20,11 @@ var kernelVerbs = map[string]scriptVerb{
 	"chdir":  {1, func(_ *scriptRunner, a []string) (any, error) { return nil, unix.Chdir(a[0]) }},
 	"fchdir": {1, onFD(func(fd int, _ []string) (any, error) { return nil, unix.Fchdir(fd) })},
 	"getcwd": {0, callGetcwd},
-	"umask":  {1, func(_ *scriptRunner, a []string) (any, error) { unix.Umask(int(octal(a, 0, 0))); return nil, nil }},
-	"bind":   {1, callBind},
+	"umask": {1, func(_ *scriptRunner, a []string) (any, error) {
+		unix.Umask(int(octalArg(a, 0, 0)))
+		return nil, nil
+	}},
+	"bind": {1, callBind},
 	"linkfd": {2, onFD(func(fd int, a []string) (any, error) {
 		return nil, unix.Linkat(
 			unix.AT_FDCWD, fmt.Sprint("/proc/self/fd/", fd), unix.AT_FDCWD, a[1], unix.AT_SYMLINK_FOLLOW)
@@ -37,17 +40,17 @@ var kernelVerbs = map[string]scriptVerb{
 	"listing":  {2, callListing},
 	// Attributes.
 	"lchown": {3, func(p *scriptRunner, a []string) (any, error) {
-		return nil, kernelCalls{p}.chownat(a[0], num(a, 1), num(a, 2), unix.AT_SYMLINK_NOFOLLOW)
+		return nil, kernelCalls{p}.chownat(a[0], intArg(a, 1), intArg(a, 2), unix.AT_SYMLINK_NOFOLLOW)
 	}},
 	"lutimens": {3, func(p *scriptRunner, a []string) (any, error) {
-		return nil, kernelCalls{p}.utimensat(a[0], stampOf(a[1]), stampOf(a[2]), unix.AT_SYMLINK_NOFOLLOW)
+		return nil, kernelCalls{p}.utimensat(a[0], parseTimeArg(a[1]), parseTimeArg(a[2]), unix.AT_SYMLINK_NOFOLLOW)
 	}},
-	"fchmod": {2, onFD(func(fd int, a []string) (any, error) { return nil, unix.Fchmod(fd, octal(a, 1, 0)) })},
+	"fchmod": {2, onFD(func(fd int, a []string) (any, error) { return nil, unix.Fchmod(fd, octalArg(a, 1, 0)) })},
 	"fchown": {3, onFD(func(fd int, a []string) (any, error) {
-		return nil, unix.Fchown(fd, int(num(a, 1)), int(num(a, 2)))
+		return nil, unix.Fchown(fd, int(intArg(a, 1)), int(intArg(a, 2)))
 	})},
 	"futimens": {3, onFD(func(fd int, a []string) (any, error) {
-		return nil, futimens(fd, timespec(stampOf(a[1])), timespec(stampOf(a[2])))
+		return nil, futimens(fd, timespec(parseTimeArg(a[1])), timespec(parseTimeArg(a[2])))
 	})},
 	"badtimes": {1, func(_ *scriptRunner, a []string) (any, error) {
 		return nil, unix.UtimesNanoAt(unix.AT_FDCWD, a[0], []unix.Timespec{{Nsec: 1e9}, {Nsec: -1}}, 0)
@@ -60,20 +63,20 @@ var kernelVerbs = map[string]scriptVerb{
 		return nil, errors.Join(f.sync(), f.close())
 	}},
 	"access": {2, func(p *scriptRunner, a []string) (any, error) {
-		dir, rel := kernelCalls{p}.at(a[0])
-		return nil, unix.Faccessat2(dir, rel, uint32(bits(accessBits, strings.Split(a[1], ","))),
-			unix.AT_EACCESS|empty(dir, rel))
+		dir, rel := kernelCalls{p}.splitPath(a[0])
+		return nil, unix.Faccessat2(dir, rel, uint32(sumFlags(accessBits, strings.Split(a[1], ","))),
+			unix.AT_EACCESS|emptyPathFlag(dir, rel))
 	}},
 	"statfs": {1, callStatfs},
 	// Open files.
 	"openat2": {4, callOpenat2},
 	"dup": {2, func(p *scriptRunner, a []string) (any, error) {
-		f, err := opened(unix.Dup(kernelCalls{p}.fd(a[1])))
+		f, err := newDescriptor(unix.Dup(kernelCalls{p}.fd(a[1])))
 		p.files[a[0]] = f
 		return nil, err
 	}},
 	"setfl": {2, onFD(func(fd int, a []string) (any, error) {
-		_, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, bits(openFlags, strings.Split(a[1], ",")))
+		_, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, sumFlags(openFlags, strings.Split(a[1], ",")))
 		return nil, err
 	})},
 	"fdatasync": {1, onFD(func(fd int, _ []string) (any, error) { return nil, unix.Fdatasync(fd) })},
@@ -89,12 +92,17 @@ var kernelVerbs = map[string]scriptVerb{
 	// Mappings: mmap NAME FILE OFF LEN HOW.
 	"mmap": {5, callMmap},
 	"pokesync": {3, onMap(func(m []byte, a []string) (any, error) {
-		copy(m[num(a, 1):], data(a[2]))
+		copy(m[intArg(a, 1):], expandData(a[2]))
 		return nil, unix.Msync(m, unix.MS_SYNC)
 	})},
-	"busy":  {1, callBusy},
-	"peek":  {3, onMap(func(m []byte, a []string) (any, error) { return bytes.Clone(m[num(a, 1):][:num(a, 2)]), nil })},
-	"poke":  {3, onMap(func(m []byte, a []string) (any, error) { copy(m[num(a, 1):], data(a[2])); return nil, nil })},
+	"busy": {1, callBusy},
+	"peek": {3, onMap(func(m []byte, a []string) (any, error) {
+		return bytes.Clone(m[intArg(a, 1):][:intArg(a, 2)]), nil
+	})},
+	"poke": {3, onMap(func(m []byte, a []string) (any, error) {
+		copy(m[intArg(a, 1):], expandData(a[2]))
+		return nil, nil
+	})},
 	"msync": {1, onMap(func(m []byte, _ []string) (any, error) { return nil, unix.Msync(m, unix.MS_SYNC) })},
 	"munmap": {1, func(p *scriptRunner, a []string) (any, error) {
 		m := p.maps[a[0]]
@@ -105,7 +113,7 @@ var kernelVerbs = map[string]scriptVerb{
 	"setlk": {5, onFD(callSetlk)},
 	"ofdlk": {5, onFD(callOfdlk)},
 	"flock": {2, onFD(callFlock)},
-	"fsize": {1, func(_ *scriptRunner, a []string) (any, error) { return nil, limitSize(uint64(num(a, 0))) }},
+	"fsize": {1, func(_ *scriptRunner, a []string) (any, error) { return nil, limitSize(uint64(intArg(a, 0))) }},
 	// Other calls.
 	"exec":    {1, callExec},
 	"program": {1, callProgram},
@@ -116,7 +124,7 @@ var kernelVerbs = map[string]scriptVerb{
 
 func onFD(call func(fd int, a []string) (any, error)) func(*scriptRunner, []string) (any, error) {
 	return func(p *scriptRunner, a []string) (any, error) {
-		return again(func() (any, error) { return call(kernelCalls{p}.fd(a[0]), a) })
+		return retryOnEINTR(func() (any, error) { return call(kernelCalls{p}.fd(a[0]), a) })
 	}
 }
 
@@ -139,7 +147,7 @@ func callBind(_ *scriptRunner, a []string) (any, error) {
 
 // callGetdents is getdents NAME SIZE. It calls getdents64(2) once.
 func callGetdents(p *scriptRunner, a []string) (any, error) {
-	list, err := entries(kernelCalls{p}.fd(a[0]), int(num(a, 1)))
+	list, err := getdents(kernelCalls{p}.fd(a[0]), int(intArg(a, 1)))
 	var names []string
 	for _, e := range list {
 		names = append(names, e.name)
@@ -150,7 +158,7 @@ func callGetdents(p *scriptRunner, a []string) (any, error) {
 
 func callStatfs(_ *scriptRunner, a []string) (any, error) {
 	var st unix.Statfs_t
-	_, err := again(func() (int, error) { return 0, unix.Statfs(a[0], &st) })
+	_, err := retryOnEINTR(func() (int, error) { return 0, unix.Statfs(a[0], &st) })
 	return map[string]string{
 		"namelen": fmt.Sprint(st.Namelen), "bsize": fmt.Sprint(st.Bsize), "frsize": fmt.Sprint(st.Frsize),
 		"blocks": fmt.Sprint(st.Blocks),
@@ -166,12 +174,12 @@ var resolveBits = map[string]int{
 
 // callOpenat2 is openat2 NAME PATH FLAGS RESOLVE [MODE].
 func callOpenat2(p *scriptRunner, a []string) (any, error) {
-	dir, rel := kernelCalls{p}.at(a[1])
+	dir, rel := kernelCalls{p}.splitPath(a[1])
 	how := &unix.OpenHow{
-		Flags: uint64(bits(openFlags, strings.Split(a[2], ","))) | unix.O_CLOEXEC, Mode: uint64(octal(a, 4, 0)),
-		Resolve: uint64(bits(resolveBits, strings.Split(a[3], ","))),
+		Flags: uint64(sumFlags(openFlags, strings.Split(a[2], ","))) | unix.O_CLOEXEC, Mode: uint64(octalArg(a, 4, 0)),
+		Resolve: uint64(sumFlags(resolveBits, strings.Split(a[3], ","))),
 	}
-	f, err := opened(again(func() (int, error) { return unix.Openat2(dir, rel, how) }))
+	f, err := newDescriptor(retryOnEINTR(func() (int, error) { return unix.Openat2(dir, rel, how) }))
 	if err == nil {
 		p.files[a[0]] = f
 	}
@@ -180,7 +188,7 @@ func callOpenat2(p *scriptRunner, a []string) (any, error) {
 
 // callGet is get NAME N, a read(2).
 func callGet(fd int, a []string) (any, error) {
-	p := aligned(int(num(a, 1)))
+	p := alignedBuffer(int(intArg(a, 1)))
 	n, err := unix.Read(fd, p)
 	return p[:max(n, 0)], err
 }
@@ -188,7 +196,7 @@ func callGet(fd int, a []string) (any, error) {
 // vectors returns buffers of the given sizes.
 func vectors(sizes []string) (list [][]byte) {
 	for i := range sizes {
-		list = append(list, make([]byte, num(sizes, i)))
+		list = append(list, make([]byte, intArg(sizes, i)))
 	}
 	return list
 }
@@ -203,10 +211,10 @@ func callReadv(fd int, a []string) (any, error) {
 func callWritev(fd int, a []string) (any, error) {
 	var v [][]byte
 	for _, w := range a[1:] {
-		v = append(v, data(w))
+		v = append(v, expandData(w))
 	}
 	n, err := unix.Writev(fd, v)
-	return wrote(n, len(slices.Concat(v...)), err)
+	return writeResult(n, len(slices.Concat(v...)), err)
 }
 
 var rwfBits = map[string]int{
@@ -217,30 +225,30 @@ var rwfBits = map[string]int{
 // callPreadv2 is preadv2 NAME OFF FLAGS SIZE ...; OFF -1 is the file's own offset.
 func callPreadv2(fd int, a []string) (any, error) {
 	v := vectors(a[3:])
-	n, err := unix.Preadv2(fd, v, num(a, 1), bits(rwfBits, strings.Split(a[2], ",")))
+	n, err := unix.Preadv2(fd, v, intArg(a, 1), sumFlags(rwfBits, strings.Split(a[2], ",")))
 	return slices.Concat(v...)[:max(n, 0)], err
 }
 
 // callPwritev2 is pwritev2 NAME OFF FLAGS DATA.
 func callPwritev2(fd int, a []string) (any, error) {
-	p := data(a[3])
-	n, err := unix.Pwritev2(fd, [][]byte{p}, num(a, 1), bits(rwfBits, strings.Split(a[2], ",")))
-	return wrote(n, len(p), err)
+	p := expandData(a[3])
+	n, err := unix.Pwritev2(fd, [][]byte{p}, intArg(a, 1), sumFlags(rwfBits, strings.Split(a[2], ",")))
+	return writeResult(n, len(p), err)
 }
 
 // callMisaligned is pwritemis NAME DATA OFF. It writes from unaligned memory.
 func callMisaligned(fd int, a []string) (any, error) {
-	p := data(a[1])
-	b := aligned(len(p) + 1)
+	p := expandData(a[1])
+	b := alignedBuffer(len(p) + 1)
 	copy(b[1:], p)
-	n, err := unix.Pwrite(fd, b[1:], num(a, 2))
-	return wrote(n, len(p), err)
+	n, err := unix.Pwrite(fd, b[1:], intArg(a, 2))
+	return writeResult(n, len(p), err)
 }
 
 // callSendfile is sendfile OUT IN OFF N.
 func callSendfile(p *scriptRunner, a []string) (any, error) {
-	off := num(a, 2)
-	n, err := unix.Sendfile(kernelCalls{p}.fd(a[0]), kernelCalls{p}.fd(a[1]), &off, int(num(a, 3)))
+	off := intArg(a, 2)
+	n, err := unix.Sendfile(kernelCalls{p}.fd(a[0]), kernelCalls{p}.fd(a[1]), &off, int(intArg(a, 3)))
 	return fmt.Sprint(n), err
 }
 
@@ -252,7 +260,7 @@ func callSplice(p *scriptRunner, a []string) (any, error) {
 	}
 	defer unix.Close(pipe[0])
 	defer unix.Close(pipe[1])
-	off, n := num(a, 2), int(num(a, 3))
+	off, n := intArg(a, 2), int(intArg(a, 3))
 	got, err := unix.Splice(kernelCalls{p}.fd(a[1]), &off, pipe[1], nil, n, 0)
 	if err != nil {
 		return nil, err
@@ -267,7 +275,7 @@ var mapBits = map[string]int{"r": unix.PROT_READ, "w": unix.PROT_WRITE, "x": uni
 func callMmap(p *scriptRunner, a []string) (any, error) {
 	how := strings.Split(a[4], ",")
 	flags := map[string]int{"shared": unix.MAP_SHARED, "private": unix.MAP_PRIVATE}[how[0]]
-	m, err := unix.Mmap(kernelCalls{p}.fd(a[1]), num(a, 2), int(num(a, 3)), bits(mapBits, how[1:]), flags)
+	m, err := unix.Mmap(kernelCalls{p}.fd(a[1]), intArg(a, 2), int(intArg(a, 3)), sumFlags(mapBits, how[1:]), flags)
 	if err == nil {
 		p.maps[a[0]] = m
 	}
@@ -348,7 +356,7 @@ func callWatch(p *scriptRunner, a []string) (any, error) {
 		return nil, err
 	}
 	p.files[a[0]] = &descriptor{fd: fd}
-	_, err = unix.InotifyAddWatch(fd, a[1], uint32(bits(eventBits, strings.Split(a[2], ","))))
+	_, err = unix.InotifyAddWatch(fd, a[1], uint32(sumFlags(eventBits, strings.Split(a[2], ","))))
 	return nil, err
 }
 
@@ -376,7 +384,7 @@ func callEvents(fd int, _ []string) (any, error) {
 // callFill is fill DIR N. It creates the names 0 to N-1 in a directory, for few files.
 func callFill(p *scriptRunner, a []string) (any, error) {
 	const each = 1000 // names of one file, because creating files takes most of the time
-	for i := range num(a, 1) {
+	for i := range intArg(a, 1) {
 		name := fmt.Sprint(a[0], "/", i)
 		var err error
 		if i%each == 0 {

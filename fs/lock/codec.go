@@ -36,7 +36,7 @@ func appendLock(b []byte, l Lock, flag byte) []byte {
 func ReadLock(d *wire.Reader) (Lock, error) {
 	l, flag, err := readLock(d)
 	if err == nil && flag&flagPolite != 0 {
-		err = invalid(flag)
+		err = invalidFlagsErr(flag)
 	}
 	return l, err
 }
@@ -54,14 +54,16 @@ func readLock(d *wire.Reader) (l Lock, flag byte, err error) {
 	case d.Err() != nil:
 		return Lock{}, 0, d.Err()
 	case flag&^flags != 0:
-		return Lock{}, 0, invalid(flag)
+		return Lock{}, 0, invalidFlagsErr(flag)
 	case n > EndOfAll || !l.Valid():
 		return Lock{}, 0, fault.New("decode lock", fault.Invalid, "bytes [%d, %d)", l.From, l.End)
 	}
 	return l, flag, nil
 }
 
-func invalid(flag byte) error { return fault.New("decode lock", fault.Invalid, "flags %x", flag) }
+func invalidFlagsErr(flag byte) error {
+	return fault.New("decode lock", fault.Invalid, "flags %x", flag)
+}
 
 // Append appends t; Decode is its inverse.
 func (t *Table) Append(b []byte) []byte {

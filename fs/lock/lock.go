@@ -99,23 +99,24 @@ func (t *Table) Holds(o Owner, whole bool) bool {
 	return slices.ContainsFunc(t.Held, func(h Lock) bool { return h.Owner == o && h.Whole == whole })
 }
 
-// Take grants l at once if no held lock conflicts with it, and reports whether it did. Replacing the owner's older
-// locks may free bytes for waiting requests; Take returns those that it granted.
-func (t *Table) Take(l Lock) (ok bool, woken []Waiter) {
+// TryLock grants l at once if no held lock conflicts with it, and reports whether it did. Replacing the owner's older
+// locks may free bytes for waiting requests; TryLock returns those that it granted.
+func (t *Table) TryLock(l Lock) (ok bool, woken []Waiter) {
 	if slices.ContainsFunc(t.Held, l.ConflictsWith) {
 		return false, nil
 	}
-	t.put(l)
-	return true, t.wake()
+	t.addHeld(l)
+	return true, t.grantWaiters()
 }
 
-// Ask grants w like Take, or queues it. A whole lock that the owner holds already is released first, as flock(2) says.
-func (t *Table) Ask(w Waiter) (ok bool, woken []Waiter) {
+// LockOrQueue grants w like TryLock, or queues it. A whole lock that the owner holds already is released first, as
+// flock(2) says.
+func (t *Table) LockOrQueue(w Waiter) (ok bool, woken []Waiter) {
 	if w.Whole {
-		t.clear(w.Owner, true, 0, EndOfAll)
+		t.removeRange(w.Owner, true, 0, EndOfAll)
 	}
 	t.Waits = append(t.Waits, w)
-	for _, x := range t.wake() {
+	for _, x := range t.grantWaiters() {
 		if x.ID == w.ID && x.Owner.Session == w.Owner.Session {
 			ok = true
 			continue
@@ -128,22 +129,22 @@ func (t *Table) Ask(w Waiter) (ok bool, woken []Waiter) {
 // Release releases the owner's locks on the bytes [from, end). Bytes without a lock are no error. It returns the
 // waiting requests that are now granted.
 func (t *Table) Release(o Owner, whole bool, from, end uint64) (woken []Waiter) {
-	t.clear(o, whole, from, end)
-	return t.wake()
+	t.removeRange(o, whole, from, end)
+	return t.grantWaiters()
 }
 
 // Cancel removes a request from the queue. It returns waited == false if the request was not queued.
 func (t *Table) Cancel(session, id uint64) (waited bool, woken []Waiter) {
 	n := len(t.Waits)
 	t.Waits = slices.DeleteFunc(t.Waits, func(w Waiter) bool { return w.Owner.Session == session && w.ID == id })
-	return len(t.Waits) < n, t.wake()
+	return len(t.Waits) < n, t.grantWaiters()
 }
 
-// Drop removes all locks and requests of a session.
-func (t *Table) Drop(session uint64) (woken []Waiter) {
+// DropSession removes all locks and requests of a session.
+func (t *Table) DropSession(session uint64) (woken []Waiter) {
 	t.Held = slices.DeleteFunc(t.Held, func(h Lock) bool { return h.Owner.Session == session })
 	t.Waits = slices.DeleteFunc(t.Waits, func(w Waiter) bool { return w.Owner.Session == session })
-	return t.wake()
+	return t.grantWaiters()
 }
 
 // Ranges returns the held range locks, in order.
@@ -163,9 +164,9 @@ func (t *Table) Reserve(session uint64, pid uint32) bool {
 	return true
 }
 
-// Exchange replaces an exclusive reservation of a session by those of the given locks that have its kind, so that no
-// waiting request gets in between. It does nothing if there is no such reservation.
-func (t *Table) Exchange(session uint64, whole bool, locks []Lock) (woken []Waiter) {
+// ExchangeReservation replaces an exclusive reservation of a session by those of the given locks that have its kind, so
+// that no waiting request gets in between. It does nothing if there is no such reservation.
+func (t *Table) ExchangeReservation(session uint64, whole bool, locks []Lock) (woken []Waiter) {
 	i := slices.IndexFunc(t.Held, func(h Lock) bool {
 		return h.Owner == Owner{session, Reservation} && h.Whole == whole && h.Write && h.From == 0 && h.End == EndOfAll
 	})
@@ -177,14 +178,14 @@ func (t *Table) Exchange(session uint64, whole bool, locks []Lock) (woken []Wait
 	for _, l := range locks {
 		l.Owner.Session = session
 		if l.Whole == whole && l.Valid() && !slices.ContainsFunc(t.Held, l.ConflictsWith) {
-			t.put(l)
+			t.addHeld(l)
 		}
 	}
-	return t.wake()
+	return t.grantWaiters()
 }
 
-// Pass gives the held locks of one session to another, which must have none. It returns their number.
-func (t *Table) Pass(from, to uint64) (n int) {
+// Transfer gives the held locks of one session to another, which must have none. It returns their number.
+func (t *Table) Transfer(from, to uint64) (n int) {
 	for i := range t.Held {
 		if o := &t.Held[i].Owner; o.Session == from {
 			o.Session = to
@@ -195,11 +196,11 @@ func (t *Table) Pass(from, to uint64) (n int) {
 	return n
 }
 
-// wake grants every waiting request that can be granted, in queue order.
-func (t *Table) wake() (woken []Waiter) {
+// grantWaiters grants every waiting request that can be granted, in queue order.
+func (t *Table) grantWaiters() (woken []Waiter) {
 	for i := 0; i < len(t.Waits); {
 		w := t.Waits[i]
-		if t.waits(w, t.Waits[:i]) {
+		if t.mustWait(w, t.Waits[:i]) {
 			i++
 			continue
 		}
@@ -209,7 +210,7 @@ func (t *Table) wake() (woken []Waiter) {
 			slices.ContainsFunc(t.Waits[:i], func(a Waiter) bool { return a.Owner.Session == w.Owner.Session })
 
 		t.Waits = slices.Delete(t.Waits, i, i+1)
-		t.put(w.Lock)
+		t.addHeld(w.Lock)
 		woken = append(woken, w)
 		if again {
 			i = 0
@@ -218,27 +219,27 @@ func (t *Table) wake() (woken []Waiter) {
 	return woken
 }
 
-// waits reports whether w must wait, given the requests ahead of it.
-func (t *Table) waits(w Waiter, ahead []Waiter) bool {
+// mustWait reports whether w must wait, given the requests ahead of it.
+func (t *Table) mustWait(w Waiter, ahead []Waiter) bool {
 	if slices.ContainsFunc(t.Held, w.ConflictsWith) {
 		return true
 	}
 	return w.Polite && !t.Holds(w.Owner, w.Whole) &&
 		slices.ContainsFunc(ahead, func(a Waiter) bool { return a.ConflictsWith(w.Lock) }) &&
-		!t.awaited(w.Owner.Session, ahead)
+		!t.blocksAnyWaiter(w.Owner.Session, ahead)
 }
 
-// awaited reports whether one of the requests waits for a lock that the session holds.
-func (t *Table) awaited(session uint64, waits []Waiter) bool {
+// blocksAnyWaiter reports whether one of the requests waits for a lock that the session holds.
+func (t *Table) blocksAnyWaiter(session uint64, waits []Waiter) bool {
 	return slices.ContainsFunc(t.Held, func(h Lock) bool {
 		return h.Owner.Session == session &&
 			slices.ContainsFunc(waits, func(w Waiter) bool { return h.ConflictsWith(w.Lock) })
 	})
 }
 
-// put adds l to the held locks. It replaces the part of its owner's locks that l covers, and merges adjacent ones.
-func (t *Table) put(l Lock) {
-	t.clear(l.Owner, l.Whole, l.From, l.End)
+// addHeld adds l to the held locks. It replaces the part of its owner's locks that l covers, and merges adjacent ones.
+func (t *Table) addHeld(l Lock) {
+	t.removeRange(l.Owner, l.Whole, l.From, l.End)
 	t.Held = slices.DeleteFunc(t.Held, func(h Lock) bool {
 		if h.Owner != l.Owner || h.Whole != l.Whole || h.Write != l.Write || (h.End != l.From && h.From != l.End) {
 			return false
@@ -254,8 +255,8 @@ func (t *Table) insert(l Lock) {
 	t.Held = slices.Insert(t.Held, at, l)
 }
 
-// clear releases an owner's locks on the bytes [from, end). It splits locks that extend beyond them.
-func (t *Table) clear(o Owner, whole bool, from, end uint64) {
+// removeRange releases an owner's locks on the bytes [from, end). It splits locks that extend beyond them.
+func (t *Table) removeRange(o Owner, whole bool, from, end uint64) {
 	var rest []Lock
 	t.Held = slices.DeleteFunc(t.Held, func(h Lock) bool {
 		if h.Owner != o || h.Whole != whole || h.From >= end || from >= h.End {

@@ -151,7 +151,7 @@ func TestTableMatchesByteModel(t *testing.T) {
 					want = m.wake()
 				}
 				var got bool
-				if got, woken = tab.Take(l); got != ok {
+				if got, woken = tab.TryLock(l); got != ok {
 					t.Fatalf("take %+v: %v", l, got)
 				}
 			case 2: // waiting
@@ -162,7 +162,7 @@ func TestTableMatchesByteModel(t *testing.T) {
 				m.waits = append(m.waits, w)
 				want = m.wake()
 				var ok bool
-				ok, woken = tab.Ask(w)
+				ok, woken = tab.LockOrQueue(w)
 				if ok != slices.Contains(want, n) {
 					t.Fatalf("ask %+v: %v", w, ok)
 				}
@@ -220,14 +220,14 @@ func elsewhere(l Lock) Lock {
 // Later readers on other mounts do not starve a waiting writer, as long as they wait for their locks, too.
 func TestWritersDoNotStarve(t *testing.T) {
 	var tab Table
-	tab.Take(shared(1, 0, 10))
-	if ok, _ := tab.Ask(Waiter{Lock: write(2, 0, 10), ID: 2, Polite: true}); ok {
+	tab.TryLock(shared(1, 0, 10))
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: write(2, 0, 10), ID: 2, Polite: true}); ok {
 		t.Fatal("granted beside a reader")
 	}
-	if ok, _ := tab.Ask(Waiter{Lock: elsewhere(shared(3, 5, 6)), ID: 3, Polite: true}); ok {
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: elsewhere(shared(3, 5, 6)), ID: 3, Polite: true}); ok {
 		t.Fatal("a reader went ahead of the writer")
 	}
-	if ok, _ := tab.Ask(Waiter{Lock: shared(4, 20, 30), ID: 4, Polite: true}); !ok {
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: shared(4, 20, 30), ID: 4, Polite: true}); !ok {
 		t.Fatal("a lock on other bytes had to wait")
 	}
 	if got := idsOf(tab.Release(Owner{1, 1}, false, 0, EndOfAll)); !slices.Equal(got, []uint64{2}) {
@@ -241,9 +241,9 @@ func TestWritersDoNotStarve(t *testing.T) {
 // An owner that holds a lock does not wait behind a request that waits for this lock.
 func TestHolderDoesNotWaitBehindItsWaiters(t *testing.T) {
 	var tab Table
-	tab.Take(shared(1, 0, 10))
-	tab.Ask(Waiter{Lock: write(2, 0, 20), ID: 2, Polite: true})
-	if ok, _ := tab.Ask(Waiter{Lock: write(1, 10, 20), ID: 3}); !ok {
+	tab.TryLock(shared(1, 0, 10))
+	tab.LockOrQueue(Waiter{Lock: write(2, 0, 20), ID: 2, Polite: true})
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: write(1, 10, 20), ID: 3}); !ok {
 		t.Fatal("the holder waits for a request that waits for it")
 	}
 }
@@ -252,13 +252,13 @@ func TestHolderDoesNotWaitBehindItsWaiters(t *testing.T) {
 // program's lock, nor a request behind that one, may block the child.
 func TestChildDoesNotWaitBehindWaitersOfItsParent(t *testing.T) {
 	var tab Table
-	tab.Take(shared(1, 0, 10))
-	tab.Ask(Waiter{Lock: elsewhere(write(2, 5, 15)), ID: 2, Polite: true})
-	if ok, _ := tab.Ask(Waiter{Lock: elsewhere(write(3, 12, 20)), ID: 3, Polite: true}); ok {
+	tab.TryLock(shared(1, 0, 10))
+	tab.LockOrQueue(Waiter{Lock: elsewhere(write(2, 5, 15)), ID: 2, Polite: true})
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: elsewhere(write(3, 12, 20)), ID: 3, Polite: true}); ok {
 		t.Fatal("a request overtook an earlier one")
 	}
 	for id, l := range []Lock{shared(4, 0, 10), shared(5, 16, 18)} {
-		if ok, _ := tab.Ask(Waiter{Lock: l, ID: 4 + uint64(id), Polite: true}); !ok {
+		if ok, _ := tab.LockOrQueue(Waiter{Lock: l, ID: 4 + uint64(id), Polite: true}); !ok {
 			t.Fatalf("%+v waits for a request that waits for its parent", l)
 		}
 	}
@@ -270,10 +270,10 @@ func TestConvertedFlockQueuesBehindWaiters(t *testing.T) {
 		return Lock{Owner: Owner{1, id}, Whole: true, Write: write, End: EndOfAll}
 	}
 	var tab Table
-	tab.Take(whole(1, false))
-	tab.Take(whole(2, false))
-	tab.Ask(Waiter{Lock: whole(3, true), ID: 3, Polite: true})
-	if ok, _ := tab.Ask(Waiter{Lock: whole(1, true), ID: 4}); ok {
+	tab.TryLock(whole(1, false))
+	tab.TryLock(whole(2, false))
+	tab.LockOrQueue(Waiter{Lock: whole(3, true), ID: 3, Polite: true})
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: whole(1, true), ID: 4}); ok {
 		t.Fatal("exclusive lock granted beside the lock of owner 2")
 	}
 	if got := idsOf(tab.Release(Owner{1, 2}, true, 0, EndOfAll)); !slices.Equal(got, []uint64{3}) {
@@ -289,12 +289,12 @@ func TestDropFreesTheSession(t *testing.T) {
 	var tab Table
 	a, b := write(1, 0, 10), write(1, 0, 10)
 	b.Owner.Session = 2
-	tab.Take(a)
-	tab.Ask(Waiter{Lock: b, ID: 7, Polite: true})
-	if got := tab.Drop(1); len(got) != 1 || got[0].ID != 7 || !slices.Equal(tab.Held, []Lock{b}) {
+	tab.TryLock(a)
+	tab.LockOrQueue(Waiter{Lock: b, ID: 7, Polite: true})
+	if got := tab.DropSession(1); len(got) != 1 || got[0].ID != 7 || !slices.Equal(tab.Held, []Lock{b}) {
 		t.Fatalf("%v, then %+v", got, tab)
 	}
-	tab.Drop(2)
+	tab.DropSession(2)
 	if !tab.Empty() {
 		t.Fatalf("%+v", tab)
 	}
@@ -320,9 +320,9 @@ func TestInvalidTablesAreRefused(t *testing.T) {
 // A decoded table encodes to the same table, and stays valid after any operation.
 func FuzzDecode(f *testing.F) {
 	var tab Table
-	tab.Take(write(1, 3, 9))
-	tab.Take(shared(2, 11, EndOfAll))
-	tab.Ask(Waiter{Lock: write(3, 0, 100), ID: 9, Polite: true})
+	tab.TryLock(write(1, 3, 9))
+	tab.TryLock(shared(2, 11, EndOfAll))
+	tab.LockOrQueue(Waiter{Lock: write(3, 0, 100), ID: 9, Polite: true})
 	f.Add(tab.Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		tab, err := Decode(b)
@@ -333,9 +333,9 @@ func FuzzDecode(f *testing.F) {
 		if err != nil || !reflect.DeepEqual(again, tab) {
 			t.Fatalf("%+v became %+v, %v", tab, again, err)
 		}
-		tab.Take(shared(1, 2, 50))
+		tab.TryLock(shared(1, 2, 50))
 		tab.Release(Owner{1, 1}, false, 10, 20)
-		tab.Drop(2)
+		tab.DropSession(2)
 		if err := tab.check(); err != nil {
 			t.Fatal(err)
 		}

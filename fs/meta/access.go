@@ -12,5 +12,5 @@ func accessOf(r stateReader, n *Inode) (acl.FilePerms, error) {
 		return f, err
 	}
 	f.List, err = acl.Parse(value)
-	return f, corrupt("acl", err)
+	return f, wrapCorrupt("acl", err)
 }

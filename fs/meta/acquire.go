@@ -27,14 +27,14 @@ func (a *opApplier) acquire(op AcquireDelegations) error {
 	if a.c.Session == 0 {
 		return fault.New("acquire", fault.Invalid, "no session")
 	}
-	marks, err := a.marksReplay()
+	marks, err := a.usesReplayMarks()
 	if err != nil {
 		return err
 	}
 
 	bytes := 0
 	for _, ino := range op.Inos {
-		n, err := a.node(ino)
+		n, err := a.loadInode(ino)
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 func (a *opApplier) setAttr(op SetAttr) error {
-	n, err := a.file(op.Ino)
+	n, err := a.requireInode(op.Ino)
 	if err != nil {
 		return err
 	}
@@ -20,11 +20,11 @@ func (a *opApplier) setAttr(op SetAttr) error {
 			return err
 		}
 	}
-	return a.attrs(n, op)
+	return a.applyAttrs(n, op)
 }
 
-// attrs sets the attributes in op's mask, except the size, and everything that follows from them.
-func (a *opApplier) attrs(n *loadedInode, op SetAttr) error {
+// applyAttrs sets the attributes in op's mask, except the size, and everything that follows from them.
+func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
 	if op.Mask&^ofWrites != 0 {
 		if err := a.markSetter(n, op.Mask&SetRights != 0); err != nil {
 			return err
@@ -32,17 +32,18 @@ func (a *opApplier) attrs(n *loadedInode, op SetAttr) error {
 	}
 
 	was := n.Layout.Redundancy()
-	op.on(&n.Inode, a.newer(n.Ctime, op.Time)) // a change that waited for a commit may be older than a rename
+	// A change that waited for a commit may be older than a rename.
+	op.applyWithCtime(&n.Inode, a.nextCtime(n.Ctime, op.Time))
 	a.touch(n)
 	a.ch.NewLayout = a.ch.NewLayout || op.Mask&SetLayout != 0
 
 	if n.Type == Dir && n.Layout.Redundancy() != was {
-		if err := a.spread(n.Ino, was); err != nil {
+		if err := a.scheduleRelayout(n.Ino, was); err != nil {
 			return err
 		}
 	}
 	if n.Type == Dir && op.Mask&SetLayout != 0 {
-		if err := a.keepChosen(n); err != nil {
+		if err := a.protectChosenLayout(n); err != nil {
 			return err
 		}
 	}
@@ -53,18 +54,20 @@ func (a *opApplier) attrs(n *loadedInode, op SetAttr) error {
 		}
 	}
 	if op.Mask&SetMode != 0 {
-		return a.followMode(n)
+		return a.syncACLWithMode(n)
 	}
 	return nil
 }
 
-// On sets the attributes of s in n, except the size, like applying s.
-func (s SetAttr) On(n *Inode) { s.on(n, Newer(n.Ctime, cmp.Or(s.Time, n.Ctime))) }
+// ApplyTo sets the attributes of s in n, except the size, like applying s.
+func (s SetAttr) ApplyTo(n *Inode) {
+	s.applyWithCtime(n, MonotonicTime(n.Ctime, cmp.Or(s.Time, n.Ctime)))
+}
 
-// on is On with the ctime that n gets unless s sets one.
-func (s SetAttr) on(n *Inode, ctime Time) {
+// applyWithCtime is On with the ctime that n gets unless s sets one.
+func (s SetAttr) applyWithCtime(n *Inode, ctime Time) {
 	if s.Mask&(SetUID|SetGID|KillPriv) != 0 && n.Type != Dir {
-		n.Mode = WithoutPriv(n.Mode)
+		n.Mode = ClearSetID(n.Mode)
 	}
 	if s.Mask&SetMode != 0 {
 		n.Mode = s.Mode & modeBits
@@ -101,12 +104,12 @@ func (s SetAttr) on(n *Inode, ctime Time) {
 	}
 }
 
-// Then returns one change with the effect of s followed by next, except for sizes. A Ctime set by s stays unless next
+// Merge returns one change with the effect of s followed by next, except for sizes. A Ctime set by s stays unless next
 // also sets one, whatever next's Time is.
-func (s SetAttr) Then(next SetAttr) SetAttr {
+func (s SetAttr) Merge(next SetAttr) SetAttr {
 	both := s
 	if next.Mask&(SetUID|SetGID|KillPriv) != 0 {
-		both.Mode = WithoutPriv(s.Mode) // On does not change a mode that the same change sets
+		both.Mode = ClearSetID(s.Mode) // On does not change a mode that the same change sets
 	}
 
 	both.Ino = next.Ino
@@ -142,8 +145,8 @@ func (s SetAttr) Then(next SetAttr) SetAttr {
 	return both
 }
 
-// WithoutPriv returns mode without setuid, and without setgid if the group may execute.
-func WithoutPriv(mode uint32) uint32 {
+// ClearSetID returns mode without setuid, and without setgid if the group may execute.
+func ClearSetID(mode uint32) uint32 {
 	mode &^= setuid
 	if mode&groupX != 0 {
 		mode &^= setgid
@@ -151,12 +154,12 @@ func WithoutPriv(mode uint32) uint32 {
 	return mode
 }
 
-func (a *opApplier) accessed(op SetAccessTimes) error {
+func (a *opApplier) setAccessTimes(op SetAccessTimes) error {
 	if len(op.Inos) > ListMax || len(op.Times) != len(op.Inos) {
 		return fault.New("accessed", fault.Invalid, "%d inodes, %d times", len(op.Inos), len(op.Times))
 	}
 	for i, ino := range op.Inos {
-		n, err := a.node(ino)
+		n, err := a.loadInode(ino)
 		if err != nil {
 			return err
 		}
@@ -165,7 +168,7 @@ func (a *opApplier) accessed(op SetAccessTimes) error {
 		}
 
 		// An atime after the ctime may have been set by a program.
-		if n.Atime >= op.Times[i] && (n.Atime > n.Ctime || !a.ahead(n.Atime, op.Times[i])) {
+		if n.Atime >= op.Times[i] && (n.Atime > n.Ctime || !a.isFromFastClock(n.Atime, op.Times[i])) {
 			continue
 		}
 		n.Atime = op.Times[i]
@@ -174,9 +177,9 @@ func (a *opApplier) accessed(op SetAccessTimes) error {
 	return nil
 }
 
-// wrote notes that n's bytes changed at the time "at". The flag "past" says that the write bypassed the page cache of
-// the writer's kernel.
-func (a *opApplier) wrote(n *loadedInode, at Time, past bool) {
+// noteWrite notes that n's bytes changed at the time "at". The flag "past" says that the write bypassed the page cache
+// of the writer's kernel.
+func (a *opApplier) noteWrite(n *loadedInode, at Time, past bool) {
 	a.ch.Data = append(a.ch.Data, DataChange{Ino: n.Ino, Merged: past || (n.Writer != 0 && n.Writer != a.c.Session)})
 	n.DataGen = a.c.Index
 	n.Writer = a.c.Session
@@ -194,7 +197,7 @@ func (a *opApplier) setDataTime(n *loadedInode, at Time) {
 		n.DataTime = 0
 		return
 	}
-	n.DataTime = a.newer(n.DataTime, at)
+	n.DataTime = a.nextCtime(n.DataTime, at)
 }
 
 // setWriteTimes sets the times of n after its bytes changed.
@@ -202,26 +205,26 @@ func (a *opApplier) setWriteTimes(n *loadedInode, mtime, now Time) {
 	if mtime != 0 {
 		// The mtime must change, because a kernel that has missed a notify compares it to find out that its pages are
 		// old.
-		n.Mtime = Newer(n.Mtime+1, mtime)
+		n.Mtime = MonotonicTime(n.Mtime+1, mtime)
 	}
-	n.Ctime = a.newer(n.Ctime, now)
+	n.Ctime = a.nextCtime(n.Ctime, now)
 	a.touch(n)
 }
 
 // A time that is further in the future than clockSkewMax was set by a program, or by a wrong clock.
 const clockSkewMax = Time(clock.SkewMax)
 
-// newer returns the ctime for a change made at the time "at". It is not before "least", unless that is ahead.
-func (a *opApplier) newer(least, at Time) Time {
-	if a.ahead(least, at) {
+// nextCtime returns the ctime for a change made at the time "at". It is not before "least", unless that is ahead.
+func (a *opApplier) nextCtime(least, at Time) Time {
+	if a.isFromFastClock(least, at) {
 		return at
 	}
 	return max(least, at)
 }
 
-// ahead reports whether a stored time is from a wrong clock, judged by a change made at the time "at". The change may
-// have waited long, so the time of its proposal counts, too. Before level.Safety no time is ahead.
-func (a *opApplier) ahead(stored, at Time) bool {
+// isFromFastClock reports whether a stored time is from a wrong clock, judged by a change made at the time "at". The
+// change may have waited long, so the time of its proposal counts, too. Before level.Safety no time is ahead.
+func (a *opApplier) isFromFastClock(stored, at Time) bool {
 	if at == 0 || stored-max(at, Time(a.c.Time)) <= clockSkewMax {
 		return false
 	}
@@ -229,10 +232,10 @@ func (a *opApplier) ahead(stored, at Time) bool {
 	return now >= level.Safety
 }
 
-// Newer returns the time for a change made at the time "at". The result is not before the time "least", which follows
-// the previous change, because the clock of another peer may have been ahead then. A "least" that is far in the future
-// is ignored.
-func Newer(least, at Time) Time {
+// MonotonicTime returns the time for a change made at the time "at". The result is not before the time "least", which
+// follows the previous change, because the clock of another peer may have been ahead then. A "least" that is far in the
+// future is ignored.
+func MonotonicTime(least, at Time) Time {
 	if least-at > clockSkewMax {
 		return at
 	}

@@ -23,9 +23,9 @@ func TestJoinedChangesDoWhatBothDo(t *testing.T) {
 		first, next := draw(), draw()
 		joined := Inode{Type: File, Mode: rng.Uint32N(modeBits + 1), Ctime: time()}
 		each := joined
-		first.Then(next).On(&joined)
-		first.On(&each)
-		next.On(&each)
+		first.Merge(next).ApplyTo(&joined)
+		first.ApplyTo(&each)
+		next.ApplyTo(&each)
 		if joined != each {
 			t.Fatalf("%+v, then %+v:\n%+v, want\n%+v", first, next, joined, each)
 		}

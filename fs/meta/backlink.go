@@ -19,10 +19,10 @@ type backlink struct {
 	at  DirCursor
 }
 
-func backlinksOf(i Ino) []byte { return be(prefix('b'), uint64(i)) }
+func backlinkPrefix(i Ino) []byte { return appendUint64(keyPrefix('b'), uint64(i)) }
 
 func backlinkKey(i Ino, l backlink) []byte {
-	return be(be(backlinksOf(i), uint64(l.dir)), uint64(l.at))
+	return appendUint64(appendUint64(backlinkPrefix(i), uint64(l.dir)), uint64(l.at))
 }
 
 // A file with one name stores only the first 16 bits of its cursor, because the others would be the largest field of
@@ -33,10 +33,10 @@ const (
 	roughMark  DirCursor = 1 << 63
 )
 
-func (l backlink) rough() bool { return l.at&roughMark != 0 }
+func (l backlink) isRough() bool { return l.at&roughMark != 0 }
 
-// roughly returns the rough form of l, or l if its cursor does not fit.
-func (l backlink) roughly() backlink {
+// toRough returns the rough form of l, or l if its cursor does not fit.
+func (l backlink) toRough() backlink {
 	if l.at>>roughShift <= math.MaxUint16 {
 		l.at = l.at>>roughShift<<roughShift | roughMark
 	}
@@ -49,10 +49,10 @@ func (l backlink) appendDir(b []byte) []byte {
 }
 
 func (l backlink) appendCursor(b []byte) []byte {
-	if l.rough() {
+	if l.isRough() {
 		return binary.BigEndian.AppendUint16(b, uint16(l.at>>roughShift))
 	}
-	return be(b, uint64(l.at))
+	return appendUint64(b, uint64(l.at))
 }
 
 func (l *backlink) readDir(d *wire.Reader) {
@@ -62,18 +62,18 @@ func (l *backlink) readDir(d *wire.Reader) {
 }
 
 func (l *backlink) readCursor(d *wire.Reader) {
-	if l.rough() {
+	if l.isRough() {
 		l.at |= DirCursor(binary.BigEndian.Uint16(d.Fixed(2))) << roughShift
 	} else {
 		l.at = DirCursor(binary.BigEndian.Uint64(d.Fixed(8))) &^ roughMark
 	}
 }
 
-// follow returns the dentry of ino to which l leads, or one without an inode. all has the backlinks of ino, because
+// findDentry returns the dentry of ino to which l leads, or one without an inode. all has the backlinks of ino, because
 // further names may be in the range of a rough one.
-func (l backlink) follow(r stateReader, ino Ino, all []backlink) (found storedDentry, err error) {
+func (l backlink) findDentry(r stateReader, ino Ino, all []backlink) (found storedDentry, err error) {
 	key := dentKey(l.dir, l.at&^roughMark)
-	if !l.rough() {
+	if !l.isRough() {
 		b, _, err := r.Get(key)
 		if err == nil {
 			found, err = decodeDent(l.at, b)
@@ -82,8 +82,8 @@ func (l backlink) follow(r stateReader, ino Ino, all []backlink) (found storedDe
 	}
 
 	err = scan(r, key[:12:12], key, func(k, b []byte) (more bool, err error) {
-		e, err := decodeDent(DirCursor(number(k, 10)), b)
-		if e.ino == ino && !slices.Contains(all, backlink{Live(l.dir), e.at}) {
+		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
+		if e.ino == ino && !slices.Contains(all, backlink{LiveIno(l.dir), e.at}) {
 			found = e
 		}
 		return found.ino == 0, err
@@ -109,8 +109,8 @@ func backlinks(r stateReader, n *Inode) (list []backlink, complete bool, err err
 		list = append(list, n.back)
 	}
 	if len(list) < n.nameCount() {
-		err = r.Scan(backlinksOf(n.Ino), nil, func(k, _ []byte) bool {
-			list = append(list, backlink{Ino(number(k, 10)), DirCursor(number(k, 18))})
+		err = r.Scan(backlinkPrefix(n.Ino), nil, func(k, _ []byte) bool {
+			list = append(list, backlink{Ino(uint64At(k, 10)), DirCursor(uint64At(k, 18))})
 			return true
 		})
 	}
@@ -123,7 +123,7 @@ func firstName(r stateReader, n *Inode) (NameInDir, error) {
 	if err != nil || len(list) == 0 {
 		return NameInDir{}, err
 	}
-	e, err := list[0].follow(r, n.Ino, list)
+	e, err := list[0].findDentry(r, n.Ino, list)
 	if err != nil || e.ino != n.Ino {
 		return NameInDir{}, err
 	}
@@ -139,7 +139,7 @@ func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
 		return a.tx.Set(backlinkKey(n.Ino, l), nil)
 	}
 	if n.Type != Dir && n.Nlink == 1 { // so each other name will have a key, and cannot be taken for this one
-		l = l.roughly()
+		l = l.toRough()
 	}
 	n.back = l
 	n.dirty = true
@@ -148,13 +148,13 @@ func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
 
 // dropBacklink removes the backlink of a name of n, if it has one. n.Nlink must still count that name.
 func (a *opApplier) dropBacklink(n *loadedInode, l backlink) error {
-	if n.back != l && !(n.back.rough() && n.Nlink == 1) {
+	if n.back != l && !(n.back.isRough() && n.Nlink == 1) {
 		switch _, there, err := a.tx.Get(backlinkKey(n.Ino, l)); {
 		case err != nil:
 			return err
 		case there:
 			return a.tx.Delete(backlinkKey(n.Ino, l))
-		case n.back != l.roughly():
+		case n.back != l.toRough():
 			return nil
 		}
 	}

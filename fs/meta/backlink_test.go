@@ -50,7 +50,7 @@ func (w *world) compareNames(v *FullView) {
 			w.t.Fatalf("inode %d has the path of %d: %q", ino, at, paths[0])
 		}
 	}
-	if err := v.r.Scan(prefix('b'), nil, func(_, _ []byte) bool { keys--; return true }); err != nil || keys != 0 {
+	if err := v.r.Scan(keyPrefix('b'), nil, func(_, _ []byte) bool { keys--; return true }); err != nil || keys != 0 {
 		w.t.Fatalf("%d backlinks belong to no name (%v)", -keys, err)
 	}
 }

@@ -13,7 +13,7 @@ type AddBacklinks struct{}
 
 func (AddBacklinks) kind() *opKind { return addBacklinksOp }
 
-var addBacklinksOp = describe(opSpec[AddBacklinks]{
+var addBacklinksOp = registerOp(opSpec[AddBacklinks]{
 	number: 65, name: "add backlinks", level: level.Safety, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender: admins,
 	fields: func(*wire.FieldCodec, *AddBacklinks) {},
@@ -47,8 +47,8 @@ func (a *opApplier) addBacklinks(AddBacklinks) (Result, error) {
 
 	var keys [][]byte
 	var inos []Ino
-	err = scan(a.tx, prefix('d'), from, func(k, b []byte) (bool, error) {
-		if Ino(number(k, 2)).slot() != live {
+	err = scan(a.tx, keyPrefix('d'), from, func(k, b []byte) (bool, error) {
+		if Ino(uint64At(k, 2)).slot() != live {
 			return false, nil
 		}
 		e, err := decodeDent(0, b)
@@ -65,13 +65,13 @@ func (a *opApplier) addBacklinks(AddBacklinks) (Result, error) {
 		if i == DropMax || bytes > endBytes {
 			return Result{More: true}, a.tx.Set(backlinkWalkKey, k)
 		}
-		n, err := a.node(inos[i])
+		n, err := a.loadInode(inos[i])
 		if err != nil {
 			return Result{}, err
 		}
 
-		l := backlink{Ino(number(k, 2)), DirCursor(number(k, 10))}
-		if n == nil || n.back == l || n.back == l.roughly() {
+		l := backlink{Ino(uint64At(k, 2)), DirCursor(uint64At(k, 10))}
+		if n == nil || n.back == l || n.back == l.toRough() {
 			continue
 		}
 

@@ -19,22 +19,22 @@ const batchedMax = 512 << 10
 // a commit that is too big.
 const triedWritesMax = state.OpWrites * 3 / 4
 
-// Try carries out op on l like StatePart, for session and without a log. n must differ for each op whose writes are in
-// l. The result and the writes equal those of applying op later, as long as nobody else changes the inodes that it
+// TryOp carries out op on l like StatePart, for session and without a log. n must differ for each op whose writes are
+// in l. The result and the writes equal those of applying op later, as long as nobody else changes the inodes that it
 // touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen; Result.Index is 0).
 // After an error l is unchanged.
-func Try(l *WriteLayer, session, n uint64, op Op) (Result, *Change, error) {
+func TryOp(l *WriteLayer, session, n uint64, op Op) (Result, *Change, error) {
 	a := opApplier{form: &inodeEncoder{}}
 	w := opWriteBuffer{below: l}
-	r, ch, err := a.try(&w, session, n, op)
+	r, ch, err := a.tryOp(&w, session, n, op)
 	if err == nil {
 		err = w.flush()
 	}
 	return r, ch, err
 }
 
-// try carries out op, and leaves only its writes in w.
-func (a *opApplier) try(w *opWriteBuffer, session, n uint64, op Op) (Result, *Change, error) {
+// tryOp carries out op, and leaves only its writes in w.
+func (a *opApplier) tryOp(w *opWriteBuffer, session, n uint64, op Op) (Result, *Change, error) {
 	w.reset()
 	a.begin(w, state.ProposalContext{Index: 1<<62 + n, Session: session})
 	a.history.known = true // as if there were no snapshots: only the log saves history
@@ -64,8 +64,8 @@ type JournalInfo struct {
 
 // Journals returns all of them. Extents that their sessions have placed must not be swept.
 func (v *FullView) Journals() (js []JournalInfo, err error) {
-	err = v.r.Scan(prefix('q'), nil, func(k, b []byte) bool {
-		js = append(js, readJournal(number(k, 2), b))
+	err = v.r.Scan(keyPrefix('q'), nil, func(k, b []byte) bool {
+		js = append(js, readJournal(uint64At(k, 2), b))
 		return true
 	})
 	return js, err
@@ -78,20 +78,20 @@ func readJournal(session uint64, b []byte) JournalInfo {
 	if named := uptoLen + len(j.Peer); len(b) >= named {
 		j.Peer = cluster.PeerID(b[uptoLen:named])
 		if len(b) > named {
-			j.In = number(b, named)
+			j.In = uint64At(b, named)
 			j.Marked = len(b) > named+8
 		}
 	}
 	return j
 }
 
-// UptoOf returns the number of the newest op of session's batches that is in the state r, or 0 if there is none.
-func UptoOf(r kv.Reader, session uint64) (uint64, error) {
-	b, ok, err := r.Get(uptoKey(session))
+// LastAppliedOp returns the number of the newest op of session's batches that is in the state r, or 0 if there is none.
+func LastAppliedOp(r kv.Reader, session uint64) (uint64, error) {
+	b, ok, err := r.Get(journalKey(session))
 	if err != nil || !ok {
 		return 0, err
 	}
-	return number(b, 0), nil
+	return uint64At(b, 0), nil
 }
 
 // BatchFailure is a refused op of a Batch.
@@ -100,8 +100,9 @@ type BatchFailure struct {
 	Err error
 }
 
-// FailuresOf decodes the result of a Batch. It returns an error if the whole batch was refused, else the refused ops.
-func FailuresOf(raw []byte) ([]BatchFailure, error) {
+// DecodeBatchFailures decodes the result of a Batch. It returns an error if the whole batch was refused, else the
+// refused ops.
+func DecodeBatchFailures(raw []byte) ([]BatchFailure, error) {
 	b, err := state.DecodeResult(raw)
 	if err != nil {
 		return nil, err
@@ -120,16 +121,16 @@ func FailuresOf(raw []byte) ([]BatchFailure, error) {
 
 // applyBatch applies the ops of a Batch one by one. An error means that the whole batch was refused.
 func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, error) {
-	key := uptoKey(b.For)
+	key := journalKey(b.For)
 	known, _, err := tx.Get(key)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	known, earlier := cutSetbacks(known)
-	setbacks, failed := b.repeated(earlier)
-	if b.Upto > 0 && number(known, 0) >= b.Upto { // it was already applied under another session
-		if len(earlier) > 0 && len(b.Ops) == 0 && number(known, 0) == b.Upto {
+	known, earlier := splitFailedOps(known)
+	setbacks, failed := b.repeatedFailures(earlier)
+	if b.Upto > 0 && uint64At(known, 0) >= b.Upto { // it was already applied under another session
+		if len(earlier) > 0 && len(b.Ops) == 0 && uint64At(known, 0) == b.Upto {
 			err = tx.Set(key, slices.Clone(known))
 		}
 		return encodeFailures(failed), nil, err
@@ -139,12 +140,12 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	if !b.Peer.IsZero() {
 		whose = b.Peer[:]
 		if b.In != 0 && b.In != b.For {
-			whose = be(whose[:len(whose):len(whose)], b.In)
+			whose = appendUint64(whose[:len(whose):len(whose)], b.In)
 		}
 	}
 
 	// This may be inside the batch: its first ops may have come in an earlier one with an unknown outcome.
-	done := number(known, 0)
+	done := uint64At(known, 0)
 	first := b.Upto - uint64(len(b.Ops))
 	sum := Change{
 		Index: c.Index, Session: c.Session, Local: true, Batched: true,
@@ -152,17 +153,17 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		Events: make([]Event, 0, len(b.Ops)),
 	}
 
-	if tx, err = aheadOfInodes(tx, b.subjects()); err != nil {
+	if tx, err = prefetchInodes(tx, b.subjects()); err != nil {
 		return nil, nil, err
 	}
-	a := newApply(tx, c)
+	a := newOpApplier(tx, c)
 	l := &opWriteBuffer{below: tx}
 	snapshots, err := readEra(tx) // no op of a batch changes it
 	if err != nil {
 		return nil, nil, err
 	}
 
-	marks, err := a.marksReplay()
+	marks, err := a.usesReplayMarks()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -170,8 +171,8 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	late := conflictChecker{journal: b.For, proposer: c.Session, marks: marks,
 		clocks: !readJournal(b.For, known).Marked}
 	if marks && b.For == c.Session {
-		j := readJournal(b.For, append(be(nil, b.Upto), whose...))
-		whose = append(be(j.Peer[:], j.In), 1)
+		j := readJournal(b.For, append(appendUint64(nil, b.Upto), whose...))
+		whose = append(appendUint64(j.Peer[:], j.In), 1)
 	}
 
 	// Each op writes into a buffer first, so that a refused op leaves no writes behind.
@@ -190,7 +191,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 
 		var r Result
 		var ch *Change
-		op, err := late.admit(l, op)
+		op, err := late.admitOp(l, op)
 		if err == nil {
 			a.begin(l, one)
 			a.late = true
@@ -212,16 +213,16 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 			setbacks = append(setbacks, FailedOp{Op: n})
 		}
 		sum.Local = sum.Local && ch.Local
-		sum.add(ch)
+		sum.merge(ch)
 	}
 
 	// The journal's record keeps a repeated batch from being applied twice.
-	record := append(be(nil, b.Upto), whose...)
+	record := append(appendUint64(nil, b.Upto), whose...)
 	if len(setbacks) > 0 && len(record) == setbacksAt {
 		if now, err := a.form.levelIn(tx); err != nil {
 			return nil, nil, err
 		} else if now >= level.Programs {
-			record = appendSetbacks(record, setbacks)
+			record = appendFailedOps(record, setbacks)
 		}
 	}
 
@@ -253,11 +254,11 @@ type conflictChecker struct {
 	clocks   bool   // changes from before level.Homes may matter, which only their ctime shows
 }
 
-// fence refuses an op that would undo a change that another mount has made since the op was carried out. An op that
-// writes or removes a file is refused if others have written to the file. An op on attributes is refused if others have
-// changed the inode, but rights yield only to other rights. A write loses its attributes if others have set rights. A
-// later session compares clocks itself, because the ops that it repeats have other times.
-func (c conflictChecker) fence(r stateReader, op Op) (Op, error) {
+// checkConflicts refuses an op that would undo a change that another mount has made since the op was carried out. An op
+// that writes or removes a file is refused if others have written to the file. An op on attributes is refused if others
+// have changed the inode, but rights yield only to other rights. A write loses its attributes if others have set
+// rights. A later session compares clocks itself, because the ops that it repeats have other times.
+func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 	t := Touches(op)
 	ino := t.Overwrites
 	at := t.At
@@ -301,7 +302,7 @@ func (c conflictChecker) ownSessions(r stateReader, n *Inode) ([]uint64, error) 
 		if s == 0 || slices.Contains(ours, s) {
 			continue
 		}
-		b, _, err := r.Get(uptoKey(s))
+		b, _, err := r.Get(journalKey(s))
 		if err != nil {
 			return nil, err
 		}

@@ -22,15 +22,15 @@ const setbacksAt = uptoLen + len(cluster.PeerID{}) + 8 + 1
 // Err returns the error of a refused op.
 func (o FailedOp) Err() error { return fault.New("batch", o.Why, "op %d was refused earlier", o.Op) }
 
-// SetbacksOf returns the setbacks that the state r has for the journal of session, in order.
-func SetbacksOf(r kv.Reader, session uint64) ([]FailedOp, error) {
-	b, _, err := r.Get(uptoKey(session))
-	_, all := cutSetbacks(b)
+// FailedOpsOf returns the setbacks that the state r has for the journal of session, in order.
+func FailedOpsOf(r kv.Reader, session uint64) ([]FailedOp, error) {
+	b, _, err := r.Get(journalKey(session))
+	_, all := splitFailedOps(b)
 	return all, err
 }
 
-// cutSetbacks divides the record of a journal.
-func cutSetbacks(record []byte) (head []byte, all []FailedOp) {
+// splitFailedOps divides the record of a journal.
+func splitFailedOps(record []byte) (head []byte, all []FailedOp) {
 	if len(record) <= setbacksAt {
 		return record, nil
 	}
@@ -41,7 +41,7 @@ func cutSetbacks(record []byte) (head []byte, all []FailedOp) {
 	return record[:setbacksAt:setbacksAt], all
 }
 
-func appendSetbacks(head []byte, all []FailedOp) []byte {
+func appendFailedOps(head []byte, all []FailedOp) []byte {
 	b := wire.AppendUint(head, uint64(len(all)))
 	for _, s := range all {
 		b = wire.AppendUint(wire.AppendBool(wire.AppendUint(b, s.Op), s.Refused), uint64(s.Why))
@@ -49,8 +49,8 @@ func appendSetbacks(head []byte, all []FailedOp) []byte {
 	return b
 }
 
-// repeated returns the setbacks of ops that b repeats, and the failures among them.
-func (b Batch) repeated(all []FailedOp) (some []FailedOp, failed []BatchFailure) {
+// repeatedFailures returns the setbacks of ops that b repeats, and the failures among them.
+func (b Batch) repeatedFailures(all []FailedOp) (some []FailedOp, failed []BatchFailure) {
 	first := b.Upto - uint64(len(b.Ops)) + 1
 	for _, s := range all {
 		if s.Op < first || s.Op > b.Upto {

@@ -20,21 +20,21 @@ type ConditionalOp struct {
 
 func (ConditionalOp) kind() *opKind { return triedOp }
 
-var triedOp = describe(opSpec[ConditionalOp]{
+var triedOp = registerOp(opSpec[ConditionalOp]{
 	number: 151, name: "tried op", OpTraits: OpTraits{Bookkeeping, FitsAlways, Batched}, sender: admins,
 	level: level.NoSurprises, levelOf: func(o ConditionalOp) uint32 { return levelOf(o.Op) },
 	touches: func(o ConditionalOp) TouchedInodes { return Touches(o.Op) },
 	fields: func(f *wire.FieldCodec, o *ConditionalOp) {
 		wire.Uints(f, &o.Index, &o.Holder)
-		wire.Checked(f, &o.Op, appendBatched, readTried)
+		wire.Checked(f, &o.Op, appendBatched, readConditionalOp)
 	},
-	apply: plain(func(*opApplier, ConditionalOp) error {
+	apply: withoutResult(func(*opApplier, ConditionalOp) error {
 		return fault.New("apply", fault.Invalid, "a tried op needs a batch")
 	}),
 })
 
-// readTried reads ConditionalOp.Op. It looks at the op's number first, so that ops cannot nest without limit.
-func readTried(d *wire.Reader) (Op, error) {
+// readConditionalOp reads ConditionalOp.Op. It looks at the op's number first, so that ops cannot nest without limit.
+func readConditionalOp(d *wire.Reader) (Op, error) {
 	b := d.Bytes(batchedMax)
 	if len(b) > 0 && kinds[b[0]] != nil && kinds[b[0]].Effect == Bookkeeping {
 		return nil, fault.New("decode op", fault.Invalid, "op %d cannot be tried", b[0])
@@ -42,16 +42,16 @@ func readTried(d *wire.Reader) (Op, error) {
 	return decodeBatched(b)
 }
 
-// AsTried returns an op of a Batch with its conditions, which are zero if it has none.
-func AsTried(op Op) ConditionalOp {
+// AsConditional returns an op of a Batch with its conditions, which are zero if it has none.
+func AsConditional(op Op) ConditionalOp {
 	if t, is := op.(ConditionalOp); is {
 		return t
 	}
 	return ConditionalOp{Op: op}
 }
 
-// Awaited reports whether the op's caller has waited for the log.
-func (o ConditionalOp) Awaited() bool { return o.Holder != 0 }
+// IsAwaited reports whether the op's caller has waited for the log.
+func (o ConditionalOp) IsAwaited() bool { return o.Holder != 0 }
 
 // Targets returns the inodes that a queued op removes, truncates, moves or replaces.
 func Targets(op Op) []Ino {
@@ -99,13 +99,13 @@ func (o ConditionalOp) checkHolder(r stateReader) error {
 	return nil
 }
 
-// admit returns the op that the log applies for an op of a batch, or the reason to refuse it.
-func (c conflictChecker) admit(r stateReader, op Op) (Op, error) {
+// admitOp returns the op that the log applies for an op of a batch, or the reason to refuse it.
+func (c conflictChecker) admitOp(r stateReader, op Op) (Op, error) {
 	t, is := op.(ConditionalOp)
 	if !is {
-		return c.fence(r, op)
+		return c.checkConflicts(r, op)
 	}
-	if t.Awaited() {
+	if t.IsAwaited() {
 		return t.Op, t.checkHolder(r)
 	}
 

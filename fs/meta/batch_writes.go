@@ -55,12 +55,12 @@ func (w *opWriteBuffer) Get(key []byte) ([]byte, bool, error) {
 	return nil, false, nil
 }
 
-func (w *opWriteBuffer) Set(key, value []byte) error { return w.put(keyWrite{key, value, true}) }
-func (w *opWriteBuffer) Delete(key []byte) error     { return w.put(keyWrite{key: key}) }
+func (w *opWriteBuffer) Set(key, value []byte) error { return w.add(keyWrite{key, value, true}) }
+func (w *opWriteBuffer) Delete(key []byte) error     { return w.add(keyWrite{key: key}) }
 
-func (w *opWriteBuffer) put(x keyWrite) error {
+func (w *opWriteBuffer) add(x keyWrite) error {
 	if w.layer != nil || len(w.list) == fewWrites {
-		return x.to(w.asLayer())
+		return x.applyTo(w.asLayer())
 	}
 
 	at := len(w.bytes)
@@ -74,7 +74,7 @@ func (w *opWriteBuffer) put(x keyWrite) error {
 	return nil
 }
 
-func (x keyWrite) to(tx state.Tx) error {
+func (x keyWrite) applyTo(tx state.Tx) error {
 	if x.set {
 		return tx.Set(x.key, x.value)
 	}
@@ -85,7 +85,7 @@ func (w *opWriteBuffer) asLayer() *WriteLayer {
 	if w.layer == nil {
 		w.layer = &WriteLayer{below: w.below}
 		for _, x := range w.list {
-			_ = x.to(w.layer) // a WriteLayer takes every write
+			_ = x.applyTo(w.layer) // a WriteLayer takes every write
 		}
 	}
 	return w.layer
@@ -119,7 +119,7 @@ func (w *opWriteBuffer) each(fn func(key, value []byte, set bool)) {
 func (w *opWriteBuffer) flush() (err error) {
 	w.each(func(key, value []byte, set bool) {
 		if err == nil {
-			err = keyWrite{key, value, set}.to(w.below)
+			err = keyWrite{key, value, set}.applyTo(w.below)
 		}
 	})
 	return err

@@ -44,7 +44,7 @@ func smallFiles(b *testing.B, s kv.Store) {
 			b.Fatal(err)
 		}
 		e := extent.Extent{Location: placement.Location{Data: 1, Peers: l.peers}, Span: blockstore.Span{Count: 8}}
-		be(e.Span.Extent[:0], uint64(i))
+		appendUint64(e.Span.Extent[:0], uint64(i))
 		_, err = l.Apply(ctx, Commit{
 			Ino: r.Inode.Ino, Extents: []extent.Extent{e}, End: 4096, Mtime: 1, EndDelegation: true, Time: Time(i),
 		})
@@ -107,7 +107,7 @@ func BenchmarkScattered(b *testing.B) {
 		made++
 		for i := range es {
 			es[i].Location = placement.Location{Data: 1, Peers: l.peers}
-			be(es[i].Span.Extent[:0], made)
+			appendUint64(es[i].Span.Extent[:0], made)
 		}
 		if _, err := l.Apply(ctx, Commit{
 			Ino: r.Inode.Ino, Extents: es, End: es[len(es)-1].End(), Mtime: 1, Synced: true, Time: Time(made),

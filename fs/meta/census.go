@@ -63,8 +63,8 @@ func (c *HistogramCache) Reset(index uint64) {
 	c.changed = nil
 }
 
-// followsLocked reports whether c knows all changes from one state to another.
-func (c *HistogramCache) followsLocked(from, to uint64) bool {
+// knowsChangesLocked reports whether c knows all changes from one state to another.
+func (c *HistogramCache) knowsChangesLocked(from, to uint64) bool {
 	return from != 0 && from <= to && c.upset <= from && to <= c.heard
 }
 
@@ -76,10 +76,10 @@ func (c *HistogramCache) Safety(v *FullView) (s SafetySummary, err error) {
 		return v.Safety()
 	}
 
-	same, err := c.sameSafety(v)
+	same, err := c.isSafetyUnchanged(v)
 	s = c.safety
 	if err == nil && same {
-		s.Moving, err = v.Moving()
+		s.Moving, err = v.HasPendingMoves()
 	} else if err == nil {
 		s, err = v.Safety()
 	}
@@ -96,14 +96,14 @@ func (c *HistogramCache) Safety(v *FullView) (s SafetySummary, err error) {
 	return s, nil
 }
 
-// sameSafety reports whether only buckets that add nothing to a Safety have changed since it was judged.
-func (c *HistogramCache) sameSafety(v *FullView) (bool, error) {
+// isSafetyUnchanged reports whether only buckets that add nothing to a Safety have changed since it was judged.
+func (c *HistogramCache) isSafetyUnchanged(v *FullView) (bool, error) {
 	if v.index == c.judged {
 		return true, nil
 	}
 
 	c.mu.Lock()
-	follows := c.followsLocked(c.judged, v.index)
+	follows := c.knowsChangesLocked(c.judged, v.index)
 	keys := slices.Collect(maps.Keys(c.changed))
 	c.mu.Unlock()
 
@@ -123,7 +123,7 @@ func (c *HistogramCache) sameSafety(v *FullView) (bool, error) {
 		if goal.Parity > 0 && len(peers) > verdict.Want { // stripes with a far copy
 			return true
 		}
-		return !verdict.Safe() || verdict.Far < len(j.FarMembers()) || leftover(verdict, peers)
+		return !verdict.Safe() || verdict.Far < len(j.FarMembers()) || hasLeftover(verdict, peers)
 	}), err
 }
 
@@ -140,7 +140,8 @@ func (c *HistogramCache) Exposure(v *FullView, sure, maybe []cluster.PeerID) (e 
 	defer c.asking.Unlock()
 
 	c.mu.Lock()
-	same := (v.index != 0 && v.index == c.exposed) || (c.followsLocked(c.exposed, v.index) && c.counted <= c.exposed)
+	same := (v.index != 0 && v.index == c.exposed) ||
+		(c.knowsChangesLocked(c.exposed, v.index) && c.counted <= c.exposed)
 	c.mu.Unlock()
 	if same && slices.Equal(sure, c.sure) && slices.Equal(maybe, c.maybe) {
 		return c.exposure, nil
@@ -154,7 +155,7 @@ func (c *HistogramCache) Exposure(v *FullView, sure, maybe []cluster.PeerID) (e 
 	if err != nil {
 		return e, err
 	}
-	e.Sole, err = v.Sole(sure)
+	e.Sole, err = v.SoleHolderAmounts(sure)
 	if err != nil {
 		return e, err
 	}

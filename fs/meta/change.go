@@ -86,7 +86,7 @@ func ChangeOf(e state.AppliedEntry) Change {
 				c.Session = 0
 			}
 			c.Local = c.Local && what.Local
-			c.add(what)
+			c.merge(what)
 		}
 	}
 
@@ -98,7 +98,7 @@ func ChangeOf(e state.AppliedEntry) Change {
 	return c
 }
 
-func (c *Change) add(o *Change) {
+func (c *Change) merge(o *Change) {
 	c.Attrs = append(c.Attrs, o.Attrs...)
 	c.Data = append(c.Data, o.Data...)
 	c.Writes = append(c.Writes, o.Writes...)

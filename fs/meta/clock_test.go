@@ -104,12 +104,12 @@ func TestAFileRecordsTheTimeOfItsLastWrite(t *testing.T) {
 
 func TestTheUsualTimesOfWritesTakeNoBytes(t *testing.T) {
 	n := Inode{Ino: 1, Type: File, Nlink: 1, Size: 1, Blocks: 1, inline: "x", Btime: 10, Mtime: 20, Ctime: 30,
-		back: backlink{1, 1 << 60}.roughly()}
-	without := len(appendShort(nil, &n))
+		back: backlink{1, 1 << 60}.toRough()}
+	without := len(appendCompactInode(nil, &n))
 
 	for dataTime, extra := range map[Time]int{n.Mtime: 0, n.Ctime: 0, 25: 4} {
 		n.DataTime = dataTime
-		b := appendShort(nil, &n)
+		b := appendCompactInode(nil, &n)
 		if got, err := decodeInode(1, b); err != nil || got != n {
 			t.Errorf("%+v (%v), want %+v", got, err, n)
 		}

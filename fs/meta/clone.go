@@ -32,11 +32,11 @@ type CloneRange struct {
 const CloneMax = DropMax
 
 func (a *opApplier) clone(op CloneRange) error {
-	src, err := a.source(op.Src)
+	src, err := a.requireSource(op.Src)
 	if err != nil {
 		return err
 	}
-	dst, err := a.file(op.Dst)
+	dst, err := a.requireInode(op.Dst)
 	if err != nil {
 		return err
 	}
@@ -50,12 +50,12 @@ func (a *opApplier) clone(op CloneRange) error {
 	if err != nil {
 		return err
 	}
-	copies, err := a.pieces(list, dst, op)
+	copies, err := a.cloneRecords(list, dst, op)
 	if err != nil {
 		return err
 	}
 
-	replaced, err := a.makeRoom(dst, op.DstOff, op.DstOff+extent.Ceil(op.N))
+	replaced, err := a.clearRange(dst, op.DstOff, op.DstOff+extent.Ceil(op.N))
 	if err != nil {
 		return err
 	}
@@ -66,13 +66,13 @@ func (a *opApplier) clone(op CloneRange) error {
 	if err := a.retireClone(src, dst, copies, replaced); err != nil {
 		return err
 	}
-	if err := a.settleCutIf(op.DstOff == 0 && op.N >= dst.Size, dst); err != nil {
+	if err := a.settleLossIf(op.DstOff == 0 && op.N >= dst.Size, dst); err != nil {
 		return err
 	}
 
 	dst.Size = max(dst.Size, op.DstOff+op.N)
-	a.wrote(dst, op.Time, false)
-	a.replaced(dst, ByteRange{op.DstOff, op.DstOff + op.N})
+	a.noteWrite(dst, op.Time, false)
+	a.noteReplacedRanges(dst, ByteRange{op.DstOff, op.DstOff + op.N})
 	a.setWriteTimes(dst, op.Mtime, op.Time)
 	return nil
 }
@@ -108,8 +108,10 @@ func SameLayout(a, b Inode) bool {
 	return x == y
 }
 
-// pieces marks the source's records in the range as shared, and returns the records for dst.
-func (a *opApplier) pieces(list []locatedRecord, dst *loadedInode, op CloneRange) (copies []mapRecord, err error) {
+// cloneRecords marks the source's records in the range as shared, and returns the records for dst.
+func (a *opApplier) cloneRecords(
+	list []locatedRecord, dst *loadedInode, op CloneRange,
+) (copies []mapRecord, err error) {
 	next, err := a.newRecord(dst)
 	if err != nil {
 		return nil, err
@@ -120,7 +122,7 @@ func (a *opApplier) pieces(list []locatedRecord, dst *loadedInode, op CloneRange
 		if rec.Inline != "" && op.DstOff != 0 {
 			return nil, fault.New("clone", fault.Unsupported, "the first block of inode %d is in it", op.Src)
 		}
-		if rec.nowhere() { // the caller then reads the bytes, and learns that they are gone
+		if rec.hasNoHolder() { // the caller then reads the bytes, and learns that they are gone
 			return nil, fault.New("clone", fault.Unsupported, "no peer has the bytes of inode %d", op.Src)
 		}
 
@@ -144,7 +146,7 @@ func (a *opApplier) pieces(list []locatedRecord, dst *loadedInode, op CloneRange
 func (a *opApplier) addCopies(dst *loadedInode, copies []mapRecord) error {
 	for _, rec := range copies {
 		if rec.Inline == "" {
-			if err := a.hold(rec.Span, rec.holders()); err != nil {
+			if err := a.addRefs(rec.Span, rec.holders()); err != nil {
 				return err
 			}
 			a.ch.Added = append(a.ch.Added, MapEntry{dst.Ino, rec.Extent})
@@ -160,8 +162,8 @@ func (a *opApplier) addCopies(dst *loadedInode, copies []mapRecord) error {
 func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []locatedRecord, err error) {
 	more := false
 	if src.Ino.InSnapshot() {
-		w := newWithSnapshots(a.tx)
-		err = w.records(&src.Inode, from, to, func(rec locatedRecord) bool {
+		w := newSnapshotAwareReader(a.tx)
+		err = w.eachLiveRecord(&src.Inode, from, to, func(rec locatedRecord) bool {
 			list = append(list, rec)
 			more = len(list) > CloneMax
 			return !more
@@ -169,10 +171,10 @@ func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []loca
 	} else {
 		var all []mapRecord
 		var cs pendingTruncations
-		if cs, err = loadCuts(a.tx, &src.Inode); err == nil {
+		if cs, err = loadTruncations(a.tx, &src.Inode); err == nil {
 			all, more, err = a.firstOverlapping(src, from, to, CloneMax)
 		}
-		for _, rec := range slices.DeleteFunc(all, cs.doomed) {
+		for _, rec := range slices.DeleteFunc(all, cs.isDoomed) {
 			list = append(list, locatedRecord{src.Ino, rec})
 		}
 	}
@@ -188,15 +190,15 @@ func (a *opApplier) markShared(ino Ino, rec *mapRecord) error {
 		return nil
 	}
 	rec.shared = true
-	if err := a.hold(rec.Span, rec.holders()); err != nil {
+	if err := a.addRefs(rec.Span, rec.holders()); err != nil {
 		return err
 	}
 	return a.tx.Set(extentKey(ino, rec.End()), rec.encode())
 }
 
-// makeRoom removes [from, to) from n's map and returns the removed pieces.
-func (a *opApplier) makeRoom(n *loadedInode, from, to int64) ([]FreedSpan, error) {
-	cs, err := loadCuts(a.tx, &n.Inode)
+// clearRange removes [from, to) from n's map and returns the removed pieces.
+func (a *opApplier) clearRange(n *loadedInode, from, to int64) ([]FreedSpan, error) {
+	cs, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return nil, err
 	}
@@ -207,7 +209,7 @@ func (a *opApplier) makeRoom(n *loadedInode, from, to int64) ([]FreedSpan, error
 	if err != nil {
 		return nil, err
 	}
-	return a.carve(n, cs, under, from, to)
+	return a.removeRange(n, cs, under, from, to)
 }
 
 // retireClone frees the replaced pieces. If some data of src may not be on disk on all its peers, the clone is
@@ -222,9 +224,9 @@ func (a *opApplier) retireClone(src, dst *loadedInode, copies []mapRecord, repla
 		}
 	}
 
-	waits, err := a.missed(Live(src.Ino), peers)
+	waits, err := a.isMissedByAny(LiveIno(src.Ino), peers)
 	if err == nil && !waits && len(copies) > 0 {
-		waits, err = isUnsynced(a.tx, Live(src.Ino))
+		waits, err = isUnsynced(a.tx, LiveIno(src.Ino))
 	}
 	switch {
 	case err != nil:

@@ -94,7 +94,7 @@ func (w *world) replace() {
 		}
 		next.Location.Peers = slices.Delete(slices.Clone(peers), 0, 1)
 	case 1:
-		more := without(w.peers, peers)
+		more := withoutPeers(w.peers, peers)
 		if len(more) == 0 || w.left(old.Span, more[0]) {
 			return
 		}
@@ -161,7 +161,7 @@ func TestTallies(t *testing.T) {
 					most = max(most, want[i])
 				}
 				var got uint32
-				if ts, got = ts.add(first, end); got != most {
+				if ts, got = ts.addRef(first, end); got != most {
 					t.Fatalf("most %d, want %d", got, most)
 				}
 			} else {
@@ -172,7 +172,7 @@ func TestTallies(t *testing.T) {
 					}
 					want[i] -= min(want[i], 1)
 				}
-				if ts, gone = ts.take(first, end); !equalRuns(gone, set) {
+				if ts, gone = ts.dropRef(first, end); !equalRuns(gone, set) {
 					t.Fatalf("gone %v, want %v", gone, set)
 				}
 			}
@@ -189,7 +189,7 @@ func TestTallies(t *testing.T) {
 			if got != want {
 				t.Fatalf("%v, want %v", got, want)
 			}
-			again, err := decodeTallies(ts.encode())
+			again, err := decodeRefCounts(ts.encode())
 			if err != nil || !slices.Equal(again, ts) {
 				t.Fatalf("%v became %v, %v", ts, again, err)
 			}
@@ -269,7 +269,7 @@ func TestReplicasOfSharedExtents(t *testing.T) {
 	}
 	p := e.Location.Peers[0]
 	q := e.Location.Peers[1]
-	r := without(d.peers, e.Location.Peers)[0]
+	r := withoutPeers(d.peers, e.Location.Peers)[0]
 	d.freedOn()
 	if err := move(a, q, r); err != nil {
 		t.Fatal(err)

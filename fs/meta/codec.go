@@ -181,14 +181,14 @@ func readInode(d *wire.Reader) (Inode, error) {
 func decodeInode(ino Ino, b []byte) (n Inode, err error) {
 	d := wire.NewReader(b)
 	if len(b) > 0 && (b[0] == shortFormat || hasBacklink(b[0])) {
-		n, err = readShort(ino, d)
+		n, err = readCompactInode(ino, d)
 	} else {
 		n, err = readInode(d)
 	}
 	if err == nil {
 		err = d.Done()
 	}
-	return n, corrupt("inode", err)
+	return n, wrapCorrupt("inode", err)
 }
 
 func appendUints(b []byte, vs ...uint64) []byte {
@@ -262,8 +262,8 @@ func readPeers(d *wire.Reader, limit int) []cluster.PeerID {
 	return ps
 }
 
-// corrupt returns the error for a stored value that cannot be decoded.
-func corrupt(what string, err error) error {
+// wrapCorrupt returns the error for a stored value that cannot be decoded.
+func wrapCorrupt(what string, err error) error {
 	if err == nil {
 		return nil
 	}

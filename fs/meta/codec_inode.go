@@ -32,7 +32,7 @@ const (
 
 func hasBacklink(format byte) bool { return backlinkFormat <= format && format <= dataAtCtimeFormat }
 
-// storedFormat returns the format in which appendShort stores n.
+// storedFormat returns the format in which appendCompactInode stores n.
 func (n *Inode) storedFormat() byte {
 	switch {
 	case n.back == backlink{}:
@@ -94,8 +94,8 @@ const (
 	allFields   = 1<<iota - 1
 )
 
-// usual returns the number of names of a new inode, and of blocks in a file without holes.
-func (n *Inode) usual() (nlink uint32, blocks uint64) {
+// defaultCounts returns the number of names of a new inode, and of blocks in a file without holes.
+func (n *Inode) defaultCounts() (nlink uint32, blocks uint64) {
 	switch n.Type {
 	case Dir:
 		return 2, 0
@@ -105,8 +105,8 @@ func (n *Inode) usual() (nlink uint32, blocks uint64) {
 	return 1, 0
 }
 
-// appendShort appends the stored form of n.
-func appendShort(to []byte, n *Inode) []byte {
+// appendCompactInode appends the stored form of n.
+func appendCompactInode(to []byte, n *Inode) []byte {
 	set := uint64(0)
 	b := make([]byte, 0, 128+extent.InlineMax) // the fields; a constant size keeps them on the stack
 
@@ -133,12 +133,12 @@ func appendShort(to []byte, n *Inode) []byte {
 		b = n.back.appendDir(b)
 		number(hasUID, uint64(n.UID), 0)
 		if written {
-			b = be(wire.AppendInt(b, int64(n.Changed-n.DataGen)), n.Writer)
+			b = appendUint64(wire.AppendInt(b, int64(n.Changed-n.DataGen)), n.Writer)
 		}
-		b = n.back.appendCursor(be(b, uint64(n.Btime)))
+		b = n.back.appendCursor(appendUint64(b, uint64(n.Btime)))
 		since(hasMtime, n.Mtime, n.Btime)
 	} else {
-		b = be(b, uint64(n.Btime))
+		b = appendUint64(b, uint64(n.Btime))
 		number(hasUID, uint64(n.UID), 0)
 		if inline {
 			b = appendInline(b, n.salt, n.inline)
@@ -150,7 +150,7 @@ func appendShort(to []byte, n *Inode) []byte {
 	}
 
 	number(hasSize, uint64(n.Size), uint64(len(n.inline)))
-	nlink, blocks := n.usual()
+	nlink, blocks := n.defaultCounts()
 	number(hasBlocks, n.Blocks, blocks)
 	number(hasGID, uint64(n.GID), uint64(n.UID))
 	since(hasCtime, n.Ctime, n.Mtime)
@@ -210,8 +210,8 @@ func appendShort(to []byte, n *Inode) []byte {
 	return append(appendUints(to, uint64(n.Mode)<<3|uint64(n.Type), n.Changed, set), b...)
 }
 
-// readShort is the inverse of appendShort for the inode ino.
-func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
+// readCompactInode is the inverse of appendCompactInode for the inode ino.
+func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	format := d.Byte()
 	kind := d.Uint32()
 	n = Inode{Ino: ino, Type: InodeType(kind & 7), Mode: kind >> 3, Changed: d.Uint()}
@@ -256,7 +256,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	}
 
 	n.Size, n.Blocks = int64(number(hasSize, 0)), number(hasBlocks, 0) // their usual values are known at the end
-	nlink, _ := n.usual()
+	nlink, _ := n.defaultCounts()
 	n.GID = uint32(number(hasGID, uint64(n.UID)))
 	n.Ctime = since(hasCtime, n.Mtime)
 	n.Atime = since(hasAtime, n.Btime)
@@ -327,7 +327,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.Size = int64(len(n.inline))
 	}
 	if set&hasBlocks == 0 {
-		_, n.Blocks = n.usual()
+		_, n.Blocks = n.defaultCounts()
 	}
 	return n, d.Err()
 }
@@ -352,7 +352,7 @@ func (e *inodeEncoder) levelIn(r stateReader) (uint32, error) {
 func (e *inodeEncoder) append(b []byte, r stateReader, n *Inode) ([]byte, error) {
 	now, err := e.levelIn(r)
 	if now >= level.Inline {
-		return appendShort(b, n), nil
+		return appendCompactInode(b, n), nil
 	}
 	return appendInode(b, *n), err
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func (a *opApplier) commit(op Commit) error {
-	n, err := a.file(op.Ino)
+	n, err := a.requireInode(op.Ino)
 	if err != nil {
 		return err
 	}
@@ -20,14 +20,14 @@ func (a *opApplier) commit(op Commit) error {
 		return err
 	}
 
-	cs, err := loadCuts(a.tx, &n.Inode)
+	cs, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return err
 	}
 	if err := a.checkYield(n, cs, op); err != nil {
 		return err
 	}
-	if err := a.checkBase(n, cs, op); err != nil {
+	if err := a.checkEdges(n, cs, op); err != nil {
 		return err
 	}
 
@@ -38,22 +38,22 @@ func (a *opApplier) commit(op Commit) error {
 		return err
 	}
 
-	replaced, err := a.insert(n, cs, op.Extents)
+	replaced, err := a.insertExtents(n, cs, op.Extents)
 	if err != nil {
 		return err
 	}
-	if err := a.retire(n, op, withoutReused(replaced, op.Extents)); err != nil {
+	if err := a.retireReplaced(n, op, withoutReused(replaced, op.Extents)); err != nil {
 		return err
 	}
-	if err := a.settleCutIf(!op.Append && coverAll(op.Extents, n.Size), n); err != nil {
+	if err := a.settleLossIf(!op.Append && coverAll(op.Extents, n.Size), n); err != nil {
 		return err
 	}
 
 	grown := op.End > n.Size
 	n.Size = max(n.Size, op.End)
 	if len(op.Extents) > 0 || grown {
-		a.wrote(n, op.Time, op.Append)
-		a.replaced(n, op.Ranges()...)
+		a.noteWrite(n, op.Time, op.Append)
+		a.noteReplacedRanges(n, op.Ranges()...)
 	}
 	if len(op.Extents) > 0 || grown || op.Mtime != 0 {
 		a.setWriteTimes(n, op.Mtime, op.Time)
@@ -109,17 +109,17 @@ func checkCommit(n *loadedInode, op Commit) error {
 	return nil
 }
 
-// checkBase protects concurrent writes to one block. If a writer has changed only some bytes of a block, it has copied
-// the other bytes from the old block, which op.Edges names. checkBase returns fault.Conflict if the file has another
+// checkEdges protects concurrent writes to one block. If a writer has changed only some bytes of a block, it has copied
+// the other bytes from the old block, which op.Edges names. checkEdges returns fault.Conflict if the file has another
 // block at that offset by now. The writer then reads the block again, and retries.
-func (a *opApplier) checkBase(n *loadedInode, cs pendingTruncations, op Commit) error {
+func (a *opApplier) checkEdges(n *loadedInode, cs pendingTruncations, op Commit) error {
 	for _, e := range op.Edges {
 		if e.Off < 0 || e.Off%blockstore.Size != 0 {
 			return fault.New("commit", fault.Invalid, "an edge at %d", e.Off)
 		}
 		var now blockstore.Span
 		err := scanRecords(a.tx, &n.Inode, e.Off, func(rec mapRecord) bool {
-			if rec.Off <= e.Off && !cs.doomed(rec) {
+			if rec.Off <= e.Off && !cs.isDoomed(rec) {
 				now = rec.Block(e.Off)
 			}
 			return false
@@ -134,12 +134,12 @@ func (a *opApplier) checkBase(n *loadedInode, cs pendingTruncations, op Commit) 
 	return nil
 }
 
-// insert enters a commit's extents in the file's map, and returns the pieces of old extents that they replace.
+// insertExtents enters a commit's extents in the file's map, and returns the pieces of old extents that they replace.
 //
 // The map may also have doomed records: entries that a truncation has cut off, and that the background clean-up (the op
 // TrimTruncated) has not removed yet. cs tells which records are doomed. If a new extent overlaps a doomed record,
 // insert removes the record and frees its blocks at once, instead of returning it.
-func (a *opApplier) insert(
+func (a *opApplier) insertExtents(
 	n *loadedInode, cs pendingTruncations, list []extent.Extent,
 ) (replaced []FreedSpan, err error) {
 	old, err := recordsUnder(a.tx, &n.Inode, list)
@@ -164,12 +164,12 @@ func (a *opApplier) insert(
 			under++
 		}
 
-		gone, err := a.carve(n, cs, old[:under], from, to)
+		gone, err := a.removeRange(n, cs, old[:under], from, to)
 		if err != nil {
 			return nil, err
 		}
 		replaced = append(replaced, gone...)
-		if under > 0 && !cs.doomed(old[under-1]) {
+		if under > 0 && !cs.isDoomed(old[under-1]) {
 			last := &old[under-1]
 			if rest, ok := last.Clip(to, last.End()); ok { // it is still in the map, perhaps under the next run
 				last.Extent = rest
@@ -183,7 +183,7 @@ func (a *opApplier) insert(
 			return nil, err
 		}
 		for _, e := range list[:run] {
-			if err := a.addNew(n, rec.piece(e)); err != nil {
+			if err := a.addNewExtent(n, rec.withExtent(e)); err != nil {
 				return nil, err
 			}
 		}
@@ -231,18 +231,18 @@ func recordsUnder(r stateReader, n *Inode, list []extent.Extent) (under []mapRec
 	return under, err
 }
 
-// carve removes the byte range [from, to) from the given records of the file's map. It returns the removed pieces,
-// whose blocks the caller must free, except those that it has moved to a shadow. A record that a truncation has already
-// cut off (a doomed record) is not returned: carve removes it whole, and discards it.
-func (a *opApplier) carve(
+// removeRange removes the byte range [from, to) from the given records of the file's map. It returns the removed
+// pieces, whose blocks the caller must free, except those that it has moved to a shadow. A record that a truncation has
+// already cut off (a doomed record) is not returned: carve removes it whole, and discards it.
+func (a *opApplier) removeRange(
 	n *loadedInode, cs pendingTruncations, under []mapRecord, from, to int64,
 ) (replaced []FreedSpan, err error) {
 	for _, rec := range under {
-		if cs.doomed(rec) {
+		if cs.isDoomed(rec) {
 			if err := a.dropDoomed(n, rec); err != nil {
 				return nil, err
 			}
-			if err := a.discard(n, rec); err != nil {
+			if err := a.shadowOrFree(n, rec); err != nil {
 				return nil, err
 			}
 			continue
@@ -255,7 +255,7 @@ func (a *opApplier) carve(
 		// The parts of the record outside the range stay in the map.
 		for _, side := range [][2]int64{{rec.Off, from}, {to, rec.End()}} {
 			if rest, ok := rec.Clip(side[0], side[1]); ok {
-				if err := a.addRecord(n, rec.piece(rest)); err != nil {
+				if err := a.addRecord(n, rec.withExtent(rest)); err != nil {
 					return nil, err
 				}
 			}
@@ -265,10 +265,10 @@ func (a *opApplier) carve(
 		if !ok {
 			continue
 		}
-		if moved, err := a.shelter(n, rec.piece(gone)); err != nil {
+		if moved, err := a.shadowIfSeen(n, rec.withExtent(gone)); err != nil {
 			return nil, err
 		} else if !moved {
-			replaced = append(replaced, rec.piece(gone).freed())
+			replaced = append(replaced, rec.withExtent(gone).toFreedSpan())
 		}
 	}
 	return replaced, nil
@@ -292,11 +292,11 @@ func (a *opApplier) firstOverlapping(
 	return list, more, err
 }
 
-// retire frees the pieces that a commit replaced, if the new bytes are synced. Otherwise a power cut could still lose
-// the new bytes, so the old pieces are kept. The leader later makes the peers sync, and then proposes an op
+// retireReplaced frees the pieces that a commit replaced, if the new bytes are synced. Otherwise a power cut could
+// still lose the new bytes, so the old pieces are kept. The leader later makes the peers sync, and then proposes an op
 // (MarkStable) that frees the old pieces. A commit whose bytes are all in the inode counts as synced, because the log
 // has these bytes on disk.
-func (a *opApplier) retire(n *loadedInode, op Commit, replaced []FreedSpan) error {
+func (a *opApplier) retireReplaced(n *loadedInode, op Commit, replaced []FreedSpan) error {
 	if _, placed := splitInline(op.Extents); op.Synced || len(placed) == 0 {
 		return a.freeAllBlocks(replaced)
 	}
@@ -360,7 +360,7 @@ func unusedParts(f FreedSpan, list []extent.Extent) []FreedSpan {
 				rest = append(rest, unusedParts(FreedSpan{Span: s, Peers: f.Peers}, list[i+1:])...)
 			}
 		}
-		if ps := without(f.Peers, e.Location.Peers); len(ps) > 0 {
+		if ps := withoutPeers(f.Peers, e.Location.Peers); len(ps) > 0 {
 			rest = append(rest, FreedSpan{
 				Span: blockstore.Span{Extent: f.Span.Extent, First: from, Count: to - from}, Peers: ps,
 			})

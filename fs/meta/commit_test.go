@@ -36,7 +36,7 @@ func TestScatteredCommitReadsLittle(t *testing.T) {
 		}
 		v := d.view()
 		tx := &countedScans{Tx: &WriteLayer{below: v.r}}
-		_, _, err := applyOne(newApply(tx, state.ProposalContext{Index: 1 << 40}), op)
+		_, _, err := applyOne(newOpApplier(tx, state.ProposalContext{Index: 1 << 40}), op)
 		v.Close()
 		if err != nil || tx.scans > c.scans || tx.keys > c.keys {
 			t.Errorf("%+v: %d scans of %d keys (%v)", c, tx.scans, tx.keys, err)

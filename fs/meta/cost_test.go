@@ -104,10 +104,10 @@ func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 		clock = clock.Add(time.Duration(100_000 + r.IntN(100_000)))
 		made := Time(clock.UnixNano())
 		ino := first.Inode.Ino + Ino(i)
-		e := extent.InInode(r.Uint32(), string(data))
+		e := extent.NewInline(r.Uint32(), string(data))
 		if now < level.Inline {
 			id := blockstore.ID{}
-			be(be(id[:0], r.Uint64()), r.Uint64())
+			appendUint64(appendUint64(id[:0], r.Uint64()), r.Uint64())
 			e = extent.Extent{Span: blockstore.Span{Extent: id, Count: 1},
 				Location: placement.Location{Data: 1, Peers: l.peers[:2], Key: 1, Blocks: 1}}
 		}
@@ -143,8 +143,8 @@ func mapBytes(t *testing.T, s kv.Store, blocks uint32, n int) (bytes int) {
 	for at, size := 0, int64(0); at < n; {
 		op := Commit{Ino: ino, Synced: true}
 		for range min(512, n-at) {
-			be(id[:0], uint64(at)*0x9E3779B97F4A7C15) // as random as real IDs
-			be(id[8:8], uint64(at)*0xD1B54A32D192ED03)
+			appendUint64(id[:0], uint64(at)*0x9E3779B97F4A7C15) // as random as real IDs
+			appendUint64(id[8:8], uint64(at)*0xD1B54A32D192ED03)
 			peers := []cluster.PeerID{l.peers[at%3], l.peers[(at+1)%3]}
 			op.Extents = append(op.Extents, extent.Extent{
 				Off: size, Span: blockstore.Span{Extent: id, Count: blocks},
@@ -160,7 +160,7 @@ func mapBytes(t *testing.T, s kv.Store, blocks uint32, n int) (bytes int) {
 	}
 	v := s.At(s.Newest())
 	defer v.Close()
-	if err := v.Scan(extentsOf(ino), nil, func(k, b []byte) bool {
+	if err := v.Scan(extentPrefix(ino), nil, func(k, b []byte) bool {
 		bytes += len(k) + len(b)
 		return true
 	}); err != nil {

@@ -33,11 +33,11 @@ func (c UnsyncedEndCheck) covers(in Ino, rec mapRecord) bool {
 }
 
 func (c UnsyncedEndCheck) spans(rec mapRecord) bool {
-	return c.from <= rec.Off && rec.Off < c.to && rec.Inline == "" && !rec.striped() && !rec.farOnly()
+	return c.from <= rec.Off && rec.Off < c.to && rec.Inline == "" && !rec.striped() && !rec.isFarOnly()
 }
 
-// Cuts reports whether the file st has a lost end, and has not changed since.
-func (c UnsyncedEndCheck) Cuts(st Inode) bool {
+// CanCut reports whether the file st has a lost end, and has not changed since.
+func (c UnsyncedEndCheck) CanCut(st Inode) bool {
 	return c.DataGen == st.DataGen && c.Lost < st.Size && !c.fsynced
 }
 
@@ -61,7 +61,7 @@ type EndCheckList []UnsyncedEndCheck
 // endChecksMax limits the checks of a file. It is part of the format.
 const endChecksMax = 16
 
-func endChecksKey(i Ino) []byte { return be(prefix('U'), uint64(i)) }
+func endChecksKey(i Ino) []byte { return appendUint64(keyPrefix('U'), uint64(i)) }
 
 func getEndChecks(r stateReader, ino Ino) (EndCheckList, error) {
 	b, there, err := r.Get(endChecksKey(ino))
@@ -81,7 +81,7 @@ func getEndChecks(r stateReader, ino Ino) (EndCheckList, error) {
 		c.Waiting = slices.DeleteFunc(c.Waiting, func(p cluster.PeerID) bool { return !isMember(members, p) })
 		all[i] = c
 	}
-	return all, cmp.Or(err, corrupt("check of an end", d.Done()))
+	return all, cmp.Or(err, wrapCorrupt("check of an end", d.Done()))
 }
 
 // putEndChecks stores the checks that wait for a peer.
@@ -96,17 +96,17 @@ func (a *opApplier) putEndChecks(ino Ino, all EndCheckList) error {
 	return a.tx.Set(endChecksKey(ino), b)
 }
 
-// named returns the check with the given DataGen, or nil.
-func (all EndCheckList) named(dataGen uint64) *UnsyncedEndCheck {
+// byDataGen returns the check with the given DataGen, or nil.
+func (all EndCheckList) byDataGen(dataGen uint64) *UnsyncedEndCheck {
 	if i := slices.IndexFunc(all, func(c UnsyncedEndCheck) bool { return c.DataGen == dataGen }); i >= 0 {
 		return &all[i]
 	}
 	return nil
 }
 
-// next returns the check for the unsynced end that n has got since its other checks began. Without such an end, it
+// nextCheck returns the check for the unsynced end that n has got since its other checks began. Without such an end, it
 // waits for no peer.
-func (all EndCheckList) next(r stateReader, n *Inode) (UnsyncedEndCheck, error) {
+func (all EndCheckList) nextCheck(r stateReader, n *Inode) (UnsyncedEndCheck, error) {
 	c := UnsyncedEndCheck{DataGen: n.DataGen, Writer: n.Writer, Lost: SizeMax, from: n.Size, to: n.Size,
 		born: math.MaxUint64}
 	end, err := unsyncedEnd(r, n, DropMax)
@@ -121,8 +121,8 @@ func (all EndCheckList) next(r stateReader, n *Inode) (UnsyncedEndCheck, error) 
 		}
 	}
 
-	w := newWithSnapshots(r)
-	err = w.records(n, c.from, c.to, func(rec locatedRecord) bool {
+	w := newSnapshotAwareReader(r)
+	err = w.eachLiveRecord(n, c.from, c.to, func(rec locatedRecord) bool {
 		if id := rec.Span.Extent; c.spans(rec.mapRecord) {
 			c.born = min(c.born, rec.born)
 			if bytes.Compare(id[:], c.newest[:]) > 0 {
@@ -139,18 +139,18 @@ func (v *FullView) EndChecks(ino Ino) (EndCheckList, error) { return getEndCheck
 
 // NextEndCheck returns the check that a ReportMissingEnd would add to those of a file.
 func (v *FullView) NextEndCheck(st Inode, all EndCheckList) (UnsyncedEndCheck, error) {
-	return all.next(v.r, &st)
+	return all.nextCheck(v.r, &st)
 }
 
-// endChecked reports whether the peers are checking an end of st that no fsync has covered.
-func (v *FullView) endChecked(st Inode) (bool, error) {
+// isCheckingEnd reports whether the peers are checking an end of st that no fsync has covered.
+func (v *FullView) isCheckingEnd(st Inode) (bool, error) {
 	all, err := getEndChecks(v.r, st.Ino)
 	return slices.ContainsFunc(all, func(c UnsyncedEndCheck) bool { return !c.fsynced && c.from < st.Size }), err
 }
 
 // CheckedEnds returns, in order, up to limit inodes after the given one that have an UnsyncedEndCheck.
 func (v *FullView) CheckedEnds(after Ino, limit int) ([]Ino, error) {
-	return v.inos(prefix('U'), endChecksKey(after+1), 2, limit)
+	return v.scanInos(keyPrefix('U'), endChecksKey(after+1), 2, limit)
 }
 
 // CheckedPieces returns the pieces of a check that a file and its shadows still have. more says that a truncation has
@@ -169,9 +169,9 @@ func (v *FullView) CheckedPieces(ino Ino, c UnsyncedEndCheck) (list []MapEntry, 
 			continue
 		}
 
-		cs, err := loadCuts(v.r, &n)
+		cs, err := loadTruncations(v.r, &n)
 		err = cmp.Or(err, scanRecords(v.r, &n, c.from, func(rec mapRecord) bool {
-			if cs.doomed(rec) {
+			if cs.isDoomed(rec) {
 				more = true
 			} else if c.covers(in, rec) {
 				list = append(list, MapEntry{in, rec.Extent})

@@ -18,19 +18,19 @@ func (a *opApplier) endDelegation(op EndDelegation) (r Result, err error) {
 	inos := op.Inos
 	all := len(op.Inos) == 0
 	if all {
-		keys, more, err := a.some(delegationsOf(op.Session), nil, func([]byte) bool { return true })
+		keys, more, err := a.firstKeys(delegationPrefix(op.Session), nil, func([]byte) bool { return true })
 		if err != nil {
 			return Result{}, err
 		}
 		for _, k := range keys {
-			inos = append(inos, Ino(number(k, 10)))
+			inos = append(inos, Ino(uint64At(k, 10)))
 		}
 		r.More = more
 	}
 
 	bytes := 0
 	for _, ino := range inos {
-		n, err := a.node(ino)
+		n, err := a.loadInode(ino)
 		if err != nil {
 			return Result{}, err
 		}
@@ -58,9 +58,9 @@ func (a *opApplier) undelegate(n *loadedInode) error {
 	return a.tx.Delete(delegationKey(holder, n.Ino))
 }
 
-// NewNameless reports whether a file was created without a name and is still delegated to its creator. The creator may
+// IsNewTmpfile reports whether a file was created without a name and is still delegated to its creator. The creator may
 // not have had time to report that it has the file open.
-func (n *Inode) NewNameless() bool {
+func (n *Inode) IsNewTmpfile() bool {
 	return n.Type == File && n.Nlink == 0 && n.Parent != 0 && n.DelegatedTo != 0
 }
 
@@ -72,19 +72,19 @@ func (a *opApplier) reap(op ReapOrphans) (r Result, err error) {
 	}
 
 	for _, ino := range op.Inos {
-		n, err := a.node(ino)
+		n, err := a.loadInode(ino)
 		if err != nil {
 			return Result{}, err
 		}
-		if n == nil || !n.Orphan() || n.NewNameless() {
+		if n == nil || !n.IsOrphan() || n.IsNewTmpfile() {
 			continue
 		}
-		if left <= 0 || a.history.heavy() {
+		if left <= 0 || a.history.isOverBudget() {
 			return Result{More: true}, nil
 		}
 
-		a.history.expect(n)
-		dropped, err := a.empty(n, left)
+		a.history.chargeInode(n)
+		dropped, err := a.dropOrphanRecords(n, left)
 		if err != nil {
 			return Result{}, err
 		}
@@ -101,28 +101,28 @@ func (a *opApplier) reap(op ReapOrphans) (r Result, err error) {
 			r.More = true
 			continue
 		}
-		if err := a.remove(n); err != nil {
+		if err := a.deleteInode(n); err != nil {
 			return Result{}, err
 		}
 	}
 	return r, nil
 }
 
-// empty drops up to limit records of an orphan and returns their number. The others are doomed.
-func (a *opApplier) empty(n *loadedInode, limit int) (int, error) {
+// dropOrphanRecords drops up to limit records of an orphan and returns their number. The others are doomed.
+func (a *opApplier) dropOrphanRecords(n *loadedInode, limit int) (int, error) {
 	if n.Blocks+n.doomed == 0 {
 		return 0, nil
 	}
-	dropped, err := a.cut(n, 0, limit)
+	dropped, err := a.truncateRecords(n, 0, limit)
 	n.Size = 0
-	a.wrote(n, 0, false)
+	a.noteWrite(n, 0, false)
 	a.touch(n)
 	return dropped, err
 }
 
-// remove deletes an inode without data.
-func (a *opApplier) remove(n *loadedInode) error {
-	keys, _, err := a.some(cutsOf(n.Ino), nil, func([]byte) bool { return true })
+// deleteInode deletes an inode without data.
+func (a *opApplier) deleteInode(n *loadedInode) error {
+	keys, _, err := a.firstKeys(cutPrefix(n.Ino), nil, func([]byte) bool { return true })
 	if err := a.deleteAll(append(keys, orphanKey(n.Ino)), err); err != nil {
 		return err
 	}
@@ -133,19 +133,19 @@ func (a *opApplier) remove(n *loadedInode) error {
 		}
 	}
 	if n.Type == Dir {
-		if err := a.setRule(n.Ino, 0); err != nil {
+		if err := a.setTrashRule(n.Ino, 0); err != nil {
 			return err
 		}
 	}
 
-	if err := a.setCut(&n.Inode, ""); err != nil {
+	if err := a.setLossStatus(&n.Inode, ""); err != nil {
 		return err
 	}
-	if err := a.noLocks(n.Ino); err != nil {
+	if err := a.deleteLocks(n.Ino); err != nil {
 		return err
 	}
 
-	c, err := a.counters()
+	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (a *opApplier) setDead(ids []cluster.PeerID) error {
 // peersThatFree returns the members that must delete their freed blocks: those that count, and dead ones, which may
 // come back.
 func (a *opApplier) peersThatFree() ([]cluster.PeerID, error) {
-	members, err := a.membership()
+	members, err := a.loadMembers()
 	if err != nil {
 		return nil, err
 	}
@@ -211,7 +211,7 @@ func withDead(r stateReader, members []cluster.PeerID) ([]cluster.PeerID, error)
 	}
 	d := wire.NewReader(b)
 	dead := readPeers(d, peersMax)
-	return sortPeers(slices.Concat(members, dead)), corrupt("dead members", d.Done())
+	return sortPeers(slices.Concat(members, dead)), wrapCorrupt("dead members", d.Done())
 }
 
 // dropFreedOfNonMembers deletes the lists of freed blocks of peers that are no members. It deletes up to DropMax keys,
@@ -223,11 +223,11 @@ func (a *opApplier) dropFreedOfNonMembers() error {
 	}
 
 	var keys [][]byte
-	from := prefix('f')
+	from := keyPrefix('f')
 	for {
 		var next cluster.PeerID
 		found := false
-		err := a.tx.Scan(prefix('f'), from, func(k, _ []byte) bool {
+		err := a.tx.Scan(keyPrefix('f'), from, func(k, _ []byte) bool {
 			p := cluster.PeerID(k[2:22])
 			if isMember(droppers, p) {
 				next = p

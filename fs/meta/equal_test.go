@@ -67,7 +67,7 @@ func (h *history) entry() (uint64, []raft.Proposal) {
 		case p.Seq == 1 || n == 0:
 			p.Body = state.Encode(state.OpenSession{Peer: h.peers[session-1]})
 		case n == 39:
-			tiny := extent.InInode(h.r.Uint32(), "tiny")
+			tiny := extent.NewInline(h.r.Uint32(), "tiny")
 			p.Body = Encode(Commit{Ino: h.ino(), Extents: []extent.Extent{tiny}, End: 4})
 		case n == 38 && h.index > 300:
 			p.Body = state.Encode(state.SetLevel{Level: level.Newest})
@@ -148,7 +148,7 @@ func (h *history) op() Op {
 	for range 1 + h.r.IntN(3) {
 		h.ids++
 		e := extent.Extent{Off: at * 512, Location: placement.Location{Data: 1, Peers: h.peers[:1+h.r.IntN(3)]}}
-		be(e.Span.Extent[:0], h.ids)
+		appendUint64(e.Span.Extent[:0], h.ids)
 		e.Span.Count = 1 + h.r.Uint32N(3)
 		op.Extents = append(op.Extents, e)
 		at = e.End()/512 + h.r.Int64N(2)

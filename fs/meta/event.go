@@ -31,8 +31,8 @@ const (
 	EventExchange                      // one of its names moved, and the previous or next event has the opposite move
 )
 
-// event lists an event of n.
-func (a *opApplier) event(kind EventKind, n *loadedInode, from, to NameInDir) {
+// addEvent lists an event of n.
+func (a *opApplier) addEvent(kind EventKind, n *loadedInode, from, to NameInDir) {
 	e := Event{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.c.Time)}
 	if to.Dir == 0 && from.Dir != 0 {
 		e.Was = a.dirAccess(n)
@@ -53,8 +53,8 @@ func (a *opApplier) dirAccess(n *loadedInode) *acl.FilePerms {
 	return &f
 }
 
-// applyAndTell applies op, and lists the events of changed bytes and attributes. The ops on names list their own.
-func (a *opApplier) applyAndTell(op Op) (Result, error) {
+// applyWithEvents applies op, and lists the events of changed bytes and attributes. The ops on names list their own.
+func (a *opApplier) applyWithEvents(op Op) (Result, error) {
 	k := op.kind()
 	if k.Effect != Contents && k.Effect != Xattrs {
 		return k.apply(a, op)
@@ -63,7 +63,7 @@ func (a *opApplier) applyAndTell(op Op) (Result, error) {
 	var was *acl.FilePerms
 	target := k.touches(op).Overwrites
 	if target != 0 {
-		n, _ := a.node(target) // the op meets the same error
+		n, _ := a.loadInode(target) // the op meets the same error
 		was = a.dirAccess(n)
 	}
 
@@ -74,7 +74,7 @@ func (a *opApplier) applyAndTell(op Op) (Result, error) {
 
 	for _, n := range a.nodes {
 		if slices.Contains(a.ch.Attrs, n.Ino) && n.Nlink > 0 {
-			a.event(EventChange, n, NameInDir{}, NameInDir{})
+			a.addEvent(EventChange, n, NameInDir{}, NameInDir{})
 			if n.Ino == target {
 				a.ch.Events[len(a.ch.Events)-1].Was = was
 			}

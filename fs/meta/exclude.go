@@ -26,16 +26,16 @@ type ExcludeFromSnapshots struct {
 
 func (ExcludeFromSnapshots) kind() *opKind { return excludeOp }
 
-var excludeOp = describe(opSpec[ExcludeFromSnapshots]{
+var excludeOp = registerOp(opSpec[ExcludeFromSnapshots]{
 	number: 76, name: "exclude from schedules", level: level.NoSurprises, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ExcludeFromSnapshots) {
 		wire.Uints(f, &o.Dir)
 		wire.Bools(f, &o.Undo)
 	},
-	apply: plain((*opApplier).exclude),
+	apply: withoutResult((*opApplier).exclude),
 })
 
-func exclusionKey(dir Ino) []byte { return be(prefix('X'), uint64(dir)) }
+func exclusionKey(dir Ino) []byte { return appendUint64(keyPrefix('X'), uint64(dir)) }
 
 func (a *opApplier) exclude(op ExcludeFromSnapshots) error {
 	if op.Undo {
@@ -66,8 +66,8 @@ func (a *opApplier) exclude(op ExcludeFromSnapshots) error {
 // key until another needs the place.
 func readExclusions(r stateReader) (present, removed []Ino, err error) {
 	var all []Ino
-	err = r.Scan(prefix('X'), nil, func(k, _ []byte) bool {
-		all = append(all, Ino(number(k, 2)))
+	err = r.Scan(keyPrefix('X'), nil, func(k, _ []byte) bool {
+		all = append(all, Ino(uint64At(k, 2)))
 		return true
 	})
 
@@ -103,28 +103,28 @@ type excludedDirList string
 const omissionBytes = 3 * 8
 
 func (list excludedDirList) with(o excludedDir) excludedDirList {
-	b := be(nil, uint64(o.dir))
-	b = be(b, uint64(o.entry.dir))
-	b = be(b, uint64(o.entry.at))
+	b := appendUint64(nil, uint64(o.dir))
+	b = appendUint64(b, uint64(o.entry.dir))
+	b = appendUint64(b, uint64(o.entry.at))
 	return list + excludedDirList(b)
 }
 
 func (list excludedDirList) all(yield func(excludedDir) bool) {
 	for ; len(list) >= omissionBytes; list = list[omissionBytes:] {
 		b := []byte(list[:omissionBytes])
-		entry := backlink{Ino(number(b, 8)), DirCursor(number(b, 16))}
-		if !yield(excludedDir{Ino(number(b, 0)), entry}) {
+		entry := backlink{Ino(uint64At(b, 8)), DirCursor(uint64At(b, 16))}
+		if !yield(excludedDir{Ino(uint64At(b, 0)), entry}) {
 			return
 		}
 	}
 }
 
-// omissionsBelow returns the outermost excluded directories below top.
-func omissionsBelow(r stateReader, top Ino) (list excludedDirList, err error) {
+// excludedDirsBelow returns the outermost excluded directories below top.
+func excludedDirsBelow(r stateReader, top Ino) (list excludedDirList, err error) {
 	excluded, _, err := readExclusions(r)
 	inExcluded := func(l backlink) bool { return l.dir != top && slices.Contains(excluded, l.dir) }
 	for _, dir := range excluded {
-		way, err := wayUp(r, dir, top)
+		way, err := backlinksUpTo(r, dir, top)
 		if err != nil {
 			return "", err
 		}
@@ -135,9 +135,9 @@ func omissionsBelow(r stateReader, top Ino) (list excludedDirList, err error) {
 	return list, err
 }
 
-// wayUp returns the places of the entries of dir and of the directories between it and top. It returns none if dir is
-// not below top, or if one of them has no backlink yet.
-func wayUp(r stateReader, dir, top Ino) (way []backlink, err error) {
+// backlinksUpTo returns the places of the entries of dir and of the directories between it and top. It returns none if
+// dir is not below top, or if one of them has no backlink yet.
+func backlinksUpTo(r stateReader, dir, top Ino) (way []backlink, err error) {
 	for dir != top {
 		n, there, err := getInode(r, dir)
 		if err != nil || !there || len(way) == depthMax {
@@ -171,10 +171,10 @@ func (s Snapshot) Omits(dir Ino) bool {
 	return false
 }
 
-// uncount corrects the attributes of a directory of s for the entries that s hides.
-func (s Snapshot) uncount(dir *Inode) {
+// subtractExcluded corrects the attributes of a directory of s for the entries that s hides.
+func (s Snapshot) subtractExcluded(dir *Inode) {
 	for o := range s.omitted.all {
-		if o.entry.dir == Live(dir.Ino) {
+		if o.entry.dir == LiveIno(dir.Ino) {
 			dir.Size--
 			dir.Nlink--
 		}
@@ -185,14 +185,14 @@ func (s Snapshot) uncount(dir *Inode) {
 func (v *FullView) ExcludedPaths(s Snapshot) (paths []string, err error) {
 	then := snapshotReader{v.r.logged, s.Number}
 	for o := range s.omitted.all {
-		way, err := wayUp(then, o.entry.dir, s.Dir)
+		way, err := backlinksUpTo(then, o.entry.dir, s.Dir)
 		if err != nil {
 			return nil, err
 		}
 
 		var names []string
 		for _, l := range slices.Backward(slices.Insert(way, 0, o.entry)) {
-			e, err := l.follow(then, 0, nil) // the backlink of a directory is never rough
+			e, err := l.findDentry(then, 0, nil) // the backlink of a directory is never rough
 			if err != nil {
 				return nil, err
 			}

@@ -44,7 +44,7 @@ func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
 		}
 		for ; len(having) > 0; having = having[1:] {
 			for _, s := range having {
-				if got := d.blocksOf(s.slot.of(f)); !reflect.DeepEqual(got, shown[s]) {
+				if got := d.blocksOf(s.slot.inoOf(f)); !reflect.DeepEqual(got, shown[s]) {
 					t.Errorf("way %04b: snapshot %s has %v, want %v", way, s.Name, got, shown[s])
 				}
 			}
@@ -81,7 +81,7 @@ func TestOnlySchedulesAboveLeaveADirectoryOut(t *testing.T) {
 	v := d.view()
 	defer v.Close()
 	for _, s := range must(readSnapshots(v.r)) {
-		if _, err := v.Stat(s.slot.of(camera)); (err != nil) != (s == without) {
+		if _, err := v.Stat(s.slot.inoOf(camera)); (err != nil) != (s == without) {
 			t.Errorf("in the snapshot %q: %v", s.Name, err)
 		}
 	}

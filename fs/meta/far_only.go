@@ -20,8 +20,8 @@ import (
 // farOnlyGoal marks such a record. No layout asks for so many copies.
 var farOnlyGoal = placement.RedundancyGoal{Copies: math.MaxUint8}
 
-func (rec mapRecord) farOnly() bool { return rec.goal == farOnlyGoal }
-func (rec mapRecord) nowhere() bool { return rec.farOnly() && len(rec.Location.Peers) == 0 }
+func (rec mapRecord) isFarOnly() bool   { return rec.goal == farOnlyGoal }
+func (rec mapRecord) hasNoHolder() bool { return rec.isFarOnly() && len(rec.Location.Peers) == 0 }
 
 // KeepFarOnly makes the records of shadows at Leave far-only, and those at Return ordinary again. It skips records that
 // a far peer lacks. Errors: fault.Conflict if the far states are no longer those in States, because one of them may
@@ -36,7 +36,7 @@ const FarOnlyMax = DropMax / 4
 
 func (KeepFarOnly) kind() *opKind { return keepFarOnlyOp }
 
-var keepFarOnlyOp = describe(opSpec[KeepFarOnly]{
+var keepFarOnlyOp = registerOp(opSpec[KeepFarOnly]{
 	number: 118, name: "leave old bytes to far peers", level: level.Programs, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *KeepFarOnly) {
 		wire.List(f, &o.States, farStatesMax, func(n *uint64) { wire.Uints(f, n) })
@@ -47,10 +47,10 @@ var keepFarOnlyOp = describe(opSpec[KeepFarOnly]{
 			})
 		}
 	},
-	apply: plain((*opApplier).keepFarOnly),
+	apply: withoutResult((*opApplier).keepFarOnly),
 })
 
-func (a *opApplier) judge() (*placement.SafetyJudge, error) {
+func (a *opApplier) newJudge() (*placement.SafetyJudge, error) {
 	members, err := state.NewView(a.tx).Members()
 	return placement.NewSafetyJudge(members), err
 }
@@ -64,18 +64,18 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 		return fault.New("far state", fault.Conflict, "the states have changed")
 	}
 
-	j, err := a.judge()
+	j, err := a.newJudge()
 	if err != nil {
 		return err
 	}
 
 	for i, at := range slices.Concat(op.Leave, op.Return) {
-		n, nodeErr := a.node(at.Ino)
-		rec, there, err := a.record(at.Ino, at.End)
+		n, nodeErr := a.loadInode(at.Ino)
+		rec, there, err := a.loadRecord(at.Ino, at.End)
 		switch leaves := i < len(op.Leave); {
-		case err != nil || n == nil || !there || !at.Ino.IsShadow() || rec.farOnly() == leaves:
+		case err != nil || n == nil || !there || !at.Ino.IsShadow() || rec.isFarOnly() == leaves:
 		case leaves:
-			err = a.leaveToFar(n, rec, j)
+			err = a.makeFarOnly(n, rec, j)
 		default:
 			err = a.setGoal(n, rec, n.Layout.Goal())
 		}
@@ -86,17 +86,17 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 	return nil
 }
 
-// leaveToFar makes rec far-only. A piece of a stripe then names the far copy of its shard as a replica.
-func (a *opApplier) leaveToFar(n *loadedInode, rec mapRecord, j *placement.SafetyJudge) error {
+// makeFarOnly makes rec far-only. A piece of a stripe then names the far copy of its shard as a replica.
+func (a *opApplier) makeFarOnly(n *loadedInode, rec mapRecord, j *placement.SafetyJudge) error {
 	have, err := a.wholeCopies(rec)
-	far := rec.farFor(j)
-	if err != nil || len(j.FarMembers()) == 0 || len(without(far, have)) > 0 {
+	far := rec.wantedFarPeers(j)
+	if err != nil || len(j.FarMembers()) == 0 || len(withoutPeers(far, have)) > 0 {
 		return err
 	}
 
 	next := rec
 	if rec.striped() {
-		s, err := a.stripe(rec.Span.Extent)
+		s, err := a.loadStripe(rec.Span.Extent)
 		if err != nil {
 			return err
 		}
@@ -105,11 +105,11 @@ func (a *opApplier) leaveToFar(n *loadedInode, rec mapRecord, j *placement.Safet
 
 	next.goal = farOnlyGoal
 	next.Location.Peers = far
-	gone := rec.freed()
+	gone := rec.toFreedSpan()
 	if rec.shared {
-		err = a.hold(rec.Span, far)
+		err = a.addRefs(rec.Span, far)
 	} else {
-		gone.Peers = without(gone.Peers, far)
+		gone.Peers = withoutPeers(gone.Peers, far)
 	}
 	return cmp.Or(err, a.dropRecord(n, rec), a.freeBlocks(gone), a.addRecord(n, next))
 }
@@ -132,25 +132,25 @@ func (v *FullView) OnlyInFarStates() (func(MapEntry) bool, error) {
 	}
 	whole := err == nil && len(far) > 0 && lacking.Blocks == 0
 	return func(k MapEntry) bool {
-		return whole && k.Ino != Striped && len(without(k.Extent.Location.Peers, far)) == 0
+		return whole && k.Ino != Striped && len(withoutPeers(k.Extent.Location.Peers, far)) == 0
 	}, err
 }
 
 // ShadowPlaces returns the places of the next FarOnlyMax records of shadows.
 func (v *FullView) ShadowPlaces(after WalkPosition) (list []WalkPosition, err error) {
-	from := extentKey(max(after.Ino, shadows.of(0)), after.End+1)
-	err = v.r.Scan(prefix('x'), from, func(k, _ []byte) bool {
-		list = append(list, WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))})
+	from := extentKey(max(after.Ino, shadows.inoOf(0)), after.End+1)
+	err = v.r.Scan(keyPrefix('x'), from, func(k, _ []byte) bool {
+		list = append(list, WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))})
 		return len(list) < FarOnlyMax
 	})
 	return list, err
 }
 
-// FarOnlyAmong returns the op for up to FarOnlyMax places in shadows, which are in order.
-func (v *FullView) FarOnlyAmong(places []WalkPosition) (op KeepFarOnly, err error) {
+// PlanFarOnly returns the op for up to FarOnlyMax places in shadows, which are in order.
+func (v *FullView) PlanFarOnly(places []WalkPosition) (op KeepFarOnly, err error) {
 	f, farErr := v.FarStates()
 	j, judgeErr := v.Judge()
-	listed, err := v.reachWithout(nil)
+	listed, err := v.reachExcluding(nil)
 	if err = cmp.Or(err, farErr, judgeErr); err != nil {
 		return op, err
 	}
@@ -165,8 +165,8 @@ func (v *FullView) FarOnlyAmong(places []WalkPosition) (op KeepFarOnly, err erro
 		rec, there, err := getRecord(v.r, at.Ino, at.End)
 		if there && at.Ino != shadow {
 			var file Ino
-			if file, seenBy, err = v.fileOf(at.Ino); err == nil {
-				seenBy, err = listed.newest(file, 0, seenBy)
+			if file, seenBy, err = v.fileOfShadow(at.Ino); err == nil {
+				seenBy, err = listed.newestContaining(file, 0, seenBy)
 			}
 			shadow = at.Ino
 		}
@@ -174,15 +174,15 @@ func (v *FullView) FarOnlyAmong(places []WalkPosition) (op KeepFarOnly, err erro
 		switch needed := rec.born < seenBy; {
 		case err != nil:
 			return op, err
-		case !there || rec.nowhere():
-		case needed && rec.farOnly():
+		case !there || rec.hasNoHolder():
+		case needed && rec.isFarOnly():
 			op.Return = append(op.Return, at)
-		case !needed && !rec.farOnly() && len(f.List) > 0:
+		case !needed && !rec.isFarOnly() && len(f.List) > 0:
 			have, err := v.wholeCopies(rec)
 			if err != nil {
 				return op, err
 			}
-			if len(without(rec.farFor(j), have)) == 0 {
+			if len(withoutPeers(rec.wantedFarPeers(j), have)) == 0 {
 				op.Leave = append(op.Leave, at)
 			}
 		}

@@ -40,14 +40,14 @@ func (TakeFarState) kind() *opKind    { return takeFarStateOp }
 func (RequestFarState) kind() *opKind { return wantFarStateOp }
 func (AdvanceFarState) kind() *opKind { return settleFarStateOp }
 
-var takeFarStateOp = describe(opSpec[TakeFarState]{
+var takeFarStateOp = registerOp(opSpec[TakeFarState]{
 	number: 115, name: "take a far state", level: level.Programs, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender: admins,
 	fields: func(f *wire.FieldCodec, o *TakeFarState) { wire.Ints(f, &o.Time) },
 	apply:  onFarStates((*opApplier).takeFarState),
 })
 
-var wantFarStateOp = describe(opSpec[RequestFarState]{
+var wantFarStateOp = registerOp(opSpec[RequestFarState]{
 	number: 116, name: "ask for a far state", level: level.Programs, OpTraits: upkeep, sender: users,
 	readerMay: func(RequestFarState, state.ProposalContext) bool { return true },
 	fields:    func(*wire.FieldCodec, *RequestFarState) {},
@@ -57,19 +57,19 @@ var wantFarStateOp = describe(opSpec[RequestFarState]{
 	}),
 })
 
-var settleFarStateOp = describe(opSpec[AdvanceFarState]{
+var settleFarStateOp = registerOp(opSpec[AdvanceFarState]{
 	number: 117, name: "settle a far state", level: level.Programs, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AdvanceFarState) {
 		wire.Uints(f, &o.Number)
 		wire.Byte(f, &o.Step)
 		wire.Fixed(f, o.Peer[:])
 	},
-	apply: onFarStates((*opApplier).settleFarState),
+	apply: onFarStates((*opApplier).advanceFarState),
 })
 
 // onFarStates adapts the function of an op that changes the far states.
 func onFarStates[T Op](fn func(*opApplier, *FarStates, T) error) func(*opApplier, T) (Result, error) {
-	return plain(func(a *opApplier, op T) error {
+	return withoutResult(func(a *opApplier, op T) error {
 		f, err := readFarStates(a.tx)
 		if err == nil {
 			err = fn(a, &f, op)
@@ -101,7 +101,7 @@ func (a *opApplier) takeFarState(f *FarStates, op TakeFarState) error {
 	return cmp.Or(err, a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
-func (a *opApplier) settleFarState(f *FarStates, op AdvanceFarState) error {
+func (a *opApplier) advanceFarState(f *FarStates, op AdvanceFarState) error {
 	i := slices.IndexFunc(f.List, func(s FarState) bool { return s.Number == op.Number })
 	if i < 0 {
 		return fault.New("far state", fault.NotExist, "number %d", op.Number)
@@ -120,9 +120,9 @@ func (a *opApplier) settleFarState(f *FarStates, op AdvanceFarState) error {
 		return nil
 	case op.Step == FarArrived:
 		s.Holders = sortPeers(append(s.Holders, op.Peer))
-		s.Gapped = without(s.Gapped, []cluster.PeerID{op.Peer})
-		if older := f.List[0]; i > 0 && len(without(older.Holders, without(s.Holders, s.Gapped))) == 0 {
-			return a.settleFarState(f, AdvanceFarState{Number: older.Number, Step: FarObsolete})
+		s.Gapped = withoutPeers(s.Gapped, []cluster.PeerID{op.Peer})
+		if older := f.List[0]; i > 0 && len(withoutPeers(older.Holders, withoutPeers(s.Holders, s.Gapped))) == 0 {
+			return a.advanceFarState(f, AdvanceFarState{Number: older.Number, Step: FarObsolete})
 		}
 		return nil
 	case op.Step == FarYields && s != f.Unfinished():
@@ -130,7 +130,7 @@ func (a *opApplier) settleFarState(f *FarStates, op AdvanceFarState) error {
 	case op.Step == FarYields || op.Step == FarObsolete:
 		err = cmp.Or(a.tx.Delete(snapshotKey(s.slot)), a.leaveEra(s.Snapshot, all))
 	case op.Step == FarPublished:
-		err = a.publish(s, all)
+		err = a.publishFarState(s, all)
 	default:
 		err = fault.New("far state", fault.Invalid, "step %d", op.Step)
 	}
@@ -140,19 +140,19 @@ func (a *opApplier) settleFarState(f *FarStates, op AdvanceFarState) error {
 	return err
 }
 
-func (a *opApplier) publish(s *FarState, all []Snapshot) error {
+func (a *opApplier) publishFarState(s *FarState, all []Snapshot) error {
 	root, err := a.snapshotTop(Root)
 	if err != nil {
 		return err
 	}
-	shelf, err := a.shelf(root, Time(a.c.Time))
+	shelf, err := a.loadSnapshotDir(root, Time(a.c.Time))
 	if err != nil {
 		return err
 	}
 	for s.Name = s.PublicName(); findSnapshot(all, Root, s.Name) >= 0; {
 		s.Name += "+"
 	}
-	return a.shelve(shelf, s.Snapshot, Time(a.c.Time))
+	return a.addToSnapshotDir(shelf, s.Snapshot, Time(a.c.Time))
 }
 
 // outdateFarState notes that a program has changed the drive since the newest far state.
@@ -160,7 +160,7 @@ func (a *opApplier) outdateFarState(by OpEffect) error {
 	if by == Bookkeeping || by == AccessTime {
 		return nil
 	}
-	if e, err := a.history.now(); err != nil || !e.farCurrent {
+	if e, err := a.history.currentEra(); err != nil || !e.farCurrent {
 		return err
 	}
 	a.history.era.farCurrent = false
@@ -170,7 +170,7 @@ func (a *opApplier) outdateFarState(by OpEffect) error {
 // noteFarGaps marks the far states that may contain rec as gapped on the holders for which lacks is true. The leader
 // then checks them again.
 func (a *opApplier) noteFarGaps(rec mapRecord, lacks func(cluster.PeerID) bool) error {
-	if seen, err := a.seen(rec); err != nil || !seen {
+	if seen, err := a.isSeenBySnapshot(rec); err != nil || !seen {
 		return err
 	}
 
@@ -180,10 +180,10 @@ func (a *opApplier) noteFarGaps(rec mapRecord, lacks func(cluster.PeerID) bool) 
 		s := &f.List[i]
 		for _, id := range slices.Clone(s.Stored) {
 			if rec.born < s.Number && lacks(id) {
-				if s.WholeOn(id) {
+				if s.IsCompleteOn(id) {
 					s.Gapped = append(s.Gapped, id)
 				}
-				s.Stored = without(s.Stored, []cluster.PeerID{id})
+				s.Stored = withoutPeers(s.Stored, []cluster.PeerID{id})
 				changed = true
 			}
 		}
@@ -201,7 +201,7 @@ func (a *opApplier) noteReplaced(rec mapRecord, by ReplaceExtents) error {
 	var lost []cluster.PeerID
 	for _, e := range by.New {
 		if e.Off < rec.End() && rec.Off < e.End() {
-			lost = append(lost, without(had, e.Location.Peers)...)
+			lost = append(lost, withoutPeers(had, e.Location.Peers)...)
 		}
 	}
 	if err != nil || len(lost) == 0 {

@@ -26,21 +26,21 @@ type FarState struct {
 	Stored []cluster.PeerID
 }
 
-// Reached returns the peers from which s is offered.
-func (s *FarState) Reached() []cluster.PeerID {
-	return slices.Concat(s.Holders, without(s.Stored, s.Holders))
+// OfferingPeers returns the peers from which s is offered.
+func (s *FarState) OfferingPeers() []cluster.PeerID {
+	return slices.Concat(s.Holders, withoutPeers(s.Stored, s.Holders))
 }
 
-// WholeOn reports whether a peer has all bytes of s, apart from those that layouts keep from it.
-func (s *FarState) WholeOn(id cluster.PeerID) bool {
+// IsCompleteOn reports whether a peer has all bytes of s, apart from those that layouts keep from it.
+func (s *FarState) IsCompleteOn(id cluster.PeerID) bool {
 	return slices.Contains(s.Holders, id) && !slices.Contains(s.Gapped, id)
 }
 
-// Taken returns the moment that s shows.
-func (s *FarState) Taken() time.Time { return time.Unix(0, int64(s.Time)).UTC() }
+// TakenAt returns the moment that s shows.
+func (s *FarState) TakenAt() time.Time { return time.Unix(0, int64(s.Time)).UTC() }
 
 // PublicName returns the name under which s is offered after a loss.
-func (s *FarState) PublicName() string { return "far-" + s.Taken().Format("2006-01-02T15-04-05Z") }
+func (s *FarState) PublicName() string { return "far-" + s.TakenAt().Format("2006-01-02T15-04-05Z") }
 
 // FarStates describes the far states of a drive.
 type FarStates struct {
@@ -54,8 +54,8 @@ const farStatesMax = 2
 
 var farKey = []byte{tag, 'F'}
 
-// internal reports whether s is a far state. No directory lists these.
-func (s Snapshot) internal() bool { return s.Name == "" }
+// isFarState reports whether s is a far state. No directory lists these.
+func (s Snapshot) isFarState() bool { return s.Name == "" }
 
 func (f *FarStates) encode() []byte {
 	b := wire.AppendUint(wire.AppendBool(wire.AppendInt(nil, int64(f.Last)), f.Wanted), uint64(len(f.List)))
@@ -91,7 +91,7 @@ func readFarStates(r stateReader) (f FarStates, err error) {
 
 	e, err := readEra(r)
 	f.Current = e.farCurrent
-	return f, cmp.Or(err, corrupt("far states", d.Done()))
+	return f, cmp.Or(err, wrapCorrupt("far states", d.Done()))
 }
 
 // FarStates returns the far states.
@@ -105,8 +105,8 @@ func (f *FarStates) Newest() *FarState {
 	return &f.List[len(f.List)-1]
 }
 
-// On returns the newest state of which a peer is a holder, or nil.
-func (f *FarStates) On(id cluster.PeerID) *FarState {
+// NewestOn returns the newest state of which a peer is a holder, or nil.
+func (f *FarStates) NewestOn(id cluster.PeerID) *FarState {
 	for i, s := range slices.Backward(f.List) {
 		if slices.Contains(s.Holders, id) {
 			return &f.List[i]
@@ -123,8 +123,8 @@ func (f *FarStates) Unfinished() *FarState {
 		return s
 	}
 	older := &f.List[0]
-	needed := slices.ContainsFunc(s.Holders, func(id cluster.PeerID) bool { return !older.WholeOn(id) })
-	if needed || len(without(older.Holders, s.Holders)) == 0 {
+	needed := slices.ContainsFunc(s.Holders, func(id cluster.PeerID) bool { return !older.IsCompleteOn(id) })
+	if needed || len(withoutPeers(older.Holders, s.Holders)) == 0 {
 		return nil
 	}
 	return s
@@ -153,21 +153,21 @@ func (v *FullView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 	// A peer cannot withdraw the only replica. So after a loss its far-only records prove nothing, and another state
 	// must follow, if there is room for one.
 	doubted := slices.Contains(s.Gapped, id) && len(f.List) < farStatesMax
-	from := extentsOf(0)
+	from := extentPrefix(0)
 	lacks := false
 	if sum.Late[id].Extents == 0 { // the histogram leaves out only records of shadows
-		from = extentsOf(shadows.of(0))
+		from = extentPrefix(shadows.inoOf(0))
 	}
 
-	err = scan(v.r, prefix('x'), from, func(k, b []byte) (bool, error) {
-		rec, err := decodeRecord(int64(number(k, 10)), b)
+	err = scan(v.r, keyPrefix('x'), from, func(k, b []byte) (bool, error) {
+		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		switch {
 		case err != nil || rec.born >= s.Number:
-		case !rec.farOnly():
+		case !rec.isFarOnly():
 			lacks, err = v.waitsFor(id, rec)
-		case !rec.nowhere() && (doubted || !slices.Contains(rec.Location.Peers, id)):
+		case !rec.hasNoHolder() && (doubted || !slices.Contains(rec.Location.Peers, id)):
 			var seenUpto uint64
-			_, seenUpto, err = v.fileOf(Ino(number(k, 2)))
+			_, seenUpto, err = v.fileOfShadow(Ino(uint64At(k, 2)))
 			lacks = seenUpto >= s.Number
 		}
 		return !lacks, err
@@ -180,14 +180,14 @@ func (v *FullView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 func (v *FullView) FarOffers(left []cluster.PeerID) ([]FarState, error) {
 	f, err := v.FarStates()
 	left = sortPeers(slices.Clone(left))
-	held := slices.DeleteFunc(f.List, func(s FarState) bool { return !anyMember(left, s.Reached()) })
+	held := slices.DeleteFunc(f.List, func(s FarState) bool { return !anyMember(left, s.OfferingPeers()) })
 	if err != nil || len(held) == 0 {
 		return nil, err
 	}
 
 	members, err := state.NewView(v.r).Members()
 	homeStays := slices.ContainsFunc(members, func(m cluster.Member) bool {
-		wasFar := slices.ContainsFunc(held, func(s FarState) bool { return slices.Contains(s.Reached(), m.ID) })
+		wasFar := slices.ContainsFunc(held, func(s FarState) bool { return slices.Contains(s.OfferingPeers(), m.ID) })
 		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(left, m.ID)
 	})
 	lost, lostErr := v.LostForFar(left)
@@ -203,7 +203,7 @@ func (v *FullView) LostForFar(left []cluster.PeerID) (lost bool, err error) {
 		eachBucket(v.r, func(b replicaBucket) {
 			lost = lost || (!b.goal.MayStayNear() && !b.goal.Version && !anyMember(left, b.peers))
 		}),
-		eachStripes(v.r, func(b stripeBucket) { lost = lost || !b.readable(left) }))
+		eachStripeBucket(v.r, func(b stripeBucket) { lost = lost || !b.isReadableFrom(left) }))
 	return lost, err
 }
 
@@ -211,9 +211,9 @@ func (v *FullView) LostForFar(left []cluster.PeerID) (lost bool, err error) {
 func (v *FullView) InFarStates() func(Inode) bool {
 	all, listErr := readSnapshots(v.r)
 	j, judgeErr := v.Judge()
-	r := newReach(v.r, slices.DeleteFunc(all, func(s Snapshot) bool { return !s.internal() }))
+	r := newSnapshotMembership(v.r, slices.DeleteFunc(all, func(s Snapshot) bool { return !s.isFarState() }))
 	return func(n Inode) bool {
-		in, err := r.newest(n.Ino, 0, math.MaxUint64)
+		in, err := r.newestContaining(n.Ino, 0, math.MaxUint64)
 		return cmp.Or(listErr, judgeErr, err) != nil || (in != 0 && len(j.FarFor(n.Layout.Goal())) > 0)
 	}
 }

@@ -24,14 +24,14 @@ type AddFarShards struct {
 
 func (AddFarShards) kind() *opKind { return addFarShardsOp }
 
-var addFarShardsOp = describe(opSpec[AddFarShards]{
+var addFarShardsOp = registerOp(opSpec[AddFarShards]{
 	number: 119, name: "add the far copy of a stripe", level: level.Programs, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AddFarShards) {
 		wire.Fixed(f, o.Stripe[:])
 		wire.Fixed(f, o.Peer[:])
 	},
-	apply: plain(func(a *opApplier, o AddFarShards) error {
-		s, err := a.stripe(o.Stripe)
+	apply: withoutResult(func(a *opApplier, o AddFarShards) error {
+		s, err := a.loadStripe(o.Stripe)
 		if err != nil {
 			return err
 		}
@@ -43,12 +43,12 @@ func (a *opApplier) addFarShards(s *loadedStripe, id cluster.PeerID) error {
 	if s == nil || slices.Contains(s.Peers, id) || slices.Contains(s.Far, id) {
 		return fault.New("far copy", fault.Conflict, "the stripe has changed")
 	}
-	err := a.member(id)
+	err := a.checkMember(id)
 	s.Far = sortPeers(append(slices.Clone(s.Far), id))
 	for i := 0; i < int(s.Data) && err == nil; i++ {
 		shard, _ := s.ShardOn(i, id)
 		a.ch.Added = append(a.ch.Added, MapEntry{Striped, shard})
-		err = a.hold(shard.Span, []cluster.PeerID{id})
+		err = a.addRefs(shard.Span, []cluster.PeerID{id})
 	}
 	return err
 }
@@ -74,9 +74,9 @@ func (s *Stripe) needsFarCopy(j *placement.SafetyJudge) bool {
 	return v.Spare() < 0 || (!v.Safe() && slices.ContainsFunc(s.Far, j.Counts))
 }
 
-// readable reports whether the given peers, which are sorted, have all data of the stripes.
-func (b stripeBucket) readable(there []cluster.PeerID) bool {
-	have, _ := b.state(there)
+// isReadableFrom reports whether the given peers, which are sorted, have all data of the stripes.
+func (b stripeBucket) isReadableFrom(there []cluster.PeerID) bool {
+	have, _ := b.shardCounts(there)
 	return have >= int(b.data) || anyMember(there, b.far)
 }
 
@@ -94,18 +94,19 @@ func (a *opApplier) wholeCopies(rec mapRecord) ([]cluster.PeerID, error) {
 	if !rec.striped() {
 		return rec.Location.Peers, nil
 	}
-	s, err := a.stripe(rec.Span.Extent)
+	s, err := a.loadStripe(rec.Span.Extent)
 	if s == nil {
 		return nil, err
 	}
 	return s.Far, nil
 }
 
-// farWithout returns the far members that get no copy of a new stripe. It must not take a piece that they have.
-func (a *opApplier) farWithout(s Stripe) ([]cluster.PeerID, error) {
+// farPeersWithoutCopy returns the far members that get no copy of a new stripe. It must not take a piece that they
+// have.
+func (a *opApplier) farPeersWithoutCopy(s Stripe) ([]cluster.PeerID, error) {
 	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Programs {
 		return nil, err
 	}
-	j, err := a.judge()
-	return without(j.FarMembers(), s.Far), err
+	j, err := a.newJudge()
+	return withoutPeers(j.FarMembers(), s.Far), err
 }

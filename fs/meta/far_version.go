@@ -29,7 +29,7 @@ const KeepNearMax = DropMax / 4
 
 func (KeepVersionsNear) kind() *opKind { return keepNearOp }
 
-var keepNearOp = describe(opSpec[KeepVersionsNear]{
+var keepNearOp = registerOp(opSpec[KeepVersionsNear]{
 	number: 166, name: "keep versions near", level: level.Everyday, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *KeepVersionsNear) {
 		wire.List(f, &o.Records, KeepNearMax, func(r *VersionRecord) {
@@ -37,7 +37,7 @@ var keepNearOp = describe(opSpec[KeepVersionsNear]{
 			wire.Ints(f, &r.End)
 		})
 	},
-	apply: plain(func(a *opApplier, o KeepVersionsNear) error {
+	apply: withoutResult(func(a *opApplier, o KeepVersionsNear) error {
 		for _, r := range o.Records {
 			if err := a.keepNear(r); err != nil {
 				return err
@@ -47,17 +47,17 @@ var keepNearOp = describe(opSpec[KeepVersionsNear]{
 	}),
 })
 
-// onlyVersion reports whether nothing but the version e keeps its inode n.
-func (e *TrashEntry) onlyVersion(n *Inode) bool {
+// isSoleHolder reports whether nothing but the version e keeps its inode n.
+func (e *TrashEntry) isSoleHolder(n *Inode) bool {
 	return e.IsVersion() && n.InTrash() && n.trash.entries == 1
 }
 
 func (a *opApplier) keepNear(r VersionRecord) error {
-	e, n, err := a.trashed(r.Key)
-	if err != nil || n == nil || !e.onlyVersion(&n.Inode) {
+	e, n, err := a.loadTrashEntry(r.Key)
+	if err != nil || n == nil || !e.isSoleHolder(&n.Inode) {
 		return err
 	}
-	rec, there, err := a.record(n.Ino, r.End)
+	rec, there, err := a.loadRecord(n.Ino, r.End)
 	if err != nil || !there || rec.striped() || rec.Inline != "" {
 		return err
 	}
@@ -72,8 +72,9 @@ func (a *opApplier) markAsVersion(n *loadedInode, rec mapRecord, mark bool) erro
 	return a.addRecord(n, rec)
 }
 
-// unmark takes the marks from as many records of an entry's file as are left, and reports whether some remain.
-func (a *opApplier) unmark(e TrashEntry, n *loadedInode, left *int) (more bool, err error) {
+// clearVersionMarks takes the marks from as many records of an entry's file as are left, and reports whether some
+// remain.
+func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, left *int) (more bool, err error) {
 	if !e.IsVersion() {
 		return false, nil
 	}
@@ -93,19 +94,19 @@ func (a *opApplier) unmark(e TrashEntry, n *loadedInode, left *int) (more bool, 
 	return len(marked) > 0, err
 }
 
-// ToKeepNear returns a function that lists the records of an entry which wait for a far member, although only a version
-// needs them. Stripes are left out, because they travel as a whole.
-func (v *FullView) ToKeepNear() (func(TrashEntry) ([]VersionRecord, error), error) {
+// VersionRecordLister returns a function that lists the records of an entry which wait for a far member, although only
+// a version needs them. Stripes are left out, because they travel as a whole.
+func (v *FullView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, error), error) {
 	all, listErr := readSnapshots(v.r)
 	j, err := v.Judge()
-	f := &FreeingForecast{v: v, staying: newReach(v.r, all)} // with the far states
+	f := &FreeingForecast{v: v, staying: newSnapshotMembership(v.r, all)} // with the far states
 	return func(e TrashEntry) (list []VersionRecord, err error) {
 		n, there, err := getInode(v.r, e.Ino)
-		if err != nil || !there || !e.onlyVersion(&n) {
+		if err != nil || !there || !e.isSoleHolder(&n) {
 			return nil, err
 		}
 
-		err = f.unseen(&n, func(rec mapRecord) error {
+		err = f.eachUnneededRecord(&n, func(rec mapRecord) error {
 			if !rec.striped() && j.Verdict(rec.goal, rec.Location.Peers).Late > 0 {
 				list = append(list, VersionRecord{e.Key, rec.End()})
 			}

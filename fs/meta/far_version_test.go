@@ -58,7 +58,7 @@ func TestSnapshotsAndRemovedFilesStillGetFarCopies(t *testing.T) {
 
 	v := d.view()
 	defer v.Close()
-	recordsOf := must(v.ToKeepNear())
+	recordsOf := must(v.VersionRecordLister())
 	var near []VersionRecord
 	for _, e := range d.trashed() {
 		near = append(near, must(recordsOf(e))...)

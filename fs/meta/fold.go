@@ -7,11 +7,11 @@ import (
 	"dfs/net/frozen"
 )
 
-// Fold returns name without case: names that differ only in case have the same fold. It uses simple case folding, rune
-// by rune, like Windows. Invalid UTF-8 does not change. A name of lower-case letters is its own fold.
+// FoldCase returns name without case: names that differ only in case have the same fold. It uses simple case folding,
+// rune by rune, like Windows. Invalid UTF-8 does not change. A name of lower-case letters is its own fold.
 //
 // Folds are part of the format, because the keys of dentries contain them. A test fixes them.
-func Fold(name string) string { return foldBy(frozen.Fold, name) }
+func FoldCase(name string) string { return foldBy(frozen.Fold, name) }
 
 func foldBy(foldRune func(rune) rune, name string) string {
 	if !strings.ContainsFunc(name, func(r rune) bool { return r >= utf8.RuneSelf || ('A' <= r && r <= 'Z') }) {

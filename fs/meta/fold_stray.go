@@ -6,15 +6,15 @@ import "dfs/net/frozen"
 // keys. Such an entry is a stray. It stays in its place, to which backlinks and snapshots lead, until its name is
 // removed. DESIGN.md has the reasons.
 
-// findStray returns the stray with a name, if there is one. For most names it reads nothing.
-func findStray(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
+// findMisfolded returns the stray with a name, if there is one. For most names it reads nothing.
+func findMisfolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
 	if !dir.folded || !frozen.FoldsDiffer(name) {
 		return storedDentry{}, false, nil
 	}
-	return probe(r, dir.Ino, cursorOf(hashFolded(strayFold(name), name)), name)
+	return probeDent(r, dir.Ino, cursorOf(hashFolded(oldReleaseFold(name), name)), name)
 }
 
-func strayFold(name string) string { return foldBy(frozen.Fold17, name) }
+func oldReleaseFold(name string) string { return foldBy(frozen.Fold17, name) }
 
 // reachableEntries is Entries without those that no look-up reaches, because a stray has the same name.
 func (v *FullView) reachableEntries(dir *Inode, after DirCursor, limit int) ([]Dentry, error) {
@@ -23,7 +23,7 @@ func (v *FullView) reachableEntries(dir *Inode, after DirCursor, limit int) ([]D
 		return nil, err
 	}
 	for i := range list {
-		stray, ok, err := findStray(v.r, dir, list[i].Name)
+		stray, ok, err := findMisfolded(v.r, dir, list[i].Name)
 		if err != nil {
 			return nil, err
 		}

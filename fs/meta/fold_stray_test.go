@@ -15,7 +15,7 @@ func asGo127(fn func()) {
 	was := hashName
 	defer func() { hashName = was }()
 	hashName = func(_ bool, name string) uint64 {
-		return hashFolded(strings.ReplaceAll(Fold(name), "\ufb06", "\ufb05"), name)
+		return hashFolded(strings.ReplaceAll(FoldCase(name), "\ufb06", "\ufb05"), name)
 	}
 	fn()
 }
@@ -27,7 +27,7 @@ func (d *drive) shows(dir Ino, name string, want Ino) {
 	defer v.Close()
 	exact, err := v.Child(dir, name)
 	folded, _ := d.folded(dir, strings.Replace(name, "P", "p", 1))
-	if err != nil || Live(exact) != want || Live(folded) != want {
+	if err != nil || LiveIno(exact) != want || LiveIno(folded) != want {
 		d.t.Fatalf("%s is inode %d (%v), and %d without case; want %d", name, exact, err, folded, want)
 	}
 	var listed []Ino
@@ -41,7 +41,7 @@ func (d *drive) shows(dir Ino, name string, want Ino) {
 		}
 		after = page[0].Cursor
 		if page[0].Name == name {
-			listed = append(listed, Live(page[0].Inode.Ino))
+			listed = append(listed, LiveIno(page[0].Inode.Ino))
 		}
 	}
 	if (want != 0 || listed != nil) && !slices.Equal(listed, []Ino{want}) {
@@ -85,7 +85,7 @@ func TestNamesOfBothCompilersStayReachable(t *testing.T) {
 				change(d, dir, file)
 				d.prune()
 				d.shows(s.Root(), strayName, file)
-				d.shows(shelves.of(dir), strayName, dir)
+				d.shows(shelves.inoOf(dir), strayName, dir)
 			})
 		}
 	}

@@ -24,11 +24,11 @@ func TestFold(t *testing.T) {
 		"\xff\xfeA":      "\xff\xfea",
 		"日本\U00010400":   "日本\U00010428",
 	} {
-		if got := Fold(name); Fold(got) != got || got != Fold(want) {
-			t.Errorf("%q folds to %q, want %q", name, got, Fold(want))
+		if got := FoldCase(name); FoldCase(got) != got || got != FoldCase(want) {
+			t.Errorf("%q folds to %q, want %q", name, got, FoldCase(want))
 		}
 	}
-	if Fold("ΣΑΣ") != Fold("σας") || Fold("a") == Fold("ä") || Fold("İ") == Fold("i") {
+	if FoldCase("ΣΑΣ") != FoldCase("σας") || FoldCase("a") == FoldCase("ä") || FoldCase("İ") == FoldCase("i") {
 		t.Error("folds are too fine or too coarse")
 	}
 }

@@ -41,14 +41,14 @@ func (v *FullView) FragmentedWindows(
 		}
 	}
 
-	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
+	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 {
 			done = false
 			return false, nil
 		}
 
-		here := WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
+		here := WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
 		if off := (here.End - 1) / WindowBytes * WindowBytes; at.Pieces == 0 || at.Ino != here.Ino || at.Off != off {
 			end()
 			at = FragmentedWindow{Ino: here.Ino, Off: off}
@@ -60,14 +60,14 @@ func (v *FullView) FragmentedWindows(
 			return false, err
 		}
 		last = here
-		if rec.striped() || rec.farOnly() { // these stay
+		if rec.striped() || rec.isFarOnly() { // these stay
 			return true, nil
 		}
 
 		seam := false
 		g.shadow = here.Ino.IsShadow()
 		if at.Pieces > 0 && rec.Continues(previous.Extent) {
-			if seam, err = g.seam(previous, rec); err != nil {
+			if seam, err = g.differInAge(previous, rec); err != nil {
 				return false, err
 			}
 		}
@@ -76,7 +76,7 @@ func (v *FullView) FragmentedWindows(
 		if !seam {
 			at.Pieces++
 		}
-		if t := writtenAt(rec.Span.Extent); t.After(at.Newest) {
+		if t := extentCreationTime(rec.Span.Extent); t.After(at.Newest) {
 			at.Newest = t
 		}
 		return true, nil
@@ -92,9 +92,9 @@ func (v *FullView) FragmentedWindows(
 	return list, before, false, nil
 }
 
-// writtenAt returns the creation time of an extent from its ID, by the clock of its writer. If that clock was far
-// ahead, the extent counts as old. It reads this peer's clock, so no op may use it.
-func writtenAt(id blockstore.ID) time.Time {
+// extentCreationTime returns the creation time of an extent from its ID, by the clock of its writer. If that clock was
+// far ahead, the extent counts as old. It reads this peer's clock, so no op may use it.
+func extentCreationTime(id blockstore.ID) time.Time {
 	t := time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16))
 	if clock.IsFarAhead(t, time.Now()) {
 		return time.Time{}

@@ -49,17 +49,17 @@ type peerExtent struct {
 	peer cluster.PeerID
 }
 
-// Freeing begins a prediction in which the given snapshots are deleted.
-func (v *FullView) Freeing(without []Snapshot) (*FreeingForecast, error) {
-	r, err := v.reachWithout(without)
+// NewFreeingForecast begins a prediction in which the given snapshots are deleted.
+func (v *FullView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
+	r, err := v.reachExcluding(without)
 	return &FreeingForecast{v: v, staying: r, Bytes: map[cluster.PeerID]int64{}, left: map[peerExtent]refCounts{},
 		live: map[blockstore.ID]uint32{}, missing: map[string]int{}, idle: map[peerExtent]bool{}}, err
 }
 
-// reachWithout leaves out the far states too, because they keep no room on the near peers that is needed.
-func (v *FullView) reachWithout(gone []Snapshot) (*snapshotMembership, error) {
+// reachExcluding leaves out the far states too, because they keep no room on the near peers that is needed.
+func (v *FullView) reachExcluding(gone []Snapshot) (*snapshotMembership, error) {
 	all, err := v.Snapshots()
-	return newReach(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
+	return newSnapshotMembership(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
 		return slices.ContainsFunc(gone, func(x Snapshot) bool { return x.Number == s.Number })
 	})), err
 }
@@ -79,8 +79,8 @@ func (f *FreeingForecast) CountMissing(j *placement.SafetyJudge) error {
 	}
 	err := eachBucket(f.v.r, func(b replicaBucket) { add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks) })
 	if err == nil {
-		err = eachStripes(f.v.r, func(b stripeBucket) {
-			key := stripesKey(&Stripe{Data: b.data, Parity: b.parity, Peers: b.peers, Far: b.far})
+		err = eachStripeBucket(f.v.r, func(b stripeBucket) {
+			key := stripeBucketKey(&Stripe{Data: b.data, Parity: b.parity, Peers: b.peers, Far: b.far})
 			add(key, placement.RedundancyGoal{Data: b.data, Parity: b.parity}, b.peers, b.blocks)
 		})
 	}
@@ -88,7 +88,7 @@ func (f *FreeingForecast) CountMissing(j *placement.SafetyJudge) error {
 	if err != nil || len(byPeers) == 0 {
 		return err
 	}
-	return eachRepeated(f.v.r, func(peers []cluster.PeerID, bytes int64) { // the histogram counts each record
+	return eachMultiplyShared(f.v.r, func(peers []cluster.PeerID, bytes int64) { // the histogram counts each record
 		for _, i := range byPeers[string(appendPeers(nil, peers))] {
 			less := min(bytes, f.Missing[i].Bytes)
 			f.Missing[i].Bytes -= less
@@ -97,9 +97,9 @@ func (f *FreeingForecast) CountMissing(j *placement.SafetyJudge) error {
 	})
 }
 
-// eachRepeated calls fn for each extent with blocks that several records name. bytes is the size of all but the first
-// reference to each block.
-func eachRepeated(r stateReader, fn func(peers []cluster.PeerID, bytes int64)) error {
+// eachMultiplyShared calls fn for each extent with blocks that several records name. bytes is the size of all but the
+// first reference to each block.
+func eachMultiplyShared(r stateReader, fn func(peers []cluster.PeerID, bytes int64)) error {
 	var id blockstore.ID
 	var peers []cluster.PeerID
 	var most int64
@@ -112,13 +112,13 @@ func eachRepeated(r stateReader, fn func(peers []cluster.PeerID, bytes int64)) e
 	}
 	defer end()
 
-	return scan(r, prefix('s'), nil, func(k, b []byte) (bool, error) {
+	return scan(r, keyPrefix('s'), nil, func(k, b []byte) (bool, error) {
 		if next := blockstore.ID(k[2:]); next != id {
 			end()
 			id = next
 		}
 
-		ts, err := decodeTallies(b)
+		ts, err := decodeRefCounts(b)
 		var blocks int64
 		for _, t := range ts {
 			blocks += int64(t.refs-1) * int64(t.end-t.first)
@@ -131,20 +131,22 @@ func eachRepeated(r stateReader, fn func(peers []cluster.PeerID, bytes int64)) e
 	})
 }
 
-// Shadows deletes the old bytes of files that no remaining snapshot needs. Call it at most once.
-func (f *FreeingForecast) Shadows() error { return f.shadowsUnder(prefix('Y')) }
+// DeleteShadows deletes the old bytes of files that no remaining snapshot needs. Call it at most once.
+func (f *FreeingForecast) DeleteShadows() error { return f.deleteShadowsUnder(keyPrefix('Y')) }
 
-// ShadowsOf is Shadows for one file, which may be gone.
-func (f *FreeingForecast) ShadowsOf(file Ino) error { return f.shadowsUnder(shadowsOf(file)) }
+// DeleteShadowsOf is Shadows for one file, which may be gone.
+func (f *FreeingForecast) DeleteShadowsOf(file Ino) error {
+	return f.deleteShadowsUnder(shadowPrefix(file))
+}
 
-func (f *FreeingForecast) shadowsUnder(keys []byte) error {
+func (f *FreeingForecast) deleteShadowsUnder(keys []byte) error {
 	return scan(f.v.r, keys, nil, func(k, b []byte) (bool, error) {
 		s, err := decodeShadow(k, b)
 		if err != nil {
 			return false, err
 		}
 
-		seenBy, err := f.staying.newest(s.file, 0, s.number)
+		seenBy, err := f.staying.newestContaining(s.file, 0, s.number)
 		if err != nil || seenBy == s.number {
 			return true, err
 		}
@@ -153,21 +155,21 @@ func (f *FreeingForecast) shadowsUnder(keys []byte) error {
 		if err != nil {
 			return false, err
 		}
-		return true, f.bornSince(&n, seenBy, f.release)
+		return true, f.eachRecordBornSince(&n, seenBy, f.releaseRecord)
 	})
 }
 
-// File deletes a file. Call it at most once for each.
-func (f *FreeingForecast) File(n Inode) error { return f.unseen(&n, f.release) }
+// DeleteFile deletes a file. Call it at most once for each.
+func (f *FreeingForecast) DeleteFile(n Inode) error { return f.eachUnneededRecord(&n, f.releaseRecord) }
 
 // HeldWith is like Held, if some files are deleted too. It always includes the bytes that no snapshot needs any more.
 func (v *FullView) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
-	size, err := v.Held(append([]Snapshot{{}}, of...)) // no snapshot has the number 0
+	size, err := v.BytesHeldBy(append([]Snapshot{{}}, of...)) // no snapshot has the number 0
 	if err != nil {
 		return 0, err
 	}
 
-	f, err := v.Freeing(of)
+	f, err := v.NewFreeingForecast(of)
 	if err != nil {
 		return 0, err
 	}
@@ -175,7 +177,7 @@ func (v *FullView) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
 	for ino := range files {
 		n, there, err := getInode(v.r, ino)
 		if err == nil && there {
-			err = f.unseen(&n, func(rec mapRecord) error { size += rec.Span.Bytes(); return nil })
+			err = f.eachUnneededRecord(&n, func(rec mapRecord) error { size += rec.Span.Bytes(); return nil })
 		}
 		if err != nil {
 			return 0, err
@@ -184,21 +186,21 @@ func (v *FullView) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
 	return size, nil
 }
 
-// unseen calls fn for the records of a file that no remaining snapshot needs.
-func (f *FreeingForecast) unseen(n *Inode, fn func(mapRecord) error) error {
-	if n.Type != File || n.allInline() {
+// eachUnneededRecord calls fn for the records of a file that no remaining snapshot needs.
+func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(mapRecord) error) error {
+	if n.Type != File || n.isAllInline() {
 		return nil
 	}
-	seenBy, err := f.staying.newest(n.Ino, 0, math.MaxUint64)
+	seenBy, err := f.staying.newestContaining(n.Ino, 0, math.MaxUint64)
 	if err != nil {
 		return err
 	}
-	return f.bornSince(n, seenBy, fn)
+	return f.eachRecordBornSince(n, seenBy, fn)
 }
 
-func (f *FreeingForecast) bornSince(n *Inode, snapshot uint64, fn func(mapRecord) error) (failed error) {
+func (f *FreeingForecast) eachRecordBornSince(n *Inode, snapshot uint64, fn func(mapRecord) error) (failed error) {
 	if err := scanRecords(f.v.r, n, 0, func(rec mapRecord) bool {
-		if rec.Inline == "" && !rec.farOnly() && rec.born >= snapshot {
+		if rec.Inline == "" && !rec.isFarOnly() && rec.born >= snapshot {
 			failed = fn(rec)
 		}
 		return failed == nil
@@ -208,17 +210,17 @@ func (f *FreeingForecast) bornSince(n *Inode, snapshot uint64, fn func(mapRecord
 	return failed
 }
 
-func (f *FreeingForecast) release(rec mapRecord) error {
+func (f *FreeingForecast) releaseRecord(rec mapRecord) error {
 	var most int64
 	for _, p := range rec.holders() {
-		gone, err := f.take(rec, p)
+		gone, err := f.dropRefs(rec, p)
 		if err != nil {
 			return err
 		}
 		blocks := gone.Len()
 		if rec.striped() {
 			f.Size += int64(blocks) * blockstore.Size
-			return f.leaveShard(rec.Span.Extent, blocks)
+			return f.releaseShard(rec.Span.Extent, blocks)
 		}
 
 		bytes := int64(blocks) * blockstore.Size
@@ -230,14 +232,14 @@ func (f *FreeingForecast) release(rec mapRecord) error {
 	}
 
 	f.Size += most
-	f.spare(bucketKey(rec.goal, rec.Location.Peers), most)
+	f.reduceMissing(bucketKey(rec.goal, rec.Location.Peers), most)
 	return nil
 }
 
-// take removes rec's references on a peer, and returns the blocks that have none left.
-func (f *FreeingForecast) take(rec mapRecord, p cluster.PeerID) (blockset.Set, error) {
+// dropRefs removes rec's references on a peer, and returns the blocks that have none left.
+func (f *FreeingForecast) dropRefs(rec mapRecord, p cluster.PeerID) (blockset.Set, error) {
 	if !rec.shared {
-		return blockset.Set{rec.run()}, nil
+		return blockset.Set{rec.blockRun()}, nil
 	}
 
 	at := peerExtent{rec.Span.Extent, p}
@@ -245,19 +247,19 @@ func (f *FreeingForecast) take(rec mapRecord, p cluster.PeerID) (blockset.Set, e
 	if !known {
 		b, _, err := f.v.r.Get(shareKey(at.id, p))
 		if err == nil {
-			ts, err = decodeTallies(b)
+			ts, err = decodeRefCounts(b)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 
-	ts, gone := ts.take(rec.Span.First, rec.Span.First+rec.Span.Count)
+	ts, gone := ts.dropRef(rec.Span.First, rec.Span.First+rec.Span.Count)
 	f.left[at] = ts
 	return gone, nil
 }
 
-func (f *FreeingForecast) leaveShard(shard blockstore.ID, blocks uint32) error {
+func (f *FreeingForecast) releaseShard(shard blockstore.ID, blocks uint32) error {
 	s, there, err := f.v.Stripe(shard)
 	if err != nil || !there {
 		return err
@@ -274,13 +276,13 @@ func (f *FreeingForecast) leaveShard(shard blockstore.ID, blocks uint32) error {
 			f.Bytes[p] += bytes
 			f.noteSpan(p, blockstore.Span{Extent: placement.ShardOf(s.ID, i), Count: s.Blocks})
 		}
-		f.spare(stripesKey(&s), bytes)
+		f.reduceMissing(stripeBucketKey(&s), bytes)
 	}
 	return nil
 }
 
-// spare notes that repair need not copy some bytes of a bucket.
-func (f *FreeingForecast) spare(bucket []byte, bytes int64) {
+// reduceMissing notes that repair need not copy some bytes of a bucket.
+func (f *FreeingForecast) reduceMissing(bucket []byte, bytes int64) {
 	if i, is := f.missing[string(bucket)]; is {
 		f.Missing[i].Bytes = max(0, f.Missing[i].Bytes-bytes)
 	}
@@ -294,20 +296,20 @@ func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (
 		helps = helps || (missing && lacks) || (slices.Contains(peers, p) && !f.idle[peerExtent{id, p}])
 	}
 
-	err = f.unseen(&n, func(rec mapRecord) error {
+	err = f.eachUnneededRecord(&n, func(rec mapRecord) error {
 		if helps {
 			return nil
 		}
 		if rec.striped() {
 			s, _, err := f.v.Stripe(rec.Span.Extent)
 			for i := 0; i < len(s.Peers) && f.live[s.ID] == 0; i++ {
-				freed(stripesKey(&s), placement.ShardOf(s.ID, i), s.Peers[i])
+				freed(stripeBucketKey(&s), placement.ShardOf(s.ID, i), s.Peers[i])
 			}
 			return err
 		}
 
 		for _, p := range rec.Location.Peers {
-			if !rec.shared || !f.left[peerExtent{rec.Span.Extent, p}].blocks().Covers(rec.run()) {
+			if !rec.shared || !f.left[peerExtent{rec.Span.Extent, p}].blocks().Covers(rec.blockRun()) {
 				freed(bucketKey(rec.goal, rec.Location.Peers), rec.Span.Extent, p)
 			}
 		}
@@ -316,7 +318,7 @@ func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (
 	return helps, err
 }
 
-func (rec mapRecord) run() blockset.Run {
+func (rec mapRecord) blockRun() blockset.Run {
 	return blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
 }
 
@@ -328,7 +330,7 @@ func (s SharedBlocks) Add(v *FullView, n Inode) (again int64, err error) {
 	err = scanRecords(v.r, &n, 0, func(rec mapRecord) bool {
 		if id := rec.Span.Extent; rec.shared {
 			had := s[id].Len()
-			s[id] = s[id].Add(rec.run())
+			s[id] = s[id].Add(rec.blockRun())
 			again += int64(had+rec.Span.Count-s[id].Len()) * blockstore.Size
 		}
 		return true

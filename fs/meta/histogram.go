@@ -37,7 +37,7 @@ func readCounters(r stateReader) (c driveCounters, err error) {
 	if d.Err() == nil && d.Len() > 0 {
 		c.logged = d.Uint()
 	}
-	return c, corrupt("counters", d.Done())
+	return c, wrapCorrupt("counters", d.Done())
 }
 
 func (c driveCounters) encode() []byte {
@@ -60,8 +60,8 @@ type replicaBucket struct {
 	blocks  uint64
 }
 
-// state returns the number of replicas on members, and the number that there should be.
-func (b replicaBucket) state(members []cluster.PeerID) (have, want int) {
+// replicaCounts returns the number of replicas on members, and the number that there should be.
+func (b replicaBucket) replicaCounts(members []cluster.PeerID) (have, want int) {
 	for _, p := range b.peers {
 		if isMember(members, p) {
 			have++
@@ -72,7 +72,7 @@ func (b replicaBucket) state(members []cluster.PeerID) (have, want int) {
 
 // bucketKey returns the key of a bucket. Zones and the mark of versions come last, and only if they are needed.
 func bucketKey(g placement.RedundancyGoal, peers []cluster.PeerID) []byte {
-	b := append(prefix('h'), g.Copies)
+	b := append(keyPrefix('h'), g.Copies)
 	for _, p := range sortPeers(slices.Clone(peers)) {
 		b = append(b, p[:]...)
 	}
@@ -85,7 +85,7 @@ func bucketKey(g placement.RedundancyGoal, peers []cluster.PeerID) []byte {
 	return b
 }
 
-// splitBucketKey is the inverse of bucketKey and of stripesKey. The far peers of stripes follow the others.
+// splitBucketKey is the inverse of bucketKey and of stripeBucketKey. The far peers of stripes follow the others.
 func splitBucketKey(k []byte) (g placement.RedundancyGoal, peers []cluster.PeerID) {
 	if k[1] == 'j' {
 		g = placement.RedundancyGoal{Data: k[2], Parity: k[3]}
@@ -106,11 +106,11 @@ func splitBucketKey(k []byte) (g placement.RedundancyGoal, peers []cluster.PeerI
 }
 
 func eachBucket(r stateReader, fn func(replicaBucket)) error {
-	return scan(r, prefix('h'), nil, func(k, v []byte) (more bool, err error) {
+	return scan(r, keyPrefix('h'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
 		goal, peers := splitBucketKey(k)
 		fn(replicaBucket{goal: goal, peers: peers, extents: d.Uint(), blocks: d.Uint()})
-		return true, corrupt("histogram", d.Done())
+		return true, wrapCorrupt("histogram", d.Done())
 	})
 }
 
@@ -122,7 +122,7 @@ func readMembers(r stateReader) ([]cluster.PeerID, error) {
 	}
 	d := wire.NewReader(b)
 	ps := readPeers(d, peersMax)
-	return ps, corrupt("members", d.Done())
+	return ps, wrapCorrupt("members", d.Done())
 }
 
 func isMember(members []cluster.PeerID, p cluster.PeerID) bool {
@@ -182,7 +182,7 @@ func (c *counterDelta) write(tx state.Tx) error {
 			diff.extents += d.Uint()
 			diff.blocks += d.Uint()
 			if err := d.Done(); err != nil {
-				return corrupt("histogram", err)
+				return wrapCorrupt("histogram", err)
 			}
 		}
 

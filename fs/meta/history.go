@@ -17,7 +17,7 @@ import (
 
 // hasHistory reports whether a key is saved before it changes. All such keys begin with the number of their inode.
 func hasHistory(key []byte) bool {
-	if len(key) < 10 || Ino(number(key, 2)).slot() != live {
+	if len(key) < 10 || Ino(uint64At(key, 2)).slot() != live {
 		return false
 	}
 	return isOfInode(key[1])
@@ -28,23 +28,27 @@ func isOfInode(kind byte) bool {
 	return kind == 'i' || kind == 'd' || kind == 'a' || kind == 't' || kind == 'b'
 }
 
-// inHistory returns the place of a key, or of a prefix of keys, in the history. It keeps their order.
-func inHistory(key []byte) []byte {
+// historyKey returns the place of a key, or of a prefix of keys, in the history. It keeps their order.
+func historyKey(key []byte) []byte {
 	return append(append(make([]byte, 0, len(key)+10), tag, 'H'), key[1:]...)
 }
 
-// versionsOf returns the prefix of a key's versions. The zero byte ends the name of an extended attribute.
-func versionsOf(key []byte) []byte { return append(inHistory(key), 0) }
+// versionPrefix returns the prefix of a key's versions. The zero byte ends the name of an extended attribute.
+func versionPrefix(key []byte) []byte { return append(historyKey(key), 0) }
 
-func versionKey(key []byte, snapshot uint64) []byte { return be(versionsOf(key), snapshot) }
+func versionKey(key []byte, snapshot uint64) []byte {
+	return appendUint64(versionPrefix(key), snapshot)
+}
 
 // splitVersionKey is the inverse of versionKey. The key that it returns has no tag.
 func splitVersionKey(k []byte) (key []byte, n uint64) {
-	return k[2:max(2, len(k)-9)], number(k, max(0, len(k)-8))
+	return k[2:max(2, len(k)-9)], uint64At(k, max(0, len(k)-8))
 }
 
-// restKey returns the key with the end of a version that does not fit into one value.
-func restKey(versionKey []byte) []byte { return append(append(prefix('H'), '+'), versionKey[2:]...) }
+// overflowKey returns the key with the end of a version that does not fit into one value.
+func overflowKey(versionKey []byte) []byte {
+	return append(append(keyPrefix('H'), '+'), versionKey[2:]...)
+}
 
 // keyVersion is an old value of a key.
 type keyVersion struct {
@@ -62,11 +66,11 @@ func decodeVersion(r stateReader, k, b []byte) (keyVersion, error) {
 	d := wire.NewReader(b)
 	v := keyVersion{index: d.Uint(), there: d.Bool(), value: bytes.Clone(d.Rest())}
 	if d.Err() != nil || len(b) < kv.MaxValue {
-		return v, corrupt("history", d.Err())
+		return v, wrapCorrupt("history", d.Err())
 	}
-	rest, there, err := r.Get(restKey(k))
+	rest, there, err := r.Get(overflowKey(k))
 	if err == nil && !there {
-		err = corrupt("history", fault.New("version", fault.NotExist, "the end of %x", k))
+		err = wrapCorrupt("history", fault.New("version", fault.NotExist, "the end of %x", k))
 	}
 	v.value = append(v.value, rest...)
 	return v, err
@@ -83,8 +87,8 @@ type historyTx struct {
 
 var _ state.Tx = (*historyTx)(nil)
 
-// now returns the era in which the op began.
-func (t *historyTx) now() (_ snapshotEra, err error) {
+// currentEra returns the era in which the op began.
+func (t *historyTx) currentEra() (_ snapshotEra, err error) {
 	if !t.known {
 		t.era, err = readEra(t.Tx)
 		t.known = err == nil
@@ -93,26 +97,26 @@ func (t *historyTx) now() (_ snapshotEra, err error) {
 }
 
 func (t *historyTx) Set(key, value []byte) error {
-	if err := t.save(key, false); err != nil {
+	if err := t.saveOldValue(key, false); err != nil {
 		return err
 	}
 	return t.Tx.Set(key, value)
 }
 
 func (t *historyTx) Delete(key []byte) error {
-	if err := t.save(key, true); err != nil {
+	if err := t.saveOldValue(key, true); err != nil {
 		return err
 	}
 	return t.Tx.Delete(key)
 }
 
-// save saves the value of a key that is about to change, unless that has happened since the last snapshot.
-func (t *historyTx) save(key []byte, deleting bool) error {
+// saveOldValue saves the value of a key that is about to change, unless that has happened since the last snapshot.
+func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 	if !hasHistory(key) {
 		return nil
 	}
 
-	e, err := t.now()
+	e, err := t.currentEra()
 	if err != nil || e.newest == 0 {
 		return err
 	}
@@ -126,7 +130,7 @@ func (t *historyTx) save(key []byte, deleting bool) error {
 		if !there {
 			return nil
 		}
-		if n, err := decodeInode(Ino(number(key, 2)), value); err != nil || n.Changed > e.index {
+		if n, err := decodeInode(Ino(uint64At(key, 2)), value); err != nil || n.Changed > e.index {
 			return err
 		}
 	}
@@ -138,7 +142,7 @@ func (t *historyTx) save(key []byte, deleting bool) error {
 	case err != nil:
 		return err
 	case !saved:
-		return t.put(k, keyVersion{t.index, there, value}.encode())
+		return t.putVersion(k, keyVersion{t.index, there, value}.encode())
 	case !deleting:
 		return nil
 	}
@@ -150,11 +154,11 @@ func (t *historyTx) save(key []byte, deleting bool) error {
 	return t.Tx.Delete(k) // the key is absent again, so temporary files leave no history
 }
 
-// put stores an encoded version.
-func (t *historyTx) put(k, b []byte) error {
+// putVersion stores an encoded version.
+func (t *historyTx) putVersion(k, b []byte) error {
 	t.load += keyBytes + len(k) + len(b)
 	if len(b) >= kv.MaxValue {
-		if err := t.Tx.Set(restKey(k), b[kv.MaxValue:]); err != nil {
+		if err := t.Tx.Set(overflowKey(k), b[kv.MaxValue:]); err != nil {
 			return err
 		}
 		b = b[:kv.MaxValue]
@@ -162,19 +166,19 @@ func (t *historyTx) put(k, b []byte) error {
 	return t.Tx.Set(k, b)
 }
 
-// expect counts the version of an inode, which is saved only when the op finishes.
-func (t *historyTx) expect(n *loadedInode) {
+// chargeInode counts the version of an inode, which is saved only when the op finishes.
+func (t *historyTx) chargeInode(n *loadedInode) {
 	if t.era.newest != 0 {
 		t.load += n.storedBytes()
 	}
 }
 
-// heavy reports whether a bounded op has written so much for snapshots that it should stop.
-func (t *historyTx) heavy() bool { return t.load >= 256<<10 }
+// isOverBudget reports whether a bounded op has written so much for snapshots that it should stop.
+func (t *historyTx) isOverBudget() bool { return t.load >= 256<<10 }
 
 // dropLimit returns how many records a bounded op may drop. Moving a record to a shadow writes more than dropping it.
 func (t *historyTx) dropLimit() (int, error) {
-	e, err := t.now()
+	e, err := t.currentEra()
 	if e.newest != 0 {
 		return DropMax / 4, err
 	}
@@ -191,7 +195,7 @@ var _ stateReader = snapshotReader{}
 
 func (r snapshotReader) Get(key []byte) (value []byte, there bool, err error) {
 	saved := false
-	err = scan(r.r, versionsOf(key), versionKey(key, r.number), func(k, b []byte) (more bool, err error) {
+	err = scan(r.r, versionPrefix(key), versionKey(key, r.number), func(k, b []byte) (more bool, err error) {
 		v, err := decodeVersion(r.r, k, b)
 		value = v.value
 		there = v.there
@@ -213,7 +217,7 @@ func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) boo
 		from = prefix
 	}
 	for going := true; going && from != nil; {
-		l, next, err := r.step(prefix, from)
+		l, next, err := r.loadBatch(prefix, from)
 		if err != nil {
 			return err
 		}
@@ -232,14 +236,15 @@ func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) boo
 	return nil
 }
 
-// step returns the state with the old values of the keys in [from, next). If next is nil, that is all keys from there.
-func (r snapshotReader) step(prefix, from []byte) (l *WriteLayer, next []byte, err error) {
+// loadBatch returns the state with the old values of the keys in [from, next). If next is nil, that is all keys from
+// there.
+func (r snapshotReader) loadBatch(prefix, from []byte) (l *WriteLayer, next []byte, err error) {
 	l = &WriteLayer{below: r.r}
 	var key []byte
 	looked := 0
 	found := false
 
-	err = scan(r.r, inHistory(prefix), inHistory(from), func(k, b []byte) (more bool, err error) {
+	err = scan(r.r, historyKey(prefix), historyKey(from), func(k, b []byte) (more bool, err error) {
 		of, n := splitVersionKey(k)
 		if key == nil || !bytes.Equal(of, key[1:]) {
 			key = slices.Concat([]byte{tag}, of)

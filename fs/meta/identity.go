@@ -61,8 +61,8 @@ func readLineage(d *wire.Reader) fileLineage {
 	return fileLineage{d.Uint32(), readIdentity(d), d.String(64 * vacanciesMax), d.Bool()}
 }
 
-// recent returns the vacancies that can still be filled.
-func (l *fileLineage) recent(now Time) (list []vacatedName) {
+// recentVacancies returns the vacancies that can still be filled.
+func (l *fileLineage) recentVacancies(now Time) (list []vacatedName) {
 	for d := wire.NewReader([]byte(l.vacancies)); d.Len() > 0 && d.Err() == nil; {
 		v := vacatedName{d.Uint(), Time(d.Int()), readIdentity(d), Ino(d.Uint())}
 		if time.Duration(now-v.at).Abs() <= refillWithin {
@@ -123,9 +123,10 @@ func (a *opApplier) vacancyKey(e storedDentry, uid uint32) uint64 {
 	return (e.nameHash()*odd+a.c.Session)*odd + uint64(uid)
 }
 
-// refill gives n the identity of the file that the same mover has just moved away from its new name, unless that file
-// has been removed since. An editor keeps it until the new one is written. After a removal, n gets only a mark.
-func (a *opApplier) refill(dir, n *loadedInode, e storedDentry, uid uint32, at Time) error {
+// inheritVacatedName gives n the identity of the file that the same mover has just moved away from its new name, unless
+// that file has been removed since. An editor keeps it until the new one is written. After a removal, n gets only a
+// mark.
+func (a *opApplier) inheritVacatedName(dir, n *loadedInode, e storedDentry, uid uint32, at Time) error {
 	if n.Type == File && dir.saves.justRemoved(e, at) {
 		n.saves.replaces = true
 	}
@@ -135,7 +136,7 @@ func (a *opApplier) refill(dir, n *loadedInode, e storedDentry, uid uint32, at T
 	}
 
 	var filled vacatedName
-	dir.lineage.setVacancies(slices.DeleteFunc(dir.lineage.recent(at), func(v vacatedName) bool {
+	dir.lineage.setVacancies(slices.DeleteFunc(dir.lineage.recentVacancies(at), func(v vacatedName) bool {
 		fills := v.key == a.vacancyKey(e, uid)
 		if fills {
 			filled = v
@@ -185,7 +186,7 @@ func (a *opApplier) passIdentities(
 	if err := a.renewIdentity(n); err != nil {
 		return err
 	}
-	if err := a.refill(newDir, n, place, op.UID, op.Time); err != nil {
+	if err := a.inheritVacatedName(newDir, n, place, op.UID, op.Time); err != nil {
 		return err
 	}
 
@@ -203,7 +204,7 @@ func (a *opApplier) passIdentities(
 
 	if op.Flags != RenameExchange {
 		left := vacatedName{a.vacancyKey(old, op.UID), op.Time, was, n.Ino}
-		oldDir.lineage.setVacancies(append(oldDir.lineage.recent(op.Time), left))
+		oldDir.lineage.setVacancies(append(oldDir.lineage.recentVacancies(op.Time), left))
 	}
 	return nil
 }

@@ -7,18 +7,18 @@ import (
 	"dfs/net/wire"
 )
 
-// The first block of a tiny file is in its inode, if the writer has put it there (extent.InInode). It is a record of
+// The first block of a tiny file is in its inode, if the writer has put it there (extent.NewInline). It is a record of
 // the file's map like any other: scanRecords returns it first, and addRecord and dropRecord change the inode. Walks
 // over the records of all files do not meet it, because no peer stores an extent of it.
 
 // inlineRecord returns the record that n has instead of one under 'x'. It is never doomed: every truncation drops it at
 // once if it must go, because it comes first.
 func (n *Inode) inlineRecord() mapRecord {
-	return mapRecord{Extent: extent.InInode(n.salt, n.inline), gen: n.TruncGen - n.older}
+	return mapRecord{Extent: extent.NewInline(n.salt, n.inline), gen: n.TruncGen - n.older}
 }
 
-// allInline reports whether n has no record under 'x'.
-func (n *Inode) allInline() bool {
+// isAllInline reports whether n has no record under 'x'.
+func (n *Inode) isAllInline() bool {
 	return n.inline != "" && n.Blocks == 1 && n.doomed == 0 && n.cuts == 0
 }
 

@@ -70,8 +70,8 @@ import (
 //
 // The cursor of a dentry is 54 bits of the hash of its name, plus one, followed by 8 bits that number the names with
 // one hash. A look-up tries these numbers upwards until one is absent. So a removed name leaves an empty value if a
-// later one exists. The first 46 of the 54 bits come from the name's Fold, the others from the name itself. So names
-// that differ only in case are adjacent. In older directories all 54 bits come from the name itself.
+// later one exists. The first 46 of the 54 bits come from the name's FoldCase, the others from the name itself. So
+// names that differ only in case are adjacent. In older directories all 54 bits come from the name itself.
 const tag = state.TagMeta
 
 var (
@@ -80,71 +80,73 @@ var (
 	deadKey     = []byte{tag, 'D'}
 )
 
-func be(b []byte, n uint64) []byte { return binary.BigEndian.AppendUint64(b, n) }
+func appendUint64(b []byte, n uint64) []byte { return binary.BigEndian.AppendUint64(b, n) }
 
-func number(k []byte, at int) uint64 {
+func uint64At(k []byte, at int) uint64 {
 	if len(k) < at+8 {
 		return 0
 	}
 	return binary.BigEndian.Uint64(k[at:])
 }
 
-func prefix(kind byte) []byte { return append(make([]byte, 0, 24), tag, kind) }
+func keyPrefix(kind byte) []byte { return append(make([]byte, 0, 24), tag, kind) }
 
-func inodeKey(i Ino) []byte               { return be(prefix('i'), uint64(i)) }
-func dirPrefix(dir Ino) []byte            { return be(prefix('d'), uint64(dir)) }
-func dentKey(dir Ino, c DirCursor) []byte { return be(dirPrefix(dir), uint64(c)) }
-func extentsOf(i Ino) []byte              { return be(prefix('x'), uint64(i)) }
+func inodeKey(i Ino) []byte               { return appendUint64(keyPrefix('i'), uint64(i)) }
+func dirPrefix(dir Ino) []byte            { return appendUint64(keyPrefix('d'), uint64(dir)) }
+func dentKey(dir Ino, c DirCursor) []byte { return appendUint64(dirPrefix(dir), uint64(c)) }
+func extentPrefix(i Ino) []byte           { return appendUint64(keyPrefix('x'), uint64(i)) }
 func extentKey(i Ino, end int64) []byte {
-	return be(extentsOf(i), uint64(end))
+	return appendUint64(extentPrefix(i), uint64(end))
 }
-func xattrsOf(i Ino) []byte                      { return be(prefix('a'), uint64(i)) }
-func xattrKey(i Ino, name string) []byte         { return append(xattrsOf(i), name...) }
-func cutsOf(i Ino) []byte                        { return be(prefix('t'), uint64(i)) }
-func cutKey(i Ino, gen uint64) []byte            { return be(cutsOf(i), gen) }
-func orphanKey(i Ino) []byte                     { return be(prefix('o'), uint64(i)) }
-func delegationsOf(session uint64) []byte        { return be(prefix('g'), session) }
-func delegationKey(session uint64, i Ino) []byte { return be(delegationsOf(session), uint64(i)) }
+func xattrPrefix(i Ino) []byte               { return appendUint64(keyPrefix('a'), uint64(i)) }
+func xattrKey(i Ino, name string) []byte     { return append(xattrPrefix(i), name...) }
+func cutPrefix(i Ino) []byte                 { return appendUint64(keyPrefix('t'), uint64(i)) }
+func cutKey(i Ino, gen uint64) []byte        { return appendUint64(cutPrefix(i), gen) }
+func orphanKey(i Ino) []byte                 { return appendUint64(keyPrefix('o'), uint64(i)) }
+func delegationPrefix(session uint64) []byte { return appendUint64(keyPrefix('g'), session) }
+func delegationKey(session uint64, i Ino) []byte {
+	return appendUint64(delegationPrefix(session), uint64(i))
+}
 
-func uptoKey(session uint64) []byte { return be(prefix('q'), session) }
+func journalKey(session uint64) []byte { return appendUint64(keyPrefix('q'), session) }
 
 func unsyncedKey(index uint64, op uint32, n uint16) []byte {
-	b := be(prefix('v'), index)
+	b := appendUint64(keyPrefix('v'), index)
 	b = binary.BigEndian.AppendUint32(b, op)
 	return binary.BigEndian.AppendUint16(b, n)
 }
 
-func unsyncedOf(i Ino) []byte { return be(prefix('w'), uint64(i)) }
+func unsyncedPrefix(i Ino) []byte { return appendUint64(keyPrefix('w'), uint64(i)) }
 
-func unsyncedByIno(i Ino, index uint64, op uint32) []byte {
-	return binary.BigEndian.AppendUint32(be(unsyncedOf(i), index), op)
+func unsyncedByInoKey(i Ino, index uint64, op uint32) []byte {
+	return binary.BigEndian.AppendUint32(appendUint64(unsyncedPrefix(i), index), op)
 }
 
-func missedBy(p cluster.PeerID) []byte { return append(prefix('u'), p[:]...) }
+func missedPrefix(p cluster.PeerID) []byte { return append(keyPrefix('u'), p[:]...) }
 
-func missedKey(p cluster.PeerID, i Ino) []byte { return be(missedBy(p), uint64(i)) }
+func missedKey(p cluster.PeerID, i Ino) []byte { return appendUint64(missedPrefix(p), uint64(i)) }
 
-func freedOf(p cluster.PeerID) []byte { return append(prefix('f'), p[:]...) }
+func freedPrefix(p cluster.PeerID) []byte { return append(keyPrefix('f'), p[:]...) }
 
 func freedKey(p cluster.PeerID, index uint64, op uint32, n uint16) []byte {
-	b := be(freedOf(p), index)
+	b := appendUint64(freedPrefix(p), index)
 	b = binary.BigEndian.AppendUint32(b, op)
 	return binary.BigEndian.AppendUint16(b, n)
 }
 
-func stripeKey(shard blockstore.ID) []byte { return append(prefix('e'), shard[:len(shard)-1]...) }
+func stripeKey(shard blockstore.ID) []byte { return append(keyPrefix('e'), shard[:len(shard)-1]...) }
 
-func sharesOf(id blockstore.ID) []byte { return append(prefix('s'), id[:]...) }
+func sharePrefix(id blockstore.ID) []byte { return append(keyPrefix('s'), id[:]...) }
 
-func shareKey(id blockstore.ID, p cluster.PeerID) []byte { return append(sharesOf(id), p[:]...) }
+func shareKey(id blockstore.ID, p cluster.PeerID) []byte { return append(sharePrefix(id), p[:]...) }
 
 // firstCursor returns the first cursor that name may have in a directory. folded says how the directory makes its keys.
 func firstCursor(folded bool, name string) DirCursor { return cursorOf(hashName(folded, name)) }
 
 func cursorOf(hash uint64) DirCursor { return DirCursor(hash>>10+1) << 8 }
 
-// variants returns the range of cursors of all names with the given fold.
-func variants(fold string) (from, to DirCursor) {
+// caseVariantRange returns the range of cursors of all names with the given fold.
+func caseVariantRange(fold string) (from, to DirCursor) {
 	const step = 1 << (64 - foldBits - 10)
 	first := hashName(false, fold) >> 10 &^ (step - 1)
 	return DirCursor(first+1) << 8, DirCursor(first+step+1) << 8
@@ -159,7 +161,7 @@ var hashName = func(folded bool, name string) uint64 {
 		sum := sha256.Sum256([]byte(name))
 		return binary.BigEndian.Uint64(sum[:])
 	}
-	return hashFolded(Fold(name), name)
+	return hashFolded(FoldCase(name), name)
 }
 
 func hashFolded(fold, name string) uint64 {

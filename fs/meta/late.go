@@ -16,8 +16,8 @@ func (v *FullView) StripesGoFar() (bool, error) {
 	return now >= level.Programs, err
 }
 
-// farFor returns the far members that should have the bytes of rec.
-func (rec mapRecord) farFor(j *placement.SafetyJudge) []cluster.PeerID {
+// wantedFarPeers returns the far members that should have the bytes of rec.
+func (rec mapRecord) wantedFarPeers(j *placement.SafetyJudge) []cluster.PeerID {
 	if rec.striped() {
 		return j.FarMembers()
 	}
@@ -27,10 +27,10 @@ func (rec mapRecord) farFor(j *placement.SafetyJudge) []cluster.PeerID {
 // waitsFor reports whether a far member has yet to get the bytes of rec.
 func (v *FullView) waitsFor(far cluster.PeerID, rec mapRecord) (bool, error) {
 	have, err := v.wholeCopies(rec)
-	if err != nil || rec.farOnly() || rec.goal.Version || slices.Contains(have, far) {
+	if err != nil || rec.isFarOnly() || rec.goal.Version || slices.Contains(have, far) {
 		return false, err
 	}
-	if j, err := v.Judge(); err != nil || !slices.Contains(rec.farFor(j), far) {
+	if j, err := v.Judge(); err != nil || !slices.Contains(rec.wantedFarPeers(j), far) {
 		return false, err
 	}
 	if rec.striped() {
@@ -42,7 +42,7 @@ func (v *FullView) waitsFor(far cluster.PeerID, rec mapRecord) (bool, error) {
 // addFar counts data that the members in far should have, and that the given peers have.
 func (s *SafetySummary) addFar(j *placement.SafetyJudge, far, peers []cluster.PeerID, a DataAmount) {
 	if len(far) < len(j.FarMembers()) {
-		s.KeptNear.plus(a)
+		s.KeptNear.addAmount(a)
 	}
 	for _, id := range far {
 		if slices.Contains(peers, id) {
@@ -52,7 +52,7 @@ func (s *SafetySummary) addFar(j *placement.SafetyJudge, far, peers []cluster.Pe
 			s.Late = map[cluster.PeerID]DataAmount{}
 		}
 		sum := s.Late[id]
-		sum.plus(a)
+		sum.addAmount(a)
 		s.Late[id] = sum
 	}
 }
@@ -62,12 +62,12 @@ func PlaceOfKey(k string) (WalkPosition, bool) {
 	if kindOfKey(k) != 'x' {
 		return WalkPosition{}, false
 	}
-	return WalkPosition{Ino: Ino(number([]byte(k), 2)), End: int64(number([]byte(k), 10))}, true
+	return WalkPosition{Ino: Ino(uint64At([]byte(k), 2)), End: int64(uint64At([]byte(k), 10))}, true
 }
 
-// LateFor checks up to examine extents after a place. It returns those that wait for a far member, and the place to
-// continue; done says that there are no more.
-func (v *FullView) LateFor(
+// WaitingForFar checks up to examine extents after a place. It returns those that wait for a far member, and the place
+// to continue; done says that there are no more.
+func (v *FullView) WaitingForFar(
 	far cluster.PeerID, after WalkPosition, examine int,
 ) (late []UnderReplicated, next WalkPosition, done bool, err error) {
 	j, err := v.Judge()

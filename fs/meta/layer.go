@@ -39,8 +39,8 @@ type WriteLayer struct {
 
 var _ kv.Reader = (*WriteLayer)(nil)
 
-// Over returns a layer that shows w on top of the given reader. Close of the layer closes that reader, too.
-func Over(below kv.Reader, w WriteSet) *WriteLayer {
+// NewWriteLayer returns a layer that shows w on top of the given reader. Close of the layer closes that reader, too.
+func NewWriteLayer(below kv.Reader, w WriteSet) *WriteLayer {
 	return &WriteLayer{below: below, writes: w.t.Edit()}
 }
 

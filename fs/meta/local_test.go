@@ -120,7 +120,7 @@ func (d *drive) dir(parent Ino, name string) Ino {
 func (d *drive) extent(block int64, count uint32, copies int) extent.Extent {
 	d.ids++
 	var id blockstore.ID
-	be(id[:0], d.ids)
+	appendUint64(id[:0], d.ids)
 	return extent.Extent{Off: block * 512, Span: blockstore.Span{Extent: id, Count: count},
 		Location: placement.Location{Data: 1, Peers: d.peers[:copies]}}
 }

@@ -59,10 +59,10 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 		return Result{}, fault.New("lock", fault.Invalid, "bytes [%d, %d), request %d", l.From, l.End, op.ID)
 	}
 
-	if _, err := a.source(op.Ino); err != nil {
+	if _, err := a.requireSource(op.Ino); err != nil {
 		return Result{}, err
 	}
-	t, err := a.lockTable(op.Ino)
+	t, err := a.loadLockTable(op.Ino)
 	if err != nil {
 		return Result{}, err
 	}
@@ -72,7 +72,7 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 	}
 
 	if !op.Wait {
-		ok, woken := t.Take(l)
+		ok, woken := t.TryLock(l)
 		if !ok {
 			return Result{}, fault.New("lock", fault.Locked, "inode %d", op.Ino)
 		}
@@ -85,14 +85,14 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if dead, err := a.deadlocks(&t.Table, l); err != nil || dead {
+	if dead, err := a.wouldDeadlock(&t.Table, l); err != nil || dead {
 		if err == nil {
 			err = fault.New("lock", fault.Deadlock, "inode %d", op.Ino)
 		}
 		return Result{}, err
 	}
 
-	ok, woken := t.Ask(w)
+	ok, woken := t.LockOrQueue(w)
 	if ok {
 		t.locker = a.c.Session
 	}
@@ -102,7 +102,7 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 // unlock applies an Unlock.
 func (a *opApplier) unlock(op Unlock) (r Result, err error) {
 	o := lock.Owner{Session: a.c.Session, ID: op.Owner}
-	t, err := a.lockTable(op.Ino)
+	t, err := a.loadLockTable(op.Ino)
 	if err != nil {
 		return Result{}, err
 	}
@@ -128,7 +128,7 @@ func (a *opApplier) endLocks(op EndLocks) (Result, error) {
 
 	bytes := 0
 	for _, ino := range inos {
-		t, err := a.lockTable(ino)
+		t, err := a.loadLockTable(ino)
 		if err != nil {
 			return Result{}, err
 		}
@@ -136,19 +136,19 @@ func (a *opApplier) endLocks(op EndLocks) (Result, error) {
 			return Result{More: true}, nil
 		}
 		bytes += t.bytes + inodeBytes
-		if err := t.save(t.Drop(op.Session)); err != nil {
+		if err := t.save(t.DropSession(op.Session)); err != nil {
 			return Result{}, err
 		}
 	}
 	return Result{}, nil
 }
 
-// noLocks removes the locks of a deleted inode.
-func (a *opApplier) noLocks(ino Ino) error {
+// deleteLocks removes the locks of a deleted inode.
+func (a *opApplier) deleteLocks(ino Ino) error {
 	if err := a.forgetLocker(ino); err != nil {
 		return err
 	}
-	t, err := a.lockTable(ino)
+	t, err := a.loadLockTable(ino)
 	if err != nil || t.Empty() {
 		return err
 	}
@@ -160,17 +160,17 @@ func (a *opApplier) noLocks(ino Ino) error {
 func (a *opApplier) holdsNothing(o lock.Owner) (bool, error) {
 	held := false
 	err := scan(a.tx, ownerPrefix(o), nil, func(_, v []byte) (more bool, err error) {
-		n, err := decodeOwned(v)
+		n, err := decodeOwnerCount(v)
 		held = n.held > 0
 		return !held, err
 	})
 	return !held, err
 }
 
-// deadlocks reports whether l would finally wait for its own owner, if it waited for the locks that block it in t. Open
-// file description locks take part in this search, unlike on other systems, because a FUSE daemon cannot distinguish
-// them.
-func (a *opApplier) deadlocks(t *lock.Table, l lock.Lock) (bool, error) {
+// wouldDeadlock reports whether l would finally wait for its own owner, if it waited for the locks that block it in t.
+// Open file description locks take part in this search, unlike on other systems, because a FUSE daemon cannot
+// distinguish them.
+func (a *opApplier) wouldDeadlock(t *lock.Table, l lock.Lock) (bool, error) {
 	if l.Whole {
 		return false, nil
 	}
@@ -188,7 +188,7 @@ func (a *opApplier) deadlocks(t *lock.Table, l lock.Lock) (bool, error) {
 		}
 		seen[o] = true
 
-		inos, err := waitsOf(a.tx, o)
+		inos, err := awaitedInodes(a.tx, o)
 		if err != nil {
 			return false, err
 		}
@@ -207,12 +207,12 @@ func (a *opApplier) deadlocks(t *lock.Table, l lock.Lock) (bool, error) {
 	return false, nil
 }
 
-// waitsOf returns the inodes for whose locks an owner waits.
-func waitsOf(r stateReader, o lock.Owner) (inos []Ino, err error) {
+// awaitedInodes returns the inodes for whose locks an owner waits.
+func awaitedInodes(r stateReader, o lock.Owner) (inos []Ino, err error) {
 	err = scan(r, ownerPrefix(o), nil, func(k, v []byte) (more bool, err error) {
-		n, err := decodeOwned(v)
+		n, err := decodeOwnerCount(v)
 		if n.waits > 0 {
-			inos = append(inos, Ino(number(k, 18)))
+			inos = append(inos, Ino(uint64At(k, 18)))
 		}
 		return true, err
 	})
@@ -224,10 +224,10 @@ type ownerLockCount struct{ held, waits uint64 }
 
 func (c ownerLockCount) encode() []byte { return appendUints(nil, c.held, c.waits) }
 
-func decodeOwned(b []byte) (ownerLockCount, error) {
+func decodeOwnerCount(b []byte) (ownerLockCount, error) {
 	d := wire.NewReader(b)
 	n := ownerLockCount{held: d.Uint(), waits: d.Uint()}
-	return n, corrupt("locks of an owner", d.Done())
+	return n, wrapCorrupt("locks of an owner", d.Done())
 }
 
 // lockTable is the locks of an inode while an op changes them.
@@ -241,7 +241,7 @@ type lockTable struct {
 	locker uint64 // the session that has last got a lock in this op; 0: none
 }
 
-func (a *opApplier) lockTable(ino Ino) (*lockTable, error) {
+func (a *opApplier) loadLockTable(ino Ino) (*lockTable, error) {
 	b, ok, err := a.tx.Get(locksKey(ino))
 	if err != nil {
 		return nil, err
@@ -250,10 +250,10 @@ func (a *opApplier) lockTable(ino Ino) (*lockTable, error) {
 	if ok {
 		t.Table, err = lock.Decode(b)
 		if err != nil {
-			return nil, corrupt("locks", err)
+			return nil, wrapCorrupt("locks", err)
 		}
 	}
-	t.before = countOwned(&t.Table)
+	t.before = countByOwner(&t.Table)
 	t.len = t.Len()
 	return t, nil
 }
@@ -262,12 +262,12 @@ func readLocks(r stateReader, ino Ino) (t lock.Table, err error) {
 	b, ok, err := r.Get(locksKey(ino))
 	if err == nil && ok {
 		t, err = lock.Decode(b)
-		err = corrupt("locks", err)
+		err = wrapCorrupt("locks", err)
 	}
 	return t, err
 }
 
-func countOwned(t *lock.Table) map[lock.Owner]ownerLockCount {
+func countByOwner(t *lock.Table) map[lock.Owner]ownerLockCount {
 	m := map[lock.Owner]ownerLockCount{}
 	for _, l := range t.Held {
 		n := m[l.Owner]
@@ -299,7 +299,7 @@ func (t *lockTable) save(woken []lock.Waiter) error {
 	}
 
 	// Only the owners whose counts have changed need a write.
-	after := countOwned(&t.Table)
+	after := countByOwner(&t.Table)
 	owners := maps.Clone(t.before)
 	maps.Copy(owners, after)
 	more := map[uint64]int64{}
@@ -322,7 +322,7 @@ func (t *lockTable) save(woken []lock.Waiter) error {
 	}
 
 	for session, n := range more {
-		if err := a.countLocks(session, n); err != nil {
+		if err := a.adjustLockCount(session, n); err != nil {
 			return err
 		}
 	}
@@ -333,24 +333,24 @@ func (t *lockTable) save(woken []lock.Waiter) error {
 	return a.tx.Set(locksKey(t.ino), t.Append(nil))
 }
 
-// countOf returns the number of locks of a session.
-func countOf(r stateReader, session uint64) (n uint64, err error) {
-	b, ok, err := r.Get(locksOf(session))
+// sessionLockCount returns the number of locks of a session.
+func sessionLockCount(r stateReader, session uint64) (n uint64, err error) {
+	b, ok, err := r.Get(sessionLocksKey(session))
 	if err != nil || !ok {
 		return 0, err
 	}
 	d := wire.NewReader(b)
 	n = d.Uint()
-	return n, corrupt("count of locks", d.Done())
+	return n, wrapCorrupt("count of locks", d.Done())
 }
 
-// countLocks changes the number of locks of a session.
-func (a *opApplier) countLocks(session uint64, more int64) error {
+// adjustLockCount changes the number of locks of a session.
+func (a *opApplier) adjustLockCount(session uint64, more int64) error {
 	if more == 0 {
 		return nil
 	}
 
-	had, err := countOf(a.tx, session)
+	had, err := sessionLockCount(a.tx, session)
 	if err != nil {
 		return err
 	}
@@ -361,9 +361,9 @@ func (a *opApplier) countLocks(session uint64, more int64) error {
 		return fault.New("lock", fault.TooManyLocks, "%d of session %x", n, session)
 	}
 	if n <= 0 {
-		return a.tx.Delete(locksOf(session))
+		return a.tx.Delete(sessionLocksKey(session))
 	}
-	return a.tx.Set(locksOf(session), wire.AppendUint(nil, uint64(n)))
+	return a.tx.Set(sessionLocksKey(session), wire.AppendUint(nil, uint64(n)))
 }
 
 // Locks implements View.
@@ -371,14 +371,16 @@ func (v *FullView) Locks(ino Ino) (lock.Table, error) { return readLocks(v.r, in
 
 // Locked returns up to limit inodes after the given one that have locks or waiting requests, in order.
 func (v *FullView) Locked(after Ino, limit int) ([]Ino, error) {
-	return v.inos(prefix('k'), locksKey(after+1), 2, limit)
+	return v.scanInos(keyPrefix('k'), locksKey(after+1), 2, limit)
 }
 
 // Lockers returns the sessions that have locks or wait for them.
-func (v *FullView) Lockers() ([]uint64, error) { return v.sessionsUnder(prefix('l'), locksOf) }
+func (v *FullView) Lockers() ([]uint64, error) {
+	return v.sessionsUnder(keyPrefix('l'), sessionLocksKey)
+}
 
 // LocksOf returns the number of locks that a session has or waits for.
-func (v *FullView) LocksOf(session uint64) (uint64, error) { return countOf(v.r, session) }
+func (v *FullView) LocksOf(session uint64) (uint64, error) { return sessionLockCount(v.r, session) }
 
 // WaitersFor returns the other sessions that wait for locks of this one. It may return a session more than once.
 func (v *FullView) WaitersFor(session uint64) (waiters []uint64, err error) {
@@ -401,9 +403,9 @@ func (v *FullView) WaitersFor(session uint64) (waiters []uint64, err error) {
 
 // lockedBy returns the inodes on which a session has locks or waits for them, in order.
 func lockedBy(r stateReader, session uint64) (inos []Ino, err error) {
-	err = r.Scan(locksOf(session), ownerKey(lock.Owner{Session: session}, 0), func(k, _ []byte) bool {
+	err = r.Scan(sessionLocksKey(session), ownerKey(lock.Owner{Session: session}, 0), func(k, _ []byte) bool {
 		if len(k) == ownerKeyLen {
-			inos = append(inos, Ino(number(k, 18)))
+			inos = append(inos, Ino(uint64At(k, 18)))
 		}
 		return len(inos) <= LocksOfSession
 	})
@@ -413,7 +415,7 @@ func lockedBy(r stateReader, session uint64) (inos []Ino, err error) {
 
 const ownerKeyLen = 2 + 3*8
 
-func locksKey(i Ino) []byte               { return be(prefix('k'), uint64(i)) }
-func locksOf(session uint64) []byte       { return be(prefix('l'), session) }
-func ownerPrefix(o lock.Owner) []byte     { return be(locksOf(o.Session), o.ID) }
-func ownerKey(o lock.Owner, i Ino) []byte { return be(ownerPrefix(o), uint64(i)) }
+func locksKey(i Ino) []byte                 { return appendUint64(keyPrefix('k'), uint64(i)) }
+func sessionLocksKey(session uint64) []byte { return appendUint64(keyPrefix('l'), session) }
+func ownerPrefix(o lock.Owner) []byte       { return appendUint64(sessionLocksKey(o.Session), o.ID) }
+func ownerKey(o lock.Owner, i Ino) []byte   { return appendUint64(ownerPrefix(o), uint64(i)) }

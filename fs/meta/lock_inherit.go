@@ -17,17 +17,17 @@ func (a *opApplier) inheritLocks(ended uint64) error {
 	bytes := 0
 	locks := 0
 	for i, ino := range inos {
-		t, err := a.lockTable(ino)
+		t, err := a.loadLockTable(ino)
 		if err != nil {
 			return err
 		}
 
 		bytes = bytes + t.bytes
-		locks = locks + t.Pass(ended, a.c.Session)
+		locks = locks + t.Transfer(ended, a.c.Session)
 		if bytes > 2*endBytes || locks > InheritMax || i >= 2*InheritMax {
 			return nil
 		}
-		if err := t.save(t.Drop(ended)); err != nil {
+		if err := t.save(t.DropSession(ended)); err != nil {
 			return err
 		}
 	}

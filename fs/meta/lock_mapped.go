@@ -31,14 +31,14 @@ var mapFiles = []mappedDBKind{
 	{suffix: "-lock", end: 1, common: true},        // LMDB with MDB_NOSUBDIR
 }
 
-// MayBePresence reports whether l would be a presence lock on some kind of map file.
-func MayBePresence(l lock.Lock) bool {
+// MayBePresenceLock reports whether l would be a presence lock on some kind of map file.
+func MayBePresenceLock(l lock.Lock) bool {
 	return slices.ContainsFunc(mapFiles, func(m mappedDBKind) bool { return l.End == m.end })
 }
 
-// rivals reports whether two locks on such a file conflict, whatever their modes are. If b is a reservation, it
+// conflicts reports whether two locks on such a file conflict, whatever their modes are. If b is a reservation, it
 // stands for a presence lock.
-func (m mappedDBKind) rivals(a, b lock.Lock) bool {
+func (m mappedDBKind) conflicts(a, b lock.Lock) bool {
 	if b.Owner.ID == lock.Reservation {
 		b.End = m.end
 	}
@@ -81,14 +81,14 @@ func rivalIn(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Loc
 	}
 
 	for _, m := range mapFiles {
-		i := slices.IndexFunc(others, func(o lock.Lock) bool { return m.rivals(l, o) })
+		i := slices.IndexFunc(others, func(o lock.Lock) bool { return m.conflicts(l, o) })
 		if i < 0 || ino.InSnapshot() {
 			continue
 		}
 		if now, err := state.NewView(r).Level(); err != nil || now < level.Programs {
 			return lock.Lock{}, false, err
 		}
-		if data, err := m.dataName(imageOf(r, 0), ino); err != nil || data.Dir != 0 {
+		if data, err := m.dataName(newFullView(r, 0), ino); err != nil || data.Dir != 0 {
 			return others[i], err == nil, err
 		}
 	}

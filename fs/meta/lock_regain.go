@@ -33,7 +33,7 @@ type FileLocks struct {
 
 func (RegainLocks) kind() *opKind { return regainOp }
 
-var regainOp = describe(opSpec[RegainLocks]{
+var regainOp = registerOp(opSpec[RegainLocks]{
 	number: 92, name: "regain locks", level: level.Homes, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender: users, readerMay: func(o RegainLocks, _ state.ProposalContext) bool {
 		return !slices.ContainsFunc(o.Files, func(f FileLocks) bool {
@@ -49,10 +49,10 @@ var regainOp = describe(opSpec[RegainLocks]{
 			})
 		})
 	},
-	apply: plain((*opApplier).regain),
+	apply: withoutResult((*opApplier).regainLocks),
 })
 
-func (a *opApplier) regain(op RegainLocks) error {
+func (a *opApplier) regainLocks(op RegainLocks) error {
 	bytes := 0
 	for _, file := range op.Files {
 		if err := a.checkUnused(file, op.Since); err != nil {
@@ -62,7 +62,7 @@ func (a *opApplier) regain(op RegainLocks) error {
 			continue
 		}
 
-		t, err := a.lockTable(file.Ino)
+		t, err := a.loadLockTable(file.Ino)
 		if err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (a *opApplier) regain(op RegainLocks) error {
 
 // takeAll gives the locks to the proposal's session, and saves the table.
 func (t *lockTable) takeAll(locks []lock.Lock) error {
-	woken := t.Exchange(t.a.c.Session, locks[0].Whole, locks)
+	woken := t.ExchangeReservation(t.a.c.Session, locks[0].Whole, locks)
 	for _, l := range locks {
 		l.Owner.Session = t.a.c.Session
 		if !l.Valid() {
@@ -89,9 +89,9 @@ func (t *lockTable) takeAll(locks []lock.Lock) error {
 		if err := t.checkRivals(l); err != nil {
 			return err
 		}
-		ok, more := t.Take(l)
+		ok, more := t.TryLock(l)
 		if !ok {
-			return usedByOther(t.ino, "locked")
+			return errUsedByOther(t.ino, "locked")
 		}
 		woken = append(woken, more...)
 	}
@@ -102,16 +102,16 @@ func (t *lockTable) takeAll(locks []lock.Lock) error {
 
 // checkUnused returns fault.Locked if another session has locked, written or removed a file after the index since.
 func (a *opApplier) checkUnused(file FileLocks, since uint64) error {
-	n, err := a.source(file.Ino)
+	n, err := a.requireSource(file.Ino)
 	switch {
 	case errors.Is(err, fault.Stale) && len(file.Held) == 0:
 		return nil // a temporary file without a name is deleted when its session ends
 	case errors.Is(err, fault.Stale), err == nil && n.Nlink == 0 && n.Changed > since:
-		return usedByOther(file.Ino, "removed")
+		return errUsedByOther(file.Ino, "removed")
 	case err != nil:
 		return err
 	case n.DataGen > since && n.Writer != a.c.Session:
-		return usedByOther(file.Ino, "changed")
+		return errUsedByOther(file.Ino, "changed")
 	}
 
 	b, there, err := a.tx.Get(lastLockKey(file.Ino))
@@ -120,12 +120,12 @@ func (a *opApplier) checkUnused(file FileLocks, since uint64) error {
 	}
 	d := wire.NewReader(b)
 	if index, session := d.Uint(), d.Uint(); index > since && session != a.c.Session {
-		return usedByOther(file.Ino, "locked")
+		return errUsedByOther(file.Ino, "locked")
 	}
-	return corrupt("last lock", d.Done())
+	return wrapCorrupt("last lock", d.Done())
 }
 
-func usedByOther(ino Ino, how string) error {
+func errUsedByOther(ino Ino, how string) error {
 	return fault.New("regain locks", fault.Locked, "another machine has %s inode %d", how, ino)
 }
 
@@ -148,4 +148,4 @@ func (a *opApplier) forgetLocker(ino Ino) error {
 	return a.tx.Delete(lastLockKey(ino))
 }
 
-func lastLockKey(i Ino) []byte { return be(prefix('K'), uint64(i)) }
+func lastLockKey(i Ino) []byte { return appendUint64(keyPrefix('K'), uint64(i)) }

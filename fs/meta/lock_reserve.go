@@ -22,7 +22,7 @@ type ReserveLocks struct {
 
 func (ReserveLocks) kind() *opKind { return reserveLocksOp }
 
-var reserveLocksOp = describe(opSpec[ReserveLocks]{
+var reserveLocksOp = registerOp(opSpec[ReserveLocks]{
 	number: 124, name: "reserve locks", level: level.Programs, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender: users,
 	fields: func(f *wire.FieldCodec, o *ReserveLocks) {
@@ -30,11 +30,11 @@ var reserveLocksOp = describe(opSpec[ReserveLocks]{
 		wire.Uint32s(f, &o.PID)
 		wire.List(f, &o.Held, LocksOfFile, func(l *lock.Lock) { wire.Checked(f, l, lock.Lock.Append, lock.ReadLock) })
 	},
-	apply: plain((*opApplier).reserveLocks),
+	apply: withoutResult((*opApplier).reserveLocks),
 })
 
 func (a *opApplier) reserveLocks(op ReserveLocks) error {
-	t, err := a.lockTable(op.Ino)
+	t, err := a.loadLockTable(op.Ino)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (a *opApplier) reserveLocks(op ReserveLocks) error {
 	}
 
 	for _, m := range mapFiles {
-		data, err := m.dataName(imageOf(a.tx, 0), op.Ino)
+		data, err := m.dataName(newFullView(a.tx, 0), op.Ino)
 		if err != nil {
 			return err
 		}

@@ -32,7 +32,7 @@ func (p *party) say(body []byte) []byte {
 
 func (p *party) op(op Op) (Result, error) {
 	p.t.Helper()
-	return ResultOf(p.say(Encode(op)))
+	return DecodeResult(p.say(Encode(op)))
 }
 
 // lock requests the bytes [from, end) exclusively, as request from+1 of owner. queued says that the request waits.

@@ -45,14 +45,14 @@ type ConfirmStored struct {
 
 func (ConfirmStored) kind() *opKind { return storedOp }
 
-var storedOp = describe(opSpec[ConfirmStored]{
+var storedOp = registerOp(opSpec[ConfirmStored]{
 	number: 90, name: "confirm logged extents", level: level.Safety, OpTraits: upkeep,
 	sender: admins, readerMay: func(o ConfirmStored, c state.ProposalContext) bool { return o.Peer == c.Peer },
 	fields: func(f *wire.FieldCodec, o *ConfirmStored) {
 		wire.Fixed(f, o.Peer[:])
 		wire.List(f, &o.Extents, StoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
 	},
-	apply: plain((*opApplier).stored),
+	apply: withoutResult((*opApplier).confirmStored),
 })
 
 func loggedFields(f *wire.FieldCodec, x *blockstore.Extent) {
@@ -75,21 +75,21 @@ func (l *LoggedExtentInfo) fields(f *wire.FieldCodec) {
 	wire.Bools(f, &l.Stored)
 }
 
-func loggedKey(id blockstore.ID) []byte  { return append(prefix('L'), id[:]...) }
-func awaitedKey(id blockstore.ID) []byte { return append(prefix('W'), id[:]...) }
+func loggedKey(id blockstore.ID) []byte     { return append(keyPrefix('L'), id[:]...) }
+func loggedInfoKey(id blockstore.ID) []byte { return append(keyPrefix('W'), id[:]...) }
 
-func decodeAwaited(id blockstore.ID, b []byte) (LoggedExtentInfo, error) {
+func decodeLoggedInfo(id blockstore.ID, b []byte) (LoggedExtentInfo, error) {
 	w := LoggedExtentInfo{Span: blockstore.Span{Extent: id}}
 	err := wire.ReadFields(b, w.fields)
-	return w, corrupt("logged extent", err)
+	return w, wrapCorrupt("logged extent", err)
 }
 
-func getAwaited(r stateReader, id blockstore.ID) (w LoggedExtentInfo, found bool, err error) {
-	b, found, err := r.Get(awaitedKey(id))
+func getLoggedInfo(r stateReader, id blockstore.ID) (w LoggedExtentInfo, found bool, err error) {
+	b, found, err := r.Get(loggedInfoKey(id))
 	if err != nil || !found {
 		return w, false, err
 	}
-	w, err = decodeAwaited(id, b)
+	w, err = decodeLoggedInfo(id, b)
 	return w, err == nil, err
 }
 
@@ -112,26 +112,26 @@ func (a *opApplier) keepLogged(op Commit) error {
 	}
 
 	// A flush that is committed in several ops sends the extent with each.
-	if _, known, err := getAwaited(a.tx, x.ID); err != nil || known {
+	if _, known, err := getLoggedInfo(a.tx, x.ID); err != nil || known {
 		return err
 	}
 
 	w := LoggedExtentInfo{Span: blockstore.Span{Extent: x.ID, Count: at.Blocks}, Note: x.Note, Waiting: at.Peers}
-	c, err := a.counters()
+	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
 
 	c.logged += w.weight()
-	if err := a.tx.Set(awaitedKey(x.ID), wire.AppendFields(nil, w.fields)); err != nil {
+	if err := a.tx.Set(loggedInfoKey(x.ID), wire.AppendFields(nil, w.fields)); err != nil {
 		return err
 	}
 	return a.tx.Set(loggedKey(x.ID), wire.AppendFields(nil, func(f *wire.FieldCodec) { loggedFields(f, x) }))
 }
 
-func (a *opApplier) stored(op ConfirmStored) error {
+func (a *opApplier) confirmStored(op ConfirmStored) error {
 	for _, id := range op.Extents {
-		w, _, err := getAwaited(a.tx, id)
+		w, _, err := getLoggedInfo(a.tx, id)
 		if err != nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func (a *opApplier) stored(op ConfirmStored) error {
 		w.Waiting = slices.Delete(w.Waiting, i, i+1)
 		w.Stored = true
 		if len(w.Waiting) > 0 {
-			err = a.tx.Set(awaitedKey(id), wire.AppendFields(nil, w.fields))
+			err = a.tx.Set(loggedInfoKey(id), wire.AppendFields(nil, w.fields))
 		} else {
 			err = a.dropLogged(w)
 		}
@@ -155,12 +155,12 @@ func (a *opApplier) stored(op ConfirmStored) error {
 }
 
 func (a *opApplier) dropLogged(w LoggedExtentInfo) error {
-	c, err := a.counters()
+	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
 	c.logged -= w.weight()
-	return a.deleteAll([][]byte{awaitedKey(w.Span.Extent), loggedKey(w.Span.Extent)}, nil)
+	return a.deleteAll([][]byte{loggedInfoKey(w.Span.Extent), loggedKey(w.Span.Extent)}, nil)
 }
 
 // Logged returns an extent if the state has its bytes, or else nil.
@@ -174,14 +174,14 @@ func (v *FullView) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 		err = x.Check()
 	}
 	if err != nil {
-		return nil, corrupt("logged extent", err)
+		return nil, wrapCorrupt("logged extent", err)
 	}
 	return x, nil
 }
 
 // Awaits reports whether an extent is logged, and a peer has yet to store it.
 func (v *FullView) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
-	w, _, err := getAwaited(v.r, id)
+	w, _, err := getLoggedInfo(v.r, id)
 	return slices.Contains(w.Waiting, p), err
 }
 
@@ -205,8 +205,8 @@ func (v *FullView) AllLogged() (list []LoggedExtentInfo, err error) {
 	if n, err := v.LoggedBlocks(); err != nil || n == 0 {
 		return nil, err
 	}
-	err = scan(v.r, prefix('W'), nil, func(k, b []byte) (more bool, err error) {
-		w, err := decodeAwaited(blockstore.ID(k[2:]), b)
+	err = scan(v.r, keyPrefix('W'), nil, func(k, b []byte) (more bool, err error) {
+		w, err := decodeLoggedInfo(blockstore.ID(k[2:]), b)
 		list = append(list, w)
 		return true, err
 	})

@@ -33,7 +33,7 @@ const ReportMax = 128
 
 func (ReportMissingEnd) kind() *opKind { return reportEndOp }
 
-var reportEndOp = describe(opSpec[ReportMissingEnd]{
+var reportEndOp = registerOp(opSpec[ReportMissingEnd]{
 	number: 106, name: "report on an unsynced end", level: level.Programs, OpTraits: upkeep,
 	sender: admins, readerMay: func(o ReportMissingEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
 	fields: func(f *wire.FieldCodec, o *ReportMissingEnd) {
@@ -43,10 +43,10 @@ var reportEndOp = describe(opSpec[ReportMissingEnd]{
 		wire.Field(f, &o.Missing, appendExtents, readExtents)
 		wire.Bools(f, &o.Final)
 	},
-	apply: plain((*opApplier).reportEnd),
+	apply: withoutResult((*opApplier).reportMissingEnd),
 })
 
-func (a *opApplier) reportEnd(op ReportMissingEnd) error {
+func (a *opApplier) reportMissingEnd(op ReportMissingEnd) error {
 	if len(op.Missing) > ReportMax {
 		return fault.New("report", fault.TooBig, "%d pieces", len(op.Missing))
 	}
@@ -56,7 +56,7 @@ func (a *opApplier) reportEnd(op ReportMissingEnd) error {
 		return err
 	}
 
-	c := all.named(op.DataGen)
+	c := all.byDataGen(op.DataGen)
 	reporter := []cluster.PeerID{op.Peer}
 	for _, e := range op.Missing {
 		n, rec, err := a.checkedPiece(op.Ino, c, MapEntry{op.In, e}, op.Peer)
@@ -65,11 +65,11 @@ func (a *opApplier) reportEnd(op ReportMissingEnd) error {
 		}
 
 		rest := rec.Extent
-		rest.Location.Peers = without(rest.Location.Peers, reporter)
+		rest.Location.Peers = withoutPeers(rest.Location.Peers, reporter)
 		switch {
 		case len(rest.Location.Peers) > 0:
-			err = a.replace(ReplaceExtents{Ino: n.Ino, Old: extent.Map{rec.Extent}, New: extent.Map{rest}}, a.addNew,
-				false)
+			err = a.replaceExtents(ReplaceExtents{Ino: n.Ino, Old: extent.Map{rec.Extent}, New: extent.Map{rest}},
+				a.addNewExtent, false)
 		case n.Ino.IsShadow():
 			err = a.dropLost(n, rec)
 		default:
@@ -82,7 +82,7 @@ func (a *opApplier) reportEnd(op ReportMissingEnd) error {
 	}
 
 	if op.Final {
-		c.Waiting = without(c.Waiting, reporter)
+		c.Waiting = withoutPeers(c.Waiting, reporter)
 	}
 	return a.putEndChecks(op.Ino, all)
 }
@@ -90,14 +90,14 @@ func (a *opApplier) reportEnd(op ReportMissingEnd) error {
 // endChecksWith returns the checks of a file. It adds the one with the given DataGen, if that has not begun.
 func (a *opApplier) endChecksWith(ino Ino, dataGen uint64) (EndCheckList, error) {
 	all, err := getEndChecks(a.tx, ino)
-	if err != nil || all.named(dataGen) != nil {
+	if err != nil || all.byDataGen(dataGen) != nil {
 		return all, err
 	}
-	n, err := a.node(ino)
+	n, err := a.loadInode(ino)
 	if err != nil || n == nil || n.DataGen != dataGen {
 		return nil, cmp.Or[error](err, fault.New("report", fault.Conflict, "inode %d has changed", ino))
 	}
-	c, err := all.next(a.tx, &n.Inode)
+	c, err := all.nextCheck(a.tx, &n.Inode)
 	return slices.Insert(all, 0, c), err
 }
 
@@ -106,17 +106,17 @@ func (a *opApplier) checkedPiece(
 	file Ino, c *UnsyncedEndCheck, m MapEntry, holder cluster.PeerID,
 ) (*loadedInode, mapRecord, error) {
 	changed := fault.New("report", fault.Conflict, "inode %d changed at %d", m.Ino, m.Extent.Off)
-	n, err := a.node(m.Ino)
+	n, err := a.loadInode(m.Ino)
 	if err != nil || n == nil || (n.Ino != file && !(n.Ino.IsShadow() && n.Parent == file)) {
 		return nil, mapRecord{}, cmp.Or[error](err, changed)
 	}
 
-	cs, err := loadCuts(a.tx, &n.Inode)
+	cs, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return nil, mapRecord{}, err
 	}
-	rec, there, err := a.record(n.Ino, m.Extent.End())
-	if !there || rec.Span != m.Extent.Span || cs.doomed(rec) || !c.covers(n.Ino, rec) ||
+	rec, there, err := a.loadRecord(n.Ino, m.Extent.End())
+	if !there || rec.Span != m.Extent.Span || cs.isDoomed(rec) || !c.covers(n.Ino, rec) ||
 		!slices.Contains(rec.Location.Peers, holder) {
 		return nil, mapRecord{}, cmp.Or[error](err, changed)
 	}
@@ -125,7 +125,7 @@ func (a *opApplier) checkedPiece(
 
 // dropLost makes a hole of a lost piece, also in the snapshots that see it.
 func (a *opApplier) dropLost(n *loadedInode, rec mapRecord) error {
-	return cmp.Or(a.dropRecord(n, rec), a.freeBlocks(rec.freed()))
+	return cmp.Or(a.dropRecord(n, rec), a.freeBlocks(rec.toFreedSpan()))
 }
 
 // CutLostEnd truncates a file at UnsyncedEndCheck.Lost. The state has all the proof, so every peer may propose it.
@@ -135,25 +135,25 @@ type CutLostEnd struct{ Ino Ino }
 
 func (CutLostEnd) kind() *opKind { return cutEndOp }
 
-var cutEndOp = describe(opSpec[CutLostEnd]{
+var cutEndOp = registerOp(opSpec[CutLostEnd]{
 	number: 107, name: "cut off a lost end", level: level.Programs, OpTraits: OpTraits{Contents, FitsAlways, Proposed},
 	sender: admins, readerMay: func(CutLostEnd, state.ProposalContext) bool { return true },
 	touches: func(o CutLostEnd) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
 	fields:  func(f *wire.FieldCodec, o *CutLostEnd) { wire.Uints(f, &o.Ino) },
-	apply:   plain((*opApplier).cutEnd),
+	apply:   withoutResult((*opApplier).cutLostEnd),
 })
 
-func (a *opApplier) cutEnd(op CutLostEnd) error {
+func (a *opApplier) cutLostEnd(op CutLostEnd) error {
 	n, all, err := a.checkedFile(op.Ino)
 	if err != nil {
 		return err
 	}
 
-	c := all.named(n.DataGen)
+	c := all.byDataGen(n.DataGen)
 	if err := a.checkAbandoned(n, c); err != nil {
 		return err
 	}
-	if !c.Cuts(n.Inode) {
+	if !c.CanCut(n.Inode) {
 		return fault.New("cut", fault.Conflict, "inode %d has no lost end", n.Ino)
 	}
 
@@ -181,7 +181,7 @@ type PunchLostEnd struct {
 
 func (PunchLostEnd) kind() *opKind { return punchEndOp }
 
-var punchEndOp = describe(opSpec[PunchLostEnd]{
+var punchEndOp = registerOp(opSpec[PunchLostEnd]{
 	number: 108, name: "punch out a lost end", level: level.Programs,
 	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
 	sender:   admins, readerMay: func(o PunchLostEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
@@ -192,10 +192,10 @@ var punchEndOp = describe(opSpec[PunchLostEnd]{
 		wire.Fixed(f, o.Peer[:])
 		wire.Field(f, &o.Missing, appendExtents, readExtents)
 	},
-	apply: plain((*opApplier).punchEnd),
+	apply: withoutResult((*opApplier).punchLostEnd),
 })
 
-func (a *opApplier) punchEnd(op PunchLostEnd) error {
+func (a *opApplier) punchLostEnd(op PunchLostEnd) error {
 	if len(op.Missing) == 0 || len(op.Missing) > ReportMax {
 		return fault.New("punch", fault.Invalid, "%d pieces", len(op.Missing))
 	}
@@ -204,7 +204,7 @@ func (a *opApplier) punchEnd(op PunchLostEnd) error {
 	if err != nil {
 		return err
 	}
-	c := all.named(op.DataGen)
+	c := all.byDataGen(op.DataGen)
 	if err := a.checkAbandoned(n, c); err != nil {
 		return err
 	}
@@ -218,13 +218,13 @@ func (a *opApplier) punchEnd(op PunchLostEnd) error {
 			return err
 		}
 	}
-	a.wrote(n, Time(a.c.Time), false)
+	a.noteWrite(n, Time(a.c.Time), false)
 	return a.markLoss(n, c)
 }
 
 // checkedFile returns the file that the op is about, and its checks.
 func (a *opApplier) checkedFile(ino Ino) (*loadedInode, EndCheckList, error) {
-	n, err := a.file(ino)
+	n, err := a.requireInode(ino)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -250,7 +250,7 @@ func (a *opApplier) markLoss(n *loadedInode, c *UnsyncedEndCheck) error {
 	n.Writer = CutWriter(c.Writer)
 	n.replay.holder = 0
 	n.Loss = EndLoss{n.Writer, n.DataGen}
-	return a.setCut(&n.Inode, cutOpen)
+	return a.setLossStatus(&n.Inode, cutOpen)
 }
 
 // EndLoss has the fields of a file just after a CutLostEnd or a PunchLostEnd.
@@ -264,8 +264,8 @@ func readEndLoss(d *wire.Reader) EndLoss { return EndLoss{d.Uint(), d.Uint()} }
 // session, but the writer can recognize its loss.
 func CutWriter(session uint64) uint64 { return math.MaxUint32<<32 | session }
 
-// LostEnd reports whether the last change of the file's bytes was a CutLostEnd or a PunchLostEnd.
-func (n *Inode) LostEnd() bool { return n.Writer == CutWriter(n.Writer) }
+// HasLostEnd reports whether the last change of the file's bytes was a CutLostEnd or a PunchLostEnd.
+func (n *Inode) HasLostEnd() bool { return n.Writer == CutWriter(n.Writer) }
 
 // WriterEnded reports whether the session that wrote the pieces of c has ended. Until then its programs may count on
 // the bytes, and must get an error instead of a shorter file.

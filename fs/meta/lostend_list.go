@@ -11,7 +11,7 @@ import (
 )
 
 // A file that has lost its end looks sound. So since level.OnlyCopy it has a key, which says whether people have dealt
-// with the loss. An older loss shows only in Inode.LostEnd, until a NoteLostEnds gives it a key.
+// with the loss. An older loss shows only in Inode.HasLostEnd, until a NoteLostEnds gives it a key.
 
 // The values of the key.
 const (
@@ -19,7 +19,7 @@ const (
 	cutSettled = "s" // the file was rewritten, or the loss accepted
 )
 
-func cutFileKey(i Ino) []byte { return be(prefix('c'), uint64(i)) }
+func lostEndKey(i Ino) []byte { return appendUint64(keyPrefix('c'), uint64(i)) }
 
 // NoteLostEnds lists files that have lost their ends before level.OnlyCopy, or accepts losses. It skips other files.
 type NoteLostEnds struct {
@@ -29,25 +29,25 @@ type NoteLostEnds struct {
 
 func (NoteLostEnds) kind() *opKind { return noteCutsOp }
 
-var noteCutsOp = describe(opSpec[NoteLostEnds]{
+var noteCutsOp = registerOp(opSpec[NoteLostEnds]{
 	number: 150, name: "note lost ends", level: level.OnlyCopy, OpTraits: upkeep,
 	sender: admins, readerMay: func(o NoteLostEnds, _ state.ProposalContext) bool { return o.Accept == 0 },
 	fields: func(f *wire.FieldCodec, o *NoteLostEnds) {
 		wire.List(f, &o.Inos, ReportMax, func(i *Ino) { wire.Uints(f, i) })
 		wire.Uints(f, &o.Accept)
 	},
-	apply: plain((*opApplier).noteCuts),
+	apply: withoutResult((*opApplier).noteLostEnds),
 })
 
-func (a *opApplier) noteCuts(op NoteLostEnds) error {
+func (a *opApplier) noteLostEnds(op NoteLostEnds) error {
 	for _, ino := range op.Inos {
-		n, open, err := openCut(a.tx, ino)
+		n, open, err := hasOpenLoss(a.tx, ino)
 		switch {
 		case err != nil || !open:
 		case n.Loss.DataGen <= op.Accept:
-			err = a.setCut(&n, cutSettled)
+			err = a.setLossStatus(&n, cutSettled)
 		default:
-			err = a.setCut(&n, cutOpen)
+			err = a.setLossStatus(&n, cutOpen)
 		}
 		if err != nil {
 			return err
@@ -56,18 +56,18 @@ func (a *opApplier) noteCuts(op NoteLostEnds) error {
 	return nil
 }
 
-// openCut returns a file, and whether it has a loss that nobody has dealt with.
-func openCut(r stateReader, ino Ino) (Inode, bool, error) {
+// hasOpenLoss returns a file, and whether it has a loss that nobody has dealt with.
+func hasOpenLoss(r stateReader, ino Ino) (Inode, bool, error) {
 	n, there, err := getInode(r, ino)
 	if err != nil || !there {
 		return n, false, err
 	}
-	value, listed, err := r.Get(cutFileKey(ino))
-	return n, string(value) == cutOpen || (!listed && n.LostEnd()), err
+	value, listed, err := r.Get(lostEndKey(ino))
+	return n, string(value) == cutOpen || (!listed && n.HasLostEnd()), err
 }
 
-// setCut sets the key of a file that has ever lost its end. The value "" deletes it.
-func (a *opApplier) setCut(n *Inode, value string) error {
+// setLossStatus sets the key of a file that has ever lost its end. The value "" deletes it.
+func (a *opApplier) setLossStatus(n *Inode, value string) error {
 	if n.Loss == (EndLoss{}) {
 		return nil
 	}
@@ -75,17 +75,17 @@ func (a *opApplier) setCut(n *Inode, value string) error {
 		return err
 	}
 	if value == "" {
-		return a.tx.Delete(cutFileKey(n.Ino))
+		return a.tx.Delete(lostEndKey(n.Ino))
 	}
-	return a.tx.Set(cutFileKey(n.Ino), []byte(value))
+	return a.tx.Set(lostEndKey(n.Ino), []byte(value))
 }
 
-// settleCutIf settles the loss of a file if all its bytes are replaced. Appends and patches bring nothing back.
-func (a *opApplier) settleCutIf(rewritten bool, n *loadedInode) error {
+// settleLossIf settles the loss of a file if all its bytes are replaced. Appends and patches bring nothing back.
+func (a *opApplier) settleLossIf(rewritten bool, n *loadedInode) error {
 	if !rewritten {
 		return nil
 	}
-	return a.setCut(&n.Inode, cutSettled)
+	return a.setLossStatus(&n.Inode, cutSettled)
 }
 
 // coverAll reports whether sorted extents leave no byte of a file of this size.
@@ -101,16 +101,16 @@ func coverAll(list []extent.Extent, size int64) bool {
 // finds only the given ones.
 func (v *FullView) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 	inos := slices.Clone(unlisted)
-	err := v.r.Scan(prefix('c'), cutFileKey(0), func(k, value []byte) bool {
+	err := v.r.Scan(keyPrefix('c'), lostEndKey(0), func(k, value []byte) bool {
 		if string(value) == cutOpen {
-			inos = append(inos, Ino(number(k, 2)))
+			inos = append(inos, Ino(uint64At(k, 2)))
 		}
 		return true
 	})
 
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
-		n, open, readErr := openCut(v.r, ino)
+		n, open, readErr := hasOpenLoss(v.r, ino)
 		err = cmp.Or(err, readErr)
 		if open && n.Nlink > 0 {
 			files = append(files, n)
@@ -122,13 +122,13 @@ func (v *FullView) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 // UnlistedCuts returns the files with a lost end and without a key, among so many inodes after the given one. next is 0
 // at the end.
 func (v *FullView) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, err error) {
-	err = scan(v.r, prefix('i'), inodeKey(after+1), func(k, b []byte) (bool, error) {
-		ino := Ino(number(k, 2))
+	err = scan(v.r, keyPrefix('i'), inodeKey(after+1), func(k, b []byte) (bool, error) {
+		ino := Ino(uint64At(k, 2))
 		if ino.slot() != live {
 			return false, nil
 		}
 		n, err := decodeInode(ino, b)
-		if n.LostEnd() {
+		if n.HasLostEnd() {
 			found = append(found, ino)
 		}
 		limit--
@@ -139,7 +139,7 @@ func (v *FullView) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, er
 	})
 
 	found = slices.DeleteFunc(found, func(ino Ino) bool {
-		_, listed, readErr := v.r.Get(cutFileKey(ino))
+		_, listed, readErr := v.r.Get(lostEndKey(ino))
 		err = cmp.Or(err, readErr)
 		return listed
 	})

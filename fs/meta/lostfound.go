@@ -50,7 +50,7 @@ func CreateInLostFound(op Create, s Store, apply func(Op) (Result, error)) (Name
 func CreateInLostFoundOf(
 	top Ino, op Create, s Store, apply func(Op) (Result, error),
 ) (_ NameInDir, r Result, err error) {
-	op.Dir, err = lostFoundOf(top, op, s, apply)
+	op.Dir, err = ensureLostFound(top, op, s, apply)
 	if err != nil {
 		return NameInDir{}, r, err
 	}
@@ -61,8 +61,8 @@ func CreateInLostFoundOf(
 	return NameInDir{op.Dir, op.Name}, r, err
 }
 
-// lostFoundOf finds or creates the directory for a file. It passes over names that others could open.
-func lostFoundOf(top Ino, file Create, s Store, apply func(Op) (Result, error)) (Ino, error) {
+// ensureLostFound finds or creates the directory for a file. It passes over names that others could open.
+func ensureLostFound(top Ino, file Create, s Store, apply func(Op) (Result, error)) (Ino, error) {
 	first := fmt.Sprint(lostFoundPrefix, file.UID)
 	op := Create{Dir: top, Name: first, Type: Dir, Mode: 0o700, UID: file.UID, GID: file.GID, Time: file.Time}
 	for n := 2; ; n++ {
@@ -85,8 +85,8 @@ func lostFoundOf(top Ino, file Create, s Store, apply func(Op) (Result, error)) 
 	}
 }
 
-// makesLostFound reports whether op creates such a directory. A peer with the role User may do that in any root.
-func (a *opApplier) makesLostFound(op Create) (bool, error) {
+// createsLostFound reports whether op creates such a directory. A peer with the role User may do that in any root.
+func (a *opApplier) createsLostFound(op Create) (bool, error) {
 	if op.Dir != Root || op.Type != Dir || op.Mode != 0o700 || op.GID == 0 || !IsLostFound(op.Name) {
 		return false, nil
 	}

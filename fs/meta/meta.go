@@ -123,11 +123,11 @@ type Inode struct {
 	cuts   uint8   // number of truncations that still have doomed records
 	rough  bool    // the field Blocks is too high, because it includes some doomed blocks
 	xbytes uint32  // bytes of the values of its extended attributes
-	folded bool    // of a directory: its keys support look-ups without regard to case (see Fold)
+	folded bool    // of a directory: its keys support look-ups without regard to case (see FoldCase)
 	inline string  // the file's first bytes, if they are stored in the inode; the rest of that block is zeros
-	salt   uint32  // part of the extent ID of the inline bytes (see extent.InInode)
+	salt   uint32  // part of the extent ID of the inline bytes (see extent.NewInline)
 	older  uint64  // number of truncations since the inline bytes were written
-	shown  inoSlot // in a snapshot: see Shown; it is not stored
+	shown  inoSlot // in a snapshot: see ShownIno; it is not stored
 }
 
 // WindowsFlags are attributes that Windows programs set and read. The drive does not obey them. The numbers are stored
@@ -159,7 +159,7 @@ type View interface {
 	Stat(ino Ino) (Inode, error)                // fault.NotExist
 	Lookup(dir Ino, name string) (Inode, error) // fault.NotExist, fault.NotDir, fault.NameTooLong
 	// LookupFold is Lookup without regard to case. It also returns the name as spelled in the directory. LookupFold
-	// prefers an exact match, and otherwise returns the first name with the same Fold. It costs one short scan more
+	// prefers an exact match, and otherwise returns the first name with the same FoldCase. It costs one short scan more
 	// than Lookup, whatever the size of the directory. Only in a directory that an older version of dfs has created
 	// must it read all names.
 	LookupFold(dir Ino, name string) (Inode, string, error)
@@ -199,11 +199,11 @@ type View interface {
 	MappedData(ino Ino, written bool) ([]Ino, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
-	FallbackOf(file Ino) (*SaveFallback, error) // see FullView.FallbackOf
-	EachFallback(func(*SaveFallback)) error     // see FullView.EachFallback
-	KeepOf(file Inode) (TrashRetention, error)  // see FullView.KeepOf
-	Paths(inos ...Ino) ([]string, error)        // see FullView.Paths
-	Names(ino Ino) ([]NameInDir, bool, error)   // see FullView.Names
+	FallbackOf(file Ino) (*SaveFallback, error)     // see FullView.FallbackOf
+	EachFallback(func(*SaveFallback)) error         // see FullView.EachFallback
+	RetentionOf(file Inode) (TrashRetention, error) // see FullView.RetentionOf
+	Paths(inos ...Ino) ([]string, error)            // see FullView.Paths
+	Names(ino Ino) ([]NameInDir, bool, error)       // see FullView.Names
 	Usage() (Usage, error)
 	Close()
 }
@@ -470,7 +470,7 @@ type Commit struct {
 	Ino      Ino
 	Edges    []PartialBlock
 	TruncGen uint64
-	Extents  []extent.Extent // disjoint, sorted; for a tiny file, the first carries the bytes (extent.InInode)
+	Extents  []extent.Extent // disjoint, sorted; for a tiny file, the first carries the bytes (extent.NewInline)
 	End      int64           // offset after the last written byte; 0 does not change the size
 	// The field Append is set if the daemon, and not the kernel, has chosen the offset of appended bytes. The writer's
 	// kernel does not know that offset, so it must drop its cached pages, as other kernels do.
@@ -482,7 +482,7 @@ type Commit struct {
 	// false, the size is not checked.
 	AppendAt      int64
 	Attrs         SetAttr // attributes to set along with the commit; Mask 0 for none. Ino and SetSize are not allowed
-	Mtime         Time    // new mtime; the op makes it differ from the old one (see Newer); 0: no change
+	Mtime         Time    // new mtime; the op makes it differ from the old one (see MonotonicTime); 0: no change
 	EndDelegation bool
 	Synced        bool
 	Time          Time
@@ -576,8 +576,8 @@ type ConfirmFreed struct {
 type ReserveInos struct{ Count uint64 }
 
 // Batch contains ops that a mount has already carried out, on inodes delegated to it (see fs/delegate). Each op is
-// applied separately, in order. A failed op does not affect the other ops; FailuresOf returns the failures. If the
-// whole batch touched only inodes delegated to the session, no other kernel can have cached them (Change.Local). A
+// applied separately, in order. A failed op does not affect the other ops; DecodeBatchFailures returns the failures. If
+// the whole batch touched only inodes delegated to the session, no other kernel can have cached them (Change.Local). A
 // batch may arrive after the delegations have ended. Then an op fails with fault.Conflict if another session has
 // written to the same bytes meanwhile.
 //

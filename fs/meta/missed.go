@@ -19,21 +19,23 @@ func syncedUpTo(p cluster.PeerID, marks map[cluster.PeerID]uint64, members []clu
 	return marks[p]
 }
 
-// miss records w's file for the peers that had not synced when w became stable.
-func (a *opApplier) miss(w unsyncedCommitPart, marks map[cluster.PeerID]uint64, members []cluster.PeerID) error {
+// recordMissed records w's file for the peers that had not synced when w became stable.
+func (a *opApplier) recordMissed(
+	w unsyncedCommitPart, marks map[cluster.PeerID]uint64, members []cluster.PeerID,
+) error {
 	for _, p := range w.peers {
 		if syncedUpTo(p, marks, members) >= w.index {
 			continue
 		}
-		if err := a.tx.Set(missedKey(p, w.ino), be(nil, a.c.Index)); err != nil {
+		if err := a.tx.Set(missedKey(p, w.ino), appendUint64(nil, a.c.Index)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// missed reports whether any of ps may lack parts of a file.
-func (a *opApplier) missed(ino Ino, ps []cluster.PeerID) (bool, error) {
+// isMissedByAny reports whether any of ps may lack parts of a file.
+func (a *opApplier) isMissedByAny(ino Ino, ps []cluster.PeerID) (bool, error) {
 	for _, p := range ps {
 		if _, found, err := a.tx.Get(missedKey(p, ino)); found || err != nil {
 			return found, err
@@ -42,12 +44,12 @@ func (a *opApplier) missed(ino Ino, ps []cluster.PeerID) (bool, error) {
 	return false, nil
 }
 
-// caughtUp returns up to limit keys of recorded files that their peers have synced by now.
-func caughtUp(r stateReader, marks map[cluster.PeerID]uint64, members []cluster.PeerID, limit int) (
+// caughtUpKeys returns up to limit keys of recorded files that their peers have synced by now.
+func caughtUpKeys(r stateReader, marks map[cluster.PeerID]uint64, members []cluster.PeerID, limit int) (
 	keys [][]byte, err error,
 ) {
-	err = r.Scan(prefix('u'), nil, func(k, v []byte) bool {
-		if number(v, 0) <= syncedUpTo(cluster.PeerID(k[2:22]), marks, members) {
+	err = r.Scan(keyPrefix('u'), nil, func(k, v []byte) bool {
+		if uint64At(v, 0) <= syncedUpTo(cluster.PeerID(k[2:22]), marks, members) {
 			keys = append(keys, slices.Clone(k))
 		}
 		return len(keys) < limit
@@ -58,8 +60,8 @@ func caughtUp(r stateReader, marks map[cluster.PeerID]uint64, members []cluster.
 // Missed returns, in order, up to limit inodes after the given one that a peer may lack extents of, because commits to
 // them became stable while it was away.
 func (v *FullView) Missed(by cluster.PeerID, after Ino, limit int) (list []Ino, err error) {
-	err = v.r.Scan(missedBy(by), missedKey(by, after+1), func(k, _ []byte) bool {
-		list = append(list, Ino(number(k, 22)))
+	err = v.r.Scan(missedPrefix(by), missedKey(by, after+1), func(k, _ []byte) bool {
+		list = append(list, Ino(uint64At(k, 22)))
 		return len(list) < limit
 	})
 	return list, err

@@ -23,19 +23,19 @@ const (
 	MovedStripes                  // files in stripes with too little parity: convert them before their PropagateLayout
 )
 
-func movedIn(s MoveStage) []byte         { return append(prefix('r'), byte(s)) }
-func movedKey(s MoveStage, i Ino) []byte { return be(movedIn(s), uint64(i)) }
-func arrivalsOf(dir Ino) []byte          { return be(prefix('n'), uint64(dir)) }
-func arrivalKey(dir, i Ino) []byte       { return be(arrivalsOf(dir), uint64(i)) }
+func movedPrefix(s MoveStage) []byte     { return append(keyPrefix('r'), byte(s)) }
+func movedKey(s MoveStage, i Ino) []byte { return appendUint64(movedPrefix(s), uint64(i)) }
+func arrivalPrefix(dir Ino) []byte       { return appendUint64(keyPrefix('n'), uint64(dir)) }
+func arrivalKey(dir, i Ino) []byte       { return appendUint64(arrivalPrefix(dir), uint64(i)) }
 
 // Moved returns, in order, up to limit inodes of a stage after the given one.
 func (v *FullView) Moved(s MoveStage, after Ino, limit int) ([]Ino, error) {
-	return v.inos(movedIn(s), movedKey(s, after+1), 3, limit)
+	return v.scanInos(movedPrefix(s), movedKey(s, after+1), 3, limit)
 }
 
-// Moving reports whether any stage has inodes. The histogram does not know what their data asks for yet.
-func (v *FullView) Moving() (bool, error) {
-	list, err := v.inos(prefix('r'), nil, 3, 1)
+// HasPendingMoves reports whether any stage has inodes. The histogram does not know what their data asks for yet.
+func (v *FullView) HasPendingMoves() (bool, error) {
+	list, err := v.scanInos(keyPrefix('r'), nil, 3, 1)
 	return len(list) > 0, err
 }
 
@@ -45,9 +45,9 @@ func (a *opApplier) followsMoves() (bool, error) {
 	return now >= level.Safety, err
 }
 
-// arrive adapts the layout of n, which has got a name in the directory "to". from is the directory that it has left,
-// or nil. A directory whose layout was set separately keeps it.
-func (a *opApplier) arrive(n, from, to *loadedInode) error {
+// adaptMovedLayout adapts the layout of n, which has got a name in the directory "to". from is the directory that it
+// has left, or nil. A directory whose layout was set separately keeps it.
+func (a *opApplier) adaptMovedLayout(n, from, to *loadedInode) error {
 	own := n.Layout.Redundancy()
 	if (n.Type != File && n.Type != Dir) || (own == to.Layout.Redundancy() && n.Layout.Zones == to.Layout.Zones) {
 		return nil
@@ -58,14 +58,14 @@ func (a *opApplier) arrive(n, from, to *loadedInode) error {
 
 	inherits := false
 	if from != nil {
-		f, _, err := readFollowing(a.tx, from.Ino)
+		f, _, err := readRelayoutProgress(a.tx, from.Ino)
 		if err != nil {
 			return err
 		}
 		inherits = own == from.Layout.Redundancy() || slices.Contains(f.was, own)
 	}
 
-	if err := a.adopt(n, n.afterMove(to.Layout, inherits), nil); err != nil {
+	if err := a.adoptLayout(n, n.layoutAfterMove(to.Layout, inherits), nil); err != nil {
 		return err
 	}
 	if from == to || n.Layout.ToleratedFailures() <= to.Layout.ToleratedFailures() {
@@ -78,20 +78,20 @@ func (a *opApplier) arrive(n, from, to *loadedInode) error {
 	return a.tx.Set(arrivalKey(to.Ino, n.Ino), nil)
 }
 
-// afterMove returns the layout that l gets if it, or a directory above it, is moved to a directory with the layout dir.
-// inherits says that l had the layout of its directory.
-func (l *loadedInode) afterMove(dir placement.Layout, inherits bool) placement.Layout {
+// layoutAfterMove returns the layout that l gets if it, or a directory above it, is moved to a directory with the
+// layout dir. inherits says that l had the layout of its directory.
+func (l *loadedInode) layoutAfterMove(dir placement.Layout, inherits bool) placement.Layout {
 	if l.Type == Dir && !inherits {
 		return l.Layout
 	}
-	return l.Layout.MovedTo(dir, inherits && !l.linked())
+	return l.Layout.MovedTo(dir, inherits && !l.isHardLinked())
 }
 
-// linked reports whether l is a file with several names.
-func (l *loadedInode) linked() bool { return l.Type == File && l.Nlink > 1 }
+// isHardLinked reports whether l is a file with several names.
+func (l *loadedInode) isHardLinked() bool { return l.Type == File && l.Nlink > 1 }
 
-// adopt gives n the layout that it has after a move. If left is not nil, it may change so many extents at once.
-func (a *opApplier) adopt(n *loadedInode, next placement.Layout, left *int) error {
+// adoptLayout gives n the layout that it has after a move. If left is not nil, it may change so many extents at once.
+func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, left *int) error {
 	was := n.Layout
 	if next == was {
 		return nil
@@ -101,10 +101,10 @@ func (a *opApplier) adopt(n *loadedInode, next placement.Layout, left *int) erro
 	n.dirty = true
 	a.ch.NewLayout = true
 	switch {
-	case n.Type == Dir && n.Size == 0, n.Type == File && (n.Blocks == 0 || n.allInline()):
+	case n.Type == Dir && n.Size == 0, n.Type == File && (n.Blocks == 0 || n.isAllInline()):
 		return nil
 	case n.Type == Dir:
-		if err := a.spread(n.Ino, was.Redundancy()); err != nil {
+		if err := a.scheduleRelayout(n.Ino, was.Redundancy()); err != nil {
 			return err
 		}
 		return a.tx.Set(movedKey(MovedDirs, n.Ino), nil)
@@ -137,7 +137,7 @@ func (a *opApplier) relayoutFile(ino Ino, n *loadedInode) (Result, error) {
 // raiseGoals makes the extents of n after off want what its layout asks for, unless they want more. It looks at so
 // many extents as are left, and lists n in the stages that remain.
 func (a *opApplier) raiseGoals(n *loadedInode, off int64, left *int) (more bool, err error) {
-	cs, err := loadCuts(a.tx, &n.Inode)
+	cs, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return false, err
 	}
@@ -152,7 +152,7 @@ func (a *opApplier) raiseGoals(n *loadedInode, off int64, left *int) (more bool,
 	weak := false
 	for _, rec := range list {
 		switch {
-		case cs.doomed(rec) || rec.Inline != "":
+		case cs.isDoomed(rec) || rec.Inline != "":
 		case rec.striped():
 			weak = weak || int(rec.Location.Parity) < failures
 		case rec.goal != goal && (placement.Layout{Copies: rec.goal.Copies}).ToleratedFailures() <= failures:
@@ -171,13 +171,14 @@ func (a *opApplier) raiseGoals(n *loadedInode, off int64, left *int) (more bool,
 	return more, err
 }
 
-// spared reports whether an entry keeps its layout although its directory has got another one. A file with several
-// names may be in a safer directory, too, and an entry that has arrived or was set since the change was not meant.
-func (a *opApplier) spared(n, dir *loadedInode) (bool, error) {
+// keepsOwnLayout reports whether an entry keeps its layout although its directory has got another one. A file with
+// several names may be in a safer directory, too, and an entry that has arrived or was set since the change was not
+// meant.
+func (a *opApplier) keepsOwnLayout(n, dir *loadedInode) (bool, error) {
 	if dir.Layout.ToleratedFailures() >= n.Layout.ToleratedFailures() {
 		return false, nil
 	}
-	if n.linked() {
+	if n.isHardLinked() {
 		return a.followsMoves()
 	}
 	_, arrived, err := a.tx.Get(arrivalKey(dir.Ino, n.Ino))
@@ -187,7 +188,7 @@ func (a *opApplier) spared(n, dir *loadedInode) (bool, error) {
 // endRelayout removes the notes of a directory whose entries have followed, or that is gone.
 func (a *opApplier) endRelayout(dir Ino) (Result, error) {
 	var keys [][]byte
-	err := a.tx.Scan(arrivalsOf(dir), nil, func(k, _ []byte) bool {
+	err := a.tx.Scan(arrivalPrefix(dir), nil, func(k, _ []byte) bool {
 		keys = append(keys, slices.Clone(k))
 		return len(keys) < DropMax
 	})

@@ -129,7 +129,7 @@ func TestMoveDuringARelayout(t *testing.T) {
 	d.wantCopies(3, "moved in after the change", arrived)
 	v := d.view()
 	defer v.Close()
-	if list, err := v.inos(prefix('n'), nil, 10, 1); len(list) > 0 || err != nil {
+	if list, err := v.scanInos(keyPrefix('n'), nil, 10, 1); len(list) > 0 || err != nil {
 		t.Errorf("notes of %v remain: %v", list, err)
 	}
 }

@@ -12,8 +12,8 @@ const (
 	groupX   = 00010
 )
 
-func (a *opApplier) format(op FormatDrive) error {
-	if n, err := a.node(Root); err != nil {
+func (a *opApplier) formatDrive(op FormatDrive) error {
+	if n, err := a.loadInode(Root); err != nil {
 		return err
 	} else if n != nil {
 		return fault.New("format", fault.Exist, "the drive has a root")
@@ -29,7 +29,7 @@ func (a *opApplier) format(op FormatDrive) error {
 
 // addInode adds a new inode to the state.
 func (a *opApplier) addInode(n *loadedInode) error {
-	c, err := a.counters()
+	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (a *opApplier) addInode(n *loadedInode) error {
 }
 
 func (a *opApplier) create(op Create) error {
-	dir, err := a.dir(op.Dir)
+	dir, err := a.requireDir(op.Dir)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (a *opApplier) create(op Create) error {
 	nameless := op.Name == Nameless && op.Type == File
 	var e storedDentry
 	if !nameless {
-		if e, err = a.vacant(dir, op.Name); err != nil {
+		if e, err = a.vacantEntry(dir, op.Name); err != nil {
 			return err
 		}
 	}
@@ -65,7 +65,7 @@ func (a *opApplier) create(op Create) error {
 	}
 
 	// A mount that has answered the op already brings a reserved number.
-	c, err := a.counters()
+	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (a *opApplier) create(op Create) error {
 		return err
 	}
 
-	n := a.newNode(Inode{Ino: ino, Type: op.Type, Mode: op.Mode & modeBits &^ (op.Umask & 0o777),
+	n := a.allocInode(Inode{Ino: ino, Type: op.Type, Mode: op.Mode & modeBits &^ (op.Umask & 0o777),
 		UID: op.UID, GID: op.GID, Nlink: 1, Rdev: op.Rdev,
 		Size: int64(len(op.Target)), Target: op.Target, Atime: op.Time, Mtime: op.Time, Ctime: op.Time,
 		Btime: op.Time, Layout: dir.Layout, Tree: dir.Tree})
@@ -120,15 +120,15 @@ func (a *opApplier) create(op Create) error {
 		return err
 	}
 	if nameless {
-		return a.orphan(n)
+		return a.markOrphan(n)
 	}
 
 	e.ino = n.Ino
 	e.typ = n.Type
-	if err := a.refill(dir, n, e, n.UID, op.Time); err != nil {
+	if err := a.inheritVacatedName(dir, n, e, n.UID, op.Time); err != nil {
 		return err
 	}
-	return a.enter(dir, e, op.Time)
+	return a.addDirEntry(dir, e, op.Time)
 }
 
 // checkReserved returns fault.Invalid unless ino was reserved and is unused.
@@ -142,11 +142,11 @@ func (a *opApplier) checkReserved(ino, next Ino) error {
 	return fault.New("create", fault.Invalid, "inode %d exists already", ino)
 }
 
-func (a *opApplier) reserve(op ReserveInos) (Result, error) {
+func (a *opApplier) reserveInos(op ReserveInos) (Result, error) {
 	if op.Count == 0 || op.Count > ReserveMax {
 		return Result{}, fault.New("reserve", fault.Invalid, "%d inodes", op.Count)
 	}
-	c, err := a.counters()
+	c, err := a.editCounters()
 	if err != nil {
 		return Result{}, err
 	}
@@ -156,7 +156,7 @@ func (a *opApplier) reserve(op ReserveInos) (Result, error) {
 }
 
 func (a *opApplier) link(op Link) error {
-	n, err := a.node(op.Ino)
+	n, err := a.loadInode(op.Ino)
 	switch {
 	case err != nil:
 		return err
@@ -166,11 +166,11 @@ func (a *opApplier) link(op Link) error {
 		return fault.New("link", fault.IsDir, "inode %d", op.Ino)
 	}
 
-	dir, err := a.dir(op.Dir)
+	dir, err := a.requireDir(op.Dir)
 	if err != nil {
 		return err
 	}
-	e, err := a.vacant(dir, op.Name)
+	e, err := a.vacantEntry(dir, op.Name)
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (a *opApplier) link(op Link) error {
 	a.touch(n)
 	a.subject = n
 
-	if err := a.arrive(n, nil, dir); err != nil {
+	if err := a.adaptMovedLayout(n, nil, dir); err != nil {
 		return err
 	}
 	if err := a.renewIdentity(n); err != nil {
@@ -206,14 +206,14 @@ func (a *opApplier) link(op Link) error {
 
 	e.ino = n.Ino
 	e.typ = n.Type
-	if err := a.refill(dir, n, e, n.UID, op.Time); err != nil {
+	if err := a.inheritVacatedName(dir, n, e, n.UID, op.Time); err != nil {
 		return err
 	}
-	return a.enter(dir, e, op.Time)
+	return a.addDirEntry(dir, e, op.Time)
 }
 
 func (a *opApplier) unlink(op Unlink) error {
-	dir, e, n, err := a.named(op.Dir, op.Name, op.Ino)
+	dir, e, n, err := a.lookupEntry(op.Dir, op.Name, op.Ino)
 	if err != nil {
 		return err
 	}
@@ -225,13 +225,13 @@ func (a *opApplier) unlink(op Unlink) error {
 	}
 
 	a.subject = n
-	a.event(EventRemove, n, NameInDir{dir.Ino, e.name}, NameInDir{})
-	if err := a.leave(dir, e, op.Time); err != nil {
+	a.addEvent(EventRemove, n, NameInDir{dir.Ino, e.name}, NameInDir{})
+	if err := a.removeDirEntry(dir, e, op.Time); err != nil {
 		return err
 	}
 
 	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 && !n.saves.replaces {
-		return a.unname(n, op.Time)
+		return a.dropName(n, op.Time)
 	}
 
 	if err := a.noteRemoval(dir, n, e, op); err != nil {
@@ -241,30 +241,31 @@ func (a *opApplier) unlink(op Unlink) error {
 	if err != nil {
 		return err
 	}
-	return a.unnameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin,
+	return a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin,
 		SaveLink: save})
 }
 
 func (a *opApplier) rmdir(op Rmdir) error {
-	dir, e, n, err := a.named(op.Dir, op.Name, op.Ino)
+	dir, e, n, err := a.lookupEntry(op.Dir, op.Name, op.Ino)
 	if err != nil {
 		return err
 	}
-	if err := a.emptyDir(n); err != nil {
+	if err := a.checkEmptyDir(n); err != nil {
 		return err
 	}
 
 	a.subject = n
-	a.event(EventRemove, n, NameInDir{dir.Ino, e.name}, NameInDir{})
+	a.addEvent(EventRemove, n, NameInDir{dir.Ino, e.name}, NameInDir{})
 	dir.Nlink--
-	if err := a.leave(dir, e, op.Time); err != nil {
+	if err := a.removeDirEntry(dir, e, op.Time); err != nil {
 		return err
 	}
-	return a.unnameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin})
+	return a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time,
+		Origin: op.Origin})
 }
 
-// emptyDir returns fault.NotDir or NotEmpty if rmdir and rename must not remove n.
-func (a *opApplier) emptyDir(n *loadedInode) error {
+// checkEmptyDir returns fault.NotDir or NotEmpty if rmdir and rename must not remove n.
+func (a *opApplier) checkEmptyDir(n *loadedInode) error {
 	if n.Type != Dir {
 		return fault.New("directory", fault.NotDir, "inode %d", n.Ino)
 	}
@@ -274,8 +275,8 @@ func (a *opApplier) emptyDir(n *loadedInode) error {
 	return nil
 }
 
-// vacant returns the entry for a new name, or fault.Exist.
-func (a *opApplier) vacant(dir *loadedInode, name string) (storedDentry, error) {
+// vacantEntry returns the entry for a new name, or fault.Exist.
+func (a *opApplier) vacantEntry(dir *loadedInode, name string) (storedDentry, error) {
 	if err := checkName(name); err != nil {
 		return storedDentry{}, err
 	}
@@ -286,10 +287,10 @@ func (a *opApplier) vacant(dir *loadedInode, name string) (storedDentry, error) 
 	return e, err
 }
 
-// named returns a directory, one of its entries, and the entry's inode. If the number "want" is not 0, the inode must
-// have that number. Otherwise the error is fault.NotExist.
-func (a *opApplier) named(dir Ino, name string, want Ino) (*loadedInode, storedDentry, *loadedInode, error) {
-	d, err := a.dir(dir)
+// lookupEntry returns a directory, one of its entries, and the entry's inode. If the number "want" is not 0, the inode
+// must have that number. Otherwise the error is fault.NotExist.
+func (a *opApplier) lookupEntry(dir Ino, name string, want Ino) (*loadedInode, storedDentry, *loadedInode, error) {
+	d, err := a.requireDir(dir)
 	if err != nil {
 		return nil, storedDentry{}, nil, err
 	}
@@ -305,31 +306,31 @@ func (a *opApplier) named(dir Ino, name string, want Ino) (*loadedInode, storedD
 		return nil, storedDentry{}, nil, fault.New("name", fault.NotExist, "%q", name)
 	}
 
-	n, err := a.node(e.ino)
+	n, err := a.loadInode(e.ino)
 	if err == nil && n == nil {
 		err = fault.New("name", fault.NotExist, "%q: its inode %d is missing", name, e.ino)
 	}
 	return d, e, n, err
 }
 
-// enter adds an entry to dir.
-func (a *opApplier) enter(dir *loadedInode, e storedDentry, at Time) error {
-	n, err := a.file(e.ino)
+// addDirEntry adds an entry to dir.
+func (a *opApplier) addDirEntry(dir *loadedInode, e storedDentry, at Time) error {
+	n, err := a.requireInode(e.ino)
 	if err != nil {
 		return err
 	}
-	a.event(EventCreate, n, NameInDir{}, NameInDir{dir.Ino, e.name})
+	a.addEvent(EventCreate, n, NameInDir{}, NameInDir{dir.Ino, e.name})
 	dir.Size++
-	return a.setDent(dir, e, e.ino, at)
+	return a.writeDirEntry(dir, e, e.ino, at)
 }
 
-// setDent writes an entry. The parameter "was" is the previous inode of the name, or the new one if the name is new.
-// The caller has dropped the backlink of the previous inode.
-func (a *opApplier) setDent(dir *loadedInode, e storedDentry, was Ino, at Time) error {
-	a.stamp(dir, at)
+// writeDirEntry writes an entry. The parameter "was" is the previous inode of the name, or the new one if the name is
+// new. The caller has dropped the backlink of the previous inode.
+func (a *opApplier) writeDirEntry(dir *loadedInode, e storedDentry, was Ino, at Time) error {
+	a.touchDir(dir, at)
 	a.ch.Names = append(a.ch.Names, NameChange{Dir: dir.Ino, Name: e.name, Child: was})
 
-	n, err := a.file(e.ino)
+	n, err := a.requireInode(e.ino)
 	if err == nil {
 		err = a.addBacklink(n, backlink{dir.Ino, e.at})
 	}
@@ -342,24 +343,24 @@ func (a *opApplier) setDent(dir *loadedInode, e storedDentry, was Ino, at Time) 
 	return a.tx.Set(dentKey(dir.Ino, e.at), e.encode())
 }
 
-// leave removes an entry from dir.
-func (a *opApplier) leave(dir *loadedInode, e storedDentry, at Time) error {
+// removeDirEntry removes an entry from dir.
+func (a *opApplier) removeDirEntry(dir *loadedInode, e storedDentry, at Time) error {
 	dir.Size--
-	a.stamp(dir, at)
+	a.touchDir(dir, at)
 	a.ch.Names = append(a.ch.Names, NameChange{Dir: dir.Ino, Name: e.name, Child: e.ino})
 
-	n, err := a.file(e.ino)
+	n, err := a.requireInode(e.ino)
 	if err == nil {
 		err = a.dropBacklink(n, backlink{dir.Ino, e.at})
 	}
 	if err != nil {
 		return err
 	}
-	return a.deleteDent(dir, e)
+	return a.deleteEntryKey(dir, e)
 }
 
-// deleteDent deletes the key of an entry, and the empty values before it that are no longer needed.
-func (a *opApplier) deleteDent(dir *loadedInode, e storedDentry) error {
+// deleteEntryKey deletes the key of an entry, and the empty values before it that are no longer needed.
+func (a *opApplier) deleteEntryKey(dir *loadedInode, e storedDentry) error {
 	if e.at&0xff != 0xff {
 		if _, more, err := a.tx.Get(dentKey(dir.Ino, e.at+1)); err != nil {
 			return err
@@ -379,24 +380,24 @@ func (a *opApplier) deleteDent(dir *loadedInode, e storedDentry) error {
 	}
 }
 
-// stamp updates a directory's times. mtime strictly increases.
-func (a *opApplier) stamp(dir *loadedInode, at Time) {
-	dir.Mtime = Newer(dir.Mtime+1, at)
-	dir.Ctime = a.newer(dir.Ctime+1, at)
+// touchDir updates a directory's times. mtime strictly increases.
+func (a *opApplier) touchDir(dir *loadedInode, at Time) {
+	dir.Mtime = MonotonicTime(dir.Mtime+1, at)
+	dir.Ctime = a.nextCtime(dir.Ctime+1, at)
 	a.touch(dir)
 }
 
-// unnameToTrash is unname for a name that the trash may keep.
-func (a *opApplier) unnameToTrash(n, dir *loadedInode, e TrashEntry) error {
+// dropNameToTrash is unname for a name that the trash may keep.
+func (a *opApplier) dropNameToTrash(n, dir *loadedInode, e TrashEntry) error {
 	if err := a.putInTrash(n, dir, e); err != nil {
 		return err
 	}
-	return a.unname(n, e.Time)
+	return a.dropName(n, e.Time)
 }
 
-// unname removes one name from n. Without names, n becomes an orphan unless the trash keeps it; a directory has only
+// dropName removes one name from n. Without names, n becomes an orphan unless the trash keeps it; a directory has only
 // one name.
-func (a *opApplier) unname(n *loadedInode, at Time) error {
+func (a *opApplier) dropName(n *loadedInode, at Time) error {
 	n.Ctime = at
 	n.Nlink--
 	if n.Type == Dir {
@@ -409,15 +410,15 @@ func (a *opApplier) unname(n *loadedInode, at Time) error {
 		n.lineage.unlinked = has
 		return err
 	}
-	return a.orphan(n)
+	return a.markOrphan(n)
 }
 
-// orphan records that n has no name.
-func (a *opApplier) orphan(n *loadedInode) error {
+// markOrphan records that n has no name.
+func (a *opApplier) markOrphan(n *loadedInode) error {
 	a.ch.Orphaned = append(a.ch.Orphaned, n.Ino)
 	if n.InTrash() {
 		a.ch.Trashed = append(a.ch.Trashed, n.Ino)
 		return nil
 	}
-	return a.tx.Set(orphanKey(n.Ino), be(nil, a.c.Index))
+	return a.tx.Set(orphanKey(n.Ino), appendUint64(nil, a.c.Index))
 }

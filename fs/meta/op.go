@@ -50,8 +50,8 @@ const (
 	Contents                        // a file's bytes or attributes
 )
 
-// OfNames reports whether the op changes directories.
-func (e OpEffect) OfNames() bool { return e == Naming || e == Removal }
+// ChangesNames reports whether the op changes directories.
+func (e OpEffect) ChangesNames() bool { return e == Naming || e == Removal }
 
 // RoomNeed says whether an op is accepted while the disks of log and state are nearly full.
 type RoomNeed uint8
@@ -116,8 +116,8 @@ type opKind struct {
 // kinds has the ops by their numbers.
 var kinds [256]*opKind
 
-// describe registers a type of op.
-func describe[T Op](s opSpec[T]) *opKind {
+// registerOp registers a type of op.
+func registerOp[T Op](s opSpec[T]) *opKind {
 	if other := kinds[s.number]; other != nil {
 		panic(fmt.Sprintf("meta: the ops %+q and %+q both have the number %d", other.name, s.name, s.number))
 	}
@@ -158,8 +158,8 @@ func describe[T Op](s opSpec[T]) *opKind {
 	return k
 }
 
-// plain adapts the function of an op that has no result of its own.
-func plain[T Op](fn func(*opApplier, T) error) func(*opApplier, T) (Result, error) {
+// withoutResult adapts the function of an op that has no result of its own.
+func withoutResult[T Op](fn func(*opApplier, T) error) func(*opApplier, T) (Result, error) {
 	return func(a *opApplier, op T) (Result, error) { return Result{}, fn(a, op) }
 }
 
@@ -212,8 +212,8 @@ func decodeOp(b []byte) (Op, error) {
 	return op, nil
 }
 
-// ResultOf decodes the result of a proposal: that of the op, or its error with its kind.
-func ResultOf(raw []byte) (Result, error) {
+// DecodeResult decodes the result of a proposal: that of the op, or its error with its kind.
+func DecodeResult(raw []byte) (Result, error) {
 	b, err := state.DecodeResult(raw)
 	if err != nil {
 		return Result{}, err

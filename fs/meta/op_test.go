@@ -213,8 +213,8 @@ func TestLateFieldsReadBack(t *testing.T) {
 		Unlink{Dir: 1, Name: "n", Origin: RemovalOrigin{7, OwnFile}},
 		Rmdir{Dir: 1, Name: "n", Origin: RemovalOrigin{7, Deliberate}},
 		loggedCommit(),
-		Commit{Ino: 1, Extents: []extent.Extent{extent.InInode(7, "tiny")}, End: 4, Time: 5},
-		Commit{Ino: 1, Extents: []extent.Extent{extent.InInode(7, strings.Repeat("x", extent.InlineMax))},
+		Commit{Ino: 1, Extents: []extent.Extent{extent.NewInline(7, "tiny")}, End: 4, Time: 5},
+		Commit{Ino: 1, Extents: []extent.Extent{extent.NewInline(7, strings.Repeat("x", extent.InlineMax))},
 			Attrs: SetAttr{Ino: 1, Mask: SetMode}},
 	} {
 		if got, err := Decode(Encode(op)); err != nil || !reflect.DeepEqual(got, op) {
@@ -246,33 +246,34 @@ func TestInodesReadBack(t *testing.T) {
 	if _, err := decodeInode(1, append(b, b[len(b)-8:]...)); !errors.Is(err, fault.Corrupt) {
 		t.Fatalf("a field twice: %v", err)
 	}
-	for _, n.back = range []backlink{{}, n.back, n.back.roughly()} {
-		if got, err := decodeInode(1, appendShort(nil, &n)); err != nil || got != n {
+	for _, n.back = range []backlink{{}, n.back, n.back.toRough()} {
+		if got, err := decodeInode(1, appendCompactInode(nil, &n)); err != nil || got != n {
 			t.Fatalf("%+v %v", got, err)
 		}
 	}
-	r, err := ResultOf(state.EncodeResult(appendResult(nil, Result{Index: 4, Inode: n, More: true}), nil))
+	r, err := DecodeResult(state.EncodeResult(appendResult(nil, Result{Index: 4, Inode: n, More: true}), nil))
 	if err != nil || r != (Result{4, n, true}) {
 		t.Fatalf("%+v %v", r, err)
 	}
-	if _, err := ResultOf(state.EncodeResult(nil, fault.Loop)); !errors.Is(err, fault.Loop) {
+	if _, err := DecodeResult(state.EncodeResult(nil, fault.Loop)); !errors.Is(err, fault.Loop) {
 		t.Fatal(err)
 	}
 }
 
 // FuzzInode reads any bytes as an inode in a short form. What it accepts is stored and read back.
 func FuzzInode(f *testing.F) {
-	f.Add(appendShort(nil, &Inode{Type: File, Mode: 0o644, UID: 1000, GID: 1000, Nlink: 1, Size: 3, Blocks: 1,
+	f.Add(appendCompactInode(nil, &Inode{Type: File, Mode: 0o644, UID: 1000, GID: 1000, Nlink: 1, Size: 3, Blocks: 1,
 		Btime: 1 << 60, Mtime: 1<<60 + 5, inline: "abc", salt: 5, Changed: 7, DataGen: 7, Writer: 9}))
-	f.Add(appendShort(nil, &Inode{Type: Dir, Mode: 0o755, Nlink: 2, folded: true, Parent: 1}))
-	f.Add(appendShort(nil, &Inode{Type: File, Nlink: 1, Size: 3, Blocks: 1, inline: "abc", Changed: 7, DataGen: 7,
-		Writer: 9, back: backlink{1, 1 << 60}.roughly()}))
+	f.Add(appendCompactInode(nil, &Inode{Type: Dir, Mode: 0o755, Nlink: 2, folded: true, Parent: 1}))
+	f.Add(appendCompactInode(nil,
+		&Inode{Type: File, Nlink: 1, Size: 3, Blocks: 1, inline: "abc", Changed: 7, DataGen: 7,
+			Writer: 9, back: backlink{1, 1 << 60}.toRough()}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, err := decodeInode(5, b)
 		if err != nil || b[0] == inodeFormat {
 			return
 		}
-		if got, err := decodeInode(5, appendShort(nil, &n)); err != nil || got != n {
+		if got, err := decodeInode(5, appendCompactInode(nil, &n)); err != nil || got != n {
 			t.Fatalf("%+v became %+v (%v)", n, got, err)
 		}
 	})
@@ -328,7 +329,7 @@ func FuzzApply(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if _, err := ResultOf(rs[0]); errors.Is(err, fault.Corrupt) {
+		if _, err := DecodeResult(rs[0]); errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}
 	})

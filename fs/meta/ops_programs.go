@@ -25,7 +25,7 @@ func entryFields(f *wire.FieldCodec, dir *Ino, name *string) {
 
 func (Create) kind() *opKind { return createOp }
 
-var createOp = describe(opSpec[Create]{
+var createOp = registerOp(opSpec[Create]{
 	number: 1, name: "create", level: level.First, OpTraits: OpTraits{Naming, NeedsRoom, Batched},
 	sender: users, userMay: (*opApplier).mayCreate,
 	touches: func(o Create) TouchedInodes { return TouchedInodes{New: NameInDir{o.Dir, o.Name}} },
@@ -40,18 +40,18 @@ var createOp = describe(opSpec[Create]{
 			wire.Uints(f, &o.Ino)
 		}
 		if f.More(o.Umask != 0) {
-			truncated(f, &o.Umask)
+			truncatedField(f, &o.Umask)
 		}
 	},
-	apply: plain((*opApplier).create),
+	apply: withoutResult((*opApplier).create),
 })
 
 func (Link) kind() *opKind { return linkOp }
 
-var linkOp = describe(opSpec[Link]{
+var linkOp = registerOp(opSpec[Link]{
 	number: 2, name: "link", level: level.First, OpTraits: OpTraits{Naming, NeedsRoom, Batched},
 	sender: users, userMay: func(a *opApplier, o Link) (bool, error) {
-		return a.open(o.Dir, acl.MayWrite|acl.MaySearch)
+		return a.nonRootMay(o.Dir, acl.MayWrite|acl.MaySearch)
 	},
 	touches: func(o Link) TouchedInodes { return TouchedInodes{New: NameInDir{o.Dir, o.Name}, Inos: []Ino{o.Ino}} },
 	fields: func(f *wire.FieldCodec, o *Link) {
@@ -59,61 +59,61 @@ var linkOp = describe(opSpec[Link]{
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain((*opApplier).link),
+	apply: withoutResult((*opApplier).link),
 })
 
 func (Unlink) kind() *opKind { return unlinkOp }
 
-var unlinkOp = describe(opSpec[Unlink]{
+var unlinkOp = registerOp(opSpec[Unlink]{
 	number: 3, name: "unlink", OpTraits: OpTraits{Removal, FitsAlways, Batched},
 	level: level.First, levelOf: levelOfUnlink,
-	sender: users, userMay: func(a *opApplier, o Unlink) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
+	sender: users, userMay: func(a *opApplier, o Unlink) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
 	touches: func(o Unlink) TouchedInodes {
 		return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}, Overwrites: o.Ino}
 	},
 	fields: func(f *wire.FieldCodec, o *Unlink) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
-		more := o.Unflushed || o.Origin.recorded() || o.NotLast
+		more := o.Unflushed || o.Origin.isRecorded() || o.NotLast
 		if f.More(o.Ino != 0 || more) {
 			wire.Uints(f, &o.Ino)
 		}
 		if f.More(more) { // since level.Safety
 			wire.Bools(f, &o.Unflushed)
 		}
-		if f.More(o.Origin.recorded() || o.NotLast) {
+		if f.More(o.Origin.isRecorded() || o.NotLast) {
 			o.Origin.fields(f)
 		}
 		if f.More(o.NotLast) { // since level.Programs
 			wire.Bools(f, &o.NotLast)
 		}
 	},
-	apply: plain((*opApplier).unlink),
+	apply: withoutResult((*opApplier).unlink),
 })
 
 func (Rmdir) kind() *opKind { return rmdirOp }
 
-var rmdirOp = describe(opSpec[Rmdir]{
+var rmdirOp = registerOp(opSpec[Rmdir]{
 	number: 4, name: "rmdir", OpTraits: OpTraits{Removal, FitsAlways, Batched},
 	level: level.First, levelOf: func(o Rmdir) uint32 { return o.Origin.level() },
-	sender: users, userMay: func(a *opApplier, o Rmdir) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
+	sender: users, userMay: func(a *opApplier, o Rmdir) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
 	touches: func(o Rmdir) TouchedInodes { return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}} },
 	fields: func(f *wire.FieldCodec, o *Rmdir) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
-		if f.More(o.Ino != 0 || o.Origin.recorded()) {
+		if f.More(o.Ino != 0 || o.Origin.isRecorded()) {
 			wire.Uints(f, &o.Ino)
 		}
-		if f.More(o.Origin.recorded()) {
+		if f.More(o.Origin.isRecorded()) {
 			o.Origin.fields(f)
 		}
 	},
-	apply: plain((*opApplier).rmdir),
+	apply: withoutResult((*opApplier).rmdir),
 })
 
 func (Rename) kind() *opKind { return renameOp }
 
-var renameOp = describe(opSpec[Rename]{
+var renameOp = registerOp(opSpec[Rename]{
 	number: 5, name: "rename", OpTraits: OpTraits{Naming, FitsAlways, Batched},
 	level: level.First, levelOf: levelOfRename,
 	sender: users, userMay: (*opApplier).mayRename,
@@ -140,11 +140,11 @@ var renameOp = describe(opSpec[Rename]{
 			wire.Uint32s(f, &o.UID, &o.GID)
 		}
 	},
-	apply: plain((*opApplier).rename),
+	apply: withoutResult((*opApplier).rename),
 })
 
-// setsAttrs returns what an op touches that sets attributes of one inode.
-func setsAttrs(ino Ino, only bool, at Time) TouchedInodes {
+// touchedByAttrs returns what an op touches that sets attributes of one inode.
+func touchedByAttrs(ino Ino, only bool, at Time) TouchedInodes {
 	t := TouchedInodes{Inos: []Ino{ino}, Overwrites: ino, AttrsOnly: only}
 	if only {
 		t.At = at
@@ -154,13 +154,13 @@ func setsAttrs(ino Ino, only bool, at Time) TouchedInodes {
 
 func (SetAttr) kind() *opKind { return setAttrOp }
 
-var setAttrOp = describe(opSpec[SetAttr]{
+var setAttrOp = registerOp(opSpec[SetAttr]{
 	number: 6, name: "set attributes", OpTraits: OpTraits{Contents, FitsAlways, Batched},
 	level: level.First, levelOf: levelOfAttrs,
-	sender: users, userMay: func(a *opApplier, o SetAttr) (bool, error) { return a.maySet(o.Ino, o) },
-	touches: func(o SetAttr) TouchedInodes { return setsAttrs(o.Ino, o.Mask&SetSize == 0, o.Time) },
+	sender: users, userMay: func(a *opApplier, o SetAttr) (bool, error) { return a.maySetAttrs(o.Ino, o) },
+	touches: func(o SetAttr) TouchedInodes { return touchedByAttrs(o.Ino, o.Mask&SetSize == 0, o.Time) },
 	fields:  setAttrFields,
-	apply:   plain((*opApplier).setAttr),
+	apply:   withoutResult((*opApplier).setAttr),
 })
 
 func setAttrFields(f *wire.FieldCodec, o *SetAttr) {
@@ -193,19 +193,19 @@ func levelOfAttrs(o SetAttr) uint32 {
 
 func (Commit) kind() *opKind { return commitOp }
 
-var commitOp = describe(opSpec[Commit]{
+var commitOp = registerOp(opSpec[Commit]{
 	number: 7, name: "write", OpTraits: OpTraits{Contents, FitsAlways, Batched},
 	level: level.First, levelOf: levelOfCommit,
 	sender: users, userMay: (*opApplier).mayCommit,
 	touches: func(o Commit) TouchedInodes {
-		t := setsAttrs(o.Ino, o.Attrs.Mask != 0 && len(o.Extents) == 0 && o.End == 0, o.Attrs.Time)
+		t := touchedByAttrs(o.Ino, o.Attrs.Mask != 0 && len(o.Extents) == 0 && o.End == 0, o.Attrs.Time)
 		if o.EndDelegation {
 			t.Ending = t.Inos
 		}
 		return t
 	},
 	fields: commitFields,
-	apply:  plain((*opApplier).commit),
+	apply:  withoutResult((*opApplier).commit),
 })
 
 func levelOfCommit(o Commit) uint32 {
@@ -237,14 +237,14 @@ func commitFields(f *wire.FieldCodec, o *Commit) {
 	wire.Ints(f, &o.End, &o.AppendAt)
 	wire.Ints(f, &o.Mtime, &o.Time)
 	wire.Bools(f, &o.Append, &o.EndDelegation, &o.Synced)
-	commitOptions(f, o)
+	commitOptionalFields(f, o)
 
 	if o.Logged != nil { // the field of the inline extent comes first, and needs a placeholder
-		inline = new(extent.InInode(0, "-"))
+		inline = new(extent.NewInline(0, "-"))
 	}
 	if f.More(inline != nil) { // since level.Inline
 		wire.Field(f, &inline, func(b []byte, e *extent.Extent) []byte { return appendInline(b, e.Salt(), e.Inline) },
-			func(d *wire.Reader) *extent.Extent { return new(extent.InInode(readInline(d))) })
+			func(d *wire.Reader) *extent.Extent { return new(extent.NewInline(readInline(d))) })
 	}
 	if f.More(o.Logged != nil) { // since level.Safety
 		if f.Reading() {
@@ -279,7 +279,7 @@ func levelOfExtents(list []extent.Extent) uint32 {
 
 func (Lock) kind() *opKind { return lockOp }
 
-var lockOp = describe(opSpec[Lock]{
+var lockOp = registerOp(opSpec[Lock]{
 	number: 17, name: "lock", level: level.First, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender: users, readerMay: func(o Lock, _ state.ProposalContext) bool { return !o.Lock.Write },
 	fields: func(f *wire.FieldCodec, o *Lock) {
@@ -293,7 +293,7 @@ var lockOp = describe(opSpec[Lock]{
 
 func (Unlock) kind() *opKind { return unlockOp }
 
-var unlockOp = describe(opSpec[Unlock]{
+var unlockOp = registerOp(opSpec[Unlock]{
 	number: 18, name: "unlock", level: level.First, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender: users, readerMay: func(Unlock, state.ProposalContext) bool { return true },
 	fields: func(f *wire.FieldCodec, o *Unlock) {
@@ -307,10 +307,10 @@ var unlockOp = describe(opSpec[Unlock]{
 
 func (SetXattr) kind() *opKind { return setXattrOp }
 
-var setXattrOp = describe(opSpec[SetXattr]{
+var setXattrOp = registerOp(opSpec[SetXattr]{
 	number: 20, name: "set an extended attribute", level: level.First, OpTraits: OpTraits{Xattrs, NeedsRoom, Batched},
-	sender: users, userMay: func(a *opApplier, o SetXattr) (bool, error) { return a.mayName(o.Ino, o.Name) },
-	touches: func(o SetXattr) TouchedInodes { return setsAttrs(o.Ino, true, o.Time) },
+	sender: users, userMay: func(a *opApplier, o SetXattr) (bool, error) { return a.mayChangeXattr(o.Ino, o.Name) },
+	touches: func(o SetXattr) TouchedInodes { return touchedByAttrs(o.Ino, true, o.Time) },
 	fields: func(f *wire.FieldCodec, o *SetXattr) {
 		entryFields(f, &o.Ino, &o.Name)
 		wire.Bytes(f, &o.Value, 2*XattrValueMax)
@@ -318,28 +318,28 @@ var setXattrOp = describe(opSpec[SetXattr]{
 		wire.Bools(f, &o.KillSetgid)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain((*opApplier).setXattr),
+	apply: withoutResult((*opApplier).setXattr),
 })
 
 func (RemoveXattr) kind() *opKind { return removeXattrOp }
 
-var removeXattrOp = describe(opSpec[RemoveXattr]{
+var removeXattrOp = registerOp(opSpec[RemoveXattr]{
 	number: 21, name: "remove an extended attribute", level: level.First,
 	OpTraits: OpTraits{Xattrs, FitsAlways, Batched},
 	sender:   users, userMay: (*opApplier).mayRemoveXattr,
-	touches: func(o RemoveXattr) TouchedInodes { return setsAttrs(o.Ino, true, o.Time) },
+	touches: func(o RemoveXattr) TouchedInodes { return touchedByAttrs(o.Ino, true, o.Time) },
 	fields: func(f *wire.FieldCodec, o *RemoveXattr) {
 		entryFields(f, &o.Ino, &o.Name)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain((*opApplier).removeXattr),
+	apply: withoutResult((*opApplier).removeXattr),
 })
 
 func (PunchHole) kind() *opKind { return punchOp }
 
-var punchOp = describe(opSpec[PunchHole]{
+var punchOp = registerOp(opSpec[PunchHole]{
 	number: 22, name: "punch a hole", level: level.First, OpTraits: OpTraits{Contents, FitsAlways, Proposed},
-	sender: users, userMay: func(a *opApplier, o PunchHole) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
+	sender: users, userMay: func(a *opApplier, o PunchHole) (bool, error) { return a.nonRootMay(o.Ino, acl.MayWrite) },
 	touches: func(o PunchHole) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
 	fields: func(f *wire.FieldCodec, o *PunchHole) {
 		wire.Uints(f, &o.Ino)
@@ -351,21 +351,21 @@ var punchOp = describe(opSpec[PunchHole]{
 
 func (CloneRange) kind() *opKind { return cloneOp }
 
-var cloneOp = describe(opSpec[CloneRange]{
+var cloneOp = registerOp(opSpec[CloneRange]{
 	number: 23, name: "clone", level: level.First, OpTraits: OpTraits{Contents, NeedsRoom, Proposed},
-	sender: users, userMay: func(a *opApplier, o CloneRange) (bool, error) { return a.open(o.Dst, acl.MayWrite) },
+	sender: users, userMay: func(a *opApplier, o CloneRange) (bool, error) { return a.nonRootMay(o.Dst, acl.MayWrite) },
 	touches: func(o CloneRange) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Src, o.Dst}} },
 	fields: func(f *wire.FieldCodec, o *CloneRange) {
 		wire.Uints(f, &o.Src, &o.Dst)
 		wire.Ints(f, &o.SrcOff, &o.DstOff, &o.N)
 		wire.Ints(f, &o.Mtime, &o.Time)
 	},
-	apply: plain((*opApplier).clone),
+	apply: withoutResult((*opApplier).clone),
 })
 
 func (SetAccessTimes) kind() *opKind { return accessedOp }
 
-var accessedOp = describe(opSpec[SetAccessTimes]{
+var accessedOp = registerOp(opSpec[SetAccessTimes]{
 	number: 24, name: "set access times", level: level.First, OpTraits: OpTraits{AccessTime, FitsAlways, Batched},
 	sender:  users,
 	touches: func(o SetAccessTimes) TouchedInodes { return TouchedInodes{Inos: o.Inos} },
@@ -378,15 +378,15 @@ var accessedOp = describe(opSpec[SetAccessTimes]{
 			wire.Ints(f, &o.Times[i])
 		}
 	},
-	apply: plain((*opApplier).accessed),
+	apply: withoutResult((*opApplier).setAccessTimes),
 })
 
 func inosFields(f *wire.FieldCodec, inos *[]Ino) {
 	wire.List(f, inos, ListMax, func(i *Ino) { wire.Uints(f, i) })
 }
 
-// truncated is a number of which a reader keeps the low bits. All versions must read an op alike.
-func truncated[T ~uint16 | ~uint32](f *wire.FieldCodec, v *T) {
+// truncatedField is a number of which a reader keeps the low bits. All versions must read an op alike.
+func truncatedField[T ~uint16 | ~uint32](f *wire.FieldCodec, v *T) {
 	wide := uint64(*v)
 	wire.Uints(f, &wide)
 	if f.Reading() {

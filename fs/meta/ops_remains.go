@@ -12,15 +12,16 @@ type AddRemainsHolder struct{ ReplaceExtents }
 
 func (AddRemainsHolder) kind() *opKind { return nameRemainsOp }
 
-var nameRemainsOp = describe(opSpec[AddRemainsHolder]{
+var nameRemainsOp = registerOp(opSpec[AddRemainsHolder]{
 	number: 97, name: "name the remains of extents", level: level.Homes, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AddRemainsHolder) { replaceFields(f, &o.ReplaceExtents) },
-	apply:  plain((*opApplier).nameRemains),
+	apply:  withoutResult((*opApplier).addRemainsHolder),
 })
 
-// nameRemains refuses pieces on which an UnsyncedEndCheck awaits reports, because a new holder would hide their loss.
-func (a *opApplier) nameRemains(op AddRemainsHolder) error {
-	if err := a.replace(op.ReplaceExtents, a.addNew, true); err != nil {
+// addRemainsHolder refuses pieces on which an UnsyncedEndCheck awaits reports, because a new holder would hide their
+// loss.
+func (a *opApplier) addRemainsHolder(op AddRemainsHolder) error {
+	if err := a.replaceExtents(op.ReplaceExtents, a.addNewExtent, true); err != nil {
 		return err
 	}
 

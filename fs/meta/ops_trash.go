@@ -37,8 +37,9 @@ type RestoreTarget struct {
 	To  NameInDir
 }
 
-// Restored returns how many names a RestoreFromTrash gave, and the sum of the sizes of those that are no directories.
-func (r Result) Restored() (names int, size int64) { return int(r.Inode.Nlink), r.Inode.Size }
+// RestoreCounts returns how many names a RestoreFromTrash gave, and the sum of the sizes of those that are no
+// directories.
+func (r Result) RestoreCounts() (names int, size int64) { return int(r.Inode.Nlink), r.Inode.Size }
 
 // RestoreMax is the most names in a RestoreFromTrash. It is part of the format.
 const RestoreMax = 512
@@ -72,21 +73,21 @@ type RequestRoom struct {
 
 func (SetTrash) kind() *opKind { return setTrashOp }
 
-var setTrashOp = describe(opSpec[SetTrash]{
+var setTrashOp = registerOp(opSpec[SetTrash]{
 	number: 60, name: "set the trash", level: level.Safety, OpTraits: upkeep,
-	sender: users, userMay: func(a *opApplier, o SetTrash) (bool, error) { return a.owned(o.Dir) },
+	sender: users, userMay: func(a *opApplier, o SetTrash) (bool, error) { return a.isOwnedByNonRoot(o.Dir) },
 	touches: func(o SetTrash) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Dir}} },
 	fields: func(f *wire.FieldCodec, o *SetTrash) {
 		wire.Uints(f, &o.Dir)
 		wire.Uint32s(f, (*uint32)(&o.Keep))
 		wire.Bools(f, &o.Inherit)
 	},
-	apply: plain((*opApplier).setTrash),
+	apply: withoutResult((*opApplier).setTrash),
 })
 
 func (RestoreFromTrash) kind() *opKind { return restoreOp }
 
-var restoreOp = describe(opSpec[RestoreFromTrash]{
+var restoreOp = registerOp(opSpec[RestoreFromTrash]{
 	number: 61, name: "restore", level: level.Safety, OpTraits: OpTraits{Naming, FitsAlways, Proposed},
 	sender: users, userMay: (*opApplier).mayRestore,
 	touches: func(o RestoreFromTrash) (t TouchedInodes) {
@@ -107,7 +108,7 @@ var restoreOp = describe(opSpec[RestoreFromTrash]{
 
 func (DropTrash) kind() *opKind { return dropTrashOp }
 
-var dropTrashOp = describe(opSpec[DropTrash]{
+var dropTrashOp = registerOp(opSpec[DropTrash]{
 	number: 62, name: "drop trash", level: level.Safety, levelOf: levelOfDropTrash, OpTraits: upkeep,
 	sender: users, userMay: (*opApplier).mayDropTrash,
 	fields: func(f *wire.FieldCodec, o *DropTrash) {
@@ -122,8 +123,8 @@ var dropTrashOp = describe(opSpec[DropTrash]{
 	apply: (*opApplier).dropTrash,
 })
 
-// DropsKnowSeen reports whether the format level allows DropTrash.Seen.
-func (v *FullView) DropsKnowSeen() (bool, error) {
+// AllowsDropSeen reports whether the format level allows DropTrash.Seen.
+func (v *FullView) AllowsDropSeen() (bool, error) {
 	now, err := state.NewView(v.r).Level()
 	return now >= level.Programs, err
 }
@@ -137,8 +138,8 @@ func levelOfDropTrash(o DropTrash) uint32 {
 
 func (RequestRoom) kind() *opKind { return wantRoomOp }
 
-var wantRoomOp = describe(opSpec[RequestRoom]{
-	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfWantRoom, OpTraits: upkeep, sender: users,
+var wantRoomOp = registerOp(opSpec[RequestRoom]{
+	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfRequestRoom, OpTraits: upkeep, sender: users,
 	fields: func(f *wire.FieldCodec, o *RequestRoom) {
 		wire.Checked(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
 		wire.Ints(f, &o.Time)
@@ -146,7 +147,7 @@ var wantRoomOp = describe(opSpec[RequestRoom]{
 			wire.Ints(f, &o.Loan)
 		}
 	},
-	apply: plain(func(a *opApplier, o RequestRoom) error {
+	apply: withoutResult(func(a *opApplier, o RequestRoom) error {
 		t, err := a.trashState()
 		t.Wanted = o.Layout
 		t.WantedAt = o.Time
@@ -155,7 +156,7 @@ var wantRoomOp = describe(opSpec[RequestRoom]{
 	}),
 })
 
-func levelOfWantRoom(o RequestRoom) uint32 {
+func levelOfRequestRoom(o RequestRoom) uint32 {
 	if o.Loan != 0 {
 		return level.Everyday
 	}
@@ -178,25 +179,25 @@ func levelOfUnlink(op Unlink) uint32 {
 }
 
 func (a *opApplier) setTrash(op SetTrash) error {
-	if _, err := a.dir(op.Dir); err != nil {
+	if _, err := a.requireDir(op.Dir); err != nil {
 		return err
 	}
 	if op.Inherit {
-		return a.setRule(op.Dir, 0)
+		return a.setTrashRule(op.Dir, 0)
 	}
-	return a.setRule(op.Dir, trashRule(op.Keep)+1)
+	return a.setTrashRule(op.Dir, trashRule(op.Keep)+1)
 }
 
-// trashed returns an entry of the trash and its inode. The inode is nil if the entry is gone.
-func (a *opApplier) trashed(key TrashKey) (TrashEntry, *loadedInode, error) {
-	e, ok, err := getTrashed(a.tx, key)
+// loadTrashEntry returns an entry of the trash and its inode. The inode is nil if the entry is gone.
+func (a *opApplier) loadTrashEntry(key TrashKey) (TrashEntry, *loadedInode, error) {
+	e, ok, err := getTrashEntry(a.tx, key)
 	if err == nil && !ok {
-		e, ok, err = a.prolonged(key)
+		e, ok, err = a.findProlonged(key)
 	}
 	if err != nil || !ok {
 		return e, nil, err
 	}
-	n, err := a.file(e.Ino)
+	n, err := a.requireInode(e.Ino)
 	return e, n, err
 }
 
@@ -215,7 +216,7 @@ func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
 	marks := DropMax
 	done := Result{Inode: Inode{Ino: Root, Type: File}}
 	for _, r := range op.Names {
-		e, n, err := a.trashed(r.Key)
+		e, n, err := a.loadTrashEntry(r.Key)
 		if err != nil {
 			return Result{}, err
 		}
@@ -228,7 +229,7 @@ func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
 			done.More = true
 			break
 		}
-		done.More, err = a.unmark(e, n, &marks)
+		done.More, err = a.clearVersionMarks(e, n, &marks)
 		if err != nil || done.More {
 			return done, err
 		}
@@ -256,20 +257,20 @@ func (a *opApplier) readTrashedAhead(entries []TrashKey) error {
 	for i, key := range entries {
 		keys[i] = key.encode()
 	}
-	err := a.readAhead(prefix('T'), keys)
+	err := a.prefetch(keyPrefix('T'), keys)
 
 	keys = keys[:0]
 	for i := 0; i < len(entries) && err == nil; i++ {
 		var e TrashEntry
 		var there bool
-		if e, there, err = getTrashed(a.tx, entries[i]); there {
+		if e, there, err = getTrashEntry(a.tx, entries[i]); there {
 			keys = append(keys, inodeKey(e.Ino))
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return a.readAhead(prefix('i'), keys)
+	return a.prefetch(keyPrefix('i'), keys)
 }
 
 // readRestoredAhead also reads the places of the new names ahead, in directories that are still small.
@@ -291,7 +292,7 @@ func (a *opApplier) readRestoredAhead(names []RestoreTarget) error {
 			for i, name := range list {
 				keys[i] = dentKey(ino, firstCursor(dir.folded, name))
 			}
-			err = a.readAhead(dirPrefix(ino), keys)
+			err = a.prefetch(dirPrefix(ino), keys)
 		}
 		if err != nil {
 			return err
@@ -301,10 +302,10 @@ func (a *opApplier) readRestoredAhead(names []RestoreTarget) error {
 }
 
 func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Time) error {
-	dir, err := a.dir(to.Dir)
+	dir, err := a.requireDir(to.Dir)
 	var place storedDentry
 	if err == nil {
-		place, err = a.vacant(dir, to.Name)
+		place, err = a.vacantEntry(dir, to.Name)
 	}
 	if kind := fault.KindOf(err); kind == fault.NotExist || kind == fault.Exist {
 		return nil
@@ -339,7 +340,7 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 	if err := a.renewDocument(n); err != nil {
 		return err
 	}
-	if e.overwritten() {
+	if e.isOverwritten() {
 		if err := a.closeToOthers(n, e, at); err != nil {
 			return err
 		}
@@ -352,13 +353,13 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 	if e.inherited {
 		from = &loadedInode{Inode: Inode{Ino: e.Dir, Layout: n.Layout}}
 	}
-	if err := a.arrive(n, from, dir); err != nil {
+	if err := a.adaptMovedLayout(n, from, dir); err != nil {
 		return err
 	}
 
 	place.ino = n.Ino
 	place.typ = n.Type
-	return a.enter(dir, place, at)
+	return a.addDirEntry(dir, place, at)
 }
 
 func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
@@ -375,7 +376,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 	bytes := 0
 	lost := droppedNamesByDir{}
 	for _, key := range op.Keys {
-		e, n, err := a.trashed(key)
+		e, n, err := a.loadTrashEntry(key)
 		if err != nil {
 			return Result{}, err
 		}
@@ -413,12 +414,12 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 		}
 
 		err = a.takeFromTrash(n, e)
-		if err == nil && n.Orphan() {
+		if err == nil && n.IsOrphan() {
 			since := n.Changed // the removal of its last name was a change, and no later one has given it a name
-			if e.overwritten() {
+			if e.isOverwritten() {
 				since = 1 // it never had a name, so its room need not wait for absent mounts
 			}
-			err = a.tx.Set(orphanKey(n.Ino), be(be(nil, a.c.Index), since))
+			err = a.tx.Set(orphanKey(n.Ino), appendUint64(appendUint64(nil, a.c.Index), since))
 		}
 		if err != nil {
 			return Result{}, err
@@ -432,7 +433,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 func (a *opApplier) mayRestore(op RestoreFromTrash) (bool, error) {
 	intoShared := false
 	for _, r := range op.Names {
-		e, n, err := a.trashed(r.Key)
+		e, n, err := a.loadTrashEntry(r.Key)
 		if err != nil {
 			return false, err
 		}
@@ -443,23 +444,23 @@ func (a *opApplier) mayRestore(op RestoreFromTrash) (bool, error) {
 		if e.DirUID == 0 && e.DirMode&acl.Sticky != 0 && n.UID == 0 {
 			return false, nil
 		}
-		if e.overwritten() {
-			if ok, err := a.open(n.Ino, acl.MayRead); err != nil || !ok {
+		if e.isOverwritten() {
+			if ok, err := a.nonRootMay(n.Ino, acl.MayRead); err != nil || !ok {
 				return false, err
 			}
 		}
 
-		if dir, err := a.peek(r.To.Dir); err != nil {
+		if dir, err := a.peekInode(r.To.Dir); err != nil {
 			return false, err
 		} else if dir.Shared != 0 || (dir.Nlink == 0 && intoShared) { // an earlier name may bring that directory in
 			intoShared = true
-			if ok, err := a.open(n.Ino, acl.MayRead); err != nil || !ok {
+			if ok, err := a.nonRootMay(n.Ino, acl.MayRead); err != nil || !ok {
 				return false, err
 			}
 		}
 
 		for _, dir := range []Ino{e.Dir, r.To.Dir} {
-			if ok, err := a.open(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
+			if ok, err := a.nonRootMay(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
 				return false, err
 			}
 		}
@@ -470,7 +471,7 @@ func (a *opApplier) mayRestore(op RestoreFromTrash) (bool, error) {
 // mayDropTrash permits the emptying of entries, unless both the file and its directory belong to root.
 func (a *opApplier) mayDropTrash(op DropTrash) (bool, error) {
 	for _, key := range op.Keys {
-		if e, n, err := a.trashed(key); err != nil || (n != nil && n.UID == 0 && e.DirUID == 0) {
+		if e, n, err := a.loadTrashEntry(key); err != nil || (n != nil && n.UID == 0 && e.DirUID == 0) {
 			return false, err
 		}
 	}

@@ -16,7 +16,7 @@ var upkeep = OpTraits{Bookkeeping, FitsAlways, Proposed}
 
 func (EndDelegation) kind() *opKind { return endDelegationOp }
 
-var endDelegationOp = describe(opSpec[EndDelegation]{
+var endDelegationOp = registerOp(opSpec[EndDelegation]{
 	number: 8, name: "end delegations", level: level.First, OpTraits: upkeep,
 	sender: admins, readerMay: func(o EndDelegation, c state.ProposalContext) bool { return o.Session == c.Session },
 	touches: func(o EndDelegation) TouchedInodes { return TouchedInodes{Inos: o.Inos, Ending: o.Inos} },
@@ -29,7 +29,7 @@ var endDelegationOp = describe(opSpec[EndDelegation]{
 
 func (ReapOrphans) kind() *opKind { return reapOp }
 
-var reapOp = describe(opSpec[ReapOrphans]{
+var reapOp = registerOp(opSpec[ReapOrphans]{
 	number: 9, name: "reap", level: level.First, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ReapOrphans) { inosFields(f, &o.Inos) },
 	apply:  (*opApplier).reap,
@@ -37,7 +37,7 @@ var reapOp = describe(opSpec[ReapOrphans]{
 
 func (TrimTruncated) kind() *opKind { return trimOp }
 
-var trimOp = describe(opSpec[TrimTruncated]{
+var trimOp = registerOp(opSpec[TrimTruncated]{
 	number: 10, name: "trim", level: level.First, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *TrimTruncated) { wire.Uints(f, &o.Ino) },
 	apply:  (*opApplier).trim,
@@ -51,7 +51,7 @@ func (o MarkStable) kind() *opKind {
 }
 
 // Stable had another number while only its reads were bounded.
-var unmeasuredStableOp, stableOp = describe(stableSpec(11, true)), describe(stableSpec(25, false))
+var unmeasuredStableOp, stableOp = registerOp(stableSpec(11, true)), registerOp(stableSpec(25, false))
 
 func stableSpec(number byte, unmeasured bool) opSpec[MarkStable] {
 	return opSpec[MarkStable]{
@@ -64,18 +64,22 @@ func stableSpec(number byte, unmeasured bool) opSpec[MarkStable] {
 			})
 			wire.List(f, &o.Absent, ListMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
 		},
-		apply: (*opApplier).stable,
+		apply: (*opApplier).markStable,
 	}
 }
 
 func (ReplaceExtents) kind() *opKind { return replaceOp }
 
-var replaceOp = describe(opSpec[ReplaceExtents]{
+var replaceOp = registerOp(opSpec[ReplaceExtents]{
 	number: 12, name: "replace extents", level: level.First, levelOf: levelOfReplace, OpTraits: upkeep,
-	sender: users, userMay: func(a *opApplier, o ReplaceExtents) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
+	sender: users, userMay: func(a *opApplier, o ReplaceExtents) (bool, error) {
+		return a.nonRootMay(o.Ino, acl.MayWrite)
+	},
 	readerMay: func(o ReplaceExtents, c state.ProposalContext) bool { return reportsLostReplica(o, c.Peer) },
 	fields:    replaceFields,
-	apply:     plain(func(a *opApplier, o ReplaceExtents) error { return a.replace(o, a.addNew, false) }),
+	apply: withoutResult(func(a *opApplier, o ReplaceExtents) error {
+		return a.replaceExtents(o, a.addNewExtent, false)
+	}),
 })
 
 func levelOfReplace(o ReplaceExtents) uint32 {
@@ -90,38 +94,38 @@ func replaceFields(f *wire.FieldCodec, o *ReplaceExtents) {
 
 func (ConfirmFreed) kind() *opKind { return confirmOp }
 
-var confirmOp = describe(opSpec[ConfirmFreed]{
+var confirmOp = registerOp(opSpec[ConfirmFreed]{
 	number: 13, name: "confirm deletions", level: level.First, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ConfirmFreed) {
 		wire.Fixed(f, o.Peer[:])
 		wire.Uints(f, &o.Index)
 	},
-	apply: (*opApplier).confirm,
+	apply: (*opApplier).confirmFreed,
 })
 
 func (FormatDrive) kind() *opKind { return formatOp }
 
-var formatOp = describe(opSpec[FormatDrive]{
+var formatOp = registerOp(opSpec[FormatDrive]{
 	number: 14, name: "format", level: level.First, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *FormatDrive) {
 		wire.Uint32s(f, &o.Mode, &o.UID, &o.GID)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain((*opApplier).format),
+	apply: withoutResult((*opApplier).formatDrive),
 })
 
 func (ReserveInos) kind() *opKind { return reserveOp }
 
-var reserveOp = describe(opSpec[ReserveInos]{
+var reserveOp = registerOp(opSpec[ReserveInos]{
 	number: 15, name: "reserve inode numbers", level: level.First, OpTraits: upkeep, sender: users,
 	fields: func(f *wire.FieldCodec, o *ReserveInos) { wire.Uints(f, &o.Count) },
-	apply:  (*opApplier).reserve,
+	apply:  (*opApplier).reserveInos,
 })
 
 func (Batch) kind() *opKind { return batchOp }
 
 // StatePart.Apply carries out the ops of a batch one by one, each by its own description.
-var batchOp = describe(opSpec[Batch]{
+var batchOp = registerOp(opSpec[Batch]{
 	number: 16, name: "batch", OpTraits: upkeep, sender: admins,
 	level: level.First, levelOf: func(o Batch) (lowest uint32) {
 		for _, op := range o.Ops {
@@ -140,7 +144,9 @@ var batchOp = describe(opSpec[Batch]{
 			wire.Uints(f, &o.In)
 		}
 	},
-	apply: plain(func(*opApplier, Batch) error { return fault.New("apply", fault.Invalid, "a batch is no single op") }),
+	apply: withoutResult(func(*opApplier, Batch) error {
+		return fault.New("apply", fault.Invalid, "a batch is no single op")
+	}),
 })
 
 func appendBatched(op Op, b []byte) []byte { return wire.AppendBytes(b, op.kind().append(nil, op)) }
@@ -157,7 +163,7 @@ func decodeBatched(b []byte) (Op, error) {
 
 func (EndLocks) kind() *opKind { return endLocksOp }
 
-var endLocksOp = describe(opSpec[EndLocks]{
+var endLocksOp = registerOp(opSpec[EndLocks]{
 	number: 19, name: "end locks", level: level.First, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *EndLocks) { wire.Uints(f, &o.Session) },
 	apply:  (*opApplier).endLocks,
@@ -165,7 +171,7 @@ var endLocksOp = describe(opSpec[EndLocks]{
 
 func (MakeStripe) kind() *opKind { return makeStripeOp }
 
-var makeStripeOp = describe(opSpec[MakeStripe]{
+var makeStripeOp = registerOp(opSpec[MakeStripe]{
 	number: 26, name: "make a stripe", OpTraits: upkeep, sender: admins,
 	level: level.Stripes, levelOf: func(o MakeStripe) uint32 {
 		if len(o.Stripe.Far) > 0 {
@@ -183,7 +189,7 @@ var makeStripeOp = describe(opSpec[MakeStripe]{
 		o.Stripe.ID = id
 		packedFields(f, &o.Pieces)
 	},
-	apply: plain((*opApplier).makeStripe),
+	apply: withoutResult((*opApplier).makeStripe),
 })
 
 func packedFields(f *wire.FieldCodec, pieces *[]PackedPiece) {
@@ -191,26 +197,26 @@ func packedFields(f *wire.FieldCodec, pieces *[]PackedPiece) {
 		wire.Uints(f, &p.Ino)
 		wire.Ints(f, &p.Off)
 		wire.Field(f, &p.Span, appendSpan, readSpan)
-		truncated(f, &p.Tail)
+		truncatedField(f, &p.Tail)
 		wire.Uint32s(f, &p.At)
 	})
 }
 
 func (MoveShard) kind() *opKind { return moveShardOp }
 
-var moveShardOp = describe(opSpec[MoveShard]{
+var moveShardOp = registerOp(opSpec[MoveShard]{
 	number: 27, name: "move a shard", level: level.Stripes, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *MoveShard) {
 		wire.Fixed(f, o.Shard[:])
 		wire.Fixed(f, o.From[:])
 		wire.Fixed(f, o.To[:])
 	},
-	apply: plain((*opApplier).moveShard),
+	apply: withoutResult((*opApplier).moveShard),
 })
 
 func (PropagateLayout) kind() *opKind { return relayoutOp }
 
-var relayoutOp = describe(opSpec[PropagateLayout]{
+var relayoutOp = registerOp(opSpec[PropagateLayout]{
 	number: 28, name: "pass on a layout", level: level.Relayouts, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *PropagateLayout) { wire.Uints(f, &o.Dir) },
 	apply:  (*opApplier).relayout,
@@ -218,7 +224,7 @@ var relayoutOp = describe(opSpec[PropagateLayout]{
 
 func (UpdateReplicaGoals) kind() *opKind { return recountOp }
 
-var recountOp = describe(opSpec[UpdateReplicaGoals]{
+var recountOp = registerOp(opSpec[UpdateReplicaGoals]{
 	number: 29, name: "recount replicas", level: level.Relayouts, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *UpdateReplicaGoals) {
 		wire.List(f, &o.Spots, ListMax, func(s *FileOffset) {
@@ -226,27 +232,27 @@ var recountOp = describe(opSpec[UpdateReplicaGoals]{
 			wire.Ints(f, &s.Off)
 		})
 	},
-	apply: plain((*opApplier).recount),
+	apply: withoutResult((*opApplier).updateReplicaGoals),
 })
 
 func (AcquireDelegations) kind() *opKind { return acquireOp }
 
-var acquireOp = describe(opSpec[AcquireDelegations]{
+var acquireOp = registerOp(opSpec[AcquireDelegations]{
 	number: 30, name: "delegate", level: level.Acquisitions, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AcquireDelegations) { inosFields(f, &o.Inos) },
-	apply:  plain((*opApplier).acquire),
+	apply:  withoutResult((*opApplier).acquire),
 })
 
 func (ReplaceShared) kind() *opKind { return renewOp }
 
-var renewOp = describe(opSpec[ReplaceShared]{
+var renewOp = registerOp(opSpec[ReplaceShared]{
 	number: 31, name: "encrypt shared extents", level: level.Encryption, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ReplaceShared) {
 		wire.Bools(f, &o.Again)
 		replaceFields(f, &o.ReplaceExtents)
 	},
-	apply: plain(func(a *opApplier, o ReplaceShared) error {
-		return a.replace(o.ReplaceExtents, func(n *loadedInode, rec mapRecord) error {
+	apply: withoutResult(func(a *opApplier, o ReplaceShared) error {
+		return a.replaceExtents(o.ReplaceExtents, func(n *loadedInode, rec mapRecord) error {
 			return a.addShared(n, rec, o.Again)
 		}, false)
 	}),
@@ -254,7 +260,7 @@ var renewOp = describe(opSpec[ReplaceShared]{
 
 func (PackSmallFiles) kind() *opKind { return packSmallOp }
 
-var packSmallOp = describe(opSpec[PackSmallFiles]{
+var packSmallOp = registerOp(opSpec[PackSmallFiles]{
 	number: 32, name: "pack small files", level: level.Packs, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *PackSmallFiles) {
 		wire.Field(f, &o.Span, appendSpan, readSpan)

@@ -43,27 +43,27 @@ func (o *Overlay) Try(r kv.Reader, session, n uint64, op Op) (Result, *Change, e
 	o.under = WriteLayer{below: r, writes: o.writes.Peek().Edit()}
 	o.tried.below = &o.under
 	o.form, o.apply.form = inodeEncoder{}, &o.form // the level may have risen
-	res, ch, err := o.apply.try(&o.tried, session, n, op)
+	res, ch, err := o.apply.tryOp(&o.tried, session, n, op)
 	o.under = WriteLayer{}
 	return res, ch, err
 }
 
-// Keep adds the private writes of the last try, which must have succeeded.
-func (o *Overlay) Keep() {
+// AcceptLastTry adds the private writes of the last try, which must have succeeded.
+func (o *Overlay) AcceptLastTry() {
 	e := o.edit()
 	o.tried.each(func(key, value []byte, set bool) {
-		if private(key) {
+		if isPrivateKey(key) {
 			e.Set(layerPair(key, value, set))
 		}
 	})
 }
 
-// Written returns the keys of the private writes of the last try, and the size of all its writes.
-func (o *Overlay) Written() (keys []string, bytes int) {
+// LastTryWrites returns the keys of the private writes of the last try, and the size of all its writes.
+func (o *Overlay) LastTryWrites() (keys []string, bytes int) {
 	keys = make([]string, 0, o.tried.len())
 	o.tried.each(func(key, value []byte, _ bool) {
 		bytes += len(key) + len(value)
-		if private(key) {
+		if isPrivateKey(key) {
 			keys = append(keys, string(key))
 		}
 	})
@@ -78,9 +78,9 @@ func (o *Overlay) Drop(keys []string) {
 	}
 }
 
-// private reports whether a key written by an op belongs to the inodes that the op touched, and not to the drive as a
-// whole.
-func private(key []byte) bool {
+// isPrivateKey reports whether a key written by an op belongs to the inodes that the op touched, and not to the drive
+// as a whole.
+func isPrivateKey(key []byte) bool {
 	if len(key) < 2 {
 		return false
 	}

@@ -18,8 +18,8 @@ func TestViewsOfAnOverlayDoNotChange(t *testing.T) {
 		if _, _, err := o.Try(r, d.Session(), uint64(i), Link{Ino: f, Dir: Root, Name: fmt.Sprint(i)}); err != nil {
 			t.Fatal(err)
 		}
-		o.Keep()
-		keys, _ := o.Written()
+		o.AcceptLastTry()
+		keys, _ := o.LastTryWrites()
 		written = append(written, keys...)
 		if v := o.View(d.kv.At(d.kv.Newest()), 1); i%25 == 0 {
 			views[i+1] = v

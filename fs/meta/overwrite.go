@@ -29,7 +29,7 @@ type WrittenRanges struct {
 	TruncGen uint64 // the file's new Inode.TruncGen if the op has made it shorter; otherwise 0
 }
 
-func (a *opApplier) replaced(n *loadedInode, ranges ...ByteRange) {
+func (a *opApplier) noteReplacedRanges(n *loadedInode, ranges ...ByteRange) {
 	a.ch.Writes = append(a.ch.Writes, WrittenRanges{Ino: n.Ino, Ranges: ranges})
 }
 
@@ -67,7 +67,7 @@ func Fingerprint(old extent.Map, extents []extent.Extent) uint64 {
 			if !ok {
 				break
 			}
-			b = appendSpan(be(b[:0], uint64(under.Off)), under.Span)
+			b = appendSpan(appendUint64(b[:0], uint64(under.Off)), under.Span)
 			sum.Write(b)
 		}
 	}
@@ -86,7 +86,7 @@ func (a *opApplier) checkYield(n *loadedInode, cs pendingTruncations, op Commit)
 	if op.Over != 0 {
 		records, err := recordsUnder(a.tx, &n.Inode, op.Extents)
 		var old extent.Map
-		for _, rec := range slices.DeleteFunc(records, cs.doomed) {
+		for _, rec := range slices.DeleteFunc(records, cs.isDoomed) {
 			old = append(old, rec.Extent)
 		}
 		if err != nil || Fingerprint(old, op.Extents) == op.Over {

@@ -51,7 +51,7 @@ func (a *opApplier) packSmall(op PackSmallFiles) (r Result, err error) {
 
 	unused := blockset.Of(0, op.Span.Count)
 	for _, p := range op.Pieces {
-		packed, err := a.packSmallOne(op, p)
+		packed, err := a.packPiece(op, p)
 		if err != nil {
 			return r, err
 		}
@@ -67,20 +67,20 @@ func (a *opApplier) packSmall(op PackSmallFiles) (r Result, err error) {
 
 	// No record names the places of the skipped pieces, so nothing else would free them.
 	for _, u := range unused {
-		a.free(blockstore.Span{Extent: op.Span.Extent, First: u.First, Count: u.End - u.First}, op.Location.Peers)
+		a.freeSpan(blockstore.Span{Extent: op.Span.Extent, First: u.First, Count: u.End - u.First}, op.Location.Peers)
 	}
 	return r, nil
 }
 
-// packSmallOne makes a file name the pack for one of its pieces, unless the piece must stay.
-func (a *opApplier) packSmallOne(op PackSmallFiles, p PackedPiece) (packed bool, err error) {
-	n, rec, err := a.packable(p)
+// packPiece makes a file name the pack for one of its pieces, unless the piece must stay.
+func (a *opApplier) packPiece(op PackSmallFiles, p PackedPiece) (packed bool, err error) {
+	n, rec, err := a.loadUnchangedPiece(p)
 	if err != nil || n == nil {
 		return false, err
 	}
 
 	have := rec.Location.Peers
-	if rec.striped() || len(have) != len(op.Location.Peers) || len(without(have, op.Location.Peers)) > 0 ||
+	if rec.striped() || len(have) != len(op.Location.Peers) || len(withoutPeers(have, op.Location.Peers)) > 0 ||
 		(rec.Location.IsSealed() && !op.Location.IsSealed()) {
 		return false, nil
 	}
@@ -88,7 +88,7 @@ func (a *opApplier) packSmallOne(op PackSmallFiles, p PackedPiece) (packed bool,
 	if err := a.dropRecord(n, rec); err != nil {
 		return false, err
 	}
-	if err := a.freeBlocks(rec.freed()); err != nil {
+	if err := a.freeBlocks(rec.toFreedSpan()); err != nil {
 		return false, err
 	}
 
@@ -105,9 +105,9 @@ type PackCandidate struct {
 	Sparse bool // it is in a pack of which less than half is live
 }
 
-// small notes rec if it is alone in its extent and its file is small, or if it is in a sparse pack. Only encrypted
-// packs count as sparse, because a store frees the blocks of a plain one singly.
-func (u *conversionFinder) small(rec mapRecord) error {
+// notePackCandidate notes rec if it is alone in its extent and its file is small, or if it is in a sparse pack. Only
+// encrypted packs count as sparse, because a store frees the blocks of a plain one singly.
+func (u *conversionFinder) notePackCandidate(rec mapRecord) error {
 	if rec.Span.Count > SmallBlocks || u.file.Layout.IsStriped() || u.file.Layout.Unit() < packBlocks {
 		return nil
 	}
@@ -116,7 +116,7 @@ func (u *conversionFinder) small(rec mapRecord) error {
 	live := rec.Span.Count
 	if rec.shared {
 		var err error
-		if live, err = u.liveOf(rec.Span.Extent); err != nil {
+		if live, err = u.liveBlocks(rec.Span.Extent); err != nil {
 			return err
 		}
 	}
@@ -126,7 +126,7 @@ func (u *conversionFinder) small(rec mapRecord) error {
 		return nil
 	}
 
-	piece, young, err := u.rewritable(rec)
+	piece, young, err := u.asRewritable(rec)
 	u.found.Unripe = u.found.Unripe || young
 	if piece != nil {
 		u.found.Small = append(u.found.Small, PackCandidate{*piece, sparse})
@@ -134,8 +134,8 @@ func (u *conversionFinder) small(rec mapRecord) error {
 	return err
 }
 
-// liveOf returns the number of blocks of a shared extent that any record names.
-func (u *conversionFinder) liveOf(id blockstore.ID) (uint32, error) {
+// liveBlocks returns the number of blocks of a shared extent that any record names.
+func (u *conversionFinder) liveBlocks(id blockstore.ID) (uint32, error) {
 	if n, known := u.live[id]; known {
 		return n, nil
 	}
@@ -158,6 +158,6 @@ func (v *FullView) AloneInPack(e extent.Extent) (bool, error) {
 	if e.Span.Count > SmallBlocks || e.Location.IsStriped() {
 		return false, nil
 	}
-	names, err := v.names(mapRecord{Extent: e, shared: true})
+	names, err := v.refCount(mapRecord{Extent: e, shared: true})
 	return names == 1, err
 }

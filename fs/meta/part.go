@@ -46,11 +46,11 @@ func (StatePart) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byt
 		return applyBatch(tx, c, b)
 	}
 	if e, ok := op.(EndDelegation); ok {
-		if tx, err = aheadOfInodes(tx, e.Inos); err != nil {
+		if tx, err = prefetchInodes(tx, e.Inos); err != nil {
 			return nil, nil, err
 		}
 	}
-	r, ch, err := applyOne(newApply(tx, c), op)
+	r, ch, err := applyOne(newOpApplier(tx, c), op)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -60,12 +60,12 @@ func (StatePart) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byt
 // applyOne applies one op. After an error the caller must discard its writes.
 func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 	a.upkeep = op.kind().Effect == Bookkeeping
-	if err := a.permit(op); err != nil {
+	if err := a.checkRole(op); err != nil {
 		return Result{}, nil, err
 	}
 
 	// The first error skips the remaining steps, and the caller discards the writes.
-	r, err := a.applyAndTell(op)
+	r, err := a.applyWithEvents(op)
 	if err == nil {
 		err = a.checkNotAcquired(op)
 	}
@@ -93,7 +93,7 @@ func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 // Event follows the facts. Delegations and locks end with their session, and the members determine which extents have
 // too few copies.
 func (StatePart) Event(tx state.Tx, c state.ProposalContext, e state.FactEvent) (any, error) {
-	a := newApply(tx, c)
+	a := newOpApplier(tx, c)
 	var err error
 	switch e := e.(type) {
 	case state.SessionEnded:
@@ -166,7 +166,7 @@ type loadedInode struct {
 	trashBlocksWas uint64     // before the op
 }
 
-func newApply(tx state.Tx, c state.ProposalContext) *opApplier {
+func newOpApplier(tx state.Tx, c state.ProposalContext) *opApplier {
 	a := &opApplier{form: &inodeEncoder{}}
 	a.begin(tx, c)
 	return a
@@ -189,7 +189,7 @@ func (a *opApplier) begin(tx state.Tx, c state.ProposalContext) {
 
 // finish writes the collected changes: inodes, counters and freed spans.
 func (a *opApplier) finish() error {
-	if err := a.countTrees(); err != nil {
+	if err := a.updateQuotaUsage(); err != nil {
 		return err
 	}
 
@@ -233,8 +233,8 @@ func (a *opApplier) writeInode(n *Inode) error {
 	return a.tx.Set(pair[:len(key):len(key)], pair[len(key):])
 }
 
-// newNode returns a node that is valid until the next op begins.
-func (a *opApplier) newNode(in Inode) *loadedInode {
+// allocInode returns a node that is valid until the next op begins.
+func (a *opApplier) allocInode(in Inode) *loadedInode {
 	if a.used == len(a.memory.nodes) {
 		return &loadedInode{Inode: in}
 	}
@@ -244,15 +244,15 @@ func (a *opApplier) newNode(in Inode) *loadedInode {
 	return n
 }
 
-// node returns an inode, or nil if there is none. If it belongs to a snapshot, the error is fault.ReadOnly.
-func (a *opApplier) node(ino Ino) (*loadedInode, error) {
+// loadInode returns an inode, or nil if there is none. If it belongs to a snapshot, the error is fault.ReadOnly.
+func (a *opApplier) loadInode(ino Ino) (*loadedInode, error) {
 	if ino.InSnapshot() || (ino.IsShadow() && !a.upkeep) {
 		return nil, errInSnapshot(ino)
 	}
-	return a.loadNode(ino)
+	return a.loadAnyInode(ino)
 }
 
-func (a *opApplier) loadNode(ino Ino) (*loadedInode, error) {
+func (a *opApplier) loadAnyInode(ino Ino) (*loadedInode, error) {
 	for _, n := range a.nodes {
 		if n.Ino == ino {
 			if n.gone {
@@ -267,10 +267,10 @@ func (a *opApplier) loadNode(ino Ino) (*loadedInode, error) {
 		return nil, err
 	}
 
-	n := a.newNode(in)
+	n := a.allocInode(in)
 	n.links = in.Nlink
 	n.nameless = in.Type == File && in.Nlink == 0 && in.Tree != 0
-	n.counted = n.portion()
+	n.counted = n.usage()
 	n.trashBlocksWas = in.trashBlocks()
 	a.nodes = append(a.nodes, n)
 	if (n.DelegatedTo == 0 || n.DelegatedTo != a.c.Session) && !ino.IsShadow() {
@@ -279,18 +279,18 @@ func (a *opApplier) loadNode(ino Ino) (*loadedInode, error) {
 	return n, nil
 }
 
-// file returns the inode that an op names by number, or fault.Stale if it is gone.
-func (a *opApplier) file(ino Ino) (*loadedInode, error) {
-	n, err := a.node(ino)
+// requireInode returns the inode that an op names by number, or fault.Stale if it is gone.
+func (a *opApplier) requireInode(ino Ino) (*loadedInode, error) {
+	n, err := a.loadInode(ino)
 	if err == nil && n == nil {
 		err = fault.New("inode", fault.Stale, "%d is gone", ino)
 	}
 	return n, err
 }
 
-// dir returns a directory that may have entries. Otherwise the error is fault.NotExist or NotDir.
-func (a *opApplier) dir(ino Ino) (*loadedInode, error) {
-	n, err := a.node(ino)
+// requireDir returns a directory that may have entries. Otherwise the error is fault.NotExist or NotDir.
+func (a *opApplier) requireDir(ino Ino) (*loadedInode, error) {
+	n, err := a.loadInode(ino)
 	switch {
 	case err != nil:
 		return nil, err
@@ -313,7 +313,7 @@ func (a *opApplier) touch(n *loadedInode) {
 	}
 }
 
-func (a *opApplier) counters() (*driveCounters, error) {
+func (a *opApplier) editCounters() (*driveCounters, error) {
 	if !a.count.loaded {
 		c, err := readCounters(a.tx)
 		if err != nil {
@@ -326,9 +326,9 @@ func (a *opApplier) counters() (*driveCounters, error) {
 	return &a.count.now, nil
 }
 
-// nextNumber uses up the number of an inode.
-func (a *opApplier) nextNumber() (Ino, error) {
-	c, err := a.counters()
+// allocIno uses up the number of an inode.
+func (a *opApplier) allocIno() (Ino, error) {
+	c, err := a.editCounters()
 	if err != nil {
 		return 0, err
 	}
@@ -336,7 +336,7 @@ func (a *opApplier) nextNumber() (Ino, error) {
 	return c.next - 1, nil
 }
 
-func (a *opApplier) membership() ([]cluster.PeerID, error) {
+func (a *opApplier) loadMembers() ([]cluster.PeerID, error) {
 	if !a.known {
 		m, err := readMembers(a.tx)
 		if err != nil {

@@ -23,7 +23,7 @@ type snapshotAwareReader struct {
 
 var _ kv.Reader = (*snapshotAwareReader)(nil)
 
-func newWithSnapshots(r stateReader) snapshotAwareReader {
+func newSnapshotAwareReader(r stateReader) snapshotAwareReader {
 	logged := r
 	for l, ok := logged.(*WriteLayer); ok; l, ok = logged.(*WriteLayer) {
 		logged = l.below
@@ -58,7 +58,7 @@ func slotOfKey(key []byte) inoSlot {
 	if len(key) < 10 || key[0] != tag || !isOfInode(key[1]) {
 		return live
 	}
-	return Ino(number(key, 2)).slot()
+	return Ino(uint64At(key, 2)).slot()
 }
 
 // inSlot returns a copy of a key, in which its inode is in the given slot.
@@ -81,7 +81,7 @@ func (s Snapshot) shownValue(key, value []byte) ([]byte, error) {
 	if e.typ == Dir && s.Omits(e.ino) {
 		return nil, err
 	}
-	e.ino = s.slot.of(e.ino)
+	e.ino = s.slot.inoOf(e.ino)
 	return e.encode(), err
 }
 
@@ -129,10 +129,10 @@ func (sar *snapshotAwareReader) inode(ino Ino) (Inode, bool, error) {
 
 	s := sar.last
 	if n.Type == Dir {
-		if s.Omits(Live(ino)) {
+		if s.Omits(LiveIno(ino)) {
 			return Inode{}, false, nil
 		}
-		s.uncount(&n)
+		s.subtractExcluded(&n)
 	}
 
 	n.Ino = ino
@@ -142,19 +142,19 @@ func (sar *snapshotAwareReader) inode(ino Ino) (Inode, bool, error) {
 	n.replay = replayMarks{}
 	switch {
 	case ino == s.Root():
-		n.Parent = shelves.of(s.Dir)
+		n.Parent = shelves.inoOf(s.Dir)
 	case n.Type == Dir:
-		n.Parent = s.slot.of(n.Parent)
+		n.Parent = s.slot.inoOf(n.Parent)
 	}
 	return n, true, nil
 }
 
-// source is opApplier.file for an inode that the op does not change, and that may be in a snapshot.
-func (a *opApplier) source(ino Ino) (*loadedInode, error) {
+// requireSource is opApplier.requireInode for an inode that the op does not change, and that may be in a snapshot.
+func (a *opApplier) requireSource(ino Ino) (*loadedInode, error) {
 	if !ino.InSnapshot() {
-		return a.file(ino)
+		return a.requireInode(ino)
 	}
-	w := newWithSnapshots(a.tx)
+	w := newSnapshotAwareReader(a.tx)
 	n, there, err := w.inode(ino)
 	if err == nil && !there {
 		err = fault.New("inode", fault.Stale, "%d is gone", ino)
@@ -168,21 +168,22 @@ type locatedRecord struct {
 	mapRecord
 }
 
-// records calls fn, in order, for the records of n that overlap [off, end) and are not doomed, until fn returns false.
-func (sar *snapshotAwareReader) records(n *Inode, off, end int64, fn func(locatedRecord) bool) error {
-	cs, err := loadCuts(sar, n)
+// eachLiveRecord calls fn, in order, for the records of n that overlap [off, end) and are not doomed, until fn returns
+// false.
+func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func(locatedRecord) bool) error {
+	cs, err := loadTruncations(sar, n)
 	if err != nil {
 		return err
 	}
 
 	going := true
 	each := func(rec locatedRecord) bool {
-		going = rec.Off < end && (cs.doomed(rec.mapRecord) || fn(rec))
+		going = rec.Off < end && (cs.isDoomed(rec.mapRecord) || fn(rec))
 		return going
 	}
 	// In a snapshot this finds only inline bytes.
 	err = scanRecords(sar, n, off, func(rec mapRecord) bool { return each(locatedRecord{n.Ino, rec}) })
-	if err != nil || !going || !n.Ino.slot().isSnapshot() || n.allInline() {
+	if err != nil || !going || !n.Ino.slot().isSnapshot() || n.isAllInline() {
 		return err
 	}
 
@@ -190,11 +191,11 @@ func (sar *snapshotAwareReader) records(n *Inode, off, end int64, fn func(locate
 	if err != nil || !there {
 		return cmp.Or[error](err, fault.New("snapshot", fault.NotExist, "inode %d", n.Ino))
 	}
-	maps, err := shadowsFrom(sar.logged, Live(n.Ino), s.Number)
+	maps, err := shadowsFrom(sar.logged, LiveIno(n.Ino), s.Number)
 	if err != nil {
 		return err
 	}
-	return mergeMaps(sar.logged, append(maps, Live(n.Ino)), s.Number, off, min(end, extent.Ceil(n.Size)), each)
+	return mergeMaps(sar.logged, append(maps, LiveIno(n.Ino)), s.Number, off, min(end, extent.Ceil(n.Size)), each)
 }
 
 // mergeStep is the number of records that mergeMaps reads from one map at once.
@@ -208,8 +209,8 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 		upto := SizeMax // every map has been read up to here
 		for _, in := range maps {
 			looked := 0
-			err := scan(r, extentsOf(in), extentKey(in, off+1), func(k, b []byte) (more bool, err error) {
-				rec, err := decodeRecord(int64(number(k, 10)), b)
+			err := scan(r, extentPrefix(in), extentKey(in, off+1), func(k, b []byte) (more bool, err error) {
+				rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 				if err != nil || rec.Off >= end || rec.End() > upto {
 					return false, err
 				}
@@ -237,13 +238,14 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 	return nil
 }
 
-// shelfOf returns the directory with the snapshots of dir, if name asks for it. It returns fault.NotExist otherwise.
-func (v *FullView) shelfOf(dir Ino, name string) (Inode, error) {
-	if IsShelfName(dir, name) {
-		return v.shelfOfRemoved(name)
+// snapshotDirOf returns the directory with the snapshots of dir, if name asks for it. It returns fault.NotExist
+// otherwise.
+func (v *FullView) snapshotDirOf(dir Ino, name string) (Inode, error) {
+	if IsRemovedSnapshotsName(dir, name) {
+		return v.snapshotDirOfRemoved(name)
 	}
 	if name == SnapshotsName && dir.slot() == live {
-		if n, there, err := v.r.inode(shelves.of(dir)); err != nil || there {
+		if n, there, err := v.r.inode(shelves.inoOf(dir)); err != nil || there {
 			return n, err
 		}
 	}

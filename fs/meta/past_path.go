@@ -13,16 +13,16 @@ func (v *FullView) snapshotPath(ino Ino) (string, error) {
 		return "", err
 	}
 
-	r := newReach(v.r, all)
+	r := newSnapshotMembership(v.r, all)
 	upto := uint64(0)
 	if i := slices.IndexFunc(all, func(s Snapshot) bool { return s.slot == ino.slot() }); i >= 0 {
-		ino = Live(ino)
+		ino = LiveIno(ino)
 		upto = all[i].Number
 	} else if ino.IsShadow() {
-		ino, upto, err = v.fileOf(ino)
+		ino, upto, err = v.fileOfShadow(ino)
 	}
 	if err == nil {
-		upto, err = r.newest(ino, 0, upto)
+		upto, err = r.newestContaining(ino, 0, upto)
 	}
 	if err != nil || upto == 0 {
 		return "", err
@@ -40,7 +40,7 @@ func (v *FullView) PathIn(s Snapshot, ino Ino) (below string, there bool, err er
 	if s.Omits(ino) {
 		return "", false, nil
 	}
-	return newReach(v.r, nil).pathIn(s, ino)
+	return newSnapshotMembership(v.r, nil).pathIn(s, ino)
 }
 
 func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (below string, there bool, _ error) {
@@ -59,13 +59,13 @@ func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (below string, there b
 	return below, true, nil
 }
 
-// fileOf returns the file of a shadow, and the number of its snapshot. Both are 0 if the shadow is gone.
-func (v *FullView) fileOf(ino Ino) (file Ino, snapshot uint64, err error) {
+// fileOfShadow returns the file of a shadow, and the number of its snapshot. Both are 0 if the shadow is gone.
+func (v *FullView) fileOfShadow(ino Ino) (file Ino, snapshot uint64, err error) {
 	n, _, err := getInode(v.r, ino)
 	if err != nil {
 		return 0, 0, err
 	}
-	err = scan(v.r, shadowsOf(n.Parent), nil, func(k, b []byte) (more bool, err error) {
+	err = scan(v.r, shadowPrefix(n.Parent), nil, func(k, b []byte) (more bool, err error) {
 		s, err := decodeShadow(k, b)
 		if s.ino == ino {
 			file = s.file

@@ -38,7 +38,7 @@ const (
 
 func (PruneHistory) kind() *opKind { return pruneOp }
 
-var pruneOp = describe(opSpec[PruneHistory]{
+var pruneOp = registerOp(opSpec[PruneHistory]{
 	number: 72, name: "prune history", level: level.Safety, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *PruneHistory) {
 		wire.List(f, &o.Versions, pruneVersions, func(k *[]byte) { wire.Bytes(f, k, kv.MaxKey/2) })
@@ -53,10 +53,10 @@ var pruneOp = describe(opSpec[PruneHistory]{
 
 func (a *opApplier) prune(op PruneHistory) (Result, error) {
 	for _, k := range op.Versions {
-		k = append(prefix('H'), k...)
+		k = append(keyPrefix('H'), k...)
 		b, there, err := a.tx.Get(k)
 		if err == nil && len(b) == kv.MaxValue {
-			err = a.tx.Delete(restKey(k))
+			err = a.tx.Delete(overflowKey(k))
 		}
 		if err == nil && there {
 			err = a.tx.Delete(k)
@@ -66,23 +66,23 @@ func (a *opApplier) prune(op PruneHistory) (Result, error) {
 		}
 	}
 
-	merges, err := a.stillValid(op.Shadows)
+	merges, err := a.validMerges(op.Shadows)
 	if err != nil {
 		return Result{}, err
 	}
 
 	left := pruneShadows
 	for _, m := range merges {
-		if more, err := a.merge(m, &left); err != nil || more {
+		if more, err := a.mergeShadow(m, &left); err != nil || more {
 			return Result{More: more}, err
 		}
 	}
 	return Result{}, nil
 }
 
-// stillValid leaves out the merges into a snapshot that was deleted since they were found. Records of different ages
+// validMerges leaves out the merges into a snapshot that was deleted since they were found. Records of different ages
 // may have been joined then, and would displace those in its shadow. The pass after the deletion judges them again.
-func (a *opApplier) stillValid(merges []ShadowMerge) ([]ShadowMerge, error) {
+func (a *opApplier) validMerges(merges []ShadowMerge) ([]ShadowMerge, error) {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil || now < level.Homes || len(merges) == 0 {
 		return merges, err
@@ -94,12 +94,12 @@ func (a *opApplier) stillValid(merges []ShadowMerge) ([]ShadowMerge, error) {
 	}), err
 }
 
-// merge carries out m for so many records as are left.
-func (a *opApplier) merge(m ShadowMerge, left *int) (more bool, err error) {
+// mergeShadow carries out m for so many records as are left.
+func (a *opApplier) mergeShadow(m ShadowMerge, left *int) (more bool, err error) {
 	if m.Into > m.Number {
 		return false, fault.New("prune", fault.Invalid, "snapshot %d is after %d", m.Into, m.Number)
 	}
-	s, err := a.shadow(m.File, m.Number)
+	s, err := a.loadShadow(m.File, m.Number)
 	if err != nil || s == nil {
 		return false, err
 	}
@@ -121,9 +121,9 @@ func (a *opApplier) merge(m ShadowMerge, left *int) (more bool, err error) {
 			return false, err
 		}
 		if rec.born < m.Into {
-			err = a.toShadow(m.File, m.Into, m.Layout, rec)
+			err = a.moveToShadow(m.File, m.Into, m.Layout, rec)
 		} else {
-			err = a.freeBlocks(rec.freed())
+			err = a.freeBlocks(rec.toFreedSpan())
 		}
 		if err != nil {
 			return false, err

@@ -34,7 +34,7 @@ func TestMergeIntoADeletedSnapshotKeepsOlderOnes(t *testing.T) {
 	d.do(ReplaceExtents{Ino: shadow, Old: d.extents(shadow), New: []extent.Extent{d.extent(0, 2, 2)}})
 	d.do(late)
 	d.prune()
-	if got := d.extents(oldest.slot.of(f)); len(got) != 1 || got[0].Span != kept.Span {
+	if got := d.extents(oldest.slot.inoOf(f)); len(got) != 1 || got[0].Span != kept.Span {
 		t.Errorf("the oldest snapshot has %v, want %v", got, kept)
 	}
 	if u := d.usage(); u.Blocks != 3 || u.Extents != 2 {

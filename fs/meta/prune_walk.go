@@ -54,7 +54,7 @@ func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error
 	if p.from == nil {
 		// shadows come first, because they hold the space
 		p.now = prunePass{index: v.index}
-		p.from = prefix('Y')
+		p.from = keyPrefix('Y')
 		for _, s := range all {
 			p.now.snapshots = append(p.now.snapshots, s.Number)
 		}
@@ -69,14 +69,14 @@ func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error
 		return index > p.judged.index || slices.ContainsFunc(gone, needed)
 	}
 
-	switch r := newReach(v.r, all); {
+	switch r := newSnapshotMembership(v.r, all); {
 	case p.listed && len(gone) == 0:
 		p.now.index = max(p.judged.index, p.upto)
-		op, err = p.changes(r)
+		op, err = p.judgeListed(r)
 	case p.from[1] == 'Y':
-		op.Shadows, err = p.shadows(r, stale)
+		op.Shadows, err = p.judgeShadows(r, stale)
 	default:
-		op.Versions, err = p.versions(r, stale)
+		op.Versions, err = p.judgeVersions(r, stale)
 	}
 
 	if done = err == nil && p.from == nil; done {
@@ -96,13 +96,13 @@ func (p *HistoryPruner) Outdated(v *FullView) (bool, error) {
 // with numbers in (after, upto].
 type needsJudgingFunc func(index, after, upto uint64) bool
 
-// changes judges the next of the listed keys.
-func (p *HistoryPruner) changes(r *snapshotMembership) (op PruneHistory, err error) {
+// judgeListed judges the next of the listed keys.
+func (p *HistoryPruner) judgeListed(r *snapshotMembership) (op PruneHistory, err error) {
 	for n := 0; len(p.todo) > 0 && n < pruneLook && err == nil; n++ {
 		if len(op.Versions) == pruneVersions || len(op.Shadows) == pruneShadows {
 			break
 		}
-		err = r.judge([]byte(p.todo[0]), &op)
+		err = r.judgeKey([]byte(p.todo[0]), &op)
 		p.todo = p.todo[1:]
 	}
 	if len(p.todo) == 0 {
@@ -111,10 +111,10 @@ func (p *HistoryPruner) changes(r *snapshotMembership) (op PruneHistory, err err
 	return op, err
 }
 
-// judge adds the version or shadow under a key to op, if it is still there and needs an op.
-func (sm *snapshotMembership) judge(k []byte, op *PruneHistory) error {
+// judgeKey adds the version or shadow under a key to op, if it is still there and needs an op.
+func (sm *snapshotMembership) judgeKey(k []byte, op *PruneHistory) error {
 	b, there, err := sm.r.Get(k)
-	if err != nil || !there || bytes.HasPrefix(k, restKey(prefix('H'))) {
+	if err != nil || !there || bytes.HasPrefix(k, overflowKey(keyPrefix('H'))) {
 		return err
 	}
 
@@ -123,7 +123,7 @@ func (sm *snapshotMembership) judge(k []byte, op *PruneHistory) error {
 		if err != nil {
 			return err
 		}
-		m, needed, err := sm.merge(s)
+		m, needed, err := sm.planMerge(s)
 		if needed {
 			op.Shadows = append(op.Shadows, m)
 		}
@@ -136,19 +136,19 @@ func (sm *snapshotMembership) judge(k []byte, op *PruneHistory) error {
 		return err
 	}
 
-	needed, err := sm.newest(Ino(number(k, 3)), after, n)
+	needed, err := sm.newestContaining(Ino(uint64At(k, 3)), after, n)
 	if needed == 0 {
 		op.Versions = append(op.Versions, k[2:])
 	}
 	return err
 }
 
-// shadows judges the next shadows.
-func (p *HistoryPruner) shadows(r *snapshotMembership, stale needsJudgingFunc) (list []ShadowMerge, err error) {
+// judgeShadows judges the next shadows.
+func (p *HistoryPruner) judgeShadows(r *snapshotMembership, stale needsJudgingFunc) (list []ShadowMerge, err error) {
 	// The first kind of versions.
-	next := append(prefix('H'), 'a')
+	next := append(keyPrefix('H'), 'a')
 	looked := 0
-	err = scan(r.r, prefix('Y'), p.from, func(k, b []byte) (more bool, err error) {
+	err = scan(r.r, keyPrefix('Y'), p.from, func(k, b []byte) (more bool, err error) {
 		looked++
 		if looked > pruneLook || len(list) == pruneShadows {
 			next = bytes.Clone(k)
@@ -158,7 +158,7 @@ func (p *HistoryPruner) shadows(r *snapshotMembership, stale needsJudgingFunc) (
 		if err != nil || !stale(s.index, 0, s.number) {
 			return true, err
 		}
-		m, needed, err := r.merge(s)
+		m, needed, err := r.planMerge(s)
 		if needed {
 			list = append(list, m)
 		}
@@ -168,13 +168,13 @@ func (p *HistoryPruner) shadows(r *snapshotMembership, stale needsJudgingFunc) (
 	return list, err
 }
 
-// versions judges the next versions. It stops only between two keys, because the snapshots that read a version follow
-// from the version before it.
-func (p *HistoryPruner) versions(r *snapshotMembership, stale needsJudgingFunc) (list [][]byte, err error) {
+// judgeVersions judges the next versions. It stops only between two keys, because the snapshots that read a version
+// follow from the version before it.
+func (p *HistoryPruner) judgeVersions(r *snapshotMembership, stale needsJudgingFunc) (list [][]byte, err error) {
 	var next, key []byte
 	looked := 0
 	before := uint64(0)
-	err = scan(r.r, prefix('H'), p.from, func(k, b []byte) (more bool, err error) {
+	err = scan(r.r, keyPrefix('H'), p.from, func(k, b []byte) (more bool, err error) {
 		of, n := splitVersionKey(k)
 		looked++
 		if !bytes.Equal(of, key) {
@@ -183,7 +183,7 @@ func (p *HistoryPruner) versions(r *snapshotMembership, stale needsJudgingFunc) 
 		}
 
 		if len(list) == pruneVersions || (looked > pruneLook && before == 0) {
-			next = slices.Concat(prefix('H'), key)
+			next = slices.Concat(keyPrefix('H'), key)
 			return false, nil
 		}
 
@@ -194,7 +194,7 @@ func (p *HistoryPruner) versions(r *snapshotMembership, stale needsJudgingFunc) 
 			return true, err
 		}
 
-		needed, err := r.newest(Ino(number(k, 3)), after, n)
+		needed, err := r.newestContaining(Ino(uint64At(k, 3)), after, n)
 		if needed == 0 {
 			list = append(list, bytes.Clone(k[2:]))
 		}
@@ -204,21 +204,21 @@ func (p *HistoryPruner) versions(r *snapshotMembership, stale needsJudgingFunc) 
 	return list, err
 }
 
-// Held returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots frees them,
-// except for those that a copy within the drive shares.
-func (v *FullView) Held(of []Snapshot) (size int64, err error) {
-	r, err := v.reachWithout(of)
+// BytesHeldBy returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots
+// frees them, except for those that a copy within the drive shares.
+func (v *FullView) BytesHeldBy(of []Snapshot) (size int64, err error) {
+	r, err := v.reachExcluding(of)
 	if err != nil || len(of) == 0 {
 		return 0, err
 	}
 
-	err = scan(v.r, prefix('Y'), nil, func(k, b []byte) (more bool, err error) {
+	err = scan(v.r, keyPrefix('Y'), nil, func(k, b []byte) (more bool, err error) {
 		s, err := decodeShadow(k, b)
 		if err != nil {
 			return false, err
 		}
 
-		into, err := r.newest(s.file, 0, s.number)
+		into, err := r.newestContaining(s.file, 0, s.number)
 		if err != nil || into == s.number {
 			return true, err
 		}
@@ -229,7 +229,7 @@ func (v *FullView) Held(of []Snapshot) (size int64, err error) {
 			return true, err
 		}
 		return true, scanRecords(v.r, &n, 0, func(rec mapRecord) bool {
-			if rec.born >= into && !rec.farOnly() {
+			if rec.born >= into && !rec.isFarOnly() {
 				size += rec.Span.Bytes()
 			}
 			return true
@@ -238,23 +238,24 @@ func (v *FullView) Held(of []Snapshot) (size int64, err error) {
 	return size, err
 }
 
-// merge returns the future of a shadow, and whether that needs an op.
-func (sm *snapshotMembership) merge(s shadowEntry) (m ShadowMerge, needed bool, err error) {
+// planMerge returns the future of a shadow, and whether that needs an op.
+func (sm *snapshotMembership) planMerge(s shadowEntry) (m ShadowMerge, needed bool, err error) {
 	m = ShadowMerge{File: s.file, Number: s.number}
-	m.Into, err = sm.newest(s.file, 0, s.number)
+	m.Into, err = sm.newestContaining(s.file, 0, s.number)
 	if err != nil || m.Into == 0 {
 		return m, true, err
 	}
 	n, _, err := getInode(sm.r, s.ino)
 	if err == nil {
-		m.Layout, err = sm.layout(m.Into, s.file, n.Layout)
+		m.Layout, err = sm.shadowLayout(m.Into, s.file, n.Layout)
 	}
 	return m, m.Into != m.Number || m.Layout != n.Layout, err
 }
 
-// layout returns the layout that a file's shadow should have instead of its present one. That is the file's. If the
-// file is gone, and had the redundancy of its directory, it is the one that this directory, or the next above, has now.
-func (sm *snapshotMembership) layout(snapshot uint64, file Ino, now placement.Layout) (placement.Layout, error) {
+// shadowLayout returns the layout that a file's shadow should have instead of its present one. That is the file's. If
+// the file is gone, and had the redundancy of its directory, it is the one that this directory, or the next above, has
+// now.
+func (sm *snapshotMembership) shadowLayout(snapshot uint64, file Ino, now placement.Layout) (placement.Layout, error) {
 	var was placement.Redundancy
 	for ino, depth := file, 0; ino != 0 && depth < depthMax; depth++ {
 		then, there, err := getInode(snapshotReader{sm.r, snapshot}, ino)

@@ -21,7 +21,7 @@ type PunchHole struct {
 }
 
 func (a *opApplier) punch(op PunchHole) (Result, error) {
-	n, err := a.file(op.Ino)
+	n, err := a.requireInode(op.Ino)
 	if err != nil {
 		return Result{}, err
 	}
@@ -34,7 +34,7 @@ func (a *opApplier) punch(op PunchHole) (Result, error) {
 		return Result{}, fault.New("punch", fault.Invalid, "%d bytes", op.N)
 	}
 
-	cs, err := loadCuts(a.tx, &n.Inode)
+	cs, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return Result{}, err
 	}
@@ -47,17 +47,17 @@ func (a *opApplier) punch(op PunchHole) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	gone, err := a.carve(n, cs, under, op.Off, op.Off+op.N)
+	gone, err := a.removeRange(n, cs, under, op.Off, op.Off+op.N)
 	if err != nil {
 		return Result{}, err
 	}
 	if err := a.freeAllBlocks(gone); err != nil {
 		return Result{}, err
 	}
-	if slices.ContainsFunc(under, func(rec mapRecord) bool { return !cs.doomed(rec) }) {
-		a.wrote(n, op.Time, false)
+	if slices.ContainsFunc(under, func(rec mapRecord) bool { return !cs.isDoomed(rec) }) {
+		a.noteWrite(n, op.Time, false)
 	}
-	a.replaced(n, ByteRange{op.Off, op.Off + op.N})
+	a.noteReplacedRanges(n, ByteRange{op.Off, op.Off + op.N})
 	a.setWriteTimes(n, op.Mtime, op.Time)
 	return Result{More: more}, nil
 }

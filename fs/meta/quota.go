@@ -9,8 +9,8 @@ import (
 
 // A directory with a quota is the top of a tree, whose number is the directory's inode number. Inode.Tree says for
 // which tree an inode counts. Each tree has one key with its limits, its usage and the tree around it. The usage
-// includes the trees inside. No op counts for itself: opApplier.countTrees compares each inode before and after the op.
-// quota_walk.go keeps the tree numbers right.
+// includes the trees inside. No op counts for itself: opApplier.updateQuotaUsage compares each inode before and after
+// the op. quota_walk.go keeps the tree numbers right.
 
 // Values of a limit besides numbers.
 const (
@@ -32,7 +32,7 @@ type quotaUsage struct {
 	blocks, files int64
 }
 
-func (l *loadedInode) portion() quotaUsage {
+func (l *loadedInode) usage() quotaUsage {
 	if l.gone || l.Nlink == 0 || l.Tree == 0 {
 		return quotaUsage{}
 	}
@@ -46,7 +46,7 @@ type quotaTree struct {
 	maxBytes, maxFiles int64
 }
 
-func (t *quotaTree) limited() bool { return t.maxBytes != NoLimit || t.maxFiles != NoLimit }
+func (t *quotaTree) hasLimit() bool { return t.maxBytes != NoLimit || t.maxFiles != NoLimit }
 
 func (t *quotaTree) quota(dir Ino) Quota {
 	return Quota{Dir: dir, Bytes: t.blocks * 512, Files: t.files - 1, MaxBytes: t.maxBytes, MaxFiles: t.maxFiles}
@@ -54,7 +54,7 @@ func (t *quotaTree) quota(dir Ino) Quota {
 
 var noTree = quotaTree{maxBytes: NoLimit, maxFiles: NoLimit}
 
-func treeKey(dir Ino) []byte { return be(prefix('Q'), uint64(dir)) }
+func treeKey(dir Ino) []byte { return appendUint64(keyPrefix('Q'), uint64(dir)) }
 
 func (t *quotaTree) encode() []byte {
 	b := wire.AppendUint(make([]byte, 0, 32), uint64(t.outer))
@@ -67,7 +67,7 @@ func (t *quotaTree) encode() []byte {
 func decodeTree(b []byte) (quotaTree, error) {
 	d := wire.NewReader(b)
 	t := quotaTree{outer: Ino(d.Uint()), blocks: d.Int(), files: d.Int(), maxBytes: d.Int(), maxFiles: d.Int()}
-	return t, corrupt("quota", d.Done())
+	return t, wrapCorrupt("quota", d.Done())
 }
 
 func readTree(r stateReader, dir Ino) (quotaTree, error) {
@@ -87,7 +87,7 @@ type loadedQuotaTree struct {
 	was quotaTree
 }
 
-func (a *opApplier) tree(dir Ino) (*loadedQuotaTree, error) {
+func (a *opApplier) loadTree(dir Ino) (*loadedQuotaTree, error) {
 	if i := slices.IndexFunc(a.trees, func(t *loadedQuotaTree) bool { return t.dir == dir }); i >= 0 {
 		return a.trees[i], nil
 	}
@@ -97,13 +97,13 @@ func (a *opApplier) tree(dir Ino) (*loadedQuotaTree, error) {
 	return t, err
 }
 
-// outwards calls fn for a tree and all trees around it.
-func (a *opApplier) outwards(dir Ino, fn func(*loadedQuotaTree)) error {
+// eachEnclosingTree calls fn for a tree and all trees around it.
+func (a *opApplier) eachEnclosingTree(dir Ino, fn func(*loadedQuotaTree)) error {
 	for depth := 0; dir != 0; depth++ {
 		if depth == depthMax {
 			return errTreeLoop
 		}
-		t, err := a.tree(dir)
+		t, err := a.loadTree(dir)
 		if err != nil {
 			return err
 		}
@@ -113,25 +113,28 @@ func (a *opApplier) outwards(dir Ino, fn func(*loadedQuotaTree)) error {
 	return nil
 }
 
-// movePortion replaces one portion by another.
-func (a *opApplier) movePortion(from, to quotaUsage) error {
+// moveUsage replaces one portion by another.
+func (a *opApplier) moveUsage(from, to quotaUsage) error {
 	if from == to {
 		return nil
 	}
-	err := a.outwards(from.tree, func(t *loadedQuotaTree) {
+	err := a.eachEnclosingTree(from.tree, func(t *loadedQuotaTree) {
 		t.blocks, t.files = t.blocks-from.blocks, t.files-from.files
 	})
 	if err != nil {
 		return err
 	}
-	return a.outwards(to.tree, func(t *loadedQuotaTree) { t.blocks, t.files = t.blocks+to.blocks, t.files+to.files })
+	return a.eachEnclosingTree(to.tree, func(t *loadedQuotaTree) {
+		t.blocks, t.files = t.blocks+to.blocks, t.files+to.files
+	})
 }
 
-// countTrees updates the usage of the trees for all inodes that the op has changed. It runs before they are written.
-func (a *opApplier) countTrees() error {
+// updateQuotaUsage updates the usage of the trees for all inodes that the op has changed. It runs before they are
+// written.
+func (a *opApplier) updateQuotaUsage() error {
 	for _, n := range a.nodes {
 		if n.nameless {
-			if err := a.followNameless(n); err != nil {
+			if err := a.recountNameless(n); err != nil {
 				return err
 			}
 		}
@@ -140,16 +143,16 @@ func (a *opApplier) countTrees() error {
 			continue
 		}
 		if n.Type != Dir && 0 < n.Nlink && n.Nlink < n.links {
-			if err := a.retreeLinked(n, 0); err != nil {
+			if err := a.chooseTreeOfLinked(n, 0); err != nil {
 				return err
 			}
 		}
 
-		if err := a.movePortion(n.counted, n.portion()); err != nil {
+		if err := a.moveUsage(n.counted, n.usage()); err != nil {
 			return err
 		}
 		if n.gone && n.Tree == n.Ino { // until then the directory may come back from the trash, with its quota
-			t, err := a.tree(n.Ino)
+			t, err := a.loadTree(n.Ino)
 			if err != nil {
 				return err
 			}
@@ -162,7 +165,7 @@ func (a *opApplier) countTrees() error {
 		var err error
 		switch {
 		case t.quotaTree == t.was || a.tried:
-		case t.files == 0 && t.blocks == 0 && !t.limited():
+		case t.files == 0 && t.blocks == 0 && !t.hasLimit():
 			err = a.tx.Delete(treeKey(t.dir))
 		default:
 			err = a.tx.Set(treeKey(t.dir), t.encode())
@@ -174,8 +177,8 @@ func (a *opApplier) countTrees() error {
 	return nil
 }
 
-// checkQuotas returns fault.Quota if op has taken a tree over a limit. It follows countTrees. Ops that were answered
-// before the log saw them are never refused; that includes each Commit, for which fs/vfs checks the limit.
+// checkQuotas returns fault.Quota if op has taken a tree over a limit. It follows updateQuotaUsage. Ops that were
+// answered before the log saw them are never refused; that includes each Commit, for which fs/vfs checks the limit.
 func (a *opApplier) checkQuotas(op Op) error {
 	_, commit := op.(Commit)
 	if e := op.kind().Effect; a.late || commit || e == Bookkeeping || e == Removal {
@@ -193,7 +196,7 @@ func (a *opApplier) checkQuotas(op Op) error {
 			return fault.New("change", fault.Quota, "directory %d may hold %d bytes", q.Dir, q.MaxBytes)
 		case moreFiles && q.MaxFiles != NoLimit && q.Files > q.MaxFiles:
 			return fault.New("change", fault.Quota, "directory %d may hold %d files", q.Dir, q.MaxFiles)
-		case !t.limited() || (!moreBytes && !moreFiles) || (create && q.MaxFiles == NoLimit):
+		case !t.hasLimit() || (!moreBytes && !moreFiles) || (create && q.MaxFiles == NoLimit):
 			continue
 		case create:
 			fits = q.MaxFiles - q.Files + 1
@@ -217,7 +220,7 @@ func (v *FullView) QuotasOf(st Inode) (list []Quota, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if t.limited() && t.files > 0 {
+		if t.hasLimit() && t.files > 0 {
 			list = append(list, t.quota(dir))
 		}
 		dir = t.outer
@@ -227,13 +230,13 @@ func (v *FullView) QuotasOf(st Inode) (list []Quota, err error) {
 
 // Quotas returns the quotas of all directories that have a name.
 func (v *FullView) Quotas() (list []Quota, err error) {
-	err = scan(v.r, prefix('Q'), nil, func(k, b []byte) (bool, error) {
+	err = scan(v.r, keyPrefix('Q'), nil, func(k, b []byte) (bool, error) {
 		t, err := decodeTree(b)
-		if err != nil || !t.limited() || t.files == 0 {
+		if err != nil || !t.hasLimit() || t.files == 0 {
 			return true, err
 		}
 		// Until the walks end, a removed directory may still count files that have moved out of it.
-		dir, _, err := getInode(v.r, Ino(number(k, 2)))
+		dir, _, err := getInode(v.r, Ino(uint64At(k, 2)))
 		if dir.Nlink > 0 {
 			list = append(list, t.quota(dir.Ino))
 		}

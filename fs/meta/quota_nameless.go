@@ -25,7 +25,7 @@ const NamelessMax = 256
 
 func (CountNameless) kind() *opKind { return countNamelessOp }
 
-var countNamelessOp = describe(opSpec[CountNameless]{
+var countNamelessOp = registerOp(opSpec[CountNameless]{
 	number: 91, name: "count files without a name", level: level.Homes, OpTraits: upkeep,
 	sender: users, userMay: (*opApplier).mayCountNameless,
 	fields: func(f *wire.FieldCodec, o *CountNameless) {
@@ -35,7 +35,7 @@ var countNamelessOp = describe(opSpec[CountNameless]{
 		})
 		wire.List(f, &o.Closed, NamelessMax, func(ino *Ino) { wire.Uints(f, ino) })
 	},
-	apply: plain((*opApplier).countNameless),
+	apply: withoutResult((*opApplier).countNameless),
 })
 
 // namelessUsage is the stored record of a NamelessFile file.
@@ -44,27 +44,27 @@ type namelessUsage struct {
 	counted         quotaUsage
 }
 
-func growthKey(ino Ino) []byte { return be(prefix('G'), uint64(ino)) }
+func namelessKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
 
-func readGrowth(r stateReader, ino Ino) (g namelessUsage, there bool, err error) {
-	b, there, err := r.Get(growthKey(ino))
+func readNamelessUsage(r stateReader, ino Ino) (g namelessUsage, there bool, err error) {
+	b, there, err := r.Get(namelessKey(ino))
 	if err != nil || !there {
 		return g, false, err
 	}
 	d := wire.NewReader(b)
 	g = namelessUsage{d.Uint(), d.Uint(), quotaUsage{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
-	return g, true, corrupt("file without a name", d.Done())
+	return g, true, wrapCorrupt("file without a name", d.Done())
 }
 
 func (a *opApplier) countNameless(op CountNameless) error {
 	for _, file := range op.Open {
-		n, err := a.peek(file.Ino)
+		n, err := a.peekInode(file.Ino)
 		if err != nil {
 			return err
 		}
-		_, there, err := readGrowth(a.tx, file.Ino)
+		_, there, err := readNamelessUsage(a.tx, file.Ino)
 		if err == nil && !there && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
-			err = a.countGrowth(&n, namelessUsage{session: a.c.Session, exempt: file.Exempt})
+			err = a.saveNamelessUsage(&n, namelessUsage{session: a.c.Session, exempt: file.Exempt})
 		}
 		if err != nil {
 			return err
@@ -76,9 +76,9 @@ func (a *opApplier) countNameless(op CountNameless) error {
 // closeNameless ends the counting of those files for which a session has begun it.
 func (a *opApplier) closeNameless(session uint64, files []Ino) error {
 	for _, ino := range files {
-		g, there, err := readGrowth(a.tx, ino)
+		g, there, err := readNamelessUsage(a.tx, ino)
 		if err == nil && there && g.session == session {
-			err = a.endGrowth(ino, g)
+			err = a.dropNamelessUsage(ino, g)
 		}
 		if err != nil {
 			return err
@@ -90,9 +90,9 @@ func (a *opApplier) closeNameless(session uint64, files []Ino) error {
 // endNameless follows the end of a session. Files beyond NamelessMax count until they are reaped.
 func (a *opApplier) endNameless(session uint64) error {
 	var files []Ino
-	err := a.tx.Scan(prefix('G'), nil, func(k, b []byte) bool {
+	err := a.tx.Scan(keyPrefix('G'), nil, func(k, b []byte) bool {
 		if wire.NewReader(b).Uint() == session {
-			files = append(files, Ino(number(k, 2)))
+			files = append(files, Ino(uint64At(k, 2)))
 		}
 		return len(files) < NamelessMax
 	})
@@ -102,37 +102,37 @@ func (a *opApplier) endNameless(session uint64) error {
 	return a.closeNameless(session, files)
 }
 
-// followNameless updates the count of a file that had no name before the op.
-func (a *opApplier) followNameless(n *loadedInode) error {
-	g, there, err := readGrowth(a.tx, n.Ino)
+// recountNameless updates the count of a file that had no name before the op.
+func (a *opApplier) recountNameless(n *loadedInode) error {
+	g, there, err := readNamelessUsage(a.tx, n.Ino)
 	switch {
 	case err != nil || !there:
 		return err
 	case n.gone || n.Nlink > 0:
-		return a.endGrowth(n.Ino, g)
+		return a.dropNamelessUsage(n.Ino, g)
 	}
-	return a.countGrowth(&n.Inode, g)
+	return a.saveNamelessUsage(&n.Inode, g)
 }
 
-func (a *opApplier) countGrowth(n *Inode, g namelessUsage) error {
+func (a *opApplier) saveNamelessUsage(n *Inode, g namelessUsage) error {
 	now := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, g.exempt))}
-	if err := a.movePortion(g.counted, now); err != nil || now == g.counted {
+	if err := a.moveUsage(g.counted, now); err != nil || now == g.counted {
 		return err
 	}
-	return a.tx.Set(growthKey(n.Ino), appendUints(nil, g.session, g.exempt, uint64(now.tree), uint64(now.blocks)))
+	return a.tx.Set(namelessKey(n.Ino), appendUints(nil, g.session, g.exempt, uint64(now.tree), uint64(now.blocks)))
 }
 
-func (a *opApplier) endGrowth(ino Ino, g namelessUsage) error {
-	if err := a.movePortion(g.counted, quotaUsage{}); err != nil {
+func (a *opApplier) dropNamelessUsage(ino Ino, g namelessUsage) error {
+	if err := a.moveUsage(g.counted, quotaUsage{}); err != nil {
 		return err
 	}
-	return a.tx.Delete(growthKey(ino))
+	return a.tx.Delete(namelessKey(ino))
 }
 
 // mayCountNameless permits the counting of the files that the sender may write to.
 func (a *opApplier) mayCountNameless(op CountNameless) (bool, error) {
 	for _, file := range op.Open {
-		if ok, err := a.open(file.Ino, acl.MayWrite); err != nil || !ok {
+		if ok, err := a.nonRootMay(file.Ino, acl.MayWrite); err != nil || !ok {
 			return false, err
 		}
 	}

@@ -24,21 +24,21 @@ type CountQuotaTrees struct{ Dirs []Ino }
 
 func (SetQuota) kind() *opKind { return setQuotaOp }
 
-var setQuotaOp = describe(opSpec[SetQuota]{
+var setQuotaOp = registerOp(opSpec[SetQuota]{
 	number: 80, name: "set a quota", level: level.Safety, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *SetQuota) {
 		wire.Uints(f, &o.Dir)
 		wire.Ints(f, &o.MaxBytes, &o.MaxFiles)
 	},
-	apply: plain((*opApplier).setQuota),
+	apply: withoutResult((*opApplier).setQuota),
 })
 
 func (CountQuotaTrees) kind() *opKind { return walkTreesOp }
 
-var walkTreesOp = describe(opSpec[CountQuotaTrees]{
+var walkTreesOp = registerOp(opSpec[CountQuotaTrees]{
 	number: 81, name: "count for quotas", level: level.Safety, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *CountQuotaTrees) { inosFields(f, &o.Dirs) },
-	apply:  plain((*opApplier).walkTrees),
+	apply:  withoutResult((*opApplier).walkTrees),
 })
 
 // Limits of the walk. They are part of the format.
@@ -47,11 +47,11 @@ const (
 	treeNames     = 64        // names of a file that decide about its tree
 )
 
-func treeWalkKey(dir Ino) []byte { return be(prefix('y'), uint64(dir)) }
+func treeWalkKey(dir Ino) []byte { return appendUint64(keyPrefix('y'), uint64(dir)) }
 
 // Uncounted returns, in order, up to limit directories after the given one that wait for CountQuotaTrees.
 func (v *FullView) Uncounted(after Ino, limit int) ([]Ino, error) {
-	return v.inos(prefix('y'), treeWalkKey(after+1), 2, limit)
+	return v.scanInos(keyPrefix('y'), treeWalkKey(after+1), 2, limit)
 }
 
 func (a *opApplier) setQuota(op SetQuota) error {
@@ -59,11 +59,11 @@ func (a *opApplier) setQuota(op SetQuota) error {
 		return fault.New("set a quota", fault.Invalid, "%d bytes and %d files", op.MaxBytes, op.MaxFiles)
 	}
 
-	dir, err := a.dir(op.Dir)
+	dir, err := a.requireDir(op.Dir)
 	if err != nil {
 		return err
 	}
-	t, err := a.tree(dir.Ino)
+	t, err := a.loadTree(dir.Ino)
 	if err != nil {
 		return err
 	}
@@ -76,18 +76,18 @@ func (a *opApplier) setQuota(op SetQuota) error {
 		t.maxFiles = op.MaxFiles
 	}
 
-	if t.limited() == t.was.limited() {
+	if t.hasLimit() == t.was.hasLimit() {
 		return nil
 	}
 
 	next := dir.Ino
-	if !t.limited() {
+	if !t.hasLimit() {
 		next, err = a.treeAbove(dir)
 	} else {
 		err = a.nestAtParent(dir)
 	}
 	if err == nil {
-		err = a.retree(dir, next)
+		err = a.setTree(dir, next)
 	}
 	if err != nil {
 		return err
@@ -96,8 +96,8 @@ func (a *opApplier) setQuota(op SetQuota) error {
 	return a.walkTrees(CountQuotaTrees{Dirs: []Ino{dir.Ino}})
 }
 
-// peek returns an inode as the op has left it so far, without making the op use it. A missing inode is empty.
-func (a *opApplier) peek(ino Ino) (Inode, error) {
+// peekInode returns an inode as the op has left it so far, without making the op use it. A missing inode is empty.
+func (a *opApplier) peekInode(ino Ino) (Inode, error) {
 	if i := slices.IndexFunc(a.nodes, func(n *loadedInode) bool { return n.Ino == ino }); i >= 0 {
 		return a.nodes[i].Inode, nil
 	}
@@ -110,7 +110,7 @@ func (a *opApplier) treeAbove(dir *loadedInode) (Ino, error) {
 	if dir.Ino == Root {
 		return 0, nil
 	}
-	up, err := a.peek(dir.Parent)
+	up, err := a.peekInode(dir.Parent)
 	return up.Tree, err
 }
 
@@ -119,8 +119,8 @@ func (a *opApplier) hasQuota(n *Inode) (bool, error) {
 	if n.Tree != n.Ino {
 		return false, nil
 	}
-	t, err := a.tree(n.Ino)
-	return t.limited(), err
+	t, err := a.loadTree(n.Ino)
+	return t.hasLimit(), err
 }
 
 // joinTree makes n count for the tree of dir, in which it has a name.
@@ -128,16 +128,16 @@ func (a *opApplier) joinTree(n, dir *loadedInode) error {
 	if top, err := a.hasQuota(&n.Inode); err != nil {
 		return err
 	} else if top {
-		return a.nest(n, dir.Tree)
+		return a.nestTree(n, dir.Tree)
 	}
 	if n.Type != Dir && n.Nlink > 1 && n.Tree != 0 && n.Tree != dir.Tree {
-		return a.retreeLinked(n, dir.Ino)
+		return a.chooseTreeOfLinked(n, dir.Ino)
 	}
-	return a.retree(n, dir.Tree)
+	return a.setTree(n, dir.Tree)
 }
 
-// retree gives n a tree number.
-func (a *opApplier) retree(n *loadedInode, next Ino) error {
+// setTree gives n a tree number.
+func (a *opApplier) setTree(n *loadedInode, next Ino) error {
 	if n.Tree == next {
 		return nil
 	}
@@ -152,17 +152,17 @@ func (a *opApplier) retree(n *loadedInode, next Ino) error {
 	return a.tx.Set(treeWalkKey(n.Ino), nil)
 }
 
-// retreeLinked chooses the tree of a file that has, or has just had, several names. The file stays in its tree while
-// it has a name there. Otherwise it takes the first tree in which it has one. found is a directory with a name of the
-// file, or 0 if the file has just lost a name.
-func (a *opApplier) retreeLinked(n *loadedInode, found Ino) error {
+// chooseTreeOfLinked chooses the tree of a file that has, or has just had, several names. The file stays in its tree
+// while it has a name there. Otherwise it takes the first tree in which it has one. found is a directory with a name of
+// the file, or 0 if the file has just lost a name.
+func (a *opApplier) chooseTreeOfLinked(n *loadedInode, found Ino) error {
 	var dirs []Ino
 	if n.back.dir != 0 {
 		dirs = append(dirs, n.back.dir)
 	}
 	if len(dirs) < n.nameCount() {
-		err := a.tx.Scan(backlinksOf(n.Ino), nil, func(k, _ []byte) bool {
-			dirs = append(dirs, Ino(number(k, 10)))
+		err := a.tx.Scan(backlinkPrefix(n.Ino), nil, func(k, _ []byte) bool {
+			dirs = append(dirs, Ino(uint64At(k, 10)))
 			return len(dirs) < treeNames
 		})
 		if err != nil {
@@ -178,7 +178,7 @@ func (a *opApplier) retreeLinked(n *loadedInode, found Ino) error {
 
 	next := Ino(0)
 	for _, ino := range slices.Compact(dirs) {
-		dir, err := a.peek(ino)
+		dir, err := a.peekInode(ino)
 		if err != nil || dir.Tree == n.Tree {
 			return err
 		}
@@ -186,19 +186,19 @@ func (a *opApplier) retreeLinked(n *loadedInode, found Ino) error {
 			next = dir.Tree
 		}
 	}
-	return a.retree(n, next)
+	return a.setTree(n, next)
 }
 
-// nest puts the tree of the directory top inside another one. While walks are unfinished, the numbers may say that
+// nestTree puts the tree of the directory top inside another one. While walks are unfinished, the numbers may say that
 // this outer tree lies inside top's. Then top is listed, and the end of its walk tries again.
-func (a *opApplier) nest(top *loadedInode, outer Ino) error {
-	t, err := a.tree(top.Ino)
+func (a *opApplier) nestTree(top *loadedInode, outer Ino) error {
+	t, err := a.loadTree(top.Ino)
 	if err != nil || t.outer == outer {
 		return err
 	}
 
 	loop := false
-	if err := a.outwards(outer, func(o *loadedQuotaTree) { loop = loop || o == t }); err != nil {
+	if err := a.eachEnclosingTree(outer, func(o *loadedQuotaTree) { loop = loop || o == t }); err != nil {
 		return err
 	}
 	if loop {
@@ -210,7 +210,7 @@ func (a *opApplier) nest(top *loadedInode, outer Ino) error {
 
 	from := quotaUsage{t.outer, t.blocks, t.files}
 	t.outer = outer
-	return a.movePortion(from, quotaUsage{outer, t.blocks, t.files})
+	return a.moveUsage(from, quotaUsage{outer, t.blocks, t.files})
 }
 
 func (a *opApplier) nestAtParent(top *loadedInode) error {
@@ -218,7 +218,7 @@ func (a *opApplier) nestAtParent(top *loadedInode) error {
 	if err != nil {
 		return err
 	}
-	return a.nest(top, outer)
+	return a.nestTree(top, outer)
 }
 
 func (a *opApplier) walkTrees(op CountQuotaTrees) error {
@@ -241,7 +241,7 @@ func (a *opApplier) walkTrees(op CountQuotaTrees) error {
 
 // walkTree passes a directory's number on to its entries after a cursor, as far as the bytes that are left allow.
 func (a *opApplier) walkTree(ino Ino, after DirCursor, left *int) error {
-	dir, err := a.node(ino)
+	dir, err := a.loadInode(ino)
 	if err != nil {
 		return err
 	}
@@ -255,7 +255,7 @@ func (a *opApplier) walkTree(ino Ino, after DirCursor, left *int) error {
 		if more = len(list)*inodeBytes >= *left; more {
 			return false, nil
 		}
-		e, err := decodeDent(DirCursor(number(k, 10)), b)
+		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
 		if e.ino != 0 {
 			list = append(list, e)
 		}
@@ -270,7 +270,7 @@ func (a *opApplier) walkTree(ino Ino, after DirCursor, left *int) error {
 			more = true
 			break
 		}
-		n, err := a.file(e.ino)
+		n, err := a.requireInode(e.ino)
 		if err == nil {
 			err = a.joinTree(n, dir)
 		}
@@ -294,9 +294,9 @@ func (a *opApplier) walkTree(ino Ino, after DirCursor, left *int) error {
 	return a.nestAtParent(dir)
 }
 
-// checkBorder returns fault.Cross if a rename would take a directory, or one of a file's several names, to another
+// checkQuotaBorder returns fault.Cross if a rename would take a directory, or one of a file's several names, to another
 // tree. A move that a mount has answered already is accepted, and a walk counts it.
-func (a *opApplier) checkBorder(n, from, to *loadedInode) error {
+func (a *opApplier) checkQuotaBorder(n, from, to *loadedInode) error {
 	if a.late || from.Tree == to.Tree || (n.Type != Dir && n.Nlink < 2) {
 		return nil
 	}
@@ -320,7 +320,7 @@ func (a *opApplier) finalTree(dir Inode) (Ino, error) {
 			break
 		}
 		var err error
-		if dir, err = a.peek(dir.Parent); err != nil {
+		if dir, err = a.peekInode(dir.Parent); err != nil {
 			return 0, err
 		}
 	}
@@ -334,7 +334,7 @@ func (a *opApplier) checkLinkBorder(n, dir *loadedInode) error {
 		return nil
 	}
 	walking := false
-	err := a.tx.Scan(prefix('y'), nil, func(_, _ []byte) bool {
+	err := a.tx.Scan(keyPrefix('y'), nil, func(_, _ []byte) bool {
 		walking = true
 		return false
 	})

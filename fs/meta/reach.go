@@ -25,12 +25,12 @@ type dirInSnapshot struct {
 // reachDirs bounds the answers that a reach remembers.
 const reachDirs = 1 << 16
 
-func newReach(r stateReader, all []Snapshot) *snapshotMembership {
+func newSnapshotMembership(r stateReader, all []Snapshot) *snapshotMembership {
 	return &snapshotMembership{r: r, all: all, dirs: map[dirInSnapshot]bool{}}
 }
 
-// newest returns the highest number in (after, upto] of a snapshot that contains ino, or 0.
-func (sm *snapshotMembership) newest(ino Ino, after, upto uint64) (uint64, error) {
+// newestContaining returns the highest number in (after, upto] of a snapshot that contains ino, or 0.
+func (sm *snapshotMembership) newestContaining(ino Ino, after, upto uint64) (uint64, error) {
 	if len(sm.dirs) > reachDirs {
 		clear(sm.dirs)
 	}
@@ -62,7 +62,7 @@ func (sm *snapshotMembership) newest(ino Ino, after, upto uint64) (uint64, error
 
 // changedBefore returns the number of the last version of a key before a snapshot, or 0.
 func (sm *snapshotMembership) changedBefore(key []byte, snapshot uint64) (last uint64, err error) {
-	err = sm.r.Scan(versionsOf(key), nil, func(k, _ []byte) bool {
+	err = sm.r.Scan(versionPrefix(key), nil, func(k, _ []byte) bool {
 		_, n := splitVersionKey(k)
 		if n < snapshot {
 			last = n
@@ -101,7 +101,7 @@ func (sm *snapshotMembership) nameIn(s Snapshot, n *Inode) (name NameInDir, comp
 			in, err = sm.containsDir(s, l.dir)
 		}
 		if err == nil && in {
-			e, err = l.follow(then, n.Ino, links)
+			e, err = l.findDentry(then, n.Ino, links)
 		}
 		if err == nil && e.ino == n.Ino {
 			return NameInDir{l.dir, e.name}, complete, nil

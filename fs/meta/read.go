@@ -72,20 +72,20 @@ func decodeDent(at DirCursor, b []byte) (storedDentry, error) {
 	}
 	d := wire.NewReader(b)
 	e := storedDentry{at: at, typ: InodeType(d.Byte()), ino: Ino(d.Uint()), name: string(d.Rest())}
-	return e, corrupt("dentry", d.Err())
+	return e, wrapCorrupt("dentry", d.Err())
 }
 
 // findDent returns the entry of a directory with a name. If there is none, it returns the place for a new one, which
 // may be after the last one.
 func findDent(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
-	if e, ok, err = findStray(r, dir, name); ok || err != nil {
+	if e, ok, err = findMisfolded(r, dir, name); ok || err != nil {
 		return e, ok, err
 	}
-	return probe(r, dir.Ino, firstCursor(dir.folded, name), name)
+	return probeDent(r, dir.Ino, firstCursor(dir.folded, name), name)
 }
 
-// probe is findDent among the entries with one hash, which begin at first.
-func probe(r stateReader, dir Ino, first DirCursor, name string) (e storedDentry, ok bool, err error) {
+// probeDent is findDent among the entries with one hash, which begin at first.
+func probeDent(r stateReader, dir Ino, first DirCursor, name string) (e storedDentry, ok bool, err error) {
 	free := DirCursor(0)
 	for at := first; ; at++ {
 		b, there, err := r.Get(dentKey(dir, at))
@@ -125,9 +125,9 @@ func findFolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool
 	if e, ok, err = findDent(r, dir, name); ok || err != nil {
 		return e, ok, err
 	}
-	fold := Fold(name)
+	fold := FoldCase(name)
 	if frozen.FoldsDiffer(name) {
-		if e, ok, err = findVariant(r, dir, strayFold(name), fold); ok || err != nil {
+		if e, ok, err = findVariant(r, dir, oldReleaseFold(name), fold); ok || err != nil {
 			return e, ok, err
 		}
 	}
@@ -136,18 +136,18 @@ func findFolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool
 
 // findVariant returns the first entry whose name has the given fold, among those whose keys were made from keyFold.
 func findVariant(r stateReader, dir *Inode, keyFold, fold string) (e storedDentry, ok bool, err error) {
-	from, to := variants(keyFold)
+	from, to := caseVariantRange(keyFold)
 	if !dir.folded { // older than folds: the names may be anywhere
 		from = 0
 		to = DirCursor(1) << 62
 	}
 	err = scan(r, dirPrefix(dir.Ino), dentKey(dir.Ino, from), func(k, b []byte) (more bool, err error) {
-		at := DirCursor(number(k, 10))
+		at := DirCursor(uint64At(k, 10))
 		if at >= to {
 			return false, nil
 		}
 		e, err = decodeDent(at, b)
-		ok = err == nil && e.ino != 0 && Fold(e.name) == fold
+		ok = err == nil && e.ino != 0 && FoldCase(e.name) == fold
 		return !ok, err
 	})
 	return e, ok, err

@@ -21,8 +21,8 @@ type prefetchTx struct {
 	values map[string][]byte // nil: the key does not exist
 }
 
-// readAhead makes the op's later reads of the keys cheap. The keys have the same prefix. It sorts them.
-func (a *opApplier) readAhead(prefix []byte, keys [][]byte) error {
+// prefetch makes the op's later reads of the keys cheap. The keys have the same prefix. It sorts them.
+func (a *opApplier) prefetch(prefix []byte, keys [][]byte) error {
 	if len(keys) < aheadMin {
 		return nil
 	}
@@ -35,9 +35,9 @@ func (a *opApplier) readAhead(prefix []byte, keys [][]byte) error {
 	return r.load(prefix, keys)
 }
 
-// aheadOfInodes returns tx, in which reads of the inodes are cheap if they have similar numbers. Files that were
+// prefetchInodes returns tx, in which reads of the inodes are cheap if they have similar numbers. Files that were
 // created together have such numbers.
-func aheadOfInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
+func prefetchInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 	if len(inos) < aheadMin {
 		return tx, nil
 	}
@@ -51,7 +51,7 @@ func aheadOfInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 			continue
 		}
 		if len(run) >= nearInodes {
-			if err := r.load(prefix('i'), run); err != nil {
+			if err := r.load(keyPrefix('i'), run); err != nil {
 				return nil, err
 			}
 		}
@@ -64,7 +64,7 @@ func aheadOfInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 func (b Batch) subjects() []Ino {
 	inos := make([]Ino, 0, len(b.Ops))
 	for _, op := range b.Ops {
-		switch o := AsTried(op).Op.(type) {
+		switch o := AsConditional(op).Op.(type) {
 		case Create:
 			inos = append(inos, o.Ino)
 		case Unlink:

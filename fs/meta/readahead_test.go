@@ -42,8 +42,8 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 			keys = append(keys, inodeKey(Ino(i)))
 		}
 		below := &countedGets{Tx: plain}
-		a := newApply(below, state.ProposalContext{})
-		check(a.readAhead(prefix('i'), keys))
+		a := newOpApplier(below, state.ProposalContext{})
+		check(a.prefetch(keyPrefix('i'), keys))
 		tx := a.history.Tx
 		compare := func() {
 			for _, k := range keys {
@@ -83,7 +83,7 @@ func TestRestoreOfManyNames(t *testing.T) {
 	}
 	taken := d.file("7")
 	op.Names[9].To.Name = "8"
-	names, size := d.do(op).Restored()
+	names, size := d.do(op).RestoreCounts()
 	if left := d.trashed(); names != files-2 || size != 512*(files-2) || len(left) != 2 || left[1].Name != "9" {
 		t.Errorf("%d names with %d bytes; left: %+v", names, size, left)
 	}

@@ -52,7 +52,7 @@ func (a *opApplier) newRecord(n *loadedInode) (mapRecord, error) {
 	if err != nil {
 		return mapRecord{}, err
 	}
-	e, err := a.history.now()
+	e, err := a.history.currentEra()
 	return mapRecord{gen: n.TruncGen, goal: goal, born: e.newest}, err
 }
 
@@ -82,21 +82,21 @@ func decodeRecord(end int64, b []byte) (mapRecord, error) {
 	rec.Span = readSpan(d)
 	rec.Location = placement.ReadLocation(d)
 	rec.Off = end - rec.Span.Bytes()
-	return rec, corrupt("extent", d.Done())
+	return rec, wrapCorrupt("extent", d.Done())
 }
 
 // scanRecords calls fn for the records of n that end after off, in order, until fn returns false. It includes records
 // that a truncation has doomed.
 func scanRecords(r stateReader, n *Inode, off int64, fn func(mapRecord) bool) error {
-	if (n.inline != "" && off < blockstore.Size && !fn(n.inlineRecord())) || n.allInline() {
+	if (n.inline != "" && off < blockstore.Size && !fn(n.inlineRecord())) || n.isAllInline() {
 		return nil
 	}
 	// The first commit of each file comes here, and a scan is slow. Far-only records have no part in Blocks.
 	if n.Blocks+n.doomed == 0 && n.cuts == 0 && !n.Ino.IsShadow() {
 		return nil
 	}
-	return scan(r, extentsOf(n.Ino), extentKey(n.Ino, off+1), func(k, v []byte) (more bool, err error) {
-		rec, err := decodeRecord(int64(number(k, 10)), v)
+	return scan(r, extentPrefix(n.Ino), extentKey(n.Ino, off+1), func(k, v []byte) (more bool, err error) {
+		rec, err := decodeRecord(int64(uint64At(k, 10)), v)
 		return err == nil && fn(rec), err
 	})
 }
@@ -108,9 +108,9 @@ func (a *opApplier) addRecord(n *loadedInode, rec mapRecord) error {
 	}
 	if rec.Inline != "" {
 		n.setInline(rec)
-		return a.putRecord(n, rec, 1, nil)
+		return a.countRecord(n, rec, 1, nil)
 	}
-	return a.putRecord(n, rec, 1, a.tx.Set(extentKey(n.Ino, rec.End()), rec.encode()))
+	return a.countRecord(n, rec, 1, a.tx.Set(extentKey(n.Ino, rec.End()), rec.encode()))
 }
 
 // dropRecord removes rec from n's map. The caller must free its blocks.
@@ -119,9 +119,9 @@ func (a *opApplier) dropRecord(n *loadedInode, rec mapRecord) error {
 		n.inline = ""
 		n.salt = 0
 		n.older = 0
-		return a.putRecord(n, rec, ^uint64(0), nil)
+		return a.countRecord(n, rec, ^uint64(0), nil)
 	}
-	return a.putRecord(n, rec, ^uint64(0), a.tx.Delete(extentKey(n.Ino, rec.End())))
+	return a.countRecord(n, rec, ^uint64(0), a.tx.Delete(extentKey(n.Ino, rec.End())))
 }
 
 // dropDoomed is dropRecord for a doomed record, which no longer counts for the file.
@@ -132,12 +132,12 @@ func (a *opApplier) dropDoomed(n *loadedInode, rec mapRecord) error {
 	return a.dropRecord(n, rec)
 }
 
-func (a *opApplier) putRecord(n *loadedInode, rec mapRecord, count uint64, err error) error {
+func (a *opApplier) countRecord(n *loadedInode, rec mapRecord, count uint64, err error) error {
 	n.dirty = true
-	if err != nil || rec.farOnly() {
+	if err != nil || rec.isFarOnly() {
 		return err
 	}
-	c, err := a.counters()
+	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
@@ -179,8 +179,8 @@ func checkExtents(list []extent.Extent) error {
 	return nil
 }
 
-// free records that nothing names these blocks on these peers any more.
-func (a *opApplier) free(s blockstore.Span, peers []cluster.PeerID) {
+// freeSpan records that nothing names these blocks on these peers any more.
+func (a *opApplier) freeSpan(s blockstore.Span, peers []cluster.PeerID) {
 	if len(peers) == 0 {
 		return
 	}
@@ -242,5 +242,5 @@ func decodeSpans(b []byte) ([]blockstore.Span, error) {
 	for range d.Count(spansMax) {
 		list = append(list, readSpan(d))
 	}
-	return list, corrupt("freed spans", d.Done())
+	return list, wrapCorrupt("freed spans", d.Done())
 }

@@ -34,7 +34,7 @@ type relayoutProgress struct {
 	was   []placement.Redundancy
 }
 
-func relayoutKey(dir Ino) []byte { return be(prefix('p'), uint64(dir)) }
+func relayoutKey(dir Ino) []byte { return appendUint64(keyPrefix('p'), uint64(dir)) }
 
 func (f relayoutProgress) encode() []byte {
 	b := wire.AppendUint(nil, uint64(f.after))
@@ -44,7 +44,7 @@ func (f relayoutProgress) encode() []byte {
 	return b
 }
 
-func readFollowing(r stateReader, dir Ino) (f relayoutProgress, ok bool, err error) {
+func readRelayoutProgress(r stateReader, dir Ino) (f relayoutProgress, ok bool, err error) {
 	b, ok, err := r.Get(relayoutKey(dir))
 	if err != nil || !ok {
 		return f, false, err
@@ -54,17 +54,17 @@ func readFollowing(r stateReader, dir Ino) (f relayoutProgress, ok bool, err err
 	for d.Err() == nil && d.Len() > 0 {
 		f.was = append(f.was, placement.Redundancy{Copies: d.Byte(), Data: d.Byte(), Parity: d.Byte()})
 	}
-	return f, true, corrupt("relayout", d.Err())
+	return f, true, wrapCorrupt("relayout", d.Err())
 }
 
-// spread notes that a directory had another redundancy, so that its entries follow. Before level.Relayouts no member
-// may store that, and the entries keep theirs.
-func (a *opApplier) spread(dir Ino, was placement.Redundancy) error {
+// scheduleRelayout notes that a directory had another redundancy, so that its entries follow. Before level.Relayouts no
+// member may store that, and the entries keep theirs.
+func (a *opApplier) scheduleRelayout(dir Ino, was placement.Redundancy) error {
 	if now, err := state.NewView(a.tx).Level(); err != nil || now < level.Relayouts {
 		return err
 	}
 
-	f, _, err := readFollowing(a.tx, dir)
+	f, _, err := readRelayoutProgress(a.tx, dir)
 	if err != nil {
 		return err
 	}
@@ -77,11 +77,11 @@ func (a *opApplier) spread(dir Ino, was placement.Redundancy) error {
 }
 
 func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
-	f, ok, err := readFollowing(a.tx, op.Dir)
+	f, ok, err := readRelayoutProgress(a.tx, op.Dir)
 	if err != nil {
 		return Result{}, err
 	}
-	dir, err := a.node(op.Dir)
+	dir, err := a.loadInode(op.Dir)
 	switch {
 	case err != nil:
 		return Result{}, err
@@ -102,7 +102,7 @@ func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
 		if more = len(inos) == DropMax; more {
 			return false, nil
 		}
-		e, err := decodeDent(DirCursor(number(k, 10)), b)
+		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
 		f.after = e.at
 		if e.ino != 0 && (e.typ == File || e.typ == Dir) {
 			inos = append(inos, e.ino)
@@ -114,10 +114,10 @@ func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
 	for _, ino := range inos {
 		var n *loadedInode
 		if err == nil {
-			n, err = a.node(ino)
+			n, err = a.loadInode(ino)
 		}
 		if n != nil {
-			err = a.follow(n, dir, f.was, moved, &left)
+			err = a.followDirLayout(n, dir, f.was, moved, &left)
 		}
 	}
 
@@ -130,13 +130,13 @@ func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
 	return a.endRelayout(op.Dir)
 }
 
-// follow gives an entry of dir that directory's redundancy, if its present one is in the list "was". If dir was moved,
-// the rules for moves apply first; see adopt for left.
-func (a *opApplier) follow(n, dir *loadedInode, was []placement.Redundancy, moved bool, left *int) error {
+// followDirLayout gives an entry of dir that directory's redundancy, if its present one is in the list "was". If dir
+// was moved, the rules for moves apply first; see adopt for left.
+func (a *opApplier) followDirLayout(n, dir *loadedInode, was []placement.Redundancy, moved bool, left *int) error {
 	next := dir.Layout.Redundancy()
 	inherits := slices.Contains(was, n.Layout.Redundancy())
 	if moved {
-		if err := a.adopt(n, n.afterMove(dir.Layout, inherits), left); err != nil {
+		if err := a.adoptLayout(n, n.layoutAfterMove(dir.Layout, inherits), left); err != nil {
 			return err
 		}
 		// dir's layout was also set since
@@ -147,20 +147,21 @@ func (a *opApplier) follow(n, dir *loadedInode, was []placement.Redundancy, move
 	if now == next || !inherits {
 		return nil
 	}
-	if spared, err := a.spared(n, dir); err != nil || spared {
+	if spared, err := a.keepsOwnLayout(n, dir); err != nil || spared {
 		return err
 	}
 
 	n.Layout = n.Layout.As(next)
 	n.dirty = true
 	if n.Type == Dir {
-		return a.spread(n.Ino, now)
+		return a.scheduleRelayout(n.Ino, now)
 	}
 	return nil
 }
 
-// keepChosen protects the layout that a directory was just given from weaker ones that are still spreading above it.
-func (a *opApplier) keepChosen(n *loadedInode) error {
+// protectChosenLayout protects the layout that a directory was just given from weaker ones that are still spreading
+// above it.
+func (a *opApplier) protectChosenLayout(n *loadedInode) error {
 	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Homes {
 		return err
 	}
@@ -198,7 +199,7 @@ func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
 	for i := len(above) - 1; i > 0; i-- {
 		dir := above[i]
 		entry := above[i-1]
-		f, pending, err := readFollowing(a.tx, dir.Ino)
+		f, pending, err := readRelayoutProgress(a.tx, dir.Ino)
 		if err != nil {
 			return nil, err
 		} else if !pending {
@@ -207,7 +208,7 @@ func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
 
 		_, moved, err := a.tx.Get(movedKey(MovedDirs, dir.Ino))
 		if err == nil {
-			err = a.follow(entry, dir, f.was, moved, nil)
+			err = a.followDirLayout(entry, dir, f.was, moved, nil)
 		}
 		if err == nil && entry.dirty {
 			err = a.writeInode(&entry.Inode)
@@ -219,10 +220,10 @@ func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
 	return above[0], nil
 }
 
-func (a *opApplier) recount(op UpdateReplicaGoals) error {
+func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {
 	left := DropMax
 	for _, s := range op.Spots {
-		n, err := a.node(s.Ino)
+		n, err := a.loadInode(s.Ino)
 		if err != nil {
 			return err
 		}
@@ -230,7 +231,7 @@ func (a *opApplier) recount(op UpdateReplicaGoals) error {
 			continue
 		}
 
-		cs, err := loadCuts(a.tx, &n.Inode)
+		cs, err := loadTruncations(a.tx, &n.Inode)
 		if err != nil {
 			return err
 		}
@@ -244,7 +245,7 @@ func (a *opApplier) recount(op UpdateReplicaGoals) error {
 			return err
 		}
 		for _, rec := range list {
-			if cs.doomed(rec) || rec.Inline != "" || rec.goal == goal || rec.farOnly() {
+			if cs.isDoomed(rec) || rec.Inline != "" || rec.goal == goal || rec.isFarOnly() {
 				continue
 			}
 			if err := a.setGoal(n, rec, goal); err != nil {
@@ -276,5 +277,5 @@ func (a *opApplier) setGoal(n *loadedInode, rec mapRecord, goal placement.Redund
 
 // Relayouts returns up to limit directories after a number whose entries must follow a new layout: see PropagateLayout.
 func (v *FullView) Relayouts(after Ino, limit int) ([]Ino, error) {
-	return v.inos(prefix('p'), relayoutKey(after+1), 2, limit)
+	return v.scanInos(keyPrefix('p'), relayoutKey(after+1), 2, limit)
 }

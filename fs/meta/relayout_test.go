@@ -139,7 +139,7 @@ func TestPendingLayoutDoesNotWeakenALaterChoice(t *testing.T) {
 				}
 			}
 			v := d.view()
-			if list, err := v.inos(prefix('n'), nil, 10, 1); len(list) > 0 || err != nil {
+			if list, err := v.scanInos(keyPrefix('n'), nil, 10, 1); len(list) > 0 || err != nil {
 				t.Errorf("notes remain for %v: %v", list, err)
 			}
 			v.Close()

@@ -10,11 +10,11 @@ func (a *opApplier) rename(op Rename) error {
 		return fault.New("rename", fault.Invalid, "flags %#x", op.Flags)
 	}
 
-	oldDir, old, n, err := a.named(op.OldDir, op.OldName, op.Ino)
+	oldDir, old, n, err := a.lookupEntry(op.OldDir, op.OldName, op.Ino)
 	if err != nil {
 		return err
 	}
-	newDir, err := a.dir(op.NewDir)
+	newDir, err := a.requireDir(op.NewDir)
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (a *opApplier) rename(op Rename) error {
 
 	var target *loadedInode
 	if there {
-		if target, err = a.node(place.ino); err != nil {
+		if target, err = a.loadInode(place.ino); err != nil {
 			return err
 		}
 		if target == nil {
@@ -49,11 +49,11 @@ func (a *opApplier) rename(op Rename) error {
 
 	// The kernel's own check for loops does not see the renames of other mounts.
 	a.subject = n
-	if err := a.noLoop(n, newDir); err != nil {
+	if err := a.checkNoLoop(n, newDir); err != nil {
 		return err
 	}
 	if op.Flags == RenameExchange {
-		if err := a.noLoop(target, oldDir); err != nil {
+		if err := a.checkNoLoop(target, oldDir); err != nil {
 			return err
 		}
 	}
@@ -62,23 +62,23 @@ func (a *opApplier) rename(op Rename) error {
 	case target == n:
 		return nil // two names of one inode, or the same name twice
 	case op.Flags == RenameExchange:
-		return a.exchange(op, oldDir, newDir, old, place, n, target)
+		return a.exchangeEntries(op, oldDir, newDir, old, place, n, target)
 	case target != nil:
-		if err := a.replaceable(n, target); err != nil {
+		if err := a.checkReplaceable(n, target); err != nil {
 			return err
 		}
 	}
 
-	if err := a.move(op, oldDir, newDir, old, place, n, target); err != nil || op.Flags&RenameWhiteout == 0 {
+	if err := a.moveEntry(op, oldDir, newDir, old, place, n, target); err != nil || op.Flags&RenameWhiteout == 0 {
 		return err
 	}
 	return a.leaveWhiteout(op)
 }
 
-// replaceable checks whether a rename may replace target.
-func (a *opApplier) replaceable(n, target *loadedInode) error {
+// checkReplaceable checks whether a rename may replace target.
+func (a *opApplier) checkReplaceable(n, target *loadedInode) error {
 	if n.Type == Dir {
-		return a.emptyDir(target)
+		return a.checkEmptyDir(target)
 	}
 	if target.Type == Dir {
 		return fault.New("rename", fault.IsDir, "inode %d", target.Ino)
@@ -86,14 +86,14 @@ func (a *opApplier) replaceable(n, target *loadedInode) error {
 	return nil
 }
 
-func (a *opApplier) move(
+func (a *opApplier) moveEntry(
 	op Rename, oldDir, newDir *loadedInode, old, place storedDentry, n, target *loadedInode,
 ) error {
 	if err := a.passIdentities(op, oldDir, newDir, old, place, n, target); err != nil {
 		return err
 	}
 
-	if err := a.leave(oldDir, old, op.Time); err != nil {
+	if err := a.removeDirEntry(oldDir, old, op.Time); err != nil {
 		return err
 	}
 	if target == nil {
@@ -109,7 +109,7 @@ func (a *opApplier) move(
 	place.typ = n.Type
 	if target != nil {
 		was = target.Ino
-		a.event(EventReplace, target, NameInDir{newDir.Ino, place.name}, NameInDir{})
+		a.addEvent(EventReplace, target, NameInDir{newDir.Ino, place.name}, NameInDir{})
 		if target.Type == Dir {
 			newDir.Nlink--
 		}
@@ -123,14 +123,14 @@ func (a *opApplier) move(
 		newDir.Size++
 	}
 
-	if err := a.moved(n, oldDir, newDir, op.Time); err != nil {
+	if err := a.reparent(n, oldDir, newDir, op.Time); err != nil {
 		return err
 	}
-	a.event(EventRename, n, NameInDir{oldDir.Ino, old.name}, NameInDir{newDir.Ino, place.name})
-	return a.setDent(newDir, place, was, op.Time)
+	a.addEvent(EventRename, n, NameInDir{oldDir.Ino, old.name}, NameInDir{newDir.Ino, place.name})
+	return a.writeDirEntry(newDir, place, was, op.Time)
 }
 
-func (a *opApplier) exchange(
+func (a *opApplier) exchangeEntries(
 	op Rename, oldDir, newDir *loadedInode, old, place storedDentry, n, target *loadedInode,
 ) error {
 	if err := a.passIdentities(op, oldDir, newDir, old, place, n, target); err != nil {
@@ -146,29 +146,29 @@ func (a *opApplier) exchange(
 
 	from := NameInDir{oldDir.Ino, old.name}
 	to := NameInDir{newDir.Ino, place.name}
-	a.event(EventExchange, n, from, to)
-	a.event(EventExchange, target, to, from)
+	a.addEvent(EventExchange, n, from, to)
+	a.addEvent(EventExchange, target, to, from)
 
 	old.ino = target.Ino
 	old.typ = target.Type
 	place.ino = n.Ino
 	place.typ = n.Type
-	if err := a.moved(n, oldDir, newDir, op.Time); err != nil {
+	if err := a.reparent(n, oldDir, newDir, op.Time); err != nil {
 		return err
 	}
-	if err := a.moved(target, newDir, oldDir, op.Time); err != nil {
+	if err := a.reparent(target, newDir, oldDir, op.Time); err != nil {
 		return err
 	}
 
-	if err := a.setDent(oldDir, old, n.Ino, op.Time); err != nil {
+	if err := a.writeDirEntry(oldDir, old, n.Ino, op.Time); err != nil {
 		return err
 	}
-	return a.setDent(newDir, place, target.Ino, op.Time)
+	return a.writeDirEntry(newDir, place, target.Ino, op.Time)
 }
 
-// moved updates the parents and link counts of directories, and the layout of n.
-func (a *opApplier) moved(n, from, to *loadedInode, at Time) error {
-	if err := a.checkBorder(n, from, to); err != nil {
+// reparent updates the parents and link counts of directories, and the layout of n.
+func (a *opApplier) reparent(n, from, to *loadedInode, at Time) error {
+	if err := a.checkQuotaBorder(n, from, to); err != nil {
 		return err
 	}
 	if err := a.checkSharedBorder(n, from, to); err != nil {
@@ -182,11 +182,11 @@ func (a *opApplier) moved(n, from, to *loadedInode, at Time) error {
 		from.Nlink--
 		to.Nlink++
 	}
-	return a.arrive(n, from, to)
+	return a.adaptMovedLayout(n, from, to)
 }
 
-// noLoop returns fault.Loop if n is dir or an ancestor of dir.
-func (a *opApplier) noLoop(n, dir *loadedInode) error {
+// checkNoLoop returns fault.Loop if n is dir or an ancestor of dir.
+func (a *opApplier) checkNoLoop(n, dir *loadedInode) error {
 	if n.Type != Dir {
 		return nil
 	}

@@ -19,7 +19,7 @@ func (a *opApplier) addShared(n *loadedInode, rec mapRecord, again bool) error {
 		return err
 	}
 	for _, p := range rec.Location.Peers {
-		s, err := a.share(rec.Span.Extent, p)
+		s, err := a.loadRefCounts(rec.Span.Extent, p)
 		if err != nil {
 			return err
 		}
@@ -29,7 +29,7 @@ func (a *opApplier) addShared(n *loadedInode, rec mapRecord, again bool) error {
 		}
 	}
 
-	if err := a.hold(rec.Span, rec.Location.Peers); err != nil {
+	if err := a.addRefs(rec.Span, rec.Location.Peers); err != nil {
 		return err
 	}
 	rec.shared = true

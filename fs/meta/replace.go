@@ -13,10 +13,10 @@ import (
 	"dfs/net/fault"
 )
 
-// replace replaces records by others with the same bytes. add adds new extents to the file's map. remains is set
+// replaceExtents replaces records by others with the same bytes. add adds new extents to the file's map. remains is set
 // for AddRemainsHolder.
-func (a *opApplier) replace(op ReplaceExtents, add func(*loadedInode, mapRecord) error, remains bool) error {
-	n, err := a.file(op.Ino)
+func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, mapRecord) error, remains bool) error {
+	n, err := a.requireInode(op.Ino)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (a *opApplier) replace(op ReplaceExtents, add func(*loadedInode, mapRecord)
 			"inode %d is delegated to a mount, which may have written to these blocks", n.Ino)
 	}
 
-	cs, err := loadCuts(a.tx, &n.Inode)
+	cs, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return err
 	}
@@ -44,11 +44,11 @@ func (a *opApplier) replace(op ReplaceExtents, add func(*loadedInode, mapRecord)
 	// The map must still have exactly the records that the proposer has read.
 	old := make([]mapRecord, len(op.Old))
 	for i, e := range op.Old {
-		rec, ok, err := a.record(n.Ino, e.End())
+		rec, ok, err := a.loadRecord(n.Ino, e.End())
 		if err != nil {
 			return err
 		}
-		if !ok || !rec.is(e) || cs.doomed(rec) || (rec.farOnly() && find(op.New, e) < 0) {
+		if !ok || !rec.matches(e) || cs.isDoomed(rec) || (rec.isFarOnly() && indexOfPiece(op.New, e) < 0) {
 			return fault.New("replace", fault.Conflict, "inode %d changed at %d", n.Ino, e.Off)
 		}
 		old[i] = rec
@@ -64,9 +64,9 @@ func (a *opApplier) replace(op ReplaceExtents, add func(*loadedInode, mapRecord)
 			return err
 		}
 
-		gone := rec.freed()
-		if k := find(op.New, rec.Extent); k >= 0 && !rec.striped() {
-			gone.Peers = without(gone.Peers, op.New[k].Location.Peers)
+		gone := rec.toFreedSpan()
+		if k := indexOfPiece(op.New, rec.Extent); k >= 0 && !rec.striped() {
+			gone.Peers = withoutPeers(gone.Peers, op.New[k].Location.Peers)
 		}
 		if err := a.freeBlocks(gone); err != nil {
 			return err
@@ -82,12 +82,12 @@ func (a *opApplier) replace(op ReplaceExtents, add func(*loadedInode, mapRecord)
 			return 1
 		})
 
-		heirs, err := g.heirs(n, e, old[i:])
+		heirs, err := g.replacementRecords(n, e, old[i:])
 		for _, next := range heirs {
 			switch {
 			case err != nil:
 			case old[i].Off == e.Off && old[i].Span == e.Span:
-				err = a.keep(n, next, old[i], remains)
+				err = a.addKeptRecord(n, next, old[i], remains)
 			default:
 				err = add(n, next)
 			}
@@ -99,11 +99,11 @@ func (a *opApplier) replace(op ReplaceExtents, add func(*loadedInode, mapRecord)
 	return nil
 }
 
-// keep adds next to n's map. It has the same span as old, and may name other peers. If the extent is shared, the new
-// replicas are counted. A peer that has, or had, only a part of the extent for other files is refused, because freed
-// blocks are about to be deleted there.
-func (a *opApplier) keep(n *loadedInode, next, old mapRecord, remains bool) error {
-	if len(without(next.Location.Peers, old.Location.Peers)) > 0 {
+// addKeptRecord adds next to n's map. It has the same span as old, and may name other peers. If the extent is shared,
+// the new replicas are counted. A peer that has, or had, only a part of the extent for other files is refused, because
+// freed blocks are about to be deleted there.
+func (a *opApplier) addKeptRecord(n *loadedInode, next, old mapRecord, remains bool) error {
+	if len(withoutPeers(next.Location.Peers, old.Location.Peers)) > 0 {
 		if err := a.checkHasMember(next.Location.Peers); err != nil {
 			return err
 		}
@@ -117,8 +117,8 @@ func (a *opApplier) keep(n *loadedInode, next, old mapRecord, remains bool) erro
 		return cmp.Or(a.checkNoOtherPart(next, old), a.addRecord(n, next))
 	}
 
-	for _, p := range without(next.Location.Peers, old.Location.Peers) {
-		s, err := a.share(next.Span.Extent, p)
+	for _, p := range withoutPeers(next.Location.Peers, old.Location.Peers) {
+		s, err := a.loadRefCounts(next.Span.Extent, p)
 		if err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ func (a *opApplier) keep(n *loadedInode, next, old mapRecord, remains bool) erro
 		if !remains && s.stored && !s.ts.blocks().Covers(run) {
 			return fault.New("replace", fault.Conflict, "%s has, or had, a part of %v", p.Short(), s.id)
 		}
-		if err := a.hold(next.Span, []cluster.PeerID{p}); err != nil {
+		if err := a.addRefs(next.Span, []cluster.PeerID{p}); err != nil {
 			return err
 		}
 	}
@@ -136,7 +136,7 @@ func (a *opApplier) keep(n *loadedInode, next, old mapRecord, remains bool) erro
 // checkNoOtherPart refuses a new peer for a record that is not shared, if the peer has, or had, another part of the
 // extent for other files. Its store cannot have taken this part, too.
 func (a *opApplier) checkNoOtherPart(next, old mapRecord) error {
-	for _, p := range without(next.Location.Peers, old.Location.Peers) {
+	for _, p := range withoutPeers(next.Location.Peers, old.Location.Peers) {
 		now, err := a.form.levelIn(a.tx)
 		if err != nil || now < level.Safety {
 			return err
@@ -149,16 +149,16 @@ func (a *opApplier) checkNoOtherPart(next, old mapRecord) error {
 	return nil
 }
 
-// is reports whether rec is the record that a view returned as e. Views add the peers and the key of a stripe, records
-// do not have them.
-func (rec mapRecord) is(e extent.Extent) bool {
+// matches reports whether rec is the record that a view returned as e. Views add the peers and the key of a stripe,
+// records do not have them.
+func (rec mapRecord) matches(e extent.Extent) bool {
 	if rec.striped() {
 		e.Location = placement.Location{Data: e.Location.Data, Parity: e.Location.Parity}
 	}
 	return rec.Same(e)
 }
 
-func (a *opApplier) record(ino Ino, end int64) (mapRecord, bool, error) {
+func (a *opApplier) loadRecord(ino Ino, end int64) (mapRecord, bool, error) {
 	return getRecord(a.tx, ino, end)
 }
 
@@ -172,7 +172,7 @@ func getRecord(r stateReader, ino Ino, end int64) (mapRecord, bool, error) {
 }
 
 // sameCover reports whether two maps cover the same bytes, with tails in the same places.
-func sameCover(x, y extent.Map) bool { return slices.Equal(cover(x), cover(y)) }
+func sameCover(x, y extent.Map) bool { return slices.Equal(coveredRanges(x), coveredRanges(y)) }
 
 // coveredRange is a range of bytes without a gap or tail inside.
 type coveredRange struct {
@@ -180,7 +180,7 @@ type coveredRange struct {
 	tail     uint16
 }
 
-func cover(m extent.Map) (list []coveredRange) {
+func coveredRanges(m extent.Map) (list []coveredRange) {
 	for _, e := range m {
 		if k := len(list) - 1; k >= 0 && list[k].end == e.Off && list[k].tail == 0 {
 			list[k].end = e.End()
@@ -192,8 +192,8 @@ func cover(m extent.Map) (list []coveredRange) {
 	return list
 }
 
-// find returns the index in list of the record with e's span at e's offset, or -1.
-func find(list []extent.Extent, e extent.Extent) int {
+// indexOfPiece returns the index in list of the record with e's span at e's offset, or -1.
+func indexOfPiece(list []extent.Extent, e extent.Extent) int {
 	return slices.IndexFunc(list, func(x extent.Extent) bool { return x.Span == e.Span && x.Off == e.Off })
 }
 
@@ -209,7 +209,7 @@ func checkKept(list []extent.Extent, old []mapRecord) error {
 		if len(same) > 0 && same[0].Location.IsStriped() {
 			return fault.New("replace", fault.Invalid, "%v is a shard", e.Span.Extent)
 		}
-		if find(same, e) >= 0 {
+		if indexOfPiece(same, e) >= 0 {
 			continue
 		}
 		for _, o := range same {
@@ -221,7 +221,7 @@ func checkKept(list []extent.Extent, old []mapRecord) error {
 	return nil
 }
 
-func without(ps, kept []cluster.PeerID) (rest []cluster.PeerID) {
+func withoutPeers(ps, kept []cluster.PeerID) (rest []cluster.PeerID) {
 	for _, p := range ps {
 		if !slices.Contains(kept, p) {
 			rest = append(rest, p)

@@ -65,7 +65,7 @@ func (v *FullView) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerI
 		return worst, err
 	}
 
-	err = eachStripes(v.r, func(b stripeBucket) {
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		want := int(b.data) + int(b.parity)
 		if want > len(stay) { // the stripe becomes replicas
 			want = int(b.parity) + 1

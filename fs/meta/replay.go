@@ -52,8 +52,9 @@ func (n *Inode) RightsSetByOthers(sessions ...uint64) bool {
 // Numbered reports whether c says what it means for the journal record of its file.
 func (c Commit) Numbered() bool { return c.Record != 0 || c.Partial }
 
-// commitOptions encodes Attrs and the fields from Record on. Before level.Homes their set was a boolean for Attrs.
-func commitOptions(f *wire.FieldCodec, o *Commit) {
+// commitOptionalFields encodes Attrs and the fields from Record on. Before level.Homes their set was a boolean for
+// Attrs.
+func commitOptionalFields(f *wire.FieldCodec, o *Commit) {
 	const hasAttrs, hasRecord, grows, yields, hasOver, hasWritten, races = 1, 2, 4, 8, 16, 32, 64
 	var set byte
 	if o.Attrs.Mask != 0 {
@@ -107,8 +108,8 @@ func commitOptions(f *wire.FieldCodec, o *Commit) {
 	}
 }
 
-// marksReplay reports whether inodes get replayMarks.
-func (a *opApplier) marksReplay() (bool, error) {
+// usesReplayMarks reports whether inodes get replayMarks.
+func (a *opApplier) usesReplayMarks() (bool, error) {
 	now, err := a.form.levelIn(a.tx)
 	return now >= level.Homes, err
 }
@@ -122,7 +123,7 @@ func (m *replayMarks) changedBy(session uint64) {
 
 // markSetter notes that the op sets attributes of n.
 func (a *opApplier) markSetter(n *loadedInode, rights bool) error {
-	marks, err := a.marksReplay()
+	marks, err := a.usesReplayMarks()
 	if creator := n.DelegatedTo == a.c.Session && n.replay.holder == 0; marks && !creator {
 		if rights {
 			n.replay.rights = a.c.Session
@@ -151,18 +152,18 @@ func (a *opApplier) markRecord(n *loadedInode, op Commit) {
 // It never makes the bytes of another peer setuid.
 func (a *opApplier) commitAttrs(n *loadedInode, op Commit) error {
 	if !op.Numbered() {
-		return a.attrs(n, op.Attrs)
+		return a.applyAttrs(n, op.Attrs)
 	}
 
-	written, err := a.ofOtherPeer(n.Writer)
+	written, err := a.isOtherPeerSession(n.Writer)
 	if err != nil {
 		return err
 	}
 	if written {
-		op.Attrs.Mode = WithoutPriv(op.Attrs.Mode)
+		op.Attrs.Mode = ClearSetID(op.Attrs.Mode)
 	}
 
-	set, err := a.ofOtherPeer(n.replay.rights)
+	set, err := a.isOtherPeerSession(n.replay.rights)
 	if err != nil {
 		return err
 	}
@@ -171,17 +172,17 @@ func (a *opApplier) commitAttrs(n *loadedInode, op Commit) error {
 		defer func() { n.replay.setter = setter }() // it must also hold against further ops
 	}
 
-	return a.attrs(n, op.Attrs)
+	return a.applyAttrs(n, op.Attrs)
 }
 
-// ofOtherPeer reports whether a session, which may be 0 for none, is not known to be of the proposer's peer.
-func (a *opApplier) ofOtherPeer(session uint64) (bool, error) {
+// isOtherPeerSession reports whether a session, which may be 0 for none, is not known to be of the proposer's peer.
+func (a *opApplier) isOtherPeerSession(session uint64) (bool, error) {
 	if session == 0 || session == a.c.Session {
 		return false, nil
 	}
 	var peers [2]cluster.PeerID
 	for i, s := range [...]uint64{a.c.Session, session} {
-		b, _, err := a.tx.Get(uptoKey(s))
+		b, _, err := a.tx.Get(journalKey(s))
 		if err != nil {
 			return false, err
 		}
@@ -197,7 +198,7 @@ func onlyRights(op Op, written bool) (_ Op, has bool) {
 	case SetAttr:
 		o.Mask &= SetRights
 		if written {
-			o.Mode = WithoutPriv(o.Mode)
+			o.Mode = ClearSetID(o.Mode)
 		}
 		return o, o.Mask != 0
 	case SetXattr:

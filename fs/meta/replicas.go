@@ -23,7 +23,7 @@ func (v *FullView) Replicas(
 ) (list []MapEntry, next WalkPosition, done bool, err error) {
 	var found []repairCandidate
 	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
-		if !rec.striped() && !rec.nowhere() && (of.IsZero() || slices.Contains(rec.Location.Peers, of)) {
+		if !rec.striped() && !rec.hasNoHolder() && (of.IsZero() || slices.Contains(rec.Location.Peers, of)) {
 			found = append(found, repairCandidate{UnderReplicated{Ino: ino, Extent: rec.Extent}, rec})
 		}
 	})

@@ -48,7 +48,7 @@ func (l *Local) Apply(_ context.Context, op Op) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return ResultOf(raw)
+	return DecodeResult(raw)
 }
 
 func (l *Local) At(index uint64) (View, error) { return NewView(l.machine.At(index)), nil }
@@ -58,5 +58,5 @@ func (l *Local) ApplyBatch(b Batch) ([]BatchFailure, error) {
 	if err != nil {
 		return nil, err
 	}
-	return FailuresOf(raw)
+	return DecodeBatchFailures(raw)
 }

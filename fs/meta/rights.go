@@ -14,8 +14,8 @@ import (
 // make. Nothing that belongs to root alone changes, and nothing new belongs to root. Where an op
 // names something that is gone, it is permitted, and fails by itself.
 
-// permit returns fault.Permission, or fault.ReadOnly for a reader, unless the proposer's role permits op.
-func (a *opApplier) permit(op Op) error {
+// checkRole returns fault.Permission, or fault.ReadOnly for a reader, unless the proposer's role permits op.
+func (a *opApplier) checkRole(op Op) error {
 	switch {
 	case a.c.Role == cluster.Admin || op.kind().readerMay(op, a.c):
 		return nil
@@ -44,18 +44,18 @@ func (a *opApplier) mayCreate(op Create) (bool, error) {
 	if ok, err := a.mayCreateType(op); err != nil || !ok || op.UID == 0 {
 		return false, err
 	}
-	if ok, err := a.makesLostFound(op); err != nil || ok {
+	if ok, err := a.createsLostFound(op); err != nil || ok {
 		return ok, err
 	}
-	if ok, err := a.open(op.Dir, acl.MayWrite|acl.MaySearch); err != nil || !ok || op.GID != 0 {
+	if ok, err := a.nonRootMay(op.Dir, acl.MayWrite|acl.MaySearch); err != nil || !ok || op.GID != 0 {
 		return ok, err
 	}
-	dir, err := a.node(op.Dir)
+	dir, err := a.loadInode(op.Dir)
 	return dir == nil || dir.Mode&setgid != 0 || dir.Shared != 0, err // then the directory decides the group
 }
 
 func (a *opApplier) mayRename(op Rename) (bool, error) {
-	if ok, err := a.mayUnname(op.OldDir, op.OldName); err != nil || !ok {
+	if ok, err := a.mayRemoveName(op.OldDir, op.OldName); err != nil || !ok {
 		return ok, err
 	}
 	if op.Flags&RenameWhiteout != 0 {
@@ -63,28 +63,28 @@ func (a *opApplier) mayRename(op Rename) (bool, error) {
 			return ok, err
 		}
 	}
-	return a.mayUnname(op.NewDir, op.NewName)
+	return a.mayRemoveName(op.NewDir, op.NewName)
 }
 
 func (a *opApplier) mayCommit(op Commit) (bool, error) {
 	if op.Attrs.Mask != 0 {
-		if ok, err := a.maySet(op.Ino, op.Attrs); err != nil || !ok {
+		if ok, err := a.maySetAttrs(op.Ino, op.Attrs); err != nil || !ok {
 			return ok, err
 		}
 	}
-	return a.open(op.Ino, acl.MayWrite)
+	return a.nonRootMay(op.Ino, acl.MayWrite)
 }
 
 func (a *opApplier) mayRemoveXattr(op RemoveXattr) (bool, error) {
 	if op.Name == Capability { // kernels remove them before a program is changed
-		return a.open(op.Ino, acl.MayWrite)
+		return a.nonRootMay(op.Ino, acl.MayWrite)
 	}
-	return a.mayName(op.Ino, op.Name)
+	return a.mayChangeXattr(op.Ino, op.Name)
 }
 
-// open reports whether someone other than root has all rights of want. An owner can always get them.
-func (a *opApplier) open(ino Ino, want uint32) (bool, error) {
-	n, err := a.node(ino)
+// nonRootMay reports whether someone other than root has all rights of want. An owner can always get them.
+func (a *opApplier) nonRootMay(ino Ino, want uint32) (bool, error) {
+	n, err := a.loadInode(ino)
 	if err != nil || n == nil || n.UID != 0 {
 		return err == nil, err
 	}
@@ -96,13 +96,13 @@ func (a *opApplier) open(ino Ino, want uint32) (bool, error) {
 		return false, nil
 	}
 
-	value, _, err := a.xattr(n, AccessACL)
+	value, _, err := a.loadXattr(n, AccessACL)
 	if err != nil {
 		return false, err
 	}
 	list, err := acl.Parse(value)
 	if err != nil {
-		return false, corrupt("acl", err)
+		return false, wrapCorrupt("acl", err)
 	}
 
 	mask := n.Mode >> 3 // the mask equals the group bits
@@ -112,18 +112,18 @@ func (a *opApplier) open(ino Ino, want uint32) (bool, error) {
 	}), nil
 }
 
-// owned reports whether an inode belongs to someone other than root.
-func (a *opApplier) owned(ino Ino) (bool, error) {
-	n, err := a.node(ino)
+// isOwnedByNonRoot reports whether an inode belongs to someone other than root.
+func (a *opApplier) isOwnedByNonRoot(ino Ino) (bool, error) {
+	n, err := a.loadInode(ino)
 	return n == nil || n.UID != 0, err
 }
 
-// mayUnname reports whether a name may be removed, or given to another inode.
-func (a *opApplier) mayUnname(dir Ino, name string) (bool, error) {
-	if ok, err := a.open(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
+// mayRemoveName reports whether a name may be removed, or given to another inode.
+func (a *opApplier) mayRemoveName(dir Ino, name string) (bool, error) {
+	if ok, err := a.nonRootMay(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
 		return ok, err
 	}
-	d, err := a.node(dir)
+	d, err := a.loadInode(dir)
 	if err != nil || d == nil || d.Type != Dir || d.UID != 0 || d.Mode&acl.Sticky == 0 {
 		return err == nil, err
 	}
@@ -131,11 +131,11 @@ func (a *opApplier) mayUnname(dir Ino, name string) (bool, error) {
 	if err != nil || !there {
 		return err == nil, err
 	}
-	return a.owned(e.ino)
+	return a.isOwnedByNonRoot(e.ino)
 }
 
-func (a *opApplier) maySet(ino Ino, s SetAttr) (bool, error) {
-	n, err := a.node(ino)
+func (a *opApplier) maySetAttrs(ino Ino, s SetAttr) (bool, error) {
+	n, err := a.loadInode(ino)
 	if err != nil || n == nil {
 		return err == nil, err
 	}
@@ -145,16 +145,16 @@ func (a *opApplier) maySet(ino Ino, s SetAttr) (bool, error) {
 	if s.Mask&^(ofWrites|SetAtime|SetMtime|SetCtime) != 0 {
 		return n.UID != 0, nil
 	}
-	return a.open(ino, acl.MayWrite)
+	return a.nonRootMay(ino, acl.MayWrite)
 }
 
-// mayName reports whether an extended attribute of this name may be changed.
-func (a *opApplier) mayName(ino Ino, name string) (bool, error) {
+// mayChangeXattr reports whether an extended attribute of this name may be changed.
+func (a *opApplier) mayChangeXattr(ino Ino, name string) (bool, error) {
 	switch {
 	case IsACL(name):
-		return a.owned(ino)
+		return a.isOwnedByNonRoot(ino)
 	case strings.HasPrefix(name, "user."):
-		return a.open(ino, acl.MayWrite)
+		return a.nonRootMay(ino, acl.MayWrite)
 	}
 	return false, nil
 }

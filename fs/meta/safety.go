@@ -63,35 +63,35 @@ func (v *FullView) Safety() (s SafetySummary, err error) {
 		far, s.stripesStayNear = nil, len(far) > 0
 	}
 
-	err = eachStripes(v.r, func(b stripeBucket) {
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		goal := placement.RedundancyGoal{Data: b.data, Parity: b.parity}
 		verdict := j.Verdict(goal, b.peers)
-		s.addFar(j, far, b.far, b.lacking(int(b.data)))
-		s.add(verdict, b.peers, b.lacking(verdict.Want-verdict.Have+verdict.Crowded))
+		s.addFar(j, far, b.far, b.shardsSize(int(b.data)))
+		s.add(verdict, b.peers, b.shardsSize(verdict.Want-verdict.Have+verdict.Crowded))
 	})
 
 	if err == nil {
-		s.Moving, err = v.Moving()
+		s.Moving, err = v.HasPendingMoves()
 	}
 	slices.Sort(s.Spares)
 	return s, err
 }
 
-func leftover(v placement.Verdict, peers []cluster.PeerID) bool {
+func hasLeftover(v placement.Verdict, peers []cluster.PeerID) bool {
 	return len(peers) > min(v.Have, v.Want)+v.Far
 }
 
 func (s *SafetySummary) add(v placement.Verdict, peers []cluster.PeerID, a DataAmount) {
-	s.Leftover = s.Leftover || leftover(v, peers)
+	s.Leftover = s.Leftover || hasLeftover(v, peers)
 	if v.Safe() {
 		return
 	}
-	s.Below.plus(a)
+	s.Below.addAmount(a)
 	if v.Crowded > 0 {
-		s.Crowded.plus(a)
+		s.Crowded.addAmount(a)
 	}
 	if v.Repairable {
-		s.Repairable.plus(a)
+		s.Repairable.addAmount(a)
 		if v.Spare() >= 0 && !slices.Contains(s.Spares, v.Spare()) {
 			s.Spares = append(s.Spares, v.Spare())
 		}

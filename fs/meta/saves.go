@@ -64,19 +64,19 @@ func (s SaveLink) VersionOf(file Inode) bool {
 	return s.Successor != 0 && (s.Successor == file.Ino || s.Document == file.Document())
 }
 
-// briefly reports whether less than BriefLife lies between two times.
-func briefly(from, to Time) bool { return -clockSkewMax < to-from && to-from < BriefLife }
+// isBrief reports whether less than BriefLife lies between two times.
+func isBrief(from, to Time) bool { return -clockSkewMax < to-from && to-from < BriefLife }
 
-// marksSaves reports whether ops maintain the saveMarks of n.
-func (a *opApplier) marksSaves(n *Inode) (bool, error) {
+// usesSaveMarks reports whether ops maintain the saveMarks of n.
+func (a *opApplier) usesSaveMarks(n *Inode) (bool, error) {
 	now, err := a.form.levelIn(a.tx)
 	return n.Type == File && now >= level.NoSurprises, err
 }
 
-// succeed notes that n has taken the name of old.
-func (n *Inode) succeed(old *Inode, at Time) {
+// noteSucceeds notes that n has taken the name of old.
+func (n *Inode) noteSucceeds(old *Inode, at Time) {
 	n.saves.replaces = true
-	n.saves.rested = !briefly(old.Btime, at)
+	n.saves.rested = !isBrief(old.Btime, at)
 }
 
 // passDocument returns the link to next for the entry of n, which is about to lose a name. A file with further names
@@ -94,28 +94,28 @@ func (a *opApplier) renewDocument(n *loadedInode) (err error) {
 	n.saves.successor = 0
 	n.Aside = MovedAsideMarks{}
 	if n.saves.document == Nothing {
-		n.saves.document, err = a.nextNumber()
+		n.saves.document, err = a.allocIno()
 	}
 	return err
 }
 
 // setAside notes that n has taken the name from which a file was just moved.
 func (a *opApplier) setAside(moved *Inode, n *loadedInode, name NameInDir, at Time) error {
-	marks, err := a.marksSaves(moved)
+	marks, err := a.usesSaveMarks(moved)
 	if !marks || moved.Ino == n.Ino {
 		return err
 	}
-	n.succeed(moved, at)
+	n.noteSucceeds(moved, at)
 	if err := a.noteSuccessor(moved, &n.Inode, name, at); err != nil {
 		return err
 	}
-	return a.amend(moved.Ino, func(m *Inode) { m.saves.successor = n.Ino })
+	return a.amendHiddenMarks(moved.Ino, func(m *Inode) { m.saves.successor = n.Ino })
 }
 
 // noteRemoval remembers the name of an old file, because install, tar and git begin a save by removing it.
 func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) error {
-	marks, err := a.marksSaves(&n.Inode)
-	if marks && !briefly(n.Btime, op.Time) && !op.Origin.Temporary() {
+	marks, err := a.usesSaveMarks(&n.Inode)
+	if marks && !isBrief(n.Btime, op.Time) && !op.Origin.Temporary() {
 		dir.saves.removed = e.nameHash()
 		dir.saves.removedAt = op.Time
 	}
@@ -124,13 +124,13 @@ func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) 
 
 // justRemoved reports whether a directory has lost an old file of this name within BriefLife.
 func (m saveMarks) justRemoved(e storedDentry, at Time) bool {
-	return m.removedAt != 0 && m.removed == e.nameHash() && briefly(m.removedAt, at)
+	return m.removedAt != 0 && m.removed == e.nameHash() && isBrief(m.removedAt, at)
 }
 
 // exchangeSaves notes that two files have exchanged their names. Programs usually name the new contents first.
 // name is the one that the second file has lost.
 func (a *opApplier) exchangeSaves(first, second *loadedInode, name NameInDir, at Time) (err error) {
-	second.saves.replaces, err = a.marksSaves(&second.Inode)
+	second.saves.replaces, err = a.usesSaveMarks(&second.Inode)
 	if err != nil {
 		return err
 	}
@@ -140,11 +140,11 @@ func (a *opApplier) exchangeSaves(first, second *loadedInode, name NameInDir, at
 // endSave returns the link for the entry of n, if its removal from dir ends the save that has moved it aside.
 func (a *opApplier) endSave(n, dir *loadedInode, at Time) (SaveLink, error) {
 	movedAt := cmp.Or(n.Aside.Succeeded, n.Ctime) // a write or a chmod also moves the ctime
-	if n.saves.successor == 0 || !briefly(movedAt, at) {
+	if n.saves.successor == 0 || !isBrief(movedAt, at) {
 		return SaveLink{}, nil
 	}
 
-	next, err := a.peek(n.saves.successor)
+	next, err := a.peekInode(n.saves.successor)
 	if err != nil {
 		return SaveLink{}, err
 	}
@@ -155,24 +155,25 @@ func (a *opApplier) endSave(n, dir *loadedInode, at Time) (SaveLink, error) {
 
 	save := n.passDocument(&next)
 	save.SavedAs = name.Name
-	return save, a.amend(next.Ino, func(m *Inode) { m.saves = next.saves })
+	return save, a.amendHiddenMarks(next.Ino, func(m *Inode) { m.saves = next.saves })
 }
 
-// sampled reports whether contents have lasted over the turn of a minute. Of rapid saves, these get the full time.
-func (a *opApplier) sampled(from, to Time) (bool, error) {
+// crossesMinute reports whether contents have lasted over the turn of a minute. Of rapid saves, these get the full
+// time.
+func (a *opApplier) crossesMinute(from, to Time) (bool, error) {
 	now, err := a.form.levelIn(a.tx)
 	return now >= level.Everyday && from/BriefLife < to/BriefLife, err
 }
 
-// fleeting reports whether the entry e of n in dir is kept for BriefKeep at most.
-func (a *opApplier) fleeting(n, dir *loadedInode, e *TrashEntry) (bool, error) {
-	marks, err := a.marksSaves(&n.Inode)
-	young := briefly(n.Btime, e.Time)
+// isShortLived reports whether the entry e of n in dir is kept for BriefKeep at most.
+func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, error) {
+	marks, err := a.usesSaveMarks(&n.Inode)
+	young := isBrief(n.Btime, e.Time)
 	if !marks || !young {
 		return young, err
 	}
 
-	sampled, err := a.sampled(n.Btime, e.Time)
+	sampled, err := a.crossesMinute(n.Btime, e.Time)
 	if e.Successor != 0 {
 		return !n.saves.rested && !sampled && !e.byRestore, err
 	}
@@ -181,9 +182,9 @@ func (a *opApplier) fleeting(n, dir *loadedInode, e *TrashEntry) (bool, error) {
 	return !n.saves.replaces && !sampled, err
 }
 
-// amend changes marks that programs cannot see, in an inode that the op need not have loaded. That inode may be
-// delegated to another mount or to none, so it must neither count as touched nor get into an overlay.
-func (a *opApplier) amend(ino Ino, change func(*Inode)) error {
+// amendHiddenMarks changes marks that programs cannot see, in an inode that the op need not have loaded. That inode may
+// be delegated to another mount or to none, so it must neither count as touched nor get into an overlay.
+func (a *opApplier) amendHiddenMarks(ino Ino, change func(*Inode)) error {
 	for _, n := range a.nodes {
 		if n.Ino == ino {
 			change(&n.Inode)

@@ -129,7 +129,7 @@ func (s SnapshotSchedule) Text() string {
 
 func (SnapshotSchedule) kind() *opKind { return scheduleOp }
 
-var scheduleOp = describe(opSpec[SnapshotSchedule]{
+var scheduleOp = registerOp(opSpec[SnapshotSchedule]{
 	number: 75, name: "schedule snapshots", level: level.Safety, OpTraits: upkeep, sender: admins,
 	levelOf: func(o SnapshotSchedule) uint32 {
 		if o.Yields {
@@ -138,7 +138,7 @@ var scheduleOp = describe(opSpec[SnapshotSchedule]{
 		return level.Safety
 	},
 	fields: func(f *wire.FieldCodec, o *SnapshotSchedule) { o.fields(f) },
-	apply:  plain((*opApplier).schedule),
+	apply:  withoutResult((*opApplier).setSchedule),
 })
 
 func (s *SnapshotSchedule) fields(f *wire.FieldCodec) {
@@ -153,9 +153,9 @@ func (s *SnapshotSchedule) fields(f *wire.FieldCodec) {
 	}
 }
 
-func scheduleKey(dir Ino) []byte { return be(prefix('N'), uint64(dir)) }
+func scheduleKey(dir Ino) []byte { return appendUint64(keyPrefix('N'), uint64(dir)) }
 
-func (a *opApplier) schedule(op SnapshotSchedule) error {
+func (a *opApplier) setSchedule(op SnapshotSchedule) error {
 	if op.Keep == (SnapshotRetention{}) {
 		return a.tx.Delete(scheduleKey(op.Dir))
 	}
@@ -178,9 +178,9 @@ func (a *opApplier) schedule(op SnapshotSchedule) error {
 }
 
 func readSchedules(r stateReader) (all []SnapshotSchedule, err error) {
-	err = scan(r, prefix('N'), nil, func(_, b []byte) (more bool, err error) {
+	err = scan(r, keyPrefix('N'), nil, func(_, b []byte) (more bool, err error) {
 		var s SnapshotSchedule
-		err = corrupt("schedule", wire.ReadFields(b, s.fields))
+		err = wrapCorrupt("schedule", wire.ReadFields(b, s.fields))
 		all = append(all, s)
 		return true, err
 	})

@@ -25,18 +25,19 @@ type shadowEntry struct {
 	index  uint64 // of the log entry that created it
 }
 
-func shadowsOf(file Ino) []byte           { return be(prefix('Y'), uint64(file)) }
-func shadowKey(file Ino, n uint64) []byte { return be(shadowsOf(file), n) }
+func shadowPrefix(file Ino) []byte        { return appendUint64(keyPrefix('Y'), uint64(file)) }
+func shadowKey(file Ino, n uint64) []byte { return appendUint64(shadowPrefix(file), n) }
 
 func decodeShadow(k, b []byte) (shadowEntry, error) {
 	d := wire.NewReader(b)
-	s := shadowEntry{file: Ino(number(k, 2)), number: number(k, 10), ino: shadows.of(Ino(d.Uint())), index: d.Uint()}
-	return s, corrupt("shadow", d.Done())
+	s := shadowEntry{file: Ino(uint64At(k, 2)), number: uint64At(k, 10), ino: shadows.inoOf(Ino(d.Uint())),
+		index: d.Uint()}
+	return s, wrapCorrupt("shadow", d.Done())
 }
 
 // shadowsFrom returns the shadows of a file from a snapshot's number on.
 func shadowsFrom(r stateReader, file Ino, n uint64) (list []Ino, err error) {
-	err = scan(r, shadowsOf(file), shadowKey(file, n), func(k, b []byte) (more bool, err error) {
+	err = scan(r, shadowPrefix(file), shadowKey(file, n), func(k, b []byte) (more bool, err error) {
 		s, err := decodeShadow(k, b)
 		list = append(list, s.ino)
 		return true, err
@@ -49,14 +50,14 @@ func (v *FullView) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, fi
 
 // AllShadows returns, in order, up to limit shadows after the given inode.
 func (v *FullView) AllShadows(after Ino, limit int) ([]Ino, error) {
-	list, err := v.inos(prefix('i'), inodeKey(max(after, shadows.of(0))+1), 2, limit)
+	list, err := v.scanInos(keyPrefix('i'), inodeKey(max(after, shadows.inoOf(0))+1), 2, limit)
 	return slices.DeleteFunc(list, func(i Ino) bool { return !i.IsShadow() }), err
 }
 
 // EachShadow calls fn for the shadows with numbers in [from, to), in order.
 func (v *FullView) EachShadow(from, to Ino, fn func(Inode)) error {
-	return scan(v.r, prefix('i'), inodeKey(max(from, shadows.of(0))), func(k, b []byte) (more bool, err error) {
-		ino := Ino(number(k, 2))
+	return scan(v.r, keyPrefix('i'), inodeKey(max(from, shadows.inoOf(0))), func(k, b []byte) (more bool, err error) {
+		ino := Ino(uint64At(k, 2))
 		if ino >= to || !ino.IsShadow() {
 			return false, nil
 		}
@@ -68,8 +69,8 @@ func (v *FullView) EachShadow(from, to Ino, fn func(Inode)) error {
 	})
 }
 
-// shadow returns the shadow of a file for the snapshot with the number n, or nil if there is none.
-func (a *opApplier) shadow(file Ino, n uint64) (*loadedInode, error) {
+// loadShadow returns the shadow of a file for the snapshot with the number n, or nil if there is none.
+func (a *opApplier) loadShadow(file Ino, n uint64) (*loadedInode, error) {
 	k := shadowKey(file, n)
 	b, there, err := a.tx.Get(k)
 	if err != nil || !there {
@@ -79,35 +80,35 @@ func (a *opApplier) shadow(file Ino, n uint64) (*loadedInode, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := a.loadNode(s.ino)
+	found, err := a.loadAnyInode(s.ino)
 	if err == nil && found == nil {
-		err = corrupt("shadow", fault.New("shadow", fault.NotExist, "inode %d", s.ino))
+		err = wrapCorrupt("shadow", fault.New("shadow", fault.NotExist, "inode %d", s.ino))
 	}
 	return found, err
 }
 
 // newShadow creates such a shadow.
 func (a *opApplier) newShadow(file Ino, n uint64, layout placement.Layout) (*loadedInode, error) {
-	low, err := a.nextNumber()
+	low, err := a.allocIno()
 	if err != nil {
 		return nil, err
 	}
-	s := &loadedInode{Inode: Inode{Ino: shadows.of(low), Type: File, Nlink: 1, Parent: file, Layout: layout},
+	s := &loadedInode{Inode: Inode{Ino: shadows.inoOf(low), Type: File, Nlink: 1, Parent: file, Layout: layout},
 		dirty: true}
 	a.nodes = append(a.nodes, s)
 	a.history.load += 2 * keyBytes
 	return s, a.tx.Set(shadowKey(file, n), appendUints(nil, uint64(low), a.c.Index))
 }
 
-// toShadow adds rec, which was just dropped from a map, to a file's shadow for the snapshot n. The record counts as
+// moveToShadow adds rec, which was just dropped from a map, to a file's shadow for the snapshot n. The record counts as
 // shared from now on, because its extent is no longer in the file that it was written for, where a sweep would seek it.
-func (a *opApplier) toShadow(file Ino, n uint64, layout placement.Layout, rec mapRecord) error {
-	s, err := a.shadow(file, n)
+func (a *opApplier) moveToShadow(file Ino, n uint64, layout placement.Layout, rec mapRecord) error {
+	s, err := a.loadShadow(file, n)
 	if err == nil && s == nil {
 		s, err = a.newShadow(file, n, layout)
 	}
 	if err == nil && !rec.shared {
-		rec.shared, err = true, a.hold(rec.Span, rec.holders())
+		rec.shared, err = true, a.addRefs(rec.Span, rec.holders())
 	}
 	if err != nil {
 		return err
@@ -119,48 +120,48 @@ func (a *opApplier) toShadow(file Ino, n uint64, layout placement.Layout, rec ma
 	return a.addRecord(s, rec)
 }
 
-// seen reports whether a snapshot sees rec. Inline bytes are in the history of their inode instead.
-func (a *opApplier) seen(rec mapRecord) (bool, error) {
-	e, err := a.history.now()
+// isSeenBySnapshot reports whether a snapshot sees rec. Inline bytes are in the history of their inode instead.
+func (a *opApplier) isSeenBySnapshot(rec mapRecord) (bool, error) {
+	e, err := a.history.currentEra()
 	return rec.Inline == "" && rec.born < e.newest, err
 }
 
-// shelter moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. Otherwise the
+// shadowIfSeen moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. Otherwise the
 // caller must free its blocks.
-func (a *opApplier) shelter(n *loadedInode, rec mapRecord) (moved bool, err error) {
+func (a *opApplier) shadowIfSeen(n *loadedInode, rec mapRecord) (moved bool, err error) {
 	a.mayMove += 1 + len(rec.holders())
-	if moved, err = a.seen(rec); err != nil || !moved {
+	if moved, err = a.isSeenBySnapshot(rec); err != nil || !moved {
 		return false, err
 	}
-	return true, a.toShadow(n.Ino, a.history.era.newest, n.Layout, rec)
+	return true, a.moveToShadow(n.Ino, a.history.era.newest, n.Layout, rec)
 }
 
-// discard is shelter, and frees the blocks of a piece that no snapshot sees.
-func (a *opApplier) discard(n *loadedInode, rec mapRecord) error {
-	if moved, err := a.shelter(n, rec); err != nil || moved {
+// shadowOrFree is shelter, and frees the blocks of a piece that no snapshot sees.
+func (a *opApplier) shadowOrFree(n *loadedInode, rec mapRecord) error {
+	if moved, err := a.shadowIfSeen(n, rec); err != nil || moved {
 		return err
 	}
-	return a.freeBlocks(rec.freed())
+	return a.freeBlocks(rec.toFreedSpan())
 }
 
 // addShortened adds rec to n's map with a lower Tail. If a snapshot sees rec, it needs the bytes that the new Tail
 // hides. Then the last block gets a record of its own, which is both in the shadow and in the live map.
 func (a *opApplier) addShortened(n *loadedInode, rec mapRecord, tail uint16) error {
-	seen, err := a.seen(rec)
+	seen, err := a.isSeenBySnapshot(rec)
 	if err != nil {
 		return err
 	}
 	if seen {
 		at := rec.End() - blockstore.Size
 		if front, ok := rec.Clip(rec.Off, at); ok {
-			if err := a.addRecord(n, rec.piece(front)); err != nil {
+			if err := a.addRecord(n, rec.withExtent(front)); err != nil {
 				return err
 			}
 		}
 
 		last, _ := rec.Clip(at, rec.End())
-		rec = rec.piece(last)
-		if err := cmp.Or(a.discard(n, rec), a.hold(rec.Span, rec.holders())); err != nil {
+		rec = rec.withExtent(last)
+		if err := cmp.Or(a.shadowOrFree(n, rec), a.addRefs(rec.Span, rec.holders())); err != nil {
 			return err
 		}
 		rec.born = a.history.era.newest
@@ -179,9 +180,9 @@ type recordAgeComparer struct {
 	known  bool
 }
 
-// seam reports whether two records are of different ages. A shadow may have records that a truncation had doomed in
-// some snapshots, so their generations count, too.
-func (c *recordAgeComparer) seam(x, y mapRecord) (_ bool, err error) {
+// differInAge reports whether two records are of different ages. A shadow may have records that a truncation had doomed
+// in some snapshots, so their generations count, too.
+func (c *recordAgeComparer) differInAge(x, y mapRecord) (_ bool, err error) {
 	if c.shadow && x.gen != y.gen {
 		return true, nil
 	}
@@ -206,7 +207,7 @@ func (v *FullView) Seams(ino Ino, off, n int64) ([]int64, error) {
 // FarSeams returns those of the Seams that far states cause.
 func (v *FullView) FarSeams(ino Ino, off, n int64) ([]int64, error) {
 	all, err := readSnapshots(v.r)
-	if all = slices.DeleteFunc(all, func(s Snapshot) bool { return !s.internal() }); err != nil || len(all) == 0 {
+	if all = slices.DeleteFunc(all, func(s Snapshot) bool { return !s.isFarState() }); err != nil || len(all) == 0 {
 		return nil, err
 	}
 	return v.seams(recordAgeComparer{all: all, known: true}, ino, off, n)
@@ -214,11 +215,11 @@ func (v *FullView) FarSeams(ino Ino, off, n int64) ([]int64, error) {
 
 func (v *FullView) seams(g recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
 	var last *mapRecord
-	err = scan(v.r, extentsOf(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
-		rec, err := decodeRecord(int64(number(k, 10)), b)
+	err = scan(v.r, extentPrefix(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
+		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		seam := false
 		if err == nil && last != nil {
-			seam, err = g.seam(*last, rec)
+			seam, err = g.differInAge(*last, rec)
 		}
 		last = &rec
 		if seam {
@@ -229,9 +230,11 @@ func (v *FullView) seams(g recordAgeComparer, ino Ino, off, n int64) (seams []in
 	return seams, err
 }
 
-// heirs returns the records for e, a new extent of a Replace. old begins with the first record that e replaces. The
-// records keep the goal and the age of the old ones, so there are several if these differ in age.
-func (c *recordAgeComparer) heirs(n *loadedInode, e extent.Extent, old []mapRecord) (list []mapRecord, err error) {
+// replacementRecords returns the records for e, a new extent of a Replace. old begins with the first record that e
+// replaces. The records keep the goal and the age of the old ones, so there are several if these differ in age.
+func (c *recordAgeComparer) replacementRecords(
+	n *loadedInode, e extent.Extent, old []mapRecord,
+) (list []mapRecord, err error) {
 	first := old[0]
 	add := func(from, to int64) {
 		part, _ := e.Clip(from, to)
@@ -246,7 +249,7 @@ func (c *recordAgeComparer) heirs(n *loadedInode, e extent.Extent, old []mapReco
 		if rec.Off >= e.End() {
 			break
 		}
-		if seam, err := c.seam(first, rec); err != nil {
+		if seam, err := c.differInAge(first, rec); err != nil {
 			return nil, err
 		} else if seam {
 			add(first.Off, rec.Off)

@@ -39,8 +39,8 @@ func (c refCounts) push(t refCountRun) refCounts {
 	return append(c, t)
 }
 
-// add returns c with one more reference to [first, end), and the highest count in that range.
-func (c refCounts) add(first, end uint32) (next refCounts, most uint32) {
+// addRef returns c with one more reference to [first, end), and the highest count in that range.
+func (c refCounts) addRef(first, end uint32) (next refCounts, most uint32) {
 	at := first
 	for _, t := range c {
 		if t.first >= end {
@@ -59,9 +59,9 @@ func (c refCounts) add(first, end uint32) (next refCounts, most uint32) {
 	return next.push(refCountRun{at, end, 1}), max(most, 1)
 }
 
-// take returns c with one reference less to [first, end), and the blocks without any reference left. It does not
+// dropRef returns c with one reference less to [first, end), and the blocks without any reference left. It does not
 // return blocks that were never counted, because they may be in use.
-func (c refCounts) take(first, end uint32) (next refCounts, gone blockset.Set) {
+func (c refCounts) dropRef(first, end uint32) (next refCounts, gone blockset.Set) {
 	for _, t := range c {
 		next = next.push(refCountRun{t.first, min(t.end, first), t.refs})
 		if from, to := max(t.first, first), min(t.end, end); from < to {
@@ -83,8 +83,8 @@ func (c refCounts) blocks() (s blockset.Set) {
 	return s
 }
 
-// repeated returns the number of blocks in [first, end) that have several references.
-func (c refCounts) repeated(first, end uint32) (n uint32) {
+// multiplyReferenced returns the number of blocks in [first, end) that have several references.
+func (c refCounts) multiplyReferenced(first, end uint32) (n uint32) {
 	for _, t := range c {
 		if from, to := max(t.first, first), min(t.end, end); from < to && t.refs > 1 {
 			n += to - from
@@ -102,7 +102,7 @@ func (c refCounts) encode() (b []byte) {
 	return b
 }
 
-func decodeTallies(b []byte) (ts refCounts, err error) {
+func decodeRefCounts(b []byte) (ts refCounts, err error) {
 	d := wire.NewReader(b)
 	at := uint32(0)
 	for d.Err() == nil && d.Len() > 0 {
@@ -110,12 +110,12 @@ func decodeTallies(b []byte) (ts refCounts, err error) {
 		t.end = t.first + d.Uint32()
 		t.refs = d.Uint32()
 		if d.Err() == nil && (t.first < at || t.end <= t.first || t.end > blockstore.MaxBlocks || t.refs == 0) {
-			return nil, corrupt("shares", fault.New("tallies", fault.Invalid, "%+v", t))
+			return nil, wrapCorrupt("shares", fault.New("tallies", fault.Invalid, "%+v", t))
 		}
 		ts = append(ts, t)
 		at = t.end
 	}
-	return ts, corrupt("shares", d.Err())
+	return ts, wrapCorrupt("shares", d.Err())
 }
 
 // peerRefCounts is the counts of one shared extent on one peer. An empty one stays while the extent is shared on any
@@ -128,7 +128,7 @@ type peerRefCounts struct {
 	changed bool
 }
 
-func (a *opApplier) share(id blockstore.ID, peer cluster.PeerID) (*peerRefCounts, error) {
+func (a *opApplier) loadRefCounts(id blockstore.ID, peer cluster.PeerID) (*peerRefCounts, error) {
 	for _, s := range a.shares[id] {
 		if s.peer == peer {
 			return s, nil
@@ -142,7 +142,7 @@ func (a *opApplier) share(id blockstore.ID, peer cluster.PeerID) (*peerRefCounts
 	}
 	s.stored = ok
 	if ok {
-		s.ts, err = decodeTallies(b)
+		s.ts, err = decodeRefCounts(b)
 		if err != nil {
 			return nil, err
 		}
@@ -159,7 +159,7 @@ func (a *opApplier) share(id blockstore.ID, peer cluster.PeerID) (*peerRefCounts
 // isShared reports whether any part of an extent is counted. An extent that is younger than every shared one, as most
 // are, costs no read.
 func (a *opApplier) isShared(id blockstore.ID) (bool, error) {
-	c, err := a.counters()
+	c, err := a.editCounters()
 	if err != nil || bytes.Compare(id[:], c.shared[:]) > 0 {
 		return false, err
 	}
@@ -168,17 +168,17 @@ func (a *opApplier) isShared(id blockstore.ID) (bool, error) {
 	}
 
 	found := false
-	err = a.tx.Scan(sharesOf(id), nil, func(_, _ []byte) bool {
+	err = a.tx.Scan(sharePrefix(id), nil, func(_, _ []byte) bool {
 		found = true
 		return false
 	})
 	return found, err
 }
 
-// hold counts one more record that places s on peers. If a block has more than refsMax, the error is
+// addRefs counts one more record that places s on peers. If a block has more than refsMax, the error is
 // fault.TooManyLinks.
-func (a *opApplier) hold(s blockstore.Span, peers []cluster.PeerID) error {
-	c, err := a.counters()
+func (a *opApplier) addRefs(s blockstore.Span, peers []cluster.PeerID) error {
+	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
@@ -187,12 +187,12 @@ func (a *opApplier) hold(s blockstore.Span, peers []cluster.PeerID) error {
 	}
 
 	for _, p := range peers {
-		h, err := a.share(s.Extent, p)
+		h, err := a.loadRefCounts(s.Extent, p)
 		if err != nil {
 			return err
 		}
 		var most uint32
-		h.ts, most = h.ts.add(s.First, s.First+s.Count)
+		h.ts, most = h.ts.addRef(s.First, s.First+s.Count)
 		if most > refsMax {
 			return fault.New("share", fault.TooManyLinks, "%d records name %v", most, s.Extent)
 		}
@@ -201,16 +201,16 @@ func (a *opApplier) hold(s blockstore.Span, peers []cluster.PeerID) error {
 	return nil
 }
 
-// release undoes hold. It frees the blocks on each peer that no record places there any more.
-func (a *opApplier) release(s blockstore.Span, peers []cluster.PeerID) error {
+// releaseRefs undoes hold. It frees the blocks on each peer that no record places there any more.
+func (a *opApplier) releaseRefs(s blockstore.Span, peers []cluster.PeerID) error {
 	var last blockset.Set
 	var at []cluster.PeerID // the peers on which last is free
 	free := func() error {
 		for _, r := range last {
 			gone := blockstore.Span{Extent: s.Extent, First: r.First, Count: r.End - r.First}
 			if !slices.Equal(at, noPeer) {
-				a.free(gone, at)
-			} else if err := a.leaveShard(gone); err != nil {
+				a.freeSpan(gone, at)
+			} else if err := a.releaseShardBlocks(gone); err != nil {
 				return err
 			}
 		}
@@ -218,12 +218,12 @@ func (a *opApplier) release(s blockstore.Span, peers []cluster.PeerID) error {
 	}
 
 	for _, p := range peers {
-		h, err := a.share(s.Extent, p)
+		h, err := a.loadRefCounts(s.Extent, p)
 		if err != nil {
 			return err
 		}
 		var gone blockset.Set
-		h.ts, gone = h.ts.take(s.First, s.First+s.Count)
+		h.ts, gone = h.ts.dropRef(s.First, s.First+s.Count)
 		h.changed = true
 		if !equalRuns(gone, last) {
 			if err := free(); err != nil {
@@ -243,9 +243,9 @@ func equalRuns(x, y blockset.Set) bool { return len(x.Minus(y)) == 0 && len(y.Mi
 // other record names.
 func (a *opApplier) freeBlocks(f FreedSpan) error {
 	if f.shared {
-		return a.release(f.Span, f.Peers)
+		return a.releaseRefs(f.Span, f.Peers)
 	}
-	a.free(f.Span, f.Peers)
+	a.freeSpan(f.Span, f.Peers)
 	return nil
 }
 
@@ -258,19 +258,19 @@ func (a *opApplier) freeAllBlocks(list []FreedSpan) error {
 	return nil
 }
 
-// freed returns rec as an argument for freeBlocks.
-func (rec mapRecord) freed() FreedSpan {
+// toFreedSpan returns rec as an argument for freeBlocks.
+func (rec mapRecord) toFreedSpan() FreedSpan {
 	return FreedSpan{Span: rec.Span, Peers: rec.holders(), shared: rec.shared}
 }
 
-// piece returns a part of rec as a record.
-func (rec mapRecord) piece(part extent.Extent) mapRecord {
+// withExtent returns a part of rec as a record.
+func (rec mapRecord) withExtent(part extent.Extent) mapRecord {
 	rec.Extent = part
 	return rec
 }
 
-// addNew adds an extent named by an op to n's map. The extent is counted if it is shared.
-func (a *opApplier) addNew(n *loadedInode, rec mapRecord) error {
+// addNewExtent adds an extent named by an op to n's map. The extent is counted if it is shared.
+func (a *opApplier) addNewExtent(n *loadedInode, rec mapRecord) error {
 	if rec.Inline != "" {
 		return a.addRecord(n, rec)
 	}
@@ -284,7 +284,7 @@ func (a *opApplier) addNew(n *loadedInode, rec mapRecord) error {
 	}
 	rec.shared = shared
 	if shared {
-		if err := a.hold(rec.Span, rec.Location.Peers); err != nil {
+		if err := a.addRefs(rec.Span, rec.Location.Peers); err != nil {
 			return err
 		}
 	}
@@ -296,7 +296,7 @@ func (a *opApplier) addNew(n *loadedInode, rec mapRecord) error {
 // writeShares writes the changed counts, and deletes those of extents without any reference on any peer.
 func (a *opApplier) writeShares() error {
 	for id, list := range a.shares {
-		over, err := a.unshared(id, list)
+		over, err := a.isUnshared(id, list)
 		if err != nil {
 			return err
 		}
@@ -314,7 +314,7 @@ func (a *opApplier) writeShares() error {
 		}
 
 		if over {
-			keys, _, err := a.some(sharesOf(id), nil, func([]byte) bool { return true })
+			keys, _, err := a.firstKeys(sharePrefix(id), nil, func([]byte) bool { return true })
 			if err := a.deleteAll(keys, err); err != nil {
 				return err
 			}
@@ -323,8 +323,8 @@ func (a *opApplier) writeShares() error {
 	return nil
 }
 
-// unshared reports whether an op has removed the last count of an extent on all peers.
-func (a *opApplier) unshared(id blockstore.ID, list []*peerRefCounts) (bool, error) {
+// isUnshared reports whether an op has removed the last count of an extent on all peers.
+func (a *opApplier) isUnshared(id blockstore.ID, list []*peerRefCounts) (bool, error) {
 	emptied := false
 	for _, s := range list {
 		if len(s.ts) > 0 {
@@ -337,7 +337,7 @@ func (a *opApplier) unshared(id blockstore.ID, list []*peerRefCounts) (bool, err
 	}
 
 	over := true
-	err := a.tx.Scan(sharesOf(id), nil, func(k, b []byte) bool {
+	err := a.tx.Scan(sharePrefix(id), nil, func(k, b []byte) bool {
 		known := false
 		for _, s := range list {
 			known = known || bytes.Equal(k, shareKey(id, s.peer))
@@ -363,16 +363,17 @@ type PeerBlocks struct {
 // Shared returns the blocks of an extent that each peer should have for records that share it. It does not include the
 // blocks of unshared records.
 func (v *FullView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
-	err = scan(v.r, sharesOf(id), nil, func(k, b []byte) (more bool, err error) {
-		ts, err := decodeTallies(b)
+	err = scan(v.r, sharePrefix(id), nil, func(k, b []byte) (more bool, err error) {
+		ts, err := decodeRefCounts(b)
 		list = append(list, PeerBlocks{Peer: cluster.PeerID(k[18:]), Blocks: ts.blocks()})
 		return true, err
 	})
 	return list, err
 }
 
-// Cloned returns how many bytes of m, which has no stripes, other records name too. A Replace of m does not free them.
-func (v *FullView) Cloned(m extent.Map) (int64, error) {
+// ClonedBytes returns how many bytes of m, which has no stripes, other records name too. A Replace of m does not free
+// them.
+func (v *FullView) ClonedBytes(m extent.Map) (int64, error) {
 	var blocks int64
 	known := map[peerExtent]refCounts{}
 	for _, e := range m {
@@ -382,13 +383,13 @@ func (v *FullView) Cloned(m extent.Map) (int64, error) {
 			if _, is := known[at]; !is {
 				b, _, err := v.r.Get(shareKey(at.id, p))
 				if err == nil {
-					known[at], err = decodeTallies(b)
+					known[at], err = decodeRefCounts(b)
 				}
 				if err != nil {
 					return 0, err
 				}
 			}
-			most = max(most, known[at].repeated(e.Span.First, e.Span.First+e.Span.Count))
+			most = max(most, known[at].multiplyReferenced(e.Span.First, e.Span.First+e.Span.Count))
 		}
 		blocks += int64(most)
 	}

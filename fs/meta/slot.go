@@ -21,8 +21,8 @@ func (i Ino) slot() inoSlot {
 	return inoSlot(i >> slotShift)
 }
 
-// of returns the number that the live inode i has in the slot.
-func (s inoSlot) of(i Ino) Ino { return i | Ino(s)<<slotShift }
+// inoOf returns the number that the live inode i has in the slot.
+func (s inoSlot) inoOf(i Ino) Ino { return i | Ino(s)<<slotShift }
 
 // isSnapshot reports whether s may belong to a snapshot.
 func (s inoSlot) isSnapshot() bool { return s != live && s < shadows }
@@ -48,21 +48,21 @@ func (i Ino) InSnapshot() bool { return i.slot().isSnapshot() || i.slot() == she
 // had the bytes.
 func (i Ino) IsShadow() bool { return i.slot() == shadows }
 
-// Live returns the number that an inode of a snapshot has, or had, in the live drive.
-func Live(i Ino) Ino {
+// LiveIno returns the number that an inode of a snapshot has, or had, in the live drive.
+func LiveIno(i Ino) Ino {
 	if i.slot().isSnapshot() {
 		return i & (1<<slotShift - 1)
 	}
 	return i
 }
 
-// Shown returns the inode number that programs see. Backup programs compare it, so it stays the same when a snapshot is
-// replaced, while Ino changes.
-func (n *Inode) Shown() uint64 {
+// ShownIno returns the inode number that programs see. Backup programs compare it, so it stays the same when a snapshot
+// is replaced, while Ino changes.
+func (n *Inode) ShownIno() uint64 {
 	if n.shown == live {
 		return uint64(n.Ino)
 	}
-	return uint64(n.shown.of(Live(n.Ino)))
+	return uint64(n.shown.inoOf(LiveIno(n.Ino)))
 }
 
 // Bare returns n without anything but its numbers and its type.

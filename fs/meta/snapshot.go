@@ -41,7 +41,7 @@ type Snapshot struct {
 }
 
 // Root returns the top directory of s. Every View reads it, and all below it, like live inodes.
-func (s Snapshot) Root() Ino { return s.slot.of(s.Dir) }
+func (s Snapshot) Root() Ino { return s.slot.inoOf(s.Dir) }
 
 // TakeSnapshot takes a snapshot of Dir. With Replace it takes the place of a snapshot of the same name, and shows the
 // same inode numbers to programs. Result.Inode is the directory that lists Dir's snapshots. A Scheduled one leaves out
@@ -70,7 +70,7 @@ type DropSnapshot struct {
 
 func (TakeSnapshot) kind() *opKind { return takeSnapshotOp }
 
-var takeSnapshotOp = describe(opSpec[TakeSnapshot]{
+var takeSnapshotOp = registerOp(opSpec[TakeSnapshot]{
 	number: 70, name: "take a snapshot", level: level.Safety, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender: admins, levelOf: levelOfTakeSnapshot,
 	fields: func(f *wire.FieldCodec, o *TakeSnapshot) {
@@ -83,19 +83,19 @@ var takeSnapshotOp = describe(opSpec[TakeSnapshot]{
 			wire.Uint32s(f, &o.Owner)
 		}
 	},
-	apply: plain((*opApplier).takeSnapshot),
+	apply: withoutResult((*opApplier).takeSnapshot),
 })
 
 func (DropSnapshot) kind() *opKind { return dropSnapshotOp }
 
-var dropSnapshotOp = describe(opSpec[DropSnapshot]{
+var dropSnapshotOp = registerOp(opSpec[DropSnapshot]{
 	number: 71, name: "delete a snapshot", level: level.Safety, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *DropSnapshot) {
 		wire.Uints(f, &o.Dir)
 		wire.String(f, &o.Name, pathMax)
 		wire.Uints(f, &o.Number)
 	},
-	apply: plain((*opApplier).dropSnapshot),
+	apply: withoutResult((*opApplier).dropSnapshot),
 })
 
 // snapshotEra is the stored state that all ops need to know about snapshots.
@@ -110,7 +110,7 @@ type snapshotEra struct {
 
 var eraKey = []byte{tag, 'S'}
 
-func snapshotKey(s inoSlot) []byte { return append(prefix('S'), byte(s>>8), byte(s)) }
+func snapshotKey(s inoSlot) []byte { return append(keyPrefix('S'), byte(s>>8), byte(s)) }
 
 func readEra(r stateReader) (snapshotEra, error) {
 	b, ok, err := r.Get(eraKey)
@@ -120,7 +120,7 @@ func readEra(r stateReader) (snapshotEra, error) {
 	d := wire.NewReader(b)
 	e := snapshotEra{last: d.Uint(), index: d.Uint(), slot: inoSlot(d.Uint()), newest: d.Uint()}
 	e.farCurrent = d.Len() > 0 && d.Bool()
-	return e, corrupt("snapshots", d.Done())
+	return e, wrapCorrupt("snapshots", d.Done())
 }
 
 func (e snapshotEra) encode() []byte {
@@ -154,12 +154,12 @@ func decodeSnapshot(at inoSlot, b []byte) (Snapshot, error) {
 	if d.Len() > 0 {
 		s.omitted = excludedDirList(d.String(ExclusionsMax * omissionBytes))
 	}
-	return s, corrupt("snapshot", d.Done())
+	return s, wrapCorrupt("snapshot", d.Done())
 }
 
 // readSnapshots returns all snapshots, the oldest first.
 func readSnapshots(r stateReader) (all []Snapshot, err error) {
-	err = scan(r, prefix('S'), snapshotKey(0), func(k, b []byte) (more bool, err error) {
+	err = scan(r, keyPrefix('S'), snapshotKey(0), func(k, b []byte) (more bool, err error) {
 		s, err := decodeSnapshot(inoSlot(k[2])<<8|inoSlot(k[3]), b)
 		all = append(all, s)
 		return true, err
@@ -171,7 +171,7 @@ func readSnapshots(r stateReader) (all []Snapshot, err error) {
 // Snapshots returns all snapshots of the drive but the far states, the oldest first.
 func (v *FullView) Snapshots() ([]Snapshot, error) {
 	all, err := readSnapshots(v.r)
-	return slices.DeleteFunc(all, Snapshot.internal), err
+	return slices.DeleteFunc(all, Snapshot.isFarState), err
 }
 
 func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
@@ -195,13 +195,13 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 	s, err := a.beginEra(Snapshot{Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time, Scheduled: op.Scheduled,
 		Owner: op.Owner}, all)
 	if err == nil && op.Scheduled {
-		s.omitted, err = omissionsBelow(a.tx, op.Dir)
+		s.omitted, err = excludedDirsBelow(a.tx, op.Dir)
 	}
 	if err != nil {
 		return err
 	}
 
-	shelf, err := a.shelf(dir, op.Time)
+	shelf, err := a.loadSnapshotDir(dir, op.Time)
 	if err != nil {
 		return err
 	}
@@ -211,13 +211,13 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 		return fault.New("snapshot", fault.Exist, "%q", op.Name)
 	case i >= 0:
 		s.shown = all[i].shown
-		if err := a.unshelve(shelf, all[i], op.Time); err != nil {
+		if err := a.removeFromSnapshotDir(shelf, all[i], op.Time); err != nil {
 			return err
 		}
 	case len(all) >= SnapshotsMax:
 		return fault.New("snapshot", fault.TooBig, "the drive has %d snapshots", len(all))
 	}
-	return a.shelve(shelf, s, op.Time)
+	return a.addToSnapshotDir(shelf, s, op.Time)
 }
 
 // beginEra gives a new snapshot its number and its slot. Later ops save history for it.
@@ -237,9 +237,9 @@ func (a *opApplier) beginEra(s Snapshot, all []Snapshot) (Snapshot, error) {
 	return s, cmp.Or(err, a.tx.Set(eraKey, e.encode()))
 }
 
-// shelve stores the record and the name of s.
-func (a *opApplier) shelve(shelf *loadedInode, s Snapshot, now Time) error {
-	name, err := a.vacant(shelf, s.Name)
+// addToSnapshotDir stores the record and the name of s.
+func (a *opApplier) addToSnapshotDir(shelf *loadedInode, s Snapshot, now Time) error {
+	name, err := a.vacantEntry(shelf, s.Name)
 	if err != nil {
 		return err
 	}
@@ -247,7 +247,7 @@ func (a *opApplier) shelve(shelf *loadedInode, s Snapshot, now Time) error {
 	name.ino = s.Root()
 	name.typ = Dir
 	a.subject = shelf
-	a.countOnShelf(shelf, name, 1, now)
+	a.countInSnapshotDir(shelf, name, 1, now)
 	return cmp.Or(a.tx.Set(dentKey(shelf.Ino, name.at), name.encode()), a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
@@ -274,19 +274,19 @@ func (a *opApplier) snapshotTop(ino Ino) (Inode, error) {
 }
 
 func findSnapshot(all []Snapshot, dir Ino, name string) int {
-	return slices.IndexFunc(all, func(s Snapshot) bool { return s.Dir == dir && s.Name == name && !s.internal() })
+	return slices.IndexFunc(all, func(s Snapshot) bool { return s.Dir == dir && s.Name == name && !s.isFarState() })
 }
 
-// shelf returns the directory that lists the snapshots of dir, and creates it if there is none. It is stored like any
-// directory, but has no entry in dir.
-func (a *opApplier) shelf(dir Inode, now Time) (*loadedInode, error) {
+// loadSnapshotDir returns the directory that lists the snapshots of dir, and creates it if there is none. It is stored
+// like any directory, but has no entry in dir.
+func (a *opApplier) loadSnapshotDir(dir Inode, now Time) (*loadedInode, error) {
 	a.ch.Session = 0 // no request of a kernel has caused the op, so the proposer's kernel must be told, too
-	in, there, err := getInode(a.tx, shelves.of(dir.Ino))
+	in, there, err := getInode(a.tx, shelves.inoOf(dir.Ino))
 	if err != nil {
 		return nil, err
 	}
 	if !there {
-		in = Inode{Ino: shelves.of(dir.Ino), Type: Dir, Mode: 0o555, UID: dir.UID, GID: dir.GID, Nlink: 2,
+		in = Inode{Ino: shelves.inoOf(dir.Ino), Type: Dir, Mode: 0o555, UID: dir.UID, GID: dir.GID, Nlink: 2,
 			Parent: dir.Ino, folded: true, Atime: now, Mtime: now, Ctime: now, Btime: now}
 		a.ch.Names = append(a.ch.Names, NameChange{Dir: dir.Ino, Name: SnapshotsName, Child: in.Ino})
 	}
@@ -297,24 +297,24 @@ func (a *opApplier) shelf(dir Inode, now Time) (*loadedInode, error) {
 	return n, nil
 }
 
-// unshelve deletes the record and the name of s.
-func (a *opApplier) unshelve(shelf *loadedInode, s Snapshot, now Time) error {
+// removeFromSnapshotDir deletes the record and the name of s.
+func (a *opApplier) removeFromSnapshotDir(shelf *loadedInode, s Snapshot, now Time) error {
 	name, there, err := findDent(a.tx, &shelf.Inode, s.Name)
 	if err == nil && !there {
-		err = corrupt("snapshot", fault.New("snapshot", fault.NotExist, "the name %q", s.Name))
+		err = wrapCorrupt("snapshot", fault.New("snapshot", fault.NotExist, "the name %q", s.Name))
 	}
 	if err != nil {
 		return err
 	}
-	a.countOnShelf(shelf, name, -1, now)
-	return cmp.Or(a.deleteDent(shelf, name), a.tx.Delete(snapshotKey(s.slot)))
+	a.countInSnapshotDir(shelf, name, -1, now)
+	return cmp.Or(a.deleteEntryKey(shelf, name), a.tx.Delete(snapshotKey(s.slot)))
 }
 
-// countOnShelf updates the attributes of a shelf for an entry more (n is 1) or less (-1).
-func (a *opApplier) countOnShelf(shelf *loadedInode, e storedDentry, n int64, now Time) {
+// countInSnapshotDir updates the attributes of a shelf for an entry more (n is 1) or less (-1).
+func (a *opApplier) countInSnapshotDir(shelf *loadedInode, e storedDentry, n int64, now Time) {
 	shelf.Size += n
 	shelf.Nlink = uint32(2 + shelf.Size)
-	a.stamp(shelf, now)
+	a.touchDir(shelf, now)
 	a.ch.Names = append(a.ch.Names, NameChange{Dir: shelf.Ino, Name: e.name, Child: e.ino})
 }
 
@@ -329,11 +329,11 @@ func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 	}
 
 	now := Time(a.c.Time)
-	shelf, err := a.shelf(Inode{Ino: op.Dir}, now)
+	shelf, err := a.loadSnapshotDir(Inode{Ino: op.Dir}, now)
 	if err != nil {
 		return err
 	}
-	if err := a.unshelve(shelf, all[i], now); err != nil {
+	if err := a.removeFromSnapshotDir(shelf, all[i], now); err != nil {
 		return err
 	}
 

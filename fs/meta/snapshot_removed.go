@@ -13,11 +13,12 @@ import (
 
 const shelfPrefix = SnapshotsName + "-"
 
-// ShelfName returns the name in the root under which the snapshots of dir are, once dir is removed.
-func ShelfName(dir Ino) string { return shelfPrefix + strconv.FormatUint(uint64(dir), 10) }
+// RemovedSnapshotsName returns the name in the root under which the snapshots of dir are, once dir is removed.
+func RemovedSnapshotsName(dir Ino) string { return shelfPrefix + strconv.FormatUint(uint64(dir), 10) }
 
-// IsShelfName reports whether a name may lead to such snapshots. No Change says when it begins or ends to do so.
-func IsShelfName(dir Ino, name string) bool {
+// IsRemovedSnapshotsName reports whether a name may lead to such snapshots. No Change says when it begins or ends to do
+// so.
+func IsRemovedSnapshotsName(dir Ino, name string) bool {
 	return dir == Root && strings.HasPrefix(name, shelfPrefix)
 }
 
@@ -31,11 +32,11 @@ func closeIfRemoved(r stateReader, shelf *Inode) error {
 	return err
 }
 
-// shelfOfRemoved returns the shelf with a ShelfName, or fault.NotExist.
-func (v *FullView) shelfOfRemoved(name string) (Inode, error) {
+// snapshotDirOfRemoved returns the shelf with a RemovedSnapshotsName, or fault.NotExist.
+func (v *FullView) snapshotDirOfRemoved(name string) (Inode, error) {
 	dir, _ := strconv.ParseUint(strings.TrimPrefix(name, shelfPrefix), 10, slotShift)
-	if ShelfName(Ino(dir)) == name {
-		if n, there, err := v.r.inode(shelves.of(Ino(dir))); err != nil || (there && n.Parent != Ino(dir)) {
+	if RemovedSnapshotsName(Ino(dir)) == name {
+		if n, there, err := v.r.inode(shelves.inoOf(Ino(dir))); err != nil || (there && n.Parent != Ino(dir)) {
 			return n, err
 		}
 	}

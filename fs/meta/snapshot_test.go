@@ -75,8 +75,8 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 	f := d.do(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino
 	d.write(f, d.extent(0, 2, 2))
 	s := d.snapshot(dir, "s")
-	old := s.slot.of(f)
-	shelf := shelves.of(dir)
+	old := s.slot.inoOf(f)
+	shelf := shelves.inoOf(dir)
 	d.write(f, d.extent(0, 2, 2))
 	v := d.view()
 	defer v.Close()
@@ -115,14 +115,14 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 func TestAReplacedSnapshotShowsTheSameNumbers(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	f := d.file("f")
-	first := d.stat(d.snapshot(Root, "backup").slot.of(f))
-	other := d.stat(d.snapshot(Root, "other").slot.of(f))
-	second := d.stat(d.snapshot(Root, "backup").slot.of(f))
-	if first.Shown() != second.Shown() || first.Ino == second.Ino {
-		t.Errorf("%x shown as %x became %x shown as %x", first.Ino, first.Shown(), second.Ino, second.Shown())
+	first := d.stat(d.snapshot(Root, "backup").slot.inoOf(f))
+	other := d.stat(d.snapshot(Root, "other").slot.inoOf(f))
+	second := d.stat(d.snapshot(Root, "backup").slot.inoOf(f))
+	if first.ShownIno() != second.ShownIno() || first.Ino == second.Ino {
+		t.Errorf("%x shown as %x became %x shown as %x", first.Ino, first.ShownIno(), second.Ino, second.ShownIno())
 	}
-	if first.Shown() == other.Shown() || first.Shown() == uint64(f) {
-		t.Errorf("%x is the number of another file", first.Shown())
+	if first.ShownIno() == other.ShownIno() || first.ShownIno() == uint64(f) {
+		t.Errorf("%x is the number of another file", first.ShownIno())
 	}
 }
 
@@ -147,10 +147,10 @@ func TestSnapshotsAroundALongTruncation(t *testing.T) {
 	d.do(SetAttr{Ino: f, Mask: SetSize}) // this cut covers the first one
 	check := func(when string) {
 		t.Helper()
-		if got := d.extents(before.slot.of(f)); !extent.Map(all).SameSpans(got) {
+		if got := d.extents(before.slot.inoOf(f)); !extent.Map(all).SameSpans(got) {
 			t.Fatalf("%s, the first snapshot has %d of %d pieces", when, len(got), len(all))
 		}
-		if got := d.extents(between.slot.of(f)); !extent.Map(all[:5]).SameSpans(got) {
+		if got := d.extents(between.slot.inoOf(f)); !extent.Map(all[:5]).SameSpans(got) {
 			t.Fatalf("%s, the second snapshot has %d of 5 pieces", when, len(got))
 		}
 	}
@@ -169,7 +169,7 @@ func TestSnapshotsAroundALongTruncation(t *testing.T) {
 	}
 	d.do(DropSnapshot{Dir: Root, Name: "between"})
 	d.prune()
-	if got := d.extents(before.slot.of(f)); !extent.Map(all).SameSpans(got) || d.keysUnder('Y') != 1 {
+	if got := d.extents(before.slot.inoOf(f)); !extent.Map(all).SameSpans(got) || d.keysUnder('Y') != 1 {
 		t.Fatalf("the merged shadow has %d of %d pieces", len(got), len(all))
 	}
 }
@@ -198,7 +198,8 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 	v := d.view()
 	defer v.Close()
 	for i := range XattrSumMax / XattrValueMax {
-		if got := must(v.Xattr(s.slot.of(inos[2]), fmt.Sprint("user.", i))); !bytes.Equal(got, value[:len(value)-i]) {
+		if got := must(v.Xattr(s.slot.inoOf(inos[2]), fmt.Sprint("user.", i))); !bytes.Equal(got,
+			value[:len(value)-i]) {
 			t.Errorf("attribute %d has %d bytes", i, len(got))
 		}
 	}
@@ -207,7 +208,7 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 		names = append(names, page...)
 		page = must(v.List(s.Root(), page[len(page)-1].Cursor, 300))
 	}
-	if held := must(v.Held([]Snapshot{s})); len(names) != ListMax || held != ListMax*1024 {
+	if held := must(v.BytesHeldBy([]Snapshot{s})); len(names) != ListMax || held != ListMax*1024 {
 		t.Errorf("the snapshot has %d names, and holds %d bytes", len(names), held)
 	}
 	d.do(DropSnapshot{Dir: Root, Name: "s"})
@@ -253,16 +254,16 @@ func TestAnOverlayDoesNotShowInSnapshots(t *testing.T) {
 	f := d.file("f")
 	all := d.fragments(f, 3*DropMax)
 	s := d.snapshot(Root, "s")
-	l := Over(d.kv.At(d.kv.Newest()), WriteSet{})
+	l := NewWriteLayer(d.kv.At(d.kv.Newest()), WriteSet{})
 	v := NewView(l, 1)
 	defer v.Close()
 	over := Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 3*DropMax, 2)}, Synced: true}
-	if _, _, err := Try(l, d.Session(), 1, over); !errors.Is(err, fault.TooBig) {
+	if _, _, err := TryOp(l, d.Session(), 1, over); !errors.Is(err, fault.TooBig) {
 		t.Errorf("a commit that the log would refuse is tried with %v", err)
 	}
 	d.refuse(fault.TooBig, over)
 	for i, op := range []Op{SetAttr{Ino: f, Mask: SetSize}, Unlink{Dir: Root, Name: "f"}} {
-		if _, _, err := Try(l, d.Session(), uint64(2+i), op); err != nil {
+		if _, _, err := TryOp(l, d.Session(), uint64(2+i), op); err != nil {
 			t.Fatal(err)
 		}
 	}

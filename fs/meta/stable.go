@@ -30,7 +30,7 @@ func (a *opApplier) putUnsynced(ino Ino, g unsyncedAppend, replaced []FreedSpan)
 	}
 	replaced = slices.DeleteFunc(replaced, func(f FreedSpan) bool { return len(f.Peers) == 0 }) // it was in the inode
 	w := unsyncedCommitPart{index: a.c.Index, op: a.c.Op, ino: ino, peers: g.peers}
-	if err := a.tx.Set(unsyncedByIno(ino, w.index, w.op), g.encode()); err != nil {
+	if err := a.tx.Set(unsyncedByInoKey(ino, w.index, w.op), g.encode()); err != nil {
 		return err
 	}
 
@@ -83,11 +83,11 @@ func (w unsyncedCommitPart) encode() []byte {
 
 func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
 	if len(k) != 16 {
-		return unsyncedCommitPart{}, corrupt("unsynced commit", fault.New("key", fault.Invalid, "%x", k))
+		return unsyncedCommitPart{}, wrapCorrupt("unsynced commit", fault.New("key", fault.Invalid, "%x", k))
 	}
 
 	d := wire.NewReader(v)
-	w := unsyncedCommitPart{index: number(k, 2), op: binary.BigEndian.Uint32(k[10:]),
+	w := unsyncedCommitPart{index: uint64At(k, 2), op: binary.BigEndian.Uint32(k[10:]),
 		n: binary.BigEndian.Uint16(k[14:])}
 	w.ino = Ino(d.Uint())
 	w.peers = readPeers(d, peersMax)
@@ -95,7 +95,7 @@ func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
 	for range d.Count(1 << 16) {
 		how := d.Byte()
 		if d.Err() == nil && how > samePeers|sharedPiece {
-			return w, corrupt("unsynced commit", fault.New("replaced piece", fault.Invalid, "%d", how))
+			return w, wrapCorrupt("unsynced commit", fault.New("replaced piece", fault.Invalid, "%d", how))
 		}
 		f := FreedSpan{Span: readSpan(d), Peers: last, shared: how&sharedPiece != 0}
 		if how&samePeers == 0 {
@@ -104,7 +104,7 @@ func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
 		last = f.Peers
 		w.replaced = append(w.replaced, f)
 	}
-	return w, corrupt("unsynced commit", d.Done())
+	return w, wrapCorrupt("unsynced commit", d.Done())
 }
 
 // Limits of one MarkStable op: the parts that it reads, the pieces and missed peers in them, and the approximate number
@@ -122,18 +122,18 @@ const (
 	spanBytes = 26
 )
 
-func (a *opApplier) stable(op MarkStable) (Result, error) {
-	members, err := a.membership()
+func (a *opApplier) markStable(op MarkStable) (Result, error) {
+	members, err := a.loadMembers()
 	if err != nil {
 		return Result{}, err
 	}
 
-	marks := op.marks()
+	marks := op.highestMarks()
 	var synced []unsyncedCommitPart
 	looked := 0
 	freed := 0
 	more := false
-	err = scan(a.tx, prefix('v'), nil, func(k, v []byte) (bool, error) {
+	err = scan(a.tx, keyPrefix('v'), nil, func(k, v []byte) (bool, error) {
 		looked++
 		if looked > stableLook || freed >= stableFree {
 			more = true
@@ -159,7 +159,7 @@ func (a *opApplier) stable(op MarkStable) (Result, error) {
 			more = true
 			break
 		}
-		if err := a.miss(w, marks, members); err != nil {
+		if err := a.recordMissed(w, marks, members); err != nil {
 			return Result{}, err
 		}
 		whole, err := a.retirePart(w, room)
@@ -169,21 +169,21 @@ func (a *opApplier) stable(op MarkStable) (Result, error) {
 		more = more || !whole
 	}
 
-	keys, err := caughtUp(a.tx, marks, members, DropMax)
+	keys, err := caughtUpKeys(a.tx, marks, members, DropMax)
 	return Result{More: (more && len(synced) > 0) || len(keys) == DropMax}, a.deleteAll(keys, err)
 }
 
-// Settles reports whether op, applied to this state, would find commits that are synced now, or a peer that has synced
-// the data that it had missed.
-func (v *FullView) Settles(op MarkStable) (ripe bool, err error) {
+// WouldSettle reports whether op, applied to this state, would find commits that are synced now, or a peer that has
+// synced the data that it had missed.
+func (v *FullView) WouldSettle(op MarkStable) (ripe bool, err error) {
 	members, err := readMembers(v.r)
 	if err != nil {
 		return false, err
 	}
 
-	marks := op.marks()
+	marks := op.highestMarks()
 	looked := 0
-	err = scan(v.r, prefix('v'), nil, func(k, b []byte) (more bool, err error) {
+	err = scan(v.r, keyPrefix('v'), nil, func(k, b []byte) (more bool, err error) {
 		looked++
 		if looked > stableLook {
 			return false, nil
@@ -196,12 +196,12 @@ func (v *FullView) Settles(op MarkStable) (ripe bool, err error) {
 		return ripe, err
 	}
 
-	keys, err := caughtUp(v.r, marks, members, 1)
+	keys, err := caughtUpKeys(v.r, marks, members, 1)
 	return len(keys) > 0, err
 }
 
-// marks returns the highest mark of each peer.
-func (o MarkStable) marks() map[cluster.PeerID]uint64 {
+// highestMarks returns the highest mark of each peer.
+func (o MarkStable) highestMarks() map[cluster.PeerID]uint64 {
 	marks := map[cluster.PeerID]uint64{}
 	for _, m := range o.Marks {
 		marks[m.Peer] = max(marks[m.Peer], m.Index)
@@ -248,17 +248,19 @@ func (a *opApplier) retirePart(w unsyncedCommitPart, room int) (whole bool, err 
 	if err != nil {
 		return false, err
 	}
-	return whole, a.tx.Delete(unsyncedByIno(w.ino, w.index, w.op))
+	return whole, a.tx.Delete(unsyncedByInoKey(w.ino, w.index, w.op))
 }
 
-// confirm deletes the records of blocks that a peer has deleted.
-func (a *opApplier) confirm(op ConfirmFreed) (Result, error) {
-	keys, more, err := a.some(freedOf(op.Peer), nil, func(k []byte) bool { return number(k, 22) <= op.Index })
+// confirmFreed deletes the records of blocks that a peer has deleted.
+func (a *opApplier) confirmFreed(op ConfirmFreed) (Result, error) {
+	keys, more, err := a.firstKeys(freedPrefix(op.Peer), nil, func(k []byte) bool {
+		return uint64At(k, 22) <= op.Index
+	})
 	return Result{More: more}, a.deleteAll(keys, err)
 }
 
-// some returns up to DropMax keys with a prefix while they satisfy ok, and whether there are more.
-func (a *opApplier) some(prefix, from []byte, ok func(k []byte) bool) (keys [][]byte, more bool, err error) {
+// firstKeys returns up to DropMax keys with a prefix while they satisfy ok, and whether there are more.
+func (a *opApplier) firstKeys(prefix, from []byte, ok func(k []byte) bool) (keys [][]byte, more bool, err error) {
 	err = a.tx.Scan(prefix, from, func(k, _ []byte) bool {
 		if !ok(k) {
 			return false

@@ -146,7 +146,7 @@ func decodeStripe(id blockstore.ID, b []byte) (Stripe, error) {
 		err = d.Done()
 	}
 	s.ID = id
-	return s, corrupt("stripe", err)
+	return s, wrapCorrupt("stripe", err)
 }
 
 // striped reports whether rec names a span of a shard.
@@ -169,8 +169,8 @@ type loadedStripe struct {
 	was *Stripe // its stored state; nil if it is new
 }
 
-// stripe returns the stripe that contains a shard, or nil.
-func (a *opApplier) stripe(shard blockstore.ID) (*loadedStripe, error) {
+// loadStripe returns the stripe that contains a shard, or nil.
+func (a *opApplier) loadStripe(shard blockstore.ID) (*loadedStripe, error) {
 	id := placement.ShardOf(shard, 0)
 	if s := a.stripes[id]; s != nil {
 		return s, nil
@@ -182,11 +182,11 @@ func (a *opApplier) stripe(shard blockstore.ID) (*loadedStripe, error) {
 
 	s := &loadedStripe{Stripe: old, was: &old}
 	s.Peers = slices.Clone(old.Peers)
-	a.keepStripe(s)
+	a.cacheStripe(s)
 	return s, nil
 }
 
-func (a *opApplier) keepStripe(s *loadedStripe) {
+func (a *opApplier) cacheStripe(s *loadedStripe) {
 	if a.stripes == nil {
 		a.stripes = map[blockstore.ID]*loadedStripe{}
 	}
@@ -194,25 +194,25 @@ func (a *opApplier) keepStripe(s *loadedStripe) {
 	a.load += keyBytes + 20*len(s.Peers)
 }
 
-// leaveShard records that no file names some blocks of a shard any more. The blocks stay until nothing of the stripe is
-// named, because other shards are rebuilt from them.
-func (a *opApplier) leaveShard(gone blockstore.Span) error {
-	s, err := a.stripe(gone.Extent)
+// releaseShardBlocks records that no file names some blocks of a shard any more. The blocks stay until nothing of the
+// stripe is named, because other shards are rebuilt from them.
+func (a *opApplier) releaseShardBlocks(gone blockstore.Span) error {
+	s, err := a.loadStripe(gone.Extent)
 	if err != nil {
 		return err
 	}
 	if s == nil || s.Live < gone.Count {
 		err = fault.New("free", fault.Invalid, "%v has fewer than %d live blocks", gone.Extent, gone.Count)
-		return corrupt("stripe", err)
+		return wrapCorrupt("stripe", err)
 	}
 
 	s.Live -= gone.Count
 	if s.Live == 0 {
 		for i, p := range s.Peers {
-			a.free(s.Shard(i).Span, []cluster.PeerID{p})
+			a.freeSpan(s.Shard(i).Span, []cluster.PeerID{p})
 		}
 		for i := 0; i < int(s.Data) && err == nil; i++ {
-			err = a.release(s.Shard(i).Span, s.Far)
+			err = a.releaseRefs(s.Shard(i).Span, s.Far)
 		}
 	}
 	return err
@@ -254,24 +254,24 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 	}
 
 	for _, p := range s.Peers {
-		if err := a.member(p); err != nil {
+		if err := a.checkMember(p); err != nil {
 			return err
 		}
 	}
 
-	if old, err := a.stripe(s.ID); err != nil {
+	if old, err := a.loadStripe(s.ID); err != nil {
 		return err
 	} else if old != nil {
 		return fault.New("pack", fault.Exist, "the stripe %v", s.ID)
 	}
 
-	a.keepStripe(s)
-	leftOut, err := a.farWithout(op.Stripe)
+	a.cacheStripe(s)
+	leftOut, err := a.farPeersWithoutCopy(op.Stripe)
 	if err != nil {
 		return err
 	}
 	for _, p := range op.Pieces {
-		if err := a.stripeOne(s, p, leftOut); err != nil {
+		if err := a.stripePiece(s, p, leftOut); err != nil {
 			return err
 		}
 	}
@@ -300,9 +300,9 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 // Sparse reports whether less than half of s is live, so that rewriting it is worth the cost.
 func (s *Stripe) Sparse() bool { return striping.IsSparse(s.Live, s.Data, s.Blocks) }
 
-// member refuses a peer that is no member, or whose replicas do not count any more.
-func (a *opApplier) member(p cluster.PeerID) error {
-	members, err := a.membership()
+// checkMember refuses a peer that is no member, or whose replicas do not count any more.
+func (a *opApplier) checkMember(p cluster.PeerID) error {
+	members, err := a.loadMembers()
 	if err == nil && !isMember(members, p) {
 		err = fault.New("stripe", fault.Stale, "%s is no member any more", p.Short())
 	}
@@ -326,21 +326,22 @@ func checkPacked(pieces []PackedPiece, room uint64) error {
 	return nil
 }
 
-// packable returns the file and the record of a piece. The file is nil if the piece has changed, or may be about to.
-func (a *opApplier) packable(p PackedPiece) (*loadedInode, mapRecord, error) {
-	n, err := a.node(p.Ino)
+// loadUnchangedPiece returns the file and the record of a piece. The file is nil if the piece has changed, or may be
+// about to.
+func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, mapRecord, error) {
+	n, err := a.loadInode(p.Ino)
 	if err != nil || n == nil || n.Type != File || n.DelegatedTo != 0 {
 		return nil, mapRecord{}, err
 	}
-	cs, err := loadCuts(a.tx, &n.Inode)
+	cs, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return nil, mapRecord{}, err
 	}
 
 	old := extent.Extent{Off: p.Off, Span: p.Span, Tail: p.Tail}
-	rec, ok, err := a.record(n.Ino, old.End())
-	if err != nil || !ok || rec.Off != p.Off || rec.Span != p.Span || rec.Tail != p.Tail || cs.doomed(rec) ||
-		rec.farOnly() {
+	rec, ok, err := a.loadRecord(n.Ino, old.End())
+	if err != nil || !ok || rec.Off != p.Off || rec.Span != p.Span || rec.Tail != p.Tail || cs.isDoomed(rec) ||
+		rec.isFarOnly() {
 		return nil, rec, err
 	}
 
@@ -350,20 +351,20 @@ func (a *opApplier) packable(p PackedPiece) (*loadedInode, mapRecord, error) {
 	return n, rec, nil
 }
 
-// stripeOne makes a file name s for one of its pieces, if it has not changed and no peer in leftOut has it.
-func (a *opApplier) stripeOne(s *loadedStripe, p PackedPiece, leftOut []cluster.PeerID) error {
-	n, rec, err := a.packable(p)
+// stripePiece makes a file name s for one of its pieces, if it has not changed and no peer in leftOut has it.
+func (a *opApplier) stripePiece(s *loadedStripe, p PackedPiece, leftOut []cluster.PeerID) error {
+	n, rec, err := a.loadUnchangedPiece(p)
 	if err != nil || n == nil {
 		return err
 	}
-	if have, err := a.wholeCopies(rec); err != nil || len(without(have, leftOut)) < len(have) {
+	if have, err := a.wholeCopies(rec); err != nil || len(withoutPeers(have, leftOut)) < len(have) {
 		return err
 	}
 
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}
-	if err := a.freeBlocks(rec.freed()); err != nil {
+	if err := a.freeBlocks(rec.toFreedSpan()); err != nil {
 		return err
 	}
 
@@ -382,7 +383,7 @@ func (a *opApplier) stripeOne(s *loadedStripe, p PackedPiece, leftOut []cluster.
 			next.Tail = rec.Tail
 		}
 
-		if err := a.hold(next.Span, next.holders()); err != nil {
+		if err := a.addRefs(next.Span, next.holders()); err != nil {
 			return err
 		}
 		if err := a.addRecord(n, next); err != nil {
@@ -396,7 +397,7 @@ func (a *opApplier) stripeOne(s *loadedStripe, p PackedPiece, leftOut []cluster.
 
 // isUnsynced reports whether a file has unsynced commits.
 func isUnsynced(r stateReader, ino Ino) (waits bool, err error) {
-	err = r.Scan(unsyncedOf(ino), nil, func(_, _ []byte) bool {
+	err = r.Scan(unsyncedPrefix(ino), nil, func(_, _ []byte) bool {
 		waits = true
 		return false
 	})
@@ -404,10 +405,10 @@ func isUnsynced(r stateReader, ino Ino) (waits bool, err error) {
 }
 
 func (a *opApplier) moveShard(op MoveShard) error {
-	if err := a.member(op.To); err != nil {
+	if err := a.checkMember(op.To); err != nil {
 		return err
 	}
-	s, err := a.stripe(op.Shard)
+	s, err := a.loadStripe(op.Shard)
 	if err != nil {
 		return err
 	}
@@ -419,7 +420,7 @@ func (a *opApplier) moveShard(op MoveShard) error {
 
 	s.Peers[i] = op.To
 	whole := s.Shard(i)
-	a.free(whole.Span, []cluster.PeerID{op.From})
+	a.freeSpan(whole.Span, []cluster.PeerID{op.From})
 	a.ch.Added = append(a.ch.Added, MapEntry{Striped, whole})
 	return nil
 }
@@ -432,8 +433,8 @@ type stripeBucket struct {
 	blocks       uint64 // blocks on each of the peers
 }
 
-// state returns the number of shards on members, and the number that there should be.
-func (b stripeBucket) state(members []cluster.PeerID) (have, want int) {
+// shardCounts returns the number of shards on members, and the number that there should be.
+func (b stripeBucket) shardCounts(members []cluster.PeerID) (have, want int) {
 	for _, p := range b.peers {
 		if isMember(members, p) {
 			have++
@@ -442,32 +443,32 @@ func (b stripeBucket) state(members []cluster.PeerID) (have, want int) {
 	return have, int(b.data) + int(b.parity)
 }
 
-// lacking returns the size of n shards of each stripe.
-func (b stripeBucket) lacking(n int) DataAmount {
+// shardsSize returns the size of n shards of each stripe.
+func (b stripeBucket) shardsSize(n int) DataAmount {
 	return DataAmount{Extents: b.n * uint64(n), Blocks: b.blocks * uint64(n)}
 }
 
-func stripesKey(s *Stripe) []byte {
-	b := append(prefix('j'), s.Data, s.Parity)
+func stripeBucketKey(s *Stripe) []byte {
+	b := append(keyPrefix('j'), s.Data, s.Parity)
 	for _, p := range append(sortPeers(slices.Clone(s.Peers)), s.Far...) {
 		b = append(b, p[:]...)
 	}
 	return b
 }
 
-func eachStripes(r stateReader, fn func(stripeBucket)) error {
-	return scan(r, prefix('j'), nil, func(k, v []byte) (more bool, err error) {
+func eachStripeBucket(r stateReader, fn func(stripeBucket)) error {
+	return scan(r, keyPrefix('j'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
 		g, peers := splitBucketKey(k)
 		n := min(len(peers), int(g.Data)+int(g.Parity))
 		fn(stripeBucket{data: g.Data, parity: g.Parity, peers: peers[:n:n], far: peers[n:], n: d.Uint(),
 			blocks: d.Uint()})
-		return true, corrupt("stripes", d.Done())
+		return true, wrapCorrupt("stripes", d.Done())
 	})
 }
 
 // addStripe counts n stripes (1, or -1 as an unsigned number) like s.
-func (c *counterDelta) addStripe(s *Stripe, n uint64) { c.addTo(stripesKey(s), n, s.Blocks) }
+func (c *counterDelta) addStripe(s *Stripe, n uint64) { c.addTo(stripeBucketKey(s), n, s.Blocks) }
 
 // Stripe returns the stripe that contains a shard, and whether there is one.
 func (v *FullView) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
@@ -480,15 +481,16 @@ func (v *FullView) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
 	return v.stripe, true, nil
 }
 
-// locate adds the peers of the stripes to the striped extents of m, because the records of files do not have them.
-func (v *FullView) locate(m extent.Map) error {
+// fillStripePeers adds the peers of the stripes to the striped extents of m, because the records of files do not have
+// them.
+func (v *FullView) fillStripePeers(m extent.Map) error {
 	for i := range m {
 		if !m[i].Location.IsStriped() {
 			continue
 		}
 		s, ok, err := v.Stripe(m[i].Span.Extent)
 		if err == nil && !ok {
-			err = corrupt("extent", fault.New("locate", fault.Invalid, "no stripe %v", m[i].Span.Extent))
+			err = wrapCorrupt("extent", fault.New("locate", fault.Invalid, "no stripe %v", m[i].Span.Extent))
 		}
 		if err != nil {
 			return err
@@ -507,7 +509,7 @@ func (v *FullView) eachStripe(
 	done = true
 	from := stripeKey(after.Stripe)
 
-	err = scan(v.r, prefix('e'), from, func(k, b []byte) (more bool, err error) {
+	err = scan(v.r, keyPrefix('e'), from, func(k, b []byte) (more bool, err error) {
 		id := blockstore.ID{}
 		copy(id[:], k[2:])
 		if id == after.Stripe {

@@ -75,7 +75,7 @@ func (w *world) moveShard() {
 	}
 	s := list[w.r.IntN(len(list))]
 	i := w.r.IntN(3)
-	to := without(w.peers, s.Peers)[0]
+	to := withoutPeers(w.peers, s.Peers)[0]
 	e := s.Shard(i)
 	if w.held[held{to, e.Span.Extent, 0}] {
 		return
@@ -250,8 +250,8 @@ func TestFailuresThatAStripeSurvives(t *testing.T) {
 		{d.peers[2:3], 1, 0, 1, 0},
 		{d.peers[1:3], 2, 2, 0, 1},
 	} {
-		stay := without(d.peers, c.gone)
-		p, err := v.Without(c.gone, stay)
+		stay := withoutPeers(d.peers, c.gone)
+		p, err := v.EffectOfRemoving(c.gone, stay)
 		if err != nil || p.Held.Extents != c.held || p.Only.Extents != c.only {
 			t.Errorf("without %v: %+v %v", c.gone, p, err)
 		}

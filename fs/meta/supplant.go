@@ -19,9 +19,11 @@ type LinkAndReplace struct {
 
 func (LinkAndReplace) kind() *opKind { return supplantOp }
 
-var supplantOp = describe(opSpec[LinkAndReplace]{
+var supplantOp = registerOp(opSpec[LinkAndReplace]{
 	number: 180, name: "supplant", level: level.WayBack, OpTraits: OpTraits{Naming, NeedsRoom, Proposed},
-	sender: users, userMay: func(a *opApplier, o LinkAndReplace) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
+	sender: users, userMay: func(a *opApplier, o LinkAndReplace) (bool, error) {
+		return a.mayRemoveName(o.Dir, o.Name)
+	},
 	touches: func(o LinkAndReplace) TouchedInodes {
 		return TouchedInodes{Inos: []Ino{o.Ino}, Old: []NameInDir{{o.Dir, o.Name}}, Overwrites: o.Over}
 	},
@@ -31,11 +33,11 @@ var supplantOp = describe(opSpec[LinkAndReplace]{
 		wire.String(f, &o.Via, nameLimit)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain((*opApplier).supplant),
+	apply: withoutResult((*opApplier).linkAndReplace),
 })
 
-func (a *opApplier) supplant(op LinkAndReplace) error {
-	n, err := a.file(op.Ino)
+func (a *opApplier) linkAndReplace(op LinkAndReplace) error {
+	n, err := a.requireInode(op.Ino)
 	if err != nil {
 		return err
 	}

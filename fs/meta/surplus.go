@@ -16,14 +16,14 @@ func (v *FullView) Surplus(leave []cluster.PeerID) (a DataAmount, err error) {
 		return a, err
 	}
 	err = eachBucket(v.r, func(b replicaBucket) {
-		if n := uint64(surplus(j, b.goal, j.Verdict(b.goal, b.peers), b.peers, leave)); n > 0 {
-			a.plus(DataAmount{b.extents * n, b.blocks * n})
+		if n := uint64(surplusCopies(j, b.goal, j.Verdict(b.goal, b.peers), b.peers, leave)); n > 0 {
+			a.addAmount(DataAmount{b.extents * n, b.blocks * n})
 		}
 	})
 	return a, err
 }
 
-func surplus(
+func surplusCopies(
 	j *placement.SafetyJudge, g placement.RedundancyGoal, v placement.Verdict, holders, leave []cluster.PeerID,
 ) (n int) {
 	if v.Have < v.Want || (v.Late > 0 && j.NeedsFar(g)) {
@@ -51,7 +51,7 @@ func (v *FullView) SurplusIn(
 	var found []repairCandidate
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
 		verdict := j.Verdict(rec.goal, rec.Location.Peers)
-		if !rec.farOnly() && surplus(j, rec.goal, verdict, rec.Location.Peers, leave) > 0 {
+		if !rec.isFarOnly() && surplusCopies(j, rec.goal, verdict, rec.Location.Peers, leave) > 0 {
 			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
 		}
 	})
@@ -74,7 +74,7 @@ func (v *FullView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err 
 	if err != nil {
 		return nil, 0, err
 	}
-	cs, err := loadCuts(v.r, &file)
+	cs, err := loadTruncations(v.r, &file)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -82,7 +82,7 @@ func (v *FullView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err 
 	var shards extent.Map
 	err = scanRecords(v.r, &file, 0, func(rec mapRecord) bool {
 		switch verdict := j.Verdict(rec.goal, rec.Location.Peers); {
-		case rec.Inline != "" || cs.doomed(rec) || rec.farOnly():
+		case rec.Inline != "" || cs.isDoomed(rec) || rec.isFarOnly():
 		case rec.striped():
 			shards = append(shards, rec.Extent)
 		case verdict.Repairable:
@@ -94,7 +94,7 @@ func (v *FullView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err 
 	})
 
 	if err == nil {
-		err = v.locate(shards)
+		err = v.fillStripePeers(shards)
 	}
 	for _, e := range shards {
 		if j.Verdict(file.Layout.GoalOf(e.Location), e.Location.Peers).Crowded > 0 {
@@ -115,7 +115,7 @@ func (v *FullView) SharedIn(
 
 	var found []repairCandidate
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
-		if rec.shared && !rec.striped() && !rec.farOnly() {
+		if rec.shared && !rec.striped() && !rec.isFarOnly() {
 			found = append(found, repairCandidate{UnderReplicated{Ino: ino, Extent: rec.Extent}, rec})
 		}
 	})

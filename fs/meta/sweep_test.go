@@ -9,7 +9,7 @@ import (
 
 func init() {
 	meta.SweepKeeps = func(v *meta.FullView, s blockstore.Span, n blockstore.ExtentOwner) bool {
-		named, err := repair.Names(v, []pool.OrphanReplica{{Span: s, Note: n}})
+		named, err := repair.AreReferenced(v, []pool.OrphanReplica{{Span: s, Note: n}})
 		if err != nil {
 			panic(err)
 		}

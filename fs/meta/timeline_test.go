@@ -128,7 +128,7 @@ func (w *timeline) end() {
 	w.settle()
 	for k := range w.dump() {
 		if strings.IndexByte("HYTQy", k[1]) >= 0 || (k[1] == 'S' && len(k) > 2) || slotOfKey([]byte(k)) != live ||
-			(k[1] == 'R' && w.m.files[Ino(number([]byte(k), 2))] == nil) {
+			(k[1] == 'R' && w.m.files[Ino(uint64At([]byte(k), 2))] == nil) {
 			w.t.Fatalf("%q is left", k)
 		}
 	}
@@ -262,7 +262,7 @@ func (w *timeline) restore() {
 	src := inos[w.r.IntN(len(inos))]
 	if data := c.files[src].data; len(data) > 0 {
 		w.both(SetAttr{Ino: dst, Mask: SetSize})
-		if w.allowed(CloneRange{Src: c.slot.of(src), Dst: dst, N: int64(len(data))}) {
+		if w.allowed(CloneRange{Src: c.slot.inoOf(src), Dst: dst, N: int64(len(data))}) {
 			w.m.files[dst].data = slices.Clone(data)
 		}
 	}
@@ -272,7 +272,7 @@ func (w *timeline) restore() {
 func (w *timeline) maps() (list []Ino) {
 	v := w.view()
 	defer v.Close()
-	return slices.Compact(must(v.inos(prefix('x'), nil, 2, 1<<20)))
+	return slices.Compact(must(v.scanInos(keyPrefix('x'), nil, 2, 1<<20)))
 }
 
 // rewrite joins adjacent pieces of a file or a shadow, as one new extent or in a stripe.
@@ -351,17 +351,17 @@ func (w *timeline) compareSnapshots() {
 	v := w.view()
 	defer v.Close()
 	for _, c := range w.copies {
-		if top := must(v.Lookup(shelves.of(c.Dir), c.Name)); top.Ino != c.Root() {
+		if top := must(v.Lookup(shelves.inoOf(c.Dir), c.Name)); top.Ino != c.Root() {
 			w.t.Fatalf("snapshot %d is at %x", c.Number, top.Ino)
 		}
 		w.compareExcluded(v, c)
 		for i, f := range c.files {
-			ino := c.slot.of(i)
+			ino := c.slot.inoOf(i)
 			n := must(v.Stat(ino))
 			w.compareXattrs(v, ino, f)
 			names := map[string]Ino{}
 			for _, e := range must(v.Entries(ino, 0, 100)) {
-				names[e.Name] = Live(e.Inode.Ino)
+				names[e.Name] = LiveIno(e.Inode.Ino)
 				if must(v.Lookup(ino, e.Name)).Ino != e.Inode.Ino {
 					w.t.Fatalf("snapshot %d: %q is listed as another inode", c.Number, e.Name)
 				}
@@ -403,7 +403,7 @@ func (w *timeline) comparePath(v *FullView, c copied, i Ino) {
 		}
 	}
 	find(c.Dir, "/top/.snapshots/"+c.Name)
-	if got := must(v.Path(c.slot.of(i))); !slices.Contains(want, got) && (got != "" || c.backlinked) {
+	if got := must(v.Path(c.slot.inoOf(i))); !slices.Contains(want, got) && (got != "" || c.backlinked) {
 		w.t.Fatalf("snapshot %d: inode %d has the path %q, want one of %q", c.Number, i, got, want)
 	}
 }
@@ -426,7 +426,7 @@ func (w *timeline) checkNothingIsKept() {
 	shown := map[place]bool{}
 	for _, c := range w.copies {
 		for i := range c.files {
-			for _, e := range w.extents(c.slot.of(i)) {
+			for _, e := range w.extents(c.slot.inoOf(i)) {
 				shown[place{i, e.Off, e.Span}] = true
 			}
 		}
@@ -444,7 +444,7 @@ func (w *timeline) checkNothingIsKept() {
 	v := w.view()
 	before := w.usage().Blocks
 	oldest := w.copies[0]
-	held := must(v.Held([]Snapshot{oldest.Snapshot}))
+	held := must(v.BytesHeldBy([]Snapshot{oldest.Snapshot}))
 	v.Close()
 	w.do(DropSnapshot{Dir: oldest.Dir, Name: oldest.Name})
 	w.copies = w.copies[1:]

@@ -46,8 +46,8 @@ func readTrashMarks(d *wire.Reader) trashMarks {
 // InTrash reports whether only the trash keeps n.
 func (n *Inode) InTrash() bool { return n.Nlink == 0 && n.trash.entries > 0 }
 
-// Orphan reports whether n has no name and is not in the trash. It is deleted once no mount has it open.
-func (n *Inode) Orphan() bool { return n.Nlink == 0 && n.trash.entries == 0 }
+// IsOrphan reports whether n has no name and is not in the trash. It is deleted once no mount has it open.
+func (n *Inode) IsOrphan() bool { return n.Nlink == 0 && n.trash.entries == 0 }
 
 // TrashEntries returns how many entries of the trash name n.
 func (n *Inode) TrashEntries() uint32 { return n.trash.entries }
@@ -77,12 +77,12 @@ func (k TrashKey) Compare(o TrashKey) int {
 }
 
 func (k TrashKey) encode() []byte {
-	b := binary.BigEndian.AppendUint32(prefix('T'), uint32(k.Keep))
-	return binary.BigEndian.AppendUint32(be(b, k.Index), k.Op)
+	b := binary.BigEndian.AppendUint32(keyPrefix('T'), uint32(k.Keep))
+	return binary.BigEndian.AppendUint32(appendUint64(b, k.Index), k.Op)
 }
 
 func readTrashKey(k []byte) TrashKey {
-	return TrashKey{TrashRetention(binary.BigEndian.Uint32(k[2:])), number(k, 6), binary.BigEndian.Uint32(k[14:])}
+	return TrashKey{TrashRetention(binary.BigEndian.Uint32(k[2:])), uint64At(k, 6), binary.BigEndian.Uint32(k[14:])}
 }
 
 // TrashEntry is an entry of the trash: a removed name. Its directory is in the tree, or stays in the trash at least as
@@ -119,7 +119,7 @@ func (e *TrashEntry) encode() []byte {
 		uint64(e.DirUID), uint64(e.DirGID), uint64(e.DirMode))
 	b = wire.AppendInt(wire.AppendInt(b, int64(e.Time)), int64(e.Uptime))
 	b = wire.AppendBool(b, e.inherited)
-	if e.Origin.recorded() {
+	if e.Origin.isRecorded() {
 		b[0] |= hasOrigin
 		b = append(wire.AppendUint(b, uint64(e.Origin.Removal)), byte(e.Origin.Kind))
 	}
@@ -133,7 +133,7 @@ func (e *TrashEntry) encode() []byte {
 	return append(b, e.Name...)
 }
 
-func decodeTrashed(key TrashKey, b []byte) (TrashEntry, error) {
+func decodeTrashEntry(key TrashKey, b []byte) (TrashEntry, error) {
 	d := wire.NewReader(b)
 	e := TrashEntry{Key: key, Type: InodeType(d.Byte()), Ino: Ino(d.Uint()), NameInDir: NameInDir{Dir: Ino(d.Uint())},
 		DirUID: d.Uint32(), DirGID: d.Uint32(), DirMode: d.Uint32(), Time: Time(d.Int()),
@@ -148,15 +148,15 @@ func decodeTrashed(key TrashKey, b []byte) (TrashEntry, error) {
 	}
 	e.Type, e.indexed = e.Type&^isIndexed, e.Type&isIndexed != 0
 	e.Name = string(d.Rest())
-	return e, corrupt("trash entry", d.Err())
+	return e, wrapCorrupt("trash entry", d.Err())
 }
 
-func getTrashed(r stateReader, key TrashKey) (TrashEntry, bool, error) {
+func getTrashEntry(r stateReader, key TrashKey) (TrashEntry, bool, error) {
 	b, ok, err := r.Get(key.encode())
 	if err != nil || !ok {
 		return TrashEntry{}, false, err
 	}
-	e, err := decodeTrashed(key, b)
+	e, err := decodeTrashEntry(key, b)
 	return e, err == nil, err
 }
 
@@ -186,11 +186,11 @@ func (t *TrashState) Bytes() int64 { return int64(t.Blocks) * blockstore.Size }
 // trashRule is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
 type trashRule uint64
 
-func (r trashRule) keep() TrashRetention { return TrashRetention(max(r, 1) - 1) }
+func (r trashRule) retention() TrashRetention { return TrashRetention(max(r, 1) - 1) }
 
 var trashStateKey = []byte{tag, 'z'}
 
-func ruleKey(dir Ino) []byte { return be(prefix('R'), uint64(dir)) }
+func ruleKey(dir Ino) []byte { return appendUint64(keyPrefix('R'), uint64(dir)) }
 
 func (t *TrashState) encode() []byte {
 	b := appendUints(make([]byte, 0, 64), t.Entries, t.Blocks, uint64(t.root), t.rules)
@@ -218,12 +218,12 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	if d.Len() > 0 {
 		t.WantedLoan = d.Int()
 	}
-	return t, corrupt("trash", cmp.Or(err, d.Done()))
+	return t, wrapCorrupt("trash", cmp.Or(err, d.Done()))
 }
 
 func readRule(r stateReader, dir Ino) (trashRule, error) {
 	b, _, err := r.Get(ruleKey(dir))
-	return trashRule(number(b, 0)), err
+	return trashRule(uint64At(b, 0)), err
 }
 
 // ruleFor returns the rule of dir or of the nearest directory above it, and that directory. It loads no inode into an
@@ -279,34 +279,34 @@ func (a *opApplier) writeTrash() error {
 
 // putInTrash gives a name of n that has just left dir an entry of the trash, if a rule asks for that.
 func (a *opApplier) putInTrash(n, dir *loadedInode, e TrashEntry) error {
-	fleeting, err := a.fleeting(n, dir, &e)
+	fleeting, err := a.isShortLived(n, dir, &e)
 	if err != nil {
 		return err
 	}
 
-	keep, err := a.keepIn(&dir.Inode, fleeting)
+	keep, err := a.retentionIn(&dir.Inode, fleeting)
 	keep = max(keep, n.trash.longest) // the paths of other entries lead through a directory
 	if err != nil || keep == 0 {
 		return err
 	}
-	return a.addEntry(n, &dir.Inode, e, keep)
+	return a.addTrashEntry(n, &dir.Inode, e, keep)
 }
 
-// keepIn returns the time for which the rules keep a new entry of dir.
-func (a *opApplier) keepIn(dir *Inode, fleeting bool) (TrashRetention, error) {
+// retentionIn returns the time for which the rules keep a new entry of dir.
+func (a *opApplier) retentionIn(dir *Inode, fleeting bool) (TrashRetention, error) {
 	t, err := a.trashState()
 	if err != nil {
 		return 0, err
 	}
 	r, _, err := t.ruleFor(a.tx, *dir)
 	if fleeting {
-		return min(r.keep(), BriefKeep), err
+		return min(r.retention(), BriefKeep), err
 	}
-	return r.keep(), err
+	return r.retention(), err
 }
 
-// addEntry stores an entry for n. It fills in the fields of e that follow from n, dir and the op.
-func (a *opApplier) addEntry(n *loadedInode, dir *Inode, e TrashEntry, keep TrashRetention) error {
+// addTrashEntry stores an entry for n. It fills in the fields of e that follow from n, dir and the op.
+func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, keep TrashRetention) error {
 	t, err := a.trashState()
 	if err != nil {
 		return err
@@ -328,13 +328,13 @@ func (a *opApplier) addEntry(n *loadedInode, dir *Inode, e TrashEntry, keep Tras
 	e.DirGID = dir.GID
 	e.DirMode = dir.Mode
 	e.inherited = n.Layout.Redundancy() == dir.Layout.Redundancy()
-	return a.storeEntry(dir, e, n.Blocks)
+	return a.storeTrashEntry(dir, e, n.Blocks)
 }
 
-// storeEntry writes the keys of an entry of dir, whose inode has so many blocks.
-func (a *opApplier) storeEntry(dir *Inode, e TrashEntry, blocks uint64) error {
+// storeTrashEntry writes the keys of an entry of dir, whose inode has so many blocks.
+func (a *opApplier) storeTrashEntry(dir *Inode, e TrashEntry, blocks uint64) error {
 	if dir.trash.longest < e.Key.Keep {
-		if err := a.amend(dir.Ino, func(d *Inode) { d.trash.longest = e.Key.Keep }); err != nil {
+		if err := a.amendHiddenMarks(dir.Ino, func(d *Inode) { d.trash.longest = e.Key.Keep }); err != nil {
 			return err
 		}
 	}
@@ -355,11 +355,11 @@ func (a *opApplier) takeFromTrash(n *loadedInode, e TrashEntry) error {
 	t.Entries--
 	n.trash.entries--
 	n.dirty = true
-	return a.deleteEntry(e)
+	return a.deleteTrashEntry(e)
 }
 
-// deleteEntry deletes the keys of an entry.
-func (a *opApplier) deleteEntry(e TrashEntry) error {
+// deleteTrashEntry deletes the keys of an entry.
+func (a *opApplier) deleteTrashEntry(e TrashEntry) error {
 	f, err := a.asFallback(e)
 	if f != nil {
 		err = a.loseFallback(f)
@@ -368,15 +368,15 @@ func (a *opApplier) deleteEntry(e TrashEntry) error {
 		return err
 	}
 	if e.IsVersion() {
-		if err := a.tx.Delete(overwrittenKey(e.Key)); err != nil {
+		if err := a.tx.Delete(versionIndexKey(e.Key)); err != nil {
 			return err
 		}
 	}
 	return a.tx.Delete(e.Key.encode())
 }
 
-// setRule replaces the rule of a directory.
-func (a *opApplier) setRule(dir Ino, r trashRule) error {
+// setTrashRule replaces the rule of a directory.
+func (a *opApplier) setTrashRule(dir Ino, r trashRule) error {
 	t, err := a.trashState()
 	switch {
 	case err != nil || (r == 0 && t.rules == 0 && dir != Root):
@@ -396,5 +396,5 @@ func (a *opApplier) setRule(dir Ino, r trashRule) error {
 	case was == 0:
 		t.rules++
 	}
-	return a.tx.Set(ruleKey(dir), be(nil, uint64(r)))
+	return a.tx.Set(ruleKey(dir), appendUint64(nil, uint64(r)))
 }

@@ -34,10 +34,10 @@ func (o *DenyRoom) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.Seen)
 }
 
-var denyRoomOp = describe(opSpec[DenyRoom]{
+var denyRoomOp = registerOp(opSpec[DenyRoom]{
 	number: 170, name: "deny room", level: level.WayBack, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *DenyRoom) { o.fields(f) },
-	apply: plain(func(a *opApplier, o DenyRoom) error {
+	apply: withoutResult(func(a *opApplier, o DenyRoom) error {
 		return a.tx.Set(denialKey, wire.AppendFields(nil, o.fields))
 	}),
 })
@@ -55,5 +55,5 @@ func (v *FullView) LastDenial() (o DenyRoom, err error) {
 		return o, err
 	}
 	err = wire.ReadFields(b, o.fields)
-	return o, corrupt("denial", err)
+	return o, wrapCorrupt("denial", err)
 }

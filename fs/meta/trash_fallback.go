@@ -43,21 +43,22 @@ type SaveFallback struct {
 	Held []TrashKey
 }
 
-// Doubts reports whether the present contents of f's file may be the fragment of a killed program, so that the next
-// save must keep both. A large fragment would leave that save too little to borrow.
-func (f *SaveFallback) Doubts(file *Inode) bool {
+// MayBeFragment reports whether the present contents of f's file may be the fragment of a killed program, so that the
+// next save must keep both. A large fragment would leave that save too little to borrow.
+func (f *SaveFallback) MayBeFragment(file *Inode) bool {
 	return file.Size < f.Bytes && file.Size <= FallbackMax/2
 }
 
-// Outlasts reports whether f also serves the next save of its file, whose present contents are not worth a fallback.
-func (f *SaveFallback) Outlasts(file *Inode) bool {
+// ServesNextSave reports whether f also serves the next save of its file, whose present contents are not worth a
+// fallback.
+func (f *SaveFallback) ServesNextSave(file *Inode) bool {
 	return file.Size == 0 || (f.State == SaveFailed && file.DataGen <= f.Index)
 }
 
 // OldSize returns the size of the longest text that f keeps.
 func (f *SaveFallback) OldSize() int64 { return max(f.Bytes, f.EarlierBytes) }
 
-func fallbackKey(file Ino) []byte { return be(prefix('O'), uint64(file)) }
+func fallbackKey(file Ino) []byte { return appendUint64(keyPrefix('O'), uint64(file)) }
 
 func (f *SaveFallback) fields(w *wire.FieldCodec) {
 	trashKeyFields(w, &f.Key)
@@ -79,7 +80,7 @@ func decodeFallback(file Ino, b []byte) (*SaveFallback, error) {
 	f := &SaveFallback{File: file}
 	d := wire.NewReader(b)
 	f.fields(d.Fields())
-	return f, corrupt("fallback", d.Done())
+	return f, wrapCorrupt("fallback", d.Done())
 }
 
 func getFallback(r stateReader, file Ino) (*SaveFallback, error) {
@@ -106,8 +107,8 @@ func (v *FullView) FallbackOf(file Ino) (*SaveFallback, error) { return getFallb
 
 // EachFallback calls fn for the fallbacks of all files.
 func (v *FullView) EachFallback(fn func(*SaveFallback)) error {
-	return scan(v.r, prefix('O'), nil, func(k, b []byte) (bool, error) {
-		f, err := decodeFallback(Ino(number(k, 2)), b)
+	return scan(v.r, keyPrefix('O'), nil, func(k, b []byte) (bool, error) {
+		f, err := decodeFallback(Ino(uint64At(k, 2)), b)
 		if err == nil {
 			fn(f)
 		}
@@ -126,7 +127,7 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 		return err
 	}
 
-	retry := f != nil && (f.Outlasts(&n.Inode) || (op.Mask&SavingAgain != 0 && f.Peer == a.c.Peer))
+	retry := f != nil && (f.ServesNextSave(&n.Inode) || (op.Mask&SavingAgain != 0 && f.Peer == a.c.Peer))
 	switch {
 	case retry:
 	case version == (TrashKey{}) || n.Size > FallbackMax:
@@ -136,7 +137,7 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 	default:
 		last := f
 		f = &SaveFallback{File: n.Ino, Key: version, Bytes: n.Size}
-		if last != nil && last.Doubts(&n.Inode) {
+		if last != nil && last.MayBeFragment(&n.Inode) {
 			f.Earlier = last.Key
 			f.EarlierBytes = last.Bytes
 		}
@@ -174,7 +175,7 @@ const EndSavesMax = 256
 
 func (EndSaves) kind() *opKind { return endSavesOp }
 
-var endSavesOp = describe(opSpec[EndSaves]{
+var endSavesOp = registerOp(opSpec[EndSaves]{
 	number: 160, name: "end saves", level: level.Everyday, levelOf: levelOfEndSaves, OpTraits: upkeep,
 	sender: users,
 	fields: func(f *wire.FieldCodec, o *EndSaves) {
@@ -185,7 +186,7 @@ var endSavesOp = describe(opSpec[EndSaves]{
 		wire.Uints(f, &o.Seen)
 		wire.Ints(f, &o.Time)
 	},
-	apply: plain(func(a *opApplier, o EndSaves) error {
+	apply: withoutResult(func(a *opApplier, o EndSaves) error {
 		for _, s := range o.Saves {
 			if err := a.settleFallback(s, o); err != nil {
 				return err
@@ -211,7 +212,7 @@ func (a *opApplier) settleFallback(s EndedSave, op EndSaves) error {
 		return a.holdTexts(f)
 	}
 
-	file, err := a.peek(s.File)
+	file, err := a.peekInode(s.File)
 	if err != nil {
 		return err
 	}
@@ -235,7 +236,7 @@ func (a *opApplier) settleFallback(s EndedSave, op EndSaves) error {
 
 // asFallback returns the fallback that an entry is, or nil.
 func (a *opApplier) asFallback(e TrashEntry) (*SaveFallback, error) {
-	if !e.overwritten() {
+	if !e.isOverwritten() {
 		return nil, nil
 	}
 	f, err := getFallback(a.tx, e.Successor)
@@ -247,7 +248,7 @@ func (a *opApplier) asFallback(e TrashEntry) (*SaveFallback, error) {
 
 // sparesFallback reports whether a DropTrash leaves e in the trash, and the bytes that a fallback adds to that op.
 func (a *opApplier) sparesFallback(e TrashEntry, cause TrashDropCause) (stays bool, bytes int, err error) {
-	if !e.overwritten() {
+	if !e.isOverwritten() {
 		return false, 0, nil
 	}
 

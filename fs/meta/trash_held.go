@@ -13,7 +13,7 @@ import (
 // heldMax is the most texts that one file holds. It is part of the format.
 const heldMax = 4
 
-func heldKey(file Ino) []byte { return be(prefix('P'), uint64(file)) }
+func heldKey(file Ino) []byte { return appendUint64(keyPrefix('P'), uint64(file)) }
 
 // holdTexts notes that the save of f had a refused write. If saves keep failing, the first texts stay, and the last.
 func (a *opApplier) holdTexts(f *SaveFallback) error {
@@ -87,7 +87,7 @@ type HeldVersion struct {
 }
 
 func getHeldText(r stateReader, key TrashKey) (HeldVersion, bool, error) {
-	e, there, err := getTrashed(r, key)
+	e, there, err := getTrashEntry(r, key)
 	if err != nil || !there {
 		return HeldVersion{}, false, err
 	}
@@ -102,8 +102,8 @@ func (v *FullView) HeldText(key TrashKey) (HeldVersion, bool, error) { return ge
 // no quota, and could fill everybody's drive. So once the texts below a quota exceed it, further files there hold none.
 func (v *FullView) FailedSaves() (list []FailedSave, err error) {
 	held := map[Ino]int64{} // bytes, by the directory of a quota
-	err = scan(v.r, prefix('P'), nil, func(k, _ []byte) (bool, error) {
-		s, err := v.failedSave(Ino(number(k, 2)))
+	err = scan(v.r, keyPrefix('P'), nil, func(k, _ []byte) (bool, error) {
+		s, err := v.failedSave(Ino(uint64At(k, 2)))
 		if err != nil || len(s.Texts) == 0 {
 			return true, err
 		}

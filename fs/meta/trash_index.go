@@ -14,7 +14,7 @@ import (
 
 // IsVersion reports whether a save has replaced the contents of e, and the rules for versions apply. A file that a
 // restore has replaced counts as removed, and so does one with further names.
-func (e *TrashEntry) IsVersion() bool { return e.indexed || e.overwritten() }
+func (e *TrashEntry) IsVersion() bool { return e.indexed || e.isOverwritten() }
 
 // ThinsVersions reports whether the format level has the ops ProlongTrash and KeepVersionsNear.
 func (v *FullView) ThinsVersions() (bool, error) {
@@ -30,12 +30,12 @@ type TrashVersion struct {
 	Lasted        Time  // for how long its file had these contents
 }
 
-func overwrittenKey(k TrashKey) []byte { return append(prefix('V'), k.encode()[2:]...) }
+func versionIndexKey(k TrashKey) []byte { return append(keyPrefix('V'), k.encode()[2:]...) }
 
 func (a *opApplier) indexVersion(e TrashEntry, blocks uint64) error {
-	b := be(nil, uint64(e.Ino))
+	b := appendUint64(nil, uint64(e.Ino))
 	if e.indexed {
-		b = be(be(b, uint64(e.Document)), blocks)
+		b = appendUint64(appendUint64(b, uint64(e.Document)), blocks)
 	}
 
 	now, err := a.form.levelIn(a.tx)
@@ -43,37 +43,37 @@ func (a *opApplier) indexVersion(e TrashEntry, blocks uint64) error {
 		return err
 	}
 	if e.indexed && now >= level.WayBack {
-		n, err := a.peek(e.Ino)
+		n, err := a.peekInode(e.Ino)
 		if err != nil {
 			return err
 		}
-		b = be(b, uint64(lasted(e, &n)))
+		b = appendUint64(b, uint64(contentsLifetime(e, &n)))
 	}
-	return a.tx.Set(overwrittenKey(e.Key), b)
+	return a.tx.Set(versionIndexKey(e.Key), b)
 }
 
 // wholeVersionBytes is the size of a value of the index that has all fields.
 const wholeVersionBytes = 32
 
-// lasted returns for how long a file had the contents n, which e has put into the trash.
-func lasted(e TrashEntry, n *Inode) Time { return max(0, e.Time-n.ContentsBegan()) }
+// contentsLifetime returns for how long a file had the contents n, which e has put into the trash.
+func contentsLifetime(e TrashEntry, n *Inode) Time { return max(0, e.Time-n.ContentsBegan()) }
 
 // EachVersion calls fn for the versions, until it returns false. Those with the shortest Keep come first, and among
 // them the oldest.
 func (v *FullView) EachVersion(fn func(TrashVersion) (more bool, err error)) error {
-	return scan(v.r, prefix('V'), nil, func(k, b []byte) (bool, error) {
+	return scan(v.r, keyPrefix('V'), nil, func(k, b []byte) (bool, error) {
 		key := readTrashKey(k)
-		ino := Ino(number(b, 0))
+		ino := Ino(uint64At(b, 0))
 		if len(b) >= wholeVersionBytes {
-			bytes := int64(number(b, 16)) * blockstore.Size
-			return fn(TrashVersion{key, ino, Ino(number(b, 8)), bytes, Time(number(b, 24))})
+			bytes := int64(uint64At(b, 16)) * blockstore.Size
+			return fn(TrashVersion{key, ino, Ino(uint64At(b, 8)), bytes, Time(uint64At(b, 24))})
 		}
 
-		e, _, entryErr := getTrashed(v.r, key)
+		e, _, entryErr := getTrashEntry(v.r, key)
 		n, _, err := getInode(v.r, ino)
 		if err = cmp.Or(err, entryErr); err != nil {
 			return false, err
 		}
-		return fn(TrashVersion{key, ino, e.Document, int64(n.Blocks) * blockstore.Size, lasted(e, &n)})
+		return fn(TrashVersion{key, ino, e.Document, int64(n.Blocks) * blockstore.Size, contentsLifetime(e, &n)})
 	})
 }

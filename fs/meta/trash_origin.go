@@ -36,10 +36,10 @@ func (o RemovalOrigin) Replaced() bool { return o.Kind == Superseded || o.Kind =
 // Temporary reports whether a program has removed a file that it had just written.
 func (o RemovalOrigin) Temporary() bool { return o.Kind == OwnFile || o.Kind == SideFile }
 
-func (o RemovalOrigin) recorded() bool { return o != RemovalOrigin{} }
+func (o RemovalOrigin) isRecorded() bool { return o != RemovalOrigin{} }
 
 func (o RemovalOrigin) level() uint32 {
-	if o.recorded() {
+	if o.isRecorded() {
 		return level.Homes
 	}
 	return level.First
@@ -50,7 +50,7 @@ func (o *RemovalOrigin) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &o.Kind)
 }
 
-// supersede is unnameToTrash for the target of the rename of next.
+// supersede is dropNameToTrash for the target of the rename of next.
 func (a *opApplier) supersede(n, next, dir *loadedInode, name string, op Rename) error {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil {
@@ -63,11 +63,11 @@ func (a *opApplier) supersede(n, next, dir *loadedInode, name string, op Rename)
 		e.Origin.Kind = Superseded
 	}
 	if now >= level.NoSurprises && n.Type == File && next.Type == File {
-		next.succeed(&n.Inode, op.Time)
+		next.noteSucceeds(&n.Inode, op.Time)
 		e.SaveLink = n.passDocument(&next.Inode)
 	}
 
-	return a.unnameToTrash(n, dir, e)
+	return a.dropNameToTrash(n, dir, e)
 }
 
 // FirstDir returns the directory of one of n's names, or 0 if none is known.
@@ -90,7 +90,7 @@ const (
 	bornBytes = 9  // and of its field Born
 )
 
-func lossKey(dir Ino) []byte { return be(prefix('Z'), uint64(dir)) }
+func droppedNamesKey(dir Ino) []byte { return appendUint64(keyPrefix('Z'), uint64(dir)) }
 
 type droppedNamesList []DroppedNames // the oldest first
 
@@ -124,13 +124,13 @@ func (l droppedNamesList) with(x DroppedNames) droppedNamesList {
 	return slices.Insert(l, i, x)
 }
 
-// EachLoss calls fn for the losses of all directories.
-func (v *FullView) EachLoss(fn func(dir Ino, l DroppedNames)) error {
-	return scan(v.r, prefix('Z'), nil, func(k, b []byte) (bool, error) {
+// EachDroppedNames calls fn for the losses of all directories.
+func (v *FullView) EachDroppedNames(fn func(dir Ino, l DroppedNames)) error {
+	return scan(v.r, keyPrefix('Z'), nil, func(k, b []byte) (bool, error) {
 		var list droppedNamesList
-		err := corrupt("losses", wire.ReadFields(b, list.fields))
+		err := wrapCorrupt("losses", wire.ReadFields(b, list.fields))
 		for _, l := range list {
-			fn(Ino(number(k, 2)), l)
+			fn(Ino(uint64At(k, 2)), l)
 		}
 		return true, err
 	})
@@ -139,14 +139,14 @@ func (v *FullView) EachLoss(fn func(dir Ino, l DroppedNames)) error {
 // droppedNamesByDir has the losses that one op changes, by directory.
 type droppedNamesByDir map[Ino]droppedNamesList
 
-func (d droppedNamesByDir) of(r stateReader, dir Ino) (droppedNamesList, error) {
+func (d droppedNamesByDir) load(r stateReader, dir Ino) (droppedNamesList, error) {
 	list, changed := d[dir]
 	if changed {
 		return list, nil
 	}
-	b, ok, err := r.Get(lossKey(dir))
+	b, ok, err := r.Get(droppedNamesKey(dir))
 	if err == nil && ok {
-		err = corrupt("losses", wire.ReadFields(b, list.fields))
+		err = wrapCorrupt("losses", wire.ReadFields(b, list.fields))
 	}
 	return list, err
 }
@@ -168,7 +168,7 @@ func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int,
 
 	var more droppedNamesList
 	if e.Type == Dir {
-		if more, err = d.of(a.tx, e.Ino); len(more) > 0 {
+		if more, err = d.load(a.tx, e.Ino); len(more) > 0 {
 			d[e.Ino] = nil
 		}
 	}
@@ -181,12 +181,12 @@ func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int,
 
 	before := len(d[e.Dir])
 	if before == 0 {
-		if dir, err := a.peek(e.Dir); err != nil || dir.Orphan() {
+		if dir, err := a.peekInode(e.Dir); err != nil || dir.IsOrphan() {
 			return 0, err
 		}
 	}
 
-	list, err := d.of(a.tx, e.Dir)
+	list, err := d.load(a.tx, e.Dir)
 	for _, l := range more {
 		list = list.with(l)
 	}
@@ -197,9 +197,9 @@ func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int,
 func (d droppedNamesByDir) write(a *opApplier) (err error) {
 	for _, dir := range slices.Sorted(maps.Keys(d)) {
 		if list := d[dir]; list == nil {
-			err = cmp.Or(err, a.tx.Delete(lossKey(dir)))
+			err = cmp.Or(err, a.tx.Delete(droppedNamesKey(dir)))
 		} else {
-			err = cmp.Or(err, a.tx.Set(lossKey(dir), wire.AppendFields(nil, list.fields)))
+			err = cmp.Or(err, a.tx.Set(droppedNamesKey(dir), wire.AppendFields(nil, list.fields)))
 		}
 	}
 	return err

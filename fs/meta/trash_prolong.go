@@ -19,12 +19,12 @@ const ProlongMax = 128
 
 func (ProlongTrash) kind() *opKind { return prolongOp }
 
-var prolongOp = describe(opSpec[ProlongTrash]{
+var prolongOp = registerOp(opSpec[ProlongTrash]{
 	number: 165, name: "prolong entries", level: level.Everyday, OpTraits: upkeep, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ProlongTrash) {
 		wire.List(f, &o.Keys, ProlongMax, func(k *TrashKey) { trashKeyFields(f, k) })
 	},
-	apply: plain(func(a *opApplier, o ProlongTrash) error {
+	apply: withoutResult(func(a *opApplier, o ProlongTrash) error {
 		for _, key := range o.Keys {
 			if err := a.prolongKey(key); err != nil {
 				return err
@@ -35,7 +35,7 @@ var prolongOp = describe(opSpec[ProlongTrash]{
 })
 
 func (a *opApplier) prolongKey(key TrashKey) error {
-	e, there, err := getTrashed(a.tx, key)
+	e, there, err := getTrashEntry(a.tx, key)
 	if there && key.Keep == BriefKeep {
 		_, err = a.prolong(&e)
 	}
@@ -43,17 +43,17 @@ func (a *opApplier) prolongKey(key TrashKey) error {
 		return err
 	}
 	// The names in a directory cannot find its entry, so its inode tells them how long they may stay.
-	return a.amend(e.Ino, func(d *Inode) { d.trash.longest = e.Key.Keep })
+	return a.amendHiddenMarks(e.Ino, func(d *Inode) { d.trash.longest = e.Key.Keep })
 }
 
 // prolong gives e the full time, and reports whether that is longer.
 func (a *opApplier) prolong(e *TrashEntry) (bool, error) {
-	dir, err := a.peek(e.Dir)
-	if err != nil || dir.Orphan() {
+	dir, err := a.peekInode(e.Dir)
+	if err != nil || dir.IsOrphan() {
 		return false, err
 	}
 
-	keep, err := a.keepIn(&dir, false)
+	keep, err := a.retentionIn(&dir, false)
 	if dir.Nlink == 0 { // no entry may outlive its directory
 		keep = min(keep, dir.trash.longest)
 	}
@@ -61,34 +61,34 @@ func (a *opApplier) prolong(e *TrashEntry) (bool, error) {
 		return false, err
 	}
 
-	n, err := a.peek(e.Ino)
+	n, err := a.peekInode(e.Ino)
 	if err != nil {
 		return false, err
 	}
 	if err := a.moveFallback(*e, keep); err != nil {
 		return false, err
 	}
-	if err := a.deleteEntry(*e); err != nil {
+	if err := a.deleteTrashEntry(*e); err != nil {
 		return false, err
 	}
 
 	e.Key.Keep = keep
-	return true, a.storeEntry(&dir, *e, n.Blocks)
+	return true, a.storeTrashEntry(&dir, *e, n.Blocks)
 }
 
-// prolonged returns the entry that had a key before it was prolonged. An op may have been planned before that.
-func (a *opApplier) prolonged(key TrashKey) (e TrashEntry, there bool, err error) {
+// findProlonged returns the entry that had a key before it was prolonged. An op may have been planned before that.
+func (a *opApplier) findProlonged(key TrashKey) (e TrashEntry, there bool, err error) {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil || now < level.Everyday || key.Keep != BriefKeep {
 		return e, false, err
 	}
 
 	if a.trash.keeps == nil {
-		a.trash.keeps, err = trashKeeps(a.tx)
+		a.trash.keeps, err = trashRetentions(a.tx)
 	}
 	for _, key.Keep = range a.trash.keeps {
 		if err == nil && !there && key.Keep > BriefKeep {
-			e, there, err = getTrashed(a.tx, key)
+			e, there, err = getTrashEntry(a.tx, key)
 		}
 	}
 	return e, there, err

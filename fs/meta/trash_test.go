@@ -32,7 +32,7 @@ func allTrashed(t *testing.T, l *Local) (all []TrashEntry) {
 	t.Helper()
 	v := NewView(l.machine.At(0))
 	defer v.Close()
-	keeps, err := v.TrashKeeps()
+	keeps, err := v.TrashRetentions()
 	for _, keep := range keeps {
 		list, failed := v.TrashAfter(TrashKey{Keep: keep}, 1<<20)
 		all = append(all, list...)

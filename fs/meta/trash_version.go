@@ -19,8 +19,8 @@ const (
 	overwrittenBytes = 512 << 10 // of reference counts
 )
 
-// overwritten reports whether e is such an entry. The kind alone is not enough, because an Unlink can name any.
-func (e *TrashEntry) overwritten() bool { return e.Origin.Kind == Overwritten && e.Successor != 0 }
+// isOverwritten reports whether e is such an entry. The kind alone is not enough, because an Unlink can name any.
+func (e *TrashEntry) isOverwritten() bool { return e.Origin.Kind == Overwritten && e.Successor != 0 }
 
 // beforeEmptying keeps the contents of n as op asks.
 func (a *opApplier) beforeEmptying(n *loadedInode, op SetAttr) (err error) {
@@ -41,8 +41,8 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 	}
 
 	began := n.ContentsBegan()
-	young := briefly(began, at)
-	sampled, err := a.sampled(began, at)
+	young := isBrief(began, at)
+	sampled, err := a.crossesMinute(began, at)
 	fleeting := young && !n.saves.rested && !sampled
 	n.saves.emptied = at
 	n.saves.rested = !young
@@ -54,12 +54,12 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 	if err != nil || name.Dir == 0 {
 		return TrashKey{}, err
 	}
-	dir, err := a.peek(name.Dir)
+	dir, err := a.peekInode(name.Dir)
 	if err != nil {
 		return TrashKey{}, err
 	}
 
-	keep, err := a.keepIn(&dir, fleeting)
+	keep, err := a.retentionIn(&dir, fleeting)
 	if err != nil || keep == 0 {
 		return TrashKey{}, err
 	}
@@ -72,7 +72,7 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 	old.saves.emptied = began
 	e := TrashEntry{NameInDir: name, Time: at, Origin: RemovalOrigin{Kind: Overwritten},
 		SaveLink: SaveLink{Successor: n.Ino, Document: n.Document()}}
-	return TrashKey{keep, a.c.Index, a.c.Op}, a.addEntry(old, &dir, e, keep)
+	return TrashKey{keep, a.c.Index, a.c.Op}, a.addTrashEntry(old, &dir, e, keep)
 }
 
 // cloneWhole returns a new inode with the bytes, the times and the rights of n, or nil if it cannot be cloned. The
@@ -83,20 +83,20 @@ func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 		return nil, err
 	}
 
-	ino, err := a.nextNumber()
+	ino, err := a.allocIno()
 	if err != nil {
 		return nil, err
 	}
 
 	a.count.now.inodes++
-	old := a.newNode(Inode{Ino: ino, Type: File, Mode: WithoutPriv(n.Mode), UID: n.UID, GID: n.GID, Size: n.Size,
+	old := a.allocInode(Inode{Ino: ino, Type: File, Mode: ClearSetID(n.Mode), UID: n.UID, GID: n.GID, Size: n.Size,
 		Atime: n.Atime, Mtime: n.Mtime, Ctime: n.Ctime, Btime: n.Btime, Changed: a.c.Index, DataGen: n.DataGen,
 		DataTime: n.DataTime, Writer: n.Writer, Layout: n.Layout, Flags: n.Flags, Shared: n.Shared})
 	old.Aside.Arrived = n.Aside.Arrived
 	old.dirty = true
 	a.nodes = append(a.nodes, old)
 
-	value, there, err := a.xattr(n, AccessACL)
+	value, there, err := a.loadXattr(n, AccessACL)
 	if there {
 		err = a.putXattr(old, AccessACL, value, 0, false)
 	}
@@ -104,7 +104,7 @@ func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 		return nil, err
 	}
 
-	copies, err := a.pieces(list, old, CloneRange{Src: n.Ino, N: n.Size})
+	copies, err := a.cloneRecords(list, old, CloneRange{Src: n.Ino, N: n.Size})
 	if err == nil {
 		err = a.addCopies(old, copies)
 	}
@@ -124,12 +124,12 @@ func (a *opApplier) clonableRecords(n *loadedInode) (list []locatedRecord, ok bo
 	keys := 0
 	nearLimit := func(t refCountRun) bool { return t.refs > refsMax-CloneMax }
 	for _, rec := range list {
-		if rec.nowhere() {
+		if rec.hasNoHolder() {
 			return nil, false, err
 		}
 		keys += 2 + len(rec.holders())
 		for _, p := range rec.holders() {
-			s, err := a.share(rec.Span.Extent, p)
+			s, err := a.loadRefCounts(rec.Span.Extent, p)
 			if err != nil || slices.ContainsFunc(s.ts, nearLimit) {
 				return nil, false, err
 			}
@@ -141,7 +141,7 @@ func (a *opApplier) clonableRecords(n *loadedInode) (list []locatedRecord, ok bo
 // closeToOthers leaves n, the restored contents of an overwritten file, only to its owner, unless that file still has
 // the same rights. Somebody may have made it private since.
 func (a *opApplier) closeToOthers(n *loadedInode, e TrashEntry, at Time) error {
-	file, err := a.peek(e.Successor)
+	file, err := a.peekInode(e.Successor)
 	if err != nil {
 		return err
 	}
@@ -151,9 +151,9 @@ func (a *opApplier) closeToOthers(n *loadedInode, e TrashEntry, at Time) error {
 		return err
 	}
 
-	same := now.GID == was.GID && WithoutPriv(now.Mode) == was.Mode && slices.Equal(now.List, was.List)
+	same := now.GID == was.GID && ClearSetID(now.Mode) == was.Mode && slices.Equal(now.List, was.List)
 	if same && file.Document() == e.Document {
 		return nil
 	}
-	return a.attrs(n, SetAttr{Mask: SetMode, Mode: n.Mode & 0o700, Time: at})
+	return a.applyAttrs(n, SetAttr{Mask: SetMode, Mode: n.Mode & 0o700, Time: at})
 }

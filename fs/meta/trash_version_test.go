@@ -49,7 +49,7 @@ func TestNoOtherMountHasAPartInAVersion(t *testing.T) {
 	if since := must(v.NamelessSince(e.Ino)); since != 1 {
 		t.Errorf("its room waits for mounts that left before index %d", since)
 	}
-	if _, there := d.dump()[string(overwrittenKey(e.Key))]; there {
+	if _, there := d.dump()[string(versionIndexKey(e.Key))]; there {
 		t.Error("the index still has it")
 	}
 }

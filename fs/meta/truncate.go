@@ -22,12 +22,12 @@ func (a *opApplier) setSize(n *loadedInode, op SetAttr) error {
 			return err
 		}
 	}
-	if err := a.settleCutIf(op.Size == 0, n); err != nil {
+	if err := a.settleLossIf(op.Size == 0, n); err != nil {
 		return err
 	}
 
 	n.Mtime = op.Time
-	a.replaced(n, ByteRange{op.Size, SizeMax}) // another mount may have uncommitted bytes there
+	a.noteReplacedRanges(n, ByteRange{op.Size, SizeMax}) // another mount may have uncommitted bytes there
 	if op.Size == n.Size {
 		return nil
 	}
@@ -35,7 +35,7 @@ func (a *opApplier) setSize(n *loadedInode, op SetAttr) error {
 	if op.Size < n.Size {
 		limit, err := a.history.dropLimit()
 		if err == nil {
-			_, err = a.cut(n, op.Size, limit)
+			_, err = a.truncateRecords(n, op.Size, limit)
 		}
 		if err != nil {
 			return err
@@ -44,7 +44,7 @@ func (a *opApplier) setSize(n *loadedInode, op SetAttr) error {
 	}
 
 	n.Size = op.Size
-	a.wrote(n, op.Time, false)
+	a.noteWrite(n, op.Time, false)
 	return nil
 }
 
@@ -57,7 +57,7 @@ type pendingTruncation struct {
 
 type pendingTruncations []pendingTruncation
 
-func (t pendingTruncations) doomed(rec mapRecord) bool {
+func (t pendingTruncations) isDoomed(rec mapRecord) bool {
 	for _, c := range t {
 		if rec.gen < c.gen && rec.Off >= c.from {
 			return true
@@ -66,22 +66,23 @@ func (t pendingTruncations) doomed(rec mapRecord) bool {
 	return false
 }
 
-// loadCuts returns the file's unfinished truncations, oldest first.
-func loadCuts(r stateReader, n *Inode) (cs pendingTruncations, err error) {
+// loadTruncations returns the file's unfinished truncations, oldest first.
+func loadTruncations(r stateReader, n *Inode) (cs pendingTruncations, err error) {
 	if n.cuts == 0 {
 		return nil, nil
 	}
-	err = scan(r, cutsOf(n.Ino), cutKey(n.Ino, 1), func(k, v []byte) (more bool, err error) {
+	err = scan(r, cutPrefix(n.Ino), cutKey(n.Ino, 1), func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
-		cs = append(cs, pendingTruncation{gen: number(k, 10), from: d.Int()})
-		return true, corrupt("truncation", d.Done())
+		cs = append(cs, pendingTruncation{gen: uint64At(k, 10), from: d.Int()})
+		return true, wrapCorrupt("truncation", d.Done())
 	})
 	return cs, err
 }
 
-// cut drops the records of n from size on, at most limit of them. The others are doomed, and left to TrimTruncated.
-func (a *opApplier) cut(n *loadedInode, size int64, limit int) (dropped int, err error) {
-	old, err := loadCuts(a.tx, &n.Inode)
+// truncateRecords drops the records of n from size on, at most limit of them. The others are doomed, and left to
+// TrimTruncated.
+func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (dropped int, err error) {
+	old, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return 0, err
 	}
@@ -107,7 +108,7 @@ func (a *opApplier) cut(n *loadedInode, size int64, limit int) (dropped int, err
 
 	for _, rec := range drop {
 		take := a.dropRecord
-		if old.doomed(rec) {
+		if old.isDoomed(rec) {
 			take = a.dropDoomed
 		}
 		if err := take(n, rec); err != nil {
@@ -116,11 +117,11 @@ func (a *opApplier) cut(n *loadedInode, size int64, limit int) (dropped int, err
 
 		// A record that crosses the new end keeps its front.
 		gone := rec
-		if left, ok := rec.Clip(rec.Off, size); ok && rec.Off < size && !old.doomed(rec) {
+		if left, ok := rec.Clip(rec.Off, size); ok && rec.Off < size && !old.isDoomed(rec) {
 			if rest := uint16(size % blockstore.Size); rest != 0 && (left.Tail == 0 || left.Tail > rest) {
-				err = a.addShortened(n, rec.piece(left), rest)
+				err = a.addShortened(n, rec.withExtent(left), rest)
 			} else {
-				err = a.addRecord(n, rec.piece(left))
+				err = a.addRecord(n, rec.withExtent(left))
 			}
 			if err != nil {
 				return 0, err
@@ -129,10 +130,10 @@ func (a *opApplier) cut(n *loadedInode, size int64, limit int) (dropped int, err
 			if !ok {
 				continue
 			}
-			gone = rec.piece(rest)
+			gone = rec.withExtent(rest)
 		}
 
-		if err := a.discard(n, gone); err != nil {
+		if err := a.shadowOrFree(n, gone); err != nil {
 			return 0, err
 		}
 	}
@@ -140,20 +141,20 @@ func (a *opApplier) cut(n *loadedInode, size int64, limit int) (dropped int, err
 	// The remaining records beyond the end are hidden now, and dropped by later ops.
 	c := pendingTruncation{gen: n.TruncGen, from: extent.Ceil(size)}
 	if more {
-		if err := a.doom(n, old, c); err != nil {
+		if err := a.markDoomed(n, old, c); err != nil {
 			return 0, err
 		}
 	}
-	return len(drop), a.putCuts(n, old, c, more)
+	return len(drop), a.putTruncations(n, old, c, more)
 }
 
 // doomLook is the most records that a truncation counts without dropping them. It is part of the format.
 const doomLook = 8 * DropMax
 
-// doom subtracts the blocks doomed by c from n's count. It counts the remaining records or, if there are too many, the
-// doomed ones. If both are too many, in a large fragmented file truncated in the middle, the count is rough until
-// TrimTruncated is done.
-func (a *opApplier) doom(n *loadedInode, old pendingTruncations, c pendingTruncation) error {
+// markDoomed subtracts the blocks doomed by c from n's count. It counts the remaining records or, if there are too
+// many, the doomed ones. If both are too many, in a large fragmented file truncated in the middle, the count is rough
+// until TrimTruncated is done.
+func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, c pendingTruncation) error {
 	all := n.Blocks + n.doomed
 	sum := func(from, to int64, ok func(mapRecord) bool) (blocks uint64, whole bool, err error) {
 		if from >= to { // a scan would step over all the records that were just dropped
@@ -172,7 +173,7 @@ func (a *opApplier) doom(n *loadedInode, old pendingTruncations, c pendingTrunca
 		})
 		return blocks, look >= 0, err
 	}
-	stay, whole, err := sum(0, c.from, func(rec mapRecord) bool { return !old.doomed(rec) })
+	stay, whole, err := sum(0, c.from, func(rec mapRecord) bool { return !old.isDoomed(rec) })
 	if err != nil {
 		return err
 	}
@@ -182,7 +183,7 @@ func (a *opApplier) doom(n *loadedInode, old pendingTruncations, c pendingTrunca
 		n.rough = false
 		return nil
 	}
-	gone, whole, err := sum(c.from, SizeMax, func(rec mapRecord) bool { return !old.doomed(rec) })
+	gone, whole, err := sum(c.from, SizeMax, func(rec mapRecord) bool { return !old.isDoomed(rec) })
 	if err == nil && whole {
 		n.Blocks = n.Blocks - gone
 		n.doomed = n.doomed + gone
@@ -191,8 +192,8 @@ func (a *opApplier) doom(n *loadedInode, old pendingTruncations, c pendingTrunca
 	return err
 }
 
-// putCuts deletes the cuts that c covers. It stores c if TrimTruncated must drop more records.
-func (a *opApplier) putCuts(n *loadedInode, old pendingTruncations, c pendingTruncation, more bool) error {
+// putTruncations deletes the cuts that c covers. It stores c if TrimTruncated must drop more records.
+func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, c pendingTruncation, more bool) error {
 	for _, o := range old {
 		if o.from < c.from {
 			continue
@@ -222,12 +223,12 @@ func (a *opApplier) putCuts(n *loadedInode, old pendingTruncations, c pendingTru
 
 // trim applies a TrimTruncated.
 func (a *opApplier) trim(op TrimTruncated) (Result, error) {
-	n, err := a.node(op.Ino)
+	n, err := a.loadInode(op.Ino)
 	if err != nil || n == nil || n.cuts == 0 {
 		return Result{}, err
 	}
 	a.subject = n
-	if err := a.trimmed(n); err != nil {
+	if err := a.dropDoomedBatch(n); err != nil {
 		return Result{}, err
 	}
 	a.touch(n)
@@ -237,9 +238,9 @@ func (a *opApplier) trim(op TrimTruncated) (Result, error) {
 // trimLook is the most records that one TrimTruncated reads.
 const trimLook = 4 * DropMax
 
-// trimmed drops up to DropMax doomed records, from the position of the last TrimTruncated on.
-func (a *opApplier) trimmed(n *loadedInode) error {
-	cs, err := loadCuts(a.tx, &n.Inode)
+// dropDoomedBatch drops up to DropMax doomed records, from the position of the last TrimTruncated on.
+func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
+	cs, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil || len(cs) == 0 {
 		return err
 	}
@@ -255,7 +256,7 @@ func (a *opApplier) trimmed(n *loadedInode) error {
 		d := wire.NewReader(b)
 		at = max(at, d.Int())
 		if err := d.Done(); err != nil {
-			return corrupt("truncation", err)
+			return wrapCorrupt("truncation", err)
 		}
 	}
 
@@ -273,7 +274,7 @@ func (a *opApplier) trimmed(n *loadedInode) error {
 		}
 		looked++
 		at = rec.End()
-		if cs.doomed(rec) {
+		if cs.isDoomed(rec) {
 			drop = append(drop, rec)
 		}
 		return true
@@ -286,7 +287,7 @@ func (a *opApplier) trimmed(n *loadedInode) error {
 		if err := a.dropDoomed(n, rec); err != nil {
 			return err
 		}
-		if err := a.discard(n, rec); err != nil {
+		if err := a.shadowOrFree(n, rec); err != nil {
 			return err
 		}
 	}
@@ -297,6 +298,6 @@ func (a *opApplier) trimmed(n *loadedInode) error {
 	n.cuts = 0
 	n.rough = false
 	n.dirty = true
-	keys, _, err := a.some(cutsOf(n.Ino), nil, func([]byte) bool { return true })
+	keys, _, err := a.firstKeys(cutPrefix(n.Ino), nil, func([]byte) bool { return true })
 	return a.deleteAll(keys, err)
 }

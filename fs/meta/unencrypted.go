@@ -12,23 +12,23 @@ func (v *FullView) Unencrypted(
 	next = after
 	done = true
 	at := conversionFinder{v: v}
-	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
+	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 {
 			done = false
 			return false, nil
 		}
 
-		next = WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
+		next = WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err != nil || rec.Location.IsSealed() {
 			return err == nil, err
 		}
 
-		if err := at.enter(next.Ino); err != nil {
+		if err := at.loadFile(next.Ino); err != nil {
 			return false, err
 		}
-		u, ok, err := at.plain(rec)
+		u, ok, err := at.asUnencrypted(rec)
 		if ok {
 			list = append(list, u)
 		}
@@ -37,16 +37,16 @@ func (v *FullView) Unencrypted(
 	return list, next, done, err
 }
 
-// plain returns rec if its blocks are not encrypted. The records of a stripe do not tell that.
-func (u *conversionFinder) plain(rec mapRecord) (ConvertiblePiece, bool, error) {
-	if u.file.Orphan() || u.cs.doomed(rec) || rec.farOnly() { // they are deleted soon
+// asUnencrypted returns rec if its blocks are not encrypted. The records of a stripe do not tell that.
+func (u *conversionFinder) asUnencrypted(rec mapRecord) (ConvertiblePiece, bool, error) {
+	if u.file.IsOrphan() || u.cs.isDoomed(rec) || rec.isFarOnly() { // they are deleted soon
 		return ConvertiblePiece{}, false, nil
 	}
 	m := extent.Map{rec.Extent}
-	if err := u.v.locate(m); err != nil || m[0].Location.IsSealed() {
+	if err := u.v.fillStripePeers(m); err != nil || m[0].Location.IsSealed() {
 		return ConvertiblePiece{}, false, err
 	}
-	names, err := u.v.names(rec)
+	names, err := u.v.refCount(rec)
 	found := ConvertiblePiece{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
 		Names: names}
 	return found, err == nil, err

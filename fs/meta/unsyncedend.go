@@ -23,7 +23,7 @@ type unsyncedAppend struct {
 }
 
 // index returns the log index of the commit.
-func (g unsyncedAppend) index() uint64 { return number(g.key, 10) }
+func (g unsyncedAppend) index() uint64 { return uint64At(g.key, 10) }
 
 func (g unsyncedAppend) encode() []byte {
 	b := appendPeers(nil, g.peers)
@@ -33,20 +33,20 @@ func (g unsyncedAppend) encode() []byte {
 	return b
 }
 
-func decodeAddition(b []byte) (unsyncedAppend, error) {
+func decodeUnsyncedAppend(b []byte) (unsyncedAppend, error) {
 	d := wire.NewReader(b)
 	g := unsyncedAppend{peers: readPeers(d, peersMax)}
 	if d.Fields().More(false) {
 		g.from = d.Int()
 		g.to = d.Int()
 	}
-	return g, corrupt("unsynced commit", d.Done())
+	return g, wrapCorrupt("unsynced commit", d.Done())
 }
 
-// additionsOf returns the entries of a file that have a range, oldest first.
-func additionsOf(r stateReader, ino Ino) (list []unsyncedAppend, err error) {
-	err = scan(r, unsyncedOf(ino), nil, func(k, b []byte) (more bool, err error) {
-		g, err := decodeAddition(b)
+// unsyncedAppendsOf returns the entries of a file that have a range, oldest first.
+func unsyncedAppendsOf(r stateReader, ino Ino) (list []unsyncedAppend, err error) {
+	err = scan(r, unsyncedPrefix(ino), nil, func(k, b []byte) (more bool, err error) {
+		g, err := decodeUnsyncedAppend(b)
 		if g.from < g.to {
 			g.key = slices.Clone(k)
 			list = append(list, g)
@@ -59,18 +59,18 @@ func additionsOf(r stateReader, ino Ino) (list []unsyncedAppend, err error) {
 // unsyncedEnd returns up to limit entries, newest first, that together have added all pieces from some offset on. Bytes
 // that a stable commit has added, and all before them, are never part of the unsynced end.
 func unsyncedEnd(r stateReader, n *Inode, limit int) (end []unsyncedAppend, err error) {
-	all, err := additionsOf(r, n.Ino)
+	all, err := unsyncedAppendsOf(r, n.Ino)
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
 
-	cs, err := loadCuts(r, n)
+	cs, err := loadTruncations(r, n)
 	from := n.Size
 	other := false
 	for _, g := range slices.Backward(all) {
 		if gap := extent.Ceil(g.to); err == nil && gap < from {
 			err = scanRecords(r, n, gap, func(rec mapRecord) bool {
-				other = rec.Off < from && !cs.doomed(rec)
+				other = rec.Off < from && !cs.isDoomed(rec)
 				return rec.Off < from && !other
 			})
 		}
@@ -112,7 +112,7 @@ type RecordFsync struct {
 
 func (RecordFsync) kind() *opKind { return fsyncedOp }
 
-var fsyncedOp = describe(opSpec[RecordFsync]{
+var fsyncedOp = registerOp(opSpec[RecordFsync]{
 	number: 105, name: "record an fsync", level: level.Programs, OpTraits: upkeep,
 	sender: users, readerMay: func(RecordFsync, state.ProposalContext) bool { return true },
 	// it must follow the file's queued commits
@@ -121,11 +121,11 @@ var fsyncedOp = describe(opSpec[RecordFsync]{
 		wire.Uints(f, &o.Ino)
 		wire.Ints(f, &o.Size)
 	},
-	apply: (*opApplier).fsynced,
+	apply: (*opApplier).recordFsync,
 })
 
-func (a *opApplier) fsynced(op RecordFsync) (Result, error) {
-	all, err := additionsOf(a.tx, op.Ino)
+func (a *opApplier) recordFsync(op RecordFsync) (Result, error) {
+	all, err := unsyncedAppendsOf(a.tx, op.Ino)
 	if err != nil {
 		return Result{}, err
 	}
@@ -158,10 +158,10 @@ const (
 
 // EndState implements View.
 func (v *FullView) EndState(st Inode) (FileEndState, error) {
-	if checked, err := v.endChecked(st); err != nil || checked {
+	if checked, err := v.isCheckingEnd(st); err != nil || checked {
 		return EndSuspect, err
 	}
-	all, err := additionsOf(v.r, st.Ino)
+	all, err := unsyncedAppendsOf(v.r, st.Ino)
 	if slices.ContainsFunc(all, func(g unsyncedAppend) bool { return g.from < st.Size }) {
 		return EndUnsynced, err
 	}

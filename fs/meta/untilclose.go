@@ -10,7 +10,7 @@ var untilCloseMark = []byte{2}
 func (a *opApplier) delegateNew(ino Ino, op Create) error {
 	var mark []byte
 	if op.Type == File && op.Ino == 0 {
-		marks, err := a.marksReplay()
+		marks, err := a.usesReplayMarks()
 		if err != nil {
 			return err
 		}
@@ -23,9 +23,9 @@ func (a *opApplier) delegateNew(ino Ino, op Create) error {
 
 // DelegatedUntilClose returns up to limit files of a session whose delegations cannot hide a close.
 func (v *FullView) DelegatedUntilClose(session uint64, limit int) (inos []Ino, err error) {
-	err = v.r.Scan(delegationsOf(session), nil, func(k, mark []byte) bool {
+	err = v.r.Scan(delegationPrefix(session), nil, func(k, mark []byte) bool {
 		if bytes.Equal(mark, untilCloseMark) {
-			inos = append(inos, Ino(number(k, 10)))
+			inos = append(inos, Ino(uint64At(k, 10)))
 		}
 		return len(inos) < limit
 	})

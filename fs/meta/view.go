@@ -24,10 +24,10 @@ type FullView struct {
 var _ View = (*FullView)(nil)
 
 // NewView returns a view of r, the state after index. Closing the view closes r.
-func NewView(r kv.Reader, index uint64) *FullView { return imageOf(r, index) }
+func NewView(r kv.Reader, index uint64) *FullView { return newFullView(r, index) }
 
-func imageOf(r stateReader, index uint64) *FullView {
-	v := &FullView{state: newWithSnapshots(r), index: index}
+func newFullView(r stateReader, index uint64) *FullView {
+	v := &FullView{state: newSnapshotAwareReader(r), index: index}
 	v.r = &v.state
 	return v
 }
@@ -51,25 +51,25 @@ func (v *FullView) Stat(ino Ino) (Inode, error) {
 }
 
 func (v *FullView) Lookup(dir Ino, name string) (Inode, error) {
-	n, _, err := v.lookup(dir, name, findDent)
+	n, _, err := v.lookupWith(dir, name, findDent)
 	return n, err
 }
 
 func (v *FullView) LookupFold(dir Ino, name string) (Inode, string, error) {
-	return v.lookup(dir, name, findFolded)
+	return v.lookupWith(dir, name, findFolded)
 }
 
 // Child returns the inode number in an entry of a directory, or 0 if there is none. It does not read that inode.
 func (v *FullView) Child(dir Ino, name string) (Ino, error) {
-	e, _, err := v.entry(dir, name, findDent)
+	e, _, err := v.findEntry(dir, name, findDent)
 	return e.ino, err
 }
 
 // dentryFinder is findDent or findFolded.
 type dentryFinder func(stateReader, *Inode, string) (storedDentry, bool, error)
 
-func (v *FullView) entry(dir Ino, name string, find dentryFinder) (_ storedDentry, ok bool, err error) {
-	d, err := v.directory(dir)
+func (v *FullView) findEntry(dir Ino, name string, find dentryFinder) (_ storedDentry, ok bool, err error) {
+	d, err := v.statDir(dir)
 	if err != nil {
 		return storedDentry{}, false, err
 	}
@@ -80,13 +80,13 @@ func (v *FullView) entry(dir Ino, name string, find dentryFinder) (_ storedDentr
 	return find(v.r, &v.last, name)
 }
 
-func (v *FullView) lookup(dir Ino, name string, find dentryFinder) (Inode, string, error) {
-	e, ok, err := v.entry(dir, name, find)
+func (v *FullView) lookupWith(dir Ino, name string, find dentryFinder) (Inode, string, error) {
+	e, ok, err := v.findEntry(dir, name, find)
 	if err != nil {
 		return Inode{}, "", err
 	}
 	if !ok {
-		n, err := v.shelfOf(dir, name)
+		n, err := v.snapshotDirOf(dir, name)
 		if err != nil {
 			return Inode{}, "", err
 		}
@@ -97,7 +97,7 @@ func (v *FullView) lookup(dir Ino, name string, find dentryFinder) (Inode, strin
 }
 
 func (v *FullView) List(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
-	if _, err := v.directory(dir); err != nil {
+	if _, err := v.statDir(dir); err != nil {
 		return nil, err
 	}
 	list, err := v.Entries(dir, after, limit)
@@ -118,7 +118,7 @@ func (v *FullView) withInodes(list []Dentry) (_ []Dentry, err error) {
 }
 
 func (v *FullView) ListBare(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
-	d, err := v.directory(dir)
+	d, err := v.statDir(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -126,13 +126,13 @@ func (v *FullView) ListBare(dir Ino, after DirCursor, limit int) ([]Dentry, erro
 	if err != nil || !dir.InSnapshot() {
 		return list, err
 	}
-	return v.withInodes(list) // Inode.Shown needs them
+	return v.withInodes(list) // Inode.ShownIno needs them
 }
 
 // Entries is List without reading any inode. Of each Dentry.Inode it sets only the number and the type.
 func (v *FullView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, err error) {
 	err = scan(v.r, dirPrefix(dir), dentKey(dir, after+1), func(k, b []byte) (more bool, err error) {
-		e, err := decodeDent(DirCursor(number(k, 10)), b)
+		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
 		if err != nil || len(list) >= limit {
 			return false, err
 		}
@@ -146,11 +146,11 @@ func (v *FullView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, 
 
 // Inodes returns, in order, up to limit inodes of the live drive after the given one.
 func (v *FullView) Inodes(after Ino, limit int) ([]Ino, error) {
-	list, err := v.inos(prefix('i'), inodeKey(after+1), 2, limit)
+	list, err := v.scanInos(keyPrefix('i'), inodeKey(after+1), 2, limit)
 	return slices.DeleteFunc(list, func(i Ino) bool { return i.slot() != live }), err
 }
 
-func (v *FullView) directory(dir Ino) (Inode, error) {
+func (v *FullView) statDir(dir Ino) (Inode, error) {
 	n, err := v.Stat(dir)
 	if err == nil && n.Type != Dir {
 		err = fault.New("directory", fault.NotDir, "inode %d", dir)
@@ -175,8 +175,8 @@ func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map,
 	}
 
 	var m extent.Map
-	err = v.r.records(&node, max(off, 0), end, func(rec locatedRecord) bool {
-		if withFarOnly || !rec.farOnly() {
+	err = v.r.eachLiveRecord(&node, max(off, 0), end, func(rec locatedRecord) bool {
+		if withFarOnly || !rec.isFarOnly() {
 			m = append(m, rec.Extent)
 		}
 		return true
@@ -184,7 +184,7 @@ func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map,
 	if err != nil {
 		return nil, err
 	}
-	return m, v.locate(m)
+	return m, v.fillStripePeers(m)
 }
 
 // blocksLook limits the records that FullView.Blocks reads. So many records take 0.2 s, and describe a tebibyte if the
@@ -195,7 +195,7 @@ func (v *FullView) Blocks(st Inode) (uint64, error) {
 	if !st.rough {
 		return st.Blocks, nil
 	}
-	cs, err := loadCuts(v.r, &st)
+	cs, err := loadTruncations(v.r, &st)
 	if err != nil {
 		return 0, err
 	}
@@ -204,7 +204,7 @@ func (v *FullView) Blocks(st Inode) (uint64, error) {
 	look := blocksLook
 	err = scanRecords(v.r, &st, 0, func(rec mapRecord) bool {
 		look--
-		if look >= 0 && !cs.doomed(rec) {
+		if look >= 0 && !cs.isDoomed(rec) {
 			blocks += uint64(rec.Span.Count)
 		}
 		return look >= 0
@@ -221,23 +221,23 @@ func (v *FullView) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err
 	if err != nil {
 		return nil, err
 	}
-	err = v.r.records(&node, max(off, 0), SizeMax, func(rec locatedRecord) bool {
+	err = v.r.eachLiveRecord(&node, max(off, 0), SizeMax, func(rec locatedRecord) bool {
 		m = append(m, rec.Extent)
 		return len(m) < limit
 	})
 	if err != nil {
 		return nil, err
 	}
-	return m, v.locate(m)
+	return m, v.fillStripePeers(m)
 }
 
-// CountOf returns the number of extents of a file.
-func (v *FullView) CountOf(ino Ino) (n uint64, err error) {
+// ExtentCount returns the number of extents of a file.
+func (v *FullView) ExtentCount(ino Ino) (n uint64, err error) {
 	node, err := v.Stat(ino)
 	if err != nil {
 		return 0, err
 	}
-	err = v.r.records(&node, 0, SizeMax, func(locatedRecord) bool {
+	err = v.r.eachLiveRecord(&node, 0, SizeMax, func(locatedRecord) bool {
 		n++
 		return true
 	})

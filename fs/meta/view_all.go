@@ -13,8 +13,8 @@ const inodePage = 256
 func (v *FullView) EachMap(inode func(*Inode) error, piece func(extent.Extent) error) error {
 	page := make([]Inode, 0, inodePage)
 	for from := Ino(0); ; from, page = page[len(page)-1].Ino+1, page[:0] {
-		err := scan(v.r, prefix('i'), inodeKey(from), func(k, b []byte) (bool, error) {
-			n, err := decodeInode(Ino(number(k, 2)), b)
+		err := scan(v.r, keyPrefix('i'), inodeKey(from), func(k, b []byte) (bool, error) {
+			n, err := decodeInode(Ino(uint64At(k, 2)), b)
 			page = append(page, n)
 			return len(page) < inodePage, err
 		})
@@ -33,11 +33,11 @@ func (v *FullView) eachMapOf(page []Inode, inode func(*Inode) error, piece func(
 	var cs pendingTruncations
 
 	visit := func(rec mapRecord) error {
-		if rec.Off >= n.Size || cs.doomed(rec) || (n.Ino.IsShadow() && rec.farOnly()) {
+		if rec.Off >= n.Size || cs.isDoomed(rec) || (n.Ino.IsShadow() && rec.isFarOnly()) {
 			return nil
 		}
 		m := extent.Map{rec.Extent}
-		if err := v.locate(m); err != nil {
+		if err := v.fillStripePeers(m); err != nil {
 			return err
 		}
 		return piece(m[0])
@@ -47,7 +47,7 @@ func (v *FullView) eachMapOf(page []Inode, inode func(*Inode) error, piece func(
 		for err == nil && len(page) > 0 && page[0].Ino <= to {
 			n = &page[0]
 			page = page[1:]
-			if cs, err = loadCuts(v.r, n); err == nil {
+			if cs, err = loadTruncations(v.r, n); err == nil {
 				err = inode(n)
 			}
 			if err == nil && n.inline != "" {
@@ -58,12 +58,12 @@ func (v *FullView) eachMapOf(page []Inode, inode func(*Inode) error, piece func(
 	}
 
 	last := page[len(page)-1].Ino
-	err := scan(v.r, prefix('x'), extentsOf(page[0].Ino), func(k, b []byte) (bool, error) {
-		ino := Ino(number(k, 2))
+	err := scan(v.r, keyPrefix('x'), extentPrefix(page[0].Ino), func(k, b []byte) (bool, error) {
+		ino := Ino(uint64At(k, 2))
 		if err := advance(ino); err != nil || ino != n.Ino {
 			return ino < last, err
 		}
-		rec, err := decodeRecord(int64(number(k, 10)), b)
+		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		if err != nil {
 			return false, err
 		}

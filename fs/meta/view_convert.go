@@ -42,7 +42,7 @@ func (v *FullView) ToConvert(
 ) (found ConversionWork, next WalkPosition, done bool,
 	err error) {
 	at := conversionFinder{v: v, before: before}
-	next, done, err = at.scan(prefix('x'), after, &examine)
+	next, done, err = at.scan(keyPrefix('x'), after, &examine)
 	return at.found, next, done, err
 }
 
@@ -61,7 +61,7 @@ func (v *FullView) ToConvertIn(
 				return at.found, after, false, nil
 			}
 		}
-		if after, done, err = at.scan(extentsOf(ino), after, &examine); err != nil || !done {
+		if after, done, err = at.scan(extentPrefix(ino), after, &examine); err != nil || !done {
 			return at.found, after, false, err
 		}
 	}
@@ -81,13 +81,13 @@ func (u *conversionFinder) scan(
 			return false, nil
 		}
 
-		next = WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
-		if err = u.enter(next.Ino); err != nil {
+		next = WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
+		if err = u.loadFile(next.Ino); err != nil {
 			return false, err
 		}
 		rec, err := decodeRecord(next.End, b)
 		if err == nil {
-			err = u.look(rec)
+			err = u.examineRecord(rec)
 		}
 		return err == nil, err
 	})
@@ -97,13 +97,13 @@ func (u *conversionFinder) scan(
 // ToConvertOf is ToConvert for all of one file.
 func (v *FullView) ToConvertOf(ino Ino, before time.Time) (ConversionWork, error) {
 	at := conversionFinder{v: v, before: before}
-	if err := at.enter(ino); err != nil {
+	if err := at.loadFile(ino); err != nil {
 		return at.found, err
 	}
-	err := scan(v.r, extentsOf(ino), nil, func(k, b []byte) (more bool, err error) {
-		rec, err := decodeRecord(int64(number(k, 10)), b)
+	err := scan(v.r, extentPrefix(ino), nil, func(k, b []byte) (more bool, err error) {
+		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		if err == nil {
-			err = at.look(rec)
+			err = at.examineRecord(rec)
 		}
 		return err == nil, err
 	})
@@ -121,10 +121,10 @@ type conversionFinder struct {
 	known bool                     // busy is known
 	busy  bool                     // the file has unsynced commits
 	found ConversionWork
-	live  map[blockstore.ID]uint32 // see liveOf
+	live  map[blockstore.ID]uint32 // see liveBlocks
 }
 
-func (u *conversionFinder) enter(ino Ino) (err error) {
+func (u *conversionFinder) loadFile(ino Ino) (err error) {
 	if u.file.Ino == ino {
 		return nil
 	}
@@ -137,12 +137,12 @@ func (u *conversionFinder) enter(ino Ino) (err error) {
 	if err != nil {
 		return err
 	}
-	u.cs, err = loadCuts(u.v.r, &u.file)
+	u.cs, err = loadTruncations(u.v.r, &u.file)
 	return err
 }
 
-func (u *conversionFinder) look(rec mapRecord) error {
-	if u.file.Orphan() || u.cs.doomed(rec) || rec.farOnly() {
+func (u *conversionFinder) examineRecord(rec mapRecord) error {
+	if u.file.IsOrphan() || u.cs.isDoomed(rec) || rec.isFarOnly() {
 		return nil
 	}
 
@@ -154,22 +154,22 @@ func (u *conversionFinder) look(rec mapRecord) error {
 	want := u.file.Layout
 	// what becomes a stripe keeps the replicas that it has
 	miscounted := !want.IsStriped() && rec.goal != u.goal
-	fits, err := u.fits(rec)
+	fits, err := u.fitsLayout(rec)
 	if err != nil {
 		return err
 	}
 	if miscounted {
-		u.recount(rec)
+		u.noteWrongGoal(rec)
 	}
 
 	switch {
 	case fits && miscounted:
 		return nil
 	case fits:
-		return u.small(rec)
+		return u.notePackCandidate(rec)
 	}
 
-	piece, young, err := u.rewritable(rec)
+	piece, young, err := u.asRewritable(rec)
 	u.found.Young = u.found.Young || young
 	if piece != nil {
 		u.found.Pieces = append(u.found.Pieces, *piece)
@@ -177,8 +177,8 @@ func (u *conversionFinder) look(rec mapRecord) error {
 	return err
 }
 
-// rewritable returns rec as a piece that may be written anew, or nil. young says that it may be later.
-func (u *conversionFinder) rewritable(rec mapRecord) (piece *ConvertiblePiece, young bool, err error) {
+// asRewritable returns rec as a piece that may be written anew, or nil. young says that it may be later.
+func (u *conversionFinder) asRewritable(rec mapRecord) (piece *ConvertiblePiece, young bool, err error) {
 	u.noteFile()
 	if !u.known {
 		u.busy, err = isUnsynced(u.v.r, u.file.Ino)
@@ -188,16 +188,16 @@ func (u *conversionFinder) rewritable(rec mapRecord) (piece *ConvertiblePiece, y
 		u.known = true
 	}
 
-	if u.busy || !striping.IsOldEnough(writtenAt(rec.Span.Extent), u.before) {
+	if u.busy || !striping.IsOldEnough(extentCreationTime(rec.Span.Extent), u.before) {
 		return nil, true, nil
 	}
-	names, err := u.v.names(rec)
+	names, err := u.v.refCount(rec)
 	if err != nil || names == 0 {
 		return nil, false, err
 	}
 
 	m := extent.Map{rec.Extent}
-	if err := u.v.locate(m); err != nil {
+	if err := u.v.fillStripePeers(m); err != nil {
 		return nil, false, err
 	}
 	return &ConvertiblePiece{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
@@ -205,8 +205,8 @@ func (u *conversionFinder) rewritable(rec mapRecord) (piece *ConvertiblePiece, y
 		false, nil
 }
 
-// fits reports whether rec is stored as the file's layout asks, apart from the number of replicas.
-func (u *conversionFinder) fits(rec mapRecord) (bool, error) {
+// fitsLayout reports whether rec is stored as the file's layout asks, apart from the number of replicas.
+func (u *conversionFinder) fitsLayout(rec mapRecord) (bool, error) {
 	sparse := false
 	if u.file.Layout.IsStriped() && rec.striped() {
 		s, ok, err := u.v.Stripe(rec.Span.Extent)
@@ -222,9 +222,9 @@ func (u *conversionFinder) fits(rec mapRecord) (bool, error) {
 	return striping.Fits(u.file.Layout, rec.Location, sparse), nil
 }
 
-// recount notes that the file's extents from rec on are to be recounted. Recount looks at DropMax extents, so the next
-// ones that do not fit are found after it.
-func (u *conversionFinder) recount(rec mapRecord) {
+// noteWrongGoal notes that the file's extents from rec on are to be recounted. Recount looks at DropMax extents, so the
+// next ones that do not fit are found after it.
+func (u *conversionFinder) noteWrongGoal(rec mapRecord) {
 	u.noteFile()
 	if k := len(u.found.Recount) - 1; k < 0 || u.found.Recount[k].Ino != u.file.Ino {
 		u.found.Recount = append(u.found.Recount, FileOffset{Ino: u.file.Ino, Off: rec.Off})
@@ -237,8 +237,8 @@ func (u *conversionFinder) noteFile() {
 	}
 }
 
-// names returns how many records name rec's blocks, itself included; 0 if they name different parts of them.
-func (v *FullView) names(rec mapRecord) (uint32, error) {
+// refCount returns how many records name rec's blocks, itself included; 0 if they name different parts of them.
+func (v *FullView) refCount(rec mapRecord) (uint32, error) {
 	if !rec.shared {
 		return 1, nil
 	}
@@ -249,7 +249,7 @@ func (v *FullView) names(rec mapRecord) (uint32, error) {
 		if err != nil || !ok {
 			return 0, err
 		}
-		ts, err := decodeTallies(b)
+		ts, err := decodeRefCounts(b)
 		if err != nil {
 			return 0, err
 		}

@@ -25,8 +25,8 @@ func (v *FullView) StatEach(inos []Ino, fn func(i int, n Inode)) error {
 			continue
 		}
 
-		err := scan(v.r, prefix('i'), inodeKey(inos[i]), func(k, b []byte) (bool, error) {
-			for ino := Ino(number(k, 2)); i < end && inos[i] <= ino; i++ {
+		err := scan(v.r, keyPrefix('i'), inodeKey(inos[i]), func(k, b []byte) (bool, error) {
+			for ino := Ino(uint64At(k, 2)); i < end && inos[i] <= ino; i++ {
 				if inos[i] == ino {
 					n, err := decodeInode(ino, b)
 					if err != nil {

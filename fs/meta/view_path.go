@@ -23,7 +23,7 @@ func (v *FullView) Names(ino Ino) (names []NameInDir, complete bool, err error) 
 		return nil, false, err
 	}
 	for _, l := range list {
-		l.dir = ino.slot().of(l.dir)
+		l.dir = ino.slot().inoOf(l.dir)
 		name, err := v.nameAt(ino, l, list)
 		if err != nil {
 			return nil, false, err
@@ -35,7 +35,7 @@ func (v *FullView) Names(ino Ino) (names []NameInDir, complete bool, err error) 
 
 // nameAt returns the name to which l, one of all the backlinks of ino, leads.
 func (v *FullView) nameAt(ino Ino, l backlink, all []backlink) (string, error) {
-	e, err := l.follow(v.r, ino, all)
+	e, err := l.findDentry(v.r, ino, all)
 	if err == nil && e.ino != ino {
 		err = fault.New("names", fault.Corrupt, "inode %d is not where it says in directory %d", ino, l.dir)
 	}

@@ -15,9 +15,9 @@ type DataAmount struct{ Extents, Blocks uint64 }
 // Bytes returns the size of the blocks.
 func (a DataAmount) Bytes() int64 { return int64(a.Blocks) * blockstore.Size }
 
-func (a *DataAmount) add(b replicaBucket) { a.plus(DataAmount{b.extents, b.blocks}) }
+func (a *DataAmount) addBucket(b replicaBucket) { a.addAmount(DataAmount{b.extents, b.blocks}) }
 
-func (a *DataAmount) plus(b DataAmount) {
+func (a *DataAmount) addAmount(b DataAmount) {
 	a.Extents += b.Extents
 	a.Blocks += b.Blocks
 }
@@ -31,9 +31,9 @@ type RemovalEffect struct {
 	TooFew bool // the members that count are too few for the copies of some of the held data
 }
 
-// Without returns the effect on the data of the peers in the list "gone" if only those in the list "stay" were left. It
-// reads the histogram, not the extents.
-func (v *FullView) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error) {
+// EffectOfRemoving returns the effect on the data of the peers in the list "gone" if only those in the list "stay" were
+// left. It reads the histogram, not the extents.
+func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (p RemovalEffect, err error) {
 	stay = sortPeers(slices.Clone(stay))
 	j, err := v.Judge()
 	if err != nil {
@@ -46,69 +46,70 @@ func (v *FullView) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err er
 		if !slices.ContainsFunc(b.peers, func(id cluster.PeerID) bool { return slices.Contains(gone, id) }) {
 			return
 		}
-		p.Held.add(b)
+		p.Held.addBucket(b)
 		p.TooFew = p.TooFew || (b.goal != farOnlyGoal && j.HasTooFewMembers(placement.Layout{Copies: b.goal.Copies}))
 
-		have, want := b.state(stay)
+		have, want := b.replicaCounts(stay)
 		offered := len(stay)
 		if b.goal.Version {
 			offered = len(near)
 		} else if have == 0 {
-			p.Only.add(b)
+			p.Only.addBucket(b)
 		}
-		haveNear, _ := b.state(near) // a far replica does not stand in for one that a near peer could have
+		haveNear, _ := b.replicaCounts(near) // a far replica does not stand in for one that a near peer could have
 		if have < min(want, max(1, offered)) || haveNear < min(want, len(near)) {
-			p.Less.add(b)
+			p.Less.addBucket(b)
 		}
 	})
 	if err != nil {
 		return RemovalEffect{}, err
 	}
 
-	err = eachStripes(v.r, func(b stripeBucket) {
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		going := 0
 		for _, id := range b.peers {
 			if slices.Contains(gone, id) {
 				going++
 			}
 		}
-		if going == 0 && !b.readable(stay) && len(without(b.far, gone)) < len(b.far) {
+		if going == 0 && !b.isReadableFrom(stay) && len(withoutPeers(b.far, gone)) < len(b.far) {
 			going = int(b.data)
 		}
 		if going == 0 {
 			return
 		}
 
-		p.Held.plus(b.lacking(going))
+		p.Held.addAmount(b.shardsSize(going))
 		p.TooFew = p.TooFew || j.HasTooFewMembers(placement.Layout{Data: b.data, Parity: b.parity})
-		have, want := b.state(stay)
-		if !b.readable(stay) {
-			p.Only.plus(b.lacking(int(b.data))) // nothing of it can be read, or only the shards on the remaining peers
+		have, want := b.shardCounts(stay)
+		if !b.isReadableFrom(stay) {
+			// Nothing of it can be read, or only the shards on the remaining peers.
+			p.Only.addAmount(b.shardsSize(int(b.data)))
 		}
 		if have < want { // a stripe with too many shards for the remaining peers must become replicas again
-			p.Less.plus(b.lacking(going))
+			p.Less.addAmount(b.shardsSize(going))
 		}
 	})
 	return p, err
 }
 
-// Sole returns, for each of the given peers, the amount of data that would be unreachable if only that peer failed.
-// Like Without it reads the histogram.
-func (v *FullView) Sole(there []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
+// SoleHolderAmounts returns, for each of the given peers, the amount of data that would be unreachable if only that
+// peer failed. Like EffectOfRemoving it reads the histogram.
+func (v *FullView) SoleHolderAmounts(there []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
 	there = sortPeers(slices.Clone(there))
 	sole := map[cluster.PeerID]DataAmount{}
 	need := func(peers []cluster.PeerID, a DataAmount) {
 		for _, id := range peers {
 			if isMember(there, id) {
 				sum := sole[id]
-				sum.plus(a)
+				sum.addAmount(a)
 				sole[id] = sum
 			}
 		}
 	}
 
 	err := eachBucket(v.r, func(b replicaBucket) {
-		if have, _ := b.state(there); have == 1 {
+		if have, _ := b.replicaCounts(there); have == 1 {
 			need(b.peers, DataAmount{b.extents, b.blocks})
 		}
 	})
@@ -116,51 +117,51 @@ func (v *FullView) Sole(there []cluster.PeerID) (map[cluster.PeerID]DataAmount, 
 		return nil, err
 	}
 
-	err = eachStripes(v.r, func(b stripeBucket) {
-		far, _ := stripeBucket{peers: b.far}.state(there)
-		if have, _ := b.state(there); have < int(b.data) && far == 1 {
-			need(b.far, b.lacking(int(b.data)))
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
+		far, _ := stripeBucket{peers: b.far}.shardCounts(there)
+		if have, _ := b.shardCounts(there); have < int(b.data) && far == 1 {
+			need(b.far, b.shardsSize(int(b.data)))
 		} else if have == int(b.data) && far == 0 {
 			gone := len(b.peers) - have // these are rebuilt now, and could not be any more
-			need(b.peers, b.lacking(min(gone+1, int(b.data))))
+			need(b.peers, b.shardsSize(min(gone+1, int(b.data))))
 		}
 	})
 	return sole, err
 }
 
 // Unreadable returns the amount of data that cannot be read from the given peers. Of a stripe it counts the shards that
-// cannot be rebuilt, as if all of them were data shards. Like Without it reads the histogram.
+// cannot be rebuilt, as if all of them were data shards. Like EffectOfRemoving it reads the histogram.
 func (v *FullView) Unreadable(there []cluster.PeerID) (a DataAmount, err error) {
 	there = sortPeers(slices.Clone(there))
 	err = eachBucket(v.r, func(b replicaBucket) {
-		if have, _ := b.state(there); have == 0 {
-			a.add(b)
+		if have, _ := b.replicaCounts(there); have == 0 {
+			a.addBucket(b)
 		}
 	})
 	if err != nil {
 		return a, err
 	}
-	err = eachStripes(v.r, func(b stripeBucket) {
-		if have, all := b.state(there); !b.readable(there) {
-			a.plus(b.lacking(min(all-have, int(b.data))))
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
+		if have, all := b.shardCounts(there); !b.isReadableFrom(there) {
+			a.addAmount(b.shardsSize(min(all-have, int(b.data))))
 		}
 	})
 	return a, err
 }
 
-// readable reports whether a peer in stay, which is sorted, has rec's blocks, or whether the shards in stay are enough
-// to rebuild them.
-func (v *FullView) readable(rec mapRecord, stay []cluster.PeerID) (bool, error) {
+// isReadableFrom reports whether a peer in stay, which is sorted, has rec's blocks, or whether the shards in stay are
+// enough to rebuild them.
+func (v *FullView) isReadableFrom(rec mapRecord, stay []cluster.PeerID) (bool, error) {
 	if !rec.striped() {
 		return anyMember(stay, rec.Location.Peers), nil
 	}
 	m := extent.Map{rec.Extent}
-	if err := v.locate(m); err != nil {
+	if err := v.fillStripePeers(m); err != nil {
 		return false, err
 	}
 	l := m[0].Location
-	return stripeBucket{data: l.Data, peers: l.Peers, far: l.Far}.readable(stay) || isMember(stay, m[0].Holders()[0]),
-		nil
+	return stripeBucket{data: l.Data, peers: l.Peers, far: l.Far}.isReadableFrom(stay) ||
+		isMember(stay, m[0].Holders()[0]), nil
 }
 
 // WithoutReplicaOn returns up to limit files with an extent that has no replica on any of the given peers. It checks up
@@ -171,20 +172,20 @@ func (v *FullView) WithoutReplicaOn(stay []cluster.PeerID, after WalkPosition, e
 	stay = sortPeers(slices.Clone(stay))
 	next = after
 	done = true
-	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
+	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 || len(inos) >= limit {
 			done = false
 			return false, nil
 		}
 
-		next = WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
+		next = WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err != nil {
 			return false, err
 		}
-		home, err := v.readable(rec, stay)
-		if err == nil && !home && !rec.farOnly() && !rec.goal.Version && !slices.Contains(inos, next.Ino) {
+		home, err := v.isReadableFrom(rec, stay)
+		if err == nil && !home && !rec.isFarOnly() && !rec.goal.Version && !slices.Contains(inos, next.Ino) {
 			inos = append(inos, next.Ino)
 		}
 		return err == nil, err
@@ -195,10 +196,10 @@ func (v *FullView) WithoutReplicaOn(stay []cluster.PeerID, after WalkPosition, e
 // Distinct returns the size of all extents and the largest share that one peer can have of all stripes: no peer can
 // hold more than that. It reads the histogram.
 func (v *FullView) Distinct() (a DataAmount, err error) {
-	if err = eachBucket(v.r, func(b replicaBucket) { a.add(b) }); err != nil {
+	if err = eachBucket(v.r, func(b replicaBucket) { a.addBucket(b) }); err != nil {
 		return a, err
 	}
-	err = eachStripes(v.r, func(b stripeBucket) { a.plus(b.lacking(1)) })
+	err = eachStripeBucket(v.r, func(b stripeBucket) { a.addAmount(b.shardsSize(1)) })
 	return a, err
 }
 
@@ -213,7 +214,7 @@ func (v *FullView) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = eachStripes(v.r, func(b stripeBucket) {
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		for _, p := range b.peers {
 			held[p] += b.blocks
 		}

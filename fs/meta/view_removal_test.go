@@ -22,7 +22,7 @@ func TestPeersNeededForData(t *testing.T) {
 		{d.peers[:1], map[cluster.PeerID]uint64{d.peers[0]: 7}},
 		{d.peers[1:], map[cluster.PeerID]uint64{d.peers[1]: 3}},
 	} {
-		sole, err := v.Sole(c.there)
+		sole, err := v.SoleHolderAmounts(c.there)
 		if err != nil || len(sole) != len(c.want) {
 			t.Errorf("%v: %v, %v", c.there, sole, err)
 		}
@@ -38,11 +38,11 @@ func TestPeersNeededForStripes(t *testing.T) {
 	d, _, _, s := striped(t)
 	v := d.view()
 	defer v.Close()
-	if sole, err := v.Sole(d.peers); err != nil || len(sole) != 0 {
+	if sole, err := v.SoleHolderAmounts(d.peers); err != nil || len(sole) != 0 {
 		t.Errorf("with all shards there: %v, %v", sole, err)
 	}
-	there := without(d.peers, s.Peers[:1])
-	sole, err := v.Sole(there)
+	there := withoutPeers(d.peers, s.Peers[:1])
+	sole, err := v.SoleHolderAmounts(there)
 	if err != nil || len(sole) != 2 || sole[s.Peers[1]].Blocks != 2*uint64(s.Blocks) {
 		t.Errorf("with one shard away: %v, %v", sole, err)
 	}

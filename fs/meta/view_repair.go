@@ -48,7 +48,7 @@ func (v *FullView) Repairs(
 	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
 		s := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.born}
 		switch l := rec.Location; {
-		case rec.farOnly():
+		case rec.isFarOnly():
 		case !rec.striped():
 			s.Verdict = j.Verdict(rec.goal, l.Peers)
 		case int(l.Data)+int(l.Parity) > j.MemberCount() || needsFarCopy(rec):
@@ -66,12 +66,12 @@ func (v *FullView) Repairs(
 	if below, err = v.withoutDoomed(list); err != nil || !done {
 		return below, next, done, err
 	}
-	next, done, err = v.eachStripe(next, examine, func(s Stripe) { below = append(below, s.repairs(j)...) })
+	next, done, err = v.eachStripe(next, examine, func(s Stripe) { below = append(below, s.shardsToRepair(j)...) })
 	return below, next, done, err
 }
 
-// repairs returns the missing shards of s, or else a crowded one. It returns none if s must become replicas.
-func (s *Stripe) repairs(j *placement.SafetyJudge) (list []UnderReplicated) {
+// shardsToRepair returns the missing shards of s, or else a crowded one. It returns none if s must become replicas.
+func (s *Stripe) shardsToRepair(j *placement.SafetyJudge) (list []UnderReplicated) {
 	goal := placement.RedundancyGoal{Data: s.Data, Parity: s.Parity}
 	verdict := j.Verdict(goal, s.Peers)
 	if verdict.Safe() || len(s.Peers) > j.MemberCount() || s.needsFarCopy(j) {
@@ -96,13 +96,13 @@ func (v *FullView) eachRecord(after WalkPosition, examine int, fn func(Ino, mapR
 	if after.Stripe != (blockstore.ID{}) {
 		return examine, next, true, nil
 	}
-	err = scan(v.r, prefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
+	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 {
 			done = false
 			return false, nil
 		}
-		next = WalkPosition{Ino: Ino(number(k, 2)), End: int64(number(k, 10))}
+		next = WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err == nil {
 			fn(next.Ino, rec)
@@ -121,16 +121,16 @@ func (v *FullView) withoutDoomed(list []repairCandidate) (kept []UnderReplicated
 			if n, err = v.Stat(s.Ino); err != nil {
 				return nil, err
 			}
-			if cs, err = loadCuts(v.r, &n); err != nil {
+			if cs, err = loadTruncations(v.r, &n); err != nil {
 				return nil, err
 			}
 		}
 
-		if cs.doomed(s.rec) {
+		if cs.isDoomed(s.rec) {
 			continue
 		}
 		m := extent.Map{s.Extent}
-		if err := v.locate(m); err != nil {
+		if err := v.fillStripePeers(m); err != nil {
 			return nil, err
 		}
 		s.Extent = m[0]

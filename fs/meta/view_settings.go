@@ -22,8 +22,8 @@ func (v *FullView) SettingsBelow(top Ino) ([]Ino, error) {
 	}
 
 	for _, kind := range []byte{'Q', 'N', 'R', 'X'} {
-		err = errors.Join(err, v.r.Scan(prefix(kind), nil, func(k, _ []byte) bool {
-			dirs = append(dirs, Ino(number(k, 2)))
+		err = errors.Join(err, v.r.Scan(keyPrefix(kind), nil, func(k, _ []byte) bool {
+			dirs = append(dirs, Ino(uint64At(k, 2)))
 			return true
 		}))
 	}

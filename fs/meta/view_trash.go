@@ -16,11 +16,11 @@ func (v *FullView) TrashRule(dir Inode) (keep TrashRetention, from Ino, err erro
 	if r == 0 {
 		from = 0
 	}
-	return r.keep(), from, err
+	return r.retention(), from, err
 }
 
-// KeepOf returns how long the trash keeps the overwritten contents of a file.
-func (v *FullView) KeepOf(file Inode) (TrashRetention, error) {
+// RetentionOf returns how long the trash keeps the overwritten contents of a file.
+func (v *FullView) RetentionOf(file Inode) (TrashRetention, error) {
 	list, _, err := backlinks(v.r, &file)
 	if err != nil || len(list) == 0 {
 		return 0, err
@@ -33,13 +33,13 @@ func (v *FullView) KeepOf(file Inode) (TrashRetention, error) {
 	return keep, err
 }
 
-// TrashKeeps returns the values of Keep that entries have, in ascending order.
-func (v *FullView) TrashKeeps() ([]TrashRetention, error) { return trashKeeps(v.r) }
+// TrashRetentions returns the values of Keep that entries have, in ascending order.
+func (v *FullView) TrashRetentions() ([]TrashRetention, error) { return trashRetentions(v.r) }
 
-func trashKeeps(r stateReader) (keeps []TrashRetention, err error) {
+func trashRetentions(r stateReader) (keeps []TrashRetention, err error) {
 	for next, more := TrashRetention(0), true; more && err == nil; {
 		more = false
-		err = r.Scan(prefix('T'), TrashKey{Keep: next}.encode(), func(k, _ []byte) bool {
+		err = r.Scan(keyPrefix('T'), TrashKey{Keep: next}.encode(), func(k, _ []byte) bool {
 			keep := readTrashKey(k).Keep
 			keeps = append(keeps, keep)
 			next = keep + 1
@@ -54,7 +54,7 @@ func trashKeeps(r stateReader) (keeps []TrashRetention, err error) {
 func (v *FullView) TrashAfter(after TrashKey, limit int) (list []TrashEntry, err error) {
 	from := after.encode()
 	err = scan(v.r, from[:6], append(from, 0), func(k, b []byte) (bool, error) {
-		e, err := decodeTrashed(readTrashKey(k), b)
+		e, err := decodeTrashEntry(readTrashKey(k), b)
 		list = append(list, e)
 		return len(list) < limit, err
 	})
@@ -65,5 +65,5 @@ func (v *FullView) TrashAfter(after TrashKey, limit int) (list []TrashEntry, err
 // inodes it returns 0.
 func (v *FullView) NamelessSince(ino Ino) (uint64, error) {
 	b, _, err := v.r.Get(orphanKey(ino))
-	return number(b, 8), err
+	return uint64At(b, 8), err
 }

@@ -1,8 +1,8 @@
 package meta
 
-// LeastKeepBelow returns the shortest time for which the trash keeps names that are removed from dir or from any
+// LeastRetentionBelow returns the shortest time for which the trash keeps names that are removed from dir or from any
 // directory below it. It reads the rules, not the tree.
-func (v *FullView) LeastKeepBelow(dir Inode) (TrashRetention, error) {
+func (v *FullView) LeastRetentionBelow(dir Inode) (TrashRetention, error) {
 	least, _, err := v.TrashRule(dir)
 	if err != nil {
 		return 0, err
@@ -10,8 +10,8 @@ func (v *FullView) LeastKeepBelow(dir Inode) (TrashRetention, error) {
 
 	var shorter []Ino
 	keeps := map[Ino]TrashRetention{}
-	err = scan(v.r, prefix('R'), prefix('R'), func(k, b []byte) (bool, error) {
-		if ino, keep := Ino(number(k, 2)), trashRule(number(b, 0)).keep(); keep < least {
+	err = scan(v.r, keyPrefix('R'), keyPrefix('R'), func(k, b []byte) (bool, error) {
+		if ino, keep := Ino(uint64At(k, 2)), trashRule(uint64At(b, 0)).retention(); keep < least {
 			shorter = append(shorter, ino)
 			keeps[ino] = keep
 		}

@@ -9,7 +9,7 @@ import (
 
 // Orphans returns, in order, up to limit inodes after the given one that have no name.
 func (v *FullView) Orphans(after Ino, limit int) ([]Ino, error) {
-	return v.inos(prefix('o'), orphanKey(after+1), 2, limit)
+	return v.scanInos(keyPrefix('o'), orphanKey(after+1), 2, limit)
 }
 
 // IsOrphan reports whether Orphans lists an inode.
@@ -21,8 +21,8 @@ func (v *FullView) IsOrphan(ino Ino) (bool, error) {
 // TrimPending returns, in order, up to limit inodes after the given one with records left by a truncation.
 func (v *FullView) TrimPending(after Ino, limit int) (list []Ino, err error) {
 	last := Ino(0)
-	err = v.r.Scan(prefix('t'), cutsOf(after+1), func(k, _ []byte) bool {
-		if ino := Ino(number(k, 2)); ino != last {
+	err = v.r.Scan(keyPrefix('t'), cutPrefix(after+1), func(k, _ []byte) bool {
+		if ino := Ino(uint64At(k, 2)); ino != last {
 			if len(list) >= limit {
 				return false
 			}
@@ -36,12 +36,12 @@ func (v *FullView) TrimPending(after Ino, limit int) (list []Ino, err error) {
 
 // DelegatedTo returns, in order, up to limit inodes after the given one that are delegated to a session.
 func (v *FullView) DelegatedTo(session uint64, after Ino, limit int) ([]Ino, error) {
-	return v.inos(delegationsOf(session), delegationKey(session, after+1), 10, limit)
+	return v.scanInos(delegationPrefix(session), delegationKey(session, after+1), 10, limit)
 }
 
-// Holders returns the sessions with delegations.
-func (v *FullView) Holders() ([]uint64, error) {
-	return v.sessionsUnder(prefix('g'), func(s uint64) []byte { return delegationKey(s, 0) })
+// DelegationHolders returns the sessions with delegations.
+func (v *FullView) DelegationHolders() ([]uint64, error) {
+	return v.sessionsUnder(keyPrefix('g'), func(s uint64) []byte { return delegationKey(s, 0) })
 }
 
 // sessionsUnder returns the sessions that have keys with a prefix. first returns the lowest key of a session.
@@ -49,7 +49,7 @@ func (v *FullView) sessionsUnder(prefix []byte, first func(uint64) []byte) (sess
 	for from, more := first(0), true; more && err == nil; {
 		more = false
 		err = v.r.Scan(prefix, from, func(k, _ []byte) bool {
-			s := number(k, 2)
+			s := uint64At(k, 2)
 			sessions = append(sessions, s)
 			from = first(s + 1)
 			more = s+1 != 0
@@ -59,12 +59,12 @@ func (v *FullView) sessionsUnder(prefix []byte, first func(uint64) []byte) (sess
 	return sessions, err
 }
 
-func (v *FullView) inos(prefix, from []byte, at, limit int) (list []Ino, err error) {
+func (v *FullView) scanInos(prefix, from []byte, at, limit int) (list []Ino, err error) {
 	err = v.r.Scan(prefix, from, func(k, _ []byte) bool {
 		if len(list) >= limit {
 			return false
 		}
-		list = append(list, Ino(number(k, at)))
+		list = append(list, Ino(uint64At(k, at)))
 		return true
 	})
 	return list, err
@@ -73,8 +73,8 @@ func (v *FullView) inos(prefix, from []byte, at, limit int) (list []Ino, err err
 // Unsynced returns the peers with extents of ino's unsynced commits, sorted and without duplicates. fsync must sync
 // them, too.
 func (v *FullView) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
-	err = scan(v.r, unsyncedOf(ino), nil, func(_, b []byte) (more bool, err error) {
-		g, err := decodeAddition(b)
+	err = scan(v.r, unsyncedPrefix(ino), nil, func(_, b []byte) (more bool, err error) {
+		g, err := decodeUnsyncedAppend(b)
 		peers = append(peers, g.peers...)
 		return true, err
 	})
@@ -85,9 +85,9 @@ func (v *FullView) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
 // those commits are stable.
 func (v *FullView) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
 	var commits [][]byte
-	err := v.r.Scan(unsyncedOf(ino), nil, func(k, _ []byte) bool {
+	err := v.r.Scan(unsyncedPrefix(ino), nil, func(k, _ []byte) bool {
 		if len(k) == 22 {
-			key := unsyncedKey(number(k, 10), binary.BigEndian.Uint32(k[18:]), 0)
+			key := unsyncedKey(uint64At(k, 10), binary.BigEndian.Uint32(k[18:]), 0)
 			commits = append(commits, key[:len(key)-2]) // all its parts
 		}
 		return true
@@ -111,8 +111,8 @@ func (v *FullView) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
 
 // UnsyncedInos returns, in order, up to limit inodes after the given one with unsynced commits.
 func (v *FullView) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
-	err = v.r.Scan(prefix('w'), unsyncedOf(after+1), func(k, _ []byte) bool {
-		if ino := Ino(number(k, 2)); len(list) == 0 || list[len(list)-1] != ino {
+	err = v.r.Scan(keyPrefix('w'), unsyncedPrefix(after+1), func(k, _ []byte) bool {
+		if ino := Ino(uint64At(k, 2)); len(list) == 0 || list[len(list)-1] != ino {
 			if len(list) >= limit {
 				return false
 			}
@@ -125,8 +125,8 @@ func (v *FullView) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
 
 // UnsyncedCommits reports whether there are unsynced commits, and the lowest index of one.
 func (v *FullView) UnsyncedCommits() (lowest uint64, any bool, err error) {
-	err = v.r.Scan(prefix('v'), nil, func(k, _ []byte) bool {
-		lowest = number(k, 2)
+	err = v.r.Scan(keyPrefix('v'), nil, func(k, _ []byte) bool {
+		lowest = uint64At(k, 2)
 		any = true
 		return false
 	})
@@ -144,8 +144,8 @@ type FreedSpansAtIndex struct {
 // index.
 func (v *FullView) FreedFor(peer cluster.PeerID, after uint64, limit int) (list []FreedSpansAtIndex, err error) {
 	n := 0
-	err = scan(v.r, freedOf(peer), freedKey(peer, after+1, 0, 0), func(k, b []byte) (more bool, err error) {
-		index := number(k, 22)
+	err = scan(v.r, freedPrefix(peer), freedKey(peer, after+1, 0, 0), func(k, b []byte) (more bool, err error) {
+		index := uint64At(k, 22)
 		if n >= limit && list[len(list)-1].Index != index {
 			return false, nil
 		}

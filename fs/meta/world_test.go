@@ -188,7 +188,7 @@ func (w *world) xattr(now Time) {
 func (w *world) both(op Op) {
 	w.t.Helper()
 	var err error
-	if TraitsOf(op).Effect.OfNames() && w.r.IntN(4) == 0 {
+	if TraitsOf(op).Effect.ChangesNames() && w.r.IntN(4) == 0 {
 		err = w.batched(op)
 	} else if _, err = w.Apply(context.Background(), op); w.byQuota(err) {
 		return
@@ -262,7 +262,7 @@ func (w *world) write() {
 	copy(buf[off-int(first):], bytes)
 	var list []extent.Extent
 	if tiny := len(f.data) <= extent.InlineMax; tiny {
-		list = []extent.Extent{extent.InInode(w.r.Uint32(), string(buf[:len(f.data)]))}
+		list = []extent.Extent{extent.NewInline(w.r.Uint32(), string(buf[:len(f.data)]))}
 		first = end
 	}
 	for at := first; at < end; {

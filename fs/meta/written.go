@@ -24,7 +24,7 @@ func InodeOfKey(k string) (ino Ino, is bool) {
 	if kindOfKey(k) != 'i' {
 		return 0, false
 	}
-	return Ino(number([]byte(k), 2)), true
+	return Ino(uint64At([]byte(k), 2)), true
 }
 
 // OrphanOfKey returns the inode that a key marks as an orphan, if it is such a key.
@@ -32,7 +32,7 @@ func OrphanOfKey(k string) (ino Ino, is bool) {
 	if kindOfKey(k) != 'o' {
 		return 0, false
 	}
-	return Ino(number([]byte(k), 2)), true
+	return Ino(uint64At([]byte(k), 2)), true
 }
 
 // IsSnapshotKey reports whether a key is the record of a snapshot.

@@ -81,7 +81,7 @@ func badXattr(k fault.Kind, name string) error {
 }
 
 func (a *opApplier) setXattr(op SetXattr) error {
-	n, err := a.file(op.Ino)
+	n, err := a.requireInode(op.Ino)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (a *opApplier) setXattr(op SetXattr) error {
 		return fault.New("extended attribute", fault.TooBig, "%d bytes", len(op.Value))
 	}
 
-	old, there, err := a.xattr(n, op.Name)
+	old, there, err := a.loadXattr(n, op.Name)
 	switch {
 	case err != nil:
 		return err
@@ -104,7 +104,7 @@ func (a *opApplier) setXattr(op SetXattr) error {
 		return fault.New("extended attribute", fault.NotExist, "%q", op.Name)
 	}
 
-	n.Ctime = a.newer(n.Ctime, op.Time)
+	n.Ctime = a.nextCtime(n.Ctime, op.Time)
 	a.touch(n)
 	if err := a.markSetter(n, IsACL(op.Name)); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (a *opApplier) setXattr(op SetXattr) error {
 
 	value := op.Value
 	if IsACL(op.Name) {
-		if value, err = a.takeACL(n, op); err != nil {
+		if value, err = a.applyACL(n, op); err != nil {
 			return err
 		}
 	}
@@ -122,8 +122,8 @@ func (a *opApplier) setXattr(op SetXattr) error {
 	return a.putXattr(n, op.Name, value, len(old), there)
 }
 
-// takeACL applies the other effects of setting an ACL. It returns the value to store, or nil for none.
-func (a *opApplier) takeACL(n *loadedInode, op SetXattr) ([]byte, error) {
+// applyACL applies the other effects of setting an ACL. It returns the value to store, or nil for none.
+func (a *opApplier) applyACL(n *loadedInode, op SetXattr) ([]byte, error) {
 	list, err := acl.Parse(op.Value)
 	if err != nil {
 		return nil, err
@@ -143,14 +143,14 @@ func (a *opApplier) takeACL(n *loadedInode, op SetXattr) ([]byte, error) {
 		n.Mode = n.SharedMode()
 		list = list.ForGroup().Chmod(n.Mode)
 	}
-	if list.Trivial() {
+	if list.IsTrivial() {
 		return nil, nil
 	}
 	return list.Append(nil), nil
 }
 
 func (a *opApplier) removeXattr(op RemoveXattr) error {
-	n, err := a.file(op.Ino)
+	n, err := a.requireInode(op.Ino)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (a *opApplier) removeXattr(op RemoveXattr) error {
 		return err
 	}
 
-	old, there, err := a.xattr(n, op.Name)
+	old, there, err := a.loadXattr(n, op.Name)
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (a *opApplier) removeXattr(op RemoveXattr) error {
 		return fault.New("extended attribute", fault.NotExist, "%q", op.Name)
 	}
 
-	n.Ctime = a.newer(n.Ctime, op.Time)
+	n.Ctime = a.nextCtime(n.Ctime, op.Time)
 	a.touch(n)
 	if err := a.markSetter(n, IsACL(op.Name)); err != nil {
 		return err
@@ -179,8 +179,8 @@ func (a *opApplier) removeXattr(op RemoveXattr) error {
 	return a.dropXattr(n, op.Name, len(old), there)
 }
 
-// xattr returns an extended attribute of n.
-func (a *opApplier) xattr(n *loadedInode, name string) (value []byte, there bool, err error) {
+// loadXattr returns an extended attribute of n.
+func (a *opApplier) loadXattr(n *loadedInode, name string) (value []byte, there bool, err error) {
 	return getXattr(a.tx, &n.Inode, name)
 }
 
@@ -227,7 +227,7 @@ func (a *opApplier) dropXattrs(n *loadedInode, limit int) (dropped int, err erro
 		size int
 	}
 	var all []xattrSize
-	err = a.tx.Scan(xattrsOf(n.Ino), nil, func(k, v []byte) bool {
+	err = a.tx.Scan(xattrPrefix(n.Ino), nil, func(k, v []byte) bool {
 		all = append(all, xattrSize{string(k[10:]), len(v)})
 		return len(all) < limit
 	})
@@ -244,26 +244,26 @@ func (a *opApplier) dropCapability(n *loadedInode) error {
 	if n.Special&HasCapability == 0 {
 		return nil
 	}
-	old, there, err := a.xattr(n, Capability)
+	old, there, err := a.loadXattr(n, Capability)
 	if err != nil {
 		return err
 	}
 	return a.dropXattr(n, Capability, len(old), there)
 }
 
-// followMode adapts n's access ACL, if it has one, to its mode.
-func (a *opApplier) followMode(n *loadedInode) error {
+// syncACLWithMode adapts n's access ACL, if it has one, to its mode.
+func (a *opApplier) syncACLWithMode(n *loadedInode) error {
 	if n.Special&HasAccessACL == 0 {
 		return nil
 	}
-	old, there, err := a.xattr(n, AccessACL)
+	old, there, err := a.loadXattr(n, AccessACL)
 	if err != nil {
 		return err
 	}
 
 	list, err := acl.Parse(old)
 	if err != nil {
-		return corrupt("acl", err)
+		return wrapCorrupt("acl", err)
 	}
 	if list.Mode() == n.Mode&0o777 {
 		return nil
@@ -277,13 +277,13 @@ func (a *opApplier) inheritACL(dir, n *loadedInode, mode uint32) error {
 		return nil
 	}
 
-	value, _, err := a.xattr(dir, DefaultACL)
+	value, _, err := a.loadXattr(dir, DefaultACL)
 	if err != nil {
 		return err
 	}
 	list, err := acl.Parse(value)
 	if err != nil {
-		return corrupt("acl", err)
+		return wrapCorrupt("acl", err)
 	}
 
 	if dir.Shared != 0 {
@@ -291,7 +291,7 @@ func (a *opApplier) inheritACL(dir, n *loadedInode, mode uint32) error {
 	}
 	access, perm := list.Inherit(mode)
 	n.Mode = n.Mode&^0o777 | perm
-	if !access.Trivial() {
+	if !access.IsTrivial() {
 		if err := a.putXattr(n, AccessACL, access.Append(nil), 0, false); err != nil {
 			return err
 		}
@@ -325,7 +325,7 @@ func (v *FullView) Xattrs(ino Ino) (names []string, err error) {
 	if err != nil || n.Xattrs == 0 {
 		return nil, err
 	}
-	err = v.r.Scan(xattrsOf(ino), nil, func(k, _ []byte) bool {
+	err = v.r.Scan(xattrPrefix(ino), nil, func(k, _ []byte) bool {
 		names = append(names, string(k[10:]))
 		return true
 	})

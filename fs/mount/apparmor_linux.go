@@ -27,7 +27,7 @@ func BlockedByAppArmor(point string) (advice string, barred bool) {
 
 	own, _ := os.ReadFile("/etc/apparmor.d/local/fusermount3") // may be missing
 	home, _ := os.UserHomeDir()
-	if allows(string(profile)+"\n"+string(own), point, home, os.Getuid()) {
+	if profileAllows(string(profile)+"\n"+string(own), point, home, os.Getuid()) {
 		return "", false
 	}
 	return appArmorAdvice(point), true
@@ -41,8 +41,8 @@ func appArmorAdvice(point string) string {
 		"' >> /etc/apparmor.d/local/fusermount3 && apparmor_parser -r " + helperProfile
 }
 
-// allows reports whether some mount rule of a profile names point. Profiles without such rules allow everything.
-func allows(profile, point, home string, uid int) bool {
+// profileAllows reports whether some mount rule of a profile names point. Profiles without such rules allow everything.
+func profileAllows(profile, point, home string, uid int) bool {
 	known := strings.NewReplacer("@{HOME}", home, "@{run}", "/run", "@{uid}", strconv.Itoa(uid))
 	found := false
 	for line := range strings.Lines(profile) {
@@ -52,7 +52,7 @@ func allows(profile, point, home string, uid int) bool {
 			continue
 		}
 		found = true
-		re, err := regexp.Compile(pattern(known.Replace(strings.TrimSuffix(to[0], ","))))
+		re, err := regexp.Compile(globToRegexp(known.Replace(strings.TrimSuffix(to[0], ","))))
 		if err == nil && re.MatchString(filepath.Clean(point)+"/") {
 			return true
 		}
@@ -60,9 +60,9 @@ func allows(profile, point, home string, uid int) bool {
 	return !found
 }
 
-// pattern turns a path of AppArmor's language into a regular expression: ** is anything, * anything but a slash, and
-// {a,b} is a or b.
-func pattern(path string) string {
+// globToRegexp turns a path of AppArmor's language into a regular expression: ** is anything, * anything but a slash,
+// and {a,b} is a or b.
+func globToRegexp(path string) string {
 	p := regexp.QuoteMeta(path)
 	p = strings.NewReplacer(`\*\*`, `.+`, `\*`, `[^/]*`, `\{`, `(?:`, `\}`, `)`).Replace(p)
 

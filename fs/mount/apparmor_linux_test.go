@@ -19,15 +19,15 @@ func TestWhereAppArmorLetsUsersMount(t *testing.T) {
 		"/home/ann/dfs": true, "/home/ann/a/b": true, "/home/ann": false, "/home/bob/dfs": false, "/mnt": true,
 		"/mnt/dfs": true, "/run/user/1000/dfs": true, "/run/user/1001/dfs": false, "/srv/dfs": false, "/dfs": false,
 	} {
-		if got := allows(profile, point, "/home/ann", 1000); got != want {
+		if got := profileAllows(profile, point, "/home/ann", 1000); got != want {
 			t.Errorf("%s: %v", point, got)
 		}
 	}
-	if !allows("profile fusermount3 { capability sys_admin, }", "/dfs", "/home/ann", 1000) {
+	if !profileAllows("profile fusermount3 { capability sys_admin, }", "/dfs", "/home/ann", 1000) {
 		t.Error("a profile without rules for mounts bars them")
 	}
 	const own = "mount fstype=@{fuse_types} options=(nosuid,nodev) options in (ro,rw) -> /dfs/, umount /dfs/,\n"
-	if !allows(profile+own, "/dfs", "/home/ann", 1000) {
+	if !profileAllows(profile+own, "/dfs", "/home/ann", 1000) {
 		t.Error("the rule that the advice adds has no effect")
 	}
 }

@@ -18,17 +18,17 @@ type CoveredDir struct {
 	point string
 }
 
-// CoveredFrom takes over the Descriptor of another process.
-func CoveredFrom(descriptor int, point string) *CoveredDir {
+// NewCoveredDir takes over the Descriptor of another process.
+func NewCoveredDir(descriptor int, point string) *CoveredDir {
 	if descriptor == 0 {
 		return nil
 	}
 	return &CoveredDir{dir: os.NewFile(uintptr(descriptor), point), point: point}
 }
 
-// reachCovered opens the directory below the mounts at point, through a copy of its parent's mount, which lacks them.
+// openCoveredDir opens the directory below the mounts at point, through a copy of its parent's mount, which lacks them.
 // That needs root. It returns nil if it fails, or if the directory is empty.
-func reachCovered(point string) *CoveredDir {
+func openCoveredDir(point string) *CoveredDir {
 	parent, err := unix.OpenTree(unix.AT_FDCWD, filepath.Dir(point), unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
 		return nil
@@ -39,7 +39,7 @@ func reachCovered(point string) *CoveredDir {
 		return nil
 	}
 
-	c := CoveredFrom(fd, point)
+	c := NewCoveredDir(fd, point)
 	if _, err := c.dir.Readdirnames(1); err != nil {
 		c.Close()
 		return nil
@@ -64,7 +64,7 @@ func (c *CoveredDir) clone() *CoveredDir {
 	if err != nil {
 		return nil
 	}
-	return CoveredFrom(fd, c.point)
+	return NewCoveredDir(fd, c.point)
 }
 
 // Problem tells everybody how to get the files in the directory, or returns "" if there are none. Their first names
@@ -84,7 +84,7 @@ func (c *CoveredDir) Problem() (text string, names []string) {
 	}
 	return fmt.Sprintf("the drive hides files that programs wrote to the local disk while it was not mounted; "+
 		"to get the files: dfsd stop, mv %s %s, start again, and copy them from there into the drive",
-		word(c.point), word(freeName(c.point))), names
+		shellQuote(c.point), shellQuote(unusedSibling(c.point))), names
 }
 
 // Close releases the directory.

@@ -25,12 +25,12 @@ type AttachOptions struct {
 // other users need the setuid helper fusermount3. The kernel has sent INIT and waits for the reply.
 func Attach(point string, o AttachOptions) (fd int, err error) {
 	if os.Geteuid() == 0 {
-		return attachRoot(point, o)
+		return attachAsRoot(point, o)
 	}
-	return attachHelper(point, o)
+	return attachViaHelper(point, o)
 }
 
-func attachRoot(point string, o AttachOptions) (int, error) {
+func attachAsRoot(point string, o AttachOptions) (int, error) {
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, fault.WrapKind("open /dev/fuse", fault.Unsupported, err)
@@ -47,9 +47,9 @@ func attachRoot(point string, o AttachOptions) (int, error) {
 	return fd, nil
 }
 
-// attachHelper follows the protocol of fusermount3. The helper opens the device, mounts it, and sends the descriptor
+// attachViaHelper follows the protocol of fusermount3. The helper opens the device, mounts it, and sends the descriptor
 // back over the socket that _FUSE_COMMFD names.
-func attachHelper(point string, o AttachOptions) (int, error) {
+func attachViaHelper(point string, o AttachOptions) (int, error) {
 	bin, err := exec.LookPath("fusermount3")
 	if err != nil {
 		return -1, fault.New("mount "+point, fault.Unsupported,
@@ -64,7 +64,7 @@ func attachHelper(point string, o AttachOptions) (int, error) {
 
 	theirs := os.NewFile(uintptr(pair[1]), "fusermount3")
 	opts := []string{
-		"default_permissions", "fsname=" + escape(o.Source), "subtype=" + o.Subtype,
+		"default_permissions", "fsname=" + escapeOption(o.Source), "subtype=" + o.Subtype,
 		fmt.Sprintf("max_read=%d", o.MaxRead),
 	}
 	if o.AllowOther {
@@ -77,7 +77,7 @@ func attachHelper(point string, o AttachOptions) (int, error) {
 	out, err := cmd.CombinedOutput()
 	theirs.Close()
 	if err != nil {
-		err := fault.New("mount "+point, fault.Permission, "%s", helperSays(out, err))
+		err := fault.New("mount "+point, fault.Permission, "%s", helperFailure(out, err))
 		if advice, barred := BlockedByAppArmor(point); barred {
 			return -1, fault.Advise(err, "%s", advice)
 		}
@@ -86,8 +86,8 @@ func attachHelper(point string, o AttachOptions) (int, error) {
 	return receiveFD(pair[0])
 }
 
-// helperSays returns why fusermount3 failed: its output, which begins with its name, or else how it ended.
-func helperSays(out []byte, err error) string {
+// helperFailure returns why fusermount3 failed: its output, which begins with its name, or else how it ended.
+func helperFailure(out []byte, err error) string {
 	return cmp.Or(strings.TrimSpace(string(out)), "fusermount3: "+err.Error())
 }
 
@@ -110,14 +110,14 @@ func receiveFD(sock int) (int, error) {
 	return fds[0], nil
 }
 
-func escape(s string) string {
+func escapeOption(s string) string {
 	return strings.NewReplacer(`\`, `\\`, `,`, `\,`).Replace(s)
 }
 
 // Detach unmounts point. If the mount is busy and force is set, Detach frees the mount point at once; for root it also
 // ends the connection. Without force it returns fault.Busy. A point without a mount is no error.
 func Detach(point string, force bool) error {
-	if at, err := At(point); err != nil || at == nil {
+	if at, err := TopMountAt(point); err != nil || at == nil {
 		return err
 	}
 	return unmount(point, force)
@@ -126,7 +126,7 @@ func Detach(point string, force bool) error {
 // unmount is Detach for a point that is known to have a mount. It does not read the table of mounts.
 func unmount(point string, force bool) error {
 	if os.Geteuid() != 0 {
-		return detachHelper(point, force)
+		return detachViaHelper(point, force)
 	}
 	err := unix.Unmount(point, unix.UMOUNT_NOFOLLOW)
 	if errors.Is(err, unix.EBUSY) && force {
@@ -140,15 +140,15 @@ func unmount(point string, force bool) error {
 	return nil
 }
 
-// detachHelper is Detach for users other than root. With force the mount point is free at once. The connection ends
+// detachViaHelper is Detach for users other than root. With force the mount point is free at once. The connection ends
 // when its last user or this process ends.
-func detachHelper(point string, force bool) error {
+func detachViaHelper(point string, force bool) error {
 	args := []string{"-u", "--", point}
 	if force {
 		args = []string{"-u", "-z", "--", point}
 	}
 	if out, err := exec.Command("fusermount3", args...).CombinedOutput(); err != nil {
-		return fault.New("unmount "+point, fault.Busy, "%s", helperSays(out, err))
+		return fault.New("unmount "+point, fault.Busy, "%s", helperFailure(out, err))
 	}
 	return nil
 }
@@ -157,7 +157,7 @@ func detachHelper(point string, force bool) error {
 // its daemon get an error, and so does every later operation. The mount stays in place. Without root this needs the
 // kernel's control file system, which systemd mounts.
 func Abort(point, device string) error {
-	if at, err := At(point); err != nil || at == nil || at.Device != device {
+	if at, err := TopMountAt(point); err != nil || at == nil || at.Device != device {
 		return err
 	}
 
@@ -201,9 +201,9 @@ func AbortCopies(device string, ended func() bool) {
 	}
 }
 
-// Readahead sets the kernel's read-ahead on device to bytes; only root may do that. The default of 128 KiB means one
+// SetReadahead sets the kernel's read-ahead on device to bytes; only root may do that. The default of 128 KiB means one
 // small request in flight.
-func Readahead(device string, bytes int) error {
+func SetReadahead(device string, bytes int) error {
 	name := "/sys/class/bdi/" + device + "/read_ahead_kb"
 	if err := os.WriteFile(name, fmt.Appendf(nil, "%d", bytes>>10), 0o644); err != nil {
 		return fault.WrapKind("raise readahead", fault.Unsupported, err)

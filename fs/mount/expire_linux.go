@@ -21,14 +21,14 @@ type Device int
 // their validity has passed. Older kernels still accept it.
 func (d Device) ExpireNames() error {
 	_, err := unix.Write(int(d), expireMessage)
-	if err != nil && d.Ended() {
+	if err != nil && d.HasEnded() {
 		return ErrEnded
 	}
 	return err
 }
 
 // expireMessage is what ExpireNames sends. See DESIGN.md for why it has a page of its own.
-var expireMessage = inMemory(expireHeader())
+var expireMessage = lockInMemory(expireHeader())
 
 // expireHeader returns FUSE_NOTIFY_INC_EPOCH, which is only a header: length, code, and no request number.
 func expireHeader() []byte {
@@ -38,8 +38,8 @@ func expireHeader() []byte {
 	return msg[:]
 }
 
-// inMemory returns a copy of b, at most a page, that the kernel never swaps out, if this process may lock one page.
-func inMemory(b []byte) []byte {
+// lockInMemory returns a copy of b, at most a page, that the kernel never swaps out, if this process may lock one page.
+func lockInMemory(b []byte) []byte {
 	page, err := unix.Mmap(-1, 0, os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
 		return b
@@ -63,8 +63,8 @@ func (d Device) Clone() (fd int, err error) {
 	return fd, nil
 }
 
-// Ended reports whether the mount's connection has ended, so that nobody can serve it any more.
-func (d Device) Ended() bool {
+// HasEnded reports whether the mount's connection has ended, so that nobody can serve it any more.
+func (d Device) HasEnded() bool {
 	fds := []unix.PollFd{{Fd: int32(d)}}
 	for {
 		n, err := unix.Poll(fds, 0)

@@ -30,21 +30,26 @@ type NestedMounts struct {
 	Bound map[string]bool // the names in the drive that are mounted elsewhere
 }
 
-// NewInner returns a NestedMountFinder for the drive with this mount point and device.
-func NewInner(point, device string) *NestedMountFinder {
+// NewNestedMountFinder returns a NestedMountFinder for the drive with this mount point and device.
+func NewNestedMountFinder(point, device string) *NestedMountFinder {
 	return &NestedMountFinder{point: point, device: device}
 }
 
-// Now searches, unless calls are so frequent that searches would take more than a twentieth of the time.
-func (f *NestedMountFinder) Now() NestedMounts { return f.result(20, 0, 250*time.Millisecond) }
+// SearchThrottled searches, unless calls are so frequent that searches would take more than a twentieth of the time.
+func (f *NestedMountFinder) SearchThrottled() NestedMounts {
+	return f.cachedSearch(20, 0, 250*time.Millisecond)
+}
 
-// Exactly always searches.
-func (f *NestedMountFinder) Exactly() NestedMounts { return f.search() }
+// SearchNow always searches.
+func (f *NestedMountFinder) SearchNow() NestedMounts { return f.search() }
 
-// Lately is Now for regular checks. Its result may be a second old, and up to ten on a machine with many processes.
-func (f *NestedMountFinder) Lately() NestedMounts { return f.result(500, time.Second, 10*time.Second) }
+// SearchLazily is SearchThrottled for regular checks. Its result may be a second old, and up to ten on a machine with
+// many processes.
+func (f *NestedMountFinder) SearchLazily() NestedMounts {
+	return f.cachedSearch(500, time.Second, 10*time.Second)
+}
 
-func (f *NestedMountFinder) result(searches, least, most time.Duration) NestedMounts {
+func (f *NestedMountFinder) cachedSearch(searches, least, most time.Duration) NestedMounts {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if began := time.Now(); began.Sub(f.at) >= min(max(searches*f.took, least), most) {

@@ -24,7 +24,7 @@ func TestMountsThatBuildOnTheDrive(t *testing.T) {
 	} {
 		table, err := mountinfo.Parse(drives + c.line)
 		found := NestedMounts{Names: map[string]bool{}, Bound: map[string]bool{}}
-		NewInner("/dfs", "0:9").collect(&found, table)
+		NewNestedMountFinder("/dfs", "0:9").collect(&found, table)
 		if err != nil || found.Any != c.any || strings.Join(slices.Sorted(maps.Keys(found.Names)), " ") != c.names {
 			t.Errorf("%s: %+v, %v", c.line, found, err)
 		}

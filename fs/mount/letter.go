@@ -2,9 +2,9 @@ package mount
 
 import "strings"
 
-// Letter returns the drive letter of a Windows mount point in the form "X:". "x:" and `X:\` are drive letters, too; for
-// other points ok is false.
-func Letter(point string) (letter string, ok bool) {
+// DriveLetter returns the drive letter of a Windows mount point in the form "X:". "x:" and `X:\` are drive letters,
+// too; for other points ok is false.
+func DriveLetter(point string) (letter string, ok bool) {
 	p := strings.TrimRight(point, `\/`)
 	if len(p) != 2 || p[1] != ':' || (p[0]|0x20) < 'a' || 'z' < (p[0]|0x20) {
 		return "", false

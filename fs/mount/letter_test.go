@@ -7,7 +7,7 @@ func TestLetter(t *testing.T) {
 		"X:": "X:", "x:": "X:", `z:\`: "Z:", "q:/": "Q:", "": "", "X": "",
 		"7:": "", "XY:": "", "/x": "", `X:\drive`: "", "[:": "",
 	} {
-		if got, ok := Letter(point); got != want || ok != (want != "") {
+		if got, ok := DriveLetter(point); got != want || ok != (want != "") {
 			t.Errorf("%q is %q, %v; want %q", point, got, ok, want)
 		}
 	}

@@ -40,7 +40,7 @@ func (d Device) dropAttributes(set []atomic.Uint64) error {
 			continue
 		}
 		if err := d.InvalInode(ino, -1, 0); err != nil && err != unix.ENOENT { // ENOENT: closed and evicted
-			if d.Ended() {
+			if d.HasEnded() {
 				return ErrEnded
 			}
 			return err

@@ -23,21 +23,21 @@ type RequestMeter struct {
 // Failures are the errors that tell of trouble with the drive. Others, such as "no such file", are answers.
 var Failures = [...]syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EROFS, syscall.ESTALE}
 
-// Took counts one request of the kind with this number.
-func (m *RequestMeter) Took(number uint32, d time.Duration) {
+// RecordLatency counts one request of the kind with this number.
+func (m *RequestMeter) RecordLatency(number uint32, d time.Duration) {
 	if int(number) < len(m.kinds) {
 		m.kinds[number].Observe(d)
 	}
 }
 
-// Read counts bytes that programs read.
-func (m *RequestMeter) Read(n int) { m.read.Add(uint64(n)) }
+// AddRead counts bytes that programs read.
+func (m *RequestMeter) AddRead(n int) { m.read.Add(uint64(n)) }
 
-// Wrote counts bytes that programs wrote.
-func (m *RequestMeter) Wrote(n int) { m.wrote.Add(uint64(n)) }
+// AddWritten counts bytes that programs wrote.
+func (m *RequestMeter) AddWritten(n int) { m.wrote.Add(uint64(n)) }
 
-// Failed counts a request that ended with this error, if it is one of Failures.
-func (m *RequestMeter) Failed(no syscall.Errno) {
+// RecordFailure counts a request that ended with this error, if it is one of Failures.
+func (m *RequestMeter) RecordFailure(no syscall.Errno) {
 	if i := slices.Index(Failures[:], no); i >= 0 {
 		m.failed[i].Add(1)
 	}
@@ -56,8 +56,8 @@ type RequestKindStats struct {
 	latency.Stats
 }
 
-// Figures returns the counts until now. Kinds that never came are left out, and those of one name are added up.
-func (m *RequestMeter) Figures() Stats {
+// Stats returns the counts until now. Kinds that never came are left out, and those of one name are added up.
+func (m *RequestMeter) Stats() Stats {
 	f := Stats{Read: m.read.Load(), Wrote: m.wrote.Load()}
 	for i := range m.failed {
 		f.Failed[i] = m.failed[i].Load()

@@ -9,9 +9,9 @@ import (
 func TestKindsOfOneNameAreAddedUp(t *testing.T) {
 	m := RequestMeter{Names: [64]string{1: "rename", 2: "read", 3: "rename"}}
 	for number := range uint32(4) {
-		m.Took(number, time.Duration(number)*time.Second)
+		m.RecordLatency(number, time.Duration(number)*time.Second)
 	}
-	k := m.Figures().Kinds
+	k := m.Stats().Kinds
 	if len(k) != 2 || k[1].Name != "rename" || k[1].Count() != 2 || k[1].Spent != 4*time.Second {
 		t.Errorf("%+v", k)
 	}

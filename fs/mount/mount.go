@@ -13,29 +13,29 @@ import (
 	"dfs/net/fault"
 )
 
-// Check returns nil if a drive can be mounted at point. On Windows, point must be a free drive letter or a directory
-// that does not exist yet. Elsewhere it must be the absolute path of a directory without files, on which nothing is
-// mounted. Replace handles a point with a Dead mount. The errors name the next step.
-func Check(point string) error {
-	err := check(point)
+// CheckPoint returns nil if a drive can be mounted at point. On Windows, point must be a free drive letter or a
+// directory that does not exist yet. Elsewhere it must be the absolute path of a directory without files, on which
+// nothing is mounted. Replace handles a point with an IsDead mount. The errors name the next step.
+func CheckPoint(point string) error {
+	err := checkPoint(point)
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
 	return fault.Advise(err, advice)
 }
 
-// CheckOver is Check, but accepts files at point if mayHide is set.
-func CheckOver(point string, mayHide bool) error {
-	err := Check(point)
+// CheckPointOver is CheckPoint, but accepts files at point if mayHide is set.
+func CheckPointOver(point string, mayHide bool) error {
+	err := CheckPoint(point)
 	if mayHide && errors.Is(err, fault.NotEmpty) {
 		return nil
 	}
 	return err
 }
 
-// At returns the topmost mount at exactly this path, nil if there is none. On systems without a mount table it always
-// returns nil.
-func At(point string) (*mountinfo.Mount, error) {
+// TopMountAt returns the topmost mount at exactly this path, nil if there is none. On systems without a mount table it
+// always returns nil.
+func TopMountAt(point string) (*mountinfo.Mount, error) {
 	all, err := Table()
 	if err != nil {
 		return nil, err

@@ -14,8 +14,8 @@ type DriveUser struct {
 	Groups []uint32 // at least one; new files get the first
 }
 
-// NamesPerson reports whether text is a name, and so nothing for ParsePerson.
-func NamesPerson(text string) bool {
+// IsPersonName reports whether text is a name, and so nothing for ParsePerson.
+func IsPersonName(text string) bool {
 	return text != "off" && text != "root" && !strings.ContainsAny(text, ":, ") &&
 		strings.Trim(text, "0123456789") != ""
 }

@@ -21,13 +21,13 @@ const advice = "choose another --mount, or --no-mount"
 // barredMode is the mode of a mount point while a user's mount is being replaced.
 const barredMode = os.ModeDir | os.ModeSticky
 
-func check(point string) error {
+func checkPoint(point string) error {
 	const op = "mount point"
 	if !filepath.IsAbs(point) {
 		return fault.New(op, fault.Invalid, "%s is not an absolute path", point)
 	}
 
-	if at, err := At(point); err != nil {
+	if at, err := TopMountAt(point); err != nil {
 		return err
 	} else if at != nil {
 		return fault.New(op, fault.Busy, "%s is mounted already (%s from %s); unmount it or choose another place",
@@ -52,7 +52,7 @@ func check(point string) error {
 	}
 	defer d.Close()
 	if names := namesWithFiles(d); len(names) > 0 {
-		return full(point, names)
+		return errNotEmpty(point, names)
 	}
 	return nil
 }
@@ -71,16 +71,16 @@ func namesWithFiles(dir *os.File) (names []string) {
 		if err != nil {
 			break
 		}
-		if !emptyTree(dir, next[0], &budget) {
+		if !isEmptyTree(dir, next[0], &budget) {
 			names = append(names, next[0])
 		}
 	}
 	return names
 }
 
-// emptyTree reports whether an entry certainly consists only of directories of its parent's file system. It uses no
+// isEmptyTree reports whether an entry certainly consists only of directories of its parent's file system. It uses no
 // paths, because a mount may cover the parent.
-func emptyTree(parent *os.File, name string, budget *int) bool {
+func isEmptyTree(parent *os.File, name string, budget *int) bool {
 	*budget--
 	if *budget < 0 {
 		return false
@@ -98,20 +98,20 @@ func emptyTree(parent *os.File, name string, budget *int) bool {
 		return false
 	}
 	for {
-		if next, err := dir.Readdirnames(1); err != nil || !emptyTree(dir, next[0], budget) {
+		if next, err := dir.Readdirnames(1); err != nil || !isEmptyTree(dir, next[0], budget) {
 			return err == io.EOF
 		}
 	}
 }
 
-// full returns the error for a mount point that contains files. Programs may have written them while no drive was
-// mounted, so the next step saves them.
-func full(point string, names []string) error {
+// errNotEmpty returns the error for a mount point that contains files. Programs may have written them while no drive
+// was mounted, so the next step saves them.
+func errNotEmpty(point string, names []string) error {
 	err := fault.New("mount point", fault.NotEmpty, "%s has files in it, which the drive would hide: %s",
 		point, quoteNames(names))
 	return fault.Advise(err,
 		"mv %s %s, start again, and copy them from there into the drive; or choose another --mount",
-		word(point), word(freeName(point)))
+		shellQuote(point), shellQuote(unusedSibling(point)))
 }
 
 // quoteNames lists up to namedMax names.
@@ -130,8 +130,8 @@ func quoteNames(names []string) string {
 	return strings.Join(quoted, ", ") + more
 }
 
-// freeName returns a path beside point that does not exist.
-func freeName(point string) string {
+// unusedSibling returns a path beside point that does not exist.
+func unusedSibling(point string) string {
 	base := filepath.Clean(point) + ".saved"
 	for path, n := base, 2; ; path, n = base+strconv.Itoa(n), n+1 {
 		if _, err := os.Lstat(path); err != nil {
@@ -140,8 +140,8 @@ func freeName(point string) string {
 	}
 }
 
-// word quotes path as one word of a shell command, if necessary.
-func word(path string) string {
+// shellQuote quotes path as one word of a shell command, if necessary.
+func shellQuote(path string) string {
 	plain := func(r rune) bool {
 		return ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') ||
 			strings.ContainsRune("/._-+,:@%=", r)
@@ -152,8 +152,8 @@ func word(path string) string {
 	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }
 
-// Make creates the directory that Check expects at point.
-func Make(point string) error {
+// MakePoint creates the directory that CheckPoint expects at point.
+func MakePoint(point string) error {
 	if os.Geteuid() == 0 { // root's mount is for all users
 		return disk.MkdirAllPublic(point)
 	}

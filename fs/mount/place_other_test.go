@@ -31,11 +31,11 @@ func TestCheck(t *testing.T) {
 	for point, kind := range map[string]fault.Kind{
 		file: fault.NotDir, full: fault.NotEmpty, filepath.Join(dir, "none"): fault.NotExist, "relative": fault.Invalid,
 	} {
-		if err := Check(point); !errors.Is(err, kind) {
+		if err := CheckPoint(point); !errors.Is(err, kind) {
 			t.Errorf("%s: %v, want %v", point, err, kind)
 		}
 	}
-	if err := Check(empty); err != nil {
+	if err := CheckPoint(empty); err != nil {
 		t.Errorf("empty directory refused: %v", err)
 	}
 }
@@ -48,7 +48,7 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 			os.WriteFile(filepath.Join(point, name), nil, 0o644)); err != nil {
 			t.Fatal(err)
 		}
-		err := Check(point)
+		err := CheckPoint(point)
 		if !errors.Is(err, fault.NotEmpty) {
 			t.Fatalf("%d files: %v", i+1, err)
 		}
@@ -59,7 +59,7 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	next := fault.NextStep(Check(point))
+	next := fault.NextStep(CheckPoint(point))
 	command, _, _ := strings.Cut(next, ", start again")
 	if out, err := exec.Command("sh", "-c", command).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", command, err, out)
@@ -67,13 +67,13 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(point+".saved", "a")); err != nil {
 		t.Error(err)
 	}
-	if err := errors.Join(Make(point), Check(point)); err != nil {
+	if err := errors.Join(MakePoint(point), CheckPoint(point)); err != nil {
 		t.Error(err)
 	}
 	if err := os.WriteFile(filepath.Join(point, "later"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if next := fault.NextStep(Check(point)); !strings.Contains(next, "my drive.saved2'") {
+	if next := fault.NextStep(CheckPoint(point)); !strings.Contains(next, "my drive.saved2'") {
 		t.Errorf("the next step would overwrite the saved files: %s", next)
 	}
 }
@@ -82,7 +82,7 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 func TestEmptyDirectoriesLeaveAMountPointFree(t *testing.T) {
 	point := t.TempDir()
 	deep := filepath.Join(point, "app", "data", "cache")
-	if err := errors.Join(os.MkdirAll(deep, 0o755), os.Mkdir(point+"/idle", 0o755), Check(point)); err != nil {
+	if err := errors.Join(os.MkdirAll(deep, 0o755), os.Mkdir(point+"/idle", 0o755), CheckPoint(point)); err != nil {
 		t.Fatal(err)
 	}
 	for kind, create := range map[string]func(string) error{
@@ -92,7 +92,7 @@ func TestEmptyDirectoriesLeaveAMountPointFree(t *testing.T) {
 		if err := create(deep + "/x"); err != nil {
 			t.Fatal(err)
 		}
-		if err := Check(point); !errors.Is(err, fault.NotEmpty) || !strings.Contains(err.Error(), `hide: "app":`) {
+		if err := CheckPoint(point); !errors.Is(err, fault.NotEmpty) || !strings.Contains(err.Error(), `hide: "app":`) {
 			t.Errorf("with a %s: %v", kind, err)
 		}
 		os.Remove(deep + "/x")

@@ -11,10 +11,10 @@ import (
 
 const advice = "choose another --mount, such as a free drive letter, or --no-mount"
 
-// check accepts a free drive letter, or a directory that does not exist in a parent that does.
-func check(point string) error {
+// checkPoint accepts a free drive letter, or a directory that does not exist in a parent that does.
+func checkPoint(point string) error {
 	const op = "mount point"
-	if letter, ok := Letter(point); ok {
+	if letter, ok := DriveLetter(point); ok {
 		drives, err := windows.GetLogicalDrives()
 		if err != nil {
 			return fault.WrapKind(op, fault.Other, err)
@@ -42,9 +42,9 @@ func check(point string) error {
 	return nil
 }
 
-// Make creates the directory that Check expects: for a directory, its parent.
-func Make(point string) error {
-	if _, ok := Letter(point); ok {
+// MakePoint creates the directory that CheckPoint expects: for a directory, its parent.
+func MakePoint(point string) error {
+	if _, ok := DriveLetter(point); ok {
 		return nil
 	}
 	return os.MkdirAll(filepath.Dir(point), 0o755)

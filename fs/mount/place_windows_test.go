@@ -19,16 +19,16 @@ func TestCheck(t *testing.T) {
 		"C:": fault.Busy, `c:\`: fault.Busy, "relative": fault.Invalid, dir: fault.Exist, file: fault.Exist,
 		filepath.Join(file, "drive"): fault.NotDir, filepath.Join(dir, "none", "drive"): fault.NotExist,
 	} {
-		if err := Check(point); !errors.Is(err, kind) || fault.NextStep(err) == "" {
+		if err := CheckPoint(point); !errors.Is(err, kind) || fault.NextStep(err) == "" {
 			t.Errorf("%s: %v, want %v", point, err, kind)
 		}
 	}
 	deep := filepath.Join(dir, "a", "b", "drive")
-	if err := Make(deep); err != nil {
+	if err := MakePoint(deep); err != nil {
 		t.Fatal(err)
 	}
 	for _, point := range []string{filepath.Join(dir, "drive"), deep, "Q:", `q:\`} {
-		if err := Check(point); err != nil {
+		if err := CheckPoint(point); err != nil {
 			t.Errorf("%s: %v", point, err)
 		}
 	}
@@ -37,9 +37,9 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// Without WinFsp, Ready returns an error with a next step.
+// Without WinFsp, CheckReady returns an error with a next step.
 func TestReady(t *testing.T) {
-	if err := Ready(); err != nil && (!errors.Is(err, fault.Unsupported) || fault.NextStep(err) == "") {
+	if err := CheckReady(); err != nil && (!errors.Is(err, fault.Unsupported) || fault.NextStep(err) == "") {
 		t.Errorf("%v, next: %q", err, fault.NextStep(err))
 	}
 }

@@ -31,7 +31,7 @@ func (p ProcessInspector) HasOpen(thread uint32, ino uint64) (open, known bool) 
 		case "":
 			return false, false
 		case strconv.FormatUint(ino, 10):
-			drive, _ := At(p.Point)
+			drive, _ := TopMountAt(p.Point)
 			table, _ := mountinfo.Read(dir + "mountinfo")
 			i := slices.IndexFunc(table, func(m mountinfo.Mount) bool { return m.ID == infoField(text, "mnt_id") })
 			if drive == nil || i < 0 {
@@ -55,7 +55,7 @@ func infoField(text []byte, name string) string {
 // while that process is in execve, which may wait for this daemon. So Started gives up after a second.
 func (ProcessInspector) Started(process uint32) time.Duration {
 	answer := make(chan time.Duration, 1)
-	go func() { answer <- readStart(process) }()
+	go func() { answer <- readStartTime(process) }()
 	select {
 	case at := <-answer:
 		return at
@@ -64,7 +64,7 @@ func (ProcessInspector) Started(process uint32) time.Duration {
 	}
 }
 
-func readStart(process uint32) time.Duration {
+func readStartTime(process uint32) time.Duration {
 	const tick = 10 * time.Millisecond // USER_HZ
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", process))
 	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // from the third one on

@@ -11,9 +11,9 @@ import (
 	"dfs/net/fault"
 )
 
-// Ready returns nil if this process can mount a drive. Otherwise it returns fault.Unsupported or fault.Permission, with
-// a next step.
-func Ready() error {
+// CheckReady returns nil if this process can mount a drive. Otherwise it returns fault.Unsupported or fault.Permission,
+// with a next step.
+func CheckReady() error {
 	const op, device = "mount", "/dev/fuse"
 	const load = "modprobe fuse (in a container: start it with --device /dev/fuse --cap-add SYS_ADMIN), or --no-mount"
 
@@ -50,16 +50,16 @@ func Ready() error {
 	return nil
 }
 
-// Try is Ready, and then mounts for a moment at point, a directory that it makes and removes. Only that shows whether
-// capabilities, seccomp and AppArmor allow a mount.
-func Try(point string) error {
-	if err := Ready(); err != nil {
+// TryMount is CheckReady, and then mounts for a moment at point, a directory that it makes and removes. Only that shows
+// whether capabilities, seccomp and AppArmor allow a mount.
+func TryMount(point string) error {
+	if err := CheckReady(); err != nil {
 		return err
 	}
 	if err := Detach(point, true); err != nil { // of a try that was killed
 		return err
 	}
-	if err := Make(point); err != nil {
+	if err := MakePoint(point); err != nil {
 		return fault.WrapKind("mount", kindOf(err), err)
 	}
 	defer os.Remove(point)

@@ -17,7 +17,7 @@ import (
 func TestReadyAsUser(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	var st unix.Stat_t
-	if err := cmp.Or(Ready(), unix.Stat("/dev/fuse", &st)); err != nil {
+	if err := cmp.Or(CheckReady(), unix.Stat("/dev/fuse", &st)); err != nil {
 		testenv.Lacks(t, testenv.FUSE, err)
 	}
 	if _, err := exec.LookPath("fusermount3"); err != nil {
@@ -34,7 +34,7 @@ func TestReadyAsUser(t *testing.T) {
 				return
 			}
 		}
-		result <- Ready()
+		result <- CheckReady()
 	}()
 	err := <-result
 	if st.Mode&0o006 == 0o006 {

@@ -4,10 +4,10 @@ package mount
 
 import "dfs/net/fault"
 
-// Ready checks nothing on this system; Attach returns the errors.
-func Ready() error { return nil }
+// CheckReady checks nothing on this system; Attach returns the errors.
+func CheckReady() error { return nil }
 
-// Try returns fault.Unsupported.
-func Try(string) error {
+// TryMount returns fault.Unsupported.
+func TryMount(string) error {
 	return fault.New("mount", fault.Unsupported, "dfs cannot mount on this system")
 }

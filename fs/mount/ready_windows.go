@@ -16,13 +16,13 @@ var libraries = map[string]string{"amd64": "winfsp-x64.dll", "arm64": "winfsp-a6
 // Library returns the name of WinFsp's library.
 func Library() string { return libraries[runtime.GOARCH] }
 
-// Ready returns nil if this process can mount a drive. It checks that WinFsp is where cgofuse looks for it, because
-// cgofuse panics otherwise. The error is fault.Unsupported, with a next step.
-func Ready() error {
+// CheckReady returns nil if this process can mount a drive. It checks that WinFsp is where cgofuse looks for it,
+// because cgofuse panics otherwise. The error is fault.Unsupported, with a next step.
+func CheckReady() error {
 	const op = "mount"
 	const install = "winget install WinFsp.WinFsp (or https://winfsp.dev), or --no-mount"
 	name := Library()
-	if loads(name) == nil {
+	if tryLoad(name) == nil {
 		return nil
 	}
 
@@ -38,15 +38,15 @@ func Ready() error {
 	}
 
 	path := filepath.Join(dir, "bin", name)
-	if err := loads(path); err != nil {
+	if err := tryLoad(path); err != nil {
 		return fault.Advise(fault.New(op, fault.Unsupported, "%s does not load: %v", path, err),
 			"install WinFsp anew, or --no-mount")
 	}
 	return nil
 }
 
-// loads loads a library and finds the function that cgofuse needs first.
-func loads(path string) error {
+// tryLoad loads a library and finds the function that cgofuse needs first.
+func tryLoad(path string) error {
 	dll, err := windows.LoadDLL(path)
 	if err != nil {
 		return err
@@ -56,5 +56,5 @@ func loads(path string) error {
 	return err
 }
 
-// Try is Ready on this system.
-func Try(string) error { return Ready() }
+// TryMount is CheckReady on this system.
+func TryMount(string) error { return CheckReady() }

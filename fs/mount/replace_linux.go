@@ -15,19 +15,19 @@ import (
 // moveBeneath is MOVE_MOUNT_BENEATH (Linux 6.5). The new mount goes under the topmost one instead of over it.
 const moveBeneath = 0x200
 
-// Dead reports whether a dead daemon has left its mount at point. That is a mount of type fuse.subtype whose root no
-// longer answers. If the root takes longer than a second, Dead returns false, because a slow daemon may serve it.
-func Dead(point, subtype string) (bool, error) {
-	at, err := At(point)
+// IsDead reports whether a dead daemon has left its mount at point. That is a mount of type fuse.subtype whose root no
+// longer answers. If the root takes longer than a second, IsDead returns false, because a slow daemon may serve it.
+func IsDead(point, subtype string) (bool, error) {
+	at, err := TopMountAt(point)
 	if err != nil || at == nil || at.Type != "fuse."+subtype {
 		return false, err
 	}
-	return disconnected(point), nil
+	return isDisconnected(point), nil
 }
 
-// DeadAnywhere searches the mount namespaces of all processes that the caller may inspect for a Dead mount of source.
+// FindDead searches the mount namespaces of all processes that the caller may inspect for an IsDead mount of source.
 // It returns a process that has one, and the mount point as that process sees it.
-func DeadAnywhere(source, subtype string) (pid int, point string, found bool) {
+func FindDead(source, subtype string) (pid int, point string, found bool) {
 	processes, _ := os.ReadDir("/proc") // without it, there is nothing to find
 	seen := map[string]bool{}
 	for _, p := range processes {
@@ -36,7 +36,7 @@ func DeadAnywhere(source, subtype string) (pid int, point string, found bool) {
 			continue
 		}
 		for _, m := range unseenTable(p.Name(), seen) {
-			if m.Type == "fuse."+subtype && m.Source == source && disconnected("/proc/"+p.Name()+"/root"+m.Point) {
+			if m.Type == "fuse."+subtype && m.Source == source && isDisconnected("/proc/"+p.Name()+"/root"+m.Point) {
 				return pid, m.Point, true
 			}
 		}
@@ -44,8 +44,8 @@ func DeadAnywhere(source, subtype string) (pid int, point string, found bool) {
 	return 0, "", false
 }
 
-// disconnected reports whether the kernel says within a second that the file system at point has no daemon.
-func disconnected(point string) bool {
+// isDisconnected reports whether the kernel says within a second that the file system at point has no daemon.
+func isDisconnected(point string) bool {
 	dead := make(chan bool, 1)
 	// This goroutine may outlive the call: the kernel may hold statfs for as long as the daemon does not answer.
 	go func() {
@@ -68,22 +68,22 @@ func disconnected(point string) bool {
 // under the dead one and then removes the dead one. Kernels before 6.5 cannot do that. There the new mount covers the
 // dead one, which stays until both are unmounted.
 //
-// Users other than root have other means, see replaceHelper. covered is the directory below the dead mount, or nil. The
-// caller closes it, and the result below.
+// Users other than root have other means, see replaceViaHelper. covered is the directory below the dead mount, or nil.
+// The caller closes it, and the result below.
 func Replace(point string, covered *CoveredDir, o AttachOptions) (fd int, below *CoveredDir, err error) {
 	if os.Geteuid() != 0 {
-		return replaceHelper(point, covered, o)
+		return replaceViaHelper(point, covered, o)
 	}
-	if fd, err = replaceRoot(point, o); err != nil {
+	if fd, err = replaceAsRoot(point, o); err != nil {
 		return fd, nil, err
 	}
 	if covered == nil {
-		return fd, reachCovered(point), nil
+		return fd, openCoveredDir(point), nil
 	}
 	return fd, covered.clone(), nil
 }
 
-func replaceRoot(point string, o AttachOptions) (fd int, err error) {
+func replaceAsRoot(point string, o AttachOptions) (fd int, err error) {
 	dead, err := unix.Open(point, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, fault.WrapKind("mount "+point, kindOf(err), err)
@@ -92,7 +92,7 @@ func replaceRoot(point string, o AttachOptions) (fd int, err error) {
 
 	fd, err = attachBeneath(point, o)
 	if err != nil {
-		return attachRoot(point, o)
+		return attachAsRoot(point, o)
 	}
 
 	// Use the descriptor. If somebody else has unmounted the dead mount meanwhile, the path leads to the new one.

@@ -14,7 +14,7 @@ import (
 // On kernels before 6.5 a new mount covers a dead one. It works like any other, and both can be unmounted.
 func TestNewMountCoversADeadOne(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
-	if err := Try(filepath.Join(t.TempDir(), "trial")); err != nil {
+	if err := TryMount(filepath.Join(t.TempDir(), "trial")); err != nil {
 		testenv.Lacks(t, testenv.FUSE, err)
 	}
 
@@ -26,23 +26,23 @@ func TestNewMountCoversADeadOne(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if at, err := At(point); at != nil || err != nil {
+		if at, err := TopMountAt(point); at != nil || err != nil {
 			t.Errorf("still mounted: %+v, %v", at, err)
 		}
 	})
 	var devices []string
 	for range 2 {
-		fd, err := attachRoot(point, o)
+		fd, err := attachAsRoot(point, o)
 		if err != nil {
 			t.Fatal(err)
 		}
-		at, err := At(point)
+		at, err := TopMountAt(point)
 		if err != nil || at == nil {
 			t.Fatalf("%+v, %v", at, err)
 		}
 		devices = append(devices, at.Device)
 		unix.Close(fd)
-		if dead, err := Dead(point, o.Subtype); !dead || err != nil {
+		if dead, err := IsDead(point, o.Subtype); !dead || err != nil {
 			t.Fatalf("%v, %v", dead, err)
 		}
 	}

@@ -12,15 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// replaceHelper is Replace for users other than root. fusermount3 cannot mount over a dead mount, so that is removed
+// replaceViaHelper is Replace for users other than root. fusermount3 cannot mount over a dead mount, so that is removed
 // first. Meanwhile the directory below it has no permissions. If attachBeside is impossible, the directory is writable
 // while fusermount3 runs, and CoveredDir finds the files that programs put there.
-func replaceHelper(point string, covered *CoveredDir, o AttachOptions) (fd int, below *CoveredDir, err error) {
-	mode, barred := covered.bar()
-	if err = detachHelper(point, true); err == nil && covered == nil {
+func replaceViaHelper(point string, covered *CoveredDir, o AttachOptions) (fd int, below *CoveredDir, err error) {
+	mode, barred := covered.lockOut()
+	if err = detachViaHelper(point, true); err == nil && covered == nil {
 		covered = openCovered(point)
 		defer covered.Close()
-		mode, barred = covered.bar()
+		mode, barred = covered.lockOut()
 	}
 
 	if err == nil && barred {
@@ -60,8 +60,9 @@ func openCovered(point string) *CoveredDir {
 	return &CoveredDir{dir: dir, point: point}
 }
 
-// bar takes all permissions from the directory, and returns its former mode. It fails unless this user is the owner.
-func (c *CoveredDir) bar() (mode fs.FileMode, ok bool) {
+// lockOut takes all permissions from the directory, and returns its former mode. It fails unless this user is the
+// owner.
+func (c *CoveredDir) lockOut() (mode fs.FileMode, ok bool) {
 	if c == nil {
 		return 0, false
 	}
@@ -102,7 +103,7 @@ func attachBeside(point string, mode fs.FileMode, o AttachOptions) (fd int, belo
 	if moved := mover.Wait(); err == nil && moved != nil {
 		unix.Close(fd)
 		below.Close()
-		return -1, nil, errors.Join(moved, detachHelper(beside, true))
+		return -1, nil, errors.Join(moved, detachViaHelper(beside, true))
 	}
 
 	if below != nil {

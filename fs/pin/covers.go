@@ -9,7 +9,7 @@ type pinIndex struct {
 	beside map[meta.Ino]bool
 }
 
-func (set *Set) publishPlaces() {
+func (set *Set) publishIndex() {
 	if len(set.trees) == 0 {
 		set.places.Store(nil)
 		return

@@ -32,17 +32,17 @@ type fetchAttempt struct {
 	err  error
 }
 
-// fetchAll fetches the wanted files, and repeats failed tries.
-func (set *Set) fetchAll(ctx context.Context) {
+// runFetcher fetches the wanted files, and repeats failed tries.
+func (set *Set) runFetcher(ctx context.Context) {
 	var again <-chan time.Time // nil if no try has failed since the last repetition
 	pause := retryFirst
 	failed := 0
 	told := false
 
 	for ctx.Err() == nil {
-		tries := set.nextTries(ctx)
+		tries := set.nextAttempts(ctx)
 		set.fetch(ctx, tries)
-		n, err := set.record(ctx, tries)
+		n, err := set.recordResults(ctx, tries)
 		failed += n
 		if err != nil && !told && ctx.Err() == nil {
 			set.o.Log.Warn("pinned files cannot be fetched yet; see dfsctl pin list", "err", err)
@@ -70,9 +70,9 @@ func (set *Set) fetchAll(ctx context.Context) {
 		case <-set.wanted:
 		case <-again:
 			again = nil
-			_ = set.inTurn(ctx, func() error { set.retry(false); return nil })
+			_ = set.withTrees(ctx, func() error { set.retry(false); return nil })
 		case <-set.o.Cache.Unverified():
-			_ = set.inTurn(ctx, func() error { set.retry(true); return nil })
+			_ = set.withTrees(ctx, func() error { set.retry(true); return nil })
 		case <-ctx.Done():
 		}
 	}
@@ -83,12 +83,12 @@ func (set *Set) retry(all bool) {
 	for _, t := range set.trees {
 		if all {
 			for ino := range t.nodes {
-				t.want(ino)
+				t.queueFetch(ino)
 			}
 			continue
 		}
 		for ino := range t.lacking {
-			t.want(ino)
+			t.queueFetch(ino)
 		}
 	}
 }
@@ -103,10 +103,10 @@ func (set *Set) forgetFailures() {
 	set.retry(false)
 }
 
-// nextTries takes some wanted files of each tree. It takes none before the cache may evict, because room could be
+// nextAttempts takes some wanted files of each tree. It takes none before the cache may evict, because room could be
 // missing only for that reason.
-func (set *Set) nextTries(ctx context.Context) (tries []*fetchAttempt) {
-	_ = set.inTurn(ctx, func() error {
+func (set *Set) nextAttempts(ctx context.Context) (tries []*fetchAttempt) {
+	_ = set.withTrees(ctx, func() error {
 		for _, t := range set.trees {
 			for i := 0; set.known && i < batchFiles && len(t.wanted) > 0; i++ {
 				if n := t.nodes[t.wanted[0]]; n != nil {
@@ -164,13 +164,14 @@ func (set *Set) extents(ino meta.Ino, from int64) (m extent.Map, next int64, err
 	return storedExtents(v, ino, from)
 }
 
-// record notes the results of tries. It returns the number of files that still lack blocks, and one of their errors.
-func (set *Set) record(ctx context.Context, tries []*fetchAttempt) (failed int, why error) {
-	_ = set.inTurn(ctx, func() error {
+// recordResults notes the results of tries. It returns the number of files that still lack blocks, and one of their
+// errors.
+func (set *Set) recordResults(ctx context.Context, tries []*fetchAttempt) (failed int, why error) {
+	_ = set.withTrees(ctx, func() error {
 		for _, t := range tries {
 			switch n := t.tree.nodes[t.ino]; {
 			case n == nil:
-			case t.tree.whole(n):
+			case t.tree.isCached(n):
 				delete(t.tree.lacking, t.ino)
 			case !n.wanted: // otherwise its map has changed, and the error may concern the old one
 				t.tree.lacking[t.ino] = t.err

@@ -23,8 +23,8 @@ type pinRecord struct {
 
 const place = "pins 1" // see crypt.LocalCipher.Seal
 
-// load returns fault.Corrupt for a damaged list.
-func load(file string, cipher *crypt.LocalCipher) (pins []Pin, err error) {
+// loadPins returns fault.Corrupt for a damaged list.
+func loadPins(file string, cipher *crypt.LocalCipher) (pins []Pin, err error) {
 	what := "list of pins " + file
 	sealed, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -45,7 +45,7 @@ func load(file string, cipher *crypt.LocalCipher) (pins []Pin, err error) {
 	return pins, nil
 }
 
-func store(file string, cipher *crypt.LocalCipher, pins []Pin) error {
+func storePins(file string, cipher *crypt.LocalCipher, pins []Pin) error {
 	list := []pinRecord{}
 	for _, p := range pins {
 		list = append(list, pinRecord{Path: []byte(p.Path), UID: p.UID, Groups: p.Groups})

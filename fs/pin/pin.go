@@ -66,7 +66,7 @@ const pinsMax = 256
 type Set struct {
 	o       Options
 	changed chan struct{} // wakes follow
-	wanted  chan struct{} // wakes fetchAll
+	wanted  chan struct{} // wakes runFetcher
 
 	pins, pending atomic.Int64
 	places        atomic.Pointer[pinIndex] // nil without pins
@@ -85,7 +85,7 @@ type Set struct {
 func Open(o Options) *Set {
 	set := &Set{o: o, changed: make(chan struct{}, 1), wanted: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 	var pins []Pin
-	if pins, set.unread = load(o.File, o.Cipher); set.unread != nil {
+	if pins, set.unread = loadPins(o.File, o.Cipher); set.unread != nil {
 		o.Log.Error("cannot read the list of pins: no files are kept for reading without the cluster", "err",
 			set.unread)
 	}
@@ -99,14 +99,14 @@ func Open(o Options) *Set {
 // Run follows the drive and fetches, until ctx ends.
 func (set *Set) Run(ctx context.Context) error {
 	var all sync.WaitGroup
-	all.Go(func() { set.fetchAll(ctx) })
+	all.Go(func() { set.runFetcher(ctx) })
 	set.follow(ctx)
 	all.Wait()
 	return nil
 }
 
-// inTurn runs fn while no other goroutine uses the trees.
-func (set *Set) inTurn(ctx context.Context, fn func() error) error {
+// withTrees runs fn while no other goroutine uses the trees.
+func (set *Set) withTrees(ctx context.Context, fn func() error) error {
 	select {
 	case set.turn <- struct{}{}:
 		defer func() { <-set.turn }()
@@ -127,7 +127,7 @@ func (set *Set) Counts() (pins, pending int64) { return set.pins.Load(), set.pen
 
 // Add adds a pin, or replaces that of the same path and user. The caller has checked that the user may read the path.
 func (set *Set) Add(ctx context.Context, p Pin) error {
-	return set.inTurn(ctx, func() error {
+	return set.withTrees(ctx, func() error {
 		same := func(q Pin) bool { return q.Path == p.Path && q.UID == p.UID }
 		i := slices.IndexFunc(set.trees, func(t *pinnedTree) bool { return same(t.Pin) })
 		if i < 0 && len(set.trees) >= pinsMax {
@@ -135,7 +135,7 @@ func (set *Set) Add(ctx context.Context, p Pin) error {
 				"pin a directory instead of its files")
 		}
 
-		if err := set.save(append(set.without(same), p)); err != nil {
+		if err := set.save(append(set.pinsExcept(same), p)); err != nil {
 			return err
 		}
 
@@ -143,7 +143,7 @@ func (set *Set) Add(ctx context.Context, p Pin) error {
 			set.trees = append(set.trees, set.newTree(p))
 		} else {
 			set.trees[i].Pin, set.trees[i].rights = p, set.o.RightsOf(p)
-			set.trees[i].touch(nil, true)
+			set.trees[i].markStale(nil, true)
 			set.forgetFailures()
 		}
 		set.listChanged()
@@ -153,8 +153,8 @@ func (set *Set) Add(ctx context.Context, p Pin) error {
 
 // Remove removes the pins for which match is true, and returns their number. Their data stays until room is needed.
 func (set *Set) Remove(ctx context.Context, match func(Pin) bool) (removed int, err error) {
-	err = set.inTurn(ctx, func() error {
-		rest := set.without(match)
+	err = set.withTrees(ctx, func() error {
+		rest := set.pinsExcept(match)
 		if removed = len(set.trees) - len(rest); removed == 0 {
 			return set.unread
 		}
@@ -174,7 +174,7 @@ func (set *Set) Remove(ctx context.Context, match func(Pin) bool) (removed int, 
 	return removed, err
 }
 
-func (set *Set) without(match func(Pin) bool) (rest []Pin) {
+func (set *Set) pinsExcept(match func(Pin) bool) (rest []Pin) {
 	for _, t := range set.trees {
 		if !match(t.Pin) {
 			rest = append(rest, t.Pin)
@@ -188,7 +188,7 @@ func (set *Set) save(pins []Pin) error {
 	if set.unread != nil && !errors.Is(set.unread, fault.Corrupt) {
 		return fault.Advise(set.unread, "make the file readable, then dfsd reload")
 	}
-	err := store(set.o.File, set.o.Cipher, pins)
+	err := storePins(set.o.File, set.o.Cipher, pins)
 	if err == nil {
 		set.unread = nil
 	}
@@ -219,8 +219,8 @@ func (set *Set) follow(ctx context.Context) {
 	for clock.Await(ctx, set.changed) {
 		began := time.Now()
 		var more, save bool
-		err := set.inTurn(ctx, func() (err error) {
-			if more, err = set.step(); err == nil && !more {
+		err := set.withTrees(ctx, func() (err error) {
+			if more, err = set.updateTrees(); err == nil && !more {
 				save, set.dirty = set.dirty, false
 			}
 			return err
@@ -247,12 +247,12 @@ func (set *Set) follow(ctx context.Context) {
 // stepInodes limits the inodes that one step reads for each tree, and so the time for which it has the turn.
 const stepInodes = 2048
 
-// step brings the trees nearer to the newest state, and reports whether more steps are needed.
-func (set *Set) step() (more bool, err error) {
+// updateTrees brings the trees nearer to the newest state, and reports whether more steps are needed.
+func (set *Set) updateTrees() (more bool, err error) {
 	if len(set.trees) > 0 {
 		inos, all := set.o.Touched.Take()
 		for _, t := range set.trees {
-			t.touch(inos, all)
+			t.markStale(inos, all)
 		}
 		v, err := set.o.View()
 		if err != nil {
@@ -270,7 +270,7 @@ func (set *Set) step() (more bool, err error) {
 	if set.known || !more {
 		set.shareRoom()
 	}
-	set.publishPlaces()
+	set.publishIndex()
 
 	if set.noRoom && set.freed {
 		set.noRoom = false

@@ -151,8 +151,8 @@ func (r *rig) settled() Status {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-tick.C {
 		list, err := r.List(r.t.Context(), all)
 		must(r.t, err)
-		if s := list[0]; s.Whole() || s.State == Incomplete || s.State == Missing {
-			if s.Whole() {
+		if s := list[0]; s.IsCached() || s.State == Incomplete || s.State == Missing {
+			if s.IsCached() {
 				r.checkWhole(s)
 			}
 			return s
@@ -241,7 +241,7 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 				files = append(files, res.Inode.Ino)
 			}
 		}
-		if s := r.settled(); !s.Whole() {
+		if s := r.settled(); !s.IsCached() {
 			t.Fatalf("%+v", s)
 		}
 	}
@@ -254,7 +254,7 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 	r.start()
 	r.do(meta.Rename{OldDir: meta.Root, OldName: "gone", NewDir: meta.Root, NewName: "top"})
 	r.offline.Store(true)
-	if s := r.settled(); !s.Whole() {
+	if s := r.settled(); !s.IsCached() {
 		t.Fatalf("a root that is back: %+v", s)
 	}
 }

@@ -25,7 +25,7 @@ func (set *Set) shareRoom() {
 			asks[t] = t.need - t.needed
 		case !set.known:
 			others = append(others, t)
-			asks[t] = t.absent()
+			asks[t] = t.absentBytes()
 		case len(t.stale) == 0: // otherwise its size is not known yet
 			others = append(others, t)
 			asks[t] = t.need
@@ -38,14 +38,14 @@ func (set *Set) shareRoom() {
 	left := set.o.Cache.Capacity()
 	for _, t := range append(old, others...) {
 		t.needed = t.need
-		if slices.ContainsFunc(fitting, t.within) {
+		if slices.ContainsFunc(fitting, t.isWithin) {
 			t.setFits(true)
 			continue
 		}
 
 		need := t.need
 		for _, inner := range fitting {
-			if inner.within(t) {
+			if inner.isWithin(t) {
 				need -= inner.need
 			}
 		}
@@ -53,18 +53,18 @@ func (set *Set) shareRoom() {
 		t.setFits(need <= left)
 		if t.fits {
 			left -= need
-			fitting = append(slices.DeleteFunc(fitting, func(inner *pinnedTree) bool { return inner.within(t) }), t)
+			fitting = append(slices.DeleteFunc(fitting, func(inner *pinnedTree) bool { return inner.isWithin(t) }), t)
 		}
 	}
 }
 
-// within reports whether t is a part of outer, and so needs no room of its own.
-func (t *pinnedTree) within(outer *pinnedTree) bool {
+// isWithin reports whether t is a part of outer, and so needs no room of its own.
+func (t *pinnedTree) isWithin(outer *pinnedTree) bool {
 	return t.need <= outer.need && outer.nodes[t.root] != nil
 }
 
-// absent returns the bytes of t that are not in the cache.
-func (t *pinnedTree) absent() (bytes int64) {
+// absentBytes returns the bytes of t that are not in the cache.
+func (t *pinnedTree) absentBytes() (bytes int64) {
 	for _, n := range t.nodes {
 		for _, s := range n.spans {
 			present, _ := t.set.o.Cache.Has(s)

@@ -22,7 +22,7 @@ func (r *rig) filled() {
 		must(r.t, err)
 		busy = false
 		for _, s := range list {
-			busy = busy || (!s.Whole() && s.State != Incomplete)
+			busy = busy || (!s.IsCached() && s.State != Incomplete)
 		}
 	}
 }

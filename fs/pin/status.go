@@ -32,16 +32,16 @@ type Status struct {
 	Denied           int64 // files and directories that the user may not read
 }
 
-// Whole reports whether all that the user may read is in the cache.
-func (s *Status) Whole() bool { return s.State == Complete || s.State == Partial }
+// IsCached reports whether all that the user may read is in the cache.
+func (s *Status) IsCached() bool { return s.State == Complete || s.State == Partial }
 
 var errCrowded = fault.New("pin", fault.TooBig, "the pins of this machine have more than %d files", inodesMax)
 
 // List describes the pins for which match is true, as of the changes that this peer has applied. It takes time for each
 // of their files.
 func (set *Set) List(ctx context.Context, match func(Pin) bool) (list []Status, err error) {
-	err = set.inTurn(ctx, func() error {
-		_, problem := set.step()
+	err = set.withTrees(ctx, func() error {
+		_, problem := set.updateTrees()
 		for _, t := range set.trees {
 			if match(t.Pin) {
 				list = append(list, t.status(problem))
@@ -53,7 +53,7 @@ func (set *Set) List(ctx context.Context, match func(Pin) bool) (list []Status, 
 		return set.unread
 	})
 	for _, s := range list {
-		if err == nil && s.Whole() {
+		if err == nil && s.IsCached() {
 			return list, cmp.Or(set.o.Cache.Sync(ctx), set.o.SaveState(ctx))
 		}
 	}

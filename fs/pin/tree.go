@@ -54,19 +54,19 @@ func (set *Set) newTree(p Pin) *pinnedTree {
 		lacking: map[meta.Ino]error{}}
 }
 
-// touch notes that some inodes must be read again, or all.
-func (t *pinnedTree) touch(inos map[meta.Ino]struct{}, all bool) {
+// markStale notes that some inodes must be read again, or all.
+func (t *pinnedTree) markStale(inos map[meta.Ino]struct{}, all bool) {
 	for ino := range inos {
-		t.touchOne(ino)
+		t.markOneStale(ino)
 	}
 	if all {
 		for ino := range t.nodes {
-			t.touchOne(ino)
+			t.markOneStale(ino)
 		}
 	}
 }
 
-func (t *pinnedTree) touchOne(ino meta.Ino) {
+func (t *pinnedTree) markOneStale(ino meta.Ino) {
 	if n := t.nodes[ino]; n != nil && !n.stale {
 		n.stale = true
 		t.stale = append(t.stale, ino)
@@ -77,9 +77,9 @@ func (t *pinnedTree) touchOne(ino meta.Ino) {
 // which has moved within the tree stays.
 func (t *pinnedTree) update(v *meta.FullView, limit int) error {
 	var unnamed []meta.Ino
-	defer func() { t.unname(unnamed) }()
+	defer func() { t.dropNames(unnamed) }()
 
-	root, err := t.find(v)
+	root, err := t.findRoot(v)
 	if err != nil {
 		return err
 	}
@@ -87,27 +87,27 @@ func (t *pinnedTree) update(v *meta.FullView, limit int) error {
 	if root != t.root {
 		unnamed = append(unnamed, t.root)
 		t.root = root
-		t.name(root)
+		t.addName(root)
 		t.set.dirty = true
 	}
 
 	for ; limit > 0 && len(t.stale) > 0; limit-- {
 		ino := t.stale[0]
 		if n := t.nodes[ino]; n != nil && n.stale {
-			now, err := t.read(v, ino, len(n.children))
+			now, err := t.readNode(v, ino, len(n.children))
 			if err != nil {
 				return err
 			}
-			unnamed = t.replace(ino, n, now, unnamed)
+			unnamed = t.replaceNode(ino, n, now, unnamed)
 		}
 		t.stale = t.stale[1:]
 	}
 	return nil
 }
 
-// find returns the inode at the pin's path, or 0.
-func (t *pinnedTree) find(v *meta.FullView) (meta.Ino, error) {
-	n, err := Root(v, t.rights, t.Path)
+// findRoot returns the inode at the pin's path, or 0.
+func (t *pinnedTree) findRoot(v *meta.FullView) (meta.Ino, error) {
+	n, err := FindRoot(v, t.rights, t.Path)
 	t.beside = 0
 	if err != nil || n.Type != meta.Dir {
 		if dir, err := t.rights.Find(v, path.Dir(t.Path)); err == nil {
@@ -124,8 +124,8 @@ func (t *pinnedTree) find(v *meta.FullView) (meta.Ino, error) {
 	return n.Ino, err
 }
 
-// Root returns the inode at a path, if a user may pin it.
-func Root(v *meta.FullView, r Rights, path string) (meta.Inode, error) {
+// FindRoot returns the inode at a path, if a user may pin it.
+func FindRoot(v *meta.FullView, r Rights, path string) (meta.Inode, error) {
 	n, err := r.Find(v, path)
 	switch {
 	case err != nil:
@@ -145,8 +145,8 @@ func Root(v *meta.FullView, r Rights, path string) (meta.Inode, error) {
 	return n, err
 }
 
-// read returns an inode as v has it. had is the number of its children so far.
-func (t *pinnedTree) read(v *meta.FullView, ino meta.Ino, had int) (n treeNode, err error) {
+// readNode returns an inode as v has it. had is the number of its children so far.
+func (t *pinnedTree) readNode(v *meta.FullView, ino meta.Ino, had int) (n treeNode, err error) {
 	st, err := v.Stat(ino)
 	if errors.Is(err, fault.NotExist) { // its directory is touched too
 		return n, nil
@@ -198,8 +198,8 @@ func storedExtents(v *meta.FullView, ino meta.Ino, from int64) (m extent.Map, ne
 	return slices.DeleteFunc(m, func(e extent.Extent) bool { return e.Inline != "" }), next, err
 }
 
-// replace makes n equal to now, and adds the inodes that have lost a name to unnamed.
-func (t *pinnedTree) replace(ino meta.Ino, n *treeNode, now treeNode, unnamed []meta.Ino) []meta.Ino {
+// replaceNode makes n equal to now, and adds the inodes that have lost a name to unnamed.
+func (t *pinnedTree) replaceNode(ino meta.Ino, n *treeNode, now treeNode, unnamed []meta.Ino) []meta.Ino {
 	was := n.children
 	for _, child := range now.children {
 		for len(was) > 0 && was[0] < child {
@@ -209,7 +209,7 @@ func (t *pinnedTree) replace(ino meta.Ino, n *treeNode, now treeNode, unnamed []
 		if len(was) > 0 && was[0] == child {
 			was = was[1:]
 		} else {
-			t.name(child)
+			t.addName(child)
 		}
 	}
 
@@ -221,27 +221,27 @@ func (t *pinnedTree) replace(ino meta.Ino, n *treeNode, now treeNode, unnamed []
 		t.hold(n.spans, t.fits)
 		t.release(old)
 		delete(t.lacking, ino)
-		t.want(ino)
+		t.queueFetch(ino)
 	}
 	t.set.dirty = true
 	return append(unnamed, was...)
 }
 
-// name counts a name of an inode.
-func (t *pinnedTree) name(ino meta.Ino) {
+// addName counts a name of an inode.
+func (t *pinnedTree) addName(ino meta.Ino) {
 	if ino == 0 {
 		return
 	}
 	if t.nodes[ino] == nil {
 		t.nodes[ino] = &treeNode{}
 		t.set.inodes++
-		t.touchOne(ino)
+		t.markOneStale(ino)
 	}
 	t.nodes[ino].names++
 }
 
-// unname takes one name from each of the inodes, and drops those that have none left.
-func (t *pinnedTree) unname(inos []meta.Ino) {
+// dropNames takes one name from each of the inodes, and drops those that have none left.
+func (t *pinnedTree) dropNames(inos []meta.Ino) {
 	for ; len(inos) > 0; inos = inos[1:] {
 		n := t.nodes[inos[0]]
 		if n == nil {
@@ -291,10 +291,10 @@ func (t *pinnedTree) release(spans []blockstore.Span) {
 	}
 }
 
-// want queues a file for a try, unless all its blocks are sound.
-func (t *pinnedTree) want(ino meta.Ino) {
+// queueFetch queues a file for a try, unless all its blocks are sound.
+func (t *pinnedTree) queueFetch(ino meta.Ino) {
 	n := t.nodes[ino]
-	if t.whole(n) {
+	if t.isCached(n) {
 		delete(t.lacking, ino)
 		return
 	}
@@ -308,7 +308,7 @@ func (t *pinnedTree) want(ino meta.Ino) {
 	clock.Wake(t.set.wanted)
 }
 
-func (t *pinnedTree) whole(n *treeNode) bool {
+func (t *pinnedTree) isCached(n *treeNode) bool {
 	return !slices.ContainsFunc(n.spans, func(s blockstore.Span) bool {
 		_, sound := t.set.o.Cache.Has(s)
 		return sound < s.Count

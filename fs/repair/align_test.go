@@ -46,7 +46,7 @@ func interrupted(t *testing.T) (r *rig, inos []meta.Ino, contents [][]byte, to c
 		t.Fatalf("no names have yet to follow: %v", err)
 	}
 	r.elect()
-	if _, err := r.Thin(ctx); err != nil {
+	if _, err := r.DropSurplus(ctx); err != nil {
 		t.Fatal(err)
 	}
 	r.quiet()
@@ -67,7 +67,7 @@ func (r *rig) total() (sum int64) {
 func TestANewLeaderFreesTheCopiesOfAnInterruptedMove(t *testing.T) {
 	r, inos, contents, _ := interrupted(t)
 	extra := int(r.total()-240) / 10
-	if n, left, err := r.Align(ctx, always); n != extra || left != 0 || err != nil {
+	if n, left, err := r.AlignReplicas(ctx, always); n != extra || left != 0 || err != nil {
 		t.Errorf("%d aligned for %d copies, %d left, %v", n, extra, left, err)
 	}
 	r.quiet()
@@ -81,7 +81,7 @@ func TestANewLeaderFreesTheCopiesOfAnInterruptedMove(t *testing.T) {
 		}
 	}
 	r.exact(inos...)
-	if n, left, err := r.Align(ctx, always); n != 0 || left != 0 || err != nil {
+	if n, left, err := r.AlignReplicas(ctx, always); n != 0 || left != 0 || err != nil {
 		t.Errorf("again: %d, %d, %v", n, left, err)
 	}
 }
@@ -95,7 +95,7 @@ func TestAlignKeepsCopiesWhileOthersAreNotVerified(t *testing.T) {
 			for _, f := range r.faults {
 				f.Set(faulty.Rule{Method: method, Err: errors.New("broken")})
 			}
-			if n, left, err := r.Align(ctx, always); n != 0 || left == 0 || err != nil {
+			if n, left, err := r.AlignReplicas(ctx, always); n != 0 || left == 0 || err != nil {
 				t.Errorf("%d aligned, %d left, %v", n, left, err)
 			}
 			for _, f := range r.faults {
@@ -142,13 +142,13 @@ func TestAlignBesideOtherChanges(t *testing.T) {
 		next.Location.Peers = slices.Clone(o.Old[0].Location.Peers)
 		r.do(meta.ReplaceExtents{Ino: twin, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	})
-	_, left, err := r.Align(ctx, always)
+	_, left, err := r.AlignReplicas(ctx, always)
 	if err != nil || left != 4 || len(spoiled) != 4 {
 		t.Errorf("%d left after %d changes, %v", left, len(spoiled), err)
 	}
 	r.before = nil
 	r.quiet()
-	if _, left, err = r.Align(ctx, always); err != nil || left != 0 {
+	if _, left, err = r.AlignReplicas(ctx, always); err != nil || left != 0 {
 		t.Errorf("%d left, %v", left, err)
 	}
 	r.quiet()
@@ -193,7 +193,7 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 	if r.total() != 480 {
 		t.Fatalf("%v blocks", r.spread())
 	}
-	if _, left, err := r.Align(ctx, always); left != 0 || err != nil {
+	if _, left, err := r.AlignReplicas(ctx, always); left != 0 || err != nil {
 		t.Errorf("%d left, %v", left, err)
 	}
 	r.quiet()
@@ -213,7 +213,7 @@ func TestAlignEndsWhenItMayNotGoOn(t *testing.T) {
 	r, _, _, _ := interrupted(t)
 	before := r.proposed()
 	stop := errors.New("data moves")
-	if n, _, err := r.Align(ctx, func() error { return stop }); n != 0 || !errors.Is(err, stop) ||
+	if n, _, err := r.AlignReplicas(ctx, func() error { return stop }); n != 0 || !errors.Is(err, stop) ||
 		r.proposed() != before {
 		t.Errorf("%d aligned, %v", n, err)
 	}

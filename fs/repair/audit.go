@@ -41,7 +41,7 @@ func (a *CopyAudit) Progress() AuditProgress {
 	return a.progress
 }
 
-func (a *CopyAudit) note(change func(*AuditProgress)) {
+func (a *CopyAudit) updateProgress(change func(*AuditProgress)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	change(&a.progress)
@@ -51,7 +51,7 @@ func (a *CopyAudit) note(change func(*AuditProgress)) {
 // Run returns nil once all releases have passed.
 func (a *CopyAudit) Run(ctx context.Context) error {
 	err := a.walk(ctx, func(list []*DropRequest) error {
-		a.note(func(p *AuditProgress) {
+		a.updateProgress(func(p *AuditProgress) {
 			for _, r := range list {
 				p.Total += r.Extent.Span.Bytes()
 			}
@@ -64,7 +64,7 @@ func (a *CopyAudit) Run(ctx context.Context) error {
 
 	passed := map[string]bool{} // in the present part of the walk
 	err = a.walk(ctx, func(list []*DropRequest) error { return a.check(ctx, list, passed) })
-	a.note(func(p *AuditProgress) { p.Done = err == nil })
+	a.updateProgress(func(p *AuditProgress) { p.Done = err == nil })
 	return err
 }
 
@@ -74,11 +74,11 @@ func (a *CopyAudit) walk(ctx context.Context, work func([]*DropRequest) error) e
 	var at meta.WalkPosition
 	for tries := 1; ctx.Err() == nil; tries++ {
 		began := time.Now()
-		list, next, done, err := a.find(at)
+		list, next, done, err := a.findRequests(at)
 		if err == nil {
 			err = work(list)
 		}
-		a.note(func(p *AuditProgress) { p.Waits = err })
+		a.updateProgress(func(p *AuditProgress) { p.Waits = err })
 		switch {
 		case err == nil && !done:
 			at = next
@@ -94,7 +94,7 @@ func (a *CopyAudit) walk(ctx context.Context, work func([]*DropRequest) error) e
 	return ctx.Err()
 }
 
-func (a *CopyAudit) find(at meta.WalkPosition) ([]*DropRequest, meta.WalkPosition, bool, error) {
+func (a *CopyAudit) findRequests(at meta.WalkPosition) ([]*DropRequest, meta.WalkPosition, bool, error) {
 	v, err := a.View()
 	if err != nil {
 		return nil, at, false, err
@@ -108,13 +108,13 @@ func (a *CopyAudit) check(ctx context.Context, list []*DropRequest, passed map[s
 	key := func(r *DropRequest) string { return fmt.Sprint(r.Extent.Span, r.Stay) }
 	list = slices.DeleteFunc(list, func(r *DropRequest) bool { return passed[key(r)] })
 	for len(list) > 0 && ctx.Err() == nil {
-		n := releaseBatch(list)
+		n := dropBatchSize(list)
 		a.Gate.Check(ctx, list[:n]...)
 		for _, r := range list[:n] {
 			refusal = cmp.Or(refusal, r.Err)
 			if r.Err == nil {
 				passed[key(r)] = true
-				a.note(func(p *AuditProgress) {
+				a.updateProgress(func(p *AuditProgress) {
 					p.Bytes = p.Bytes + r.Extent.Span.Bytes()
 					p.Waits = nil
 				})

@@ -42,13 +42,13 @@ func TestCopiesOfADeadMemberAreMadeElsewhereAndItsOwnCountWhenItIsBack(t *testin
 	if n := len(r.extents(ino)[0].Location.Peers); n != 3 {
 		t.Fatalf("%d replicas count", n)
 	}
-	if n, err := r.Thin(t.Context()); err != nil || n != 1 {
+	if n, err := r.DropSurplus(t.Context()); err != nil || n != 1 {
 		t.Fatalf("%d, %v", n, err)
 	}
 	if n := len(r.extents(ino)[0].Location.Peers); n != 2 {
 		t.Fatalf("%d replicas remain", n)
 	}
-	if n, err := r.Thin(t.Context()); err != nil || n != 0 {
+	if n, err := r.DropSurplus(t.Context()); err != nil || n != 0 {
 		t.Fatalf("again: %d, %v", n, err)
 	}
 	r.quiet()
@@ -65,7 +65,7 @@ func TestASurplusStaysWhileAPeerIsAway(t *testing.T) {
 	r.raise()
 	r.declare(on[0], cluster.Alive)
 	r.setAway(true, on[0], on[1])
-	if n, err := r.Thin(t.Context()); err != nil || n != 0 || len(r.extents(ino)[0].Location.Peers) != 3 {
+	if n, err := r.DropSurplus(t.Context()); err != nil || n != 0 || len(r.extents(ino)[0].Location.Peers) != 3 {
 		t.Fatalf("%d, %v", n, err)
 	}
 }
@@ -79,12 +79,13 @@ func TestEmptyKeepsTheSecondCopy(t *testing.T) {
 	r.mustWrite(ino, 0, blocks(3, 1))
 	r.declare(r.ids[2], cluster.Dead)
 	r.declare(r.ids[1], cluster.Draining)
-	if n, err := r.Empty(ctx); n != 0 || err != nil {
+	if n, err := r.EmptyDrained(ctx); n != 0 || err != nil {
 		t.Fatalf("thinned %d down to one copy: %v", n, err)
 	}
 	r.join()
 	r.raise()
-	if n, err := r.Empty(ctx); n != 1 || err != nil || slices.Contains(r.extents(ino)[0].Location.Peers, r.ids[1]) {
+	if n, err := r.EmptyDrained(ctx); n != 1 || err != nil ||
+		slices.Contains(r.extents(ino)[0].Location.Peers, r.ids[1]) {
 		t.Fatalf("thinned %d, %v: %v", n, err, r.extents(ino))
 	}
 }

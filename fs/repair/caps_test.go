@@ -26,7 +26,7 @@ func TestLargeLossPassesTheGate(t *testing.T) {
 	for _, e := range r.extents(ino) {
 		r.stores[0].Lose(e.Span.Extent)
 		r.stores[1].Lose(e.Span.Extent)
-		left = append(left, repair.ReleaseOf(e, r.ids[0]))
+		left = append(left, repair.NewDropRequest(e, r.ids[0]))
 	}
 	g := r.gate()
 	g.Confirm = time.Minute
@@ -60,7 +60,7 @@ func TestNewCommitsDoNotWaitForWithdrawals(t *testing.T) {
 			r.mustWrite(fresh, 0, blocks(8, 2))
 			r.stores[0].Lose(r.extents(fresh)[0].Span.Extent)
 		}
-		if lost, done, err := r.claims[0].Look(ctx); lost == 0 || done != arrives || err != nil {
+		if lost, done, err := r.claims[0].CheckPending(ctx); lost == 0 || done != arrives || err != nil {
 			t.Fatalf("new extents arrive: %v; %d withdrawn, done: %v, %v", arrives, lost, done, err)
 		}
 	}
@@ -131,7 +131,8 @@ func testOneRunBalancesManyClones(t *testing.T) {
 func TestAlignFreesMoreCopiesThanItsTableHas(t *testing.T) {
 	r, _, _, _ := interrupted(t)
 	caps.Shrink(t)
-	if _, left, err := r.Align(ctx, always); left != 0 || err != nil || !caps.Reached()["shared extents that move"] {
+	if _, left, err := r.AlignReplicas(ctx, always); left != 0 || err != nil ||
+		!caps.Reached()["shared extents that move"] {
 		t.Fatal(left, err, caps.Reached())
 	}
 	r.quiet()

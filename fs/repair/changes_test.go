@@ -173,7 +173,7 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	}
 	var reads int
 	o := r.Options()
-	o.View = func() (*meta.FullView, error) { return metatest.Counting(r.machine, &reads), nil }
+	o.View = func() (*meta.FullView, error) { return metatest.CountingView(r.machine, &reads), nil }
 	var failure error
 	o.Propose = func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		if failure != nil {

@@ -50,14 +50,14 @@ type HoldingChecker struct {
 	// until then. It may be nil.
 	Returning func() bool
 
-	// Only Look uses these fields.
+	// Only CheckPending uses these fields.
 	walking bool              // all extents that this peer should hold are being checked
 	urgent  bool              // that walk stands for skipped entries
 	at      meta.WalkPosition // position of that walk
 
 	mu    sync.Mutex
 	news  []meta.MapEntry // extents that are not checked yet
-	again []meta.MapEntry // extents that the next Look checks again
+	again []meta.MapEntry // extents that the next CheckPending checks again
 	many  bool            // news overflowed, or entries were skipped: all extents must be checked
 	// A survey was requested, and has not begun; it has not ended.
 	survey, surveying bool
@@ -80,8 +80,9 @@ func (c *HoldingChecker) Applied(ch *meta.Change) {
 	}
 }
 
-// add keeps extents for the next Look. They do not count for the cap, or a walk could restart itself for ever.
-func (c *HoldingChecker) add(list ...meta.MapEntry) {
+// queueRecheck keeps extents for the next CheckPending. They do not count for the cap, or a walk could restart itself
+// for ever.
+func (c *HoldingChecker) queueRecheck(list ...meta.MapEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.again = append(c.again, list...)
@@ -117,13 +118,13 @@ func (c *HoldingChecker) Walking() bool {
 	return c.surveying
 }
 
-func (c *HoldingChecker) waits() bool { return c.Wait != nil && c.Wait() }
+func (c *HoldingChecker) waitsForDisk() bool { return c.Wait != nil && c.Wait() }
 
-// Look checks the waiting extents, and the next part of a survey. It removes this peer from the locations of extents
-// that are missing here, so that they are copied again. It returns their number. done says that all extents applied
-// before the call have been checked. Two calls must not overlap.
-func (c *HoldingChecker) Look(ctx context.Context) (lost int, done bool, err error) {
-	list := c.take()
+// CheckPending checks the waiting extents, and the next part of a survey. It removes this peer from the locations of
+// extents that are missing here, so that they are copied again. It returns their number. done says that all extents
+// applied before the call have been checked. Two calls must not overlap.
+func (c *HoldingChecker) CheckPending(ctx context.Context) (lost int, done bool, err error) {
+	list := c.takePending()
 	if len(list) == 0 && !c.walking {
 		c.endSurvey()
 		return 0, true, nil
@@ -131,11 +132,11 @@ func (c *HoldingChecker) Look(ctx context.Context) (lost int, done bool, err err
 
 	missing, listed, err := c.findMissing(ctx, list)
 	if err != nil {
-		c.add(list...)
+		c.queueRecheck(list...)
 		return 0, false, err
 	}
 
-	if lost, err = c.giveUp(ctx, missing); err == nil && lost == 0 && !c.walking {
+	if lost, err = c.withdrawMissing(ctx, missing); err == nil && lost == 0 && !c.walking {
 		c.endSurvey()
 	}
 	if c.walking { // a survey may withdraw copies for half an hour, and new commits do not wait for that
@@ -144,9 +145,9 @@ func (c *HoldingChecker) Look(ctx context.Context) (lost int, done bool, err err
 	return lost, err == nil && lost == 0, err
 }
 
-// take returns the waiting extents, and begins a walk if one is due.
-func (c *HoldingChecker) take() (list []meta.MapEntry) {
-	waits := c.waits()
+// takePending returns the waiting extents, and begins a walk if one is due.
+func (c *HoldingChecker) takePending() (list []meta.MapEntry) {
+	waits := c.waitsForDisk()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.spared && !waits {
@@ -218,7 +219,7 @@ func (c *HoldingChecker) findMissing(ctx context.Context, list []meta.MapEntry) 
 		if waits, err := v.Awaits(id, c.Self); err != nil {
 			return nil, false, err
 		} else if waits && (c.Refused == nil || !c.Refused() || len(k.Extent.Holders()) == 1) {
-			c.add(k) // the LoggedExtentStorer will put it
+			c.queueRecheck(k) // the LoggedExtentStorer will put it
 			continue
 		}
 
@@ -244,17 +245,17 @@ func (c *HoldingChecker) findMissing(ctx context.Context, list []meta.MapEntry) 
 	return missing, listed, nil
 }
 
-// giveUp removes this peer from the locations of missing pieces that another peer has, and returns their number. It
-// reports the others as damaged.
-func (c *HoldingChecker) giveUp(ctx context.Context, missing []meta.MapEntry) (lost int, err error) {
+// withdrawMissing removes this peer from the locations of missing pieces that another peer has, and returns their
+// number. It reports the others as damaged.
+func (c *HoldingChecker) withdrawMissing(ctx context.Context, missing []meta.MapEntry) (lost int, err error) {
 	sole := make([]bool, len(missing))
-	waits := len(missing) > 0 && c.waits()
+	waits := len(missing) > 0 && c.waitsForDisk()
 	if waits {
 		c.mu.Lock()
 		c.spared = true
 		c.mu.Unlock()
 	}
-	EachCopy(len(missing), func(int) int64 { return 0 }, func(i int) {
+	ForEachSized(len(missing), func(int) int64 { return 0 }, func(i int) {
 		p := missing[i]
 		sole[i] = len(p.Extent.Holders()) == 1 || (c.Elsewhere != nil && !c.Elsewhere(ctx, p.Extent))
 	})
@@ -267,10 +268,10 @@ func (c *HoldingChecker) giveUp(ctx context.Context, missing []meta.MapEntry) (l
 			going = append(going, p)
 		}
 	}
-	propose := func(part []meta.MapEntry) error { return withdraw(ctx, c.Propose, c.Self, part...) }
-	for i, e := range inBatches(going, propose) {
+	propose := func(part []meta.MapEntry) error { return withdrawHolder(ctx, c.Propose, c.Self, part...) }
+	for i, e := range proposeInBatches(going, propose) {
 		if e != nil {
-			c.add(going[i]) // the map may have changed before the op, and may still name this peer
+			c.queueRecheck(going[i]) // the map may have changed before the op, and may still name this peer
 		}
 		if e == nil || errors.Is(e, fault.Conflict) {
 			lost++

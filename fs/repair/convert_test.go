@@ -238,7 +238,7 @@ func TestTooFewPeersForAStripe(t *testing.T) {
 		make([]byte, 64*blockstore.Size-len(want[inos[8]])), want[inos[7]][:blockstore.Size])
 	r.quiet()
 	v := r.image()
-	p, err := v.Without(r.ids[2:], r.ids[:2])
+	p, err := v.EffectOfRemoving(r.ids[2:], r.ids[:2])
 	v.Close()
 	if err != nil || p.Less.Extents == 0 || p.Only.Extents != 0 {
 		t.Fatalf("%+v %v", p, err)

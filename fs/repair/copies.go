@@ -28,11 +28,11 @@ const (
 	widest            = 8 // the highest multiple of copyBytes
 )
 
-// Raise makes the missing copies of extents if a peer is available, and relieves crowded ones (spread.go). It returns
-// how many extents it has raised, and how many it could not. It walks over all extents once for each degree of danger,
-// the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again. Pieces that
-// must cross the line to a far peer come last.
-func (rp *Repairer) Raise(ctx context.Context) (raised, left int, err error) {
+// RestoreCopies makes the missing copies of extents if a peer is available, and relieves crowded ones (spread.go). It
+// returns how many extents it has raised, and how many it could not. It walks over all extents once for each degree of
+// danger, the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again.
+// Pieces that must cross the line to a far peer come last.
+func (rp *Repairer) RestoreCopies(ctx context.Context) (raised, left int, err error) {
 	for again := true; again && err == nil; {
 		var spares []int
 		if spares, err = rp.lossMargins(); err != nil {
@@ -73,7 +73,7 @@ func (rp *Repairer) lossMargins() ([]int, error) {
 	return s.Spares, err
 }
 
-// repairRound is one round of Raise.
+// repairRound is one round of RestoreCopies.
 type repairRound struct {
 	*Repairer
 	known  []int // spares at its beginning
@@ -89,12 +89,12 @@ func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error)
 	var at meta.WalkPosition
 	for done := false; !done; {
 		var below []CopyPlan
-		if below, at, done, err = r.look(at, spare); err != nil {
+		if below, at, done, err = r.nextPlans(at, spare); err != nil {
 			return left, err
 		}
 
 		for len(below) > 0 && ctx.Err() == nil {
-			n := BatchOf(below)
+			n := BatchSize(below)
 			if r.overLine {
 				n = min(n, parallel) // so that it soon notices a greater danger
 			}
@@ -102,7 +102,7 @@ func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error)
 				below[i].urgent = !r.overLine
 			}
 
-			ok := r.RaiseSome(ctx, below[:n])
+			ok := r.RestoreBatch(ctx, below[:n])
 			for i := range n {
 				r.postponed = r.postponed || below[i].Err == errOverLine
 			}
@@ -123,8 +123,8 @@ func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error)
 	return left, nil
 }
 
-// look returns the next extents with missing copies that survive the loss of at most so many replicas.
-func (rp *Repairer) look(at meta.WalkPosition, spare int) ([]CopyPlan, meta.WalkPosition, bool, error) {
+// nextPlans returns the next extents with missing copies that survive the loss of at most so many replicas.
+func (rp *Repairer) nextPlans(at meta.WalkPosition, spare int) ([]CopyPlan, meta.WalkPosition, bool, error) {
 	v, err := rp.o.View()
 	if err != nil {
 		return nil, at, false, err
@@ -176,25 +176,25 @@ func (rp *Repairer) plansFor(v *meta.FullView, below []meta.UnderReplicated) (_ 
 	return plans, nil
 }
 
-// RaiseSome copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
-func (rp *Repairer) RaiseSome(ctx context.Context, plans []CopyPlan) (raised int) {
+// RestoreBatch copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
+func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (raised int) {
 	since := rp.o.Pool.RestartMark()
 	width := int64(min(max(len(rp.o.Members().Peers)/peersPerCopyBytes, 1), widest))
 	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
 	var taken shardTargets
 
-	EachCopy(len(plans), size, func(i int) {
+	ForEachSized(len(plans), size, func(i int) {
 		p := &plans[i]
-		p.Err = rp.copy(ctx, p, &taken)
+		p.Err = rp.copyReplicas(ctx, p, &taken)
 		if rp.metDamage(p.Extent, p.Err) && !p.Extent.Location.IsStriped() {
-			p.Err = rp.raiseRemains(ctx, p)
+			p.Err = rp.restoreRemains(ctx, p)
 		}
 	})
 
 	// The new copies must be on disk before a map names them.
 	synced := rp.Sync(ctx, plans, since)
 	rp.checkReplacements(ctx, plans)
-	EachCopy(len(plans), func(int) int64 { return 0 }, func(i int) {
+	ForEachSized(len(plans), func(int) int64 { return 0 }, func(i int) {
 		if p := &plans[i]; p.Err == nil {
 			p.Err = rp.Commit(ctx, p, synced)
 		}
@@ -215,16 +215,17 @@ func (rp *Repairer) RaiseSome(ctx context.Context, plans []CopyPlan) (raised int
 // checkReplacements asks the Gate about the plans whose commits free copies: shards that move, and pieces that were
 // written anew.
 func (rp *Repairer) checkReplacements(ctx context.Context, plans []CopyPlan) {
-	rp.Check(ctx, len(plans), func(i int) (p *CopyPlan, list []*DropRequest) {
+	rp.CheckDrops(ctx, len(plans), func(i int) (p *CopyPlan, list []*DropRequest) {
 		if p = &plans[i]; p.Ino == meta.Striped {
-			list = append(list, ReleaseOf(p.Extent, p.New...))
+			list = append(list, NewDropRequest(p.Extent, p.New...))
 		}
 		return p, list
 	})
 }
 
-// copy makes the missing replicas of p on peers that the file's layout selects. One new replica counts as a success.
-func (rp *Repairer) copy(ctx context.Context, p *CopyPlan, taken *shardTargets) error {
+// copyReplicas makes the missing replicas of p on peers that the file's layout selects. One new replica counts as a
+// success.
+func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardTargets) error {
 	if p.Ino == meta.Striped {
 		return rp.copyShard(ctx, p, taken)
 	}
@@ -242,10 +243,10 @@ func (rp *Repairer) copy(ctx context.Context, p *CopyPlan, taken *shardTargets) 
 	note := blockstore.ExtentOwner{Ino: uint64(p.Ino), Off: p.Extent.Off, Time: int64(file.Mtime)}
 	e := p.Extent
 	if e.Location.IsStriped() { // there are too few peers for its stripe
-		return rp.rewrite(ctx, p, note, file)
+		return rp.rewritePiece(ctx, p, note, file)
 	}
 
-	if rp.o.Gate.beingReclaimed(ctx, p) {
+	if rp.o.Gate.isBeingReclaimed(ctx, p) {
 		return fault.New("raise", fault.Conflict, "a returned disk has a copy")
 	}
 	if now, err := v.Extents(p.Ino, e.Off, 1); err == nil && len(now) == 1 &&
@@ -267,23 +268,23 @@ func (rp *Repairer) copy(ctx context.Context, p *CopyPlan, taken *shardTargets) 
 	}
 	have := e.Location.Peers
 	policy := rp.o.Pick(file.Layout, e.Location.Peers)
-	p.New = rp.sharers(policy, p, shared)
-	missing := p.missing() - len(p.New)
-	whole := p.Whole(shared)
+	p.New = rp.sharingPeers(policy, p, shared)
+	missing := p.missingReplicas() - len(p.New)
+	whole := p.CoversExtent(shared)
 	if !whole && len(p.New) == 0 {
-		return rp.rewrite(ctx, p, note, file)
+		return rp.rewritePiece(ctx, p, note, file)
 	}
 
 	var picked []cluster.PeerID
 	if whole && missing > 0 {
 		// Leave out peers that have, or had, a part of the extent for other files, because a store accepts an extent
 		// only once.
-		picked, _, err = policy.Pick(rp.room(p), missing, e.Span.Count,
+		picked, _, err = policy.Pick(rp.targetMembers(p), missing, e.Span.Count,
 			slices.Concat(have, PeersOf(shared), p.Dropping, p.useless))
 		switch {
 		case err == nil || len(p.New) > 0:
 		case len(shared) > 0:
-			return rp.rewrite(ctx, p, note, file)
+			return rp.rewritePiece(ctx, p, note, file)
 		default:
 			return err
 		}
@@ -300,16 +301,16 @@ func (rp *Repairer) copy(ctx context.Context, p *CopyPlan, taken *shardTargets) 
 
 	if len(p.New) == 0 { // err has the reason
 		if errors.Is(err, fault.Exist) { // an earlier try has left more of the extent there than the map shows
-			return rp.rewrite(ctx, p, note, file)
+			return rp.rewritePiece(ctx, p, note, file)
 		}
 		return err
 	}
-	rp.nameNew(p)
+	rp.addNewHolders(p)
 	return nil
 }
 
-// nameNew sets p.Next to the old extent with its new replicas.
-func (rp *Repairer) nameNew(p *CopyPlan) {
+// addNewHolders sets p.Next to the old extent with its new replicas.
+func (rp *Repairer) addNewHolders(p *CopyPlan) {
 	e := p.Extent
 	members := rp.o.Members()
 	e.Location.Peers = slices.DeleteFunc(slices.Concat(e.Location.Peers, p.New),
@@ -317,11 +318,11 @@ func (rp *Repairer) nameNew(p *CopyPlan) {
 	p.Next = []extent.Extent{e}
 }
 
-// sharers returns peers that already hold the whole extent for another file. Their replicas only need to be added to
-// the layout.
-func (rp *Repairer) sharers(policy placement.Policy, p *CopyPlan, shared []meta.PeerBlocks) []cluster.PeerID {
+// sharingPeers returns peers that already hold the whole extent for another file. Their replicas only need to be added
+// to the layout.
+func (rp *Repairer) sharingPeers(policy placement.Policy, p *CopyPlan, shared []meta.PeerBlocks) []cluster.PeerID {
 	run := blockset.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
-	members := rp.room(p)
+	members := rp.targetMembers(p)
 	avoid := slices.Concat(p.Extent.Location.Peers, p.useless)
 	any := false
 	for _, m := range members.Peers {
@@ -336,15 +337,15 @@ func (rp *Repairer) sharers(policy placement.Policy, p *CopyPlan, shared []meta.
 	if !any {
 		return nil
 	}
-	picked, _, err := policy.Pick(members, p.missing(), 0, avoid)
+	picked, _, err := policy.Pick(members, p.missingReplicas(), 0, avoid)
 	if err != nil {
 		return nil
 	}
 	return picked
 }
 
-// rewrite writes a piece of an extent as new extents.
-func (rp *Repairer) rewrite(ctx context.Context, p *CopyPlan, note blockstore.ExtentOwner, file meta.Inode) error {
+// rewritePiece writes a piece of an extent as new extents.
+func (rp *Repairer) rewritePiece(ctx context.Context, p *CopyPlan, note blockstore.ExtentOwner, file meta.Inode) error {
 	e := p.Extent
 	if placement.JudgeOf(rp.o.Members()).NeedsDrained(file.Layout, e.Location) {
 		return fault.New("raise", fault.Unreachable, "too few peers are left to replace the drained ones")
@@ -352,12 +353,12 @@ func (rp *Repairer) rewrite(ctx context.Context, p *CopyPlan, note blockstore.Ex
 
 	var picked []cluster.PeerID
 	if !e.Location.IsStriped() {
-		if err := rp.mayRewrite(p, file.Layout); err != nil {
+		if err := rp.checkRewrite(p, file.Layout); err != nil {
 			return err
 		}
 	} else {
 		var err error
-		picked, _, err = rp.o.Pick(file.Layout, nil).Pick(rp.room(p), p.Want, e.Span.Count, nil)
+		picked, _, err = rp.o.Pick(file.Layout, nil).Pick(rp.targetMembers(p), p.Want, e.Span.Count, nil)
 		if err != nil {
 			return err
 		}
@@ -366,9 +367,9 @@ func (rp *Repairer) rewrite(ctx context.Context, p *CopyPlan, note blockstore.Ex
 		}
 		p.far = placement.JudgeOf(rp.o.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
 		if p.Repairable {
-			err = rp.spareLine(p, rp.room(p))
+			err = rp.skipFarPeers(p, rp.targetMembers(p))
 		} else { // only its layout has changed
-			err = rp.allTake(p.far, e.Span.Count)
+			err = rp.checkFarRoom(p.far, e.Span.Count)
 		}
 		if err != nil {
 			return err
@@ -407,28 +408,29 @@ func (rp *Repairer) rewrite(ctx context.Context, p *CopyPlan, note blockstore.Ex
 	return nil
 }
 
-// mayRewrite returns an error unless new extents could be safer than the replicated piece of p. It sets p.far.
-func (rp *Repairer) mayRewrite(p *CopyPlan, w placement.Layout) error {
-	members := rp.room(p)
+// checkRewrite returns an error unless new extents could be safer than the replicated piece of p. It sets p.far.
+func (rp *Repairer) checkRewrite(p *CopyPlan, w placement.Layout) error {
+	members := rp.targetMembers(p)
 	have := p.Extent.Location.Peers
 	blocks := p.Extent.Span.Count
 	p.far = placement.JudgeOf(members).FarAmong(p.Goal, have)
 	if !p.late.IsZero() {
 		p.far = append(p.far, p.late)
 		picked, _, _ := rp.o.Pick(w, nil).Pick(members, p.Want, blocks, nil)
-		if !rp.improves(p, append(picked, p.far...)) {
+		if !rp.isSafer(p, append(picked, p.far...)) {
 			return fault.New("raise", fault.Unreachable, "fewer peers are available than it has now")
 		}
-		return rp.allTake(p.far, blocks)
+		return rp.checkFarRoom(p.far, blocks)
 	}
 	if _, _, err := rp.o.Pick(w, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
 		return err // there are only the peers that have it
 	}
-	return rp.spareLine(p, members)
+	return rp.skipFarPeers(p, members)
 }
 
-// spareLine takes the peers out of p.far for which no repair waits. It returns an error if p must wait for the others.
-func (rp *Repairer) spareLine(p *CopyPlan, members cluster.View) error {
+// skipFarPeers takes the peers out of p.far for which no repair waits. It returns an error if p must wait for the
+// others.
+func (rp *Repairer) skipFarPeers(p *CopyPlan, members cluster.View) error {
 	p.far = slices.DeleteFunc(p.far, func(id cluster.PeerID) bool {
 		far := members.Find(id) // a full one would keep the near peers from their replicas for ever
 		return !far.Counts() || (far.Available() && placement.LacksRoom(far, p.Extent.Span.Bytes()))
@@ -436,7 +438,7 @@ func (rp *Repairer) spareLine(p *CopyPlan, members cluster.View) error {
 	if p.urgent && len(p.far) > 0 {
 		return errOverLine
 	}
-	return rp.allTake(p.far, p.Extent.Span.Count)
+	return rp.checkFarRoom(p.far, p.Extent.Span.Count)
 }
 
 // writePart writes the bytes at note.Off as new extents, and adds these to p.
@@ -456,25 +458,26 @@ func (rp *Repairer) writePart(
 		return err
 	}
 
-	p.Written(note.Session, pieces, note.Off, tail)
+	p.AddWritten(note.Session, pieces, note.Off, tail)
 	for _, piece := range pieces {
-		if !rp.improves(p, piece.Location.Peers) {
+		if !rp.isSafer(p, piece.Location.Peers) {
 			return fault.New("raise", fault.Unreachable, "a piece found no further peer")
 		}
 	}
 	return nil
 }
 
-// room returns the members that may take p's missing copies. A repair around a dead member leaves a tenth of each free.
-func (rp *Repairer) room(p *CopyPlan) cluster.View {
+// targetMembers returns the members that may take p's missing copies. A repair around a dead member leaves a tenth of
+// each free.
+func (rp *Repairer) targetMembers(p *CopyPlan) cluster.View {
 	if !p.around {
 		return rp.o.Members()
 	}
 	return placement.KeepFree(rp.o.Members())
 }
 
-// Drained returns the members that are being emptied, or are to stay empty.
-func Drained(v cluster.View) (ids []cluster.PeerID) {
+// DrainedPeers returns the members that are being emptied, or are to stay empty.
+func DrainedPeers(v cluster.View) (ids []cluster.PeerID) {
 	for _, p := range v.Peers {
 		if p.Drains() {
 			ids = append(ids, p.ID)

@@ -22,15 +22,15 @@ type noRoomBackoff struct {
 	until time.Time
 }
 
-// raiseUnlessFull is raise, but repeats a useless walk only seldom, or when there is more room. A walk over 8 TB takes
-// minutes, and a home may wait days for its new disk.
-func (j *Jobs) raiseUnlessFull(ctx context.Context) (raised, left int, err error) {
+// restoreUnlessFull is raise, but repeats a useless walk only seldom, or when there is more room. A walk over 8 TB
+// takes minutes, and a home may wait days for its new disk.
+func (j *Jobs) restoreUnlessFull(ctx context.Context) (raised, left int, err error) {
 	began := time.Now()
 	room, roomErr := j.rp.roomForCopies()
 	if roomErr == nil && room <= j.full.room && began.Before(j.full.until) {
 		return 0, 0, nil
 	}
-	raised, left, err = j.raise(ctx)
+	raised, left, err = j.restoreCopies(ctx)
 	j.full = (noRoomBackoff{})
 	if raised == 0 && cmp.Or(roomErr, err) == nil && room < blockstore.MaxBlocks*blockstore.Size {
 		j.full = noRoomBackoff{room, time.Now().Add(min(fullRest*time.Since(began), fullRestMax))}
@@ -47,12 +47,12 @@ func (rp *Repairer) roomForCopies() (most int64, err error) {
 	}
 	defer v.Close()
 	members := rp.o.Members()
-	f, err := v.Freeing(nil)
+	f, err := v.NewFreeingForecast(nil)
 	if err = cmp.Or(err, f.CountMissing(placement.JudgeOf(members))); err != nil {
 		return 0, err
 	}
 	for _, m := range f.Missing {
-		for _, p := range rp.room(&CopyPlan{around: anyDead(&members, m.From)}).Peers {
+		for _, p := range rp.targetMembers(&CopyPlan{around: anyDead(&members, m.From)}).Peers {
 			if p.Available() && slices.Contains(m.To, p.ID) {
 				most = max(most, placement.Room(&p))
 			}

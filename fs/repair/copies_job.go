@@ -18,8 +18,8 @@ func (j *Jobs) copiesJob() job.Job {
 // Copying reports whether this peer is making missing copies.
 func (j *Jobs) Copying() bool { return j.copying.Load() }
 
-// Due reports whether copies are missing that can be made. Other work waits for them.
-func (j *Jobs) Due() bool { return j.c.Safety().Repairable.Extents > 0 && !j.stuck.Load() }
+// RepairDue reports whether copies are missing that can be made. Other work waits for them.
+func (j *Jobs) RepairDue() bool { return j.c.Safety().Repairable.Extents > 0 && !j.stuck.Load() }
 
 func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	if j.c.Safety().Repairable.Extents == 0 {
@@ -29,7 +29,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	j.copying.Store(true)
 	defer j.copying.Store(false)
 	began := time.Now()
-	raised, left, err := j.raiseUnlessFull(ctx)
+	raised, left, err := j.restoreUnlessFull(ctx)
 	if raised == 0 && ctx.Err() != nil { // an interrupted walk does not show that the repair is stuck
 		return job.More, nil
 	}
@@ -41,7 +41,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 
 	j.stuck.Store(raised == 0)
 	j.mu.Lock()
-	stuck := j.episode.walked(raised)
+	stuck := j.episode.recordWalk(raised)
 	j.mu.Unlock()
 	if stuck {
 		j.reportStuck()
@@ -53,17 +53,17 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	return job.More, nil
 }
 
-// raise is Repairer.Raise, repeated once if the pool has noticed a restart of a store meanwhile. New copies on that
-// store were not counted, even if the restart came long before them. Such a failure does not mean that the repair is
-// stuck.
-func (j *Jobs) raise(ctx context.Context) (raised, left int, err error) {
+// restoreCopies is Repairer.RestoreCopies, repeated once if the pool has noticed a restart of a store meanwhile. New
+// copies on that store were not counted, even if the restart came long before them. Such a failure does not mean that
+// the repair is stuck.
+func (j *Jobs) restoreCopies(ctx context.Context) (raised, left int, err error) {
 	since := j.rp.o.Pool.RestartMark()
 	restarted := func(p cluster.Peer) bool { return j.rp.o.Pool.RestartedSince(p.ID, since) }
-	raised, left, err = j.rp.Raise(ctx)
+	raised, left, err = j.rp.RestoreCopies(ctx)
 	if left == 0 || err != nil || !slices.ContainsFunc(j.rp.o.Members().Peers, restarted) {
 		return raised, left, err
 	}
-	more, left, err := j.rp.Raise(ctx)
+	more, left, err := j.rp.RestoreCopies(ctx)
 	return raised + more, left, err
 }
 
@@ -80,7 +80,7 @@ func (j *Jobs) reportStuck() {
 func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 	members := j.c.Roster().Peers
 	j.mu.Lock()
-	n := j.episode.look(members, func() bool { return !j.Copying() && j.c.Safety().Repairable.Extents == 0 })
+	n := j.episode.pollEnd(members, func() bool { return !j.Copying() && j.c.Safety().Repairable.Extents == 0 })
 	j.mu.Unlock()
 	if n > 0 && j.c.Safety().Below.Extents > 0 {
 		j.reportStuck()
@@ -105,8 +105,8 @@ type repairEpisode struct {
 // stuckAfter is the number of useless walks after which a repair counts as stuck, and not only as disturbed.
 const stuckAfter = 3
 
-// walked takes the result of a walk. It returns true once when a repair gets stuck.
-func (r *repairEpisode) walked(raised int) (stuck bool) {
+// recordWalk takes the result of a walk. It returns true once when a repair gets stuck.
+func (r *repairEpisode) recordWalk(raised int) (stuck bool) {
 	r.copied += raised
 	r.idle++
 	if raised > 0 || !r.running {
@@ -115,9 +115,9 @@ func (r *repairEpisode) walked(raised int) (stuck bool) {
 	return r.idle == stuckAfter
 }
 
-// look takes the members, and a function that reports whether all copies exist. At the end of a repair it returns how
-// many extents this peer has copied for it, otherwise 0.
-func (r *repairEpisode) look(members []cluster.Peer, complete func() bool) (copied int) {
+// pollEnd takes the members, and a function that reports whether all copies exist. At the end of a repair it returns
+// how many extents this peer has copied for it, otherwise 0.
+func (r *repairEpisode) pollEnd(members []cluster.Peer, complete func() bool) (copied int) {
 	now := make(map[cluster.PeerID]bool, len(members))
 	for i := range members {
 		p := &members[i]

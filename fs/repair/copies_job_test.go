@@ -34,7 +34,7 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 		{"its data is copied", members(alive, alive), 7, true, 7},
 	} {
 		r.copied += step.copied
-		if got := r.look(step.members, func() bool { return step.complete }); got != step.want {
+		if got := r.pollEnd(step.members, func() bool { return step.complete }); got != step.want {
 			t.Errorf("%s: %d, want %d", step.what, got, step.want)
 		}
 	}
@@ -43,7 +43,7 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 func TestAStuckRepairIsReportedOnce(t *testing.T) {
 	r := repairEpisode{running: true}
 	for i, raised := range []int{0, 0, 5, 0, 0, 0, 0, 0} {
-		if got := r.walked(raised); got != (i == 5) {
+		if got := r.recordWalk(raised); got != (i == 5) {
 			t.Errorf("walk %d: %v", i, got)
 		}
 	}

@@ -22,9 +22,9 @@ type FreedBlockDeleter struct {
 
 const dropSpans = 4096 // spans read at once
 
-// Pass deletes the blocks freed up to the index released, which no reader on any mount needs any more. It returns the
-// index up to which the deletions are done and synced. Two passes must not overlap.
-func (d *FreedBlockDeleter) Pass(ctx context.Context, released uint64) (uint64, error) {
+// DeleteFreed deletes the blocks freed up to the index released, which no reader on any mount needs any more. It
+// returns the index up to which the deletions are done and synced. Two passes must not overlap.
+func (d *FreedBlockDeleter) DeleteFreed(ctx context.Context, released uint64) (uint64, error) {
 	v, err := d.View()
 	if err != nil {
 		return d.dropped, err

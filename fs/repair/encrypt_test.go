@@ -89,7 +89,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 
 	sealed.Store(true)
 	ring.Invalidate()
-	if n, err := r.Plain(ctx); err != nil || n == 0 {
+	if n, err := r.PlainBytes(ctx); err != nil || n == 0 {
 		t.Fatalf("%d bytes are plain, %v", n, err)
 	}
 	stop := errors.New("on purpose")
@@ -113,7 +113,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 			}
 		}
 	}
-	if n, err := r.Plain(ctx); err != nil || n != 0 {
+	if n, err := r.PlainBytes(ctx); err != nil || n != 0 {
 		t.Errorf("%d bytes are plain, %v", n, err)
 	}
 	r.exact(inos...)

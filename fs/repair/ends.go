@@ -27,8 +27,8 @@ type FileEndChecker struct {
 // Begin begins the checks after a start. It must succeed before the StartupVerifier runs, and before this peer reports
 // that it has synced anything. Afterwards the state no longer knows which bytes were unsynced.
 func (c *FileEndChecker) Begin(ctx context.Context) error {
-	_, err := c.each((*meta.FullView).UnsyncedInos, func(ino meta.Ino) (bool, error) {
-		_, err := c.step(ctx, ino, c.firstReports)
+	_, err := c.filterFiles((*meta.FullView).UnsyncedInos, func(ino meta.Ino) (bool, error) {
+		_, err := c.proposePlanned(ctx, ino, c.firstReports)
 		if errors.Is(err, fault.Conflict) {
 			err = nil // another peer has begun the check, or a program is writing to the file
 		}
@@ -44,9 +44,9 @@ const endSteps = 4
 // Continue answers the checks that wait for this peer, and removes lost pieces from their files. It returns those
 // files, also after an error.
 func (c *FileEndChecker) Continue(ctx context.Context) (shortened []meta.Ino, err error) {
-	return c.each((*meta.FullView).CheckedEnds, func(ino meta.Ino) (changed bool, _ error) {
+	return c.filterFiles((*meta.FullView).CheckedEnds, func(ino meta.Ino) (changed bool, _ error) {
 		for range endSteps {
-			done, err := c.step(ctx, ino, c.nextOps)
+			done, err := c.proposePlanned(ctx, ino, c.nextOps)
 			changed = changed || slices.ContainsFunc(done, changesFile)
 			if err != nil || len(done) == 0 {
 				return changed, err
@@ -58,9 +58,9 @@ func (c *FileEndChecker) Continue(ctx context.Context) (shortened []meta.Ino, er
 
 func changesFile(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Contents }
 
-// each returns the listed files for which fn returns true. It makes many calls at once, so that their ops share the
-// syncs of the log.
-func (c *FileEndChecker) each(
+// filterFiles returns the listed files for which fn returns true. It makes many calls at once, so that their ops share
+// the syncs of the log.
+func (c *FileEndChecker) filterFiles(
 	list func(*meta.FullView, meta.Ino, int) ([]meta.Ino, error), fn func(meta.Ino) (bool, error),
 ) (chosen []meta.Ino, failed error) {
 	for after := meta.Ino(0); ; {
@@ -76,7 +76,7 @@ func (c *FileEndChecker) each(
 
 		yes := make([]bool, len(inos))
 		errs := make([]error, len(inos))
-		EachCopy(len(inos), func(int) int64 { return 0 }, func(i int) { yes[i], errs[i] = fn(inos[i]) })
+		ForEachSized(len(inos), func(int) int64 { return 0 }, func(i int) { yes[i], errs[i] = fn(inos[i]) })
 		for i, ino := range inos {
 			after = ino
 			failed = cmp.Or(failed, errs[i])
@@ -94,8 +94,8 @@ type checkedFile struct {
 	checks meta.EndCheckList
 }
 
-// step proposes the ops that plan returns for a file, and returns those that have succeeded.
-func (c *FileEndChecker) step(
+// proposePlanned proposes the ops that plan returns for a file, and returns those that have succeeded.
+func (c *FileEndChecker) proposePlanned(
 	ctx context.Context, ino meta.Ino, plan func(context.Context, checkedFile) ([]meta.Op, error),
 ) (ops []meta.Op, err error) {
 	var f checkedFile
@@ -135,12 +135,12 @@ func (c *FileEndChecker) firstReports(ctx context.Context, f checkedFile) ([]met
 	if err != nil || !slices.Contains(check.Waiting, c.Self) {
 		return nil, err
 	}
-	found, err := c.look(ctx, f, check)
+	found, err := c.checkPieces(ctx, f, check)
 	// With others, this peer's sync will make the commits stable, although an absent peer may have lost its pieces.
 	if err != nil || (len(found.missing) == 0 && !(found.writerEnded && found.others)) {
 		return nil, err
 	}
-	if ops := c.reports(f, check, found); len(ops) > 0 {
+	if ops := c.reportOps(f, check, found); len(ops) > 0 {
 		return ops, nil
 	}
 	return []meta.Op{c.emptyReport(f, check)}, nil
@@ -149,7 +149,7 @@ func (c *FileEndChecker) firstReports(ctx context.Context, f checkedFile) ([]met
 // nextOps returns the ops of the first check that this peer can advance.
 func (c *FileEndChecker) nextOps(ctx context.Context, f checkedFile) ([]meta.Op, error) {
 	for _, check := range f.checks {
-		if check.Cuts(f.st) {
+		if check.CanCut(f.st) {
 			if ended, err := f.v.WriterEnded(check); err != nil || ended {
 				return []meta.Op{meta.CutLostEnd{Ino: f.st.Ino}}, err
 			}
@@ -158,8 +158,8 @@ func (c *FileEndChecker) nextOps(ctx context.Context, f checkedFile) ([]meta.Op,
 			return []meta.Op{c.emptyReport(f, check)}, nil
 		}
 		if slices.Contains(check.Waiting, c.Self) {
-			found, err := c.look(ctx, f, check)
-			if ops := c.reports(f, check, found); err != nil || len(ops) > 0 {
+			found, err := c.checkPieces(ctx, f, check)
+			if ops := c.reportOps(f, check, found); err != nil || len(ops) > 0 {
 				return ops, err
 			}
 		}
@@ -180,7 +180,7 @@ type endFindings struct {
 	writerEnded bool
 }
 
-func (c *FileEndChecker) look(
+func (c *FileEndChecker) checkPieces(
 	ctx context.Context, f checkedFile, check meta.UnsyncedEndCheck,
 ) (found endFindings, _ error) {
 	wasWhole := c.Whole()
@@ -204,8 +204,8 @@ func (c *FileEndChecker) look(
 	return found, err
 }
 
-// reports returns the ops that tell the state of the findings. It returns none while the check has to wait.
-func (c *FileEndChecker) reports(f checkedFile, check meta.UnsyncedEndCheck, found endFindings) (ops []meta.Op) {
+// reportOps returns the ops that tell the state of the findings. It returns none while the check has to wait.
+func (c *FileEndChecker) reportOps(f checkedFile, check meta.UnsyncedEndCheck, found endFindings) (ops []meta.Op) {
 	if !found.certain {
 		return nil
 	}

@@ -2,5 +2,5 @@ package repair
 
 var (
 	NoteArrival     = (*Jobs).noteArrival
-	RaiseUnlessFull = (*Jobs).raiseUnlessFull
+	RaiseUnlessFull = (*Jobs).restoreUnlessFull
 )

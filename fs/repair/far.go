@@ -38,7 +38,7 @@ type farLinks struct {
 	by map[cluster.PeerID]*farLink
 }
 
-func (f *farLinks) to(p *cluster.Peer) *farLink {
+func (f *farLinks) linkTo(p *cluster.Peer) *farLink {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.by == nil {
@@ -52,15 +52,15 @@ func (f *farLinks) to(p *cluster.Peer) *farLink {
 	return f.by[p.ID]
 }
 
-// send copies a whole extent to a far peer, at its rate.
-func (rp *Repairer) send(ctx context.Context, o pool.CopyRequest, to cluster.PeerID) error {
+// sendToFar copies a whole extent to a far peer, at its rate.
+func (rp *Repairer) sendToFar(ctx context.Context, o pool.CopyRequest, to cluster.PeerID) error {
 	members := rp.o.Members()
 	p := members.Find(to)
 	if !placement.CanTake(p, o.Span.Count) {
-		return takesNothing(to)
+		return awayOrFullError(to)
 	}
 
-	l := rp.lines.to(p)
+	l := rp.lines.linkTo(p)
 	weight := min(o.Span.Bytes(), l.window)
 	if err := l.sending.Acquire(ctx, weight); err != nil {
 		return err
@@ -72,15 +72,15 @@ func (rp *Repairer) send(ctx context.Context, o pool.CopyRequest, to cluster.Pee
 	return rp.o.Pool.Copy(ctx, o.Span, o.Note, o.From, to)
 }
 
-func takesNothing(id cluster.PeerID) error {
+func awayOrFullError(id cluster.PeerID) error {
 	return fault.New("far copy", fault.Unreachable, "%s is away or full", id.Short())
 }
 
-// allTake returns an error unless each of the far peers can take so many blocks now.
-func (rp *Repairer) allTake(far []cluster.PeerID, blocks uint32) error {
+// checkFarRoom returns an error unless each of the far peers can take so many blocks now.
+func (rp *Repairer) checkFarRoom(far []cluster.PeerID, blocks uint32) error {
 	for _, id := range far {
 		if members := rp.o.Members(); !placement.CanTake(members.Find(id), blocks) {
-			return takesNothing(id)
+			return awayOrFullError(id)
 		}
 	}
 	return nil
@@ -93,7 +93,7 @@ func (rp *Repairer) FarHolders(w placement.Layout, old extent.Map) ([]cluster.Pe
 		holders = append(append(holders, e.Location.Peers...), e.Location.Far...)
 	}
 	far := placement.JudgeOf(rp.o.Members()).FarAmong(w.Goal(), holders)
-	return far, rp.allTake(far, uint32(old.Bytes()/blockstore.Size))
+	return far, rp.checkFarRoom(far, uint32(old.Bytes()/blockstore.Size))
 }
 
 // CopyFar copies new extents to far peers, syncs them there, and adds these peers to their locations. If it fails, it
@@ -106,12 +106,12 @@ func (rp *Repairer) CopyFar(
 	}
 	since := rp.o.Pool.RestartMark()
 	errs := make([]error, len(pieces))
-	EachCopy(len(pieces), func(i int) int64 { return pieces[i].Span.Bytes() }, func(i int) {
+	ForEachSized(len(pieces), func(i int) int64 { return pieces[i].Span.Bytes() }, func(i int) {
 		x := &pieces[i]
 		o := pool.CopyRequest{Span: x.Span, Note: note, From: x.Location}
 		o.Note.Off += x.Off
 		for _, id := range Without(far, x.Location.Peers) {
-			errs[i] = errors.Join(errs[i], rp.send(ctx, o, id))
+			errs[i] = errors.Join(errs[i], rp.sendToFar(ctx, o, id))
 			x.Location.Peers = append(slices.Clip(x.Location.Peers), id)
 		}
 	})
@@ -132,20 +132,20 @@ func (rp *Repairer) copyLate(
 	e := p.Extent
 	switch i := slices.Index(PeersOf(shared), p.late); {
 	case i >= 0 && len(blocksOf(e).Minus(shared[i].Blocks)) == 0: // it has them for another file
-	case i >= 0 || !p.Whole(shared):
-		return rp.rewrite(ctx, p, note, file)
+	case i >= 0 || !p.CoversExtent(shared):
+		return rp.rewritePiece(ctx, p, note, file)
 	case slices.Contains(p.Dropping, p.late):
 		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.late.Short())
 	default:
-		err := rp.send(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, p.late)
+		err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, p.late)
 		if errors.Is(err, fault.Exist) { // see copy
-			return rp.rewrite(ctx, p, note, file)
+			return rp.rewritePiece(ctx, p, note, file)
 		} else if err != nil {
 			return err
 		}
 	}
 	p.New = []cluster.PeerID{p.late}
-	rp.nameNew(p)
+	rp.addNewHolders(p)
 	return nil
 }
 
@@ -175,7 +175,7 @@ func (rp *Repairer) SendStripe(
 	for _, id := range far {
 		for i := range int(s.Data) {
 			e := s.Shard(i)
-			if err := rp.send(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, id); err != nil {
+			if err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, id); err != nil {
 				return err
 			}
 		}

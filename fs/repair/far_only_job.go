@@ -20,14 +20,14 @@ func (j *Jobs) farOnlyJob() job.Job {
 			if err != nil {
 				j.Late.shadows.MarkAll()
 			}
-			return retryAfter(err)
+			return stepResult(err)
 		}}
 }
 
 func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.WalkPosition]) error {
 	places, everything := changed.Take(comparePlaces)
 	for some := range slices.Chunk(places, meta.FarOnlyMax) {
-		if err := rp.judgeShadows(ctx, func(*meta.FullView) ([]meta.WalkPosition, error) {
+		if err := rp.proposeFarOnly(ctx, func(*meta.FullView) ([]meta.WalkPosition, error) {
 			return some, nil
 		}); err != nil {
 			return err
@@ -35,7 +35,7 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.
 	}
 	for at := (meta.WalkPosition{}); everything; {
 		everything = false
-		if err := rp.judgeShadows(ctx, func(v *meta.FullView) ([]meta.WalkPosition, error) {
+		if err := rp.proposeFarOnly(ctx, func(v *meta.FullView) ([]meta.WalkPosition, error) {
 			some, err := v.ShadowPlaces(at)
 			if len(some) > 0 {
 				at = some[len(some)-1]
@@ -49,8 +49,8 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.
 	return nil
 }
 
-// judgeShadows proposes the op for the records that find returns, unless the drive has never had a far state.
-func (rp *Repairer) judgeShadows(ctx context.Context, find func(*meta.FullView) ([]meta.WalkPosition, error)) error {
+// proposeFarOnly proposes the op for the records that find returns, unless the drive has never had a far state.
+func (rp *Repairer) proposeFarOnly(ctx context.Context, find func(*meta.FullView) ([]meta.WalkPosition, error)) error {
 	began := time.Now()
 	v, err := rp.o.View()
 	if err != nil {
@@ -64,7 +64,7 @@ func (rp *Repairer) judgeShadows(ctx context.Context, find func(*meta.FullView) 
 		places, err = find(v)
 	}
 	if err == nil && len(places) > 0 {
-		op, err = v.FarOnlyAmong(places)
+		op, err = v.PlanFarOnly(places)
 	}
 	v.Close()
 	if err != nil {

@@ -22,18 +22,18 @@ const farStateEvery = time.Hour
 func (j *Jobs) farStateJob() job.Job {
 	return job.Job{Name: "far states", Failure: "the state on the far peers is not renewed", Level: level.Programs,
 		Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
-		Step: func(ctx context.Context) (job.StepResult, error) { return retryAfter(j.keepFarStates(ctx)) }}
+		Step: func(ctx context.Context) (job.StepResult, error) { return stepResult(j.renewFarStates(ctx)) }}
 }
 
-// retryAfter returns the result of a step. An op that another one has overtaken is no failure.
-func retryAfter(err error) (job.StepResult, error) {
+// stepResult returns the result of a step. An op that another one has overtaken is no failure.
+func stepResult(err error) (job.StepResult, error) {
 	if err != nil && !errors.Is(err, fault.Conflict) && !errors.Is(err, fault.NotExist) {
 		return job.Retry, err
 	}
 	return job.Done, nil
 }
 
-func (j *Jobs) keepFarStates(ctx context.Context) error {
+func (j *Jobs) renewFarStates(ctx context.Context) error {
 	members := j.c.Roster()
 	f, offers, err := j.farStates(members)
 	if err != nil {
@@ -41,29 +41,29 @@ func (j *Jobs) keepFarStates(ctx context.Context) error {
 	}
 
 	for i := range offers {
-		if err := j.publish(ctx, &offers[i]); err != nil || i == len(offers)-1 {
+		if err := j.publishFarState(ctx, &offers[i]); err != nil || i == len(offers)-1 {
 			return err
 		}
 	}
 
-	if s := obsolete(f, members); s != nil {
-		return j.settle(ctx, s, meta.FarObsolete)
+	if s := obsoleteFarState(f, members); s != nil {
+		return j.settleFarState(ctx, s, meta.FarObsolete)
 	}
 
 	if f.Current || (!f.Wanted && time.Since(time.Unix(0, int64(f.Last))).Abs() < farStateEvery) {
 		return nil
 	}
-	far := Present(members, placement.JudgeOf(members).FarMembers())
+	far := AvailablePeers(members, placement.JudgeOf(members).FarMembers())
 	switch s := f.Unfinished(); {
 	case len(far) == 0 || (s == nil && len(f.List) > 1):
 		return nil
 	case s != nil:
 		// A state that cannot arrive makes way, because the files that hinder it may have been deleted since.
-		moves := func(id cluster.PeerID) bool { return j.Late.of(id).stalled.Load() != s.Number }
-		if lacking := slices.DeleteFunc(far, s.WholeOn); len(lacking) == 0 || slices.ContainsFunc(lacking, moves) {
+		moves := func(id cluster.PeerID) bool { return j.Late.forPeer(id).stalled.Load() != s.Number }
+		if lacking := slices.DeleteFunc(far, s.IsCompleteOn); len(lacking) == 0 || slices.ContainsFunc(lacking, moves) {
 			return nil
 		}
-		return j.settle(ctx, s, meta.FarYields)
+		return j.settleFarState(ctx, s, meta.FarYields)
 	}
 
 	_, err = j.c.Hold(ctx, func() error {
@@ -94,13 +94,13 @@ func (j *Jobs) farStates(members cluster.View) (f meta.FarStates, offers []meta.
 	return f, offers, err
 }
 
-// obsolete returns a state that no member with --copy-later needs, or nil.
-func obsolete(f meta.FarStates, members cluster.View) *meta.FarState {
+// obsoleteFarState returns a state that no member with --copy-later needs, or nil.
+func obsoleteFarState(f meta.FarStates, members cluster.View) *meta.FarState {
 	for i := range f.List {
 		s := &f.List[i]
 		newest := f.Newest()
 		if !slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
-			keeps := slices.Contains(s.Holders, p.ID) && (s == newest || !newest.WholeOn(p.ID))
+			keeps := slices.Contains(s.Holders, p.ID) && (s == newest || !newest.IsCompleteOn(p.ID))
 			return p.CopyLater > 0 && p.Awaited() && (keeps || (s == newest && members.Far(p.ID)))
 		}) {
 			return s
@@ -109,13 +109,13 @@ func obsolete(f meta.FarStates, members cluster.View) *meta.FarState {
 	return nil
 }
 
-func (j *Jobs) settle(ctx context.Context, s *meta.FarState, step meta.FarStateStep) error {
+func (j *Jobs) settleFarState(ctx context.Context, s *meta.FarState, step meta.FarStateStep) error {
 	_, err := j.rp.o.Propose(ctx, meta.AdvanceFarState{Number: s.Number, Step: step})
 	return err
 }
 
-func (j *Jobs) publish(ctx context.Context, s *meta.FarState) error {
-	err := j.settle(ctx, s, meta.FarPublished)
+func (j *Jobs) publishFarState(ctx context.Context, s *meta.FarState) error {
+	err := j.settleFarState(ctx, s, meta.FarPublished)
 	if err == nil {
 		j.c.Event("far state offered", fmt.Sprintf("the newest files may lack bytes; the far copy's earlier state of "+
 			"the whole drive stays in /%s/%s until you delete that snapshot", meta.SnapshotsName, s.PublicName()))
@@ -131,7 +131,7 @@ func (rp *Repairer) awaitedState(id cluster.PeerID) (uint64, error) {
 	}
 	defer v.Close()
 	f, err := v.FarStates()
-	if s := f.Newest(); s != nil && !s.WholeOn(id) {
+	if s := f.Newest(); s != nil && !s.IsCompleteOn(id) {
 		return s.Number, err
 	}
 	return 0, err

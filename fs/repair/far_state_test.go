@@ -36,7 +36,7 @@ func TestFarStateDoesNotArriveWithAGap(t *testing.T) {
 			far); err != nil {
 			t.Fatal(err)
 		}
-		if f, err := r.image().FarStates(); err != nil || f.Newest().WholeOn(far) != arrives {
+		if f, err := r.image().FarStates(); err != nil || f.Newest().IsCompleteOn(far) != arrives {
 			t.Errorf("a loss in wait %d: %+v, %v", at, f, err)
 		}
 	}

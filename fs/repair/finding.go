@@ -70,7 +70,7 @@ func (h *Healer) report(s *suspectExtent, pieces []meta.MapEntry, bad blockset.S
 		h.counts.Missing++
 	}
 	h.mu.Unlock()
-	h.tell(s, state, pieces, bad)
+	h.emitFinding(s, state, pieces, bad)
 }
 
 // noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those that are gone, and
@@ -91,7 +91,7 @@ func (h *Healer) countedByOthers(e extent.Extent) bool {
 	if !l.IsStriped() || placement.ShardNumber(e.Span.Extent) < int(l.Data) {
 		return false
 	}
-	there := NotDead(h.Members())
+	there := LivingPeers(h.Members())
 	return !slices.ContainsFunc(l.Peers[:l.Data], func(id cluster.PeerID) bool { return !slices.Contains(there, id) })
 }
 
@@ -115,11 +115,11 @@ func (h *Healer) reportDamage(s *suspectExtent, pieces []meta.MapEntry, gone blo
 	}
 	h.mu.Unlock()
 	if first {
-		h.tell(s, Damaged, pieces, gone)
+		h.emitFinding(s, Damaged, pieces, gone)
 	}
 }
 
-func (h *Healer) tell(s *suspectExtent, state FindingState, pieces []meta.MapEntry, bad blockset.Set) {
+func (h *Healer) emitFinding(s *suspectExtent, state FindingState, pieces []meta.MapEntry, bad blockset.Set) {
 	if s.old || (s.recounted && s.found != Rotten) { // there may be millions
 		return
 	}

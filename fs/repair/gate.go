@@ -52,21 +52,21 @@ type DropRequest struct {
 	Err    error            // why the copies must be kept; fault.Busy if a remaining copy is bad, and can be healed
 }
 
-// ReleaseOf returns the release of all holders of e but those that stay.
-func ReleaseOf(e extent.Extent, stay ...cluster.PeerID) *DropRequest {
+// NewDropRequest returns the release of all holders of e but those that stay.
+func NewDropRequest(e extent.Extent, stay ...cluster.PeerID) *DropRequest {
 	return &DropRequest{Extent: e, Going: Without(e.Holders(), stay), Stay: stay}
 }
 
-// Present returns those of the peers that can be asked now, and do not leave.
-func Present(members cluster.View, ids []cluster.PeerID) []cluster.PeerID {
+// AvailablePeers returns those of the peers that can be asked now, and do not leave.
+func AvailablePeers(members cluster.View, ids []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool {
 		p := members.Find(id)
 		return p == nil || !p.Available()
 	})
 }
 
-// at returns what a peer holds for r: the extent itself, or another shard of its stripe.
-func (r *DropRequest) at(p cluster.PeerID) extent.Extent {
+// heldBy returns what a peer holds for r: the extent itself, or another shard of its stripe.
+func (r *DropRequest) heldBy(p cluster.PeerID) extent.Extent {
 	e := r.Extent
 	if i := slices.Index(e.Location.Peers, p); i >= 0 && e.Location.IsStriped() {
 		e.Span.Extent = placement.ShardOf(e.Span.Extent, i)
@@ -74,9 +74,9 @@ func (r *DropRequest) at(p cluster.PeerID) extent.Extent {
 	return e
 }
 
-// suffices reports whether the data can be read from the peers that stay, if their copies are good.
-func (r *DropRequest) suffices() bool {
-	same := func(p cluster.PeerID) bool { return r.at(p).Span == r.Extent.Span }
+// enoughStay reports whether the data can be read from the peers that stay, if their copies are good.
+func (r *DropRequest) enoughStay() bool {
+	same := func(p cluster.PeerID) bool { return r.heldBy(p).Span == r.Extent.Span }
 	return slices.ContainsFunc(r.Stay, same) || len(r.Stay) >= max(1, int(r.Extent.Location.Data))
 }
 
@@ -89,7 +89,7 @@ func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
 	size := func(i int) int64 { // a peer reads the whole extent
 		return int64(max(list[i].Extent.Span.Count, list[i].Extent.Location.Blocks)) * blockstore.Size
 	}
-	EachCopy(len(list), size, func(i int) { list[i].Err = c.check(ctx, list[i]) })
+	ForEachSized(len(list), size, func(i int) { list[i].Err = c.checkRequest(ctx, list[i]) })
 
 	// The verified copies must also be on disk before others are given up.
 	var peers []cluster.PeerID
@@ -103,7 +103,7 @@ func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
 		if err == nil && !d.Pool.RestartedSince(peers[i], since) {
 			continue
 		}
-		err = fault.New("verify", fault.Unreachable, "%s could not sync its copies", d.name(peers[i]))
+		err = fault.New("verify", fault.Unreachable, "%s could not sync its copies", d.peerName(peers[i]))
 		for _, r := range list {
 			if r.Err == nil && slices.Contains(r.Stay, peers[i]) {
 				r.Err = err
@@ -112,7 +112,7 @@ func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
 	}
 }
 
-func (d *DropCheck) name(id cluster.PeerID) string {
+func (d *DropCheck) peerName(id cluster.PeerID) string {
 	members := d.Members()
 	if p := members.Find(id); p != nil && p.Name != "" {
 		return p.Name
@@ -144,8 +144,8 @@ func (c *dropCheckRound) intact(ctx context.Context, p cluster.PeerID, id blocks
 	return a.good, a.err
 }
 
-// lacking returns the blocks of e that a peer cannot read, and reports them to it.
-func (c *dropCheckRound) lacking(ctx context.Context, p cluster.PeerID, e extent.Extent) (blockset.Set, error) {
+// badBlocks returns the blocks of e that a peer cannot read, and reports them to it.
+func (c *dropCheckRound) badBlocks(ctx context.Context, p cluster.PeerID, e extent.Extent) (blockset.Set, error) {
 	if err, is := c.silent.Load(p); is {
 		return nil, err.(error)
 	}
@@ -153,7 +153,7 @@ func (c *dropCheckRound) lacking(ctx context.Context, p cluster.PeerID, e extent
 	id := e.Span.Extent
 	good, err := c.intact(ctx, p, id)
 	if err != nil {
-		err = fault.New("verify", fault.Unreachable, "%s cannot verify its copies: %v", c.name(p), fault.Text(err))
+		err = fault.New("verify", fault.Unreachable, "%s cannot verify its copies: %v", c.peerName(p), fault.Text(err))
 		c.silent.Store(p, err)
 		return nil, err
 	}
@@ -164,46 +164,46 @@ func (c *dropCheckRound) lacking(ctx context.Context, p cluster.PeerID, e extent
 	return bad, nil
 }
 
-func (c *dropCheckRound) check(ctx context.Context, r *DropRequest) error {
-	if !r.suffices() {
+func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error {
+	if !r.enoughStay() {
 		return fault.New("verify", fault.Unreachable, "some data is on no other peer that is present")
 	}
 
 	var bad blockset.Set // in some remaining copy
 	var unhealed error
 	for _, p := range r.Stay {
-		lacks, err := c.lacking(ctx, p, r.at(p))
+		lacks, err := c.badBlocks(ctx, p, r.heldBy(p))
 		if err != nil {
 			return err
 		}
 		if len(lacks) > 0 {
 			bad = bad.Union(lacks)
-			unhealed = fault.New("verify", fault.Busy, "%s has a bad copy", c.name(p))
+			unhealed = fault.New("verify", fault.Busy, "%s has a bad copy", c.peerName(p))
 		}
 	}
 
 	if unhealed == nil {
-		c.confirmed(r.Extent.Span, nil, false)
+		c.confirmLoss(r.Extent.Span, nil, false)
 		return nil
 	}
 	if len(r.Going) == 0 { // new extents replace others that could be read
 		return unhealed
 	}
-	lost, err := c.badEverywhere(ctx, r, bad)
-	if c.confirmed(r.Extent.Span, bad, lost) {
+	lost, err := c.isBadEverywhere(ctx, r, bad)
+	if c.confirmLoss(r.Extent.Span, bad, lost) {
 		return nil
 	}
 	return cmp.Or(err, unhealed)
 }
 
-// badEverywhere reports whether the copies of r, even together, yield none of the given blocks.
-func (c *dropCheckRound) badEverywhere(ctx context.Context, r *DropRequest, bad blockset.Set) (bool, error) {
+// isBadEverywhere reports whether the copies of r, even together, yield none of the given blocks.
+func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, bad blockset.Set) (bool, error) {
 	members := c.Members()
 	e, _ := withoutRemoved(r.Extent, members)
 	peers := slices.DeleteFunc(slices.Concat(r.Going, r.Stay),
 		func(p cluster.PeerID) bool { return members.Find(p) == nil })
 	for _, p := range peers {
-		if lacks, err := c.lacking(ctx, p, r.at(p)); err != nil || len(bad.Minus(lacks)) > 0 {
+		if lacks, err := c.badBlocks(ctx, p, r.heldBy(p)); err != nil || len(bad.Minus(lacks)) > 0 {
 			return false, err
 		}
 	}
@@ -212,19 +212,19 @@ func (c *dropCheckRound) badEverywhere(ctx context.Context, r *DropRequest, bad 
 		e.Location.Peers = peers
 	}
 	// A shard may be rebuilt, and a sealed run may be put together from copies that have different bad blocks.
-	for _, run := range within(bad, e) {
+	for _, run := range blocksToMend(bad, e) {
 		var got fetchedBlocks
-		_, err := gatherRun(ctx, c.Pool.ReadStored, e.Span.Extent, e.Location, e.Location, run, &got)
+		_, err := fetchRun(ctx, c.Pool.ReadStored, e.Span.Extent, e.Location, e.Location, run, &got)
 		if err != nil || len(got.set) > 0 {
 			return false, err
 		}
 	}
 
-	err := c.allDisks(ctx, peers)
+	err := c.checkAllDisks(ctx, peers)
 	return err == nil, err
 }
 
-func (d *DropCheck) allDisks(ctx context.Context, peers []cluster.PeerID) error {
+func (d *DropCheck) checkAllDisks(ctx context.Context, peers []cluster.PeerID) error {
 	for _, p := range peers {
 		if err := d.Holders.AllDisks(ctx, p); err != nil {
 			return err
@@ -233,19 +233,19 @@ func (d *DropCheck) allDisks(ctx context.Context, peers []cluster.PeerID) error 
 	return nil
 }
 
-// confirmed records whether the bad blocks of a span seem lost, and reports whether they have seemed so for Confirm.
-func (d *DropCheck) confirmed(s blockstore.Span, bad blockset.Set, lost bool) bool {
+// confirmLoss records whether the bad blocks of a span seem lost, and reports whether they have seemed so for Confirm.
+func (d *DropCheck) confirmLoss(s blockstore.Span, bad blockset.Set, lost bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !lost {
 		d.doubted.forget(s)
 		return false
 	}
-	return d.doubted.repeat(s, bad.Len(), d.Confirm)
+	return d.doubted.confirm(s, bad.Len(), d.Confirm)
 }
 
-// releaseBatch returns the number of releases for the next call of Check.
-func releaseBatch(list []*DropRequest) (n int) {
+// dropBatchSize returns the number of releases for the next call of Check.
+func dropBatchSize(list []*DropRequest) (n int) {
 	for bytes := int64(0); n < min(Batch, len(list)) && bytes < BatchBytes; n++ {
 		bytes += list[n].Extent.Span.Bytes()
 	}

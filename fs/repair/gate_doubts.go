@@ -30,8 +30,8 @@ func (l *suspectedLosses) forget(s blockstore.Span) {
 	delete(l.latest, s)
 }
 
-// repeat records a finding, and reports whether the same one was made at least so long ago.
-func (l *suspectedLosses) repeat(s blockstore.Span, blocks uint32, ago time.Duration) bool {
+// confirm records a finding, and reports whether the same one was made at least so long ago.
+func (l *suspectedLosses) confirm(s blockstore.Span, blocks uint32, ago time.Duration) bool {
 	found, known := l.first[s]
 	if !known {
 		found = l.latest[s]

@@ -94,7 +94,7 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 		r.stores[0].Rot(e.Span.Extent, 2)
 		r.stores[1].Rot(e.Span.Extent, c.rotten)
 		c.change(r, g)
-		release := repair.ReleaseOf(e, r.ids[0])
+		release := repair.NewDropRequest(e, r.ids[0])
 		g.Check(ctx, release)
 		if (release.Err == nil) != c.passes {
 			t.Errorf("%s: %v", name, release.Err)
@@ -136,7 +136,7 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 		}
 		r.declare(r.ids[0], cluster.Draining)
 		r.quiet()
-		if _, err := r.Thin(ctx); err != nil {
+		if _, err := r.DropSurplus(ctx); err != nil {
 			t.Fatal(err)
 		}
 		r.quiet()
@@ -185,7 +185,7 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 			ReplicaReclaimer: repair.ReplicaReclaimer{Self: r.ids[1], Members: r.view, Propose: r.propose,
 				Store: returned{indexed{Store: r.stores[1]}, r.stores[1]}}}
 		drops := 0
-		_, err := o.Pass(ctx, []blockstore.Span{e.Span}, c.needed, func(list []blockstore.Span) error {
+		_, err := o.Prune(ctx, []blockstore.Span{e.Span}, c.needed, func(list []blockstore.Span) error {
 			drops += len(list)
 			return nil
 		})

@@ -25,7 +25,8 @@ var (
 )
 
 const (
-	rottenTries = 6                // a rotten suspect stays in the table for so many tries, so that Lost can answer
+	// a rotten suspect stays in the table for so many tries, so that LostBlocks can answer
+	rottenTries = 6
 	healBatch   = 64               // suspects checked with one view
 	healAgain   = time.Second      // wait after the first failed try; it doubles with each further one
 	healSeldom  = 10 * time.Minute // the longest such wait
@@ -122,32 +123,34 @@ const (
 )
 
 // Suspect requests a check of an extent. ino is its file, or 0 if that is unknown. It never blocks.
-func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) { h.add(&suspectExtent{id: id, ino: ino}) }
+func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) {
+	h.addSuspect(&suspectExtent{id: id, ino: ino})
+}
 
-// Missing is Suspect for a piece that the store's index lacks, and that no other peer has offered. Health counts it at
-// once.
-func (h *Healer) Missing(k meta.MapEntry) {
-	s := suspectOf(k)
+// SuspectMissing is Suspect for a piece that the store's index lacks, and that no other peer has offered. Health counts
+// it at once.
+func (h *Healer) SuspectMissing(k meta.MapEntry) {
+	s := newSuspect(k)
 	s.missing = true
 	if k.Ino != meta.Striped {
 		holders := k.Extent.Holders()
-		counting := slices.DeleteFunc(NotDead(h.Members()),
+		counting := slices.DeleteFunc(LivingPeers(h.Members()),
 			func(id cluster.PeerID) bool { return !slices.Contains(holders, id) })
 		s.share = k.Extent.Span.Bytes() / int64(max(1, len(counting)))
 	}
-	h.add(s)
+	h.addSuspect(s)
 }
 
-// Suspects reports whether an extent waits for a check or for healing. It may leave out one that the store's index
+// IsSuspect reports whether an extent waits for a check or for healing. It may leave out one that the store's index
 // lacks.
-func (h *Healer) Suspects(id blockstore.ID) bool {
+func (h *Healer) IsSuspect(id blockstore.ID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.suspects[id] != nil || h.overflow.marked.needsRead(id)
 }
 
-// Rotten returns the blocks of a rotten extent that were bad at the last try, unless it was reported again since.
-func (h *Healer) Rotten(id blockstore.ID) blockset.Set {
+// RottenBlocks returns the blocks of a rotten extent that were bad at the last try, unless it was reported again since.
+func (h *Healer) RottenBlocks(id blockstore.ID) blockset.Set {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if s := h.suspects[id]; s != nil && s.rotten {
@@ -156,8 +159,8 @@ func (h *Healer) Rotten(id blockstore.ID) blockset.Set {
 	return nil
 }
 
-// Lost returns the blocks of an extent that were bad everywhere at two tries, at least so far apart.
-func (h *Healer) Lost(id blockstore.ID, apart time.Duration) blockset.Set {
+// LostBlocks returns the blocks of an extent that were bad everywhere at two tries, at least so far apart.
+func (h *Healer) LostBlocks(id blockstore.ID, apart time.Duration) blockset.Set {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if s := h.suspects[id]; s != nil && s.goneAt.Sub(s.goneSince) >= apart {
@@ -166,7 +169,7 @@ func (h *Healer) Lost(id blockstore.ID, apart time.Duration) blockset.Set {
 	return nil
 }
 
-func (h *Healer) add(s *suspectExtent) {
+func (h *Healer) addSuspect(s *suspectExtent) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.initLocked()
@@ -178,7 +181,7 @@ func (h *Healer) add(s *suspectExtent) {
 	}
 
 	n := len(h.suspects)
-	if suspectsMax.Full(n) || (s.missing && (unhealedMax.Full(n) || h.overflow.marked.counted(s.id))) {
+	if suspectsMax.Full(n) || (s.missing && (unhealedMax.Full(n) || h.overflow.marked.isCounted(s.id))) {
 		h.spillLocked(s)
 		return
 	}
@@ -215,8 +218,8 @@ func (h *Healer) now() time.Time {
 	return h.Now()
 }
 
-// Health returns the current numbers.
-func (h *Healer) Health() HealStats {
+// Stats returns the current numbers.
+func (h *Healer) Stats() HealStats {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.counts
@@ -261,17 +264,17 @@ func (h *Healer) Run(ctx context.Context) error {
 	}
 
 	for ctx.Err() == nil {
-		list, wait := h.due()
+		list, wait := h.dueSuspects()
 		if len(list) > 0 {
-			if err := h.healSome(ctx, list, h.settle); err != nil {
+			if err := h.healSuspects(ctx, list, h.recordOutcome); err != nil {
 				for _, s := range list {
-					h.settle(s, again, err)
+					h.recordOutcome(s, again, err)
 				}
 			}
 		}
 
 		if w, rest := h.recountDue(); w != nil {
-			h.recountSome(ctx, w)
+			h.advanceRecount(ctx, w)
 		} else if len(list) == 0 {
 			select {
 			case <-ctx.Done():
@@ -283,9 +286,9 @@ func (h *Healer) Run(ctx context.Context) error {
 	return nil
 }
 
-// due returns the suspects that are due, at most a batch, and otherwise how long until one is. New reports and rot get
-// half of the batch, because after a large loss thousands of others are due all the time.
-func (h *Healer) due() (list []*suspectExtent, wait time.Duration) {
+// dueSuspects returns the suspects that are due, at most a batch, and otherwise how long until one is. New reports and
+// rot get half of the batch, because after a large loss thousands of others are due all the time.
+func (h *Healer) dueSuspects() (list []*suspectExtent, wait time.Duration) {
 	now := h.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -303,13 +306,13 @@ func (h *Healer) due() (list []*suspectExtent, wait time.Duration) {
 	return append(urgent, list[:min(len(list), healBatch-len(urgent))]...), wait
 }
 
-// healSome checks and heals a batch of suspects, and settles them unless it fails. Only Run works on suspects.
-func (h *Healer) healSome(
+// healSuspects checks and heals a batch of suspects, and settles them unless it fails. Only Run works on suspects.
+func (h *Healer) healSuspects(
 	ctx context.Context, list []*suspectExtent, settle func(*suspectExtent, healOutcome, error),
 ) error {
 	conds := make([]blockstore.ExtentHealth, len(list))
 	errs := make([]error, len(list))
-	Each(len(list), func(i int) { conds[i], errs[i] = h.examine(ctx, list[i]) })
+	ForEach(len(list), func(i int) { conds[i], errs[i] = h.examine(ctx, list[i]) })
 
 	v, err := h.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
 	if err != nil {
@@ -323,16 +326,16 @@ func (h *Healer) healSome(
 		}
 	}
 
-	h.place(v, list, conds)
+	h.findFiles(v, list, conds)
 	if err := h.locate(v, list, conds); err != nil {
 		return err
 	}
 
-	Each(len(list), func(i int) {
+	ForEach(len(list), func(i int) {
 		o := again
 		err := errs[i]
 		if err == nil {
-			o, err = h.heal(ctx, v, list[i], conds[i])
+			o, err = h.healSuspect(ctx, v, list[i], conds[i])
 		}
 		if ctx.Err() == nil {
 			settle(list[i], o, err)
@@ -373,9 +376,9 @@ func (h *Healer) noteCondition(s *suspectExtent, c blockstore.ExtentHealth) {
 	}
 }
 
-// place finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over all
-// maps.
-func (h *Healer) place(v *meta.FullView, list []*suspectExtent, conds []blockstore.ExtentHealth) {
+// findFiles finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over
+// all maps.
+func (h *Healer) findFiles(v *meta.FullView, list []*suspectExtent, conds []blockstore.ExtentHealth) {
 	lost := map[blockstore.ID]*suspectExtent{}
 	for i, s := range list {
 		if s.ino == 0 && conds[i].Noted {
@@ -412,7 +415,7 @@ func (h *Healer) place(v *meta.FullView, list []*suspectExtent, conds []blocksto
 				continue
 			}
 			// At most one file has unshared pieces. It is the best choice, because the counts tell of all others.
-			if counted, err := isCounted(v, k); s.ino == 0 || (err == nil && !counted) {
+			if counted, err := isShared(v, k); s.ino == 0 || (err == nil && !counted) {
 				s.ino = k.Ino
 				s.sought = true
 			}
@@ -430,12 +433,12 @@ func (h *Healer) place(v *meta.FullView, list []*suspectExtent, conds []blocksto
 // noFile stands for the file of an extent that no map names, or that needs no further check here.
 const noFile = meta.Ino(1<<64 - 1)
 
-// settle records the result of a check.
-func (h *Healer) settle(s *suspectExtent, o healOutcome, err error) {
+// recordOutcome records the result of a check.
+func (h *Healer) recordOutcome(s *suspectExtent, o healOutcome, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.endsLocked(o) {
-		h.overflow.news = h.overflow.news || (s.ino != noFile && h.overflow.marked.counted(s.id))
+	if h.countOutcomeLocked(o) {
+		h.overflow.news = h.overflow.news || (s.ino != noFile && h.overflow.marked.isCounted(s.id))
 		delete(h.suspects, s.id)
 		return
 	}
@@ -456,8 +459,8 @@ func (h *Healer) settle(s *suspectExtent, o healOutcome, err error) {
 	}
 }
 
-// endsLocked counts an outcome, and reports whether its suspect needs no further try.
-func (h *Healer) endsLocked(o healOutcome) bool {
+// countOutcomeLocked counts an outcome, and reports whether its suspect needs no further try.
+func (h *Healer) countOutcomeLocked(o healOutcome) bool {
 	switch o {
 	case mended:
 		h.counts.Healed++

@@ -15,8 +15,8 @@ import (
 	"dfs/net/fault"
 )
 
-// heal heals one suspect as far as possible. c is its condition from before v.
-func (h *Healer) heal(
+// healSuspect heals one suspect as far as possible. c is its condition from before v.
+func (h *Healer) healSuspect(
 	ctx context.Context, v *meta.FullView, s *suspectExtent, c blockstore.ExtentHealth,
 ) (healOutcome, error) {
 	switch s.ino {
@@ -26,13 +26,13 @@ func (h *Healer) heal(
 		return dismissed, nil
 	}
 
-	if waits, err := h.awaits(v, s); err != nil {
+	if waits, err := h.awaitsLogged(v, s); err != nil {
 		return again, err
 	} else if waits && len(c.Bad) == 0 {
 		return dismissed, nil // the LoggedExtentStorer will put it
 	}
 
-	pieces, own, err := h.pieces(v, s, c)
+	pieces, own, err := h.expectedPieces(v, s, c)
 	if err != nil {
 		return again, err
 	}
@@ -41,8 +41,8 @@ func (h *Healer) heal(
 		return unknown, nil
 	}
 
-	if len(lacks(pieces, c)) == 0 {
-		return h.whole(s), nil
+	if len(lackingBlocks(pieces, c)) == 0 {
+		return h.dismiss(s), nil
 	}
 
 	if partial, err := h.mayBePartial(v, s, c, pieces[0]); err != nil {
@@ -56,18 +56,18 @@ func (h *Healer) heal(
 	if c, err = h.Store.Examine(ctx, s.id); err != nil {
 		return again, err
 	}
-	bad := lacks(pieces, c)
+	bad := lackingBlocks(pieces, c)
 	if len(bad) == 0 {
-		return h.whole(s), nil
+		return h.dismiss(s), nil
 	}
 
 	h.report(s, pieces, bad, c)
-	if len(c.Live) == 0 && h.rebuildsInVain(ctx, pieces[0].Extent) {
+	if len(c.Live) == 0 && h.isRebuildUseless(ctx, pieces[0].Extent) {
 		h.noteUnreadable(s, pieces[0].Extent, bad, nil, nil)
-		return h.retire(ctx, v, s, pieces) // it reads only if another peer has room
+		return h.retireReplica(ctx, v, s, pieces) // it reads only if another peer has room
 	}
 
-	got, gone, err := h.gather(ctx, pieces, bad)
+	got, gone, err := h.fetchBlocks(ctx, pieces, bad)
 	h.noteUnreadable(s, pieces[0].Extent, bad, gone, bad.Minus(got.set).Minus(gone))
 	if err != nil && len(got.set) == 0 {
 		return again, err
@@ -79,13 +79,13 @@ func (h *Healer) heal(
 		case fault.NoSpace, fault.ReadOnly:
 			if merr != nil && len(gone) == 0 && err == nil {
 				h.noteRefusal()
-				return h.retire(ctx, v, s, pieces)
+				return h.retireReplica(ctx, v, s, pieces)
 			}
 		}
 		if merr != nil {
 			return again, merr
 		}
-		if err := h.recheck(ctx, s, got.set); err != nil {
+		if err := h.deleteFreedBlocks(ctx, s, got.set); err != nil {
 			return again, err
 		}
 	}
@@ -97,11 +97,11 @@ func (h *Healer) heal(
 		h.reportDamage(s, pieces, gone)
 		return damaged, h.renewFarState(ctx, v, s, pieces)
 	}
-	h.tell(s, Healed, pieces, bad)
+	h.emitFinding(s, Healed, pieces, bad)
 	return mended, nil
 }
 
-func (h *Healer) awaits(v *meta.FullView, s *suspectExtent) (bool, error) {
+func (h *Healer) awaitsLogged(v *meta.FullView, s *suspectExtent) (bool, error) {
 	h.reading.Lock()
 	defer h.reading.Unlock()
 	return v.Awaits(s.id, h.Self)
@@ -117,34 +117,34 @@ func (h *Healer) mayBePartial(
 	}
 	h.reading.Lock()
 	defer h.reading.Unlock()
-	return isCounted(v, piece)
+	return isShared(v, piece)
 }
 
-// isCounted reports whether the blocks of a piece are shared.
-func isCounted(v *meta.FullView, k meta.MapEntry) (bool, error) {
+// isShared reports whether the blocks of a piece are shared.
+func isShared(v *meta.FullView, k meta.MapEntry) (bool, error) {
 	shared, err := v.Shared(k.Extent.Span.Extent)
 	return slices.ContainsFunc(shared, func(x meta.PeerBlocks) bool {
 		return len(x.Blocks.Intersect(blocksOf(k.Extent))) > 0
 	}), err
 }
 
-// whole returns the outcome for a suspect without missing blocks. It may have been overwritten or healed in another
+// dismiss returns the outcome for a suspect without missing blocks. It may have been overwritten or healed in another
 // way.
-func (h *Healer) whole(s *suspectExtent) healOutcome {
+func (h *Healer) dismiss(s *suspectExtent) healOutcome {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s.damaged = nil
 	return dismissed
 }
 
-// pieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that share
-// it. The second result is the number of parts for the suspect's file.
-func (h *Healer) pieces(
+// expectedPieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that
+// share it. The second result is the number of parts for the suspect's file.
+func (h *Healer) expectedPieces(
 	v *meta.FullView, s *suspectExtent, c blockstore.ExtentHealth,
 ) (all []meta.MapEntry, own int, err error) {
 	h.reading.Lock() // several suspects are healed at once with one view
 	defer h.reading.Unlock()
-	list, err := h.piecesOf(v, s)
+	list, err := h.ownPieces(v, s)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -185,7 +185,7 @@ func (h *Healer) sharedPieces(
 		ino = meta.InPack
 	}
 
-	for _, r := range byHolders(wanted, shared) {
+	for _, r := range splitByHolders(wanted, shared) {
 		span := blockstore.Span{Extent: s.id, First: r.First, Count: r.End - r.First}
 		e := extent.Extent{Off: int64(r.First) * blockstore.Size, Span: span, Location: whole}
 		if c.Noted {
@@ -201,9 +201,9 @@ func (h *Healer) sharedPieces(
 	return more
 }
 
-// byHolders divides blocks into runs of which each peer holds all or nothing, so that one peer can answer a read of a
-// run. The files of a pack may have their other replicas on different peers.
-func byHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Run {
+// splitByHolders divides blocks into runs of which each peer holds all or nothing, so that one peer can answer a read
+// of a run. The files of a pack may have their other replicas on different peers.
+func splitByHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Run {
 	list := []blockset.Run(blocks)
 	for _, x := range shared {
 		var finer []blockset.Run
@@ -216,8 +216,8 @@ func byHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Run {
 	return list
 }
 
-// piecesOf returns this peer's parts of a suspect that was located in v.
-func (h *Healer) piecesOf(v *meta.FullView, s *suspectExtent) ([]meta.MapEntry, error) {
+// ownPieces returns this peer's parts of a suspect that was located in v.
+func (h *Healer) ownPieces(v *meta.FullView, s *suspectExtent) ([]meta.MapEntry, error) {
 	shard, isShard, err := v.Stripe(s.id)
 	if err != nil {
 		return nil, err
@@ -234,7 +234,7 @@ func (h *Healer) piecesOf(v *meta.FullView, s *suspectExtent) ([]meta.MapEntry, 
 	return slices.DeleteFunc(slices.Clone(s.own), func(k meta.MapEntry) bool { return !h.holds(k) }), nil
 }
 
-func covered(list []meta.MapEntry) uint32 {
+func coveredBlocks(list []meta.MapEntry) uint32 {
 	var all blockset.Set
 	for _, k := range list {
 		all = all.Union(blocksOf(k.Extent))
@@ -242,8 +242,8 @@ func covered(list []meta.MapEntry) uint32 {
 	return all.Len()
 }
 
-// lacks returns the blocks of pieces that a store in condition c does not have.
-func lacks(pieces []meta.MapEntry, c blockstore.ExtentHealth) (bad blockset.Set) {
+// lackingBlocks returns the blocks of pieces that a store in condition c does not have.
+func lackingBlocks(pieces []meta.MapEntry, c blockstore.ExtentHealth) (bad blockset.Set) {
 	good := c.Live.Minus(c.Bad)
 	for _, k := range pieces {
 		bad = bad.Union(blocksOf(k.Extent).Minus(good))
@@ -253,8 +253,8 @@ func lacks(pieces []meta.MapEntry, c blockstore.ExtentHealth) (bad blockset.Set)
 
 func blocksOf(e extent.Extent) blockset.Set { return blockset.Of(e.Span.First, e.Span.Count) }
 
-// within returns the blocks to read and mend for those in bad that belong to e: in a sealed extent, whole runs.
-func within(bad blockset.Set, e extent.Extent) blockset.Set {
+// blocksToMend returns the blocks to read and mend for those in bad that belong to e: in a sealed extent, whole runs.
+func blocksToMend(bad blockset.Set, e extent.Extent) blockset.Set {
 	bad = bad.Intersect(blocksOf(e))
 	if l := e.Location; l.IsSealed() {
 		return bad.RoundOut(blockstore.RunBlocks, l.Blocks)
@@ -298,19 +298,19 @@ func (g *fetchedBlocks) patch(
 	return p
 }
 
-// gather reads the bad blocks from other replicas. The second result has the blocks without any good replica. err says
-// why further blocks could not be read now.
-func (h *Healer) gather(
+// fetchBlocks reads the bad blocks from other replicas. The second result has the blocks without any good replica. err
+// says why further blocks could not be read now.
+func (h *Healer) fetchBlocks(
 	ctx context.Context, pieces []meta.MapEntry, bad blockset.Set,
 ) (g fetchedBlocks, gone blockset.Set, err error) {
 	for _, k := range pieces {
-		l := h.others(k.Extent.Location)
-		for _, r := range within(bad, k.Extent).Minus(g.set).Minus(gone) {
+		l := h.withoutSelf(k.Extent.Location)
+		for _, r := range blocksToMend(bad, k.Extent).Minus(g.set).Minus(gone) {
 			if len(l.Peers) == 0 {
 				gone = gone.Add(r)
 				continue
 			}
-			g2, e := h.gatherRemains(ctx, k.Extent, l, r, &g)
+			g2, e := h.fetchRemains(ctx, k.Extent, l, r, &g)
 			gone = gone.Union(g2)
 			if e != nil {
 				err = e
@@ -320,13 +320,14 @@ func (h *Healer) gather(
 	return g, gone, err
 }
 
-// others returns l without this peer: the other replicas, or the shards from which this peer's shard can be rebuilt.
-func (h *Healer) others(l placement.Location) placement.Location {
-	return leaveOut(l, func(id cluster.PeerID) bool { return id == h.Self })
+// withoutSelf returns l without this peer: the other replicas, or the shards from which this peer's shard can be
+// rebuilt.
+func (h *Healer) withoutSelf(l placement.Location) placement.Location {
+	return withoutPeers(l, func(id cluster.PeerID) bool { return id == h.Self })
 }
 
-// leaveOut returns l without some peers. The shards of a stripe keep their numbers.
-func leaveOut(l placement.Location, out func(cluster.PeerID) bool) placement.Location {
+// withoutPeers returns l without some peers. The shards of a stripe keep their numbers.
+func withoutPeers(l placement.Location, out func(cluster.PeerID) bool) placement.Location {
 	if l.IsStriped() {
 		l.Peers = slices.Clone(l.Peers)
 		l.Far = slices.DeleteFunc(slices.Clone(l.Far), out)
@@ -341,11 +342,11 @@ func leaveOut(l placement.Location, out func(cluster.PeerID) bool) placement.Loc
 	return l
 }
 
-// gatherRun reads a run of blocks from l, as the stores have them. If that fails because some blocks are lost, it reads
+// fetchRun reads a run of blocks from l, as the stores have them. If that fails because some blocks are lost, it reads
 // each half of the run separately. A sealed extent cannot be divided below blockstore.RunBlocks blocks. If the other
 // replicas together lack some block of such a unit, the unit is read from all replicas including this peer's, whose
 // copy of that block may be good.
-func gatherRun(
+func fetchRun(
 	ctx context.Context, read func(context.Context, blockstore.Span, placement.Location, []byte) error,
 	id blockstore.ID, l, all placement.Location, r blockset.Run, g *fetchedBlocks,
 ) (gone blockset.Set, err error) {
@@ -371,16 +372,17 @@ func gatherRun(
 	}
 
 	middle := r.First + (s.Count/2+unit-1)/unit*unit
-	left, err := gatherRun(ctx, read, id, l, all, blockset.Run{First: r.First, End: middle}, g)
-	right, rerr := gatherRun(ctx, read, id, l, all, blockset.Run{First: middle, End: r.End}, g)
+	left, err := fetchRun(ctx, read, id, l, all, blockset.Run{First: r.First, End: middle}, g)
+	right, rerr := fetchRun(ctx, read, id, l, all, blockset.Run{First: middle, End: r.End}, g)
 	if err == nil {
 		err = rerr
 	}
 	return left.Union(right), err
 }
 
-// recheck deletes blocks that were healed although they had been freed meanwhile. Nobody else would delete them again.
-func (h *Healer) recheck(ctx context.Context, s *suspectExtent, set blockset.Set) error {
+// deleteFreedBlocks deletes blocks that were healed although they had been freed meanwhile. Nobody else would delete
+// them again.
+func (h *Healer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set blockset.Set) error {
 	v, err := h.Latest(ctx)
 	if err != nil {
 		return err
@@ -388,14 +390,14 @@ func (h *Healer) recheck(ctx context.Context, s *suspectExtent, set blockset.Set
 	defer v.Close()
 
 	for _, search := range []func() ([]meta.MapEntry, error){
-		func() ([]meta.MapEntry, error) { return refresh(v, s.own) },
+		func() ([]meta.MapEntry, error) { return refreshPieces(v, s.own) },
 		func() ([]meta.MapEntry, error) { return v.Pieces(s.id, s.ino, 0, meta.SizeMax) }, // before any deletion
 	} {
 		s.own, err = search()
 		if err != nil {
 			return err
 		}
-		pieces, _, err := h.pieces(v, s, blockstore.ExtentHealth{})
+		pieces, _, err := h.expectedPieces(v, s, blockstore.ExtentHealth{})
 		for _, k := range pieces {
 			set = set.Minus(blocksOf(k.Extent))
 		}
@@ -411,9 +413,9 @@ func (h *Healer) recheck(ctx context.Context, s *suspectExtent, set blockset.Set
 	return h.Store.Delete(ctx, freed...)
 }
 
-// retire removes this peer from the locations of the pieces, including those of other files. Before that it reads every
-// block from another peer. A shard moves to another peer.
-func (h *Healer) retire(
+// retireReplica removes this peer from the locations of the pieces, including those of other files. Before that it
+// reads every block from another peer. A shard moves to another peer.
+func (h *Healer) retireReplica(
 	ctx context.Context, v *meta.FullView, s *suspectExtent, pieces []meta.MapEntry,
 ) (healOutcome, error) {
 	if pieces[0].Extent.Location.HasFarCopy(s.id, h.Self) {
@@ -424,7 +426,7 @@ func (h *Healer) retire(
 		if err := h.MoveShard(ctx, pieces[0].Extent); err != nil {
 			return again, err // readers rebuild the shard meanwhile
 		}
-		h.tell(s, Retired, pieces, lacks(pieces, blockstore.ExtentHealth{}))
+		h.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
 		return retired, nil
 	}
 
@@ -434,17 +436,17 @@ func (h *Healer) retire(
 	}
 
 	for _, k := range all {
-		l := h.others(k.Extent.Location)
+		l := h.withoutSelf(k.Extent.Location)
 		span := l.StoredSpan(k.Extent.Span)
 		if err := h.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.IsSealed()))); err != nil {
 			return again, err
 		}
-		if err := withdraw(ctx, h.Propose, h.Self, k); err != nil {
+		if err := withdrawHolder(ctx, h.Propose, h.Self, k); err != nil {
 			return again, err
 		}
 	}
 
-	h.tell(s, Retired, pieces, lacks(pieces, blockstore.ExtentHealth{}))
+	h.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
 	return retired, nil
 }
 
@@ -455,11 +457,11 @@ func (h *Healer) allPieces(v *meta.FullView, id blockstore.ID, pieces []meta.Map
 	if shared, err := v.Shared(id); err != nil || len(shared) == 0 {
 		return pieces, err
 	}
-	return h.everywhere(v, id)
+	return h.piecesInAllMaps(v, id)
 }
 
-// everywhere returns the same by a walk over all maps.
-func (h *Healer) everywhere(v *meta.FullView, id blockstore.ID) (list []meta.MapEntry, err error) {
+// piecesInAllMaps returns the same by a walk over all maps.
+func (h *Healer) piecesInAllMaps(v *meta.FullView, id blockstore.ID) (list []meta.MapEntry, err error) {
 	var at meta.WalkPosition
 	for done := false; !done; {
 		var found []meta.MapEntry

@@ -45,7 +45,7 @@ func TestRotIsRememberedWhileItsDiskIsAway(t *testing.T) {
 		for range 10 {
 			w.rest(time.Hour)
 		}
-		if h := w.Health(); h.Waiting != manyExtents {
+		if h := w.Stats(); h.Waiting != manyExtents {
 			t.Fatalf("step %d: %+v", step, h)
 		}
 	}
@@ -70,7 +70,7 @@ func TestLostParityIsNoUnreadableData(t *testing.T) {
 		w := newWard(r, slices.Index(r.ids, s.Peers[i]))
 		w.Suspect(s.Shard(i).Span.Extent, 0)
 		w.rest(0)
-		return w.Health().UnreadableBytes
+		return w.Stats().UnreadableBytes
 	}
 	if data, parity := unreadable(0), unreadable(4); data != s.Shard(0).Span.Bytes() || parity != 0 {
 		t.Errorf("%d bytes of data, %d of parity", data, parity)
@@ -87,11 +87,11 @@ func TestLossCountsInFullWhileTheOtherHolderIsOff(t *testing.T) {
 	var lost int64
 	for _, e := range w.rig.extents(film) {
 		w.rig.stores[0].Lose(e.Span.Extent)
-		w.Missing(meta.MapEntry{Ino: film, Extent: e})
+		w.SuspectMissing(meta.MapEntry{Ino: film, Extent: e})
 		lost += e.Span.Bytes()
 	}
 	// The two suspects in the table count after their first try.
-	if h := w.Health(); h.UnreadableBytes < lost-2*lost/manyExtents || h.UnreadableBytes > lost {
+	if h := w.Stats(); h.UnreadableBytes < lost-2*lost/manyExtents || h.UnreadableBytes > lost {
 		t.Errorf("%d bytes are lost: %+v", lost, h)
 	}
 }

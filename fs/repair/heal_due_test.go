@@ -9,11 +9,11 @@ import (
 func TestNewReportPassesALargeLoss(t *testing.T) {
 	var h Healer
 	for i := range 4000 {
-		h.add(&suspectExtent{id: blockstore.ID{1, byte(i), byte(i >> 8)}, missing: true})
+		h.addSuspect(&suspectExtent{id: blockstore.ID{1, byte(i), byte(i >> 8)}, missing: true})
 	}
 	photo := blockstore.ID{2}
 	h.Suspect(photo, 0)
-	if list, _ := h.due(); len(list) != healBatch || list[0].id != photo {
+	if list, _ := h.dueSuspects(); len(list) != healBatch || list[0].id != photo {
 		t.Errorf("%d are due, first %v", len(list), list[0].id)
 	}
 }

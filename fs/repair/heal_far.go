@@ -22,7 +22,7 @@ func (h *Healer) renewFarState(ctx context.Context, v *meta.FullView, s *suspect
 }
 
 func (h *Healer) spoilsFarState(v *meta.FullView, s *suspectExtent, pieces []meta.MapEntry) (bool, error) {
-	lost := h.Lost(s.id, renewAfter)
+	lost := h.LostBlocks(s.id, renewAfter)
 	if s.old && h.now().Sub(h.overflow.ended) >= renewAfter && h.overflow.tries > 0 { // the last recount had it too
 		lost = s.gone
 	}

@@ -18,9 +18,9 @@ func (h *Healer) noteRefusal() {
 	h.fullUntil = now.Add(refusalLasts)
 }
 
-// rebuildsInVain reports whether e is a shard that the store would refuse, and that the indexes of other peers show to
-// be readable. Otherwise each recount would fetch several times the size of an absent disk, and discard it.
-func (h *Healer) rebuildsInVain(ctx context.Context, e extent.Extent) bool {
+// isRebuildUseless reports whether e is a shard that the store would refuse, and that the indexes of other peers show
+// to be readable. Otherwise each recount would fetch several times the size of an absent disk, and discard it.
+func (h *Healer) isRebuildUseless(ctx context.Context, e extent.Extent) bool {
 	now := h.now()
 	h.mu.Lock()
 	full := now.Before(h.fullUntil)

@@ -42,12 +42,12 @@ func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 		}
 		w.rest(0)
 	}
-	if h := w.Health(); reads.Load() != 1 || h.Waiting != shards || h.UnreadableBytes != 0 {
+	if h := w.Stats(); reads.Load() != 1 || h.Waiting != shards || h.UnreadableBytes != 0 {
 		t.Fatalf("%d reads: %+v", reads.Load(), h)
 	}
 	w.store.kind = fault.Other
 	w.rest(time.Minute)
-	if w.Health().Healed != shards {
-		t.Errorf("with room: %+v", w.Health())
+	if w.Stats().Healed != shards {
+		t.Errorf("with room: %+v", w.Stats())
 	}
 }

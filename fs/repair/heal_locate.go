@@ -10,8 +10,8 @@ import (
 	"dfs/net/fault"
 )
 
-// suspectOf returns a suspect for the extent of a piece.
-func suspectOf(k meta.MapEntry) *suspectExtent {
+// newSuspect returns a suspect for the extent of a piece.
+func newSuspect(k meta.MapEntry) *suspectExtent {
 	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
 	if isWhole(k) {
 		s.located = k.Ino
@@ -85,12 +85,12 @@ func (s *suspectExtent) locateQuickly(v *meta.FullView, c blockstore.ExtentHealt
 
 	var list []meta.MapEntry
 	if s.located == s.ino && len(s.own) > 0 {
-		list, err = refresh(v, s.own)
-		found = covered(list) == covered(s.own)
+		list, err = refreshPieces(v, s.own)
+		found = coveredBlocks(list) == coveredBlocks(s.own)
 	}
 	if !found && err == nil && c.Noted {
 		list, err = v.Pieces(s.id, s.ino, c.Note.Off, int64(c.Blocks)*blockstore.Size)
-		found = covered(list) >= c.Blocks
+		found = coveredBlocks(list) >= c.Blocks
 	}
 
 	if found && err == nil {
@@ -100,8 +100,8 @@ func (s *suspectExtent) locateQuickly(v *meta.FullView, c blockstore.ExtentHealt
 	return found, err
 }
 
-// refresh returns the parts of pieces that v still has in the same places.
-func refresh(v *meta.FullView, pieces []meta.MapEntry) (list []meta.MapEntry, err error) {
+// refreshPieces returns the parts of pieces that v still has in the same places.
+func refreshPieces(v *meta.FullView, pieces []meta.MapEntry) (list []meta.MapEntry, err error) {
 	for _, k := range pieces {
 		now, err := v.Pieces(k.Extent.Span.Extent, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
 		if err != nil {

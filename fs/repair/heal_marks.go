@@ -57,8 +57,8 @@ func (m markFilter) has(id blockstore.ID, why suspectMark) bool {
 	return true
 }
 
-// counted reports whether an extent is counted as bad.
-func (m markFilter) counted(id blockstore.ID) bool {
+// isCounted reports whether an extent is counted as bad.
+func (m markFilter) isCounted(id blockstore.ID) bool {
 	return m.has(id, markMissing) || m.has(id, markRotten)
 }
 
@@ -67,8 +67,8 @@ func (m markFilter) needsRead(id blockstore.ID) bool {
 	return m.has(id, markReported) || m.has(id, markRotten)
 }
 
-// absorb adds other marks, whose memory it may take over. It reports whether any of them was new.
-func (m *markFilter) absorb(other markFilter) (grown bool) {
+// merge adds other marks, whose memory it may take over. It reports whether any of them was new.
+func (m *markFilter) merge(other markFilter) (grown bool) {
 	if *m == nil {
 		*m = other
 		return other != nil

@@ -52,7 +52,7 @@ type badReplicaCounts struct {
 }
 
 func (c *badReplicaCounts) add(s *suspectExtent) {
-	if s.bad() {
+	if s.isBad() {
 		c.waiting++
 	}
 	if len(s.damaged) > 0 {
@@ -65,11 +65,11 @@ func (c badReplicaCounts) atLeast(u badReplicaCounts) badReplicaCounts {
 	return badReplicaCounts{max(c.waiting, u.waiting), max(c.damaged, u.damaged), max(c.unreadable, u.unreadable)}
 }
 
-func (s *suspectExtent) bad() bool { return s.found != "" || s.missing }
+func (s *suspectExtent) isBad() bool { return s.found != "" || s.missing }
 
 func (s *suspectExtent) mark() suspectMark {
 	switch {
-	case !s.bad():
+	case !s.isBad():
 		return markReported
 	case s.rotten:
 		return markRotten
@@ -87,7 +87,7 @@ func (h *Healer) spillLocked(s *suspectExtent) {
 		return
 	}
 
-	if !o.marked.counted(s.id) {
+	if !o.marked.isCounted(s.id) {
 		if s.missing && s.found == "" { // its first try may be an hour away
 			h.counts.Missing++
 			s.unreadable = s.share
@@ -131,12 +131,14 @@ func (h *Healer) recountDue() (*recountWalk, time.Duration) {
 	return o.walk, 0
 }
 
-// recountSome does a small part of a recount, so that the table's suspects need not wait for its end.
-func (h *Healer) recountSome(ctx context.Context, w *recountWalk) {
+// advanceRecount does a small part of a recount, so that the table's suspects need not wait for its end.
+func (h *Healer) advanceRecount(ctx context.Context, w *recountWalk) {
 	var err error
 	switch n := min(len(w.queue), healBatch); {
 	case n > 0:
-		err = h.healSome(ctx, w.queue[:n], func(s *suspectExtent, o healOutcome, _ error) { h.settleMarked(w, s, o) })
+		err = h.healSuspects(ctx, w.queue[:n], func(s *suspectExtent, o healOutcome, _ error) {
+			h.recordRecountOutcome(w, s, o)
+		})
 		if err == nil {
 			w.queue = w.queue[n:]
 		}
@@ -169,14 +171,14 @@ func (h *Healer) queueMarked(ctx context.Context, w *recountWalk) error {
 
 	var queue []*suspectExtent
 	place := map[blockstore.ID]int{}
-	for i, s := range h.sift(ctx, v, w, found) {
+	for i, s := range h.filterMarked(ctx, v, w, found) {
 		if s == nil {
 			continue
 		}
 		if at, queued := place[s.id]; !queued {
 			place[s.id] = len(queue)
 			queue = append(queue, s)
-		} else if counted, err := isCounted(v, found[i]); err == nil && !counted {
+		} else if counted, err := isShared(v, found[i]); err == nil && !counted {
 			queue[at] = s // the better file, as in place
 		}
 	}
@@ -189,16 +191,18 @@ func (h *Healer) queueMarked(ctx context.Context, w *recountWalk) error {
 	return err
 }
 
-// sift returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a disk that
-// has returned costs little. It leaves missing pieces that another peer has to the survey.
-func (h *Healer) sift(ctx context.Context, v *meta.FullView, w *recountWalk, pieces []meta.MapEntry) []*suspectExtent {
+// filterMarked returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a
+// disk that has returned costs little. It leaves missing pieces that another peer has to the survey.
+func (h *Healer) filterMarked(
+	ctx context.Context, v *meta.FullView, w *recountWalk, pieces []meta.MapEntry,
+) []*suspectExtent {
 	list := make([]*suspectExtent, len(pieces))
 	elsewhere := make([]bool, len(pieces))
 	var marked []int
 	for i, k := range pieces {
-		s, seen := h.recall(w, k)
+		s, seen := h.markedSuspect(w, k)
 		if seen && isWhole(k) { // the filter errs, unless a second record names the extent
-			counted, err := isCounted(v, k)
+			counted, err := isShared(v, k)
 			seen = counted || err != nil
 		}
 		if s != nil && !seen {
@@ -206,7 +210,7 @@ func (h *Healer) sift(ctx context.Context, v *meta.FullView, w *recountWalk, pie
 			marked = append(marked, i)
 		}
 	}
-	EachCopy(len(marked), func(int) int64 { return 0 }, func(n int) {
+	ForEachSized(len(marked), func(int) int64 { return 0 }, func(n int) {
 		i := marked[n]
 		s := list[i]
 		e := pieces[i].Extent
@@ -225,19 +229,19 @@ func (h *Healer) sift(ctx context.Context, v *meta.FullView, w *recountWalk, pie
 	return list
 }
 
-// recall returns a suspect for a marked extent, or nil. seen says that w may have counted it.
-func (h *Healer) recall(w *recountWalk, k meta.MapEntry) (s *suspectExtent, seen bool) {
+// markedSuspect returns a suspect for a marked extent, or nil. seen says that w may have counted it.
+func (h *Healer) markedSuspect(w *recountWalk, k meta.MapEntry) (s *suspectExtent, seen bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	id := k.Extent.Span.Extent
 	marked := h.overflow.marked
-	counted := marked.counted(id)
+	counted := marked.isCounted(id)
 	needsRead := marked.needsRead(id)
 	if !counted && !needsRead {
 		return nil, false
 	}
 
-	s = suspectOf(k)
+	s = newSuspect(k)
 	s.recounted = true
 	s.sought = true
 	s.rotten = needsRead
@@ -249,14 +253,14 @@ func (h *Healer) recall(w *recountWalk, k meta.MapEntry) (s *suspectExtent, seen
 	if marked.has(id, markRotten) {
 		s.found = Rotten
 	}
-	return s, w.bad.counted(id)
+	return s, w.bad.isCounted(id)
 }
 
-// settleMarked is settle for a suspect of a recount.
-func (h *Healer) settleMarked(w *recountWalk, s *suspectExtent, o healOutcome) {
+// recordRecountOutcome is settle for a suspect of a recount.
+func (h *Healer) recordRecountOutcome(w *recountWalk, s *suspectExtent, o healOutcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.endsLocked(o) {
+	if !h.countOutcomeLocked(o) {
 		w.bad.add(s.id, s.mark())
 		w.count.add(s)
 		h.overflow.count = h.overflow.count.atLeast(w.count)
@@ -272,7 +276,7 @@ func (h *Healer) endRecount(w *recountWalk) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	o := &h.overflow
-	if w.bad.absorb(w.late) {
+	if w.bad.merge(w.late) {
 		o.news = true // the walk has missed some, so the old counts stay
 	} else {
 		o.count = w.count

@@ -26,7 +26,7 @@ func (w *ward) wantDamaged(extents int) {
 		w.rest(time.Hour)
 	}
 	share := int64(extents) * 8 * 512 / 2
-	if h := w.Health(); h.Waiting != extents || h.Damaged != extents || h.UnreadableBytes != share || w.Pending() > 0 {
+	if h := w.Stats(); h.Waiting != extents || h.Damaged != extents || h.UnreadableBytes != share || w.Pending() > 0 {
 		w.rig.t.Fatalf("%+v, %d pending; want %d damaged", h, w.Pending(), extents)
 	}
 }
@@ -39,8 +39,8 @@ func TestNoReportOfRotIsForgotten(t *testing.T) {
 	}
 	w.wantDamaged(0)
 	w.good(film)
-	if w.Health().Healed != manyExtents || w.Health().Rotten != manyExtents {
-		t.Fatalf("%+v", w.Health())
+	if w.Stats().Healed != manyExtents || w.Stats().Rotten != manyExtents {
+		t.Fatalf("%+v", w.Stats())
 	}
 }
 
@@ -51,14 +51,14 @@ func TestLargeLossIsCountedExactly(t *testing.T) {
 		w.rig.stores[1].Lose(e.Span.Extent)
 		if i%2 == 0 {
 			w.rig.stores[0].Lose(e.Span.Extent)
-			w.Missing(meta.MapEntry{Ino: film, Extent: e})
+			w.SuspectMissing(meta.MapEntry{Ino: film, Extent: e})
 			continue
 		}
 		for b := range e.Span.Count {
 			w.rig.stores[0].Rot(e.Span.Extent, b)
 		}
 	}
-	if h := w.Health(); h.Waiting != manyExtents/2 || h.UnreadableBytes < (manyExtents/2-2)*8*512/2 {
+	if h := w.Stats(); h.Waiting != manyExtents/2 || h.UnreadableBytes < (manyExtents/2-2)*8*512/2 {
 		t.Fatalf("before any check: %+v", h)
 	}
 	for _, pause := range []bool{false, true, false} {
@@ -70,7 +70,7 @@ func TestLargeLossIsCountedExactly(t *testing.T) {
 		}
 		w.wantDamaged(manyExtents)
 	}
-	if h := w.Health(); h.Rotten != manyExtents/2 || h.Missing != manyExtents/2 {
+	if h := w.Stats(); h.Rotten != manyExtents/2 || h.Missing != manyExtents/2 {
 		t.Fatalf("%+v", h)
 	}
 	w.rig.mustWrite(film, 0, blocks(8*(manyExtents-7), 2))

@@ -138,7 +138,7 @@ func TestRottenAndMissingReplicasAreHealed(t *testing.T) {
 	w.rest(time.Minute)
 	r.same(ino, data)
 	w.good(ino)
-	if h := w.Health(); h.Healed != h.Rotten+h.Missing || h.Healed == 0 || h.Waiting != 0 || h.Damaged != 0 {
+	if h := w.Stats(); h.Healed != h.Rotten+h.Missing || h.Healed == 0 || h.Waiting != 0 || h.Damaged != 0 {
 		t.Fatalf("%+v", h)
 	}
 	if w.Pending() != 0 || r.proposed() != ops {
@@ -146,7 +146,7 @@ func TestRottenAndMissingReplicasAreHealed(t *testing.T) {
 	}
 	w.Suspect(m[0].Span.Extent, 0) // this replica is good
 	w.rest(0)
-	if n := len(w.states()); n != int(2*w.Health().Healed) {
+	if n := len(w.states()); n != int(2*w.Stats().Healed) {
 		t.Fatal(w.states())
 	}
 }
@@ -200,12 +200,12 @@ func TestTheLastGoodCopyIsNeverLost(t *testing.T) {
 	}
 	w.rest(time.Hour)
 	w.want(repair.Rotten, repair.Damaged)
-	if h := w.Health(); h.Damaged != 1 || h.Waiting != 1 || w.Pending() != 0 {
+	if h := w.Stats(); h.Damaged != 1 || h.Waiting != 1 || w.Pending() != 0 {
 		t.Fatalf("%+v", h)
 	}
 	r.mustWrite(ino, int64(lost.First)*512, data[lost.First*512:][:lost.Bytes()]) // overwriting heals
 	w.rest(time.Hour)
-	if h := w.Health(); h.Damaged != 0 || h.Waiting != 0 {
+	if h := w.Stats(); h.Damaged != 0 || h.Waiting != 0 {
 		t.Fatalf("%+v", h)
 	}
 	r.same(ino, data)
@@ -310,7 +310,7 @@ func TestHealingOverManyHistories(t *testing.T) {
 		r.quiet()
 		for _, w := range wards {
 			w.rest(time.Hour)
-			if h := w.Health(); h.Waiting != 0 || h.Damaged != 0 {
+			if h := w.Stats(); h.Waiting != 0 || h.Damaged != 0 {
 				t.Fatalf("seed %d: %+v", seed, h)
 			}
 		}

@@ -70,11 +70,11 @@ func (j *Jobs) Jobs() []job.Job {
 		j.pruneJob(),
 		j.trashJob(),
 		{Name: "end of a repair", Every: job.Often, EveryPeer: true, Step: j.reportEnd},
-		{Name: "progress of repair", Every: time.Second, EveryPeer: true, Step: j.measure},
+		{Name: "progress of repair", Every: time.Second, EveryPeer: true, Step: j.measureProgress},
 	}
 }
 
-func (j *Jobs) measure(ctx context.Context) (job.StepResult, error) {
+func (j *Jobs) measureProgress(ctx context.Context) (job.StepResult, error) {
 	left := j.c.Safety().Below.Bytes()
 	j.Progress.Observe(time.Now(), left)
 	if left == 0 {

@@ -86,18 +86,18 @@ func (f *FarBacklogs) Applied(e state.AppliedEntry) {
 
 // Reset implements state.Subscriber.
 func (f *FarBacklogs) Reset(uint64) {
-	f.keep(nil)
+	f.keepOnly(nil)
 	f.shadows.MarkAll()
 }
 
-// keep forgets all peers but the given ones.
-func (f *FarBacklogs) keep(far []cluster.PeerID) {
+// keepOnly forgets all peers but the given ones.
+func (f *FarBacklogs) keepOnly(far []cluster.PeerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	maps.DeleteFunc(f.by, func(id cluster.PeerID, _ *farBacklog) bool { return !slices.Contains(far, id) })
 }
 
-func (f *FarBacklogs) of(id cluster.PeerID) *farBacklog {
+func (f *FarBacklogs) forPeer(id cluster.PeerID) *farBacklog {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.by == nil {
@@ -113,7 +113,7 @@ func (f *FarBacklogs) of(id cluster.PeerID) *farBacklog {
 func (j *Jobs) lateJob() job.Job {
 	return job.Job{Name: "late copies", Failure: "a far peer does not get all its copies", Level: level.Homes,
 		Every: 2 * time.Second, Pause: 2 * time.Second, PauseMax: time.Minute,
-		Begin: func() { j.Late.keep(nil) }, Step: j.copyLate}
+		Begin: func() { j.Late.keepOnly(nil) }, Step: j.copyLate}
 }
 
 func (j *Jobs) copyLate(ctx context.Context) (job.StepResult, error) {
@@ -123,7 +123,7 @@ func (j *Jobs) copyLate(ctx context.Context) (job.StepResult, error) {
 		case err != nil:
 			return job.Retry, err
 		default:
-			return retryAfter(j.dropLostVersions(ctx))
+			return stepResult(j.dropLostVersions(ctx))
 		}
 	}
 }
@@ -158,9 +158,9 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 		}
 	}
 
-	j.Late.keep(far)
+	j.Late.keepOnly(far)
 	for _, id := range far {
-		b := j.Late.of(id)
+		b := j.Late.forPeer(id)
 		if b.awaited != awaited {
 			b.awaited = awaited
 			b.records.MarkAll()
@@ -169,7 +169,7 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 
 		err = cmp.Or(err, b.near.Mark(ctx, j.rp.o.View, j.rp.o.Propose))
 		if b.pass != nil || time.Since(b.ended) >= latePause {
-			going, failed := j.serve(ctx, b, members.Find(id))
+			going, failed := j.stepPeer(ctx, b, members.Find(id))
 			more = more || going
 			err = cmp.Or(err, failed)
 			b.ended = time.Now()
@@ -178,8 +178,8 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 	return more, err
 }
 
-// serve takes one step for a far peer, and reports whether its pass goes on.
-func (j *Jobs) serve(ctx context.Context, b *farBacklog, to *cluster.Peer) (more bool, err error) {
+// stepPeer takes one step for a far peer, and reports whether its pass goes on.
+func (j *Jobs) stepPeer(ctx context.Context, b *farBacklog, to *cluster.Peer) (more bool, err error) {
 	awaited, err := j.rp.awaitedState(to.ID)
 	if awaited != b.state || !to.Available() {
 		b.state = awaited
@@ -189,7 +189,7 @@ func (j *Jobs) serve(ctx context.Context, b *farBacklog, to *cluster.Peer) (more
 		return false, err
 	}
 
-	if j.rp.allTake([]cluster.PeerID{to.ID}, 1) == nil {
+	if j.rp.checkFarRoom([]cluster.PeerID{to.ID}, 1) == nil {
 		err = b.advance(ctx, j, to)
 		if b.pass != nil {
 			return true, err
@@ -269,7 +269,7 @@ func (l *lateCopyPass) step(ctx context.Context) error {
 		if l.done() {
 			return nil
 		}
-		if err := cmp.Or(l.find(), ctx.Err()); err != nil {
+		if err := cmp.Or(l.findWaiting(), ctx.Err()); err != nil {
 			return err
 		}
 	}
@@ -289,8 +289,8 @@ func (l *lateCopyPass) step(ctx context.Context) error {
 	return l.copyBatch(ctx, batch)
 }
 
-// find checks the next records, and sets l.found.
-func (l *lateCopyPass) find() error {
+// findWaiting checks the next records, and sets l.found.
+func (l *lateCopyPass) findWaiting() error {
 	v, err := l.o.View()
 	if err != nil {
 		return err
@@ -298,7 +298,7 @@ func (l *lateCopyPass) find() error {
 	defer v.Close()
 	if !l.everything {
 		n := min(len(l.places), Batch)
-		l.found, err = l.among(v, l.places[:n])
+		l.found, err = l.waitingAt(v, l.places[:n])
 		l.places = l.places[n:]
 		return err
 	}
@@ -306,7 +306,7 @@ func (l *lateCopyPass) find() error {
 	sum, err := v.Safety()
 	done := sum.Late[l.to.ID].Extents == 0
 	if err == nil && !done {
-		l.found, l.at, done, err = v.LateFor(l.to.ID, l.at, WalkStep)
+		l.found, l.at, done, err = v.WaitingForFar(l.to.ID, l.at, WalkStep)
 	}
 	l.everything = !done
 	return err
@@ -316,10 +316,12 @@ func placeOf(s meta.UnderReplicated) meta.WalkPosition {
 	return meta.WalkPosition{Ino: s.Ino, End: s.Extent.End()}
 }
 
-// among returns the records at the given places that wait.
-func (l *lateCopyPass) among(v *meta.FullView, places []meta.WalkPosition) (late []meta.UnderReplicated, err error) {
+// waitingAt returns the records at the given places that wait.
+func (l *lateCopyPass) waitingAt(
+	v *meta.FullView, places []meta.WalkPosition,
+) (late []meta.UnderReplicated, err error) {
 	for _, at := range places {
-		found, next, _, err := v.LateFor(l.to.ID, meta.WalkPosition{Ino: at.Ino, End: at.End - 1}, 1)
+		found, next, _, err := v.WaitingForFar(l.to.ID, meta.WalkPosition{Ino: at.Ino, End: at.End - 1}, 1)
 		if err != nil {
 			return nil, err
 		}
@@ -338,7 +340,7 @@ func (l *lateCopyPass) copyBatch(ctx context.Context, batch []meta.WalkPosition)
 	}
 
 	var plans []CopyPlan
-	late, err := l.among(v, batch)
+	late, err := l.waitingAt(v, batch)
 	if len(late) > 0 {
 		plans, err = l.plansFor(v, late)
 	}
@@ -353,7 +355,7 @@ func (l *lateCopyPass) copyBatch(ctx context.Context, batch []meta.WalkPosition)
 	striped := func(p CopyPlan) bool { return p.Extent.Location.IsStriped() }
 	inStripes := slices.DeleteFunc(slices.Clone(plans), func(p CopyPlan) bool { return !striped(p) })
 	plans = slices.DeleteFunc(plans, striped)
-	l.RaiseSome(ctx, plans)
+	l.RestoreBatch(ctx, plans)
 	l.copyStripes(ctx, inStripes)
 
 	for _, p := range append(plans, inStripes...) {
@@ -396,7 +398,7 @@ func (j *Jobs) behindJob() job.Job {
 				delete(noticed, p.ID)
 			} else {
 				noticed[p.ID] = cmp.Or(noticed[p.ID], p.BehindSince, now)
-				since = max(noticed[p.ID], j.Late.of(p.ID).cleared.Load())
+				since = max(noticed[p.ID], j.Late.forPeer(p.ID).cleared.Load())
 			}
 
 			if now-since < int64(behindAfter) {

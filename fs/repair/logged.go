@@ -34,10 +34,10 @@ type LoggedExtentStorer struct {
 // Refused reports whether the store has refused an extent in the last pass.
 func (s *LoggedExtentStorer) Refused() bool { return s.refused.Load() }
 
-// Pass stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be deleted:
-// a block that is deleted before its extent is put would stay in the store. A store that refuses extents may need room,
-// so it does not hold deletions back. Two passes must not overlap.
-func (s *LoggedExtentStorer) Pass(ctx context.Context) (deletable uint64, err error) {
+// StorePending stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be
+// deleted: a block that is deleted before its extent is put would stay in the store. A store that refuses extents may
+// need room, so it does not hold deletions back. Two passes must not overlap.
+func (s *LoggedExtentStorer) StorePending(ctx context.Context) (deletable uint64, err error) {
 	v, err := s.View()
 	if err != nil {
 		return s.done, err
@@ -46,7 +46,7 @@ func (s *LoggedExtentStorer) Pass(ctx context.Context) (deletable uint64, err er
 	index := v.Index()
 	var ids []blockstore.ID
 	if index != s.done {
-		ids, err = s.put(ctx, v)
+		ids, err = s.putAwaited(ctx, v)
 	}
 	v.Close()
 
@@ -57,7 +57,7 @@ func (s *LoggedExtentStorer) Pass(ctx context.Context) (deletable uint64, err er
 	}
 
 	s.refused.Store(err != nil && ctx.Err() == nil)
-	if unconfirmed := confirm(ctx, s.Propose, s.Self, ids); unconfirmed != nil {
+	if unconfirmed := confirmStored(ctx, s.Propose, s.Self, ids); unconfirmed != nil {
 		return s.done, unconfirmed
 	}
 	if err == nil {
@@ -66,8 +66,8 @@ func (s *LoggedExtentStorer) Pass(ctx context.Context) (deletable uint64, err er
 	return index, err
 }
 
-// put returns the extents that the store has accepted, also after an error.
-func (s *LoggedExtentStorer) put(ctx context.Context, v *meta.FullView) (ids []blockstore.ID, failure error) {
+// putAwaited returns the extents that the store has accepted, also after an error.
+func (s *LoggedExtentStorer) putAwaited(ctx context.Context, v *meta.FullView) (ids []blockstore.ID, failure error) {
 	list, err := v.AllLogged()
 	if err != nil {
 		return nil, err
@@ -115,8 +115,8 @@ func (s *LoggedExtentStorer) sync(ctx context.Context, ids []blockstore.ID) (saf
 	return safe, nil
 }
 
-// confirm proposes that the extents no longer wait for a peer.
-func confirm(
+// confirmStored proposes that the extents no longer wait for a peer.
+func confirmStored(
 	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), p cluster.PeerID,
 	ids []blockstore.ID,
 ) error {
@@ -132,20 +132,20 @@ func confirm(
 func (j *Jobs) loggedJob() job.Job {
 	return job.Job{Name: "logged extents", Level: level.Safety, Every: 10 * time.Second,
 		Failure: "logged extents still wait for former members",
-		Step:    func(ctx context.Context) (job.StepResult, error) { return job.Done, j.rp.ExcuseFormer(ctx) }}
+		Step:    func(ctx context.Context) (job.StepResult, error) { return job.Done, j.rp.ExcuseFormerPeers(ctx) }}
 }
 
-// ExcuseFormer stops waiting for removed and lost peers to store logged extents. But if no peer has stored an extent,
-// the state may have its only copy, and keeps it for as long as a file uses it.
-func (rp *Repairer) ExcuseFormer(ctx context.Context) error {
-	excused, err := rp.excused()
+// ExcuseFormerPeers stops waiting for removed and lost peers to store logged extents. But if no peer has stored an
+// extent, the state may have its only copy, and keeps it for as long as a file uses it.
+func (rp *Repairer) ExcuseFormerPeers(ctx context.Context) error {
+	excused, err := rp.excusedExtents()
 	for p, ids := range excused {
-		err = errors.Join(err, confirm(ctx, rp.o.Propose, p, ids))
+		err = errors.Join(err, confirmStored(ctx, rp.o.Propose, p, ids))
 	}
 	return err
 }
 
-func (rp *Repairer) excused() (map[cluster.PeerID][]blockstore.ID, error) {
+func (rp *Repairer) excusedExtents() (map[cluster.PeerID][]blockstore.ID, error) {
 	v, err := rp.o.View()
 	if err != nil {
 		return nil, err
@@ -165,7 +165,7 @@ func (rp *Repairer) excused() (map[cluster.PeerID][]blockstore.ID, error) {
 	for i, w := range list {
 		strays[i] = pool.OrphanReplica{Span: w.Span, Note: w.Note}
 	}
-	named, err := Names(v, strays)
+	named, err := AreReferenced(v, strays)
 	if err != nil {
 		return nil, err
 	}

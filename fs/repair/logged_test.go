@@ -118,7 +118,7 @@ func TestLoggedExtentOutlivesItsPeers(t *testing.T) {
 	r, ino, data, holders := withLogged(t)
 	r.remove(holders[0])
 	r.remove(holders[1])
-	if err := r.ExcuseFormer(ctx); err != nil {
+	if err := r.ExcuseFormerPeers(ctx); err != nil {
 		t.Fatal(err)
 	}
 	r.quiet()
@@ -129,7 +129,7 @@ func TestLoggedExtentOutlivesItsPeers(t *testing.T) {
 	}
 	r.mustWrite(ino, 0, blocks(11, 2))
 	r.quiet()
-	if err := r.ExcuseFormer(ctx); err != nil || len(r.logged()) != 0 {
+	if err := r.ExcuseFormerPeers(ctx); err != nil || len(r.logged()) != 0 {
 		t.Errorf("%d extents are logged that no file uses, %v", len(r.logged()), err)
 	}
 }
@@ -143,7 +143,7 @@ func TestLoggedExtentOnAFullPeer(t *testing.T) {
 	if r.claimed(i) != 0 {
 		t.Fatal("the extent counts as lost before the store has refused it")
 	}
-	if deletable, err := r.storers[i].Pass(ctx); fault.KindOf(err) != fault.NoSpace || deletable != r.now() {
+	if deletable, err := r.storers[i].StorePending(ctx); fault.KindOf(err) != fault.NoSpace || deletable != r.now() {
 		t.Fatalf("deletions up to %d of %d, %v", deletable, r.now(), err)
 	}
 	if r.claimed(i) != 1 {
@@ -156,7 +156,7 @@ func TestLoggedExtentOnAFullPeer(t *testing.T) {
 		t.Errorf("it is on %v", got)
 	}
 	r.remove(holders[0])
-	if err := r.ExcuseFormer(ctx); err != nil || len(r.logged()) != 0 {
+	if err := r.ExcuseFormerPeers(ctx); err != nil || len(r.logged()) != 0 {
 		t.Errorf("%d extents wait for a removed peer, %v", len(r.logged()), err)
 	}
 	r.exact(ino)

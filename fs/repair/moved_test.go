@@ -56,7 +56,7 @@ func TestDataFollowsAMove(t *testing.T) {
 			seemsDone := func() bool {
 				v := r.image()
 				defer v.Close()
-				moving, err := v.Moving()
+				moving, err := v.HasPendingMoves()
 				if err != nil {
 					t.Fatal(err)
 				}

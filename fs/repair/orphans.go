@@ -35,9 +35,9 @@ func (rp *Repairer) ReapOrphans(
 	absent = slices.DeleteFunc(slices.Clone(absent), func(a AbsentSession) bool { return !hasMount(words, a.Session) })
 	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(words, s) })
 	seen := seenByAll(words, sessions, absent)
-	rp.births.keep(seen, len(absent) > 0)
-	silent, ready := unreported(words, sessions, absent, rp.orphansAt)
-	rp.waitFor(silent, words)
+	rp.births.prune(seen, len(absent) > 0)
+	silent, ready := silentSessions(words, sessions, absent, rp.orphansAt)
+	rp.noteSilentMounts(silent, words)
 
 	v, err := rp.o.View()
 	if err != nil {
@@ -49,19 +49,19 @@ func (rp *Repairer) ReapOrphans(
 		return slices.ContainsFunc(silent, func(a AbsentSession) bool {
 			since, _ := v.NamelessSince(ino) // 0 after an error
 			w, _ := reportOf(words, a.Session)
-			return !rp.births.unknownTo(a, ino) && (since == 0 || w.Acked <= since)
+			return !rp.births.isUnknownTo(a, ino) && (since == 0 || w.Acked <= since)
 		})
 	}
 
 	if ready {
-		held := heldIn(words, sessions)
+		held := openOrphans(words, sessions)
 		free := slices.DeleteFunc(rp.orphans, func(ino meta.Ino) bool {
 			rp.unjudged.Add(ino) // it may be open, or its Reap may fail
 			return held[ino] || mayBeOpen(ino)
 		})
 		rp.orphans = nil
 		for some := range slices.Chunk(free, listMax) {
-			if err := rp.repeat(ctx, meta.ReapOrphans{Inos: some}); err != nil {
+			if err := rp.proposeUntilDone(ctx, meta.ReapOrphans{Inos: some}); err != nil {
 				return err
 			}
 		}
@@ -71,7 +71,7 @@ func (rp *Repairer) ReapOrphans(
 	all := true
 	if len(rp.orphans) == 0 && rp.lastOrphan == 0 {
 		listed, all = rp.unjudged.Take(cmp.Compare[meta.Ino])
-		rp.births.keep(seen, len(absent) > 0) // of the files that were created during this pass
+		rp.births.prune(seen, len(absent) > 0) // of the files that were created during this pass
 	}
 
 	newer, err := rp.o.View()
@@ -94,7 +94,7 @@ func (rp *Repairer) ReapOrphans(
 	pending, err := v.TrimPending(0, listMax)
 	for _, ino := range pending {
 		if err == nil {
-			err = rp.repeat(ctx, meta.TrimTruncated{Ino: ino})
+			err = rp.proposeUntilDone(ctx, meta.TrimTruncated{Ino: ino})
 		}
 	}
 	return err
@@ -106,9 +106,9 @@ type silentMount struct {
 	acked uint64
 }
 
-// waitFor notes the mounts for which orphans wait. These orphans may be many, and are not read again until the mounts
-// change. Without such mounts each pass reads all orphans.
-func (rp *Repairer) waitFor(absent []AbsentSession, words []PeerReport) {
+// noteSilentMounts notes the mounts for which orphans wait. These orphans may be many, and are not read again until the
+// mounts change. Without such mounts each pass reads all orphans.
+func (rp *Repairer) noteSilentMounts(absent []AbsentSession, words []PeerReport) {
 	var silent []silentMount
 	for _, a := range absent {
 		w, _ := reportOf(words, a.Session)
@@ -140,7 +140,7 @@ func (rp *Repairer) nextOrphans(
 			return true
 		}
 		st, err := v.Stat(ino)
-		if err == nil && st.NewNameless() {
+		if err == nil && st.IsNewTmpfile() {
 			rp.unjudged.Add(ino)
 			return true
 		}
@@ -184,8 +184,8 @@ func hasMount(words []PeerReport, session uint64) bool {
 	return !w.NoMount
 }
 
-// unreported returns the absent sessions that have not reported after index, and whether all other sessions have.
-func unreported(
+// silentSessions returns the absent sessions that have not reported after index, and whether all other sessions have.
+func silentSessions(
 	words []PeerReport, sessions []uint64, absent []AbsentSession, index uint64,
 ) (silent []AbsentSession, ready bool) {
 	ready = true
@@ -202,8 +202,8 @@ func unreported(
 	return silent, ready
 }
 
-// heldIn returns the orphans that sessions have reported as open.
-func heldIn(words []PeerReport, sessions []uint64) map[meta.Ino]bool {
+// openOrphans returns the orphans that sessions have reported as open.
+func openOrphans(words []PeerReport, sessions []uint64) map[meta.Ino]bool {
 	held := map[meta.Ino]bool{}
 	for _, s := range sessions {
 		w, _ := reportOf(words, s)
@@ -257,8 +257,8 @@ func (rp *Repairer) Applied(c *meta.Change) {
 	}
 }
 
-// keep forgets the births up to the index seen. If lookups follow, it prepares the others for them.
-func (l *creationLog) keep(seen uint64, lookups bool) {
+// prune forgets the births up to the index seen. If lookups follow, it prepares the others for them.
+func (l *creationLog) prune(seen uint64, lookups bool) {
 	l.mu.Lock()
 	l.recent = slices.DeleteFunc(l.recent, func(x inodeCreation) bool { return x.index <= seen })
 	var taken []inodeCreation
@@ -276,8 +276,8 @@ func (l *creationLog) keep(seen uint64, lookups bool) {
 	}
 }
 
-// unknownTo reports whether another session has created ino too late for the absent mount to see it.
-func (l *creationLog) unknownTo(a AbsentSession, ino meta.Ino) bool {
+// isUnknownTo reports whether another session has created ino too late for the absent mount to see it.
+func (l *creationLog) isUnknownTo(a AbsentSession, ino meta.Ino) bool {
 	x, known := l.byIno[ino]
 	return known && x.index >= a.Unseen && x.session != a.Session
 }

@@ -38,7 +38,7 @@ func (j *Jobs) reap(ctx context.Context) (job.StepResult, error) {
 	}
 
 	err = j.rp.ReapOrphans(ctx, reports, ids, absent...)
-	held := heldIn(reports, ids)
+	held := openOrphans(reports, ids)
 	if slices.ContainsFunc(j.rp.orphans, func(ino meta.Ino) bool { return !held[ino] }) {
 		j.c.AskForReports(j.rp.orphansAt) // their room must not wait for peers on standby
 	} else {

@@ -28,10 +28,10 @@ type OutdatedCopyPruner struct {
 // outdatedStep is the number of spans that are decided with one walk over the maps. Each takes 800 bytes meanwhile.
 var outdatedStep = caps.New("outdated copies in memory", 1<<14, 3)
 
-// Pass calls drop with those of the spans that can go, and reports whether the maps place all others on this peer.
+// Prune calls drop with those of the spans that can go, and reports whether the maps place all others on this peer.
 // Blocks that no map names go at once, and the others through the Gate. Data that still lacks copies stays, apart from
-// so many bytes as repair needs for its work. Pass overwrites spans.
-func (o *OutdatedCopyPruner) Pass(
+// so many bytes as repair needs for its work. Prune overwrites spans.
+func (o *OutdatedCopyPruner) Prune(
 	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
 	if spans, err = o.withoutOwn(ctx, spans); err != nil {
@@ -41,7 +41,7 @@ func (o *OutdatedCopyPruner) Pass(
 	outdatedStep.Full(len(spans))
 	done = true
 	for part := range slices.Chunk(spans, outdatedStep.Max()) {
-		all, err := o.decide(ctx, part, needed, func(list []blockstore.Span) error {
+		all, err := o.pruneBatch(ctx, part, needed, func(list []blockstore.Span) error {
 			for _, s := range list {
 				needed -= s.Bytes()
 			}
@@ -87,8 +87,8 @@ func (o *OutdatedCopyPruner) withoutOwn(ctx context.Context, spans []blockstore.
 	return slices.DeleteFunc(spans, func(s blockstore.Span) bool { return s.Count == 0 }), nil
 }
 
-// decide is Pass for at most outdatedStep spans.
-func (o *OutdatedCopyPruner) decide(
+// pruneBatch is Pass for at most outdatedStep spans.
+func (o *OutdatedCopyPruner) pruneBatch(
 	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
 	v, err := o.Latest(ctx)
@@ -96,10 +96,10 @@ func (o *OutdatedCopyPruner) decide(
 		return false, err
 	}
 
-	unnamed, named, err := Unnamed(ctx, v, spans)
+	unnamed, named, err := FindUnreferenced(ctx, v, spans)
 	var plans []*CopyPlan
 	if err == nil {
-		plans, err = o.judge(v, named)
+		plans, err = o.judgePieces(v, named)
 	}
 	v.Close()
 	if err != nil {
@@ -132,7 +132,7 @@ func (o *OutdatedCopyPruner) decide(
 			plans = plans[n:]
 		}
 
-		free, all := o.release(ctx, batch)
+		free, all := o.findDeletable(ctx, batch)
 		if err := drop(free); err != nil {
 			return false, err
 		}
@@ -144,8 +144,8 @@ func (o *OutdatedCopyPruner) decide(
 	return done && ctx.Err() == nil, ctx.Err()
 }
 
-// judge returns the pieces with their verdicts, ordered by extent.
-func (o *OutdatedCopyPruner) judge(v *meta.FullView, named []meta.MapEntry) (plans []*CopyPlan, err error) {
+// judgePieces returns the pieces with their verdicts, ordered by extent.
+func (o *OutdatedCopyPruner) judgePieces(v *meta.FullView, named []meta.MapEntry) (plans []*CopyPlan, err error) {
 	judge := placement.JudgeOf(o.Gate.Members())
 	byID := map[blockstore.ID][]*CopyPlan{}
 	for _, k := range named {
@@ -165,9 +165,9 @@ func (o *OutdatedCopyPruner) judge(v *meta.FullView, named []meta.MapEntry) (pla
 	return plans, FindDropping(v, o.Self, byID)
 }
 
-// release returns the blocks of plans that this peer may delete, and whether the maps place all others on it. If
+// findDeletable returns the blocks of plans that this peer may delete, and whether the maps place all others on it. If
 // another holder has a bad copy, this peer becomes a holder again, so that the other one can heal it.
-func (o *OutdatedCopyPruner) release(ctx context.Context, plans []*CopyPlan) (free []blockstore.Span, all bool) {
+func (o *OutdatedCopyPruner) findDeletable(ctx context.Context, plans []*CopyPlan) (free []blockstore.Span, all bool) {
 	members := o.Gate.Members()
 	kept := blocksByExtent{}
 	var asked []*CopyPlan
@@ -179,7 +179,7 @@ func (o *OutdatedCopyPruner) release(ctx context.Context, plans []*CopyPlan) (fr
 		} else {
 			asked = append(asked, p)
 			list = append(list,
-				&DropRequest{Extent: p.Extent, Going: []cluster.PeerID{o.Self}, Stay: Present(members, holders)})
+				&DropRequest{Extent: p.Extent, Going: []cluster.PeerID{o.Self}, Stay: AvailablePeers(members, holders)})
 		}
 	}
 
@@ -219,10 +219,10 @@ func (b blocksByExtent) without(other blocksByExtent) (spans []blockstore.Span) 
 	return spans
 }
 
-// Unnamed walks over all maps. It returns the parts of the spans that none of them names, and the pieces that name the
-// rest. Blocks that were committed once and are unnamed now can never be named again. It returns fault.Busy while a
-// truncation hides records that a snapshot may still get.
-func Unnamed(
+// FindUnreferenced walks over all maps. It returns the parts of the spans that none of them names, and the pieces that
+// name the rest. Blocks that were committed once and are unnamed now can never be named again. It returns fault.Busy
+// while a truncation hides records that a snapshot may still get.
+func FindUnreferenced(
 	ctx context.Context, v *meta.FullView, spans []blockstore.Span,
 ) (unnamed []blockstore.Span, named []meta.MapEntry, err error) {
 	if pending, err := v.TrimPending(0, 1); err != nil || len(pending) > 0 {

@@ -39,8 +39,8 @@ type CopyPlan struct {
 	lost []extent.Extent // fill the gaps in Next, for the blocks that a stripe has lost
 }
 
-// BatchOf returns the number of plans in the next batch.
-func BatchOf(plans []CopyPlan) (n int) {
+// BatchSize returns the number of plans in the next batch.
+func BatchSize(plans []CopyPlan) (n int) {
 	bytes := int64(0)
 	for n < min(Batch, len(plans)) && bytes < BatchBytes {
 		bytes += plans[n].Extent.Span.Bytes()
@@ -69,9 +69,9 @@ func FindDropping(v *meta.FullView, id cluster.PeerID, plans map[blockstore.ID][
 	}
 }
 
-// Whole reports whether the record in the map covers the whole extent. Overwriting leaves pieces, and a copy of one
-// piece would pass for the extent itself.
-func (p *CopyPlan) Whole(shared []meta.PeerBlocks) bool {
+// CoversExtent reports whether the record in the map covers the whole extent. Overwriting leaves pieces, and a copy of
+// one piece would pass for the extent itself.
+func (p *CopyPlan) CoversExtent(shared []meta.PeerBlocks) bool {
 	span := p.Extent.Span
 	if l := p.Extent.Location; l.IsSealed() && span.Count != l.Blocks {
 		return false
@@ -123,8 +123,8 @@ func (w *PieceCounts) Count(v *meta.FullView, s meta.UnderReplicated) (int, erro
 	return w.count[s.Extent.Span.Extent], nil
 }
 
-// Written notes the pieces that a session has written for the bytes from off on. The last one gets the tail.
-func (p *CopyPlan) Written(session uint64, pieces []pool.WrittenExtent, off int64, tail uint16) {
+// AddWritten notes the pieces that a session has written for the bytes from off on. The last one gets the tail.
+func (p *CopyPlan) AddWritten(session uint64, pieces []pool.WrittenExtent, off int64, tail uint16) {
 	p.Session = session
 	for _, x := range pieces {
 		p.Next = append(p.Next, extent.Extent{Off: off + x.Off, Span: x.Span, Location: x.Location})
@@ -162,9 +162,9 @@ func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, since uint64) ma
 	return synced
 }
 
-// Check takes n plans through the Gate, except those that have failed. nth returns a plan and its releases. Extents
-// that were written for a plan are verified, too. A plan that is refused gets its Err, and is discarded.
-func (rp *Repairer) Check(ctx context.Context, n int, nth func(int) (*CopyPlan, []*DropRequest)) {
+// CheckDrops takes n plans through the Gate, except those that have failed. nth returns a plan and its releases.
+// Extents that were written for a plan are verified, too. A plan that is refused gets its Err, and is discarded.
+func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyPlan, []*DropRequest)) {
 	var all []*DropRequest
 	var owners []*CopyPlan
 	for i := range n {
@@ -174,7 +174,7 @@ func (rp *Repairer) Check(ctx context.Context, n int, nth func(int) (*CopyPlan, 
 		}
 		if p.Session != 0 {
 			for _, e := range p.Next {
-				list = append(list, ReleaseOf(e, e.Location.Peers...))
+				list = append(list, NewDropRequest(e, e.Location.Peers...))
 			}
 		}
 		for _, r := range list {
@@ -235,8 +235,8 @@ func (rp *Repairer) Replace(ctx context.Context, p *CopyPlan, op meta.Op) (err e
 	return err
 }
 
-// EachCopy is Each for work with known sizes in bytes. Many small copies run at once, because they mostly wait.
-func EachCopy(n int, size func(i int) int64, fn func(i int)) {
+// ForEachSized is ForEach for work with known sizes in bytes. Many small copies run at once, because they mostly wait.
+func ForEachSized(n int, size func(i int) int64, fn func(i int)) {
 	done := make(chan int64) // receives the size of each finished copy
 	running := 0
 	bytes := int64(0)
@@ -268,8 +268,8 @@ func Without(ids, known []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(known, id) })
 }
 
-// Each runs fn(0) to fn(n-1), at most parallel at a time, and waits for all.
-func Each(n int, fn func(i int)) {
+// ForEach runs fn(0) to fn(n-1), at most parallel at a time, and waits for all.
+func ForEach(n int, fn func(i int)) {
 	slots := make(chan struct{}, parallel)
 	var wg sync.WaitGroup
 	for i := range n {

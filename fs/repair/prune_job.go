@@ -31,16 +31,16 @@ type historyPruner struct {
 // pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
 func (j *Jobs) pruneJob() job.Job {
 	p := &historyPruner{rp: j.rp}
-	return job.Job{Name: "history", Level: level.Safety, Every: time.Second, Begin: p.forget,
+	return job.Job{Name: "history", Level: level.Safety, Every: time.Second, Begin: p.reset,
 		Step: p.step, Pause: time.Second, PauseMax: time.Minute, Failure: "the history of snapshots is not pruned"}
 }
 
-func (p *historyPruner) forget() {
-	*p = historyPruner{rp: p.rp, since: time.Now(), index: p.now(), layouts: p.rp.o.History.Layouts()}
+func (p *historyPruner) reset() {
+	*p = historyPruner{rp: p.rp, since: time.Now(), index: p.newestIndex(), layouts: p.rp.o.History.Layouts()}
 }
 
-// now returns the index of the newest state, or 0.
-func (p *historyPruner) now() uint64 {
+// newestIndex returns the index of the newest state, or 0.
+func (p *historyPruner) newestIndex() uint64 {
 	v, err := p.rp.o.View()
 	if err != nil {
 		return 0
@@ -53,21 +53,21 @@ func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	history := p.rp.o.History
 	if age := began.Sub(p.since); (age > rejudgeEvery && history.Layouts() != p.layouts) ||
-		(age > job.WholeWalkAfter && p.now() != p.index) {
-		p.forget()
+		(age > job.WholeWalkAfter && p.newestIndex() != p.index) {
+		p.reset()
 	}
 
 	changes := history.Count()
 	if changes == p.judged {
 		return job.Done, nil
 	}
-	if began.Before(p.next) && !p.outdated() {
+	if began.Before(p.next) && !p.isOutdated() {
 		return job.More, nil
 	}
 
 	p.pruner.Follow(history)
 	if err := p.rp.Prune(ctx, &p.pruner); err != nil {
-		p.forget()
+		p.reset()
 		return job.Retry, err
 	}
 	p.judged = changes
@@ -75,7 +75,7 @@ func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 	return job.Done, nil
 }
 
-func (p *historyPruner) outdated() bool {
+func (p *historyPruner) isOutdated() bool {
 	v, err := p.rp.o.View()
 	if err != nil {
 		return true // the pass reports the error

@@ -33,8 +33,8 @@ type ReplicaReclaimer struct {
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 }
 
-// NotDead returns the members that may still supply their replicas.
-func NotDead(members cluster.View) (ids []cluster.PeerID) {
+// LivingPeers returns the members that may still supply their replicas.
+func LivingPeers(members cluster.View) (ids []cluster.PeerID) {
 	for _, p := range members.Peers {
 		if p.Seen != cluster.Dead {
 			ids = append(ids, p.ID)
@@ -49,7 +49,7 @@ func (r *ReplicaReclaimer) Pass(ctx context.Context) (reclaimed, later int, err 
 	var at meta.WalkPosition
 	for done := false; !done && err == nil; {
 		var plans []*CopyPlan
-		if plans, at, done, err = r.look(ctx, at); err != nil {
+		if plans, at, done, err = r.nextReclaimable(ctx, at); err != nil {
 			break
 		}
 
@@ -74,8 +74,8 @@ func (r *ReplicaReclaimer) Pass(ctx context.Context) (reclaimed, later int, err 
 	return reclaimed, later, err
 }
 
-// look returns the next pieces that the store's index has, and that need this peer as a further holder.
-func (r *ReplicaReclaimer) look(
+// nextReclaimable returns the next pieces that the store's index has, and that need this peer as a further holder.
+func (r *ReplicaReclaimer) nextReclaimable(
 	ctx context.Context, at meta.WalkPosition,
 ) (plans []*CopyPlan, next meta.WalkPosition, done bool, err error) {
 	v, err := r.View()
@@ -91,7 +91,7 @@ func (r *ReplicaReclaimer) look(
 
 	members := r.Members()
 	judge := placement.JudgeOf(members)
-	there := NotDead(members)
+	there := LivingPeers(members)
 	isThere := func(id cluster.PeerID) bool { return slices.Contains(there, id) }
 	byID := map[blockstore.ID][]*CopyPlan{}
 	var file meta.Inode
@@ -112,7 +112,7 @@ func (r *ReplicaReclaimer) look(
 				return nil, at, false, err
 			}
 		}
-		if !slices.ContainsFunc(holders, isThere) || r.helps(judge, file.Layout.Goal(), holders) {
+		if !slices.ContainsFunc(holders, isThere) || r.improvesPlacement(judge, file.Layout.Goal(), holders) {
 			p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: k.Ino, Extent: k.Extent}}
 			plans = append(plans, p)
 			byID[id] = append(byID[id], p)
@@ -125,8 +125,10 @@ func (r *ReplicaReclaimer) look(
 	return plans, next, done, err
 }
 
-// helps reports whether a copy on this peer brings data closer to its goal.
-func (r *ReplicaReclaimer) helps(j *placement.SafetyJudge, g placement.RedundancyGoal, holders []cluster.PeerID) bool {
+// improvesPlacement reports whether a copy on this peer brings data closer to its goal.
+func (r *ReplicaReclaimer) improvesPlacement(
+	j *placement.SafetyJudge, g placement.RedundancyGoal, holders []cluster.PeerID,
+) bool {
 	now := j.Verdict(g, holders)
 	then := j.Verdict(g, append(slices.Clip(holders), r.Self))
 	return now.Have < min(now.Want, then.Have) || then.Crowded < now.Crowded || then.Late < now.Late
@@ -147,14 +149,16 @@ func (r *ReplicaReclaimer) reclaim(ctx context.Context, plans []*CopyPlan) error
 	if err := r.Store.CancelDeletes(ctx, ids...); err != nil {
 		return err
 	}
-	for i, err := range inBatches(pieces, func(part []meta.MapEntry) error { return r.name(ctx, part) }) {
+	for i, err := range proposeInBatches(pieces, func(part []meta.MapEntry) error {
+		return r.proposeAsHolder(ctx, part)
+	}) {
 		plans[i].Err = err
 	}
 	return nil
 }
 
-// name proposes this peer as a further holder of some pieces of a file.
-func (r *ReplicaReclaimer) name(ctx context.Context, pieces []meta.MapEntry) error {
+// proposeAsHolder proposes this peer as a further holder of some pieces of a file.
+func (r *ReplicaReclaimer) proposeAsHolder(ctx context.Context, pieces []meta.MapEntry) error {
 	op := meta.ReplaceExtents{Ino: pieces[0].Ino}
 	members := r.Members() // newer than the pieces, or a holder that has just joined would seem removed
 	for _, p := range pieces {
@@ -177,9 +181,9 @@ func (r *ReplicaReclaimer) name(ctx context.Context, pieces []meta.MapEntry) err
 	return err
 }
 
-// beingReclaimed reports whether a peer that is checking its store has a piece without being its holder. That peer is
+// isBeingReclaimed reports whether a peer that is checking its store has a piece without being its holder. That peer is
 // about to enter it in the map, so a copy would be wasted.
-func (d *DropCheck) beingReclaimed(ctx context.Context, p *CopyPlan) bool {
+func (d *DropCheck) isBeingReclaimed(ctx context.Context, p *CopyPlan) bool {
 	return d.Indexed != nil && slices.ContainsFunc(d.Members().Peers, func(m cluster.Peer) bool {
 		return m.Surveying && m.Available() && !slices.Contains(p.Extent.Holders(), m.ID) &&
 			len(blocksOf(p.Extent).Minus(d.Indexed(ctx, m.ID, p.Extent.Span.Extent))) == 0

@@ -101,7 +101,7 @@ func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
 	if n, _, err := x.Pass(ctx); n != 100 || r.proposed()-before != 2 || r.below() > 0 || err != nil {
 		t.Fatalf("%d copies were entered with %d ops: %v", n, r.proposed()-before, err)
 	}
-	release := repair.ReleaseOf(r.extents(ino)[7], r.ids[0])
+	release := repair.NewDropRequest(r.extents(ino)[7], r.ids[0])
 	r.gate().Check(ctx, release)
 	if release.Err == nil {
 		t.Error("the good copy may go")

@@ -53,7 +53,7 @@ func TestDataFollowsTheLayout(t *testing.T) {
 		if _, left := r.raise(); left > 0 {
 			t.Fatalf("%s: %d extents lack replicas", text, left)
 		}
-		if _, err := r.Thin(ctx); err != nil {
+		if _, err := r.DropSurplus(ctx); err != nil {
 			t.Fatal(err)
 		}
 		r.quiet()

@@ -35,7 +35,7 @@ func (rp *Repairer) metDamage(e extent.Extent, err error) bool {
 // withoutRemoved returns e without the peers that are no members any more, and the remaining peers. A read takes a
 // removed peer for an absent one, so it would never find that a block is lost.
 func withoutRemoved(e extent.Extent, members cluster.View) (extent.Extent, []cluster.PeerID) {
-	e.Location = leaveOut(e.Location, func(id cluster.PeerID) bool { return members.Find(id) == nil })
+	e.Location = withoutPeers(e.Location, func(id cluster.PeerID) bool { return members.Find(id) == nil })
 	return e, slices.DeleteFunc(slices.Clone(e.Location.Peers), cluster.PeerID.IsZero)
 }
 
@@ -46,14 +46,14 @@ func (rp *Repairer) copyRemains(ctx context.Context, p *CopyPlan, to cluster.Pee
 	if !held && len(peers) < max(1, int(e.Location.Data)) {
 		return fault.New("raise", fault.Damaged, "no member holds %v", e.Span.Extent)
 	}
-	if err := rp.o.Gate.allDisks(ctx, peers); err != nil {
+	if err := rp.o.Gate.checkAllDisks(ctx, peers); err != nil {
 		return err
 	}
 	return rp.o.Gate.Holders.Adopt(ctx, to, meta.MapEntry{Ino: p.Ino, Extent: p.Extent})
 }
 
-// raiseRemains gives a damaged piece one more replica.
-func (rp *Repairer) raiseRemains(ctx context.Context, p *CopyPlan) error {
+// restoreRemains gives a damaged piece one more replica.
+func (rp *Repairer) restoreRemains(ctx context.Context, p *CopyPlan) error {
 	v, err := rp.o.View()
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (rp *Repairer) raiseRemains(ctx context.Context, p *CopyPlan) error {
 	}
 
 	have := p.Extent.Location.Peers
-	picked, _, err := rp.o.Pick(file.Layout, have).Pick(rp.room(p), 1, p.Extent.Span.Count,
+	picked, _, err := rp.o.Pick(file.Layout, have).Pick(rp.targetMembers(p), 1, p.Extent.Span.Count,
 		slices.Concat(have, p.Dropping, p.useless))
 	if !p.late.IsZero() {
 		picked = []cluster.PeerID{p.late}
@@ -78,7 +78,7 @@ func (rp *Repairer) raiseRemains(ctx context.Context, p *CopyPlan) error {
 	if err == nil {
 		p.New = picked
 		p.remains = true
-		rp.nameNew(p)
+		rp.addNewHolders(p)
 	}
 	return err
 }
@@ -95,7 +95,7 @@ func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 		c.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
 	}
 
-	got, _, err := h.gather(ctx, pieces, lacks(pieces, c))
+	got, _, err := h.fetchBlocks(ctx, pieces, lackingBlocks(pieces, c))
 	if err == nil && len(got.set) > 0 {
 		err = h.Store.Mend(ctx, got.patch(s, pieces, c))
 	}
@@ -105,9 +105,11 @@ func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 	return h.Store.Sync(ctx)
 }
 
-// atGaps divides a run that could not be read, at the gaps in the copies of l. A store refuses a whole read for one
-// missing block. Halving the run would take thousands of reads for each extent that is lost completely.
-func (h *Healer) atGaps(ctx context.Context, e extent.Extent, l placement.Location, r blockset.Run) []blockset.Run {
+// splitAtGaps divides a run that could not be read, at the gaps in the copies of l. A store refuses a whole read for
+// one missing block. Halving the run would take thousands of reads for each extent that is lost completely.
+func (h *Healer) splitAtGaps(
+	ctx context.Context, e extent.Extent, l placement.Location, r blockset.Run,
+) []blockset.Run {
 	whole := blockset.Set{r}
 	if r.End-r.First == 1 || (l.IsSealed() && r.End-r.First <= blockstore.RunBlocks) {
 		return whole
@@ -123,24 +125,24 @@ func (h *Healer) atGaps(ctx context.Context, e extent.Extent, l placement.Locati
 			id = placement.ShardOf(id, i)
 		}
 		if good, err := h.Intact(ctx, p, id); err == nil { // otherwise the next try asks again
-			gaps = append(gaps, meta.PeerBlocks{Peer: p, Blocks: within(whole.Minus(good), e)})
+			gaps = append(gaps, meta.PeerBlocks{Peer: p, Blocks: blocksToMend(whole.Minus(good), e)})
 		}
 	}
-	return byHolders(whole, gaps)
+	return splitByHolders(whole, gaps)
 }
 
-// gatherRemains is gatherRun for copies that may have gaps.
-func (h *Healer) gatherRemains(
+// fetchRemains is fetchRun for copies that may have gaps.
+func (h *Healer) fetchRemains(
 	ctx context.Context, e extent.Extent, l placement.Location, r blockset.Run, g *fetchedBlocks,
 ) (blockset.Set, error) {
-	gone, err := gatherRun(ctx, h.Read, e.Span.Extent, l, e.Location, r, g)
+	gone, err := fetchRun(ctx, h.Read, e.Span.Extent, l, e.Location, r, g)
 	for _, run := range slices.Clone(gone) {
-		parts := h.atGaps(ctx, e, l, run)
+		parts := h.splitAtGaps(ctx, e, l, run)
 		if len(parts) == 1 {
 			continue
 		}
 		for _, part := range parts {
-			still, failed := gatherRun(ctx, h.Read, e.Span.Extent, l, e.Location, part, g)
+			still, failed := fetchRun(ctx, h.Read, e.Span.Extent, l, e.Location, part, g)
 			gone = gone.Minus(blockset.Set{part}).Union(still)
 			err = cmp.Or(err, failed)
 		}
@@ -153,23 +155,23 @@ func (h *Healer) gatherRemains(
 func (d *DropCheck) readRemains(ctx context.Context, e extent.Extent, data []byte) (lost blockset.Set, err error) {
 	e, peers := withoutRemoved(e, d.Members())
 	peers = append(peers, e.Location.Far...)
-	if err = d.allDisks(ctx, peers); err == nil {
-		lost, err = d.readAround(ctx, e, data)
+	if err = d.checkAllDisks(ctx, peers); err == nil {
+		lost, err = d.readAroundDamage(ctx, e, data)
 	}
 	if err == nil {
-		err = d.allDisks(ctx, peers)
+		err = d.checkAllDisks(ctx, peers)
 	}
 
-	if seems := err == nil && len(lost) > 0; !d.confirmed(e.Span, lost, seems) && seems {
+	if seems := err == nil && len(lost) > 0; !d.confirmLoss(e.Span, lost, seems) && seems {
 		err = fault.New("raise", fault.Busy, "%d blocks of %v seem lost, and will be read again", lost.Len(),
 			e.Span.Extent)
 	}
 	return lost, err
 }
 
-// readAround reads e into data, in halves where it meets damage, and returns the unreadable blocks. Unlike gatherRun it
-// also tries each block if they are missing and not corrupt, because a shard may consist of remains.
-func (d *DropCheck) readAround(ctx context.Context, e extent.Extent, data []byte) (blockset.Set, error) {
+// readAroundDamage reads e into data, in halves where it meets damage, and returns the unreadable blocks. Unlike
+// fetchRun it also tries each block if they are missing and not corrupt, because a shard may consist of remains.
+func (d *DropCheck) readAroundDamage(ctx context.Context, e extent.Extent, data []byte) (blockset.Set, error) {
 	if err := d.Pool.Read(ctx, e.Span, e.Location, data); err == nil || fault.KindOf(err) != fault.Damaged {
 		return nil, err
 	}
@@ -180,11 +182,11 @@ func (d *DropCheck) readAround(ctx context.Context, e extent.Extent, data []byte
 	half := int64(e.Span.Count/2) * blockstore.Size
 	left, _ := e.Clip(e.Off, e.Off+half)
 	right, _ := e.Clip(e.Off+half, e.End())
-	lost, err := d.readAround(ctx, left, data[:half])
+	lost, err := d.readAroundDamage(ctx, left, data[:half])
 	if err != nil {
 		return nil, err
 	}
-	more, err := d.readAround(ctx, right, data[half:])
+	more, err := d.readAroundDamage(ctx, right, data[half:])
 	return lost.Union(more), err
 }
 

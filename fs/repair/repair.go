@@ -70,7 +70,7 @@ type Options struct {
 	Pool    Pool
 	Gate    *DropCheck
 	Pick    func(w placement.Layout, have []cluster.PeerID) placement.Policy // selects the peers for further replicas
-	// maximum bytes a second that Raise copies, and that balancing and encryption each write; 0: no limit
+	// maximum bytes a second that RestoreCopies copies, and that balancing and encryption each write; 0: no limit
 	Rate int64
 	Log  *slog.Logger
 }
@@ -79,7 +79,7 @@ type Options struct {
 type Repairer struct {
 	o       Options
 	session atomic.Uint64
-	rate    job.RateLimiter // of Raise
+	rate    job.RateLimiter // of RestoreCopies
 	lines   farLinks
 
 	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
@@ -94,7 +94,7 @@ type Repairer struct {
 func New(o Options) *Repairer {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	rp := &Repairer{o: o, rate: job.RateLimiter{Limit: o.Rate}}
-	rp.Renew(o.Session)
+	rp.SetSession(o.Session)
 	return rp
 }
 
@@ -118,5 +118,5 @@ func (rp *Repairer) Options() Options { return rp.o }
 // Session returns the present session of this peer.
 func (rp *Repairer) Session() uint64 { return rp.session.Load() }
 
-// Renew sets a new session of this peer.
-func (rp *Repairer) Renew(session uint64) { rp.session.Store(session) }
+// SetSession sets a new session of this peer.
+func (rp *Repairer) SetSession(session uint64) { rp.session.Store(session) }

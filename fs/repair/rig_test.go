@@ -241,7 +241,7 @@ func (r *rig) apply(op meta.Op) (meta.Result, error) {
 	if err != nil {
 		return meta.Result{}, err
 	}
-	return meta.ResultOf(raw)
+	return meta.DecodeResult(raw)
 }
 
 func (r *rig) do(op meta.Op) meta.Result {
@@ -374,7 +374,7 @@ func (r *rig) read(ino meta.Ino) []byte {
 			r.t.Fatalf("inode %d at %d: %v", ino, e.Off, err)
 		}
 		if e.Off < n.Size {
-			copy(p[e.Off:], b[:e.Shown()-e.Off])
+			copy(p[e.Off:], b[:e.ValidEnd()-e.Off])
 		}
 	}
 	return p
@@ -404,7 +404,7 @@ func (r *rig) below() uint64 {
 
 func (r *rig) raise() (raised, left int) {
 	r.t.Helper()
-	raised, left, err := r.Raise(ctx)
+	raised, left, err := r.RestoreCopies(ctx)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -426,7 +426,7 @@ func (r *rig) words() (words []repair.PeerReport, absent []cluster.PeerID) {
 			absent = append(absent, id)
 			continue
 		}
-		deletable, err := r.storers[i].Pass(ctx)
+		deletable, err := r.storers[i].StorePending(ctx)
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -435,7 +435,7 @@ func (r *rig) words() (words []repair.PeerReport, absent []cluster.PeerID) {
 		if err := r.stores[i].Sync(ctx); err != nil {
 			r.t.Fatal(err)
 		}
-		dropped, err := r.drops[i].Pass(ctx, min(at, deletable))
+		dropped, err := r.drops[i].DeleteFreed(ctx, min(at, deletable))
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -452,7 +452,7 @@ func (r *rig) words() (words []repair.PeerReport, absent []cluster.PeerID) {
 func (r *rig) claimed(i int) (lost int) {
 	r.t.Helper()
 	for range 10 {
-		n, done, err := r.claims[i].Look(ctx)
+		n, done, err := r.claims[i].CheckPending(ctx)
 		if err != nil {
 			r.t.Fatal(err)
 		}

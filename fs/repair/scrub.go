@@ -96,7 +96,7 @@ func (s *Scrubber) State() ScrubState {
 
 // Start begins a fast pass now. A running or paused pass continues as a fast one.
 func (s *Scrubber) Start() {
-	s.change(func(st *ScrubState) {
+	s.updateState(func(st *ScrubState) {
 		if !st.Running {
 			s.beginLocked()
 		}
@@ -106,9 +106,9 @@ func (s *Scrubber) Start() {
 }
 
 // Pause stops the scrub until Start. The position stays.
-func (s *Scrubber) Pause() { s.change(func(st *ScrubState) { st.Paused = true }) }
+func (s *Scrubber) Pause() { s.updateState(func(st *ScrubState) { st.Paused = true }) }
 
-func (s *Scrubber) change(fn func(*ScrubState)) {
+func (s *Scrubber) updateState(fn func(*ScrubState)) {
 	s.mu.Lock()
 	s.initLocked()
 	fn(&s.state)
@@ -167,8 +167,8 @@ func (s *Scrubber) Run(ctx context.Context) error {
 	s.mu.Unlock()
 
 	for ctx.Err() == nil {
-		if s.due() {
-			err := s.pass(ctx)
+		if s.beginIfDue() {
+			err := s.continuePass(ctx)
 			switch {
 			case err == nil || ctx.Err() != nil:
 			case fault.KindOf(err) == fault.Busy: // the peer is starting
@@ -186,12 +186,12 @@ func (s *Scrubber) Run(ctx context.Context) error {
 	return nil
 }
 
-// due reports whether there is work to do. It begins a pass if one is due.
-func (s *Scrubber) due() bool {
+// beginIfDue reports whether there is work to do. It begins a pass if one is due.
+func (s *Scrubber) beginIfDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := &s.state
-	if s.waits(*st) {
+	if s.mustWait(*st) {
 		return false
 	}
 	if now := s.Now(); !st.Running && (now.Sub(st.Began) >= scrubEvery || clock.IsFarAhead(st.Began, now)) {
@@ -210,8 +210,8 @@ func (s *Scrubber) wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// pass continues the current pass until it is done, has to wait, or fails.
-func (s *Scrubber) pass(ctx context.Context) error {
+// continuePass continues the current pass until it is done, has to wait, or fails.
+func (s *Scrubber) continuePass(ctx context.Context) error {
 	if s.State().At == (meta.WalkPosition{}) && s.Index != nil {
 		if err := s.Index(ctx); err != nil {
 			return err
@@ -229,11 +229,11 @@ func (s *Scrubber) pass(ctx context.Context) error {
 			if s.Finish != nil {
 				s.Finish(ctx)
 			}
-			s.end(st)
+			s.finishPass(st)
 			return nil
 		}
 
-		if s.waits(st) || ctx.Err() != nil {
+		if s.mustWait(st) || ctx.Err() != nil {
 			s.save()
 			return ctx.Err()
 		}
@@ -244,7 +244,7 @@ func (s *Scrubber) pass(ctx context.Context) error {
 	}
 }
 
-func (s *Scrubber) end(st ScrubState) {
+func (s *Scrubber) finishPass(st ScrubState) {
 	s.shared = nil
 	s.mu.Lock()
 	s.state.Running = false
@@ -277,7 +277,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		waits, _ := v.Awaits(k.Extent.Span.Extent, s.Self) // after an error the store is asked
 		return waits
 	})
-	shared := sharedIn(v, list)
+	shared := sharedExtents(v, list)
 	v.Close()
 	if err != nil {
 		return false, err
@@ -303,14 +303,14 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 			if !r.made {
 				return false, r.err
 			}
-			bad = len(lacks([]meta.MapEntry{k}, r.found)) > 0
+			bad = len(lackingBlocks([]meta.MapEntry{k}, r.found)) > 0
 			if shared[id] {
-				s.remember(id, r.found)
+				s.cacheCondition(id, r.found)
 			}
 		}
 
 		if bad {
-			bad = !s.freed(k, reads[id].found)
+			bad = !s.wasFreed(k, reads[id].found)
 			s.Suspect(id, k.Ino) // even if it has left its file: a snapshot may have it now
 		}
 
@@ -338,21 +338,21 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	return done, nil
 }
 
-// freed reports whether the blocks that a read has missed of a piece have left its file or this peer meanwhile.
-func (s *Scrubber) freed(k meta.MapEntry, found blockstore.ExtentHealth) bool {
+// wasFreed reports whether the blocks that a read has missed of a piece have left its file or this peer meanwhile.
+func (s *Scrubber) wasFreed(k meta.MapEntry, found blockstore.ExtentHealth) bool {
 	v, err := s.View()
 	if err != nil {
 		return false
 	}
 	defer v.Close()
-	now, err := refresh(v, []meta.MapEntry{k})
+	now, err := refreshPieces(v, []meta.MapEntry{k})
 	elsewhere := func(k meta.MapEntry) bool { return !slices.Contains(k.Extent.Location.Peers, s.Self) }
-	return err == nil && len(lacks(slices.DeleteFunc(now, elsewhere), found)) == 0
+	return err == nil && len(lackingBlocks(slices.DeleteFunc(now, elsewhere), found)) == 0
 }
 
-// sharedIn returns the extents of list that several files may name: those of packs, clones and snapshots. After an
+// sharedExtents returns the extents of list that several files may name: those of packs, clones and snapshots. After an
 // error, an extent is only read more often.
-func sharedIn(v *meta.FullView, list []meta.MapEntry) map[blockstore.ID]bool {
+func sharedExtents(v *meta.FullView, list []meta.MapEntry) map[blockstore.ID]bool {
 	shared := map[blockstore.ID]bool{}
 	for _, k := range list {
 		id := k.Extent.Span.Extent
@@ -364,8 +364,8 @@ func sharedIn(v *meta.FullView, list []meta.MapEntry) map[blockstore.ID]bool {
 	return shared
 }
 
-// remember keeps the condition of a shared extent for the other files that name it.
-func (s *Scrubber) remember(id blockstore.ID, c blockstore.ExtentHealth) {
+// cacheCondition keeps the condition of a shared extent for the other files that name it.
+func (s *Scrubber) cacheCondition(id blockstore.ID, c blockstore.ExtentHealth) {
 	if s.shared == nil || len(s.shared) == scrubShared {
 		s.shared = map[blockstore.ID]blockstore.ExtentHealth{}
 	}

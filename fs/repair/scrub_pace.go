@@ -18,8 +18,8 @@ const (
 	scrubRest = 4 // on a disk in use, the pause after a read is so many times as long as the read
 )
 
-// waits reports whether the pass has to wait for a person or for the next burst.
-func (s *Scrubber) waits(st ScrubState) bool {
+// mustWait reports whether the pass has to wait for a person or for the next burst.
+func (s *Scrubber) mustWait(st ScrubState) bool {
 	return st.Paused || (!st.Fast && st.owed <= 0 && !s.Burst.IsOpen())
 }
 
@@ -37,15 +37,15 @@ func (s *Scrubber) rateOf(st ScrubState) int64 {
 	return max(scrubSlow, spread(st.Total, scrubBursts), catchUp)
 }
 
-// Outlook returns the rate of a running pass in bytes a second, and the time until its end. resumes is zero unless the
+// Forecast returns the rate of a running pass in bytes a second, and the time until its end. resumes is zero unless the
 // pass waits for the next burst.
-func (s *Scrubber) Outlook(st ScrubState) (rate int64, left time.Duration, resumes time.Time) {
+func (s *Scrubber) Forecast(st ScrubState) (rate int64, left time.Duration, resumes time.Time) {
 	rate = s.rateOf(st)
 	left = time.Duration(max(0, st.Total-st.Looked)/rate) * time.Second
 	if !st.Fast {
 		left = s.Burst.TimeToFinish(max(left, time.Nanosecond))
 	}
-	if s.waits(st) {
+	if s.mustWait(st) {
 		resumes = s.Burst.Next()
 	}
 	return rate, left, resumes
@@ -77,7 +77,7 @@ func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Durati
 	}
 
 	if inUse || time.Since(s.checked) < time.Second {
-		rest := st.restAfter(s.Now(), n, took)
+		rest := st.pauseAfter(s.Now(), n, took)
 		if open && rest >= wait {
 			st.owed += max(0, int64((took+rest).Seconds()*float64(s.rate.Limit))-n)
 		}
@@ -87,7 +87,7 @@ func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Durati
 	if !open {
 		st.owed -= n
 	}
-	st.owed = max(0, min(st.owed, st.behind(s.Now()))) // other disks may have read more meanwhile
+	st.owed = max(0, min(st.owed, st.bytesBehind(s.Now()))) // other disks may have read more meanwhile
 	s.mu.Unlock()
 
 	if wait > 0 {
@@ -99,15 +99,15 @@ func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Durati
 	}
 }
 
-// behind returns the bytes that a normal pass has yet to read today.
-func (st ScrubState) behind(now time.Time) int64 {
+// bytesBehind returns the bytes that a normal pass has yet to read today.
+func (st ScrubState) bytesBehind(now time.Time) int64 {
 	days := int64(now.Sub(st.Began)/clock.Day) + 1
 	return (st.Total/int64(scrubBursts)+1)*days - st.Looked
 }
 
-// restAfter returns the pause after a read of n bytes from a disk in use. It is shorter if the pass would otherwise not
-// end in time, although it reads day and night.
-func (st ScrubState) restAfter(now time.Time, n int64, took time.Duration) time.Duration {
+// pauseAfter returns the pause after a read of n bytes from a disk in use. It is shorter if the pass would otherwise
+// not end in time, although it reads day and night.
+func (st ScrubState) pauseAfter(now time.Time, n int64, took time.Duration) time.Duration {
 	left := st.Began.Add(scrubEvery - clock.Day/2).Sub(now)
 	allowed := time.Duration(float64(left) * float64(n) / float64(max(1, n, st.Total-st.Looked)))
 	return max(0, min(scrubRest*took, allowed-took, scrubIdle))

@@ -46,7 +46,7 @@ func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
 		time.Sleep(time.Until(x.Burst.Next()))
 		x.run(func() {
 			time.Sleep(clock.Day + 12*time.Hour)
-			rate, left, resumes := x.Outlook(x.State())
+			rate, left, resumes := x.Forecast(x.State())
 			if rate > 64<<20 || left < 10*clock.Day || left > 12*clock.Day || time.Until(resumes) != 12*time.Hour {
 				t.Errorf("%d bytes a second from %v on, %v left", rate, resumes, left)
 			}

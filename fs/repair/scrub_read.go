@@ -33,7 +33,7 @@ func (s *Scrubber) beginReads(
 	byDisk := map[int][]*scrubRead{}
 	for _, k := range list {
 		id := k.Extent.Span.Extent
-		if c, known := s.shared[id]; reads[id] != nil || (known && len(lacks([]meta.MapEntry{k}, c)) == 0) {
+		if c, known := s.shared[id]; reads[id] != nil || (known && len(lackingBlocks([]meta.MapEntry{k}, c)) == 0) {
 			continue
 		}
 		disk := s.Disks.DiskOf(ctx, id)
@@ -52,7 +52,7 @@ func (s *Scrubber) readDisk(ctx context.Context, disk int, list []*scrubRead) {
 	for _, r := range list {
 		began := s.Now()
 		r.err = ctx.Err()
-		if r.err == nil && !s.waits(s.State()) {
+		if r.err == nil && !s.mustWait(s.State()) {
 			r.found, r.err = s.Store.Examine(ctx, r.id)
 			r.made = r.err == nil
 		}

@@ -37,7 +37,7 @@ func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []clu
 	// An op that settles nothing is still a log entry. After it every peer would have something to sync and to report
 	// again.
 	var ops []meta.Op
-	if ripe, err := v.Settles(op); err != nil {
+	if ripe, err := v.WouldSettle(op); err != nil {
 		return err
 	} else if ripe {
 		ops = append(ops, op)
@@ -53,16 +53,16 @@ func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []clu
 		}
 	}
 
-	return rp.repeatAll(ctx, ops)
+	return rp.proposeAllUntilDone(ctx, ops)
 }
 
-// repeatAll calls repeat for all ops at once, because a change of a program takes longer while earlier entries are on
-// their way.
-func (rp *Repairer) repeatAll(ctx context.Context, ops []meta.Op) error {
+// proposeAllUntilDone calls repeat for all ops at once, because a change of a program takes longer while earlier
+// entries are on their way.
+func (rp *Repairer) proposeAllUntilDone(ctx context.Context, ops []meta.Op) error {
 	errs := make([]error, len(ops))
 	var all sync.WaitGroup
 	for i, op := range ops {
-		all.Go(func() { errs[i] = rp.repeat(ctx, op) })
+		all.Go(func() { errs[i] = rp.proposeUntilDone(ctx, op) })
 	}
 	all.Wait()
 	return errors.Join(errs...)
@@ -81,7 +81,7 @@ func (rp *Repairer) EndDelegations(ctx context.Context, sessions []uint64) error
 			return err
 		}
 		if len(delegated) > 0 {
-			if err := rp.repeat(ctx, meta.EndDelegation{Session: s}); err != nil {
+			if err := rp.proposeUntilDone(ctx, meta.EndDelegation{Session: s}); err != nil {
 				return err
 			}
 		}
@@ -92,7 +92,7 @@ func (rp *Repairer) EndDelegations(ctx context.Context, sessions []uint64) error
 // EndLocks removes the remaining locks of ended sessions. The end of a session itself removes only a bounded number.
 func (rp *Repairer) EndLocks(ctx context.Context, sessions []uint64) error {
 	for _, s := range sessions {
-		if err := rp.repeat(ctx, meta.EndLocks{Session: s}); err != nil {
+		if err := rp.proposeUntilDone(ctx, meta.EndLocks{Session: s}); err != nil {
 			return err
 		}
 	}
@@ -101,8 +101,8 @@ func (rp *Repairer) EndLocks(ctx context.Context, sessions []uint64) error {
 
 const roundsMax = 64 // repetitions of one op in one pass
 
-// repeat proposes a bounded op until it has no work left, or up to roundsMax times. The next pass continues.
-func (rp *Repairer) repeat(ctx context.Context, op meta.Op) error {
+// proposeUntilDone proposes a bounded op until it has no work left, or up to roundsMax times. The next pass continues.
+func (rp *Repairer) proposeUntilDone(ctx context.Context, op meta.Op) error {
 	for range roundsMax {
 		r, err := rp.o.Propose(ctx, op)
 		if err != nil || !r.More {

@@ -89,7 +89,7 @@ func TestOldVersionStaysUntilTheNewOneIsStable(t *testing.T) {
 	old := r.extents(ino)[0]
 	r.mustWrite(ino, 0, blocks(2, 2))
 	for i := range r.drops {
-		if _, err := r.drops[i].Pass(ctx, r.now()); err != nil {
+		if _, err := r.drops[i].DeleteFreed(ctx, r.now()); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := stored(r.stores[i], old); err != nil {
@@ -146,10 +146,10 @@ func TestNothingIsDroppedBeforeItIsReleased(t *testing.T) {
 	d := r.fresh(0)
 	for k := 1; k < len(frees); k++ { // the first write replaced nothing
 		before := len(r.held(0))
-		if done, err := d.Pass(ctx, frees[k]-1); err != nil || done != frees[k]-1 || len(r.held(0)) != before {
+		if done, err := d.DeleteFreed(ctx, frees[k]-1); err != nil || done != frees[k]-1 || len(r.held(0)) != before {
 			t.Fatalf("done %d, %d extents, %v", done, len(r.held(0)), err)
 		}
-		if done, err := d.Pass(ctx, frees[k]); err != nil || done != frees[k] || len(r.held(0)) != before-1 {
+		if done, err := d.DeleteFreed(ctx, frees[k]); err != nil || done != frees[k] || len(r.held(0)) != before-1 {
 			t.Fatalf("done %d, %d extents of %d, %v", done, len(r.held(0)), before, err)
 		}
 	}
@@ -174,7 +174,7 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 		at := r.now()
 		d := r.fresh(0)
 		r.faults[0].Set(faulty.Rule{Method: m, Count: 1, Err: fault.New("no", fault.Other, "no")})
-		if done, err := d.Pass(ctx, at); !errors.Is(err, fault.Other) || done >= at {
+		if done, err := d.DeleteFreed(ctx, at); !errors.Is(err, fault.Other) || done >= at {
 			t.Fatalf("%v failed, done %d: %v", m, done, err)
 		}
 		if m == faulty.Sync {
@@ -184,7 +184,7 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 			}
 			d = r.fresh(0)
 		}
-		if done, err := d.Pass(ctx, at); err != nil || done != at || len(r.held(0)) != 0 {
+		if done, err := d.DeleteFreed(ctx, at); err != nil || done != at || len(r.held(0)) != 0 {
 			t.Fatalf("%v: done %d: %v", m, done, err)
 		}
 		r.stores[0].Crash()
@@ -289,7 +289,7 @@ func TestDelegationsOfLostMountsEnd(t *testing.T) {
 	for i := range 3 {
 		r.do(meta.Create{Dir: meta.Root, Name: fmt.Sprint(i), Type: meta.File, Delegate: true})
 	}
-	if list, err := r.image().Holders(); err != nil || !slices.Equal(list, []uint64{1}) {
+	if list, err := r.image().DelegationHolders(); err != nil || !slices.Equal(list, []uint64{1}) {
 		t.Fatalf("sessions with delegations: %v, %v", list, err)
 	}
 	if err := r.EndDelegations(ctx, []uint64{7}); err != nil || r.proposed() != 0 {

@@ -53,7 +53,7 @@ func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
 		return err
 	}
 
-	rp.RaiseSome(ctx, plans)
+	rp.RestoreBatch(ctx, plans)
 	return plans[0].Err
 }
 
@@ -64,7 +64,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, taken *shardTarg
 		return err
 	}
 
-	members := rp.room(p)
+	members := rp.targetMembers(p)
 	shape := placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
 	rest := Without(e.Location.Peers, e.Holders())
 	to, err := taken.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {

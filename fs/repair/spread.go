@@ -12,8 +12,8 @@ import (
 // another. Raise gives it one more replica in a better place, and Thin later drops the crowded one. A crowded shard
 // moves. No other work may make data more crowded.
 
-// missing returns how many replicas p is to get now.
-func (p *CopyPlan) missing() int {
+// missingReplicas returns how many replicas p is to get now.
+func (p *CopyPlan) missingReplicas() int {
 	if p.Crowded > 0 {
 		return 1
 	}
@@ -38,8 +38,8 @@ func (rp *Repairer) findRelief(p *CopyPlan) error {
 	return nil
 }
 
-// improves reports whether replicas on the given peers are safer than those that p has.
-func (rp *Repairer) improves(p *CopyPlan, peers []cluster.PeerID) bool {
+// isSafer reports whether replicas on the given peers are safer than those that p has.
+func (rp *Repairer) isSafer(p *CopyPlan, peers []cluster.PeerID) bool {
 	if !p.late.IsZero() {
 		return !placement.JudgeOf(rp.o.Members()).Weakens(p.Goal, p.Extent.Location.Peers, peers)
 	}

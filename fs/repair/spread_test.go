@@ -71,11 +71,11 @@ func TestCopiesReachAZoneThatWasAway(t *testing.T) {
 	r.readableWithoutEachZone(want)
 
 	r.setAway(true, r.ids[3])
-	if n, err := r.Thin(ctx); n != 0 || err != nil {
+	if n, err := r.DropSurplus(ctx); n != 0 || err != nil {
 		t.Fatalf("%d extents were thinned while their only copy in the garage was away: %v", n, err)
 	}
 	r.setAway(false, r.ids[3])
-	if _, err := r.Thin(ctx); err != nil {
+	if _, err := r.DropSurplus(ctx); err != nil {
 		t.Fatal(err)
 	}
 	r.quiet()

@@ -27,7 +27,7 @@ func TestTheLastGoodReplicaIsNoSurplus(t *testing.T) {
 			r.stores[i].Rot(e.Span.Extent, 7)
 		}
 	}
-	if _, err := r.Thin(t.Context()); err != nil {
+	if _, err := r.DropSurplus(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if !slices.Contains(r.extents(ino)[0].Location.Peers, good) {
@@ -60,7 +60,7 @@ func TestDrainedPeersKeepTheDataThatTheOthersCannot(t *testing.T) {
 				r.declare(r.ids[(stays+2)%3], cluster.Draining)
 				r.raise()
 				r.defragment(0)
-				if _, err := r.Thin(t.Context()); err != nil {
+				if _, err := r.DropSurplus(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 				r.setAway(true, r.ids[stays])

@@ -93,7 +93,7 @@ func (s *OrphanSweeper) Pass(ctx context.Context) (swept int, err error) {
 			return swept, err
 		}
 		for part := range slices.Chunk(batch, sweepStep) {
-			n, err := s.step(ctx, part)
+			n, err := s.sweepPart(ctx, part)
 			swept += n
 			if err != nil {
 				return swept, err
@@ -133,13 +133,13 @@ func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) er
 	}
 }
 
-// step deletes the orphans in a part of a batch, and rests.
-func (s *OrphanSweeper) step(ctx context.Context, part []storedExtent) (swept int, err error) {
+// sweepPart deletes the orphans in a part of a batch, and rests.
+func (s *OrphanSweeper) sweepPart(ctx context.Context, part []storedExtent) (swept int, err error) {
 	began := time.Now()
 	list, err := s.readNotes(ctx, part)
 	worked := time.Since(began)
 	if len(list) > 0 {
-		swept, err = s.sweep(ctx, list)
+		swept, err = s.deleteOrphans(ctx, list)
 	}
 	if err != nil {
 		return swept, err
@@ -167,8 +167,8 @@ func (s *OrphanSweeper) readNotes(ctx context.Context, part []storedExtent) (lis
 	return list, nil
 }
 
-// sweep deletes the orphans of list, which was read from the store before.
-func (s *OrphanSweeper) sweep(ctx context.Context, list []pool.OrphanReplica) (int, error) {
+// deleteOrphans deletes the orphans of list, which was read from the store before.
+func (s *OrphanSweeper) deleteOrphans(ctx context.Context, list []pool.OrphanReplica) (int, error) {
 	sessions, v, err := s.Latest(ctx)
 	if err != nil {
 		return 0, err
@@ -200,7 +200,7 @@ func (s *OrphanSweeper) orphansOf(v *meta.FullView, sessions []uint64, list []po
 		}
 	}
 
-	named, err := Names(v, over)
+	named, err := AreReferenced(v, over)
 	if err != nil {
 		return nil, err
 	}
@@ -240,9 +240,9 @@ func findInAllMaps(v *meta.FullView, shown map[blockstore.ID]bool) error {
 	return err
 }
 
-// Names reports for each extent whether v names it, in the file that it was written for or in another. It also counts
-// an extent that unsynced commits have replaced, because Stable will free it.
-func Names(v *meta.FullView, list []pool.OrphanReplica) ([]bool, error) {
+// AreReferenced reports for each extent whether v names it, in the file that it was written for or in another. It also
+// counts an extent that unsynced commits have replaced, because Stable will free it.
+func AreReferenced(v *meta.FullView, list []pool.OrphanReplica) ([]bool, error) {
 	named := make([]bool, len(list))
 	replaced := map[uint64]map[blockstore.ID]bool{} // by file, extents that unsynced commits have replaced
 	// By file, extents that were not found near their offset; true if found elsewhere.
@@ -262,7 +262,7 @@ func Names(v *meta.FullView, list []pool.OrphanReplica) ([]bool, error) {
 			continue
 		}
 
-		named[i], err = near(v, x)
+		named[i], err = isNamedAtOffset(v, x)
 		if err != nil {
 			return nil, err
 		}
@@ -286,9 +286,9 @@ func Names(v *meta.FullView, list []pool.OrphanReplica) ([]bool, error) {
 	return named, nil
 }
 
-// near reports whether x is shared, or named at the offset that it was written for, as it almost always is. This check
-// is fast.
-func near(v *meta.FullView, x pool.OrphanReplica) (bool, error) {
+// isNamedAtOffset reports whether x is shared, or named at the offset that it was written for, as it almost always is.
+// This check is fast.
+func isNamedAtOffset(v *meta.FullView, x pool.OrphanReplica) (bool, error) {
 	if shared, err := v.Shared(x.Span.Extent); err != nil || len(shared) > 0 {
 		return true, err // other files share it
 	}

@@ -44,7 +44,7 @@ func (r *rig) endSession() {
 	r.t.Helper()
 	r.session++
 	r.fact(state.OpenSession{Peer: r.ids[0], Incarnation: r.session})
-	r.Renew(r.session)
+	r.SetSession(r.session)
 }
 
 func (r *rig) sweeper(i int) *repair.OrphanSweeper {

@@ -22,7 +22,7 @@ func TestCopyThatAPowerCutCouldTakeReplacesNone(t *testing.T) {
 	r.mustWrite(ino, 0, blocks(100, 1))
 	e := r.extents(ino)[0]
 	r.faults[0].Set(faulty.Rule{Method: faulty.Sync, Err: fault.ReadOnly})
-	release := repair.ReleaseOf(e, r.ids[0])
+	release := repair.NewDropRequest(e, r.ids[0])
 	r.gate().Check(ctx, release)
 	if release.Err == nil {
 		t.Error("the gate lets the other copy go")

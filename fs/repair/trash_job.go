@@ -37,5 +37,5 @@ func (j *Jobs) openFiles() map[meta.Ino]bool {
 	for _, s := range sessions {
 		ids = append(ids, s.ID)
 	}
-	return heldIn(j.c.Reports(), ids)
+	return openOrphans(j.c.Reports(), ids)
 }

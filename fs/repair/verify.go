@@ -42,7 +42,7 @@ const verifyInos = 256 // files per view
 // damaged counts the extents that no other peer is known to have.
 func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error) {
 	for after := meta.Ino(0); ; {
-		missing, last, err := s.look(ctx, after)
+		missing, last, err := s.findMissing(ctx, after)
 		if err != nil {
 			return lost, damaged, err
 		}
@@ -54,7 +54,7 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 				only = append(only, m)
 				continue
 			}
-			switch err := withdraw(ctx, s.Propose, s.Self, m); {
+			switch err := withdrawHolder(ctx, s.Propose, s.Self, m); {
 			case err == nil:
 				lost++
 			case errors.Is(err, fault.Conflict):
@@ -81,9 +81,9 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 	}
 }
 
-// look returns the extents that this peer should hold and does not, and the last file it has checked. It checks files
-// that have unsynced commits, or whose commits became stable without this peer.
-func (s *StartupVerifier) look(
+// findMissing returns the extents that this peer should hold and does not, and the last file it has checked. It checks
+// files that have unsynced commits, or whose commits became stable without this peer.
+func (s *StartupVerifier) findMissing(
 	ctx context.Context, after meta.Ino,
 ) (missing []meta.MapEntry, last meta.Ino, err error) {
 	v, err := s.View()
@@ -155,9 +155,9 @@ func hasLost(
 	return !logged, err
 }
 
-// withdraw removes a peer from the locations of ascending pieces of one file. fault.Conflict means that the map has
-// changed meanwhile, and may still name the peer for parts of them.
-func withdraw(
+// withdrawHolder removes a peer from the locations of ascending pieces of one file. fault.Conflict means that the map
+// has changed meanwhile, and may still name the peer for parts of them.
+func withdrawHolder(
 	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), self cluster.PeerID,
 	pieces ...meta.MapEntry,
 ) error {

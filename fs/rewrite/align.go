@@ -15,20 +15,20 @@ import (
 	"dfs/net/cluster"
 )
 
-// Align finds extents whose files name different replicas, and makes the files name the same ones. A replica that no
-// file names any more is then freed. Such extents remain if a leader dies, or balancing is stopped, after one file of a
-// shared extent has moved and before the others have followed.
+// AlignReplicas finds extents whose files name different replicas, and makes the files name the same ones. A replica
+// that no file names any more is then freed. Such extents remain if a leader dies, or balancing is stopped, after one
+// file of a shared extent has moved and before the others have followed.
 //
 // Each file keeps its number of replicas. A file only gets replicas that another file names already. They are synced
-// and read back first, and the op is refused if one of them was freed meanwhile. So Align is safe while a move runs,
-// but it may undo that move.
+// and read back first, and the op is refused if one of them was freed meanwhile. So AlignReplicas is safe while a move
+// runs, but it may undo that move.
 //
-// The given function is called before each batch, and returns an error if Align must end. Align returns how many
-// records it has changed, and how many it could not change.
-func (rw *Rewriter) Align(ctx context.Context, may func() error) (aligned, left int, err error) {
+// The given function is called before each batch, and returns an error if AlignReplicas must end. AlignReplicas returns
+// how many records it has changed, and how many it could not change.
+func (rw *Rewriter) AlignReplicas(ctx context.Context, may func() error) (aligned, left int, err error) {
 	for {
 		models := map[blockstore.ID]targetReplicas{}
-		n, left, err := rw.alignSome(ctx, may, models)
+		n, left, err := rw.alignBatch(ctx, may, models)
 		aligned += n
 		if err != nil || n == 0 || !sharedMax.Full(len(models)) {
 			return aligned, left, err
@@ -36,26 +36,26 @@ func (rw *Rewriter) Align(ctx context.Context, may func() error) (aligned, left 
 	}
 }
 
-// alignSome is Align for as many extents as models has room for.
-func (rw *Rewriter) alignSome(ctx context.Context, may func() error, models map[blockstore.ID]targetReplicas) (
+// alignBatch is AlignReplicas for as many extents as models has room for.
+func (rw *Rewriter) alignBatch(ctx context.Context, may func() error, models map[blockstore.ID]targetReplicas) (
 	aligned, left int, err error,
 ) {
 	members := rw.o.Members()
-	if err := rw.eachShared(ctx, may, func(v *meta.FullView, list []meta.MapEntry) error {
-		return findModels(v, members, list, models)
+	if err := rw.forEachShared(ctx, may, func(v *meta.FullView, list []meta.MapEntry) error {
+		return findTargets(v, members, list, models)
 	}); err != nil || len(models) == 0 {
 		return 0, 0, err
 	}
 
 	var plans []repair.CopyPlan
-	err = rw.eachShared(ctx, may, func(v *meta.FullView, list []meta.MapEntry) error {
-		more, err := rw.alignments(v, members, list, models)
+	err = rw.forEachShared(ctx, may, func(v *meta.FullView, list []meta.MapEntry) error {
+		more, err := rw.planAlignments(v, members, list, models)
 		plans = append(plans, more...)
 		for err == nil && len(plans) > 0 {
 			if err = may(); err != nil {
 				return err
 			}
-			n := repair.BatchOf(plans)
+			n := repair.BatchSize(plans)
 			ok := rw.switchHolders(ctx, plans[:n], "files name different replicas of an extent")
 			aligned = aligned + ok
 			left = left + n - ok
@@ -67,8 +67,8 @@ func (rw *Rewriter) alignSome(ctx context.Context, may func() error, models map[
 	return aligned, left, err
 }
 
-// eachShared calls fn for all replicated extents that several records may name, some at a time.
-func (rw *Rewriter) eachShared(
+// forEachShared calls fn for all replicated extents that several records may name, some at a time.
+func (rw *Rewriter) forEachShared(
 	ctx context.Context, may func() error, fn func(*meta.FullView, []meta.MapEntry) error,
 ) error {
 	var at meta.WalkPosition
@@ -106,9 +106,9 @@ type targetReplicas struct {
 	fill   float64 // sum of the peers' fills
 }
 
-// better reports whether m suits more files than o. If both suit as many, the emptier peers are better, because a move
-// that was interrupted went there.
-func (r targetReplicas) better(o targetReplicas) bool {
+// isBetter reports whether m suits more files than o. If both suit as many, the emptier peers are better, because a
+// move that was interrupted went there.
+func (r targetReplicas) isBetter(o targetReplicas) bool {
 	switch {
 	case r.blocks != o.blocks:
 		return r.blocks > o.blocks
@@ -118,8 +118,8 @@ func (r targetReplicas) better(o targetReplicas) bool {
 	return r.fill < o.fill
 }
 
-// findModels adds the best replicas of those extents in list that have more replicas than a file of theirs names.
-func findModels(
+// findTargets adds the best replicas of those extents in list that have more replicas than a file of theirs names.
+func findTargets(
 	v *meta.FullView, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]targetReplicas,
 ) error {
 	for _, kept := range list {
@@ -135,7 +135,7 @@ func findModels(
 		}
 
 		old, known := models[e.Span.Extent]
-		if !reliable || (known && !m.better(old)) || (!known && sharedMax.Full(len(models))) {
+		if !reliable || (known && !m.isBetter(old)) || (!known && sharedMax.Full(len(models))) {
 			continue
 		}
 
@@ -160,8 +160,8 @@ func holdersOf(shared []meta.PeerBlocks, s blockstore.Span) (ids []cluster.PeerI
 	return ids
 }
 
-// alignments returns the changes that make the records in list name the replicas of their models.
-func (rw *Rewriter) alignments(
+// planAlignments returns the changes that make the records in list name the replicas of their models.
+func (rw *Rewriter) planAlignments(
 	v *meta.FullView, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]targetReplicas,
 ) (plans []repair.CopyPlan, err error) {
 	judge := placement.JudgeOf(members)

@@ -9,9 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-// replicaAligner frees the replicas that an interrupted move of a shared extent has left, see Rewriter.Align. That is a
-// walk over all extents, so there is one for each new leader, and one after each change that may leave such replicas:
-// a run of balancing, or the deletion of surplus copies.
+// replicaAligner frees the replicas that an interrupted move of a shared extent has left, see Rewriter.AlignReplicas.
+// That is a walk over all extents, so there is one for each new leader, and one after each change that may leave such
+// replicas: a run of balancing, or the deletion of surplus copies.
 type replicaAligner struct {
 	log   *slog.Logger
 	align func(ctx context.Context, may func() error) (aligned, left int, err error)

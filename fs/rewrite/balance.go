@@ -72,8 +72,8 @@ func (s *SharedMoves) end(m *replicaMove) {
 // sharedMax is how many shared extents move before their other names must follow.
 var sharedMax = caps.New("shared extents that move", 1<<18, 3)
 
-// follows returns the move that another name of an extent has made, if kept can do the same.
-func (s *SharedMoves) follows(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) {
+// priorMove returns the move that another name of an extent has made, if kept can do the same.
+func (s *SharedMoves) priorMove(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) {
 	m := s.moved[kept.Extent.Span.Extent]
 	if m == nil || kept.Ino == meta.Striped {
 		return from, to, false
@@ -149,7 +149,7 @@ func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
 				bytes += moves[n].item.Bytes
 			}
 
-			rw.moveSome(ctx, o, moves[:n])
+			rw.moveBatch(ctx, o, moves[:n])
 			moves = moves[n:]
 		}
 	}
@@ -181,7 +181,7 @@ func (rw *Rewriter) chooseMoves(
 	for _, kept := range list {
 		m := &replicaMove{CopyPlan: repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: kept.Ino,
 			Extent: kept.Extent}}}
-		m.from, m.to, m.follows = o.Shared.follows(kept)
+		m.from, m.to, m.follows = o.Shared.priorMove(kept)
 		if m.follows {
 			moves = append(moves, m)
 			continue
@@ -190,7 +190,7 @@ func (rw *Rewriter) chooseMoves(
 		if p == nil {
 			continue
 		}
-		m.item, err = movable(v, kept)
+		m.item, err = balanceExtentOf(v, kept)
 		if err != nil {
 			return nil, at, false, err
 		}
@@ -209,7 +209,7 @@ func (rw *Rewriter) chooseMoves(
 			continue
 		}
 
-		if ok, err = rw.whole(v, &around, o, m); err != nil {
+		if ok, err = rw.canMove(v, &around, o, m); err != nil {
 			return nil, at, false, err
 		}
 		if !ok {
@@ -235,8 +235,8 @@ func (rw *Rewriter) chooseMoves(
 	return moves, next, done, nil
 }
 
-// movable returns an extent as a plan wants it.
-func movable(v *meta.FullView, kept meta.MapEntry) (balance.Extent, error) {
+// balanceExtentOf returns an extent as a plan wants it.
+func balanceExtentOf(v *meta.FullView, kept meta.MapEntry) (balance.Extent, error) {
 	e := kept.Extent
 	item := balance.Extent{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if kept.Ino == meta.Striped {
@@ -251,10 +251,10 @@ func movable(v *meta.FullView, kept meta.MapEntry) (balance.Extent, error) {
 	return item, err
 }
 
-// whole reports whether a record of the map can be moved. A store accepts only whole extents, and each extent only
+// canMove reports whether a record of the map can be moved. A store accepts only whole extents, and each extent only
 // once. So the record must cover its whole extent, and the new peer must never have had a part of that extent for other
 // records. A file in a pack that has no clones also counts as whole, because the move writes it as a new extent.
-func (rw *Rewriter) whole(
+func (rw *Rewriter) canMove(
 	v *meta.FullView, around *repair.PieceCounts, o BalanceOptions, m *replicaMove,
 ) (bool, error) {
 	if m.Ino == meta.Striped {
@@ -267,7 +267,7 @@ func (rw *Rewriter) whole(
 	}
 
 	shared, err := v.Shared(m.Extent.Span.Extent)
-	if err == nil && len(shared) > 0 && !m.CopyPlan.Whole(shared) {
+	if err == nil && len(shared) > 0 && !m.CopyPlan.CoversExtent(shared) {
 		m.packed, err = v.AloneInPack(m.Extent)
 		if m.packed && err == nil {
 			m.file, err = v.Stat(m.Ino)
@@ -276,7 +276,7 @@ func (rw *Rewriter) whole(
 	}
 
 	m.shared = len(shared) > 0
-	if err != nil || !m.CopyPlan.Whole(shared) || slices.Contains(repair.PeersOf(shared), m.to) {
+	if err != nil || !m.CopyPlan.CoversExtent(shared) || slices.Contains(repair.PeersOf(shared), m.to) {
 		return false, err
 	}
 	return !m.shared || o.Shared.begin(m.Extent.Span.Extent), nil
@@ -300,29 +300,29 @@ func (rw *Rewriter) noteDropping(v *meta.FullView, moves []*replicaMove) error {
 	return nil
 }
 
-// moveSome carries out moves. An extent whose move fails stays where it is.
-func (rw *Rewriter) moveSome(ctx context.Context, o BalanceOptions, moves []*replicaMove) {
+// moveBatch carries out moves. An extent whose move fails stays where it is.
+func (rw *Rewriter) moveBatch(ctx context.Context, o BalanceOptions, moves []*replicaMove) {
 	size := func(i int) int64 { return moves[i].item.Bytes }
-	repair.EachCopy(len(moves), size, func(i int) {
+	repair.ForEachSized(len(moves), size, func(i int) {
 		if !moves[i].follows {
-			moves[i].Err = rw.copyOver(ctx, moves[i])
+			moves[i].Err = rw.copyToNewPeer(ctx, moves[i])
 		}
 	})
 
 	members := rw.o.Members()
-	rw.repairer.Check(ctx, len(moves), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
+	rw.repairer.CheckDrops(ctx, len(moves), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 		m := moves[i]
 		if m.packed {
 			return &m.CopyPlan, nil
 		}
 		going := []cluster.PeerID{m.from}
-		stay := append(repair.Present(members, repair.Without(m.Extent.Holders(), going)), m.to)
+		stay := append(repair.AvailablePeers(members, repair.Without(m.Extent.Holders(), going)), m.to)
 		return &m.CopyPlan, []*repair.DropRequest{{Extent: m.Extent, Going: going, Stay: stay}}
 	})
 
-	repair.EachCopy(len(moves), size, func(i int) {
+	repair.ForEachSized(len(moves), size, func(i int) {
 		if m := moves[i]; m.Err == nil {
-			m.Err = rw.handOver(ctx, m)
+			m.Err = rw.commitMove(ctx, m)
 		}
 	})
 
@@ -345,8 +345,8 @@ func (rw *Rewriter) moveSome(ctx context.Context, o BalanceOptions, moves []*rep
 	}
 }
 
-// copyOver copies the extent of m to its new peer.
-func (rw *Rewriter) copyOver(ctx context.Context, m *replicaMove) error {
+// copyToNewPeer copies the extent of m to its new peer.
+func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
 	if err := rw.moving.Wait(ctx, m.item.Bytes); err != nil {
 		return err
 	}
@@ -361,8 +361,8 @@ func (rw *Rewriter) copyOver(ctx context.Context, m *replicaMove) error {
 	return rw.o.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
 
-// handOver names the new peer instead of the old one.
-func (rw *Rewriter) handOver(ctx context.Context, m *replicaMove) error {
+// commitMove names the new peer instead of the old one.
+func (rw *Rewriter) commitMove(ctx context.Context, m *replicaMove) error {
 	e := m.Extent
 	if m.packed {
 		return rw.repairer.Replace(ctx, &m.CopyPlan,

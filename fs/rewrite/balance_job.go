@@ -57,17 +57,17 @@ func (b *balancer) step(ctx context.Context) (job.StepResult, error) {
 	switch {
 	case err != nil:
 	case known.IsRunning():
-		err = b.goOn(ctx, known)
+		err = b.continueRun(ctx, known)
 	case known.Held:
 		b.watch.Reset()
-	case known.Wanted || b.due(known):
-		err = b.begin(ctx)
+	case known.Wanted || b.isDue(known):
+		err = b.beginRun(ctx)
 	}
 	return job.More, err
 }
 
 // Balancing returns the present or last run.
-func (j *Jobs) Balancing() (state.BalanceStatus, error) { return fact(j, state.View.Balancing) }
+func (j *Jobs) Balancing() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) }
 
 // StartBalancing asks the leader for a run, unless one goes on.
 func (j *Jobs) StartBalancing(ctx context.Context) error {
@@ -83,8 +83,8 @@ func (j *Jobs) StopBalancing(ctx context.Context) error {
 	return j.record(ctx, state.SetBalancing{Mask: state.SetWanted, BalanceStatus: state.BalanceStatus{Held: true}})
 }
 
-// note records the leader's progress in the log.
-func (b *balancer) note(ctx context.Context, run state.BalanceStatus) error {
+// recordRun records the leader's progress in the log.
+func (b *balancer) recordRun(ctx context.Context, run state.BalanceStatus) error {
 	return b.record(ctx, state.SetBalancing{Mask: state.SetRun, BalanceStatus: run})
 }
 
@@ -117,35 +117,35 @@ func (j *Jobs) Peers() cluster.View {
 	return v
 }
 
-// due reports whether balancing must begin automatically. It does not begin while members join or leave, because their
-// data may move anyway.
-func (b *balancer) due(known state.BalanceStatus) bool {
+// isDue reports whether balancing must begin automatically. It does not begin while members join or leave, because
+// their data may move anyway.
+func (b *balancer) isDue(known state.BalanceStatus) bool {
 	rest := float64(known.Rest) / 1000
 	if !b.watch.Observe(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.calm) {
 		return false
 	}
 
 	b.watch.Reset() // the checks below count in the state, so they are not made every second
-	if b.o.Repair.Due() || !b.settled() {
+	if b.o.Repair.RepairDue() || !b.isSettled() {
 		return false
 	}
 	plan, err := b.BalancePlan()
 	return err == nil && plan.Spread() >= balance.StartSpread
 }
 
-// settled reports whether all members are present or declared dead, and no surplus replicas remain to be deleted.
-func (b *balancer) settled() bool {
+// isSettled reports whether all members are present or declared dead, and no surplus replicas remain to be deleted.
+func (b *balancer) isSettled() bool {
 	members := b.rw.o.Members()
 	for _, p := range members.Peers {
 		if p.Seen == cluster.Dead && p.State != cluster.Dead && !p.NoStore && !members.Far(p.ID) {
 			return false
 		}
 	}
-	any, err := b.hasSurplus(repair.Drained(members))
+	any, err := b.hasSurplus(repair.DrainedPeers(members))
 	return err == nil && !any
 }
 
-func (b *balancer) begin(ctx context.Context) error {
+func (b *balancer) beginRun(ctx context.Context) error {
 	plan, err := b.BalancePlan()
 	if err != nil {
 		return err
@@ -158,12 +158,13 @@ func (b *balancer) begin(ctx context.Context) error {
 		b.o.Event("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
 			100*plan.Spread(), cluster.FormatBytes(run.Left)))
 	}
-	return b.note(ctx, run)
+	return b.recordRun(ctx, run)
 }
 
-// goOn does the next walk of a run, or ends the run.
-func (b *balancer) goOn(ctx context.Context, run state.BalanceStatus) error {
-	if since := time.Since(b.walked); b.walks > 0 && since < balanceSettle && (since < b.calm || !b.reported()) {
+// continueRun does the next walk of a run, or ends the run.
+func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) error {
+	if since := time.Since(b.walked); b.walks > 0 && since < balanceSettle &&
+		(since < b.calm || !b.amountsAreCurrent()) {
 		return nil
 	}
 
@@ -176,20 +177,20 @@ func (b *balancer) goOn(ctx context.Context, run state.BalanceStatus) error {
 		b.shared = SharedMoves{}
 	}
 
-	walk := BalanceOptions{Plan: plan, Shared: &b.shared, Go: b.mayGoOn}
+	walk := BalanceOptions{Plan: plan, Shared: &b.shared, Go: b.awaitRepair}
 	switch {
 	case run.Held:
-		return b.end(ctx, run, apart, "somebody has stopped it")
+		return b.endRun(ctx, run, apart, "somebody has stopped it")
 	case b.walks > 0 && b.shared.Unfinished(): // the plan is correct only after these moves
 		walk.Plan = nil
 	case apart <= balance.StopSpread:
-		return b.end(ctx, run, apart, "")
+		return b.endRun(ctx, run, apart, "")
 	case b.walks > 0 && !b.moved:
-		return b.end(ctx, run, apart,
+		return b.endRun(ctx, run, apart,
 			"nothing more can move: copies stay on different machines and in different zones, "+
 				"and a tenth of each peer stays free")
 	case b.walks >= balanceWalks:
-		return b.end(ctx, run, apart, "programs write faster than data can move")
+		return b.endRun(ctx, run, apart, "programs write faster than data can move")
 	}
 
 	b.moved = false
@@ -198,7 +199,7 @@ func (b *balancer) goOn(ctx context.Context, run state.BalanceStatus) error {
 	left := plan.BytesLeft() + run.Moved
 	note := func() error {
 		run.Left = max(0, left-run.Moved)
-		return b.note(ctx, run)
+		return b.recordRun(ctx, run)
 	}
 	report := job.Reporter(balanceReport, note)
 
@@ -223,8 +224,9 @@ func (b *balancer) goOn(ctx context.Context, run state.BalanceStatus) error {
 	return note()
 }
 
-// reported reports whether the amounts of all peers include the last walk. A plan from older ones would move too much.
-func (b *balancer) reported() bool {
+// amountsAreCurrent reports whether the amounts of all peers include the last walk. A plan from older ones would move
+// too much.
+func (b *balancer) amountsAreCurrent() bool {
 	now := b.Peers()
 	for id, gained := range b.gained {
 		was := b.before.Find(id)
@@ -239,8 +241,8 @@ func (b *balancer) reported() bool {
 	return true
 }
 
-// mayGoOn returns when nothing needs repair. It returns an error if a user has stopped balancing.
-func (b *balancer) mayGoOn(ctx context.Context) error {
+// awaitRepair returns when nothing needs repair. It returns an error if a user has stopped balancing.
+func (b *balancer) awaitRepair(ctx context.Context) error {
 	for {
 		known, err := b.Balancing()
 		switch {
@@ -248,7 +250,7 @@ func (b *balancer) mayGoOn(ctx context.Context) error {
 			return err
 		case known.Held:
 			return fault.New("balance", fault.Canceled, "it was stopped")
-		case !b.o.Repair.Due():
+		case !b.o.Repair.RepairDue():
 			return ctx.Err()
 		}
 		if !clock.Sleep(ctx, balanceLook) {
@@ -257,12 +259,12 @@ func (b *balancer) mayGoOn(ctx context.Context) error {
 	}
 }
 
-func (b *balancer) end(ctx context.Context, run state.BalanceStatus, apart float64, why string) error {
+func (b *balancer) endRun(ctx context.Context, run state.BalanceStatus, apart float64, why string) error {
 	run.Ended = time.Now().UnixNano()
 	run.Left = 0
 	run.Rest = int64(1000 * apart)
 	run.Note = why
-	if err := b.note(ctx, run); err != nil {
+	if err := b.recordRun(ctx, run); err != nil {
 		return err
 	}
 

@@ -77,12 +77,12 @@ func (rw *Rewriter) Convert(ctx context.Context, o ConvertOptions) (done Convert
 	c := conversionRun{Rewriter: rw, o: o, shared: map[blockstore.Span][]meta.ConvertiblePiece{}}
 	c.rate.Limit = o.Rate
 	if o.Files != nil {
-		err = c.files(ctx)
+		err = c.convertFiles(ctx)
 	} else {
-		err = c.all(ctx)
+		err = c.convertAll(ctx)
 	}
 	if err == nil {
-		err = c.rest(ctx)
+		err = c.flushRemainder(ctx)
 	}
 	err = cmp.Or(err, c.awaitStripes(ctx, 0))
 	return c.done, err
@@ -101,7 +101,7 @@ type conversionRun struct {
 	done      ConvertResult
 }
 
-func (c *conversionRun) all(ctx context.Context) error {
+func (c *conversionRun) convertAll(ctx context.Context) error {
 	changes := cmp.Or(c.o.Changes, new(ChangedPlaces))
 	v, err := c.Rewriter.o.View()
 	if err != nil {
@@ -114,7 +114,7 @@ func (c *conversionRun) all(ctx context.Context) error {
 	}
 
 	todo, everything := changes.takeFiles(usage.Extents)
-	err = walk(ctx, c.Rewriter,
+	err = walkExtents(ctx, c.Rewriter,
 		func(v *meta.FullView, at meta.WalkPosition) (meta.ConversionWork, meta.WalkPosition, bool, error) {
 			if everything {
 				return v.ToConvert(at, stripeLook, c.o.Before)
@@ -124,7 +124,7 @@ func (c *conversionRun) all(ctx context.Context) error {
 			for _, ino := range found.Files {
 				changes.files.Add(ino) // until a walk finds nothing left in it
 			}
-			return c.add(ctx, found)
+			return c.convertFound(ctx, found)
 		})
 
 	if err != nil && everything {
@@ -137,7 +137,7 @@ func (c *conversionRun) all(ctx context.Context) error {
 	return err
 }
 
-func (c *conversionRun) files(ctx context.Context) error {
+func (c *conversionRun) convertFiles(ctx context.Context) error {
 	for _, ino := range c.o.Files {
 		v, err := c.Rewriter.o.View()
 		if err != nil {
@@ -151,7 +151,7 @@ func (c *conversionRun) files(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := c.add(ctx, found); err != nil {
+		if err := c.convertFound(ctx, found); err != nil {
 			return err
 		}
 		if err := c.thinFile(ctx, ino); err != nil {
@@ -178,14 +178,14 @@ func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
 	members := c.Rewriter.o.Members()
 	var plans []repair.CopyPlan
 	for _, s := range surplus {
-		plans = append(plans, c.thinning(members, s, file))
+		plans = append(plans, c.planThinning(members, s, file))
 	}
 	c.switchHolders(ctx, plans, "surplus copies are left to the leader")
 	return cmp.Or(err, ctx.Err())
 }
 
-// add converts pieces that were found in a view, except for those that wait for others of the same stripe.
-func (c *conversionRun) add(ctx context.Context, found meta.ConversionWork) error {
+// convertFound converts pieces that were found in a view, except for those that wait for others of the same stripe.
+func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionWork) error {
 	c.done.Young = c.done.Young || found.Young
 	c.done.Plain = c.done.Plain || found.Plain
 
@@ -210,11 +210,11 @@ func (c *conversionRun) add(ctx context.Context, found meta.ConversionWork) erro
 		}
 		list := []meta.ConvertiblePiece{u}
 		if u.Names > 1 {
-			if list = c.sharing(u); list == nil {
+			if list = c.collectSharers(u); list == nil {
 				continue
 			}
 		}
-		if err := c.put(ctx, list); err != nil {
+		if err := c.addToStripe(ctx, list); err != nil {
 			return err
 		}
 	}
@@ -225,9 +225,9 @@ func (c *conversionRun) add(ctx context.Context, found meta.ConversionWork) erro
 	return c.addSmall(ctx, found)
 }
 
-// sharing returns u and all other pieces that name the same blocks, once all of them were seen. Then they can name the
-// same blocks of a stripe. If they have different layouts, they are not converted.
-func (c *conversionRun) sharing(u meta.ConvertiblePiece) []meta.ConvertiblePiece {
+// collectSharers returns u and all other pieces that name the same blocks, once all of them were seen. Then they can
+// name the same blocks of a stripe. If they have different layouts, they are not converted.
+func (c *conversionRun) collectSharers(u meta.ConvertiblePiece) []meta.ConvertiblePiece {
 	if c.shared[u.Extent.Span] == nil && c.covers(u.Extent.Span) && sharedMost.Full(len(c.shared)) {
 		later := slices.SortedFunc(maps.Keys(c.shared), compareSpans)[len(c.shared)*3/4:]
 		for _, s := range later {
@@ -264,8 +264,8 @@ func compareSpans(a, b blockstore.Span) int {
 	return cmp.Or(bytes.Compare(a.Extent[:], b.Extent[:]), cmp.Compare(a.First, b.First), cmp.Compare(a.Count, b.Count))
 }
 
-// put adds pieces with the same blocks to a stripe, and makes the one before if it is full.
-func (c *conversionRun) put(ctx context.Context, list []meta.ConvertiblePiece) error {
+// addToStripe adds pieces with the same blocks to a stripe, and makes the one before if it is full.
+func (c *conversionRun) addToStripe(ctx context.Context, list []meta.ConvertiblePiece) error {
 	full, any := c.collector.Put(list[0].Layout, list[0].Extent.Span.Count, list...)
 	if !any {
 		return nil
@@ -277,7 +277,7 @@ func (c *conversionRun) put(ctx context.Context, list []meta.ConvertiblePiece) e
 func (c *conversionRun) replicate(ctx context.Context, list []meta.ConvertiblePiece) error {
 	plans := make([]repair.CopyPlan, len(list))
 	view := c.Rewriter.o.Members()
-	members := counted(&view)
+	members := countNearMembers(&view)
 	for i, u := range list {
 		want := placement.TargetCopies(u.Layout, members)
 		plans[i].UnderReplicated = meta.UnderReplicated{Ino: u.Ino, Extent: u.Extent}
@@ -286,8 +286,8 @@ func (c *conversionRun) replicate(ctx context.Context, list []meta.ConvertiblePi
 	}
 
 	for len(plans) > 0 && ctx.Err() == nil {
-		n := repair.BatchOf(plans)
-		c.repairer.RaiseSome(ctx, plans[:n])
+		n := repair.BatchSize(plans)
+		c.repairer.RestoreBatch(ctx, plans[:n])
 		for _, p := range plans[:n] {
 			switch {
 			case p.Err == nil:
@@ -303,8 +303,8 @@ func (c *conversionRun) replicate(ctx context.Context, list []meta.ConvertiblePi
 	return ctx.Err()
 }
 
-// rest makes the remaining packs and stripes that are worth it.
-func (c *conversionRun) rest(ctx context.Context) error {
+// flushRemainder makes the remaining packs and stripes that are worth it.
+func (c *conversionRun) flushRemainder(ctx context.Context) error {
 	if err := c.packRemainder(ctx); err != nil {
 		return err
 	}
@@ -400,7 +400,7 @@ func (rw *Rewriter) readPieces(
 
 	errs := make([]error, len(distinct))
 	size := func(i int) int64 { return pieces[distinct[i]].Extent.Span.Bytes() }
-	repair.EachCopy(len(distinct), size, func(i int) {
+	repair.ForEachSized(len(distinct), size, func(i int) {
 		u := pieces[distinct[i]]
 		from := int64(places[i]) * blockstore.Size
 		dst := data[from : from+size(i)]

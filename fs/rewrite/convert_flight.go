@@ -46,7 +46,7 @@ func (c *conversionRun) beginStripe(ctx context.Context, load striping.PendingSt
 
 	relieved, err := c.findRoom(load)
 	if err != nil {
-		return c.count(f, err)
+		return c.recordStripe(f, err)
 	}
 	if err := c.rate.Wait(ctx, int64(load.Blocks)*blockstore.Size); err != nil {
 		return err
@@ -76,13 +76,13 @@ func (c *conversionRun) awaitStripes(ctx context.Context, bytes int64) (err erro
 		f := c.flights[0]
 		c.flights = c.flights[1:]
 		c.flying = c.flying - f.bytes
-		err = cmp.Or(err, c.count(f, <-f.done))
+		err = cmp.Or(err, c.recordStripe(f, <-f.done))
 	}
 	return cmp.Or(ctx.Err(), err)
 }
 
-// count adds the outcome of a stripe to the result. It returns err if the next stripe would fail, too.
-func (c *conversionRun) count(f *stripeInFlight, err error) error {
+// recordStripe adds the outcome of a stripe to the result. It returns err if the next stripe would fail, too.
+func (c *conversionRun) recordStripe(f *stripeInFlight, err error) error {
 	if err == nil {
 		c.done.Bytes += f.packed
 		c.done.Stripes++

@@ -52,9 +52,9 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 	for room, again := (roomBackoff{}), true; again; {
 		sum := done
 		done, err = j.rw.Convert(ctx,
-			ConvertOptions{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs(), Changes: &j.Changes,
+			ConvertOptions{Before: began.Add(-calm), Rate: convertRate, Pack: j.canPack(), Changes: &j.Changes,
 				From: *from})
-		again = room.again(ctx, done, errors.Join(err, done.Err))
+		again = room.awaitRetry(ctx, done, errors.Join(err, done.Err))
 		done.Bytes = done.Bytes + sum.Bytes
 		done.Stripes = done.Stripes + sum.Stripes
 		done.Packed = done.Packed + sum.Packed
@@ -82,8 +82,8 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 	return job.Done, nil
 }
 
-// packs reports whether all members know packs of small files.
-func (j *Jobs) packs() bool { return j.o.Levels.Level() >= level.Packs }
+// canPack reports whether all members know packs of small files.
+func (j *Jobs) canPack() bool { return j.o.Levels.Level() >= level.Packs }
 
 // ConvertStatus is the progress of a conversion that a user has asked for.
 type ConvertStatus struct {
@@ -102,8 +102,8 @@ type convertRequest struct {
 	files         []meta.Ino
 }
 
-// Request begins to convert the files of a directory on this peer, unless too many requests wait.
-func (j *Jobs) Request(path string, files []meta.Ino) (ConvertStatus, error) {
+// RequestConversion begins to convert the files of a directory on this peer, unless too many requests wait.
+func (j *Jobs) RequestConversion(path string, files []meta.Ino) (ConvertStatus, error) {
 	begun := ConvertStatus{Path: path, Running: true, Files: len(files)}
 	r := &convertRequest{begun, files}
 	select {
@@ -121,8 +121,8 @@ func (j *Jobs) Request(path string, files []meta.Ino) (ConvertStatus, error) {
 	return begun, nil
 }
 
-// Requested returns the progress of a directory's last request.
-func (j *Jobs) Requested(path string) (ConvertStatus, error) {
+// ConversionStatus returns the progress of a directory's last request.
+func (j *Jobs) ConversionStatus(path string) (ConvertStatus, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for i := len(j.requests) - 1; i >= 0; i-- {
@@ -154,7 +154,7 @@ func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 	var from blockstore.Span
 	for idle := 0; ; idle++ {
 		done, err := j.rw.Convert(ctx,
-			ConvertOptions{Before: before, Rate: requestRate, Files: r.files, Pack: j.packs(), From: from})
+			ConvertOptions{Before: before, Rate: requestRate, Files: r.files, Pack: j.canPack(), From: from})
 		err = errors.Join(err, done.Err)
 
 		more := done.Young || done.Left+done.Recount+done.Lacking > 0
@@ -168,7 +168,7 @@ func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 		}
 
 		lacking = done.Lacking
-		full := !room.again(ctx, done, err) && errors.Is(err, fault.NoSpace)
+		full := !room.awaitRetry(ctx, done, err) && errors.Is(err, fault.NoSpace)
 		hopeless := full || errors.Is(err, fault.Unsupported) || idle >= convertTries
 
 		j.mu.Lock()

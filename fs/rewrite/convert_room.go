@@ -64,8 +64,8 @@ const roomTries = 7
 // their stores, and report that.
 type roomBackoff struct{ left int }
 
-// again takes the result of an attempt. If another one may find more room, it pauses and returns true.
-func (r *roomBackoff) again(ctx context.Context, done ConvertResult, err error) bool {
+// awaitRetry takes the result of an attempt. If another one may find more room, it pauses and returns true.
+func (r *roomBackoff) awaitRetry(ctx context.Context, done ConvertResult, err error) bool {
 	if done.Stripes > 0 {
 		r.left = roomTries
 	}

@@ -56,7 +56,7 @@ func (rw *Rewriter) Defragment(
 		return v.FragmentedWindows(at, crowdLook, crowdMin)
 	}
 
-	err = walk(ctx, rw, find, func(list []meta.FragmentedWindow) error {
+	err = walkExtents(ctx, rw, find, func(list []meta.FragmentedWindow) error {
 		for _, c := range list {
 			if rw.setAside(changes, c.Ino) {
 				continue
@@ -67,7 +67,7 @@ func (rw *Rewriter) Defragment(
 				continue
 			}
 
-			n, tried, err := rw.gatherAll(ctx, c.Ino, c.Off)
+			n, tried, err := rw.defragWindow(ctx, c.Ino, c.Off)
 			if err != nil || tried > 0 || rw.mayGain(c.Ino, c.Off) {
 				changes.windows.Add(fileWindow{c.Ino, c.Off})
 			}
@@ -90,7 +90,7 @@ func (rw *Rewriter) Defragment(
 
 // setAside reports whether a file is removed, and then remembers it for noteRestored.
 func (rw *Rewriter) setAside(changes *ChangedPlaces, ino meta.Ino) bool {
-	if file, err := rw.stat(ino); err != nil || !removed(&file) {
+	if file, err := rw.stat(ino); err != nil || !isRemoved(&file) {
 		return false
 	}
 	if changes.aside == nil {
@@ -126,13 +126,13 @@ func (rw *Rewriter) stat(ino meta.Ino) (meta.Inode, error) {
 // rewritten bytes. Parts that change meanwhile are not rewritten; the error is then fault.Conflict. It is safe for
 // concurrent use.
 func (rw *Rewriter) DefragmentWindow(ctx context.Context, ino meta.Ino, off int64) (bytes int64, err error) {
-	bytes, _, err = rw.gatherAll(ctx, ino, off)
+	bytes, _, err = rw.defragWindow(ctx, ino, off)
 	return bytes, err
 }
 
-// gatherAll is DefragmentWindow. It also returns the number of bytes that it tried to rewrite. It yields to programs
+// defragWindow is DefragmentWindow. It also returns the number of bytes that it tried to rewrite. It yields to programs
 // only at the end, because they may overwrite the pieces that it has listed.
-func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (bytes, tried int64, err error) {
+func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (bytes, tried int64, err error) {
 	select {
 	case rw.gathering <- struct{}{}:
 		defer func() { <-rw.gathering }()
@@ -141,10 +141,10 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 	}
 
 	began := time.Now()
-	w, todo, err := rw.crowded(ino, off)
+	w, todo, err := rw.findStretches(ino, off)
 	if err == nil && len(todo) > 0 && w.file.DelegatedTo != 0 {
 		if err = rw.repairer.Recall(ctx, w.file); err == nil {
-			w, todo, err = rw.crowded(ino, off) // including the flushed bytes
+			w, todo, err = rw.findStretches(ino, off) // including the flushed bytes
 		}
 	}
 	if err != nil {
@@ -155,7 +155,7 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 		s := todo[0]
 		todo = todo[1:]
 		tried += s.old.Bytes()
-		e := rw.gather(ctx, w.file, s)
+		e := rw.rewriteStretch(ctx, w.file, s)
 		switch {
 		case e == nil:
 			bytes += s.old.Bytes()
@@ -174,9 +174,9 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 	return bytes, tried, errors.Join(err, rw.courtesy.Yield(ctx, began))
 }
 
-// crowded returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for which
-// there are too few peers, or too little room.
-func (rw *Rewriter) crowded(ino meta.Ino, off int64) (w defragWindow, todo []defragStretch, err error) {
+// findStretches returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for
+// which there are too few peers, or too little room.
+func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo []defragStretch, err error) {
 	v, err := rw.o.View()
 	if err != nil {
 		return w, nil, err
@@ -196,11 +196,12 @@ func (rw *Rewriter) crowded(ino meta.Ino, off int64) (w defragWindow, todo []def
 	members := placement.SpareMaintenance(rw.o.Members())
 	for _, run := range w.stretchesBetween(cuts) {
 		s := defragStretch{old: run}
-		s.price, err = w.priceOf(v, run)
+		s.price, err = w.costOf(v, run)
 		if err != nil {
 			return w, nil, err
 		}
-		picked, _, err := policy.Pick(members, placement.TargetCopies(layout, counted(&members)), layout.Unit(), nil)
+		picked, _, err := policy.Pick(members, placement.TargetCopies(layout, countNearMembers(&members)),
+			layout.Unit(), nil)
 		far, away := rw.repairer.FarHolders(layout, run)
 		peers := append(picked, far...)
 		if err == nil && away == nil && mayReplace(members, layout, run, peers) && s.fits(members, peers) {
@@ -219,28 +220,28 @@ func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
 	}
 	defer v.Close()
 	w, err := readWindow(v, ino, off)
-	return err != nil || removed(&w.file) || len(w.stretches(w.pieces)) > 0
+	return err != nil || isRemoved(&w.file) || len(w.stretches(w.pieces)) > 0
 }
 
-// gather rewrites one stretch.
-func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s defragStretch) error {
+// rewriteStretch rewrites one stretch.
+func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defragStretch) error {
 	old := s.old
 	before := rw.o.Members()
 	data := make([]byte, old.Bytes())
-	if err := rw.readAll(ctx, old, data); err != nil {
+	if err := rw.readAdjacent(ctx, old, data); err != nil {
 		return err
 	}
 
 	note := blockstore.ExtentOwner{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
 		Time: int64(file.Mtime)}
 	since := rw.o.Pool.RestartMark()
-	pieces, err := rw.writeInstead(ctx, old, data, note, file.Layout)
+	pieces, err := rw.writeReplacement(ctx, old, data, note, file.Layout)
 	if err != nil {
 		return err
 	}
 
 	var p repair.CopyPlan
-	p.Written(note.Session, pieces, old[0].Off, old[len(old)-1].Tail)
+	p.AddWritten(note.Session, pieces, old[0].Off, old[len(old)-1].Tail)
 	members := rw.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
@@ -263,8 +264,8 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s defragStretch
 	return rw.repairer.Replace(ctx, &p, meta.ReplaceExtents{Ino: file.Ino, Old: old, New: p.Next})
 }
 
-// writeInstead writes the extents that are to replace old, also to the far peers that have any of it.
-func (rw *Rewriter) writeInstead(
+// writeReplacement writes the extents that are to replace old, also to the far peers that have any of it.
+func (rw *Rewriter) writeReplacement(
 	ctx context.Context, old extent.Map, data []byte, note blockstore.ExtentOwner, w placement.Layout,
 ) ([]pool.WrittenExtent, error) {
 	far, err := rw.repairer.FarHolders(w, old)
@@ -278,8 +279,8 @@ func (rw *Rewriter) writeInstead(
 	return pieces, rw.repairer.CopyFar(ctx, pieces, note, far)
 }
 
-// counted returns the number of near members whose replicas count.
-func counted(v *cluster.View) (members int) {
+// countNearMembers returns the number of near members whose replicas count.
+func countNearMembers(v *cluster.View) (members int) {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() && !v.Far(p.ID) {
 			members++
@@ -288,13 +289,13 @@ func counted(v *cluster.View) (members int) {
 	return members
 }
 
-// readAll reads adjacent pieces into data. It stops at the first error: if the pieces were replaced meanwhile, each
-// further read would make the holders search their maps for a lost replica.
-func (rw *Rewriter) readAll(ctx context.Context, m extent.Map, data []byte) error {
+// readAdjacent reads adjacent pieces into data. It stops at the first error: if the pieces were replaced meanwhile,
+// each further read would make the holders search their maps for a lost replica.
+func (rw *Rewriter) readAdjacent(ctx context.Context, m extent.Map, data []byte) error {
 	m = m.Joined()
 	errs := make([]error, len(m))
 	var failed atomic.Bool
-	repair.Each(len(m), func(i int) {
+	repair.ForEach(len(m), func(i int) {
 		if failed.Load() {
 			return
 		}

@@ -37,8 +37,8 @@ func (j *Jobs) defragJob() job.Job {
 // Defragmented returns the number of bytes that this peer has defragmented.
 func (j *Jobs) Defragmented() int64 { return j.defragmented.Load() }
 
-// Fragmented queues a window that this peer's mount has written in many pieces. It never blocks.
-func (j *Jobs) Fragmented(ino meta.Ino, off int64) {
+// QueueFragmented queues a window that this peer's mount has written in many pieces. It never blocks.
+func (j *Jobs) QueueFragmented(ino meta.Ino, off int64) {
 	select {
 	case j.fragmented <- fileWindow{ino, off}:
 	default:

@@ -27,7 +27,7 @@ type defragWindow struct {
 // readWindow returns the window at off. That of a removed file has no pieces.
 func readWindow(v *meta.FullView, ino meta.Ino, off int64) (w defragWindow, err error) {
 	w.file, err = v.Stat(ino)
-	if err != nil || removed(&w.file) {
+	if err != nil || isRemoved(&w.file) {
 		return w, err
 	}
 	all, err := v.Extents(ino, off, meta.WindowBytes)
@@ -41,10 +41,10 @@ func readWindow(v *meta.FullView, ino meta.Ino, off int64) (w defragWindow, err 
 	return w, err
 }
 
-// removed reports whether a file has lost its last name, and has not been written since.
-func removed(file *meta.Inode) bool { return file.Nlink == 0 && file.DataGen < file.Changed }
+// isRemoved reports whether a file has lost its last name, and has not been written since.
+func isRemoved(file *meta.Inode) bool { return file.Nlink == 0 && file.DataGen < file.Changed }
 
-func (w *defragWindow) seamAt(off int64) bool {
+func (w *defragWindow) hasSeamAt(off int64) bool {
 	_, is := slices.BinarySearch(w.seams, off)
 	return is
 }
@@ -58,7 +58,7 @@ func (w *defragWindow) stretches(m extent.Map) (list []extent.Map) {
 		n := 1
 		pieces := int64(1)
 		for ; n < len(m) && n < oldMax && m[n-1].End() == m[n].Off && m[n-1].Tail == 0; n++ {
-			if !m[n].Continues(m[n-1]) || !w.seamAt(m[n].Off) {
+			if !m[n].Continues(m[n-1]) || !w.hasSeamAt(m[n].Off) {
 				pieces++
 			}
 		}
@@ -90,22 +90,22 @@ const (
 	costly                       // the old blocks stay
 )
 
-// priceOf returns the price of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
+// costOf returns the price of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
 // with blocks of a snapshot.
-func (w *defragWindow) priceOf(v *meta.FullView, m extent.Map) (rewriteCost, error) {
+func (w *defragWindow) costOf(v *meta.FullView, m extent.Map) (rewriteCost, error) {
 	if len(w.seams) == 0 {
 		if all, err := v.Snapshots(); err != nil || len(all) == 0 {
 			return unlimited, err
 		}
 	}
 
-	kept, err := v.Cloned(m)
+	kept, err := v.ClonedBytes(m)
 	for _, e := range m.Joined() {
 		var blocks uint32
-		if e.Location.IsSealed() && w.seamAt(e.Off) {
+		if e.Location.IsSealed() && w.hasSeamAt(e.Off) {
 			blocks += (blockstore.RunBlocks - e.Span.First%blockstore.RunBlocks) % blockstore.RunBlocks
 		}
-		if end := e.Span.First + e.Span.Count; end < e.Location.Blocks && w.seamAt(e.End()) {
+		if end := e.Span.First + e.Span.Count; end < e.Location.Blocks && w.hasSeamAt(e.End()) {
 			blocks += end % blockstore.RunBlocks
 		}
 		kept += int64(min(blocks, e.Span.Count)) * blockstore.Size

@@ -35,8 +35,8 @@ type EncryptResult struct {
 	Err   error // the reason for one of them, unless it was a concurrent change
 }
 
-// Plain returns the number of bytes of files that are not encrypted.
-func (rw *Rewriter) Plain(ctx context.Context) (bytes int64, err error) {
+// PlainBytes returns the number of bytes of files that are not encrypted.
+func (rw *Rewriter) PlainBytes(ctx context.Context) (bytes int64, err error) {
 	err = rw.eachPlain(ctx, func(list []meta.ConvertiblePiece) error {
 		for _, u := range list {
 			bytes += u.Extent.Span.Bytes()
@@ -47,7 +47,7 @@ func (rw *Rewriter) Plain(ctx context.Context) (bytes int64, err error) {
 }
 
 func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.ConvertiblePiece) error) error {
-	return walk(ctx, rw,
+	return walkExtents(ctx, rw,
 		func(v *meta.FullView, at meta.WalkPosition) ([]meta.ConvertiblePiece, meta.WalkPosition, bool, error) {
 			return v.Unencrypted(at, repair.WalkStep)
 		}, fn)
@@ -58,8 +58,10 @@ func (rw *Rewriter) Encrypt(ctx context.Context, o EncryptOptions) (done Encrypt
 	e := encryptionRun{Rewriter: rw, o: o, shared: map[blockstore.Span][]extent.Extent{}}
 	e.stripes = conversionRun{Rewriter: rw, o: ConvertOptions{Files: []meta.Ino{}}}
 	e.stripes.rate.Limit = rw.o.Rate
-	if err = rw.eachPlain(ctx, func(list []meta.ConvertiblePiece) error { return e.add(ctx, list) }); err == nil {
-		err = e.pack(ctx, nil)
+	if err = rw.eachPlain(ctx, func(list []meta.ConvertiblePiece) error {
+		return e.encryptPieces(ctx, list)
+	}); err == nil {
+		err = e.packStripes(ctx, nil)
 	}
 
 	e.done.Left += e.stripes.done.Left
@@ -78,7 +80,7 @@ type encryptionRun struct {
 	done    EncryptResult
 }
 
-func (e *encryptionRun) add(ctx context.Context, list []meta.ConvertiblePiece) error {
+func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.ConvertiblePiece) error {
 	e.done.Found += len(list)
 	var packed, single []meta.ConvertiblePiece
 	for _, u := range list {
@@ -101,7 +103,7 @@ func (e *encryptionRun) add(ctx context.Context, list []meta.ConvertiblePiece) e
 			if err := e.o.May(); err != nil {
 				return err
 			}
-			some = e.renewSome(ctx, some)
+			some = e.encryptBatch(ctx, some)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
@@ -109,20 +111,20 @@ func (e *encryptionRun) add(ctx context.Context, list []meta.ConvertiblePiece) e
 		single = single[n:]
 	}
 
-	return e.pack(ctx, packed)
+	return e.packStripes(ctx, packed)
 }
 
-// pack makes stripes of pieces; nil: of those that wait for others.
-func (e *encryptionRun) pack(ctx context.Context, list []meta.ConvertiblePiece) error {
+// packStripes makes stripes of pieces; nil: of those that wait for others.
+func (e *encryptionRun) packStripes(ctx context.Context, list []meta.ConvertiblePiece) error {
 	if err := e.o.May(); err != nil {
 		return err
 	}
 	before := e.stripes.done.Bytes
 	var err error
 	if list == nil {
-		err = e.stripes.rest(ctx)
+		err = e.stripes.flushRemainder(ctx)
 	} else {
-		err = e.stripes.add(ctx, meta.ConversionWork{Pieces: list})
+		err = e.stripes.convertFound(ctx, meta.ConversionWork{Pieces: list})
 	}
 	err = cmp.Or(err, e.stripes.awaitStripes(ctx, 0))
 	e.o.Done(e.stripes.done.Bytes - before)
@@ -136,9 +138,11 @@ type pieceEncryption struct {
 	again  bool // next is already named by another record
 }
 
-// renewSome replaces plain pieces by encrypted ones. Pieces that share their blocks come one after the other, so it may
-// return some for the next call.
-func (e *encryptionRun) renewSome(ctx context.Context, list []meta.ConvertiblePiece) (later []meta.ConvertiblePiece) {
+// encryptBatch replaces plain pieces by encrypted ones. Pieces that share their blocks come one after the other, so it
+// may return some for the next call.
+func (e *encryptionRun) encryptBatch(
+	ctx context.Context, list []meta.ConvertiblePiece,
+) (later []meta.ConvertiblePiece) {
 	var all []*pieceEncryption
 	begun := map[blockstore.Span]bool{}
 	for _, u := range list {
@@ -162,14 +166,14 @@ func (e *encryptionRun) renewSome(ctx context.Context, list []meta.ConvertiblePi
 
 	since := e.Rewriter.o.Pool.RestartMark()
 	size := func(i int) int64 { return all[i].Extent.Span.Bytes() }
-	repair.EachCopy(len(all), size, func(i int) { all[i].Err = e.write(ctx, all[i]) })
+	repair.ForEachSized(len(all), size, func(i int) { all[i].Err = e.write(ctx, all[i]) })
 	var plans []repair.CopyPlan
 	for _, r := range all {
 		plans = append(plans, r.CopyPlan)
 	}
 
 	synced := e.repairer.Sync(ctx, plans, since)
-	repair.EachCopy(len(all), func(int) int64 { return 0 }, func(i int) {
+	repair.ForEachSized(len(all), func(int) int64 { return 0 }, func(i int) {
 		if r := all[i]; r.Err == nil {
 			r.Err = e.commit(ctx, r, synced)
 		}
@@ -236,12 +240,12 @@ func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
 
 	note := blockstore.ExtentOwner{Ino: uint64(r.Ino), Off: old.Off, Session: e.repairer.Session(),
 		Time: int64(file.Mtime)}
-	pieces, err := e.writeInstead(ctx, extent.Map{old}, data, note, file.Layout)
+	pieces, err := e.writeReplacement(ctx, extent.Map{old}, data, note, file.Layout)
 	if err != nil {
 		return err
 	}
 
-	r.Written(note.Session, pieces, old.Off, old.Tail)
+	r.AddWritten(note.Session, pieces, old.Off, old.Tail)
 	members := e.Rewriter.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.IsSealed() {

@@ -24,7 +24,7 @@ func (j *Jobs) encryptJob() job.Job {
 
 // Encryption returns the present or last run, and the number of data keys.
 func (j *Jobs) Encryption() (run state.EncryptionProgress, keys int, err error) {
-	run, err = fact(j, func(v state.View) (state.EncryptionProgress, error) {
+	run, err = readFact(j, func(v state.View) (state.EncryptionProgress, error) {
 		all, err := v.DataKeys()
 		keys = len(all)
 		if err != nil {
@@ -59,7 +59,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 		return job.Done, err
 	}
 	note := func() error { return j.record(ctx, state.SetEncryption{EncryptionProgress: run}) }
-	run.Left, err = j.rw.Plain(ctx)
+	run.Left, err = j.rw.PlainBytes(ctx)
 	if err != nil {
 		return job.Retry, err
 	}

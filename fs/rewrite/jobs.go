@@ -66,8 +66,8 @@ func (j *Jobs) Jobs() []job.Job {
 	}
 }
 
-// fact reads one of the newest facts.
-func fact[T any](j *Jobs, read func(state.View) (T, error)) (known T, err error) {
+// readFact reads one of the newest facts.
+func readFact[T any](j *Jobs, read func(state.View) (T, error)) (known T, err error) {
 	err = j.o.Facts(func(v state.View) (err error) {
 		known, err = read(v)
 		return err

@@ -22,7 +22,7 @@ const (
 func (rw *Rewriter) FollowMoves(ctx context.Context) error {
 	for _, stage := range []meta.MoveStage{meta.MovedDirs, meta.MovedFiles} {
 		for {
-			list, err := rw.moved(stage, 0)
+			list, err := rw.listMoved(stage, 0)
 			if err == nil {
 				err = rw.relayoutAll(ctx, list)
 			}
@@ -42,7 +42,7 @@ func (rw *Rewriter) FollowMoves(ctx context.Context) error {
 // are left to the usual conversion.
 func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (failed error) {
 	for after := meta.Ino(0); ; {
-		list, err := rw.moved(meta.MovedStripes, after)
+		list, err := rw.listMoved(meta.MovedStripes, after)
 		if err != nil || len(list) == 0 {
 			return errors.Join(failed, err)
 		}
@@ -60,7 +60,7 @@ func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (failed error)
 	}
 }
 
-func (rw *Rewriter) moved(stage meta.MoveStage, after meta.Ino) ([]meta.Ino, error) {
+func (rw *Rewriter) listMoved(stage meta.MoveStage, after meta.Ino) ([]meta.Ino, error) {
 	v, err := rw.o.View()
 	if err != nil {
 		return nil, err

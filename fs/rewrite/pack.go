@@ -57,14 +57,14 @@ func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork)
 		list := []meta.ConvertiblePiece{s.ConvertiblePiece}
 		key := peersKey(peers)
 		if s.Names > 1 {
-			list = c.sharing(s.ConvertiblePiece)
+			list = c.collectSharers(s.ConvertiblePiece)
 		}
 		elsewhere := func(u meta.ConvertiblePiece) bool { return peersKey(u.Extent.Location.Peers) != key }
 		if list == nil || slices.ContainsFunc(list, elsewhere) {
 			continue
 		}
 
-		l, err := c.loadFor(ctx, key, len(list))
+		l, err := c.pendingPackFor(ctx, key, len(list))
 		if err != nil {
 			return err
 		}
@@ -77,8 +77,8 @@ func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork)
 	return nil
 }
 
-// loadFor returns the load of some peers, with room for so many pieces in one place.
-func (c *conversionRun) loadFor(ctx context.Context, key string, pieces int) (l *pendingPack, err error) {
+// pendingPackFor returns the load of some peers, with room for so many pieces in one place.
+func (c *conversionRun) pendingPackFor(ctx context.Context, key string, pieces int) (l *pendingPack, err error) {
 	l = c.packs[key]
 	switch {
 	case l == nil && len(c.packs) == loadsMost:
@@ -119,7 +119,7 @@ func (c *conversionRun) packSmall(ctx context.Context, l *pendingPack) error {
 	}
 
 	began := time.Now()
-	packed, err := c.Rewriter.packSmall(ctx, l)
+	packed, err := c.Rewriter.writePack(ctx, l)
 	c.done.Packed += packed
 	c.done.Unripe = c.done.Unripe || packed < len(l.pieces)
 	if err != nil && ctx.Err() == nil {
@@ -128,9 +128,9 @@ func (c *conversionRun) packSmall(ctx context.Context, l *pendingPack) error {
 	return c.yield(ctx, began)
 }
 
-// packSmall makes one pack, and returns the number of pieces that are in it now.
-func (rw *Rewriter) packSmall(ctx context.Context, l *pendingPack) (int, error) {
-	if err := rw.haveRoom(l.peers, l.blocks); err != nil {
+// writePack makes one pack, and returns the number of pieces that are in it now.
+func (rw *Rewriter) writePack(ctx context.Context, l *pendingPack) (int, error) {
+	if err := rw.checkRoom(l.peers, l.blocks); err != nil {
 		return 0, err
 	}
 	if err := rw.recallAll(ctx, l.pieces); err != nil {
@@ -145,7 +145,7 @@ func (rw *Rewriter) packSmall(ctx context.Context, l *pendingPack) (int, error) 
 
 	note := blockstore.ExtentOwner{Ino: uint64(meta.InPack), Session: rw.repairer.Session(),
 		Time: time.Now().UnixNano()}
-	x, err := rw.writeTo(ctx, data, note, l.peers)
+	x, err := rw.writeAndVerify(ctx, data, note, l.peers)
 	if err != nil {
 		return 0, err
 	}
@@ -181,8 +181,8 @@ func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (
 	return n, nil
 }
 
-// haveRoom returns an error unless each peer answers and may take so many blocks without using its reserve.
-func (rw *Rewriter) haveRoom(peers []cluster.PeerID, blocks uint32) error {
+// checkRoom returns an error unless each peer answers and may take so many blocks without using its reserve.
+func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
 	view := placement.SpareMaintenance(placement.KeepFree(placement.TreatFarAsNear(rw.o.Members())))
 	for _, id := range peers {
 		var others []cluster.PeerID
@@ -198,8 +198,8 @@ func (rw *Rewriter) haveRoom(peers []cluster.PeerID, blocks uint32) error {
 	return nil
 }
 
-// writeTo writes an extent to peers, and reads it back from each near one.
-func (rw *Rewriter) writeTo(
+// writeAndVerify writes an extent to peers, and reads it back from each near one.
+func (rw *Rewriter) writeAndVerify(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
 ) (pool.WrittenExtent, error) {
 	far := placement.JudgeOf(rw.o.Members()).FarAmong(placement.RedundancyGoal{}, peers)
@@ -235,7 +235,7 @@ func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 
 	note := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: e.Off, Session: rw.repairer.Session(),
 		Time: time.Now().UnixNano()}
-	x, err := rw.writeTo(ctx, data, note, m.peers())
+	x, err := rw.writeAndVerify(ctx, data, note, m.peers())
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ import (
 type Rewriter struct {
 	repairer   *repair.Repairer
 	o          repair.Options
-	moving     job.RateLimiter // of Balance, Align and Thin
+	moving     job.RateLimiter // of Balance, AlignReplicas and DropSurplus
 	encryption job.RateLimiter // of Encrypt
 	courtesy   job.Yielder     // of Defragment and Convert
 	gathering  chan struct{}   // full while a window is defragmented, and during the pause after it
@@ -45,9 +45,9 @@ func New(rp *repair.Repairer) *Rewriter {
 		gathering:  make(chan struct{}, 1)}
 }
 
-// walk goes over all extents once. For each part, find reads a view and returns the next place and whether that is the
-// end; the time for that is limited to a tenth of a core. Then work gets the result, while no view is open.
-func walk[T any](
+// walkExtents goes over all extents once. For each part, find reads a view and returns the next place and whether that
+// is the end; the time for that is limited to a tenth of a core. Then work gets the result, while no view is open.
+func walkExtents[T any](
 	ctx context.Context, rw *Rewriter,
 	find func(*meta.FullView, meta.WalkPosition) (T, meta.WalkPosition, bool, error), work func(T) error,
 ) error {

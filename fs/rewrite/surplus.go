@@ -14,28 +14,30 @@ import (
 	"dfs/net/fault"
 )
 
-// Thin walks over all extents once and drops surplus replicas. They arise when copies were made during a member's
-// absence and the member then returns, or when a draining member's extents have been copied. As many replicas remain as
-// the layout asks for, all on members that are present, and have just verified them. It returns how many extents it
-// thinned.
-func (rw *Rewriter) Thin(ctx context.Context) (thinned int, err error) {
-	return rw.thinAll(ctx, rw.o.Members, func(*cluster.View, meta.UnderReplicated, meta.Inode) bool { return true })
+// DropSurplus walks over all extents once and drops surplus replicas. They arise when copies were made during a
+// member's absence and the member then returns, or when a draining member's extents have been copied. As many replicas
+// remain as the layout asks for, all on members that are present, and have just verified them. It returns how many
+// extents it thinned.
+func (rw *Rewriter) DropSurplus(ctx context.Context) (thinned int, err error) {
+	return rw.dropSurplusWhere(ctx, rw.o.Members, func(*cluster.View, meta.UnderReplicated, meta.Inode) bool {
+		return true
+	})
 }
 
-// Empty is Thin for a cluster in which not all is well. It thins only extents with a replica on a drained member, and
-// only if members without a problem keep as many replicas as the layout wants once the dead ones are back.
-func (rw *Rewriter) Empty(ctx context.Context) (thinned int, err error) {
+// EmptyDrained is DropSurplus for a cluster in which not all is well. It thins only extents with a replica on a drained
+// member, and only if members without a problem keep as many replicas as the layout wants once the dead ones are back.
+func (rw *Rewriter) EmptyDrained(ctx context.Context) (thinned int, err error) {
 	reliable := func() cluster.View {
 		v := rw.o.Members()
 		v.Peers = slices.Clone(v.Peers)
 		for i := range v.Peers {
-			if ails(&v.Peers[i]) {
+			if hasTrouble(&v.Peers[i]) {
 				v.Peers[i].Seen = cluster.Suspect
 			}
 		}
 		return v
 	}
-	return rw.thinAll(ctx, reliable, func(v *cluster.View, s meta.UnderReplicated, file meta.Inode) bool {
+	return rw.dropSurplusWhere(ctx, reliable, func(v *cluster.View, s meta.UnderReplicated, file meta.Inode) bool {
 		drained := false
 		for _, p := range v.Peers {
 			drained = drained || (p.Drains() && slices.Contains(s.Extent.Location.Peers, p.ID))
@@ -44,8 +46,8 @@ func (rw *Rewriter) Empty(ctx context.Context) (thinned int, err error) {
 	})
 }
 
-// thinAll thins the extents for which the given function returns true.
-func (rw *Rewriter) thinAll(
+// dropSurplusWhere thins the extents for which the given function returns true.
+func (rw *Rewriter) dropSurplusWhere(
 	ctx context.Context, view func() cluster.View, may func(*cluster.View, meta.UnderReplicated, meta.Inode) bool,
 ) (thinned int, err error) {
 	var at meta.WalkPosition
@@ -57,7 +59,7 @@ func (rw *Rewriter) thinAll(
 
 		members := view()
 		var list []meta.UnderReplicated
-		list, at, done, err = v.SurplusIn(repair.Drained(members), at, repair.WalkStep)
+		list, at, done, err = v.SurplusIn(repair.DrainedPeers(members), at, repair.WalkStep)
 		var files []meta.Inode
 		for _, s := range list {
 			file, serr := v.Stat(s.Ino)
@@ -72,7 +74,7 @@ func (rw *Rewriter) thinAll(
 		var plans []repair.CopyPlan
 		for i, s := range list {
 			if may(&members, s, files[i]) {
-				plans = append(plans, rw.thinning(members, s, files[i]))
+				plans = append(plans, rw.planThinning(members, s, files[i]))
 			}
 		}
 
@@ -84,13 +86,13 @@ func (rw *Rewriter) thinAll(
 	return thinned, nil
 }
 
-// thinning returns the plan that drops the surplus replicas of s.
-func (rw *Rewriter) thinning(members cluster.View, s meta.UnderReplicated, file meta.Inode) repair.CopyPlan {
+// planThinning returns the plan that drops the surplus replicas of s.
+func (rw *Rewriter) planThinning(members cluster.View, s meta.UnderReplicated, file meta.Inode) repair.CopyPlan {
 	next := s.Extent
 	keep, err := placement.ChooseKeepers(rw.o.Pick(file.Layout, nil), placement.WithoutFar(members),
 		next.Location.Peers, s.Want)
 	if err == nil {
-		next.Location.Peers, err = stayApart(members, s.Goal, next.Location.Peers, keep)
+		next.Location.Peers, err = keptHolders(members, s.Goal, next.Location.Peers, keep)
 	}
 	return repair.CopyPlan{UnderReplicated: s, Next: []extent.Extent{next}, Err: err}
 }
@@ -99,11 +101,11 @@ func (rw *Rewriter) thinning(members cluster.View, s meta.UnderReplicated, file 
 // them pass. It returns their number, and logs the others with the given text.
 func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, failure string) (switched int) {
 	for len(plans) > 0 && ctx.Err() == nil {
-		batch := plans[:repair.BatchOf(plans)]
+		batch := plans[:repair.BatchSize(plans)]
 		plans = plans[len(batch):]
 
 		judge := placement.JudgeOf(rw.o.Members())
-		rw.repairer.Check(ctx, len(batch), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
+		rw.repairer.CheckDrops(ctx, len(batch), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 			p := &batch[i]
 			if p.Err == nil {
 				p.Err = rw.moving.Wait(ctx, p.Extent.Span.Bytes())
@@ -112,9 +114,9 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 			if !judge.NeedsFar(p.Goal) { // the near replicas suffice, so only a far one that is newly named is verified
 				stay = repair.Without(stay, repair.Without(judge.FarMembers(), p.New))
 			}
-			return p, []*repair.DropRequest{repair.ReleaseOf(p.Extent, stay...)}
+			return p, []*repair.DropRequest{repair.NewDropRequest(p.Extent, stay...)}
 		})
-		repair.EachCopy(len(batch), func(int) int64 { return 0 }, func(i int) {
+		repair.ForEachSized(len(batch), func(int) int64 { return 0 }, func(i int) {
 			if p := &batch[i]; p.Err == nil {
 				p.Err = rw.repairer.Replace(ctx, p, meta.ReplaceExtents{Ino: p.Ino, Old: []extent.Extent{p.Extent},
 					New: p.Next})
@@ -133,9 +135,10 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 	return switched
 }
 
-// stayApart returns the holders that keep their replicas. These are the chosen ones, unless they are more crowded than
-// others would be. It fails if those others are not all present. Far peers keep the replicas that they should have.
-func stayApart(
+// keptHolders returns the holders that keep their replicas. These are the chosen ones, unless they are more crowded
+// than others would be. It fails if those others are not all present. Far peers keep the replicas that they should
+// have.
+func keptHolders(
 	members cluster.View, g placement.RedundancyGoal, holders, chosen []cluster.PeerID,
 ) ([]cluster.PeerID, error) {
 	judge := placement.JudgeOf(members)
@@ -150,7 +153,7 @@ func stayApart(
 	return append(best, far...), nil
 }
 
-// ails reports whether a peer has a problem other than a lack of room, which thinning relieves.
-func ails(p *cluster.Peer) bool {
+// hasTrouble reports whether a peer has a problem other than a lack of room, which thinning relieves.
+func hasTrouble(p *cluster.Peer) bool {
 	return p.Trouble != "" && !strings.HasPrefix(p.Trouble, placement.NearlyFull)
 }

@@ -35,11 +35,11 @@ func (j *Jobs) surplusJob() job.Job {
 	s := &surplusRemover{Jobs: j, calm: cmp.Or(j.o.SurplusAfter, surplusAfter)}
 	s.every = min(max(s.calm/4, job.Often), surplusEvery)
 	s.names = replicaAligner{
-		log: j.log, align: j.rw.Align, calm: s.calm,
-		known: func() (state.BalanceStatus, error) { return fact(j, state.View.Balancing) },
+		log: j.log, align: j.rw.AlignReplicas, calm: s.calm,
+		known: func() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) },
 		well: func() bool { // a drained peer must not wait for a long walk
 			view := j.o.Roster()
-			return s.well(view) && len(s.draining(view)) == 0
+			return s.isHealthy(view) && len(s.drainingPeers(view)) == 0
 		},
 	}
 	return job.Job{
@@ -54,10 +54,10 @@ func (j *Jobs) surplusJob() job.Job {
 
 func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 	view := s.o.Roster()
-	drained := s.draining(view)
-	if !s.well(view) {
+	drained := s.drainingPeers(view)
+	if !s.isHealthy(view) {
 		s.since = time.Time{}
-		return s.empty(ctx, drained)
+		return s.emptyDrained(ctx, drained)
 	}
 
 	if s.since.IsZero() {
@@ -72,21 +72,21 @@ func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 	case err != nil:
 	case any:
 		s.names.reset() // the files of a shared extent may keep different copies
-		n, err := s.rw.Thin(ctx)
+		n, err := s.rw.DropSurplus(ctx)
 		if n > 0 || (err != nil && ctx.Err() == nil) {
 			s.log.Info("deleted surplus copies", "extents", n, "err", err)
 		}
-		return s.walked(n)
+		return s.recordWalk(n)
 	case calm:
 		s.names.pass(ctx, time.Now())
 	}
 	return job.More
 }
 
-// draining returns the members that are being emptied. A member that stores nothing is one of them only while it has
-// replicas. Otherwise surplus copies would never get their time of calm.
-func (s *surplusRemover) draining(members cluster.View) []cluster.PeerID {
-	ids := repair.Drained(members)
+// drainingPeers returns the members that are being emptied. A member that stores nothing is one of them only while it
+// has replicas. Otherwise surplus copies would never get their time of calm.
+func (s *surplusRemover) drainingPeers(members cluster.View) []cluster.PeerID {
+	ids := repair.DrainedPeers(members)
 	if len(ids) == 0 {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (s *surplusRemover) draining(members cluster.View) []cluster.PeerID {
 		if !members.Find(id).NoStore {
 			return false
 		}
-		effect, err := v.Without([]cluster.PeerID{id}, nil)
+		effect, err := v.EffectOfRemoving([]cluster.PeerID{id}, nil)
 		return err != nil || effect.Held.Extents == 0
 	})
 }
@@ -121,9 +121,9 @@ func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
 	return sum.Extents > 0, err
 }
 
-// empty deletes the replicas of drained members while not all is well. Otherwise a dead member would hold up the
+// emptyDrained deletes the replicas of drained members while not all is well. Otherwise a dead member would hold up the
 // drain for ever, and so would the full or failing disk that is the reason for it.
-func (s *surplusRemover) empty(ctx context.Context, drained []cluster.PeerID) job.StepResult {
+func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.PeerID) job.StepResult {
 	if len(drained) == 0 {
 		return job.More
 	}
@@ -132,22 +132,22 @@ func (s *surplusRemover) empty(ctx context.Context, drained []cluster.PeerID) jo
 	if err != nil {
 		return job.More
 	}
-	held, err := v.Without(drained, nil)
+	held, err := v.EffectOfRemoving(drained, nil)
 	v.Close()
 	if err != nil || held.Held.Extents == 0 {
 		return job.More
 	}
 
-	n, err := s.rw.Empty(ctx)
+	n, err := s.rw.EmptyDrained(ctx)
 	if n > 0 || (err != nil && ctx.Err() == nil) {
 		s.log.Info("deleted the copies of drained peers", "extents", n, "err", err)
 	}
-	return s.walked(n)
+	return s.recordWalk(n)
 }
 
-// walked returns the result of a walk that has thinned so many extents. The first fruitless walks are repeated soon,
-// because the bad copies that the gate has found are being healed.
-func (s *surplusRemover) walked(thinned int) job.StepResult {
+// recordWalk returns the result of a walk that has thinned so many extents. The first fruitless walks are repeated
+// soon, because the bad copies that the gate has found are being healed.
+func (s *surplusRemover) recordWalk(thinned int) job.StepResult {
 	s.idle++
 	if thinned > 0 {
 		s.idle = 0
@@ -158,13 +158,14 @@ func (s *surplusRemover) walked(thinned int) job.StepResult {
 	return job.More
 }
 
-// well reports whether all near members are there, and repair has nothing to do that it can do.
-func (s *surplusRemover) well(v cluster.View) bool {
+// isHealthy reports whether all near members are there, and repair has nothing to do that it can do.
+func (s *surplusRemover) isHealthy(v cluster.View) bool {
 	if slices.ContainsFunc(placement.WithoutFar(v).Peers, func(p cluster.Peer) bool {
-		return !p.NoStore && (p.Seen != cluster.Alive || p.State == cluster.Dead || ails(&p))
+		return !p.NoStore && (p.Seen != cluster.Alive || p.State == cluster.Dead || hasTrouble(&p))
 	}) {
 		return false
 	}
 	sum := s.o.Safety()
-	return sum.Below == sum.Crowded || !s.o.Repair.Due() // the rest may wait for the room that surplus copies take
+	// The rest may wait for the room that surplus copies take.
+	return sum.Below == sum.Crowded || !s.o.Repair.RepairDue()
 }

@@ -40,7 +40,7 @@ func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveVi
 
 	remains := segment.NewSalvageStore(index)
 	progress := Progress{Step: Blocks}
-	stores := r.stores()
+	stores := r.storeDirs()
 	for _, dir := range stores {
 		names, _ := disk.ReadOnlyDir(dir).Names() // Add reports the error
 		for _, name := range names {
@@ -53,12 +53,12 @@ func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveVi
 	r.o.Progress(progress)
 	for _, dir := range stores {
 		remains.OnExtent = nil
-		if m.unsure && !m.foreignStore(dir) {
-			remains.OnExtent = d.sawExtent
+		if m.unsure && !m.isForeignStore(dir) {
+			remains.OnExtent = d.noteStoredExtent
 		}
 		err := remains.Add(ctx, disk.ReadOnlyDir(dir), func(name string, skipped error) {
 			if skipped != nil && !errors.Is(skipped, fs.ErrNotExist) {
-				r.report.note("%s cannot be read whole: %v", filepath.Join(dir, name), skipped)
+				r.report.addNote("%s cannot be read whole: %v", filepath.Join(dir, name), skipped)
 			}
 			progress.Done = min(progress.Done+1, progress.Total)
 			r.o.Progress(progress)
@@ -98,14 +98,14 @@ func (r *salvageRun) dataKeys(m *scratchState) map[uint32]crypt.Key {
 		if err == nil {
 			return keys
 		}
-		r.report.note("the identity in %s does not open the data keys: %v", s.path, err)
+		r.report.addNote("the identity in %s does not open the data keys: %v", s.path, err)
 	}
 	return nil
 }
 
-// anywhere returns the location of e for the pool. The map's own list of peers would leave out replicas and shards
-// that the cluster has given up, and that are still on a disk.
-func anywhere(e extent.Extent) placement.Location {
+// locationForPool returns the location of e for the pool. The map's own list of peers would leave out replicas and
+// shards that the cluster has given up, and that are still on a disk.
+func locationForPool(e extent.Extent) placement.Location {
 	l := e.Location
 	if !l.IsStriped() {
 		return l.OnPeer(self)
@@ -131,7 +131,7 @@ func (r *extentReader) read(
 		return good(e.Off, p)
 	}
 
-	err := r.pool.Read(ctx, e.Span, anywhere(e), p)
+	err := r.pool.Read(ctx, e.Span, locationForPool(e), p)
 	unit := uint32(1)
 	if e.Location.IsSealed() {
 		unit = blockstore.RunBlocks

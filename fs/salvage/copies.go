@@ -14,17 +14,17 @@ import (
 	"dfs/net/fault"
 )
 
-// findCopies finds, for each peer, the newest whole checkpoint on its further disks.
-func (r *salvageRun) findCopies() {
+// findCheckpoints finds, for each peer, the newest whole checkpoint on its further disks.
+func (r *salvageRun) findCheckpoints() {
 	var all []*sourceDir
 	for _, dir := range r.further {
-		if s, err := r.copyIn(dir); err == nil {
+		if s, err := r.checkpointIn(dir); err == nil {
 			all = append(all, s)
 		} else if !errors.Is(err, fault.NotExist) {
-			r.report.note("the checkpoint in %s is not used: %s", dir, fault.Text(err))
+			r.report.addNote("the checkpoint in %s is not used: %s", dir, fault.Text(err))
 		}
 		for _, aside := range disk.QuarantineDirs(dir) {
-			r.report.note(otherMetadata, aside)
+			r.report.addNote(otherMetadata, aside)
 		}
 	}
 
@@ -39,15 +39,15 @@ func (r *salvageRun) findCopies() {
 			continue
 		}
 		if _, err := checkpoint.Verify(checkpoint.Path(s.path), s.cipher()); err != nil {
-			r.report.note("the checkpoint in %s is not used: %s", s.path, fault.Text(err))
+			r.report.addNote("the checkpoint in %s is not used: %s", s.path, fault.Text(err))
 			continue
 		}
 		r.copies = append(r.copies, s)
 	}
 }
 
-// copyIn returns the checkpoint in a folder of a further disk, with the keys of its peer.
-func (r *salvageRun) copyIn(dir string) (*sourceDir, error) {
+// checkpointIn returns the checkpoint in a folder of a further disk, with the keys of its peer.
+func (r *salvageRun) checkpointIn(dir string) (*sourceDir, error) {
 	file, err := checkpoint.Open(checkpoint.Path(dir), nil)
 	if err != nil {
 		return nil, err
@@ -66,10 +66,10 @@ func (r *salvageRun) copyIn(dir string) (*sourceDir, error) {
 	return &sourceDir{path: dir, peer: keys.ID(), keys: keys, copy: &file.Header, epoch: e, knowsEpoch: err == nil}, nil
 }
 
-// doubtAge tells that the metadata ends with the checkpoint on a further disk.
-func (r *salvageRun) doubtAge(s *sourceDir) {
+// warnCheckpointAge tells that the metadata ends with the checkpoint on a further disk.
+func (r *salvageRun) warnCheckpointAge(s *sourceDir) {
 	r.report.Checkpoint = time.Unix(0, s.copy.Taken).UTC()
-	r.report.doubt("the metadata is the checkpoint on %s, taken %s ago (%s): all later changes are missing",
+	r.report.addDoubt("the metadata is the checkpoint on %s, taken %s ago (%s): all later changes are missing",
 		filepath.Dir(s.path), max(0, time.Since(r.report.Checkpoint)).Round(time.Second),
 		r.report.Checkpoint.Local().Format(time.DateTime))
 }

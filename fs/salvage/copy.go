@@ -29,25 +29,25 @@ type stagedFile struct {
 	loss  LostFile // without a Cause if it is whole
 }
 
-// directory copies the entries of dir. from is its path in the drive, and to its path in the target.
-func (c *treeCopier) directory(ctx context.Context, dir meta.Ino, from, to string) error {
+// copyDirectory copies the entries of dir. from is its path in the drive, and to its path in the target.
+func (c *treeCopier) copyDirectory(ctx context.Context, dir meta.Ino, from, to string) error {
 	taken := func(name string) bool {
 		_, _, err := c.drive.view.LookupFold(dir, name)
 		ino, _ := c.drive.view.Child(dir, name) // also finds a name whose inode is lost
 		return err == nil || ino != 0
 	}
-	whole, err := c.drive.each(ctx, dir, func(e meta.Dentry) error {
-		return c.entry(ctx, e.Inode, from+"/"+e.Name,
+	whole, err := c.drive.forEachEntry(ctx, dir, func(e meta.Dentry) error {
+		return c.copyEntry(ctx, e.Inode, from+"/"+e.Name,
 			targetEntry{dir: to, name: e.Name, ino: e.Inode.Ino, taken: taken})
 	})
 	if !whole {
 		c.report.Missing = append(c.report.Missing,
-			LostFile{Path: c.shown(from), Cause: "names in this directory may be lost, because " + inGap})
+			LostFile{Path: c.displayPath(from), Cause: "names in this directory may be lost, because " + inGap})
 	}
 	return err
 }
 
-func (c *treeCopier) entry(ctx context.Context, st meta.Inode, from string, at targetEntry) error {
+func (c *treeCopier) copyEntry(ctx context.Context, st meta.Inode, from string, at targetEntry) error {
 	if changed := time.Unix(0, int64(st.Ctime)).UTC(); changed.After(c.report.Changed) {
 		c.report.Changed = changed
 	}
@@ -56,31 +56,34 @@ func (c *treeCopier) entry(ctx context.Context, st meta.Inode, from string, at t
 	case err != nil:
 		return err
 	case st.Type == 0:
-		c.report.Missing = append(c.report.Missing, LostFile{Path: c.shown(from), Cause: "its inode cannot be read"})
+		c.report.Missing = append(c.report.Missing,
+			LostFile{Path: c.displayPath(from), Cause: "its inode cannot be read"})
 		return nil
 	case st.Type == meta.Dir:
-		return c.subdirectory(ctx, a, from, at)
+		return c.copySubdirectory(ctx, a, from, at)
 	}
-	return c.file(ctx, a, from, at)
+	return c.copyFile(ctx, a, from, at)
 }
 
-// shown returns a path below Options.Only as a path of the drive, for people.
-func (c *treeCopier) shown(from string) string { return printable(path.Join("/", c.o.Only, from)) }
+// displayPath returns a path below Options.Only as a path of the drive, for people.
+func (c *treeCopier) displayPath(from string) string {
+	return printable(path.Join("/", c.o.Only, from))
+}
 
-func (c *treeCopier) subdirectory(ctx context.Context, a fileAttributes, from string, at targetEntry) error {
-	to, err := c.to.put(at, c.to.mkdir)
+func (c *treeCopier) copySubdirectory(ctx context.Context, a fileAttributes, from string, at targetEntry) error {
+	to, err := c.to.createEntry(at, c.to.mkdir)
 	if err != nil {
-		return c.failed(LostFile{Path: c.shown(from)}, err)
+		return c.recordFailure(LostFile{Path: c.displayPath(from)}, err)
 	}
 
 	c.noteName(from, at, to)
 	c.report.Directories++
 	if cause := c.drive.doubtful[a.Ino]; cause != "" {
 		c.report.Missing = append(c.report.Missing,
-			LostFile{Path: c.shown(from),
+			LostFile{Path: c.displayPath(from),
 				Cause: "the owner and rights of this directory may be wrong, because " + cause})
 	}
-	if err := c.directory(ctx, a.Ino, from, to); err != nil {
+	if err := c.copyDirectory(ctx, a.Ino, from, to); err != nil {
 		return err
 	}
 	return c.to.setDirectory(to, a)
@@ -88,12 +91,14 @@ func (c *treeCopier) subdirectory(ctx context.Context, a fileAttributes, from st
 
 func (c *treeCopier) noteName(from string, at targetEntry, to string) {
 	if filepath.Base(to) != at.name {
-		c.report.note("%s is saved as %s, because its name is not possible there", c.shown(from), printable(to))
+		c.report.addNote("%s is saved as %s, because its name is not possible there", c.displayPath(from),
+			printable(to))
 	}
 }
 
-// failed lists a file that the target does not take. It returns the error if the target will take no others either.
-func (c *treeCopier) failed(l LostFile, err error) error {
+// recordFailure lists a file that the target does not take. It returns the error if the target will take no others
+// either.
+func (c *treeCopier) recordFailure(l LostFile, err error) error {
 	if isFatal(err) {
 		return err
 	}
@@ -106,24 +111,24 @@ func (c *treeCopier) failed(l LostFile, err error) error {
 	return nil
 }
 
-// file copies one name of anything but a directory.
-func (c *treeCopier) file(ctx context.Context, a fileAttributes, from string, at targetEntry) (err error) {
+// copyFile copies one name of anything but a directory.
+func (c *treeCopier) copyFile(ctx context.Context, a fileAttributes, from string, at targetEntry) (err error) {
 	s := c.links[a.Ino]
 	if s == nil {
 		if s, err = c.stage(ctx, a); err != nil {
-			return errors.Join(c.failed(LostFile{Path: c.shown(from), Size: a.Size}, err), ctx.Err())
+			return errors.Join(c.recordFailure(LostFile{Path: c.displayPath(from), Size: a.Size}, err), ctx.Err())
 		}
 	}
 
 	loss := s.loss
 	to := ""
-	loss.Path = c.shown(from)
+	loss.Path = c.displayPath(from)
 	loss.Size = a.Size
 	delete(c.links, a.Ino)
 	at.partial = loss.Cause != ""
 
 	if s.path != "" {
-		to, err = c.to.put(at, func(to string) error {
+		to, err = c.to.createEntry(at, func(to string) error {
 			if s.names > 1 && c.to.link(s.path, to) == nil {
 				s.names--
 				c.links[a.Ino] = s
@@ -135,7 +140,7 @@ func (c *treeCopier) file(ctx context.Context, a fileAttributes, from string, at
 
 	switch {
 	case err != nil:
-		return c.failed(loss, err)
+		return c.recordFailure(loss, err)
 	case at.partial:
 		loss.Partial = printable(to)
 		c.report.Missing = append(c.report.Missing, loss)
@@ -163,7 +168,7 @@ func (c *treeCopier) stage(ctx context.Context, a fileAttributes) (s *stagedFile
 		s.loss.Cause = c.drive.doubtful[a.Ino]
 	}
 	if err == nil && (len(s.loss.Ranges) == 0 || c.report.Bytes > before) {
-		return s, c.to.set(attrTarget{path: s.path}, a)
+		return s, c.to.setAttributes(attrTarget{path: s.path}, a)
 	}
 
 	if gone := os.Remove(s.path); err == nil && !errors.Is(gone, fs.ErrNotExist) {
@@ -200,7 +205,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile
 
 	good := func(off int64, p []byte) error {
 		// The scratch databases may compact at any moment, so the files must not take their room.
-		if err := c.to.needs(int64(len(p))+scratchSpare/2, "the next blocks and the scratch data"); err != nil {
+		if err := c.to.checkSpace(int64(len(p))+scratchSpare/2, "the next blocks and the scratch data"); err != nil {
 			return err
 		}
 		n, err := f.WriteAt(p[:advance(off, int64(len(p)))], off)
@@ -210,25 +215,25 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile
 
 	lost := func(off, n int64, cause string) {
 		if n = advance(off, n); n > 0 {
-			s.loss.lose(off, n, cause)
+			s.loss.addRange(off, n, cause)
 		}
 	}
 
 	for off, more := int64(0), true; more; {
 		var list extent.Map
-		if c.drive.gaps.during(func() { list, err = c.drive.view.ExtentsFrom(st.Ino, off, page) }) {
+		if c.drive.gaps.touchedDuring(func() { list, err = c.drive.view.ExtentsFrom(st.Ino, off, page) }) {
 			c.drive.doubtful[st.Ino] = inGap
 		}
 		if err != nil {
-			s.loss.lose(off, st.Size-off, oneLine("its map cannot be read: %v", []any{err}))
+			s.loss.addRange(off, st.Size-off, oneLine("its map cannot be read: %v", []any{err}))
 			err = nil
 			break
 		}
 
 		for _, e := range list {
-			c.drive.mapped(st.Ino, e)
+			c.drive.noteMapped(st.Ino, e)
 			off = e.End()
-			end = min(e.Shown(), st.Size)
+			end = min(e.ValidEnd(), st.Size)
 			if err == nil {
 				err = c.blocks.read(ctx, e, good, lost)
 			}
@@ -250,7 +255,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile
 	}
 
 	if s.loss.Cause == "" {
-		s.loss.Cause = c.drive.doubt(st)
+		s.loss.Cause = c.drive.doubtReason(st)
 	}
 	if err != nil {
 		return err

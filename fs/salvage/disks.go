@@ -30,10 +30,10 @@ func (r *salvageRun) addDisk(path string) error {
 	return l.Release()
 }
 
-// stores returns the directories with segments.
-func (r *salvageRun) stores() (dirs []string) {
+// storeDirs returns the directories with segments.
+func (r *salvageRun) storeDirs() (dirs []string) {
 	for _, s := range r.peers {
-		dirs = append(dirs, s.at("blocks"))
+		dirs = append(dirs, s.join("blocks"))
 	}
 	return append(dirs, r.further...)
 }
@@ -57,7 +57,7 @@ func (r *salvageRun) furtherStores() (dirs []string) {
 	for _, s := range r.peers {
 		own, err := disks.ListOffline(s.path)
 		if err != nil {
-			r.report.note("the list of disks in %s cannot be read; name each disk as an argument", s.path)
+			r.report.addNote("the list of disks in %s cannot be read; name each disk as an argument", s.path)
 		}
 		listed = append(listed, own...)
 	}
@@ -71,7 +71,7 @@ func (r *salvageRun) furtherStores() (dirs []string) {
 
 	for _, d := range listed {
 		if !found[d.ID] {
-			r.report.note("the disk that was at %s is not there; if it is elsewhere, name it as an argument", d.Path)
+			r.report.addNote("the disk that was at %s is not there; if it is elsewhere, name it as an argument", d.Path)
 		}
 	}
 	return dirs

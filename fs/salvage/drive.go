@@ -35,8 +35,8 @@ type driveView struct {
 // page is the number of names or extents that are read at once.
 const page = 256
 
-// directory returns the directory at a path of the drive.
-func (d *driveView) directory(path string) (meta.Inode, error) {
+// findDirectory returns the directory at a path of the drive.
+func (d *driveView) findDirectory(path string) (meta.Inode, error) {
 	start, rest := d.startOf(path)
 	st := d.stat(start, meta.Dir)
 	err := error(nil)
@@ -55,7 +55,7 @@ func (d *driveView) directory(path string) (meta.Inode, error) {
 // stat returns an inode. If that is lost, the result has no type, or is a private directory if typ asks for one.
 func (d *driveView) stat(ino meta.Ino, typ meta.InodeType) (st meta.Inode) {
 	var err error
-	if d.gaps.during(func() { st, err = d.view.Stat(ino) }) {
+	if d.gaps.touchedDuring(func() { st, err = d.view.Stat(ino) }) {
 		d.doubtful[ino] = inGap
 	}
 	switch {
@@ -74,12 +74,14 @@ func (d *driveView) beginWalk(top meta.Ino) {
 	}
 }
 
-// each calls fn for the entries of a directory. whole is false if some may be lost.
-func (d *driveView) each(ctx context.Context, dir meta.Ino, fn func(meta.Dentry) error) (whole bool, err error) {
+// forEachEntry calls fn for the entries of a directory. whole is false if some may be lost.
+func (d *driveView) forEachEntry(
+	ctx context.Context, dir meta.Ino, fn func(meta.Dentry) error,
+) (whole bool, err error) {
 	whole = true
 	for after := meta.DirCursor(0); ; {
 		var list []meta.Dentry
-		if d.gaps.during(func() { list, err = d.view.Entries(dir, after, page) }) {
+		if d.gaps.touchedDuring(func() { list, err = d.view.Entries(dir, after, page) }) {
 			whole = false
 		}
 
@@ -105,7 +107,7 @@ func (d *driveView) each(ctx context.Context, dir meta.Ino, fn func(meta.Dentry)
 
 // measure returns the bytes of the files below dir, without holes. linked collects the files with several names.
 func (d *driveView) measure(ctx context.Context, dir meta.Ino, linked map[meta.Ino]bool) (sum int64, err error) {
-	_, err = d.each(ctx, dir, func(e meta.Dentry) error {
+	_, err = d.forEachEntry(ctx, dir, func(e meta.Dentry) error {
 		st := e.Inode
 		if st.Type == meta.Dir {
 			n, err := d.measure(ctx, st.Ino, linked)
@@ -132,8 +134,8 @@ type writtenExtent struct {
 	time int64
 }
 
-// sawExtent collects the extents that may belong to changes which the metadata lacks.
-func (d *driveView) sawExtent(id blockstore.ID, n blockstore.ExtentOwner) {
+// noteStoredExtent collects the extents that may belong to changes which the metadata lacks.
+func (d *driveView) noteStoredExtent(id blockstore.ID, n blockstore.ExtentOwner) {
 	ino := meta.Ino(n.Ino)
 	if st, err := d.view.Stat(ino); err == nil && n.Time > max(int64(st.Ctime), d.later[ino].time) {
 		d.later[ino] = writtenExtent{id, n.Time}
@@ -142,17 +144,18 @@ func (d *driveView) sawExtent(id blockstore.ID, n blockstore.ExtentOwner) {
 	}
 }
 
-// mapped records that the map of a file has e. So no extent up to the age of e is a later change, also if a stripe has
-// replaced it.
-func (d *driveView) mapped(ino meta.Ino, e extent.Extent) {
+// noteMapped records that the map of a file has e. So no extent up to the age of e is a later change, also if a stripe
+// has replaced it.
+func (d *driveView) noteMapped(ino meta.Ino, e extent.Extent) {
 	const clock = 6 // bytes at the start of an ID
 	if w, ok := d.later[ino]; ok && e.Inline == "" && bytes.Compare(w.id[:clock], e.Span.Extent[:clock]) <= 0 {
 		delete(d.later, ino)
 	}
 }
 
-// doubt returns the reason why a file whose extents can all be read may still lack bytes, or "". Call it after mapped.
-func (d *driveView) doubt(st meta.Inode) string {
+// doubtReason returns the reason why a file whose extents can all be read may still lack bytes, or "". Call it after
+// mapped.
+func (d *driveView) doubtReason(st meta.Inode) string {
 	if d.unflushed[st.Ino] == nil {
 		if _, changed := d.later[st.Ino]; changed {
 			return "by the clocks it was written after the metadata ends, so it may be an old or unfinished version"

@@ -37,8 +37,8 @@ func (g *gappedStore) Begin(version uint64) kv.Txn {
 	return gappedTxn{x, gappedReader{x, g, errGap}}
 }
 
-// during reports whether fn has touched a gap. g may be nil.
-func (g *gappedStore) during(fn func()) bool {
+// touchedDuring reports whether fn has touched a gap. g may be nil.
+func (g *gappedStore) touchedDuring(fn func()) bool {
 	if g == nil {
 		fn()
 		return false
@@ -93,20 +93,20 @@ func (x gappedTxn) Scan(prefix, from []byte, fn func(key, value []byte) bool) er
 	return x.reader.Scan(prefix, from, fn)
 }
 
-// nameless copies the directories and files that the walk has not reached, under their inode numbers.
-func (c *treeCopier) nameless(ctx context.Context) error {
+// copyNameless copies the directories and files that the walk has not reached, under their inode numbers.
+func (c *treeCopier) copyNameless(ctx context.Context) error {
 	d := c.drive
 	into := ""
 	rescue := func(st meta.Inode) (err error) {
 		if into == "" {
-			if into, err = c.to.put(targetEntry{dir: ".", name: namelessName}, c.to.mkdir); err != nil {
+			if into, err = c.to.createEntry(targetEntry{dir: ".", name: namelessName}, c.to.mkdir); err != nil {
 				return err
 			}
-			c.report.doubt("files whose names are lost are in %s", into)
+			c.report.addDoubt("files whose names are lost are in %s", into)
 		}
 		d.seen[st.Ino] = true
 		name := strconv.FormatUint(uint64(st.Ino), 10)
-		return c.entry(ctx, st, "/"+into+"/"+name, targetEntry{dir: into, name: name, ino: st.Ino})
+		return c.copyEntry(ctx, st, "/"+into+"/"+name, targetEntry{dir: into, name: name, ino: st.Ino})
 	}
 
 	for _, dirs := range []bool{true, false} { // directories still have the names of their files

@@ -21,9 +21,9 @@ type comparedSource struct {
 	differs []*comparedSource
 }
 
-// histories divides the sources of one epoch into groups that may fill each other's gaps. A source from before the
+// groupByHistory divides the sources of one epoch into groups that may fill each other's gaps. A source from before the
 // histories parted is in several groups.
-func (r *salvageRun) histories(ctx context.Context, sources []*sourceDir) (groups [][]*sourceDir, err error) {
+func (r *salvageRun) groupByHistory(ctx context.Context, sources []*sourceDir) (groups [][]*sourceDir, err error) {
 	if len(sources) == 1 {
 		return [][]*sourceDir{sources}, nil
 	}
@@ -31,14 +31,14 @@ func (r *salvageRun) histories(ctx context.Context, sources []*sourceDir) (group
 	var sides []*comparedSource
 	for _, s := range sources {
 		b := &comparedSource{sourceDir: s}
-		b.log, _ = wal.OpenReadOnly(disk.ReadOnlyDir(s.at("log")), s.cipher()) // openLogs tells of damage
+		b.log, _ = wal.OpenReadOnly(disk.ReadOnlyDir(s.join("log")), s.cipher()) // openLogs tells of damage
 		defer func() {
 			b.log.Close()
 			b.state.close()
 		}()
 
 		for _, a := range sides {
-			if two, err := r.differ(ctx, a, b); err != nil {
+			if two, err := r.historiesDiffer(ctx, a, b); err != nil {
 				return nil, err
 			} else if two {
 				a.differs = append(a.differs, b)
@@ -65,9 +65,9 @@ func (r *salvageRun) histories(ctx context.Context, sources []*sourceDir) (group
 	return groups, nil
 }
 
-// differ reports whether two sources provably have different histories. It loads their states only if their logs do
-// not tell.
-func (r *salvageRun) differ(ctx context.Context, a, b *comparedSource) (bool, error) {
+// historiesDiffer reports whether two sources provably have different histories. It loads their states only if their
+// logs do not tell.
+func (r *salvageRun) historiesDiffer(ctx context.Context, a, b *comparedSource) (bool, error) {
 	if found := raft.CompareLogs(a.log, b.log); found != raft.Unproven {
 		return found == raft.TwoHistories, ctx.Err()
 	}
@@ -91,8 +91,9 @@ func (r *salvageRun) differ(ctx context.Context, a, b *comparedSource) (bool, er
 		}
 	}
 
-	r.report.note("%s and %s cannot be compared, and are taken for one history; if a peer was restored from a backup, "+
-		"run again with --metadata-from for each", a.path, b.path)
+	r.report.addNote(
+		"%s and %s cannot be compared, and are taken for one history; if a peer was restored from a backup, "+
+			"run again with --metadata-from for each", a.path, b.path)
 	return false, nil
 }
 
@@ -103,8 +104,8 @@ func (r *salvageRun) loadSide(ctx context.Context, s *comparedSource) error {
 	}
 	s.loaded = true
 	own := raft.NewMergedLog([]*wal.ReadOnlyLog{s.log})
-	for _, b := range r.bases([]*sourceDir{s.sourceDir}) {
-		m, err := r.advance(ctx, b, own.Last(), own.ReplayCommitted)
+	for _, b := range r.replayBases([]*sourceDir{s.sourceDir}) {
+		m, err := r.loadAndReplay(ctx, b, own.Last(), own.ReplayCommitted)
 		if m != nil && m.gaps == nil && err == nil {
 			s.state = m
 			return nil
@@ -117,9 +118,10 @@ func (r *salvageRun) loadSide(ctx context.Context, s *comparedSource) error {
 	return nil
 }
 
-// oneHistory returns the newest state of the first history in sources that has any, or nil. It reports the others.
-func (r *salvageRun) oneHistory(ctx context.Context, sources []*sourceDir) (*scratchState, error) {
-	groups, err := r.histories(ctx, sources)
+// firstHistoryState returns the newest state of the first history in sources that has any, or nil. It reports the
+// others.
+func (r *salvageRun) firstHistoryState(ctx context.Context, sources []*sourceDir) (*scratchState, error) {
+	groups, err := r.groupByHistory(ctx, sources)
 	if err != nil {
 		return nil, err
 	}
@@ -136,13 +138,13 @@ func (r *salvageRun) oneHistory(ctx context.Context, sources []*sourceDir) (*scr
 		m.foreign = without(sources, group)
 		for _, s := range m.foreign {
 			r.report.OtherHistories = append(r.report.OtherHistories, s.path)
-			r.report.doubt("%s has another history of the drive, as after a restore from a backup. Its files are "+
+			r.report.addDoubt("%s has another history of the drive, as after a restore from a backup. Its files are "+
 				"not copied; for them, run again with --metadata-from %[1]s", s.path)
 		}
 
 		if m.unsure && r.o.MetadataFrom != "" { // the other directories were not compared yet
-			others := slices.DeleteFunc(slices.Clone(r.peers), is(group[0].peer))
-			all, err := r.histories(ctx, slices.Concat(group, others))
+			others := slices.DeleteFunc(slices.Clone(r.peers), isOfPeer(group[0].peer))
+			all, err := r.groupByHistory(ctx, slices.Concat(group, others))
 			if err != nil {
 				m.close()
 				return nil, err
@@ -158,10 +160,10 @@ func without(all, some []*sourceDir) []*sourceDir {
 	return slices.DeleteFunc(slices.Clone(all), func(s *sourceDir) bool { return slices.Contains(some, s) })
 }
 
-// foreignStore reports whether a folder with segments belongs to a peer of another history. The inode numbers in its
+// isForeignStore reports whether a folder with segments belongs to a peer of another history. The inode numbers in its
 // records mean other files.
-func (ss *scratchState) foreignStore(dir string) bool {
+func (ss *scratchState) isForeignStore(dir string) bool {
 	id, _ := segment.ReadIdentity(disk.ReadOnlyDir(dir)) // without it, the store has no owner
 	return slices.ContainsFunc(ss.foreign, func(s *sourceDir) bool { return s.peer.String() == id.Owner }) &&
-		!slices.ContainsFunc(ss.sources, func(s *sourceDir) bool { return dir == s.path || dir == s.at("blocks") })
+		!slices.ContainsFunc(ss.sources, func(s *sourceDir) bool { return dir == s.path || dir == s.join("blocks") })
 }

@@ -22,7 +22,7 @@ import (
 // next daemons would. They stay in memory, which the size of a journal limits.
 func (r *salvageRun) applyJournals(ctx context.Context, m *scratchState) (*driveView, error) {
 	reader, index := m.machine.At(0)
-	layer := meta.Over(reader, meta.WriteSet{})
+	layer := meta.NewWriteLayer(reader, meta.WriteSet{})
 	d := &driveView{unflushed: map[meta.Ino][]writeback.RecordedChanges{}, doubtful: map[meta.Ino]string{},
 		unread: map[uint64]bool{}, gaps: m.gaps, unsure: m.unsure, later: map[meta.Ino]writtenExtent{}}
 	if !r.report.Checkpoint.IsZero() {
@@ -41,28 +41,31 @@ func (r *salvageRun) applyJournals(ctx context.Context, m *scratchState) (*drive
 		if s.copy != nil {
 			continue
 		}
-		lefts, damaged, err := journal.Remains(s.at("journal"), s.cipher())
+		lefts, damaged, err := journal.Inspect(s.join("journal"), s.cipher())
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			r.report.note("%s is not used: %v", s.at("journal"), err)
+			r.report.addNote("%s is not used: %v", s.join("journal"), err)
 		}
 
-		waits := journal.AwaitsRescue(s.at("journal"))
+		waits := journal.AwaitsRescue(s.join("journal"))
 		read[s.peer] = read[s.peer] || (err == nil && !damaged && !waits)
 		p := &journalReplay{drive: d, layer: layer, index: &index}
 		if err := p.run(ctx, lefts); err != nil {
 			layer.Close()
-			return nil, fault.Wrap("replay of "+s.at("journal"), err)
+			return nil, fault.Wrap("replay of "+s.join("journal"), err)
 		}
 
 		if damaged {
-			r.report.doubt("%s is damaged: the last changes through that peer's mount may be missing", s.at("journal"))
+			r.report.addDoubt("%s is damaged: the last changes through that peer's mount may be missing",
+				s.join("journal"))
 		}
 		if waits {
-			r.report.doubt("%s has files that were closed just before a power cut; here they may be empty or missing",
-				s.at("journal"))
+			r.report.addDoubt(
+				"%s has files that were closed just before a power cut; here they may be empty or missing",
+				s.join("journal"))
 		}
 		if p.refused > 0 {
-			r.report.doubt("%d changes in %s do not fit the metadata, and are left out", p.refused, s.at("journal"))
+			r.report.addDoubt("%d changes in %s do not fit the metadata, and are left out", p.refused,
+				s.join("journal"))
 		}
 	}
 
@@ -87,7 +90,7 @@ type journalReplay struct {
 var _ delegate.FileReplayer = (*journalReplay)(nil)
 
 func (r *journalReplay) run(ctx context.Context, lefts []journal.Leftover) error {
-	skip, err := vfs.Revoked(lefts, meta.NewView(r.Newest()))
+	skip, err := vfs.RevokedRecords(lefts, meta.NewView(r.Newest()))
 	if err != nil {
 		return err
 	}
@@ -113,7 +116,7 @@ func (r *journalReplay) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.Batc
 	b.Ops = withoutFailedCalls(b.Ops)
 	result, _, err := meta.StatePart{}.Apply(r.layer, state.ProposalContext{Index: *r.index, Session: b.For},
 		meta.Encode(b)[1:])
-	failures, err := meta.FailuresOf(state.EncodeResult(result, err))
+	failures, err := meta.DecodeBatchFailures(state.EncodeResult(result, err))
 	r.refused += len(failures)
 	return failures, err
 }
@@ -124,9 +127,9 @@ func withoutFailedCalls(ops []meta.Op) []meta.Op {
 	ops = slices.Clone(ops)
 	usedLater := map[meta.Ino]bool{}
 	for i, op := range slices.Backward(ops) {
-		t := meta.AsTried(op)
+		t := meta.AsConditional(op)
 		answered := slices.ContainsFunc(t.Inodes(), func(ino meta.Ino) bool { return usedLater[ino] })
-		if t.Awaited() && !answered && len(meta.Targets(t.Op)) > 0 {
+		if t.IsAwaited() && !answered && len(meta.Targets(t.Op)) > 0 {
 			ops[i] = meta.SetAccessTimes{}
 		}
 		for _, ino := range t.Inodes() {
@@ -142,7 +145,7 @@ func (r *journalReplay) FileOf(rec journal.Record) (meta.Ino, bool) {
 
 // Redo commits the size and the attributes of a closed file, and keeps its bytes for the copy.
 func (r *journalReplay) Redo(_ context.Context, sessions []uint64, body []byte, changed bool) error {
-	rec, err := writeback.ReadReplay(body)
+	rec, err := writeback.ReadChanges(body)
 	if err != nil {
 		r.refused++
 		return fault.WrapKind("journal", fault.Corrupt, err)
@@ -168,7 +171,7 @@ func (r *journalReplay) Redo(_ context.Context, sessions []uint64, body []byte, 
 	}
 
 	*r.index++
-	if _, _, err := meta.Try(r.layer, r.left.Session, *r.index, rec.Commit(st)); err != nil {
+	if _, _, err := meta.TryOp(r.layer, r.left.Session, *r.index, rec.Commit(st)); err != nil {
 		r.drive.doubtful[st.Ino] = "its last bytes are in a journal, and do not fit the metadata"
 		return nil
 	}

@@ -65,15 +65,15 @@ func (c *crashed) closed(ino meta.Ino, off int64, text string) {
 	f := writeback.File{Ino: ino}
 	at := writeback.EventContext{Now: c.now, Session: c.log.Session(), Record: 1}
 	f.Write(at, off, []byte(text))
-	f.Delay(at)
-	for _, r := range f.Journal() {
+	f.DelayFlush(at)
+	for _, r := range f.TakeJournal() {
 		_, err := c.journal.Append(r.Kind, r.Parts...)
 		must(c.T, err)
 	}
 }
 
 func (c *crashed) committed(ino meta.Ino, text string, at time.Time) {
-	c.logged(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.InInode(1, text)}, End: int64(len(text)),
+	c.logged(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.NewInline(1, text)}, End: int64(len(text)),
 		Time: meta.Time(at.UnixNano())})
 }
 
@@ -96,7 +96,7 @@ func (c *crashed) expect(want map[string]string) Report {
 		d.doubtful[ino] = inGap
 	}
 	cp := &treeCopier{salvageRun: r, drive: d, blocks: &extentReader{buffer: make([]byte, 512)}}
-	must(c.T, cp.directory(c.Context(), meta.Root, "", "."))
+	must(c.T, cp.copyDirectory(c.Context(), meta.Root, "", "."))
 	if entries, _ := os.ReadDir(r.to.path); len(entries) != len(want)+1 {
 		c.Errorf("the target has %v", entries)
 	}

@@ -46,8 +46,8 @@ func (ss *scratchState) close() {
 	os.RemoveAll(ss.dir) // targetDir.removeScratch reports a failure
 }
 
-// better reports whether m is newer than o, or as new and less damaged.
-func (ss *scratchState) better(o *scratchState) bool {
+// isBetter reports whether m is newer than o, or as new and less damaged.
+func (ss *scratchState) isBetter(o *scratchState) bool {
 	if a, b := ss.machine.Applied(), o.machine.Applied(); a != b {
 		return a > b
 	}
@@ -67,7 +67,7 @@ func (r *salvageRun) newestMetadata(ctx context.Context) (*scratchState, error) 
 		return nil, err
 	}
 	for i, group := range groups {
-		m, err := r.oneHistory(ctx, group)
+		m, err := r.firstHistoryState(ctx, group)
 		if err != nil {
 			return nil, err
 		}
@@ -77,8 +77,9 @@ func (r *salvageRun) newestMetadata(ctx context.Context) (*scratchState, error) 
 
 		r.report.Index = m.machine.Applied()
 		if i > 0 {
-			r.report.doubt("the cluster was recovered in %s, which has no usable metadata: all changes since then are "+
-				"missing", groups[0][0].path)
+			r.report.addDoubt(
+				"the cluster was recovered in %s, which has no usable metadata: all changes since then are "+
+					"missing", groups[0][0].path)
 		}
 		r.noteOthers(m, slices.Concat(groups[i+1:]...))
 		return m, nil
@@ -102,13 +103,13 @@ func (r *salvageRun) noteOthers(m *scratchState, older []*sourceDir) {
 	}
 	for _, s := range older {
 		if !slices.Contains(m.sources, s) && hasAny(s.path, "log", "state", "checkpoint") {
-			r.report.note(otherMetadata, s.path)
+			r.report.addNote(otherMetadata, s.path)
 		}
 	}
 
 	for _, s := range r.peers {
-		for _, dir := range append(recovery.AsideDirs(s.path), disk.QuarantineDirs(s.at("checkpoint"))...) {
-			r.report.note(otherMetadata, dir)
+		for _, dir := range append(recovery.AsideDirs(s.path), disk.QuarantineDirs(s.join("checkpoint"))...) {
+			r.report.addNote(otherMetadata, dir)
 		}
 	}
 
@@ -117,17 +118,17 @@ func (r *salvageRun) noteOthers(m *scratchState, older []*sourceDir) {
 	members, _ := state.NewView(reader).Members() // only for the note
 	var absent []string
 	for _, one := range members {
-		if !slices.ContainsFunc(r.peers, is(one.ID)) {
+		if !slices.ContainsFunc(r.peers, isOfPeer(one.ID)) {
 			absent = append(absent, printable(one.Name))
 		}
 	}
 	if len(absent) > 0 {
-		r.report.note("no data directory of %s was given; it may have later changes, and blocks that are missing",
+		r.report.addNote("no data directory of %s was given; it may have later changes, and blocks that are missing",
 			strings.Join(absent, ", "))
 	}
 }
 
-func is(id cluster.PeerID) func(*sourceDir) bool {
+func isOfPeer(id cluster.PeerID) func(*sourceDir) bool {
 	return func(s *sourceDir) bool { return s.peer == id }
 }
 
@@ -152,19 +153,19 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 	history := raft.NewMergedLog(logs)
 	sound = sound && copied <= history.Last()
 
-	for _, b := range r.bases(sources) {
-		m, err := r.advance(ctx, b, history.Last(), history.Replay)
+	for _, b := range r.replayBases(sources) {
+		m, err := r.loadAndReplay(ctx, b, history.Last(), history.Replay)
 		if ctx.Err() != nil || isFull(err) {
 			m.close()
 			best.close()
 			return nil, errors.Join(err, ctx.Err())
 		}
 		if err != nil && fault.KindOf(err) != fault.NotExist {
-			r.report.note("%s cannot be used whole: %s", b.name,
+			r.report.addNote("%s cannot be used whole: %s", b.name,
 				strings.ReplaceAll(err.Error(), r.to.lastScratchPath(), b.name))
 		}
 
-		if m != nil && (best == nil || m.better(best)) {
+		if m != nil && (best == nil || m.isBetter(best)) {
 			best, m = m, best
 		}
 		m.close()
@@ -178,7 +179,7 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 	}
 	best.unsure = !sound || !history.EndsAt(best.machine.Applied())
 	if best.gaps != nil {
-		r.report.doubt("no whole metadata was found, so the readable parts of %s are used; with several peers, "+
+		r.report.addDoubt("no whole metadata was found, so the readable parts of %s are used; with several peers, "+
 			"--metadata-from another one may give the missing files", best.from)
 	}
 
@@ -187,25 +188,25 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 	})
 	switch {
 	case onDisk >= 0 && !history.EndsAt(best.machine.Applied()):
-		r.doubtAge(sources[onDisk])
+		r.warnCheckpointAge(sources[onDisk])
 	case best.machine.Applied() < history.Last():
-		r.report.doubt("the metadata is that of log entry %d, and the cluster had reached %d: later changes are "+
+		r.report.addDoubt("the metadata is that of log entry %d, and the cluster had reached %d: later changes are "+
 			"missing, so files may be absent or old", best.machine.Applied(), history.Last())
 	case !best.final && !history.EndsAt(best.machine.Applied()):
-		r.report.doubt("the end of the log is missing, damaged or torn: the last changes may be missing")
+		r.report.addDoubt("the end of the log is missing, damaged or torn: the last changes may be missing")
 	}
 	return best, nil
 }
 
 // openLogs opens the log of s, and those that were put aside in it.
 func (r *salvageRun) openLogs(s *sourceDir) (logs []*wal.ReadOnlyLog) {
-	for i, dir := range append([]string{s.at("log")}, disk.QuarantineDirs(s.at("log"))...) {
+	for i, dir := range append([]string{s.join("log")}, disk.QuarantineDirs(s.join("log"))...) {
 		l, err := wal.OpenReadOnly(disk.ReadOnlyDir(dir), s.cipher())
 		switch {
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
-			r.report.note("%s cannot be read whole: %v", dir, err)
+			r.report.addNote("%s cannot be read whole: %v", dir, err)
 		case i == 0 && l.Last().Index == 0 && !s.keysOnly:
-			r.report.note("%s has no log; changes that only this peer knew are missing", s.path)
+			r.report.addNote("%s has no log; changes that only this peer knew are missing", s.path)
 		}
 		l.Ragged = l.Ragged || i > 0 || l.Last().Index == 0 // the end of an earlier log confirms nothing
 		logs = append(logs, l)
@@ -213,39 +214,40 @@ func (r *salvageRun) openLogs(s *sourceDir) (logs []*wal.ReadOnlyLog) {
 	return logs
 }
 
-// bases returns all places to start from, the most promising first.
-func (r *salvageRun) bases(sources []*sourceDir) (all []replayBase) {
+// replayBases returns all places to start from, the most promising first.
+func (r *salvageRun) replayBases(sources []*sourceDir) (all []replayBase) {
 	add := func(s *sourceDir, path string, load func(*scratchState, *sourceDir, string) error) {
 		all = append(all, replayBase{path, func(m *scratchState) error { return load(m, s, path) }})
 	}
 	for _, s := range sources {
-		if info, err := os.Stat(s.at("state")); err == nil && info.Mode().IsRegular() {
-			add(s, s.at("state"), r.restore) // s is a checkpoint that was put aside, or is on a further disk
+		if info, err := os.Stat(s.join("state")); err == nil && info.Mode().IsRegular() {
+			// s is a checkpoint that was put aside, or is on a further disk
+			add(s, s.join("state"), r.restoreCheckpoint)
 		} else {
-			add(s, s.at("state"), r.copyState)
+			add(s, s.join("state"), r.copyState)
 		}
 	}
 
 	for _, s := range sources {
-		path := checkpoint.Path(s.at("checkpoint"))
-		add(s, path, r.restore)
-		add(s, path+".new", r.restore) // it may be whole
-		for _, dir := range disk.QuarantineDirs(s.at("state")) {
+		path := checkpoint.Path(s.join("checkpoint"))
+		add(s, path, r.restoreCheckpoint)
+		add(s, path+".new", r.restoreCheckpoint) // it may be whole
+		for _, dir := range disk.QuarantineDirs(s.join("state")) {
 			add(s, dir, r.copyState)
 		}
 	}
 	all = append(all, replayBase{"the log", func(m *scratchState) error { return r.openState(m, crypt.NewKey()) }})
 	for _, s := range sources {
-		for _, dir := range append([]string{s.at("state")}, disk.QuarantineDirs(s.at("state"))...) {
+		for _, dir := range append([]string{s.join("state")}, disk.QuarantineDirs(s.join("state"))...) {
 			add(s, dir, r.patchState)
 		}
 	}
 	return all
 }
 
-// advance loads a base and replays a history that ends at last. The result is nil if it has no drive. If the replay
-// fails, both the state so far and the error are returned.
-func (r *salvageRun) advance(
+// loadAndReplay loads a base and replays a history that ends at last. The result is nil if it has no drive. If the
+// replay fails, both the state so far and the error are returned.
+func (r *salvageRun) loadAndReplay(
 	ctx context.Context, b replayBase, last uint64, replay func(context.Context, raft.Machine, func(uint64)) error,
 ) (*scratchState, error) {
 	r.o.Progress(Progress{Step: Metadata})
@@ -285,7 +287,7 @@ func (r *salvageRun) copyState(m *scratchState, s *sourceDir, dir string) error 
 	if err != nil {
 		return err
 	}
-	m.final = closed && dir == s.at("state")
+	m.final = closed && dir == s.join("state")
 	if err := r.openState(m, s.stateKey()); err != nil {
 		s.damaged[dir] = errors.Is(err, fault.Corrupt)
 		return err
@@ -309,7 +311,7 @@ func (r *salvageRun) patchState(m *scratchState, s *sourceDir, dir string) error
 		return fault.NotExist // copyState has told the damage
 	}
 
-	m.final = closed && dir == s.at("state")
+	m.final = closed && dir == s.join("state")
 	if len(gaps) > 0 {
 		m.gaps = &gappedStore{gaps: gaps}
 	}
@@ -329,7 +331,7 @@ func (r *salvageRun) checkCluster(m *scratchState) error {
 	return nil
 }
 
-func (r *salvageRun) restore(m *scratchState, s *sourceDir, path string) error {
+func (r *salvageRun) restoreCheckpoint(m *scratchState, s *sourceDir, path string) error {
 	file, err := checkpoint.Open(path, s.cipher())
 	if err != nil {
 		return err

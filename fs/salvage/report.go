@@ -77,11 +77,11 @@ func (r Report) WriteList(w io.Writer, ranges int) {
 	}
 }
 
-func (r *Report) note(format string, args ...any) {
+func (r *Report) addNote(format string, args ...any) {
 	r.Notes = append(r.Notes, oneLine(format, args))
 }
 
-func (r *Report) doubt(format string, args ...any) {
+func (r *Report) addDoubt(format string, args ...any) {
 	r.Doubts = append(r.Doubts, oneLine(format, args))
 }
 
@@ -89,8 +89,8 @@ func oneLine(format string, args []any) string {
 	return strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "; ")
 }
 
-// lose adds n lost bytes, which come after all earlier ones.
-func (l *LostFile) lose(off, n int64, cause string) {
+// addRange adds n lost bytes, which come after all earlier ones.
+func (l *LostFile) addRange(off, n int64, cause string) {
 	if l.Cause == "" {
 		l.Cause = cause
 	}

@@ -135,7 +135,7 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 	}
 	defer d.view.Close()
 
-	top, err := d.directory(r.o.Only)
+	top, err := d.findDirectory(r.o.Only)
 	if err != nil {
 		return root, err
 	}
@@ -160,22 +160,22 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 	}
 	defer c.blocks.close()
 	if len(d.unnamed) > 0 {
-		r.report.doubt("the disks have bytes of files that were created after the checkpoint (at least %d); they "+
+		r.report.addDoubt("the disks have bytes of files that were created after the checkpoint (at least %d); they "+
 			"cannot be copied without their names and maps", len(d.unnamed))
 	}
 
 	// The drive's size alone would be too much if most of its blocks are lost.
-	if err := r.to.needs(min(c.total, c.blocks.stored), "the files"); err != nil {
+	if err := r.to.checkSpace(min(c.total, c.blocks.stored), "the files"); err != nil {
 		return root, err
 	}
 
 	r.to.begun = true
 	d.beginWalk(top.Ino)
-	if err = c.directory(ctx, top.Ino, "", "."); err == nil && d.gaps != nil && top.Ino == meta.Root {
-		err = c.nameless(ctx)
+	if err = c.copyDirectory(ctx, top.Ino, "", "."); err == nil && d.gaps != nil && top.Ino == meta.Root {
+		err = c.copyNameless(ctx)
 	}
 	if err == nil && r.o.Trash {
-		err = c.trash(ctx)
+		err = c.copyTrash(ctx)
 	}
 	if err != nil {
 		return root, err

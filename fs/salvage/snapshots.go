@@ -11,7 +11,7 @@ import (
 // snapshotsNamed is the number of snapshots that a report names.
 const snapshotsNamed = 3
 
-func pathOf(s meta.Snapshot) string { return path.Join("/", s.Path, meta.SnapshotsName, s.Name) }
+func snapshotPath(s meta.Snapshot) string { return path.Join("/", s.Path, meta.SnapshotsName, s.Name) }
 
 // startOf returns the inode from which a path is followed, and the rest of the path. A snapshot is found by the path
 // that its directory had, because the directory may be gone.
@@ -19,10 +19,10 @@ func (d *driveView) startOf(where string) (meta.Ino, string) {
 	all, _ := d.view.Snapshots() // if they are lost, the live tree may still have the path
 	far, _ := d.view.FarStates()
 	for _, s := range far.List {
-		all = append(all, published(s))
+		all = append(all, asSnapshot(s))
 	}
 	for _, s := range slices.Backward(all) {
-		if rest, in := strings.CutPrefix(path.Join("/", where)+"/", pathOf(s)+"/"); in {
+		if rest, in := strings.CutPrefix(path.Join("/", where)+"/", snapshotPath(s)+"/"); in {
 			return s.Root(), rest
 		}
 	}
@@ -34,16 +34,16 @@ func (r *salvageRun) noteSnapshots(d *driveView) {
 	all, _ := d.view.Snapshots()
 	var paths []string
 	for _, s := range slices.Backward(all[max(0, len(all)-snapshotsNamed):]) {
-		paths = append(paths, printable(pathOf(s)))
+		paths = append(paths, printable(snapshotPath(s)))
 	}
 	if len(all) > 0 {
-		r.report.note("snapshots are not copied; --only copies one of the %d. The newest: %s", len(all),
+		r.report.addNote("snapshots are not copied; --only copies one of the %d. The newest: %s", len(all),
 			strings.Join(paths, ", "))
 	}
 }
 
-// published returns a far state with the name that a recovery would give it.
-func published(s meta.FarState) meta.Snapshot {
+// asSnapshot returns a far state with the name that a recovery would give it.
+func asSnapshot(s meta.FarState) meta.Snapshot {
 	s.Name = s.PublicName()
 	return s.Snapshot
 }
@@ -52,9 +52,9 @@ func published(s meta.FarState) meta.Snapshot {
 func (r *salvageRun) offerFarStates(d *driveView) {
 	far, _ := d.view.FarStates()
 	for _, s := range slices.Backward(far.List) {
-		at := path.Join(pathOf(published(s)), r.o.Only)
-		if _, err := d.directory(at); err == nil && len(s.Reached()) > 0 {
-			r.report.FarStates = append(r.report.FarStates, FarState{Time: s.Taken(), Path: printable(at)})
+		at := path.Join(snapshotPath(asSnapshot(s)), r.o.Only)
+		if _, err := d.findDirectory(at); err == nil && len(s.OfferingPeers()) > 0 {
+			r.report.FarStates = append(r.report.FarStates, FarState{Time: s.TakenAt(), Path: printable(at)})
 		}
 	}
 }

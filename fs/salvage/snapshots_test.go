@@ -36,10 +36,10 @@ func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
 	if !strings.Contains(strings.Join(r.report.Notes, "\n"), "/work/.snapshots/s") {
 		t.Errorf("%q", r.report.Notes)
 	}
-	top, err := d.directory("work/.snapshots/s/sub/")
+	top, err := d.findDirectory("work/.snapshots/s/sub/")
 	must(t, err)
 	cp := &treeCopier{salvageRun: r, drive: d, blocks: &extentReader{buffer: make([]byte, 512)}}
-	must(t, cp.directory(t.Context(), top.Ino, "", "."))
+	must(t, cp.copyDirectory(t.Context(), top.Ino, "", "."))
 	if got, err := os.ReadFile(filepath.Join(r.to.path, "f")); err != nil || string(got) != "yesterday" {
 		t.Errorf("%q, %v", got, err)
 	}

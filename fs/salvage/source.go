@@ -45,10 +45,10 @@ var (
 	lockFiles = []string{"up.lock", "serve.lock", "log/LOCK", "blocks/LOCK", "state/LOCK"}
 )
 
-func (s *sourceDir) at(name ...string) string { return filepath.Join(s.path, filepath.Join(name...)) }
+func (s *sourceDir) join(name ...string) string { return filepath.Join(s.path, filepath.Join(name...)) }
 
 func (s *sourceDir) identity() identity.SalvageReader {
-	dir := s.at("identity")
+	dir := s.join("identity")
 	if s.keysOnly {
 		dir = s.path
 	}
@@ -96,7 +96,7 @@ func (r *salvageRun) findSources() error {
 		}
 
 		r.peers = append(r.peers, s)
-		if err := s.hold(); err != nil {
+		if err := s.lockShared(); err != nil {
 			return err
 		}
 		if !s.cluster.IsZero() {
@@ -157,11 +157,11 @@ func newSource(path string) (*sourceDir, error) {
 	// Parts with a sum come last, so that they overrule cluster.json.
 	s.cluster = s.identity().Cluster()
 	s.epoch, s.knowsEpoch = s.identity().Epoch()
-	if store, err := segment.ReadIdentity(disk.ReadOnlyDir(s.at("blocks"))); err == nil {
+	if store, err := segment.ReadIdentity(disk.ReadOnlyDir(s.join("blocks"))); err == nil {
 		s.cluster = store.Cluster
 		s.peer, _ = cluster.ParsePeerID(store.Owner) // old stores name no owner
 	}
-	if name, peer, err := raft.OwnerOf(s.at("log")); err == nil && !peer.IsZero() {
+	if name, peer, err := raft.OwnerOf(s.join("log")); err == nil && !peer.IsZero() {
 		s.peer = peer
 		if id, err := identity.ParseClusterID(name); err == nil {
 			s.cluster = id
@@ -170,10 +170,10 @@ func newSource(path string) (*sourceDir, error) {
 	return s, nil
 }
 
-// hold refuses the directory of a running peer, whose files change while they are read.
-func (s *sourceDir) hold() error {
+// lockShared refuses the directory of a running peer, whose files change while they are read.
+func (s *sourceDir) lockShared() error {
 	for _, name := range lockFiles {
-		l, err := dirlock.Share(s.at(name))
+		l, err := dirlock.Share(s.join(name))
 		if errors.Is(err, fault.Busy) {
 			return fault.Advise(fault.New(op, fault.Busy, "the peer in %s still runs", s.path),
 				"dfsd stop --data %s", s.path)
@@ -217,9 +217,10 @@ func (r *salvageRun) loadKeys() error {
 		}
 		switch {
 		case s.locked:
-			r.report.note("the identity in %s is locked, so its encrypted metadata is not used", s.path)
+			r.report.addNote("the identity in %s is locked, so its encrypted metadata is not used", s.path)
 		case s.keys == nil:
-			r.report.note("%s has no usable identity, so its encrypted metadata is not used: %v", s.path, failures[s])
+			r.report.addNote("%s has no usable identity, so its encrypted metadata is not used: %v", s.path,
+				failures[s])
 		case s.peer.IsZero():
 			s.peer = s.keys.ID()
 		}
@@ -235,7 +236,7 @@ func (r *salvageRun) epochs() ([][]*sourceDir, error) {
 		return [][]*sourceDir{{s}}, err
 	}
 
-	r.findCopies()
+	r.findCheckpoints()
 	all := slices.Concat(r.peers, r.copies)
 	var known []cluster.Epoch
 	for _, s := range all {
@@ -269,10 +270,10 @@ func (r *salvageRun) chosenSource() (*sourceDir, error) {
 		info, err := os.Stat(dir)
 		switch from := r.o.MetadataFrom; {
 		case err != nil:
-		case inside(from, info):
-			return r.copyIn(from)
-		case inside(filepath.Join(from, disks.Folder), info) && !hasAny(from, "log", "state", "checkpoint"):
-			return r.copyIn(dir)
+		case isInside(from, info):
+			return r.checkpointIn(from)
+		case isInside(filepath.Join(from, disks.Folder), info) && !hasAny(from, "log", "state", "checkpoint"):
+			return r.checkpointIn(dir)
 		}
 	}
 
@@ -281,7 +282,7 @@ func (r *salvageRun) chosenSource() (*sourceDir, error) {
 		return nil, err
 	}
 	for _, owner := range r.peers {
-		if inside(s.path, owner.info) {
+		if isInside(s.path, owner.info) {
 			s.keys = owner.keys
 			s.locked = owner.locked
 			s.peer = owner.peer
@@ -292,8 +293,8 @@ func (r *salvageRun) chosenSource() (*sourceDir, error) {
 		"name its data directory as an argument too")
 }
 
-// inside reports whether path, which need not exist, is the directory dir or is below it.
-func inside(path string, dir fs.FileInfo) bool {
+// isInside reports whether path, which need not exist, is the directory dir or is below it.
+func isInside(path string, dir fs.FileInfo) bool {
 	path, _ = filepath.Abs(path) // without a current directory, nothing can be made there either
 	for {
 		if real, err := filepath.EvalSymlinks(path); err == nil {

@@ -47,7 +47,7 @@ type targetDir struct {
 // newTarget opens or creates the target. It must be empty, and outside of the sources.
 func newTarget(path string, sources []string) (*targetDir, error) {
 	for _, dir := range sources {
-		if info, err := os.Stat(dir); err == nil && inside(path, info) {
+		if info, err := os.Stat(dir); err == nil && isInside(path, info) {
 			return nil, fault.Advise(fault.New(op, fault.Invalid, "%s is inside the data directory %s, which must "+
 				"not change", path, dir), "choose another --to, best on another disk")
 		}
@@ -55,7 +55,7 @@ func newTarget(path string, sources []string) (*targetDir, error) {
 
 	path, err := filepath.Abs(path) // as in inside
 	if err != nil {
-		return nil, unusable(err)
+		return nil, unusableTargetError(err)
 	}
 
 	t := &targetDir{path: path, unset: map[string]int{}}
@@ -65,7 +65,7 @@ func newTarget(path string, sources []string) (*targetDir, error) {
 		err = os.MkdirAll(path, 0o700)
 	}
 	if err != nil {
-		return nil, unusable(err)
+		return nil, unusableTargetError(err)
 	}
 	if i := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() != lostFound }); i >= 0 {
 		return nil, fault.Advise(fault.New(op, fault.NotEmpty, "%s has %q in it", path, entries[i].Name()),
@@ -74,16 +74,16 @@ func newTarget(path string, sources []string) (*targetDir, error) {
 
 	t.root, err = os.OpenRoot(path)
 	if err != nil {
-		return nil, unusable(err)
+		return nil, unusableTargetError(err)
 	}
 	if err := t.root.Mkdir(scratchName, 0o700); err != nil {
-		return nil, unusable(errors.Join(err, t.root.Close()))
+		return nil, unusableTargetError(errors.Join(err, t.root.Close()))
 	}
 	t.syncEach = !reachedBySyncAll(path)
 	return t, nil
 }
 
-func unusable(err error) error {
+func unusableTargetError(err error) error {
 	kind := fault.Invalid
 	if errors.Is(err, fs.ErrPermission) || oserr.Is(err, syscall.EROFS) {
 		kind = fault.Permission
@@ -102,9 +102,9 @@ func (t *targetDir) lastScratchPath() string {
 	return filepath.Join(t.path, scratchName, strconv.Itoa(t.count))
 }
 
-// needs returns fault.NoSpace if the target is known to lack so many bytes.
-func (t *targetDir) needs(bytes int64, what string) error {
-	if left, err := free(t.path); err == nil && left < bytes {
+// checkSpace returns fault.NoSpace if the target is known to lack so many bytes.
+func (t *targetDir) checkSpace(bytes int64, what string) error {
+	if left, err := freeBytes(t.path); err == nil && left < bytes {
 		return fault.New(t.path, fault.NoSpace, "%d MB are free, and %s need at least %d MB", left/1e6, what,
 			(bytes+1e6-1)/1e6)
 	}
@@ -113,7 +113,7 @@ func (t *targetDir) needs(bytes int64, what string) error {
 
 func (t *targetDir) storeOptions() badger.Options {
 	return badger.Options{Spare: scratchSpare / 2, Free: func() (int64, error) {
-		if left, err := free(t.path); err == nil {
+		if left, err := freeBytes(t.path); err == nil {
 			return left, nil
 		}
 		return math.MaxInt64, nil
@@ -121,7 +121,7 @@ func (t *targetDir) storeOptions() badger.Options {
 }
 
 func (t *targetDir) openStore(dir string, o badger.Options) (*badger.Store, error) {
-	if err := t.needs(scratchSpare, "the scratch data"); err != nil {
+	if err := t.checkSpace(scratchSpare, "the scratch data"); err != nil {
 		return nil, err
 	}
 	return badger.Open(dir, o)
@@ -136,8 +136,8 @@ type targetEntry struct {
 	taken   func(name string) bool // reports whether the drive has a name in this directory; may be nil
 }
 
-// names returns the names to try, the best first. The last one is possible on any file system.
-func (e targetEntry) names() []string {
+// candidateNames returns the names to try, the best first. The last one is possible on any file system.
+func (e targetEntry) candidateNames() []string {
 	const partial, plainMax = ".partial", 200
 	var plain []byte
 	for _, c := range []byte(e.name) {
@@ -163,9 +163,9 @@ func (e targetEntry) names() []string {
 	return slices.DeleteFunc(names, e.taken)
 }
 
-// put calls create with the first possible path for p, and returns that path. It replaces nothing, not even on a file
-// system that ignores case.
-func (t *targetDir) put(p targetEntry, create func(to string) error) (to string, err error) {
+// createEntry calls create with the first possible path for p, and returns that path. It replaces nothing, not even on
+// a file system that ignores case.
+func (t *targetDir) createEntry(p targetEntry, create func(to string) error) (to string, err error) {
 	try := func(name string) error {
 		to = filepath.Join(p.dir, name)
 		if !filepath.IsLocal(name) || filepath.Base(name) != name { // only on Windows
@@ -181,7 +181,7 @@ func (t *targetDir) put(p targetEntry, create func(to string) error) (to string,
 		return to, nil
 	}
 	err = fs.ErrExist
-	for _, name := range p.names() {
+	for _, name := range p.candidateNames() {
 		if err = try(name); err == nil || isFatal(err) {
 			break
 		}
@@ -211,7 +211,7 @@ func (t *targetDir) setDirectory(to string, a fileAttributes) error {
 		return err
 	}
 	defer dir.Close()
-	return errors.Join(t.set(attrTarget{dir: dir, path: filepath.Join(t.path, to)}, a), t.syncDir(dir))
+	return errors.Join(t.setAttributes(attrTarget{dir: dir, path: filepath.Join(t.path, to)}, a), t.syncDir(dir))
 }
 
 // sync syncs a file, unless finish will do that, or the file system cannot.
@@ -232,8 +232,8 @@ func (t *targetDir) syncDir(dir *os.File) error {
 	return t.sync(dir)
 }
 
-// set gives o the attributes as far as this user and the file system allow, and counts the failures.
-func (t *targetDir) set(o attrTarget, a fileAttributes) (fatal error) {
+// setAttributes gives o the attributes as far as this user and the file system allow, and counts the failures.
+func (t *targetDir) setAttributes(o attrTarget, a fileAttributes) (fatal error) {
 	ok := func(what string, err error) bool {
 		if isFatal(err) && !isFull(err) { // a file system is "full" for an attribute that exceeds its limit
 			fatal = err
@@ -276,7 +276,7 @@ func (t *targetDir) removeScratch() error {
 
 // writeList saves the losses beside the files, and returns the path of that list.
 func (t *targetDir) writeList(r Report) (string, error) {
-	to, err := t.put(targetEntry{dir: ".", name: listName}, func(to string) error {
+	to, err := t.createEntry(targetEntry{dir: ".", name: listName}, func(to string) error {
 		f, err := t.root.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {
 			return err
@@ -302,7 +302,7 @@ func (t *targetDir) finish(root fileAttributes) error {
 		return err
 	}
 	if t.created { // an existing directory keeps its owner and mode, which may protect the files
-		err = t.set(attrTarget{dir: dir, path: t.path}, root)
+		err = t.setAttributes(attrTarget{dir: dir, path: t.path}, root)
 	}
 	return errors.Join(err, t.syncDir(dir), syncAll(dir))
 }

@@ -8,8 +8,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// free returns the bytes that this user may still write to the file system of dir.
-func free(dir string) (int64, error) {
+// freeBytes returns the bytes that this user may still write to the file system of dir.
+func freeBytes(dir string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, err

@@ -11,7 +11,7 @@ import (
 	"dfs/fs/meta"
 )
 
-func free(string) (int64, error)        { return 0, errors.ErrUnsupported }
+func freeBytes(string) (int64, error)   { return 0, errors.ErrUnsupported }
 func makeNode(string, meta.Inode) error { return errors.ErrUnsupported }
 
 func reachedBySyncAll(string) bool { return false }

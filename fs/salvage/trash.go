@@ -22,7 +22,7 @@ func (c *treeCopier) eachInTrash(
 	v := c.drive.view
 	top := path.Join("/", c.o.Only)
 	var err error
-	if c.drive.gaps.during(func() {
+	if c.drive.gaps.touchedDuring(func() {
 		var b *trash.UserView
 		if b, err = trash.Open(ctx, v, acl.Subject{}); err != nil {
 			return
@@ -35,7 +35,7 @@ func (c *treeCopier) eachInTrash(
 			return fn(it, strings.TrimPrefix(it.Path[len(top):], "/"), st)
 		})
 	}) && c.o.Trash && c.to.begun {
-		c.report.doubt("files of the trash may be missing, because %s", inGap)
+		c.report.addDoubt("files of the trash may be missing, because %s", inGap)
 	}
 	return err
 }
@@ -54,14 +54,14 @@ func (c *treeCopier) measureTrash(ctx context.Context) error {
 		c.total += bytes
 		return err
 	case files > 0:
-		c.report.note("the trash has removed files (%d), which only --trash copies", files)
+		c.report.addNote("the trash has removed files (%d), which only --trash copies", files)
 	}
 	return nil // damage in the trash must not keep the other files from being saved
 }
 
-// trash copies the files of the trash under their old paths. Each name gets the ID of its entry, because a path may
+// copyTrash copies the files of the trash under their old paths. Each name gets the ID of its entry, because a path may
 // have several. The directories are private, because those in the trash may have had other rights each time.
-func (c *treeCopier) trash(ctx context.Context) error {
+func (c *treeCopier) copyTrash(ctx context.Context) error {
 	made := map[string]string{} // directories in the target, by their paths in the trash
 	var directory func(rel string, ino meta.Ino) (string, error)
 	directory = func(rel string, ino meta.Ino) (to string, err error) {
@@ -76,19 +76,19 @@ func (c *treeCopier) trash(ctx context.Context) error {
 			}
 			at.name = path.Base(rel)
 		}
-		made[rel], err = c.to.put(at, c.to.mkdir)
+		made[rel], err = c.to.createEntry(at, c.to.mkdir)
 		return made[rel], err
 	}
 
 	return c.eachInTrash(ctx, func(it trash.PathEntry, rel string, st meta.Inode) error {
 		dir, err := directory(path.Dir(rel), it.Dir)
 		if err != nil {
-			return c.failed(LostFile{Path: printable(it.Path) + " (in the trash)"}, err)
+			return c.recordFailure(LostFile{Path: printable(it.Path) + " (in the trash)"}, err)
 		}
 
 		name := it.Name[:min(len(it.Name), meta.NameMax-32)] + "@" + trash.ID(it.Key)
 		changed := c.report.Changed // a removal is no change of the files that the report speaks of
 		defer func() { c.report.Changed = changed }()
-		return c.entry(ctx, st, "/"+rel+" (in the trash)", targetEntry{dir: dir, name: name, ino: it.Ino})
+		return c.copyEntry(ctx, st, "/"+rel+" (in the trash)", targetEntry{dir: dir, name: name, ino: it.Ino})
 	})
 }

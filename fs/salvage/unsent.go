@@ -44,7 +44,7 @@ func UnsentOfStopped(ctx context.Context, o Options) (u UnsentFiles, err error) 
 		return u, err
 	}
 	defer m.close()
-	return r.unsent(ctx, m, o.Data[0])
+	return r.findUnsent(ctx, m, o.Data[0])
 }
 
 // UnsentOfRunning examines the caller's own data directory, whose state is machine.
@@ -52,10 +52,10 @@ func UnsentOfRunning(
 	ctx context.Context, data string, id *identity.Identity, machine *state.Machine,
 ) (UnsentFiles, error) {
 	own := &sourceDir{path: data, peer: id.ID(), keys: id}
-	return new(salvageRun).unsent(ctx, &scratchState{machine: machine, sources: []*sourceDir{own}}, data)
+	return new(salvageRun).findUnsent(ctx, &scratchState{machine: machine, sources: []*sourceDir{own}}, data)
 }
 
-func (r *salvageRun) unsent(ctx context.Context, m *scratchState, data string) (u UnsentFiles, err error) {
+func (r *salvageRun) findUnsent(ctx context.Context, m *scratchState, data string) (u UnsentFiles, err error) {
 	sent := m.machine.Applied()
 	if removal := datadir.RemovalOf(data); removal != nil {
 		sent = min(sent, removal.Shared)
@@ -76,7 +76,7 @@ func (r *salvageRun) unsent(ctx context.Context, m *scratchState, data string) (
 
 // collect adds the files below a directory that were written after the index sent.
 func (u *UnsentFiles) collect(ctx context.Context, d *driveView, dir meta.Ino, path string, sent uint64) error {
-	whole, err := d.each(ctx, dir, func(e meta.Dentry) error {
+	whole, err := d.forEachEntry(ctx, dir, func(e meta.Dentry) error {
 		st := e.Inode
 		if st.Type == meta.Dir {
 			return u.collect(ctx, d, st.Ino, path+"/"+e.Name, sent)

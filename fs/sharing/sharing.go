@@ -43,12 +43,12 @@ func (c *FolderConversion) Run(ctx context.Context) (meta.SharingStage, error) {
 		end = meta.NotShared
 	}
 
-	err := c.reach(ctx, begin)
+	err := c.setStage(ctx, begin)
 	for found := true; found && err == nil; { // programs may create and move files during a pass
-		found, err = c.pass(ctx)
+		found, err = c.convertPass(ctx)
 	}
 	if err == nil {
-		err = c.reach(ctx, end)
+		err = c.setStage(ctx, end)
 	}
 	return end, err
 }
@@ -68,7 +68,7 @@ func (c *FolderConversion) eachUnconverted(
 	}
 	d := descent.Walker{List: v.List}
 	_, err = d.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
-		if ctx.Err() != nil || e.Inode.Follows(&c.Top) || (c.Top.Shared == 0 && e.Inode.Shared != c.Top.Ino) {
+		if ctx.Err() != nil || e.Inode.IsSharedLike(&c.Top) || (c.Top.Shared == 0 && e.Inode.Shared != c.Top.Ino) {
 			return true, fault.WrapKind("shared", fault.Canceled, ctx.Err())
 		}
 		return true, fn(&d, e)
@@ -87,7 +87,7 @@ func (c *FolderConversion) Survey(ctx context.Context, v *meta.FullView, most in
 			}
 		}
 
-		if e.Inode.Ino != c.Top.Ino && !e.Inode.CanFollow(&c.Top) {
+		if e.Inode.Ino != c.Top.Ino && !e.Inode.CanShareLike(&c.Top) {
 			if e.Inode.Type == meta.File {
 				list(&f.Linked)
 			}
@@ -95,7 +95,7 @@ func (c *FolderConversion) Survey(ctx context.Context, v *meta.FullView, most in
 		}
 
 		f.Changed++
-		private, err := c.private(v, e.Inode)
+		private, err := c.isPrivate(v, e.Inode)
 		if private {
 			c.listed[e.Inode.Ino] = true
 			list(&f.Private)
@@ -105,8 +105,8 @@ func (c *FolderConversion) Survey(ctx context.Context, v *meta.FullView, most in
 	return f, err
 }
 
-// private reports whether the group cannot read n yet. An empty directory hides nothing.
-func (c *FolderConversion) private(v *meta.FullView, n meta.Inode) (bool, error) {
+// isPrivate reports whether the group cannot read n yet. An empty directory hides nothing.
+func (c *FolderConversion) isPrivate(v *meta.FullView, n meta.Inode) (bool, error) {
 	if c.Top.Shared == 0 || (n.Type == meta.Dir && n.Size == 0) {
 		return false, nil
 	}
@@ -121,9 +121,9 @@ func (c *FolderConversion) private(v *meta.FullView, n meta.Inode) (bool, error)
 	return err != nil || !file.May(c.Member(), want), err
 }
 
-// pass converts the inodes of one view, and reports whether it has found any. It fails at its end if it had to leave
-// out a private one that the survey has not seen.
-func (c *FolderConversion) pass(ctx context.Context) (found bool, err error) {
+// convertPass converts the inodes of one view, and reports whether it has found any. It fails at its end if it had to
+// leave out a private one that the survey has not seen.
+func (c *FolderConversion) convertPass(ctx context.Context) (found bool, err error) {
 	v, err := c.Newest()
 	if err != nil {
 		return false, err
@@ -140,10 +140,10 @@ func (c *FolderConversion) pass(ctx context.Context) (found bool, err error) {
 	}
 
 	err = c.eachUnconverted(ctx, v, func(d *descent.Walker, e meta.Dentry) error {
-		switch private, err := c.private(v, e.Inode); {
+		switch private, err := c.isPrivate(v, e.Inode); {
 		case e.Inode.Ino == c.Top.Ino || e.Inode.Shared == e.Inode.Ino:
 			return fault.New("shared", fault.Conflict, "another command has changed the folder meanwhile")
-		case err != nil || !e.Inode.CanFollow(&c.Top):
+		case err != nil || !e.Inode.CanShareLike(&c.Top):
 			return err
 		case private && !c.listed[e.Inode.Ino]:
 			unlisted = fault.New("shared", fault.Conflict, "%q has appeared meanwhile, and is private", d.Path(e.Name))
@@ -162,8 +162,8 @@ func (c *FolderConversion) pass(ctx context.Context) (found bool, err error) {
 	return found, cmp.Or(err, unlisted)
 }
 
-// reach takes the folder to a stage.
-func (c *FolderConversion) reach(ctx context.Context, stage meta.SharingStage) error {
+// setStage takes the folder to a stage.
+func (c *FolderConversion) setStage(ctx context.Context, stage meta.SharingStage) error {
 	folder := meta.SharedFolder{Dir: c.Top.Ino, GID: c.Top.GID, Stage: stage}
 	return c.Apply(ctx, meta.SetSharing{Folder: folder, Time: meta.Time(time.Now().UnixNano())})
 }

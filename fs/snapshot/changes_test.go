@@ -35,7 +35,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 	pass := func() (reads int) {
 		p.Follow(h)
 		for done := false; !done; {
-			v := metatest.Counting(r.log.Machine(), &reads)
+			v := metatest.CountingView(r.log.Machine(), &reads)
 			op, last, err := p.Next(v)
 			v.Close()
 			r.must(err)
@@ -54,7 +54,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 	}
 	r.do(meta.DropSnapshot{Dir: meta.Root, Name: "s"})
 	pass()
-	r.must(r.Taker.read(func(v *meta.FullView) error {
+	r.must(r.Taker.withView(func(v *meta.FullView) error {
 		return v.EachShadow(0, 1<<63, func(n meta.Inode) { t.Errorf("shadow %d is left", n.Ino) })
 	}))
 }
@@ -65,7 +65,7 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 		r, h, overwrite := withHistory(t, files)
 		var reads int
 		c := &SizeCounter{Changes: h,
-			View: func() (*meta.FullView, error) { return metatest.Counting(r.log.Machine(), &reads), nil }}
+			View: func() (*meta.FullView, error) { return metatest.CountingView(r.log.Machine(), &reads), nil }}
 		count := func(shadows int64) {
 			t.Helper()
 			reads = 0

@@ -35,7 +35,7 @@ type Difference struct {
 
 // SameBytes reports whether two inodes are one file with the same contents.
 func SameBytes(a, b meta.Inode) bool {
-	return meta.Live(a.Ino) == meta.Live(b.Ino) && a.DataGen == b.DataGen && a.Size == b.Size &&
+	return meta.LiveIno(a.Ino) == meta.LiveIno(b.Ino) && a.DataGen == b.DataGen && a.Size == b.Size &&
 		a.TruncGen == b.TruncGen
 }
 
@@ -73,7 +73,7 @@ func (c *TreeComparison) report(kind, path string, t meta.InodeType) error {
 
 // compare compares one path. skip is empty, or the rest of the path that was reported last, beginning with this name.
 func (c *TreeComparison) compare(ctx context.Context, path string, a, b meta.Inode, skip []string) error {
-	kind, err := c.kindOf(a, b)
+	kind, err := c.differenceKind(a, b)
 	if len(path) > pathMax && a.Type == meta.Dir && b.Type == meta.Dir {
 		kind = Unreadable
 	}
@@ -85,7 +85,7 @@ func (c *TreeComparison) compare(ctx context.Context, path string, a, b meta.Ino
 		return err
 	}
 
-	pairs, err := c.pairs(a.Ino, b.Ino)
+	pairs, err := c.pairEntries(a.Ino, b.Ino)
 	if err != nil {
 		return err
 	}
@@ -123,8 +123,8 @@ type entryPair struct {
 	inos [2]meta.Ino
 }
 
-// pairs returns the sorted names of two directories.
-func (c *TreeComparison) pairs(dirs ...meta.Ino) (all []entryPair, err error) {
+// pairEntries returns the sorted names of two directories.
+func (c *TreeComparison) pairEntries(dirs ...meta.Ino) (all []entryPair, err error) {
 	const page = 4096
 	at := map[string]int{}
 	for side, dir := range dirs {
@@ -150,10 +150,10 @@ func (c *TreeComparison) pairs(dirs ...meta.Ino) (all []entryPair, err error) {
 	return all, nil
 }
 
-// kindOf returns how two inodes differ, or "". The time and the number of a directory do not count.
-func (c *TreeComparison) kindOf(a, b meta.Inode) (string, error) {
+// differenceKind returns how two inodes differ, or "". The time and the number of a directory do not count.
+func (c *TreeComparison) differenceKind(a, b meta.Inode) (string, error) {
 	switch dirs := a.Type == meta.Dir && b.Type == meta.Dir; {
-	case (a.Ino == 0 || b.Ino == 0) && slices.Contains(c.Excluded, meta.Live(cmp.Or(a.Ino, b.Ino))):
+	case (a.Ino == 0 || b.Ino == 0) && slices.Contains(c.Excluded, meta.LiveIno(cmp.Or(a.Ino, b.Ino))):
 		return Excluded, nil
 	case a.Ino == 0:
 		return Added, nil
@@ -165,7 +165,7 @@ func (c *TreeComparison) kindOf(a, b meta.Inode) (string, error) {
 				return Unreadable, err
 			}
 		}
-	case meta.Live(a.Ino) != meta.Live(b.Ino):
+	case meta.LiveIno(a.Ino) != meta.LiveIno(b.Ino):
 		return Replaced, nil
 	case !SameBytes(a, b):
 		return Modified, nil
@@ -176,7 +176,7 @@ func (c *TreeComparison) kindOf(a, b meta.Inode) (string, error) {
 	if a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID || a.Flags != b.Flags || a.Xattrs != b.Xattrs {
 		return Attributes, nil
 	}
-	if a.Xattrs == 0 || (meta.Live(a.Ino) == meta.Live(b.Ino) && a.Ctime == b.Ctime) {
+	if a.Xattrs == 0 || (meta.LiveIno(a.Ino) == meta.LiveIno(b.Ino) && a.Ctime == b.Ctime) {
 		return "", nil
 	}
 

@@ -30,8 +30,8 @@ func periodOf(p meta.SchedulePeriod, at meta.Time) int64 {
 // may still be in the period before.
 const behindMax = 10 * time.Minute
 
-// due reports whether a snapshot should be taken now, if the last one has the given time.
-func due(keep meta.SnapshotRetention, last, now meta.Time) bool {
+// isDue reports whether a snapshot should be taken now, if the last one has the given time.
+func isDue(keep meta.SnapshotRetention, last, now meta.Time) bool {
 	if now <= last && time.Duration(last-now) < behindMax {
 		return false
 	}
@@ -47,7 +47,7 @@ func due(keep meta.SnapshotRetention, last, now meta.Time) bool {
 func nextPeriod(keep meta.SnapshotRetention, now meta.Time) meta.Time {
 	const hour = meta.Time(time.Hour) // every period begins with one
 	next := now - now%hour + hour
-	for !due(keep, now, next) {
+	for !isDue(keep, now, next) {
 		next += hour
 	}
 	return next

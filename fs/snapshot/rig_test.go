@@ -35,7 +35,7 @@ type noMounts struct{}
 
 func (noMounts) Hold(_ context.Context, fn func() error) ([]string, error) { return nil, fn() }
 
-func (noMounts) Each(context.Context, []cluster.PeerID, func(context.Context, cluster.PeerID) error) []error {
+func (noMounts) ForEachPeer(context.Context, []cluster.PeerID, func(context.Context, cluster.PeerID) error) []error {
 	return nil
 }
 
@@ -121,7 +121,7 @@ func (r *rig) run(d, every time.Duration) {
 
 func (r *rig) snapshots() (all []meta.Snapshot) {
 	r.Helper()
-	r.must(r.Taker.read(func(v *meta.FullView) (err error) { all, err = v.Snapshots(); return err }))
+	r.must(r.Taker.withView(func(v *meta.FullView) (err error) { all, err = v.Snapshots(); return err }))
 	return all
 }
 

@@ -45,10 +45,10 @@ func (s *Scheduler) begin() { s.failed = map[meta.Ino]lastFailure{} }
 
 func (s *Scheduler) step(ctx context.Context) (job.StepResult, error) {
 	var plans []scheduleState
-	err := s.Taker.read(func(v *meta.FullView) (err error) { plans, err = plansOf(v); return err })
+	err := s.Taker.withView(func(v *meta.FullView) (err error) { plans, err = loadSchedules(v); return err })
 	for _, p := range plans {
 		if !p.gone {
-			err = errors.Join(err, s.follow(ctx, p))
+			err = errors.Join(err, s.applySchedule(ctx, p))
 		}
 	}
 	if err != nil {
@@ -64,7 +64,7 @@ type scheduleState struct {
 	taken []meta.Snapshot
 }
 
-func plansOf(v *meta.FullView) (plans []scheduleState, err error) {
+func loadSchedules(v *meta.FullView) (plans []scheduleState, err error) {
 	schedules, err := v.Schedules()
 	if err != nil || len(schedules) == 0 {
 		return nil, err
@@ -84,7 +84,7 @@ func plansOf(v *meta.FullView) (plans []scheduleState, err error) {
 
 	for _, s := range schedules {
 		p := scheduleState{SnapshotSchedule: s, taken: taken[s.Dir]}
-		p.gone, err = Gone(v, s.Dir)
+		p.gone, err = IsRemoved(v, s.Dir)
 		if err != nil {
 			return nil, err
 		}
@@ -93,8 +93,8 @@ func plansOf(v *meta.FullView) (plans []scheduleState, err error) {
 	return plans, nil
 }
 
-// Gone reports whether a directory has been removed.
-func Gone(v *meta.FullView, dir meta.Ino) (bool, error) {
+// IsRemoved reports whether a directory has been removed.
+func IsRemoved(v *meta.FullView, dir meta.Ino) (bool, error) {
 	n, err := v.Stat(dir)
 	if errors.Is(err, fault.NotExist) {
 		return true, nil
@@ -102,19 +102,19 @@ func Gone(v *meta.FullView, dir meta.Ino) (bool, error) {
 	return n.Nlink == 0, err
 }
 
-func (s *scheduleState) due(now time.Time) bool {
+func (s *scheduleState) isDue(now time.Time) bool {
 	at := meta.Time(now.UnixNano())
 	if s.Time > at && s.Time == nextPeriod(s.Keep, at) { // see Remove; any other future time comes from a wrong clock
 		return false
 	}
-	return len(s.taken) == 0 || due(s.Keep, s.taken[len(s.taken)-1].Time, at)
+	return len(s.taken) == 0 || isDue(s.Keep, s.taken[len(s.taken)-1].Time, at)
 }
 
 // Remove is Drop for a person. If s is the snapshot of the present period, its schedule rests until the next one,
 // because a replacement would keep the files that the person is about to delete.
 func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) error {
 	var schedules []meta.SnapshotSchedule
-	err := t.read(func(v *meta.FullView) (err error) {
+	err := t.withView(func(v *meta.FullView) (err error) {
 		schedules, err = v.Schedules()
 		return err
 	})
@@ -124,7 +124,7 @@ func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) erro
 
 	at := meta.Time(now.UnixNano())
 	for _, op := range schedules {
-		if s.Scheduled && op.Dir == s.Dir && !due(op.Keep, s.Time, at) {
+		if s.Scheduled && op.Dir == s.Dir && !isDue(op.Keep, s.Time, at) {
 			op.Time = nextPeriod(op.Keep, at)
 			_, _ = t.Apply(ctx, op) // the removal must work even so, as when the directory is gone
 		}
@@ -132,22 +132,22 @@ func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) erro
 	return t.Drop(ctx, s)
 }
 
-// overdue reports whether s should have taken a snapshot a while ago.
-func (s *scheduleState) overdue(now time.Time) bool {
+// isOverdue reports whether s should have taken a snapshot a while ago.
+func (s *scheduleState) isOverdue(now time.Time) bool {
 	then := now.Add(-overdue)
-	return !s.gone && s.Time < meta.Time(then.UnixNano()) && s.due(now) && s.due(then)
+	return !s.gone && s.Time < meta.Time(then.UnixNano()) && s.isDue(now) && s.isDue(then)
 }
 
-// follow drops the snapshots that a schedule no longer keeps, and takes the one that is due. The next step drops the
-// one that it replaces.
-func (s *Scheduler) follow(ctx context.Context, p scheduleState) error {
+// applySchedule drops the snapshots that a schedule no longer keeps, and takes the one that is due. The next step drops
+// the one that it replaces.
+func (s *Scheduler) applySchedule(ctx context.Context, p scheduleState) error {
 	if err := s.drop(ctx, expired(p.Keep, p.taken)); err != nil {
 		return err
 	}
 
 	now := s.Now()
 	f := s.failed[p.Dir]
-	if !p.due(now) || now.Sub(f.at).Abs() < failedRest {
+	if !p.isDue(now) || now.Sub(f.at).Abs() < failedRest {
 		return nil
 	}
 
@@ -164,7 +164,7 @@ func (s *Scheduler) follow(ctx context.Context, p scheduleState) error {
 
 	if job.Count(ctx, err) == nil || ctx.Err() != nil {
 		delete(s.failed, p.Dir)
-		if missed := Expected(s.Members(), taken.Missed); err == nil && len(missed) > 0 {
+		if missed := ExpectedPeers(s.Members(), taken.Missed); err == nil && len(missed) > 0 {
 			s.Event("snapshot incomplete", fmt.Sprintf("the scheduled snapshot %s may lack the newest changes of %s",
 				ID(taken.Snapshot), strings.Join(missed, ", ")))
 		}
@@ -189,9 +189,9 @@ func (s *Scheduler) drop(ctx context.Context, list []meta.Snapshot) error {
 	return nil
 }
 
-// Expected returns those of the missed peers that are worth an event. Optional peers are not. Nor are peers that are
-// away, such as a closed laptop: a long absence has its own event.
-func Expected(v cluster.View, missed []string) []string {
+// ExpectedPeers returns those of the missed peers that are worth an event. Optional peers are not. Nor are peers that
+// are away, such as a closed laptop: a long absence has its own event.
+func ExpectedPeers(v cluster.View, missed []string) []string {
 	return slices.DeleteFunc(slices.Clone(missed), func(name string) bool {
 		return slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
 			return p.Name == name && (p.Optional() || p.Seen != cluster.Alive)

@@ -137,7 +137,7 @@ func (r *rig) prune() {
 	var p meta.HistoryPruner
 	for done := false; !done; {
 		var op meta.PruneHistory
-		r.must(r.Taker.read(func(v *meta.FullView) (err error) { op, done, err = p.Next(v); return err }))
+		r.must(r.Taker.withView(func(v *meta.FullView) (err error) { op, done, err = p.Next(v); return err }))
 		r.do(op)
 	}
 	r.do(meta.ConfirmFreed{Peer: r.log.Peers()[0], Index: r.log.Index()})
@@ -282,7 +282,7 @@ func TestChoiceOfSnapshots(t *testing.T) {
 
 func (r *rig) emptyTrash(keep meta.TrashRetention) {
 	var entries []meta.TrashEntry
-	r.must(r.Taker.read(func(v *meta.FullView) (err error) {
+	r.must(r.Taker.withView(func(v *meta.FullView) (err error) {
 		entries, err = v.TrashAfter(meta.TrashKey{Keep: keep}, 1)
 		return err
 	}))
@@ -296,7 +296,8 @@ func TestAPeerThatIsAwayIsNotExpected(t *testing.T) {
 		{Member: cluster.Member{Name: "closed"}, Seen: cluster.Dead},
 		{Member: cluster.Member{Name: "optional", NoStore: true}, Seen: cluster.Alive},
 	}}
-	if got := Expected(v, []string{"busy", "closing", "closed", "optional"}); !slices.Equal(got, []string{"busy"}) {
+	if got := ExpectedPeers(v, []string{"busy", "closing", "closed", "optional"}); !slices.Equal(got,
+		[]string{"busy"}) {
 		t.Errorf("an event names %q", got)
 	}
 }

@@ -27,7 +27,7 @@ const (
 // MountFlusher reaches all peers. drive.ClusterFlusher implements it.
 type MountFlusher interface {
 	Hold(ctx context.Context, fn func() error) (missed []string, err error)
-	Each(ctx context.Context, peers []cluster.PeerID, fn func(context.Context, cluster.PeerID) error) []error
+	ForEachPeer(ctx context.Context, peers []cluster.PeerID, fn func(context.Context, cluster.PeerID) error) []error
 }
 
 // Taker takes snapshots.
@@ -67,7 +67,7 @@ func (t *Taker) take(
 			soon, cancel := context.WithTimeout(ctx, t.Stretch(stableWithin))
 			defer cancel()
 			t.syncPeers(soon) // a snapshot cannot be shortened like a file, so a power cut must not take its bytes
-			if err := t.read(func(v *meta.FullView) (err error) { op, err = decide(v); return err }); err != nil {
+			if err := t.withView(func(v *meta.FullView) (err error) { op, err = decide(v); return err }); err != nil {
 				return err
 			}
 
@@ -106,7 +106,7 @@ func (t *Taker) Drop(ctx context.Context, s meta.Snapshot) error {
 	return err
 }
 
-func (t *Taker) read(fn func(*meta.FullView) error) error {
+func (t *Taker) withView(fn func(*meta.FullView) error) error {
 	v, err := t.View()
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (t *Taker) read(fn func(*meta.FullView) error) error {
 
 // find returns the snapshot that op has taken, or one that has replaced it since.
 func (t *Taker) find(op meta.TakeSnapshot) (s meta.Snapshot, err error) {
-	err = t.read(func(v *meta.FullView) error {
+	err = t.withView(func(v *meta.FullView) error {
 		all, err := v.Snapshots()
 		i := slices.IndexFunc(all, func(s meta.Snapshot) bool { return s.Dir == op.Dir && s.Name == op.Name })
 		if err == nil && i < 0 {
@@ -132,7 +132,7 @@ func (t *Taker) find(op meta.TakeSnapshot) (s meta.Snapshot, err error) {
 
 // syncPeers reports whether all members have synced their block stores.
 func (t *Taker) syncPeers(ctx context.Context) bool {
-	return errors.Join(t.Mounts.Each(ctx, t.Members(), func(ctx context.Context, p cluster.PeerID) error {
+	return errors.Join(t.Mounts.ForEachPeer(ctx, t.Members(), func(ctx context.Context, p cluster.PeerID) error {
 		return t.Sync(ctx, []cluster.PeerID{p})
 	})...) == nil
 }
@@ -141,7 +141,7 @@ func (t *Taker) syncPeers(ctx context.Context) bool {
 // second by themselves, but a request is faster.
 func (t *Taker) stabilize(ctx context.Context, index uint64) bool {
 	stable := func() (yes bool) {
-		err := t.read(func(v *meta.FullView) error {
+		err := t.withView(func(v *meta.FullView) error {
 			lowest, any, err := v.UnsyncedCommits()
 			yes = !any || lowest > index
 			return err

@@ -11,7 +11,9 @@ import (
 // onePeer reaches the only peer of a rig.
 type onePeer struct{ noMounts }
 
-func (onePeer) Each(ctx context.Context, all []cluster.PeerID, fn func(context.Context, cluster.PeerID) error) []error {
+func (onePeer) ForEachPeer(
+	ctx context.Context, all []cluster.PeerID, fn func(context.Context, cluster.PeerID) error,
+) []error {
 	return []error{fn(ctx, all[0])}
 }
 

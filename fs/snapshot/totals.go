@@ -123,12 +123,12 @@ func (c *SizeCounter) Totals(now time.Time) (t Totals, err error) {
 		t.Held = new(int64)
 	}
 
-	plans, err := plansOf(v)
+	plans, err := loadSchedules(v)
 	for _, p := range plans {
 		t.Schedules++
 		if p.gone {
 			t.Resting++
-		} else if p.overdue(now) {
+		} else if p.isOverdue(now) {
 			t.Overdue++
 		}
 	}

@@ -79,11 +79,11 @@ func (r baseRecord) encode() []byte {
 	if slices.ContainsFunc(r.changes, func(c baseChange) bool { return c.version != 0 }) {
 		r.format = versionsFormat
 	}
-	return seal(wire.AppendFields(append(make([]byte, headBytes), r.format), r.fields))
+	return fillHeader(wire.AppendFields(append(make([]byte, headBytes), r.format), r.fields))
 }
 
-// seal fills in the head of a record.
-func seal(b []byte) []byte {
+// fillHeader fills in the head of a record.
+func fillHeader(b []byte) []byte {
 	binary.BigEndian.PutUint32(b, uint32(len(b)-headBytes))
 	binary.BigEndian.PutUint32(b[4:], crc32.ChecksumIEEE(b[:4]))
 	binary.BigEndian.PutUint32(b[8:], crc32.ChecksumIEEE(b[headBytes:]))
@@ -158,8 +158,8 @@ func readBase(file io.Reader) (*baseState, error) {
 	return b, nil
 }
 
-// append makes changes durable, and then applies them.
-func (b *baseState) append(t Tree, serial uint64, changes []baseChange) error {
+// appendChanges makes changes durable, and then applies them.
+func (b *baseState) appendChanges(t Tree, serial uint64, changes []baseChange) error {
 	if b.file.torn || b.file.changes > 3*b.nodes+4*batchFiles {
 		if err := b.rewrite(t); err != nil && b.file.torn { // a full disk may still have room for one record
 			return err
@@ -187,7 +187,7 @@ func (b *baseState) append(t Tree, serial uint64, changes []baseChange) error {
 // rewrite replaces the file by one without history.
 func (b *baseState) rewrite(t Tree) error {
 	const draft = basePath + ".new"
-	if err := unlessAbsent(t.Unlink(draft)); err != nil {
+	if err := ignoreAbsent(t.Unlink(draft)); err != nil {
 		return err
 	}
 	info, err := b.writeTo(t, draft)

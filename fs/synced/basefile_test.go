@@ -55,7 +55,7 @@ func FuzzReadBase(f *testing.F) {
 		{path: "e", from: "d", baseEntry: dir}}}.encode()[headBytes:])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		readBase(bytes.NewReader(body))
-		b, err := readBase(bytes.NewReader(seal(append(make([]byte, headBytes), body...))))
+		b, err := readBase(bytes.NewReader(fillHeader(append(make([]byte, headBytes), body...))))
 		if err != nil {
 			return
 		}

@@ -31,7 +31,7 @@ type baseNode struct {
 // nothing stands for every path that the base lacks. It is never changed.
 var nothing = &baseNode{}
 
-func (n *baseNode) kid(name string) *baseNode {
+func (n *baseNode) child(name string) *baseNode {
 	if kid := n.kids[name]; kid != nil {
 		return kid
 	}
@@ -88,7 +88,7 @@ func (b *baseState) find(path string) *baseNode {
 	n := b.top
 	if path != "." {
 		for name := range strings.SplitSeq(path, "/") {
-			n = n.kid(name)
+			n = n.child(name)
 		}
 	}
 	return n
@@ -122,22 +122,22 @@ func (b *baseState) apply(c baseChange) {
 			dir.kids = map[string]*baseNode{}
 		}
 		dir.kids[strings.Clone(path.Base(c.path))] = n
-		b.count(c.path, n, 1)
+		b.countSubtree(c.path, n, 1)
 	}
 }
 
 func (b *baseState) detach(p string) *baseNode {
 	dir := b.find(path.Dir(p))
-	n := dir.kid(path.Base(p))
+	n := dir.child(path.Base(p))
 	if n != nothing {
 		delete(dir.kids, path.Base(p))
-		b.count(p, n, -1)
+		b.countSubtree(p, n, -1)
 	}
 	return n
 }
 
-// count adds a subtree to the totals, or subtracts it.
-func (b *baseState) count(top string, n *baseNode, sign int) {
+// countSubtree adds a subtree to the totals, or subtracts it.
+func (b *baseState) countSubtree(top string, n *baseNode, sign int) {
 	n.walk(top, func(p string, n *baseNode) {
 		b.nodes += sign
 		b.noteClosed(p, sign > 0 && closedOnlyHere(n.info))

@@ -61,7 +61,7 @@ func (r *syncRound) newBatch(st planStage, steps []planStep) *stepBatch {
 		b.jobs = append(b.jobs, newJob(r, s))
 		b.bytes = b.bytes + s.amount().Bytes
 	}
-	if !st.ordered() {
+	if !st.isOrdered() {
 		b.interleave()
 	}
 	return b
@@ -81,31 +81,32 @@ func (b *stepBatch) interleave() {
 	slices.SortStableFunc(b.jobs, func(x, y *stepJob) int { return turns[x] - turns[y] })
 }
 
-// run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to syncRound.settle.
+// run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to
+// syncRound.settleIntents.
 func (b *stepBatch) run() error {
 	b.versionCopies(local)
-	b.each((*stepJob).prepare)
-	b.each((*stepJob).checkDocument)
+	b.forEachJob((*stepJob).prepare)
+	b.forEachJob((*stepJob).checkDocument)
 	if b.stage != makingDirs {
 		b.awaitQuiet()
 	}
 
-	b.ask((*stepJob).syncBefore, Tree.Sync)
+	b.query((*stepJob).syncBefore, Tree.Sync)
 	b.versionCopies(drive)
-	if err := b.record((*stepJob).intent); err != nil {
+	if err := b.saveChanges((*stepJob).intent); err != nil {
 		return err
 	}
 
-	b.ask((*stepJob).findWriters, Tree.Writers)
+	b.query((*stepJob).findWriters, Tree.Writers)
 	b.checkRepositories()
-	b.each((*stepJob).apply)
-	b.lookAtDisplaced()
-	b.ask((*stepJob).syncAfter, Tree.Sync)
-	return b.record((*stepJob).result)
+	b.forEachJob((*stepJob).apply)
+	b.examineDisplaced()
+	b.query((*stepJob).syncAfter, Tree.Sync)
+	return b.saveChanges((*stepJob).result)
 }
 
-// live yields the jobs that have not failed.
-func (b *stepBatch) live(yield func(*stepJob) bool) {
+// liveJobs yields the jobs that have not failed.
+func (b *stepBatch) liveJobs(yield func(*stepJob) bool) {
 	for _, j := range b.jobs {
 		if j.err == nil && !yield(j) {
 			return
@@ -113,19 +114,19 @@ func (b *stepBatch) live(yield func(*stepJob) bool) {
 	}
 }
 
-func (b *stepBatch) each(work func(*stepJob) error) {
+func (b *stepBatch) forEachJob(work func(*stepJob) error) {
 	b.noteFailures()
 	workers := b.o.Workers
-	ordered := b.stage.ordered()
+	ordered := b.stage.isOrdered()
 	if ordered {
 		workers = 1
 	}
 
 	InParallel(workers, len(b.jobs), func(i int) {
 		j := b.jobs[i]
-		j.err = cmp.Or(j.err, context.Cause(b.ctx), j.obstacle())
+		j.err = cmp.Or(j.err, context.Cause(b.ctx), j.checkDependencies())
 		if j.err == nil {
-			j.err = b.noticed(work(j))
+			j.err = b.stopIfOffline(work(j))
 		}
 		if ordered {
 			j.noteFailure()
@@ -139,15 +140,15 @@ func (b *stepBatch) noteFailures() {
 	}
 }
 
-func (b *stepBatch) ask(gather func(*stepJob, *pathQueries), call func(Tree, []string) []error) {
+func (b *stepBatch) query(gather func(*stepJob, *pathQueries), call func(Tree, []string) []error) {
 	var q pathQueries
-	for j := range b.live {
+	for j := range b.liveJobs {
 		gather(j, &q)
 	}
-	q.ask(b.syncRound, call)
+	q.run(b.syncRound, call)
 }
 
-func (b *stepBatch) record(changeOf func(*stepJob) (c *baseChange, newSerial bool)) error {
+func (b *stepBatch) saveChanges(changeOf func(*stepJob) (c *baseChange, newSerial bool)) error {
 	if err := context.Cause(b.ctx); err != nil {
 		return err
 	}
@@ -155,8 +156,8 @@ func (b *stepBatch) record(changeOf func(*stepJob) (c *baseChange, newSerial boo
 	var changes []baseChange
 	newSerial := false
 	b.noteFailures()
-	for j := range b.live {
-		j.err = j.obstacle()
+	for j := range b.liveJobs {
+		j.err = j.checkDependencies()
 		if j.err != nil { // the base takes no entry without its directory
 			continue
 		}
@@ -171,7 +172,7 @@ func (b *stepBatch) record(changeOf func(*stepJob) (c *baseChange, newSerial boo
 // checkRepositories stops the jobs in repositories that have changed. Further objects can do no harm.
 func (b *stepBatch) checkRepositories() {
 	results := map[*gitRepo]error{}
-	for j := range b.live {
+	for j := range b.liveJobs {
 		if j.repo == nil || b.stage < copying {
 			continue
 		}
@@ -182,16 +183,16 @@ func (b *stepBatch) checkRepositories() {
 	}
 }
 
-// lookAtDisplaced finds the files that a program has reached between their last check and their displacement.
-func (b *stepBatch) lookAtDisplaced() {
+// examineDisplaced finds the files that a program has reached between their last check and their displacement.
+func (b *stepBatch) examineDisplaced() {
 	var displaced []*tempFile
-	for j := range b.live {
+	for j := range b.liveJobs {
 		if j.staged != nil {
 			displaced = append(displaced, j.staged)
 		}
 	}
-	b.examine(displaced)
-	for j := range b.live {
+	b.examineStaged(displaced)
+	for j := range b.liveJobs {
 		if j.staged != nil {
 			j.err = j.putBackIfNeeded()
 		}
@@ -214,17 +215,17 @@ func (b *stepBatch) finish(err error) error {
 		switch {
 		case j.err == nil:
 			j.followUp()
-		case j.op == move && patienceOfFile(j.err) == failurePatience:
+		case j.op == move && delayMaxOfFile(j.err) == failurePatience:
 			b.unmovable[j.change.from] = true
 			j.followUp()
 		case j.op == move:
 			b.stuck[j.path] = j.err
 			b.stuck[j.change.from] = j.err
-		case !j.it.parent.within((*diffItem).isHeld): // or else the directory is listed, and tried again as a whole
+		case !j.it.parent.anyAbove((*diffItem).isHeld): // or else the directory is listed, and tried again as a whole
 			b.stuck[j.path] = j.err
 		}
 	}
 
-	b.clearAway(leftovers)
+	b.clearTempFiles(leftovers)
 	return cmp.Or(context.Cause(b.ctx), err)
 }

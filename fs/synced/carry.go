@@ -12,9 +12,9 @@ import (
 // conflict copy, the notes get a rule for that name.
 
 var (
-	errCarried = reason("it stays ignored, because its folder had another name",
+	errCarried = newReason("it stays ignored, because its folder had another name",
 		"if it should travel, move it into a new folder, or take the pattern off the list")
-	errMaybeCarried = reason("its folder may be a renamed one, in which it was ignored",
+	errMaybeCarried = newReason("its folder may be a renamed one, in which it was ignored",
 		"if it should travel, move it into a new folder; if not, add it to --ignore")
 )
 
@@ -43,14 +43,14 @@ func (s *diffScanner) ignores(path string) bool {
 func (r *syncRound) mayExist(path string) bool {
 	return slices.ContainsFunc(sides[:], func(s pairSide) bool {
 		_, err := r.trees[s].Stat(path)
-		return !absent(err)
+		return !isAbsent(err)
 	})
 }
 
 // rulesIn returns the rules that a directory owes to its path, as counted from that directory.
 func (r *syncRound) rulesIn(dir string) (in ignoreRules) {
 	for _, u := range slices.Concat(r.ignore[len(editorFiles):], r.notes.Carried) {
-		if u.everywhere() {
+		if u.matchesAnywhere() {
 			continue
 		}
 		if between, is := strings.CutPrefix(string(u.Dir), dir+"/"); is && between != "" {
@@ -65,8 +65,8 @@ func (r *syncRound) rulesIn(dir string) (in ignoreRules) {
 	return in
 }
 
-// carry gives a directory the rules of its earlier path.
-func (r *syncRound) carry(from, to string, sure bool) {
+// carryRules gives a directory the rules of its earlier path.
+func (r *syncRound) carryRules(from, to string, sure bool) {
 	has := r.rulesIn(to)
 	for _, u := range r.rulesIn(from) {
 		if slices.ContainsFunc(has, u.same) {
@@ -93,9 +93,9 @@ type dirSighting struct {
 	Path []byte   `json:"path"`
 }
 
-// carryInto recognises a directory that has come from another path, and notes those that have come or gone. It notes
+// noteMovedDir recognises a directory that has come from another path, and notes those that have come or gone. It notes
 // both sides, because a change on one side may take the path out of the base.
-func (s *diffScanner) carryInto(it *diffItem, dir string) {
+func (s *diffScanner) noteMovedDir(it *diffItem, dir string) {
 	if it.now[local].same(it.base.info[local]) && it.now[drive].same(it.base.info[drive]) {
 		return
 	}
@@ -112,7 +112,7 @@ func (s *diffScanner) carryInto(it *diffItem, dir string) {
 		path := join(dir, it.name)
 		for _, from := range s.origins[side][now.Ino] {
 			if now.Kind == Dir && !now.same(was) && from != path {
-				s.r.carry(from, path, s.r.hasNameOf(side, path, s.base.find(from)))
+				s.r.carryRules(from, path, s.r.hasNameOf(side, path, s.base.find(from)))
 			}
 		}
 		for _, info := range []FileInfo{was, now} {
@@ -128,7 +128,7 @@ func (s *diffScanner) carryInto(it *diffItem, dir string) {
 func (r *syncRound) hasNameOf(s pairSide, dir string, n *baseNode) bool {
 	list, _ := r.trees[s].List(dir)
 	for name, info := range list {
-		if info.sameButRenamed(n.kid(name).info[s]) {
+		if info.sameButRenamed(n.child(name).info[s]) {
 			return true
 		}
 	}
@@ -156,14 +156,14 @@ func (s *diffScanner) findOrigins(side pairSide) map[uint64][]string {
 	return origins
 }
 
-// carryAside comes before a side of the item gets the name of a conflict copy.
-func (j *stepJob) carryAside(s pairSide, of, name string) error {
+// carryToConflictCopy comes before a side of the item gets the name of a conflict copy.
+func (j *stepJob) carryToConflictCopy(s pairSide, of, name string) error {
 	if j.it.now[s].Kind != Dir {
 		return nil
 	}
 	j.r.noting.Lock()
 	defer j.r.noting.Unlock()
-	j.r.carry(of, name, true)
+	j.r.carryRules(of, name, true)
 	j.r.notes.Seen = append(j.r.notes.Seen, dirSighting{s, j.it.now[s].Ino, []byte(name)})
 	return j.r.saveNotes(j.r.trees[local])
 }
@@ -171,7 +171,7 @@ func (j *stepJob) carryAside(s pairSide, of, name string) error {
 // pruneCarried drops the rules of directories that are gone, unless a problem may hide their new names.
 func (r *syncRound) pruneCarried() {
 	for _, pr := range r.problems {
-		if hides(pr.err) && !skipped(pr.err) && !errors.Is(pr.err, errMaybeCarried) {
+		if mayHideChanges(pr.err) && !isSkipped(pr.err) && !errors.Is(pr.err, errMaybeCarried) {
 			return
 		}
 	}

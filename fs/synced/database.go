@@ -43,8 +43,8 @@ func journalsOf(database string) []string {
 		func(p string) bool { return len(path.Base(p)) > meta.NameMax })
 }
 
-// sidecar examines a file whose name has one of the suffixes.
-func (r *syncRound) sidecar(s pairSide, name string, info FileInfo) (sidecarState, error) {
+// classifySidecar examines a file whose name has one of the suffixes.
+func (r *syncRound) classifySidecar(s pairSide, name string, info FileInfo) (sidecarState, error) {
 	if info.Kind != File {
 		return noSidecar, nil
 	}
@@ -52,7 +52,7 @@ func (r *syncRound) sidecar(s pairSide, name string, info FileInfo) (sidecarStat
 	database, suffix := cutSidecar(name)
 	head, err := readHead(r.trees[s], name, 8)
 	if err != nil {
-		return noSidecar, on(s, err)
+		return noSidecar, onSide(s, err)
 	}
 
 	blank := strings.Trim(head, "\x00") == ""
@@ -76,7 +76,7 @@ func (r *syncRound) sidecar(s pairSide, name string, info FileInfo) (sidecarStat
 
 func (r *syncRound) isDatabase(s pairSide, name string) (bool, error) {
 	head, err := readHead(r.trees[s], name, int64(len(sqliteMagic)))
-	return head == sqliteMagic, on(s, err)
+	return head == sqliteMagic, onSide(s, err)
 }
 
 // checkJournals fails if a name has a hot sidecar.
@@ -86,10 +86,10 @@ func (r *syncRound) checkJournals(s pairSide, name string) error {
 		if err != nil {
 			return err
 		}
-		if is, err := r.sidecar(s, journal, info); err != nil {
+		if is, err := r.classifySidecar(s, journal, info); err != nil {
 			return err
 		} else if is == hotSidecar {
-			return on(s, errJournal)
+			return onSide(s, errJournal)
 		}
 	}
 	return nil

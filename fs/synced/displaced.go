@@ -26,9 +26,9 @@ func (f *tempFile) needsName() bool {
 	return errors.Is(f.err, ErrWriter) || errors.Is(f.err, errChanged) || errors.Is(f.err, errStrayJournal)
 }
 
-// examine asks for the writers of staged files, and compares them only then. In the other order, a program could write
-// and close in between.
-func (r *syncRound) examine(list []*tempFile) {
+// examineStaged asks for the writers of staged files, and compares them only then. In the other order, a program could
+// write and close in between.
+func (r *syncRound) examineStaged(list []*tempFile) {
 	var q pathQueries
 	var staged []*tempFile
 	for _, l := range list {
@@ -38,32 +38,32 @@ func (r *syncRound) examine(list []*tempFile) {
 		}
 		staged = append(staged, l)
 		if info, err := r.trees[l.side].Stat(l.path); err != nil {
-			l.err = r.noticed(on(l.side, err))
+			l.err = r.stopIfOffline(onSide(l.side, err))
 		} else if info.Kind == File {
 			q.add(l.side, l.path, &l.err)
 		}
 	}
 
-	q.ask(r, Tree.Writers)
+	q.run(r, Tree.Writers)
 	InParallel(r.o.Workers, len(staged), func(i int) {
 		if l := staged[i]; l.err == nil {
-			l.err = on(l.side, r.compare(l))
+			l.err = onSide(l.side, r.checkUnchanged(l))
 			if l.err == nil || l.needsName() {
-				l.err = cmp.Or(on(l.side, unsure(r.findStrayJournal(l))), l.err)
+				l.err = cmp.Or(onSide(l.side, absentAsWait(r.findStrayJournal(l))), l.err)
 			}
 		}
 	})
 }
 
-// unsure keeps a neighbour that has just vanished from being taken for an absent leftover.
-func unsure(err error) error {
-	if absent(err) {
+// absentAsWait keeps a neighbour that has just vanished from being taken for an absent leftover.
+func absentAsWait(err error) error {
+	if isAbsent(err) {
 		return errTurn
 	}
 	return err
 }
 
-func (r *syncRound) compare(l *tempFile) error {
+func (r *syncRound) checkUnchanged(l *tempFile) error {
 	now, err := r.trees[l.side].Stat(l.path)
 	if err != nil || now.sameButRenamed(l.known) {
 		return err
@@ -85,19 +85,21 @@ func (r *syncRound) compare(l *tempFile) error {
 	return nil
 }
 
-// clearAway removes leftovers, or makes them conflict copies. Those that it cannot judge stay, and are stuck.
-func (r *syncRound) clearAway(list []*tempFile) {
+// clearTempFiles removes leftovers, or makes them conflict copies. Those that it cannot judge stay, and are stuck.
+func (r *syncRound) clearTempFiles(list []*tempFile) {
 	for list := range slices.Chunk(list, batchFiles) {
-		r.examine(list)
+		r.examineStaged(list)
 		for _, l := range list {
 			if err := r.putBackLate(l); err != nil {
-				l.err = unsure(err)
+				l.err = absentAsWait(err)
 			}
 		}
-		InParallel(r.o.Workers, len(list), func(i int) { list[i].err = r.noticed(unlessAbsent(r.dispose(list[i]))) })
+		InParallel(r.o.Workers, len(list), func(i int) {
+			list[i].err = r.stopIfOffline(ignoreAbsent(r.dispose(list[i])))
+		})
 		for _, l := range list {
 			if l.err != nil {
-				r.stuck[l.path] = on(l.side, l.err)
+				r.stuck[l.path] = onSide(l.side, l.err)
 			}
 		}
 	}
@@ -136,7 +138,7 @@ func (r *syncRound) makeConflictCopyAfter(
 		}
 
 		if err == nil {
-			err = unsure(prepare(s, of, name))
+			err = absentAsWait(prepare(s, of, name))
 		}
 		if err == nil {
 			err = r.trees[s].Rename(file, name, NoReplace)
@@ -148,5 +150,5 @@ func (r *syncRound) makeConflictCopyAfter(
 		r.revisit(name) // a rename that reports an error may have happened
 		return meta.Result{}, err
 	})
-	return on(s, err)
+	return onSide(s, err)
 }

@@ -20,7 +20,7 @@ const unpackedMax = 2 << 30
 // admitDocuments releases the documents that are open on only one side.
 func (r *syncRound) admitDocuments(top *diffItem) {
 	var q pathQueries
-	for it := range top.all() {
+	for it := range top.subtree() {
 		where, is := errors.AsType[*sideError](it.held)
 		if !is || !errors.Is(where, ErrWriter) || it.inGit || !documentName.MatchString(it.name) {
 			continue
@@ -31,23 +31,23 @@ func (r *syncRound) admitDocuments(top *diffItem) {
 			q.add(other, it.path(), &it.held)
 		}
 	}
-	q.ask(r, Tree.Writers)
+	q.run(r, Tree.Writers)
 }
 
 // holdDocuments holds an open document again if the other side has changed it, or if it is incomplete.
 func (r *syncRound) holdDocuments(top *diffItem) {
-	for it := range top.all() {
+	for it := range top.subtree() {
 		for _, s := range sides {
-			if it.open[s] && it.held == nil && !it.equal() &&
+			if it.open[s] && it.held == nil && !it.sidesEqual() &&
 				(it.changed(s.other()) || !r.isArchive(s, it.path(), it.now[s].Size)) {
-				it.held = on(s, ErrWriter)
+				it.held = onSide(s, ErrWriter)
 			}
 		}
 	}
 }
 
 // inUse reports whether a program works with the item itself.
-func (it *diffItem) inUse() bool { return inUse(it.held) || it.open[local] || it.open[drive] }
+func (it *diffItem) inUse() bool { return isInUse(it.held) || it.open[local] || it.open[drive] }
 
 // toleratesWriter reports whether a side is an open document that the job does not change.
 func (j *stepJob) toleratesWriter(s pairSide) bool {
@@ -57,7 +57,7 @@ func (j *stepJob) toleratesWriter(s pairSide) bool {
 // checkDocument fails unless the draft of an open document is complete.
 func (j *stepJob) checkDocument() error {
 	if s := j.source(); j.draft != "" && j.it.open[s] && !j.r.isArchive(j.target, j.draft, j.it.now[s].Size) {
-		return on(s, ErrWriter)
+		return onSide(s, ErrWriter)
 	}
 	return nil
 }
@@ -66,13 +66,13 @@ func (j *stepJob) checkDocument() error {
 func (r *syncRound) isArchive(s pairSide, name string, size int64) (is bool) {
 	err := r.trees[s].Read(name, func(in io.Reader) error {
 		file, seeks := in.(io.ReaderAt)
-		is = seeks && unpacks(r.ctx, file, size)
+		is = seeks && isCompleteZip(r.ctx, file, size)
 		return nil
 	})
-	return r.noticed(err) == nil && is
+	return r.stopIfOffline(err) == nil && is
 }
 
-func unpacks(ctx context.Context, file io.ReaderAt, size int64) bool {
+func isCompleteZip(ctx context.Context, file io.ReaderAt, size int64) bool {
 	archive, err := zip.NewReader(file, size)
 	if err != nil {
 		return false

@@ -7,7 +7,8 @@ import (
 
 // ErrLost is an answer of Tree.Writers. Such a file must not pass for equal, even if a cache still has its bytes,
 // because its removal would then take the last copy along.
-var ErrLost = reason("its contents are lost", "copy your file over the drive's; if you have none, remove the drive's")
+var ErrLost = newReason("its contents are lost",
+	"copy your file over the drive's; if you have none, remove the drive's")
 
 const lossesMark = " losses "
 
@@ -37,7 +38,7 @@ func (r *syncRound) checkEra(t Tree) error {
 // recheckEra follows a scan. A peer that was behind when the round began may have learned of a loss since, and of the
 // removal of the lost files.
 func (r *syncRound) recheckEra(top *diffItem) error {
-	if !top.has(func(it *diffItem) bool { return it.now[local].hasBytes() && !it.untouchedOn(drive) }) {
+	if !top.anyBelow(func(it *diffItem) bool { return it.now[local].hasBytes() && !it.untouchedOn(drive) }) {
 		return nil
 	}
 	t, err := r.o.Drive(r.ctx)

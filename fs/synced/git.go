@@ -22,7 +22,7 @@ func isGitDir(kindOf func(name string) FileKind) bool {
 }
 
 func (n *baseNode) isGitDir() bool {
-	return isGitDir(func(name string) FileKind { return n.kid(name).kind() })
+	return isGitDir(func(name string) FileKind { return n.child(name).kind() })
 }
 
 func (l dirListing) isGitDir(s pairSide) bool {
@@ -50,10 +50,12 @@ func (r *syncRound) inInnerWorkTree(s pairSide, name string) bool {
 	return false
 }
 
-// hasPart is has for a git directory, without the work trees inside it.
-func (it *diffItem) hasPart(test func(*diffItem) bool) bool {
+// anyGitPart is has for a git directory, without the work trees inside it.
+func (it *diffItem) anyGitPart(test func(*diffItem) bool) bool {
 	return test(it) ||
-		(it.held == nil && slices.ContainsFunc(it.kids, func(k *diffItem) bool { return k.inGit && k.hasPart(test) }))
+		(it.held == nil && slices.ContainsFunc(it.kids, func(k *diffItem) bool {
+			return k.inGit && k.anyGitPart(test)
+		}))
 }
 
 // inGitDir judges by the path alone, so it misses bare repositories with unusual names.
@@ -69,14 +71,14 @@ type gitRepo struct {
 
 // hasPacks reports whether a side has packs. Then the removal of most other files is the work of "git gc".
 func (r *gitRepo) hasPacks(s pairSide) bool {
-	objects := r.git.kid("objects")
+	objects := r.git.child("objects")
 	if objects == nil || objects.now[s].Kind != Dir {
 		return false
 	}
-	if packs := objects.kid("pack"); packs != nil {
-		return packs.has(func(it *diffItem) bool { return it.now[s].Kind == File })
+	if packs := objects.child("pack"); packs != nil {
+		return packs.anyBelow(func(it *diffItem) bool { return it.now[s].Kind == File })
 	}
-	return len(objects.base.kid("pack").kids) > 0
+	return len(objects.base.child("pack").kids) > 0
 }
 
 // gitDirOf returns the git directory of a work tree or a bare repository, if it has differences.
@@ -84,7 +86,7 @@ func gitDirOf(it *diffItem) *diffItem {
 	if it.git && it.name != gitDir {
 		return it
 	}
-	if git := it.kid(gitDir); git != nil && git.git {
+	if git := it.child(gitDir); git != nil && git.git {
 		return git
 	}
 	return nil
@@ -92,10 +94,10 @@ func gitDirOf(it *diffItem) *diffItem {
 
 // holdRepositories holds each work tree whose git directory is in use, or is not known completely.
 func holdRepositories(top *diffItem) {
-	for it := range top.all() {
+	for it := range top.subtree() {
 		if git := gitDirOf(it); git != nil && it.held == nil {
-			git.hasPart(func(part *diffItem) bool {
-				if part.blocked() {
+			git.anyGitPart(func(part *diffItem) bool {
+				if part.isBlocked() {
 					it.held = part.held
 				}
 				return it.held != nil
@@ -106,7 +108,7 @@ func holdRepositories(top *diffItem) {
 
 // judgeRepositories decides on the repositories that both sides have changed.
 func (p *planner) judgeRepositories(top *diffItem) error {
-	for it := range top.all() {
+	for it := range top.subtree() {
 		git := gitDirOf(it)
 		if git == nil || it.held != nil || !git.hasOwnFiles(local) || !git.hasOwnFiles(drive) {
 			continue
@@ -132,11 +134,11 @@ func (p *planner) judgeRepositories(top *diffItem) error {
 
 // hasOwnFiles reports whether a side has changed a file of a git directory in a way that the other side has not.
 func (it *diffItem) hasOwnFiles(s pairSide) bool {
-	return it.hasPart(func(it *diffItem) bool { return it.isOwnFile(s) })
+	return it.anyGitPart(func(it *diffItem) bool { return it.isOwnFile(s) })
 }
 
 func (it *diffItem) isOwnFile(s pairSide) bool {
-	return it.held == nil && it.hasBytes() && it.changed(s) && !it.equal()
+	return it.held == nil && it.hasBytes() && it.changed(s) && !it.sidesEqual()
 }
 
 // gitStage returns the stage for a copy or a removal in a git directory. No reference may ever lack its objects, and
@@ -170,10 +172,10 @@ func (r *syncRound) checkRepository(repo *gitRepo) (err error) {
 		}
 	}
 
-	if err := r.scanner(r.base).scanDir(again, path, nil); err != nil {
+	if err := r.newScanner(r.base).scanDir(again, path, nil); err != nil {
 		return err
 	}
-	return foreseen(again, repo.git)
+	return checkNoNewFiles(again, repo.git)
 }
 
 // checkUnlocked fails if git is about to replace a file. Git may have read the file before it was synced. Then the base
@@ -181,24 +183,24 @@ func (r *syncRound) checkRepository(repo *gitRepo) (err error) {
 func (r *syncRound) checkUnlocked(s pairSide, path string) error {
 	lock, err := r.stat(s, path+".lock")
 	if lock.Kind == File {
-		return on(s, gitLocked(path+".lock"))
+		return onSide(s, gitLocked(path+".lock"))
 	}
 	return err
 }
 
-// foreseen fails unless an earlier scan has found all the files that a later one finds.
-func foreseen(later, earlier *diffItem) error {
+// checkNoNewFiles fails unless an earlier scan has found all the files that a later one finds.
+func checkNoNewFiles(later, earlier *diffItem) error {
 	if earlier == nil {
 		earlier = &diffItem{}
 	}
-	if later.blocked() {
+	if later.isBlocked() {
 		return later.held
 	}
 	if later.hasBytes() && !(later.now[local].same(earlier.now[local]) && later.now[drive].same(earlier.now[drive])) {
 		return errChanged
 	}
 	for _, kid := range later.kids {
-		if err := foreseen(kid, earlier.kid(kid.name)); err != nil && kid.inGit {
+		if err := checkNoNewFiles(kid, earlier.child(kid.name)); err != nil && kid.inGit {
 			return err
 		}
 	}

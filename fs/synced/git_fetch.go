@@ -34,10 +34,10 @@ func (it *diffItem) recordsRemote() bool {
 // hasOnlyFetched reports whether a fetch explains all changes of a side in a git directory, and these fit to the
 // changes of the other side.
 func (it *diffItem) hasOnlyFetched(s pairSide) bool {
-	pruned := it.hasPart(func(it *diffItem) bool {
+	pruned := it.anyGitPart(func(it *diffItem) bool {
 		return it.isOwnFile(s.other()) && it.now[s.other()].Kind == Absent && gitObject.MatchString(it.pathInGit())
 	})
-	return !it.hasPart(func(it *diffItem) bool {
+	return !it.anyGitPart(func(it *diffItem) bool {
 		if !it.isOwnFile(s) {
 			return false
 		}

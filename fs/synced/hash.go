@@ -26,7 +26,7 @@ type hashingReader struct {
 	progress func(bytes int) // may be nil
 }
 
-func newHasher(ctx context.Context, name string, in io.Reader) *hashingReader {
+func newHashingReader(ctx context.Context, name string, in io.Reader) *hashingReader {
 	h := &hashingReader{ctx: ctx, in: in, sum: sha256.New(), headMax: len(sqliteMagic)}
 	if path.Base(name) == gitIndex && inGitDir(name) {
 		h.headMax = indexBytesMax
@@ -63,12 +63,12 @@ func (h *hashingReader) digest() fileHash {
 // hashFile returns the digest that a file has under the name as.
 func (r *syncRound) hashFile(s pairSide, name, as string) (d fileHash, err error) {
 	err = r.trees[s].Read(name, func(in io.Reader) error {
-		h := newHasher(r.ctx, as, in)
+		h := newHashingReader(r.ctx, as, in)
 		_, err := io.Copy(io.Discard, h)
 		d = h.digest()
 		return err
 	})
-	return d, on(s, err)
+	return d, onSide(s, err)
 }
 
 // hashIndex hashes git's index without the parts that a mere "git status" rewrites: the cached results of stat, and the

@@ -11,8 +11,8 @@ type pathHints struct {
 	kids map[string]*pathHints
 }
 
-func (h *pathHints) whole() bool { return h == nil || h.all }
-func (h *pathHints) empty() bool { return !h.all && len(h.kids) == 0 }
+func (h *pathHints) coversAll() bool { return h == nil || h.all }
+func (h *pathHints) isEmpty() bool   { return !h.all && len(h.kids) == 0 }
 
 func (h *pathHints) widen() {
 	if h != nil {
@@ -25,14 +25,14 @@ func (h *pathHints) add(path string) {
 		if h.all || name == "." || len(h.kids) >= hintsMax {
 			break
 		}
-		h = h.kid(name)
+		h = h.child(name)
 	}
 	h.widen()
 }
 
-// kid returns the hints below a name, and adds the name if it is missing.
-func (h *pathHints) kid(name string) *pathHints {
-	if h.whole() {
+// child returns the hints below a name, and adds the name if it is missing.
+func (h *pathHints) child(name string) *pathHints {
+	if h.coversAll() {
 		return nil
 	}
 	if h.kids == nil {
@@ -49,7 +49,7 @@ func (h *pathHints) merge(o *pathHints) {
 		h.widen()
 	}
 	for name, kid := range o.kids {
-		h.kid(name).merge(kid)
+		h.child(name).merge(kid)
 	}
 }
 

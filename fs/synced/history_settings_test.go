@@ -101,7 +101,7 @@ func (h *settingsHistory) check() {
 	for _, l := range h.laptops() {
 		rules := slices.Concat(l.pair.ignore, l.pair.notes.Carried)
 		for name, data := range l.files() {
-			if path.Base(name) == "secret" && !rules.match(name) && rules.cover(path.Dir(name)) {
+			if path.Base(name) == "secret" && !rules.match(name) && rules.covers(path.Dir(name)) {
 				h.unseen = append(h.unseen, data)
 			}
 		}

@@ -38,15 +38,15 @@ func (r *syncRound) spareUnignored(top *diffItem) []baseChange {
 	if len(r.notes.Dropped) == 0 {
 		return nil
 	}
-	return spare(top, r.notes.Dropped.cover, false)
+	return spareRemoved(top, r.notes.Dropped.covers, false)
 }
 
 // endSparing forgets the dropped rules once a scan has seen all of their files.
 func (r *syncRound) endSparing() {
 	unseen := false
 	for path, pr := range r.problems {
-		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != nothing && hides(pr.err) {
-			n.walk(path, func(path string, _ *baseNode) { unseen = unseen || r.notes.Dropped.cover(path) })
+		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != nothing && mayHideChanges(pr.err) {
+			n.walk(path, func(path string, _ *baseNode) { unseen = unseen || r.notes.Dropped.covers(path) })
 		}
 	}
 	if !unseen {
@@ -75,7 +75,7 @@ func (p *FolderPair) PreviewChange(ctx context.Context, earlier []string) (v Syn
 			return err
 		}
 		r.notes.Dropped = append(r.notes.Dropped, before...)
-		for _, c := range r.spareUnignored(r.scanner(b).scan(nil)) {
+		for _, c := range r.spareUnignored(r.newScanner(b).scan(nil)) {
 			b.apply(c)
 		}
 		v, err = r.preview(b)
@@ -110,7 +110,7 @@ func (r *syncRound) countMatches(ignored []string) (all []PatternMatches) {
 		rules, _ := slices.Concat(r.ignore, r.notes.Carried).split([]string{given})
 		m := PatternMatches{Pattern: given}
 		for path := range files {
-			if rules.cover(path) {
+			if rules.covers(path) {
 				m.Files++
 			}
 		}

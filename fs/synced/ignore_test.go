@@ -102,7 +102,7 @@ func TestPreviewNamesFilesThatHaveLostTheirPattern(t *testing.T) {
 
 func TestAbsolutePathIsAlsoTakenLiterally(t *testing.T) {
 	ps, err := parsePatterns([]string{"/top/tax [2020]"}, "/top")
-	if err != nil || !ps.cover("tax [2020]/f") || !ps.cover("tax 2") || ps.cover("tax") {
+	if err != nil || !ps.covers("tax [2020]/f") || !ps.covers("tax 2") || ps.covers("tax") {
 		t.Error(ps, err)
 	}
 }

@@ -31,8 +31,8 @@ func (it *diffItem) path() string {
 	return join(it.parent.path(), it.name)
 }
 
-// kid returns nil for a name that has no item.
-func (it *diffItem) kid(name string) *diffItem {
+// child returns nil for a name that has no item.
+func (it *diffItem) child(name string) *diffItem {
 	i, found := slices.BinarySearchFunc(it.kids, name, func(k *diffItem, n string) int {
 		return cmp.Compare(k.name, n)
 	})
@@ -42,31 +42,33 @@ func (it *diffItem) kid(name string) *diffItem {
 	return it.kids[i]
 }
 
-// all yields the item and those below it, parents first. It does not enter held items.
-func (it *diffItem) all() iter.Seq[*diffItem] {
-	return func(yield func(*diffItem) bool) { it.has(func(it *diffItem) bool { return !yield(it) }) }
+// subtree yields the item and those below it, parents first. It does not enter held items.
+func (it *diffItem) subtree() iter.Seq[*diffItem] {
+	return func(yield func(*diffItem) bool) { it.anyBelow(func(it *diffItem) bool { return !yield(it) }) }
 }
 
-// has reports whether an item of all passes the test.
-func (it *diffItem) has(test func(*diffItem) bool) bool {
-	return test(it) || (it.held == nil && slices.ContainsFunc(it.kids, func(k *diffItem) bool { return k.has(test) }))
+// anyBelow reports whether an item of all passes the test.
+func (it *diffItem) anyBelow(test func(*diffItem) bool) bool {
+	return test(it) || (it.held == nil && slices.ContainsFunc(it.kids, func(k *diffItem) bool {
+		return k.anyBelow(test)
+	}))
 }
 
-// within reports whether the item or one above it passes the test.
-func (it *diffItem) within(test func(*diffItem) bool) bool {
-	return it != nil && (test(it) || it.parent.within(test))
+// anyAbove reports whether the item or one above it passes the test.
+func (it *diffItem) anyAbove(test func(*diffItem) bool) bool {
+	return it != nil && (test(it) || it.parent.anyAbove(test))
 }
 
 func (it *diffItem) isHeld() bool { return it.held != nil }
 
-// blocked reports whether the item is held although it should travel.
-func (it *diffItem) blocked() bool { return it.held != nil && !skipped(it.held) }
+// isBlocked reports whether the item is held although it should travel.
+func (it *diffItem) isBlocked() bool { return it.held != nil && !isSkipped(it.held) }
 
 func (it *diffItem) untouchedOn(s pairSide) bool { return it.now[s].same(it.base.info[s]) }
 func (it *diffItem) hasBytes() bool              { return it.now[local].hasBytes() || it.now[drive].hasBytes() }
 
-func (it *diffItem) untouched() bool {
-	return it.untouchedOn(local) && it.untouchedOn(drive) && !it.chmodded(local) && !it.chmodded(drive)
+func (it *diffItem) isUntouched() bool {
+	return it.untouchedOn(local) && it.untouchedOn(drive) && !it.modeChanged(local) && !it.modeChanged(drive)
 }
 
 func (it *diffItem) hash(s pairSide) fileHash {
@@ -93,8 +95,8 @@ func (it *diffItem) changed(s pairSide) bool {
 	return it.now[s].Kind != it.base.kind() || (it.now[s].hasBytes() && !it.hash(s).equals(it.base.hash))
 }
 
-// equal reports whether both sides have the same kind and the same bytes.
-func (it *diffItem) equal() bool {
+// sidesEqual reports whether both sides have the same kind and the same bytes.
+func (it *diffItem) sidesEqual() bool {
 	return it.now[local].Kind == it.now[drive].Kind && (!it.hasBytes() || it.hash(local).equals(it.hash(drive)))
 }
 

@@ -47,16 +47,16 @@ func newJob(r *syncRound, s planStep) *stepJob {
 	}
 	j.change = c
 	if s.op == remove {
-		j.err = s.it.awaited()
+		j.err = s.it.checkSuccessor()
 	}
 	return j
 }
 
 func (j *stepJob) tree() Tree { return j.r.trees[j.target] }
 
-// obstacle fails if a step on which this one depends has failed.
-func (j *stepJob) obstacle() error {
-	if j.it.parent.within((*diffItem).isHeld) || (j.it.inGit && j.repo.failed) {
+// checkDependencies fails if a step on which this one depends has failed.
+func (j *stepJob) checkDependencies() error {
+	if j.it.parent.anyAbove((*diffItem).isHeld) || (j.it.inGit && j.repo.failed) {
 		return errTurn
 	}
 	return nil
@@ -82,7 +82,7 @@ func (j *stepJob) prepare() error {
 	}
 
 	if j.op == forget || j.op == setAside {
-		return j.check() // their intents take effect at once
+		return j.checkUnchanged() // their intents take effect at once
 	}
 	if j.op != copyFile {
 		return nil
@@ -93,17 +93,17 @@ func (j *stepJob) prepare() error {
 		defer func() { <-j.r.large }()
 	}
 
-	if err := j.r.expect(j.source(), j.path, source); err != nil {
+	if err := j.r.expectUnchanged(j.source(), j.path, source); err != nil {
 		return err
 	}
-	as, replaces, err := j.arrival()
+	as, replaces, err := j.createArgs()
 	if err != nil {
 		return err
 	}
 
 	var written error
 	read := j.r.trees[j.source()].Read(j.path, func(in io.Reader) error {
-		h := newHasher(j.r.ctx, j.path, io.LimitReader(in, source.Size+1))
+		h := newHashingReader(j.r.ctx, j.path, io.LimitReader(in, source.Size+1))
 		h.progress = func(n int) { j.r.count(&j.r.counts.Done, FileCount{Bytes: int64(n)}) }
 		j.draft = j.r.draftPath(j.path)
 		written = j.tree().Create(j.draft, as, replaces, h)
@@ -111,18 +111,18 @@ func (j *stepJob) prepare() error {
 		j.database = strings.HasPrefix(string(h.head), sqliteMagic)
 		return h.err
 	})
-	if err := cmp.Or(on(j.source(), read), on(j.target, written)); err != nil {
+	if err := cmp.Or(onSide(j.source(), read), onSide(j.target, written)); err != nil {
 		return err
 	}
 
 	draft, err := j.tree().Stat(j.draft)
 	if err == nil && draft.Size != source.Size {
-		return on(j.source(), errChanged)
+		return onSide(j.source(), errChanged)
 	}
 	draft.Ctime = 0
 	j.change.info[j.target] = draft
 	j.r.count(&j.r.counts.Done, FileCount{Files: 1})
-	return on(j.target, err)
+	return onSide(j.target, err)
 }
 
 // syncBefore covers the draft, and the source. If a power cut undid a change that has travelled, the old state would
@@ -170,8 +170,8 @@ func (j *stepJob) findWriters(q *pathQueries) {
 	}
 }
 
-// check fails unless both sides are as the scan saw them. The target comes last, right before its change.
-func (j *stepJob) check() error {
+// checkUnchanged fails unless both sides are as the scan saw them. The target comes last, right before its change.
+func (j *stepJob) checkUnchanged() error {
 	for _, s := range [...]pairSide{j.source(), j.target} {
 		for _, it := range [...]*diffItem{j.from, j.it} {
 			if it == nil {
@@ -186,7 +186,7 @@ func (j *stepJob) check() error {
 			if j.op == copyFile && it.now[s].Kind == Absent {
 				continue // the rename checks that
 			}
-			if err := j.r.expect(s, path, it.now[s]); err != nil {
+			if err := j.r.expectUnchanged(s, path, it.now[s]); err != nil {
 				return err
 			}
 		}
@@ -196,7 +196,7 @@ func (j *stepJob) check() error {
 
 // apply changes the target.
 func (j *stepJob) apply() (err error) {
-	if err := j.check(); err != nil {
+	if err := j.checkUnchanged(); err != nil {
 		return err
 	}
 
@@ -206,9 +206,9 @@ func (j *stepJob) apply() (err error) {
 	case agree, forget:
 		return nil
 	case setAside:
-		return j.r.makeConflictCopyAfter(j.target, j.path, j.path, j.carryAside)
+		return j.r.makeConflictCopyAfter(j.target, j.path, j.path, j.carryToConflictCopy)
 	case makeDir:
-		as, _, unknown := j.arrival()
+		as, _, unknown := j.createArgs()
 		if unknown != nil {
 			return unknown
 		}
@@ -231,7 +231,7 @@ func (j *stepJob) apply() (err error) {
 	if err == nil {
 		err = j.noteTarget(want)
 	}
-	return on(j.target, err)
+	return onSide(j.target, err)
 }
 
 // noteTarget completes the target's part of the new entry, which has lacked the ctime so far.
@@ -288,12 +288,12 @@ func (j *stepJob) publish() error {
 	if j.staged == nil {
 		return nil
 	}
-	if err := j.r.expect(j.target, j.path, j.it.now[j.target]); err != nil { // the rename took a round trip
+	if err := j.r.expectUnchanged(j.target, j.path, j.it.now[j.target]); err != nil { // the rename took a round trip
 		return err
 	}
 
 	if j.database && j.it.now[j.target].Kind == File { // the answer to the batch may be seconds old
-		if err := cmp.Or(j.tree().Writers([]string{j.path})[0], j.check()); err != nil {
+		if err := cmp.Or(j.tree().Writers([]string{j.path})[0], j.checkUnchanged()); err != nil {
 			return err
 		}
 	}

@@ -53,7 +53,7 @@ func (p *FolderPair) draftPath(of string) string {
 
 // stagedPath returns a new name beside a file, which tells the two contents that need no conflict copy.
 func (p *FolderPair) stagedPath(of string, old, next fileHash) string {
-	return shortened(p.draftPath(of)+old.tag()+next.tag()+".", path.Base(of))
+	return appendShortened(p.draftPath(of)+old.tag()+next.tag()+".", path.Base(of))
 }
 
 // owns reports whether a name is a draft or a staged file of this pair.
@@ -70,8 +70,8 @@ func parseStaged(staged string) (of string, tags []string) {
 	return join(path.Dir(staged), m[3]), m[1:3]
 }
 
-// shortened appends as much of a name to a path as fits into its last element, and keeps the extension.
-func shortened(prefix, name string) string {
+// appendShortened appends as much of a name to a path as fits into its last element, and keeps the extension.
+func appendShortened(prefix, name string) string {
 	room := meta.NameMax - len(path.Base(prefix))
 	if len(name) <= room {
 		return prefix + name
@@ -91,6 +91,6 @@ func join(dir, name string) string {
 	return dir + "/" + name
 }
 
-func outside(clean string) bool { return path.IsAbs(clean) || strings.HasPrefix(clean+"/", "../") }
+func isOutside(clean string) bool { return path.IsAbs(clean) || strings.HasPrefix(clean+"/", "../") }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -35,7 +35,7 @@ func (n *pairNotes) text() string {
 func (p *FolderPair) loadNotes(t Tree) error {
 	var n pairNotes
 	text, err := readHead(t, notesPath, math.MaxInt64)
-	if unlessAbsent(err) != nil {
+	if ignoreAbsent(err) != nil {
 		return err
 	}
 	if err == nil && (json.Unmarshal([]byte(text), &n) != nil || (n.ID != "" && !validID.MatchString(n.ID))) {
@@ -61,7 +61,7 @@ func (p *FolderPair) saveNotes(t Tree) error {
 	}
 
 	p.notes.stored = ""
-	err := cmp.Or(unlessAbsent(t.Unlink(draft)),
+	err := cmp.Or(ignoreAbsent(t.Unlink(draft)),
 		t.Create(draft, FileInfo{Kind: File, Perm: 0o600, Mtime: p.o.Now().UnixNano()}, "", strings.NewReader(text)),
 		syncPaths(t, draft))
 	if err == nil {
@@ -70,13 +70,13 @@ func (p *FolderPair) saveNotes(t Tree) error {
 	if err == nil {
 		p.notes.stored = text
 	}
-	return on(local, err)
+	return onSide(local, err)
 }
 
 // tidyNotes drops the notes that have done their work. It follows the last pass of a round.
 func (r *syncRound) tidyNotes() error {
 	r.endSparing()
-	if !r.hinted() {
+	if !r.hasNewHints() {
 		r.endPause()
 		r.pruneCarried()
 		if r.counts.StuckCount == 0 {
@@ -87,9 +87,9 @@ func (r *syncRound) tidyNotes() error {
 	return r.saveNotes(r.trees[local])
 }
 
-// hinted reports whether hints have come since the pass began.
-func (r *syncRound) hinted() bool {
+// hasNewHints reports whether hints have come since the pass began.
+func (r *syncRound) hasNewHints() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.hints.empty()
+	return !r.hints.isEmpty()
 }

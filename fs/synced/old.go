@@ -29,15 +29,15 @@ func (r *syncRound) keepOld(l *tempFile, of, tag string) error {
 	}
 	prefix := fmt.Sprintf("%s/%08x-%s-%x-%s.", dir, r.nonce.Add(1), stampOf(l.known), l.known.Ino, tag)
 	r.oldBytes.Add(l.known.Size)
-	return r.trees[local].Rename(l.path, shortened(prefix, path.Base(of)), NoReplace)
+	return r.trees[local].Rename(l.path, appendShortened(prefix, path.Base(of)), NoReplace)
 }
 
 func (r *syncRound) makeOldDir(dir string) error {
-	err := ensure(r.trees[local], dir, FileInfo{Kind: Dir, Perm: 0o700})
-	if !absent(err) || dir == oldDir {
+	err := ensureExists(r.trees[local], dir, FileInfo{Kind: Dir, Perm: 0o700})
+	if !isAbsent(err) || dir == oldDir {
 		return err
 	}
-	return cmp.Or(r.makeOldDir(path.Dir(dir)), ensure(r.trees[local], dir, FileInfo{Kind: Dir, Perm: 0o700}))
+	return cmp.Or(r.makeOldDir(path.Dir(dir)), ensureExists(r.trees[local], dir, FileInfo{Kind: Dir, Perm: 0o700}))
 }
 
 // oldVersion is a file in oldDir.
@@ -64,8 +64,8 @@ func (r *syncRound) sweepOld() {
 			err = cmp.Or(err, s.sweepDir(name, ".", r.o.Now().Sub(day.AddDate(0, 0, 1)) >= keepOldFor))
 		}
 	}
-	if err = unlessAbsent(cmp.Or(err, s.trim())); err != nil {
-		r.stuck[oldDir] = on(local, err)
+	if err = ignoreAbsent(cmp.Or(err, s.trim())); err != nil {
+		r.stuck[oldDir] = onSide(local, err)
 	}
 
 	r.mu.Lock()
@@ -133,12 +133,12 @@ func (s *oldVersionSweep) drop(v oldVersion) (gone bool, err error) {
 		err = t.Writers([]string{v.file})[0]
 	}
 	if err == nil {
-		err = s.expect(local, v.file, v.info)
+		err = s.expectUnchanged(local, v.file, v.info)
 	}
 	if err == nil {
 		err = t.Unlink(v.file)
 	}
-	if errors.Is(err, ErrWriter) || raced(err) {
+	if errors.Is(err, ErrWriter) || isRace(err) {
 		return false, nil
 	}
 	return err == nil, err
@@ -150,7 +150,7 @@ func (s *oldVersionSweep) rescue(v oldVersion) error {
 		return err
 	}
 	err := s.makeConflictCopy(local, v.file, v.of)
-	if absent(err) {
+	if isAbsent(err) {
 		err = s.makeConflictCopy(local, v.file, path.Base(v.of))
 	}
 	return err

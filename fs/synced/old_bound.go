@@ -56,7 +56,7 @@ func (s *oldVersionSweep) trim() (err error) {
 	s.TrimmedOn = s.today()
 	dir := path.Join(oldDir, s.TrimmedOn)
 	mark := FileInfo{Kind: File, Perm: 0o600, Mtime: s.o.Now().UnixNano()}
-	return cmp.Or(err, s.makeOldDir(dir), ensure(s.trees[local], join(dir, trimmedName), mark))
+	return cmp.Or(err, s.makeOldDir(dir), ensureExists(s.trees[local], join(dir, trimmedName), mark))
 }
 
 func (r *syncRound) today() string { return r.o.Now().UTC().Format(time.DateOnly) }

@@ -36,7 +36,7 @@ func parsePatterns(list []string, tops ...string) (ps ignoreRules, _ error) {
 	for _, given := range slices.Concat(editorFiles, list) {
 		pattern := strings.TrimPrefix(path.Clean(given), "/")
 		_, err := path.Match(pattern, "")
-		if pattern == "" || pattern == "." || outside(pattern) {
+		if pattern == "" || pattern == "." || isOutside(pattern) {
 			err = errors.New("it matches nothing in the folder")
 		}
 		if err != nil {
@@ -61,8 +61,8 @@ func parsePatterns(list []string, tops ...string) (ps ignoreRules, _ error) {
 	return ps, nil
 }
 
-// everywhere reports whether the rule looks only at the last name.
-func (r ignoreRule) everywhere() bool {
+// matchesAnywhere reports whether the rule looks only at the last name.
+func (r ignoreRule) matchesAnywhere() bool {
 	return len(r.Dir) == 0 && len(r.Parts) == 2 && r.Parts[0] == anyDirs
 }
 
@@ -90,13 +90,13 @@ func (r ignoreRule) progress(p string) (used []int) {
 }
 
 func (r ignoreRule) match(p string) bool {
-	if r.everywhere() && matches(r.Parts[1], path.Base(p)) {
+	if r.matchesAnywhere() && matches(r.Parts[1], path.Base(p)) {
 		return true
 	}
 	if len(r.Dir) == 0 && strings.Contains(r.Given, "/") && matches(strings.Join(r.Parts, "/"), p) {
 		return true // a class may match a slash, or have one
 	}
-	return !r.everywhere() && slices.Contains(r.progress(p), len(r.Parts))
+	return !r.matchesAnywhere() && slices.Contains(r.progress(p), len(r.Parts))
 }
 
 func matches(pattern, name string) bool {
@@ -109,8 +109,8 @@ func (r ignoreRules) match(p string) bool {
 	return slices.ContainsFunc(r, func(u ignoreRule) bool { return u.match(p) })
 }
 
-// cover reports whether a path or one of its parents is left alone. Patterns take nothing out of a git directory.
-func (r ignoreRules) cover(p string) bool {
+// covers reports whether a path or one of its parents is left alone. Patterns take nothing out of a git directory.
+func (r ignoreRules) covers(p string) bool {
 	for ; p != "." && p != "/"; p = path.Dir(p) {
 		if strings.HasPrefix(path.Base(p), StateDir) || (!inGitDir(p) && r.match(p)) {
 			return true

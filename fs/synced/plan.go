@@ -31,7 +31,7 @@ const (
 	stages
 )
 
-func (s planStage) ordered() bool { return s == makingDirs || s == removingDirs }
+func (s planStage) isOrdered() bool { return s == makingDirs || s == removingDirs }
 
 type planStep struct {
 	op       stepOp
@@ -91,7 +91,7 @@ func makePlan(top *diffItem, unmovable map[string]bool) (*syncPlan, error) {
 }
 
 func (p *planner) add(s planStep) {
-	if s.op == setAside && s.it.has((*diffItem).inUse) {
+	if s.op == setAside && s.it.anyBelow((*diffItem).inUse) {
 		s.it.held = errInUseBelow
 		return
 	}
@@ -120,7 +120,7 @@ func (p *planner) decide(it *diffItem, repo *gitRepo) {
 		s.conflict = !it.recordsRemote()
 	}
 
-	if s.op != removeDir && !it.untouched() {
+	if s.op != removeDir && !it.isUntouched() {
 		p.add(s)
 	}
 
@@ -129,7 +129,7 @@ func (p *planner) decide(it *diffItem, repo *gitRepo) {
 			p.decide(kid, repo)
 		}
 	}
-	if s.op == removeDir && !it.has((*diffItem).isHeld) {
+	if s.op == removeDir && !it.anyBelow((*diffItem).isHeld) {
 		p.add(s)
 	}
 }
@@ -141,11 +141,11 @@ func (p *planner) isDecided(it *diffItem) bool {
 
 // choose returns the action for the item itself, and its target.
 func (p *planner) choose(it *diffItem) (stepOp, pairSide) {
-	if it.equal() {
+	if it.sidesEqual() {
 		return chooseAttrs(it)
 	}
 	target := local
-	switch changedHere, changedThere := p.hasNews(it, local), p.hasNews(it, drive); {
+	switch changedHere, changedThere := p.hasChanges(it, local), p.hasChanges(it, drive); {
 	case !changedThere, changedHere && it.now[drive].Kind == Absent:
 		target = drive
 	case changedHere && it.now[local].Kind != Absent:
@@ -162,10 +162,10 @@ func (p *planner) choose(it *diffItem) (stepOp, pairSide) {
 	return remove, target
 }
 
-// hasNews reports whether a side has changed the item, or has anything below it that must stay.
-func (p *planner) hasNews(it *diffItem, s pairSide) bool {
-	return it.changed(s) || it.has(func(it *diffItem) bool {
-		return it.now[s].Kind != Absent && (p.isDecided(it) || (!it.blocked() && it.changed(s)))
+// hasChanges reports whether a side has changed the item, or has anything below it that must stay.
+func (p *planner) hasChanges(it *diffItem, s pairSide) bool {
+	return it.changed(s) || it.anyBelow(func(it *diffItem) bool {
+		return it.now[s].Kind != Absent && (p.isDecided(it) || (!it.isBlocked() && it.changed(s)))
 	})
 }
 

@@ -13,14 +13,14 @@ type sideIno struct {
 // findMoves decides on the renames of one side at whose two names the other side has done nothing.
 func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
 	gone := map[sideIno]*diffItem{}
-	p.movable(top, func(it *diffItem, lacking pairSide) {
+	p.visitOneSided(top, func(it *diffItem, lacking pairSide) {
 		if it.base != nothing {
 			gone[sideIno{lacking, it.base.info[lacking].Ino}] = it
 		}
 	})
 
 	var dirs, files []planStep
-	p.movable(top, func(it *diffItem, target pairSide) {
+	p.visitOneSided(top, func(it *diffItem, target pairSide) {
 		source := target.other()
 		from := gone[sideIno{source, it.now[source].Ino}]
 		if from == nil || it.base != nothing {
@@ -50,8 +50,8 @@ func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
 	findSuccessors(top, gone)
 }
 
-// movable visits the items that only one side has. A git directory moves only as a whole.
-func (p *planner) movable(it *diffItem, visit func(it *diffItem, lacking pairSide)) {
+// visitOneSided visits the items that only one side has. A git directory moves only as a whole.
+func (p *planner) visitOneSided(it *diffItem, visit func(it *diffItem, lacking pairSide)) {
 	if p.isDecided(it) {
 		return
 	}
@@ -62,7 +62,7 @@ func (p *planner) movable(it *diffItem, visit func(it *diffItem, lacking pairSid
 	}
 	if it.held == nil && !it.git && !it.hasBytes() {
 		for _, kid := range it.kids {
-			p.movable(kid, visit)
+			p.visitOneSided(kid, visit)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func (p *planner) movable(it *diffItem, visit func(it *diffItem, lacking pairSid
 func resembles(it *diffItem, n *baseNode, s pairSide) bool {
 	return n != nothing && it.now[s].sameButMode(n.info[s]) &&
 		(n.kind() != Dir || slices.ContainsFunc(it.kids, func(k *diffItem) bool {
-			return resembles(k, n.kid(k.name), s)
+			return resembles(k, n.child(k.name), s)
 		}))
 }
 
@@ -80,18 +80,18 @@ func resembles(it *diffItem, n *baseNode, s pairSide) bool {
 func (p *planner) considerMove(s planStep) {
 	moves := func(it *diffItem) bool { return p.leaving[it] || p.decided[it].op == move }
 	taken := func(it *diffItem) bool { return moves(it) || it.held == errTurn }
-	silence := cmp.Or(s.from.silence(), s.it.silence())
+	silence := cmp.Or(s.from.maybeWriterError(), s.it.maybeWriterError())
 	switch {
 	case p.leaving[s.from]: // a further hard link
-	case s.from.has(func(it *diffItem) bool { return p.decided[it].op == move }): // each would wait for the other
-	case silence != nil, inUse(s.from.held), inUse(s.it.held),
-		s.from.within(taken), s.it.within(taken), s.from.has(moves):
+	case s.from.anyBelow(func(it *diffItem) bool { return p.decided[it].op == move }): // each would wait for the other
+	case silence != nil, isInUse(s.from.held), isInUse(s.it.held),
+		s.from.anyAbove(taken), s.it.anyAbove(taken), s.from.anyBelow(moves):
 		for _, end := range []*diffItem{s.from, s.it} {
-			if end.held == nil && !end.within(taken) {
+			if end.held == nil && !end.anyAbove(taken) {
 				end.held = cmp.Or(silence, errTurn)
 			}
 		}
-	case s.it.has((*diffItem).blocked), s.from.has(func(it *diffItem) bool {
+	case s.it.anyBelow((*diffItem).isBlocked), s.from.anyBelow(func(it *diffItem) bool {
 		return it.held != nil || it.changed(s.target)
 	}):
 	default:
@@ -111,10 +111,11 @@ func (p *planner) holdStrandedMoves() {
 	}
 }
 
-// silence returns the ErrMaybeWriter of an item at or below this one. It ends by itself, so a rename can wait for that.
-func (it *diffItem) silence() error {
-	for it := range it.all() {
-		if silent(it.held) {
+// maybeWriterError returns the ErrMaybeWriter of an item at or below this one. It ends by itself, so a rename can wait
+// for that.
+func (it *diffItem) maybeWriterError() error {
+	for it := range it.subtree() {
+		if isMaybeWriter(it.held) {
 			return it.held
 		}
 	}

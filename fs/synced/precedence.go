@@ -36,7 +36,7 @@ func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*conflictPrece
 	back := driveRollback{complete: serial >= r.base.serial}
 	r.base.top.walk(".", func(_ string, n *baseNode) { back.synced = max(back.synced, n.info[drive].Ctime) })
 	var files []*diffItem
-	for it := range top.all() {
+	for it := range top.subtree() {
 		if it.now[drive].hasBytes() {
 			files = append(files, it)
 		}
@@ -83,8 +83,8 @@ func (b *driveRollback) isNew(now, was FileInfo) bool {
 	return now.Ctime > b.end || (b.keptMtimes && stampedSince)
 }
 
-// spares reports whether the drive's side of an item keeps its name.
-func (p *conflictPrecedence) spares(it *diffItem) bool {
+// keepsName reports whether the drive's side of an item keeps its name.
+func (p *conflictPrecedence) keepsName(it *diffItem) bool {
 	there := it.now[drive]
 	_, excepted := slices.BinarySearch(p.Except, there.Ino)
 	return there.Foreign || (there.hasBytes() && (excepted || there.Ctime > p.Until))
@@ -93,17 +93,17 @@ func (p *conflictPrecedence) spares(it *diffItem) bool {
 // apply turns the conflicts of a plan around, so that the drive's versions become the conflict copies.
 func (p *conflictPrecedence) apply(plan *syncPlan) {
 	for i, s := range plan[copying] {
-		if s.conflict && s.it.base == nothing && !p.spares(s.it) {
+		if s.conflict && s.it.base == nothing && !p.keepsName(s.it) {
 			plan[copying][i].target = drive
 			s.it.withheld |= 0o077 &^ s.it.now[drive].Perm
 		}
 	}
-	stays := func(it *diffItem) bool { return p.spares(it) || it.blocked() || closedOnlyOn(drive, it.now) != 0 }
+	stays := func(it *diffItem) bool { return p.keepsName(it) || it.isBlocked() || closedOnlyOn(drive, it.now) != 0 }
 	exposed := func(it *diffItem) bool { return closedOnlyOn(local, it.now) != 0 }
 	for i, s := range plan[moving] {
-		if s.op == setAside && s.it.base == nothing && !s.it.has(stays) {
+		if s.op == setAside && s.it.base == nothing && !s.it.anyBelow(stays) {
 			plan[moving][i].target = drive
-			if s.it.has(exposed) {
+			if s.it.anyBelow(exposed) {
 				s.it.withheld = 0o077 // from the whole conflict copy
 			}
 		}

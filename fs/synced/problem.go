@@ -14,36 +14,37 @@ import (
 
 // The reasons for which a path stays as it is, each with its cure.
 var (
-	errChanged = reason("it is still changing", "it travels once it stays the same for two seconds")
-	errTurn    = reason("it waits for another file of the same rename or repository", "it follows by itself")
-	errJournal = reason("the database has changes in its -wal or -journal file",
+	errChanged = newReason("it is still changing", "it travels once it stays the same for two seconds")
+	errTurn    = newReason("it waits for another file of the same rename or repository", "it follows by itself")
+	errJournal = newReason("the database has changes in its -wal or -journal file",
 		"close the program that uses it; after a crash, open and close the database once. Do not delete these files")
-	errGitLocked = reason("git is working in the repository",
+	errGitLocked = newReason("git is working in the repository",
 		"let git finish; if no git runs, remove the lock file")
-	errInUseBelow = reason("both sides have changed the folder, and a file in it is in use",
+	errInUseBelow = newReason("both sides have changed the folder, and a file in it is in use",
 		"close the programs that work in it; then the local folder becomes a conflict copy")
-	errNotEmpty = reason("the other side has removed the folder, but it still has files that do not travel",
+	errNotEmpty = newReason("the other side has removed the folder, but it still has files that do not travel",
 		"look into it with ls -A, and remove it")
 	errRemains = fmt.Errorf("%w", errNotEmpty) // and no file waits for its name
-	errSpecial = reason("sockets, pipes and devices do not travel", "nothing is needed")
-	errMount   = reason("another file system is mounted there", "move its files into the folder if they should travel")
+	errSpecial = newReason("sockets, pipes and devices do not travel", "nothing is needed")
+	errMount   = newReason("another file system is mounted there",
+		"move its files into the folder if they should travel")
 )
 
-func reason(text, cure string) error { return fault.Advise(errors.New(text), "%s", cure) }
+func newReason(text, cure string) error { return fault.Advise(errors.New(text), "%s", cure) }
 
-// skipped reports whether a reason leaves no work unsent.
-func skipped(err error) bool {
+// isSkipped reports whether a reason leaves no work unsent.
+func isSkipped(err error) bool {
 	return errors.Is(err, errSpecial) || errors.Is(err, errMount) || errors.Is(err, errRemains) ||
 		errors.Is(err, errCarried)
 }
 
-func inUse(err error) bool {
+func isInUse(err error) bool {
 	return errors.Is(err, ErrWriter) || errors.Is(err, errJournal) || errors.Is(err, errGitLocked)
 }
 
-// raced reports whether a program has changed a file or a name during a step.
-func raced(err error) bool {
-	return errors.Is(err, errChanged) || absent(err) || errors.Is(err, fs.ErrExist)
+// isRace reports whether a program has changed a file or a name during a step.
+func isRace(err error) bool {
+	return errors.Is(err, errChanged) || isAbsent(err) || errors.Is(err, fs.ErrExist)
 }
 
 // sideError is an error with the side on which it happened.
@@ -56,7 +57,7 @@ func (e *sideError) Unwrap() error { return e.err }
 
 func (e *sideError) Error() string {
 	cause := e.err
-	if raced(cause) {
+	if isRace(cause) {
 		cause = errChanged
 	} else if withPath, is := errors.AsType[*fs.PathError](cause); is {
 		cause = withPath.Err // the path may be that of a draft
@@ -64,7 +65,7 @@ func (e *sideError) Error() string {
 	return fmt.Sprintf("%v: %v", e.side, cause)
 }
 
-func on(s pairSide, err error) error {
+func onSide(s pairSide, err error) error {
 	if _, has := err.(*sideError); has || err == nil {
 		return err
 	}
@@ -78,7 +79,7 @@ func cureOf(err error) string {
 	switch {
 	case fault.NextStep(err) != "":
 		return fault.NextStep(err)
-	case raced(err):
+	case isRace(err):
 		return fault.NextStep(errChanged)
 	case errors.Is(err, ErrWriter) && onDrive:
 		return "close it; dfsctl lsof shows who has it open"
@@ -110,7 +111,7 @@ const (
 	untilHinted     = 0 // the cure is a change of a name, which an event reports
 )
 
-func patienceOfFile(err error) time.Duration {
+func delayMaxOfFile(err error) time.Duration {
 	switch {
 	case errors.Is(err, errSpecial), errors.Is(err, errMount), errors.Is(err, errWithheld), errors.Is(err, errCarried),
 		errors.Is(err, errMaybeCarried):
@@ -118,13 +119,13 @@ func patienceOfFile(err error) time.Duration {
 	case errors.Is(err, errJournal), errors.Is(err, errGitLocked), errors.Is(err, errRemains):
 		return scanEvery // likewise, but the event may have come while the round ran
 	case errors.Is(err, ErrWriter), errors.Is(err, ErrMaybeWriter), errors.Is(err, errTurn),
-		errors.Is(err, errInUseBelow), raced(err):
+		errors.Is(err, errInUseBelow), isRace(err):
 		return waitPatience
 	}
 	return failurePatience
 }
 
-func patienceOfRound(err error) time.Duration {
+func delayMaxOfRound(err error) time.Duration {
 	if p, is := errors.AsType[*PauseError](err); is && p.Cause != RootMissing && p.Cause != RootReplaced {
 		return scanEvery // it needs a person
 	}
@@ -138,10 +139,10 @@ type syncProblem struct {
 	delay, patience time.Duration
 }
 
-func (p syncProblem) due(now time.Time) bool { return p.delay != untilHinted && !now.Before(p.retry) }
+func (p syncProblem) isDue(now time.Time) bool { return p.delay != untilHinted && !now.Before(p.retry) }
 
-// repeated returns the problem after a further failure. Tries that hints have caused do not lengthen the delay.
-func (p syncProblem) repeated(err error, now time.Time, patience time.Duration) syncProblem {
+// afterFailure returns the problem after a further failure. Tries that hints have caused do not lengthen the delay.
+func (p syncProblem) afterFailure(err error, now time.Time, patience time.Duration) syncProblem {
 	if p.err == nil {
 		p.since = now
 	}
@@ -149,7 +150,7 @@ func (p syncProblem) repeated(err error, now time.Time, patience time.Duration) 
 		p.patience = patience
 		p.delay = 0
 	}
-	if p.due(now) {
+	if p.isDue(now) {
 		p.delay *= 2
 	}
 	p.err = err
@@ -159,6 +160,6 @@ func (p syncProblem) repeated(err error, now time.Time, patience time.Duration) 
 }
 
 func (p syncProblem) describe(path string) StuckPath {
-	return StuckPath{Path: path, Reason: p.err.Error(), Since: p.since, Skipped: skipped(p.err),
+	return StuckPath{Path: path, Reason: p.err.Error(), Since: p.since, Skipped: isSkipped(p.err),
 		Cure: cmp.Or(cureOf(p.err), "it is tried again; if it stays, check the disk and dfsctl status")}
 }

@@ -72,7 +72,7 @@ func (r *syncRound) putBack(l *tempFile) error {
 	if tags[1] == (fileHash{}).tag() {
 		how = NoReplace
 	}
-	return on(l.side, r.trees[l.side].Rename(l.path, of, how))
+	return onSide(l.side, r.trees[l.side].Rename(l.path, of, how))
 }
 
 // putBackIfNeeded fails if it undoes the step. So soon, a stray journal is taken for that of the displaced file.
@@ -104,7 +104,7 @@ func (r *syncRound) putBackLate(l *tempFile) error {
 	if err := r.putBack(l); err != nil {
 		return err
 	}
-	r.examine([]*tempFile{l})
+	r.examineStaged([]*tempFile{l})
 	return nil
 }
 

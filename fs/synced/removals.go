@@ -14,7 +14,7 @@ const (
 	streakGap   = time.Minute // without a removal, after which the count begins anew
 )
 
-var errWithheld = reason("it was removed or emptied on one side", "decide with dfsctl sync resume")
+var errWithheld = newReason("it was removed or emptied on one side", "decide with dfsctl sync resume")
 
 // removalStreak counts removals that follow each other closely. New files make up for removed ones.
 type removalStreak struct {
@@ -25,8 +25,8 @@ type removalStreak struct {
 	growing     bool // so the last pass has put its removals off
 }
 
-// takes reports whether a step removes or empties a file.
-func (s planStep) takes() bool {
+// losesFile reports whether a step removes or empties a file.
+func (s planStep) losesFile() bool {
 	return s.op == remove ||
 		(s.op == copyFile && !s.conflict && s.it.now[s.source()].Size == 0 && s.it.now[s.target].Size > 0)
 }
@@ -51,7 +51,7 @@ func (r *syncRound) guardRemovals(p *syncPlan) {
 		for _, s := range steps {
 			if s.op == copyFile && s.it.base == nothing {
 				k.added++
-			} else if s.takes() {
+			} else if s.losesFile() {
 				if !(s.op == remove && s.it.inGit && s.repo.hasPacks(s.source())) {
 					lost++
 					if !k.gone[s.it.path()] {
@@ -67,7 +67,7 @@ func (r *syncRound) guardRemovals(p *syncPlan) {
 	r.notes.Paused = r.notes.Paused || most(lost, r.base.files) || (lost > 0 && most(k.lost-k.added, k.files))
 	more := len(k.gone) - k.added - before
 	k.growing = !r.notes.Paused && k.files >= guardedFrom && more > 0 &&
-		(k.growing || more >= guardedFrom || r.hinted())
+		(k.growing || more >= guardedFrom || r.hasNewHints())
 
 	if k.growing || r.notes.Paused {
 		r.withhold(p)
@@ -81,21 +81,21 @@ func (r *syncRound) withhold(p *syncPlan) {
 	some := false
 	for _, steps := range p {
 		for _, s := range steps {
-			if _, known := waits[s.repo]; s.takes() && s.it.inGit && !known {
-				waits[s.repo] = r.streak.growing || s.repo.gutted()
+			if _, known := waits[s.repo]; s.losesFile() && s.it.inGit && !known {
+				waits[s.repo] = r.streak.growing || s.repo.isGutted()
 			}
-			some = some || (s.takes() && (!s.it.inGit || waits[s.repo]))
+			some = some || (s.losesFile() && (!s.it.inGit || waits[s.repo]))
 		}
 	}
 
 	for stage := range p {
 		p[stage] = slices.DeleteFunc(p[stage], func(s planStep) bool {
 			switch {
-			case s.it.inGit && !waits[s.repo], !s.it.inGit && !s.takes() && !(s.op == removeDir && some):
+			case s.it.inGit && !waits[s.repo], !s.it.inGit && !s.losesFile() && !(s.op == removeDir && some):
 				return false
 			case r.streak.growing:
 				r.revisit(s.it.path())
-			case s.takes():
+			case s.losesFile():
 				r.stuck[s.it.path()] = errWithheld
 			}
 			return true
@@ -103,13 +103,14 @@ func (r *syncRound) withhold(p *syncPlan) {
 	}
 }
 
-// gutted reports whether a side has lost files that git itself would not have removed.
-func (r *gitRepo) gutted() bool {
+// isGutted reports whether a side has lost files that git itself would not have removed.
+func (r *gitRepo) isGutted() bool {
 	return slices.ContainsFunc(sides[:], func(s pairSide) bool {
 		packed := r.hasPacks(s)
-		return r.git.has(func(it *diffItem) bool {
+		return r.git.anyBelow(func(it *diffItem) bool {
 			return it.base.info[s].Size > 0 && it.base.kind() == File && it.now[s].Size == 0 &&
-				(it == r.git.kid(gitHead) || ((!packed || it.now[s].Kind == File) && gitObject.MatchString(it.path())))
+				(it == r.git.child(gitHead) ||
+					((!packed || it.now[s].Kind == File) && gitObject.MatchString(it.path())))
 		})
 	})
 }
@@ -137,7 +138,7 @@ func (r *syncRound) endPause() {
 		return
 	}
 	for path, pr := range r.problems {
-		if errors.Is(pr.err, errWithheld) || (!r.kept && !skipped(pr.err) && r.base.find(path) != nothing) {
+		if errors.Is(pr.err, errWithheld) || (!r.kept && !isSkipped(pr.err) && r.base.find(path) != nothing) {
 			r.kept = false
 			return
 		}

@@ -130,7 +130,7 @@ func (p *FolderPair) Report() PairReport {
 		r.State = Offline
 		r.Reason = p.failure.err.Error()
 		r.Cure = cureOf(p.failure.err)
-	case p.running || !p.hints.empty():
+	case p.running || !p.hints.isEmpty():
 		r.State = Copying
 	case r.StuckCount > 0:
 		r.State = Waiting
@@ -144,7 +144,7 @@ func (p *FolderPair) Report() PairReport {
 func (p *FolderPair) listStuck() {
 	var unsent, others []string
 	for _, path := range sortedKeys(p.problems) {
-		if skipped(p.problems[path].err) {
+		if isSkipped(p.problems[path].err) {
 			others = append(others, path)
 		} else {
 			unsent = append(unsent, path)

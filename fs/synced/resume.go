@@ -15,22 +15,22 @@ func (p *FolderPair) AllowRemovals() error {
 		return fault.Advise(errors.New("no removals wait for a decision"), "dfsctl sync list shows the folder's state")
 	}
 	p.mayRemove = true
-	p.decided()
+	p.afterDecision()
 	return nil
 }
 
 // Keep ends a pause so that the next round gives each side the files that it lacks.
 func (p *FolderPair) Keep(ctx context.Context) error {
-	err := p.withTrees(ctx, (*syncRound).keep)
+	err := p.withTrees(ctx, (*syncRound).keepBothSides)
 	if err == nil {
 		p.kept = p.notes.Paused
 		p.streak = removalStreak{}
-		p.decided()
+		p.afterDecision()
 	}
 	return err
 }
 
-func (p *FolderPair) decided() {
+func (p *FolderPair) afterDecision() {
 	p.Hint(".")
 	p.resume()
 	p.mu.Lock()
@@ -38,8 +38,8 @@ func (p *FolderPair) decided() {
 	p.pause = nil
 }
 
-func (r *syncRound) keep() error {
-	err := r.load()
+func (r *syncRound) keepBothSides() error {
+	err := r.loadBase()
 	if err == nil {
 		err = r.checkRoots()
 	}
@@ -51,14 +51,14 @@ func (r *syncRound) keep() error {
 		return err
 	}
 
-	if _, err := r.settle(); err != nil {
+	if _, err := r.settleIntents(); err != nil {
 		return err
 	}
-	top := r.scanner(r.base).scan(nil)
+	top := r.newScanner(r.base).scan(nil)
 	if err := errors.Join(top.held, context.Cause(r.ctx), r.saveNotes(r.trees[local])); err != nil {
 		return err
 	}
-	return r.saveInBatches(spare(top, func(string) bool { return true }, true))
+	return r.saveInBatches(spareRemoved(top, func(string) bool { return true }, true))
 }
 
 func (r *syncRound) saveInBatches(changes []baseChange) error {
@@ -70,13 +70,15 @@ func (r *syncRound) saveInBatches(changes []baseChange) error {
 	return nil
 }
 
-// hides reports whether a scan may have missed something at or below a path with this problem.
-func hides(err error) bool { return err != nil && !inUse(err) && !errors.Is(err, errWithheld) }
+// mayHideChanges reports whether a scan may have missed something at or below a path with this problem.
+func mayHideChanges(err error) bool {
+	return err != nil && !isInUse(err) && !errors.Is(err, errWithheld)
+}
 
-// spare returns the changes of the base after which the chosen files that one side has removed look new on the other.
-// With refill, a file that one side has emptied looks as if the other had filled it.
-func spare(it *diffItem, chosen func(path string) bool, refill bool) (changes []baseChange) {
-	if it.base == nothing || hides(it.held) {
+// spareRemoved returns the changes of the base after which the chosen files that one side has removed look new on the
+// other. With refill, a file that one side has emptied looks as if the other had filled it.
+func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (changes []baseChange) {
+	if it.base == nothing || mayHideChanges(it.held) {
 		return nil
 	}
 	for _, s := range sides {
@@ -100,11 +102,11 @@ func spare(it *diffItem, chosen func(path string) bool, refill bool) (changes []
 		}
 	}
 
-	if it.git && !(&gitRepo{git: it}).gutted() {
+	if it.git && !(&gitRepo{git: it}).isGutted() {
 		return nil
 	}
 	for _, kid := range it.kids {
-		changes = append(changes, spare(kid, chosen, refill)...)
+		changes = append(changes, spareRemoved(kid, chosen, refill)...)
 	}
 	return changes
 }
@@ -113,7 +115,7 @@ func spare(it *diffItem, chosen func(path string) bool, refill bool) (changes []
 // it was. A directory returns with its entries.
 func (it *diffItem) needsModesOn(s pairSide) bool {
 	kind := it.now[s.other()].Kind
-	if kind != it.base.kind() || hides(it.held) || it.git || it.inGit || kind == Symlink {
+	if kind != it.base.kind() || mayHideChanges(it.held) || it.git || it.inGit || kind == Symlink {
 		return false
 	}
 	returns := func(kid *diffItem) bool { return kid.held == nil && kid.now[s.other()].Kind != Absent }
@@ -131,7 +133,7 @@ func (r *syncRound) reunite() error {
 
 	original := r.base != nil && r.roots[local].same(r.base.top.info[local]) && serial <= r.base.serial+1
 	copied := err == nil && !original
-	if err := ensure(r.trees[local], StateDir, FileInfo{Kind: Dir, Perm: 0o700}); err != nil {
+	if err := ensureExists(r.trees[local], StateDir, FileInfo{Kind: Dir, Perm: 0o700}); err != nil {
 		return err
 	}
 
@@ -142,7 +144,7 @@ func (r *syncRound) reunite() error {
 		return err
 	}
 
-	s := r.scanner(r.base)
+	s := r.newScanner(r.base)
 	top := s.scan(nil) // it also notes the directories that have carried patterns away
 	r.notes.Precedence = nil
 	if original {
@@ -153,7 +155,7 @@ func (r *syncRound) reunite() error {
 	}
 
 	if copied {
-		r.clearAway(s.leftovers)
+		r.clearTempFiles(s.leftovers)
 		r.notes.ID = NewID()
 	}
 

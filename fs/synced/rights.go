@@ -7,8 +7,8 @@ import (
 
 // This file keeps a pair from changing who may read or write.
 
-// chmodded reports whether a side has another mode than in the base. The top folders keep their own rights.
-func (it *diffItem) chmodded(s pairSide) bool {
+// modeChanged reports whether a side has another mode than in the base. The top folders keep their own rights.
+func (it *diffItem) modeChanged(s pairSide) bool {
 	now := it.now[s]
 	was := it.base.info[s]
 	return it.parent != nil && now.Kind == was.Kind && now.Kind != Symlink && now.Perm != was.Perm
@@ -44,8 +44,9 @@ func (it *diffItem) followingExecutable(target pairSide) uint16 {
 // old rights. It needs no intent: the base keeps the old modes until the item's step, and a repetition changes nothing.
 func (r *syncRound) passOnModes(top *diffItem) {
 	var items []*diffItem
-	for it := range top.all() {
-		if it.held == nil && it.now[local].Kind == it.now[drive].Kind && (it.chmodded(local) || it.chmodded(drive)) {
+	for it := range top.subtree() {
+		if it.held == nil && it.now[local].Kind == it.now[drive].Kind &&
+			(it.modeChanged(local) || it.modeChanged(drive)) {
 			items = append(items, it)
 		}
 	}
@@ -53,7 +54,7 @@ func (r *syncRound) passOnModes(top *diffItem) {
 	InParallel(r.o.Workers, len(items), func(i int) {
 		for _, target := range sides {
 			if it := items[i]; it.held == nil && !it.now[target].Foreign {
-				it.held = r.noticed(r.passOnMode(it, target))
+				it.held = r.stopIfOffline(r.passOnMode(it, target))
 			}
 		}
 	})
@@ -89,12 +90,12 @@ func (r *syncRound) setMode(it *diffItem, target pairSide, want FileInfo) error 
 		if now, err := r.stat(s, name); err != nil {
 			return err
 		} else if !now.same(it.now[s]) || now.Perm != it.now[s].Perm { // programs close a directory while they fill it
-			return on(s, errChanged)
+			return onSide(s, errChanged)
 		}
 	}
 
 	if err := r.trees[target].SetAttrs(name, want.Perm, want.Mtime); err != nil {
-		return on(target, err)
+		return onSide(target, err)
 	}
 
 	now, err := r.stat(target, name)
@@ -102,7 +103,7 @@ func (r *syncRound) setMode(it *diffItem, target pairSide, want FileInfo) error 
 		return err
 	}
 	if !now.sameButRenamed(want) || now.Perm != want.Perm {
-		return on(target, errChanged)
+		return onSide(target, errChanged)
 	}
 	it.now[target] = now
 	return nil
@@ -113,11 +114,11 @@ func (r *syncRound) inSharedFolder(name string) (bool, error) {
 	for name != "." && !slices.Contains(r.shared.dirs, name) {
 		name = path.Dir(name)
 	}
-	return slices.Contains(r.shared.dirs, name), on(drive, r.shared.err)
+	return slices.Contains(r.shared.dirs, name), onSide(drive, r.shared.err)
 }
 
-// shutOut returns the bits of the users whom a directory between the top folder and the item keeps out on a side.
-func (it *diffItem) shutOut(s pairSide) (bits uint16) {
+// blockedBits returns the bits of the users whom a directory between the top folder and the item keeps out on a side.
+func (it *diffItem) blockedBits(s pairSide) (bits uint16) {
 	for dir := it.parent; dir.parent != nil; dir = dir.parent {
 		switch now := dir.now[s]; {
 		case now.Kind != Dir:
@@ -130,9 +131,9 @@ func (it *diffItem) shutOut(s pairSide) (bits uint16) {
 	return bits
 }
 
-// arrival returns the arguments of Tree.Create. A new version inherits the rights of the file that it replaces. A new
-// name does not let in users whom only the source's directories or its ACL keep out.
-func (j *stepJob) arrival() (as FileInfo, replaces string, err error) {
+// createArgs returns the arguments of Tree.Create. A new version inherits the rights of the file that it replaces. A
+// new name does not let in users whom only the source's directories or its ACL keep out.
+func (j *stepJob) createArgs() (as FileInfo, replaces string, err error) {
 	it := j.it
 	if as = it.now[j.source()]; as.Kind == File && it.now[j.target].Kind == File && it.base.kind() == File {
 		as.Perm = it.followingExecutable(j.target)
@@ -142,13 +143,14 @@ func (j *stepJob) arrival() (as FileInfo, replaces string, err error) {
 		as.Perm &= it.now[j.target].Perm | 0o700
 	}
 
-	as.Perm &^= it.shutOut(j.source())&^it.shutOut(j.target) | it.withheld | closedOnlyOn(j.target, it.base.info)
+	as.Perm &^= it.blockedBits(j.source())&^it.blockedBits(j.target) | it.withheld | closedOnlyOn(j.target,
+		it.base.info)
 	if as.Kind == Symlink || as.private() {
 		return as, "", nil
 	}
 	denied, err := j.r.trees[j.source()].Denied(j.path)
 	as.Perm &^= denied
-	return as, "", on(j.source(), err)
+	return as, "", onSide(j.source(), err)
 }
 
 // closedOnlyOn returns the bits of the classes of users who may read on the other side, but not on this one.
@@ -191,9 +193,9 @@ func (j *stepJob) closeOldVersion() error {
 
 	denied, err := j.r.trees[local].Denied(j.path)
 	if err != nil {
-		return on(local, err)
+		return onSide(local, err)
 	}
-	want.Perm &^= closedOnlyOn(local, it.now) | (it.shutOut(local) &^ it.shutOut(drive)) | it.withheld | denied
+	want.Perm &^= closedOnlyOn(local, it.now) | (it.blockedBits(local) &^ it.blockedBits(drive)) | it.withheld | denied
 	if want == it.now[drive] {
 		return nil
 	}
@@ -249,11 +251,11 @@ func (r *syncRound) closeNewTop() error {
 	}
 
 	if list, err := t.List("."); err != nil || len(list) > 0 {
-		return on(drive, err)
+		return onSide(drive, err)
 	}
 	if shared, err := r.inSharedFolder("."); err != nil || shared {
 		return err
 	}
 	r.roots[drive].Perm &= 0o700
-	return on(drive, t.SetAttrs(".", r.roots[drive].Perm, now.Mtime))
+	return onSide(drive, t.SetAttrs(".", r.roots[drive].Perm, now.Mtime))
 }

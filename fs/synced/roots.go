@@ -23,7 +23,7 @@ func (p *FolderPair) withTrees(ctx context.Context, work func(*syncRound) error)
 		large: make(chan struct{}, largeAtOnce)}
 	for s, open := range [...]TreeOpener{p.o.Local, p.o.Drive} {
 		t, err := open(ctx)
-		if absent(err) {
+		if isAbsent(err) {
 			return &PauseError{RootMissing, fmt.Sprintf("the folder %v is missing", pairSide(s)),
 				"bring it back, or create an empty one; then " + cureKeep}
 		}
@@ -40,19 +40,19 @@ func (p *FolderPair) withTrees(ctx context.Context, work func(*syncRound) error)
 	return work(r)
 }
 
-func replaced(s pairSide) error {
+func rootReplacedError(s pairSide) error {
 	return &PauseError{RootReplaced, fmt.Sprintf("the folder %v was replaced or emptied, or its disk is not mounted",
 		s),
 		"bring it back; or else " + cureKeep}
 }
 
-// load reads the base, unless it is in memory and its file is unchanged.
-func (r *syncRound) load() error {
+// loadBase reads the base, unless it is in memory and its file is unchanged.
+func (r *syncRound) loadBase() error {
 	t := r.trees[local]
 	info, err := t.Stat(basePath)
-	if absent(err) {
+	if isAbsent(err) {
 		r.base = nil
-		return cmp.Or(r.loadNotes(t), replaced(local))
+		return cmp.Or(r.loadNotes(t), rootReplacedError(local))
 	}
 
 	if b := r.base; err != nil || (b != nil && b.file.ino == info.Ino && (b.file.torn || b.file.size == info.Size)) {
@@ -96,7 +96,7 @@ func (r *syncRound) checkRoots() error {
 	}
 	for _, s := range sides {
 		if !r.roots[s].same(r.base.top.info[s]) {
-			return replaced(s)
+			return rootReplacedError(s)
 		}
 	}
 	return r.checkSerial()
@@ -117,14 +117,14 @@ func (r *syncRound) checkSerial() error {
 	if err := r.writeMarker(serial); err != nil {
 		return err
 	}
-	return r.base.append(r.trees[local], serial, nil)
+	return r.base.appendChanges(r.trees[local], serial, nil)
 }
 
 // readMarker returns 0 if the marker has no number.
 func (r *syncRound) readMarker() (serial uint64, err error) {
 	head, err := readHead(r.trees[drive], r.marker(), 20)
-	if absent(err) {
-		return 0, replaced(drive)
+	if isAbsent(err) {
+		return 0, rootReplacedError(drive)
 	}
 	if n, bad := strconv.ParseUint(head, 10, 63); bad == nil {
 		serial = n
@@ -135,9 +135,9 @@ func (r *syncRound) readMarker() (serial uint64, err error) {
 // writeMarker overwrites the number in place. That is atomic on the drive, and leaves nothing in its trash.
 func (r *syncRound) writeMarker(serial uint64) error {
 	if err := r.trees[drive].WriteAt(r.marker(), fmt.Appendf(nil, "%020d\n", serial), 0); err != nil {
-		return on(drive, err)
+		return onSide(drive, err)
 	}
-	return on(drive, syncPaths(r.trees[drive], r.marker()))
+	return onSide(drive, syncPaths(r.trees[drive], r.marker()))
 }
 
 // save advances the base. It needs a new serial number if the changes rely on a state of the drive that is newer than
@@ -147,7 +147,7 @@ func (r *syncRound) save(changes []baseChange, newSerial bool) error {
 		return nil
 	}
 	if !newSerial {
-		return r.base.append(r.trees[local], r.base.serial, changes)
+		return r.base.appendChanges(r.trees[local], r.base.serial, changes)
 	}
 
 	if err := r.checkSerial(); err != nil {
@@ -156,7 +156,7 @@ func (r *syncRound) save(changes []baseChange, newSerial bool) error {
 	if err := r.writeMarker(r.base.serial + 1); err != nil {
 		return err
 	}
-	return r.base.append(r.trees[local], r.base.serial+1, changes)
+	return r.base.appendChanges(r.trees[local], r.base.serial+1, changes)
 }
 
 // unite replaces the base by an empty one.
@@ -164,14 +164,14 @@ func (r *syncRound) unite() error {
 	r.base = nil
 	r.revisit(".")
 	now := r.o.Now()
-	if err := ensure(r.trees[local], StateDir, FileInfo{Kind: Dir, Perm: 0o700}); err != nil {
+	if err := ensureExists(r.trees[local], StateDir, FileInfo{Kind: Dir, Perm: 0o700}); err != nil {
 		return err
 	}
 
 	file := FileInfo{Kind: File, Perm: 0o644, Mtime: now.UnixNano()}
 	r.trees[local].Create(gitIgnorePath, file, "", strings.NewReader("*\n")) // a courtesy, and may exist
-	if err := ensure(r.trees[drive], r.marker(), file); err != nil {
-		return on(drive, err)
+	if err := ensureExists(r.trees[drive], r.marker(), file); err != nil {
+		return onSide(drive, err)
 	}
 
 	serial, err := r.readMarker()
@@ -194,8 +194,8 @@ func (r *syncRound) unite() error {
 	return nil
 }
 
-// ensure creates an empty file or directory, unless the name exists.
-func ensure(t Tree, path string, as FileInfo) error {
+// ensureExists creates an empty file or directory, unless the name exists.
+func ensureExists(t Tree, path string, as FileInfo) error {
 	if err := t.Create(path, as, "", strings.NewReader("")); !errors.Is(err, fs.ErrExist) {
 		return err
 	}

@@ -36,7 +36,7 @@ type syncRound struct {
 }
 
 func (r *syncRound) run() error {
-	if err := r.load(); err != nil {
+	if err := r.loadBase(); err != nil {
 		return err
 	}
 	if err := r.checkRoots(); err != nil {
@@ -51,7 +51,7 @@ func (r *syncRound) run() error {
 
 	defer clear(r.unmovable)
 	for range passesMax {
-		unsettled, err := r.settle()
+		unsettled, err := r.settleIntents()
 		if err != nil {
 			return err
 		}
@@ -93,7 +93,7 @@ func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
 		r.sweepOld()
 	}
 
-	s := r.scanner(r.base)
+	s := r.newScanner(r.base)
 	s.unsettled = unsettled
 	s.mayAbridge = !r.outlined && r.base.files >= r.outlineFrom && len(r.notes.Dropped) == 0
 	top := s.scan(h)
@@ -111,11 +111,11 @@ func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
 
 	scanned := r.o.Now()
 	r.outlineOnly = s.abridged
-	r.clearAway(s.leftovers)
+	r.clearTempFiles(s.leftovers)
 	r.holdOpenFiles(top)
 	r.admitDocuments(top)
 	holdRepositories(top)
-	if top.has(func(it *diffItem) bool { return it.held == nil && !it.untouched() }) {
+	if top.anyBelow(func(it *diffItem) bool { return it.held == nil && !it.isUntouched() }) {
 		r.quietAt = scanned.Add(quietTime)
 		if r.mayDraftEarly(top) {
 			r.o.Sleep(r.ctx, stampTime)
@@ -141,7 +141,7 @@ func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
 	}
 
 	r.resume()
-	release(top)
+	releaseItems(top)
 	return r.execute(plan)
 }
 
@@ -156,7 +156,7 @@ func (r *syncRound) awaitQuiet() {
 // mayDraftEarly reports whether this is a first copy that only adds names. Its drafts are written during the quiet
 // time, unless a file system counts whole seconds, and so could hide a further write.
 func (r *syncRound) mayDraftEarly(top *diffItem) bool {
-	return r.base.files == 0 && !top.has(func(it *diffItem) bool {
+	return r.base.files == 0 && !top.anyBelow(func(it *diffItem) bool {
 		return it != top && (it.base != nothing || (it.now[local].Kind != Absent && it.now[drive].Kind != Absent) ||
 			(it.now[local].Ctime+it.now[drive].Ctime)%int64(time.Second) == 0)
 	})
@@ -181,7 +181,7 @@ func (r *syncRound) endPass(h *pathHints, err error) {
 		}
 	}
 	for path, err := range r.stuck {
-		r.problems[path] = r.problems[path].repeated(err, r.o.Now(), patienceOfFile(err))
+		r.problems[path] = r.problems[path].afterFailure(err, r.o.Now(), delayMaxOfFile(err))
 	}
 	r.listStuck()
 }
@@ -189,7 +189,7 @@ func (r *syncRound) endPass(h *pathHints, err error) {
 func (r *syncRound) holdOpenFiles(top *diffItem) {
 	for _, s := range sides {
 		var files []*diffItem
-		for it := range top.all() {
+		for it := range top.subtree() {
 			if it.held == nil && it.now[s].Kind == File {
 				files = append(files, it)
 			}
@@ -199,7 +199,7 @@ func (r *syncRound) holdOpenFiles(top *diffItem) {
 			for _, it := range batch {
 				q.add(s, it.path(), &it.held)
 			}
-			q.ask(r, Tree.Writers)
+			q.run(r, Tree.Writers)
 		}
 	}
 }
@@ -207,21 +207,21 @@ func (r *syncRound) holdOpenFiles(top *diffItem) {
 // hashAndPlan reads the files whose hashes the plan needs, and notes the held items as stuck.
 func (r *syncRound) hashAndPlan(top *diffItem) (*syncPlan, error) {
 	var files []*diffItem
-	for it := range top.all() {
+	for it := range top.subtree() {
 		if it.held == nil && (it.needsHash(local) || it.needsHash(drive)) {
 			files = append(files, it)
 		}
 	}
 
 	r.findVersions(files)
-	InParallel(r.o.Workers, len(files), func(i int) { files[i].held = r.noticed(r.hashItem(files[i])) })
+	InParallel(r.o.Workers, len(files), func(i int) { files[i].held = r.stopIfOffline(r.hashItem(files[i])) })
 	r.holdDocuments(top)
 	if err := context.Cause(r.ctx); err != nil {
 		return nil, err
 	}
 
 	plan, err := makePlan(top, r.unmovable)
-	for it := range top.all() {
+	for it := range top.subtree() {
 		if it.held != nil {
 			r.stuck[it.path()] = it.held
 		}
@@ -240,25 +240,25 @@ func (r *syncRound) hashItem(it *diffItem) error {
 				it.hashes[s], err = r.hashFile(s, path, path)
 			}
 			if err == nil {
-				err = r.expect(s, path, it.now[s])
+				err = r.expectUnchanged(s, path, it.now[s])
 			}
 		}
 	}
 	return err
 }
 
-// release lets the memory of each item go with its step. Git directories stay for checkRepository.
-func release(it *diffItem) {
+// releaseItems lets the memory of each item go with its step. Git directories stay for checkRepository.
+func releaseItems(it *diffItem) {
 	if !it.git {
 		for _, kid := range it.kids {
-			release(kid)
+			releaseItems(kid)
 		}
 		it.kids = nil
 	}
 }
 
 func (r *syncRound) preview(b *baseState) (v SyncPreview, err error) {
-	scanner := r.scanner(b)
+	scanner := r.newScanner(b)
 	plan, err := r.hashAndPlan(scanner.scan(nil))
 	if err != nil {
 		return v, err
@@ -266,7 +266,7 @@ func (r *syncRound) preview(b *baseState) (v SyncPreview, err error) {
 
 	v.Ignored = r.countMatches(scanner.ignored)
 	for _, s := range slices.Concat(plan[:]...) {
-		if (s.op == copyFile || s.op == setAside) && r.notes.Dropped.cover(s.it.path()) {
+		if (s.op == copyFile || s.op == setAside) && r.notes.Dropped.covers(s.it.path()) {
 			v.Unignored = append(v.Unignored, s.it.path())
 		}
 		switch {
@@ -293,23 +293,23 @@ func (r *syncRound) preview(b *baseState) (v SyncPreview, err error) {
 func (r *syncRound) stat(s pairSide, path string) (FileInfo, error) {
 	info, err := r.trees[s].Stat(path)
 	if err != nil {
-		return FileInfo{}, on(s, unlessAbsent(err))
+		return FileInfo{}, onSide(s, ignoreAbsent(err))
 	}
 	return info, nil
 }
 
-// expect fails unless a path is as it was.
-func (r *syncRound) expect(s pairSide, path string, was FileInfo) error {
+// expectUnchanged fails unless a path is as it was.
+func (r *syncRound) expectUnchanged(s pairSide, path string, was FileInfo) error {
 	now, err := r.stat(s, path)
 	if err == nil && !now.same(was) {
-		return on(s, errChanged)
+		return onSide(s, errChanged)
 	}
 	return err
 }
 
-// noticed returns err, and ends the round if the drive has gone offline. Otherwise each further file would wait for
-// its own failure.
-func (r *syncRound) noticed(err error) error {
+// stopIfOffline returns err, and ends the round if the drive has gone offline. Otherwise each further file would wait
+// for its own failure.
+func (r *syncRound) stopIfOffline(err error) error {
 	if err != nil && r.ctx.Err() == nil && cureOf(err) == "" {
 		if t, offline := r.o.Drive(r.ctx); offline != nil {
 			r.stop(offline)
@@ -330,8 +330,8 @@ func (q *pathQueries) add(s pairSide, path string, result *error) {
 	q[s][path] = append(q[s][path], result)
 }
 
-// ask makes the calls, and empties q. A result keeps its first error.
-func (q *pathQueries) ask(r *syncRound, call func(Tree, []string) []error) {
+// run makes the calls, and empties q. A result keeps its first error.
+func (q *pathQueries) run(r *syncRound, call func(Tree, []string) []error) {
 	var answers [2][]error
 	paths := [2][]string{sortedKeys(q[local]), sortedKeys(q[drive])}
 	InParallel(r.o.Workers, len(sides), func(s int) {
@@ -347,13 +347,13 @@ func (q *pathQueries) ask(r *syncRound, call func(Tree, []string) []error) {
 		for i, path := range paths[s] {
 			for _, result := range q[s][path] {
 				if *result == nil && answers[s][i] != nil {
-					last = on(s, answers[s][i])
+					last = onSide(s, answers[s][i])
 					*result = last
 				}
 			}
 		}
 	}
-	r.noticed(last)
+	r.stopIfOffline(last)
 	*q = pathQueries{}
 }
 

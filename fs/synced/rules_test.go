@@ -204,7 +204,7 @@ func TestPatterns(t *testing.T) {
 		"d/.dfs-sync-1": true, "d/top": false, "d/photos/raw": false, "d/.git/logs/HEAD": false, ".": false,
 		".env": true, "d/e/.env": true, "a/z": true, "a/b/c/z": true, "d/a/z": false, "all": false, "all/d/f": true,
 		"own/f": true, "d/own": false, "home/a/own": true, "x/yy": true} {
-		if ps.cover(name) != want {
+		if ps.covers(name) != want {
 			t.Errorf("%s: ignored is not %v", name, want)
 		}
 	}
@@ -448,11 +448,11 @@ func TestRenameOfALargeFolderNeedsFewItems(t *testing.T) {
 	w := worldWith(t, manyFiles("d", 30)...)
 	w.b.move("d", "e")
 	w.must(w.b.pair.withTrees(t.Context(), func(r *syncRound) error {
-		s := r.scanner(r.base)
+		s := r.newScanner(r.base)
 		s.mayAbridge = true
 		top := s.scan(nil)
 		p, err := makePlan(top, nil)
-		items := len(slices.Collect(top.all()))
+		items := len(slices.Collect(top.subtree()))
 		w.require(items == 5 && len(p.renamesOfDirs()[moving]) == 1, "%d items, and the plan %v", items, p)
 		return err
 	}))

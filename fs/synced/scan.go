@@ -21,7 +21,7 @@ type diffScanner struct {
 	mayAbridge, abridged bool
 }
 
-func (r *syncRound) scanner(b *baseState) *diffScanner { return &diffScanner{r: r, base: b} }
+func (r *syncRound) newScanner(b *baseState) *diffScanner { return &diffScanner{r: r, base: b} }
 
 // scan returns the item of the top folder. It widens the hints to all that it has looked at.
 func (s *diffScanner) scan(h *pathHints) *diffItem {
@@ -41,7 +41,7 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, h *pathHints) error {
 	s.widen(dir, path, h)
 	list, names, err := s.list(dir, path, h)
 	if err != nil {
-		return s.r.noticed(err)
+		return s.r.stopIfOffline(err)
 	}
 
 	dir.inGit = dir.inGit && !dir.isWorkTree(list)
@@ -52,16 +52,16 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, h *pathHints) error {
 	slices.Sort(names)
 
 	for _, name := range slices.Compact(names) {
-		it := &diffItem{name: name, parent: dir, base: dir.base.kid(name), held: held[name],
+		it := &diffItem{name: name, parent: dir, base: dir.base.child(name), held: held[name],
 			inGit: dir.git || dir.inGit,
 			now:   [2]FileInfo{list[local][name], list[drive][name]}}
-		s.carryInto(it, path)
+		s.noteMovedDir(it, path)
 		if it.held == nil && (it.now[local].Kind == Dir || it.now[drive].Kind == Dir) {
-			it.held = s.scanDir(it, join(path, name), h.kid(name))
+			it.held = s.scanDir(it, join(path, name), h.child(name))
 		} else {
-			h.kid(name).widen()
+			h.child(name).widen()
 		}
-		if it.held != nil || len(it.kids) > 0 || !it.untouched() {
+		if it.held != nil || len(it.kids) > 0 || !it.isUntouched() {
 			dir.kids = append(dir.kids, it)
 		}
 	}
@@ -72,38 +72,38 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, h *pathHints) error {
 // widen adds the paths without which the hinted ones cannot be judged.
 func (s *diffScanner) widen(dir *diffItem, path string, h *pathHints) {
 	dir.git = !dir.inGit && (dir.name == gitDir || dir.base.isGitDir())
-	if h.whole() {
+	if h.coversAll() {
 		return
 	}
-	if _, stuck := s.r.problems[path]; stuck || dir.git || !dir.untouched() || h.kids[gitHead] != nil {
+	if _, stuck := s.r.problems[path]; stuck || dir.git || !dir.isUntouched() || h.kids[gitHead] != nil {
 		h.widen()
 		return
 	}
 	for _, name := range sortedKeys(h.kids) {
 		if database, suffix := cutSidecar(name); suffix != "" {
-			h.kid(database)
+			h.child(database)
 		}
 	}
-	if dir.base.kid(gitDir) != nothing {
-		h.kid(gitDir).widen()
+	if dir.base.child(gitDir) != nothing {
+		h.child(gitDir).widen()
 	}
 }
 
 // list returns the entries of a directory, and the names to look at. Entries that are merely hinted are Unknown.
 func (s *diffScanner) list(dir *diffItem, path string, h *pathHints) (list dirListing, names []string, err error) {
-	if h.whole() {
+	if h.coversAll() {
 		names = slices.Collect(maps.Keys(dir.base.kids))
 		for _, side := range sides {
 			if dir.now[side].Kind == Dir && err == nil {
 				list[side], err = s.r.trees[side].List(path)
-				err = on(side, err)
+				err = onSide(side, err)
 			}
 		}
 	} else {
 		list[local] = map[string]FileInfo{}
 		for name := range h.kids {
 			list[local][name] = FileInfo{Kind: Unknown}
-			if dir.base.kid(name).kind() != Dir {
+			if dir.base.child(name).kind() != Dir {
 				for _, journal := range journalsOf(name) {
 					list[local][journal] = FileInfo{Kind: Unknown}
 				}
@@ -154,23 +154,23 @@ func (s *diffScanner) travels(dir *diffItem, dirPath, name string, list dirListi
 		if suffix != "" && !inGit {
 			var is sidecarState
 			if err == nil {
-				is, err = s.r.sidecar(side, path, info)
+				is, err = s.r.classifySidecar(side, path, info)
 			}
 			travels = travels && is == noSidecar
 			if (err != nil || is == hotSidecar) && !s.ignores(join(dirPath, database)) {
-				held[database] = cmp.Or(err, on(side, errJournal))
+				held[database] = cmp.Or(err, onSide(side, errJournal))
 			}
 		}
 
 		switch {
 		case err != nil:
-			held[name] = s.r.noticed(err)
+			held[name] = s.r.stopIfOffline(err)
 		case info.Kind == Special:
-			held[name] = on(side, errSpecial)
+			held[name] = onSide(side, errSpecial)
 		case info.Kind == Mount:
-			held[name] = on(side, errMount)
+			held[name] = onSide(side, errMount)
 		case info.Kind == File && inGit && strings.HasSuffix(name, ".lock"):
-			held[name] = on(side, gitLocked(path))
+			held[name] = onSide(side, gitLocked(path))
 		}
 	}
 	return travels

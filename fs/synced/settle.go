@@ -2,9 +2,9 @@ package synced
 
 import "path"
 
-// settle finds out which intended changes have happened, after a crash or an error. Otherwise the pair's own copy would
-// look like the work of a second writer. It returns the paths for which it could not tell.
-func (r *syncRound) settle() (unsettled map[string]error, err error) {
+// settleIntents finds out which intended changes have happened, after a crash or an error. Otherwise the pair's own
+// copy would look like the work of a second writer. It returns the paths for which it could not tell.
+func (r *syncRound) settleIntents() (unsettled map[string]error, err error) {
 	paths := sortedKeys(r.base.intents) // parents first
 	changes := make([]baseChange, len(paths))
 	errs := make([]error, len(paths))
@@ -12,17 +12,17 @@ func (r *syncRound) settle() (unsettled map[string]error, err error) {
 	var q pathQueries
 	for i, name := range paths {
 		c := r.base.intents[name]
-		happened, err := r.happened(&c)
+		happened, err := r.hasHappened(&c)
 		c.phase = abandoned
 		if happened && err == nil {
 			c.phase = agreed
 			err = r.syncChange(c, &q, &errs[i])
 		}
 		changes[i] = c
-		errs[i] = r.noticed(err)
+		errs[i] = r.stopIfOffline(err)
 	}
 
-	q.ask(r, Tree.Sync)
+	q.run(r, Tree.Sync)
 	unsettled = map[string]error{}
 	var settled []baseChange
 	anyAgreed := false
@@ -51,9 +51,9 @@ func (c baseChange) paths() []string {
 	return []string{c.path, c.from}
 }
 
-// happened reports whether the target shows an intended change, and completes the change. Only positive evidence
+// hasHappened reports whether the target shows an intended change, and completes the change. Only positive evidence
 // counts: a change that is wrongly taken as not done costs at most a conflict copy.
-func (r *syncRound) happened(c *baseChange) (bool, error) {
+func (r *syncRound) hasHappened(c *baseChange) (bool, error) {
 	if err := r.ctx.Err(); err != nil {
 		return false, err
 	}

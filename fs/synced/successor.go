@@ -16,7 +16,7 @@ func (awaitedNameError) Unwrap() error { return errTurn }
 func findSuccessors(it *diffItem, gone map[sideIno]*diffItem) {
 	for _, s := range sides {
 		if from := gone[sideIno{s, it.now[s].Ino}]; from != nil && from.base.kind() == it.now[s].Kind {
-			from.passTo(it)
+			from.linkSuccessor(it)
 		}
 	}
 	if !it.git {
@@ -26,32 +26,34 @@ func findSuccessors(it *diffItem, gone map[sideIno]*diffItem) {
 	}
 }
 
-// passTo also links the files of a directory by their names, because a save may have given them new inodes.
-func (it *diffItem) passTo(successor *diffItem) {
-	if it.awaited() != nil {
+// linkSuccessor also links the files of a directory by their names, because a save may have given them new inodes.
+func (it *diffItem) linkSuccessor(successor *diffItem) {
+	if it.checkSuccessor() != nil {
 		return
 	}
 	it.successor = successor
-	if err := it.awaited(); err != nil && (it.held == nil || it.held == errTurn) {
+	if err := it.checkSuccessor(); err != nil && (it.held == nil || it.held == errTurn) {
 		it.held = err
 	}
 	for _, kid := range it.kids {
-		if next := successor.kid(kid.name); next != nil {
-			kid.passTo(next)
+		if next := successor.child(kid.name); next != nil {
+			kid.linkSuccessor(next)
 		}
 	}
 }
 
-// awaited fails if a program keeps the item's successor from travelling. Other failures do not count, because a full
-// disk may need the removal first.
-func (it *diffItem) awaited() error {
-	if it.successor.within(func(it *diffItem) bool { return inUse(it.held) || raced(it.held) || silent(it.held) }) {
+// checkSuccessor fails if a program keeps the item's successor from travelling. Other failures do not count, because a
+// full disk may need the removal first.
+func (it *diffItem) checkSuccessor() error {
+	if it.successor.anyAbove(func(it *diffItem) bool {
+		return isInUse(it.held) || isRace(it.held) || isMaybeWriter(it.held)
+	}) {
 		return awaitedNameError(it.successor.path())
 	}
 	return nil
 }
 
-func silent(err error) bool { return errors.Is(err, ErrMaybeWriter) }
+func isMaybeWriter(err error) bool { return errors.Is(err, ErrMaybeWriter) }
 
 // hintSuccessors adds both names of each waiting rename. Alone, the old name would look like a removal. The caller
 // holds p.mu.

@@ -99,7 +99,7 @@ func New(o Options) (*FolderPair, error) {
 
 // Hint makes the next round look at a path and all below it. It reports whether the path is of interest.
 func (p *FolderPair) Hint(name string) bool {
-	if name = path.Clean(name); outside(name) {
+	if name = path.Clean(name); isOutside(name) {
 		return false
 	}
 
@@ -122,7 +122,7 @@ func (p *FolderPair) Hint(name string) bool {
 }
 
 // Ignores reports whether a path is left alone, with all below it.
-func (p *FolderPair) Ignores(name string) bool { return p.ignore.cover(name) }
+func (p *FolderPair) Ignores(name string) bool { return p.ignore.covers(name) }
 
 // Due returns the time of the next round, unless a hint comes first.
 func (p *FolderPair) Due() time.Time {
@@ -131,13 +131,13 @@ func (p *FolderPair) Due() time.Time {
 	switch {
 	case p.failure.err != nil:
 		return p.failure.retry
-	case !p.hints.empty():
+	case !p.hints.isEmpty():
 		return p.o.Now()
 	}
 
 	due := p.nextScan
 	for _, pr := range p.problems {
-		if pr.due(due) {
+		if pr.isDue(due) {
 			due = pr.retry
 		}
 	}
@@ -165,12 +165,12 @@ func (p *FolderPair) beginRound() bool {
 		p.nextScan = now.Add(scanEvery)
 	}
 	for name, pr := range p.problems {
-		if pr.due(now) {
+		if pr.isDue(now) {
 			p.hints.add(name)
 		}
 	}
 
-	p.running = !p.hints.empty() || p.failure.err != nil
+	p.running = !p.hints.isEmpty() || p.failure.err != nil
 	if p.running {
 		p.counts.Done = FileCount{}
 		p.counts.Total = FileCount{}
@@ -188,7 +188,7 @@ func (p *FolderPair) endRound(err error) {
 	defer p.mu.Unlock()
 	p.running = false
 	if err != nil {
-		p.failure = p.failure.repeated(err, p.o.Now(), patienceOfRound(err))
+		p.failure = p.failure.afterFailure(err, p.o.Now(), delayMaxOfRound(err))
 	}
 	if p.base != nil {
 		p.counts.Files = p.base.files
@@ -241,28 +241,28 @@ func (p *FolderPair) Detach(ctx context.Context) error {
 
 		p.base = newBase(r.roots, "")
 		defer func() { p.base = nil }()
-		s := r.scanner(p.base)
+		s := r.newScanner(p.base)
 		if top := s.scan(nil); top.held != nil {
 			return top.held
 		}
 
-		r.clearAway(s.leftovers)
+		r.clearTempFiles(s.leftovers)
 		for _, err := range r.stuck {
 			return err
 		}
-		if _, err := r.trees[local].Stat(oldDir); absent(err) {
+		if _, err := r.trees[local].Stat(oldDir); isAbsent(err) {
 			r.trees[local].Unlink(gitIgnorePath)
 		}
-		return errors.Join(unlessAbsent(r.trees[local].Unlink(basePath)),
-			unlessAbsent(r.trees[local].Unlink(notesPath)),
-			unlessAbsent(r.trees[drive].Unlink(r.marker())))
+		return errors.Join(ignoreAbsent(r.trees[local].Unlink(basePath)),
+			ignoreAbsent(r.trees[local].Unlink(notesPath)),
+			ignoreAbsent(r.trees[drive].Unlink(r.marker())))
 	})
 }
 
-func absent(err error) bool { return errors.Is(err, fs.ErrNotExist) }
+func isAbsent(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
-func unlessAbsent(err error) error {
-	if absent(err) {
+func ignoreAbsent(err error) error {
+	if isAbsent(err) {
 		return nil
 	}
 	return err

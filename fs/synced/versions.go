@@ -6,8 +6,8 @@ import "slices"
 // apart, so that the file need not be downloaded for its hash. A version is always taken before the bytes are read or
 // checked, so it may be too old for its hash, but never too new.
 
-// askVersions stores the drive's version of each path in its place.
-func (r *syncRound) askVersions(places map[string]*uint64) {
+// fetchVersions stores the drive's version of each path in its place.
+func (r *syncRound) fetchVersions(places map[string]*uint64) {
 	for paths := range slices.Chunk(sortedKeys(places), batchFiles) {
 		for i, version := range r.trees[drive].Versions(paths) {
 			*places[paths[i]] = version
@@ -23,7 +23,7 @@ func (r *syncRound) findVersions(items []*diffItem) {
 			places[it.path()] = &it.version
 		}
 	}
-	r.askVersions(places)
+	r.fetchVersions(places)
 }
 
 // hasBaseVersion reports whether the drive's file still has the bytes of the base.
@@ -45,12 +45,12 @@ func (it *diffItem) entry(source pairSide) baseEntry {
 // versionCopies gives versions to the copies with a target: those of their sources, or of their synced drafts.
 func (b *stepBatch) versionCopies(target pairSide) {
 	places := map[string]*uint64{}
-	for j := range b.live {
+	for j := range b.liveJobs {
 		if j.op == copyFile && j.target == target && j.it.now[j.source()].Kind == File {
 			places[[...]string{local: j.path, drive: j.draft}[target]] = &j.change.version
 		}
 	}
-	b.askVersions(places)
+	b.fetchVersions(places)
 }
 
 // addMissingVersions completes a base that an older dfs has written, once after it was loaded.
@@ -74,7 +74,7 @@ func (r *syncRound) addMissingVersions() error {
 		for i, version := range r.trees[drive].Versions(paths) {
 			c := baseChange{path: paths[i], baseEntry: r.base.find(paths[i]).baseEntry}
 			c.version = version
-			if version != 0 && r.expect(drive, c.path, c.info[drive]) == nil {
+			if version != 0 && r.expectUnchanged(drive, c.path, c.info[drive]) == nil {
 				changes = append(changes, c)
 			}
 		}

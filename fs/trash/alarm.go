@@ -83,11 +83,11 @@ func (a *SpaceAlarm) step(ctx context.Context) (job.StepResult, error) {
 	}
 
 	a.last = found
-	return job.Fruitless, cmp.Or(err, a.tellOfFailedSaves(v, now)) // during a repair, a step reads all shared blocks
+	return job.Fruitless, cmp.Or(err, a.reportFailedSaves(v, now)) // during a repair, a step reads all shared blocks
 }
 
-// tellOfFailedSaves counts the files with held texts, if there is a new one. Like advice, it names no path.
-func (a *SpaceAlarm) tellOfFailedSaves(v *meta.FullView, now time.Time) error {
+// reportFailedSaves counts the files with held texts, if there is a new one. Like advice, it names no path.
+func (a *SpaceAlarm) reportFailedSaves(v *meta.FullView, now time.Time) error {
 	if now.Sub(a.failedAt) < savesEvery {
 		return nil
 	}
@@ -117,16 +117,16 @@ func (a *SpaceAlarm) tellOfFailedSaves(v *meta.FullView, now time.Time) error {
 	return nil
 }
 
-// Full reports whether new names or an extent with the root's layout have no room, even if the trash gives way.
-func (s *SizeEstimator) Full(v *meta.FullView, members cluster.View, cramped bool) bool {
+// IsFull reports whether new names or an extent with the root's layout have no room, even if the trash gives way.
+func (s *SizeEstimator) IsFull(v *meta.FullView, members cluster.View, cramped bool) bool {
 	root, err := v.Stat(meta.Root)
 	oneExtent := func(*cluster.Peer) int64 { return extentBytes }
-	return cramped || (err == nil && full(s.AsFree(members, v), root.Layout, oneExtent))
+	return cramped || (err == nil && isFull(s.AsFree(members, v), root.Layout, oneExtent))
 }
 
-// Note describes the shortage that concerns writes now, and how to end it, or returns "".
-func (s *SizeEstimator) Note(v *meta.FullView, members cluster.View, cramped bool) string {
-	if !cramped && s.Full(v, members, false) {
+// ShortageNote describes the shortage that concerns writes now, and how to end it, or returns "".
+func (s *SizeEstimator) ShortageNote(v *meta.FullView, members cluster.View, cramped bool) string {
+	if !cramped && s.IsFull(v, members, false) {
 		return shortage{text: "writes fail until there is room"}.advice(v)
 	}
 	if found := s.shortages(v, members, cramped); len(found) > 0 {
@@ -144,7 +144,7 @@ func (s *SizeEstimator) shortages(v *meta.FullView, members cluster.View, crampe
 	members = s.AsFree(members, v)
 	schedules, _ := v.Schedules() // their directories may need more copies than the root
 	for _, plan := range append(schedules, meta.SnapshotSchedule{Dir: meta.Root}) {
-		if dir, err := v.Stat(plan.Dir); err == nil && full(members, dir.Layout, low) {
+		if dir, err := v.Stat(plan.Dir); err == nil && isFull(members, dir.Layout, low) {
 			return append(found, nearlyFull)
 		}
 	}
@@ -157,11 +157,11 @@ func (s *SizeEstimator) lacksRoomForCopies(v *meta.FullView, members cluster.Vie
 	if sum, err := v.Safety(); err != nil || sum.Repairable.Extents == 0 {
 		return false, err
 	}
-	f, err := v.Freeing(nil)
+	f, err := v.NewFreeingForecast(nil)
 	if err = cmp.Or(err, f.CountMissing(placement.JudgeOf(members))); err != nil {
 		return false, err
 	}
-	if settled(members) { // only then does the trash give way to a repair
+	if isSettled(members) { // only then does the trash give way to a repair
 		members = s.AsFree(members, v)
 	}
 	_, left := placement.SimulateRepair(members, f.Missing)

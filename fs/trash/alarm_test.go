@@ -59,9 +59,9 @@ func TestAlarmKnowsTheLayoutsOfSchedules(t *testing.T) {
 	dir := r.stat("/photos").Ino
 	r.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2}})
 	r.do(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
-	before := new(SizeEstimator).Note(r.view(), members, false)
+	before := new(SizeEstimator).ShortageNote(r.view(), members, false)
 	r.do(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{1}})
-	if after := new(SizeEstimator).Note(r.view(), members, false); before != "" || after == "" {
+	if after := new(SizeEstimator).ShortageNote(r.view(), members, false); before != "" || after == "" {
 		t.Errorf("the notes are %q and %q", before, after)
 	}
 }

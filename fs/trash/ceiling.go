@@ -44,8 +44,9 @@ func (s *SizeEstimator) space(
 func shareOfVersions(s placement.DriveSpace) int64 { return s.Total / versionShare }
 func limitOfVersions(s placement.DriveSpace) int64 { return max(s.Free/2, shareOfVersions(s)) }
 
-// holdCeiling drops the versions that two looks in a row find beyond their limit, and reports whether there were any.
-func (pg *Purger) holdCeiling(ctx context.Context, t meta.TrashState, now time.Time) (dropped bool, err error) {
+// enforceCeiling drops the versions that two looks in a row find beyond their limit, and reports whether there were
+// any.
+func (pg *Purger) enforceCeiling(ctx context.Context, t meta.TrashState, now time.Time) (dropped bool, err error) {
 	c := &pg.ceiling
 	if t.Blocks == 0 || pg.running < c.next {
 		return false, nil
@@ -53,7 +54,7 @@ func (pg *Purger) holdCeiling(ctx context.Context, t meta.TrashState, now time.T
 
 	began := pg.Running()
 	earlier := c.exceeded
-	due, limit, err := pg.beyondCeiling(ctx, t, now)
+	due, limit, err := pg.versionsOverCeiling(ctx, t, now)
 	c.next = began + max(ceilingAfter, restShare*(pg.Running()-began))
 	c.exceeded = 0
 	switch {
@@ -65,17 +66,17 @@ func (pg *Purger) holdCeiling(ctx context.Context, t meta.TrashState, now time.T
 		return false, nil
 	}
 
-	pg.tellOfShortage(t, now, "versions take over half of the free space, so older ones go early")
+	pg.reportShortage(t, now, "versions take over half of the free space, so older ones go early")
 	return true, pg.drop(ctx, due, meta.GaveWay, now)
 }
 
-// beyondCeiling returns the versions that exceed the limit, and that limit. No favourite is among them.
-func (pg *Purger) beyondCeiling(
+// versionsOverCeiling returns the versions that exceed the limit, and that limit. No favourite is among them.
+func (pg *Purger) versionsOverCeiling(
 	ctx context.Context, t meta.TrashState, now time.Time,
 ) (due []meta.TrashEntry, limit int64, err error) {
 	members := pg.Members()
 	c := &pg.ceiling
-	if !settled(members) {
+	if !isSettled(members) {
 		return nil, 0, nil
 	}
 
@@ -92,8 +93,8 @@ func (pg *Purger) beyondCeiling(
 		return nil, 0, err
 	}
 
-	among := &evictionChooser{v: v, members: members, order: &evictionOrder{v: v}, open: pg.inUse()}
-	coming, err := among.begin(nil)
+	among := &evictionChooser{v: v, members: members, order: &evictionOrder{v: v}, open: pg.filesInUse()}
+	coming, err := among.countComingRoom(nil)
 	if err == nil {
 		err = among.order.findFallbacks(now, t.WantedAt)
 	}
@@ -110,7 +111,7 @@ func (pg *Purger) beyondCeiling(
 	}
 
 	limit = max(limitOfVersions(space), c.exceeded)
-	due, err = among.beyond(ctx, limit, shareOfVersions(space))
+	due, err = among.versionsOverLimit(ctx, limit, shareOfVersions(space))
 	if err == nil && len(due) == 0 {
 		c.quietBlocks = t.Blocks
 		c.quietLimit = limit
@@ -118,22 +119,22 @@ func (pg *Purger) beyondCeiling(
 	return due, limit, err
 }
 
-// beyond returns the older versions that must go for a limit, as far as that frees anything. They keep their share even
-// if the favourites alone exceed the limit, or one overwritten film would cost all letters their history.
-func (c *evictionChooser) beyond(ctx context.Context, limit, share int64) ([]meta.TrashEntry, error) {
+// versionsOverLimit returns the older versions that must go for a limit, as far as that frees anything. They keep their
+// share even if the favourites alone exceed the limit, or one overwritten film would cost all letters their history.
+func (c *evictionChooser) versionsOverLimit(ctx context.Context, limit, share int64) ([]meta.TrashEntry, error) {
 	// The limit excludes the room that deleted snapshots and files still keep, so the weights must exclude it too.
-	versions, err := c.order.rankedByBytes(ctx, limit, c.v.Freeing)
+	versions, err := c.order.rankedByBytes(ctx, limit, c.v.NewFreeingForecast)
 	surplus := weightOf(versions) - limit
 	older := slices.DeleteFunc(versions, func(v rankedVersion) bool { return v.place != ordinary })
-	c.order.excess = thin(older, max(weightOf(older)-surplus, share))
+	c.order.excess = excessVersions(older, max(weightOf(older)-surplus, share))
 	if err != nil || len(c.order.excess) == 0 {
 		return nil, err
 	}
 	// never reached, so it uses each version, and needs room on each peer
 	all := func(deletionOutcome) bool { return false }
-	t, err := c.try(ctx, all, nil, onlyExcess)
+	t, err := c.runTrial(ctx, all, nil, onlyExcess)
 	if err != nil {
 		return nil, err
 	}
-	return c.helpful(t)
+	return c.helpfulEntries(t)
 }

@@ -37,7 +37,7 @@ type evictionChooser struct {
 	members cluster.View
 	order   *evictionOrder
 	open    map[meta.Ino]bool       // files whose deletion would wait for a program
-	surplus []meta.Snapshot         // see evictionOrder.surplus
+	surplus []meta.Snapshot         // see evictionOrder.surplusSnapshots
 	barren  []cluster.PeerID        // deletions bring no room on them
 	gain    GainFunc                // may be nil
 	silent  map[cluster.PeerID]bool // gain has failed for them
@@ -75,8 +75,10 @@ func (c *evictionChooser) countFreed(p cluster.PeerID) error {
 	}
 }
 
-// begin counts the room that is being freed, and returns it. At least the room in earlier is assumed.
-func (c *evictionChooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.PeerID]int64, err error) {
+// countComingRoom counts the room that is being freed, and returns it. At least the room in earlier is assumed.
+func (c *evictionChooser) countComingRoom(
+	earlier map[cluster.PeerID]int64,
+) (coming map[cluster.PeerID]int64, err error) {
 	c.besides = map[cluster.PeerID]int64{}
 	c.utmost = map[trialScope]deletionOutcome{}
 	c.silent = map[cluster.PeerID]bool{}
@@ -89,7 +91,7 @@ func (c *evictionChooser) begin(earlier map[cluster.PeerID]int64) (coming map[cl
 		}
 	}
 
-	f, err := c.without(nil)
+	f, err := c.predictWithout(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -103,19 +105,19 @@ func (c *evictionChooser) begin(earlier map[cluster.PeerID]int64) (coming map[cl
 	return coming, nil
 }
 
-// without predicts the deletion of snapshots, and of all that is being freed anyway.
-func (c *evictionChooser) without(snapshots []meta.Snapshot) (*meta.FreeingForecast, error) {
-	f, err := c.v.Freeing(snapshots)
+// predictWithout predicts the deletion of snapshots, and of all that is being freed anyway.
+func (c *evictionChooser) predictWithout(snapshots []meta.Snapshot) (*meta.FreeingForecast, error) {
+	f, err := c.v.NewFreeingForecast(snapshots)
 	if err == nil {
 		maps.Copy(f.Bytes, c.besides)
 		f.Spans = map[cluster.PeerID][]blockstore.Span{}
 		err = f.CountMissing(placement.JudgeOf(c.members))
 	}
 	if err == nil {
-		err = f.Shadows()
+		err = f.DeleteShadows()
 	}
 	if err == nil {
-		err = eachUnreaped(c.v, c.open, f.File)
+		err = eachUnreaped(c.v, c.open, f.DeleteFile)
 	}
 	return f, err
 }
@@ -128,20 +130,20 @@ func (c *evictionChooser) choose(ctx context.Context, n roomNeed) (_ evictionCho
 	}
 
 	goals := append(n.ample, n.goal)
-	t, err := c.firstOf(ctx, goals, nil, onlyExcess) // a larger batch is not worth a removed file
+	t, err := c.firstReachable(ctx, goals, nil, onlyExcess) // a larger batch is not worth a removed file
 	if t != nil && n.metadata {
 		generous := func(o deletionOutcome) bool { return lackOfState(c.members, o.freed) <= -excessSlack }
-		t, err = c.try(ctx, generous, nil, onlyExcess)
+		t, err = c.runTrial(ctx, generous, nil, onlyExcess)
 	}
 
 	if err == nil && t == nil {
-		t, err = c.firstOf(ctx, goals, c.surplus, wholeTrash)
+		t, err = c.firstReachable(ctx, goals, c.surplus, wholeTrash)
 	}
 
 	var snapshots []meta.Snapshot
 	if err == nil && t == nil {
-		if snapshots, err = expendable(c.v); err == nil && len(snapshots) > 0 {
-			t, err = c.firstOf(ctx, []roomGoal{n.goal}, snapshots, wholeTrash)
+		if snapshots, err = expendableSnapshots(c.v); err == nil && len(snapshots) > 0 {
+			t, err = c.firstReachable(ctx, []roomGoal{n.goal}, snapshots, wholeTrash)
 		}
 	}
 	if err == nil && t == nil && n.copies && len(c.order.held) > 0 {
@@ -155,13 +157,13 @@ func (c *evictionChooser) choose(ctx context.Context, n roomNeed) (_ evictionCho
 		return evictionChoice{}, false, err
 	}
 
-	entries, err := c.helpful(t)
+	entries, err := c.helpfulEntries(t)
 	return evictionChoice{entries: entries, snapshots: t.snapshots, freed: t.Bytes}, true, err
 }
 
-// expendable returns the snapshots of ordinary users, and those of schedules that yield, except the newest of each
-// directory. The oldest comes first.
-func expendable(v *meta.FullView) ([]meta.Snapshot, error) {
+// expendableSnapshots returns the snapshots of ordinary users, and those of schedules that yield, except the newest of
+// each directory. The oldest comes first.
+func expendableSnapshots(v *meta.FullView) ([]meta.Snapshot, error) {
 	all, err := v.Snapshots()
 	schedules, schedulesErr := v.Schedules()
 	yields := map[meta.Ino]bool{}
@@ -190,8 +192,8 @@ type evictionTrial struct {
 	depth     int        // removed names that it has looked at
 }
 
-// firstOf returns the trial of the first goal that can be reached, or nil.
-func (c *evictionChooser) firstOf(
+// firstReachable returns the trial of the first goal that can be reached, or nil.
+func (c *evictionChooser) firstReachable(
 	ctx context.Context, goals []roomGoal, snapshots []meta.Snapshot, depth int,
 ) (*evictionTrial, error) {
 	with := trialScope{len(snapshots), depth}
@@ -200,7 +202,7 @@ func (c *evictionChooser) firstOf(
 		if o, known := c.utmost[with]; known && !g(o) {
 			continue
 		}
-		t, err := c.try(ctx, g, snapshots, depth)
+		t, err := c.runTrial(ctx, g, snapshots, depth)
 		if err != nil {
 			return nil, err
 		}
@@ -212,17 +214,17 @@ func (c *evictionChooser) firstOf(
 	return nil, nil
 }
 
-func (c *evictionChooser) try(
+func (c *evictionChooser) runTrial(
 	ctx context.Context, g roomGoal, snapshots []meta.Snapshot, depth int,
 ) (*evictionTrial, error) {
-	f, err := c.without(snapshots)
+	f, err := c.predictWithout(snapshots)
 	t := &evictionTrial{FreeingForecast: f, goal: g, snapshots: snapshots}
 	asked := int64(0) // f.Size when the peers last said that it is too little
 
 	check := func() bool {
 		t.outcome = deletionOutcome{f.Bytes, f.Missing}
 		if g(t.outcome) {
-			t.outcome = c.compacted(ctx, f)
+			t.outcome = c.afterCompaction(ctx, f)
 			t.reached = g(t.outcome)
 			asked = f.Size
 		}
@@ -235,7 +237,7 @@ func (c *evictionChooser) try(
 
 	some := map[meta.Ino][]entryRef{} // a file goes with the last of its entries
 	unchecked := 0
-	t.depth, err = c.order.each(ctx, depth, func(e entryRef) (bool, error) {
+	t.depth, err = c.order.forEach(ctx, depth, func(e entryRef) (bool, error) {
 		st, kept, err := statKept(c.v, e.ino)
 		if err != nil || !kept || c.open[e.ino] {
 			return true, err
@@ -248,7 +250,7 @@ func (c *evictionChooser) try(
 
 		t.entries = append(t.entries, some[e.ino]...)
 		delete(some, e.ino)
-		if err := f.File(st); err != nil {
+		if err := f.DeleteFile(st); err != nil {
 			return false, err
 		}
 
@@ -273,19 +275,19 @@ func (c *evictionChooser) try(
 // A surplus one is kept only at the cost of the entries that go first anyway.
 func (c *evictionChooser) spareSnapshots(ctx context.Context, t *evictionTrial) (*evictionTrial, error) {
 	surplus := func(s meta.Snapshot) bool { return slices.Contains(c.surplus, s) }
-	t, err := c.spare(ctx, t, wholeTrash, func(s meta.Snapshot) bool { return s.Scheduled })
+	t, err := c.spareAmong(ctx, t, wholeTrash, func(s meta.Snapshot) bool { return s.Scheduled })
 	if err == nil {
-		t, err = c.spare(ctx, t, wholeTrash, func(s meta.Snapshot) bool { return !s.Scheduled && !surplus(s) })
+		t, err = c.spareAmong(ctx, t, wholeTrash, func(s meta.Snapshot) bool { return !s.Scheduled && !surplus(s) })
 	}
 	if err != nil {
 		return t, err
 	}
-	return c.spare(ctx, t, max(t.depth, len(c.order.first)), surplus)
+	return c.spareAmong(ctx, t, max(t.depth, len(c.order.first)), surplus)
 }
 
-// spare takes snapshots of one kind out of a trial, if the first depth entries make up for them. It prefers to keep new
-// ones.
-func (c *evictionChooser) spare(
+// spareAmong takes snapshots of one kind out of a trial, if the first depth entries make up for them. It prefers to
+// keep new ones.
+func (c *evictionChooser) spareAmong(
 	ctx context.Context, t *evictionTrial, depth int, among func(meta.Snapshot) bool,
 ) (*evictionTrial, error) {
 	var err error
@@ -296,7 +298,7 @@ func (c *evictionChooser) spare(
 	enough := func(list []meta.Snapshot) bool {
 		list = append(those(false), list...)
 		slices.SortFunc(list, func(a, b meta.Snapshot) int { return cmp.Compare(a.Number, b.Number) })
-		fewer, tryErr := c.try(ctx, t.goal, list, depth)
+		fewer, tryErr := c.runTrial(ctx, t.goal, list, depth)
 		if err = cmp.Or(err, tryErr); err == nil && fewer.reached {
 			t = fewer
 		}
@@ -319,8 +321,8 @@ func (c *evictionChooser) spare(
 	return t, err
 }
 
-// helpful returns the entries of t without the files that free nothing, or only on peers that need no room.
-func (c *evictionChooser) helpful(t *evictionTrial) (due []meta.TrashEntry, err error) {
+// helpfulEntries returns the entries of t without the files that free nothing, or only on peers that need no room.
+func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntry, err error) {
 	o := deletionOutcome{maps.Clone(t.Bytes), c.anyway.missing}
 	forMissing := !t.goal(o)
 	if forMissing {
@@ -363,7 +365,7 @@ func eachUnreaped(v *meta.FullView, open map[meta.Ino]bool, fn func(meta.Inode) 
 		}
 		for _, after = range orphans {
 			st, err := v.Stat(after)
-			if err == nil && !open[after] && !st.NewNameless() {
+			if err == nil && !open[after] && !st.IsNewTmpfile() {
 				err = fn(st)
 			}
 			if err != nil {

@@ -23,11 +23,11 @@ const (
 	restShare     = 50              // the pause after a look in vain, as a multiple of its duration
 )
 
-// giveWay drops entries and expendable snapshots before their time if that is needed, and reports whether it has.
-func (pg *Purger) giveWay(ctx context.Context, t meta.TrashState, now time.Time) (dropped bool, err error) {
+// evictEarly drops entries and expendable snapshots before their time if that is needed, and reports whether it has.
+func (pg *Purger) evictEarly(ctx context.Context, t meta.TrashState, now time.Time) (dropped bool, err error) {
 	most := cmp.Or(pg.entriesMax, EntriesMax)
 	members := pg.Members()
-	needs := pg.needs(members)
+	needs := pg.pendingNeeds(members)
 	barren := pg.checkYields(members)
 	if len(needs) == 0 && t.Entries <= most {
 		pg.coming = nil
@@ -52,15 +52,16 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.TrashState, now time.Time)
 	if err == nil && t.Entries > most {
 		cause = meta.OverLimit
 		excess := min(t.Entries-most+most/entriesSlack, 8*uint64(stepMax.Max()))
-		c.entries, err = o.take(ctx, int(t.Entries-most), int(excess), pg.late.protected())
+		c.entries, err = o.takeFirst(ctx, int(t.Entries-most), int(excess), pg.late.protectedFiles())
 	} else if err == nil {
-		among := &evictionChooser{v: o.v, members: members, order: o, open: pg.inUse(), barren: barren, gain: pg.Gain}
-		c, vain, err = pg.look(ctx, among, needs, t)
+		among := &evictionChooser{v: o.v, members: members, order: o, open: pg.filesInUse(), barren: barren,
+			gain: pg.Gain}
+		c, vain, err = pg.chooseEviction(ctx, among, needs, t)
 	}
 
 	var held int64
 	if err == nil {
-		held, err = o.v.Held(c.snapshots)
+		held, err = o.v.BytesHeldBy(c.snapshots)
 	}
 	o.v.Close()
 
@@ -85,7 +86,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.TrashState, now time.Time)
 	}
 
 	if len(c.entries) > 0 && cause == meta.GaveWay {
-		pg.tellOfShortage(t, now, "space is short, so entries of the trash go early")
+		pg.reportShortage(t, now, "space is short, so entries of the trash go early")
 	}
 	if err = pg.drop(ctx, c.entries, cause, now); err == nil {
 		err = pg.dropSnapshots(ctx, c.snapshots, held)
@@ -93,16 +94,16 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.TrashState, now time.Time)
 	return len(c.entries)+len(c.snapshots) > 0, err
 }
 
-// tellOfShortage reports that entries go early, unless some have done so within an hour.
-func (pg *Purger) tellOfShortage(t meta.TrashState, now time.Time, text string) {
+// reportShortage reports that entries go early, unless some have done so within an hour.
+func (pg *Purger) reportShortage(t meta.TrashState, now time.Time, text string) {
 	if now.Sub(time.Unix(0, int64(t.GaveWayAt))).Abs() > time.Hour {
 		pg.Event("trash", text)
 	}
 }
 
-// look chooses for the first need that deletions can meet. The first look at a shortage only notes it, because the
-// reports of the peers may be outdated. vain says that another look will probably choose nothing either.
-func (pg *Purger) look(
+// chooseEviction chooses for the first need that deletions can meet. The first look at a shortage only notes it,
+// because the reports of the peers may be outdated. vain says that another look will probably choose nothing either.
+func (pg *Purger) chooseEviction(
 	ctx context.Context, c *evictionChooser, needs []roomNeed, t meta.TrashState,
 ) (_ evictionChoice, vain bool, err error) {
 	earlier := pg.coming
@@ -111,19 +112,19 @@ func (pg *Purger) look(
 		return evictionChoice{}, false, err
 	}
 
-	snapshots, err := expendable(c.v)
+	snapshots, err := expendableSnapshots(c.v)
 	nothingToDrop := t.Entries == 0 && len(snapshots) == 0 && farState == 0
 	if err != nil || (nothingToDrop && len(pg.wanted) == 0) { // a write still needs its denial
 		pg.coming = nil
 		return evictionChoice{}, false, err
 	}
 
-	pg.coming, err = c.begin(earlier)
+	pg.coming, err = c.countComingRoom(earlier)
 	if err != nil || earlier == nil {
 		return evictionChoice{}, false, err
 	}
 
-	c.surplus, err = c.order.surplus(ctx)
+	c.surplus, err = c.order.surplusSnapshots(ctx)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
@@ -132,11 +133,11 @@ func (pg *Purger) look(
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
-	versions, err := c.order.rankedByBytes(ctx, shareOfVersions(space), c.without)
+	versions, err := c.order.rankedByBytes(ctx, shareOfVersions(space), c.predictWithout)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
-	c.order.excess = thin(versions, shareOfVersions(space))
+	c.order.excess = excessVersions(versions, shareOfVersions(space))
 
 	denial := meta.DenyRoom{Seen: c.v.Index()}
 	for _, n := range needs {
@@ -149,7 +150,7 @@ func (pg *Purger) look(
 		}
 
 		if err == nil && n.metadata && len(c.barren) == 0 {
-			chosen, err = pg.forMetadata(ctx, c, chosen, ok, t)
+			chosen, err = pg.chooseForMetadata(ctx, c, chosen, ok, t)
 		}
 		if err != nil {
 			return evictionChoice{}, false, err
@@ -186,9 +187,9 @@ func (pg *Purger) look(
 	return evictionChoice{denial: denial}, true, nil
 }
 
-// forMetadata returns entries whose own metadata is enough for new names, or else byBlocks. If that choice is enough
-// too, only excess versions take its place.
-func (pg *Purger) forMetadata(
+// chooseForMetadata returns entries whose own metadata is enough for new names, or else byBlocks. If that choice is
+// enough too, only excess versions take its place.
+func (pg *Purger) chooseForMetadata(
 	ctx context.Context, c *evictionChooser, byBlocks evictionChoice, enough bool, t meta.TrashState,
 ) (evictionChoice, error) {
 	lack := lackOfState(c.members, c.anyway.freed)
@@ -201,7 +202,7 @@ func (pg *Purger) forMetadata(
 	if enough {
 		needed = 0
 	}
-	entries, err := c.order.take(ctx, needed, n, pg.late.protected())
+	entries, err := c.order.takeFirst(ctx, needed, n, pg.late.protectedFiles())
 	if enough && len(entries) < n {
 		return byBlocks, err
 	}

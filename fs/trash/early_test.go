@@ -326,7 +326,7 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 	for lack, want := range map[int64]string{0: "a b user named idle newest ", 5: "a b named idle newest ",
 		15: "b named idle newest "} {
 		r := newKept(t)
-		off, err := ParseKeep("off")
+		off, err := ParseRetention("off")
 		r.must(err)
 		r.do(meta.SetTrash{Dir: meta.Root, Keep: off})
 		r.make(1000, 0o755, "/ann/")

@@ -14,10 +14,10 @@ type EmptyPlan struct {
 	Left int               // further entries that the user sees and that stay
 }
 
-// Empty plans to drop the entries at a path and below it whose file or directory belongs to the user. A removed
+// PlanEmpty plans to drop the entries at a path and below it whose file or directory belongs to the user. A removed
 // directory stays as long as one of its entries does. The path of a file also means its versions under earlier names.
 // Only such a path drops a held text.
-func (v *UserView) Empty(ctx context.Context, path string) (plan EmptyPlan, err error) {
+func (v *UserView) PlanEmpty(ctx context.Context, path string) (plan EmptyPlan, err error) {
 	files, err := v.filesAt(ctx, path)
 	if err != nil {
 		return plan, err
@@ -29,7 +29,7 @@ func (v *UserView) Empty(ctx context.Context, path string) (plan EmptyPlan, err 
 
 	seen := 0
 	needed := map[meta.Ino]bool{}
-	err = v.all(ctx, path, files, func(it PathEntry, visible bool) (err error) {
+	err = v.forEachAll(ctx, path, files, func(it PathEntry, visible bool) (err error) {
 		owned := false
 		if visible {
 			seen++
@@ -71,11 +71,11 @@ func (p ProposeFunc) Repeat(ctx context.Context, op meta.Op) error {
 func (p ProposeFunc) Drop(
 	ctx context.Context, entries []meta.TrashEntry, cause meta.TrashDropCause, now meta.Time,
 ) error {
-	return p.dropLike(ctx, meta.DropTrash{Cause: cause, Time: now}, entries)
+	return p.dropWithTemplate(ctx, meta.DropTrash{Cause: cause, Time: now}, entries)
 }
 
-// dropLike is Drop with an op that lacks only the keys.
-func (p ProposeFunc) dropLike(ctx context.Context, model meta.DropTrash, entries []meta.TrashEntry) error {
+// dropWithTemplate is Drop with an op that lacks only the keys.
+func (p ProposeFunc) dropWithTemplate(ctx context.Context, model meta.DropTrash, entries []meta.TrashEntry) error {
 	for some := range slices.Chunk(entries, meta.ListMax/2) {
 		op := model
 		for _, e := range some {

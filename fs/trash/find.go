@@ -23,7 +23,7 @@ func Find(ctx context.Context, v *meta.FullView, who acl.Subject, id string) (*U
 		}
 	}
 
-	it, err := b.item(e)
+	it, err := b.newEntry(e)
 	if err != nil {
 		return b, PathEntry{}, err
 	}
@@ -44,7 +44,7 @@ func entryWithID(v *meta.FullView, id string) (none meta.TrashEntry, _ error) {
 		before = meta.TrashKey{Index: key.Index - 1, Op: math.MaxUint32}
 	}
 
-	keeps, err := v.TrashKeeps()
+	keeps, err := v.TrashRetentions()
 	for _, keep := range keeps {
 		before.Keep = keep
 		next, err := v.TrashAfter(before, 1)

@@ -122,16 +122,16 @@ func (f *UsageForecast) Members(members cluster.View, v *meta.FullView) (_ clust
 			continue
 		}
 		freed := max(h.dropping[p.ID], f.freed[0][p.ID]+f.freed[1][p.ID])
-		p.Stored = max(0, f.stored(p, inBytes(h.mapped[p.ID]), freed)-h.deleted[p.ID])
+		p.Stored = max(0, f.estimateStored(p, inBytes(h.mapped[p.ID]), freed)-h.deleted[p.ID])
 		p.InFlight = 0
 		freeing = freeing || freed > 0 || h.deleted[p.ID] > 0
 	}
 	return members, freeing
 }
 
-// stored estimates the bytes on p. Its report may or may not show the freed bytes and those in flight, so it gives
-// only bounds. Between them, the estimate follows the maps. The caller holds mu.
-func (f *UsageForecast) stored(p *cluster.Peer, mapped, freed int64) int64 {
+// estimateStored estimates the bytes on p. Its report may or may not show the freed bytes and those in flight, so it
+// gives only bounds. Between them, the estimate follows the maps. The caller holds mu.
+func (f *UsageForecast) estimateStored(p *cluster.Peer, mapped, freed int64) int64 {
 	o := f.offsets[p.ID]
 	stored := min(max(mapped+o.bytes, p.Stored-freed), p.Stored+p.InFlight)
 	if stored == mapped+o.bytes || time.Since(o.agreed) > reportedAfter {
@@ -161,7 +161,7 @@ func (f *UsageForecast) holdings(members cluster.View, v *meta.FullView) (_ *pee
 			continue
 		}
 
-		h.dropping[p.ID], err = unconfirmed(v, p.ID)
+		h.dropping[p.ID], err = unconfirmedBytes(v, p.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -200,7 +200,7 @@ func freedBy(v *meta.FullView, files []meta.Ino) (bytesByPeer, error) {
 	if len(files) == 0 {
 		return nil, nil
 	}
-	freeing, err := v.Freeing(nil)
+	freeing, err := v.NewFreeingForecast(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -209,9 +209,9 @@ func freedBy(v *meta.FullView, files []meta.Ino) (bytesByPeer, error) {
 		st, err := v.Stat(ino)
 		switch {
 		case errors.Is(err, fault.NotExist):
-			err = freeing.ShadowsOf(ino)
-		case err == nil && st.Orphan() && !st.NewNameless():
-			err = errors.Join(freeing.File(st), freeing.ShadowsOf(ino))
+			err = freeing.DeleteShadowsOf(ino)
+		case err == nil && st.IsOrphan() && !st.IsNewTmpfile():
+			err = errors.Join(freeing.DeleteFile(st), freeing.DeleteShadowsOf(ino))
 		}
 		if err != nil {
 			return nil, err
@@ -220,8 +220,8 @@ func freedBy(v *meta.FullView, files []meta.Ino) (bytesByPeer, error) {
 	return freeing.Bytes, nil
 }
 
-// unconfirmed returns freed bytes whose deletion a peer has not confirmed. It reads only the first of them.
-func unconfirmed(v *meta.FullView, id cluster.PeerID) (bytes int64, err error) {
+// unconfirmedBytes returns freed bytes whose deletion a peer has not confirmed. It reads only the first of them.
+func unconfirmedBytes(v *meta.FullView, id cluster.PeerID) (bytes int64, err error) {
 	list, err := v.FreedFor(id, 0, promptFiles)
 	for _, freed := range list {
 		for _, s := range freed.Spans {

@@ -95,7 +95,7 @@ func TestSizeCountsTheNewestEntriesAtOnce(t *testing.T) {
 	r.remove("/photo")
 	for i, path := range []string{"/a", "/b", "/c"} {
 		r.discard(1, path)
-		if room := size.Now(t.Context(), r.view()).RoomOn(r.Peers()[0]); room != int64(i+1)*mib {
+		if room := size.UpToDate(t.Context(), r.view()).RoomOn(r.Peers()[0]); room != int64(i+1)*mib {
 			t.Errorf("%d bytes after the removal of %s", room, path)
 		}
 		if i == 0 {

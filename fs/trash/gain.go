@@ -16,9 +16,9 @@ import (
 // GainFunc returns the room that the deletion of spans would bring on a peer, and which of them have a part in it.
 type GainFunc func(context.Context, cluster.PeerID, []blockstore.Span) (bytes int64, useful []bool, err error)
 
-// compacted returns the outcome of a trial with only the room that compaction would bring. All bytes count on a peer
-// that has ample room, that gives no answer, or that would lose too many spans for one question.
-func (c *evictionChooser) compacted(ctx context.Context, f *meta.FreeingForecast) deletionOutcome {
+// afterCompaction returns the outcome of a trial with only the room that compaction would bring. All bytes count on a
+// peer that has ample room, that gives no answer, or that would lose too many spans for one question.
+func (c *evictionChooser) afterCompaction(ctx context.Context, f *meta.FreeingForecast) deletionOutcome {
 	o := deletionOutcome{maps.Clone(f.Bytes), f.Missing}
 	for _, p := range c.members.Peers {
 		spans := f.Spans[p.ID]

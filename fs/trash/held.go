@@ -26,8 +26,8 @@ func heldTexts(v *meta.FullView) (map[meta.TrashKey]meta.HeldVersion, error) {
 	return texts, nil
 }
 
-// Spare returns the state of the trash without the blocks of held texts.
-func Spare(v *meta.FullView) (meta.TrashState, error) {
+// SpareTrash returns the state of the trash without the blocks of held texts.
+func SpareTrash(v *meta.FullView) (meta.TrashState, error) {
 	t, err := v.Trash()
 	if err != nil || t.Blocks == 0 {
 		return t, err
@@ -39,11 +39,13 @@ func Spare(v *meta.FullView) (meta.TrashState, error) {
 	return t, err
 }
 
-// NameHeld returns the path of a held text in the trash, or false unless the user may read that text. Unlike Open, it
-// reads no other entries, so only root reaches a text in a removed directory.
-func NameHeld(ctx context.Context, v *meta.FullView, who acl.Subject, text meta.HeldVersion) (path string, ok bool) {
+// HeldTextPath returns the path of a held text in the trash, or false unless the user may read that text. Unlike Open,
+// it reads no other entries, so only root reaches a text in a removed directory.
+func HeldTextPath(
+	ctx context.Context, v *meta.FullView, who acl.Subject, text meta.HeldVersion,
+) (path string, ok bool) {
 	b := &UserView{v: v, who: who, dirs: map[meta.Ino]*dirInfo{}}
-	it, err := b.item(text.TrashEntry)
+	it, err := b.newEntry(text.TrashEntry)
 	if err != nil {
 		return "", false
 	}
@@ -62,16 +64,16 @@ func (c *evictionChooser) chooseWithHeld(
 	if err != nil {
 		return nil, err
 	}
-	present, err := c.without(all)
+	present, err := c.predictWithout(all)
 	if err != nil {
 		return nil, err
 	}
-	if err := eachKept(ctx, c.v, 0, nil, present.File); err != nil {
+	if err := eachKept(ctx, c.v, 0, nil, present.DeleteFile); err != nil {
 		return nil, err
 	}
 
 	forPresent := roomGoal(func(o deletionOutcome) bool { return n.goal(deletionOutcome{o.freed, present.Missing}) })
-	t, err := c.try(ctx, forPresent.without(c.barren), snapshots, withHeld)
+	t, err := c.runTrial(ctx, forPresent.without(c.barren), snapshots, withHeld)
 	if err != nil || !t.reached {
 		return nil, err
 	}

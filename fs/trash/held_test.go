@@ -126,7 +126,7 @@ func TestEmptyingAFolderKeepsAHeldText(t *testing.T) {
 	r.discard(1, "/d/film")
 	r.move("/d/doc", "/doc")
 	r.remove("/d")
-	plan, err := r.bin(root).Empty(t.Context(), "/")
+	plan, err := r.bin(root).PlanEmpty(t.Context(), "/")
 	if err != nil || len(plan.Held) != 1 || plan.Left != 1 {
 		t.Errorf("%+v, %v", plan, err)
 	}
@@ -229,7 +229,7 @@ func TestTheAlarmCountsFailedSavesWithoutPaths(t *testing.T) {
 	a := SpaceAlarm{Event: func(kind, text string, _ ...any) { events = append(events, kind+": "+text) }}
 	look := func() {
 		r.now = r.now.Add(savesEvery)
-		r.must(a.tellOfFailedSaves(r.view(), r.now))
+		r.must(a.reportFailedSaves(r.view(), r.now))
 	}
 	look()
 	look()
@@ -249,7 +249,7 @@ func TestOnlyReadersGetThePathOfAHeldText(t *testing.T) {
 		r.failSave("/d/in/doc", 0)
 		saves, err := r.view().FailedSaves()
 		r.must(err)
-		got, _ := NameHeld(t.Context(), r.view(), user(2), saves[1].Texts[0])
+		got, _ := HeldTextPath(t.Context(), r.view(), user(2), saves[1].Texts[0])
 		if got != want {
 			t.Errorf("with the mode %o, another user gets %q", mode, got)
 		}

@@ -42,15 +42,15 @@ func (e PathEntry) Replaced() bool { return e.Type == meta.File && e.Origin.Repl
 // litterLife is the age from which a file may be a document, even if a program has removed it like a journal.
 const litterLife = meta.Time(time.Minute)
 
-// litter reports whether an entry is a temporary file that is surely nobody's work.
-func (v *UserView) litter(it PathEntry) (bool, error) {
+// isDisposable reports whether an entry is a temporary file that is surely nobody's work.
+func (v *UserView) isDisposable(it PathEntry) (bool, error) {
 	if !it.Origin.Temporary() {
 		return false, nil
 	}
 	if st, err := v.v.Stat(it.Ino); err != nil || (st.Size > 0 && it.Time-st.Btime >= litterLife) {
 		return false, err
 	}
-	doubtful, err := v.doubtful(it)
+	doubtful, err := v.isDoubtful(it)
 	return !doubtful, err
 }
 
@@ -67,7 +67,7 @@ func (v *UserView) List(ctx context.Context, q ListQuery) (l Listing, err error)
 			return nil
 		}
 
-		litter, err := v.litter(it)
+		litter, err := v.isDisposable(it)
 		switch {
 		case litter:
 			l.Temporary++

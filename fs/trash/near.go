@@ -41,7 +41,7 @@ func (n *NearVersionMarker) find(
 		return nil, *n, err
 	}
 
-	recordsOf, err := v.ToKeepNear()
+	recordsOf, err := v.VersionRecordLister()
 	if err != nil {
 		return nil, *n, err
 	}

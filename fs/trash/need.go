@@ -17,7 +17,7 @@ import (
 const (
 	wantedFor = 10 * time.Second // a RequestRoom counts for this time
 	// crampedSlack is freed beyond the room that new names need. A disk gets that room only by a compaction, so
-	// nothing more goes for it during crampedRest, unless checkNamesRest ends that.
+	// nothing more goes for it during crampedRest, unless checkMetadataPause ends that.
 	crampedSlack = 8 << 20
 	crampedRest  = 5 * time.Minute
 	// excessSlack takes its place for excess versions. So full a disk may get little of a small deletion.
@@ -35,8 +35,8 @@ const (
 	streakMax                      = 8
 )
 
-// batch returns the room that p makes after a streak of so many batches.
-func batch(p *cluster.Peer, streak int) int64 {
+// batchBytes returns the room that p makes after a streak of so many batches.
+func batchBytes(p *cluster.Peer, streak int) int64 {
 	first := min(max(p.Capacity/firstBatchShare, extentBytes), firstBatchMax)
 	return min(first<<streak, max(p.Capacity/batchShare, 4*extentBytes), batchMax)
 }
@@ -68,10 +68,10 @@ type roomNeed struct {
 	write    *meta.RoomRequest // of a write
 }
 
-// needs returns all that waits for room, the most urgent first. A full peer alone is no need.
-func (pg *Purger) needs(members cluster.View) (list []roomNeed) {
+// pendingNeeds returns all that waits for room, the most urgent first. A full peer alone is no need.
+func (pg *Purger) pendingNeeds(members cluster.View) (list []roomNeed) {
 	refused := func(p cluster.Peer) bool { return p.Available() && p.Waits&cluster.MetadataWaits != 0 }
-	if pg.cramped() && slices.ContainsFunc(members.Peers, refused) {
+	if pg.isCramped() && slices.ContainsFunc(members.Peers, refused) {
 		list = append(list, roomNeed{metadata: true, goal: func(o deletionOutcome) bool {
 			return lackOfState(members, o.freed) <= 0
 		}})
@@ -93,7 +93,7 @@ func (pg *Purger) needs(members cluster.View) (list []roomNeed) {
 		}
 	}
 
-	if pg.Stuck() && settled(members) { // otherwise the shortage may end by itself
+	if pg.Stuck() && isSettled(members) { // otherwise the shortage may end by itself
 		list = append(list, needOfRepair(members))
 	}
 
@@ -105,15 +105,15 @@ func (pg *Purger) needs(members cluster.View) (list []roomNeed) {
 	return list
 }
 
-// settled reports whether all near members that store are there, with all their disks, and have checked them.
-func settled(members cluster.View) bool {
+// isSettled reports whether all near members that store are there, with all their disks, and have checked them.
+func isSettled(members cluster.View) bool {
 	return !slices.ContainsFunc(placement.WithoutFar(members).Peers, func(p cluster.Peer) bool {
 		return p.Counts() && (!placement.IsRoomKnown(&p) || p.Surveying)
 	})
 }
 
-// full reports whether too few peers have some room for the copies of w.
-func full(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) bool {
+// isFull reports whether too few peers have some room for the copies of w.
+func isFull(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) bool {
 	return placement.IsFull(&members, w, func(p *cluster.Peer) bool {
 		return placement.IsRoomKnown(p) && placement.Room(p) < room(p)
 	})
@@ -123,7 +123,7 @@ func full(members cluster.View, w placement.Layout, room func(*cluster.Peer) int
 func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) roomGoal {
 	return func(o deletionOutcome) bool {
 		then, _ := o.repaired(members)
-		return !full(then, w, room)
+		return !isFull(then, w, room)
 	}
 }
 
@@ -136,7 +136,7 @@ func needOfWrite(members cluster.View, w placement.Layout, streak int) roomNeed 
 			if placement.Room(members.Find(p.ID)) >= bytes {
 				return bytes
 			}
-			return min(batch(p, streak), most)
+			return min(batchBytes(p, streak), most)
 		})
 	}
 
@@ -170,8 +170,8 @@ type metadataPause struct {
 	blocks    uint64        // the fewest that the trash has had since
 }
 
-// checkNamesRest ends that pause if the room has come, or if somebody has made more by removing snapshots or files.
-func (pg *Purger) checkNamesRest(v *meta.FullView, t meta.TrashState) error {
+// checkMetadataPause ends that pause if the room has come, or if somebody has made more by removing snapshots or files.
+func (pg *Purger) checkMetadataPause(v *meta.FullView, t meta.TrashState) error {
 	r := &pg.namesRest
 	if pg.running >= r.until {
 		return nil
@@ -190,7 +190,7 @@ func (pg *Purger) checkNamesRest(v *meta.FullView, t meta.TrashState) error {
 	return nil
 }
 
-func (pg *Purger) cramped() bool { return pg.Cramped() && pg.running >= pg.namesRest.until }
+func (pg *Purger) isCramped() bool { return pg.Cramped() && pg.running >= pg.namesRest.until }
 
 // lackOfState returns how many bytes a majority of the voters lacks on the disks of their metadata, after they have
 // freed some blocks.

@@ -76,7 +76,7 @@ func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err er
 
 // holdUnmarked adds to o.held the text of a save that has failed below level.WayBack, and reports whether it did.
 func (o *evictionOrder) holdUnmarked(f *meta.SaveFallback) (bool, error) {
-	file, err := orNone(o.v.Stat(f.File))
+	file, err := ignoreMissing(o.v.Stat(f.File))
 	if err != nil || file.Nlink == 0 {
 		return false, err
 	}
@@ -103,9 +103,9 @@ func (o *evictionOrder) findFirst(ctx context.Context) error {
 	return o.addBeyondQuotas(ctx)
 }
 
-// each calls fn for the excess and up to depth further entries, until it returns false. It returns the number of those
-// further calls.
-func (o *evictionOrder) each(
+// forEach calls fn for the excess and up to depth further entries, until it returns false. It returns the number of
+// those further calls.
+func (o *evictionOrder) forEach(
 	ctx context.Context, depth int, fn func(entryRef) (more bool, err error),
 ) (further int, err error) {
 	for _, e := range o.excess {
@@ -124,15 +124,15 @@ func (o *evictionOrder) each(
 		going = more && further < depth
 		return going, err
 	}
-	err = o.eachAfter(ctx, o.excess, count)
+	err = o.forEachAfter(ctx, o.excess, count)
 	if err == nil && going && depth == withHeld {
 		err = o.eachHeld(count)
 	}
 	return further, err
 }
 
-// eachAfter calls fn for the entries that follow an excess of versions, until it returns false.
-func (o *evictionOrder) eachAfter(
+// forEachAfter calls fn for the entries that follow an excess of versions, until it returns false.
+func (o *evictionOrder) forEachAfter(
 	ctx context.Context, excess []entryRef, fn func(entryRef) (more bool, err error),
 ) error {
 	if err := o.findFirst(ctx); err != nil {
@@ -171,9 +171,9 @@ func (o *evictionOrder) eachAfter(
 	})
 }
 
-// take returns the first n entries for a shortage of metadata, except those of some files. It stops after the versions
-// beyond their share if it has the needed number by then.
-func (o *evictionOrder) take(
+// takeFirst returns the first n entries for a shortage of metadata, except those of some files. It stops after the
+// versions beyond their share if it has the needed number by then.
+func (o *evictionOrder) takeFirst(
 	ctx context.Context, needed, n int, except map[meta.Ino]bool,
 ) (due []meta.TrashEntry, err error) {
 	add := func(e entryRef) (bool, error) {
@@ -188,12 +188,12 @@ func (o *evictionOrder) take(
 		_, err = add(excess[i])
 	}
 	if err == nil && len(due) < min(needed, n) {
-		err = o.eachAfter(ctx, excess, add)
+		err = o.forEachAfter(ctx, excess, add)
 	}
 	return due, err
 }
 
-func fits(q meta.Quota, bytes, files int64) bool {
+func fitsQuota(q meta.Quota, bytes, files int64) bool {
 	return (q.MaxBytes == meta.NoLimit || q.Bytes+bytes <= q.MaxBytes) &&
 		(q.MaxFiles == meta.NoLimit || q.Files+files <= q.MaxFiles)
 }
@@ -204,7 +204,7 @@ func (o *evictionOrder) addBeyondQuotas(ctx context.Context) error {
 	t, err := o.v.Trash()
 	all, quotasErr := o.v.Quotas()
 	if err = errors.Join(err, quotasErr); err != nil || !slices.ContainsFunc(all, func(q meta.Quota) bool {
-		return !fits(q, t.Bytes(), int64(t.Entries))
+		return !fitsQuota(q, t.Bytes(), int64(t.Entries))
 	}) {
 		return err
 	}
@@ -236,7 +236,7 @@ func (o *evictionOrder) addBeyondQuotas(ctx context.Context) error {
 	count := map[meta.Ino]int64{}
 	for _, f := range slices.Backward(files) {
 		if slices.ContainsFunc(above[f.tree], func(q meta.Quota) bool {
-			return !fits(q, bytes[q.Dir]+f.bytes, count[q.Dir]+1)
+			return !fitsQuota(q, bytes[q.Dir]+f.bytes, count[q.Dir]+1)
 		}) {
 			o.early[f.key] = true
 			continue

@@ -12,7 +12,7 @@ import (
 
 // A version is an entry whose contents a save has replaced. This file leads from versions to their files, and back.
 
-func overwritten(it PathEntry) bool { return it.Origin.Kind == meta.Overwritten }
+func isOverwritten(it PathEntry) bool { return it.Origin.Kind == meta.Overwritten }
 
 // BackupSuffix ends the name to which vim and Emacs move a file before they write the new one.
 const BackupSuffix = "~"
@@ -26,8 +26,8 @@ func (v *UserView) IsBackup(it PathEntry) (bool, error) {
 	return file.WasMoved(), err
 }
 
-// orNone turns a missing file into the zero inode.
-func orNone(st meta.Inode, err error) (meta.Inode, error) {
+// ignoreMissing turns a missing file into the zero inode.
+func ignoreMissing(st meta.Inode, err error) (meta.Inode, error) {
 	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.NotDir) || errors.Is(err, fault.NameTooLong) {
 		return meta.Inode{}, nil
 	}
@@ -39,7 +39,7 @@ func (v *UserView) FileOf(ctx context.Context, it PathEntry) (meta.Inode, error)
 	if it.Successor == 0 {
 		return meta.Inode{}, nil
 	}
-	st, err := orNone(v.v.Stat(it.Successor))
+	st, err := ignoreMissing(v.v.Stat(it.Successor))
 	if err != nil || st.Document() == it.Document {
 		return st, err
 	}
@@ -55,7 +55,7 @@ func (v *UserView) FileOf(ctx context.Context, it PathEntry) (meta.Inode, error)
 		}
 		v.latest = latest
 	}
-	return orNone(v.v.Stat(v.latest[it.Document]))
+	return ignoreMissing(v.v.Stat(v.latest[it.Document]))
 }
 
 // MayRead reports whether the user may have the contents of an entry. The user must see it, own it or be able to take
@@ -82,13 +82,13 @@ func (v *UserView) MayRead(ctx context.Context, it PathEntry) (bool, error) {
 	}
 
 	if file.Nlink > 0 {
-		if ok, err := v.reaches(file); err != nil || !ok {
+		if ok, err := v.canReach(file); err != nil || !ok {
 			return false, err
 		}
 		return v.mayReadAll(version, file)
 	}
 
-	namesake, err := orNone(v.v.Lookup(it.Dir, it.Name))
+	namesake, err := ignoreMissing(v.v.Lookup(it.Dir, it.Name))
 	if err != nil {
 		return false, err
 	}
@@ -116,11 +116,11 @@ func (v *UserView) mayReadAll(inodes ...meta.Inode) (bool, error) {
 	return true, nil
 }
 
-// reaches reports whether the user may search all directories above one of a file's names.
-func (v *UserView) reaches(file meta.Inode) (bool, error) {
+// canReach reports whether the user may search all directories above one of a file's names.
+func (v *UserView) canReach(file meta.Inode) (bool, error) {
 	names, _, err := v.v.Names(file.Ino)
 	for _, name := range names {
-		d, err := v.directory(name.Dir)
+		d, err := v.lookupDir(name.Dir)
 		if err != nil || (d.reached && v.allowed(d.access, acl.MaySearch)) {
 			return err == nil, err
 		}
@@ -132,7 +132,7 @@ func (v *UserView) reaches(file meta.Inode) (bool, error) {
 func (v *UserView) filesAt(ctx context.Context, path string) (files []meta.Inode, err error) {
 	st := meta.Inode{Ino: meta.Root, Type: meta.Dir}
 	for name := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' }) {
-		if st, err = orNone(v.v.Lookup(st.Ino, name)); err != nil {
+		if st, err = ignoreMissing(v.v.Lookup(st.Ino, name)); err != nil {
 			return nil, err
 		}
 	}
@@ -141,7 +141,7 @@ func (v *UserView) filesAt(ctx context.Context, path string) (files []meta.Inode
 	case meta.Dir:
 		return nil, nil
 	case meta.File:
-		reached, err := v.reaches(st)
+		reached, err := v.canReach(st)
 		if err != nil {
 			return nil, err
 		}

@@ -31,7 +31,7 @@ func (r *rig) saveInPlace(p string) {
 	}
 	r.truncate(p)
 	st := r.stat(p)
-	r.do(meta.Commit{Ino: st.Ino, TruncGen: st.TruncGen, End: 1, Extents: []extent.Extent{extent.InInode(1, "x")},
+	r.do(meta.Commit{Ino: st.Ino, TruncGen: st.TruncGen, End: 1, Extents: []extent.Extent{extent.NewInline(1, "x")},
 		Time: r.time()})
 }
 
@@ -66,7 +66,7 @@ func (r *rig) itemsAt(p string) (items []PathEntry) {
 }
 
 func (r *rig) emptyAs(uid uint32, p string) {
-	plan, err := r.bin(user(uid)).Empty(r.t.Context(), p)
+	plan, err := r.bin(user(uid)).PlanEmpty(r.t.Context(), p)
 	r.must(err)
 	r.must(ProposeFunc(r.Apply).Drop(r.t.Context(), plan.Drop, meta.Emptied, r.time()))
 }

@@ -24,8 +24,8 @@ type prolongCursor struct {
 	trees   uint64        // the log index up to which removed directories were judged (trees.go)
 }
 
-// prolong judges the entries that are old enough. That includes all in due, which are about to expire.
-func (pg *Purger) prolong(ctx context.Context, due []meta.TrashEntry) error {
+// prolongEntries judges the entries that are old enough. That includes all in due, which are about to expire.
+func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) error {
 	next := pg.pauses
 	ripe := pg.running-next.notedAt >= pause
 	for _, e := range due {

@@ -68,7 +68,7 @@ func (pg *Purger) Begin() { pg.purgerState = purgerState{running: pg.Running()} 
 
 // Step drops the entries that are due, and reports whether it has dropped any.
 func (pg *Purger) Step(ctx context.Context) (dropped bool, err error) {
-	unrescued := pg.rescue(ctx) // which may need the room that the purge makes
+	unrescued := pg.rescueLateWrites(ctx) // which may need the room that the purge makes
 	dropped, err = pg.purge(ctx)
 	return dropped, cmp.Or(err, unrescued)
 }
@@ -82,10 +82,10 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 
 	t, err := v.Trash()
 	if err == nil && !pg.knowsSeen {
-		pg.knowsSeen, err = v.DropsKnowSeen()
+		pg.knowsSeen, err = v.AllowsDropSeen()
 	}
 	if err == nil {
-		err = pg.checkNamesRest(v, t)
+		err = pg.checkMetadataPause(v, t)
 	}
 	if err != nil {
 		v.Close()
@@ -96,7 +96,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	pg.noteWants(t, now)
 	var due []meta.TrashEntry
 	if t.Entries > 0 && now.Sub(pg.expired).Abs() >= expireEvery {
-		if due, err = expired(v, now, pg.uptime); err == nil && !stepMax.Full(len(due)) {
+		if due, err = expiredEntries(v, now, pg.uptime); err == nil && !stepMax.Full(len(due)) {
 			pg.expired = now
 		}
 		due = pg.withoutRescuable(v, due)
@@ -104,7 +104,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	v.Close()
 
 	if err == nil && t.Entries > 0 {
-		err = pg.prolong(ctx, due)
+		err = pg.prolongEntries(ctx, due)
 	}
 	if err == nil && pg.uptime-t.Uptime >= uptimeEvery {
 		_, err = pg.Propose(ctx, meta.DropTrash{Cause: meta.Expired, Uptime: pg.uptime})
@@ -117,19 +117,19 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 		return true, pg.drop(ctx, due, meta.Expired, now)
 	}
 
-	if dropped, err = pg.giveWay(ctx, t, now); dropped || err != nil {
+	if dropped, err = pg.evictEarly(ctx, t, now); dropped || err != nil {
 		return dropped, err
 	}
-	return pg.holdCeiling(ctx, t, now)
+	return pg.enforceCeiling(ctx, t, now)
 }
 
 // drop drops entries, except for displaced files that were written since the last rescue.
 func (pg *Purger) drop(ctx context.Context, entries []meta.TrashEntry, cause meta.TrashDropCause, now time.Time) error {
 	op := meta.DropTrash{Cause: cause, Time: meta.Time(now.UnixNano())}
-	if pg.knowsSeen && slices.ContainsFunc(entries, displaced) {
+	if pg.knowsSeen && slices.ContainsFunc(entries, isDisplaced) {
 		op.Seen = pg.late.seen
 	}
-	return pg.Propose.dropLike(ctx, op, entries)
+	return pg.Propose.dropWithTemplate(ctx, op, entries)
 }
 
 // countUptime adds the time since the last step. An empty trash needs no uptime, and so causes no log entries.
@@ -142,10 +142,10 @@ func (pg *Purger) countUptime(t meta.TrashState) {
 	}
 }
 
-// expired returns entries whose time is over both by the wall clocks and by the uptime. It skips those that a clock has
-// put into the future.
-func expired(v *meta.FullView, now time.Time, uptime time.Duration) (due []meta.TrashEntry, err error) {
-	keeps, err := v.TrashKeeps()
+// expiredEntries returns entries whose time is over both by the wall clocks and by the uptime. It skips those that a
+// clock has put into the future.
+func expiredEntries(v *meta.FullView, now time.Time, uptime time.Duration) (due []meta.TrashEntry, err error) {
+	keeps, err := v.TrashRetentions()
 	for _, keep := range keeps {
 		after := meta.TrashKey{Keep: keep}
 		going := true

@@ -37,7 +37,7 @@ func newKept(t *testing.T) *kept {
 			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib}})
 	}
 	r.members = cluster.NewView(cluster.PeerID{}, 0, r.members.Peers)
-	r.pg = &Purger{View: func() (*meta.FullView, error) { return metatest.Counting(r.Machine(), &r.reads), nil },
+	r.pg = &Purger{View: func() (*meta.FullView, error) { return metatest.CountingView(r.Machine(), &r.reads), nil },
 		Propose: r.Apply, Changes: &ChangedFiles{}, Size: &SizeEstimator{},
 		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },
 		Stuck: func() bool { return r.stuck }, Cramped: func() bool { return r.cramped },

@@ -6,9 +6,9 @@ import (
 	"dfs/net/fault"
 )
 
-// addNoReaders plans to close an entry that moves to another path, as far as that path is more open than its own. The
+// planNarrowing plans to close an entry that moves to another path, as far as that path is more open than its own. The
 // error is fault.Permission if no mode keeps it closed. A symbolic link opens nothing.
-func (p *restorePlanner) addNoReaders(it PathEntry, into meta.Ino) error {
+func (p *restorePlanner) planNarrowing(it PathEntry, into meta.Ino) error {
 	if it.Type == meta.Symlink {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (p *restorePlanner) addNoReaders(it PathEntry, into meta.Ino) error {
 		}
 		return nil
 	}
-	return moreReaders(p.Path)
+	return moreReadersError(p.Path)
 }
 
 // checkNotShared refuses a private entry of a tree that moves into a shared folder, because the group would get it.
@@ -67,12 +67,12 @@ func (p *restorePlanner) checkNotShared(it PathEntry) error {
 
 	now := acl.AccessPath{File: top.AccessInside(file, st.Type), IsDir: st.Type == meta.Dir}
 	if now.WiderThan(acl.AccessPath{File: file}, p.who.UID) {
-		return moreReaders(it.Path)
+		return moreReadersError(it.Path)
 	}
 	return nil
 }
 
-func moreReaders(at string) error {
+func moreReadersError(at string) error {
 	return fault.Advise(fault.New("restore", fault.Permission, "more people could read %q than before", at),
 		"the same command with --to in a private folder; to share it, move it from there")
 }

@@ -44,7 +44,7 @@ func (v *UserView) historyOf(top PathEntry, ask RestoreRequest, items []PathEntr
 		if e, removed := v.removed[dir]; removed {
 			is = dir == top.Ino || (!cluster.IsStaged(e.Name) && inside(e.Dir))
 		} else if top.Ino == 0 {
-			d, failed := v.directory(dir)
+			d, failed := v.lookupDir(dir)
 			is = d.live && strings.HasPrefix(d.path+"/", strings.TrimSuffix(ask.Path, "/")+"/")
 			err = cmp.Or(err, failed)
 		}
@@ -62,7 +62,7 @@ func (v *UserView) historyOf(top PathEntry, ask RestoreRequest, items []PathEntr
 	}
 
 	byDir := map[meta.Ino][]meta.DroppedNames{}
-	err = cmp.Or(err, v.v.EachLoss(func(dir meta.Ino, l meta.DroppedNames) {
+	err = cmp.Or(err, v.v.EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
 		_, removed := v.removed[dir]
 		later := len(h.items) > 0 && l.Last.Compare(h.items[0].Key) > 0
 		if l.Time >= ask.Since && (removed || later || left[l.Removal] || ask.Since != 0) {
@@ -72,7 +72,7 @@ func (v *UserView) historyOf(top PathEntry, ask RestoreRequest, items []PathEntr
 
 	for dir, list := range byDir {
 		if inside(dir) {
-			d, failed := v.directory(dir)
+			d, failed := v.lookupDir(dir)
 			err = cmp.Or(err, failed)
 			if d.reached && v.allowed(d.access, acl.MayRead) {
 				h.losses = append(h.losses, list...)
@@ -83,13 +83,13 @@ func (v *UserView) historyOf(top PathEntry, ask RestoreRequest, items []PathEntr
 	return h, err
 }
 
-func deliberate(it PathEntry) bool {
+func isDeliberate(it PathEntry) bool {
 	return it.Origin.Kind == meta.Deliberate || it.Origin.Kind == meta.Unrecorded
 }
 
-// doubtful reports whether a program has removed a file of its own that may still be somebody's work: unlike most
+// isDoubtful reports whether a program has removed a file of its own that may still be somebody's work: unlike most
 // locks, it has bytes and no other name.
-func (v *UserView) doubtful(it PathEntry) (bool, error) {
+func (v *UserView) isDoubtful(it PathEntry) (bool, error) {
 	if it.Origin.Kind != meta.OwnFile {
 		return false, nil
 	}
@@ -97,8 +97,8 @@ func (v *UserView) doubtful(it PathEntry) (bool, error) {
 	return st.Size > 0 && st.Nlink == 0, err
 }
 
-// taken reports whether the name of an entry is in use.
-func (v *UserView) taken(it PathEntry) (bool, error) {
+// isNameTaken reports whether the name of an entry is in use.
+func (v *UserView) isNameTaken(it PathEntry) (bool, error) {
 	if !it.in.live {
 		return false, nil
 	}
@@ -109,13 +109,13 @@ func (v *UserView) taken(it PathEntry) (bool, error) {
 	return err == nil, err
 }
 
-// choose adds the removal of an entry, and all that were under way during it or came after it.
-func (h *removalHistory) choose(e meta.TrashEntry) {
+// chooseFrom adds the removal of an entry, and all that were under way during it or came after it.
+func (h *removalHistory) chooseFrom(e meta.TrashEntry) {
 	h.chosen[e.Origin.Removal] = true
 	h.first = e
 	began := map[uint32]*meta.TrashEntry{}
 	for i, it := range slices.Backward(h.items) {
-		if deliberate(it) || (it.Origin == e.Origin && it.Origin.Kind == meta.OwnFile) {
+		if isDeliberate(it) || (it.Origin == e.Origin && it.Origin.Kind == meta.OwnFile) {
 			began[it.Origin.Removal] = &h.items[i].TrashEntry
 		}
 	}
@@ -129,7 +129,7 @@ func (h *removalHistory) choose(e meta.TrashEntry) {
 
 	include(e.Origin.Removal)
 	for _, it := range slices.Backward(h.items) {
-		if deliberate(it) && it.Key.Compare(h.first.Key) >= 0 {
+		if isDeliberate(it) && it.Key.Compare(h.first.Key) >= 0 {
 			include(it.Origin.Removal)
 		}
 	}
@@ -142,18 +142,18 @@ func (h *removalHistory) newest(meets func(PathEntry) bool) (found meta.TrashEnt
 		if !meets(it) {
 			continue
 		}
-		ok := deliberate(it)
+		ok := isDeliberate(it)
 		taken := false
 		if !ok && found.Ino == 0 {
-			ok, err = h.doubtful(it)
+			ok, err = h.isDoubtful(it)
 		}
 		if ok {
-			taken, err = h.taken(it)
+			taken, err = h.isNameTaken(it)
 		}
 		if ok && !taken {
 			found = it.TrashEntry
 		}
-		if err != nil || (deliberate(it) && !taken) {
+		if err != nil || (isDeliberate(it) && !taken) {
 			break
 		}
 	}
@@ -170,16 +170,16 @@ func (h *removalHistory) chooseLast(top PathEntry) (err error) {
 		return err
 	}
 
-	h.choose(last)
+	h.chooseFrom(last)
 	emptied := map[meta.Ino]bool{top.Ino: true}
 	for _, it := range h.items {
-		if deliberate(it) && h.chosen[it.Origin.Removal] && it.Type != meta.Dir {
+		if isDeliberate(it) && h.chosen[it.Origin.Removal] && it.Type != meta.Dir {
 			return nil
 		}
 		emptied[it.Ino] = it.Type == meta.Dir
 	}
 
-	if h.missing(false) > 0 || last.Type != meta.Dir {
+	if h.missingNames(false) > 0 || last.Type != meta.Dir {
 		return nil
 	}
 
@@ -187,14 +187,14 @@ func (h *removalHistory) chooseLast(top PathEntry) (err error) {
 	since := h.first.Time - sequelWithin
 	last, err = h.newest(func(it PathEntry) bool { return it.Type != meta.Dir && it.Time >= since && emptied[it.Dir] })
 	if n := len(h.losses) - 1; n >= 0 && h.losses[n].Time >= since && h.losses[n].Last.Compare(last.Key) > 0 {
-		h.choose(meta.TrashEntry{Key: h.losses[n].Last, Origin: meta.RemovalOrigin{Removal: h.losses[n].Removal}})
+		h.chooseFrom(meta.TrashEntry{Key: h.losses[n].Last, Origin: meta.RemovalOrigin{Removal: h.losses[n].Removal}})
 	} else if last.Ino != 0 {
-		h.choose(last)
+		h.chooseFrom(last)
 	}
 	return err
 }
 
-// RemovalBegan returns when the removal began that Restore would undo for the entry of a directory.
+// RemovalBegan returns when the removal began that PlanRestore would undo for the entry of a directory.
 func (v *UserView) RemovalBegan(ctx context.Context, top PathEntry) (meta.Time, error) {
 	var items []PathEntry
 	err := v.Each(ctx, top.Path, func(it PathEntry) error {
@@ -218,8 +218,8 @@ func (v *UserView) RemovalBegan(ctx context.Context, top PathEntry) (meta.Time, 
 	return began, err
 }
 
-// missing returns the number of names that the trash has dropped since the chosen removals began, or at all.
-func (h *removalHistory) missing(all bool) (names int) {
+// missingNames returns the number of names that the trash has dropped since the chosen removals began, or at all.
+func (h *removalHistory) missingNames(all bool) (names int) {
 	for _, l := range h.losses {
 		if all || h.chosen[l.Removal] || (len(h.chosen) > 0 && l.Last.Compare(h.first.Key) > 0) {
 			names += int(l.Names)
@@ -228,23 +228,23 @@ func (h *removalHistory) missing(all bool) (names int) {
 	return names
 }
 
-// wanted reports whether a restore tries to bring an entry back.
-func (h *removalHistory) wanted(it PathEntry, ask RestoreRequest) (bool, error) {
+// isWanted reports whether a restore tries to bring an entry back.
+func (h *removalHistory) isWanted(it PathEntry, ask RestoreRequest) (bool, error) {
 	switch {
 	case ask.All:
 		return true, nil
 	case len(h.chosen) == 0 && it.in.live && !it.Origin.Temporary(): // the answer says that the names are taken
-		return h.taken(it)
+		return h.isNameTaken(it)
 	case ask.Since == 0 && (!h.chosen[it.Origin.Removal] || it.Key.Compare(h.first.Key) < 0):
 		return false, nil
-	case deliberate(it):
+	case isDeliberate(it):
 		return true, nil
 	}
-	return h.doubtful(it)
+	return h.isDoubtful(it)
 }
 
-// choose fills p.below with the entries that shall come back, and counts the others.
-func (p *restorePlanner) choose(top PathEntry, ask RestoreRequest, items []PathEntry) error {
+// chooseEntries fills p.below with the entries that shall come back, and counts the others.
+func (p *restorePlanner) chooseEntries(top PathEntry, ask RestoreRequest, items []PathEntry) error {
 	h, err := p.historyOf(top, ask, items)
 	if err == nil {
 		err = h.chooseLast(top)
@@ -255,7 +255,7 @@ func (p *restorePlanner) choose(top PathEntry, ask RestoreRequest, items []PathE
 
 	others := map[meta.NameInDir]PathEntry{}
 	for _, it := range h.items {
-		switch wanted, err := h.wanted(it, ask); {
+		switch wanted, err := h.isWanted(it, ask); {
 		case err != nil:
 			return err
 		case !wanted:
@@ -268,12 +268,12 @@ func (p *restorePlanner) choose(top PathEntry, ask RestoreRequest, items []PathE
 	}
 
 	for _, it := range others {
-		if taken, err := p.taken(it); err != nil {
+		if taken, err := p.isNameTaken(it); err != nil {
 			return err
 		} else if !taken && p.below[it.Dir][it.Name].Ino == 0 {
 			p.Earlier++
 		}
 	}
-	p.Missing = h.missing(ask.Since != 0)
+	p.Missing = h.missingNames(ask.Since != 0)
 	return nil
 }

@@ -21,7 +21,7 @@ func (r *rig) removeAs(removal uint32, paths ...string) {
 }
 
 func (r *rig) emptyAt(p string) {
-	plan, err := r.bin(root).Empty(r.t.Context(), p)
+	plan, err := r.bin(root).PlanEmpty(r.t.Context(), p)
 	r.must(err)
 	r.must(ProposeFunc(r.Apply).Drop(r.t.Context(), plan.Drop, meta.GaveWay, r.time()))
 }
@@ -57,7 +57,7 @@ func TestLossesAreCountedForTheirTree(t *testing.T) {
 	r.restores("/d", 1, 0, 1)
 	r.removeAs(3, "/d")
 	r.emptyAt("/")
-	r.must(r.view().EachLoss(func(dir meta.Ino, l meta.DroppedNames) {
+	r.must(r.view().EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
 		if dir != meta.Root {
 			t.Errorf("the dropped directory %d has left %+v", dir, l)
 		}

@@ -31,7 +31,7 @@ type lateWriteFinder struct {
 	refused map[meta.Ino]time.Duration // when a full quota last refused a file, by Purger.Running
 }
 
-func displaced(e meta.TrashEntry) bool { return e.Type == meta.File && undisplaced(e).Name != e.Name }
+func isDisplaced(e meta.TrashEntry) bool { return e.Type == meta.File && undisplaced(e).Name != e.Name }
 
 // writtenSince returns the file of an entry, and whether only the trash has bytes from after its displacement.
 func (s *stagedNames) writtenSince(v *meta.FullView, e meta.TrashEntry) (meta.Inode, bool, error) {
@@ -45,7 +45,7 @@ func (l *lateWriteFinder) readAll(ctx context.Context, v *meta.FullView, staged 
 	l.refused = map[meta.Ino]time.Duration{}
 	return oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		delete(l.files, e.Ino) // the last name of a file decides
-		if !displaced(e) {
+		if !isDisplaced(e) {
 			return true, nil
 		}
 		_, written, err := staged.writtenSince(v, e)
@@ -69,9 +69,9 @@ func (l *lateWriteFinder) readWritten(
 	}
 
 	found := writtenFiles{files: map[meta.Ino]writtenFile{}, index: l.index, staged: staged}
-	err := found.seek(ctx, v, sought)
+	err := found.searchEntries(ctx, v, sought)
 	for ino, file := range found.files {
-		if e := file.entries[len(file.entries)-1]; displaced(e) {
+		if e := file.entries[len(file.entries)-1]; isDisplaced(e) {
 			l.files[ino] = e
 		} else if len(l.ordinary) < ordinaryMax {
 			l.ordinary[ino] = true
@@ -80,8 +80,8 @@ func (l *lateWriteFinder) readWritten(
 	return err
 }
 
-// rescue gives names to the displaced files that were written. After an error the next call tries again.
-func (pg *Purger) rescue(ctx context.Context) error {
+// rescueLateWrites gives names to the displaced files that were written. After an error the next call tries again.
+func (pg *Purger) rescueLateWrites(ctx context.Context) error {
 	l := &pg.late
 	l.seen = pg.Changes.applied.Load()
 	written, everything := pg.Changes.written.Take(cmp.Compare[meta.Ino])
@@ -209,22 +209,22 @@ func (r restoringStore) Apply(ctx context.Context, op meta.Op) (none meta.Result
 
 	done, err := r.pg.Propose(ctx, meta.RestoreFromTrash{Time: file.Time,
 		Names: []meta.RestoreTarget{{Key: r.entry.Key, To: meta.NameInDir{Dir: file.Dir, Name: file.Name}}}})
-	if names, _ := done.Restored(); err == nil && names == 0 {
+	if names, _ := done.RestoreCounts(); err == nil && names == 0 {
 		r.pg.Changes.written.MarkAll() // the file may have another entry now
 		err = fault.New("rescue", fault.Busy, "inode %d or its new name has just changed", r.entry.Ino)
 	}
 	return done, err
 }
 
-// inUse returns the files without a name that are open, or wait for their rescue.
-func (pg *Purger) inUse() map[meta.Ino]bool {
-	files := pg.late.protected()
+// filesInUse returns the files without a name that are open, or wait for their rescue.
+func (pg *Purger) filesInUse() map[meta.Ino]bool {
+	files := pg.late.protectedFiles()
 	maps.Copy(files, pg.Open())
 	return files
 }
 
-// protected returns the files that must not give way. Those beyond a quota do, or one user could fill the drive.
-func (l *lateWriteFinder) protected() map[meta.Ino]bool {
+// protectedFiles returns the files that must not give way. Those beyond a quota do, or one user could fill the drive.
+func (l *lateWriteFinder) protectedFiles() map[meta.Ino]bool {
 	files := map[meta.Ino]bool{}
 	for ino := range l.files {
 		if _, refused := l.refused[ino]; !refused {
@@ -238,7 +238,7 @@ func (l *lateWriteFinder) protected() map[meta.Ino]bool {
 func (pg *Purger) withoutRescuable(v *meta.FullView, due []meta.TrashEntry) []meta.TrashEntry {
 	open := sync.OnceValue(pg.Open)
 	return slices.DeleteFunc(due, func(e meta.TrashEntry) bool {
-		if !displaced(e) {
+		if !isDisplaced(e) {
 			return false
 		}
 		st, written, err := pg.Changes.staged.writtenSince(v, e)

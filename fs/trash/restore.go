@@ -55,11 +55,11 @@ type restorePlanner struct {
 	unreadable map[meta.TrashKey]bool // versions below the path
 }
 
-// Restore plans to bring back the entry at a path, with the tree that it had before its removal. If the path has no
+// PlanRestore plans to bring back the entry at a path, with the tree that it had before its removal. If the path has no
 // entry and is a directory in the tree, it plans to undo the last removal below. No step replaces anything.
 //
 // Errors: fault.NotExist (also for an entry that the user may not see), Exist, Permission, NotDir, Invalid.
-func (v *UserView) Restore(ctx context.Context, ask RestoreRequest) (RestorePlan, error) {
+func (v *UserView) PlanRestore(ctx context.Context, ask RestoreRequest) (RestorePlan, error) {
 	p := restorePlanner{UserView: v, below: map[meta.Ino]map[string]PathEntry{}, shared: map[meta.Ino]meta.Ino{}}
 	var top PathEntry
 	var items []PathEntry
@@ -68,11 +68,11 @@ func (v *UserView) Restore(ctx context.Context, ask RestoreRequest) (RestorePlan
 	err := v.Each(ctx, ask.Path, func(it PathEntry) error {
 		switch {
 		case it.Time < ask.Since:
-		case it.Path != ask.Path && (Internal(it.asRemoved().Name) || overwritten(it)):
+		case it.Path != ask.Path && (IsInternalName(it.asRemoved().Name) || isOverwritten(it)):
 		case it.Path != ask.Path:
 			items = append(items, it.asRemoved())
 			fromLive = fromLive || it.in.live
-		case ask.ID == "" && overwritten(it) && top.Ino != 0 && !top.Origin.Replaced(): // a removed file comes first
+		case ask.ID == "" && isOverwritten(it) && top.Ino != 0 && !top.Origin.Replaced(): // a removed file comes first
 		case ask.ID == "" || ask.ID == ID(it.Key):
 			top = it
 		}
@@ -86,7 +86,7 @@ func (v *UserView) Restore(ctx context.Context, ask RestoreRequest) (RestorePlan
 		err = p.findUnreadable(ctx, items)
 	}
 	if err == nil {
-		err = p.choose(top, ask, items)
+		err = p.chooseEntries(top, ask, items)
 	}
 
 	switch {
@@ -132,7 +132,7 @@ func (v *UserView) checkReadable(ctx context.Context, it PathEntry) error {
 	if it.Successor == 0 {
 		return nil
 	}
-	if st, err := v.v.Stat(it.Ino); err != nil || (st.UID == v.who.UID && !overwritten(it)) {
+	if st, err := v.v.Stat(it.Ino); err != nil || (st.UID == v.who.UID && !isOverwritten(it)) {
 		return err
 	}
 	if ok, err := v.MayRead(ctx, it); err != nil || ok {
@@ -154,7 +154,7 @@ func (p *restorePlanner) planBelow(at string) error {
 		if !p.dirs[dir].live {
 			continue
 		}
-		if err := p.entriesOf(dir); err != nil {
+		if err := p.planEntriesOf(dir); err != nil {
 			return err
 		}
 	}
@@ -166,21 +166,21 @@ func (p *restorePlanner) planEntry(it PathEntry, to string) (err error) {
 	p.Path = it.Path
 	place := meta.NameInDir{Name: it.Name}
 	if to == "" {
-		place.Dir, err = p.wayTo(it.Dir)
+		place.Dir, err = p.planPathTo(it.Dir)
 	} else {
-		place, err = p.target(it, to)
+		place, err = p.resolveTarget(it, to)
 	}
 
 	if err == nil {
-		err = p.step(it, place, p.Path)
+		err = p.addStep(it, place, p.Path)
 	}
 	if err == nil && to != "" {
-		err = p.addNoReaders(it, place.Dir)
+		err = p.planNarrowing(it, place.Dir)
 	}
 	if err != nil {
 		return err
 	}
-	if err := p.entriesOf(it.Ino); err != nil || to == "" {
+	if err := p.planEntriesOf(it.Ino); err != nil || to == "" {
 		return err
 	}
 
@@ -192,9 +192,9 @@ func (p *restorePlanner) planEntry(it PathEntry, to string) (err error) {
 	return nil
 }
 
-// wayTo returns the directory that will have the path of dir. It plans the removed directories on the way, without
+// planPathTo returns the directory that will have the path of dir. It plans the removed directories on the way, without
 // their other entries, unless new directories have their names and may stand in for them.
-func (p *restorePlanner) wayTo(dir meta.Ino) (meta.Ino, error) {
+func (p *restorePlanner) planPathTo(dir meta.Ino) (meta.Ino, error) {
 	e, removed := p.removed[dir]
 	if !removed {
 		if !p.dirs[dir].live {
@@ -203,7 +203,7 @@ func (p *restorePlanner) wayTo(dir meta.Ino) (meta.Ino, error) {
 		return dir, nil
 	}
 
-	up, err := p.wayTo(e.Dir)
+	up, err := p.planPathTo(e.Dir)
 	if err != nil {
 		return 0, err
 	}
@@ -213,20 +213,20 @@ func (p *restorePlanner) wayTo(dir meta.Ino) (meta.Ino, error) {
 		}
 	}
 
-	it, err := p.item(e)
+	it, err := p.newEntry(e)
 	if err != nil {
 		return 0, err
 	}
-	return dir, p.step(it, meta.NameInDir{Dir: up, Name: e.Name}, it.Path)
+	return dir, p.addStep(it, meta.NameInDir{Dir: up, Name: e.Name}, it.Path)
 }
 
 // mayStandIn reports whether a new directory has the owner of a removed one, and gives nobody else more rights.
 func (p *restorePlanner) mayStandIn(created, removed meta.Ino) (bool, error) {
-	a, err := p.directory(created)
+	a, err := p.lookupDir(created)
 	if err != nil {
 		return false, err
 	}
-	b, err := p.directory(removed)
+	b, err := p.lookupDir(removed)
 	if err != nil {
 		return false, err
 	}
@@ -237,14 +237,14 @@ func (p *restorePlanner) mayStandIn(created, removed meta.Ino) (bool, error) {
 	return now.UID == was.UID && !wider && (sameGroups || now.Mode&0o077 == 0), nil
 }
 
-// target returns the new name for an entry that shall have the path "to", or go into that directory.
-func (p *restorePlanner) target(it PathEntry, to string) (meta.NameInDir, error) {
+// resolveTarget returns the new name for an entry that shall have the path "to", or go into that directory.
+func (p *restorePlanner) resolveTarget(it PathEntry, to string) (meta.NameInDir, error) {
 	place := meta.NameInDir{Dir: meta.Root, Name: it.Name}
 	names := strings.FieldsFunc(to, func(r rune) bool { return r == '/' })
 	p.Path = path.Join(to, it.Name)
 
 	for i, name := range names {
-		if d, err := p.directory(place.Dir); err != nil {
+		if d, err := p.lookupDir(place.Dir); err != nil {
 			return place, err
 		} else if !p.allowed(d.access, acl.MaySearch) {
 			return place, fault.Advise(fault.New("restore", fault.Permission, "%q", to), "--to with your own path")
@@ -266,9 +266,9 @@ func (p *restorePlanner) target(it PathEntry, to string) (meta.NameInDir, error)
 	return place, nil
 }
 
-// step plans one entry. at is the path of its new name.
-func (p *restorePlanner) step(it PathEntry, to meta.NameInDir, at string) error {
-	in, err := p.directory(to.Dir)
+// addStep plans one entry. at is the path of its new name.
+func (p *restorePlanner) addStep(it PathEntry, to meta.NameInDir, at string) error {
+	in, err := p.lookupDir(to.Dir)
 	if err != nil {
 		return err
 	}
@@ -276,7 +276,7 @@ func (p *restorePlanner) step(it PathEntry, to meta.NameInDir, at string) error 
 	ok, err := p.mayTake(it)
 	if ok && it.Type == meta.Dir && to.Dir != it.Dir { // as in a rename, because its ".." changes
 		var own *dirInfo
-		own, err = p.directory(it.Ino)
+		own, err = p.lookupDir(it.Ino)
 		ok = p.allowed(own.access, acl.MayWrite)
 	}
 	if err != nil {
@@ -340,14 +340,14 @@ func (p *restorePlanner) checkBorder(it PathEntry, dir meta.Ino, at string) erro
 	return err
 }
 
-// entriesOf plans the chosen entries of a directory, under the old names.
-func (p *restorePlanner) entriesOf(dir meta.Ino) error {
+// planEntriesOf plans the chosen entries of a directory, under the old names.
+func (p *restorePlanner) planEntriesOf(dir meta.Ino) error {
 	for _, name := range slices.Sorted(maps.Keys(p.below[dir])) {
 		it := p.below[dir][name]
-		err := p.step(it, it.NameInDir, it.Path)
+		err := p.addStep(it, it.NameInDir, it.Path)
 		switch kind := fault.KindOf(err); {
 		case err == nil && it.Type == meta.Dir:
-			err = p.entriesOf(it.Ino)
+			err = p.planEntriesOf(it.Ino)
 		case kind == fault.Exist || kind == fault.Permission:
 			p.Left = append(p.Left, SkippedEntry{it.Path, kind})
 			err = nil

@@ -146,7 +146,7 @@ func (r *rig) lists(who acl.Subject, dir, want string) {
 
 // restore makes a plan and carries it out.
 func (r *rig) restore(who acl.Subject, ask RestoreRequest) (RestorePlan, error) {
-	p, err := r.bin(who).Restore(r.t.Context(), ask)
+	p, err := r.bin(who).PlanRestore(r.t.Context(), ask)
 	if err == nil && p.Narrowing != nil {
 		r.do(*p.Narrowing)
 	}

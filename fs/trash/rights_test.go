@@ -31,7 +31,7 @@ func TestHistoryIsForWriters(t *testing.T) {
 			r.lists(root, "/d", "/d/overwritten /d/removed /d/replaced /d/vim")
 			b := r.bin(user(me))
 			for _, e := range r.itemsAt("/d") {
-				it, err := b.item(e.TrashEntry)
+				it, err := b.newEntry(e.TrashEntry)
 				r.must(err)
 				if got, err := b.MayRead(t.Context(), it); err != nil || got != c.want {
 					t.Errorf("%s may be read: %v, %v", it.Path, got, err)

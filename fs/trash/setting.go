@@ -18,8 +18,8 @@ const (
 	keepMax = 3650 * day
 )
 
-// ParseKeep reads "off" or a duration. The error is fault.Invalid.
-func ParseKeep(text string) (meta.TrashRetention, error) {
+// ParseRetention reads "off" or a duration. The error is fault.Invalid.
+func ParseRetention(text string) (meta.TrashRetention, error) {
 	if strings.EqualFold(strings.TrimSpace(text), "off") {
 		return 0, nil
 	}
@@ -31,8 +31,8 @@ func ParseKeep(text string) (meta.TrashRetention, error) {
 	return meta.TrashRetention((d + time.Second - 1) / time.Second), nil
 }
 
-// KeepText is the inverse of ParseKeep.
-func KeepText(k meta.TrashRetention) string {
+// FormatRetention is the inverse of ParseRetention.
+func FormatRetention(k meta.TrashRetention) string {
 	switch {
 	case k == 0:
 		return "off"
@@ -64,7 +64,7 @@ func CutRule(dir meta.Ino, text string) (set *meta.SetTrash, rest string, err er
 			return nil, "", fault.New("layout", fault.Invalid, "the top of the drive has nothing to inherit from")
 		}
 		if !set.Inherit {
-			set.Keep, err = ParseKeep(value)
+			set.Keep, err = ParseRetention(value)
 			if err != nil {
 				return nil, "", err
 			}
@@ -73,8 +73,8 @@ func CutRule(dir meta.Ino, text string) (set *meta.SetTrash, rest string, err er
 	return set, strings.Join(others, ","), nil
 }
 
-// Outdated returns the error for a cluster that has no trash yet.
-func Outdated() error {
+// UnsupportedError returns the error for a cluster that has no trash yet.
+func UnsupportedError() error {
 	return fault.Advise(fault.New("trash", fault.Unsupported, "all peers must be updated first"),
 		"dfsctl status names the peers that run an older dfs")
 }

@@ -19,9 +19,9 @@ func FreedBy(ctx context.Context, v *meta.FullView, snapshots []meta.Snapshot) (
 
 // freeWithout returns the bytes that neither a file nor one of the other snapshots needs, and their part in the trash.
 func freeWithout(ctx context.Context, v *meta.FullView, gone []meta.Snapshot) (bytes, inTrash int64, err error) {
-	f, err := v.Freeing(gone)
+	f, err := v.NewFreeingForecast(gone)
 	if err == nil {
-		err = f.Shadows()
+		err = f.DeleteShadows()
 	}
 	if err != nil {
 		return 0, 0, err
@@ -31,6 +31,6 @@ func freeWithout(ctx context.Context, v *meta.FullView, gone []meta.Snapshot) (b
 		return 0, 0, err
 	}
 	inShadows := f.Size
-	err = eachKept(ctx, v, 0, held, f.File)
+	err = eachKept(ctx, v, 0, held, f.DeleteFile)
 	return f.Size, f.Size - inShadows, err
 }

@@ -76,7 +76,7 @@ func (s *SizeEstimator) Job(view func() (*meta.FullView, error), safety func() m
 }
 
 func (s *SizeEstimator) recount(ctx context.Context, v *meta.FullView, below meta.DataAmount) error {
-	t, err := Spare(v)
+	t, err := SpareTrash(v)
 	if err != nil || t.Blocks == 0 {
 		s.last.Store(nil)
 		return err
@@ -123,7 +123,7 @@ func (s *SizeEstimator) recounted(ctx context.Context, v *meta.FullView) (*SizeE
 func countFrom(
 	ctx context.Context, v *meta.FullView, of trashTotals, from uint64,
 ) (c *trashCount, bytes int64, err error) {
-	f, err := v.Freeing(nil)
+	f, err := v.NewFreeingForecast(nil)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -142,7 +142,7 @@ func countFrom(
 		if from > 0 && (len(shared) > 0 || st.Layout.IsStriped()) { // it may share blocks or stripes with earlier files
 			c.drift += bytesOf(st)
 		}
-		return errors.Join(err, f.File(st))
+		return errors.Join(err, f.DeleteFile(st))
 	})
 	c.shares = len(shared) > 0
 	c.took = time.Since(c.began)
@@ -213,9 +213,9 @@ func (s *SizeEstimator) counted(t meta.TrashState) (c *trashCount, part float64)
 	return c, min(1, float64(t.Blocks)/float64(c.of.trash))
 }
 
-// Now returns a Size that has also counted the newest entries of v, unless they are many.
-func (s *SizeEstimator) Now(ctx context.Context, v *meta.FullView) *SizeEstimator {
-	t, err := Spare(v)
+// UpToDate returns a Size that has also counted the newest entries of v, unless they are many.
+func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.FullView) *SizeEstimator {
+	t, err := SpareTrash(v)
 	if err != nil || t.Blocks == 0 {
 		return s
 	}
@@ -268,7 +268,7 @@ func (s *SizeEstimator) RoomOn(id cluster.PeerID) int64 {
 // AsFree returns the members as if the spare trash had given way. Files that are not counted yet are assumed to be
 // spread like all data.
 func (s *SizeEstimator) AsFree(members cluster.View, v *meta.FullView) cluster.View {
-	t, err := Spare(v)
+	t, err := SpareTrash(v)
 	u, uerr := v.Usage()
 	if err != nil || uerr != nil || t.Blocks == 0 {
 		return members

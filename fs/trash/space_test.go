@@ -15,7 +15,7 @@ func TestSizeReadsOnlyNewEntries(t *testing.T) {
 	var size SizeEstimator
 	agrees := func(after string) (reads int) {
 		t.Helper()
-		v := metatest.Counting(r.Machine(), &reads)
+		v := metatest.CountingView(r.Machine(), &reads)
 		defer v.Close()
 		var whole SizeEstimator
 		r.must(size.recount(t.Context(), v, meta.DataAmount{}))

@@ -11,9 +11,9 @@ import (
 	"dfs/net/fault"
 )
 
-// surplus returns the snapshots of ordinary users whose bytes would not fit into their quota, beside its present files
-// and its newer such snapshots. The oldest comes first.
-func (o *evictionOrder) surplus(ctx context.Context) ([]meta.Snapshot, error) {
+// surplusSnapshots returns the snapshots of ordinary users whose bytes would not fit into their quota, beside its
+// present files and its newer such snapshots. The oldest comes first.
+func (o *evictionOrder) surplusSnapshots(ctx context.Context) ([]meta.Snapshot, error) {
 	all, err := o.v.Snapshots()
 	if err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (o *evictionOrder) surplus(ctx context.Context) ([]meta.Snapshot, error) {
 
 	over := map[uint64]bool{}
 	for q, list := range within {
-		n, err := o.tooMany(ctx, list, max(0, q.MaxBytes-q.Bytes))
+		n, err := o.countExcess(ctx, list, max(0, q.MaxBytes-q.Bytes))
 		if err != nil {
 			return nil, err
 		}
@@ -57,8 +57,8 @@ func quotasOf(v *meta.FullView, s meta.Snapshot) ([]meta.Quota, error) {
 	return v.QuotasOf(dir)
 }
 
-// tooMany returns how many snapshots at the start of a list must go, so that the bytes of the others fit into room.
-func (o *evictionOrder) tooMany(ctx context.Context, list []meta.Snapshot, room int64) (int, error) {
+// countExcess returns how many snapshots at the start of a list must go, so that the bytes of the others fit into room.
+func (o *evictionOrder) countExcess(ctx context.Context, list []meta.Snapshot, room int64) (int, error) {
 	whole, err := o.freedBy(ctx, list)
 	if err != nil || whole <= room {
 		return 0, err

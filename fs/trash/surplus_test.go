@@ -25,7 +25,7 @@ func TestSnapshotsBeyondAQuotaGoBeforeTheTrashOfOthers(t *testing.T) {
 			r := newKept(t)
 			r.discard(10, "/thesis")
 			r.make(1000, 0o755, "/ann/")
-			keep, err := ParseKeep(c.keep)
+			keep, err := ParseRetention(c.keep)
 			r.must(err)
 			r.do(meta.SetTrash{Dir: r.stat("/ann").Ino, Keep: keep})
 			r.do(meta.SetQuota{Dir: r.stat("/ann").Ino, MaxBytes: c.quota * mib, MaxFiles: meta.NoLimit})

@@ -18,7 +18,7 @@ var displacedName = regexp.MustCompile(`(?s)^\.dfs-sync-[0-9a-f]{28}([0-9a-f]{12
 
 // asKnown returns an entry under the name that the user knew, if an editor or a synced folder had moved its file aside.
 func asKnown(e meta.TrashEntry) meta.TrashEntry {
-	if e.SavedAs == "" || displaced(e) {
+	if e.SavedAs == "" || isDisplaced(e) {
 		return undisplaced(e)
 	}
 	e.Name = e.SavedAs
@@ -41,9 +41,11 @@ func undisplaced(e meta.TrashEntry) meta.TrashEntry {
 	return e
 }
 
-// Internal reports whether a name was no part of the tree that the user knew. A restored folder must also lack the
-// markers of synced folders. These then pause, and do not take files that the trash has dropped for removed.
-func Internal(name string) bool { return cluster.IsStaged(name) || strings.HasPrefix(name, syncPrefix) }
+// IsInternalName reports whether a name was no part of the tree that the user knew. A restored folder must also lack
+// the markers of synced folders. These then pause, and do not take files that the trash has dropped for removed.
+func IsInternalName(name string) bool {
+	return cluster.IsStaged(name) || strings.HasPrefix(name, syncPrefix)
+}
 
 const stagedMax = 1 << 13 // several batches of a synced folder
 

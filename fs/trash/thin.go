@@ -109,7 +109,7 @@ func (o *evictionOrder) measure(list []rankedVersion, base baselineFunc) error {
 		before := f.Size
 		st, kept, err := statKept(o.v, v.ino)
 		if kept {
-			err = f.File(st)
+			err = f.DeleteFile(st)
 		}
 		if err != nil {
 			return err
@@ -119,9 +119,9 @@ func (o *evictionOrder) measure(list []rankedVersion, base baselineFunc) error {
 	return nil
 }
 
-// rank sorts versions for thinning. Each is from the document whose versions then weigh most: its first one in the
-// index, and its favourites last.
-func rank(list []rankedVersion) {
+// rankVersions sorts versions for thinning. Each is from the document whose versions then weigh most: its first one in
+// the index, and its favourites last.
+func rankVersions(list []rankedVersion) {
 	for _, f := range findFavourites(list) {
 		f.newest.place = newest
 		f.longest.place = longest
@@ -146,8 +146,8 @@ func rank(list []rankedVersion) {
 	})
 }
 
-// thin returns as many of the ranked versions as must go, so that the others weigh no more than most.
-func thin(ranked []rankedVersion, most int64) (due []entryRef) {
+// excessVersions returns as many of the ranked versions as must go, so that the others weigh no more than most.
+func excessVersions(ranked []rankedVersion, most int64) (due []entryRef) {
 	for total := weightOf(ranked); total > most; ranked = ranked[1:] {
 		due = append(due, ranked[0].entryRef)
 		total -= ranked[0].weight
@@ -164,7 +164,7 @@ func (o *evictionOrder) rankedByBytes(ctx context.Context, most int64, base base
 	if err := o.measure(list, base); err != nil {
 		return nil, err
 	}
-	rank(list)
+	rankVersions(list)
 	return list, nil
 }
 
@@ -175,6 +175,6 @@ func (o *evictionOrder) beyondEntries(ctx context.Context) ([]entryRef, error) {
 	for i := range list {
 		list[i].weight = 1
 	}
-	rank(list)
-	return thin(list, int64(t.Entries/versionShare)), cmp.Or(err, trashErr)
+	rankVersions(list)
+	return excessVersions(list, int64(t.Entries/versionShare)), cmp.Or(err, trashErr)
 }

@@ -65,8 +65,8 @@ func (e PathEntry) asRemoved() PathEntry {
 	return e
 }
 
-// within reports whether the entry is at a path or below it.
-func (e PathEntry) within(path string) bool {
+// isWithin reports whether the entry is at a path or below it.
+func (e PathEntry) isWithin(path string) bool {
 	rest, below := strings.CutPrefix(e.Path, path)
 	return below && (rest == "" || rest[0] == '/')
 }
@@ -103,7 +103,7 @@ func Open(ctx context.Context, v *meta.FullView, who acl.Subject) (*UserView, er
 func oldestFirst(
 	ctx context.Context, v *meta.FullView, from uint64, fn func(meta.TrashEntry) (more bool, err error),
 ) error {
-	keeps, err := v.TrashKeeps()
+	keeps, err := v.TrashRetentions()
 	var queues [][]meta.TrashEntry // for each Keep its next entries
 
 	read := func(after meta.TrashKey) {
@@ -145,7 +145,7 @@ func oldestFirst(
 // Each calls fn for the entries at a path and below it that the user may see, the oldest first. The path is clean and
 // absolute.
 func (v *UserView) Each(ctx context.Context, path string, fn func(PathEntry) error) error {
-	return v.all(ctx, path, nil, func(it PathEntry, visible bool) error {
+	return v.forEachAll(ctx, path, nil, func(it PathEntry, visible bool) error {
 		if !visible {
 			return nil
 		}
@@ -153,17 +153,17 @@ func (v *UserView) Each(ctx context.Context, path string, fn func(PathEntry) err
 	})
 }
 
-// all is Each with the entries that the user may not see, and with all versions of some files.
-func (v *UserView) all(
+// forEachAll is Each with the entries that the user may not see, and with all versions of some files.
+func (v *UserView) forEachAll(
 	ctx context.Context, path string, files []meta.Inode, fn func(it PathEntry, visible bool) error,
 ) error {
 	path = strings.TrimSuffix(path, "/")
 	return oldestFirst(ctx, v.v, 0, func(e meta.TrashEntry) (bool, error) {
-		it, err := v.item(e)
-		if !it.within(path) {
+		it, err := v.newEntry(e)
+		if !it.isWithin(path) {
 			it = it.asRemoved()
 		}
-		wanted := it.within(path) || slices.ContainsFunc(files, e.VersionOf)
+		wanted := it.isWithin(path) || slices.ContainsFunc(files, e.VersionOf)
 		if err == nil && !wanted && len(files) > 0 && it.Path == path+BackupSuffix {
 			wanted, err = v.IsBackup(it)
 		}
@@ -178,11 +178,11 @@ func (v *UserView) all(
 	})
 }
 
-func (v *UserView) item(e meta.TrashEntry) (PathEntry, error) {
+func (v *UserView) newEntry(e meta.TrashEntry) (PathEntry, error) {
 	known := asKnown(e)
-	in, err := v.directory(e.Dir)
+	in, err := v.lookupDir(e.Dir)
 	it := PathEntry{TrashEntry: known, Path: in.path + "/" + known.Name, in: in}
-	if e.SavedAs != "" && !displaced(e) {
+	if e.SavedAs != "" && !isDisplaced(e) {
 		it.removed = &PathEntry{TrashEntry: e, Path: in.path + "/" + e.Name, in: in}
 	}
 	return it, err
@@ -191,9 +191,9 @@ func (v *UserView) item(e meta.TrashEntry) (PathEntry, error) {
 // pathMax limits the paths of directories. Users can build trees of any depth, and each level has its whole path.
 const pathMax = 16 << 10
 
-// directory describes a directory. If it is gone, which takes a wrong clock or damage, or its path is beyond pathMax,
+// lookupDir describes a directory. If it is gone, which takes a wrong clock or damage, or its path is beyond pathMax,
 // it has a path that only root reaches.
-func (v *UserView) directory(ino meta.Ino) (_ *dirInfo, err error) {
+func (v *UserView) lookupDir(ino meta.Ino) (_ *dirInfo, err error) {
 	type step struct {
 		*dirInfo
 		meta.TrashEntry
@@ -205,7 +205,7 @@ func (v *UserView) directory(ino meta.Ino) (_ *dirInfo, err error) {
 		s := step{dirInfo: &dirInfo{path: fmt.Sprintf("/(lost directory %d)", at), reached: v.who.UID == 0}}
 		v.dirs[at] = s.dirInfo
 		s.TrashEntry, s.removed = v.removed[at]
-		s.NameInDir, err = v.read(at, s.dirInfo)
+		s.NameInDir, err = v.readDirInfo(at, s.dirInfo)
 		if err == nil && s.Name != "" {
 			way = append(way, s)
 			at = s.Dir
@@ -230,8 +230,9 @@ func (v *UserView) directory(ino meta.Ino) (_ *dirInfo, err error) {
 	return v.dirs[ino], err
 }
 
-// read fills in the facts of a directory that do not depend on those above it. It returns its name, if it has one.
-func (v *UserView) read(ino meta.Ino, d *dirInfo) (name meta.NameInDir, err error) {
+// readDirInfo fills in the facts of a directory that do not depend on those above it. It returns its name, if it has
+// one.
+func (v *UserView) readDirInfo(ino meta.Ino, d *dirInfo) (name meta.NameInDir, err error) {
 	st, err := v.v.Stat(ino)
 	if fault.KindOf(err) == fault.NotExist {
 		return name, nil
@@ -257,7 +258,7 @@ func (v *UserView) read(ino meta.Ino, d *dirInfo) (name meta.NameInDir, err erro
 
 // PathOf returns the path of a directory, for Each.
 func (v *UserView) PathOf(dir meta.Ino) (string, error) {
-	d, err := v.directory(dir)
+	d, err := v.lookupDir(dir)
 	return d.path, err
 }
 

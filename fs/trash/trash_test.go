@@ -104,7 +104,7 @@ func TestUsersGetOnlyWhatTheyHadTheRightTo(t *testing.T) {
 	_, err := r.restore(user(8), RestoreRequest{Path: "/tmp/8", To: "/eight"})
 	r.must(err)
 
-	plan, err := r.bin(user(8)).Empty(t.Context(), "/")
+	plan, err := r.bin(user(8)).PlanEmpty(t.Context(), "/")
 	r.must(errors.Join(err, ProposeFunc(r.Apply).Drop(t.Context(), plan.Drop, meta.Emptied, r.time())))
 	if plan.Left != 4 {
 		t.Errorf("%d entries are left", plan.Left)
@@ -144,7 +144,7 @@ func TestRulesInLayouts(t *testing.T) {
 	} {
 		set, rest, err := CutRule(meta.Root, text)
 		if (want == "" && !errors.Is(err, fault.Invalid)) ||
-			(want != "" && (err != nil || KeepText(set.Keep)+" "+rest != want)) {
+			(want != "" && (err != nil || FormatRetention(set.Keep)+" "+rest != want)) {
 			t.Errorf("%q: %+v, %q, %v", text, set, rest, err)
 		}
 	}

@@ -43,7 +43,7 @@ func youngInOldTrees(ctx context.Context, v *meta.FullView, after uint64) ([]met
 
 	found := map[meta.TrashKey]meta.TrashEntry{}
 	for _, e := range young {
-		for _, step := range wayUp(e, dirs, old[e.Origin.Removal]) {
+		for _, step := range pathUpTo(e, dirs, old[e.Origin.Removal]) {
 			found[step.Key] = step
 		}
 	}
@@ -74,8 +74,8 @@ func oldDirectories(ctx context.Context, v *meta.FullView, from uint64) (map[uin
 	})
 }
 
-// wayUp returns e and the removed directories above it, up to the nearest of tops. It returns nil if there is none.
-func wayUp(e meta.TrashEntry, dirs map[meta.Ino]meta.TrashEntry, tops map[meta.Ino]bool) []meta.TrashEntry {
+// pathUpTo returns e and the removed directories above it, up to the nearest of tops. It returns nil if there is none.
+func pathUpTo(e meta.TrashEntry, dirs map[meta.Ino]meta.TrashEntry, tops map[meta.Ino]bool) []meta.TrashEntry {
 	way := []meta.TrashEntry{e}
 	for dir, removed := dirs[e.Dir]; removed; dir, removed = dirs[dir.Dir] {
 		way = append(way, dir)

@@ -68,17 +68,17 @@ func (r *RefusalCache) covers(w *RoomWaiter, s evictableSupply, now time.Time) b
 		now.Before(o.until)
 }
 
-func (w *RoomWaiter) read() (t meta.TrashState, s evictableSupply, err error) {
+func (w *RoomWaiter) readSupply() (t meta.TrashState, s evictableSupply, err error) {
 	v, err := w.View()
 	if err != nil {
 		return t, s, err
 	}
 	defer v.Close()
-	if t, err = Spare(v); err != nil {
+	if t, err = SpareTrash(v); err != nil {
 		return t, s, err
 	}
 
-	snapshots, err := expendable(v)
+	snapshots, err := expendableSnapshots(v)
 	listed, listErr := v.Snapshots()
 	farState, farErr := unfinishedFarState(v)
 	s = (evictableSupply{t.Blocks, len(snapshots), t.DroppedAt, len(listed)})
@@ -106,7 +106,7 @@ func (w *RoomWaiter) Await(ctx context.Context) bool {
 
 // awaitSupply is Await for the trash and for snapshots.
 func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
-	t, s, err := w.read()
+	t, s, err := w.readSupply()
 	now := time.Now()
 	some := s.blocks > 0 || s.snapshots > 0
 	at := meta.Time(now.UnixNano())
@@ -137,7 +137,7 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 	if now.Sub(w.moved) > max(awaitIdle, w.patience) {
 		return w.giveUp(w.asked.Add(refusedFor))
 	}
-	if now.Sub(w.changed) >= deniedAfter && w.denied() {
+	if now.Sub(w.changed) >= deniedAfter && w.isDenied() {
 		return w.giveUp(now.Add(deniedFor))
 	}
 	if now.Sub(w.began) > awaitMax {
@@ -164,8 +164,8 @@ func (w *RoomWaiter) want() meta.RoomRequest {
 	return meta.RoomRequest{Layout: layout, Loan: w.Loan}
 }
 
-// denied reports whether the leader has found that nothing can give way to w.
-func (w *RoomWaiter) denied() bool {
+// isDenied reports whether the leader has found that nothing can give way to w.
+func (w *RoomWaiter) isDenied() bool {
 	v, err := w.View()
 	if err != nil {
 		return false

@@ -132,12 +132,13 @@ func (f *writtenFiles) readChanged(ctx context.Context, v *meta.FullView, change
 			}
 		}
 	}
-	return f.seek(ctx, v, sought)
+	return f.searchEntries(ctx, v, sought)
 }
 
-// seek judges files. The trash has no index by inode, so it reads the entries since the last search, and then ever
-// longer stretches of the log before them. It ends when it has the newest entry of each file, and all of each intruder.
-func (f *writtenFiles) seek(ctx context.Context, v *meta.FullView, sought map[meta.Ino]meta.Inode) error {
+// searchEntries judges files. The trash has no index by inode, so it reads the entries since the last search, and then
+// ever longer stretches of the log before them. It ends when it has the newest entry of each file, and all of each
+// intruder.
+func (f *writtenFiles) searchEntries(ctx context.Context, v *meta.FullView, sought map[meta.Ino]meta.Inode) error {
 	end := v.Index() + 1
 	for n := end - min(f.index, v.Index()); len(sought) > 0 && end > 0; n *= 2 {
 		from := end - min(n, end)

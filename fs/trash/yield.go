@@ -48,21 +48,21 @@ func (l *lowCapacities) note(members cluster.View, now time.Duration) {
 	}
 }
 
-func (l *lowCapacities) of(p *cluster.Peer) int64 {
+func (l *lowCapacities) lowest(p *cluster.Peer) int64 {
 	now := capacityOf(p)
 	return min(cmp.Or(l.periods[0][p.ID], now), cmp.Or(l.periods[1][p.ID], now))
 }
 
-// poor reports whether p has got little of the freed bytes. Room that was used again counts.
-func (y *deletionYield) poor(p *cluster.Peer) bool {
+// isPoor reports whether p has got little of the freed bytes. Room that was used again counts.
+func (y *deletionYield) isPoor(p *cluster.Peer) bool {
 	lost := y.before.Capacity - y.before.Reserve - (p.Capacity - p.Reserve)
 	return max(y.freed-lost, p.StateFree-y.before.StateFree) < y.freed/4
 }
 
-// barren reports whether p is still full, because the freed bytes have left its store but not its file system. While
+// isBarren reports whether p is still full, because the freed bytes have left its store but not its file system. While
 // they wait for a compaction, the yield is poor too, but the capacity stays.
-func (y *deletionYield) barren(p *cluster.Peer) bool {
-	return placement.Room(p) < extentBytes && y.poor(p) && y.capacity-capacityOf(p) >= max(y.freed/2, yieldNoise)
+func (y *deletionYield) isBarren(p *cluster.Peer) bool {
+	return placement.Room(p) < extentBytes && y.isPoor(p) && y.capacity-capacityOf(p) >= max(y.freed/2, yieldNoise)
 }
 
 // expectYield notes that a deletion will free bytes on p.
@@ -71,8 +71,8 @@ func (pg *Purger) expectYield(p *cluster.Peer, bytes int64) {
 		pg.yields = map[cluster.PeerID]*deletionYield{}
 	}
 	y := pg.yields[p.ID]
-	if y == nil || !y.poor(p) {
-		y = &deletionYield{before: *p, capacity: pg.lows.of(p)}
+	if y == nil || !y.isPoor(p) {
+		y = &deletionYield{before: *p, capacity: pg.lows.lowest(p)}
 		pg.yields[p.ID] = y
 	}
 	y.freed = y.freed + bytes
@@ -87,7 +87,7 @@ func (pg *Purger) checkYields(members cluster.View) (barren []cluster.PeerID) {
 		case p == nil || age > barrenFor:
 			delete(pg.yields, id)
 		case !placement.IsRoomKnown(p):
-		case y.barren(p):
+		case y.isBarren(p):
 			barren = append(barren, id)
 			if age >= yieldLate && !y.told {
 				y.told = true

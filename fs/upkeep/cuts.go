@@ -72,7 +72,7 @@ func (sm *StoreMaintainer) followOlderCuts(ctx context.Context) error {
 
 func (sm *StoreMaintainer) findOlderCuts(ctx context.Context) (all []meta.Ino, _ error) {
 	for after := meta.Ino(0); ; {
-		v, err := sm.Store.NewestImage()
+		v, err := sm.Store.NewestFullView()
 		if err != nil {
 			return nil, err
 		}

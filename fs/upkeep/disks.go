@@ -31,25 +31,25 @@ func (sm *StoreMaintainer) disksChanged(losses uint64) {
 // copies. It is more than placement.KeepFree leaves unused.
 const workingRoom = 8
 
-// outdated is the store's Outdated.
-func (sm *StoreMaintainer) outdated(
+// pruneOutdated is the store's Outdated.
+func (sm *StoreMaintainer) pruneOutdated(
 	ctx context.Context, spans []blockstore.Span, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
 	if !sm.Started.Load() {
 		return false, nil
 	}
 	stored, capacity, reserve := sm.Blocks.Measure()
-	o := repair.OutdatedCopyPruner{ReplicaReclaimer: sm.reclaimer(), Gate: sm.Gate, Latest: sm.settled}
-	return o.Pass(ctx, spans, capacity/workingRoom-(capacity-reserve-stored), drop)
+	o := repair.OutdatedCopyPruner{ReplicaReclaimer: sm.newReclaimer(), Gate: sm.Gate, Latest: sm.settledView}
+	return o.Prune(ctx, spans, capacity/workingRoom-(capacity-reserve-stored), drop)
 }
 
-// settled returns a view that is at least as new as the call, once nobody reads an older one.
-func (sm *StoreMaintainer) settled(ctx context.Context) (*meta.FullView, error) {
+// settledView returns a view that is at least as new as the call, once nobody reads an older one.
+func (sm *StoreMaintainer) settledView(ctx context.Context) (*meta.FullView, error) {
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(namedWithin))
 	defer cancel()
-	_, v, err := sm.latest(ctx)
+	_, v, err := sm.latestView(ctx)
 	if err == nil {
-		if err = sm.Store.ReleasedUpTo(ctx, v.Index()); err == nil {
+		if err = sm.Store.AwaitReleasedUpTo(ctx, v.Index()); err == nil {
 			return v, nil
 		}
 		v.Close()
@@ -60,21 +60,21 @@ func (sm *StoreMaintainer) settled(ctx context.Context) (*meta.FullView, error) 
 // RoomOfTrash returns the room that the trash can give on this peer. It uses no disk.
 func (sm *StoreMaintainer) RoomOfTrash() int64 { return sm.Store.TrashSize.RoomOn(sm.ID.ID()) }
 
-// expendable is the store's Expendable. Older leaders do not hear that a removal waits.
-func (sm *StoreMaintainer) expendable() int64 {
+// expendableRoom is the store's Expendable. Older leaders do not hear that a removal waits.
+func (sm *StoreMaintainer) expendableRoom() int64 {
 	if sm.Store.Machine.Level() < level.Programs {
 		return 0
 	}
 	return sm.RoomOfTrash()
 }
 
-// lost is the store's Lost.
-func (sm *StoreMaintainer) lost(id blockstore.ID) blockset.Set {
-	return sm.Healer.Lost(id, confirmLoss)
+// lostBlocks is the store's Lost.
+func (sm *StoreMaintainer) lostBlocks(id blockstore.ID) blockset.Set {
+	return sm.Healer.LostBlocks(id, confirmLoss)
 }
 
-func (sm *StoreMaintainer) reclaimer() repair.ReplicaReclaimer {
-	return repair.ReplicaReclaimer{Self: sm.ID.ID(), View: sm.Store.NewestImage, Members: sm.Roster.View,
+func (sm *StoreMaintainer) newReclaimer() repair.ReplicaReclaimer {
+	return repair.ReplicaReclaimer{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Members: sm.Roster.View,
 		Store:   sm.Blocks,
 		Propose: sm.Store.Apply}
 }
@@ -82,8 +82,8 @@ func (sm *StoreMaintainer) reclaimer() repair.ReplicaReclaimer {
 // reclaimEvery is the time between two looks for data that no present peer is known to have.
 const reclaimEvery = 5 * time.Second
 
-// reclaim runs the Reclaimer on a peer with further disks, whenever the unreadable data or the disks have changed.
-func (sm *StoreMaintainer) reclaim(ctx context.Context) error {
+// runReclaimer runs the Reclaimer on a peer with further disks, whenever the unreadable data or the disks have changed.
+func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 	type situation struct {
 		unreadable meta.DataAmount
 		changes    uint64
@@ -94,11 +94,11 @@ func (sm *StoreMaintainer) reclaim(ctx context.Context) error {
 			continue
 		}
 
-		sm.takeBack(ctx)
+		sm.takeBackDisks(ctx)
 		if err := errors.Join(sm.Blocks.RecordLostDisks(), sm.verifyReturned()); err != nil {
 			sm.Log.Warn("cannot note whether a returned disk is verified", "err", err)
 		}
-		if !sm.Unverified() && sm.Healer.Health().Waiting == 0 {
+		if !sm.Unverified() && sm.Healer.Stats().Waiting == 0 {
 			sm.sound.forget()
 		}
 
@@ -108,11 +108,12 @@ func (sm *StoreMaintainer) reclaim(ctx context.Context) error {
 
 		members := sm.Roster.View()
 		now := situation{changes: sm.changes.Load()}
-		v, err := sm.Store.NewestImage()
+		v, err := sm.Store.NewestFullView()
 		if err != nil {
 			continue // the state is being fetched
 		}
-		if there := repair.NotDead(members); len(there) < len(members.Peers) || sm.Store.Safety().Below.Extents > 0 {
+		if there := repair.LivingPeers(members); len(there) < len(members.Peers) ||
+			sm.Store.Safety().Below.Extents > 0 {
 			now.unreadable, err = v.Unreadable(there)
 		}
 		v.Close()
@@ -138,9 +139,9 @@ func (sm *StoreMaintainer) reclaim(ctx context.Context) error {
 // takeBackPatience is how long returned disks wait for pieces that cannot be entered in the maps. Repair copies these.
 const takeBackPatience = time.Minute
 
-// takeBack enters the copies on returning disks in the maps. Claims may give up further ones until its survey has
+// takeBackDisks enters the copies on returning disks in the maps. Claims may give up further ones until its survey has
 // ended, so only a later pass that finds nothing ends the return.
-func (sm *StoreMaintainer) takeBack(ctx context.Context) {
+func (sm *StoreMaintainer) takeBackDisks(ctx context.Context) {
 	total := 0
 	for moved := time.Now(); ; {
 		end := sm.Blocks.Returning()
@@ -191,9 +192,9 @@ func (sm *StoreMaintainer) AddDisks(ctx context.Context, settings []disks.DiskSp
 // the only copy of something.
 func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) error {
 	if !force && !d.First && (d.State == disks.Missing || d.State == disks.Failed) {
-		a := &repair.CopyAudit{Gate: sm.Gate, View: sm.Store.NewestImage, Tries: auditTries}
+		a := &repair.CopyAudit{Gate: sm.Gate, View: sm.Store.NewestFullView, Tries: auditTries}
 		a.Find = func(v *meta.FullView, at meta.WalkPosition) ([]*repair.DropRequest, meta.WalkPosition, bool, error) {
-			return sm.perhapsOnLostDisk(ctx, v, at)
+			return sm.findOnLostDisk(ctx, v, at)
 		}
 		sm.audits.Store(d.ID, a)
 		defer sm.audits.CompareAndDelete(d.ID, a)
@@ -218,10 +219,10 @@ func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, for
 // auditTries gives the other peers some chances to heal each other, before the removal of a lost disk is refused.
 const auditTries = 4
 
-// perhapsOnLostDisk is repair.CopyAudit.Find for a disk that is out of use. It finds the pieces that this peer lacks,
-// if the maps still place them here, or if they wait for repair because it has given them up. It leaves out the old
-// bytes of far states: they never have a near copy, and their loss only brings the next state forward.
-func (sm *StoreMaintainer) perhapsOnLostDisk(
+// findOnLostDisk is repair.CopyAudit.Find for a disk that is out of use. It finds the pieces that this peer lacks, if
+// the maps still place them here, or if they wait for repair because it has given them up. It leaves out the old bytes
+// of far states: they never have a near copy, and their loss only brings the next state forward.
+func (sm *StoreMaintainer) findOnLostDisk(
 	ctx context.Context, v *meta.FullView, at meta.WalkPosition,
 ) ([]*repair.DropRequest, meta.WalkPosition, bool, error) {
 	held, next, done, err := v.Replicas(sm.ID.ID(), at, repair.WalkStep)
@@ -237,10 +238,10 @@ func (sm *StoreMaintainer) perhapsOnLostDisk(
 
 	held = slices.DeleteFunc(held, func(k meta.MapEntry) bool {
 		s := k.Extent.Span
-		has, err := sm.Holds(ctx, sm.ID.ID(), ExamineRequest{Extent: s.Extent, Quick: true})
+		has, err := sm.ExamineAt(ctx, sm.ID.ID(), ExamineRequest{Extent: s.Extent, Quick: true})
 		return err == nil && has.Live.Covers(blockset.Run{First: s.First, End: s.First + s.Count})
 	})
-	return sm.releases(sm.ID.ID(), held), next, done, cmp.Or(err, oldErr, belowErr)
+	return sm.dropRequests(sm.ID.ID(), held), next, done, cmp.Or(err, oldErr, belowErr)
 }
 
 // troubleMax is the length of a report's text that gossip carries.

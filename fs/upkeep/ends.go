@@ -19,7 +19,7 @@ const (
 )
 
 func (sm *StoreMaintainer) endChecker() *repair.FileEndChecker {
-	return &repair.FileEndChecker{Self: sm.ID.ID(), View: sm.Store.NewestImage, Store: sm.Blocks,
+	return &repair.FileEndChecker{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks,
 		Propose: sm.Store.Apply,
 		Recall:  sm.Recall, Whole: func() bool { return sm.Blocks.AllDisksInUse() && sm.Blocks.UnreadPages() == 0 }}
 }
@@ -64,12 +64,12 @@ func (sm *StoreMaintainer) continueEnds(ctx context.Context) {
 	}
 	if len(shortened) > 0 {
 		sm.Healer.Retry()
-		sm.tellShortened(shortened)
+		sm.reportShortened(shortened)
 	}
 }
 
-func (sm *StoreMaintainer) tellShortened(files []meta.Ino) {
-	v := sm.Store.Image(0)
+func (sm *StoreMaintainer) reportShortened(files []meta.Ino) {
+	v := sm.Store.FullView(0)
 	defer v.Close()
 	names := make([]string, len(files))
 	for i, ino := range files {

@@ -80,12 +80,12 @@ func (sm *StoreMaintainer) examineHere(ctx context.Context, m ExamineRequest) (*
 
 	changes := sm.changes.Load()
 	believed := m.Quick || (m.Once && sm.sound.has(m.Extent, changes))
-	if believed && !sm.Healer.Suspects(m.Extent) {
+	if believed && !sm.Healer.IsSuspect(m.Extent) {
 		live, err := sm.Blocks.Live(ctx, m.Extent)
 		return &ExamineReply{Live: live}, err
 	}
 
-	if bad := sm.Healer.Rotten(m.Extent); m.Once && len(bad) > 0 {
+	if bad := sm.Healer.RottenBlocks(m.Extent); m.Once && len(bad) > 0 {
 		live, err := sm.Blocks.Live(ctx, m.Extent)
 		return &ExamineReply{live, bad}, err
 	}
@@ -100,9 +100,9 @@ func (sm *StoreMaintainer) examineHere(ctx context.Context, m ExamineRequest) (*
 	return &ExamineReply{c.Live, c.Bad}, err
 }
 
-// Holds asks a member which blocks of an extent it has. It returns fault.Unreachable if the member does not answer.
+// ExamineAt asks a member which blocks of an extent it has. It returns fault.Unreachable if the member does not answer.
 // A logged extent that waits for the member counts as whole.
-func (sm *StoreMaintainer) Holds(ctx context.Context, p cluster.PeerID, m ExamineRequest) (*ExamineReply, error) {
+func (sm *StoreMaintainer) ExamineAt(ctx context.Context, p cluster.PeerID, m ExamineRequest) (*ExamineReply, error) {
 	waits := sm.Pool.Awaits(m.Extent, p)
 	has, err := sm.askStore(ctx, p, m)
 	if _, member := sm.Roster.Member(p); err == nil && waits && member && len(has.Live) == 0 {
@@ -121,7 +121,7 @@ func (sm *StoreMaintainer) askStore(ctx context.Context, p cluster.PeerID, m Exa
 
 	m.Once = m.Once && sm.Store.Machine.Level() >= level.NoSurprises
 	var reply ExamineReply
-	if err := sm.callPatiently(ctx, p, &m, &reply); err != nil {
+	if err := sm.callWhileAlive(ctx, p, &m, &reply); err != nil {
 		return nil, fault.WrapKind("examine", fault.Unreachable, err)
 	}
 	return &reply, nil
@@ -135,9 +135,9 @@ func (sm *StoreMaintainer) ReportBad(ctx context.Context, p cluster.PeerID, id b
 	}
 }
 
-// callPatiently waits for an answer that needs a peer's disk, however slow that is. It gives up when the peer is
+// callWhileAlive waits for an answer that needs a peer's disk, however slow that is. It gives up when the peer is
 // silent, or reports a disk that may never answer.
-func (sm *StoreMaintainer) callPatiently(ctx context.Context, p cluster.PeerID, req, reply wire.Message) error {
+func (sm *StoreMaintainer) callWhileAlive(ctx context.Context, p cluster.PeerID, req, reply wire.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, examineMax)
 	defer cancel()
 	watch := time.AfterFunc(examineLook, func() {

@@ -19,7 +19,7 @@ import (
 // KindExamineMany is Examine for a list of extents. It needs level.Everyday.
 const KindExamineMany = wire.KindAdmin + 67
 
-// Limits of one call of HoldsMany.
+// Limits of one call of ExamineManyAt.
 const (
 	manyExtents = 16 << 10
 	manyRuns    = 64 << 10        // of blocks; a run takes up to four bytes of the answer
@@ -27,7 +27,7 @@ const (
 	manySingly  = 16              // concurrent requests to an older peer
 )
 
-// examineManyRequest is the request, and examineManyReply has the result of HoldsMany.
+// examineManyRequest is the request, and examineManyReply has the result of ExamineManyAt.
 type (
 	examineManyRequest struct{ extents []blockstore.ID }
 	examineManyReply   struct{ answers []*ExamineReply }
@@ -69,7 +69,7 @@ func (m *examineManyReply) Decode(b []byte) error {
 	return r.Done()
 }
 
-// ServeExamineMany answers HoldsMany.
+// ServeExamineMany answers ExamineManyAt.
 func (sm *StoreMaintainer) ServeExamineMany(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message, error) {
@@ -101,13 +101,13 @@ func examineFirst(
 	return answers
 }
 
-// HoldsMany is Holds for the first extents of a list, at least one. The caller asks again for the rest. An answer is
-// nil if the member could not examine that extent.
-func (sm *StoreMaintainer) HoldsMany(
+// ExamineManyAt is ExamineAt for the first extents of a list, at least one. The caller asks again for the rest. An
+// answer is nil if the member could not examine that extent.
+func (sm *StoreMaintainer) ExamineManyAt(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
 ) ([]*ExamineReply, error) {
 	if _, member := sm.Roster.Member(p); !member || sm.Store.Machine.Level() < level.Everyday {
-		return sm.holdsSingly(ctx, p, ids[:min(len(ids), manySingly)])
+		return sm.examineSingly(ctx, p, ids[:min(len(ids), manySingly)])
 	}
 
 	ids = ids[:min(len(ids), manyExtents)]
@@ -132,7 +132,7 @@ func (sm *StoreMaintainer) askStoreMany(
 		return examineFirst(ctx, ids, sm.examineHere), nil
 	}
 	var reply examineManyReply
-	if err := sm.callPatiently(ctx, p, &examineManyRequest{ids}, &reply); err != nil {
+	if err := sm.callWhileAlive(ctx, p, &examineManyRequest{ids}, &reply); err != nil {
 		return nil, fault.WrapKind("examine", fault.Unreachable, err)
 	}
 	if n := len(reply.answers); n == 0 || n > len(ids) {
@@ -141,15 +141,15 @@ func (sm *StoreMaintainer) askStoreMany(
 	return reply.answers, nil
 }
 
-// holdsSingly is HoldsMany with a request for each extent.
-func (sm *StoreMaintainer) holdsSingly(
+// examineSingly is ExamineManyAt with a request for each extent.
+func (sm *StoreMaintainer) examineSingly(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
 ) ([]*ExamineReply, error) {
 	answers := make([]*ExamineReply, len(ids))
 	var asked errgroup.Group
 	for i, id := range ids {
 		asked.Go(func() error {
-			has, err := sm.Holds(ctx, p, ExamineRequest{Extent: id})
+			has, err := sm.ExamineAt(ctx, p, ExamineRequest{Extent: id})
 			if err == nil {
 				answers[i] = has
 			}

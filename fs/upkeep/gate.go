@@ -38,15 +38,15 @@ var (
 
 // Intact implements repair.PeerStores.
 func (sm *StoreMaintainer) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
-	has, err := sm.Holds(ctx, p, ExamineRequest{Extent: id})
+	has, err := sm.ExamineAt(ctx, p, ExamineRequest{Extent: id})
 	if err != nil {
 		return nil, err
 	}
 	return has.Live.Minus(has.Bad), nil
 }
 
-// indexed is repair.DropCheck.Indexed.
-func (sm *StoreMaintainer) indexed(ctx context.Context, p cluster.PeerID, id blockstore.ID) blockset.Set {
+// indexedBlocks is repair.DropCheck.Indexed.
+func (sm *StoreMaintainer) indexedBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) blockset.Set {
 	has, err := sm.askStore(ctx, p, ExamineRequest{Extent: id, Quick: true})
 	if err != nil {
 		return nil
@@ -105,7 +105,7 @@ func (sm *StoreMaintainer) standingHere() member.StoreCondition {
 	s := member.StoreCondition{Surveying: sm.Claims.Surveying(), DiskTrouble: sm.DiskTrouble(), Copying: sm.Copying(),
 		Leaving: sm.Verification(sm.ID.ID().String())}
 	s.Unverified = sm.Unverified()
-	h := sm.Healer.Health() // includes the findings of a survey that had ended
+	h := sm.Healer.Stats() // includes the findings of a survey that had ended
 	s.Bad = uint64(h.Waiting)
 	s.Damaged = uint64(h.Damaged)
 	if s.Unverified { // versions up to 0.5.0 know only this reason to keep an absent member
@@ -154,7 +154,7 @@ func (sm *StoreMaintainer) Adopt(ctx context.Context, p cluster.PeerID, k meta.M
 	if p == sm.ID.ID() {
 		return sm.Healer.Adopt(ctx, k)
 	}
-	return sm.callPatiently(ctx, p, (*adoptRequest)(&k), &adoptReply{})
+	return sm.callWhileAlive(ctx, p, (*adoptRequest)(&k), &adoptReply{})
 }
 
 // ServeAdopt answers KindAdopt.

@@ -60,7 +60,7 @@ func (sm *StoreMaintainer) newHealer() *repair.Healer {
 			}
 			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 			defer cancel()
-			_, v, err := sm.latest(ctx)
+			_, v, err := sm.latestView(ctx)
 			return v, err
 		},
 		Members:   sm.Roster.View,
@@ -69,7 +69,7 @@ func (sm *StoreMaintainer) newHealer() *repair.Healer {
 		Elsewhere: sm.Claims.Elsewhere,
 		Survey:    sm.Claims.Survey,
 		Log:       sm.Log,
-		Told:      sm.toldOfReplica,
+		Told:      sm.reportFinding,
 	}
 }
 
@@ -92,8 +92,8 @@ func (sm *StoreMaintainer) readFromMembers(
 	return sm.Pool.ReadStored(ctx, s, l, p)
 }
 
-// toldOfReplica records an event about one of this peer's replicas.
-func (sm *StoreMaintainer) toldOfReplica(f repair.ReplicaFinding) {
+// reportFinding records an event about one of this peer's replicas.
+func (sm *StoreMaintainer) reportFinding(f repair.ReplicaFinding) {
 	if sm.held.hold(f) {
 		return
 	}
@@ -131,8 +131,8 @@ func newBadReplicaReports() *badReplicaReports {
 	return &badReplicaReports{queue: make(chan replicaKey, tellMax.Max()), told: map[replicaKey]time.Time{}}
 }
 
-// fresh reports whether r was not reported lately.
-func (t *badReplicaReports) fresh(r replicaKey, now time.Time) bool {
+// shouldReport reports whether r was not reported lately.
+func (t *badReplicaReports) shouldReport(r replicaKey, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now.Sub(t.told[r]) < tellAgain {
@@ -151,7 +151,7 @@ func (t *badReplicaReports) fresh(r replicaKey, now time.Time) bool {
 // OnBad is the pool's OnBad: a read found a replica missing or rotten.
 func (sm *StoreMaintainer) OnBad(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
 	r := replicaKey{p, s.Extent}
-	if !sm.tellers.fresh(r, time.Now()) {
+	if !sm.tellers.shouldReport(r, time.Now()) {
 		return
 	}
 	sm.Log.Debug("replica is bad", "peer", p.Short(), "extent", s.Extent, "kind", k)
@@ -171,8 +171,8 @@ func (sm *StoreMaintainer) SuspectAt(p cluster.PeerID, id blockstore.ID) {
 	}
 }
 
-// tell sends reports about bad replicas to their peers.
-func (sm *StoreMaintainer) tell(ctx context.Context) error {
+// sendBadReplicaReports sends reports about bad replicas to their peers.
+func (sm *StoreMaintainer) sendBadReplicaReports(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():

@@ -39,8 +39,8 @@ func (sm *StoreMaintainer) releaseFindings(ctx context.Context) error {
 	sm.held.list = nil
 	sm.held.mu.Unlock()
 	for _, f := range list {
-		if sm.Healer.Suspects(f.Extent) {
-			sm.toldOfReplica(f)
+		if sm.Healer.IsSuspect(f.Extent) {
+			sm.reportFinding(f)
 		}
 	}
 	return nil

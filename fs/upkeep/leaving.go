@@ -54,10 +54,10 @@ func (sm *StoreMaintainer) auditLeavers(ctx context.Context) error {
 
 // auditLeaver begins the audit of a member. The result ends it, and forgets it.
 func (sm *StoreMaintainer) auditLeaver(ctx context.Context, id cluster.PeerID) (stop func()) {
-	a := &repair.CopyAudit{Gate: sm.Gate, View: sm.Store.NewestImage}
+	a := &repair.CopyAudit{Gate: sm.Gate, View: sm.Store.NewestFullView}
 	a.Find = func(v *meta.FullView, at meta.WalkPosition) ([]*repair.DropRequest, meta.WalkPosition, bool, error) {
 		held, next, done, err := v.Replicas(id, at, repair.WalkStep)
-		return sm.releases(id, held), next, done, err
+		return sm.dropRequests(id, held), next, done, err
 	}
 	sm.audits.Store(id.String(), a)
 
@@ -71,12 +71,12 @@ func (sm *StoreMaintainer) auditLeaver(ctx context.Context, id cluster.PeerID) (
 	}
 }
 
-// releases returns the releases of a peer's copies, for which the other holders that are present must answer.
-func (sm *StoreMaintainer) releases(id cluster.PeerID, held []meta.MapEntry) (list []*repair.DropRequest) {
+// dropRequests returns the releases of a peer's copies, for which the other holders that are present must answer.
+func (sm *StoreMaintainer) dropRequests(id cluster.PeerID, held []meta.MapEntry) (list []*repair.DropRequest) {
 	members := sm.Roster.View()
 	going := []cluster.PeerID{id}
 	for _, k := range held {
-		stay := repair.Present(members, repair.Without(k.Extent.Location.Peers, going))
+		stay := repair.AvailablePeers(members, repair.Without(k.Extent.Location.Peers, going))
 		list = append(list, &repair.DropRequest{Extent: k.Extent, Going: going, Stay: stay})
 	}
 	return list

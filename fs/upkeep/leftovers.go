@@ -67,7 +67,7 @@ func (d *MissedDeletions) BeforeSnapshot() {
 	if d.u.Started.Load() {
 		return
 	}
-	v, err := d.u.Store.NewestImage()
+	v, err := d.u.Store.NewestFullView()
 	if err != nil {
 		return
 	}
@@ -110,9 +110,9 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 	}
 
 	for part := range slices.Chunk(spans, leftoversStep) {
-		err := d.delete(ctx, part)
+		err := d.deleteUnreferenced(ctx, part)
 		for errors.Is(err, fault.Busy) && clock.Sleep(ctx, leftoversEvery) {
-			err = d.delete(ctx, part)
+			err = d.deleteUnreferenced(ctx, part)
 		}
 		if err != nil {
 			d.u.Log.Debug("freed blocks are left to the sweep", "err", err)
@@ -122,8 +122,8 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 	return nil
 }
 
-// delete deletes those blocks of the spans that no map names.
-func (d *MissedDeletions) delete(ctx context.Context, spans []blockstore.Span) error {
+// deleteUnreferenced deletes those blocks of the spans that no map names.
+func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blockstore.Span) error {
 	u := d.u
 	spans = slices.DeleteFunc(slices.Clone(spans), func(s blockstore.Span) bool {
 		live, _ := u.Blocks.Live(ctx, s.Extent)
@@ -133,18 +133,18 @@ func (d *MissedDeletions) delete(ctx context.Context, spans []blockstore.Span) e
 		return nil
 	}
 
-	v, err := u.settled(ctx)
+	v, err := u.settledView(ctx)
 	if err != nil {
 		return err
 	}
 	index := v.Index()
-	unnamed, _, err := repair.Unnamed(ctx, v, spans)
+	unnamed, _, err := repair.FindUnreferenced(ctx, v, spans)
 	v.Close()
 	if err != nil || len(unnamed) == 0 {
 		return err
 	}
 
-	for !u.stable(index) { // replaced blocks stay until the new ones are on disk
+	for !u.isStable(index) { // replaced blocks stay until the new ones are on disk
 		if !clock.Sleep(ctx, leftoversEvery) {
 			return ctx.Err()
 		}
@@ -163,9 +163,9 @@ func (d *MissedDeletions) delete(ctx context.Context, spans []blockstore.Span) e
 	return nil
 }
 
-// stable reports whether all commits up to an index are on disk.
-func (sm *StoreMaintainer) stable(index uint64) bool {
-	v, err := sm.Store.NewestImage()
+// isStable reports whether all commits up to an index are on disk.
+func (sm *StoreMaintainer) isStable(index uint64) bool {
+	v, err := sm.Store.NewestFullView()
 	if err != nil {
 		return false
 	}

@@ -40,7 +40,7 @@ type loggedProgress struct {
 // deleted.
 func (sm *StoreMaintainer) storeLogged(ctx context.Context) (deletable uint64) {
 	if !sm.Started.Load() { // an old state lists extents that were stored and deleted long ago
-		v := sm.Store.Image(0)
+		v := sm.Store.FullView(0)
 		defer v.Close()
 		if n, err := v.LoggedBlocks(); err != nil || n > 0 {
 			return 0
@@ -48,12 +48,12 @@ func (sm *StoreMaintainer) storeLogged(ctx context.Context) (deletable uint64) {
 		return v.Index()
 	}
 
-	if since := time.Since(sm.storing.confirmed); since < confirmEvery || (since < trickleEvery && sm.trickles()) {
+	if since := time.Since(sm.storing.confirmed); since < confirmEvery || (since < trickleEvery && sm.isTrickling()) {
 		return sm.storing.deletable
 	}
 
 	known := sm.storer.Refused()
-	deletable, err := sm.storer.Pass(ctx)
+	deletable, err := sm.storer.StorePending(ctx)
 	sm.storing.deletable = deletable
 	if sm.storer.Refused() && !known && !errors.Is(err, statelog.ErrFetching) {
 		sm.Log.Warn("cannot store small synced writes; the metadata keeps their bytes", "err", err)
@@ -61,12 +61,12 @@ func (sm *StoreMaintainer) storeLogged(ctx context.Context) (deletable uint64) {
 	return deletable
 }
 
-// trickles reports whether small writes keep coming, and little waits for the next pass.
-func (sm *StoreMaintainer) trickles() bool {
+// isTrickling reports whether small writes keep coming, and little waits for the next pass.
+func (sm *StoreMaintainer) isTrickling() bool {
 	if sm.storing.inARow.Load() < trickleAfter || sm.Store.Machine.Level() < level.OnlyCopy { // older peers never Hurry
 		return false
 	}
-	v := sm.Store.Image(0)
+	v := sm.Store.FullView(0)
 	defer v.Close()
 	blocks, err := v.LoggedBlocks()
 	freed, freedErr := v.FreedFor(sm.ID.ID(), sm.storing.deletable, trickleBlocks)

@@ -53,7 +53,7 @@ func (sm *StoreMaintainer) ServePull(
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	if !m.From.IsStriped() && sm.indexed(ctx, sm.ID.ID(), m.Span.Extent).Len() == m.Span.Count {
+	if !m.From.IsStriped() && sm.indexedBlocks(ctx, sm.ID.ID(), m.Span.Extent).Len() == m.Span.Count {
 		m.From.Peers = append(m.From.Peers, sm.ID.ID()) // a returned disk has it, and the pool reads that copy first
 	}
 	if err := sm.Pool.Pull(ctx, pool.CopyRequest(m)); err != nil {

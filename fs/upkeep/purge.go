@@ -93,7 +93,7 @@ func (p *plaintextPurger) localDataEncrypted() bool {
 		if err != nil {
 			p.Log.Warn("cannot remove plain records from the journal", "err", err)
 		}
-		if left || !p.mounted.Early.Redone() { // the last daemon's files stay until then
+		if left || !p.mounted.Early.Replayed() { // the last daemon's files stay until then
 			return false
 		}
 	}

@@ -18,15 +18,15 @@ func (sm *StoreMaintainer) sparingOtherHistories(latest latestFunc) latestFunc {
 		if !sm.Confirmed() {
 			return nil, nil, fault.New("sweep", fault.Busy, "a storing member has not compared its history yet")
 		}
-		if err := sm.noCheckpointAside(ctx); err != nil {
+		if err := sm.checkNoAside(ctx); err != nil {
 			return nil, nil, err
 		}
 		return latest(ctx)
 	}
 }
 
-// noCheckpointAside returns an error if a further disk keeps a checkpoint that was newer than the state.
-func (sm *StoreMaintainer) noCheckpointAside(ctx context.Context) error {
+// checkNoAside returns an error if a further disk keeps a checkpoint that was newer than the state.
+func (sm *StoreMaintainer) checkNoAside(ctx context.Context) error {
 	for _, d := range sm.Blocks.ExtraDisks() {
 		if err := d.Use(ctx, func() error {
 			if aside := disk.QuarantineDirs(d.Dir()); len(aside) > 0 {

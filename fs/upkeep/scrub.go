@@ -27,7 +27,7 @@ func (sm *StoreMaintainer) newScrubber() *repair.Scrubber {
 		Store:   sm.Blocks,
 		Disks:   sm.Blocks,
 		Latest:  sm.Healer.Latest,
-		View:    sm.Store.NewestImage,
+		View:    sm.Store.NewestFullView,
 		Suspect: sm.Healer.Suspect,
 		Stored:  func() int64 { return sm.Blocks.Usage().Live },
 		Burst:   sm.Burst,
@@ -61,12 +61,12 @@ func (sm *StoreMaintainer) VerifyMaps(ctx context.Context) error {
 		return err
 	}
 	if err := sm.Blocks.VerifyIndex(); errors.Is(err, fault.Corrupt) {
-		return sm.distrust("the block index", err)
+		return sm.quitIfCorrupt("the block index", err)
 	} else if err != nil { // the disk may have failed, and then the scrub must go on to report the lost replicas
 		sm.Log.Warn("scrub: cannot verify the block index", "err", err)
 	}
 	if err := raft.VerifyLog(sm.Data.PartPath("log")); err != nil {
-		return sm.distrust("the log", err)
+		return sm.quitIfCorrupt("the log", err)
 	}
 	_ = sm.Checkpoints.Scrub(ctx) // it reports its own failures, and the blocks must still be read
 	return nil
@@ -74,11 +74,11 @@ func (sm *StoreMaintainer) VerifyMaps(ctx context.Context) error {
 
 // VerifyState is VerifyMaps for the state alone.
 func (sm *StoreMaintainer) VerifyState() error {
-	return sm.distrust("the replicated state", sm.KV.Verify())
+	return sm.quitIfCorrupt("the replicated state", sm.KV.Verify())
 }
 
-// distrust ends the daemon because a part has rotted, which the next start rebuilds.
-func (sm *StoreMaintainer) distrust(what string, err error) error {
+// quitIfCorrupt ends the daemon because a part has rotted, which the next start rebuilds.
+func (sm *StoreMaintainer) quitIfCorrupt(what string, err error) error {
 	if errors.Is(err, fault.Corrupt) {
 		sm.Log.Error("a part of the data directory has rotted; the daemon restarts to rebuild it",
 			"what", what, "err", err)

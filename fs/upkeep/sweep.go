@@ -32,9 +32,10 @@ const (
 	ampleRoom = 16 << 30 // with so many free bytes, even a large store can wait for the next burst
 )
 
-// sweep deletes extents that were written to this peer's store and never committed. It looks soon after the start and
-// then hourly whether a pass is due, and deletes extents that two passes have found. Passes wait for the daily burst.
-func (sm *StoreMaintainer) sweep(ctx context.Context) error {
+// runSweeper deletes extents that were written to this peer's store and never committed. It looks soon after the start
+// and then hourly whether a pass is due, and deletes extents that two passes have found. Passes wait for the daily
+// burst.
+func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 	every := cmp.Or(sm.SweepEvery, sweepEvery)
 	next := time.NewTimer(min(sweepFirst, every))
 	defer next.Stop()
@@ -69,10 +70,10 @@ func (sm *StoreMaintainer) sweep(ctx context.Context) error {
 			continue
 		}
 
-		if sessions, v, err := sm.latest(ctx); err == nil {
+		if sessions, v, err := sm.latestView(ctx); err == nil {
 			index := v.Index()
 			v.Close()
-			if !due.look(sessions, index) {
+			if !due.checkDue(sessions, index) {
 				next.Reset(every)
 				continue
 			}
@@ -83,7 +84,7 @@ func (sm *StoreMaintainer) sweep(ctx context.Context) error {
 		swept, err := sm.sweeper.Pass(ctx)
 		sm.saveSweep()
 		if err == nil && whole {
-			due.passed()
+			due.notePass()
 		}
 
 		for session := range sm.sweeper.State.Over {
@@ -128,8 +129,9 @@ type sweepSchedule struct {
 	index    uint64   // of the state when passes were last owed
 }
 
-// look takes the living sessions and the index of the state, once every sweepEvery. It reports whether a pass is due.
-func (s *sweepSchedule) look(sessions []uint64, index uint64) bool {
+// checkDue takes the living sessions and the index of the state, once every sweepEvery. It reports whether a pass is
+// due.
+func (s *sweepSchedule) checkDue(sessions []uint64, index uint64) bool {
 	s.idle++
 	if s.index == 0 || !slices.Equal(sessions, s.sessions) {
 		s.owed = 2
@@ -142,14 +144,14 @@ func (s *sweepSchedule) look(sessions []uint64, index uint64) bool {
 	return s.owed > 0
 }
 
-func (s *sweepSchedule) passed() {
+func (s *sweepSchedule) notePass() {
 	s.owed = max(0, s.owed-1)
 	s.idle = 0
 }
 
-// latest returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the
+// latestView returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the
 // call. The sessions include an ended one if a member still has to replay its journal.
-func (sm *StoreMaintainer) latest(ctx context.Context) (sessions []uint64, v *meta.FullView, err error) {
+func (sm *StoreMaintainer) latestView(ctx context.Context) (sessions []uint64, v *meta.FullView, err error) {
 	index, err := sm.Store.Applied.Quorum(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -163,7 +165,7 @@ func (sm *StoreMaintainer) latest(ctx context.Context) (sessions []uint64, v *me
 		return nil, nil, err
 	}
 
-	if v, err = sm.Store.NewestImage(); err != nil {
+	if v, err = sm.Store.NewestFullView(); err != nil {
 		return nil, nil, err
 	}
 	journals, err := v.Journals()
@@ -185,16 +187,16 @@ func (sm *StoreMaintainer) latest(ctx context.Context) (sessions []uint64, v *me
 func (sm *StoreMaintainer) Named(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, namedWithin)
 	defer cancel()
-	_, v, err := sm.latest(ctx)
+	_, v, err := sm.latestView(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
-	return repair.Names(v, strays)
+	return repair.AreReferenced(v, strays)
 }
 
-// rest implements repair.OrphanSweeper.Rest.
-func (sm *StoreMaintainer) rest(ctx context.Context, worked time.Duration) error {
+// pauseSweep implements repair.OrphanSweeper.Rest.
+func (sm *StoreMaintainer) pauseSweep(ctx context.Context, worked time.Duration) error {
 	if time.Since(sm.sweepSaved) >= saveSweepEvery {
 		sm.saveSweep()
 	}

@@ -13,10 +13,10 @@ func TestSweepFollowsTheSessions(t *testing.T) {
 		if hour >= 10 {
 			session = 2
 		}
-		if s.look([]uint64{session}, index) {
+		if s.checkDue([]uint64{session}, index) {
 			passes = append(passes, hour)
 			if hour != 10 { // that pass fails
-				s.passed()
+				s.notePass()
 			}
 		}
 	}

@@ -56,7 +56,7 @@ func (sm *StoreMaintainer) ScrubLeft() cluster.ScrubMinutesLeft {
 
 	rate := sm.scrubPace.rate.Load()
 	if rate == 0 {
-		rate, _, _ = sm.Scrubber.Outlook(repair.ScrubState{Fast: true})
+		rate, _, _ = sm.Scrubber.Forecast(repair.ScrubState{Fast: true})
 	}
 	return cluster.ScrubMinutesLeft(left/rate/60 + 1)
 }
@@ -163,7 +163,7 @@ func (s unreadStore) CancelDeletes(ctx context.Context, ids ...blockstore.ID) er
 
 // reclaimUnread runs one pass of the Reclaimer. It must not overlap with verifyReturned.
 func (sm *StoreMaintainer) reclaimUnread(ctx context.Context) (reclaimed, later int, err error) {
-	r := sm.reclaimer()
+	r := sm.newReclaimer()
 	r.Store = unreadStore{sm.Blocks, sm}
 	if reclaimed, later, err = r.Pass(ctx); reclaimed > 0 {
 		err = errors.Join(err, sm.noteUnverified()) // a scrub may have begun before the last op

@@ -82,7 +82,7 @@ type StoreMaintainer struct {
 	dropper    repair.FreedBlockDeleter
 	sweeper    repair.OrphanSweeper
 	sweepSaved time.Time
-	looking    atomic.Bool // lookAtClaims runs
+	looking    atomic.Bool // checkHoldings runs
 	tellers    *badReplicaReports
 
 	Synced    atomic.Uint64 // all data stored for commits up to this index is on disk
@@ -119,13 +119,13 @@ func Open(p Dependencies, o disks.Options) (_ *StoreMaintainer, err error) {
 	u.Claims = u.newClaims() // first, because the store reports its disks while it opens
 	u.Claims.Survey()
 
-	o.Outdated = u.outdated
-	o.Lost = u.lost
-	o.Expendable = u.expendable
+	o.Outdated = u.pruneOutdated
+	o.Lost = u.lostBlocks
+	o.Expendable = u.expendableRoom
 	o.OnChange = u.disksChanged
 	o.Reclaims = true
 	o.First.OnBad = func(id blockstore.ID) { u.Healer.Suspect(id, 0) } // only while the store runs
-	o.First.OnIndex = func(err error) { u.distrust("the block index", err) }
+	o.First.OnIndex = func(err error) { u.quitIfCorrupt("the block index", err) }
 	u.Blocks, err = disks.Open(o)
 	if err != nil {
 		return nil, err
@@ -133,34 +133,34 @@ func Open(p Dependencies, o disks.Options) (_ *StoreMaintainer, err error) {
 
 	u.held.holding = !u.Blocks.AllDisksInUse()
 	u.Pool.RecordStart(u.ID.ID(), u.Blocks.Losses())
-	u.Gate = &repair.DropCheck{Holders: u, Pool: u.Pool, Members: u.Roster.View, Indexed: u.indexed,
+	u.Gate = &repair.DropCheck{Holders: u, Pool: u.Pool, Members: u.Roster.View, Indexed: u.indexedBlocks,
 		Confirm: confirmLoss}
 	u.Healer = u.newHealer()
 	u.Scrubber = u.newScrubber() // uses the healer
 
 	u.storer.Self = u.ID.ID()
-	u.storer.View = u.Store.NewestImage
+	u.storer.View = u.Store.NewestFullView
 	u.storer.Store = u.Blocks
 	u.storer.Propose = u.confirmLogged
-	u.dropper = repair.FreedBlockDeleter{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks}
-	u.sweeper = repair.OrphanSweeper{Store: u.Blocks, Latest: u.sparingOtherHistories(u.latest),
-		Released: u.Store.ReleasedUpTo, Rest: u.rest}
+	u.dropper = repair.FreedBlockDeleter{Self: u.ID.ID(), View: u.Store.NewestFullView, Store: u.Blocks}
+	u.sweeper = repair.OrphanSweeper{Store: u.Blocks, Latest: u.sparingOtherHistories(u.latestView),
+		Released: u.Store.AwaitReleasedUpTo, Rest: u.pauseSweep}
 	return u, nil
 }
 
 func (sm *StoreMaintainer) newClaims() *repair.HoldingChecker {
 	return &repair.HoldingChecker{
 		Self:    sm.ID.ID(),
-		View:    sm.Store.NewestImage,
+		View:    sm.Store.NewestFullView,
 		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return sm.Blocks.Live(ctx, id) },
 		Propose: sm.Store.Apply,
-		Damaged: sm.damaged,
+		Damaged: sm.reportDamaged,
 		Wait:    func() bool { return sm.Blocks.IsAwaitingDisk() },
 		Refused: sm.storer.Refused,
 
 		Returning: func() bool { return sm.Blocks.Returning() != nil },
 		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
-			return elsewhere(sm.Roster.View(), sm.Holds)(ctx, e)
+			return newElsewhereCheck(sm.Roster.View(), sm.ExamineAt)(ctx, e)
 		},
 	}
 }
@@ -170,16 +170,16 @@ func (sm *StoreMaintainer) Start(s *stage.Stage, mounted *drive.Mount) {
 	s.Run("own replicas", sm.run)
 	s.Run("unsynced ends", sm.followEnds)
 	s.Run("daily burst", sm.followBurst)
-	s.Run("sweep", sm.sweep)
+	s.Run("sweep", sm.runSweeper)
 	s.Run("data of leaving members", sm.auditLeavers)
 	s.Run("leftovers", sm.Leftovers.run)
-	s.Run("last copies", sm.reclaim)
+	s.Run("last copies", sm.runReclaimer)
 	s.Run("plain remains", (&plaintextPurger{StoreMaintainer: sm, mounted: mounted}).run)
 	s.Run("late disks", sm.releaseFindings)
 	s.Run("checkpoints", sm.Checkpoints.Run)
 	s.Run("healer", sm.Healer.Run)
 	s.Run("scrub", sm.Scrubber.Run)
-	s.Run("word of bad replicas", sm.tell)
+	s.Run("word of bad replicas", sm.sendBadReplicaReports)
 }
 
 // run syncs, checks and drops until ctx ends.
@@ -198,7 +198,7 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 		}
 
 		if !verified {
-			verified = sm.verify(ctx)
+			verified = sm.verifyAfterStart(ctx)
 		}
 
 		_, there := roster.Others(new(sm.Roster.View()), sm.ID.ID())
@@ -209,7 +209,7 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 
 		deletable := sm.storeLogged(ctx)
 		at := sm.Store.Applied.Index()
-		if verified && sm.lookAtClaims(ctx) {
+		if verified && sm.checkHoldings(ctx) {
 			sm.Checked(ctx)
 			if time.Now().After(syncing) && !sm.syncOwn(ctx, at) {
 				syncing = time.Now().Add(disownAgain)
@@ -218,7 +218,7 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 
 		if sm.Blocks.Failed() != nil {
 			sm.scrubStoppedStore()
-		} else if done, err := sm.dropper.Pass(ctx, min(deletable, sm.Store.Releases.Prefix())); err == nil {
+		} else if done, err := sm.dropper.DeleteFreed(ctx, min(deletable, sm.Store.Releases.Prefix())); err == nil {
 			sm.Dropped.Store(done)
 		} else if !errors.Is(err, statelog.ErrFetching) {
 			sm.Log.Warn("cannot delete freed blocks", "err", err)
@@ -227,8 +227,8 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 	return nil
 }
 
-// verify finds the extents that a power cut has taken from the store. It reports whether it is done.
-func (sm *StoreMaintainer) verify(ctx context.Context) bool {
+// verifyAfterStart finds the extents that a power cut has taken from the store. It reports whether it is done.
+func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 	if !sm.Started.Load() { // the state is not up to date yet
 		return false
 	}
@@ -237,10 +237,11 @@ func (sm *StoreMaintainer) verify(ctx context.Context) bool {
 		return false
 	}
 
-	v := repair.StartupVerifier{Self: sm.ID.ID(), View: sm.Store.NewestImage, Store: sm.Blocks, Propose: sm.Store.Apply,
-		Damaged: sm.damaged}
+	v := repair.StartupVerifier{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks,
+		Propose: sm.Store.Apply,
+		Damaged: sm.reportDamaged}
 	if !sm.Blocks.AllDisksInUse() { // the disk may come back with the last copy
-		v.Elsewhere = elsewhere(sm.Roster.View(), sm.Holds)
+		v.Elsewhere = newElsewhereCheck(sm.Roster.View(), sm.ExamineAt)
 		if err := sm.Blocks.RecordAbsentDisks(); err != nil {
 			sm.Log.Warn("cannot note that a disk is away", "err", err)
 		}
@@ -256,9 +257,9 @@ func (sm *StoreMaintainer) verify(ctx context.Context) bool {
 	return err == nil
 }
 
-// damaged passes an extent without any known replica to the healer, which finds its file and tries again from time to
-// time.
-func (sm *StoreMaintainer) damaged(k meta.MapEntry) { sm.Healer.Missing(k) }
+// reportDamaged passes an extent without any known replica to the healer, which finds its file and tries again from
+// time to time.
+func (sm *StoreMaintainer) reportDamaged(k meta.MapEntry) { sm.Healer.SuspectMissing(k) }
 
 // surveySlice is the time that the survey after a start takes of each tick.
 const surveySlice = 100 * time.Millisecond
@@ -267,12 +268,12 @@ const surveySlice = 100 * time.Millisecond
 func (sm *StoreMaintainer) SurveyBriefly(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	sm.lookAtClaims(ctx)
+	sm.checkHoldings(ctx)
 }
 
-// lookAtClaims checks that the store has the extents that new commits name, and continues the survey. It reports
+// checkHoldings checks that the store has the extents that new commits name, and continues the survey. It reports
 // whether all new ones were checked.
-func (sm *StoreMaintainer) lookAtClaims(ctx context.Context) (done bool) {
+func (sm *StoreMaintainer) checkHoldings(ctx context.Context) (done bool) {
 	if sm.looking.Swap(true) { // SurveyBriefly runs beside the regular calls
 		return false
 	}
@@ -282,7 +283,7 @@ func (sm *StoreMaintainer) lookAtClaims(ctx context.Context) (done bool) {
 	err := error(nil)
 	for end := time.Now().Add(surveySlice); ; {
 		var n int
-		n, done, err = sm.Claims.Look(ctx)
+		n, done, err = sm.Claims.CheckPending(ctx)
 		lost += n
 		if err != nil || !sm.Claims.Walking() || time.Now().After(end) {
 			break
@@ -301,7 +302,7 @@ func (sm *StoreMaintainer) lookAtClaims(ctx context.Context) (done bool) {
 // syncOwn syncs the extents that were stored for commits up to the given index, if a commit is not known to be on disk.
 // It returns false if the block store has stopped and no other peer has some unsynced extents.
 func (sm *StoreMaintainer) syncOwn(ctx context.Context, at uint64) bool {
-	v := sm.Store.Image(0)
+	v := sm.Store.FullView(0)
 	_, waiting, err := v.UnsyncedCommits()
 	missed, missedErr := v.Missed(sm.ID.ID(), 0, 1)
 	v.Close()
@@ -334,9 +335,9 @@ func (s syncedOnlyStore) Live(ctx context.Context, id blockstore.ID) (blockset.S
 // unsynced extents, if live peers have them too. Other unsynced extents can still be read here, and are lost when the
 // machine stops. It reports whether no unsynced extent is left.
 func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
-	v := repair.StartupVerifier{Self: sm.ID.ID(), View: sm.Store.NewestImage, Store: syncedOnlyStore{sm.Blocks},
+	v := repair.StartupVerifier{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: syncedOnlyStore{sm.Blocks},
 		Propose:   sm.Store.Apply,
-		Elsewhere: elsewhere(sm.Roster.View(), sm.Holds)}
+		Elsewhere: newElsewhereCheck(sm.Roster.View(), sm.ExamineAt)}
 	others, alone, err := v.Run(ctx)
 	if others > 0 || (alone > 0 && !sm.OnlyHere.Swap(true)) {
 		sm.Log.Error("the block store has stopped; other peers have its unsynced extents", "extents", others,
@@ -345,9 +346,10 @@ func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
 	return err == nil && alone == 0
 }
 
-// elsewhere returns a function that reports whether another live peer confirms that it has the whole extent. The layout
-// alone is not enough, because it may name peers that are off or gone. A peer that does not answer is not asked again.
-func elsewhere(view cluster.View,
+// newElsewhereCheck returns a function that reports whether another live peer confirms that it has the whole extent.
+// The layout alone is not enough, because it may name peers that are off or gone. A peer that does not answer is not
+// asked again.
+func newElsewhereCheck(view cluster.View,
 	ask func(
 		context.Context, cluster.PeerID, ExamineRequest,
 	) (*ExamineReply, error)) func(context.Context, extent.Extent) bool {

@@ -26,7 +26,7 @@ func TestElsewhere(t *testing.T) {
 		peers = append(peers, p)
 	}
 	asked := map[cluster.PeerID]int{}
-	is := elsewhere(cluster.NewView(id(self), 1, peers),
+	is := newElsewhereCheck(cluster.NewView(id(self), 1, peers),
 		func(_ context.Context, p cluster.PeerID, m ExamineRequest) (*ExamineReply, error) {
 			asked[p]++
 			switch {

@@ -9,9 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-// choose returns the inode that a path had at a time. It is absent if the path had none. If the path had contents that
-// nothing has kept, the error is NoVersion.
-func (h *FileHistory) choose(p pathHistory, at meta.Time) (none Version, _ error) {
+// chooseVersion returns the inode that a path had at a time. It is absent if the path had none. If the path had
+// contents that nothing has kept, the error is NoVersion.
+func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, _ error) {
 	var before, last Version // the newest snapshot and the newest entry up to that time
 	for _, v := range p.snapshots {
 		if v.Snapshot.Time <= at {
@@ -100,13 +100,13 @@ func (v Version) writtenAfter(at meta.Time) bool {
 // fromEarlierSnapshot returns a version from before the given time, unless it is known to have ended by then.
 func (h *FileHistory) fromEarlierSnapshot(v, next Version, at meta.Time) (none Version, _ error) {
 	if next.Ino == 0 {
-		moved, err := h.View.Stat(meta.Live(v.Ino))
+		moved, err := h.View.Stat(meta.LiveIno(v.Ino))
 		if errors.Is(err, fault.NotExist) || (err == nil && moved.Ctime > at) {
 			return v, nil
 		}
 		return none, err
 	}
-	same, err := h.same(v, next)
+	same, err := h.sameContents(v, next)
 	if err != nil || same {
 		return v, err
 	}
@@ -127,8 +127,8 @@ func movedBetween(file meta.Inode, from, to meta.Time) bool {
 	return file.WasMoved() && (between(file.Ctime) || between(file.Aside.Until))
 }
 
-// nearest returns of each series of snapshots the last one up to a time, and the first one after it.
-func nearest(all []Snapshot, at meta.Time, seriesOf func(Snapshot) string) []Snapshot {
+// nearestSnapshots returns of each series of snapshots the last one up to a time, and the first one after it.
+func nearestSnapshots(all []Snapshot, at meta.Time, seriesOf func(Snapshot) string) []Snapshot {
 	before := map[string]uint64{}
 	after := map[string]uint64{}
 	for _, s := range all {
@@ -150,7 +150,7 @@ func byCoverage(s Snapshot) string { return fmt.Sprint(s.Dir, s.Excluded()) }
 // excludedAt returns the directories that keep no history now, or kept none around a time.
 func (h *FileHistory) excludedAt(at meta.Time) ([]meta.Ino, error) {
 	dirs, err := h.View.Exclusions()
-	for _, s := range nearest(h.Snapshots, at, byDirectory) {
+	for _, s := range nearestSnapshots(h.Snapshots, at, byDirectory) {
 		dirs = append(dirs, s.Excluded()...)
 	}
 	return dirs, err

@@ -150,7 +150,7 @@ func (h *FileHistory) checkNoDatabase(ctx context.Context, dir, p pathHistory, v
 
 // checkNoJournal refuses to put a version at p if a database would then meet a journal of another time.
 func (h *FileHistory) checkNoJournal(ctx context.Context, p pathHistory, v Version) error {
-	dir, err := h.placeOf(path.Dir(p.path))
+	dir, err := h.historyOf(path.Dir(p.path))
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (h *FileHistory) checkNoJournal(ctx context.Context, p pathHistory, v Versi
 // copyJournal adds its journal to the copy of a database, which may otherwise lack transactions or have half of one.
 // Only a snapshot has both of one moment. Any other journal is named as skipped.
 func (pl *restorePlanner) copyJournal(ctx context.Context, p pathHistory, v Version) error {
-	dir, err := pl.placeOf(path.Dir(p.path))
+	dir, err := pl.historyOf(path.Dir(p.path))
 	if err != nil || v.Entry != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (pl *restorePlanner) copyJournal(ctx context.Context, p pathHistory, v Vers
 		case v.Snapshot == nil || (pl.ID == "" && journal.Ctime > pl.At):
 			return pl.skip(beside.path, NoVersion)
 		default:
-			return pl.skip(beside.path, pl.step(ctx, beside, journal))
+			return pl.skip(beside.path, pl.addStep(ctx, beside, journal))
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ func (pl *restorePlanner) mayDiffer(p pathHistory, v Version) (bool, error) {
 
 	// v is an entry, or stands in for one that the user may not read.
 	mayBeNewer := func(entry Version) bool {
-		return saveOf(entry) == saveOf(v) && entry.DataTime == v.DataTime && !pl.writtenInTime(p, entry)
+		return saveIDOf(entry) == saveIDOf(v) && entry.DataTime == v.DataTime && !pl.writtenInTime(p, entry)
 	}
 	return slices.ContainsFunc(p.kept, mayBeNewer), nil
 }
@@ -39,7 +39,7 @@ func (pl *restorePlanner) mayBeOlder(p pathHistory, v Version) (bool, error) {
 		live = meta.Inode{}
 	}
 	lasted := func(later Version) bool {
-		return later.Type == v.Type && later.lastSeen() > pl.At && saveOf(later) == saveOf(v)
+		return later.Type == v.Type && later.lastSeen() > pl.At && saveIDOf(later) == saveIDOf(v)
 	}
 	return !slices.ContainsFunc(append(p.all(), Version{Inode: live}), lasted), nil
 }
@@ -51,7 +51,7 @@ func (pl *restorePlanner) writtenInTime(p pathHistory, v Version) bool {
 	}
 
 	// The last write was below level.WayBack, so there are only indirect signs.
-	hadIt := func(then Version) bool { return then.Ctime <= pl.At && saveOf(then) == saveOf(v) }
+	hadIt := func(then Version) bool { return then.Ctime <= pl.At && saveIDOf(then) == saveIDOf(v) }
 	if v.DataGen == 0 || v.DataGen < pl.reached.index || slices.ContainsFunc(p.all(), hadIt) {
 		return true
 	}

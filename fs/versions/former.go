@@ -43,7 +43,7 @@ func (h *FileHistory) tenuresOf(p *pathHistory, it trash.PathEntry) ([]pathTenur
 	wasDraft := strings.Contains(aside.Former.Name, it.Name)
 	isBackup := strings.Contains(it.Name, aside.Former.Name)
 	wasAside := aside.Former.Dir == it.Dir && aside.Until <= it.Time && !wasDraft
-	if wasAside && within(p.path, former.path) {
+	if wasAside && isWithin(p.path, former.path) {
 		list = append(list, former)
 	}
 	if wasAside && isBackup && last.path == it.Path {
@@ -69,7 +69,7 @@ func (h *FileHistory) asideOf(p *pathHistory, it trash.PathEntry) (meta.MovedAsi
 	if it.Type != meta.File || it.Origin.Kind == meta.Overwritten {
 		return meta.MovedAsideMarks{}, nil
 	}
-	if !within(p.path, it.Path) && path.Dir(it.Path) != path.Dir(p.path) && !h.continues(p, it) {
+	if !isWithin(p.path, it.Path) && path.Dir(it.Path) != path.Dir(p.path) && !h.isSameDocument(p, it) {
 		return meta.MovedAsideMarks{}, nil
 	}
 
@@ -77,25 +77,25 @@ func (h *FileHistory) asideOf(p *pathHistory, it trash.PathEntry) (meta.MovedAsi
 	return file.Aside, err
 }
 
-// continues reports whether the present file of p is the document of an entry.
-func (h *FileHistory) continues(p *pathHistory, it trash.PathEntry) bool {
-	return p.now.Type == meta.File && it.Document == p.now.Document() && within(h.Within, it.Path)
+// isSameDocument reports whether the present file of p is the document of an entry.
+func (h *FileHistory) isSameDocument(p *pathHistory, it trash.PathEntry) bool {
+	return p.now.Type == meta.File && it.Document == p.now.Document() && isWithin(h.Within, it.Path)
 }
 
 // pathFor returns the last path of which an entry is a version, or "" if that does not concern p.
 func (h *FileHistory) pathFor(p *pathHistory, it trash.PathEntry, aside meta.MovedAsideMarks) (string, error) {
-	if h.continues(p, it) {
+	if h.isSameDocument(p, it) {
 		return p.path, nil
 	}
 
 	document := strings.TrimSuffix(it.Path, trash.BackupSuffix)
-	if !aside.HasSuccessor() && within(p.path, document) {
+	if !aside.HasSuccessor() && isWithin(p.path, document) {
 		if isBackup, err := h.bin.IsBackup(it); err != nil || isBackup {
 			return document, err
 		}
 	}
 
-	if within(p.path, it.Path) || (it.Type == meta.Dir && within(it.Path, p.path)) {
+	if isWithin(p.path, it.Path) || (it.Type == meta.Dir && isWithin(it.Path, p.path)) {
 		return it.Path, nil
 	}
 	return "", nil

@@ -43,7 +43,7 @@ func (s *studio) write(at, text string) {
 	file := s.stat(at)
 	now := s.instant()
 	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
-		Extents: []extent.Extent{extent.InInode(1, text)}})
+		Extents: []extent.Extent{extent.NewInline(1, text)}})
 }
 
 func (s *studio) writeNew(at string) {
@@ -84,11 +84,11 @@ func (s *studio) versionsOf(uid uint32, at string) (files []meta.Ino) {
 
 // restoredAt returns the file whose contents /p/x gets by a restore of a path, or 0.
 func (s *studio) restoredAt(top string, at meta.Time) meta.Ino {
-	plan, err := s.as(teacher).Plan(s.t.Context(), RestoreRequest{Path: top, At: at})
+	plan, err := s.as(teacher).PlanRestore(s.t.Context(), RestoreRequest{Path: top, At: at})
 	s.must(err)
 	for _, step := range plan.Steps {
 		if step.Path == "/p/x" {
-			return meta.Live(step.From.Ino)
+			return meta.LiveIno(step.From.Ino)
 		}
 	}
 	return 0
@@ -292,7 +292,7 @@ func TestASnapshotDoesNotStandForATimeAtWhichItsFileWasABackup(t *testing.T) {
 				s.chmod("/p/x.bak", 0o640)
 			}
 
-			plan, err := s.as(teacher).Plan(t.Context(), RestoreRequest{Path: "/p/x", At: then})
+			plan, err := s.as(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p/x", At: then})
 			s.must(err)
 			if len(plan.Shortfalls()) != 1 || (len(plan.Steps) > 0) != c.replaces {
 				t.Errorf("%d steps, and the shortfalls %v", len(plan.Steps), plan.Shortfalls())

@@ -32,7 +32,7 @@ func (h *FileHistory) journalsRemovedWith(ctx context.Context, v Version) (list 
 		if err != nil || file.Type != meta.File || v.lastWritten() > it.Time { // it would be stale
 			return err
 		}
-		p, err := h.placeOf(it.Path)
+		p, err := h.historyOf(it.Path)
 		list = append(list, unitMember{p, Version{Inode: file, Entry: &it, Replaced: it.Time, dir: it.Dir}})
 		return err
 	})
@@ -45,7 +45,7 @@ func (h *FileHistory) journalsInSnapshot(p pathHistory, v Version) (list []unitM
 		if len(path.Base(p.path)+suffix) > meta.NameMax {
 			continue
 		}
-		beside, err := h.placeOf(p.path + suffix)
+		beside, err := h.historyOf(p.path + suffix)
 		if err != nil {
 			return nil, err
 		}
@@ -96,7 +96,7 @@ func (pl *restorePlanner) withJournals(
 	}
 	later := func(m unitMember) bool { return m.lastWritten() > pl.At }
 	if pl.ID == "" && !pl.Newest && slices.ContainsFunc(journals, later) {
-		return pl.skip(database.path, otherTime("before its removal"))
+		return pl.skip(database.path, otherTimeError("before its removal"))
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ const page = 1024
 // List returns the present file, which may be absent, and the earlier contents that the user may read. Each is listed
 // once, and the newest is first. Errors: fault.NotExist, IsDir, Permission.
 func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier []Version, err error) {
-	p, err := h.load(ctx, at, math.MinInt64)
+	p, err := h.loadTrash(ctx, at, math.MinInt64)
 	if err != nil {
 		return now, nil, err
 	}
@@ -46,9 +46,9 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 			continue
 		}
 
-		i, known := bySave[saveOf(v)]
+		i, known := bySave[saveIDOf(v)]
 		if !known || v.Snapshot == nil {
-			sum, err := h.blocksOf(v)
+			sum, err := h.hashMap(v)
 			if err != nil {
 				return now, nil, err
 			}
@@ -58,8 +58,8 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 			}
 			byBlocks[sum] = i
 		}
-		if _, newer := bySave[saveOf(v)]; !newer {
-			bySave[saveOf(v)] = i
+		if _, newer := bySave[saveIDOf(v)]; !newer {
+			bySave[saveIDOf(v)] = i
 		}
 
 		snapshot := cmp.Or(list[i].Snapshot, v.Snapshot)
@@ -132,21 +132,21 @@ func (h *FileHistory) find(ctx context.Context, at, id string) (p pathHistory, v
 			return p, v, fault.Advise(err, next)
 		}
 		if it.Ino != 0 {
-			if p, err = h.placeOf(at); err != nil {
+			if p, err = h.historyOf(at); err != nil {
 				return p, v, err
 			}
-			if err := h.add(&p, it, math.MinInt64); err != nil {
+			if err := h.addEntry(&p, it, math.MinInt64); err != nil {
 				return p, v, err
 			}
 		}
 	}
 
-	if p, err = h.placeOf(at); err != nil {
+	if p, err = h.historyOf(at); err != nil {
 		return p, v, err
 	}
 	inSnapshot := func(v Version) bool { return v.Ino != 0 && v.ID() == id }
 	if h.bin == nil && p.now.Ino == 0 && !slices.ContainsFunc(p.snapshots, inSnapshot) {
-		if p, err = h.load(ctx, at, math.MaxInt64); err != nil { // the way may lead through removed directories
+		if p, err = h.loadTrash(ctx, at, math.MaxInt64); err != nil { // the way may lead through removed directories
 			return p, v, err
 		}
 	}
@@ -161,7 +161,7 @@ func (h *FileHistory) find(ctx context.Context, at, id string) (p pathHistory, v
 		}
 		readable, err := h.mayRead(ctx, p, v)
 		if err == nil && !readable {
-			err = denied(at)
+			err = deniedError(at)
 		}
 		return p, v, err
 	}
@@ -176,12 +176,12 @@ type saveID struct {
 	size    int64
 }
 
-func saveOf(v Version) saveID { return saveID{v.Btime, v.DataGen, v.Size} }
+func saveIDOf(v Version) saveID { return saveID{v.Btime, v.DataGen, v.Size} }
 
 // mapHash is the hash of a file's map. Clones have the same one until their blocks are rewritten.
 type mapHash [sha256.Size]byte
 
-func (h *FileHistory) blocksOf(v Version) (mapHash, error) {
+func (h *FileHistory) hashMap(v Version) (mapHash, error) {
 	sum := sha256.New()
 	fmt.Fprintln(sum, v.Size)
 	var run extent.Extent // a later write in place splits the pieces that a snapshot shows, so they are joined
@@ -219,20 +219,20 @@ func continues(a, b extent.Extent) bool {
 		a.Span.Extent == b.Span.Extent && a.Span.First+a.Span.Count == b.Span.First
 }
 
-// same reports whether two inodes are known to have the same contents. It reads no bytes.
-func (h *FileHistory) same(a, b Version) (bool, error) {
+// sameContents reports whether two inodes are known to have the same contents. It reads no bytes.
+func (h *FileHistory) sameContents(a, b Version) (bool, error) {
 	switch {
 	case a.Type != b.Type || a.Size != b.Size:
 		return false, nil
 	case a.Type != meta.File:
 		return a.Target == b.Target, nil
-	case a.Ino == b.Ino, saveOf(a) == saveOf(b) && (a.Snapshot != nil || b.Snapshot != nil):
+	case a.Ino == b.Ino, saveIDOf(a) == saveIDOf(b) && (a.Snapshot != nil || b.Snapshot != nil):
 		return true, nil
 	}
-	first, err := h.blocksOf(a)
+	first, err := h.hashMap(a)
 	if err != nil {
 		return false, err
 	}
-	second, err := h.blocksOf(b)
+	second, err := h.hashMap(b)
 	return first == second, err
 }

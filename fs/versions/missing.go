@@ -15,9 +15,9 @@ import (
 
 // Nothing in a missing folder can be damaged. So it also gets its empty directories, hard links and units.
 
-// newest plans a missing path from the newest snapshot that has it.
-func (pl *restorePlanner) newest(ctx context.Context) error {
-	p, err := pl.load(ctx, pl.Path, math.MaxInt64)
+// planFromNewest plans a missing path from the newest snapshot that has it.
+func (pl *restorePlanner) planFromNewest(ctx context.Context) error {
+	p, err := pl.loadTrash(ctx, pl.Path, math.MaxInt64)
 	if err != nil {
 		return err
 	}
@@ -34,16 +34,16 @@ func (pl *restorePlanner) newest(ctx context.Context) error {
 		pl.Snapshots = nil
 		p.snapshots = []Version{v}
 		p.seconds = nil
-		return pl.top(ctx, p)
+		return pl.planTopFolder(ctx, p)
 	}
 	if err := pl.checkInNoUnit(p); err != nil {
 		return pl.skip(p.path, err)
 	}
-	return pl.single(ctx, p, v)
+	return pl.planSingleFile(ctx, p, v)
 }
 
-// version is chooseReadable for the time or the snapshot of the plan.
-func (pl *restorePlanner) version(ctx context.Context, p pathHistory) (Version, error) {
+// versionToRestore is chooseReadable for the time or the snapshot of the plan.
+func (pl *restorePlanner) versionToRestore(ctx context.Context, p pathHistory) (Version, error) {
 	if pl.Newest {
 		return p.newestInSnapshot(), nil
 	}
@@ -72,19 +72,21 @@ func (pl *restorePlanner) directoriesAt(p pathHistory) (list []Version) {
 	return list
 }
 
-// missingFolder plans a directory that is gone, with all that it had.
-func (pl *restorePlanner) missingFolder(ctx context.Context, dir pathHistory, names []string, unit SkipCause) error {
+// planMissingFolder plans a directory that is gone, with all that it had.
+func (pl *restorePlanner) planMissingFolder(
+	ctx context.Context, dir pathHistory, names []string, unit SkipCause,
+) error {
 	versions := pl.directoriesAt(dir)
 	if unit != "" {
 		if len(versions) == 0 {
 			return nil
 		}
-		return pl.skip(dir.path, pl.whole(ctx, unit, dir))
+		return pl.skip(dir.path, pl.planUnit(ctx, unit, dir))
 	}
 
 	var refused error
 	for _, v := range versions {
-		if refused = pl.step(ctx, dir, v); refused == nil {
+		if refused = pl.addStep(ctx, dir, v); refused == nil {
 			break
 		}
 	}
@@ -101,9 +103,9 @@ func (pl *restorePlanner) missingFolder(ctx context.Context, dir pathHistory, na
 		}
 
 		if len(files) > 0 {
-			err = pl.whole(ctx, Database, files...)
+			err = pl.planUnit(ctx, Database, files...)
 		} else if err == nil {
-			err = pl.name(ctx, dir, name)
+			err = pl.planName(ctx, dir, name)
 		}
 		if err := pl.skip(path.Join(dir.path, name), err); err != nil {
 			return err
@@ -116,16 +118,16 @@ func (pl *restorePlanner) missingFolder(ctx context.Context, dir pathHistory, na
 	return cmp.Or(pl.skip(dir.path, refused), pl.noteOmitted(dir))
 }
 
-// directoryStep plans a missing directory, which may stay empty.
-func (pl *restorePlanner) directoryStep(p pathHistory, s *RestoreStep) error {
-	if err := pl.need(s.From.Inode, acl.MayRead|acl.MaySearch, p.path); err != nil {
+// planDirectory plans a missing directory, which may stay empty.
+func (pl *restorePlanner) planDirectory(p pathHistory, s *RestoreStep) error {
+	if err := pl.requireRights(s.From.Inode, acl.MayRead|acl.MaySearch, p.path); err != nil {
 		return err
 	}
-	way, err := pl.wayTo(s.From.Ino, s.From.Snapshot)
+	way, err := pl.ancestorsOf(s.From.Ino, s.From.Snapshot)
 	if err != nil {
 		return err
 	}
-	s.in, err = pl.directory(s.Path, way)
+	s.in, err = pl.targetDirAt(s.Path, way)
 	if err != nil {
 		return err
 	}
@@ -154,10 +156,10 @@ func (h *FileHistory) omittedFrom(dir Version) (names []string, _ error) {
 	if dir.Type != meta.Dir || len(dir.Snapshot.Excluded()) == 0 {
 		return nil, nil
 	}
-	if ok, err := h.may(dir.Inode, acl.MayRead); !ok {
+	if ok, err := h.hasRights(dir.Inode, acl.MayRead); !ok {
 		return nil, err
 	}
-	own, _, err := h.View.PathIn(dir.Snapshot.Snapshot, meta.Live(dir.Ino))
+	own, _, err := h.View.PathIn(dir.Snapshot.Snapshot, meta.LiveIno(dir.Ino))
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +186,7 @@ func (pl *restorePlanner) droppedFrom(dir meta.Ino, at meta.Time) (names int) {
 // have existed at a time.
 func (p pathHistory) onlyInSnapshots(at meta.Time) bool {
 	v := p.newestInSnapshot()
-	return v.Ino != 0 && v.FirstBirth() <= at && meta.Live(v.Ino) != p.now.Ino && !p.now.EverReplaced() &&
+	return v.Ino != 0 && v.FirstBirth() <= at && meta.LiveIno(v.Ino) != p.now.Ino && !p.now.EverReplaced() &&
 		!slices.ContainsFunc(p.kept, func(kept Version) bool { return !kept.Entry.Origin.Replaced() })
 }
 

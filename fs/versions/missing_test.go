@@ -156,7 +156,7 @@ func TestANamedDatabaseGetsItsJournal(t *testing.T) {
 	s.plans(teacher, RestoreRequest{Path: "/a.db", Newest: true}, "/a.db@1 /a.db-wal@1")
 	s.plans(teacher, RestoreRequest{Path: "/travel", At: last}, "/travel")
 	s.tree("/a.db-wal")
-	if _, err := s.as(teacher).Plan(t.Context(), RestoreRequest{Path: "/a.db", At: last}); !errors.Is(err,
+	if _, err := s.as(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/a.db", At: last}); !errors.Is(err,
 		fault.Refused) {
 		t.Errorf("beside a newer journal: %v", err)
 	}

@@ -29,9 +29,9 @@ func (p pathHistory) lastDirectory() meta.Ino {
 	return 0
 }
 
-// follow adds the snapshots that have the directory of p under another path. Such a snapshot may also have another
-// directory at p. That one comes first if it was removed, because no other path leads to its versions.
-func (h *FileHistory) follow(p *pathHistory) error {
+// followMovedDir adds the snapshots that have the directory of p under another path. Such a snapshot may also have
+// another directory at p. That one comes first if it was removed, because no other path leads to its versions.
+func (h *FileHistory) followMovedDir(p *pathHistory) error {
 	dir := p.lastDirectory()
 	if dir == 0 {
 		return nil
@@ -45,7 +45,7 @@ func (h *FileHistory) follow(p *pathHistory) error {
 	for n := range h.Snapshots {
 		s := &h.Snapshots[n]
 		i, covers := byNumber[s.Number]
-		if covers && meta.Live(p.snapshots[i].Ino) == dir {
+		if covers && meta.LiveIno(p.snapshots[i].Ino) == dir {
 			continue
 		}
 		v, err := h.inSnapshot(s, dir)
@@ -73,7 +73,7 @@ func (h *FileHistory) follow(p *pathHistory) error {
 // inSnapshot returns a directory as s has it. It is absent unless the user may reach it by its path in s.
 func (h *FileHistory) inSnapshot(s *Snapshot, dir meta.Ino) (v Version, _ error) {
 	below, there, err := h.View.PathIn(s.Snapshot, dir)
-	if err != nil || !there || !within(h.Within, path.Join(s.Top, below)) {
+	if err != nil || !there || !isWithin(h.Within, path.Join(s.Top, below)) {
 		return v, err
 	}
 	v.Snapshot = s
@@ -93,7 +93,7 @@ func (h *FileHistory) lookupThen(dir pathHistory, then Version, name string) (Ve
 		return v, err
 	}
 	for _, second := range dir.seconds {
-		if second.Snapshot.Number == then.Snapshot.Number && meta.Live(second.Ino) == dir.lastDirectory() {
+		if second.Snapshot.Number == then.Snapshot.Number && meta.LiveIno(second.Ino) == dir.lastDirectory() {
 			return h.lookup(second, name)
 		}
 	}
@@ -105,8 +105,8 @@ func (h *FileHistory) liveInode(v Version) (none meta.Inode, _ error) {
 	if v.Ino == 0 {
 		return none, nil
 	}
-	n, err := h.View.Stat(meta.Live(v.Ino))
-	if errors.Is(err, fault.NotExist) || (err == nil && n.Orphan()) {
+	n, err := h.View.Stat(meta.LiveIno(v.Ino))
+	if errors.Is(err, fault.NotExist) || (err == nil && n.IsOrphan()) {
 		return none, nil
 	}
 	return n, err
@@ -115,7 +115,7 @@ func (h *FileHistory) liveInode(v Version) (none meta.Inode, _ error) {
 // movedDirectory returns a directory that a snapshot has at p, and that has another path in the tree or in the trash.
 func (h *FileHistory) movedDirectory(p pathHistory) (none meta.Inode, _ error) {
 	for _, v := range slices.Backward(slices.Concat(p.seconds, p.snapshots)) {
-		if v.Type != meta.Dir || meta.Live(v.Ino) == p.lastDirectory() {
+		if v.Type != meta.Dir || meta.LiveIno(v.Ino) == p.lastDirectory() {
 			continue
 		}
 		n, err := h.liveInode(v)
@@ -163,12 +163,12 @@ func (h *FileHistory) moveOf(ctx context.Context, n meta.Inode) (*MovedError, er
 	}
 
 	at, err := h.View.Path(n.Ino)
-	if err != nil || !within(h.Within, at) {
+	if err != nil || !isWithin(h.Within, at) {
 		return m, err
 	}
-	way, err := h.wayTo(n.FirstDir(), nil)
+	way, err := h.ancestorsOf(n.FirstDir(), nil)
 	for _, dir := range way {
-		if ok, err := h.may(dir, acl.MayRead|acl.MaySearch); !ok {
+		if ok, err := h.hasRights(dir, acl.MayRead|acl.MaySearch); !ok {
 			return m, err
 		}
 	}
@@ -192,7 +192,7 @@ func (pl *restorePlanner) noteMove(ctx context.Context, p pathHistory) (away boo
 	away = vacant && (n.Nlink > 0 || !late)
 	withParent := pl.moved[n.Parent]
 	pl.moved[n.Ino] = true
-	asked := vacant && within(p.path, pl.Path)
+	asked := vacant && isWithin(p.path, pl.Path)
 	if withParent || (!late && !asked) {
 		return away, nil
 	}

@@ -19,7 +19,7 @@ func (s *school) move(from, to string) {
 // plans compares a plan with a text that has PATH for an entry of the trash, PATH@N for a snapshot, and PATH:CAUSE.
 func (s *school) plans(uid uint32, ask RestoreRequest, want string) *RestorePlan {
 	s.t.Helper()
-	plan, err := s.as(uid).Plan(s.t.Context(), ask)
+	plan, err := s.as(uid).PlanRestore(s.t.Context(), ask)
 	s.must(err)
 	var got []string
 	for _, step := range plan.Steps {

@@ -54,7 +54,7 @@ func (p *RestorePlan) Shortfalls() []SkippedPath {
 	list := slices.Clone(p.Skips)
 	for _, s := range p.Steps {
 		if s.doubtful {
-			list = append(list, skipFor(s.Path, otherTime(s.From.when())))
+			list = append(list, skipFor(s.Path, otherTimeError(s.From.when())))
 		}
 	}
 	return list
@@ -100,7 +100,7 @@ type targetDir struct {
 func (p *RestorePlan) Digest() string {
 	sum := sha256.New()
 	for _, s := range p.Steps {
-		fmt.Fprintf(sum, "%q %v %d %d\n", s.Path, saveOf(s.From), s.Over.Ino, s.Over.DataGen)
+		fmt.Fprintf(sum, "%q %v %d %d\n", s.Path, saveIDOf(s.From), s.Over.Ino, s.Over.DataGen)
 	}
 	return fmt.Sprintf("%x", sum.Sum(nil)[:8])
 }
@@ -117,12 +117,12 @@ type restorePlanner struct {
 	madeUp   int // names that only snapshots have; see noteDropped
 }
 
-// Plan plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
-func (h *FileHistory) Plan(ctx context.Context, ask RestoreRequest) (*RestorePlan, error) {
+// PlanRestore plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
+func (h *FileHistory) PlanRestore(ctx context.Context, ask RestoreRequest) (*RestorePlan, error) {
 	pl := &restorePlanner{FileHistory: h, RestoreRequest: ask, dirs: map[string]*targetDir{},
 		moved: map[meta.Ino]bool{}}
 	if ask.Newest {
-		return &pl.plan, pl.newest(ctx)
+		return &pl.plan, pl.planFromNewest(ctx)
 	}
 
 	if ask.ID != "" {
@@ -130,17 +130,17 @@ func (h *FileHistory) Plan(ctx context.Context, ask RestoreRequest) (*RestorePla
 		if err != nil {
 			return nil, err
 		}
-		return &pl.plan, pl.single(ctx, p, v)
+		return &pl.plan, pl.planSingleFile(ctx, p, v)
 	}
 
-	h.Snapshots = nearest(h.Snapshots, ask.At, byCoverage)
-	p, err := h.load(ctx, ask.Path, ask.At)
+	h.Snapshots = nearestSnapshots(h.Snapshots, ask.At, byCoverage)
+	p, err := h.loadTrash(ctx, ask.Path, ask.At)
 	if err != nil {
 		return nil, err
 	}
 
 	if p.isFolder() {
-		return &pl.plan, pl.top(ctx, p)
+		return &pl.plan, pl.planTopFolder(ctx, p)
 	}
 	if ask.OnlyMissing {
 		return nil, fault.New("restore", fault.NotDir, "%q", p.path)
@@ -154,14 +154,14 @@ func (h *FileHistory) Plan(ctx context.Context, ask RestoreRequest) (*RestorePla
 		return &pl.plan, pl.skip(p.path, err)
 	}
 	if v.Ino == 0 {
-		return &pl.plan, pl.absent(ctx, p)
+		return &pl.plan, pl.explainAbsence(ctx, p)
 	}
-	return &pl.plan, pl.single(ctx, p, v)
+	return &pl.plan, pl.planSingleFile(ctx, p, v)
 }
 
-// absent explains why nothing is known of a path at the time of the restore.
-func (pl *restorePlanner) absent(ctx context.Context, p pathHistory) error {
-	dir, err := pl.placeOf(path.Dir(p.path))
+// explainAbsence explains why nothing is known of a path at the time of the restore.
+func (pl *restorePlanner) explainAbsence(ctx context.Context, p pathHistory) error {
+	dir, err := pl.historyOf(path.Dir(p.path))
 	if err != nil {
 		return err
 	}
@@ -181,9 +181,9 @@ func (pl *restorePlanner) skip(path string, err error) error {
 	return nil
 }
 
-// single plans a file that the user has named.
-func (pl *restorePlanner) single(ctx context.Context, p pathHistory, v Version) error {
-	to, err := pl.target(p)
+// planSingleFile plans a file that the user has named.
+func (pl *restorePlanner) planSingleFile(ctx context.Context, p pathHistory, v Version) error {
+	to, err := pl.resolveTarget(p)
 	if err != nil {
 		return err
 	}
@@ -199,11 +199,11 @@ func (pl *restorePlanner) single(ctx context.Context, p pathHistory, v Version) 
 	if err := pl.checkNoJournal(ctx, to, v); err != nil {
 		return err
 	}
-	if stays, err := pl.stays(ctx, p, v); stays || err != nil {
+	if stays, err := pl.staysUnchanged(ctx, p, v); stays || err != nil {
 		return err
 	}
 
-	err = pl.step(ctx, p, v)
+	err = pl.addStep(ctx, p, v)
 	if err == nil && pl.To != "" {
 		return pl.copyJournal(ctx, p, v)
 	}
@@ -213,15 +213,15 @@ func (pl *restorePlanner) single(ctx context.Context, p pathHistory, v Version) 
 	return pl.skip(p.path, err)
 }
 
-// target checks and completes To, and returns the place that gets the version of p.
-func (pl *restorePlanner) target(p pathHistory) (pathHistory, error) {
+// resolveTarget checks and completes To, and returns the place that gets the version of p.
+func (pl *restorePlanner) resolveTarget(p pathHistory) (pathHistory, error) {
 	if pl.To == "" {
 		return p, nil
 	}
-	to, err := pl.placeOf(pl.To)
+	to, err := pl.historyOf(pl.To)
 	if err == nil && to.now.Type == meta.Dir && !pl.plan.Folder {
 		pl.To = path.Join(pl.To, path.Base(p.path))
-		to, err = pl.placeOf(pl.To)
+		to, err = pl.historyOf(pl.To)
 	}
 	if err != nil {
 		return to, err
@@ -229,7 +229,7 @@ func (pl *restorePlanner) target(p pathHistory) (pathHistory, error) {
 	if to.now.Ino != 0 {
 		return to, fault.Advise(fault.New("restore", fault.Exist, "%q", pl.To), "give --to a new path")
 	}
-	dir, err := pl.placeOf(path.Dir(pl.To))
+	dir, err := pl.historyOf(path.Dir(pl.To))
 	if err == nil && dir.now.Type != meta.Dir {
 		err = fault.Advise(fault.New("restore", fault.NotExist, "there is no directory %q", dir.path),
 			"create it first")
@@ -237,12 +237,12 @@ func (pl *restorePlanner) target(p pathHistory) (pathHistory, error) {
 	return to, err
 }
 
-// stays counts a file that has the contents of v already.
-func (pl *restorePlanner) stays(ctx context.Context, p pathHistory, v Version) (bool, error) {
+// staysUnchanged counts a file that has the contents of v already.
+func (pl *restorePlanner) staysUnchanged(ctx context.Context, p pathHistory, v Version) (bool, error) {
 	if pl.To != "" {
 		return false, nil
 	}
-	same, err := pl.same(p.now, v)
+	same, err := pl.sameContents(p.now, v)
 	if same && v.Entry != nil { // the answer would confirm a guess of the contents
 		same, err = pl.mayRead(ctx, p, v)
 	}
@@ -252,21 +252,21 @@ func (pl *restorePlanner) stays(ctx context.Context, p pathHistory, v Version) (
 
 	doubtful, err := pl.mayDiffer(p, v)
 	if doubtful {
-		return true, pl.skip(p.path, otherTime(v.when()))
+		return true, pl.skip(p.path, otherTimeError(v.when()))
 	}
 	pl.plan.Unchanged++
 	return true, err
 }
 
-// top plans a folder that the user has named.
-func (pl *restorePlanner) top(ctx context.Context, p pathHistory) (err error) {
+// planTopFolder plans a folder that the user has named.
+func (pl *restorePlanner) planTopFolder(ctx context.Context, p pathHistory) (err error) {
 	pl.plan.Folder = true
 	pl.excluded, err = pl.excludedAt(pl.At)
 	if err != nil {
 		return err
 	}
 
-	if _, err := pl.target(p); err != nil {
+	if _, err := pl.resolveTarget(p); err != nil {
 		return err
 	}
 	if err := pl.checkInNoUnit(p); err != nil {
@@ -274,19 +274,21 @@ func (pl *restorePlanner) top(ctx context.Context, p pathHistory) (err error) {
 	}
 
 	pl.losses = map[meta.Ino][]meta.DroppedNames{}
-	err = pl.View.EachLoss(func(dir meta.Ino, l meta.DroppedNames) { pl.losses[dir] = append(pl.losses[dir], l) })
+	err = pl.View.EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
+		pl.losses[dir] = append(pl.losses[dir], l)
+	})
 	if err != nil {
 		return err
 	}
 
-	if err := pl.folder(ctx, p); err != nil || p.now.Ino != 0 || pl.plan.size() > 0 {
+	if err := pl.planFolder(ctx, p); err != nil || p.now.Ino != 0 || pl.plan.size() > 0 {
 		return err
 	}
-	return pl.absent(ctx, p)
+	return pl.explainAbsence(ctx, p)
 }
 
-// folder plans the files below a directory.
-func (pl *restorePlanner) folder(ctx context.Context, dir pathHistory) error {
+// planFolder plans the files below a directory.
+func (pl *restorePlanner) planFolder(ctx context.Context, dir pathHistory) error {
 	if away, err := pl.noteMove(ctx, dir); err != nil || away {
 		return err
 	}
@@ -301,9 +303,9 @@ func (pl *restorePlanner) folder(ctx context.Context, dir pathHistory) error {
 
 	madeUp := pl.madeUp
 	if dir.now.Ino == 0 {
-		err = pl.missingFolder(ctx, dir, names, unit)
+		err = pl.planMissingFolder(ctx, dir, names, unit)
 	} else {
-		err = pl.presentFolder(ctx, dir, names, unit)
+		err = pl.planPresentFolder(ctx, dir, names, unit)
 	}
 	if err != nil || unit != "" {
 		return err
@@ -311,11 +313,13 @@ func (pl *restorePlanner) folder(ctx context.Context, dir pathHistory) error {
 	return pl.noteDropped(dir, madeUp)
 }
 
-// presentFolder names a database or a repository only if that has changed.
-func (pl *restorePlanner) presentFolder(ctx context.Context, dir pathHistory, names []string, unit SkipCause) error {
+// planPresentFolder names a database or a repository only if that has changed.
+func (pl *restorePlanner) planPresentFolder(
+	ctx context.Context, dir pathHistory, names []string, unit SkipCause,
+) error {
 	before := pl.plan
 	for _, name := range names {
-		if err := pl.skip(path.Join(dir.path, name), pl.name(ctx, dir, name)); err != nil {
+		if err := pl.skip(path.Join(dir.path, name), pl.planName(ctx, dir, name)); err != nil {
 			return err
 		}
 		if unit != "" && pl.plan.size() > before.size() {
@@ -343,12 +347,12 @@ func (pl *restorePlanner) namesIn(dir pathHistory) ([]string, error) {
 		names = append(names, more...)
 	}
 	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), trash.Internal), nil
+	return slices.DeleteFunc(slices.Compact(names), trash.IsInternalName), nil
 }
 
 // listNames returns the names of a directory in the tree or in a snapshot, if the user may list it.
 func (h *FileHistory) listNames(dir Version, at string) (names []string, _ error) {
-	err := h.need(dir.Inode, acl.MayRead|acl.MaySearch, at)
+	err := h.requireRights(dir.Inode, acl.MayRead|acl.MaySearch, at)
 	for after, more := meta.DirCursor(0), true; more && err == nil; {
 		var list []meta.Dentry
 		list, err = h.View.ListBare(dir.Ino, after, page)
@@ -379,8 +383,8 @@ func checkSize(files int, p pathHistory) error {
 	return nil
 }
 
-// name plans one name of a folder. It may have been a file at one time, and a directory at another.
-func (pl *restorePlanner) name(ctx context.Context, dir pathHistory, name string) error {
+// planName plans one name of a folder. It may have been a file at one time, and a directory at another.
+func (pl *restorePlanner) planName(ctx context.Context, dir pathHistory, name string) error {
 	if err := pl.checkLimits(ctx, dir); err != nil {
 		return err
 	}
@@ -388,7 +392,7 @@ func (pl *restorePlanner) name(ctx context.Context, dir pathHistory, name string
 	if err != nil {
 		return err
 	}
-	isExcluded := func(v Version) bool { return slices.Contains(pl.excluded, meta.Live(v.Ino)) }
+	isExcluded := func(v Version) bool { return slices.Contains(pl.excluded, meta.LiveIno(v.Ino)) }
 	if !pl.Newest && slices.ContainsFunc(p.all(), isExcluded) {
 		pl.plan.LeftOut = append(pl.plan.LeftOut, p.path)
 		return nil
@@ -398,20 +402,20 @@ func (pl *restorePlanner) name(ctx context.Context, dir pathHistory, name string
 	}
 
 	if p.had(meta.Dir) {
-		if err := pl.folder(ctx, p); err != nil {
+		if err := pl.planFolder(ctx, p); err != nil {
 			return err
 		}
 	}
-	return pl.file(ctx, dir, p)
+	return pl.planFile(ctx, dir, p)
 }
 
-// file plans a file of a folder.
-func (pl *restorePlanner) file(ctx context.Context, dir, p pathHistory) error {
+// planFile plans a file of a folder.
+func (pl *restorePlanner) planFile(ctx context.Context, dir, p pathHistory) error {
 	if pl.OnlyMissing && p.now.Ino != 0 {
 		return pl.checkNotTaken(ctx, p)
 	}
 
-	v, err := pl.version(ctx, p)
+	v, err := pl.versionToRestore(ctx, p)
 	switch {
 	case v.Type == meta.Dir:
 		return nil
@@ -428,7 +432,7 @@ func (pl *restorePlanner) file(ctx context.Context, dir, p pathHistory) error {
 		return nil
 	}
 
-	if stays, err := pl.stays(ctx, p, v); stays || err != nil {
+	if stays, err := pl.staysUnchanged(ctx, p, v); stays || err != nil {
 		return err
 	}
 	if p.now.Ino == 0 && v.Entry != nil && v.Entry.Origin.Temporary() {
@@ -444,7 +448,7 @@ func (pl *restorePlanner) file(ctx context.Context, dir, p pathHistory) error {
 	if pl.To == "" && p.mayBeNewerThan(pl.At, v) {
 		return NoVersion
 	}
-	return pl.step(ctx, p, v)
+	return pl.addStep(ctx, p, v)
 }
 
 // checkNotTaken returns Taken if p was removed after the time of the plan, and has other contents now.
@@ -457,7 +461,7 @@ func (pl *restorePlanner) checkNotTaken(ctx context.Context, p pathHistory) erro
 		if v.Type == meta.Dir && p.now.Type == meta.Dir { // the new one gets its files
 			return nil
 		}
-		if stays, err := pl.stays(ctx, p, v); stays || err != nil {
+		if stays, err := pl.staysUnchanged(ctx, p, v); stays || err != nil {
 			return err
 		}
 		return Taken
@@ -465,8 +469,8 @@ func (pl *restorePlanner) checkNotTaken(ctx context.Context, p pathHistory) erro
 	return nil
 }
 
-// step plans to restore a version of p, or returns the cause against it.
-func (pl *restorePlanner) step(ctx context.Context, p pathHistory, v Version) error {
+// addStep plans to restore a version of p, or returns the cause against it.
+func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version) error {
 	s := &RestoreStep{Path: p.path, From: v, Over: p.now.Inode}
 	isCopy := pl.To != ""
 	if isCopy {
@@ -479,9 +483,9 @@ func (pl *restorePlanner) step(ctx context.Context, p pathHistory, v Version) er
 	case err != nil:
 		return err
 	case !readable:
-		return denied(p.path)
+		return deniedError(p.path)
 	case s.Over.Ino == 0 && v.Type == meta.Dir && pl.plan.Folder:
-		return pl.directoryStep(p, s)
+		return pl.planDirectory(p, s)
 	case s.Over.Ino == 0 && v.Type == meta.Symlink:
 	case v.Type != meta.File || (s.Over.Ino != 0 && s.Over.Type != meta.File):
 		return OtherType
@@ -489,11 +493,11 @@ func (pl *restorePlanner) step(ctx context.Context, p pathHistory, v Version) er
 		return HardLinks
 	}
 
-	way, err := pl.wayTo(v.dir, v.Snapshot)
+	way, err := pl.ancestorsOf(v.dir, v.Snapshot)
 	if err != nil {
 		return err
 	}
-	s.in, err = pl.directory(path.Dir(s.Path), way)
+	s.in, err = pl.targetDirAt(path.Dir(s.Path), way)
 	if err != nil {
 		return err
 	}
@@ -504,9 +508,9 @@ func (pl *restorePlanner) step(ctx context.Context, p pathHistory, v Version) er
 
 	if s.Over.Ino != 0 {
 		s.movedHere = pl.ID == "" && p.movedHereAfter(pl.At)
-		s.attributes, err = pl.forReplacement(p.now, v, s.in.existing)
+		s.attributes, err = pl.replacementAttrs(p.now, v, s.in.existing)
 	} else {
-		s.attributes, err = pl.forNew(v.Inode, s.in.existing, isCopy)
+		s.attributes, err = pl.newInodeAttrs(v.Inode, s.in.existing, isCopy)
 	}
 	if err != nil {
 		return err
@@ -515,7 +519,7 @@ func (pl *restorePlanner) step(ctx context.Context, p pathHistory, v Version) er
 		s.attributes.layout = s.in.attributes.layout
 	}
 
-	if err := pl.addNoReaders(ctx, p, s); err != nil {
+	if err := pl.narrowRights(ctx, p, s); err != nil {
 		return err
 	}
 	s.doubtful, err = pl.mayDiffer(p, v)
@@ -534,26 +538,26 @@ func (pl *restorePlanner) copyOf(at string) string {
 	return pl.To + strings.TrimPrefix(at, strings.TrimSuffix(pl.Path, "/"))
 }
 
-// directory returns the directory at a path if the user may create names in it. If it is missing, it is modelled on
+// targetDirAt returns the directory at a path if the user may create names in it. If it is missing, it is modelled on
 // the first of the given ones, and its parent on the second.
-func (pl *restorePlanner) directory(at string, models []meta.Inode) (*targetDir, error) {
+func (pl *restorePlanner) targetDirAt(at string, models []meta.Inode) (*targetDir, error) {
 	if d := pl.dirs[at]; d != nil {
 		return d, nil
 	}
 
-	p, err := pl.placeOf(at)
+	p, err := pl.historyOf(at)
 	d := &targetDir{existing: p.now.Inode, ino: p.now.Ino, name: path.Base(at)}
 	switch {
 	case err != nil:
 	case p.now.Type == meta.Dir:
-		err = pl.need(d.existing, acl.MayWrite|acl.MaySearch, at)
+		err = pl.requireRights(d.existing, acl.MayWrite|acl.MaySearch, at)
 	case p.now.Ino != 0 || len(models) == 0:
 		err = OtherType
 	default:
-		d.up, err = pl.directory(path.Dir(at), models[1:])
+		d.up, err = pl.targetDirAt(path.Dir(at), models[1:])
 		if err == nil {
 			d.existing = d.up.existing
-			d.attributes, err = pl.forNew(models[0], d.existing, pl.To != "")
+			d.attributes, err = pl.newInodeAttrs(models[0], d.existing, pl.To != "")
 		}
 	}
 

@@ -13,7 +13,7 @@ func (s *school) edit(at, text string) {
 	file := s.stat(at)
 	now := s.tick()
 	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
-		Extents: []extent.Extent{extent.InInode(1, text)}})
+		Extents: []extent.Extent{extent.NewInline(1, text)}})
 }
 
 func TestOnlyMissingFilesComeBack(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// addNoReaders takes rights from the file of a step, or returns Readers if that does not help.
-func (h *FileHistory) addNoReaders(ctx context.Context, p pathHistory, s *RestoreStep) error {
+// narrowRights takes rights from the file of a step, or returns Readers if that does not help.
+func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *RestoreStep) error {
 	dirs, err := h.accessOnWay(s.in.existing.Ino, nil)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (h *FileHistory) guardsOf(ctx context.Context, p pathHistory, v Version) ([
 }
 
 func (h *FileHistory) accessOnWay(dir meta.Ino, in *Snapshot) (list []acl.FilePerms, _ error) {
-	way, err := h.wayTo(dir, in)
+	way, err := h.ancestorsOf(dir, in)
 	for _, n := range way {
 		f, err := h.View.Access(n)
 		if err != nil {

@@ -30,11 +30,11 @@ func (s *school) chown(at string, uid uint32) {
 // pupilReads checks the rights of the pupil on a whole path.
 func (s *school) pupilReads(at string) bool {
 	h := s.as(pupil)
-	p, err := h.placeOf(at)
+	p, err := h.historyOf(at)
 	if err != nil || p.now.Ino == 0 {
 		return false
 	}
-	reads, err := h.may(p.now.Inode, acl.MayRead)
+	reads, err := h.hasRights(p.now.Inode, acl.MayRead)
 	s.must(err)
 	return reads
 }

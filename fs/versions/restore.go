@@ -47,7 +47,7 @@ type Restorer struct {
 
 // Review skips the files that are being written, and sets those aside that must not go to the trash.
 func (r *Restorer) Review(ctx context.Context, p *RestorePlan) error {
-	err := p.each(askedAtOnce, func(steps []*RestoreStep, failures []error) error {
+	err := p.forEachBatch(askedAtOnce, func(steps []*RestoreStep, failures []error) error {
 		return r.findWriters(ctx, steps, failures)
 	})
 	if err != nil {
@@ -111,9 +111,9 @@ func asideName(v *meta.FullView, s *RestoreStep) string {
 	}
 }
 
-// each calls fn for groups of steps, and turns the failed steps into skips. After an error, the plan has only the steps
-// that have succeeded.
-func (p *RestorePlan) each(size int, fn func(steps []*RestoreStep, failures []error) error) error {
+// forEachBatch calls fn for groups of steps, and turns the failed steps into skips. After an error, the plan has only
+// the steps that have succeeded.
+func (p *RestorePlan) forEachBatch(size int, fn func(steps []*RestoreStep, failures []error) error) error {
 	all := p.Steps
 	p.Steps = nil
 	for steps := range slices.Chunk(all, size) {
@@ -160,7 +160,7 @@ func (r *Restorer) Run(ctx context.Context, p *RestorePlan) error {
 	p.hideUnits()
 	defer r.finishUnits(ctx, p)
 	linked := map[meta.Ino]*RestoreStep{}
-	return p.each(atOnce, func(steps []*RestoreStep, failures []error) error {
+	return p.forEachBatch(atOnce, func(steps []*RestoreStep, failures []error) error {
 		if err := r.findWriters(ctx, steps, failures); err != nil {
 			return err
 		}
@@ -168,7 +168,7 @@ func (r *Restorer) Run(ctx context.Context, p *RestorePlan) error {
 		var running sync.WaitGroup
 		for i, s := range steps {
 			if failures[i] == nil {
-				failures[i] = r.create(ctx, s.in)
+				failures[i] = r.ensureDir(ctx, s.in)
 			}
 			switch {
 			case failures[i] != nil:
@@ -207,12 +207,12 @@ func (r *Restorer) apply(ctx context.Context, op meta.Op, inos ...meta.Ino) (met
 	}
 }
 
-// create makes a directory if it is missing.
-func (r *Restorer) create(ctx context.Context, d *targetDir) error {
+// ensureDir makes a directory if it is missing.
+func (r *Restorer) ensureDir(ctx context.Context, d *targetDir) error {
 	if d.ino != 0 {
 		return nil
 	}
-	if err := r.create(ctx, d.up); err != nil {
+	if err := r.ensureDir(ctx, d.up); err != nil {
 		return err
 	}
 	made, err := r.apply(ctx, meta.Create{Dir: d.up.ino, Name: d.name, Type: meta.Dir, Mode: 0o700,
@@ -267,7 +267,7 @@ func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a inodeAttri
 func (r *Restorer) restoreLinked(ctx context.Context, s *RestoreStep, done map[meta.Ino]*RestoreStep) error {
 	first := done[s.From.Ino]
 	if first != nil && first.in.existing.Ino == s.in.existing.Ino && first.attributes.Mode == s.attributes.Mode {
-		return r.name(ctx, s, first.made)
+		return r.linkDraft(ctx, s, first.made)
 	}
 	err := r.restore(ctx, s)
 	if err == nil {
@@ -297,26 +297,26 @@ func (r *Restorer) restore(ctx context.Context, s *RestoreStep) error {
 
 // restoreFile fills a file without a name, and then puts it in place.
 func (r *Restorer) restoreFile(ctx context.Context, s *RestoreStep) error {
-	if err := r.Undelegate(ctx, s.in.ino, meta.Live(s.From.Ino)); err != nil {
+	if err := r.Undelegate(ctx, s.in.ino, meta.LiveIno(s.From.Ino)); err != nil {
 		return err
 	}
 
 	a := s.attributes
 	file := meta.Create{Dir: s.in.ino, Mode: a.Mode, UID: a.UID, GID: a.GID, Time: r.Now()}
 	prepare := func(draft meta.Inode) error { return r.setAttributes(ctx, draft, a) }
-	return r.FS.Draft(ctx, s.From.Inode, file, prepare, func(draft meta.Inode) error {
+	return r.FS.CreateDraft(ctx, s.From.Inode, file, prepare, func(draft meta.Inode) error {
 		_, err := r.Apply(ctx, meta.SetAttr{Ino: draft.Ino, Mask: meta.SetMtime, Mtime: s.From.Mtime, Time: r.Now()})
 		if err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namingWithin)
 		defer cancel()
-		return r.name(ctx, s, draft.Ino)
+		return r.linkDraft(ctx, s, draft.Ino)
 	})
 }
 
-// name gives the draft its path. The path always has one of the two files.
-func (r *Restorer) name(ctx context.Context, s *RestoreStep, draft meta.Ino) (err error) {
+// linkDraft gives the draft its path. The path always has one of the two files.
+func (r *Restorer) linkDraft(ctx context.Context, s *RestoreStep, draft meta.Ino) (err error) {
 	if s.Over.Ino == 0 {
 		e := s.entry()
 		_, err = r.apply(ctx, meta.Link{Ino: draft, Dir: e.Dir, Name: e.Name, Time: r.Now()}, e.Dir)

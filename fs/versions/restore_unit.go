@@ -39,11 +39,11 @@ func (r *Restorer) finishUnits(ctx context.Context, p *RestorePlan) {
 	for _, unit := range p.units {
 		err := errPartOfUnit
 		if slices.ContainsFunc(unit, undone) {
-			r.discard(ctx, unit)
-		} else if err = r.reveal(ctx, unit); err == nil {
+			r.discardUnit(ctx, unit)
+		} else if err = r.revealUnit(ctx, unit); err == nil {
 			continue
 		} else if errors.Is(err, fault.Exist) {
-			r.discard(ctx, unit)
+			r.discardUnit(ctx, unit)
 		}
 		p.Skips = append(p.Skips, skipFor(unit[0].Path, err))
 		for _, s := range unit {
@@ -53,8 +53,8 @@ func (r *Restorer) finishUnits(ctx context.Context, p *RestorePlan) {
 	p.Steps = slices.DeleteFunc(p.Steps, undone)
 }
 
-// reveal names a database after its journals.
-func (r *Restorer) reveal(ctx context.Context, unit []*RestoreStep) error {
+// revealUnit names a database after its journals.
+func (r *Restorer) revealUnit(ctx context.Context, unit []*RestoreStep) error {
 	ctx, cancel := context.WithTimeout(ctx, namingWithin)
 	defer cancel()
 	tops := slices.DeleteFunc(slices.Clone(unit), func(s *RestoreStep) bool { return s.hidden == "" })
@@ -96,9 +96,9 @@ func (r *Restorer) checkNameFree(ctx context.Context, s *RestoreStep) error {
 	return err
 }
 
-// discard removes the copies that were made for a unit. It goes on after an error, because SQLite may have removed or
-// replaced a journal that had its name already.
-func (r *Restorer) discard(ctx context.Context, unit []*RestoreStep) {
+// discardUnit removes the copies that were made for a unit. It goes on after an error, because SQLite may have removed
+// or replaced a journal that had its name already.
+func (r *Restorer) discardUnit(ctx context.Context, unit []*RestoreStep) {
 	ctx, cancel := context.WithTimeout(ctx, namingWithin)
 	defer cancel()
 	for _, s := range slices.Backward(unit) {

@@ -15,8 +15,8 @@ import (
 
 const setIDs = 0o6000
 
-// may reports whether the user has all rights of want.
-func (h *FileHistory) may(n meta.Inode, want uint32) (bool, error) {
+// hasRights reports whether the user has all rights of want.
+func (h *FileHistory) hasRights(n meta.Inode, want uint32) (bool, error) {
 	if h.Who.UID == 0 {
 		return true, nil
 	}
@@ -24,16 +24,16 @@ func (h *FileHistory) may(n meta.Inode, want uint32) (bool, error) {
 	return err == nil && f.May(h.Who, want), err
 }
 
-// need is may with fault.Permission as the answer.
-func (h *FileHistory) need(n meta.Inode, want uint32, path string) error {
-	ok, err := h.may(n, want)
+// requireRights is may with fault.Permission as the answer.
+func (h *FileHistory) requireRights(n meta.Inode, want uint32, path string) error {
+	ok, err := h.hasRights(n, want)
 	if err == nil && !ok {
-		return denied(path)
+		return deniedError(path)
 	}
 	return err
 }
 
-func denied(path string) error {
+func deniedError(path string) error {
 	return fault.Advise(fault.New("versions", fault.Permission, "%q", path), "ask its owner, or an admin")
 }
 
@@ -42,19 +42,19 @@ func (h *FileHistory) owns(uid uint32) bool { return h.Who.UID == 0 || h.Who.UID
 // mayRead reports whether the user may read a version of p. The mount shows snapshots with their own modes alone.
 func (h *FileHistory) mayRead(ctx context.Context, p pathHistory, v Version) (bool, error) {
 	if v.Entry == nil {
-		return h.may(v.Inode, acl.MayRead)
+		return h.hasRights(v.Inode, acl.MayRead)
 	}
 	ok, err := h.bin.MayRead(ctx, *v.Entry)
 	if !ok || p.now.Ino == 0 {
 		return ok, err
 	}
-	return h.may(p.now.Inode, acl.MayRead) // the trash does not know the documents of all backups
+	return h.hasRights(p.now.Inode, acl.MayRead) // the trash does not know the documents of all backups
 }
 
 // chooseReadable is choose. For an entry of the trash that is closed to the user, it returns the same contents in a
 // snapshot, if the user may read them there.
 func (h *FileHistory) chooseReadable(ctx context.Context, p pathHistory, at meta.Time) (Version, error) {
-	v, err := h.choose(p, at)
+	v, err := h.chooseVersion(p, at)
 	if err != nil || v.Entry == nil || v.Type != meta.File {
 		return v, err
 	}
@@ -62,7 +62,7 @@ func (h *FileHistory) chooseReadable(ctx context.Context, p pathHistory, at meta
 		return v, err
 	}
 	for _, twin := range p.snapshots {
-		if twin.Type != meta.File || saveOf(twin) != saveOf(v) {
+		if twin.Type != meta.File || saveIDOf(twin) != saveIDOf(v) {
 			continue
 		}
 		if ok, err := h.mayRead(ctx, p, twin); err != nil || ok {
@@ -102,11 +102,11 @@ func (h *FileHistory) attributesOf(n meta.Inode, present bool) (a inodeAttribute
 	return a, err
 }
 
-// forReplacement returns the attributes of the file that replaces a present one. It keeps its owner also if that is
+// replacementAttrs returns the attributes of the file that replaces a present one. It keeps its owner also if that is
 // another user, provided that this user could both write to it and rename it.
-func (h *FileHistory) forReplacement(now, v Version, dir meta.Inode) (a inodeAttributes, err error) {
+func (h *FileHistory) replacementAttrs(now, v Version, dir meta.Inode) (a inodeAttributes, err error) {
 	if !h.owns(now.UID) {
-		ok, err := h.may(now.Inode, acl.MayRead|acl.MayWrite)
+		ok, err := h.hasRights(now.Inode, acl.MayRead|acl.MayWrite)
 		if !ok || (dir.Mode&acl.Sticky != 0 && !h.owns(dir.UID)) {
 			return a, cmp.Or[error](err, Owner)
 		}
@@ -118,9 +118,9 @@ func (h *FileHistory) forReplacement(now, v Version, dir meta.Inode) (a inodeAtt
 	return a, err
 }
 
-// forNew returns the attributes of a new file or directory below dir that is modelled on an earlier one. An ordinary
-// user's copy at another path belongs to that user.
-func (h *FileHistory) forNew(was, dir meta.Inode, isCopy bool) (inodeAttributes, error) {
+// newInodeAttrs returns the attributes of a new file or directory below dir that is modelled on an earlier one. An
+// ordinary user's copy at another path belongs to that user.
+func (h *FileHistory) newInodeAttrs(was, dir meta.Inode, isCopy bool) (inodeAttributes, error) {
 	a, err := h.attributesOf(was, false)
 	if isCopy || was.Type != meta.Dir {
 		a.layout = dir.Layout
@@ -147,8 +147,8 @@ func (h *FileHistory) forNew(was, dir meta.Inode, isCopy bool) (inodeAttributes,
 	return a, err
 }
 
-// wayTo returns a directory and those above it, also across the top of a snapshot.
-func (h *FileHistory) wayTo(dir meta.Ino, in *Snapshot) (way []meta.Inode, _ error) {
+// ancestorsOf returns a directory and those above it, also across the top of a snapshot.
+func (h *FileHistory) ancestorsOf(dir meta.Ino, in *Snapshot) (way []meta.Inode, _ error) {
 	for dir != 0 {
 		n, err := h.View.Stat(dir)
 		if errors.Is(err, fault.NotExist) { // the directory of the snapshot is gone
@@ -159,10 +159,10 @@ func (h *FileHistory) wayTo(dir meta.Ino, in *Snapshot) (way []meta.Inode, _ err
 		}
 		way = append(way, n)
 		switch {
-		case meta.Live(dir) == meta.Root:
+		case meta.LiveIno(dir) == meta.Root:
 			return way, nil
 		case in != nil && dir == in.Root():
-			above, err := h.wayTo(in.Dir, nil)
+			above, err := h.ancestorsOf(in.Dir, nil)
 			return append(way, above[min(1, len(above)):]...), err
 		}
 		dir = n.Parent

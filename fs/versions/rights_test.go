@@ -73,7 +73,7 @@ func (s *school) as(uid uint32) *FileHistory {
 }
 
 func (s *school) stat(at string) meta.Inode {
-	p, err := s.as(0).placeOf(at)
+	p, err := s.as(0).historyOf(at)
 	s.must(err)
 	return p.now.Inode
 }
@@ -92,7 +92,7 @@ func (s *school) save(at, text string) {
 	file := s.stat(at)
 	size := int64(len(text))
 	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: size, Mtime: s.now, Time: s.now,
-		Extents: []extent.Extent{extent.InInode(1, text)}})
+		Extents: []extent.Extent{extent.NewInline(1, text)}})
 }
 
 func (s *school) chmod(at string, mode uint32) {
@@ -129,7 +129,7 @@ func (s *school) gets(uid uint32, file string, at meta.Time, want bool) {
 	check("Find", err == nil, err)
 	for _, ask := range []RestoreRequest{{Path: file, ID: id}, {Path: file, At: at}, {Path: path.Dir(file), At: at}} {
 		ask.To = "/out/copy"
-		plan, err := s.as(uid).Plan(ctx, ask)
+		plan, err := s.as(uid).PlanRestore(ctx, ask)
 		check(ask, err == nil && len(plan.Steps) > 0, err)
 	}
 }
@@ -190,7 +190,7 @@ func TestAPlanTellsNothingAboutClosedContents(t *testing.T) {
 	s.remove("/pages")
 	h := s.as(pupil)
 	h.Read = func(context.Context, meta.Inode, int64, int64) ([]byte, error) { return []byte(sqliteMagic), nil }
-	plan, err := h.Plan(t.Context(), RestoreRequest{Path: "/", At: then})
+	plan, err := h.PlanRestore(t.Context(), RestoreRequest{Path: "/", At: then})
 	s.must(err)
 	if len(plan.Skips) != 2 || plan.Skips[0].Cause != Denied || plan.Skips[1].Cause != Denied {
 		t.Errorf("want two denied files: %+v", plan)

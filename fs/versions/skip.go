@@ -53,8 +53,8 @@ var reasons = map[SkipCause]string{
 
 func (c SkipCause) Error() string { return reasons[c] }
 
-// otherTime returns OtherTime with the state that a file or a unit gets instead.
-func otherTime(when string) error { return fmt.Errorf("%w: it is as it was %s", OtherTime, when) }
+// otherTimeError returns OtherTime with the state that a file or a unit gets instead.
+func otherTimeError(when string) error { return fmt.Errorf("%w: it is as it was %s", OtherTime, when) }
 
 func (s *Snapshot) when() string { return fmt.Sprintf("in the snapshot %q", s.Name) }
 

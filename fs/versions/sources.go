@@ -44,9 +44,9 @@ type ChangeSeries struct {
 
 // Sources looks for a path in the tree, the trash and the snapshots. Errors: fault.Permission.
 func (h *FileHistory) Sources(ctx context.Context, at string) (s RestoreSources, _ error) {
-	p, err := h.placeOf(at)
+	p, err := h.historyOf(at)
 	if err == nil && p.now.Ino == 0 {
-		p, err = h.load(ctx, at, math.MinInt64)
+		p, err = h.loadTrash(ctx, at, math.MinInt64)
 	}
 	if err != nil {
 		return s, err
@@ -55,7 +55,7 @@ func (h *FileHistory) Sources(ctx context.Context, at string) (s RestoreSources,
 	s.Present = p.now.Inode
 	s.InSnapshot = p.newestInSnapshot()
 	if v := s.InSnapshot; v.Type == meta.Dir {
-		below, there, err := h.View.PathIn(v.Snapshot.Snapshot, meta.Live(v.Ino))
+		below, there, err := h.View.PathIn(v.Snapshot.Snapshot, meta.LiveIno(v.Ino))
 		if err != nil {
 			return s, err
 		}
@@ -96,7 +96,7 @@ func (s RestoreSources) Last() Version {
 	if s.InTrash.Ino == 0 || s.InSnapshot.Ino == 0 {
 		return cmp.Or(s.InTrash, s.InSnapshot)
 	}
-	if meta.Live(s.InSnapshot.Ino) != s.InTrash.Ino && s.InSnapshot.lastSeen() > s.InTrash.lastSeen() {
+	if meta.LiveIno(s.InSnapshot.Ino) != s.InTrash.Ino && s.InSnapshot.lastSeen() > s.InTrash.lastSeen() {
 		return s.InSnapshot
 	}
 	return s.InTrash
@@ -123,7 +123,7 @@ func (h *FileHistory) moveFrom(ctx context.Context, at string, last Version) (_ 
 	case last.Type == meta.Dir || last.Nlink == 1:
 		n, err = h.liveInode(last)
 	}
-	if err != nil || n.Orphan() {
+	if err != nil || n.IsOrphan() {
 		return nil, err
 	}
 	m, err := h.moveOf(ctx, n)
@@ -143,7 +143,7 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeSer
 	var all []ChangeSeries
 	latest := map[bool]int{} // the index of the last removal, and of the last save
 	err = bin.Each(ctx, dir, func(it trash.PathEntry) error {
-		if it.Origin.Temporary() || trash.Internal(it.Name) {
+		if it.Origin.Temporary() || trash.IsInternalName(it.Name) {
 			return nil
 		}
 		if it.SavedAs != "" {

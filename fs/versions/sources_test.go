@@ -30,7 +30,7 @@ func TestTheListOffersTheBeginningOfASlowRun(t *testing.T) {
 			found, err := s.as(teacher).Sources(t.Context(), "/p")
 			s.must(err)
 			undoesTheRun := func(c ChangeSeries) bool {
-				plan, err := s.as(teacher).Plan(t.Context(), RestoreRequest{Path: "/p", At: c.Began - 1})
+				plan, err := s.as(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p", At: c.Began - 1})
 				s.must(err)
 				return len(plan.Steps) == files && plan.Unchanged == 1
 			}

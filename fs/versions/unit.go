@@ -30,9 +30,9 @@ type unitMember struct {
 	Version
 }
 
-// whole plans a missing unit from the best state that the user can restore. tops is its directory, or its files with
+// planUnit plans a missing unit from the best state that the user can restore. tops is its directory, or its files with
 // the database first.
-func (pl *restorePlanner) whole(ctx context.Context, cause SkipCause, tops ...pathHistory) error {
+func (pl *restorePlanner) planUnit(ctx context.Context, cause SkipCause, tops ...pathHistory) error {
 	states, err := pl.statesOf(tops)
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (pl *restorePlanner) whole(ctx context.Context, cause SkipCause, tops ...pa
 		}
 		switch {
 		case err == nil && !state.exact:
-			return otherTime(state.when)
+			return otherTimeError(state.when)
 		case err == nil || endsPlan(err):
 			return err
 		}
@@ -66,7 +66,7 @@ func (pl *restorePlanner) planState(ctx context.Context, state unitState) error 
 		if m.Type != meta.File && m.Type != meta.Dir && m.Type != meta.Symlink { // a server's socket has no data
 			continue
 		}
-		if err := cmp.Or(pl.checkLimits(ctx, m.pathHistory), pl.step(ctx, m.pathHistory, m.Version)); err != nil {
+		if err := cmp.Or(pl.checkLimits(ctx, m.pathHistory), pl.addStep(ctx, m.pathHistory, m.Version)); err != nil {
 			return err
 		}
 		counted := m.Type == meta.Dir && m.path == top.path
@@ -150,7 +150,7 @@ func (pl *restorePlanner) addTree(state *unitState, top unitMember) error {
 
 	names, err := pl.listNames(top.Version, top.path)
 	slices.Sort(names)
-	for _, name := range slices.DeleteFunc(names, trash.Internal) {
+	for _, name := range slices.DeleteFunc(names, trash.IsInternalName) {
 		p, err := pl.child(top.pathHistory, name)
 		if err != nil {
 			return err
@@ -198,7 +198,7 @@ func (u *trashedUnit) read(tops []pathHistory) error {
 // addName adds the entries that a name has in one directory.
 func (u *trashedUnit) addName(p pathHistory, dir meta.Ino) error {
 	entries := slices.DeleteFunc(slices.Clone(p.kept), func(v Version) bool {
-		return v.dir != dir || v.Entry.Path != p.path || trash.Internal(v.Entry.Name) ||
+		return v.dir != dir || v.Entry.Path != p.path || trash.IsInternalName(v.Entry.Name) ||
 			(v.Type != meta.Dir && v.Entry.Origin.Temporary())
 	})
 	for i, v := range entries {
@@ -217,7 +217,7 @@ func (u *trashedUnit) add(m unitMember) error {
 		return err
 	}
 
-	listable, err := u.may(m.Inode, acl.MayRead|acl.MaySearch)
+	listable, err := u.hasRights(m.Inode, acl.MayRead|acl.MaySearch)
 	if err != nil {
 		return err
 	}
@@ -288,7 +288,7 @@ func (pl *restorePlanner) databaseAt(
 	if err != nil {
 		return nil, err
 	}
-	v, err := pl.version(ctx, p)
+	v, err := pl.versionToRestore(ctx, p)
 	if err != nil && !errors.Is(err, NoVersion) {
 		return nil, err
 	}
@@ -321,7 +321,7 @@ func (pl *restorePlanner) checkInNoUnit(p pathHistory) error {
 		return nil
 	}
 	for at := path.Dir(p.path); at != "/"; at = path.Dir(at) {
-		above, err := pl.placeOf(at)
+		above, err := pl.historyOf(at)
 		if err != nil {
 			return err
 		}

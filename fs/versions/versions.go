@@ -106,14 +106,14 @@ func (p pathHistory) had(t meta.InodeType) bool {
 	return slices.ContainsFunc(p.all(), func(v Version) bool { return v.Type == t })
 }
 
-// load reads the entries of the trash at a path, below it and on the way to it, and returns its place. Of the entries
-// up to the given time, it keeps only the last of each name.
-func (h *FileHistory) load(ctx context.Context, at string, since meta.Time) (_ pathHistory, err error) {
+// loadTrash reads the entries of the trash at a path, below it and on the way to it, and returns its place. Of the
+// entries up to the given time, it keeps only the last of each name.
+func (h *FileHistory) loadTrash(ctx context.Context, at string, since meta.Time) (_ pathHistory, err error) {
 	h.bin, err = trash.Open(ctx, h.View, h.Who)
 	if err != nil {
 		return pathHistory{}, err
 	}
-	p, err := h.placeOf(at)
+	p, err := h.historyOf(at)
 	if err != nil {
 		return p, err
 	}
@@ -121,22 +121,22 @@ func (h *FileHistory) load(ctx context.Context, at string, since meta.Time) (_ p
 	h.reached = logPosition{at: since}
 	err = h.bin.Each(ctx, h.Within, func(it trash.PathEntry) error {
 		h.reached.advance(it)
-		return h.add(&p, it, since)
+		return h.addEntry(&p, it, since)
 	})
 	if err != nil {
 		return pathHistory{}, err
 	}
-	return h.placeOf(at)
+	return h.historyOf(at)
 }
 
-// within reports whether a path is dir, or lies below it.
-func within(dir, at string) bool {
+// isWithin reports whether a path is dir, or lies below it.
+func isWithin(dir, at string) bool {
 	rest, ok := strings.CutPrefix(at, strings.TrimSuffix(dir, "/"))
 	return ok && (rest == "" || rest[0] == '/')
 }
 
-// add keeps an entry if it concerns p.
-func (h *FileHistory) add(p *pathHistory, it trash.PathEntry, since meta.Time) error {
+// addEntry keeps an entry if it concerns p.
+func (h *FileHistory) addEntry(p *pathHistory, it trash.PathEntry, since meta.Time) error {
 	tenures, err := h.tenuresOf(p, it)
 	for _, t := range tenures {
 		dir := path.Dir(t.path)
@@ -154,8 +154,8 @@ func (h *FileHistory) add(p *pathHistory, it trash.PathEntry, since meta.Time) e
 
 func isSlash(r rune) bool { return r == '/' }
 
-// placeOf walks from the root to a path.
-func (h *FileHistory) placeOf(at string) (p pathHistory, err error) {
+// historyOf walks from the root to a path.
+func (h *FileHistory) historyOf(at string) (p pathHistory, err error) {
 	p.path = "/"
 	p.now.Inode, err = h.View.Stat(meta.Root)
 	if err != nil {
@@ -167,7 +167,7 @@ func (h *FileHistory) placeOf(at string) (p pathHistory, err error) {
 
 	for name := range strings.FieldsFuncSeq(at, isSlash) {
 		if p.now.Type == meta.Dir {
-			if err := h.need(p.now.Inode, acl.MaySearch, p.path); err != nil {
+			if err := h.requireRights(p.now.Inode, acl.MaySearch, p.path); err != nil {
 				return p, err
 			}
 		}
@@ -226,7 +226,7 @@ func (h *FileHistory) lookup(dir Version, name string) (v Version, err error) {
 	if dir.Type != meta.Dir {
 		return v, nil
 	}
-	if ok, err := h.may(dir.Inode, acl.MaySearch); !ok {
+	if ok, err := h.hasRights(dir.Inode, acl.MaySearch); !ok {
 		return v, err
 	}
 	found, err := h.View.Lookup(dir.Ino, name)
@@ -250,7 +250,7 @@ func (h *FileHistory) addSnapshotsOf(p *pathHistory) error {
 		}
 		p.snapshots = append(p.snapshots, Version{Inode: top, Snapshot: s})
 	}
-	if err := h.follow(p); err != nil {
+	if err := h.followMovedDir(p); err != nil {
 		return err
 	}
 	slices.SortStableFunc(p.snapshots, func(a, b Version) int {

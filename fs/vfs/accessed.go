@@ -31,8 +31,8 @@ type pendingAtimes struct {
 	sent    chan struct{} // closed when all of sending is in the state; nil: nothing is sent
 }
 
-// over sets the atime in st if the inode was read later.
-func (a *pendingAtimes) over(st *meta.Inode) {
+// applyTo sets the atime in st if the inode was read later.
+func (a *pendingAtimes) applyTo(st *meta.Inode) {
 	if !a.some.Load() {
 		return
 	}
@@ -69,22 +69,22 @@ func (a *pendingAtimes) forget(ctx context.Context, ino meta.Ino) error {
 	}
 }
 
-// accessCounts reports whether a read at now changes an atime.
-func accessCounts(atime, mtime, ctime, now meta.Time) bool {
+// needsAtimeUpdate reports whether a read at now changes an atime.
+func needsAtimeUpdate(atime, mtime, ctime, now meta.Time) bool {
 	return atime <= mtime || atime <= ctime || now-atime >= meta.Time(accessAge)
 }
 
-// note records a read of an inode. st includes all changes of this mount.
-func (a *pendingAtimes) note(st *meta.Inode) {
+// noteRead records a read of an inode. st includes all changes of this mount.
+func (a *pendingAtimes) noteRead(st *meta.Inode) {
 	now := a.fs.now()
-	if !accessCounts(st.Atime, st.Mtime, st.Ctime, now) || st.Ino.InSnapshot() || a.fs.Writable() != nil {
+	if !needsAtimeUpdate(st.Atime, st.Mtime, st.Ctime, now) || st.Ino.InSnapshot() || a.fs.Writable() != nil {
 		return
 	}
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t, there := a.times[st.Ino]
-	if (there && !accessCounts(t, st.Mtime, st.Ctime, now)) || (!there && len(a.times) >= accessMax) {
+	if (there && !needsAtimeUpdate(t, st.Mtime, st.Ctime, now)) || (!there && len(a.times) >= accessMax) {
 		return
 	}
 
@@ -95,18 +95,18 @@ func (a *pendingAtimes) note(st *meta.Inode) {
 	a.some.Store(true)
 }
 
-// noteFile is like note, for a file whose attributes are st in the view with the given index.
-func (a *pendingAtimes) noteFile(n *node, st meta.Inode, at uint64) {
+// noteFileRead is like note, for a file whose attributes are st in the view with the given index.
+func (a *pendingAtimes) noteFileRead(n *node, st meta.Inode, at uint64) {
 	n.mu.Lock()
 	n.file.Stat(at, &st)
 	n.mu.Unlock()
-	a.note(&st)
+	a.noteRead(&st)
 }
 
-// noteDirty is like note, for a file that was read from the buffer. It reads the state only once after each write.
-func (a *pendingAtimes) noteDirty(n *node) {
+// noteBufferRead is like note, for a file that was read from the buffer. It reads the state only once after each write.
+func (a *pendingAtimes) noteBufferRead(n *node) {
 	n.mu.Lock()
-	written := n.file.Written()
+	written := n.file.LastWriteTime()
 	noted := written != 0 && n.read > written
 	n.mu.Unlock()
 	if noted {
@@ -118,7 +118,7 @@ func (a *pendingAtimes) noteDirty(n *node) {
 		return
 	}
 
-	a.note(&st)
+	a.noteRead(&st)
 	n.mu.Lock()
 	n.read = a.fs.now()
 	n.mu.Unlock()
@@ -145,7 +145,7 @@ func (a *pendingAtimes) send() {
 	for _, op := range ops {
 		for i, ino := range op.Inos {
 			if a.times[ino] == op.Times[i] {
-				a.fs.merged.add(ino)
+				a.fs.merged.increment(ino)
 				delete(a.times, ino)
 			}
 		}
@@ -163,10 +163,10 @@ func (a *pendingAtimes) takeOps() []meta.SetAccessTimes {
 		return nil
 	}
 
-	taken := a.take()
+	taken := a.takeTimes()
 	ops := make([]meta.SetAccessTimes, 2)
 	for ino, t := range taken {
-		if a.fs.unflushedFile(ino) { // its commit may set an atime from before the read
+		if a.fs.hasUnflushed(ino) { // its commit may set an atime from before the read
 			continue
 		}
 		op := &ops[0]
@@ -183,17 +183,17 @@ func (a *pendingAtimes) takeOps() []meta.SetAccessTimes {
 	return ops
 }
 
-func (f *FS) unflushedFile(ino meta.Ino) bool {
+func (f *FS) hasUnflushed(ino meta.Ino) bool {
 	n := f.files.pinExisting(ino)
 	if n == nil {
 		return false
 	}
 	defer f.files.unpin(n)
-	return n.unflushed()
+	return n.hasUnflushed()
 }
 
-// take returns the times that are sent next.
-func (a *pendingAtimes) take() map[meta.Ino]meta.Time {
+// takeTimes returns the times that are sent next.
+func (a *pendingAtimes) takeTimes() map[meta.Ino]meta.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.sent != nil || len(a.times) == 0 {

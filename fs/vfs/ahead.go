@@ -47,11 +47,11 @@ type readSequence struct {
 	pace    readPace
 }
 
-// ahead records a read and returns how many bytes after it should be read ahead: none until 256 KiB were read in
+// noteRead records a read and returns how many bytes after it should be read ahead: none until 256 KiB were read in
 // sequence, then twice what was read, within its pace. The kernel asks for up to two reads more than its program, so
 // only reads beyond that show that the program wants more than a header. After a seek, only seekAhead is read until
 // then, because the program or its next seek would wait for more.
-func (s *readSequence) ahead(off int64, n int) int64 {
+func (s *readSequence) noteRead(off int64, n int) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -111,29 +111,31 @@ func (s *readSequence) restartLocked(off, end int64) {
 	s.pace = readPace{}
 }
 
-// proven reports whether the handle reads sequentially.
-func (s *readSequence) proven() bool {
+// isSequential reports whether the handle reads sequentially.
+func (s *readSequence) isSequential() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.run >= provenBytes
 }
 
-// steady reports whether the handle reads most bytes of a long range, and whether it is narrow (narrow.go).
-func (s *readSequence) steady() (steady, narrow bool) {
+// isSteady reports whether the handle reads most bytes of a long range, and whether it is narrow (narrow.go).
+func (s *readSequence) isSteady() (steady, narrow bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	steady = s.run >= steadyBytes && s.run >= (s.next-s.start)/2
 	return steady, steady && s.largest <= narrowBytes
 }
 
-// want reads ahead the part of e that is due, unless this handle has requested it before. It returns false if the
-// extents after e must not be requested, because a part is left. near limits the distance to nearMax.
-func (s *readSequence) want(a *readAheadCache, ino meta.Ino, e extent.Extent, near bool, then afterFetchFunc) bool {
+// requestAhead reads ahead the part of e that is due, unless this handle has requested it before. It returns false if
+// the extents after e must not be requested, because a part is left. near limits the distance to nearMax.
+func (s *readSequence) requestAhead(
+	a *readAheadCache, ino meta.Ino, e extent.Extent, near bool, then afterFetchFunc,
+) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if from := max(e.Off, s.next, s.near); near {
 		if until := min(s.until, s.next+nearMax); from < min(e.End(), until) {
-			s.near = a.want(ino, e, from, until, then)
+			s.near = a.fetchRange(ino, e, from, until, then)
 		}
 		return true
 	}
@@ -143,7 +145,7 @@ func (s *readSequence) want(a *readAheadCache, ino meta.Ino, e extent.Extent, ne
 	}
 
 	if from := max(e.Off, s.next, s.asked); from < e.End() {
-		s.asked = max(s.asked, a.want(ino, e, from, s.until, then))
+		s.asked = max(s.asked, a.fetchRange(ino, e, from, s.until, then))
 		return s.asked >= e.End()
 	}
 	return true
@@ -188,20 +190,20 @@ type fetchedStep struct {
 // afterFetchFunc is called when a step of e has been read. It may use x.data until it returns.
 type afterFetchFunc func(e extent.Extent, x *fetchedStep)
 
-func newAhead(b BlockPool, limit int64, t *taskGroup) *readAheadCache {
+func newReadAheadCache(b BlockPool, limit int64, t *taskGroup) *readAheadCache {
 	return &readAheadCache{blocks: b, limit: limit, tasks: t, steps: map[stepKey]*list.Element{}, order: list.New()}
 }
 
-// want starts to read the steps of e that begin between two file offsets. It returns how far it got, which is less if
-// there are too many reads already.
-func (a *readAheadCache) want(ino meta.Ino, e extent.Extent, from, until int64, then afterFetchFunc) int64 {
+// fetchRange starts to read the steps of e that begin between two file offsets. It returns how far it got, which is
+// less if there are too many reads already.
+func (a *readAheadCache) fetchRange(ino meta.Ino, e extent.Extent, from, until int64, then afterFetchFunc) int64 {
 	end := e.Span.First + e.Span.Count
 	for first := e.Span.First + uint32(max(0, from-e.Off)/blockstore.Size); first < end; {
 		k := first / stepBlocks
 		next := min((k+1)*stepBlocks, end)
 		span := blockstore.Span{Extent: e.Span.Extent, First: first, Count: next - first}
 		off := e.Off + int64(first-e.Span.First)*blockstore.Size
-		if off >= until || !a.begin(e, stepKey{ino, e.Span.Extent, k}, span, then) {
+		if off >= until || !a.fetchStep(e, stepKey{ino, e.Span.Extent, k}, span, then) {
 			return off
 		}
 		first = next
@@ -209,9 +211,9 @@ func (a *readAheadCache) want(ino meta.Ino, e extent.Extent, from, until int64, 
 	return e.End()
 }
 
-// begin starts to read one step unless it is cached. It returns false if there are too many reads already. then may be
-// nil.
-func (a *readAheadCache) begin(e extent.Extent, s stepKey, span blockstore.Span, then afterFetchFunc) bool {
+// fetchStep starts to read one step unless it is cached. It returns false if there are too many reads already. then may
+// be nil.
+func (a *readAheadCache) fetchStep(e extent.Extent, s stepKey, span blockstore.Span, then afterFetchFunc) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.steps[s] != nil {
@@ -240,7 +242,7 @@ func (a *readAheadCache) begin(e extent.Extent, s stepKey, span blockstore.Span,
 		if x.err != nil {
 			a.dropLocked(x)
 		}
-		x.leaveLocked()
+		x.unrefLocked()
 	})
 	if !started {
 		return false
@@ -255,15 +257,15 @@ func (a *readAheadCache) begin(e extent.Extent, s stepKey, span blockstore.Span,
 	return true
 }
 
-// busy reports whether no further step can begin, or so many bytes are being read.
-func (a *readAheadCache) busy(bytes int64) bool {
+// isBusy reports whether no further step can begin, or so many bytes are being read.
+func (a *readAheadCache) isBusy(bytes int64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.jobs >= aheadJobs || a.coming >= bytes
 }
 
-// has reports whether the first step of a piece of m is cached or being read.
-func (a *readAheadCache) has(ino meta.Ino, m extent.Map) bool {
+// hasAny reports whether the first step of a piece of m is cached or being read.
+func (a *readAheadCache) hasAny(ino meta.Ino, m extent.Map) bool {
 	if !a.some.Load() {
 		return false
 	}
@@ -274,8 +276,8 @@ func (a *readAheadCache) has(ino meta.Ino, m extent.Map) bool {
 	})
 }
 
-// empty drops all steps.
-func (a *readAheadCache) empty() {
+// dropAll drops all steps.
+func (a *readAheadCache) dropAll() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.shrinkLocked(0)
@@ -296,11 +298,11 @@ func (a *readAheadCache) dropLocked(x *fetchedStep) {
 	delete(a.steps, x.stepKey)
 	a.some.Store(len(a.steps) > 0)
 	a.bytes -= x.span.Bytes()
-	x.leaveLocked()
+	x.unrefLocked()
 }
 
-// leaveLocked ends one use of x. The last one gives its memory back.
-func (x *fetchedStep) leaveLocked() {
+// unrefLocked ends one use of x. The last one gives its memory back.
+func (x *fetchedStep) unrefLocked() {
 	x.users--
 	if x.users == 0 {
 		bufpool.Put(x.data)
@@ -337,7 +339,7 @@ func (a *readAheadCache) read(
 		at = from + x.span.Bytes()
 	}
 	a.mu.Unlock()
-	defer a.leave(have)
+	defer a.unrefSteps(have)
 
 	// The references keep the steps' memory valid, so the wait and the copy need no lock.
 	for _, x := range have {
@@ -352,32 +354,32 @@ func (a *readAheadCache) read(
 
 		data := x.data[pos+int64(got)-int64(x.span.First)*blockstore.Size:]
 		data = data[:min(len(data), len(p)-got)]
-		if at := off + int64(got); loan != nil && len(data) >= lendMin && at+int64(len(data)) <= e.Shown() {
+		if at := off + int64(got); loan != nil && len(data) >= lendMin && at+int64(len(data)) <= e.ValidEnd() {
 			loan.add(a, x, at, data)
 		} else {
 			copy(p[got:], data)
 		}
 
 		got += len(data)
-		a.taken(x, len(data))
+		a.noteConsumed(x, len(data))
 	}
 	return got, nil
 }
 
-// leave ends a reader's use of steps.
-func (a *readAheadCache) leave(steps []*fetchedStep) {
+// unrefSteps ends a reader's use of steps.
+func (a *readAheadCache) unrefSteps(steps []*fetchedStep) {
 	if len(steps) == 0 {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, x := range steps {
-		x.leaveLocked()
+		x.unrefLocked()
 	}
 }
 
-// taken records that n bytes of x were read.
-func (a *readAheadCache) taken(x *fetchedStep, n int) {
+// noteConsumed records that n bytes of x were read.
+func (a *readAheadCache) noteConsumed(x *fetchedStep, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	x.left -= int64(n)

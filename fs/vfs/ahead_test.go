@@ -47,8 +47,8 @@ func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 	l := &lab{}
 	l.f = &FS{blocks: &l.peers}
 	l.f.o.Self[0] = 9
-	l.f.ahead = newAhead(&l.peers, aheadBytes, &l.f.tasks)
-	l.f.siblings.cache = newAhead(&l.peers, siblingsBytes, &l.f.tasks)
+	l.f.ahead = newReadAheadCache(&l.peers, aheadBytes, &l.f.tasks)
+	l.f.siblings.cache = newReadAheadCache(&l.peers, siblingsBytes, &l.f.tasks)
 	l.f.files = newOpenFiles(l.f)
 	l.f.pushing.fs = l.f
 	l.h = &openHandle{n: l.f.files.pin(7)}
@@ -64,10 +64,10 @@ func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 
 func (l *lab) size() int64 { return int64(len(l.m)) * labExtent }
 
-// read reads like readUnder does with a map.
+// read reads like readMapped does with a map.
 func (l *lab) read(t *testing.T, off int64, n int) {
 	t.Helper()
-	far := l.h.seq.ahead(off, n)
+	far := l.h.seq.noteRead(off, n)
 	end := min(off+int64(n)+far, l.size())
 	var m extent.Map
 	for _, e := range l.m {
@@ -82,7 +82,7 @@ func (l *lab) read(t *testing.T, off int64, n int) {
 	}
 	var loan ReadLoan
 	defer loan.Return()
-	if err := l.f.fill(context.Background(), l.h, m, off, got, &loan); err != nil {
+	if err := l.f.fillFromMap(context.Background(), l.h, m, off, got, &loan); err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(bytes.Join(loan.Parts(off, got), nil), want) {

@@ -29,7 +29,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 	obj := coherence.Attr(ino)
 	var ask delegationRecaller
 	waits := 0
-	if refs != nil && !f.coh.Clean(obj) {
+	if refs != nil && !f.coh.IsClean(obj) {
 		waits++
 	}
 
@@ -52,29 +52,29 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 		addAfterRead := waits > 1
 		if refs != nil && !addAfterRead {
 			reading = noWait
-			add(refs, ino)
+			addRef(refs, ino)
 		}
 
 		var st meta.Inode
 		var at uint64
-		mergeCount := f.merged.of(ino)
-		until, err := f.read(reading, obj, func(v meta.View) (err error) {
+		mergeCount := f.merged.count(ino)
+		until, err := f.readWithDeadline(reading, obj, func(v meta.View) (err error) {
 			at = v.Index()
 			if st, err = v.Stat(ino); err == nil {
 				if onView != nil {
 					onView(v)
 				}
-				st.Blocks, err = f.blocksOf(v, st)
+				st.Blocks, err = f.countBlocks(v, st)
 			}
 			return err
 		})
 
 		switch {
 		case addAfterRead:
-			add(refs, ino)
+			addRef(refs, ino)
 			until = 0
 		case refs != nil && errors.Is(err, fault.Timeout):
-			drop(refs, ino)
+			dropRef(refs, ino)
 			waits++
 			continue
 		}
@@ -83,12 +83,12 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 			if f.delegatedElsewhere(st) {
 				until = 0
 			}
-			a, err := f.overlay(ctx, Attr{st, until}, at)
-			if err == nil && mergeCount == f.merged.of(ino) {
+			a, err := f.overlayAttrs(ctx, Attr{st, until}, at)
+			if err == nil && mergeCount == f.merged.count(ino) {
 				return a, nil
 			}
 
-			drop(refs, ino)
+			dropRef(refs, ino)
 			if err != nil {
 				return Attr{}, err
 			}
@@ -97,9 +97,9 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 
 		// Remove the inode from refs before the recall, to avoid the deadlock described above. The other mount answers
 		// the recall only when its last changes are released, so a recall waits for a release, too.
-		drop(refs, ino)
+		dropRef(refs, ino)
 		if errors.Is(err, fault.NotExist) {
-			if a, ok := f.lastKnown(ino); ok && refs == nil {
+			if a, ok := f.lastKnownAttrs(ino); ok && refs == nil {
 				return a, nil
 			}
 			return Attr{}, fault.WrapKind("vfs stat", fault.Stale, err)
@@ -114,13 +114,13 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 	}
 }
 
-// lastKnown returns the attributes of a deleted file that this mount has created and still has open. Normally an open
-// file outlives its last name. But if this mount's session ends, the file no longer counts as open. It is then deleted
-// if another mount has removed its name.
+// lastKnownAttrs returns the attributes of a deleted file that this mount has created and still has open. Normally an
+// open file outlives its last name. But if this mount's session ends, the file no longer counts as open. It is then
+// deleted if another mount has removed its name.
 //
 // The case matters while open(2) is creating the file, because the kernel asks for the attributes before that call
 // returns. If the request failed, the kernel would restart open(2), and the program would get an error or another file.
-func (f *FS) lastKnown(ino meta.Ino) (Attr, bool) {
+func (f *FS) lastKnownAttrs(ino meta.Ino) (Attr, bool) {
 	n := f.files.pinExisting(ino)
 	if n == nil {
 		return Attr{}, false
@@ -167,7 +167,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 		return Attr{}, fault.New("vfs truncate", fault.TooBig, "%d bytes", s.Size)
 	}
 
-	if err := f.changeable(ino); err != nil {
+	if err := f.checkChangeable(ino); err != nil {
 		return Attr{}, err
 	}
 
@@ -181,7 +181,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 	n := f.files.pin(ino)
 	defer f.files.unpin(n)
 	if s.Mask&meta.SetMtime != 0 && s.Time != 0 {
-		s.Time = f.afterCtime(n, s.Time)
+		s.Time = f.timeAfterCtime(n, s.Time)
 	}
 
 	// The pending atime of an earlier read must not overwrite the new one.
@@ -299,7 +299,7 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *openHandle, s *me
 			// The flush is skipped for a file in a new delegated directory whose changes fit into one record. For such
 			// a file, f.truncate replaces the record by one without the removed bytes.
 			if n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
-				fl = n.file.Take(writeback.FlushOptions{})
+				fl = n.file.TakeFlush(writeback.FlushOptions{})
 			}
 		}
 
@@ -321,9 +321,9 @@ func (f *FS) truncateUnflushed(
 	ctx context.Context, n *node, h *openHandle, s *meta.SetAttr, failed error,
 ) (uint64, error) {
 	f.lockNode(n)
-	cutTail, ok := n.file.EmptyUnflushed()
+	cutTail, ok := n.file.CanEmptyUnflushed()
 	if !ok || s.Size > 0 {
-		n.file.NotTruncated()
+		n.file.TruncateFailed()
 		f.unlockNode(n)
 		return 0, failed
 	}
@@ -342,18 +342,18 @@ func (f *FS) truncate(
 		st, err = v.Stat(n.ino)
 		return err
 	})
-	f.observe(n, st) // the op hides who has written last
+	f.observeInode(n, st) // the op hides who has written last
 
 	var res meta.Result
 	if err == nil || errors.Is(err, fault.NotExist) { // if the file is gone, the op reports that
-		res, err = f.locks.ApplyLockedUnreleased(ctx, *s, h.forLocks())
+		res, err = f.locks.ApplyLockedUnreleased(ctx, *s, h.lockFile())
 		err = asStale(err)
 	}
 
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
 	if err != nil {
-		n.file.NotTruncated()
+		n.file.TruncateFailed()
 		return 0, err
 	}
 
@@ -375,7 +375,7 @@ func asStale(err error) error {
 func (f *FS) localAttrs(ctx context.Context, n *node) (st meta.Inode, err error) {
 	for {
 		var at uint64
-		mergeCount := f.merged.of(n.ino)
+		mergeCount := f.merged.count(n.ino)
 		err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 			at = v.Index()
 			st, err = v.Stat(n.ino)
@@ -388,7 +388,7 @@ func (f *FS) localAttrs(ctx context.Context, n *node) (st meta.Inode, err error)
 		n.mu.Lock()
 		n.file.Stat(at, &st)
 		n.mu.Unlock()
-		if mergeCount == f.merged.of(n.ino) {
+		if mergeCount == f.merged.count(n.ino) {
 			return st, nil
 		}
 	}

@@ -71,9 +71,9 @@ func (b *flushBacklog) resize(n *node, bytes int64) {
 	}
 }
 
-// end removes files that were flushed together. The rate since the first of their closes corrects the limit. That rate
-// is too low if programs had little to write, so only a late flush lowers the limit.
-func (b *flushBacklog) end(files []closedFile, now time.Time) {
+// noteFlushed removes files that were flushed together. The rate since the first of their closes corrects the limit.
+// That rate is too low if programs had little to write, so only a late flush lowers the limit.
+func (b *flushBacklog) noteFlushed(files []closedFile, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, c := range files {
@@ -88,9 +88,9 @@ func (b *flushBacklog) end(files []closedFile, now time.Time) {
 
 	first := files[0].debt
 	took := now.Sub(first.closed)
-	fits := fitsAim(b.stored-first.stored, took)
+	fits := bytesInTargetTime(b.stored-first.stored, took)
 	if fits >= b.limit { // a quick flush may have seen the end of older ones, whose bytes took much longer
-		fits = max(b.limit, min(fits, fitsAim(b.stored-first.oldestStored, now.Sub(first.oldestClosed))))
+		fits = max(b.limit, min(fits, bytesInTargetTime(b.stored-first.oldestStored, now.Sub(first.oldestClosed))))
 	}
 	if fits >= b.limit || took > backlogLate {
 		b.limit = min(max(fits, backlogFloor), backlogMax)
@@ -100,35 +100,35 @@ func (b *flushBacklog) end(files []closedFile, now time.Time) {
 	b.shrunk.Send()
 }
 
-// fitsAim returns the bytes that the peers take in backlogAim, at the given rate.
-func fitsAim(bytes int64, took time.Duration) int64 {
+// bytesInTargetTime returns the bytes that the peers take in backlogAim, at the given rate.
+func bytesInTargetTime(bytes int64, took time.Duration) int64 {
 	return int64(float64(bytes) * float64(backlogAim) / float64(max(took, backlogAim/backlogGrowth)))
 }
 
-// halfFull reports whether flushes should start at once, so that closes need not wait.
-func (b *flushBacklog) halfFull() bool {
+// isHalfFull reports whether flushes should start at once, so that closes need not wait.
+func (b *flushBacklog) isHalfFull() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.bytes > b.limit/2
 }
 
-// oversized reports whether a file of so many bytes exceeds the limit by itself.
-func (b *flushBacklog) oversized(bytes int64) bool {
+// isOversized reports whether a file of so many bytes exceeds the limit by itself.
+func (b *flushBacklog) isOversized(bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return bytes > b.limit
 }
 
-// overtakes reports whether a file of so many bytes is small, and would queue behind an oversized one.
-func (b *flushBacklog) overtakes(bytes int64) bool {
+// shouldOvertake reports whether a file of so many bytes is small, and would queue behind an oversized one.
+func (b *flushBacklog) shouldOvertake(bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return bytes <= backlogFloor && b.bytes > b.limit &&
 		slices.ContainsFunc(b.debts, func(d *backlogEntry) bool { return d.bytes > b.limit })
 }
 
-// holdsUp returns nil if the close of n may return. Otherwise ask again when the channel is closed.
-func (b *flushBacklog) holdsUp(n *node, now time.Time) <-chan struct{} {
+// closeBlocker returns nil if the close of n may return. Otherwise ask again when the channel is closed.
+func (b *flushBacklog) closeBlocker(n *node, now time.Time) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.newest[n] == nil || (b.bytes <= b.limit && now.Sub(b.debts[0].closed) <= backlogLate) {

@@ -6,10 +6,10 @@ import (
 	"dfs/fs/writeback"
 )
 
-// blocksOf returns the number of blocks of the file st, including this mount's writes that v does not have. Overwritten
-// blocks count once. For that it reads the map of every window with such writes, which takes about 5 us per window.
-// With a full buffer of widely scattered writes, the call takes a fraction of a second.
-func (f *FS) blocksOf(v meta.View, st meta.Inode) (uint64, error) {
+// countBlocks returns the number of blocks of the file st, including this mount's writes that v does not have.
+// Overwritten blocks count once. For that it reads the map of every window with such writes, which takes about 5 us per
+// window. With a full buffer of widely scattered writes, the call takes a fraction of a second.
+func (f *FS) countBlocks(v meta.View, st meta.Inode) (uint64, error) {
 	held, err := v.Blocks(st)
 	if err != nil {
 		return 0, err
@@ -21,7 +21,7 @@ func (f *FS) blocksOf(v meta.View, st meta.Inode) (uint64, error) {
 	}
 
 	n.mu.Lock()
-	list := n.file.Blocks(v.Index(), st)
+	list := n.file.WrittenBlocks(v.Index(), st)
 	n.mu.Unlock()
 	f.files.unpin(n)
 

@@ -51,7 +51,7 @@ func (f *FS) LogAll(ctx context.Context) error {
 	flushes := []func() error{func() error { return f.LogClosed(ctx) }}
 	for _, n := range f.files.pinAll() {
 		defer f.files.unpin(n)
-		if n.unflushed() && !n.owesFlush() {
+		if n.hasUnflushed() && !n.owesFlush() {
 			flushes = append(flushes, func() error {
 				_ = f.flushNode(ctx, n, flushOptions{}) // the next close or fsync reports an error
 				return ctx.Err()

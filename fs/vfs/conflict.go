@@ -40,14 +40,14 @@ const (
 	conflictPauseMax = 16 * time.Second
 )
 
-func (f *FS) conflictOf(r writeback.RecordedChanges) *conflictCopy {
-	c := &conflictCopy{label: f.labelOf(r.Ino), attrs: r.Attrs(), done: func() {}}
+func (f *FS) newConflictCopy(r writeback.RecordedChanges) *conflictCopy {
+	c := &conflictCopy{label: f.lastKnownFile(r.Ino), attrs: r.Attrs(), done: func() {}}
 	c.of = r.Ino
 	c.add(r)
 	return c
 }
 
-func (f *FS) labelOf(ino meta.Ino) meta.LastKnownFile {
+func (f *FS) lastKnownFile(ino meta.Ino) meta.LastKnownFile {
 	if f.o.Labels == nil {
 		return meta.LastKnownFile{}
 	}
@@ -58,9 +58,9 @@ func (f *FS) removedByOthers(ino meta.Ino) bool {
 	return f.o.Labels != nil && f.o.Labels.RemovedByOthers(ino)
 }
 
-// keepIfRemoved sees each answer to a flush, and copies the bytes of a file that others have removed. If that fails
+// rescueIfRemoved sees each answer to a flush, and copies the bytes of a file that others have removed. If that fails
 // and the file is gone, it returns another answer, with which the flush keeps its bytes.
-func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.ActionResult) writeback.ActionResult {
+func (f *FS) rescueIfRemoved(ctx context.Context, t *flushRun, answer writeback.ActionResult) writeback.ActionResult {
 	stopped, _ := answer.(writeback.ActionStopped)
 	proposed, is := answer.(writeback.ProposeResult)
 	asked, _ := answer.(writeback.OutcomeResult)
@@ -76,7 +76,7 @@ func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.Ac
 
 	c, err := f.copyIfRemoved(ctx, t)
 	deleted := gone || f.awaitsDeletion(t.n, proposed.Result.Inode)
-	if err == nil && (deleted || f.lateForNameless(t)) {
+	if err == nil && (deleted || f.isLateForNameless(t)) {
 		c, err = f.copyUnclosed(ctx, t, deleted)
 	}
 
@@ -87,24 +87,24 @@ func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.Ac
 		t.copied = true
 		f.copyFromMemory(c)
 	case is:
-		return unrescued(err)
+		return rescueFailedAnswer(err)
 	default:
 		return writeback.ActionStopped{Err: err}
 	}
 	return answer
 }
 
-// unrescued returns the answer to a Propose with which the flush keeps its bytes, whatever the kind of err is.
-func unrescued(err error) writeback.ProposeResult {
+// rescueFailedAnswer returns the answer to a Propose with which the flush keeps its bytes, whatever the kind of err is.
+func rescueFailedAnswer(err error) writeback.ProposeResult {
 	if errors.Is(err, fault.NoSpace) {
 		return writeback.ProposeResult{Err: fault.New("vfs rescue", fault.NoSpace, "%v", err)}
 	}
 	return writeback.ProposeResult{Err: fault.New("vfs rescue", fault.Other, "%v", err)}
 }
 
-// removedUnseen reports whether another mount has removed a file whose flush has failed. That can follow a recall on a
-// full drive, after which Labels no longer knows the file.
-func (f *FS) removedUnseen(n *node) bool {
+// wasRemovedUnnoticed reports whether another mount has removed a file whose flush has failed. That can follow a recall
+// on a full drive, after which Labels no longer knows the file.
+func (f *FS) wasRemovedUnnoticed(n *node) bool {
 	n.mu.Lock()
 	failing := n.file.Failing()
 	n.mu.Unlock()
@@ -114,11 +114,11 @@ func (f *FS) removedUnseen(n *node) bool {
 // copyIfRemoved copies the closed bytes of a flush once, if others have removed its file. With an error it returns the
 // unfinished copy.
 func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflictCopy, error) {
-	if t.rescued || !(f.removedByOthers(t.n.ino) || f.removedUnseen(t.n)) {
+	if t.rescued || !(f.removedByOthers(t.n.ino) || f.wasRemovedUnnoticed(t.n)) {
 		return nil, nil
 	}
 
-	size := f.labelOf(t.n.ino).Size
+	size := f.lastKnownFile(t.n.ino).Size
 	if size == meta.SizeMax {
 		size = 0
 	}
@@ -128,11 +128,11 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflictCopy, err
 	promised := t.flush.Promised() && !t.flush.Lost()
 	t.n.mu.Unlock()
 	if promised {
-		c := f.conflictOf(r)
+		c := f.newConflictCopy(r)
 		if known := t.n.known.Load(); known != nil && c.label.Name == "" {
 			c.label = known.LastKnownFile
 		}
-		if err := f.copyConflict(ctx, c); err != nil {
+		if err := f.makeConflictCopy(ctx, c); err != nil {
 			return c, err
 		}
 	}
@@ -149,7 +149,7 @@ func (f *FS) Overtaken(ctx context.Context, file meta.LastKnownFile, commits []m
 	var end int64
 	for _, op := range commits {
 		end = max(end, op.End)
-		c.attrs = c.attrs.Then(op.Attrs)
+		c.attrs = c.attrs.Merge(op.Attrs)
 		c.mtime = op.Time
 		for _, e := range op.Extents {
 			padded := max(0, e.End()-max(op.End, e.Off)) // after op.End come older bytes of the file, and then padding
@@ -157,8 +157,8 @@ func (f *FS) Overtaken(ctx context.Context, file meta.LastKnownFile, commits []m
 		}
 	}
 
-	f.dropIfOpen(c.of)
-	f.takeRestAlong(c, end)
+	f.failIfOpenForWrite(c.of)
+	f.divertLateChanges(c, end)
 	if wait {
 		f.copyNowOrLater(ctx, c)
 	} else {
@@ -168,29 +168,29 @@ func (f *FS) Overtaken(ctx context.Context, file meta.LastKnownFile, commits []m
 
 // CopyRecord implements delegate.ConflictCopier.
 func (f *FS) CopyRecord(ctx context.Context, body []byte, rights bool, done func()) error {
-	r, err := writeback.ReadReplay(body)
+	r, err := writeback.ReadChanges(body)
 	if err != nil {
 		return err
 	}
 
 	if !rights || f.awaitNewest(ctx, func(v meta.View) error {
 		st, err := v.Stat(r.Ino)
-		r = r.Over(st)
+		r = r.ForInode(st)
 		return err
 	}) != nil {
 		r = r.WithoutAttrs()
 	}
 
-	c := f.conflictOf(r)
+	c := f.newConflictCopy(r)
 	c.done = done
-	f.takeRestAlong(c, r.Commit(meta.Inode{}).End)
+	f.divertLateChanges(c, r.Commit(meta.Inode{}).End)
 	f.copyNowOrLater(ctx, c)
 	return nil
 }
 
 // copyNowOrLater makes a conflict copy. After an error it continues in the background.
 func (f *FS) copyNowOrLater(ctx context.Context, c *conflictCopy) {
-	if f.copyConflict(ctx, c) == nil {
+	if f.makeConflictCopy(ctx, c) == nil {
 		c.done()
 	} else if ctx.Err() == nil {
 		f.copyLater(c)
@@ -198,13 +198,13 @@ func (f *FS) copyNowOrLater(ctx context.Context, c *conflictCopy) {
 }
 
 // copyLater makes a conflict copy in the background, and retries until Run ends.
-func (f *FS) copyLater(c *conflictCopy) { f.tryCopy(c, conflictPauseMin) }
+func (f *FS) copyLater(c *conflictCopy) { f.retryCopy(c, conflictPauseMin) }
 
-func (f *FS) tryCopy(c *conflictCopy, pause time.Duration) {
+func (f *FS) retryCopy(c *conflictCopy, pause time.Duration) {
 	started := f.tasks.start(func() {
 		next := conflictPauseMin
 		if f.o.CutOff() == nil {
-			err := f.copyConflict(f.chores, c)
+			err := f.makeConflictCopy(f.chores, c)
 			if err == nil {
 				c.done()
 				return
@@ -212,7 +212,7 @@ func (f *FS) tryCopy(c *conflictCopy, pause time.Duration) {
 			f.o.Log.Warn("cannot make a conflict copy yet", "ino", c.of, "cause", fault.KindOf(err))
 			next = min(2*pause, conflictPauseMax)
 		}
-		time.AfterFunc(pause, func() { f.tryCopy(c, next) })
+		time.AfterFunc(pause, func() { f.retryCopy(c, next) })
 	})
 	if !started {
 		f.o.Log.Error("a conflict copy is unfinished at the stop", "ino", c.of)
@@ -226,8 +226,9 @@ func (f *FS) copyFromMemory(c *conflictCopy) {
 	f.copyLater(c)
 }
 
-// Uncopied returns the removed files whose last bytes wait for their copy in memory alone, with their former names.
-func (f *FS) Uncopied() map[meta.Ino]string {
+// PendingCopies returns the removed files whose last bytes wait for their copy in memory alone, with their former
+// names.
+func (f *FS) PendingCopies() map[meta.Ino]string {
 	names := map[meta.Ino]string{}
 	for key := range f.uncopied.Range {
 		c := key.(*conflictCopy)
@@ -236,20 +237,20 @@ func (f *FS) Uncopied() map[meta.Ino]string {
 	return names
 }
 
-// copyConflict returns when the copy has the bytes. A file that this mount has removed gets no copy.
-func (f *FS) copyConflict(ctx context.Context, c *conflictCopy) (err error) {
+// makeConflictCopy returns when the copy has the bytes. A file that this mount has removed gets no copy.
+func (f *FS) makeConflictCopy(ctx context.Context, c *conflictCopy) (err error) {
 	ctx, cancel := progress.WithIdleTimeout(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
 
 	if c.copy != 0 && !f.lostLastName(c.copy) {
-		err = f.storeVersion(ctx, c.copy, &c.rescuedBytes)
+		err = f.storeRescuedBytes(ctx, c.copy, &c.rescuedBytes)
 	} else {
 		c.copy = 0
 		err = f.beginCopy(ctx, c)
 	}
 
 	if err == nil && c.copy != 0 && f.o.Rescued != nil && !c.more {
-		f.o.Rescued(c.copy, c.anyLost() || c.whole() < max(c.end(), c.label.Size))
+		f.o.Rescued(c.copy, c.anyLost() || c.completeUpTo() < max(c.end(), c.label.Size))
 	}
 	return err
 }
@@ -311,17 +312,17 @@ func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.
 		return nil
 	}
 	if c.replayed && !c.grows {
-		if has, err := f.hasVersion(ctx, c.of, &c.rescuedBytes); err != nil ||
+		if has, err := f.containsBytes(ctx, c.of, &c.rescuedBytes); err != nil ||
 			(has && !c.anyLost() && st.Size == c.end()) {
 			return err
 		}
 	}
 
-	if dir.Shared != 0 && !st.Follows(&dir) {
+	if dir.Shared != 0 && !st.IsSharedLike(&dir) {
 		return fault.New("conflict copy", fault.Permission, "it would be shared, unlike its original")
 	}
 
-	rights.On(&st)
+	rights.ApplyTo(&st)
 	return f.rescueBeside(ctx, &c.rescueCopy, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.File,
 		Mode: st.Mode & 0o700, UID: st.UID, GID: st.GID, Time: f.now()})
 }

@@ -29,7 +29,7 @@ const (
 func (f *FS) CopyRange(
 	ctx context.Context, from Handle, fromOff int64, to Handle, toOff, size int64, killPriv bool,
 ) (int64, error) {
-	src, dst, err := f.ends(from, to)
+	src, dst, err := f.copyHandles(from, to)
 	if err != nil {
 		return 0, err
 	}
@@ -71,8 +71,8 @@ func (f *FS) CopyRange(
 	return n, nil
 }
 
-// ends returns the handles of both files if a copy may use them.
-func (f *FS) ends(from, to Handle) (src, dst *openHandle, err error) {
+// copyHandles returns the handles of both files if a copy may use them.
+func (f *FS) copyHandles(from, to Handle) (src, dst *openHandle, err error) {
 	if src, err = f.files.handle(from); err != nil {
 		return nil, nil, err
 	}
@@ -109,36 +109,36 @@ func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64
 	}
 
 	head := extent.Ceil(fromOff) - fromOff
-	alike, err := c.alike(ctx)
+	alike, err := c.haveSameLayout(ctx)
 	if err != nil {
 		return 0, err
 	}
 
 	if !alike || size < c.f.o.CloneMin+blockstore.Size || (fromOff-toOff)%blockstore.Size != 0 {
-		return c.move(ctx, fromOff, toOff, min(size, copyBytes))
+		return c.copyThroughMemory(ctx, fromOff, toOff, min(size, copyBytes))
 	}
 
 	// Only whole blocks can be shared, so the bytes before the first block boundary go through memory.
-	done, err := c.move(ctx, fromOff, toOff, head)
+	done, err := c.copyThroughMemory(ctx, fromOff, toOff, head)
 	if done < head || err != nil {
 		return done, err
 	}
 
-	n, err := c.clone(ctx, fromOff+head, toOff+head, size-head)
+	n, err := c.cloneBlocks(ctx, fromOff+head, toOff+head, size-head)
 	done += n
 	switch {
 	case errors.Is(err, fault.Unsupported) && n == 0:
-		n, err = c.move(ctx, fromOff+done, toOff+done, min(size-done, copyBytes))
+		n, err = c.copyThroughMemory(ctx, fromOff+done, toOff+done, min(size-done, copyBytes))
 		return done + n, err
 	case err == nil && size-done < blockstore.Size: // dst has more bytes after the range
-		n, err = c.move(ctx, fromOff+done, toOff+done, size-done)
+		n, err = c.copyThroughMemory(ctx, fromOff+done, toOff+done, size-done)
 		done += n
 	}
 	return done, err
 }
 
-// alike reports whether both files have the same layout.
-func (c *rangeCopy) alike(ctx context.Context) (yes bool, err error) {
+// haveSameLayout reports whether both files have the same layout.
+func (c *rangeCopy) haveSameLayout(ctx context.Context) (yes bool, err error) {
 	err = c.f.awaitNewest(ctx, func(v meta.View) error {
 		src, err := v.Stat(c.src.ino)
 		if err != nil {
@@ -151,8 +151,8 @@ func (c *rangeCopy) alike(ctx context.Context) (yes bool, err error) {
 	return yes, asStale(err)
 }
 
-// move copies bytes through memory.
-func (c *rangeCopy) move(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
+// copyThroughMemory copies bytes through memory.
+func (c *rangeCopy) copyThroughMemory(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
 	buf := make([]byte, min(size, 1<<20))
 	for done < size {
 		n, err := c.f.Read(ctx, c.from, fromOff+done, buf[:min(size-done, int64(len(buf)))])
@@ -167,9 +167,9 @@ func (c *rangeCopy) move(ctx context.Context, fromOff, toOff, size int64) (done 
 	return done, nil
 }
 
-// clone makes dst share src's blocks from fromOff on, which is at the start of a block. It returns how many bytes are
-// shared now. Without an error, these are at least all whole blocks.
-func (c *rangeCopy) clone(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
+// cloneBlocks makes dst share src's blocks from fromOff on, which is at the start of a block. It returns how many bytes
+// are shared now. Without an error, these are at least all whole blocks.
+func (c *rangeCopy) cloneBlocks(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
 	if err := c.f.killPriv(ctx, c.dst, c.killPriv); err != nil {
 		return 0, err
 	}
@@ -178,7 +178,7 @@ func (c *rangeCopy) clone(ctx context.Context, fromOff, toOff, size int64) (done
 	}
 
 	for try := 0; done < size; {
-		op, err := c.next(ctx, fromOff+done, toOff+done, size-done)
+		op, err := c.nextCloneOp(ctx, fromOff+done, toOff+done, size-done)
 		if err != nil || op.N == 0 {
 			return done, err
 		}
@@ -217,8 +217,8 @@ func (c *rangeCopy) flushBoth(ctx context.Context) error {
 	return nil
 }
 
-// next returns the next op. Its N is 0 if less than a block is left, which must be copied through memory.
-func (c *rangeCopy) next(ctx context.Context, fromOff, toOff, size int64) (op meta.CloneRange, err error) {
+// nextCloneOp returns the next op. Its N is 0 if less than a block is left, which must be copied through memory.
+func (c *rangeCopy) nextCloneOp(ctx context.Context, fromOff, toOff, size int64) (op meta.CloneRange, err error) {
 	now := c.f.now()
 	op = meta.CloneRange{Src: c.src.ino, Dst: c.dst.ino, SrcOff: fromOff, DstOff: toOff, Mtime: now, Time: now}
 
@@ -241,14 +241,14 @@ func (c *rangeCopy) next(ctx context.Context, fromOff, toOff, size int64) (op me
 			return nil
 		}
 
-		op.N, err = fitting(v, op)
+		op.N, err = cloneableBytes(v, op)
 		return err
 	})
 	return op, asStale(err)
 }
 
-// fitting returns how much of op's range one op can clone.
-func fitting(v meta.View, op meta.CloneRange) (size int64, err error) {
+// cloneableBytes returns how much of op's range one op can clone.
+func cloneableBytes(v meta.View, op meta.CloneRange) (size int64, err error) {
 	met := 0
 	for step := int64(writeback.WindowBytes); size < op.N; {
 		n := min(step, op.N-size)

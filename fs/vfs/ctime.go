@@ -2,15 +2,15 @@ package vfs
 
 import "dfs/fs/meta"
 
-// afterCtime returns the time for a change of n's mtime that is made at the time "at". It differs from n's ctime even
-// if this machine's clock is behind, because only the ctime reveals a write whose mtime was set back. The op carries
-// the result, so a later commit does not move the ctime again.
-func (f *FS) afterCtime(n *node, at meta.Time) meta.Time {
+// timeAfterCtime returns the time for a change of n's mtime that is made at the time "at". It differs from n's ctime
+// even if this machine's clock is behind, because only the ctime reveals a write whose mtime was set back. The op
+// carries the result, so a later commit does not move the ctime again.
+func (f *FS) timeAfterCtime(n *node, at meta.Time) meta.Time {
 	for {
 		var st meta.Inode
 		var index uint64
-		mergeCount := f.merged.of(n.ino)
-		if f.newest(func(v meta.View) (err error) {
+		mergeCount := f.merged.count(n.ino)
+		if f.withNewest(func(v meta.View) (err error) {
 			index = v.Index()
 			st, err = v.Stat(n.ino)
 			return err
@@ -20,10 +20,10 @@ func (f *FS) afterCtime(n *node, at meta.Time) meta.Time {
 
 		n.mu.Lock()
 		n.file.Stat(index, &st)
-		dated := meta.Newer(max(st.Ctime, n.dated)+1, at)
+		dated := meta.MonotonicTime(max(st.Ctime, n.dated)+1, at)
 		n.dated = dated
 		n.mu.Unlock()
-		if mergeCount == f.merged.of(n.ino) {
+		if mergeCount == f.merged.count(n.ino) {
 			return dated
 		}
 	}

@@ -71,7 +71,7 @@ func TestAFullDrivesLogCanBeEmptied(t *testing.T) {
 	if got := content(t, d.FS, ino); got != "new" {
 		t.Fatalf("got %q", got)
 	}
-	if n := d.FS.Dirty(); n != 0 {
+	if n := d.FS.DirtyBytes(); n != 0 {
 		t.Fatalf("%d bytes are still charged", n)
 	}
 }

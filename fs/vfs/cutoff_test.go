@@ -132,7 +132,7 @@ func TestAFlushGoesOnWithoutItsCaller(t *testing.T) {
 		}
 		close(goOn)
 		must(t, d.FS.Flush(bg, h))
-		if n := d.FS.Dirty(); n != 0 {
+		if n := d.FS.DirtyBytes(); n != 0 {
 			t.Errorf("%d bytes are still charged", n)
 		}
 		stop()

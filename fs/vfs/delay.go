@@ -30,7 +30,7 @@ type delayedFlushes struct {
 	off   atomic.Int32 // callers of FS.WriteThrough
 }
 
-func (d *delayedFlushes) any() bool {
+func (d *delayedFlushes) hasQueued() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.nodes) > 0
@@ -53,14 +53,14 @@ func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegatio
 // uncommitted bytes might never reach the file, although close had already reported success for them.
 func (d *delayedFlushes) add(n *node) bool {
 	if d.fs.o.Journal == nil || !d.fs.inNewDir(n) || d.fs.locks.MayDrop(n.ino) || d.fs.flushesInline(n) ||
-		d.fs.nearlyFull(n.ino) {
+		d.fs.isNearlyFull(n.ino) {
 		return false
 	}
 
 	at := d.fs.lockNode(n)
-	overtakes := n.file.AtRisk() && d.backlog.overtakes(n.file.Cost()) // its close would have to wait anyway
-	delayed := d.off.Load() == 0 && !overtakes && n.file.Delay(at) && d.fs.writeRecords(n)
-	add := delayed && n.file.Queue()
+	overtakes := n.file.AtRisk() && d.backlog.shouldOvertake(n.file.Cost()) // its close would have to wait anyway
+	delayed := d.off.Load() == 0 && !overtakes && n.file.DelayFlush(at) && d.fs.writeJournalRecords(n)
+	add := delayed && n.file.QueueDelayed()
 	c := closedFile{node: n, at: d.fs.o.Now()}
 	if add {
 		c.slot = d.fs.delegations.ReserveSlot(n.ino) // under the node's lock, so that no flush begins first
@@ -87,7 +87,7 @@ func (d *delayedFlushes) add(n *node) bool {
 	d.mu.Lock()
 	d.nodes = append(d.nodes, c)
 	d.mu.Unlock()
-	if d.pressed() {
+	if d.isUnderPressure() {
 		d.flushDue()
 	}
 
@@ -97,7 +97,7 @@ func (d *delayedFlushes) add(n *node) bool {
 // awaitBacklog returns when the delayed flush of n has ended, or is likely to end within a second.
 func (d *delayedFlushes) awaitBacklog(ctx context.Context, n *node) error {
 	for {
-		shrunk := d.backlog.holdsUp(n, d.fs.o.Now())
+		shrunk := d.backlog.closeBlocker(n, d.fs.o.Now())
 		if shrunk == nil {
 			return nil
 		}
@@ -108,9 +108,9 @@ func (d *delayedFlushes) awaitBacklog(ctx context.Context, n *node) error {
 	}
 }
 
-// pressed reports whether memory or the room in the backlog is getting short.
-func (d *delayedFlushes) pressed() bool {
-	return d.fs.buffered() > d.fs.o.DirtyBytes/delayShare || d.backlog.halfFull()
+// isUnderPressure reports whether memory or the room in the backlog is getting short.
+func (d *delayedFlushes) isUnderPressure() bool {
+	return d.fs.bufferedBytes() > d.fs.o.DirtyBytes/delayShare || d.backlog.isHalfFull()
 }
 
 // flushDue starts workers for the delayed flushes that are due.
@@ -122,22 +122,22 @@ func (d *delayedFlushes) flushDue() {
 // startWorker starts a worker if a flush is due, and the queue has more than so many files for each running one.
 func (d *delayedFlushes) startWorker(files int) bool {
 	d.mu.Lock()
-	start := d.workers < delayWorkers && len(d.nodes) > d.workers*files && d.due(d.nodes[0], delayAfter)
+	start := d.workers < delayWorkers && len(d.nodes) > d.workers*files && d.isDue(d.nodes[0], delayAfter)
 	if start {
 		d.workers++
 	}
 	d.mu.Unlock()
 
 	if start {
-		d.fs.tasks.run(d.work)
+		d.fs.tasks.run(d.runWorker)
 	}
 	return start
 }
 
-// due reports whether c must be flushed now: c has waited for the given delay, room is short, or FlushClosed was
+// isDue reports whether c must be flushed now: c has waited for the given delay, room is short, or FlushClosed was
 // called after its close. The caller holds f.delayed.mu.
-func (d *delayedFlushes) due(c closedFile, delay time.Duration) bool {
-	return d.pressed() || d.fs.o.Now().Sub(c.at) >= delay || !c.at.After(d.wanted)
+func (d *delayedFlushes) isDue(c closedFile, delay time.Duration) bool {
+	return d.isUnderPressure() || d.fs.o.Now().Sub(c.at) >= delay || !c.at.After(d.wanted)
 }
 
 // FlushClosed starts all delayed flushes now. It is called when an operation cannot proceed before these flushes have
@@ -149,10 +149,10 @@ func (f *FS) FlushClosed() {
 	f.tasks.start(f.delayed.flushDue) // does nothing once FS.Run has ended; all files are flushed by then
 }
 
-// work carries out delayed flushes, many at a time, until none is due.
-func (d *delayedFlushes) work() {
+// runWorker carries out delayed flushes, many at a time, until none is due.
+func (d *delayedFlushes) runWorker() {
 	for {
-		files := d.take()
+		files := d.takeBatch()
 		if len(files) == 0 {
 			return
 		}
@@ -168,28 +168,28 @@ func (d *delayedFlushes) work() {
 			d.fs.files.unpin(c.node)
 		}
 
-		d.backlog.end(files, d.fs.o.Now())
+		d.backlog.noteFlushed(files, d.fs.o.Now())
 	}
 }
 
-// take takes the worker's next files from the queue. If no file is due, the worker must end, and take
+// takeBatch takes the worker's next files from the queue. If no file is due, the worker must end, and take
 // lowers the number of workers.
-func (d *delayedFlushes) take() (files []closedFile) {
+func (d *delayedFlushes) takeBatch() (files []closedFile) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	bytes := int64(0)
-	more := len(d.nodes) > 0 && d.due(d.nodes[0], delayAfter)
+	more := len(d.nodes) > 0 && d.isDue(d.nodes[0], delayAfter)
 	for more && len(files) < delayFiles {
 		c := d.nodes[0]
 		n := c.node
 
 		n.mu.Lock()
 		cost := n.file.Cost()
-		alone := d.backlog.oversized(cost) // files that are flushed together wait for the slowest
+		alone := d.backlog.isOversized(cost) // files that are flushed together wait for the slowest
 		take := len(files) == 0 || (!alone && bytes+cost <= delayBytes)
 		if take {
-			n.file.Dequeue()
+			n.file.DequeueDelayed()
 		}
 		n.mu.Unlock()
 
@@ -200,7 +200,7 @@ func (d *delayedFlushes) take() (files []closedFile) {
 		files = append(files, c)
 		d.nodes = d.nodes[1:]
 		// Also take files that have waited for half of the delay, to make the batch larger.
-		more = !alone && len(d.nodes) > 0 && d.due(d.nodes[0], delayAfter/2)
+		more = !alone && len(d.nodes) > 0 && d.isDue(d.nodes[0], delayAfter/2)
 	}
 
 	if len(files) == 0 {

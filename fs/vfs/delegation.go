@@ -32,8 +32,8 @@ type delegationEndQueue struct {
 	recalled map[meta.Ino]bool // inodes that were recalled while a create was in progress
 }
 
-// anyEnds reports whether delegations wait to be given up.
-func (q *delegationEndQueue) anyEnds() bool {
+// hasQueued reports whether delegations wait to be given up.
+func (q *delegationEndQueue) hasQueued() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.ends) > 0
@@ -138,7 +138,7 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 	if f.delegations != nil {
 		// Mark the delegation as ending before the flush, so that a close from now on commits its bytes at once,
 		// instead of leaving them to a delayed flush.
-		f.delegations.Ending(ino)
+		f.delegations.MarkEnding(ino)
 	}
 	if err := f.locks.Recall(ctx, ino); err != nil {
 		return err
@@ -147,17 +147,17 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 	n := f.files.pinExisting(ino)
 	if n != nil {
 		defer f.files.unpin(n)
-		if ended, err := f.flushToEnd(ctx, n); ended || err != nil {
+		if ended, err := f.flushAndEndDelegation(ctx, n); ended || err != nil {
 			return err
 		}
 	}
 
-	return f.giveUp(ctx, ino)
+	return f.giveUpDelegation(ctx, ino)
 }
 
-// flushToEnd flushes n repeatedly, as long as n is still delegated and has uncommitted changes. It reports whether a
-// flush gave up the delegation.
-func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
+// flushAndEndDelegation flushes n repeatedly, as long as n is still delegated and has uncommitted changes. It reports
+// whether a flush gave up the delegation.
+func (f *FS) flushAndEndDelegation(ctx context.Context, n *node) (ended bool, err error) {
 	for {
 		n.mu.Lock()
 		delegated := n.file.Delegated()
@@ -190,7 +190,7 @@ func (f *FS) endIfStuck(ctx context.Context, n *node, err error) error {
 		return err
 	}
 
-	if serr := f.sendPending(ctx, n); serr != nil {
+	if serr := f.commitPendingAttrs(ctx, n); serr != nil {
 		return serr
 	}
 
@@ -211,23 +211,23 @@ func (f *FS) LoseDelegations() {
 		uncommitted := n.file.Pending()
 		f.unlockNode(n)
 		if was && uncommitted {
-			f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
+			f.runInBackground(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 		}
 		f.files.unpin(n)
 	}
 }
 
-// Renew is called when this mount has a new session. The delegations of the old session have ended.
-func (f *FS) Renew(session uint64) {
+// RenewSession is called when this mount has a new session. The delegations of the old session have ended.
+func (f *FS) RenewSession(session uint64) {
 	f.locks.SessionEnded(f.session.Load()) // before any op of the new session
 	f.sessions.Store(session, nil)
 	f.session.Store(session)
 	f.LoseDelegations()
 }
 
-// queueEnd notes that the delegation of n is to be given up, because the file was closed without uncommitted changes.
-// sendEnds later gives up many such delegations in one op.
-func (f *FS) queueEnd(n *node) {
+// queueDelegationEnd notes that the delegation of n is to be given up, because the file was closed without uncommitted
+// changes. sendDelegationEnds later gives up many such delegations in one op.
+func (f *FS) queueDelegationEnd(n *node) {
 	n.mu.Lock()
 	leaves := n.file.QueueEnd()
 	n.mu.Unlock()
@@ -245,12 +245,12 @@ func (f *FS) queueEnd(n *node) {
 	full := len(f.endings.ends) >= endsMax
 	f.endings.mu.Unlock()
 	if full {
-		f.tasks.run(f.sendEnds)
+		f.tasks.run(f.sendDelegationEnds)
 	}
 }
 
-// sendEnds gives up the queued delegations of files that have not changed since they were queued.
-func (f *FS) sendEnds() {
+// sendDelegationEnds gives up the queued delegations of files that have not changed since they were queued.
+func (f *FS) sendDelegationEnds() {
 	f.endings.mu.Lock()
 	nodes := f.endings.ends
 	f.endings.ends = nil
@@ -278,7 +278,7 @@ func (f *FS) sendEnds() {
 	}
 }
 
-func (f *FS) giveUp(ctx context.Context, ino meta.Ino) error {
+func (f *FS) giveUpDelegation(ctx context.Context, ino meta.Ino) error {
 	if f.delegations == nil {
 		return f.endDelegations(ctx, []meta.Ino{ino})
 	}

@@ -23,7 +23,7 @@ func (f *FS) rememberName(n *node, st meta.Inode, name string) {
 		f.session.Load()})
 }
 
-func (f *FS) findName(v meta.View, n *node) {
+func (f *FS) refreshName(v meta.View, n *node) {
 	st, err := v.Stat(n.ino)
 	if names, _, _ := v.Names(n.ino); err == nil && len(names) > 0 {
 		f.rememberName(n, st, names[0].Name)
@@ -36,19 +36,19 @@ func (f *FS) findMissingName(v meta.View, n *node) {
 	written := n.writers > 0
 	n.mu.Unlock()
 	if written && n.known.Load() == nil {
-		f.findName(v, n)
+		f.refreshName(v, n)
 	}
 }
 
 // awaitsDeletion reports whether a file that was open during an absence is neither in the tree nor in the trash.
 func (f *FS) awaitsDeletion(n *node, st meta.Inode) bool {
 	known := n.known.Load()
-	return st.Ino == n.ino && st.Orphan() && known != nil && known.session != f.session.Load()
+	return st.Ino == n.ino && st.IsOrphan() && known != nil && known.session != f.session.Load()
 }
 
-// lateForNameless reports whether a flush has late bytes of a file that others have removed or replaced. The log takes
-// them while the file is open or in the trash, but nobody would look for them there.
-func (f *FS) lateForNameless(t *flushRun) bool {
+// isLateForNameless reports whether a flush has late bytes of a file that others have removed or replaced. The log
+// takes them while the file is open or in the trash, but nobody would look for them there.
+func (f *FS) isLateForNameless(t *flushRun) bool {
 	t.n.mu.Lock()
 	late := t.flush.Late() && !t.flush.Promised() && !t.flush.Lost()
 	t.n.mu.Unlock()
@@ -57,7 +57,7 @@ func (f *FS) lateForNameless(t *flushRun) bool {
 
 // lostLastName reports whether a file is gone, or has no name.
 func (f *FS) lostLastName(ino meta.Ino) (nameless bool) {
-	_ = f.newest(func(v meta.View) error { // after other errors the file counts as named
+	_ = f.withNewest(func(v meta.View) error { // after other errors the file counts as named
 		st, err := v.Stat(ino)
 		nameless = errors.Is(err, fault.NotExist) || (err == nil && st.Nlink == 0)
 		return err
@@ -68,7 +68,7 @@ func (f *FS) lostLastName(ino meta.Ino) (nameless bool) {
 // namelessInLog reports whether the log has a file, but without a name. The newest view hides that while a commit of
 // the file is queued.
 func (f *FS) namelessInLog(ino meta.Ino) (nameless bool) {
-	_ = f.newest(func(withQueue meta.View) error { // after an error the file counts as named
+	_ = f.withNewest(func(withQueue meta.View) error { // after an error the file counts as named
 		v, err := f.store.At(withQueue.Index())
 		if err != nil {
 			return err
@@ -98,11 +98,11 @@ func (f *FS) copyUnclosed(ctx context.Context, t *flushRun, deleted bool) (*conf
 		f.breakHandles(t.n.ino)
 	}
 
-	c := f.conflictOf(r)
+	c := f.newConflictCopy(r)
 	if known := t.n.known.Load(); known != nil {
 		c.label = known.LastKnownFile
 	}
-	err := f.copyConflict(ctx, c)
+	err := f.makeConflictCopy(ctx, c)
 	t.copied = err == nil
 	return c, err
 }

@@ -37,7 +37,7 @@ type OpenedDir struct {
 
 // OpendirCached is Opendir for a kernel that can cache listings. If claim is nil, the handle does not use that cache.
 func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.ListingHandle) (d OpenedDir, err error) {
-	lease := f.coh.Lease()
+	lease := f.coh.LeaseNumber()
 	a, err := f.Getattr(ctx, ino)
 	if err != nil {
 		return d, err
@@ -49,7 +49,7 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 	}
 
 	d.Handle = f.files.newHandle(&openHandle{dir: ino})
-	f.origins.Lists(threadOf(ctx), uint64(d.Handle), ino, st.Size == 0)
+	f.origins.NoteDirOpen(threadOf(ctx), uint64(d.Handle), ino, st.Size == 0)
 	if claim != nil && !ino.InSnapshot() { // snapshots come and go without a notify for each of their directories
 		d.UseCache, d.KeepCache = claim.Open(coherence.DirVersion{
 			Mtime: st.Mtime, Ctime: st.Ctime, Entries: st.Size, Parent: st.Parent, Lease: lease,
@@ -76,11 +76,11 @@ func (f *FS) Readdir(
 	var at uint64
 	names := coherence.List(ino)
 	if after != 0 {
-		names = coherence.Rest(ino, h.listed.Load())
+		names = coherence.ListRest(ino, h.listed.Load())
 	}
 
-	lease := f.coh.Lease()
-	until, err := f.read(ctx, names, func(v meta.View) (err error) {
+	lease := f.coh.LeaseNumber()
+	until, err := f.readWithDeadline(ctx, names, func(v meta.View) (err error) {
 		at = v.Index()
 		if st, err = v.Stat(ino); err != nil {
 			return err
@@ -93,7 +93,7 @@ func (f *FS) Readdir(
 	}
 
 	h.listed.Store(at)
-	f.accessed.note(&st)
+	f.accessed.noteRead(&st)
 
 	out := make([]ListedEntry, len(ds))
 	for i, d := range ds {
@@ -116,24 +116,24 @@ func (f *FS) Readdir(
 // acknowledged while the kernel did not know the inode, and applied only afterwards. Finally, the lease must still be
 // the one under which the names were read.
 func (f *FS) addAttributes(dir *meta.Inode, ls []ListedEntry, until time.Duration, lease uint64, refs KernelRefs) {
-	clean := func(l *ListedEntry) bool { return f.coh.Clean(coherence.Attr(l.Inode.Ino)) }
+	clean := func(l *ListedEntry) bool { return f.coh.IsClean(coherence.Attr(l.Inode.Ino)) }
 	before := make([]bool, len(ls))
 	mergeCount := make([]uint64, len(ls))
 	for i := range ls {
-		add(refs, ls[i].Inode.Ino)
+		addRef(refs, ls[i].Inode.Ino)
 		before[i] = clean(&ls[i])
-		mergeCount[i] = f.merged.of(ls[i].Inode.Ino)
+		mergeCount[i] = f.merged.count(ls[i].Inode.Ino)
 	}
 
 	names := coherence.List(dir.Ino)
-	ok := f.coh.Clean(names)
-	err := f.newest(func(v meta.View) error {
+	ok := f.coh.IsClean(names)
+	err := f.withNewest(func(v meta.View) error {
 		return statListed(v, dir, ls, func(l *ListedEntry, st meta.Inode) (err error) {
-			st.Blocks, err = f.blocksOf(v, st)
+			st.Blocks, err = f.countBlocks(v, st)
 			if err != nil {
 				return err
 			}
-			a, known := f.tryOverlay(Attr{st, until}, v.Index())
+			a, known := f.tryOverlayAttrs(Attr{st, until}, v.Index())
 			l.Full = !f.delegatedElsewhere(st) && known
 			l.Entry = Entry{Inode: a.Inode, AttrUntil: a.Until}
 			return nil
@@ -142,17 +142,17 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []ListedEntry, until time.Duratio
 
 	for i := range ls {
 		l := &ls[i]
-		l.Full = l.Full && before[i] && clean(l) && mergeCount[i] == f.merged.of(l.Inode.Ino)
+		l.Full = l.Full && before[i] && clean(l) && mergeCount[i] == f.merged.count(l.Inode.Ino)
 	}
 
 	// Ask for the validity again, as late as possible. The daemon may have been frozen meanwhile, and an expiry of all
 	// names does not cover a listing that is on its way.
-	ok = ok && err == nil && f.coh.Clean(names)
+	ok = ok && err == nil && f.coh.IsClean(names)
 	if ok && until > 0 {
-		again, _ := f.read(noWait, names, func(meta.View) error { return nil })
+		again, _ := f.readWithDeadline(noWait, names, func(meta.View) error { return nil })
 		until = min(until, again)
 	}
-	ok = ok && f.coh.Lease() == lease
+	ok = ok && f.coh.LeaseNumber() == lease
 
 	for i := range ls {
 		l := &ls[i]
@@ -160,7 +160,7 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []ListedEntry, until time.Duratio
 		l.AttrUntil = min(l.AttrUntil, until)
 		l.Full = l.Full && ok
 		if !l.Full {
-			drop(refs, l.Inode.Ino)
+			dropRef(refs, l.Inode.Ino)
 			l.Entry = Entry{Inode: l.Inode.Bare()}
 		}
 	}
@@ -215,11 +215,11 @@ func (f *FS) Parent(ctx context.Context, ino meta.Ino) (meta.Ino, error) {
 	return a.Inode.Parent, nil
 }
 
-// Shown returns the number that programs see for ino: see meta.Inode.Shown.
+// Shown returns the number that programs see for ino: see meta.Inode.ShownIno.
 func (f *FS) Shown(ctx context.Context, ino meta.Ino) uint64 {
 	if ino.InSnapshot() {
 		if a, err := f.Getattr(ctx, ino); err == nil {
-			return a.Inode.Shown()
+			return a.Inode.ShownIno()
 		}
 	}
 	return uint64(ino)
@@ -228,7 +228,7 @@ func (f *FS) Shown(ctx context.Context, ino meta.Ino) uint64 {
 // Fsyncdir returns when all earlier changes are in the synced log. If changes of the directory were refused since the
 // last Fsyncdir, it returns an error once.
 func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
-	defer f.origins.Syncs(uint64(id))
+	defer f.origins.NoteDirSync(uint64(id))
 	var err error
 	if f.delegations != nil { // otherwise every operation has waited for the log
 		err = f.delegations.WaitLogged(ctx)

@@ -8,10 +8,10 @@ import (
 	"dfs/net/fault"
 )
 
-// Draft creates a file without a name that has the bytes of src, which may be in the trash or in a snapshot. The files
-// share their blocks if their layouts allow that. prepare runs while the draft is empty, and finish when it is whole.
-// Unless finish gives it a name, the draft is deleted like any orphan. Draft checks no rights.
-func (f *FS) Draft(
+// CreateDraft creates a file without a name that has the bytes of src, which may be in the trash or in a snapshot. The
+// files share their blocks if their layouts allow that. prepare runs while the draft is empty, and finish when it is
+// whole. Unless finish gives it a name, the draft is deleted like any orphan. CreateDraft checks no rights.
+func (f *FS) CreateDraft(
 	ctx context.Context, src meta.Inode, file meta.Create, prepare, finish func(meta.Inode) error,
 ) error {
 	defer f.files.unpin(f.files.pin(src.Ino)) // see OpenOrphans
@@ -81,7 +81,7 @@ func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error 
 		return err
 	}
 
-	if err := f.storeVersion(ctx, dst, &whole); err != nil {
+	if err := f.storeRescuedBytes(ctx, dst, &whole); err != nil {
 		return err
 	}
 	if whole.anyLost() {
@@ -95,7 +95,7 @@ func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error 
 func (f *FS) checkUnchanged(ctx context.Context, was meta.Inode) error {
 	return f.awaitNewest(ctx, func(v meta.View) error {
 		now, err := v.Stat(was.Ino)
-		if err == nil && (now.Orphan() || now.DataGen != was.DataGen || now.Size != was.Size) {
+		if err == nil && (now.IsOrphan() || now.DataGen != was.DataGen || now.Size != was.Size) {
 			err = fault.New("vfs", fault.Conflict, "inode %d has just been changed or dropped", was.Ino)
 		}
 		return err

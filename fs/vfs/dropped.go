@@ -8,9 +8,9 @@ import (
 	"dfs/fs/vfs/loss"
 )
 
-// lose tells programs that written bytes of ino are lost: its open handles and its next fsync fail. If a node drops the
-// bytes, record loss.NextSync before it is unlocked, and then call breakHandles.
-func (f *FS) lose(ino meta.Ino) {
+// failLostWrites tells programs that written bytes of ino are lost: its open handles and its next fsync fail. If a node
+// drops the bytes, record loss.NextSync before it is unlocked, and then call breakHandles.
+func (f *FS) failLostWrites(ino meta.Ino) {
 	f.losses.Record(ino, loss.NextSync, nil)
 	f.breakHandles(ino)
 }
@@ -35,17 +35,17 @@ func (f *FS) breakHandles(ino meta.Ino) {
 	f.losses.Record(ino, loss.ForGood, nil)
 }
 
-// dropIfOpen is called when bytes of ino have gone into a conflict copy. For a program that is still writing the file,
-// they are lost.
-func (f *FS) dropIfOpen(ino meta.Ino) {
+// failIfOpenForWrite is called when bytes of ino have gone into a conflict copy. For a program that is still writing
+// the file, they are lost.
+func (f *FS) failIfOpenForWrite(ino meta.Ino) {
 	f.losses.Record(ino, loss.Pages, nil)
 	if slices.Contains(f.files.openForWriting(), ino) {
-		f.lose(ino)
+		f.failLostWrites(ino)
 	}
 }
 
-// dropAtEnd records the loss of the bytes that the last flush of a daemon has left.
-func (f *FS) dropAtEnd() {
+// recordLossesAtStop records the loss of the bytes that the last flush of a daemon has left.
+func (f *FS) recordLossesAtStop() {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		if n.file.AtRisk() {

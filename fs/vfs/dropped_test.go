@@ -55,7 +55,7 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 		},
 	} {
 		t.Log(name)
-		m := vfstest.NewMates(t)
+		m := vfstest.NewMountPair(t)
 		ino, h := create(t, m.A, "f")
 		idle, err := m.A.Open(bg, ino, update)
 		must(t, err)

@@ -10,8 +10,8 @@ import (
 // A mount ends if a crash has lost something that a program saw succeed. Its programs live on, and may reach the next
 // mount by path. So that mount takes over two things: the notes on lost bytes, and the exclusive locks.
 
-// LostWrites reports whether written bytes were lost with the last daemon of a ledger.
-func LostWrites(l *ledger.Ledger) bool {
+// HasLostWrites reports whether written bytes were lost with the last daemon of a ledger.
+func HasLostWrites(l *ledger.Ledger) bool {
 	for _, e := range l.All(ledger.File) {
 		if e.Has(atRisk) && !e.Has(spooled) {
 			return true
@@ -57,14 +57,14 @@ func NoteLoss(l *ledger.Ledger, ino meta.Ino) {
 	}
 }
 
-// Bequeath enters into the ledger of a new mount the records that outlive an ended one.
-func Bequeath(ended, next *ledger.Ledger) {
-	bequeathLosses(ended, next)
+// CarryOverLedger enters into the ledger of a new mount the records that outlive an ended one.
+func CarryOverLedger(ended, next *ledger.Ledger) {
+	carryOverLosses(ended, next)
 	locking.AdoptOrphans(ended, next)
 }
 
-// bequeathLosses enters one record for each file whose next fsync must fail.
-func bequeathLosses(ended, next *ledger.Ledger) {
+// carryOverLosses enters one record for each file whose next fsync must fail.
+func carryOverLosses(ended, next *ledger.Ledger) {
 	files := map[uint64]ledger.RecordFlags{}
 	for _, e := range ended.All(ledger.File) {
 		if e.Has(atRisk | loss.Unreported) {

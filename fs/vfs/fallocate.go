@@ -59,7 +59,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what FallocateMode, off, 
 			f.noteWrite(ctx, h, err)
 			return err
 		}
-		if err := f.checkRoom(ctx, n.ino, off, off+size); err != nil && !h.save.Load().covers(off+size) {
+		if err := f.checkRoom(ctx, n.ino, off, off+size); err != nil && !h.save.Load().oldSizeCovers(off+size) {
 			f.noteWrite(ctx, h, err)
 			return err
 		}
@@ -70,10 +70,10 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what FallocateMode, off, 
 	}
 
 	if what != Allocate {
-		err = f.zero(ctx, h, off, off+size)
+		err = f.zeroRange(ctx, h, off, off+size)
 	}
 	if err == nil && what != Punch {
-		err = f.grow(ctx, h, off+size, keep)
+		err = f.growFile(ctx, h, off+size, keep)
 	}
 	if err == nil && h.mode.Sync {
 		err = f.Fsync(ctx, id)
@@ -84,15 +84,15 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what FallocateMode, off, 
 // checkRoom returns fault.NoSpace if the drive has no room for the holes in a range of ino.
 func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error {
 	free := f.shownSpace(ctx, ino).Writable
-	need, err := f.holes(ctx, ino, off, end, free)
+	need, err := f.holeBytes(ctx, ino, off, end, free)
 	if err == nil && need > free {
 		return fault.New("vfs fallocate", fault.NoSpace, "%d bytes, and room for %d", need, free)
 	}
 	return err
 }
 
-// holes returns the bytes of [off, end) that the map of ino lacks. It stops looking once they are at most "enough".
-func (f *FS) holes(ctx context.Context, ino meta.Ino, off, end, enough int64) (int64, error) {
+// holeBytes returns the bytes of [off, end) that the map of ino lacks. It stops looking once they are at most "enough".
+func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, enough int64) (int64, error) {
 	need := end - off
 	for at := off; need > enough && at < end; {
 		err := f.awaitNewest(ctx, func(v meta.View) error {
@@ -108,11 +108,13 @@ func (f *FS) holes(ctx context.Context, ino meta.Ino, off, end, enough int64) (i
 	return need, nil
 }
 
-// grow extends the file to at least end, unless keep is set, and updates its times. For a delegated file the change
+// growFile extends the file to at least end, unless keep is set, and updates its times. For a delegated file the change
 // waits for the next commit.
-func (f *FS) grow(ctx context.Context, h *openHandle, end int64, keep bool) error {
+func (f *FS) growFile(ctx context.Context, h *openHandle, end int64, keep bool) error {
 	n := h.n
-	if err := f.change(ctx, h, func(at writeback.EventContext) bool { return n.file.Grow(at, end, keep) }); err != nil {
+	if err := f.modifyFile(ctx, h, func(at writeback.EventContext) bool {
+		return n.file.Grow(at, end, keep)
+	}); err != nil {
 		return err
 	}
 
@@ -125,8 +127,8 @@ func (f *FS) grow(ctx context.Context, h *openHandle, end int64, keep bool) erro
 	return f.flushNode(ctx, n, flushOptions{})
 }
 
-// zero makes [off, end) read as zeros. It removes whole blocks, and overwrites the parts of blocks at both ends.
-func (f *FS) zero(ctx context.Context, h *openHandle, off, end int64) error {
+// zeroRange makes [off, end) read as zeros. It removes whole blocks, and overwrites the parts of blocks at both ends.
+func (f *FS) zeroRange(ctx context.Context, h *openHandle, off, end int64) error {
 	n := h.n
 	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil { // then the map has all bytes
 		return err
@@ -139,14 +141,14 @@ func (f *FS) zero(ctx context.Context, h *openHandle, off, end int64) error {
 	for _, e := range edges {
 		zeros := make([]byte, e.End-e.Off)
 		write := func(at writeback.EventContext) bool { return n.file.Write(at, e.Off, zeros) }
-		if err := f.change(ctx, h, write); err != nil {
+		if err := f.modifyFile(ctx, h, write); err != nil {
 			return err
 		}
 	}
 
 	from, to := extent.Ceil(off), extent.Floor(end)
 	if len(edges) > 0 || from >= to { // in a hole only the times change
-		if err := f.grow(ctx, h, 0, true); err != nil {
+		if err := f.growFile(ctx, h, 0, true); err != nil {
 			return err
 		}
 	}
@@ -154,7 +156,7 @@ func (f *FS) zero(ctx context.Context, h *openHandle, off, end int64) error {
 	// One op removes only a bounded part of the map, so it is repeated until nothing is left.
 	for more := from < to; more; {
 		res, err := f.locks.ApplyLocked(ctx, meta.PunchHole{Ino: n.ino, Off: from, N: to - from, Mtime: f.now(),
-			Time: f.now()}, h.forLocks())
+			Time: f.now()}, h.lockFile())
 		if err != nil {
 			return asStale(err)
 		}

@@ -18,8 +18,8 @@ type flushOptions struct {
 
 // flushNode commits all changes of n. It returns when every mount sees them. If opts.skipRelease is set, it returns
 // earlier, when this peer has applied them. The flush as a whole has no time limit, because a large file takes long on
-// a slow link; FS.do limits the single steps. If ctx ends, flushNode returns an error, but the flush continues in the
-// background.
+// a slow link; FS.doAction limits the single steps. If ctx ends, flushNode returns an error, but the flush continues in
+// the background.
 func (f *FS) flushNode(ctx context.Context, n *node, opts flushOptions) error {
 	work := context.WithoutCancel(ctx)
 	if ctx.Done() == nil {
@@ -59,7 +59,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 			return err
 		}
 		f.lockNode(n)
-		fl := n.file.Take(writeback.FlushOptions{Sync: opts.sync, EndDelegation: opts.endDelegation})
+		fl := n.file.TakeFlush(writeback.FlushOptions{Sync: opts.sync, EndDelegation: opts.endDelegation})
 		last := n.hurryLocked()
 		more = fl != nil && n.file.Pending()
 		f.unlockNode(n)
@@ -126,15 +126,15 @@ func (f *FS) forgetReleased(n *node) {
 		n.mu.Lock()
 		// A reader with an older view would miss the bytes once the overlay is dropped. Readers check f.merged after
 		// their read, and read again if it has changed.
-		f.merged.add(n.ino)
+		f.merged.increment(n.ino)
 		n.file.Released(oldest)
 		n.mu.Unlock()
 	}
 }
 
-// flushFull starts flushes of n's full windows in the background. In a new directory the first windows wait for the
-// close, so that photos and songs share their syncs like small files.
-func (f *FS) flushFull(n *node) {
+// flushFullWindows starts flushes of n's full windows in the background. In a new directory the first windows wait for
+// the close, so that photos and songs share their syncs like small files.
+func (f *FS) flushFullWindows(n *node) {
 	n.mu.Lock()
 	waits := n.file.Cost() >= writeback.WindowBytes && n.file.MayDelay()
 	n.mu.Unlock()
@@ -144,8 +144,8 @@ func (f *FS) flushFull(n *node) {
 
 	for n.tryTurn() {
 		f.lockNode(n)
-		fl := n.file.TakeFull(f.o.FileBytes)
-		if fl != nil && !f.tasks.running() { // the writer itself carries the flush out, so no later one can come
+		fl := n.file.TakeFullWindow(f.o.FileBytes)
+		if fl != nil && !f.tasks.isRunning() { // the writer itself carries the flush out, so no later one can come
 			n.hurryLocked()
 		}
 		f.unlockNode(n)
@@ -154,28 +154,28 @@ func (f *FS) flushFull(n *node) {
 		if fl == nil {
 			return
 		}
-		f.background(n, func(ctx context.Context) { _ = f.runFlush(ctx, n, fl) })
+		f.runInBackground(n, func(ctx context.Context) { _ = f.runFlush(ctx, n, fl) })
 	}
 }
 
-// background calls fn in a new goroutine, and keeps n pinned meanwhile. (If FS.Run is not running, it calls fn
+// runInBackground calls fn in a new goroutine, and keeps n pinned meanwhile. (If FS.Run is not running, it calls fn
 // directly.) After fn has returned, it starts flushes of the windows of n that are full by then.
-func (f *FS) background(n *node, fn func(context.Context)) {
+func (f *FS) runInBackground(n *node, fn func(context.Context)) {
 	f.files.mu.Lock()
 	n.refs++
 	f.files.mu.Unlock()
 	f.tasks.run(func() {
 		fn(context.Background())
-		f.flushFull(n)
+		f.flushFullWindows(n)
 		f.files.unpin(n)
 	})
 }
 
-// makeRoom ensures that the buffers have room for a write of the given size to n. If they are too full, it flushes n,
-// and then the files with the most buffered bytes. It does not wait until other mounts see these flushes. Other files
-// whose last flush failed are left alone. If their buffers take up the room, makeRoom returns fault.NoSpace, and the
-// message quotes the error of one such file.
-func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
+// makeBufferRoom ensures that the buffers have room for a write of the given size to n. If they are too full, it
+// flushes n, and then the files with the most buffered bytes. It does not wait until other mounts see these flushes.
+// Other files whose last flush failed are left alone. If their buffers take up the room, makeBufferRoom returns
+// fault.NoSpace, and the message quotes the error of one such file.
+func (f *FS) makeBufferRoom(ctx context.Context, n *node, bytes int64) error {
 	if fits, err := f.awaitWindows(ctx, n, bytes); fits || err != nil {
 		return err
 	}
@@ -184,13 +184,13 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 		return err
 	}
 
-	for f.buffered()+bytes > f.o.DirtyBytes {
-		before := f.buffered()
+	for f.bufferedBytes()+bytes > f.o.DirtyBytes {
+		before := f.bufferedBytes()
 		found, err := f.flushLargest(ctx)
 		if err != nil {
 			return err
 		}
-		if !found && f.buffered() >= before {
+		if !found && f.bufferedBytes() >= before {
 			return fault.New("vfs write", fault.NoSpace, "memory is full: %d bytes wait, because flushes fail: %v",
 				before, f.lastFailure())
 		}
@@ -203,7 +203,7 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 func (f *FS) awaitWindows(ctx context.Context, n *node, bytes int64) (fits bool, err error) {
 	for {
 		n.mu.Lock()
-		fits = n.file.Cost()+bytes <= f.o.FileBytes && f.buffered()+bytes <= f.o.DirtyBytes
+		fits = n.file.Cost()+bytes <= f.o.FileBytes && f.bufferedBytes()+bytes <= f.o.DirtyBytes
 		if fits || !n.file.Streaming() {
 			n.mu.Unlock()
 			return fits, nil
@@ -229,7 +229,7 @@ func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 
 	left := slices.Clone(nodes)
 	for {
-		i := largest(left)
+		i := indexOfLargest(left)
 		if i < 0 {
 			return found, err
 		}
@@ -259,8 +259,8 @@ func (f *FS) lastFailure() (err error) {
 	return err
 }
 
-// largest returns the index of the node with the most bytes, or -1. It skips nodes whose last flush failed.
-func largest(nodes []*node) int {
+// indexOfLargest returns the index of the node with the most bytes, or -1. It skips nodes whose last flush failed.
+func indexOfLargest(nodes []*node) int {
 	most := -1
 	cost := int64(0)
 	for i, n := range nodes {

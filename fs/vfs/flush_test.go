@@ -43,7 +43,7 @@ func TestErrorsStick(t *testing.T) {
 	if got := content(t, d.FS, ino); got != "pinned" {
 		t.Fatalf("in the end %q", got)
 	}
-	if n := d.FS.Dirty(); n != 0 {
+	if n := d.FS.DirtyBytes(); n != 0 {
 		t.Fatalf("%d bytes are still charged", n)
 	}
 }
@@ -135,7 +135,7 @@ func TestDelegationRecalled(t *testing.T) {
 // On a full drive other mounts can look at and remove a new file whose bytes found no room, while its creator has it
 // open. They see what was committed, with the mode that was set.
 func TestAFileWithoutRoomIsRecalled(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, h := create(t, m.A, "f")
 	put(t, m.A, h, 0, "too much")
 	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
@@ -283,7 +283,7 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 // A reader that waits for the outcome of a flush's op is answered as soon as the op is refused.
 func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := vfstest.NewMates(t)
+		m := vfstest.NewMountPair(t)
 		ino, h := create(t, m.B, "f")
 		put(t, m.B, h, 0, strings.Repeat("0", 1024))
 		m.B.FlushAll(bg)
@@ -326,7 +326,7 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 // The commit of a full window with new bytes removes the setuid bit.
 func TestAWindowRemovesSetuid(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := vfstest.NewMates(t)
+		m := vfstest.NewMountPair(t)
 		running(t, m.A)
 		ino, h := create(t, m.A, "su")
 		put(t, m.A, h, 0, "root's program")

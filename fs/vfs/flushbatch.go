@@ -17,7 +17,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	var slow []func() error
 	for _, c := range files {
 		n := c.node
-		if f.discard(n) {
+		if f.discardIfRemoved(n) {
 			continue
 		}
 		if !n.tryTurn() { // another caller has just begun to flush or truncate the file
@@ -29,7 +29,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 		}
 
 		f.lockNode(n)
-		fl := n.file.Take(writeback.FlushOptions{Together: true})
+		fl := n.file.TakeFlush(writeback.FlushOptions{Together: true})
 		f.unlockNode(n)
 		n.endTurn()
 		if fl == nil {
@@ -37,13 +37,13 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 		}
 
 		// Each flush stops before its first request to a peer, so that the files can share their requests.
-		t := f.start(n, fl)
+		t := f.startFlush(n, fl)
 		if _, look := t.next.(writeback.ReadFileState); look {
-			f.step(&t, f.do(ctx, &t))
+			f.stepFlush(&t, f.doAction(ctx, &t))
 		}
 		if a, place := t.next.(writeback.PlacePayloads); place {
-			if p, ok := f.inline(n.ino, a); ok {
-				f.step(&t, p)
+			if p, ok := f.placeInline(n.ino, a); ok {
+				f.stepFlush(&t, p)
 			}
 		}
 		all = append(all, &t)
@@ -54,7 +54,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 
 	for _, t := range all {
 		land := func() error {
-			_ = f.finish(ctx, t) // if it fails, the file's next close or fsync reports the error
+			_ = f.finishFlush(ctx, t) // if it fails, the file's next close or fsync reports the error
 			return nil
 		}
 		if _, propose := t.next.(writeback.ProposeCommit); propose && f.inNewDir(t.n) {
@@ -93,7 +93,7 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 		if r == nil || r.bytes+bytes > requestBytes {
 			r = &request{}
 			filling[p.Layout] = r
-			puts = append(puts, func() error { f.placeAll(ctx, r.flushes, p.Layout); return nil })
+			puts = append(puts, func() error { f.placeInOneRequest(ctx, r.flushes, p.Layout); return nil })
 		}
 		r.flushes = append(r.flushes, t)
 		r.bytes = r.bytes + bytes
@@ -102,11 +102,11 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 	_ = inParallel(puts)
 }
 
-// placeAll stores the bytes of one flush, or those of several with one payload each. If their shared request fails,
-// these flushes later store their bytes separately.
-func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.Layout) {
+// placeInOneRequest stores the bytes of one flush, or those of several with one payload each. If their shared request
+// fails, these flushes later store their bytes separately.
+func (f *FS) placeInOneRequest(ctx context.Context, some []*flushRun, layout placement.Layout) {
 	if len(some) == 1 {
-		f.step(some[0], f.do(ctx, some[0]))
+		f.stepFlush(some[0], f.doAction(ctx, some[0]))
 		return
 	}
 
@@ -116,7 +116,7 @@ func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.La
 	for i, t := range some {
 		p := t.next.(writeback.PlacePayloads)
 		data[i] = p.Payloads[0].Bytes()
-		notes[i] = f.note(t.n.ino, p.Payloads[0], p.Session)
+		notes[i] = f.extentOwner(t.n.ino, p.Payloads[0], p.Session)
 	}
 
 	placed, err := f.blocks.WriteAll(ctx, data, notes, layout)
@@ -125,7 +125,8 @@ func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.La
 	}
 
 	for i, t := range some {
-		f.step(t, writeback.PlaceResult{Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1], Since: since})
+		f.stepFlush(t, writeback.PlaceResult{Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1],
+			Since: since})
 	}
 }
 
@@ -143,9 +144,9 @@ func (f *FS) syncTogether(ctx context.Context, all []*flushRun) {
 		return
 	}
 
-	if synced, ok := f.do(ctx, &flushRun{next: sum}).(writeback.SyncResult); ok {
+	if synced, ok := f.doAction(ctx, &flushRun{next: sum}).(writeback.SyncResult); ok {
 		for _, t := range waiting {
-			f.step(t, synced)
+			f.stepFlush(t, synced)
 		}
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"dfs/fs/meta"
 )
 
-// Spelling returns how a directory spells name if case does not matter: name itself if it exists, or else a name that
-// differs only in case. fault.NotExist (no such name, or directory), NotDir.
-func (f *FS) Spelling(ctx context.Context, dir meta.Ino, name string) (real string, err error) {
-	_, err = f.read(ctx, coherence.List(dir), func(v meta.View) (err error) {
+// LookupSpelling returns how a directory spells name if case does not matter: name itself if it exists, or else a name
+// that differs only in case. fault.NotExist (no such name, or directory), NotDir.
+func (f *FS) LookupSpelling(ctx context.Context, dir meta.Ino, name string) (real string, err error) {
+	_, err = f.readWithDeadline(ctx, coherence.List(dir), func(v meta.View) (err error) {
 		_, real, err = v.LookupFold(dir, name)
 		return err
 	})

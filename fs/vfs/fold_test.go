@@ -20,7 +20,7 @@ func TestSpelling(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]string{"ONE": "One", "One": "One", "Two": "Two", "two": "two", "three": ""} {
-		real, err := f.Spelling(ctx, meta.Root, name)
+		real, err := f.LookupSpelling(ctx, meta.Root, name)
 		if real != want || (want == "") != errors.Is(err, fault.NotExist) {
 			t.Errorf("%s: %q, %v", name, real, err)
 		}

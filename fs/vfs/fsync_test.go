@@ -122,7 +122,7 @@ func TestConcurrentFsyncsShareOne(t *testing.T) {
 		}
 		close(goOn)
 		all.Wait()
-		if n := d.Blocks.Hard(); n != 2 {
+		if n := d.Blocks.SyncedWrites(); n != 2 {
 			t.Errorf("%d syncs, want 2", n)
 		}
 		d.Blocks.Cut()

@@ -116,12 +116,12 @@ func TestAnFsyncIsOneRequest(t *testing.T) {
 	must(t, d.FS.Fsync(bg, h))
 	syncs := 0
 	d.Blocks.OnSync = func([]placement.Location) { syncs++ }
-	hard := d.Blocks.Hard()
+	hard := d.Blocks.SyncedWrites()
 	for i := range 5 {
 		put(t, d.FS, h, int64(i)*4096, "b")
 		must(t, d.FS.Fsync(bg, h))
 	}
-	if n := d.Blocks.Hard() - hard; n != 5 || syncs != 5 {
+	if n := d.Blocks.SyncedWrites() - hard; n != 5 || syncs != 5 {
 		t.Errorf("%d puts were synced, with %d syncs in all", n, syncs)
 	}
 }

@@ -28,8 +28,8 @@ type readCount[S comparable] struct {
 	reads int
 }
 
-// read counts a read of s, and reports whether that makes it hot.
-func (h *hotStepCounter[S]) read(s S, hot int) bool {
+// countRead counts a read of s, and reports whether that makes it hot.
+func (h *hotStepCounter[S]) countRead(s S, hot int) bool {
 	if h.reads == nil {
 		h.reads = map[S]*list.Element{}
 		h.order = list.New()
@@ -56,14 +56,14 @@ func (h *hotStepCounter[S]) read(s S, hot int) bool {
 	return true
 }
 
-// small reports whether heat counts a read of n bytes. The kernel always reads whole pages, even if a program asks for
-// less.
-func (f *FS) small(n int) bool { return n < hotSmall || n <= f.o.PageBytes }
+// isSmallRead reports whether heat counts a read of n bytes. The kernel always reads whole pages, even if a program
+// asks for less.
+func (f *FS) isSmallRead(n int) bool { return n < hotSmall || n <= f.o.PageBytes }
 
-// missed counts a read of n bytes at file offset off inside e that was not read ahead. If the step around it is read
-// again and again, all of it is fetched.
-func (f *FS) missed(ino meta.Ino, e extent.Extent, off int64, n int) {
-	if !f.small(n) || slices.Contains(e.Holders(), f.o.Self) {
+// noteCacheMiss counts a read of n bytes at file offset off inside e that was not read ahead. If the step around it is
+// read again and again, all of it is fetched.
+func (f *FS) noteCacheMiss(ino meta.Ino, e extent.Extent, off int64, n int) {
+	if !f.isSmallRead(n) || slices.Contains(e.Holders(), f.o.Self) {
 		return
 	}
 
@@ -76,9 +76,9 @@ func (f *FS) missed(ino meta.Ino, e extent.Extent, off int64, n int) {
 
 	s := stepKey{ino, e.Span.Extent, k}
 	f.ahead.mu.Lock()
-	hot := f.ahead.heat.read(s, hotReads)
+	hot := f.ahead.heat.countRead(s, hotReads)
 	f.ahead.mu.Unlock()
 	if hot {
-		f.ahead.begin(e, s, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first}, nil)
+		f.ahead.fetchStep(e, s, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first}, nil)
 	}
 }

@@ -42,7 +42,7 @@ type inheritedState struct {
 	lost, late []uint64 // see FS.LostFiles
 }
 
-func (h *openHandle) entry(id Handle) ledger.Entry {
+func (h *openHandle) ledgerEntry(id Handle) ledger.Entry {
 	m := h.mode
 	e := ledger.Entry{Kind: ledger.Handle, ID: uint64(id), Ino: uint64(h.dir), PID: m.PID}
 	e.Flags = isDir.If(h.n == nil) | reads.If(m.Read) | writes.If(m.Write) | appends.If(m.Append) | syncs.If(m.Sync) |
@@ -63,8 +63,8 @@ func OpenDirs(l *ledger.Ledger) (dirs []meta.Ino) {
 	return dirs
 }
 
-// recordFile brings the ledger up to date with n.file. The caller holds n.mu.
-func (f *FS) recordFile(n *node) {
+// updateLedgerRecord brings the ledger up to date with n.file. The caller holds n.mu.
+func (f *FS) updateLedgerRecord(n *node) {
 	if f.o.Ledger == nil {
 		return
 	}
@@ -76,8 +76,8 @@ func (f *FS) recordFile(n *node) {
 	n.record.Mark(^flags, false) // last, so that the record never promises too much
 }
 
-// inherit restores the state that the ledger describes. A crash in between loses nothing.
-func (f *FS) inherit() {
+// restoreFromLedger restores the state that the ledger describes. A crash in between loses nothing.
+func (f *FS) restoreFromLedger() {
 	l := f.o.Ledger
 	f.inherited.lost, f.inherited.late = lostFiles(l)
 	if l.Inherited() {
@@ -134,7 +134,7 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
 		f.o.Ledger.Remove(r)
 	default:
 		n.record = r
-		f.recordFile(n)
+		f.updateLedgerRecord(n)
 	}
 }
 
@@ -155,7 +155,7 @@ func (f *FS) OpenPagesDropped() { close(f.inherited.fresh) }
 
 // awaitOldPages waits for OpenPagesDropped.
 func (f *FS) awaitOldPages(ctx context.Context) error {
-	if !pending(f.inherited.fresh) {
+	if !isPending(f.inherited.fresh) {
 		return nil
 	}
 	return await(ctx, f.inherited.fresh)
@@ -164,8 +164,8 @@ func (f *FS) awaitOldPages(ctx context.Context) error {
 // AllPagesDropped is OpenPagesDropped for all files. Until then, each open drops the pages of its file.
 func (f *FS) AllPagesDropped() { close(f.inherited.allFresh) }
 
-// pending reports whether a channel of the inheritance is still open.
-func pending(c chan struct{}) bool {
+// isPending reports whether a channel of the inheritance is still open.
+func isPending(c chan struct{}) bool {
 	select {
 	case <-c:
 		return false
@@ -174,15 +174,15 @@ func pending(c chan struct{}) bool {
 	}
 }
 
-// Settle flushes all files, and puts all locks into the log. If it returns nil and no request has
+// PrepareHandover flushes all files, and puts all locks into the log. If it returns nil and no request has
 // run meanwhile, the next daemon inherits everything.
-func (f *FS) Settle(ctx context.Context) error {
+func (f *FS) PrepareHandover(ctx context.Context) error {
 	var err error
 	if f.o.CutOff() == nil {
 		err = cmp.Or(f.LogAll(ctx), f.locks.RecallAll(ctx))
 	}
 
-	if f.AnyUnflushed() || len(f.Uncopied()) > 0 {
+	if f.AnyUnflushed() || len(f.PendingCopies()) > 0 {
 		return fault.New("flush", fault.Busy, "written bytes are not stored yet")
 	}
 	return err

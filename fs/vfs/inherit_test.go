@@ -12,7 +12,7 @@ import (
 
 // The peers lose power before they have synced, and the daemon that knew of these bytes is gone.
 func TestUnsyncedBytesOfTheLastDaemonAreChecked(t *testing.T) {
-	d := vfstest.NewHeirs(t)
+	d := vfstest.NewCrashableDrive(t)
 	_, h := createUnsynced(t, d.Drive, "f", "bytes")
 	d.Blocks.Cut()
 	d.Crash(t)
@@ -20,11 +20,11 @@ func TestUnsyncedBytesOfTheLastDaemonAreChecked(t *testing.T) {
 }
 
 func TestAnErrorThatWasNotReportedBeforeACrash(t *testing.T) {
-	d := vfstest.NewHeirs(t)
+	d := vfstest.NewCrashableDrive(t)
 	ino, told := create(t, d.FS, "f")
 	untold, err := d.FS.Open(bg, ino, update)
 	must(t, err)
-	d.FS.Refused(ino, fault.Quota)
+	d.FS.NoteRefused(ino, fault.Quota)
 	isKind(t, d.FS.Flush(bg, told), fault.Quota)
 	d.Crash(t)
 	must(t, d.FS.Flush(bg, told))
@@ -33,7 +33,7 @@ func TestAnErrorThatWasNotReportedBeforeACrash(t *testing.T) {
 
 // LMDB never syncs its mapped lock file, so its handle may carry an error for weeks.
 func TestAFlushThatFailedOnceBreaksNoInheritedHandle(t *testing.T) {
-	d := vfstest.NewHeirs(t)
+	d := vfstest.NewCrashableDrive(t)
 	ino, h := create(t, d.FS, "f")
 	idle, err := d.FS.Open(bg, ino, update)
 	must(t, err)
@@ -53,7 +53,7 @@ func TestAFlushThatFailedOnceBreaksNoInheritedHandle(t *testing.T) {
 }
 
 func TestClosedFilesLeaveTheLedger(t *testing.T) {
-	d := vfstest.NewHeirs(t)
+	d := vfstest.NewCrashableDrive(t)
 	ino, h := create(t, d.FS, "f")
 	for i := range uint64(200) { // more than the ledger has room for
 		must(t, d.FS.Locks().Lock(bg, h, bytesLock(i+1, 0, 9, true), false, nil))
@@ -71,7 +71,7 @@ func TestClosedFilesLeaveTheLedger(t *testing.T) {
 
 func TestRefusedChangesAreNoLostWrites(t *testing.T) {
 	const dropped, refused, replayed = 100, 101, 102
-	d := vfstest.NewHeirs(t)
+	d := vfstest.NewCrashableDrive(t)
 	ended := ledger.Open(d.Memory)
 	vfs.NoteLoss(ended, dropped)
 	vfs.NoteLoss(ended, refused) // a conflict copy leaves the same record

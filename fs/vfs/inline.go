@@ -13,22 +13,22 @@ import (
 // The bytes of a file of up to 256 bytes are stored in its inode ("inline"). The Commit op carries them, so no extent
 // must be sent to a peer.
 
-// inlines reports whether the bytes of a file with this size and layout are stored in its inode. A layout with unit=512
-// turns that off, because users choose this layout to watch which peers get each block.
-func (f *FS) inlines(size int64, w placement.Layout) bool {
+// fitsInline reports whether the bytes of a file with this size and layout are stored in its inode. A layout with
+// unit=512 turns that off, because users choose this layout to watch which peers get each block.
+func (f *FS) fitsInline(size int64, w placement.Layout) bool {
 	return size <= extent.InlineMax && w.UnitBlocks != 1 && f.o.Inline()
 }
 
-// inline carries out the action Place for a file that is small enough to be stored in its inode. It contacts no peer,
-// and returns an extent that contains the bytes themselves. For other files it does nothing and returns false.
-func (f *FS) inline(ino meta.Ino, a writeback.PlacePayloads) (p writeback.PlaceResult, ok bool) {
-	if len(a.Payloads) != 1 || !f.inlines(a.Size, a.Layout) {
+// placeInline carries out the action Place for a file that is small enough to be stored in its inode. It contacts no
+// peer, and returns an extent that contains the bytes themselves. For other files it does nothing and returns false.
+func (f *FS) placeInline(ino meta.Ino, a writeback.PlacePayloads) (p writeback.PlaceResult, ok bool) {
+	if len(a.Payloads) != 1 || !f.fitsInline(a.Size, a.Layout) {
 		return p, false
 	}
 
-	e := extent.InInode(rand.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
+	e := extent.NewInline(rand.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
 	p.Payloads = [][]extent.Extent{{e}}
-	p.Notes = []blockstore.ExtentOwner{f.note(ino, a.Payloads[0], a.Session)}
+	p.Notes = []blockstore.ExtentOwner{f.extentOwner(ino, a.Payloads[0], a.Session)}
 	p.Since = f.blocks.RestartMark()
 	return p, true
 }
@@ -43,9 +43,9 @@ func (f *FS) flushesInline(n *node) (yes bool) {
 		return false
 	}
 
-	err := f.newest(func(v meta.View) error {
+	err := f.withNewest(func(v meta.View) error {
 		st, err := v.Stat(n.ino)
-		yes = f.inlines(st.Size, st.Layout)
+		yes = f.fitsInline(st.Size, st.Layout)
 		return err
 	})
 	return yes && err == nil

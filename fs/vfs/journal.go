@@ -12,11 +12,11 @@ import (
 	"dfs/net/fault"
 )
 
-// writeRecords appends the pending records of n.file to the journal. It returns false if a record with the bytes of a
-// delayed flush could not be written. The caller holds n.mu.
-func (f *FS) writeRecords(n *node) (ok bool) {
+// writeJournalRecords appends the pending records of n.file to the journal. It returns false if a record with the bytes
+// of a delayed flush could not be written. The caller holds n.mu.
+func (f *FS) writeJournalRecords(n *node) (ok bool) {
 	ok = true
-	for _, r := range n.file.Journal() {
+	for _, r := range n.file.TakeJournal() {
 		err := error(fault.Unsupported)
 		var t journal.Ticket
 		if f.o.Journal != nil {
@@ -25,13 +25,13 @@ func (f *FS) writeRecords(n *node) (ok bool) {
 
 		switch {
 		case err != nil && r.Kind == writeback.KindChanges:
-			n.file.Unrecorded(r.Number) // so the close must flush
+			n.file.RecordFailed(r.Number) // so the close must flush
 			ok = false
 		case err != nil:
 			// A revocation was not written. The journal must be given up, or a replay would bring back old bytes.
 			f.o.Log.Error("cannot write to the journal; from now on, closing a file waits for the log", "err", err)
 			f.o.Journal.Disable()
-			n.file.Unjournaled()
+			n.file.JournalFailed()
 			n.tickets = nil
 		case r.Kind == writeback.KindChanges:
 			n.tickets = append(n.tickets, journalTicket{r.Number, t})
@@ -48,9 +48,9 @@ func (f *FS) writeRecords(n *node) (ok bool) {
 	return ok
 }
 
-// Revoked reads the journals that earlier daemons have left. It returns a function that reports whether a record is
-// obsolete, and so must not be replayed. v is the newest state.
-func Revoked(lefts []journal.Leftover, v meta.View) (func(journal.Record) bool, error) {
+// RevokedRecords reads the journals that earlier daemons have left. It returns a function that reports whether a record
+// is obsolete, and so must not be replayed. v is the newest state.
+func RevokedRecords(lefts []journal.Leftover, v meta.View) (func(journal.Record) bool, error) {
 	taken := map[meta.Ino]uint64{}
 	for _, left := range lefts {
 		for _, r := range left.Records {
@@ -66,7 +66,7 @@ func Revoked(lefts []journal.Leftover, v meta.View) (func(journal.Record) bool, 
 			case writeback.KindChanges:
 				var st meta.Inode
 				st, err = v.Stat(ino)
-				obsolete = err == nil && writeback.Completed(st, number)
+				obsolete = err == nil && writeback.IsRecordCompleted(st, number)
 			}
 
 			if err != nil && !errors.Is(err, fault.NotExist) {
@@ -114,7 +114,7 @@ func (f *FS) FileOf(r journal.Record) (meta.Ino, bool) {
 // fault.Conflict: another mount has written the file since, so the caller must use CopyRecord. fault.Stale: this
 // mount has deleted the file. fault.Corrupt: the record is unreadable. After other errors, replay the record again.
 func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed bool) error {
-	r, err := writeback.ReadReplay(body)
+	r, err := writeback.ReadChanges(body)
 	if err != nil {
 		return fault.WrapKind("journal", fault.Corrupt, err)
 	}
@@ -136,14 +136,14 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	if st.Writer != 0 && !slices.Contains(append(sessions, r.Writer, f.session.Load()), st.Writer) {
 		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", r.Ino)
 	}
-	r = r.Over(st)
+	r = r.ForInode(st)
 	if changed {
 		r = r.AfterOthers(st, sessions)
 	}
 
 	n := f.files.pin(r.Ino)
 	defer f.files.unpin(n)
-	kept, err := f.replay(ctx, n, r)
+	kept, err := f.replayIntoBuffer(ctx, n, r)
 	if err != nil || (kept && f.delayed.stuck.Load()) {
 		return err
 	}
@@ -161,15 +161,15 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	return nil
 }
 
-// replay writes r to the buffer of n, and reports whether the journal has it.
-func (f *FS) replay(ctx context.Context, n *node, r writeback.RecordedChanges) (kept bool, err error) {
+// replayIntoBuffer writes r to the buffer of n, and reports whether the journal has it.
+func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.RecordedChanges) (kept bool, err error) {
 	if err := n.takeTurnAndDrain(ctx); err != nil {
 		return false, err
 	}
 	defer n.endTurn()
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
-	return n.file.Replay(at, r) && f.writeRecords(n), nil
+	return n.file.Replay(at, r) && f.writeJournalRecords(n), nil
 }
 
 // Unsent returns the number of uncommitted bytes in the journal, and the files with changes that it lacks.
@@ -188,8 +188,8 @@ func (f *FS) Unsent() (journaled int64, atRisk []meta.Ino) {
 	return journaled, atRisk
 }
 
-// JournalWaits reports whether the drive has no room for the bytes of some file in the journal.
-func (f *FS) JournalWaits() (yes bool) {
+// JournalWaitsForRoom reports whether the drive has no room for the bytes of some file in the journal.
+func (f *FS) JournalWaitsForRoom() (yes bool) {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		kind := fault.KindOf(n.file.LastError())

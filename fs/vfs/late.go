@@ -22,7 +22,7 @@ type observedLogRange struct {
 // Applied tells the FS of the changes of a log entry. Call it in log order, after the state and the Coherence have got
 // these changes. It does not block.
 func (f *FS) Applied(cs ...meta.Change) {
-	f.hear(cs)
+	f.noteForeignWrites(cs)
 	f.locks.Applied(cs...)
 }
 
@@ -32,12 +32,12 @@ func (f *FS) Reset() {
 	f.locks.Reset()
 }
 
-// hear passes the writes of one log entry to the nodes.
-func (f *FS) hear(cs []meta.Change) {
+// noteForeignWrites passes the writes of one log entry to the nodes.
+func (f *FS) noteForeignWrites(cs []meta.Change) {
 	var index uint64
 	for _, c := range cs {
 		index = c.Index
-		if len(c.Writes) == 0 || !f.foreign(c.Session) {
+		if len(c.Writes) == 0 || !f.isForeignSession(c.Session) {
 			continue
 		}
 		for _, w := range c.Writes {
@@ -46,7 +46,7 @@ func (f *FS) hear(cs []meta.Change) {
 			f.files.mu.Unlock()
 			if n != nil {
 				n.mu.Lock()
-				n.file.OtherWrote(index, w)
+				n.file.NoteOtherWrite(index, w)
 				n.mu.Unlock()
 			}
 		}
@@ -58,8 +58,8 @@ func (f *FS) hear(cs []meta.Change) {
 	f.heard.to.Store(index)
 }
 
-// foreign reports whether a session is not one of this daemon.
-func (f *FS) foreign(session uint64) bool {
+// isForeignSession reports whether a session is not one of this daemon.
+func (f *FS) isForeignSession(session uint64) bool {
 	_, own := f.sessions.Load(session)
 	return !own
 }
@@ -68,7 +68,7 @@ func (f *FS) foreign(session uint64) bool {
 func (f *FS) appliedIndex() uint64 {
 	index := f.heard.to.Load()
 	if index == 0 {
-		_ = f.newest(func(v meta.View) error { // without a state, all writes count as later ones
+		_ = f.withNewest(func(v meta.View) error { // without a state, all writes count as later ones
 			index = v.Index()
 			return nil
 		})
@@ -79,7 +79,7 @@ func (f *FS) appliedIndex() uint64 {
 // writersOf describes the writes that have led to st. It also returns fault.Busy in the moment before the node has
 // heard of the last one.
 func (f *FS) writersOf(st meta.Inode) (writeback.WriterInfo, error) {
-	w := writeback.WriterInfo{Foreign: st.Writer != 0 && f.foreign(st.Writer), HeardFrom: math.MaxUint64}
+	w := writeback.WriterInfo{Foreign: st.Writer != 0 && f.isForeignSession(st.Writer), HeardFrom: math.MaxUint64}
 	if to := f.heard.to.Load(); to != 0 {
 		w.HeardFrom = f.heard.from.Load()
 		if w.Foreign && st.DataGen > to {
@@ -89,9 +89,9 @@ func (f *FS) writersOf(st meta.Inode) (writeback.WriterInfo, error) {
 	return w, nil
 }
 
-// observe shows the state st to n, and reports whether n has changes that belong in a conflict copy. They would hide a
-// part of the newer version, so nobody may read the file until they have left.
-func (f *FS) observe(n *node, st meta.Inode) (diverting bool) {
+// observeInode shows the state st to n, and reports whether n has changes that belong in a conflict copy. They would
+// hide a part of the newer version, so nobody may read the file until they have left.
+func (f *FS) observeInode(n *node, st meta.Inode) (diverting bool) {
 	w, _ := f.writersOf(st) // n hears of the write before its next commit
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -99,10 +99,10 @@ func (f *FS) observe(n *node, st meta.Inode) (diverting bool) {
 	return n.file.Diverting()
 }
 
-// takeRestAlong is called for bytes from a queue or a journal that go into the copy c, and end at the given offset.
+// divertLateChanges is called for bytes from a queue or a journal that go into the copy c, and end at the given offset.
 // The file's late changes follow them, and its next fsync fails.
-func (f *FS) takeRestAlong(c *conflictCopy, end int64) {
-	if len(c.pieces) == 0 || f.removedByOthers(c.of) || f.gone(c.of) {
+func (f *FS) divertLateChanges(c *conflictCopy, end int64) {
+	if len(c.pieces) == 0 || f.removedByOthers(c.of) || f.isGone(c.of) {
 		return
 	}
 
@@ -127,15 +127,15 @@ func (f *FS) takeRestAlong(c *conflictCopy, end int64) {
 	c.grows = n.file.FollowRefused(to, end)
 }
 
-// divert carries out the action Divert.
-func (f *FS) divert(ctx context.Context, n *node, a writeback.DivertChanges) writeback.ActionResult {
+// divertToCopy carries out the action Divert.
+func (f *FS) divertToCopy(ctx context.Context, n *node, a writeback.DivertChanges) writeback.ActionResult {
 	if a.To.After != nil {
 		if err := await(ctx, a.To.After); err != nil {
 			return writeback.ActionStopped{Err: err}
 		}
 	}
 
-	c := f.conflictOf(a.Changes)
+	c := f.newConflictCopy(a.Changes)
 	if known := n.known.Load(); known != nil && c.label.Name == "" {
 		c.label = known.LastKnownFile
 	}
@@ -143,7 +143,7 @@ func (f *FS) divert(ctx context.Context, n *node, a writeback.DivertChanges) wri
 	c.more = a.More
 	c.grows = a.More
 
-	err := f.copyConflict(ctx, c)
+	err := f.makeConflictCopy(ctx, c)
 	a.To.Ino = c.copy
 	if err != nil {
 		return writeback.ActionStopped{Err: err}

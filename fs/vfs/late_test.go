@@ -24,7 +24,7 @@ type rivals struct {
 }
 
 func newRivals(t *testing.T) rivals {
-	r := rivals{MountPair: vfstest.NewMates(t), t: t}
+	r := rivals{MountPair: vfstest.NewMountPair(t), t: t}
 	_, err := r.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	must(t, err)
 	r.B = fstest.NewFS(r.MetaA.Machine(), r.StoreOfB(), r.Blocks, coherencetest.SingleMount{Store: r.MetaB},
@@ -204,7 +204,7 @@ func TestLateBytes(t *testing.T) {
 		"the rest follows a refused batch": func(t *testing.T, r rivals) {
 			put(t, r.B, r.hb, 6, "b")
 			r.failFlush()
-			refused := meta.Commit{Ino: r.ino, End: 6, Extents: []extent.Extent{extent.InInode(1, "queued")}}
+			refused := meta.Commit{Ino: r.ino, End: 6, Extents: []extent.Extent{extent.NewInline(1, "queued")}}
 			r.B.Overtaken(bg, meta.LastKnownFile{}, []meta.Commit{refused}, true, func() {})
 			r.want("....", "queuedb")
 		},

@@ -56,7 +56,7 @@ func (l *ReadLoan) Return() {
 	l.ahead.mu.Lock()
 	defer l.ahead.mu.Unlock()
 	for _, part := range l.parts {
-		part.from.leaveLocked()
+		part.from.unrefLocked()
 	}
 	l.parts = nil
 }

@@ -36,16 +36,18 @@ var (
 
 func (v lockStateView) OpenFile(id Handle) (*locking.OpenFile, error) {
 	h, err := v.fs.files.handle(id)
-	return h.forLocks(), err
+	return h.lockFile(), err
 }
 
 func (v lockStateView) OpenFilesOf(ino meta.Ino) map[Handle]*locking.OpenFile {
-	return forLocks(v.fs.files.handlesOf(ino))
+	return lockFilesOf(v.fs.files.handlesOf(ino))
 }
 
-func (v lockStateView) Writers() map[Handle]*locking.OpenFile { return forLocks(v.fs.files.writers()) }
+func (v lockStateView) Writers() map[Handle]*locking.OpenFile {
+	return lockFilesOf(v.fs.files.writers())
+}
 
-func forLocks(handles map[Handle]*openHandle) map[Handle]*locking.OpenFile {
+func lockFilesOf(handles map[Handle]*openHandle) map[Handle]*locking.OpenFile {
 	files := make(map[Handle]*locking.OpenFile, len(handles))
 	for id, h := range handles {
 		files[id] = &h.locks
@@ -81,10 +83,10 @@ func (v lockStateView) DirtyFiles() (files []locking.DirtyFile) {
 	return files
 }
 
-func (v lockStateView) Newest(fn func(meta.View) error) error     { return v.fs.newest(fn) }
+func (v lockStateView) Newest(fn func(meta.View) error) error     { return v.fs.withNewest(fn) }
 func (v lockStateView) AppliedIndex() uint64                      { return v.fs.o.Applied() }
 func (v lockStateView) Lookup(dir meta.Ino, name string) meta.Ino { return v.fs.inoOf(dir, name) }
-func (v lockStateView) Gone(ino meta.Ino) bool                    { return v.fs.gone(ino) }
+func (v lockStateView) Gone(ino meta.Ino) bool                    { return v.fs.isGone(ino) }
 func (v lockStateView) NamelessInLog(ino meta.Ino) bool           { return v.fs.namelessInLog(ino) }
 
 func (v lockStateView) Session() uint64 { return v.fs.session.Load() }

@@ -13,8 +13,8 @@ type lockDataHandler struct{ fs *FS }
 
 var _ locking.WriteControl = lockDataHandler{}
 
-// pinned calls fn with the node of ino, if there is one.
-func (d lockDataHandler) pinned(ino meta.Ino, fn func(*node) error) error {
+// withPinnedNode calls fn with the node of ino, if there is one.
+func (d lockDataHandler) withPinnedNode(ino meta.Ino, fn func(*node) error) error {
 	n := d.fs.files.pinExisting(ino)
 	if n == nil {
 		return nil
@@ -24,15 +24,15 @@ func (d lockDataHandler) pinned(ino meta.Ino, fn func(*node) error) error {
 }
 
 func (d lockDataHandler) Commit(ctx context.Context, ino meta.Ino) error {
-	return d.pinned(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{skipRelease: true}) })
+	return d.withPinnedNode(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 }
 
 func (d lockDataHandler) Flush(ctx context.Context, ino meta.Ino) error {
-	return d.pinned(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{}) })
+	return d.withPinnedNode(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{}) })
 }
 
 func (d lockDataHandler) Publish(ctx context.Context, ino meta.Ino) error {
-	return d.pinned(ino, func(n *node) error { return d.fs.publish(ctx, n) })
+	return d.withPinnedNode(ino, func(n *node) error { return d.fs.publish(ctx, n) })
 }
 
 func (d lockDataHandler) TryPublish(ctx context.Context, ino meta.Ino) { d.fs.tryPublish(ctx, ino) }
@@ -40,7 +40,7 @@ func (d lockDataHandler) TryPublish(ctx context.Context, ino meta.Ino) { d.fs.tr
 func (d lockDataHandler) Background(ino meta.Ino, fn func(context.Context)) {
 	n := d.fs.files.pin(ino)
 	defer d.fs.files.unpin(n)
-	d.fs.background(n, fn)
+	d.fs.runInBackground(n, fn)
 }
 
 func (d lockDataHandler) DropUnclosed(ino meta.Ino) {

@@ -21,13 +21,13 @@ type LogCarrier interface {
 	Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error
 }
 
-// carry carries out the action Place without a request to a peer, if the commit can carry the bytes.
-func (f *FS) carry(n *node, a writeback.PlacePayloads) (p writeback.PlaceResult, ok bool) {
+// placeInLog carries out the action Place without a request to a peer, if the commit can carry the bytes.
+func (f *FS) placeInLog(n *node, a writeback.PlacePayloads) (p writeback.PlaceResult, ok bool) {
 	if !a.MayLog {
 		return p, false
 	}
 
-	note := f.note(n.ino, a.Payloads[0], a.Session)
+	note := f.extentOwner(n.ino, a.Payloads[0], a.Session)
 	x, e := f.o.Carrier.Seal(a.Payloads[0].Bytes(), note, a.Layout)
 	if x == nil {
 		return p, false

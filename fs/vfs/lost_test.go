@@ -54,7 +54,7 @@ func TestWrittenWhileAnAppendFails(t *testing.T) {
 				t.Fatalf("got %q", got)
 			}
 			must(t, d.FS.Fsync(bg, a.Handle))
-			if n := d.FS.Dirty(); n != 0 {
+			if n := d.FS.DirtyBytes(); n != 0 {
 				t.Fatalf("%d bytes are still charged", n)
 			}
 		})
@@ -427,7 +427,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 			if got := content(t, other, e.Inode.Ino); got != "other one two " {
 				t.Errorf("%s: got %q", name, got)
 			}
-			if n := d.FS.Dirty(); n != 0 {
+			if n := d.FS.DirtyBytes(); n != 0 {
 				t.Errorf("%s: %d bytes are still charged", name, n)
 			}
 		})
@@ -505,7 +505,7 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 			if got := content(t, other, e.Inode.Ino); got != want {
 				t.Errorf("happens: %v, own: %v: got %q", happens, own, got)
 			}
-			if n := d.FS.Dirty(); n != 0 {
+			if n := d.FS.DirtyBytes(); n != 0 {
 				t.Errorf("happens: %v, own: %v: %d bytes are still charged", happens, own, n)
 			}
 		}
@@ -526,8 +526,8 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 		must(t, d.FS.Unlink(bg, meta.Root, "f"))
 		d.FS.Release(h)
 		time.Sleep(time.Minute)
-		if held := d.FS.OpenOrphans(); len(held) != 0 || d.FS.Dirty() != 0 {
-			t.Errorf("held: %v, %d bytes", held, d.FS.Dirty())
+		if held := d.FS.OpenOrphans(); len(held) != 0 || d.FS.DirtyBytes() != 0 {
+			t.Errorf("held: %v, %d bytes", held, d.FS.DirtyBytes())
 		}
 		if a, err := d.FS.Getattr(bg, ino); err != nil || a.Inode.DelegatedTo != 0 {
 			t.Errorf("%+v, %v", a.Inode, err)
@@ -558,7 +558,7 @@ func TestAnUnheardAppendIsReadOnce(t *testing.T) {
 // Bytes for which there was no room do not replace those that another mount has written since. Their writer got an
 // error.
 func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, h := create(t, m.A, "f")
 	put(t, m.A, h, 0, "too much")
 	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }

@@ -20,7 +20,7 @@ type mappedPages struct {
 	counted bool        // a reply has counted more blocks because of filled
 }
 
-func (m OpenMode) mappable() bool { return m.Read && m.Write }
+func (m OpenMode) allowsWritableMap() bool { return m.Read && m.Write }
 
 // PagesFilled must be called before the kernel gets the bytes [off, end) of a file for its cache.
 func (f *FS) PagesFilled(ino meta.Ino, off, end int64) {
@@ -55,9 +55,9 @@ func (n *node) adoptPages(st meta.Inode) bool {
 
 func hasHoles(st meta.Inode) bool { return int64(st.Blocks) < extent.Ceil(st.Size)/blockstore.Size }
 
-// mayBeDirty returns the pages of n that must not count as holes. The caller holds n.mu.
-func (f *FS) mayBeDirty(n *node) pageset.Set {
-	if n.maps.handles > 0 && pending(f.inherited.fresh) { // the last daemon has filled pages
+// maybeDirtyPages returns the pages of n that must not count as holes. The caller holds n.mu.
+func (f *FS) maybeDirtyPages(n *node) pageset.Set {
+	if n.maps.handles > 0 && isPending(f.inherited.fresh) { // the last daemon has filled pages
 		return pageset.Set{}.Add(0, meta.SizeMax)
 	}
 	return n.maps.filled
@@ -71,7 +71,7 @@ func (f *FS) countDirtyPages(n *node, a *Attr) {
 	}
 
 	var bytes int64
-	for off, end := range f.mayBeDirty(n).Within(0, a.Inode.Size) {
+	for off, end := range f.maybeDirtyPages(n).Within(0, a.Inode.Size) {
 		bytes += end - off
 	}
 	if blocks := uint64(extent.Ceil(bytes) / blockstore.Size); blocks > a.Inode.Blocks {

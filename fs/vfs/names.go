@@ -21,13 +21,13 @@ func (f *FS) Lookup(ctx context.Context, dir meta.Ino, name string, refs KernelR
 func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs KernelRefs) (Entry, error) {
 	for try := 0; ; try++ {
 		var st meta.Inode
-		lease := f.coh.Lease()
-		until, err := f.read(ctx, coherence.Entry(dir, name), func(v meta.View) (err error) {
+		lease := f.coh.LeaseNumber()
+		until, err := f.readWithDeadline(ctx, coherence.Entry(dir, name), func(v meta.View) (err error) {
 			st, err = v.Lookup(dir, name)
 			return err
 		})
 
-		if meta.IsShelfName(dir, name) {
+		if meta.IsRemovedSnapshotsName(dir, name) {
 			until = 0
 		}
 		if errors.Is(err, fault.NotExist) {
@@ -40,7 +40,7 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs KernelR
 		// While f.stat waits, the mount may lose its lease and miss a change of the name. So if the lease is no longer
 		// the same afterwards, the kernel must not cache the name.
 		a, err := f.stat(ctx, st.Ino, refs, nil)
-		if f.coh.Lease() != lease {
+		if f.coh.LeaseNumber() != lease {
 			until = 0
 		}
 		if err == nil {
@@ -53,19 +53,19 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs KernelR
 	}
 }
 
-// made returns the reply to a request that has created the inode st. The caller has already added the inode to its
-// KernelRefs. The kernel may cache the name and the attributes if no other mount is changing them.
+// entryForNewInode returns the reply to a request that has created the inode st. The caller has already added the inode
+// to its KernelRefs. The kernel may cache the name and the attributes if no other mount is changing them.
 //
 // The kernel accepts the attributes of this reply even if a notify has overtaken it. That cannot happen while the
 // kernel does not know the inode, because the notify is then repeated. So the attributes are not cached if the inode
 // may ever have had another name. Its ctime tells, because every link and rename sets it.
-func (f *FS) made(dir meta.Ino, name string, st meta.Inode) Entry {
-	e := f.named(dir, name, st)
+func (f *FS) entryForNewInode(dir meta.Ino, name string, st meta.Inode) Entry {
+	e := f.entryForNewName(dir, name, st)
 	if e.EntryUntil == 0 {
 		return e
 	}
 
-	until, err := f.read(noWait, coherence.Attr(st.Ino), func(v meta.View) (err error) {
+	until, err := f.readWithDeadline(noWait, coherence.Attr(st.Ino), func(v meta.View) (err error) {
 		st, err = v.Stat(st.Ino)
 		return err
 	})
@@ -78,16 +78,16 @@ func (f *FS) made(dir meta.Ino, name string, st meta.Inode) Entry {
 	return e
 }
 
-// named returns the entry of a name that this mount has just created for an existing inode. The kernel must not cache
-// the attributes. It may cache the name if no other mount is changing it.
-func (f *FS) named(dir meta.Ino, name string, st meta.Inode) Entry {
+// entryForNewName returns the entry of a name that this mount has just created for an existing inode. The kernel must
+// not cache the attributes. It may cache the name if no other mount is changing it.
+func (f *FS) entryForNewName(dir meta.Ino, name string, st meta.Inode) Entry {
 	e := Entry{Inode: st}
 	obj := coherence.Entry(dir, name)
-	if !f.coh.Clean(obj) {
+	if !f.coh.IsClean(obj) {
 		return e
 	}
 	// The caller has added the inode to its KernelRefs, so waiting for a release could deadlock (see FS.stat).
-	until, err := f.read(noWait, obj, func(v meta.View) error {
+	until, err := f.readWithDeadline(noWait, obj, func(v meta.View) error {
 		now, err := v.Lookup(dir, name)
 		if err == nil && now.Ino != st.Ino {
 			return fault.Conflict
@@ -126,8 +126,8 @@ func (f *FS) Create(
 		})
 		if err == nil {
 			o := f.openNew(res.Inode, name, m, refs)
-			f.origins.Writes(threadOf(ctx), uint64(o.Handle), res.Inode.Ino, dir, true)
-			return f.made(dir, name, res.Inode), o, nil
+			f.origins.NoteWriteOpen(threadOf(ctx), uint64(o.Handle), res.Inode.Ino, dir, true)
+			return f.entryForNewInode(dir, name, res.Inode), o, nil
 		}
 
 		f.endings.endCreate(0)
@@ -167,7 +167,7 @@ func (f *FS) Tmpfile(
 // openNew opens a file that this mount has just created. The caller has called delegationEndQueue.beginCreate before
 // the creation, and openNew makes the matching call of endCreate.
 func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) OpenResult {
-	add(refs, st.Ino)
+	addRef(refs, st.Ino)
 	n := f.files.pin(st.Ino)
 	if name != meta.Nameless {
 		f.rememberName(n, st, name)
@@ -181,7 +181,7 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 	}
 	n.created = &st
 	n.mu.Unlock()
-	return f.opened(n, m)
+	return f.createHandle(n, m)
 }
 
 // openExisting handles a Create whose name exists: it opens the existing file. It adds the inode to refs only after the
@@ -189,7 +189,7 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 func (f *FS) openExisting(
 	ctx context.Context, c Caller, dir meta.Ino, name string, m OpenMode, refs KernelRefs,
 ) (Entry, OpenResult, error) {
-	lease := f.coh.Lease()
+	lease := f.coh.LeaseNumber()
 	e, err := f.lookup(ctx, dir, name, nil)
 	if err != nil {
 		return Entry{}, OpenResult{}, err
@@ -200,7 +200,7 @@ func (f *FS) openExisting(
 		return Entry{}, OpenResult{}, fault.New("vfs create", fault.NotExist, "%q", name)
 	case e.Inode.Type == meta.Dir:
 		return Entry{}, OpenResult{}, fault.New("vfs create", fault.IsDir, "%q", name)
-	case e.Inode.Type != meta.File || !ownerMay(c, e.Inode, m):
+	case e.Inode.Type != meta.File || !ownerMayOpen(c, e.Inode, m):
 		return Entry{}, OpenResult{}, fault.New("vfs create", fault.Stale, "%q has been made by somebody else", name)
 	}
 
@@ -215,15 +215,15 @@ func (f *FS) openExisting(
 		return Entry{}, OpenResult{}, err
 	}
 
-	if f.coh.Lease() != lease {
+	if f.coh.LeaseNumber() != lease {
 		e.EntryUntil = 0
 	}
 	return Entry{Inode: a.Inode, EntryUntil: e.EntryUntil}, o, nil
 }
 
-// ownerMay reports whether c is the owner of st and may open it in the mode m. The rights of other users depend on
+// ownerMayOpen reports whether c is the owner of st and may open it in the mode m. The rights of other users depend on
 // groups, ACLs and capabilities, so only the kernel can check them.
-func ownerMay(c Caller, st meta.Inode, m OpenMode) bool {
+func ownerMayOpen(c Caller, st meta.Inode, m OpenMode) bool {
 	want := uint32(0)
 	if m.Read {
 		want |= 0o400
@@ -238,7 +238,7 @@ func ownerMay(c Caller, st meta.Inode, m OpenMode) bool {
 func (f *FS) Mkdir(
 	ctx context.Context, c Caller, dir meta.Ino, name string, perm uint32, refs KernelRefs,
 ) (Entry, error) {
-	return f.create(ctx, meta.Create{
+	return f.createInode(ctx, meta.Create{
 		Dir: dir, Name: name, Type: meta.Dir, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
 		Delegate: f.delegations != nil,
 	}, refs)
@@ -248,7 +248,7 @@ func (f *FS) Mkdir(
 func (f *FS) Mknod(
 	ctx context.Context, c Caller, dir meta.Ino, name string, t meta.InodeType, perm, rdev uint32, refs KernelRefs,
 ) (Entry, error) {
-	return f.create(ctx, meta.Create{
+	return f.createInode(ctx, meta.Create{
 		Dir: dir, Name: name, Type: t, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask, Rdev: rdev,
 	}, refs)
 }
@@ -258,20 +258,20 @@ func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target s
 	if target == "" || len(target) > meta.TargetMax {
 		return Entry{}, fault.New("vfs symlink", fault.NameTooLong, "target of %d bytes", len(target))
 	}
-	return f.create(ctx, meta.Create{
+	return f.createInode(ctx, meta.Create{
 		Dir: dir, Name: name, Type: meta.Symlink, Mode: 0o777, UID: c.UID, GID: c.GID, Target: target,
 	}, refs)
 }
 
-func (f *FS) create(ctx context.Context, op meta.Create, refs KernelRefs) (Entry, error) {
+func (f *FS) createInode(ctx context.Context, op meta.Create, refs KernelRefs) (Entry, error) {
 	defer f.coh.Hold(true, op.Dir)()
 	op.Time = f.now()
 	res, err := f.locks.Apply(ctx, op)
 	if err != nil {
 		return Entry{}, err
 	}
-	add(refs, res.Inode.Ino)
-	return f.made(op.Dir, op.Name, res.Inode), nil
+	addRef(refs, res.Inode.Ino)
+	return f.entryForNewInode(op.Dir, op.Name, res.Inode), nil
 }
 
 // Readlink returns the target of a symbolic link. For other files it returns fault.Invalid.
@@ -283,7 +283,7 @@ func (f *FS) Readlink(ctx context.Context, ino meta.Ino) (string, error) {
 	if a.Inode.Type != meta.Symlink {
 		return "", fault.New("vfs readlink", fault.Invalid, "inode %d is no symbolic link", ino)
 	}
-	f.accessed.note(&a.Inode)
+	f.accessed.noteRead(&a.Inode)
 	return a.Inode.Target, nil
 }
 
@@ -294,21 +294,21 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 		return Entry{}, err
 	}
 
-	f.beforeNewName(ctx, ino)
-	add(refs, ino)
+	f.publishBeforeNewName(ctx, ino)
+	addRef(refs, ino)
 	res, err := f.locks.Apply(ctx, meta.Link{Ino: ino, Dir: dir, Name: name, Time: f.now()})
 	if err != nil {
-		drop(refs, ino)
+		dropRef(refs, ino)
 		return Entry{}, err
 	}
 
-	f.charges.named(ino)
-	lease := f.coh.Lease()
-	e := f.named(dir, name, res.Inode)
-	a, err := f.overlay(ctx, Attr{Inode: e.Inode}, res.Index) // may wait
+	f.charges.forgetNameless(ino)
+	lease := f.coh.LeaseNumber()
+	e := f.entryForNewName(dir, name, res.Inode)
+	a, err := f.overlayAttrs(ctx, Attr{Inode: e.Inode}, res.Index) // may wait
 	e.Inode = a.Inode
-	// An error only means that the wait in f.overlay was interrupted. The link exists, so Link still succeeds.
-	if f.coh.Lease() != lease || err != nil {
+	// An error only means that the wait in f.overlayAttrs was interrupted. The link exists, so Link still succeeds.
+	if f.coh.LeaseNumber() != lease || err != nil {
 		e.EntryUntil = 0
 	}
 	return e, nil
@@ -318,13 +318,13 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) {
 	defer f.charges.unlogged.Add(1)
 	defer f.coh.Hold(true, dir)()
-	o, done := f.removing(ctx, origin.RemovedName{Dir: dir, Ino: func() meta.Ino { return f.inoOf(dir, name) }})
+	o, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, Ino: func() meta.Ino { return f.inoOf(dir, name) }})
 	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: o}
 	f.removals.Add(1)
 	defer f.removals.Add(-1)
 	res, err := f.locks.ApplyUnlink(ctx, op)
 	if err == nil && res.Inode.Nlink == 0 {
-		f.removedHere(res.Inode.Ino)
+		f.noteRemovedHere(res.Inode.Ino)
 		f.unlinks.made.Add(1)
 	}
 
@@ -340,19 +340,19 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 		return err
 	})
 
-	defer f.coh.Hold(true, alsoDir([]meta.Ino{dir}, st)...)()
-	o, done := f.removing(ctx, origin.RemovedName{Dir: dir, IsDir: true, Ino: func() meta.Ino { return st.Ino }})
+	defer f.coh.Hold(true, appendIfDir([]meta.Ino{dir}, st)...)()
+	o, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, IsDir: true, Ino: func() meta.Ino { return st.Ino }})
 	_, err := f.locks.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: o})
 	done(err)
 	if errors.Is(err, fault.NotEmpty) {
-		f.origins.NotEmpty(threadOf(ctx), st.Ino)
+		f.origins.NoteNotEmpty(threadOf(ctx), st.Ino)
 	}
 	return err
 }
 
 // Rename moves a name, with the rules and flags of meta.Rename. If the rename replaces a file, Rename first flushes the
 // moved file. So after a power cut the name has either the old or the new content. For a free name, see
-// beforeNewName.
+// publishBeforeNewName.
 func (f *FS) Rename(
 	ctx context.Context, oldDir meta.Ino, oldName string, newDir meta.Ino, newName string, flags uint32,
 ) error {
@@ -388,7 +388,7 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 		return err
 	})
 
-	held = alsoDir(alsoDir(held, source), target)
+	held = appendIfDir(appendIfDir(held, source), target)
 	defer f.coh.Hold(true, held...)()
 	if err := f.Writable(); err != nil {
 		return err
@@ -401,11 +401,11 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	}
 
 	if target.Ino == 0 {
-		f.beforeNewName(ctx, source.Ino)
+		f.publishBeforeNewName(ctx, source.Ino)
 	} else {
-		err := f.checkWhole(ctx, source)
+		err := f.flushBeforeReplace(ctx, source)
 		if err == nil && op.Flags&meta.RenameExchange != 0 {
-			err = f.checkWhole(ctx, target)
+			err = f.flushBeforeReplace(ctx, target)
 		}
 		if err != nil {
 			return err
@@ -417,14 +417,15 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	defer f.removals.Add(-1)
 	_, err := f.locks.Apply(ctx, op)
 	if err == nil && target.Nlink == 1 && target.Ino != source.Ino && op.Flags&meta.RenameExchange == 0 {
-		f.removedHere(target.Ino)
+		f.noteRemovedHere(target.Ino)
 	}
 	return err
 }
 
-// alsoDir appends st's inode number to the list if st is a directory. The list has the directories that the kernel has
-// locked for a request. Besides the parent directories, the kernel locks a directory that is being moved or removed.
-func alsoDir(held []meta.Ino, st meta.Inode) []meta.Ino {
+// appendIfDir appends st's inode number to the list if st is a directory. The list has the directories that the kernel
+// has locked for a request. Besides the parent directories, the kernel locks a directory that is being moved or
+// removed.
+func appendIfDir(held []meta.Ino, st meta.Inode) []meta.Ino {
 	if st.Type != meta.Dir || slices.Contains(held, st.Ino) {
 		return held
 	}

@@ -28,18 +28,18 @@ const (
 	distantTrip  = 10 * time.Millisecond
 )
 
-// distant reports whether st is such a file. It judges by the middle, because a cache often has only the header.
-func (f *FS) distant(st *meta.Inode) bool {
+// isDistant reports whether st is such a file. It judges by the middle, because a cache often has only the header.
+func (f *FS) isDistant(st *meta.Inode) bool {
 	if st.Size < distantBytes {
 		return false
 	}
 
 	var m extent.Map
-	err := f.newest(func(v meta.View) (err error) {
+	err := f.withNewest(func(v meta.View) (err error) {
 		m, err = v.ExtentsFrom(st.Ino, st.Size/2, 1)
 		return err
 	})
-	if err != nil || len(m) == 0 || !f.elsewhere(m[0]) {
+	if err != nil || len(m) == 0 || !f.isRemote(m[0]) {
 		return false
 	}
 
@@ -52,8 +52,8 @@ func (f *FS) distant(st *meta.Inode) bool {
 	return len(trips) > 0 && slices.Min(trips) >= distantTrip
 }
 
-// pushed counts bytes that the reader gets without a request.
-func (s *readSequence) pushed(n int64) {
+// notePushed counts bytes that the reader gets without a request.
+func (s *readSequence) notePushed(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.run >= steadyBytes { // otherwise another sequence has begun since
@@ -65,30 +65,30 @@ func (s *readSequence) pushed(n int64) {
 func (pp *pagePusher) pushStep(h *openHandle, e extent.Extent, x *fetchedStep) {
 	page := int64(pp.fs.o.PageBytes)
 	off := e.Off + int64(x.span.First-e.Span.First)*blockstore.Size
-	from, to := (off/page+1)*page, min(off+x.span.Bytes(), e.Shown())/page*page
+	from, to := (off/page+1)*page, min(off+x.span.Bytes(), e.ValidEnd())/page*page
 	if to-from < hotSmall {
 		return
 	}
 
 	var given int64
 	pp.pushWith(x.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
-		if same, err := pp.stillHas(ctx, n, e, from, to); err != nil || !same {
+		if same, err := pp.stillMapsTo(ctx, n, e, from, to); err != nil || !same {
 			return 0, nil, err
 		}
 		given = to - from
-		h.seq.pushed(given)
+		h.seq.notePushed(given)
 		return from, x.data[from-off : to-off], nil
 	})
 
-	pp.fs.ahead.taken(x, int(given))
+	pp.fs.ahead.noteConsumed(x, int(given))
 }
 
-// stillHas reports whether a read of [from, to) would now return the bytes of e.
-func (pp *pagePusher) stillHas(ctx context.Context, n *node, e extent.Extent, from, to int64) (bool, error) {
+// stillMapsTo reports whether a read of [from, to) would now return the bytes of e.
+func (pp *pagePusher) stillMapsTo(ctx context.Context, n *node, e extent.Extent, from, to int64) (bool, error) {
 	var m extent.Map
 	var st meta.Inode
 	var at uint64
-	mergeCount := pp.fs.merged.of(n.ino)
+	mergeCount := pp.fs.merged.count(n.ino)
 	_, err := pp.fs.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 		at = v.Index()
 		if st, err = v.Stat(n.ino); err == nil {
@@ -97,7 +97,7 @@ func (pp *pagePusher) stillHas(ctx context.Context, n *node, e extent.Extent, fr
 		return err
 	})
 
-	if err != nil || len(m) != 1 || st.Size < to || m[0].Off > from || m[0].Shown() < to {
+	if err != nil || len(m) != 1 || st.Size < to || m[0].Off > from || m[0].ValidEnd() < to {
 		return false, err
 	}
 	if m[0].Block(from) != e.Block(from) {
@@ -106,5 +106,5 @@ func (pp *pagePusher) stillHas(ctx context.Context, n *node, e extent.Extent, fr
 
 	// The file has no unflushed bytes during a push, but the view may still lack a commit.
 	over, err := pp.fs.overlayOf(ctx, n, at, st, from, to-from)
-	return len(over.Committed) == 0 && mergeCount == pp.fs.merged.of(n.ino), err
+	return len(over.Committed) == 0 && mergeCount == pp.fs.merged.count(n.ino), err
 }

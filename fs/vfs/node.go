@@ -55,7 +55,8 @@ type node struct {
 	record    *ledger.Record // nil until the file is written
 	spool     writeSpool
 
-	// The last result of afterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its ctime.
+	// The last result of timeAfterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its
+	// ctime.
 	dated meta.Time
 }
 
@@ -71,7 +72,7 @@ func (n *node) addHandle(m OpenMode) {
 	if m.Write {
 		n.countWriters(1)
 	}
-	if m.mappable() {
+	if m.allowsWritableMap() {
 		n.maps.handles++
 	}
 }
@@ -129,8 +130,8 @@ func (f *FS) unlockNode(n *node) {
 		f.losses.Record(n.ino, loss.Once, err)
 	}
 
-	f.writeRecords(n)
-	f.recordFile(n)
+	f.writeJournalRecords(n)
+	f.updateLedgerRecord(n)
 
 	now := usageOf(&n.file)
 	f.dirty.Add(now.dirty - n.charged.dirty)
@@ -170,15 +171,15 @@ func await(ctx context.Context, signal <-chan struct{}) error {
 	}
 }
 
-// unflushed reports whether n has uncommitted changes.
-func (n *node) unflushed() bool {
+// hasUnflushed reports whether n has uncommitted changes.
+func (n *node) hasUnflushed() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.file.Unflushed()
 }
 
-// edited reports whether a program has changed n.
-func (n *node) edited() bool {
+// wasEdited reports whether a program has changed n.
+func (n *node) wasEdited() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.file.Edits() > 0

@@ -15,7 +15,7 @@ type noWritersPromise struct {
 	opening atomic.Int64  // opens for writing that may have no handle yet
 }
 
-func (p *noWritersPromise) inTurn(ctx context.Context, fn func() error) error {
+func (p *noWritersPromise) withTurn(ctx context.Context, fn func() error) error {
 	select {
 	case p.turn <- struct{}{}:
 		defer func() { <-p.turn }()
@@ -28,9 +28,9 @@ func (p *noWritersPromise) inTurn(ctx context.Context, fn func() error) error {
 // PromiseNoWriters gives that promise, unless a file is open for writing or owes reports unlogged changes.
 func (f *FS) PromiseNoWriters(ctx context.Context, owes func() bool) error {
 	p := &f.noWriters
-	return p.inTurn(ctx, func() error {
+	return p.withTurn(ctx, func() error {
 		was := p.given.Swap(true) // first, so that each open either sees it or is seen here
-		if p.opening.Load() > 0 || f.anyWriter() || owes() {
+		if p.opening.Load() > 0 || f.hasWriter() || owes() {
 			p.given.Store(was)
 			return nil
 		}
@@ -38,8 +38,8 @@ func (f *FS) PromiseNoWriters(ctx context.Context, owes func() bool) error {
 	})
 }
 
-func (f *FS) anyWriter() bool {
-	open, _ := f.BeingWritten(f.Tracked())
+func (f *FS) hasWriter() bool {
+	open, _ := f.BeingWritten(f.TrackedFiles())
 	return len(open) > 0
 }
 
@@ -56,7 +56,7 @@ func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 	}
 
 	f.coh.Wake(ctx)
-	err := p.inTurn(ctx, func() (err error) {
+	err := p.withTurn(ctx, func() (err error) {
 		if p.given.Load() {
 			err = f.o.SetNoWriters(ctx, false)
 			p.given.Store(err != nil)

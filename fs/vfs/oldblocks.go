@@ -26,9 +26,9 @@ func (f *FS) fetchOldBlocks(ctx context.Context, ino meta.Ino, blocks []writebac
 	var reads []func() error
 	var mu sync.Mutex
 	var answer writeback.FetchResult
-	for _, near := range neighbours(blocks) {
+	for _, near := range groupNearBlocks(blocks) {
 		reads = append(reads, func() error {
-			missed, err := f.readNear(ctx, ino, near)
+			missed, err := f.readBlockGroup(ctx, ino, near)
 			mu.Lock()
 			defer mu.Unlock()
 			answer.Missed = append(answer.Missed, missed...)
@@ -42,8 +42,8 @@ func (f *FS) fetchOldBlocks(ctx context.Context, ino meta.Ino, blocks []writebac
 	return answer
 }
 
-// neighbours divides blocks, in order, into groups that are close together in one extent.
-func neighbours(blocks []writeback.PartialBlock) (groups [][]writeback.PartialBlock) {
+// groupNearBlocks divides blocks, in order, into groups that are close together in one extent.
+func groupNearBlocks(blocks []writeback.PartialBlock) (groups [][]writeback.PartialBlock) {
 	begin := 0
 	for i := range blocks {
 		if i == 0 {
@@ -61,9 +61,11 @@ func neighbours(blocks []writeback.PartialBlock) (groups [][]writeback.PartialBl
 	return append(groups, blocks[begin:])
 }
 
-// readNear reads a group of neighbours in one request. If that fails, it reads each block alone. It returns the offsets
-// of blocks that were freed or moved meanwhile.
-func (f *FS) readNear(ctx context.Context, ino meta.Ino, near []writeback.PartialBlock) (missed []int64, err error) {
+// readBlockGroup reads a group of neighbours in one request. If that fails, it reads each block alone. It returns the
+// offsets of blocks that were freed or moved meanwhile.
+func (f *FS) readBlockGroup(
+	ctx context.Context, ino meta.Ino, near []writeback.PartialBlock,
+) (missed []int64, err error) {
 	if len(near) > 1 {
 		span := near[0].Span
 		span.Count = near[len(near)-1].Span.First + 1 - span.First
@@ -77,7 +79,7 @@ func (f *FS) readNear(ctx context.Context, ino meta.Ino, near []writeback.Partia
 	}
 
 	for _, b := range near {
-		err := f.readOld(ctx, ino, b)
+		err := f.readOldBlock(ctx, ino, b)
 		if errors.Is(err, fault.Conflict) {
 			missed = append(missed, b.Off)
 		} else if err != nil {
@@ -87,9 +89,9 @@ func (f *FS) readNear(ctx context.Context, ino meta.Ino, near []writeback.Partia
 	return missed, nil
 }
 
-// readOld reads the old bytes of one block. fault.Conflict: the block was freed or moved meanwhile. fault.Damaged: it
-// is lost.
-func (f *FS) readOld(ctx context.Context, ino meta.Ino, b writeback.PartialBlock) error {
+// readOldBlock reads the old bytes of one block. fault.Conflict: the block was freed or moved meanwhile. fault.Damaged:
+// it is lost.
+func (f *FS) readOldBlock(ctx context.Context, ino meta.Ino, b writeback.PartialBlock) error {
 	for again := false; ; again = true {
 		err := f.blocks.Read(ctx, b.Span, b.Location, b.Block)
 		clear(b.Block[b.Shown:])
@@ -100,7 +102,7 @@ func (f *FS) readOld(ctx context.Context, ino meta.Ino, b writeback.PartialBlock
 			return err
 		}
 
-		if late := f.upToDate(ctx); late != nil { // an older state may still have the extent
+		if late := f.awaitLease(ctx); late != nil { // an older state may still have the extent
 			return late
 		}
 
@@ -118,8 +120,8 @@ func (f *FS) readOld(ctx context.Context, ino meta.Ino, b writeback.PartialBlock
 	}
 }
 
-// upToDate waits for the lease. After a peer was cut off, its newest state may be old until it has a lease again.
-func (f *FS) upToDate(ctx context.Context) error {
+// awaitLease waits for the lease. After a peer was cut off, its newest state may be old until it has a lease again.
+func (f *FS) awaitLease(ctx context.Context) error {
 	const nobody = meta.Ino(0) // no change of it is ever pending
 	_, err := f.coh.Read(ctx, coherence.Attr(nobody), func(meta.View) error { return nil })
 	return err

@@ -68,8 +68,8 @@ func newFileHandle(n *node, m OpenMode) *openHandle {
 	return h
 }
 
-// forLocks returns the part of h that the lock manager knows, or nil if h is nil.
-func (h *openHandle) forLocks() *locking.OpenFile {
+// lockFile returns the part of h that the lock manager knows, or nil if h is nil.
+func (h *openHandle) lockFile() *locking.OpenFile {
 	if h == nil {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (h *openHandle) forLocks() *locking.OpenFile {
 // fault.Stale or IsDir.
 func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, error) {
 	if m.Write || m.Trunc {
-		if err := f.changeable(ino); err != nil {
+		if err := f.checkChangeable(ino); err != nil {
 			return OpenResult{}, err
 		}
 	}
@@ -97,14 +97,14 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, er
 	a, err := f.stat(ctx, ino, nil, func(v meta.View) {
 		at = v.Index()
 		if m.Write {
-			f.findName(v, n)
+			f.refreshName(v, n)
 		}
 	})
 
 	if err == nil && m.Write {
 		err = f.locks.CheckOpen(ctx, ino)
 	}
-	if err == nil && (m.Write || n.unflushed()) && f.observe(n, a.Inode) {
+	if err == nil && (m.Write || n.hasUnflushed()) && f.observeInode(n, a.Inode) {
 		err = f.flushNode(ctx, n, flushOptions{skipRelease: true})
 		if m.Write && n.isStuck() { // the program may be about to empty the file
 			err = nil
@@ -145,25 +145,25 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, er
 	bypass := !m.Write && (m.Changing || (m.RecentlyChanged && a.Inode.TruncGen > 0))
 	m.Uncached = m.Uncached || bypass
 
-	o := f.opened(n, m)
+	o := f.createHandle(n, m)
 	if m.Write {
-		f.origins.Writes(threadOf(ctx), uint64(o.Handle), ino, a.Inode.FirstDir(), false)
+		f.origins.NoteWriteOpen(threadOf(ctx), uint64(o.Handle), ino, a.Inode.FirstDir(), false)
 	}
 	o.Direct = o.Direct || bypass
-	o.Distant = m.Read && f.distant(&a.Inode)
+	o.Distant = m.Read && f.isDistant(&a.Inode)
 
 	// The kernel may keep its cached pages of the file if it may cache the attributes. These pages are current, because
 	// the kernel is told to drop them before a change is released, and when the lease is lost. There is one exception.
 	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
 	// on, every open drops the file's pages.
-	o.KeepCache = !o.Direct && !m.Trunc && f.coh.Clean(coherence.Bytes(ino)) &&
+	o.KeepCache = !o.Direct && !m.Trunc && f.coh.IsClean(coherence.Bytes(ino)) &&
 		(f.Remaining(a.Until) > 0 || f.onlyAttrsChange(a.Inode, at)) &&
-		!f.losses.StalePages() && !pending(f.inherited.allFresh)
+		!f.losses.StalePages() && !isPending(f.inherited.allFresh)
 
 	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
 	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
 	o.KeepCache = o.KeepCache && (a.Inode.Atime >= a.Inode.Btime || ino.InSnapshot())
-	if m.mappable() && !m.Trunc && !n.adoptPages(a.Inode) {
+	if m.allowsWritableMap() && !m.Trunc && !n.adoptPages(a.Inode) {
 		o.KeepCache = false
 	}
 	return o, nil
@@ -175,22 +175,22 @@ func (f *FS) onlyAttrsChange(st meta.Inode, at uint64) bool {
 	if st.DelegatedTo != 0 { // its bytes always count as clean
 		return false
 	}
-	until, err := f.read(noWait, coherence.Bytes(st.Ino), func(meta.View) error { return nil })
-	a, known := f.tryOverlay(Attr{Inode: st, Until: until}, at)
+	until, err := f.readWithDeadline(noWait, coherence.Bytes(st.Ino), func(meta.View) error { return nil })
+	a, known := f.tryOverlayAttrs(Attr{Inode: st, Until: until}, at)
 	return err == nil && known && f.Remaining(a.Until) > 0
 }
 
-// changeable returns the reason why ino cannot be changed now, or nil.
-func (f *FS) changeable(ino meta.Ino) error {
+// checkChangeable returns the reason why ino cannot be changed now, or nil.
+func (f *FS) checkChangeable(ino meta.Ino) error {
 	if ino.InSnapshot() {
 		return fault.New("vfs", fault.ReadOnly, "inode %d is in a snapshot", ino)
 	}
 	return f.Writable()
 }
 
-// opened returns a new handle of n. The caller has pinned n, and must not unpin it: FS.Release does that when the
+// createHandle returns a new handle of n. The caller has pinned n, and must not unpin it: FS.Release does that when the
 // handle ends.
-func (f *FS) opened(n *node, m OpenMode) OpenResult {
+func (f *FS) createHandle(n *node, m OpenMode) OpenResult {
 	if m.Write && m.PID != 0 { // the thread may end long before the handle
 		m.PID = cmp.Or(f.origins.ProcessOf(m.PID), m.PID)
 	}
@@ -199,7 +199,7 @@ func (f *FS) opened(n *node, m OpenMode) OpenResult {
 	n.addHandle(m)
 	n.mu.Unlock()
 	if m.Trunc && m.Write {
-		h.joinSave(f.saves.of(n.ino))
+		h.joinSave(f.saves.get(n.ino))
 	}
 	return OpenResult{Handle: f.files.newHandle(h), Direct: m.Append,
 		NoFlush: !m.Write && f.locks.NeverRangeLocked(n.ino)}
@@ -219,11 +219,11 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	n := h.n
 	report := func(err error) error { return f.losses.Report(loss.Close, n.ino, &h.loss, err) }
 	if h.loss.Broken() {
-		return loss.OfBytes(n.ino)
+		return loss.LostBytesError(n.ino)
 	}
 
 	if h.mode.Write {
-		defer f.origins.Closes(threadOf(ctx), uint64(id))
+		defer f.origins.NoteClose(threadOf(ctx), uint64(id))
 	}
 
 	if h.mode.Write && f.changedBesideLock(n) {
@@ -233,7 +233,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return report(f.delayed.awaitBacklog(ctx, n))
 	}
 
-	clean := !n.unflushed()
+	clean := !n.hasUnflushed()
 	if !h.mode.Write && (clean || n.isStuck()) {
 		return nil
 	}
@@ -255,10 +255,10 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 
 	// A file without changes has no commit that could end its delegation.
 	if clean {
-		f.queueEnd(n)
+		f.queueDelegationEnd(n)
 	}
 	err = f.flushNode(ctx, n, flushOptions{endDelegation: true})
-	if err == nil && f.delegations != nil && n.edited() && f.delegations.Delegated(n.ino) {
+	if err == nil && f.delegations != nil && n.wasEdited() && f.delegations.Delegated(n.ino) {
 		err = f.awaitLogged(ctx, h) // a background flush has taken the last bytes, and only queued its commit
 	}
 	return report(err)
@@ -290,7 +290,7 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 
 	f.coh.Wake(ctx)
 	if f.delegations != nil {
-		defer f.delegations.Syncing()()
+		defer f.delegations.BeginFsync()()
 	}
 
 	err = f.syncNode(ctx, h.n)
@@ -313,7 +313,7 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 // Release ends a handle, as FUSE's RELEASE does. (It has nothing to do with the release of a change.) A program may
 // have written through a memory map after its last close. Release flushes such bytes in the background.
 func (f *FS) Release(id Handle) {
-	f.origins.Released(uint64(id))
+	f.origins.NoteRelease(uint64(id))
 	f.files.mu.Lock()
 	h := f.files.handles[id]
 	delete(f.files.handles, id)
@@ -335,7 +335,7 @@ func (f *FS) Release(id Handle) {
 	if h.sibling.Load() {
 		f.siblings.cache.forget(n.ino)
 	}
-	if h.mode.mappable() {
+	if h.mode.allowsWritableMap() {
 		f.releaseMappable(n)
 	}
 
@@ -357,14 +357,14 @@ func (f *FS) Release(id Handle) {
 	n.mu.Unlock()
 	if uncommitted {
 		h := flushOptions{endDelegation: !newDir && !oldDir, skipRelease: newDir}
-		f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, h) })
+		f.runInBackground(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, h) })
 	} else if !newDir && !oldDir {
-		f.queueEnd(n)
+		f.queueDelegationEnd(n)
 	}
 }
 
-// Opened returns the inodes of all open files and directories.
-func (f *FS) Opened() []meta.Ino {
+// OpenInodes returns the inodes of all open files and directories.
+func (f *FS) OpenInodes() []meta.Ino {
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()
 	open := make(map[meta.Ino]bool, len(f.files.handles))
@@ -383,7 +383,7 @@ func (f *FS) Opened() []meta.Ino {
 func (f *FS) OpenOrphans() []meta.Ino {
 	var out []meta.Ino
 	nodes := f.files.pinAll()
-	err := f.newest(func(v meta.View) error {
+	err := f.withNewest(func(v meta.View) error {
 		for _, n := range nodes {
 			f.findMissingName(v, n)
 			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 && !f.files.forgetIfUnused(n) {

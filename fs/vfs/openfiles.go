@@ -110,7 +110,7 @@ func (t *openFileTable) newHandle(h *openHandle) Handle {
 	defer t.mu.Unlock()
 
 	t.last++
-	e := h.entry(t.last)
+	e := h.ledgerEntry(t.last)
 	t.handles[t.last] = h
 	h.record = t.fs.o.Ledger.Add(e)
 	if h.n != nil {

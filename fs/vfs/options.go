@@ -22,7 +22,7 @@ import (
 // Options are the parts and settings of an FS. Package drive builds two kinds of FS: that of a mount, and that of a
 // visit, which transfers files without a kernel or a lease. Tests get theirs from package fstest.
 type Options struct {
-	Session uint64         // this daemon's first session; FS.Renew sets a later one
+	Session uint64         // this daemon's first session; FS.RenewSession sets a later one
 	Self    cluster.PeerID // extents with a replica on this peer are not read ahead
 
 	// The following parts are required.
@@ -113,7 +113,7 @@ type Options struct {
 	CloneMin   int64 // a copy of this size or more shares the source's blocks; default 1 MiB
 
 	Idle         time.Duration // a buffer is flushed after this time without writes; default 1 s
-	FlushTimeout time.Duration // time limit of a step of a flush (see FS.do); default 60 s
+	FlushTimeout time.Duration // time limit of a step of a flush (see FS.doAction); default 60 s
 	RecallWait   time.Duration // limit on the wait until another mount gives up a file; default FlushTimeout
 
 	FragmentsMax int // see Fragmented; default 1024
@@ -122,9 +122,9 @@ type Options struct {
 	Committing func(op meta.Commit)
 }
 
-// missing returns the names of the required parts that o lacks. Some parts are used only after a rare failure, which
-// would be a bad time to find out.
-func (o *Options) missing() (names []string) {
+// missingParts returns the names of the required parts that o lacks. Some parts are used only after a rare failure,
+// which would be a bad time to find out.
+func (o *Options) missingParts() (names []string) {
 	present := map[string]bool{
 		"Log":          o.Log != nil,
 		"Stretch":      o.Stretch != nil,

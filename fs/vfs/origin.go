@@ -18,18 +18,18 @@ func threadOf(ctx context.Context) uint32 {
 	return 0
 }
 
-// removing returns the origin of a name that the caller removes; see origin.RemovalTracker.Removes.
-func (f *FS) removing(ctx context.Context, n origin.RemovedName) (o meta.RemovalOrigin, done func(error)) {
+// beginRemoval returns the origin of a name that the caller removes; see origin.RemovalTracker.NoteRemoval.
+func (f *FS) beginRemoval(ctx context.Context, n origin.RemovedName) (o meta.RemovalOrigin, done func(error)) {
 	if !f.o.Origins() {
 		return o, func(error) {}
 	}
-	n.Way = func() []meta.Ino { return f.wayUp(n.Dir) }
-	return f.origins.Removes(threadOf(ctx), n)
+	n.Way = func() []meta.Ino { return f.ancestorsOf(n.Dir) }
+	return f.origins.NoteRemoval(threadOf(ctx), n)
 }
 
 // inoOf returns the inode of a name in the newest state, or 0.
 func (f *FS) inoOf(dir meta.Ino, name string) (ino meta.Ino) {
-	_ = f.newest(func(v meta.View) error { // the op reports errors
+	_ = f.withNewest(func(v meta.View) error { // the op reports errors
 		st, err := v.Lookup(dir, name)
 		ino = st.Ino
 		return err
@@ -37,11 +37,11 @@ func (f *FS) inoOf(dir meta.Ino, name string) (ino meta.Ino) {
 	return ino
 }
 
-// wayUp returns a directory and the nearest ones above it.
-func (f *FS) wayUp(dir meta.Ino) []meta.Ino {
+// ancestorsOf returns a directory and the nearest ones above it.
+func (f *FS) ancestorsOf(dir meta.Ino) []meta.Ino {
 	const most = 32
 	way := []meta.Ino{dir}
-	_ = f.newest(func(v meta.View) error { // the op reports errors
+	_ = f.withNewest(func(v meta.View) error { // the op reports errors
 		for dir != meta.Root && len(way) < most {
 			st, err := v.Stat(dir)
 			if err != nil {

@@ -36,8 +36,8 @@ func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
 	}
 	put(t, d.FS, h, vfs.AtEnd, line)
 	must(t, d.FS.Flush(bg, h))
-	if got := content(t, other, ino); got != line+line || d.Blocks.Held() != 2 {
-		t.Errorf("%d bytes in %d extents", len(got), d.Blocks.Held())
+	if got := content(t, other, ino); got != line+line || d.Blocks.ExtentCount() != 2 {
+		t.Errorf("%d bytes in %d extents", len(got), d.Blocks.ExtentCount())
 	}
 }
 
@@ -56,14 +56,14 @@ func TestAFlushThatFindsNoRoomLeavesNothingBehind(t *testing.T) {
 	put(t, d.FS, h, 0, "here")
 	put(t, d.FS, h, 64<<20, strings.Repeat("and there", 10000))
 	for range 3 {
-		if err := d.FS.Flush(bg, h); !errors.Is(err, fault.NoSpace) || d.Blocks.Held() != 0 {
-			t.Fatalf("%d extents are left, %v", d.Blocks.Held(), err)
+		if err := d.FS.Flush(bg, h); !errors.Is(err, fault.NoSpace) || d.Blocks.ExtentCount() != 0 {
+			t.Fatalf("%d extents are left, %v", d.Blocks.ExtentCount(), err)
 		}
 	}
 	full = false
 	must(t, d.FS.Flush(bg, h))
-	if d.Blocks.Held() != 2 {
-		t.Errorf("%d extents", d.Blocks.Held())
+	if d.Blocks.ExtentCount() != 2 {
+		t.Errorf("%d extents", d.Blocks.ExtentCount())
 	}
 }
 
@@ -100,7 +100,7 @@ func TestClosedFilesInAnAcquiredDirectoryAreForgotten(t *testing.T) {
 		must(t, d.FS.Flush(bg, h))
 		d.FS.Release(h)
 		time.Sleep(time.Minute)
-		if tracked := d.FS.Tracked(); len(tracked) != 1 || tracked[0] != open {
+		if tracked := d.FS.TrackedFiles(); len(tracked) != 1 || tracked[0] != open {
 			t.Errorf("the mount tracks %v, but only %d is open", tracked, open)
 		}
 	})

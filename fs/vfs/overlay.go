@@ -17,10 +17,10 @@ import (
 // mergeCounters counts how often an overlay was merged into the state. Many files share a counter.
 type mergeCounters [64]atomic.Uint64
 
-// of returns the count for ino.
-func (h *mergeCounters) of(ino meta.Ino) uint64 { return h[ino%meta.Ino(len(h))].Load() }
+// count returns the count for ino.
+func (h *mergeCounters) count(ino meta.Ino) uint64 { return h[ino%meta.Ino(len(h))].Load() }
 
-func (h *mergeCounters) add(ino meta.Ino) { h[ino%meta.Ino(len(h))].Add(1) }
+func (h *mergeCounters) increment(ino meta.Ino) { h[ino%meta.Ino(len(h))].Add(1) }
 
 // applyOverlay overwrites p, which holds the file's bytes from the offset off on, with this mount's changes in l.
 func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.ReadOverlay, off int64, p []byte) error {
@@ -32,25 +32,25 @@ func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.ReadOve
 			}
 		}
 	}
-	l.Copy(off, p)
+	l.CopyUncommitted(off, p)
 	return nil
 }
 
-// overlay returns the attributes with this mount's uncommitted changes added. viewIndex is the log index of the view
-// from which the attributes were read. If there are such changes, the kernel must not cache the result.
-func (f *FS) overlay(ctx context.Context, a Attr, viewIndex uint64) (Attr, error) {
+// overlayAttrs returns the attributes with this mount's uncommitted changes added. viewIndex is the log index of the
+// view from which the attributes were read. If there are such changes, the kernel must not cache the result.
+func (f *FS) overlayAttrs(ctx context.Context, a Attr, viewIndex uint64) (Attr, error) {
 	if n := f.files.pinExisting(a.Inode.Ino); n != nil {
 		defer f.files.unpin(n)
 		if err := n.waitUntil(ctx, func() bool { return f.addChanges(n, &a, viewIndex) }); err != nil {
 			return a, err
 		}
 	}
-	f.accessed.over(&a.Inode) // a pending atime does not prevent caching, because it will be committed unchanged
+	f.accessed.applyTo(&a.Inode) // a pending atime does not prevent caching, because it will be committed unchanged
 	return a, nil
 }
 
-// tryOverlay is like overlay, but returns false instead of waiting.
-func (f *FS) tryOverlay(a Attr, at uint64) (over Attr, ok bool) {
+// tryOverlayAttrs is like overlay, but returns false instead of waiting.
+func (f *FS) tryOverlayAttrs(a Attr, at uint64) (over Attr, ok bool) {
 	if n := f.files.pinExisting(a.Inode.Ino); n != nil {
 		defer f.files.unpin(n)
 		n.mu.Lock()
@@ -59,7 +59,7 @@ func (f *FS) tryOverlay(a Attr, at uint64) (over Attr, ok bool) {
 			return a, false
 		}
 	}
-	f.accessed.over(&a.Inode)
+	f.accessed.applyTo(&a.Inode)
 	return a, true
 }
 

@@ -33,13 +33,13 @@ func (f *FS) tryPublish(ctx context.Context, ino meta.Ino) {
 	}
 }
 
-// beforeNewName is tryPublish before a file gets a name that was free. Programs announce a finished file in that way. A
-// linker writes through a memory map after its close, so nothing else has flushed its bytes yet.
-func (f *FS) beforeNewName(ctx context.Context, ino meta.Ino) { f.tryPublish(ctx, ino) }
+// publishBeforeNewName is tryPublish before a file gets a name that was free. Programs announce a finished file in that
+// way. A linker writes through a memory map after its close, so nothing else has flushed its bytes yet.
+func (f *FS) publishBeforeNewName(ctx context.Context, ino meta.Ino) { f.tryPublish(ctx, ino) }
 
 // changedBesideLock reports whether n is a changed file in a new directory that has an exclusively locked file. The log
 // has its truncation or its name already. So after an early answer to its close, the lock's next holder might find it
 // empty.
 func (f *FS) changedBesideLock(n *node) bool {
-	return f.inNewDir(n) && n.edited() && f.locks.LockedBeside(n.ino)
+	return f.inNewDir(n) && n.wasEdited() && f.locks.LockedBeside(n.ino)
 }

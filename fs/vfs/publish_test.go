@@ -17,7 +17,7 @@ func TestNewNameTriesToPublishItsFile(t *testing.T) {
 		"link":   func(f *vfs.FS, ino meta.Ino) error { return errorOf(f.Link(bg, ino, meta.Root, "done", nil)) },
 	} {
 		for _, failure := range []error{nil, fault.NoSpace} {
-			m := vfstest.NewMates(t)
+			m := vfstest.NewMountPair(t)
 			ino, h, _ := m.OpenOnBoth(t, "tmp")
 			m.Blocks.OnWrite = func([]byte) error { return failure }
 			put(t, m.A, h, 0, text)

@@ -72,13 +72,13 @@ func (pp *pagePusher) putBuffer(b []byte) {
 
 // noteScattered counts a small read that is not sequential. After pushReads such reads, their stretch is pushed.
 func (pp *pagePusher) noteScattered(h *openHandle, off int64, size int) {
-	if pp.fs.o.Pusher == nil || h.mode.Uncached || !pp.fs.small(size) || h.seq.proven() {
+	if pp.fs.o.Pusher == nil || h.mode.Uncached || !pp.fs.isSmallRead(size) || h.seq.isSequential() {
 		return
 	}
 
 	s := fileStretch{h.n.ino, off / pushBytes}
 	pp.mu.Lock()
-	hot := pp.heat.read(s, pushReads)
+	hot := pp.heat.countRead(s, pushReads)
 	pp.mu.Unlock()
 	if hot {
 		pp.fs.tasks.start(func() { pp.push(s) })
@@ -96,7 +96,7 @@ func (pp *pagePusher) push(s fileStretch) {
 	pp.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
 		h.seq.next = math.MinInt64 / 2
-		got, err := pp.fs.readUnder(ctx, h, s.n*pushBytes, buf, nil)
+		got, err := pp.fs.readMapped(ctx, h, s.n*pushBytes, buf, nil)
 		return s.n * pushBytes, buf[:got-got%pp.fs.o.PageBytes], err
 	})
 }

@@ -58,8 +58,8 @@ func newCharges(f *FS) quotaAccount {
 		nameless: map[meta.Ino]*namelessFile{}}
 }
 
-// change adds bytes to a charge. The caller holds mu.
-func (a *quotaAccount) change(file *fileCharge, bytes int64) {
+// adjust adds bytes to a charge. The caller holds mu.
+func (a *quotaAccount) adjust(file *fileCharge, bytes int64) {
 	file.bytes += bytes
 	a.total += bytes
 	for _, q := range file.quotas {
@@ -70,8 +70,8 @@ func (a *quotaAccount) change(file *fileCharge, bytes int64) {
 	}
 }
 
-// exceeded returns the outermost quota that has no room for more bytes, or nil. The caller holds mu.
-func (a *quotaAccount) exceeded(quotas []meta.Quota, bytes int64) *meta.Quota {
+// exceededQuota returns the outermost quota that has no room for more bytes, or nil. The caller holds mu.
+func (a *quotaAccount) exceededQuota(quotas []meta.Quota, bytes int64) *meta.Quota {
 	for i, q := range slices.Backward(quotas) {
 		if q.Bytes+a.dirs[q.Dir]+bytes > q.MaxBytes {
 			return &quotas[i]
@@ -80,8 +80,8 @@ func (a *quotaAccount) exceeded(quotas []meta.Quota, bytes int64) *meta.Quota {
 	return nil
 }
 
-// add charges a file for a write. The caller holds mu, and must call written afterwards.
-func (a *quotaAccount) add(ino meta.Ino, quotas []meta.Quota, bytes int64) {
+// addCharge charges a file for a write. The caller holds mu, and must call written afterwards.
+func (a *quotaAccount) addCharge(ino meta.Ino, quotas []meta.Quota, bytes int64) {
 	file := a.files[ino]
 	if file == nil {
 		file = &fileCharge{}
@@ -89,15 +89,15 @@ func (a *quotaAccount) add(ino meta.Ino, quotas []meta.Quota, bytes int64) {
 	}
 
 	before := file.bytes
-	a.change(file, -before) // the file may have been moved
+	a.adjust(file, -before) // the file may have been moved
 	file.quotas = quotas
-	a.change(file, before+bytes)
+	a.adjust(file, before+bytes)
 	file.writing += bytes
 	a.fresh += bytes
 }
 
-// written ends a write for which bytes were charged.
-func (a *quotaAccount) written(ino meta.Ino, bytes int64) {
+// endWrite ends a write for which bytes were charged.
+func (a *quotaAccount) endWrite(ino meta.Ino, bytes int64) {
 	if bytes == 0 {
 		return
 	}
@@ -122,7 +122,7 @@ func (a *quotaAccount) settleLater() {
 }
 
 // chargeWrite returns fault.Quota unless the quotas of n have room for a write; off may be AtEnd. Otherwise it returns
-// the charge, which the caller must pass to quotaAccount.written.
+// the charge, which the caller must pass to quotaAccount.endWrite.
 func (a *quotaAccount) chargeWrite(ctx context.Context, n *node, off, size int64) (int64, error) {
 	return a.checkQuotas(ctx, n, off, size, true)
 }
@@ -148,11 +148,11 @@ func (a *quotaAccount) checkQuotas(
 
 		a.mu.Lock()
 		stale := seen != a.settled.Load() // the usage may lack bytes that are no longer charged
-		over := a.exceeded(quotas, need)
+		over := a.exceededQuota(quotas, need)
 		final := over != nil && (full >= settleTries || (full > 0 && a.dirs[over.Dir] == 0))
 		ok := !stale && over == nil && (!write || a.total+need <= chargedMax)
 		if ok && write {
-			a.add(n.ino, quotas, need)
+			a.addCharge(n.ino, quotas, need)
 			charged = need
 		}
 		a.mu.Unlock()
@@ -162,12 +162,12 @@ func (a *quotaAccount) checkQuotas(
 			return charged, nil
 		case stale:
 		case over == nil:
-			if err := a.settleCrowded(ctx, crowded); err != nil {
+			if err := a.settleAtChargedMax(ctx, crowded); err != nil {
 				return 0, err
 			}
 			crowded++
 		case !exact:
-			if need, err = a.fs.holes(ctx, n.ino, from, end, 0); err != nil || need == 0 {
+			if need, err = a.fs.holeBytes(ctx, n.ino, from, end, 0); err != nil || need == 0 {
 				return 0, err // an overwrite needs no room
 			}
 			exact = true
@@ -186,8 +186,8 @@ func (a *quotaAccount) checkQuotas(
 	}
 }
 
-// settleCrowded lowers charges that have reached chargedMax. Each further try does more.
-func (a *quotaAccount) settleCrowded(ctx context.Context, try int) error {
+// settleAtChargedMax lowers charges that have reached chargedMax. Each further try does more.
+func (a *quotaAccount) settleAtChargedMax(ctx context.Context, try int) error {
 	if try == 0 {
 		return a.settle(ctx, nil)
 	}
@@ -222,7 +222,7 @@ func (a *quotaAccount) byteQuotas(ctx context.Context, n *node) (quotas []meta.Q
 	if len(quotas) > 0 && st.Nlink == 0 {
 		err = a.noteNameless(st, quotas)
 	} else if len(quotas) > 0 {
-		a.named(n.ino)
+		a.forgetNameless(n.ino)
 	}
 	if err != nil && !errors.Is(err, fault.NotExist) { // the flush reports a file that is gone
 		return nil, err
@@ -282,15 +282,15 @@ func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool)
 		if n == nil {
 			continue
 		}
-		if r.flush && n.unflushed() {
+		if r.flush && n.hasUnflushed() {
 			failed = cmp.Or(failed, a.fs.flushNode(ctx, n, flushOptions{skipRelease: true}))
 		}
-		refunds[i].bytes -= min(r.bytes, a.growth(n))
+		refunds[i].bytes -= min(r.bytes, a.pendingGrowth(n))
 		a.fs.files.unpin(n)
 	}
 
 	// The charges may fall only when the state counts the bytes, so the queued ops must reach the log first.
-	news := a.namelessNews(true)
+	news := a.namelessUpdate(true)
 	if a.fs.delegations != nil {
 		if err := a.fs.delegations.WaitLogged(ctx); err != nil {
 			return err
@@ -304,7 +304,7 @@ func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool)
 	defer a.mu.Unlock()
 	for _, r := range refunds {
 		file := a.files[r.ino]
-		a.change(file, -r.bytes)
+		a.adjust(file, -r.bytes)
 		if file.bytes == 0 {
 			delete(a.files, r.ino)
 		}
@@ -313,14 +313,14 @@ func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool)
 	return failed
 }
 
-// growth returns the bytes by which the uncommitted writes of n will raise its blocks, or more.
-func (a *quotaAccount) growth(n *node) (bytes int64) {
-	if !n.unflushed() {
+// pendingGrowth returns the bytes by which the uncommitted writes of n will raise its blocks, or more.
+func (a *quotaAccount) pendingGrowth(n *node) (bytes int64) {
+	if !n.hasUnflushed() {
 		return 0
 	}
 
-	merges := a.fs.merged.of(n.ino)
-	err := a.fs.newest(func(v meta.View) error {
+	merges := a.fs.merged.count(n.ino)
+	err := a.fs.withNewest(func(v meta.View) error {
 		st, err := v.Stat(n.ino)
 		if err != nil {
 			return err
@@ -329,11 +329,11 @@ func (a *quotaAccount) growth(n *node) (bytes int64) {
 		if err != nil {
 			return err
 		}
-		then, err := a.fs.blocksOf(v, st)
+		then, err := a.fs.countBlocks(v, st)
 		bytes = int64(then-now) * blockstore.Size
 		return err
 	})
-	if err != nil || merges != a.fs.merged.of(n.ino) {
+	if err != nil || merges != a.fs.merged.count(n.ino) {
 		return math.MaxInt64
 	}
 	return bytes
@@ -349,8 +349,8 @@ func (a *quotaAccount) flushBeforeCrossing(ctx context.Context, ino, dir meta.In
 	defer a.fs.files.unpin(n)
 
 	crosses := false
-	if n.unflushed() {
-		_ = a.fs.newest(func(v meta.View) error { // the op reports errors
+	if n.hasUnflushed() {
+		_ = a.fs.withNewest(func(v meta.View) error { // the op reports errors
 			file, _ := v.Stat(ino)
 			to, err := v.Stat(dir)
 			crosses = to.Tree != 0 && (file.Tree != to.Tree || file.Nlink == 0)
@@ -363,8 +363,8 @@ func (a *quotaAccount) flushBeforeCrossing(ctx context.Context, ino, dir meta.In
 	return a.fs.flushNode(ctx, n, flushOptions{skipRelease: true})
 }
 
-// limit makes s describe the quotas with the least room.
-func (s *DriveSpace) limit(quotas []meta.Quota) {
+// applyQuotas makes s describe the quotas with the least room.
+func (s *DriveSpace) applyQuotas(quotas []meta.Quota) {
 	bytes := int64(math.MaxInt64)
 	files := int64(math.MaxInt64)
 	for _, q := range quotas {

@@ -27,15 +27,15 @@ type namelessFile struct {
 func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
 	file := &namelessFile{}
 	for again := st.Parent == 0; again && err == nil; { // it had a name
-		merges := a.fs.merged.of(st.Ino)
-		err = a.fs.newest(func(v meta.View) error {
+		merges := a.fs.merged.count(st.Ino)
+		err = a.fs.withNewest(func(v meta.View) error {
 			now, err := v.Stat(st.Ino)
 			if err == nil {
-				file.exempt, err = a.fs.blocksOf(v, now)
+				file.exempt, err = a.fs.countBlocks(v, now)
 			}
 			return err
 		})
-		again = merges != a.fs.merged.of(st.Ino)
+		again = merges != a.fs.merged.count(st.Ino)
 	}
 
 	a.mu.Lock()
@@ -50,16 +50,16 @@ func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err err
 	return err
 }
 
-// named forgets a file that has a name again. The log has ended its counting.
-func (a *quotaAccount) named(ino meta.Ino) {
+// forgetNameless forgets a file that has a name again. The log has ended its counting.
+func (a *quotaAccount) forgetNameless(ino meta.Ino) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.nameless, ino)
 }
 
-// namelessNews returns what the log must learn. With again, that includes the counted files that were written since:
+// namelessUpdate returns what the log must learn. With again, that includes the counted files that were written since:
 // the mount that had asked first may have closed them.
-func (a *quotaAccount) namelessNews(again bool) (op meta.CountNameless) {
+func (a *quotaAccount) namelessUpdate(again bool) (op meta.CountNameless) {
 	a.mu.Lock()
 	files := slices.Collect(maps.Keys(a.nameless))
 	a.mu.Unlock()
@@ -67,7 +67,7 @@ func (a *quotaAccount) namelessNews(again bool) (op meta.CountNameless) {
 		return op
 	}
 
-	open := a.fs.Opened()
+	open := a.fs.OpenInodes()
 	slices.Sort(open)
 
 	a.mu.Lock()
@@ -122,7 +122,7 @@ func (a *quotaAccount) countNameless(ctx context.Context, news meta.CountNameles
 
 // checkNameless lets other mounts see such files, and their end.
 func (a *quotaAccount) checkNameless() {
-	if news := a.namelessNews(false); len(news.Open)+len(news.Closed) > 0 && len(a.turn) == 0 {
+	if news := a.namelessUpdate(false); len(news.Open)+len(news.Closed) > 0 && len(a.turn) == 0 {
 		a.settleLater()
 	}
 }

@@ -47,13 +47,13 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 
 	if done, err := f.readDirty(ctx, n, off, p); done || err != nil {
 		if err == nil && !h.mode.NoAtime {
-			f.accessed.noteDirty(n)
+			f.accessed.noteBufferRead(n)
 		}
 		return len(p), err
 	}
 
 	f.pushing.noteScattered(h, off, len(p))
-	return f.readUnder(ctx, h, off, p, loan)
+	return f.readMapped(ctx, h, off, p, loan)
 }
 
 // readDirty fills p from the buffer, if one unflushed run of bytes covers all of p. Appended bytes are committed first,
@@ -72,12 +72,12 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 	return n.file.Read(off, p), nil
 }
 
-// readUnder fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
-// missing, a newer change may have replaced it, so readUnder reads the map again. If its peers do not answer, a change
+// readMapped fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
+// missing, a newer change may have replaced it, so readMapped reads the map again. If its peers do not answer, a change
 // that this mount does not show yet may have added a replica, or a bad one may have been healed meanwhile.
-func (f *FS) readUnder(ctx context.Context, h *openHandle, off int64, p []byte, loan *ReadLoan) (int, error) {
+func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte, loan *ReadLoan) (int, error) {
 	n := h.n
-	far := h.seq.ahead(off, len(p))
+	far := h.seq.noteRead(off, len(p))
 	var last extent.Map
 	var unreachable error // why last could not be read, if this mount has caught up since
 
@@ -85,7 +85,7 @@ func (f *FS) readUnder(ctx context.Context, h *openHandle, off int64, p []byte, 
 		var m extent.Map
 		var st meta.Inode
 		var at uint64
-		mergeCount := f.merged.of(n.ino)
+		mergeCount := f.merged.count(n.ino)
 		_, err := f.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 			at = v.Index()
 			m = nil
@@ -109,11 +109,11 @@ func (f *FS) readUnder(ctx context.Context, h *openHandle, off int64, p []byte, 
 		}
 
 		// A commit may have moved bytes from the overlay into a state that is newer than the view.
-		if mergeCount != f.merged.of(n.ino) {
+		if mergeCount != f.merged.count(n.ino) {
 			continue // read a newer view
 		}
-		if over.End > 0 && (f.observe(n, st) || h.loss.Broken()) {
-			return 0, loss.OfBytes(n.ino)
+		if over.End > 0 && (f.observeInode(n, st) || h.loss.Broken()) {
+			return 0, loss.LostBytesError(n.ino)
 		}
 
 		mayBeHealed := errors.Is(unreachable, fault.Corrupt) || errors.Is(unreachable, fault.NotExist)
@@ -130,7 +130,7 @@ func (f *FS) readUnder(ctx context.Context, h *openHandle, off int64, p []byte, 
 
 		// The kernel drops a file's pages after each write, so editors often read their own bytes again.
 		old := over.Trim(meta.ByteRange{Off: off, End: off + int64(got)})
-		if err = f.fillInTurn(ctx, h, &st, m, old.Off, p[old.Off-off:old.End-off], loan); err == nil {
+		if err = f.fillWithPriority(ctx, h, &st, m, old.Off, p[old.Off-off:old.End-off], loan); err == nil {
 			if st.Size < off+int64(got) {
 				clear(p[max(0, st.Size-off):got]) // the last block may still have truncated bytes
 			}
@@ -139,7 +139,7 @@ func (f *FS) readUnder(ctx context.Context, h *openHandle, off int64, p []byte, 
 
 		if err == nil {
 			if !h.mode.NoAtime {
-				f.accessed.noteFile(n, st, at)
+				f.accessed.noteFileRead(n, st, at)
 			}
 			return got, nil
 		}
@@ -186,27 +186,28 @@ func (f *FS) overlayOf(
 	return l, err
 }
 
-// fillInTurn is fill for the file st. It makes fetching ahead yield to the reads that programs wait for.
-func (f *FS) fillInTurn(
+// fillWithPriority is fill for the file st. It makes fetching ahead yield to the reads that programs wait for.
+func (f *FS) fillWithPriority(
 	ctx context.Context, h *openHandle, st *meta.Inode, m extent.Map, off int64, p []byte, loan *ReadLoan,
 ) error {
 	if st.Size <= siblingMax {
-		f.siblings.reading(h, st, m)
-	} else if len(m) > 0 && f.elsewhere(m[0]) {
+		f.siblings.noteRead(h, st, m)
+	} else if len(m) > 0 && f.isRemote(m[0]) {
 		f.siblings.waiting.Add(1)
 		defer f.siblings.waiting.Add(-1)
 	}
-	return f.fill(ctx, h, m, off, p, loan)
+	return f.fillFromMap(ctx, h, m, off, p, loan)
 }
 
-// fill reads [off, off+len(p)) of m into p, several extents at once and holes as zeros. It also starts the read-ahead.
-func (f *FS) fill(ctx context.Context, h *openHandle, m extent.Map, off int64, p []byte, loan *ReadLoan) error {
+// fillFromMap reads [off, off+len(p)) of m into p, several extents at once and holes as zeros. It also starts the
+// read-ahead.
+func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off int64, p []byte, loan *ReadLoan) error {
 	end := off + int64(len(p))
 	var reads []func() error
 	at := off
 	full := false
 
-	steady, narrow := h.seq.steady()
+	steady, narrow := h.seq.isSteady()
 	var then afterFetchFunc
 	if narrow && f.o.Pusher != nil && !h.mode.Uncached {
 		then = func(e extent.Extent, x *fetchedStep) { f.pushing.pushStep(h, e, x) }
@@ -215,7 +216,7 @@ func (f *FS) fill(ctx context.Context, h *openHandle, m extent.Map, off int64, p
 	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
 	readAhead := func(e extent.Extent) {
 		if local := slices.Contains(e.Holders(), f.o.Self); e.Inline == "" && (steady || !local) {
-			full = !h.seq.want(f.ahead, h.n.ino, e, local && !narrow, then)
+			full = !h.seq.requestAhead(f.ahead, h.n.ino, e, local && !narrow, then)
 		}
 	}
 
@@ -271,9 +272,9 @@ func inParallel(fns []func() error) error {
 	return nil
 }
 
-// hide clears the bytes of p, which begins at off, after the last valid byte of e.
-func hide(e extent.Extent, off int64, p []byte) {
-	if shown := e.Shown(); off+int64(len(p)) > shown {
+// clearBeyondTail clears the bytes of p, which begins at off, after the last valid byte of e.
+func clearBeyondTail(e extent.Extent, off int64, p []byte) {
+	if shown := e.ValidEnd(); off+int64(len(p)) > shown {
 		clear(p[max(0, shown-off):])
 	}
 }
@@ -294,14 +295,14 @@ func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 	if got == 0 && err == nil {
 		got, err = f.siblings.cache.read(ctx, ino, e, off, p, nil)
 	}
-	hide(e, off, p[:got])
+	clearBeyondTail(e, off, p[:got])
 	if err != nil || got == len(p) {
 		return err
 	}
 
 	off = off + int64(got)
 	p = p[got:]
-	f.missed(ino, e, off, len(p))
+	f.noteCacheMiss(ino, e, off, len(p))
 
 	// Stores read only whole blocks.
 	from, to := extent.Floor(off), extent.Ceil(off+int64(len(p)))
@@ -320,6 +321,6 @@ func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 		return err
 	}
 	copy(p, buf[off-from:])
-	hide(e, off, p)
+	clearBeyondTail(e, off, p)
 	return nil
 }

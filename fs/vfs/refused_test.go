@@ -18,10 +18,10 @@ type delegated struct{}
 func (delegated) Delegated(meta.Ino) bool                { return false }
 func (delegated) InNewDir(meta.Ino) bool                 { return false }
 func (delegated) InOldDir(meta.Ino) bool                 { return false }
-func (delegated) Syncing() func()                        { return func() {} }
+func (delegated) BeginFsync() func()                     { return func() {} }
 func (delegated) ReserveSlot(meta.Ino) uint64            { return 0 }
 func (delegated) FreeSlot(meta.Ino, uint64)              {}
-func (delegated) Ending(meta.Ino)                        {}
+func (delegated) MarkEnding(meta.Ino)                    {}
 func (delegated) WaitLogged(context.Context) error       { return nil }
 func (delegated) GiveUp(context.Context, meta.Ino) error { return nil }
 
@@ -32,7 +32,7 @@ func TestFsyncOfADirectoryReportsRefusedChanges(t *testing.T) {
 	h, err := fs.Opendir(bg, meta.Root)
 	must(t, err)
 	must(t, fs.Fsyncdir(bg, h))
-	fs.Refused(meta.Root, fault.Exist)
+	fs.NoteRefused(meta.Root, fault.Exist)
 	if err := fs.Fsyncdir(bg, h); !errors.Is(err, fault.Exist) {
 		t.Errorf("fsync after a refusal: %v", err)
 	}

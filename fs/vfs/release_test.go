@@ -136,7 +136,7 @@ func TestOnlyCloseWaitsForTheRelease(t *testing.T) {
 	<-s.waits
 	put(t, fs, h, 4, string(big))
 	running(t, fs) // flushes idle files in the background
-	for fs.Dirty() > 0 {
+	for fs.DirtyBytes() > 0 {
 		runtime.Gosched()
 	}
 	select {

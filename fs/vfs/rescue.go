@@ -24,19 +24,19 @@ type rescueCopy struct {
 
 // rescueBeside makes the copy under the first free name like "letter.conflict-1.txt".
 func (f *FS) rescueBeside(ctx context.Context, r *rescueCopy, file meta.Create) error {
-	_, _, err := meta.CreateConflictCopy(file, f.copier(ctx, r))
+	_, _, err := meta.CreateConflictCopy(file, f.rescueApplier(ctx, r))
 	return err
 }
 
 // rescueInLostFound makes the copy in the lost+found directory of the label's owner.
 func (f *FS) rescueInLostFound(ctx context.Context, r *rescueCopy, l meta.LastKnownFile) error {
 	file := meta.Create{Name: l.Name, Type: meta.File, Mode: 0o600, UID: l.UID, GID: l.GID, Time: f.now()}
-	_, _, err := meta.CreateInLostFound(file, f.store, f.copier(ctx, r))
+	_, _, err := meta.CreateInLostFound(file, f.store, f.rescueApplier(ctx, r))
 	return err
 }
 
-// copier returns a function that applies a meta.Create, and gives a new file the bytes of r.
-func (f *FS) copier(ctx context.Context, r *rescueCopy) func(meta.Op) (meta.Result, error) {
+// rescueApplier returns a function that applies a meta.Create, and gives a new file the bytes of r.
+func (f *FS) rescueApplier(ctx context.Context, r *rescueCopy) func(meta.Op) (meta.Result, error) {
 	return func(op meta.Op) (meta.Result, error) {
 		if file := op.(meta.Create); file.Type == meta.File {
 			return meta.Result{}, f.rescueAs(ctx, r, file)
@@ -64,7 +64,7 @@ func (f *FS) rescueAs(ctx context.Context, r *rescueCopy, file meta.Create) erro
 		return fault.Exist
 	}
 
-	has, err := f.hasVersion(ctx, st.Ino, &r.rescuedBytes)
+	has, err := f.containsBytes(ctx, st.Ino, &r.rescuedBytes)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (f *FS) draftAndName(ctx context.Context, r *rescueCopy, file meta.Create) 
 	}
 
 	defer f.files.unpin(f.files.pin(draft.Inode.Ino)) // see OpenOrphans
-	if err := f.storeVersion(ctx, draft.Inode.Ino, &r.rescuedBytes); err != nil {
+	if err := f.storeRescuedBytes(ctx, draft.Inode.Ino, &r.rescuedBytes); err != nil {
 		return err
 	}
 
@@ -99,9 +99,9 @@ func (f *FS) draftAndName(ctx context.Context, r *rescueCopy, file meta.Create) 
 	return err
 }
 
-// storeVersion commits the bytes of v to a file, and syncs them. It uses a node of its own, so that a failure leaves
-// nothing to retry.
-func (f *FS) storeVersion(ctx context.Context, ino meta.Ino, v *rescuedBytes) error {
+// storeRescuedBytes commits the bytes of v to a file, and syncs them. It uses a node of its own, so that a failure
+// leaves nothing to retry.
+func (f *FS) storeRescuedBytes(ctx context.Context, ino meta.Ino, v *rescuedBytes) error {
 	n := newNode(ino)
 	n.private = true
 	for i := range v.pieces {
@@ -112,7 +112,7 @@ func (f *FS) storeVersion(ctx context.Context, ino meta.Ino, v *rescuedBytes) er
 		}
 
 		at := f.lockNode(n)
-		n.file.Adopt(at, writeback.ReplayOf(p.off, data, v.mtime))
+		n.file.Adopt(at, writeback.ChangesOfWrite(p.off, data, v.mtime))
 		full := n.file.Cost() >= writeback.WindowBytes
 		f.unlockNode(n)
 		if full {
@@ -122,7 +122,7 @@ func (f *FS) storeVersion(ctx context.Context, ino meta.Ino, v *rescuedBytes) er
 		}
 	}
 
-	if v.whole() < v.end() {
+	if v.completeUpTo() < v.end() {
 		at := f.lockNode(n)
 		n.file.Grow(at, v.end(), false)
 		f.unlockNode(n)

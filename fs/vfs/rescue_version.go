@@ -44,8 +44,8 @@ func (b *rescuedBytes) end() int64 {
 	return end
 }
 
-// whole returns the offset before which the copy has all bytes.
-func (b *rescuedBytes) whole() (end int64) {
+// completeUpTo returns the offset before which the copy has all bytes.
+func (b *rescuedBytes) completeUpTo() (end int64) {
 	for _, p := range b.pieces {
 		if p.off <= end && !p.lost {
 			end = max(end, p.end)
@@ -67,11 +67,11 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *rescuedPiece) ([]by
 
 	data := make([]byte, p.end-p.off)
 	err := f.readExtent(ctx, ino, p.extent, p.off, data)
-	if goneForGood(err) && f.o.DiskAway(p.extent.Location) {
+	if isGoneForGood(err) && f.o.DiskAway(p.extent.Location) {
 		return nil, fault.New("vfs rescue", fault.Unreachable, "a disk that may have the bytes is away")
 	}
 
-	p.lost = goneForGood(err)
+	p.lost = isGoneForGood(err)
 	if p.lost {
 		return nil, nil
 	}
@@ -86,15 +86,15 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *rescuedPiece) ([]by
 	return data, nil
 }
 
-// goneForGood reports whether a read has failed although all holders have answered.
-func goneForGood(err error) bool {
+// isGoneForGood reports whether a read has failed although all holders have answered.
+func isGoneForGood(err error) bool {
 	kind := fault.KindOf(err)
 	return kind == fault.NotExist || kind == fault.Damaged
 }
 
-// hasVersion reports whether the committed bytes of a file certainly include all of v that can still be read. An error
-// says that v cannot be read now.
-func (f *FS) hasVersion(ctx context.Context, ino meta.Ino, v *rescuedBytes) (bool, error) {
+// containsBytes reports whether the committed bytes of a file certainly include all of v that can still be read. An
+// error says that v cannot be read now.
+func (f *FS) containsBytes(ctx context.Context, ino meta.Ino, v *rescuedBytes) (bool, error) {
 	for i := len(v.pieces) - 1; i >= 0; i-- {
 		p := &v.pieces[i]
 		want, err := f.readPiece(ctx, v.of, p)
@@ -125,7 +125,7 @@ func (f *FS) hasVersion(ctx context.Context, ino meta.Ino, v *rescuedBytes) (boo
 // readCommitted returns the bytes [off, end) of a file in the newest state.
 func (f *FS) readCommitted(ctx context.Context, ino meta.Ino, off, end int64) ([]byte, error) {
 	var m extent.Map
-	err := f.newest(func(v meta.View) (err error) {
+	err := f.withNewest(func(v meta.View) (err error) {
 		m, err = v.Extents(ino, off, end-off)
 		return err
 	})

@@ -16,12 +16,12 @@ var (
 var (
 	must      = vfstest.Must
 	create    = vfstest.Create
-	put       = vfstest.Put
+	put       = vfstest.WriteString
 	content   = vfstest.Content
 	read      = vfstest.Read
-	running   = vfstest.Running
+	running   = vfstest.RunInBackground
 	begin     = vfstest.Begin
-	isKind    = vfstest.IsKind
+	isKind    = vfstest.WantKind
 	excl      = vfstest.Exclusive
 	bytesLock = vfstest.RangeLock
 )

@@ -36,9 +36,9 @@ func (f *FS) Access(ctx context.Context, ino meta.Ino) (st meta.Inode, list acl.
 	return st, list.Chmod(st.Mode), nil // with the uncommitted mode
 }
 
-// Entry returns the newest inode of a name, or a zero one if there is none. Like Access, it never waits for other
+// NewestEntry returns the newest inode of a name, or a zero one if there is none. Like Access, it never waits for other
 // mounts.
-func (f *FS) Entry(ctx context.Context, dir meta.Ino, name string) (st meta.Inode, err error) {
+func (f *FS) NewestEntry(ctx context.Context, dir meta.Ino, name string) (st meta.Inode, err error) {
 	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Lookup(dir, name)
 		return err

@@ -23,15 +23,15 @@ type RoomChecker interface {
 	AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error
 }
 
-// roomFor returns the room that a write needs, with the blocks that it fills in part and the record of its extent. All
-// small writes need the same, so that they get the same answer.
-func roomFor(size int64) int64 {
+// roomForWrite returns the room that a write needs, with the blocks that it fills in part and the record of its extent.
+// All small writes need the same, so that they get the same answer.
+func roomForWrite(size int64) int64 {
 	const overhead = 8 << 10
-	return inGrains(size) + overhead
+	return roundToDiskBlocks(size) + overhead
 }
 
-// inGrains rounds a size up to the blocks of a local disk.
-func inGrains(size int64) int64 {
+// roundToDiskBlocks rounds a size up to the blocks of a local disk.
+func roundToDiskBlocks(size int64) int64 {
 	const grain = 4 << 10
 	return (size + grain - 1) / grain * grain
 }
@@ -43,13 +43,13 @@ type roomClaims struct {
 	turns            atomic.Uint64 // counts the writes that got room after a wait
 }
 
-// accepted returns the room that this mount's accepted writes still need. Stuck bytes do not count, or one large file
-// would keep all small ones out.
-func (f *FS) accepted() int64 { return f.claims.granted.Load() + f.dirty.Load() - f.stuck.Load() }
+// acceptedBytes returns the room that this mount's accepted writes still need. Stuck bytes do not count, or one large
+// file would keep all small ones out.
+func (f *FS) acceptedBytes() int64 { return f.claims.granted.Load() + f.dirty.Load() - f.stuck.Load() }
 
-// needRoom returns fault.NoSpace if the drive has no room for a write through h. off may be AtEnd. The caller must take
-// the result off roomClaims.granted once the bytes are in the buffer.
-func (f *FS) needRoom(ctx context.Context, h *openHandle, off, size int64) (claimed int64, err error) {
+// claimRoom returns fault.NoSpace if the drive has no room for a write through h. off may be AtEnd. The caller must
+// take the result off roomClaims.granted once the bytes are in the buffer.
+func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (claimed int64, err error) {
 	n := h.n
 	refused := n.waitsForRoom()
 	if !refused && !f.shortage.some.Load() {
@@ -57,8 +57,8 @@ func (f *FS) needRoom(ctx context.Context, h *openHandle, off, size int64) (clai
 	}
 
 	w := f.layoutOf(n.ino)
-	need := roomFor(size)
-	ample := func(ctx context.Context) bool { return !f.o.Room.IsScarce(ctx, w, f.claimed()) }
+	need := roomForWrite(size)
+	ample := func(ctx context.Context) bool { return !f.o.Room.IsScarce(ctx, w, f.claimedBytes()) }
 	if !refused && f.claims.grantIf(need, func() bool { return ample(ctx) }) {
 		return need, nil
 	}
@@ -73,7 +73,7 @@ func (f *FS) needRoom(ctx context.Context, h *openHandle, off, size int64) (clai
 
 	// Bytes that fit into the inode need no room on the peers.
 	end := max(st.Size, off+size)
-	if !refused && f.inlines(end, w) {
+	if !refused && f.fitsInline(end, w) {
 		return 0, nil
 	}
 
@@ -81,10 +81,10 @@ func (f *FS) needRoom(ctx context.Context, h *openHandle, off, size int64) (clai
 	s := h.save.Load()
 	if s != nil {
 		// Stores lend only after their other room, on which accepted bytes may count.
-		f.flushOthers(ctx, func(o *node) bool { return f.saves.of(o.ino) == nil })
+		f.flushOthers(ctx, func(o *node) bool { return f.saves.get(o.ino) == nil })
 		asking = blockstore.WithLoan(ctx, s.loan(end))
 	}
-	fits := func() bool { return ample(asking) || f.trashMakesRoom(asking, w, f.claimed()) }
+	fits := func() bool { return ample(asking) || f.trashMakesRoom(asking, w, f.claimedBytes()) }
 	if refused || !f.claims.grantIf(need, fits) {
 		if err := f.awaitRoom(asking, n, w, need); err != nil {
 			return 0, err
@@ -97,8 +97,8 @@ func (f *FS) needRoom(ctx context.Context, h *openHandle, off, size int64) (clai
 	return need, nil
 }
 
-// claimed is accepted with the room of the writes that wait.
-func (f *FS) claimed() int64 { return f.claims.waiting.Load() + f.accepted() }
+// claimedBytes is accepted with the room of the writes that wait.
+func (f *FS) claimedBytes() int64 { return f.claims.waiting.Load() + f.acceptedBytes() }
 
 // grantIf claims room, and gives it up again unless fits returns true.
 func (c *roomClaims) grantIf(need int64, fits func() bool) bool {
@@ -121,20 +121,20 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, w placement.Layout, need in
 	for {
 		turn := c.turns.Load()
 		unbuffered := c.granted.Load()
-		if n.unflushed() {
+		if n.hasUnflushed() {
 			if err := f.flushNode(flushing, n, flushOptions{skipRelease: true}); err != nil {
 				return err
 			}
 		}
 		f.flushOthers(flushing, func(o *node) bool { return o != n })
-		f.awaitQueue(ctx)
+		f.awaitQueuedOps(ctx)
 		f.o.Room.AwaitReports(ctx, w, need+unbuffered)
 		if err := f.o.Room.AwaitRoom(ctx, w, need); err != nil {
 			return err
 		}
 
 		fits := func() bool {
-			if f.o.Room.IsScarce(ctx, w, f.accepted()) {
+			if f.o.Room.IsScarce(ctx, w, f.acceptedBytes()) {
 				return unbuffered == 0 && c.turns.CompareAndSwap(turn, turn+1)
 			}
 			c.turns.Add(1)
@@ -174,8 +174,8 @@ func (f *FS) trashMakesRoom(ctx context.Context, w placement.Layout, bytes int64
 	return ample(f.o.WithoutTrash(w)) && ample(f.o.ShownSpace(ctx, w)) && f.o.Room.AwaitRoom(ctx, w, bytes) == nil
 }
 
-// stillNoRoom reports whether n waits for room, and even the trash seems too small for its bytes.
-func (f *FS) stillNoRoom(n *node) bool {
+// stillLacksRoom reports whether n waits for room, and even the trash seems too small for its bytes.
+func (f *FS) stillLacksRoom(n *node) bool {
 	n.mu.Lock()
 	bytes := n.file.Cost()
 	refused := n.file.WaitsForRoom()

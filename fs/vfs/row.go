@@ -46,16 +46,16 @@ type fileSortKeys struct {
 	name, letters string
 }
 
-// collated approximates the locales, which sort without regard to case and punctuation.
-func collated(c rune) rune {
+// collationRune approximates the locales, which sort without regard to case and punctuation.
+func collationRune(c rune) rune {
 	if unicode.IsLetter(c) || unicode.IsDigit(c) {
 		return unicode.ToLower(c)
 	}
 	return -1
 }
 
-// list reads the directory.
-func (r *dirReadPredictor) list(v meta.View) error {
+// listDir reads the directory.
+func (r *dirReadPredictor) listDir(v meta.View) error {
 	const page = 256
 	var files []fileSortKeys
 	for after, more := meta.DirCursor(0), true; more; {
@@ -66,7 +66,7 @@ func (r *dirReadPredictor) list(v meta.View) error {
 		for _, e := range entries {
 			after = e.Cursor
 			if e.Inode.Type == meta.File {
-				files = append(files, fileSortKeys{e.Inode.Ino, e.Cursor, e.Name, strings.Map(collated, e.Name)})
+				files = append(files, fileSortKeys{e.Inode.Ino, e.Cursor, e.Name, strings.Map(collationRune, e.Name)})
 			}
 		}
 		more = len(entries) == page
@@ -99,9 +99,9 @@ func orderBy[K cmp.Ordered](n int, key func(file int32) K) fileOrder {
 	return o
 }
 
-// next records that ino was read after the file before, which is 0 for the first one. It returns the files that will
-// probably follow.
-func (r *dirReadPredictor) next(before, ino meta.Ino) []int32 {
+// predictNext records that ino was read after the file before, which is 0 for the first one. It returns the files that
+// will probably follow.
+func (r *dirReadPredictor) predictNext(before, ino meta.Ino) []int32 {
 	to, listed := slices.BinarySearch(r.inos, ino)
 	if !listed { // the directory has changed
 		r.inos = nil

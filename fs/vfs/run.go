@@ -30,18 +30,18 @@ func (f *FS) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ends.C:
-			ending := f.endings.anyEnds()
+			ending := f.endings.hasQueued()
 			if ending { // an idle mount starts no goroutines
-				f.tasks.run(f.sendEnds)
+				f.tasks.run(f.sendDelegationEnds)
 			}
-			ends.SetIdle(!ending && !f.delayed.any())
+			ends.SetIdle(!ending && !f.delayed.hasQueued())
 			f.delayed.flushDue()
 		case <-idle.C:
 			f.flushIdle(f.o.Now())
 			f.checkSpace()
 			f.charges.checkNameless()
 			f.locks.Tick()
-			if f.saves.due(f.o.Now(), f.shortage.some.Load()) {
+			if f.saves.isDue(f.o.Now(), f.shortage.some.Load()) {
 				f.tasks.run(f.endSaves)
 			}
 			if f.accessed.some.Load() {
@@ -53,7 +53,7 @@ func (f *FS) Run(ctx context.Context) error {
 			f.tasks.end()
 			f.endSaves()
 			late.Stop()
-			f.dropAtEnd()
+			f.recordLossesAtStop()
 			return nil
 		}
 	}
@@ -67,14 +67,14 @@ func (f *FS) flushIdle(now time.Time) {
 	for _, n := range f.files.pinAll() {
 		f.forgetReleased(n)
 		n.mu.Lock()
-		due, failing := n.file.Due(now, f.o.Idle)
+		due, failing := n.file.FlushDue(now, f.o.Idle)
 		stuck := n.file.Stuck()
 		n.mu.Unlock()
 		switch {
-		case (failing || stuck) && f.letGo(n):
+		case (failing || stuck) && f.discardAndGiveUp(n):
 		case failing && !f.worthRetrying(n, now):
 		case due:
-			f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
+			f.runInBackground(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 		case f.inOldDir(n): // not at its close, which rsync follows with changes of the attributes
 			f.files.forgetIfUnused(n)
 		}
@@ -94,7 +94,7 @@ func (f *FS) FlushAll(ctx context.Context) {
 	var open sync.WaitGroup
 	var others []*node
 	for _, n := range f.files.pinAll() {
-		if n.unflushed() && !n.owesFlush() { // no journal has its bytes, and a stop has little time
+		if n.hasUnflushed() && !n.owesFlush() { // no journal has its bytes, and a stop has little time
 			open.Go(func() { flush(n) })
 		} else {
 			others = append(others, n)
@@ -106,7 +106,7 @@ func (f *FS) FlushAll(ctx context.Context) {
 	}
 	open.Wait()
 
-	f.sendEnds()
+	f.sendDelegationEnds()
 	f.accessed.send()
 	if f.delegations != nil {
 		ctx, cancel := context.WithTimeout(ctx, logWaitMax)

@@ -33,33 +33,33 @@ type flushRun struct {
 
 // runFlush carries out a flush, and returns when its commit is applied here. It never waits for the release.
 func (f *FS) runFlush(ctx context.Context, n *node, fl *writeback.Flush) error {
-	if f.stillNoRoom(n) {
+	if f.stillLacksRoom(n) {
 		ctx = asProbe(ctx)
 	}
-	t := f.start(n, fl)
-	return f.finish(ctx, &t)
+	t := f.startFlush(n, fl)
+	return f.finishFlush(ctx, &t)
 }
 
-// start returns a flushRun with the first action of fl. It does not carry out that action.
-func (f *FS) start(n *node, fl *writeback.Flush) flushRun {
+// startFlush returns a flushRun with the first action of fl. It does not carry out that action.
+func (f *FS) startFlush(n *node, fl *writeback.Flush) flushRun {
 	t := flushRun{n: n, flush: fl}
-	f.step(&t, nil)
+	f.stepFlush(&t, nil)
 	return t
 }
 
-// finish carries out the remaining actions of a flush, and returns the flush's error.
-func (f *FS) finish(ctx context.Context, t *flushRun) error {
+// finishFlush carries out the remaining actions of a flush, and returns the flush's error.
+func (f *FS) finishFlush(ctx context.Context, t *flushRun) error {
 	for {
 		if e, ended := t.next.(writeback.EndFlush); ended {
 			return f.afterFlush(t.n, e)
 		}
-		f.step(t, f.do(ctx, t))
+		f.stepFlush(t, f.doAction(ctx, t))
 	}
 }
 
-// do carries out the next action of a flush, which may stand still for FlushTimeout. Some actions have limits of
+// doAction carries out the next action of a flush, which may stand still for FlushTimeout. Some actions have limits of
 // their own: Place, which sends bytes to peers, and Await and Gather, which wait for other flushes of the file.
-func (f *FS) do(ctx context.Context, t *flushRun) writeback.ActionResult {
+func (f *FS) doAction(ctx context.Context, t *flushRun) writeback.ActionResult {
 	switch a := t.next.(type) {
 	case writeback.AwaitFlush:
 		if err := await(ctx, t.progress); err != nil {
@@ -74,7 +74,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.ActionResult {
 			return writeback.GatherExpired{}
 		}
 	case writeback.PlacePayloads:
-		return f.place(ctx, t.n, a)
+		return f.placePayloads(ctx, t.n, a)
 	}
 
 	ctx, cancel := progress.WithIdleTimeout(ctx, f.o.Stretch(f.o.FlushTimeout))
@@ -82,37 +82,37 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.ActionResult {
 	switch a := t.next.(type) {
 	case writeback.QueryOutcome:
 		happened, index, err := a.Commit.Outcome(ctx)
-		return f.keepIfRemoved(ctx, t, writeback.OutcomeResult{Happened: happened, Index: index, Err: err})
+		return f.rescueIfRemoved(ctx, t, writeback.OutcomeResult{Happened: happened, Index: index, Err: err})
 	case writeback.ReadFileState:
-		return f.keepIfRemoved(ctx, t, f.look(ctx, t.n.ino, a))
+		return f.rescueIfRemoved(ctx, t, f.readFlushState(ctx, t.n.ino, a))
 	case writeback.FenceHandles:
-		f.lose(t.n.ino)
+		f.failLostWrites(t.n.ino)
 		return writeback.FenceResult{}
 	case writeback.DivertChanges:
-		return f.divert(ctx, t.n, a)
+		return f.divertToCopy(ctx, t.n, a)
 	case writeback.FetchBlocks:
 		return f.fetchOldBlocks(ctx, t.n.ino, a.Blocks)
 	case writeback.SyncExtents:
-		o, err := f.sync(ctx, a.At, a.Since)
+		o, err := f.syncExtents(ctx, a.At, a.Since)
 		if err != nil {
 			return writeback.ActionStopped{Err: err}
 		}
 		return writeback.SyncResult{Outcome: o}
 	case writeback.ProposeCommit:
-		if err := f.mayCommit(ctx, t); err != nil {
+		if err := f.checkMayCommit(ctx, t); err != nil {
 			return writeback.ProposeResult{Err: err}
 		}
 		if _, err := f.copyIfRemoved(ctx, t); err != nil { // first, because the commit ends the record in the journal
-			return unrescued(err)
+			return rescueFailedAnswer(err)
 		}
-		return f.keepIfRemoved(ctx, t, f.propose(ctx, t.n.ino, a))
+		return f.rescueIfRemoved(ctx, t, f.proposeCommit(ctx, t.n.ino, a))
 	}
 	return nil
 }
 
-// mayCommit waits while the locks are unconfirmed. If the bytes may no longer land, it returns fault.Conflict, and the
-// next try ends the flush.
-func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
+// checkMayCommit waits while the locks are unconfirmed. If the bytes may no longer land, it returns fault.Conflict, and
+// the next try ends the flush.
+func (f *FS) checkMayCommit(ctx context.Context, t *flushRun) error {
 	if err := f.locks.AwaitReclaim(ctx, t.n.ino); err != nil {
 		return err
 	}
@@ -124,8 +124,8 @@ func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
 	return nil
 }
 
-// step passes the result of the last action to package writeback, and stores the flush's next action in t.next.
-func (f *FS) step(t *flushRun, answer writeback.ActionResult) {
+// stepFlush passes the result of the last action to package writeback, and stores the flush's next action in t.next.
+func (f *FS) stepFlush(t *flushRun, answer writeback.ActionResult) {
 	n := t.n
 	var fragmented []int64
 	defer func() {
@@ -143,7 +143,7 @@ func (f *FS) step(t *flushRun, answer writeback.ActionResult) {
 		if proposed.Visible {
 			// Step will drop the committed bytes from memory, and a reader with an older view would then miss them.
 			// Readers check f.merged after their read, and read again if it has changed.
-			f.merged.add(n.ino)
+			f.merged.increment(n.ino)
 		}
 		if p, is := t.next.(writeback.ProposeCommit); is {
 			fragmented = n.countFragmentsLocked(p.Op.Extents, f.o.FragmentsMax)
@@ -194,9 +194,10 @@ func (f *FS) afterFlush(n *node, e writeback.EndFlush) error {
 	return e.Err
 }
 
-// look carries out the action Look. It reads the file's attributes from the newest state. If the flush overwrites only
-// some bytes of a block, the block's other bytes are needed, so it also finds the extent that holds each such block.
-func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.ReadFileState) writeback.ActionResult {
+// readFlushState carries out the action Look. It reads the file's attributes from the newest state. If the flush
+// overwrites only some bytes of a block, the block's other bytes are needed, so it also finds the extent that holds
+// each such block.
+func (f *FS) readFlushState(ctx context.Context, ino meta.Ino, a writeback.ReadFileState) writeback.ActionResult {
 	var l writeback.FileStateResult
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		l = writeback.FileStateResult{Index: v.Index()}
@@ -210,12 +211,12 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.ReadFileState) 
 		if err != nil {
 			return err
 		}
-		l.Under, err = a.Under(v, l.Inode)
+		l.Under, err = a.ReplacedBlocks(v, l.Inode)
 		if err != nil {
 			return err
 		}
 
-		for _, off := range a.Partial(l.Inode.Size) {
+		for _, off := range a.PartialBlocks(l.Inode.Size) {
 			m, err := v.Extents(ino, off, blockstore.Size)
 			if err != nil {
 				return err
@@ -235,13 +236,13 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.ReadFileState) 
 	return l
 }
 
-// place carries out the action Place: it stores the bytes of a flush on peers. The bytes come in portions
+// placePayloads carries out the action Place: it stores the bytes of a flush on peers. The bytes come in portions
 // (writeback.Payload), which are written in parallel. Each portion becomes one or more extents.
-func (f *FS) place(ctx context.Context, n *node, a writeback.PlacePayloads) writeback.ActionResult {
-	if p, ok := f.inline(n.ino, a); ok {
+func (f *FS) placePayloads(ctx context.Context, n *node, a writeback.PlacePayloads) writeback.ActionResult {
+	if p, ok := f.placeInline(n.ino, a); ok {
 		return p
 	}
-	if p, ok := f.carry(n, a); ok {
+	if p, ok := f.placeInLog(n, a); ok {
 		return p
 	}
 
@@ -252,9 +253,9 @@ func (f *FS) place(ctx context.Context, n *node, a writeback.PlacePayloads) writ
 
 	puts := make([]func() error, len(a.Payloads))
 	for i, l := range a.Payloads {
-		p.Notes[i] = f.note(n.ino, l, a.Session)
+		p.Notes[i] = f.extentOwner(n.ino, l, a.Session)
 		puts[i] = func() (err error) {
-			p.Payloads[i], err = f.write(ctx, n, a, l.Bytes(), p.Notes[i])
+			p.Payloads[i], err = f.storePayload(ctx, n, a, l.Bytes(), p.Notes[i])
 			return err
 		}
 	}
@@ -267,29 +268,29 @@ func (f *FS) place(ctx context.Context, n *node, a writeback.PlacePayloads) writ
 	return p
 }
 
-// note returns the note that is stored with the extents of a payload. It says for which file, offset and session they
-// were written.
-func (f *FS) note(ino meta.Ino, l writeback.Payload, session uint64) blockstore.ExtentOwner {
+// extentOwner returns the note that is stored with the extents of a payload. It says for which file, offset and session
+// they were written.
+func (f *FS) extentOwner(ino meta.Ino, l writeback.Payload, session uint64) blockstore.ExtentOwner {
 	return blockstore.ExtentOwner{Ino: uint64(ino), Off: l.Off(), Session: session, Time: int64(f.now())}
 }
 
-// propose carries out the action Propose: it sends the Commit op to the log. If this daemon was cut off for long, the
-// cluster has ended its session and may have deleted its uncommitted extents. So the op is valid only in the session
-// that stored the extents.
-func (f *FS) propose(ctx context.Context, ino meta.Ino, a writeback.ProposeCommit) writeback.ActionResult {
+// proposeCommit carries out the action Propose: it sends the Commit op to the log. If this daemon was cut off for long,
+// the cluster has ended its session and may have deleted its uncommitted extents. So the op is valid only in the
+// session that stored the extents.
+func (f *FS) proposeCommit(ctx context.Context, ino meta.Ino, a writeback.ProposeCommit) writeback.ActionResult {
 	if f.o.Committing != nil {
 		f.o.Committing(a.Op)
 	}
 	var r writeback.ProposeResult
 	r.Result, r.Err = f.proposer.ApplyUnder(ctx, a.Session, a.Op)
 	r.Visible = r.Result.Index == 0
-	r.Gone = errors.Is(r.Err, fault.Stale) && f.gone(ino)
+	r.Gone = errors.Is(r.Err, fault.Stale) && f.isGone(ino)
 	return r
 }
 
-// gone reports whether a file no longer exists.
-func (f *FS) gone(ino meta.Ino) bool {
-	return errors.Is(f.newest(func(v meta.View) error {
+// isGone reports whether a file no longer exists.
+func (f *FS) isGone(ino meta.Ino) bool {
+	return errors.Is(f.withNewest(func(v meta.View) error {
 		_, err := v.Stat(ino)
 		return err
 	}), fault.NotExist)

@@ -64,7 +64,7 @@ func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *fileSave) error
 	}
 
 	seen := f.o.Applied() // first, as in endSaves
-	if f.saves.of(ino) != s {
+	if f.saves.get(ino) != s {
 		return nil
 	}
 
@@ -76,14 +76,14 @@ func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *fileSave) error
 	return nil
 }
 
-// covers reports whether the old contents reached up to end, in the blocks of a local disk. s may be nil.
-func (s *fileSave) covers(end int64) bool {
-	return s != nil && end <= inGrains(max(s.oldSize.Load(), 1))
+// oldSizeCovers reports whether the old contents reached up to end, in the blocks of a local disk. s may be nil.
+func (s *fileSave) oldSizeCovers(end int64) bool {
+	return s != nil && end <= roundToDiskBlocks(max(s.oldSize.Load(), 1))
 }
 
 // loan returns the loan for a write that ends at end. A longer file must find room as if the old contents were gone.
 func (s *fileSave) loan(end int64) int64 {
-	if s.covers(end) {
+	if s.oldSizeCovers(end) {
 		return placement.WholeAllowance
 	}
 	return s.oldSize.Load()
@@ -91,7 +91,7 @@ func (s *fileSave) loan(end int64) int64 {
 
 // mayBorrow reports whether a flush may store bytes up to end in the allowance. s may be nil.
 func (s *fileSave) mayBorrow(end int64) bool {
-	return s != nil && (s.covers(end) || end <= inGrains(s.admitted.Load()))
+	return s != nil && (s.oldSizeCovers(end) || end <= roundToDiskBlocks(s.admitted.Load()))
 }
 
 func (s *fileSave) outcome() meta.SaveState {
@@ -127,13 +127,13 @@ type saveTable struct {
 	last  time.Time // when due was last true
 }
 
-func (t *saveTable) of(ino meta.Ino) *fileSave {
+func (t *saveTable) get(ino meta.Ino) *fileSave {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.files[ino]
 }
 
-func (t *saveTable) all() map[meta.Ino]*fileSave {
+func (t *saveTable) snapshot() map[meta.Ino]*fileSave {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return maps.Clone(t.files)
@@ -142,8 +142,8 @@ func (t *saveTable) all() map[meta.Ino]*fileSave {
 // endSavesEvery is the pause between reports while there is room, because each costs a sync of the log.
 const endSavesEvery = 5 * time.Second
 
-// due reports whether endSaves shall run now.
-func (t *saveTable) due(now time.Time, nearlyFull bool) bool {
+// isDue reports whether endSaves shall run now.
+func (t *saveTable) isDue(now time.Time, nearlyFull bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	some := len(t.files) > 0 || t.inherits.Load()
@@ -195,7 +195,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		return mask, nil
 	}
 
-	last := f.saves.of(n.ino)
+	last := f.saves.get(n.ino)
 	if mask != 0 && (last == nil || !last.failed.Load()) {
 		if err := f.storeStuckText(ctx, n); err != nil {
 			return 0, err
@@ -210,7 +210,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		if last.logged {
 			mask |= meta.Saving | meta.SavingAgain
 		}
-	case fallback != nil && fallback.Outlasts(&st):
+	case fallback != nil && fallback.ServesNextSave(&st):
 		oldSize = fallback.OldSize()
 		mask |= meta.Saving
 	case fallback != nil && len(fallback.Held) > 0: // the end of this save decides about them
@@ -220,7 +220,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		return mask, nil
 	case mask != 0:
 		mask |= meta.Saving
-		if fallback != nil && fallback.Doubts(&st) {
+		if fallback != nil && fallback.MayBeFragment(&st) {
 			oldSize = fallback.Bytes
 		}
 	}
@@ -249,7 +249,7 @@ func (f *FS) saveAgain(ctx context.Context, n *node, h *openHandle) error {
 		return asStale(err)
 	}
 
-	s := f.saves.of(n.ino)
+	s := f.saves.get(n.ino)
 	if s == nil && (st.Size == 0 || st.Size > meta.FallbackMax) {
 		return nil
 	}
@@ -258,7 +258,7 @@ func (f *FS) saveAgain(ctx context.Context, n *node, h *openHandle) error {
 	case s == nil:
 		s = &fileSave{}
 	case s.handles.Load() == 0: // endSaves may be about to forget it
-		s = s.continued()
+		s = s.successor()
 	case s == h.save.Load() && s.refused.Load(): // the next write decides: the program may only be cleaning up
 		s.failed.Store(true)
 		s.doubtful.Store(false)
@@ -273,8 +273,8 @@ func (f *FS) saveAgain(ctx context.Context, n *node, h *openHandle) error {
 	return nil
 }
 
-// continued returns a save that takes the place of s.
-func (s *fileSave) continued() *fileSave {
+// successor returns a save that takes the place of s.
+func (s *fileSave) successor() *fileSave {
 	next := &fileSave{logged: s.logged}
 	next.oldSize.Store(s.oldSize.Load())
 	next.doubtful.Store(s.doubtful.Load())
@@ -298,7 +298,7 @@ func (f *FS) storeStuckText(ctx context.Context, n *node) error {
 		var fl *writeback.Flush
 		f.lockNode(n)
 		if n.file.Recorded() {
-			fl = n.file.Take(writeback.FlushOptions{})
+			fl = n.file.TakeFlush(writeback.FlushOptions{})
 		}
 		f.unlockNode(n)
 		if fl == nil {
@@ -311,7 +311,7 @@ func (f *FS) storeStuckText(ctx context.Context, n *node) error {
 }
 
 func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.SaveFallback, err error) {
-	err = f.newest(func(v meta.View) (err error) {
+	err = f.withNewest(func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil {
 			fallback, err = v.FallbackOf(ino)
 		}
@@ -320,9 +320,9 @@ func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.SaveFallbac
 	return st, fallback, err
 }
 
-// progressOf reports whether s is closed and committed, or else waits for room. It does not wait for the bytes of
+// saveProgress reports whether s is closed and committed, or else waits for room. It does not wait for the bytes of
 // another program that keeps the file open, because an emptied log must give room.
-func (f *FS) progressOf(ino meta.Ino, s *fileSave) (over, stuck bool) {
+func (f *FS) saveProgress(ino meta.Ino, s *fileSave) (over, stuck bool) {
 	over = true
 	f.files.withNode(ino, func(n *node) {
 		stuck = n.file.WaitsForRoom()
@@ -344,9 +344,9 @@ func (f *FS) endSaves() {
 	}
 
 	var ended []meta.EndedSave
-	all := f.saves.all()
+	all := f.saves.snapshot()
 	for ino, s := range all {
-		over, stuck := f.progressOf(ino, s)
+		over, stuck := f.saveProgress(ino, s)
 		if stuck || s.refused.Load() || (over && s.failed.Load()) {
 			if err := f.reportRefusal(f.chores, ino, s); err != nil {
 				f.o.Log.Debug("cannot report a refused write", "err", err)
@@ -369,7 +369,7 @@ func (f *FS) endSaves() {
 	}
 
 	seen := f.o.Applied() // first, so that a save which the next line misses has a later index
-	ended = slices.DeleteFunc(ended, func(e meta.EndedSave) bool { return f.saves.of(e.File) != all[e.File] })
+	ended = slices.DeleteFunc(ended, func(e meta.EndedSave) bool { return f.saves.get(e.File) != all[e.File] })
 	for part := range slices.Chunk(ended, meta.EndSavesMax) {
 		op := meta.EndSaves{Saves: part, Seen: seen, Time: f.now()}
 		if _, err := f.proposer.ApplyUnreleased(f.chores, op); err != nil {
@@ -391,7 +391,7 @@ func (f *FS) inheritSaves() error {
 }
 
 func (f *FS) inheritLoggedSaves() error {
-	return f.newest(func(v meta.View) error { return v.EachFallback(f.inheritSave) })
+	return f.withNewest(func(v meta.View) error { return v.EachFallback(f.inheritSave) })
 }
 
 func (f *FS) inheritSave(old *meta.SaveFallback) {

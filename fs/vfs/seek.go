@@ -29,7 +29,7 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 	}
 
 	h.n.mu.Lock()
-	dirty := f.mayBeDirty(h.n) // before the flush, which then has the pages that have left this set
+	dirty := f.maybeDirtyPages(h.n) // before the flush, which then has the pages that have left this set
 	h.n.mu.Unlock()
 
 	stuck := h.n.isStuck()
@@ -67,7 +67,7 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 			return 0, fault.New("vfs seek", fault.NotExist, "offset %d", off)
 		}
 
-		if found, ok := find(dataOf(m, dirty, at, end), at, end, hole); ok {
+		if found, ok := findDataOrHole(dataRanges(m, dirty, at, end), at, end, hole); ok {
 			return found, nil
 		}
 		at = end
@@ -101,8 +101,8 @@ func mapFrom(v meta.View, ino meta.Ino, off, size int64) (m extent.Map, end int6
 	return m, min(size, m[len(m)-1].End()), nil
 }
 
-// dataOf returns the ranges of m, and those of dirty in [off, end), sorted by their starts. They may overlap.
-func dataOf(m extent.Map, dirty pageset.Set, off, end int64) []writeback.Range {
+// dataRanges returns the ranges of m, and those of dirty in [off, end), sorted by their starts. They may overlap.
+func dataRanges(m extent.Map, dirty pageset.Set, off, end int64) []writeback.Range {
 	data := make([]writeback.Range, 0, len(m))
 	for _, e := range m {
 		data = append(data, writeback.Range{Off: e.Off, End: e.End()})
@@ -114,8 +114,8 @@ func dataOf(m extent.Map, dirty pageset.Set, off, end int64) []writeback.Range {
 	return data
 }
 
-// find returns the first data or hole of [off, end).
-func find(data []writeback.Range, off, end int64, hole bool) (int64, bool) {
+// findDataOrHole returns the first data or hole of [off, end).
+func findDataOrHole(data []writeback.Range, off, end int64, hole bool) (int64, bool) {
 	for _, e := range data {
 		if e.End <= off {
 			continue

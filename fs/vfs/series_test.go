@@ -40,7 +40,7 @@ func (s *interrupted) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (met
 	}
 	s.rewrite(c.Ino)
 	if s.next != 0 {
-		s.fs.Renew(s.next)
+		s.fs.RenewSession(s.next)
 	}
 	return meta.Result{}, fault.New("commit", fault.Conflict, "refused")
 }

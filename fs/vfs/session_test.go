@@ -84,7 +84,7 @@ func (s *turning) Released(context.Context, uint64) error { return nil }
 func (s *turning) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	s.asked = append(s.asked, session)
 	if session == s.ended {
-		s.fs.Renew(s.next)
+		s.fs.RenewSession(s.next)
 		return meta.Result{}, fault.New("change", fault.Conflict, "ended")
 	}
 	return s.Apply(ctx, op)

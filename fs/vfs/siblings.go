@@ -47,21 +47,21 @@ type siblingPrefetcher struct {
 	idle   *time.Timer // nil before the first read, and after forget
 }
 
-// elsewhere reports whether a read of e needs another peer.
-func (f *FS) elsewhere(e extent.Extent) bool {
+// isRemote reports whether a read of e needs another peer.
+func (f *FS) isRemote(e extent.Extent) bool {
 	return e.Inline == "" && !slices.Contains(e.Holders(), f.o.Self) && (f.o.Cached == nil || !f.o.Cached(e.Span))
 }
 
-// reading announces a read of m, a part of the small file st.
-func (s *siblingPrefetcher) reading(h *openHandle, st *meta.Inode, m extent.Map) {
-	fetched := s.cache.has(st.Ino, m) // Options.Cached is true for such a file, too
-	if (fetched || slices.ContainsFunc(m, s.fs.elsewhere)) && !h.sibling.Swap(true) {
-		_ = s.fs.newest(func(v meta.View) error { return s.follow(v, st, fetched) }) // the read does without
+// noteRead announces a read of m, a part of the small file st.
+func (s *siblingPrefetcher) noteRead(h *openHandle, st *meta.Inode, m extent.Map) {
+	fetched := s.cache.hasAny(st.Ino, m) // Options.Cached is true for such a file, too
+	if (fetched || slices.ContainsFunc(m, s.fs.isRemote)) && !h.sibling.Swap(true) {
+		_ = s.fs.withNewest(func(v meta.View) error { return s.prefetchAfter(v, st, fetched) }) // the read does without
 	}
 }
 
-// follow records the read of a small file, and fetches the next ones.
-func (s *siblingPrefetcher) follow(v meta.View, st *meta.Inode, fetched bool) error {
+// prefetchAfter records the read of a small file, and fetches the next ones.
+func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched bool) error {
 	dir := st.FirstDir()
 	if st.Ino.InSnapshot() {
 		names, _, err := v.Names(st.Ino)
@@ -71,14 +71,14 @@ func (s *siblingPrefetcher) follow(v meta.View, st *meta.Inode, fetched bool) er
 		dir = names[0].Dir
 	}
 
-	r, proven := s.takeRow(dir)
+	r, proven := s.takePredictor(dir)
 	if fetched {
-		s.earn(3 * (fetchCost + st.Size))
+		s.addCredit(3 * (fetchCost + st.Size))
 	}
 	if r == nil {
 		return nil
 	}
-	defer s.returnRow(r)
+	defer s.returnPredictor(r)
 
 	before := r.last
 	if before == st.Ino {
@@ -95,19 +95,19 @@ func (s *siblingPrefetcher) follow(v meta.View, st *meta.Inode, fetched bool) er
 		if err != nil || d.Size > min(entriesMax, int64(r.reads)*entriesPerRead) {
 			return err
 		}
-		if err := r.list(v); err != nil {
+		if err := r.listDir(v); err != nil {
 			return err
 		}
 	}
 
-	next := r.next(before, st.Ino)
+	next := r.predictNext(before, st.Ino)
 	if len(next) > 0 && !fetched {
-		s.earn((fetchCost + st.Size) / 8)
+		s.addCredit((fetchCost + st.Size) / 8)
 	}
 
 	for _, file := range next {
 		if r.marks[file] == untouched {
-			if !s.fetch(v, r.inos[file]) {
+			if !s.prefetchFile(v, r.inos[file]) {
 				break
 			}
 			r.marks[file] = considered
@@ -116,9 +116,9 @@ func (s *siblingPrefetcher) follow(v meta.View, st *meta.Inode, fetched bool) er
 	return nil
 }
 
-// fetch starts to read a file, if that is small and on other peers. It returns false if the file must wait.
-func (s *siblingPrefetcher) fetch(v meta.View, ino meta.Ino) bool {
-	if s.earn(0) <= 0 || s.waiting.Load() > 0 || s.cache.busy(siblingsBusy) {
+// prefetchFile starts to read a file, if that is small and on other peers. It returns false if the file must wait.
+func (s *siblingPrefetcher) prefetchFile(v meta.View, ino meta.Ino) bool {
+	if s.addCredit(0) <= 0 || s.waiting.Load() > 0 || s.cache.isBusy(siblingsBusy) {
 		return false
 	}
 
@@ -128,30 +128,31 @@ func (s *siblingPrefetcher) fetch(v meta.View, ino meta.Ino) bool {
 	}
 
 	m, _ := v.Extents(ino, 0, st.Size) // a program's read reports the error
-	if m = slices.DeleteFunc(m, func(e extent.Extent) bool { return !s.fs.elsewhere(e) }); len(m) > 0 {
-		s.earn(-fetchCost - st.Size)
+	if m = slices.DeleteFunc(m, func(e extent.Extent) bool { return !s.fs.isRemote(e) }); len(m) > 0 {
+		s.addCredit(-fetchCost - st.Size)
 	}
 	for _, e := range m {
-		s.cache.want(ino, e, e.Off, e.End(), nil)
+		s.cache.fetchRange(ino, e, e.Off, e.End(), nil)
 	}
 	return true
 }
 
-// earn changes the credit, and returns it.
-func (s *siblingPrefetcher) earn(n int64) int64 {
+// addCredit changes the credit, and returns it.
+func (s *siblingPrefetcher) addCredit(n int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.credit = min(s.credit+n, creditMax)
 	return s.credit
 }
 
-// takeRow returns the row of a directory, or nil if another read has it. proven says that recent fetches were used.
-func (s *siblingPrefetcher) takeRow(dir meta.Ino) (r *dirReadPredictor, proven bool) {
+// takePredictor returns the row of a directory, or nil if another read has it. proven says that recent fetches were
+// used.
+func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (r *dirReadPredictor, proven bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.idle == nil {
 		s.credit = creditFirst
-		s.idle = time.AfterFunc(siblingsIdle, s.forget)
+		s.idle = time.AfterFunc(siblingsIdle, s.reset)
 	}
 	s.idle.Reset(siblingsIdle)
 	if i := slices.IndexFunc(s.rows, func(r *dirReadPredictor) bool { return r.dir == dir }); i < 0 {
@@ -167,18 +168,18 @@ func (s *siblingPrefetcher) takeRow(dir meta.Ino) (r *dirReadPredictor, proven b
 	return r, s.credit > creditFirst
 }
 
-func (s *siblingPrefetcher) returnRow(r *dirReadPredictor) {
+func (s *siblingPrefetcher) returnPredictor(r *dirReadPredictor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r.busy = false
 	s.order = r.order
 }
 
-// forget frees all memory.
-func (s *siblingPrefetcher) forget() {
+// reset frees all memory.
+func (s *siblingPrefetcher) reset() {
 	s.mu.Lock()
 	s.rows = nil
 	s.idle = nil
 	s.mu.Unlock()
-	s.cache.empty()
+	s.cache.dropAll()
 }

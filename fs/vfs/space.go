@@ -36,7 +36,7 @@ func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (DriveSpace, error) {
 		s.Writable = 0
 	}
 
-	err := f.newest(func(v meta.View) error {
+	err := f.withNewest(func(v meta.View) error {
 		u, err := v.Usage()
 		if err != nil {
 			return err
@@ -44,7 +44,7 @@ func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (DriveSpace, error) {
 		s.Inodes = u.Inodes
 		st, _ := v.Stat(ino) // an inode that is gone has no quota
 		quotas, err := v.QuotasOf(st)
-		s.limit(quotas)
+		s.applyQuotas(quotas)
 		return err
 	})
 	if errors.Is(err, fault.Busy) {
@@ -54,19 +54,19 @@ func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (DriveSpace, error) {
 }
 
 func (f *FS) shownSpace(ctx context.Context, ino meta.Ino) placement.DriveSpace {
-	f.awaitQueue(ctx)
+	f.awaitQueuedOps(ctx)
 	return f.o.ShownSpace(ctx, f.layoutOf(ino))
 }
 
 // unlinkCounts counts the files that this mount has removed. In a delegated directory, the log learns of that later.
 type unlinkCounts struct{ made, awaited atomic.Uint64 }
 
-// queueWithin limits awaitQueue, because df must also answer without the other peers.
+// queueWithin limits awaitQueuedOps, because df must also answer without the other peers.
 const queueWithin = 5 * time.Second
 
-// awaitQueue waits until the state has this mount's removals, so that their room counts. On a nearly full drive its
+// awaitQueuedOps waits until the state has this mount's removals, so that their room counts. On a nearly full drive its
 // last commits matter too.
-func (f *FS) awaitQueue(ctx context.Context) {
+func (f *FS) awaitQueuedOps(ctx context.Context) {
 	made := f.unlinks.made.Load()
 	matters := made != f.unlinks.awaited.Load() || f.shortage.some.Load()
 	if !matters || f.delegations == nil || f.o.CutOff() != nil {
@@ -81,7 +81,7 @@ func (f *FS) awaitQueue(ctx context.Context) {
 
 // layoutOf returns the layout of an inode, or the default if the inode cannot be read.
 func (f *FS) layoutOf(ino meta.Ino) (w placement.Layout) {
-	_ = f.newest(func(v meta.View) error {
+	_ = f.withNewest(func(v meta.View) error {
 		st, err := v.Stat(ino)
 		w = st.Layout
 		return err
@@ -98,14 +98,14 @@ type spaceShortage struct {
 // checkSpace looks whether some peer is nearly full.
 func (f *FS) checkSpace() {
 	f.shortage.layouts.Clear()
-	f.shortage.some.Store(f.short(placement.Layout{Copies: math.MaxUint8}))
+	f.shortage.some.Store(f.isShortOfSpace(placement.Layout{Copies: math.MaxUint8}))
 }
 
-func (f *FS) short(w placement.Layout) bool { return f.o.Space(w).Writable < 4*f.o.DirtyBytes }
+func (f *FS) isShortOfSpace(w placement.Layout) bool { return f.o.Space(w).Writable < 4*f.o.DirtyBytes }
 
-// nearlyFull reports whether the drive is nearly full under the layout of ino. A close then flushes at once, so that it
-// can report ENOSPC.
-func (f *FS) nearlyFull(ino meta.Ino) bool {
+// isNearlyFull reports whether the drive is nearly full under the layout of ino. A close then flushes at once, so that
+// it can report ENOSPC.
+func (f *FS) isNearlyFull(ino meta.Ino) bool {
 	if !f.shortage.some.Load() {
 		return false
 	}
@@ -113,20 +113,20 @@ func (f *FS) nearlyFull(ino meta.Ino) bool {
 	w := f.layoutOf(ino)
 	short, known := f.shortage.layouts.Load(w)
 	if !known {
-		short = f.short(w)
+		short = f.isShortOfSpace(w)
 		f.shortage.layouts.Store(w, short)
 	}
 	return short.(bool)
 }
 
-// write stores one payload of a. If the drive is too full for the layout, and a close has already reported success for
-// the bytes, it stores as many copies as fit; fs/repair adds the others later. Programs that have the file open for
-// writing still get the error.
-func (f *FS) write(
+// storePayload stores one payload of a. If the drive is too full for the layout, and a close has already reported
+// success for the bytes, it stores as many copies as fit; fs/repair adds the others later. Programs that have the file
+// open for writing still get the error.
+func (f *FS) storePayload(
 	ctx context.Context, n *node, a writeback.PlacePayloads, data []byte, note blockstore.ExtentOwner,
 ) ([]extent.Extent, error) {
 	w := a.Layout
-	if f.saves.of(n.ino).mayBorrow(extent.Floor(note.Off) + int64(len(data))) {
+	if f.saves.get(n.ino).mayBorrow(extent.Floor(note.Off) + int64(len(data))) {
 		ctx = blockstore.WithLoan(ctx, placement.WholeAllowance)
 	}
 

@@ -32,8 +32,8 @@ type writeSpool struct {
 	since   uint64 // the log index
 }
 
-// copyWrite copies a write that has just gone into the buffer of n. applied is a log index from before the write.
-func (f *FS) copyWrite(n *node, applied uint64, off int64, p []byte) {
+// spoolWrite copies a write that has just gone into the buffer of n. applied is a log index from before the write.
+func (f *FS) spoolWrite(n *node, applied uint64, off int64, p []byte) {
 	s := &n.spool
 	if s.Len() == 0 && !s.lacking {
 		s.since = applied
@@ -84,7 +84,7 @@ func (f *FS) fillSpool(n *node, limit int64) {
 	if !n.file.Unflushed() || (f.spooling.Load() && n.file.Cost() <= limit && n.file.Repeatable()) {
 		n.spool.lacking = false
 		n.spool.edits = n.file.Edits()
-		n.file.Writes(func(off int64, p []byte) { f.addToSpool(n, off, p) })
+		n.file.ForEachWrite(func(off int64, p []byte) { f.addToSpool(n, off, p) })
 	}
 }
 
@@ -115,7 +115,7 @@ func (f *FS) repeatSpools(ctx context.Context) {
 	spools := l.TakeSpools()
 	f.spooling.Store(true)
 	for ino, r := range f.inherited.spools {
-		if err := f.repeat(ctx, ino, spools[uint64(ino)]); err != nil {
+		if err := f.repeatSpool(ctx, ino, spools[uint64(ino)]); err != nil {
 			f.o.Log.Error("cannot repeat the unflushed writes of the last daemon", "ino", ino, "err", err)
 			l.Void()
 		} else {
@@ -124,8 +124,8 @@ func (f *FS) repeatSpools(ctx context.Context) {
 	}
 }
 
-// repeat repeats the writes in a spool. They are late, so they never replace newer bytes of another mount.
-func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
+// repeatSpool repeats the writes in a spool. They are late, so they never replace newer bytes of another mount.
+func (f *FS) repeatSpool(ctx context.Context, ino meta.Ino, spool []byte) error {
 	if len(spool) < pairBytes {
 		return nil
 	}
@@ -149,8 +149,8 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 		return err
 	})
 
-	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && f.foreign(st.Writer)
-	f.observe(n, st)
+	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && f.isForeignSession(st.Writer)
+	f.observeInode(n, st)
 	for h := newFileHandle(n, OpenMode{}); err == nil && len(spool) >= pairBytes; {
 		off, size := pair()
 		if size > uint64(len(spool)) { // the crash has ended this write, and its program got an error
@@ -158,7 +158,7 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 		}
 		p := spool[:size]
 		spool = spool[size:]
-		err = f.change(ctx, h, func(at writeback.EventContext) bool {
+		err = f.modifyFile(ctx, h, func(at writeback.EventContext) bool {
 			at.Applied = index
 			return n.file.Repeat(at, int64(off), p, overtaken)
 		})
@@ -173,7 +173,7 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 	}
 
 	if f.losses.Owes(ino) && !droppedBefore {
-		return loss.OfBytes(ino)
+		return loss.LostBytesError(ino)
 	}
 	return err
 }

@@ -86,7 +86,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 			default:
 				crashes = crashes + 1
 				memory = slices.Clone(memory)
-				if l = ledger.Open(memory); vfs.LostWrites(l) {
+				if l = ledger.Open(memory); vfs.HasLostWrites(l) {
 					losses++
 					l.Void()
 				} else {
@@ -117,7 +117,7 @@ func TestRepeatedWriteSparesAnAppendOfAnotherMount(t *testing.T) {
 }
 
 func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	memory := make([]byte, 2<<20)
 	theirs := strings.Repeat("t", size)
 	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: format}))
@@ -153,7 +153,7 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 // Another mount overwrites the same blocks, after the next daemon has looked for other writers.
 func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 	const size = 4096
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	memory := make([]byte, 2<<20)
 	theirs := strings.Repeat("t", size)
 	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))

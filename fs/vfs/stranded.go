@@ -18,8 +18,8 @@ type strandedBytes struct {
 	label meta.LastKnownFile
 }
 
-// strandedOf leaves out the records that the file st has committed.
-func strandedOf(st meta.Inode, label meta.LastKnownFile, changes []writeback.JournalEntry) strandedBytes {
+// newStrandedBytes leaves out the records that the file st has committed.
+func newStrandedBytes(st meta.Inode, label meta.LastKnownFile, changes []writeback.JournalEntry) strandedBytes {
 	s := strandedBytes{label: label}
 	for _, c := range changes {
 		switch op := c.Op.(type) {
@@ -36,7 +36,7 @@ func strandedOf(st meta.Inode, label meta.LastKnownFile, changes []writeback.Jou
 			}
 		default:
 			_, number, _ := writeback.ReadNumbers(c.Record)
-			if r, err := writeback.ReadReplay(c.Record); err == nil && !writeback.Completed(st, number) {
+			if r, err := writeback.ReadChanges(c.Record); err == nil && !writeback.IsRecordCompleted(st, number) {
 				s.label.Set(r.Attrs())
 				s.size = max(s.size, r.Commit(st).End)
 				s.add(r)
@@ -54,21 +54,21 @@ func (f *FS) Rescue(
 	ctx context.Context, ino meta.Ino, label meta.LastKnownFile, changes []writeback.JournalEntry,
 ) (copy meta.Ino, partial bool, err error) {
 	var st meta.Inode
-	if err := f.newest(func(v meta.View) (err error) {
+	if err := f.withNewest(func(v meta.View) (err error) {
 		st, err = v.Stat(ino)
 		return err
 	}); err != nil && !errors.Is(err, fault.NotExist) {
 		return 0, false, err
 	}
 
-	s := strandedOf(st, label, changes)
+	s := newStrandedBytes(st, label, changes)
 	s.of = ino
 	if len(s.pieces) == 0 {
 		return 0, false, nil
 	}
 
 	if st.Size >= s.size {
-		if has, err := f.hasVersion(ctx, ino, &s.rescuedBytes); err != nil || (has && !s.anyLost()) {
+		if has, err := f.containsBytes(ctx, ino, &s.rescuedBytes); err != nil || (has && !s.anyLost()) {
 			return 0, false, err
 		}
 	}
@@ -77,5 +77,5 @@ func (f *FS) Rescue(
 		return 0, false, err
 	}
 	err = cmp.Or(f.proposer.Released(ctx, s.named), f.secureNames(ctx, s.copy))
-	return s.copy, s.whole() < max(s.size, s.label.Size), err
+	return s.copy, s.completeUpTo() < max(s.size, s.label.Size), err
 }

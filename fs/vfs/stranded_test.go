@@ -26,7 +26,7 @@ func TestRescueComparesBytes(t *testing.T) {
 		rescue := func(texts ...string) meta.Ino {
 			var changes []writeback.JournalEntry
 			for _, text := range texts {
-				op := meta.Commit{Ino: ino, End: int64(len(text)), Extents: []extent.Extent{extent.InInode(1, text)}}
+				op := meta.Commit{Ino: ino, End: int64(len(text)), Extents: []extent.Extent{extent.NewInline(1, text)}}
 				changes = append(changes, writeback.JournalEntry{Op: op})
 			}
 			copy, partial, err := d.FS.Rescue(bg, ino, meta.LastKnownFile{Name: "f"}, changes)
@@ -73,7 +73,7 @@ func TestRescueOutlastsItsDraft(t *testing.T) {
 	}
 	const gone = 999
 	changes := []writeback.JournalEntry{
-		{Op: meta.Commit{Ino: gone, End: 4, Extents: []extent.Extent{extent.InInode(1, "text")}}},
+		{Op: meta.Commit{Ino: gone, End: 4, Extents: []extent.Extent{extent.NewInline(1, "text")}}},
 	}
 	_, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFile{Name: "f"}, changes)
 	isKind(t, err, fault.Busy)

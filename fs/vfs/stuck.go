@@ -55,8 +55,8 @@ func (n *node) waitsForRoom() bool {
 	return n.file.WaitsForRoom()
 }
 
-// buffered returns the bytes that count against Options.DirtyBytes.
-func (f *FS) buffered() int64 {
+// bufferedBytes returns the bytes that count against Options.DirtyBytes.
+func (f *FS) bufferedBytes() int64 {
 	return f.dirty.Load() - min(f.roomless.Load(), stuckShare*f.o.DirtyBytes)
 }
 
@@ -68,15 +68,15 @@ func (f *FS) mayJoinStuck(n *node) bool {
 // worthRetrying reports whether Run should repeat the failed flush of n now. A flush that fits only in part would take
 // the last room from other files again and again.
 func (f *FS) worthRetrying(n *node, now time.Time) bool {
-	if f.stillNoRoom(n) && now.Sub(n.retried).Abs() < probeEvery {
+	if f.stillLacksRoom(n) && now.Sub(n.retried).Abs() < probeEvery {
 		return false
 	}
 	n.retried = now
 	return true
 }
 
-// removedHere is called after this mount has removed the last name of a file. Its bytes need no rescue.
-func (f *FS) removedHere(ino meta.Ino) {
+// noteRemovedHere is called after this mount has removed the last name of a file. Its bytes need no rescue.
+func (f *FS) noteRemovedHere(ino meta.Ino) {
 	n := f.files.pinExisting(ino)
 	if n == nil {
 		return
@@ -84,25 +84,25 @@ func (f *FS) removedHere(ino meta.Ino) {
 	defer f.files.unpin(n)
 	n.known.Store(nil)
 	if n.isStuck() {
-		f.letGo(n)
+		f.discardAndGiveUp(n)
 	}
 }
 
-// letGo is discard, and then also gives up the file's delegation.
-func (f *FS) letGo(n *node) bool {
-	discarded := f.discard(n)
+// discardAndGiveUp is discard, and then also gives up the file's delegation.
+func (f *FS) discardAndGiveUp(n *node) bool {
+	discarded := f.discardIfRemoved(n)
 	if discarded && !f.inNewDir(n) && !f.inOldDir(n) {
-		f.queueEnd(n)
+		f.queueDelegationEnd(n)
 	}
 	return discarded
 }
 
-// discard drops the bytes of a file that is removed and closed, and reports whether it did. A file in the trash only
-// loses stuck bytes. If another mount has removed the file, its flush rescues the bytes, unless they are stuck and
-// their close has failed.
-func (f *FS) discard(n *node) bool {
+// discardIfRemoved drops the bytes of a file that is removed and closed, and reports whether it did. A file in the
+// trash only loses stuck bytes. If another mount has removed the file, its flush rescues the bytes, unless they are
+// stuck and their close has failed.
+func (f *FS) discardIfRemoved(n *node) bool {
 	var st meta.Inode
-	err := f.newest(func(v meta.View) (err error) {
+	err := f.withNewest(func(v meta.View) (err error) {
 		st, err = v.Stat(n.ino)
 		return err
 	})

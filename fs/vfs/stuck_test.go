@@ -213,8 +213,8 @@ func TestRemovingOrEmptyingFreesStuckBytes(t *testing.T) {
 			must(t, err)
 			must(t, free(d, dir, d.strand(t, dir, "f", essay)))
 			time.Sleep(time.Second)
-			if d.FS.Dirty() > 0 || d.FS.AnyStuck() || len(d.dropped) > 0 {
-				t.Errorf("%s in %d: %d bytes are left, with %d events", name, dir, d.FS.Dirty(), len(d.dropped))
+			if d.FS.DirtyBytes() > 0 || d.FS.AnyStuck() || len(d.dropped) > 0 {
+				t.Errorf("%s in %d: %d bytes are left, with %d events", name, dir, d.FS.DirtyBytes(), len(d.dropped))
 			}
 		})
 	}

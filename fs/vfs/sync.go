@@ -54,15 +54,15 @@ func (f *FS) syncNode(ctx context.Context, n *node) error {
 	return err
 }
 
-// checkWhole flushes a file that is about to replace another, and fails if it has lost bytes. Like an fsync, it reports
-// dropped bytes once.
-func (f *FS) checkWhole(ctx context.Context, st meta.Inode) error {
+// flushBeforeReplace flushes a file that is about to replace another, and fails if it has lost bytes. Like an fsync, it
+// reports dropped bytes once.
+func (f *FS) flushBeforeReplace(ctx context.Context, st meta.Inode) error {
 	if st.Type != meta.File {
 		return nil
 	}
 	n := f.files.pin(st.Ino)
 	defer f.files.unpin(n)
-	if n.unflushed() {
+	if n.hasUnflushed() {
 		if err := f.flushNode(ctx, n, flushOptions{sync: true}); err != nil {
 			return err
 		}
@@ -84,10 +84,12 @@ func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
 	return f.o.SecureNames(ctx, f.o.Applied(), st.Layout)
 }
 
-// sync syncs the extents at the given locations. The parameter "since" is a timestamp (Syncer.RestartMark) from before
-// the extents were stored. The result lists the peers that did not sync, and those that have restarted after that
-// timestamp.
-func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o writeback.SyncOutcome, err error) {
+// syncExtents syncs the extents at the given locations. The parameter "since" is a timestamp (Syncer.RestartMark) from
+// before the extents were stored. The result lists the peers that did not sync, and those that have restarted after
+// that timestamp.
+func (f *FS) syncExtents(
+	ctx context.Context, at []placement.Location, since uint64,
+) (o writeback.SyncOutcome, err error) {
 	o.Failed, err = f.blocks.Sync(ctx, at, false)
 	if err != nil {
 		return o, err
@@ -112,7 +114,7 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil && st.Size > 0 {
 			if end, err = v.EndState(st); err == nil {
-				peers, err = v.Unsynced(meta.Live(ino))
+				peers, err = v.Unsynced(meta.LiveIno(ino))
 			}
 		}
 		return err
@@ -128,21 +130,21 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 
 	marksEnds := f.store.Level() >= level.Programs
 	if err == nil && (end != meta.EndFirm || (len(peers) > 0 && (!marksEnds || ino.InSnapshot()))) {
-		err = f.findExtents(ctx, st, failed)
+		err = f.verifyExtentsExist(ctx, st, failed)
 	}
 
 	for r := (meta.Result{More: end != meta.EndFirm}); r.More && err == nil; {
 		r, err = f.proposer.ApplyUnreleased(ctx, meta.RecordFsync{Ino: ino, Size: st.Size})
 	}
-	if errors.Is(err, fault.NotExist) && f.gone(ino) {
+	if errors.Is(err, fault.NotExist) && f.isGone(ino) {
 		return nil
 	}
 	return err
 }
 
-// findExtents checks that each replicated extent of a file is on a holder whose sync has not failed. A peer that has
-// lost power answers a sync without an error. It loses an extent whole or not at all, so one block of each is read.
-func (f *FS) findExtents(ctx context.Context, st meta.Inode, failed []cluster.PeerID) (err error) {
+// verifyExtentsExist checks that each replicated extent of a file is on a holder whose sync has not failed. A peer that
+// has lost power answers a sync without an error. It loses an extent whole or not at all, so one block of each is read.
+func (f *FS) verifyExtentsExist(ctx context.Context, st meta.Inode, failed []cluster.PeerID) (err error) {
 	seen := map[blockstore.ID]bool{}
 	for off := int64(0); off < st.Size && err == nil; {
 		var m extent.Map
@@ -155,7 +157,7 @@ func (f *FS) findExtents(ctx context.Context, st meta.Inode, failed []cluster.Pe
 		for _, e := range m {
 			if !seen[e.Span.Extent] && !e.Location.IsStriped() && e.Inline == "" {
 				seen[e.Span.Extent] = true
-				reads = append(reads, func() error { return f.findExtent(ctx, st.Ino, e, failed) })
+				reads = append(reads, func() error { return f.verifyExtentExists(ctx, st.Ino, e, failed) })
 			}
 		}
 		err = cmp.Or(err, inParallel(reads))
@@ -163,7 +165,7 @@ func (f *FS) findExtents(ctx context.Context, st meta.Inode, failed []cluster.Pe
 	return err
 }
 
-func (f *FS) findExtent(ctx context.Context, ino meta.Ino, e extent.Extent, failed []cluster.PeerID) error {
+func (f *FS) verifyExtentExists(ctx context.Context, ino meta.Ino, e extent.Extent, failed []cluster.PeerID) error {
 	one := e.Span
 	at := e.Location
 	one.Count = 1

@@ -27,8 +27,8 @@ func (t *taskGroup) start(fn func()) bool {
 	return t.open
 }
 
-// running reports whether Run is running.
-func (t *taskGroup) running() bool {
+// isRunning reports whether Run is running.
+func (t *taskGroup) isRunning() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.open

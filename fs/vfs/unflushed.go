@@ -5,8 +5,8 @@ import (
 	"dfs/fs/vfs/loss"
 )
 
-// Dirty returns the number of uncommitted bytes of all files.
-func (f *FS) Dirty() int64 { return f.dirty.Load() }
+// DirtyBytes returns the number of uncommitted bytes of all files.
+func (f *FS) DirtyBytes() int64 { return f.dirty.Load() }
 
 // Unflushed reports whether ino has uncommitted changes of this mount.
 func (f *FS) Unflushed(ino meta.Ino) bool {
@@ -15,7 +15,7 @@ func (f *FS) Unflushed(ino meta.Ino) bool {
 		return false
 	}
 	defer f.files.unpin(n)
-	return n.unflushed()
+	return n.hasUnflushed()
 }
 
 // AnyUnflushed reports whether any file has uncommitted changes of this mount.
@@ -25,7 +25,7 @@ func (f *FS) AnyUnflushed() bool { return len(f.AllUnflushed()) > 0 }
 func (f *FS) AllUnflushed() map[meta.Ino]bool {
 	inos := map[meta.Ino]bool{}
 	for _, n := range f.files.pinAll() {
-		if n.unflushed() {
+		if n.hasUnflushed() {
 			inos[n.ino] = true
 		}
 		f.files.unpin(n)
@@ -41,9 +41,9 @@ func (f *FS) InUse(ino meta.Ino) bool {
 	return f.files.nodes[ino] != nil || f.locks.Reserved(ino)
 }
 
-// Tracked returns the files for which this mount keeps a state. Besides the open ones, these are closed files that it
-// has just created in an existing delegated directory.
-func (f *FS) Tracked() (inos []meta.Ino) {
+// TrackedFiles returns the files for which this mount keeps a state. Besides the open ones, these are closed files that
+// it has just created in an existing delegated directory.
+func (f *FS) TrackedFiles() (inos []meta.Ino) {
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()
 	for ino := range f.files.nodes {
@@ -52,12 +52,13 @@ func (f *FS) Tracked() (inos []meta.Ino) {
 	return inos
 }
 
-// Refused is called when the log refuses a change of ino after the program was told that it had succeeded. If ino is a
-// file, its next close or fsync returns err. If it is a directory, its next fsync does. 0 stands for all open files.
-func (f *FS) Refused(ino meta.Ino, err error) {
+// NoteRefused is called when the log refuses a change of ino after the program was told that it had succeeded. If ino
+// is a file, its next close or fsync returns err. If it is a directory, its next fsync does. 0 stands for all open
+// files.
+func (f *FS) NoteRefused(ino meta.Ino, err error) {
 	if ino == 0 {
 		for _, ino := range f.files.openForWriting() {
-			f.Refused(ino, err)
+			f.NoteRefused(ino, err)
 		}
 		return
 	}

@@ -17,13 +17,13 @@ type KernelRefs interface {
 	Drop(ino meta.Ino)
 }
 
-func add(r KernelRefs, ino meta.Ino) {
+func addRef(r KernelRefs, ino meta.Ino) {
 	if r != nil && ino != 0 {
 		r.Add(ino)
 	}
 }
 
-func drop(r KernelRefs, ino meta.Ino) {
+func dropRef(r KernelRefs, ino meta.Ino) {
 	if r != nil && ino != 0 {
 		r.Drop(ino)
 	}
@@ -44,9 +44,9 @@ var noWait = func() context.Context {
 	return ctx
 }()
 
-// read is like Coherence.Read, but returns a deadline for the kernel's cache in place of a duration; 0 means no
-// caching. With a deadline, a later wait cannot extend the time for which the reply is cached.
-func (f *FS) read(
+// readWithDeadline is like Coherence.Read, but returns a deadline for the kernel's cache in place of a duration; 0
+// means no caching. With a deadline, a later wait cannot extend the time for which the reply is cached.
+func (f *FS) readWithDeadline(
 	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
 ) (until time.Duration, err error) {
 	var begun time.Duration // taken before Read computes valid, so the deadline errs on the early side

@@ -28,7 +28,7 @@ type leased struct {
 	lease      uint64
 }
 
-func (l *leased) Lease() uint64 { return l.lease }
+func (l *leased) LeaseNumber() uint64 { return l.lease }
 
 func (l *leased) Read(_ context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	if l.before != nil {
@@ -332,7 +332,7 @@ func (p *passing) At(index uint64) (meta.View, error) {
 	return p.Store.At(index)
 }
 
-func (p *passing) Clean(o coherence.CachedObject) bool { return p.over || o != coherence.Attr(p.ino) }
+func (p *passing) IsClean(o coherence.CachedObject) bool { return p.over || o != coherence.Attr(p.ino) }
 
 func (p *passing) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	return p.leased.Read(ctx, o, fn)
@@ -367,7 +367,7 @@ type pending struct {
 	hits int
 }
 
-func (p *pending) Clean(coherence.CachedObject) bool { return true } // as it was a moment ago
+func (p *pending) IsClean(coherence.CachedObject) bool { return true } // as it was a moment ago
 
 func (p *pending) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
 	if o == coherence.Attr(p.ino) && p.hits < 2 {
@@ -404,7 +404,7 @@ type restless struct {
 	waits int
 }
 
-func (r *restless) Clean(o coherence.CachedObject) bool { return !o.IsAttr() }
+func (r *restless) IsClean(o coherence.CachedObject) bool { return !o.IsAttr() }
 
 func (r *restless) Read(
 	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,

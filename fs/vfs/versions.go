@@ -16,15 +16,15 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	if f.store.Level() < level.NoSurprises {
 		return false
 	}
-	if f.inNewDir(n) && !f.bursts.admit(n.ino, f.o.Now()) && !f.nearlyFull(n.ino) {
+	if f.inNewDir(n) && !f.bursts.admit(n.ino, f.o.Now()) && !f.isNearlyFull(n.ino) {
 		return false
 	}
 
 	var st meta.Inode
 	var keep meta.TrashRetention
-	err := f.newest(func(v meta.View) (err error) {
+	err := f.withNewest(func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err == nil {
-			keep, err = v.KeepOf(st)
+			keep, err = v.RetentionOf(st)
 		}
 		return err
 	})
@@ -32,7 +32,7 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 		return false
 	}
 
-	need := roomFor(int64(st.Blocks) * blockstore.Size)
+	need := roomForWrite(int64(st.Blocks) * blockstore.Size)
 	scarce := func() bool { return f.o.Room.IsScarce(ctx, st.Layout, need) }
 	if st.Size > meta.FallbackMax { // without room for both texts, the save would only wait until the old one goes
 		return !f.o.Cramped() && (!scarce() || f.o.WithoutTrash(st.Layout).Writable >= need)
@@ -43,7 +43,7 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	}
 	// Only saves that may fail are worth the last room for metadata. Nothing would stop a loop of tiny ones.
 	busy := time.Duration(f.now()-st.ContentsBegan()).Abs() < time.Minute
-	return scarce() && !(busy && f.inlines(st.Size, st.Layout))
+	return scarce() && !(busy && f.fitsInline(st.Size, st.Layout))
 }
 
 // In a new directory a save needs no round trip, so a loop can make thousands in a second. A version of each would
@@ -91,7 +91,7 @@ func (f *FS) flushLastSave(ctx context.Context, n *node) {
 	var fl *writeback.Flush
 	f.lockNode(n)
 	if n.file.Recorded() && !n.file.Failing() {
-		fl = n.file.Take(writeback.FlushOptions{})
+		fl = n.file.TakeFlush(writeback.FlushOptions{})
 	}
 	f.unlockNode(n)
 	if fl != nil {

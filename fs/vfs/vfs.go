@@ -128,14 +128,14 @@ type Coherence interface {
 	// would block until the request is answered. The caller must call the returned function when it answers the
 	// request. The parameter "exclusive" is true for requests that change names, and false for look-ups.
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
-	// Clean reports whether all changes of obj are released, so that Read need not wait for one.
-	Clean(obj coherence.CachedObject) bool
+	// IsClean reports whether all changes of obj are released, so that Read need not wait for one.
+	IsClean(obj coherence.CachedObject) bool
 	// InvalidateAttrs makes the kernel drop the cached attributes and ACLs of an inode. The kernel also ignores the
 	// attributes in replies that are already on their way.
 	InvalidateAttrs(ino meta.Ino)
-	// Lease returns the number of the current lease. If the number has changed since an answer was read, the kernel
-	// must not cache that answer.
-	Lease() uint64
+	// LeaseNumber returns the number of the current lease. If the number has changed since an answer was read, the
+	// kernel must not cache that answer.
+	LeaseNumber() uint64
 	// Wake ends a rest of the mount. Requests through a handle call it, unless they begin with Read.
 	Wake(ctx context.Context)
 	// AwaitFresh waits until this mount has a lease, and its kernel shows nothing that it has cached before that lease.
@@ -168,10 +168,10 @@ type Delegations interface {
 	// InOldDir reports whether ino is delegated as part of a directory that already existed when this mount got its
 	// delegation. A close must commit such a file, but does not end the delegation.
 	InOldDir(ino meta.Ino) bool
-	// Syncing announces an fsync, so that the fsync's Commit op can travel to the log in one batch with the queued ops.
-	// (Ops on delegated inodes wait in a local queue before they are sent to the log.) The caller must call the
+	// BeginFsync announces an fsync, so that the fsync's Commit op can travel to the log in one batch with the queued
+	// ops. (Ops on delegated inodes wait in a local queue before they are sent to the log.) The caller must call the
 	// returned function when the fsync returns.
-	Syncing() (end func())
+	BeginFsync() (end func())
 	// ReserveSlot reserves a place in the queue of ops for the next commit of ino, so that the commit reaches the log
 	// before later ops. It returns 0 if it has reserved no new place. The caller must call FreeSlot when the flush has
 	// ended, even after an error.
@@ -179,9 +179,9 @@ type Delegations interface {
 	FreeSlot(ino meta.Ino, slot uint64)
 	// WaitLogged returns when all ops that were queued before the call are in the log.
 	WaitLogged(ctx context.Context) error
-	// Ending announces that the caller will soon call GiveUp for ino. From now on, a call that changes ino waits until
-	// its op is in the log.
-	Ending(ino meta.Ino)
+	// MarkEnding announces that the caller will soon call GiveUp for ino. From now on, a call that changes ino waits
+	// until its op is in the log.
+	MarkEnding(ino meta.Ino)
 	// GiveUp ends the delegation of ino. The log gets all queued ops first.
 	GiveUp(ctx context.Context, ino meta.Ino) error
 }
@@ -241,7 +241,7 @@ type FS struct {
 	shortage   spaceShortage
 	claims     roomClaims
 	unlinks    unlinkCounts
-	removals   atomic.Int32 // running calls that may still reach removedHere
+	removals   atomic.Int32 // running calls that may still reach noteRemovedHere
 	charges    quotaAccount
 	records    atomic.Uint64 // number of the newest journal record
 	merged     mergeCounters
@@ -256,7 +256,7 @@ type FS struct {
 // New returns a file system on metadata m and blocks b. c decides which state of the metadata may answer a request.
 // It panics if o lacks a required part.
 func New(m MetaStore, b BlockPool, c Coherence, o Options) *FS {
-	if names := o.missing(); len(names) > 0 {
+	if names := o.missingParts(); len(names) > 0 {
 		panic("vfs: the options lack " + strings.Join(names, ", "))
 	}
 
@@ -277,25 +277,25 @@ func New(m MetaStore, b BlockPool, c Coherence, o Options) *FS {
 	f.session.Store(o.Session)
 	f.records.Store(uint64(o.Now().UnixNano())) // above the record numbers of earlier daemons
 
-	f.ahead = newAhead(b, o.AheadBytes, &f.tasks)
+	f.ahead = newReadAheadCache(b, o.AheadBytes, &f.tasks)
 	f.siblings.fs = f
-	f.siblings.cache = newAhead(b, siblingsBytes, &f.tasks)
+	f.siblings.cache = newReadAheadCache(b, siblingsBytes, &f.tasks)
 	f.saves.files = map[meta.Ino]*fileSave{}
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.noWriters.turn = make(chan struct{}, 1)
 
 	f.losses = openLosses(&f.o)
-	f.inherit()
+	f.restoreFromLedger()
 	f.locks = f.newLockManager()
 	return f
 }
 
 func (f *FS) now() meta.Time { return meta.Time(f.o.Now().UnixNano()) }
 
-// newest calls fn with the newest applied state, even if that state is not released yet. It returns fault.Busy while
-// this peer is still fetching the state from others, because until then the local state is empty, and would make every
-// inode look missing.
-func (f *FS) newest(fn func(meta.View) error) error {
+// withNewest calls fn with the newest applied state, even if that state is not released yet. It returns fault.Busy
+// while this peer is still fetching the state from others, because until then the local state is empty, and would make
+// every inode look missing.
+func (f *FS) withNewest(fn func(meta.View) error) error {
 	v, err := f.store.At(0)
 	if err != nil {
 		return err
@@ -314,7 +314,7 @@ const statePoll = 20 * time.Millisecond
 // could deadlock: getting the lease may need a kernel lock that the current request holds.
 func (f *FS) awaitNewest(ctx context.Context, fn func(meta.View) error) error {
 	for {
-		err := f.newest(fn)
+		err := f.withNewest(fn)
 		if !errors.Is(err, fault.Busy) {
 			return err
 		}

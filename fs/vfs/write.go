@@ -26,7 +26,7 @@ func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv
 	if err := f.o.Leaving(); err != nil {
 		return 0, err
 	}
-	return f.writeHandle(ctx, id, off, p, killPriv, false)
+	return f.writeAndNoteResult(ctx, id, off, p, killPriv, false)
 }
 
 // WriteMaybeMapped is Write for a system that does not say whether bytes come from a memory map. Only a handle that can
@@ -39,7 +39,7 @@ func (f *FS) WriteMaybeMapped(ctx context.Context, id Handle, off int64, p []byt
 	if err := f.o.Leaving(); err != nil {
 		return 0, err
 	}
-	return f.writeHandle(ctx, id, off, p, killPriv, h.mode.Read)
+	return f.writeAndNoteResult(ctx, id, off, p, killPriv, h.mode.Read)
 }
 
 // WriteMapped is like Write, for pages that a program has changed earlier through a memory map. It works even while
@@ -50,7 +50,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 	n := 0
 	err := f.locks.CheckMappedWrite(ctx, id)
 	if err == nil {
-		n, err = f.writeHandle(ctx, id, off, p, killPriv, true)
+		n, err = f.writeAndNoteResult(ctx, id, off, p, killPriv, true)
 	}
 	if n == len(p) {
 		return n, err
@@ -59,7 +59,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 	h, _ := f.files.handle(id)
 	if h != nil && h.n != nil && (!h.loss.Broken() || slices.Contains(f.files.openForWriting(), h.n.ino)) {
 		f.reportDropped(h.n.ino, fmt.Sprintf("mapped pages cannot be written (%v)", fault.KindOf(err)))
-		f.lose(h.n.ino)
+		f.failLostWrites(h.n.ino)
 	}
 	return n, err
 }
@@ -71,17 +71,19 @@ func (f *FS) Refills(ino meta.Ino) (record *refill.FileTracker) {
 	return record
 }
 
-func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, killPriv, mapped bool) (int, error) {
+func (f *FS) writeAndNoteResult(
+	ctx context.Context, id Handle, off int64, p []byte, killPriv, mapped bool,
+) (int, error) {
 	h, err := f.files.handle(id)
 	if err != nil {
 		return 0, err
 	}
-	written, err := f.writeTo(ctx, id, h, off, p, killPriv, mapped)
+	written, err := f.checkAndWrite(ctx, id, h, off, p, killPriv, mapped)
 	f.noteWrite(ctx, h, err)
 	return written, err
 }
 
-func (f *FS) writeTo(
+func (f *FS) checkAndWrite(
 	ctx context.Context, id Handle, h *openHandle, off int64, p []byte, killPriv, mapped bool,
 ) (int, error) {
 	n := h.n
@@ -117,7 +119,7 @@ func (f *FS) writeTo(
 
 	// Mapped pages skip the check for room, because the kernel would drop them after an error.
 	if !mapped {
-		claimed, err := f.needRoom(ctx, h, off, int64(len(p)))
+		claimed, err := f.claimRoom(ctx, h, off, int64(len(p)))
 		if err != nil {
 			return 0, err
 		}
@@ -141,7 +143,7 @@ func (f *FS) writeTo(
 			place += int64(at)
 		}
 
-		if err := f.put(ctx, h, place, part, mapped); err != nil {
+		if err := f.writePart(ctx, h, place, part, mapped); err != nil {
 			if at > 0 {
 				return at, nil
 			}
@@ -158,12 +160,12 @@ func (f *FS) writeTo(
 	return len(p), nil
 }
 
-// put makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
-func (f *FS) put(ctx context.Context, h *openHandle, off int64, p []byte, mapped bool) error {
+// writePart makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
+func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, mapped bool) error {
 	n := h.n
 	waitsToo := func() bool { return mapped && f.mayJoinStuck(n) } // the kernel would drop refused pages
 	if !waitsToo() {
-		if err := f.makeRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil && !waitsToo() {
+		if err := f.makeBufferRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil && !waitsToo() {
 			return err
 		}
 	}
@@ -172,24 +174,24 @@ func (f *FS) put(ctx context.Context, h *openHandle, off int64, p []byte, mapped
 	if err != nil {
 		return err
 	}
-	defer f.charges.written(n.ino, charged)
+	defer f.charges.endWrite(n.ino, charged)
 
 	if err := f.locks.CheckChange(ctx, n.ino); err != nil { // a lock may have ended during these waits
 		return err
 	}
 
-	if err := f.buffer(ctx, h, off, p); err != nil {
+	if err := f.copyToBuffer(ctx, h, off, p); err != nil {
 		return err
 	}
-	f.flushFull(n)
+	f.flushFullWindows(n)
 	return nil
 }
 
-// buffer is put without the checks for room.
-func (f *FS) buffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
+// copyToBuffer is put without the checks for room.
+func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
 	n := h.n
 	applied := f.o.Applied()
-	return f.change(ctx, h, func(at writeback.EventContext) (done bool) {
+	return f.modifyFile(ctx, h, func(at writeback.EventContext) (done bool) {
 		place := off
 		if off == AtEnd {
 			place = n.file.AppendOffset()
@@ -198,15 +200,15 @@ func (f *FS) buffer(ctx context.Context, h *openHandle, off int64, p []byte) err
 			done = n.file.Write(at, off, p)
 		}
 		if done {
-			f.copyWrite(n, applied, place, p)
+			f.spoolWrite(n, applied, place, p)
 		}
 		return done
 	})
 }
 
-// change calls fn with the node of h locked. fn changes the file, or returns false if earlier changes must be flushed
-// first. In that case the file is flushed, and fn is called again.
-func (f *FS) change(ctx context.Context, h *openHandle, fn func(writeback.EventContext) bool) error {
+// modifyFile calls fn with the node of h locked. fn changes the file, or returns false if earlier changes must be
+// flushed first. In that case the file is flushed, and fn is called again.
+func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.EventContext) bool) error {
 	author := f.callerOf(ctx, h.mode.PID)
 	for n := h.n; ; {
 		at := f.lockNode(n)
@@ -248,7 +250,7 @@ func (f *FS) killPriv(ctx context.Context, n *node, clearSetID bool) error {
 	if !clearSetID {
 		return nil
 	}
-	if meta.WithoutPriv(st.Mode) != st.Mode {
+	if meta.ClearSetID(st.Mode) != st.Mode {
 		at := f.lockNode(n)
 		defer f.unlockNode(n)
 		n.file.KillPriv(at)

@@ -147,7 +147,7 @@ func (f *FS) changeXattr(ctx context.Context, ino meta.Ino, name string, now met
 	}
 
 	if name == meta.AccessACL || name == meta.Capability { // earlier changes of mode and owner must be committed first
-		if err := f.sendPending(ctx, n); err != nil {
+		if err := f.commitPendingAttrs(ctx, n); err != nil {
 			return err
 		}
 	}
@@ -158,7 +158,7 @@ func (f *FS) changeXattr(ctx context.Context, ino meta.Ino, name string, now met
 
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.file.Changed(now)
+	n.file.NoteCtime(now)
 	return nil
 }
 
@@ -169,7 +169,7 @@ func (f *FS) setModeLocally(ctx context.Context, n *node, op meta.SetXattr) bool
 		return false
 	}
 	list, err := acl.Parse(op.Value)
-	if err != nil || !list.Trivial() {
+	if err != nil || !list.IsTrivial() {
 		return false
 	}
 
@@ -185,8 +185,8 @@ func (f *FS) setModeLocally(ctx context.Context, n *node, op meta.SetXattr) bool
 	return f.setLocally(n, meta.SetAttr{Ino: n.ino, Mask: meta.SetMode, Mode: mode, Time: op.Time})
 }
 
-// sendPending commits the attributes that wait for the file's next commit.
-func (f *FS) sendPending(ctx context.Context, n *node) error {
+// commitPendingAttrs commits the attributes that wait for the file's next commit.
+func (f *FS) commitPendingAttrs(ctx context.Context, n *node) error {
 	if err := n.takeTurnAndDrain(ctx); err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 		return err
 	}
 
-	if err := f.giveUp(ctx, ino); err != nil { // directories with commit=close are not delegated
+	if err := f.giveUpDelegation(ctx, ino); err != nil { // directories with commit=close are not delegated
 		return err
 	}
 	if rule != nil {

@@ -42,7 +42,7 @@ const (
 func (f Filter) Page(
 	ctx context.Context, v *meta.FullView, events []LoggedEvent,
 ) (page []Event, next uint64, err error) {
-	s := pageBuilder{Filter: f, past: newPast(v, events)}
+	s := pageBuilder{Filter: f, past: newPastTree(v, events)}
 	s.top = strings.FieldsFunc(f.Path, func(r rune) bool { return r == '/' })
 
 	for i, e := range events {
@@ -56,15 +56,15 @@ func (f Filter) Page(
 		switch e.Kind {
 		case meta.EventReplace:
 		case meta.EventChange:
-			err = s.changed(e)
+			err = s.addChange(e)
 		default:
-			err = s.named(e)
+			err = s.addNameEvent(e)
 		}
 		if err != nil {
 			return nil, 0, err
 		}
 
-		s.past.pass(i)
+		s.past.advance(i)
 	}
 	return s.page, v.Index() + 1, nil
 }
@@ -78,9 +78,9 @@ type pageBuilder struct {
 	bytes int
 }
 
-// seen returns the path of e and the number of its names, or "" if the user does not see it.
-func (p *pageBuilder) seen(e meta.NameInDir) (path string, depth int, err error) {
-	way, err := p.past.path(e)
+// visiblePath returns the path of e and the number of its names, or "" if the user does not see it.
+func (p *pageBuilder) visiblePath(e meta.NameInDir) (path string, depth int, err error) {
+	way, err := p.past.pathTo(e)
 	var b strings.Builder
 	for i, at := range way {
 		want := uint32(acl.MayRead | acl.MaySearch)
@@ -105,7 +105,7 @@ func (p *pageBuilder) add(e LoggedEvent, kind meta.EventKind, path, from string)
 	p.bytes += eventBytes + len(path) + len(from)
 }
 
-func (p *pageBuilder) changed(e LoggedEvent) error {
+func (p *pageBuilder) addChange(e LoggedEvent) error {
 	if e.Ino == meta.Root && len(p.top) == 0 {
 		p.add(e, e.Kind, "/", "")
 	}
@@ -117,7 +117,7 @@ func (p *pageBuilder) changed(e LoggedEvent) error {
 
 	var paths []string
 	for _, name := range n.names {
-		path, depth, err := p.seen(name)
+		path, depth, err := p.visiblePath(name)
 		if err != nil {
 			return err
 		}
@@ -133,13 +133,13 @@ func (p *pageBuilder) changed(e LoggedEvent) error {
 	return nil
 }
 
-func (p *pageBuilder) named(e LoggedEvent) error {
-	from, _, err := p.seen(e.From)
+func (p *pageBuilder) addNameEvent(e LoggedEvent) error {
+	from, _, err := p.visiblePath(e.From)
 	if err != nil {
 		return err
 	}
 
-	to, _, err := p.seen(e.To)
+	to, _, err := p.visiblePath(e.To)
 	switch {
 	case err != nil:
 	case from != "" && to != "":

@@ -24,8 +24,8 @@ type pastInode struct {
 	access []acl.FilePerms // of a directory: the rights to it at this point, and after each later change
 }
 
-// newPast returns the tree before events. v is the state after the last one.
-func newPast(v *meta.FullView, events []LoggedEvent) *pastTree {
+// newPastTree returns the tree before events. v is the state after the last one.
+func newPastTree(v *meta.FullView, events []LoggedEvent) *pastTree {
 	p := &pastTree{v: v, events: events, ahead: map[meta.Ino][]int{}, known: map[meta.Ino]*pastInode{}}
 	for i, e := range events {
 		if e.Kind != meta.EventChange || e.Was != nil {
@@ -35,8 +35,8 @@ func newPast(v *meta.FullView, events []LoggedEvent) *pastTree {
 	return p
 }
 
-// pass moves to the point after the next event, which has the position i.
-func (p *pastTree) pass(i int) {
+// advance moves to the point after the next event, which has the position i.
+func (p *pastTree) advance(i int) {
 	e := p.events[i]
 	if list := p.ahead[e.Ino]; len(list) > 0 && list[0] == i {
 		p.ahead[e.Ino] = list[1:]
@@ -99,8 +99,8 @@ type pathElem struct {
 // depthMax limits the directories above an event. Deeper ones count as outside of every watched path.
 const depthMax = 4096
 
-// path returns the way from the root to e, or nil if there is none.
-func (p *pastTree) path(e meta.NameInDir) (way []pathElem, err error) {
+// pathTo returns the way from the root to e, or nil if there is none.
+func (p *pastTree) pathTo(e meta.NameInDir) (way []pathElem, err error) {
 	for e.Dir != 0 && len(way) < depthMax {
 		dir, err := p.inode(e.Dir)
 		if err != nil {

@@ -6,9 +6,9 @@ import "slices"
 // another mount may append at the same offset. So the File remembers which bytes were appended, and their commit checks
 // that the file still has the expected size. If the size differs, the bytes move to the new end.
 
-// appended records that [off, end) was appended. The range still counts as appended if a part of it is overwritten
+// markAppended records that [off, end) was appended. The range still counts as appended if a part of it is overwritten
 // later.
-func (c *changeSet) appended(off, end int64) {
+func (c *changeSet) markAppended(off, end int64) {
 	if k := len(c.appends) - 1; k >= 0 && c.appends[k].End == off {
 		c.appends[k].End = end
 		return
@@ -16,8 +16,8 @@ func (c *changeSet) appended(off, end int64) {
 	c.appends = append(c.appends, Range{Off: off, End: end})
 }
 
-// clipped returns the parts of list in [from, to).
-func clipped(list []Range, from, to int64) (out []Range) {
+// clipRanges returns the parts of list in [from, to).
+func clipRanges(list []Range, from, to int64) (out []Range) {
 	for _, r := range list {
 		r.Off, r.End = max(r.Off, from), min(r.End, to)
 		if r.Off < r.End {
@@ -27,10 +27,10 @@ func clipped(list []Range, from, to int64) (out []Range) {
 	return out
 }
 
-// divide splits the bytes of b in two. Bytes outside the given ranges keep their offsets, and are returned as a buffer.
-// Bytes inside the ranges are returned as one slice, without offsets.
-func (b *writeBuffer) divide(list []Range) (outside writeBuffer, inside []byte) {
-	for _, r := range b.all() {
+// splitByRanges splits the bytes of b in two. Bytes outside the given ranges keep their offsets, and are returned as a
+// buffer. Bytes inside the ranges are returned as one slice, without offsets.
+func (b *writeBuffer) splitByRanges(list []Range) (outside writeBuffer, inside []byte) {
+	for _, r := range b.allRuns() {
 		at := r.off // the bytes of r before this offset have been handled
 		for len(list) > 0 && list[0].End <= at {
 			list = list[1:]
@@ -55,18 +55,18 @@ func (b *writeBuffer) divide(list []Range) (outside writeBuffer, inside []byte) 
 	return outside, inside
 }
 
-// endsAppended reports whether the appended bytes of c are one range at the end of c. Only then can their offsets be
+// endsWithAppend reports whether the appended bytes of c are one range at the end of c. Only then can their offsets be
 // taken away, so that the commit puts them at the end of the file.
-func (c *changeSet) endsAppended() bool {
+func (c *changeSet) endsWithAppend() bool {
 	return len(c.appends) == 1 && c.extend == 0 && c.appends[0].End >= c.bytes.end()
 }
 
-// divide takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all other
-// bytes from c, and returns them as a change that must be committed before c.
-func (c *changeSet) divide() (first changeSet) {
+// splitOffAppends takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all
+// other bytes from c, and returns them as a change that must be committed before c.
+func (c *changeSet) splitOffAppends() (first changeSet) {
 	first = changeSet{mtime: c.mtime, promised: c.promised, changeAge: c.changeAge}
 	var tail []byte
-	first.bytes, tail = c.bytes.divide(c.appends)
+	first.bytes, tail = c.bytes.splitByRanges(c.appends)
 	c.tail = append(c.tail, tail...)
 	c.bytes = writeBuffer{}
 	c.appends = nil
@@ -80,21 +80,22 @@ func (c *changeSet) divide() (first changeSet) {
 
 func (fl *Flush) cost() int64 { return fl.changeSet.cost() + int64(len(fl.moved)) }
 
-// moves reports whether appended bytes need other offsets, because another mount has changed the end of the file.
-func (fl *Flush) moves(size int64) bool {
+// mustMoveAppends reports whether appended bytes need other offsets, because another mount has changed the end of the
+// file.
+func (fl *Flush) mustMoveAppends(size int64) bool {
 	return len(fl.appends) > 0 && fl.try.first && size != fl.size
 }
 
-// move takes the offsets away from the flush's uncommitted appended bytes, and keeps these bytes in fl.moved. The flush
-// commits its other bytes first, and then appends fl.moved at the end that the file has by then.
-func (fl *Flush) move() {
-	fl.bytes = fl.bytes.after(fl.from)
-	fl.bytes, fl.moved = fl.bytes.divide(fl.appends)
+// moveAppends takes the offsets away from the flush's uncommitted appended bytes, and keeps these bytes in fl.moved.
+// The flush commits its other bytes first, and then appends fl.moved at the end that the file has by then.
+func (fl *Flush) moveAppends() {
+	fl.bytes = fl.bytes.copyAfter(fl.from)
+	fl.bytes, fl.moved = fl.bytes.splitByRanges(fl.appends)
 	fl.try = commitTry{n: fl.try.n}
 	fl.appends = nil
 	fl.from = 0
 	fl.end = max(fl.extend, fl.bytes.end())
-	fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cut(fl.bytes.all()))...)
+	fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutIntoPieces(fl.bytes.allRuns()))...)
 	if fl.end == 0 {
 		fl.continueWithMoved()
 	}

@@ -36,7 +36,7 @@ func (l *lab) refuse(err error) {
 // failFlush starts a flush, calls the function "meanwhile", and then lets the flush fail.
 func (l *lab) failFlush(meanwhile func()) {
 	l.Helper()
-	fl := l.f.Take(FlushOptions{})
+	fl := l.f.TakeFlush(FlushOptions{})
 	meanwhile()
 	l.refuse(fault.Timeout)
 	if l.carry(fl) == nil {
@@ -64,7 +64,7 @@ var splits = map[string]func(l *lab, after func()){
 	"a window is full": func(l *lab, after func()) {
 		l.write(0, strings.Repeat("a", WindowBytes+1))
 		after()
-		if err := l.carry(l.f.TakeFull(1 << 30)); err != nil {
+		if err := l.carry(l.f.TakeFullWindow(1 << 30)); err != nil {
 			l.Fatal(err)
 		}
 	},
@@ -110,7 +110,7 @@ func TestTheModeOfEachCommit(t *testing.T) {
 				st := meta.Inode{Mode: 0o4755}
 				var got []uint32
 				for _, op := range l.ops {
-					op.Attrs.On(&st)
+					op.Attrs.ApplyTo(&st)
 					got = append(got, st.Mode)
 				}
 				if !slices.Equal(got, c.want) {
@@ -156,7 +156,7 @@ func TestATruncationOvertakesPendingAttributes(t *testing.T) {
 	l.flushAll()
 	st := meta.Inode{Mode: 0o644, Mtime: at.time()}
 	set := l.ops[0].Attrs
-	set.On(&st)
+	set.ApplyTo(&st)
 	if st.Mode != 0o755 || st.Mtime != at.time() || set.Mask&meta.SetSize != 0 {
 		t.Errorf("mode %o and mtime %d after %+v", st.Mode, st.Mtime, set)
 	}

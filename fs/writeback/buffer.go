@@ -65,10 +65,10 @@ func (b *writeBuffer) writeWindow(w, off int64, p []byte) {
 		if len(rest) == 0 {
 			return
 		}
-		r.data = append(grown(r.data, len(rest), (w+1)*WindowBytes-r.off), rest...)
+		r.data = append(growSlice(r.data, len(rest), (w+1)*WindowBytes-r.off), rest...)
 		b.cost += int64(len(rest))
 	} else {
-		data := grown(nil, len(p), max(int64(len(p)), 1))
+		data := growSlice(nil, len(p), max(int64(len(p)), 1))
 		runs = slices.Insert(runs, i, byteRun{off: off, data: append(data, p...)})
 		b.cost += int64(len(p)) + RunCost
 	}
@@ -90,8 +90,8 @@ func (b *writeBuffer) writeWindow(w, off int64, p []byte) {
 	b.windows[w] = slices.Delete(runs, i+1, next)
 }
 
-// overlap calls fn with the parts of runs in [off, end), in order. They share the buffer's memory.
-func (b *writeBuffer) overlap(off, end int64, fn func(byteRun)) {
+// forEachIn calls fn with the parts of runs in [off, end), in order. They share the buffer's memory.
+func (b *writeBuffer) forEachIn(off, end int64, fn func(byteRun)) {
 	for w := off / WindowBytes; w*WindowBytes < end; w++ {
 		runs := b.windows[w]
 		i := sort.Search(len(runs), func(i int) bool { return runs[i].end() > off })
@@ -137,18 +137,18 @@ func (b *writeBuffer) end() int64 {
 	return end
 }
 
-// full reports whether one run fills window w.
-func (b *writeBuffer) full(w int64) bool {
+// isFull reports whether one run fills window w.
+func (b *writeBuffer) isFull(w int64) bool {
 	runs := b.windows[w]
 	return len(runs) == 1 && len(runs[0].data) == WindowBytes
 }
 
-// next returns the window to flush next: the lowest full window. But if the written bytes begin in the preceding window
-// and continue into the full one, it returns the preceding window, so that other mounts see no gap in a growing file.
-// ok is false if no window is full.
-func (b *writeBuffer) next() (w int64, ok bool) {
+// nextWindow returns the window to flush next: the lowest full window. But if the written bytes begin in the preceding
+// window and continue into the full one, it returns the preceding window, so that other mounts see no gap in a growing
+// file. ok is false if no window is full.
+func (b *writeBuffer) nextWindow() (w int64, ok bool) {
 	for i := range b.windows {
-		if b.full(i) && (!ok || i < w) {
+		if b.isFull(i) && (!ok || i < w) {
 			w = i
 			ok = true
 		}
@@ -159,8 +159,8 @@ func (b *writeBuffer) next() (w int64, ok bool) {
 	return w, ok
 }
 
-// take removes window w and returns it.
-func (b *writeBuffer) take(w int64) writeBuffer {
+// takeWindow removes window w and returns it.
+func (b *writeBuffer) takeWindow(w int64) writeBuffer {
 	runs := b.windows[w]
 	delete(b.windows, w)
 	taken := writeBuffer{windows: map[int64][]byteRun{w: runs}}
@@ -171,8 +171,8 @@ func (b *writeBuffer) take(w int64) writeBuffer {
 	return taken
 }
 
-// all returns every run, in order. The runs share the buffer's memory.
-func (b *writeBuffer) all() (runs []byteRun) {
+// allRuns returns every run, in order. The runs share the buffer's memory.
+func (b *writeBuffer) allRuns() (runs []byteRun) {
 	if len(b.windows) == 1 {
 		for _, one := range b.windows {
 			return one
@@ -184,17 +184,17 @@ func (b *writeBuffer) all() (runs []byteRun) {
 	return runs
 }
 
-// after returns a copy of the bytes after off.
-func (b *writeBuffer) after(off int64) (rest writeBuffer) {
-	for _, r := range b.from(off) {
+// copyAfter returns a copy of the bytes after off.
+func (b *writeBuffer) copyAfter(off int64) (rest writeBuffer) {
+	for _, r := range b.runsAfter(off) {
 		rest.write(r.off, r.data)
 	}
 	return rest
 }
 
-// from returns the parts of runs after off, in order. They share the buffer's memory.
-func (b *writeBuffer) from(off int64) []byteRun {
-	runs := b.all()
+// runsAfter returns the parts of runs after off, in order. They share the buffer's memory.
+func (b *writeBuffer) runsAfter(off int64) []byteRun {
+	runs := b.allRuns()
 	if off == 0 {
 		return runs
 	}

@@ -24,7 +24,7 @@ func TestBufferModel(t *testing.T) {
 				clear(model[off:])
 				clear(is[off:])
 			case 1:
-				runs := d.all()
+				runs := d.allRuns()
 				d = writeBuffer{}
 				checkPieces(t, runs, model, is)
 				for _, x := range runs {
@@ -56,7 +56,7 @@ func checkBuffer(t *testing.T, d *writeBuffer, model []byte, is []bool, base int
 	cost := int64(0)
 	last := base
 	var runs []byteRun
-	d.overlap(base, int64(len(model)), func(r byteRun) { runs = append(runs, r) })
+	d.forEachIn(base, int64(len(model)), func(r byteRun) { runs = append(runs, r) })
 	for _, r := range runs {
 		if r.off < last || len(r.data) == 0 || r.off/WindowBytes != (r.end()-1)/WindowBytes {
 			t.Errorf("run [%d, %d) after %d", r.off, r.end(), last)
@@ -86,13 +86,13 @@ func checkBuffer(t *testing.T, d *writeBuffer, model []byte, is []bool, base int
 func checkPieces(t *testing.T, runs []byteRun, model []byte, is []bool) {
 	t.Helper()
 	var last int64
-	for _, p := range cut(runs) {
+	for _, p := range cutIntoPieces(runs) {
 		if p.off%512 != 0 || p.n%512 != 0 || p.off < last || p.n > WindowBytes {
 			t.Fatalf("piece [%d, +%d) after %d", p.off, p.n, last)
 		}
 		last = p.off + p.n
 		old := map[int64][]byte{}
-		for _, off := range p.partial() {
+		for _, off := range p.partialOffsets() {
 			old[off] = bytes.Repeat([]byte{0xee}, 512)
 		}
 		for i, c := range p.fill(old) {

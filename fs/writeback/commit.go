@@ -16,7 +16,7 @@ func (f *File) propose(at EventContext, fl *Flush) FlushAction {
 	t := &fl.try
 	if t.most == 0 {
 		t.most = extentsMax
-		t.chunks = chunks(fl.parts, t.most)
+		t.chunks = pendingChunks(fl.parts, t.most)
 	}
 
 	p := &pendingCommit{over: t.base.index}
@@ -32,7 +32,7 @@ func (f *File) propose(at EventContext, fl *Flush) FlushAction {
 
 	all := p.chunks == len(t.chunks)
 	p.last = all && len(fl.moved) == 0
-	p.op, p.from = f.op(at, fl, t.chunks[:p.chunks], all, p.last)
+	p.op, p.from = f.buildCommit(at, fl, t.chunks[:p.chunks], all, p.last)
 	if k := len(p.op.Extents); p.last && fl.record > 0 && k > 0 && !at.Numbered {
 		f.journal = append(f.journal, intentRecord(f.Ino, fl.record, p.op.Extents[k-1]))
 	}
@@ -42,11 +42,13 @@ func (f *File) propose(at EventContext, fl *Flush) FlushAction {
 	return ProposeCommit{*p.op, t.base.session}
 }
 
-// op builds the Commit op for the given chunks. It also returns the offset up to which the flush is committed after
-// that op. The parameter "all" says that these are all remaining chunks. The parameter "last" says that this is the
-// flush's last op. The two differ if appended bytes need a new offset (fl.moved), because these bytes get an op of
+// buildCommit builds the Commit op for the given chunks. It also returns the offset up to which the flush is committed
+// after that op. The parameter "all" says that these are all remaining chunks. The parameter "last" says that this is
+// the flush's last op. The two differ if appended bytes need a new offset (fl.moved), because these bytes get an op of
 // their own.
-func (f *File) op(at EventContext, fl *Flush, some []commitChunk, all, last bool) (op *meta.Commit, from int64) {
+func (f *File) buildCommit(
+	at EventContext, fl *Flush, some []commitChunk, all, last bool,
+) (op *meta.Commit, from int64) {
 	t := &fl.try
 	ino := f.Ino
 	op = &meta.Commit{Ino: ino, TruncGen: t.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
@@ -90,8 +92,8 @@ func (f *File) op(at EventContext, fl *Flush, some []commitChunk, all, last bool
 		op.Append = op.AppendAt == 0
 	}
 
-	f.yield(fl, op)
-	fl.describe(op, from)
+	f.setYield(fl, op)
+	fl.listWritten(op, from)
 	if last {
 		op.Mtime = fl.mtime
 		op.Attrs = fl.attrs
@@ -118,8 +120,8 @@ func (f *File) op(at EventContext, fl *Flush, some []commitChunk, all, last bool
 	return op, from
 }
 
-// answered handles the answer to the action ProposeCommit, and returns the next action.
-func (f *File) answered(at EventContext, fl *Flush, a ProposeResult) FlushAction {
+// handleProposed handles the answer to the action ProposeCommit, and returns the next action.
+func (f *File) handleProposed(at EventContext, fl *Flush, a ProposeResult) FlushAction {
 	t := &fl.try
 	p := t.proposal
 	err := a.Err
@@ -129,12 +131,12 @@ func (f *File) answered(at EventContext, fl *Flush, a ProposeResult) FlushAction
 	var unknown *meta.UnknownOutcome
 	switch {
 	case err == nil:
-		f.applied(fl, p, a)
+		f.recordCommit(fl, p, a)
 		if p.last {
-			return f.end(fl, nil, false)
+			return f.endFlush(fl, nil, false)
 		}
 
-		fl.keep(p.op.Extents)
+		fl.markCommitted(p.op.Extents)
 		for _, c := range t.chunks[:p.chunks] {
 			c.part.committed = c.part.committed || c.last
 		}
@@ -142,7 +144,7 @@ func (f *File) answered(at EventContext, fl *Flush, a ProposeResult) FlushAction
 		if len(t.chunks) == 0 {
 			fl.continueWithMoved()
 		}
-		return f.next(at, fl)
+		return f.nextAction(at, fl)
 	case errors.As(err, &unknown):
 		fl.unknown = &unknownCommit{p.op, p.over, t.base.session, p.from, p.last, len(fl.tail) > 0, *unknown}
 		if p.op.Appends() {
@@ -153,23 +155,23 @@ func (f *File) answered(at EventContext, fl *Flush, a ProposeResult) FlushAction
 		}
 	case errors.Is(err, fault.TooBig) && len(p.op.Extents) > 1 && len(fl.tail) == 0:
 		t.most = len(p.op.Extents) / 2
-		t.chunks = split(t.chunks, t.most)
-		return f.next(at, fl)
+		t.chunks = splitChunks(t.chunks, t.most)
+		return f.nextAction(at, fl)
 	case errors.Is(err, fault.TooBig) && len(p.op.Extents) == 1 && p.op.Extents[0].Span.Count > 1 && len(fl.tail) == 0:
 		// The extent replaces thousands of pieces, and each of them may have to be kept for a snapshot.
 		t.most = 1
-		t.chunks = split(halve(t.chunks), 1)
-		return f.next(at, fl)
+		t.chunks = splitChunks(halveFirstExtent(t.chunks), 1)
+		return f.nextAction(at, fl)
 	case errors.Is(err, fault.Stale) && !a.Gone: // all peers that stored an extent have left the cluster
 		unplaceAll(fl.parts)
 		err = fault.WrapKind("vfs flush", fault.Conflict, err)
 	}
 
-	return f.fail(at, fl, err, a.Gone)
+	return f.retryOrEnd(at, fl, err, a.Gone)
 }
 
-// keep removes committed extents from fl.stored, so that they are not discarded when the flush ends.
-func (fl *Flush) keep(es []extent.Extent) {
+// markCommitted removes committed extents from fl.stored, so that they are not discarded when the flush ends.
+func (fl *Flush) markCommitted(es []extent.Extent) {
 	named := map[blockstore.ID]bool{}
 	for _, e := range es {
 		named[e.Span.Extent] = true
@@ -177,9 +179,9 @@ func (fl *Flush) keep(es []extent.Extent) {
 	fl.stored = slices.DeleteFunc(fl.stored, func(s StoredExtent) bool { return named[s.Span.Extent] })
 }
 
-// unused returns the extents that the flush has stored but no file uses. err is the result of the flush. Extents of an
-// op with an unknown outcome count as used, because the op may still be applied.
-func (fl *Flush) unused(err error) (unused []StoredExtent) {
+// unusedExtents returns the extents that the flush has stored but no file uses. err is the result of the flush. Extents
+// of an op with an unknown outcome count as used, because the op may still be applied.
+func (fl *Flush) unusedExtents(err error) (unused []StoredExtent) {
 	if len(fl.stored) == 0 {
 		return nil
 	}

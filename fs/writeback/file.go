@@ -86,10 +86,10 @@ type unknownCommit struct {
 	meta.UnknownOutcome
 }
 
-// appendedIn returns the number of bytes that the op appends, if the inode st shows that the op was applied. That is
+// appendedBytes returns the number of bytes that the op appends, if the inode st shows that the op was applied. That is
 // the case if this mount was the last writer, and the file has exactly the size that the op gives it. Otherwise it
 // returns 0.
-func (u *unknownCommit) appendedIn(st meta.Inode) int64 {
+func (u *unknownCommit) appendedBytes(st meta.Inode) int64 {
 	if u == nil || st.Writer != u.session || st.DataGen <= u.over || st.Size != u.op.End {
 		return 0
 	}
@@ -100,10 +100,10 @@ func (c *changeSet) empty() bool {
 	return c.bytes.empty() && len(c.tail) == 0 && c.attrs.Mask == 0 && c.extend == 0 && c.mtime == 0
 }
 
-// unmergeable reports whether c must not be merged with other changes, because the log may already have an op that
+// isUnmergeable reports whether c must not be merged with other changes, because the log may already have an op that
 // commits c. An unanswered op that only appends a tail is no obstacle: if it was applied, its bytes are simply cut from
 // the start of the merged tail.
-func (c *changeSet) unmergeable() bool { return c.unknown != nil && !c.unknown.tail }
+func (c *changeSet) isUnmergeable() bool { return c.unknown != nil && !c.unknown.tail }
 
 func (c *changeSet) cost() int64 { return c.bytes.cost + int64(len(c.tail)) }
 
@@ -175,7 +175,7 @@ func (f *File) Write(at EventContext, off int64, p []byte) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	f.date(at)
+	f.stampAge(at)
 	f.buffered.bytes.write(off, p)
 	f.touch(at)
 	return true
@@ -187,11 +187,11 @@ func (f *File) Write(at EventContext, off int64, p []byte) bool {
 // tail has room. If a requirement is not met, Append does nothing and returns false; the caller must flush the file and
 // try again.
 func (f *File) Append(at EventContext, p []byte) bool {
-	f.date(at)
+	f.stampAge(at)
 	c := &f.buffered
 	switch place := f.AppendOffset(); {
 	case place != AtEnd:
-		c.appended(place, place+int64(len(p)))
+		c.markAppended(place, place+int64(len(p)))
 		c.bytes.write(place, p)
 	case c.bytes.empty() && len(f.flushes) == 0 && c.extend == 0 && len(c.tail)+len(p) <= max(tailMax, len(p)):
 		c.tail = append(c.tail, p...)
@@ -209,7 +209,7 @@ func (f *File) Grow(at EventContext, end int64, keepSize bool) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	f.date(at)
+	f.stampAge(at)
 	if !keepSize && (!f.delegated || end > max(f.committedSize, f.uncommittedEnd())) {
 		f.buffered.extend = max(f.buffered.extend, end)
 	}
@@ -220,20 +220,20 @@ func (f *File) Grow(at EventContext, end int64, keepSize bool) bool {
 // SetAttrs stores attributes for the next commit. That is allowed only while the file is delegated. Otherwise SetAttrs
 // does nothing and returns false, and the caller must propose an op that sets the attributes.
 func (f *File) SetAttrs(at EventContext, s meta.SetAttr) bool {
-	if !f.delegated || f.ending() {
+	if !f.delegated || f.isEndingDelegation() {
 		return false
 	}
 	if s.Mask&meta.SetMtime != 0 {
 		f.buffered.mtime = 0
 	}
-	f.buffered.attrs = f.buffered.attrs.Then(s)
-	f.changed(at)
+	f.buffered.attrs = f.buffered.attrs.Merge(s)
+	f.noteChange(at)
 	return true
 }
 
 // KillPriv makes the next commit remove the setuid and setgid bits.
 func (f *File) KillPriv(at EventContext) {
-	f.buffered.attrs = f.buffered.attrs.Then(meta.SetAttr{Ino: f.Ino, Mask: meta.KillPriv, Time: at.time()})
+	f.buffered.attrs = f.buffered.attrs.Merge(meta.SetAttr{Ino: f.Ino, Mask: meta.KillPriv, Time: at.time()})
 }
 
 // touch updates the file's mtime after a write.
@@ -243,10 +243,10 @@ func (f *File) touch(at EventContext) {
 	f.buffered.leading = f.buffered.attrs
 	f.buffered.follows = f.lastRecord()
 	f.rewritten = true
-	f.changed(at)
+	f.noteChange(at)
 }
 
-func (f *File) changed(at EventContext) {
+func (f *File) noteChange(at EventContext) {
 	f.edits++
 	f.last = at.Now
 	if f.first.IsZero() {
@@ -268,17 +268,17 @@ func (f *File) MustFlushBefore(s meta.SetAttr) bool {
 // then call AttrsCommitted, and must not begin a flush between the two calls.
 func (f *File) Attrs() (s meta.SetAttr) {
 	for i := range f.retries {
-		s = then(s, f.retries[i].attrs)
+		s = combineAttrs(s, f.retries[i].attrs)
 	}
-	return then(s, f.buffered.attrs)
+	return combineAttrs(s, f.buffered.attrs)
 }
 
-// then returns one change with the effect of a followed by b. Either may be empty.
-func then(a, b meta.SetAttr) meta.SetAttr {
+// combineAttrs returns one change with the effect of a followed by b. Either may be empty.
+func combineAttrs(a, b meta.SetAttr) meta.SetAttr {
 	if b.Mask == 0 {
 		return a
 	}
-	return a.Then(b)
+	return a.Merge(b)
 }
 
 // AttrsCommitted records that an op has set the attributes s, which an earlier call of File.Attrs returned.
@@ -294,9 +294,9 @@ func (f *File) AttrsCommitted(at EventContext, s meta.SetAttr) {
 	f.renewRecord(at)
 }
 
-// Changed records that an op has changed an attribute of the file at time t. It keeps the next commit from setting an
+// NoteCtime records that an op has changed an attribute of the file at time t. It keeps the next commit from setting an
 // older ctime.
-func (f *File) Changed(t meta.Time) {
+func (f *File) NoteCtime(t meta.Time) {
 	if f.buffered.attrs.Mask != 0 {
 		f.buffered.attrs.Time = max(f.buffered.attrs.Time, t)
 	}
@@ -311,7 +311,7 @@ func (f *File) BeforeTruncate(size int64) *Flush {
 	if !f.Diverting() && (f.cutsTail(size) || (len(f.retries) == 0 && len(f.buffered.tail) == 0)) {
 		return nil
 	}
-	return f.Take(FlushOptions{})
+	return f.TakeFlush(FlushOptions{})
 }
 
 // TailCutBy returns the number of appended bytes that a truncation to size will certainly remove. These bytes need not
@@ -324,33 +324,33 @@ func (f *File) TailCutBy(size int64) int {
 }
 
 // cutsTail reports whether a truncation to size certainly removes all appended bytes that have no offset yet.
-func (f *File) cutsTail(size int64) bool { return size == 0 && !f.unanswered() && !f.delegated }
+func (f *File) cutsTail(size int64) bool { return size == 0 && !f.hasUnknownCommit() && !f.delegated }
 
-// unanswered reports whether the log may already have some of the pending changes.
-func (f *File) unanswered() bool {
+// hasUnknownCommit reports whether the log may already have some of the pending changes.
+func (f *File) hasUnknownCommit() bool {
 	return f.buffered.unknown != nil || slices.ContainsFunc(f.retries, func(c changeSet) bool {
 		return c.unknown != nil
 	})
 }
 
-// EmptyUnflushed reports whether a truncation to size 0 may go on although its flush has failed. It may if the bytes
+// CanEmptyUnflushed reports whether a truncation to size 0 may go on although its flush has failed. It may if the bytes
 // are stuck. The caller must then propose the op, and pass cutTail to Truncated.
-func (f *File) EmptyUnflushed() (cutTail int, ok bool) {
-	f.resizing = f.Stuck() && !f.unanswered()
+func (f *File) CanEmptyUnflushed() (cutTail int, ok bool) {
+	f.resizing = f.Stuck() && !f.hasUnknownCommit()
 	return len(f.buffered.tail), f.resizing
 }
 
 // Truncate tries to set the file's size in the buffer alone, without an op. That works if the file is delegated and the
 // new size cuts off no committed bytes. Otherwise Truncate returns false. The caller must then propose an op that sets
-// the size, and report the result by calling Truncated or NotTruncated.
+// the size, and report the result by calling Truncated or TruncateFailed.
 func (f *File) Truncate(at EventContext, size int64) bool {
 	f.resizing = !f.delegated || f.maxLogSize > size
 	if f.resizing {
 		return false
 	}
 
-	f.cut(size)
-	f.date(at)
+	f.truncateBuffer(size)
+	f.stampAge(at)
 	if size > max(f.committedSize, f.uncommittedEnd()) {
 		f.buffered.extend = size
 	}
@@ -374,7 +374,7 @@ func (f *File) Truncated(at EventContext, op meta.SetAttr, cutTail int) {
 	f.buffered.attrs = afterTruncation(f.Attrs(), op)
 	f.buffered.leading = afterTruncation(f.buffered.leading, op)
 	f.retries = nil // these changes were truncated away, or flushed by BeforeTruncate
-	f.cut(size)
+	f.truncateBuffer(size)
 
 	// remaining appended bytes now count as ordinary writes
 	f.resizing = false
@@ -397,11 +397,11 @@ func afterTruncation(pending, op meta.SetAttr) meta.SetAttr {
 		op.Mask |= meta.KillPriv
 	}
 	op.Mask &= pending.Mask | meta.KillPriv // another mount may change the other attributes before the commit
-	return pending.Then(op)
+	return pending.Merge(op)
 }
 
-// NotTruncated records that the op that should set the size has failed.
-func (f *File) NotTruncated() {
+// TruncateFailed records that the op that should set the size has failed.
+func (f *File) TruncateFailed() {
 	f.resizing = false
 	if !f.delegated {
 		// If the delegation ended during the op, appended bytes kept their offsets for the truncation. Take the offsets
@@ -410,11 +410,11 @@ func (f *File) NotTruncated() {
 	}
 }
 
-// cut drops the bytes beyond size.
-func (f *File) cut(size int64) {
+// truncateBuffer drops the bytes beyond size.
+func (f *File) truncateBuffer(size int64) {
 	f.buffered.bytes.truncate(size)
 	f.buffered.extend = min(f.buffered.extend, size)
-	f.buffered.appends = clipped(f.buffered.appends, 0, size)
+	f.buffered.appends = clipRanges(f.buffered.appends, 0, size)
 }
 
 // Cloned records that an op has copied a range of another file into this file, by sharing the blocks. This file now has
@@ -426,8 +426,8 @@ func (f *File) Cloned(size int64) {
 	}
 }
 
-// Written returns the time of the last write that is not in a flush yet; 0: none.
-func (f *File) Written() meta.Time { return f.buffered.mtime }
+// LastWriteTime returns the time of the last write that is not in a flush yet; 0: none.
+func (f *File) LastWriteTime() meta.Time { return f.buffered.mtime }
 
 // Appending reports whether there are appended bytes that will get their offset only at their commit.
 func (f *File) Appending() bool {
@@ -435,9 +435,9 @@ func (f *File) Appending() bool {
 		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return len(fl.tail)+len(fl.moved) > 0 })
 }
 
-// drop drops all changes that are not in a flush yet.
-func (f *File) drop() {
-	f.revoke(infinity)
+// dropPending drops all changes that are not in a flush yet.
+func (f *File) dropPending() {
+	f.revokeRecords(infinity)
 	f.buffered = changeSet{}
 	f.retries = nil
 	f.first = time.Time{}
@@ -449,7 +449,7 @@ func (f *File) Discard() bool {
 	if len(f.flushes) > 0 {
 		return false
 	}
-	f.drop()
+	f.dropPending()
 	return true
 }
 
@@ -461,15 +461,15 @@ func (f *File) LoseLocks(why error) bool {
 		return false
 	}
 
-	f.drop()
+	f.dropPending()
 	for _, fl := range f.flushes {
 		fl.lost = why
 	}
-	f.report(why)
+	f.setError(why)
 	return true
 }
 
-func (f *File) report(err error) {
+func (f *File) setError(err error) {
 	f.err = err
 	f.untaken = err
 }

@@ -51,7 +51,7 @@ func (l *lab) write(off int64, s string) {
 // flush carries one flush to its end.
 func (l *lab) flush(h FlushOptions) error {
 	l.Helper()
-	return l.carry(l.f.Take(h))
+	return l.carry(l.f.TakeFlush(h))
 }
 
 func (l *lab) carry(fl *Flush) error {
@@ -83,7 +83,7 @@ func (l *lab) act(a FlushAction) ActionResult {
 		return GatherExpired{}
 	case ReadFileState:
 		return FileStateResult{Index: 1, Inode: meta.Inode{Size: l.size},
-			Blocks: make([]extent.Extent, len(a.Partial(l.size)))}
+			Blocks: make([]extent.Extent, len(a.PartialBlocks(l.size)))}
 	case PlacePayloads:
 		p := PlaceResult{Since: 1}
 		for _, payload := range a.Payloads {
@@ -140,14 +140,14 @@ func TestTheJournalFollowsATruncation(t *testing.T) {
 	l := newLab(t)
 	l.f.Delegate(0)
 	l.write(4000, "gone")
-	if !l.f.Delay(l.now()) {
+	if !l.f.DelayFlush(l.now()) {
 		t.Fatal("the close is not delayed")
 	}
-	l.f.Journal()
+	l.f.TakeJournal()
 	if !l.f.Truncate(l.now(), 3000) {
 		t.Fatal("the truncation does not stay here")
 	}
-	rs := l.f.Journal()
+	rs := l.f.TakeJournal()
 	if len(rs) != 2 || rs[0].Kind != KindChanges || rs[1].Kind != KindRevoke || rs[0].Number <= rs[1].Number {
 		t.Fatalf("%+v", rs)
 	}
@@ -155,7 +155,7 @@ func TestTheJournalFollowsATruncation(t *testing.T) {
 	for _, p := range rs[0].Parts {
 		body = append(body, p...)
 	}
-	r, err := ReadReplay(body)
+	r, err := ReadChanges(body)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +174,7 @@ func TestAnAppendFollowsEarlierBytes(t *testing.T) {
 	l := newLab(t)
 	l.f.Delegate(0)
 	l.write(100, "first")
-	fl := l.f.Take(FlushOptions{})
+	fl := l.f.TakeFlush(FlushOptions{})
 	if !l.f.Append(l.now(), []byte("second")) {
 		t.Fatal("not appended")
 	}
@@ -316,9 +316,9 @@ func TestFlushesAreCommittedInOrder(t *testing.T) {
 	l := newLab(t)
 	block := strings.Repeat("x", blockstore.Size)
 	l.write(0, block)
-	first := l.f.Take(FlushOptions{})
+	first := l.f.TakeFlush(FlushOptions{})
 	l.write(blockstore.Size, block)
-	second := l.f.Take(FlushOptions{})
+	second := l.f.TakeFlush(FlushOptions{})
 	var a ActionResult
 	for range 2 { // looks, and is placed
 		a = l.act(l.f.Step(l.now(), second, a))
@@ -346,9 +346,9 @@ func TestFlushesAreCommittedInOrder(t *testing.T) {
 func TestLostLocksBesideAFailedFlush(t *testing.T) {
 	l := newLab(t)
 	l.write(0, strings.Repeat("x", 512))
-	first := l.f.Take(FlushOptions{})
+	first := l.f.TakeFlush(FlushOptions{})
 	l.write(512, strings.Repeat("y", 512))
-	second := l.f.Take(FlushOptions{})
+	second := l.f.TakeFlush(FlushOptions{})
 	l.f.Step(l.now(), first, nil)
 	look := l.f.Step(l.now(), second, nil)
 	l.f.Step(l.now(), first, ActionStopped{Err: fault.CutOff}) // ends; the second is still under way
@@ -396,7 +396,7 @@ func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
 				t.Fatal("not appended")
 			}
 			l.write(20, "beyond")
-			fl := l.f.Take(FlushOptions{})
+			fl := l.f.TakeFlush(FlushOptions{})
 			var a ActionResult
 			for range steps {
 				a = l.act(l.f.Step(l.now(), fl, a))

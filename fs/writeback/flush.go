@@ -112,8 +112,8 @@ func (f *File) Delegate(base int64) {
 // Delegated reports whether this mount alone may change the file.
 func (f *File) Delegated() bool { return f.delegated }
 
-// ending reports whether a flush in progress gives up the delegation.
-func (f *File) ending() bool {
+// isEndingDelegation reports whether a flush in progress gives up the delegation.
+func (f *File) isEndingDelegation() bool {
 	return slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.endDelegation })
 }
 
@@ -126,10 +126,10 @@ func (f *File) ending() bool {
 func (f *File) EndDelegation() {
 	f.delegated = false
 	f.endQueued = false
-	if f.resizing || len(f.flushes) > 0 || !f.buffered.endsAppended() {
+	if f.resizing || len(f.flushes) > 0 || !f.buffered.endsWithAppend() {
 		return
 	}
-	if first := f.buffered.divide(); !first.empty() {
+	if first := f.buffered.splitOffAppends(); !first.empty() {
 		f.retries = append(f.retries, first)
 	}
 }
@@ -153,10 +153,10 @@ func (f *File) EndIfQueued() bool {
 	return left
 }
 
-// Take starts a flush of all pending changes, or returns nil if there are none. Some changes must be committed
+// TakeFlush starts a flush of all pending changes, or returns nil if there are none. Some changes must be committed
 // separately, such as those left over from failed flushes (File.retries). In that case it takes only the oldest change,
 // and the caller must call it again while Pending returns true.
-func (f *File) Take(h FlushOptions) *Flush {
+func (f *File) TakeFlush(h FlushOptions) *Flush {
 	c := &f.buffered
 	if len(f.retries) > 0 {
 		c = &f.retries[0]
@@ -173,7 +173,7 @@ func (f *File) Take(h FlushOptions) *Flush {
 		fl.takeLeadingAttrs(c)
 		c.tail = nil
 		c.unknown = nil
-		return f.start(fl)
+		return f.startFlush(fl)
 	}
 
 	fl.changeSet = *c
@@ -183,29 +183,29 @@ func (f *File) Take(h FlushOptions) *Flush {
 		if !f.Pending() {
 			fl.record = f.lastRecord()
 		}
-		return f.start(fl)
+		return f.startFlush(fl)
 	}
 
 	f.buffered = changeSet{}
 	f.first = time.Time{}
 	fl.endDelegation = h.EndDelegation && f.delegated
 	fl.record = f.lastRecord()
-	return f.start(fl)
+	return f.startFlush(fl)
 }
 
-// TakeFull starts a flush of a full window, so that a program can keep writing while its earlier bytes are stored.
-// Scattered writes fill no window. So if the buffer has bytes in many windows, and exceeds an eighth of its limit
-// maxBytes, TakeFull flushes the whole buffer. It returns nil if there is nothing to flush, or if enough flushes are in
-// progress.
-func (f *File) TakeFull(maxBytes int64) *Flush {
+// TakeFullWindow starts a flush of a full window, so that a program can keep writing while its earlier bytes are
+// stored. Scattered writes fill no window. So if the buffer has bytes in many windows, and exceeds an eighth of its
+// limit maxBytes, TakeFullWindow flushes the whole buffer. It returns nil if there is nothing to flush, or if enough
+// flushes are in progress.
+func (f *File) TakeFullWindow(maxBytes int64) *Flush {
 	if f.failures > 0 || len(f.retries) > 0 {
 		return nil
 	}
-	if w, full := f.buffered.bytes.next(); full && f.storing() < flushesMax {
+	if w, full := f.buffered.bytes.nextWindow(); full && f.storingFlushes() < flushesMax {
 		// The journal has bytes of this file, possibly of several windows in one record. A record can only be revoked
 		// as a whole, so flush the whole buffer instead of one window.
 		if len(f.records) > 0 {
-			return f.Take(FlushOptions{})
+			return f.TakeFlush(FlushOptions{})
 		}
 		fl := f.takeWindow(w)
 		fl.gathers = f.Cost()-f.buffered.cost()+WindowBytes < maxBytes // the next window must have room
@@ -214,7 +214,7 @@ func (f *File) TakeFull(maxBytes int64) *Flush {
 
 	scattered := len(f.buffered.bytes.windows) > 2*flushesMax // more windows than writers usually fill together
 	if len(f.flushes) < 2 && f.buffered.bytes.cost > maxBytes/8 && scattered {
-		return f.Take(FlushOptions{})
+		return f.TakeFlush(FlushOptions{})
 	}
 	return nil
 }
@@ -223,8 +223,8 @@ func (f *File) takeWindow(w int64) *Flush {
 	c := &f.buffered
 	fl := &Flush{window: true}
 	from, to := w*WindowBytes, (w+1)*WindowBytes
-	fl.changeSet = changeSet{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
-	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, infinity)...)
+	fl.changeSet = changeSet{bytes: c.bytes.takeWindow(w), appends: clipRanges(c.appends, from, to), mtime: c.mtime}
+	c.appends = append(clipRanges(c.appends, 0, from), clipRanges(c.appends, to, infinity)...)
 	fl.promised = c.promised
 	fl.changeAge = c.changeAge
 	fl.takeLeadingAttrs(c)
@@ -234,12 +234,13 @@ func (f *File) takeWindow(w int64) *Flush {
 		c.promised = false
 		f.first = time.Time{}
 	}
-	return f.start(fl)
+	return f.startFlush(fl)
 }
 
 // takeLeadingAttrs is called when c was split off from "rest", and is committed first. It moves the attributes that
-// were set before the last write to c. So the first commit sets the new mode and owner, and clears setuid; File.op has
-// one exception. If attributes were also set after that write, "rest" keeps all, and sets them again.
+// were set before the last write to c. So the first commit sets the new mode and owner, and clears setuid;
+// File.buildCommit has one exception. If attributes were also set after that write, "rest" keeps all, and sets them
+// again.
 func (c *changeSet) takeLeadingAttrs(rest *changeSet) {
 	c.attrs = rest.leading
 	c.leading = rest.leading
@@ -250,15 +251,15 @@ func (c *changeSet) takeLeadingAttrs(rest *changeSet) {
 	rest.leading = meta.SetAttr{}
 }
 
-func (f *File) start(fl *Flush) *Flush {
+func (f *File) startFlush(fl *Flush) *Flush {
 	fl.end = max(fl.extend, fl.bytes.end())
 	fl.size = f.committedSize
 	for _, earlier := range f.flushes {
 		fl.size = max(fl.size, earlier.end)
 	}
 
-	runs := fl.bytes.all()
-	fl.parts = newParts(cut(runs))
+	runs := fl.bytes.allRuns()
+	fl.parts = newParts(cutIntoPieces(runs))
 
 	// A flush that copies old bytes from a block must wait for the last earlier flush that may change that block.
 	for i := len(f.flushes) - 1; i >= 0 && fl.after == nil; i-- {
@@ -279,20 +280,20 @@ func (f *File) Flushing() bool {
 // Ended reports whether the flush has ended, and how.
 func (fl *Flush) Ended() (bool, error) { return fl.ended, fl.err }
 
-// before returns the flush that is committed before fl, or nil.
-func (f *File) before(fl *Flush) *Flush {
+// previousFlush returns the flush that is committed before fl, or nil.
+func (f *File) previousFlush(fl *Flush) *Flush {
 	if i := slices.Index(f.flushes, fl); i > 0 {
 		return f.flushes[i-1]
 	}
 	return nil
 }
 
-// Due reports whether a background flush should start now. It should if the file has not been changed for the time
+// FlushDue reports whether a background flush should start now. It should if the file has not been changed for the time
 // "idle", or if a change has waited for busyMax. The result "failing" says that this flush will be the retry of a
-// failed one. In that case Due also postpones the next retry, for longer after each failure.
-func (f *File) Due(now time.Time, idle time.Duration) (due, failing bool) {
+// failed one. In that case FlushDue also postpones the next retry, for longer after each failure.
+func (f *File) FlushDue(now time.Time, idle time.Duration) (due, failing bool) {
 	rested := len(f.flushes) == 0 && now.Sub(f.last) >= idle
-	busy := f.storing() < flushesMax && !f.first.IsZero() && now.Sub(f.first) >= busyMax
+	busy := f.storingFlushes() < flushesMax && !f.first.IsZero() && now.Sub(f.first) >= busyMax
 	due = f.Pending() && !f.delayed && (rested || busy)
 	failing = due && f.failures > 0
 	if failing {
@@ -302,10 +303,10 @@ func (f *File) Due(now time.Time, idle time.Duration) (due, failing bool) {
 	return due, failing
 }
 
-// end finishes a flush with the result err, and returns its last action. The parameter "gone" says that the file no
-// longer exists.
-func (f *File) end(fl *Flush, err error, gone bool) EndFlush {
-	end := EndFlush{Discard: fl.unused(err)}
+// endFlush finishes a flush with the result err, and returns its last action. The parameter "gone" says that the file
+// no longer exists.
+func (f *File) endFlush(fl *Flush, err error, gone bool) EndFlush {
+	end := EndFlush{Discard: fl.unusedExtents(err)}
 	if gone {
 		err = nil // no retry can succeed; the caller has copied the bytes that are still wanted
 	}
@@ -316,23 +317,23 @@ func (f *File) end(fl *Flush, err error, gone bool) EndFlush {
 	end.Err = err
 	switch {
 	case err == nil:
-		f.forget(fl)
+		f.removeFlush(fl)
 		f.failures = 0
 		if fl.endDelegation {
 			f.delegated = false
 			f.endQueued = false
 		}
 		if !fl.shared {
-			reuse(fl.bytes.all())
+			recycleWindows(fl.bytes.allRuns())
 		}
 		fl.bytes = writeBuffer{}
-		f.revoke(fl.record)
+		f.revokeRecords(fl.record)
 	case fl.lost != nil:
 		end.Dropped = true
-		f.forget(fl)
-		f.revoke(fl.record)
+		f.removeFlush(fl)
+		f.revokeRecords(fl.record)
 	default:
-		f.report(err)
+		f.setError(err)
 		f.failures++
 		f.MarkLate()
 	}
@@ -341,7 +342,7 @@ func (f *File) end(fl *Flush, err error, gone bool) EndFlush {
 	return end
 }
 
-func (f *File) forget(fl *Flush) {
+func (f *File) removeFlush(fl *Flush) {
 	f.flushes = slices.DeleteFunc(f.flushes, func(x *Flush) bool { return x == fl })
 }
 
@@ -363,37 +364,38 @@ func (f *File) requeueFailed() {
 		if fl.lost == nil { // otherwise the bytes are dropped; the open handles already have the error
 			covers := fl.covers
 			fl.covers = 0 // only the last part completes a record
-			f.add(fl.changeSet, fl.from)
+			f.mergeChanges(fl.changeSet, fl.from)
 			if len(fl.moved) > 0 {
-				f.add(changeSet{tail: fl.moved, mtime: fl.mtime, promised: fl.promised, changeAge: fl.changeAge}, 0)
+				f.mergeChanges(changeSet{tail: fl.moved, mtime: fl.mtime, promised: fl.promised,
+					changeAge: fl.changeAge}, 0)
 			}
 			f.buffered.covers = max(f.buffered.covers, covers)
 		}
 	}
 
 	for _, c := range append(waiting, newer) {
-		f.add(c, 0)
+		f.mergeChanges(c, 0)
 	}
-	f.setAside()
+	f.setAsideDiverted()
 }
 
-// add merges c into f.buffered, as the newer change. It leaves out the bytes before the offset "from", which are
-// already committed. If the two changes must be committed separately, for example to keep an append in order, the old
-// f.buffered moves to f.retries first.
-func (f *File) add(c changeSet, from int64) {
-	c.appends = clipped(c.appends, from, infinity)
-	if !f.delegated && !c.unmergeable() && c.endsAppended() {
+// mergeChanges merges c into f.buffered, as the newer change. It leaves out the bytes before the offset "from", which
+// are already committed. If the two changes must be committed separately, for example to keep an append in order, the
+// old f.buffered moves to f.retries first.
+func (f *File) mergeChanges(c changeSet, from int64) {
+	c.appends = clipRanges(c.appends, from, infinity)
+	if !f.delegated && !c.isUnmergeable() && c.endsWithAppend() {
 		if from > 0 {
-			c.bytes = c.bytes.after(from)
+			c.bytes = c.bytes.copyAfter(from)
 			from = 0
 		}
-		if first := c.divide(); !first.empty() {
-			f.add(first, 0)
+		if first := c.splitOffAppends(); !first.empty() {
+			f.mergeChanges(first, 0)
 		}
 	}
 
 	o := &f.buffered
-	apart := !o.empty() && (o.copy != c.copy || o.unmergeable() || c.unmergeable())
+	apart := !o.empty() && (o.copy != c.copy || o.isUnmergeable() || c.isUnmergeable())
 	if apart || (len(c.tail) > 0 && (!o.bytes.empty() || o.extend > 0)) {
 		f.retries = append(f.retries, *o)
 		*o = changeSet{}
@@ -402,13 +404,13 @@ func (f *File) add(c changeSet, from int64) {
 	if !o.hasData() {
 		o.changeAge = c.changeAge
 	} else if c.hasData() {
-		o.changeAge = o.with(c.changeAge)
+		o.changeAge = o.mergedWith(c.changeAge)
 	}
 
-	for _, r := range c.bytes.from(from) {
+	for _, r := range c.bytes.runsAfter(from) {
 		o.bytes.write(r.off, r.data)
 	}
-	o.appends = merge(append(o.appends, c.appends...))
+	o.appends = mergeRanges(append(o.appends, c.appends...))
 	o.tail = append(o.tail, c.tail...)
 	if o.unknown == nil { // keep the oldest unanswered commit
 		o.unknown = c.unknown
@@ -416,13 +418,13 @@ func (f *File) add(c changeSet, from int64) {
 	o.extend = max(o.extend, c.extend)
 	o.covers = max(o.covers, c.covers)
 	o.promised = o.promised || c.promised
-	o.addAttrs(&c)
+	o.mergeAttrs(&c)
 }
 
-// addAttrs merges the attributes and the mtime of a newer change into c.
-func (c *changeSet) addAttrs(newer *changeSet) {
+// mergeAttrs merges the attributes and the mtime of a newer change into c.
+func (c *changeSet) mergeAttrs(newer *changeSet) {
 	if newer.mtime != 0 || newer.cost() > 0 {
-		c.leading = then(c.attrs, newer.leading)
+		c.leading = combineAttrs(c.attrs, newer.leading)
 		c.follows = cmp.Or(newer.follows, c.follows)
 		c.leading.Mask &^= meta.SetMtime
 	}
@@ -434,7 +436,7 @@ func (c *changeSet) addAttrs(newer *changeSet) {
 		c.mtime = max(c.mtime, newer.mtime)
 		c.attrs.Mask &^= meta.SetMtime
 	}
-	c.attrs = then(c.attrs, newer.attrs)
+	c.attrs = combineAttrs(c.attrs, newer.attrs)
 }
 
 // handleOutcome handles the answer to the action QueryOutcome, which tells whether an earlier, unanswered commit was
@@ -452,7 +454,7 @@ func (f *File) handleOutcome(fl *Flush, t OutcomeResult) error {
 	case u.tail:
 		fl.tail = fl.tail[u.op.End-u.op.AppendAt:]
 		f.addOverlay(u.op, t.Index, nil)
-		f.grown(u.op)
+		f.growCommittedSize(u.op)
 	default:
 		f.recordApplied(fl, u, t.Index)
 	}
@@ -462,8 +464,8 @@ func (f *File) handleOutcome(fl *Flush, t OutcomeResult) error {
 // recordApplied records that the unanswered commit u was applied at index. It may have committed the whole flush, or
 // only the bytes before u.from.
 func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
-	f.addOverlay(u.op, index, fl.written(u.from))
-	f.grown(u.op)
+	f.addOverlay(u.op, index, fl.writtenRanges(u.from))
+	f.growCommittedSize(u.op)
 	fl.size = max(fl.size, u.op.End)
 	f.maxLogSize = max(f.maxLogSize, f.committedSize)
 
@@ -472,8 +474,8 @@ func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
 		fl.endDelegation = fl.endDelegation || u.op.EndDelegation
 		return
 	}
-	fl.bytes = fl.bytes.after(u.from)
-	fl.parts = newParts(cut(fl.bytes.all()))
+	fl.bytes = fl.bytes.copyAfter(u.from)
+	fl.parts = newParts(cutIntoPieces(fl.bytes.allRuns()))
 }
 
 // Lost reports whether the bytes of the flush must be dropped.

@@ -30,8 +30,8 @@ func (f *File) Streaming() bool {
 	return n > 0 && f.flushes[n-1].window && !f.flushes[n-1].ended && f.buffered.cost() < WindowBytes
 }
 
-// storing returns the number of flushes in progress, without one that only waits for the next.
-func (f *File) storing() int {
+// storingFlushes returns the number of flushes in progress, without one that only waits for the next.
+func (f *File) storingFlushes() int {
 	if len(f.flushes) > 0 && f.flushes[0].gathers && f.flushes[0].try.ready {
 		return len(f.flushes) - 1
 	}
@@ -41,7 +41,7 @@ func (f *File) storing() int {
 // gather returns the next action of the oldest flush, which is ready for its commit. It returns nil if the flush must
 // propose that commit now.
 func (f *File) gather(at EventContext, fl *Flush) FlushAction {
-	if !fl.gathers || !fl.joinable() {
+	if !fl.gathers || !fl.isJoinable() {
 		return nil
 	}
 	if fl.gatherUntil.IsZero() {
@@ -50,11 +50,11 @@ func (f *File) gather(at EventContext, fl *Flush) FlushAction {
 
 	if len(f.flushes) > 1 {
 		next := f.flushes[1]
-		if !next.joinable() || !next.continues(fl) {
+		if !next.isJoinable() || !next.continues(fl) {
 			return nil
 		}
 		if next.try.ready {
-			f.join(fl, next)
+			f.joinFlushes(fl, next)
 			return EndFlush{}
 		}
 	}
@@ -65,8 +65,8 @@ func (f *File) gather(at EventContext, fl *Flush) FlushAction {
 	return nil
 }
 
-// joinable reports whether the flush is a plain write in its first try.
-func (fl *Flush) joinable() bool {
+// isJoinable reports whether the flush is a plain write in its first try.
+func (fl *Flush) isJoinable() bool {
 	return !fl.ended && fl.try.n == 0 && fl.lost == nil && fl.unknown == nil && fl.copy == nil &&
 		len(fl.tail)+len(fl.appends)+len(fl.moved) == 0
 }
@@ -80,9 +80,9 @@ func (fl *Flush) continues(earlier *Flush) bool {
 	return !fl.try.built || (a.session == b.session && a.inode.TruncGen == b.inode.TruncGen)
 }
 
-// join moves the changes and extents of fl to the next flush, and ends fl. The bytes of a gathering flush end with a
-// window, so the two flushes share none.
-func (f *File) join(fl, next *Flush) {
+// joinFlushes moves the changes and extents of fl to the next flush, and ends fl. The bytes of a gathering flush end
+// with a window, so the two flushes share none.
+func (f *File) joinFlushes(fl, next *Flush) {
 	c := fl.changeSet
 	maps.Copy(c.bytes.windows, next.bytes.windows)
 	c.bytes.cost += next.bytes.cost
@@ -90,14 +90,14 @@ func (f *File) join(fl, next *Flush) {
 	c.covers = next.covers
 	c.promised = c.promised || next.promised
 	if next.hasData() {
-		c.changeAge = c.with(next.changeAge)
+		c.changeAge = c.mergedWith(next.changeAge)
 	}
 
 	next.try.base.under = append(fl.try.base.under, next.try.base.under...)
 	next.try.contended = next.try.contended && fl.try.contended
 	next.try.base.inode.DataGen = min(next.try.base.inode.DataGen, fl.try.base.inode.DataGen)
 
-	c.addAttrs(&next.changeSet)
+	c.mergeAttrs(&next.changeSet)
 	next.changeSet = c
 	next.size = fl.size
 	next.end = max(fl.end, next.end)
@@ -111,6 +111,6 @@ func (f *File) join(fl, next *Flush) {
 			later.after = next
 		}
 	}
-	f.forget(fl)
+	f.removeFlush(fl)
 	*fl = Flush{ended: true}
 }

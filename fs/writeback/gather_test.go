@@ -14,7 +14,7 @@ var windowOfX = strings.Repeat("x", WindowBytes)
 // window writes window w, and starts its flush.
 func (l *lab) window(w int64) *Flush {
 	l.write(w*WindowBytes, windowOfX)
-	return l.f.TakeFull(8 * WindowBytes)
+	return l.f.TakeFullWindow(8 * WindowBytes)
 }
 
 // reach continues a flush until it waits or ends, and expects that action to have the type of want.
@@ -61,7 +61,7 @@ func TestCloseTakesGatheredWindowsAlong(t *testing.T) {
 	l.f.SetAttrs(l.now(), meta.SetAttr{Mask: meta.SetMode, Mode: 0o600})
 	fl := l.gathered(2)
 	l.f.SetAttrs(l.now(), meta.SetAttr{Mask: meta.SetMtime, Mtime: 5})
-	last := l.f.Take(FlushOptions{EndDelegation: true})
+	last := l.f.TakeFlush(FlushOptions{EndDelegation: true})
 	l.reach(last, AwaitFlush{})
 	l.reach(fl, EndFlush{})
 	l.reach(last, EndFlush{})
@@ -100,7 +100,7 @@ func TestPartialBlockWaitsForTheJoinedFlush(t *testing.T) {
 	l := newLab(t)
 	first, second := l.window(0), l.window(1)
 	l.write(5, "header")
-	header := l.f.Take(FlushOptions{})
+	header := l.f.TakeFlush(FlushOptions{})
 	l.reach(second, AwaitFlush{})
 	l.reach(first, EndFlush{})
 	if a := l.f.Step(l.now(), header, nil); a != (AwaitFlush{}) {

@@ -42,21 +42,21 @@ type JournalRecord struct {
 	Number uint64
 }
 
-// Journal returns the records to be written, in order. If the caller fails to write a KindChanges record, it must call
-// Unrecorded. If it fails to write another kind of record, it must call Unjournaled.
-func (f *File) Journal() []JournalRecord {
+// TakeJournal returns the records to be written, in order. If the caller fails to write a KindChanges record, it must
+// call RecordFailed. If it fails to write another kind of record, it must call JournalFailed.
+func (f *File) TakeJournal() []JournalRecord {
 	rs := f.journal
 	f.journal = nil
 	return rs
 }
 
-// Delay prepares a KindChanges record with all pending changes of a closed file, so that the flush can be delayed. It
-// returns false if the close must flush the file instead.
-func (f *File) Delay(at EventContext) (ok bool) {
+// DelayFlush prepares a KindChanges record with all pending changes of a closed file, so that the flush can be delayed.
+// It returns false if the close must flush the file instead.
+func (f *File) DelayFlush(at EventContext) (ok bool) {
 	if f.failures > 0 || len(f.flushes) > 0 {
 		return false
 	}
-	return !f.Pending() || f.record(at)
+	return !f.Pending() || f.prepareRecord(at)
 }
 
 // MayDelay reports whether the file is new, and still so small that its close could leave all bytes to a delayed flush.
@@ -64,9 +64,9 @@ func (f *File) MayDelay() bool {
 	return f.delegated && f.maxLogSize == 0 && len(f.flushes)+len(f.records) == 0 && f.buffered.cost() <= recordBytes
 }
 
-// Queue records that the file waits for its delayed flush. It returns false if it waits already, or has no pending
-// changes.
-func (f *File) Queue() bool {
+// QueueDelayed records that the file waits for its delayed flush. It returns false if it waits already, or has no
+// pending changes.
+func (f *File) QueueDelayed() bool {
 	add := f.Pending() && !f.delayed
 	f.delayed = f.delayed || add
 	f.closed = true
@@ -75,11 +75,11 @@ func (f *File) Queue() bool {
 	return add
 }
 
-// Dequeue records that the delayed flush begins.
-func (f *File) Dequeue() { f.delayed = false }
+// DequeueDelayed records that the delayed flush begins.
+func (f *File) DequeueDelayed() { f.delayed = false }
 
-// record prepares a journal record of all pending changes. It returns false if they do not fit into one record.
-func (f *File) record(at EventContext) bool {
+// prepareRecord prepares a journal record of all pending changes. It returns false if they do not fit into one record.
+func (f *File) prepareRecord(at EventContext) bool {
 	if f.recorded && len(f.records) > 0 {
 		return true // the newest record already has all changes
 	}
@@ -87,7 +87,7 @@ func (f *File) record(at EventContext) bool {
 		return false
 	}
 
-	runs := f.buffered.bytes.all()
+	runs := f.buffered.bytes.allRuns()
 	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), at.Record)
 	head = wire.AppendUint(head, at.Session)
 	head = wire.AppendInt(wire.AppendInt(head, f.buffered.extend), int64(f.buffered.mtime))
@@ -110,7 +110,7 @@ func (f *File) record(at EventContext) bool {
 // Recordable reports whether the pending changes fit into one record.
 func (f *File) Recordable() bool {
 	return len(f.retries) == 0 && len(f.buffered.tail) == 0 && f.buffered.bytes.cost <= recordBytes &&
-		len(f.buffered.bytes.all()) <= recordRuns
+		len(f.buffered.bytes.allRuns()) <= recordRuns
 }
 
 // renewRecord replaces the file's journal record after some pending changes were committed or truncated. If the
@@ -122,15 +122,15 @@ func (f *File) renewRecord(at EventContext) {
 	}
 	if f.Pending() {
 		f.recorded = false
-		if !f.record(at) {
+		if !f.prepareRecord(at) {
 			return
 		}
 	}
-	f.revoke(last)
+	f.revokeRecords(last)
 }
 
-// revoke prepares a KindRevoke record, which cancels the file's journal records up to the given number.
-func (f *File) revoke(number uint64) {
+// revokeRecords prepares a KindRevoke record, which cancels the file's journal records up to the given number.
+func (f *File) revokeRecords(number uint64) {
 	k := 0
 	for k < len(f.records) && f.records[k] <= number {
 		k++
@@ -175,15 +175,15 @@ func (f *File) AtRisk() bool { return f.Unflushed() && !(f.recorded && f.Recorde
 // such a close do not count. Unclosed changes need not be at risk: a truncation writes them to the journal.
 func (f *File) Unclosed() bool { return f.Unflushed() && (f.rewritten || !f.Recorded()) }
 
-// Unrecorded says that a KindChanges record was not written.
-func (f *File) Unrecorded(number uint64) {
+// RecordFailed says that a KindChanges record was not written.
+func (f *File) RecordFailed(number uint64) {
 	f.records = slices.DeleteFunc(f.records, func(n uint64) bool { return n == number })
 	f.recorded = false
 }
 
-// Unjournaled records that the journal is no longer used after a failed write. The file's records in it no longer
+// JournalFailed records that the journal is no longer used after a failed write. The file's records in it no longer
 // count.
-func (f *File) Unjournaled() { f.records = nil }
+func (f *File) JournalFailed() { f.records = nil }
 
 // RecordedChanges has the contents of a KindChanges record, for the daemon that follows a crash.
 type RecordedChanges struct {
@@ -193,8 +193,8 @@ type RecordedChanges struct {
 	change changeSet
 }
 
-// ReadReplay reads a KindChanges record.
-func ReadReplay(body []byte) (r RecordedChanges, err error) {
+// ReadChanges reads a KindChanges record.
+func ReadChanges(body []byte) (r RecordedChanges, err error) {
 	d := wire.NewReader(body)
 	r.Ino = meta.Ino(d.Uint())
 	r.number = d.Uint()
@@ -232,16 +232,16 @@ func (r RecordedChanges) WithoutAttrs() RecordedChanges {
 	return r
 }
 
-// Over returns r for the file st. If a commit has set newer attributes before the crash, r loses its own.
-func (r RecordedChanges) Over(st meta.Inode) RecordedChanges {
+// ForInode returns r for the file st. If a commit has set newer attributes before the crash, r loses its own.
+func (r RecordedChanges) ForInode(st meta.Inode) RecordedChanges {
 	if number, _ := st.Record(); number == r.number {
 		return r.WithoutAttrs()
 	}
 	return r
 }
 
-// Completed reports whether the file st has the commit that completes the KindChanges record with this number.
-func Completed(st meta.Inode, number uint64) bool {
+// IsRecordCompleted reports whether the file st has the commit that completes the KindChanges record with this number.
+func IsRecordCompleted(st meta.Inode, number uint64) bool {
 	last, partial := st.Record()
 	return last == number && !partial
 }
@@ -250,7 +250,7 @@ func Completed(st meta.Inode, number uint64) bool {
 // may be in progress, because its commit would revoke the new record.
 func (f *File) Replay(at EventContext, r RecordedChanges) bool {
 	f.Adopt(at, r)
-	return f.record(at)
+	return f.prepareRecord(at)
 }
 
 // Adopt is Replay without a new record.
@@ -262,7 +262,7 @@ func (f *File) Adopt(at EventContext, r RecordedChanges) {
 	r.change.promised = true
 	r.change.changeAge = changeAge{index: at.Applied, truncGen: f.truncGen}
 	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
-	f.add(r.change, 0)
+	f.mergeChanges(r.change, 0)
 	f.buffered.mtime = r.change.mtime
 	f.recorded = false
 }

@@ -30,7 +30,7 @@ func unhex(t *testing.T, s string) []byte {
 
 // A daemon replays the journal that the first release has left.
 func TestRecordsOfTheFirstRelease(t *testing.T) {
-	r, err := ReadReplay(unhex(t, firstKept))
+	r, err := ReadChanges(unhex(t, firstKept))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestRecordsOfTheFirstRelease(t *testing.T) {
 // An older daemon can replay what this one writes: the records are the same.
 func TestRecordsHaveNotChanged(t *testing.T) {
 	old := unhex(t, firstKept)
-	r, err := ReadReplay(old)
+	r, err := ReadChanges(old)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestRecordsHaveNotChanged(t *testing.T) {
 	if !f.Replay(EventContext{Now: time.Unix(2000, 0), Session: r.Writer, Record: number}, r) {
 		t.Fatal("no record")
 	}
-	if rs := f.Journal(); len(rs) != 1 || !bytes.Equal(bytes.Join(rs[0].Parts, nil), old) {
+	if rs := f.TakeJournal(); len(rs) != 1 || !bytes.Equal(bytes.Join(rs[0].Parts, nil), old) {
 		t.Errorf("%+v", rs)
 	}
 }

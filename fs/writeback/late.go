@@ -28,8 +28,8 @@ type changeAge struct {
 	copy      *ConflictCopy // if set, the change goes there instead of into the file
 }
 
-// with returns the age of two merged changes.
-func (a changeAge) with(b changeAge) changeAge {
+// mergedWith returns the age of two merged changes.
+func (a changeAge) mergedWith(b changeAge) changeAge {
 	return changeAge{min(a.index, b.index), min(a.truncGen, b.truncGen), a.late || b.late, a.overtaken || b.overtaken,
 		a.copy}
 }
@@ -61,9 +61,9 @@ func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 	}
 }
 
-// date is called before bytes or a size go into the buffer.
-func (f *File) date(at EventContext) {
-	if f.failures > 0 && f.Cost() == 0 && len(f.flushes) == 0 && !f.unanswered() {
+// stampAge is called before bytes or a size go into the buffer.
+func (f *File) stampAge(at EventContext) {
+	if f.failures > 0 && f.Cost() == 0 && len(f.flushes) == 0 && !f.hasUnknownCommit() {
 		f.failures = 0 // the bytes that failed were truncated or dropped
 	}
 	if !f.buffered.hasData() {
@@ -86,8 +86,8 @@ func (f *File) MarkOvertaken() {
 	}
 }
 
-// OtherWrote reports a write of another mount, when this peer applies it.
-func (f *File) OtherWrote(index uint64, w meta.WrittenRanges) {
+// NoteOtherWrite reports a write of another mount, when this peer applies it.
+func (f *File) NoteOtherWrite(index uint64, w meta.WrittenRanges) {
 	f.otherWrote = index
 	f.truncGen = max(f.truncGen, w.TruncGen)
 	for c := range f.uncommitted() {
@@ -102,11 +102,11 @@ func (c *changeSet) overlaps(ranges ...Range) (yes bool) {
 	}
 	for _, r := range ranges {
 		if r.End-r.Off <= WindowBytes {
-			c.bytes.overlap(r.Off, r.End, check)
+			c.bytes.forEachIn(r.Off, r.End, check)
 			continue
 		}
 		for w := range c.bytes.windows {
-			c.bytes.overlap(max(r.Off, w*WindowBytes), min(r.End, (w+1)*WindowBytes), check)
+			c.bytes.forEachIn(max(r.Off, w*WindowBytes), min(r.End, (w+1)*WindowBytes), check)
 		}
 	}
 	return yes
@@ -115,10 +115,10 @@ func (c *changeSet) overlaps(ranges ...Range) (yes bool) {
 // WriterInfo says what the caller knows about the writes that have led to a state of the file.
 type WriterInfo struct {
 	Foreign   bool   // another mount has written last
-	HeardFrom uint64 // File.OtherWrote has got all writes after this log index
+	HeardFrom uint64 // File.NoteOtherWrite has got all writes after this log index
 }
 
-// Observe reports a state of the file. Writes of other mounts that OtherWrote has missed may have been anywhere.
+// Observe reports a state of the file. Writes of other mounts that NoteOtherWrite has missed may have been anywhere.
 func (f *File) Observe(st meta.Inode, w WriterInfo) {
 	f.truncGen = max(f.truncGen, st.TruncGen)
 	for c := range f.uncommitted() {
@@ -128,8 +128,8 @@ func (f *File) Observe(st meta.Inode, w WriterInfo) {
 	}
 }
 
-// conflicts reports whether the uncommitted changes must go into a conflict copy.
-func (f *File) conflicts() bool {
+// hasConflict reports whether the uncommitted changes must go into a conflict copy.
+func (f *File) hasConflict() bool {
 	for c, hasData := range f.uncommitted() {
 		if hasData && c.overtaken && c.isLate() {
 			return true
@@ -140,12 +140,12 @@ func (f *File) conflicts() bool {
 
 // Diverting reports whether the file still has changes that belong in a conflict copy.
 func (f *File) Diverting() bool {
-	return f.conflicts() || (len(f.retries) > 0 && f.retries[0].copy != nil) ||
+	return f.hasConflict() || (len(f.retries) > 0 && f.retries[0].copy != nil) ||
 		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.copy != nil })
 }
 
 // MayCommit reports whether the bytes of fl may still go into the file.
-func (f *File) MayCommit(fl *Flush) bool { return fl.lost == nil && fl.copy == nil && !f.conflicts() }
+func (f *File) MayCommit(fl *Flush) bool { return fl.lost == nil && fl.copy == nil && !f.hasConflict() }
 
 // FollowRefused is called when the log has refused queued commits, which fill a conflict copy up to the offset end. If
 // the uncommitted changes are late, they belong to the same version, and go there too.
@@ -153,15 +153,15 @@ func (f *File) FollowRefused(to *ConflictCopy, end int64) (follows bool) {
 	for c := range f.uncommitted() {
 		if c.isLate() {
 			to.size = end
-			f.condemn(to)
+			f.assignToCopy(to)
 			return true
 		}
 	}
 	return false
 }
 
-// condemn assigns all uncommitted changes to a conflict copy. Later changes are for the file again.
-func (f *File) condemn(to *ConflictCopy) {
+// assignToCopy assigns all uncommitted changes to a conflict copy. Later changes are for the file again.
+func (f *File) assignToCopy(to *ConflictCopy) {
 	to.size = max(to.size, f.uncommittedEnd())
 	for c := range f.uncommitted() {
 		c.copy = to
@@ -169,12 +169,12 @@ func (f *File) condemn(to *ConflictCopy) {
 
 	f.delegated = false
 	f.endQueued = false
-	f.setAside()
-	f.report(fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since", f.Ino))
+	f.setAsideDiverted()
+	f.setError(fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since", f.Ino))
 }
 
-// setAside keeps later writes apart from buffered changes that go into a conflict copy.
-func (f *File) setAside() {
+// setAsideDiverted keeps later writes apart from buffered changes that go into a conflict copy.
+func (f *File) setAsideDiverted() {
 	if f.buffered.copy != nil {
 		f.retries = append(f.retries, f.buffered)
 		f.buffered = changeSet{}
@@ -182,24 +182,24 @@ func (f *File) setAside() {
 	}
 }
 
-// divert returns the action that puts the changes of the oldest flush into their conflict copy.
-func (f *File) divert(fl *Flush) DivertChanges {
+// divertAction returns the action that puts the changes of the oldest flush into their conflict copy.
+func (f *File) divertAction(fl *Flush) DivertChanges {
 	more := slices.ContainsFunc(f.flushes[1:], func(later *Flush) bool { return later.copy == fl.copy }) ||
 		slices.ContainsFunc(f.retries, func(c changeSet) bool { return c.copy == fl.copy })
 	return DivertChanges{f.Changes(fl, fl.copy.size), fl.copy, more}
 }
 
-// diverted handles the answer to DivertChanges.
-func (fl *Flush) diverted() {
+// handleDiverted handles the answer to DivertChanges.
+func (fl *Flush) handleDiverted() {
 	fl.copy.size += int64(len(fl.tail) + len(fl.moved))
 	unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
 	fl.done = true
 	fl.endDelegation = false
 }
 
-// Under returns the value of FileStateResult.Under for the file st in the view v. The caller need not hold its lock on
-// the File.
-func (s ReadFileState) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
+// ReplacedBlocks returns the value of FileStateResult.Under for the file st in the view v. The caller need not hold its
+// lock on the File.
+func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (under extent.Map, err error) {
 	if !s.flush.try.contended {
 		return nil, nil
 	}
@@ -222,16 +222,16 @@ func (s ReadFileState) Under(v meta.View, st meta.Inode) (under extent.Map, err 
 	return under, err
 }
 
-// yield makes the log refuse op after a write that the flush has not seen. Every commit may become late on its way.
+// setYield makes the log refuse op after a write that the flush has not seen. Every commit may become late on its way.
 // But a faster writer of the same blocks could starve one that is not late yet. So in the end such a commit passes over
 // the writes that race with it. An older log can only count them in entries, which double with each try.
-func (f *File) yield(fl *Flush, op *meta.Commit) {
+func (f *File) setYield(fl *Flush, op *meta.Commit) {
 	t := &fl.try
 	if len(op.Extents) == 0 {
 		return
 	}
 	if t.base.level < level.Programs {
-		f.yieldAtOldLevel(fl, op)
+		f.setYieldAtOldLevel(fl, op)
 		return
 	}
 
@@ -252,8 +252,8 @@ func (f *File) yield(fl *Flush, op *meta.Commit) {
 	}
 }
 
-// yieldAtOldLevel is yield for a log that can only compare the size and single blocks.
-func (f *File) yieldAtOldLevel(fl *Flush, op *meta.Commit) {
+// setYieldAtOldLevel is yield for a log that can only compare the size and single blocks.
+func (f *File) setYieldAtOldLevel(fl *Flush, op *meta.Commit) {
 	switch st := fl.try.base.inode; {
 	case !fl.isLate() || !fl.try.first || op.Appends() || fl.from > 0 || fl.end <= st.Size:
 	case st.DelegatedTo == 0:
@@ -264,12 +264,13 @@ func (f *File) yieldAtOldLevel(fl *Flush, op *meta.Commit) {
 	}
 }
 
-// describe lists the written bytes in op, if its extents do not show them. op commits those before the offset end.
-func (fl *Flush) describe(op *meta.Commit, end int64) {
+// listWritten lists the written bytes in op, if its extents do not show them. op commits those before the offset end.
+func (fl *Flush) listWritten(op *meta.Commit, end int64) {
 	if fl.try.base.level < level.OnlyCopy || len(op.Edges) == 0 {
 		return
 	}
-	if written := merge(fl.written(end)); len(written) <= meta.WrittenMax && !slices.Equal(written, op.Ranges()) {
+	if written := mergeRanges(fl.writtenRanges(end)); len(written) <= meta.WrittenMax &&
+		!slices.Equal(written, op.Ranges()) {
 		op.Written = written
 	}
 }

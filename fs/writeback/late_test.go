@@ -54,7 +54,7 @@ func TestWritesThatOvertakeLateBytes(t *testing.T) {
 	} {
 		l := newLab(t)
 		l.write(0, "draft")
-		l.f.OtherWrote(2, c.other)
+		l.f.NoteOtherWrite(2, c.other)
 		if l.f.Diverting() {
 			t.Errorf("%s: bytes that are not late go into a conflict copy", c.name)
 		}

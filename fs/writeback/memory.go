@@ -9,8 +9,8 @@ const largeRun = 1 << 20
 // windows keeps spare arrays of WindowBytes for reuse. The garbage collector frees those that stay unused for long.
 var windows = sync.Pool{New: func() any { return new([WindowBytes]byte) }}
 
-// grown returns data with room for n more bytes. The capacity doubles, but not beyond limit.
-func grown(data []byte, n int, limit int64) []byte {
+// growSlice returns data with room for n more bytes. The capacity doubles, but not beyond limit.
+func growSlice(data []byte, n int, limit int64) []byte {
 	if cap(data)-len(data) >= n {
 		return data
 	}
@@ -21,9 +21,9 @@ func grown(data []byte, n int, limit int64) []byte {
 	return append(make([]byte, 0, size), data...)
 }
 
-// reuse puts the window-sized arrays of these runs back into the pool of spare arrays. The caller ensures that no
-// reader still uses them.
-func reuse(runs []byteRun) {
+// recycleWindows puts the window-sized arrays of these runs back into the pool of spare arrays. The caller ensures that
+// no reader still uses them.
+func recycleWindows(runs []byteRun) {
 	for i := range runs {
 		if cap(runs[i].data) == WindowBytes {
 			windows.Put((*[WindowBytes]byte)(runs[i].data[:WindowBytes]))

@@ -23,39 +23,39 @@ type commitOverlay struct {
 	attrs   meta.SetAttr
 }
 
-// follows reports whether the overlay applies to a view in which the file has size bytes. Suppose that another mount
-// has appended, then this mount, and the view has neither append. This mount's overlay alone would leave a gap that
-// reads as zeros, so it does not apply. Hiding this mount's append is allowed, because its writer is still waiting for
-// the release.
-func (o *commitOverlay) follows(size int64) bool { return o.after <= size }
+// appliesToSize reports whether the overlay applies to a view in which the file has size bytes. Suppose that another
+// mount has appended, then this mount, and the view has neither append. This mount's overlay alone would leave a gap
+// that reads as zeros, so it does not apply. Hiding this mount's append is allowed, because its writer is still waiting
+// for the release.
+func (o *commitOverlay) appliesToSize(size int64) bool { return o.after <= size }
 
 // Range is the bytes [Off, End) of a file.
 type Range = meta.ByteRange
 
-// applied records that this peer has applied the op in p, which belongs to the flush fl.
-func (f *File) applied(fl *Flush, p *pendingCommit, a ProposeResult) {
+// recordCommit records that this peer has applied the op in p, which belongs to the flush fl.
+func (f *File) recordCommit(fl *Flush, p *pendingCommit, a ProposeResult) {
 	if !a.Visible {
-		f.addOverlay(p.op, a.Result.Index, fl.written(p.from))
+		f.addOverlay(p.op, a.Result.Index, fl.writtenRanges(p.from))
 	}
 	fl.from = p.from
 	fl.size = max(fl.size, p.op.End)
-	f.grown(p.op)
+	f.growCommittedSize(p.op)
 	if f.delegated {
 		f.maxLogSize = max(f.committedSize, a.Result.Inode.Size) // earlier unanswered ops can no longer apply
 	}
 }
 
-// grown updates the committed size of the file after op was committed.
-func (f *File) grown(op *meta.Commit) {
+// growCommittedSize updates the committed size of the file after op was committed.
+func (f *File) growCommittedSize(op *meta.Commit) {
 	if !op.Append || op.AppendAt == f.committedSize { // otherwise another mount has changed the file
 		f.committedSize = max(f.committedSize, op.End)
 	}
 }
 
-// written returns the byte ranges that the flush's next op commits: those that are not committed yet, and lie before
-// the given offset.
-func (fl *Flush) written(end int64) (list []Range) {
-	for _, r := range fl.bytes.from(fl.from) {
+// writtenRanges returns the byte ranges that the flush's next op commits: those that are not committed yet, and lie
+// before the given offset.
+func (fl *Flush) writtenRanges(end int64) (list []Range) {
+	for _, r := range fl.bytes.runsAfter(fl.from) {
 		if c, ok := r.clip(0, end); ok {
 			list = append(list, Range{Off: c.off, End: c.end()})
 		}
@@ -97,10 +97,10 @@ func (f *File) Released(index uint64) {
 	f.overlays = slices.DeleteFunc(f.overlays, func(o *commitOverlay) bool { return o.index == index })
 }
 
-// ambiguous reports whether it is uncertain if a view contains an op that this mount has proposed. Until the op is
+// isAmbiguous reports whether it is uncertain if a view contains an op that this mount has proposed. Until the op is
 // answered, its log index is unknown. So if the view shows a change of the file that is newer than the state on which
 // the op builds, that change may be the op. lastChange is the log index of the file's last change in the view.
-func (f *File) ambiguous(lastChange uint64) bool {
+func (f *File) isAmbiguous(lastChange uint64) bool {
 	for _, fl := range f.flushes {
 		if p := fl.try.proposal; p != nil && lastChange > p.over {
 			return true
@@ -136,7 +136,7 @@ func (o ReadOverlay) Trim(r Range) Range {
 	for _, u := range o.uncommitted {
 		replaced = append(replaced, Range{Off: u.off, End: u.end()})
 	}
-	for _, c := range merge(replaced) {
+	for _, c := range mergeRanges(replaced) {
 		if c.Off <= r.Off && r.Off < c.End {
 			r.Off = min(c.End, r.End)
 		} else if c.Off < r.End && r.End <= c.End {
@@ -146,8 +146,8 @@ func (o ReadOverlay) Trim(r Range) Range {
 	return r
 }
 
-// Copy copies the uncommitted bytes of o over p, which begins at off.
-func (o ReadOverlay) Copy(off int64, p []byte) {
+// CopyUncommitted copies the uncommitted bytes of o over p, which begins at off.
+func (o ReadOverlay) CopyUncommitted(off int64, p []byte) {
 	for _, r := range o.uncommitted {
 		if c, ok := r.clip(off, off+int64(len(p))); ok {
 			copy(p[c.off-off:], c.data)
@@ -159,22 +159,22 @@ func (o ReadOverlay) Copy(off int64, p []byte) {
 // view. ok is false if an op of this mount is still unanswered, and it is uncertain whether the view contains that op.
 // The caller must then wait until a flush has made progress, and call Overlay again.
 func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l ReadOverlay, ok bool) {
-	if f.ambiguous(st.DataGen) {
+	if f.isAmbiguous(st.DataGen) {
 		return ReadOverlay{}, false
 	}
 
 	l.End = f.uncommittedEnd()
 	has := st.Size
 	for _, o := range f.overlays {
-		if o.index > at && o.follows(has) {
-			l.Committed = append(l.Committed, o.pieces(off, off+size)...)
+		if o.index > at && o.appliesToSize(has) {
+			l.Committed = append(l.Committed, o.piecesIn(off, off+size)...)
 			l.End = max(l.End, o.end)
 			has = max(has, o.end)
 		}
 	}
 
 	for _, fl := range f.flushes {
-		fl.bytes.overlap(max(off, fl.from), off+size, func(r byteRun) {
+		fl.bytes.forEachIn(max(off, fl.from), off+size, func(r byteRun) {
 			l.uncommitted = append(l.uncommitted, r) // a flush's bytes never change, so the reader needs no copy
 			fl.shared = true
 		})
@@ -185,7 +185,7 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l ReadOverlay
 	}
 
 	for _, c := range f.pendingChanges() {
-		c.bytes.overlap(off, off+size, func(r byteRun) {
+		c.bytes.forEachIn(off, off+size, func(r byteRun) {
 			l.uncommitted = append(l.uncommitted, byteRun{r.off, slices.Clone(r.data)})
 		})
 	}
@@ -197,7 +197,7 @@ func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l ReadOverlay
 // uncommitted changes. st is the file in the reader's view; appended bytes that st already contains are left out.
 func (f *File) placeTails(st meta.Inode, size int64, fn func(tail byteRun)) int64 {
 	add := func(c *changeSet) {
-		if tail := c.tail[min(c.unknown.appendedIn(st), int64(len(c.tail))):]; len(tail) > 0 {
+		if tail := c.tail[min(c.unknown.appendedBytes(st), int64(len(c.tail))):]; len(tail) > 0 {
 			fn(byteRun{size, tail})
 			size += int64(len(tail))
 		}
@@ -224,7 +224,7 @@ func (f *File) pendingChanges() []*changeSet {
 	return append(out, &f.buffered)
 }
 
-func (o *commitOverlay) pieces(off, end int64) (ps []ExtentPiece) {
+func (o *commitOverlay) piecesIn(off, end int64) (ps []ExtentPiece) {
 	for _, w := range o.written {
 		if w.End <= off || w.Off >= end {
 			continue
@@ -241,7 +241,7 @@ func (o *commitOverlay) pieces(off, end int64) (ps []ExtentPiece) {
 // Read fills p from the offset off, if one run of the buffered bytes covers all of p. It reports whether it did.
 func (f *File) Read(off int64, p []byte) bool {
 	n := 0
-	f.buffered.bytes.overlap(off, off+int64(len(p)), func(r byteRun) {
+	f.buffered.bytes.forEachIn(off, off+int64(len(p)), func(r byteRun) {
 		if r.off == off {
 			n = copy(p, r.data)
 		}
@@ -258,14 +258,14 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 			continue
 		}
 		changed = true
-		if o.follows(st.Size) {
+		if o.appliesToSize(st.Size) {
 			st.Size = max(st.Size, o.end)
 		} else {
 			// The view lacks an earlier append of another mount. Add only the length of this mount's append, as Stat
 			// did while these bytes were uncommitted.
 			st.Size += o.end - o.after
 		}
-		setAttrs(st, o.attrs, o.mtime)
+		applyAttrs(st, o.attrs, o.mtime)
 	}
 
 	if !f.Unflushed() {
@@ -274,33 +274,33 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 
 	st.Size = f.placeTails(was, st.Size, func(byteRun) {})
 	for _, fl := range f.flushes {
-		setAttrs(st, fl.attrs, fl.mtime)
+		applyAttrs(st, fl.attrs, fl.mtime)
 	}
 	for _, c := range f.pendingChanges() {
-		setAttrs(st, c.attrs, c.mtime)
+		applyAttrs(st, c.attrs, c.mtime)
 	}
 	return true
 }
 
 // Unambiguous reports whether it is certain which ops of this mount a view contains. lastChange is the index of the
 // file's last change in that view. If it returns false, ask again when a flush has made progress.
-func (f *File) Unambiguous(lastChange uint64) bool { return !f.ambiguous(lastChange) }
+func (f *File) Unambiguous(lastChange uint64) bool { return !f.isAmbiguous(lastChange) }
 
-// setAttrs changes st in the same way as fs/meta will when it applies the commit. It sets the attributes a, and the
+// applyAttrs changes st in the same way as fs/meta will when it applies the commit. It sets the attributes a, and the
 // time of the last write if that is not 0.
-func setAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
+func applyAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
 	if a.Mask != 0 {
-		a.On(st)
+		a.ApplyTo(st)
 	}
 	if written != 0 {
-		st.Mtime = meta.Newer(st.Mtime, written)
-		st.Ctime = meta.Newer(st.Ctime, written)
+		st.Mtime = meta.MonotonicTime(st.Mtime, written)
+		st.Ctime = meta.MonotonicTime(st.Ctime, written)
 	}
 }
 
-// Blocks returns the ranges that this mount has written and that the view with the index "at" lacks, rounded to whole
-// blocks. st is the file in that view. The ranges are sorted and disjoint.
-func (f *File) Blocks(at uint64, st meta.Inode) []Range {
+// WrittenBlocks returns the ranges that this mount has written and that the view with the index "at" lacks, rounded to
+// whole blocks. st is the file in that view. The ranges are sorted and disjoint.
+func (f *File) WrittenBlocks(at uint64, st meta.Inode) []Range {
 	var list []Range
 	size := st.Size
 	add := func(off, end int64) { list = append(list, Range{Off: extent.Floor(off), End: extent.Ceil(end)}) }
@@ -316,21 +316,21 @@ func (f *File) Blocks(at uint64, st meta.Inode) []Range {
 	}
 
 	for _, fl := range f.flushes {
-		for _, r := range fl.bytes.from(fl.from) {
+		for _, r := range fl.bytes.runsAfter(fl.from) {
 			add(r.off, r.end())
 		}
 	}
 	for _, c := range f.pendingChanges() {
-		for _, r := range c.bytes.all() {
+		for _, r := range c.bytes.allRuns() {
 			add(r.off, r.end())
 		}
 	}
 	f.placeTails(st, size, func(tail byteRun) { add(tail.off, tail.end()) })
-	return merge(list)
+	return mergeRanges(list)
 }
 
-// merge sorts the ranges, and joins those that overlap or touch.
-func merge(list []Range) (out []Range) {
+// mergeRanges sorts the ranges, and joins those that overlap or touch.
+func mergeRanges(list []Range) (out []Range) {
 	slices.SortFunc(list, func(a, b Range) int { return cmp.Compare(a.Off, b.Off) })
 	for _, r := range list {
 		if k := len(out) - 1; k >= 0 && r.Off <= out[k].End {

@@ -18,15 +18,17 @@ const gatherBelow = 64 << 10
 // Its other bytes are copied from the file's existing block.
 type flushPart struct {
 	blockRange
-	blocks      []int64             // offsets of the partial blocks
-	edges       []meta.PartialBlock // their existing blocks; the commit fails if the file has others by then
-	old         map[int64][]byte    // the existing bytes of the partial blocks, by offset
-	oldBlocks   []oldBlockState     // for each partial block: the existing block at the last call of flushPart.build
-	now         []extent.Extent     // for each partial block: the existing block now; set only within Flush.look
-	extents     []extent.Extent     // nil until placed
-	samePayload []*flushPart        // parts that were placed in the same payload, including this one
-	session     uint64              // the session in which the part was placed
-	since       uint64              // timestamp (vfs.Syncer.RestartMark) from before the part was placed
+	blocks []int64             // offsets of the partial blocks
+	edges  []meta.PartialBlock // their existing blocks; the commit fails if the file has others by then
+	old    map[int64][]byte    // the existing bytes of the partial blocks, by offset
+	// for each partial block: the existing block at the last call of flushPart.preparePartials
+	oldBlocks []oldBlockState
+	// for each partial block: the existing block now; set only within Flush.handleFileState
+	now         []extent.Extent
+	extents     []extent.Extent // nil until placed
+	samePayload []*flushPart    // parts that were placed in the same payload, including this one
+	session     uint64          // the session in which the part was placed
+	since       uint64          // timestamp (vfs.Syncer.RestartMark) from before the part was placed
 	committed   bool
 }
 
@@ -34,7 +36,7 @@ func newParts(pieces []blockRange) []*flushPart {
 	all := make([]flushPart, len(pieces))
 	out := make([]*flushPart, len(pieces))
 	for i, p := range pieces {
-		all[i] = flushPart{blockRange: p, blocks: p.partial()}
+		all[i] = flushPart{blockRange: p, blocks: p.partialOffsets()}
 		out[i] = &all[i]
 	}
 	return out
@@ -48,8 +50,8 @@ type Payload struct {
 	size  int64
 }
 
-// payloads groups the parts that are not stored at peers yet into payloads.
-func payloads(parts []*flushPart) []Payload {
+// groupPayloads groups the parts that are not stored at peers yet into payloads.
+func groupPayloads(parts []*flushPart) []Payload {
 	var out []Payload
 	open := -1 // index of the payload that collects small parts; -1: none yet
 	for _, x := range parts {
@@ -96,9 +98,9 @@ func (l Payload) Off() int64 {
 	return l.parts[0].off
 }
 
-// placed gives each part its share of es, the extents of the payload. es covers the payload in order, with offsets
-// relative to the payload's start.
-func (l Payload) placed(es []extent.Extent, session, since uint64) {
+// assignExtents gives each part its share of es, the extents of the payload. es covers the payload in order, with
+// offsets relative to the payload's start.
+func (l Payload) assignExtents(es []extent.Extent, session, since uint64) {
 	from := int64(0)
 	for _, x := range l.parts {
 		x.samePayload = l.parts
@@ -134,23 +136,25 @@ type oldBlockState struct {
 // oldBlockAt describes e, the existing block at off, in a file of size bytes. Bytes beyond the end of the file count as
 // zeros.
 func oldBlockAt(e extent.Extent, off, size int64) oldBlockState {
-	return oldBlockState{span: e.Span, shown: min(size, e.Shown(), off+blockstore.Size)}
+	return oldBlockState{span: e.Span, shown: min(size, e.ValidEnd(), off+blockstore.Size)}
 }
 
-// changed reports whether the existing content of a partial block has changed since the last call of flushPart.build.
-func (x *flushPart) changed(size int64) bool {
+// baseChanged reports whether the existing content of a partial block has changed since the last call of
+// flushPart.preparePartials.
+func (x *flushPart) baseChanged(size int64) bool {
 	for i, e := range x.now {
-		if i >= len(x.oldBlocks) || !x.oldBlocks[i].same(oldBlockAt(e, x.blocks[i], size)) {
+		if i >= len(x.oldBlocks) || !x.oldBlocks[i].equal(oldBlockAt(e, x.blocks[i], size)) {
 			return true
 		}
 	}
 	return false
 }
 
-func (u oldBlockState) same(v oldBlockState) bool { return u.span == v.span && u.shown == v.shown }
+func (u oldBlockState) equal(v oldBlockState) bool { return u.span == v.span && u.shown == v.shown }
 
-// build prepares the partial blocks for a file of size bytes. It returns the blocks whose old bytes must still be read.
-func (x *flushPart) build(size int64) (read []PartialBlock) {
+// preparePartials prepares the partial blocks for a file of size bytes. It returns the blocks whose old bytes must
+// still be read.
+func (x *flushPart) preparePartials(size int64) (read []PartialBlock) {
 	was := x.oldBlocks
 	had := x.old
 	x.oldBlocks = make([]oldBlockState, len(x.now))
@@ -166,7 +170,7 @@ func (x *flushPart) build(size int64) (read []PartialBlock) {
 		if e.Span.Count == 0 || x.covers(off, u.shown) {
 			continue
 		}
-		if i < len(was) && was[i].read && was[i].same(u) && had[off] != nil {
+		if i < len(was) && was[i].read && was[i].equal(u) && had[off] != nil {
 			x.old[off] = had[off]
 			continue
 		}
@@ -217,18 +221,18 @@ func unplaceAll(parts []*flushPart) {
 	}
 }
 
-// Locations adds the locations of es to the given list, without duplicates. It leaves out erasure-coded extents and
-// bytes that are stored in the inode, because both are on disk once they are committed.
-func Locations(at []placement.Location, es ...extent.Extent) []placement.Location {
+// AppendLocations adds the locations of es to the given list, without duplicates. It leaves out erasure-coded extents
+// and bytes that are stored in the inode, because both are on disk once they are committed.
+func AppendLocations(at []placement.Location, es ...extent.Extent) []placement.Location {
 	for _, e := range es {
 		if !e.Location.IsStriped() && e.Inline == "" {
-			at = withLocation(at, e.Location)
+			at = appendLocation(at, e.Location)
 		}
 	}
 	return at
 }
 
-func withLocation(all []placement.Location, l placement.Location) []placement.Location {
+func appendLocation(all []placement.Location, l placement.Location) []placement.Location {
 	if slices.ContainsFunc(all, func(o placement.Location) bool { return slices.Equal(o.Peers, l.Peers) }) {
 		return all
 	}
@@ -244,19 +248,19 @@ type commitChunk struct {
 	last    bool // this is the last chunk of its part
 }
 
-// chunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
-func chunks(parts []*flushPart, maxExtents int) []commitChunk {
+// pendingChunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
+func pendingChunks(parts []*flushPart, maxExtents int) []commitChunk {
 	out := make([]commitChunk, 0, len(parts))
 	for _, x := range parts {
 		if !x.committed {
 			out = append(out, commitChunk{part: x, extents: x.extents, edges: x.edges, last: true})
 		}
 	}
-	return split(out, maxExtents)
+	return splitChunks(out, maxExtents)
 }
 
-// split divides the chunks that have more than maxExtents extents.
-func split(cs []commitChunk, maxExtents int) []commitChunk {
+// splitChunks divides the chunks that have more than maxExtents extents.
+func splitChunks(cs []commitChunk, maxExtents int) []commitChunk {
 	if !slices.ContainsFunc(cs, func(c commitChunk) bool { return len(c.extents) > maxExtents }) {
 		return cs
 	}
@@ -264,17 +268,18 @@ func split(cs []commitChunk, maxExtents int) []commitChunk {
 	for _, c := range cs {
 		for len(c.extents) > maxExtents {
 			at := c.extents[maxExtents].Off
-			out = append(out, commitChunk{part: c.part, extents: c.extents[:maxExtents], edges: within(c.edges, 0, at)})
+			out = append(out, commitChunk{part: c.part, extents: c.extents[:maxExtents],
+				edges: edgesWithin(c.edges, 0, at)})
 			c.extents = c.extents[maxExtents:]
-			c.edges = within(c.edges, at, infinity)
+			c.edges = edgesWithin(c.edges, at, infinity)
 		}
 		out = append(out, c)
 	}
 	return out
 }
 
-// halve returns cs with two pieces in place of the first extent.
-func halve(cs []commitChunk) []commitChunk {
+// halveFirstExtent returns cs with two pieces in place of the first extent.
+func halveFirstExtent(cs []commitChunk) []commitChunk {
 	cs = slices.Clone(cs)
 	c := &cs[slices.IndexFunc(cs, func(c commitChunk) bool { return len(c.extents) > 0 })]
 
@@ -286,6 +291,6 @@ func halve(cs []commitChunk) []commitChunk {
 	return cs
 }
 
-func within(edges []meta.PartialBlock, from, to int64) []meta.PartialBlock {
+func edgesWithin(edges []meta.PartialBlock, from, to int64) []meta.PartialBlock {
 	return slices.DeleteFunc(slices.Clone(edges), func(e meta.PartialBlock) bool { return e.Off < from || e.Off >= to })
 }

@@ -12,9 +12,9 @@ type blockRange struct {
 	runs   []byteRun // inside [off, off+n), in order
 }
 
-// cut turns sorted runs into pieces. It rounds each run out to whole blocks, and joins runs that then touch within one
-// window.
-func cut(runs []byteRun) []blockRange {
+// cutIntoPieces turns sorted runs into pieces. It rounds each run out to whole blocks, and joins runs that then touch
+// within one window.
+func cutIntoPieces(runs []byteRun) []blockRange {
 	var out []blockRange
 	for i := range runs {
 		off, end := extent.Floor(runs[i].off), extent.Ceil(runs[i].end())
@@ -28,19 +28,19 @@ func cut(runs []byteRun) []blockRange {
 	return out
 }
 
-// cutAt turns data, which begins at the file offset off, into pieces: one for each window that data touches.
-func cutAt(off int64, data []byte) []blockRange {
+// cutDataAt turns data, which begins at the file offset off, into pieces: one for each window that data touches.
+func cutDataAt(off int64, data []byte) []blockRange {
 	var runs []byteRun
 	for len(data) > 0 {
 		k := min(int64(len(data)), (off/WindowBytes+1)*WindowBytes-off)
 		runs = append(runs, byteRun{off: off, data: data[:k]})
 		data, off = data[k:], off+k
 	}
-	return cut(runs)
+	return cutIntoPieces(runs)
 }
 
-// partial returns the offsets of the blocks that br's runs cover only in part.
-func (br blockRange) partial() []int64 {
+// partialOffsets returns the offsets of the blocks that br's runs cover only in part.
+func (br blockRange) partialOffsets() []int64 {
 	var out []int64
 	add := func(block int64) {
 		if len(out) == 0 || out[len(out)-1] != block {

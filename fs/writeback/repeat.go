@@ -13,31 +13,31 @@ func (f *File) Edits() uint64 { return f.edits }
 
 // AppendOffset returns the offset that Append would give its bytes now, or AtEnd.
 func (f *File) AppendOffset() int64 {
-	if f.delegated && !f.ending() {
+	if f.delegated && !f.isEndingDelegation() {
 		return max(f.committedSize, f.uncommittedEnd())
 	}
 	return AtEnd
 }
 
-// Repeatable reports whether Writes describes all uncommitted changes, except for the mtime.
+// Repeatable reports whether ForEachWrite describes all uncommitted changes, except for the mtime.
 func (f *File) Repeatable() bool {
 	plain := func(c *changeSet) bool {
 		return c.attrs.Mask == 0 && c.unknown == nil && c.copy == nil && (f.delegated || len(c.appends) == 0)
 	}
-	return !f.resizing && !f.Recorded() && !f.conflicts() && len(f.retries) == 0 && plain(&f.buffered) &&
+	return !f.resizing && !f.Recorded() && !f.hasConflict() && len(f.retries) == 0 && plain(&f.buffered) &&
 		!slices.ContainsFunc(f.flushes, func(fl *Flush) bool {
 			return !plain(&fl.changeSet) || fl.lost != nil || fl.from > 0 || len(fl.moved) > 0
 		})
 }
 
-// Writes calls write for the uncommitted changes, in order. A write without bytes extends the file to its offset.
+// ForEachWrite calls write for the uncommitted changes, in order. A write without bytes extends the file to its offset.
 // Appended bytes have an offset while their commit is being proposed, so they cannot land twice.
-func (f *File) Writes(write func(off int64, p []byte)) {
+func (f *File) ForEachWrite(write func(off int64, p []byte)) {
 	each := func(c *changeSet, tailAt int64) {
 		if len(c.tail) > 0 {
 			write(tailAt, c.tail)
 		}
-		for _, r := range c.bytes.all() {
+		for _, r := range c.bytes.allRuns() {
 			write(r.off, r.data)
 		}
 		if c.extend > 0 {
@@ -55,8 +55,8 @@ func (f *File) Writes(write func(off int64, p []byte)) {
 	each(&f.buffered, AtEnd)
 }
 
-// Repeat makes a late change from a write that Writes has listed. Its result is that of Write. othersWrote says that
-// another mount has written to unknown bytes of the file between that write and at.Applied.
+// Repeat makes a late change from a write that ForEachWrite has listed. Its result is that of Write. othersWrote says
+// that another mount has written to unknown bytes of the file between that write and at.Applied.
 func (f *File) Repeat(at EventContext, off int64, p []byte, othersWrote bool) (done bool) {
 	switch {
 	case off == AtEnd:

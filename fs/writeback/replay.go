@@ -4,14 +4,14 @@ import "dfs/fs/meta"
 
 // Each calls fn for each range of bytes in the record, in order.
 func (r RecordedChanges) Each(fn func(off int64, data []byte)) {
-	for _, run := range r.change.bytes.all() {
+	for _, run := range r.change.bytes.allRuns() {
 		fn(run.off, run.data)
 	}
 }
 
 // Commit returns the op that gives the file st the size, the times and the attributes in the record, but no bytes.
 func (r RecordedChanges) Commit(st meta.Inode) meta.Commit {
-	c := r.Over(st).change
+	c := r.ForInode(st).change
 	op := meta.Commit{Ino: r.Ino, TruncGen: st.TruncGen, End: c.extend, Mtime: c.mtime, Attrs: c.attrs,
 		Time: max(c.mtime, c.attrs.Time)}
 	op.Attrs.Ino = r.Ino
@@ -20,8 +20,8 @@ func (r RecordedChanges) Commit(st meta.Inode) meta.Commit {
 	return op
 }
 
-// ReplayOf returns the changes of one write.
-func ReplayOf(off int64, data []byte, mtime meta.Time) (r RecordedChanges) {
+// ChangesOfWrite returns the changes of one write.
+func ChangesOfWrite(off int64, data []byte, mtime meta.Time) (r RecordedChanges) {
 	r.change.bytes.write(off, data)
 	r.change.mtime = mtime
 	return r
@@ -58,7 +58,7 @@ func (f *File) Changes(fl *Flush, size int64) RecordedChanges {
 	if len(fl.tail) > 0 {
 		r.change.bytes.write(size, fl.tail)
 	}
-	for _, run := range fl.bytes.all() {
+	for _, run := range fl.bytes.allRuns() {
 		r.change.bytes.write(run.off, run.data)
 	}
 	if len(fl.moved) > 0 {

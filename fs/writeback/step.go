@@ -120,9 +120,10 @@ type (
 		Index   uint64 // log index of the state that was read
 		Inode   meta.Inode
 		Writers WriterInfo
-		Level   uint32          // of the cluster
-		Under   extent.Map      // the blocks that the flush replaces; see ReadFileState.Under
-		Blocks  []extent.Extent // the current extent of each block that ReadFileState.Partial lists; zero for a hole
+		Level   uint32     // of the cluster
+		Under   extent.Map // the blocks that the flush replaces; see ReadFileState.ReplacedBlocks
+		// the current extent of each block that ReadFileState.PartialBlocks lists; zero for a hole
+		Blocks []extent.Extent
 	}
 
 	// FetchResult answers FetchBlocks. Missed has the file offsets of the blocks that could not be read, because they
@@ -188,59 +189,59 @@ func (f *File) Step(at EventContext, fl *Flush, answer ActionResult) FlushAction
 	switch a := answer.(type) {
 	case nil:
 	case ActionStopped:
-		return f.fail(at, fl, a.Err, a.Gone)
+		return f.retryOrEnd(at, fl, a.Err, a.Gone)
 	case GatherExpired:
 		fl.gathers = false
 	case OutcomeResult:
 		err = f.handleOutcome(fl, a)
 	case FileStateResult:
 		f.Observe(a.Inode, a.Writers)
-		fl.look(at, a)
+		fl.handleFileState(at, a)
 	case FenceResult:
-		f.condemn(&ConflictCopy{})
+		f.assignToCopy(&ConflictCopy{})
 	case DivertResult:
-		fl.diverted()
+		fl.handleDiverted()
 	case FetchResult:
-		err = fl.fetched(a)
+		err = fl.handleFetched(a)
 	case PlaceResult:
-		err = fl.place(a)
+		err = fl.handlePlaced(a)
 	case SyncResult:
-		err = fl.syncEnded(a.Outcome)
+		err = fl.handleSynced(a.Outcome)
 	case ProposeResult:
-		return f.answered(at, fl, a)
+		return f.handleProposed(at, fl, a)
 	}
 
 	if err != nil {
-		return f.fail(at, fl, err, false)
+		return f.retryOrEnd(at, fl, err, false)
 	}
-	return f.next(at, fl)
+	return f.nextAction(at, fl)
 }
 
-// next returns the next action of a flush. That is the first of these steps that is still to do: read the file's state,
-// read the old bytes of partly overwritten blocks, store the bytes at peers, sync them, wait until earlier
+// nextAction returns the next action of a flush. That is the first of these steps that is still to do: read the file's
+// state, read the old bytes of partly overwritten blocks, store the bytes at peers, sync them, wait until earlier
 // flushes are committed, and propose the Commit op. DESIGN.md has the details.
-func (f *File) next(at EventContext, fl *Flush) FlushAction {
+func (f *File) nextAction(at EventContext, fl *Flush) FlushAction {
 	t := &fl.try
-	before := f.before(fl)
+	before := f.previousFlush(fl)
 
 	if fl.lost != nil {
-		return f.end(fl, fl.lost, false)
+		return f.endFlush(fl, fl.lost, false)
 	}
 	if before != nil && before.ended {
-		return f.end(fl, before.err, false)
+		return f.endFlush(fl, before.err, false)
 	}
 	if fl.done {
-		return f.end(fl, nil, false)
+		return f.endFlush(fl, nil, false)
 	}
 
-	if fl.unknown == nil && (fl.copy != nil || f.conflicts()) {
+	if fl.unknown == nil && (fl.copy != nil || f.hasConflict()) {
 		switch {
 		case before != nil:
 			return AwaitFlush{}
 		case fl.copy == nil:
 			return FenceHandles{}
 		}
-		return f.divert(fl)
+		return f.divertAction(fl)
 	}
 
 	if !t.built {
@@ -260,7 +261,7 @@ func (f *File) next(at EventContext, fl *Flush) FlushAction {
 	}
 
 	shares := fl.gathers || (before != nil && before.gathers) // flushes that share a commit also share its sync
-	if ls := payloads(fl.parts); len(ls) > 0 {
+	if ls := groupPayloads(fl.parts); len(ls) > 0 {
 		size := max(t.base.inode.Size+int64(len(fl.tail)), fl.end)
 		t.hard = len(ls) == 1 && !shares && !fl.together
 		small := len(ls[0].parts) == len(fl.parts) && ls[0].size <= meta.LoggedBlocks*blockstore.Size
@@ -283,7 +284,7 @@ func (f *File) next(at EventContext, fl *Flush) FlushAction {
 	// The commit may name only extents that at least one peer has synced.
 	if !t.syncDone {
 		if at := fl.locations(); len(at) > 0 {
-			return SyncExtents{at, fl.since()}
+			return SyncExtents{at, fl.earliestPlaced()}
 		}
 		t.syncDone = true
 		fl.synced = fl.syncAsked
@@ -301,7 +302,7 @@ func (f *File) next(at EventContext, fl *Flush) FlushAction {
 func (fl *Flush) changesBaseOf(parts []*flushPart) (yes bool) {
 	for _, x := range parts {
 		for _, off := range x.blocks {
-			fl.bytes.overlap(off, off+blockstore.Size, func(byteRun) { yes = true })
+			fl.bytes.forEachIn(off, off+blockstore.Size, func(byteRun) { yes = true })
 			if yes || len(fl.tail) > 0 { // appended bytes have no offset yet, so they may land in any block
 				return true
 			}
@@ -310,9 +311,9 @@ func (fl *Flush) changesBaseOf(parts []*flushPart) (yes bool) {
 	return false
 }
 
-// Partial returns the offsets of the blocks of which the flush writes only some bytes. The argument is the file's
+// PartialBlocks returns the offsets of the blocks of which the flush writes only some bytes. The argument is the file's
 // current size, which decides where appended bytes go. The caller need not hold its lock on the File.
-func (s ReadFileState) Partial(size int64) (blocks []int64) {
+func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 	fl := s.flush
 	if n := int64(len(fl.tail)); n > 0 {
 		first, last := extent.Floor(size), extent.Floor(size+n)
@@ -333,14 +334,14 @@ func (s ReadFileState) Partial(size int64) (blocks []int64) {
 	return blocks
 }
 
-// look handles the answer to the action ReadFileState, which is the file's current state. It gives appended bytes their
-// offset, and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit this state, it
-// marks them to be stored again.
-func (fl *Flush) look(at EventContext, l FileStateResult) {
+// handleFileState handles the answer to the action ReadFileState, which is the file's current state. It gives appended
+// bytes their offset, and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit
+// this state, it marks them to be stored again.
+func (fl *Flush) handleFileState(at EventContext, l FileStateResult) {
 	t := &fl.try
 	size := l.Inode.Size
-	if fl.moves(size) {
-		fl.move() // fl.try.built stays false, so the next action is another ReadFileState
+	if fl.mustMoveAppends(size) {
+		fl.moveAppends() // fl.try.built stays false, so the next action is another ReadFileState
 		return
 	}
 
@@ -348,7 +349,7 @@ func (fl *Flush) look(at EventContext, l FileStateResult) {
 	t.base = commitBase{l.Index, l.Inode, at.Session, l.Level, l.Under}
 	unplaceExpired(fl.parts, at.Session, fl.from)
 	if len(fl.tail) > 0 {
-		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutAt(size, fl.tail))...)
+		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutDataAt(size, fl.tail))...)
 	}
 
 	for _, x := range fl.parts {
@@ -357,18 +358,18 @@ func (fl *Flush) look(at EventContext, l FileStateResult) {
 		}
 		x.now, l.Blocks = l.Blocks[:len(x.blocks)], l.Blocks[len(x.blocks):]
 	}
-	unplacePayloads(fl.parts, func(x *flushPart) bool { return !x.committed && x.changed(size) })
+	unplacePayloads(fl.parts, func(x *flushPart) bool { return !x.committed && x.baseChanged(size) })
 	for _, x := range fl.parts {
 		if !x.committed && x.extents == nil {
-			t.old = append(t.old, x.build(size)...)
+			t.old = append(t.old, x.preparePartials(size)...)
 		}
 		x.now = nil
 	}
 }
 
-// fetched handles the answer to the action FetchBlocks: it records which old blocks were read. If some were missed, it
-// returns fault.Conflict, so that the flush starts a new try and finds their new location.
-func (fl *Flush) fetched(a FetchResult) error {
+// handleFetched handles the answer to the action FetchBlocks: it records which old blocks were read. If some were
+// missed, it returns fault.Conflict, so that the flush starts a new try and finds their new location.
+func (fl *Flush) handleFetched(a FetchResult) error {
 	fl.try.old = nil
 	missed := map[int64]bool{}
 	for _, off := range a.Missed {
@@ -387,8 +388,9 @@ func (fl *Flush) fetched(a FetchResult) error {
 	return nil
 }
 
-// place handles the answer to the action PlacePayloads: it records the extents in which the flush's bytes were stored.
-func (fl *Flush) place(p PlaceResult) error {
+// handlePlaced handles the answer to the action PlacePayloads: it records the extents in which the flush's bytes were
+// stored.
+func (fl *Flush) handlePlaced(p PlaceResult) error {
 	t := &fl.try
 	again := false
 	for _, x := range fl.parts {
@@ -399,7 +401,7 @@ func (fl *Flush) place(p PlaceResult) error {
 		fl.logged = p.Logged
 	}
 
-	ls := payloads(fl.parts)
+	ls := groupPayloads(fl.parts)
 	for i, es := range p.Payloads {
 		if es == nil {
 			continue
@@ -412,7 +414,7 @@ func (fl *Flush) place(p PlaceResult) error {
 			note.Off += e.Off
 			fl.stored = append(fl.stored, StoredExtent{e, note})
 		}
-		ls[i].placed(es, t.base.session, p.Since)
+		ls[i].assignExtents(es, t.base.session, p.Since)
 	}
 
 	// PlacePayloads.Hard syncs the new extents, but not those that an earlier try has stored.
@@ -421,10 +423,10 @@ func (fl *Flush) place(p PlaceResult) error {
 	return p.Err
 }
 
-// syncEnded handles the answer to the action Sync. A peer that has restarted may have lost an extent before the sync.
-// If no other peer has synced that extent, syncEnded returns fault.Conflict, and the next try stores all uncommitted
-// bytes again.
-func (fl *Flush) syncEnded(o SyncOutcome) error {
+// handleSynced handles the answer to the action Sync. A peer that has restarted may have lost an extent before the
+// sync. If no other peer has synced that extent, handleSynced returns fault.Conflict, and the next try stores all
+// uncommitted bytes again.
+func (fl *Flush) handleSynced(o SyncOutcome) error {
 	fl.try.syncDone = true
 	fl.synced = o.AllSynced()
 	for _, x := range fl.parts {
@@ -438,29 +440,29 @@ func (fl *Flush) syncEnded(o SyncOutcome) error {
 	return nil
 }
 
-// fail handles an error of a flush. After fault.Conflict it starts another try, up to triesMax times. Any other error
-// ends the flush.
-func (f *File) fail(at EventContext, fl *Flush, err error, gone bool) FlushAction {
+// retryOrEnd handles an error of a flush. After fault.Conflict it starts another try, up to triesMax times. Any other
+// error ends the flush.
+func (f *File) retryOrEnd(at EventContext, fl *Flush, err error, gone bool) FlushAction {
 	if !errors.Is(err, fault.Conflict) || fl.try.n >= triesMax {
-		return f.end(fl, err, gone)
+		return f.endFlush(fl, err, gone)
 	}
 	fl.try = commitTry{n: fl.try.n + 1}
-	return f.next(at, fl)
+	return f.nextAction(at, fl)
 }
 
 // locations returns the locations of the flush's extents, without duplicates.
 func (fl *Flush) locations() (at []placement.Location) {
 	for _, x := range fl.parts {
-		at = Locations(at, x.extents...)
+		at = AppendLocations(at, x.extents...)
 	}
 	return at
 }
 
-// since returns the earliest timestamp (vfs.Syncer.RestartMark) at which a part of the flush was stored.
-func (fl *Flush) since() (since uint64) {
+// earliestPlaced returns the earliest timestamp (vfs.Syncer.RestartMark) at which a part of the flush was stored.
+func (fl *Flush) earliestPlaced() (since uint64) {
 	for _, x := range fl.parts {
 		if len(x.extents) > 0 {
-			since = earlier(since, x.since)
+			since = earlierMoment(since, x.since)
 		}
 	}
 	return since

@@ -7,8 +7,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// earlier returns the earlier of two timestamps (see vfs.Syncer.RestartMark). It ignores an argument that is 0.
-func earlier(a, b uint64) uint64 {
+// earlierMoment returns the earlier of two timestamps (see vfs.Syncer.RestartMark). It ignores an argument that is 0.
+func earlierMoment(a, b uint64) uint64 {
 	if a == 0 || b == 0 {
 		return a + b
 	}
@@ -33,9 +33,9 @@ func (o SyncOutcome) covers(l placement.Location) bool {
 
 // With returns one action for the extents of s and other.
 func (s SyncExtents) With(other SyncExtents) SyncExtents {
-	sum := SyncExtents{slices.Clone(s.At), earlier(s.Since, other.Since)}
+	sum := SyncExtents{slices.Clone(s.At), earlierMoment(s.Since, other.Since)}
 	for _, l := range other.At {
-		sum.At = withLocation(sum.At, l)
+		sum.At = appendLocation(sum.At, l)
 	}
 	return sum
 }

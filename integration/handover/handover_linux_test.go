@@ -11,7 +11,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	fstest.Apart()
+	fstest.IsolateMounts()
 	flag.Parse()
 	if testenv.OnlyQuick() { // all tests skip, so they need no programs
 		m.Run()

@@ -86,7 +86,7 @@ func scanAndWalk(m *Machine) bool {
 		mounts := check.PendingChanges{Unflushed: in.FS.Unflushed,
 			Current:     func(i meta.Inode) bool { return i.DelegatedTo == in.Session.ID.Load() },
 			RecallBelow: func(context.Context, meta.Inode) error { return nil }}
-		v := in.Store.Image(0)
+		v := in.Store.FullView(0)
 		defer v.Close()
 		root, err := v.Stat(meta.Root)
 		before, err1 := c.DurableByWalk(ctx, v, root, mounts)

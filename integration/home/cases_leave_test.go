@@ -197,7 +197,7 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 			c.Failf("leave: %v", err)
 		}
 		err = a.Ctl(func(ctx context.Context, n *node.Node) error {
-			failed, err := n.Inspector.Flushes.LogJournals(ctx)
+			failed, err := n.Inspector.Flushes.FlushJournals(ctx)
 			return cmp.Or(err, n.Inspector.Flushes.CheckAbsent(failed))
 		})
 		if !errors.Is(err, fault.Busy) || !strings.Contains(err.Error(), "before a power cut") {

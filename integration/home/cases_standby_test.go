@@ -341,7 +341,7 @@ func TestRoomDoesNotWaitForStandby(t *testing.T) {
 			}))
 			emptyTrash(c.a, "/")
 			c.within(4*time.Second, "the file is deleted", func() bool {
-				v := c.a.daemon.Load().node.Observer.Store.Image(0)
+				v := c.a.daemon.Load().node.Observer.Store.FullView(0)
 				defer v.Close()
 				_, err := v.Stat(st.Ino)
 				return err != nil

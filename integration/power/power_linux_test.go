@@ -30,7 +30,7 @@ const (
 func TestMain(m *testing.M) {
 	dir := os.Getenv(workDir)
 	if dir == "" {
-		fstest.Apart()
+		fstest.IsolateMounts()
 		os.Exit(m.Run())
 	}
 	round, err := strconv.ParseUint(os.Getenv(workAs), 10, 64)

@@ -159,7 +159,7 @@ func (s *stack) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	if err != nil {
 		return meta.Result{}, err
 	}
-	return meta.ResultOf(raw)
+	return meta.DecodeResult(raw)
 }
 
 // Logged and Awaits implement pool.LoggedExtents.
@@ -260,8 +260,8 @@ func (s *stack) chores(ctx context.Context, l *lines) {
 		_ = s.repairer.Settle(ctx, words, nil)
 		_ = s.repairer.ReapOrphans(ctx, words, []uint64{s.session})
 		for _, h := range s.peers {
-			deletable, _ := h.storer.Pass(ctx)
-			if d, err := h.dropper.Pass(ctx, min(at, deletable)); err == nil {
+			deletable, _ := h.storer.StorePending(ctx)
+			if d, err := h.dropper.DeleteFreed(ctx, min(at, deletable)); err == nil {
 				h.dropped = d
 			}
 		}

@@ -21,7 +21,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	fstest.Apart()
+	fstest.IsolateMounts()
 	flag.Parse()
 	if testenv.OnlyQuick() { // the test skips, so it needs no programs
 		m.Run()

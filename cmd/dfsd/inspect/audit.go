@@ -122,7 +122,7 @@ func (a *Auditor) LayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) 
 	if who.IsOrdinary() {
 		return
 	}
-	v := a.store.Image(0)
+	v := a.store.FullView(0)
 	defer v.Close()
 	a.Record(admin.Act{Who: admin.UserName(int(who.UID)), What: admin.Printable("layout set " + text),
 		On: admin.Printable(dirPath(v, ino)), Result: admin.ResultOf(err)})

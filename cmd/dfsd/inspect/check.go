@@ -56,7 +56,7 @@ func (in *Inspector) judgeExtents(
 	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(whereLogs))
 	defer cancel()
 	state := func(n, k int) *string { return &w.Extents[n].Replicas[k].State }
-	for n, why := range in.checks().Unsafe(ctx, v, layout, m, state) {
+	for n, why := range in.checks().UnsafeReasons(ctx, v, layout, m, state) {
 		w.Extents[n].Safe = why == ""
 		if why != "" && w.Unsafe == "" {
 			w.Unsafe = fmt.Sprintf("the extent at %d %s", m[n].Off, why)

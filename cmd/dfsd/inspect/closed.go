@@ -25,7 +25,7 @@ func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino)
 	peers := []cluster.PeerID{peer}
 	if err == nil && w.Others {
 		if err = in.Store.Barrier(ctx); err == nil {
-			peers, err = in.Flushes.MayWrite()
+			peers, err = in.Flushes.PossibleWriters()
 		}
 	}
 	if err != nil || slices.ContainsFunc(peers, in.silent) { // other events would wait for its answer
@@ -60,7 +60,7 @@ func (in *Inspector) redoneOn(ctx context.Context, peer cluster.PeerID) (uint64,
 		return 0, nil
 	}
 	var reply writersMessage
-	errs := in.Flushes.Each(ctx, []cluster.PeerID{peer}, func(ctx context.Context, p cluster.PeerID) error {
+	errs := in.Flushes.ForEachPeer(ctx, []cluster.PeerID{peer}, func(ctx context.Context, p cluster.PeerID) error {
 		return in.Net.Call(ctx, p, &writersMessage{}, &reply)
 	})
 	return reply.Redone, errs[0]

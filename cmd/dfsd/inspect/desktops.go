@@ -13,7 +13,7 @@ import (
 
 // desktopsNote is zoneAdvice for the layout of the drive's top directory.
 func (o *Observer) desktopsNote(v cluster.View) string {
-	now := o.Store.Image(0)
+	now := o.Store.FullView(0)
 	defer now.Close()
 	root, _ := now.Stat(meta.Root) // without a state, the layout is the default
 	return zoneAdvice(v, root.Layout)

@@ -80,7 +80,7 @@ func indexedSettings(v *meta.FullView, top meta.Ino) (map[meta.Ino]admin.DirSett
 			return nil, err
 		}
 		if from == ino || (ino == top && from != 0) {
-			all[ino] = admin.DirSettings{Trash: trash.KeepText(keep)}
+			all[ino] = admin.DirSettings{Trash: trash.FormatRetention(keep)}
 		}
 	}
 

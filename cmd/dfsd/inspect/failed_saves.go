@@ -11,7 +11,7 @@ import (
 
 // failedSavesStatus returns the files whose old texts the trash holds. It is zero while the state cannot be read.
 func (o *Observer) failedSavesStatus(ctx context.Context) admin.FailedSaves {
-	v := o.Store.Image(0)
+	v := o.Store.FullView(0)
 	defer v.Close()
 	saves, _ := v.FailedSaves()
 	return describeFailedSaves(ctx, v, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), saves, o.Store.Cramped.Load())
@@ -41,7 +41,7 @@ func describeFailedSaves(
 		}
 		at := pathOrNumber(v, s.File.Ino)
 		text := s.Texts[0]
-		was, readable := trash.NameHeld(ctx, v, who.Subject, text)
+		was, readable := trash.HeldTextPath(ctx, v, who.Subject, text)
 		if who.mayKnow(v, s.File, at) || (readable && was == at) {
 			doc.Files = append(doc.Files,
 				admin.FailedSave{Path: admin.Path(at), ID: trash.ID(text.Key), TrashPath: admin.Path(was),

@@ -30,18 +30,18 @@ func (o *Observer) farStatus(p cluster.Peer) *admin.FarStatus {
 
 // describeFarState sets the time of the whole state that a far peer has, or the reason why it has none.
 func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
-	v := o.Store.Image(0)
+	v := o.Store.FullView(0)
 	defer v.Close()
 
 	f, err := v.FarStates()
 	h := o.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
-	switch held := f.On(p.ID); {
+	switch held := f.NewestOn(p.ID); {
 	case err != nil:
 		s.NoState = "the metadata cannot be read here"
 	case held != nil && (h.Bad > 0 || (h.Surveying && h.DiskTrouble != "")):
 		s.NoState = "its last one may have gaps, because some of its copies are rotten or missing"
-	case held != nil && held.WholeOn(p.ID):
-		s.State = new(held.Taken())
+	case held != nil && held.IsCompleteOn(p.ID):
+		s.State = new(held.TakenAt())
 		s.StateCurrent = f.Current && held == f.Newest()
 	case held != nil:
 		s.NoState = "its last one may have gaps, after lost copies or a change of a layout"

@@ -24,7 +24,7 @@ func (s *Snapshotter) DropFarState(ctx context.Context, ask admin.DropStateAsk) 
 
 	var f meta.FarStates
 	var risk string
-	silent, err := s.Flushes.All(ctx) // gossip needs seconds to notice a dead peer
+	silent, err := s.Flushes.FlushAll(ctx) // gossip needs seconds to notice a dead peer
 	if err == nil {
 		f, risk, err = s.farStatesAndRisk(ctx, silent)
 	}
@@ -34,7 +34,7 @@ func (s *Snapshotter) DropFarState(ctx context.Context, ask admin.DropStateAsk) 
 
 	doc, ops := planDrop(f, p.ID, s.Roster.View())
 	switch {
-	case f.On(p.ID) == nil:
+	case f.NewestOn(p.ID) == nil:
 		return doc, fault.Advise(fault.New(opDropState, fault.NotExist, "%s has no earlier state of the drive", p.Name),
 			"dfsctl status")
 	case risk != "" && !ask.Force:
@@ -63,16 +63,16 @@ func planDrop(f meta.FarStates, id cluster.PeerID, members cluster.View) (doc ad
 	for _, s := range f.List {
 		switch {
 		case slices.Contains(s.Holders, id):
-			doc.State = s.Taken()
+			doc.State = s.TakenAt()
 			ops = append(ops, meta.AdvanceFarState{Number: s.Number, Step: meta.FarObsolete})
-		case len(s.Reached()) == 0:
+		case len(s.OfferingPeers()) == 0:
 			ops = append(ops, meta.AdvanceFarState{Number: s.Number, Step: meta.FarYields})
 		default:
 			left.List = append(left.List, s)
 		}
 	}
 	for _, p := range members.Peers {
-		if f.On(p.ID) != nil && left.On(p.ID) == nil {
+		if f.NewestOn(p.ID) != nil && left.NewestOn(p.ID) == nil {
 			doc.Peers = append(doc.Peers, p.Name)
 		}
 	}
@@ -92,7 +92,7 @@ func (s *Snapshotter) farStatesAndRisk(ctx context.Context, silent []string) (f 
 		}
 	}
 
-	v, err := s.Store.NewestImage()
+	v, err := s.Store.NewestFullView()
 	if err != nil {
 		return f, "", err
 	}

@@ -65,7 +65,7 @@ func exposureOf(
 	}
 	e.doubt = cmp.Or(e.doubt, check.UnverifiedDisk(members, hints))
 
-	v := s.Image(0)
+	v := s.FullView(0)
 	defer v.Close()
 	x, err := s.Census.Exposure(v, sure, maybe)
 	if err != nil {
@@ -86,14 +86,14 @@ func serves(p *cluster.Peer) bool { return p.Seen == cluster.Alive && !p.Stalled
 func forgetEmptySurveys(
 	s *drive.MetaStore, hints map[cluster.PeerID]roster.PeerHints,
 ) map[cluster.PeerID]roster.PeerHints {
-	v := s.Image(0)
+	v := s.FullView(0)
 	defer v.Close()
 	hints = maps.Clone(hints)
 	for id, h := range hints {
 		if !h.Surveying {
 			continue
 		}
-		if effect, err := v.Without([]cluster.PeerID{id}, nil); err == nil && effect.Held.Extents == 0 {
+		if effect, err := v.EffectOfRemoving([]cluster.PeerID{id}, nil); err == nil && effect.Held.Extents == 0 {
 			h.Surveying = false
 			hints[id] = h
 		}
@@ -105,7 +105,7 @@ func forgetEmptySurveys(
 func fullPeers(v cluster.View) string {
 	var names []string
 	for _, p := range v.Peers {
-		if p.Counts() && drive.Full(p) {
+		if p.Counts() && drive.IsFull(p) {
 			names = append(names, p.Name)
 		}
 	}
@@ -123,7 +123,7 @@ func fewStoring(v *cluster.View) string {
 			return fmt.Sprintf("; %s is being drained, so its copies do not count", p.Name)
 		}
 	}
-	if n := check.Storing(v); n < len(v.Peers) {
+	if n := check.CountStoring(v); n < len(v.Peers) {
 		return fmt.Sprintf("; data is stored on only %d of the %d peers", n, len(v.Peers))
 	}
 	return ""

@@ -54,12 +54,12 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 			"the files have the layout now, but a peer with the role %s cannot convert them", role),
 			"wait until the leader does it, an hour after their last write; or use an admin's machine")
 	}
-	return conversionOf(in.Rewrites.Request(path, files))
+	return conversionOf(in.Rewrites.RequestConversion(path, files))
 }
 
 // Conversion implements admin.Node.
 func (in *Inspector) Conversion(_ context.Context, path string) (admin.Conversion, error) {
-	return conversionOf(in.Rewrites.Requested(path))
+	return conversionOf(in.Rewrites.ConversionStatus(path))
 }
 
 func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) {
@@ -106,7 +106,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 			"contents are left out", p.Layout.Note, shut), "; ")
 	}
 
-	v, err := in.Store.NewestImage()
+	v, err := in.Store.NewestFullView()
 	if err != nil {
 		return p, err
 	}
@@ -184,7 +184,7 @@ func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.I
 				return shut, fault.WrapKind("layout", fault.Canceled, err)
 			}
 
-			v, err := in.Store.NewestImage()
+			v, err := in.Store.NewestFullView()
 			if err != nil {
 				return shut, err
 			}

@@ -30,5 +30,5 @@ func (in *Inspector) ApplyLayouts(ctx context.Context, path string) (admin.Conve
 	if err != nil {
 		return admin.Conversion{}, err
 	}
-	return conversionOf(in.Rewrites.Request(path, files))
+	return conversionOf(in.Rewrites.RequestConversion(path, files))
 }

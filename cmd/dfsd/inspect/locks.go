@@ -41,7 +41,7 @@ func (in *Inspector) Locks(ctx context.Context, path string) (doc admin.Locks, e
 }
 
 func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks, error) {
-	v, err := in.Store.NewestImage()
+	v, err := in.Store.NewestFullView()
 	if err != nil {
 		return doc, err
 	}

@@ -207,7 +207,7 @@ func (l *LoginExchange) lockedOut() string {
 		return ""
 	}
 
-	v, err := l.Store.NewestImage()
+	v, err := l.Store.NewestFullView()
 	if err != nil {
 		return ""
 	}

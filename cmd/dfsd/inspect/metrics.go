@@ -29,7 +29,7 @@ func (o *Observer) Metrics() []admin.Metric {
 			Value: float64(u.Blocks) * blockstore.Size},
 		{Name: "dfs_extents", Help: "Extents of the drive.", Value: float64(u.Extents)},
 		{Name: "dfs_below_target_bytes", Help: "Another name for dfs_bytes_below_target; prefer that one.",
-			Value: float64(o.Store.BelowBytes())},
+			Value: float64(o.Store.UnderReplicatedBytes())},
 		{Name: "dfs_defragmented_bytes_total", Help: "Bytes this peer has rewritten as fewer, larger extents.",
 			Counter: true, Value: float64(o.Rewrites.Defragmented())},
 		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.", Value: float64(b.Live)},
@@ -48,7 +48,7 @@ func (o *Observer) Metrics() []admin.Metric {
 		alone := o.Mounted.Delegations.Status()
 		out = append(out,
 			admin.Metric{Name: "dfs_dirty_bytes", Help: "Bytes written here and not yet placed.",
-				Value: float64(o.Mounted.FS.Dirty())},
+				Value: float64(o.Mounted.FS.DirtyBytes())},
 			admin.Metric{Name: "dfs_delegated_inodes", Help: "Inodes this mount has to itself.",
 				Value: float64(alone.Held)},
 			admin.Metric{Name: "dfs_delegated_queue", Help: "Changes made in them that are not in the log yet.",

@@ -104,7 +104,7 @@ func (in *Inspector) atFor(
 			}
 		}
 
-		v, err := in.Store.NewestImage()
+		v, err := in.Store.NewestFullView()
 		if err != nil {
 			return err
 		}
@@ -188,7 +188,7 @@ func (in *Inspector) needVoters(op string) error {
 func (in *Inspector) Stat(ctx context.Context, path string) (s admin.FileStat, err error) {
 	in.catchUpUnmounted(ctx)
 	err = in.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
-		extents, err := v.CountOf(i.Ino)
+		extents, err := v.ExtentCount(i.Ino)
 		if err != nil {
 			return err
 		}
@@ -313,7 +313,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	}
 
 	l := in.layoutOf(set.Layout)
-	v := in.Store.Image(0)
+	v := in.Store.FullView(0)
 	defer v.Close()
 	if dir, gone := v.Stat(set.Ino); gone == nil {
 		err = addTrashRule(&l, v, dir)
@@ -433,7 +433,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 func (in *Inspector) examine(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) []*upkeep.ExamineReply {
 	all := make([]*upkeep.ExamineReply, len(ids))
 	for done, failures := 0, 0; done < len(ids) && ctx.Err() == nil; {
-		some, err := in.Upkeep.HoldsMany(ctx, p, ids[done:])
+		some, err := in.Upkeep.ExamineManyAt(ctx, p, ids[done:])
 		if err == nil {
 			done += copy(all[done:], some)
 			failures = 0

@@ -90,11 +90,11 @@ func (p *Pinner) add(ctx context.Context, q pin.Pin) error {
 	}
 
 	p.catchUp(ctx)
-	v, err := p.Files.Store.NewestImage()
+	v, err := p.Files.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
-	_, err = pin.Root(v, p.Files.PinRights(q), q.Path)
+	_, err = pin.FindRoot(v, p.Files.PinRights(q), q.Path)
 	v.Close()
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (p *Pinner) catchUp(ctx context.Context) (note string) {
 func (p *Pinner) describe(ctx context.Context, match func(pin.Pin) bool) (admin.Pins, error) {
 	doc := admin.Pins{Pins: []admin.Pin{}, WhenCutOff: cmp.Or(p.Mounted.Config.WhenCutOff, "fail")}
 	list, err := p.Pins.List(ctx, match)
-	if err == nil && slices.ContainsFunc(list, func(s pin.Status) bool { return s.Whole() }) {
+	if err == nil && slices.ContainsFunc(list, func(s pin.Status) bool { return s.IsCached() }) {
 		doc.Note = p.catchUp(ctx)
 		if err = p.Cache.ReverifyChanged(ctx); err == nil {
 			list, err = p.Pins.List(ctx, match)

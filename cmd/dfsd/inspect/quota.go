@@ -73,7 +73,7 @@ func full(q meta.Quota) bool {
 
 // fullQuotas returns the number of full quotas.
 func fullQuotas(s *drive.MetaStore) int {
-	v := s.Image(0)
+	v := s.FullView(0)
 	defer v.Close()
 	list, err := v.Quotas()
 	if err != nil {

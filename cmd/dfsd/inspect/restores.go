@@ -11,7 +11,7 @@ import (
 
 // unfinishedRestores returns the restores of this peer whose marks still exist.
 func (o *Observer) unfinishedRestores(ctx context.Context) (all []admin.UnfinishedRestore) {
-	v := o.Store.Image(0)
+	v := o.Store.FullView(0)
 	defer v.Close()
 	for _, note := range backups.Restores(o.Data.Path) {
 		if _, err := walk(v, string(note.Mark), func(meta.Inode) bool { return true }); err != nil {

@@ -123,7 +123,7 @@ func (s scrubService) scrubHere(verb string) (admin.ScrubPeer, error) {
 		doc.State = "paused"
 	case st.Running:
 		doc.State = "running"
-		rate, left, resumes := s.Scrubber.Outlook(st)
+		rate, left, resumes := s.Scrubber.Forecast(st)
 		doc.Rate = rate
 		doc.ETA = int64(left / time.Second)
 		doc.Resumes = resumes
@@ -132,14 +132,14 @@ func (s scrubService) scrubHere(verb string) (admin.ScrubPeer, error) {
 }
 
 func (s scrubService) healthOfReplicas() admin.Health {
-	h := s.Healer.Health()
+	h := s.Healer.Stats()
 	return admin.Health{Rotten: h.Rotten, Missing: h.Missing, Healed: h.Healed, Retired: h.Retired,
 		Waiting: h.Waiting, Damaged: h.Damaged, Pending: s.Healer.Pending()}
 }
 
 // replicaMetrics returns the numbers of replicas as metrics.
 func (s scrubService) replicaMetrics() []admin.Metric {
-	h := s.Healer.Health()
+	h := s.Healer.Stats()
 	st := s.Scrubber.State()
 	kind := func(k string) []admin.MetricLabel { return []admin.MetricLabel{{Name: "kind", Value: k}} }
 	const found = "Replicas in this peer's store found bad."

@@ -84,8 +84,8 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 	}
 
 	s := shareOperation{in: in,
-		FolderConversion: sharing.FolderConversion{Newest: in.Store.NewestImage, Apply: in.applyUndelegated}}
-	if _, err := in.Flushes.All(ctx); err != nil {
+		FolderConversion: sharing.FolderConversion{Newest: in.Store.NewestFullView, Apply: in.applyUndelegated}}
+	if _, err := in.Flushes.FlushAll(ctx); err != nil {
 		return s.doc, err
 	}
 

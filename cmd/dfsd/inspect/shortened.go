@@ -16,7 +16,7 @@ const shortenedNamed = 100 // files in a status
 
 // shortenedStatus returns the files that have lost their ends. It is zero while the state cannot be read.
 func (o *Observer) shortenedStatus(ctx context.Context) admin.Shortened {
-	v := o.Store.Image(0)
+	v := o.Store.FullView(0)
 	defer v.Close()
 	files, _ := o.Upkeep.CutFiles(v)
 	return describeShortened(v, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), files)

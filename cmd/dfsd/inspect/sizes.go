@@ -36,7 +36,7 @@ func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes
 		return admin.Sizes{}, fault.WrapKind("du", fault.Canceled, ctx.Err())
 	}
 
-	v, err := in.Store.NewestImage()
+	v, err := in.Store.NewestFullView()
 	if err != nil {
 		return admin.Sizes{}, err
 	}
@@ -208,7 +208,7 @@ func (in *Inspector) settle(ctx context.Context) (note string, err error) {
 		return "", err
 	}
 	if in.Machine.Level() >= level.Safety {
-		missed, err := in.Flushes.All(ctx)
+		missed, err := in.Flushes.FlushAll(ctx)
 		if len(missed) > 0 {
 			note = fmt.Sprintf(lacking, strings.Join(missed, ", "))
 		}

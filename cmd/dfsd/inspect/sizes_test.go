@@ -54,7 +54,7 @@ func (d tree) dir(in meta.Ino, name string, mode, gid uint32) meta.Ino {
 // file creates a file with one block.
 func (d tree) file(in meta.Ino, name string, size int64) meta.Ino {
 	ino := d.do(meta.Create{Dir: in, Name: name, Type: meta.File})
-	d.do(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.InInode(1, "x")}, End: 1})
+	d.do(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.NewInline(1, "x")}, End: 1})
 	return d.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size})
 }
 
@@ -152,7 +152,7 @@ func BenchmarkSizes(b *testing.B) {
 			dir := next
 			batch.Ops = append(batch.Ops, meta.Create{Dir: top, Name: fmt.Sprint(dir), Type: meta.Dir, Ino: dir})
 			for next++; next <= dir+50; next++ {
-				data := extent.InInode(1, fmt.Sprintf("%100d", next))
+				data := extent.NewInline(1, fmt.Sprintf("%100d", next))
 				batch.Ops = append(batch.Ops,
 					meta.Create{Dir: dir, Name: fmt.Sprint("file-", next), Type: meta.File, Ino: next},
 					meta.Commit{Ino: next, Extents: []extent.Extent{data}, End: 100})

@@ -56,11 +56,11 @@ func (s *Snapshotter) read(
 	if err := s.supported(op); err != nil {
 		return nil, err
 	}
-	missed, err := s.Flushes.All(ctx)
+	missed, err := s.Flushes.FlushAll(ctx)
 	if err != nil {
 		return nil, fault.Wrap(op, err)
 	}
-	v, err := s.Store.NewestImage()
+	v, err := s.Store.NewestFullView()
 	if err != nil {
 		return nil, err
 	}

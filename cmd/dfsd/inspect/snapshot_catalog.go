@@ -74,7 +74,7 @@ func newCatalog(op string, v *meta.FullView, who driveUser, users *people.Map) (
 func describeSnapshot(s meta.Snapshot, dir string, gone bool, users *people.Map) admin.Snapshot {
 	shelf := path.Join(dir, meta.SnapshotsName)
 	if gone {
-		shelf = "/" + meta.ShelfName(s.Dir)
+		shelf = "/" + meta.RemovedSnapshotsName(s.Dir)
 	}
 	return admin.Snapshot{ID: snapshot.ID(s), Name: s.Name, Dir: admin.Path(dir), Gone: gone,
 		At: admin.Path(path.Join(shelf, s.Name)), Time: time.Unix(0, int64(s.Time)).UTC(), Scheduled: s.Scheduled,
@@ -95,11 +95,11 @@ func (c *snapshotCatalog) placeOf(dir meta.Ino, recorded string) (p dirLocation,
 }
 
 func (c *snapshotCatalog) locate(dir meta.Ino) (p dirLocation, err error) {
-	p.gone, err = snapshot.Gone(c.v, dir)
+	p.gone, err = snapshot.IsRemoved(c.v, dir)
 	if err != nil {
 		return p, err
 	}
-	way := "/" + meta.ShelfName(dir)
+	way := "/" + meta.RemovedSnapshotsName(dir)
 	if !p.gone {
 		paths, err := c.v.Paths(dir)
 		if err != nil {
@@ -232,6 +232,6 @@ func (c *snapshotCatalog) errLacks(f catalogEntry, at, name string) error {
 
 func (f catalogEntry) version() admin.Version {
 	return admin.Version{Snapshot: f.doc, At: admin.Path(path.Join(string(f.doc.At), f.below)),
-		Ino: f.inode.Shown(), Type: typeText[f.inode.Type], Size: f.inode.Size,
+		Ino: f.inode.ShownIno(), Type: typeText[f.inode.Type], Size: f.inode.Size,
 		Mtime: time.Unix(0, int64(f.inode.Mtime)).UTC()}
 }

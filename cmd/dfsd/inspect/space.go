@@ -10,11 +10,11 @@ import (
 
 // spaceStatus returns the space of the drive in bytes of files, or nil while the state cannot be read.
 func (o *Observer) spaceStatus() *admin.SpaceStatus {
-	v := o.Store.Image(0)
+	v := o.Store.FullView(0)
 	defer v.Close()
 	root, err := v.Stat(meta.Root)
 	u, uerr := v.Usage()
-	t, terr := trash.Spare(v)
+	t, terr := trash.SpareTrash(v)
 	if err != nil || uerr != nil || terr != nil {
 		return nil
 	}
@@ -26,15 +26,15 @@ func (o *Observer) spaceStatus() *admin.SpaceStatus {
 
 // roomNote says how to make room if the drive is nearly full.
 func (o *Observer) roomNote(members cluster.View) string {
-	v := o.Store.Image(0)
+	v := o.Store.FullView(0)
 	defer v.Close()
-	return o.Store.TrashSize.Note(v, members, o.Store.Cramped.Load())
+	return o.Store.TrashSize.ShortageNote(v, members, o.Store.Cramped.Load())
 }
 
 func (o *Observer) isFull(members cluster.View) bool {
-	v := o.Store.Image(0)
+	v := o.Store.FullView(0)
 	defer v.Close()
-	return o.Store.TrashSize.Full(v, members, o.Store.Cramped.Load())
+	return o.Store.TrashSize.IsFull(v, members, o.Store.Cramped.Load())
 }
 
 // storedOn returns the bytes on a member. One that has been away since this daemon started has reported nothing, so the
@@ -43,9 +43,9 @@ func (o *Observer) storedOn(p cluster.Peer) int64 {
 	if p.Stored > 0 || p.Seen == cluster.Alive {
 		return p.Stored
 	}
-	v := o.Store.Image(0)
+	v := o.Store.FullView(0)
 	defer v.Close()
-	e, err := v.Without([]cluster.PeerID{p.ID}, nil)
+	e, err := v.EffectOfRemoving([]cluster.PeerID{p.ID}, nil)
 	if err != nil {
 		return 0
 	}

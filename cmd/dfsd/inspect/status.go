@@ -136,7 +136,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		f := o.Mounted.Figures()
 		s.Self.ReadBytes = f.Read
 		s.Self.WrittenBytes = f.Wrote
-		s.PendingBytes = o.Mounted.FS.Dirty()
+		s.PendingBytes = o.Mounted.FS.DirtyBytes()
 	}
 	if m := o.Mounted; m.Echoes() {
 		s.Self.Inotify = &admin.InotifyStatus{Mode: m.Config.Inotify, Changes: m.Echoed.Repeated.Load(),
@@ -184,7 +184,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		return s, err
 	}
 	s.Self.Unmounted = o.Mounted.Unmounted.Load()
-	s.Self.Resting = o.Mounted.Driver.Resting()
+	s.Self.Resting = o.Mounted.Driver.IsIdle()
 	if !s.Self.Ready {
 		s.Self.Reason = cmp.Or(o.Epochs.RemovalText(), o.Epochs.RecoveredWithout(), s.Self.Reason)
 		s.Self.Next = o.Epochs.Advice()
@@ -453,7 +453,7 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 	switch _, standIns := voters.Target(v.Peers); {
 	case len(away) > 0:
 		return admin.Degraded, strings.Join(away, ", ")
-	case len(v.Peers) > 0 && check.Storing(&v) == 0:
+	case len(v.Peers) > 0 && check.CountStoring(&v) == 0:
 		return admin.Degraded, "all peers run with --no-store, so no data can be written"
 	case len(standIns) > 0:
 		return admin.Degraded, standIns[0] + ", and has not handed its vote over yet"

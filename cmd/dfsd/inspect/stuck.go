@@ -27,7 +27,7 @@ func stuckHere(store *drive.MetaStore, mount *vfs.FS, who driveUser, top string)
 	if mount == nil || !mount.AnyStuck() {
 		return s
 	}
-	v := store.Image(0)
+	v := store.FullView(0)
 	defer v.Close()
 	for _, f := range mount.StuckFiles() {
 		at := pathOrNumber(v, f.Ino)
@@ -54,7 +54,7 @@ func (s stuckFiles) describe(paths []string) string {
 	if s.cause != nil {
 		state = "and cannot be stored (" + s.cause.Error() + ")"
 	}
-	return "the last writes to " + drive.NameFiles(paths, s.count) + " are only on this machine, " + state
+	return "the last writes to " + drive.DescribeFiles(paths, s.count) + " are only on this machine, " + state
 }
 
 // mayKnow reports whether a report may name the file n at a path to u.

@@ -20,15 +20,15 @@ import (
 // inBin runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
 func (in *Inspector) inBin(ctx context.Context, fn func(*meta.FullView, *trash.UserView) error) error {
 	if in.Machine.Level() < level.Safety {
-		return trash.Outdated()
+		return trash.UnsupportedError()
 	}
 	if err := in.needVoters("trash"); err != nil {
 		return err
 	}
-	if _, err := in.Flushes.All(ctx); err != nil {
+	if _, err := in.Flushes.FlushAll(ctx); err != nil {
 		return err
 	}
-	v, err := in.Store.NewestImage()
+	v, err := in.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
@@ -118,9 +118,9 @@ func (in *Inspector) describeDirectory(ctx context.Context, v *meta.FullView, l 
 		return nil
 	}
 	keep, _, err := v.TrashRule(dir)
-	least, lerr := v.LeastKeepBelow(dir)
-	l.Keep = trash.KeepText(keep)
-	l.KeepLeast = trash.KeepText(least)
+	least, lerr := v.LeastRetentionBelow(dir)
+	l.Keep = trash.FormatRetention(keep)
+	l.KeepLeast = trash.FormatRetention(least)
 	return errors.Join(err, lerr)
 }
 
@@ -136,7 +136,7 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 
 	var plan trash.RestorePlan
 	if err := in.inBin(ctx, func(_ *meta.FullView, b *trash.UserView) (err error) {
-		plan, err = b.Restore(ctx, what)
+		plan, err = b.PlanRestore(ctx, what)
 		return err
 	}); err != nil {
 		return r, err
@@ -201,7 +201,7 @@ func (in *Inspector) restore(ctx context.Context, steps []trash.RestoreStep) (na
 	for {
 		r, err := in.Store.Apply(ctx, op)
 		if !errors.Is(err, fault.Delegated) {
-			n, bytes := r.Restored()
+			n, bytes := r.RestoreCounts()
 			names = names + n
 			size = size + bytes
 			if err != nil || !r.More {
@@ -220,7 +220,7 @@ func (in *Inspector) restore(ctx context.Context, steps []trash.RestoreStep) (na
 // undelegate returns when none of the inodes is delegated to any mount.
 func (in *Inspector) undelegate(ctx context.Context, inos ...meta.Ino) error {
 	for len(inos) > 0 {
-		v := in.Store.Image(0)
+		v := in.Store.FullView(0)
 		st, err := v.Stat(inos[0])
 		v.Close()
 		switch {
@@ -253,7 +253,7 @@ func countAllRestored(r *admin.Restored, steps []trash.RestoreStep, size int64) 
 
 // countRestored adds the outcome of steps to r. It looks up each name.
 func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep) error {
-	v := in.Store.Image(0)
+	v := in.Store.FullView(0)
 	defer v.Close()
 	for _, s := range steps {
 		st, err := v.Lookup(s.To.Dir, s.To.Name)
@@ -262,7 +262,7 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep)
 			return err
 		case err != nil || st.Ino != s.Ino:
 			r.Skip(s.Path, admin.SkippedChanged)
-			if st, err := v.Stat(s.Ino); ignoreNotExist(err) == nil && st.Orphan() { // dropped since the plan
+			if st, err := v.Stat(s.Ino); ignoreNotExist(err) == nil && st.IsOrphan() { // dropped since the plan
 				r.Missing++
 			}
 		case st.Type == meta.Dir:
@@ -280,7 +280,7 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 	e.Path = cleanPath(ask.Path)
 	var drop []meta.TrashEntry
 	err = in.inBin(ctx, func(v *meta.FullView, b *trash.UserView) error {
-		plan, err := b.Empty(ctx, e.Path)
+		plan, err := b.PlanEmpty(ctx, e.Path)
 		if err != nil {
 			return err
 		}
@@ -317,7 +317,7 @@ func addTrashRule(l *admin.Layout, v *meta.FullView, dir meta.Inode) error {
 		return nil
 	}
 	keep, from, err := v.TrashRule(dir)
-	l.Trash = trash.KeepText(keep)
+	l.Trash = trash.FormatRetention(keep)
 	if from > meta.Root || (from == meta.Root && keep != trash.Default) {
 		l.Text += ",trash=" + l.Trash
 	}
@@ -327,9 +327,9 @@ func addTrashRule(l *admin.Layout, v *meta.FullView, dir meta.Inode) error {
 // setTrashRule proposes a rule for a directory.
 func (in *Inspector) setTrashRule(ctx context.Context, set meta.SetTrash) (err error) {
 	if in.Machine.Level() < level.Safety {
-		return trash.Outdated()
+		return trash.UnsupportedError()
 	}
-	if _, err = in.Flushes.All(ctx); err == nil { // earlier removals get the earlier rule
+	if _, err = in.Flushes.FlushAll(ctx); err == nil { // earlier removals get the earlier rule
 		_, err = in.Store.Apply(ctx, set)
 	}
 	return err
@@ -337,7 +337,7 @@ func (in *Inspector) setTrashRule(ctx context.Context, set meta.SetTrash) (err e
 
 // trashStatus describes the trash. It is empty while the state cannot be read.
 func (o *Observer) trashStatus(members cluster.View) (s admin.TrashStatus) {
-	v := o.Store.Image(0)
+	v := o.Store.FullView(0)
 	defer v.Close()
 	root, err := v.Stat(meta.Root)
 	t, terr := v.Trash()
@@ -345,7 +345,7 @@ func (o *Observer) trashStatus(members cluster.View) (s admin.TrashStatus) {
 	if errors.Join(err, terr, rerr) != nil {
 		return s
 	}
-	s = admin.TrashStatus{Keep: trash.KeepText(keep), Entries: t.Entries, Bytes: o.Store.TrashSize.Bytes(t)}
+	s = admin.TrashStatus{Keep: trash.FormatRetention(keep), Entries: t.Entries, Bytes: o.Store.TrashSize.Bytes(t)}
 	s.LimitBytes = o.Store.TrashSize.Limit(members, v, root.Layout)
 	if t.OverLimitAt != 0 {
 		s.OverLimit = new(timeOf(t.OverLimitAt))

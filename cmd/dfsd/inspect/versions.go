@@ -21,9 +21,9 @@ type historyFunc func(*versions.FileHistory) error
 // inHistory runs fn on the past of the drive as the caller sees it.
 func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn historyFunc) error {
 	if in.Machine.Level() < level.Safety {
-		return trash.Outdated()
+		return trash.UnsupportedError()
 	}
-	v, err := in.Store.NewestImage()
+	v, err := in.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (in *Inspector) inFlushedHistory(ctx context.Context, ask admin.VersionAsk,
 	if err := in.needVoters("versions"); err != nil {
 		return err
 	}
-	if _, err := in.Flushes.All(ctx); err != nil {
+	if _, err := in.Flushes.FlushAll(ctx); err != nil {
 		return err
 	}
 	return in.inHistory(ctx, ask, fn)
@@ -210,7 +210,7 @@ func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (pla
 		what.To = cleanPath(ask.To)
 	}
 	err = in.inFlushedHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
-		plan, err = h.Plan(ctx, what)
+		plan, err = h.PlanRestore(ctx, what)
 		return err
 	})
 	return plan, err
@@ -218,7 +218,7 @@ func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (pla
 
 func (in *Inspector) restorer() *versions.Restorer {
 	return &versions.Restorer{
-		FS: in.FS, View: in.Store.NewestImage, Apply: in.Store.Apply, Now: metaNow, Undelegate: in.undelegate,
+		FS: in.FS, View: in.Store.NewestFullView, Apply: in.Store.Apply, Now: metaNow, Undelegate: in.undelegate,
 		Level: in.Machine,
 		Space: func(w placement.Layout) placement.DriveSpace {
 			return in.Store.SpaceWithoutTrash(in.Flushes.Mounted.Pool.View(), w)
@@ -256,7 +256,7 @@ func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino
 		return nil, err
 	}
 
-	v, err := in.Store.NewestImage()
+	v, err := in.Store.NewestFullView()
 	if err != nil {
 		return nil, err
 	}

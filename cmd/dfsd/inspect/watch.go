@@ -76,7 +76,7 @@ func (in *Inspector) beginWatch(ctx context.Context, who driveUser, ask admin.Wa
 		return ask, err
 	}
 
-	v, err := in.Store.NewestImage()
+	v, err := in.Store.NewestFullView()
 	if err != nil {
 		return ask, err
 	}
@@ -143,7 +143,7 @@ func watchedPath(v *meta.FullView, who driveUser, asked string) (string, error) 
 
 // nextEvents adds the events from doc.Next on to doc, as soon as they are released.
 func (in *Inspector) nextEvents(ctx context.Context, f watch.Filter, doc *admin.FileEvents) error {
-	v, err := in.Store.NewestImage()
+	v, err := in.Store.NewestFullView()
 	if err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 		return nil, err
 	}
 
-	lost, err := in.checks().Lost(ctx, slices.Sorted(maps.Keys(versions)))
+	lost, err := in.checks().LostFiles(ctx, slices.Sorted(maps.Keys(versions)))
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (in *Inspector) dropOutdated(ctx context.Context, versions map[meta.Ino]uin
 		delete(versions, ino)
 	}
 
-	v, err := in.Store.NewestImage()
+	v, err := in.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func afterLookup(err error) admin.Writing {
 func (in *Inspector) writtenAnywhere(ctx context.Context, inos []meta.Ino) (
 	written map[meta.Ino]bool, silent []string, err error,
 ) {
-	peers, err := in.Flushes.MayWrite()
+	peers, err := in.Flushes.PossibleWriters()
 	if err != nil || len(inos) == 0 {
 		return nil, nil, err
 	}
@@ -195,7 +195,7 @@ func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos
 	}
 	found(here...)
 	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == in.ID.ID() })
-	for i, err := range in.Flushes.Each(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
+	for i, err := range in.Flushes.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
 		if in.Machine.Level() < level.Programs {
 			return in.askSingly(ctx, p, inos, found)
 		}

@@ -20,7 +20,7 @@ func impatient(c *Config) {
 	c.SurplusAfter = time.Second
 }
 
-func (l *live) below() int64 { return l.store.BelowBytes() }
+func (l *live) below() int64 { return l.store.UnderReplicatedBytes() }
 
 // fact returns a member's state in the log, as this peer knows it.
 func (l *live) stateOf(p *live) cluster.State {

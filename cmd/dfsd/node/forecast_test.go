@@ -78,7 +78,7 @@ func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
 			return err
 		}))
 		a.until("only the snapshot has the bytes", func() bool {
-			v := a.store.Image(0)
+			v := a.store.FullView(0)
 			defer v.Close()
 			shadows, _ := v.AllShadows(0, 1)
 			return len(shadows) > 0 && a.durable()

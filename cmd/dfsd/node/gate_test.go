@@ -80,7 +80,7 @@ func (m muted) Intact(ctx context.Context, peer cluster.PeerID, id blockstore.ID
 }
 
 func (p *parting) extents() (all []extent.Extent) {
-	v := p.keeper.store.Image(0)
+	v := p.keeper.store.FullView(0)
 	defer v.Close()
 	for _, ino := range p.files {
 		m, err := v.Extents(ino, 0, meta.SizeMax)
@@ -181,7 +181,7 @@ func (p *parting) setCopies(n uint8) {
 			meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: n}})
 		must(p.t, err)
 	}
-	_, err := p.keeper.rewrites.Request("/", p.files)
+	_, err := p.keeper.rewrites.RequestConversion("/", p.files)
 	must(p.t, err)
 }
 
@@ -314,7 +314,7 @@ func TestDeadLeaverWithTheLastGoodCopiesStays(t *testing.T) {
 		p.rot(p.keeper)
 		p.goer.stop()
 		must(t, p.keeper.ProposeState(t.Context(), p.goer.id.ID(), cluster.Lost))
-		p.keeper.until("the rot is found", func() bool { return p.keeper.upkeep.Healer.Health().Waiting > 0 })
+		p.keeper.until("the rot is found", func() bool { return p.keeper.upkeep.Healer.Stats().Waiting > 0 })
 		if _, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
 			t.Fatalf("without --force-lost: %v", err)
 		}

@@ -38,7 +38,7 @@ func (l lateBinding) followLog(o raft.Options) raft.Options {
 	o.OnUnprepared = func() { n.mounted.Driver.Unprepared() }
 	o.OnFetched = l.catchingUp
 	o.OnReleased = func(s lease.IndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Set(s) }
-	o.OnLease = func(until time.Duration) { n.mounted.Driver.Leased(until) }
+	o.OnLease = func(until time.Duration) { n.mounted.Driver.SetLease(until) }
 	o.OnLeader = func(term uint64, leading bool) { n.lead.leads(term, leading) }
 	o.OnStandby = l.setStandby
 	o.OnLapse = func() { n.lead.lapse() }
@@ -133,7 +133,7 @@ func (l lateBinding) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
 // The upkeep and the mount pass work to the jobs, which use the upkeep's gate and give way to the mount.
 
 func (l lateBinding) copying() bool                      { return l.n.repairs.Copying() }
-func (l lateBinding) fragmented(ino meta.Ino, off int64) { l.n.rewrites.Fragmented(ino, off) }
+func (l lateBinding) fragmented(ino meta.Ino, off int64) { l.n.rewrites.QueueFragmented(ino, off) }
 
 func (l lateBinding) moveShard(ctx context.Context, shard extent.Extent) error {
 	return l.n.lead.repairer.MoveShard(ctx, shard)

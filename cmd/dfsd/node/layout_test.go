@@ -34,7 +34,7 @@ func TestConvertTakesEachFileBelowTheDirectoryOnce(t *testing.T) {
 			must(t, a.change(meta.Link{Ino: ino, Dir: meta.Root, Name: fmt.Sprint("link", i)}))
 		}
 		a.until("the files are on disk", func() bool {
-			v := a.store.Image(0)
+			v := a.store.FullView(0)
 			defer v.Close()
 			inos, err := v.UnsyncedInos(0, 1)
 			must(t, err)

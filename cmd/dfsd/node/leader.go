@@ -34,7 +34,7 @@ type leaderDuties struct {
 func (n *Node) newLeadership(repairer *repair.Repairer) *leaderDuties {
 	l := &leaderDuties{log: n.log, repairer: repairer, leading: &n.leading, lapsed: make(chan struct{}, 1)}
 	l.jobs = &job.Runner{Levels: n.store.Machine, Serving: n.started.Load, Log: n.log, Index: func() uint64 {
-		v := n.store.Image(0)
+		v := n.store.FullView(0)
 		defer v.Close()
 		return v.Index()
 	}}
@@ -66,7 +66,7 @@ func (l *leaderDuties) run(ctx context.Context) error {
 		case <-tick.C:
 			if time.Since(looked) > stage.StoppedAfter {
 				l.members.ResetAbsences() // this process was stopped and heard no session
-				l.mounts.HearAnew()
+				l.mounts.ResetSilence()
 			}
 			looked = time.Now()
 			if !l.leading.Load() {
@@ -101,7 +101,7 @@ func (l *leaderDuties) round(ctx context.Context) {
 		}
 	}
 	l.members.RunRound(ctx, warn)
-	l.mounts.Round(ctx, l.repairer, warn)
+	l.mounts.RunRound(ctx, l.repairer, warn)
 }
 
 // leads is called when this peer becomes the leader or stops leading.
@@ -117,10 +117,10 @@ func (l *leaderDuties) leads(_ uint64, leading bool) {
 
 // reported processes a peer's report on the leader.
 func (l *leaderDuties) reported(from cluster.PeerID, b []byte) {
-	note, err := message.DecodeNote(b)
+	note, err := message.DecodePeerReport(b)
 	if err != nil {
 		return // a peer that has not begun yet reports nothing
 	}
 	l.members.RecordReport(from, note.Acked, note.Owes)
-	l.mounts.Reported(from, note)
+	l.mounts.HandleReport(from, note)
 }

@@ -197,7 +197,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		defer n.detach()
 		return nil, n.data.WrapDiskFailure(errors.Join(err, n.abandon()))
 	}
-	cfg.Holder.Answer(n.mounted)
+	cfg.Holder.SetDaemon(n.mounted)
 	return n, nil
 }
 

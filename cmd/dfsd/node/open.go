@@ -45,7 +45,7 @@ func (n *Node) open(ctx context.Context) error {
 	// The drive appears now, because the next steps may take long after a power cut.
 	mount := n.cfg.mount()
 	mount.Identity = fmt.Sprintf("%x %x", n.id.Cluster[:], n.id.Epoch.ID[:])
-	n.early, err = drive.Appear(ctx, mount, n.roster, n.log)
+	n.early, err = drive.MountEarly(ctx, mount, n.roster, n.log)
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (n *Node) prepareData() (err error) {
 	if err := disk.MkdirAll(n.cfg.Data); err != nil {
 		return fault.WrapKind("data directory", fault.Permission, err)
 	}
-	if err := drive.CanMount(n.cfg.mount()); err != nil {
+	if err := drive.CheckMountPoint(n.cfg.mount()); err != nil {
 		return err
 	}
 	n.given = n.cfg.Capacity

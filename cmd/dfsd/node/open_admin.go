@@ -31,7 +31,7 @@ func (n *Node) openAdmin() (err error) {
 	}
 
 	pins := pin.Open(pin.Options{File: n.data.PartPath("pins"), Cipher: n.data.Cipher, Cache: n.cache,
-		Touched: &n.store.Touched, View: n.store.NewestImage, RightsOf: n.Inspector.PinRights,
+		Touched: &n.store.Touched, View: n.store.NewestFullView, RightsOf: n.Inspector.PinRights,
 		Fetch: n.mounted.Blocks.Fetch, SaveState: n.store.Group.SaveCommit, Log: n.log})
 	n.mounted.Blocks.Pins = pins
 	n.Pinner = &inspect.Pinner{Files: n.Inspector, Mounted: n.mounted, Cache: n.cache, Pins: pins}

@@ -16,7 +16,7 @@ import (
 func (n *Node) openJobs() {
 	repairer := repair.New(repair.Options{
 		Session:      n.session.ID.Load(),
-		View:         n.store.NewestImage,
+		View:         n.store.NewestFullView,
 		Propose:      n.applyForJob,
 		ProposeUnder: n.applyForJobUnder,
 		Recall:       n.mounted.Recalls.Recall,

@@ -41,7 +41,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	n.Membership = member.NewMembership(member.Dependencies{
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
 		Holdings: holdings, Removed: lateBinding{n}.removed,
-		WaitsFor: n.ownLog.WaitsFor, Early: n.early.Changes, Redone: n.early.Redone,
+		WaitsFor: n.ownLog.WaitsFor, Early: n.early.CheckWritable, Redone: n.early.Replayed,
 		Verifier: lateBinding{n}, HeldBack: lateBinding{n}.heldBack, Flush: lateBinding{n}.flush,
 		GiveUp: lateBinding{n}.giveUp,
 	})

@@ -12,21 +12,21 @@ import (
 func (n *Node) openSnapshots() {
 	flushes := &drive.ClusterFlusher{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster, Mounted: n.mounted}
 	n.Snapshotter = &inspect.Snapshotter{Store: n.store, Roster: n.roster, Levels: n.levels, Flushes: flushes,
-		IDs: n.cfg.IDs, Counter: &snapshot.SizeCounter{View: n.store.NewestImage, Changes: &n.store.History},
+		IDs: n.cfg.IDs, Counter: &snapshot.SizeCounter{View: n.store.NewestFullView, Changes: &n.store.History},
 		Stores: lateBinding{n},
-		Taker: &snapshot.Taker{Mounts: flushes, View: n.store.NewestImage, Apply: n.store.Apply,
+		Taker: &snapshot.Taker{Mounts: flushes, View: n.store.NewestFullView, Apply: n.store.Apply,
 			Members: n.roster.Storing, Sync: n.pool.Sync, Stretch: n.net.ScaleTimeout}}
 }
 
 func (n *Node) snapshotJobs() []job.Job {
 	s := &snapshot.Scheduler{Taker: n.Snapshotter.Taker, Members: n.roster.View, Event: n.events.Add,
 		Now: n.cfg.Machine.Now}
-	alarm := &trash.SpaceAlarm{View: n.store.NewestImage, Members: n.roster.View, Cramped: n.store.Cramped.Load,
+	alarm := &trash.SpaceAlarm{View: n.store.NewestFullView, Members: n.roster.View, Cramped: n.store.Cramped.Load,
 		Size: &n.store.TrashSize, Event: n.events.Add}
 	return []job.Job{s.Job(), n.Snapshotter.Counter.Job(), alarm.Job(),
-		n.store.TrashSize.Job(n.store.NewestImage, n.store.Safety)}
+		n.store.TrashSize.Job(n.store.NewestFullView, n.store.Safety)}
 }
 
 func (n *Node) expectedPeers(missed []string) []string {
-	return snapshot.Expected(n.roster.View(), missed)
+	return snapshot.ExpectedPeers(n.roster.View(), missed)
 }

@@ -29,7 +29,7 @@ func (n *Node) measure() roster.PeerHints {
 	stored, capacity, reserve := n.upkeep.Blocks.Measure()
 	surveying := n.upkeep.Claims.Surveying() // before the healer, which gets what the survey finds
 	unverified := n.upkeep.Unverified()      // after the survey, whose end may set it
-	health := n.upkeep.Healer.Health()
+	health := n.upkeep.Healer.Stats()
 	return roster.PeerHints{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
 		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,
 		Work: n.plane.Worker.Work(), Secrecy: n.secrecy(), DiskTrouble: cmp.Or(n.upkeep.DiskTrouble(), away),
@@ -53,12 +53,12 @@ func (n *Node) waits() (w cluster.Waits) {
 
 // round renews this daemon's session, does the regular checks, and reports to the leader.
 func (n *Node) round(ctx context.Context) error {
-	if err := n.mounted.KeepSession(ctx, n.lead.repairer.Renew); err != nil {
+	if err := n.mounted.RenewSessionIfEnded(ctx, n.lead.repairer.SetSession); err != nil {
 		return err
 	}
 	n.mounted.Watch()
 	n.epochs.Watch()
-	note := n.mounted.Note(n.upkeep.Synced.Load(), n.upkeep.Dropped.Load(), n.Membership.Declared.Load())
+	note := n.mounted.LeaderReport(n.upkeep.Synced.Load(), n.upkeep.Dropped.Load(), n.Membership.Declared.Load())
 	note.Owes = note.Owes || n.Membership.AwaitsVerification()
 	n.store.Group.SendNote(note.Encode())
 	return nil

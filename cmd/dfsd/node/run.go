@@ -27,7 +27,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // Remainder describes the changes that a stop has not sent. It may be called during and after Run.
-func (n *Node) Remainder() drive.UnsentAtStop { return n.mounted.Remainder() }
+func (n *Node) Remainder() drive.UnsentAtStop { return n.mounted.UnsentAtStop() }
 
 func (n *Node) runToEnd(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)

@@ -1,5 +1,5 @@
 // Package transfer answers `dfsctl file` on a peer without a mount. Each request works on a file system of its own
-// (drive.Mount.Visit), so an idle peer has nothing to run.
+// (drive.Mount.WithTempFS), so an idle peer has nothing to run.
 //
 // No kernel checks the rights to files here. So only admin peers answer, and only to their owner, who has the drive's
 // keys anyway. The sidecar also asks for the clients of the JSON protocol, who have no keys; rights.go checks those
@@ -46,7 +46,7 @@ var errNotServing = fault.Advise(fault.New("file", fault.Unreachable, "this peer
 // Run removes the drafts of earlier daemons. When ctx ends, it ends all requests and waits for them.
 func (s *FileService) Run(ctx context.Context) error {
 	if len(s.recorded()) > 0 {
-		_ = s.drive.Visit(ctx, func(ctx context.Context, files *vfs.FS) error { // the next put tries again
+		_ = s.drive.WithTempFS(ctx, func(ctx context.Context, files *vfs.FS) error { // the next put tries again
 			s.sweep(ctx, files)
 			return nil
 		})
@@ -87,7 +87,7 @@ func (s *FileService) visit(request context.Context, fn func(context.Context, re
 	if err := s.admit(request); err != nil {
 		return err
 	}
-	return s.drive.Visit(s.life, func(life context.Context, files *vfs.FS) error {
+	return s.drive.WithTempFS(s.life, func(life context.Context, files *vfs.FS) error {
 		ctx, cancel := context.WithCancel(life)
 		defer cancel()
 		defer context.AfterFunc(request, cancel)()

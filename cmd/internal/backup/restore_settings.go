@@ -38,7 +38,7 @@ func (r *restoreRun) keepChosen(ctx context.Context) error {
 	if stays("layout", has.Layout, placement.Layout{}.String(), top.Layout) {
 		top.Layout = ""
 	}
-	if stays("trash time", has.Trash, trash.KeepText(trash.Default), top.Trash) {
+	if stays("trash time", has.Trash, trash.FormatRetention(trash.Default), top.Trash) {
 		top.Trash = ""
 	}
 	if stays("quota", has.Quota.String(), "", top.Quota.String()) {

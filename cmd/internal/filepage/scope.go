@@ -95,7 +95,7 @@ func isHistory(base string) bool {
 	if runtime.GOOS == "windows" {
 		base = strings.ToLower(strings.TrimRight(base, ". "))
 	}
-	number, ofRemoved := strings.CutPrefix(base, meta.SnapshotsName+"-") // see meta.ShelfName
+	number, ofRemoved := strings.CutPrefix(base, meta.SnapshotsName+"-") // see meta.RemovedSnapshotsName
 	return base == meta.SnapshotsName || meta.IsLostFound(base) ||
 		(ofRemoved && strings.Trim(number, "0123456789") == "")
 }

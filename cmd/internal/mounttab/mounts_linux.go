@@ -28,7 +28,7 @@ func Mounts() ([]Mount, error) {
 
 // Dead reports whether the topmost mount at point is a drive that no daemon serves any more.
 func Dead(point string) bool {
-	dead, err := mount.Dead(point, strings.TrimPrefix(FSType, "fuse."))
+	dead, err := mount.IsDead(point, strings.TrimPrefix(FSType, "fuse."))
 	return dead && err == nil
 }
 

@@ -137,9 +137,9 @@ var settings = []settingDef{
 		set:   func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err }},
 	{name: "copies", text: "0", kind: human.Keyword.With("0", "auto"),
 		usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
-	{name: "trash", text: trash.KeepText(trash.Default), kind: human.Retention,
+	{name: "trash", text: trash.FormatRetention(trash.Default), kind: human.Retention,
 		usage: "how long a new cluster keeps removed files, or off",
-		set:   func(c *Config, s string) (err error) { c.Trash, err = trash.ParseKeep(s); return err }},
+		set:   func(c *Config, s string) (err error) { c.Trash, err = trash.ParseRetention(s); return err }},
 	{name: "http", text: "127.0.0.1:7420", kind: human.TextOrOff,
 		usage: "HOST:PORT of status page and metrics, or off",
 		set:   toAddress(true, func(c *Config) *string { return &c.HTTP })},
@@ -452,12 +452,12 @@ func absMount(point string) (string, error) {
 	return filepath.Abs(point)
 }
 
-// driveLetter is mount.Letter where there are drive letters.
+// driveLetter is mount.DriveLetter where there are drive letters.
 func driveLetter(point string) (string, bool) {
 	if runtime.GOOS != "windows" {
 		return "", false
 	}
-	return mount.Letter(point)
+	return mount.DriveLetter(point)
 }
 
 func defaultName() string {

@@ -103,7 +103,7 @@ func (c *Config) Warnings(creates bool) (all []string) {
 	}
 	if creates && c.Trash > 0 && c.Trash < 3600 && c.Trash%60 == 0 {
 		all = append(all, fmt.Sprintf("--trash means %s; for months: dfsctl trash keep DIR %dmo",
-			clock.InWords(trash.KeepText(c.Trash)), c.Trash/60))
+			clock.InWords(trash.FormatRetention(c.Trash)), c.Trash/60))
 	}
 
 	for _, k := range []people.Kind{people.User, people.Group} {

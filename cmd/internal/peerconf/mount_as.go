@@ -11,7 +11,7 @@ import (
 func setMountAs(c *Config, s string) error {
 	person, err := mount.ParsePerson(s)
 	c.MountAs = ""
-	if person == nil && !mount.NamesPerson(s) {
+	if person == nil && !mount.IsPersonName(s) {
 		return err
 	}
 	if runtime.GOOS != "windows" {

@@ -27,7 +27,7 @@ func FreeMount(taken ...string) string {
 		if slices.ContainsFunc(taken, func(t string) bool { return t == path || mounttab.Within(path, t) }) {
 			continue
 		}
-		if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) || mount.Check(path) == nil {
+		if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) || mount.CheckPoint(path) == nil {
 			return name
 		}
 	}
@@ -61,7 +61,7 @@ func CheckMount(data, point string, member bool) error {
 		return refuse(fault.New(op, fault.Conflict, "the drive would hide the data directory, %s", data))
 	}
 
-	full := mount.Check(point)
+	full := mount.CheckPoint(point)
 	if !errors.Is(full, fault.NotEmpty) {
 		full = nil
 	}

@@ -28,14 +28,14 @@ func (a SingleMount) Read(
 // Hold does nothing.
 func (SingleMount) Hold(bool, ...meta.Ino) func() { return func() {} }
 
-// Clean returns true: no change is ever pending.
-func (SingleMount) Clean(coherence.CachedObject) bool { return true }
+// IsClean returns true: no change is ever pending.
+func (SingleMount) IsClean(coherence.CachedObject) bool { return true }
 
 // InvalidateAttrs does nothing: the kernel caches nothing.
 func (SingleMount) InvalidateAttrs(meta.Ino) {}
 
-// Lease returns 0: the lease never changes.
-func (SingleMount) Lease() uint64 { return 0 }
+// LeaseNumber returns 0: the lease never changes.
+func (SingleMount) LeaseNumber() uint64 { return 0 }
 
 // Wake does nothing: the mount never rests.
 func (SingleMount) Wake(context.Context) {}

@@ -41,8 +41,8 @@ type pendingAppends struct {
 	done    waitQueue
 }
 
-// appended puts records at the end that the proposer saw, if that is still the end.
-func (h *stateHistory) appended(a *logEntry) {
+// applyAppend puts records at the end that the proposer saw, if that is still the end.
+func (h *stateHistory) applyAppend(a *logEntry) {
 	c := a.change
 	index := a.did.Index
 	old := h.at(logAttr, index).text
@@ -64,8 +64,8 @@ func (h *stateHistory) appended(a *logEntry) {
 	a.did.Data = append(a.did.Data, meta.DataChange{Ino: logIno, Merged: !h.kept || (last != 0 && last != c.session)})
 	a.did.Attrs = append(a.did.Attrs, logIno)
 	h.writer[logIno] = c.session
-	h.put(blockKey{logIno, 0}, objectVersion{index: index, text: now})
-	h.put(logAttr, objectVersion{index: index, mtime: index, text: now})
+	h.addVersion(blockKey{logIno, 0}, objectVersion{index: index, text: now})
+	h.addVersion(logAttr, objectVersion{index: index, mtime: index, text: now})
 	a.objects = append(a.objects, logBytes, logAttr)
 }
 
@@ -84,14 +84,14 @@ func (m *realMachine) appendOp(c *change, now meta.Time) meta.Op {
 
 // append stores a record until the file is flushed.
 func (p *peer) append(r *appendRecord) {
-	p.pass()
+	p.waitWhileFrozen()
 	p.tail.records = append(p.tail.records, r)
 }
 
 // flushTail commits all waiting records of this mount at the end of the file. If another mount was faster, it tries
 // again.
 func (p *peer) flushTail() (a *logEntry) {
-	p.pass()
+	p.waitWhileFrozen()
 	t := &p.tail
 	for t.busy {
 		p.s.wait(&t.done)
@@ -111,7 +111,7 @@ func (p *peer) flushTail() (a *logEntry) {
 	}
 
 	t.busy = false
-	p.s.open(&t.done)
+	p.s.wakeAll(&t.done)
 	return a
 }
 
@@ -123,9 +123,9 @@ func (c *client) append() {
 	c.orders++
 	r := &appendRecord{number: c.orders}
 
-	k.travel()
+	k.sleepInTransit()
 	k.p.append(r)
-	k.travel()
+	k.sleepInTransit()
 	k.version++
 	n.taken = k.version
 	n.invalid = true
@@ -133,9 +133,9 @@ func (c *client) append() {
 		c.sleep(c.between(0, 5*time.Millisecond))
 	}
 
-	k.travel()
+	k.sleepInTransit()
 	did := k.p.flushTail()
-	k.travel()
+	k.sleepInTransit()
 	c.end(l, did)
 	if r.index == 0 {
 		c.floors.fail("%v: closed, and not committed", l)

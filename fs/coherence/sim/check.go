@@ -52,8 +52,8 @@ func (f *freshnessChecker) begin() uint64 {
 	return f.moment
 }
 
-// before returns the oldest version of key that a call on a mount may show if it began at the given moment.
-func (f *freshnessChecker) before(key any, mount int, begun uint64) uint64 {
+// floorAt returns the oldest version of key that a call on a mount may show if it began at the given moment.
+func (f *freshnessChecker) floorAt(key any, mount int, begun uint64) uint64 {
 	all := f.at[mountView{key, mount}]
 	n, _ := slices.BinarySearchFunc(all, begun, func(a versionFloor, m uint64) int {
 		if a.moment < m {
@@ -86,27 +86,28 @@ func (f *freshnessChecker) raise(key any, index uint64) {
 	}
 }
 
-// end checks what a call has shown and changed. changed lists the objects whose newest version has the given index.
-func (f *freshnessChecker) end(
+// checkCall checks what a call has shown and changed. changed lists the objects whose newest version has the given
+// index.
+func (f *freshnessChecker) checkCall(
 	l *systemCall, mount int, begun, committed uint64, saw []observation, changed []any, index uint64,
 ) {
 	for _, s := range saw {
 		f.shown++
 		if s.w != nil && s.w.index == 0 {
 			if s.w.mount != mount {
-				f.fail("%v: %v shows mount %d's write before it was flushed", l, name(s.key), s.w.mount)
+				f.fail("%v: %v shows mount %d's write before it was flushed", l, keyName(s.key), s.w.mount)
 			}
 			continue
 		}
 		if s.w != nil {
 			s.index = s.w.index
 		}
-		if least := f.before(s.key, mount, begun); s.index < least {
+		if least := f.floorAt(s.key, mount, begun); s.index < least {
 			f.fail("%v: %v shows version %d, but version %d was there before the call began",
-				l, name(s.key), s.index, least)
+				l, keyName(s.key), s.index, least)
 		}
 		if s.index > committed {
-			f.fail("%v: %v shows version %d, which is not committed", l, name(s.key), s.index)
+			f.fail("%v: %v shows version %d, which is not committed", l, keyName(s.key), s.index)
 		}
 	}
 
@@ -125,16 +126,16 @@ func (f *freshnessChecker) end(
 	}
 }
 
-// own checks that a read of a block shows the mount's own writes. first is the last write that had returned when the
-// read began.
-func (f *freshnessChecker) own(l *systemCall, mount int, s observation, first *blockWrite) {
+// checkOwnWrites checks that a read of a block shows the mount's own writes. first is the last write that had returned
+// when the read began.
+func (f *freshnessChecker) checkOwnWrites(l *systemCall, mount int, s observation, first *blockWrite) {
 	first = first.last()
 	switch {
 	case first == nil:
 	case s.w != nil && s.w.mount == mount && s.w.order >= first.order:
 	case first.index != 0 && s.w != nil && s.w.index > first.index:
 	default:
-		f.fail("%v: %v does not show an earlier write of the same mount", l, name(s.key))
+		f.fail("%v: %v does not show an earlier write of the same mount", l, keyName(s.key))
 	}
 }
 
@@ -142,7 +143,7 @@ func (f *freshnessChecker) fail(format string, args ...any) {
 	f.faults = append(f.faults, fmt.Sprintf(format, args...))
 }
 
-func name(key any) string {
+func keyName(key any) string {
 	switch k := key.(type) {
 	case coherence.CachedObject:
 		return k.String()
@@ -154,7 +155,7 @@ func name(key any) string {
 
 func (o observation) String() string {
 	if o.w != nil {
-		return fmt.Sprintf("%s@%d by %d.%d", name(o.key), o.w.index, o.w.mount, o.w.order)
+		return fmt.Sprintf("%s@%d by %d.%d", keyName(o.key), o.w.index, o.w.mount, o.w.order)
 	}
-	return fmt.Sprintf("%s@%d", name(o.key), o.index)
+	return fmt.Sprintf("%s@%d", keyName(o.key), o.index)
 }

@@ -38,7 +38,7 @@ func (c *client) run() {
 	for !c.stopping {
 		c.awaitTurn()
 		c.busy++
-		c.one()
+		c.makeRandomCall()
 		c.busy--
 		d := c.between(0, 4*time.Millisecond)
 		if c.chance(20) {
@@ -70,8 +70,8 @@ func (c *client) end(l *systemCall, did *logEntry) {
 		}
 	}
 
-	c.note("%v saw %v", l, l.saw)
-	c.floors.end(l, c.k.p.n, l.begun, uint64(len(c.world.log)), l.saw, changed, index)
+	c.tracef("%v saw %v", l, l.saw)
+	c.floors.checkCall(l, c.k.p.n, l.begun, uint64(len(c.world.log)), l.saw, changed, index)
 	c.calls++
 	c.doing = nil
 	if d := c.now - l.since; d > c.longest {
@@ -85,7 +85,7 @@ var habits = []int{2, 6, 5, 4, 2, 2, 1, 8, 2, 5, 6, 8}
 // changes says which calls wait for the log.
 var changes = []bool{true, true, true, true, true, true, true, false, false, false, true, false}
 
-func (c *client) one() {
+func (c *client) makeRandomCall() {
 	if c.o.Appends && c.chance(3) {
 		if c.n == 0 || c.chance(2) {
 			c.readLog()
@@ -146,24 +146,24 @@ func (c *client) one() {
 	}
 
 	if c.chance(c.memory) {
-		if inos := c.known(); len(inos) > 0 {
+		if inos := c.cachedInodes(); len(inos) > 0 {
 			c.k.evict(inos[c.rng.IntN(len(inos))])
 		}
 	}
 }
 
-func (c *client) known() []meta.Ino { return slices.Sorted(maps.Keys(c.k.inodes)) }
+func (c *client) cachedInodes() []meta.Ino { return slices.Sorted(maps.Keys(c.k.inodes)) }
 
-func entrySight(at entryKey, index uint64) observation {
+func observeEntry(at entryKey, index uint64) observation {
 	return observation{coherence.Entry(at.dir, at.name), index, nil}
 }
 
 // open looks up a file and notes which version that showed.
 func (c *client) open(l *systemCall, at entryKey) meta.Ino {
-	c.k.permit(at.dir)
+	c.k.checkPermission(at.dir)
 	d := c.k.walk(at.dir, at.name, along)
 	ino := d.ino
-	l.saw = append(l.saw, entrySight(at, d.version))
+	l.saw = append(l.saw, observeEntry(at, d.version))
 	return ino
 }
 
@@ -197,33 +197,33 @@ func (c *client) list(dir meta.Ino) {
 func (c *client) create(at entryKey) {
 	k := c.k
 	l := c.begin("create %d/%s", at.dir, at.name)
-	k.permit(at.dir)
+	k.checkPermission(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *logEntry
 	if d := k.walk(at.dir, at.name, to); d.ino != 0 {
-		l.saw = append(l.saw, entrySight(at, d.version))
+		l.saw = append(l.saw, observeEntry(at, d.version))
 	} else {
-		did = c.named(&change{kind: opCreate, dir: at.dir, name: at.name}, at)
+		did = c.addName(&change{kind: opCreate, dir: at.dir, name: at.name}, at)
 	}
 	k.unlock(k.dirs[at.dir], true)
 	c.end(l, did)
 }
 
-// named sends CREATE or LINK and processes the reply.
-func (c *client) named(ch *change, at entryKey) *logEntry {
+// addName sends CREATE or LINK and processes the reply.
+func (c *client) addName(ch *change, at entryKey) *logEntry {
 	k := c.k
-	k.permit(at.dir)
+	k.checkPermission(at.dir)
 	epoch := k.epoch
-	k.travel()
-	r := k.p.alter(ch)
-	k.travel()
+	k.sleepInTransit()
+	r := k.p.proposeAndReply(ch)
+	k.sleepInTransit()
 	if r.failed {
 		delete(k.names, at)
 		return r.did
 	}
 	k.names[at] = &dentry{ino: r.ino, version: r.version, until: k.p.clock() + r.valid, epoch: epoch}
-	k.get(r.ino, r.attr, requestStamp{})
-	k.touched(at.dir)
+	k.addLookup(r.ino, r.attr, requestStamp{})
+	k.invalidateAttrs(at.dir)
 	return r.did
 }
 
@@ -236,13 +236,13 @@ func (c *client) link(from, at entryKey) {
 		return
 	}
 
-	k.permit(at.dir)
+	k.checkPermission(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *logEntry
 	if d := k.walk(at.dir, at.name, to); d.ino != 0 {
-		l.saw = append(l.saw, entrySight(at, d.version))
+		l.saw = append(l.saw, observeEntry(at, d.version))
 	} else {
-		did = c.named(&change{kind: opLink, dir: at.dir, name: at.name, ino: ino}, at)
+		did = c.addName(&change{kind: opLink, dir: at.dir, name: at.name, ino: ino}, at)
 	}
 	k.unlock(k.dirs[at.dir], true)
 	c.end(l, did)
@@ -251,19 +251,19 @@ func (c *client) link(from, at entryKey) {
 func (c *client) unlink(at entryKey) {
 	k := c.k
 	l := c.begin("unlink %d/%s", at.dir, at.name)
-	k.permit(at.dir)
+	k.checkPermission(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *logEntry
 	if d := k.walk(at.dir, at.name, to); d.ino == 0 {
-		l.saw = append(l.saw, entrySight(at, d.version))
+		l.saw = append(l.saw, observeEntry(at, d.version))
 	} else {
-		k.permit(at.dir)
-		k.travel()
-		r := k.p.alter(&change{kind: opUnlink, dir: at.dir, name: at.name})
-		k.travel()
+		k.checkPermission(at.dir)
+		k.sleepInTransit()
+		r := k.p.proposeAndReply(&change{kind: opUnlink, dir: at.dir, name: at.name})
+		k.sleepInTransit()
 		did = r.did
 		delete(k.names, at)
-		k.touched(at.dir, d.ino)
+		k.invalidateAttrs(at.dir, d.ino)
 	}
 	k.unlock(k.dirs[at.dir], true)
 	c.end(l, did)
@@ -274,13 +274,13 @@ func (c *client) rename(from, to entryKey) {
 		return
 	}
 	l := c.begin("rename %d/%s %d/%s", from.dir, from.name, to.dir, to.name)
-	c.end(l, c.renamed(l, from, to))
+	c.end(l, c.renameLocked(l, from, to))
 }
 
-// renamed renames a file and returns the change.
-func (c *client) renamed(l *systemCall, from, to entryKey) (did *logEntry) {
+// renameLocked renames a file and returns the change.
+func (c *client) renameLocked(l *systemCall, from, to entryKey) (did *logEntry) {
 	k := c.k
-	k.permit(from.dir, to.dir)
+	k.checkPermission(from.dir, to.dir)
 
 	cross := from.dir != to.dir
 	if cross {
@@ -302,19 +302,19 @@ func (c *client) renamed(l *systemCall, from, to entryKey) (did *logEntry) {
 	}
 
 	if old.ino == 0 {
-		l.saw = append(l.saw, entrySight(from, old.version))
+		l.saw = append(l.saw, observeEntry(from, old.version))
 	} else if there := k.walk(to.dir, to.name, renaming); there.ino != old.ino {
-		k.permit(from.dir, to.dir)
-		k.travel()
-		r := k.p.alter(&change{kind: opRename, dir: from.dir, name: from.name, dir2: to.dir, name2: to.name})
-		k.travel()
+		k.checkPermission(from.dir, to.dir)
+		k.sleepInTransit()
+		r := k.p.proposeAndReply(&change{kind: opRename, dir: from.dir, name: from.name, dir2: to.dir, name2: to.name})
+		k.sleepInTransit()
 		did = r.did
 		if !r.failed {
-			k.touched(from.dir, to.dir, old.ino, there.ino)
+			k.invalidateAttrs(from.dir, to.dir, old.ino, there.ino)
 			k.move(from, to, old, did)
 		}
 	} else { // two names of one file: the kernel does nothing, and does not ask the daemon
-		l.saw = append(l.saw, entrySight(from, old.version), entrySight(to, there.version))
+		l.saw = append(l.saw, observeEntry(from, old.version), observeEntry(to, there.version))
 		both := max(old.version, there.version)
 		if c.world.at(coherence.Entry(from.dir, from.name), both).ino !=
 			c.world.at(coherence.Entry(to.dir, to.name), both).ino {
@@ -367,10 +367,10 @@ func (c *client) chmodDir(dir meta.Ino) {
 
 func (c *client) setattr(ino meta.Ino, n *inode) *logEntry {
 	k := c.k
-	k.travel()
-	r := k.p.alter(&change{kind: opChmod, ino: ino})
-	k.travel()
-	k.take(n, r.attr, requestStamp{})
+	k.sleepInTransit()
+	r := k.p.proposeAndReply(&change{kind: opChmod, ino: ino})
+	k.sleepInTransit()
+	k.storeAttrs(n, r.attr, requestStamp{})
 	return r.did
 }
 
@@ -399,9 +399,9 @@ func (c *client) write(at entryKey) {
 		}
 	}
 
-	c.k.travel()
+	c.k.sleepInTransit()
 	did := c.k.p.flush(ino)
-	c.k.travel()
+	c.k.sleepInTransit()
 	c.end(l, did)
 
 	for _, w := range mine {
@@ -428,7 +428,7 @@ func (c *client) read(at entryKey) {
 			for b, v := range got {
 				s := observation{blockKey{ino, b}, v.index, v.w}
 				l.saw = append(l.saw, s)
-				c.floors.own(l, c.k.p.n, s, mine[b])
+				c.floors.checkOwnWrites(l, c.k.p.n, s, mine[b])
 			}
 		}
 	}

@@ -49,23 +49,23 @@ type unflushedFile struct {
 	done     waitQueue
 }
 
-// see is Driver.Read. It runs fn on the state that may be shown now, and returns until when the kernel may cache the
-// answer; 0 forbids it.
-func (p *peer) see(obj coherence.CachedObject, fn func(at uint64)) (until time.Duration) {
-	q := coherence.Ask(obj)
+// readVisible is Driver.Read. It runs fn on the state that may be shown now, and returns until when the kernel may
+// cache the answer; 0 forbids it.
+func (p *peer) readVisible(obj coherence.CachedObject, fn func(at uint64)) (until time.Duration) {
+	q := coherence.NewReadQuery(obj)
 	for {
-		at, cache := p.view(obj, q)
+		at, cache := p.awaitView(obj, q)
 		fn(at)
-		p.step()
+		p.spendTime()
 		if until, ok := p.validity(obj, cache); ok {
 			return until
 		}
 	}
 }
 
-func (p *peer) view(obj coherence.CachedObject, q *coherence.ReadQuery) (at uint64, cache bool) {
+func (p *peer) awaitView(obj coherence.CachedObject, q *coherence.ReadQuery) (at uint64, cache bool) {
 	for {
-		p.use()
+		p.markUsed()
 		if (p.held && p.clock() < p.until) || p.s.o.Break == IgnoreLease {
 			switch d := p.mount.Answer(q); {
 			case p.s.o.Break == ReadApplied:
@@ -81,12 +81,12 @@ func (p *peer) view(obj coherence.CachedObject, q *coherence.ReadQuery) (at uint
 			}
 		}
 		p.s.waitFor(&p.look, time.Second)
-		p.pass()
+		p.waitWhileFrozen()
 	}
 }
 
 func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Duration, ok bool) {
-	p.use()
+	p.markUsed()
 	now := p.clock()
 	if p.s.o.Break == IgnoreLease {
 		return now + 10*time.Second, true
@@ -95,15 +95,15 @@ func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Dura
 	if !p.held || now >= p.until {
 		return 0, false
 	}
-	if !cache || (!p.mount.Clean(obj) && p.s.o.Break != CacheOld && p.s.o.Break != ReadApplied) {
+	if !cache || (!p.mount.IsClean(obj) && p.s.o.Break != CacheOld && p.s.o.Break != ReadApplied) {
 		return 0, true
 	}
-	if (obj.IsAttr() && p.hasOldPages(obj.Ino())) || p.closed(obj) {
+	if (obj.IsAttr() && p.hasOldPages(obj.Ino())) || p.isGateClosed(obj) {
 		return 0, true
 	}
 
 	until = p.until
-	if p.s.o.Guard && (!nameless(obj) || p.s.o.Break == NoGuard) {
+	if p.s.o.Guard && (!isNameless(obj) || p.s.o.Break == NoGuard) {
 		until = max(until, now+coherence.Validity(obj, now, p.until, true))
 	}
 
@@ -116,10 +116,10 @@ func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Dura
 			until = min(until, now+coherence.NameValidity)
 		}
 		if may {
-			p.mount.Named(dir, until)
+			p.mount.RecordCachedName(dir, until)
 		}
 		if may && obj == coherence.List(dir) {
-			p.mount.Listed(dir, now)
+			p.mount.RecordListing(dir, now)
 		}
 	}
 
@@ -129,13 +129,13 @@ func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Dura
 	return until, true
 }
 
-func (p *peer) closed(obj coherence.CachedObject) bool {
-	return p.mount.Closed(obj) && p.s.o.Break != NoGate
+func (p *peer) isGateClosed(obj coherence.CachedObject) bool {
+	return p.mount.IsBarrierClosed(obj) && p.s.o.Break != NoGate
 }
 
-// keep returns until when the kernel may cache an answer in the reply to a change; 0 forbids it. It never waits,
-// because the kernel has locked the caller's directory.
-func (p *peer) keep(obj coherence.CachedObject) time.Duration {
+// replyValidity returns until when the kernel may cache an answer in the reply to a change; 0 forbids it. It never
+// waits, because the kernel has locked the caller's directory.
+func (p *peer) replyValidity(obj coherence.CachedObject) time.Duration {
 	if !p.held || p.clock() >= p.until {
 		return 0
 	}
@@ -147,30 +147,32 @@ func (p *peer) keep(obj coherence.CachedObject) time.Duration {
 	return until
 }
 
-// left converts a time to a validity. Call it as late as possible.
-func (p *peer) left(until time.Duration) time.Duration { return max(0, until-p.clock()) }
+// timeLeft converts a time to a validity. Call it as late as possible.
+func (p *peer) timeLeft(until time.Duration) time.Duration { return max(0, until-p.clock()) }
 
-// leftOf is left for an answer that was read under a lease, which may have ended since.
-func (p *peer) leftOf(lease int, until time.Duration) time.Duration {
+// timeLeftInLease is left for an answer that was read under a lease, which may have ended since.
+func (p *peer) timeLeftInLease(lease int, until time.Duration) time.Duration {
 	if p.leases != lease && p.s.o.Break != OutlastLease {
 		return 0
 	}
-	return p.left(until)
+	return p.timeLeft(until)
 }
 
 // lookup returns the inode under a name. A rename gets a fake inode number for an inode that others have just renamed.
 func (p *peer) lookup(dir meta.Ino, name string, w lookupPurpose) (r nameReply) {
 	asked := p.clock()
-	p.pass()
+	p.waitWhileFrozen()
 	p.mount.BeginLookup(dir)
 	defer p.mount.EndLookup(dir, p.clock)
 
 	var v objectVersion
 	lease := p.leases
 	changes := p.mount.NameChanges()
-	until := p.see(coherence.Entry(dir, name), func(at uint64) { v = p.s.world.at(coherence.Entry(dir, name), at) })
+	until := p.readVisible(coherence.Entry(dir, name), func(at uint64) {
+		v = p.s.world.at(coherence.Entry(dir, name), at)
+	})
 	r.ino, r.version = v.ino, v.index
-	r.valid = p.left(until)
+	r.valid = p.timeLeft(until)
 	if r.ino != 0 {
 		if p.s.o.Break != CountLate {
 			// Count it before its attributes are read: a later invalidation then waits until the kernel knows it.
@@ -178,16 +180,16 @@ func (p *peer) lookup(dir meta.Ino, name string, w lookupPurpose) (r nameReply) 
 		}
 		r.attr = p.attrs(r.ino, p.s.o.Break == ValidTooEarly)
 		if p.s.o.Break == ValidTooEarly {
-			p.rest(p.s.between(0, 100*time.Millisecond))
+			p.sleep(p.s.between(0, 100*time.Millisecond))
 		}
 		if p.s.o.Break == CountLate {
-			p.rest(p.s.between(0, 3*time.Millisecond))
+			p.sleep(p.s.between(0, 3*time.Millisecond))
 			p.count[r.ino]++
 		}
 	}
 
 	if p.s.o.Break != ValidTooEarly {
-		r.valid = p.leftOf(lease, until)
+		r.valid = p.timeLeftInLease(lease, until)
 	}
 	if p.mayWaitForPages(r.ino) {
 		r.valid = 0
@@ -202,7 +204,7 @@ func (p *peer) lookup(dir meta.Ino, name string, w lookupPurpose) (r nameReply) 
 		p.count[r.ino]++
 	}
 
-	p.lengthen(&r, entryKey{dir, name}, changes)
+	p.grantLongName(&r, entryKey{dir, name}, changes)
 	return r
 }
 
@@ -213,10 +215,10 @@ func (p *peer) mayWaitForPages(ino meta.Ino) bool {
 }
 
 func (p *peer) getattr(ino meta.Ino) attrReply {
-	p.pass()
+	p.waitWhileFrozen()
 	r := p.attrs(ino, true)
-	for p.hasOldPages(ino) || p.closed(coherence.Attr(ino)) {
-		p.rest(time.Millisecond)
+	for p.hasOldPages(ino) || p.isGateClosed(coherence.Attr(ino)) {
+		p.sleep(time.Millisecond)
 	}
 	return r
 }
@@ -230,14 +232,14 @@ func (p *peer) attrs(ino meta.Ino, wait bool) (r attrReply) {
 		return attrReply{version: v.index, mtime: v.mtime}
 	}
 	var v objectVersion
-	until := p.see(obj, func(at uint64) { v = p.s.world.at(obj, at) })
-	return attrReply{v.index, v.mtime, p.left(until)}
+	until := p.readVisible(obj, func(at uint64) { v = p.s.world.at(obj, at) })
+	return attrReply{v.index, v.mtime, p.timeLeft(until)}
 }
 
 func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
-	p.pass()
+	p.waitWhileFrozen()
 	lease := p.leases
-	until := p.see(coherence.List(dir), func(at uint64) {
+	until := p.readVisible(coherence.List(dir), func(at uint64) {
 		r.version = p.s.world.at(coherence.List(dir), at).index
 		r.entries = nil
 		for _, name := range names {
@@ -249,23 +251,24 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 
 	// Of a changing or long name the kernel gets only the name.
 	r.entries = slices.DeleteFunc(r.entries, func(e listEntry) bool {
-		return p.marks.Has(e.ino) || !p.mount.Clean(coherence.List(dir)) || !p.mount.Clean(coherence.Entry(dir, e.name))
+		return p.marks.Has(e.ino) || !p.mount.IsClean(coherence.List(dir)) ||
+			!p.mount.IsClean(coherence.Entry(dir, e.name))
 	})
 	for i := range r.entries {
 		p.count[r.entries[i].ino]++
 	}
 
 	if p.s.o.Straddle && until > 0 && len(r.entries) > 0 {
-		p.s.note("peer %d will need a snapshot", p.n)
+		p.s.tracef("peer %d will need a snapshot", p.n)
 		p.behind = true
-		p.rest(p.s.between(0, coherence.DeliverySlack))
+		p.sleep(p.s.between(0, coherence.DeliverySlack))
 	}
 
 	for i := range r.entries {
 		r.entries[i].attr = p.attrs(r.entries[i].ino, false)
 	}
 	for i := range r.entries {
-		r.entries[i].valid = p.leftOf(lease, until)
+		r.entries[i].valid = p.timeLeftInLease(lease, until)
 	}
 
 	r.entries = slices.DeleteFunc(r.entries, func(e listEntry) bool {
@@ -280,8 +283,8 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 
 // read returns a page. It lays the mount's own writes over the state until the state contains them.
 func (p *peer) read(ino meta.Ino) (got page) {
-	p.pass()
-	p.see(coherence.Bytes(ino), func(at uint64) {
+	p.waitWhileFrozen()
+	p.readVisible(coherence.Bytes(ino), func(at uint64) {
 		f := p.files[ino]
 		for b := range blocks {
 			got[b] = p.s.world.at(blockKey{ino, b}, at)
@@ -296,13 +299,13 @@ func (p *peer) read(ino meta.Ino) (got page) {
 			}
 		}
 	})
-	p.s.note("mount %d: page of %d is %v", p.n, ino, got)
+	p.s.tracef("mount %d: page of %d is %v", p.n, ino, got)
 	return got
 }
 
 // write stores a write until the file is flushed. It waits only after a rest.
 func (p *peer) write(w *blockWrite) {
-	p.pass()
+	p.waitWhileFrozen()
 	p.wake()
 	f := p.files[w.ino]
 	if f == nil {
@@ -317,7 +320,7 @@ func (p *peer) write(w *blockWrite) {
 
 // flush makes all writes of a file visible together. It returns the commit, or nil if there were no writes.
 func (p *peer) flush(ino meta.Ino) *logEntry {
-	p.pass()
+	p.waitWhileFrozen()
 	f := p.files[ino]
 	if f == nil {
 		return nil
@@ -341,7 +344,7 @@ func (p *peer) flush(ino meta.Ino) *logEntry {
 
 	a := p.propose(c)
 	if p.s.o.Break == OverlayLong {
-		p.rest(20 * time.Millisecond)
+		p.sleep(20 * time.Millisecond)
 	}
 
 	f.busy = false
@@ -349,7 +352,7 @@ func (p *peer) flush(ino meta.Ino) *logEntry {
 	if f.dirty == [blocks]*blockWrite{} {
 		delete(p.files, ino)
 	}
-	p.s.open(&f.done)
+	p.s.wakeAll(&f.done)
 	return a
 }
 
@@ -358,16 +361,16 @@ func (p *peer) hold(dirs ...meta.Ino) (end func()) {
 	if p.s.o.Break == NoHold {
 		return func() {}
 	}
-	p.use()
+	p.markUsed()
 	dirs = slices.Compact(slices.Sorted(slices.Values(dirs)))
 	p.mount.Hold(dirs...)
-	p.s.open(&p.work)
-	return func() { p.mount.Free(dirs...) }
+	p.s.wakeAll(&p.work)
+	return func() { p.mount.Unhold(dirs...) }
 }
 
-// alter proposes a change of names or attributes, and returns the reply when the change is released.
-func (p *peer) alter(c *change) (r nameReply) {
-	p.pass()
+// proposeAndReply proposes a change of names or attributes, and returns the reply when the change is released.
+func (p *peer) proposeAndReply(c *change) (r nameReply) {
+	p.waitWhileFrozen()
 	var held []meta.Ino
 	switch {
 	case c.kind == opRename:
@@ -379,8 +382,8 @@ func (p *peer) alter(c *change) (r nameReply) {
 	}
 
 	defer p.hold(held...)()
-	p.mount.Request(c.requested()...)
-	defer p.mount.Replied(c.requested()...)
+	p.mount.BeginNameChange(c.entries()...)
+	defer p.mount.EndNameChange(c.entries()...)
 	if here := coherence.Entry(c.dir, c.name); c.kind == opRename && p.s.o.Break == LookAhead {
 		if v := p.s.world.at(here, p.applied); v.ino == 0 {
 			return nameReply{failed: true,
@@ -394,7 +397,7 @@ func (p *peer) alter(c *change) (r nameReply) {
 	if r.failed {
 		return r
 	}
-	if names := c.requested(); c.kind == opRename {
+	if names := c.entries(); c.kind == opRename {
 		p.marks.Renamed(names[0], names[1], false)
 	}
 
@@ -405,7 +408,7 @@ func (p *peer) alter(c *change) (r nameReply) {
 		v := p.s.world.at(here, p.applied)
 		r.ino, r.version = a.ino, a.did.Index
 		if v.index == a.did.Index && !p.mayWaitForPages(a.ino) {
-			until = p.keep(here)
+			until = p.replyValidity(here)
 		}
 	}
 
@@ -413,24 +416,24 @@ func (p *peer) alter(c *change) (r nameReply) {
 		v := p.s.world.at(coherence.Attr(max(a.ino, c.ino)), a.did.Index)
 		r.attr = attrReply{version: v.index, mtime: v.mtime}
 		if c.kind == opCreate {
-			r.attr = p.fresh(a)
+			r.attr = p.createdAttrs(a)
 		}
 		if p.s.o.Break == KeepAttrs {
-			r.attr.valid = p.left(p.until)
+			r.attr.valid = p.timeLeft(p.until)
 		}
 	}
-	r.valid = p.left(until)
+	r.valid = p.timeLeft(until)
 	return r
 }
 
-// fresh returns the attributes for the reply to a create. The kernel accepts them without a check. That is safe if it
-// does not know the inode, because an invalidation then waits. But it may know a changed inode by another name.
-func (p *peer) fresh(create *logEntry) attrReply {
+// createdAttrs returns the attributes for the reply to a create. The kernel accepts them without a check. That is safe
+// if it does not know the inode, because an invalidation then waits. But it may know a changed inode by another name.
+func (p *peer) createdAttrs(create *logEntry) attrReply {
 	obj := coherence.Attr(create.ino)
 	v := p.s.world.at(obj, p.applied)
 	r := attrReply{version: v.index, mtime: v.mtime}
 	if v.index == create.did.Index || p.s.o.Break == AlwaysFresh {
-		r.valid = p.left(p.keep(obj))
+		r.valid = p.timeLeft(p.replyValidity(obj))
 	}
 	return r
 }
@@ -454,16 +457,16 @@ func (p *peer) propose(c *change) *logEntry {
 			again = p.s.now + retryPropose
 			p.send(c)
 		}
-		if a != nil && p.finished(a) {
+		if a != nil && p.isReleased(a) {
 			delete(p.calls, seq)
 			return a.did
 		}
 		p.s.waitFor(&p.look, retryPropose)
-		p.pass()
+		p.waitWhileFrozen()
 	}
 }
 
-func (p *peer) finished(a *proposalOutcome) bool {
+func (p *peer) isReleased(a *proposalOutcome) bool {
 	released := p.holder.Released()
 	return released.Has(a.index) || p.s.o.Break == NoReleaseWait
 }
@@ -480,9 +483,9 @@ func (p *peer) send(c *change) {
 	})
 }
 
-// nameless reports whether programs can read obj without looking up a name. That holds for the inodes that exist from
+// isNameless reports whether programs can read obj without looking up a name. That holds for the inodes that exist from
 // the beginning.
-func nameless(obj coherence.CachedObject) bool {
+func isNameless(obj coherence.CachedObject) bool {
 	return obj.IsAttr() && (obj.Ino() < firstIno || obj == logAttr)
 }
 

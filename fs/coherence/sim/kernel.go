@@ -79,8 +79,8 @@ func newKernel(p *peer) *kernel {
 	return k
 }
 
-// travel is the time that a request, reply or notify takes, which is mostly short.
-func (s *sim) travel() {
+// sleepInTransit is the time that a request, reply or notify takes, which is mostly short.
+func (s *sim) sleepInTransit() {
 	d := s.between(0, 300*time.Microsecond)
 	if s.chance(8) {
 		d = s.between(0, s.lag)
@@ -97,9 +97,9 @@ const (
 	renaming                      // the same for a rename, which the daemon recognises
 )
 
-// permit checks the mode of a directory, like fuse_permission. The kernel does that before it uses a name there, and
-// again under the lock before it changes one.
-func (k *kernel) permit(dirs ...meta.Ino) {
+// checkPermission checks the mode of a directory, like fuse_permission. The kernel does that before it uses a name
+// there, and again under the lock before it changes one.
+func (k *kernel) checkPermission(dirs ...meta.Ino) {
 	for _, dir := range dirs {
 		k.attr(dir)
 	}
@@ -133,17 +133,17 @@ func (k *kernel) walk(dir meta.Ino, name string, w lookupPurpose) *dentry {
 	k.looking[at] = g
 	epoch := k.epoch
 	asked := k.stamp()
-	k.travel()
+	k.sleepInTransit()
 	r := k.p.lookup(dir, name, w)
-	k.travel()
+	k.sleepInTransit()
 	if r.ino != 0 {
-		k.get(r.ino, r.attr, asked)
+		k.addLookup(r.ino, r.attr, asked)
 	}
 
 	d := &dentry{ino: r.ino, version: r.version, until: k.p.clock() + r.valid, epoch: epoch}
 	k.names[at] = d
 	delete(k.looking, at)
-	k.open(g)
+	k.wakeAll(g)
 	return d
 }
 
@@ -167,9 +167,9 @@ func (k *kernel) revalidate(at entryKey, w lookupPurpose) *dentry {
 	}
 
 	asked := k.stamp()
-	k.travel()
+	k.sleepInTransit()
 	r := k.p.lookup(at.dir, at.name, w)
-	k.travel()
+	k.sleepInTransit()
 	if r.ino != d.ino {
 		if r.ino != 0 {
 			k.forget(r.ino, 1)
@@ -178,7 +178,7 @@ func (k *kernel) revalidate(at entryKey, w lookupPurpose) *dentry {
 		return nil
 	}
 
-	k.get(r.ino, r.attr, asked)
+	k.addLookup(r.ino, r.attr, asked)
 	d.until = k.p.clock() + r.valid
 	if k.names[at] != d { // a rename has moved it meanwhile
 		return &dentry{ino: d.ino, version: r.version}
@@ -200,19 +200,19 @@ type requestStamp struct{ version, evicted uint64 }
 
 func (k *kernel) stamp() requestStamp { return requestStamp{k.version, k.evicted} }
 
-// get counts a look-up of an inode and stores its attributes, which were requested at the moment asked.
-func (k *kernel) get(ino meta.Ino, a attrReply, asked requestStamp) {
+// addLookup counts a look-up of an inode and stores its attributes, which were requested at the moment asked.
+func (k *kernel) addLookup(ino meta.Ino, a attrReply, asked requestStamp) {
 	n := k.inodes[ino]
 	if n == nil {
 		n = &inode{mtime: a.mtime}
 		k.inodes[ino] = n
 	}
 	n.lookups++
-	k.take(n, a, asked)
+	k.storeAttrs(n, a, asked)
 }
 
-// take stores attributes, unless the inode was invalidated since they were requested.
-func (k *kernel) take(n *inode, a attrReply, asked requestStamp) {
+// storeAttrs stores attributes, unless the inode was invalidated since they were requested.
+func (k *kernel) storeAttrs(n *inode, a attrReply, asked requestStamp) {
 	if asked.version != 0 && n.taken > asked.version {
 		return
 	}
@@ -244,8 +244,8 @@ func (k *kernel) dropPages(n *inode) {
 // forget tells the daemon that the kernel has dropped n look-ups of an inode.
 func (k *kernel) forget(ino meta.Ino, n int) {
 	k.start(func() {
-		k.travel()
-		k.p.pass()
+		k.sleepInTransit()
+		k.p.waitWhileFrozen()
 		k.p.count[ino] -= n
 		if k.p.count[ino] == 0 {
 			delete(k.p.count, ino)
@@ -286,10 +286,10 @@ func (k *kernel) attr(ino meta.Ino) (uint64, bool) {
 	n.used++
 	defer func() { n.used-- }()
 	asked := k.stamp()
-	k.travel()
+	k.sleepInTransit()
 	r := k.p.getattr(ino)
-	k.travel()
-	k.take(n, r, asked)
+	k.sleepInTransit()
+	k.storeAttrs(n, r, asked)
 	return r.version, true
 }
 
@@ -309,9 +309,9 @@ func (k *kernel) read(ino meta.Ino) (page, bool) {
 
 	k.lock(&n.folio, true)
 	if n.page == nil {
-		k.travel()
+		k.sleepInTransit()
 		got := k.p.read(ino)
-		k.travel()
+		k.sleepInTransit()
 		n.page = &got
 	}
 	got := *n.page
@@ -331,9 +331,9 @@ func (k *kernel) write(w *blockWrite) bool {
 	if n.page != nil {
 		n.page[w.block] = objectVersion{w: w}
 	}
-	k.travel()
+	k.sleepInTransit()
 	k.p.write(w)
-	k.travel()
+	k.sleepInTransit()
 	k.unlock(&n.folio, true)
 	k.version++
 	n.taken = k.version
@@ -346,15 +346,15 @@ func (k *kernel) list(dir meta.Ino) uint64 {
 	k.lock(k.dirs[dir], false)
 	defer k.unlock(k.dirs[dir], false)
 	asked := k.stamp()
-	k.travel()
+	k.sleepInTransit()
 	r := k.p.readdirplus(dir)
-	k.travel()
-	k.enter(dir, r, asked)
+	k.sleepInTransit()
+	k.cacheEntries(dir, r, asked)
 	return r.version
 }
 
-// enter caches the entries of a listing. It waits for the look-ups of their names, like fuse_direntplus_link.
-func (k *kernel) enter(dir meta.Ino, r listReply, asked requestStamp) {
+// cacheEntries caches the entries of a listing. It waits for the look-ups of their names, like fuse_direntplus_link.
+func (k *kernel) cacheEntries(dir meta.Ino, r listReply, asked requestStamp) {
 	for _, e := range r.entries {
 		at, epoch := entryKey{dir, e.name}, k.epoch // the current epoch, not that of the request
 		for k.looking[at] != nil {
@@ -368,12 +368,12 @@ func (k *kernel) enter(dir meta.Ino, r listReply, asked requestStamp) {
 		d.version = e.version
 		d.until = k.p.clock() + e.valid
 		d.epoch = epoch
-		k.get(e.ino, e.attr, asked)
+		k.addLookup(e.ino, e.attr, asked)
 	}
 }
 
-// touched invalidates attributes, as the kernel does after its own changes of names.
-func (k *kernel) touched(inos ...meta.Ino) {
+// invalidateAttrs invalidates attributes, as the kernel does after its own changes of names.
+func (k *kernel) invalidateAttrs(inos ...meta.Ino) {
 	for _, ino := range inos {
 		if n := k.inodes[ino]; n != nil {
 			n.invalid = true
@@ -402,14 +402,14 @@ func (k *kernel) invalEntry(dir meta.Ino, name string) {
 	k.lock(k.dirs[dir], true)
 	at := entryKey{dir, name}
 	if d := k.names[at]; d != nil {
-		k.touched(dir)
+		k.invalidateAttrs(dir)
 		k.drop(at, d)
 	}
 	k.unlock(k.dirs[dir], true)
 }
 
-// tell processes a notify.
-func (k *kernel) tell(n coherence.Notify) bool {
+// handleNotify processes a notify.
+func (k *kernel) handleNotify(n coherence.Notify) bool {
 	switch n.Kind {
 	case coherence.InvalAttr, coherence.InvalBytes:
 		return k.invalInode(n.Ino, n.Kind == coherence.InvalBytes)

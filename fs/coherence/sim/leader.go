@@ -32,9 +32,9 @@ const (
 	retryPropose = 250 * time.Millisecond
 )
 
-// majority reports whether p can exchange messages with a majority of the running peers whose term is not newer than
+// hasMajority reports whether p can exchange messages with a majority of the running peers whose term is not newer than
 // term.
-func (s *sim) majority(p *peer, term uint64) bool {
+func (s *sim) hasMajority(p *peer, term uint64) bool {
 	n := 0
 	for _, q := range s.peers {
 		both := q == p || (s.reaches(p.n, q.n) && s.reaches(q.n, p.n))
@@ -48,14 +48,14 @@ func (s *sim) majority(p *peer, term uint64) bool {
 // elect makes p the leader of a new term if a majority hears it.
 func (s *sim) elect(p *peer) {
 	term := s.term + 1
-	if p.box.frozen || !s.majority(p, term) {
+	if p.box.frozen || !s.hasMajority(p, term) {
 		return
 	}
 
 	s.term = term
 	for _, q := range s.peers {
 		if q == p || (s.reaches(p.n, q.n) && s.reaches(q.n, p.n) && !q.box.frozen) {
-			q.hear(term, -1)
+			q.observeTerm(term, -1)
 		}
 	}
 
@@ -70,8 +70,8 @@ func (s *sim) elect(p *peer) {
 	}
 
 	p.leads = l
-	p.hear(term, p.n)
-	s.note("peer %d leads term %d", p.n, term)
+	p.observeTerm(term, p.n)
+	s.tracef("peer %d leads term %d", p.n, term)
 	s.append(l, &change{kind: opNone})
 	s.start(func() { l.run() })
 }
@@ -96,11 +96,11 @@ func (s *sim) append(l *leader, c *change) {
 	}
 
 	s.after(at-s.now, func() {
-		if l.term != s.term || !s.majority(l.p, l.term) || l.p.box.frozen {
+		if l.term != s.term || !s.hasMajority(l.p, l.term) || l.p.box.frozen {
 			delete(l.taken, id)
 			// Only after a new term: within one term an index belongs to one entry.
 			if s.o.Prepare && c.kind != opNone && !l.p.box.frozen && l.term != s.term {
-				l.prepare(phantom(c, s.committed+1))
+				l.prepare(phantomChange(c, s.committed+1))
 			}
 			return
 		}
@@ -118,7 +118,7 @@ func (s *sim) append(l *leader, c *change) {
 		}
 
 		index := a.did.Index
-		s.note("%d: %v by %d, failed %v", index, c, c.session, a.failed)
+		s.tracef("%d: %v by %d, failed %v", index, c, c.session, a.failed)
 		if !s.o.Prepare {
 			s.commit(l, a)
 			return
@@ -144,7 +144,7 @@ func (s *sim) commit(l *leader, a *logEntry) {
 	for _, q := range s.peers {
 		s.send(l.p.n, q.n, func() { q.deliver(index) })
 	}
-	l.act()
+	l.sendLeaseMessages()
 }
 
 // prepare sends an entry to the other peers, most of which can prepare it.
@@ -157,8 +157,8 @@ func (l *leader) prepare(a *logEntry) {
 	}
 }
 
-// phantom is a change that is prepared but never committed, because its leader is no longer the leader.
-func phantom(c *change, index uint64) *logEntry {
+// phantomChange is a change that is prepared but never committed, because its leader is no longer the leader.
+func phantomChange(c *change, index uint64) *logEntry {
 	a := &logEntry{change: c, did: meta.Change{Index: index, Session: c.session}}
 	if c.ino != 0 {
 		a.did.Attrs = append(a.did.Attrs, c.ino)
@@ -179,7 +179,7 @@ func (l *leader) run() {
 	for l.p.leads == l {
 		l.table.Tick(l.p.clock())
 		l.varyLeases()
-		l.act()
+		l.sendLeaseMessages()
 
 		if s.now >= beat {
 			beat = s.now + heartbeat
@@ -189,31 +189,31 @@ func (l *leader) run() {
 			}
 			for _, q := range s.peers {
 				s.send(l.p.n, q.n, func() {
-					q.hear(l.term, l.p.n)
+					q.observeTerm(l.term, l.p.n)
 					q.deliver(commit)
 					if term := q.term; term > l.term {
-						s.send(q.n, l.p.n, func() { l.p.hear(term, -1) })
+						s.send(q.n, l.p.n, func() { l.p.observeTerm(term, -1) })
 					}
 				})
 			}
 		}
-		l.p.rest(10 * time.Millisecond)
+		l.p.sleep(10 * time.Millisecond)
 	}
 }
 
-// act sends the messages of the lease table.
-func (l *leader) act() {
+// sendLeaseMessages sends the messages of the lease table.
+func (l *leader) sendLeaseMessages() {
 	s := l.p.s
 	if l.p.leads != l || l.p.box.frozen {
 		return
 	}
 	if n, wanted := l.table.NextRound(l.p.clock()); wanted {
-		l.round(n)
+		l.startQuorumRound(n)
 	}
 	for _, letter := range l.table.TakeGrants() {
 		g := letter.Grant
-		to := s.find(letter.To)
-		s.send(l.p.n, to.n, func() { to.granted(g) })
+		to := s.peerByID(letter.To)
+		s.send(l.p.n, to.n, func() { to.handleGrant(g) })
 	}
 	l.offerShortcut()
 	if seen, grown := l.table.Released(); grown {
@@ -223,8 +223,8 @@ func (l *leader) act() {
 	}
 }
 
-// round asks all peers whether l is still the leader.
-func (l *leader) round(n uint64) {
+// startQuorumRound asks all peers whether l is still the leader.
+func (l *leader) startQuorumRound(n uint64) {
 	s := l.p.s
 	commit := s.committed
 	if l.term != s.term {
@@ -248,7 +248,7 @@ func (l *leader) round(n uint64) {
 				yes++
 				if yes == len(s.peers)/2+1 && l.p.leads == l {
 					l.table.RoundConfirmed(l.p.clock(), n, commit)
-					l.act()
+					l.sendLeaseMessages()
 				}
 			})
 		})
@@ -262,7 +262,7 @@ func (s *sim) watchLeader() {
 	for {
 		s.sleep(50 * time.Millisecond)
 		for _, p := range s.peers {
-			if l := p.leads; l != nil && l.term == s.term && !p.box.frozen && s.majority(p, l.term) {
+			if l := p.leads; l != nil && l.term == s.term && !p.box.frozen && s.hasMajority(p, l.term) {
 				lost = s.now
 			}
 		}

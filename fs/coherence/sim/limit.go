@@ -35,11 +35,11 @@ func (l *leader) varyLeases() {
 	}
 	l.table.LimitProposed(limit)
 	s.after(s.between(0, s.commitSlow), func() {
-		if l.term != s.term || !s.majority(l.p, l.term) {
+		if l.term != s.term || !s.hasMajority(l.p, l.term) {
 			return
 		}
 		s.limit = limit
-		s.note("leases are limited to %v", limit)
+		s.tracef("leases are limited to %v", limit)
 		s.after(s.between(0, s.commitSlow), func() { l.table.LimitApplied(l.p.clock(), limit) })
 	})
 }

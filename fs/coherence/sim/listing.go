@@ -30,9 +30,9 @@ type openDir struct {
 // listOpen opens a directory and lists it one to three times, sometimes only in part.
 func (c *client) listOpen(dir meta.Ino) {
 	k := c.k
-	k.travel()
+	k.sleepInTransit()
 	h, keep := k.p.opendir(dir)
-	k.travel()
+	k.sleepInTransit()
 	if !keep {
 		k.inodes[dir].list.pages = [listParts]*uint64{}
 	}
@@ -51,8 +51,8 @@ func (c *client) listOpen(dir meta.Ino) {
 	}
 
 	c.start(func() {
-		k.travel()
-		k.p.pass()
+		k.sleepInTransit()
+		k.p.waitWhileFrozen()
 		if h.claim != nil {
 			h.claim.Close()
 		}
@@ -80,9 +80,9 @@ func (k *kernel) getdents(h *openDir, part int) (version uint64) {
 		cache.whole = false
 	}
 
-	k.travel()
+	k.sleepInTransit()
 	version = k.p.readdir(h, part)
-	k.travel()
+	k.sleepInTransit()
 	switch {
 	case h.claim == nil || cache.whole || part != cache.filled:
 	case part == listParts:
@@ -96,18 +96,18 @@ func (k *kernel) getdents(h *openDir, part int) (version uint64) {
 
 // opendir answers OPENDIR. keep says that the kernel may keep its cached listing.
 func (p *peer) opendir(dir meta.Ino) (h *openDir, keep bool) {
-	p.pass()
+	p.waitWhileFrozen()
 	h = &openDir{dir: dir}
 	if p.s.o.Break != ClaimLate {
 		h.claim = p.kernel.listings.Claim(dir)
 	}
 
 	state := coherence.DirVersion{Lease: uint64(p.leases)}
-	until := p.see(coherence.Attr(dir), func(at uint64) {
+	until := p.readVisible(coherence.Attr(dir), func(at uint64) {
 		state.Ctime = meta.Time(p.s.world.at(coherence.Attr(dir), at).index)
 	})
 	if p.s.o.Break == ClaimLate {
-		p.rest(p.s.between(0, 30*time.Millisecond))
+		p.sleep(p.s.between(0, 30*time.Millisecond))
 		h.claim = p.kernel.listings.Claim(dir)
 	}
 
@@ -124,12 +124,12 @@ func (p *peer) opendir(dir meta.Ino) (h *openDir, keep bool) {
 
 // readdir answers READDIR with the version of one part.
 func (p *peer) readdir(h *openDir, part int) (version uint64) {
-	p.pass()
+	p.waitWhileFrozen()
 	obj := coherence.List(h.dir)
 	if part > 0 {
-		obj = coherence.Rest(h.dir, h.seen)
+		obj = coherence.ListRest(h.dir, h.seen)
 	}
-	p.see(obj, func(at uint64) { h.seen, version = at, p.s.world.at(coherence.List(h.dir), at).index })
+	p.readVisible(obj, func(at uint64) { h.seen, version = at, p.s.world.at(coherence.List(h.dir), at).index })
 	if part != listParts || h.claim == nil {
 		return version
 	}
@@ -139,11 +139,11 @@ func (p *peer) readdir(h *openDir, part int) (version uint64) {
 		h.claim.Keep(p.clock() + coherence.LongValidity)
 	}
 	if drop && p.s.o.Break != KeepSpoiled {
-		p.s.travel()
+		p.s.sleepInTransit()
 		p.kernel.inodes[h.dir].list.pages = [listParts]*uint64{}
 		p.kernel.invalInode(h.dir, false)
-		p.s.travel()
-		p.pass()
+		p.s.sleepInTransit()
+		p.waitWhileFrozen()
 	}
 	return version
 }

@@ -10,12 +10,12 @@ import (
 // With Options.OldFiles every file counts as old, so look-ups give long names. Open files keep theirs, which is the
 // harder case.
 
-// lengthen gives a long name in the reply to a look-up. changes is Core.NameChanges from before the name was read.
-func (p *peer) lengthen(r *nameReply, at entryKey, changes uint64) {
+// grantLongName gives a long name in the reply to a look-up. changes is Core.NameChanges from before the name was read.
+func (p *peer) grantLongName(r *nameReply, at entryKey, changes uint64) {
 	if !p.s.o.OldFiles || r.ino == 0 || r.valid == 0 || p.until-p.clock() <= coherence.GuardMargin {
 		return
 	}
-	if !p.mount.Lengthen(r.ino, meta.NameInDir{Dir: at.dir, Name: at.name}, changes, p.clock()) {
+	if !p.mount.GrantLongName(r.ino, meta.NameInDir{Dir: at.dir, Name: at.name}, changes, p.clock()) {
 		return
 	}
 	p.s.longNames++
@@ -25,8 +25,8 @@ func (p *peer) lengthen(r *nameReply, at entryKey, changes uint64) {
 	}
 }
 
-// requested returns the names of a change, as Core.Request wants them.
-func (c *change) requested() []meta.NameInDir {
+// entries returns the names of a change, as Core.BeginNameChange wants them.
+func (c *change) entries() []meta.NameInDir {
 	switch c.kind {
 	case opLink, opUnlink:
 		return []meta.NameInDir{{Dir: c.dir, Name: c.name}}
@@ -39,9 +39,9 @@ func (c *change) requested() []meta.NameInDir {
 // prune is Driver.prune.
 func (p *peer) prune(ino meta.Ino) (gone bool) {
 	for end := p.clock() + coherence.EvictWithin; p.marks.Has(ino) && p.clock() < end; {
-		p.s.travel()
+		p.s.sleepInTransit()
 		p.kernel.evict(ino)
-		p.rest(2 * time.Millisecond)
+		p.sleep(2 * time.Millisecond)
 	}
 	return !p.marks.Has(ino)
 }
@@ -51,7 +51,7 @@ func (p *peer) evict(n coherence.Notify) {
 	if p.s.o.Break == NoEvict || p.prune(n.Ino) {
 		return
 	}
-	if p.mount.Blocked(n) && p.s.o.Break != KeepUsedNames {
+	if p.mount.IsBlocked(n) && p.s.o.Break != KeepUsedNames {
 		p.kernel.epoch++
 	}
 }

@@ -55,12 +55,12 @@ func newMachine(sessions int, appends bool) (*realMachine, error) {
 
 	for n := range sessions {
 		open := state.Encode(state.OpenSession{Peer: cluster.PeerID{byte(n + 1)}})
-		if _, err := m.put(raft.Proposal{Session: uint64(n + 1), Seq: 1, Body: open}); err != nil {
+		if _, err := m.applyProposal(raft.Proposal{Session: uint64(n + 1), Seq: 1, Body: open}); err != nil {
 			return nil, err
 		}
 	}
 	for i, body := range bodies {
-		if _, err := m.put(raft.Proposal{Session: 1, Seq: uint64(i + 2), Body: body}); err != nil {
+		if _, err := m.applyProposal(raft.Proposal{Session: 1, Seq: uint64(i + 2), Body: body}); err != nil {
 			return nil, err
 		}
 	}
@@ -71,7 +71,7 @@ func newMachine(sessions int, appends bool) (*realMachine, error) {
 // seqsUsed is more than the sequence numbers of a session that newMachine has used.
 const seqsUsed = 10
 
-func (m *realMachine) put(p raft.Proposal) (meta.Result, error) {
+func (m *realMachine) applyProposal(p raft.Proposal) (meta.Result, error) {
 	m.index++
 	m.did = state.AppliedEntry{}
 	raw, err := m.Apply(m.index, []raft.Proposal{p})
@@ -82,11 +82,11 @@ func (m *realMachine) put(p raft.Proposal) (meta.Result, error) {
 		_, err = state.DecodeResult(raw[0])
 		return meta.Result{}, err
 	}
-	return meta.ResultOf(raw[0])
+	return meta.DecodeResult(raw[0])
 }
 
-// op converts a change to an op.
-func (m *realMachine) op(c *change) meta.Op {
+// toOp converts a change to an op.
+func (m *realMachine) toOp(c *change) meta.Op {
 	now := meta.Time(m.index + 1)
 	switch c.kind {
 	case opCreate:
@@ -122,8 +122,9 @@ func (m *realMachine) op(c *change) meta.Op {
 	return op
 }
 
-// play applies a change and stores the result in a. It returns an error if the result differs from that of the world.
-func (m *realMachine) play(a *logEntry) error {
+// applyAndCompare applies a change and stores the result in a. It returns an error if the result differs from that of
+// the world.
+func (m *realMachine) applyAndCompare(a *logEntry) error {
 	c := a.change
 	if c.kind == opNone {
 		m.index++
@@ -131,8 +132,8 @@ func (m *realMachine) play(a *logEntry) error {
 		return err
 	}
 
-	res, err := m.put(raft.Proposal{
-		Session: c.session, Seq: c.seq + seqsUsed, Low: c.low + seqsUsed, Body: meta.Encode(m.op(c)),
+	res, err := m.applyProposal(raft.Proposal{
+		Session: c.session, Seq: c.seq + seqsUsed, Low: c.low + seqsUsed, Body: meta.Encode(m.toOp(c)),
 	})
 	if a.repeat != nil {
 		if err == nil && a.repeat.failed && c.kind != opRename {

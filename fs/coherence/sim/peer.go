@@ -85,30 +85,30 @@ func (p *peer) clock() time.Duration {
 	return p.offset + time.Duration(float64(p.s.now)*p.rate)
 }
 
-// pass suspends a process of the daemon while the daemon is frozen.
-func (p *peer) pass() {
+// waitWhileFrozen suspends a process of the daemon while the daemon is frozen.
+func (p *peer) waitWhileFrozen() {
 	for p.box.frozen {
 		p.s.wait(&p.thaw)
 	}
 }
 
-// rest is a sleep inside the daemon.
-func (p *peer) rest(d time.Duration) {
+// sleep is a sleep inside the daemon.
+func (p *peer) sleep(d time.Duration) {
 	p.s.sleep(d)
-	p.pass()
+	p.waitWhileFrozen()
 }
 
-// step is a mostly short piece of work of the daemon.
-func (p *peer) step() {
+// spendTime is a mostly short piece of work of the daemon.
+func (p *peer) spendTime() {
 	d := p.s.between(0, 50*time.Microsecond)
 	if p.s.chance(16) {
 		d = p.s.between(0, 5*time.Millisecond)
 	}
-	p.rest(d)
+	p.sleep(d)
 }
 
 func (p *peer) freeze() {
-	p.s.note("peer %d freezes", p.n)
+	p.s.tracef("peer %d freezes", p.n)
 	p.box.frozen = true
 }
 
@@ -116,9 +116,9 @@ func (p *peer) unfreeze() {
 	if !p.box.frozen {
 		return
 	}
-	p.s.note("peer %d goes on", p.n)
+	p.s.tracef("peer %d goes on", p.n)
 	p.box.frozen = false
-	p.s.open(&p.thaw)
+	p.s.wakeAll(&p.thaw)
 	kept := p.box.kept
 	p.box.kept = nil
 	for _, take := range kept {
@@ -126,8 +126,8 @@ func (p *peer) unfreeze() {
 	}
 }
 
-// hear processes news of a term and, unless leader is -1, of its leader.
-func (p *peer) hear(term uint64, leader int) {
+// observeTerm processes news of a term and, unless leader is -1, of its leader.
+func (p *peer) observeTerm(term uint64, leader int) {
 	if term < p.term {
 		return
 	}
@@ -141,7 +141,7 @@ func (p *peer) hear(term uint64, leader int) {
 	if leader >= 0 && leader != p.leader {
 		p.leader = leader
 		p.holder.LeaderChanged()
-		p.s.open(&p.work)
+		p.s.wakeAll(&p.work)
 	}
 }
 
@@ -149,21 +149,21 @@ func (p *peer) hear(term uint64, leader int) {
 func (p *peer) deliver(index uint64) {
 	if index > p.known {
 		p.known = index
-		p.s.open(&p.news)
+		p.s.wakeAll(&p.news)
 	}
 }
 
-// follow applies the log.
-func (p *peer) follow() {
+// applyLog applies the log.
+func (p *peer) applyLog() {
 	for {
 		for p.applied >= p.known {
 			p.s.wait(&p.news)
-			p.pass()
+			p.waitWhileFrozen()
 		}
 
-		p.step()
+		p.spendTime()
 		if p.behind && p.known > p.applied+1 {
-			p.install()
+			p.installSnapshot()
 		}
 		if p.applied >= p.known {
 			continue
@@ -172,11 +172,11 @@ func (p *peer) follow() {
 		a := p.s.world.log[p.applied]
 		if p.prepared != nil && p.prepared != a {
 			p.mount.Unprepare()
-			p.s.open(&p.look)
+			p.s.wakeAll(&p.look)
 		}
 		p.prepared = nil
 		p.applied++
-		p.answer(a)
+		p.recordOutcome(a)
 
 		if p.mount != nil {
 			did := a.did
@@ -184,12 +184,12 @@ func (p *peer) follow() {
 			if p.s.o.Break == ForgetParents {
 				did.Attrs = slices.DeleteFunc(slices.Clone(did.Attrs), func(i meta.Ino) bool { return i < firstIno })
 			}
-			p.s.note("mount %d applies %d, acknowledged %v", p.n, p.applied, p.mount.Acked())
+			p.s.tracef("mount %d applies %d, acknowledged %v", p.n, p.applied, p.mount.Acked())
 			p.mount.Apply(did)
 		}
 
-		p.s.open(&p.look)
-		p.s.open(&p.work)
+		p.s.wakeAll(&p.look)
+		p.s.wakeAll(&p.work)
 	}
 }
 
@@ -201,14 +201,14 @@ func (p *peer) prepare(l *leader, a *logEntry) {
 	p.prepared = a
 	p.preparedBy = l
 	p.preparedTold = false
-	p.s.note("mount %d prepares %d", p.n, a.did.Index)
+	p.s.tracef("mount %d prepares %d", p.n, a.did.Index)
 	p.mount.Prepare(a.did)
-	p.s.open(&p.look)
-	p.s.open(&p.work)
+	p.s.wakeAll(&p.look)
+	p.s.wakeAll(&p.work)
 }
 
-// tellPrepared reports to the leader that the prepared entry is acknowledged.
-func (p *peer) tellPrepared() {
+// reportPrepared reports to the leader that the prepared entry is acknowledged.
+func (p *peer) reportPrepared() {
 	if p.prepared == nil || p.preparedTold || !p.mount.AckedPrepared() || p.term != p.preparedBy.term {
 		return
 	}
@@ -221,7 +221,7 @@ func (p *peer) tellPrepared() {
 	p.s.send(p.n, l.p.n, func() {
 		if l.p.leads == l {
 			l.table.HandlePrepareAck(l.p.clock(), p.id, e)
-			l.act()
+			l.sendLeaseMessages()
 		}
 	})
 }
@@ -232,8 +232,8 @@ type proposalOutcome struct {
 	index uint64
 }
 
-// answer stores the result of an entry that was proposed here.
-func (p *peer) answer(a *logEntry) {
+// recordOutcome stores the result of an entry that was proposed here.
+func (p *peer) recordOutcome(a *logEntry) {
 	if known, mine := p.calls[a.seq]; !mine || known != nil || a.session != p.session {
 		return
 	}
@@ -244,13 +244,13 @@ func (p *peer) answer(a *logEntry) {
 	}
 }
 
-// install replaces the state by a snapshot of all entries that this peer knows to be committed.
-func (p *peer) install() {
+// installSnapshot replaces the state by a snapshot of all entries that this peer knows to be committed.
+func (p *peer) installSnapshot() {
 	p.behind = false
-	p.s.note("peer %d installs a snapshot of %d", p.n, p.known)
+	p.s.tracef("peer %d installs a snapshot of %d", p.n, p.known)
 	for _, a := range p.s.world.log[p.applied:p.known] {
 		if !p.s.o.Machine { // with Machine, the peer proposes again
-			p.answer(a)
+			p.recordOutcome(a)
 		}
 	}
 	p.applied = p.known
@@ -258,21 +258,21 @@ func (p *peer) install() {
 	p.prepared = nil
 	if p.mount != nil {
 		p.mount.Reset(p.applied)
-		p.movedTo(0)
-		p.lose()
+		p.markMoved(0)
+		p.loseLease()
 	}
-	p.s.open(&p.look)
+	p.s.wakeAll(&p.look)
 }
 
-// granted processes the leader's reply to a renewal.
-func (p *peer) granted(g lease.Grant) {
+// handleGrant processes the leader's reply to a renewal.
+func (p *peer) handleGrant(g lease.Grant) {
 	p.holder.HandleGrant(p.clock(), g)
-	p.leased()
+	p.checkLease()
 	p.release(g.Released)
 }
 
-// leased checks the state of the lease.
-func (p *peer) leased() {
+// checkLease checks the state of the lease.
+func (p *peer) checkLease() {
 	if p.mount == nil {
 		return
 	}
@@ -282,26 +282,26 @@ func (p *peer) leased() {
 			p.held = true
 			p.until = p.holder.Until()
 			p.watched = p.holder.Until()
-			p.mount.Leased()
-			p.s.open(&p.look)
+			p.mount.LeaseGranted()
+			p.s.wakeAll(&p.look)
 		}
 	case lease.Lost:
 		if p.held || !p.drop {
-			p.s.note("peer %d lost its lease; open notifies %v; acknowledged %v of %d",
+			p.s.tracef("peer %d lost its lease; open notifies %v; acknowledged %v of %d",
 				p.n, p.openNotifies(), p.mount.Acked(), p.applied)
 			for _, c := range p.s.clients {
 				if c.doing != nil {
-					p.s.note("%v, so far %v", c.doing, c.doing.saw)
+					p.s.tracef("%v, so far %v", c.doing, c.doing.saw)
 				}
 			}
 			p.losses++
-			p.lose()
+			p.loseLease()
 		}
 	}
 }
 
-// lose stops the answers. Replies in flight must land before the caches are dropped, or they would survive that.
-func (p *peer) lose() {
+// loseLease stops the answers. Replies in flight must land before the caches are dropped, or they would survive that.
+func (p *peer) loseLease() {
 	p.held = false
 	p.until = 0
 	p.drop = true
@@ -313,7 +313,7 @@ func (p *peer) lose() {
 	if p.s.o.Break == DropAtOnce {
 		p.dropAt = 0
 	}
-	p.s.open(&p.work)
+	p.s.wakeAll(&p.work)
 }
 
 func (p *peer) release(seen lease.IndexSet) {
@@ -321,7 +321,7 @@ func (p *peer) release(seen lease.IndexSet) {
 	if p.mount != nil {
 		p.mount.Release(p.holder.Released())
 	}
-	p.s.open(&p.look)
+	p.s.wakeAll(&p.look)
 }
 
 // run is the loop of Driver.Run and of the replica's reports.
@@ -329,30 +329,30 @@ func (p *peer) run() {
 	var told lease.IndexSet
 	for {
 		p.s.waitFor(&p.work, 20*time.Millisecond)
-		p.pass()
+		p.waitWhileFrozen()
 
 		now := p.clock()
 		seen := lease.NewIndexSet(p.applied, nil)
 		if p.mount != nil {
-			p.leased()
+			p.checkLease()
 			if p.s.o.Break != NoHold && p.s.o.Break != WaitForLocks {
 				p.mount.Tick(now)
 			}
 			p.mount.Sweep(now)
 			p.dropCaches()
 			p.watchUse()
-			for _, n := range p.mount.Notifies() {
+			for _, n := range p.mount.TakeNotifies() {
 				if n.Kind == coherence.Moved {
-					p.mount.Begun(n.ID)
-					p.movedTo(n.Ino)
-					p.mount.Done(n.ID)
-					p.s.open(&p.work)
+					p.mount.NotifyBegun(n.ID)
+					p.markMoved(n.Ino)
+					p.mount.NotifyDone(n.ID)
+					p.s.wakeAll(&p.work)
 					continue
 				}
 				p.s.start(func() { p.notify(n) })
 			}
 			seen = p.mount.Acked()
-			p.tellPrepared()
+			p.reportPrepared()
 		}
 
 		if seen.Prefix != told.Prefix || !slices.Equal(seen.Above, told.Above) {
@@ -369,15 +369,15 @@ func (p *peer) run() {
 			p.s.send(p.n, to.n, func() {
 				if l := to.leads; l != nil {
 					l.table.HandleReport(to.clock(), p.id, r)
-					l.act()
+					l.sendLeaseMessages()
 				}
 			})
 		}
 	}
 }
 
-// movedTo is Moved of coherence.Kernel.
-func (p *peer) movedTo(ino meta.Ino) {
+// markMoved is Moved of coherence.Kernel.
+func (p *peer) markMoved(ino meta.Ino) {
 	if p.s.o.Break != HideMoves {
 		p.moved[ino] = p.clock() + 10*time.Second
 	}
@@ -386,46 +386,46 @@ func (p *peer) movedTo(ino meta.Ino) {
 // notify sends one notify to the kernel and waits until it returns. If the kernel does not know the inode, a reply with
 // it may be in flight.
 func (p *peer) notify(n coherence.Notify) {
-	p.step()
+	p.spendTime()
 	if p.s.o.Break != NeverAgain {
-		p.mount.Begun(n.ID)
+		p.mount.NotifyBegun(n.ID)
 	}
 	if p.s.o.Break == AcknowledgeAtOnce {
-		p.mount.Done(n.ID)
+		p.mount.NotifyDone(n.ID)
 	}
 	if p.s.o.Break == ExpireAlways && n.Kind == coherence.InvalEntry && !p.s.o.OldKernel {
 		p.kernel.epoch++
-		p.mount.Done(n.ID)
-		p.s.open(&p.work)
+		p.mount.NotifyDone(n.ID)
+		p.s.wakeAll(&p.work)
 		return
 	}
 
 	p.sent[n.ID] = n
-	p.s.note("mount %d: notify %v", p.n, n)
-	p.tell(n)
-	p.s.note("mount %d: notify %d is back", p.n, n.ID)
+	p.s.tracef("mount %d: notify %v", p.n, n)
+	p.deliverNotify(n)
+	p.s.tracef("mount %d: notify %d is back", p.n, n.ID)
 	delete(p.sent, n.ID)
-	p.mount.Done(n.ID)
-	p.s.open(&p.work)
+	p.mount.NotifyDone(n.ID)
+	p.s.wakeAll(&p.work)
 }
 
-func (p *peer) tell(n coherence.Notify) {
+func (p *peer) deliverNotify(n coherence.Notify) {
 	if n.Kind == coherence.Evict {
 		p.evict(n)
 		return
 	}
 	for {
-		p.s.travel()
-		known := p.kernel.tell(n)
-		p.s.travel()
-		p.pass()
+		p.s.sleepInTransit()
+		known := p.kernel.handleNotify(n)
+		p.s.sleepInTransit()
+		p.waitWhileFrozen()
 		if known || p.s.o.Break == NoRetry {
 			return
 		}
 		if p.count[n.Ino] == 0 {
 			return
 		}
-		p.rest(time.Millisecond)
+		p.sleep(time.Millisecond)
 	}
 }
 
@@ -447,7 +447,7 @@ func (p *peer) dropCaches() {
 	p.s.start(func() {
 		for _, ino := range inos {
 			p.s.sleep(p.s.between(0, 20*time.Millisecond))
-			p.pass()
+			p.waitWhileFrozen()
 			p.kernel.invalInode(ino, true)
 			i := slices.Index(p.oldPages, ino)
 			p.oldPages = slices.Delete(p.oldPages, i, i+1)
@@ -455,7 +455,7 @@ func (p *peer) dropCaches() {
 	})
 
 	p.drop = false
-	p.mount.Dropped()
+	p.mount.CachesDropped()
 	p.holder.State(p.clock())
 	p.holder.Rejoin()
 }
@@ -468,7 +468,7 @@ func (p *peer) hasOldPages(ino meta.Ino) bool {
 // guard is a process of its own, which continues while the daemon is frozen. It may be woken late.
 func (p *peer) guard() {
 	for {
-		expire, wait := coherence.GuardDue(p.clock(), p.watched)
+		expire, wait := coherence.NextGuardStep(p.clock(), p.watched)
 		if expire {
 			p.kernel.epoch++
 		}

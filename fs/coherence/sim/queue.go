@@ -40,8 +40,8 @@ func (el *eventLoop) step(limit time.Duration) bool {
 	return true
 }
 
-// note writes an event to the trace.
-func (el *eventLoop) note(format string, args ...any) {
+// tracef writes an event to the trace.
+func (el *eventLoop) tracef(format string, args ...any) {
 	if el.trace != nil {
 		el.trace(fmt.Sprintf("%10.3fms ", float64(el.now)/1e6) + fmt.Sprintf(format, args...))
 	}
@@ -155,8 +155,8 @@ func (el *eventLoop) wake(w *waiter) {
 	el.resume(w.p)
 }
 
-// open wakes all processes that wait now.
-func (el *eventLoop) open(g *waitQueue) {
+// wakeAll wakes all processes that wait now.
+func (el *eventLoop) wakeAll(g *waitQueue) {
 	for _, w := range g.waiting {
 		el.after(0, func() { el.wake(w) })
 	}
@@ -176,7 +176,7 @@ type lockWaiter struct {
 	exclusive bool
 }
 
-func (s *rwSemaphore) free(exclusive bool) bool {
+func (s *rwSemaphore) canTake(exclusive bool) bool {
 	return !s.exclusive && (!exclusive || s.shared == 0)
 }
 
@@ -189,7 +189,7 @@ func (s *rwSemaphore) take(exclusive bool) {
 }
 
 func (el *eventLoop) lock(l *rwSemaphore, exclusive bool) {
-	if len(l.queue) == 0 && l.free(exclusive) {
+	if len(l.queue) == 0 && l.canTake(exclusive) {
 		l.take(exclusive)
 		return
 	}
@@ -203,7 +203,7 @@ func (el *eventLoop) unlock(l *rwSemaphore, exclusive bool) {
 	} else {
 		l.shared--
 	}
-	for len(l.queue) > 0 && l.free(l.queue[0].exclusive) {
+	for len(l.queue) > 0 && l.canTake(l.queue[0].exclusive) {
 		next := l.queue[0]
 		l.queue = l.queue[1:]
 		l.take(next.exclusive)

@@ -30,8 +30,8 @@ type idleTracker struct {
 	count    int // number of rests
 }
 
-// pauses makes the programs of the mount pause from time to time.
-func (p *peer) pauses() {
+// runPauses makes the programs of the mount pause from time to time.
+func (p *peer) runPauses() {
 	for s := p.s; !s.stopping; {
 		s.sleep(s.between(50*time.Millisecond, pauseWithin))
 		d := restAfter + s.between(0, 150*time.Millisecond)
@@ -50,19 +50,19 @@ func (c *client) awaitTurn() {
 	}
 }
 
-// use notes a request, which ends a rest.
-func (p *peer) use() {
+// markUsed notes a request, which ends a rest.
+func (p *peer) markUsed() {
 	p.rests.used = true
 	if p.s.o.Rests && p.holder.State(p.clock()) == lease.Resting {
-		p.s.note("mount %d wakes", p.n)
+		p.s.tracef("mount %d wakes", p.n)
 		p.holder.Rejoin()
-		p.s.open(&p.work)
+		p.s.wakeAll(&p.work)
 	}
 }
 
 // wake is Driver.Wake.
 func (p *peer) wake() {
-	for p.use(); p.s.o.Rests && p.holder.IsWaking(); p.pass() {
+	for p.markUsed(); p.s.o.Rests && p.holder.IsWaking(); p.waitWhileFrozen() {
 		p.s.waitFor(&p.look, time.Second)
 	}
 }
@@ -129,26 +129,26 @@ func (p *peer) beginRest() {
 	inos := slices.Concat(directories, slices.Collect(maps.Keys(p.count)))
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
-		p.rest(p.s.between(0, 10*time.Millisecond))
+		p.sleep(p.s.between(0, 10*time.Millisecond))
 		p.kernel.invalInode(ino, broken != RestWithPages)
 		if broken != RestWithNames && !p.prune(ino) {
 			return
 		}
 	}
 
-	p.step()
+	p.spendTime()
 	if (r.used && broken != RestDespiteUse) || !p.held || p.clock() >= p.until {
 		return
 	}
 
-	p.s.note("mount %d rests", p.n)
+	p.s.tracef("mount %d rests", p.n)
 	r.count++
 	p.leases++
 	p.held = false
 	p.until = 0
 	p.watched = 0
-	p.mount.Dropped()
+	p.mount.CachesDropped()
 	p.holder.State(p.clock())
 	p.holder.EnterIdle()
-	p.s.open(&p.work)
+	p.s.wakeAll(&p.work)
 }

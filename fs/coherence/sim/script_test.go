@@ -102,7 +102,7 @@ func (c scene) removeUnheard() {
 // the next lease.
 func (c scene) lateListing() {
 	dir := c.first.dir
-	c.permit(dir)
+	c.checkPermission(dir)
 	c.lock(c.dirs[dir], false)
 	asked := c.stamp()
 	reply := c.p.readdirplus(dir)
@@ -110,7 +110,7 @@ func (c scene) lateListing() {
 	c.removeUnheard()
 	c.start(func() { c.here.stat(c.first) })
 	c.sleep(time.Millisecond)
-	c.enter(dir, reply, asked)
+	c.cacheEntries(dir, reply, asked)
 	c.unlock(c.dirs[dir], false)
 	c.here.write(c.second)
 }
@@ -179,7 +179,7 @@ func (c scene) slowLookup(meanwhile func(nameReply)) {
 	asked := c.stamp()
 	r := c.p.lookup(c.first.dir, c.first.name, along)
 	meanwhile(r)
-	c.get(r.ino, r.attr, asked)
+	c.addLookup(r.ino, r.attr, asked)
 	c.names[c.first] = &dentry{ino: r.ino, version: r.version, until: c.p.clock() + r.valid, epoch: c.epoch}
 }
 
@@ -209,13 +209,13 @@ func (c scene) knownBeforeCreated() {
 	c.other.link(at, former)
 	c.here.stat(former)
 	c.other.unlink(former)
-	c.await(func() bool { return c.p.mount.Clean(coherence.Attr(did.ino)) })
+	c.await(func() bool { return c.p.mount.IsClean(coherence.Attr(did.ino)) })
 	c.p.count[did.ino]++
-	attr := c.p.fresh(did)
-	until := c.p.keep(coherence.Entry(at.dir, at.name))
+	attr := c.p.createdAttrs(did)
+	until := c.p.replyValidity(coherence.Entry(at.dir, at.name))
 	free()
 	c.other.chmod(at)
-	c.get(did.ino, attr, requestStamp{})
+	c.addLookup(did.ino, attr, requestStamp{})
 	c.names[at] = &dentry{ino: did.ino, version: did.did.Index, until: until, epoch: c.epoch}
 	c.unlock(c.dirs[at.dir], true)
 	c.here.stat(at)
@@ -224,7 +224,7 @@ func (c scene) knownBeforeCreated() {
 // A look-up has read the name, and waits for the attributes until the next lease.
 func (c scene) lookupAcrossLeases() {
 	ino := c.world.at(coherence.Entry(c.second.dir, c.second.name), c.p.applied).ino
-	c.permit(c.second.dir)
+	c.checkPermission(c.second.dir)
 	applied := c.p.applied
 	c.start(func() { c.other.chmod(c.second) })
 	c.await(func() bool { return c.p.applied > applied })

@@ -17,7 +17,7 @@ func (l *leader) offerShortcut() {
 		return
 	}
 	l.offer = nil
-	if q := s.find(holders[0].Peer); q.session == a.session {
+	if q := s.peerByID(holders[0].Peer); q.session == a.session {
 		s.send(l.p.n, q.n, func() {
 			q.shortcut = releaseShortcut{a.did.Index, holders[0].Lease}
 			q.takeShortcut()
@@ -27,7 +27,7 @@ func (l *leader) offerShortcut() {
 
 func (p *peer) takeShortcut() {
 	if t := p.shortcut; t.index > 0 && p.holder.HasAcknowledged(p.clock(), t.lease, t.index) {
-		p.s.note("mount %d releases %d by a shortcut", p.n, t.index)
+		p.s.tracef("mount %d releases %d by a shortcut", p.n, t.index)
 		p.shortcut = releaseShortcut{}
 		p.release(lease.NewIndexSet(t.index, nil))
 	}

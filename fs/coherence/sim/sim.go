@@ -165,7 +165,7 @@ type sim struct {
 	longest   time.Duration
 }
 
-func (s *sim) find(id cluster.PeerID) *peer { return s.peers[int(id[0])-1] }
+func (s *sim) peerByID(id cluster.PeerID) *peer { return s.peers[int(id[0])-1] }
 
 // Run runs one history.
 func Run(o Options) Report {
@@ -213,10 +213,10 @@ func Run(o Options) Report {
 		s.peers = append(s.peers, newPeer(s, n, n < mounts || n >= mountsMax))
 	}
 	for _, p := range s.peers {
-		s.start(p.follow)
+		s.start(p.applyLog)
 		s.start(p.run)
 		if o.Rests && p.mount != nil {
-			s.start(p.pauses)
+			s.start(p.runPauses)
 		}
 		if o.Guard && p.mount != nil && o.Break != NoGuard {
 			s.start(p.guard)
@@ -239,10 +239,10 @@ func Run(o Options) Report {
 		}
 	})
 	if o.Rough && o.script == nil {
-		s.start(func() { s.storm(length) })
+		s.start(func() { s.injectFaults(length) })
 	}
 
-	s.play(length)
+	s.runUntilDone(length)
 	s.end()
 
 	r := Report{
@@ -265,8 +265,8 @@ func Run(o Options) Report {
 	return r
 }
 
-// play runs until the first broken promise, or until all calls have ended after length.
-func (s *sim) play(length time.Duration) {
+// runUntilDone runs until the first broken promise, or until all calls have ended after length.
+func (s *sim) runUntilDone(length time.Duration) {
 	for len(s.floors.faults) == 0 && s.step(length) {
 	}
 	s.stopping = true
@@ -276,27 +276,27 @@ func (s *sim) play(length time.Duration) {
 		s.floors.fail("%d calls have not ended %v after the last fault", s.busy, patience)
 		for _, p := range s.peers {
 			state := p.holder.State(p.clock())
-			s.note("peer %d: term %d, leader %d, applied %d of %d, lease %v, released %v",
+			s.tracef("peer %d: term %d, leader %d, applied %d of %d, lease %v, released %v",
 				p.n, p.term, p.leader, p.applied, len(s.world.log), state, p.holder.Released())
 			if p.mount != nil {
-				s.note("peer %d: acknowledged %v, floor %d", p.n, p.mount.Acked(), p.mount.Floor())
+				s.tracef("peer %d: acknowledged %v, floor %d", p.n, p.mount.Acked(), p.mount.Floor())
 			}
 		}
 	}
 }
 
-// storm causes one or two faults at a time, and repairs them before the end.
-func (s *sim) storm(length time.Duration) {
+// injectFaults causes one or two faults at a time, and repairs them before the end.
+func (s *sim) injectFaults(length time.Duration) {
 	s.sleep(s.between(500*time.Millisecond, time.Second))
 	for s.now < length-time.Second {
 		p := s.peers[s.rng.IntN(len(s.peers))]
 		last := s.between(50*time.Millisecond, 5*time.Second)
 		switch s.rng.IntN(7) {
 		case 0, 1:
-			s.note("peer %d is cut off", p.n)
+			s.tracef("peer %d is cut off", p.n)
 			s.isolate(len(s.peers), p.n, true, true)
 		case 2:
-			s.note("peer %d is not heard", p.n)
+			s.tracef("peer %d is not heard", p.n)
 			s.isolate(len(s.peers), p.n, false, true)
 		case 3, 4:
 			p.freeze()
@@ -304,7 +304,7 @@ func (s *sim) storm(length time.Duration) {
 			s.elect(p)
 			last = s.between(0, 500*time.Millisecond)
 		case 6:
-			s.note("peer %d hears nothing, and will need a snapshot", p.n)
+			s.tracef("peer %d hears nothing, and will need a snapshot", p.n)
 			s.isolate(len(s.peers), p.n, true, false)
 			p.behind = true
 			last = s.between(50*time.Millisecond, time.Second)
@@ -317,7 +317,7 @@ func (s *sim) storm(length time.Duration) {
 		}
 
 		s.sleep(min(last, max(0, length-s.now)))
-		s.note("all faults are repaired")
+		s.tracef("all faults are repaired")
 		s.cut = map[directedLink]bool{}
 		p.unfreeze()
 		s.sleep(s.between(0, time.Second))

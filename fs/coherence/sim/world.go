@@ -158,17 +158,17 @@ func (h *stateHistory) apply(c *change) *logEntry {
 		}
 	}
 	if a.repeat == nil {
-		h.change(a)
+		h.applyChange(a)
 	}
 	a.did.ShowsEarlier = a.failed || a.repeat != nil
 	if h.real != nil && h.differs == nil {
-		h.differs = h.real.play(a)
+		h.differs = h.real.applyAndCompare(a)
 	}
 	return a
 }
 
-// change applies a change to the world.
-func (h *stateHistory) change(a *logEntry) {
+// applyChange applies a change to the world.
+func (h *stateHistory) applyChange(a *logEntry) {
 	c := a.change
 	index := a.did.Index
 	here := coherence.Entry(c.dir, c.name)
@@ -191,8 +191,8 @@ func (h *stateHistory) change(a *logEntry) {
 		}
 
 		h.links[a.ino]++
-		h.name(a, c.dir, c.name, a.ino)
-		h.attr(a, a.ino)
+		h.setName(a, c.dir, c.name, a.ino)
+		h.touchAttrs(a, a.ino)
 	case opUnlink:
 		if old.ino == 0 {
 			a.fail(here, old)
@@ -200,8 +200,8 @@ func (h *stateHistory) change(a *logEntry) {
 		}
 		a.ino = old.ino
 		h.links[a.ino]--
-		h.name(a, c.dir, c.name, 0)
-		h.attr(a, a.ino)
+		h.setName(a, c.dir, c.name, 0)
+		h.touchAttrs(a, a.ino)
 	case opRename:
 		there := h.at(coherence.Entry(c.dir2, c.name2), index)
 		if old.ino == 0 {
@@ -216,17 +216,17 @@ func (h *stateHistory) change(a *logEntry) {
 			break
 		}
 
-		h.name(a, c.dir, c.name, 0)
-		h.name(a, c.dir2, c.name2, old.ino)
-		h.attr(a, old.ino)
+		h.setName(a, c.dir, c.name, 0)
+		h.setName(a, c.dir2, c.name2, old.ino)
+		h.touchAttrs(a, old.ino)
 		if there.ino != 0 {
 			h.links[there.ino]--
-			h.attr(a, there.ino)
+			h.touchAttrs(a, there.ino)
 		}
 	case opChmod:
-		h.attr(a, c.ino)
+		h.touchAttrs(a, c.ino)
 	case opAppend:
-		h.appended(a)
+		h.applyAppend(a)
 	case opCommit:
 		last := h.writer[c.ino]
 		a.did.Data = append(a.did.Data, meta.DataChange{Ino: c.ino, Merged: last != 0 && last != c.session})
@@ -235,14 +235,14 @@ func (h *stateHistory) change(a *logEntry) {
 
 		for _, one := range c.writes {
 			one.index = index
-			h.put(blockKey{c.ino, one.block}, objectVersion{index: index, w: one})
+			h.addVersion(blockKey{c.ino, one.block}, objectVersion{index: index, w: one})
 		}
 
 		mtime := index
 		if h.dull {
 			mtime = 1
 		}
-		h.put(coherence.Attr(c.ino), objectVersion{index: index, mtime: mtime})
+		h.addVersion(coherence.Attr(c.ino), objectVersion{index: index, mtime: mtime})
 		a.objects = append(a.objects, coherence.Attr(c.ino))
 		a.did.Attrs = append(a.did.Attrs, c.ino)
 	}
@@ -254,28 +254,28 @@ func (e *logEntry) fail(key coherence.CachedObject, v objectVersion) {
 	e.seen = append(e.seen, observation{key, v.index, nil})
 }
 
-func (h *stateHistory) put(key any, v objectVersion) { h.past[key] = append(h.past[key], v) }
+func (h *stateHistory) addVersion(key any, v objectVersion) { h.past[key] = append(h.past[key], v) }
 
-func (h *stateHistory) name(a *logEntry, dir meta.Ino, name string, ino meta.Ino) {
+func (h *stateHistory) setName(a *logEntry, dir meta.Ino, name string, ino meta.Ino) {
 	index := a.did.Index
 	child := h.at(coherence.Entry(dir, name), index).ino
 	if child == 0 {
 		child = ino
 	}
-	h.put(coherence.Entry(dir, name), objectVersion{index: index, ino: ino})
+	h.addVersion(coherence.Entry(dir, name), objectVersion{index: index, ino: ino})
 	a.objects = append(a.objects, coherence.Entry(dir, name))
 	if len(a.did.Names) == 0 || a.did.Names[0].Dir != dir {
-		h.put(coherence.List(dir), objectVersion{index: index})
-		h.put(coherence.Attr(dir), objectVersion{index: index, mtime: index})
+		h.addVersion(coherence.List(dir), objectVersion{index: index})
+		h.addVersion(coherence.Attr(dir), objectVersion{index: index, mtime: index})
 		a.objects = append(a.objects, coherence.List(dir), coherence.Attr(dir))
 		a.did.Attrs = append(a.did.Attrs, dir)
 	}
 	a.did.Names = append(a.did.Names, meta.NameChange{Dir: dir, Name: name, Child: child})
 }
 
-func (h *stateHistory) attr(a *logEntry, ino meta.Ino) {
+func (h *stateHistory) touchAttrs(a *logEntry, ino meta.Ino) {
 	index := a.did.Index
-	h.put(coherence.Attr(ino), objectVersion{index: index, mtime: h.at(coherence.Attr(ino), index).mtime})
+	h.addVersion(coherence.Attr(ino), objectVersion{index: index, mtime: h.at(coherence.Attr(ino), index).mtime})
 	a.objects = append(a.objects, coherence.Attr(ino))
 	a.did.Attrs = append(a.did.Attrs, ino)
 }

@@ -29,7 +29,7 @@ func TestDamagedFileIsNeverDeleted(t *testing.T) {
 		if err := errors.Join(err, rerr, j.Close()); err != nil {
 			t.Fatal(err)
 		}
-		b = x.change(append(header(1, closed), b[headLen:]...))
+		b = x.change(append(encodeHeader(1, closed), b[headLen:]...))
 		if err := os.WriteFile(j.path(0), b, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -136,7 +136,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 
 	j := &Journal{dir: dir, o: o, boot: o.Boot(dir), session: session, unsealed: map[string]uint64{},
 		sessions: map[string]uint64{}}
-	names, err := j.names()
+	names, err := j.fileNumbers()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -151,7 +151,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 			return nil, nil, fault.WrapKind("journal", fault.KindOf(err), err)
 		}
 
-		s, boot, rs, ok := parse(b)
+		s, boot, rs, ok := parseFile(b)
 		valid := ok && (boot == closed || (j.boot != disk.UnknownBoot && boot == bootSum(j.boot)))
 		if (!ok && len(bytes.TrimRight(b, "\x00")) > headLen) || (valid && endsInDamage(b, rs)) {
 			j.damaged = append(j.damaged, filepath.Base(path))
@@ -198,7 +198,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 
 func (j *Journal) path(n int) string { return filepath.Join(j.dir, fmt.Sprintf("journal.%08d", n)) }
 
-func (j *Journal) names() (ns []int, err error) {
+func (j *Journal) fileNumbers() (ns []int, err error) {
 	es, err := os.ReadDir(j.dir)
 	if err != nil {
 		return nil, fault.WrapKind("journal", fault.KindOf(err), err)
@@ -214,8 +214,8 @@ func (j *Journal) names() (ns []int, err error) {
 	return ns, nil
 }
 
-// parse reads the intact records of a file.
-func parse(b []byte) (session, boot uint64, rs []Record, ok bool) {
+// parseFile reads the intact records of a file.
+func parseFile(b []byte) (session, boot uint64, rs []Record, ok bool) {
 	const sum = headLen - 4
 	if len(b) < headLen || string(b[:4]) != "dfsj" || b[4] != version ||
 		binary.LittleEndian.Uint32(b[sum:]) != crc32.Checksum(b[:sum], castagnoli) {
@@ -274,7 +274,7 @@ func associatedData(session uint64, kind byte) []byte {
 	return append(binary.LittleEndian.AppendUint64([]byte("journal "), session), kind)
 }
 
-func header(session, boot uint64) []byte {
+func encodeHeader(session, boot uint64) []byte {
 	head := binary.LittleEndian.AppendUint64(append([]byte("dfsj"), version), session)
 	head = binary.LittleEndian.AppendUint64(head, boot)
 	return binary.LittleEndian.AppendUint32(head, crc32.Checksum(head, castagnoli))
@@ -328,7 +328,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 		return Ticket{}, fault.New("journal", fault.ReadOnly, "its disk has failed")
 	}
 
-	f, err := j.current()
+	f, err := j.currentFile()
 	if err != nil {
 		return Ticket{}, err
 	}
@@ -336,7 +336,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 		return Ticket{}, fault.New("journal", fault.NoSpace, "%d bytes wait for the log", j.size)
 	}
 
-	b := j.encode(kind, parts)
+	b := j.encodeRecord(kind, parts)
 	if err := cmp.Or(f.f.WriteAll(f.size, b), j.syncIfSealed(f.f)); err != nil {
 		_ = f.f.Truncate(f.size) // if this fails, the next record overwrites it
 		return Ticket{}, fault.WrapKind("journal", kindOf(err), err)
@@ -349,8 +349,8 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	return Ticket{f}, nil
 }
 
-// encode returns a record. It is valid until the next call. The caller holds mu.
-func (j *Journal) encode(kind byte, parts [][]byte) []byte {
+// encodeRecord returns a record. It is valid until the next call. The caller holds mu.
+func (j *Journal) encodeRecord(kind byte, parts [][]byte) []byte {
 	b := append(j.buf[:0], 0, 0, 0, 0, 0, 0, 0, 0, kind)
 	if j.o.Cipher.Enabled() {
 		plain := j.plain[:0]
@@ -384,12 +384,12 @@ func kindOf(err error) fault.Kind {
 	return fault.KindOf(err)
 }
 
-// current returns the file to write to. The caller holds mu.
-func (j *Journal) current() (*journalFile, error) {
+// currentFile returns the file to write to. The caller holds mu.
+func (j *Journal) currentFile() (*journalFile, error) {
 	if k := len(j.files); k > 0 {
 		f := j.files[k-1]
 		if k == 1 && f.live == 0 && !j.sealed && f.size > min(trimAt, j.o.Max/2) {
-			if err := j.empty(f); err != nil {
+			if err := j.clearFile(f); err != nil {
 				return nil, err
 			}
 		}
@@ -408,7 +408,7 @@ func (j *Journal) current() (*journalFile, error) {
 	if j.sealed {
 		boot = closed
 	}
-	if err := cmp.Or(f.WriteAll(0, header(j.session, boot)), j.syncIfSealed(disk.Dir(j.dir))); err != nil {
+	if err := cmp.Or(f.WriteAll(0, encodeHeader(j.session, boot)), j.syncIfSealed(disk.Dir(j.dir))); err != nil {
 		f.Close()
 		disk.Remove(path)
 		return nil, fault.WrapKind("journal", kindOf(err), err)
@@ -418,12 +418,12 @@ func (j *Journal) current() (*journalFile, error) {
 	j.size += headLen
 	n := &journalFile{f: f, path: path, size: headLen}
 	j.files = append(j.files, n)
-	j.drop()
+	j.deleteDoneFiles()
 	return n, nil
 }
 
-// empty removes all records of the only file. None of them may be live. The caller holds mu.
-func (j *Journal) empty(f *journalFile) error {
+// clearFile removes all records of the only file. None of them may be live. The caller holds mu.
+func (j *Journal) clearFile(f *journalFile) error {
 	if err := f.f.Truncate(headLen); err != nil {
 		return fault.WrapKind("journal", kindOf(err), err)
 	}
@@ -444,7 +444,7 @@ func (j *Journal) Purge() (left bool, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if len(j.files) == 1 && j.files[0].plain && j.files[0].live == 0 && !j.sealed {
-		err = j.empty(j.files[0])
+		err = j.clearFile(j.files[0])
 	}
 	return slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.plain }), err
 }
@@ -458,12 +458,12 @@ func (j *Journal) Done(ts ...Ticket) {
 			t.in.live--
 		}
 	}
-	j.drop()
+	j.deleteDoneFiles()
 }
 
-// drop deletes files without live records. It deletes only the oldest files, because a newer file may have a record
-// that revokes a record in an older one. The caller holds mu.
-func (j *Journal) drop() {
+// deleteDoneFiles deletes files without live records. It deletes only the oldest files, because a newer file may have a
+// record that revokes a record in an older one. The caller holds mu.
+func (j *Journal) deleteDoneFiles() {
 	for len(j.files) > 1 && j.files[0].live == 0 && !j.sealed {
 		f := j.files[0]
 		j.files = j.files[1:]
@@ -527,8 +527,8 @@ func (j *Journal) Close() error {
 	return errors.Join(errs...)
 }
 
-// markClosed syncs files and marks them as closed. It begins with the newest, which may revoke records of the others.
-func markClosed(dir string, paths []string) error {
+// sealFiles syncs files and marks them as closed. It begins with the newest, which may revoke records of the others.
+func sealFiles(dir string, paths []string) error {
 	if len(paths) == 0 {
 		return nil
 	}
@@ -541,20 +541,20 @@ func markClosed(dir string, paths []string) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(markFile(f), f.Close()); err != nil {
+		if err := errors.Join(sealFile(f), f.Close()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func markFile(f disk.File) error {
+func sealFile(f disk.File) error {
 	head := make([]byte, headLen)
 	if _, err := f.ReadAt(head, 0); err != nil {
 		return err
 	}
 
-	session, boot, _, ok := parse(head)
+	session, boot, _, ok := parseFile(head)
 	if !ok || boot == closed {
 		return nil
 	}
@@ -563,7 +563,7 @@ func markFile(f disk.File) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	if err := f.WriteAll(0, header(session, closed)); err != nil {
+	if err := f.WriteAll(0, encodeHeader(session, closed)); err != nil {
 		return err
 	}
 	return f.Sync()

@@ -135,7 +135,7 @@ func TestTornRecordEndsItsFile(t *testing.T) {
 		flipped := bytes.Clone(b)
 		flipped[n] ^= 1
 		for _, b := range [][]byte{cutOff, flipped} {
-			_, _, rs, _ := parse(b)
+			_, _, rs, _ := parseFile(b)
 			switch {
 			case len(rs) > 1, len(rs) == 1 && string(rs[0].Body) != "whole":
 				t.Fatalf("byte %d: read %v", n, rs)
@@ -169,7 +169,7 @@ func FuzzParse(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(b)
-	f.Fuzz(func(t *testing.T, b []byte) { parse(b) })
+	f.Fuzz(func(t *testing.T, b []byte) { parseFile(b) })
 }
 
 // On systems that cannot tell one boot from another, every unclean stop counts as a crash. Only closed files are valid.

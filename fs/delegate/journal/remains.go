@@ -10,10 +10,10 @@ import (
 	"dfs/blockstore/disk"
 )
 
-// Remains returns the journals in dir, and changes nothing. Unlike Open it also returns the records from another boot,
+// Inspect returns the journals in dir, and changes nothing. Unlike Open it also returns the records from another boot,
 // because a copy of dir, or another mount of its disk, looks like that too. Leftover.Gaps then says that later records
 // may be missing. damaged says that there are bytes which cannot be read; no record after them is returned.
-func Remains(dir string, cipher *crypt.LocalCipher) (left []Leftover, damaged bool, err error) {
+func Inspect(dir string, cipher *crypt.LocalCipher) (left []Leftover, damaged bool, err error) {
 	j := &Journal{dir: dir, o: Options{Cipher: cipher}, boot: disk.MountIDOf(dir)}
 	names, err := disk.ReadOnlyDir(dir).Names()
 	if err != nil {
@@ -35,7 +35,7 @@ func Remains(dir string, cipher *crypt.LocalCipher) (left []Leftover, damaged bo
 			return nil, false, err
 		}
 
-		session, boot, rs, ok := parse(b)
+		session, boot, rs, ok := parseFile(b)
 		read := headLen
 		for _, r := range rs {
 			read += recordLen + len(r.Body)

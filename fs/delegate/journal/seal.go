@@ -20,7 +20,7 @@ func (j *Journal) Seal() error {
 // seal keeps an error for good, because a second sync may succeed without the bytes. The caller holds mu.
 func (j *Journal) seal() error {
 	if !j.sealed {
-		j.sealed, j.sealErr = true, markClosed(j.dir, j.paths())
+		j.sealed, j.sealErr = true, sealFiles(j.dir, j.replayPaths())
 	}
 	return j.sealErr
 }
@@ -32,8 +32,8 @@ func (j *Journal) Sealed() bool {
 	return j.sealed && j.sealErr == nil && !j.disabled
 }
 
-// paths returns the files that a replay would use, oldest first. The caller holds mu.
-func (j *Journal) paths() []string {
+// replayPaths returns the files that a replay would use, oldest first. The caller holds mu.
+func (j *Journal) replayPaths() []string {
 	paths := slices.Clone(j.valid)
 	for _, f := range j.files {
 		paths = append(paths, f.path)
@@ -52,7 +52,7 @@ func (j *Journal) syncIfSealed(f interface{ Sync() error }) error {
 // Sync writes the records to the disk, and does not seal them. After a power cut they can be rescued, not replayed.
 func (j *Journal) Sync() error {
 	j.mu.Lock()
-	paths := j.paths()
+	paths := j.replayPaths()
 	j.mu.Unlock()
 
 	errs := []error{disk.Dir(j.dir).Sync()}

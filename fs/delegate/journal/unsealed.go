@@ -87,7 +87,7 @@ func (j *Journal) ReadUnsealed(session uint64) (Leftover, error) {
 		if err != nil {
 			return left, err
 		}
-		_, _, rs, _ := parse(b)
+		_, _, rs, _ := parseFile(b)
 		left.Records = append(left.Records, rs...)
 	}
 	return left, j.decrypt(session, left.Records)

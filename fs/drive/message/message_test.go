@@ -15,18 +15,18 @@ func TestNotesTravel(t *testing.T) {
 		{Held: make([]meta.Ino, HeldMax)},
 		{Session: 3, Mounted: true, Owes: true},
 	} {
-		got, err := DecodeNote(n.Encode())
+		got, err := DecodePeerReport(n.Encode())
 		if err != nil || !reflect.DeepEqual(got, n) {
 			t.Errorf("%+v became %+v, %v", n, got, err)
 		}
 	}
 	long := PeerReport{Held: make([]meta.Ino, HeldMax)}.Encode()
-	if got, err := DecodeNote(append(PeerReport{Session: 3, Owes: true}.Encode(), "more"...)); err != nil ||
+	if got, err := DecodePeerReport(append(PeerReport{Session: 3, Owes: true}.Encode(), "more"...)); err != nil ||
 		got.Session != 3 || !got.Owes {
 		t.Errorf("a later version's note became %+v, %v", got, err)
 	}
 	for _, b := range [][]byte{nil, long[:len(long)-1]} {
-		if _, err := DecodeNote(b); err == nil {
+		if _, err := DecodePeerReport(b); err == nil {
 			t.Errorf("%d bytes are no note", len(b))
 		}
 	}
@@ -35,11 +35,11 @@ func TestNotesTravel(t *testing.T) {
 func FuzzNote(f *testing.F) {
 	f.Add(PeerReport{Session: 3, Mounted: true, Held: []meta.Ino{1, 1 << 60, 2}}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		n, err := DecodeNote(b)
+		n, err := DecodePeerReport(b)
 		if err != nil {
 			return
 		}
-		if again, err := DecodeNote(n.Encode()); err != nil || !reflect.DeepEqual(again, n) {
+		if again, err := DecodePeerReport(n.Encode()); err != nil || !reflect.DeepEqual(again, n) {
 			t.Fatalf("%+v became %+v, %v", n, again, err)
 		}
 	})

@@ -26,8 +26,8 @@ func (r PeerReport) Encode() []byte {
 	return wire.AppendFields(nil, r.fields)
 }
 
-// DecodeNote reads the bytes of Encode, also those of other versions.
-func DecodeNote(b []byte) (n PeerReport, err error) {
+// DecodePeerReport reads the bytes of Encode, also those of other versions.
+func DecodePeerReport(b []byte) (n PeerReport, err error) {
 	err = wire.ReadKnownFields(b, n.fields)
 	return n, err
 }

@@ -6,8 +6,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// Counting returns a view of the newest state that adds the number of keys that it reads to *reads.
-func Counting(m *state.Machine, reads *int) *meta.FullView {
+// CountingView returns a view of the newest state that adds the number of keys that it reads to *reads.
+func CountingView(m *state.Machine, reads *int) *meta.FullView {
 	r, at := m.At(0)
 	return meta.NewView(countingReader{r, reads}, at)
 }

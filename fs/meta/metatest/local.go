@@ -59,7 +59,7 @@ func (l *Local) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	if err != nil {
 		return meta.Result{}, err
 	}
-	return meta.ResultOf(raw)
+	return meta.DecodeResult(raw)
 }
 
 // ApplyBatch applies a batch and returns the refused ops.
@@ -68,5 +68,5 @@ func (l *Local) ApplyBatch(b meta.Batch) ([]meta.BatchFailure, error) {
 	if err != nil {
 		return nil, err
 	}
-	return meta.FailuresOf(raw)
+	return meta.DecodeBatchFailures(raw)
 }

@@ -68,8 +68,8 @@ type helperProcess struct {
 	thread  uint32
 }
 
-// TurnOf returns the step that a thread has been given, or nil.
-func (r *HelperRunner) TurnOf(thread uint32) *ActiveStep {
+// ActiveStepOf returns the step that a thread has been given, or nil.
+func (r *HelperRunner) ActiveStepOf(thread uint32) *ActiveStep {
 	if t := r.turn.Load(); t != nil && t.thread == thread {
 		return t
 	}
@@ -80,14 +80,14 @@ func (r *HelperRunner) TurnOf(thread uint32) *ActiveStep {
 func (r *HelperRunner) Repeat(ctx context.Context, s Step) error {
 	r.running.Lock()
 	defer r.running.Unlock()
-	if err := r.start(ctx); err != nil {
+	if err := r.ensureStarted(ctx); err != nil {
 		return fault.Wrap("start "+processName, err)
 	}
 
 	t := &ActiveStep{Step: s, Token: rand.Uint64() | 1<<62, Ended: make(chan struct{}), thread: r.process.thread}
 	defer close(t.Ended)
 	r.turn.Store(t)
-	no, err := r.process.ask(ctx, &stepRequest{s, r.Point, t.Token})
+	no, err := r.process.exchange(ctx, &stepRequest{s, r.Point, t.Token})
 	r.turn.Store(nil)
 	if err != nil {
 		r.stop()
@@ -116,8 +116,8 @@ func (r *HelperRunner) Close() {
 	r.stop()
 }
 
-// start makes sure that there is a process, and that its thread is recorded.
-func (r *HelperRunner) start(ctx context.Context) error {
+// ensureStarted makes sure that there is a process, and that its thread is recorded.
+func (r *HelperRunner) ensureStarted(ctx context.Context) error {
 	if r.process != nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -163,7 +163,7 @@ func (r *HelperRunner) launch(ctx context.Context) error {
 	p := &helperProcess{cmd: cmd, line: ours, orders: gob.NewEncoder(ours), answers: gob.NewDecoder(ours)}
 	r.process = p
 	var recorded helperThread
-	p.thread, err = p.ask(ctx, nil)
+	p.thread, err = p.exchange(ctx, nil)
 	if err == nil {
 		recorded, err = r.Threads.add(p.thread)
 	}
@@ -183,8 +183,8 @@ func (r *HelperRunner) stop() {
 	r.process = nil
 }
 
-// ask sends an order, unless that is nil, and returns the next answer.
-func (p *helperProcess) ask(ctx context.Context, o *stepRequest) (answer uint32, err error) {
+// exchange sends an order, unless that is nil, and returns the next answer.
+func (p *helperProcess) exchange(ctx context.Context, o *stepRequest) (answer uint32, err error) {
 	err = p.line.SetDeadline(time.Now().Add(stepMax))
 	defer context.AfterFunc(ctx, func() { p.line.Close() })()
 	if err == nil && o != nil {

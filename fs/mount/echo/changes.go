@@ -24,21 +24,21 @@ func (r *Replayer) replayChanges(ctx context.Context, items []eventSnapshot) {
 	written := map[Writer][]inodeChange{}
 	for _, it := range items {
 		if r.Queue.awaitsName(it.ino) {
-			r.againIn(2 * passEvery)
+			r.schedulePass(2 * passEvery)
 			continue
 		}
 
-		n, names, err := r.read(it.ino)
+		n, names, err := r.statWithNames(it.ino)
 		if err != nil {
-			r.settle(it, err)
+			r.finishOrRetry(it, err)
 			continue
 		}
 
 		names, v := r.watchedNames(it, names)
-		switch c := (inodeChange{it, n.DataGen, Closable(&n), names}); {
-		case !r.ready(ctx, it, v):
+		switch c := (inodeChange{it, n.DataGen, CanReplayClose(&n), names}); {
+		case !r.isReady(ctx, it, v):
 		case it.writer == Writer{} || n.Type != meta.File:
-			r.settle(it, r.touch(ctx, c))
+			r.finishOrRetry(it, r.touch(ctx, c))
 		case n.Size == 0 && time.Since(it.at) < lateAfter: // no gap yet, because its bytes may follow
 			_ = r.touch(ctx, c) // the next try repeats it
 			r.postpone(it)
@@ -52,9 +52,9 @@ func (r *Replayer) replayChanges(ctx context.Context, items []eventSnapshot) {
 	}
 }
 
-// read returns the newest state of an inode, and its names.
-func (r *Replayer) read(ino meta.Ino) (n meta.Inode, names []meta.NameInDir, err error) {
-	v, err := r.State.NewestImage()
+// statWithNames returns the newest state of an inode, and its names.
+func (r *Replayer) statWithNames(ino meta.Ino) (n meta.Inode, names []meta.NameInDir, err error) {
+	v, err := r.State.NewestFullView()
 	if err != nil {
 		return n, nil, err
 	}
@@ -63,7 +63,7 @@ func (r *Replayer) read(ino meta.Ino) (n meta.Inode, names []meta.NameInDir, err
 		names, _, err = v.Names(ino)
 	}
 	if ino == meta.Root {
-		names = []meta.NameInDir{itself(ino)}
+		names = []meta.NameInDir{dotEntry(ino)}
 	}
 	if errors.Is(err, fault.NotExist) || (err == nil && len(names) == 0) {
 		err = Outdated
@@ -83,7 +83,7 @@ func (r *Replayer) watchedNames(it eventSnapshot, names []meta.NameInDir) (selec
 	if v == watched {
 		return selected, v
 	}
-	return names[:1], max(v, r.watches.judge(it.ino, it.at))
+	return names[:1], max(v, r.watches.statusOf(it.ino, it.at))
 }
 
 // replayCloses gives CLOSE_WRITE to the files that w has closed. The others get ATTRIB, and wait.
@@ -97,8 +97,8 @@ func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []inodeChan
 	for _, c := range files {
 		switch {
 		case errors.Is(unknown, fault.Ended), c.wrote && c.dataGen <= redone:
-			r.settle(c.eventSnapshot, cmp.Or[error](r.touch(ctx, c), InUse))
-		case unknown == nil && slices.Contains(closed, c.ino) && r.Queue.newsOf(c.queuedEvent) == c.eventState:
+			r.finishOrRetry(c.eventSnapshot, cmp.Or[error](r.touch(ctx, c), InUse))
+		case unknown == nil && slices.Contains(closed, c.ino) && r.Queue.stateOf(c.queuedEvent) == c.eventState:
 			err := error(InUse)
 			if c.closable {
 				err = r.repeatAll(ctx, Close, c)
@@ -106,7 +106,7 @@ func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []inodeChan
 			if needsTouch(err) {
 				err = cmp.Or(r.touch(ctx, c), err)
 			}
-			r.settle(c.eventSnapshot, err)
+			r.finishOrRetry(c.eventSnapshot, err)
 		default:
 			_ = r.touch(ctx, c) // the next try repeats it
 			r.postpone(c.eventSnapshot)
@@ -127,7 +127,8 @@ func (r *Replayer) touch(ctx context.Context, c inodeChange) (err error) {
 
 func (r *Replayer) repeatAll(ctx context.Context, call CallKind, c inodeChange) (err error) {
 	for _, name := range c.names {
-		if one := r.repeat(ctx, call, c.queuedEvent, meta.NameInDir{}, name, c.dataGen); one != nil && !transient(err) {
+		if one := r.repeat(ctx, call, c.queuedEvent, meta.NameInDir{}, name, c.dataGen); one != nil &&
+			!isTransient(err) {
 			err = one
 		}
 	}

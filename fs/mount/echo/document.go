@@ -26,17 +26,17 @@ var mediaMagic = map[int][]string{
 // containerMagic has the beginnings of the files whose marks have an offset.
 var containerMagic = map[int][]string{0: {""}, 4: {"\x00"}, 8: {"RIFF", "FORM"}, 30: {"PK\x03\x04"}}
 
-// NoProgram reports whether the first bytes of a file show that nobody will run it. Unknown bytes do not, because a
+// IsNotProgram reports whether the first bytes of a file show that nobody will run it. Unknown bytes do not, because a
 // shell runs any text, and binfmt_misc adds further formats.
-func NoProgram(head string) bool {
+func IsNotProgram(head string) bool {
 	for at, marks := range mediaMagic {
-		if len(head) > at && begins(head, containerMagic[at]) && begins(head[at:], marks) {
+		if len(head) > at && hasAnyPrefix(head, containerMagic[at]) && hasAnyPrefix(head[at:], marks) {
 			return true
 		}
 	}
 	return false
 }
 
-func begins(s string, prefixes []string) bool {
+func hasAnyPrefix(s string, prefixes []string) bool {
 	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
 }

@@ -64,15 +64,15 @@ const (
 
 func (r RefusalReason) Error() string { return string(r) }
 
-// Closable reports whether a file may get CLOSE_WRITE, unless it is a program.
-func Closable(n *meta.Inode) bool {
+// CanReplayClose reports whether a file may get CLOSE_WRITE, unless it is a program.
+func CanReplayClose(n *meta.Inode) bool {
 	return n.Type == meta.File &&
 		n.Size > 0 && // the creator of an empty file may not have its handle yet, and so looks as if it had finished
 		n.Loss.DataGen != n.DataGen // otherwise a power cut has taken its end
 }
 
-// Executable reports whether anybody may run a file.
-func Executable(n *meta.Inode) bool { return n.Type == meta.File && n.Mode&0o111 != 0 }
+// IsExecutable reports whether anybody may run a file.
+func IsExecutable(n *meta.Inode) bool { return n.Type == meta.File && n.Mode&0o111 != 0 }
 
 // Writer names the mounts that may still write to a file.
 type Writer struct {

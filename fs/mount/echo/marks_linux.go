@@ -13,9 +13,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// Search implements WatchedMount.Watches for the mount with the device "major:minor". It finds the watches of the
+// FindWatches implements WatchedMount.Watches for the mount with the device "major:minor". It finds the watches of the
 // processes that this one may inspect. It follows no link in /proc, so it sends no request to a mount.
-func Search(device string) (map[meta.Ino]bool, time.Duration) {
+func FindWatches(device string) (map[meta.Ino]bool, time.Duration) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	began := threadTime()
@@ -28,7 +28,7 @@ func Search(device string) (map[meta.Ino]bool, time.Duration) {
 	processes, _ := os.ReadDir("/proc")
 	for _, p := range processes {
 		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' {
-			for _, fd := range instancesOf(pid) {
+			for _, fd := range inotifyFDs(pid) {
 				info, _ := os.ReadFile("/proc/" + pid + "/fdinfo/" + fd) // it may have been closed
 				addMarks(marks, string(info), major<<20|minor)
 			}
@@ -37,8 +37,8 @@ func Search(device string) (map[meta.Ino]bool, time.Duration) {
 	return marks, threadTime() - began
 }
 
-// instancesOf returns the inotify descriptors of a process.
-func instancesOf(pid string) (instances []string) {
+// inotifyFDs returns the inotify descriptors of a process.
+func inotifyFDs(pid string) (instances []string) {
 	dir, err := os.Open("/proc/" + pid + "/fd")
 	if err != nil {
 		return nil

@@ -21,40 +21,40 @@ func (r *Replayer) replayNames(ctx context.Context, items []eventSnapshot) {
 			r.undecided[it.ino] = true
 		}
 
-		if !r.ready(ctx, it, max(from, to)) {
+		if !r.isReady(ctx, it, max(from, to)) {
 			continue
 		}
 
 		err := r.replayName(ctx, it)
 		if err == Busy {
-			r.awaitVacancy(ctx, it)
+			r.postponeBusy(ctx, it)
 			continue
 		}
 		if it.typ == meta.Dir && to == watched {
 			r.watches.announced[it.ino] = time.Now()
 		}
-		r.settle(it, err)
+		r.finishOrRetry(it, err)
 	}
 }
 
-// awaitVacancy leaves the event of a busy directory for another try.
-func (r *Replayer) awaitVacancy(ctx context.Context, it eventSnapshot) {
+// postponeBusy leaves the event of a busy directory for another try.
+func (r *Replayer) postponeBusy(ctx context.Context, it eventSnapshot) {
 	if it.busy.IsZero() {
 		it.busy = time.Now()
 	}
 	if time.Since(it.busy) >= lateAfter && !it.late {
 		it.late = true
-		_ = r.withhold(ctx, it) // the gap is counted
+		_ = r.replaceWithAttrib(ctx, it) // the gap is counted
 	}
 	if time.Since(it.busy) < busyMax {
 		r.postpone(it)
 	} else {
-		r.settle(it, nil)
+		r.finishOrRetry(it, nil)
 	}
 }
 
-// withhold counts an event as a gap, and gives ATTRIB to its old directory and its new name.
-func (r *Replayer) withhold(ctx context.Context, it eventSnapshot) (err error) {
+// replaceWithAttrib counts an event as a gap, and gives ATTRIB to its old directory and its new name.
+func (r *Replayer) replaceWithAttrib(ctx context.Context, it eventSnapshot) (err error) {
 	r.Counts.addGap()
 	if it.from.Dir != 0 {
 		err = r.touchDir(ctx, it.from.Dir)
@@ -62,7 +62,7 @@ func (r *Replayer) withhold(ctx context.Context, it eventSnapshot) (err error) {
 	if it.to.Dir != 0 {
 		err = r.repeat(ctx, Touch, it.queuedEvent, meta.NameInDir{}, it.to, 0)
 	}
-	if !transient(err) {
+	if !isTransient(err) {
 		return nil
 	}
 	return err
@@ -70,7 +70,7 @@ func (r *Replayer) withhold(ctx context.Context, it eventSnapshot) (err error) {
 
 // judgeParent lets an event wait for the earlier event of its directory, after which that may be watched.
 func (r *Replayer) judgeParent(dir meta.Ino, it eventSnapshot) watchStatus {
-	v := r.watches.judge(dir, it.at)
+	v := r.watches.statusOf(dir, it.at)
 	if v == unwatched && r.undecided[dir] {
 		return unknown
 	}
@@ -81,7 +81,7 @@ func (r *Replayer) judgeParent(dir meta.Ino, it eventSnapshot) watchStatus {
 func (r *Replayer) replayName(ctx context.Context, it eventSnapshot) (err error) {
 	if it.from.Dir != 0 && it.to.Dir != 0 {
 		if err = r.replayMove(ctx, it); needsTouch(err) { // a mirror would obey a DELETE
-			return r.withhold(ctx, it)
+			return r.replaceWithAttrib(ctx, it)
 		} else if err != Outdated {
 			return err
 		}
@@ -89,18 +89,18 @@ func (r *Replayer) replayName(ctx context.Context, it eventSnapshot) (err error)
 
 	if it.from.Dir != 0 {
 		if err = r.repeat(ctx, Remove, it.queuedEvent, it.from, meta.NameInDir{}, 0); needsTouch(err) {
-			return r.withhold(ctx, it)
+			return r.replaceWithAttrib(ctx, it)
 		}
 	}
-	if it.to.Dir == 0 || transient(err) {
+	if it.to.Dir == 0 || isTransient(err) {
 		return err
 	}
 
 	if err = r.repeat(ctx, Create, it.queuedEvent, meta.NameInDir{}, it.to, 0); needsTouch(err) {
-		err = r.withhold(ctx, it)
+		err = r.replaceWithAttrib(ctx, it)
 	}
 	if err == nil && it.typ == meta.File {
-		r.Queue.appeared(it.ino, it.eventState)
+		r.Queue.noteCreated(it.ino, it.eventState)
 	}
 	return err
 }
@@ -110,7 +110,7 @@ func (r *Replayer) replayMove(ctx context.Context, it eventSnapshot) error {
 	if err := r.repeat(ctx, Move, it.queuedEvent, it.from, it.to, 0); err != Outdated {
 		return err
 	}
-	_, names, err := r.read(it.ino)
+	_, names, err := r.statWithNames(it.ino)
 	if err != nil {
 		return err
 	}
@@ -121,4 +121,4 @@ func (r *Replayer) replayMove(ctx context.Context, it eventSnapshot) error {
 }
 
 // needsTouch reports whether a failed step must be replaced by ATTRIB.
-func needsTouch(err error) bool { return err != nil && err != Outdated && !transient(err) }
+func needsTouch(err error) bool { return err != nil && err != Outdated && !isTransient(err) }

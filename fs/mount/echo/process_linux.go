@@ -26,7 +26,7 @@ type stepRequest struct {
 func Main() error {
 	runtime.LockOSThread() // the daemon recognises the calls by their thread
 	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0)
-	if err := Check(); err != nil {
+	if err := CheckSupport(); err != nil {
 		return err
 	}
 
@@ -74,7 +74,7 @@ func (r *stepRequest) run() error {
 		return unix.EXDEV
 	}
 
-	if err = r.call(fds); err == nil && r.Dir && (r.Call == Create || r.Call == Move) {
+	if err = r.makeCall(fds); err == nil && r.Dir && (r.Call == Create || r.Call == Move) {
 		// A look-up restores the kernel's entry. The daemon refuses it if there was none.
 		if fd, err := openBelow(fds[len(fds)-1], r.To.Name); err == nil {
 			unix.Close(fd)
@@ -88,7 +88,7 @@ func openBelow(dir int, path string) (int, error) {
 		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_XDEV | unix.RESOLVE_NO_SYMLINKS})
 }
 
-func (r *stepRequest) call(fds []int) error {
+func (r *stepRequest) makeCall(fds []int) error {
 	switch fd := fds[0]; {
 	case r.Call == Create && r.Dir:
 		return unix.Mkdirat(fd, r.To.Name, 0)
@@ -117,8 +117,8 @@ func (r *stepRequest) call(fds []int) error {
 	return unix.Close(fd)
 }
 
-// Check returns an error if this machine cannot have events.
-func Check() error {
+// CheckSupport returns an error if this machine cannot have events.
+func CheckSupport() error {
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
 		return fault.New("echo", fault.Unsupported, "/proc belongs to another namespace")
 	}

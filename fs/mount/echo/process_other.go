@@ -5,7 +5,7 @@ package echo
 import "dfs/net/fault"
 
 // Main returns fault.Unsupported on this system.
-func Main() error { return Check() }
+func Main() error { return CheckSupport() }
 
-// Check returns an error, because this system has no events.
-func Check() error { return fault.New("echo", fault.Unsupported, "inotify needs Linux") }
+// CheckSupport returns an error, because this system has no events.
+func CheckSupport() error { return fault.New("echo", fault.Unsupported, "inotify needs Linux") }

@@ -33,7 +33,7 @@ type queuedEvent struct {
 	late  bool      // it has been counted as a gap for that
 }
 
-func (e *queuedEvent) ofName() bool { return e.from.Dir != 0 || e.to.Dir != 0 }
+func (e *queuedEvent) isNameEvent() bool { return e.from.Dir != 0 || e.to.Dir != 0 }
 
 // eventState is the part of an event that further changes of the inode replace.
 type eventState struct {
@@ -98,12 +98,12 @@ func (q *Queue) Add(c *meta.Change) {
 
 	for _, d := range c.Data {
 		if e := q.changed[d.Ino]; e != nil && e.latest.index == c.Index {
-			e.latest.written(c.Session)
+			e.latest.noteWrite(c.Session)
 		}
 	}
 }
 
-func (s *eventState) written(session uint64) {
+func (s *eventState) noteWrite(session uint64) {
 	s.writer = Writer{Session: session, Others: s.wrote && s.writer != Writer{Session: session}}
 	s.wrote = true
 }
@@ -131,7 +131,7 @@ func (q *Queue) appendLocked(e *queuedEvent) {
 	}
 
 	q.events = append(q.events, e)
-	if e.ofName() {
+	if e.isNameEvent() {
 		q.countLocked(e, 1)
 	} else {
 		q.changed[e.ino] = e
@@ -155,9 +155,9 @@ func (q *Queue) countLocked(e *queuedEvent, more int) {
 	}
 }
 
-// appeared makes a CLOSE_WRITE due for a file that has got CREATE. Importers wait for it, also if the file was written
-// elsewhere or without a name.
-func (q *Queue) appeared(ino meta.Ino, by eventState) {
+// noteCreated makes a CLOSE_WRITE due for a file that has got CREATE. Importers wait for it, also if the file was
+// written elsewhere or without a name.
+func (q *Queue) noteCreated(ino meta.Ino, by eventState) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.changed[ino] == nil {
@@ -168,8 +168,8 @@ func (q *Queue) appeared(ino meta.Ino, by eventState) {
 	}
 }
 
-// Lose notes that events are missing.
-func (q *Queue) Lose() {
+// NoteLoss notes that events are missing.
+func (q *Queue) NoteLoss() {
 	if q == nil {
 		return
 	}
@@ -190,8 +190,8 @@ func (q *Queue) Has(entry meta.NameInDir) (waits, seen bool) {
 	return waits, n.seen
 }
 
-// See notes the reply to a look-up. If the name waits for an event, the kernel must not cache it.
-func (q *Queue) See(entry meta.NameInDir) (waits bool) {
+// NoteLookup notes the reply to a look-up. If the name waits for an event, the kernel must not cache it.
+func (q *Queue) NoteLookup(entry meta.NameInDir) (waits bool) {
 	if q == nil {
 		return false
 	}
@@ -211,8 +211,8 @@ func (q *Queue) begin(lost bool) {
 	q.lost = lost
 }
 
-// waiting returns the events, and whether some were lost since its last call.
-func (q *Queue) waiting() (events []*queuedEvent, lost bool) {
+// pendingEvents returns the events, and whether some were lost since its last call.
+func (q *Queue) pendingEvents() (events []*queuedEvent, lost bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.events = slices.DeleteFunc(q.events, func(e *queuedEvent) bool { return e.done })
@@ -220,7 +220,7 @@ func (q *Queue) waiting() (events []*queuedEvent, lost bool) {
 	return slices.Clone(q.events), lost
 }
 
-func (q *Queue) newsOf(e *queuedEvent) eventState {
+func (q *Queue) stateOf(e *queuedEvent) eventState {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return e.latest
@@ -247,7 +247,7 @@ func (q *Queue) finish(e *queuedEvent, handled eventState) {
 	e.done = e.latest == handled
 	switch {
 	case !e.done:
-	case e.ofName():
+	case e.isNameEvent():
 		q.countLocked(e, -1)
 	default:
 		delete(q.changed, e.ino)

@@ -20,7 +20,7 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 	for i, c := range []*meta.Change{writeOf(7, 1, 1), writeOf(7, 2, 1), chmod, writeOf(7, 4, 2), writeOf(7, 5, 2)} {
 		q.Add(c)
 		q.finish(q.changed[7], handled) // this change has overtaken the step
-		events, _ := q.waiting()
+		events, _ := q.pendingEvents()
 		if len(events) != 1 {
 			t.Fatalf("%d events after change %d", len(events), i)
 		}
@@ -28,12 +28,12 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 		if c.Index > chmod.Index {
 			want = Writer{Session: 2, Others: true}
 		}
-		if handled = q.newsOf(events[0]); handled.writer != want || handled.index != c.Index {
+		if handled = q.stateOf(events[0]); handled.writer != want || handled.index != c.Index {
 			t.Errorf("after change %d: %+v", i, handled)
 		}
 	}
 	q.finish(q.changed[7], handled)
-	if events, _ := q.waiting(); len(events)+len(q.changed) > 0 {
+	if events, _ := q.pendingEvents(); len(events)+len(q.changed) > 0 {
 		t.Error("a finished event is left")
 	}
 }
@@ -48,10 +48,10 @@ func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
 		}
 	}
 	q.begin(false)
-	q.See(entry)
+	q.NoteLookup(entry)
 	q.Add(&meta.Change{Events: []meta.Event{{Kind: meta.EventRemove, Ino: 7, From: entry}}})
 	expect(true, false)
-	q.See(entry)
+	q.NoteLookup(entry)
 	q.Add(&meta.Change{Events: []meta.Event{{Kind: meta.EventCreate, Ino: 8, To: entry}}})
 	for _, e := range q.events {
 		expect(true, true)
@@ -67,12 +67,12 @@ func TestQueueReportsEachLossOnce(t *testing.T) {
 	q := NewQueue()
 	expect := func(want int, wantLost bool) {
 		t.Helper()
-		if events, lost := q.waiting(); len(events) != want || lost != wantLost {
+		if events, lost := q.pendingEvents(); len(events) != want || lost != wantLost {
 			t.Errorf("%d events, lost: %v", len(events), lost)
 		}
 	}
 	q.Add(writeOf(1, 1, 1))
-	q.Lose()
+	q.NoteLoss()
 	expect(0, false)
 	q.begin(true)
 	expect(0, true)

@@ -32,7 +32,7 @@ type WatchedMount interface {
 
 // MetaSource is this peer's metadata.
 type MetaSource interface {
-	NewestImage() (*meta.FullView, error)
+	NewestFullView() (*meta.FullView, error)
 	Released(ctx context.Context, index uint64) error
 }
 
@@ -85,7 +85,7 @@ type eventSnapshot struct {
 func (r *Replayer) Run(ctx context.Context) error {
 	r.watches = watchTracker{mount: r.Mount, all: r.All, announced: map[meta.Ino]time.Time{}}
 	r.Queue.begin(r.Inherited)
-	for r.pass(ctx); clock.Sleep(ctx, passEvery); r.pass(ctx) {
+	for r.runPass(ctx); clock.Sleep(ctx, passEvery); r.runPass(ctx) {
 		var due <-chan time.Time
 		if !r.next.IsZero() {
 			due = time.After(time.Until(r.next))
@@ -100,9 +100,9 @@ func (r *Replayer) Run(ctx context.Context) error {
 	return nil
 }
 
-// pass looks at each waiting event once.
-func (r *Replayer) pass(ctx context.Context) {
-	events, lost := r.Queue.waiting()
+// runPass looks at each waiting event once.
+func (r *Replayer) runPass(ctx context.Context) {
+	events, lost := r.Queue.pendingEvents()
 	r.next = time.Time{}
 	r.undecided = map[meta.Ino]bool{}
 	if lost {
@@ -115,8 +115,8 @@ func (r *Replayer) pass(ctx context.Context) {
 	for chunk := range slices.Chunk(events, chunkSize) {
 		began := time.Now()
 		repeated := r.Counts.Repeated.Load()
-		r.replayNames(ctx, r.due(chunk, true))
-		r.replayChanges(ctx, r.due(chunk, false))
+		r.replayNames(ctx, r.dueEvents(chunk, true))
+		r.replayChanges(ctx, r.dueEvents(chunk, false))
 		if r.Counts.Repeated.Load() > repeated {
 			r.yield(ctx, began)
 		}
@@ -126,7 +126,7 @@ func (r *Replayer) pass(ctx context.Context) {
 	}
 
 	if !r.gap.IsZero() {
-		r.tellGap(ctx)
+		r.reportGap(ctx)
 	}
 }
 
@@ -139,15 +139,15 @@ func (r *Replayer) yield(ctx context.Context, began time.Time) {
 	}
 }
 
-// due returns the events of names, or the others, without those that wait for their next try.
-func (r *Replayer) due(events []*queuedEvent, ofNames bool) (items []eventSnapshot) {
+// dueEvents returns the events of names, or the others, without those that wait for their next try.
+func (r *Replayer) dueEvents(events []*queuedEvent, ofNames bool) (items []eventSnapshot) {
 	for _, e := range events {
-		if e.ofName() != ofNames {
+		if e.isNameEvent() != ofNames {
 			continue
 		}
-		it := eventSnapshot{e, r.Queue.newsOf(e)}
-		if wait := time.Until(it.tried.Add(it.pause())); wait > 0 {
-			r.againIn(wait)
+		it := eventSnapshot{e, r.Queue.stateOf(e)}
+		if wait := time.Until(it.tried.Add(it.retryPause())); wait > 0 {
+			r.schedulePass(wait)
 		} else {
 			items = append(items, it)
 		}
@@ -155,12 +155,13 @@ func (r *Replayer) due(events []*queuedEvent, ofNames bool) (items []eventSnapsh
 	return items
 }
 
-// pause is the time between two tries. It grows for a file that stays open without changes, such as an idle database.
-func (s eventSnapshot) pause() time.Duration {
+// retryPause is the time between two tries. It grows for a file that stays open without changes, such as an idle
+// database.
+func (s eventSnapshot) retryPause() time.Duration {
 	return min(max(s.tried.Sub(s.at)/40, retryAfter), time.Minute)
 }
 
-func (r *Replayer) againIn(wait time.Duration) {
+func (r *Replayer) schedulePass(wait time.Duration) {
 	if at := time.Now().Add(wait); r.next.IsZero() || at.Before(r.next) {
 		r.next = at
 	}
@@ -169,16 +170,16 @@ func (r *Replayer) againIn(wait time.Duration) {
 // postpone leaves an event for another try.
 func (r *Replayer) postpone(it eventSnapshot) {
 	it.tried = time.Now()
-	r.againIn(it.pause())
+	r.schedulePass(it.retryPause())
 }
 
-// ready reports whether an event may be repeated now. It discards an unwatched one.
-func (r *Replayer) ready(ctx context.Context, it eventSnapshot, v watchStatus) bool {
+// isReady reports whether an event may be repeated now. It discards an unwatched one.
+func (r *Replayer) isReady(ctx context.Context, it eventSnapshot, v watchStatus) bool {
 	switch {
 	case v == unwatched:
 		r.Queue.finish(it.queuedEvent, it.eventState)
 	case v == unknown:
-		r.againIn(2 * passEvery)
+		r.schedulePass(2 * passEvery)
 	case r.State.Released(ctx, it.index) != nil: // until then, the watcher would read the old state
 		r.postpone(it)
 	default:
@@ -187,9 +188,9 @@ func (r *Replayer) ready(ctx context.Context, it eventSnapshot, v watchStatus) b
 	return false
 }
 
-// settle ends an event after its steps, or leaves it for another try. A true event that is refused is a gap.
-func (r *Replayer) settle(it eventSnapshot, err error) {
-	if transient(err) {
+// finishOrRetry ends an event after its steps, or leaves it for another try. A true event that is refused is a gap.
+func (r *Replayer) finishOrRetry(it eventSnapshot, err error) {
+	if isTransient(err) {
 		it.tries++
 		if it.tries < triesMax {
 			r.postpone(it)
@@ -208,8 +209,8 @@ func (r *Replayer) settle(it eventSnapshot, err error) {
 	r.Queue.finish(it.queuedEvent, it.eventState)
 }
 
-// transient reports whether a step has failed, and may succeed later.
-func transient(err error) bool {
+// isTransient reports whether a step has failed, and may succeed later.
+func isTransient(err error) bool {
 	return err != nil && err != Outdated && err != InUse && !errors.Is(err, errForbidden)
 }
 
@@ -223,7 +224,7 @@ func (r *Replayer) repeat(
 	s := Step{Call: call, Ino: e.ino, Dir: e.typ == meta.Dir, From: StepLocation{NameInDir: from},
 		To:      StepLocation{NameInDir: to},
 		DataGen: dataGen, Insist: e.tries == triesMax-1}
-	err := r.locate(&s.From, &s.To)
+	err := r.resolvePaths(&s.From, &s.To)
 	if err == nil {
 		err = r.Mount.Repeat(ctx, s)
 	}
@@ -233,8 +234,8 @@ func (r *Replayer) repeat(
 	return err
 }
 
-func (r *Replayer) locate(places ...*StepLocation) error {
-	v, err := r.State.NewestImage()
+func (r *Replayer) resolvePaths(places ...*StepLocation) error {
+	v, err := r.State.NewestFullView()
 	if err != nil {
 		return err
 	}
@@ -255,11 +256,11 @@ func (r *Replayer) locate(places ...*StepLocation) error {
 	return nil
 }
 
-// tellGap gives ATTRIB to the watched directories.
-func (r *Replayer) tellGap(ctx context.Context) {
+// reportGap gives ATTRIB to the watched directories.
+func (r *Replayer) reportGap(ctx context.Context) {
 	r.watches.search()
 	if r.watches.searched.Before(r.gap) {
-		r.againIn(retryAfter)
+		r.schedulePass(retryAfter)
 		return
 	}
 
@@ -273,15 +274,15 @@ func (r *Replayer) tellGap(ctx context.Context) {
 	}
 
 	for _, ino := range inos {
-		if n, _, err := r.read(ino); err == nil && n.Type == meta.Dir && ctx.Err() == nil {
+		if n, _, err := r.statWithNames(ino); err == nil && n.Type == meta.Dir && ctx.Err() == nil {
 			_ = r.touchDir(ctx, ino) // the gap is counted
 		}
 	}
 }
 
 func (r *Replayer) touchDir(ctx context.Context, dir meta.Ino) error {
-	return r.repeat(ctx, Touch, &queuedEvent{ino: dir, typ: meta.Dir}, meta.NameInDir{}, itself(dir), 0)
+	return r.repeat(ctx, Touch, &queuedEvent{ino: dir, typ: meta.Dir}, meta.NameInDir{}, dotEntry(dir), 0)
 }
 
-// itself is a name that every directory has, even the root.
-func itself(dir meta.Ino) meta.NameInDir { return meta.NameInDir{Dir: dir, Name: "."} }
+// dotEntry is a name that every directory has, even the root.
+func dotEntry(dir meta.Ino) meta.NameInDir { return meta.NameInDir{Dir: dir, Name: "."} }

@@ -70,7 +70,7 @@ func (r *rig) Remembered() []meta.Ino       { return nil }
 
 func (r *rig) Released(context.Context, uint64) error { defer r.lock()(); return r.unreleased }
 
-func (r *rig) NewestImage() (*meta.FullView, error) {
+func (r *rig) NewestFullView() (*meta.FullView, error) {
 	defer r.lock()()
 	return meta.NewView(r.drive.Meta.Machine().At(0)), nil
 }
@@ -251,7 +251,8 @@ func TestFilesThatAPowerCutHasLeftAreNotClosed(t *testing.T) {
 		r.expect("close f", r.append("f"))
 	})
 	for dataGen, want := range map[uint64]bool{5: false, 6: true} {
-		if Closable(&meta.Inode{Type: meta.File, Size: 1, DataGen: dataGen, Loss: meta.EndLoss{DataGen: 5}}) != want {
+		if CanReplayClose(&meta.Inode{Type: meta.File, Size: 1, DataGen: dataGen, Loss: meta.EndLoss{DataGen: 5}}) !=
+			want {
 			t.Errorf("version %d is closable: %v", dataGen, !want)
 		}
 	}
@@ -276,12 +277,12 @@ func TestRefusedStepsGiveWayToWeakerOnes(t *testing.T) {
 
 func TestWatchedDirectoriesHearOfAGap(t *testing.T) {
 	replaying(t, func(r *rig) {
-		r.replayer.Queue.Lose()
+		r.replayer.Queue.NoteLoss()
 		r.expect("touch .")
 		r.refusals = map[CallKind]error{Create: fault.Timeout}
 		r.expect("touch .", r.Mkdir("d"))
 		r.marks = nil
-		r.replayer.Queue.Lose()
+		r.replayer.Queue.NoteLoss()
 		r.expect("")
 		if r.replayer.Counts.Gaps.Load() != 2 {
 			t.Errorf("%d gaps", r.replayer.Counts.Gaps.Load())

@@ -52,7 +52,7 @@ func (h *HelperThreads) Use(l *ledger.Ledger) {
 // Run forgets the inherited threads when they end, and then returns.
 func (h *HelperThreads) Run(ctx context.Context) {
 	for _, t := range h.inherited {
-		for !t.ended() {
+		for !t.hasEnded() {
 			if !clock.Sleep(ctx, endPoll) {
 				return
 			}
@@ -74,7 +74,7 @@ func (h *HelperThreads) list() []helperThread {
 }
 
 func (h *HelperThreads) add(id uint32) (helperThread, error) {
-	start, _, err := statOf(id)
+	start, _, err := readThreadStat(id)
 	if err != nil {
 		return helperThread{}, err
 	}
@@ -102,14 +102,14 @@ func (h *HelperThreads) remove(t helperThread) {
 	h.ledger.RequireEchoes(len(all) > 0)
 }
 
-// ended reports whether the thread has certainly ended.
-func (t helperThread) ended() bool {
-	start, zombie, err := statOf(t.id)
+// hasEnded reports whether the thread has certainly ended.
+func (t helperThread) hasEnded() bool {
+	start, zombie, err := readThreadStat(t.id)
 	return (err == nil && (zombie || start != t.start)) || unix.Kill(int(t.id), 0) == unix.ESRCH
 }
 
-// statOf reads the proc_pid_stat(5) of a thread.
-func statOf(id uint32) (start uint64, zombie bool, err error) {
+// readThreadStat reads the proc_pid_stat(5) of a thread.
+func readThreadStat(id uint32) (start uint64, zombie bool, err error) {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(int(id)) + "/stat")
 	if err != nil {
 		return 0, false, err

@@ -15,8 +15,8 @@ type DirLookups struct {
 	Stranger bool                 // /proc has hidden one of the threads, and so may hide its children
 }
 
-// Visit notes such a look-up, before its reply.
-func (q *Queue) Visit(entry meta.NameInDir, thread uint32, stranger bool) {
+// NoteDirLookup notes such a look-up, before its reply.
+func (q *Queue) NoteDirLookup(entry meta.NameInDir, thread uint32, stranger bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n, waits := q.names[entry]
@@ -28,8 +28,8 @@ func (q *Queue) Visit(entry meta.NameInDir, thread uint32, stranger bool) {
 	q.names[entry] = n
 }
 
-// Visits returns the look-ups of a name.
-func (q *Queue) Visits(entry meta.NameInDir) DirLookups {
+// DirLookups returns the look-ups of a name.
+func (q *Queue) DirLookups(entry meta.NameInDir) DirLookups {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	v := q.names[entry].visits

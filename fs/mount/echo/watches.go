@@ -33,8 +33,8 @@ type watchTracker struct {
 	announced map[meta.Ino]time.Time // directories that have just got their event
 }
 
-// judge decides on an event of the inode, or of an entry in it, that was queued at the given time.
-func (w *watchTracker) judge(ino meta.Ino, queued time.Time) watchStatus {
+// statusOf decides on an event of the inode, or of an entry in it, that was queued at the given time.
+func (w *watchTracker) statusOf(ino meta.Ino, queued time.Time) watchStatus {
 	known := ino != 0 && w.mount.Has(ino) // a watch keeps its inode in the kernel
 	if known && w.searched.Before(queued) {
 		w.search()

@@ -16,7 +16,7 @@ const (
 
 // aliasRoot replaces the root's node ID if go-fuse might keep the request for itself.
 func (r *requestBuffer) aliasRoot() {
-	h := as[fuse.InHeader](r)
+	h := requestAs[fuse.InHeader](r)
 	if h.NodeId != fuse.FUSE_ROOT_ID {
 		return
 	}

@@ -34,12 +34,12 @@ func typeOf(mode uint32) meta.InodeType {
 const ioSize = 1 << 20 // st_blksize: the recommended size of reads and writes
 
 func (r *rawFS) fillAttr(a *fuse.Attr, st *meta.Inode) {
-	a.Ino = st.Shown()
+	a.Ino = st.ShownIno()
 	a.Size = uint64(st.Size)
 	a.Blocks = st.Blocks
-	a.Atime, a.Atimensec = split(st.Atime)
-	a.Mtime, a.Mtimensec = split(st.Mtime)
-	a.Ctime, a.Ctimensec = split(st.Ctime)
+	a.Atime, a.Atimensec = splitTime(st.Atime)
+	a.Mtime, a.Mtimensec = splitTime(st.Mtime)
+	a.Ctime, a.Ctimensec = splitTime(st.Ctime)
 	a.Mode = formats[st.Type] | st.Mode&07777
 	a.Nlink = st.Nlink
 	a.Uid = r.ids.Users.Here(st.UID)
@@ -58,9 +58,9 @@ func (r *rawFS) fillAttr(a *fuse.Attr, st *meta.Inode) {
 	}
 }
 
-// split converts a time to seconds and nanoseconds for the kernel. Before 1970 the seconds are negative. FUSE carries
-// them in an unsigned field, which the kernel reads as signed.
-func split(t meta.Time) (sec uint64, nsec uint32) {
+// splitTime converts a time to seconds and nanoseconds for the kernel. Before 1970 the seconds are negative. FUSE
+// carries them in an unsigned field, which the kernel reads as signed.
+func splitTime(t meta.Time) (sec uint64, nsec uint32) {
 	s, ns := int64(t)/1e9, int64(t)%1e9
 	if ns < 0 {
 		s = s - 1
@@ -69,8 +69,8 @@ func split(t meta.Time) (sec uint64, nsec uint32) {
 	return uint64(s), uint32(ns)
 }
 
-// join is the inverse of split.
-func join(sec uint64, nsec uint32) meta.Time { return meta.TimeAt(int64(sec), int64(nsec)) }
+// joinTime is the inverse of split.
+func joinTime(sec uint64, nsec uint32) meta.Time { return meta.TimeAt(int64(sec), int64(nsec)) }
 
 // remaining returns how long the kernel may cache an answer that is valid until the given time. Call it last, just
 // before the reply.
@@ -92,11 +92,11 @@ func (r *rawFS) fillEntry(to requestStamp, out *fuse.EntryOut, e *vfs.Entry) {
 		e.EntryUntil = 0
 	}
 
-	r.ledger.NameCached(e.EntryUntil)
+	r.ledger.NoteNameCached(e.EntryUntil)
 	out.SetEntryTimeout(r.remaining(e.EntryUntil))
 	if e.Inode.Ino != 0 {
 		r.fillAttr(&out.Attr, &e.Inode)
-		out.SetAttrTimeout(r.attrsLeft(to, &e.Inode, e.AttrUntil))
+		out.SetAttrTimeout(r.attrValidity(to, &e.Inode, e.AttrUntil))
 	}
 }
 
@@ -107,11 +107,11 @@ func (r *rawFS) mayWaitForPages(ino meta.Ino) bool { return r.refs.count(ino) > 
 
 func (r *rawFS) fillAttrOut(to requestStamp, out *fuse.AttrOut, a *vfs.Attr) {
 	r.fillAttr(&out.Attr, &a.Inode)
-	out.SetTimeout(r.attrsLeft(to, &a.Inode, a.Until))
+	out.SetTimeout(r.attrValidity(to, &a.Inode, a.Until))
 }
 
-// changes converts a SETATTR request to an op of the metadata.
-func (r *rawFS) changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
+// toSetAttr converts a SETATTR request to an op of the metadata.
+func (r *rawFS) toSetAttr(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 	t := meta.Time(now.UnixNano())
 	s := meta.SetAttr{Time: t}
 
@@ -134,21 +134,21 @@ func (r *rawFS) changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 
 	if in.Valid&fuse.FATTR_ATIME != 0 {
 		s.Mask |= meta.SetAtime
-		s.Atime = join(in.Atime, in.Atimensec)
+		s.Atime = joinTime(in.Atime, in.Atimensec)
 		if in.Valid&fuse.FATTR_ATIME_NOW != 0 {
 			s.Atime = t
 		}
 	}
 	if in.Valid&fuse.FATTR_MTIME != 0 {
 		s.Mask |= meta.SetMtime
-		s.Mtime = join(in.Mtime, in.Mtimensec)
+		s.Mtime = joinTime(in.Mtime, in.Mtimensec)
 		if in.Valid&fuse.FATTR_MTIME_NOW != 0 {
 			s.Mtime = t
 		}
 	}
 	if in.Valid&fuse.FATTR_CTIME != 0 {
 		s.Mask |= meta.SetCtime
-		s.Ctime = join(in.Ctime, in.Ctimensec)
+		s.Ctime = joinTime(in.Ctime, in.Ctimensec)
 	}
 
 	if in.Valid&fuse.FATTR_KILL_SUIDGID != 0 {
@@ -162,7 +162,7 @@ func (r *rawFS) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
 	r.fillAttr(&a, st)
 
 	stamp := func(t meta.Time) (x fuse.SxTime) {
-		sec, nsec := split(t)
+		sec, nsec := splitTime(t)
 		x.Sec = sec
 		x.Nsec = nsec
 		return x

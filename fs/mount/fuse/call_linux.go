@@ -53,15 +53,15 @@ type waitingRequests struct {
 	wait map[*requestCtx]struct{}
 }
 
-// call returns the context of a new request. The caller must end it, and must not read h.NodeId before.
-func (r *rawFS) call(h *fuse.InHeader) *requestCtx {
+// newRequestCtx returns the context of a new request. The caller must end it, and must not read h.NodeId before.
+func (r *rawFS) newRequestCtx(h *fuse.InHeader) *requestCtx {
 	unaliasRoot(h)
 	return &requestCtx{requestStamp: requestStamp{h.Pid, time.Now()}, raw: r, kind: h.Opcode, node: meta.Ino(h.NodeId)}
 }
 
 // end marks the request as answered.
 func (c *requestCtx) end() {
-	c.raw.meter.Took(c.kind, time.Since(c.began))
+	c.raw.meter.RecordLatency(c.kind, time.Since(c.began))
 	c.release()
 }
 
@@ -121,7 +121,7 @@ func (r *waitingRequests) run(ctx context.Context) {
 		now := map[*requestCtx]bool{}
 		for _, c := range r.all() {
 			now[c] = true
-			if before[c] && dying(c.thread) {
+			if before[c] && isDying(c.thread) {
 				c.stop()
 			}
 		}
@@ -135,9 +135,9 @@ func (r *waitingRequests) all() []*requestCtx {
 	return slices.Collect(maps.Keys(r.wait))
 }
 
-// dying reports whether the thread has a SIGKILL pending or was ended by a signal. It returns false for a thread that
+// isDying reports whether the thread has a SIGKILL pending or was ended by a signal. It returns false for a thread that
 // it cannot see.
-func dying(pid uint32) bool {
+func isDying(pid uint32) bool {
 	if pid == 0 {
 		return false
 	}
@@ -148,7 +148,7 @@ func dying(pid uint32) bool {
 		return false
 	}
 
-	killed, ending := dyingStatus(string(status))
+	killed, ending := parseDyingStatus(string(status))
 	if killed || !ending {
 		return killed
 	}
@@ -156,12 +156,12 @@ func dying(pid uint32) bool {
 	// Read stat only for an ending process. For a process in execve, that read blocks, and the execve may be waiting
 	// for this daemon.
 	stat, err := os.ReadFile(dir + "/stat")
-	return err == nil && signalled(string(stat))
+	return err == nil && endedBySignal(string(stat))
 }
 
-// dyingStatus reads a proc_pid_status(5). killed means that a SIGKILL is pending. ending means that the thread has no
-// memory left and is no kernel thread, so it is closing its files.
-func dyingStatus(text string) (killed, ending bool) {
+// parseDyingStatus reads a proc_pid_status(5). killed means that a SIGKILL is pending. ending means that the thread has
+// no memory left and is no kernel thread, so it is closing its files.
+func parseDyingStatus(text string) (killed, ending bool) {
 	var pending uint64
 	memory := false
 	kernel := false
@@ -184,8 +184,9 @@ func dyingStatus(text string) (killed, ending bool) {
 	return pending&(1<<(uint(unix.SIGKILL)-1)) != 0, !memory && !kernel && text != ""
 }
 
-// signalled reads the exit code, the last field of a proc_pid_stat(5). It reports whether a signal ended the process.
-func signalled(stat string) bool {
+// endedBySignal reads the exit code, the last field of a proc_pid_stat(5). It reports whether a signal ended the
+// process.
+func endedBySignal(stat string) bool {
 	f := strings.Fields(stat)
 	if len(f) < 52 {
 		return false

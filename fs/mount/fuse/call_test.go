@@ -37,19 +37,19 @@ func TestDyingIsReadFromStatus(t *testing.T) {
 		{"Name:\tnfsd\nPPid:\t77\nKthread:\t1\nSigPnd:\t" + none + "\n", false, false},
 		{"", false, false},
 	} {
-		if killed, ending := dyingStatus(c.text); killed != c.killed || ending != c.ending {
+		if killed, ending := parseDyingStatus(c.text); killed != c.killed || ending != c.ending {
 			t.Errorf("%q: killed %v, ending %v", c.text, killed, ending)
 		}
 	}
-	if dying(uint32(os.Getpid())) || dying(0) || dying(1<<31) {
+	if isDying(uint32(os.Getpid())) || isDying(0) || isDying(1<<31) {
 		t.Error("a thread that lives or does not exist is taken for a dying one")
 	}
 }
 
 // Contexts derived from a call end with it. An answered call leaves nothing behind.
 func TestCallEnds(t *testing.T) {
-	r := newRaw(nil)
-	c := r.call(&fuse.InHeader{Caller: fuse.Caller{Pid: 1}})
+	r := newRawFS(nil)
+	c := r.newRequestCtx(&fuse.InHeader{Caller: fuse.Caller{Pid: 1}})
 	if c.Err() != nil || len(r.calls.all()) != 0 {
 		t.Error("a call is recorded although no caller waits")
 	}

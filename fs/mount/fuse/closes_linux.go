@@ -26,7 +26,7 @@ func (l *requestLoop) drainCloses(ctx context.Context, ino meta.Ino) {
 
 	before := l.readers.total()
 	while(func() (queued bool) {
-		_ = l.control(func(int) error { queued = l.pending(); return nil }) // fails if the loop has ended
+		_ = l.control(func(int) error { queued = l.hasPending(); return nil }) // fails if the loop has ended
 		return queued && l.readers.total()-before < queuedMax
 	})
 
@@ -34,13 +34,13 @@ func (l *requestLoop) drainCloses(ctx context.Context, ino meta.Ino) {
 		clock.Sleep(ctx, closesPause)
 		return
 	}
-	for _, unique := range l.releases(ino) {
-		while(func() bool { return slices.Contains(l.releases(ino), unique) })
+	for _, unique := range l.pendingReleases(ino) {
+		while(func() bool { return slices.Contains(l.pendingReleases(ino), unique) })
 	}
 }
 
-// releases returns the numbers of the RELEASE requests for ino that are in the inboxes.
-func (l *requestLoop) releases(ino meta.Ino) (uniques []uint64) {
+// pendingReleases returns the numbers of the RELEASE requests for ino that are in the inboxes.
+func (l *requestLoop) pendingReleases(ino meta.Ino) (uniques []uint64) {
 	native := binary.NativeEndian
 	for _, request := range l.ledger.Inboxes() {
 		if native.Uint32(request[4:]) == opRelease && native.Uint64(request[16:]) == uint64(ino) {

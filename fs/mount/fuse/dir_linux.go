@@ -30,24 +30,24 @@ func (r *rawFS) ReleaseDir(in *fuse.ReleaseIn) {
 
 // FsyncDir returns when the changes of names are in the synced log.
 func (r *rawFS) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	return r.status(r.fs.Fsyncdir(ctx, vfs.Handle(in.Fh)))
 }
 
 func (r *rawFS) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
-	return r.list(ctx, in, nameBytes, false, out.AddDirEntry, func(e fuse.DirEntry, _ *vfs.ListedEntry) bool {
+	return r.listCached(ctx, in, nameBytes, false, out.AddDirEntry, func(e fuse.DirEntry, _ *vfs.ListedEntry) bool {
 		return out.AddDirEntry(e)
 	})
 }
 
 func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	dot := func(e fuse.DirEntry) bool { return out.AddDirLookupEntry(e) != nil }
-	return r.list(ctx, in, entryBytes, true, dot, func(e fuse.DirEntry, l *vfs.ListedEntry) bool {
+	return r.listCached(ctx, in, entryBytes, true, dot, func(e fuse.DirEntry, l *vfs.ListedEntry) bool {
 		x := out.AddDirLookupEntry(e)
 		if x == nil {
 			return false
@@ -63,27 +63,27 @@ func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEnt
 	})
 }
 
-// list is fill for a handle that may use the kernel's cache.
-func (r *rawFS) list(
+// listCached is fill for a handle that may use the kernel's cache.
+func (r *rawFS) listCached(
 	ctx *requestCtx, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
 	add func(fuse.DirEntry, *vfs.ListedEntry) bool,
 ) fuse.Status {
 	l := r.listingOf(in)
 	if l == nil {
-		return r.fill(ctx, in, each, plus, dot, add)
+		return r.fillListing(ctx, in, each, plus, dot, add)
 	}
 
 	sent := func(e fuse.DirEntry, fits bool) bool {
 		if fits {
-			l.sent(e)
+			l.noteSent(e)
 			if e.Mode != formats[meta.Dir] {
-				l.sentFile(r.longUntil(meta.Ino(e.Ino)))
+				l.noteSentFile(r.longUntil(meta.Ino(e.Ino)))
 			}
 		}
 		return fits
 	}
 
-	st := r.fill(ctx, in, each, plus,
+	st := r.fillListing(ctx, in, each, plus,
 		func(e fuse.DirEntry) bool { return sent(e, dot(e)) },
 		func(e fuse.DirEntry, x *vfs.ListedEntry) bool { return sent(e, add(e, x)) })
 	if st.Ok() && l.next == in.Offset {
@@ -92,8 +92,8 @@ func (r *rawFS) list(
 	return st
 }
 
-// fill adds entries from in.Offset on until one does not fit. each is the approximate size of an entry.
-func (r *rawFS) fill(
+// fillListing adds entries from in.Offset on until one does not fit. each is the approximate size of an entry.
+func (r *rawFS) fillListing(
 	ctx *requestCtx, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
 	add func(fuse.DirEntry, *vfs.ListedEntry) bool,
 ) fuse.Status {
@@ -132,10 +132,10 @@ func (r *rawFS) fill(
 		for i := range ls {
 			l := &ls[i]
 			e := fuse.DirEntry{
-				Name: l.Name, Ino: l.Inode.Shown(), Mode: formats[l.Inode.Type], Off: uint64(l.Cursor),
+				Name: l.Name, Ino: l.Inode.ShownIno(), Mode: formats[l.Inode.Type], Off: uint64(l.Cursor),
 			}
 			if !add(e, l) {
-				r.unlist(ls[i:])
+				r.dropEntryRefs(ls[i:])
 				return fuse.OK
 			}
 			at = uint64(l.Cursor)
@@ -148,8 +148,8 @@ func (r *rawFS) fill(
 	return fuse.OK
 }
 
-// unlist drops the references of entries that do not fit into the reply.
-func (r *rawFS) unlist(ls []vfs.ListedEntry) {
+// dropEntryRefs drops the references of entries that do not fit into the reply.
+func (r *rawFS) dropEntryRefs(ls []vfs.ListedEntry) {
 	for i := range ls {
 		if ls[i].Full {
 			r.refs.Drop(ls[i].Inode.Ino)

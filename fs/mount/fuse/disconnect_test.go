@@ -43,7 +43,7 @@ func TestDisconnectedMountStaysInPlace(t *testing.T) {
 			t.Error(err)
 		}
 		err = os.WriteFile(filepath.Join(point, "beneath"), nil, 0o644)
-		at, _ := mount.At(point)
+		at, _ := mount.TopMountAt(point)
 		if at == nil || (!errors.Is(err, unix.ENOTCONN) && !errors.Is(err, unix.ECONNABORTED)) {
 			t.Fatalf("mounted: %v; a write there: %v", at != nil, err)
 		}
@@ -66,8 +66,8 @@ func TestConnectionThatOutlivesItsEndRefusesWrites(t *testing.T) {
 	} else {
 		err = mount.Detach(s.Point(), true)
 	}
-	if err = errors.Join(err, s.Disconnect()); err != nil || s.ended() {
-		t.Fatalf("ended: %v, %v", s.ended(), err)
+	if err = errors.Join(err, s.Disconnect()); err != nil || s.hasEnded() {
+		t.Fatalf("ended: %v, %v", s.hasEnded(), err)
 	}
 	if _, err := f.WriteString("x"); err == nil {
 		t.Error("a write after the end of the mount succeeded")

@@ -99,7 +99,7 @@ func killStuck(t *testing.T, old bool) {
 			t.Error(err)
 		}
 	})
-	for at, _ := mount.At(point); at == nil; at, _ = mount.At(point) {
+	for at, _ := mount.TopMountAt(point); at == nil; at, _ = mount.TopMountAt(point) {
 		time.Sleep(time.Millisecond)
 	}
 	made := make(chan error, 1)

@@ -125,7 +125,7 @@ func (l echoLife) live(r *echoRig) {
 	d.FS = d.Bare(vfs.Options{Ledger: r.Ledger()})
 	r.Use(d.FS)
 	r.setHook(func(x *requestBuffer) []byte {
-		if h := as[fuse.InHeader](x); h.Pid == l.Orphan && h.Pid != 0 {
+		if h := requestAs[fuse.InHeader](x); h.Pid == l.Orphan && h.Pid != 0 {
 			fmt.Printf(orphansLine, h.Opcode)
 		}
 		return r.intercept(x)
@@ -155,7 +155,7 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 	reply := make(chan struct{})
 	var requests, held atomic.Int32
 	r.setHook(func(x *requestBuffer) []byte {
-		if as[fuse.InHeader](x).Pid == r.thread.Load() && !closes(x.request) && requests.Add(1) == l.At {
+		if requestAs[fuse.InHeader](x).Pid == r.thread.Load() && !isClose(x.request) && requests.Add(1) == l.At {
 			held.Store(1)
 			close(reached)
 			<-reply
@@ -187,7 +187,7 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 		close(reply)
 		r.awaitHalt(0)
 		begin()
-		until(r.t, "the next request", func() bool { return r.loop.pending() || len(result) > 0 })
+		until(r.t, "the next request", func() bool { return r.loop.hasPending() || len(result) > 0 })
 	}
 	check()
 	if l.End != reloaded {
@@ -215,7 +215,7 @@ func TestEchoChangesNothingWhenItsMountEnds(t *testing.T) {
 	delayed, proceed := context.WithCancel(t.Context())
 	defer proceed()
 	r.setHook(func(x *requestBuffer) []byte {
-		if as[fuse.InHeader](x).Opcode == opUnlink {
+		if requestAs[fuse.InHeader](x).Opcode == opUnlink {
 			cancel()
 			<-delayed.Done()
 		}

@@ -29,21 +29,21 @@ var _ echo.WatchedMount = (*Server)(nil)
 func (s *Server) UseEvents(q *echo.Queue) { s.raw.events = q }
 
 // Watches implements echo.WatchedMount.
-func (s *Server) Watches() (map[meta.Ino]bool, time.Duration) { return echo.Search(s.device) }
+func (s *Server) Watches() (map[meta.Ino]bool, time.Duration) { return echo.FindWatches(s.device) }
 
 // Repeat implements echo.WatchedMount.
 func (s *Server) Repeat(ctx context.Context, step echo.Step) error { return s.caller.Repeat(ctx, step) }
 
 // intercept answers a request of dfs-echo. It returns nil if the request must be answered as usual.
 func (s *Server) intercept(x *requestBuffer) (reply []byte) {
-	h := as[fuse.InHeader](x)
-	if !s.caller.Threads.Has(h.Pid) || harmless(x) {
+	h := requestAs[fuse.InHeader](x)
+	if !s.caller.Threads.Has(h.Pid) || isHarmless(x) {
 		return nil
 	}
 
 	body := []byte(nil)
 	err := error(unix.EAGAIN)
-	if t := s.caller.TurnOf(h.Pid); t != nil {
+	if t := s.caller.ActiveStepOf(h.Pid); t != nil {
 		ctx := &requestCtx{raw: s.raw, requestStamp: requestStamp{h.Pid, time.Now()}}
 		defer ctx.release()
 		t.Lock()
@@ -56,14 +56,14 @@ func (s *Server) intercept(x *requestBuffer) (reply []byte) {
 	out := fuse.OutHeader{Unique: h.Unique}
 	if err != nil {
 		body = nil
-		out.Status = -int32(keepingNames(h.Opcode))
+		out.Status = -int32(errnoKeepingNames(h.Opcode))
 	}
 	out.Length = uint32(outHeaderBytes + len(body))
 	return append(bytesOf(&out), body...)
 }
 
-// endReplays fails the requests of dfs-echo that wait for the drive.
-func (s *Server) endReplays() {
+// failReplays fails the requests of dfs-echo that wait for the drive.
+func (s *Server) failReplays() {
 	for _, c := range s.raw.calls.all() {
 		if s.caller.Threads.Has(c.thread) && c.kind != opWrite { // those are the pages of other programs
 			c.stop()
@@ -71,22 +71,22 @@ func (s *Server) endReplays() {
 	}
 }
 
-// keepingNames returns an error for a request after which the kernel keeps its real names. A look-up needs EINTR for
-// that. But a removal or rename with EINTR may have happened, so the kernel would drop them.
-func keepingNames(opcode uint32) unix.Errno {
+// errnoKeepingNames returns an error for a request after which the kernel keeps its real names. A look-up needs EINTR
+// for that. But a removal or rename with EINTR may have happened, so the kernel would drop them.
+func errnoKeepingNames(opcode uint32) unix.Errno {
 	if opcode == opLookup {
 		return unix.EINTR
 	}
 	return unix.EAGAIN
 }
 
-// harmless reports whether a request only reads, or is one that the kernel sends for other programs.
-func harmless(x *requestBuffer) bool {
-	switch as[fuse.InHeader](x).Opcode {
+// isHarmless reports whether a request only reads, or is one that the kernel sends for other programs.
+func isHarmless(x *requestBuffer) bool {
+	switch requestAs[fuse.InHeader](x).Opcode {
 	case opGetattr, opGetxattr, opForget, opBatchForget, opInterrupt, opRelease, opReleaseDir:
 		return true
 	}
-	return writesPages(x.request)
+	return isMappedWrite(x.request)
 }
 
 // stepResponder answers one request of a step.
@@ -98,22 +98,22 @@ type stepResponder struct {
 
 // answer returns the body of the reply. It fails for each request that is not the next one of the step.
 func (r stepResponder) answer(x *requestBuffer) ([]byte, error) {
-	h := as[fuse.InHeader](x)
+	h := requestAs[fuse.InHeader](x)
 	node := meta.Ino(h.NodeId)
 	op := h.Opcode
 
 	switch {
 	case op == opLookup && !r.Agreed:
-		return r.walk(h, entryOf(x))
+		return r.answerPathLookup(h, entryOf(x))
 	case op == opStatfs && !r.Agreed:
-		return r.agree(node)
+		return r.answerStatfs(node)
 	case op == opLookup && r.Made && r.Dropped && entryOf(x) == r.To.NameInDir: // gives the kernel its entry back
-		return r.walk(h, r.To.NameInDir)
+		return r.answerPathLookup(h, r.To.NameInDir)
 	case !r.Agreed, r.Made:
 	case op == opLookup:
-		return r.lookup(entryOf(x))
+		return r.answerEventLookup(entryOf(x))
 	case r.Call == echo.Create && (op == opMknod || op == opMkdir) && r.Absent:
-		return r.succeed(r.ghost())
+		return r.succeed(r.newGhostEntry())
 	case r.Call == echo.Remove && (op == opUnlink || op == opRmdir) && r.Ghost,
 		r.Call == echo.Move && op == opRename2 && r.Ghost && r.Absent:
 		return r.succeed(nil)
@@ -131,11 +131,11 @@ func (r stepResponder) answer(x *requestBuffer) ([]byte, error) {
 // entryOf returns the node of a request, and the name that follows its header.
 func entryOf(x *requestBuffer) meta.NameInDir {
 	name, _, _ := bytes.Cut(x.request[unsafe.Sizeof(fuse.InHeader{}):], []byte{0})
-	return meta.NameInDir{Dir: meta.Ino(as[fuse.InHeader](x).NodeId), Name: string(name)}
+	return meta.NameInDir{Dir: meta.Ino(requestAs[fuse.InHeader](x).NodeId), Name: string(name)}
 }
 
-// walk answers a look-up on the way to a place, truthfully.
-func (r stepResponder) walk(h *fuse.InHeader, e meta.NameInDir) ([]byte, error) {
+// answerPathLookup answers a look-up on the way to a place, truthfully.
+func (r stepResponder) answerPathLookup(h *fuse.InHeader, e meta.NameInDir) ([]byte, error) {
 	if waits, seen := r.s.raw.events.Has(e); waits && !seen && !r.Insist && e != r.To.NameInDir {
 		return nil, echo.Early // the name would count as seen, which may cost its own event
 	}
@@ -150,8 +150,8 @@ func (r stepResponder) walk(h *fuse.InHeader, e meta.NameInDir) ([]byte, error) 
 	return bytesOf(&out), nil
 }
 
-// agree lets the process make its call, if it has opened the right inode.
-func (r stepResponder) agree(opened meta.Ino) ([]byte, error) {
+// answerStatfs lets the process make its call, if it has opened the right inode.
+func (r stepResponder) answerStatfs(opened meta.Ino) ([]byte, error) {
 	want := r.Ino
 	if r.Call != echo.Touch && r.Call != echo.Close {
 		want = cmp.Or(r.From.Dir, r.To.Dir)
@@ -161,7 +161,7 @@ func (r stepResponder) agree(opened meta.Ino) ([]byte, error) {
 	}
 
 	if r.Call == echo.Close || (r.Call != echo.Touch && r.To.Dir != 0 && r.s.raw.fs.InUse(r.Ino)) {
-		if err := r.examine(); err != nil {
+		if err := r.examineHead(); err != nil {
 			return nil, err
 		}
 	}
@@ -172,7 +172,7 @@ func (r stepResponder) agree(opened meta.Ino) ([]byte, error) {
 	}
 
 	if r.From.Dir != 0 { // if a program here has used the name again, it is cached, and no look-up follows
-		if n, err := r.s.raw.fs.Entry(r.ctx, r.From.Dir, r.From.Name); err != nil || n.Ino != 0 {
+		if n, err := r.s.raw.fs.NewestEntry(r.ctx, r.From.Dir, r.From.Name); err != nil || n.Ino != 0 {
 			return nil, cmp.Or[error](err, echo.Outdated)
 		}
 	}
@@ -190,26 +190,26 @@ func (r stepResponder) checkClosed() error {
 		return err
 	case n.DataGen != r.DataGen:
 		return echo.Outdated
-	case !echo.Closable(&n) || r.mayRun(&n) || len(open) > 0:
+	case !echo.CanReplayClose(&n) || r.mayRun(&n) || len(open) > 0:
 		return echo.InUse
 	}
 	return nil
 }
 
-// lookup shows a name as it was before the event, if the event is still true. The kernel holds the directory's lock
-// from this request to the end of the call.
-func (r stepResponder) lookup(e meta.NameInDir) ([]byte, error) {
+// answerEventLookup shows a name as it was before the event, if the event is still true. The kernel holds the
+// directory's lock from this request to the end of the call.
+func (r stepResponder) answerEventLookup(e meta.NameInDir) ([]byte, error) {
 	if r.Call == echo.Touch || r.Call == echo.Close || (e != r.From.NameInDir && e != r.To.NameInDir) {
 		return nil, unix.EAGAIN
 	}
 
-	n, err := r.s.raw.fs.Entry(r.ctx, e.Dir, e.Name)
+	n, err := r.s.raw.fs.NewestEntry(r.ctx, e.Dir, e.Name)
 	switch {
 	case err != nil:
 		return nil, err
 	case e == r.From.NameInDir && n.Ino == 0:
 		r.Ghost = true
-		return r.ghost(), nil
+		return r.newGhostEntry(), nil
 	case e == r.From.NameInDir || n.Ino != r.Ino:
 		return nil, echo.Outdated
 	}
@@ -230,14 +230,14 @@ func (r stepResponder) succeed(body []byte) ([]byte, error) {
 
 // mayRun reports whether a file may be a program.
 func (r stepResponder) mayRun(n *meta.Inode) bool {
-	return echo.Executable(n) && r.NoProgram != n.DataGen+1
+	return echo.IsExecutable(n) && r.NoProgram != n.DataGen+1
 }
 
-// examine reads the first bytes of an executable file, without a trace.
-func (r stepResponder) examine() error {
+// examineHead reads the first bytes of an executable file, without a trace.
+func (r stepResponder) examineHead() error {
 	fs := r.s.raw.fs
 	n, _, err := fs.Access(r.ctx, r.Ino)
-	if err != nil || !echo.Executable(&n) {
+	if err != nil || !echo.IsExecutable(&n) {
 		return nil // the later checks report the error
 	}
 
@@ -248,14 +248,15 @@ func (r stepResponder) examine() error {
 	defer fs.Release(o.Handle)
 	head := make([]byte, echo.HeadBytes)
 	got, err := fs.Read(r.ctx, o.Handle, 0, head)
-	if err == nil && echo.NoProgram(string(head[:got])) {
+	if err == nil && echo.IsNotProgram(string(head[:got])) {
 		r.NoProgram = n.DataGen + 1
 	}
 	return err
 }
 
-// ghost returns the entry of a new ghost. It belongs to this user, so that the kernel lets it be moved and removed.
-func (r stepResponder) ghost() []byte {
+// newGhostEntry returns the entry of a new ghost. It belongs to this user, so that the kernel lets it be moved and
+// removed.
+func (r stepResponder) newGhostEntry() []byte {
 	out := fuse.EntryOut{NodeId: fakeBit | r.s.raw.moves.last.Add(1)}
 	out.Ino = out.NodeId
 	out.Nlink = 1

@@ -36,7 +36,7 @@ type dirUseTracker struct {
 func (r *rawFS) lookupName(ctx *requestCtx, name meta.NameInDir) (vfs.Entry, error) {
 	for {
 		e, err := r.fs.Lookup(ctx, name.Dir, name.Name, &r.refs)
-		if err != nil || !r.events.See(name) {
+		if err != nil || !r.events.NoteLookup(name) {
 			return e, err
 		}
 
@@ -46,7 +46,7 @@ func (r *rawFS) lookupName(ctx *requestCtx, name meta.NameInDir) (vfs.Entry, err
 		}
 
 		_, hidden := os.Readlink(fmt.Sprintf("/proc/%d/cwd", ctx.thread))
-		r.events.Visit(name, ctx.thread, hidden != nil)
+		r.events.NoteDirLookup(name, ctx.thread, hidden != nil)
 		t := r.dirUsers.barred.Load()
 		if t == nil || t.To.NameInDir != name {
 			return e, nil
@@ -83,7 +83,7 @@ func (r stepResponder) checkUnused(n *meta.Inode) error {
 			return err
 		}
 	}
-	if inner := r.s.raw.inner.Exactly(); inner.Any || inner.Bound[r.To.Name] || r.s.Overlaid() {
+	if inner := r.s.raw.inner.SearchNow(); inner.Any || inner.Bound[r.To.Name] || r.s.IsOverlayUpper() {
 		return echo.InUse
 	}
 	return nil
@@ -92,20 +92,21 @@ func (r stepResponder) checkUnused(n *meta.Inode) error {
 // checkVacant keeps further programs out of the directory, and fails if one is in it, or may be about to enter it.
 func (r stepResponder) checkVacant() error {
 	r.s.raw.dirUsers.barred.Store(r.ActiveStep)
-	visits := r.s.raw.events.Visits(r.To.NameInDir)
+	visits := r.s.raw.events.DirLookups(r.To.NameInDir)
 	if visits.Stranger {
 		return echo.InUse
 	}
-	if r.occupied() { // without the wait below, which would slow that program at each try
+	if r.isOccupied() { // without the wait below, which would slow that program at each try
 		return echo.Busy
 	}
 
 	for thread, at := range visits.Recent {
-		if !clock.Sleep(r.ctx, time.Until(at.Add(enterWithin))) || runnable(thread) || r.hasCwdOf(fmt.Sprint(thread)) {
+		if !clock.Sleep(r.ctx, time.Until(at.Add(enterWithin))) || isRunnable(thread) ||
+			r.hasCwdOf(fmt.Sprint(thread)) {
 			return echo.Busy
 		}
 	}
-	if anyProcess(r.hasDescriptorOf) || r.occupied() || r.s.raw.dirUsers.barred.Load() != r.ActiveStep {
+	if anyProcess(r.hasDescriptorOf) || r.isOccupied() || r.s.raw.dirUsers.barred.Load() != r.ActiveStep {
 		return echo.Busy
 	}
 
@@ -113,8 +114,8 @@ func (r stepResponder) checkVacant() error {
 	return nil
 }
 
-// occupied reports whether the directory is open, or a process works in or below it.
-func (r stepResponder) occupied() bool {
+// isOccupied reports whether the directory is open, or a process works in or below it.
+func (r stepResponder) isOccupied() bool {
 	return r.s.raw.dirUsers.hasOpen(r.Ino) || anyProcess(r.hasCwdOf)
 }
 
@@ -128,18 +129,18 @@ func anyProcess(test func(pid string) bool) bool {
 	return err != nil
 }
 
-func (r stepResponder) hasCwdOf(pid string) bool { return r.contains("/proc/" + pid + "/cwd") }
+func (r stepResponder) hasCwdOf(pid string) bool { return r.linkLeadsInto("/proc/" + pid + "/cwd") }
 
 func (r stepResponder) hasDescriptorOf(pid string) bool {
 	dir := "/proc/" + pid + "/fd/"
 	fds, _ := os.ReadDir(dir) // the process may have ended
-	return slices.ContainsFunc(fds, func(fd os.DirEntry) bool { return r.contains(dir + fd.Name()) })
+	return slices.ContainsFunc(fds, func(fd os.DirEntry) bool { return r.linkLeadsInto(dir + fd.Name()) })
 }
 
-// contains reports whether a link in /proc leads to the directory, or to one below it. From there, fchdir and ".."
+// linkLeadsInto reports whether a link in /proc leads to the directory, or to one below it. From there, fchdir and ".."
 // enter it without a look-up. It sends no request to this mount, and compares the name first, to stay away from file
 // systems that may hang.
-func (r stepResponder) contains(link string) bool {
+func (r stepResponder) linkLeadsInto(link string) bool {
 	if path, _ := os.Readlink(link); !strings.Contains(path+"/", "/"+r.To.Name+"/") {
 		return false
 	}
@@ -162,7 +163,7 @@ func (r stepResponder) contains(link string) bool {
 	return true
 }
 
-func runnable(thread uint32) bool {
+func isRunnable(thread uint32) bool {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread)) // it may have ended
 	return bytes.Contains(status, []byte("\nState:\tR"))
 }

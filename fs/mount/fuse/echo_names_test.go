@@ -66,7 +66,7 @@ func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 	r.keepsName(place())
 
 	r.setHook(func(x *requestBuffer) []byte { // as for a program outside the daemon's container
-		if h := as[fuse.InHeader](x); h.Pid != r.thread.Load() {
+		if h := requestAs[fuse.InHeader](x); h.Pid != r.thread.Load() {
 			h.Pid = 0
 		}
 		return r.intercept(x)

@@ -69,7 +69,7 @@ func (r *echoRig) mount(point string, o Options) {
 	r.must(err)
 	r.Server = s
 	s.loop.intercept = func(x *requestBuffer) []byte {
-		if thread := as[fuse.InHeader](x).Pid; s.caller.TurnOf(thread) != nil {
+		if thread := requestAs[fuse.InHeader](x).Pid; s.caller.ActiveStepOf(thread) != nil {
 			r.thread.Store(thread)
 		}
 		if hook := r.hook.Load(); hook != nil {
@@ -169,7 +169,7 @@ func (r *echoRig) during(s echo.Step, opcode uint32, fn func()) error {
 	defer release()
 	hold := sync.OnceFunc(func() { close(held); <-holding.Done() })
 	r.setHook(func(x *requestBuffer) []byte {
-		if h := as[fuse.InHeader](x); h.Opcode == opcode && h.Pid == r.thread.Load() {
+		if h := requestAs[fuse.InHeader](x); h.Opcode == opcode && h.Pid == r.thread.Load() {
 			defer hold()
 		}
 		return r.intercept(x)

@@ -73,7 +73,7 @@ func TestEchoCannotMakeOtherChanges(t *testing.T) {
 		defer r.unchanged()()
 		defer r.hook.Store(nil)
 		r.setHook(func(x *requestBuffer) []byte {
-			if h := as[fuse.InHeader](x); h.Pid == self && h.Opcode != opLookup {
+			if h := requestAs[fuse.InHeader](x); h.Pid == self && h.Opcode != opLookup {
 				h.Pid = r.thread.Load()
 			}
 			return r.intercept(x)
@@ -250,7 +250,7 @@ func TestEchoNeverBlocksTheStartOfAProgram(t *testing.T) {
 	writeFile(t, r.other, "d/file", "#!/bin/sh\n")
 	r.must(r.remote.Chmod("d/file", 0o755), unix.Access(r.path("d/file"), unix.X_OK))
 	r.setHook(func(x *requestBuffer) []byte {
-		if h := as[fuse.InHeader](x); h.Pid == r.thread.Load() && h.Opcode != opLookup { // that locks the name
+		if h := requestAs[fuse.InHeader](x); h.Pid == r.thread.Load() && h.Opcode != opLookup { // that locks the name
 			if out, err := exec.Command("env", r.path("d/file")).CombinedOutput(); err != nil {
 				t.Errorf("at request %d: %v: %s", h.Opcode, err, out)
 			}
@@ -266,7 +266,7 @@ func TestEchoLeavesCachedPagesAlone(t *testing.T) {
 	got := make([]byte, 5)
 	_, err := f.ReadAt(got, 0)
 	r.setHook(func(x *requestBuffer) []byte {
-		if as[fuse.InHeader](x).Opcode == opRead {
+		if requestAs[fuse.InHeader](x).Opcode == opRead {
 			t.Error("the kernel has dropped the page")
 		}
 		return r.intercept(x)

@@ -28,7 +28,7 @@ type strict struct {
 }
 
 func (s strict) ExpireNames() error {
-	if s.Ended() {
+	if s.HasEnded() {
 		return mount.ErrEnded
 	}
 	s.expiring()
@@ -147,20 +147,20 @@ func TestNotifiesAfterTheEnd(t *testing.T) {
 	s, _ := mounted(t, Options{})
 	refusals := []error{unix.ENOSYS, unix.EINVAL}
 	for _, st := range refusals {
-		if s.notified("x", st) == nil {
+		if s.wrapNotifyErr("x", st) == nil {
 			t.Errorf("%v is no error on a live mount", st)
 		}
 	}
 	if err := s.Unmount(); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(30 * time.Second); !s.ended(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(30 * time.Second); !s.hasEnded(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the connection does not end")
 		}
 	}
 	for _, st := range refusals {
-		if err := s.notified("x", st); err != nil {
+		if err := s.wrapNotifyErr("x", st); err != nil {
 			t.Errorf("after the end: %v", err)
 		}
 	}

@@ -37,7 +37,7 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 			if err := s.InvalInode(ino, 0, 0); err != nil {
 				t.Fatal(err)
 			}
-			s.raw.refs.settle(ino) // the kernel may cache the size
+			s.raw.refs.markSizeSettled(ino) // the kernel may cache the size
 			if fi, err := f.Stat(); err != nil || fi.Size() != 3000 {
 				t.Fatal(fi, err)
 			}

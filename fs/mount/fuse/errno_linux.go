@@ -35,8 +35,8 @@ var errnos = map[fault.Kind]syscall.Errno{
 	fault.TooManyLocks: syscall.ENOLCK,
 }
 
-// status converts an error to the status of a reply.
-func status(err error) fuse.Status {
+// toStatus converts an error to the status of a reply.
+func toStatus(err error) fuse.Status {
 	if err == nil {
 		return fuse.OK
 	}

@@ -21,19 +21,19 @@ func TestReleaseOutlivesItsReader(t *testing.T) {
 	}
 	defer device.Close()
 	defer kernel.Close()
-	memory := make([]byte, ledger.Bytes(8))
+	memory := make([]byte, ledger.SizeFor(8))
 	l := ledger.New(memory, ledger.MountTerms{})
 	for i, op := range []uint32{opRelease, opRead} {
 		request := make([]byte, 64)
 		binary.NativeEndian.PutUint32(request[4:], op)
 		binary.NativeEndian.PutUint64(request[40:], uint64(7+i))
 		kernel.Write(request)
-		if x := newExchange(); x.read(int(device.Fd()), l) != nil || string(x.request) != string(request) {
+		if x := newRequestBuffer(); x.read(int(device.Fd()), l) != nil || string(x.request) != string(request) {
 			t.Fatalf("read %x", x.request)
 		}
 	}
 	l = ledger.Open(memory)
-	emptyInboxes(l)
+	recordUndoneInboxes(l)
 	var closed []uint64
 	for _, e := range l.All(ledger.Closed) {
 		closed = append(closed, e.ID)
@@ -61,7 +61,7 @@ func TestRequestsWhoseLossEndsTheMount(t *testing.T) {
 		}
 		defer device.Close()
 		defer kernel.Close()
-		memory, request := make([]byte, ledger.Bytes(100)), make([]byte, 80)
+		memory, request := make([]byte, ledger.SizeFor(100)), make([]byte, 80)
 		l := ledger.New(memory, ledger.MountTerms{})
 		l.BeginReading()
 		binary.NativeEndian.PutUint32(request[4:], c.op)
@@ -78,7 +78,7 @@ func TestRequestsWhoseLossEndsTheMount(t *testing.T) {
 		}
 		ledger.Open(memory) // by a daemon that dies at once
 		l = ledger.Open(memory)
-		emptyInboxes(l)
+		recordUndoneInboxes(l)
 		if l.Valid() == c.ends {
 			t.Errorf("%s: the mount goes on: %v", name, l.Valid())
 		}
@@ -92,7 +92,7 @@ func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
 	}
 	defer device.Close()
 	defer kernel.Close()
-	memory := make([]byte, ledger.Bytes(100))
+	memory := make([]byte, ledger.SizeFor(100))
 	l := ledger.New(memory, ledger.MountTerms{})
 	l.BeginReading()
 	const interrupted, finished, locking = 0, 1, 2
@@ -108,7 +108,7 @@ func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
 		}
 	}
 	l = ledger.Open(memory)
-	emptyInboxes(l)
+	recordUndoneInboxes(l)
 	var failing []uint64
 	for _, e := range l.All(ledger.Closed) {
 		if e.Flags == unlockOnly {

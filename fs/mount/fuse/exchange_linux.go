@@ -74,24 +74,24 @@ type requestBuffer struct {
 	appending *ledger.Record // see noteAppend
 }
 
-func newExchange() *requestBuffer { return exchanges.Get().(*requestBuffer) }
+func newRequestBuffer() *requestBuffer { return exchanges.Get().(*requestBuffer) }
 
 func (r *requestBuffer) release() { exchanges.Put(r) }
 
 // read waits for the next request. The caller must answer it.
 func (r *requestBuffer) read(device int, l *ledger.Ledger) error {
 	b := largeBuffers.Get().(*[largeBytes]byte)
-	inbox, loan := l.Borrow()
+	inbox, loan := l.BorrowInbox()
 	n, err := readThrough(device, inbox, b[:])
 	for err == unix.EINTR || err == unix.ENOENT { // ENOENT: the request's program was killed
 		n, err = readThrough(device, inbox, b[:])
 	}
 
-	if err == nil && (closes(b[:]) || writesPages(b[:]) || unlocks(b[:])) {
+	if err == nil && (isClose(b[:]) || isMappedWrite(b[:]) || isUnlock(b[:])) {
 		r.ledger = l
 		r.loan = loan
 	} else {
-		l.Return(loan)
+		l.ReturnInbox(loan)
 	}
 
 	if err == nil && n > smallBytes {
@@ -116,12 +116,12 @@ func readThrough(device int, inbox *ledger.RequestInbox, p []byte) (int, error) 
 	return n, err
 }
 
-// as returns the request as the struct of its kind.
-func as[T any](x *requestBuffer) *T { return (*T)(unsafe.Pointer(&x.request[0])) }
+// requestAs returns the request as the struct of its kind.
+func requestAs[T any](x *requestBuffer) *T { return (*T)(unsafe.Pointer(&x.request[0])) }
 
 // origin returns who sent the request.
 func (r *requestBuffer) origin() requestOrigin {
-	h := as[fuse.InHeader](r)
+	h := requestAs[fuse.InHeader](r)
 	var size, flags uint32
 	var locks uint64
 	switch h.Opcode {
@@ -130,11 +130,11 @@ func (r *requestBuffer) origin() requestOrigin {
 	case opCreate, opMknod, opMkdir, opSymlink, opLink, opUnlink, opRmdir, opRename, opRename2:
 		locks = h.NodeId
 	case opRead:
-		size = as[fuse.ReadIn](r).Size
-		flags = as[fuse.ReadIn](r).Flags
+		size = requestAs[fuse.ReadIn](r).Size
+		flags = requestAs[fuse.ReadIn](r).Flags
 	case opWrite:
-		size = as[fuse.WriteIn](r).Size
-		flags = as[fuse.WriteIn](r).Flags
+		size = requestAs[fuse.WriteIn](r).Size
+		flags = requestAs[fuse.WriteIn](r).Flags
 	}
 	// The kernel may send several large or direct transfers of one thread at once. All programs outside the daemon's
 	// process namespace have the number 0.
@@ -145,15 +145,15 @@ func (r *requestBuffer) origin() requestOrigin {
 // replyBytes returns the most bytes that the reply can have.
 func (r *requestBuffer) replyBytes() int {
 	var data uint32
-	switch as[fuse.InHeader](r).Opcode {
+	switch requestAs[fuse.InHeader](r).Opcode {
 	case opRead, opReaddir, opReaddirPlus:
-		data = as[fuse.ReadIn](r).Size
+		data = requestAs[fuse.ReadIn](r).Size
 	case opReadlink:
 		data = meta.TargetMax
 	case opGetxattr, opListxattr:
-		data = as[fuse.GetXAttrIn](r).Size
+		data = requestAs[fuse.GetXAttrIn](r).Size
 	case opIoctl:
-		data = as[fuse.IoctlIn](r).OutSize
+		data = requestAs[fuse.IoctlIn](r).OutSize
 	}
 	return headerBytes + int(data)
 }
@@ -175,16 +175,17 @@ func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer) (err e
 	n, st := protocol.HandleRequest([][]byte{r.request}, [][]byte{out})
 	if !st.Ok() { // without a reply, the program would wait for ever
 		h := (*fuse.OutHeader)(unsafe.Pointer(&out[0]))
-		*h = fuse.OutHeader{Length: uint32(unsafe.Sizeof(*h)), Status: -int32(st), Unique: as[fuse.InHeader](r).Unique}
+		*h = fuse.OutHeader{Length: uint32(unsafe.Sizeof(*h)), Status: -int32(st),
+			Unique: requestAs[fuse.InHeader](r).Unique}
 		n = int(h.Length)
 	}
 
 	var lent *readLoan
-	if as[fuse.InHeader](r).Opcode == opRead {
+	if requestAs[fuse.InHeader](r).Opcode == opRead {
 		lent = takeLoan(out)
 	}
 
-	if setsLock(r.request) { // until its reply, an unlock can still fail in a crash
+	if isSetLock(r.request) { // until its reply, an unlock can still fail in a crash
 		defer r.dropRequest()
 	} else {
 		r.dropRequest()
@@ -219,7 +220,7 @@ func (r *requestBuffer) dropRequest() {
 	if r.large != nil {
 		largeBuffers.Put(r.large)
 	}
-	r.ledger.Return(r.loan)
+	r.ledger.ReturnInbox(r.loan)
 	r.request = nil
 	r.large = nil
 	r.ledger = nil

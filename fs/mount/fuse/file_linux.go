@@ -13,7 +13,7 @@ import (
 )
 
 func (r *rawFS) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	m := modeOf(in.Flags)
@@ -32,7 +32,7 @@ func (r *rawFS) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *f
 
 // Tmpfile is open(2) with O_TMPFILE. The kernel sends a name, which has no meaning.
 func (r *rawFS) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	m := modeOf(in.Flags)
@@ -49,7 +49,7 @@ func (r *rawFS) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOu
 }
 
 func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	m := modeOf(in.Flags)
@@ -88,13 +88,13 @@ func (r *rawFS) fillOpen(out *fuse.OpenOut, o vfs.OpenResult, m vfs.OpenMode, fl
 }
 
 func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	l := &readLoan{off: int64(in.Offset)}
 	if in.ReadFlags&fuse.READ_LOCKOWNER == 0 { // it fills cached pages
 		r.fs.PagesFilled(ctx.node, l.off, l.off+min(int64(in.Size), math.MaxInt64-l.off))
-		defer r.fs.Refills(ctx.node).Reading(in.Pid, l.off, int(in.Size))()
+		defer r.fs.Refills(ctx.node).BeginRead(in.Pid, l.off, int(in.Size))()
 	}
 
 	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), l.off, buf[:min(len(buf), int(in.Size))], &l.ReadLoan)
@@ -105,26 +105,26 @@ func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadR
 		return nil, r.status(err)
 	}
 
-	if n == 0 && in.Flags&syscall.O_DIRECT == 0 && r.pastEnd(in) {
+	if n == 0 && in.Flags&syscall.O_DIRECT == 0 && r.mustFailPastEnd(in) {
 		return nil, fuse.EINTR
 	}
-	r.meter.Read(n)
+	r.meter.AddRead(n)
 	return fuse.ReadResultData(buf[:n]), fuse.OK
 }
 
-// pastEnd reports whether a READ that found no bytes must fail with an error. Such a READ means that another mount has
-// shortened the file since the kernel got its size. Normally the kernel takes an empty reply as the new end of the
-// file. But if an invalidation has arrived during the READ, the kernel fills the page with zeros, and the program reads
-// them. An error avoids the zeros. The program does not see the error, because the kernel treats the READ as a failed
-// read-ahead, and asks again, page by page.
-func (r *rawFS) pastEnd(in *fuse.ReadIn) bool {
+// mustFailPastEnd reports whether a READ that found no bytes must fail with an error. Such a READ means that another
+// mount has shortened the file since the kernel got its size. Normally the kernel takes an empty reply as the new end
+// of the file. But if an invalidation has arrived during the READ, the kernel fills the page with zeros, and the
+// program reads them. An error avoids the zeros. The program does not see the error, because the kernel treats the READ
+// as a failed read-ahead, and asks again, page by page.
+func (r *rawFS) mustFailPastEnd(in *fuse.ReadIn) bool {
 	_, direct := r.direct.Load(in.Fh)
-	return !direct && r.refs.refuse(meta.Ino(in.NodeId), int64(in.Offset))
+	return !direct && r.refs.mustFailEmptyRead(meta.Ino(in.NodeId), int64(in.Offset))
 }
 
 // Write answers WRITE. If it fails after some bytes were written, the reply is a short write.
 func (r *rawFS) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written uint32, _ fuse.Status) {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	off := int64(in.Offset)
@@ -136,10 +136,10 @@ func (r *rawFS) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written ui
 		write = r.fs.WriteMapped
 		ctx.mapped = true
 		appends = false // mapped bytes keep their offset
-		defer r.fs.Refills(ctx.node).WritingMapped(off, p)()
+		defer r.fs.Refills(ctx.node).BeginMappedWrite(off, p)()
 	case !direct || appends || in.Flags&syscall.O_DIRECT == 0: // otherwise the kernel itself drops the pages
 		w := refill.WriteRequest{Thread: in.Pid, Off: off, Data: p, Direct: direct}
-		end := r.fs.Refills(ctx.node).Writing(ctx, w, ctx.dropRange)
+		end := r.fs.Refills(ctx.node).BeginWrite(ctx, w, ctx.dropRange)
 		defer func() { end(int(written)) }()
 	}
 
@@ -151,7 +151,7 @@ func (r *rawFS) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written ui
 		return 0, r.status(err)
 	}
 
-	r.meter.Wrote(n)
+	r.meter.AddWritten(n)
 	return uint32(n), fuse.OK
 }
 
@@ -162,7 +162,7 @@ func (c *requestCtx) dropRange(off, bytes int64) <-chan struct{} {
 	c.raw.forgetting.Go(func() {
 		defer close(done)
 		close(begun)
-		_ = c.raw.notifier.inode(c.node, off, bytes) // fails if the mount has ended
+		_ = c.raw.notifier.invalInode(c.node, off, bytes) // fails if the mount has ended
 	})
 	<-begun // on a busy machine that takes time, which must not count as a wait for a lock
 	return done
@@ -171,13 +171,13 @@ func (c *requestCtx) dropRange(off, bytes int64) <-chan struct{} {
 // Flush answers FLUSH, which the kernel sends at each close(2) of a descriptor. It flushes the file, and then ends the
 // range locks of the closing process.
 func (r *rawFS) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
-	return r.status(r.closed(ctx, in, r.fs.Flush(ctx, vfs.Handle(in.Fh))))
+	return r.status(r.unlockOnClose(ctx, in, r.fs.Flush(ctx, vfs.Handle(in.Fh))))
 }
 
 func (r *rawFS) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	r.fs.Refills(ctx.node).AwaitDrops(ctx)
 	return r.status(r.fs.Fsync(ctx, vfs.Handle(in.Fh)))

@@ -68,7 +68,7 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 		s, err := Mount(ctx, t.TempDir(), fs, Options{NoExpiry: old})
 		must(err)
 		driver.Attach(s, s.CanExpire(), nil)
-		driver.Leased(clock.Boot() + time.Hour)
+		driver.SetLease(clock.Boot() + time.Hour)
 		running.Go(func() { _ = s.Run(ctx) })
 		running.Go(func() { _ = driver.Run(ctx) })
 
@@ -80,10 +80,10 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 		defer unix.Close(dir)
 		programs.Go(func() { _, _ = unix.Getdents(dir, make([]byte, 4096)) })
 		until(t, "the listing", func() bool { return (&listed{s: s}).requests("readdirplus") > 0 })
-		driver.Leased(0)
+		driver.SetLease(0)
 		<-rejoined
 		must(d.FS.Unlink(ctx, meta.Root, names[1].Name))
-		driver.Leased(clock.Boot() + time.Hour)
+		driver.SetLease(clock.Boot() + time.Hour)
 		proceed()
 		programs.Wait()
 		if fd, err := unix.Openat(dir, names[1].Name, unix.O_PATH|unix.O_CLOEXEC, 0); err != unix.ENOENT {
@@ -152,7 +152,7 @@ func askBehindPage(t *testing.T, o Options, ask func(dir int, name string)) {
 	s, err := Mount(ctx, t.TempDir(), d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{}), o)
 	must(err)
 	driver.Attach(s, s.CanExpire(), nil)
-	driver.Leased(clock.Boot() + time.Hour)
+	driver.SetLease(clock.Boot() + time.Hour)
 	running.Go(func() { _ = s.Run(ctx) })
 	running.Go(func() { _ = driver.Run(ctx) })
 	dir, err := unix.Open(s.Point(), unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -179,10 +179,10 @@ func askBehindPage(t *testing.T, o Options, ask func(dir int, name string)) {
 		must(unix.Statx(file, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_MTIME, &st))
 		return st.Mtime.Sec == 0 || answered.Load()
 	})
-	driver.Leased(0)
+	driver.SetLease(0)
 	<-rejoined
 	must(d.FS.Unlink(ctx, meta.Root, names[1].Name))
-	driver.Leased(clock.Boot() + time.Hour)
+	driver.SetLease(clock.Boot() + time.Hour)
 	must(unix.Fstat(dir, new(unix.Stat_t))) // waits at the gate
 	proceed()
 	programs.Wait()

@@ -40,7 +40,7 @@ func (s *Server) HandOver(ctx context.Context, settle func(context.Context) erro
 			return nil
 		}
 
-		s.loop.proceed(h)
+		s.loop.resume(h)
 		if fault.KindOf(err) != fault.Busy || !clock.Sleep(ctx, quietPause) {
 			return err
 		}
@@ -60,7 +60,7 @@ func (s *Server) quiesce(
 	}
 
 	if !soon(func() bool {
-		s.endReplays()
+		s.failReplays()
 		workers := s.loop.readers.count()
 		return int(h.parked.Load())+s.raw.fs.Locks().Waiters() == workers && s.loop.readers.count() == workers
 	}) {
@@ -96,13 +96,13 @@ func (l *requestLoop) halt() (*haltState, error) {
 		err = interruptThreads()
 	}
 	if err != nil {
-		l.proceed(h)
+		l.resume(h)
 	}
 	return h, err
 }
 
-// proceed undoes halt.
-func (l *requestLoop) proceed(h *haltState) {
+// resume undoes halt.
+func (l *requestLoop) resume(h *haltState) {
 	_ = l.control(func(device int) error { return unix.SetNonblock(device, false) }) // fails if the loop has ended
 	l.halted.Store(nil)
 	close(h.over)

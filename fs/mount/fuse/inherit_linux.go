@@ -27,8 +27,8 @@ const (
 	endWait     = 3 * time.Second        // until a connection that was given up has ended
 )
 
-// entrust gives a new mount to the holder, with a new ledger. ended is that of the last mount, or nil.
-func (s *Server) entrust(t ledger.MountTerms, ended *ledger.Ledger) error {
+// giveToHolder gives a new mount to the holder, with a new ledger. ended is that of the last mount, or nil.
+func (s *Server) giveToHolder(t ledger.MountTerms, ended *ledger.Ledger) error {
 	if !s.cloned {
 		return errors.New("this user cannot clone the device /dev/fuse")
 	}
@@ -48,7 +48,7 @@ func (s *Server) entrust(t ledger.MountTerms, ended *ledger.Ledger) error {
 	unserved := l.Add(ledger.Entry{Kind: ledger.Unserved})
 	if ended != nil {
 		unserved.SetCount(1)
-		vfs.Bequeath(ended, l)
+		vfs.CarryOverLedger(ended, l)
 	}
 
 	if !s.o.Holder.Hold(holder.HeldMount{Device: s.dup, Ledger: fd, Below: s.below.Descriptor()}) {
@@ -81,14 +81,14 @@ type previousMount struct {
 	below  *mount.CoveredDir
 }
 
-func findPredecessor(point string, o Options) (p previousMount) {
+func findPreviousMount(point string, o Options) (p previousMount) {
 	held, waited := o.Holder.Take()
 	if held == nil {
 		return p
 	}
 
 	defer unix.Close(held.Ledger)
-	p = previousMount{device: held.Device, waited: waited, below: mount.CoveredFrom(held.Below, point)}
+	p = previousMount{device: held.Device, waited: waited, below: mount.NewCoveredDir(held.Below, point)}
 	var err error
 	p.memory, err = ledger.Map(held.Ledger)
 	if err != nil {
@@ -97,7 +97,7 @@ func findPredecessor(point string, o Options) (p previousMount) {
 
 	p.ledger = ledger.Open(p.memory)
 	if p.ledger != nil {
-		emptyInboxes(p.ledger)
+		recordUndoneInboxes(p.ledger)
 	}
 	return p
 }
@@ -124,14 +124,14 @@ func (p previousMount) takeOver(point string, fs *vfs.FS, o Options) *Server {
 
 	o.Log.Warn("cannot take over the mount of the last daemon; programs that were using it get errors", "why", err)
 	for _, e := range p.ledger.All(ledger.Inode) { // or the kernel would go on answering from its cache
-		s.drop(meta.Ino(e.Ino), -1)
+		s.dropInode(meta.Ino(e.Ino), -1)
 	}
-	s.drop(meta.Root, -1)
+	s.dropInode(meta.Root, -1)
 	s.closeUnused()
 	o.Holder.Drop()
 
 	for end := time.Now().Add(endWait); s.device != "" && time.Now().Before(end); time.Sleep(quietPoll) {
-		if dead, _ := mount.Dead(point, Subtype); dead { // the last guard had the device, too
+		if dead, _ := mount.IsDead(point, Subtype); dead { // the last guard had the device, too
 			break
 		}
 	}
@@ -140,9 +140,9 @@ func (p previousMount) takeOver(point string, fs *vfs.FS, o Options) *Server {
 
 func (s *Server) inherit(l *ledger.Ledger) error {
 	switch {
-	case s.ended():
+	case s.hasEnded():
 		return mount.ErrEnded
-	case vfs.LostWrites(l):
+	case vfs.HasLostWrites(l):
 		return errors.New("written bytes were lost with that daemon")
 	case !l.Valid():
 		return errors.New("its ledger was given up, or has another format")
@@ -153,7 +153,8 @@ func (s *Server) inherit(l *ledger.Ledger) error {
 	}
 
 	terms := l.Terms()
-	if reply, err := s.initialize(terms.Init); err != nil || !s.cloned || s.sum(terms.Init[:], reply) != terms.Sum {
+	if reply, err := s.initialize(terms.Init); err != nil || !s.cloned ||
+		s.termsSum(terms.Init[:], reply) != terms.Sum {
 		return errors.Join(err, errors.New("the mount or its options have changed"))
 	}
 
@@ -176,14 +177,15 @@ func (s *Server) expireInherited() {
 // dropAttributes makes the kernel ask before it uses any inode, and so before it uses any name.
 func (s *Server) dropAttributes() {
 	for _, ino := range s.Remembered() {
-		s.drop(ino, -1)
+		s.dropInode(ino, -1)
 	}
 }
 
-// drop drops the attributes of an inode, and its pages unless off is negative. It does not wait for a reply to arrive.
-func (s *Server) drop(ino meta.Ino, off int64) {
-	if s.notifier.inode(ino, off, 0) == unix.ENOENT {
-		s.raw.refs.unknown(ino)
+// dropInode drops the attributes of an inode, and its pages unless off is negative. It does not wait for a reply to
+// arrive.
+func (s *Server) dropInode(ino meta.Ino, off int64) {
+	if s.notifier.invalInode(ino, off, 0) == unix.ENOENT {
+		s.raw.refs.noteUnknown(ino)
 	}
 }
 
@@ -231,7 +233,7 @@ func (s *Server) dropPages(ctx context.Context, inos []meta.Ino, workers int) {
 	for first := range workers {
 		dropping.Go(func() {
 			for i := first; i < len(inos) && ctx.Err() == nil; i += workers {
-				s.drop(inos[i], 0)
+				s.dropInode(inos[i], 0)
 			}
 		})
 	}
@@ -263,7 +265,7 @@ func (r *rawFS) inheritHandles() (open []meta.Ino) {
 // releaseIfForgotten ends the inherited handles of an inode that the kernel does not know. It has never heard of a
 // handle whose daemon died before the reply.
 func (r *rawFS) releaseIfForgotten(ino meta.Ino) {
-	if handles := r.inherited[ino]; handles != nil && r.notifier.inode(ino, -1, 0) == unix.ENOENT {
+	if handles := r.inherited[ino]; handles != nil && r.notifier.invalInode(ino, -1, 0) == unix.ENOENT {
 		for _, h := range handles {
 			r.release(h)
 		}

@@ -11,14 +11,14 @@ import (
 var _ coherence.NestingKernel = (*Server)(nil)
 
 // Nested implements coherence.NestingKernel.
-func (s *Server) Nested() bool { return s.Overlaid() || s.raw.inner.Now().Any }
+func (s *Server) Nested() bool { return s.IsOverlayUpper() || s.raw.inner.SearchThrottled().Any }
 
 // NestedLately is Nested for regular checks. It may be some seconds behind.
-func (s *Server) NestedLately() bool { return s.Overlaid() || s.raw.inner.Lately().Any }
+func (s *Server) NestedLately() bool { return s.IsOverlayUpper() || s.raw.inner.SearchLazily().Any }
 
 // InvalOwnEntry implements coherence.NestingKernel.
 func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
-	return s.invalEntry(dir, name, s.raw.inner.Now().Names[name])
+	return s.invalEntry(dir, name, s.raw.inner.SearchThrottled().Names[name])
 }
 
 // lookupStatus returns the status of a LOOKUP that has failed. After any error but EINTR and ENOMEM, the kernel takes a
@@ -27,10 +27,10 @@ func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
 func (r *rawFS) lookupStatus(name string, err error) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.CutOff, fault.Timeout, fault.Unreachable, fault.NotLeader:
-		if r.inner.Now().Names[name] {
+		if r.inner.SearchThrottled().Names[name] {
 			return fuse.EINTR
 		}
 	}
 
-	return r.counted(status(err))
+	return r.countFailure(toStatus(err))
 }

@@ -45,11 +45,11 @@ func TestErrno(t *testing.T) {
 		if !known {
 			no = syscall.EIO
 		}
-		if got := status(fault.New("x", k, "")); got != fuse.Status(no) {
+		if got := toStatus(fault.New("x", k, "")); got != fuse.Status(no) {
 			t.Errorf("%v is %v, want %v", k, got, no)
 		}
 	}
-	if status(nil) != fuse.OK || status(errors.New("other")) != fuse.EIO {
+	if toStatus(nil) != fuse.OK || toStatus(errors.New("other")) != fuse.EIO {
 		t.Error("no error, or an error without a kind, has the wrong status")
 	}
 }
@@ -341,7 +341,7 @@ func TestRefusedPoints(t *testing.T) {
 // user is told what they have put there. The mount of a living daemon is not taken for dead.
 func TestDeadMount(t *testing.T) {
 	s, _ := mounted(t, Options{})
-	if dead, err := mount.Dead(s.Point(), Subtype); dead || err != nil {
+	if dead, err := mount.IsDead(s.Point(), Subtype); dead || err != nil {
 		t.Fatalf("a living mount: %v, %v", dead, err)
 	}
 	point := t.TempDir()
@@ -352,7 +352,7 @@ func TestDeadMount(t *testing.T) {
 			t.Fatal(err)
 		}
 		unix.Close(fd) // the daemon dies
-		if dead, err := mount.Dead(point, Subtype); !dead || err != nil {
+		if dead, err := mount.IsDead(point, Subtype); !dead || err != nil {
 			t.Fatalf("a dead mount: %v, %v", dead, err)
 		}
 	}

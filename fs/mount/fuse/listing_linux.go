@@ -38,7 +38,7 @@ func dropsAtOpen(minor uint32) bool { return minor != 40 && minor != 41 }
 
 // OpenDir opens a directory, and tells the kernel whether it may use and keep its cached listing.
 func (r *rawFS) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	l := r.claimListing(meta.Ino(in.NodeId))
@@ -119,8 +119,8 @@ func (r *rawFS) listingOf(in *fuse.ReadIn) *cachedListing {
 	return l
 }
 
-// sent notes an entry of a reply. The kernel divides no entry between two pages.
-func (l *cachedListing) sent(e fuse.DirEntry) {
+// noteSent notes an entry of a reply. The kernel divides no entry between two pages.
+func (l *cachedListing) noteSent(e fuse.DirEntry) {
 	l.next = e.Off
 	if l.bytes < 0 {
 		return
@@ -133,8 +133,8 @@ func (l *cachedListing) sent(e fuse.DirEntry) {
 	l.bytes += size
 }
 
-// sentFile notes an entry that is no directory, with the end of its long name, or 0.
-func (l *cachedListing) sentFile(longUntil time.Duration) {
+// noteSentFile notes an entry that is no directory, with the end of its long name, or 0.
+func (l *cachedListing) noteSentFile(longUntil time.Duration) {
 	if !l.hasFiles || longUntil < l.longUntil {
 		l.hasFiles = true
 		l.longUntil = longUntil

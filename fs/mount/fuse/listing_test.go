@@ -233,7 +233,7 @@ func TestDirectoryWithoutRoomInTheGuardIsNotCached(t *testing.T) {
 // A kernel that keeps a listing although an open tells it not to is never allowed to cache one.
 func TestFaultyKernelsCacheNoListings(t *testing.T) {
 	for minor, want := range map[uint32]bool{39: true, 40: false, 41: false, 42: true} {
-		r := newRaw(nil)
+		r := newRawFS(nil)
 		r.cachesListings = dropsAtOpen(minor)
 		if got := r.claimListing(meta.Root) != nil; got != want {
 			t.Errorf("protocol 7.%d: cached is %v", minor, got)

@@ -42,7 +42,7 @@ func lockOf(in *fuse.LkIn) (l lock.Lock, ok bool) {
 }
 
 func (r *rawFS) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	l, ok := lockOf(in)
@@ -67,14 +67,14 @@ func (r *rawFS) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.St
 }
 
 func (r *rawFS) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	return r.setLock(ctx, in, false, nil)
 }
 
 // SetLkw waits for a lock until the program gets a signal, or the call or the connection ends.
 func (r *rawFS) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	interrupt := make(chan struct{})
@@ -104,14 +104,14 @@ func (r *rawFS) setLock(ctx *requestCtx, in *fuse.LkIn, wait bool, interrupt <-c
 		r.pushSizes(ctx)
 	} else if ctx.Err() != nil {
 		// The kernel turns EINTR into ERESTARTSYS (fuse_setlk), which is only for programs that have got a signal.
-		return r.counted(fuse.Status(syscall.ENOLCK))
+		return r.countFailure(fuse.Status(syscall.ENOLCK))
 	}
-	return r.counted(status(err))
+	return r.countFailure(toStatus(err))
 }
 
-// closed handles close(2) of a descriptor after its bytes were flushed. The POSIX locks of the owner end, even if the
-// flush failed.
-func (r *rawFS) closed(ctx context.Context, in *fuse.FlushIn, flushed error) error {
+// unlockOnClose handles close(2) of a descriptor after its bytes were flushed. The POSIX locks of the owner end, even
+// if the flush failed.
+func (r *rawFS) unlockOnClose(ctx context.Context, in *fuse.FlushIn, flushed error) error {
 	if err := r.fs.Locks().UnlockOnClose(ctx, vfs.Handle(in.Fh), in.LockOwner); flushed == nil {
 		return err
 	}

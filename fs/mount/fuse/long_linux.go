@@ -63,9 +63,9 @@ func (r *rawFS) nameChanges() uint64 {
 	return r.long.NameChanges()
 }
 
-// lengthen reports whether the result of a look-up gets a long name, and then marks its file.
-func (r *rawFS) lengthen(name meta.NameInDir, e *vfs.Entry, changes uint64, user *accessChecker) bool {
-	if r.long == nil || !r.isQuiet(&e.Inode) || user.private(uint64(name.Dir)) {
+// tryLongName reports whether the result of a look-up gets a long name, and then marks its file.
+func (r *rawFS) tryLongName(name meta.NameInDir, e *vfs.Entry, changes uint64, user *accessChecker) bool {
+	if r.long == nil || !r.isQuiet(&e.Inode) || user.isPrivateDir(uint64(name.Dir)) {
 		return false
 	}
 	return r.remaining(e.EntryUntil) > 0 && r.long.Lengthen(e.Inode.Ino, name, changes)
@@ -84,14 +84,15 @@ func (r *rawFS) longLeft(ino meta.Ino) time.Duration { return r.remaining(r.long
 
 // lengthenAttrs lets attributes that may be cached for the time left last as long as their file's long name.
 func (r *rawFS) lengthenAttrs(st *meta.Inode, left time.Duration) time.Duration {
-	if long := r.longLeft(st.Ino); long > left && r.isQuiet(st) && r.long.MayLengthen() {
+	if long := r.longLeft(st.Ino); long > left && r.isQuiet(st) && r.long.MayGrantLongName() {
 		return long
 	}
 	return left
 }
 
-// changing tells the driver that the kernel learns of a change of these names from a reply. Call end before the reply.
-func (r *rawFS) changing(names ...meta.NameInDir) (end func()) {
+// beginNameChange tells the driver that the kernel learns of a change of these names from a reply. Call end before the
+// reply.
+func (r *rawFS) beginNameChange(names ...meta.NameInDir) (end func()) {
 	if r.long == nil {
 		return func() {}
 	}
@@ -157,7 +158,7 @@ func (s *Server) awaitLongNames(ctx context.Context) {
 	l := s.raw.ledger
 	end := time.Now().Add(coherence.MarkLasts)
 	for record, e := range l.All(ledger.Mark) {
-		for !s.namesExpired && !s.forgets(meta.Ino(e.Ino)) && time.Now().Before(end) {
+		for !s.namesExpired && !s.pruneAndCheckGone(meta.Ino(e.Ino)) && time.Now().Before(end) {
 			if !clock.Sleep(ctx, dropWait) {
 				return
 			}
@@ -167,8 +168,8 @@ func (s *Server) awaitLongNames(ctx context.Context) {
 	}
 }
 
-// forgets prunes a file, and reports whether the kernel has forgotten it. No reply may be on its way.
-func (s *Server) forgets(ino meta.Ino) bool {
+// pruneAndCheckGone prunes a file, and reports whether the kernel has forgotten it. No reply may be on its way.
+func (s *Server) pruneAndCheckGone(ino meta.Ino) bool {
 	s.Prune(ino)
-	return s.notifier.inode(ino, -1, 0) == unix.ENOENT
+	return s.notifier.invalInode(ino, -1, 0) == unix.ENOENT
 }

@@ -62,7 +62,7 @@ func mountLong(t *testing.T, o Options) *longMount {
 	m.Driver = coherence.NewDriver(longStart, coherence.Options{
 		Session: 1, Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
 		Acked: func(lease.IndexSet) {}, Rejoin: func() {}, Now: clock.Boot, Open: func() []meta.Ino {
-			return fs.Opened()
+			return fs.OpenInodes()
 		},
 	})
 	m.Released(lease.NewIndexSet(longStart, nil))
@@ -73,7 +73,7 @@ func mountLong(t *testing.T, o Options) *longMount {
 	m.must(err)
 	m.s = s
 	m.Attach(s, s.CanExpire(), s.Guard())
-	m.Leased(clock.Boot() + time.Hour)
+	m.SetLease(clock.Boot() + time.Hour)
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.Run(t.Context()) })
 	running.Go(func() { _ = m.Run(t.Context()) })
@@ -181,7 +181,7 @@ func (m *longMount) list() {
 		n, _ = unix.Getdents(fd, make([]byte, 4096))
 	}
 	unix.Close(fd)
-	until(m.t, "the close", func() bool { return len(m.s.raw.fs.Opened()) == 0 })
+	until(m.t, "the close", func() bool { return len(m.s.raw.fs.OpenInodes()) == 0 })
 }
 
 func TestOnlyQuietFilesGetLongNames(t *testing.T) {

@@ -33,17 +33,17 @@ type requestLoop struct {
 	closed bool // the device
 }
 
-// newLoop takes over the descriptor of a device.
-func newLoop(device int, protocol *fuse.ProtocolServer, log *slog.Logger, ended func()) *requestLoop {
+// newRequestLoop takes over the descriptor of a device.
+func newRequestLoop(device int, protocol *fuse.ProtocolServer, log *slog.Logger, ended func()) *requestLoop {
 	return &requestLoop{
-		device: device, protocol: protocol, readers: newReaders(runtime.GOMAXPROCS(0)), log: log, ended: ended,
+		device: device, protocol: protocol, readers: newWorkerScheduler(runtime.GOMAXPROCS(0)), log: log, ended: ended,
 		done: make(chan struct{}),
 	}
 }
 
 // run answers requests until the connection has ended and the last request has been answered.
 func (l *requestLoop) run() {
-	l.work()
+	l.runWorker()
 	<-l.done
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,24 +67,24 @@ func (l *requestLoop) cutOff() {
 	l.ended()
 }
 
-// work is one worker. It reads and answers requests until the connection ends, or enough other workers read.
-func (l *requestLoop) work() {
+// runWorker is one worker. It reads and answers requests until the connection ends, or enough other workers read.
+func (l *requestLoop) runWorker() {
 	growStack()
-	x := newExchange()
+	x := newRequestBuffer()
 	defer x.release()
 
 	for next := stepRead; next != stepEnd; {
 		// A request that is there at once says nothing about the use of polls. Its program may have run on this
 		// processor, where a poll would have kept it waiting.
-		if next == stepPoll && !l.pending() {
-			l.readers.polled(l.poll())
+		if next == stepPoll && !l.hasPending() {
+			l.readers.notePoll(l.poll())
 		}
 
 		l.park()
 		if err := x.read(l.device, l.ledger); err == unix.EAGAIN { // halted
 			continue
 		} else if err != nil {
-			l.fail(err)
+			l.failWorker(err)
 			return
 		}
 
@@ -95,13 +95,13 @@ func (l *requestLoop) work() {
 		}
 
 		from := x.origin()
-		opcode := as[fuse.InHeader](x).Opcode
-		l.start(l.readers.received(from))
+		opcode := requestAs[fuse.InHeader](x).Opcode
+		l.startAsNeeded(l.readers.noteReceived(from))
 		began := time.Now()
 		if err := l.answer(x); err != nil {
-			l.refused(opcode, err)
+			l.logRefusedReply(opcode, err)
 		}
-		next = l.readers.answered(from, began, time.Now())
+		next = l.readers.noteAnswered(from, began, time.Now())
 	}
 }
 
@@ -128,10 +128,10 @@ func growStack() {
 	runtime.KeepAlive(&frame)
 }
 
-// refused logs a reply that the kernel has refused, once for each kind of request. Such a reply is a bug.
-func (l *requestLoop) refused(opcode uint32, err error) {
+// logRefusedReply logs a reply that the kernel has refused, once for each kind of request. Such a reply is a bug.
+func (l *requestLoop) logRefusedReply(opcode uint32, err error) {
 	// ENOENT means that the kernel no longer has the request, for example because its program was killed.
-	if err == unix.ENOENT || mount.Device(l.device).Ended() {
+	if err == unix.ENOENT || mount.Device(l.device).HasEnded() {
 		return
 	}
 	if _, again := l.refusals.LoadOrStore(opcode, nil); !again {
@@ -140,41 +140,41 @@ func (l *requestLoop) refused(opcode uint32, err error) {
 	}
 }
 
-// start starts another worker, the timer of the next check, or neither.
-func (l *requestLoop) start(another, check bool) {
+// startAsNeeded starts another worker, the timer of the next check, or neither.
+func (l *requestLoop) startAsNeeded(another, check bool) {
 	if another {
-		go l.work()
+		go l.runWorker()
 	}
 	if check {
-		time.AfterFunc(stallCheck, func() { l.start(l.readers.check()) })
+		time.AfterFunc(stallCheck, func() { l.startAsNeeded(l.readers.checkStall()) })
 	}
 }
 
 // poll reports whether a request arrives within pollFor. It does not sleep.
 func (l *requestLoop) poll() bool {
 	for began := time.Now(); time.Since(began) < pollFor; {
-		if l.pending() {
+		if l.hasPending() {
 			return true
 		}
 	}
 	return false
 }
 
-// pending reports whether a request waits.
-func (l *requestLoop) pending() bool {
+// hasPending reports whether a request waits.
+func (l *requestLoop) hasPending() bool {
 	device := [1]unix.PollFd{{Fd: int32(l.device), Events: unix.POLLIN}}
 	n, _ := unix.Ppoll(device[:], &unix.Timespec{}, nil)
 	return n > 0
 }
 
-// fail ends a worker that cannot read.
-func (l *requestLoop) fail(err error) {
+// failWorker ends a worker that cannot read.
+func (l *requestLoop) failWorker(err error) {
 	if err == unix.ENODEV || err == unix.ECONNABORTED { // ECONNABORTED: the connection ended during the read
 		l.ended()
 	} else {
 		l.log.Error("cannot read a request of the kernel", "err", err)
 	}
-	if l.readers.failed() {
+	if l.readers.noteFailed() {
 		close(l.done)
 	}
 }

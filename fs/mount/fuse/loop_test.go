@@ -48,9 +48,11 @@ func TestNameOfThePhantomFileIsOrdinary(t *testing.T) {
 func TestAbortDuringAReadEndsTheConnection(t *testing.T) {
 	for errno, want := range map[unix.Errno]bool{unix.ENODEV: true, unix.ECONNABORTED: true, unix.EINVAL: false} {
 		ended := false
-		l := &requestLoop{readers: newReaders(1), log: slog.New(slog.DiscardHandler), ended: func() { ended = true },
+		l := &requestLoop{readers: newWorkerScheduler(1), log: slog.New(slog.DiscardHandler), ended: func() {
+			ended = true
+		},
 			done: make(chan struct{})}
-		l.fail(errno)
+		l.failWorker(errno)
 		if ended != want {
 			t.Errorf("%v: ended is %v", errno, ended)
 		}
@@ -61,10 +63,10 @@ func TestRefusedReplyIsLoggedOnceForEachKind(t *testing.T) {
 	s, _ := mounted(t, Options{})
 	var log bytes.Buffer
 	l := &requestLoop{device: s.dup, log: slog.New(slog.NewTextHandler(&log, nil))}
-	l.refused(opRead, unix.ENOENT)
-	l.refused(opLookup, unix.EINVAL)
-	l.refused(opLookup, unix.EINVAL)
-	l.refused(opCreate, unix.EINVAL)
+	l.logRefusedReply(opRead, unix.ENOENT)
+	l.logRefusedReply(opLookup, unix.EINVAL)
+	l.logRefusedReply(opLookup, unix.EINVAL)
+	l.logRefusedReply(opCreate, unix.EINVAL)
 	if got := log.String(); strings.Count(got, "level=ERROR") != 2 || !strings.Contains(got, "opcode=35") {
 		t.Errorf("the log has:\n%s", got)
 	}

@@ -18,21 +18,21 @@ var requestNames = [64]string{
 } // 33, SETLKW, is left out: it takes as long as others hold the lock
 
 // Figures returns what programs have asked of this mount.
-func (s *Server) Figures() mount.Stats { return s.raw.meter.Figures() }
+func (s *Server) Figures() mount.Stats { return s.raw.meter.Stats() }
 
 // status converts the error of a request to the status of its reply, and counts it.
 func (r *rawFS) status(err error) fuse.Status {
-	st := status(err)
+	st := toStatus(err)
 	if st == fuse.EINTR { // programs would repeat a change that may have happened, and take a close for successful
 		st = fuse.EIO
 	}
-	return r.counted(st)
+	return r.countFailure(st)
 }
 
-// counted counts st if it is a failure, and returns it.
-func (r *rawFS) counted(st fuse.Status) fuse.Status {
+// countFailure counts st if it is a failure, and returns it.
+func (r *rawFS) countFailure(st fuse.Status) fuse.Status {
 	if st != fuse.OK {
-		r.meter.Failed(syscall.Errno(st))
+		r.meter.RecordFailure(syscall.Errno(st))
 	}
 	return st
 }

@@ -25,7 +25,7 @@ const guardArg, echoArg = "guard", "echo"
 
 // TestMain also runs the helper processes that touch and start create.
 func TestMain(m *testing.M) {
-	fstest.Child()
+	fstest.RunIfChild()
 	if len(os.Args) > 1 && os.Args[1] == guardArg {
 		end(guard.Main(os.Args[1:]))
 	}
@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 		f.Close()
 		os.Exit(0)
 	}
-	fstest.Apart()
+	fstest.IsolateMounts()
 	testenv.DefaultSignals()
 	os.Exit(m.Run())
 }
@@ -86,7 +86,7 @@ func touch(t *testing.T, point string, fs *vfs.FS) {
 func needsAbort(t *testing.T) {
 	t.Helper()
 	mounttest.NeedFUSE(t)
-	if at, _ := mount.At("/sys/fs/fuse/connections"); at == nil || at.Type != "fusectl" {
+	if at, _ := mount.TopMountAt("/sys/fs/fuse/connections"); at == nil || at.Type != "fusectl" {
 		testenv.Need(t, testenv.Mounts)
 	}
 }
@@ -122,7 +122,7 @@ func mountedWith(t *testing.T, o Options, change func(*fstest.Drive)) (*Server, 
 				t.Error(err)
 			}
 		}
-		if at, _ := mount.At(point); at != nil {
+		if at, _ := mount.TopMountAt(point); at != nil {
 			t.Errorf("still mounted: %+v", at)
 		}
 	})

@@ -68,8 +68,8 @@ func (s *Server) Moved(ino meta.Ino) {
 	}
 }
 
-// moved reports whether another mount had just renamed ino when the look-up was asked.
-func (r *recentRenames) moved(ino meta.Ino, asked time.Time) bool {
+// wasJustRenamed reports whether another mount had just renamed ino when the look-up was asked.
+func (r *recentRenames) wasJustRenamed(ino meta.Ino, asked time.Time) bool {
 	if !r.some.Load() {
 		return false
 	}
@@ -83,14 +83,15 @@ func (r *recentRenames) moved(ino meta.Ino, asked time.Time) bool {
 	return asked.Before(r.all) || asked.Before(r.of[ino])
 }
 
-// fakeInode puts a fake inode number into the answer to a rename's look-up if necessary, and reports whether it did.
-func (r *rawFS) fakeInode(e *vfs.Entry, thread uint32, asked time.Time) bool {
+// fakeInodeIfRacing puts a fake inode number into the answer to a rename's look-up if necessary, and reports whether it
+// did.
+func (r *rawFS) fakeInodeIfRacing(e *vfs.Entry, thread uint32, asked time.Time) bool {
 	ino := e.Inode.Ino
 	// With fewer than two references, the kernel knows the inode by no other name.
 	if e.Inode.Type == meta.Dir || e.Inode.Type == meta.Symlink || r.refs.count(ino) < 2 {
 		return false
 	}
-	if !r.moves.moved(ino, asked) || !renames(thread) {
+	if !r.moves.wasJustRenamed(ino, asked) || !isInRename(thread) {
 		return false
 	}
 
@@ -101,9 +102,9 @@ func (r *rawFS) fakeInode(e *vfs.Entry, thread uint32, asked time.Time) bool {
 	return true
 }
 
-// renames reports whether a thread is in rename(2) or a variant of it. It returns false if the daemon may not inspect
-// the thread.
-func renames(thread uint32) bool {
+// isInRename reports whether a thread is in rename(2) or a variant of it. It returns false if the daemon may not
+// inspect the thread.
+func isInRename(thread uint32) bool {
 	for range 100 {
 		b, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(thread), 10) + "/syscall")
 		if err != nil {

@@ -73,7 +73,7 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
-		if at, _ := mount.At(point); at != nil {
+		if at, _ := mount.TopMountAt(point); at != nil {
 			t.Errorf("still mounted: %+v", at)
 		}
 	})

@@ -24,15 +24,15 @@ type kernelNotifier struct {
 
 // send runs a notify. It does nothing after the device was closed, or after stop.
 func (n *kernelNotifier) send(notify func(mount.Device) error) (err error) {
-	if !n.count(1) {
+	if !n.addSending(1) {
 		return nil
 	}
-	defer n.count(-1)
+	defer n.addSending(-1)
 	_ = n.device.Control(func(fd uintptr) { err = notify(mount.Device(fd)) })
 	return err
 }
 
-func (n *kernelNotifier) count(more int) (allowed bool) {
+func (n *kernelNotifier) addSending(more int) (allowed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.stopped {
@@ -53,7 +53,7 @@ func (n *kernelNotifier) stop(first func()) bool {
 	return n.stopped
 }
 
-func (n *kernelNotifier) inode(ino meta.Ino, off, bytes int64) error {
+func (n *kernelNotifier) invalInode(ino meta.Ino, off, bytes int64) error {
 	return n.send(func(d mount.Device) error { return d.InvalInode(uint64(ino), off, bytes) })
 }
 
@@ -64,12 +64,12 @@ func (s *Server) InvalAttrNow(ino meta.Ino) bool {
 		return !listed
 	}
 
-	counted := s.raw.refs.expected(ino)
-	switch err := s.notifier.inode(ino, -1, 0); err {
+	counted := s.raw.refs.isExpected(ino)
+	switch err := s.notifier.invalInode(ino, -1, 0); err {
 	case unix.ENOENT:
 		return !counted
 	default:
-		return s.notified("invalidate inode", err) == nil && !listed
+		return s.wrapNotifyErr("invalidate inode", err) == nil && !listed
 	}
 }
 
@@ -92,12 +92,12 @@ func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
 		return s.invalInode(ino, off, n)
 	}
 
-	s.raw.refs.changed(ino)
+	s.raw.refs.noteRemoteChange(ino)
 	err := s.invalInode(ino, off, n)
 	if err == nil {
-		s.raw.refs.resized(ino, func(z *sizeTracker) { z.notifyEnded(time.Now()) })
+		s.raw.refs.withSizeTracker(ino, func(z *sizeTracker) { z.notifyEnded(time.Now()) })
 	} else {
-		s.raw.refs.settle(ino)
+		s.raw.refs.markSizeSettled(ino)
 	}
 	return err
 }
@@ -110,12 +110,12 @@ func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 	for {
 		// Check this before the notify. If the inode is counted only later, its state is also read later, after the
 		// change.
-		counted := s.raw.refs.expected(ino)
-		if err := s.notifier.inode(ino, off, n); err != unix.ENOENT {
-			return s.notified("invalidate inode", err)
+		counted := s.raw.refs.isExpected(ino)
+		if err := s.notifier.invalInode(ino, off, n); err != unix.ENOENT {
+			return s.wrapNotifyErr("invalidate inode", err)
 		}
 
-		if !counted || (waited >= inheritedMax && s.raw.refs.doubt(ino)) {
+		if !counted || (waited >= inheritedMax && s.raw.refs.doubtCount(ino)) {
 			return nil
 		}
 		if waited >= installMax {
@@ -134,10 +134,10 @@ func (s *Server) Store(ino meta.Ino, off int64, p []byte) error {
 	if len(p) == 0 {
 		defer s.raw.refs.oldSizes.remove(ino)
 		err := s.notifier.send(func(d mount.Device) error { return d.Extend(uint64(ino), off) })
-		return s.notified("store a size", err)
+		return s.wrapNotifyErr("store a size", err)
 	}
 	err := s.notifier.send(func(d mount.Device) error { return d.Store(uint64(ino), off, p) })
-	return s.notified("store pages", err)
+	return s.wrapNotifyErr("store pages", err)
 }
 
 // InvalEntry implements coherence.Kernel.
@@ -147,26 +147,27 @@ func (s *Server) InvalEntry(dir meta.Ino, name string) error { return s.invalEnt
 // the notify waits for that lock.
 func (s *Server) invalEntry(dir meta.Ino, name string, expireOnly bool) error {
 	err := s.notifier.send(func(d mount.Device) error { return d.InvalEntry(uint64(dir), name, expireOnly) })
-	return s.notified("invalidate name", err)
+	return s.wrapNotifyErr("invalidate name", err)
 }
 
-// notified returns the error of a notify if it matters. After the connection has ended, Linux 7 refuses every notify.
-func (s *Server) notified(op string, err error) error {
+// wrapNotifyErr returns the error of a notify if it matters. After the connection has ended, Linux 7 refuses every
+// notify.
+func (s *Server) wrapNotifyErr(op string, err error) error {
 	switch err {
 	case nil, unix.ENOENT, unix.ENODEV, unix.ENOTCONN, unix.ENOTEMPTY:
 		return nil
 	}
-	if s.ended() {
+	if s.hasEnded() {
 		return nil
 	}
 	return fault.WrapKind(op, fault.Other, err)
 }
 
-// ended reports whether the connection has ended.
-func (s *Server) ended() bool {
+// hasEnded reports whether the connection has ended.
+func (s *Server) hasEnded() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.dup < 0 || s.kernel.Ended()
+	return s.dup < 0 || s.kernel.HasEnded()
 }
 
 // ExpireNames implements coherence.Kernel. A connection that has ended is no error.

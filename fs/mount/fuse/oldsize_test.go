@@ -23,7 +23,7 @@ func TestStoredSizeChangesNoCachedByte(t *testing.T) {
 		size int64
 		want string
 	}{{0, "b'new'"}, {2, "b'new'"}, {3, "b'new'"}, {4, `b'new\x00'`}} {
-		if err := s.Store(s.raw.fs.Opened()[0], c.size, nil); err != nil {
+		if err := s.Store(s.raw.fs.OpenInodes()[0], c.size, nil); err != nil {
 			t.Fatal(err)
 		}
 		if got := eval(`os.read(pipe[0], os.sendfile(pipe[1], f, 0, 100))`); got != c.want {

@@ -37,7 +37,7 @@ type Options struct {
 // kernelConn is the part of the mount's connection to the kernel that tests replace.
 type kernelConn interface {
 	ExpireNames() error // mount.ErrEnded if the connection has ended and the kernel refuses
-	Ended() bool
+	HasEnded() bool
 }
 
 const (

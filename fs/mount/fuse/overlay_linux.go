@@ -25,7 +25,7 @@ type overlayWorkDirs struct {
 	kept int // number of dirs after the last prune
 }
 
-// add records dir. It prunes whenever the set has doubled, because nobody calls Overlaid on old kernels.
+// add records dir. It prunes whenever the set has doubled, because nobody calls IsOverlayUpper on old kernels.
 func (o *overlayWorkDirs) add(dir meta.Ino, known *kernelRefs) {
 	known.update(dir, func(c *inodeRef) { c.record.Mark(overlaid, true) })
 	o.mu.Lock()
@@ -71,8 +71,8 @@ func (r *rawFS) renameWhiteout(ctx *requestCtx, in *fuse.RenameIn, oldName, newN
 	return nil
 }
 
-// Overlaid reports whether an overlay may have its upper directory on this mount.
-func (s *Server) Overlaid() bool {
+// IsOverlayUpper reports whether an overlay may have its upper directory on this mount.
+func (s *Server) IsOverlayUpper() bool {
 	o := &s.raw.overlays
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -21,26 +21,27 @@ func TestWhiteoutMarksTheMountWhileItsDirectoryIsKnown(t *testing.T) {
 	if err := errors.Join(os.Mkdir(work, 0o755), os.WriteFile(b, nil, 0o644), os.Rename(b, a)); err != nil {
 		t.Fatal(err)
 	}
-	if s.Overlaid() {
+	if s.IsOverlayUpper() {
 		t.Fatal("overlaid after a plain rename")
 	}
-	if err := unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_WHITEOUT); err != nil || !s.Overlaid() {
-		t.Fatalf("overlaid: %v, %v", s.Overlaid(), err)
+	if err := unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_WHITEOUT); err != nil ||
+		!s.IsOverlayUpper() {
+		t.Fatalf("overlaid: %v, %v", s.IsOverlayUpper(), err)
 	}
 	if err := os.RemoveAll(work); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(time.Minute); s.Overlaid(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); s.IsOverlayUpper(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("still overlaid after the directory was removed")
 		}
 	}
 }
 
-// Nobody calls Overlaid on a kernel that cannot expire names.
+// Nobody calls IsOverlayUpper on a kernel that cannot expire names.
 func TestForgottenDirectoriesOfWhiteoutsDoNotPileUp(t *testing.T) {
 	const work = meta.Root + 1
-	r := newRaw(nil)
+	r := newRawFS(nil)
 	r.refs.Add(work)
 	for dir := range meta.Ino(1000) {
 		r.overlays.add(work+dir, &r.refs)

@@ -27,8 +27,8 @@ type dirReplyTracker struct {
 	notified bool // a notify followed that change
 }
 
-// reply notes a reply with the attributes, and reports whether the kernel may cache it.
-func (t *dirReplyTracker) reply(to requestStamp, now time.Time) bool {
+// noteReply notes a reply with the attributes, and reports whether the kernel may cache it.
+func (t *dirReplyTracker) noteReply(to requestStamp, now time.Time) bool {
 	if t.replies > 0 && t.thread != to.thread {
 		t.thread = 0
 	} else {
@@ -39,16 +39,16 @@ func (t *dirReplyTracker) reply(to requestStamp, now time.Time) bool {
 	return to.began.After(t.changed) // an earlier request may have read the state before the change
 }
 
-// change notes that a thread has changed a name, and reports whether a notify must follow.
-func (t *dirReplyTracker) change(thread uint32, now time.Time) (notify bool) {
+// noteChange notes that a thread has changed a name, and reports whether a notify must follow.
+func (t *dirReplyTracker) noteChange(thread uint32, now time.Time) (notify bool) {
 	arrived := t.replies == 0 || (thread != 0 && thread == t.thread) || now.Sub(t.last) >= settleTime ||
 		(t.replies == 1 && t.notified)
 	*t = dirReplyTracker{changed: now, notified: !arrived}
 	return t.notified
 }
 
-// parentOf calls f with the parent of a directory that the kernel knows.
-func (r *kernelRefs) parentOf(dir meta.Ino, f func(p *dirReplyTracker)) {
+// withDirTracker calls f with the parent of a directory that the kernel knows.
+func (r *kernelRefs) withDirTracker(dir meta.Ino, f func(p *dirReplyTracker)) {
 	s := &r.shards[dir%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,6 +70,6 @@ func (c *requestCtx) ReplyInvalidates(dir meta.Ino) (enough bool) {
 	if dir != c.node {
 		return false
 	}
-	c.raw.refs.parentOf(dir, func(p *dirReplyTracker) { enough = !p.change(c.thread, time.Now()) })
+	c.raw.refs.withDirTracker(dir, func(p *dirReplyTracker) { enough = !p.noteChange(c.thread, time.Now()) })
 	return enough && c.raw.listings.Changed(dir) == nil
 }

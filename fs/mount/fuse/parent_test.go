@@ -34,7 +34,7 @@ func (m *parentModel) getattr(thread uint32, pause func()) {
 	pause()
 	state := m.state
 	pause()
-	valid := m.reply(to, m.now)
+	valid := m.noteReply(to, m.now)
 	pause()
 	if m.version == version {
 		m.version++
@@ -67,7 +67,7 @@ func (m *parentModel) step(thread uint32, change bool, pause func()) {
 	pause()
 	m.state++
 	pause()
-	if m.change(thread, m.now) {
+	if m.noteChange(thread, m.now) {
 		pause()
 		m.version++
 		m.mode = false

@@ -35,8 +35,8 @@ func Protocol() string {
 	return fmt.Sprintf("%d.%d, capabilities %#x, writes of %d", out.Major, out.Minor, out.Flags64(), out.MaxWrite)
 }
 
-// sum returns ledger.MountTerms.Sum.
-func (s *Server) sum(request, reply []byte) [32]byte {
+// termsSum returns ledger.MountTerms.Sum.
+func (s *Server) termsSum(request, reply []byte) [32]byte {
 	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q %t %x", s.point, s.device, s.o.Identity,
 		s.o.AllowOther || os.Geteuid() == 0, withoutTuning(request, reply)))
 }

@@ -24,7 +24,7 @@ func TestOnlyTheProtocolMustStayForAMount(t *testing.T) {
 		change(o)
 		server := fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), o)
 		n, _ := server.HandleRequest([][]byte{bytesOf(&in)}, [][]byte{reply})
-		return s.sum(bytesOf(&in), reply[:n])
+		return s.termsSum(bytesOf(&in), reply[:n])
 	}
 	usual := sum(func(*fuse.MountOptions) {})
 	if sum(func(o *fuse.MountOptions) {

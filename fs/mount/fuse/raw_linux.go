@@ -62,7 +62,7 @@ type rawFS struct {
 
 var _ fuse.RawFileSystem = (*rawFS)(nil)
 
-func newRaw(fs *vfs.FS) *rawFS {
+func newRawFS(fs *vfs.FS) *rawFS {
 	return &rawFS{
 		RawFileSystem: fuse.NewDefaultRawFileSystem(), fs: fs, meter: &mount.RequestMeter{Names: requestNames},
 		disconnected: make(chan struct{}), listed: new(mount.ListedDirSet),
@@ -81,9 +81,11 @@ func (r *rawFS) callerWithUmask(h *fuse.InHeader, umask uint32) vfs.Caller {
 	return vfs.Caller{UID: r.ids.Users.Drive(h.Uid), GID: r.ids.Groups.Drive(h.Gid), Umask: umask & 0o777}
 }
 
-// newEntry answers a request that gives an inode a new name. The last arguments list the names that the request
+// replyNewEntry answers a request that gives an inode a new name. The last arguments list the names that the request
 // changes.
-func (r *rawFS) newEntry(ctx *requestCtx, out *fuse.EntryOut, e vfs.Entry, err error, names ...nameInNode) fuse.Status {
+func (r *rawFS) replyNewEntry(
+	ctx *requestCtx, out *fuse.EntryOut, e vfs.Entry, err error, names ...nameInNode,
+) fuse.Status {
 	if err != nil {
 		return r.nameChangeStatus(err, names...)
 	}
@@ -118,7 +120,7 @@ func (r *rawFS) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fu
 
 // lookup is Lookup. user is nil unless this machine's root is squashed.
 func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *accessChecker) fuse.Status {
-	ctx := r.call(h)
+	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 
 	dir := meta.Ino(h.NodeId)
@@ -133,8 +135,8 @@ func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *
 		return r.lookupStatus(name, err)
 	}
 
-	faked := r.fakeInode(&e, h.Pid, ctx.began)
-	long := r.lengthen(at, &e, changes, user)
+	faked := r.fakeInodeIfRacing(&e, h.Pid, ctx.began)
+	long := r.tryLongName(at, &e, changes, user)
 	r.fillEntry(ctx.requestStamp, out, &e)
 	if long && out.EntryTimeout() > 0 {
 		out.SetEntryTimeout(r.longLeft(e.Inode.Ino))
@@ -167,7 +169,7 @@ func (r *rawFS) lookupDot(ctx *requestCtx, dir meta.Ino, name string, out *fuse.
 	if err != nil {
 		r.refs.Drop(ino)
 	}
-	return r.newEntry(ctx, out, vfs.Entry{Inode: a.Inode}, err)
+	return r.replyNewEntry(ctx, out, vfs.Entry{Inode: a.Inode}, err)
 }
 
 func (r *rawFS) Forget(nodeid, n uint64) {
@@ -185,7 +187,7 @@ func (pageCheckCtx) ChecksPages() bool { return true }
 
 // GetAttr answers GETATTR, which the kernel sends when it has no valid cached attributes of the inode.
 func (r *rawFS) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	a, err := r.fs.Getattr(pageCheckCtx{ctx}, meta.Ino(in.NodeId))
 	if err != nil {
@@ -197,22 +199,22 @@ func (r *rawFS) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut
 
 // Statx is GetAttr with the birth time. The kernel sends it only if a program asks for that time.
 func (r *rawFS) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	a, err := r.fs.Getattr(ctx, meta.Ino(in.NodeId))
 	if err != nil {
 		return r.status(err)
 	}
 	r.fillStatx(out, &a.Inode)
-	out.SetTimeout(r.attrsLeft(ctx.requestStamp, &a.Inode, a.Until))
+	out.SetTimeout(r.attrValidity(ctx.requestStamp, &a.Inode, a.Until))
 	return fuse.OK
 }
 
 func (r *rawFS) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
-	s := r.changes(in, time.Now())
+	s := r.toSetAttr(in, time.Now())
 	a, err := r.setattr(ctx, in, s)
 	if err != nil {
 		return r.status(err)
@@ -234,7 +236,7 @@ func (r *rawFS) setattr(ctx context.Context, in *fuse.SetAttrIn, s meta.SetAttr)
 }
 
 func (r *rawFS) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	t := typeOf(in.Mode)
@@ -243,59 +245,59 @@ func (r *rawFS) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fus
 	}
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	e, err := r.fs.Mknod(ctx, caller, meta.Ino(in.NodeId), name, t, in.Mode&07777, in.Rdev, &r.refs)
-	return r.newEntry(ctx, out, e, err, nameInNode{in.NodeId, name})
+	return r.replyNewEntry(ctx, out, e, err, nameInNode{in.NodeId, name})
 }
 
 func (r *rawFS) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	e, err := r.fs.Mkdir(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, &r.refs)
-	return r.newEntry(ctx, out, e, err, nameInNode{in.NodeId, name})
+	return r.replyNewEntry(ctx, out, e, err, nameInNode{in.NodeId, name})
 }
 
 func (r *rawFS) Symlink(_ <-chan struct{}, h *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
-	ctx := r.call(h)
+	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 	e, err := r.fs.Symlink(ctx, r.callerOf(h), meta.Ino(h.NodeId), name, target, &r.refs)
-	return r.newEntry(ctx, out, e, err, nameInNode{h.NodeId, name})
+	return r.replyNewEntry(ctx, out, e, err, nameInNode{h.NodeId, name})
 }
 
 func (r *rawFS) Readlink(_ <-chan struct{}, h *fuse.InHeader) ([]byte, fuse.Status) {
-	ctx := r.call(h)
+	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 	target, err := r.fs.Readlink(ctx, meta.Ino(h.NodeId))
 	return []byte(target), r.status(err)
 }
 
 func (r *rawFS) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
-	defer r.changing(meta.NameInDir{Dir: ctx.node, Name: name})()
+	defer r.beginNameChange(meta.NameInDir{Dir: ctx.node, Name: name})()
 	e, err := r.fs.Link(ctx, meta.Ino(in.Oldnodeid), meta.Ino(in.NodeId), name, &r.refs)
-	return r.newEntry(ctx, out, e, err, nameInNode{in.NodeId, name})
+	return r.replyNewEntry(ctx, out, e, err, nameInNode{in.NodeId, name})
 }
 
 func (r *rawFS) Unlink(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	ctx := r.call(h)
+	ctx := r.newRequestCtx(h)
 	defer ctx.end()
-	defer r.changing(meta.NameInDir{Dir: ctx.node, Name: name})()
+	defer r.beginNameChange(meta.NameInDir{Dir: ctx.node, Name: name})()
 	return r.nameChangeStatus(r.fs.Unlink(ctx, meta.Ino(h.NodeId), name), nameInNode{h.NodeId, name})
 }
 
 func (r *rawFS) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	ctx := r.call(h)
+	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 	return r.nameChangeStatus(r.fs.Rmdir(ctx, meta.Ino(h.NodeId), name), nameInNode{h.NodeId, name})
 }
 
 func (r *rawFS) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	from := meta.NameInDir{Dir: ctx.node, Name: oldName}
 	to := meta.NameInDir{Dir: meta.Ino(in.Newdir), Name: newName}
-	defer r.changing(from, to)()
+	defer r.beginNameChange(from, to)()
 	var err error
 	switch {
 	case in.Flags&^uint32(meta.RenameNoReplace|meta.RenameExchange|meta.RenameWhiteout) != 0:
@@ -334,7 +336,7 @@ func (r *rawFS) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut)
 }
 
 func (r *rawFS) Lseek(_ <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	off, err := r.fs.Seek(ctx, vfs.Handle(in.Fh), int64(in.Offset), in.Whence == 4)
 	if fault.KindOf(err) == fault.NotExist {

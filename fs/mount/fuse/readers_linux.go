@@ -78,8 +78,8 @@ type workerScheduler struct {
 // quickStreak counts the quick answers that a thread has got in a row.
 type quickStreak struct{ thread, quick uint32 }
 
-// newReaders returns the state of a mount whose first worker is about to read.
-func newReaders(processors int) *workerScheduler {
+// newWorkerScheduler returns the state of a mount whose first worker is about to read.
+func newWorkerScheduler(processors int) *workerScheduler {
 	return &workerScheduler{most: min(max(processors, 2), 16), mayPoll: processors > 1, workers: 1, reading: 1}
 }
 
@@ -91,9 +91,9 @@ func (w *workerScheduler) streakOf(thread uint32) *quickStreak {
 	return s
 }
 
-// received notes that a worker has read a request. If another is true, the caller must start another worker. If check
-// is true, it must call check after stallCheck.
-func (w *workerScheduler) received(from requestOrigin) (another, check bool) {
+// noteReceived notes that a worker has read a request. If another is true, the caller must start another worker. If
+// check is true, it must call check after stallCheck.
+func (w *workerScheduler) noteReceived(from requestOrigin) (another, check bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
@@ -132,8 +132,8 @@ func (w *workerScheduler) count() int {
 	return w.workers
 }
 
-// check detects a serial worker that is stuck in an answer. Its results are those of received.
-func (w *workerScheduler) check() (another, check bool) {
+// checkStall detects a serial worker that is stuck in an answer. Its results are those of received.
+func (w *workerScheduler) checkStall() (another, check bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.checked != w.requests {
@@ -153,8 +153,8 @@ func (w *workerScheduler) check() (another, check bool) {
 	return true, false
 }
 
-// answered notes that a worker has replied, and returns its next step.
-func (w *workerScheduler) answered(from requestOrigin, began, now time.Time) workerAction {
+// noteAnswered notes that a worker has replied, and returns its next step.
+func (w *workerScheduler) noteAnswered(from requestOrigin, began, now time.Time) workerAction {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
@@ -201,10 +201,10 @@ func (w *workerScheduler) measure(from requestOrigin, took time.Duration, now ti
 	}
 }
 
-// polled notes the result of a poll. A poll that finds nothing doubles the pause between polls. A success gains much
+// notePoll notes the result of a poll. A poll that finds nothing doubles the pause between polls. A success gains much
 // less than that poll has cost, and shortens the pause by an eighth. So slow programs and busy machines cause
 // hardly any polls.
-func (w *workerScheduler) polled(found bool) {
+func (w *workerScheduler) notePoll(found bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if found {
@@ -215,8 +215,8 @@ func (w *workerScheduler) polled(found bool) {
 	}
 }
 
-// failed notes that a worker could not read, and ends. It reports whether that was the last worker.
-func (w *workerScheduler) failed() (last bool) {
+// noteFailed notes that a worker could not read, and ends. It reports whether that was the last worker.
+func (w *workerScheduler) noteFailed() (last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.reading--

@@ -18,7 +18,9 @@ type crew struct {
 	now        time.Time
 }
 
-func newCrew(processors int) *crew { return &crew{workerScheduler: newReaders(processors), idle: 1} }
+func newCrew(processors int) *crew {
+	return &crew{workerScheduler: newWorkerScheduler(processors), idle: 1}
+}
 
 func (c *crew) start(another, check bool) {
 	if another {
@@ -30,13 +32,13 @@ func (c *crew) start(another, check bool) {
 func (c *crew) request(from requestOrigin) {
 	c.idle = c.idle - 1
 	c.busy = c.busy + 1
-	c.start(c.received(from))
+	c.start(c.noteReceived(from))
 }
 
 func (c *crew) reply(from requestOrigin, took time.Duration) workerAction {
 	c.busy--
 	c.now = c.now.Add(took)
-	next := c.answered(from, c.now.Add(-took), c.now)
+	next := c.noteAnswered(from, c.now.Add(-took), c.now)
 	if next != stepEnd {
 		c.idle++
 	}
@@ -46,7 +48,7 @@ func (c *crew) reply(from requestOrigin, took time.Duration) workerAction {
 func (c *crew) tick() {
 	if c.timer {
 		c.timer = false
-		c.start(c.check())
+		c.start(c.checkStall())
 	}
 }
 
@@ -134,7 +136,7 @@ func TestPollsThatFailEveryThirdTimeStayRare(t *testing.T) {
 	for range 1000 {
 		if w.quick(1) == stepPoll {
 			polls++
-			w.polled(polls > 4 && polls%3 != 0)
+			w.notePoll(polls > 4 && polls%3 != 0)
 		}
 	}
 	if polls > 100 {
@@ -167,7 +169,7 @@ func TestVainPollsBecomeRare(t *testing.T) {
 	polls := func(w *crew, found bool) (n int) {
 		for range 1000 {
 			if w.quick(1) == stepPoll {
-				w.polled(found)
+				w.notePoll(found)
 				n++
 			}
 		}
@@ -215,7 +217,7 @@ func TestSomebodyAlwaysReads(t *testing.T) {
 			w.reply(requestOrigin{}, 0)
 		}
 		for ; w.idle > 0; w.idle-- {
-			if last := w.failed(); last != (w.idle == 1) {
+			if last := w.noteFailed(); last != (w.idle == 1) {
 				t.Fatalf("seed %d: with %d workers, failed reports %v", seed, w.idle, last)
 			}
 		}

@@ -78,8 +78,8 @@ func TestMapShowsAWriteWhosePagesWereRefilled(t *testing.T) {
 			eval := mapFile(t, f.Name())
 			eval(count) // caches the pages, so that the write locks none
 			refill := func() {
-				for _, ino := range s.raw.fs.Opened() {
-					s.drop(ino, 0)
+				for _, ino := range s.raw.fs.OpenInodes() {
+					s.dropInode(ino, 0)
 				}
 				if got := eval(count); got != "(0, 0)" {
 					t.Errorf("the pages were not refilled: %s", got)

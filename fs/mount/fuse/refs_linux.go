@@ -39,7 +39,7 @@ type inodeRef struct {
 // remoteChange is the state of an inode whose bytes another mount has changed.
 type remoteChange struct {
 	at      time.Time // of the last notify about the bytes
-	refused int64     // 1 + the lowest offset at which pastEnd has failed a READ since then; 0: none
+	refused int64     // 1 + the lowest offset at which mustFailPastEnd has failed a READ since then; 0: none
 	sizeTracker
 }
 
@@ -112,8 +112,8 @@ func (r *kernelRefs) update(ino meta.Ino, fn func(*inodeRef)) {
 	}
 }
 
-// expected is has without the references that are surplus.
-func (r *kernelRefs) expected(ino meta.Ino) bool {
+// isExpected is has without the references that are surplus.
+func (r *kernelRefs) isExpected(ino meta.Ino) bool {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,8 +121,8 @@ func (r *kernelRefs) expected(ino meta.Ino) bool {
 	return ino == meta.Root || c.n > c.surplus
 }
 
-// doubt notes that the kernel has long not known a counted inode. It reports whether the count can be the reason.
-func (r *kernelRefs) doubt(ino meta.Ino) (inherited bool) {
+// doubtCount notes that the kernel has long not known a counted inode. It reports whether the count can be the reason.
+func (r *kernelRefs) doubtCount(ino meta.Ino) (inherited bool) {
 	r.update(ino, func(c *inodeRef) {
 		if inherited = c.inherited; inherited {
 			c.surplus = c.n
@@ -131,8 +131,9 @@ func (r *kernelRefs) doubt(ino meta.Ino) (inherited bool) {
 	return inherited
 }
 
-// unknown notes that the kernel does not know an inode. That settles it if no reply of this daemon can be on its way.
-func (r *kernelRefs) unknown(ino meta.Ino) {
+// noteUnknown notes that the kernel does not know an inode. That settles it if no reply of this daemon can be on its
+// way.
+func (r *kernelRefs) noteUnknown(ino meta.Ino) {
 	r.update(ino, func(c *inodeRef) {
 		if !c.added {
 			c.surplus = c.n
@@ -140,8 +141,8 @@ func (r *kernelRefs) unknown(ino meta.Ino) {
 	})
 }
 
-// changed notes that others have changed the bytes of ino. Call it before the notify.
-func (r *kernelRefs) changed(ino meta.Ino) {
+// noteRemoteChange notes that others have changed the bytes of ino. Call it before the notify.
+func (r *kernelRefs) noteRemoteChange(ino meta.Ino) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,9 +215,9 @@ func (r *kernelRefs) len() int {
 	return n
 }
 
-// refuse reports whether an empty READ at off must fail. After each change by another mount, it fails the first such
-// READ, and any later one at a lower offset.
-func (r *kernelRefs) refuse(ino meta.Ino, off int64) bool {
+// mustFailEmptyRead reports whether an empty READ at off must fail. After each change by another mount, it fails the
+// first such READ, and any later one at a lower offset.
+func (r *kernelRefs) mustFailEmptyRead(ino meta.Ino, off int64) bool {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -57,7 +57,7 @@ func refuseAll(ctx context.Context, device int, l *ledger.Ledger) error {
 	}
 	defer unix.SetNonblock(device, false)
 
-	x := newExchange()
+	x := newRequestBuffer()
 	defer x.release()
 	for ctx.Err() == nil {
 		switch err := x.read(device, l); err {

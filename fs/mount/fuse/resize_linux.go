@@ -57,8 +57,8 @@ func (t *sizeTracker) notifyEnded(now time.Time) {
 	}
 }
 
-// skip reports whether a notify about the attributes must be skipped.
-func (t *sizeTracker) skip(now time.Time) bool {
+// mustSkipNotify reports whether a notify about the attributes must be skipped.
+func (t *sizeTracker) mustSkipNotify(now time.Time) bool {
 	if t.phase < notified {
 		return false
 	}
@@ -66,8 +66,8 @@ func (t *sizeTracker) skip(now time.Time) bool {
 	return true
 }
 
-// reply notes a reply with the current size, and reports whether the kernel may cache it.
-func (t *sizeTracker) reply(to requestStamp, now time.Time) bool {
+// noteReply notes a reply with the current size, and reports whether the kernel may cache it.
+func (t *sizeTracker) noteReply(to requestStamp, now time.Time) bool {
 	if t.phase >= notified {
 		follows := to.began.Sub(t.since) >= settleTime ||
 			(to.thread != 0 && to.thread == t.last.thread && to.began.After(t.last.began))
@@ -86,8 +86,8 @@ func (t *sizeTracker) reply(to requestStamp, now time.Time) bool {
 	return t.phase == settled && to.began.After(t.skipped)
 }
 
-// resized calls f with the resize of ino, if others have changed the inode's bytes.
-func (r *kernelRefs) resized(ino meta.Ino, f func(z *sizeTracker)) {
+// withSizeTracker calls f with the resize of ino, if others have changed the inode's bytes.
+func (r *kernelRefs) withSizeTracker(ino meta.Ino, f func(z *sizeTracker)) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,23 +98,25 @@ func (r *kernelRefs) resized(ino meta.Ino, f func(z *sizeTracker)) {
 
 // skipNotify reports whether a notify about the attributes of ino must be skipped.
 func (r *kernelRefs) skipNotify(ino meta.Ino) (skip bool) {
-	r.resized(ino, func(z *sizeTracker) { skip = z.skip(time.Now()) })
+	r.withSizeTracker(ino, func(z *sizeTracker) { skip = z.mustSkipNotify(time.Now()) })
 	return skip
 }
 
-// settle makes the kernel get all further notifies about ino.
-func (r *kernelRefs) settle(ino meta.Ino) { r.resized(ino, func(z *sizeTracker) { z.phase = settled }) }
+// markSizeSettled makes the kernel get all further notifies about ino.
+func (r *kernelRefs) markSizeSettled(ino meta.Ino) {
+	r.withSizeTracker(ino, func(z *sizeTracker) { z.phase = settled })
+}
 
-// attrsLeft is like left, for the attributes in a reply. It returns 0 while the file is unsettled.
-func (r *rawFS) attrsLeft(to requestStamp, st *meta.Inode, until time.Duration) time.Duration {
+// attrValidity is like left, for the attributes in a reply. It returns 0 while the file is unsettled.
+func (r *rawFS) attrValidity(to requestStamp, st *meta.Inode, until time.Duration) time.Duration {
 	left := r.remaining(until)
 	if st.Type == meta.Dir {
 		r.hideLongNames(st)
 		if r.gates != nil {
 			left = min(left, r.remaining(r.gates.DirsUntil()))
 		}
-		r.refs.parentOf(st.Ino, func(p *dirReplyTracker) {
-			if !p.reply(to, time.Now()) {
+		r.refs.withDirTracker(st.Ino, func(p *dirReplyTracker) {
+			if !p.noteReply(to, time.Now()) {
 				left = 0
 			}
 		})
@@ -125,11 +127,11 @@ func (r *rawFS) attrsLeft(to requestStamp, st *meta.Inode, until time.Duration) 
 	}
 
 	left = r.lengthenAttrs(st, left)
-	r.refs.resized(st.Ino, func(z *sizeTracker) {
+	r.refs.withSizeTracker(st.Ino, func(z *sizeTracker) {
 		if st.Type != meta.File {
 			z.phase = settled
 		}
-		if !z.reply(to, time.Now()) {
+		if !z.noteReply(to, time.Now()) {
 			left = 0
 		}
 	})

@@ -26,17 +26,17 @@ func TestSizeSettles(t *testing.T) {
 		zero := time.Unix(1000, 0)
 		var z sizeTracker
 		z.notifyBegins()
-		if z.skip(zero) || z.reply(requestStamp{7, zero}, zero) {
+		if z.mustSkipNotify(zero) || z.noteReply(requestStamp{7, zero}, zero) {
 			t.Errorf("%s: during the notify, another one is skipped or a reply is cached", name)
 		}
 		z.notifyEnded(zero)
 		for i, r := range requests {
 			now := zero.Add(r.at)
 			last := i == len(requests)-1
-			if cached := z.reply(requestStamp{r.thread, now}, now); cached != last {
+			if cached := z.noteReply(requestStamp{r.thread, now}, now); cached != last {
 				t.Errorf("%s: reply %d is cached: %v", name, i, cached)
 			}
-			if skipped := z.skip(now); skipped == last {
+			if skipped := z.mustSkipNotify(now); skipped == last {
 				t.Errorf("%s: the notify after reply %d is skipped: %v", name, i, skipped)
 			}
 		}
@@ -48,9 +48,9 @@ func TestReplyFromBeforeASkippedNotifyIsNotCached(t *testing.T) {
 	var z sizeTracker
 	z.notifyBegins()
 	z.notifyEnded(at(10))
-	z.reply(requestStamp{7, at(20)}, at(20))
-	z.skip(at(22))
-	if !z.reply(requestStamp{7, at(23)}, at(23)) || z.reply(requestStamp{8, at(21)}, at(24)) {
+	z.noteReply(requestStamp{7, at(20)}, at(20))
+	z.mustSkipNotify(at(22))
+	if !z.noteReply(requestStamp{7, at(23)}, at(23)) || z.noteReply(requestStamp{8, at(21)}, at(24)) {
 		t.Errorf("%+v", z)
 	}
 }

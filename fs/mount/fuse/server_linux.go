@@ -60,11 +60,11 @@ var (
 	_ coherence.StoringKernel = (*Server)(nil)
 )
 
-// Mount mounts fs at point. The point must pass mount.CheckOver, or have the mount of an earlier daemon, which is taken
-// over or replaced. Requests wait until Run is called. If fs is nil, call Use before Run.
+// Mount mounts fs at point. The point must pass mount.CheckPointOver, or have the mount of an earlier daemon, which is
+// taken over or replaced. Requests wait until Run is called. If fs is nil, call Use before Run.
 func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server, err error) {
 	o.setDefaults()
-	last := findPredecessor(point, o)
+	last := findPreviousMount(point, o)
 	s := last.takeOver(point, fs, o)
 	waited := last.waited
 	if s == nil {
@@ -81,7 +81,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server,
 		}
 	}
 
-	s.beginGuard(ctx)
+	s.startGuard(ctx)
 	if o.Patience > 0 {
 		s.refuser = newRefuser(s.loop.device, o.Patience-waited, s.raw.ledger, o.Log)
 	}
@@ -89,12 +89,12 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server,
 }
 
 func mountAnew(point string, last previousMount, fs *vfs.FS, o Options) (*Server, error) {
-	dead, err := mount.Dead(point, Subtype)
+	dead, err := mount.IsDead(point, Subtype)
 	if err != nil {
 		return nil, err
 	}
 	if !dead {
-		if err := mount.CheckOver(point, o.MayHide); err != nil {
+		if err := mount.CheckPointOver(point, o.MayHide); err != nil {
 			return nil, err
 		}
 	}
@@ -117,7 +117,7 @@ func mountAnew(point string, last previousMount, fs *vfs.FS, o Options) (*Server
 	}
 
 	if o.Holder != nil {
-		if err := s.entrust(terms, last.ledger); err != nil {
+		if err := s.giveToHolder(terms, last.ledger); err != nil {
 			o.Log.Warn("the mount will end with this daemon", "why", err)
 		}
 	}
@@ -126,7 +126,7 @@ func mountAnew(point string, last previousMount, fs *vfs.FS, o Options) (*Server
 
 // newServer takes over the descriptor of a device that is mounted at point.
 func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
-	s := &Server{point: point, o: o, raw: newRaw(fs), dup: device, file: os.NewFile(uintptr(device), "/dev/fuse")}
+	s := &Server{point: point, o: o, raw: newRawFS(fs), dup: device, file: os.NewFile(uintptr(device), "/dev/fuse")}
 
 	s.notifier.device, _ = s.file.SyscallConn() // fails only for a nil file
 	s.raw.ids = o.IDs
@@ -134,7 +134,7 @@ func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
 	s.raw.squashes = o.Squash
 	s.caller.Point = point
 	s.caller.Program = o.Echo
-	s.caller.Threads.Disconnected = s.ended
+	s.caller.Threads.Disconnected = s.hasEnded
 	s.raw.notifier = &s.notifier
 	s.raw.forgetName = s.InvalEntry
 	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
@@ -144,10 +144,10 @@ func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
 		s.kernel = o.link(s.kernel)
 	}
 
-	if at, err := mount.At(point); err == nil && at != nil {
+	if at, err := mount.TopMountAt(point); err == nil && at != nil {
 		s.device = at.Device
 	}
-	s.raw.inner = mount.NewInner(point, s.device)
+	s.raw.inner = mount.NewNestedMountFinder(point, s.device)
 	return s
 }
 
@@ -175,7 +175,7 @@ func (s *Server) openLoop() error {
 		answers = &rootSquashFS{s.raw, s.o.Squash}
 	}
 	ended := sync.OnceFunc(func() { close(s.raw.disconnected) })
-	s.loop = newLoop(device, fuse.NewProtocolServer(answers, s.options()), s.o.Log, ended)
+	s.loop = newRequestLoop(device, fuse.NewProtocolServer(answers, s.options()), s.o.Log, ended)
 	s.loop.intercept = s.intercept
 	return nil
 }
@@ -186,7 +186,7 @@ func (s *Server) connect() (t ledger.MountTerms, err error) {
 		return t, err
 	}
 
-	x := newExchange()
+	x := newRequestBuffer()
 	defer x.release()
 	if err := x.read(s.loop.device, nil); err != nil {
 		return t, err
@@ -196,7 +196,7 @@ func (s *Server) connect() (t ledger.MountTerms, err error) {
 
 	reply, err := s.initialize(t.Init)
 	if err == nil {
-		t.Sum = s.sum(t.Init[:], reply)
+		t.Sum = s.termsSum(t.Init[:], reply)
 		_, err = unix.Write(s.loop.device, reply)
 	}
 	return t, err
@@ -238,9 +238,9 @@ func attach(
 // HiddenFiles is mount.CoveredDir.Problem for the directory below this mount.
 func (s *Server) HiddenFiles() (problem string, names []string) { return s.below.Problem() }
 
-// beginGuard starts the mount's guard. Without a guard, the kernel caches names and attributes only for the length of a
+// startGuard starts the mount's guard. Without a guard, the kernel caches names and attributes only for the length of a
 // lease.
-func (s *Server) beginGuard(ctx context.Context) {
+func (s *Server) startGuard(ctx context.Context) {
 	if len(s.o.Guard) == 0 {
 		return
 	}
@@ -261,8 +261,8 @@ func (s *Server) beginGuard(ctx context.Context) {
 // Use sets the file system that answers requests.
 func (s *Server) Use(fs *vfs.FS) { s.raw.fs = fs }
 
-// UseGates implements coherence.BarrierKernel. Call it before Run.
-func (s *Server) UseGates(g coherence.DirBarriers) { s.raw.gates = g }
+// UseBarriers implements coherence.BarrierKernel. Call it before Run.
+func (s *Server) UseBarriers(g coherence.DirBarriers) { s.raw.gates = g }
 
 func (s *Server) options() *fuse.MountOptions {
 	return &fuse.MountOptions{
@@ -330,9 +330,9 @@ func (s *Server) Run(ctx context.Context) error {
 		switch {
 		case s.handedOver.Load():
 		case s.disconnected.Load(): // the next daemon needs the mount
-			err = s.await(served)
+			err = s.awaitServed(served)
 		default:
-			err = s.leave(served)
+			err = s.unmountOrAbort(served)
 		}
 	}
 
@@ -369,8 +369,8 @@ const (
 // The names must be expired before the connection ends. Afterwards the kernel still answers from its cache, and from
 // Linux 7 on it refuses to expire the names.
 
-// leave unmounts. If programs stay inside for busyWait, it cuts the connection.
-func (s *Server) leave(served <-chan struct{}) error {
+// unmountOrAbort unmounts. If programs stay inside for busyWait, it cuts the connection.
+func (s *Server) unmountOrAbort(served <-chan struct{}) error {
 	s.raw.ending.Store(true)
 
 	try := time.NewTicker(50 * time.Millisecond)
@@ -394,22 +394,22 @@ func (s *Server) leave(served <-chan struct{}) error {
 		break
 	}
 
-	if !s.ended() {
+	if !s.hasEnded() {
 		s.prepareEnd()
 		s.abort()
 	}
-	return s.await(served)
+	return s.awaitServed(served)
 }
 
 // abort ends a connection that has outlived its mount, so that it accepts no writes after the last flush. Bind mounts
 // keep it alive. So do the open files in a user's mount, because fusermount3 cannot force an unmount.
 func (s *Server) abort() {
-	mount.AbortCopies(s.device, s.ended)
+	mount.AbortCopies(s.device, s.hasEnded)
 	s.loop.cutOff()
 }
 
-// await returns when the last request has been answered. The connection must have been cut before.
-func (s *Server) await(served <-chan struct{}) error {
+// awaitServed returns when the last request has been answered. The connection must have been cut before.
+func (s *Server) awaitServed(served <-chan struct{}) error {
 	t := time.NewTimer(forceWait)
 	defer t.Stop()
 	select {
@@ -443,7 +443,7 @@ func (s *Server) prepareEnd() {
 // the names if the kernel supports that.
 func (s *Server) forgetNames() {
 	for _, ino := range s.raw.refs.marks.All() {
-		s.drop(ino, -1)
+		s.dropInode(ino, -1)
 	}
 
 	err := s.expireListings()
@@ -457,7 +457,7 @@ func (s *Server) forgetNames() {
 }
 
 func (s *Server) unmount(force bool) error {
-	at, err := mount.At(s.point)
+	at, err := mount.TopMountAt(s.point)
 	if err != nil || at == nil || at.Device != s.device {
 		return err
 	}

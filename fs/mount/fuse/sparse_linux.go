@@ -12,7 +12,7 @@ import (
 // Fallocate handles the modes that the kernel passes on. The kernel refuses collapsing, inserting and unsharing itself,
 // with EOPNOTSUPP. It drops its pages of a punched or zeroed range after Fallocate has returned.
 func (r *rawFS) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
 	what, known := map[uint32]vfs.FallocateMode{
@@ -59,7 +59,7 @@ func (c *requestCtx) dropSplitPages(edges ...int64) {
 // after CopyFileRange has returned. go-fuse does not know the 64-bit form of this request; the kernel then uses this
 // one.
 func (r *rawFS) CopyFileRange(_ <-chan struct{}, in *fuse.CopyFileRangeIn) (uint32, fuse.Status) {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	if in.Flags != 0 {
 		return 0, fuse.EINVAL

@@ -15,17 +15,17 @@ import (
 // spelling of that name. The kernel lets only those ask who may list the directory.
 const spellingXattr = "glusterfs.get_real_filename:"
 
-// spelling answers that question. ENODATA tells Samba that the name is absent, and EOPNOTSUPP makes it list the
+// answerSpelling answers that question. ENODATA tells Samba that the name is absent, and EOPNOTSUPP makes it list the
 // directory instead.
-func (r *rawFS) spelling(ctx context.Context, dir meta.Ino, name string, dest []byte) (uint32, fuse.Status) {
-	spelled, err := r.fs.Spelling(ctx, dir, name)
+func (r *rawFS) answerSpelling(ctx context.Context, dir meta.Ino, name string, dest []byte) (uint32, fuse.Status) {
+	spelled, err := r.fs.LookupSpelling(ctx, dir, name)
 	switch {
 	case errors.Is(err, fault.NotExist) && mayBeMangled(name):
 		return 0, fuse.ENOTSUP
 	case err != nil:
 		return 0, xattrStatus(err)
 	}
-	return fill(dest, []byte(spelled+"\x00")) // Samba ignores the length, and reads up to the NUL
+	return fillXattrReply(dest, []byte(spelled+"\x00")) // Samba ignores the length, and reads up to the NUL
 }
 
 // mayBeMangled reports whether a name looks like those that Samba invents for the names that Windows forbids. Only

@@ -47,8 +47,8 @@ type accessChecker struct {
 	read   bool
 }
 
-// check begins the checks of a request, and makes its root nobody. It returns nil if nothing is squashed.
-func (s *rootSquashFS) check(h *fuse.InHeader) *accessChecker {
+// newChecker begins the checks of a request, and makes its root nobody. It returns nil if nothing is squashed.
+func (s *rootSquashFS) newChecker(h *fuse.InHeader) *accessChecker {
 	unaliasRoot(h)
 	if !s.on() {
 		return nil
@@ -68,7 +68,7 @@ func (s *rootSquashFS) check(h *fuse.InHeader) *accessChecker {
 	gid := h.Gid
 	r.who = acl.Subject{UID: s.ids.Users.Drive(h.Uid), In: func(g uint32) bool {
 		g = s.ids.Groups.Here(g)
-		return g != 0 && (g == gid || slices.Contains(r.further(), g))
+		return g != 0 && (g == gid || slices.Contains(r.extraGroups(), g))
 	}}
 	return r
 }
@@ -80,8 +80,8 @@ func (c *accessChecker) end() {
 	}
 }
 
-// further returns the further groups of the program. Only few decisions depend on them.
-func (c *accessChecker) further() []uint32 {
+// extraGroups returns the further groups of the program. Only few decisions depend on them.
+func (c *accessChecker) extraGroups() []uint32 {
 	if !c.read && c.ctx.thread != 0 {
 		// Without the file there are none.
 		text, _ := os.ReadFile("/proc/" + strconv.FormatUint(uint64(c.ctx.thread), 10) + "/status")
@@ -99,75 +99,78 @@ func (c *accessChecker) further() []uint32 {
 	return c.groups
 }
 
-// on returns the attributes of an inode, and what decides about the access to it.
-func (c *accessChecker) on(ino uint64) (meta.Inode, acl.FilePerms, fuse.Status) {
+// statAccess returns the attributes of an inode, and what decides about the access to it.
+func (c *accessChecker) statAccess(ino uint64) (meta.Inode, acl.FilePerms, fuse.Status) {
 	i, list, err := c.fs.Access(c.ctx, meta.Ino(ino))
-	return i, acl.FilePerms{UID: i.UID, GID: i.GID, Mode: i.Mode, List: list}, status(err)
+	return i, acl.FilePerms{UID: i.UID, GID: i.GID, Mode: i.Mode, List: list}, toStatus(err)
 }
 
-// may returns EACCES unless the user has these rights. A nil request may do everything.
-func (c *accessChecker) may(ino uint64, want uint32) fuse.Status {
+// checkRights returns EACCES unless the user has these rights. A nil request may do everything.
+func (c *accessChecker) checkRights(ino uint64, want uint32) fuse.Status {
 	if c == nil {
 		return fuse.OK
 	}
-	_, f, st := c.on(ino)
+	_, f, st := c.statAccess(ino)
 	if st.Ok() && !f.May(c.who, want) {
 		return fuse.EACCES
 	}
 	return st
 }
 
-// owns returns EPERM unless the inode belongs to the user.
-func (c *accessChecker) owns(ino uint64) fuse.Status {
+// checkOwner returns EPERM unless the inode belongs to the user.
+func (c *accessChecker) checkOwner(ino uint64) fuse.Status {
 	if c == nil {
 		return fuse.OK
 	}
-	i, _, st := c.on(ino)
+	i, _, st := c.statAccess(ino)
 	if st.Ok() && i.UID != c.who.UID {
 		return fuse.EPERM
 	}
 	return st
 }
 
-// enter checks the rights to make a name in a directory.
-func (c *accessChecker) enter(dir uint64) fuse.Status { return c.may(dir, mayWrite|mayExecute) }
+// checkCreate checks the rights to make a name in a directory.
+func (c *accessChecker) checkCreate(dir uint64) fuse.Status {
+	return c.checkRights(dir, mayWrite|mayExecute)
+}
 
-// leave checks the rights to remove a name, or to give it to another file. With move, the file gets another directory.
-func (c *accessChecker) leave(dir uint64, name string, move bool) fuse.Status {
+// checkRemove checks the rights to remove a name, or to give it to another file. With move, the file gets another
+// directory.
+func (c *accessChecker) checkRemove(dir uint64, name string, move bool) fuse.Status {
 	if c == nil {
 		return fuse.OK
 	}
 
-	if st := c.enter(dir); !st.Ok() {
+	if st := c.checkCreate(dir); !st.Ok() {
 		return st
 	}
 
-	d, _, st := c.on(dir)
+	d, _, st := c.statAccess(dir)
 	sticky := d.Mode&stickyBit != 0 && d.UID != c.who.UID
 	if !st.Ok() || (!sticky && !move) {
 		return st
 	}
 
-	e, err := c.fs.Entry(c.ctx, meta.Ino(dir), name)
+	e, err := c.fs.NewestEntry(c.ctx, meta.Ino(dir), name)
 	switch {
 	case err != nil:
-		return status(err)
+		return toStatus(err)
 	case e.Ino == 0:
 		return fuse.OK // the request itself fails, or the name is free
 	case sticky && e.UID != c.who.UID:
 		return fuse.EPERM
 	case move && e.Type == meta.Dir: // its ".." changes
-		return c.may(uint64(e.Ino), mayWrite)
+		return c.checkRights(uint64(e.Ino), mayWrite)
 	}
 	return fuse.OK
 }
 
-// private reports whether names in a directory must not be cached, because not everybody may look them up.
-func (c *accessChecker) private(dir uint64) bool {
+// isPrivateDir reports whether names in a directory must not be cached, because not everybody may look them up.
+func (c *accessChecker) isPrivateDir(dir uint64) bool {
 	if c == nil {
 		return false
 	}
-	i, _, st := c.on(dir)
+	i, _, st := c.statAccess(dir)
 	return !st.Ok() || isPrivate(&i)
 }
 
@@ -175,37 +178,37 @@ func isPrivate(dir *meta.Inode) bool {
 	return dir.Mode&0o111 != 0o111 || dir.Special&meta.HasAccessACL != 0
 }
 
-// hide makes the kernel look a name up again next time if its directory is private.
-func (c *accessChecker) hide(dir uint64, out *fuse.EntryOut, st fuse.Status) fuse.Status {
-	if st.Ok() && c.private(dir) {
+// uncacheIfPrivate makes the kernel look a name up again next time if its directory is private.
+func (c *accessChecker) uncacheIfPrivate(dir uint64, out *fuse.EntryOut, st fuse.Status) fuse.Status {
+	if st.Ok() && c.isPrivateDir(dir) {
 		out.SetEntryTimeout(0)
 	}
 	return st
 }
 
 func (s *rootSquashFS) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
-	r := s.check(h)
+	r := s.newChecker(h)
 	defer r.end()
 	if r != nil && (name == "." || name == "..") {
 		return fuse.EACCES // a handle leads past the directories above
 	}
-	if st := r.may(h.NodeId, mayExecute); !st.Ok() {
+	if st := r.checkRights(h.NodeId, mayExecute); !st.Ok() {
 		return st
 	}
-	return r.hide(h.NodeId, out, s.lookup(h, name, out, r))
+	return r.uncacheIfPrivate(h.NodeId, out, s.lookup(h, name, out, r))
 }
 
 func (s *rootSquashFS) Open(c <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
-	if st := r.may(in.NodeId, wanted(in.Flags)); !st.Ok() {
+	if st := r.checkRights(in.NodeId, rightsForOpen(in.Flags)); !st.Ok() {
 		return st
 	}
 	return s.rawFS.Open(c, in, out)
 }
 
-// wanted returns the rights that an open needs.
-func wanted(flags uint32) (want uint32) {
+// rightsForOpen returns the rights that an open needs.
+func rightsForOpen(flags uint32) (want uint32) {
 	if flags&execFlag != 0 {
 		return mayExecute
 	}
@@ -220,9 +223,9 @@ func wanted(flags uint32) (want uint32) {
 }
 
 func (s *rootSquashFS) OpenDir(c <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
-	if st := r.may(in.NodeId, mayRead); !st.Ok() {
+	if st := r.checkRights(in.NodeId, mayRead); !st.Ok() {
 		return st
 	}
 	return s.rawFS.OpenDir(c, in, out)
@@ -230,106 +233,108 @@ func (s *rootSquashFS) OpenDir(c <-chan struct{}, in *fuse.OpenIn, out *fuse.Ope
 
 // ReadDirPlus gives the kernel no attributes with the names of a private directory, because it would cache the names.
 func (s *rootSquashFS) ReadDirPlus(c <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
-	if !r.private(in.NodeId) {
+	if !r.isPrivateDir(in.NodeId) {
 		return s.rawFS.ReadDirPlus(c, in, out)
 	}
 	add := func(e fuse.DirEntry) bool { return out.AddDirLookupEntry(e) != nil }
-	ctx := s.call(&in.InHeader)
+	ctx := s.newRequestCtx(&in.InHeader)
 	defer ctx.end()
-	return s.list(ctx, in, entryBytes, false, add, func(e fuse.DirEntry, _ *vfs.ListedEntry) bool { return add(e) })
+	return s.listCached(ctx, in, entryBytes, false, add, func(e fuse.DirEntry, _ *vfs.ListedEntry) bool {
+		return add(e)
+	})
 }
 
 func (s *rootSquashFS) Create(c <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
-	if st := r.enter(in.NodeId); !st.Ok() {
+	if st := r.checkCreate(in.NodeId); !st.Ok() {
 		return st
 	}
-	return r.hide(in.NodeId, &out.EntryOut, s.rawFS.Create(c, in, name, out))
+	return r.uncacheIfPrivate(in.NodeId, &out.EntryOut, s.rawFS.Create(c, in, name, out))
 }
 
 func (s *rootSquashFS) Tmpfile(c <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
-	if st := r.enter(in.NodeId); !st.Ok() {
+	if st := r.checkCreate(in.NodeId); !st.Ok() {
 		return st
 	}
 	return s.rawFS.Tmpfile(c, in, out)
 }
 
 func (s *rootSquashFS) Mknod(c <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
 	if t := typeOf(in.Mode); r != nil && (t == meta.CharDev || t == meta.BlockDev) && !meta.IsWhiteout(t, in.Rdev) {
 		return fuse.EPERM
 	}
-	if st := r.enter(in.NodeId); !st.Ok() {
+	if st := r.checkCreate(in.NodeId); !st.Ok() {
 		return st
 	}
-	return r.hide(in.NodeId, out, s.rawFS.Mknod(c, in, name, out))
+	return r.uncacheIfPrivate(in.NodeId, out, s.rawFS.Mknod(c, in, name, out))
 }
 
 func (s *rootSquashFS) Mkdir(c <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
-	if st := r.enter(in.NodeId); !st.Ok() {
+	if st := r.checkCreate(in.NodeId); !st.Ok() {
 		return st
 	}
-	return r.hide(in.NodeId, out, s.rawFS.Mkdir(c, in, name, out))
+	return r.uncacheIfPrivate(in.NodeId, out, s.rawFS.Mkdir(c, in, name, out))
 }
 
 func (s *rootSquashFS) Symlink(
 	c <-chan struct{}, h *fuse.InHeader, target, name string, out *fuse.EntryOut,
 ) fuse.Status {
-	r := s.check(h)
+	r := s.newChecker(h)
 	defer r.end()
-	if st := r.enter(h.NodeId); !st.Ok() {
+	if st := r.checkCreate(h.NodeId); !st.Ok() {
 		return st
 	}
-	return r.hide(h.NodeId, out, s.rawFS.Symlink(c, h, target, name, out))
+	return r.uncacheIfPrivate(h.NodeId, out, s.rawFS.Symlink(c, h, target, name, out))
 }
 
 // Link lets nobody link the files of others that he could not change.
 func (s *rootSquashFS) Link(c <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
-	st := r.enter(in.NodeId)
-	if st.Ok() && !r.owns(in.Oldnodeid).Ok() && !r.may(in.Oldnodeid, mayRead|mayWrite).Ok() {
+	st := r.checkCreate(in.NodeId)
+	if st.Ok() && !r.checkOwner(in.Oldnodeid).Ok() && !r.checkRights(in.Oldnodeid, mayRead|mayWrite).Ok() {
 		st = fuse.EPERM
 	}
 	if !st.Ok() {
 		return st
 	}
-	return r.hide(in.NodeId, out, s.rawFS.Link(c, in, name, out))
+	return r.uncacheIfPrivate(in.NodeId, out, s.rawFS.Link(c, in, name, out))
 }
 
 func (s *rootSquashFS) Unlink(c <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	r := s.check(h)
+	r := s.newChecker(h)
 	defer r.end()
-	if st := r.leave(h.NodeId, name, false); !st.Ok() {
+	if st := r.checkRemove(h.NodeId, name, false); !st.Ok() {
 		return st
 	}
 	return s.rawFS.Unlink(c, h, name)
 }
 
 func (s *rootSquashFS) Rmdir(c <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	r := s.check(h)
+	r := s.newChecker(h)
 	defer r.end()
-	if st := r.leave(h.NodeId, name, false); !st.Ok() {
+	if st := r.checkRemove(h.NodeId, name, false); !st.Ok() {
 		return st
 	}
 	return s.rawFS.Rmdir(c, h, name)
 }
 
 func (s *rootSquashFS) Rename(c <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
 	moves := in.NodeId != in.Newdir
-	st := r.leave(in.NodeId, oldName, moves)
+	st := r.checkRemove(in.NodeId, oldName, moves)
 	if st.Ok() {
-		st = r.leave(in.Newdir, newName, moves && in.Flags&uint32(meta.RenameExchange) != 0)
+		st = r.checkRemove(in.Newdir, newName, moves && in.Flags&uint32(meta.RenameExchange) != 0)
 	}
 	if !st.Ok() {
 		return st
@@ -338,21 +343,21 @@ func (s *rootSquashFS) Rename(c <-chan struct{}, in *fuse.RenameIn, oldName, new
 }
 
 func (s *rootSquashFS) SetAttr(c <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
-	if st := r.set(in); !st.Ok() {
+	if st := r.checkSetAttr(in); !st.Ok() {
 		return st
 	}
 	return s.rawFS.SetAttr(c, in, out)
 }
 
-// set checks a change of attributes.
-func (c *accessChecker) set(in *fuse.SetAttrIn) fuse.Status {
+// checkSetAttr checks a change of attributes.
+func (c *accessChecker) checkSetAttr(in *fuse.SetAttrIn) fuse.Status {
 	if c == nil {
 		return fuse.OK
 	}
 
-	i, f, st := c.on(in.NodeId)
+	i, f, st := c.statAccess(in.NodeId)
 	if !st.Ok() {
 		return st
 	}
@@ -380,16 +385,16 @@ func (c *accessChecker) set(in *fuse.SetAttrIn) fuse.Status {
 	return fuse.OK
 }
 
-// named checks the access to an extended attribute. The kernel reads ACLs and capabilities itself.
-func (c *accessChecker) named(ino uint64, name string, write bool) fuse.Status {
+// checkXattr checks the access to an extended attribute. The kernel reads ACLs and capabilities itself.
+func (c *accessChecker) checkXattr(ino uint64, name string, write bool) fuse.Status {
 	switch {
 	case c == nil:
 		return fuse.OK
 	case strings.HasPrefix(name, "user."):
 		if !write {
-			return c.may(ino, mayRead)
+			return c.checkRights(ino, mayRead)
 		}
-		i, f, st := c.on(ino)
+		i, f, st := c.statAccess(ino)
 		switch {
 		case !st.Ok():
 			return st
@@ -402,11 +407,11 @@ func (c *accessChecker) named(ino uint64, name string, write bool) fuse.Status {
 		}
 		return fuse.OK
 	case meta.IsACL(name) && write:
-		return c.owns(ino)
+		return c.checkOwner(ino)
 	case write:
 		return fuse.EPERM
 	case strings.HasPrefix(name, spellingXattr):
-		return c.may(ino, mayRead)
+		return c.checkRights(ino, mayRead)
 	case strings.HasPrefix(name, "trusted."):
 		return fuse.Status(unix.ENODATA)
 	}
@@ -414,36 +419,36 @@ func (c *accessChecker) named(ino uint64, name string, write bool) fuse.Status {
 }
 
 func (s *rootSquashFS) GetXAttr(c <-chan struct{}, h *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
-	r := s.check(h)
+	r := s.newChecker(h)
 	defer r.end()
-	if st := r.named(h.NodeId, name, false); !st.Ok() {
+	if st := r.checkXattr(h.NodeId, name, false); !st.Ok() {
 		return 0, st
 	}
 	return s.rawFS.GetXAttr(c, h, name, dest)
 }
 
 func (s *rootSquashFS) ListXAttr(c <-chan struct{}, h *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
-	s.check(h).end()
+	s.newChecker(h).end()
 	return s.rawFS.ListXAttr(c, h, dest)
 }
 
 func (s *rootSquashFS) SetXAttr(c <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
-	r := s.check(&in.InHeader)
+	r := s.newChecker(&in.InHeader)
 	defer r.end()
-	if st := r.named(in.NodeId, name, true); !st.Ok() {
+	if st := r.checkXattr(in.NodeId, name, true); !st.Ok() {
 		return st
 	}
 	return s.rawFS.SetXAttr(c, in, name, value)
 }
 
 func (s *rootSquashFS) RemoveXAttr(c <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	r := s.check(h)
+	r := s.newChecker(h)
 	defer r.end()
 	st := fuse.OK
 	if name == meta.Capability { // the kernel removes them when the user changes the file
-		st = r.may(h.NodeId, mayWrite)
+		st = r.checkRights(h.NodeId, mayWrite)
 	} else {
-		st = r.named(h.NodeId, name, true)
+		st = r.checkXattr(h.NodeId, name, true)
 	}
 	if !st.Ok() {
 		return st

@@ -15,28 +15,28 @@ import (
 // Most requests may fail in a crash, because their programs get the error. But the kernel ends a handle, or calls
 // mapped pages clean, whatever the answer is. The ledger records such requests if no daemon has carried them out.
 
-// closes reports whether a request ends a handle, or the range locks of a process.
-func closes(request []byte) bool {
+// isClose reports whether a request ends a handle, or the range locks of a process.
+func isClose(request []byte) bool {
 	op := binary.NativeEndian.Uint32(request[4:])
 	return op == opRelease || op == opReleaseDir || op == opFlush
 }
 
-// writesPages reports whether a request has pages that a program has changed through a map.
-func writesPages(request []byte) bool {
+// isMappedWrite reports whether a request has pages that a program has changed through a map.
+func isMappedWrite(request []byte) bool {
 	native := binary.NativeEndian
 	return native.Uint32(request[4:]) == opWrite && native.Uint32(request[60:])&fuse.WRITE_CACHE != 0
 }
 
-func setsLock(request []byte) bool {
+func isSetLock(request []byte) bool {
 	op := binary.NativeEndian.Uint32(request[4:])
 	return op == opSetLk || op == opSetLkw
 }
 
-// unlocks reports whether a request gives up a range lock. An inbox is too short to tell, but keeps no other request
+// isUnlock reports whether a request gives up a range lock. An inbox is too short to tell, but keeps no other request
 // about locks.
-func unlocks(request []byte) bool {
+func isUnlock(request []byte) bool {
 	native := binary.NativeEndian
-	return setsLock(request) && (len(request) == len(ledger.RequestInbox{}) ||
+	return isSetLock(request) && (len(request) == len(ledger.RequestInbox{}) ||
 		(native.Uint32(request[72:]) == syscall.F_UNLCK && native.Uint32(request[80:])&fuse.FUSE_LK_FLOCK == 0))
 }
 
@@ -49,21 +49,21 @@ const (
 // noteUndone records a request that may not have been carried out.
 func noteUndone(l *ledger.Ledger, request []byte) {
 	switch native := binary.NativeEndian; {
-	case closes(request):
+	case isClose(request):
 		l.Add(ledger.Entry{Kind: ledger.Closed, ID: native.Uint64(request[40:]), Count: native.Uint64(request[56:]),
 			Flags: flushOnly.If(native.Uint32(request[4:]) == opFlush)})
-	case writesPages(request):
+	case isMappedWrite(request):
 		vfs.NoteLoss(l, meta.Ino(native.Uint64(request[16:])))
-	case unlocks(request):
+	case isUnlock(request):
 		l.Add(ledger.Entry{Kind: ledger.Closed, ID: native.Uint64(request[40:]), Flags: unlockOnly})
 	}
 }
 
-// emptyInboxes records the requests that the last daemon has left undone.
-func emptyInboxes(l *ledger.Ledger) {
-	mail := l.Mail()
+// recordUndoneInboxes records the requests that the last daemon has left undone.
+func recordUndoneInboxes(l *ledger.Ledger) {
+	mail := l.UndoneRequests()
 	for _, request := range mail.Inboxes {
-		if !mail.Stale || closes(request[:]) {
+		if !mail.Stale || isClose(request[:]) {
 			noteUndone(l, request[:])
 		}
 	}

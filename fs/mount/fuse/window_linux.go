@@ -23,7 +23,7 @@ type readaheadWindow struct {
 func (w *readaheadWindow) begin(device string, usual int) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	err := mount.Readahead(device, usual)
+	err := mount.SetReadahead(device, usual)
 	if err == nil {
 		w.device = device
 		w.usual = usual
@@ -43,7 +43,7 @@ func (w *readaheadWindow) prepare(distant bool) {
 	if distant {
 		bytes = min(bytes, distantBytes)
 	}
-	if mount.Readahead(w.device, bytes) == nil {
+	if mount.SetReadahead(w.device, bytes) == nil {
 		w.distant = distant
 	}
 }

@@ -26,11 +26,11 @@ func xattrStatus(err error) fuse.Status {
 	if no, ok := xattrErrnos[fault.KindOf(err)]; ok && err != nil {
 		return fuse.Status(no)
 	}
-	return status(err)
+	return toStatus(err)
 }
 
-// fill copies data to the reply, or returns its size if it does not fit.
-func fill(dest, data []byte) (uint32, fuse.Status) {
+// fillXattrReply copies data to the reply, or returns its size if it does not fit.
+func fillXattrReply(dest, data []byte) (uint32, fuse.Status) {
 	if len(data) > len(dest) {
 		return uint32(len(data)), fuse.ERANGE // no failure if the program asked for the size
 	}
@@ -38,7 +38,7 @@ func fill(dest, data []byte) (uint32, fuse.Status) {
 }
 
 func (r *rawFS) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
-	ctx := r.call(h)
+	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 
 	if name == meta.Capability {
@@ -46,22 +46,22 @@ func (r *rawFS) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest 
 	}
 
 	if asked, ok := strings.CutPrefix(name, spellingXattr); ok {
-		return r.spelling(ctx, meta.Ino(h.NodeId), asked, dest)
+		return r.answerSpelling(ctx, meta.Ino(h.NodeId), asked, dest)
 	}
 
 	if meta.IsACL(name) { // the kernel caches it until a notify
-		r.refs.settle(meta.Ino(h.NodeId))
+		r.refs.markSizeSettled(meta.Ino(h.NodeId))
 	}
 
 	value, err := r.fs.Getxattr(ctx, meta.Ino(h.NodeId), name)
 	if err != nil {
 		return 0, xattrStatus(err)
 	}
-	return fill(dest, r.renumbered(name, value, (*people.Map).Here))
+	return fillXattrReply(dest, r.renumbered(name, value, (*people.Map).Here))
 }
 
 func (r *rawFS) ListXAttr(_ <-chan struct{}, h *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
-	ctx := r.call(h)
+	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 	names, err := r.fs.Listxattr(ctx, r.callerOf(h), meta.Ino(h.NodeId))
 	if err != nil {
@@ -73,11 +73,11 @@ func (r *rawFS) ListXAttr(_ <-chan struct{}, h *fuse.InHeader, dest []byte) (uin
 		list.WriteString(name)
 		list.WriteByte(0)
 	}
-	return fill(dest, []byte(list.String()))
+	return fillXattrReply(dest, []byte(list.String()))
 }
 
 func (r *rawFS) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
-	ctx := r.call(&in.InHeader)
+	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	kill := r.setxattrExt && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0
 	value = r.renumbered(name, value[:min(len(value), int(in.Size))], (*people.Map).Drive)
@@ -88,7 +88,7 @@ func (r *rawFS) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, va
 }
 
 func (r *rawFS) RemoveXAttr(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	ctx := r.call(h)
+	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 	return xattrStatus(r.fs.Removexattr(ctx, meta.Ino(h.NodeId), name))
 }

@@ -30,7 +30,7 @@ import (
 // TestXattrErrno checks the failures with another error number for extended attributes.
 func TestXattrErrno(t *testing.T) {
 	for k := fault.Other; k <= fault.Damaged; k++ {
-		want := status(fault.New("x", k, ""))
+		want := toStatus(fault.New("x", k, ""))
 		switch k {
 		case fault.NotExist:
 			want = fuse.Status(unix.ENODATA)

@@ -76,7 +76,7 @@ func New(m MountInfo, log *slog.Logger, program ...string) (*Guard, error) {
 		return nil, fault.Wrap("prepare guard", err)
 	}
 	shared := os.NewFile(uintptr(memory), "page")
-	page, err := pageOf(shared)
+	page, err := mapPage(shared)
 	if err != nil {
 		return nil, fault.Wrap("prepare guard", errors.Join(err, shared.Close()))
 	}
@@ -88,8 +88,8 @@ func New(m MountInfo, log *slog.Logger, program ...string) (*Guard, error) {
 	}, nil
 }
 
-// pageOf maps the page. The page stays mapped until this process ends, because Watch may be called late.
-func pageOf(shared *os.File) ([]byte, error) {
+// mapPage maps the page. The page stays mapped until this process ends, because Watch may be called late.
+func mapPage(shared *os.File) ([]byte, error) {
 	if err := shared.Truncate(pageBytes); err != nil {
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func (g *Guard) Run(ctx context.Context) {
 			g.pid.Store(0)
 			p.life.Close()
 			g.process = nil
-			if ctx.Err() != nil || mount.Device(g.mount.Device).Ended() {
+			if ctx.Err() != nil || mount.Device(g.mount.Device).HasEnded() {
 				return
 			}
 
@@ -209,7 +209,7 @@ func (g *Guard) launch(ctx context.Context) (*guardProcess, error) {
 	}
 	theirs.Close() // with this end open, the end of the process would go unnoticed here
 
-	p.pid, err = atWork(ctx, ours)
+	p.pid, err = awaitReady(ctx, ours)
 	if err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
@@ -232,11 +232,11 @@ func (g *Guard) spawn(ctx context.Context, life *os.File) error {
 	}
 	device := os.NewFile(uintptr(dup), "device")
 	defer device.Close()
-	return command(ctx, g.program, g.shared, life, device).Run()
+	return newCommand(ctx, g.program, g.shared, life, device).Run()
 }
 
-// atWork waits until a new process reports that it works, and returns its ID.
-func atWork(ctx context.Context, life *os.File) (pid uint32, err error) {
+// awaitReady waits until a new process reports that it works, and returns its ID.
+func awaitReady(ctx context.Context, life *os.File) (pid uint32, err error) {
 	if err := life.SetReadDeadline(time.Now().Add(startMax)); err != nil {
 		return 0, err
 	}
@@ -249,8 +249,8 @@ func atWork(ctx context.Context, life *os.File) (pid uint32, err error) {
 	return binary.NativeEndian.Uint32(first[:]), life.SetReadDeadline(time.Time{})
 }
 
-// command returns a command that passes on the guard's descriptors. The guard needs only one thread.
-func command(ctx context.Context, program []string, files ...*os.File) *exec.Cmd {
+// newCommand returns a command that passes on the guard's descriptors. The guard needs only one thread.
+func newCommand(ctx context.Context, program []string, files ...*os.File) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program[0], program[1:]...)
 	cmd.Args[0] = name
 	cmd.Env = []string{"GOMAXPROCS=1"}

@@ -213,15 +213,15 @@ func TestBrokenSocketIsNotTheEndOfTheDaemon(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, ended, err := await(pair[0], 0); ended || err != nil {
+	if _, ended, err := awaitSocket(pair[0], 0); ended || err != nil {
 		t.Errorf("socket open: %v, %v", ended, err)
 	}
 	unix.Close(pair[1])
-	if _, ended, err := await(pair[0], time.Minute); !ended || err != nil {
+	if _, ended, err := awaitSocket(pair[0], time.Minute); !ended || err != nil {
 		t.Errorf("socket closed: %v, %v", ended, err)
 	}
 	unix.Close(pair[0])
-	if _, ended, err := await(1<<20, time.Minute); ended || err == nil { // no such descriptor
+	if _, ended, err := awaitSocket(1<<20, time.Minute); ended || err == nil { // no such descriptor
 		t.Errorf("descriptor closed: %v, %v", ended, err)
 	}
 }

@@ -80,7 +80,7 @@ func (d deviceConn) Abort() error { return mount.Abort(d.Point, d.Number) }
 // Nested answers false if the search takes so long that the names would expire too late.
 func (d deviceConn) Nested(within time.Duration) bool {
 	found := make(chan bool, 1)
-	go func() { found <- mount.NewInner(d.Point, d.Number).Now().Any }() // ends with the search
+	go func() { found <- mount.NewNestedMountFinder(d.Point, d.Number).SearchThrottled().Any }() // ends with the search
 	select {
 	case nested := <-found:
 		return nested
@@ -95,7 +95,7 @@ func Main(args []string) error {
 	if len(args) == 0 || args[len(args)-1] != detached {
 		return fault.Wrap("guard", detach(args))
 	}
-	err := guard()
+	err := runGuard()
 	if err != nil {
 		_, _ = unix.Write(lifeFD, []byte(err.Error())) // the daemon logs it
 	}
@@ -107,10 +107,10 @@ func Main(args []string) error {
 func detach(args []string) error {
 	files := []*os.File{os.NewFile(pageFD, "page"), os.NewFile(lifeFD, "life"), os.NewFile(deviceFD, "device")}
 	program := append(append([]string{"/proc/self/exe"}, args...), detached)
-	return command(context.Background(), program, files...).Start()
+	return newCommand(context.Background(), program, files...).Start()
 }
 
-func guard() error {
+func runGuard() error {
 	page, err := unix.Mmap(pageFD, 0, pageBytes, unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		return fmt.Errorf("map the shared page: %w", err)
@@ -150,7 +150,7 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 		wait := checkEvery
 		if w.Names {
 			end := time.Duration(lease.Load())
-			expire, wait = coherence.GuardDue(now, end)
+			expire, wait = coherence.NextGuardStep(now, end)
 			if !expire && now < end && first != end {
 				if wait <= lookAhead {
 					first = end
@@ -180,7 +180,7 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 		}
 
 		// A killed daemon may be unable to end until its connection is aborted.
-		if killed == 0 && dying(w.PID) {
+		if killed == 0 && isDying(w.PID) {
 			killed = now
 		}
 		stuck := killed != 0 && (!w.Held || now-killed >= stuckAfter)
@@ -192,7 +192,7 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 			}
 		}
 
-		if end := time.Duration(lease.Load()); marked != end && (stuck || coherence.MarksDue(now, end)) {
+		if end := time.Duration(lease.Load()); marked != end && (stuck || coherence.MustDropMarks(now, end)) {
 			marked = end
 			c.ExpireMarked()
 		}
@@ -200,7 +200,7 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 			_ = c.Abort() // if this is not permitted, the users of the mount must end the connection
 		}
 
-		woken, ended, err := await(life, wait)
+		woken, ended, err := awaitSocket(life, wait)
 		if err != nil {
 			return err
 		}
@@ -216,10 +216,10 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 	}
 }
 
-// dying reports whether a process was killed or has ended, but still exists. One of its threads waits in the kernel for
-// a lock, and the holder of that lock may wait for the process. Until then its files stay open, and no other process
-// notices its end.
-func dying(pid int) bool {
+// isDying reports whether a process was killed or has ended, but still exists. One of its threads waits in the kernel
+// for a lock, and the holder of that lock may wait for the process. Until then its files stay open, and no other
+// process notices its end.
+func isDying(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return false
@@ -240,9 +240,9 @@ func boottime() (time.Duration, error) {
 	return time.Duration(ts.Nano()), err
 }
 
-// await waits for at most d, until the other end of a socket sends a byte or is closed. Every other result of poll(2)
-// is an error, because it says nothing about the other end.
-func await(socket int, d time.Duration) (woken, ended bool, err error) {
+// awaitSocket waits for at most d, until the other end of a socket sends a byte or is closed. Every other result of
+// poll(2) is an error, because it says nothing about the other end.
+func awaitSocket(socket int, d time.Duration) (woken, ended bool, err error) {
 	ts := unix.NsecToTimespec(int64(d))
 	fds := []unix.PollFd{{Fd: int32(socket), Events: unix.POLLIN}}
 	_, err = unix.Ppoll(fds, &ts, nil)

@@ -59,7 +59,7 @@ func TestNamesOfADyingDaemonExpireBeforeTheAbort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cmd.Wait() // until then it is a zombie
-	for deadline := time.Now().Add(time.Minute); !dying(cmd.Process.Pid); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !isDying(cmd.Process.Pid); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("watch does not end")
 		}
@@ -116,7 +116,7 @@ func TestALeaseAfterAPauseWakesTheGuard(t *testing.T) {
 		wakes bool
 	}{{now + time.Hour, true}, {now + 2*time.Hour, false}, {0, false}, {now - 1, true}, {now + time.Hour, true}} {
 		g.Watch(c.lease)
-		if woken, ended, err := await(guard, 0); woken != c.wakes || ended || err != nil {
+		if woken, ended, err := awaitSocket(guard, 0); woken != c.wakes || ended || err != nil {
 			t.Errorf("lease %d: woken %v, ended %v, %v", i, woken, ended, err)
 		}
 	}

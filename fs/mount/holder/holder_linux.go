@@ -48,7 +48,7 @@ func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 	cmd.Env = append(cmd.Environ(), fmt.Sprint(variable, "=", 3+len(cmd.ExtraFiles)))
 	cmd.ExtraFiles = append(cmd.ExtraFiles, theirs)
 	var running sync.WaitGroup
-	running.Go(func() { l.run(func(m message) { h.answer(l, m) }) })
+	running.Go(func() { l.run(func(m message) { h.handleRequest(l, m) }) })
 
 	return func() {
 		theirs.Close()
@@ -71,14 +71,14 @@ func newPair() (ours *controlConn, theirs *os.File, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if ours, err = newLine(pair[0]); err != nil {
+	if ours, err = newControlConn(pair[0]); err != nil {
 		unix.Close(pair[1])
 		return nil, nil, err
 	}
 	return ours, os.NewFile(uintptr(pair[1]), "holder"), nil
 }
 
-func (h *Holder) answer(l *controlConn, m message) {
+func (h *Holder) handleRequest(l *controlConn, m message) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
@@ -102,7 +102,7 @@ func (h *Holder) answer(l *controlConn, m message) {
 	case askServing:
 		h.unserved = time.Time{}
 	default:
-		reply = unknown(m)
+		reply = unknownRequestReply(m)
 	}
 
 	reply.Holds = h.mount != nil
@@ -181,14 +181,14 @@ func (h *Holder) Adopt(m *HeldMount) {
 }
 
 // PrepareHandOver calls that method of the Daemon.
-func (h *Holder) PrepareHandOver() error { return h.ask(askPrepare) }
+func (h *Holder) PrepareHandOver() error { return h.requestDaemon(askPrepare) }
 
 // HandOver calls that method of the Daemon.
-func (h *Holder) HandOver() error { return h.ask(askHandOver) }
+func (h *Holder) HandOver() error { return h.requestDaemon(askHandOver) }
 
 var errStarting = fault.New("reload", fault.Busy, "the daemon is still opening its data")
 
-func (h *Holder) ask(what string) error {
+func (h *Holder) requestDaemon(what string) error {
 	h.mu.Lock()
 	l := h.daemon
 	h.mu.Unlock()
@@ -196,6 +196,6 @@ func (h *Holder) ask(what string) error {
 	if l == nil {
 		return errStarting
 	}
-	_, err := l.ask(message{Ask: what})
+	_, err := l.request(message{Ask: what})
 	return err
 }

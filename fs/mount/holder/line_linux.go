@@ -37,15 +37,15 @@ type message struct {
 	mount *HeldMount // travels beside the message; the receiver owns the descriptors
 }
 
-func refusal(err error) message {
+func errorReply(err error) message {
 	if err == nil {
 		return message{}
 	}
 	return message{Kind: fault.KindOf(err), Error: strings.TrimPrefix(fault.Text(err), "reload: ")}
 }
 
-func unknown(m message) message {
-	return refusal(fault.New(m.Ask, fault.Unsupported, "unknown request"))
+func unknownRequestReply(m message) message {
+	return errorReply(fault.New(m.Ask, fault.Unsupported, "unknown request"))
 }
 
 // controlConn is one end of the socket between a holder and its daemon. Each side has at most one open request.
@@ -55,8 +55,8 @@ type controlConn struct {
 	replies chan message // closed when the other side has ended
 }
 
-// newLine takes over a socket.
-func newLine(socket int) (*controlConn, error) {
+// newControlConn takes over a socket.
+func newControlConn(socket int) (*controlConn, error) {
 	f := os.NewFile(uintptr(socket), "holder")
 	defer f.Close()
 	c, err := net.FileConn(f)
@@ -83,7 +83,7 @@ func (c *controlConn) run(answer func(message)) {
 		if err != nil || json.Unmarshal(text[:n], &m) != nil {
 			return
 		}
-		m.mount = mountIn(rights[:k], m.Ended)
+		m.mount = parseMountRights(rights[:k], m.Ended)
 		if m.Ask == "" {
 			c.replies <- m
 		} else {
@@ -92,7 +92,7 @@ func (c *controlConn) run(answer func(message)) {
 	}
 }
 
-func mountIn(rights []byte, ended bool) *HeldMount {
+func parseMountRights(rights []byte, ended bool) *HeldMount {
 	all, _ := unix.ParseSocketControlMessage(rights)
 	if len(all) != 1 {
 		return nil
@@ -133,8 +133,8 @@ func (c *controlConn) send(m message) {
 	}
 }
 
-// ask sends a request and returns its reply.
-func (c *controlConn) ask(m message) (message, error) {
+// request sends a request and returns its reply.
+func (c *controlConn) request(m message) (message, error) {
 	c.asking.Lock()
 	defer c.asking.Unlock()
 

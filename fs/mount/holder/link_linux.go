@@ -27,60 +27,60 @@ func Dial() *DaemonLink {
 
 	os.Unsetenv(variable)
 	l := &DaemonLink{}
-	l.line, err = newLine(socket)
+	l.line, err = newControlConn(socket)
 	if err != nil {
 		return nil
 	}
-	go l.line.run(func(m message) { go func() { l.line.send(l.answer(m)) }() })
-	l.ask(askHello, nil)
+	go l.line.run(func(m message) { go func() { l.line.send(l.handleRequest(m)) }() })
+	l.request(askHello, nil)
 	return l
 }
 
-// Answer lets d answer the holder's requests.
-func (l *DaemonLink) Answer(d Daemon) {
+// SetDaemon lets d answer the holder's requests.
+func (l *DaemonLink) SetDaemon(d Daemon) {
 	if l != nil {
 		l.daemon.Store(&d)
 	}
 }
 
-func (l *DaemonLink) answer(m message) message {
+func (l *DaemonLink) handleRequest(m message) message {
 	ctx, cancel := context.WithTimeout(context.Background(), answerWithin)
 	defer cancel()
 	switch d := l.daemon.Load(); {
 	case d == nil:
-		return refusal(errStarting)
+		return errorReply(errStarting)
 	case m.Ask == askPrepare:
-		return refusal((*d).PrepareHandOver(ctx))
+		return errorReply((*d).PrepareHandOver(ctx))
 	case m.Ask == askHandOver:
-		return refusal((*d).HandOver(ctx))
+		return errorReply((*d).HandOver(ctx))
 	}
-	return unknown(m)
+	return unknownRequestReply(m)
 }
 
-func (l *DaemonLink) ask(what string, m *HeldMount) (reply message) {
+func (l *DaemonLink) request(what string, m *HeldMount) (reply message) {
 	if l != nil {
-		reply, _ = l.line.ask(message{Ask: what, mount: m})
+		reply, _ = l.line.request(message{Ask: what, mount: m})
 	}
 	return reply
 }
 
 // Holds reports whether the holder has a mount.
-func (l *DaemonLink) Holds() bool { return l.ask(askHello, nil).Holds }
+func (l *DaemonLink) Holds() bool { return l.request(askHello, nil).Holds }
 
 // Take returns copies of the held descriptors, or nil, and how long requests have been waiting.
 func (l *DaemonLink) Take() (m *HeldMount, waited time.Duration) {
-	reply := l.ask(askTake, nil)
+	reply := l.request(askTake, nil)
 	if reply.mount == nil {
-		reply = l.ask(askEnded, nil)
+		reply = l.request(askEnded, nil)
 	}
 	return reply.mount, reply.Waited
 }
 
 // Hold gives the holder copies of the descriptors of a new mount, and reports whether it has them.
-func (l *DaemonLink) Hold(m HeldMount) bool { return l.ask(askHold, &m).Holds }
+func (l *DaemonLink) Hold(m HeldMount) bool { return l.request(askHold, &m).Holds }
 
 // Drop makes the holder close the device.
-func (l *DaemonLink) Drop() { l.ask(askDrop, nil) }
+func (l *DaemonLink) Drop() { l.request(askDrop, nil) }
 
 // Serving reports that requests are answered.
-func (l *DaemonLink) Serving() { l.ask(askServing, nil) }
+func (l *DaemonLink) Serving() { l.request(askServing, nil) }

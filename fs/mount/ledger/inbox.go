@@ -8,9 +8,9 @@ type RequestInbox [64]byte
 
 const inboxes = 64 // the bits of Ledger.lent
 
-// Borrow returns an empty inbox. If all are in use, it returns nil, and records that a request may leave no trace. In
-// both cases the caller must pass the loan to Return.
-func (l *Ledger) Borrow() (_ *RequestInbox, loan uint64) {
+// BorrowInbox returns an empty inbox. If all are in use, it returns nil, and records that a request may leave no trace.
+// In both cases the caller must pass the loan to ReturnInbox.
+func (l *Ledger) BorrowInbox() (_ *RequestInbox, loan uint64) {
 	for l != nil {
 		lent := l.lent.Load()
 		i := bits.TrailingZeros64(^lent)
@@ -25,8 +25,8 @@ func (l *Ledger) Borrow() (_ *RequestInbox, loan uint64) {
 	return nil, 0
 }
 
-// Return ends a loan, when a crash can no longer lose its request.
-func (l *Ledger) Return(loan uint64) {
+// ReturnInbox ends a loan, when a crash can no longer lose its request.
+func (l *Ledger) ReturnInbox(loan uint64) {
 	switch {
 	case l == nil:
 	case loan == 0:
@@ -47,8 +47,8 @@ type UndoneRequests struct {
 	Untraced bool           // further requests had no inbox
 }
 
-// Mail returns the content of the inboxes.
-func (l *Ledger) Mail() UndoneRequests {
+// UndoneRequests returns the content of the inboxes.
+func (l *Ledger) UndoneRequests() UndoneRequests {
 	m := UndoneRequests{Inboxes: l.inboxes[:], Stale: true}
 	for _, e := range l.All(Reader) {
 		m.Stale = m.Stale && e.ID < l.FirstNumber()
@@ -57,7 +57,7 @@ func (l *Ledger) Mail() UndoneRequests {
 	return m
 }
 
-// BeginReading discards the Mail. Call it before Borrow.
+// BeginReading discards the UndoneRequests. Call it before BorrowInbox.
 func (l *Ledger) BeginReading() {
 	clear(l.inboxes[:])
 	for r := range l.All(Reader) {

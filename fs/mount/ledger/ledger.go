@@ -148,23 +148,24 @@ type Ledger struct {
 	freeChunks []uint64
 }
 
-// Bytes returns the size of a ledger with so many records. A large ledger uses a part of that for spools.
-func Bytes(records int) int {
+// SizeFor returns the size of a ledger with so many records. A large ledger uses a part of that for spools.
+func SizeFor(records int) int {
 	return int(unsafe.Sizeof(header{})) + records*int(unsafe.Sizeof(Record{}))
 }
 
-func in(memory []byte) *Ledger {
+func ledgerIn(memory []byte) *Ledger {
 	memory, chunks := splitChunks(memory)
 	return &Ledger{
-		chunks:  chunks,
-		header:  (*header)(unsafe.Pointer(&memory[0])),
-		records: unsafe.Slice((*Record)(unsafe.Pointer(&memory[Bytes(0)])), (len(memory)-Bytes(0))/(Bytes(1)-Bytes(0))),
+		chunks: chunks,
+		header: (*header)(unsafe.Pointer(&memory[0])),
+		records: unsafe.Slice((*Record)(unsafe.Pointer(&memory[SizeFor(0)])),
+			(len(memory)-SizeFor(0))/(SizeFor(1)-SizeFor(0))),
 	}
 }
 
 // New begins a ledger in memory, which must be zeros, and aligned like a page.
 func New(memory []byte, t MountTerms) *Ledger {
-	l := in(memory)
+	l := ledgerIn(memory)
 	l.terms = t
 	l.findFreeChunks()
 	l.format.Store(Format)
@@ -173,11 +174,11 @@ func New(memory []byte, t MountTerms) *Ledger {
 
 // Open continues the ledger of a daemon that has ended. It may be void. Open returns nil for another format.
 func Open(memory []byte) *Ledger {
-	if len(memory) < Bytes(1) {
+	if len(memory) < SizeFor(1) {
 		return nil
 	}
 
-	l := in(memory)
+	l := ledgerIn(memory)
 	if !Readable(int(l.format.Load()&^void)) || l.used.Load() > uint64(len(l.records)) {
 		return nil
 	}
@@ -303,8 +304,8 @@ func (l *Ledger) Any(k RecordKind) bool {
 	return false
 }
 
-// NameCached records that the kernel may use a name until the given time.
-func (l *Ledger) NameCached(until time.Duration) {
+// NoteNameCached records that the kernel may use a name until the given time.
+func (l *Ledger) NoteNameCached(until time.Duration) {
 	for l != nil {
 		if old := l.namesUntil.Load(); int64(until) <= old || l.namesUntil.CompareAndSwap(old, int64(until)) {
 			return
@@ -312,5 +313,5 @@ func (l *Ledger) NameCached(until time.Duration) {
 	}
 }
 
-// NamesUntil returns the latest time that NameCached has got.
+// NamesUntil returns the latest time that NoteNameCached has got.
 func (l *Ledger) NamesUntil() time.Duration { return time.Duration(l.namesUntil.Load()) }

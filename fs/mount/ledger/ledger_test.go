@@ -11,7 +11,7 @@ import (
 func TestRecordsOutliveTheirDaemon(t *testing.T) {
 	const room = 50
 	rng := testenv.PCG(t, 1, 1)
-	memory := make([]byte, Bytes(room))
+	memory := make([]byte, SizeFor(room))
 	l := New(memory, MountTerms{Sum: [32]byte{7}})
 	want := map[*Record]Entry{}
 	for range 100 {
@@ -46,13 +46,13 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 }
 
 func TestInboxesAreLentOnce(t *testing.T) {
-	l := New(make([]byte, Bytes(1)), MountTerms{})
+	l := New(make([]byte, SizeFor(1)), MountTerms{})
 	loans := map[*RequestInbox]uint64{}
-	for inbox, loan := l.Borrow(); inbox != nil; inbox, loan = l.Borrow() {
+	for inbox, loan := l.BorrowInbox(); inbox != nil; inbox, loan = l.BorrowInbox() {
 		loans[inbox] = loan
 	}
-	l.Return(loans[&l.inboxes[5]])
-	if again, _ := l.Borrow(); len(loans) != inboxes || again != &l.inboxes[5] {
+	l.ReturnInbox(loans[&l.inboxes[5]])
+	if again, _ := l.BorrowInbox(); len(loans) != inboxes || again != &l.inboxes[5] {
 		t.Errorf("%d loans", len(loans))
 	}
 }

@@ -15,7 +15,7 @@ func Create() (fd int, err error) {
 	if fd, err = unix.MemfdCreate("dfs-ledger", unix.MFD_CLOEXEC); err != nil {
 		return -1, err
 	}
-	if err := unix.Ftruncate(fd, int64(Bytes(recordsMax))); err != nil {
+	if err := unix.Ftruncate(fd, int64(SizeFor(recordsMax))); err != nil {
 		unix.Close(fd)
 		return -1, err
 	}

@@ -25,5 +25,5 @@ var tryMount = sync.OnceValue(func() error {
 	}
 	defer os.Remove(dir)
 
-	return mount.Try(filepath.Join(dir, "mnt"))
+	return mount.TryMount(filepath.Join(dir, "mnt"))
 })

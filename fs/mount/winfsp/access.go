@@ -12,8 +12,9 @@ import (
 // Accounts of Windows have no user ids on the drive. So one access list applies to all files, and an account on it acts
 // as the owner of each, or as Options.Person. DESIGN.md gives the reasons.
 
-// descriptor returns the security descriptor of every file, in SDDL. Full access includes the right to start programs.
-func (o *Options) descriptor() string {
+// securityDescriptor returns the security descriptor of every file, in SDDL. Full access includes the right to start
+// programs.
+func (o *Options) securityDescriptor() string {
 	const system, administrators, loggedIn = "SY", "BA", "AU"
 	owner := administrators
 	if len(o.Users) > 0 {
@@ -44,28 +45,28 @@ const (
 // nobody is the user and the group that root becomes.
 const nobody = 65534
 
-func (pf *pathFS) squashed() bool { return pf.windows && pf.squash != nil && pf.squash() }
+func (pf *pathFS) isSquashed() bool { return pf.windows && pf.squash != nil && pf.squash() }
 
-// permit checks the rights of the person. Without one, it refuses the use of root's files, as far as their modes say,
-// if this peer's role lacks the rights of root.
-func (pf *pathFS) permit(st *meta.Inode, need uint32) error {
+// checkAccess checks the rights of the person. Without one, it refuses the use of root's files, as far as their modes
+// say, if this peer's role lacks the rights of root.
+func (pf *pathFS) checkAccess(st *meta.Inode, need uint32) error {
 	if pf.person != nil {
-		return pf.may(st, need)
+		return pf.checkPerson(st, need)
 	}
 
 	have := st.Mode
 	if st.GID != 0 {
 		have |= st.Mode >> 3
 	}
-	if st.UID != 0 || have&need == need || !pf.squashed() {
+	if st.UID != 0 || have&need == need || !pf.isSquashed() {
 		return nil
 	}
 	return errRoots
 }
 
-// permitReading checks an open for reading. The person needs no right for one that does not ask for the contents.
-func (pf *pathFS) permitReading(st *meta.Inode) (unreadable bool, err error) {
-	err = pf.permit(st, mayRead)
+// checkReadOpen checks an open for reading. The person needs no right for one that does not ask for the contents.
+func (pf *pathFS) checkReadOpen(st *meta.Inode) (unreadable bool, err error) {
+	err = pf.checkAccess(st, mayRead)
 	if pf.person != nil && errors.Is(err, fault.Permission) && !pf.driverReads(st.Type) {
 		return true, nil
 	}
@@ -74,13 +75,13 @@ func (pf *pathFS) permitReading(st *meta.Inode) (unreadable bool, err error) {
 
 var errRoots = fault.New("access", fault.Permission, "the file belongs to root, and this peer is no admin")
 
-// deletable returns why a file cannot be deleted now, or nil.
-func (pf *pathFS) deletable(path string) error {
+// checkDeletable returns why a file cannot be deleted now, or nil.
+func (pf *pathFS) checkDeletable(path string) error {
 	if err := pf.fs.Writable(); err != nil {
 		return err
 	}
 
-	p, err := pf.existing(cmp.Or(pf.driverPath(), path))
+	p, err := pf.walkExisting(cmp.Or(pf.driverPath(), path))
 	switch {
 	case errors.Is(err, fault.NotExist): // another machine may have renamed a directory above the open file
 		return nil
@@ -89,15 +90,15 @@ func (pf *pathFS) deletable(path string) error {
 	case p.node.Ino.InSnapshot():
 		return fault.New("delete", fault.ReadOnly, "%s is in a snapshot", path)
 	case pf.person != nil:
-		return pf.mayName(p)
-	case p.dir.UID == 0 && p.dir.Mode&sticky != 0 && p.node.UID == 0 && pf.squashed():
+		return pf.checkNameChange(p)
+	case p.dir.UID == 0 && p.dir.Mode&sticky != 0 && p.node.UID == 0 && pf.isSquashed():
 		return errRoots
 	}
-	return pf.permit(&p.dir, mayWrite)
+	return pf.checkAccess(&p.dir, mayWrite)
 }
 
-// owner returns the owner of a new file. On Windows that is the person, or else the owner of its directory.
-func (pf *pathFS) owner(c vfs.Caller, p resolvedPath) vfs.Caller {
+// newFileOwner returns the owner of a new file. On Windows that is the person, or else the owner of its directory.
+func (pf *pathFS) newFileOwner(c vfs.Caller, p resolvedPath) vfs.Caller {
 	if !pf.windows {
 		return c
 	}
@@ -106,7 +107,7 @@ func (pf *pathFS) owner(c vfs.Caller, p resolvedPath) vfs.Caller {
 	}
 
 	c = vfs.Caller{UID: p.dir.UID, GID: p.dir.GID}
-	if pf.squashed() {
+	if pf.isSquashed() {
 		if c.UID == 0 {
 			c.UID = nobody
 		}
@@ -117,10 +118,10 @@ func (pf *pathFS) owner(c vfs.Caller, p resolvedPath) vfs.Caller {
 	return c
 }
 
-// permissions returns the permissions of a new file. On Windows they are usual, because WinFsp derives mode from access
+// newFileMode returns the permissions of a new file. On Windows they are usual, because WinFsp derives mode from access
 // lists that other systems do not know. Without a person, users who could replace the file in its directory may write
 // it, too.
-func (pf *pathFS) permissions(p resolvedPath, mode, usual uint32) uint32 {
+func (pf *pathFS) newFileMode(p resolvedPath, mode, usual uint32) uint32 {
 	switch {
 	case !pf.windows:
 		return mode & 0o7777
@@ -132,19 +133,19 @@ func (pf *pathFS) permissions(p resolvedPath, mode, usual uint32) uint32 {
 	return usual | p.dir.Mode&othersWrite
 }
 
-// protected reports whether a file's mode lets nobody write it.
-func protected(st *meta.Inode) bool {
+// isWriteProtected reports whether a file's mode lets nobody write it.
+func isWriteProtected(st *meta.Inode) bool {
 	return st.Type == meta.File && st.Mode&(ownerWrites|othersWrite) == 0
 }
 
 // flags returns the attributes that this mount shows for a file.
 func (pf *pathFS) flags(st *meta.Inode) meta.WindowsFlags {
-	return pf.flagsOnDrive(st) &^ pf.clearedHere(st)
+	return pf.flagsOnDrive(st) &^ pf.locallyClearedFlags(st)
 }
 
 // flagsOnDrive returns the attributes of a file. On Windows a protected file is read-only.
 func (pf *pathFS) flagsOnDrive(st *meta.Inode) meta.WindowsFlags {
-	if pf.windows && protected(st) {
+	if pf.windows && isWriteProtected(st) {
 		return st.Flags | meta.ReadOnly
 	}
 	return st.Flags
@@ -152,7 +153,7 @@ func (pf *pathFS) flagsOnDrive(st *meta.Inode) meta.WindowsFlags {
 
 // setFlags is the inverse of flags: the owner may write a file again that loses the attribute read-only.
 func (pf *pathFS) setFlags(path string, flags meta.WindowsFlags) error {
-	ino, err := pf.inode(path, noHandle)
+	ino, err := pf.targetInode(path, noHandle)
 	if err != nil {
 		return err
 	}
@@ -162,7 +163,7 @@ func (pf *pathFS) setFlags(path string, flags meta.WindowsFlags) error {
 	}
 
 	s := meta.SetAttr{Mask: meta.SetFlags, Flags: flags, Time: now()}
-	if st := &a.Inode; pf.windows && protected(st) {
+	if st := &a.Inode; pf.windows && isWriteProtected(st) {
 		if flags&meta.ReadOnly == 0 {
 			s.Mask = s.Mask | meta.SetMode
 			s.Mode = st.Mode | ownerWrites
@@ -171,10 +172,10 @@ func (pf *pathFS) setFlags(path string, flags meta.WindowsFlags) error {
 		}
 	}
 
-	err = pf.maySet(ino, s)
+	err = pf.checkSetAttr(ino, s)
 	if err == nil {
 		_, err = pf.fs.Setattr(pf.ctx, ino, s)
-	} else if (err == errDenied || err == errNotOwner) && pf.clearHere(path, flags) {
+	} else if (err == errDenied || err == errNotOwner) && pf.clearFlagsLocally(path, flags) {
 		return nil
 	}
 	return err

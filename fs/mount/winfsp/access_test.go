@@ -30,7 +30,7 @@ func TestArgumentsOnWindows(t *testing.T) {
 
 func (f forest) chmod(path string, mode uint32) {
 	f.t.Helper()
-	f.ok("chmod", f.set(path, noHandle, meta.SetAttr{Mask: meta.SetMode, Mode: mode}))
+	f.ok("chmod", f.setAttr(path, noHandle, meta.SetAttr{Mask: meta.SetMode, Mode: mode}))
 }
 
 func (f forest) attrs(path string) *meta.Inode {
@@ -68,7 +68,7 @@ func TestProtectedFilesAreReadOnly(t *testing.T) {
 
 func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 	f := newForest(t, true)
-	other := forest{newTree(f.ctx, f.fs, false), t}
+	other := forest{newPathFS(f.ctx, f.fs, false), t}
 	other.write("/secret", "x") // mode 600
 	other.ok("mkdir", other.mkdir(vfs.Caller{}, "/root", 0o700))
 	other.ok("mkdir", other.mkdir(vfs.Caller{}, "/tmp", 0o1777))
@@ -86,11 +86,11 @@ func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 	}
 	_, err := f.opendir("/root")
 	f.want("opendir", err, fault.Permission)
-	f.want("delete", f.deletable("/public"), fault.Permission)
-	f.want("delete in a sticky directory", f.deletable("/tmp/root's"), fault.Permission)
+	f.want("delete", f.checkDeletable("/public"), fault.Permission)
+	f.want("delete in a sticky directory", f.checkDeletable("/tmp/root's"), fault.Permission)
 	f.read("/public")
 	f.write("/home/f", "x")
-	f.ok("delete", f.deletable("/home/f"))
+	f.ok("delete", f.checkDeletable("/home/f"))
 	f.write("/tmp/f", "x")
 	if st := f.attrs("/tmp/f"); st.UID != nobody || st.GID != nobody {
 		t.Errorf("a new file belongs to %d:%d", st.UID, st.GID)
@@ -99,7 +99,7 @@ func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 
 func TestDirectoriesAreInCapitals(t *testing.T) {
 	f := newForest(t, true)
-	other := forest{newTree(f.ctx, f.fs, false), t}
+	other := forest{newPathFS(f.ctx, f.fs, false), t}
 	for _, dir := range []string{"/Über", "/Über/Sub", "/twin", "/TWIN"} {
 		other.ok("mkdir", other.mkdir(vfs.Caller{}, dir, 0o755))
 	}
@@ -112,11 +112,11 @@ func TestDirectoriesAreInCapitals(t *testing.T) {
 		{"/", true, "/"}, {"/über/sub", true, "/ÜBER/SUB"}, {"/über/sub/FILE", true, "/ÜBER/SUB/File"},
 		{"/über/SUB", false, "/ÜBER/Sub"}, {"/twin", true, "/twin"},
 	} {
-		if got, err := f.normalized(c.path, c.open); got != c.want || err != nil {
+		if got, err := f.normalizePath(c.path, c.open); got != c.want || err != nil {
 			t.Errorf("%+v: %q, %v", c, got, err)
 		}
 	}
-	_, err := f.normalized("/über/none", true)
+	_, err := f.normalizePath("/über/none", true)
 	f.want("a missing name", err, fault.NotExist)
 	if got := strings.Map(upper, "aß😀"); got != "Aß😀" {
 		t.Errorf("capitals: %q", got)
@@ -130,7 +130,7 @@ func TestLongPathsAreNotCutOff(t *testing.T) {
 		path += "/" + strings.Repeat("文", 85)
 		f.ok("mkdir", f.mkdir(vfs.Caller{}, path, 0))
 	}
-	_, err := f.normalized(path, true)
+	_, err := f.normalizePath(path, true)
 	f.want("the spelling", err, fault.NameTooLong)
 	f.ok("symlink", f.symlink(vfs.Caller{}, "."+path, "/link"))
 	_, err = f.readlink("/link")

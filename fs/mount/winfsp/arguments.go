@@ -11,7 +11,7 @@ import (
 
 func (o *Options) setDefaults() {
 	o.Source = cmp.Or(o.Source, "dfs")
-	o.Label = label(o.Label)
+	o.Label = sanitizeLabel(o.Label)
 	if o.Label == "" {
 		o.Label = "dfs"
 	}
@@ -22,8 +22,8 @@ func (o *Options) setDefaults() {
 // labelMax is the longest label of a volume.
 const labelMax = 32
 
-// label returns s without the characters that a label, or WinFsp's list of options, cannot contain.
-func label(s string) string {
+// sanitizeLabel returns s without the characters that a label, or WinFsp's list of options, cannot contain.
+func sanitizeLabel(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' || strings.ContainsRune(`\,"*?/|.;:+=<>[]`, r) {
 			return -1
@@ -49,7 +49,7 @@ func (o *Options) arguments(windows bool) []string {
 	}
 	return []string{
 		"-o", "uid=-1,gid=-1", // the drive's numbers mean nothing to Windows
-		"-o", "FileSecurity=" + o.descriptor(),
+		"-o", "FileSecurity=" + o.securityDescriptor(),
 		"-o", "volname=" + o.Label,
 		"-o", fmt.Sprintf("VolumeSerialNumber=%x", o.Serial),
 		"-o", "ExactFileSystemName=NTFS", // with another name, no program can be started as administrator

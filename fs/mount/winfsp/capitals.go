@@ -8,12 +8,12 @@ import (
 	"dfs/net/fault"
 )
 
-// normalized returns the spelling under which the Windows kernel is to know a path.
+// normalizePath returns the spelling under which the Windows kernel is to know a path.
 //
 // WinFsp puts our notifications into capitals, and Windows compares them with the names of watched directories byte by
 // byte. So directories are in capitals here. Files keep their spelling. So does the last name if open is false, because
 // WinFsp then asks for the entry of a listing.
-func (pf *pathFS) normalized(path string, open bool) (string, error) {
+func (pf *pathFS) normalizePath(path string, open bool) (string, error) {
 	p, err := pf.walk("/")
 	if err != nil {
 		return "", err
@@ -22,30 +22,31 @@ func (pf *pathFS) normalized(path string, open bool) (string, error) {
 	out := ""
 	for i, name := range names {
 		above := p
-		if p, err = pf.step(above, name); err != nil {
+		if p, err = pf.resolveChild(above, name); err != nil {
 			return "", err
 		}
 		if p.node.Ino == 0 {
 			return "", fault.New("walk", fault.NotExist, "%s", path)
 		}
 
-		name = pf.shown(p.name)
+		name = pf.shownName(p.name)
 		if big := strings.Map(upper, name); big != name && p.node.Type == meta.Dir && (open || i < len(names)-1) {
 			// Windows builds further paths from this one, so it must not lead to another spelling's directory.
-			if twin, err := pf.step(above, big); err == nil && twin.node.Ino == p.node.Ino {
+			if twin, err := pf.resolveChild(above, big); err == nil && twin.node.Ino == p.node.Ino {
 				name = big
 			}
 		}
 		out += "/" + name
 	}
-	return cmp.Or(out, "/"), pf.fits(out)
+	return cmp.Or(out, "/"), pf.checkPathLength(out)
 }
 
 // pathBytes is the size of WinFsp's buffers for a path in UTF-8, with its final zero.
 const pathBytes = 1024
 
-// fits refuses a path for WinFsp that cgofuse would cut off. Without an answer of Getpath, WinFsp uses capitals.
-func (pf *pathFS) fits(path string) error {
+// checkPathLength refuses a path for WinFsp that cgofuse would cut off. Without an answer of Getpath, WinFsp uses
+// capitals.
+func (pf *pathFS) checkPathLength(path string) error {
 	if pf.windows && len(path) >= pathBytes {
 		return fault.New("path", fault.NameTooLong, "%d bytes are too many for WinFsp", len(path))
 	}

@@ -7,8 +7,8 @@
 // package only remembers open files. A path of five names costs five look-ups.
 //
 // Windows ignores case. If a name does not exist as asked, the package looks for another spelling of it
-// (vfs.FS.Spelling, one more look-up). A new file keeps the spelling that the program gave. Other systems can create
-// several spellings of a name in one directory; each of them is found by its exact spelling.
+// (vfs.FS.LookupSpelling, one more look-up). A new file keeps the spelling that the program gave. Other systems can
+// create several spellings of a name in one directory; each of them is found by its exact spelling.
 //
 // Names that Windows does not allow are shown with characters of Unicode's private use area, as WinFsp itself, Cygwin
 // and WSL do; see names.go.

@@ -48,9 +48,9 @@ var (
 	}
 )
 
-// number returns the number for err on Windows or on Linux: the number itself, not its negative. Kinds without an entry
-// are EIO.
-func number(err error, windows bool) int {
+// errnoOf returns the number for err on Windows or on Linux: the number itself, not its negative. Kinds without an
+// entry are EIO.
+func errnoOf(err error, windows bool) int {
 	if err == nil {
 		return 0
 	}

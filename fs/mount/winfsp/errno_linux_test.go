@@ -22,7 +22,7 @@ func TestNumbersOnLinux(t *testing.T) {
 		fault.Refused: syscall.EPERM, fault.CutOff: syscall.EIO, fault.Unreachable: syscall.EIO,
 		fault.Timeout: syscall.EIO,
 	} {
-		if got := number(k, false); got != int(want) {
+		if got := errnoOf(k, false); got != int(want) {
 			t.Errorf("%v: %d, want %d (%v)", k, got, int(want), want)
 		}
 	}

@@ -51,7 +51,7 @@ func TestNumbersOnWindows(t *testing.T) {
 		fault.NotLeader: "EIO", fault.Ended: "EIO", fault.Locked: "ENOLCK", fault.Deadlock: "EDEADLK",
 		fault.TooManyLocks: "ENOLCK",
 	} {
-		if got := number(k, true); got != ucrt[name] {
+		if got := errnoOf(k, true); got != ucrt[name] {
 			t.Errorf("%v: %d, want %s, %d", k, got, name, ucrt[name])
 		}
 	}
@@ -59,13 +59,13 @@ func TestNumbersOnWindows(t *testing.T) {
 
 func TestNumberOfAnyError(t *testing.T) {
 	for _, windows := range []bool{false, true} {
-		if got := number(nil, windows); got != 0 {
+		if got := errnoOf(nil, windows); got != 0 {
 			t.Errorf("no error: %d", got)
 		}
-		if got := number(errors.New("boom"), windows); got != 5 {
+		if got := errnoOf(errors.New("boom"), windows); got != 5 {
 			t.Errorf("an error without a kind: %d", got)
 		}
-		if got := number(fmt.Errorf("wrapped: %w", fault.New("x", fault.Exist, "y")), windows); got != 17 {
+		if got := errnoOf(fmt.Errorf("wrapped: %w", fault.New("x", fault.Exist, "y")), windows); got != 17 {
 			t.Errorf("a wrapped error: %d", got)
 		}
 	}

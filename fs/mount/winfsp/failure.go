@@ -2,9 +2,9 @@ package winfsp
 
 import "syscall"
 
-// failure returns the error that the metrics count for a result: one of mount.Failures, or another one, which is not
-// counted. On Windows an unreachable cluster has numbers of its own.
-func failure(result int, windows bool) syscall.Errno {
+// countedErrno returns the error that the metrics count for a result: one of mount.Failures, or another one, which is
+// not counted. On Windows an unreachable cluster has numbers of its own.
+func countedErrno(result int, windows bool) syscall.Errno {
 	if !windows {
 		return syscall.Errno(-result)
 	}

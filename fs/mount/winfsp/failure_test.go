@@ -18,7 +18,7 @@ func TestFailuresOfTheDriveAreCounted(t *testing.T) {
 		fault.NotExist: 0, fault.Exist: 0, fault.Permission: 0, fault.Busy: 0,
 	} {
 		for _, windows := range []bool{runtime.GOOS == "windows", true} {
-			got := failure(-number(kind, windows), windows)
+			got := countedErrno(-errnoOf(kind, windows), windows)
 			if counted := slices.Contains(mount.Failures[:], got); counted != (want != 0) || (counted && got != want) {
 				t.Errorf("%v, Windows %v: %v, want %v", kind, windows, got, want)
 			}

@@ -38,7 +38,7 @@ var (
 )
 
 // errc converts err to a result for cgofuse.
-func errc(err error) int { return -number(err, runtime.GOOS == "windows") }
+func errc(err error) int { return -errnoOf(err, runtime.GOOS == "windows") }
 
 // caller returns the user of the current request.
 func caller() vfs.Caller {
@@ -52,9 +52,9 @@ func (h *cgofuseHost) killPriv() bool { return h.windows || caller().UID != 0 }
 func (h *cgofuseHost) Init()    { h.up() }
 func (h *cgofuseHost) Destroy() { h.down() }
 
-// probing reports whether the current call is one of the questions that WinFsp asks before it creates the volume. Their
+// isProbe reports whether the current call is one of the questions that WinFsp asks before it creates the volume. Their
 // answers must not wait for the cluster: the peer reaches it only after the mount, and perhaps much later.
-func (h *cgofuseHost) probing() bool {
+func (h *cgofuseHost) isProbe() bool {
 	if runtime.GOOS != "windows" || h.asked.Load() {
 		return false
 	}
@@ -68,7 +68,7 @@ func (h *cgofuseHost) probing() bool {
 const blockBytes = 4096 // unit of the numbers in Statfs
 
 func (h *cgofuseHost) Statfs(_ string, out *fuse.Statfs_t) int {
-	if h.probing() {
+	if h.isProbe() {
 		*out = fuse.Statfs_t{Bsize: blockBytes, Frsize: blockBytes, Namemax: meta.NameMax}
 		return 0
 	}
@@ -88,7 +88,7 @@ func (h *cgofuseHost) Statfs(_ string, out *fuse.Statfs_t) int {
 }
 
 func (h *cgofuseHost) Getattr(path string, out *fuse.Stat_t, fh uint64) int {
-	if h.probing() {
+	if h.isProbe() {
 		if path != "/" { // "/.": WinFsp must follow symbolic links itself
 			return -fuse.ENOENT
 		}
@@ -97,13 +97,13 @@ func (h *cgofuseHost) Getattr(path string, out *fuse.Stat_t, fh uint64) int {
 	}
 	st, err := h.stat(path, fh)
 	if err == nil {
-		h.fill(out, &st)
+		h.fillStat(out, &st)
 	}
 	return errc(err)
 }
 
 func (h *cgofuseHost) Getpath(path string, fh uint64) (int, string) {
-	spelled, err := h.normalized(path, fh != noHandle)
+	spelled, err := h.normalizePath(path, fh != noHandle)
 	return errc(err), spelled
 }
 
@@ -126,7 +126,7 @@ func (h *cgofuseHost) Symlink(target, path string) int {
 }
 
 func (h *cgofuseHost) Readlink(path string) (int, string) {
-	if h.probing() {
+	if h.isProbe() {
 		return -fuse.EINVAL, "" // this file system has symbolic links, and the root is none
 	}
 	target, err := h.readlink(path)
@@ -153,7 +153,7 @@ func (h *cgofuseHost) Chmod3(path string, mode uint32, fh uint64) int {
 	if h.windows {
 		return 0
 	}
-	return errc(h.set(path, fh, meta.SetAttr{Mask: meta.SetMode, Mode: mode & 0o7777}))
+	return errc(h.setAttr(path, fh, meta.SetAttr{Mask: meta.SetMode, Mode: mode & 0o7777}))
 }
 
 func (h *cgofuseHost) Chown(path string, uid, gid uint32) int {
@@ -175,7 +175,7 @@ func (h *cgofuseHost) Chown3(path string, uid, gid uint32, fh uint64) int {
 		s.Mask = s.Mask | meta.SetGID
 		s.GID = gid
 	}
-	return errc(h.set(path, fh, s))
+	return errc(h.setAttr(path, fh, s))
 }
 
 func (h *cgofuseHost) Utimens(path string, ts []fuse.Timespec) int {
@@ -196,7 +196,7 @@ func (h *cgofuseHost) Utimens3(path string, ts []fuse.Timespec, fh uint64) int {
 	if s.Mask == 0 {
 		return 0
 	}
-	return errc(h.set(path, fh, s))
+	return errc(h.setAttr(path, fh, s))
 }
 
 // timeOf returns the time to set, and false if the time must not change.
@@ -207,15 +207,15 @@ func timeOf(t fuse.Timespec) (meta.Time, bool) {
 	case fuse.UTIME_NOW:
 		return now(), true
 	}
-	return join(t), true
+	return fromTimespec(t), true
 }
 
 func (h *cgofuseHost) Setcrtime(path string, t fuse.Timespec) int {
-	return errc(h.set(path, noHandle, meta.SetAttr{Mask: meta.SetBtime, Btime: join(t)}))
+	return errc(h.setAttr(path, noHandle, meta.SetAttr{Mask: meta.SetBtime, Btime: fromTimespec(t)}))
 }
 
 func (h *cgofuseHost) Setchgtime(path string, t fuse.Timespec) int {
-	return errc(h.set(path, noHandle, meta.SetAttr{Mask: meta.SetCtime, Ctime: join(t)}))
+	return errc(h.setAttr(path, noHandle, meta.SetAttr{Mask: meta.SetCtime, Ctime: fromTimespec(t)}))
 }
 
 func (h *cgofuseHost) Chflags(path string, flags uint32) int {
@@ -233,7 +233,7 @@ func (h *cgofuseHost) Access(path string, mask uint32) int {
 	if mask&fuse.DELETE_OK == 0 {
 		return -fuse.ENOSYS
 	}
-	return errc(h.deletable(path))
+	return errc(h.checkDeletable(path))
 }
 
 func (h *cgofuseHost) Create(path string, flags int, mode uint32) (int, uint64) {
@@ -304,7 +304,7 @@ func (h *cgofuseHost) Readdir(path string, add func(string, *fuse.Stat_t, int64)
 			return add(name, nil, next)
 		}
 		var out fuse.Stat_t
-		h.fill(&out, st)
+		h.fillStat(&out, st)
 		return add(name, &out, next)
 	}))
 }
@@ -332,12 +332,13 @@ var dosFlags = []struct {
 
 const ioSize = 1 << 20 // the recommended size of reads and writes
 
-func (h *cgofuseHost) fill(out *fuse.Stat_t, st *meta.Inode) {
+func (h *cgofuseHost) fillStat(out *fuse.Stat_t, st *meta.Inode) {
 	*out = fuse.Stat_t{
-		Ino: st.Shown(), Mode: formats[st.Type] | st.Mode&0o7777, Nlink: st.Nlink,
+		Ino: st.ShownIno(), Mode: formats[st.Type] | st.Mode&0o7777, Nlink: st.Nlink,
 		Uid: st.UID, Gid: st.GID, Rdev: uint64(st.Rdev),
 		Size: st.Size, Blocks: int64(st.Blocks), Blksize: ioSize,
-		Atim: split(st.Atime), Mtim: split(st.Mtime), Ctim: split(st.Ctime), Birthtim: split(st.Btime),
+		Atim: toTimespec(st.Atime), Mtim: toTimespec(st.Mtime), Ctim: toTimespec(st.Ctime),
+		Birthtim: toTimespec(st.Btime),
 	}
 
 	for _, f := range dosFlags {
@@ -354,14 +355,14 @@ func (h *cgofuseHost) fill(out *fuse.Stat_t, st *meta.Inode) {
 	}
 }
 
-func split(t meta.Time) fuse.Timespec { return fuse.NewTimespec(time.Unix(0, int64(t))) }
+func toTimespec(t meta.Time) fuse.Timespec { return fuse.NewTimespec(time.Unix(0, int64(t))) }
 
-func join(t fuse.Timespec) meta.Time { return meta.TimeAt(t.Sec, t.Nsec) }
+func fromTimespec(t fuse.Timespec) meta.Time { return meta.TimeAt(t.Sec, t.Nsec) }
 
 // modeOf converts the flags of an open to a vfs.OpenMode.
 func (h *cgofuseHost) modeOf(flags int) vfs.OpenMode {
 	acc := flags & fuse.O_ACCMODE
-	return currentRequest().refine(vfs.OpenMode{
+	return currentRequest().refineMode(vfs.OpenMode{
 		Read:   acc != fuse.O_WRONLY,
 		Write:  acc != fuse.O_RDONLY,
 		Append: flags&fuse.O_APPEND != 0 && acc != fuse.O_RDONLY,

@@ -57,111 +57,111 @@ var (
 	_ fuse.FileSystemRename3   = (*meteredHost)(nil)
 )
 
-// took counts a request that began then, and returns its result.
-func (m *meteredHost) took(kind uint32, began time.Time, result int) int {
-	m.meter.Took(kind, time.Since(began))
+// record counts a request that began then, and returns its result.
+func (m *meteredHost) record(kind uint32, began time.Time, result int) int {
+	m.meter.RecordLatency(kind, time.Since(began))
 	if result < 0 {
-		m.meter.Failed(failure(result, runtime.GOOS == "windows"))
+		m.meter.RecordFailure(countedErrno(result, runtime.GOOS == "windows"))
 	}
 	return result
 }
 
 func (m *meteredHost) Statfs(path string, out *fuse.Statfs_t) int {
-	return m.took(statfs, time.Now(), m.cgofuseHost.Statfs(path, out))
+	return m.record(statfs, time.Now(), m.cgofuseHost.Statfs(path, out))
 }
 
 func (m *meteredHost) Getattr(path string, out *fuse.Stat_t, fh uint64) int {
-	return m.took(getattr, time.Now(), m.cgofuseHost.Getattr(path, out, fh))
+	return m.record(getattr, time.Now(), m.cgofuseHost.Getattr(path, out, fh))
 }
 
 func (m *meteredHost) Mknod(path string, mode uint32, dev uint64) int {
-	return m.took(mknod, time.Now(), m.cgofuseHost.Mknod(path, mode, dev))
+	return m.record(mknod, time.Now(), m.cgofuseHost.Mknod(path, mode, dev))
 }
 
 func (m *meteredHost) Mkdir(path string, mode uint32) int {
-	return m.took(mkdir, time.Now(), m.cgofuseHost.Mkdir(path, mode))
+	return m.record(mkdir, time.Now(), m.cgofuseHost.Mkdir(path, mode))
 }
 
 func (m *meteredHost) Unlink(path string) int {
-	return m.took(unlink, time.Now(), m.cgofuseHost.Unlink(path))
+	return m.record(unlink, time.Now(), m.cgofuseHost.Unlink(path))
 }
 
 func (m *meteredHost) Rmdir(path string) int {
-	return m.took(rmdir, time.Now(), m.cgofuseHost.Rmdir(path))
+	return m.record(rmdir, time.Now(), m.cgofuseHost.Rmdir(path))
 }
 
 func (m *meteredHost) Link(old, path string) int {
-	return m.took(link, time.Now(), m.cgofuseHost.Link(old, path))
+	return m.record(link, time.Now(), m.cgofuseHost.Link(old, path))
 }
 
 func (m *meteredHost) Symlink(target, path string) int {
-	return m.took(symlink, time.Now(), m.cgofuseHost.Symlink(target, path))
+	return m.record(symlink, time.Now(), m.cgofuseHost.Symlink(target, path))
 }
 
 func (m *meteredHost) Readlink(path string) (int, string) {
 	began := time.Now()
 	result, target := m.cgofuseHost.Readlink(path)
-	return m.took(readlink, began, result), target
+	return m.record(readlink, began, result), target
 }
 
 func (m *meteredHost) Rename3(from, to string, flags uint32) int {
-	return m.took(rename, time.Now(), m.cgofuseHost.Rename3(from, to, flags))
+	return m.record(rename, time.Now(), m.cgofuseHost.Rename3(from, to, flags))
 }
 
 func (m *meteredHost) Chmod3(path string, mode uint32, fh uint64) int {
-	return m.took(setattr, time.Now(), m.cgofuseHost.Chmod3(path, mode, fh))
+	return m.record(setattr, time.Now(), m.cgofuseHost.Chmod3(path, mode, fh))
 }
 
 func (m *meteredHost) Chown3(path string, uid, gid uint32, fh uint64) int {
-	return m.took(setattr, time.Now(), m.cgofuseHost.Chown3(path, uid, gid, fh))
+	return m.record(setattr, time.Now(), m.cgofuseHost.Chown3(path, uid, gid, fh))
 }
 
 func (m *meteredHost) Utimens3(path string, ts []fuse.Timespec, fh uint64) int {
-	return m.took(setattr, time.Now(), m.cgofuseHost.Utimens3(path, ts, fh))
+	return m.record(setattr, time.Now(), m.cgofuseHost.Utimens3(path, ts, fh))
 }
 
 func (m *meteredHost) Truncate(path string, size int64, fh uint64) int {
-	return m.took(setattr, time.Now(), m.cgofuseHost.Truncate(path, size, fh))
+	return m.record(setattr, time.Now(), m.cgofuseHost.Truncate(path, size, fh))
 }
 
 func (m *meteredHost) CreateEx(path string, mode uint32, fi *fuse.FileInfo_t) int {
-	return m.took(create, time.Now(), m.cgofuseHost.CreateEx(path, mode, fi))
+	return m.record(create, time.Now(), m.cgofuseHost.CreateEx(path, mode, fi))
 }
 
 func (m *meteredHost) OpenEx(path string, fi *fuse.FileInfo_t) int {
-	return m.took(open, time.Now(), m.cgofuseHost.OpenEx(path, fi))
+	return m.record(open, time.Now(), m.cgofuseHost.OpenEx(path, fi))
 }
 
 func (m *meteredHost) Read(path string, p []byte, off int64, fh uint64) int {
-	n := m.took(read, time.Now(), m.cgofuseHost.Read(path, p, off, fh))
-	m.meter.Read(max(n, 0))
+	n := m.record(read, time.Now(), m.cgofuseHost.Read(path, p, off, fh))
+	m.meter.AddRead(max(n, 0))
 	return n
 }
 
 func (m *meteredHost) Write(path string, p []byte, off int64, fh uint64) int {
-	n := m.took(write, time.Now(), m.cgofuseHost.Write(path, p, off, fh))
-	m.meter.Wrote(max(n, 0))
+	n := m.record(write, time.Now(), m.cgofuseHost.Write(path, p, off, fh))
+	m.meter.AddWritten(max(n, 0))
 	return n
 }
 
 func (m *meteredHost) Flush(path string, fh uint64) int {
-	return m.took(flush, time.Now(), m.cgofuseHost.Flush(path, fh))
+	return m.record(flush, time.Now(), m.cgofuseHost.Flush(path, fh))
 }
 
 func (m *meteredHost) Fsync(path string, data bool, fh uint64) int {
-	return m.took(fsync, time.Now(), m.cgofuseHost.Fsync(path, data, fh))
+	return m.record(fsync, time.Now(), m.cgofuseHost.Fsync(path, data, fh))
 }
 
 func (m *meteredHost) Opendir(path string) (int, uint64) {
 	began := time.Now()
 	result, fh := m.cgofuseHost.Opendir(path)
-	return m.took(opendir, began, result), fh
+	return m.record(opendir, began, result), fh
 }
 
 func (m *meteredHost) Readdir(path string, add func(string, *fuse.Stat_t, int64) bool, at int64, fh uint64) int {
-	return m.took(readdir, time.Now(), m.cgofuseHost.Readdir(path, add, at, fh))
+	return m.record(readdir, time.Now(), m.cgofuseHost.Readdir(path, add, at, fh))
 }
 
 func (m *meteredHost) Fsyncdir(path string, data bool, fh uint64) int {
-	return m.took(fsyncdir, time.Now(), m.cgofuseHost.Fsyncdir(path, data, fh))
+	return m.record(fsyncdir, time.Now(), m.cgofuseHost.Fsyncdir(path, data, fh))
 }

@@ -24,7 +24,7 @@ import (
 
 // TestMain also runs the helper process of touch.
 func TestMain(m *testing.M) {
-	fstest.Child()
+	fstest.RunIfChild()
 	if at := os.Getenv("TOUCH_MOUNT"); at != "" {
 		f, err := os.Open(at)
 		if err != nil {
@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 		f.Close()
 		os.Exit(0)
 	}
-	fstest.Apart()
+	fstest.IsolateMounts()
 	os.Exit(m.Run())
 }
 
@@ -81,7 +81,7 @@ func mounted(t *testing.T, o Options) (*Server, *fstest.Drive) {
 				t.Error(err)
 			}
 		}
-		if at, _ := mount.At(point); at != nil {
+		if at, _ := mount.TopMountAt(point); at != nil {
 			t.Errorf("still mounted: %+v", at)
 		}
 	})
@@ -190,7 +190,7 @@ func TestLibfuseArguments(t *testing.T) {
 func TestLibfuseDeleteOnClose(t *testing.T) {
 	var cut error
 	d := fstest.NewDrive(t, vfs.Options{CutOff: func() error { return cut }})
-	h := &cgofuseHost{pathFS: newTree(context.Background(), d.FS, true)}
+	h := &cgofuseHost{pathFS: newPathFS(context.Background(), d.FS, true)}
 	forest{h.pathFS, t}.write("/File", "text")
 	no, fh := h.Open("/file", fuse.O_RDONLY)
 	if no != 0 {

@@ -13,7 +13,7 @@ import (
 
 // Without WinFsp, Mount returns an error with a next step. cgofuse would panic.
 func TestMountWithoutWinFsp(t *testing.T) {
-	if mount.Ready() == nil {
+	if mount.CheckReady() == nil {
 		t.Skip("WinFsp is installed")
 	}
 	_, err := Mount(context.Background(), "Q:", fstest.NewDrive(t, vfs.Options{}).FS, Options{})

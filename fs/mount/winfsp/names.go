@@ -51,13 +51,13 @@ func fromWindows(shown string) (name string, ok bool) {
 // escape replaces characters that Windows does not allow. If the flag "own" is set, it also replaces characters from
 // U+F000 to U+F0FF.
 func escape(s string, own bool) string {
-	if plain(s) {
+	if isPlainName(s) {
 		return s
 	}
 
 	var b strings.Builder
 	last := len(s) - 1
-	dev := device(s)
+	dev := isDeviceName(s)
 	for i := 0; i < len(s); {
 		r, n := utf8.DecodeRuneInString(s[i:])
 		switch {
@@ -75,8 +75,8 @@ func escape(s string, own bool) string {
 	return b.String()
 }
 
-// plain reports whether a name certainly needs no replacement, which is true for most.
-func plain(s string) bool {
+// isPlainName reports whether a name certainly needs no replacement, which is true for most.
+func isPlainName(s string) bool {
 	for i := range len(s) {
 		c := s[i]
 		letter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') ||
@@ -85,7 +85,7 @@ func plain(s string) bool {
 			return false
 		}
 	}
-	return s != "" && s[len(s)-1] != '.' && !device(s)
+	return s != "" && s[len(s)-1] != '.' && !isDeviceName(s)
 }
 
 // devices are names that Windows reserves in every directory.
@@ -93,9 +93,9 @@ var devices = map[string]bool{
 	"con": true, "prn": true, "aux": true, "nul": true, "conin$": true, "conout$": true,
 }
 
-// device reports whether Windows takes name for a device. Only the part before the first dot or colon counts, without
-// trailing spaces.
-func device(name string) bool {
+// isDeviceName reports whether Windows takes name for a device. Only the part before the first dot or colon counts,
+// without trailing spaces.
+func isDeviceName(name string) bool {
 	stem := name
 	if i := strings.IndexAny(name, ".:"); i >= 0 {
 		stem = name[:i]

@@ -87,7 +87,7 @@ func FuzzNames(f *testing.F) {
 		}
 		units := utf16.Encode([]rune(shown))
 		if !utf8.ValidString(shown) || len(units) > 255 || strings.ContainsAny(shown, "<>:\"\\|?*") ||
-			strings.HasSuffix(shown, ".") || strings.HasSuffix(shown, " ") || device(shown) {
+			strings.HasSuffix(shown, ".") || strings.HasSuffix(shown, " ") || isDeviceName(shown) {
 			t.Fatalf("%q became %q, which Windows does not allow", s, shown)
 		}
 		// The other direction: a valid name on Windows becomes the same name again.

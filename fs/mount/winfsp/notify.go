@@ -28,7 +28,7 @@ type pinnedPath struct {
 	opens int
 }
 
-func newSeen() *pathCache {
+func newPathCache() *pathCache {
 	return &pathCache{new: map[meta.Ino]string{}, pins: map[meta.Ino]pinnedPath{}}
 }
 
@@ -111,12 +111,12 @@ type changeNotifier struct {
 	tell   func(path string, what eventKind)
 }
 
-func newNotifier(t *pathFS, tell func(string, eventKind)) *changeNotifier {
+func newChangeNotifier(t *pathFS, tell func(string, eventKind)) *changeNotifier {
 	return &changeNotifier{tree: t, events: make(chan changeEvent, eventsMax), tell: tell}
 }
 
-// changed queues the events of a change.
-func (cn *changeNotifier) changed(c *meta.Change) {
+// enqueueChange queues the events of a change.
+func (cn *changeNotifier) enqueueChange(c *meta.Change) {
 	for _, n := range c.Names {
 		cn.enqueue(changeEvent{ino: n.Dir, name: n.Name})
 	}
@@ -158,11 +158,11 @@ func (cn *changeNotifier) handle(ctx context.Context, e changeEvent) {
 		cn.tell(at, changed)
 		return
 	}
-	if cn.tree.mayList(e.ino) != nil { // a watcher of a directory above would learn the name
+	if cn.tree.checkList(e.ino) != nil { // a watcher of a directory above would learn the name
 		return
 	}
 
-	at = path.Join(at, cn.tree.shown(e.name))
+	at = path.Join(at, cn.tree.shownName(e.name))
 	now, err := cn.tree.fs.Lookup(ctx, e.ino, e.name, nil)
 	switch {
 	case err != nil:

@@ -27,11 +27,11 @@ type openFile struct {
 // handleLimits are the rights that a handle lacks.
 type handleLimits struct {
 	readOnly   bool // a file that was opened without the right to write
-	unreadable bool // see permitReading
+	unreadable bool // see checkReadOpen
 }
 
-// opened records the handle of the file at p, which was asked for as path.
-func (pf *pathFS) opened(h vfs.Handle, path string, p resolvedPath, l handleLimits) uint64 {
+// addOpenFile records the handle of the file at p, which was asked for as path.
+func (pf *pathFS) addOpenFile(h vfs.Handle, path string, p resolvedPath, l handleLimits) uint64 {
 	f := &openFile{ino: p.node.Ino, path: path, shown: p.shown, handleLimits: l, dir: p.dir.Ino, name: p.name}
 	pf.seen.pin(f.ino, f.shown)
 	if p.node.Type == meta.File && !l.readOnly {
@@ -60,15 +60,15 @@ func (pf *pathFS) release(fh uint64) {
 	pf.fs.Release(vfs.Handle(fh))
 }
 
-// file returns the file of a handle, or nil.
-func (pf *pathFS) file(fh uint64) *openFile {
+// fileOfHandle returns the file of a handle, or nil.
+func (pf *pathFS) fileOfHandle(fh uint64) *openFile {
 	pf.mu.Lock()
 	defer pf.mu.Unlock()
 	return pf.opens[fh]
 }
 
-// renamed records that the file ino, which was opened as path, is at p now.
-func (pf *pathFS) renamed(path string, ino meta.Ino, p resolvedPath) {
+// noteRenamed records that the file ino, which was opened as path, is at p now.
+func (pf *pathFS) noteRenamed(path string, ino meta.Ino, p resolvedPath) {
 	pf.mu.Lock()
 	defer pf.mu.Unlock()
 	for _, f := range pf.byPath[path] {
@@ -79,9 +79,9 @@ func (pf *pathFS) renamed(path string, ino meta.Ino, p resolvedPath) {
 	}
 }
 
-// meant returns the file that a request without a handle is about. If path no longer leads to a file that was opened
-// under it, moved is true, and p has only the numbers and the last known name of the open file.
-func (pf *pathFS) meant(path string) (p resolvedPath, moved bool, err error) {
+// resolveOpenFile returns the file that a request without a handle is about. If path no longer leads to a file that was
+// opened under it, moved is true, and p has only the numbers and the last known name of the open file.
+func (pf *pathFS) resolveOpenFile(path string) (p resolvedPath, moved bool, err error) {
 	open := pf.openedAs(path)
 	isOpen := func(p resolvedPath) bool {
 		return slices.ContainsFunc(open, func(f openFile) bool { return f.ino == p.node.Ino })
@@ -89,12 +89,13 @@ func (pf *pathFS) meant(path string) (p resolvedPath, moved bool, err error) {
 
 	present := pf.driverPath()
 	if present != "" && len(open) > 0 {
-		if p, err = pf.existing(present); (err == nil && isOpen(p)) || (err != nil && !errors.Is(err, fault.NotExist)) {
+		if p, err = pf.walkExisting(present); (err == nil && isOpen(p)) ||
+			(err != nil && !errors.Is(err, fault.NotExist)) {
 			return p, false, err
 		}
 	}
 
-	p, err = pf.existing(path)
+	p, err = pf.walkExisting(path)
 	switch {
 	case !pf.windows, len(open) == 0, err != nil && !errors.Is(err, fault.NotExist):
 		return p, false, err
@@ -121,19 +122,19 @@ func (pf *pathFS) openedAs(path string) (open []openFile) {
 	return open
 }
 
-// inode returns the inode of the request's handle, or without a handle the one that its path means.
-func (pf *pathFS) inode(path string, fh uint64) (meta.Ino, error) {
-	if f := pf.file(fh); f != nil {
+// targetInode returns the inode of the request's handle, or without a handle the one that its path means.
+func (pf *pathFS) targetInode(path string, fh uint64) (meta.Ino, error) {
+	if f := pf.fileOfHandle(fh); f != nil {
 		return f.ino, nil
 	}
-	p, _, err := pf.meant(path)
+	p, _, err := pf.resolveOpenFile(path)
 	return p.node.Ino, err
 }
 
-// named returns the name that a request to delete or rename is about. If another mount has taken the name from the open
-// file, it returns fault.Stale.
-func (pf *pathFS) named(path string) (resolvedPath, error) {
-	p, moved, err := pf.meant(path)
+// resolveOpenName returns the name that a request to delete or rename is about. If another mount has taken the name
+// from the open file, it returns fault.Stale.
+func (pf *pathFS) resolveOpenName(path string) (resolvedPath, error) {
+	p, moved, err := pf.resolveOpenFile(path)
 	if !moved {
 		return p, err
 	}

@@ -14,7 +14,7 @@ import (
 
 func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 	f := newForest(t, true)
-	other := forest{newTree(f.ctx, f.fs, false), t}
+	other := forest{newPathFS(f.ctx, f.fs, false), t}
 	f.write("/a", "open")
 	fh, _, err := f.open("/a", vfs.OpenMode{Read: true})
 	f.ok("open", err)
@@ -47,7 +47,7 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 
 func TestPathsOfWatchedDirectoriesAreKept(t *testing.T) {
 	f := newForest(t, true)
-	other := forest{newTree(f.ctx, f.fs, false), t}
+	other := forest{newPathFS(f.ctx, f.fs, false), t}
 	other.ok("mkdir", other.mkdir(vfs.Caller{}, "/Dir", 0o755))
 	other.write("/Dir/File", "")
 	fh, err := f.opendir("/dir")
@@ -69,8 +69,8 @@ func TestChangesOfKnownPathsAreQueued(t *testing.T) {
 	f := newForest(t, true)
 	f.write("/f", "")
 	ino := f.attrs("/f").Ino
-	n := newNotifier(f.pathFS, nil)
-	n.changed(&meta.Change{Attrs: []meta.Ino{1 << 40, ino},
+	n := newChangeNotifier(f.pathFS, nil)
+	n.enqueueChange(&meta.Change{Attrs: []meta.Ino{1 << 40, ino},
 		Names: []meta.NameChange{{Dir: 1 << 40}, {Dir: meta.Root, Name: "g"}}})
 	if len(n.events) != 2 || <-n.events != (changeEvent{meta.Root, "g"}) || <-n.events != (changeEvent{ino: ino}) {
 		t.Error("other events were queued")
@@ -92,7 +92,7 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 		{kind: openRequest, access: appendData | writeData, options: writeThrough}: {Write: true, Sync: true},
 		{kind: setInfoRequest, access: appendData, options: writeThrough}:          {Write: true},
 	} {
-		if got := r.refine(vfs.OpenMode{Write: true}); got != want {
+		if got := r.refineMode(vfs.OpenMode{Write: true}); got != want {
 			t.Errorf("%+v: %+v", r, got)
 		}
 	}
@@ -107,7 +107,7 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 // virus scanner has opened the new one.
 func TestDeletionThroughARenamedHandleKeepsTheNewFile(t *testing.T) {
 	f := newForest(t, true)
-	other := forest{newTree(f.ctx, f.fs, false), t}
+	other := forest{newPathFS(f.ctx, f.fs, false), t}
 	f.write("/doc", "old")
 	_, _, err := f.open("/doc", vfs.OpenMode{Read: true})
 	f.ok("open", err)

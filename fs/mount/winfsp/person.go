@@ -25,8 +25,8 @@ func (pf *pathFS) rightsOf(st *meta.Inode) (acl.FilePerms, error) {
 	return acl.FilePerms{UID: newest.UID, GID: newest.GID, Mode: newest.Mode, List: list}, err
 }
 
-// may checks that the person has all rights of need.
-func (pf *pathFS) may(st *meta.Inode, need uint32) error {
+// checkPerson checks that the person has all rights of need.
+func (pf *pathFS) checkPerson(st *meta.Inode, need uint32) error {
 	if pf.person == nil {
 		return nil
 	}
@@ -42,8 +42,8 @@ func (pf *pathFS) may(st *meta.Inode, need uint32) error {
 	return err
 }
 
-// mayUse is may for the number of an inode.
-func (pf *pathFS) mayUse(ino meta.Ino, need uint32) error {
+// checkPersonByIno is may for the number of an inode.
+func (pf *pathFS) checkPersonByIno(ino meta.Ino, need uint32) error {
 	if pf.person == nil {
 		return nil
 	}
@@ -51,48 +51,48 @@ func (pf *pathFS) mayUse(ino meta.Ino, need uint32) error {
 	if err != nil {
 		return err
 	}
-	return pf.may(&a.Inode, need)
+	return pf.checkPerson(&a.Inode, need)
 }
 
-// mayList checks that the person may reach a directory where it lies now, and read it.
-func (pf *pathFS) mayList(dir meta.Ino) error {
-	err := pf.mayUse(dir, mayRead)
+// checkList checks that the person may reach a directory where it lies now, and read it.
+func (pf *pathFS) checkList(dir meta.Ino) error {
+	err := pf.checkPersonByIno(dir, mayRead)
 	for pf.person != nil && err == nil && dir != meta.Root {
 		above, failed := pf.fs.Parent(pf.ctx, dir)
 		if failed != nil || above == dir {
 			return errDenied
 		}
-		dir, err = above, pf.mayUse(above, mayEnter)
+		dir, err = above, pf.checkPersonByIno(above, mayEnter)
 	}
 	return err
 }
 
 func (pf *pathFS) owns(st *meta.Inode) bool { return pf.person == nil || st.UID == pf.person.UID }
 
-// mayName checks that the person may create, remove or replace the name of p.
-func (pf *pathFS) mayName(p resolvedPath) error {
-	err := pf.may(&p.dir, mayWrite|mayEnter)
+// checkNameChange checks that the person may create, remove or replace the name of p.
+func (pf *pathFS) checkNameChange(p resolvedPath) error {
+	err := pf.checkPerson(&p.dir, mayWrite|mayEnter)
 	if err == nil && p.node.Ino != 0 && p.dir.Mode&sticky != 0 && !pf.owns(&p.dir) && !pf.owns(&p.node) {
 		return errNotOwner
 	}
 	return err
 }
 
-// mayMove checks that the person may give the file at from the name of to.
-func (pf *pathFS) mayMove(from, to resolvedPath) error {
-	err := pf.mayName(from)
+// checkMove checks that the person may give the file at from the name of to.
+func (pf *pathFS) checkMove(from, to resolvedPath) error {
+	err := pf.checkNameChange(from)
 	if err == nil {
-		err = pf.mayName(to)
+		err = pf.checkNameChange(to)
 	}
 	if err == nil && from.node.Type == meta.Dir && from.dir.Ino != to.dir.Ino { // its ".." changes
-		err = pf.may(&from.node, mayWrite)
+		err = pf.checkPerson(&from.node, mayWrite)
 	}
 	return err
 }
 
-// maySet checks a change of attributes other than the size. Unlike on Linux, a writer may set any time: Windows sets
-// times and flags as part of overwriting a file.
-func (pf *pathFS) maySet(ino meta.Ino, s meta.SetAttr) error {
+// checkSetAttr checks a change of attributes other than the size. Unlike on Linux, a writer may set any time: Windows
+// sets times and flags as part of overwriting a file.
+func (pf *pathFS) checkSetAttr(ino meta.Ino, s meta.SetAttr) error {
 	if pf.person == nil || s.Mask&^(meta.SetSize|meta.KillPriv) == 0 {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (pf *pathFS) maySet(ino meta.Ino, s meta.SetAttr) error {
 	case s.Mask&meta.SetMode != 0:
 		return errNotOwner
 	}
-	return pf.may(&a.Inode, mayWrite)
+	return pf.checkPerson(&a.Inode, mayWrite)
 }
 
 // clearedFlags are attributes of a file that this mount does not show, as long as the file has this ctime.
@@ -112,11 +112,11 @@ type clearedFlags struct {
 	ctime meta.Time
 }
 
-// clearHere shows only the kept attributes of a file that the person may delete, and reports whether it does. The drive
-// stays as it is. Windows programs clear attributes before they delete a file, and give up if that fails.
-func (pf *pathFS) clearHere(path string, kept meta.WindowsFlags) bool {
-	p, err := pf.named(path)
-	if err != nil || p.node.Ino.InSnapshot() || pf.mayName(p) != nil {
+// clearFlagsLocally shows only the kept attributes of a file that the person may delete, and reports whether it does.
+// The drive stays as it is. Windows programs clear attributes before they delete a file, and give up if that fails.
+func (pf *pathFS) clearFlagsLocally(path string, kept meta.WindowsFlags) bool {
+	p, err := pf.resolveOpenName(path)
+	if err != nil || p.node.Ino.InSnapshot() || pf.checkNameChange(p) != nil {
 		return false
 	}
 
@@ -128,8 +128,8 @@ func (pf *pathFS) clearHere(path string, kept meta.WindowsFlags) bool {
 	return true
 }
 
-// clearedHere returns the attributes that clearHere has taken from a file.
-func (pf *pathFS) clearedHere(st *meta.Inode) meta.WindowsFlags {
+// locallyClearedFlags returns the attributes that clearFlagsLocally has taken from a file.
+func (pf *pathFS) locallyClearedFlags(st *meta.Inode) meta.WindowsFlags {
 	if pf.person == nil {
 		return 0
 	}

@@ -126,7 +126,7 @@ func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers
 		pairs = append(pairs, [2]acl.FilePerms{r, rights[0]}, [2]acl.FilePerms{rights[0], r},
 			[2]acl.FilePerms{rights[1], r})
 	}
-	f := forest{newTree(context.Background(), d.FS, false), t}
+	f := forest{newPathFS(context.Background(), d.FS, false), t}
 	f.plant("/own", meta.Dir, owned(ann, ann, 0o700))
 	for i, pair := range pairs {
 		dir := fmt.Sprint("/", i)

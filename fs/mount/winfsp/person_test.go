@@ -15,7 +15,7 @@ const ann, bob, family, guests = 1000, 1001, 2000, 2001
 var annsMount = &mount.DriveUser{UID: ann, Groups: []uint32{ann, family}}
 
 // linux returns a tree of the same drive that checks nothing.
-func (f forest) linux() forest { return forest{newTree(f.ctx, f.fs, false), f.t} }
+func (f forest) linux() forest { return forest{newPathFS(f.ctx, f.fs, false), f.t} }
 
 // plant creates a file or a directory as another machine would.
 func (f forest) plant(path string, typ meta.InodeType, r acl.FilePerms) {
@@ -26,7 +26,7 @@ func (f forest) plant(path string, typ meta.InodeType, r acl.FilePerms) {
 	} else {
 		f.write(path, "old")
 	}
-	f.ok("chown", f.set(path, noHandle,
+	f.ok("chown", f.setAttr(path, noHandle,
 		meta.SetAttr{Mask: meta.SetUID | meta.SetGID | meta.SetMode, UID: r.UID, GID: r.GID, Mode: r.Mode}))
 	if r.List != nil {
 		f.setList(path, meta.AccessACL, r.List)
@@ -66,11 +66,11 @@ func TestPersonOpensForAttributesOnly(t *testing.T) {
 	f.plant("/d", meta.Dir, owned(bob, bob, 0o711))
 	f.person = annsMount
 	for _, access := range []uint32{readData, execute, anyAccess} {
-		f.driverReads = driverRequest{kind: openRequest, access: access}.reads
+		f.driverReads = driverRequest{kind: openRequest, access: access}.readsContents
 		_, _, err := f.open("/f", vfs.OpenMode{Read: true})
 		f.want("open for the contents", err, fault.Permission)
 	}
-	f.driverReads = driverRequest{kind: openRequest}.reads
+	f.driverReads = driverRequest{kind: openRequest}.readsContents
 	fh, _, err := f.open("/f", vfs.OpenMode{Read: true})
 	f.ok("open", err)
 	defer f.release(fh)
@@ -78,7 +78,7 @@ func TestPersonOpensForAttributesOnly(t *testing.T) {
 	f.want("read", err, fault.Permission)
 	f.want("overwrite", f.truncate("/f", fh, 0, true), fault.Permission)
 
-	f.driverReads = driverRequest{kind: openRequest, access: execute}.reads
+	f.driverReads = driverRequest{kind: openRequest, access: execute}.readsContents
 	dir, err := f.opendir("/d")
 	f.ok("pass through", err)
 	defer f.release(dir)
@@ -95,14 +95,14 @@ func TestPersonInCallsThatLinuxLacks(t *testing.T) {
 	f.ok("flags of a writable file", f.setFlags("/shared", meta.Archive))
 	f.want("flags of another file", f.setFlags("/public", meta.Hidden), fault.Permission)
 	f.want("clear read-only", f.setFlags("/protected", 0), fault.Refused)
-	f.want("ask to delete", f.deletable("/shared"), fault.Refused)
+	f.want("ask to delete", f.checkDeletable("/shared"), fault.Refused)
 	_, _, err := f.create(vfs.Caller{}, "/PUBLIC", 0, vfs.OpenMode{Write: true, Trunc: true})
 	f.want("create over a file", err, fault.Permission)
 
 	fh, _, err := f.create(vfs.Caller{}, "/own", 0, vfs.OpenMode{Write: true})
 	f.ok("create", err)
 	defer f.release(fh)
-	f.ok("ask to delete", f.deletable("/own"))
+	f.ok("ask to delete", f.checkDeletable("/own"))
 	f.ok("rename", f.rename(vfs.Caller{}, "/own", "/moved", 0))
 	f.ok("delete under the old path", f.unlink("/own"))
 }
@@ -148,7 +148,9 @@ func TestPersonLearnsNothingOfClosedDirectories(t *testing.T) {
 		f.plant(dir, meta.Dir, owned(bob, bob, mode))
 		f.plant(dir+"/f", meta.File, owned(bob, bob, 0o644))
 		told := false
-		newNotifier(f.pathFS, func(string, eventKind) { told = true }).handle(f.ctx, changeEvent{f.attrs(dir).Ino, "f"})
+		newChangeNotifier(f.pathFS, func(string, eventKind) {
+			told = true
+		}).handle(f.ctx, changeEvent{f.attrs(dir).Ino, "f"})
 		if told != (dir == "/listed") {
 			t.Errorf("%s: notified: %v", dir, told)
 		}
@@ -173,7 +175,7 @@ func TestPersonHearsNoNamesBelowClosedDirectories(t *testing.T) {
 	f.linux().move("/plans", "/bob/plans")
 	f.plant("/bob/plans/secret", meta.File, owned(bob, bob, 0o644))
 	tell := func(path string, _ eventKind) { t.Errorf("notified of %s", path) }
-	newNotifier(f.pathFS, tell).handle(f.ctx, changeEvent{plans, "secret"})
+	newChangeNotifier(f.pathFS, tell).handle(f.ctx, changeEvent{plans, "secret"})
 }
 
 func TestPersonWritesThroughReadingHandle(t *testing.T) {

@@ -44,8 +44,8 @@ const (
 	anyAccess                       = 0x02000000 // MAXIMUM_ALLOWED
 )
 
-// refine adds the flags to m that WinFsp does not pass on.
-func (r driverRequest) refine(m vfs.OpenMode) vfs.OpenMode {
+// refineMode adds the flags to m that WinFsp does not pass on.
+func (r driverRequest) refineMode(m vfs.OpenMode) vfs.OpenMode {
 	if r.kind == openRequest && m.Write {
 		m.Read = m.Read || r.access&readData != 0 // WinFsp calls an open for reading and appending write-only
 		m.Sync = r.options&writeThrough != 0
@@ -55,9 +55,9 @@ func (r driverRequest) refine(m vfs.OpenMode) vfs.OpenMode {
 	return m
 }
 
-// reads reports whether an open for reading asks for the contents. Windows also opens a file to look at its attributes,
-// or to rename or delete it, and WinFsp calls that reading.
-func (r driverRequest) reads(typ meta.InodeType) bool {
+// readsContents reports whether an open for reading asks for the contents. Windows also opens a file to look at its
+// attributes, or to rename or delete it, and WinFsp calls that reading.
+func (r driverRequest) readsContents(typ meta.InodeType) bool {
 	return r.kind != openRequest || r.access&(readData|anyAccess) != 0 || (typ != meta.Dir && r.access&execute != 0)
 }
 

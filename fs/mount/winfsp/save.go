@@ -69,12 +69,12 @@ type createdFile struct {
 	born    time.Time
 }
 
-// documentAt returns the rights that the file at p passes on. They are nil unless the caller could write it.
-func (pf *pathFS) documentAt(p resolvedPath) (*acl.FilePerms, error) {
-	if !pf.windows || p.node.Type != meta.File || protected(&p.node) {
+// inheritableRights returns the rights that the file at p passes on. They are nil unless the caller could write it.
+func (pf *pathFS) inheritableRights(p resolvedPath) (*acl.FilePerms, error) {
+	if !pf.windows || p.node.Type != meta.File || isWriteProtected(&p.node) {
 		return nil, nil
 	}
-	if err := pf.permit(&p.node, mayWrite); errors.Is(err, fault.Permission) {
+	if err := pf.checkAccess(&p.node, mayWrite); errors.Is(err, fault.Permission) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
@@ -84,9 +84,9 @@ func (pf *pathFS) documentAt(p resolvedPath) (*acl.FilePerms, error) {
 	return &rights, err
 }
 
-// vacate calls remove, which takes the name of p from its file, and remembers the file's rights.
-func (pf *pathFS) vacate(p resolvedPath, renamed bool, remove func() error) error {
-	rights, err := pf.documentAt(p)
+// vacateName calls remove, which takes the name of p from its file, and remembers the file's rights.
+func (pf *pathFS) vacateName(p resolvedPath, renamed bool, remove func() error) error {
+	rights, err := pf.inheritableRights(p)
 	if err == nil {
 		err = remove()
 	}
@@ -103,7 +103,7 @@ func (pf *pathFS) noteTwin(p resolvedPath) {
 		return
 	}
 	other := resolvedPath{dir: p.dir, name: p.name, asked: p.name}
-	if pf.find(&other) != nil || (other.name != p.name && (other.node.Ino != p.node.Ino || p.node.Nlink > 1)) {
+	if pf.findChild(&other) != nil || (other.name != p.name && (other.node.Ino != p.node.Ino || p.node.Nlink > 1)) {
 		pf.twins.Store(p.folded(), true)
 	}
 }
@@ -113,8 +113,8 @@ func (pf *pathFS) hadTwin(p resolvedPath) bool {
 	return had
 }
 
-// spareTwin makes p vacant if it has found a file in another spelling, and may mean one that has left.
-func (pf *pathFS) spareTwin(p *resolvedPath) {
+// avoidTwin makes p vacant if it has found a file in another spelling, and may mean one that has left.
+func (pf *pathFS) avoidTwin(p *resolvedPath) {
 	if p.name != p.asked && p.node.Type != meta.Dir && pf.hadTwin(*p) {
 		p.name = p.asked
 		p.node = meta.Inode{}
@@ -167,9 +167,9 @@ func (pf *pathFS) noteCreated(p resolvedPath, born time.Time) error {
 	return nil
 }
 
-// save calls rename, which moves a file from one place to another. A file that this mount has created, and whose rights
-// nobody has changed, first gets the rights of the document that it replaces.
-func (pf *pathFS) save(from, to resolvedPath, rename func() error) error {
+// renameKeepingRights calls rename, which moves a file from one place to another. A file that this mount has created,
+// and whose rights nobody has changed, first gets the rights of the document that it replaces.
+func (pf *pathFS) renameKeepingRights(from, to resolvedPath, rename func() error) error {
 	first := pf.created.get(from.node.Ino)
 	if first == nil || from.node.Nlink != 1 {
 		return rename()
@@ -181,7 +181,7 @@ func (pf *pathFS) save(from, to resolvedPath, rename func() error) error {
 	wanted := v.rights
 	if err == nil && to.node.Ino != 0 {
 		document = to.node.Ino
-		wanted, err = pf.documentAt(to)
+		wanted, err = pf.inheritableRights(to)
 	}
 	if err != nil {
 		return err
@@ -204,14 +204,15 @@ func (pf *pathFS) save(from, to resolvedPath, rename func() error) error {
 	if err == nil {
 		pf.addXattrs(from.node.Ino, xattrs)
 	} else if differ {
-		pf.undoSave(from, present)
+		pf.restoreRights(from, present)
 	}
 	return err
 }
 
 // userXattrs returns the attributes "user.*" of a document, as far as it still exists and the caller can read them.
 func (pf *pathFS) userXattrs(ino meta.Ino) (all []meta.SetXattr) {
-	if a, err := pf.fs.Getattr(pf.ctx, ino); err != nil || a.Inode.Xattrs == 0 || pf.permit(&a.Inode, mayRead) != nil {
+	if a, err := pf.fs.Getattr(pf.ctx, ino); err != nil || a.Inode.Xattrs == 0 ||
+		pf.checkAccess(&a.Inode, mayRead) != nil {
 		return nil
 	}
 	names, _ := pf.fs.Listxattr(pf.ctx, vfs.Caller{}, ino)
@@ -229,8 +230,9 @@ func (pf *pathFS) addXattrs(ino meta.Ino, all []meta.SetXattr) {
 	}
 }
 
-// undoSave gives a file its first rights back if it still has its name, so that the program can delete it or try again.
-func (pf *pathFS) undoSave(p resolvedPath, first acl.FilePerms) {
+// restoreRights gives a file its first rights back if it still has its name, so that the program can delete it or try
+// again.
+func (pf *pathFS) restoreRights(p resolvedPath, first acl.FilePerms) {
 	e, err := pf.fs.Lookup(pf.ctx, p.dir.Ino, p.name, nil)
 	if err != nil || e.Inode.Ino != p.node.Ino {
 		return
@@ -253,7 +255,7 @@ func sameRights(a, b acl.FilePerms) bool {
 
 // setRights replaces the rights of a file.
 func (pf *pathFS) setRights(ino meta.Ino, present, wanted acl.FilePerms) error {
-	if pf.squashed() {
+	if pf.isSquashed() {
 		wanted = withoutRoot(present, wanted)
 	}
 

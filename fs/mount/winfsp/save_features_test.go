@@ -85,7 +85,7 @@ func TestSaveKeepsIdentity(t *testing.T) {
 
 func TestSaveInSharedFolderWithSnapshot(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	f := forest{newTree(t.Context(), d.FS, true), t}
+	f := forest{newPathFS(t.Context(), d.FS, true), t}
 	f.chmod("/", 0o777)
 	_, err := d.Meta.Apply(f.ctx, meta.Create{Dir: meta.Root, Name: "all", Type: meta.Dir, Mode: 0o700, UID: bob})
 	f.ok("mkdir", err)

@@ -35,7 +35,7 @@ func TestInterruptedSaveSparesAnotherSpelling(t *testing.T) {
 				f.write("/tmp", "new")
 				f.move("/doc", "/doc~")
 				meanwhile(f)
-				_, err := f.existing("/DOC")
+				_, err := f.walkExisting("/DOC")
 				f.move("/tmp", "/doc")
 				if doc, other := f.read("/doc"), f.read("/Doc"); doc != "new" || other != "old" {
 					t.Errorf("the document has %q, the other file %q", doc, other)

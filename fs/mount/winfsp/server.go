@@ -37,15 +37,15 @@ type Server struct {
 
 var _ coherence.Kernel = (*Server)(nil)
 
-// Mount mounts fs at point, which must pass mount.Check, and answers requests from then on; cgofuse cannot separate the
-// two. It returns when the drive exists, and does not need the cluster for that. Run must follow, because only Run ends
-// the mount. If WinFsp is missing, the error is fault.Unsupported with a next step.
+// Mount mounts fs at point, which must pass mount.CheckPoint, and answers requests from then on; cgofuse cannot
+// separate the two. It returns when the drive exists, and does not need the cluster for that. Run must follow, because
+// only Run ends the mount. If WinFsp is missing, the error is fault.Unsupported with a next step.
 func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, error) {
 	o.setDefaults()
-	if err := mount.Ready(); err != nil { // cgofuse would panic
+	if err := mount.CheckReady(); err != nil { // cgofuse would panic
 		return nil, err
 	}
-	if err := mount.Check(point); err != nil {
+	if err := mount.CheckPoint(point); err != nil {
 		return nil, err
 	}
 
@@ -62,21 +62,22 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 // mountAs is one attempt of Mount. WinFsp gets the mount point in the given spelling.
 func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options) (*Server, error) {
 	requests, giveUp := context.WithCancel(context.Background())
-	s := &Server{point: point, o: o, tree: newTree(requests, fs, o.Windows), giveUp: giveUp, ended: make(chan struct{})}
+	s := &Server{point: point, o: o, tree: newPathFS(requests, fs, o.Windows), giveUp: giveUp,
+		ended: make(chan struct{})}
 	s.tree.squash = o.Squash
 	s.tree.person = o.Person
-	s.tree.driverReads = func(typ meta.InodeType) bool { return currentRequest().reads(typ) }
+	s.tree.driverReads = func(typ meta.InodeType) bool { return currentRequest().readsContents(typ) }
 	s.tree.driverPath = func() string { return currentRequest().path() }
-	s.notifier = newNotifier(s.tree, s.tell)
+	s.notifier = newChangeNotifier(s.tree, s.sendNotification)
 
 	up := make(chan struct{})
 	s.host = &meteredHost{meter: mount.RequestMeter{Names: requestNames}, cgofuseHost: &cgofuseHost{
 		pathFS: s.tree,
 		up: func() {
-			s.alive(true)
+			s.setLive(true)
 			close(up)
 		},
-		down: func() { s.alive(false) },
+		down: func() { s.setLive(false) },
 	}}
 
 	s.fuse = fuse.NewFileSystemHost(crashOnPanicHost{s.host, o.Log})
@@ -92,7 +93,7 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options)
 		if s.awaitVolume(ctx) {
 			return s, nil
 		}
-		s.leave()
+		s.unmountAndWait()
 	case <-s.ended:
 	}
 
@@ -108,7 +109,7 @@ const volumePoll = 10 * time.Millisecond
 func (s *Server) awaitVolume(ctx context.Context) bool {
 	tick := time.NewTicker(volumePoll)
 	defer tick.Stop()
-	for !appeared(s.point) {
+	for !hasAppeared(s.point) {
 		select {
 		case <-tick.C:
 		case <-s.ended:
@@ -133,7 +134,7 @@ func (s *Server) serve(spelling string) {
 	}
 }
 
-func (s *Server) alive(is bool) {
+func (s *Server) setLive(is bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.live = is
@@ -152,7 +153,7 @@ func (s *Server) Run(ctx context.Context) error {
 	select {
 	case <-s.ended:
 	case <-ctx.Done():
-		s.leave()
+		s.unmountAndWait()
 	}
 
 	stop()
@@ -161,8 +162,9 @@ func (s *Server) Run(ctx context.Context) error {
 	return s.err
 }
 
-// leave unmounts. Requests that wait for an unreachable cluster keep the mount up; leave cancels them after leaveWait.
-func (s *Server) leave() {
+// unmountAndWait unmounts. Requests that wait for an unreachable cluster keep the mount up; leave cancels them after
+// leaveWait.
+func (s *Server) unmountAndWait() {
 	_ = s.Unmount()
 	late := time.NewTimer(leaveWait)
 	defer late.Stop()
@@ -188,7 +190,7 @@ func (s *Server) Unmount() error {
 }
 
 // Figures returns what programs have asked of this mount.
-func (s *Server) Figures() mount.Stats { return s.host.meter.Figures() }
+func (s *Server) Figures() mount.Stats { return s.host.meter.Stats() }
 
 // Point returns the mount point.
 func (s *Server) Point() string { return s.point }
@@ -206,7 +208,7 @@ func (s *Server) Guard() coherence.Guard { return nil }
 func (s *Server) Inodes() int { return s.tree.seen.len() }
 
 // Changed queues notifications about a change that another mount has made. It never blocks.
-func (s *Server) Changed(c *meta.Change) { s.notifier.changed(c) }
+func (s *Server) Changed(c *meta.Change) { s.notifier.enqueueChange(c) }
 
 // Has implements coherence.Kernel. The kernel caches no inodes, so there is never anything to invalidate.
 func (s *Server) Has(meta.Ino) bool { return false }
@@ -236,7 +238,7 @@ var actions = map[eventKind]uint32{
 	fileGone: fuse.NOTIFY_UNLINK, dirGone: fuse.NOTIFY_RMDIR,
 }
 
-func (s *Server) tell(path string, what eventKind) {
+func (s *Server) sendNotification(path string, what eventKind) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.live {

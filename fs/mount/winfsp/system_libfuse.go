@@ -8,8 +8,8 @@ const refused = "see standard error for the reason from libfuse"
 // currentRequest returns no request: libfuse passes everything as arguments.
 func currentRequest() *driverRequest { return &driverRequest{} }
 
-// appeared returns true, because libfuse mounts before it calls Init.
-func appeared(string) bool { return true }
+// hasAppeared returns true, because libfuse mounts before it calls Init.
+func hasAppeared(string) bool { return true }
 
 // managedPoint returns false, because only Windows has a mount manager.
 func managedPoint(string) (spelling string, ok bool) { return "", false }

@@ -42,7 +42,7 @@ func currentRequest() *driverRequest {
 // managedPoint returns the spelling with which WinFsp registers a drive letter with the mount manager. On other letters
 // GetFinalPathNameByHandle fails. Only the service does that, because such a letter is visible in all sessions.
 func managedPoint(point string) (spelling string, ok bool) {
-	letter, ok := mount.Letter(point)
+	letter, ok := mount.DriveLetter(point)
 	if !ok {
 		return "", false
 	}
@@ -53,10 +53,10 @@ func managedPoint(point string) (spelling string, ok bool) {
 	return `\\.\` + letter, true
 }
 
-// appeared reports whether WinFsp has created the mount point, which it does after the volume. It does not look into
+// hasAppeared reports whether WinFsp has created the mount point, which it does after the volume. It does not look into
 // the drive.
-func appeared(point string) bool {
-	if letter, ok := mount.Letter(point); ok {
+func hasAppeared(point string) bool {
+	if letter, ok := mount.DriveLetter(point); ok {
 		drives, err := windows.GetLogicalDrives()
 		return err == nil && drives&(1<<(letter[0]-'A')) != 0
 	}

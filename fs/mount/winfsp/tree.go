@@ -25,7 +25,7 @@ type pathFS struct {
 	seen    *pathCache
 
 	driverPath  func() string             // see driverRequest.path
-	driverReads func(meta.InodeType) bool // see driverRequest.reads
+	driverReads func(meta.InodeType) bool // see driverRequest.readsContents
 
 	created recentMap[meta.Ino, *createdFile]
 	written recentMap[meta.Ino, bool] // files that were opened for writing
@@ -41,8 +41,8 @@ type pathFS struct {
 // noHandle is the handle that cgofuse passes if a request has none.
 const noHandle = ^uint64(0)
 
-func newTree(ctx context.Context, fs *vfs.FS, windows bool) *pathFS {
-	return &pathFS{fs: fs, ctx: ctx, windows: windows, seen: newSeen(), opens: map[uint64]*openFile{},
+func newPathFS(ctx context.Context, fs *vfs.FS, windows bool) *pathFS {
+	return &pathFS{fs: fs, ctx: ctx, windows: windows, seen: newPathCache(), opens: map[uint64]*openFile{},
 		byPath: map[string][]*openFile{}, driverPath: func() string { return "" },
 		driverReads: func(meta.InodeType) bool { return true }}
 }
@@ -71,7 +71,7 @@ func (pf *pathFS) walk(path string) (resolvedPath, error) {
 		if name == "" {
 			continue
 		}
-		if p, err = pf.step(p, name); err != nil {
+		if p, err = pf.resolveChild(p, name); err != nil {
 			return resolvedPath{}, err
 		}
 	}
@@ -83,8 +83,8 @@ func (pf *pathFS) walk(path string) (resolvedPath, error) {
 	return p, nil
 }
 
-// step resolves one more name, below p.
-func (pf *pathFS) step(p resolvedPath, name string) (resolvedPath, error) {
+// resolveChild resolves one more name, below p.
+func (pf *pathFS) resolveChild(p resolvedPath, name string) (resolvedPath, error) {
 	switch {
 	case p.node.Ino == 0:
 		return resolvedPath{}, fault.New("walk", fault.NotExist, "%s", p.shown)
@@ -95,7 +95,7 @@ func (pf *pathFS) step(p resolvedPath, name string) (resolvedPath, error) {
 		return resolvedPath{}, fault.New("walk", fault.NotDir, "%s", p.shown)
 	}
 
-	if err := pf.permit(&p.node, mayEnter); err != nil {
+	if err := pf.checkAccess(&p.node, mayEnter); err != nil {
 		return resolvedPath{}, err
 	}
 
@@ -111,13 +111,13 @@ func (pf *pathFS) step(p resolvedPath, name string) (resolvedPath, error) {
 		next.asked = real
 	}
 
-	err := pf.find(&next)
-	pf.spareTwin(&next)
-	next.shown = p.shown + "/" + pf.shown(next.name)
+	err := pf.findChild(&next)
+	pf.avoidTwin(&next)
+	next.shown = p.shown + "/" + pf.shownName(next.name)
 	return next, err
 }
 
-func (pf *pathFS) shown(name string) string {
+func (pf *pathFS) shownName(name string) string {
 	if pf.windows {
 		return toWindows(name)
 	}
@@ -127,8 +127,8 @@ func (pf *pathFS) shown(name string) string {
 // findTries limits the look-ups of a name that is renamed all the time.
 const findTries = 8
 
-// find looks up the name of p. On Windows, if it does not exist as asked, find looks for another spelling.
-func (pf *pathFS) find(p *resolvedPath) error {
+// findChild looks up the name of p. On Windows, if it does not exist as asked, find looks for another spelling.
+func (pf *pathFS) findChild(p *resolvedPath) error {
 	for range findTries {
 		e, err := pf.fs.Lookup(pf.ctx, p.dir.Ino, p.name, nil)
 		p.node = e.Inode
@@ -137,7 +137,7 @@ func (pf *pathFS) find(p *resolvedPath) error {
 		}
 
 		p.name = p.asked
-		real, err := pf.fs.Spelling(pf.ctx, p.dir.Ino, p.asked)
+		real, err := pf.fs.LookupSpelling(pf.ctx, p.dir.Ino, p.asked)
 		switch {
 		case errors.Is(err, fault.NotExist):
 			return nil
@@ -149,8 +149,8 @@ func (pf *pathFS) find(p *resolvedPath) error {
 	return fault.New("walk", fault.Busy, "%q is renamed all the time", p.asked)
 }
 
-// existing is walk for a path that must exist. Otherwise it returns fault.NotExist.
-func (pf *pathFS) existing(path string) (resolvedPath, error) {
+// walkExisting is walk for a path that must exist. Otherwise it returns fault.NotExist.
+func (pf *pathFS) walkExisting(path string) (resolvedPath, error) {
 	p, err := pf.walk(path)
 	if err == nil && p.node.Ino == 0 {
 		err = fault.New("walk", fault.NotExist, "%s", path)
@@ -158,8 +158,8 @@ func (pf *pathFS) existing(path string) (resolvedPath, error) {
 	return p, err
 }
 
-// vacant is walk for a new name. If the name exists it returns fault.Exist, if it is invalid fault.Invalid.
-func (pf *pathFS) vacant(path string) (resolvedPath, error) {
+// walkVacant is walk for a new name. If the name exists it returns fault.Exist, if it is invalid fault.Invalid.
+func (pf *pathFS) walkVacant(path string) (resolvedPath, error) {
 	p, err := pf.walk(path)
 	switch {
 	case err != nil:
@@ -168,7 +168,7 @@ func (pf *pathFS) vacant(path string) (resolvedPath, error) {
 	case p.node.Ino != 0:
 		err = fault.New("create", fault.Exist, "%s", path)
 	default:
-		err = pf.mayName(p)
+		err = pf.checkNameChange(p)
 	}
 	return p, err
 }
@@ -176,10 +176,10 @@ func (pf *pathFS) vacant(path string) (resolvedPath, error) {
 // stat returns a file's attributes.
 func (pf *pathFS) stat(path string, fh uint64) (meta.Inode, error) {
 	if fh == noHandle {
-		p, err := pf.existing(path)
+		p, err := pf.walkExisting(path)
 		return p.node, err
 	}
-	ino, err := pf.inode(path, fh)
+	ino, err := pf.targetInode(path, fh)
 	if err != nil {
 		return meta.Inode{}, err
 	}
@@ -188,45 +188,46 @@ func (pf *pathFS) stat(path string, fh uint64) (meta.Inode, error) {
 }
 
 func (pf *pathFS) mknod(c vfs.Caller, path string, typ meta.InodeType, mode, rdev uint32) error {
-	p, err := pf.vacant(path)
+	p, err := pf.walkVacant(path)
 	if err == nil && pf.person != nil && (typ == meta.CharDev || typ == meta.BlockDev) {
 		err = fault.New("mknod", fault.Refused, "only root may create a device")
 	}
 	if err == nil {
-		_, err = pf.fs.Mknod(pf.ctx, pf.owner(c, p), p.dir.Ino, p.name, typ, pf.permissions(p, mode, 0o644), rdev, nil)
+		_, err = pf.fs.Mknod(pf.ctx, pf.newFileOwner(c, p), p.dir.Ino, p.name, typ, pf.newFileMode(p, mode, 0o644),
+			rdev, nil)
 	}
 	return err
 }
 
 func (pf *pathFS) mkdir(c vfs.Caller, path string, mode uint32) error {
-	p, err := pf.vacant(path)
+	p, err := pf.walkVacant(path)
 	if err == nil {
-		_, err = pf.fs.Mkdir(pf.ctx, pf.owner(c, p), p.dir.Ino, p.name, pf.permissions(p, mode, 0o755), nil)
+		_, err = pf.fs.Mkdir(pf.ctx, pf.newFileOwner(c, p), p.dir.Ino, p.name, pf.newFileMode(p, mode, 0o755), nil)
 	}
 	return err
 }
 
 func (pf *pathFS) unlink(path string) error {
-	p, err := pf.named(path)
+	p, err := pf.resolveOpenName(path)
 	if err == nil && p.dir.Ino == 0 {
 		err = fault.New("unlink", fault.IsDir, "the root")
 	}
 	if err == nil {
-		err = pf.mayName(p)
+		err = pf.checkNameChange(p)
 	}
 	if err == nil {
-		err = pf.vacate(p, false, func() error { return pf.fs.Unlink(pf.ctx, p.dir.Ino, p.name) })
+		err = pf.vacateName(p, false, func() error { return pf.fs.Unlink(pf.ctx, p.dir.Ino, p.name) })
 	}
 	return err
 }
 
 func (pf *pathFS) rmdir(path string) error {
-	p, err := pf.named(path)
+	p, err := pf.resolveOpenName(path)
 	if err == nil && p.dir.Ino == 0 {
 		err = fault.New("rmdir", fault.Busy, "the root")
 	}
 	if err == nil {
-		err = pf.mayName(p)
+		err = pf.checkNameChange(p)
 	}
 	if err == nil {
 		err = pf.fs.Rmdir(pf.ctx, p.dir.Ino, p.name)
@@ -237,7 +238,7 @@ func (pf *pathFS) rmdir(path string) error {
 // rename renames a file, by the rules and flags of meta.Rename. If the target exists in another spelling, that spelling
 // stays. If a file is renamed to another spelling of its own name, it gets that spelling.
 func (pf *pathFS) rename(c vfs.Caller, from, to string, flags uint32) error {
-	a, err := pf.named(from)
+	a, err := pf.resolveOpenName(from)
 	if err != nil {
 		return err
 	}
@@ -260,32 +261,32 @@ func (pf *pathFS) rename(c vfs.Caller, from, to string, flags uint32) error {
 		}
 	}
 
-	if err := pf.mayMove(a, b); err != nil {
+	if err := pf.checkMove(a, b); err != nil {
 		return err
 	}
 
-	c = pf.owner(c, b) // a document keeps its identity only if the same user moves it aside and fills its name
+	c = pf.newFileOwner(c, b) // a document keeps its identity only if the same user moves it aside and fills its name
 	rename := func() error { return pf.fs.RenameAs(pf.ctx, c, a.dir.Ino, a.name, b.dir.Ino, b.name, flags) }
 	if flags&meta.RenameExchange == 0 {
-		err = pf.vacate(a, true, func() error { return pf.save(a, b, rename) })
-	} else if err = pf.mayMove(b, a); err == nil {
+		err = pf.vacateName(a, true, func() error { return pf.renameKeepingRights(a, b, rename) })
+	} else if err = pf.checkMove(b, a); err == nil {
 		err = rename()
 	}
 
 	if err == nil {
-		pf.renamed(from, a.node.Ino, b)
+		pf.noteRenamed(from, a.node.Ino, b)
 	}
 	return err
 }
 
 func (pf *pathFS) link(old, path string) error {
-	a, err := pf.existing(old)
+	a, err := pf.walkExisting(old)
 	if err != nil {
 		return err
 	}
-	p, err := pf.vacant(path)
+	p, err := pf.walkVacant(path)
 	if err == nil && !pf.owns(&a.node) {
-		err = pf.may(&a.node, mayRead|mayWrite)
+		err = pf.checkPerson(&a.node, mayRead|mayWrite)
 	}
 	if err == nil {
 		_, err = pf.fs.Link(pf.ctx, a.node.Ino, p.dir.Ino, p.name, nil)
@@ -294,7 +295,7 @@ func (pf *pathFS) link(old, path string) error {
 }
 
 func (pf *pathFS) symlink(c vfs.Caller, target, path string) error {
-	p, err := pf.vacant(path)
+	p, err := pf.walkVacant(path)
 	if err != nil {
 		return err
 	}
@@ -311,12 +312,12 @@ func (pf *pathFS) symlink(c vfs.Caller, target, path string) error {
 		target = strings.Join(names, "/")
 	}
 
-	_, err = pf.fs.Symlink(pf.ctx, pf.owner(c, p), p.dir.Ino, p.name, target, nil)
+	_, err = pf.fs.Symlink(pf.ctx, pf.newFileOwner(c, p), p.dir.Ino, p.name, target, nil)
 	return err
 }
 
 func (pf *pathFS) readlink(path string) (string, error) {
-	p, err := pf.existing(path)
+	p, err := pf.walkExisting(path)
 	if err != nil {
 		return "", err
 	}
@@ -333,21 +334,21 @@ func (pf *pathFS) readlink(path string) (string, error) {
 		}
 	}
 	target = strings.Join(names, "/")
-	return target, pf.fits(target)
+	return target, pf.checkPathLength(target)
 }
 
-// set changes attributes. It sets s.Time itself.
-func (pf *pathFS) set(path string, fh uint64, s meta.SetAttr) error {
-	ino, err := pf.inode(path, fh)
+// setAttr changes attributes. It sets s.Time itself.
+func (pf *pathFS) setAttr(path string, fh uint64, s meta.SetAttr) error {
+	ino, err := pf.targetInode(path, fh)
 	if err == nil {
-		err = pf.maySet(ino, s)
+		err = pf.checkSetAttr(ino, s)
 	}
 	if err != nil {
 		return err
 	}
 
 	s.Time = now()
-	if s.Mask&meta.SetSize != 0 && pf.file(fh) != nil { // the handle tells a save from the reuse of a journal
+	if s.Mask&meta.SetSize != 0 && pf.fileOfHandle(fh) != nil { // the handle tells a save from the reuse of a journal
 		_, err = pf.fs.Fsetattr(pf.ctx, vfs.Handle(fh), s)
 	} else {
 		_, err = pf.fs.Setattr(pf.ctx, ino, s)
@@ -355,9 +356,9 @@ func (pf *pathFS) set(path string, fh uint64, s meta.SetAttr) error {
 	return err
 }
 
-// dots returns the attributes of a directory and of its parent, for "." and ".." in its listing. They are nil if they
-// cannot be read.
-func (pf *pathFS) dots(ino meta.Ino) (self, above *meta.Inode) {
+// dotAttrs returns the attributes of a directory and of its parent, for "." and ".." in its listing. They are nil if
+// they cannot be read.
+func (pf *pathFS) dotAttrs(ino meta.Ino) (self, above *meta.Inode) {
 	a, err := pf.fs.Getattr(pf.ctx, ino)
 	if err != nil {
 		return nil, nil
@@ -383,7 +384,7 @@ func (pf *pathFS) truncate(path string, fh uint64, size int64, killPriv bool) er
 	}
 
 	if fh == noHandle {
-		p, err := pf.existing(path)
+		p, err := pf.walkExisting(path)
 		if err != nil {
 			return err
 		}
@@ -392,16 +393,16 @@ func (pf *pathFS) truncate(path string, fh uint64, size int64, killPriv bool) er
 		}
 	}
 
-	if f := pf.file(fh); f == nil || f.readOnly { // WinFsp overwrites a file through any handle
-		ino, err := pf.inode(path, fh)
+	if f := pf.fileOfHandle(fh); f == nil || f.readOnly { // WinFsp overwrites a file through any handle
+		ino, err := pf.targetInode(path, fh)
 		if err == nil {
-			err = pf.mayUse(ino, mayWrite)
+			err = pf.checkPersonByIno(ino, mayWrite)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return pf.set(path, fh, s)
+	return pf.setAttr(path, fh, s)
 }
 
 // create creates a file and opens it. If the name exists, create opens that file, unless m.Excl is set.
@@ -421,10 +422,10 @@ func (pf *pathFS) create(c vfs.Caller, path string, mode uint32, m vfs.OpenMode)
 		return pf.open(path, m)
 	}
 
-	if err := pf.mayName(p); err != nil {
+	if err := pf.checkNameChange(p); err != nil {
 		return noHandle, vfs.OpenResult{}, err
 	}
-	e, o, err := pf.fs.Create(pf.ctx, pf.owner(c, p), p.dir.Ino, p.name, pf.permissions(p, mode, 0o644), m, nil)
+	e, o, err := pf.fs.Create(pf.ctx, pf.newFileOwner(c, p), p.dir.Ino, p.name, pf.newFileMode(p, mode, 0o644), m, nil)
 	if err != nil {
 		return noHandle, vfs.OpenResult{}, err
 	}
@@ -437,11 +438,11 @@ func (pf *pathFS) create(c vfs.Caller, path string, mode uint32, m vfs.OpenMode)
 			return noHandle, vfs.OpenResult{}, err
 		}
 	}
-	return pf.opened(o.Handle, path, p, handleLimits{readOnly: !m.Write}), o, nil
+	return pf.addOpenFile(o.Handle, path, p, handleLimits{readOnly: !m.Write}), o, nil
 }
 
 func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, error) {
-	p, err := pf.existing(path)
+	p, err := pf.walkExisting(path)
 	if err == nil && p.node.Type == meta.Dir && m.Write {
 		err = fault.New("open", fault.IsDir, "%s", path)
 	}
@@ -450,11 +451,11 @@ func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, err
 	switch writes := m.Write || m.Trunc; {
 	case err != nil:
 	case writes && m.Read: // one entry of an ACL must give both
-		err = pf.permit(&p.node, mayRead|mayWrite)
+		err = pf.checkAccess(&p.node, mayRead|mayWrite)
 	case writes:
-		err = pf.permit(&p.node, mayWrite)
+		err = pf.checkAccess(&p.node, mayWrite)
 	case m.Read:
-		l.unreadable, err = pf.permitReading(&p.node)
+		l.unreadable, err = pf.checkReadOpen(&p.node)
 	}
 
 	if err != nil {
@@ -465,11 +466,11 @@ func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, err
 	if err != nil {
 		return noHandle, vfs.OpenResult{}, err
 	}
-	return pf.opened(o.Handle, path, p, l), o, nil
+	return pf.addOpenFile(o.Handle, path, p, l), o, nil
 }
 
 func (pf *pathFS) readAt(fh uint64, off int64, p []byte) (int, error) {
-	if f := pf.file(fh); f != nil && f.unreadable {
+	if f := pf.fileOfHandle(fh); f != nil && f.unreadable {
 		return 0, errDenied
 	}
 	return pf.fs.Read(pf.ctx, vfs.Handle(fh), off, p)
@@ -479,8 +480,8 @@ func (pf *pathFS) readAt(fh uint64, off int64, p []byte) (int, error) {
 // even if that handle can only read. The pages of an earlier writer need no right, so that a chmod does not lose them.
 func (pf *pathFS) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, error) {
 	h := vfs.Handle(fh)
-	if f := pf.file(fh); pf.windows && f != nil && f.readOnly {
-		if err := pf.mayUse(f.ino, mayWrite); err != nil && !pf.written.get(f.ino) {
+	if f := pf.fileOfHandle(fh); pf.windows && f != nil && f.readOnly {
+		if err := pf.checkPersonByIno(f.ino, mayWrite); err != nil && !pf.written.get(f.ino) {
 			return 0, err
 		}
 		o, err := pf.fs.Open(pf.ctx, f.ino, vfs.OpenMode{Read: true, Write: true})
@@ -494,10 +495,10 @@ func (pf *pathFS) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, e
 }
 
 func (pf *pathFS) opendir(path string) (uint64, error) {
-	p, err := pf.existing(path)
+	p, err := pf.walkExisting(path)
 	var l handleLimits
 	if err == nil {
-		l.unreadable, err = pf.permitReading(&p.node)
+		l.unreadable, err = pf.checkReadOpen(&p.node)
 	}
 	if err != nil {
 		return noHandle, err
@@ -506,7 +507,7 @@ func (pf *pathFS) opendir(path string) (uint64, error) {
 	if err != nil {
 		return noHandle, err
 	}
-	return pf.opened(h, path, p, l), nil
+	return pf.addOpenFile(h, path, p, l), nil
 }
 
 // Offsets in a listing: 0 is the start, 1 is after ".", 2 is after "..". Every larger value is a cursor; a cursor is
@@ -522,7 +523,7 @@ const (
 func (pf *pathFS) list(
 	path string, fh uint64, at int64, fill func(name string, st *meta.Inode, next int64) bool,
 ) error {
-	dir := pf.file(fh)
+	dir := pf.fileOfHandle(fh)
 	if dir == nil {
 		return fault.New("list", fault.Invalid, "%s is not open", path)
 	}
@@ -530,14 +531,14 @@ func (pf *pathFS) list(
 		return errDenied
 	}
 
-	err := pf.mayUse(dir.ino, mayEnter)
+	err := pf.checkPersonByIno(dir.ino, mayEnter)
 	onlyNames := errors.Is(err, fault.Permission)
 	if err != nil && !onlyNames {
 		return err
 	}
 
 	if at < afterDotDot {
-		self, above := pf.dots(dir.ino)
+		self, above := pf.dotAttrs(dir.ino)
 		if (at < afterDot && !fill(".", self, afterDot)) || !fill("..", above, afterDotDot) {
 			return nil
 		}
@@ -562,7 +563,7 @@ func (pf *pathFS) list(
 				st = nil
 			}
 
-			name := pf.shown(l.Name)
+			name := pf.shownName(l.Name)
 			if !fill(name, st, int64(l.Cursor)) {
 				return nil
 			}

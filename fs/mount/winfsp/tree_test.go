@@ -21,8 +21,8 @@ type forest struct {
 
 func newForest(t *testing.T, windows bool) forest {
 	d := fstest.NewDrive(t, vfs.Options{})
-	f := forest{newTree(context.Background(), d.FS, windows), t}
-	f.ok("give the drive to root", f.set("/", noHandle, meta.SetAttr{Mask: meta.SetUID | meta.SetGID}))
+	f := forest{newPathFS(context.Background(), d.FS, windows), t}
+	f.ok("give the drive to root", f.setAttr("/", noHandle, meta.SetAttr{Mask: meta.SetUID | meta.SetGID}))
 	return f
 }
 
@@ -83,7 +83,7 @@ func (f forest) names(path string) (names []string) {
 
 func (f forest) real(path, want string) {
 	f.t.Helper()
-	if got, err := f.existing(path); err != nil || got.shown != want {
+	if got, err := f.walkExisting(path); err != nil || got.shown != want {
 		f.t.Fatalf("%s is %q, %v; want %q", path, got.shown, err, want)
 	}
 }
@@ -114,7 +114,7 @@ func TestWindowsIgnoresCase(t *testing.T) {
 
 func TestSeveralSpellingsOfAName(t *testing.T) {
 	f := newForest(t, true)
-	other := forest{newTree(f.ctx, f.fs, false), t} // with the rules of Linux
+	other := forest{newPathFS(f.ctx, f.fs, false), t} // with the rules of Linux
 	for _, name := range []string{"File", "file"} {
 		other.write("/"+name, name)
 	}
@@ -128,7 +128,7 @@ func TestSeveralSpellingsOfAName(t *testing.T) {
 	}
 	f.ok("unlink", f.unlink("/File"))
 	f.want("unlink again", f.unlink("/FILE"), fault.NotExist)
-	if got := (forest{newTree(f.ctx, f.fs, true), t}).read("/FILE"); got != "file" {
+	if got := (forest{newPathFS(f.ctx, f.fs, true), t}).read("/FILE"); got != "file" {
 		t.Fatalf("on the next mount, FILE holds %q", got)
 	}
 	if _, err := other.stat("/FILE", noHandle); !errors.Is(err, fault.NotExist) {
@@ -160,7 +160,7 @@ func TestRenameOnWindows(t *testing.T) {
 
 func TestNamesOnWindows(t *testing.T) {
 	f := newForest(t, true)
-	other := forest{newTree(f.ctx, f.fs, false), t}
+	other := forest{newPathFS(f.ctx, f.fs, false), t}
 	names := []string{"a:b", "CON", "dot.", "space ", "what?", "\xff", "\uf03a", "tab\t", ".hidden", "nul.txt"}
 	for _, name := range names {
 		other.write("/"+name, name)
@@ -186,7 +186,7 @@ func TestNamesOnWindows(t *testing.T) {
 
 func TestSymlinks(t *testing.T) {
 	f := newForest(t, true)
-	other := forest{newTree(f.ctx, f.fs, false), t}
+	other := forest{newPathFS(f.ctx, f.fs, false), t}
 	f.ok("mkdir", f.mkdir(vfs.Caller{}, "/dir", 0))
 	f.ok("symlink", f.symlink(vfs.Caller{}, "../dir/a\uf03ab", "/link"))
 	if got, err := other.readlink("/link"); got != "../dir/a:b" || err != nil {
@@ -206,7 +206,7 @@ func TestSymlinks(t *testing.T) {
 
 func TestOwnersOnWindows(t *testing.T) {
 	f := newForest(t, true)
-	other := forest{newTree(f.ctx, f.fs, false), t}
+	other := forest{newPathFS(f.ctx, f.fs, false), t}
 	f.ok("mkdir", other.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
 	f.write("/home/f", "x")
 	f.ok("mkdir", f.mkdir(vfs.Caller{UID: 197609}, "/home/d", 0))
@@ -222,7 +222,7 @@ func TestAttributesOfOpenFiles(t *testing.T) {
 	f := newForest(t, true)
 	fh, _, err := f.create(vfs.Caller{}, "/f", 0, vfs.OpenMode{Write: true, Read: true})
 	f.ok("create", err)
-	f.ok("flags", f.set("/F", noHandle, meta.SetAttr{Mask: meta.SetFlags | meta.SetBtime,
+	f.ok("flags", f.setAttr("/F", noHandle, meta.SetAttr{Mask: meta.SetFlags | meta.SetBtime,
 		Flags: meta.Hidden, Btime: 5}))
 	f.ok("unlink", f.unlink("/f"))
 	st, err := f.stat("/f", fh) // the file has no path any more
@@ -310,7 +310,7 @@ func TestNotifications(t *testing.T) {
 		what eventKind
 	}
 	tells := make(chan told, 10)
-	tell := newNotifier(f.pathFS, func(path string, what eventKind) { tells <- told{path, what} })
+	tell := newChangeNotifier(f.pathFS, func(path string, what eventKind) { tells <- told{path, what} })
 	ctx, cancel := context.WithCancel(f.ctx)
 	ended := make(chan struct{})
 	go func() {
@@ -344,7 +344,7 @@ func TestNotifications(t *testing.T) {
 
 // seen is bounded and keeps the newest paths.
 func TestSeen(t *testing.T) {
-	s := newSeen()
+	s := newPathCache()
 	for i := range 5 * seenMax {
 		s.add(meta.Ino(i), fmt.Sprint(i))
 	}

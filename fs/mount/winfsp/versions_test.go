@@ -11,7 +11,7 @@ import (
 // WinFsp overwrites a file by a truncation through a new handle.
 func TestOnlyTheFirstTruncationOfAHandleKeepsAVersion(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	f := forest{newTree(t.Context(), d.FS, true), t}
+	f := forest{newPathFS(t.Context(), d.FS, true), t}
 	_, err := d.Meta.Apply(f.ctx, meta.SetTrash{Dir: meta.Root, Keep: 3600})
 	f.ok("set the trash", err)
 	f.write("/f", "first")

@@ -33,7 +33,7 @@ func (h *cgofuseHost) onXattrs(path string, fn func(ino meta.Ino) error) int {
 	if h.windows {
 		return -fuse.ENOSYS
 	}
-	p, err := h.existing(path)
+	p, err := h.walkExisting(path)
 	if err != nil {
 		return errc(err)
 	}

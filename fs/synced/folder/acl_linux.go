@@ -13,10 +13,10 @@ import (
 // Denied allows for two things: the group bits of a mode show the mask, and a named user may be in any class.
 func (t *fsTree) Denied(name string) (bits uint16, err error) {
 	var value []byte
-	err = t.at("read the ACL of", name, func(dir int, base string) error {
+	err = t.withParent("read the ACL of", name, func(dir int, base string) error {
 		path := fmt.Sprintf("/proc/self/fd/%d/%s", dir, base) // an open would cost the drive further requests
 		get := func(b []byte) (int, error) { return unix.Lgetxattr(path, meta.AccessACL, b) }
-		return again(func() (err error) {
+		return ignoringEINTR(func() (err error) {
 			value, err = drafts.ReadAttribute(get)
 			return err
 		})

@@ -17,8 +17,8 @@ import (
 var buffers = sync.Pool{New: func() any { return new([1 << 20]byte) }}
 
 func (t *fsTree) Create(name string, as synced.FileInfo, replaces string, content io.Reader) error {
-	return t.at("create", name, func(dir int, base string) error {
-		g, err := t.grantIn(dir, as)
+	return t.withParent("create", name, func(dir int, base string) error {
+		g, err := t.rightsIn(dir, as)
 		if err != nil {
 			return err
 		}
@@ -28,7 +28,7 @@ func (t *fsTree) Create(name string, as synced.FileInfo, replaces string, conten
 			if err := unix.Mkdirat(dir, base, g.perm|0o700); err != nil || g.group < 0 {
 				return err
 			}
-			return t.withFile(name, unix.O_RDONLY|unix.O_DIRECTORY, g.complete)
+			return t.withFile(name, unix.O_RDONLY|unix.O_DIRECTORY, g.applyGroup)
 		case synced.Symlink:
 			target, err := io.ReadAll(content)
 			if err == nil {
@@ -50,15 +50,15 @@ func (t *fsTree) Create(name string, as synced.FileInfo, replaces string, conten
 
 		return useFile(fd, name, func(f *os.File) error {
 			if replaces == "" {
-				err = g.complete(f)
+				err = g.applyGroup(f)
 			} else {
-				err = t.inherit(f, dir, replaces, as)
+				err = t.inheritRights(f, dir, replaces, as)
 			}
 			if err != nil {
 				return err
 			}
 
-			if err := fill(f, as.Size, content); err != nil {
+			if err := writeContent(f, as.Size, content); err != nil {
 				return err
 			}
 			return setMtime(dir, base, as.Mtime) // before the close, so that it is part of the same commit
@@ -66,7 +66,7 @@ func (t *fsTree) Create(name string, as synced.FileInfo, replaces string, conten
 	})
 }
 
-func fill(f *os.File, size int64, content io.Reader) error {
+func writeContent(f *os.File, size int64, content io.Reader) error {
 	if err := drafts.CheckRoom(f, size); err != nil {
 		return err
 	}
@@ -76,8 +76,8 @@ func fill(f *os.File, size int64, content io.Reader) error {
 	return err
 }
 
-// inherit gives f the rights of a file in the same directory.
-func (t *fsTree) inherit(f *os.File, dir int, replaces string, as synced.FileInfo) error {
+// inheritRights gives f the rights of a file in the same directory.
+func (t *fsTree) inheritRights(f *os.File, dir int, replaces string, as synced.FileInfo) error {
 	was, err := t.statAt(dir, path.Base(replaces))
 	// A rename alone would also replace a file that only its owner may edit.
 	if err == nil && was.Foreign && was.Perm&0o200 != 0 {

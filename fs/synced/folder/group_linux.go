@@ -15,10 +15,10 @@ type initialRights struct {
 	later uint32 // bits that it gets only with that group
 }
 
-// grantIn decides on them. If the source's group has more rights than everybody, no other group may get these.
-func (t *fsTree) grantIn(dir int, as synced.FileInfo) (initialRights, error) {
+// rightsIn decides on them. If the source's group has more rights than everybody, no other group may get these.
+func (t *fsTree) rightsIn(dir int, as synced.FileInfo) (initialRights, error) {
 	var st unix.Statx_t
-	err := again(func() error {
+	err := ignoringEINTR(func() error {
 		return unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_GID|unix.STATX_MODE, &st)
 	})
 
@@ -48,8 +48,8 @@ func (t *fsTree) grantIn(dir int, as synced.FileInfo) (initialRights, error) {
 	return g, err
 }
 
-// complete changes nothing unless this user is in the group.
-func (r initialRights) complete(f *os.File) error {
+// applyGroup changes nothing unless this user is in the group.
+func (r initialRights) applyGroup(f *os.File) error {
 	if r.group < 0 || f.Chown(-1, r.group) != nil || r.later == 0 {
 		return nil
 	}

@@ -72,11 +72,15 @@ func Drive(dir string, d DaemonClient) synced.TreeOpener {
 
 func (t driveTree) Era() string { return t.era }
 
-func (t driveTree) Writers(paths []string) []error   { return t.daemon.Writers(t.ctx, t.whole(paths)) }
-func (t driveTree) Versions(paths []string) []uint64 { return t.daemon.Versions(t.ctx, t.whole(paths)) }
+func (t driveTree) Writers(paths []string) []error {
+	return t.daemon.Writers(t.ctx, t.absolutePaths(paths))
+}
+func (t driveTree) Versions(paths []string) []uint64 {
+	return t.daemon.Versions(t.ctx, t.absolutePaths(paths))
+}
 func (t driveTree) SharedFolders() ([]string, error) { return t.daemon.SharedFolders(t.ctx) }
 
-func (t driveTree) whole(paths []string) []string {
+func (t driveTree) absolutePaths(paths []string) []string {
 	whole := make([]string, len(paths))
 	for i, p := range paths {
 		whole[i] = filepath.Join(t.dir, p)
@@ -108,7 +112,7 @@ var errNotOwner = fault.Advise(errors.New("it belongs to another user, so its wr
 func (t localTree) Writers(paths []string) []error {
 	errs := make([]error, len(paths))
 	for i, p := range paths {
-		errs[i] = t.with("lease", p, unix.O_RDONLY|unix.O_NONBLOCK, func(fd int) error {
+		errs[i] = t.withFD("lease", p, unix.O_RDONLY|unix.O_NONBLOCK, func(fd int) error {
 			_, err := unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, unix.F_RDLCK)
 			if err == unix.EACCES {
 				return errNotOwner

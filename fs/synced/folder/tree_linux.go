@@ -29,18 +29,18 @@ type fsTree struct {
 
 func openTree(ctx context.Context, dir string) (*fsTree, error) {
 	t := &fsTree{ctx: ctx, uid: uint32(os.Geteuid())}
-	err := again(func() (err error) {
+	err := ignoringEINTR(func() (err error) {
 		t.root, err = unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		return err
 	})
 	if err != nil {
-		return nil, failed("open", dir, err)
+		return nil, pathError("open", dir, err)
 	}
 
 	var st unix.Stat_t
-	if err := again(func() error { return unix.Fstat(t.root, &st) }); err != nil {
+	if err := ignoringEINTR(func() error { return unix.Fstat(t.root, &st) }); err != nil {
 		t.Close()
-		return nil, failed("stat", dir, err)
+		return nil, pathError("stat", dir, err)
 	}
 	t.dev = uint64(st.Dev)
 	return t, nil
@@ -48,8 +48,8 @@ func openTree(ctx context.Context, dir string) (*fsTree, error) {
 
 func (t *fsTree) Close() error { return unix.Close(t.root) }
 
-// again repeats a call that a signal has interrupted. That must do no harm if the first call took effect.
-func again(call func() error) error {
+// ignoringEINTR repeats a call that a signal has interrupted. That must do no harm if the first call took effect.
+func ignoringEINTR(call func() error) error {
 	for {
 		if err := call(); err != unix.EINTR {
 			return err
@@ -57,7 +57,7 @@ func again(call func() error) error {
 	}
 }
 
-func failed(op, name string, err error) error {
+func pathError(op, name string, err error) error {
 	if _, bare := err.(unix.Errno); bare {
 		return &fs.PathError{Op: op, Path: name, Err: err}
 	}
@@ -76,23 +76,23 @@ func (t *fsTree) open(name string, flags int) (fd int, err error) {
 		how.Flags |= unix.O_LARGEFILE
 	}
 
-	err = again(func() (err error) {
+	err = ignoringEINTR(func() (err error) {
 		fd, err = unix.Openat2(t.root, name, &how)
 		return err
 	})
 	if err == unix.ELOOP || err == unix.ENOTDIR {
 		err = unix.ENOENT
 	}
-	return fd, failed("open", name, err)
+	return fd, pathError("open", name, err)
 }
 
-func (t *fsTree) with(op, name string, flags int, use func(fd int) error) error {
+func (t *fsTree) withFD(op, name string, flags int, use func(fd int) error) error {
 	fd, err := t.open(name, flags)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
-	return failed(op, name, use(fd))
+	return pathError(op, name, use(fd))
 }
 
 // withFile is like with, and reports an error of the close. It does not wait for the writer of a pipe.
@@ -114,15 +114,15 @@ func useFile(fd int, name string, use func(*os.File) error) error {
 	return f.Close()
 }
 
-// at calls use with the directory of a path, and its last name.
-func (t *fsTree) at(op, name string, use func(dir int, base string) error) error {
-	return t.with(op, path.Dir(name), unix.O_PATH|unix.O_DIRECTORY, func(dir int) error {
-		return failed(op, name, use(dir, path.Base(name)))
+// withParent calls use with the directory of a path, and its last name.
+func (t *fsTree) withParent(op, name string, use func(dir int, base string) error) error {
+	return t.withFD(op, path.Dir(name), unix.O_PATH|unix.O_DIRECTORY, func(dir int) error {
+		return pathError(op, name, use(dir, path.Base(name)))
 	})
 }
 
 func (t *fsTree) Stat(name string) (info synced.FileInfo, err error) {
-	err = t.at("stat", name, func(dir int, base string) (err error) {
+	err = t.withParent("stat", name, func(dir int, base string) (err error) {
 		info, err = t.statAt(dir, base)
 		return err
 	})
@@ -131,7 +131,7 @@ func (t *fsTree) Stat(name string) (info synced.FileInfo, err error) {
 
 func (t *fsTree) statAt(dir int, base string) (synced.FileInfo, error) {
 	var st unix.Statx_t
-	if err := again(func() error {
+	if err := ignoringEINTR(func() error {
 		return unix.Statx(dir, base, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_BASIC_STATS, &st)
 	}); err != nil {
 		return synced.FileInfo{Kind: synced.Unknown}, err
@@ -158,7 +158,7 @@ func (t *fsTree) statAt(dir int, base string) (synced.FileInfo, error) {
 
 func (t *fsTree) Free() (int64, error) {
 	var st unix.Statfs_t
-	err := again(func() error { return unix.Fstatfs(t.root, &st) })
+	err := ignoringEINTR(func() error { return unix.Fstatfs(t.root, &st) })
 	if err == nil && st.Blocks == 0 { // it does not tell its size
 		err = errors.ErrUnsupported
 	}
@@ -195,7 +195,7 @@ func (t *fsTree) Read(name string, use func(io.Reader) error) error {
 		return err
 	}
 
-	return t.at("readlink", name, func(dir int, base string) error {
+	return t.withParent("readlink", name, func(dir int, base string) error {
 		target := make([]byte, unix.PathMax)
 		n, err := unix.Readlinkat(dir, base, target)
 		if err != nil {
@@ -229,12 +229,12 @@ func (t *fsTree) SetAttrs(name string, perm uint16, mtime int64) error {
 	if err != nil {
 		return err
 	}
-	return t.at("set the time of", name, func(dir int, base string) error { return setMtime(dir, base, mtime) })
+	return t.withParent("set the time of", name, func(dir int, base string) error { return setMtime(dir, base, mtime) })
 }
 
 func setMtime(dir int, base string, mtime int64) error {
 	times := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, unix.NsecToTimespec(mtime)}
-	return again(func() error { return unix.UtimesNanoAt(dir, base, times, unix.AT_SYMLINK_NOFOLLOW) })
+	return ignoringEINTR(func() error { return unix.UtimesNanoAt(dir, base, times, unix.AT_SYMLINK_NOFOLLOW) })
 }
 
 func (t *fsTree) Sync(paths []string) []error {
@@ -246,17 +246,19 @@ func (t *fsTree) Sync(paths []string) []error {
 }
 
 func (t *fsTree) Rename(from, to string, how synced.RenameMode) error {
-	return t.at("rename", from, func(fromDir int, from string) error {
-		return t.at("rename to", to, func(toDir int, to string) error {
+	return t.withParent("rename", from, func(fromDir int, from string) error {
+		return t.withParent("rename to", to, func(toDir int, to string) error {
 			return unix.Renameat2(fromDir, from, toDir, to, uint(how))
 		})
 	})
 }
 
 func (t *fsTree) Unlink(name string) error {
-	return t.at("remove", name, func(dir int, base string) error { return unix.Unlinkat(dir, base, 0) })
+	return t.withParent("remove", name, func(dir int, base string) error { return unix.Unlinkat(dir, base, 0) })
 }
 
 func (t *fsTree) Rmdir(name string) error {
-	return t.at("remove", name, func(dir int, base string) error { return unix.Unlinkat(dir, base, unix.AT_REMOVEDIR) })
+	return t.withParent("remove", name, func(dir int, base string) error {
+		return unix.Unlinkat(dir, base, unix.AT_REMOVEDIR)
+	})
 }

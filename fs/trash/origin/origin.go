@@ -78,9 +78,9 @@ func (t *RemovalTracker) open(id uint64, h openHandle, now time.Time) {
 	t.handles[id] = h
 }
 
-// Writes reports that a thread has opened a file of dir for writing.
-func (t *RemovalTracker) Writes(thread uint32, id uint64, ino, dir meta.Ino, created bool) {
-	p, now := t.lock(thread)
+// NoteWriteOpen reports that a thread has opened a file of dir for writing.
+func (t *RemovalTracker) NoteWriteOpen(thread uint32, id uint64, ino, dir meta.Ino, created bool) {
+	p, now := t.lockProcess(thread)
 	defer t.mu.Unlock()
 	u := p.written.add(ino, now)
 	u.dir = dir
@@ -97,9 +97,9 @@ func (t *RemovalTracker) Writes(thread uint32, id uint64, ino, dir meta.Ino, cre
 	}
 }
 
-// Lists reports that a thread has opened a directory. The listing itself may come from the kernel's cache.
-func (t *RemovalTracker) Lists(thread uint32, id uint64, dir meta.Ino, empty bool) {
-	p, now := t.lock(thread)
+// NoteDirOpen reports that a thread has opened a directory. The listing itself may come from the kernel's cache.
+func (t *RemovalTracker) NoteDirOpen(thread uint32, id uint64, dir meta.Ino, empty bool) {
+	p, now := t.lockProcess(thread)
 	defer t.mu.Unlock()
 	u := p.listed.add(dir, now)
 	if empty && u.last.IsZero() {
@@ -111,20 +111,20 @@ func (t *RemovalTracker) Lists(thread uint32, id uint64, dir meta.Ino, empty boo
 	}
 }
 
-// NotEmpty reports a failed rmdir. If a listing follows, the process begins to remove the whole tree.
-func (t *RemovalTracker) NotEmpty(thread uint32, dir meta.Ino) {
-	p, _ := t.lock(thread)
+// NoteNotEmpty reports a failed rmdir. If a listing follows, the process begins to remove the whole tree.
+func (t *RemovalTracker) NoteNotEmpty(thread uint32, dir meta.Ino) {
+	p, _ := t.lockProcess(thread)
 	defer t.mu.Unlock()
 	p.refused = dir
 }
 
-// Syncs reports the end of the fsync of a directory, which was therefore not opened for a listing.
-func (t *RemovalTracker) Syncs(id uint64) {
+// NoteDirSync reports the end of the fsync of a directory, which was therefore not opened for a listing.
+func (t *RemovalTracker) NoteDirSync(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if h := t.handles[id]; h.listed != 0 {
-		t.end(id)
-		if r := h.by.removal; r != nil && r.unsynced && r.busy(h.use.last) { // a slow disk is no pause
+		t.endHandle(id)
+		if r := h.by.removal; r != nil && r.unsynced && r.isBusy(h.use.last) { // a slow disk is no pause
 			r.last = t.now()
 			r.unsynced = false
 		}
@@ -135,23 +135,23 @@ func (t *RemovalTracker) Syncs(id uint64) {
 	}
 }
 
-// Closes reports a call of close. The end of the handle may be reported after the thread's next calls.
-func (t *RemovalTracker) Closes(thread uint32, id uint64) {
-	p, _ := t.lock(thread)
+// NoteClose reports a call of close. The end of the handle may be reported after the thread's next calls.
+func (t *RemovalTracker) NoteClose(thread uint32, id uint64) {
+	p, _ := t.lockProcess(thread)
 	defer t.mu.Unlock()
 	if t.handles[id].by == p { // a child closes its inherited descriptors too
-		t.end(id)
+		t.endHandle(id)
 	}
 }
 
-// Released reports the end of a handle.
-func (t *RemovalTracker) Released(id uint64) {
+// NoteRelease reports the end of a handle.
+func (t *RemovalTracker) NoteRelease(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.end(id)
+	t.endHandle(id)
 }
 
-func (t *RemovalTracker) end(id uint64) {
+func (t *RemovalTracker) endHandle(id uint64) {
 	h, ok := t.handles[id]
 	if !ok {
 		return
@@ -175,9 +175,9 @@ type RemovedName struct {
 	Way   func() []meta.Ino // returns Dir and the directories above it
 }
 
-// Removes returns the origin of a name. The caller calls done after the op, whose time does not count as a pause.
-func (t *RemovalTracker) Removes(thread uint32, n RemovedName) (o meta.RemovalOrigin, done func(error)) {
-	p, now := t.lock(thread)
+// NoteRemoval returns the origin of a name. The caller calls done after the op, whose time does not count as a pause.
+func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.RemovalOrigin, done func(error)) {
+	p, now := t.lockProcess(thread)
 	defer t.mu.Unlock()
 	unlocked := func(fn func()) {
 		t.mu.Unlock()
@@ -203,11 +203,11 @@ func (t *RemovalTracker) Removes(thread uint32, n RemovedName) (o meta.RemovalOr
 			way = n.Way()
 			line = t.lineage(p.id)
 		})
-	} else if !r.has(n.Dir) || !r.busy(now) {
+	} else if !r.has(n.Dir) || !r.isBusy(now) {
 		unlocked(func() { way = n.Way() })
 	}
 
-	if p.removal == nil || !p.removal.lasts(p, way, p.removal.names >= series, now) {
+	if p.removal == nil || !p.removal.continuesAfterPause(p, way, p.removal.names >= series, now) {
 		p.removal = t.join(line, way, n.IsDir, now)
 	}
 
@@ -246,7 +246,7 @@ func (t *RemovalTracker) join(line []Process, way []meta.Ino, rmdir bool, now ti
 }
 
 func (t *RemovalTracker) continues(r *removal, line []Process, way []meta.Ino, rmdir bool, now time.Time) bool {
-	up := common(line, r.line)
+	up := commonAncestor(line, r.line)
 	if up == 0 || (!rmdir && r.program != "" && r.program != line[0].Name) {
 		return false
 	}
@@ -269,15 +269,17 @@ func (t *RemovalTracker) continues(r *removal, line []Process, way []meta.Ino, r
 
 	list := driver.listed.of[way[0]]
 	loop := list != nil && list.within(shortPause, r.began)
-	return r.lasts(driver, way, loop || r.processes >= series, now)
+	return r.continuesAfterPause(driver, way, loop || r.processes >= series, now)
 }
 
 func (r *removal) has(dir meta.Ino) bool { return r.dirs[dir] != nil }
 
-func (r *removal) busy(now time.Time) bool { return !r.ended && now.Sub(r.last) <= shortPause }
+func (r *removal) isBusy(now time.Time) bool { return !r.ended && now.Sub(r.last) <= shortPause }
 
-// lasts reports whether r goes on after its present pause. driver is the process that chooses the names.
-func (r *removal) lasts(driver *trackedProcess, way []meta.Ino, isSeries bool, now time.Time) (walking bool) {
+// continuesAfterPause reports whether r goes on after its present pause. driver is the process that chooses the names.
+func (r *removal) continuesAfterPause(
+	driver *trackedProcess, way []meta.Ino, isSeries bool, now time.Time,
+) (walking bool) {
 	switch pause := now.Sub(r.last); {
 	case r.ended || pause > walkPause:
 		return false
@@ -298,7 +300,7 @@ func (r *removal) lasts(driver *trackedProcess, way []meta.Ino, isSeries bool, n
 // interrupt ends r because its remover has turned to something else in dir. A server may do that for another client,
 // so a large removal goes on.
 func (r *removal) interrupt(dir meta.Ino, now time.Time) {
-	r.ended = r.dirs[dir].names < bulk || !r.busy(now)
+	r.ended = r.dirs[dir].names < bulk || !r.isBusy(now)
 }
 
 // add counts a name of dir. way may be nil if r has that directory.

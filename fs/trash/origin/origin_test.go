@@ -28,18 +28,18 @@ func (r *rig) wait(d time.Duration) { r.at = r.at.Add(d) }
 
 func (r *rig) list(id uint32) uint64 {
 	r.handles++
-	r.Lists(id, r.handles, dir, false)
+	r.NoteDirOpen(id, r.handles, dir, false)
 	return r.handles
 }
 
 func (r *rig) write(id uint32, ino meta.Ino) uint64 {
 	r.handles++
-	r.Writes(id, r.handles, ino, dir, true)
+	r.NoteWriteOpen(id, r.handles, ino, dir, true)
 	return r.handles
 }
 
 func (r *rig) remove(id uint32) meta.RemovalOrigin {
-	o, done := r.Removes(id, RemovedName{Dir: dir, Ino: func() meta.Ino { return file },
+	o, done := r.NoteRemoval(id, RemovedName{Dir: dir, Ino: func() meta.Ino { return file },
 		Way: func() []meta.Ino { return []meta.Ino{dir} }})
 	done(nil)
 	return o
@@ -59,13 +59,13 @@ func TestWhereARemovalEnds(t *testing.T) {
 		same            bool
 	}{
 		"two commands":     {nothing, pause(3 * time.Second), 3, false},
-		"a slow loop":      {func(r *rig) { r.Released(r.list(shell)) }, pause(3 * time.Second), 3, true},
+		"a slow loop":      {func(r *rig) { r.NoteRelease(r.list(shell)) }, pause(3 * time.Second), 3, true},
 		"find -ok":         {func(r *rig) { r.list(shell) }, pause(5 * time.Minute), 3, true},
 		"rm -ri":           {func(r *rig) { r.list(2) }, pause(5 * time.Minute), 2, true},
 		"a stalled client": {many, pause(10 * time.Second), 2, true},
 		"a later request":  {many, pause(time.Minute), 2, false},
 		"an open window":   {func(r *rig) { r.list(2) }, func(r *rig) { r.wait(time.Minute); r.list(2) }, 2, false},
-		"a slow fsync":     {nothing, func(r *rig) { defer r.Syncs(r.list(2)); r.wait(time.Minute) }, 2, true},
+		"a slow fsync":     {nothing, func(r *rig) { defer r.NoteDirSync(r.list(2)); r.wait(time.Minute) }, 2, true},
 		"an upload":        {nothing, func(r *rig) { r.write(2, 9) }, 2, false},
 		"another client":   {many, func(r *rig) { r.write(2, 9) }, 2, true},
 		"an onlooker":      {nothing, func(r *rig) { r.list(4) }, 3, true},
@@ -85,11 +85,16 @@ func TestTemporaryFiles(t *testing.T) {
 		before func(*rig)
 		want   meta.OriginKind
 	}{
-		"a lock":    {func(r *rig) { r.Closes(2, r.write(2, file)) }, meta.OwnFile},
-		"old":       {func(r *rig) { r.Closes(2, r.write(2, file)); r.wait(time.Hour) }, meta.Deliberate},
-		"an upload": {func(r *rig) { r.list(2); r.Closes(2, r.write(2, file)) }, meta.Deliberate},
-		"a journal": {func(r *rig) { r.list(2); r.write(2, 9); r.write(2, file); r.Syncs(r.list(2)) }, meta.SideFile},
-		"listed":    {func(r *rig) { r.write(2, 9); r.write(2, file); r.list(2) }, meta.Deliberate},
+		"a lock":    {func(r *rig) { r.NoteClose(2, r.write(2, file)) }, meta.OwnFile},
+		"old":       {func(r *rig) { r.NoteClose(2, r.write(2, file)); r.wait(time.Hour) }, meta.Deliberate},
+		"an upload": {func(r *rig) { r.list(2); r.NoteClose(2, r.write(2, file)) }, meta.Deliberate},
+		"a journal": {func(r *rig) {
+			r.list(2)
+			r.write(2, 9)
+			r.write(2, file)
+			r.NoteDirSync(r.list(2))
+		}, meta.SideFile},
+		"listed": {func(r *rig) { r.write(2, 9); r.write(2, file); r.list(2) }, meta.Deliberate},
 	} {
 		r := newRig()
 		c.before(r)

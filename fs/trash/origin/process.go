@@ -68,12 +68,12 @@ type cachedThread struct {
 	read time.Time
 }
 
-func (p *trackedProcess) idle(now time.Time) bool {
+func (p *trackedProcess) isIdle(now time.Time) bool {
 	return len(p.open) == 0 && now.Sub(p.last) > remembered
 }
 
-// lock locks t, and returns the process of a thread and the time.
-func (t *RemovalTracker) lock(id uint32) (*trackedProcess, time.Time) {
+// lockProcess locks t, and returns the process of a thread and the time.
+func (t *RemovalTracker) lockProcess(id uint32) (*trackedProcess, time.Time) {
 	now := t.now()
 	t.mu.Lock()
 	th := t.threads[id]
@@ -87,7 +87,7 @@ func (t *RemovalTracker) lock(id uint32) (*trackedProcess, time.Time) {
 	if now.Sub(t.swept) > longPause {
 		t.swept = now
 		maps.DeleteFunc(t.threads, func(_ uint32, th cachedThread) bool { return now.Sub(th.read) > shortPause })
-		maps.DeleteFunc(t.processes, func(_ uint32, p *trackedProcess) bool { return p.idle(now) })
+		maps.DeleteFunc(t.processes, func(_ uint32, p *trackedProcess) bool { return p.isIdle(now) })
 	}
 
 	p := t.processes[th.ID]
@@ -102,7 +102,7 @@ func (t *RemovalTracker) lock(id uint32) (*trackedProcess, time.Time) {
 
 // ProcessOf returns the process of a thread, or 0 if it cannot be seen.
 func (t *RemovalTracker) ProcessOf(thread uint32) uint32 {
-	p, _ := t.lock(thread)
+	p, _ := t.lockProcess(thread)
 	defer t.mu.Unlock()
 	return p.id
 }
@@ -123,8 +123,8 @@ func (t *RemovalTracker) lineage(id uint32) (line []Process) {
 	return line
 }
 
-// common returns the position of the ancestor that has started two processes through the same programs, or 0.
-func common(a, b []Process) int {
+// commonAncestor returns the position of the ancestor that has started two processes through the same programs, or 0.
+func commonAncestor(a, b []Process) int {
 	for i := 1; i < min(len(a), len(b)) && a[i].Name == b[i].Name; i++ {
 		if a[i].ID == b[i].ID {
 			return i

@@ -22,18 +22,18 @@ func (m *Manager) ApplyCreate(ctx context.Context, exclusive bool, op meta.Op) (
 	}
 	e := editOf(op)
 	e.exclusive = e.exclusive || exclusive
-	return m.applyReleased(ctx, op, e)
+	return m.applyAndAwaitRelease(ctx, op, e)
 }
 
 // ApplyLocked is like Apply, for an op that changes bytes which may be locked through the given handles. Some handles
 // may be nil. The log applies the op only in the session that has the locks. Otherwise a mount whose session has ended
 // could overwrite the bytes of the lock's next holder. It returns fault.Ended if the locks are lost.
 func (m *Manager) ApplyLocked(ctx context.Context, op meta.Op, through ...*OpenFile) (meta.Result, error) {
-	return m.applyReleased(ctx, op, editOf(op), through...)
+	return m.applyAndAwaitRelease(ctx, op, editOf(op), through...)
 }
 
-// applyReleased is ApplyLocked with a description of op for the fences.
-func (m *Manager) applyReleased(
+// applyAndAwaitRelease is ApplyLocked with a description of op for the fences.
+func (m *Manager) applyAndAwaitRelease(
 	ctx context.Context, op meta.Op, e inodeEdit, through ...*OpenFile,
 ) (meta.Result, error) {
 	res, err := m.applyEdit(ctx, op, e, through)
@@ -71,7 +71,7 @@ func (m *Manager) applyEdit(
 		began := fences.now()
 		if res, err = m.mount.ApplyUnder(ctx, session, op); err == nil {
 			fences.confirm(began)
-			fences.done(p, e, createdBy(op, res))
+			fences.recordEdit(p, e, createdBy(op, res))
 		}
 		if !errors.Is(err, fault.Conflict) {
 			break

@@ -22,13 +22,13 @@ func (m *Manager) DrainCloses(ctx context.Context, ino meta.Ino) {
 	if drain := m.drain.Load(); drain != nil {
 		(*drain)(ctx, ino)
 	}
-	for _, over := range m.unlocksOf(ino) {
-		_ = await(ctx, over) // after a time-out the lock still counts
+	for _, over := range m.pendingUnlocksOf(ino) {
+		_ = awaitSignal(ctx, over) // after a time-out the lock still counts
 	}
 }
 
-// unlocksOf returns the ends of a file's pendingUnlocks.
-func (lr *lockRegistry) unlocksOf(ino meta.Ino) (all []chan struct{}) {
+// pendingUnlocksOf returns the ends of a file's pendingUnlocks.
+func (lr *lockRegistry) pendingUnlocksOf(ino meta.Ino) (all []chan struct{}) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	for h, u := range lr.unlocking {
@@ -39,8 +39,9 @@ func (lr *lockRegistry) unlocksOf(ino meta.Ino) (all []chan struct{}) {
 	return all
 }
 
-// openBlockers is blockers, but the first lock of the result has outlasted DrainCloses, or its mount does not answer.
-func (m *Manager) openBlockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
+// blockersAfterCloses is blockers, but the first lock of the result has outlasted DrainCloses, or its mount does not
+// answer.
+func (m *Manager) blockersAfterCloses(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
 	for asked := map[uint64]bool{}; ; {
 		list, err := m.blockers(ctx, ino, l)
 		if err != nil || len(list) == 0 {

@@ -13,10 +13,10 @@ import (
 // are unconfirmed until the mount is back (reclaim.go).
 
 // grantsOffline reports whether this mount now grants shared locks by itself.
-func (m *Manager) grantsOffline() bool { return m.grantsDespite(m.mount.CutOff()) }
+func (m *Manager) grantsOffline() bool { return m.grantsOfflineAfter(m.mount.CutOff()) }
 
-// grantsDespite is grantsOffline for a request that the log cannot get because of err.
-func (m *Manager) grantsDespite(err error) bool {
+// grantsOfflineAfter is grantsOffline for a request that the log cannot get because of err.
+func (m *Manager) grantsOfflineAfter(err error) bool {
 	return errors.Is(err, fault.ReadOnly) && m.o.History != nil && m.o.History.CanReclaim()
 }
 
@@ -63,19 +63,19 @@ func (m *Manager) lockOffline(a *lockRequest) error {
 		return errLockAgain
 	}
 
-	if u := m.unconfirmLocked(writers); u.shown[a.ino] == 0 {
+	if u := m.markUnconfirmedLocked(writers); u.shown[a.ino] == 0 {
 		u.shown[a.ino] = index
 	}
-	m.files[a.ino][ownerKey{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no attempt lacks it
+	m.files[a.ino][ownerKey{a.lock.Owner.ID, a.lock.Whole}].recordGrant(a.lock) // now, so that no attempt lacks it
 	return nil
 }
 
-// queuedAll forgets an owner if all its locks have an unlock in the queue. Its bytes must be flushed.
-func (lr *lockRegistry) queuedAll(ino meta.Ino, o ownerKey) {
+// forgetIfAllQueued forgets an owner if all its locks have an unlock in the queue. Its bytes must be flushed.
+func (lr *lockRegistry) forgetIfAllQueued(ino meta.Ino, o ownerKey) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	if x := lr.files[ino][o]; x != nil && x.table.Empty() {
 		x.holds = false
-		lr.forget(ino, o)
+		lr.forgetIfIdle(ino, o)
 	}
 }

@@ -43,7 +43,7 @@ func (m *Manager) LockedIn(dir meta.Ino) bool {
 		if err != nil {
 			return true
 		}
-		d.found(ino, mark, dirs)
+		d.storeDirs(ino, mark, dirs)
 		if slices.Contains(dirs, dir) {
 			return true
 		}
@@ -87,17 +87,17 @@ func (m *Manager) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
 	return dirs, err
 }
 
-// set records whether a file has an exclusive lock.
-func (d *lockedDirs) set(ino meta.Ino, locked bool) {
+// setLocked records whether a file has an exclusive lock.
+func (d *lockedDirs) setLocked(ino meta.Ino, locked bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if _, was := d.files[ino]; was == locked {
 		return
 	}
 
-	d.moveLocked(ino, nil)
+	d.replaceDirsLocked(ino, nil)
 	if locked {
-		d.markLocked(ino)
+		d.markStaleLocked(ino)
 	} else {
 		delete(d.files, ino)
 		delete(d.stale, ino)
@@ -105,8 +105,8 @@ func (d *lockedDirs) set(ino meta.Ino, locked bool) {
 	d.some.Store(len(d.files) > 0)
 }
 
-// applied marks the files whose names c may have changed.
-func (d *lockedDirs) applied(c meta.Change) {
+// markRenamed marks the files whose names c may have changed.
+func (d *lockedDirs) markRenamed(c meta.Change) {
 	if !d.some.Load() || len(c.Names) == 0 {
 		return
 	}
@@ -114,36 +114,36 @@ func (d *lockedDirs) applied(c meta.Change) {
 	defer d.mu.Unlock()
 	for _, ino := range c.Attrs {
 		if _, locked := d.files[ino]; locked {
-			d.markLocked(ino)
+			d.markStaleLocked(ino)
 		}
 	}
 }
 
-// reset marks all files.
-func (d *lockedDirs) reset() {
+// markAll marks all files.
+func (d *lockedDirs) markAll() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for ino := range d.files {
-		d.markLocked(ino)
+		d.markStaleLocked(ino)
 	}
 }
 
-func (d *lockedDirs) markLocked(ino meta.Ino) {
+func (d *lockedDirs) markStaleLocked(ino meta.Ino) {
 	d.marks++
 	d.stale[ino] = d.marks
 }
 
-// found stores the directories of a file, unless it was marked again or unlocked meanwhile.
-func (d *lockedDirs) found(ino meta.Ino, mark uint64, dirs []meta.Ino) {
+// storeDirs stores the directories of a file, unless it was marked again or unlocked meanwhile.
+func (d *lockedDirs) storeDirs(ino meta.Ino, mark uint64, dirs []meta.Ino) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stale[ino] == mark {
 		delete(d.stale, ino)
-		d.moveLocked(ino, dirs)
+		d.replaceDirsLocked(ino, dirs)
 	}
 }
 
-func (d *lockedDirs) moveLocked(ino meta.Ino, dirs []meta.Ino) {
+func (d *lockedDirs) replaceDirsLocked(ino meta.Ino, dirs []meta.Ino) {
 	for _, dir := range d.files[ino] {
 		d.counts[dir]--
 		if d.counts[dir] == 0 {
@@ -156,8 +156,8 @@ func (d *lockedDirs) moveLocked(ino meta.Ino, dirs []meta.Ino) {
 	}
 }
 
-// dirOf returns the directory of a file, or 0 if it has no name.
-func (m *Manager) dirOf(ino meta.Ino) (dir meta.Ino) {
+// firstDirOf returns the directory of a file, or 0 if it has no name.
+func (m *Manager) firstDirOf(ino meta.Ino) (dir meta.Ino) {
 	_ = m.mount.Newest(func(v meta.View) error { // it fails for a deleted file
 		st, err := v.Stat(ino)
 		if st.Nlink > 0 {

@@ -14,7 +14,7 @@ import (
 // When a mount's session ends, its locks are lost, bytes written under them are dropped, and their handles fail.
 // Waiting requests start again.
 func TestLocksLostWithTheSession(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	two, a2, b2 := m.OpenOnBoth(t, "g")
 	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
@@ -30,7 +30,7 @@ func TestLocksLostWithTheSession(t *testing.T) {
 	put(t, m.A, a, 0, "mine")
 	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
 	*m.MetaB = *next
-	m.B.Renew(vfstest.SessionOfB + 1)
+	m.B.RenewSession(vfstest.SessionOfB + 1)
 	isKind(t, m.B.Flush(bg, b), fault.Ended)
 	_, err = m.B.Write(bg, b, 0, []byte("later"), false)
 	isKind(t, err, fault.Ended)
@@ -51,14 +51,14 @@ func TestLocksLostWithTheSession(t *testing.T) {
 	m.AwaitQueue(t, two, 1)
 	must(t, m.A.Locks().Unlock(bg, a2, excl(1)))
 	must(t, <-waiting)
-	if held := m.Table(t, two).Held; len(held) != 1 || held[0].Owner.Session != vfstest.SessionOfB+1 {
+	if held := m.LockTable(t, two).Held; len(held) != 1 || held[0].Owner.Session != vfstest.SessionOfB+1 {
 		t.Fatalf("%+v", held)
 	}
 }
 
 // After a lock is lost, nothing is read or written under it, even before the mount's next session begins.
 func TestLocksAreLostAtOnce(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
 	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
 	put(t, m.B, b, 0, "late")
@@ -69,7 +69,7 @@ func TestLocksAreLostAtOnce(t *testing.T) {
 	isKind(t, err, fault.Ended)
 	isKind(t, m.B.Flush(bg, b), fault.Ended)
 	*m.MetaB = *next
-	m.B.Renew(vfstest.SessionOfB + 1)
+	m.B.RenewSession(vfstest.SessionOfB + 1)
 	if s := content(t, m.B, ino); s != "" {
 		t.Errorf("%q was written under a lock that was lost", s)
 	}
@@ -77,18 +77,18 @@ func TestLocksAreLostAtOnce(t *testing.T) {
 
 // If the session ends between the grant of a lock and its answer, the lock is lost, and the request starts again.
 func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
 	m.Refuse.Store(new(func() error {
 		m.Refuse.Store(nil)
 		next, err := m.MetaA.Join(vfstest.SessionOfB+1, 1)
 		must(t, err)
 		*m.MetaB = *next
-		m.B.Renew(vfstest.SessionOfB + 1)
+		m.B.RenewSession(vfstest.SessionOfB + 1)
 		return nil
 	}))
 	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
-	if held := m.Table(t, ino).Held; len(held) != 1 || held[0].Owner.Session != vfstest.SessionOfB+1 {
+	if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].Owner.Session != vfstest.SessionOfB+1 {
 		t.Fatalf("%+v", held)
 	}
 	must(t, m.B.Locks().Unlock(bg, b, excl(1)))
@@ -99,11 +99,11 @@ func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
 
 // A lock with an unknown outcome is given up as soon as possible.
 func TestUnknownOutcomes(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
 	m.Refuse.Store(new(func() error { return fault.Timeout }))
 	isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
-	if tab := m.Table(t, ino); len(tab.Held) != 1 {
+	if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 		t.Fatalf("%+v", tab)
 	}
 	m.Refuse.Store(nil)
@@ -121,15 +121,15 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 		l.End = end
 		return l
 	}
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	running(t, m.B)
 	must(t, m.B.Locks().Lock(bg, b, part(shar(1), 10, 20), false, nil))
 	m.Refuse.Store(new(func() error { return fault.Timeout }))
 	isKind(t, m.B.Locks().Lock(bg, b, part(excl(1), 0, 30), false, nil), fault.Timeout)
 	m.Refuse.Store(nil)
-	for tab := m.Table(t, ino); len(tab.Held) != 1 || tab.Held[0].From != 10 ||
-		tab.Held[0].End != 20; tab = m.Table(t, ino) {
+	for tab := m.LockTable(t, ino); len(tab.Held) != 1 || tab.Held[0].From != 10 ||
+		tab.Held[0].End != 20; tab = m.LockTable(t, ino) {
 		runtime.Gosched()
 	}
 	isKind(t, m.A.Locks().Lock(bg, a, part(excl(2), 15, 16), false, nil), fault.Locked)
@@ -150,7 +150,7 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 
 // SQLite takes a failed unlock to mean that it still has the lock.
 func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
 	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
 	m.Refuse.Store(new(func() error { return fault.Timeout }))
@@ -171,7 +171,7 @@ func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
 
 // A snapshot reports no grants, so waiting requests look into the new state.
 func TestWaitersLookAfterASnapshot(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
 	got := begin(func() error { return m.B.Locks().Lock(bg, b, excl(1), true, nil) })
@@ -184,7 +184,7 @@ func TestWaitersLookAfterASnapshot(t *testing.T) {
 
 func TestNoLockWithoutALease(t *testing.T) {
 	for _, reserved := range []bool{false, true} {
-		m := vfstest.NewMates(t)
+		m := vfstest.NewMountPair(t)
 		m.Tying.Store(reserved)
 		_, _, b := m.OpenOnBoth(t, "f")
 		must(t, m.B.Locks().Lock(bg, b, shar(2), false, nil))

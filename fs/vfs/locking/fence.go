@@ -54,7 +54,7 @@ type fence struct {
 	named    atomic.Bool // by ReportFenced
 	record   *ledger.Record
 	notes    map[fenceNoteKey]fenceNote // nil when the fence has ended
-	verdicts map[uint32]uint32          // see fenceSet.keeperOf
+	verdicts map[uint32]uint32          // see fenceSet.coveringProcess
 	judged   time.Time                  // when verdicts was last emptied
 }
 
@@ -97,13 +97,13 @@ func (set *fenceSet) confirm(m logMoment) {
 	set.confirmed = logMoment{max(set.confirmed.index, m.index), max(set.confirmed.time, m.time)}
 }
 
-// prepare is called before a handle gets an exclusive lock.
-func (set *fenceSet) prepare(id Handle, h *OpenFile) {
+// addCandidate is called before a handle gets an exclusive lock.
+func (set *fenceSet) addCandidate(id Handle, h *OpenFile) {
 	set.mu.Lock()
 	s, known := set.stakes[id]
 	set.mu.Unlock()
 	if !known {
-		s.dir = set.manager.dirOf(h.Ino)
+		s.dir = set.manager.firstDirOf(h.Ino)
 		s.opener = processOf(h.Opener)
 	}
 
@@ -114,7 +114,7 @@ func (set *fenceSet) prepare(id Handle, h *OpenFile) {
 	set.armed.Store(true)
 }
 
-func (set *fenceSet) stakeOf(id Handle) fenceCandidate {
+func (set *fenceSet) candidateOf(id Handle) fenceCandidate {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	return set.stakes[id]
@@ -138,7 +138,7 @@ func (set *fenceSet) raise(ino meta.Ino, owner *ownerState, index uint64) (raise
 
 		x := &fence{fenceCandidate: s, handle: id, ino: ino, locker: owner.table.Held[i].PID,
 			since: logMoment{max(index, set.confirmed.index), set.confirmed.time}}
-		x.enter(set.mount.Ledger)
+		x.writeToLedger(set.mount.Ledger)
 		set.all = append(slices.Clone(set.all), x)
 		raised = append(raised, x)
 	}
@@ -174,7 +174,7 @@ func (set *fenceSet) stopWriters(raised []*fence) {
 				continue
 			}
 
-			removed := m.mount.NamelessInLog(h.Ino) || m.dirOf(h.Ino) == 0
+			removed := m.mount.NamelessInLog(h.Ino) || m.firstDirOf(h.Ino) == 0
 			if removed && m.mount.Status(h.Ino).HadName { // nobody would read the bytes
 				m.data.FailFile(h.Ino)
 			} else if j, err := set.judge(x, inodeEdit{ino: h.Ino}); err != nil || j.refused {

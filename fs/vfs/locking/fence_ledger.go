@@ -7,8 +7,8 @@ import (
 	"dfs/fs/mount/ledger"
 )
 
-// enter writes a new fence into the ledger.
-func (x *fence) enter(l *ledger.Ledger) {
+// writeToLedger writes a new fence into the ledger.
+func (x *fence) writeToLedger(l *ledger.Ledger) {
 	x.notes = map[fenceNoteKey]fenceNote{{notedStake,
 		uint64(x.dir)}: {record: l.Add(ledger.Entry{Kind: ledger.FenceNote,
 		Flags: notedStake, ID: uint64(x.handle), PID: x.opener, Ino: uint64(x.dir), Count: uint64(x.asked)})}}
@@ -16,7 +16,7 @@ func (x *fence) enter(l *ledger.Ledger) {
 		Count: x.since.index, End: uint64(x.since.time)})
 }
 
-func (set *fenceSet) note(x *fence, kind ledger.RecordFlags, id, value uint64) {
+func (set *fenceSet) setNote(x *fence, kind ledger.RecordFlags, id, value uint64) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	n, there := x.notes[fenceNoteKey{kind, id}]
@@ -32,7 +32,7 @@ func (set *fenceSet) note(x *fence, kind ledger.RecordFlags, id, value uint64) {
 	x.notes[fenceNoteKey{kind, id}] = fenceNote{value, n.record}
 }
 
-func (set *fenceSet) noted(x *fence, kind ledger.RecordFlags, id uint64) (value uint64, there bool) {
+func (set *fenceSet) lookupNote(x *fence, kind ledger.RecordFlags, id uint64) (value uint64, there bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	n, there := x.notes[fenceNoteKey{kind, id}]
@@ -50,8 +50,8 @@ func (set *fenceSet) forgetChanged(x *fence, inos []meta.Ino) {
 	}
 }
 
-// inherit restores the fences of the inherited handles.
-func (set *fenceSet) inherit(l *ledger.Ledger) {
+// restoreFromLedger restores the fences of the inherited handles.
+func (set *fenceSet) restoreFromLedger(l *ledger.Ledger) {
 	byHandle := map[uint64]*fence{}
 	for r, e := range l.All(ledger.Fence) {
 		if _, err := set.mount.OpenFile(Handle(e.ID)); err != nil {

@@ -43,14 +43,16 @@ func lineage(thread uint32) iter.Seq[uint32] {
 
 // covers reports whether x covers a thread. It uses a cache, so its answer is good enough to permit a change, but not
 // to refuse one.
-func (set *fenceSet) covers(x *fence, thread uint32) bool { return set.keeperOf(x, thread, true) != 0 }
+func (set *fenceSet) covers(x *fence, thread uint32) bool {
+	return set.coveringProcess(x, thread, true) != 0
+}
 
-// keeperOf returns the process because of which x covers a thread, or 0. That is the nearest among the thread's process
-// and its ancestors that keeps the handle of x open, unless a nearer one has taken the lock anew.
-func (set *fenceSet) keeperOf(x *fence, thread uint32, cached bool) (keeper uint32) {
+// coveringProcess returns the process because of which x covers a thread, or 0. That is the nearest among the thread's
+// process and its ancestors that keeps the handle of x open, unless a nearer one has taken the lock anew.
+func (set *fenceSet) coveringProcess(x *fence, thread uint32, cached bool) (keeper uint32) {
 	var asked []uint32
 	for thread != 0 && len(asked) < ancestorsMax {
-		if known, there := set.verdict(x, thread); there && cached {
+		if known, there := set.cachedCover(x, thread); there && cached {
 			keeper = known
 			break
 		}
@@ -58,7 +60,8 @@ func (set *fenceSet) keeperOf(x *fence, thread uint32, cached bool) (keeper uint
 		asked = append(asked, thread)
 		p := origin.Describe(thread)
 		process := cmp.Or(p.ID, thread)
-		if at, there := set.noted(x, notedRelocked, uint64(process)); there && set.ranAt(process, time.Duration(at)) {
+		if at, there := set.lookupNote(x, notedRelocked, uint64(process)); there &&
+			set.wasRunningAt(process, time.Duration(at)) {
 			break
 		}
 
@@ -77,8 +80,8 @@ func (set *fenceSet) keeperOf(x *fence, thread uint32, cached bool) (keeper uint
 	return keeper
 }
 
-// verdict returns a recent result of keeperOf.
-func (set *fenceSet) verdict(x *fence, thread uint32) (keeper uint32, there bool) {
+// cachedCover returns a recent result of coveringProcess.
+func (set *fenceSet) cachedCover(x *fence, thread uint32) (keeper uint32, there bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	if time.Since(x.judged) > verdictsFor {
@@ -89,16 +92,16 @@ func (set *fenceSet) verdict(x *fence, thread uint32) (keeper uint32, there bool
 	return keeper, there
 }
 
-// relocked is called when a process has an exclusive lock on ino through a handle. It and the handle's opener then no
+// noteRelock is called when a process has an exclusive lock on ino through a handle. It and the handle's opener then no
 // longer count on the lost lock of an ancestor.
-func (set *fenceSet) relocked(ino meta.Ino, id Handle, locker uint32) {
+func (set *fenceSet) noteRelock(ino meta.Ino, id Handle, locker uint32) {
 	for _, x := range set.list() {
 		if x.ino != ino || x.handle == id {
 			continue
 		}
-		for _, process := range []uint32{locker, set.stakeOf(id).opener} {
-			if !set.held(x, process) && set.keeperOf(x, process, false) != 0 {
-				set.note(x, notedRelocked, uint64(process), uint64(set.mount.Boot()))
+		for _, process := range []uint32{locker, set.candidateOf(id).opener} {
+			if !set.openedOrLocked(x, process) && set.coveringProcess(x, process, false) != 0 {
+				set.setNote(x, notedRelocked, uint64(process), uint64(set.mount.Boot()))
 				set.mu.Lock()
 				clear(x.verdicts)
 				set.mu.Unlock()
@@ -107,14 +110,14 @@ func (set *fenceSet) relocked(ino meta.Ino, id Handle, locker uint32) {
 	}
 }
 
-// ranAt reports whether a process had its number already at a time of the clock Mount.Boot.
-func (set *fenceSet) ranAt(process uint32, at time.Duration) bool {
+// wasRunningAt reports whether a process had its number already at a time of the clock Mount.Boot.
+func (set *fenceSet) wasRunningAt(process uint32, at time.Duration) bool {
 	return set.manager.o.Processes == nil || set.manager.o.Processes.Started(process) <= at
 }
 
-// held reports whether a process has opened or locked the handle of x.
-func (set *fenceSet) held(x *fence, process uint32) bool {
-	return (process == x.locker || process == x.opener) && set.ranAt(process, x.asked)
+// openedOrLocked reports whether a process has opened or locked the handle of x.
+func (set *fenceSet) openedOrLocked(x *fence, process uint32) bool {
+	return (process == x.locker || process == x.opener) && set.wasRunningAt(process, x.asked)
 }
 
 // keepsOpen reports whether a thread of a process has a descriptor of the handle of x.
@@ -122,7 +125,7 @@ func (set *fenceSet) keepsOpen(x *fence, thread, process uint32) bool {
 	if _, err := set.mount.OpenFile(x.handle); err != nil {
 		return false
 	}
-	holder := set.held(x, process)
+	holder := set.openedOrLocked(x, process)
 	system := set.manager.o.Processes
 	if system == nil {
 		return holder
@@ -135,18 +138,18 @@ func (set *fenceSet) keepsOpen(x *fence, thread, process uint32) bool {
 	case !open || x.handle >= firstOrphan: // the descriptor of an orphan belongs to another mount
 		return false
 	}
-	return holder || set.inherits(x, process)
+	return holder || set.inheritedFile(x, process)
 }
 
-// inherits reports whether a process that has the file of x open has got it from the holder of the lock, like the
+// inheritedFile reports whether a process that has the file of x open has got it from the holder of the lock, like the
 // command of flock(1). The kernel does not tell the handle of a descriptor, so the nearest ancestor decides that has
 // opened the file.
-func (set *fenceSet) inherits(x *fence, process uint32) bool {
+func (set *fenceSet) inheritedFile(x *fence, process uint32) bool {
 	others := map[uint32]bool{}
 	alone := true
 	for id, h := range set.mount.OpenFilesOf(x.ino) {
 		if id != x.handle {
-			others[cmp.Or(set.stakeOf(id).opener, processOf(h.Opener))] = true
+			others[cmp.Or(set.candidateOf(id).opener, processOf(h.Opener))] = true
 			alone = false
 		}
 	}

@@ -24,8 +24,8 @@ type inodeEdit struct {
 	acknowledges bool             // it only reports success for earlier writes to ino
 }
 
-// changes reports whether e itself changes anything.
-func (e inodeEdit) changes() bool { return !e.opens && !e.acknowledges }
+// isChange reports whether e itself changes anything.
+func (e inodeEdit) isChange() bool { return !e.opens && !e.acknowledges }
 
 func editOf(op meta.Op) inodeEdit {
 	switch op := op.(type) {
@@ -93,7 +93,7 @@ func (set *fenceSet) judge(x *fence, e inodeEdit) (j fenceVerdict, err error) {
 	err = set.mount.Newest(func(v meta.View) error {
 		subjects, dirs, err := e.inodes(v)
 		exempt := e.exclusive || (len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
-			_, created := set.noted(x, notedCreated, uint64(st.Ino))
+			_, created := set.lookupNote(x, notedCreated, uint64(st.Ino))
 			return !created
 		}))
 
@@ -136,8 +136,8 @@ func locate(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err e
 
 // changedByOthers reports whether a process that x does not cover has changed st since the loss of the lock.
 func (set *fenceSet) changedByOthers(x *fence, st meta.Inode) bool {
-	ctime, own := set.noted(x, notedChanged, uint64(st.Ino))
-	_, writtenHere := set.noted(x, notedSession, st.Writer)
+	ctime, own := set.lookupNote(x, notedChanged, uint64(st.Ino))
+	_, writtenHere := set.lookupNote(x, notedSession, st.Writer)
 	written := st.Type == meta.File && st.DataGen > x.since.index
 
 	switch {
@@ -155,12 +155,12 @@ func (set *fenceSet) changedByOthers(x *fence, st meta.Inode) bool {
 
 // noteChanged records that a covered process has changed inodes.
 func (set *fenceSet) noteChanged(x *fence, inos []meta.Ino) {
-	set.note(x, notedSession, set.mount.Session(), 0)
+	set.setNote(x, notedSession, set.mount.Session(), 0)
 	for _, ino := range inos {
 		_ = set.mount.Newest(func(v meta.View) error { // without a note, the next change is refused
 			st, err := v.Stat(ino)
 			if err == nil {
-				set.note(x, notedChanged, uint64(ino), uint64(st.Ctime))
+				set.setNote(x, notedChanged, uint64(ino), uint64(st.Ctime))
 			}
 			return err
 		})
@@ -177,14 +177,14 @@ func (set *fenceSet) check(ctx context.Context, thread uint32, e inodeEdit) (p e
 		switch {
 		case err == nil && !j.refused && !e.exclusive && len(j.below) == 0:
 		case !set.covers(x, thread):
-			if e.changes() {
+			if e.isChange() {
 				set.forgetChanged(x, j.below)
 			}
 		case err != nil:
 			return nil, err
 		case j.refused:
 			clock.Sleep(ctx, conflictAgain) // the program may just have closed the descriptor
-			if keeper := set.keeperOf(x, thread, false); keeper != 0 {
+			if keeper := set.coveringProcess(x, thread, false); keeper != 0 {
 				x.logged.Do(func() { set.reportRefusal(x, keeper) })
 				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", x.ino)
 			}
@@ -206,11 +206,11 @@ func createdBy(op meta.Op, res meta.Result) meta.Ino {
 	return 0
 }
 
-// done records a permitted edit. made is the inode that it has created, or 0.
-func (set *fenceSet) done(p editPermits, e inodeEdit, made meta.Ino) {
+// recordEdit records a permitted edit. made is the inode that it has created, or 0.
+func (set *fenceSet) recordEdit(p editPermits, e inodeEdit, made meta.Ino) {
 	for x, below := range p {
 		if made != 0 && e.exclusive {
-			set.note(x, notedCreated, uint64(made), 0)
+			set.setNote(x, notedCreated, uint64(made), 0)
 		} else if made != 0 {
 			below = append(below, made)
 		}
@@ -232,8 +232,8 @@ func (set *fenceSet) admitFor(ctx context.Context, thread uint32, e inodeEdit) e
 	}
 
 	p, err := set.check(ctx, thread, e)
-	if e.changes() {
-		set.done(p, e, 0)
+	if e.isChange() {
+		set.recordEdit(p, e, 0)
 	}
 	return err
 }

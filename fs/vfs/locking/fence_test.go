@@ -102,7 +102,7 @@ func (m *fenced) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Res
 }
 
 func newFenced(t *testing.T, exclusive bool) *fenced {
-	m := &fenced{MountPair: vfstest.NewMates(t), t: t, memory: make([]byte, ledger.Bytes(300))}
+	m := &fenced{MountPair: vfstest.NewMountPair(t), t: t, memory: make([]byte, ledger.SizeFor(300))}
 	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	must(t, err)
 	ledger.New(m.memory, ledger.MountTerms{})
@@ -130,7 +130,7 @@ func (m *fenced) reload() {
 func (m *fenced) mountAnew() {
 	ended := ledger.Open(m.memory)
 	m.memory = make([]byte, len(m.memory))
-	vfs.Bequeath(ended, ledger.New(m.memory, ledger.MountTerms{}))
+	vfs.CarryOverLedger(ended, ledger.New(m.memory, ledger.MountTerms{}))
 	m.reload()
 }
 

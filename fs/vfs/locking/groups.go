@@ -44,10 +44,10 @@ func (s disjointSets) join(a, b groupMember) {
 	}
 }
 
-// groups divides the files of c. The result others has those that no lock may protect. If the mount cannot tell who
+// groupFiles divides the files of c. The result others has those that no lock may protect. If the mount cannot tell who
 // uses a file, or where it is, all files are one group.
-func (m *Manager) groups(c *reclaimAttempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
-	uses := m.uses(c)
+func (m *Manager) groupFiles(c *reclaimAttempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
+	uses := m.listFileUses(c)
 	p := disjointSets{}
 	if !p.joinByProcess(uses) || !m.joinByDirectory(p, uses) {
 		return [][]meta.FileLocks{c.Files}, nil
@@ -71,8 +71,8 @@ func (m *Manager) groups(c *reclaimAttempt) (groups [][]meta.FileLocks, others [
 	return slices.Collect(maps.Values(sets)), others
 }
 
-// uses lists the reasons for the files of c.
-func (m *Manager) uses(c *reclaimAttempt) (all []fileUse) {
+// listFileUses lists the reasons for the files of c.
+func (m *Manager) listFileUses(c *reclaimAttempt) (all []fileUse) {
 	for id, h := range c.writers {
 		_, err := m.mount.OpenFile(id)
 		opener := h.Opener
@@ -85,7 +85,7 @@ func (m *Manager) uses(c *reclaimAttempt) (all []fileUse) {
 		u := fileUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, over: true}
 		for _, id := range owner.handles {
 			if h, err := m.mount.OpenFile(id); err == nil {
-				s := m.fences.stakeOf(id)
+				s := m.fences.candidateOf(id)
 				u.dirs = append(u.dirs, s.dir)
 				u.threads = append(u.threads, h.Opener, s.opener)
 				u.over = false

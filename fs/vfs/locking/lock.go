@@ -30,7 +30,7 @@ const (
 // Errors: fault.Locked (with wait only for a mapped database), fault.Deadlock, fault.TooManyLocks, fault.Canceled
 // (interrupted), and fault.Ended if the handle has lost locks.
 func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interrupt <-chan struct{}) error {
-	h, err := m.lockable(id)
+	h, err := m.lockableFile(id)
 	if err != nil {
 		return err
 	}
@@ -41,11 +41,11 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 	}
 	m.endOrphansFor(h.Ino, l)
 	if l.Write && l.PID != 0 {
-		m.fences.prepare(id, h)
+		m.fences.addCandidate(id, h)
 	}
 
-	if o := (ownerKey{l.Owner.ID, l.Whole}); !l.Write && m.has(h.Ino, o) { // it becomes shared: others may read
-		if err := m.publishFor(ctx, h.Ino, o, l.End); err != nil {
+	if o := (ownerKey{l.Owner.ID, l.Whole}); !l.Write && m.mayHold(h.Ino, o) { // it becomes shared: others may read
+		if err := m.publishBeforeUnlock(ctx, h.Ino, o, l.End); err != nil {
 			return err
 		}
 		if err := m.leaveSection(ctx, h.Ino, o, l.From, l.End); err != nil {
@@ -61,30 +61,30 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		}
 
 		if try == 0 && !a.offline {
-			err = m.commitClosed(ctx, h.Ino, l)
+			err = m.commitDelayedFlushes(ctx, h.Ino, l)
 		}
 		if err == nil {
 			err = m.checkRivals(ctx, id, a.ino, l, wait)
 		}
 		if err == nil {
-			err = m.request(ctx, a, wait, interrupt)
+			err = m.sendRequest(ctx, a, wait, interrupt)
 		}
 		if m.retired.Load() {
-			return await(ctx, nil)
+			return awaitSignal(ctx, nil)
 		}
 
-		if kept := m.end(a, err == nil); !kept && err == nil {
+		if kept := m.endRequest(a, err == nil); !kept && err == nil {
 			err = errLockAgain // the session that got the lock has ended
 		}
 
 		if err == nil && l.Write {
 			m.fences.confirm(began)
-			m.fences.relocked(a.ino, id, l.PID)
+			m.fences.noteRelock(a.ino, id, l.PID)
 		}
-		if err == nil && meta.MayBePresence(l) {
-			m.rememberData(a.ino)
+		if err == nil && meta.MayBePresenceLock(l) {
+			m.rememberDataFiles(a.ino)
 		}
-		if err == nil && l.Write && !h.Health.Failed() && m.brokenMap(a.ino, l) {
+		if err == nil && l.Write && !h.Health.Failed() && m.isBrokenMap(a.ino, l) {
 			m.brokenMaps.Delete(a.ino)
 		}
 
@@ -102,13 +102,13 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 	}
 }
 
-// commitClosed runs before a request for a lock. It flushes the bytes of earlier closes whose flush was delayed, also
-// in the data files of a mapped database. Otherwise a loss of the lock could keep these bytes out of their file,
-// although their close had reported success. So no lock is granted while that flush fails. Nor is an exclusive one on
-// an unlocked file with stuck bytes, because its unlock would drop them.
-func (m *Manager) commitClosed(ctx context.Context, ino meta.Ino, l lock.Lock) error {
-	if meta.MayBePresence(l) {
-		files, _ := m.mappedData(ino) // after an error, DropUnclosed still spares their closed bytes
+// commitDelayedFlushes runs before a request for a lock. It flushes the bytes of earlier closes whose flush was
+// delayed, also in the data files of a mapped database. Otherwise a loss of the lock could keep these bytes out of
+// their file, although their close had reported success. So no lock is granted while that flush fails. Nor is an
+// exclusive one on an unlocked file with stuck bytes, because its unlock would drop them.
+func (m *Manager) commitDelayedFlushes(ctx context.Context, ino meta.Ino, l lock.Lock) error {
+	if meta.MayBePresenceLock(l) {
+		files, _ := m.dataFilesOf(ino) // after an error, DropUnclosed still spares their closed bytes
 		for _, data := range files {
 			if !m.mount.Status(data).Journaled {
 				continue
@@ -120,7 +120,7 @@ func (m *Manager) commitClosed(ctx context.Context, ino meta.Ino, l lock.Lock) e
 	}
 
 	file := m.mount.Status(ino)
-	endangered := file.Stuck && l.Write && !m.anyHolds(ino, func(lock.Lock) bool { return true })
+	endangered := file.Stuck && l.Write && !m.anyOwnerHolds(ino, func(lock.Lock) bool { return true })
 	if !file.Journaled && !endangered {
 		return nil
 	}
@@ -130,19 +130,19 @@ func (m *Manager) commitClosed(ctx context.Context, ino meta.Ino, l lock.Lock) e
 // TestLock returns a lock that keeps l's owner from getting l now, like F_GETLK. Its PID is 0 if the program runs on
 // another mount.
 func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock, locked bool, err error) {
-	h, err := m.lockable(id)
+	h, err := m.lockableFile(id)
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
 
 	defer func() { // SQLite trusts a map whose holder has a shared lock, so report it as exclusive
-		held.Write = held.Write || (locked && m.brokenMap(h.Ino, l))
+		held.Write = held.Write || (locked && m.isBrokenMap(h.Ino, l))
 	}()
 
-	held, locked, here := m.reserved.locked(h.Ino, l)
+	held, locked, here := m.reserved.findBlocker(h.Ino, l)
 	if locked {
 		m.DrainCloses(ctx, h.Ino)
-		held, locked, here = m.reserved.locked(h.Ino, l)
+		held, locked, here = m.reserved.findBlocker(h.Ino, l)
 	}
 	if here {
 		return held, locked, nil
@@ -152,7 +152,7 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 		err = m.mount.Barrier(ctx)
 	}
 	if err == nil || m.grantsOffline() {
-		if rival, found, err := m.rivalOf(ctx, h.Ino, l); found || err != nil {
+		if rival, found, err := m.findRival(ctx, h.Ino, l); found || err != nil {
 			return rival, found, err
 		}
 	}
@@ -168,7 +168,7 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 		return lock.Lock{}, false, err
 	}
 
-	list, err := m.openBlockers(ctx, h.Ino, l)
+	list, err := m.blockersAfterCloses(ctx, h.Ino, l)
 	if err != nil || len(list) == 0 {
 		return lock.Lock{}, false, err
 	}
@@ -179,8 +179,8 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 	return held, true, nil
 }
 
-// lockable returns the handle if it is a file's.
-func (m *Manager) lockable(id Handle) (*OpenFile, error) {
+// lockableFile returns the handle if it is a file's.
+func (m *Manager) lockableFile(id Handle) (*OpenFile, error) {
 	h, err := m.mount.OpenFile(id)
 	if err == nil && h.Ino == 0 {
 		err = fault.New("vfs lock", fault.Invalid, "handle %d is not a file's", id)
@@ -202,15 +202,15 @@ func (m *Manager) newRequest(
 			return nil, RevokedError(h.Ino)
 		}
 
-		if err == nil && m.unlockQueued(h.Ino, l) {
+		if err == nil && m.hasQueuedUnlock(h.Ino, l) {
 			err = m.sendUnlocks(ctx)
 		}
-		offline := !l.Write && m.grantsDespite(err)
+		offline := !l.Write && m.grantsOfflineAfter(err)
 		if err != nil && !offline {
 			return nil, err
 		}
 
-		a, before := m.begin(h.Ino, id, l, offline)
+		a, before := m.beginRequest(h.Ino, id, l, offline)
 		if a != nil {
 			a.under = session
 			return a, nil
@@ -218,27 +218,27 @@ func (m *Manager) newRequest(
 		select {
 		case <-before:
 		case <-interrupt:
-			return nil, interrupted()
+			return nil, interruptedError()
 		case <-ctx.Done():
 			return nil, fault.WrapKind("vfs lock", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}
 }
 
-func interrupted() error { return fault.New("vfs lock", fault.Canceled, "interrupted") }
+func interruptedError() error { return fault.New("vfs lock", fault.Canceled, "interrupted") }
 
-// request sends one request, and returns when the lock is granted.
-func (m *Manager) request(ctx context.Context, a *lockRequest, wait bool, interrupt <-chan struct{}) error {
+// sendRequest sends one request, and returns when the lock is granted.
+func (m *Manager) sendRequest(ctx context.Context, a *lockRequest, wait bool, interrupt <-chan struct{}) error {
 	if a.offline {
 		return m.lockOffline(a)
 	}
 
-	res, here, err := m.decide(ctx, a, wait)
+	res, here, err := m.decideRequest(ctx, a, wait)
 	for range lockRepeats {
-		if !errors.Is(err, fault.Locked) || !m.freeAfterRecall(ctx, a) {
+		if !errors.Is(err, fault.Locked) || !m.isFreeAfterRecall(ctx, a) {
 			break
 		}
-		res, here, err = m.decide(ctx, a, wait)
+		res, here, err = m.decideRequest(ctx, a, wait)
 	}
 	if here || err != nil {
 		return err
@@ -249,34 +249,36 @@ func (m *Manager) request(ctx context.Context, a *lockRequest, wait bool, interr
 		if !a.lock.Whole { // if this recall fails, the holder of a reservation learns of the request from the log
 			m.mount.Go(func() { _, _ = m.blockers(m.mount.Chores, a.ino, a.lock) })
 		}
-		if index, err = m.await(ctx, a, interrupt); err != nil {
+		if index, err = m.awaitGrant(ctx, a, interrupt); err != nil {
 			return err
 		}
 	}
 
-	if err := m.caughtUp(ctx, a.ino, index); err != nil {
-		m.cancel(a)
+	if err := m.awaitCaughtUp(ctx, a.ino, index); err != nil {
+		m.withdrawRequest(a)
 		return err
 	}
 	return nil
 }
 
-// decide grants, refuses or queues a request, here or in the log.
-func (m *Manager) decide(ctx context.Context, a *lockRequest, wait bool) (res meta.Result, here bool, err error) {
+// decideRequest grants, refuses or queues a request, here or in the log.
+func (m *Manager) decideRequest(
+	ctx context.Context, a *lockRequest, wait bool,
+) (res meta.Result, here bool, err error) {
 	rs := &m.reserved
 	k := reservationKey{a.ino, a.lock.Whole}
 	for {
-		if here, err = rs.lock(ctx, a, wait); !here && wait {
+		if here, err = rs.tryLock(ctx, a, wait); !here && wait {
 			err = rs.beforeQueue(ctx, a)
 		}
-		if here || err != nil || rs.unlessReserved(k, func() { res, err = m.propose(ctx, a, wait) }) {
+		if here || err != nil || rs.sendUnlessReserved(k, func() { res, err = m.proposeLock(ctx, a, wait) }) {
 			return res, here, err
 		}
 	}
 }
 
-// propose sends a request to the log.
-func (m *Manager) propose(ctx context.Context, a *lockRequest, wait bool) (meta.Result, error) {
+// proposeLock sends a request to the log.
+func (m *Manager) proposeLock(ctx context.Context, a *lockRequest, wait bool) (meta.Result, error) {
 	if a.hadLocks && !a.lock.Whole {
 		t, err := m.Table(a.ino)
 		if err != nil {
@@ -292,14 +294,14 @@ func (m *Manager) propose(ctx context.Context, a *lockRequest, wait bool) (meta.
 	if errors.Is(err, fault.Conflict) {
 		return res, errLockAgain
 	}
-	if err != nil && !refused(err) {
-		m.cancel(a)
+	if err != nil && !isRefusal(err) {
+		m.withdrawRequest(a)
 	}
 	return res, err
 }
 
-// refused reports whether an op that failed with err has certainly changed nothing.
-func refused(err error) bool {
+// isRefusal reports whether an op that failed with err has certainly changed nothing.
+func isRefusal(err error) bool {
 	switch fault.KindOf(err) {
 	case fault.Locked, fault.Deadlock, fault.TooManyLocks, fault.Stale, fault.Invalid:
 		return true
@@ -307,8 +309,8 @@ func refused(err error) bool {
 	return false
 }
 
-// await waits until a queued request is granted, and returns the index of the op that granted it.
-func (m *Manager) await(ctx context.Context, a *lockRequest, interrupt <-chan struct{}) (index uint64, err error) {
+// awaitGrant waits until a queued request is granted, and returns the index of the op that granted it.
+func (m *Manager) awaitGrant(ctx context.Context, a *lockRequest, interrupt <-chan struct{}) (index uint64, err error) {
 	m.queued.Add(1)
 	defer m.queued.Add(-1)
 
@@ -323,7 +325,7 @@ func (m *Manager) await(ctx context.Context, a *lockRequest, interrupt <-chan st
 		}
 		return index, nil
 	case <-interrupt:
-		err = interrupted()
+		err = interruptedError()
 	case <-over:
 		err = fault.WrapKind("vfs lock", fault.KindOfContext(ctx), ctx.Err())
 	}
@@ -336,7 +338,7 @@ func (m *Manager) await(ctx context.Context, a *lockRequest, interrupt <-chan st
 	res, cerr := m.mount.ApplyUnreleased(work, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
 	switch {
 	case cerr != nil:
-		m.cancel(a)
+		m.withdrawRequest(a)
 	case !res.More:
 		select {
 		case index, ok := <-a.granted: // it was granted before the request was withdrawn
@@ -349,10 +351,10 @@ func (m *Manager) await(ctx context.Context, a *lockRequest, interrupt <-chan st
 	return 0, err
 }
 
-// caughtUp returns when this mount's kernel has dropped everything about the file that is older than the state at
+// awaitCaughtUp returns when this mount's kernel has dropped everything about the file that is older than the state at
 // index, and everything that released changes of other files have outdated. A release does not wait for a mount without
 // a lease, so it proves nothing by itself. With index 0, no release is awaited.
-func (m *Manager) caughtUp(ctx context.Context, ino meta.Ino, index uint64) error {
+func (m *Manager) awaitCaughtUp(ctx context.Context, ino meta.Ino, index uint64) error {
 	if index != 0 && m.mayBeUnreleased(ino) {
 		if err := m.mount.Released(ctx, index); err != nil {
 			return err
@@ -369,7 +371,7 @@ func (m *Manager) mayBeUnreleased(ino meta.Ino) bool {
 	if m.mount.Delegated(ino) {
 		return false
 	}
-	return !m.mount.Clean(coherence.Attr(ino)) || !m.mount.Clean(coherence.Bytes(ino))
+	return !m.mount.IsClean(coherence.Attr(ino)) || !m.mount.IsClean(coherence.Bytes(ino))
 }
 
 // Table returns the locks on a file as this mount knows them: those in the newest state, and those granted here.
@@ -380,7 +382,7 @@ func (m *Manager) Table(ino meta.Ino) (t lock.Table, err error) {
 			t, err = v.Locks(ino)
 			return err
 		})
-		m.reserved.merge(&t, ino, own.Session)
+		m.reserved.mergeInto(&t, ino, own.Session)
 		if !t.Holds(own, false) {
 			break
 		}
@@ -392,13 +394,13 @@ func (m *Manager) Table(ino meta.Ino) (t lock.Table, err error) {
 // have got these changes. It does not block.
 func (m *Manager) Applied(cs ...meta.Change) {
 	for _, c := range cs {
-		m.dirs.applied(c)
+		m.dirs.markRenamed(c)
 		for _, w := range c.Woken {
-			m.grant(w, c.Index)
+			m.wakeGranted(w, c.Index)
 		}
 		for _, ino := range c.Locked {
 			if c.Session != m.mount.Session() {
-				m.reserved.contend(reservationKey{ino: ino})
+				m.reserved.markContended(reservationKey{ino: ino})
 			}
 		}
 	}
@@ -407,9 +409,9 @@ func (m *Manager) Applied(cs ...meta.Change) {
 // Reset reports that a snapshot has replaced the state. Each waiting request checks in the new state whether its lock
 // was granted.
 func (m *Manager) Reset() {
-	m.dirs.reset()
-	for _, k := range m.reserved.kinds() {
-		m.reserved.contend(k) // another mount may have begun to wait
+	m.dirs.markAll()
+	for _, k := range m.reserved.keys() {
+		m.reserved.markContended(k) // another mount may have begun to wait
 	}
 
 	for _, a := range m.allRequests() {
@@ -421,6 +423,6 @@ func (m *Manager) Reset() {
 		if slices.ContainsFunc(t.Waits, func(w lock.Waiter) bool { return w.ID == a.id }) {
 			continue
 		}
-		m.retry(a)
+		m.restartRequest(a)
 	}
 }

@@ -24,7 +24,7 @@ import (
 
 // A program that gets a lock sees what the last holder has written on another mount, without a close.
 func TestALockShowsWritesOfTheLastHolder(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, excl(1), true, nil))
 	isKind(t, m.B.Locks().Lock(bg, b, shar(1), false, nil), fault.Locked)
@@ -48,12 +48,12 @@ func TestALockShowsWritesOfTheLastHolder(t *testing.T) {
 
 // An unlock does not flush a delegated file, because other mounts recall it before they look.
 func TestUnlockOfADelegatedFileCostsOneOp(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, h := create(t, m.B, "f")
 	must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
 	put(t, m.B, h, 0, "bytes")
 	must(t, m.B.Locks().Unlock(bg, h, excl(1)))
-	if m.B.Dirty() == 0 {
+	if m.B.DirtyBytes() == 0 {
 		t.Fatal("flushed")
 	}
 	if n := m.Ops.Load(); n != 2 {
@@ -66,7 +66,7 @@ func TestUnlockOfADelegatedFileCostsOneOp(t *testing.T) {
 
 // An interrupt ends one wait and nothing else.
 func TestInterruptedWaits(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
 	stop := make(chan struct{})
@@ -74,7 +74,7 @@ func TestInterruptedWaits(t *testing.T) {
 	m.AwaitQueue(t, ino, 1)
 	close(stop)
 	isKind(t, <-got, fault.Canceled)
-	if tab := m.Table(t, ino); len(tab.Waits) != 0 {
+	if tab := m.LockTable(t, ino); len(tab.Waits) != 0 {
 		t.Fatalf("%+v", tab)
 	}
 	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
@@ -83,7 +83,7 @@ func TestInterruptedWaits(t *testing.T) {
 
 // If a lock was granted before the interrupt, the waiter has it.
 func TestGrantedBeforeTheInterrupt(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
 	stop := make(chan struct{})
@@ -93,17 +93,17 @@ func TestGrantedBeforeTheInterrupt(t *testing.T) {
 	close(stop)
 	must(t, <-got)
 	waiter := lock.Owner{Session: vfstest.SessionOfB, ID: 1}
-	if tab := m.Table(t, ino); len(tab.Held) != 1 || tab.Held[0].Owner != waiter {
+	if tab := m.LockTable(t, ino); len(tab.Held) != 1 || tab.Held[0].Owner != waiter {
 		t.Fatalf("%+v", tab)
 	}
 }
 
 // If a program is killed while its close flushes, its lock lasts until the flush has ended.
 func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	running(t, m.A)
 	quiet, other := create(t, m.A, "other")
-	for put(t, m.A, other, 0, "x"); m.A.Dirty() > 0; {
+	for put(t, m.A, other, 0, "x"); m.A.DirtyBytes() > 0; {
 		runtime.Gosched() // until Run runs
 	}
 	ino, a, b := m.OpenOnBoth(t, "f")
@@ -138,7 +138,7 @@ func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 }
 
 func TestDeadlockAcrossMounts(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	_, a1, b1 := m.OpenOnBoth(t, "f")
 	two, a2, b2 := m.OpenOnBoth(t, "g")
 	must(t, m.A.Locks().Lock(bg, a1, excl(1), false, nil))
@@ -153,7 +153,7 @@ func TestDeadlockAcrossMounts(t *testing.T) {
 // Closing any descriptor of a file ends its owner's range locks. The end of an open ends the locks that were taken
 // through it.
 func TestClosesEndLocks(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, a, _ := m.OpenOnBoth(t, "f")
 	other, err := m.A.Open(bg, ino, update)
 	must(t, err)
@@ -166,16 +166,16 @@ func TestClosesEndLocks(t *testing.T) {
 	must(t, m.A.Locks().Lock(bg, a, part, false, nil))
 	must(t, m.A.Locks().Lock(bg, a, flock(3), false, nil))
 	must(t, m.A.Locks().UnlockOnClose(bg, other.Handle, 1))
-	if tab := m.Table(t, ino); len(tab.Held) != 2 ||
+	if tab := m.LockTable(t, ino); len(tab.Held) != 2 ||
 		slices.ContainsFunc(tab.Held, func(l lock.Lock) bool { return l.Owner.ID == 1 }) {
 		t.Fatalf("%+v", tab)
 	}
 	m.A.Release(other.Handle)
-	if tab := m.Table(t, ino); len(tab.Held) != 2 {
+	if tab := m.LockTable(t, ino); len(tab.Held) != 2 {
 		t.Fatalf("%+v", tab)
 	}
 	m.A.Release(a)
-	if tab := m.Table(t, ino); !tab.Empty() {
+	if tab := m.LockTable(t, ino); !tab.Empty() {
 		t.Fatalf("%+v", tab)
 	}
 }
@@ -183,7 +183,7 @@ func TestClosesEndLocks(t *testing.T) {
 // The kernel need not report closes of files that are open only for reading, until somebody locks ranges. Earlier opens
 // of such files are remembered.
 func TestQuietOpens(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, a, _ := m.OpenOnBoth(t, "f")
 	open := func(pid uint32) vfs.OpenResult {
 		o, err := m.A.Open(bg, ino, vfs.OpenMode{Read: true, PID: pid})
@@ -200,11 +200,11 @@ func TestQuietOpens(t *testing.T) {
 		t.Fatal("quiet after a range was locked")
 	}
 	m.A.Release(others.Handle)
-	if tab := m.Table(t, ino); len(tab.Held) != 2 {
+	if tab := m.LockTable(t, ino); len(tab.Held) != 2 {
 		t.Fatalf("another process's close ended a lock: %+v", tab)
 	}
 	m.A.Release(before.Handle)
-	if tab := m.Table(t, ino); len(tab.Held) != 2 {
+	if tab := m.LockTable(t, ino); len(tab.Held) != 2 {
 		t.Fatalf("the lock was taken after that close, for all that is known: %+v", tab)
 	}
 }
@@ -212,7 +212,7 @@ func TestQuietOpens(t *testing.T) {
 // An open may end long after its last close, because of a memory map or a child process. That does not end locks that
 // the program has taken through another open since.
 func TestOpensThatEndLate(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	old, err := m.A.Open(bg, ino, vfs.OpenMode{Read: true, PID: 1001})
 	must(t, err)
@@ -228,7 +228,7 @@ func TestOpensThatEndLate(t *testing.T) {
 // takes meanwhile stay.
 func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := vfstest.NewMates(t)
+		m := vfstest.NewMountPair(t)
 		ino, _, b := m.OpenOnBoth(t, "f")
 		next, err := m.B.Open(bg, ino, update)
 		must(t, err)
@@ -245,7 +245,7 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 		synctest.Wait()
 		close(end)
 		must(t, errors.Join(<-released, <-got))
-		if tab := m.Table(t, ino); len(tab.Held) != 1 {
+		if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("%+v", tab)
 		}
 	})
@@ -255,7 +255,7 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 // since.
 func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := vfstest.NewMates(t)
+		m := vfstest.NewMountPair(t)
 		ino, _, b := m.OpenOnBoth(t, "f")
 		must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
 		m.Refuse.Store(new(func() error { return fault.Timeout }))
@@ -265,7 +265,7 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 		must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
 		running(t, m.B)
 		time.Sleep(time.Minute) // all that is owed is paid by now
-		if tab := m.Table(t, ino); len(tab.Held) != 1 {
+		if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("%+v", tab)
 		}
 	})
@@ -274,7 +274,7 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 // A flock that cannot be made exclusive at once is lost, as on Linux. So if two programs hold one and keep trying, one
 // succeeds.
 func TestAConversionThatFails(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	_, a, b := m.OpenOnBoth(t, "f")
 	shared := flock(1)
 	shared.Write = false
@@ -285,7 +285,7 @@ func TestAConversionThatFails(t *testing.T) {
 }
 
 func TestWhoHoldsALock(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	_, a, b := m.OpenOnBoth(t, "f")
 	l := shar(4)
 	l.From = 100
@@ -312,7 +312,7 @@ func TestWhoHoldsALock(t *testing.T) {
 
 // Requests for the same bytes are granted in their order, on whichever mount they wait.
 func TestTheQueueIsFair(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, excl(100), false, nil))
 	var order []uint64
@@ -330,7 +330,7 @@ func TestTheQueueIsFair(t *testing.T) {
 	must(t, m.A.Locks().Unlock(bg, a, excl(100)))
 	for i := range uint64(10) {
 		must(t, <-all[i])
-		held := m.Table(t, ino).Held
+		held := m.LockTable(t, ino).Held
 		order = append(order, held[0].Owner.ID)
 		fs := m.A
 		h := a
@@ -348,7 +348,7 @@ func TestTheQueueIsFair(t *testing.T) {
 // Programs on two mounts lock, wait, are interrupted and close at random. Conflicting locks are never held at the same
 // time. When all files are closed, neither the metadata nor the mounts have any locks left.
 func TestRandomLocks(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	running(t, m.A)
 	running(t, m.B)
 	ino, a, b := m.OpenOnBoth(t, "f")
@@ -421,7 +421,7 @@ func TestRandomLocks(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if tab := m.Table(t, ino); !tab.Empty() {
+	if tab := m.LockTable(t, ino); !tab.Empty() {
 		t.Errorf("%+v", tab)
 	}
 }

@@ -96,14 +96,14 @@ func New(mount Mount, data WriteControl, o Options) *Manager {
 // Tick starts the background work that is due: it sends queued unlocks, and ends unused reservations and the orphans
 // of ended processes. Call it several times a second.
 func (m *Manager) Tick() {
-	if m.anyUnlocks() {
+	if m.hasQueuedUnlocks() {
 		m.mount.Go(m.sendQueuedUnlocks)
 	}
-	if len(m.reserved.kinds()) > 0 {
+	if len(m.reserved.keys()) > 0 {
 		m.mount.Go(m.reserved.expire)
 	}
-	if slices.ContainsFunc(m.recovery.liveOrphans(), ownerless) && m.mount.CutOff() == nil {
-		m.mount.Go(func() { m.endOrphans(ownerless) })
+	if slices.ContainsFunc(m.recovery.liveOrphans(), isOwnerless) && m.mount.CutOff() == nil {
+		m.mount.Go(func() { m.endOrphans(isOwnerless) })
 	}
 }
 
@@ -112,14 +112,14 @@ func (m *Manager) Idle() bool {
 	m.mu.Lock()
 	inUse := len(m.files) + len(m.requests) + len(m.unlocks)
 	m.mu.Unlock()
-	return inUse == 0 && len(m.reserved.kinds()) == 0
+	return inUse == 0 && len(m.reserved.keys()) == 0
 }
 
 // statePoll is the pause between two checks of a condition that gives no signal.
 const statePoll = 20 * time.Millisecond
 
-// await waits until signal is closed or ctx ends.
-func await(ctx context.Context, signal <-chan struct{}) error {
+// awaitSignal waits until signal is closed or ctx ends.
+func awaitSignal(ctx context.Context, signal <-chan struct{}) error {
 	select {
 	case <-signal:
 		return nil

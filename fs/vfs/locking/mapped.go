@@ -16,9 +16,9 @@ import (
 // whether it is alone. If so, it builds the map anew; otherwise it takes a shared lock and trusts the map. So a program
 // that has met another machine must not get the shared lock, not even if that machine's session has ended meanwhile.
 
-// rivalOf returns the lock by which another mount keeps l's program out of a mapped database, and reports that mount to
-// Options.DatabaseInUse. The lock is described as exclusive, so that SQLite does not go on to the shared lock.
-func (m *Manager) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival lock.Lock, found bool, err error) {
+// findRival returns the lock by which another mount keeps l's program out of a mapped database, and reports that mount
+// to Options.DatabaseInUse. The lock is described as exclusive, so that SQLite does not go on to the shared lock.
+func (m *Manager) findRival(ctx context.Context, ino meta.Ino, l lock.Lock) (rival lock.Lock, found bool, err error) {
 	look := func(v meta.View) (err error) {
 		l.Owner.Session = m.mount.Session()
 		if rival, found, err = v.Rival(ino, l); found {
@@ -45,18 +45,18 @@ func (m *Manager) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival
 	return rival, true, nil
 }
 
-// brokenMap reports whether l is a presence lock on a map that has lost bytes, or whose data files have. Nobody may
+// isBrokenMap reports whether l is a presence lock on a map that has lost bytes, or whose data files have. Nobody may
 // trust that map until a program has got the exclusive lock, under which it builds the map anew.
-func (lr *lockRegistry) brokenMap(ino meta.Ino, l lock.Lock) bool {
-	if !meta.MayBePresence(l) {
+func (lr *lockRegistry) isBrokenMap(ino meta.Ino, l lock.Lock) bool {
+	if !meta.MayBePresenceLock(l) {
 		return false
 	}
 	_, broken := lr.brokenMaps.Load(ino)
 	return broken
 }
 
-// mappedData returns the data files of a map file, and none for other files.
-func (m *Manager) mappedData(ino meta.Ino) (data []meta.Ino, err error) {
+// dataFilesOf returns the data files of a map file, and none for other files.
+func (m *Manager) dataFilesOf(ino meta.Ino) (data []meta.Ino, err error) {
 	size := m.mount.BufferedSize(ino) // the state shows a new map as empty until its first flush
 	err = m.mount.Newest(func(v meta.View) (err error) {
 		data, err = v.MappedData(ino, size > 0)
@@ -65,10 +65,10 @@ func (m *Manager) mappedData(ino meta.Ino) (data []meta.Ino, err error) {
 	return data, err
 }
 
-// rememberData notes the data files of a map file at a presence lock. By the time that this lock is lost, another
+// rememberDataFiles notes the data files of a map file at a presence lock. By the time that this lock is lost, another
 // machine may have renamed or removed some of the files.
-func (m *Manager) rememberData(ino meta.Ino) {
-	data, err := m.mappedData(ino)
+func (m *Manager) rememberDataFiles(ino meta.Ino) {
+	data, err := m.dataFilesOf(ino)
 	if err != nil {
 		return // mappedDatabases goes by the later names
 	}
@@ -98,49 +98,53 @@ func (m *Manager) MayDrop(ino meta.Ino) bool {
 // flushMappedData flushes and returns the data files, if an unlock of [from, end) ends a presence lock. SQLite closes
 // them only afterwards, when the next machine may already be writing to them.
 func (m *Manager) flushMappedData(ctx context.Context, ino meta.Ino, o ownerKey, from, end uint64) ([]meta.Ino, error) {
-	if !m.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && from < l.End && l.End <= end }) {
+	if !m.ownerHolds(ino, o, func(l lock.Lock) bool {
+		return meta.MayBePresenceLock(l) && from < l.End && l.End <= end
+	}) {
 		return nil, nil
 	}
-	data, err := m.mappedData(ino)
+	data, err := m.dataFilesOf(ino)
 	for _, file := range data {
 		err = cmp.Or(err, m.data.Flush(ctx, file))
 	}
 	return data, err
 }
 
-// publishFor is FileFlusher.Publish before o changes its locks below the offset end. A map may wait for room as long as
-// o's presence lock keeps other machines out. SQLite changes such locks for every query.
-func (m *Manager) publishFor(ctx context.Context, ino meta.Ino, o ownerKey, end uint64) error {
-	if m.mount.Status(ino).WaitsForRoom && m.staysPresent(ino, o, end) {
+// publishBeforeUnlock is FileFlusher.Publish before o changes its locks below the offset end. A map may wait for room
+// as long as o's presence lock keeps other machines out. SQLite changes such locks for every query.
+func (m *Manager) publishBeforeUnlock(ctx context.Context, ino meta.Ino, o ownerKey, end uint64) error {
+	if m.mount.Status(ino).WaitsForRoom && m.keepsPresenceLock(ino, o, end) {
 		return nil
 	}
 	err := m.data.Publish(ctx, ino)
-	if errors.Is(err, fault.NoSpace) && m.staysPresent(ino, o, end) {
+	if errors.Is(err, fault.NoSpace) && m.keepsPresenceLock(ino, o, end) {
 		return nil
 	}
 	return err
 }
 
-// staysPresent reports whether ino is a map file on which o has a presence lock that begins at end or later.
-func (m *Manager) staysPresent(ino meta.Ino, o ownerKey, end uint64) bool {
-	if !m.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && end <= l.From }) {
+// keepsPresenceLock reports whether ino is a map file on which o has a presence lock that begins at end or later.
+func (m *Manager) keepsPresenceLock(ino meta.Ino, o ownerKey, end uint64) bool {
+	if !m.ownerHolds(ino, o, func(l lock.Lock) bool { return meta.MayBePresenceLock(l) && end <= l.From }) {
 		return false
 	}
-	data, err := m.mappedData(ino)
+	data, err := m.dataFilesOf(ino)
 	return err == nil && len(data) > 0
 }
 
-// present reports whether some program of this mount has a presence lock on a map file.
-func (lr *lockRegistry) present(ino meta.Ino) bool { return lr.anyHolds(ino, meta.MayBePresence) }
-
-// anyHolds reports whether some program of this mount has a fitting lock on a file.
-func (lr *lockRegistry) anyHolds(ino meta.Ino, fits func(lock.Lock) bool) bool {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	return lr.anyHoldsLocked(ino, fits)
+// hasPresenceLock reports whether some program of this mount has a presence lock on a map file.
+func (lr *lockRegistry) hasPresenceLock(ino meta.Ino) bool {
+	return lr.anyOwnerHolds(ino, meta.MayBePresenceLock)
 }
 
-func (lr *lockRegistry) anyHoldsLocked(ino meta.Ino, fits func(lock.Lock) bool) bool {
+// anyOwnerHolds reports whether some program of this mount has a fitting lock on a file.
+func (lr *lockRegistry) anyOwnerHolds(ino meta.Ino, fits func(lock.Lock) bool) bool {
+	lr.mu.Lock()
+	defer lr.mu.Unlock()
+	return lr.anyOwnerHoldsLocked(ino, fits)
+}
+
+func (lr *lockRegistry) anyOwnerHoldsLocked(ino meta.Ino, fits func(lock.Lock) bool) bool {
 	for _, x := range lr.files[ino] {
 		if slices.ContainsFunc(x.table.Held, fits) {
 			return true
@@ -152,7 +156,7 @@ func (lr *lockRegistry) anyHoldsLocked(ino meta.Ino, fits func(lock.Lock) bool) 
 // checkRivals returns fault.Locked if the request would let its program trust the map of another machine, or a broken
 // one. LMDB tries an exclusive lock, and then waits for a shared one.
 func (m *Manager) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lock.Lock, wait bool) error {
-	if !meta.MayBePresence(l) {
+	if !meta.MayBePresenceLock(l) {
 		return nil
 	}
 	_, met := m.metRival.LoadAndDelete(id)
@@ -160,11 +164,11 @@ func (m *Manager) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 		return nil
 	}
 
-	_, found, err := m.rivalOf(ctx, ino, l)
+	_, found, err := m.findRival(ctx, ino, l)
 	if found && l.Write {
 		m.metRival.Store(id, nil)
 	}
-	if found || (met && wait) || (!l.Write && m.brokenMap(ino, l)) {
+	if found || (met && wait) || (!l.Write && m.isBrokenMap(ino, l)) {
 		return fault.New("vfs lock", fault.Locked, "the database of inode %d is in use", ino)
 	}
 	return err
@@ -198,7 +202,7 @@ func (m *Manager) mappedDatabases() (all [][]meta.Ino) {
 	m.mu.Unlock()
 
 	for _, ino := range locked {
-		data, err := m.mappedData(ino)
+		data, err := m.dataFilesOf(ino)
 		if err != nil {
 			m.mount.Log.Error("cannot tell whether a lock protects a database", "ino", ino, "err", err)
 		}

@@ -22,7 +22,7 @@ func presence(l lock.Lock) lock.Lock {
 
 // withMappedDatabase returns mates of which a has the presence lock on db-shm.
 func withMappedDatabase(t *testing.T) (*vfstest.MountPair, meta.Ino, vfs.Handle) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
 	must(t, err)
 	ino, h := create(t, m.A, "db-shm")
@@ -68,7 +68,7 @@ func TestBytesStayWhileAProgramIsPresent(t *testing.T) {
 }
 
 func TestNoJournalIsRemovedWithoutItsLock(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	ino, h := create(t, m.A, "db")
 	must(t, m.A.Locks().Lock(bg, h, excl(1), false, nil))
 	m.A.Locks().RevokeAll()

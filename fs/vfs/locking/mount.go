@@ -146,7 +146,7 @@ type Proposer interface {
 
 // Coherence knows whether the kernel's cache is current. vfs.Coherence describes the methods.
 type Coherence interface {
-	Clean(obj coherence.CachedObject) bool
+	IsClean(obj coherence.CachedObject) bool
 	Wake(ctx context.Context)
 	AwaitFresh(ctx context.Context) error
 }

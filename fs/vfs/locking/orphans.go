@@ -70,9 +70,9 @@ func lockOpeners(l *ledger.Ledger) map[holderKey]uint32 {
 	return openers
 }
 
-// ownerless reports whether the processes of an orphan have ended. A process outside the daemon's namespace has the
+// isOwnerless reports whether the processes of an orphan have ended. A process outside the daemon's namespace has the
 // number 0, and is never known to have ended.
-func ownerless(orphan ledger.Entry) bool {
+func isOwnerless(orphan ledger.Entry) bool {
 	return orphan.PID != 0 && processEnded(int(orphan.PID)) && (orphan.Count == 0 || processEnded(int(orphan.Count)))
 }
 
@@ -81,7 +81,7 @@ func ownerless(orphan ledger.Entry) bool {
 func (m *Manager) endOrphansFor(ino meta.Ino, l lock.Lock) {
 	m.endOrphans(func(e ledger.Entry) bool {
 		own := l.PID != 0 && e.PID == l.PID
-		return meta.Ino(e.Ino) == ino && ((own && !l.Whole && !e.Has(wholeFile)) || ownerless(e))
+		return meta.Ino(e.Ino) == ino && ((own && !l.Whole && !e.Has(wholeFile)) || isOwnerless(e))
 	})
 }
 
@@ -113,8 +113,8 @@ func (r *lockRecovery) liveOrphans() []ledger.Entry {
 	return slices.Collect(maps.Values(r.orphans))
 }
 
-// orphaned reports whether the locks of x are from an ended mount.
-func (x *ownerState) orphaned() bool {
+// isOrphaned reports whether the locks of x are from an ended mount.
+func (x *ownerState) isOrphaned() bool {
 	for id := range x.through {
 		if id >= firstOrphan {
 			return true

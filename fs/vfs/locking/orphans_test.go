@@ -12,7 +12,7 @@ import (
 
 // All processes outside the daemon's namespace have the number 0.
 func TestUnknownProcessGetsNoOrphanedLock(t *testing.T) {
-	d := vfstest.NewHeirs(t)
+	d := vfstest.NewCrashableDrive(t)
 	ino, h := create(t, d.FS, "f")
 	held, wanted := bytesLock(1, 0, 1, true), bytesLock(2, 0, 1, true)
 	held.PID = 0
@@ -25,18 +25,18 @@ func TestUnknownProcessGetsNoOrphanedLock(t *testing.T) {
 }
 
 func TestLossesAndExclusiveLocksOutliveTheirMount(t *testing.T) {
-	d := vfstest.NewHeirs(t)
+	d := vfstest.NewCrashableDrive(t)
 	ino, h := create(t, d.FS, "f")
 	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 0, 1, true), false, nil))
-	want := d.Logged(t)[ino]
+	want := d.LoggedLocks(t)[ino]
 	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 5, 6, false), false, nil))
 	put(t, d.FS, h, 0, "lost")
-	if !vfs.LostWrites(ledger.Open(d.Memory)) {
+	if !vfs.HasLostWrites(ledger.Open(d.Memory)) {
 		t.Error("the loss is not noticed")
 	}
 	d.MountAnew(t)
 	d.MountAnew(t)
-	if got := d.Logged(t)[ino]; !slices.Equal(got, want) {
+	if got := d.LoggedLocks(t)[ino]; !slices.Equal(got, want) {
 		t.Errorf("locks %v, want %v", got, want)
 	}
 	again, err := d.FS.Open(bg, ino, update)

@@ -25,7 +25,7 @@ type lockRegistry struct {
 	sections    atomic.Uint64                    // number of the newest section
 	retired     atomic.Bool                      // see Manager.StopGranting
 	metRival    sync.Map                         // has handles as keys; see Manager.checkRivals
-	brokenMaps  sync.Map                         // has inodes as keys; see lockRegistry.brokenMap
+	brokenMaps  sync.Map                         // has inodes as keys; see lockRegistry.isBrokenMap
 	ledger      *ledger.Ledger
 	dirs        lockedDirs
 	streams     streamingFiles
@@ -34,7 +34,7 @@ type lockRegistry struct {
 	last           uint64 // number of the newest request
 	sessions       uint64 // number of sessions so far
 	files          map[meta.Ino]map[ownerKey]*ownerState
-	dataFiles      map[meta.Ino][]meta.Ino // of the map files among them; see Manager.rememberData
+	dataFiles      map[meta.Ino][]meta.Ino // of the map files among them; see Manager.rememberDataFiles
 	requests       map[uint64]*lockRequest
 	unlocking      map[holderKey]*pendingUnlocks
 	unlocks        []meta.Unlock         // queued, in order
@@ -59,16 +59,16 @@ type ownerState struct {
 	logged   bool                      // the log may have some of them
 	writable bool                      // it got a lock while the mount accepted writes
 
-	unprotected fileSet // by its exclusive locks; see lockRegistry.unprotected
+	unprotected fileSet // by its exclusive locks; see lockRegistry.unprotectedFiles
 
 	records    map[lock.Lock]*ledger.Record // of table
 	converting bool                         // it has asked for the other mode of its flock, which ends the old one
 }
 
-// take records a granted lock.
-func (x *ownerState) take(l lock.Lock) {
+// recordGrant records a granted lock.
+func (x *ownerState) recordGrant(l lock.Lock) {
 	l.Owner.Session = 0
-	x.table.Take(l)
+	x.table.TryLock(l)
 	x.granted++
 	x.holds = true
 }
@@ -116,25 +116,25 @@ func newLocks() lockRegistry {
 	}
 }
 
-// anyUnlocks reports whether unlocks are queued.
-func (lr *lockRegistry) anyUnlocks() bool {
+// hasQueuedUnlocks reports whether unlocks are queued.
+func (lr *lockRegistry) hasQueuedUnlocks() bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	return len(lr.unlocks) > 0
 }
 
-// number returns a number that no request has.
-func (lr *lockRegistry) number() uint64 {
+// nextRequestID returns a number that no request has.
+func (lr *lockRegistry) nextRequestID() uint64 {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	lr.last++
 	return lr.last
 }
 
-// begin registers a request for l through a handle. Until the request ends, its owner counts as one that may have
-// locks. If unlocks of the same owner are pending, begin returns no request, but a channel that is closed when they
-// have ended.
-func (lr *lockRegistry) begin(
+// beginRequest registers a request for l through a handle. Until the request ends, its owner counts as one that may
+// have locks. If unlocks of the same owner are pending, begin returns no request, but a channel that is closed when
+// they have ended.
+func (lr *lockRegistry) beginRequest(
 	ino meta.Ino, id Handle, l lock.Lock, offline bool,
 ) (a *lockRequest, before <-chan struct{}) {
 	lr.mu.Lock()
@@ -172,7 +172,7 @@ func (lr *lockRegistry) begin(
 
 	x.converting = l.Whole && !x.table.Empty() && x.table.Held[0].Write != l.Write
 	if x.converting {
-		lr.record(ino, x)
+		lr.recordOwner(ino, x)
 	}
 
 	a.hadLocks = x.holds
@@ -189,8 +189,8 @@ func (lr *lockRegistry) handlesOf(ino meta.Ino, o ownerKey) []Handle {
 	return nil
 }
 
-// unlockQueued reports whether an unlock is queued that would end l.
-func (lr *lockRegistry) unlockQueued(ino meta.Ino, l lock.Lock) bool {
+// hasQueuedUnlock reports whether an unlock is queued that would end l.
+func (lr *lockRegistry) hasQueuedUnlock(ino meta.Ino, l lock.Lock) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	return slices.ContainsFunc(lr.unlocks, func(op meta.Unlock) bool {
@@ -198,8 +198,8 @@ func (lr *lockRegistry) unlockQueued(ino meta.Ino, l lock.Lock) bool {
 	})
 }
 
-// end records the end of a request. It returns false if its session has ended meanwhile.
-func (lr *lockRegistry) end(a *lockRequest, granted bool) bool {
+// endRequest records the end of a request. It returns false if its session has ended meanwhile.
+func (lr *lockRegistry) endRequest(a *lockRequest, granted bool) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	delete(lr.requests, a.id)
@@ -213,24 +213,24 @@ func (lr *lockRegistry) end(a *lockRequest, granted bool) bool {
 	if granted {
 		if a.lock.Write && !slices.ContainsFunc(x.table.Held, isExclusive) {
 			x.section = lr.sections.Add(1)
-			x.unprotected = lr.unprotectedLocked(a.ino)
+			x.unprotected = lr.unprotectedFilesLocked(a.ino)
 			if a.reservation != nil { // its earlier locks have ended without a flush
-				x.unprotected = x.unprotected.common(a.reservation.unprotected)
+				x.unprotected = x.unprotected.intersect(a.reservation.unprotected)
 			}
 		}
-		x.take(a.lock)
+		x.recordGrant(a.lock)
 		x.writable = x.writable || !a.offline
 		x.converting = false
-		lr.record(a.ino, x)
+		lr.recordOwner(a.ino, x)
 	}
 
-	lr.forget(a.ino, o)
+	lr.forgetIfIdle(a.ino, o)
 	return true
 }
 
-// release records that an owner no longer counts on its locks on the bytes [from, end). It reports whether the log may
-// have them.
-func (lr *lockRegistry) release(ino meta.Ino, o ownerKey, from, end uint64) (logged bool) {
+// releaseRange records that an owner no longer counts on its locks on the bytes [from, end). It reports whether the log
+// may have them.
+func (lr *lockRegistry) releaseRange(ino meta.Ino, o ownerKey, from, end uint64) (logged bool) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	x := lr.files[ino][o]
@@ -239,32 +239,32 @@ func (lr *lockRegistry) release(ino meta.Ino, o ownerKey, from, end uint64) (log
 	}
 
 	x.table.Release(lock.Owner{ID: o.id}, o.whole, from, end)
-	lr.record(ino, x)
+	lr.recordOwner(ino, x)
 	if !x.logged && x.table.Empty() {
 		x.holds = false
-		lr.forget(ino, o)
+		lr.forgetIfIdle(ino, o)
 	}
 	return x.logged
 }
 
-// holdsNothing records that an owner has no locks. seen is the owner's count of grants when the caller found that out.
-// If the owner has got another lock since, or has unconfirmed ones, holdsNothing does nothing.
-func (lr *lockRegistry) holdsNothing(ino meta.Ino, o ownerKey, seen uint64) {
+// markHoldsNothing records that an owner has no locks. seen is the owner's count of grants when the caller found that
+// out. If the owner has got another lock since, or has unconfirmed ones, markHoldsNothing does nothing.
+func (lr *lockRegistry) markHoldsNothing(ino meta.Ino, o ownerKey, seen uint64) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	if x := lr.files[ino][o]; x != nil && x.requests == 0 && x.granted == seen && x.table.Empty() {
 		x.holds = false
-		lr.forget(ino, o)
+		lr.forgetIfIdle(ino, o)
 	}
 }
 
-// forget removes an owner without locks and requests. The caller holds mu.
-func (lr *lockRegistry) forget(ino meta.Ino, o ownerKey) {
+// forgetIfIdle removes an owner without locks and requests. The caller holds mu.
+func (lr *lockRegistry) forgetIfIdle(ino meta.Ino, o ownerKey) {
 	if x := lr.files[ino][o]; x.holds || x.requests > 0 {
 		return
 	}
 
-	lr.unrecord(lr.files[ino][o])
+	lr.unrecordOwner(lr.files[ino][o])
 	delete(lr.files[ino], o)
 	if len(lr.files[ino]) == 0 {
 		delete(lr.files, ino)
@@ -275,8 +275,8 @@ func (lr *lockRegistry) forget(ino meta.Ino, o ownerKey) {
 	}
 }
 
-// state returns how often an owner was granted locks, and whether it may have some.
-func (lr *lockRegistry) state(ino meta.Ino, o ownerKey) (granted uint64, has bool) {
+// grantState returns how often an owner was granted locks, and whether it may have some.
+func (lr *lockRegistry) grantState(ino meta.Ino, o ownerKey) (granted uint64, has bool) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	x := lr.files[ino][o]
@@ -293,12 +293,12 @@ func (m *Manager) hasLocks(ino meta.Ino) bool {
 	return len(m.files[ino]) > 0
 }
 
-func (lr *lockRegistry) has(ino meta.Ino, o ownerKey) bool {
-	_, has := lr.state(ino, o)
+func (lr *lockRegistry) mayHold(ino meta.Ino, o ownerKey) bool {
+	_, has := lr.grantState(ino, o)
 	return has
 }
 
-func (lr *lockRegistry) holdsAny(ino meta.Ino, o ownerKey, fits func(lock.Lock) bool) bool {
+func (lr *lockRegistry) ownerHolds(ino meta.Ino, o ownerKey, fits func(lock.Lock) bool) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	x := lr.files[ino][o]
@@ -361,8 +361,8 @@ func (m *Manager) NeverRangeLocked(ino meta.Ino) bool {
 	return !told && !m.allRangeLocked
 }
 
-// grant wakes the request that w names.
-func (lr *lockRegistry) grant(w meta.GrantedLockWait, index uint64) {
+// wakeGranted wakes the request that w names.
+func (lr *lockRegistry) wakeGranted(w meta.GrantedLockWait, index uint64) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	if a := lr.requests[w.ID]; a != nil {
@@ -373,8 +373,8 @@ func (lr *lockRegistry) grant(w meta.GrantedLockWait, index uint64) {
 	}
 }
 
-// retry makes a waiting request start again.
-func (lr *lockRegistry) retry(a *lockRequest) {
+// restartRequest makes a waiting request start again.
+func (lr *lockRegistry) restartRequest(a *lockRequest) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	if lr.requests[a.id] == a {
@@ -400,7 +400,7 @@ func (lr *lockRegistry) restartRequestsLocked() {
 	for ino, owners := range lr.files {
 		for o, x := range owners {
 			x.requests = 0
-			lr.forget(ino, o)
+			lr.forgetIfIdle(ino, o)
 		}
 	}
 }

@@ -38,8 +38,8 @@ type unconfirmedLocks struct {
 	decided chan struct{}
 }
 
-// unconfirmLocked makes the locks unconfirmed, if they are not yet. The caller must add the reason.
-func (lr *lockRegistry) unconfirmLocked(writers map[Handle]*OpenFile) *unconfirmedLocks {
+// markUnconfirmedLocked makes the locks unconfirmed, if they are not yet. The caller must add the reason.
+func (lr *lockRegistry) markUnconfirmedLocked(writers map[Handle]*OpenFile) *unconfirmedLocks {
 	u := lr.unconfirmed.Load()
 	if u == nil {
 		u = &unconfirmedLocks{shown: map[meta.Ino]uint64{}, writers: writers, decided: make(chan struct{})}
@@ -52,8 +52,8 @@ func (lr *lockRegistry) unconfirmLocked(writers map[Handle]*OpenFile) *unconfirm
 	return u
 }
 
-// decideLocked lets the waiting calls go on.
-func (lr *lockRegistry) decideLocked() {
+// endUnconfirmedLocked lets the waiting calls go on.
+func (lr *lockRegistry) endUnconfirmedLocked() {
 	if u := lr.unconfirmed.Swap(nil); u != nil {
 		close(u.decided)
 	}
@@ -66,14 +66,14 @@ func (m *Manager) SessionEnded(session uint64) {
 		m.RevokeAll()
 		return
 	}
-	m.reserved.lose()
+	m.reserved.forgetAll()
 
 	writers := m.mount.Writers()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.restartRequestsLocked()
 	if len(m.files) > 0 {
-		u := m.unconfirmLocked(writers)
+		u := m.markUnconfirmedLocked(writers)
 		u.ended = slices.Compact(append(u.ended, session))
 	}
 }
@@ -107,14 +107,14 @@ func (m *Manager) Confirmed() bool { return m.unconfirmed.Load() == nil }
 // AwaitReclaim waits while unconfirmed locks may protect the unflushed bytes of a file. The locks may be lost then, and
 // the bytes with them.
 func (m *Manager) AwaitReclaim(ctx context.Context, ino meta.Ino) error {
-	if !m.protects(ino) {
+	if !m.unconfirmedProtects(ino) {
 		return nil
 	}
 	return m.awaitConfirmed(ctx)
 }
 
-// protects reports whether unconfirmed locks may protect the unflushed bytes of a file.
-func (lr *lockRegistry) protects(ino meta.Ino) bool {
+// unconfirmedProtects reports whether unconfirmed locks may protect the unflushed bytes of a file.
+func (lr *lockRegistry) unconfirmedProtects(ino meta.Ino) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	u := lr.unconfirmed.Load()
@@ -144,8 +144,8 @@ type Revocation struct {
 	Why   error // the first reason; nil if no lock was lost
 }
 
-// attempt returns the unconfirmed locks, or false if there are none.
-func (lr *lockRegistry) attempt() (c reclaimAttempt, ok bool) {
+// newReclaimAttempt returns the unconfirmed locks, or false if there are none.
+func (lr *lockRegistry) newReclaimAttempt() (c reclaimAttempt, ok bool) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	u := lr.unconfirmed.Load()
@@ -153,7 +153,7 @@ func (lr *lockRegistry) attempt() (c reclaimAttempt, ok bool) {
 		return c, false
 	}
 	if len(lr.files) == 0 || len(u.ended)+len(u.shown) == 0 {
-		lr.decideLocked()
+		lr.endUnconfirmedLocked()
 		return c, false
 	}
 
@@ -191,12 +191,12 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 		return Revocation{}
 	}
 
-	c, ok := m.attempt()
+	c, ok := m.newReclaimAttempt()
 	if !ok {
 		return Revocation{}
 	}
 
-	if err := m.reclaim(ctx, &c); err != nil {
+	if err := m.runReclaim(ctx, &c); err != nil {
 		m.mount.Log.Info("cannot regain the locks yet", "err", err)
 		return c.loss
 	}
@@ -207,13 +207,13 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if u := m.unconfirmed.Load(); u != nil && u.changes == c.changes {
-		m.decideLocked()
+		m.endUnconfirmedLocked()
 	}
 	return c.loss
 }
 
-// reclaim completes c and carries it out. If it returns nil, each lock is reclaimed or lost.
-func (m *Manager) reclaim(ctx context.Context, c *reclaimAttempt) error {
+// runReclaim completes c and carries it out. If it returns nil, each lock is reclaimed or lost.
+func (m *Manager) runReclaim(ctx context.Context, c *reclaimAttempt) error {
 	evicted := false
 	for i, session := range c.ended {
 		index, silent, err := m.o.History.SessionEnd(session)
@@ -234,7 +234,7 @@ func (m *Manager) reclaim(ctx context.Context, c *reclaimAttempt) error {
 		return nil
 	}
 
-	for _, k := range m.reserved.kinds() {
+	for _, k := range m.reserved.keys() {
 		if err := m.reserved.handOver(ctx, k); err != nil {
 			return err
 		}
@@ -248,8 +248,8 @@ func (m *Manager) reclaim(ctx context.Context, c *reclaimAttempt) error {
 	}
 
 	// The log refused the locks as a whole, so each group gets its own chance.
-	groups, others := m.groups(c)
-	m.stopOvertaken(others, c.Since)
+	groups, others := m.groupFiles(c)
+	m.failStaleWriters(others, c.Since)
 	return m.reclaimGroups(ctx, c, groups)
 }
 
@@ -283,7 +283,7 @@ func (m *Manager) proposeReclaim(ctx context.Context, since uint64, groups ...[]
 
 // cannotReclaim reports whether an error of proposeReclaim is final.
 func cannotReclaim(err error) bool {
-	return refused(err) || errors.Is(err, fault.TooBig) || errors.Is(err, fault.Permission)
+	return isRefusal(err) || errors.Is(err, fault.TooBig) || errors.Is(err, fault.Permission)
 }
 
 // revokeGroup gives up the locks of a group, and notes that in c.
@@ -294,12 +294,12 @@ func (m *Manager) revokeGroup(c *reclaimAttempt, files []meta.FileLocks, why err
 			c.loss.Files = append(c.loss.Files, file.Ino)
 		}
 	}
-	m.revoke(among(files), c.Since)
-	m.stopOvertaken(files, c.Since)
+	m.revoke(inFiles(files), c.Since)
+	m.failStaleWriters(files, c.Since)
 }
 
-// among returns a function that reports whether an inode is one of files.
-func among(files []meta.FileLocks) func(meta.Ino) bool {
+// inFiles returns a function that reports whether an inode is one of files.
+func inFiles(files []meta.FileLocks) func(meta.Ino) bool {
 	listed := map[meta.Ino]bool{}
 	for _, file := range files {
 		listed[file.Ino] = true
@@ -312,11 +312,11 @@ func (m *Manager) wasTemporary(ino meta.Ino) bool {
 	return m.mount.Status(ino).Unlinked && m.mount.Gone(ino)
 }
 
-// stopOvertaken fails the handles through which programs would overwrite bytes that another mount has written to one of
-// files after the index since. A lock may have protected such a file, as those of SQLite protect its write-ahead log.
-// But it may also be a document, so its unflushed bytes go into a conflict copy.
-func (m *Manager) stopOvertaken(files []meta.FileLocks, since uint64) {
-	listed := among(files)
+// failStaleWriters fails the handles through which programs would overwrite bytes that another mount has written to one
+// of files after the index since. A lock may have protected such a file, as those of SQLite protect its write-ahead
+// log. But it may also be a document, so its unflushed bytes go into a conflict copy.
+func (m *Manager) failStaleWriters(files []meta.FileLocks, since uint64) {
+	listed := inFiles(files)
 	for id, h := range m.mount.Writers() {
 		var st meta.Inode
 		err := m.mount.Newest(func(v meta.View) (err error) {
@@ -338,14 +338,14 @@ func (m *Manager) RevokeAll() {
 	m.revoke(func(meta.Ino) bool { return true }, m.fences.now().index)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.decideLocked()
+	m.endUnconfirmedLocked()
 }
 
 // revoke is RevokeAll for the selected files. Their locks have lasted until the index since.
 func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
-	for _, k := range m.reserved.kinds() {
+	for _, k := range m.reserved.keys() {
 		if selected(k.ino) {
-			m.queueUnlock(unreserve(k))
+			m.queueUnlock(unreserveOp(k))
 			m.reserved.forget(k)
 		}
 	}
@@ -387,10 +387,10 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 	m.restartRequestsLocked()
 	for ino := range failing {
 		for _, x := range m.files[ino] {
-			m.unrecord(x)
+			m.unrecordOwner(x)
 		}
 		delete(m.files, ino)
 		delete(m.dataFiles, ino)
-		m.dirs.set(ino, false)
+		m.dirs.setLocked(ino, false)
 	}
 }

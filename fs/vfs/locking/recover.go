@@ -36,13 +36,13 @@ func (m *Manager) readLedger() {
 	for _, e := range m.mount.Ledger.All(ledger.Orphan) {
 		m.recovery.orphans[Handle(e.ID)] = e
 	}
-	m.recovery.locks = m.recorded()
-	m.fences.inherit(m.mount.Ledger)
+	m.recovery.locks = m.recordedOwners()
+	m.fences.restoreFromLedger(m.mount.Ledger)
 }
 
 // Resume gives up the locks of the last daemon on which no program counts. Call it before the mount is served.
 func (m *Manager) Resume(ctx context.Context) error {
-	m.endOrphans(ownerless)
+	m.endOrphans(isOwnerless)
 	// The shared locks of an ended mount must be gone. SQLite would take them as proof that its index is valid.
 	for m.sendUnlocks(ctx) != nil {
 		if !clock.Sleep(ctx, statePoll) {
@@ -58,10 +58,10 @@ const (
 	exclusive
 )
 
-// record brings the ledger and lr.dirs up to date with the locks of an owner. A crash in between leaves the old and the
-// new locks. The caller holds mu.
-func (lr *lockRegistry) record(ino meta.Ino, x *ownerState) {
-	lr.dirs.set(ino, lr.anyHoldsLocked(ino, isExclusive))
+// recordOwner brings the ledger and lr.dirs up to date with the locks of an owner. A crash in between leaves the old
+// and the new locks. The caller holds mu.
+func (lr *lockRegistry) recordOwner(ino meta.Ino, x *ownerState) {
+	lr.dirs.setLocked(ino, lr.anyOwnerHoldsLocked(ino, isExclusive))
 	if lr.ledger == nil {
 		return
 	}
@@ -88,8 +88,8 @@ func (lr *lockRegistry) record(ino meta.Ino, x *ownerState) {
 	}
 }
 
-// unrecord removes an owner from the ledger.
-func (lr *lockRegistry) unrecord(x *ownerState) {
+// unrecordOwner removes an owner from the ledger.
+func (lr *lockRegistry) unrecordOwner(x *ownerState) {
 	for _, r := range x.records {
 		lr.ledger.Remove(r)
 	}
@@ -107,8 +107,8 @@ func holderOf(e ledger.Entry) holderKey {
 	return holderKey{meta.Ino(e.Ino), ownerKey{e.ID, e.Has(wholeFile)}}
 }
 
-// recorded returns the owners in the ledger that still have an open handle.
-func (m *Manager) recorded() map[holderKey]*ownerState {
+// recordedOwners returns the owners in the ledger that still have an open handle.
+func (m *Manager) recordedOwners() map[holderKey]*ownerState {
 	owners := map[holderKey]*ownerState{}
 	for r, e := range m.mount.Ledger.All(ledger.Locker) {
 		if _, err := m.mount.OpenFile(Handle(e.Count)); err != nil {
@@ -126,7 +126,7 @@ func (m *Manager) recorded() map[holderKey]*ownerState {
 		l := lock.Lock{Owner: lock.Owner{ID: e.ID}, PID: e.PID, Whole: e.Has(wholeFile), Write: e.Has(exclusive),
 			From: e.Count, End: e.End}
 		if x := owners[holderOf(e)]; x != nil {
-			x.take(l)
+			x.recordGrant(l)
 			x.records[l] = r
 		} else {
 			m.mount.Ledger.Remove(r)
@@ -135,7 +135,7 @@ func (m *Manager) recorded() map[holderKey]*ownerState {
 
 	for h, x := range owners {
 		if !x.holds {
-			m.unrecord(x)
+			m.unrecordOwner(x)
 			delete(owners, h)
 		}
 	}
@@ -154,7 +154,7 @@ func (m *Manager) Unrecoverable(logged map[meta.Ino][]lock.Lock) bool {
 	m.recovery.mu.Lock()
 	defer m.recovery.mu.Unlock()
 	for h, x := range m.recovery.locks {
-		if !x.orphaned() && !covered(x.table.Held, logged[h.ino], false) {
+		if !x.isOrphaned() && !coversLocks(x.table.Held, logged[h.ino], false) {
 			return true
 		}
 	}
@@ -172,32 +172,32 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	for h, x := range owners {
 		for id := range x.through {
 			if open, err := m.mount.OpenFile(id); err == nil && slices.ContainsFunc(x.table.Held, isExclusive) {
-				m.fences.prepare(id, open)
+				m.fences.addCandidate(id, open)
 			}
 		}
 
-		if !covered(x.table.Held, logged[h.ino], true) {
+		if !coversLocks(x.table.Held, logged[h.ino], true) {
 			m.fences.raise(h.ino, x, 0)
 		}
-		if x.orphaned() && !covered(x.table.Held, logged[h.ino], true) {
+		if x.isOrphaned() && !coversLocks(x.table.Held, logged[h.ino], true) {
 			lost = true
-			m.unrecord(x)
+			m.unrecordOwner(x)
 			delete(owners, h)
 			continue
 		}
-		if !covered(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancel
+		if !coversLocks(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancel
 			m.data.FailHandles(slices.Collect(maps.Keys(x.through)))
 		}
 
-		m.adopt(h, x)
-		if slices.ContainsFunc(x.table.Held, meta.MayBePresence) {
-			m.rememberData(h.ino)
+		m.adoptOwner(h, x)
+		if slices.ContainsFunc(x.table.Held, meta.MayBePresenceLock) {
+			m.rememberDataFiles(h.ino)
 		}
 
 		m.inheritRelocks(h.ino, x)
 		if m.anyBroken(m.handlesOf(h.ino, h.ownerKey)) {
 			m.fenceHolders(h.ino)
-			if data, err := m.mappedData(h.ino); len(data) > 0 || err != nil {
+			if data, err := m.dataFilesOf(h.ino); len(data) > 0 || err != nil {
 				m.brokenMaps.Store(h.ino, nil)
 			}
 		}
@@ -207,7 +207,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	for ino, held := range logged {
 		for _, l := range held {
 			if l.Owner.ID == lock.Reservation {
-				m.reserved.inherit(reservationKey{ino, l.Whole}, owners)
+				m.reserved.inheritReservation(reservationKey{ino, l.Whole}, owners)
 				continue
 			}
 
@@ -215,7 +215,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 			if x := owners[holderKey{ino, ownerKey{l.Owner.ID, l.Whole}}]; x != nil {
 				wanted = x.table.Held
 			}
-			for _, l := range without(l, wanted) {
+			for _, l := range subtractRanges(l, wanted) {
 				m.queueUnlock(meta.Unlock{Ino: ino, Owner: l.Owner.ID, Whole: l.Whole, From: l.From, End: l.End})
 			}
 		}
@@ -223,18 +223,18 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	return lost
 }
 
-// inheritRelocks calls fenceSet.relocked for the intact exclusive locks of an owner, because 0.6.0 has no such notes.
+// inheritRelocks calls fenceSet.noteRelock for the intact exclusive locks of an owner, because 0.6.0 has no such notes.
 func (m *Manager) inheritRelocks(ino meta.Ino, x *ownerState) {
 	i := slices.IndexFunc(x.table.Held, isExclusive)
 	for id := range x.through {
 		if h, err := m.mount.OpenFile(id); i >= 0 && err == nil && !h.Health.Failed() {
-			m.fences.relocked(ino, id, x.table.Held[i].PID)
+			m.fences.noteRelock(ino, id, x.table.Held[i].PID)
 		}
 	}
 }
 
-// without returns the parts of l that lie in none of the ranges of others.
-func without(l lock.Lock, others []lock.Lock) []lock.Lock {
+// subtractRanges returns the parts of l that lie in none of the ranges of others.
+func subtractRanges(l lock.Lock, others []lock.Lock) []lock.Lock {
 	t := lock.Table{Held: []lock.Lock{l}}
 	for _, o := range others {
 		t.Release(l.Owner, l.Whole, o.From, o.End)
@@ -242,18 +242,18 @@ func without(l lock.Lock, others []lock.Lock) []lock.Lock {
 	return t.Held
 }
 
-// covered reports whether a session's logged locks include the wanted ones. Unless exact is set, a shared lock counts
-// for an exclusive one.
-func covered(wanted, logged []lock.Lock, exact bool) bool {
+// coversLocks reports whether a session's logged locks include the wanted ones. Unless exact is set, a shared lock
+// counts for an exclusive one.
+func coversLocks(wanted, logged []lock.Lock, exact bool) bool {
 	return !slices.ContainsFunc(wanted, func(w lock.Lock) bool {
-		return len(without(w, slices.DeleteFunc(slices.Clone(logged), func(l lock.Lock) bool {
+		return len(subtractRanges(w, slices.DeleteFunc(slices.Clone(logged), func(l lock.Lock) bool {
 			foreign := l.Owner.ID != w.Owner.ID && l.Owner.ID != lock.Reservation
 			return foreign || l.Whole != w.Whole || (exact && w.Write && !l.Write)
 		}))) > 0
 	})
 }
 
-func (lr *lockRegistry) adopt(h holderKey, x *ownerState) {
+func (lr *lockRegistry) adoptOwner(h holderKey, x *ownerState) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	if lr.files[h.ino] == nil {
@@ -263,16 +263,16 @@ func (lr *lockRegistry) adopt(h holderKey, x *ownerState) {
 	if !h.whole {
 		lr.rangeLocked[h.ino] = struct{}{}
 	}
-	lr.record(h.ino, x)
+	lr.recordOwner(h.ino, x)
 }
 
-// inherit restores a reservation. Tick replaces it.
-func (rt *reservationTable) inherit(k reservationKey, owners map[holderKey]*ownerState) {
+// inheritReservation restores a reservation. Tick replaces it.
+func (rt *reservationTable) inheritReservation(k reservationKey, owners map[holderKey]*ownerState) {
 	r := &reservation{session: rt.mount.Session(), leaving: true}
 	for h, x := range owners {
 		if h.ino == k.ino && h.whole == k.whole {
 			for _, l := range x.table.Held {
-				if ok, _ := r.Take(l); !ok { // the ledger lacks a call that made another owner's lock shared
+				if ok, _ := r.TryLock(l); !ok { // the ledger lacks a call that made another owner's lock shared
 					rt.manager.data.FailHandles(slices.Collect(maps.Keys(x.through)))
 				}
 			}

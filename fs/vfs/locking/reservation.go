@@ -51,7 +51,7 @@ type reservation struct {
 	unflushed criticalSection // covers the exclusive locks that have ended here
 	flushed   <-chan struct{} // see flushReserved
 
-	unprotected fileSet // lockRegistry.unprotected at its first lock; it never changes
+	unprotected fileSet // lockRegistry.unprotectedFiles at its first lock; it never changes
 
 	tied     bool      // it depends on locks, not on a delegation
 	presence lock.Lock // to which it is tied, if that is valid
@@ -75,8 +75,8 @@ func newReservations(m *Manager) reservationTable {
 		contended: map[reservationKey]time.Time{}, sending: map[reservationKey]int{}}
 }
 
-// contend notes that k is not worth a reservation for a while.
-func (rt *reservationTable) contend(k reservationKey) {
+// markContended notes that k is not worth a reservation for a while.
+func (rt *reservationTable) markContended(k reservationKey) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	if len(rt.contended) >= reservedMax {
@@ -88,8 +88,8 @@ func (rt *reservationTable) contend(k reservationKey) {
 	}
 }
 
-// unlessReserved calls send, unless there is a reservation of k. A new reservation waits until send has returned.
-func (rt *reservationTable) unlessReserved(k reservationKey, send func()) (called bool) {
+// sendUnlessReserved calls send, unless there is a reservation of k. A new reservation waits until send has returned.
+func (rt *reservationTable) sendUnlessReserved(k reservationKey, send func()) (called bool) {
 	rt.mu.Lock()
 	if rt.all[k] != nil {
 		rt.mu.Unlock()
@@ -110,7 +110,7 @@ func (rt *reservationTable) unlessReserved(k reservationKey, send func()) (calle
 	return true
 }
 
-// awaitSent waits for the calls of unlessReserved. It returns false if ctx ends first.
+// awaitSent waits for the calls of sendUnlessReserved. It returns false if ctx ends first.
 func (rt *reservationTable) awaitSent(ctx context.Context, k reservationKey) bool {
 	for {
 		rt.mu.Lock()
@@ -128,8 +128,8 @@ func (rt *reservationTable) awaitSent(ctx context.Context, k reservationKey) boo
 	}
 }
 
-// get returns the reservation of k, once no change of it is under way; nil if there is none.
-func (rt *reservationTable) get(ctx context.Context, k reservationKey) (*reservation, error) {
+// getSettled returns the reservation of k, once no change of it is under way; nil if there is none.
+func (rt *reservationTable) getSettled(ctx context.Context, k reservationKey) (*reservation, error) {
 	for {
 		rt.mu.Lock()
 		x := rt.all[k]
@@ -147,10 +147,10 @@ func (rt *reservationTable) get(ctx context.Context, k reservationKey) (*reserva
 	}
 }
 
-// make begins to make a reservation. The result is nil if there is one, or too many, or if the file is contended.
-// The caller must call end.
-func (rt *reservationTable) make(k reservationKey, session uint64, tied bool) *reservation {
-	unprotected := rt.manager.unprotected(k.ino)
+// beginReserve begins to make a reservation. The result is nil if there is one, or too many, or if the file is
+// contended. The caller must call end.
+func (rt *reservationTable) beginReserve(k reservationKey, session uint64, tied bool) *reservation {
+	unprotected := rt.manager.unprotectedFiles(k.ino)
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	if rt.mount.Now().Sub(rt.contended[k]) < contendedFor || rt.all[k] != nil || len(rt.all) >= reservedMax {
@@ -162,8 +162,9 @@ func (rt *reservationTable) make(k reservationKey, session uint64, tied bool) *r
 	return x
 }
 
-// leave begins to replace a reservation. The result is nil if it has changed meanwhile. The caller must call end.
-func (rt *reservationTable) leave(k reservationKey, x *reservation) *reservation {
+// beginReplace begins to replace a reservation. The result is nil if it has changed meanwhile. The caller must call
+// end.
+func (rt *reservationTable) beginReplace(k reservationKey, x *reservation) *reservation {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	if rt.all[k] != x || x.changing != nil {
@@ -174,8 +175,8 @@ func (rt *reservationTable) leave(k reservationKey, x *reservation) *reservation
 	return x
 }
 
-// end ends a change that make or leave has begun. "there" says whether the reservation exists afterwards.
-func (rt *reservationTable) end(k reservationKey, x *reservation, there bool, now time.Time) {
+// endChange ends a change that make or leave has begun. "there" says whether the reservation exists afterwards.
+func (rt *reservationTable) endChange(k reservationKey, x *reservation, there bool, now time.Time) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	if !there && rt.all[k] == x {
@@ -186,8 +187,8 @@ func (rt *reservationTable) end(k reservationKey, x *reservation, there bool, no
 	x.used = now
 }
 
-// change runs fn on the locks granted here, if locks of k are granted here now.
-func (rt *reservationTable) change(k reservationKey, fn func(*reservation)) (done bool) {
+// updateIfGranting runs fn on the locks granted here, if locks of k are granted here now.
+func (rt *reservationTable) updateIfGranting(k reservationKey, fn func(*reservation)) (done bool) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	x := rt.all[k]
@@ -198,8 +199,8 @@ func (rt *reservationTable) change(k reservationKey, fn func(*reservation)) (don
 	return true
 }
 
-// lose forgets all reservations, because their session has ended.
-func (rt *reservationTable) lose() {
+// forgetAll forgets all reservations, because their session has ended.
+func (rt *reservationTable) forgetAll() {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	clear(rt.all)
@@ -212,15 +213,16 @@ func (rt *reservationTable) forget(k reservationKey) {
 	delete(rt.all, k)
 }
 
-// kinds returns what is reserved.
-func (rt *reservationTable) kinds() (all []reservationKey) {
+// keys returns what is reserved.
+func (rt *reservationTable) keys() (all []reservationKey) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	return slices.Collect(maps.Keys(rt.all))
 }
 
-// merge puts the locks granted here into t, the locks of an inode in the log, in place of this mount's reservations.
-func (rt *reservationTable) merge(t *lock.Table, ino meta.Ino, session uint64) {
+// mergeInto puts the locks granted here into t, the locks of an inode in the log, in place of this mount's
+// reservations.
+func (rt *reservationTable) mergeInto(t *lock.Table, ino meta.Ino, session uint64) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	for _, whole := range []bool{false, true} {
@@ -228,25 +230,25 @@ func (rt *reservationTable) merge(t *lock.Table, ino meta.Ino, session uint64) {
 			t.Release(lock.Owner{Session: session, ID: lock.Reservation}, whole, 0, lock.EndOfAll)
 			for _, l := range x.Held {
 				l.Owner.Session = session
-				t.Take(l)
+				t.TryLock(l)
 			}
 		}
 	}
 }
 
-// usable reports whether this mount may now answer from a reservation of k.
-func (rt *reservationTable) usable(k reservationKey, tied bool) bool {
+// isUsable reports whether this mount may now answer from a reservation of k.
+func (rt *reservationTable) isUsable(k reservationKey, tied bool) bool {
 	if tied {
 		return rt.manager.o.MayReserve() && rt.manager.unconfirmed.Load() == nil
 	}
 	return rt.mount.InNewDir(k.ino)
 }
 
-// lock decides a request here if the file is reserved, or can be. If decided is false, the log must decide, and has all
-// locks that were granted here.
-func (rt *reservationTable) lock(ctx context.Context, a *lockRequest, wait bool) (decided bool, err error) {
+// tryLock decides a request here if the file is reserved, or can be. If decided is false, the log must decide, and has
+// all locks that were granted here.
+func (rt *reservationTable) tryLock(ctx context.Context, a *lockRequest, wait bool) (decided bool, err error) {
 	k := reservationKey{a.ino, a.lock.Whole}
-	x, err := rt.get(ctx, k)
+	x, err := rt.getSettled(ctx, k)
 	if err != nil {
 		return true, err
 	}
@@ -256,17 +258,17 @@ func (rt *reservationTable) lock(ctx context.Context, a *lockRequest, wait bool)
 		}
 	}
 
-	if err := rt.manager.caughtUp(ctx, a.ino, x.index); err != nil {
+	if err := rt.manager.awaitCaughtUp(ctx, a.ino, x.index); err != nil {
 		return true, err
 	}
 
 	l := a.lock
 	granted := false
 	l.Owner.Session = 0
-	if rt.usable(k, x.tied) { // a recall that begins from now on brings this lock into the log
-		rt.change(k, func(now *reservation) {
+	if rt.isUsable(k, x.tied) { // a recall that begins from now on brings this lock into the log
+		rt.updateIfGranting(k, func(now *reservation) {
 			if decided = now == x && x.session == a.under && (!x.tied || x.Len() < tiedMax); decided {
-				granted, _ = x.Take(l)
+				granted, _ = x.TryLock(l)
 				x.used = rt.mount.Now()
 			}
 		})
@@ -279,7 +281,7 @@ func (rt *reservationTable) lock(ctx context.Context, a *lockRequest, wait bool)
 	case decided && !wait:
 		return true, fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
 	case decided:
-		rt.contend(k)
+		rt.markContended(k)
 	}
 
 	err = rt.handOver(ctx, k)
@@ -289,17 +291,17 @@ func (rt *reservationTable) lock(ctx context.Context, a *lockRequest, wait bool)
 // reserve makes a reservation. The result is nil if it could not.
 func (rt *reservationTable) reserve(ctx context.Context, k reservationKey, a *lockRequest, wait bool) *reservation {
 	tied := rt.mayTie(a)
-	if !tied && !rt.usable(k, false) {
+	if !tied && !rt.isUsable(k, false) {
 		return nil
 	}
 
-	x := rt.make(k, a.under, tied)
+	x := rt.beginReserve(k, a.under, tied)
 	if x == nil {
 		return nil
 	}
 
 	done := rt.awaitSent(ctx, k) && ((tied && rt.tie(ctx, k, x, a, wait)) || (!tied && rt.reserveUnlocked(ctx, k, a)))
-	rt.end(k, x, done, rt.mount.Now())
+	rt.endChange(k, x, done, rt.mount.Now())
 	if !done {
 		return nil
 	}
@@ -311,13 +313,13 @@ func (rt *reservationTable) reserveUnlocked(ctx context.Context, k reservationKe
 	t, err := rt.manager.Table(k.ino)
 	l := reservationOf(k, a.lock.PID, true)
 	same := func(l lock.Lock) bool { return l.Whole == k.whole }
-	if err != nil || slices.ContainsFunc(t.Held, same) || len(t.Waits) > 0 || rt.manager.unlockQueued(k.ino, l) {
+	if err != nil || slices.ContainsFunc(t.Held, same) || len(t.Waits) > 0 || rt.manager.hasQueuedUnlock(k.ino, l) {
 		return false // locks of the file are in the log
 	}
 
-	_, err = rt.mount.ApplyUnder(ctx, a.under, meta.Lock{Ino: k.ino, Lock: l, ID: rt.manager.number()})
-	if err != nil && !refused(err) {
-		rt.manager.queueUnlock(unreserve(k))
+	_, err = rt.mount.ApplyUnder(ctx, a.under, meta.Lock{Ino: k.ino, Lock: l, ID: rt.manager.nextRequestID()})
+	if err != nil && !isRefusal(err) {
+		rt.manager.queueUnlock(unreserveOp(k))
 	}
 	return err == nil
 }
@@ -327,25 +329,25 @@ func reservationOf(k reservationKey, pid uint32, write bool) lock.Lock {
 		End: lock.EndOfAll}
 }
 
-func unreserve(k reservationKey) meta.Unlock {
+func unreserveOp(k reservationKey) meta.Unlock {
 	return meta.Unlock{Ino: k.ino, Owner: lock.Reservation, Whole: k.whole, End: lock.EndOfAll}
 }
 
 // handOver replaces a reservation by the locks that were granted here. After an error the reservation is still there.
 func (rt *reservationTable) handOver(ctx context.Context, k reservationKey) error {
 	for {
-		x, err := rt.get(ctx, k)
+		x, err := rt.getSettled(ctx, k)
 		if x == nil || err != nil {
 			return err
 		}
-		if rt.leave(k, x) == nil {
+		if rt.beginReplace(k, x) == nil {
 			continue // somebody else replaces it
 		}
 
 		if err = rt.replace(ctx, k, x); errors.Is(err, fault.Conflict) {
 			err = nil // the reservation has ended with its session
 		}
-		rt.end(k, x, err != nil, rt.mount.Now())
+		rt.endChange(k, x, err != nil, rt.mount.Now())
 		return err
 	}
 }
@@ -368,25 +370,25 @@ func (rt *reservationTable) replace(ctx context.Context, k reservationKey, x *re
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
 	if len(held) > 0 && (x.tied || (!shared && rt.manager.o.History != nil && rt.manager.o.History.CanReclaim())) {
 		op := meta.RegainLocks{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
-		if _, err := rt.mount.ApplyUnder(ctx, session, op); !refused(err) {
+		if _, err := rt.mount.ApplyUnder(ctx, session, op); !isRefusal(err) {
 			return err
 		}
 	}
 
 	if shared {
-		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: rt.manager.number()}
-		if _, err := rt.mount.ApplyUnder(ctx, session, op); err != nil && !refused(err) {
+		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: rt.manager.nextRequestID()}
+		if _, err := rt.mount.ApplyUnder(ctx, session, op); err != nil && !isRefusal(err) {
 			return err
 		}
-	} else if _, err := rt.mount.ApplyUnder(ctx, session, unreserve(k)); err != nil && !refused(err) {
+	} else if _, err := rt.mount.ApplyUnder(ctx, session, unreserveOp(k)); err != nil && !isRefusal(err) {
 		return err
 	}
 
 	for _, l := range held {
-		_, err := rt.mount.ApplyUnder(ctx, session, meta.Lock{Ino: k.ino, Lock: l, ID: rt.manager.number()})
+		_, err := rt.mount.ApplyUnder(ctx, session, meta.Lock{Ino: k.ino, Lock: l, ID: rt.manager.nextRequestID()})
 		switch {
 		case err == nil, errors.Is(err, fault.Stale): // Stale: the file is gone
-		case refused(err):
+		case isRefusal(err):
 			rt.mount.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
 			rt.manager.failOwner(holderKey{k.ino, ownerKey{l.Owner.ID, l.Whole}})
 		default:
@@ -397,8 +399,8 @@ func (rt *reservationTable) replace(ctx context.Context, k reservationKey, x *re
 	if !shared {
 		return nil
 	}
-	_, err := rt.mount.ApplyUnder(ctx, session, unreserve(k))
-	if refused(err) {
+	_, err := rt.mount.ApplyUnder(ctx, session, unreserveOp(k))
+	if isRefusal(err) {
 		return nil
 	}
 	return err
@@ -424,7 +426,7 @@ func (m *Manager) Recall(ctx context.Context, ino meta.Ino) error {
 
 // RecallAll replaces every reservation, so that the log has all locks. It returns the first error.
 func (m *Manager) RecallAll(ctx context.Context) (err error) {
-	for _, k := range m.reserved.kinds() {
+	for _, k := range m.reserved.keys() {
 		err = cmp.Or(err, m.reserved.handOver(ctx, k))
 	}
 	return err
@@ -434,14 +436,14 @@ func (m *Manager) RecallAll(ctx context.Context) (err error) {
 func (rt *reservationTable) unlock(ctx context.Context, op meta.Unlock) (done bool, err error) {
 	k := reservationKey{op.Ino, op.Whole}
 	stays := false
-	if _, err := rt.get(ctx, k); err != nil {
+	if _, err := rt.getSettled(ctx, k); err != nil {
 		return false, err
 	}
 
-	done = rt.change(k, func(x *reservation) {
+	done = rt.updateIfGranting(k, func(x *reservation) {
 		x.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
 		x.used = rt.mount.Now()
-		x.leaving = x.loose() || (x.tied && x.Len() > tiedMax)
+		x.leaving = x.isUntied() || (x.tied && x.Len() > tiedMax)
 		stays = !x.leaving
 	})
 	if stays {
@@ -450,11 +452,11 @@ func (rt *reservationTable) unlock(ctx context.Context, op meta.Unlock) (done bo
 	return done, rt.handOver(ctx, k)
 }
 
-// locked returns a lock that keeps l's owner from getting l, if locks of the file are granted here.
-func (rt *reservationTable) locked(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, here bool) {
+// findBlocker returns a lock that keeps l's owner from getting l, if locks of the file are granted here.
+func (rt *reservationTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, here bool) {
 	k := reservationKey{ino, l.Whole}
 	l.Owner.Session = 0
-	here = rt.usable(k, rt.isTied(k)) && rt.change(k, func(x *reservation) {
+	here = rt.isUsable(k, rt.isTied(k)) && rt.updateIfGranting(k, func(x *reservation) {
 		if list := x.Blockers(l); len(list) > 0 {
 			held = list[0]
 			locked = true
@@ -463,9 +465,9 @@ func (rt *reservationTable) locked(ino meta.Ino, l lock.Lock) (held lock.Lock, l
 	return held, locked, here
 }
 
-// over reports whether the reservation of k is unused, is wanted by others, or has lost its reason.
-func (rt *reservationTable) over(k reservationKey) bool {
-	delegated := rt.usable(k, false)
+// isObsolete reports whether the reservation of k is unused, is wanted by others, or has lost its reason.
+func (rt *reservationTable) isObsolete(k reservationKey) bool {
+	delegated := rt.isUsable(k, false)
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	x := rt.all[k]
@@ -475,7 +477,7 @@ func (rt *reservationTable) over(k reservationKey) bool {
 
 	unused := rt.mount.Now().Sub(x.used) >= reservedFor
 	if x.tied {
-		return x.leaving || x.loose() || (unused && !x.presence.Valid())
+		return x.leaving || x.isUntied() || (unused && !x.presence.Valid())
 	}
 	return x.leaving || !delegated || (unused && x.Empty())
 }
@@ -485,8 +487,8 @@ func (rt *reservationTable) expire() {
 	if rt.mount.CutOff() != nil {
 		return
 	}
-	for _, k := range rt.kinds() {
-		if !rt.over(k) {
+	for _, k := range rt.keys() {
+		if !rt.isObsolete(k) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), rt.mount.Stretch(lockTry))
@@ -499,10 +501,10 @@ func (rt *reservationTable) expire() {
 
 // Reserved reports whether there is a reservation of an inode. The caller may hold any mutex of the mount.
 func (m *Manager) Reserved(ino meta.Ino) bool {
-	return m.reserved.hasKind(reservationKey{ino, false}) || m.reserved.hasKind(reservationKey{ino, true})
+	return m.reserved.has(reservationKey{ino, false}) || m.reserved.has(reservationKey{ino, true})
 }
 
-func (rt *reservationTable) hasKind(k reservationKey) bool {
+func (rt *reservationTable) has(k reservationKey) bool {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	return rt.all[k] != nil

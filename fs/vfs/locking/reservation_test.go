@@ -35,9 +35,9 @@ func (l *lone) InOldDir(meta.Ino) bool           { return false }
 func (l *lone) ReserveSlot(meta.Ino) uint64      { return 0 }
 func (l *lone) FreeSlot(meta.Ino, uint64)        {}
 func (l *lone) WaitLogged(context.Context) error { return nil }
-func (l *lone) Syncing() func()                  { return func() {} }
+func (l *lone) BeginFsync() func()               { return func() {} }
 
-func (l *lone) Ending(ino meta.Ino) {
+func (l *lone) MarkEnding(ino meta.Ino) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ended[ino] = true
@@ -52,7 +52,7 @@ func (l *lone) GiveUp(ctx context.Context, ino meta.Ino) error {
 func loneMates(t *testing.T) (*vfstest.MountPair, *lone) {
 	t.Helper()
 	var l *lone
-	m := vfstest.NewMatesWith(t, func(m *vfstest.MountPair) vfs.Delegations {
+	m := vfstest.NewMountPairWith(t, func(m *vfstest.MountPair) vfs.Delegations {
 		l = &lone{m: m, ended: map[meta.Ino]bool{}}
 		return l
 	})
@@ -92,7 +92,7 @@ func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
 	must(t, err)
 	o, err := m.A.Open(bg, ino, update)
 	must(t, err)
-	if tab := m.Table(t, ino); len(tab.Held) != 2 || !slices.Equal(tab.Held, here.Held) {
+	if tab := m.LockTable(t, ino); len(tab.Held) != 2 || !slices.Equal(tab.Held, here.Held) {
 		t.Fatalf("in the log are %+v, and there were %+v", tab.Held, here.Held)
 	}
 	isKind(t, m.A.Locks().Lock(bg, o.Handle, part(1, 9, 12), false, nil), fault.Locked)
@@ -121,7 +121,7 @@ func TestLocksGrantedHereOutlastTheDelegation(t *testing.T) {
 		m, l := loneMates(t)
 		ino, h := create(t, m.B, "f")
 		must(t, m.B.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
-		l.Ending(ino)
+		l.MarkEnding(ino)
 		must(t, l.GiveUp(bg, ino)) // as the leader does when the lease is over
 		o, err := m.A.Open(bg, ino, update)
 		must(t, err)
@@ -157,12 +157,12 @@ func TestReservationsEnd(t *testing.T) {
 		ino, h := create(t, m.B, "f")
 		must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
 		time.Sleep(time.Minute)
-		if tab := m.Table(t, ino); len(tab.Held) != 1 {
+		if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("a lock is held: %+v", tab)
 		}
 		must(t, m.B.Locks().Unlock(bg, h, excl(1)))
 		time.Sleep(2 * time.Second)
-		if tab := m.Table(t, ino); !tab.Empty() {
+		if tab := m.LockTable(t, ino); !tab.Empty() {
 			t.Fatalf("%+v", tab)
 		}
 	})
@@ -177,7 +177,7 @@ func TestLocksHereAreThoseOfTheLog(t *testing.T) {
 		m, l := loneMates(t)
 		alone, x := create(t, m.B, "alone")
 		shared, y := create(t, m.B, "shared")
-		l.Ending(shared)
+		l.MarkEnding(shared)
 		look := r.IntN(60)
 		for n := range 60 {
 			if n == look {
@@ -201,7 +201,7 @@ func TestLocksHereAreThoseOfTheLog(t *testing.T) {
 			}
 			a, err := m.B.Locks().Table(alone)
 			must(t, err)
-			if b := m.Table(t, shared); !slices.Equal(a.Held, b.Held) {
+			if b := m.LockTable(t, shared); !slices.Equal(a.Held, b.Held) {
 				t.Fatalf("step %d, %+v: %+v here, %+v in the log", n, q, a.Held, b.Held)
 			}
 		}

@@ -26,8 +26,9 @@ const (
 
 // mayTie reports whether a request is a reason for a tied reservation.
 func (rt *reservationTable) mayTie(a *lockRequest) bool {
-	fits := func(l lock.Lock) bool { return !l.Whole && (a.lock.Write || meta.MayBePresence(l)) }
-	return !a.lock.Whole && rt.manager.anyHolds(a.ino, fits) && rt.manager.o.MayReserve() && !rt.manager.anyUnlocks()
+	fits := func(l lock.Lock) bool { return !l.Whole && (a.lock.Write || meta.MayBePresenceLock(l)) }
+	return !a.lock.Whole && rt.manager.anyOwnerHolds(a.ino, fits) && rt.manager.o.MayReserve() &&
+		!rt.manager.hasQueuedUnlocks()
 }
 
 // tie replaces this mount's locks in the log by the reservation x. It reports whether the log may have x.
@@ -53,20 +54,20 @@ func (rt *reservationTable) tie(ctx context.Context, k reservationKey, x *reserv
 	l.Owner.Session = x.session
 	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedMax || (wait && len(t.Blockers(l)) > 0) ||
 		rt.manager.anyMayQueue(op.Held) || !t.Reserve(x.session, op.PID) {
-		rt.contend(k)
+		rt.markContended(k)
 		return false
 	}
 
 	rt.mu.Lock()
 	for _, l := range op.Held {
 		l.Owner.Session = 0
-		x.Take(l)
+		x.TryLock(l)
 	}
 	rt.mu.Unlock()
 
 	res, err := rt.mount.ApplyUnder(ctx, x.session, op)
-	if refused(err) || errors.Is(err, fault.Conflict) {
-		rt.contend(k)
+	if isRefusal(err) || errors.Is(err, fault.Conflict) {
+		rt.markContended(k)
 		return false
 	}
 
@@ -78,8 +79,8 @@ func (rt *reservationTable) tie(ctx context.Context, k reservationKey, x *reserv
 	return true
 }
 
-// loose reports whether the locks to which x is tied have ended.
-func (x *reservation) loose() bool {
+// isUntied reports whether the locks to which x is tied have ended.
+func (x *reservation) isUntied() bool {
 	return x.tied && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
 		return !x.presence.Valid() || (l.Owner.ID == x.presence.Owner.ID && l.End == x.presence.End)
 	})
@@ -91,7 +92,7 @@ func (rt *reservationTable) untie(ctx context.Context, ino meta.Ino) error {
 	if !rt.isTied(k) {
 		return nil
 	}
-	rt.contend(k)
+	rt.markContended(k)
 	return rt.handOver(ctx, k)
 }
 
@@ -104,8 +105,8 @@ func (rt *reservationTable) isTied(k reservationKey) bool {
 // beforeQueue puts the range locks of a request's owner into the log, which needs them to find deadlocks.
 func (rt *reservationTable) beforeQueue(ctx context.Context, a *lockRequest) error {
 	a.mayQueue.Store(true)
-	for _, k := range rt.kinds() {
-		if rt.manager.has(k.ino, ownerKey{id: a.lock.Owner.ID}) {
+	for _, k := range rt.keys() {
+		if rt.manager.mayHold(k.ino, ownerKey{id: a.lock.Owner.ID}) {
 			if err := rt.untie(ctx, k.ino); err != nil {
 				return err
 			}
@@ -137,11 +138,11 @@ func (m *Manager) blockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lo
 	}
 }
 
-// freeAfterRecall reports whether a refused lock is free once reservations are recalled and closes are finished.
-func (m *Manager) freeAfterRecall(ctx context.Context, a *lockRequest) bool {
-	if list, err := m.openBlockers(ctx, a.ino, a.lock); err != nil || len(list) > 0 {
+// isFreeAfterRecall reports whether a refused lock is free once reservations are recalled and closes are finished.
+func (m *Manager) isFreeAfterRecall(ctx context.Context, a *lockRequest) bool {
+	if list, err := m.blockersAfterCloses(ctx, a.ino, a.lock); err != nil || len(list) > 0 {
 		return false
 	}
-	_, found, err := m.rivalOf(ctx, a.ino, a.lock)
+	_, found, err := m.findRival(ctx, a.ino, a.lock)
 	return err == nil && !found
 }

@@ -26,7 +26,7 @@ import (
 // withTies runs a test on a fake clock, with two mounts that may tie reservations.
 func withTies(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := vfstest.NewMates(t)
+		m := vfstest.NewMountPair(t)
 		_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
 		must(t, err)
 		m.Tying.Store(true)
@@ -38,7 +38,9 @@ func withTies(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
 }
 
 func isReserved(t *testing.T, m *vfstest.MountPair, ino meta.Ino) bool {
-	return slices.ContainsFunc(m.Table(t, ino).Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
+	return slices.ContainsFunc(m.LockTable(t, ino).Held, func(l lock.Lock) bool {
+		return l.Owner.ID == lock.Reservation
+	})
 }
 
 // tied returns a file that b has reserved. Its owner 1 has locked the bytes 0 and 1.
@@ -48,7 +50,7 @@ func tied(t *testing.T, m *vfstest.MountPair, name string) (ino meta.Ino, a, b v
 	must(t, m.B.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
 	must(t, m.B.Locks().Lock(bg, b, part(1, 1, 2), false, nil))
 	if !isReserved(t, m, ino) {
-		t.Fatalf("not reserved: %+v", m.Table(t, ino))
+		t.Fatalf("not reserved: %+v", m.LockTable(t, ino))
 	}
 	return ino, a, b
 }
@@ -87,14 +89,14 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 					t.Fatalf("step %d: %+v is locked: %v, %v; the model has %+v", step, l, locked, err, model)
 				}
 			default:
-				free, _ := model.Take(l)
+				free, _ := model.TryLock(l)
 				err := fs.Locks().Lock(bg, h, l, false, nil)
 				if (free && err != nil) || (!free && !errors.Is(err, fault.Locked)) {
 					t.Fatalf("step %d: %+v: %v; the model has %+v", step, l, err, model)
 				}
 			}
 			if model.Empty() != emptyTable(m, t, ino) {
-				t.Fatalf("step %d: the log has %+v, and the model %+v", step, m.Table(t, ino), model)
+				t.Fatalf("step %d: the log has %+v, and the model %+v", step, m.LockTable(t, ino), model)
 			}
 			if isReserved(t, m, ino) {
 				reserved++
@@ -138,7 +140,7 @@ func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 			work(m.A, a, 9, round%2 == 0)
 			all.Wait()
 			if !emptyTable(m, t, ino) {
-				t.Fatalf("round %d has left %+v", round, m.Table(t, ino))
+				t.Fatalf("round %d has left %+v", round, m.LockTable(t, ino))
 			}
 			time.Sleep(11 * time.Second)
 		}
@@ -149,7 +151,7 @@ func TestUnusedTiedReservationEnds(t *testing.T) {
 	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, _ := tied(t, m, "f")
 		time.Sleep(2 * time.Second)
-		if held := m.Table(t, ino).Held; len(held) != 1 || held[0].End != 2 {
+		if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].End != 2 {
 			t.Fatalf("%+v", held)
 		}
 	})
@@ -161,7 +163,7 @@ func TestFileThatOthersLockIsNotReserved(t *testing.T) {
 		must(t, cmp.Or(m.A.Locks().Lock(bg, a, excl(1), false, nil), m.A.Locks().Unlock(bg, a, excl(1))))
 		must(t, cmp.Or(m.B.Locks().Lock(bg, b, shar(1), false, nil), m.B.Locks().Lock(bg, b, excl(1), false, nil)))
 		if isReserved(t, m, ino) || m.Ops.Load() != 2 {
-			t.Fatalf("%d ops: %+v", m.Ops.Load(), m.Table(t, ino))
+			t.Fatalf("%d ops: %+v", m.Ops.Load(), m.LockTable(t, ino))
 		}
 	})
 }
@@ -187,7 +189,7 @@ func TestUnknownOutcomeOfATiedReservation(t *testing.T) {
 		isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
 		m.Refuse.Store(nil)
 		time.Sleep(time.Second)
-		if held := m.Table(t, ino).Held; len(held) != 1 || held[0].End != 1 {
+		if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].End != 1 {
 			t.Fatalf("%+v", held)
 		}
 	})

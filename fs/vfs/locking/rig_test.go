@@ -19,12 +19,12 @@ var (
 var (
 	must      = vfstest.Must
 	create    = vfstest.Create
-	put       = vfstest.Put
+	put       = vfstest.WriteString
 	content   = vfstest.Content
 	read      = vfstest.Read
-	running   = vfstest.Running
+	running   = vfstest.RunInBackground
 	begin     = vfstest.Begin
-	isKind    = vfstest.IsKind
+	isKind    = vfstest.WantKind
 	excl      = vfstest.Exclusive
 	shar      = vfstest.Shared
 	bytesLock = vfstest.RangeLock
@@ -40,6 +40,6 @@ func flock(owner uint64) lock.Lock {
 }
 
 func emptyTable(m *vfstest.MountPair, t *testing.T, ino meta.Ino) bool {
-	tab := m.Table(t, ino)
+	tab := m.LockTable(t, ino)
 	return tab.Empty()
 }

@@ -40,19 +40,19 @@ type criticalSection struct {
 	number  uint64     // see lockRegistry.sections; 0: it began under an earlier daemon
 	holders processSet // that have opened, locked or unlocked the file
 
-	unprotected fileSet // see lockRegistry.unprotected
+	unprotected fileSet // see lockRegistry.unprotectedFiles
 }
 
-func (s *criticalSection) none() bool { return len(s.holders) == 0 }
+func (s *criticalSection) isZero() bool { return len(s.holders) == 0 }
 
 // include extends s to cover other, too.
 func (s *criticalSection) include(other criticalSection) {
-	if s.none() {
+	if s.isZero() {
 		s.number = other.number
 		s.unprotected = other.unprotected
 	} else {
 		s.number = min(s.number, other.number)
-		s.unprotected = s.unprotected.common(other.unprotected)
+		s.unprotected = s.unprotected.intersect(other.unprotected)
 	}
 	for _, process := range other.holders {
 		s.holders.add(process)
@@ -101,7 +101,7 @@ func (m *Manager) sectionOf(ino meta.Ino, o ownerKey, from, end uint64) (s criti
 
 	s = criticalSection{number: x.section, holders: processSet{x.table.Held[i].PID}, unprotected: x.unprotected}
 	for id := range x.through {
-		if opener := m.fences.stakeOf(id).opener; opener != 0 {
+		if opener := m.fences.candidateOf(id).opener; opener != 0 {
 			s.holders.add(opener)
 		}
 	}
@@ -112,16 +112,16 @@ func (m *Manager) sectionOf(ino meta.Ino, o ownerKey, from, end uint64) (s criti
 // ends.
 func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, o ownerKey, from, end uint64) error {
 	s := m.sectionOf(ino, o, from, end)
-	if s.none() {
+	if s.isZero() {
 		return nil
 	}
 
 	s.holders.add(m.mount.Process(ctx, s.holders[0]))
-	if m.reserved.change(reservationKey{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
+	if m.reserved.updateIfGranting(reservationKey{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
 		return nil
 	}
 	if flushed := m.flushSection(ino, s); flushed != nil {
-		return await(ctx, flushed)
+		return awaitSignal(ctx, flushed)
 	}
 	return nil
 }
@@ -132,14 +132,14 @@ func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, x *reservatio
 	if m.unconfirmed.Load() != nil { // commits wait until the locks are reclaimed, which needs this replacement
 		return nil
 	}
-	if !x.unflushed.none() {
+	if !x.unflushed.isZero() {
 		x.flushed = m.flushSection(ino, x.unflushed)
 		x.unflushed = criticalSection{}
 	}
 	if x.flushed == nil {
 		return nil
 	}
-	return await(ctx, x.flushed)
+	return awaitSignal(ctx, x.flushed)
 }
 
 // flushSection begins to publish the files that were changed in s, except for the locked one. The channel is closed
@@ -151,7 +151,7 @@ func (m *Manager) flushSection(locked meta.Ino, s criticalSection) <-chan struct
 
 	var changed []meta.Ino
 	for _, file := range m.mount.DirtyFiles() {
-		if file.Ino != locked && m.changedIn(file, s) {
+		if file.Ino != locked && m.isChangedIn(file, s) {
 			changed = append(changed, file.Ino)
 		}
 	}
@@ -176,8 +176,8 @@ func (m *Manager) flushSection(locked meta.Ino, s criticalSection) <-chan struct
 	return done
 }
 
-// changedIn reports whether a file has unpublished changes that the lock of s may protect.
-func (m *Manager) changedIn(file DirtyFile, s criticalSection) bool {
+// isChangedIn reports whether a file has unpublished changes that the lock of s may protect.
+func (m *Manager) isChangedIn(file DirtyFile, s criticalSection) bool {
 	if file.Stamp.section < s.number || m.mount.InNewDir(file.Ino) {
 		return false
 	}

@@ -27,7 +27,7 @@ func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 		"downgrade": downgradeAndRecall,
 	} {
 		for _, reserved := range []bool{false, true} {
-			m := vfstest.NewMates(t)
+			m := vfstest.NewMountPair(t)
 			m.Tying.Store(reserved)
 			locked, lockFile, _ := m.OpenOnBoth(t, "lock")
 			earlier, e, _ := m.OpenOnBoth(t, "earlier")
@@ -55,7 +55,7 @@ func downgradeAndRecall(f *vfs.FS, ino meta.Ino, h vfs.Handle) error {
 }
 
 func TestOtherFilesFailureDropsNothingAndKeepsNoLock(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	_, a, b := m.OpenOnBoth(t, "lock")
 	data, d, _ := m.OpenOnBoth(t, "data")
 	tries := 0
@@ -179,7 +179,7 @@ func TestUnlockSkipsFilesThatHadMegabytesUnsentBefore(t *testing.T) {
 		{`1w2b"r`, true},
 	} {
 		for _, reserved := range []bool{false, true} {
-			m := vfstest.NewMates(t)
+			m := vfstest.NewMountPair(t)
 			_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
 			must(t, err)
 			m.Tying.Store(reserved)
@@ -203,7 +203,7 @@ func TestUnlockSkipsFilesThatHadMegabytesUnsentBefore(t *testing.T) {
 					owner := uint64(step - '0')
 					must(t, m.A.Locks().Lock(bg, lockFile, part(owner, owner, owner+1), false, nil))
 					if isReserved(t, m, locked) != reserved {
-						t.Fatalf("%s, reserved: %v: %+v", tc.steps, reserved, m.Table(t, locked))
+						t.Fatalf("%s, reserved: %v: %+v", tc.steps, reserved, m.LockTable(t, locked))
 					}
 				default:
 					owner := uint64(step - ' ')
@@ -218,7 +218,7 @@ func TestUnlockSkipsFilesThatHadMegabytesUnsentBefore(t *testing.T) {
 }
 
 func TestMegabytesFromBeforeALockDoNotExcuseOtherFlushes(t *testing.T) {
-	m := vfstest.NewMates(t)
+	m := vfstest.NewMountPair(t)
 	_, lockFile, lockFileOnB := m.OpenOnBoth(t, "lock")
 	_, otherFile, otherFileOnB := m.OpenOnBoth(t, "tmp")
 	published := func(onB vfs.Handle) bool {

@@ -14,8 +14,8 @@ const streamBytes = 2 << 20
 // fileSet is a small set of files. It never changes, so it can be shared.
 type fileSet []meta.Ino
 
-// common returns the files that both sets have.
-func (s fileSet) common(other fileSet) (both fileSet) {
+// intersect returns the files that both sets have.
+func (s fileSet) intersect(other fileSet) (both fileSet) {
 	for _, ino := range s {
 		if slices.Contains(other, ino) {
 			both = append(both, ino)
@@ -46,15 +46,15 @@ func (m *Manager) BufferResized(ino meta.Ino, before, after int64) {
 	m.streams.files = files
 }
 
-// unprotected returns the files that an exclusive lock on ino does not protect, if it is taken now. These are the
+// unprotectedFiles returns the files that an exclusive lock on ino does not protect, if it is taken now. These are the
 // streams, except for those that may have grown under another lock on ino that is still held.
-func (lr *lockRegistry) unprotected(ino meta.Ino) fileSet {
+func (lr *lockRegistry) unprotectedFiles(ino meta.Ino) fileSet {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	return lr.unprotectedLocked(ino)
+	return lr.unprotectedFilesLocked(ino)
 }
 
-func (lr *lockRegistry) unprotectedLocked(ino meta.Ino) fileSet {
+func (lr *lockRegistry) unprotectedFilesLocked(ino meta.Ino) fileSet {
 	lr.streams.mu.Lock()
 	files := lr.streams.files
 	lr.streams.mu.Unlock()
@@ -64,7 +64,7 @@ func (lr *lockRegistry) unprotectedLocked(ino meta.Ino) fileSet {
 
 	for _, owner := range lr.files[ino] {
 		if slices.ContainsFunc(owner.table.Held, isExclusive) {
-			files = files.common(owner.unprotected)
+			files = files.intersect(owner.unprotected)
 		}
 	}
 	return files

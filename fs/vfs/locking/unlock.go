@@ -15,13 +15,13 @@ import (
 // none, or if the log learns of it only later. If the flush fails, Unlock returns its error but gives up the locks all
 // the same. The handle of a range lock then fails for good, because SQLite would go on counting on that lock.
 func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
-	h, err := m.lockable(id)
+	h, err := m.lockableFile(id)
 	if err != nil {
 		return err
 	}
 
 	o := ownerKey{l.Owner.ID, l.Whole}
-	onlyReads := m.grantsOffline() && !m.holdsAny(h.Ino, o, isExclusive)
+	onlyReads := m.grantsOffline() && !m.ownerHolds(h.Ino, o, isExclusive)
 	err = m.unlock(ctx, h.Ino, o, l.From, l.End)
 	if onlyReads && errors.Is(err, fault.ReadOnly) { // the unflushed bytes are older than its lock
 		return nil
@@ -36,7 +36,7 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 // on the file end.
 func (m *Manager) UnlockOnClose(ctx context.Context, id Handle, owner uint64) error {
 	h, err := m.mount.OpenFile(id)
-	if err != nil || h.Ino == 0 || !m.has(h.Ino, ownerKey{id: owner}) {
+	if err != nil || h.Ino == 0 || !m.mayHold(h.Ino, ownerKey{id: owner}) {
 		return err
 	}
 	return m.unlock(ctx, h.Ino, ownerKey{id: owner}, 0, lock.EndOfAll)
@@ -44,13 +44,13 @@ func (m *Manager) UnlockOnClose(ctx context.Context, id Handle, owner uint64) er
 
 // unlock gives up the locks that an owner has on the bytes [from, end) of a file.
 func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerKey, from, end uint64) error {
-	seen, has := m.state(ino, o)
+	seen, has := m.grantState(ino, o)
 	if !has {
 		return nil
 	}
 
 	data, flushErr := m.flushMappedData(ctx, ino, o, from, end)
-	flushErr = cmp.Or(flushErr, m.publishFor(ctx, ino, o, end))
+	flushErr = cmp.Or(flushErr, m.publishBeforeUnlock(ctx, ino, o, end))
 	unfinished := cmp.Or(m.leaveSection(ctx, ino, o, from, end), flushErr)
 	if unfinished != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flushes have ended
 		m.beginUnlock(holderKey{ino, o})
@@ -63,13 +63,13 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerKey, from, en
 		return flushErr
 	}
 
-	if flushErr != nil && m.holdsAny(ino, o, isExclusive) {
+	if flushErr != nil && m.ownerHolds(ino, o, isExclusive) {
 		m.data.DropUnclosed(ino)
 	}
 
 	op := meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, From: from, End: end}
-	logged := m.release(ino, o, from, end)
-	if flushErr != nil && len(data) > 0 && !m.present(ino) {
+	logged := m.releaseRange(ino, o, from, end)
+	if flushErr != nil && len(data) > 0 && !m.hasPresenceLock(ino) {
 		for _, file := range append(data, ino) {
 			m.data.DropUnclosed(file)
 		}
@@ -82,20 +82,20 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerKey, from, en
 	if err == nil {
 		err = m.applyUnlock(ctx, op)
 	}
-	if refused(err) {
+	if isRefusal(err) {
 		return err
 	}
 	if err != nil {
 		m.queueUnlock(op)
 		if flushErr == nil && m.grantsOffline() {
-			m.queuedAll(ino, o)
+			m.forgetIfAllQueued(ino, o)
 		}
 		return flushErr
 	}
 
 	t, err := m.Table(ino)
 	if err == nil && !t.Holds(lock.Owner{Session: m.mount.Session(), ID: o.id}, o.whole) {
-		m.holdsNothing(ino, o, seen)
+		m.markHoldsNothing(ino, o, seen)
 	}
 	return flushErr
 }
@@ -107,7 +107,7 @@ func (m *Manager) applyUnlock(ctx context.Context, op meta.Unlock) (err error) {
 		send()
 		return err
 	}
-	for !m.reserved.unlessReserved(reservationKey{op.Ino, op.Whole}, send) {
+	for !m.reserved.sendUnlessReserved(reservationKey{op.Ino, op.Whole}, send) {
 		if here, err := m.reserved.unlock(ctx, op); here || err != nil {
 			return err
 		}
@@ -129,10 +129,10 @@ func (m *Manager) Release(id Handle, h *OpenFile) {
 	}
 }
 
-// cancel withdraws a request that may or may not have been granted. As fcntl(2) demands, the owner keeps the locks
-// that it had before. If the request has made them exclusive, they stay exclusive. If it may have made an exclusive
-// lock shared, another program may have got a shared lock meanwhile. In that case the owner's handles fail.
-func (m *Manager) cancel(a *lockRequest) {
+// withdrawRequest withdraws a request that may or may not have been granted. As fcntl(2) demands, the owner keeps the
+// locks that it had before. If the request has made them exclusive, they stay exclusive. If it may have made an
+// exclusive lock shared, another program may have got a shared lock meanwhile. In that case the owner's handles fail.
+func (m *Manager) withdrawRequest(a *lockRequest) {
 	m.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, Cancel: a.id})
 	keep := a.held
 	if !a.lock.Write && slices.ContainsFunc(keep, isExclusive) {
@@ -190,7 +190,7 @@ func (m *Manager) sendUnlocks(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockTry))
 		err := m.applyUnlock(ctx, op)
 		cancel()
-		if err != nil && !refused(err) {
+		if err != nil && !isRefusal(err) {
 			return err
 		}
 

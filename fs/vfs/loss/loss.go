@@ -76,7 +76,7 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 	for r, e := range l.All(ledger.File) {
 		counts[e.Ino] = max(counts[e.Ino], e.Count)
 		if e.Has(Unreported) {
-			b.keep(meta.Ino(e.Ino), r)
+			b.addUnreported(meta.Ino(e.Ino), r)
 		}
 	}
 
@@ -90,7 +90,7 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 	}
 
 	for _, ino := range stored {
-		b.keep(meta.Ino(ino), nil)
+		b.addUnreported(meta.Ino(ino), nil)
 	}
 	return b
 }
@@ -122,7 +122,7 @@ func (t *Tracker) Record(ino meta.Ino, effect Effect, err error) {
 		t.pages.Store(true)
 	}
 	if effect&NextSync != 0 {
-		t.keep(ino, t.ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: Unreported}))
+		t.addUnreported(ino, t.ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: Unreported}))
 	}
 
 	t.mu.Lock()
@@ -145,7 +145,7 @@ func (t *Tracker) Record(ino meta.Ino, effect Effect, err error) {
 	}
 }
 
-func (t *Tracker) keep(ino meta.Ino, r *ledger.Record) {
+func (t *Tracker) addUnreported(ino meta.Ino, r *ledger.Record) {
 	t.store(ino, true)
 	t.mu.Lock()
 	old := t.unreported[ino]
@@ -182,7 +182,7 @@ func (t *Tracker) Report(call ReportingCall, ino meta.Ino, h *HandleErrors, err 
 	}
 
 	if owed || (h != nil && h.Broken() && (call == Sync || err == nil)) {
-		return OfBytes(ino)
+		return LostBytesError(ino)
 	}
 	return err
 }
@@ -212,7 +212,7 @@ func (h *HandleErrors) Failed() bool { return h.flags.Load()&uint32(failed) != 0
 // Broken reports whether its close and fsync must fail too.
 func (h *HandleErrors) Broken() bool { return h.flags.Load()&uint32(broken) != 0 }
 
-// OfBytes returns the error for lost bytes of ino.
-func OfBytes(ino meta.Ino) error {
+// LostBytesError returns the error for lost bytes of ino.
+func LostBytesError(ino meta.Ino) error {
 	return fault.New("vfs", fault.Ended, "written bytes of inode %d were lost", ino)
 }

@@ -37,10 +37,10 @@ var pageBytes = int64(os.Getpagesize())
 // byteRange is the bytes from one offset up to another.
 type byteRange struct{ from, end int64 }
 
-func spanOf(off int64, bytes int) byteRange { return byteRange{off, off + int64(bytes)} }
+func rangeOf(off int64, bytes int) byteRange { return byteRange{off, off + int64(bytes)} }
 
-// within returns the part of s that lies in other.
-func (r byteRange) within(other byteRange) byteRange {
+// intersect returns the part of s that lies in other.
+func (r byteRange) intersect(other byteRange) byteRange {
 	return byteRange{max(r.from, other.from), min(r.end, other.end)}
 }
 
@@ -61,7 +61,7 @@ type WriteRequest struct {
 	Direct bool // it bypasses the cache, and so locks no page
 }
 
-func (w *WriteRequest) span() byteRange { return spanOf(w.Off, len(w.Data)) }
+func (w *WriteRequest) byteRange() byteRange { return rangeOf(w.Off, len(w.Data)) }
 
 // FileTracker follows the requests for one file that is open for writing. The zero value is ready for use. The methods
 // of a nil FileTracker do nothing.
@@ -73,17 +73,17 @@ type FileTracker struct {
 	late   []<-chan struct{}           // drops that have outlasted the wait of their write
 }
 
-// Reading must be called before the bytes for cached pages are read. Call end afterwards.
-func (f *FileTracker) Reading(thread uint32, off int64, bytes int) (end func()) {
+// BeginRead must be called before the bytes for cached pages are read. Call end afterwards.
+func (f *FileTracker) BeginRead(thread uint32, off int64, bytes int) (end func()) {
 	if f == nil {
 		return func() {}
 	}
 
-	r := &cacheRead{byteRange: spanOf(off, bytes), safeFor: thread}
+	r := &cacheRead{byteRange: rangeOf(off, bytes), safeFor: thread}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.reads) >= readsMax {
-		f.shorten()
+		f.compactReads()
 	}
 	f.reads = append(f.reads, r)
 	return func() {
@@ -93,10 +93,11 @@ func (f *FileTracker) Reading(thread uint32, off int64, bytes int) (end func()) 
 	}
 }
 
-// shorten replaces most reads by one of the whole file. It prefers to keep those that show that a write has no lock.
-func (f *FileTracker) shorten() {
+// compactReads replaces most reads by one of the whole file. It prefers to keep those that show that a write has no
+// lock.
+func (f *FileTracker) compactReads() {
 	kept := slices.DeleteFunc(f.reads, func(r *cacheRead) bool {
-		return r.endedFirst || (f.write != nil && r.within(f.write.span()).empty())
+		return r.endedFirst || (f.write != nil && r.intersect(f.write.byteRange()).empty())
 	})
 	kept = kept[:min(len(kept), readsMax/2)]
 	f.reads = append(kept, &cacheRead{byteRange: byteRange{0, math.MaxInt64}, endedFirst: true})
@@ -119,22 +120,23 @@ func (f *FileTracker) AboutToWrite(thread uint32) {
 // DropFunc begins to drop the cached pages of a range. The channel is closed when they are gone.
 type DropFunc func(off, bytes int64) <-chan struct{}
 
-// Writing must be called before w is carried out. Call end before the reply.
-func (f *FileTracker) Writing(ctx context.Context, w WriteRequest, drop DropFunc) (end func(written int)) {
+// BeginWrite must be called before w is carried out. Call end before the reply.
+func (f *FileTracker) BeginWrite(ctx context.Context, w WriteRequest, drop DropFunc) (end func(written int)) {
 	if f == nil {
 		return func(int) {}
 	}
-	for _, ended := range f.begin(&w) {
+	for _, ended := range f.startWrite(&w) {
 		await(ctx, ended, longWait)
 	}
-	return func(written int) { f.finish(ctx, &w, written, drop) }
+	return func(written int) { f.finishWrite(ctx, &w, written, drop) }
 }
 
-// finish drops the refilled pages of w, also after an error: a write with O_SYNC can fail after it has taken its bytes.
-func (f *FileTracker) finish(ctx context.Context, w *WriteRequest, written int, drop DropFunc) {
+// finishWrite drops the refilled pages of w, also after an error: a write with O_SYNC can fail after it has taken its
+// bytes.
+func (f *FileTracker) finishWrite(ctx context.Context, w *WriteRequest, written int, drop DropFunc) {
 	f.mu.Lock()
-	parts := f.toDrop(w)
-	w.Data = w.Data[:written] // WritingMapped must not store refused bytes
+	parts := f.rangesToDrop(w)
+	w.Data = w.Data[:written] // BeginMappedWrite must not store refused bytes
 	f.mu.Unlock()
 
 	var drops []<-chan struct{}
@@ -151,7 +153,7 @@ func (f *FileTracker) finish(ctx context.Context, w *WriteRequest, written int, 
 	defer f.mu.Unlock()
 	f.reads = nil
 	f.write = nil
-	f.late = slices.DeleteFunc(append(f.late, drops...), closed)
+	f.late = slices.DeleteFunc(append(f.late, drops...), isClosed)
 }
 
 // AwaitDrops waits for the drops of answered writes. Call it in an fsync, which also follows each write with O_DSYNC.
@@ -168,25 +170,25 @@ func (f *FileTracker) AwaitDrops(ctx context.Context) {
 	}
 }
 
-// begin returns the mapped writes that must end before w, because they may have the old bytes.
-func (f *FileTracker) begin(w *WriteRequest) (first []chan struct{}) {
+// startWrite returns the mapped writes that must end before w, because they may have the old bytes.
+func (f *FileTracker) startWrite(w *WriteRequest) (first []chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.write = w
 	for ended, s := range f.mapped {
-		if f.refilled(w, s) {
+		if f.mayBeRefilled(w, s) {
 			first = append(first, ended)
 		}
 	}
 	return first
 }
 
-// refilled reports whether the cache may lack some of w's bytes in s. The caller holds mu.
-func (f *FileTracker) refilled(w *WriteRequest, s byteRange) bool {
-	s = s.within(w.span())
+// mayBeRefilled reports whether the cache may lack some of w's bytes in s. The caller holds mu.
+func (f *FileTracker) mayBeRefilled(w *WriteRequest, s byteRange) bool {
+	s = s.intersect(w.byteRange())
 	return slices.ContainsFunc(f.reads, func(r *cacheRead) bool {
 		harmless := r.endedFirst && r.safeFor == w.Thread && w.Thread != 0
-		return !harmless && !r.within(s).empty()
+		return !harmless && !r.intersect(s).empty()
 	})
 }
 
@@ -196,23 +198,23 @@ type pendingDrop struct {
 	wait time.Duration
 }
 
-// toDrop returns the parts of w that may be refilled. The caller holds mu.
-func (f *FileTracker) toDrop(w *WriteRequest) (parts []pendingDrop) {
-	all := w.span()
+// rangesToDrop returns the parts of w that may be refilled. The caller holds mu.
+func (f *FileTracker) rangesToDrop(w *WriteRequest) (parts []pendingDrop) {
+	all := w.byteRange()
 	lastPage := (all.end - 1) / pageBytes * pageBytes
 	front := byteRange{all.from, lastPage}
 	last := byteRange{max(all.from, lastPage), all.end}
 
-	if f.refilled(w, front) {
+	if f.mayBeRefilled(w, front) {
 		parts = append(parts, pendingDrop{front, longWait})
 	}
-	if !f.refilled(w, last) {
+	if !f.mayBeRefilled(w, last) {
 		return parts
 	}
 
 	// If a read has had the page's lock during the write, the write does not have it.
 	readMeanwhile := slices.ContainsFunc(f.reads, func(r *cacheRead) bool {
-		return !r.endedFirst && !r.within(last).empty()
+		return !r.endedFirst && !r.intersect(last).empty()
 	})
 	if w.Direct || last.end-last.from == pageBytes || readMeanwhile {
 		return append(parts, pendingDrop{last, longWait})
@@ -220,18 +222,18 @@ func (f *FileTracker) toDrop(w *WriteRequest) (parts []pendingDrop) {
 	return append(parts, pendingDrop{last, briefWait})
 }
 
-// WritingMapped must be called before mapped pages are written. Call end afterwards. A program may have changed
-// a refilled page, whose other bytes would then undo the write in progress. So WritingMapped puts that write's bytes
+// BeginMappedWrite must be called before mapped pages are written. Call end afterwards. A program may have changed
+// a refilled page, whose other bytes would then undo the write in progress. So BeginMappedWrite puts that write's bytes
 // into p.
-func (f *FileTracker) WritingMapped(off int64, p []byte) (end func()) {
+func (f *FileTracker) BeginMappedWrite(off int64, p []byte) (end func()) {
 	if f == nil {
 		return func() {}
 	}
-	s := spanOf(off, len(p))
+	s := rangeOf(off, len(p))
 	ended := make(chan struct{})
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if w := f.write; w != nil && !w.Direct && f.refilled(w, s) {
+	if w := f.write; w != nil && !w.Direct && f.mayBeRefilled(w, s) {
 		from := max(off, w.Off)
 		copy(p[from-off:], w.Data[from-w.Off:])
 	}
@@ -248,7 +250,7 @@ func (f *FileTracker) WritingMapped(off int64, p []byte) (end func()) {
 	}
 }
 
-func closed(done <-chan struct{}) bool {
+func isClosed(done <-chan struct{}) bool {
 	select {
 	case <-done:
 		return true

@@ -14,13 +14,13 @@ const writer, other = 7, 8
 func TestWriteDropsRefilledPages(t *testing.T) {
 	page := int(pageBytes)
 	readBy := func(thread uint32) func(*FileTracker) {
-		return func(f *FileTracker) { f.Reading(thread, 0, 2*page)() }
+		return func(f *FileTracker) { f.BeginRead(thread, 0, 2*page)() }
 	}
 	askBy := func(thread uint32) func(*FileTracker) {
 		return func(f *FileTracker) { f.AboutToWrite(thread) }
 	}
-	readElsewhere := func(f *FileTracker) { f.Reading(other, pageBytes, page)() }
-	slowRead := func(f *FileTracker) { f.Reading(other, 0, page) }
+	readElsewhere := func(f *FileTracker) { f.BeginRead(other, pageBytes, page)() }
+	slowRead := func(f *FileTracker) { f.BeginRead(other, 0, page) }
 	type steps []func(*FileTracker)
 	small := WriteRequest{Thread: writer, Off: 16, Data: make([]byte, 8)}
 	itsBytes := []byteRange{{16, 24}}
@@ -77,12 +77,12 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 			for _, step := range c.before {
 				step(&f)
 			}
-			end := f.Writing(t.Context(), c.write, drop)
+			end := f.BeginWrite(t.Context(), c.write, drop)
 			for _, step := range c.during {
 				step(&f)
 			}
 			end(len(c.write.Data))
-			f.Writing(t.Context(), c.write, drop)(len(c.write.Data)) // a second write has nothing to drop
+			f.BeginWrite(t.Context(), c.write, drop)(len(c.write.Data)) // a second write has nothing to drop
 			if waits := time.Since(began); !slices.Equal(drops, c.drops) || waits != c.waits {
 				t.Errorf("%s: dropped %v in %v, want %v in %v", name, drops, waits, c.drops, c.waits)
 			}
@@ -93,10 +93,10 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var f FileTracker
-		f.Reading(other, 0, 8)()
+		f.BeginRead(other, 0, 8)()
 		began := time.Now()
-		time.AfterFunc(time.Second, f.WritingMapped(0, []byte("oooooooo")))
-		f.Writing(t.Context(), WriteRequest{Thread: writer, Off: 2, Data: []byte("new")}, nil)
+		time.AfterFunc(time.Second, f.BeginMappedWrite(0, []byte("oooooooo")))
+		f.BeginWrite(t.Context(), WriteRequest{Thread: writer, Off: 2, Data: []byte("new")}, nil)
 		if waited := time.Since(began); waited != time.Second {
 			t.Errorf("the write has begun after %v", waited)
 		}
@@ -106,12 +106,12 @@ func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 func TestFsyncAwaitsALateDrop(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var f FileTracker
-		f.Reading(other, 0, 8)()
+		f.BeginRead(other, 0, 8)()
 		began := time.Now()
 		done := make(chan struct{})
 		time.AfterFunc(time.Second, func() { close(done) })
 		drop := func(_, _ int64) <-chan struct{} { return done }
-		f.Writing(t.Context(), WriteRequest{Thread: writer, Data: []byte("new")}, drop)(3)
+		f.BeginWrite(t.Context(), WriteRequest{Thread: writer, Data: []byte("new")}, drop)(3)
 		f.AwaitDrops(t.Context())
 		if waited := time.Since(began); waited != time.Second {
 			t.Errorf("the fsync has gone on after %v", waited)
@@ -123,13 +123,13 @@ func TestDropStoresNoRefusedBytes(t *testing.T) {
 	for written, want := range []string{"ooo", "noo", "neo", "new"} {
 		clocktest.Run(t, func(t *testing.T) {
 			var f FileTracker
-			f.Reading(other, 0, 8)()
+			f.BeginRead(other, 0, 8)()
 			page := []byte("ooo")
 			drop := func(_, _ int64) <-chan struct{} {
-				f.WritingMapped(0, page)()
+				f.BeginMappedWrite(0, page)()
 				return nil
 			}
-			f.Writing(t.Context(), WriteRequest{Thread: writer, Data: []byte("new")}, drop)(written)
+			f.BeginWrite(t.Context(), WriteRequest{Thread: writer, Data: []byte("new")}, drop)(written)
 			if string(page) != want {
 				t.Errorf("after a write of %d bytes: %q, want %q", written, page, want)
 			}
@@ -139,12 +139,12 @@ func TestDropStoresNoRefusedBytes(t *testing.T) {
 
 func TestOnlyRefilledPagesGetTheWrittenBytes(t *testing.T) {
 	var f FileTracker
-	f.Writing(t.Context(), WriteRequest{Thread: writer, Off: 2, Data: []byte("abcdefgh")}, nil)
-	f.Reading(other, 0, 4)()
-	f.Reading(other, 8, 8)()
+	f.BeginWrite(t.Context(), WriteRequest{Thread: writer, Off: 2, Data: []byte("abcdefgh")}, nil)
+	f.BeginRead(other, 0, 4)()
+	f.BeginRead(other, 8, 8)()
 	for off, want := range map[int64]string{0: "ooab", 4: "oooo", 8: "ghoo", 12: "oooo"} {
 		p := []byte("oooo")
-		f.WritingMapped(off, p)()
+		f.BeginMappedWrite(off, p)()
 		if string(p) != want {
 			t.Errorf("at %d: %q, want %q", off, p, want)
 		}

@@ -17,14 +17,14 @@ type CrashableDrive struct {
 	Memory []byte // of the ledger
 }
 
-// NewHeirs returns a drive with a ledger.
-func NewHeirs(t *testing.T) *CrashableDrive {
-	memory := make([]byte, ledger.Bytes(100))
+// NewCrashableDrive returns a drive with a ledger.
+func NewCrashableDrive(t *testing.T) *CrashableDrive {
+	memory := make([]byte, ledger.SizeFor(100))
 	return &CrashableDrive{fstest.NewDrive(t, vfs.Options{Ledger: ledger.New(memory, ledger.MountTerms{})}), memory}
 }
 
-// Logged returns the locks of the session in the log.
-func (d *CrashableDrive) Logged(t *testing.T) map[meta.Ino][]lock.Lock {
+// LoggedLocks returns the locks of the session in the log.
+func (d *CrashableDrive) LoggedLocks(t *testing.T) map[meta.Ino][]lock.Lock {
 	v := meta.NewView(d.Meta.Machine().At(0))
 	defer v.Close()
 	held, err := v.HeldBy(d.Meta.Session())
@@ -37,20 +37,20 @@ func (d *CrashableDrive) Crash(t *testing.T) bool {
 	d.Memory = slices.Clone(d.Memory)
 	d.FS = d.Bare(vfs.Options{Ledger: ledger.Open(d.Memory)})
 	d.FS.OpenPagesDropped()
-	return d.FS.Locks().Unrecoverable(d.Logged(t)) || d.FS.Locks().Recover(d.Logged(t))
+	return d.FS.Locks().Unrecoverable(d.LoggedLocks(t)) || d.FS.Locks().Recover(d.LoggedLocks(t))
 }
 
 // MountAnew is a crash that ends the mount.
 func (d *CrashableDrive) MountAnew(t *testing.T) {
 	ended := ledger.Open(d.Memory)
 	d.Memory = make([]byte, len(d.Memory))
-	vfs.Bequeath(ended, ledger.New(d.Memory, ledger.MountTerms{}))
+	vfs.CarryOverLedger(ended, ledger.New(d.Memory, ledger.MountTerms{}))
 	d.Crash(t)
 	Must(t, d.FS.Resume(bg))
 }
 
-// InFlight applies the op of a call that the crash ends.
-func (d *CrashableDrive) InFlight(t *testing.T, op meta.Op) {
+// ApplyInFlight applies the op of a call that the crash ends.
+func (d *CrashableDrive) ApplyInFlight(t *testing.T, op meta.Op) {
 	_, err := d.Meta.Apply(bg, op)
 	Must(t, err)
 }

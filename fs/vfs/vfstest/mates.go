@@ -37,11 +37,11 @@ type MountPair struct {
 // SessionOfB is the session of MountPair.B.
 const SessionOfB = 77
 
-// NewMates returns two mounts without delegations.
-func NewMates(t *testing.T) *MountPair { return NewMatesWith(t, nil) }
+// NewMountPair returns two mounts without delegations.
+func NewMountPair(t *testing.T) *MountPair { return NewMountPairWith(t, nil) }
 
-// NewMatesWith gives B delegations. nil: it has none.
-func NewMatesWith(t *testing.T, alone func(*MountPair) vfs.Delegations) *MountPair {
+// NewMountPairWith gives B delegations. nil: it has none.
+func NewMountPairWith(t *testing.T, alone func(*MountPair) vfs.Delegations) *MountPair {
 	t.Helper()
 	am, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
 	Must(t, err)
@@ -135,15 +135,15 @@ func (m *MountPair) OpenOnBoth(t *testing.T, name string) (ino meta.Ino, a, b vf
 // AwaitQueue waits until n requests for locks on ino are waiting.
 func (m *MountPair) AwaitQueue(t *testing.T, ino meta.Ino, n int) {
 	t.Helper()
-	for began := time.Now(); len(m.Table(t, ino).Waits) != n; runtime.Gosched() {
+	for began := time.Now(); len(m.LockTable(t, ino).Waits) != n; runtime.Gosched() {
 		if time.Since(began) > time.Minute {
-			t.Fatalf("want %d requests: %+v", n, m.Table(t, ino))
+			t.Fatalf("want %d requests: %+v", n, m.LockTable(t, ino))
 		}
 	}
 }
 
-// Table returns the locks on a file in the log.
-func (m *MountPair) Table(t *testing.T, ino meta.Ino) lock.Table {
+// LockTable returns the locks on a file in the log.
+func (m *MountPair) LockTable(t *testing.T, ino meta.Ino) lock.Table {
 	t.Helper()
 	v, err := m.MetaA.At(0)
 	Must(t, err)

@@ -26,8 +26,8 @@ func Must(t *testing.T, err error) {
 	}
 }
 
-// IsKind ends the test unless err is of the kind k.
-func IsKind(t *testing.T, err error, k fault.Kind) {
+// WantKind ends the test unless err is of the kind k.
+func WantKind(t *testing.T, err error, k fault.Kind) {
 	t.Helper()
 	if !errors.Is(err, k) {
 		t.Fatalf("%v, want %v", err, k)
@@ -42,8 +42,8 @@ func Create(t *testing.T, fs *vfs.FS, name string) (meta.Ino, vfs.Handle) {
 	return e.Inode.Ino, o.Handle
 }
 
-// Put writes s through a handle.
-func Put(t *testing.T, fs *vfs.FS, h vfs.Handle, off int64, s string) {
+// WriteString writes s through a handle.
+func WriteString(t *testing.T, fs *vfs.FS, h vfs.Handle, off int64, s string) {
 	t.Helper()
 	_, err := fs.Write(bg, h, off, []byte(s), false)
 	Must(t, err)
@@ -77,8 +77,8 @@ func Begin(fn func() error) <-chan error {
 	return done
 }
 
-// Running runs fs until the test ends.
-func Running(t *testing.T, fs *vfs.FS) {
+// RunInBackground runs fs until the test ends.
+func RunInBackground(t *testing.T, fs *vfs.FS) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- fs.Run(ctx) }()

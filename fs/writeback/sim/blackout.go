@@ -15,20 +15,20 @@ import (
 
 // leaveUnsynced undoes the sync of a commit that only extends the file.
 func (m *mount) leaveUnsynced(op *meta.Commit) {
-	v := m.newest()
+	v := m.newestView()
 	defer v.Close()
 	st, _ := v.Stat(m.ino)
 	if len(op.Extents) > 0 && op.Extents[0].Off >= st.Size && op.Extents[0].Inline == "" && op.Logged == nil &&
 		st.TruncGen == 0 {
 		op.Grows = true
 		op.Synced = false
-		m.disk.note(*op, func(x *storedExtent) { x.synced = x.named })
+		m.disk.markExtents(*op, func(x *storedExtent) { x.synced = x.named })
 	}
 }
 
 // settleCommits lets the peers sync by themselves, and the leader record that.
 func (m *mount) settleCommits() {
-	v := m.newest()
+	v := m.newestView()
 	defer v.Close()
 	st, _ := v.Stat(m.ino)
 	m.disk.sync()
@@ -41,20 +41,20 @@ func (m *mount) settleCommits() {
 
 // blackout cuts the power while m has the file.
 func (m *mount) blackout() {
-	m.note("blackout")
+	m.tracef("blackout")
 	for _, each := range m.mounts {
 		each.journal = nil
 		each.kill()
 	}
 
-	m.look()
+	m.refreshView()
 	committed, _ := m.read()
 	if !m.o.Older {
 		m.model.syncedSize = committed.size
 	}
 
 	m.disk.syncSome(m.r.Uint64() & m.r.Uint64())
-	m.disk.cut()
+	m.disk.cutPower()
 	ends := repair.FileEndChecker{Self: onlyPeer[0], Store: m.disk, Whole: func() bool { return true },
 		Propose: m.log.Apply, View: func() (*meta.FullView, error) { return meta.NewView(m.log.Machine().At(0)), nil }}
 	if err := ends.Begin(bg); err != nil {
@@ -63,7 +63,7 @@ func (m *mount) blackout() {
 	shortened, err := ends.Continue(bg)
 	m.report.Shortened += len(shortened)
 
-	m.look()
+	m.refreshView()
 	got, _ := m.read()
 	if err != nil || got.size < m.model.syncedSize || got != committed.truncate(min(got.size, committed.size)) {
 		m.fail("the blackout leaves (%v)\n\t%v, want at least %d bytes of\n\t%v", err, got, m.model.syncedSize,

@@ -23,12 +23,12 @@ func TestKillBetweenTheCommitsOfOneWrite(t *testing.T) {
 		old := bytes.Repeat([]byte("o"), 500)
 		appended := make([]byte, 100)
 		both := bytes.Repeat([]byte("n"), 100)
-		m.file.Write(s.moment(m), 0, old)
-		m.finish()
+		m.file.Write(s.eventContext(m), 0, old)
+		m.finishFlushes()
 		s.model.restart(s.model.newest().write(0, old))
-		m.file.Append(s.moment(m), appended)
+		m.file.Append(s.eventContext(m), appended)
 		s.model.change(func(c fileContent) fileContent { return c.write(500, appended) })
-		m.file.Write(s.moment(m), 450, both)
+		m.file.Write(s.eventContext(m), 450, both)
 		s.model.change(func(c fileContent) fileContent { return c.write(450, both) })
 		if closed {
 			m.close(true)
@@ -36,10 +36,10 @@ func TestKillBetweenTheCommitsOfOneWrite(t *testing.T) {
 		want := s.model.newest().truncate(size)
 
 		m.appendedInPlace = true
-		m.renew()
+		m.renewSession()
 		m.file.EndDelegation()
 		for x := m.flush(writeback.FlushOptions{}); !x.ended; {
-			m.carry(x)
+			m.stepFlush(x)
 		}
 		m.killAndCompare()
 		if got, _ := m.read(); s.fault != "" || got != want {
@@ -57,7 +57,7 @@ func TestKillAfterARepeatedCommit(t *testing.T) {
 	}
 	m := s.mounts[0]
 	write := func(off int64, text string) {
-		m.file.Write(s.moment(m), off, []byte(text))
+		m.file.Write(s.eventContext(m), off, []byte(text))
 		s.model.change(func(c fileContent) fileContent { return c.write(off, []byte(text)) })
 	}
 	write(0, "closed")
@@ -65,18 +65,18 @@ func TestKillAfterARepeatedCommit(t *testing.T) {
 	write(3, "committed")
 	want := s.model.newest()
 	never := func(context.Context) (bool, uint64, error) { return false, 0, nil }
-	for x := m.flush(writeback.FlushOptions{}); !x.ended; m.carry(x) {
+	for x := m.flush(writeback.FlushOptions{}); !x.ended; m.stepFlush(x) {
 		if _, ok := x.action.(writeback.ProposeCommit); ok {
 			x.answer = writeback.ProposeResult{Err: &meta.UnknownOutcome{Err: fault.Timeout, Outcome: never}}
 		}
 	}
 	x := m.flush(writeback.FlushOptions{})
 	write(20, "waiting")
-	m.carry(x)
+	m.stepFlush(x)
 	x.answer = writeback.OutcomeResult{Err: fault.Timeout}
-	m.carry(x)
+	m.stepFlush(x)
 	for x = m.flush(writeback.FlushOptions{}); !x.ended; {
-		m.carry(x)
+		m.stepFlush(x)
 	}
 	m.killAndCompare()
 	if got, _ := m.read(); s.fault != "" || got != want {

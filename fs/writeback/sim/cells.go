@@ -48,36 +48,36 @@ func (s *sim) Applied(a state.AppliedEntry) { s.changes = append(s.changes, meta
 // Reset implements state.Subscriber.
 func (s *sim) Reset(uint64) {}
 
-// share fills the file and gives every mount its coherence.
-func (s *sim) share() {
+// setUpShared fills the file and gives every mount its coherence.
+func (s *sim) setUpShared() {
 	first := s.mounts[0]
-	first.file.Write(s.moment(first), 0, make([]byte, s.size()))
-	first.finish()
+	first.file.Write(s.eventContext(first), 0, make([]byte, s.size()))
+	first.finishFlushes()
 	s.cells = make([]cellVersions, s.size()/cellBytes)
 	l := first.log
 	l.Machine().Subscribe(s)
 	at := first.view.Index()
 	for _, m := range s.mounts {
-		m.look()
+		m.refreshView()
 		m.mountCoherence = &mountCoherence{
 			core: coherence.NewCore(m.session, at), begun: map[uint64]bool{}, released: lease.NewIndexSet(at, nil),
 		}
-		m.core.Leased()
+		m.core.LeaseGranted()
 		m.core.Release(m.released)
 	}
 }
 
-// newest returns the newest state of this mount's replica.
-func (m *mount) newest() meta.View {
+// newestView returns the newest state of this mount's replica.
+func (m *mount) newestView() meta.View {
 	at := uint64(0)
 	if m.mountCoherence != nil {
 		at = m.core.Applied()
 	}
-	return m.at(at)
+	return m.viewAt(at)
 }
 
-// at returns the state after index.
-func (m *mount) at(index uint64) meta.View {
+// viewAt returns the state after index.
+func (m *mount) viewAt(index uint64) meta.View {
 	if m.daemon != nil {
 		return meta.NewView(m.daemon.machine.At(index))
 	}
@@ -87,7 +87,7 @@ func (m *mount) at(index uint64) meta.View {
 
 // answer updates the view to the state that coherence permits for q. It returns false if q must wait.
 func (m *mount) answer(q *coherence.ReadQuery) bool {
-	if m.daemon != nil && !m.daemon.leased() {
+	if m.daemon != nil && !m.daemon.hasLease() {
 		return false
 	}
 	d := m.core.Answer(q)
@@ -97,7 +97,7 @@ func (m *mount) answer(q *coherence.ReadQuery) bool {
 	if m.view != nil {
 		m.view.Close()
 	}
-	m.view = m.at(d.At)
+	m.view = m.viewAt(d.At)
 	return true
 }
 
@@ -112,14 +112,14 @@ func (m *mount) applyNext() bool {
 		return false
 	}
 	m.core.Apply(m.changes[m.have])
-	m.hear(m.changes[m.have])
+	m.receiveChanges(m.changes[m.have])
 	m.have++
-	m.sent = append(m.sent, m.core.Notifies()...)
+	m.sent = append(m.sent, m.core.TakeNotifies()...)
 	return true
 }
 
-// follow does one step of this mount's replica, of its kernel or of its lease. It returns false if there is none.
-func (m *mount) follow() bool {
+// stepReplica does one step of this mount's replica, of its kernel or of its lease. It returns false if there is none.
+func (m *mount) stepReplica() bool {
 	order := m.r.Perm(3)
 	return slices.ContainsFunc(order, func(what int) bool {
 		switch what {
@@ -128,7 +128,7 @@ func (m *mount) follow() bool {
 		case 1:
 			return m.notifyNext()
 		}
-		return m.hearRelease()
+		return m.receiveRelease()
 	})
 }
 
@@ -141,7 +141,7 @@ func (m *mount) notifyNext() bool {
 	id := m.sent[i].ID
 	if !m.begun[id] {
 		m.begun[id] = true
-		m.core.Begun(id)
+		m.core.NotifyBegun(id)
 		if m.daemon != nil && m.sent[i].Kind == coherence.InvalBytes {
 			m.daemon.pages = nil
 		}
@@ -149,25 +149,25 @@ func (m *mount) notifyNext() bool {
 	}
 	delete(m.begun, id)
 	m.sent = slices.Delete(m.sent, i, i+1)
-	m.core.Done(id)
-	m.sent = append(m.sent, m.core.Notifies()...)
+	m.core.NotifyDone(id)
+	m.sent = append(m.sent, m.core.TakeNotifies()...)
 	return true
 }
 
-// hearRelease tells the mount which changes both kernels have acknowledged.
-func (m *mount) hearRelease() bool {
+// receiveRelease tells the mount which changes both kernels have acknowledged.
+func (m *mount) receiveRelease() bool {
 	acked := min(m.mounts[0].core.Acked().Prefix, m.mounts[1].core.Acked().Prefix)
 	if acked <= m.released.Prefix {
 		return false
 	}
 	m.released = lease.NewIndexSet(acked, nil)
 	m.core.Release(m.released)
-	m.release()
+	m.releaseOverlays()
 	return true
 }
 
-// sharer returns a program that writes, closes and reads on m.
-func (s *sim) sharer(m *mount) func() {
+// sharedProgram returns a program that writes, closes and reads on m.
+func (s *sim) sharedProgram(m *mount) func() {
 	var now pendingCall
 	return func() {
 		if now != nil && !now() {
@@ -190,7 +190,7 @@ func (m *mount) writeCell(i int) pendingCall {
 	value := (m.cells[i].newest+1)%valuesMax + 1
 	return m.untilDone(func() bool {
 		p := strings.Repeat(string([]byte{byte(value)}), cellBytes)
-		done := m.file.Write(m.moment(m), int64(i)*cellBytes, []byte(p))
+		done := m.file.Write(m.eventContext(m), int64(i)*cellBytes, []byte(p))
 		if done {
 			m.unclosed = true
 			m.cells[i].newest++
@@ -224,8 +224,8 @@ func (m *mount) closeShared() pendingCall {
 		for i := m.n; i < len(state); i += 2 {
 			m.cells[i].promise(state[i].own)
 		}
-		m.closed()
-		m.note("mount %d: closed", m.n)
+		m.markClosed()
+		m.tracef("mount %d: closed", m.n)
 		return true
 	}
 }
@@ -238,7 +238,7 @@ func (m *mount) allReleased() bool {
 
 // readShared reads the file and checks what it shows.
 func (m *mount) readShared() pendingCall {
-	q := coherence.Ask(coherence.Bytes(m.ino))
+	q := coherence.NewReadQuery(coherence.Bytes(m.ino))
 	least := slices.Clone(m.cells) // when the read begins
 	return func() bool {
 		data, ok := m.readPages(q)
@@ -298,14 +298,14 @@ func (s *sim) settleShared() {
 		}
 		busy := false
 		for _, m := range s.mounts {
-			for m.follow() {
+			for m.stepReplica() {
 				busy = true
 			}
 			if m.file.Unflushed() && len(m.flights) == 0 {
 				m.flush(writeback.FlushOptions{})
 			}
 			for _, x := range slices.Clone(m.flights) {
-				m.carry(x)
+				m.stepFlush(x)
 				busy = true
 			}
 		}

@@ -74,13 +74,13 @@ func (d *daemon) Wipe() {
 // Crashed implements rafttest.Storage.
 func (d *daemon) Crashed(power bool) {
 	m := d.m
-	m.note("mount %d: killed; power cut: %v", m.n, power)
+	m.tracef("mount %d: killed; power cut: %v", m.n, power)
 	m.report.Crashes++
 	d.Unprepared()
 	if power {
 		d.store = d.kept.Clone()
 		if m.o.Cuts {
-			m.disk.cut()
+			m.disk.cutPower()
 		}
 	}
 	m.flights = nil
@@ -103,7 +103,7 @@ func (d *daemon) Started() {
 	d.program = nil
 	m.heardFrom, m.heardTo = d.machine.Applied(), d.machine.Applied()
 	m.session = d.Session
-	m.closed()
+	m.markClosed()
 	d.After(0, d.keepSession)
 }
 
@@ -119,7 +119,7 @@ func (d *daemon) keepSession() {
 	default:
 		d.Session++
 		d.m.session = d.Session
-		d.m.note("mount %d: its session has ended", d.N)
+		d.m.tracef("mount %d: its session has ended", d.N)
 		d.m.file.MarkLate()
 		d.Core.RenewSession(d.Clock(), d.Session)
 	}
@@ -189,7 +189,7 @@ func (d *daemon) Applied(e *raft.Entry) {
 	}
 	if e.Index > m.core.Applied() {
 		m.core.Apply(d.entry...)
-		m.hear(d.entry...)
+		m.receiveChanges(d.entry...)
 	}
 	d.entry = nil
 	d.ended = nil
@@ -200,7 +200,7 @@ func (d *daemon) Applied(e *raft.Entry) {
 func (d *daemon) Reset(index uint64) {
 	d.skips++
 	d.m.blind = d.m.unclosed && !d.m.o.Appends
-	d.m.note("mount %d: a snapshot hides the entries after %d up to %d", d.N, d.m.heardTo, index)
+	d.m.tracef("mount %d: a snapshot hides the entries after %d up to %d", d.N, d.m.heardTo, index)
 	d.m.heardFrom, d.m.heardTo = index, index
 	d.m.core.Reset(index)
 	d.m.sent = nil
@@ -210,7 +210,7 @@ func (d *daemon) Reset(index uint64) {
 func (d *daemon) DropCaches() {
 	d.pages = nil
 	d.m.sent = nil
-	d.m.core.Dropped()
+	d.m.core.CachesDropped()
 	d.m.loseLease()
 	d.acknowledge()
 }
@@ -218,7 +218,7 @@ func (d *daemon) DropCaches() {
 // acknowledge gives the kernel its new notifies, and tells the Core what the kernel has acknowledged.
 func (d *daemon) acknowledge() {
 	m := d.m
-	m.sent = append(m.sent, m.core.Notifies()...)
+	m.sent = append(m.sent, m.core.TakeNotifies()...)
 	acked := m.core.Acked()
 	if m.o.Break == AckEarly {
 		acked = lease.NewIndexSet(m.core.Applied(), nil)
@@ -247,15 +247,15 @@ func (d *daemon) Worked(e raft.Effects) {
 	}
 	m.released = d.Core.Released()
 	m.core.Release(m.released)
-	m.release()
+	m.releaseOverlays()
 	if st, until := d.Core.Lease(d.Clock()); st == lease.Held {
 		d.leaseUntil = until
-		m.core.Leased()
+		m.core.LeaseGranted()
 	}
 }
 
-// leased reports whether the mount may answer.
-func (d *daemon) leased() bool {
+// hasLease reports whether the mount may answer.
+func (d *daemon) hasLease() bool {
 	st, _ := d.Core.Lease(d.Clock())
 	return st == lease.Held || d.m.o.Break == IgnoreLease
 }
@@ -299,10 +299,10 @@ func (d *daemon) commit(x *runningFlush, a writeback.ProposeCommit) writeback.Ac
 		return writeback.ProposeResult{Err: d.unknownOutcome(p, a.Op)}
 	}
 
-	res, err := meta.ResultOf(p.result)
+	res, err := meta.DecodeResult(p.result)
 	switch {
 	case errors.Is(err, fault.Ended) && p.skips != d.skips:
-		m.disk.note(a.Op, func(x *storedExtent) { x.unknown = true })
+		m.disk.markExtents(a.Op, func(x *storedExtent) { x.unknown = true })
 		err = fault.New("propose", fault.Other, "the op may be in a snapshot")
 	case errors.Is(err, fault.Ended):
 		err = fault.Conflict
@@ -312,7 +312,7 @@ func (d *daemon) commit(x *runningFlush, a writeback.ProposeCommit) writeback.Ac
 
 // unknownOutcome returns the error for a flush that has stopped waiting for p.
 func (d *daemon) unknownOutcome(p *proposal, op meta.Commit) error {
-	d.m.disk.note(op, func(x *storedExtent) { x.unknown = true })
+	d.m.disk.markExtents(op, func(x *storedExtent) { x.unknown = true })
 	late := fault.New("propose", fault.Timeout, "no answer yet")
 	if op.Appends() && d.m.o.Break == AppendTwice {
 		return late
@@ -321,7 +321,7 @@ func (d *daemon) unknownOutcome(p *proposal, op meta.Commit) error {
 		if !p.done {
 			return false, 0, late
 		}
-		res, err := meta.ResultOf(p.result)
+		res, err := meta.DecodeResult(p.result)
 		if errors.Is(err, fault.Ended) && p.skips != d.skips {
 			return false, 0, err
 		}
@@ -334,8 +334,8 @@ func (s *sim) recordCommit(p raft.Proposal, result []byte) {
 	key := [2]uint64{p.Session, p.Seq}
 	op, first := s.commits[key]
 	delete(s.commits, key)
-	if res, err := meta.ResultOf(result); first && err == nil {
+	if res, err := meta.DecodeResult(result); first && err == nil {
 		s.committed(op)
-		s.note("session %x: commit %d at %d", p.Session, len(op.Extents), res.Index)
+		s.tracef("session %x: commit %d at %d", p.Session, len(op.Extents), res.Index)
 	}
 }

@@ -77,8 +77,8 @@ func (es *extentStore) sync() {
 	}
 }
 
-// cut is a power cut. Extents that are not synced are lost.
-func (es *extentStore) cut() {
+// cutPower is a power cut. Extents that are not synced are lost.
+func (es *extentStore) cutPower() {
 	es.restarts++
 	for id, x := range es.extents {
 		if !x.synced {
@@ -102,8 +102,8 @@ func (es *extentStore) discard(list []writeback.StoredExtent) {
 	}
 }
 
-// note marks the extents that an op names.
-func (es *extentStore) note(op meta.Commit, mark func(*storedExtent)) {
+// markExtents marks the extents that an op names.
+func (es *extentStore) markExtents(op meta.Commit, mark func(*storedExtent)) {
 	for _, e := range op.Extents {
 		if x := es.extents[e.Span.Extent]; x != nil {
 			mark(x)

@@ -25,10 +25,10 @@ const (
 	patience  = time.Minute // for work without faults
 )
 
-// runJoined simulates a history with Options.Raft.
-func (s *sim) runJoined() {
+// runWithRaft simulates a history with Options.Raft.
+func (s *sim) runWithRaft() {
 	s.calm = true
-	s.beginJoined()
+	s.startCluster()
 	s.calm = false
 
 	if s.o.Crashes {
@@ -42,7 +42,7 @@ func (s *sim) runJoined() {
 	}
 
 	for step := 0; step < s.o.Steps && s.fault == ""; step++ {
-		s.stepJoined(func(m *mount) {
+		s.stepCluster(func(m *mount) {
 			if m.daemon.program == nil {
 				m.daemon.program = s.programOf(m)
 			}
@@ -55,22 +55,22 @@ func (s *sim) runJoined() {
 
 	s.calm = true
 	s.cluster.Calm()
-	s.settleJoined()
+	s.settleCluster()
 	s.report.Raft = s.cluster.Counts
 }
 
 func (s *sim) programOf(m *mount) func() {
 	switch {
 	case s.o.Shared:
-		return s.sharer(m)
+		return s.sharedProgram(m)
 	case s.o.Appends:
-		return s.appender(m)
+		return s.appendProgram(m)
 	}
-	return s.taker(m)
+	return s.turnProgram(m)
 }
 
-// beginJoined starts the cluster and creates the file.
-func (s *sim) beginJoined() {
+// startCluster starts the cluster and creates the file.
+func (s *sim) startCluster() {
 	s.cluster = rafttest.New(s.r, s.fail)
 	s.commits = map[[2]uint64]meta.Commit{}
 	var ids []cluster.PeerID
@@ -120,7 +120,7 @@ func (s *sim) beginJoined() {
 		apply(state.Encode(state.AdmitMember{Token: token.ID, Member: statetest.Member(n)}))
 	}
 	apply(meta.Encode(meta.FormatDrive{Mode: 0o755, Time: 1}))
-	res, _ := meta.ResultOf(apply(meta.Encode(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1})))
+	res, _ := meta.DecodeResult(apply(meta.Encode(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1})))
 
 	s.ino = res.Inode.Ino
 	s.region.End = 2 << 10
@@ -134,7 +134,7 @@ func (s *sim) beginJoined() {
 	}
 	if s.o.Shared {
 		s.cells = make([]cellVersions, s.size()/cellBytes)
-		first.file.Write(s.moment(first), 0, make([]byte, s.size()))
+		first.file.Write(s.eventContext(first), 0, make([]byte, s.size()))
 	}
 
 	s.commitAll()
@@ -143,8 +143,8 @@ func (s *sim) beginJoined() {
 	}
 }
 
-// stepJoined lets a moment pass. Then each running mount continues its program, one of its flushes, or its kernel.
-func (s *sim) stepJoined(program func(*mount)) {
+// stepCluster lets a moment pass. Then each running mount continues its program, one of its flushes, or its kernel.
+func (s *sim) stepCluster(program func(*mount)) {
 	s.cluster.RunUntil(s.now + s.cluster.Between(0, 3*time.Millisecond))
 	s.now = s.cluster.Now
 
@@ -163,7 +163,7 @@ func (s *sim) stepJoined(program func(*mount)) {
 				d.acknowledge()
 			}
 		case len(m.flights) > 0:
-			m.carry(m.flights[s.r.IntN(len(m.flights))])
+			m.stepFlush(m.flights[s.r.IntN(len(m.flights))])
 		}
 		if d.Core != nil { // a program may have let time pass
 			d.Work()
@@ -173,7 +173,7 @@ func (s *sim) stepJoined(program func(*mount)) {
 
 // await runs steps until done returns true.
 func (s *sim) await(what string, program func(*mount), done func() bool) {
-	for end := s.now + patience; s.fault == "" && !done(); s.stepJoined(program) {
+	for end := s.now + patience; s.fault == "" && !done(); s.stepCluster(program) {
 		if s.now > end {
 			s.fail("%s takes more than %v without faults", what, patience)
 		}
@@ -203,15 +203,15 @@ func (s *sim) commitAll() {
 	})
 }
 
-// settleJoined completes all remaining work without faults, and compares the file on each mount with the model.
-func (s *sim) settleJoined() {
+// settleCluster completes all remaining work without faults, and compares the file on each mount with the model.
+func (s *sim) settleCluster() {
 	s.commitAll()
 	for i := range s.cells {
 		s.cells[i].promise(s.cells[i].own)
 	}
 	if !s.o.Shared && !s.o.Appends {
 		s.await("the first read of a daemon", nil, func() bool { return !s.killed || s.turn.resume() })
-		s.model.promise(s.model.number())
+		s.model.promise(s.model.newestNumber())
 	}
 
 	var sessions []uint64
@@ -221,7 +221,7 @@ func (s *sim) settleJoined() {
 		case s.o.Shared:
 			read = m.readShared()
 		case s.o.Appends:
-			read = func() bool { return m.answer(coherence.Ask(coherence.Bytes(s.ino))) }
+			read = func() bool { return m.answer(coherence.NewReadQuery(coherence.Bytes(s.ino))) }
 		}
 		s.await("the last read", nil, read)
 		if s.o.Appends && s.fault == "" {

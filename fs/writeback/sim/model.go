@@ -69,7 +69,7 @@ func newModel(region int64, mode uint32) fileModel {
 }
 
 func (m *fileModel) newest() fileContent { return m.states[len(m.states)-1] }
-func (m *fileModel) number() int         { return m.first + len(m.states) - 1 }
+func (m *fileModel) newestNumber() int   { return m.first + len(m.states) - 1 }
 
 // change records a change that waits for a flush.
 func (m *fileModel) change(fn func(fileContent) fileContent) {
@@ -101,11 +101,11 @@ func (m *fileModel) promise(number int) {
 // restart records that the file has the state c for good.
 func (m *fileModel) restart(c fileContent) {
 	m.states = append(m.states, c)
-	m.promise(m.number())
+	m.promise(m.newestNumber())
 }
 
-// mixes reports whether the size, the mode and each byte of c are those of some state.
-func (m *fileModel) mixes(c fileContent) bool {
+// isMixOfStates reports whether the size, the mode and each byte of c are those of some state.
+func (m *fileModel) isMixOfStates(c fileContent) bool {
 	some := func(fits func(fileContent) bool) bool { return slices.ContainsFunc(m.states, fits) }
 	for i := range len(c.data) {
 		if !some(func(s fileContent) bool { return s.data[i] == c.data[i] }) {
@@ -116,8 +116,9 @@ func (m *fileModel) mixes(c fileContent) bool {
 		some(func(s fileContent) bool { return s.mode == c.mode })
 }
 
-// found records that a daemon without earlier knowledge has read c. It reports whether the file may have that state.
-func (m *fileModel) found(c fileContent) bool {
+// acceptFound records that a daemon without earlier knowledge has read c. It reports whether the file may have that
+// state.
+func (m *fileModel) acceptFound(c fileContent) bool {
 	for i := len(m.states) - 1; i >= 0; i-- {
 		if m.states[i] == c {
 			m.states = m.states[:i+1]

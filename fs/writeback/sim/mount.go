@@ -66,20 +66,20 @@ type runningFlush struct {
 func (m *mount) restart() {
 	m.file = &writeback.File{Ino: m.ino}
 	m.flights = nil
-	m.look()
+	m.refreshView()
 }
 
-// look updates this mount to the newest state.
-func (m *mount) look() {
+// refreshView updates this mount to the newest state.
+func (m *mount) refreshView() {
 	if m.view != nil {
 		m.view.Close()
 	}
 	m.view, _ = m.log.At(0)
-	m.release()
+	m.releaseOverlays()
 }
 
-// release drops the overlays that the view does not need.
-func (m *mount) release() {
+// releaseOverlays drops the overlays that the view does not need.
+func (m *mount) releaseOverlays() {
 	for {
 		oldest, _ := m.file.Unreleased()
 		if m.mountCoherence != nil && !m.released.Has(oldest) && m.o.Break != ReleaseEarly {
@@ -94,38 +94,38 @@ func (m *mount) release() {
 
 // flush starts a flush of all changes. It returns nil if there are none.
 func (m *mount) flush(h writeback.FlushOptions) *runningFlush {
-	fl := m.file.Take(h)
+	fl := m.file.TakeFlush(h)
 	if fl == nil {
 		return nil
 	}
-	x := m.fly(fl)
+	x := m.trackFlush(fl)
 	x.sync = h.Sync
 	return x
 }
 
-func (m *mount) fly(fl *writeback.Flush) *runningFlush {
-	x := &runningFlush{fl: fl, state: m.model.number()}
+func (m *mount) trackFlush(fl *writeback.Flush) *runningFlush {
+	x := &runningFlush{fl: fl, state: m.model.newestNumber()}
 	m.flights = append(m.flights, x)
 	return x
 }
 
-// carry continues a flush: its next action is carried out, or gets its answer.
-func (m *mount) carry(x *runningFlush) {
+// stepFlush continues a flush: its next action is carried out, or gets its answer.
+func (m *mount) stepFlush(x *runningFlush) {
 	if x.begun && x.answer == nil {
 		if _, waits := x.action.(writeback.AwaitFlush); !waits {
-			x.answer = m.act(x)
+			x.answer = m.performAction(x)
 			return
 		}
 	}
 
 	x.begun = true
 	if _, is := x.answer.(writeback.FenceResult); is {
-		m.fenced()
+		m.recordFence()
 	}
-	x.action = m.file.Step(m.moment(m), x.fl, x.answer)
+	x.action = m.file.Step(m.eventContext(m), x.fl, x.answer)
 	x.answer = nil
 	m.writeJournal()
-	m.note("mount %d: %T", m.n, x.action)
+	m.tracef("mount %d: %T", m.n, x.action)
 	if a, is := x.action.(writeback.ProposeCommit); is && m.o.Rivals {
 		m.excuseIfStarved(x, a.Op)
 	}
@@ -137,9 +137,9 @@ func (m *mount) carry(x *runningFlush) {
 	x.ended = true
 	x.err = end.Err
 	if end.Err != nil {
-		m.delayStakes()
+		m.markWritesLate()
 	} else {
-		m.flushed()
+		m.markFlushed()
 	}
 	m.flights = slices.DeleteFunc(m.flights, func(o *runningFlush) bool { return o == x })
 	m.disk.discard(end.Discard)
@@ -147,12 +147,12 @@ func (m *mount) carry(x *runningFlush) {
 		m.disk.sync() // as peers do by themselves
 	}
 	if m.o.Break == ReleaseEarly {
-		m.release()
+		m.releaseOverlays()
 	}
 }
 
-// act carries out the action of a flush. It returns nil if the flush must wait.
-func (m *mount) act(x *runningFlush) writeback.ActionResult {
+// performAction carries out the action of a flush. It returns nil if the flush must wait.
+func (m *mount) performAction(x *runningFlush) writeback.ActionResult {
 	switch a := x.action.(type) {
 	case writeback.QueryOutcome:
 		happened, index, err := a.Commit.Outcome(bg)
@@ -161,14 +161,14 @@ func (m *mount) act(x *runningFlush) writeback.ActionResult {
 		}
 		return writeback.OutcomeResult{Happened: happened, Index: index, Err: err}
 	case writeback.ReadFileState:
-		v := m.newest()
+		v := m.newestView()
 		defer v.Close()
 		l := writeback.FileStateResult{Index: v.Index()}
 		x.looks++
 		l.Inode, _ = v.Stat(m.ino)
 		x.ctime = l.Inode.Ctime
 		m.describeWriters(a, v, &l)
-		for _, off := range a.Partial(l.Inode.Size) {
+		for _, off := range a.PartialBlocks(l.Inode.Size) {
 			list, _ := v.Extents(m.ino, off, blockstore.Size)
 			l.Blocks = append(l.Blocks, blockAt(list, off))
 		}
@@ -228,7 +228,7 @@ func blockAt(list extent.Map, off int64) extent.Extent {
 func (m *mount) place(a writeback.PlacePayloads) writeback.ActionResult {
 	p := writeback.PlaceResult{Since: m.disk.restarts + 1}
 	if m.o.Tiny && a.Size <= extent.InlineMax {
-		e := extent.InInode(m.r.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
+		e := extent.NewInline(m.r.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
 		p.Payloads = [][]extent.Extent{{e}}
 		p.Notes = make([]blockstore.ExtentOwner, 1)
 		m.report.Inline++
@@ -278,7 +278,7 @@ func (m *mount) propose(a writeback.ProposeCommit) writeback.ActionResult {
 	case m.unlucky(12):
 		return writeback.ProposeResult{Err: fault.Conflict}
 	case m.unlucky(12):
-		return m.lose(a.Op)
+		return m.loseAnswer(a.Op)
 	}
 
 	res, err := m.apply(a.Op)
@@ -290,7 +290,7 @@ func (m *mount) apply(op meta.Commit) (meta.Result, error) {
 	m.catchUp(res.Index)
 	if err == nil {
 		m.committed(op)
-		m.note("mount %d: commit %d at %d", m.n, len(op.Extents), res.Index)
+		m.tracef("mount %d: commit %d at %d", m.n, len(op.Extents), res.Index)
 	}
 	return res, err
 }
@@ -302,15 +302,15 @@ func (s *sim) committed(op meta.Commit) {
 		s.report.Logged++
 		s.disk.store(op.Logged)
 	}
-	s.disk.note(op, func(x *storedExtent) { x.named = true })
+	s.disk.markExtents(op, func(x *storedExtent) { x.named = true })
 	if s.o.Rivals {
-		s.judgeRivals(op)
+		s.checkRivals(op)
 	}
 }
 
-// lose loses the answer of an op.
-func (m *mount) lose(op meta.Commit) writeback.ActionResult {
-	m.disk.note(op, func(x *storedExtent) { x.unknown = true })
+// loseAnswer loses the answer of an op.
+func (m *mount) loseAnswer(op meta.Commit) writeback.ActionResult {
+	m.disk.markExtents(op, func(x *storedExtent) { x.unknown = true })
 
 	happened := false
 	index := uint64(0)
@@ -340,7 +340,7 @@ func (m *mount) lose(op meta.Commit) writeback.ActionResult {
 
 // writeJournal writes the file's new records to the journal.
 func (m *mount) writeJournal() {
-	for _, r := range m.file.Journal() {
+	for _, r := range m.file.TakeJournal() {
 		if r.Kind != writeback.KindChanges && m.o.Break == ForgetRevoke {
 			continue
 		}
@@ -350,13 +350,13 @@ func (m *mount) writeJournal() {
 
 // kill ends the daemon. The next one has another session, and replays the journal.
 func (m *mount) kill() {
-	m.note("mount %d: killed", m.n)
+	m.tracef("mount %d: killed", m.n)
 	m.report.Crashes++
 	if m.late != nil && m.chance(2) {
 		m.late()
 	}
 
-	m.renew()
+	m.renewSession()
 	m.restart()
 	old := m.journal
 	m.journal = nil
@@ -370,7 +370,7 @@ func (m *mount) kill() {
 
 	revoked := uint64(0)
 	for _, e := range old {
-		if e.kind == writeback.KindRevoke || (m.o.Break != ForgetRevoke && writeback.Completed(st, e.number)) {
+		if e.kind == writeback.KindRevoke || (m.o.Break != ForgetRevoke && writeback.IsRecordCompleted(st, e.number)) {
 			revoked = max(revoked, e.number)
 		}
 	}
@@ -379,20 +379,20 @@ func (m *mount) kill() {
 		if e.kind != writeback.KindChanges || e.number <= revoked {
 			continue
 		}
-		r, err := writeback.ReadReplay(e.body)
+		r, err := writeback.ReadChanges(e.body)
 		if err != nil {
 			m.fail("a journal record cannot be read: %v", err)
 			return
 		}
-		m.file.Replay(m.moment(m), r.Over(st))
+		m.file.Replay(m.eventContext(m), r.ForInode(st))
 		m.writeJournal()
-		m.finish()
+		m.finishFlushes()
 	}
-	m.finish()
+	m.finishFlushes()
 }
 
-// renew gives the mount its next session. The last one's uncommitted extents are deleted.
-func (m *mount) renew() {
+// renewSession gives the mount its next session. The last one's uncommitted extents are deleted.
+func (m *mount) renewSession() {
 	m.late = nil
 	m.disk.sweep(m.session)
 	m.session += 2
@@ -405,22 +405,22 @@ func (m *mount) renew() {
 	m.log = next
 }
 
-// finish commits all remaining changes of this mount, without faults.
-func (m *mount) finish() {
+// finishFlushes commits all remaining changes of this mount, without faults.
+func (m *mount) finishFlushes() {
 	was := m.calm
 	m.calm = true
 	for tries := 0; m.fault == "" && (m.file.Unflushed() || len(m.flights) > 0); tries++ {
 		if len(m.flights) == 0 {
 			m.flush(writeback.FlushOptions{})
 		} else {
-			m.carry(m.flights[m.r.IntN(len(m.flights))])
+			m.stepFlush(m.flights[m.r.IntN(len(m.flights))])
 		}
 		if tries > 10000 {
 			m.fail("a flush without faults does not end")
 		}
 	}
 	m.calm = was
-	m.look()
+	m.refreshView()
 }
 
 // read returns the file as programs on this mount see it. ok is false if that is not known yet.
@@ -438,21 +438,21 @@ func (m *mount) read() (c fileContent, ok bool) {
 	data := make([]byte, m.size())
 	list, _ := m.view.Extents(m.ino, m.region.Off, m.size())
 	for _, e := range list {
-		m.show(data, writeback.ExtentPiece{Range: writeback.Range{Off: e.Off, End: min(e.Shown(), committed)},
+		m.copyPiece(data, writeback.ExtentPiece{Range: writeback.Range{Off: e.Off, End: min(e.ValidEnd(), committed)},
 			Extent: e})
 	}
 	for _, p := range over.Committed {
-		m.show(data, p)
+		m.copyPiece(data, p)
 	}
 
-	over.Copy(m.region.Off, data)
+	over.CopyUncommitted(m.region.Off, data)
 	m.file.Stat(m.view.Index(), &st)
 	m.report.Reads++
 	return fileContent{max(0, st.Size-m.region.Off), string(data), st.Mode}, true
 }
 
-// show copies the bytes of a piece to data, which is the region.
-func (m *mount) show(data []byte, p writeback.ExtentPiece) {
+// copyPiece copies the bytes of a piece to data, which is the region.
+func (m *mount) copyPiece(data []byte, p writeback.ExtentPiece) {
 	from, to := max(p.Off, m.region.Off), min(p.End, m.region.End)
 	if from >= to {
 		return

@@ -15,8 +15,8 @@ import (
 // pendingCall is a running system call. It returns true when it has ended.
 type pendingCall func() bool
 
-// writer returns the only program that changes the file. Each call continues its system call.
-func (s *sim) writer() func() {
+// writerProgram returns the only program that changes the file. Each call continues its system call.
+func (s *sim) writerProgram() func() {
 	m := s.mounts[0]
 	var now pendingCall
 	return func() {
@@ -25,15 +25,15 @@ func (s *sim) writer() func() {
 		}
 		now = nil
 		if s.chance(40) {
-			m = s.pass(m)
+			m = s.handOver(m)
 			return
 		}
-		now = s.next(m)
+		now = s.nextCall(m)
 	}
 }
 
-// next chooses the next system call on m.
-func (s *sim) next(m *mount) pendingCall {
+// nextCall chooses the next system call on m.
+func (s *sim) nextCall(m *mount) pendingCall {
 	m.appendedInPlace = m.appendedInPlace && m.file.Unflushed()
 
 	off := s.r.Int64N(s.size())
@@ -72,14 +72,14 @@ func (s *sim) next(m *mount) pendingCall {
 	case k < 13:
 		return m.close(s.chance(2) && s.o.Crashes && !s.o.Raft)
 	case m.daemon != nil: // its faults come from outside
-		return m.check()
+		return m.checkRead()
 	case k == 13:
-		m.look()
+		m.refreshView()
 	case k == 14 && s.o.Crashes && s.chance(2):
 		m.killAndCompare()
 	case k == 15 && s.o.Ends && s.chance(2):
-		s.note("mount %d: its session ends", m.n)
-		m.renew()
+		s.tracef("mount %d: its session ends", m.n)
+		m.renewSession()
 		if m.o.Break == KeepPlaces {
 			return nil
 		}
@@ -89,26 +89,27 @@ func (s *sim) next(m *mount) pendingCall {
 			m.file.LoseLocks(fault.Ended)
 			m.file.EndDelegation()
 			m.writeJournal()
-			m.finish()
+			m.finishFlushes()
 			s.compareParts(m, apart)
 			return nil
 		}
 		m.file.EndDelegation()
 	case k == 16 && s.o.Cuts:
-		s.note("power cut")
-		s.disk.cut()
+		s.tracef("power cut")
+		s.disk.cutPower()
 	case (k == 17 || k == 18) && s.o.Blackouts:
 		m.blackout()
 	case k == 19 && s.o.Blackouts:
 		m.settleCommits()
 	default:
-		return m.check()
+		return m.checkRead()
 	}
 	return nil
 }
 
-// check reads the file and expects the newest state. Appended bytes get their offset first, unless that is impossible.
-func (m *mount) check() pendingCall {
+// checkRead reads the file and expects the newest state. Appended bytes get their offset first, unless that is
+// impossible.
+func (m *mount) checkRead() pendingCall {
 	var first *runningFlush
 	fences := m.fences
 	return func() bool {
@@ -149,7 +150,7 @@ func (m *mount) change(event func(writeback.EventContext) bool, fn func(fileCont
 		if m.fences != fences {
 			return true // the handle has failed
 		}
-		if !event(m.moment(m)) {
+		if !event(m.eventContext(m)) {
 			first = m.flushAll()
 			return false
 		}
@@ -157,7 +158,7 @@ func (m *mount) change(event func(writeback.EventContext) bool, fn func(fileCont
 		m.writeJournal()
 		m.model.change(fn)
 		m.unclosed = true
-		m.note("mount %d: written: %v", m.n, m.model.newest())
+		m.tracef("mount %d: written: %v", m.n, m.model.newest())
 		if m.chance(6) {
 			m.flush(writeback.FlushOptions{}) // in the background
 		}
@@ -176,14 +177,14 @@ func (m *mount) truncate(size, off int64) pendingCall {
 			return true // the program gets the error
 		}
 		if fl := m.file.BeforeTruncate(size); fl != nil {
-			before = m.fly(fl)
+			before = m.trackFlush(fl)
 			return false
 		}
 		fn := func(c fileContent) fileContent { return c.truncate(off) }
-		if m.file.Truncate(m.moment(m), size) {
+		if m.file.Truncate(m.eventContext(m), size) {
 			m.writeJournal()
 			m.model.change(fn)
-			m.note("mount %d: truncated here: %v", m.n, m.model.newest())
+			m.tracef("mount %d: truncated here: %v", m.n, m.model.newest())
 			return true
 		}
 
@@ -199,10 +200,10 @@ func (m *mount) truncate(size, off int64) pendingCall {
 		}
 
 		m.model.syncedSize = min(m.model.syncedSize, off)
-		m.file.Truncated(m.moment(m), op, cutTail)
+		m.file.Truncated(m.eventContext(m), op, cutTail)
 		m.writeJournal()
 		m.model.commit(fn)
-		m.note("mount %d: truncated: %v", m.n, m.model.newest())
+		m.tracef("mount %d: truncated: %v", m.n, m.model.newest())
 		return true
 	}
 }
@@ -222,7 +223,7 @@ func (m *mount) setattr(op meta.SetAttr) (was meta.Inode, err error) {
 	if err == nil {
 		_, err = m.log.Apply(bg, op)
 	}
-	m.look()
+	m.refreshView()
 	return was, err
 }
 
@@ -238,7 +239,7 @@ func (m *mount) chmod(mode uint32) pendingCall {
 		switch {
 		case first != nil && !first.ended:
 			return false
-		case m.file.SetAttrs(m.moment(m), op):
+		case m.file.SetAttrs(m.eventContext(m), op):
 			m.model.change(fn)
 			return true
 		case m.file.MustFlushBefore(op):
@@ -262,15 +263,15 @@ func (m *mount) chmod(mode uint32) pendingCall {
 // close flushes, or leaves that to a delayed flush. If it succeeds, the end of the daemon loses nothing that was
 // written before.
 func (m *mount) close(delayed bool) pendingCall {
-	state := m.model.number()
+	state := m.model.newestNumber()
 	fences := m.fences
-	if delayed && m.file.Delay(m.moment(m)) {
+	if delayed && m.file.DelayFlush(m.eventContext(m)) {
 		if m.o.Break == ForgetRecords {
-			m.file.Journal()
+			m.file.TakeJournal()
 		}
 		m.writeJournal()
 		m.model.promise(state)
-		m.note("mount %d: closed, state %d is in the journal", m.n, state)
+		m.tracef("mount %d: closed, state %d is in the journal", m.n, state)
 		return nil
 	}
 
@@ -290,33 +291,33 @@ func (m *mount) close(delayed bool) pendingCall {
 			for i := range m.model.records[m.n] {
 				m.model.records[m.n][i].closed = true
 			}
-			m.closed()
-			m.note("mount %d: closed, state %d is committed", m.n, state)
+			m.markClosed()
+			m.tracef("mount %d: closed, state %d is committed", m.n, state)
 		}
 		return true
 	}
 }
 
-// pass gives the file to the other mount, which recalls it.
-func (s *sim) pass(m *mount) *mount {
-	m.finish()
+// handOver gives the file to the other mount, which recalls it.
+func (s *sim) handOver(m *mount) *mount {
+	m.finishFlushes()
 	m.file.EndDelegation()
 	if st, _ := m.view.Stat(m.ino); st.DelegatedTo != 0 {
 		if _, err := m.log.Apply(bg, meta.EndDelegation{Session: st.DelegatedTo, Inos: []meta.Ino{m.ino}}); err != nil {
 			s.fail("end of the delegation: %v", err)
 		}
 	}
-	s.model.promise(s.model.number())
+	s.model.promise(s.model.newestNumber())
 	next := s.mounts[1-m.n]
-	next.look()
-	s.note("mount %d has the file", next.n)
+	next.refreshView()
+	s.tracef("mount %d has the file", next.n)
 	s.compare(next)
 	return next
 }
 
 // compare expects that a mount without earlier knowledge finds a state that the file may have.
 func (s *sim) compare(m *mount) {
-	if got, ok := m.read(); s.fault == "" && (!ok || !s.model.found(got)) {
+	if got, ok := m.read(); s.fault == "" && (!ok || !s.model.acceptFound(got)) {
 		s.fail("mount %d finds\n\t%v, want one of\n\t%v", m.n, got, s.model.states)
 	}
 }
@@ -332,15 +333,15 @@ func (m *mount) killAndCompare() {
 
 // compareParts is compare. If apart is set, unclosed writes may also have survived in part.
 func (s *sim) compareParts(m *mount, apart bool) {
-	if got, ok := m.read(); ok && apart && s.model.mixes(got) {
+	if got, ok := m.read(); ok && apart && s.model.isMixOfStates(got) {
 		s.model.restart(got)
 	}
 	s.compare(m)
 }
 
-// appender returns a program that appends records to the file through m, and sometimes closes it. While the file is
-// delegated to the first mount, the second program waits. The first one also writes the header of the file.
-func (s *sim) appender(m *mount) func() {
+// appendProgram returns a program that appends records to the file through m, and sometimes closes it. While the file
+// is delegated to the first mount, the second program waits. The first one also writes the header of the file.
+func (s *sim) appendProgram(m *mount) func() {
 	var now pendingCall
 	return func() {
 		if (m.n == 1 && s.mounts[0].file.Delegated()) || (now != nil && !now()) {
@@ -352,7 +353,7 @@ func (s *sim) appender(m *mount) func() {
 			now = m.close(false)
 			return
 		case m.n == 0 && m.file.Delegated() && s.chance(8):
-			s.note("mount 0: its lease is lost")
+			s.tracef("mount 0: its lease is lost")
 			m.file.MarkLate()
 			m.file.EndDelegation()
 			return
@@ -363,7 +364,7 @@ func (s *sim) appender(m *mount) func() {
 
 		text := fmt.Sprintf("<%d %d %s>", m.n, len(s.model.records[m.n])+1, strings.Repeat("x", s.r.IntN(700)))
 		now = m.untilDone(func() bool {
-			done := m.file.Append(m.moment(m), []byte(text))
+			done := m.file.Append(m.eventContext(m), []byte(text))
 			if done {
 				s.model.records[m.n] = append(s.model.records[m.n], appendRecord{text: text})
 			}
@@ -376,7 +377,7 @@ func (s *sim) appender(m *mount) func() {
 func (m *mount) writeHeader() pendingCall {
 	text := strings.Repeat(string(rune('a'+m.r.IntN(26))), len(m.model.header))
 	return m.untilDone(func() bool {
-		done := m.file.Write(m.moment(m), 0, []byte(text))
+		done := m.file.Write(m.eventContext(m), 0, []byte(text))
 		if done {
 			m.model.header = text
 		}
@@ -405,7 +406,7 @@ func (s *sim) compareRecords(m *mount) {
 	data := make([]byte, st.Size)
 	list, _ := m.view.Extents(m.ino, 0, st.Size)
 	for _, e := range list {
-		copy(data[e.Off:min(e.Shown(), st.Size)], s.disk.bytesOf(e))
+		copy(data[e.Off:min(e.ValidEnd(), st.Size)], s.disk.bytesOf(e))
 	}
 
 	got, headed := strings.CutPrefix(string(data), s.model.header)

@@ -59,38 +59,38 @@ func (changeBroadcaster) Reset(uint64) {}
 func (b changeBroadcaster) Applied(a state.AppliedEntry) {
 	for _, m := range b.mounts {
 		if m.mountCoherence == nil {
-			m.hear(meta.ChangeOf(a))
+			m.receiveChanges(meta.ChangeOf(a))
 		}
 	}
 }
 
-func (m *mount) hear(cs ...meta.Change) {
+func (m *mount) receiveChanges(cs ...meta.Change) {
 	for _, c := range cs {
 		m.heardTo = c.Index
 		for _, w := range c.Writes {
 			if m.o.Break == HearNoCuts {
 				w.TruncGen = 0
 			}
-			if m.foreign(c.Session) && m.o.Break != HearNothing {
-				m.file.OtherWrote(c.Index, w)
+			if m.isForeign(c.Session) && m.o.Break != HearNothing {
+				m.file.NoteOtherWrite(c.Index, w)
 			}
 		}
 	}
 }
 
-func (m *mount) foreign(session uint64) bool {
+func (m *mount) isForeign(session uint64) bool {
 	return session != 0 && session != m.session && !slices.Contains(m.sessions, session)
 }
 
 // describeWriters completes the answer to a Look.
 func (m *mount) describeWriters(a writeback.ReadFileState, v meta.View, l *writeback.FileStateResult) {
 	l.Level = level.Newest
-	l.Writers = writeback.WriterInfo{Foreign: m.foreign(l.Inode.Writer), HeardFrom: m.heardFrom}
-	l.Under, _ = a.Under(v, l.Inode)
+	l.Writers = writeback.WriterInfo{Foreign: m.isForeign(l.Inode.Writer), HeardFrom: m.heardFrom}
+	l.Under, _ = a.ReplacedBlocks(v, l.Inode)
 }
 
-// fenced tells the model that the mount's unclosed bytes will not reach the file.
-func (m *mount) fenced() {
+// recordFence tells the model that the mount's unclosed bytes will not reach the file.
+func (m *mount) recordFence() {
 	if !m.blind && !m.hasConflict() {
 		m.fail("mount %d makes a conflict copy without a conflict", m.n)
 	}
@@ -112,8 +112,8 @@ func (m *mount) hasConflict() bool {
 	return late && crossed
 }
 
-// closed tells the model that a close has succeeded, or that the daemon is new.
-func (k *writeKnowledge) closed() {
+// markClosed tells the model that a close has succeeded, or that the daemon is new.
+func (k *writeKnowledge) markClosed() {
 	k.unclosed = false
 	k.blind = false
 }
@@ -124,14 +124,14 @@ func (m *mount) divert(a writeback.DivertChanges) writeback.ActionResult {
 	}
 	a.Changes.Each(func(_ int64, data []byte) {
 		for ; m.o.Rivals && len(data) > 0; data = data[slotBytes:] {
-			m.end(m.stakes[binary.BigEndian.Uint32(data)-1])
+			m.markEnded(m.stakes[binary.BigEndian.Uint32(data)-1])
 		}
 	})
 	return writeback.DivertResult{}
 }
 
-// rival returns a program that writes to any slot through m.
-func (s *sim) rival(m *mount) func() {
+// rivalProgram returns a program that writes to any slot through m.
+func (s *sim) rivalProgram(m *mount) func() {
 	return func() {
 		switch k := s.r.IntN(16); {
 		case k < 5:
@@ -139,13 +139,13 @@ func (s *sim) rival(m *mount) func() {
 			s.stakes = append(s.stakes, w)
 			p := make([]byte, slotBytes)
 			binary.BigEndian.PutUint32(p, w.number)
-			m.file.Write(s.moment(m), s.region.Off+w.slot*slotBytes, p)
+			m.file.Write(s.eventContext(m), s.region.Off+w.slot*slotBytes, p)
 		case k < 9 && len(m.flights) < 3:
 			m.flush(writeback.FlushOptions{})
 		case k == 9:
 			m.loseLease()
 		case k == 10 && s.o.Seed%4 >= 2 && s.chance(4):
-			m.finish()
+			m.finishFlushes()
 			m.truncateAsRival(s.r.Int64N(s.size() / slotBytes))
 		}
 	}
@@ -156,17 +156,17 @@ func (m *mount) loseLease() {
 	if m.o.Break == CopyAlways {
 		m.file.MarkOvertaken()
 	}
-	m.delayStakes()
+	m.markWritesLate()
 }
 
-// flushed is called when a flush has succeeded.
-func (m *mount) flushed() {
+// markFlushed is called when a flush has succeeded.
+func (m *mount) markFlushed() {
 	for _, w := range m.stakes {
 		w.flushed = w.flushed || (w.by == m && w.ended)
 	}
 }
 
-func (m *mount) delayStakes() {
+func (m *mount) markWritesLate() {
 	for _, w := range m.stakes {
 		w.late = w.late || w.by == m
 	}
@@ -178,41 +178,41 @@ func (m *mount) truncateAsRival(slot int64) {
 	if op.Size >= m.stat().Size {
 		return
 	}
-	m.note("mount %d: truncates at slot %d", m.n, slot)
+	m.tracef("mount %d: truncates at slot %d", m.n, slot)
 	if _, err := m.log.Apply(bg, op); err != nil {
 		m.fail("truncate: %v", err)
 	}
-	m.file.Truncated(m.moment(m), op, 0)
+	m.file.Truncated(m.eventContext(m), op, 0)
 	m.report.Truncations++
 	for _, w := range m.stakes {
-		w.cross(m)
+		w.markCrossed(m)
 	}
 }
 
 func (m *mount) stat() meta.Inode {
-	v := m.newest()
+	v := m.newestView()
 	defer v.Close()
 	st, _ := v.Stat(m.ino)
 	return st
 }
 
-// cross notes that a mount has changed the slot of w, or truncated the file.
-func (w *rivalWrite) cross(by *mount) {
+// markCrossed notes that a mount has changed the slot of w, or truncated the file.
+func (w *rivalWrite) markCrossed(by *mount) {
 	if by != w.by {
 		w.crossed = true
 		w.overtaken = w.overtaken || w.late
 	}
 }
 
-// end notes that a write has landed or is in a copy. So have the earlier writes of its mount to that slot.
-func (s *sim) end(last *rivalWrite) {
+// markEnded notes that a write has landed or is in a copy. So have the earlier writes of its mount to that slot.
+func (s *sim) markEnded(last *rivalWrite) {
 	for _, w := range s.stakes[:last.number] {
 		w.ended = w.ended || (w.by == last.by && w.slot == last.slot)
 	}
 }
 
-// stakesIn returns the writes that land with op.
-func (s *sim) stakesIn(op meta.Commit) (all []*rivalWrite) {
+// writesIn returns the writes that land with op.
+func (s *sim) writesIn(op meta.Commit) (all []*rivalWrite) {
 	for _, e := range op.Extents {
 		for data := range slices.Chunk(s.disk.bytesOf(e), slotBytes) {
 			if n := binary.BigEndian.Uint32(data); n > 0 && !s.stakes[n-1].ended {
@@ -225,22 +225,22 @@ func (s *sim) stakesIn(op meta.Commit) (all []*rivalWrite) {
 
 // excuseIfStarved is called when a flush has made a commit.
 func (s *sim) excuseIfStarved(x *runningFlush, op meta.Commit) {
-	writes := s.stakesIn(op)
+	writes := s.writesIn(op)
 	if x.looks >= starvedAfter && len(writes) > 0 && !slices.ContainsFunc(writes, (*rivalWrite).isLate) {
 		s.starved = append(s.starved, &op.Extents[0])
 	}
 }
 
-// judgeRivals checks the writes that have landed with op.
-func (s *sim) judgeRivals(op meta.Commit) {
-	for _, landed := range s.stakesIn(op) {
-		s.end(landed)
+// checkRivals checks the writes that have landed with op.
+func (s *sim) checkRivals(op meta.Commit) {
+	for _, landed := range s.writesIn(op) {
+		s.markEnded(landed)
 		if landed.overtaken && !slices.Contains(s.starved, &op.Extents[0]) {
 			s.fail("late write %d replaces newer bytes", landed.number)
 		}
 		for _, w := range s.stakes {
 			if w.slot == landed.slot {
-				w.cross(landed.by)
+				w.markCrossed(landed.by)
 			}
 		}
 	}

@@ -153,7 +153,7 @@ func Run(o Options) Report {
 	h := fnv.New64a()
 	s.hash = func(line string) { h.Write([]byte(line)) }
 	if o.Raft {
-		s.runJoined()
+		s.runWithRaft()
 		s.hash(s.cluster.Trace())
 	} else {
 		s.run()
@@ -174,16 +174,16 @@ func (s *sim) run() {
 	switch {
 	case o.Shared:
 		for _, m := range s.mounts {
-			programs = append(programs, s.sharer(m), func() { m.follow() }, func() { m.follow() })
+			programs = append(programs, s.sharedProgram(m), func() { m.stepReplica() }, func() { m.stepReplica() })
 		}
 	case o.Rivals:
-		programs = append(programs, s.rival(s.mounts[0]), s.rival(s.mounts[1]))
+		programs = append(programs, s.rivalProgram(s.mounts[0]), s.rivalProgram(s.mounts[1]))
 	case o.Appends:
 		for _, m := range s.mounts {
-			programs = append(programs, s.appender(m))
+			programs = append(programs, s.appendProgram(m))
 		}
 	default:
-		programs = append(programs, s.writer())
+		programs = append(programs, s.writerProgram())
 	}
 
 	for step := 0; step < o.Steps && s.fault == ""; step++ {
@@ -239,12 +239,12 @@ func (s *sim) begin() error {
 
 	s.model = newModel(s.size(), res.Inode.Mode)
 	if s.o.Shared {
-		s.share()
+		s.setUpShared()
 	}
 	if s.o.Appends && s.o.Seed%2 == 1 {
 		s.model.header = strings.Repeat("-", 1+s.r.IntN(1000))
-		s.mounts[0].file.Write(s.moment(s.mounts[0]), 0, []byte(s.model.header))
-		s.mounts[0].finish()
+		s.mounts[0].file.Write(s.eventContext(s.mounts[0]), 0, []byte(s.model.header))
+		s.mounts[0].finishFlushes()
 	}
 	return nil
 }
@@ -261,7 +261,7 @@ func (s *sim) step(programs []func()) {
 	ready = append(ready, programs...)
 	for _, m := range s.mounts {
 		for _, x := range m.flights {
-			ready = append(ready, func() { m.carry(x) })
+			ready = append(ready, func() { m.stepFlush(x) })
 		}
 	}
 	ready[s.r.IntN(len(ready))]()
@@ -287,7 +287,7 @@ func (s *sim) defragment() {
 		s.fail("defragment: %v", err)
 	}
 	s.disk.extents[now.Span.Extent].named = true
-	s.note("defragmented at %d", old.Off)
+	s.tracef("defragmented at %d", old.Off)
 }
 
 // settle completes all remaining work without faults, and compares the log with the model.
@@ -305,7 +305,7 @@ func (s *sim) settle() {
 	}
 
 	for _, m := range s.mounts {
-		m.look()
+		m.refreshView()
 	}
 	if s.fault != "" {
 		return
@@ -335,7 +335,7 @@ func (s *sim) settle() {
 
 func (s *sim) clock() time.Time { return time.Unix(1000, 0).Add(s.now) }
 
-func (s *sim) moment(m *mount) writeback.EventContext {
+func (s *sim) eventContext(m *mount) writeback.EventContext {
 	s.record++
 	skew := time.Duration(m.n) * time.Duration(int(s.o.Seed%3)-1) * 5 * time.Second
 	at := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.record, Numbered: true}
@@ -357,11 +357,11 @@ func (s *sim) unlucky(n int) bool { return s.o.Faults && !s.calm && s.chance(n) 
 func (s *sim) fail(format string, args ...any) {
 	if s.fault == "" {
 		s.fault = fmt.Sprintf(format, args...)
-		s.note("%s", s.fault)
+		s.tracef("%s", s.fault)
 	}
 }
 
-func (s *sim) note(format string, args ...any) {
+func (s *sim) tracef(format string, args ...any) {
 	line := fmt.Sprintf("%v ", s.now) + fmt.Sprintf(format, args...)
 	s.hash(line)
 	if s.o.Trace != nil {

@@ -14,8 +14,8 @@ import (
 
 var errKilled = errors.New("the daemon has ended")
 
-// taker returns the program of m.
-func (s *sim) taker(m *mount) func() {
+// turnProgram returns the program of m.
+func (s *sim) turnProgram(m *mount) func() {
 	var now pendingCall
 	return func() {
 		if now != nil && !now() {
@@ -27,9 +27,9 @@ func (s *sim) taker(m *mount) func() {
 		case s.killed:
 			now = m.resume
 		case s.chance(40):
-			now = m.passOn()
+			now = m.passTurn()
 		default:
-			now = s.next(m)
+			now = s.nextCall(m)
 		}
 	}
 }
@@ -37,7 +37,7 @@ func (s *sim) taker(m *mount) func() {
 // readAnswered reads the file in the state that coherence permits for its attributes, which every op changes. ok is
 // false if the read must wait.
 func (m *mount) readAnswered() (c fileContent, ok bool) {
-	if m.daemon != nil && !m.answer(coherence.Ask(coherence.Attr(m.ino))) {
+	if m.daemon != nil && !m.answer(coherence.NewReadQuery(coherence.Attr(m.ino))) {
 		return c, false
 	}
 	return m.read()
@@ -66,13 +66,13 @@ func (m *mount) resume() bool {
 		return false
 	}
 	m.compare(m)
-	m.model.promise(m.model.number())
+	m.model.promise(m.model.newestNumber())
 	m.killed = false
 	return true
 }
 
-// passOn commits all changes, and gives the turn to another mount when they are released.
-func (m *mount) passOn() pendingCall {
+// passTurn commits all changes, and gives the turn to another mount when they are released.
+func (m *mount) passTurn() pendingCall {
 	return func() bool {
 		if len(m.flights) == 0 {
 			m.flush(writeback.FlushOptions{})
@@ -83,10 +83,10 @@ func (m *mount) passOn() pendingCall {
 		if m.killed {
 			return true // the program gets an error
 		}
-		m.model.promise(m.model.number())
-		m.closed()
+		m.model.promise(m.model.newestNumber())
+		m.markClosed()
 		m.turn = m.mounts[m.r.IntN(len(m.mounts))]
-		m.note("mount %d has the file", m.turn.n)
+		m.tracef("mount %d has the file", m.turn.n)
 		return true
 	}
 }
@@ -96,7 +96,7 @@ func (m *mount) passOn() pendingCall {
 func (d *daemon) setattr(op meta.SetAttr) (was meta.Inode, err error) {
 	m := d.m
 	core := d.Core
-	v := m.newest()
+	v := m.newestView()
 	was, err = v.Stat(m.ino)
 	v.Close()
 	if err != nil {
@@ -109,7 +109,7 @@ func (d *daemon) setattr(op meta.SetAttr) (was meta.Inode, err error) {
 			return true
 		}
 		var res meta.Result
-		res, err = meta.ResultOf(p.result)
+		res, err = meta.DecodeResult(p.result)
 		return p.done && (err != nil || m.released.Has(res.Index))
 	})
 	return was, err
